@@ -67,11 +67,7 @@
 #define IDLE_WAIT_MS		50
 #define BUSY_WAIT_MS		1
 #define STATUS_US			100000
-#define FLUSH_PACE_US		250
 #define APPLIED_US			1000000	/* so long after one client had to wait for all members, others are expected to */
-#define NAP_FROM			2
-#define NAP_US_EACH			50
-#define NAP_US_MAX			800
 #define SEEN_LAG_US			1000000
 #define HELD_MAX			262144		/* writesets */
 #define HELD_PARTS			4			/* of the log: so much, up to twice, lies behind what is held back */
@@ -285,7 +281,6 @@ open_host(void)
 		.bytes_max = (uint64_t) mgrepl_gcache_size_mb * 1024 * 1024,
 		.pages_max = (uint64_t) mgrepl_gcache_keep_pages_size_mb * 1024 * 1024,
 		.sync = enableFsync,
-		.flush_pace_us = FLUSH_PACE_US,
 		.recent = mgrepl_recent
 	};
 	mg_transport_config net = {
@@ -502,8 +497,8 @@ round_inputs(void)
 	while (mgrepl_ahead_is_through(&in.peer, &in.seqno))
 		mgrepl_provider_draft_is_through(in.peer, in.seqno);
 	mgrepl_provider_spool_advance();
-	if (mgrepl_provider_take_submissions() == SUBMITS_PER_ROUND)
-		mgrepl_me.replica.again = true;
+	if (!mg_replica_gathers(&mgrepl_me.replica))
+		mgrepl_provider_take_submissions();
 	if (mgrepl_me.n_releases > 0)
 		mgrepl_provider_send_releases();
 
@@ -646,51 +641,6 @@ sleep_for(long timeout_ms)
 		mg_transport_is_quiet(mgrepl_me.transport);
 }
 
-/*
- * Under load there is always something next: instead of being woken for each
- * submission, frame and flush by itself, the loop naps for a moment that grows
- * with what is on its way, and takes all that has come.  Nobody has to send it a
- * signal meanwhile.  With one or two transactions on their way it never naps,
- * nor twice if the first nap has brought nothing.
- */
-static bool
-nap(void)
-{
-	mg_seqno	ordered = mg_node_ordered(mgrepl_me.node);
-	mg_seqno	delivered = mg_node_delivered(mgrepl_me.node);
-	uint64		on_way = ordered - delivered + mg_node_unordered(mgrepl_me.node);
-	uint64		progress = on_way + ordered + 2 * delivered + mgrepl_me.replica.flushed;	/* rises with each step */
-	static uint64 progress_then = 0;
-	struct timespec t = {0, 0};
-
-	if (on_way <= NAP_FROM || progress == progress_then)
-		return false;
-	progress_then = progress;
-	t.tv_nsec = Min(on_way * NAP_US_EACH, NAP_US_MAX) * 1000L;
-	(void) nanosleep(&t, NULL);
-	return true;
-}
-
-/*
- * Every message and every submission wakes this process and its threads.  On
- * busy processors they must not push a working backend aside for each of them:
- * a little later there is more to do at once (measured with 32 clients on 2
- * cores: a quarter more transactions).  On an idle processor nothing changes.
- */
-static void
-schedule_in_batches(void)
-{
-#ifdef SCHED_BATCH
-	struct sched_param param = {0};
-
-	(void) sched_setscheduler(0, SCHED_BATCH, &param);
-#endif
-#ifdef PR_SET_TIMERSLACK
-	/* A nap is a nap: the kernel's default would make it 50 microseconds longer. */
-	(void) prctl(PR_SET_TIMERSLACK, 1000UL, 0, 0, 0);
-#endif
-}
-
 /* What was set aside in earlier lives. */
 static mg_seqno
 count_kept(void)
@@ -710,7 +660,6 @@ mgrepl_provider_main(Datum arg)
 	pqsignal(SIGTERM, shutdown_handler);
 	before_shmem_exit(at_exit, 0);
 
-	schedule_in_batches();
 	mg_memory_give_back();
 	mg_memory_in_files(mgrepl_gcache_dir);
 	mgrepl_me.now = mg_clock_monotonic_us();
@@ -755,6 +704,7 @@ mgrepl_provider_main(Datum arg)
 	for (;;)
 	{
 		mg_node_state state;
+		bool		gathers;
 		bool		waiting;
 		int64		began = mg_clock_monotonic_us();
 
@@ -813,12 +763,13 @@ mgrepl_provider_main(Datum arg)
 							  mgrepl_me.now >= mgrepl_me.leave_until))
 				break;
 		}
+		gathers = mg_replica_gathers(&mgrepl_me.replica);
+		if (mgrepl_submit_gather(gathers) && !gathers)
+			continue;			/* their batch is next */
 		if (mgrepl_me.replica.again || mgrepl_me.replica.fx.n > 0 || mg_node_has_more(mgrepl_me.node))
 			continue;			/* on busy processors each sleep costs many times its length */
-		if (nap())
-			continue;
 
-		waiting = mg_node_wants_tick(mgrepl_me.node) || mgrepl_me.first_pending < mgrepl_me.n_pending ||
+		waiting = gathers || mg_node_wants_tick(mgrepl_me.node) || mgrepl_me.first_pending < mgrepl_me.n_pending ||
 			mgrepl_me.committed < mgrepl_order_published() ||	/* appliers are at work, or the others do not know that they are done */
 			mgrepl_provider_shutdown_asked || mgrepl_me.evicted ||
 			pg_atomic_read_u32(&mgrepl_shared->command.stage) == 1;

@@ -20,7 +20,7 @@
 #include "host/credentials.h"
 #include "host/replica.h"
 #include "pg/shmem.h"
-#define SUBMITS_PER_ROUND	256
+
 #define JOIN_TIMEOUT_US		10000000
 #define REJOIN_US			1000000
 #define TELL_AGAIN_US		60000000	/* what is tried each second, and fails for the same reason */
@@ -177,7 +177,7 @@ extern void mgrepl_provider_spool_end(uint32 i);
 extern void mgrepl_provider_spool_forget(uint32 slot_no);
 extern void mgrepl_provider_spool_advance(void);
 extern void mgrepl_provider_send_releases(void);
-extern int mgrepl_provider_take_submissions(void);
+extern void mgrepl_provider_take_submissions(void);
 
 /* ---- provider_node.c ---- */
 extern void mgrepl_provider_show_state(MgNodeState state, const char *reason);

@@ -14,6 +14,7 @@
 #include "pg/slot.h"
 #include "bgworkers/provider_int.h"
 
+#define SUBMITS_PER_ROUND	256
 #define SPOOL_PIECE_BYTES	(1024 * 1024)
 #define SPOOL_PIECES_PER_ROUND	1
 
@@ -287,14 +288,13 @@ not_to_be_sent(uint32 slot_no)
 		release_later(trx_id);
 }
 
-int
+void
 mgrepl_provider_take_submissions(void)
 {
 	uint32		slot_no;
-	int			n = 0;
 
 	/* One by one: should this process fail, the next one finds the rest. */
-	for (; n < SUBMITS_PER_ROUND && mgrepl_submit_pop(&slot_no); n++)
+	for (int n = 0; n < SUBMITS_PER_ROUND && mgrepl_submit_pop(&slot_no); n++)
 	{
 		MgSlot	   *slot = mgrepl_slot(slot_no);
 		mg_input	in = mgrepl_provider_input(MG_IN_SUBMIT);
@@ -321,5 +321,4 @@ mgrepl_provider_take_submissions(void)
 		mgrepl_provider_step(&in);
 		mgrepl_seen_forget(slot_no);	/* now the core holds it */
 	}
-	return n;
 }

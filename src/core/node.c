@@ -793,6 +793,12 @@ mg_node_unordered(const mg_node *node)
 }
 
 uint64_t
+mg_node_undelivered(const mg_node *node)
+{
+	return node->next_msgno - node->own_undelivered;
+}
+
+uint64_t
 mg_node_damaged(const mg_node *node)
 {
 	return node->frames_damaged;

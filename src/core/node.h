@@ -326,6 +326,7 @@ extern mg_seqno mg_node_stands_for(const mg_node *node);
 extern mg_seqno mg_node_held(const mg_node *node);
 extern mg_seqno mg_node_ordered(const mg_node *node);
 extern uint64_t mg_node_unordered(const mg_node *node);	/* own submissions without a place yet */
+extern uint64_t mg_node_undelivered(const mg_node *node);	/* ... and without a verdict yet */
 extern uint64_t mg_node_damaged(const mg_node *node);		/* frames refused */
 extern uint64_t mg_node_held_back_us(const mg_node *node);	/* as the leader, by flow control */
 

@@ -69,6 +69,12 @@
 #define MARKS_MAGIC				0x4d4c474du		/* "MGLM" */
 #define MARKS_BYTES				36
 
+/*
+ * Linux keeps a file's bytes in blocks as large as the writes that brought them, and each
+ * flush of one page looks through its whole block: with 1 MB that was a fifth of a flush.
+ */
+#define ZEROES_AT_ONCE	8192
+
 const uint8_t mg_log_zeroes[64 * 1024];
 
 void
@@ -221,24 +227,9 @@ mg_log_marks_read(const mg_log *log, log_marks *marks)
 bool
 mg_log_write_zeroes(int fd, uint64_t from, uint64_t to)
 {
-	while (from < to)
-	{
-		struct iovec parts[FILL_STEP_BYTES / sizeof(mg_log_zeroes)];
-		int			count = 0;
-		uint64_t	at = from;
-
-		while (at < to && count < (int) (FILL_STEP_BYTES / sizeof(mg_log_zeroes)))
-		{
-			size_t		len = to - at < sizeof(mg_log_zeroes) ? (size_t) (to - at) : sizeof(mg_log_zeroes);
-
-			parts[count].iov_base = (void *) (uintptr_t) mg_log_zeroes;
-			parts[count++].iov_len = len;
-			at += len;
-		}
-		if (!mg_log_write_parts(fd, parts, count, from))
+	for (; from < to; from += ZEROES_AT_ONCE)
+		if (!mg_log_write_bytes(fd, mg_log_zeroes, to - from < ZEROES_AT_ONCE ? (size_t) (to - from) : ZEROES_AT_ONCE, from))
 			return false;
-		from = at;
-	}
 	return true;
 }
 
@@ -465,7 +456,6 @@ mg_log_open(const mg_log_config *config, mg_log **out, char reason[MG_REASON_BYT
 	log->pages_max = config->pages_max;
 	log->sync = config->sync;
 	log->recent = config->recent;
-	log->flush_pace_us = config->flush_pace_us < 100000 ? config->flush_pace_us : 100000;
 	log->dir_fd = log->event_fd = log->marks_fd = log->fd = log->job.fd = -1;
 	MG_ASSERT(mg_segment_reader_init(&log->reader, config->dir) == MG_OK);
 	log->reader.recent = config->recent;

@@ -40,7 +40,6 @@ typedef struct mg_log_config
 	uint32_t	segment_bytes;	/* 1 MiB to 1 GiB; 16 MiB is the default of the extension */
 	uint64_t	bytes_max;
 	uint64_t	pages_max;		/* beyond bytes_max, for others only */
-	uint32_t	flush_pace_us;	/* flushes begin at least this far apart: more records share one; 0: no pause */
 	bool		sync;			/* false only in tests: no fdatasync */
 	mg_recent  *recent;			/* what is appended is put there too, reads look there first; NULL: none */
 } mg_log_config;

@@ -276,28 +276,6 @@ flusher_wait(mg_log *log)
 	mg_log_lock(log);
 }
 
-/*
- * Under load a flush that begins as soon as there is something finds little to
- * share it.  Alone, the pause has long passed.  With the mutex held.
- */
-static void
-flusher_pace(mg_log *log)
-{
-	int64_t		now = mg_clock_monotonic_us();
-	int64_t		rest = log->last_flush_us + log->flush_pace_us - now;
-
-	if (rest > 0 && !log->stop)
-	{
-		struct timespec pause = {.tv_nsec = rest * 1000};
-
-		mg_log_unlock(log);
-		(void) nanosleep(&pause, NULL);
-		mg_log_lock(log);
-		now += rest;
-	}
-	log->last_flush_us = now;
-}
-
 static void *
 flusher_main(void *arg)
 {
@@ -310,10 +288,7 @@ flusher_main(void *arg)
 		if (log->pausing)
 			flusher_wait(log);
 		else if (log->flush_wanted)
-		{
-			flusher_pace(log);
 			flusher_flush(log);
-		}
 		else if (log->retired_len > 0)
 			flusher_retire(log);
 		else if (log->stop)

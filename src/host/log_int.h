@@ -162,8 +162,6 @@ struct mg_log
 	uint64_t	spare_number;
 	int			spare_fd;
 
-	uint32_t	flush_pace_us;	/* [fixed at start] */
-	int64_t		last_flush_us;	/* [flusher] */
 	int64_t		marks_sync_us;	/* [flusher] */
 
 	/* [flusher; or under the mutex while not busy] */

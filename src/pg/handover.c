@@ -282,10 +282,10 @@ mgrepl_handover_submit(MgSlot *slot, const MgFate *decides)
 	slot->seqno = 0;
 	slot->xid = decides != NULL ? U64FromFullTransactionId(GetTopFullTransactionIdIfAny()) : 0;
 	pg_write_barrier();
-	if (!mgrepl_slot_shift_from(slot, MG_TRX_EXECUTING, MG_TRX_SUBMIT) || !mgrepl_submit_push(MgMyProcno()))
-		elog(PANIC, "mgrepl: there is no room for a submitted transaction");
+	if (!mgrepl_slot_shift_from(slot, MG_TRX_EXECUTING, MG_TRX_SUBMIT))
+		elog(PANIC, "mgrepl: the slot of a transaction that is submitted is %s", mg_trx_state_name(mgrepl_slot_state(slot)));
+	mgrepl_submit_push(MgMyProcno());
 	mgrepl_bfabort_submitted(decides != NULL);
-	mgrepl_handover_wake_provider();
 }
 
 static int

@@ -204,8 +204,7 @@ release(void)
 	slot->picked = false;
 	pg_write_barrier();
 	(void) mgrepl_slot_shift(slot, MG_TRX_RELEASE);
-	(void) mgrepl_submit_push(MgMyProcno());
-	mgrepl_handover_wake_provider();
+	mgrepl_submit_push(MgMyProcno());
 }
 
 void

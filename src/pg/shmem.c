@@ -235,18 +235,32 @@ mgrepl_spool_path(char *to, size_t cap, uint32 slot)
 	snprintf(to, cap, "%s/spool/%u.ws", mgrepl_gcache_dir, slot);
 }
 
-bool
+void
 mgrepl_submit_push(uint32 slot)
 {
 	MgShared   *s = mgrepl_shared;
-	bool		room;
+	bool		gathers;
 
 	SpinLockAcquire(&s->submit_mutex);
-	room = s->submit_tail - s->submit_head < s->submit_cap;
-	if (room)
-		mgrepl_submit_ring()[s->submit_tail++ & (s->submit_cap - 1)] = slot;
+	MG_ASSERT(s->submit_tail - s->submit_head < s->submit_cap);
+	mgrepl_submit_ring()[s->submit_tail++ & (s->submit_cap - 1)] = slot;
+	gathers = s->submit_gathers;
 	SpinLockRelease(&s->submit_mutex);
-	return room;
+	if (!gathers)
+		mgrepl_wake(*(volatile int *) &s->provider_procno);
+}
+
+bool
+mgrepl_submit_gather(bool gathers)
+{
+	MgShared   *s = mgrepl_shared;
+	bool		any;
+
+	SpinLockAcquire(&s->submit_mutex);
+	s->submit_gathers = gathers;
+	any = s->submit_head != s->submit_tail;
+	SpinLockRelease(&s->submit_mutex);
+	return any;
 }
 
 bool

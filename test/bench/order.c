@@ -42,7 +42,7 @@
 #define FORM_TIMEOUT_MS		30000
 #define RUN_TIMEOUT_MS		120000
 
-static const char *const wait_names[] = {"poll", "spin", "nap"};
+static const char *const wait_names[] = {"poll", "spin"};
 
 order_options options = {
 	.count = 100000,
@@ -292,7 +292,7 @@ static void
 usage(void)
 {
 	fprintf(stderr,
-			"order [--count N] [--single N] [--window N] [--bytes N] [--rounds N] [--wait poll|spin|nap]\n"
+			"order [--count N] [--single N] [--window N] [--bytes N] [--rounds N] [--wait poll|spin]\n"
 			"      [--spin-us N] --log DIR [--memory] [--no-sync] [--filter TEXT] [--verbose]\n");
 	exit(2);
 }
@@ -351,7 +351,7 @@ read_options(int argc, char **argv)
 				break;
 			case 'm':
 				for (options.wait = WAIT_POLL; strcmp(optarg, wait_names[options.wait]) != 0; options.wait++)
-					if (options.wait == WAIT_NAP)
+					if (options.wait == WAIT_SPIN)
 						usage();
 				break;
 			case 'u':

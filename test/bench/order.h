@@ -17,8 +17,7 @@
 typedef enum wait_how
 {
 	WAIT_POLL = 0,				/* sleeps as soon as there is nothing to do */
-	WAIT_SPIN,					/* looks for --spin-us longer, then sleeps */
-	WAIT_NAP					/* as the provider: with several messages on their way it naps and takes all that came */
+	WAIT_SPIN					/* looks for --spin-us longer, then sleeps */
 } wait_how;
 
 typedef struct order_options

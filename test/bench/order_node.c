@@ -24,10 +24,6 @@
 #define IDLE_WAIT_MS		50
 #define BUSY_WAIT_MS		1
 #define RELEASE_US			100000
-#define FLUSH_PACE_US		250
-#define NAP_FROM			2
-#define NAP_US_EACH			50
-#define NAP_US_MAX			800
 
 static int64_t
 now_ns(void)
@@ -295,19 +291,6 @@ obey(void)
 	}
 }
 
-static bool
-nap(void)
-{
-	uint64_t	on_way = mg_node_ordered(me.replica.node) - mg_node_delivered(me.replica.node) + mg_node_unordered(me.replica.node);
-	struct timespec t = {0, 0};
-
-	if (on_way <= NAP_FROM)
-		return false;
-	t.tv_nsec = (long) (on_way * NAP_US_EACH < NAP_US_MAX ? on_way * NAP_US_EACH : NAP_US_MAX) * 1000L;
-	(void) nanosleep(&t, NULL);
-	return true;
-}
-
 static void
 wait_for_news(void)
 {
@@ -317,8 +300,6 @@ wait_for_news(void)
 		{.fd = mg_log_flush_fd(me.replica.log), .events = POLLIN}
 	};
 
-	if (options.wait == WAIT_NAP && nap())
-		return;
 	if (options.wait == WAIT_SPIN && me.running && mg_clock_monotonic_us() - me.last_work < options.spin_us)
 	{
 		sched_yield();
@@ -355,8 +336,7 @@ open_node(void)
 		.dir = me.dir,
 		.segment_bytes = 16 * 1024 * 1024,
 		.bytes_max = 64 * 1024 * 1024,
-		.sync = options.sync && !options.memory,
-		.flush_pace_us = FLUSH_PACE_US
+		.sync = options.sync && !options.memory
 	};
 	mg_node_config config;
 
