@@ -1,5 +1,4 @@
-# test/bench/bench.pl - the same load on five systems, one after the other, each
-# alone on the machine, with the same settings, on the same disk:
+# test/bench/bench.pl - the same load on five systems, with the same settings, on the same disk:
 #
 #	plain         one PostgreSQL
 #	standbys      a primary with two streaming standbys, ANY 1 (s1, s2), remote_apply
@@ -11,6 +10,11 @@
 # Scripts: one-row-update (of a random account), simple-update and tpcb-like
 # (pgbench's own).  fsync is on; commits are durable on the node (plain), on
 # two nodes (standbys), on a majority (mgrepl).
+#
+# The speed of a virtual machine wanders by half within a minute.  So all systems run, and
+# take turns of a quarter of a second: the clients of the others are stopped meanwhile.
+# Each page of the table has been written once before, so that no system pays for whole
+# pages in its WAL.
 #
 # Prints one JSON line per figure.  Latencies come from pgbench's log of
 # every transaction.  CPU seconds are those of all processes of all servers
@@ -24,6 +28,7 @@ use strict;
 use warnings;
 
 use FindBin;
+use List::Util qw(shuffle sum0);
 use Time::HiRes qw(time);
 
 require "$FindBin::RealBin/profile.pl";
@@ -40,7 +45,10 @@ my $filter  = qr/$ENV{BENCH_FILTER}/ if length($ENV{BENCH_FILTER} // '');
 my @scripts = ('one-row-update', 'simple-update', 'tpcb-like');
 my $hz      = 100;               # USER_HZ: a constant of Linux's user interface
 my $next_port = 16480;
-my %plain_tps;
+my $turn    = 0.25;              # seconds
+my %running;                     # pgbench's processes; stopped ones would stay for ever
+$SIG{__DIE__} = sub { kill 'KILL', keys %running };
+$SIG{$_} = sub { die "ended by a signal\n" } for 'INT', 'TERM';
 $| = 1;
 chdir $work or die "$work: $!";
 delete @ENV{ grep { /^PG/ && $_ ne 'PG_CONFIG' } keys %ENV };
@@ -216,33 +224,47 @@ sub json
 	return '{' . join(',', @out) . "}\n";
 }
 
-# pgbench's clients, spread over the servers: transactions done, a second, and retries.
-sub put_load
+# pgbench's clients, spread over the servers, for so many seconds: a pipe and a process number for each server.
+sub load_begin
 {
-	my ($script, $n, $from, $for) = @_;
+	my ($script, $n, $from, $for, $log) = @_;
 	my @share = map { int(($n + $#$from - $_) / @$from) } 0 .. $#$from;
-	my ($done, $tps, $retries) = (0, 0, 0);
 
 	# pgbench cannot retry a PREPARE that meets 40001 at its first execution: not prepared where conflicts are many.
 	my $protocol = $script eq 'tpcb-like' ? 'extended' : 'prepared';
 	my @pgbench;
-	for my $k (0 .. $#$from)
+	for my $k (grep { $share[$_] > 0 } 0 .. $#$from)
 	{
-		open my $p, '-|', "exec $bin/pgbench -h '$work' -p $from->[$k]{port} -U postgres -n -M $protocol -T $for"
+		my $pid = open my $p, '-|', "exec $bin/pgbench -h '$work' -p $from->[$k]{port} -U postgres -n -M $protocol -T $for"
 		  . " -c $share[$k] -j " . ($share[$k] < 4 ? $share[$k] : 4)
 		  . ($script eq 'one-row-update' ? " -D scale=$scale -f '$work/one-row-update.sql'" : " -b $script")
-		  . " --max-tries=0 -l --log-prefix=$work/pgbench_log.$k postgres 2>&1" or die $!;
-		push @pgbench, $p;
+		  . " --max-tries=0" . ($log ? " -l --log-prefix=$log.$k" : '') . " postgres 2>&1" or die $!;
+		push @pgbench, { pipe => $p, pid => $pid };
+		$running{$pid} = 1;
 	}
-	for my $p (@pgbench)
+	return @pgbench;
+}
+
+# Transactions done, a second, and retries.
+sub load_end
+{
+	my ($done, $tps, $retries) = (0, 0, 0);
+	for my $pgbench (@_)
 	{
+		my $p = $pgbench->{pipe};
 		my $out = join '', <$p>;
-		close $p or die "pgbench failed ($script $n):\n$out";
+		delete $running{ $pgbench->{pid} };
+		close $p or die "pgbench failed:\n$out";
 		$done    += $1 if $out =~ /number of transactions actually processed: (\d+)/;
 		$tps     += $1 if $out =~ /^tps = ([\d.]+)/m;
 		$retries += $1 if $out =~ /total number of retries: (\d+)/;
 	}
 	return ($done, $tps, $retries);
+}
+
+sub put_load
+{
+	return load_end(load_begin(@_));
 }
 
 # What each thread of the servers is, by its number.
@@ -313,68 +335,105 @@ sub count_work
 	return;
 }
 
-# Runs one script with n clients, spread over the targets; prints the figure.
-sub measure
+# One turn of a system's clients; notes when it was, and its servers' processor time.
+sub take_turn
 {
-	my ($system, $script, $n, $servers, $targets) = @_;
-	return if $filter && "$system $script $n" !~ $filter;
-
-	query($_, 'CHECKPOINT') for @$servers;
-	my @from = $n == 1 ? $targets->[-1] : @$targets;
-	my %stages_before = $system =~ /^mgrepl/ ? stages(@$servers) : ();
-	unlink glob "$work/pgbench_log.*";
-
-	my $cpu = cpu_seconds(@$servers);
-	my ($done, $tps, $retries) = put_load($script, $n, \@from, $seconds);
-	$cpu = cpu_seconds(@$servers) - $cpu;
-
-	my @ms;
-	for my $file (glob "$work/pgbench_log.*")
-	{
-		open my $f, '<', $file or die $!;
-		while (my $line = <$f>)
-		{
-			my @field = split ' ', $line;
-			push @ms, $field[2] / 1000 if $field[2] =~ /^\d+$/;
-		}
-		close $f;
-	}
-	unlink glob "$work/pgbench_log.*";
-	@ms = sort { $a <=> $b } @ms;
-	$plain_tps{"$script $n"} = $tps if $system eq 'plain';
-	my $plain = $plain_tps{"$script $n"};
-
-	print json(
-		system  => $system, script => $script, clients => $n,
-		tps     => sprintf('%.0f', $tps),
-		median_ms => @ms ? sprintf('%.3f', $ms[ $#ms / 2 ]) : undef,
-		p99_ms    => @ms ? sprintf('%.3f', $ms[ $#ms * 0.99 ]) : undef,
-		server_cpu_s_per_1000 => $done ? sprintf('%.3f', $cpu / $done * 1000) : undef,
-		ratio_to_plain => $plain ? sprintf('%.2f', $tps / $plain) : undef,
-		retries => $retries);
-
-	if (%stages_before)
-	{
-		my %after = stages(@$servers);
-		my $commits = $after{local_commits} - $stages_before{local_commits};
-		print json(
-			system => $system, script => $script, clients => $n, commits => $commits,
-			map { (s/^time_(.*)_us$/stage_$1_us/r => sprintf('%.0f', ($after{$_} - $stages_before{$_}) / $commits)) }
-			  grep { /^time_/ } sort keys %after) if $commits > 0;
-	}
-	count_work($system, $script, $n, $servers, \@from) if $perf;
-	profile($work, $ENV{BENCH_PROFILE}, $counted, $servers, sub { put_load($script, $n, \@from, @_) },
-		system => $system, script => $script, clients => $n) if $perf && $ENV{BENCH_PROFILE};
-	unlink glob "$work/pgbench_log.*";
+	my ($run, $for) = @_;
+	my @pids = map { $_->{pid} } @{ $run->{pgbench} };
+	my $cpu = cpu_seconds(@{ $run->{servers} });
+	my $began = time();
+	kill 'CONT', @pids;
+	select undef, undef, undef, $for;
+	kill 'STOP', @pids;
+	push @{ $run->{turns} }, [ $began, time() ];
+	select undef, undef, undef, 0.01;	# for what is on its way
+	$run->{cpu} += cpu_seconds(@{ $run->{servers} }) - $cpu;
 	return;
 }
 
-sub measure_all
+# From pgbench's log: how many transactions have ended in the turns, and the milliseconds of those that also began there.
+sub read_turns
 {
-	my ($system, $servers, $targets) = @_;
-	for my $script (@scripts)
+	my ($run) = @_;
+	my ($done, @ms) = (0);
+	for my $file (glob "$run->{log}.*")
 	{
-		measure($system, $script, $_, $servers, $targets) for @clients;
+		my @turns = @{ $run->{turns} };
+		open my $f, '<', $file or die $!;
+		while (my $line = <$f>)
+		{
+			my (undef, undef, $us, undef, $second, $fraction) = split ' ', $line;
+			my $end = $second + $fraction / 1e6;
+			shift @turns while @turns && $turns[0][1] < $end;
+			next if !@turns || $end < $turns[0][0] || $us !~ /^\d+$/;
+			$done++;
+			push @ms, $us / 1000 if $end - $us / 1e6 >= $turns[0][0];
+		}
+		close $f;
+		unlink $file;
+	}
+	return ($done, sort { $a <=> $b } @ms);
+}
+
+sub ratio
+{
+	my ($run, $other, $what) = @_;
+	return $other && $other->{$what} ? sprintf('%.2f', $run->{$what} / $other->{$what}) : undef;
+}
+
+# Runs one script with n clients on the systems, in turns; prints the figures.
+sub measure
+{
+	my ($script, $n, @systems) = @_;
+	my @runs = map { +{ %$_, log => "$work/pgbench_log.$_->{name}", from => $n == 1 ? [ $_->{targets}[-1] ] : $_->{targets} } }
+	  grep { !$filter || "$_->{name} $script $n" =~ $filter } @systems;
+	my %run = map { $_->{name} => $_ } @runs;
+
+	for my $run (@runs)
+	{
+		$run->{pgbench} = [ load_begin($script, $n, $run->{from}, 86400, $run->{log}) ];
+		take_turn($run, 1);		# sessions connect, and fill their caches
+		@$run{ 'turns', 'cpu' } = ([], 0);
+		$run->{stages} = { $run->{name} =~ /^mgrepl/ ? stages(@{ $run->{servers} }) : () };
+	}
+	for (1 .. $seconds / $turn)
+	{
+		take_turn($_, $turn) for shuffle @runs;
+	}
+	for my $run (@runs)
+	{
+		kill $_, map { $_->{pid} } @{ $run->{pgbench} } for 'ALRM', 'CONT';	# its time is over
+		$run->{retries} = (load_end(@{ $run->{pgbench} }))[2];
+		my ($done, @ms) = read_turns($run);
+		die "$run->{name}: no transaction has ended ($script $n)\n" if !@ms;
+		$run->{tps} = $done / sum0(map { $_->[1] - $_->[0] } @{ $run->{turns} });
+		$run->{cpu} *= 1000 / $done;
+		@$run{ 'median', 'p99' } = @ms[ $#ms / 2, $#ms * 0.99 ];
+	}
+	for my $run (@runs)
+	{
+		my @names = (system => $run->{name}, script => $script, clients => $n);
+		my $before = $run->{stages};
+		my %after = %$before ? stages(@{ $run->{servers} }) : ();
+		my $commits = %after ? $after{local_commits} - $before->{local_commits} : 0;
+
+		print json(
+			@names,
+			tps       => sprintf('%.0f', $run->{tps}),
+			median_ms => sprintf('%.3f', $run->{median}),
+			p99_ms    => sprintf('%.3f', $run->{p99}),
+			server_cpu_s_per_1000 => sprintf('%.3f', $run->{cpu}),
+			ratio_to_plain    => ratio($run, $run{plain}, 'tps'),
+			ratio_to_standbys => ratio($run, $run{standbys}, 'tps'),
+			cpu_to_standbys   => ratio($run, $run{standbys}, 'cpu'),
+			retries => $run->{retries});
+		print json(
+			@names, commits => $commits,
+			map { (s/^time_(.*)_us$/stage_$1_us/r => sprintf('%.0f', ($after{$_} - $before->{$_}) / $commits)) }
+			  grep { /^time_/ } sort keys %after) if $commits > 0;
+		count_work($run->{name}, $script, $n, $run->{servers}, $run->{from}) if $perf;
+		profile($work, $ENV{BENCH_PROFILE}, $counted, $run->{servers}, sub { put_load($script, $n, $run->{from}, @_) }, @names)
+		  if $perf && $ENV{BENCH_PROFILE};
 	}
 	return;
 }
@@ -385,17 +444,16 @@ sub wanted
 	return !$filter || grep { my $s = $_; grep { "$system $s $_" =~ $filter } @clients } @scripts;
 }
 
-# ---- the five systems ----
+# ---- the systems: each returns its servers, first the one that has the clients ----
 
-if (wanted('plain'))
+sub make_plain
 {
 	my $s = new_server('plain');
 	fill($s);
-	measure_all('plain', [$s], [$s]);
-	stop($s);
+	return $s;
 }
 
-if (wanted('standbys'))
+sub make_standbys
 {
 	my $primary = new_server('primary');
 	fill($primary);
@@ -410,44 +468,53 @@ if (wanted('standbys'))
 	append("$primary->{dir}/postgresql.conf", "synchronous_standby_names = 'ANY 1 (s1, s2)'\nsynchronous_commit = remote_apply\n");
 	query($primary, 'SELECT pg_reload_conf()');
 	wait_for($primary, "SELECT count(*) FROM pg_stat_replication WHERE sync_state = 'quorum'", 2);
-	measure_all('standbys', [ $primary, @standbys ], [$primary]);
-	stop(@standbys, $primary);
+	return ($primary, @standbys);
 }
 
-if (grep { wanted($_) } 'mgrepl-one', 'mgrepl-spread', 'mgrepl-plain')
+sub make_cluster
 {
+	my ($name, $settings) = @_;
 	my @address = map { '127.0.0.1:' . free_port() } 1 .. 3;
 	my $node_conf = sub {
 		my ($i) = @_;
-		return "shared_preload_libraries = 'mgrepl'\nmgrepl.cluster_name = 'bench'\nmgrepl.node_name = 'node$i'\n"
-		  . "mgrepl.listen_address = '$address[$i - 1]'\nmgrepl.cluster_address = 'gcomm://$address[0]'\n" . ($ENV{BENCH_CONF} // '') . "\n";
+		return "shared_preload_libraries = 'mgrepl'\nmgrepl.cluster_name = '$name'\nmgrepl.node_name = 'node$i'\n"
+		  . "mgrepl.listen_address = '$address[$i - 1]'\nmgrepl.cluster_address = 'gcomm://$address[0]'\n"
+		  . "$settings\n" . ($ENV{BENCH_CONF} // '') . "\n";
 	};
-	my @nodes = new_server('node1', conf => $node_conf->(1));
+	my @nodes = new_server("$name-1", conf => $node_conf->(1));
 	fill($nodes[0]);
 	query($nodes[0], 'CREATE EXTENSION mgrepl');
 	wait_for($nodes[0], "SELECT count(*) FROM pg_stat_activity WHERE backend_type = 'mgrepl provider'", 1);
 	query($nodes[0], 'SELECT mgrepl.bootstrap()');
 	for my $i (2, 3)
 	{
-		my $s = new_server("node$i", from => $nodes[0], conf => $node_conf->($i));
+		my $s = new_server("$name-$i", from => $nodes[0], conf => $node_conf->($i));
 		wait_for($s, "SELECT value FROM mgrepl.status WHERE name = 'node_state'", 'SYNCED');
 		push @nodes, $s;
 	}
 	wait_for($_, "SELECT value FROM mgrepl.status WHERE name = 'cluster_size'", 3) for @nodes;
-	measure_all('mgrepl-one', \@nodes, [ $nodes[0] ]) if wanted('mgrepl-one');
-	measure_all('mgrepl-spread', \@nodes, \@nodes) if wanted('mgrepl-spread');
-	if (wanted('mgrepl-plain'))
-	{
-		for my $s (@nodes)
-		{
-			append("$s->{dir}/postgresql.conf", "mgrepl.transport = 'plain'\n");
-			run("$bin/pg_ctl", '-D', $s->{dir}, '-m', 'fast', '-w', '-t', 120, 'stop');
-			start($s);
-			wait_for($s, "SELECT value FROM mgrepl.status WHERE name = 'node_state'", 'SYNCED');
-		}
-		wait_for($_, "SELECT value FROM mgrepl.status WHERE name = 'cluster_size'", 3) for @nodes;
-		my $leader = query($nodes[0], "SELECT value FROM mgrepl.status WHERE name = 'leader'");
-		measure_all('mgrepl-plain', \@nodes, [ grep { $_->{name} eq $leader } @nodes ]);
-	}
-	stop(reverse @nodes);
+	wait_for($nodes[0], "SELECT value FROM mgrepl.status WHERE name = 'leader'", 'node1');
+	return @nodes;
 }
+
+my @systems = grep { wanted($_->{name}) } (
+	{ name => 'plain',         make => \&make_plain },
+	{ name => 'standbys',      make => \&make_standbys },
+	{ name => 'mgrepl-one',    make => \&make_cluster, settings => '' },
+	{ name => 'mgrepl-spread', make => \&make_cluster, settings => '', spread => 1 },
+	{ name => 'mgrepl-plain',  make => \&make_cluster, settings => "mgrepl.transport = 'plain'" });
+
+for my $system (@systems)
+{
+	my @servers = $system->{make}->(@$system{ 'name', 'settings' });
+	$system->{servers} = \@servers;
+	$system->{targets} = $system->{spread} ? \@servers : [ $servers[0] ];
+	query($_, 'CHECKPOINT') for @servers;
+	query($servers[0], 'UPDATE pgbench_accounts SET abalance = abalance + 1 WHERE aid % 30 = 0');
+}
+system 'sync';
+for my $script (@scripts)
+{
+	measure($script, $_, @systems) for @clients;
+}
+stop(reverse @{ $_->{servers} }) for @systems;
