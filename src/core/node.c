@@ -701,33 +701,6 @@ mg_node_get_state(const mg_node *node)
 }
 
 const char *
-mg_node_state_name(mg_node_state state)
-{
-	switch (state)
-	{
-		case MG_STATE_OPEN:
-			return "OPEN";
-		case MG_STATE_PRIMARY:
-			return "PRIMARY";
-		case MG_STATE_JOINER:
-			return "JOINER";
-		case MG_STATE_JOINED:
-			return "JOINED";
-		case MG_STATE_SYNCED:
-			return "SYNCED";
-		case MG_STATE_DONOR:
-			return "DONOR";
-		case MG_STATE_NON_PRIMARY:
-			return "NON_PRIMARY";
-		case MG_STATE_INCONSISTENT:
-			return "INCONSISTENT";
-		case MG_STATE_COUNT:
-			break;
-	}
-	return "?";
-}
-
-const char *
 mg_node_reason(const mg_node *node)
 {
 	return node->reason;

@@ -8,7 +8,7 @@
 
 #include "core/group/group.h"
 
-/* What the core saves: core/group/state.c. */
+/* What the core saves: core/group/save.c. */
 #define SAVED_SELF_AT		18
 #define SAVED_LIFE_AT		22
 #define SAVED_PROMISED_AT	26

@@ -53,28 +53,6 @@ typedef struct request
 	uint32_t	life;			/* ... and in which life */
 } request;
 
-static void
-put_reply_head(mg_node *node, int i, uint8_t kind, const char *whom)
-{
-	mg_buf_put_text(&node->peers[i].out, node->config.address);
-	mg_buf_put_u8(&node->peers[i].out, kind);
-	mg_buf_put_text(&node->peers[i].out, whom);
-}
-
-/* Whom to ask instead. */
-void
-mg_put_redirect(mg_node *node, int i)
-{
-	int			l = mg_peer_of_member(node, node->leader);
-	size_t		mark;
-
-	if (l < 0 || !mg_active(node))
-		return;					/* nobody leads: the asker tries again */
-	mark = mg_msg_peer(node, i, MG_MSG_JOIN_REPLY);
-	put_reply_head(node, i, 1, node->peers[l].address);
-	mg_msg_end(&node->peers[i].out, mark);
-}
-
 /* An epoch of which entries have been delivered is in every log, as far as that reaches back. */
 static bool
 never_was(const mg_node *node, uint64_t epoch)
@@ -266,7 +244,7 @@ admit(mg_node *node, int i, const request *q)
 	snprintf(p->sql_address, sizeof(p->sql_address), "%s", q->sql_address);
 
 	mark = mg_msg_peer(node, i, MG_MSG_JOIN_REPLY);
-	put_reply_head(node, i, 0, "");
+	mg_put_reply_head(node, i, 0, "");
 	mg_buf_put_u64(&p->out, start);
 	mg_buf_put_u64(&p->out, node->ordered);		/* verdicts up to here come from stamps */
 	mg_buf_put_u64(&p->out, node->lead_start);
@@ -298,7 +276,7 @@ ask_if_replaced(mg_node *node, const mg_view *view, const request *q, int i)
 	if (node->peers[k].replaced_probe == 0)
 		node->peers[k].replaced_probe = mg_new_probe(node);
 	mark = mg_msg_peer(node, i, MG_MSG_JOIN_REPLY);
-	put_reply_head(node, i, 2, "");
+	mg_put_reply_head(node, i, 2, "");
 	mg_buf_put_u64(&node->peers[i].out, incarnation);
 	mg_buf_put_u64(&node->peers[i].out, node->peers[k].replaced_probe);
 	mg_msg_end(&node->peers[i].out, mark);

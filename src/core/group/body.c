@@ -89,9 +89,9 @@ mg_body_is_settled(mg_node *node, const uint8_t *bytes)
 	return b == NULL || b->settled;
 }
 
-/* The log has all of it, or will not have it. */
-void
-mg_on_body(mg_node *node, uint64_t number, bool taken)
+/* The log has all of it, or will not have it.  Returns its payload; NULL: the body has ended. */
+const uint8_t *
+mg_body_settle(mg_node *node, uint64_t number, bool taken)
 {
 	for (uint32_t i = 0; i < node->n_bodies; i++)
 	{
@@ -105,9 +105,9 @@ mg_on_body(mg_node *node, uint64_t number, bool taken)
 			b->settled = true;
 		else
 			forget(node, b);
-		mg_draft_in_log(node, bytes);
-		return;
+		return bytes;
 	}
+	return NULL;
 }
 
 /* These bytes are about to be freed. */

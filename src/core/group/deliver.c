@@ -23,16 +23,6 @@
 #include "core/keytable.h"
 #include "core/writeset.h"
 
-void
-mg_inconsistent(mg_node *node, const char *why)
-{
-	mg_own_submissions_unknown(node);
-	node->leading = false;
-	node->leader = 0;
-	mg_node_shift(node, MG_STATE_INCONSISTENT, why);
-	mg_fx_answer(node, false, why, MG_REBUILD_HINT);
-}
-
 static void
 verdict_differs(mg_node *node, mg_seqno seqno)
 {
@@ -63,24 +53,6 @@ mg_mark_floor(mg_node *node)
 		node->mark_at = node->delivered;
 		node->mark_floor = mg_cert_floor(node->cert);
 	}
-}
-
-/* An entry joins the log: verdicts that this node cannot reach itself. */
-void
-mg_look_ahead(mg_node *node, const mg_entry_header *h, mg_seqno seqno)
-{
-	if (node->mark_at != 0 && node->mark_by == 0 && h->cert_upto >= node->mark_at)
-		node->mark_by = seqno;
-	if (h->cert_upto < node->stamped_upto)
-		return;
-	for (int i = 0; i < h->n_failed; i++)
-	{
-		mg_seqno	s = h->failed[i];
-
-		if (s > node->stamped_upto && s > node->delivered && s <= node->known_upto && s > node->base)
-			mg_queue_push(&node->stamped_failed, s);
-	}
-	node->stamped_upto = h->cert_upto;
 }
 
 /* An entry is delivered: the failures it names are those found here, no more and no fewer. */
@@ -135,56 +107,6 @@ reservation_note(mg_node *node, const mg_writeset *ws, mg_seqno seqno, bool pass
 		for (uint32_t i = node->n_reservations; i-- > 0;)
 			if (node->reservations[i].trx_id == ws->header.trx_id)
 				node->reservations[i] = node->reservations[--node->n_reservations];
-}
-
-void
-mg_own_submissions_unknown(mg_node *node)
-{
-	mg_origin  *own = node->self != 0 ? mg_origin_find(node, node->self) : NULL;
-
-	if (own != NULL && own->next_msgno != 0)
-		for (uint64_t n = own->next_msgno; n < node->next_msgno; n++)
-		{
-			mg_pending *p = &own->ring[n & MG_PENDING_MASK];
-
-			if (p->msgno == n && p->slot >= 0)
-			{
-				mg_fx_add(node, MG_FX_UNKNOWN)->slot = p->slot;
-				p->slot = -1;
-			}
-		}
-	while (node->n_uploads > 0)
-	{
-		/* It has not left this node. */
-		size_t		at = mg_fx_text(node, "this node left the primary component before the transaction was sent");
-		mg_effect  *fx = mg_fx_add(node, MG_FX_REFUSED);
-
-		fx->slot = node->uploads[0].slot;
-		fx->at = at;
-		mg_upload_end(node, &node->uploads[0]);
-	}
-	if (node->entries == NULL)
-		return;
-	for (mg_seqno s = node->delivered + 1; s <= node->ordered; s++)
-		if (mg_entry_at(node, s)->slot >= 0)
-		{
-			mg_fx_add(node, MG_FX_UNKNOWN)->slot = mg_entry_at(node, s)->slot;
-			mg_entry_at(node, s)->slot = -1;
-		}
-}
-
-/* This node is no member any more and knows it: the owner makes a new one, which joins. */
-void
-mg_give_up_membership(mg_node *node, const char *why)
-{
-	mg_own_submissions_unknown(node);
-	mg_node_shift(node, MG_STATE_NON_PRIMARY, why);
-	node->self = 0;
-	node->leading = false;
-	node->leader = 0;
-	mg_state_save(node);
-	mg_fx_add(node, MG_FX_EVICTED);
-	node->over = true;
 }
 
 static void

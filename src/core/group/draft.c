@@ -40,12 +40,6 @@
 static void put_seen(mg_node *node, int i);
 static void look_at_shown(mg_node *node, int i);
 
-bool
-mg_is_draft(const mg_node *node, size_t len)
-{
-	return len > node->config.draft_bytes;
-}
-
 /* ------------------------------------------------------------- at its origin */
 
 void
@@ -65,30 +59,6 @@ shown_now(const mg_node *node)
 		if (node->uploads[i].draft != 0 && (u == NULL || node->uploads[i].draft < u->draft))
 			u = &node->uploads[i];
 	return u;
-}
-
-static void
-put_void(mg_node *node, int i, uint64_t draft)
-{
-	mg_buf	   *out = &node->peers[i].out;
-	size_t		mark = mg_msg_peer(node, i, MG_MSG_DRAFT);
-
-	mg_buf_put_u64(out, draft);
-	mg_buf_put_u8(out, 0);
-	mg_buf_put_size(out, 0);
-	mg_buf_put_size(out, 0);
-	mg_msg_end(out, mark);
-}
-
-/* It is none any longer: it has become a message, or nothing. */
-void
-mg_draft_end(mg_node *node, const mg_upload *u)
-{
-	if (u->draft == 0 || u->a.bytes == NULL || node->fx == NULL)
-		return;
-	for (int i = 0; i < MG_PEERS_MAX; i++)
-		if (node->peers[i].kind == MG_PEER_MEMBER && node->peers[i].showing.msgno == u->draft)
-			put_void(node, i, u->draft);
 }
 
 void
@@ -149,23 +119,6 @@ look_on(mg_node *node, mg_looking *l, const mg_assembly *a, mg_member_id origin)
 	l->done = status != MG_OK || (l->opened && mg_cert_prepare(node->cert, l->run, &l->opening.ws, &node->work.keys));
 	node->more_to_deliver = node->more_to_deliver || !l->done;
 	return status;
-}
-
-static void
-look_end(mg_looking *l)
-{
-	mg_cert_forget(l->run);
-	memset(l, 0, sizeof(*l));
-}
-
-/* The index begins anew. */
-void
-mg_drafts_look_anew(mg_node *node)
-{
-	for (uint32_t i = 0; i < node->n_uploads; i++)
-		look_end(&node->uploads[i].looking);
-	for (int i = 0; i < MG_PEERS_MAX; i++)
-		look_end(&node->peers[i].shown.looking);
 }
 
 /* False: it is gone. */
@@ -316,7 +269,7 @@ mg_on_draft_ack(mg_node *node, int i, mg_reader *r)
 		return;					/* of an earlier life: whoever asks drops it when it hears of this one */
 	if (u == NULL || u->draft != draft)
 	{
-		put_void(node, i, draft);
+		mg_put_void(node, i, draft);
 		return;
 	}
 	if (s->msgno != draft || s->done >= draft || upto > s->len)
@@ -331,51 +284,6 @@ mg_on_draft_ack(mg_node *node, int i, mg_reader *r)
 }
 
 /* ----------------------------------------------------------------- elsewhere */
-
-/* It had a name, and will not be delivered as that draft: it comes again as a message, or not at all. */
-void
-mg_named_drop(mg_node *node, mg_member_id member, uint64_t draft)
-{
-	mg_effect  *fx;
-
-	if (draft == 0 || node->fx == NULL || !node->config.ahead)
-		return;
-	fx = mg_fx_add(node, MG_FX_AHEAD);
-	fx->member = member;
-	fx->seqno = draft;
-}
-
-static void
-tell_owner(mg_node *node, int i, const void *bytes, uint64_t offset, size_t len, uint64_t total)
-{
-	size_t		at = node->fx->bytes.len;
-	mg_effect  *fx;
-
-	if (!node->config.ahead)
-		return;
-	mg_buf_put(&node->fx->bytes, bytes, len);
-	fx = mg_fx_add(node, MG_FX_AHEAD);
-	fx->peer = i;
-	fx->member = node->peers[i].member;
-	fx->seqno = node->peers[i].shown.number;
-	fx->offset = offset;
-	fx->total = total;
-	fx->at = at;
-	fx->len = len;
-}
-
-/* The peer's draft is void, also one that has a name and no place yet: the peer is gone, or in another life. */
-void
-mg_shown_drop(mg_node *node, int i)
-{
-	mg_shown   *s = &node->peers[i].shown;
-
-	if (s->number != 0 && node->fx != NULL)
-		tell_owner(node, i, NULL, 0, 0, 0);
-	mg_assembly_free(node, &s->a);
-	look_end(&s->looking);
-	memset(s, 0, sizeof(*s));
-}
 
 /* How far it is. */
 static void
@@ -456,7 +364,7 @@ mg_on_draft(mg_node *node, int i, mg_reader *r)
 	if (before < s->a.len && mg_assembly_is_done(node, &s->a, from->member) && !node->config.ahead)
 		s->seen = true;
 	if (s->a.got > before)
-		tell_owner(node, i, s->a.bytes + before, before, s->a.got - before, total);
+		mg_shown_tell(node, i, s->a.bytes + before, before, s->a.got - before, total);
 	if (gap)
 		mg_put_pieces_ack(node, i, MG_MSG_DRAFT_ACK, number, s->a.got, DRAFT_GAP);
 	else
@@ -473,10 +381,15 @@ mg_on_ahead(mg_node *node, int i, uint64_t number)
 		put_seen(node, i);
 }
 
-/* The log has these bytes, or will not have them, which may be all that a draft has waited for. */
+/* The log has this body, or will not have it, which may be all that a draft has waited for. */
 void
-mg_draft_in_log(mg_node *node, const uint8_t *bytes)
+mg_on_body(mg_node *node, uint64_t number, bool taken)
 {
+	const uint8_t *bytes = mg_body_settle(node, number, taken);
+
+	if (bytes == NULL)
+		return;
+	MG_ASSERT(mg_body_is_settled(node, bytes));
 	for (int i = 0; i < MG_PEERS_MAX; i++)
 		if (node->peers[i].shown.a.bytes == bytes && mg_active(node))
 			put_seen(node, i);

@@ -109,6 +109,33 @@ mg_node_may_shift(mg_node_state from, mg_node_state to)
 	return (transitions[from] >> to & 1) != 0;
 }
 
+const char *
+mg_node_state_name(mg_node_state state)
+{
+	switch (state)
+	{
+		case MG_STATE_OPEN:
+			return "OPEN";
+		case MG_STATE_PRIMARY:
+			return "PRIMARY";
+		case MG_STATE_JOINER:
+			return "JOINER";
+		case MG_STATE_JOINED:
+			return "JOINED";
+		case MG_STATE_SYNCED:
+			return "SYNCED";
+		case MG_STATE_DONOR:
+			return "DONOR";
+		case MG_STATE_NON_PRIMARY:
+			return "NON_PRIMARY";
+		case MG_STATE_INCONSISTENT:
+			return "INCONSISTENT";
+		case MG_STATE_COUNT:
+			break;
+	}
+	return "?";
+}
+
 void
 mg_node_shift(mg_node *node, mg_node_state to, const char *why)
 {

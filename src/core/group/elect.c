@@ -572,21 +572,6 @@ mg_put_vote_reply(mg_node *node, int i, uint64_t epoch, uint8_t kind, bool grant
 }
 
 /*
- * Out of the view for good, as far as this node knows: an arbitrator has its view
- * before that is agreed, and the word of who is taken out may still be needed.
- * After a crash a node can know of a view as agreed whose place it has not reached
- * again.
- */
-bool
-mg_member_is_over(const mg_node *node, mg_member_id id)
-{
-	if (mg_is_arbitrator(node) && node->view.members_id > node->heard_delivered)
-		return false;
-	return node->view.n > 0 && id < node->view.next_member_id && mg_view_find(&node->latest, id) < 0 &&
-		(mg_view_find(&node->view, id) < 0 || !mg_is_joint(node)) && node->state != MG_STATE_OPEN;
-}
-
-/*
  * One that is out can have led since, before it knew.  Then arbitrators may stand
  * for what its log alone holds: it must lead once more, until that is agreed.
  */

@@ -1,16 +1,7 @@
 /*
  * core/group/group.h - what the parts of a node share: its state, and who does
  * what.  Internal to the core; the world sees core/node.h.
- *
- *	 effect.c	what goes out			peer.c	  whom it knows, frames to them
- *	 queue.c	entries on their way	quorum.c  who has agreed to what
- *	 elect.c	epochs and leaders		lead.c	  ordering, membership
- *	 follow.c	coming into step with one	admit.c	  who comes in
- *	 deliver.c	the one order, out		join.c	  in and out of the group
- *	 state.c	what is durable			receive.c what comes in
- *	 outcome.c	what could not be applied	check.c	  what always holds
- *	 chunk.c	what is large, in pieces	draft.c	  what is very large, before it is ordered
- *	 flow.c		the pace of the slowest member	body.c	  ... and in the log by then
+ * docs/architecture.md lists the parts, the lowest first.
  *
  * Three positions run over one sequence of entries,
  *		delivered <= appended (held) <= ordered,
@@ -362,7 +353,7 @@ struct mg_node
 	mg_seqno	position;		/* deliver only above this */
 	mg_seqno	base;			/* the queue began above this */
 
-	/* identity and promises: durable (state.c) */
+	/* identity and promises: durable (save.c) */
 	mg_member_id self;			/* 0: not a member */
 	uint32_t	life;
 	uint64_t	lives[MG_LIVES_MAX];	/* incarnation in this life, in the one before, ...; 0: not known */
@@ -550,6 +541,32 @@ mg_is_arbitrator(const mg_node *node)
 	return node->config.role == MG_ROLE_ARBITRATOR;
 }
 
+/* Is the newest change of members not known as agreed? */
+static inline bool
+mg_is_joint(const mg_node *node)
+{
+	return node->latest.members_id > node->delivered && node->latest.members_id > node->heard_delivered;
+}
+
+/* Up to which entry has the owner carried out what was decided? */
+static inline mg_seqno
+mg_settled(const mg_node *node)
+{
+	return node->unsettled != 0 ? node->unsettled - 1 : node->delivered;
+}
+
+static inline bool
+mg_is_large(const mg_node *node, size_t len)
+{
+	return len > node->config.chunk_bytes;
+}
+
+static inline bool
+mg_is_draft(const mg_node *node, size_t len)
+{
+	return len > node->config.draft_bytes;
+}
+
 /* ---- effect.c ---- */
 extern mg_effect *mg_fx_add(mg_node *node, mg_effect_type type);
 extern size_t mg_fx_text(mg_node *node, const char *text);
@@ -558,17 +575,46 @@ extern void mg_fx_answer(mg_node *node, bool ok, const char *text, const char *h
 extern void mg_node_shift(mg_node *node, mg_node_state to, const char *why);
 extern void mg_node_shift_synced(mg_node *node, const char *why);
 
-/* ---- state.c ---- */
+/* ---- save.c ---- */
+extern void mg_state_rehash(mg_node *node);
 extern void mg_state_save(mg_node *node);
 extern void mg_state_restore(mg_node *node, const void *bytes, size_t len);
+extern void mg_life_begins(mg_node *node, uint32_t life);
+extern bool mg_life_was_own(const mg_node *node, uint32_t life, uint64_t incarnation);
+extern mg_member_id mg_former_self(const mg_node *node);
+extern bool mg_still_counts(const mg_node *node);
+
+/* ---- state.c ---- */
 extern void mg_state_recover(mg_node *node, const mg_input *in);
 extern void mg_state_start(mg_node *node, bool intact);
 extern void mg_log_from_data(mg_node *node);
-extern bool mg_still_counts(const mg_node *node);
-extern void mg_life_begins(mg_node *node, uint32_t life);
-extern mg_member_id mg_former_self(const mg_node *node);
-extern bool mg_life_was_own(const mg_node *node, uint32_t life, uint64_t incarnation);
-extern void mg_state_rehash(mg_node *node);
+
+/* ---- payload.c ---- */
+extern uint8_t *mg_payload_alloc(mg_node *node, uint64_t len, bool must);
+extern void mg_payload_free(mg_node *node, uint8_t *bytes, uint64_t len);
+extern void mg_payloads_tidy(mg_node *node, bool all);
+extern uint8_t *mg_payload_copy(mg_node *node, const void *bytes, size_t len, bool must);
+extern bool mg_assembly_begin(mg_node *node, mg_assembly *a, uint64_t len) MG_MUST_USE;
+extern void mg_assembly_free(mg_node *node, mg_assembly *a);
+extern bool mg_assembly_take(mg_assembly *a, uint64_t offset, const uint8_t *bytes, uint32_t n);
+extern bool mg_assembly_is_done(mg_node *node, mg_assembly *a, mg_member_id from);
+
+/* ---- shown.c ---- */
+extern void mg_look_end(mg_looking *l);
+extern void mg_shown_tell(mg_node *node, int i, const void *bytes, uint64_t offset, size_t len, uint64_t total);
+extern void mg_drafts_look_anew(mg_node *node);
+extern void mg_named_drop(mg_node *node, mg_member_id member, uint64_t draft);
+extern void mg_shown_drop(mg_node *node, int i);
+
+/* ---- origin.c ---- */
+extern void mg_pending_renew(mg_node *node, mg_pending *p);
+extern mg_origin *mg_origin_find(mg_node *node, mg_member_id id);
+extern void mg_origin_clear(mg_node *node, mg_origin *o);
+extern mg_origin *mg_origin_get(mg_node *node, mg_member_id id);
+extern void mg_origin_expect(mg_node *node, mg_origin *o, uint64_t next_msgno);
+extern void mg_origin_in_life(mg_node *node, mg_origin *o, uint32_t life);
+extern void mg_origin_begins_life(mg_node *node, mg_origin *o, uint32_t life);
+extern void mg_pending_free(mg_node *node, mg_pending *p);
 
 /* ---- peer.c ---- */
 extern void mg_read_sql_address(mg_reader *r, char *to, size_t cap);
@@ -601,22 +647,25 @@ extern void mg_put_fetch(mg_node *node, int i);
 extern void mg_fetch_missing(mg_node *node);
 extern mg_seqno mg_min_seen(mg_node *node);
 
+/* ---- upload.c ---- */
+extern void mg_put_void(mg_node *node, int i, uint64_t draft);
+extern void mg_draft_end(mg_node *node, const mg_upload *u);
+extern mg_upload *mg_upload_find(mg_node *node, int32_t slot);
+extern mg_upload *mg_upload_begin(mg_node *node, const mg_input *in);
+extern void mg_upload_end(mg_node *node, mg_upload *u);
+extern bool mg_upload_take(mg_upload *u, const mg_input *in);
+extern bool mg_upload_is_right(const mg_upload *u);
+
+/* ---- out.c ---- */
+extern void mg_own_submissions_unknown(mg_node *node);
+extern void mg_inconsistent(mg_node *node, const char *why);
+extern void mg_give_up_membership(mg_node *node, const char *why);
+
 /* ---- queue.c ---- */
 extern void mg_queue_push(mg_seqno_queue *q, mg_seqno s);
 extern bool mg_queue_empty(const mg_seqno_queue *q);
 extern mg_seqno mg_queue_front(const mg_seqno_queue *q);
 extern uint32_t mg_queue_above(const mg_seqno_queue *q, mg_seqno s);
-extern uint8_t *mg_payload_alloc(mg_node *node, uint64_t len, bool must);
-extern void mg_payload_free(mg_node *node, uint8_t *bytes, uint64_t len);
-extern void mg_payloads_tidy(mg_node *node, bool all);
-extern uint8_t *mg_payload_copy(mg_node *node, const void *bytes, size_t len, bool must);
-extern mg_origin *mg_origin_find(mg_node *node, mg_member_id id);
-extern mg_origin *mg_origin_get(mg_node *node, mg_member_id id);
-extern void mg_pending_renew(mg_node *node, mg_pending *p);
-extern void mg_origin_clear(mg_node *node, mg_origin *o);
-extern void mg_origin_begins_life(mg_node *node, mg_origin *o, uint32_t life);
-extern void mg_origin_in_life(mg_node *node, mg_origin *o, uint32_t life);
-extern void mg_origin_expect(mg_node *node, mg_origin *o, uint64_t next_msgno);
 extern void mg_entry_add(mg_node *node, const mg_entry_header *h, uint8_t *payload, uint64_t len);
 extern void mg_entry_drop(mg_node *node, mg_seqno seqno);
 extern void mg_append_ready(mg_node *node);
@@ -628,19 +677,11 @@ extern void mg_own_stream_begin(mg_node *node);
 extern void mg_resend_own(mg_node *node, bool all);
 
 /* ---- chunk.c ---- */
-extern bool mg_is_large(const mg_node *node, size_t len);
-extern void mg_assembly_free(mg_node *node, mg_assembly *a);
-extern mg_upload *mg_upload_find(mg_node *node, int32_t slot);
-extern mg_upload *mg_upload_begin(mg_node *node, const mg_input *in);
-extern bool mg_upload_take(mg_upload *u, const mg_input *in);
-extern bool mg_upload_is_right(const mg_upload *u);
-extern void mg_upload_end(mg_node *node, mg_upload *u);
 extern void mg_large_add(mg_node *node, uint64_t msgno);
 extern bool mg_large_is_spread(const mg_node *node, uint64_t msgno);
 extern void mg_put_chunks(mg_node *node);
 extern void mg_on_chunk(mg_node *node, int i, mg_reader *r);
 extern void mg_on_chunk_ack(mg_node *node, int i, mg_reader *r);
-extern uint64_t mg_entry_part_at(const mg_node *node, mg_seqno seqno);
 extern void mg_put_entry_part(mg_node *node, const mg_input *in);
 extern mg_entry *mg_take_entry_part(mg_node *node, int i, mg_seqno seqno, const mg_entry_header *h, uint64_t total,
 									uint64_t offset, mg_reader *r);
@@ -649,36 +690,27 @@ extern void mg_put_pieces(mg_node *node, int i, mg_sending *s, mg_msg_type type,
 extern void mg_put_pieces_ack(mg_node *node, int i, mg_msg_type type, uint64_t number, uint64_t upto, uint8_t how);
 extern void mg_sending_begin(mg_node *node, mg_sending *s, uint64_t number, uint64_t len);
 extern void mg_sending_acked(mg_node *node, mg_peer *p, mg_sending *s, uint64_t upto, bool gap);
-extern bool mg_assembly_begin(mg_node *node, mg_assembly *a, uint64_t len) MG_MUST_USE;
-extern bool mg_assembly_take(mg_assembly *a, uint64_t offset, const uint8_t *bytes, uint32_t n);
-extern bool mg_assembly_is_done(mg_node *node, mg_assembly *a, mg_member_id from);
 extern mg_entry *mg_entry_that_waits(mg_node *node, const mg_origin *o, mg_member_id member, uint64_t msgno);
 
 /* ---- draft.c ---- */
-extern bool mg_is_draft(const mg_node *node, size_t len);
 extern void mg_draft_begin(mg_node *node, mg_upload *u);
-extern void mg_draft_end(mg_node *node, const mg_upload *u);
 extern void mg_put_named(mg_node *node, uint64_t msgno, uint8_t flags, uint64_t draft);
 extern void mg_show_drafts(mg_node *node);
-extern void mg_drafts_look_anew(mg_node *node);
-extern void mg_shown_drop(mg_node *node, int i);
-extern void mg_named_drop(mg_node *node, mg_member_id member, uint64_t draft);
 extern void mg_on_draft(mg_node *node, int i, mg_reader *r);
 extern void mg_on_draft_ack(mg_node *node, int i, mg_reader *r);
 extern void mg_on_named(mg_node *node, int i, mg_reader *r);
 extern void mg_on_ahead(mg_node *node, int i, uint64_t number);
-extern void mg_draft_in_log(mg_node *node, const uint8_t *bytes);
+extern void mg_on_body(mg_node *node, uint64_t number, bool taken);
 
 /* ---- body.c ---- */
 extern void mg_body_begin(mg_node *node, const mg_assembly *a);
 extern void mg_body_grow(mg_node *node, const mg_assembly *a);
 extern bool mg_body_is_settled(mg_node *node, const uint8_t *bytes);
-extern void mg_on_body(mg_node *node, uint64_t number, bool taken);
+extern const uint8_t *mg_body_settle(mg_node *node, uint64_t number, bool taken);
 extern void mg_body_end(mg_node *node, const uint8_t *bytes);
 extern uint32_t mg_body_use(mg_node *node, const uint8_t *bytes);
 
 /* ---- quorum.c ---- */
-extern bool mg_is_joint(const mg_node *node);
 extern bool mg_quorum_heard(const mg_node *node, const mg_view *without);
 extern bool mg_quorum_votes(const mg_node *node);
 extern bool mg_quorum_has(const mg_node *node, const mg_entry *e);
@@ -686,15 +718,11 @@ extern mg_seqno mg_agreed(const mg_node *node);
 extern bool mg_quorum_knows_self(const mg_node *node);
 
 /* ---- deliver.c ---- */
-extern void mg_inconsistent(mg_node *node, const char *why);
 extern void mg_mark_floor(mg_node *node);
-extern void mg_look_ahead(mg_node *node, const mg_entry_header *h, mg_seqno seqno);
-extern void mg_own_submissions_unknown(mg_node *node);
 extern void mg_deliver_ready(mg_node *node, uint32_t max);	/* UINT32_MAX: all, in one go */
 extern void mg_deliver_finish(mg_node *node);
 extern void mg_cert_tidy(mg_node *node);
 extern void mg_work_refill(mg_node *node);
-extern void mg_give_up_membership(mg_node *node, const char *why);
 
 /* ---- flow.c ---- */
 extern void mg_flow_note(mg_node *node, const mg_entry *e);
@@ -703,15 +731,16 @@ extern bool mg_flow_has_room(const mg_node *node, const mg_flow_limit *limit);
 extern void mg_flow_count(mg_node *node, bool held_back);
 extern void mg_flow_lag(const mg_node *node, mg_seqno committed, uint64_t *bytes, int64_t *us);
 
-/* ---- lead.c ---- */
+/* ---- order.c ---- */
 extern mg_seqno mg_cluster_floor(mg_node *node);
 extern void mg_order_pending(mg_node *node);
-extern void mg_order_view(mg_node *node, mg_view *view);
 extern void mg_order_outcome(mg_node *node, const mg_outcome *outcome);
+extern void mg_order_view(mg_node *node, mg_view *view);
+
+/* ---- lead.c ---- */
 extern void mg_lead_membership(mg_node *node);
 
 /* ---- outcome.c ---- */
-extern mg_seqno mg_settled(const mg_node *node);
 extern const mg_outcome *mg_outcome_of(const mg_node *node, mg_seqno seqno);
 extern void mg_lose(mg_node *node, const char *why);
 extern void mg_on_stuck(mg_node *node, mg_seqno seqno, uint8_t why);
@@ -723,6 +752,15 @@ extern void mg_is_out(mg_node *node);
 
 /* ---- check.c ---- */
 extern void mg_node_check(const mg_node *node);
+
+/* ---- former.c ---- */
+extern bool mg_member_is_over(const mg_node *node, mg_member_id id);
+extern void mg_put_reply_head(mg_node *node, int i, uint8_t kind, const char *whom);
+extern void mg_put_redirect(mg_node *node, int i);
+extern void mg_put_not_member(mg_node *node, int i, mg_member_id whom, mg_no_member why, uint64_t incarnation);
+extern void mg_doubt_ends(mg_node *node, const char *why);
+extern void mg_on_not_member(mg_node *node, const mg_frame_header *fh, mg_reader *r);
+extern bool mg_on_own_life(mg_node *node, const mg_frame_header *fh, int i, uint32_t life, uint64_t incarnation);
 
 /* ---- elect.c ---- */
 extern bool mg_may_lead(const mg_member *member);
@@ -742,7 +780,6 @@ extern void mg_put_lead(mg_node *node, int i);
 extern void mg_tell_arbitrators(mg_node *node, bool at_once);
 extern void mg_on_vote_request(mg_node *node, const mg_frame_header *fh, int i, mg_reader *r);
 extern void mg_on_vote_reply(mg_node *node, const mg_frame_header *fh, int i, mg_reader *r);
-extern bool mg_member_is_over(const mg_node *node, mg_member_id id);
 extern void mg_on_handover(mg_node *node, int i);
 extern void mg_no_leader(mg_node *node, const char *why);
 extern bool mg_epoch_is_absurd(const mg_node *node, uint64_t epoch);
@@ -752,11 +789,7 @@ extern void mg_put_vote_reply(mg_node *node, int i, uint64_t epoch, uint8_t kind
 /* ---- follow.c ---- */
 extern mg_seqno mg_common_point(const mg_node *node, const mg_epoch_start *table, uint32_t n);
 extern void mg_on_lead(mg_node *node, const mg_frame_header *fh, int i, mg_reader *r);
-extern void mg_put_not_member(mg_node *node, int i, mg_member_id whom, mg_no_member why, uint64_t incarnation);
 extern void mg_on_earlier_life(mg_node *node, const mg_frame_header *fh, mg_reader *r);
-extern void mg_on_not_member(mg_node *node, const mg_frame_header *fh, mg_reader *r);
-extern bool mg_on_own_life(mg_node *node, const mg_frame_header *fh, int i, uint32_t life, uint64_t incarnation);
-extern void mg_doubt_ends(mg_node *node, const char *why);
 
 /* ---- admit.c ---- */
 extern void mg_yield_tick(mg_node *node);
@@ -764,7 +797,6 @@ extern void mg_put_refuse(mg_node *node, int i, mg_refusal kind, const char *tex
 extern void mg_refuse_name(mg_node *node, int i, const mg_member *has_it);
 extern void mg_on_join_request(mg_node *node, const mg_frame_header *fh, mg_reader *r);
 extern bool mg_join_request_is_of(mg_reader r, const char *name, bool arbitrator);	/* one that cannot be read is */
-extern void mg_put_redirect(mg_node *node, int i);
 extern void mg_on_joiner_lives(mg_node *node, const mg_frame_header *fh, mg_reader *r);
 
 /* ---- join.c ---- */

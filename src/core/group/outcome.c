@@ -84,13 +84,6 @@ is_lost(const mg_node *node, mg_member_id id)
 	return false;
 }
 
-/* Up to which entry has the owner carried out what was decided? */
-mg_seqno
-mg_settled(const mg_node *node)
-{
-	return node->unsettled != 0 ? node->unsettled - 1 : node->delivered;
-}
-
 void
 mg_on_settled(mg_node *node, mg_seqno seqno)
 {

@@ -19,6 +19,16 @@ mg_read_sql_address(mg_reader *r, char *to, size_t cap)
 		to[0] = '\0';
 }
 
+/* What does not end where it should is no message, and counted. */
+bool
+mg_message_is_whole(mg_node *node, const mg_reader *r)
+{
+	if (mg_reader_done(r))
+		return true;
+	node->frames_damaged++;
+	return false;
+}
+
 int
 mg_peer_of_incarnation(const mg_node *node, uint64_t incarnation)
 {
@@ -555,10 +565,22 @@ mg_ack_committed(mg_node *node)
 	mg_ack_all(node, awaited);
 }
 
+/* How much of the log record of this entry is here already: the place from which to ask. */
+static uint64_t
+entry_part_at(const mg_node *node, mg_seqno seqno)
+{
+	const mg_entry *e;
+
+	if (seqno > node->ordered)
+		return 0;
+	e = mg_entry_at(node, seqno);
+	return e->payload != NULL && !e->have && e->got > 0 ? mg_entry_header_bytes(&e->h) + e->got : 0;
+}
+
 void
 mg_put_fetch(mg_node *node, int i)
 {
-	uint64_t	part_at = mg_entry_part_at(node, node->appended + 1);
+	uint64_t	part_at = entry_part_at(node, node->appended + 1);
 	size_t		mark = mg_msg_peer(node, i, part_at > 0 ? MG_MSG_FETCH_PART : MG_MSG_FETCH);
 
 	mg_buf_put_u64(&node->peers[i].out, node->appended + 1);

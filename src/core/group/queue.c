@@ -1,8 +1,8 @@
 /*
- * core/group/queue.c - entries between their ordering and their delivery, the
- * messages that wait for a place, and the end of the log.
+ * core/group/queue.c - entries between their ordering and their delivery, and the
+ * end of the log.
  *
- * How: entries sit in a ring by seqno, messages in a ring per origin by number.
+ * How: entries sit in a ring by seqno; messages wait for a place in origin.c.
  * What is ordered and complete is appended to the log at once; a tail that a
  * new leader does not have is cut off again, and this node's own messages in
  * it go back among those that wait: they get another place or none, never two.
@@ -56,147 +56,7 @@ mg_queue_above(const mg_seqno_queue *q, mg_seqno s)
 	return q->head + from;
 }
 
-/* NULL: it is long, and there is no room for it now; not with `must`. */
-uint8_t *
-mg_payload_alloc(mg_node *node, uint64_t len, bool must)
-{
-	uint8_t    *bytes = len > node->config.long_bytes ? mg_long.alloc(len, must) : mg_realloc(NULL, len);
-
-	MG_ASSERT(len <= MG_ENTRY_BYTES_MAX && (bytes != NULL || !must));
-	if (bytes != NULL)
-		node->payload_bytes += mg_in_memory(node, len);
-	return bytes;
-}
-
-void
-mg_payload_free(mg_node *node, uint8_t *bytes, uint64_t len)
-{
-	if (bytes == NULL)
-		return;
-	MG_ASSERT(node->payload_bytes >= mg_in_memory(node, len));
-	node->payload_bytes -= mg_in_memory(node, len);
-	mg_body_end(node, bytes);
-	if (len > (uint64_t) node->config.round_bytes * MG_FREED_PER_ROUND && node->n_dying < MG_DYING_MAX)
-	{
-		node->dying[node->n_dying].bytes = bytes;
-		node->dying[node->n_dying].is_long = len > node->config.long_bytes;
-		node->dying[node->n_dying++].len = len;
-	}
-	else if (len > node->config.long_bytes)
-		(void) mg_long.cut(bytes, len, 0);
-	else
-		mg_free(bytes);
-}
-
-/* What is large goes back to the system page by page, which takes its time: a part in each round. */
-void
-mg_payloads_tidy(mg_node *node, bool all)
-{
-	size_t		step = (size_t) node->config.round_bytes * MG_FREED_PER_ROUND;
-
-	while (node->n_dying > 0)
-	{
-		uint8_t   **bytes = &node->dying[node->n_dying - 1].bytes;
-		uint64_t   *len = &node->dying[node->n_dying - 1].len;
-		uint64_t	left = all || *len <= step ? 0 : *len - step;
-
-		if (node->dying[node->n_dying - 1].is_long)
-			*bytes = mg_long.cut(*bytes, *len, left);
-		else if (left > 0)
-			*bytes = mg_realloc(*bytes, left);
-		else
-			mg_free(*bytes);
-		*len = left;
-		if (left == 0)
-			node->n_dying--;
-		if (!all)
-			break;
-	}
-	node->more_to_deliver = node->more_to_deliver || node->n_dying > 0;
-}
-
-/* As above. */
-uint8_t *
-mg_payload_copy(mg_node *node, const void *bytes, size_t len, bool must)
-{
-	uint8_t    *copy = mg_payload_alloc(node, len, must);
-
-	if (copy != NULL)
-		memcpy(copy, bytes, len);
-	return copy;
-}
-
 /* -------------------------------------------------------------------- origins */
-
-/* Another message comes in its place, or other bytes of the same. */
-void
-mg_pending_renew(mg_node *node, mg_pending *p)
-{
-	mg_payload_free(node, p->bytes, p->len);
-	mg_cert_forget(p->run);
-	mg_named_drop(node, p->shown_by, p->draft);
-	p->bytes = NULL;
-	p->run = NULL;
-	p->len = p->got = p->crc = 0;
-	p->draft = 0;
-	p->checked = p->opened = false;
-}
-
-mg_origin *
-mg_origin_find(mg_node *node, mg_member_id id)
-{
-	for (int i = 0; i <= MG_MEMBERS_MAX; i++)
-		if (node->origins[i].id == id)
-			return &node->origins[i];
-	return NULL;
-}
-
-void
-mg_origin_clear(mg_node *node, mg_origin *o)
-{
-	if (o->ring != NULL)
-	{
-		for (int i = 0; i < MG_PENDING_MAX; i++)
-			mg_pending_renew(node, &o->ring[i]);
-		mg_free(o->ring);
-	}
-	memset(o, 0, sizeof(*o));
-}
-
-mg_origin *
-mg_origin_get(mg_node *node, mg_member_id id)
-{
-	mg_origin  *o = mg_origin_find(node, id);
-
-	if (o != NULL || id == 0)
-		return o;
-	o = mg_origin_find(node, 0);
-	if (o == NULL)
-	{
-		/* Every place is taken by somebody who left: forget those. */
-		for (int i = 0; i <= MG_MEMBERS_MAX; i++)
-			if (mg_view_find(&node->latest, node->origins[i].id) < 0 && node->origins[i].id != node->self)
-				mg_origin_clear(node, &node->origins[i]);
-		o = mg_origin_find(node, 0);
-		if (o == NULL)
-			return NULL;
-	}
-	o->id = id;
-	o->next_msgno = 0;
-	o->ring = mg_alloc(MG_PENDING_MAX * sizeof(mg_pending));
-	return o;
-}
-
-static void
-pending_free(mg_node *node, mg_pending *p)
-{
-	mg_seqno	missed_at = p->missed_at;
-
-	mg_pending_renew(node, p);
-	memset(p, 0, sizeof(*p));
-	p->slot = -1;
-	p->missed_at = missed_at;
-}
 
 /* The message has a place in the order now: everything up to it is past. */
 static void
@@ -211,7 +71,7 @@ origin_advance(mg_node *node, mg_origin *o, uint64_t msgno)
 		from = msgno < MG_PENDING_MAX ? 1 : msgno - MG_PENDING_MAX + 1;	/* nothing older can be there */
 	for (; from <= msgno; from++)
 		if (o->ring[from & MG_PENDING_MASK].msgno == from)
-			pending_free(node, &o->ring[from & MG_PENDING_MASK]);
+			mg_pending_free(node, &o->ring[from & MG_PENDING_MASK]);
 	o->next_msgno = msgno + 1;
 }
 
@@ -227,38 +87,6 @@ own_number_is_taken(mg_node *node, uint64_t msgno)
 	if (node->own_undelivered == node->next_msgno)
 		node->own_undelivered = msgno + 1;
 	node->next_msgno = msgno + 1;
-}
-
-/* The origin's own word: the next of its messages to be ordered is this one. */
-void
-mg_origin_expect(mg_node *node, mg_origin *o, uint64_t next_msgno)
-{
-	MG_ASSERT(o->ring != NULL && next_msgno != 0);
-	for (int i = 0; i < MG_PENDING_MAX; i++)
-		if (o->ring[i].msgno != 0 && o->ring[i].msgno < next_msgno)
-			pending_free(node, &o->ring[i]);
-	o->next_msgno = next_msgno;
-	o->open = true;
-}
-
-/*
- * It speaks in a later life than that of its last message here: which of this life's
- * is the next is not known.  (A leader asks: see on_ack.)
- */
-void
-mg_origin_in_life(mg_node *node, mg_origin *o, uint32_t life)
-{
-	if (!node->leading && o->next_msgno >> MG_LIFE_SHIFT < life)
-		o->next_msgno = 0;
-}
-
-/* What it has sent in earlier lives, and what has no place by now, gets none any more: it may be large. */
-void
-mg_origin_begins_life(mg_node *node, mg_origin *o, uint32_t life)
-{
-	for (int i = 0; i < MG_PENDING_MAX; i++)
-		if (o->ring[i].msgno != 0 && o->ring[i].msgno >> MG_LIFE_SHIFT < life)
-			pending_free(node, &o->ring[i]);
 }
 
 /* A new life: its messages are numbered apart from those of earlier ones. */
@@ -325,6 +153,24 @@ epoch_note(mg_node *node, uint64_t epoch, mg_seqno seqno)
 }
 
 /* ------------------------------------------------------------------- entries */
+
+/* An entry joins the log: verdicts that this node cannot reach itself. */
+static void
+look_ahead(mg_node *node, const mg_entry_header *h, mg_seqno seqno)
+{
+	if (node->mark_at != 0 && node->mark_by == 0 && h->cert_upto >= node->mark_at)
+		node->mark_by = seqno;
+	if (h->cert_upto < node->stamped_upto)
+		return;
+	for (int i = 0; i < h->n_failed; i++)
+	{
+		mg_seqno	s = h->failed[i];
+
+		if (s > node->stamped_upto && s > node->delivered && s <= node->known_upto && s > node->base)
+			mg_queue_push(&node->stamped_failed, s);
+	}
+	node->stamped_upto = h->cert_upto;
+}
 
 /* A view joins the own log: it counts for elections from here on, and its new member speaks and votes. */
 static void
@@ -449,7 +295,7 @@ mg_append_ready(mg_node *node)
 			node->doubt = 0;
 			mg_state_save(node);
 		}
-		mg_look_ahead(node, &e->h, e->seqno);
+		look_ahead(node, &e->h, e->seqno);
 
 		if ((e->h.flags & MG_ENTRY_MEMORY) != 0)
 			mg_ack_wanted(node, e->seqno);
@@ -563,7 +409,7 @@ mg_unorder(mg_node *node, mg_seqno to)
 		{
 			mg_pending *p = &own->ring[e->h.msgno & MG_PENDING_MASK];
 
-			pending_free(node, p);
+			mg_pending_free(node, p);
 			p->msgno = e->h.msgno;
 			p->bytes = e->payload;
 			p->len = p->got = e->len;

@@ -129,13 +129,6 @@ view_heard(const mg_node *node, const mg_view *view, const mg_view *next, bool w
 	return is_majority(&w);
 }
 
-/* Is the newest change of members not known as agreed? */
-bool
-mg_is_joint(const mg_node *node)
-{
-	return node->latest.members_id > node->delivered && node->latest.members_id > node->heard_delivered;
-}
-
 /*
  * Are those that this node hears a quorum?  With `next`: are those that work
  * with this leader one for going over to that view?

@@ -136,16 +136,6 @@ on_order(mg_node *node, const mg_frame_header *fh, mg_reader *r)
 	mg_append_ready(node);
 }
 
-/* What does not end where it should is no message, and counted. */
-bool
-mg_message_is_whole(mg_node *node, const mg_reader *r)
-{
-	if (mg_reader_done(r))
-		return true;
-	node->frames_damaged++;
-	return false;
-}
-
 /*
  * A peer says that it has delivered so far.  Beyond the own log only the leader's
  * word counts: another member may have delivered from memory what its leader's

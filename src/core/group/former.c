@@ -1,0 +1,178 @@
+/*
+ * core/group/former.c - a node tells another that it is no member any more, or hears
+ * that of itself.
+ *
+ * Only members with data are believed. The word of an arbitrator makes a node doubt,
+ * and it does not vote until a member with data knows it.
+ */
+#include "core/group/group.h"
+
+#include <stdio.h>
+
+#define OLD_COPY "others have seen this member in a later life: this node was started from an old copy of its disk"
+
+/*
+ * Out of the view for good, as far as this node knows: an arbitrator has its view
+ * before that is agreed, and the word of who is taken out may still be needed.
+ * After a crash a node can know of a view as agreed whose place it has not reached
+ * again.
+ */
+bool
+mg_member_is_over(const mg_node *node, mg_member_id id)
+{
+	if (mg_is_arbitrator(node) && node->view.members_id > node->heard_delivered)
+		return false;
+	return node->view.n > 0 && id < node->view.next_member_id && mg_view_find(&node->latest, id) < 0 &&
+		(mg_view_find(&node->view, id) < 0 || !mg_is_joint(node)) && node->state != MG_STATE_OPEN;
+}
+
+void
+mg_put_reply_head(mg_node *node, int i, uint8_t kind, const char *whom)
+{
+	MG_ASSERT(i >= 0 && i < MG_PEERS_MAX);
+	mg_buf_put_text(&node->peers[i].out, node->config.address);
+	mg_buf_put_u8(&node->peers[i].out, kind);
+	mg_buf_put_text(&node->peers[i].out, whom);
+}
+
+/* Whom to ask instead. */
+void
+mg_put_redirect(mg_node *node, int i)
+{
+	int			l = mg_peer_of_member(node, node->leader);
+	size_t		mark;
+
+	if (l < 0 || !mg_active(node))
+		return;					/* nobody leads: the asker tries again */
+	mark = mg_msg_peer(node, i, MG_MSG_JOIN_REPLY);
+	mg_put_reply_head(node, i, 1, node->peers[l].address);
+	mg_msg_end(&node->peers[i].out, mark);
+}
+
+void
+mg_put_not_member(mg_node *node, int i, mg_member_id whom, mg_no_member why, uint64_t incarnation)
+{
+	size_t		mark = mg_msg_peer(node, i, MG_MSG_NOT_MEMBER);
+	mg_buf	   *b = &node->peers[i].out;
+
+	mg_buf_put_u8(b, (uint8_t) why);
+	mg_buf_put_u64(b, node->view.id);
+	mg_buf_put_u32(b, whom);
+	mg_buf_put_u64(b, incarnation);
+	mg_msg_end(b, mark);
+	if (mg_is_arbitrator(node))
+		mg_put_redirect(node, i);	/* only members with data are believed */
+}
+
+static bool
+takes_its_end(const mg_node *node)
+{
+	return node->self != 0 && !node->leading &&
+		(mg_state_is_synced(node->state) || node->state == MG_STATE_NON_PRIMARY || node->state == MG_STATE_JOINED);
+}
+
+static void
+is_no_member(mg_node *node, const char *why, bool old_copy)
+{
+	if (old_copy)
+		memset(node->lives, 0, sizeof(node->lives));	/* it cannot speak for that member: mg_former_self */
+	if (node->leave_asked)
+	{
+		/* The view without this node was made, its word of it got lost. */
+		mg_own_submissions_unknown(node);
+		mg_is_out(node);
+	}
+	else
+		mg_give_up_membership(node, why);
+}
+
+void
+mg_doubt_ends(mg_node *node, const char *why)
+{
+	if (node->doubted_by == 0)
+		return;
+	node->doubted_by = 0;
+	mg_fx_log(node, "group: this node votes again: %s", why);
+	if (node->state == MG_STATE_NON_PRIMARY)
+		mg_node_shift(node, node->state, "started, in search of the other members");
+}
+
+/*
+ * An arbitrator says that this node is no member any more.  It may be the only one left who
+ * knows that this disk is an old copy, or its key is in wrong hands.  So its word takes
+ * nobody out: a node that has just started gives no vote and leads nobody until members with
+ * data have answered.  An arbitrator that had left before can know of nothing later.  A node
+ * that has been in the primary component since it started is no old copy, and quorums see to
+ * the rest.
+ */
+static void
+doubt(mg_node *node, const mg_frame_header *fh)
+{
+	int			i = mg_peer_of_member(node, fh->member);
+	char		why[MG_REASON_BYTES_MAX];
+
+	if (fh->member == 0 || !node->resumed || node->state != MG_STATE_NON_PRIMARY || node->doubted_by != 0 ||
+		mg_member_is_over(node, fh->member) || mg_quorum_knows_self(node))
+		return;
+	MG_ASSERT(!node->leading);
+	node->doubted_by = fh->member;
+	node->electing = MG_VOTE_NONE;
+	snprintf(why, sizeof(why), "%s%.64s%s says that this disk is an old copy, or that the others went on without it: waits for a member with data (if none will ever answer: mgrepl.bootstrap(force => true))",
+			 i >= 0 ? "arbitrator \"" : "an arbitrator", i >= 0 ? node->peers[i].name : "", i >= 0 ? "\"" : "");
+	mg_node_shift(node, node->state, why);
+}
+
+void
+mg_on_not_member(mg_node *node, const mg_frame_header *fh, mg_reader *r)
+{
+	uint8_t		why = mg_read_u8(r);
+	uint64_t	view_id = mg_read_u64(r);
+	mg_member_id whom = mg_read_u32(r);
+	uint64_t	incarnation = mg_read_u64(r);
+
+	if (!mg_message_is_whole(node, r) || whom != node->self || !takes_its_end(node))
+		return;
+	if (why == MG_NO_MEMBER_VIEW && view_id <= node->view.id && fh->epoch <= node->promised)
+		return;
+	if (why == MG_NO_MEMBER_EARLIER_LIFE && incarnation != node->config.incarnation)
+		return;					/* said to a process before this one */
+	if (fh->votes_only && MG_CANARY != 33)
+	{
+		doubt(node, fh);
+		return;
+	}
+	is_no_member(node, why == MG_NO_MEMBER_VIEW ? "the cluster went on without this node" :
+				 why == MG_NO_MEMBER_LOG ? "no member's log reaches back to what this node needs" : OLD_COPY,
+				 why == MG_NO_MEMBER_EARLIER_LIFE);
+}
+
+/*
+ * The newest view of peer i holds this member in that life.  False: that was no process of
+ * this disk, which has so lost what was promised and held since then.  The node is no
+ * member any more, if the peer has data.  That others hear an earlier life no longer
+ * (mg_on_earlier_life) is not enough: an old copy counts its lives up, too.
+ */
+bool
+mg_on_own_life(mg_node *node, const mg_frame_header *fh, int i, uint32_t life, uint64_t incarnation)
+{
+	bool		was_own = mg_life_was_own(node, life, incarnation);
+
+	if (!takes_its_end(node))
+		return true;
+	if (fh->votes_only && MG_CANARY != 33)
+	{
+		if (!was_own)
+			doubt(node, fh);
+		return was_own;
+	}
+	if (!was_own)
+	{
+		is_no_member(node, OLD_COPY, true);
+		return false;
+	}
+	if (i >= 0)
+		node->peers[i].knows_self = true;
+	if (mg_quorum_knows_self(node))
+		mg_doubt_ends(node, "members with data know it");
+	return true;
+}

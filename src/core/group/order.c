@@ -1,0 +1,189 @@
+/*
+ * core/group/order.c - the leader gives places in the order: to messages (flow.c says
+ * how many), views and outcomes.
+ *
+ * How: at the end of a round every waiting message gets the next seqno, round robin
+ * over the origins, and all orders of the round travel in one message.
+ */
+#include "core/group/group.h"
+
+/* Below it no last_seen can arrive any more. */
+mg_seqno
+mg_cluster_floor(mg_node *node)
+{
+	mg_seqno	low = mg_min_seen(node);
+
+#if MG_CANARY != 10
+	for (uint32_t m = 0; m < node->latest.n; m++)
+	{
+		int			i = mg_peer_of_member(node, node->latest.members[m].id);
+
+		if (node->latest.members[m].id == node->self || node->latest.members[m].role != MG_ROLE_DATA)
+			continue;
+		/* The reservations of an earlier life hold until the view names the later one. */
+		if (i < 0 || !node->peers[i].acked || (MG_CANARY != 25 && node->peers[i].life != node->latest.members[m].life))
+			low = 0;
+		else if (node->peers[i].min_seen < low)
+			low = node->peers[i].min_seen;
+	}
+#endif
+	if (low < mg_cert_floor(node->cert))
+		low = mg_cert_floor(node->cert);
+	if (low < node->tail_floor)
+		low = node->tail_floor;
+	if (low > node->last_floor)
+		node->last_floor = low;
+	return node->last_floor;
+}
+
+static void
+stamp(mg_node *node, mg_entry_header *h, mg_seqno floor)
+{
+	const mg_seqno_queue *q = &node->own_failed;
+
+	MG_ASSERT(node->leading);
+	h->epoch = node->epoch;
+	h->view_id = node->view.id;
+	h->floor = floor;
+	h->cert_upto = node->delivered > node->tail_cert_upto ? node->delivered : node->tail_cert_upto;
+	h->n_failed = 0;
+	/* Those below are named by an entry on its way. */
+	for (uint32_t i = mg_queue_above(q, node->tail_cert_upto); i != q->tail; i++)
+	{
+		mg_seqno	s = q->ring[i & (MG_FAILED_CAP - 1)];
+
+		if (h->n_failed == MG_ENTRY_FAILED_MAX)
+		{
+			h->cert_upto = s - 1;
+			break;
+		}
+		h->failed[h->n_failed++] = s;
+	}
+	MG_ASSERT(h->cert_upto >= node->tail_cert_upto);	/* verdicts are named once, in order */
+}
+
+static void
+put_order_record(mg_node *node, const mg_entry_header *h, const uint8_t *payload, uint32_t len)
+{
+	mg_entry_encode(&node->out_all, h);
+	mg_buf_put_u32(&node->out_all, h->type != MG_ENTRY_WRITESET ? len : 0);
+	if (h->type != MG_ENTRY_WRITESET)
+		mg_buf_put(&node->out_all, payload, len);
+}
+
+static bool
+may_speak(const mg_node *node, const mg_origin *o)
+{
+	int			m = o->id != 0 && o->ring != NULL && o->open ? mg_view_find(&node->latest, o->id) : -1;
+
+	return m >= 0 && o->next_msgno >> MG_LIFE_SHIFT == node->latest.members[m].life;
+}
+
+/* Gives the waiting messages their places, round robin over the origins. */
+void
+mg_order_pending(mg_node *node)
+{
+	bool		any = false;
+	size_t		mark = 0;
+	uint32_t	n = 0;
+	size_t		n_at = 0;
+	mg_seqno	floor = 0;
+	uint32_t	idle = 0;
+	bool		held_back = false;
+	mg_flow_limit limit = {0};
+
+	if (node->leading)
+		limit = mg_flow_judge(node);
+	while (limit.seqno != 0 && idle <= MG_MEMBERS_MAX && n < MG_ORDER_BATCH_MAX)
+	{
+		mg_origin  *o = &node->origins[node->order_turn++ % (MG_MEMBERS_MAX + 1)];
+		mg_pending *p;
+		mg_entry_header h;
+
+		if (!may_speak(node, o) || (p = &o->ring[o->next_msgno & MG_PENDING_MASK])->msgno != o->next_msgno ||
+			p->got < p->len ||
+			(o->id == node->self && mg_is_large(node, p->len) && !mg_large_is_spread(node, p->msgno)))
+		{
+			idle++;
+			continue;
+		}
+		if (!mg_flow_has_room(node, &limit))
+		{
+			held_back = true;
+			node->order_turn--;	/* it is the first in the next round */
+			break;
+		}
+		MG_ASSERT(p->bytes != NULL);
+		idle = 0;
+		if (!any)
+		{
+			any = true;
+			floor = mg_cluster_floor(node);
+			mark = mg_msg_all(node, MG_MSG_ORDER);
+			mg_buf_put_u64(&node->out_all, node->ordered + 1);
+			n_at = node->out_all.len;
+			mg_buf_put_u32(&node->out_all, 0);
+		}
+		memset(&h, 0, sizeof(h));
+		h.type = MG_ENTRY_WRITESET;
+		h.flags = p->flags;
+		h.origin = o->id;
+		h.msgno = p->msgno;
+		stamp(node, &h, floor);
+		put_order_record(node, &h, NULL, 0);
+		mg_entry_add(node, &h, NULL, 0);
+		n++;
+	}
+	mg_flow_count(node, held_back);
+	if (any)
+	{
+		mg_buf_set_u32(&node->out_all, n_at, n);
+		mg_msg_end(&node->out_all, mark);
+		mg_append_ready(node);
+	}
+}
+
+/* An entry of the leader's own: its content, which is in `scratch`, travels with its place. */
+static void
+order_own(mg_node *node, mg_entry_type type)
+{
+	mg_entry_header h;
+	uint8_t    *payload = mg_payload_copy(node, node->scratch.data, node->scratch.len, true);
+	uint32_t	len = (uint32_t) node->scratch.len;
+	size_t		mark;
+
+	memset(&h, 0, sizeof(h));
+	h.type = (uint8_t) type;
+	h.origin = node->self;
+	stamp(node, &h, mg_cluster_floor(node));
+	mark = mg_msg_all(node, MG_MSG_ORDER);
+	mg_buf_put_u64(&node->out_all, node->ordered + 1);
+	mg_buf_put_u32(&node->out_all, 1);
+	put_order_record(node, &h, payload, len);
+	mg_msg_end(&node->out_all, mark);
+	mg_entry_add(node, &h, payload, len);
+	mg_append_ready(node);
+}
+
+void
+mg_order_outcome(mg_node *node, const mg_outcome *outcome)
+{
+	mg_buf_reset(&node->scratch);
+	mg_outcome_encode(&node->scratch, outcome);
+	order_own(node, MG_ENTRY_OUTCOME);
+}
+
+/* With members_id 0 the view changes who counts. */
+void
+mg_order_view(mg_node *node, mg_view *view)
+{
+	MG_ASSERT(view->n > 0 && view->n <= MG_MEMBERS_MAX);
+	view->id = node->ordered + 1;
+	if (view->members_id == 0)
+		view->members_id = view->id;
+	view->epoch = node->epoch;
+	view->leader = node->self;
+	mg_buf_reset(&node->scratch);
+	mg_view_encode(&node->scratch, view);
+	order_own(node, MG_ENTRY_VIEW);
+}

@@ -1,0 +1,199 @@
+/*
+ * core/group/save.c - what a node must not forget: its identity, its promises,
+ * and the newest view.
+ *
+ * How: these are one small block of bytes that the owner keeps durable (MG_FX_SAVE).
+ * What was promised holds in the next life. state.c says what a node makes of it when
+ * it starts.
+ */
+#include "core/group/group.h"
+
+#define STATE_VERSION 1
+
+/* Frames between members carry the cluster's name and uuid, so that no other's are taken for theirs. */
+void
+mg_state_rehash(mg_node *node)
+{
+	uint64_t	h = node->name_hash;
+
+	if (!mg_uuid_is_zero(&node->uuid))
+		for (size_t i = 0; i < sizeof(node->uuid.bytes); i++)
+			h = mg_mix64(h ^ node->uuid.bytes[i]);
+	node->cluster_hash = h;
+}
+
+void
+mg_state_save(mg_node *node)
+{
+	mg_buf	   *b = &node->fx->bytes;
+	size_t		at = b->len;
+	mg_effect  *fx;
+
+	mg_buf_put_u16(b, STATE_VERSION);
+	mg_buf_put(b, node->uuid.bytes, sizeof(node->uuid.bytes));
+	mg_buf_put_u32(b, node->self);
+	mg_buf_put_u32(b, node->life);
+#if MG_CANARY == 6
+	mg_buf_put_u64(b, 0);
+	mg_buf_put_u32(b, 0);
+#else
+	mg_buf_put_u64(b, node->promised);
+	mg_buf_put_u32(b, node->voted);
+#endif
+	mg_buf_put_u64(b, node->arbitrated_epoch);
+	mg_buf_put_u64(b, node->arbitrated);
+	mg_buf_put_u64(b, node->known_upto);
+	mg_buf_put_u64(b, node->doubt);
+	mg_buf_put_u64(b, node->at_seqno);
+	mg_buf_put_u64(b, node->at_epoch);
+	mg_view_encode(b, &node->latest);
+	mg_view_encode(b, &node->old);
+	for (int i = 0; i < MG_LIVES_MAX; i++)
+		mg_buf_put_u64(b, node->lives[i]);
+	fx = mg_fx_add(node, MG_FX_SAVE);
+	fx->at = at;
+	fx->len = b->len - at;
+}
+
+bool
+mg_state_cluster(const void *bytes, size_t len, mg_uuid *uuid)
+{
+	mg_reader	r;
+
+	mg_reader_init(&r, bytes, len);
+	if (mg_read_u16(&r) != STATE_VERSION)
+		return false;
+	mg_read_copy(&r, uuid->bytes, sizeof(uuid->bytes));
+	return !r.bad;
+}
+
+void
+mg_state_restore(mg_node *node, const void *bytes, size_t len)
+{
+	mg_reader	r;
+	mg_uuid		uuid;
+	mg_member_id self,
+				voted;
+	uint32_t	life;
+	uint64_t	promised,
+				arbitrated_epoch;
+	mg_seqno	arbitrated,
+				known_upto;
+	uint64_t	doubt;
+	mg_seqno	at_seqno;
+	uint64_t	at_epoch;
+	mg_view		latest,
+				old;
+	uint64_t	lives[MG_LIVES_MAX] = {0};
+
+	if (node->state != MG_STATE_OPEN || node->self != 0)
+		return;
+	mg_reader_init(&r, bytes, len);
+	if (mg_read_u16(&r) != STATE_VERSION)
+	{
+		mg_fx_log(node, "group: the saved state is of another version: this node joins as a new member");
+		return;
+	}
+	mg_read_copy(&r, uuid.bytes, sizeof(uuid.bytes));
+	self = mg_read_u32(&r);
+	life = mg_read_u32(&r);
+	promised = mg_read_u64(&r);
+	voted = mg_read_u32(&r);
+	arbitrated_epoch = mg_read_u64(&r);
+	arbitrated = mg_read_u64(&r);
+	known_upto = mg_read_u64(&r);
+	doubt = mg_read_u64(&r);
+	at_seqno = mg_read_u64(&r);
+	at_epoch = mg_read_u64(&r);
+	if (r.bad || mg_view_decode(&r, &latest) != MG_OK || mg_view_decode(&r, &old) != MG_OK)
+		r.bad = true;
+	for (int i = 0; i < MG_LIVES_MAX && !r.bad && mg_reader_left(&r) > 0; i++)
+		lives[i] = mg_read_u64(&r);	/* an earlier version has saved none */
+	if (!mg_reader_done(&r) ||
+		(self != 0 && (latest.members_id > latest.id || old.members_id > old.id)) || promised >= UINT64_MAX / 2 ||
+		life >= UINT32_C(1) << (63 - MG_LIFE_SHIFT))
+	{
+		mg_fx_log(node, "group: the saved state cannot be read: this node joins as a new member");
+		return;
+	}
+	if (mg_is_arbitrator(node))
+	{
+		node->uuid = uuid;
+		mg_state_rehash(node);
+	}
+	if (!mg_uuid_equal(&uuid, &node->uuid))
+	{
+		mg_fx_log(node, "group: the saved state belongs to another cluster than the data: not used");
+		return;
+	}
+	node->promised = node->seen_epoch = promised;
+	node->voted = voted;
+	node->life = life;
+	memcpy(node->lives, lives, sizeof(lives));
+	node->arbitrated_epoch = arbitrated_epoch;
+	node->arbitrated = arbitrated;
+	node->saved_known_upto = known_upto;
+	node->doubt = doubt;
+	node->at_seqno = at_seqno;
+	node->at_epoch = at_epoch;
+	node->latest = latest;
+	node->old = old;
+	if (mg_view_find(&latest, self) >= 0 || mg_view_find(&old, self) >= 0)
+		node->self = self;
+}
+
+/* This process is a member's first, as far as anybody can know. */
+void
+mg_life_begins(mg_node *node, uint32_t life)
+{
+	MG_ASSERT(life != 0);
+	node->life = life;
+	memset(node->lives, 0, sizeof(node->lives));
+	node->lives[0] = node->config.incarnation;
+	node->doubted_by = 0;		/* that was about another member */
+	node->was = 0;
+}
+
+/*
+ * Was that process this member, as its own disk remembers it?  If not, the disk is
+ * an old copy, from before that life, and has lost what was promised since.
+ */
+bool
+mg_life_was_own(const mg_node *node, uint32_t life, uint64_t incarnation)
+{
+	uint32_t	ago = node->life - life;
+
+	if (life > node->life)
+		return false;
+	return ago >= MG_LIVES_MAX || node->lives[ago] == 0 || node->lives[ago] == incarnation;
+}
+
+/*
+ * Which member of the newest view has this disk spoken as last?  0: none, or the disk is a
+ * copy, and has forgotten its lives: that member may live on where the copy was taken.
+ */
+mg_member_id
+mg_former_self(const mg_node *node)
+{
+	const mg_view *views[] = {&node->latest, &node->old};
+
+	for (int v = 0; v < 2; v++)
+		for (uint32_t m = 0; m < views[v]->n; m++)
+		{
+			const mg_member *member = &views[v]->members[m];
+			uint32_t	ago = node->life - member->life;
+
+			if (member->life <= node->life && ago < MG_LIVES_MAX && member->incarnation != 0 &&
+				node->lives[ago] == member->incarnation)
+				return member->id;
+		}
+	return 0;
+}
+
+/* A view that takes this node out is in the log, but perhaps not agreed: until then its word is needed. */
+bool
+mg_still_counts(const mg_node *node)
+{
+	return mg_view_find(&node->latest, node->self) >= 0 ||
+		(mg_is_joint(node) && mg_view_find(&node->old, node->self) >= 0);
+}

@@ -1,0 +1,92 @@
+/*
+ * core/group/upload.c - a large submission, while the owner hands it over in pieces.
+ *
+ * It becomes a message, with a number, only when it is whole (chunk.c). A very large
+ * one is a draft in between (draft.c); the peers hear when that ends.
+ */
+#include "core/group/group.h"
+
+void
+mg_put_void(mg_node *node, int i, uint64_t draft)
+{
+	mg_buf	   *out = &node->peers[i].out;
+	size_t		mark = mg_msg_peer(node, i, MG_MSG_DRAFT);
+
+	mg_buf_put_u64(out, draft);
+	mg_buf_put_u8(out, 0);
+	mg_buf_put_size(out, 0);
+	mg_buf_put_size(out, 0);
+	mg_msg_end(out, mark);
+}
+
+/* It is none any longer: it has become a message, or nothing. */
+void
+mg_draft_end(mg_node *node, const mg_upload *u)
+{
+	if (u->draft == 0 || u->a.bytes == NULL || node->fx == NULL)
+		return;
+	for (int i = 0; i < MG_PEERS_MAX; i++)
+		if (node->peers[i].kind == MG_PEER_MEMBER && node->peers[i].showing.msgno == u->draft)
+			mg_put_void(node, i, u->draft);
+}
+
+mg_upload *
+mg_upload_find(mg_node *node, int32_t slot)
+{
+	for (uint32_t i = 0; i < node->n_uploads; i++)
+		if (node->uploads[i].slot == slot)
+			return &node->uploads[i];
+	return NULL;
+}
+
+/* NULL: there is no room for it. */
+mg_upload *
+mg_upload_begin(mg_node *node, const mg_input *in)
+{
+	mg_upload  *u;
+
+	if (node->n_uploads == node->cap_uploads)
+	{
+		node->cap_uploads = node->cap_uploads ? node->cap_uploads * 2 : 8;
+		node->uploads = mg_realloc(node->uploads, node->cap_uploads * sizeof(mg_upload));
+	}
+	MG_ASSERT(mg_upload_find(node, in->slot) == NULL && in->total > 0);
+	u = &node->uploads[node->n_uploads++];
+	memset(u, 0, sizeof(*u));
+	u->slot = in->slot;
+	u->flags = in->flags;
+	u->last_seen = in->last_seen;
+	if (!mg_assembly_begin(node, &u->a, in->total))
+	{
+		node->n_uploads--;
+		return NULL;
+	}
+	if (mg_is_draft(node, in->total))
+		mg_body_begin(node, &u->a);
+	return u;
+}
+
+/* Forgets it; its bytes, if they are still its own, with it. */
+void
+mg_upload_end(mg_node *node, mg_upload *u)
+{
+	MG_ASSERT(node->n_uploads > 0 && u >= node->uploads && u < node->uploads + node->n_uploads);
+	mg_draft_end(node, u);
+	mg_assembly_free(node, &u->a);
+	mg_cert_forget(u->looking.run);
+	*u = node->uploads[--node->n_uploads];
+}
+
+/* False: the pieces do not follow each other. */
+bool
+mg_upload_take(mg_upload *u, const mg_input *in)
+{
+	return in->total == u->a.len && in->offset == u->a.got && in->len <= u->a.len - u->a.got &&
+		mg_assembly_take(&u->a, in->offset, in->bytes, (uint32_t) in->len);
+}
+
+bool
+mg_upload_is_right(const mg_upload *u)
+{
+	return mg_writeset_crc_is(u->a.bytes, u->a.len, u->a.crc);
+}
