@@ -30,7 +30,6 @@
 #include "commands/extension.h"
 #include "miscadmin.h"
 #include "pgstat.h"
-#include "postmaster/postmaster.h"
 #include "storage/ipc.h"
 #include "utils/memutils.h"
 
@@ -74,11 +73,6 @@
 #define LEAVE_PATIENCE_US	20000000	/* while a majority answers: to go without its consent can cost the rest theirs */
 #define LEAVE_LINGER_US		300000
 
-Provider mgrepl_me;
-volatile sig_atomic_t mgrepl_provider_shutdown_asked = false;
-
-/* --------------------------------------------------------------- small parts */
-
 static void
 shutdown_handler(SIGNAL_ARGS)
 {
@@ -87,59 +81,6 @@ shutdown_handler(SIGNAL_ARGS)
 	mgrepl_provider_shutdown_asked = true;
 	SetLatch(MyLatch);
 	errno = save_errno;
-}
-
-void
-mgrepl_provider_step(const mg_input *in)
-{
-	mg_replica_step(&mgrepl_me.replica, in);
-}
-
-mg_input
-mgrepl_provider_input(mg_input_type type)
-{
-	return mg_replica_input(&mgrepl_me.replica, type);
-}
-
-/* "gcomm://a:1,b:2?option=value" -> "a:1,b:2" */
-void
-mgrepl_provider_addresses_of(const char *url, char *to, size_t cap)
-{
-	size_t		len;
-
-	if (strncmp(url, "gcomm://", 8) == 0)
-		url += 8;
-	len = strcspn(url, "?");
-	if (len >= cap)
-		len = cap - 1;
-	memcpy(to, url, len);
-	to[len] = '\0';
-}
-
-const char *
-mgrepl_provider_own_address(void)
-{
-	return mgrepl_node_address != NULL && mgrepl_node_address[0] != '\0' ?
-		mgrepl_node_address : mgrepl_listen_address;
-}
-
-/* Where clients, and joiners that want a copy, reach this server. */
-void
-mgrepl_provider_own_sql_address(char *to, size_t cap)
-{
-	if (mgrepl_sql_address[0] != '\0')
-		strlcpy(to, mgrepl_sql_address, cap);
-	else
-		snprintf(to, cap, "%.*s:%d", (int) (strrchr(mgrepl_provider_own_address(), ':') - mgrepl_provider_own_address()), mgrepl_provider_own_address(), PostPortNumber);
-}
-
-void
-mgrepl_provider_disk_is_broken(const char *what)
-{
-	ereport(FATAL,
-			(errcode_for_file_access(),
-			 errmsg("mgrepl: %s in \"%s\" failed: %m", what, mgrepl_gcache_dir),
-			 errhint("This node takes no writes until the disk is mended; the provider tries again every second.")));
 }
 
 /* ---------------------------------------------------------------- life, loop */
@@ -166,35 +107,6 @@ at_exit(int code, Datum arg)
 	mgrepl_me.asked = pg_atomic_read_u32(&s->command.stage) == 1;
 	if (mgrepl_me.asked)
 		mgrepl_provider_answer(false, "the provider process has ended", "See the server log.");
-}
-
-/*
- * An operator has to mend something.  The log says so now, and once a minute as long as it is the same; a
- * process that ended each second, to be started again, would fill it.
- */
-void
-mgrepl_provider_wait_for_remedy(const char *what, const char *reason, const char *hint)
-{
-	char		text[MG_REASON_BYTES_MAX];
-	static char told[MG_REASON_BYTES_MAX] = "";
-	static int64 told_at = 0;
-	int64		now = mg_clock_monotonic_us();
-
-	snprintf(text, sizeof(text), "%s%s", what, reason);
-	if (strcmp(told, text) != 0 || now - told_at >= TELL_AGAIN_US)
-	{
-		strlcpy(told, text, sizeof(told));
-		told_at = now;
-		ereport(LOG, (errmsg("mgrepl: %s", text), errhint("%s This node tries again every second.", hint)));
-	}
-	LWLockAcquire(mgrepl_shared->status_lock, LW_EXCLUSIVE);
-	strlcpy(mgrepl_shared->state_reason, text, sizeof(mgrepl_shared->state_reason));
-	LWLockRelease(mgrepl_shared->status_lock);
-	(void) WaitLatch(MyLatch, WL_LATCH_SET | WL_TIMEOUT | WL_EXIT_ON_PM_DEATH, 1000, MgWaitEvent(MAIN));
-	ResetLatch(MyLatch);
-	(void) mgrepl_worker_interrupts();
-	if (mgrepl_provider_shutdown_asked)
-		proc_exit(1);
 }
 
 static void
@@ -554,42 +466,6 @@ apply_has_failed(void)
 		mgrepl_provider_mark_as_different(mg_node_delivered(mgrepl_me.node) + 1, mg_node_reason(mgrepl_me.node));
 	else if (!mgrepl_me.differs_told && pg_atomic_read_u64(&mgrepl_shared->apply_failed) != 0)
 		mgrepl_provider_tell_difference();
-}
-
-/*
- * What is in the ring and not committed is given up: nobody will hear what
- * becomes of the seqno at which this node holds still, or the operator goes on
- * from what is committed.  It comes again from the log.  False while somebody
- * works on it still.
- */
-bool
-mgrepl_provider_give_up_ring(void)
-{
-	MgShared   *s = mgrepl_shared;
-
-	pg_atomic_write_u32(&s->apply_given_up, 1);
-	mgrepl_order_wake_appliers();
-	for (uint32 i = 0; i < s->n_slots; i++)
-		if (mgrepl_slot_state(mgrepl_slot(i)) == MG_TRX_PASSED)
-			mgrepl_wake(i);
-	mgrepl_ahead_void_all();
-	if (pg_atomic_read_u64(&s->apply_stuck) != 0 || !mgrepl_order_give_up())
-		return false;
-	for (uint32 i = mgrepl_me.first_pending; i < mgrepl_me.n_pending; i++)
-		if (mgrepl_me.pending[i].kind == MG_ORDER_LOCAL)
-			mgrepl_provider_slot_finish(mgrepl_me.pending[i].slot, MG_TRX_LOSE);	/* its session has not heard that it passed */
-	mgrepl_me.n_pending = mgrepl_me.first_pending = mgrepl_me.n_outcomes = 0;
-	pg_atomic_write_u32(&s->apply_given_up, 0);
-	mgrepl_order_wake_appliers();
-	return true;
-}
-
-/* A node that is out hears no more what becomes of the writeset at which it holds still.  False as above. */
-bool
-mgrepl_provider_holds_no_longer(void)
-{
-	return (pg_atomic_read_u64(&mgrepl_shared->apply_stuck) == 0 && pg_atomic_read_u32(&mgrepl_shared->apply_given_up) == 0) ||
-		mgrepl_provider_give_up_ring();
 }
 
 /*

@@ -6,7 +6,9 @@
 
 #include "replication/origin.h"
 #include "replication/slot.h"
+#include "storage/fd.h"
 
+#include "bgworkers/ahead.h"
 #include "host/clock.h"
 #include "host/statefile.h"
 #include "pg/compat.h"
@@ -17,6 +19,23 @@
 #include "bgworkers/provider_int.h"
 
 /* ------------------------------------------------------------------ commands */
+
+/*
+ * The core starts anew at what has been delivered here so far.  Everything that
+ * is in the ring must be committed before (the caller waits for that), because
+ * the log may be emptied next.
+ */
+void
+mgrepl_provider_node_renew(void)
+{
+	mgrepl_provider_carry_out_rest();			/* of the node that was */
+	while (mgrepl_me.n_jobs > 0)
+		mgrepl_provider_spool_end(mgrepl_me.n_jobs - 1);
+	mgrepl_provider_settle_sent_slots();
+	mgrepl_ahead_void_all();
+	mgrepl_me.position.seqno = mgrepl_order_committed();
+	mgrepl_provider_node_make();
+}
 
 /* Takes the origin's place in shared memory now, not in the middle of a commit. */
 void
@@ -292,15 +311,6 @@ hold_as_before(void)
 		return;
 	pg_atomic_write_u32(&mgrepl_shared->apply_given_up, 0);
 	mgrepl_order_wake_appliers();
-}
-
-/* leave(): the node does not come back by itself, neither now nor when its server starts. */
-void
-mgrepl_provider_stay_out(void)
-{
-	mgrepl_provider_forget_seeds();
-	mgrepl_provider_forget_wish();
-	mgrepl_me.rejoin_at = mgrepl_me.snapshot_pause = 0;
 }
 
 /* It is no member, or no longer. */

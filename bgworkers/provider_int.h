@@ -2,10 +2,12 @@
  * bgworkers/provider_int.h - what the files of the provider share:
  *
  *	 provider.c            the process: its life, its rounds
+ *	 provider_base.c       its state, the way into its core
  *	 provider_slots.c      what backends hand over, and what they are told
  *	 provider_node.c       the node that the process is: its files, its log, its status
  *	 provider_effects.c    what the core wants to have done
  *	 provider_commands.c   bootstrap(), join(), leave() and others
+ *	 provider_order.c      a snapshot is ordered
  *	 provider_snapshots.c  when this node's data has to be replaced
  *
  * Nobody else's business; bgworkers/workers.h is the contract.  No locks: it is one
@@ -159,7 +161,7 @@ typedef struct SpoolJob
 /* How far the data were that the log has gone along with. */
 #define REACHED_FILE "reached"
 
-/* ---- provider.c ---- */
+/* ---- provider_base.c ---- */
 extern void mgrepl_provider_step(const mg_input *in);
 extern mg_input mgrepl_provider_input(mg_input_type type);
 extern void mgrepl_provider_addresses_of(const char *url, char *to, size_t cap);
@@ -167,8 +169,6 @@ extern const char *mgrepl_provider_own_address(void);
 extern void mgrepl_provider_own_sql_address(char *to, size_t cap);
 extern void mgrepl_provider_disk_is_broken(const char *what);
 extern void mgrepl_provider_wait_for_remedy(const char *what, const char *reason, const char *hint);
-extern bool mgrepl_provider_give_up_ring(void);
-extern bool mgrepl_provider_holds_no_longer(void);
 
 /* ---- provider_slots.c ---- */
 extern void mgrepl_provider_slot_finish(uint32 slot_no, mg_trx_event event);
@@ -178,6 +178,8 @@ extern void mgrepl_provider_spool_forget(uint32 slot_no);
 extern void mgrepl_provider_spool_advance(void);
 extern void mgrepl_provider_send_releases(void);
 extern void mgrepl_provider_take_submissions(void);
+extern bool mgrepl_provider_give_up_ring(void);
+extern bool mgrepl_provider_holds_no_longer(void);
 
 /* ---- provider_node.c ---- */
 extern void mgrepl_provider_show_state(MgNodeState state, const char *reason);
@@ -200,13 +202,17 @@ extern void mgrepl_provider_forget_seeds(void);
 extern void mgrepl_provider_remember_wish(bool by_force);
 extern bool mgrepl_provider_has_wish(void);
 extern void mgrepl_provider_forget_wish(void);
+extern void mgrepl_provider_stay_out(void);
 extern bool mgrepl_provider_lists_address(const char *list, const char *addresses);	/* both host:port,... */
 extern void mgrepl_provider_add_setting_to_seeds(void);
 extern void mgrepl_provider_read_seeds(void);
 extern void mgrepl_provider_search_members(void);
 extern void mgrepl_provider_settle_sent_slots(void);
-extern void mgrepl_provider_node_renew(void);
 extern bool mgrepl_provider_ring_is_drained(void);
+
+/* ---- provider_order.c ---- */
+extern void mgrepl_provider_order_snapshot(bool nothing_lost, const char *why, const char *hint);
+extern void mgrepl_provider_rejoin_later(void);
 
 /* ---- provider_effects.c ---- */
 extern void mgrepl_provider_publish_reached(void);
@@ -222,15 +228,14 @@ extern void mgrepl_provider_carry_out_rest(void);
 
 /* ---- provider_commands.c ---- */
 extern void mgrepl_provider_claim_origin(void);
+extern void mgrepl_provider_node_renew(void);
 extern void mgrepl_provider_join(const char *addresses);
 extern void mgrepl_provider_rebuild(const char *addresses);
 extern void mgrepl_provider_read_freeze(void);
-extern void mgrepl_provider_stay_out(void);
 extern void mgrepl_provider_take_command(void);
 extern bool mgrepl_provider_is_out(void);
 
 /* ---- provider_snapshots.c ---- */
-extern void mgrepl_provider_order_snapshot(bool nothing_lost, const char *why, const char *hint);
 extern void mgrepl_provider_watch_snapshot(void);
 
 /* The log, and what lies beside it, is of other data than this server has now. */

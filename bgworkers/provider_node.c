@@ -11,7 +11,6 @@
 #include "storage/ipc.h"
 #include "utils/memutils.h"
 
-#include "bgworkers/ahead.h"
 #include "bgworkers/notifier.h"
 #include "host/clock.h"
 #include "host/home.h"
@@ -620,6 +619,15 @@ mgrepl_provider_forget_wish(void)
 		fsync_fname(mgrepl_gcache_dir, true);	/* who was told that this node stays out does not find it there after a crash */
 }
 
+/* leave(): the node does not come back by itself, neither now nor when its server starts. */
+void
+mgrepl_provider_stay_out(void)
+{
+	mgrepl_provider_forget_seeds();
+	mgrepl_provider_forget_wish();
+	mgrepl_me.rejoin_at = mgrepl_me.snapshot_pause = 0;
+}
+
 bool
 mgrepl_provider_lists_address(const char *list, const char *addresses)
 {
@@ -688,23 +696,6 @@ mgrepl_provider_settle_sent_slots(void)
 			(void) mgrepl_slot_shift(slot, MG_TRX_LOSE);
 	}
 	mgrepl_reservations_lose();
-}
-
-/*
- * The core starts anew at what has been delivered here so far.  Everything that
- * is in the ring must be committed before (the caller waits for that), because
- * the log may be emptied next.
- */
-void
-mgrepl_provider_node_renew(void)
-{
-	mgrepl_provider_carry_out_rest();			/* of the node that was */
-	while (mgrepl_me.n_jobs > 0)
-		mgrepl_provider_spool_end(mgrepl_me.n_jobs - 1);
-	mgrepl_provider_settle_sent_slots();
-	mgrepl_ahead_void_all();
-	mgrepl_me.position.seqno = mgrepl_order_committed();
-	mgrepl_provider_node_make();
 }
 
 bool

@@ -6,8 +6,11 @@
  */
 #include "postgres.h"
 
+#include <unistd.h>
+
 #include "utils/memutils.h"
 
+#include "bgworkers/ahead.h"
 #include "host/removal.h"
 #include "pg/counters.h"
 #include "pg/order.h"
@@ -321,4 +324,40 @@ mgrepl_provider_take_submissions(void)
 		mgrepl_provider_step(&in);
 		mgrepl_seen_forget(slot_no);	/* now the core holds it */
 	}
+}
+
+/*
+ * What is in the ring and not committed is given up: nobody will hear what
+ * becomes of the seqno at which this node holds still, or the operator goes on
+ * from what is committed.  It comes again from the log.  False while somebody
+ * works on it still.
+ */
+bool
+mgrepl_provider_give_up_ring(void)
+{
+	MgShared   *s = mgrepl_shared;
+
+	pg_atomic_write_u32(&s->apply_given_up, 1);
+	mgrepl_order_wake_appliers();
+	for (uint32 i = 0; i < s->n_slots; i++)
+		if (mgrepl_slot_state(mgrepl_slot(i)) == MG_TRX_PASSED)
+			mgrepl_wake(i);
+	mgrepl_ahead_void_all();
+	if (pg_atomic_read_u64(&s->apply_stuck) != 0 || !mgrepl_order_give_up())
+		return false;
+	for (uint32 i = mgrepl_me.first_pending; i < mgrepl_me.n_pending; i++)
+		if (mgrepl_me.pending[i].kind == MG_ORDER_LOCAL)
+			mgrepl_provider_slot_finish(mgrepl_me.pending[i].slot, MG_TRX_LOSE);	/* its session has not heard that it passed */
+	mgrepl_me.n_pending = mgrepl_me.first_pending = mgrepl_me.n_outcomes = 0;
+	pg_atomic_write_u32(&s->apply_given_up, 0);
+	mgrepl_order_wake_appliers();
+	return true;
+}
+
+/* A node that is out hears no more what becomes of the writeset at which it holds still.  False as above. */
+bool
+mgrepl_provider_holds_no_longer(void)
+{
+	return (pg_atomic_read_u64(&mgrepl_shared->apply_stuck) == 0 && pg_atomic_read_u32(&mgrepl_shared->apply_given_up) == 0) ||
+		mgrepl_provider_give_up_ring();
 }

@@ -15,97 +15,10 @@
 #include "pg/sst.h"
 #include "bgworkers/provider_int.h"
 
-#define SNAPSHOT_PAUSE_US		5000000		/* after a failed transfer that nobody waits for; doubled each time */
-#define SNAPSHOT_PAUSE_MAX_US	300000000
 #define JOINER_START_US		30000000
 static void snapshot_begins(void);
 
 /* ------------------------------------------------------- snapshots of others */
-
-/* The members that the refuser knows, as far as they can give data. */
-static void
-fill_order(bool nothing_lost)
-{
-	const mg_view *offer = mg_node_offer(mgrepl_me.node);
-	MgTransfer *t = &mgrepl_shared->transfer;
-
-	t->n_donors = 0;
-	t->seeds[0] = '\0';
-	for (uint32 i = 0; i < offer->n; i++)
-	{
-		const mg_member *m = &offer->members[i];
-
-		if (strcmp(m->name, mgrepl_node_name) == 0)
-			continue;
-		if (strlen(t->seeds) + strlen(m->address) + 2 < sizeof(t->seeds))
-		{
-			if (t->seeds[0] != '\0')
-				strlcat(t->seeds, ",", sizeof(t->seeds));
-			strlcat(t->seeds, m->address, sizeof(t->seeds));
-		}
-		if (m->role == MG_ROLE_DATA && m->sql_address[0] != '\0')
-		{
-			MgDonor    *d = &t->donors[t->n_donors++];
-
-			strlcpy(d->name, m->name, sizeof(d->name));
-			strlcpy(d->address, m->address, sizeof(d->address));
-			strlcpy(d->sql_address, m->sql_address, sizeof(d->sql_address));
-			d->segment = m->segment;
-		}
-	}
-	t->automatic = !mgrepl_me.asked || mgrepl_me.rejoin_at != 0;
-
-	/* What the cluster lost in a forced bootstrap may be nowhere else: nobody has said to throw it away. */
-	t->keep_old = !mgrepl_me.asked && !nothing_lost;
-}
-
-/* Nothing will be otherwise soon: ever longer pauses. */
-static void
-rejoin_later(void)
-{
-	mgrepl_me.snapshot_pause = mgrepl_me.snapshot_pause == 0 ? SNAPSHOT_PAUSE_US : Min(mgrepl_me.snapshot_pause * 2, SNAPSHOT_PAUSE_MAX_US);
-	mgrepl_me.rejoin_at = mgrepl_me.now + mgrepl_me.snapshot_pause;
-}
-
-/*
- * A member has said why this node cannot join with what it has.  Nobody who
- * waits for an answer gets one before the copy begins, or cannot.
- */
-void
-mgrepl_provider_order_snapshot(bool nothing_lost, const char *why, const char *hint)
-{
-	MgTransfer *t = &mgrepl_shared->transfer;
-
-	if (mgrepl_me.ordered_at != 0)
-		return;
-	if (strcmp(mgrepl_sst_method, MGREPL_SST_METHOD_NONE) == 0)
-	{
-		mgrepl_provider_answer(false, why, hint);
-		if (mgrepl_me.rejoin_at != 0)
-			rejoin_later();
-		return;
-	}
-	fill_order(nothing_lost);
-	if (t->n_donors == 0)
-	{
-		mgrepl_provider_answer(false, why, "No member tells where its server can be reached (mgrepl.sql_address): start this node from a base backup.");
-		if (mgrepl_me.rejoin_at != 0)
-			rejoin_later();
-		return;
-	}
-	ereport(LOG,
-			(errmsg("mgrepl: snapshot: needed, %s: members=%u automatic=%s", why, t->n_donors, t->automatic ? "yes" : "no")));
-	strlcpy(t->why, why, sizeof(t->why));
-	strlcpy(mgrepl_me.seeds, t->seeds, sizeof(mgrepl_me.seeds));	/* a member has just said so */
-	if (mgrepl_me.asked)
-		mgrepl_provider_remember_wish(mgrepl_me.by_force);
-	mgrepl_me.rejoin_at = 0;
-	mgrepl_me.ordered_at = mgrepl_me.now;
-	mgrepl_transfer_order();
-	if (!mgrepl_joiner_start(false))
-		mgrepl_transfer_fail("there is no room for the process that takes the snapshot",
-							 "Raise max_worker_processes and restart the server.");
-}
 
 /* It has failed, and the data is as it was. */
 static void
@@ -121,7 +34,7 @@ snapshot_failed(void)
 	mgrepl_me.ordered_at = 0;
 	mgrepl_provider_node_renew();
 	if (again)
-		rejoin_later();
+		mgrepl_provider_rejoin_later();
 	else
 		mgrepl_provider_forget_wish();
 }

@@ -15,10 +15,10 @@
  */
 extern int	cli_be_admitted(const cli_target *target, const char *token_file, const char *key_file, mg_admission *out);
 
-/* The value of --expires; 0: it is none from 1 to `max`, and this has said so (keygen.c). */
+/* The value of --expires; 0: it is none from 1 to `max`, and this has said so. */
 extern long cli_minutes(const char *text, long max);
 
-/* The secret key in that file, which is made if it is not there, and its public half; an exit code (keygen.c). */
+/* The secret key in that file, which is made if it is not there, and its public half; an exit code. */
 extern int	cli_secret_of(const char *path, uint8_t secret[MG_KEY_BYTES], uint8_t key[MG_KEY_BYTES]);
 
 #endif							/* MG_CLI_INVITE_H */

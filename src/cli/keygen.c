@@ -16,47 +16,6 @@
 #define EXPIRES_MAX_MINUTES	(366 * 24 * 60)
 #define MINUTE_US			INT64_C(60000000)
 
-long
-cli_minutes(const char *text, long max)
-{
-	char	   *end;
-	long		minutes = strtol(text, &end, 10);
-
-	if (end != text && *end == '\0' && minutes >= 1 && minutes <= max)
-		return minutes;
-	cli_error("--expires: a number of minutes, from 1 to %ld", max);
-	return 0;
-}
-
-int
-cli_secret_of(const char *path, uint8_t secret[MG_KEY_BYTES], uint8_t key[MG_KEY_BYTES])
-{
-	mg_credentials credentials = {.n = 0};
-	char		reason[MG_REASON_BYTES_MAX];
-
-	if (mg_credentials_make_secret(credentials.secret, path) != MG_OK)
-	{
-		if (errno != EEXIST)
-		{
-			cli_error("\"%s\" cannot be written: %s", path, strerror(errno));
-			return CLI_FAILED;
-		}
-
-		/* A key that is there is kept. */
-		if (mg_credentials_read_secret(&credentials, path, reason) != MG_OK)
-		{
-			cli_error("%s", reason);
-			return CLI_REFUSED;
-		}
-	}
-	memcpy(secret, credentials.secret, MG_KEY_BYTES);
-	if (mg_curve_public_key(secret, key))
-		return CLI_DONE;
-	cli_error("this machine's libzmq knows no CURVE");
-	cli_hint("Install one that was built with libsodium, as Debian's is.");
-	return CLI_FAILED;
-}
-
 /* The line of mgrepl.peers_file, and nothing else: it can go there with >>. */
 static int
 print_line(const uint8_t key[MG_KEY_BYTES], const char *name, bool arbitrator, long expires_minutes)

@@ -466,3 +466,11 @@ mg_log_dropped(const mg_log *log)
 {
 	return log->dropped;
 }
+
+mg_status
+mg_log_read_part(mg_log *log, mg_seqno seqno, const mg_log_place *place, uint64_t offset, void *to, uint32_t len)
+{
+	if (mg_log_write(log) != MG_OK)
+		return MG_E_IO;
+	return mg_segment_read_part(&log->reader, place, seqno, offset, to, len);
+}

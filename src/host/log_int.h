@@ -1,7 +1,8 @@
 /*
  * host/log_int.h - what the files of the writeset log share:
  *
- *	 log.c          opening and closing, the index, reading
+ *	 log.c          files, the index, reading
+ *	 log_open.c     opening and closing
  *	 log_flush.c    the thread that flushes, removes files and prepares new ones
  *	 log_append.c   records, whole and in pieces; segments; room
  *	 log_body.c     ends of large records, before these have a place
