@@ -66,6 +66,7 @@
 #include "pg/names.h"
 #include "pg/notify.h"
 #include "pg/order.h"
+#include "pg/ready.h"
 #include "pg/session.h"
 #include "pg/shmem.h"
 #include "pg/table_counts.h"

@@ -171,7 +171,7 @@ own_conninfo(void)
 	first += strspn(first, " \"");
 	first[strcspn(first, ",\"")] = '\0';
 	return mg_conninfo((const char *const[]) {"host", first[0] != '\0' ? first : "localhost", "port", psprintf("%d", PostPortNumber),
-						"user", mgrepl_dump_here()->superuser, "dbname", mgrepl_database, "application_name", "mgrepl sst", NULL});
+						"user", mgrepl_dump_here.superuser, "dbname", mgrepl_database, "application_name", "mgrepl sst", NULL});
 }
 
 /* docs/snapshots.md describes what such a program is given and what it has to do. */

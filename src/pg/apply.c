@@ -39,7 +39,6 @@
 #include "miscadmin.h"
 #include "storage/lmgr.h"
 #include "utils/datum.h"
-#include "utils/guc.h"
 #include "utils/memutils.h"
 #include "utils/rel.h"
 #include "utils/snapmgr.h"
@@ -59,17 +58,6 @@
 #include "pg/prepared.h"
 #include "pg/open_writeset.h"
 #include "pg/sequence.h"
-
-MgApplyTransaction mgrepl_trx;
-
-/* The table as whose owner the process works at the moment. */
-static struct
-{
-	MgOpenTable *table;			/* NULL: as itself */
-	Oid			outer_user;
-	int			outer_context;
-	int			settings_level;
-} entered;
 
 static const char *
 event_name(mg_event_type type)
@@ -126,40 +114,14 @@ add_error_context(void *arg)
 /* ---- as the owner ---- */
 
 static void
-leave_table(void)
-{
-	if (entered.table == NULL)
-		return;
-	mgrepl_value_neutral_end(entered.settings_level);
-	default_toast_compression = TOAST_PGLZ_COMPRESSION;
-	SetUserIdAndSecContext(entered.outer_user, entered.outer_context);
-	entered.table = NULL;
-}
-
-/* What a function sets is undone when the table is left: it reaches no other owner's function. */
-void
-mgrepl_table_enter(MgOpenTable *t)
-{
-	if (entered.table == t)
-		return;
-	leave_table();
-	GetUserIdAndSecContext(&entered.outer_user, &entered.outer_context);
-	SetUserIdAndSecContext(t->rel->rd_rel->relowner, entered.outer_context | SECURITY_RESTRICTED_OPERATION);
-	entered.settings_level = mgrepl_value_neutral_begin(t->table->needs);
-	if (t->table->search_path != NULL)
-		(void) set_config_option("search_path", t->table->search_path, PGC_USERSET, PGC_S_SESSION, GUC_ACTION_SAVE, true, 0, false);
-	entered.table = t;
-}
-
-static void
 take_search_path(MgOpenTable *t, const char *search_path)
 {
 	MgTable    *table = t->table;
 
 	if (search_path == NULL || (table->search_path != NULL && strcmp(table->search_path, search_path) == 0))
 		return;
-	if (entered.table == t)
-		leave_table();
+	if (mgrepl_entered.table == t)
+		mgrepl_table_leave();
 	if (table->search_path != NULL)
 		pfree(table->search_path);
 	table->search_path = MemoryContextStrdup(TopMemoryContext, search_path);
@@ -262,16 +224,6 @@ decode_listed(MgTableRef *ref, MgOpenTable *t, mg_reader *reader)
 	}
 }
 
-static MgTableRef *
-find_ref(uint32 number)
-{
-	/* From the end: rows mostly belong to the table named last. */
-	for (int i = mgrepl_trx.n_refs - 1; i >= 0; i--)
-		if (mgrepl_trx.refs[i].number == number)
-			return &mgrepl_trx.refs[i];
-	mgrepl_value_damaged("a row of a table that was not named");
-}
-
 /* A statement in between has closed all tables. */
 static MgOpenTable *
 open_ref(const MgTableRef *ref)
@@ -292,7 +244,7 @@ decode_row_event(const mg_event *event, MgApplyPoint *at, const MgRow **key)
 	bool		has_new;
 
 	mg_reader_init(&reader, event->body, event->len);
-	ref = find_ref(mg_read_u32(&reader));
+	ref = mgrepl_find_ref(mg_read_u32(&reader));
 	flags = mg_read_u8(&reader);
 	has_old = (flags & MG_ROW_HAS_OLD) != 0;
 	has_new = (flags & MG_ROW_HAS_NEW) != 0;
@@ -681,7 +633,7 @@ apply_truncate_event(const mg_event *event, MgApplyPoint *at)
 	Oid			relid;
 
 	mg_reader_init(&reader, event->body, event->len);
-	ref = find_ref(mg_read_u32(&reader));
+	ref = mgrepl_find_ref(mg_read_u32(&reader));
 	if (!mg_reader_done(&reader))
 		mgrepl_value_damaged("which table is to be emptied");
 	at->name = &ref->table->name;
@@ -706,7 +658,7 @@ apply_lock_table_event(const mg_event *event, MgApplyPoint *at)
 	LOCKMODE	mode;
 
 	mg_reader_init(&reader, event->body, event->len);
-	ref = find_ref(mg_read_u32(&reader));
+	ref = mgrepl_find_ref(mg_read_u32(&reader));
 	mode = mg_read_u8(&reader);
 	if (!mg_reader_done(&reader) || mode < ShareUpdateExclusiveLock || mode > AccessExclusiveLock)
 		mgrepl_value_damaged("how a table is to be locked");
@@ -832,35 +784,6 @@ apply_kind(mg_event_type kind, MgApplyPoint *at)
 	}
 }
 
-bool
-mgrepl_next_old_row(const MgApplyPoint *at, uint64 *offset, const MgTable *table, const uint8 **row, uint32 *len)
-{
-	mg_event	event;
-
-	while (*offset != at->segment_end && mg_writeset_next_event(at->ws, offset, &event))
-	{
-		mg_reader	reader;
-
-		if (event.type != MG_EVENT_UPDATE && event.type != MG_EVENT_DELETE)
-			continue;
-		mg_reader_init(&reader, event.body, event.len);
-		if (find_ref(mg_read_u32(&reader))->table != table || !(mg_read_u8(&reader) & MG_ROW_HAS_OLD))
-			continue;
-		*row = reader.p;
-		for (int n = mg_read_u16(&reader); n > 0; n--)
-		{
-			const uint8 *value;
-
-			(void) mgrepl_field_next(&reader, &value, len);
-		}
-		if (reader.bad)
-			mgrepl_value_damaged("a row");
-		*len = reader.p - *row;
-		return true;
-	}
-	return false;
-}
-
 /* Returns where it ends. */
 static uint64
 apply_segment(uint64 start, MgApplyPoint *at)
@@ -875,7 +798,7 @@ apply_segment(uint64 start, MgApplyPoint *at)
 	for (int i = 0; i < lengthof(order); i++)
 		if (kinds & (1 << order[i]))
 			apply_kind(order[i], at);
-	leave_table();
+	mgrepl_table_leave();
 	PopActiveSnapshot();
 	if (kinds != 0)
 		CommandCounterIncrement();
@@ -908,7 +831,7 @@ begin_transaction(void)
 	mgrepl_trx.refs_cap = 16;
 	mgrepl_trx.refs = MemoryContextAlloc(mgrepl_trx.context, sizeof(MgTableRef) * mgrepl_trx.refs_cap);
 	mgrepl_trx.n_refs = 0;
-	entered.table = NULL;
+	mgrepl_entered.table = NULL;
 	mgrepl_index_forget();
 }
 
@@ -960,7 +883,7 @@ mgrepl_apply_writeset(const mg_writeset *ws, mg_seqno seqno)
 		offset = next;
 	}
 	mgrepl_index_recheck(&at);
-	leave_table();
+	mgrepl_table_leave();
 
 	MemoryContextSwitchTo(old);
 	MemoryContextReset(mgrepl_trx.writeset_context);
@@ -979,6 +902,6 @@ mgrepl_apply_transaction_end(bool is_commit)
 	mgrepl_trx.lxid = InvalidLocalTransactionId;
 	mgrepl_trx.serial++;
 	mgrepl_trx.open = NULL;
-	entered.table = NULL;
+	mgrepl_entered.table = NULL;
 	mgrepl_index_forget();
 }

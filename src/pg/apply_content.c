@@ -41,6 +41,24 @@
 
 /* ---- comparing ---- */
 
+bool
+mgrepl_set_finder_keys(MgOpenTable *t, const MgRow *key)
+{
+	MgTable    *table = t->table;
+
+	for (int i = 0; i < table->n_finder; i++)
+	{
+		ScanKey		skey = &table->finder_keys[i];
+		int			att = table->finder_attnos[i] - 1;
+
+		if (key->isnull[att] && table->finds_one)
+			return false;
+		skey->sk_flags = key->isnull[att] ? SK_ISNULL | SK_SEARCHNULL : 0;
+		skey->sk_argument = key->isnull[att] ? (Datum) 0 : key->values[att];
+	}
+	return true;
+}
+
 static bool
 value_is_identical(MgOpenTable *t, MgColumn *column, const MgRow *key, Datum here)
 {

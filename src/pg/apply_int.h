@@ -2,6 +2,7 @@
  * pg/apply_int.h - what the files of the row apply share:
  *
  *	 apply.c         writesets, segments, events, decoding
+ *	 apply_trx.c     the present transaction, and as which owner the process works
  *	 apply_table.c   what a table is, opening and closing it
  *	 apply_find.c    finding and locking a row, getting others out of the way
  *	 apply_content.c finding a row that has no key
@@ -230,7 +231,20 @@ typedef struct MgApplyPoint
 	uint64		segment_end;
 } MgApplyPoint;
 
-/* ---- apply.c ---- */
+/* The table as whose owner the process works at the moment. */
+typedef struct MgEntered
+{
+	MgOpenTable *table;			/* NULL: as itself */
+	Oid			outer_user;
+	int			outer_context;
+	int			settings_level;
+} MgEntered;
+
+extern MgEntered mgrepl_entered;
+
+/* ---- apply_trx.c ---- */
+extern void mgrepl_table_leave(void);
+extern MgTableRef *mgrepl_find_ref(uint32 number);
 
 /* From here on as the table's owner, with the table's needs; until the next table, or the end of the segment. */
 extern void mgrepl_table_enter(MgOpenTable *t);
@@ -284,9 +298,6 @@ extern void mgrepl_lock_table(Oid relid, LOCKMODE mode, mg_seqno seqno);
 /* The first entry of the scan with these keys, as of the active snapshot. */
 extern bool mgrepl_next_in_index(IndexScanDesc scan, ScanKey keys, int n_keys, TupleTableSlot *slot);
 
-/* Sets the keys of t->scan to the row's values; false if it cannot have any such row. */
-extern bool mgrepl_set_finder_keys(MgOpenTable *t, const MgRow *key);
-
 /* Asks the transaction to make way if it may be asked, and waits for its end in any case. */
 extern void mgrepl_wait_out(TransactionId xid, mg_seqno seqno, Relation rel, ItemPointerData tid);
 
@@ -297,6 +308,9 @@ extern void mgrepl_wait_out(TransactionId xid, mg_seqno seqno, Relation rel, Ite
  * snapshot, into t->local_slot.  Each row is found by one event of a segment only.
  */
 extern bool mgrepl_find_by_content(MgOpenTable *t, const MgRow *key, const MgApplyPoint *at);
+
+/* Sets the keys of t->scan to the row's values; false if it cannot have any such row. */
+extern bool mgrepl_set_finder_keys(MgOpenTable *t, const MgRow *key);
 
 /* ---- apply_index.c ---- */
 

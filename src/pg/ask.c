@@ -6,23 +6,21 @@
  */
 #include "postgres.h"
 
-#include "access/xact.h"
+#include "fmgr.h"
 #include "miscadmin.h"
 #include "pgstat.h"
 #include "storage/latch.h"
 #include "storage/lwlock.h"
-#include "utils/snapmgr.h"
 #include "utils/timestamp.h"
 
+#include "core/wire.h"
 #include "pg/ask.h"
 #include "pg/capture.h"
-#include "pg/commit.h"
 #include "pg/compat.h"
-#include "pg/ddl_plan.h"
-#include "pg/errand.h"
 #include "pg/facts.h"
 #include "pg/guc.h"
 #include "pg/mark.h"
+#include "pg/message.h"
 #include "pg/reservation.h"
 #include "pg/shmem.h"
 #include "pg/waits.h"
@@ -30,9 +28,16 @@
 #define ANSWER_WAIT_MS	10000	/* for all members together */
 #define LOOK_MS			5L
 #define KIND_AT			9		/* byte of a question */
-#define OVER_BYTES		(KIND_AT + 2)
+
+StaticAssertDecl(MG_ASK_OVER_BYTES == KIND_AT + 2, "the kind, and one byte behind it");
 
 /* ---- the node that asks ---- */
+
+bool
+mgrepl_errand_is_one(int kind)
+{
+	return kind == MG_QUESTION_BUILD || kind == MG_QUESTION_WAIT || kind == MG_QUESTION_OVER;
+}
 
 uint64
 mgrepl_ask_begin(mg_buf *question, MgQuestionKind kind)
@@ -54,8 +59,8 @@ nothing_at_turn(uint64 seqno)
 {
 }
 
-static void
-say(const uint8 *body, size_t len)
+void
+mgrepl_ask_send(const uint8 *body, size_t len)
 {
 	MgMessage	message = {.type = MG_EVENT_MESSAGE,.body = body,.len = (uint32) len,.at_turn = nothing_at_turn};
 
@@ -65,7 +70,7 @@ say(const uint8 *body, size_t len)
 void
 mgrepl_ask_say(const mg_buf *body)
 {
-	say(body->data, body->len);
+	mgrepl_ask_send(body->data, body->len);
 }
 
 /* If one objects, `objection` says so. */
@@ -137,8 +142,8 @@ put_question(const uint8 *body, uint32 len)
 	mgrepl_wake(*(volatile int *) &mgrepl_shared->notices.procno);
 }
 
-static void
-put_over(uint8 body[OVER_BYTES], uint64 number, bool told)
+void
+mgrepl_ask_put_over(uint8 body[MG_ASK_OVER_BYTES], uint64 number, bool told)
 {
 	body[0] = MG_MESSAGE_QUESTION;
 	mg_store_u64(body + 1, number);
@@ -149,9 +154,9 @@ put_over(uint8 body[OVER_BYTES], uint64 number, bool told)
 void
 mgrepl_ask_over(uint64 number)
 {
-	uint8		body[OVER_BYTES];
+	uint8		body[MG_ASK_OVER_BYTES];
 
-	put_over(body, number, false);
+	mgrepl_ask_put_over(body, number, false);
 	put_question(body, sizeof(body));
 }
 
@@ -189,6 +194,48 @@ mgrepl_ask_forget(void)
 	errand.len = 0;
 }
 
+bool
+mgrepl_facts_has_answered(const MgFacts *q, uint32 member)
+{
+	for (uint32 i = 0; i < q->n_answered; i++)
+		if (q->answered[i] == member)
+			return true;
+	return false;
+}
+
+void
+mgrepl_ask_note_facts(const uint8 *body, uint32 len)
+{
+	MgFacts    *q = &mgrepl_shared->facts;
+	int64		now = GetCurrentTimestamp();
+	mg_reader	r;
+	uint64		number;
+	uint32		member;
+
+	mg_reader_init(&r, body, len);
+	(void) mg_read_u8(&r);
+	number = mg_read_u64(&r);
+	member = mg_read_u32(&r);
+	(void) mg_read_u16(&r);
+	(void) mg_read_u64(&r);
+	LWLockAcquire(mgrepl_shared->status_lock, LW_EXCLUSIVE);
+	if (number == q->number && number != 0)
+	{
+		bool		last = mg_read_u8(&r) != 0;
+
+		if (!r.bad && q->len + sizeof(len) + sizeof(now) + len <= MGREPL_FACTS_BYTES)
+		{
+			memcpy(q->bytes + q->len, &len, sizeof(len));
+			memcpy(q->bytes + q->len + sizeof(len), &now, sizeof(now));
+			memcpy(q->bytes + q->len + sizeof(len) + sizeof(now), body, len);
+			q->len += sizeof(len) + sizeof(now) + len;
+		}
+		if (last && q->n_answered < MG_MEMBERS_MAX && !mgrepl_facts_has_answered(q, member))
+			q->answered[q->n_answered++] = member;
+	}
+	LWLockRelease(mgrepl_shared->status_lock);
+}
+
 static void
 note_answer(const mg_event *event, mg_reader *r)
 {
@@ -199,7 +246,7 @@ note_answer(const mg_event *event, mg_reader *r)
 	answer.member = mg_read_u32(r);
 	mg_read_text(r, answer.objection, sizeof(answer.objection));
 	if (!r->bad && mg_reader_left(r) > 0)
-		mgrepl_facts_note(event->body, event->len);
+		mgrepl_ask_note_facts(event->body, event->len);
 	if (!mg_reader_done(r))
 		return;
 	SpinLockAcquire(&inquiry->mutex);
@@ -251,20 +298,6 @@ mgrepl_ask_content(uint64 number, MgQuestion *question, mg_reader *content)
 	return true;
 }
 
-static bool
-next_question(MgQuestion *to)
-{
-	MgInquiry  *inquiry = &mgrepl_shared->inquiry;
-	bool		any;
-
-	SpinLockAcquire(&inquiry->mutex);
-	any = inquiry->head != inquiry->tail;
-	if (any)
-		*to = inquiry->questions[inquiry->head++ % MGREPL_QUESTIONS_MAX];
-	SpinLockRelease(&inquiry->mutex);
-	return any;
-}
-
 void
 mgrepl_ask_answer(uint64 number, const char *objection)
 {
@@ -276,76 +309,4 @@ mgrepl_ask_answer(uint64 number, const char *objection)
 	mg_buf_put_u32(&body, mgrepl_shared->self_id);
 	mg_buf_put_text(&body, objection);
 	mgrepl_ask_say(&body);
-}
-
-/* True: it is an errand, which is to be done first. */
-static bool
-answer(const MgQuestion *question, MgErrand *errand)
-{
-	mg_reader	r;
-	uint64		number;
-	int			kind;
-	char		objection[NAMEDATALEN] = "";
-
-	mg_reader_init(&r, question->body, question->len);
-	(void) mg_read_u8(&r);
-	number = mg_read_u64(&r);
-	kind = mg_read_u8(&r);
-	if (kind == MG_QUESTION_FACTS)
-	{
-		mgrepl_facts_answer(&r, number);
-		return false;
-	}
-	if (kind == MG_QUESTION_OVER && mg_read_u8(&r) == 0)
-	{
-		uint8		over[OVER_BYTES];
-
-		put_over(over, number, true);
-		say(over, sizeof(over));
-		return false;
-	}
-	if (kind == MG_QUESTION_FILES)
-		mgrepl_ddl_find_missing_files(&r, objection);
-	else if (kind == MG_QUESTION_ROLES)
-		mgrepl_ddl_find_needed_role(&r, objection);
-	else if (kind != MG_QUESTION_STEPS && mgrepl_errand_take(&r, kind, number, errand))
-		return true;
-	if (!r.bad && kind != MG_QUESTION_OVER)
-		mgrepl_ask_answer(number, objection);
-	return false;
-}
-
-void
-mgrepl_ask_answer_all(void (*start) (const MgErrand *errand))
-{
-	MgQuestion	question;
-	MgErrand	errand;
-
-	while (next_question(&question))
-	{
-		MemoryContext context = CurrentMemoryContext;
-		volatile bool is_errand = false;
-
-		SetCurrentStatementStartTimestamp();
-		StartTransactionCommand();
-		PG_TRY();
-		{
-			PushActiveSnapshot(GetTransactionSnapshot());
-			is_errand = answer(&question, &errand);
-			PopActiveSnapshot();
-			CommitTransactionCommand();
-		}
-		PG_CATCH();
-		{
-			/* The other node does without: see ask.h. */
-			MemoryContextSwitchTo(context);
-			EmitErrorReport();
-			FlushErrorState();
-			AbortCurrentTransaction();
-		}
-		PG_END_TRY();
-		MemoryContextSwitchTo(context);
-		if (is_errand)
-			start(&errand);
-	}
 }

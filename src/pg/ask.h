@@ -43,6 +43,7 @@ typedef struct MgObjection
 
 /* Begins a question, behind which its content follows; the buffer may hold an earlier one.  Returns its number. */
 extern uint64 mgrepl_ask_begin(mg_buf *question, MgQuestionKind kind);
+extern bool mgrepl_errand_is_one(int kind);
 
 /* Waits for the answers of all members.  True: one of them objects.  Takes up to ten seconds; can be cancelled. */
 extern bool mgrepl_ask(const mg_buf *question, MgObjection *objection);
@@ -72,5 +73,18 @@ extern bool mgrepl_ask_content(uint64 number, struct MgQuestion *question, mg_re
 struct MgErrand;
 extern void mgrepl_ask_answer_all(void (*start) (const struct MgErrand *errand));
 extern void mgrepl_ask_answer(uint64 number, const char *objection);
+
+#define MG_ASK_OVER_BYTES	11	/* of the question that ends an errand */
+
+/* For answer.c: sends these bytes through the order; writes that question. */
+extern void mgrepl_ask_send(const uint8 *body, size_t len);
+extern void mgrepl_ask_put_over(uint8 body[MG_ASK_OVER_BYTES], uint64 number, bool told);
+
+/* In an applier, or in the notifier for this node itself: keeps what a member has answered, if it was asked from here. */
+extern void mgrepl_ask_note_facts(const uint8 *body, uint32 len);
+
+/* Has this member said all of its facts (pg/facts.h)?  Under status_lock. */
+struct MgFacts;
+extern bool mgrepl_facts_has_answered(const struct MgFacts *q, uint32 member);
 
 #endif							/* MGREPL_ASK_H */

@@ -32,7 +32,6 @@
 #include "access/xact.h"
 #include "catalog/namespace.h"
 #include "commands/trigger.h"
-#include "common/hashfn.h"
 #include "executor/tuptable.h"
 #include "fmgr.h"
 #include "mb/pg_wchar.h"
@@ -41,12 +40,9 @@
 #include "utils/memutils.h"
 #include "utils/rel.h"
 #include "utils/snapmgr.h"
-#include "utils/wait_event.h"
 
 #include "host/memory.h"
-#include "pg/across.h"
 #include "pg/capture.h"
-#include "pg/commit.h"
 #include "pg/compat.h"
 #include "pg/error.h"
 #include "pg/ddl.h"
@@ -54,101 +50,15 @@
 #include "pg/guc.h"
 #include "pg/keys.h"
 #include "pg/large_object.h"
-#include "pg/mark.h"
 #include "pg/open_writeset.h"
+#include "pg/ready.h"
 #include "pg/relation.h"
 #include "pg/shmem.h"
-
-#define SPILL_CHUNK_BYTES		65536
-#define CAPTURE_MEM_BYTES_MAX	(256 * 1024 * 1024) /* a StringInfo ends at 1 GB, one row must fit behind */
+#include "pg/statement.h"
 
 PG_FUNCTION_INFO_V1(mgrepl_capture_row);
 
-uint64		mgrepl_writeset_number = 0;
-MemoryContext mgrepl_writeset_cxt = NULL;
-MgOpenWriteset mgrepl_open;
-
 /* ---- beginning, savepoints, end ---- */
-
-/* *array, grown to hold one more of `size` bytes. */
-static void
-make_room(void **array, uint32 n, uint32 *cap, Size size)
-{
-	if (n < *cap)
-		return;
-	if (*cap > PG_UINT32_MAX / 2)
-		ereport(ERROR,
-				(errcode(ERRCODE_PROGRAM_LIMIT_EXCEEDED),
-				 errmsg("the transaction changes too many rows"),
-				 errhint("Change fewer rows per transaction.")));
-	*cap *= 2;
-	*array = repalloc_huge(*array, (Size) *cap * size);
-}
-
-static void
-begin_writeset(void)
-{
-	MemoryContext caller;
-
-	mgrepl_commit_require_ready();
-
-	if (mgrepl_writeset_cxt == NULL)
-		mgrepl_writeset_cxt = AllocSetContextCreate(TopMemoryContext, "mgrepl writeset",
-													ALLOCSET_DEFAULT_SIZES);
-	caller = MemoryContextSwitchTo(mgrepl_writeset_cxt);
-	memset(&mgrepl_open, 0, sizeof(mgrepl_open));
-	initStringInfo(&mgrepl_open.buf);
-	mgrepl_open.cap_keys = 64;
-	mgrepl_open.keys = palloc(mgrepl_open.cap_keys * sizeof(mg_key));
-	mgrepl_open.cap_tables = 16;
-	mgrepl_open.tables = palloc(mgrepl_open.cap_tables * sizeof(MgAnnounced));
-	mgrepl_open.cap_savepoints = 8;
-	mgrepl_open.savepoints = palloc(mgrepl_open.cap_savepoints * sizeof(MgSavepoint));
-	MemoryContextSwitchTo(caller);
-
-	mgrepl_writeset_number++;
-	mgrepl_open.open = true;
-}
-
-/* An event is being written: between begin_event and end_event. */
-static inline bool
-inside_event(void)
-{
-	return mgrepl_open.buf.len != mgrepl_open.at.bytes - mgrepl_open.spilled;
-}
-
-/* A function that an index calls has written something while its row was being captured. */
-static void
-refuse_inside_event(void)
-{
-	ereport(ERROR,
-			(errcode(ERRCODE_FEATURE_NOT_SUPPORTED),
-			 errmsg("functions of indexes cannot write in a replicated database"),
-			 errhint("Do it in a trigger.")));
-}
-
-/* Before anything is added. */
-static inline void
-prepare_to_add(void)
-{
-	int			level;
-
-	if (unlikely(!mgrepl_open.open))
-		begin_writeset();
-	else if (unlikely(inside_event()))
-		refuse_inside_event();
-	MG_ASSERT(!mgrepl_open.closed);
-
-	level = GetCurrentTransactionNestLevel();
-	if (level > 1 &&
-		(mgrepl_open.n_savepoints == 0 || mgrepl_open.savepoints[mgrepl_open.n_savepoints - 1].level < level))
-	{
-		make_room((void **) &mgrepl_open.savepoints, mgrepl_open.n_savepoints, &mgrepl_open.cap_savepoints, sizeof(MgSavepoint));
-		mgrepl_open.savepoints[mgrepl_open.n_savepoints].level = level;
-		mgrepl_open.savepoints[mgrepl_open.n_savepoints].start = mgrepl_open.at;
-		mgrepl_open.n_savepoints++;
-	}
-}
 
 static void
 cut_back(const MgPosition *to)
@@ -214,129 +124,7 @@ mgrepl_capture_reset(void)
 	mgrepl_relation_sweep();
 }
 
-bool
-mgrepl_capture_pending(void)
-{
-	return mgrepl_open.open && mgrepl_open.at.n_events > 0;
-}
-
-bool
-mgrepl_capture_has_statements(void)
-{
-	return mgrepl_open.open && mgrepl_open.at.n_statements > 0;
-}
-
 /* ---- adding ---- */
-
-/* Also inside of an event: a value that names an object has a key of its own. */
-void
-mgrepl_capture_key(mg_key key)
-{
-	if (!mgrepl_open.open || !inside_event())
-		prepare_to_add();
-	make_room((void **) &mgrepl_open.keys, mgrepl_open.at.n_keys, &mgrepl_open.cap_keys, sizeof(mg_key));
-	mgrepl_open.keys[mgrepl_open.at.n_keys++] = key;
-}
-
-static Size
-memory_max(void)
-{
-	return Min((Size) mgrepl_capture_mem_kb * 1024, CAPTURE_MEM_BYTES_MAX);
-}
-
-static void
-spill(void)
-{
-	uint32		done = 0;
-
-	if (mgrepl_open.file <= 0)
-		mgrepl_open.file = OpenTemporaryFile(true);
-
-	while (done < (uint32) mgrepl_open.buf.len)
-	{
-		int			n = FileWrite(mgrepl_open.file, mgrepl_open.buf.data + done, mgrepl_open.buf.len - done,
-								  (off_t) mgrepl_open.spilled + done, WAIT_EVENT_BUFFILE_WRITE);
-
-		if (n <= 0)
-		{
-			if (n == 0)
-				errno = ENOSPC;
-			ereport(ERROR,
-					(errcode_for_file_access(),
-					 errmsg("could not write to file \"%s\": %m", FilePathName(mgrepl_open.file))));
-		}
-		done += n;
-	}
-	mgrepl_open.spilled += done;
-
-	/* One huge row must not keep its memory for the rest of the transaction. */
-	if (mgrepl_open.buf.maxlen > 2 * memory_max() + SPILL_CHUNK_BYTES)
-	{
-		MemoryContext caller = MemoryContextSwitchTo(mgrepl_writeset_cxt);
-
-		pfree(mgrepl_open.buf.data);
-		initStringInfo(&mgrepl_open.buf);
-		MemoryContextSwitchTo(caller);
-	}
-	else
-		resetStringInfo(&mgrepl_open.buf);
-}
-
-/*
- * An event is written straight behind the others: begin_event leaves room for
- * its local head and its header, the body is appended to mgrepl_open.buf, end_event
- * makes it count.  An error in between rolls back to a position before it.
- */
-static void
-begin_event(void)
-{
-	MG_ASSERT(!inside_event());
-	if (mgrepl_open.buf.len > memory_max())
-		spill();
-	enlargeStringInfo(&mgrepl_open.buf, MG_RECORD_BYTES);
-	memset(mgrepl_open.buf.data + mgrepl_open.buf.len, 0, MG_RECORD_BYTES);
-	mgrepl_open.buf.len += MG_RECORD_BYTES;
-}
-
-static void
-store_address(uint8 *to, const ItemPointerData *address)
-{
-	if (address == NULL)
-		return;
-	mg_store_u32(to, ItemPointerGetBlockNumberNoCheck(address));
-	mg_store_u16(to + 4, ItemPointerGetOffsetNumberNoCheck(address));
-}
-
-static void
-end_event(mg_event_type type, uint32 table, uint8 flags,
-		  const ItemPointerData *old, const ItemPointerData *new)
-{
-	uint32		start = mgrepl_open.at.bytes - mgrepl_open.spilled;
-	uint32		len = mgrepl_open.buf.len - start;
-	uint8	   *local = (uint8 *) mgrepl_open.buf.data + start;
-
-	mgrepl_refuse_if_too_big((uint64) mgrepl_open.at.bytes + len + MG_WRITESET_HEADER_BYTES -
-							 (uint64) (mgrepl_open.at.n_events + 1) * MG_LOCAL_BYTES);
-	mg_store_u32(local, table);
-	local[4] = flags;
-	store_address(local + 8, old);
-	store_address(local + 14, new);
-	local[MG_LOCAL_BYTES] = type;
-	mg_store_u32(local + MG_LOCAL_BYTES + 1, len - MG_RECORD_BYTES);
-
-	if (flags & MG_LOCAL_BARRIER)
-		mgrepl_across_note(table != 0 ? mgrepl_open.tables[table - 1].info.relid : InvalidOid);
-	mgrepl_open.at.bytes += len;
-	mgrepl_open.at.n_events++;
-	if (type == MG_EVENT_STATEMENT)
-		mgrepl_open.at.n_statements++;
-}
-
-static void
-put_body(const mg_buf *body)
-{
-	appendBinaryStringInfo(&mgrepl_open.buf, (const char *) body->data, body->len);
-}
 
 void
 mgrepl_capture_statement(const char *sql)
@@ -344,129 +132,12 @@ mgrepl_capture_statement(const char *sql)
 	static mg_buf body;			/* kept, so that an error leaks nothing */
 
 	mgrepl_large_object_settle();	/* it may be about them */
-	prepare_to_add();
+	mgrepl_capture_prepare();
 	mg_buf_reset(&body);
 	mgrepl_ddl_encode(&body, sql);
-	begin_event();
-	put_body(&body);
-	end_event(MG_EVENT_STATEMENT, 0, MG_LOCAL_BARRIER, NULL, NULL);
-}
-
-static void
-add_barrier(mg_event_type type, const mg_buf *body)
-{
-	prepare_to_add();
-	begin_event();
-	put_body(body);
-	end_event(type, 0, MG_LOCAL_BARRIER, NULL, NULL);
-}
-
-void
-mgrepl_capture_sequence(const mg_buf *body)
-{
-	add_barrier(MG_EVENT_SEQUENCE, body);
-}
-
-void
-mgrepl_capture_message(const mg_buf *body)
-{
-	add_barrier(MG_EVENT_MESSAGE, body);
-}
-
-void
-mgrepl_capture_ballast(void)
-{
-	StringInfo	out = &mgrepl_open.buf;
-	uint64		bytes = mgrepl_open.at.bytes;
-
-	if (bytes > MG_BALLAST_BYTES || bytes + 2 * MG_BALLAST_BYTES > mgrepl_writeset_bytes_max())
-		return;
-	prepare_to_add();
-	begin_event();
-	enlargeStringInfo(out, MG_BALLAST_BYTES);
-	memset(out->data + out->len, 0, MG_BALLAST_BYTES);
-	out->data[out->len] = MG_MESSAGE_BALLAST;
-	out->len += MG_BALLAST_BYTES;
-	end_event(MG_EVENT_MESSAGE, 0, MG_LOCAL_BARRIER, NULL, NULL);
-}
-
-void
-mgrepl_capture_prepared(const mg_buf *body)
-{
-	add_barrier(MG_EVENT_PREPARED, body);
-}
-
-void
-mgrepl_capture_large_object(const mg_buf *body)
-{
-	add_barrier(MG_EVENT_LARGE_OBJECT, body);
-}
-
-void
-mgrepl_capture_prepare(void)
-{
-	prepare_to_add();
-}
-
-void
-mgrepl_capture_touch(Oid oid, int how, uint32 first, uint32 end)
-{
-	if (mgrepl_open.touched == NULL)
-	{
-		mgrepl_open.cap_touched = 16;
-		mgrepl_open.touched = MemoryContextAlloc(mgrepl_writeset_cxt, mgrepl_open.cap_touched * sizeof(MgLargeObject));
-	}
-	make_room((void **) &mgrepl_open.touched, mgrepl_open.at.n_touched, &mgrepl_open.cap_touched, sizeof(MgLargeObject));
-	mgrepl_open.touched[mgrepl_open.at.n_touched] =
-		(MgLargeObject) {.oid = oid,.how = how,.first = first,.end = end,.number = mgrepl_open.at.n_touched};
-	mgrepl_open.at.n_touched++;
-}
-
-/* A trigger may say the same for each of a million rows. */
-static bool
-is_new_notification(const mg_buf *body)
-{
-	MgDigest	digest;
-	bool		found;
-
-	for (int i = 0; i < lengthof(digest.half); i++)
-		digest.half[i] = DatumGetUInt64(hash_any_extended(body->data, (int) body->len, i + 1));
-	if (mgrepl_open.is_notified == NULL)
-	{
-		HASHCTL		ctl = {.keysize = sizeof(MgDigest),.entrysize = sizeof(MgDigest),.hcxt = mgrepl_writeset_cxt};
-
-		mgrepl_open.cap_notified = 16;
-		mgrepl_open.notified = MemoryContextAlloc(mgrepl_writeset_cxt, mgrepl_open.cap_notified * sizeof(MgDigest));
-		mgrepl_open.is_notified = hash_create("mgrepl notifications", 64, &ctl, HASH_ELEM | HASH_BLOBS | HASH_CONTEXT);
-	}
-	make_room((void **) &mgrepl_open.notified, mgrepl_open.at.n_notified, &mgrepl_open.cap_notified, sizeof(MgDigest));
-	(void) hash_search(mgrepl_open.is_notified, &digest, HASH_ENTER, &found);
-	if (!found)
-		mgrepl_open.notified[mgrepl_open.at.n_notified++] = digest;
-	return !found;
-}
-
-void
-mgrepl_capture_beside_rows(mg_event_type type, const mg_buf *body)
-{
-	prepare_to_add();
-	begin_event();
-	put_body(body);
-	end_event(type, 0, 0, NULL, NULL);
-}
-
-void
-mgrepl_capture_notify(const mg_buf *body)
-{
-	prepare_to_add();
-	if (is_new_notification(body))
-		mgrepl_capture_beside_rows(MG_EVENT_NOTIFY, body);
-}
-
-bool
-mgrepl_capture_notifies(void)
-{
-	return mgrepl_open.at.n_notified > 0;
+	mgrepl_open_begin_event();
+	mgrepl_open_put_body(&body);
+	mgrepl_open_end_event(MG_EVENT_STATEMENT, 0, MG_LOCAL_BARRIER, NULL, NULL);
 }
 
 static Oid
@@ -587,11 +258,11 @@ announce(MgRelInfo *info)
 		info->search_path = MemoryContextStrdup(mgrepl_writeset_cxt, namespace_search_path);
 	}
 
-	make_room((void **) &mgrepl_open.tables, mgrepl_open.at.n_tables, &mgrepl_open.cap_tables, sizeof(MgAnnounced));
+	mgrepl_open_make_room((void **) &mgrepl_open.tables, mgrepl_open.at.n_tables, &mgrepl_open.cap_tables, sizeof(MgAnnounced));
 	mgrepl_open.tables[mgrepl_open.at.n_tables] = (MgAnnounced) {.current = info,.info = *info,.storage = storage};
-	begin_event();
-	put_body(&body);
-	end_event(MG_EVENT_RELATION, number, (flags & MG_RELATION_BARRIER) != 0 ? MG_LOCAL_BARRIER : 0, NULL, NULL);
+	mgrepl_open_begin_event();
+	mgrepl_open_put_body(&body);
+	mgrepl_open_end_event(MG_EVENT_RELATION, number, (flags & MG_RELATION_BARRIER) != 0 ? MG_LOCAL_BARRIER : 0, NULL, NULL);
 	mgrepl_keys_branches(info->keys);
 
 	info->announced = mgrepl_writeset_number;
@@ -615,7 +286,7 @@ announced(Relation rel)
 {
 	MgRelInfo  *info;
 
-	prepare_to_add();
+	mgrepl_capture_prepare();
 	info = mgrepl_relation_get(rel);
 	if (info->announced != mgrepl_writeset_number || !same_session(info))
 	{
@@ -755,14 +426,14 @@ add_row(mg_event_type type, const MgRowChange *change, uint8 flags,
 	for (int i = 0; i < info->n_evaluated && change->new != NULL; i++)
 		(void) mgrepl_evaluate(&info->evaluated[i], change->new, change->number);
 
-	begin_event();
+	mgrepl_open_begin_event();
 	if (info->needs == 0 ||
 		(info->needs == MG_NEEDS_ENCODING &&
 		 (pg_get_client_encoding() == GetDatabaseEncoding() || pg_get_client_encoding() == PG_SQL_ASCII)))
 		put_change(change);
 	else
 		put_change_neutral(change);
-	end_event(type, info->number, flags, old, new);
+	mgrepl_open_end_event(type, info->number, flags, old, new);
 	if (flags & MG_LOCAL_OWN)
 		mgrepl_open.chained = true;
 }
@@ -900,23 +571,6 @@ mgrepl_capture_locks_begin(void)
 }
 
 bool
-mgrepl_capture_has_key(mg_key key)
-{
-	uint32		low = 0;
-
-	for (uint32 high = mgrepl_open.n_sorted_keys; low < high;)
-	{
-		uint32		middle = low + (high - low) / 2;
-
-		if (mgrepl_open.keys[middle] < key)
-			low = middle + 1;
-		else
-			high = middle;
-	}
-	return low < mgrepl_open.n_sorted_keys && mg_key_get_hash(mgrepl_open.keys[low]) == mg_key_get_hash(key);
-}
-
-bool
 mgrepl_capture_finds_rows(Relation rel)
 {
 	return mgrepl_relation_get(rel)->n_identity > 0;
@@ -944,9 +598,9 @@ mgrepl_capture_locked_table(Relation rel, LOCKMODE mode)
 	mg_buf_reset(&body);
 	mg_buf_put_u32(&body, info->number);
 	mg_buf_put_u8(&body, mode);
-	begin_event();
-	put_body(&body);
-	end_event(MG_EVENT_LOCK_TABLE, info->number, MG_LOCAL_BARRIER, NULL, NULL);
+	mgrepl_open_begin_event();
+	mgrepl_open_put_body(&body);
+	mgrepl_open_end_event(MG_EVENT_LOCK_TABLE, info->number, MG_LOCAL_BARRIER, NULL, NULL);
 }
 
 /* ---- the contents of a table as a whole ---- */
@@ -959,9 +613,9 @@ mgrepl_capture_contents_begin(Relation rel)
 
 	mg_buf_reset(&body);
 	mg_buf_put_u32(&body, info->number);
-	begin_event();
-	put_body(&body);
-	end_event(MG_EVENT_TRUNCATE, info->number, MG_LOCAL_BARRIER, NULL, NULL);
+	mgrepl_open_begin_event();
+	mgrepl_open_put_body(&body);
+	mgrepl_open_end_event(MG_EVENT_TRUNCATE, info->number, MG_LOCAL_BARRIER, NULL, NULL);
 }
 
 void

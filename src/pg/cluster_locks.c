@@ -50,6 +50,7 @@
 #include "pg/guc.h"
 #include "pg/keys.h"
 #include "pg/locks.h"
+#include "pg/ready.h"
 #include "pg/relation.h"
 #include "pg/reservation.h"
 #include "pg/retry.h"

@@ -6,7 +6,7 @@
  * That guards what is in the database.  It does not guard what a program does elsewhere
  * while it holds the lock: two nodes may send the same mail.  With the setting on, a
  * lock is reserved in the cluster's order before it is taken here, as the keys of a
- * statement are (pg/commit.h), and ends with the transaction:
+ * statement are (pg/reservation.h), and ends with the transaction:
  *
  *	 SELECT ... FOR UPDATE and its kin	the row's key.  SKIP LOCKED passes over rows that
  *										another node has locked, NOWAIT fails on them

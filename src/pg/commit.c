@@ -18,31 +18,24 @@
  * (pg/handover.h).
  *
  * Waits: for the verdict, and for the turn (pg/handover.c).  With durability
- * "local", "all" and "applied" a third one follows, when the transaction is
+ * "local", "all" and "applied" a third one follows (pg/durability.c), when the transaction is
  * committed and its locks are released, so that it holds up nobody else.
  * Nothing but telling the client is left to do: whatever ends this wait early is
  * a WARNING.
  */
 #include "postgres.h"
 
-
 #include "access/xact.h"
 #include "access/xlog.h"
-#include "catalog/pg_database.h"
-#include "commands/dbcommands.h"
 #include "commands/tablecmds.h"
 #include "miscadmin.h"
 #include "pgstat.h"
-#include "portability/instr_time.h"
 #include "replication/origin.h"
 #include "replication/syncrep.h"
-#include "storage/lmgr.h"
 #include "storage/predicate.h"
-#include "tcop/tcopprot.h"
 #include "utils/guc.h"
 #include "utils/resowner.h"
 
-#include "core/wire.h"
 #include "pg/bfabort.h"
 #include "pg/capture.h"
 #include "pg/commit.h"
@@ -51,10 +44,9 @@
 #include "pg/databases.h"
 #include "pg/ddl.h"
 #include "pg/debug_point.h"
-#include "pg/donor.h"
 #include "pg/dump.h"
+#include "pg/durability.h"
 #include "pg/errand.h"
-#include "pg/guc.h"
 #include "pg/handover.h"
 #include "pg/large_object.h"
 #include "pg/locks.h"
@@ -66,6 +58,7 @@
 #include "pg/position.h"
 #include "pg/prepared.h"
 #include "pg/reads.h"
+#include "pg/ready.h"
 #include "pg/reservation.h"
 #include "pg/reserved.h"
 #include "pg/retry.h"
@@ -75,30 +68,6 @@
 #include "pg/slot.h"
 #include "pg/table_counts.h"
 #include "pg/waits.h"
-
-/* A lost wake-up costs this much at most. */
-#define REACHED_LOOK_MS	200
-
-/* Of the replicated database, in the tag of a lock: nothing else locks a part of a database. */
-#define FOUNDING_SUBID	1
-
-/* Of each MgDurability. */
-static const struct Level
-{
-	const char *name;
-	uint8		entry;			/* what must be so before the cluster delivers it */
-	MgReached	then;			/* what its COMMIT waits for behind that */
-	const char *missing;		/* what is not known if it does not wait so long */
-}			levels[] = {
-	[MG_DURABILITY_MEMORY] = {"memory", MG_ENTRY_MEMORY, MG_REACHED_COUNT, NULL},
-	[MG_DURABILITY_LOCAL] = {"local", MG_ENTRY_MEMORY, MG_REACHED_FLUSHED_HERE, "flushed to disk by this node"},
-	[MG_DURABILITY_MAJORITY] = {"majority", MG_ENTRY_MAJORITY, MG_REACHED_COUNT, NULL},
-	[MG_DURABILITY_ALL] = {"all", MG_ENTRY_MAJORITY, MG_REACHED_FLUSHED_EVERYWHERE, "flushed to disk by all members"},
-	[MG_DURABILITY_APPLIED] = {"applied", MG_ENTRY_MAJORITY, MG_REACHED_APPLIED_EVERYWHERE, "visible on all members"}
-};
-
-bool		mgrepl_is_applier = false;
-int			mgrepl_applier = -1;
 
 /* Of the present transaction of this process. */
 static uint64 turn_last = 0;	/* the turn is held; passed on up to here */
@@ -111,27 +80,13 @@ static enum
 static uint64 applier_first = 0;
 static uint64 applier_last = 0;
 static bool applier_statements = false;
-static const struct Level *level = &levels[MG_DURABILITY_MAJORITY];
-static uint64 awaited_seqno = 0;	/* committed here; its client waits for level->then, too */
 static XLogRecPtr own_end = InvalidXLogRecPtr;	/* committed here, with something that no log has; its client waits for the flush */
 
 static const MgFate commits = {"committed", "It was rolled back in this session; the cluster may still commit it."};
 static const MgFate prepares = {"prepared", "It was rolled back in this session; the cluster may still prepare it."};
-static const MgFate ends = {"ended", "It is prepared; the cluster may still end it."};
-static LocalTransactionId outside = InvalidLocalTransactionId;	/* has changed something while the node was in no cluster */
 static bool interrupts_held = false;
 static int	saved_synchronous_commit;
 static int64 turn_us;
-
-
-static int64
-now_us(void)
-{
-	instr_time	t;
-
-	INSTR_TIME_SET_CURRENT(t);
-	return (int64) INSTR_TIME_GET_MICROSEC(t);
-}
 
 void
 mgrepl_commit_as_applier(uint64 first, uint64 last, bool statements)
@@ -139,158 +94,6 @@ mgrepl_commit_as_applier(uint64 first, uint64 last, bool statements)
 	applier_first = first;
 	applier_last = last;
 	applier_statements = statements;
-}
-
-void
-mgrepl_commit_require_ready(void)
-{
-	if (!mgrepl_clustered())
-		return;
-	switch (mgrepl_node_state())
-	{
-		case MG_NODE_SYNCED:
-			return;
-		case MG_NODE_DONOR:
-			/* What has begun may end. */
-			if (mgrepl_donor_rejects() && !mgrepl_capture_pending())
-				mgrepl_donor_refuse("writes");
-			return;
-		case MG_NODE_OPEN:
-			ereport(ERROR,
-					(errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),
-					 errmsg("this node belongs to a cluster but has not joined it: it takes no writes"),
-					 errhint("Call mgrepl.join('gcomm://host:port') with the address of a member, or mgrepl.bootstrap() if no other node runs.")));
-			break;
-		case MG_NODE_PRIMARY:
-		case MG_NODE_JOINER:
-		case MG_NODE_JOINED:
-			ereport(ERROR,
-					(errcode(ERRCODE_CANNOT_CONNECT_NOW),
-					 errmsg("this node is joining the cluster and is not ready for writes yet"),
-					 errhint("Wait until mgrepl.status shows node_state SYNCED, or use another node.")));
-			break;
-		case MG_NODE_NON_PRIMARY:
-			ereport(ERROR,
-					(errcode(ERRCODE_CANNOT_CONNECT_NOW),
-					 errmsg("this node is not in the primary component of the cluster: it takes no writes"),
-					 errhint("Use a node of the primary component; mgrepl.status says why this one is out of it.")));
-			break;
-		case MG_NODE_INCONSISTENT:
-			ereport(ERROR,
-					(errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),
-					 errmsg("this node's data differs from the cluster's: it takes no writes"),
-					 errhint("See mgrepl.status and the server log, and when it is clear why, call mgrepl.rebuild() on this node.")));
-			break;
-	}
-}
-
-static void
-use_level(MgSlot *slot)
-{
-	level = &levels[mgrepl_durability];
-	slot->durability = level->entry;
-}
-
-static void
-wait_for_applier(uint64 seqno)
-{
-	mgrepl_handover_wait_for_applier(seqno);
-	if (level->then != MG_REACHED_COUNT)
-		awaited_seqno = seqno;
-}
-
-/* ------------------------------------------------------------------ messages */
-
-/* The writeset of a message, made in the slot itself.  False: there is nothing to send. */
-static bool
-message_writeset(MgSlot *slot, MgMessage *message)
-{
-	mg_writeset_header h;
-	uint8	   *p = (uint8 *) slot->bytes + MG_WRITESET_HEADER_BYTES;
-	uint32		crc;
-
-	memset(&h, 0, sizeof(h));
-	h.last_seen = mgrepl_seen_take(MgMyProcno());
-	if (message->prepare != NULL && !message->prepare(message))
-	{
-		mgrepl_seen_forget(MgMyProcno());
-		return false;
-	}
-	MG_ASSERT(message->n_keys <= MG_MESSAGE_KEYS_MAX);
-	mg_keys_normalize(message->keys, &message->n_keys);
-	MG_ASSERT(MG_WRITESET_HEADER_BYTES + message->n_keys * 8 + MG_EVENT_HEADER_BYTES + message->len <= MGREPL_SLOT_BYTES);
-	h.flags = message->n_keys > 0 ? MG_WS_STRICT : 0;	/* no lock has decided between those of this node */
-	if (message->defines)
-		h.flags |= MG_WS_STATEMENT | MG_WS_RELEASE;
-	h.trx_id = message->defines ? mgrepl_reserved_trx : pg_atomic_fetch_add_u64(&mgrepl_shared->next_trx_id, 1);
-	h.time_us = (uint64) (GetCurrentTimestamp() + (POSTGRES_EPOCH_JDATE - UNIX_EPOCH_JDATE) * USECS_PER_DAY);
-	h.n_keys = message->n_keys;
-	h.n_events = 1;
-	h.events_len = MG_EVENT_HEADER_BYTES + message->len;
-	for (uint32 i = 0; i < h.n_keys; i++, p += 8)
-		mg_store_u64(p, message->keys[i]);
-	p[0] = message->type;
-	mg_store_u32(p + 1, message->len);
-	memcpy(p + MG_EVENT_HEADER_BYTES, message->body, message->len);
-	crc = mg_crc32c(mg_writeset_crc_begin(&h), slot->bytes + MG_WRITESET_HEADER_BYTES, h.n_keys * 8 + h.events_len);
-	mg_writeset_header_encode(&h, crc, (uint8 *) slot->bytes);
-	slot->len = h.total_len;
-	slot->ws_flags = h.flags;
-	slot->trx_id = h.trx_id;
-	slot->last_seen = h.last_seen;
-	slot->in_file = false;
-	slot->durability = MG_ENTRY_MAJORITY;
-	return true;
-}
-
-uint64
-mgrepl_commit_message(MgMessage *message)
-{
-	MgSlot	   *slot = mgrepl_my_slot();
-	bool		by_applier = message->at_turn == NULL;
-	uint64		seqno;
-
-	mgrepl_commit_require_ready();
-	if (mgrepl_reservation_exists() != message->defines)
-		ereport(ERROR,
-				(errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),
-				 errmsg("this is not possible in a transaction that has locked something in the whole cluster"),
-				 errhint("Do it in a transaction of its own.")));
-	mgrepl_handover_wait_for_slot(slot);
-	mgrepl_reservation_require();
-	if (!message_writeset(slot, message))
-		return 0;
-	if (by_applier)
-		use_level(slot);
-	mgrepl_handover_watch();
-	mgrepl_handover_submit(slot, by_applier ? &ends : message->fate);
-	if (message->defines)
-		mgrepl_reservation_was_sent();
-	seqno = mgrepl_handover_wait(slot, by_applier ? MG_UNTIL_VERDICT : MG_UNTIL_TURN, message->n_keys > 0 ? MG_LOSS_RETURNS : MG_LOSS_RAISES);
-	message->lost = seqno == 0;
-	if (by_applier && seqno != 0)
-	{
-		(void) mgrepl_handover_give_up(slot);
-		wait_for_applier(seqno);
-	}
-	else if (by_applier)
-		mgrepl_bfabort_submitted(false);
-	else if (seqno != 0)
-	{
-		if (!mgrepl_order_enter(seqno, seqno))
-			mgrepl_handover_was_set_aside(slot);
-
-		/* If this fails, an applier takes the place over. */
-		HOLD_INTERRUPTS();
-		message->at_turn(seqno);
-		mgrepl_position_advance(seqno);
-		(void) mgrepl_slot_shift(slot, MG_TRX_COMMIT);
-		mgrepl_order_leave(seqno);
-		(void) mgrepl_slot_shift(slot, MG_TRX_END);
-		RESUME_INTERRUPTS();
-	}
-	mgrepl_handover_unwatch();
-	return seqno;
 }
 
 /* -------------------------------------------------------------------- commit */
@@ -314,7 +117,7 @@ enter_turn(uint64 first, uint64 last, bool late)
 	HOLD_INTERRUPTS();
 	interrupts_held = true;
 	synchronous_commit = SYNCHRONOUS_COMMIT_OFF;
-	turn_us = now_us();
+	turn_us = mgrepl_now_us();
 	MG_DEBUG_POINT(applier_first == 0 ? MG_POINT_TURN : MG_POINT_APPLIER_TURN);
 }
 
@@ -395,7 +198,7 @@ send_writeset(MgSlot *slot, uint64 len, bool is_prepared)
 	slot->ws_flags = flags;
 	slot->len = len;
 	slot->in_file = len > MGREPL_SLOT_BYTES;
-	use_level(slot);
+	mgrepl_durability_use(slot);
 	if (slot->in_file)
 	{
 		char		path[MAXPGPATH];
@@ -427,47 +230,7 @@ commit_by_applier(MgSlot *slot)
 
 	(void) mgrepl_handover_give_up(slot);
 	mgrepl_make_way();
-	wait_for_applier(seqno);
-}
-
-/* ------------------------------------------------------------- no cluster yet */
-
-/*
- * What was changed here while the node was in no cluster is in no writeset.  If a
- * cluster begins before it is committed, a node that joins in between has a copy
- * without it.  bootstrap() has the other side of this lock until the cluster is there.
- */
-static void
-lock_founding(LOCKMODE mode)
-{
-	LockSharedObject(DatabaseRelationId, get_database_oid(mgrepl_database, true), FOUNDING_SUBID, mode);
-}
-
-void
-mgrepl_commit_outside(void)
-{
-	outside = MgProcLxid(MyProc);
-}
-
-void
-mgrepl_commit_wait_for_outsiders(void)
-{
-	lock_founding(ExclusiveLock);
-}
-
-static void
-check_outside(void)
-{
-	if (outside != MgProcLxid(MyProc) || !TransactionIdIsValid(GetTopTransactionIdIfAny()))
-		return;
-	lock_founding(ShareLock);
-
-	/* Not while a snapshot is on its way here: that finds what this has left, or replaces it. */
-	if (pg_atomic_read_u32(&mgrepl_shared->clustered) == MG_CLUSTERED_YES)
-		ereport(ERROR,
-				(errcode(ERRCODE_T_R_SERIALIZATION_FAILURE),
-				 errmsg("could not serialize access: this node has become a member of a cluster during the transaction"),
-				 errhint("Retry the transaction.")));
+	mgrepl_durability_wait_for_applier(seqno);
 }
 
 static void
@@ -484,7 +247,7 @@ pre_commit(void)
 		pre_commit_applier();
 		return;
 	}
-	check_outside();
+	mgrepl_commit_check_outside();
 	mgrepl_reads_capture_catalog();
 	mgrepl_reads_refuse_catalog();
 	mgrepl_dump_pre_commit();
@@ -546,65 +309,10 @@ pre_commit(void)
 							mgrepl_capture_has_key(mg_key_make(mgrepl_key_hash_roles(), MG_KEY_UPDATE)));
 	mgrepl_count(MG_COUNTER_TIME_SUBMIT_US, slot->picked_us - slot->submitted_us);
 	mgrepl_count(MG_COUNTER_TIME_ORDER_US, slot->verdict_us - slot->picked_us);
-	mgrepl_count(MG_COUNTER_TIME_TURN_US, now_us() - slot->verdict_us);
+	mgrepl_count(MG_COUNTER_TIME_TURN_US, mgrepl_now_us() - slot->verdict_us);
 	if (notifies)
 		mgrepl_notify_at_turn();
 	enter_turn(seqno, seqno, notifies || mgrepl_capture_has_statements());
-}
-
-/* NULL, or why a wait for more than the commit itself ends. */
-static const char *
-wait_ended(int64 deadline)
-{
-	if (ProcDiePending)
-		return "terminating the connection due to administrator command";
-	if (QueryCancelPending)
-		return "canceling the wait due to user request";
-	if (deadline != 0 && now_us() >= deadline)
-		return "mgrepl.commit_timeout has passed";
-	if (!mgrepl_node_takes_work())
-		return "this node is no longer in the primary component";
-	return NULL;
-}
-
-/*
- * What the durability asks for behind the commit.  As PostgreSQL's wait for
- * synchronous standbys this comes inside a commit that cannot be taken back,
- * with interrupts held.
- */
-static void
-wait_reached(uint64 seqno)
-{
-	int64		deadline = mgrepl_commit_timeout_ms > 0 ? now_us() + mgrepl_commit_timeout_ms * INT64CONST(1000) : 0;
-	long		timeout = REACHED_LOOK_MS;
-	const char *ended = NULL;
-	bool		told = false;
-
-	if (deadline != 0)
-		timeout = Max(1, Min(timeout, mgrepl_commit_timeout_ms));
-	while (!mgrepl_order_wait_reached(level->then, seqno) && (ended = wait_ended(deadline)) == NULL)
-	{
-		/* Behind the announcement: the provider tells the others to hurry if it sees somebody wait. */
-		if (level->then == MG_REACHED_APPLIED_EVERYWHERE && !told)
-			mgrepl_handover_wake_provider();
-		told = true;
-		(void) WaitLatch(MyLatch, WL_LATCH_SET | WL_TIMEOUT | WL_EXIT_ON_PM_DEATH, timeout, MgWaitEvent(DURABILITY));
-		ResetLatch(MyLatch);
-	}
-	mgrepl_order_stop_wait_reached(level->then);
-	if (ended == NULL)
-		return;
-
-	ereport(WARNING,
-			(errmsg("the transaction is committed, but maybe not %s yet: %s", level->missing, ended),
-			 errdetail("It has already committed in the cluster as seqno %llu and on this node; only the rest of mgrepl.durability \"%s\" is not confirmed.",
-					   (unsigned long long) seqno, level->name)));
-
-	/* The session goes on, or ends without a word about this commit, as with synchronous standbys. */
-	if (ProcDiePending)
-		whereToSendOutput = DestNone;
-	else
-		QueryCancelPending = false;
 }
 
 static void
@@ -624,7 +332,6 @@ pass_turn_on(void)
 static void
 resource_callback(ResourceReleasePhase phase, bool is_commit, bool is_top_level, void *arg)
 {
-	uint64		seqno = awaited_seqno;
 	XLogRecPtr	end = own_end;
 
 	if (!is_top_level)
@@ -639,11 +346,7 @@ resource_callback(ResourceReleasePhase phase, bool is_commit, bool is_top_level,
 		XLogFlush(end);
 		SyncRepWaitForLSN(end, true);
 	}
-	if (seqno == 0)
-		return;
-	awaited_seqno = 0;
-	if (is_commit)
-		wait_reached(seqno);
+	mgrepl_durability_xact_end(is_commit);
 }
 
 /* The transaction became visible: neither allocates nor fails. */
@@ -672,9 +375,8 @@ at_commit(void)
 			(void) mgrepl_slot_shift(slot, MG_TRX_COMMIT);
 			(void) mgrepl_slot_shift(slot, MG_TRX_END);
 			mgrepl_count(MG_COUNTER_LOCAL_COMMITS, 1);
-			mgrepl_count(MG_COUNTER_TIME_COMMIT_US, now_us() - turn_us);
-			if (level->then != MG_REACHED_COUNT)
-				awaited_seqno = last;
+			mgrepl_count(MG_COUNTER_TIME_COMMIT_US, mgrepl_now_us() - turn_us);
+			mgrepl_durability_await(last);
 			if (mgrepl_make_way_left_more() && synchronous_commit > SYNCHRONOUS_COMMIT_OFF)
 				own_end = XactLastCommitEnd;
 		}
@@ -784,7 +486,7 @@ xact_callback(XactEvent event, void *arg)
 						(errcode(ERRCODE_FEATURE_NOT_SUPPORTED),
 						 errmsg("PREPARE TRANSACTION is not possible for a transaction that writes to the cluster"),
 						 errhint("Use COMMIT.")));
-			check_outside();	/* a prepared transaction keeps the lock */
+			mgrepl_commit_check_outside();	/* a prepared transaction keeps the lock */
 			mgrepl_reads_refuse_catalog();
 			break;
 		case XACT_EVENT_PREPARE:

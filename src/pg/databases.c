@@ -17,6 +17,7 @@
 #include "catalog/indexing.h"
 #include "catalog/pg_authid.h"
 #include "catalog/pg_collation.h"
+#include "catalog/pg_database.h"
 #include "catalog/pg_db_role_setting.h"
 #include "catalog/pg_tablespace.h"
 #include "commands/comment.h"
@@ -41,6 +42,7 @@
 #include "pg/capture.h"
 #include "pg/compat.h"
 #include "pg/databases.h"
+#include "pg/ddl_plan.h"
 #include "pg/ddl_plan_int.h"
 #include "pg/ddl_steps.h"
 #include "pg/error.h"
@@ -53,6 +55,20 @@ PG_FUNCTION_INFO_V1(mgrepl_make_database);
 /* ---- which databases a statement names ---- */
 
 typedef void (*Visit) (char **name, void *arg);
+
+bool
+mgrepl_ddl_is_own_database(const char *name)
+{
+	Oid			database = name != NULL ? get_database_oid(name, true) : InvalidOid;
+
+	return OidIsValid(database) && database == mgrepl_replicated_database();
+}
+
+void
+mgrepl_ddl_kept_name(char *to, size_t cap, Oid number, const char *name)
+{
+	snprintf(to, cap, "dropped_%u_%.*s", number, pg_mbcliplen(name, (int) strlen(name), 40), name);
+}
 
 static void
 visit_names(Node *stmt, Visit visit, void *arg)

@@ -86,4 +86,10 @@ extern bool mgrepl_database_pass_over(const ErrorData *error, Node *stmt);
 /* From the transaction callback: neither allocates nor fails. */
 extern void mgrepl_database_xact_end(bool is_commit);
 
+/* Is this database the replicated one? */
+extern bool mgrepl_ddl_is_own_database(const char *name);
+
+/* A role or database that other nodes have dropped, and that this one needs, stays under this name. */
+extern void mgrepl_ddl_kept_name(char *to, size_t cap, Oid number, const char *name);
+
 #endif							/* MGREPL_DATABASES_H */

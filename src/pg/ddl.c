@@ -55,7 +55,6 @@
 #include "pg/bfabort.h"
 #include "pg/capture.h"
 #include "pg/cluster_locks.h"
-#include "pg/commit.h"
 #include "pg/compat.h"
 #include "pg/databases.h"
 #include "pg/ddl.h"
@@ -70,10 +69,12 @@
 #include "pg/position.h"
 #include "pg/prepared.h"
 #include "pg/reads.h"
+#include "pg/ready.h"
 #include "pg/reservation.h"
 #include "pg/retry.h"
 #include "pg/sequence.h"
 #include "pg/serializable.h"
+#include "pg/shmem.h"
 #include "pg/table_counts.h"
 #include "pg/waits.h"
 
@@ -813,6 +814,6 @@ mgrepl_ddl_install(void)
 {
 	mgrepl_ddl_next_hook = ProcessUtility_hook;
 	ProcessUtility_hook = mgrepl_ddl_process_utility;
-	mgrepl_ddl_local_install();
+	mgrepl_ddl_access_install();
 }
 

@@ -29,9 +29,6 @@ extern void mgrepl_ddl_refuse_rows(void);
 /* Have the statements of this transaction taken so long that others should not wait while a node runs them? */
 extern bool mgrepl_ddl_took_long(void);
 
-/* Encodes the body of a STATEMENT event: the SQL text with the present environment. */
-extern void mgrepl_ddl_encode(mg_buf *body, const char *sql);
-
 /* Reads such a body and takes on the settings in it, for good: in a process that works for that session alone. */
 extern void mgrepl_ddl_take_settings(const uint8 *body, uint32 len);
 

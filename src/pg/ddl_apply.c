@@ -1,6 +1,6 @@
 /*
- * pg/ddl_apply.c - the statement event: what travels with a statement, and the
- * surroundings in which another node runs it.
+ * pg/ddl_apply.c - the surroundings in which a node runs a statement of another node
+ * (pg/statement.h).
  *
  * An applier is the server's superuser and has settings and a clock of its own.
  * For the time of a statement it takes on what the origin's session had:
@@ -20,10 +20,6 @@
  *
  * check_function_bodies is off: the origin has looked at the body, and what it
  * names may exist in the origin's session only.
- *
- * Event body: u8 version, text session user, text current user, u64 start of
- * the transaction and u64 of the statement (PostgreSQL's microseconds), u16
- * number of settings, each text name and text value, u32 length, SQL.
  */
 #include "postgres.h"
 
@@ -44,162 +40,16 @@
 #include "utils/memutils.h"
 #include "utils/timestamp.h"
 
-#include "core/buf.h"
-#include "pg/compat.h"
 #include "pg/databases.h"
 #include "pg/ddl.h"
 #include "pg/ddl_plan.h"
 #include "pg/session.h"
-
-#define STATEMENT_VERSION 2
-#define SETTINGS_MAX 256
-#define SETTING_NAME_BYTES_MAX 256
-#define SETTING_BYTES_MAX 32768
+#include "pg/statement.h"
 
 /*
  * What search_path goes back to, as if it were a setting: scripts of extensions ask for it
  * (postgis_topology), or say RESET.
  */
-#define PATH_AFTER_RESET	"mgrepl.search_path_after_reset"
-
-/* What changes the meaning of a statement travels with it. */
-static const char *const carried_settings[] = {
-	"mgrepl.database",			/* what the statement calls it */
-	"search_path", PATH_AFTER_RESET, "default_tablespace", "default_table_access_method",
-	"default_toast_compression", "default_text_search_config", "row_security", "password_encryption",
-	"createrole_self_grant", "standard_conforming_strings", "backslash_quote", "array_nulls",
-	"transform_null_equals", "xmloption", "xmlbinary", "bytea_output", "extra_float_digits",
-	"DateStyle", "IntervalStyle", "TimeZone", "timezone_abbreviations", "lc_monetary", "lc_numeric", "lc_time",
-	"quote_all_identifiers",	/* a domain's default is kept as text */
-};
-
-/* ---- the origin ---- */
-
-typedef struct Settings
-{
-	int			n;
-	const char *names[SETTINGS_MAX];
-	char	   *values[SETTINGS_MAX];
-} Settings;
-
-static void
-carry(Settings *settings, const char *name)
-{
-	const char *value = strcmp(name, PATH_AFTER_RESET) == 0 ? GetConfigOptionResetString("search_path") : GetConfigOption(name, true, false);
-
-	if (value == NULL)
-		return;					/* a version that does not know it, or never set */
-	for (int i = 0; i < settings->n; i++)
-		if (pg_strcasecmp(settings->names[i], name) == 0)
-			return;
-	if (strlen(value) >= SETTING_BYTES_MAX || strlen(name) >= SETTING_NAME_BYTES_MAX || settings->n == SETTINGS_MAX)
-		ereport(ERROR,
-				(errcode(ERRCODE_PROGRAM_LIMIT_EXCEEDED),
-				 errmsg("the settings of this session are too many or too long to travel with a statement"),
-				 errdetail("At most %d are possible, each below %d bytes.", SETTINGS_MAX, SETTING_BYTES_MAX),
-				 errhint("RESET \"%s\" and try again.", name)));
-	settings->names[settings->n] = name;
-	settings->values[settings->n++] = pstrdup(value);	/* numbers are in a static buffer */
-}
-
-/* An application's or extension's settings, where they come from the role, the database or the session. */
-static void
-carry_own(Settings *settings)
-{
-	int			n;
-	struct config_generic **all = MgAllSettings(&n);
-
-	for (int i = 0; i < n; i++)
-		if (all[i]->source >= PGC_S_GLOBAL && (all[i]->context == PGC_USERSET || all[i]->context == PGC_SUSET) &&
-			strchr(all[i]->name, '.') != NULL && pg_strncasecmp(all[i]->name, "mgrepl.", 7) != 0)
-			carry(settings, all[i]->name);
-}
-
-void
-mgrepl_ddl_encode(mg_buf *body, const char *sql)
-{
-	Settings   *settings = palloc0(sizeof(Settings));
-	size_t		sql_len = strlen(sql);
-
-	for (int i = 0; i < lengthof(carried_settings); i++)
-		carry(settings, carried_settings[i]);
-	carry_own(settings);
-
-	mg_buf_put_u8(body, STATEMENT_VERSION);
-	mg_buf_put_text(body, GetUserNameFromId(GetSessionUserId(), false));
-	mg_buf_put_text(body, GetUserNameFromId(GetUserId(), false));
-	mg_buf_put_u64(body, (uint64) GetCurrentTransactionStartTimestamp());
-	mg_buf_put_u64(body, (uint64) GetCurrentStatementStartTimestamp());
-	mg_buf_put_u16(body, (uint16_t) settings->n);
-	for (int i = 0; i < settings->n; i++)
-	{
-		mg_buf_put_text(body, settings->names[i]);
-		mg_buf_put_text(body, settings->values[i]);
-	}
-	mg_buf_put_u32(body, (uint32_t) sql_len);
-	mg_buf_put(body, sql, sql_len);
-}
-
-/* ---- the applier ---- */
-
-typedef struct Statement
-{
-	char		session_user[NAMEDATALEN];
-	char		role[NAMEDATALEN];
-	TimestampTz xact_start;
-	TimestampTz statement_start;
-	int			n_settings;
-	char	   *names[SETTINGS_MAX];
-	char	   *values[SETTINGS_MAX];
-	char	   *sql;
-} Statement;
-
-static void
-statement_decode(const mg_event *event, Statement *st)
-{
-	char	   *name = palloc(SETTING_NAME_BYTES_MAX);
-	char	   *value = palloc(SETTING_BYTES_MAX);
-	mg_reader	r;
-	int			version;
-	uint32		len;
-	const uint8_t *sql;
-
-	mg_reader_init(&r, event->body, event->len);
-	version = mg_read_u8(&r);
-	if (!r.bad && version != STATEMENT_VERSION)
-		ereport(ERROR,
-				(errcode(ERRCODE_DATA_CORRUPTED),
-				 errmsg("a replicated statement has format %d, this node knows %d", version, STATEMENT_VERSION),
-				 errhint("All nodes must run the same version of mgrepl.")));
-	mg_read_text(&r, st->session_user, sizeof(st->session_user));
-	mg_read_text(&r, st->role, sizeof(st->role));
-	st->xact_start = (TimestampTz) mg_read_u64(&r);
-	st->statement_start = (TimestampTz) mg_read_u64(&r);
-	st->n_settings = mg_read_u16(&r);
-	if (!r.bad && st->n_settings > SETTINGS_MAX)
-		ereport(ERROR,
-				(errcode(ERRCODE_DATA_CORRUPTED),
-				 errmsg("a replicated statement carries %d settings, at most %d are possible", st->n_settings, SETTINGS_MAX)));
-	for (int i = 0; i < st->n_settings && !r.bad; i++)
-	{
-		mg_read_text(&r, name, SETTING_NAME_BYTES_MAX);
-		mg_read_text(&r, value, SETTING_BYTES_MAX);
-		if (!r.bad)
-		{
-			st->names[i] = pstrdup(name);
-			st->values[i] = pstrdup(value);
-		}
-	}
-	len = mg_read_u32(&r);
-	sql = mg_read_bytes(&r, len);
-	if (sql == NULL || !mg_reader_done(&r) || memchr(sql, '\0', len) != NULL)
-		ereport(ERROR,
-				(errcode(ERRCODE_DATA_CORRUPTED),
-				 errmsg("a replicated statement could not be decoded")));
-	st->sql = pnstrdup((const char *) sql, len);
-	pfree(name);
-	pfree(value);
-}
 
 static Oid
 known_role(const char *name)
@@ -260,10 +110,10 @@ void
 mgrepl_ddl_take_settings(const uint8 *body, uint32 len)
 {
 	mg_event	event = {.type = MG_EVENT_STATEMENT,.body = body,.len = len};
-	Statement  *st = palloc0(sizeof(Statement));
+	MgStatement *st = palloc0(sizeof(MgStatement));
 	GucContext	context;
 
-	statement_decode(&event, st);
+	mgrepl_statement_decode(&event, st);
 	context = superuser_arg(known_role(st->session_user)) ? PGC_SUSET : PGC_USERSET;
 	for (int i = 0; i < st->n_settings; i++)
 		take_setting(st->names[i], st->values[i], context, GUC_ACTION_SET);
@@ -281,7 +131,7 @@ typedef struct Surroundings
 } Surroundings;
 
 static void
-take_on(const Statement *st, Surroundings *own)
+take_on(const MgStatement *st, Surroundings *own)
 {
 	Oid			session_user = known_role(st->session_user);
 	Oid			role = known_role(st->role);
@@ -340,11 +190,11 @@ mgrepl_ddl_apply(const mg_event *event)
 	MemoryContext context = AllocSetContextCreate(CurrentMemoryContext, "mgrepl statement", ALLOCSET_DEFAULT_SIZES);
 	MemoryContext outer_context = MemoryContextSwitchTo(context);
 	ErrorContextCallback callback = {.previous = error_context_stack,.callback = apply_error_context};
-	Statement  *st = palloc0(sizeof(Statement));
+	MgStatement *st = palloc0(sizeof(MgStatement));
 	Surroundings own;
 
 	error_context_stack = &callback;
-	statement_decode(event, st);
+	mgrepl_statement_decode(event, st);
 	take_on(st, &own);
 	mgrepl_digest_begin_applied();
 	PG_TRY();

@@ -23,7 +23,9 @@
 #include "access/relation.h"
 #include "access/table.h"
 #include "access/xact.h"
+#include "catalog/catalog.h"
 #include "catalog/dependency.h"
+#include "catalog/heap.h"
 #include "catalog/indexing.h"
 #include "catalog/namespace.h"
 #include "catalog/pg_class.h"
@@ -32,12 +34,15 @@
 #include "catalog/pg_inherits.h"
 #include "catalog/pg_opclass.h"
 #include "commands/comment.h"
+#include "commands/tablecmds.h"
 #include "lib/stringinfo.h"
 #include "storage/bufmgr.h"
 #include "storage/lmgr.h"
 #include "utils/builtins.h"
 #include "utils/fmgroids.h"
 #include "utils/lsyscache.h"
+#include "utils/rel.h"
+#include "utils/relcache.h"
 #include "utils/ruleutils.h"
 
 #include "pg/compat.h"
@@ -271,5 +276,61 @@ mgrepl_ddl_drop_indexes_first(Node *stmt)
 		add_indexes(indexes, lfirst_oid(lc));
 	performMultipleDeletions(indexes, DROP_CASCADE, PERFORM_DELETION_QUIETLY);
 	free_object_addresses(indexes);
+	CommandCounterIncrement();
+}
+
+/*
+ * All tables that it reaches are open and locked, so that their entries in the
+ * relation cache stay as they are; triggers that the entries do not show do not
+ * fire.  The change of the storage makes the entries anew.
+ */
+void
+mgrepl_ddl_empty(List *relids, bool cascade, bool restart_sequences)
+{
+	List	   *logged = NIL;
+	List	   *rels = NIL;
+	ListCell   *lc;
+
+	if (cascade)
+	{
+		List	   *more;
+
+		while ((more = list_difference_oid(heap_truncate_find_FKs(relids), relids)) != NIL)
+		{
+			foreach(lc, more)
+				LockRelationOid(lfirst_oid(lc), AccessExclusiveLock);
+			relids = list_concat(relids, more);
+		}
+	}
+	foreach(lc, relids)
+		mgrepl_ddl_drop_left_over(lfirst_oid(lc), NoLock);	/* it would be built, as a valid one */
+	foreach(lc, relids)
+	{
+		Relation	rel = table_open(lfirst_oid(lc), NoLock);
+
+		/* The origin has emptied a foreign table where its rows are: there may be new ones by now. */
+		if (RELATION_IS_OTHER_TEMP(rel) || rel->rd_rel->relkind == RELKIND_FOREIGN_TABLE)
+		{
+			table_close(rel, AccessExclusiveLock);
+			relids = foreach_delete_current(relids, lc);
+			continue;
+		}
+		rels = lappend(rels, rel);
+		if (RelationIsLogicallyLogged(rel))
+			logged = lappend_oid(logged, RelationGetRelid(rel));
+	}
+	foreach(lc, rels)
+	{
+		Relation	rel = lfirst(lc);
+
+		if (rel->trigdesc != NULL)
+		{
+			rel->trigdesc->trig_truncate_before_statement = false;
+			rel->trigdesc->trig_truncate_after_statement = false;
+		}
+	}
+	MgTruncate(rels, relids, logged, restart_sequences);
+	foreach(lc, rels)
+		table_close((Relation) lfirst(lc), NoLock);
 	CommandCounterIncrement();
 }

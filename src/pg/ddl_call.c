@@ -13,6 +13,7 @@
 #include "commands/extension.h"
 #include "executor/spi.h"
 #include "miscadmin.h"
+#include "nodes/parsenodes.h"
 #include "parser/parser.h"
 #include "pgstat.h"
 #include "storage/latch.h"
@@ -30,6 +31,7 @@
 #include "utils/timestamp.h"
 
 #include "pg/across.h"
+#include "pg/bfabort.h"
 #include "pg/capture.h"
 #include "pg/compat.h"
 #include "pg/databases.h"
@@ -48,7 +50,6 @@
 /* So long nobody minds to wait for a transaction's statements. */
 #define LONG_MS			200
 
-DdlInside	mgrepl_ddl_inside;
 ProcessUtility_hook_type mgrepl_ddl_next_hook = NULL;
 
 static void
@@ -73,10 +74,18 @@ call_hook(const DdlCall *call)
 		call_hook_now(unconstify(DdlCall *, call));
 }
 
+/* An error context callback while VACUUM or its kin runs: what the client should do when it was rolled back. */
+static void
+hint_at_desync(void *arg)
+{
+	if (geterrcode() == ERRCODE_QUERY_CANCELED && mgrepl_bfabort_doomed())
+		errhint("Other nodes write to the table. After SELECT mgrepl.desync(true) what they write waits on this node until the statement is done, and they do not wait for this node. SELECT mgrepl.desync(false) ends that.");
+}
+
 static void
 call_maintenance(const DdlCall *call)
 {
-	ErrorContextCallback hint = {.previous = error_context_stack, .callback = mgrepl_maintain_hint};
+	ErrorContextCallback hint = {.previous = error_context_stack, .callback = hint_at_desync};
 
 	error_context_stack = &hint;
 	PG_TRY();
@@ -143,22 +152,6 @@ may_build_index(Node *parsetree)
 				return true;
 		}
 	return IsA(parsetree, IndexStmt);
-}
-
-void
-mgrepl_ddl_computes_index(bool begins)
-{
-	mgrepl_ddl_inside.index = begins;
-}
-
-void
-mgrepl_ddl_refuse_rows(void)
-{
-	if (unlikely(mgrepl_ddl_inside.index))
-		ereport(ERROR,
-				(errcode(ERRCODE_FEATURE_NOT_SUPPORTED),
-				 errmsg("functions of indexes cannot write in a replicated database"),
-				 errhint("Do it in a trigger.")));
 }
 
 static void

@@ -33,7 +33,6 @@
 #include "utils/builtins.h"
 #include "utils/fmgroids.h"
 #include "utils/lsyscache.h"
-#include "utils/memutils.h"
 #include "utils/rel.h"
 #include "utils/ruleutils.h"
 #include "utils/syscache.h"
@@ -282,32 +281,11 @@ mgrepl_ddl_capture_altered(AlterTableStmt *stmt, List *tables)
 
 /* ---- scripts of extensions ---- */
 
-/* Tables that were there before the script, and in which it has changed rows. */
-static List *written = NIL;
-
-void
-mgrepl_ddl_script_begins(void)
-{
-	written = NIL;				/* what there was has ended with its transaction */
-}
-
-void
-mgrepl_ddl_script_writes(Oid relid)
-{
-	MemoryContext caller;
-
-	if (written != NIL && llast_oid(written) == relid)
-		return;
-	caller = MemoryContextSwitchTo(TopTransactionContext);
-	written = list_append_unique_oid(written, relid);
-	MemoryContextSwitchTo(caller);
-}
-
 /* Those, and what it has written anew without a word to triggers. */
 static List *
 written_by_script(void)
 {
-	List	   *relids = list_copy(written);
+	List	   *relids = mgrepl_ddl_script_has_written();
 	ListCell   *lc;
 
 	foreach(lc, mgrepl_ddl_locked_tables(AccessExclusiveLock))

@@ -45,11 +45,11 @@
 #include "utils/rel.h"
 #include "utils/snapmgr.h"
 
-#include "pg/commit.h"
 #include "pg/compat.h"
 #include "pg/ddl_plan.h"
 #include "pg/ddl_steps.h"
 #include "pg/errand.h"
+#include "pg/ready.h"
 
 static PartitionCmd *
 command_of(const AlterTableStmt *stmt, AlterTableType type)

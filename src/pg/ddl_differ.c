@@ -27,7 +27,6 @@
 #include "catalog/pg_class.h"
 #include "catalog/pg_constraint.h"
 #include "catalog/pg_inherits.h"
-#include "catalog/pg_language.h"
 #include "catalog/pg_proc.h"
 #include "catalog/pg_type.h"
 #include "miscadmin.h"
@@ -49,30 +48,11 @@
 
 #include "pg/compat.h"
 #include "pg/ddl_plan.h"
-#include "pg/keys.h"
 #include "pg/value.h"
 
 static bool may_differ_walker(Node *node, void *context);
 
 /* ---- functions ---- */
-
-bool
-mgrepl_differ_is_of_user(Oid function)
-{
-	HeapTuple	tuple;
-	Form_pg_proc form;
-	bool		compiled;
-
-	if (function < FirstNormalObjectId)
-		return false;
-	tuple = SearchSysCache1(PROCOID, ObjectIdGetDatum(function));
-	if (!HeapTupleIsValid(tuple))
-		return true;
-	form = (Form_pg_proc) GETSTRUCT(tuple);
-	compiled = form->prolang == INTERNALlanguageId || form->prolang == ClanguageId;
-	ReleaseSysCache(tuple);
-	return !compiled;
-}
 
 /* Stable functions of PostgreSQL's own that tell the time or a user: both travel with the statement. */
 static bool

@@ -24,8 +24,6 @@
  */
 #include "postgres.h"
 
-#include "access/htup_details.h"
-#include "access/relation.h"
 #include "access/xact.h"
 #include "catalog/objectaddress.h"
 #include "catalog/pg_attrdef.h"
@@ -34,25 +32,20 @@
 #include "catalog/pg_enum.h"
 #include "catalog/pg_proc.h"
 #include "catalog/pg_rewrite.h"
-#include "catalog/pg_sequence.h"
 #include "catalog/pg_statistic_ext.h"
 #include "catalog/pg_trigger.h"
 #include "catalog/pg_type.h"
-#include "common/hashfn.h"
 #include "executor/executor.h"
 #include "nodes/pg_list.h"
 #include "utils/array.h"
 #include "utils/builtins.h"
-#include "utils/catcache.h"
 #include "utils/fmgroids.h"
 #include "utils/guc.h"
 #include "utils/lsyscache.h"
 #include "utils/memutils.h"
 #include "utils/partcache.h"
-#include "utils/rel.h"
 #include "utils/resowner.h"
 #include "utils/snapmgr.h"
-#include "utils/syscache.h"
 
 #include "core/buf.h"
 #include "pg/capture.h"
@@ -63,7 +56,6 @@
 #include "pg/mark.h"
 
 #define PARTS_MAX		UINT8_MAX
-#define DIGEST_SEED		UINT64CONST(0x6d67726570313003)
 
 /* Of the innermost statement that runs; NULL: none. */
 static MgTouched *touched = NULL;
@@ -131,176 +123,6 @@ mgrepl_digest_note(Oid class, Oid object, int subid, bool is_new)
 		return;
 	ObjectAddressSubSet(touched->objects[touched->n].address, class, object, subid);
 	touched->objects[touched->n++].is_new = is_new && subid == 0;
-}
-
-/* ---- definitions ---- */
-
-static void
-add_function(StringInfo to, PGFunction function, Oid object)
-{
-	appendStringInfo(to, "%s\n", TextDatumGetCString(DirectFunctionCall1(function, ObjectIdGetDatum(object))));
-}
-
-static void
-add_expression(StringInfo to, const char *expression, Oid relid)
-{
-	Datum		wording = DirectFunctionCall2(pg_get_expr, CStringGetTextDatum(expression), ObjectIdGetDatum(relid));
-
-	appendStringInfo(to, " %s", TextDatumGetCString(wording));
-}
-
-static void
-add_column(StringInfo to, Relation rel, Form_pg_attribute column, bool whole)
-{
-	appendStringInfo(to, "%s %s", NameStr(column->attname),
-					 format_type_extended(column->atttypid, column->atttypmod, FORMAT_TYPE_TYPEMOD_GIVEN | FORMAT_TYPE_FORCE_QUALIFY));
-	if (whole)
-	{
-		appendStringInfo(to, " %d %d %d", column->attnotnull, column->attidentity, column->attgenerated);
-		if (column->atthasdef)
-			for (int i = 0; i < rel->rd_att->constr->num_defval; i++)
-				if (rel->rd_att->constr->defval[i].adnum == column->attnum)
-					add_expression(to, rel->rd_att->constr->defval[i].adbin, RelationGetRelid(rel));
-	}
-	appendStringInfoChar(to, '\n');
-}
-
-static void
-add_bound(StringInfo to, Oid relid)
-{
-	HeapTuple	tuple = SearchSysCache1(RELOID, ObjectIdGetDatum(relid));
-	bool		isnull;
-	Datum		bound = SysCacheGetAttr(RELOID, tuple, Anum_pg_class_relpartbound, &isnull);
-
-	if (!isnull)
-		add_expression(to, TextDatumGetCString(bound), relid);
-	ReleaseSysCache(tuple);
-}
-
-static void
-add_sequence(StringInfo to, Oid relid)
-{
-	HeapTuple	tuple = SearchSysCache1(SEQRELID, ObjectIdGetDatum(relid));
-	Form_pg_sequence s;
-
-	if (!HeapTupleIsValid(tuple))
-		elog(ERROR, "cache lookup failed for sequence %u", relid);
-	s = (Form_pg_sequence) GETSTRUCT(tuple);
-	appendStringInfo(to, "%u " INT64_FORMAT " " INT64_FORMAT " " INT64_FORMAT " " INT64_FORMAT " " INT64_FORMAT " %d",
-					 s->seqtypid, s->seqstart, s->seqincrement, s->seqmin, s->seqmax, s->seqcache, s->seqcycle);
-	ReleaseSysCache(tuple);
-}
-
-/* CREATE [UNIQUE] INDEX name ON ..., with this name. */
-static void
-add_index(StringInfo to, Oid index, const char *name)
-{
-	char	   *sql = TextDatumGetCString(DirectFunctionCall1(pg_get_indexdef, ObjectIdGetDatum(index)));
-	char	   *at = strstr(sql, " INDEX ") + strlen(" INDEX ");
-
-	appendStringInfo(to, "%.*s%s%s\n", (int) (at - sql), sql, quote_identifier(name), at + strlen(quote_identifier(get_rel_name(index))));
-}
-
-static void
-add_relation(StringInfo to, const ObjectAddress *object, bool is_new, const char *name)
-{
-	Relation	rel = relation_open(object->objectId, AccessShareLock);
-
-	appendStringInfo(to, "%c %c\n", rel->rd_rel->relkind, rel->rd_rel->relpersistence);
-	for (int i = 0; i < rel->rd_att->natts; i++)
-	{
-		Form_pg_attribute column = TupleDescAttr(rel->rd_att, i);
-
-		if (!column->attisdropped)
-			add_column(to, rel, column, is_new || column->attnum == object->objectSubId);
-	}
-	if (is_new)
-		switch (rel->rd_rel->relkind)
-		{
-			case RELKIND_VIEW:
-			case RELKIND_MATVIEW:
-				add_function(to, pg_get_viewdef, object->objectId);
-				break;
-			case RELKIND_INDEX:
-			case RELKIND_PARTITIONED_INDEX:
-				add_index(to, object->objectId, name != NULL ? name : RelationGetRelationName(rel));
-				break;
-			case RELKIND_PARTITIONED_TABLE:
-				add_function(to, pg_get_partkeydef, object->objectId);
-				break;
-			case RELKIND_SEQUENCE:
-				add_sequence(to, object->objectId);
-				break;
-			default:
-				break;
-		}
-	if (is_new && rel->rd_rel->relispartition && rel->rd_rel->relkind != RELKIND_PARTITIONED_INDEX && rel->rd_rel->relkind != RELKIND_INDEX)
-		add_bound(to, object->objectId);
-	relation_close(rel, NoLock);
-}
-
-static void
-add_type(StringInfo to, Oid type)
-{
-	HeapTuple	tuple = SearchSysCache1(TYPEOID, ObjectIdGetDatum(type));
-	Form_pg_type t;
-	CatCList   *labels;
-
-	if (!HeapTupleIsValid(tuple))
-		elog(ERROR, "cache lookup failed for type %u", type);
-	t = (Form_pg_type) GETSTRUCT(tuple);
-	appendStringInfo(to, "%c %d", t->typtype, t->typnotnull);
-	if (t->typtype == TYPTYPE_DOMAIN)
-		appendStringInfo(to, " %s", format_type_extended(t->typbasetype, t->typtypmod, FORMAT_TYPE_TYPEMOD_GIVEN | FORMAT_TYPE_FORCE_QUALIFY));
-	if (t->typtype == TYPTYPE_ENUM)
-	{
-		/* By name, as the cache has them; each with its place. */
-		labels = SearchSysCacheList1(ENUMTYPOIDNAME, ObjectIdGetDatum(type));
-		for (int i = 0; i < labels->n_members; i++)
-		{
-			Form_pg_enum label = (Form_pg_enum) GETSTRUCT(&labels->members[i]->tuple);
-
-			appendStringInfo(to, " %s %g", NameStr(label->enumlabel), label->enumsortorder);
-		}
-		ReleaseSysCacheList(labels);
-	}
-	ReleaseSysCache(tuple);
-}
-
-uint64
-mgrepl_digest_of(const ObjectAddress *object, bool is_new, const char *name)
-{
-	StringInfoData text;
-	uint64		hash;
-
-	initStringInfo(&text);
-	switch (object->classId)
-	{
-		case RelationRelationId:
-			add_relation(&text, object, is_new, name);
-			break;
-		case ConstraintRelationId:
-			add_function(&text, pg_get_constraintdef, object->objectId);
-			break;
-		case TriggerRelationId:
-			add_function(&text, pg_get_triggerdef, object->objectId);
-			break;
-		case RewriteRelationId:
-			add_function(&text, pg_get_ruledef, object->objectId);
-			break;
-		case ProcedureRelationId:
-			if (get_func_prokind(object->objectId) != PROKIND_AGGREGATE)
-				add_function(&text, pg_get_functiondef, object->objectId);
-			break;
-		case TypeRelationId:
-			add_type(&text, object->objectId);
-			break;
-		default:
-			break;
-	}
-	hash = hash_bytes_extended((const unsigned char *) text.data, text.len, DIGEST_SEED);
-	pfree(text.data);
-	return hash;
 }
 
 /* Everything that changes how PostgreSQL words a definition. */

@@ -62,11 +62,11 @@
 #include "core/buf.h"
 #include "core/wire.h"
 #include "pg/bfabort.h"
-#include "pg/commit.h"
 #include "pg/compat.h"
 #include "pg/ddl_plan.h"
 #include "pg/ddl_steps.h"
 #include "pg/errand.h"
+#include "pg/ready.h"
 
 /* By the first step that this session has run last. */
 static Oid	made = InvalidOid;

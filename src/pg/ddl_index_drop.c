@@ -28,11 +28,11 @@
 #include "utils/memutils.h"
 #include "utils/syscache.h"
 
-#include "pg/commit.h"
 #include "pg/compat.h"
 #include "pg/ddl_plan.h"
 #include "pg/ddl_steps.h"
 #include "pg/errand.h"
+#include "pg/ready.h"
 
 static Oid
 index_of(DropStmt *stmt)
@@ -95,7 +95,7 @@ mgrepl_index_go_on_dropping(DropStmt *stmt)
 {
 	Oid			index = index_of(stmt);
 
-	if (!mgrepl_ddl_takes_steps((Node *) stmt) || get_index_isvalid(index) || mgrepl_ddl_is_left_over(index))
+	if (!mgrepl_index_is_dropped_in_steps(stmt) || get_index_isvalid(index) || mgrepl_ddl_is_left_over(index))
 		return;
 	mgrepl_errand_wait_for_users(IndexGetRelation(index, false));
 	EnsurePortalSnapshotExists();

@@ -1,12 +1,6 @@
 /*
- * pg/ddl_local.c - what other nodes do not know: temporary objects, a
- * superuser's hand in the catalogs.
+ * pg/ddl_local.c - what other nodes do not know: temporary objects.
  *
- * - PostgreSQL tells object_access_hook of each function before it is run, and of
- *	 each object that is made or dropped: large objects, of which no statement
- *	 tells, are captured.
- * - A statement with IF [NOT] EXISTS that has nothing to do is no other node's
- *	 business.  If there is something after all when it runs, it fails.
  * - A permanent object that leans on a temporary one could not be made on
  *	 another node.  After a statement the dependencies of what is in the session's
  *	 temporary schema are followed; the statement is rolled back if they lead to a
@@ -25,7 +19,6 @@
 #include "catalog/dependency.h"
 #include "catalog/indexing.h"
 #include "catalog/namespace.h"
-#include "catalog/objectaccess.h"
 #include "catalog/objectaddress.h"
 #include "catalog/pg_am.h"
 #include "catalog/pg_cast.h"
@@ -34,7 +27,6 @@
 #include "catalog/pg_event_trigger.h"
 #include "catalog/pg_foreign_data_wrapper.h"
 #include "catalog/pg_language.h"
-#include "catalog/pg_largeobject.h"
 #include "catalog/pg_namespace.h"
 #include "catalog/pg_proc.h"
 #include "catalog/pg_statistic_ext.h"
@@ -44,150 +36,11 @@
 #include "miscadmin.h"
 #include "parser/parse_type.h"
 #include "utils/fmgroids.h"
-#include "utils/inval.h"
 #include "utils/lsyscache.h"
-#include "utils/rel.h"
 #include "utils/syscache.h"
 
-#include "pg/commit.h"
-#include "pg/ddl_call.h"
 #include "pg/ddl_plan.h"
-#include "pg/error.h"
-#include "pg/guc.h"
-#include "pg/large_object.h"
 #include "pg/shmem.h"
-
-bool		mgrepl_ddl_expects_nothing = false;
-
-static object_access_hook_type next_hook = NULL;
-
-/* ---- what happens without a statement ---- */
-
-/* Changes a catalog without a statement: other machines may have other collations. */
-static void
-refuse_import_of_collations(void)
-{
-	ereport(ERROR,
-			(errcode(ERRCODE_FEATURE_NOT_SUPPORTED),
-			 errmsg("pg_import_system_collations() cannot be replicated"),
-			 errdetail("The collations would be known on this node only."),
-			 errhint("Use CREATE COLLATION.")));
-}
-
-static bool
-is_internal(ObjectAccessType access, const void *arg)
-{
-	switch (access)
-	{
-		case OAT_POST_CREATE:
-			return arg != NULL && ((const ObjectAccessPostCreate *) arg)->is_internal;
-		case OAT_POST_ALTER:
-			return arg != NULL && ((const ObjectAccessPostAlter *) arg)->is_internal;
-		default:
-			return arg != NULL && (((const ObjectAccessDrop *) arg)->dropflags & PERFORM_DELETION_INTERNAL) != 0;
-	}
-}
-
-/*
- * An extension in C (pg_ivm, for one) can call what PostgreSQL's statements call.  No statement
- * tells of the table then, no trigger captures its rows, and the first that names it fails elsewhere.
- */
-static void
-refuse_without_statement(Oid relid)
-{
-	Relation	rel = RelationIdGetRelation(relid);	/* a new one is in no catalog that we see */
-
-	if (rel == NULL)
-		return;
-	if (rel->rd_rel->relpersistence != RELPERSISTENCE_TEMP && rel->rd_rel->relkind != RELKIND_INDEX &&
-		rel->rd_rel->relkind != RELKIND_PARTITIONED_INDEX)
-		ereport(ERROR,
-				(errcode(ERRCODE_FEATURE_NOT_SUPPORTED),
-				 errmsg("the definition of \"%s\" cannot be replicated", RelationGetRelationName(rel)),
-				 errdetail("A function of an extension makes, changes or drops it without a statement: the other nodes would not hear of that."),
-				 errhint("Use statements, or another extension.")));
-	RelationClose(rel);
-}
-
-bool
-mgrepl_ddl_is_replicated_here(void)
-{
-	return !mgrepl_is_applier && mgrepl_replicate && mgrepl_in_database() && mgrepl_clustered();
-}
-
-bool
-mgrepl_ddl_change_is_replicated(void)
-{
-	if (mgrepl_is_applier || !mgrepl_replicate || !mgrepl_in_database())
-		return false;
-	if (mgrepl_clustered())
-		return true;
-	mgrepl_commit_outside();
-	return false;
-}
-
-/*
- * Sessions keep an index's expressions with the functions in SQL written out, until the index
- * is built anew.  That happens on each node at another time: what they compute meanwhile is on
- * its way to indexes that are right already.
- */
-static void
-forget_in_indexes(Oid function)
-{
-	Relation	depend = table_open(DependRelationId, AccessShareLock);
-	ScanKeyData keys[2];
-	SysScanDesc scan;
-	HeapTuple	tuple;
-
-	ScanKeyInit(&keys[0], Anum_pg_depend_refclassid, BTEqualStrategyNumber, F_OIDEQ, ObjectIdGetDatum(ProcedureRelationId));
-	ScanKeyInit(&keys[1], Anum_pg_depend_refobjid, BTEqualStrategyNumber, F_OIDEQ, ObjectIdGetDatum(function));
-	scan = systable_beginscan(depend, DependReferenceIndexId, true, NULL, 2, keys);
-	while (HeapTupleIsValid(tuple = systable_getnext(scan)))
-	{
-		Form_pg_depend form = (Form_pg_depend) GETSTRUCT(tuple);
-
-		if (form->classid == RelationRelationId && get_rel_relkind(form->objid) == RELKIND_INDEX)
-			CacheInvalidateRelcacheByRelid(form->objid);
-	}
-	systable_endscan(scan);
-	table_close(depend, AccessShareLock);
-}
-
-static void
-object_access(ObjectAccessType access, Oid class, Oid object, int subid, void *arg)
-{
-	if (class == LargeObjectRelationId && access == OAT_POST_CREATE && mgrepl_ddl_change_is_replicated())
-		mgrepl_large_object_made(object);
-	if (class == LargeObjectRelationId && access == OAT_DROP && mgrepl_ddl_change_is_replicated())
-		mgrepl_large_object_dropped(object);
-	if (class == RelationRelationId && access == OAT_DROP && subid == 0 && mgrepl_is_applier)
-		mgrepl_ddl_forget_subscribed(object);
-	if (access == OAT_FUNCTION_EXECUTE && object == F_PG_IMPORT_SYSTEM_COLLATIONS && mgrepl_ddl_is_replicated_here())
-		refuse_import_of_collations();
-	if (class == RelationRelationId && (access == OAT_POST_CREATE || access == OAT_POST_ALTER || (access == OAT_DROP && subid == 0)) &&
-		!mgrepl_ddl_inside.definition && !is_internal(access, arg) && mgrepl_ddl_is_replicated_here())
-		refuse_without_statement(object);
-	if (mgrepl_ddl_expects_nothing && (access == OAT_POST_CREATE || access == OAT_POST_ALTER || access == OAT_DROP))
-		ereport(ERROR,
-				(errcode(ERRCODE_T_R_SERIALIZATION_FAILURE),
-				 errmsg("could not serialize access due to a concurrent change of the schema"),
-				 errhint("Try the statement again.")));
-	if (class == ProcedureRelationId && access == OAT_POST_CREATE)
-		forget_in_indexes(object);	/* it can be one that has been replaced */
-	if (access == OAT_POST_CREATE || access == OAT_POST_ALTER)
-		mgrepl_digest_note(class, object, subid, access == OAT_POST_CREATE);
-	if (next_hook != NULL)
-		next_hook(access, class, object, subid, arg);
-}
-
-void
-mgrepl_ddl_local_install(void)
-{
-	next_hook = object_access_hook;
-	object_access_hook = object_access;
-}
-
-/* ---- what leans on temporary objects ---- */
 
 typedef struct Search
 {

@@ -397,21 +397,6 @@ is_for_temporary_schema(const CreateExtensionStmt *stmt)
 	return OidIsValid(schema) && isAnyTempNamespace(schema);
 }
 
-Node *
-mgrepl_ddl_explained(Node *parsetree)
-{
-	Query	   *query = IsA(parsetree, ExplainStmt) ? castNode(Query, ((ExplainStmt *) parsetree)->query) : NULL;
-	bool		analyze = false;
-	ListCell   *lc;
-
-	if (query == NULL || query->commandType != CMD_UTILITY || !IsA(query->utilityStmt, CreateTableAsStmt))
-		return parsetree;
-	foreach(lc, ((ExplainStmt *) parsetree)->options)
-		if (strcmp(lfirst_node(DefElem, lc)->defname, "analyze") == 0)
-			analyze = defGetBoolean(lfirst_node(DefElem, lc));
-	return analyze ? query->utilityStmt : parsetree;
-}
-
 /*
  * CLUSTER takes a transaction for each partition, and marks the index of each.  These
  * marks are made before it, as statements of their own.

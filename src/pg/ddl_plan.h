@@ -77,9 +77,6 @@ typedef struct DdlPlan
 /* Fills an empty plan.  `sql` is the text that the tree was parsed from.  The client hears errors, and nothing else. */
 extern void mgrepl_ddl_classify(DdlPlan *plan, Node *parsetree, const char *sql);
 
-/* EXPLAIN ANALYZE makes the table of a CREATE TABLE AS: that statement.  Any other: the same. */
-extern Node *mgrepl_ddl_explained(Node *parsetree);
-
 /* The statement cannot be replicated; `why` ends a sentence that begins with its name. */
 extern void mgrepl_ddl_refuse(DdlPlan *plan, const char *why, const char *hint);
 
@@ -88,6 +85,12 @@ extern mg_key mgrepl_ddl_table_key(Oid relid);
 
 /* The tables at the other ends of this table's foreign keys. */
 extern List *mgrepl_ddl_partners(Oid relid);
+
+/* ---- ddl_tree.c ---- */
+
+/* EXPLAIN ANALYZE makes the table of a CREATE TABLE AS: that statement.  Any other: the same. */
+extern Node *mgrepl_ddl_explained(Node *parsetree);
+extern bool mgrepl_ddl_reindexes_concurrently(Node *parsetree);
 
 /* ---- ddl_triggers.c ---- */
 
@@ -165,9 +168,6 @@ extern bool mgrepl_differ_new_expression(const char *sql, Relation rel, const Al
 /* Does USING (as parsed, or NULL) call what only this session sees? */
 extern bool mgrepl_differ_uses_temporary(const char *sql, Relation rel, Node *raw);
 
-/* Written in a language: what it names without a schema depends on search_path.  False for no function. */
-extern bool mgrepl_differ_is_of_user(Oid function);
-
 /* Does it give numbers that are each node's own?  For what is kept in a table they travel; an index holds those of its node. */
 extern bool mgrepl_differ_shows_numbers(Node *expression);
 
@@ -191,12 +191,6 @@ extern bool mgrepl_ddl_is_shared(Node *parsetree);
 /* ERROR if this would take the replicated database, or rights in it, from this node alone. */
 extern void mgrepl_ddl_refuse_elsewhere(Node *parsetree);
 extern bool mgrepl_ddl_server_is_clustered(void);
-
-/* Is this database the replicated one? */
-extern bool mgrepl_ddl_is_own_database(const char *name);
-
-/* A role or database that other nodes have dropped, and that this one needs, stays under this name. */
-extern void mgrepl_ddl_kept_name(char *to, size_t cap, Oid number, const char *name);
 
 /* Statements about such a role are this node's own. */
 extern void mgrepl_ddl_look_for_kept_roles(DdlPlan *plan, Node *parsetree);
@@ -242,10 +236,6 @@ extern void mgrepl_ddl_capture_altered(AlterTableStmt *stmt, List *tables);
 /* In an applier: this part of ALTER TABLE is what another node has as a column's value for old rows, and is done. */
 extern bool mgrepl_ddl_takes_missing_value(Oid relid, AlterTableCmd *cmd);
 
-/* The script of an extension changes a row of this table, and no trigger captures it: all of its rows travel behind the statement. */
-extern void mgrepl_ddl_script_begins(void);
-extern void mgrepl_ddl_script_writes(Oid relid);
-
 /*
  * The rows of what the statement has made or refreshed become part of the writeset.
  * `since`: of a view that is refreshed CONCURRENTLY, those that have changed from this
@@ -253,18 +243,21 @@ extern void mgrepl_ddl_script_writes(Oid relid);
  */
 extern void mgrepl_ddl_capture_contents(Node *parsetree, CommandId since);
 
-/* ---- ddl_local.c ---- */
+/* ---- ddl_inside.c ---- */
 
-extern void mgrepl_ddl_local_install(void);
+/* The script of an extension changes a row of this table, and no trigger captures it: all of its rows travel behind the statement. */
+extern void mgrepl_ddl_script_begins(void);
+extern void mgrepl_ddl_script_writes(Oid relid);
+extern List *mgrepl_ddl_script_has_written(void);	/* those tables (OIDs), in a new list */
+
+/* ---- ddl_access.c ---- */
+
+extern void mgrepl_ddl_access_install(void);
 
 /* While it is true: ERROR 40001 if any object is made, changed or dropped. */
 extern bool mgrepl_ddl_expects_nothing;
 
-/* What this session does here now goes to other nodes. */
-extern bool mgrepl_ddl_is_replicated_here(void);
-
-/* The same, when it is about to change something: if there is no cluster yet, one that begins before its COMMIT must know. */
-extern bool mgrepl_ddl_change_is_replicated(void);
+/* ---- ddl_local.c ---- */
 
 /* InvalidOid: it has none, or is gone.  Of statistics: their table's. */
 extern Oid	mgrepl_ddl_schema_of(const ObjectAddress *object);
@@ -312,8 +305,6 @@ extern void mgrepl_ddl_unlock_indexes(void);
 extern void mgrepl_ddl_settle_attached(Node *parsetree);
 
 /* ---- ddl_reindex.c ---- */
-
-extern bool mgrepl_ddl_reindexes_concurrently(Node *parsetree);
 
 /*
  * Before a statement looks at the table's indexes: what a REINDEX CONCURRENTLY has left
@@ -417,6 +408,8 @@ extern void mgrepl_digest_begin_applied(void);
 /* Applier, behind it: gives what it has made the names that it has at the origin, and tells if a definition differs.  Reads behind the kind of the message. */
 extern void mgrepl_digest_compare(const mg_reader *r);
 
+/* ---- ddl_definition.c ---- */
+
 /* A hash of its definition; `name`: as if it had this one, or NULL. */
 extern uint64 mgrepl_digest_of(const ObjectAddress *object, bool is_new, const char *name);
 
@@ -437,9 +430,6 @@ typedef struct MgDefinition
 extern void mgrepl_ddl_take_names(const MgTouched *made, List *definitions, bool same_version);
 
 /* ---- ddl_run.c: in an applier ---- */
-
-/* SQLSTATEs of errors that end by themselves: the whole writeset is applied again. */
-extern bool mgrepl_ddl_may_pass(int code);
 
 /* Runs the statement with the present user, settings and time. */
 extern void mgrepl_ddl_run(const char *sql);

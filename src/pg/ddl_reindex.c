@@ -21,7 +21,6 @@
 #include "catalog/objectaddress.h"
 #include "catalog/pg_class.h"
 #include "catalog/pg_index.h"
-#include "commands/defrem.h"
 #include "miscadmin.h"
 #include "pgstat.h"
 #include "storage/latch.h"
@@ -44,19 +43,6 @@
 /* The table may be locked by the statement that had to pass, and by readers that make way for it, too. */
 #define DROP_WAIT_MS	3000
 #define LOCK_WAIT_MS	100		/* of it, for one index: whoever comes meanwhile waits as well */
-
-bool
-mgrepl_ddl_reindexes_concurrently(Node *parsetree)
-{
-	ListCell   *lc;
-	bool		concurrently = false;
-
-	if (IsA(parsetree, ReindexStmt))
-		foreach(lc, ((ReindexStmt *) parsetree)->params)
-			if (strcmp(lfirst_node(DefElem, lc)->defname, "concurrently") == 0)
-				concurrently = defGetBoolean(lfirst_node(DefElem, lc));
-	return concurrently;
-}
 
 /* As ReindexRelationConcurrently names them, perhaps with a number behind. */
 bool

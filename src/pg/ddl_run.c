@@ -21,7 +21,6 @@
 #include "access/table.h"
 #include "access/xact.h"
 #include "catalog/catalog.h"
-#include "catalog/heap.h"
 #include "catalog/index.h"
 #include "catalog/indexing.h"
 #include "catalog/namespace.h"
@@ -40,7 +39,6 @@
 #include "parser/parse_type.h"
 #include "parser/parse_utilcmd.h"
 #include "storage/bufmgr.h"
-#include "storage/lmgr.h"
 #include "tcop/dest.h"
 #include "tcop/tcopprot.h"
 #include "tcop/utility.h"
@@ -49,7 +47,6 @@
 #include "utils/guc.h"
 #include "utils/inval.h"
 #include "utils/lsyscache.h"
-#include "utils/rel.h"
 #include "utils/relcache.h"
 #include "utils/snapmgr.h"
 #include "utils/resowner.h"
@@ -434,62 +431,6 @@ set_label(SecLabelStmt *stmt)
 
 /* ---- TRUNCATE ---- */
 
-/*
- * All tables that it reaches are open and locked, so that their entries in the
- * relation cache stay as they are; triggers that the entries do not show do not
- * fire.  The change of the storage makes the entries anew.
- */
-void
-mgrepl_ddl_empty(List *relids, bool cascade, bool restart_sequences)
-{
-	List	   *logged = NIL;
-	List	   *rels = NIL;
-	ListCell   *lc;
-
-	if (cascade)
-	{
-		List	   *more;
-
-		while ((more = list_difference_oid(heap_truncate_find_FKs(relids), relids)) != NIL)
-		{
-			foreach(lc, more)
-				LockRelationOid(lfirst_oid(lc), AccessExclusiveLock);
-			relids = list_concat(relids, more);
-		}
-	}
-	foreach(lc, relids)
-		mgrepl_ddl_drop_left_over(lfirst_oid(lc), NoLock);	/* it would be built, as a valid one */
-	foreach(lc, relids)
-	{
-		Relation	rel = table_open(lfirst_oid(lc), NoLock);
-
-		/* The origin has emptied a foreign table where its rows are: there may be new ones by now. */
-		if (RELATION_IS_OTHER_TEMP(rel) || rel->rd_rel->relkind == RELKIND_FOREIGN_TABLE)
-		{
-			table_close(rel, AccessExclusiveLock);
-			relids = foreach_delete_current(relids, lc);
-			continue;
-		}
-		rels = lappend(rels, rel);
-		if (RelationIsLogicallyLogged(rel))
-			logged = lappend_oid(logged, RelationGetRelid(rel));
-	}
-	foreach(lc, rels)
-	{
-		Relation	rel = lfirst(lc);
-
-		if (rel->trigdesc != NULL)
-		{
-			rel->trigdesc->trig_truncate_before_statement = false;
-			rel->trigdesc->trig_truncate_after_statement = false;
-		}
-	}
-	MgTruncate(rels, relids, logged, restart_sequences);
-	foreach(lc, rels)
-		table_close((Relation) lfirst(lc), NoLock);
-	CommandCounterIncrement();
-}
-
 /* As the server itself: the rights that it was done with may have been taken since, and no code of users runs. */
 static void
 run_truncate(TruncateStmt *stmt)
@@ -696,21 +637,6 @@ run_whole(void *arg)
 	PopActiveSnapshot();
 	foreach(lc, parts)
 		run_part(lfirst_node(RawStmt, lc), whole->sql);
-}
-
-bool
-mgrepl_ddl_may_pass(int code)
-{
-	switch (ERRCODE_TO_CATEGORY(code))
-	{
-		case ERRCODE_TRANSACTION_ROLLBACK:
-		case ERRCODE_INSUFFICIENT_RESOURCES:
-		case ERRCODE_OPERATOR_INTERVENTION:
-		case ERRCODE_SYSTEM_ERROR:
-			return true;
-		default:
-			return code == ERRCODE_LOCK_NOT_AVAILABLE;
-	}
 }
 
 /* ---- an index that cannot be built here ---- */

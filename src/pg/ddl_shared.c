@@ -18,7 +18,6 @@
 #include "catalog/pg_shdepend.h"
 #include "commands/dbcommands.h"
 #include "commands/defrem.h"
-#include "mb/pg_wchar.h"
 #include "miscadmin.h"
 #include "parser/parser.h"
 #include "parser/scanner.h"
@@ -32,14 +31,6 @@
 #include "pg/error.h"
 #include "pg/guc.h"
 #include "pg/shmem.h"
-
-bool
-mgrepl_ddl_is_own_database(const char *name)
-{
-	Oid			database = name != NULL ? get_database_oid(name, true) : InvalidOid;
-
-	return OidIsValid(database) && database == mgrepl_replicated_database();
-}
 
 bool
 mgrepl_ddl_is_shared(Node *parsetree)
@@ -161,12 +152,6 @@ mgrepl_ddl_refuse_elsewhere(Node *parsetree)
 }
 
 /* ---- roles that other nodes have dropped ---- */
-
-void
-mgrepl_ddl_kept_name(char *to, size_t cap, Oid number, const char *name)
-{
-	snprintf(to, cap, "dropped_%u_%.*s", number, pg_mbcliplen(name, (int) strlen(name), 40), name);
-}
 
 /* Can a role get this name only by being kept?  `number` is what it holds. */
 static bool

@@ -20,18 +20,12 @@
 
 #include "access/xact.h"
 #include "tcop/cmdtag.h"
-#include "tcop/tcopprot.h"
 #include "tcop/utility.h"
-#include "utils/snapmgr.h"
 
 #include "pg/ask.h"
-#include "pg/commit.h"
-#include "pg/ddl_call.h"
 #include "pg/ddl_plan.h"
 #include "pg/ddl_steps.h"
-
-/* A step behind the first one runs. */
-static bool inside = false;
+#include "pg/ready.h"
 
 static bool *
 flag_of(Node *parsetree)
@@ -84,7 +78,7 @@ mgrepl_ddl_require_steps(Node *parsetree)
 	static mg_buf question;
 	MgObjection no;
 
-	if (inside)
+	if (mgrepl_ddl_in_later_step())
 		return;
 	mgrepl_ask_begin(&question, MG_QUESTION_STEPS);
 	mg_buf_put_u8(&question, 0);
@@ -103,7 +97,7 @@ bool
 mgrepl_ddl_takes_steps(Node *parsetree)
 {
 	if (IsA(parsetree, ReindexStmt))
-		return inside || mgrepl_is_applier;
+		return mgrepl_ddl_in_later_step() || mgrepl_is_applier;
 	if (!mgrepl_ddl_is_concurrent(parsetree))
 		return false;
 	switch (nodeTag(parsetree))
@@ -137,16 +131,10 @@ mgrepl_ddl_is_last_step(Node *parsetree)
 	return IsA(parsetree, IndexStmt) || (IsA(parsetree, DropStmt) && mgrepl_index_is_dead((DropStmt *) parsetree));
 }
 
-bool
-mgrepl_ddl_in_later_step(void)
-{
-	return inside;
-}
-
 void
 mgrepl_ddl_finish_steps(Node *parsetree)
 {
-	if (inside)
+	if (mgrepl_ddl_in_later_step())
 		return;
 	if (IsA(parsetree, IndexStmt))
 		mgrepl_index_finish_make((IndexStmt *) parsetree);
@@ -154,42 +142,4 @@ mgrepl_ddl_finish_steps(Node *parsetree)
 		mgrepl_index_finish_drop((DropStmt *) parsetree);
 	else
 		mgrepl_ddl_detach_finish((AlterTableStmt *) parsetree);
-}
-
-LOCKMODE
-mgrepl_ddl_step_lock(void)
-{
-	return mgrepl_is_applier ? RowExclusiveLock : ShareUpdateExclusiveLock;
-}
-
-void
-mgrepl_ddl_next_transaction(void)
-{
-	while (ActiveSnapshotSet())
-		PopActiveSnapshot();
-	CommitTransactionCommand();
-	StartTransactionCommand();
-}
-
-void
-mgrepl_ddl_next_step(const char *sql)
-{
-	PlannedStmt *pstmt = makeNode(PlannedStmt);
-
-	pstmt->commandType = CMD_UTILITY;
-	pstmt->utilityStmt = linitial_node(RawStmt, pg_parse_query(sql))->stmt;
-	pstmt->stmt_location = -1;
-	PushActiveSnapshot(GetTransactionSnapshot());
-	inside = true;
-	PG_TRY();
-	{
-		/* Not ProcessUtility: the hooks that come before ours (pgaudit) are in the middle of this very statement. */
-		mgrepl_ddl_process_utility(pstmt, sql, false, PROCESS_UTILITY_TOPLEVEL, NULL, NULL, None_Receiver, NULL);
-	}
-	PG_FINALLY();
-	{
-		inside = false;
-	}
-	PG_END_TRY();
-	PopActiveSnapshot();
 }

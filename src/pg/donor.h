@@ -28,7 +28,7 @@
 
 #define MG_PIN_GRACE_S	300
 
-extern void mgrepl_donor_shmem_init(void);	/* by shmem.c, in the postmaster */
+extern void mgrepl_donor_shmem_init(void);	/* by shmem_init.c, in the postmaster */
 
 /* ---- for the provider ---- */
 

@@ -44,13 +44,13 @@
 #include "utils/timestamp.h"
 
 #include "pg/capture.h"
-#include "pg/commit.h"
 #include "pg/ddl_plan.h"
 #include "pg/donor.h"
 #include "pg/dump.h"
 #include "pg/error.h"
 #include "pg/guc.h"
 #include "pg/mark.h"
+#include "pg/message.h"
 #include "pg/position.h"
 #include "pg/prepared.h"
 #include "pg/shmem.h"
@@ -242,14 +242,6 @@ mgrepl_export_snapshot(PG_FUNCTION_ARGS)
 
 /* ------------------------------------------- the joiner: what it is loaded into */
 
-static MgDumpHere here_found;
-
-const MgDumpHere *
-mgrepl_dump_here(void)
-{
-	return &here_found;
-}
-
 /*
  * One row of a query in a transaction of its own, palloc'd in the caller's context;
  * NULL if there is none.
@@ -349,11 +341,11 @@ mgrepl_dump_prepare(mg_trouble *trouble)
 	row = one_row(here_sql, 5);
 	if (row == NULL)
 		elog(ERROR, "mgrepl: reading the database's properties failed");
-	strlcpy(here_found.encoding, row[0], sizeof(here_found.encoding));
-	strlcpy(here_found.collate, row[1], sizeof(here_found.collate));
-	strlcpy(here_found.ctype, row[2], sizeof(here_found.ctype));
-	strlcpy(here_found.provider, row[3], sizeof(here_found.provider));
-	strlcpy(here_found.superuser, row[4], sizeof(here_found.superuser));
+	strlcpy(mgrepl_dump_here.encoding, row[0], sizeof(mgrepl_dump_here.encoding));
+	strlcpy(mgrepl_dump_here.collate, row[1], sizeof(mgrepl_dump_here.collate));
+	strlcpy(mgrepl_dump_here.ctype, row[2], sizeof(mgrepl_dump_here.ctype));
+	strlcpy(mgrepl_dump_here.provider, row[3], sizeof(mgrepl_dump_here.provider));
+	strlcpy(mgrepl_dump_here.superuser, row[4], sizeof(mgrepl_dump_here.superuser));
 	return true;
 }
 

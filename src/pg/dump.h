@@ -19,25 +19,12 @@
 
 #include "pg/sst.h"
 
-/* What the dump is loaded into, and who may load it. */
-typedef struct MgDumpHere
-{
-	char		encoding[NAMEDATALEN];
-	char		collate[NAMEDATALEN];
-	char		ctype[NAMEDATALEN];
-	char		provider[16];
-	char		superuser[NAMEDATALEN];
-} MgDumpHere;
-
 /*
  * In the joiner worker, connected to the database: waits until nobody writes any
  * more (new writes are refused while a transfer runs), and sees to it that the
  * database holds nothing that a dump could clash with.  False: `trouble` says why.
  */
 extern bool mgrepl_dump_prepare(mg_trouble *trouble);
-
-/* What that has found out. */
-extern const MgDumpHere *mgrepl_dump_here(void);
 
 /*
  * From commit.c, before the commit record: a transaction that adopts a position may

@@ -32,6 +32,9 @@ extern void mgrepl_errand_wait(void);
 /* Waits for the end of all transactions, on all nodes, that have used this table until now.  Ends in another transaction. */
 extern void mgrepl_errand_wait_for_users(Oid relid);
 
+/* The same for the transactions of this node alone. */
+extern void mgrepl_errand_wait_here(Oid relid);
+
 /* ---- the nodes that are asked ---- */
 
 typedef struct MgErrand
@@ -40,8 +43,6 @@ typedef struct MgErrand
 	Oid			relid;
 	uint64		number;
 } MgErrand;
-
-extern bool mgrepl_errand_is_one(int kind);
 
 /* Notifier: reads what is asked; false: there is nothing to do. */
 extern bool mgrepl_errand_take(mg_reader *asked, MgQuestionKind kind, uint64 number, MgErrand *errand);

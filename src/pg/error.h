@@ -33,4 +33,7 @@ extern void mgrepl_require_right_setting(void);
  */
 extern ErrorData *mgrepl_try(void (*what) (void *arg), void *arg);
 
+/* SQLSTATEs of errors that end by themselves: the whole writeset is applied again. */
+extern bool mgrepl_ddl_may_pass(int code);
+
 #endif							/* MGREPL_ERROR_H */

@@ -35,12 +35,12 @@
 #include "core/wire.h"
 #include "pg/ask.h"
 #include "pg/capture.h"
-#include "pg/commit.h"
 #include "pg/compat.h"
 #include "pg/error.h"
 #include "pg/facts.h"
 #include "pg/guc.h"
 #include "pg/mark.h"
+#include "pg/ready.h"
 #include "pg/reservation.h"
 #include "pg/shmem.h"
 #include "pg/waits.h"
@@ -62,48 +62,6 @@ facts(void)
 
 /* ---- answers ---- */
 
-static bool
-has_answered(const MgFacts *q, uint32 member)
-{
-	for (uint32 i = 0; i < q->n_answered; i++)
-		if (q->answered[i] == member)
-			return true;
-	return false;
-}
-
-void
-mgrepl_facts_note(const uint8 *body, uint32 len)
-{
-	MgFacts    *q = facts();
-	int64		now = GetCurrentTimestamp();
-	mg_reader	r;
-	uint64		number;
-	uint32		member;
-
-	mg_reader_init(&r, body, len);
-	(void) mg_read_u8(&r);
-	number = mg_read_u64(&r);
-	member = mg_read_u32(&r);
-	(void) mg_read_u16(&r);
-	(void) mg_read_u64(&r);
-	LWLockAcquire(mgrepl_shared->status_lock, LW_EXCLUSIVE);
-	if (number == q->number && number != 0)
-	{
-		bool		last = mg_read_u8(&r) != 0;
-
-		if (!r.bad && q->len + sizeof(len) + sizeof(now) + len <= MGREPL_FACTS_BYTES)
-		{
-			memcpy(q->bytes + q->len, &len, sizeof(len));
-			memcpy(q->bytes + q->len + sizeof(len), &now, sizeof(now));
-			memcpy(q->bytes + q->len + sizeof(len) + sizeof(now), body, len);
-			q->len += sizeof(len) + sizeof(now) + len;
-		}
-		if (last && q->n_answered < MG_MEMBERS_MAX && !has_answered(q, member))
-			q->answered[q->n_answered++] = member;
-	}
-	LWLockRelease(mgrepl_shared->status_lock);
-}
-
 static void
 begin_part(mg_buf *body, uint64 number)
 {
@@ -121,7 +79,7 @@ end_part(mg_buf *body, uint32 asker, bool last)
 {
 	body->data[LAST_AT] = last;
 	if (asker == mgrepl_shared->self_id)
-		mgrepl_facts_note(body->data, (uint32) body->len);
+		mgrepl_ask_note_facts(body->data, (uint32) body->len);
 	else
 		mgrepl_ask_say(body);
 }
@@ -210,13 +168,13 @@ count_missing(void)
 	int			missing = 0;
 
 	if (s->n_members == 0)
-		return !has_answered(facts(), s->self_id);
+		return !mgrepl_facts_has_answered(facts(), s->self_id);
 	for (uint32 i = 0; i < s->n_members; i++)
 	{
 		const MgMemberInfo *m = &s->members[i];
 
 		/* One that has just started answers in a moment. */
-		missing += m->role == MG_ROLE_DATA && (m->self || m->silent_ms <= mgrepl_suspect_timeout_ms) && !has_answered(facts(), m->id);
+		missing += m->role == MG_ROLE_DATA && (m->self || m->silent_ms <= mgrepl_suspect_timeout_ms) && !mgrepl_facts_has_answered(facts(), m->id);
 	}
 	return missing;
 }
@@ -285,7 +243,7 @@ copy_answers(Answers *a)
 		strlcpy(a->members[0].name, mgrepl_node_name, sizeof(a->members[0].name));
 	}
 	for (uint32 i = 0; i < a->n_members; i++)
-		a->complete[i] = has_answered(q, a->members[i].id);
+		a->complete[i] = mgrepl_facts_has_answered(q, a->members[i].id);
 }
 
 /* Copied as soon as all are there: the next session's question may throw them away. */

@@ -24,9 +24,6 @@ typedef struct MgFacts
 	uint8		bytes[MGREPL_FACTS_BYTES];	/* answers as they came: u32 length, i64 received at, body [lock: status_lock] */
 } MgFacts;
 
-/* In an applier, or in the notifier for this node itself: keeps what a member has answered, if it was asked from here. */
-extern void mgrepl_facts_note(const uint8 *body, uint32 len);
-
 /* In the notifier, in a transaction: answers that question; the reader is at its content. */
 extern void mgrepl_facts_answer(mg_reader *question, uint64 number);
 

@@ -14,15 +14,17 @@
 #include <limits.h>
 #include <unistd.h>
 
+#include "fmgr.h"
 #include "miscadmin.h"
+#include "storage/proc.h"
 #include "utils/guc.h"
+#include "utils/varlena.h"
 
 #include "core/address.h"
 #include "core/base.h"
 #include "core/wire.h"
 #include "pg/compat.h"
 #include "pg/guc.h"
-#include "pg/sequence.h"
 #include "pg/shmem.h"
 
 #define KEEPALIVE_MS	100
@@ -93,6 +95,20 @@ static const struct config_enum_entry transport_options[] = {
 	{"plain", MG_TRANSPORT_PLAIN, false},
 	{NULL, 0, false}
 };
+
+static bool
+check_ordered_sequences(char **value, void **extra, GucSource source)
+{
+	List	   *names;
+	char	   *copy = pstrdup(*value);
+	bool		valid = SplitIdentifierString(copy, ',', &names);
+
+	if (!valid)
+		GUC_check_errdetail("It is a list of names, with or without their schema, or *.");
+	list_free(names);
+	pfree(copy);
+	return valid;
+}
 
 /*
  * PostgreSQL passes over a wrong value of a library's setting when it starts, with a WARNING,
@@ -513,7 +529,7 @@ define_cluster(void)
 							   "Sequences whose numbers rise with time on all nodes together; * for all.",
 							   "nextval() asks the cluster for each number of these. Numbers of others are handed out to nodes in blocks.",
 							   &mgrepl_ordered_sequences, "",
-							   PGC_USERSET, GUC_LIST_INPUT, mgrepl_sequence_check_ordered, NULL, NULL);
+							   PGC_USERSET, GUC_LIST_INPUT, check_ordered_sequences, NULL, NULL);
 	DefineCustomEnumVariable("mgrepl.durability",
 							 "What the members have done with a transaction when its COMMIT returns.",
 							 "memory: a majority has received it; local: and this node has flushed it to disk; "

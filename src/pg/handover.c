@@ -26,14 +26,13 @@
 #include "core/wire.h"
 #include "pg/ahead.h"
 #include "pg/bfabort.h"
-#include "pg/commit.h"
 #include "pg/compat.h"
 #include "pg/counters.h"
 #include "pg/guc.h"
 #include "pg/handover.h"
 #include "pg/make_way.h"
 #include "pg/order.h"
-#include "pg/reads.h"
+#include "pg/ready.h"
 #include "pg/shmem.h"
 #include "pg/slot.h"
 #include "pg/waits.h"
@@ -291,7 +290,7 @@ mgrepl_handover_submit(MgSlot *slot, const MgFate *decides)
 static int
 hint_to_retry(void)
 {
-	if (mgrepl_reads_wrote_foreign())
+	if (mgrepl_make_way_wrote_foreign())
 		return errhint("What it has written to foreign tables may be committed there: look at them, and then retry the transaction.");
 	return errhint("Retry the transaction.");
 }

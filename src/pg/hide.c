@@ -30,8 +30,8 @@
 
 #include "pg/builtins.h"
 #include "pg/capture.h"
-#include "pg/ddl_plan.h"
 #include "pg/hide.h"
+#include "pg/ready.h"
 
 /* Columns of pg_event_trigger_dropped_objects() */
 #define DROPPED_CLASS		1

@@ -10,8 +10,8 @@
 #include "optimizer/planner.h"
 #include "parser/parsetree.h"
 
-#include "pg/ddl_plan.h"
 #include "pg/index_switch.h"
+#include "pg/ready.h"
 
 static planner_hook_type next_hook = NULL;
 

@@ -59,7 +59,6 @@
 #include "pg/compat.h"
 #include "pg/keys.h"
 
-#define KEY_SEED		UINT64CONST(0x6d677265706c6b31)
 #define VALUE_SEED		UINT64CONST(0x6d677265706c7631)
 #define NULL_HASH		UINT64CONST(0x9e3779b97f4a7c15)
 
@@ -126,49 +125,6 @@ struct MgRelKeys
 
 /* ---- names to hashes ---- */
 
-static uint64
-hash_text(const char *text, uint64 seed)
-{
-	return hash_bytes_extended((const unsigned char *) text, strlen(text), seed);
-}
-
-uint64
-mgrepl_key_hash_database(void)
-{
-	/* A cluster replicates one database, whatever its name is today. */
-	return hash_text("database", KEY_SEED);
-}
-
-uint64
-mgrepl_key_hash_definitions(void)
-{
-	return hash_text("definitions", KEY_SEED);
-}
-
-uint64
-mgrepl_key_hash_roles(void)
-{
-	return hash_text("roles", KEY_SEED);
-}
-
-uint64
-mgrepl_key_hash_other_database(const char *name)
-{
-	return hash_text(name, hash_text("other database", KEY_SEED));
-}
-
-uint64
-mgrepl_key_hash_table(const char *schema, const char *table)
-{
-	return hash_text(table, hash_text(schema, hash_text("table", KEY_SEED)));
-}
-
-uint64
-mgrepl_key_hash_serializable(const char *schema, const char *table)
-{
-	return hash_text(table, hash_text(schema, hash_text("serializable", KEY_SEED)));
-}
-
 static inline uint64
 whole_hash(uint64 seed)
 {
@@ -217,47 +173,12 @@ index_seed(MgRelInfo *info, Oid indexoid)
 	name = get_rel_name(indexoid);
 	if (name == NULL)
 		elog(ERROR, "cache lookup failed for index %u", indexoid);
-	hash = hash_text(name, table_hash(info, IndexGetRelation(indexoid, false)));
+	hash = mgrepl_hash_text(name, table_hash(info, IndexGetRelation(indexoid, false)));
 	pfree(name);
 	return hash;
 }
 
 /* ---- types to hash functions ---- */
-
-bool
-mgrepl_type_is_portable(Oid typid)
-{
-	Oid			element;
-
-	if (mgrepl_type_is_reg(typid) || typid == ACLITEMOID)
-		return false;
-
-	switch (get_typtype(typid))
-	{
-		case TYPTYPE_DOMAIN:
-			return mgrepl_type_is_portable(getBaseType(typid));
-		case TYPTYPE_RANGE:
-			return mgrepl_type_is_portable(get_range_subtype(typid));
-		case TYPTYPE_MULTIRANGE:
-			return mgrepl_type_is_portable(get_multirange_range(typid));
-		case TYPTYPE_BASE:
-			element = get_element_type(typid);
-			return !OidIsValid(element) || mgrepl_type_is_portable(element);
-		case TYPTYPE_COMPOSITE:
-			{
-				TupleDesc	desc = lookup_rowtype_tupdesc_copy(typid, -1);
-				bool		portable = true;
-
-				for (int i = 0; i < desc->natts && portable; i++)
-					if (!TupleDescAttr(desc, i)->attisdropped)
-						portable = mgrepl_type_is_portable(TupleDescAttr(desc, i)->atttypid);
-				FreeTupleDesc(desc);
-				return portable;
-			}
-		default:				/* enums: hashed by OID when inside of something */
-			return false;
-	}
-}
 
 static MgKeyColumn
 describe_column(AttrNumber attnum, Oid typid, Oid collation)
@@ -281,7 +202,7 @@ enum_label_hash(Oid label)
 
 	if (!HeapTupleIsValid(tuple))
 		elog(ERROR, "cache lookup failed for enum label %u", label);
-	hash = hash_text(NameStr(((Form_pg_enum) GETSTRUCT(tuple))->enumlabel), VALUE_SEED);
+	hash = mgrepl_hash_text(NameStr(((Form_pg_enum) GETSTRUCT(tuple))->enumlabel), VALUE_SEED);
 	ReleaseSysCache(tuple);
 	return hash;
 }
@@ -596,7 +517,7 @@ build_row_key(MgRelKeys *keys, Relation rel, uint64 table)
 {
 	TupleDesc	desc = RelationGetDescr(rel);
 
-	keys->row_seed = hash_text("row", table);
+	keys->row_seed = mgrepl_hash_text("row", table);
 	keys->row_columns = palloc(desc->natts * sizeof(MgKeyColumn));
 	for (int i = 0; i < desc->natts; i++)
 	{

@@ -39,9 +39,6 @@
 
 typedef struct MgRelKeys MgRelKeys;
 
-/* Does the type's own hash say the same on every node?  Not if a value, or a part of one, is an OID (enums, regclass and its kin). */
-extern bool mgrepl_type_is_portable(Oid typid);
-
 /* Describes the table's keys, in the current memory context; part of mgrepl_relation_get. */
 extern MgRelKeys *mgrepl_keys_build(MgRelInfo *info, Relation rel);
 
@@ -71,5 +68,8 @@ extern mg_key mgrepl_keys_row(const MgRelKeys *keys, TupleTableSlot *row, mg_key
 
 /* Does this column hold the very same bytes in both rows? */
 extern bool mgrepl_keys_same(Relation rel, AttrNumber attnum, TupleTableSlot *old, TupleTableSlot *new);
+
+/* The same on every node (key_hash.c). */
+extern uint64 mgrepl_hash_text(const char *text, uint64 seed);
 
 #endif							/* MGREPL_KEYS_H */

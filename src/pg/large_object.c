@@ -47,11 +47,10 @@
 #include "core/buf.h"
 #include "pg/builtins.h"
 #include "pg/capture.h"
-#include "pg/commit.h"
-#include "pg/ddl_plan.h"
 #include "pg/large_object.h"
 #include "pg/names.h"
 #include "pg/open_writeset.h"
+#include "pg/ready.h"
 #include "pg/value.h"
 
 #define PIECE_BYTES		(128 * 1024)	/* an event of pages ends behind this */

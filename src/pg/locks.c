@@ -24,9 +24,7 @@
 #include "access/htup_details.h"
 #include "access/relation.h"
 #include "access/tableam.h"
-#include "access/transam.h"
 #include "access/xact.h"
-#include "catalog/pg_class.h"
 #include "executor/executor.h"
 #include "miscadmin.h"
 #include "nodes/nodeFuncs.h"
@@ -40,6 +38,7 @@
 #include "pg/cluster_locks.h"
 #include "pg/ddl_plan.h"
 #include "pg/locks.h"
+#include "pg/ready.h"
 #include "pg/shmem.h"
 
 #define ROWS_AT_FIRST	16
@@ -132,32 +131,6 @@ note_row(Relation rel, const ItemPointerData *tid, mg_key_strength strength)
 	table->rows[table->n++] = (uint64) ItemPointerGetBlockNumber(tid) << 32 |
 		(uint64) ItemPointerGetOffsetNumber(tid) << 16 | strength;
 	n_rows++;
-}
-
-mg_key_strength
-mgrepl_locks_strength(RowMarkType type)
-{
-	switch (type)
-	{
-		case ROW_MARK_EXCLUSIVE:
-			return MG_KEY_UPDATE;
-		case ROW_MARK_NOKEYEXCLUSIVE:
-			return MG_KEY_NO_KEY_UPDATE;
-		case ROW_MARK_SHARE:
-			return MG_KEY_SHARE;
-		case ROW_MARK_KEYSHARE:
-		case ROW_MARK_REFERENCE:
-		case ROW_MARK_COPY:
-			break;
-	}
-	return MG_KEY_KEY_SHARE;
-}
-
-bool
-mgrepl_locks_may_travel(Relation rel)
-{
-	return rel->rd_rel->relkind == RELKIND_RELATION && rel->rd_rel->relpersistence == RELPERSISTENCE_PERMANENT &&
-		RelationGetRelid(rel) >= FirstNormalObjectId;
 }
 
 static TupleTableSlot *

@@ -18,9 +18,11 @@
 
 #include "postgres.h"
 
+#include "access/transam.h"
 #include "executor/execdesc.h"
 #include "nodes/parsenodes.h"
 #include "nodes/plannodes.h"
+#include "utils/rel.h"
 #include "utils/relcache.h"
 
 #include "core/writeset.h"
@@ -37,8 +39,31 @@ extern bool mgrepl_locks_is_foreign_key_check(const QueryDesc *query);
 extern void mgrepl_locks_note_tables(const LockStmt *stmt);
 
 /* What a lock of rows is as a key, and whether other nodes have such rows. */
-extern mg_key_strength mgrepl_locks_strength(RowMarkType type);
-extern bool mgrepl_locks_may_travel(Relation rel);
+static inline mg_key_strength
+mgrepl_locks_strength(RowMarkType type)
+{
+	switch (type)
+	{
+		case ROW_MARK_EXCLUSIVE:
+			return MG_KEY_UPDATE;
+		case ROW_MARK_NOKEYEXCLUSIVE:
+			return MG_KEY_NO_KEY_UPDATE;
+		case ROW_MARK_SHARE:
+			return MG_KEY_SHARE;
+		case ROW_MARK_KEYSHARE:
+		case ROW_MARK_REFERENCE:
+		case ROW_MARK_COPY:
+			break;
+	}
+	return MG_KEY_KEY_SHARE;
+}
+
+static inline bool
+mgrepl_locks_may_travel(Relation rel)
+{
+	return rel->rd_rel->relkind == RELKIND_RELATION && rel->rd_rel->relpersistence == RELPERSISTENCE_PERMANENT &&
+		RelationGetRelid(rel) >= FirstNormalObjectId;
+}
 
 /* At COMMIT, before the writeset is closed: the locks go into it. */
 extern void mgrepl_locks_capture(void);

@@ -16,9 +16,9 @@
 #include "pg/builtins.h"
 #include "pg/capture.h"
 #include "pg/compat.h"
-#include "pg/ddl_plan.h"
 #include "pg/logical_message.h"
 #include "pg/mark.h"
+#include "pg/ready.h"
 #include "pg/value.h"
 
 /* In pg_proc of all versions; their names in fmgroids.h are not the same. */

@@ -10,7 +10,6 @@
 #include "utils/timestamp.h"
 #include "utils/wait_event.h"
 
-#include "pg/bfabort.h"
 #include "pg/compat.h"
 #include "pg/ddl_plan.h"
 #include "pg/donor.h"
@@ -80,13 +79,6 @@ static bool
 waits_for_client(const PGPROC *proc)
 {
 	return proc->wait_event_info == WAIT_EVENT_CLIENT_READ;
-}
-
-void
-mgrepl_maintain_hint(void *arg)
-{
-	if (geterrcode() == ERRCODE_QUERY_CANCELED && mgrepl_bfabort_doomed())
-		errhint("Other nodes write to the table. After SELECT mgrepl.desync(true) what they write waits on this node until the statement is done, and they do not wait for this node. SELECT mgrepl.desync(false) ends that.");
 }
 
 /* For how long it has waited for a lock, in ms; 0: it does not. */

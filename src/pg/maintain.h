@@ -29,9 +29,6 @@ extern void mgrepl_maintain_end(void);
 /* What such a statement has locked is spared until its transaction has ended. */
 extern void mgrepl_maintain_xact_end(void);
 
-/* An error context callback meanwhile: what its client should do when it was rolled back. */
-extern void mgrepl_maintain_hint(void *arg);
-
 /* In the resolver: may this holder of a lock keep it, although the applier `waiter` needs it? */
 extern bool mgrepl_maintain_spares(const LockInstanceData *holder, PGPROC *waiter);
 

@@ -40,11 +40,24 @@
 static bool did_more = false;	/* than its rows and statements */
 static bool left_more = false;	/* ... and that is to outlive the session */
 static LocalTransactionId noted = InvalidLocalTransactionId;	/* the last transaction that did */
+static LocalTransactionId wrote_foreign = InvalidLocalTransactionId;	/* the last transaction that has written to a foreign table */
 
 void
 mgrepl_make_way_note_local(void)
 {
 	noted = MgProcLxid(MyProc);
+}
+
+void
+mgrepl_make_way_note_foreign(void)
+{
+	wrote_foreign = MgProcLxid(MyProc);
+}
+
+bool
+mgrepl_make_way_wrote_foreign(void)
+{
+	return wrote_foreign == MgProcLxid(MyProc);
 }
 
 void

@@ -18,6 +18,13 @@
 extern void mgrepl_make_way_note_local(void);
 
 /*
+ * Has the transaction written to foreign tables?  postgres_fdw commits there before the
+ * cluster decides here: a transaction that loses has not been undone there.
+ */
+extern bool mgrepl_make_way_wrote_foreign(void);
+extern void mgrepl_make_way_note_foreign(void);
+
+/*
  * At COMMIT, before temporary tables are emptied.  `listens`: it has said LISTEN or
  * UNLISTEN, or notifies what is not in its writeset.
  */

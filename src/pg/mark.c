@@ -23,10 +23,10 @@
 
 #include "core/buf.h"
 #include "pg/ask.h"
-#include "pg/commit.h"
 #include "pg/ddl_plan.h"
 #include "pg/error.h"
 #include "pg/mark.h"
+#include "pg/message.h"
 #include "pg/position.h"
 #include "pg/shmem.h"
 #include "pg/table_counts.h"

@@ -2,7 +2,7 @@
  * pg/mgrepl.c - where the library comes in: settings, shared memory, hooks and
  * workers, each installed by its own file.
  *
- * Hooks of the whole extension: shmem_request/startup (shmem.c), the one
+ * Hooks of the whole extension: shmem_request/startup (shmem_init.c), the one
  * transaction and the one subtransaction callback, the release of resources
  * (commit.c), ProcessUtility (ddl.c), ExecutorStart (reads.c), ExecutorFinish (hide.c, retry.c), the planner (sequence.c),
  * PostgreSQL's table of built-in functions (builtins.c), the end of parse analysis (reserved.c), emit_log and the relcache callback (bfabort.c).  One callback runs when the postmaster exits

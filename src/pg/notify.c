@@ -39,8 +39,8 @@
 #include "pg/capture.h"
 #include "pg/compat.h"
 #include "pg/counters.h"
-#include "pg/ddl_plan.h"
 #include "pg/notify.h"
+#include "pg/ready.h"
 #include "pg/value.h"
 #include "pg/waits.h"
 

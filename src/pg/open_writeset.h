@@ -1,6 +1,6 @@
 /*
  * pg/open_writeset.h - the open writeset of this backend, as the files share it
- * that fill it (pg/capture.c) and send it (pg/emit.c).  Nobody else's business.
+ * that fill it (pg/capture*.c) and send it (pg/emit.c).  Nobody else's business.
  *
  * Events are appended to one string of bytes as they arrive.  What is over
  * mgrepl.capture_mem moves to a temporary file, so that byte `spilled` is the
@@ -146,5 +146,12 @@ extern MgOpenWriteset mgrepl_open;
 /* What mgrepl.max_ws_size stands for now; and ERROR 54000 with a hint if the writeset is over that. */
 extern uint64 mgrepl_writeset_bytes_max(void);
 extern void mgrepl_refuse_if_too_big(uint64 bytes);
+
+/* ---- capture_event.c, for capture.c: behind mgrepl_capture_prepare ---- */
+extern void mgrepl_open_make_room(void **array, uint32 n, uint32 *cap, Size size);
+extern void mgrepl_open_begin_event(void);
+extern void mgrepl_open_end_event(mg_event_type type, uint32 table, uint8 flags,
+								  const ItemPointerData *old, const ItemPointerData *new);
+extern void mgrepl_open_put_body(const mg_buf *body);
 
 #endif							/* MGREPL_OPEN_WRITESET_H */

@@ -46,11 +46,11 @@
 
 #include "core/buf.h"
 #include "pg/capture.h"
-#include "pg/commit.h"
 #include "pg/compat.h"
 #include "pg/ddl_plan.h"
 #include "pg/error.h"
 #include "pg/make_way.h"
+#include "pg/message.h"
 #include "pg/order.h"
 #include "pg/prepared.h"
 #include "pg/reservation.h"

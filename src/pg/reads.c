@@ -62,7 +62,6 @@
 #include "utils/snapmgr.h"
 
 #include "pg/bfabort.h"
-#include "pg/commit.h"
 #include "pg/compat.h"
 #include "pg/counters.h"
 #include "pg/databases.h"
@@ -71,7 +70,9 @@
 #include "pg/error.h"
 #include "pg/guc.h"
 #include "pg/locks.h"
+#include "pg/make_way.h"
 #include "pg/reads.h"
+#include "pg/ready.h"
 #include "pg/reservation.h"
 #include "pg/reserved.h"
 #include "pg/retry.h"
@@ -304,14 +305,6 @@ does_nothing(const PlannedStmt *plan)
 	return condition != NULL && IsA(condition, Const) && !DatumGetBool(condition->constvalue);
 }
 
-static LocalTransactionId wrote_foreign = InvalidLocalTransactionId;	/* the last transaction that did */
-
-bool
-mgrepl_reads_wrote_foreign(void)
-{
-	return wrote_foreign == MgProcLxid(MyProc);
-}
-
 static void
 check_results(const PlannedStmt *plan)
 {
@@ -324,7 +317,7 @@ check_results(const PlannedStmt *plan)
 		if (rte->rtekind != RTE_RELATION)
 			continue;
 		if (rte->relkind == RELKIND_FOREIGN_TABLE)
-			wrote_foreign = MgProcLxid(MyProc);
+			mgrepl_make_way_note_foreign();
 		if (rte->relid < FirstNormalObjectId)
 		{
 			if (unvalidates(plan, rte) && mgrepl_ddl_is_replicated_here())

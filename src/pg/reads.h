@@ -22,10 +22,4 @@ extern void mgrepl_reads_capture_catalog(void);
 /* ... ERROR if there is anything else. */
 extern void mgrepl_reads_refuse_catalog(void);
 
-/*
- * Has the transaction written to foreign tables?  postgres_fdw commits there before the
- * cluster decides here: a transaction that loses has not been undone there.
- */
-extern bool mgrepl_reads_wrote_foreign(void);
-
 #endif							/* MGREPL_READS_H */

@@ -26,8 +26,6 @@
 #include "catalog/pg_proc.h"
 #include "catalog/pg_type.h"
 #include "commands/trigger.h"
-#include "common/hashfn.h"
-#include "lib/stringinfo.h"
 #include "nodes/nodeFuncs.h"
 #include "parser/parse_coerce.h"
 #include "rewrite/rewriteHandler.h"
@@ -41,19 +39,10 @@
 #include "utils/syscache.h"
 
 #include "pg/compat.h"
-#include "pg/ddl_plan.h"
 #include "pg/keys.h"
 #include "pg/relation.h"
 
-/* Values travel as their bytes: to a node with another order of bytes all tables differ. */
-#ifdef WORDS_BIGENDIAN
-#define FINGERPRINT_SEED	UINT64CONST(0x6d6772657031b001)
-#else
-#define FINGERPRINT_SEED	UINT64CONST(0x6d67726570313001)
-#endif
-
 static HTAB *relations = NULL;	/* MgRelInfo by OID */
-static HTAB *dependencies = NULL;	/* MgDepend of all of them; only grows */
 static MgRelInfo *last_used = NULL;
 static bool some_stale = false;
 static uint64 invalidations = 0;	/* calls of our callbacks, to notice one during a build */
@@ -77,7 +66,7 @@ mark_dependents_stale(uint32 kind, uint32 value)
 	MgRelInfo  *info;
 	MgDepend	depend = {kind, value};
 
-	if (kind != 0 && hash_search(dependencies, &depend, HASH_FIND, NULL) == NULL)
+	if (kind != 0 && !mgrepl_relation_is_depended_on(&depend))
 		return;
 
 	hash_seq_init(&scan, relations);
@@ -125,12 +114,10 @@ cache_init(void)
 	relations_cxt = AllocSetContextCreate(TopMemoryContext, "mgrepl relations", ALLOCSET_DEFAULT_SIZES);
 	retired_cxt = AllocSetContextCreate(relations_cxt, "mgrepl retired relations", ALLOCSET_SMALL_SIZES);
 
+	mgrepl_relation_depend_init(relations_cxt);
+
 	memset(&ctl, 0, sizeof(ctl));
 	ctl.hcxt = relations_cxt;
-	ctl.keysize = sizeof(MgDepend);
-	ctl.entrysize = sizeof(MgDepend);
-	dependencies = hash_create("mgrepl dependencies", 64, &ctl, HASH_ELEM | HASH_BLOBS | HASH_CONTEXT);
-
 	ctl.keysize = sizeof(Oid);
 	ctl.entrysize = sizeof(MgRelInfo);
 	relations = hash_create("mgrepl relations", 64, &ctl, HASH_ELEM | HASH_BLOBS | HASH_CONTEXT);
@@ -143,103 +130,7 @@ cache_init(void)
 	CacheRegisterSyscacheCallback(CLAOID, on_name_invalidated, (Datum) 0);
 }
 
-void
-mgrepl_relation_depend(MgRelInfo *info, MgDependKind kind, uint32 value)
-{
-	MgDepend	depend = {kind, value};
-
-	for (int i = 0; i < info->n_depends; i++)
-		if (info->depends[i].kind == depend.kind && info->depends[i].value == value)
-			return;
-
-	if (info->depends == NULL)
-	{
-		info->cap_depends = 16;
-		info->depends = palloc(info->cap_depends * sizeof(MgDepend));
-	}
-	else if (info->n_depends == info->cap_depends)
-	{
-		info->cap_depends *= 2;
-		info->depends = repalloc(info->depends, info->cap_depends * sizeof(MgDepend));
-	}
-	info->depends[info->n_depends++] = depend;
-	(void) hash_search(dependencies, &depend, HASH_ENTER, NULL);
-}
-
-void
-mgrepl_relation_depend_namespace(MgRelInfo *info, Oid nspid)
-{
-	mgrepl_relation_depend(info, MG_DEPEND_NAMESPACE,
-						   GetSysCacheHashValue1(NAMESPACEOID, ObjectIdGetDatum(nspid)));
-}
-
 /* ---- what a table is ---- */
-
-static inline bool
-column_is_sent(Form_pg_attribute att)
-{
-	return !att->attisdropped && MgColumnIsStored(att);
-}
-
-/* Names hold no 0, so a 0 behind each makes the text unambiguous. */
-static void
-append_type_name(StringInfo text, Oid typid)
-{
-	HeapTuple	tuple = SearchSysCache1(TYPEOID, ObjectIdGetDatum(typid));
-	Form_pg_type type;
-	char	   *schema;
-
-	if (!HeapTupleIsValid(tuple))
-		elog(ERROR, "cache lookup failed for type %u", typid);
-	type = (Form_pg_type) GETSTRUCT(tuple);
-	schema = get_namespace_name(type->typnamespace);
-	if (schema != NULL)
-	{
-		appendBinaryStringInfo(text, schema, strlen(schema));
-		pfree(schema);
-	}
-	appendStringInfoChar(text, '\0');
-	appendBinaryStringInfo(text, NameStr(type->typname), strlen(NameStr(type->typname)) + 1);
-	ReleaseSysCache(tuple);
-}
-
-static uint64
-hash_and_free(StringInfo text, uint64 seed)
-{
-	uint64		hash = hash_bytes_extended((const unsigned char *) text->data, text->len, seed);
-
-	pfree(text->data);
-	return hash;
-}
-
-uint64
-mgrepl_type_name_hash(Oid typid, uint64 seed)
-{
-	StringInfoData text;
-
-	initStringInfo(&text);
-	append_type_name(&text, typid);
-	return hash_and_free(&text, seed);
-}
-
-uint64
-mgrepl_relation_fingerprint(Relation rel)
-{
-	TupleDesc	desc = RelationGetDescr(rel);
-	StringInfoData text;
-
-	initStringInfo(&text);
-	for (int i = 0; i < desc->natts; i++)
-	{
-		Form_pg_attribute att = TupleDescAttr(desc, i);
-
-		if (!column_is_sent(att))
-			continue;
-		appendBinaryStringInfo(&text, NameStr(att->attname), strlen(NameStr(att->attname)) + 1);
-		append_type_name(&text, att->atttypid);
-	}
-	return hash_and_free(&text, FINGERPRINT_SEED);
-}
 
 static bool
 is_identity(const MgRelInfo *info, AttrNumber attnum)
@@ -277,7 +168,7 @@ describe_columns(MgRelInfo *info, Relation rel)
 		Form_pg_attribute att = TupleDescAttr(desc, i);
 		MgSentColumn *column;
 
-		if (!column_is_sent(att))
+		if (!mgrepl_column_is_sent(att))
 			continue;
 
 		column = &info->columns[info->n_columns++];

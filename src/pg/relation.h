@@ -86,7 +86,7 @@ typedef struct MgRelInfo
 } MgRelInfo;
 
 /*
- * The open writeset, as far as caches need to know it (set by capture.c): its
+ * The open writeset, as far as caches need to know it (set by capture_event.c): its
  * number, unique in this backend, and the memory that ends with it.
  */
 extern uint64 mgrepl_writeset_number;
@@ -118,7 +118,14 @@ extern bool mgrepl_relation_is_unchecked(Relation rel);
 extern void mgrepl_relation_depend(MgRelInfo *info, MgDependKind kind, uint32 value);
 extern void mgrepl_relation_depend_namespace(MgRelInfo *info, Oid nspid);
 
+/* For relation.c: once, before the first description; and has any description ever noted this? */
+extern void mgrepl_relation_depend_init(MemoryContext context);
+extern bool mgrepl_relation_is_depended_on(const MgDepend *depend);
+
 /* The writeset has ended: frees what is stale.  Neither fails nor allocates. */
 extern void mgrepl_relation_sweep(void);
+
+/* Do values of this column travel? */
+extern bool mgrepl_column_is_sent(Form_pg_attribute att);
 
 #endif							/* MGREPL_RELATION_H */

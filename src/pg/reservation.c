@@ -10,10 +10,10 @@
 
 #include "core/cert.h"
 #include "core/wire.h"
-#include "pg/commit.h"
 #include "pg/compat.h"
 #include "pg/handover.h"
 #include "pg/order.h"
+#include "pg/ready.h"
 #include "pg/reservation.h"
 #include "pg/reserved.h"
 #include "pg/shmem.h"

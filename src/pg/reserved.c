@@ -36,11 +36,11 @@
 
 #include "pg/bfabort.h"
 #include "pg/capture.h"
-#include "pg/commit.h"
 #include "pg/compat.h"
 #include "pg/ddl_plan.h"
 #include "pg/guc.h"
 #include "pg/order.h"
+#include "pg/ready.h"
 #include "pg/reserved.h"
 #include "pg/shmem.h"
 #include "pg/waits.h"

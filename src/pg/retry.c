@@ -51,7 +51,7 @@
 #include "pg/compat.h"
 #include "pg/counters.h"
 #include "pg/guc.h"
-#include "pg/reads.h"
+#include "pg/make_way.h"
 #include "pg/reservation.h"
 #include "pg/retry.h"
 #include "pg/slot.h"
@@ -338,7 +338,7 @@ take_lost(void)
 	ErrorData  *error = CopyErrorData();
 
 	MemoryContextSwitchTo(caller);
-	if (mgrepl_reads_wrote_foreign() || (LocalTransactionIdIsValid(outlived) && outlived == MgProcLxid(MyProc)) ||
+	if (mgrepl_make_way_wrote_foreign() || (LocalTransactionIdIsValid(outlived) && outlived == MgProcLxid(MyProc)) ||
 		(error->sqlerrcode != ERRCODE_T_R_SERIALIZATION_FAILURE &&
 		 !(error->sqlerrcode == ERRCODE_QUERY_CANCELED && mgrepl_bfabort_doomed())))
 	{

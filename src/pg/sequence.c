@@ -47,9 +47,9 @@
 #include "pg/builtins.h"
 #include "pg/capture.h"
 #include "pg/compat.h"
-#include "pg/ddl_plan.h"
 #include "pg/error.h"
 #include "pg/guc.h"
+#include "pg/ready.h"
 #include "pg/sequence.h"
 
 /* What this session knows of a sequence that it has used. */
@@ -108,20 +108,6 @@ mgrepl_sequence_discard_by(const DiscardStmt *stmt)
 	hash_seq_init(&all, drawn);
 	while ((seq = hash_seq_search(&all)) != NULL)
 		seq->valid = false;
-}
-
-bool
-mgrepl_sequence_check_ordered(char **value, void **extra, GucSource source)
-{
-	List	   *names;
-	char	   *copy = pstrdup(*value);
-	bool		valid = SplitIdentifierString(copy, ',', &names);
-
-	if (!valid)
-		GUC_check_errdetail("It is a list of names, with or without their schema, or *.");
-	list_free(names);
-	pfree(copy);
-	return valid;
 }
 
 static bool

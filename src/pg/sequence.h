@@ -120,8 +120,6 @@ extern void mgrepl_sequence_shmem_init(void);	/* with AddinShmemInitLock */
 extern void mgrepl_sequence_install(void);
 extern Datum mgrepl_sequence_nextval(PG_FUNCTION_ARGS); /* in the place of nextval_oid */
 
-extern bool mgrepl_sequence_check_ordered(char **value, void **extra, GucSource source);	/* of mgrepl.ordered_sequences */
-
 /* DISCARD SEQUENCES, DISCARD ALL: currval and lastval are undefined again. */
 extern void mgrepl_sequence_discard_by(const DiscardStmt *stmt);
 

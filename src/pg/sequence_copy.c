@@ -36,7 +36,7 @@
 
 #include "pg/across.h"
 #include "pg/compat.h"
-#include "pg/ddl_plan.h"
+#include "pg/ready.h"
 #include "pg/sequence.h"
 
 /* A marker in the rows may ask for any column's default. */

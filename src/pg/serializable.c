@@ -47,6 +47,7 @@
 #include "pg/guc.h"
 #include "pg/handover.h"
 #include "pg/order.h"
+#include "pg/ready.h"
 #include "pg/reservation.h"
 #include "pg/reserved.h"
 #include "pg/serializable.h"

@@ -33,7 +33,6 @@
 
 #include "core/wire.h"
 #include "pg/capture.h"
-#include "pg/commit.h"
 #include "pg/compat.h"
 #include "pg/counters.h"
 #include "pg/donor.h"
@@ -42,9 +41,9 @@
 #include "pg/order.h"
 #include "pg/own_key.h"
 #include "pg/position.h"
+#include "pg/ready.h"
 #include "pg/shmem.h"
 #include "pg/waits.h"
-
 
 /* A lost wake-up costs this much at most. */
 #define COMMAND_POLL_MS 100

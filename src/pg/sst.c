@@ -36,7 +36,6 @@
 #include "core/address.h"
 #include "host/program.h"
 #include "pg/compat.h"
-#include "pg/dump.h"
 #include "pg/error.h"
 #include "pg/guc.h"
 #include "pg/shmem.h"
@@ -49,6 +48,8 @@
 static const char permission_hint[] =
 	"Set mgrepl.sst_conninfo (user, passfile, sslmode ...) on this node, and let that role connect on the donor: "
 	"pg_hba.conf there needs the database and \"replication\".";
+
+MgDumpHere	mgrepl_dump_here;
 
 void
 mgrepl_sst_check(void)
@@ -234,7 +235,7 @@ static bool
 rows_fit(const mg_donation *d, mg_trouble *trouble)
 {
 	static const char newdb[] = "Make this server's database anew with the encoding and the locale of the cluster's.";
-	const MgDumpHere *here = mgrepl_dump_here();
+	const MgDumpHere *here = &mgrepl_dump_here;
 
 	if (d->major > MG_PG_MAJOR)
 		return mg_trouble_is(trouble, "Install the cluster's major version here, or a later one.",

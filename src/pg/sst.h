@@ -74,4 +74,16 @@ extern void mgrepl_sst_close(MgSst *sst);
 /* The value of one of the connection's options, "" if it is not set. */
 extern const char *mgrepl_sst_option(MgSst *sst, const char *keyword);
 
+/* What the dump is loaded into, and who may load it. */
+typedef struct MgDumpHere
+{
+	char		encoding[NAMEDATALEN];
+	char		collate[NAMEDATALEN];
+	char		ctype[NAMEDATALEN];
+	char		provider[16];
+	char		superuser[NAMEDATALEN];
+} MgDumpHere;
+
+extern MgDumpHere mgrepl_dump_here;	/* mgrepl_dump_prepare finds it out */
+
 #endif							/* MGREPL_SST_H */

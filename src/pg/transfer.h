@@ -90,7 +90,7 @@ typedef struct MgTransferRow
 	char		error[1024];
 } MgTransferRow;
 
-extern void mgrepl_transfer_init(MgTransfer *transfer);	/* from shmem.c */
+extern void mgrepl_transfer_init(MgTransfer *transfer);	/* from shmem_init.c */
 
 /* False: there has been none since the server started. */
 extern bool mgrepl_transfer_row(MgTransferRow *row);

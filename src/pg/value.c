@@ -19,7 +19,10 @@
  */
 #include "postgres.h"
 
+#include "access/htup_details.h"
+#include "access/transam.h"
 #include "catalog/pg_enum.h"
+#include "catalog/pg_language.h"
 #include "catalog/pg_proc.h"
 #include "catalog/pg_type.h"
 #include "funcapi.h"
@@ -30,23 +33,30 @@
 #include "utils/lsyscache.h"
 #include "utils/multirangetypes.h"
 #include "utils/syscache.h"
+#include "utils/typcache.h"
 
 #include "pg/compat.h"
-#include "pg/ddl_plan.h"
 #include "pg/value.h"
 #include "pg/value_int.h"
 
 static TupleDesc row_desc(MgCodec *codec);
 
-/* Inside of mgrepl_value_is_same: names count, and numbers do not. */
-bool names_only = false;
-
-void
-mgrepl_value_damaged(const char *what)
+bool
+mgrepl_differ_is_of_user(Oid function)
 {
-	ereport(ERROR,
-			(errcode(ERRCODE_DATA_CORRUPTED),
-			 errmsg("writeset cannot be decoded: %s", what)));
+	HeapTuple	tuple;
+	Form_pg_proc form;
+	bool		compiled;
+
+	if (function < FirstNormalObjectId)
+		return false;
+	tuple = SearchSysCache1(PROCOID, ObjectIdGetDatum(function));
+	if (!HeapTupleIsValid(tuple))
+		return true;
+	form = (Form_pg_proc) GETSTRUCT(tuple);
+	compiled = form->prolang == INTERNALlanguageId || form->prolang == ClanguageId;
+	ReleaseSysCache(tuple);
+	return !compiled;
 }
 
 /* ---- settings ---- */
@@ -277,31 +287,6 @@ mgrepl_codec_compares_by_users(MgCodec *codec)
 /* ---- small things ---- */
 
 void
-mgrepl_value_put_u8(StringInfo out, uint8 v)
-{
-	appendStringInfoCharMacro(out, (char) v);
-}
-
-void
-mgrepl_value_put_u32(StringInfo out, uint32 v)
-{
-	enlargeStringInfo(out, 4);
-	mg_store_u32((uint8 *) out->data + out->len, v);
-	out->len += 4;
-}
-
-void
-mgrepl_value_put_text(StringInfo out, const char *text)
-{
-	uint16		len = strlen(text);
-
-	enlargeStringInfo(out, 2);
-	mg_store_u16((uint8 *) out->data + out->len, len);
-	out->len += 2;
-	appendBinaryStringInfo(out, text, len);
-}
-
-void
 mgrepl_field_put(MgCodec *codec, StringInfo out, Datum value, bool isnull)
 {
 	int			at;
@@ -350,13 +335,6 @@ mgrepl_value_get_part(MgCodec *codec, mg_reader *reader, bool *isnull)
 		mgrepl_value_damaged("a part of a value");
 	*isnull = status == MG_FIELD_NULL;
 	return *isnull ? (Datum) 0 : mgrepl_value_get(codec, bytes, len);
-}
-
-void
-mgrepl_value_require_done(const mg_reader *reader, const char *what)
-{
-	if (!mg_reader_done(reader))
-		mgrepl_value_damaged(what);
 }
 
 /* ---- passed by value, fixed ---- */
@@ -826,6 +804,16 @@ get_text(MgCodec *codec, const uint8 *bytes, uint32 len)
 
 /* ---- any value ---- */
 
+static void
+put_aclitem(const MgCodec *codec, StringInfo out, const AclItem *item)
+{
+	mgrepl_field_put(codec->part, out, ObjectIdGetDatum(item->ai_grantee), false);
+	mgrepl_field_put(codec->part, out, ObjectIdGetDatum(item->ai_grantor), false);
+	enlargeStringInfo(out, 8);
+	mg_store_u64((uint8 *) out->data + out->len, item->ai_privs);
+	out->len += 8;
+}
+
 void
 mgrepl_value_put(MgCodec *codec, StringInfo out, Datum value)
 {
@@ -859,7 +847,7 @@ mgrepl_value_put(MgCodec *codec, StringInfo out, Datum value)
 			mgrepl_value_put_reg(codec, out, value);
 			break;
 		case MG_FORM_ACLITEM:
-			mgrepl_value_put_aclitem(codec, out, DatumGetAclItemP(value));
+			put_aclitem(codec, out, DatumGetAclItemP(value));
 			break;
 		case MG_FORM_TEXT:
 			put_text(codec, out, value);
@@ -889,6 +877,21 @@ mgrepl_value_is_same(MgCodec *codec, Datum a, Datum b)
 	return bytes_a.len == bytes_b.len && memcmp(bytes_a.data, bytes_b.data, bytes_a.len) == 0;
 }
 
+static Datum
+get_aclitem(const MgCodec *codec, const uint8 *bytes, uint32 len)
+{
+	AclItem    *item = palloc0(sizeof(AclItem));
+	mg_reader	reader;
+	bool		isnull;
+
+	mg_reader_init(&reader, bytes, len);
+	item->ai_grantee = DatumGetObjectId(mgrepl_value_get_part(codec->part, &reader, &isnull));
+	item->ai_grantor = DatumGetObjectId(mgrepl_value_get_part(codec->part, &reader, &isnull));
+	item->ai_privs = mg_read_u64(&reader);
+	mgrepl_value_require_done(&reader, "rights");
+	return PointerGetDatum(item);
+}
+
 Datum
 mgrepl_value_get(MgCodec *codec, const uint8 *bytes, uint32 len)
 {
@@ -912,7 +915,7 @@ mgrepl_value_get(MgCodec *codec, const uint8 *bytes, uint32 len)
 		case MG_FORM_REG:
 			return mgrepl_value_get_reg(codec, bytes, len);
 		case MG_FORM_ACLITEM:
-			return mgrepl_value_get_aclitem(codec, bytes, len);
+			return get_aclitem(codec, bytes, len);
 		case MG_FORM_TEXT:
 			return get_text(codec, bytes, len);
 	}

@@ -93,4 +93,10 @@ extern void mgrepl_value_neutral_end(int level);
 /* ERRCODE_DATA_CORRUPTED: bytes from another node that cannot be what they should be. */
 extern _Noreturn void mgrepl_value_damaged(const char *what);
 
+/* Does the type's own hash say the same on every node?  Not if a value, or a part of one, is an OID (enums, regclass and its kin). */
+extern bool mgrepl_type_is_portable(Oid typid);
+
+/* Written in a language: what it names without a schema depends on search_path.  False for no function. */
+extern bool mgrepl_differ_is_of_user(Oid function);
+
 #endif							/* MGREPL_VALUE_H */

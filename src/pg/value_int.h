@@ -2,7 +2,8 @@
  * pg/value_int.h - what the files of the value encoding share:
  *
  *	 value.c        which form a type has; plain values, and values of values
- *	 value_names.c  values that name objects: regclass and its kin, aclitem
+ *	 value_names.c  values that name objects: regclass and its kin
+ *	 value_bytes.c  the smallest parts of both
  *
  * Nobody else's business; pg/value.h is the contract.
  */
@@ -11,7 +12,9 @@
 
 #include "postgres.h"
 
+#include "fmgr.h"
 #include "lib/stringinfo.h"
+#include "utils/typcache.h"
 
 #include "pg/value.h"
 
@@ -57,16 +60,16 @@ struct MgCodec
 extern bool names_only;
 
 /* ---- value.c ---- */
+extern Datum mgrepl_value_get_part(MgCodec *codec, mg_reader *reader, bool *isnull);
+
+/* ---- value_bytes.c ---- */
 extern void mgrepl_value_put_u8(StringInfo out, uint8 v);
 extern void mgrepl_value_put_u32(StringInfo out, uint32 v);
 extern void mgrepl_value_put_text(StringInfo out, const char *text);
-extern Datum mgrepl_value_get_part(MgCodec *codec, mg_reader *reader, bool *isnull);
 extern void mgrepl_value_require_done(const mg_reader *reader, const char *what);
 
 /* ---- value_names.c ---- */
 extern void mgrepl_value_put_reg(const MgCodec *codec, StringInfo out, Datum value);
 extern Datum mgrepl_value_get_reg(const MgCodec *codec, const uint8 *bytes, uint32 len);
-extern void mgrepl_value_put_aclitem(const MgCodec *codec, StringInfo out, const AclItem *item);
-extern Datum mgrepl_value_get_aclitem(const MgCodec *codec, const uint8 *bytes, uint32 len);
 
 #endif							/* MGREPL_VALUE_INT_H */

@@ -4,9 +4,14 @@
  */
 #include "postgres.h"
 
+#include "access/htup_details.h"
+#include "access/transam.h"
+#include "catalog/index.h"
 #include "catalog/namespace.h"
 #include "catalog/pg_authid.h"
+#include "catalog/pg_class.h"
 #include "catalog/pg_collation.h"
+#include "catalog/pg_enum.h"
 #include "catalog/pg_namespace.h"
 #include "catalog/pg_operator.h"
 #include "catalog/pg_proc.h"
@@ -19,10 +24,10 @@
 #include "utils/syscache.h"
 #include "utils/typcache.h"
 
-#include "pg/commit.h"
 #include "pg/compat.h"
 #include "pg/names.h"
 #include "pg/order.h"
+#include "pg/ready.h"
 #include "pg/value_int.h"
 
 /* ---- building ---- */
@@ -45,6 +50,41 @@ mgrepl_type_is_reg(Oid typid)
 		case REGDICTIONARYOID:
 			return true;
 		default:
+			return false;
+	}
+}
+
+bool
+mgrepl_type_is_portable(Oid typid)
+{
+	Oid			element;
+
+	if (mgrepl_type_is_reg(typid) || typid == ACLITEMOID)
+		return false;
+
+	switch (get_typtype(typid))
+	{
+		case TYPTYPE_DOMAIN:
+			return mgrepl_type_is_portable(getBaseType(typid));
+		case TYPTYPE_RANGE:
+			return mgrepl_type_is_portable(get_range_subtype(typid));
+		case TYPTYPE_MULTIRANGE:
+			return mgrepl_type_is_portable(get_multirange_range(typid));
+		case TYPTYPE_BASE:
+			element = get_element_type(typid);
+			return !OidIsValid(element) || mgrepl_type_is_portable(element);
+		case TYPTYPE_COMPOSITE:
+			{
+				TupleDesc	desc = lookup_rowtype_tupdesc_copy(typid, -1);
+				bool		portable = true;
+
+				for (int i = 0; i < desc->natts && portable; i++)
+					if (!TupleDescAttr(desc, i)->attisdropped)
+						portable = mgrepl_type_is_portable(TupleDescAttr(desc, i)->atttypid);
+				FreeTupleDesc(desc);
+				return portable;
+			}
+		default:				/* enums: hashed by OID when inside of something */
 			return false;
 	}
 }
@@ -348,29 +388,4 @@ mgrepl_value_get_reg(const MgCodec *codec, const uint8 *bytes, uint32 len)
 		mgrepl_value_damaged("the name of an object that is not there yet");
 	pfree(text);
 	return ObjectIdGetDatum(OidIsValid(found) ? found : number_of_nothing(codec, number));
-}
-
-void
-mgrepl_value_put_aclitem(const MgCodec *codec, StringInfo out, const AclItem *item)
-{
-	mgrepl_field_put(codec->part, out, ObjectIdGetDatum(item->ai_grantee), false);
-	mgrepl_field_put(codec->part, out, ObjectIdGetDatum(item->ai_grantor), false);
-	enlargeStringInfo(out, 8);
-	mg_store_u64((uint8 *) out->data + out->len, item->ai_privs);
-	out->len += 8;
-}
-
-Datum
-mgrepl_value_get_aclitem(const MgCodec *codec, const uint8 *bytes, uint32 len)
-{
-	AclItem    *item = palloc0(sizeof(AclItem));
-	mg_reader	reader;
-	bool		isnull;
-
-	mg_reader_init(&reader, bytes, len);
-	item->ai_grantee = DatumGetObjectId(mgrepl_value_get_part(codec->part, &reader, &isnull));
-	item->ai_grantor = DatumGetObjectId(mgrepl_value_get_part(codec->part, &reader, &isnull));
-	item->ai_privs = mg_read_u64(&reader);
-	mgrepl_value_require_done(&reader, "rights");
-	return PointerGetDatum(item);
 }

@@ -1,0 +1,141 @@
+/*
+ * pg/ddl_access.c - what happens to objects without a statement that says so.
+ *
+ * PostgreSQL tells object_access_hook of each function before it is run, and of each
+ * object that is made or dropped: large objects, of which no statement tells, are
+ * captured.
+ *
+ * A statement with IF [NOT] EXISTS that has nothing to do is no other node's business.
+ * If there is something after all when it runs, it fails.
+ */
+#include "postgres.h"
+
+#include "access/genam.h"
+#include "access/htup_details.h"
+#include "access/table.h"
+#include "catalog/dependency.h"
+#include "catalog/objectaccess.h"
+#include "catalog/pg_class.h"
+#include "catalog/pg_depend.h"
+#include "catalog/pg_largeobject.h"
+#include "catalog/pg_proc.h"
+#include "utils/fmgroids.h"
+#include "utils/inval.h"
+#include "utils/lsyscache.h"
+#include "utils/rel.h"
+
+#include "pg/ddl_call.h"
+#include "pg/ddl_plan.h"
+#include "pg/large_object.h"
+#include "pg/ready.h"
+
+bool		mgrepl_ddl_expects_nothing = false;
+
+static object_access_hook_type next_hook = NULL;
+
+/* Changes a catalog without a statement: other machines may have other collations. */
+static void
+refuse_import_of_collations(void)
+{
+	ereport(ERROR,
+			(errcode(ERRCODE_FEATURE_NOT_SUPPORTED),
+			 errmsg("pg_import_system_collations() cannot be replicated"),
+			 errdetail("The collations would be known on this node only."),
+			 errhint("Use CREATE COLLATION.")));
+}
+
+static bool
+is_internal(ObjectAccessType access, const void *arg)
+{
+	switch (access)
+	{
+		case OAT_POST_CREATE:
+			return arg != NULL && ((const ObjectAccessPostCreate *) arg)->is_internal;
+		case OAT_POST_ALTER:
+			return arg != NULL && ((const ObjectAccessPostAlter *) arg)->is_internal;
+		default:
+			return arg != NULL && (((const ObjectAccessDrop *) arg)->dropflags & PERFORM_DELETION_INTERNAL) != 0;
+	}
+}
+
+/*
+ * An extension in C (pg_ivm, for one) can call what PostgreSQL's statements call.  No statement
+ * tells of the table then, no trigger captures its rows, and the first that names it fails elsewhere.
+ */
+static void
+refuse_without_statement(Oid relid)
+{
+	Relation	rel = RelationIdGetRelation(relid);	/* a new one is in no catalog that we see */
+
+	if (rel == NULL)
+		return;
+	if (rel->rd_rel->relpersistence != RELPERSISTENCE_TEMP && rel->rd_rel->relkind != RELKIND_INDEX &&
+		rel->rd_rel->relkind != RELKIND_PARTITIONED_INDEX)
+		ereport(ERROR,
+				(errcode(ERRCODE_FEATURE_NOT_SUPPORTED),
+				 errmsg("the definition of \"%s\" cannot be replicated", RelationGetRelationName(rel)),
+				 errdetail("A function of an extension makes, changes or drops it without a statement: the other nodes would not hear of that."),
+				 errhint("Use statements, or another extension.")));
+	RelationClose(rel);
+}
+
+/*
+ * Sessions keep an index's expressions with the functions in SQL written out, until the index
+ * is built anew.  That happens on each node at another time: what they compute meanwhile is on
+ * its way to indexes that are right already.
+ */
+static void
+forget_in_indexes(Oid function)
+{
+	Relation	depend = table_open(DependRelationId, AccessShareLock);
+	ScanKeyData keys[2];
+	SysScanDesc scan;
+	HeapTuple	tuple;
+
+	ScanKeyInit(&keys[0], Anum_pg_depend_refclassid, BTEqualStrategyNumber, F_OIDEQ, ObjectIdGetDatum(ProcedureRelationId));
+	ScanKeyInit(&keys[1], Anum_pg_depend_refobjid, BTEqualStrategyNumber, F_OIDEQ, ObjectIdGetDatum(function));
+	scan = systable_beginscan(depend, DependReferenceIndexId, true, NULL, 2, keys);
+	while (HeapTupleIsValid(tuple = systable_getnext(scan)))
+	{
+		Form_pg_depend form = (Form_pg_depend) GETSTRUCT(tuple);
+
+		if (form->classid == RelationRelationId && get_rel_relkind(form->objid) == RELKIND_INDEX)
+			CacheInvalidateRelcacheByRelid(form->objid);
+	}
+	systable_endscan(scan);
+	table_close(depend, AccessShareLock);
+}
+
+static void
+object_access(ObjectAccessType access, Oid class, Oid object, int subid, void *arg)
+{
+	if (class == LargeObjectRelationId && access == OAT_POST_CREATE && mgrepl_ddl_change_is_replicated())
+		mgrepl_large_object_made(object);
+	if (class == LargeObjectRelationId && access == OAT_DROP && mgrepl_ddl_change_is_replicated())
+		mgrepl_large_object_dropped(object);
+	if (class == RelationRelationId && access == OAT_DROP && subid == 0 && mgrepl_is_applier)
+		mgrepl_ddl_forget_subscribed(object);
+	if (access == OAT_FUNCTION_EXECUTE && object == F_PG_IMPORT_SYSTEM_COLLATIONS && mgrepl_ddl_is_replicated_here())
+		refuse_import_of_collations();
+	if (class == RelationRelationId && (access == OAT_POST_CREATE || access == OAT_POST_ALTER || (access == OAT_DROP && subid == 0)) &&
+		!mgrepl_ddl_inside.definition && !is_internal(access, arg) && mgrepl_ddl_is_replicated_here())
+		refuse_without_statement(object);
+	if (mgrepl_ddl_expects_nothing && (access == OAT_POST_CREATE || access == OAT_POST_ALTER || access == OAT_DROP))
+		ereport(ERROR,
+				(errcode(ERRCODE_T_R_SERIALIZATION_FAILURE),
+				 errmsg("could not serialize access due to a concurrent change of the schema"),
+				 errhint("Try the statement again.")));
+	if (class == ProcedureRelationId && access == OAT_POST_CREATE)
+		forget_in_indexes(object);	/* it can be one that has been replaced */
+	if (access == OAT_POST_CREATE || access == OAT_POST_ALTER)
+		mgrepl_digest_note(class, object, subid, access == OAT_POST_CREATE);
+	if (next_hook != NULL)
+		next_hook(access, class, object, subid, arg);
+}
+
+void
+mgrepl_ddl_access_install(void)
+{
+	next_hook = object_access_hook;
+	object_access_hook = object_access;
+}

@@ -1,0 +1,57 @@
+/*
+ * pg/ddl_inside.c - which kind of statement this process is inside of, and what that
+ * means for the rows that it writes.
+ */
+#include "postgres.h"
+
+#include "utils/memutils.h"
+
+#include "pg/ddl.h"
+#include "pg/ddl_call.h"
+#include "pg/ddl_plan.h"
+#include "pg/ddl_steps.h"
+
+DdlInside	mgrepl_ddl_inside;
+
+/* Tables that were there before the script, and in which it has changed rows. */
+static List *written = NIL;
+
+void
+mgrepl_ddl_computes_index(bool begins)
+{
+	mgrepl_ddl_inside.index = begins;
+}
+
+void
+mgrepl_ddl_refuse_rows(void)
+{
+	if (unlikely(mgrepl_ddl_inside.index))
+		ereport(ERROR,
+				(errcode(ERRCODE_FEATURE_NOT_SUPPORTED),
+				 errmsg("functions of indexes cannot write in a replicated database"),
+				 errhint("Do it in a trigger.")));
+}
+
+void
+mgrepl_ddl_script_begins(void)
+{
+	written = NIL;				/* what there was has ended with its transaction */
+}
+
+void
+mgrepl_ddl_script_writes(Oid relid)
+{
+	MemoryContext caller;
+
+	if (written != NIL && llast_oid(written) == relid)
+		return;
+	caller = MemoryContextSwitchTo(TopTransactionContext);
+	written = list_append_unique_oid(written, relid);
+	MemoryContextSwitchTo(caller);
+}
+
+List *
+mgrepl_ddl_script_has_written(void)
+{
+	return list_copy(written);
+}

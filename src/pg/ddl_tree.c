@@ -1,0 +1,36 @@
+/*
+ * pg/ddl_tree.c - what a statement's options say, read from its parse tree alone.
+ */
+#include "postgres.h"
+
+#include "commands/defrem.h"
+
+#include "pg/ddl_plan.h"
+
+Node *
+mgrepl_ddl_explained(Node *parsetree)
+{
+	Query	   *query = IsA(parsetree, ExplainStmt) ? castNode(Query, ((ExplainStmt *) parsetree)->query) : NULL;
+	bool		analyze = false;
+	ListCell   *lc;
+
+	if (query == NULL || query->commandType != CMD_UTILITY || !IsA(query->utilityStmt, CreateTableAsStmt))
+		return parsetree;
+	foreach(lc, ((ExplainStmt *) parsetree)->options)
+		if (strcmp(lfirst_node(DefElem, lc)->defname, "analyze") == 0)
+			analyze = defGetBoolean(lfirst_node(DefElem, lc));
+	return analyze ? query->utilityStmt : parsetree;
+}
+
+bool
+mgrepl_ddl_reindexes_concurrently(Node *parsetree)
+{
+	ListCell   *lc;
+	bool		concurrently = false;
+
+	if (IsA(parsetree, ReindexStmt))
+		foreach(lc, ((ReindexStmt *) parsetree)->params)
+			if (strcmp(lfirst_node(DefElem, lc)->defname, "concurrently") == 0)
+				concurrently = defGetBoolean(lfirst_node(DefElem, lc));
+	return concurrently;
+}

@@ -1,0 +1,126 @@
+/*
+ * pg/ready.c - see ready.h.
+ */
+#include "postgres.h"
+
+#include "access/transam.h"
+#include "access/xact.h"
+#include "catalog/pg_database.h"
+#include "commands/dbcommands.h"
+#include "storage/lmgr.h"
+
+#include "pg/capture.h"
+#include "pg/compat.h"
+#include "pg/donor.h"
+#include "pg/error.h"
+#include "pg/guc.h"
+#include "pg/ready.h"
+#include "pg/shmem.h"
+
+/* Of the replicated database, in the tag of a lock: nothing else locks a part of a database. */
+#define FOUNDING_SUBID	1
+
+bool		mgrepl_is_applier = false;
+int			mgrepl_applier = -1;
+
+static LocalTransactionId outside = InvalidLocalTransactionId;	/* has changed something while the node was in no cluster */
+
+void
+mgrepl_commit_require_ready(void)
+{
+	if (!mgrepl_clustered())
+		return;
+	switch (mgrepl_node_state())
+	{
+		case MG_NODE_SYNCED:
+			return;
+		case MG_NODE_DONOR:
+			/* What has begun may end. */
+			if (mgrepl_donor_rejects() && !mgrepl_capture_pending())
+				mgrepl_donor_refuse("writes");
+			return;
+		case MG_NODE_OPEN:
+			ereport(ERROR,
+					(errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),
+					 errmsg("this node belongs to a cluster but has not joined it: it takes no writes"),
+					 errhint("Call mgrepl.join('gcomm://host:port') with the address of a member, or mgrepl.bootstrap() if no other node runs.")));
+			break;
+		case MG_NODE_PRIMARY:
+		case MG_NODE_JOINER:
+		case MG_NODE_JOINED:
+			ereport(ERROR,
+					(errcode(ERRCODE_CANNOT_CONNECT_NOW),
+					 errmsg("this node is joining the cluster and is not ready for writes yet"),
+					 errhint("Wait until mgrepl.status shows node_state SYNCED, or use another node.")));
+			break;
+		case MG_NODE_NON_PRIMARY:
+			ereport(ERROR,
+					(errcode(ERRCODE_CANNOT_CONNECT_NOW),
+					 errmsg("this node is not in the primary component of the cluster: it takes no writes"),
+					 errhint("Use a node of the primary component; mgrepl.status says why this one is out of it.")));
+			break;
+		case MG_NODE_INCONSISTENT:
+			ereport(ERROR,
+					(errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),
+					 errmsg("this node's data differs from the cluster's: it takes no writes"),
+					 errhint("See mgrepl.status and the server log, and when it is clear why, call mgrepl.rebuild() on this node.")));
+			break;
+	}
+}
+
+bool
+mgrepl_ddl_is_replicated_here(void)
+{
+	return !mgrepl_is_applier && mgrepl_replicate && mgrepl_in_database() && mgrepl_clustered();
+}
+
+bool
+mgrepl_ddl_change_is_replicated(void)
+{
+	if (mgrepl_is_applier || !mgrepl_replicate || !mgrepl_in_database())
+		return false;
+	if (mgrepl_clustered())
+		return true;
+	mgrepl_commit_outside();
+	return false;
+}
+
+/* ------------------------------------------------------------- no cluster yet */
+
+/*
+ * What was changed here while the node was in no cluster is in no writeset.  If a
+ * cluster begins before it is committed, a node that joins in between has a copy
+ * without it.  bootstrap() has the other side of this lock until the cluster is there.
+ */
+static void
+lock_founding(LOCKMODE mode)
+{
+	LockSharedObject(DatabaseRelationId, get_database_oid(mgrepl_database, true), FOUNDING_SUBID, mode);
+}
+
+void
+mgrepl_commit_outside(void)
+{
+	outside = MgProcLxid(MyProc);
+}
+
+void
+mgrepl_commit_wait_for_outsiders(void)
+{
+	lock_founding(ExclusiveLock);
+}
+
+void
+mgrepl_commit_check_outside(void)
+{
+	if (outside != MgProcLxid(MyProc) || !TransactionIdIsValid(GetTopTransactionIdIfAny()))
+		return;
+	lock_founding(ShareLock);
+
+	/* Not while a snapshot is on its way here: that finds what this has left, or replaces it. */
+	if (pg_atomic_read_u32(&mgrepl_shared->clustered) == MG_CLUSTERED_YES)
+		ereport(ERROR,
+				(errcode(ERRCODE_T_R_SERIALIZATION_FAILURE),
+				 errmsg("could not serialize access: this node has become a member of a cluster during the transaction"),
+				 errhint("Retry the transaction.")));
+}

@@ -1,0 +1,38 @@
+/*
+ * pg/statement.h - the statement event: the text, and what travels with it.
+ *
+ * Event body: u8 version, text session user, text current user, u64 start of
+ * the transaction and u64 of the statement (PostgreSQL's microseconds), u16
+ * number of settings, each text name and text value, u32 length, SQL.
+ */
+#ifndef MGREPL_STATEMENT_H
+#define MGREPL_STATEMENT_H
+
+#include "postgres.h"
+#include "datatype/timestamp.h"
+
+#include "core/buf.h"
+#include "core/writeset.h"
+
+#define SETTINGS_MAX 256
+#define PATH_AFTER_RESET	"mgrepl.search_path_after_reset"
+
+typedef struct MgStatement
+{
+	char		session_user[NAMEDATALEN];
+	char		role[NAMEDATALEN];
+	TimestampTz xact_start;
+	TimestampTz statement_start;
+	int			n_settings;
+	char	   *names[SETTINGS_MAX];
+	char	   *values[SETTINGS_MAX];
+	char	   *sql;
+} MgStatement;
+
+/* Encodes the body of a STATEMENT event: the SQL text with the present environment. */
+extern void mgrepl_ddl_encode(mg_buf *body, const char *sql);
+
+/* Reads such a body, into the current memory context.  ERROR if it is none. */
+extern void mgrepl_statement_decode(const mg_event *event, MgStatement *st);
+
+#endif							/* MGREPL_STATEMENT_H */
