@@ -84,7 +84,7 @@ bench-transfer:
 bench-sql:
 	@bash test/bench/sql
 
-lint:
+lint: all
 	@bash test/lint
 
 -include test/unit.mk
