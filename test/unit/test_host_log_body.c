@@ -73,6 +73,7 @@ a_body_becomes_the_end_of_its_record(void **state)
 	use_body(f, 6, 8);
 	append(f, 7, 40, 7);
 	flush(f);
+	WAIT_UNTIL(count_files(f->dir) == 6);	/* five segments, and the spare */
 	before = mg_log_bytes(f->log);
 
 	for (int round = 0; round < 2; round++)
