@@ -443,7 +443,9 @@ open_network(mg_options_trouble *trouble)
 		net.credentials = &credentials;
 	else if (status != MG_E_NOT_FOUND)
 		return refuse(trouble, "key_file has its secret key, peers_file the public keys of all members.", "the keys cannot be used: %s", reason);
-	if (mg_transport_open(&net, &me.replica.transport, reason) != MG_OK)
+	status = mg_transport_open(&net, &me.replica.transport, reason);
+	explicit_bzero(credentials.secret, sizeof(credentials.secret));
+	if (status != MG_OK)
 		return refuse(trouble, "Check listen_address.", "the network cannot be opened: %s", reason);
 	return true;
 }

@@ -105,7 +105,9 @@ cli_offer(const cli_asker *asker, mg_view *offer)
 		cli_hint("Give --set=mgrepl.key_file=... and --set=mgrepl.peers_file=..., as the new node will have them.");
 		return false;
 	}
-	if (mg_transport_open(&net, &replica.transport, reason) != MG_OK)
+	status = mg_transport_open(&net, &replica.transport, reason);
+	explicit_bzero(credentials.secret, sizeof(credentials.secret));
+	if (status != MG_OK)
 	{
 		cli_error("%s", reason);
 		cli_hint("--listen-address is where the new node will listen: nothing else may use it.");

@@ -50,6 +50,7 @@ mg_key_parse(const char *text, uint8_t key[MG_KEY_BYTES])
 	if (*text != '\0')
 		return false;
 	memcpy(key, out, sizeof(out));
+	explicit_bzero(out, sizeof(out));	/* it may be a secret */
 	return true;
 }
 
@@ -148,10 +149,12 @@ mg_credentials_read_secret(mg_credentials *to, const char *path, char reason[MG_
 {
 	file		f;
 	struct stat st;
+	char		buffer[BUFSIZ];	/* the stream's own would not be wiped */
 	mg_status	status = open_file(&f, path, reason);
 
 	if (status != MG_OK)
 		return status;
+	(void) setvbuf(f.stream, buffer, _IOFBF, sizeof(buffer));
 	if (fstat(fileno(f.stream), &st) != 0)
 		status = complain(&f, MG_E_IO, "%s", strerror(errno));
 	else if ((st.st_mode & (st.st_uid == 0 && geteuid() != 0 ? S_IWGRP | S_IXGRP | S_IRWXO : S_IRWXG | S_IRWXO)) != 0)
@@ -164,6 +167,8 @@ mg_credentials_read_secret(mg_credentials *to, const char *path, char reason[MG_
 	else if (status == MG_OK)
 		status = complain(&f, MG_E_FORMAT, "there is no key in it");
 	fclose(f.stream);
+	explicit_bzero(buffer, sizeof(buffer));
+	explicit_bzero(f.text, sizeof(f.text));
 	return status;
 }
 
@@ -336,6 +341,7 @@ mg_credentials_make_secret(uint8_t secret[MG_KEY_BYTES], const char *path)
 	mg_key_format(secret, text);
 	written = dprintf(fd, "# The secret key of one node of an mgrepl cluster. It stays on its machine.\n" SECRET_WORD "%s\n", text) > 0 &&
 		fsync(fd) == 0;
+	explicit_bzero(text, sizeof(text));
 	return close(fd) == 0 && written ? MG_OK : MG_E_IO;
 }
 

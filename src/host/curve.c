@@ -17,10 +17,13 @@ mg_curve_public_key(const uint8_t secret[MG_KEY_BYTES], uint8_t key[MG_KEY_BYTES
 {
 	char		from[KEY_Z85_BYTES];
 	char		to[KEY_Z85_BYTES];
+	bool		ok;
 
-	return zmq_z85_encode(from, secret, MG_KEY_BYTES) != NULL &&
+	ok = zmq_z85_encode(from, secret, MG_KEY_BYTES) != NULL &&
 		zmq_curve_public(to, from) == 0 &&
 		zmq_z85_decode(key, to) != NULL;
+	explicit_bzero(from, sizeof(from));
+	return ok;
 }
 
 static bool
