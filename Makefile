@@ -44,7 +44,7 @@ VERSION_FLAGS = -DMGREPL_VERSION='"$(OWN_VERSION)"' -DMGREPL_VERSION_BEFORE='"$(
 
 PG_CPPFLAGS = $(DEPFLAGS) $(VERSION_FLAGS) -Isrc -I. -I$(PG_INCLUDE)
 PG_CFLAGS = $(if $(HTTP),-DMGREPL_HTTP) -std=gnu11 -Wall -Wextra -Wshadow=compatible-local -Werror -Wno-unused-parameter -Wno-sign-compare -Wno-missing-field-initializers -Wno-declaration-after-statement -Wno-cast-function-type
-SHLIB_LINK = $(SNAPSHOT_LIB) $(HOST_LIB) $(CORE_LIB) -lzmq -lpq -lcrypto -lpthread $(if $(HTTP),-lmicrohttpd)
+SHLIB_LINK = $(SNAPSHOT_LIB) $(HOST_LIB) $(CORE_LIB) -lzmq -lsodium -lpq -lcrypto -lpthread $(if $(HTTP),-lmicrohttpd)
 
 # Programs: the arbitrator needs no PostgreSQL, the command-line tool its client library.
 ARBITRATOR = build/mgrepl-arbitrator
@@ -127,10 +127,10 @@ build/cli/%.o: src/cli/%.c mgrepl.control
 	$(CC) $(PROGRAM_CFLAGS) -I$(PG_INCLUDE) $(DEPFLAGS) -c -o $@ $<
 
 $(ARBITRATOR): $(ARBITRATOR_OBJS) $(HOST_LIB) $(CORE_LIB)
-	$(CC) -o $@ $^ -lzmq -lpthread
+	$(CC) -o $@ $^ -lzmq -lsodium -lpthread
 
 $(MGREPLCTL): $(MGREPLCTL_OBJS) $(SNAPSHOT_LIB) $(HOST_LIB) $(CORE_LIB)
-	$(CC) -o $@ $^ -lpq -lcrypto -lzmq -lpthread
+	$(CC) -o $@ $^ -lpq -lcrypto -lzmq -lsodium -lpthread
 
 # For a machine without PostgreSQL: the arbitrator, its unit for systemd and an
 # example of its configuration.

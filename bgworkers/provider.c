@@ -205,11 +205,6 @@ open_host(void)
 	DIR		   *dir;
 	struct dirent *de;
 
-	if (net.plain && net.credentials != NULL)
-		ereport(LOG,
-				(errmsg("mgrepl: keys are in use, so ZeroMQ carries the frames: plain sockets encrypt nothing"),
-				 errhint("Take mgrepl.transport = 'plain' out of the configuration. If nobody but members reaches this node: mgrepl.key_file = 'none'.")));
-
 	while (mg_log_open(&log_config, &mgrepl_me.log, reason) != MG_OK)
 		mgrepl_provider_wait_for_remedy("the writeset log cannot be opened: ", reason,
 										"Check mgrepl.gcache_dir and the disk: the directory is for this node alone. "
@@ -234,6 +229,7 @@ open_host(void)
 	}
 	while (mg_transport_open(&net, &mgrepl_me.transport, reason) != MG_OK)
 		mgrepl_provider_wait_for_remedy("the network cannot be opened: ", reason, "Check mgrepl.listen_address.");
+	explicit_bzero(credentials.secret, sizeof(credentials.secret));
 	mgrepl_provider_file_path(mgrepl_me.state_path, sizeof(mgrepl_me.state_path), "node.state");
 	mgrepl_me.replica.log = mgrepl_me.log;
 	mgrepl_me.replica.transport = mgrepl_me.transport;

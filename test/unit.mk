@@ -10,7 +10,7 @@
 SAN_FLAGS = -fsanitize=address,undefined -fno-sanitize-recover=all
 UNIT_CC ?= gcc
 UNIT_CFLAGS = $(HOST_CFLAGS) -O1 $(SAN_FLAGS)
-UNIT_LIBS = -lcmocka -lzmq -lpthread
+UNIT_LIBS = -lcmocka -lzmq -lsodium -lpthread
 
 PURE_HEADERS = $(wildcard src/core/*.h src/core/*/*.h src/host/*.h)
 UNIT_PROGRAMS := $(patsubst test/unit/%.c,build/unit/%,$(sort $(wildcard test/unit/test_*.c)))
@@ -71,7 +71,7 @@ build/fuzz/libmg.a: $(FUZZ_OBJECTS)
 
 build/fuzz/%: test/fuzz/%.c build/fuzz/libmg.a $(FUZZ_HEADERS)
 	@mkdir -p $(@D)
-	$(FUZZ_CC) $(FUZZ_CFLAGS) -fsanitize=fuzzer -o $@ $< build/fuzz/libmg.a -lzmq -lpthread
+	$(FUZZ_CC) $(FUZZ_CFLAGS) -fsanitize=fuzzer -o $@ $< build/fuzz/libmg.a -lzmq -lsodium -lpthread
 
 # New inputs go to build/fuzz/corpus; test/fuzz/corpus is read only.
 fuzz: $(FUZZ_PROGRAMS)

@@ -1,16 +1,21 @@
 /*
  * host/plain.c - see plain.h.
  *
- * A connection begins with a greeting of 64 bytes and the command READY, from both
- * ends and without waiting for each other; behind them come frames.  Only what the
- * beginning has is read of it, so that the first frame is still in the kernel and the
+ * A connection begins with a handshake (host/zmtp.h); behind it come frames.  Only what
+ * the handshake has is read of it, so that the first frame is still in the kernel and the
  * descriptor tells of it.
+ *
+ * Any stranger can begin a handshake, and with keys each step of one costs as much as a
+ * whole commit.  So the listener and these connections have an epoll of their own, the
+ * door, which is one descriptor in the owner's.  They are served in turn, one step each.
+ * When they have had their share of the time, the door rests, and the kernel keeps them waiting.
  *
  * Descriptors tell of what is there as long as it is there.  So nobody has to read
  * until there is nothing left: what comes later wakes the owner again.
  *
  * A frame goes to the kernel at once.  What the kernel does not take waits in a buffer
- * and goes when it has room; the frames behind it wait there too.
+ * and goes when it has room; the frames behind it wait there too.  With keys every frame
+ * is sealed in that buffer, and opened in the buffer that it was read into.
  *
  * A peer that connects anew, under the same id, takes the place of its connection
  * before: what was not read of that one is older than what it will say now.
@@ -19,8 +24,6 @@
 
 #include <errno.h>
 #include <netdb.h>
-#include <netinet/in.h>
-#include <netinet/tcp.h>
 #include <stdio.h>
 #include <string.h>
 #include <sys/epoll.h>
@@ -29,46 +32,29 @@
 #include <sys/uio.h>
 #include <unistd.h>
 
-#include "core/buf.h"
 #include "host/clock.h"
+#include "host/tcp.h"
+#include "host/zmtp.h"
 
 /* As ZeroMQ is told to in host/zeromq.c. */
 #define RECONNECT_US		20000
 #define RECONNECT_MAX_US	100000
 #define CONNECT_TIMEOUT_US	1000000
 #define HANDSHAKE_US		5000000
-#define UNACKNOWLEDGED_MS	3000
-#define KEEPALIVE_IDLE_S	2
-#define KEEPALIVE_EVERY_S	1
-#define KEEPALIVE_TRIES		3
-#define LISTEN_AGAIN_US		100000	/* when there was no descriptor for a connection */
-#define BACKLOG				100
 
-/* ZMTP */
-#define GREETING_BYTES		64
-#define FLAG_MORE			1
-#define FLAG_LONG			2
-#define FLAG_COMMAND		4
-#define HEADER_BYTES_MAX	9
-#define FRAME_BYTES_TOO_MANY (UINT64_C(1) << 40)	/* what a stranger announces must not overflow */
-#define COMMAND_BYTES_MAX	255
-#define ID_BYTES			13
-#define ID_TAG				'M'
+#define LISTEN_AGAIN_US		100000	/* when there was no descriptor for a connection */
+#define DOOR_STEPS_MAX		64	/* at once, also if the clock of the processor is coarse */
 
 #define BUFFER_BYTES		(64u << 10)
 #define BUFFER_KEPT_BYTES	(1u << 20)	/* a larger one is given back when it is empty */
 
-#define NUMBER_LISTENER		0
+#define NUMBER_DOOR			0
 #define NUMBER_TIMER		1
 #define NUMBER_PEERS		2
 #define NUMBER_INCOMING		(NUMBER_PEERS + MG_TRANSPORT_PEERS_MAX)
 
-/* The beginning of a connection, as far as it has come. */
-typedef struct beginning
-{
-	uint8_t		bytes[GREETING_BYTES + 2 + COMMAND_BYTES_MAX];
-	size_t		len;
-} beginning;
+/* At the door a connection has the number of its place. */
+#define DOOR_LISTENER		MG_PLAIN_INCOMING_MAX
 
 typedef enum peer_state
 {
@@ -87,10 +73,10 @@ typedef struct outgoing
 	int64_t		pause_us;
 	struct sockaddr_storage to;
 	socklen_t	to_len;
-	uint8_t		id[ID_BYTES];
+	uint8_t		id[MG_ZMTP_ID_BYTES];
 	bool		told;			/* the owner knows that it is up */
 	bool		lost;			/* ... and not that it was lost since */
-	beginning	hello;
+	mg_zmtp		zmtp;
 	mg_buf		queue;			/* whole frames, sent up to sent_at */
 	size_t		sent_at;
 	size_t		frame_end;		/* of the one that sent_at is in, or at the beginning of */
@@ -100,17 +86,17 @@ typedef struct outgoing
 typedef struct incoming
 {
 	bool		open;
-	bool		ready;			/* its beginning was right */
+	bool		ready;			/* its handshake has succeeded */
 	bool		heard;			/* a frame has come from it */
 	bool		readable;		/* there may be something to read */
 	int			fd;
-	int64_t		until_us;		/* for the beginning */
-	uint8_t		id[ID_BYTES];
-	beginning	hello;
+	int64_t		until_us;		/* for the handshake */
+	const mg_known_peer *sender;	/* NULL: no keys are in use, or its key is no longer known */
 	uint8_t    *data;
 	size_t		cap;
 	size_t		from;			/* bytes from here ... */
 	size_t		to;				/* ... to here are not given out */
+	mg_zmtp		zmtp;
 } incoming;
 
 struct mg_plain
@@ -120,7 +106,15 @@ struct mg_plain
 	size_t		frame_bytes_max;
 	uint64_t	identity;
 	mg_transport_stats *stats;
+	mg_keyring *keyring;
+	const mg_credentials *known;	/* the keyring's; NULL: no keys are in use */
+	const mg_key_pair *own;		/* &pair, or NULL likewise */
+	mg_key_pair pair;
 	int			listener;
+	int			door;			/* epoll */
+	int64_t		door_paid_us;	/* by then the door's work so far is its share of the time */
+	int64_t		door_at_us;		/* the door rests until then; 0: it does not */
+	int64_t		expire_at_us;	/* the keys are looked at then; 0: none has an end */
 	int			timer;
 	int64_t		timer_at_us;	/* 0: it does not run */
 	int64_t		listen_at_us;	/* the listener rests until then; 0: it does not */
@@ -130,6 +124,7 @@ struct mg_plain
 	int			n_incoming;		/* places in use, and the free ones among them */
 	int			turn;			/* whose frames come next */
 	const incoming *given;		/* whose frame mg_plain_receive gave last */
+	const mg_known_peer *sender;	/* of that frame */
 	uint8_t    *kept;			/* its buffer, if it was closed since */
 	outgoing	peers[MG_TRANSPORT_PEERS_MAX];
 	incoming	in[MG_PLAIN_INCOMING_MAX];
@@ -146,36 +141,33 @@ watch(mg_plain *p, int op, int fd, uint32_t number, uint32_t events)
 }
 
 static bool
-set(int fd, int level, int option, int value)
+watch_at_door(mg_plain *p, int op, int fd, uint32_t number, uint32_t events)
 {
-	return setsockopt(fd, level, option, &value, sizeof(value)) == 0;
+	struct epoll_event event = {.events = events, .data.u32 = number};
+
+	return epoll_ctl(p->door, op, fd, &event) == 0;
 }
 
-/* A connection whose other end is gone without a word is found by TCP itself. */
-static void
-set_common(int fd)
+/* Of two times, each of which may be 0 for never. */
+static int64_t
+earlier(int64_t a, int64_t b)
 {
-	(void) set(fd, IPPROTO_TCP, TCP_NODELAY, 1);
-	(void) set(fd, IPPROTO_TCP, TCP_USER_TIMEOUT, UNACKNOWLEDGED_MS);
-	(void) set(fd, SOL_SOCKET, SO_KEEPALIVE, 1);
-	(void) set(fd, IPPROTO_TCP, TCP_KEEPIDLE, KEEPALIVE_IDLE_S);
-	(void) set(fd, IPPROTO_TCP, TCP_KEEPINTVL, KEEPALIVE_EVERY_S);
-	(void) set(fd, IPPROTO_TCP, TCP_KEEPCNT, KEEPALIVE_TRIES);
+	return a == 0 || (b != 0 && b < a) ? b : a;
 }
 
 /* The timer goes off when the first of all waits has ended. */
 static void
 set_timer(mg_plain *p)
 {
-	int64_t		at = p->listen_at_us;
+	int64_t		at = earlier(p->listen_at_us, earlier(p->door_at_us, p->expire_at_us));
 	struct itimerspec spec = {{0, 0}, {0, 0}};
 
 	for (int i = 0; i < MG_TRANSPORT_PEERS_MAX; i++)
-		if (p->peers[i].state != PEER_OFF && p->peers[i].state != PEER_UP && (at == 0 || p->peers[i].at_us < at))
-			at = p->peers[i].at_us;
+		if (p->peers[i].state != PEER_OFF && p->peers[i].state != PEER_UP)
+			at = earlier(at, p->peers[i].at_us);
 	for (int i = 0; i < p->n_incoming; i++)
-		if (p->in[i].open && !p->in[i].ready && (at == 0 || p->in[i].until_us < at))
-			at = p->in[i].until_us;
+		if (p->in[i].open && !p->in[i].ready)
+			at = earlier(at, p->in[i].until_us);
 	if (at == p->timer_at_us)
 		return;
 	p->timer_at_us = at;
@@ -186,108 +178,31 @@ set_timer(mg_plain *p)
 
 /* ---- how a connection begins ---- */
 
-static size_t
-put_property(uint8_t *to, const char *name, const void *value, size_t len)
-{
-	size_t		name_len = strlen(name);
-
-	to[0] = (uint8_t) name_len;
-	memcpy(to + 1, name, name_len);
-	to += 1 + name_len;
-	to[0] = to[1] = to[2] = 0;
-	to[3] = (uint8_t) len;
-	if (len > 0)
-		memcpy(to + 4, value, len);
-	return 1 + name_len + 4 + len;
-}
-
-/* Greeting and READY; they fit into the buffer of a new connection. */
 static bool
-say_hello(int fd, const char *type, const uint8_t *id, size_t id_len)
+say(int fd, const mg_zmtp_words *words)
 {
-	uint8_t		bytes[GREETING_BYTES + 2 + COMMAND_BYTES_MAX] = {0xff, 0, 0, 0, 0, 0, 0, 0, 1, 0x7f, 3, 0, 'N', 'U', 'L', 'L'};
-	uint8_t    *body = bytes + GREETING_BYTES + 2;
-	size_t		len = 6;
-
-	memcpy(body, "\5READY", 6);
-	len += put_property(body + len, "Socket-Type", type, strlen(type));
-	len += put_property(body + len, "Identity", id, id_len);
-	bytes[GREETING_BYTES] = FLAG_COMMAND;
-	bytes[GREETING_BYTES + 1] = (uint8_t) len;
-	len += GREETING_BYTES + 2;
-	return send(fd, bytes, len, MSG_NOSIGNAL | MSG_DONTWAIT) == (ssize_t) len;
+	return words->len == 0 || send(fd, words->bytes, words->len, MSG_NOSIGNAL | MSG_DONTWAIT) == (ssize_t) words->len;
 }
 
-/* A peer of another kind, or another process, is none of ours. */
+/* Takes what has come of the handshake, up to its next answer, and nothing behind it.  False: the connection has ended. */
 static bool
-is_right(const beginning *hello, const char *type, uint8_t *id)
+shake_hands(mg_zmtp *zmtp, int fd, mg_zmtp_step *step)
 {
-	const uint8_t *at = hello->bytes + GREETING_BYTES + 2;
-	const uint8_t *end = hello->bytes + hello->len;
-	bool		typed = false;
-	bool		named = id == NULL;
+	mg_zmtp_words words = {.len = 0};
 
-	if (end - at < 6 || memcmp(at, "\5READY", 6) != 0)
-		return false;
-	for (at += 6; at < end;)
+	for (*step = MG_ZMTP_GOES_ON; *step == MG_ZMTP_GOES_ON && words.len == 0;)
 	{
-		size_t		name_len = *at++;
-		const uint8_t *name = at;
-		size_t		len;
+		uint8_t    *to;
+		size_t		want = mg_zmtp_wants(zmtp, &to);
+		ssize_t		n = recv(fd, to, want, MSG_DONTWAIT);
 
-		if ((size_t) (end - at) < name_len + 4 || at[name_len] != 0 || at[name_len + 1] != 0 || at[name_len + 2] != 0)
-			return false;
-		len = at[name_len + 3];
-		at += name_len + 4;
-		if ((size_t) (end - at) < len)
-			return false;
-		if (name_len == 11 && memcmp(name, "Socket-Type", 11) == 0)
-			typed = len == strlen(type) && memcmp(at, type, len) == 0;
-		else if (id != NULL && name_len == 8 && memcmp(name, "Identity", 8) == 0 && len == ID_BYTES && *at == ID_TAG)
-		{
-			memcpy(id, at, ID_BYTES);
-			named = true;
-		}
-		at += len;
-	}
-	return typed && named;
-}
-
-typedef enum progress
-{
-	HELLO_WAITS,
-	HELLO_ENDS,
-	HELLO_FAILS
-} progress;
-
-/* Takes what has come of greeting and READY, and nothing behind them. */
-static progress
-read_hello(beginning *hello, int fd)
-{
-	for (;;)
-	{
-		size_t		want = hello->len < GREETING_BYTES ? GREETING_BYTES :
-			hello->len < GREETING_BYTES + 2 ? GREETING_BYTES + 2 : GREETING_BYTES + 2 + (size_t) hello->bytes[GREETING_BYTES + 1];
-		ssize_t		n;
-
-		if (hello->len == want)
-			return HELLO_ENDS;
-		n = recv(fd, hello->bytes + hello->len, want - hello->len, MSG_DONTWAIT);
 		if (n < 0 && errno == EINTR)
 			continue;
-		if (n < 0 && (errno == EAGAIN || errno == EWOULDBLOCK))
-			return HELLO_WAITS;
 		if (n <= 0)
-			return HELLO_FAILS;
-		hello->len += (size_t) n;
-
-		/* Of a stranger no more is waited for than shows that it is one. */
-		if (hello->bytes[0] != 0xff || (hello->len >= 10 && (hello->bytes[9] & 1) == 0) ||
-			(hello->len >= 11 && hello->bytes[10] < 3) ||
-			(hello->len >= GREETING_BYTES && memcmp(hello->bytes + 12, "NULL\0\0\0\0\0\0\0\0\0\0\0\0\0\0\0\0", 20) != 0) ||
-			(hello->len > GREETING_BYTES && hello->bytes[GREETING_BYTES] != FLAG_COMMAND))
-			return HELLO_FAILS;
+			return n < 0 && (errno == EAGAIN || errno == EWOULDBLOCK);
+		*step = mg_zmtp_took(zmtp, (size_t) n, &words);
 	}
+	return say(fd, &words) || *step == MG_ZMTP_REFUSED;
 }
 
 /* ---- peers that this process connects to ---- */
@@ -306,19 +221,45 @@ close_peer(mg_plain *p, outgoing *o)
 	mg_buf_free(&o->queue);
 	o->sent_at = o->frame_end = 0;
 	o->frames = 0;
-	o->hello.len = 0;
+	mg_zmtp_end(&o->zmtp);
+}
+
+static void
+pause_peer(mg_plain *p, outgoing *o, int64_t pause_us)
+{
+	close_peer(p, o);
+	o->state = PEER_PAUSES;
+	o->at_us = mg_clock_monotonic_us() + pause_us;
+	set_timer(p);
 }
 
 static void
 try_later(mg_plain *p, outgoing *o)
 {
-	close_peer(p, o);
-	o->state = PEER_PAUSES;
 	o->pause_us = o->pause_us == 0 ? RECONNECT_US : o->pause_us * 2;
 	if (o->pause_us > RECONNECT_MAX_US)
 		o->pause_us = RECONNECT_MAX_US;
-	o->at_us = mg_clock_monotonic_us() + o->pause_us;
-	set_timer(p);
+	pause_peer(p, o, o->pause_us);
+}
+
+static void
+handshake_failed(mg_plain *p, outgoing *o, mg_mishap mishap)
+{
+	int			peer = (int) (o - p->peers);
+
+	switch (mg_keyring_failed(p->keyring, peer, mishap))
+	{
+		case MG_RETRY_AS_USUAL:
+			try_later(p, o);
+			return;
+		case MG_RETRY_AT_ONCE:
+			pause_peer(p, o, 0);
+			return;
+		case MG_RETRY_LATER:
+			mg_keyring_begin_anew(p->keyring, peer);
+			pause_peer(p, o, MG_KEYRING_LATER_MS * INT64_C(1000));
+			return;
+	}
 }
 
 static void
@@ -330,7 +271,7 @@ connect_peer(mg_plain *p, outgoing *o)
 		try_later(p, o);
 		return;
 	}
-	set_common(o->fd);
+	mg_tcp_tune(o->fd);
 	o->state = PEER_CONNECTS;
 	o->at_us = mg_clock_monotonic_us() + CONNECT_TIMEOUT_US;
 	if ((connect(o->fd, (struct sockaddr *) &o->to, o->to_len) != 0 && errno != EINPROGRESS && errno != EINTR) ||
@@ -359,7 +300,8 @@ mg_plain_dial(mg_plain *p, int peer, const mg_host_address *to, int port)
 	memcpy(&o->to, found->ai_addr, found->ai_addrlen);
 	o->to_len = found->ai_addrlen;
 	freeaddrinfo(found);
-	o->id[0] = ID_TAG;
+	mg_keyring_dial(p->keyring, peer, to, port);
+	o->id[0] = MG_ZMTP_ID_TAG;
 	mg_store_u64(o->id + 1, p->identity);
 	mg_store_u32(o->id + 9, ++p->dialed);
 	connect_peer(p, o);
@@ -373,28 +315,8 @@ mg_plain_hang_up(mg_plain *p, int peer)
 
 	close_peer(p, o);
 	*o = (outgoing) {.fd = -1};
+	mg_keyring_hang_up(p->keyring, peer);
 	p->changed &= ~(UINT32_C(1) << peer);
-}
-
-static bool
-is_connected(int fd)
-{
-	int			error = 0;
-	socklen_t	len = sizeof(error);
-
-	return getsockopt(fd, SOL_SOCKET, SO_ERROR, &error, &len) == 0 && error == 0;
-}
-
-static size_t
-frame_bytes(const uint8_t *at)
-{
-	uint64_t	len = 0;
-
-	if ((at[0] & FLAG_LONG) == 0)
-		return 2 + (size_t) at[1];
-	for (int i = 1; i < HEADER_BYTES_MAX; i++)
-		len = len << 8 | at[i];
-	return HEADER_BYTES_MAX + (size_t) (len < FRAME_BYTES_TOO_MANY ? len : FRAME_BYTES_TOO_MANY);
 }
 
 /* Notes that the kernel has taken `n` bytes more of the queue. */
@@ -406,7 +328,7 @@ note_sent(outgoing *o, size_t n)
 	{
 		o->frames--;
 		if (o->frames > 0)
-			o->frame_end += frame_bytes(o->queue.data + o->frame_end);
+			o->frame_end += mg_zmtp_frame_bytes(o->queue.data + o->frame_end, o->queue.len - o->frame_end);
 	}
 	if (o->frames == 0)
 	{
@@ -448,16 +370,59 @@ send_queue(mg_plain *p, outgoing *o)
 		try_later(p, o);
 }
 
-/* Nobody sends anything that way: what comes is the end, or of no interest. */
+/* No node sends anything that way: what comes is the end, or of no interest, or with keys a forgery. */
 static bool
-is_alive(const outgoing *o)
+is_alive(const mg_plain *p, const outgoing *o)
 {
 	uint8_t		sink[512];
-	ssize_t		n;
+	ssize_t		n = recv(o->fd, sink, sizeof(sink), MSG_DONTWAIT);
 
-	while ((n = recv(o->fd, sink, sizeof(sink), MSG_DONTWAIT)) == sizeof(sink) || (n < 0 && errno == EINTR))
-		;
-	return n > 0 || (n < 0 && (errno == EAGAIN || errno == EWOULDBLOCK));
+	return n > 0 ? p->own == NULL : n < 0 && (errno == EAGAIN || errno == EWOULDBLOCK || errno == EINTR);
+}
+
+static void
+greet_peer(mg_plain *p, outgoing *o)
+{
+	int			peer = (int) (o - p->peers);
+	uint8_t		server[MG_KEY_BYTES];
+	mg_zmtp_words words;
+
+	if (!mg_tcp_is_connected(o->fd))
+	{
+		/* A server that has ended in a handshake was taken for one with another key. */
+		mg_keyring_begin_anew(p->keyring, peer);
+		try_later(p, o);
+		return;
+	}
+	mg_keyring_server(p->keyring, peer, server);
+	mg_zmtp_be_client(&o->zmtp, p->own, server, o->id, &words);
+	if (!say(o->fd, &words) || !watch(p, EPOLL_CTL_MOD, o->fd, NUMBER_PEERS + (uint32_t) peer, EPOLLIN))
+	{
+		try_later(p, o);
+		return;
+	}
+	o->state = PEER_BEGINS;
+	o->at_us = mg_clock_monotonic_us() + HANDSHAKE_US;
+	set_timer(p);
+}
+
+static void
+hear_peer(mg_plain *p, outgoing *o)
+{
+	mg_zmtp_step step;
+
+	if (!shake_hands(&o->zmtp, o->fd, &step))
+		handshake_failed(p, o, o->zmtp.state == MG_ZMTP_WELCOME ? MG_MISHAP_CLOSED : MG_MISHAP_BROKEN);
+	else if (step == MG_ZMTP_DONE)
+	{
+		mg_keyring_linked(p->keyring, (int) (o - p->peers));
+		o->state = PEER_UP;
+		o->pause_us = 0;
+		p->changed |= UINT32_C(1) << (o - p->peers);
+		set_timer(p);
+	}
+	else if (step != MG_ZMTP_GOES_ON)
+		handshake_failed(p, o, step == MG_ZMTP_REFUSED ? MG_MISHAP_REFUSED : step == MG_ZMTP_FOREIGN ? MG_MISHAP_FOREIGN : MG_MISHAP_WRONG);
 }
 
 static void
@@ -469,36 +434,13 @@ peer_event(mg_plain *p, outgoing *o, uint32_t events)
 		case PEER_PAUSES:
 			return;				/* of a descriptor that was closed in this very round */
 		case PEER_CONNECTS:
-			if (!is_connected(o->fd) || !say_hello(o->fd, "DEALER", o->id, ID_BYTES) ||
-				!watch(p, EPOLL_CTL_MOD, o->fd, NUMBER_PEERS + (uint32_t) (o - p->peers), EPOLLIN))
-			{
-				try_later(p, o);
-				return;
-			}
-			o->state = PEER_BEGINS;
-			o->at_us = mg_clock_monotonic_us() + HANDSHAKE_US;
-			set_timer(p);
+			greet_peer(p, o);
 			return;
 		case PEER_BEGINS:
-			switch (read_hello(&o->hello, o->fd))
-			{
-				case HELLO_WAITS:
-					return;
-				case HELLO_ENDS:
-					if (!is_right(&o->hello, "ROUTER", NULL))
-						break;
-					o->state = PEER_UP;
-					o->pause_us = 0;
-					p->changed |= UINT32_C(1) << (o - p->peers);
-					set_timer(p);
-					return;
-				case HELLO_FAILS:
-					break;
-			}
-			try_later(p, o);
+			hear_peer(p, o);
 			return;
 		case PEER_UP:
-			if ((events & ~(uint32_t) EPOLLOUT) != 0 && !is_alive(o))
+			if ((events & ~(uint32_t) EPOLLOUT) != 0 && !is_alive(p, o))
 				try_later(p, o);
 			else if ((events & EPOLLOUT) != 0)
 				send_queue(p, o);
@@ -527,52 +469,60 @@ mg_plain_next_link(mg_plain *p, int *peer, bool *up)
 	return false;
 }
 
+/* Offers a frame to the kernel, as send() does.  What the kernel has not taken whole is in the queue, and so is a sealed frame. */
+static ssize_t
+offer(mg_plain *p, outgoing *o, const void *bytes, size_t len)
+{
+	uint8_t		header[MG_ZMTP_HEADER_BYTES_MAX];
+	struct iovec parts[2] = {{header, mg_zmtp_header(header, len)}, {(void *) (uintptr_t) bytes, len}};
+	struct msghdr message = {.msg_iov = parts, .msg_iovlen = 2};
+	ssize_t		n;
+
+	if (p->own != NULL)
+		mg_zmtp_put(&o->zmtp, &o->queue, bytes, len);
+	do
+		n = p->own != NULL ? send(o->fd, o->queue.data, o->queue.len, MSG_NOSIGNAL | MSG_DONTWAIT) :
+			sendmsg(o->fd, &message, MSG_NOSIGNAL | MSG_DONTWAIT);
+	while (n < 0 && errno == EINTR);
+	if (n < 0 && (errno == EAGAIN || errno == EWOULDBLOCK))
+		n = 0;
+	if (p->own == NULL && n >= 0 && (size_t) n < parts[0].iov_len + len)
+		mg_zmtp_put(&o->zmtp, &o->queue, bytes, len);
+	return n;
+}
+
 mg_status
 mg_plain_send(mg_plain *p, int peer, const void *bytes, size_t len)
 {
 	outgoing   *o = &p->peers[peer];
-	uint8_t		header[HEADER_BYTES_MAX] = {0};
-	struct iovec parts[2] = {{header, 2}, {(void *) (uintptr_t) bytes, len}};
-	struct msghdr message = {.msg_iov = parts, .msg_iovlen = 2};
-	ssize_t		n = 0;
+	ssize_t		n;
 
 	if (o->state != PEER_UP || !o->told || o->lost)
 		return MG_E_NOT_FOUND;
-	if (len <= UINT8_MAX)
-		header[1] = (uint8_t) len;
-	else
+	if (o->frames > 0)
 	{
-		header[0] = FLAG_LONG;
-		for (int i = 0; i < 8; i++)
-			header[1 + i] = (uint8_t) ((uint64_t) len >> (56 - 8 * i));
-		parts[0].iov_len = HEADER_BYTES_MAX;
+		if (o->frames >= MG_TRANSPORT_QUEUE_MAX || o->queue.len - o->sent_at + len > MG_PLAIN_QUEUE_BYTES)
+			return MG_E_FULL;
+		mg_zmtp_put(&o->zmtp, &o->queue, bytes, len);
+		o->frames++;
+		return MG_OK;
 	}
-	if (o->frames == 0)
+	n = offer(p, o, bytes, len);
+	if (n < 0)
 	{
-		do
-			n = sendmsg(o->fd, &message, MSG_NOSIGNAL | MSG_DONTWAIT);
-		while (n < 0 && errno == EINTR);
-		if (n == (ssize_t) (parts[0].iov_len + len))
-			return MG_OK;
-		if (n < 0 && errno != EAGAIN && errno != EWOULDBLOCK)
-		{
-			try_later(p, o);
-			return MG_E_NOT_FOUND;
-		}
-		if (!watch(p, EPOLL_CTL_MOD, o->fd, NUMBER_PEERS + (uint32_t) peer, EPOLLIN | EPOLLOUT))
-		{
-			try_later(p, o);
-			return MG_E_IO;
-		}
-		o->frame_end = parts[0].iov_len + len;
+		try_later(p, o);
+		return MG_E_NOT_FOUND;
 	}
-	else if (o->frames >= MG_TRANSPORT_QUEUE_MAX || o->queue.len - o->sent_at + len > MG_PLAIN_QUEUE_BYTES)
-		return MG_E_FULL;
-	mg_buf_put(&o->queue, header, parts[0].iov_len);
-	mg_buf_put(&o->queue, bytes, len);
-	o->frames++;
-	if (n > 0)
-		note_sent(o, (size_t) n);
+	if (o->queue.len == 0)
+		return MG_OK;
+	o->frames = 1;
+	o->frame_end = o->queue.len;
+	note_sent(o, (size_t) n);
+	if (o->frames > 0 && !watch(p, EPOLL_CTL_MOD, o->fd, NUMBER_PEERS + (uint32_t) peer, EPOLLIN | EPOLLOUT))
+	{
+		try_later(p, o);
+		return MG_E_IO;
+	}
 	return MG_OK;
 }
 
@@ -592,6 +542,7 @@ close_incoming(mg_plain *p, incoming *c)
 	}
 	else
 		mg_free(c->data);
+	mg_zmtp_end(&c->zmtp);
 	*c = (incoming) {0};
 	while (p->n_incoming > 0 && !p->in[p->n_incoming - 1].open)
 		p->n_incoming--;
@@ -604,7 +555,14 @@ drop_incoming(mg_plain *p, incoming *c)
 	close_incoming(p, c);
 }
 
-/* Who has been silent for longest makes room, as in host/visitors.h.  -1: all have spoken. */
+/* A connection that has proved a known key goes after all that have not. */
+static bool
+goes_before(const incoming *a, const incoming *b)
+{
+	return (a->sender == NULL) != (b->sender == NULL) ? a->sender == NULL : a->until_us < b->until_us;
+}
+
+/* The connection that has been silent for longest makes room, as in host/visitors.h.  -1: all have spoken. */
 static int
 make_room(mg_plain *p)
 {
@@ -614,7 +572,7 @@ make_room(mg_plain *p)
 	{
 		if (!p->in[i].open)
 			return i;
-		if (!p->in[i].heard && (oldest < 0 || p->in[i].until_us < p->in[oldest].until_us))
+		if (!p->in[i].heard && (oldest < 0 || goes_before(&p->in[i], &p->in[oldest])))
 			oldest = i;
 	}
 	if (oldest >= 0)
@@ -623,66 +581,100 @@ make_room(mg_plain *p)
 }
 
 static void
-accept_all(mg_plain *p)
+accept_one(mg_plain *p)
 {
-	for (;;)
-	{
-		int			fd = accept4(p->listener, NULL, NULL, SOCK_NONBLOCK | SOCK_CLOEXEC);
-		int			i;
+	int			fd = accept4(p->listener, NULL, NULL, SOCK_NONBLOCK | SOCK_CLOEXEC);
+	mg_zmtp_words words;
+	int			i;
 
-		if (fd < 0)
-		{
-			if (errno == EINTR || errno == ECONNABORTED)
-				continue;
-			if (errno != EAGAIN && errno != EWOULDBLOCK && watch(p, EPOLL_CTL_MOD, p->listener, NUMBER_LISTENER, 0))
-				p->listen_at_us = mg_clock_monotonic_us() + LISTEN_AGAIN_US;
-			break;
-		}
-		i = make_room(p);
-		if (i < 0 || !watch(p, EPOLL_CTL_ADD, fd, NUMBER_INCOMING + (uint32_t) i, EPOLLIN))
-		{
-			close(fd);
-			continue;
-		}
-		set_common(fd);
-		p->in[i] = (incoming) {.open = true, .fd = fd, .until_us = mg_clock_monotonic_us() + HANDSHAKE_US};
-		if (p->n_incoming <= i)
-			p->n_incoming = i + 1;
-		if (!say_hello(fd, "ROUTER", NULL, 0))
-			close_incoming(p, &p->in[i]);
+	if (fd < 0)
+	{
+		if (errno != EINTR && errno != ECONNABORTED && errno != EAGAIN && errno != EWOULDBLOCK &&
+			watch_at_door(p, EPOLL_CTL_MOD, p->listener, DOOR_LISTENER, 0))
+			p->listen_at_us = mg_clock_monotonic_us() + LISTEN_AGAIN_US;
+		return;
 	}
-	set_timer(p);
+	i = make_room(p);
+	if (i < 0 || !watch_at_door(p, EPOLL_CTL_ADD, fd, (uint32_t) i, EPOLLIN))
+	{
+		close(fd);
+		return;
+	}
+	mg_tcp_tune(fd);
+	p->in[i] = (incoming) {.open = true, .fd = fd, .until_us = mg_clock_monotonic_us() + HANDSHAKE_US};
+	if (p->n_incoming <= i)
+		p->n_incoming = i + 1;
+	mg_zmtp_be_server(&p->in[i].zmtp, p->own, p->known, &words);
+	if (!say(fd, &words))
+		close_incoming(p, &p->in[i]);
 }
 
 static void
-incoming_event(mg_plain *p, incoming *c)
+refuse(mg_plain *p, incoming *c)
 {
-	if (!c->open)
-		return;
-	if (c->ready)
+	char		address[MG_ADDRESS_BYTES_MAX];
+
+	mg_tcp_peer_address(c->fd, address);
+	close_incoming(p, c);
+	mg_keyring_stranger(p->keyring, address);
+}
+
+static void
+let_in(mg_plain *p, incoming *c)
+{
+	if (!watch_at_door(p, EPOLL_CTL_DEL, c->fd, 0, 0) ||
+		!watch(p, EPOLL_CTL_ADD, c->fd, NUMBER_INCOMING + (uint32_t) (c - p->in), EPOLLIN))
 	{
-		c->readable = true;
+		close_incoming(p, c);
 		return;
 	}
-	switch (read_hello(&c->hello, c->fd))
+	for (incoming *old = p->in; old < p->in + p->n_incoming; old++)
+		if (old->ready && memcmp(old->zmtp.id, c->zmtp.id, MG_ZMTP_ID_BYTES) == 0 && strcmp(old->zmtp.key, c->zmtp.key) == 0)
+			close_incoming(p, old);
+	c->ready = true;
+	c->sender = p->known != NULL ? mg_credentials_find(p->known, c->zmtp.key) : NULL;
+	c->cap = BUFFER_BYTES;
+	c->data = mg_alloc(c->cap);
+}
+
+static void
+hear_visitor(mg_plain *p, incoming *c)
+{
+	mg_zmtp_step step;
+
+	if (!c->open || c->ready)
+		return;					/* of a closed descriptor that a child process still has */
+	if (!shake_hands(&c->zmtp, c->fd, &step) || step == MG_ZMTP_WRONG || step == MG_ZMTP_FOREIGN)
+		drop_incoming(p, c);
+	else if (step == MG_ZMTP_MISTAKEN)
+		close_incoming(p, c);	/* members try keys in turn: that is nothing to count */
+	else if (step == MG_ZMTP_REFUSED)
+		refuse(p, c);
+	else if (step == MG_ZMTP_DONE)
+		let_in(p, c);
+}
+
+/* The processor's clock counts, so that a busy machine does not keep members outside. */
+static void
+serve_door(mg_plain *p)
+{
+	int64_t		now = mg_clock_monotonic_us();
+	int64_t		began = mg_clock_cpu_us();
+	int64_t		owed = p->door_paid_us > now ? p->door_paid_us - now : 0;
+	bool		enough = false;
+	struct epoll_event event;
+
+	for (int steps = 0; !enough && steps < DOOR_STEPS_MAX && epoll_wait(p->door, &event, 1, 0) == 1; steps++)
 	{
-		case HELLO_WAITS:
-			return;
-		case HELLO_ENDS:
-			if (!is_right(&c->hello, "DEALER", c->id))
-				break;
-			for (int i = 0; i < p->n_incoming; i++)
-				if (&p->in[i] != c && p->in[i].ready && memcmp(p->in[i].id, c->id, ID_BYTES) == 0)
-					close_incoming(p, &p->in[i]);
-			c->ready = true;
-			c->cap = BUFFER_BYTES;
-			c->data = mg_alloc(c->cap);
-			set_timer(p);
-			return;
-		case HELLO_FAILS:
-			break;
+		if (event.data.u32 == DOOR_LISTENER)
+			accept_one(p);
+		else
+			hear_visitor(p, &p->in[event.data.u32]);
+		p->door_paid_us = now + owed + (mg_clock_cpu_us() - began) * MG_PLAIN_DOOR_SHARE;
+		enough = p->door_paid_us - now >= MG_PLAIN_DOOR_US * MG_PLAIN_DOOR_SHARE;
 	}
-	drop_incoming(p, c);
+	if (enough && watch(p, EPOLL_CTL_MOD, p->door, NUMBER_DOOR, 0))
+		p->door_at_us = p->door_paid_us;
 	set_timer(p);
 }
 
@@ -724,35 +716,45 @@ fill(mg_plain *p, incoming *c, size_t need)
 	return true;
 }
 
-/* The next frame of one connection. */
+/*
+ * The next frame of one connection.  The owner counts only the frames that it gets.  So a
+ * connection that gives none is read once for each event, and cannot keep the owner here.
+ */
 static bool
 next_frame(mg_plain *p, incoming *c, const void **bytes, size_t *len)
 {
+	bool		unknown = p->known != NULL && c->sender == NULL;
+
 	for (;;)
 	{
-		const uint8_t *at = c->data + c->from;
-		size_t		there = c->to - c->from;
-		size_t		header = there > 0 && (at[0] & FLAG_LONG) != 0 ? HEADER_BYTES_MAX : 2;
-		size_t		need = there >= header ? frame_bytes(at) : header;
+		uint8_t    *at = c->data + c->from;
+		size_t		need = mg_zmtp_needs(&c->zmtp, at, c->to - c->from, p->frame_bytes_max);
+		mg_zmtp_content content;
 
-		if (there > 0 && ((at[0] & ~(FLAG_LONG | FLAG_COMMAND)) != 0 || need > p->frame_bytes_max + header))
+		if (need == 0)
+			break;
+		if (c->to - c->from < need)
 		{
-			drop_incoming(p, c);
-			return false;
+			if (!c->readable || !fill(p, c, need))
+				return false;
+			c->readable = c->readable && !unknown;
+			continue;
 		}
-		if (there >= header && there >= need)
+		c->from += need;
+		if (unknown)
 		{
-			bool		is_command = (at[0] & FLAG_COMMAND) != 0;
-
-			c->from += need;
-			*bytes = at + header;
-			*len = need - header;
-			if (!is_command)
-				return true;
+			p->stats->frames_dropped++;
+			continue;
 		}
-		else if (!c->readable || !fill(p, c, need))
-			return false;
+		content = mg_zmtp_open(&c->zmtp, at, need, bytes, len);
+		if (content == MG_ZMTP_PAYLOAD)
+			return true;
+		if (content == MG_ZMTP_DAMAGED)
+			break;
+		c->readable = false;
 	}
+	drop_incoming(p, c);
+	return false;
 }
 
 bool
@@ -772,13 +774,43 @@ mg_plain_receive(mg_plain *p, const void **bytes, size_t *len)
 		/* Whoever has much to say is interrupted when its buffer is empty. */
 		p->turn = c->from < c->to ? k : k + 1;
 		p->given = c;
+		p->sender = c->sender;
 		c->heard = true;
 		return true;
 	}
 	return false;
 }
 
+const mg_known_peer *
+mg_plain_sender(const mg_plain *p)
+{
+	return p->sender;
+}
+
 /* ---- events ---- */
+
+/* The wall clock may jump, so the end of a key is asked for again and again. */
+static void
+plan_expiry(mg_plain *p)
+{
+	p->expire_at_us = mg_keyring_has_ends(p->keyring) ? mg_clock_monotonic_us() + MG_KEYRING_LOOK_MS * INT64_C(1000) : 0;
+}
+
+void
+mg_plain_keys_changed(mg_plain *p)
+{
+	if (p->known == NULL)
+		return;
+	p->sender = NULL;
+	for (incoming *c = p->in; c < p->in + p->n_incoming; c++)
+		if (c->ready)
+			c->sender = mg_credentials_find(p->known, c->zmtp.key);
+	for (int i = 0; i < MG_TRANSPORT_PEERS_MAX; i++)
+		if (mg_keyring_take_cut(p->keyring, i))
+			pause_peer(p, &p->peers[i], 0);
+	plan_expiry(p);
+	set_timer(p);
+}
 
 static void
 time_is_up(mg_plain *p)
@@ -788,8 +820,16 @@ time_is_up(mg_plain *p)
 
 	(void) !read(p->timer, &ticks, sizeof(ticks));
 	p->timer_at_us = 0;
-	if (p->listen_at_us != 0 && now >= p->listen_at_us && watch(p, EPOLL_CTL_MOD, p->listener, NUMBER_LISTENER, EPOLLIN))
+	if (p->listen_at_us != 0 && now >= p->listen_at_us && watch_at_door(p, EPOLL_CTL_MOD, p->listener, DOOR_LISTENER, EPOLLIN))
 		p->listen_at_us = 0;
+	if (p->door_at_us != 0 && now >= p->door_at_us && watch(p, EPOLL_CTL_MOD, p->door, NUMBER_DOOR, EPOLLIN))
+		p->door_at_us = 0;
+	if (p->expire_at_us != 0 && now >= p->expire_at_us)
+	{
+		if (mg_keyring_expire(p->keyring))
+			mg_plain_keys_changed(p);
+		plan_expiry(p);
+	}
 	for (int i = 0; i < MG_TRANSPORT_PEERS_MAX; i++)
 	{
 		outgoing   *o = &p->peers[i];
@@ -798,6 +838,8 @@ time_is_up(mg_plain *p)
 			continue;
 		if (o->state == PEER_PAUSES)
 			connect_peer(p, o);
+		else if (o->state == PEER_BEGINS)
+			handshake_failed(p, o, MG_MISHAP_BROKEN);
 		else
 			try_later(p, o);
 	}
@@ -812,14 +854,14 @@ mg_plain_event(mg_plain *p, uint32_t number, uint32_t events)
 {
 	number -= p->number;
 	MG_ASSERT(number < MG_PLAIN_NUMBERS);
-	if (number == NUMBER_LISTENER)
-		accept_all(p);
+	if (number == NUMBER_DOOR)
+		serve_door(p);
 	else if (number == NUMBER_TIMER)
 		time_is_up(p);
 	else if (number < NUMBER_INCOMING)
 		peer_event(p, &p->peers[number - NUMBER_PEERS], events);
-	else
-		incoming_event(p, &p->in[number - NUMBER_INCOMING]);
+	else if (p->in[number - NUMBER_INCOMING].ready)
+		p->in[number - NUMBER_INCOMING].readable = true;
 }
 
 /* ---- life ---- */
@@ -827,43 +869,8 @@ mg_plain_event(mg_plain *p, uint32_t number, uint32_t events)
 static bool
 open_listener(mg_plain *p, const mg_host_port *at)
 {
-	bool		any = strcmp(at->host, "*") == 0;
-	struct addrinfo hints = {.ai_family = at->ipv6 ? AF_INET6 : AF_INET, .ai_socktype = SOCK_STREAM,
-	.ai_flags = AI_PASSIVE | AI_NUMERICHOST | AI_NUMERICSERV};
-	struct sockaddr_storage bound;
-	socklen_t	bound_len = sizeof(bound);
-	struct addrinfo *found;
-	char		service[16];
-	bool		ok;
-
-	if (any)
-	{
-		/* All addresses of both kinds, if this machine has both. */
-		int			ipv6 = socket(AF_INET6, SOCK_STREAM | SOCK_CLOEXEC, 0);
-
-		if (ipv6 >= 0)
-		{
-			hints.ai_family = AF_INET6;
-			close(ipv6);
-		}
-	}
-	snprintf(service, sizeof(service), "%d", at->port);
-	if (getaddrinfo(any ? NULL : at->host, service, &hints, &found) != 0)
-	{
-		errno = EADDRNOTAVAIL;
-		return false;
-	}
-	p->listener = socket(found->ai_family, SOCK_STREAM | SOCK_NONBLOCK | SOCK_CLOEXEC, 0);
-	ok = p->listener >= 0 && set(p->listener, SOL_SOCKET, SO_REUSEADDR, 1) &&
-		(found->ai_family != AF_INET6 || set(p->listener, IPPROTO_IPV6, IPV6_V6ONLY, 0)) &&
-		bind(p->listener, found->ai_addr, found->ai_addrlen) == 0 &&
-		listen(p->listener, BACKLOG) == 0 &&
-		getsockname(p->listener, (struct sockaddr *) &bound, &bound_len) == 0 &&
-		watch(p, EPOLL_CTL_ADD, p->listener, NUMBER_LISTENER, EPOLLIN);
-	freeaddrinfo(found);
-	if (ok)
-		p->port = ntohs(bound.ss_family == AF_INET6 ? ((struct sockaddr_in6 *) &bound)->sin6_port : ((struct sockaddr_in *) &bound)->sin_port);
-	return ok;
+	p->listener = mg_tcp_listen(at, &p->port);
+	return p->listener >= 0 && watch_at_door(p, EPOLL_CTL_ADD, p->listener, DOOR_LISTENER, EPOLLIN);
 }
 
 mg_plain *
@@ -878,12 +885,27 @@ mg_plain_open(const mg_plain_config *config, char reason[MG_REASON_BYTES_MAX])
 	p->frame_bytes_max = config->frame_bytes_max;
 	p->identity = config->identity;
 	p->stats = config->stats;
+	p->keyring = config->keyring;
+	p->known = mg_keyring_credentials(p->keyring);
+	p->own = p->known != NULL ? &p->pair : NULL;
 	p->listener = -1;
 	for (int i = 0; i < MG_TRANSPORT_PEERS_MAX; i++)
 		p->peers[i].fd = -1;
 	p->timer = timerfd_create(MG_CLOCK_STEADY, TFD_CLOEXEC | TFD_NONBLOCK);
-	if (p->timer >= 0 && watch(p, EPOLL_CTL_ADD, p->timer, NUMBER_TIMER, EPOLLIN) && open_listener(p, config->listen))
+	p->door = epoll_create1(EPOLL_CLOEXEC);
+	if (p->known != NULL && !mg_box_key_pair(&p->pair, p->known->secret))
+	{
+		strcpy(reason, "libsodium cannot be started");
+		mg_plain_close(p);
+		errno = EIO;
+		return NULL;
+	}
+	if (p->timer >= 0 && watch(p, EPOLL_CTL_ADD, p->timer, NUMBER_TIMER, EPOLLIN) &&
+		p->door >= 0 && watch(p, EPOLL_CTL_ADD, p->door, NUMBER_DOOR, EPOLLIN) && open_listener(p, config->listen))
+	{
+		mg_plain_keys_changed(p);
 		return p;
+	}
 	saved = errno;
 	mg_endpoint_format(config->listen->host, config->listen->ipv6, config->listen->port, endpoint);
 	snprintf(reason, MG_REASON_BYTES_MAX, "cannot bind %.150s: %s", endpoint, strerror(saved));
@@ -906,6 +928,9 @@ mg_plain_close(mg_plain *p)
 		close(p->listener);
 	if (p->timer >= 0)
 		close(p->timer);
+	if (p->door >= 0)
+		close(p->door);
+	explicit_bzero(&p->pair, sizeof(p->pair));
 	mg_free(p);
 }
 

@@ -55,6 +55,7 @@ struct mg_transport
 {
 	mg_plain   *plain;			/* one of these two */
 	mg_zeromq  *zeromq;
+	mg_keyring *keyring;
 	int			fd;				/* epoll */
 	int			timer;			/* runs while the link of a named peer is down, or one could not be dialed */
 	bool		timer_runs;
@@ -119,6 +120,7 @@ open_names(mg_transport *t, mg_resolve_fn look_up)
 static mg_status
 open_carrier(mg_transport *t, const mg_transport_config *config, const mg_host_port *at, char reason[MG_REASON_BYTES_MAX])
 {
+	mg_keyring_config keys = {.credentials = config->credentials, .stats = &t->stats, .log = t->log, .say = say_line, .arg = t};
 	uint64_t	identity;
 
 	/* Links are told apart by it: who could guess it could take another one's place. */
@@ -127,7 +129,8 @@ open_carrier(mg_transport *t, const mg_transport_config *config, const mg_host_p
 		strcpy(reason, "there are no random numbers");
 		return MG_E_IO;
 	}
-	if (config->plain && config->credentials == NULL)
+	t->keyring = mg_keyring_open(&keys);
+	if (config->plain)
 	{
 		mg_plain_config plain = {
 			.listen = at,
@@ -135,6 +138,7 @@ open_carrier(mg_transport *t, const mg_transport_config *config, const mg_host_p
 			.number = NUMBER_CARRIER,
 			.frame_bytes_max = t->frame_bytes_max,
 			.identity = identity,
+			.keyring = t->keyring,
 			.stats = &t->stats
 		};
 
@@ -148,11 +152,8 @@ open_carrier(mg_transport *t, const mg_transport_config *config, const mg_host_p
 			.number = NUMBER_CARRIER,
 			.frame_bytes_max = t->frame_bytes_max,
 			.identity = identity,
-			.credentials = config->credentials,
-			.stats = &t->stats,
-			.log = t->log,
-			.say = say_line,
-			.arg = t
+			.keyring = t->keyring,
+			.stats = &t->stats
 		};
 
 		t->zeromq = mg_zeromq_open(&zeromq, reason);
@@ -210,6 +211,7 @@ mg_transport_close(mg_transport *t)
 		return;
 	mg_plain_close(t->plain);
 	mg_zeromq_close(t->zeromq);
+	mg_keyring_close(t->keyring);
 	mg_resolver_close(t->resolver);
 	if (t->timer >= 0)
 		close(t->timer);
@@ -417,8 +419,9 @@ name_link_changed(mg_transport *t, int peer, bool up)
 void
 mg_transport_know(mg_transport *t, const mg_credentials *credentials)
 {
-	if (t->zeromq != NULL)
-		mg_zeromq_know(t->zeromq, credentials);
+	mg_keyring_know(t->keyring, credentials);
+	if (t->plain != NULL)
+		mg_plain_keys_changed(t->plain);
 }
 
 /* One system call tells of all that there is. */
@@ -517,7 +520,7 @@ mg_transport_send_many(mg_transport *t, uint32_t peers, const void *bytes, size_
 const mg_known_peer *
 mg_transport_sender(const mg_transport *t)
 {
-	return t->zeromq != NULL ? mg_zeromq_sender(t->zeromq) : NULL;
+	return t->plain != NULL ? mg_plain_sender(t->plain) : mg_zeromq_sender(t->zeromq);
 }
 
 static bool

@@ -2,7 +2,7 @@
  * host/transport.h - frames between processes, and names of hosts.
  *
  * ZeroMQ's sockets carry them, or plain ones, in the owner's own thread.  The bytes are
- * the same, so each process chooses for itself.  Only ZeroMQ encrypts.
+ * the same, so each process chooses for itself, with keys or without.
  *
  * Messages are whole byte frames; order is kept per link while the link
  * lives; a frame may be lost when a link breaks or a queue is full (the core
@@ -38,7 +38,7 @@ typedef struct mg_transport_config
 	size_t		frame_bytes_max;	/* larger incoming frames break their connection */
 	mg_resolve_fn look_up;		/* NULL: the system's (tests have others) */
 	const mg_credentials *credentials;	/* copied; NULL: none are in use */
-	bool		plain;			/* plain sockets instead of ZeroMQ's; without meaning when there are credentials */
+	bool		plain;			/* plain sockets instead of ZeroMQ's */
 	void		(*log) (const char *line);	/* what happens to names and keys, from mg_transport_links, a line a second at most; NULL: nobody wants to know */
 } mg_transport_config;
 

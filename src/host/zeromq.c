@@ -26,11 +26,8 @@
  * nothing else would be sent or received either.
  *
  * Keys.  ZeroMQ asks whether a client's key is known by messages to a socket of its
- * own (ZAP, RFC 27), which is answered in mg_zeromq_event.  A DEALER has to
- * name the key of the server before it connects, but an address does not tell whose
- * it is, since members move.  So the known keys are tried in turn, as addresses
- * are: a wrong one costs a round trip, and the right one is remembered.  Whoever
- * answers has proved to have one of the known keys, whichever it is.
+ * own (ZAP, RFC 27), which is answered in mg_zeromq_event.  host/keyring.h says which
+ * key a DEALER names for its server, and what follows from a failure.
  *
  * ZeroMQ's I/O thread inherits a full signal mask: in PostgreSQL's worker
  * signals belong to the main thread.
@@ -48,12 +45,9 @@
 #include <zmq.h>
 
 #include "core/buf.h"
-#include "host/clock.h"
 #include "host/curve.h"
 #include "host/visitors.h"
-
-#define ROUTING_ID_BYTES	13
-#define ROUTING_ID_TAG		'M'		/* ids that begin with 0 are ZeroMQ's own */
+#include "host/zmtp.h"
 
 #define RECONNECT_MS		20
 #define RECONNECT_MAX_MS	100
@@ -70,8 +64,7 @@
 #define KEEPALIVE_EVERY_S	1
 #define KEEPALIVE_TRIES		3
 
-#define TRY_AGAIN_MS		1500	/* a peer that has refused this node */
-#define REFUSALS_TOLD	3		/* more in a row than come from a server that ends */
+_Static_assert(MG_VISITORS_LOOK_MS <= MG_KEYRING_LOOK_MS, "one timer serves both");
 
 #define NUMBER_ROUTER		0
 #define NUMBER_DOORMAN		1
@@ -82,38 +75,19 @@
 
 #define DEALER_INCOMING_MAX 4096	/* only ZeroMQ's own commands ever come that way */
 
-/* A server that does not have the key that was named closes the connection without a word. */
-#define WRONG_KEY_EVENTS (ZMQ_EVENT_HANDSHAKE_FAILED_NO_DETAIL | ZMQ_EVENT_HANDSHAKE_FAILED_PROTOCOL)
+#define FAILURE_EVENTS (ZMQ_EVENT_HANDSHAKE_FAILED_NO_DETAIL | ZMQ_EVENT_HANDSHAKE_FAILED_PROTOCOL | ZMQ_EVENT_HANDSHAKE_FAILED_AUTH)
 #define VISITOR_EVENTS (ZMQ_EVENT_ACCEPTED | ZMQ_EVENT_DISCONNECTED)
-#define LINK_EVENTS (ZMQ_EVENT_HANDSHAKE_SUCCEEDED | ZMQ_EVENT_DISCONNECTED | ZMQ_EVENT_HANDSHAKE_FAILED_AUTH | WRONG_KEY_EVENTS)
+#define LINK_EVENTS (ZMQ_EVENT_HANDSHAKE_SUCCEEDED | ZMQ_EVENT_DISCONNECTED | FAILURE_EVENTS)
 
 typedef struct peer_link
 {
-	char		endpoint[MG_ENDPOINT_BYTES_MAX];	/* empty: not dialed */
 	bool		ipv6;
 	void	   *dealer;
 	void	   *monitor;		/* PAIR that hears of the dealer's link */
 	int			monitor_fd;
 	bool		up;				/* as far as mg_zeromq_next_link has said */
-	int			key;			/* which of the known ones the server is asked for */
-	int			wrong_keys;		/* so many in a row were not its own */
-	bool		cut;			/* its key is no longer known */
 	bool		refused;		/* ZeroMQ does not try again by itself */
 } peer_link;
-
-/* Who answered at an address. */
-typedef struct remembered
-{
-	char		endpoint[MG_ENDPOINT_BYTES_MAX];
-	char		key[MG_KEY_TEXT_BYTES];
-} remembered;
-
-/* Why a slot's last address refuses this node, as the log has it; that outlives the slot's use. */
-typedef struct complaint
-{
-	char		endpoint[MG_ENDPOINT_BYTES_MAX];
-	const char *why;			/* NULL: it does not */
-} complaint;
 
 struct mg_zeromq
 {
@@ -122,9 +96,7 @@ struct mg_zeromq
 	size_t		frame_bytes_max;
 	uint64_t	identity;
 	mg_transport_stats *stats;
-	void		(*log) (const char *line);
-	bool		(*say) (void *arg, const char *line);
-	void	   *arg;
+	mg_keyring *keyring;
 	void	   *context;
 	void	   *router;
 	int			port;
@@ -132,12 +104,10 @@ struct mg_zeromq
 	bool		timer_runs;
 	int			look_timer;		/* ticks: it is time to look after those who have connected ... */
 	bool		look_due;		/* ... when all that they have said is taken */
-	mg_credentials *credentials;	/* NULL: none are in use */
+	const mg_credentials *credentials;	/* the keyring's; NULL: none are in use */
 	void	   *doorman;		/* REP: answers whether a client's key is known */
 	void	   *visits;			/* PAIR that hears who connects to the ROUTER */
 	mg_visitors visitors;
-	remembered	remembered[MG_TRANSPORT_PEERS_MAX];
-	complaint	complaints[MG_TRANSPORT_PEERS_MAX];
 	uint32_t	opened;			/* slots so far: routing ids and the monitors' endpoints are never reused */
 	uint32_t	events;			/* monitors that have something to say */
 	bool		readable;		/* the ROUTER may have frames: asking it in vain costs two system calls */
@@ -283,7 +253,8 @@ open_door(mg_zeromq *z)
 static bool
 make_router(mg_zeromq *z, bool ipv6)
 {
-	int64_t		frame_bytes_max = (int64_t) z->frame_bytes_max;
+	/* ZeroMQ holds its limit against a frame as it comes, in its box. */
+	int64_t		frame_bytes_max = (int64_t) z->frame_bytes_max + (z->credentials != NULL ? MG_BOX_MESSAGE_BYTES : 0);
 	struct itimerspec ticks = {{0, MG_VISITORS_LOOK_MS * 1000000L}, {0, MG_VISITORS_LOOK_MS * 1000000L}};
 
 	z->timer = timerfd_create(CLOCK_MONOTONIC, TFD_CLOEXEC | TFD_NONBLOCK);
@@ -314,23 +285,6 @@ bind_router(mg_zeromq *z, const char *endpoint)
 	return z->port != 0 && watch(z, z->router, NUMBER_ROUTER, &fd);
 }
 
-/* A key whose time is over is as good as none.  No stranger can cause these lines: they have no limit. */
-static bool
-take_out_expired(const mg_zeromq *z, mg_credentials *list)
-{
-	mg_known_peer gone;
-	char		line[MG_NAME_BYTES_MAX + 100];
-	int			before = list->n;
-
-	while (mg_credentials_expire(list, mg_clock_wall_us(), &gone))
-	{
-		snprintf(line, sizeof(line), "the key of \"%s\" has expired: who has it is not heard", gone.name);
-		if (z->log != NULL)
-			z->log(line);
-	}
-	return list->n < before;
-}
-
 mg_zeromq *
 mg_zeromq_open(const mg_zeromq_config *config, char reason[MG_REASON_BYTES_MAX])
 {
@@ -344,17 +298,10 @@ mg_zeromq_open(const mg_zeromq_config *config, char reason[MG_REASON_BYTES_MAX])
 	z->frame_bytes_max = config->frame_bytes_max;
 	z->identity = config->identity;
 	z->stats = config->stats;
-	z->log = config->log;
-	z->say = config->say;
-	z->arg = config->arg;
+	z->keyring = config->keyring;
+	z->credentials = mg_keyring_credentials(z->keyring);
 	zmq_msg_init(&z->loaded);
 	zmq_msg_init(&z->frame);
-	if (config->credentials != NULL)
-	{
-		z->credentials = mg_alloc(sizeof(*z->credentials));
-		*z->credentials = *config->credentials;
-		(void) take_out_expired(z, z->credentials);
-	}
 	if (!make_router(z, config->listen->ipv6 || strcmp(config->listen->host, "*") == 0))
 		snprintf(reason, MG_REASON_BYTES_MAX, "cannot make a ZeroMQ socket: %s", zmq_strerror(errno));
 	else if (!bind_router(z, endpoint))
@@ -394,7 +341,6 @@ mg_zeromq_close(mg_zeromq *z)
 		close(z->timer);
 	if (z->look_timer >= 0)
 		close(z->look_timer);
-	mg_free(z->credentials);
 	mg_free(z);
 }
 
@@ -404,77 +350,33 @@ mg_zeromq_port(const mg_zeromq *z)
 	return z->port;
 }
 
-/* ---- whose key is at an address ---- */
-
-static remembered *
-find_remembered(mg_zeromq *z, const char *endpoint)
-{
-	for (int i = 0; i < MG_TRANSPORT_PEERS_MAX; i++)
-		if (strcmp(z->remembered[i].endpoint, endpoint) == 0)
-			return &z->remembered[i];
-	return NULL;
-}
-
-static void
-remember_key(mg_zeromq *z, int peer)
-{
-	const peer_link *slot = &z->peers[peer];
-	remembered *r;
-
-	if (z->credentials == NULL || slot->key >= z->credentials->n)
-		return;
-	r = find_remembered(z, slot->endpoint);
-	if (r == NULL)
-		r = &z->remembered[peer];
-	strcpy(r->endpoint, slot->endpoint);
-	strcpy(r->key, z->credentials->known[slot->key].key);
-}
-
-/* The key to begin with at a new address. */
-static void
-recall_key(mg_zeromq *z, int peer)
-{
-	peer_link  *slot = &z->peers[peer];
-	const remembered *r;
-	const mg_known_peer *known;
-
-	if (z->credentials == NULL)
-		return;
-	r = find_remembered(z, slot->endpoint);
-	known = r == NULL ? NULL : mg_credentials_find(z->credentials, r->key);
-	slot->wrong_keys = 0;
-	if (known != NULL)
-		slot->key = (int) (known - z->credentials->known);
-}
+/* ---- peers ---- */
 
 static bool
-set_keys(const mg_zeromq *z, const peer_link *slot)
+set_keys(const mg_zeromq *z, int peer)
 {
-	uint8_t		server[MG_KEY_BYTES] = {0};	/* nobody is known: nobody has that key */
+	uint8_t		server[MG_KEY_BYTES];
 
 	if (z->credentials == NULL)
 		return true;
-	if (slot->key < z->credentials->n && !mg_key_parse(z->credentials->known[slot->key].key, server))
-		return false;
-	return mg_curve_be_client(slot->dealer, z->credentials->secret, server);
+	mg_keyring_server(z->keyring, peer, server);
+	return mg_curve_be_client(z->peers[peer].dealer, z->credentials->secret, server);
 }
-
-/* ---- peers ---- */
 
 static bool
 open_dealer(mg_zeromq *z, int peer)
 {
 	peer_link  *slot = &z->peers[peer];
 	int64_t		incoming_max = DEALER_INCOMING_MAX;
-	uint8_t		id[ROUTING_ID_BYTES];
+	uint8_t		id[MG_ZMTP_ID_BYTES];
 
-	id[0] = ROUTING_ID_TAG;
+	id[0] = MG_ZMTP_ID_TAG;
 	mg_store_u64(id + 1, z->identity);
 	mg_store_u32(id + 9, ++z->opened);
 	slot->dealer = zmq_socket(z->context, ZMQ_DEALER);
 	return slot->dealer != NULL &&
 		set_common(slot->dealer, slot->ipv6) &&
-		set_keys(z, slot) &&
+		set_keys(z, peer) &&
 		set_int(slot->dealer, ZMQ_IMMEDIATE, 1) &&
 		set_int(slot->dealer, ZMQ_RECONNECT_IVL, RECONNECT_MS) &&
 		set_int(slot->dealer, ZMQ_RECONNECT_IVL_MAX, RECONNECT_MAX_MS) &&
@@ -482,7 +384,7 @@ open_dealer(mg_zeromq *z, int peer)
 		zmq_setsockopt(slot->dealer, ZMQ_ROUTING_ID, id, sizeof(id)) == 0 &&
 		zmq_setsockopt(slot->dealer, ZMQ_MAXMSGSIZE, &incoming_max, sizeof(incoming_max)) == 0 &&
 		open_monitor(z, slot->dealer, LINK_EVENTS, NUMBER_PEERS + (uint32_t) peer, &slot->monitor, &slot->monitor_fd) &&
-		zmq_connect(slot->dealer, slot->endpoint) == 0;
+		zmq_connect(slot->dealer, mg_keyring_endpoint(z->keyring, peer)) == 0;
 }
 
 static void
@@ -525,13 +427,12 @@ mg_zeromq_dial(mg_zeromq *z, int peer, const mg_host_address *to, int port)
 {
 	peer_link  *slot = &z->peers[peer];
 
-	mg_endpoint_format(to->text, to->ipv6, port, slot->endpoint);
 	slot->ipv6 = to->ipv6;
 	slot->refused = false;
-	recall_key(z, peer);
+	mg_keyring_dial(z->keyring, peer, to, port);
 	if (redial(z, peer))
 		return true;
-	slot->endpoint[0] = '\0';
+	mg_keyring_hang_up(z->keyring, peer);
 	return false;
 }
 
@@ -540,6 +441,7 @@ mg_zeromq_hang_up(mg_zeromq *z, int peer)
 {
 	close_dealer(z, peer);
 	z->peers[peer] = (peer_link) {0};
+	mg_keyring_hang_up(z->keyring, peer);
 }
 
 /*
@@ -559,7 +461,7 @@ has_room(peer_link *slot)
 static void
 try_later(mg_zeromq *z, int peer)
 {
-	struct itimerspec once = {{0, 0}, {TRY_AGAIN_MS / 1000, TRY_AGAIN_MS % 1000 * 1000000L}};
+	struct itimerspec once = {{0, 0}, {MG_KEYRING_LATER_MS / 1000, MG_KEYRING_LATER_MS % 1000 * 1000000L}};
 
 	z->peers[peer].refused = true;
 	if (z->timer_runs)
@@ -579,55 +481,25 @@ try_again(mg_zeromq *z)
 		if (z->peers[i].refused)
 		{
 			z->peers[i].refused = false;
-			recall_key(z, i);
+			mg_keyring_begin_anew(z->keyring, i);
 			if (!redial(z, i))
 				try_later(z, i);
 		}
 }
 
-/* The log has it once, until there is a link or another reason. */
-static void
-complain(mg_zeromq *z, int peer, const char *why)
-{
-	const char *endpoint = z->peers[peer].endpoint;
-	complaint  *last = &z->complaints[peer];
-	char		line[MG_ENDPOINT_BYTES_MAX + 128];
-
-	snprintf(line, sizeof(line), "%s %s", endpoint, why);
-	if ((last->why == why && strcmp(last->endpoint, endpoint) == 0) || !z->say(z->arg, line))
-		return;
-	last->why = why;
-	strcpy(last->endpoint, endpoint);
-}
-
 /*
- * The server did not have the key that was named: another one is tried at once,
- * unless all have been, or it uses none.  `error` is that of ZeroMQ's protocol,
- * behind which ZeroMQ gives the address up; 0: the connection was closed, as also
- * a server does that ends.
+ * Behind an error of its protocol, and behind a refusal, ZeroMQ gives the address up.
+ * A connection that was only closed it makes again by itself.
  */
 static void
-try_next_key(mg_zeromq *z, int peer, int32_t error)
+handshake_failed(mg_zeromq *z, int peer, uint16_t event, int32_t error)
 {
-	peer_link  *slot = &z->peers[peer];
+	mg_mishap	mishap = event == ZMQ_EVENT_HANDSHAKE_FAILED_AUTH ? MG_MISHAP_REFUSED :
+		event == ZMQ_EVENT_HANDSHAKE_FAILED_NO_DETAIL ? MG_MISHAP_CLOSED :
+		error == ZMQ_PROTOCOL_ERROR_ZMTP_MECHANISM_MISMATCH ? MG_MISHAP_FOREIGN : MG_MISHAP_WRONG;
+	mg_retry	retry = mg_keyring_failed(z->keyring, peer, mishap);
 
-	slot->wrong_keys++;
-	if (z->credentials == NULL)
-	{
-		if (error != 0 || slot->wrong_keys >= REFUSALS_TOLD)
-			complain(z, peer, "is reached, and takes no connection: is it a node of mgrepl, and without keys as this one?");
-		if (error != 0)
-			try_later(z, peer);
-		return;
-	}
-	if (error == ZMQ_PROTOCOL_ERROR_ZMTP_MECHANISM_MISMATCH || slot->wrong_keys >= z->credentials->n)
-	{
-		complain(z, peer, "is reached, and takes no connection: is it a node of mgrepl, and its key in this node's list?");
-		try_later(z, peer);
-		return;
-	}
-	slot->key = (slot->key + 1) % z->credentials->n;
-	if (!redial(z, peer))
+	if (retry == MG_RETRY_LATER || (retry == MG_RETRY_AT_ONCE && !redial(z, peer)))
 		try_later(z, peer);
 }
 
@@ -642,15 +514,9 @@ next_change(mg_zeromq *z, int peer, bool *up)
 	while (slot->monitor != NULL && next_event(slot->monitor, &event, &value))
 	{
 		*up = event == ZMQ_EVENT_HANDSHAKE_SUCCEEDED;
-		if ((event & WRONG_KEY_EVENTS) != 0)
+		if ((event & FAILURE_EVENTS) != 0)
 		{
-			try_next_key(z, peer, event == ZMQ_EVENT_HANDSHAKE_FAILED_PROTOCOL ? value : 0);
-			continue;
-		}
-		if (event == ZMQ_EVENT_HANDSHAKE_FAILED_AUTH)
-		{
-			complain(z, peer, "refuses this node: its key is not in the list there, or has expired");
-			try_later(z, peer);
+			handshake_failed(z, peer, event, value);
 			continue;
 		}
 
@@ -661,9 +527,7 @@ next_change(mg_zeromq *z, int peer, bool *up)
 		{
 			(void) has_room(slot);
 			slot->refused = false;
-			z->complaints[peer].why = NULL;
-			slot->wrong_keys = 0;
-			remember_key(z, peer);
+			mg_keyring_linked(z->keyring, peer);
 		}
 		slot->up = *up;
 		return true;
@@ -677,13 +541,10 @@ mg_zeromq_next_link(mg_zeromq *z, int *peer, bool *up)
 	/* The links of those that are no longer known are made anew: the owner hears that they are lost. */
 	for (int i = 0; i < MG_TRANSPORT_PEERS_MAX; i++)
 	{
-		peer_link  *slot = &z->peers[i];
-		bool		was_up = slot->up;
+		bool		was_up = z->peers[i].up;
 
-		if (!slot->cut)
+		if (!mg_keyring_take_cut(z->keyring, i))
 			continue;
-		slot->cut = false;
-		slot->wrong_keys = 0;
 		if (!redial(z, i))
 			try_later(z, i);
 		*peer = i;
@@ -731,62 +592,10 @@ answer_at_door(mg_zeromq *z)
 {
 	const mg_known_peer *known;
 	char		address[MG_ADDRESS_BYTES_MAX];
-	char		line[MG_ADDRESS_BYTES_MAX + 100];
 
 	while (mg_curve_answer(z->doorman, z->credentials, &known, address))
-	{
-		if (known != NULL)
-			continue;
-		z->stats->strangers++;
-		snprintf(line, sizeof(line), "a connection from %s was refused: its key is not in this node's list, or has expired there", address);
-		z->say(z->arg, line);
-	}
-}
-
-static void
-use_list(mg_zeromq *z, const mg_credentials *credentials)
-{
-	char		used[MG_TRANSPORT_PEERS_MAX][MG_KEY_TEXT_BYTES];
-
-	for (int i = 0; i < MG_TRANSPORT_PEERS_MAX; i++)
-		strcpy(used[i], z->peers[i].key < z->credentials->n ? z->credentials->known[z->peers[i].key].key : "");
-	z->sender = NULL;
-	z->credentials->n = credentials->n;
-	memcpy(z->credentials->known, credentials->known, sizeof(credentials->known));
-	for (int i = 0; i < MG_TRANSPORT_PEERS_MAX; i++)
-	{
-		const mg_known_peer *known = mg_credentials_find(z->credentials, used[i]);
-		peer_link  *slot = &z->peers[i];
-
-		slot->key = known != NULL ? (int) (known - z->credentials->known) : 0;
-		slot->cut = slot->dealer != NULL && (slot->cut || known == NULL);	/* perhaps since the list before */
-	}
-}
-
-void
-mg_zeromq_know(mg_zeromq *z, const mg_credentials *credentials)
-{
-	mg_credentials list = {.n = credentials->n};
-
-	if (z->credentials == NULL)
-		return;
-	memcpy(list.known, credentials->known, sizeof(list.known));
-	(void) take_out_expired(z, &list);
-	use_list(z, &list);
-}
-
-/* Asked at each look, four times a second. */
-static void
-let_keys_expire(mg_zeromq *z)
-{
-	mg_credentials list;
-
-	if (z->credentials == NULL)
-		return;
-	list.n = z->credentials->n;
-	memcpy(list.known, z->credentials->known, sizeof(list.known));
-	if (take_out_expired(z, &list))
-		use_list(z, &list);
+		if (known == NULL)
+			mg_keyring_stranger(z->keyring, address);
 }
 
 void
@@ -805,7 +614,7 @@ mg_zeromq_event(mg_zeromq *z, uint32_t number)
 	else if (number == NUMBER_LOOK)
 	{
 		look_soon(z);
-		let_keys_expire(z);
+		(void) mg_keyring_expire(z->keyring);
 	}
 	else
 		count_visitors(z);
@@ -872,8 +681,8 @@ next_part(void *router, zmq_msg_t *part)
 static bool
 is_routing_id(zmq_msg_t *part)
 {
-	return zmq_msg_size(part) == ROUTING_ID_BYTES &&
-		*(const uint8_t *) zmq_msg_data(part) == ROUTING_ID_TAG;
+	return zmq_msg_size(part) == MG_ZMTP_ID_BYTES &&
+		*(const uint8_t *) zmq_msg_data(part) == MG_ZMTP_ID_TAG;
 }
 
 /* Takes the parts of one message.  True: exactly id and payload, and `frame` is the payload. */

@@ -1,10 +1,9 @@
 /*
  * host/zeromq.h - frames over ZeroMQ's sockets, with keys or without.
  *
- * One of the two that host/transport.h has, and the one for keys: with them every
- * connection is encrypted and both ends prove who they are (CURVE).  One ROUTER receives, one DEALER for each peer
- * sends; a thread of ZeroMQ's moves the bytes.  This file pair and host/curve.c are
- * the only ones that include zmq.h.
+ * One of the two that host/transport.h has.  One ROUTER receives, one DEALER for each peer
+ * sends; a thread of ZeroMQ's moves the bytes, and encrypts them if there are keys (CURVE).
+ * This file pair and host/curve.c are the only ones that include zmq.h.
  *
  * Owner: one thread, no locks; nothing here ever blocks.  All descriptors are in the
  * owner's epoll, and each call of mg_zeromq_event is for one of its events.
@@ -12,8 +11,7 @@
 #ifndef MG_HOST_ZEROMQ_H
 #define MG_HOST_ZEROMQ_H
 
-#include "host/endpoint.h"
-#include "host/transport.h"
+#include "host/keyring.h"
 
 /* Numbers that mg_zeromq adds to `number` for its descriptors: less than this. */
 #define MG_ZEROMQ_NUMBERS		(5 + MG_TRANSPORT_PEERS_MAX)
@@ -27,11 +25,8 @@ typedef struct mg_zeromq_config
 	uint32_t	number;			/* ... with data.u32 from here on */
 	size_t		frame_bytes_max;
 	uint64_t	identity;
-	const mg_credentials *credentials;	/* copied; NULL: none are in use */
-	mg_transport_stats *stats;	/* counts what is dropped, and strangers */
-	void		(*log) (const char *line);	/* for what happens seldom; may be NULL */
-	bool		(*say) (void *arg, const char *line);	/* false: not told, too much is */
-	void	   *arg;
+	mg_keyring *keyring;		/* borrowed; mg_zeromq_next_link notices when its list has changed */
+	mg_transport_stats *stats;	/* counts what is dropped */
 } mg_zeromq_config;
 
 /* NULL: `reason` and errno say why. */
@@ -42,9 +37,6 @@ extern int	mg_zeromq_port(const mg_zeromq *z);
 /* Connects a slot to a numeric address, and again whenever that is lost.  False: errno says why, and nothing is tried. */
 extern bool mg_zeromq_dial(mg_zeromq *z, int peer, const mg_host_address *to, int port);
 extern void mg_zeromq_hang_up(mg_zeromq *z, int peer);
-
-/* As mg_transport_know. */
-extern void mg_zeromq_know(mg_zeromq *z, const mg_credentials *credentials);
 
 /* Something has happened at the descriptor with that number. */
 extern void mg_zeromq_event(mg_zeromq *z, uint32_t number);

@@ -369,7 +369,7 @@ define_identity(void)
 	DefineCustomEnumVariable("mgrepl.transport",
 							 "What carries frames between this node and the others.",
 							 "zeromq: ZeroMQ's sockets and its thread; plain: the provider itself, over plain sockets. "
-							 "Both speak the same bytes, so each node may have its own. With keys it is always zeromq.",
+							 "Both speak the same bytes, so each node may have its own, with keys or without.",
 							 &mgrepl_transport, MG_TRANSPORT_ZEROMQ, transport_options,
 							 PGC_POSTMASTER, 0, NULL, NULL, NULL);
 	DefineCustomStringVariable("mgrepl.key_file",

@@ -286,6 +286,14 @@ sub provider_pid
 	return $self->sql($i, "SELECT pid FROM pg_stat_activity WHERE backend_type = 'mgrepl provider'");
 }
 
+# What really carries the frames of a provider: only ZeroMQ has threads of that name.
+sub transport_of
+{
+	my ($pid) = @_;
+	my @names = map { eval { PostgreSQL::Test::Utils::slurp_file($_) } // '' } glob "/proc/$pid/task/*/comm" or die "there is no process $pid";
+	return (grep { /^ZMQ/ } @names) ? 'zeromq' : 'plain';
+}
+
 # Waits until a node's provider is another process than that.
 sub wait_new_provider
 {

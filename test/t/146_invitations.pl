@@ -162,6 +162,7 @@ $c->settle;
 $c->sql(2, q{SELECT mgrepl.expel('seen')});
 $c->wait_sql($_, q{SELECT string_agg(name, ' ' ORDER BY name) FROM mgrepl.keys}, 'n1 n2 n3') for $c->all;
 ok($c->try(3, q{INSERT INTO t VALUES (6, 'of n3')})->{ok}, 'only who is expelled is out: a new list has not to name the others');
+is(MgCluster::transport_of($c->provider_pid($_)), $ENV{MG_TRANSPORT} || 'zeromq', "node $_ has the transport that it was told") for 1 .. 3;
 
 for my $i ($c->all)
 {

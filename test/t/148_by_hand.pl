@@ -44,6 +44,7 @@ sub server
 	my ($name, $i) = @_;
 	my $own = $conf =~ s/node_name = '\w+'/node_name = '$name'/r;
 	$own =~ s/^(mgrepl\.listen_address = ')[\d.]+/$1 . $net->host($i)/me;
+	$own .= "mgrepl.transport = '$ENV{MG_TRANSPORT}'\n" if $ENV{MG_TRANSPORT};
 	my $node = $node{$name} = PostgreSQL::Test::Cluster->new($name);
 	$node->init(extra => [ '--encoding=UTF8', '--locale=C' ]);
 	$node->append_conf('postgresql.conf', "max_wal_senders = 10\nwal_level = replica\nmgrepl.suspect_timeout = 3s\n$own");
@@ -134,6 +135,8 @@ for my $name (qw(a b c))
 {
 	becomes($name, 'SELECT count(*) FROM t', 3, "$name has what was written on each");
 	is($node{$name}->safe_psql('shop', q{SELECT value FROM mgrepl.status WHERE name = 'encrypted'}), 'on', "... and its connections are encrypted");
+	is(MgCluster::transport_of($node{$name}->safe_psql('shop', q{SELECT pid FROM pg_stat_activity WHERE backend_type = 'mgrepl provider'})),
+		$ENV{MG_TRANSPORT} || 'zeromq', '... by the transport that it was told');
 	ok(typed($name, "psql -d shop <<'X'\n${look}X")->{ok}, '... and answers what the README asks');
 }
 

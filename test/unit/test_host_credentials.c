@@ -1,6 +1,7 @@
 /*
  * test_host_credentials.c - keys: their files, and who gets through the door of a
- * transport that asks for them.  Several ends in one process, over TCP on loopback.
+ * transport that asks for them.  Several ends in one process, over TCP on loopback: with
+ * plain sockets, with ZeroMQ's, and with both.
  */
 #include <setjmp.h>
 #include <stdarg.h>
@@ -11,6 +12,7 @@
 #include <poll.h>
 #include <stdio.h>
 #include <stdlib.h>
+#include <sys/socket.h>
 #include <sys/stat.h>
 #include <unistd.h>
 
@@ -18,7 +20,10 @@
 #include "host/clock.h"
 #include "host/credentials.h"
 #include "host/curve.h"
+#include "host/tcp.h"
 #include "host/transport.h"
+#include "host/zmtp.h"
+#include "carriers.h"
 #include "limit.h"
 
 #define ENDS		5
@@ -221,10 +226,35 @@ pump(void)
 	poll(NULL, 0, 1);
 }
 
+/* What all ends have logged. */
+static char lines[16384];
+
+static void
+take_line(const char *line)
+{
+	size_t		len = strlen(lines);
+
+	snprintf(lines + len, sizeof(lines) - len, "%s\n", line);
+}
+
+static void
+wait_line(const char *part)
+{
+	int64_t		deadline = mg_clock_monotonic_us() + DEADLINE_US;
+
+	while (strstr(lines, part) == NULL)
+	{
+		if (mg_clock_monotonic_us() >= deadline)
+			fail_msg("\"%s\" is not in:\n%s", part, lines);
+		pump();
+	}
+}
+
 static void
 open_end(int i, const mg_credentials *credentials)
 {
-	mg_transport_config config = {.listen = "127.0.0.1:0",.frame_bytes_max = 1000,.credentials = credentials};
+	mg_transport_config config = {.listen = "127.0.0.1:0",.frame_bytes_max = 1000,.credentials = credentials,
+	.plain = is_plain(i),.log = take_line};
 	char		reason[MG_REASON_BYTES_MAX];
 
 	if (mg_transport_open(&config, &ends[i].t, reason) != MG_OK)
@@ -236,6 +266,7 @@ static void
 open_ends(int known)
 {
 	memset(ends, 0, sizeof(ends));
+	lines[0] = '\0';
 	for (int i = 0; i < ENDS; i++)
 	{
 		uint8_t		public_key[MG_KEY_BYTES];
@@ -340,7 +371,7 @@ wait_strangers(int at, uint64_t n)
 static void
 strangers_stay_outside(void **state)
 {
-	mg_transport_config config = {.listen = "127.0.0.1:0",.frame_bytes_max = 1000};
+	mg_transport_config config = {.listen = "127.0.0.1:0",.frame_bytes_max = 1000,.plain = is_plain(1),.log = take_line};
 	mg_transport *plain;
 	char		address[64];
 	char		reason[MG_REASON_BYTES_MAX];
@@ -353,8 +384,10 @@ strangers_stay_outside(void **state)
 
 	/* One that has a key, and knows the others, but they do not know it. */
 	dial(4, 0);
-	wait_strangers(0, 2);
+	wait_strangers(0, 2);		/* it comes again after it was refused */
 	assert_int_equal(ends[4].up, 0);
+	wait_line("a connection from 127.0.0.1 was refused: its key is not in this node's list");
+	wait_line("refuses this node: its key is not in the list there");
 
 	/* One that has none. */
 	assert_int_equal(mg_transport_open(&config, &plain, reason), MG_OK);
@@ -362,8 +395,9 @@ strangers_stay_outside(void **state)
 	assert_int_equal(mg_transport_connect(plain, 0, address), MG_OK);
 	dial(1, 0);
 	wait_link(1, 0, true);
-	for (int i = 0; i < 200; i++)
+	for (int i = 0; i < 200 || strstr(lines, "is it a node of mgrepl, and without keys as this one?") == NULL; i++)
 	{
+		assert_true(i < DEADLINE_US / 1000);
 		mg_transport_links(plain, on_link, &up);
 		(void) !mg_transport_send(plain, 0, "x", 1);
 		pump();
@@ -371,6 +405,74 @@ strangers_stay_outside(void **state)
 	assert_int_equal(up, 0);
 	assert_false(mg_transport_receive(ends[0].t, &bytes, &len));
 	mg_transport_close(plain);
+	close_ends();
+}
+
+/* Neither a server with a key that is not on the list gets a frame, nor one without keys. */
+static void
+a_server_proves_its_key_too(void **state)
+{
+	mg_transport_stats stats;
+
+	(void) state;
+	open_ends(2);
+	mg_transport_close(ends[3].t);
+	open_end(3, NULL);
+	dial(0, 4);
+	wait_line("is reached, and takes no connection: is it a node of mgrepl, and its key in this node's list?");
+	lines[0] = '\0';
+	mg_transport_disconnect(ends[0].t, 4);
+	dial(1, 3);
+	wait_line("is reached, and takes no connection: is it a node of mgrepl, and its key in this node's list?");
+	assert_int_equal(ends[0].up | ends[1].up, 0);
+	mg_transport_get_stats(ends[4].t, &stats);
+	assert_int_equal(stats.strangers, 0);	/* it has not learnt the client's key */
+	close_ends();
+}
+
+/* The test stands in for a server, and sees which key the first connection asks for. */
+static void
+the_key_of_an_address_is_remembered(void **state)
+{
+	int64_t		deadline = mg_clock_monotonic_us() + DEADLINE_US;
+	mg_host_port at = {.host = "127.0.0.1"};
+	char		address[64];
+	mg_key_pair pair;
+	mg_zmtp		server;
+	mg_zmtp_words words;
+	int			listener;
+	int			fd;
+
+	(void) state;
+	open_ends(ENDS);
+	dial(0, 3);
+	wait_link(0, 3, true);
+	at.port = mg_transport_port(ends[3].t);
+	mg_transport_disconnect(ends[0].t, 3);
+	mg_transport_close(ends[3].t);
+	ends[3].t = NULL;
+
+	listener = mg_tcp_listen(&at, &at.port);
+	assert_true(listener >= 0);
+	snprintf(address, sizeof(address), "127.0.0.1:%d", at.port);
+	assert_int_equal(mg_transport_connect(ends[0].t, 7, address), MG_OK);
+	for (; (fd = accept(listener, NULL, NULL)) < 0; pump())
+		assert_true(mg_clock_monotonic_us() < deadline);
+	assert_true(mg_box_key_pair(&pair, ends[3].own.secret));
+	mg_zmtp_be_server(&server, &pair, &ends[3].own, &words);
+	assert_int_equal(send(fd, words.bytes, words.len, MSG_NOSIGNAL), words.len);
+	for (; server.state != MG_ZMTP_INITIATE; pump())
+	{
+		uint8_t    *to;
+		size_t		want = mg_zmtp_wants(&server, &to);
+		ssize_t		n = recv(fd, to, want, MSG_DONTWAIT);
+
+		assert_true(mg_clock_monotonic_us() < deadline);
+		if (n > 0)
+			assert_int_equal(mg_zmtp_took(&server, (size_t) n, &words), MG_ZMTP_GOES_ON);
+	}
+	close(fd);
+	close(listener);
 	close_ends();
 }
 
@@ -401,6 +503,8 @@ is_not_heard_again(bool expired)
 	mg_transport_know(ends[0].t, &without);
 	mg_transport_know(ends[0].t, &without); /* read twice before any link is looked at */
 	wait_link(0, 2, false);
+	if (expired)
+		wait_line("the key of \"2\" has expired");
 	assert_int_equal(mg_transport_send(ends[2].t, 0, "x", 1), MG_OK);
 	assert_int_equal(mg_transport_send(ends[1].t, 0, "x", 1), MG_OK);
 	wait_frame(0);
@@ -482,12 +586,19 @@ main(void)
 		cmocka_unit_test(what_is_wrong_in_the_list_is_named_with_its_line),
 		cmocka_unit_test(the_shared_list_counts_more_than_the_operators),
 		cmocka_unit_test(a_secret_is_its_owners_alone),
+	};
+	const struct CMUnitTest at_the_door[] = {
 		cmocka_unit_test(those_who_know_each_other_talk_by_name),
 		cmocka_unit_test(strangers_stay_outside),
+		cmocka_unit_test(a_server_proves_its_key_too),
+		cmocka_unit_test(the_key_of_an_address_is_remembered),
 		cmocka_unit_test(one_taken_off_the_list_is_not_heard_again),
 		cmocka_unit_test(one_whose_key_expires_is_not_heard_again),
 		cmocka_unit_test(one_whose_key_has_expired_is_a_stranger),
 	};
+	int			failed = cmocka_run_group_tests(tests, make_dir, remove_dir);
 
-	return cmocka_run_group_tests(tests, make_dir, remove_dir);
+	for (carriers = 0; carriers < CARRIERS; carriers++)
+		failed += cmocka_run_group_tests_name(carriers_name(true), at_the_door, NULL, NULL);
+	return failed;
 }

@@ -1,6 +1,6 @@
 /*
  * test_host_transport.c - two ends in one process, over real TCP on loopback: with
- * plain sockets, with ZeroMQ's, and one of each.
+ * plain sockets, with ZeroMQ's, and one of each; without keys and with them.
  */
 #include <setjmp.h>
 #include <stdarg.h>
@@ -20,7 +20,9 @@
 
 #include "core/buf.h"
 #include "host/clock.h"
+#include "host/curve.h"
 #include "host/transport.h"
+#include "carriers.h"
 #include "ends.h"
 #include "limit.h"
 
@@ -100,14 +102,35 @@ release_names(void)
 	pthread_mutex_unlock(&names.mutex);
 }
 
-static enum {PLAIN, ZEROMQ, MIXED} mode;
-static int	opened;
+static int	opened;				/* by this test */
+static bool with_keys;
+static mg_credentials keys = {.n = 2};	/* all ends have the second one, so the first is tried in vain */
+
+static int
+begin_test(void **state)
+{
+	(void) state;
+	opened = 0;
+	return 0;
+}
+
+static void
+make_keys(void)
+{
+	uint8_t		key[MG_KEY_BYTES];
+
+	for (int i = 0; i < keys.n; i++)
+	{
+		MG_ASSERT(mg_random_bytes(keys.secret, MG_KEY_BYTES) == MG_OK && mg_curve_public_key(keys.secret, key));
+		mg_key_format(key, keys.known[i].key);
+	}
+}
 
 static mg_transport *
 open_at(const char *listen, size_t frame_bytes_max)
 {
 	mg_transport_config config = {.listen = listen,.frame_bytes_max = frame_bytes_max,.look_up = look_up,.log = take_line,
-	.plain = mode == PLAIN || (mode == MIXED && ++opened % 2 == 1)};
+	.plain = is_plain(opened++), .credentials = with_keys ? &keys : NULL};
 	mg_transport *t = NULL;
 	char		reason[MG_REASON_BYTES_MAX];
 
@@ -307,7 +330,7 @@ bind_error_has_a_reason(void **state)
 	mg_transport *b;
 	char		listen[64];
 	char		reason[MG_REASON_BYTES_MAX];
-	mg_transport_config config = {.listen = listen,.frame_bytes_max = FRAME_BYTES_MAX};
+	mg_transport_config config = {.listen = listen,.frame_bytes_max = FRAME_BYTES_MAX,.plain = is_plain(1)};
 
 	(void) state;
 	snprintf(listen, sizeof(listen), "127.0.0.1:%d", mg_transport_port(a));
@@ -913,7 +936,10 @@ garbage_bytes_do_no_harm(void **state)
 	take_links(a, &links);
 	assert_int_equal(links.downs, 0);
 	mg_transport_get_stats(b, &stats);
-	assert_true(stats.frames_dropped >= 2);
+	if (with_keys)
+		assert_int_equal(stats.frames_received, 1);
+	if (!with_keys || is_plain(1))	/* ZeroMQ does not tell of a handshake that fails */
+		assert_true(stats.frames_dropped >= 2);
 	close_end(a);
 	close_end(b);
 }
@@ -922,30 +948,39 @@ int
 main(void)
 {
 	const struct CMUnitTest tests[] = {
-		cmocka_unit_test(frames_arrive_in_order_both_ways),
-		cmocka_unit_test(frames_of_all_sizes_arrive_whole),
-		cmocka_unit_test(send_many_reaches_those_named_and_connected),
-		cmocka_unit_test(bind_error_has_a_reason),
-		cmocka_unit_test(bad_addresses_are_refused),
-		cmocka_unit_test(names_and_ipv6_reach_too),
-		cmocka_unit_test(a_name_without_an_answer_costs_nobody_anything),
-		cmocka_unit_test(a_name_that_is_known_needs_no_name_server),
-		cmocka_unit_test(a_name_is_followed_to_its_new_address),
-		cmocka_unit_test(each_address_of_a_name_is_tried),
-		cmocka_unit_test(a_name_that_comes_late_is_reached),
-		cmocka_unit_test(nothing_is_queued_for_a_peer_that_is_away),
-		cmocka_unit_test(full_queue_is_refused_counted_and_keeps_order),
-		cmocka_unit_test(link_down_and_up_again_are_reported),
-		cmocka_unit_test(slot_can_be_closed_and_replaced),
-		cmocka_unit_test(two_slots_to_one_peer_do_not_disturb_each_other),
-		cmocka_unit_test(oversize_frame_breaks_the_link_and_nothing_else),
-		cmocka_unit_test(killed_process_is_noticed_at_once),
-		cmocka_unit_test(paused_process_never_blocks_the_sender),
-		cmocka_unit_test(garbage_bytes_do_no_harm),
+		cmocka_unit_test_setup(frames_arrive_in_order_both_ways, begin_test),
+		cmocka_unit_test_setup(frames_of_all_sizes_arrive_whole, begin_test),
+		cmocka_unit_test_setup(send_many_reaches_those_named_and_connected, begin_test),
+		cmocka_unit_test_setup(bind_error_has_a_reason, begin_test),
+		cmocka_unit_test_setup(bad_addresses_are_refused, begin_test),
+		cmocka_unit_test_setup(names_and_ipv6_reach_too, begin_test),
+		cmocka_unit_test_setup(nothing_is_queued_for_a_peer_that_is_away, begin_test),
+		cmocka_unit_test_setup(full_queue_is_refused_counted_and_keeps_order, begin_test),
+		cmocka_unit_test_setup(link_down_and_up_again_are_reported, begin_test),
+		cmocka_unit_test_setup(slot_can_be_closed_and_replaced, begin_test),
+		cmocka_unit_test_setup(two_slots_to_one_peer_do_not_disturb_each_other, begin_test),
+		cmocka_unit_test_setup(oversize_frame_breaks_the_link_and_nothing_else, begin_test),
+		cmocka_unit_test_setup(killed_process_is_noticed_at_once, begin_test),
+		cmocka_unit_test_setup(garbage_bytes_do_no_harm, begin_test),
+	};
+	const struct CMUnitTest that_wait[] = {
+		cmocka_unit_test_setup(a_name_without_an_answer_costs_nobody_anything, begin_test),
+		cmocka_unit_test_setup(a_name_that_is_known_needs_no_name_server, begin_test),
+		cmocka_unit_test_setup(a_name_is_followed_to_its_new_address, begin_test),
+		cmocka_unit_test_setup(each_address_of_a_name_is_tried, begin_test),
+		cmocka_unit_test_setup(a_name_that_comes_late_is_reached, begin_test),
+		cmocka_unit_test_setup(paused_process_never_blocks_the_sender, begin_test),
 	};
 	int			failed = 0;
 
-	for (mode = PLAIN; mode <= MIXED; mode++)
-		failed += cmocka_run_group_tests_name(mode == PLAIN ? "plain sockets" : mode == ZEROMQ ? "ZeroMQ's sockets" : "one of each", tests, NULL, NULL);
+	make_keys();
+	for (int i = 0; i < 2 * CARRIERS; i++)
+	{
+		with_keys = i >= CARRIERS;
+		carriers = i % CARRIERS;
+		failed += cmocka_run_group_tests_name(carriers_name(with_keys), tests, NULL, NULL);
+		if ((!with_keys && carriers != FIRST_ZEROMQ) || getenv("MGREPL_LONG") != NULL)
+			failed += cmocka_run_group_tests_name(carriers_name(with_keys), that_wait, NULL, NULL);
+	}
 	return failed;
 }
