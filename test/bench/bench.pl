@@ -1,4 +1,4 @@
-# test/bench/bench.pl - the same load on five systems, with the same settings, on the same disk:
+# test/bench/bench.pl - the same load on several systems, with the same settings, on the same disk:
 #
 #	plain         one PostgreSQL
 #	standbys      a primary with two streaming standbys, ANY 1 (s1, s2), remote_apply
@@ -6,6 +6,7 @@
 #	mgrepl-spread three mgrepl nodes, clients spread over them (a single
 #	              client is on a node that does not lead)
 #	mgrepl-plain  as mgrepl-one, frames over plain sockets (mgrepl.transport)
+#	mgrepl-keys, mgrepl-plain-keys   as mgrepl-one and mgrepl-plain, encrypted
 #
 # Scripts: one-row-update (of a random account), simple-update and tpcb-like
 # (pgbench's own).  fsync is on; commits are durable on the node (plain), on
@@ -473,14 +474,16 @@ sub make_standbys
 
 sub make_cluster
 {
-	my ($name, $settings) = @_;
+	my ($name, $settings, $keys) = @_;
 	my @address = map { '127.0.0.1:' . free_port() } 1 .. 3;
 	my $node_conf = sub {
 		my ($i) = @_;
+		my $key = $keys ? "mgrepl.key_file = '$work/$name-$i.key'\nmgrepl.peers_file = '$work/$name.peers'\n" : '';
 		return "shared_preload_libraries = 'mgrepl'\nmgrepl.cluster_name = '$name'\nmgrepl.node_name = 'node$i'\n"
 		  . "mgrepl.listen_address = '$address[$i - 1]'\nmgrepl.cluster_address = 'gcomm://$address[0]'\n"
-		  . "$settings\n" . ($ENV{BENCH_CONF} // '') . "\n";
+		  . "$key$settings\n" . ($ENV{BENCH_CONF} // '') . "\n";
 	};
+	run('sh', '-c', "'$bin/mgreplctl' keygen --name=node$_ '$work/$name-$_.key' >>'$work/$name.peers'") for $keys ? 1 .. 3 : ();
 	my @nodes = new_server("$name-1", conf => $node_conf->(1));
 	fill($nodes[0]);
 	query($nodes[0], 'CREATE EXTENSION mgrepl');
@@ -502,11 +505,13 @@ my @systems = grep { wanted($_->{name}) } (
 	{ name => 'standbys',      make => \&make_standbys },
 	{ name => 'mgrepl-one',    make => \&make_cluster, settings => '' },
 	{ name => 'mgrepl-spread', make => \&make_cluster, settings => '', spread => 1 },
-	{ name => 'mgrepl-plain',  make => \&make_cluster, settings => "mgrepl.transport = 'plain'" });
+	{ name => 'mgrepl-plain',  make => \&make_cluster, settings => "mgrepl.transport = 'plain'" },
+	{ name => 'mgrepl-keys',   make => \&make_cluster, settings => '', keys => 1 },
+	{ name => 'mgrepl-plain-keys', make => \&make_cluster, settings => "mgrepl.transport = 'plain'", keys => 1 });
 
 for my $system (@systems)
 {
-	my @servers = $system->{make}->(@$system{ 'name', 'settings' });
+	my @servers = $system->{make}->(@$system{ 'name', 'settings', 'keys' });
 	$system->{servers} = \@servers;
 	$system->{targets} = $system->{spread} ? \@servers : [ $servers[0] ];
 	query($_, 'CHECKPOINT') for @servers;
