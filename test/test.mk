@@ -16,10 +16,10 @@
 #   make deb                         Debian packages, in build/deb
 #   make test-packages               they install on a clean Debian, and the README's steps work there
 #   make bench BENCH_FILTER=update   systems, scripts, clients that match
+#   make bench BENCH_FILTER=large    one transaction of 1,000,000 rows beside small ones
 #   make bench-group                 ordering alone; how long a fault is felt
 #   make bench-transfer              nodes that come and go: catching up, copying
 #   make bench-sql                   what statements hold up, what numbers and row locks cost
-#   test/bench/large                 small transactions beside a large one, on a cluster that runs
 
 .PHONY: deps demo demo-stop test test-long soak test-versions test-upgrade test-asserts check-postgres check-apps check-random deb dist test-packages bench bench-group bench-transfer bench-sql lint
 

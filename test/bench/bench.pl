@@ -23,7 +23,7 @@
 # transactions.  A second, short run of the same load is counted: CPU, context
 # switches and system calls of each kind of process and thread.  It is apart
 # because counting costs time.  With BENCH_PROFILE a third one tells the functions
-# (profile.pl).
+# (profile.pl).  Large transactions and idle systems: large.pl.
 
 use strict;
 use warnings;
@@ -32,6 +32,7 @@ use FindBin;
 use List::Util qw(shuffle sum0);
 use Time::HiRes qw(time);
 
+require "$FindBin::RealBin/large.pl";
 require "$FindBin::RealBin/profile.pl";
 
 my $work    = $ENV{BENCH_WORK} or die "called by test/bench/run\n";
@@ -442,7 +443,7 @@ sub measure
 sub wanted
 {
 	my ($system) = @_;
-	return !$filter || grep { my $s = $_; grep { "$system $s $_" =~ $filter } @clients } @scripts;
+	return !$filter || large_wanted($system) || grep { my $s = $_; grep { "$system $s $_" =~ $filter } @clients } @scripts;
 }
 
 # ---- the systems: each returns its servers, first the one that has the clients ----
@@ -518,8 +519,10 @@ for my $system (@systems)
 	query($servers[0], 'UPDATE pgbench_accounts SET abalance = abalance + 1 WHERE aid % 30 = 0');
 }
 system 'sync';
+measure_idle(@systems);
 for my $script (@scripts)
 {
 	measure($script, $_, @systems) for @clients;
 }
+measure_large(@systems);
 stop(reverse @{ $_->{servers} }) for @systems;
