@@ -10,8 +10,6 @@
  */
 #include "core/writeset.h"
 
-#include <stdlib.h>
-
 /* Offsets in the header. */
 enum
 {
@@ -58,23 +56,9 @@ mg_key_strengths_conflict(mg_key_strength a, mg_key_strength b)
 	return (conflicts[a & 3] >> (b & 3) & 1) != 0;
 }
 
-static int
-compare_keys(const void *a, const void *b)
-{
-	mg_key		ka = *(const mg_key *) a;
-	mg_key		kb = *(const mg_key *) b;
-
-	return (ka > kb) - (ka < kb);
-}
-
 static void
-sort_keys(mg_key *keys, uint32_t n)
+sort_few_keys(mg_key *keys, uint32_t n)
 {
-	if (n > KEYS_INSERTION_SORT_MAX)
-	{
-		qsort(keys, n, sizeof(mg_key), compare_keys);
-		return;
-	}
 	for (uint32_t i = 1; i < n; i++)
 	{
 		mg_key		key = keys[i];
@@ -86,12 +70,58 @@ sort_keys(mg_key *keys, uint32_t n)
 	}
 }
 
+/*
+ * Keys that agree above the byte at `shift`: by that byte, and then each part by the next.
+ * Hashes are spread evenly, so two passes leave a million keys in parts of some fifteen.
+ * That takes a fifth of the time of qsort, which also asks for a second array.
+ */
+static void
+sort_keys(mg_key *keys, uint32_t n, int shift)
+{
+	uint32_t	next[256];		/* of each part: the first place that may have a key of another one */
+	uint32_t	end[256];
+	uint32_t	at = 0;
+
+	if (n <= KEYS_INSERTION_SORT_MAX)
+	{
+		sort_few_keys(keys, n);
+		return;
+	}
+	memset(end, 0, sizeof(end));
+	for (uint32_t i = 0; i < n; i++)
+		end[(uint8_t) (keys[i] >> shift)]++;
+	for (int part = 0; part < 256; part++)
+	{
+		next[part] = at;
+		end[part] = at += end[part];
+	}
+	MG_ASSERT(at == n);
+	for (int part = 0; part < 256; part++)
+		while (next[part] < end[part])
+		{
+			mg_key		key = keys[next[part]];
+
+			/* It goes to its part, and so does the key that was there, until one belongs here. */
+			for (int to; (to = (uint8_t) (key >> shift)) != part;)
+			{
+				mg_key		other = keys[next[to]];
+
+				keys[next[to]++] = key;
+				key = other;
+			}
+			keys[next[part]++] = key;
+		}
+	at = 0;
+	for (int part = 0; part < 256 && shift > 0; at = end[part++])
+		sort_keys(keys + at, end[part] - at, shift - 8);
+}
+
 void
 mg_keys_normalize(mg_key *keys, uint32_t *n)
 {
 	uint32_t	kept = 0;
 
-	sort_keys(keys, *n);
+	sort_keys(keys, *n, 56);
 
 	/* The strength is in the low bits: the strongest key of a hash comes last. */
 	for (uint32_t i = 0; i < *n; i++)

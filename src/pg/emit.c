@@ -304,10 +304,18 @@ sink_write_file(MgSink *sink, const char *bytes, Size len)
 	}
 }
 
+/* The checksum is taken here, of many events at once: for each by itself that takes twice as long. */
+static void
+sink_write_counted(MgSink *sink, const char *bytes, Size len)
+{
+	sink->crc = mg_crc32c(sink->crc, bytes, len);
+	sink_write_file(sink, bytes, len);
+}
+
 static void
 sink_flush(MgSink *sink)
 {
-	sink_write_file(sink, sink->chunk, sink->n_chunk);
+	sink_write_counted(sink, sink->chunk, sink->n_chunk);
 	sink->n_chunk = 0;
 }
 
@@ -317,9 +325,9 @@ sink_put(MgSink *sink, const char *bytes, Size len)
 	sink->n_bytes += len;
 	if (sink->dry)
 		return;
-	sink->crc = mg_crc32c(sink->crc, bytes, len);
 	if (sink->to != NULL)
 	{
+		sink->crc = mg_crc32c(sink->crc, bytes, len);
 		memcpy(sink->to, bytes, len);
 		sink->to += len;
 		return;
@@ -328,7 +336,7 @@ sink_put(MgSink *sink, const char *bytes, Size len)
 		sink_flush(sink);
 	if (len > EMIT_CHUNK_BYTES)
 	{
-		sink_write_file(sink, bytes, len);
+		sink_write_counted(sink, bytes, len);
 		return;
 	}
 	memcpy(sink->chunk + sink->n_chunk, bytes, len);
@@ -770,12 +778,13 @@ mgrepl_capture_emit(mg_seqno last_seen, uint64 trx_id, uint16 flags, char *to, c
 	put_events(&sink);
 	MG_ASSERT(sink.n_bytes == mgrepl_open.out_bytes && sink.n_events == mgrepl_open.out_events);
 
+	if (to == NULL)
+		sink_flush(&sink);
 	mg_writeset_header_encode(&header, sink.crc, head);
 	if (to != NULL)
 		memcpy(to, head, sizeof(head));
 	else
 	{
-		sink_flush(&sink);
 		if (lseek(sink.fd, 0, SEEK_SET) != 0)
 			ereport(ERROR,
 					(errcode_for_file_access(),

@@ -3,6 +3,7 @@
 #include <stdarg.h>
 #include <stddef.h>
 #include <stdint.h>
+#include <stdlib.h>
 #include <cmocka.h>
 
 #include "core/writeset.h"
@@ -109,6 +110,38 @@ normalizing_sorts_and_keeps_the_strongest_of_each_hash(void **state)
 			assert_true(was_given);
 		}
 	}
+}
+
+static int
+compare_keys(const void *a, const void *b)
+{
+	return (*(const mg_key *) a > *(const mg_key *) b) - (*(const mg_key *) a < *(const mg_key *) b);
+}
+
+/* The masks leave keys that agree in their first bytes, in their last ones, or in all. */
+static void
+many_keys_are_sorted_whichever_bytes_they_differ_in(void **state)
+{
+	static const uint64_t masks[] = {UINT64_MAX, 0xffff, 0xff00000000000003, 0x0101010101010107, 0x8000ff0000ff00ff, 3, 0};
+	static mg_key keys[20000];
+	static mg_key sorted[20000];
+
+	(void) state;
+	for (size_t m = 0; m < sizeof(masks) / sizeof(masks[0]); m++)
+		for (uint32_t n = 32; n <= 20000; n = n * 5 / 2 - 47)
+		{
+			uint32_t	kept = n;
+			uint32_t	at = 0;
+
+			for (uint32_t i = 0; i < n; i++)
+				sorted[i] = keys[i] = test_random() & masks[m];
+			qsort(sorted, n, sizeof(mg_key), compare_keys);
+			mg_keys_normalize(keys, &kept);
+			for (uint32_t i = 0; i < n; i++)
+				if (i + 1 == n || mg_key_get_hash(sorted[i]) != mg_key_get_hash(sorted[i + 1]))
+					assert_true(keys[at++] == sorted[i]);
+			assert_int_equal(kept, at);
+		}
 }
 
 static void
@@ -334,6 +367,7 @@ main(void)
 	const struct CMUnitTest tests[] = {
 		cmocka_unit_test(strengths_conflict_as_row_locks_of_postgresql),
 		cmocka_unit_test(normalizing_sorts_and_keeps_the_strongest_of_each_hash),
+		cmocka_unit_test(many_keys_are_sorted_whichever_bytes_they_differ_in),
 		cmocka_unit_test(an_opened_writeset_says_what_was_written),
 		cmocka_unit_test(a_writeset_without_keys_and_events_is_valid),
 		cmocka_unit_test(every_truncation_is_refused),
