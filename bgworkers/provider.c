@@ -62,7 +62,7 @@
 #include "pg/xact_status.h"
 #include "bgworkers/provider_int.h"
 
-#define CPU_LOOK_US			10000
+#define CPU_LOOK_US			1000
 #define IDLE_WAIT_MS		50
 #define BUSY_WAIT_MS		1
 #define STATUS_US			100000
@@ -466,22 +466,23 @@ apply_has_failed(void)
 
 /*
  * How long the rounds are: beyond `suspect_timeout` the others would give this node up.
- * To ask for processor time is a system call.  So short rounds that follow each other are taken together, up to
- * ten milliseconds of them; sleeping costs none.
+ * To ask for processor time is a system call.  So it is asked when rounds have taken a millisecond
+ * together, and the figure can be too high by about that much.
  */
 static void
 watch_round(int64 began)
 {
-	int64		now = mg_clock_monotonic_us();
+	int64		took = mg_clock_monotonic_us() - began;
 	int64		cpu;
 
-	mgrepl_count_max(MG_COUNTER_PROVIDER_LONGEST_ROUND_US, now - began);
-	if (now - mgrepl_me.cpu_asked < CPU_LOOK_US)
+	mgrepl_count_max(MG_COUNTER_PROVIDER_LONGEST_ROUND_US, took);
+	mgrepl_me.rounds_us += took;
+	if (mgrepl_me.rounds_us < CPU_LOOK_US)
 		return;
 	cpu = mg_clock_cpu_us();
-	mgrepl_count_max(MG_COUNTER_PROVIDER_LONGEST_ROUND_CPU_US, cpu - mgrepl_me.cpu_us);
+	mgrepl_count_max(MG_COUNTER_PROVIDER_LONGEST_ROUND_CPU_US, Min(cpu - mgrepl_me.cpu_us, took));
 	mgrepl_me.cpu_us = cpu;
-	mgrepl_me.cpu_asked = now;
+	mgrepl_me.rounds_us = 0;
 }
 
 static bool
@@ -571,7 +572,6 @@ mgrepl_provider_main(Datum arg)
 	mgrepl_provider_resume_snapshot();
 	mgrepl_provider_publish_status();
 	mgrepl_me.cpu_us = mg_clock_cpu_us();
-	mgrepl_me.cpu_asked = mg_clock_monotonic_us();
 
 	for (;;)
 	{

@@ -59,8 +59,8 @@ typedef struct Provider
 	WaitEventSet *waits;
 	int64		now;			/* of this round */
 	int64		last_status;
-	int64		cpu_us;			/* processor time, as of cpu_asked */
-	int64		cpu_asked;
+	int64		cpu_us;			/* processor time, when it was last asked for */
+	int64		rounds_us;		/* how long the rounds since then have taken */
 	uint64		stuck_at;		/* committed so far, and nothing more ... */
 	int64		stuck_since;	/* ... since then ... */
 	bool		stuck_told;		/* ... which the log says */
