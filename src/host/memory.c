@@ -15,8 +15,12 @@
 
 #include "host/removal.h"
 
-#define LARGE_BYTES		(256 * 1024)
-#define KEPT_BYTES		(1024 * 1024)	/* at the top of the heap */
+/*
+ * The frames of a large writeset, of a megabyte each, stay below this.  With pages of their
+ * own, each of them would cost 256 page faults: a third of the time of the origin's provider.
+ */
+#define LARGE_BYTES		(2 * 1024 * 1024)
+#define KEPT_BYTES		(4 * 1024 * 1024)	/* at the top of the heap */
 #define LONG_PATH_MAX	1024
 
 void

@@ -12,7 +12,7 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
-#define LARGE_BYTES		(64 * 1024 * 1024)	/* less is faster than a thread, or nearly so */
+#define LARGE_BYTES		(20 * 1024 * 1024)	/* less takes 2 ms at most; the room of a segment of the log is free at once */
 
 static void *
 closes(void *arg)
