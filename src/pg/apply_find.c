@@ -30,6 +30,7 @@
 #include "storage/lock.h"
 #include "storage/proc.h"
 #include "storage/procarray.h"
+#include "utils/datum.h"
 #include "utils/lsyscache.h"
 #include "utils/memutils.h"
 #include "utils/rel.h"
@@ -364,13 +365,60 @@ report_missing(MgOpenTable *t, const MgRow *key, const MgApplyPoint *at)
 			 errhint("This node's data differs from the cluster's: it needs a state transfer.")));
 }
 
+/*
+ * A statement that changes many rows mostly goes through its table page by page, and the
+ * rows mostly lie here as they do there.  So the place behind the last row is looked at
+ * first, which takes a fifth of the time of a search.  One row has this identity: a visible
+ * one with the same bytes in it is that row.  The first row of each page is searched for,
+ * and that clears the page of old versions, as the origin's scan has.
+ */
+static bool
+is_behind_last(MgOpenTable *t, const MgRow *key)
+{
+	TupleTableSlot *slot = t->local_slot;
+	ItemPointerData tid;
+
+	ItemPointerSet(&tid, ItemPointerGetBlockNumber(&t->last_found), ItemPointerGetOffsetNumber(&t->last_found) + 1);
+	if (!table_tuple_fetch_row_version(t->rel, &tid, GetActiveSnapshot(), slot))
+		return false;
+	for (int i = 0; i < t->table->n_finder; i++)
+	{
+		AttrNumber	attno = t->table->finder_attnos[i];
+		Form_pg_attribute att = TupleDescAttr(slot->tts_tupleDescriptor, attno - 1);
+		bool		isnull;
+		Datum		value = slot_getattr(slot, attno, &isnull);
+
+		if (isnull || !datum_image_eq(value, key->values[attno - 1], att->attbyval, att->attlen))
+			return false;
+	}
+	return true;
+}
+
+static bool
+seek_by_identity(MgOpenTable *t, const MgRow *key)
+{
+	ItemPointer found = &t->local_slot->tts_tid;
+	bool		in_a_row = t->in_a_row;
+
+	t->in_a_row = false;
+	if (!mgrepl_set_finder_keys(t, key))
+		return false;
+	if (!(in_a_row && is_behind_last(t, key)) &&
+		!mgrepl_next_in_index(t->scan, t->table->finder_keys, t->table->n_finder, t->local_slot))
+		return false;
+
+	/* Only the heap answers for an address at which there is no row. */
+	t->in_a_row = t->rel->rd_tableam == GetHeapamTableAmRoutine() && ItemPointerIsValid(&t->last_found) &&
+		ItemPointerGetBlockNumber(found) == ItemPointerGetBlockNumber(&t->last_found) &&
+		ItemPointerGetOffsetNumber(found) == ItemPointerGetOffsetNumber(&t->last_found) + 1;
+	t->last_found = *found;
+	return true;
+}
+
 bool
 mgrepl_seek_row(MgOpenTable *t, const MgRow *key, const MgApplyPoint *at)
 {
-	if (t->table->finds_one)
-		return mgrepl_set_finder_keys(t, key) &&
-			mgrepl_next_in_index(t->scan, t->table->finder_keys, t->table->n_finder, t->local_slot);
-	return mgrepl_find_by_content(t, key, at);
+	return t->table->finds_one ? seek_by_identity(t, key) : mgrepl_find_by_content(t, key, at);
 }
 
 void

@@ -164,6 +164,8 @@ typedef struct MgOpenTable
 	int			n_indexes;
 	MgOpenIndex *indexes;
 	IndexScanDesc scan;			/* on table->finder; NULL if there is none */
+	ItemPointerData last_found; /* by its identity; invalid: none yet */
+	bool		in_a_row;		/* that row lay right behind the one that was found before it */
 	MgContent	content;
 	TupleTableSlot *local_slot; /* the row as it is here */
 	TupleTableSlot *lock_slot;
