@@ -321,6 +321,16 @@ sub pause
 	return;
 }
 
+# The node goes on with the processes that it has: it gets no new session and no new worker.
+sub pause_postmaster
+{
+	my ($self, $i) = @_;
+	my ($postmaster) = $self->processes($i);
+	$paused{$postmaster} = 1;
+	kill 'STOP', $postmaster;
+	return;
+}
+
 # The node hears the order, and commits nothing of the others.
 sub pause_appliers
 {
