@@ -26,10 +26,10 @@
  *
  * Steps.  A million keys take longer than a round of the event loop may, so
  * every loop over keys or slots can stop and go on: the judgement, the insertion,
- * the purge, and the clearing and filling of a table of another size.  While a
- * judgement stands nothing else is judged; the purge may lag behind the floor by
- * what the argument above says.  A table that moves is used by nobody: whoever comes
- * first moves it to its end.
+ * the comparison with what is expected, the purge, and the clearing and filling of a
+ * table of another size.  While a judgement stands nothing else is judged; the purge
+ * may lag behind the floor by what the argument above says.  A table that moves is
+ * used by nobody: whoever comes first moves it to its end.
  *
  * Rejected: a table of lists of writesets per key (memory and a pointer chase
  * for each; a branch key of a busy table would have thousands), and a lazy
@@ -103,6 +103,7 @@ typedef enum stage
 	STAGE_PROBE,				/* looks for earlier writesets in the way */
 	STAGE_GROW,					/* makes room in the table */
 	STAGE_INSERT,
+	STAGE_NOTE,					/* tells the runs that are expected */
 	STAGE_CONCLUDE
 } stage;
 
@@ -261,18 +262,17 @@ mg_cert_run_against(const mg_cert_run *run)
 	return run->foreign;
 }
 
-/* A writeset has passed: is it in the way of those that are expected? */
+/* A writeset has passed: are its keys from j->at to `end` in the way of those that are expected? */
 static void
-runs_note(mg_cert *cert, const judgement *j)
+runs_note(mg_cert *cert, const judgement *j, uint32_t end)
 {
 	for (mg_cert_run *run = cert->expected; run != NULL; run = run->next)
-		for (uint32_t i = 0; run->copied == run->n && i < j->ws.header.n_keys; i++)
+		for (uint32_t i = j->at; run->copied == run->n && run->any < j->seqno && i < end; i++)
 			if (run_meets(run, mg_writeset_key(&j->ws, i)))
 			{
 				run->any = j->seqno;
 				if (run->origin != j->origin.member)
 					run->foreign = j->seqno;
-				break;
 			}
 }
 
@@ -643,6 +643,24 @@ work_probe(const mg_cert *cert, judgement *j, uint64_t *budget)
 	enter(j, STAGE_GROW);
 }
 
+/* All its keys are in the index by now: a run that gets ready between two steps finds them there. */
+static void
+work_note(mg_cert *cert, judgement *j, uint64_t *budget)
+{
+	uint32_t	end = cert->expected != NULL && j->at < j->ws.header.n_keys ? stage_end(j, budget) : j->ws.header.n_keys;
+
+	runs_note(cert, j, end);
+	j->at = end;
+	if (end == j->ws.header.n_keys)
+		enter(j, STAGE_CONCLUDE);
+}
+
+static void
+keys_are_in(const mg_cert *cert, judgement *j)
+{
+	enter(j, cert->expected != NULL ? STAGE_NOTE : STAGE_CONCLUDE);
+}
+
 /* What the writeset leaves behind beside its keys, the same whether it was judged here or elsewhere. */
 static void
 conclude(mg_cert *cert, judgement *j)
@@ -652,8 +670,6 @@ conclude(mg_cert *cert, judgement *j)
 		reservations_release(cert, j->origin, j->ws.header.trx_id);
 	if (j->result.verdict == MG_VERDICT_PASS && (j->ws.header.flags & MG_WS_RESERVE) != 0)
 		reservation_open(cert, j->seqno, j->origin, &j->ws);
-	else if (j->result.verdict == MG_VERDICT_PASS && cert->expected != NULL)
-		runs_note(cert, j);
 	run_free(j->run);
 	j->run = NULL;
 	enter(j, STAGE_NONE);
@@ -713,7 +729,7 @@ work_once(mg_cert *cert, uint64_t *budget)
 				run_link(&cert->runs, j->run);
 				cert->n_runs++;
 				j->run = NULL;
-				enter(j, STAGE_CONCLUDE);
+				keys_are_in(cert, j);
 			}
 			else
 			{
@@ -730,7 +746,10 @@ work_once(mg_cert *cert, uint64_t *budget)
 				mg_spend(budget, n);
 			}
 			if (j->at == j->ws.header.n_keys)
-				enter(j, STAGE_CONCLUDE);
+				keys_are_in(cert, j);
+			break;
+		case STAGE_NOTE:
+			work_note(cert, j, budget);
 			break;
 		case STAGE_CONCLUDE:
 			conclude(cert, j);

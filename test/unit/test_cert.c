@@ -438,6 +438,68 @@ an_expected_writeset_gets_the_same_result(void **state)
 	assert_true(n_ready > 1000);
 }
 
+#define MANY_KEYS	1000
+#define STEP_KEYS	50
+
+/* Every second hash from `first` on, and a last one that all have. */
+static void
+open_many_keys(mg_buf *bytes, uint64_t first, mg_writeset *ws)
+{
+	mg_key		keys[MANY_KEYS];
+
+	for (uint32_t i = 0; i < MANY_KEYS; i++)
+		keys[i] = mg_key_make((i + 1 < MANY_KEYS ? first + 2 * i : 4 * MANY_KEYS) << 2, MG_KEY_UPDATE);
+	test_build_writeset(bytes, (mg_writeset_header) {0}, keys, MANY_KEYS, NULL, 0);
+	assert_int_equal(mg_writeset_open(bytes->data, bytes->len, ws), MG_OK);
+}
+
+static mg_cert_run *
+ready_run(mg_cert *cert, mg_member_id origin, const mg_writeset *ws)
+{
+	mg_cert_run *run = mg_cert_expect(cert, origin, ws->header.n_keys);
+	uint64_t	all = UINT64_MAX;
+
+	assert_true(mg_cert_prepare(cert, run, ws, &all));
+	return run;
+}
+
+/* One is expected from the start; each of the others begins to be between two steps. */
+static void
+a_large_writeset_is_compared_with_expected_ones_in_steps(void **state)
+{
+	mg_cert    *cert = mg_cert_new(0);
+	mg_buf		bytes[2] = {0};
+	mg_writeset passes;
+	mg_writeset waits;
+	mg_cert_run *runs[MANY_KEYS];
+	uint32_t	n_runs = 0;
+	mg_cert_run *own;
+	mg_cert_result result;
+
+	(void) state;
+	open_many_keys(&bytes[0], 1, &passes);
+	open_many_keys(&bytes[1], 2, &waits);
+	own = ready_run(cert, 1, &passes);
+	runs[n_runs++] = ready_run(cert, 2, &waits);
+	mg_cert_begin(cert, 1, (mg_cert_origin) {.member = 1}, &passes, MG_CERT_JUDGE);
+	mg_cert_use(cert, own);
+	for (uint64_t budget = STEP_KEYS; !mg_cert_work(cert, &budget, &result); budget = STEP_KEYS)
+	{
+		assert_true(n_runs < MANY_KEYS);
+		runs[n_runs++] = ready_run(cert, 2, &waits);
+	}
+	assert_int_equal(result.verdict, MG_VERDICT_PASS);
+	assert_true(n_runs >= MANY_KEYS / STEP_KEYS);
+	for (uint32_t i = 0; i < n_runs; i++)
+	{
+		assert_int_equal(mg_cert_run_against(runs[i]), 1);
+		mg_cert_forget(runs[i]);
+	}
+	mg_cert_free(cert);
+	mg_buf_free(&bytes[0]);
+	mg_buf_free(&bytes[1]);
+}
+
 static void
 rebuilt_index_gives_the_same_verdicts(void **state)
 {
@@ -893,6 +955,7 @@ main(void)
 		cmocka_unit_test(no_step_does_more_than_its_budget_allows),
 		cmocka_unit_test(verdict_equals_oracle_over_random_histories),
 		cmocka_unit_test(an_expected_writeset_gets_the_same_result),
+		cmocka_unit_test(a_large_writeset_is_compared_with_expected_ones_in_steps),
 		cmocka_unit_test(rebuilt_index_gives_the_same_verdicts),
 		cmocka_unit_test(every_verdict_has_a_name_of_its_own),
 	};
