@@ -39,6 +39,7 @@ _Static_assert(MG_WS_FLAGS_ALL == (MG_WS_RESERVE | MG_WS_RELEASE | MG_WS_STATEME
 _Static_assert(MG_EVENT_RELATION == 1 && MG_EVENT_MESSAGE == 8 && MG_EVENT_LOCK_TABLE == 10, "numbers of events are part of the format");
 
 #define KEYS_INSERTION_SORT_MAX	32
+#define EVENT_COST_BYTES		64	/* of a budget: each header is a line of the cache that is waited for, up to 100 ns */
 
 /* ---- keys ---- */
 
@@ -314,10 +315,10 @@ static bool
 open_events(mg_writeset_opening *o, uint64_t *budget, mg_status *status)
 {
 	const mg_writeset_header *h = &o->ws.header;
-	uint32_t	end = h->n_events - o->n > *budget / MG_EVENT_HEADER_BYTES ?
-		o->n + (uint32_t) (*budget / MG_EVENT_HEADER_BYTES) + 1 : h->n_events;
+	uint32_t	end = h->n_events - o->n > *budget / EVENT_COST_BYTES ?
+		o->n + (uint32_t) (*budget / EVENT_COST_BYTES) + 1 : h->n_events;
 
-	*budget -= min_size((size_t) (end - o->n) * MG_EVENT_HEADER_BYTES, *budget);
+	*budget -= min_size((size_t) (end - o->n) * EVENT_COST_BYTES, *budget);
 	for (; o->n < end; o->n++)
 	{
 		const uint8_t *p = o->ws.events + o->at;

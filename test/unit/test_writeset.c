@@ -144,6 +144,30 @@ many_keys_are_sorted_whichever_bytes_they_differ_in(void **state)
 		}
 }
 
+/* The time goes by the number of events, not by the five bytes that are read of each. */
+static void
+a_megabyte_of_budget_does_not_look_through_20000_events(void **state)
+{
+	mg_buf		events = {0};
+	mg_buf		buf = {0};
+	mg_writeset_opening o;
+	uint64_t	budget = 1024 * 1024;
+	bool		done;
+
+	(void) state;
+	for (int i = 0; i < 20000; i++)
+		test_put_event(&events, MG_EVENT_INSERT, "row", 3);
+	test_build_writeset(&buf, (mg_writeset_header) {0}, NULL, 0, &events, 20000);
+	assert_int_equal(mg_writeset_open_begin(&o, buf.data, buf.len, true), MG_OK);
+	for (int step = 1; step <= 2; step++, budget = 1024 * 1024)
+	{
+		assert_int_equal(mg_writeset_open_more(&o, &budget, &done), MG_OK);
+		assert_int_equal(done, step == 2);
+	}
+	mg_buf_free(&events);
+	mg_buf_free(&buf);
+}
+
 static void
 an_opened_writeset_says_what_was_written(void **state)
 {
@@ -367,6 +391,7 @@ main(void)
 	const struct CMUnitTest tests[] = {
 		cmocka_unit_test(strengths_conflict_as_row_locks_of_postgresql),
 		cmocka_unit_test(normalizing_sorts_and_keeps_the_strongest_of_each_hash),
+		cmocka_unit_test(a_megabyte_of_budget_does_not_look_through_20000_events),
 		cmocka_unit_test(many_keys_are_sorted_whichever_bytes_they_differ_in),
 		cmocka_unit_test(an_opened_writeset_says_what_was_written),
 		cmocka_unit_test(a_writeset_without_keys_and_events_is_valid),
