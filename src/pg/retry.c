@@ -447,13 +447,14 @@ run_again(ErrorData *lost)
 		uint64		winner = winner_of(mgrepl_my_slot());
 
 		disable_timeout(STATEMENT_TIMEOUT, false);
-		AbortCurrentTransaction();
 		forget_answer();
 		if (left == 0)
 		{
+			/* Before the rollback: behind it nothing tells a cancel that made way from one of the client (pg/bfabort.c). */
 			running = false;
 			ReThrowError(lost);
 		}
+		AbortCurrentTransaction();
 		FreeErrorData(lost);
 		mgrepl_count(MG_COUNTER_LOCAL_RETRIES, 1);
 		lost = try_again(dest, winner, limit);

@@ -108,6 +108,28 @@ for my $how ([ 'a cancel', '', q{SELECT pg_cancel_backend(%d)} ], [ 'statement_t
 $c->settle;
 is($c->sql(2, 'SELECT n FROM counters WHERE id = 8'), 2, 'and nothing of it was done');
 
+# ---- the last try has to make way while it runs: that is done by a cancel, and its client has asked for none ----
+{
+	my $gate = $c->session(2);
+	$gate->run('SELECT pg_advisory_lock(52)');
+	$c->sql(1, q{INSERT INTO counters VALUES (52, 0, 52); CREATE FUNCTION held_at_second_try() RETURNS void LANGUAGE plpgsql AS
+		'BEGIN IF plus_one(52) > 1 THEN PERFORM pg_advisory_xact_lock(52); END IF; END'});
+	$s->run('SET mgrepl.retry_autocommit = 1');
+	my $pid = $s->pid;
+	my $r = behind(sprintf($plus_one, 52), sub {
+		my ($has_lost, $go_on) = @_;
+		$s->start('SELECT held_at_second_try()');
+		MgCluster::wait_for('the statement to lose', $has_lost);
+		$go_on->();
+		$c->wait_sql(2, "SELECT wait_event FROM pg_stat_activity WHERE pid = $pid", 'advisory');
+		$c->sql(1, sprintf($plus_one, 52));
+		return $s->finish;
+	});
+	told('a last try that has to make way is told to retry, and not that it was cancelled', $r, '40001');
+	$s->run('RESET mgrepl.retry_autocommit');
+	$gate->quit;
+}
+
 # ---- the extended protocol, where rows and their number are said before the commit ----
 my $script = PostgreSQL::Test::Utils::tempdir() . '/next.sql';
 PostgreSQL::Test::Utils::append_to_file($script, sprintf($plus_one, 9) . " RETURNING n \\gset\nINSERT INTO told VALUES (:n);\n");
