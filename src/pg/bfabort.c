@@ -19,7 +19,8 @@
  * Holding ProcArrayLock around check and signal was rejected: transactions
  * without an xid end without it, and a signal sent is not yet a signal seen.
  *
- * Slot word `doomed`: bits 0-31 lxid, bit 32 set, bits 33 and up: senders inside.
+ * Slot word `doomed`: bits 0-31 lxid, bit 32 set, bit 33: a sender came in time,
+ * bits 34 and up: senders inside.
  *
  * A running victim takes the cancel at its next CHECK_FOR_INTERRUPTS.  An idle
  * one ignores it, but processes catch-up interrupts: these make it read the
@@ -75,7 +76,8 @@
 
 #define DOOM_SET			(UINT64CONST(1) << 32)
 #define DOOM_MARK_BITS		(DOOM_SET | PG_UINT32_MAX)
-#define DOOM_SENDER			(UINT64CONST(1) << 33)
+#define DOOM_IN_TIME		(UINT64CONST(1) << 33)
+#define DOOM_SENDER			(UINT64CONST(1) << 34)
 #define DOOM_MARK(lxid)		(DOOM_SET | (uint64) (lxid))
 
 /* A victim is not signalled again before this; longer than any healthy one needs. */
@@ -242,18 +244,18 @@ doomed_for_us(MgSlot *slot, uint64 mark)
 	return (pg_atomic_read_u64(&slot->doomed) & DOOM_MARK_BITS) == mark && at != 0 && at < now ? now - at : 0;
 }
 
-/* Counts out; takes the mark away if it came too late. */
+/* Counts out.  The last sender takes the mark away, unless one came in time: the victim has its cancel to drop. */
 static void
-sender_leave(MgSlot *slot, uint64 mark, bool in_time)
+sender_leave(MgSlot *slot, bool in_time)
 {
 	uint64		word = pg_atomic_read_u64(&slot->doomed);
 	uint64		next;
 
 	do
 	{
-		next = word - DOOM_SENDER;
-		if (!in_time && (word & DOOM_MARK_BITS) == mark)
-			next &= ~DOOM_MARK_BITS;
+		next = (word - DOOM_SENDER) | (in_time ? DOOM_IN_TIME : 0);
+		if ((next & ~DOOM_MARK_BITS) == 0)
+			next = 0;
 	} while (!pg_atomic_compare_exchange_u64(&slot->doomed, &word, next));
 }
 
@@ -373,7 +375,7 @@ doom(int procno, LocalTransactionId lxid, mg_seqno seqno)
 		if (is_open && signo != 0)
 			kill(proc->pid, signo);
 	}
-	sender_leave(slot, mark, in_time);
+	sender_leave(slot, in_time);
 
 	if (!in_time)
 		return;
