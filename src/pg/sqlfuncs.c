@@ -281,6 +281,10 @@ where_to(char *where)
 {
 	char	   *list;
 
+	/* A token is copied from psql's output or from a file.  With a blank it would be quoted as a wrong address. */
+	where += strspn(where, " \t\r\n");
+	for (size_t len = strlen(where); len > 0 && strchr(" \t\r\n", where[len - 1]) != NULL; len--)
+		where[len - 1] = '\0';
 	if (mgrepl_own_key_is_token(where))
 		return mgrepl_own_key_come_in(where);
 	list = address_list(where);
@@ -288,9 +292,29 @@ where_to(char *where)
 	return list;
 }
 
+static void
+hide_statement(void *arg)
+{
+	errhidestmt(true);
+	errhidecontext(true);
+}
+
+/* The log has the statement behind each of its messages.  A token in it is still good when the call has failed. */
+static Datum
+call_with_secret(PGFunction function, FunctionCallInfo fcinfo)
+{
+	ErrorContextCallback hiding = {.previous = error_context_stack, .callback = hide_statement};
+	Datum		result;
+
+	error_context_stack = &hiding;
+	result = function(fcinfo);
+	error_context_stack = hiding.previous;
+	return result;
+}
+
 /* Where the data does not belong to a cluster it is replaced: nothing to capture. */
-Datum
-mgrepl_join(PG_FUNCTION_ARGS)
+static Datum
+join(PG_FUNCTION_ARGS)
 {
 	char	   *list;
 
@@ -305,13 +329,25 @@ mgrepl_join(PG_FUNCTION_ARGS)
 }
 
 Datum
-mgrepl_rebuild(PG_FUNCTION_ARGS)
+mgrepl_join(PG_FUNCTION_ARGS)
+{
+	return call_with_secret(join, fcinfo);
+}
+
+static Datum
+rebuild(PG_FUNCTION_ARGS)
 {
 	char	   *address = PG_ARGISNULL(0) ? pstrdup(mgrepl_cluster_address) : text_to_cstring(PG_GETARG_TEXT_PP(0));
 
 	command_prepare("mgrepl.rebuild()");
 	command_run(MG_COMMAND_REBUILD, address[0] == '\0' ? "" : where_to(address));
 	PG_RETURN_VOID();
+}
+
+Datum
+mgrepl_rebuild(PG_FUNCTION_ARGS)
+{
+	return call_with_secret(rebuild, fcinfo);
 }
 
 Datum

@@ -130,6 +130,7 @@ $c->wait_size(2, 1, 2);
 $c->node(1)->restart;
 $c->wait_synced(1);
 $c->wait_size(2, 1, 2);
+$c->refuses(1, q{SELECT mgrepl.expel('n2')}, '55000', qr/would be no majority/, 'one of two members does not expel the other: both would stop');
 isnt($c->try(3, q{INSERT INTO t VALUES (4, 'of nobody')})->{ok}, 1, 'it is out, also after a restart of another one');
 $c->wait_sql(3, q{SELECT value ~ 'its own key is on no list under this name' FROM mgrepl.status WHERE name = 'node_state_reason'});
 my $doctor = tool('', 'doctor', '-h', '127.0.0.1', '-p', $c->node(3)->port, '-U', 'operator');
@@ -139,6 +140,13 @@ like($doctor->{out}, qr/^n3: it is NON_PRIMARY: .*\n.*its own is on none.*\n  do
 invite(2, 'n3');
 my $r = tool($token{n3}, 'keygen', '--token=-', '-U', 'copier', $c->node(3)->data_dir . '.key');
 ok($r->{exit} == 5 && $r->{err} =~ /this key was expelled/, 'a key that was expelled is not let in again, whoever has it') or diag("$r->{out}$r->{err}");
+
+# A token that has failed is still good.  It is copied with the blank that psql puts before it.
+for my $function ('join', 'rebuild')
+{
+	$c->node(3)->psql('postgres', "SET log_statement = none;\nSELECT mgrepl.$function(' $token{n3}')", stderr => \my $said);
+	like($said, qr/peers_file is set, and a token brings such a list/, "$function() knows a token between blanks; the log is searched for it below");
+}
 $r = redeem($token{n3}, 'n3.key');
 is(() = $r->{out} =~ /^\w{64} (?:node|arbitrator) \w+$/mg, 4, 'a server that is there gets a new key, and all whom it has to know') or diag($r->{err});
 append_to_file("$dir/n3.peers", $r->{out});
