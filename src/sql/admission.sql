@@ -240,14 +240,14 @@ BEGIN
     END IF;
 
     -- An expelled member falls silent, and only a majority can take it out of the view.  Without
-    -- one no node can be invited or admitted either.  The nodes with data do without an arbitrator.
-    IF (SELECT bool_or(m.name = expel.name AND m.role = 'data') AND sum(m.weight) >= 2 * coalesce(sum(m.weight) FILTER (
+    -- one no node can be invited or admitted either.
+    IF (SELECT bool_or(m.name = expel.name) AND sum(m.weight) >= 2 * coalesce(sum(m.weight) FILTER (
                 WHERE m.name <> expel.name AND (m.is_self OR m.silent_ms < suspect_ms) AND NOT EXISTS (
                     SELECT FROM mgrepl_admission.nodes n WHERE n.cluster = cluster_uuid AND n.name = m.name AND n.key = '')), 0)
         FROM mgrepl.members m WHERE m.synced) THEN
         RAISE 'without "%" the other members would be no majority', expel.name USING ERRCODE = 'object_not_in_prerequisite_state',
             DETAIL = 'All nodes would stop taking writes.',
-            HINT = 'Stop its server, or call mgrepl.leave() there, or start another node; then expel it. If none of that is possible, cut it off, call mgrepl.bootstrap(force => true) here, and expel it then.';
+            HINT = 'Wait until silent members are out of mgrepl.members, or stop that node, or start another node; then expel it. If none of that is possible, cut it off, call mgrepl.bootstrap(force => true) here, and expel it then.';
     END IF;
     INSERT INTO mgrepl_admission.nodes AS n (cluster, name, key)
     SELECT cluster_uuid, k.key, 'expelled' FROM (
