@@ -12,6 +12,8 @@
  * So would be an older table: a dump that is restored, with --clean or behind a TRUNCATE,
  * first leaves none or an empty one, and then what was so when it was taken.  Therefore a row
  * that is missing says nothing: who was let in stays so until a row says otherwise.
+ * Nor does an older row say anything: each key has the seqno at which it was written, in the
+ * table and in the file, and the later one counts.
  */
 #include "postgres.h"
 
@@ -58,7 +60,41 @@ PG_FUNCTION_INFO_V1(mgrepl_known_keys);
 #define TROUBLE_MS			60000	/* to the next line in the log */
 #define HEADING				"# mgrepl_admission.nodes of cluster "
 #define EXPELLED			"expelled "
+#define SINCE				"#since "	/* seqno and name; a comment to host/credentials.h */
 #define FILE_BYTES_MAX		(64 * 1024)
+
+/* ---- lines ---- */
+
+/* Whom a line names, to the end of that line. */
+static const char *
+named_in(const char *line)
+{
+	for (int words = strncmp(line, EXPELLED, strlen(EXPELLED)) == 0 ? 1 : 2; words > 0; words--)
+	{
+		line += strcspn(line, " \n");
+		line += *line == ' ';
+	}
+	return line;
+}
+
+static const char *
+next_line(const char *line)
+{
+	line += strcspn(line, "\n");
+	return line + (*line == '\n');
+}
+
+/* The seqno at which the key of that node was written; 0: not known. */
+static int64
+since_in(const char *lines, const char *name)
+{
+	size_t		len = strlen(name);
+
+	for (; *lines != '\0'; lines = next_line(lines))
+		if (strncmp(lines, SINCE, strlen(SINCE)) == 0 && strncmp(named_in(lines), name, len) == 0 && named_in(lines)[len] == '\n')
+			return strtoll(lines + strlen(SINCE), NULL, 10);
+	return 0;
+}
 
 /* ---- the table ---- */
 
@@ -107,23 +143,41 @@ column_text(Relation rel, HeapTuple row, AttrNumber column)
 	return isnull ? NULL : TextDatumGetCString(value);
 }
 
-/* A line of the file, unless somebody has written by hand what would be more than one. */
+/* 0: not known, as in the table of an earlier version. */
+static int64
+column_since(Relation rel, HeapTuple row)
+{
+	AttrNumber	column = get_attnum(RelationGetRelid(rel), "since");
+	bool		isnull = true;
+	Datum		value = 0;
+
+	if (column != InvalidAttrNumber && TupleDescAttr(RelationGetDescr(rel), column - 1)->atttypid == INT8OID)
+		value = heap_getattr(row, column, RelationGetDescr(rel), &isnull);
+	return isnull ? 0 : DatumGetInt64(value);
+}
+
+/* A row's lines of the file, unless `before` has later ones, or the name was written by hand and would make more lines. */
 static void
-put_line(StringInfo lines, const char *name, const char *kind, const char *key)
+put_lines(StringInfo lines, const char *before, const char *name, const char *kind, const char *key, int64 since)
 {
 	uint8_t		bytes[MG_KEY_BYTES];
 
-	if (name == NULL || name[0] == '\0' || strlen(name) >= MG_NAME_BYTES_MAX || strpbrk(name, "\r\n") != NULL)
+	if (name == NULL || name[0] == '\0' || strlen(name) >= MG_NAME_BYTES_MAX || strpbrk(name, "\r\n") != NULL ||
+		key == NULL || since < since_in(before, name))
 		return;
-	if (key != NULL && key[0] == '\0')
+	if (key[0] == '\0')
 		appendStringInfo(lines, EXPELLED "%s\n", name);
-	else if (key != NULL && kind != NULL && mg_key_parse(key, bytes))
+	else if (kind != NULL && mg_key_parse(key, bytes))
 		appendStringInfo(lines, "%s %s %s\n", key, strcmp(kind, "arbitrator") == 0 ? kind : "node", name);
+	else
+		return;
+	if (since > 0)
+		appendStringInfo(lines, SINCE "%lld %s\n", (long long) since, name);
 }
 
 /* What the file is to say; false: the table cannot be read now, and `trouble` says why if that does not pass. */
 static bool
-read_table(StringInfo lines, const char *cluster, const char **trouble)
+read_table(StringInfo lines, const char *before, const char *cluster, const char **trouble)
 {
 	Oid			schema = get_namespace_oid(ADMISSION_SCHEMA, true);
 	Oid			relid = OidIsValid(schema) ? get_relname_relid(ADMISSION_TABLE, schema) : InvalidOid;
@@ -155,7 +209,8 @@ read_table(StringInfo lines, const char *cluster, const char **trouble)
 
 			/* In a copy of the data that has become another cluster the rows say nothing. */
 			if (of != NULL && strcmp(of, cluster) == 0)
-				put_line(lines, column_text(rel, row, columns[NAME]), column_text(rel, row, columns[KIND]), column_text(rel, row, columns[KEY]));
+				put_lines(lines, before, column_text(rel, row, columns[NAME]), column_text(rel, row, columns[KIND]),
+						  column_text(rel, row, columns[KEY]), column_since(rel, row));
 		}
 		systable_endscan(scan);
 	}
@@ -195,25 +250,6 @@ write_lines(const StringInfoData *lines)
 	return good && durable_rename(MGREPL_ADMISSION_FILE ".new", MGREPL_ADMISSION_FILE, LOG) == 0;
 }
 
-/* Whom a line names, to the end of that line. */
-static const char *
-named_in(const char *line)
-{
-	for (int words = strncmp(line, EXPELLED, strlen(EXPELLED)) == 0 ? 1 : 2; words > 0; words--)
-	{
-		line += strcspn(line, " \n");
-		line += *line == ' ';
-	}
-	return line;
-}
-
-static const char *
-next_line(const char *line)
-{
-	line += strcspn(line, "\n");
-	return line + (*line == '\n');
-}
-
 static bool
 is_named(const char *lines, const char *name)
 {
@@ -225,16 +261,16 @@ is_named(const char *lines, const char *name)
 	return false;
 }
 
-/* Adds what was said `before` about those of whom the table says nothing. */
+/* Adds what was said `before`, behind its heading, about the nodes of which the table says nothing. */
 static void
 keep_others(StringInfo lines, const char *before)
 {
 	char	   *said = pstrdup(lines->data);
 
-	for (const char *line = before, *next; *line != '\0'; line = next)
+	for (const char *line = next_line(before), *next; *line != '\0'; line = next)
 	{
 		next = next_line(line);
-		if (line[0] != '#' && !is_named(said, named_in(line)))
+		if (!is_named(said, named_in(line)))
 			appendBinaryStringInfo(lines, line, next - line);
 	}
 }
@@ -266,7 +302,7 @@ follow(const char *cluster)
 
 	initStringInfo(&lines);
 	appendStringInfoString(&lines, heading);
-	if (!read_table(&lines, cluster, &trouble))
+	if (!read_table(&lines, ours ? there : "", cluster, &trouble))
 	{
 		if (trouble == NULL || there[0] == '\0')
 			return true;

@@ -26,6 +26,7 @@ COMMENT ON COLUMN mgrepl.keys.line IS 'as mgrepl.peers_file has it: the public k
 -- node is only invited.  An invitation is what the three columns behind that say: two
 -- hashes of the token's secret, and a time.  A key that was expelled has a row, too, with the
 -- key as its name: the node may come back, but not with what somebody else may have.
+-- since: the seqno of the node that wrote the key, at that moment.  A node keeps a later key.
 CREATE FUNCTION mgrepl.admission_list() RETURNS void
 LANGUAGE plpgsql VOLATILE PARALLEL UNSAFE
 SET search_path = pg_catalog, pg_temp
@@ -37,7 +38,7 @@ BEGIN
         CREATE SCHEMA mgrepl_admission;
         CREATE TABLE mgrepl_admission.nodes (
             cluster text, name text, kind text, key text,
-            invited_as text, invitation bytea, verifier bytea, until timestamptz,
+            invited_as text, invitation bytea, verifier bytea, until timestamptz, since bigint,
             PRIMARY KEY (cluster, name)) USING heap;
         COMMENT ON SCHEMA mgrepl_admission IS 'mgrepl: nodes that are let into the cluster';
         FOR grantee IN
@@ -70,6 +71,9 @@ BEGIN
                WHERE n.nspname = 'mgrepl_admission' AND NOT r.rolsuper) THEN
         RAISE 'schema mgrepl_admission is not a superuser''s' USING ERRCODE = 'insufficient_privilege',
             HINT = 'Who can write there could let anybody into the cluster. Give it and its table to a superuser, or drop it if it is not mgrepl''s.';
+    END IF;
+    IF NOT EXISTS (SELECT FROM pg_attribute a WHERE a.attrelid = 'mgrepl_admission.nodes'::regclass AND a.attname = 'since') THEN
+        ALTER TABLE mgrepl_admission.nodes ADD COLUMN since bigint;     -- an earlier version has made it
     END IF;
 END
 $$;
@@ -140,8 +144,9 @@ BEGIN
     -- The first node of a cluster may be in nobody's list.
     SELECT k.* INTO own FROM mgrepl.known_keys() k WHERE k.own AND NOT k.listed;
     IF FOUND THEN
-        INSERT INTO mgrepl_admission.nodes AS n (cluster, name, kind, key) VALUES (cluster_uuid, own.name, own.kind, own.key)
-        ON CONFLICT (cluster, name) DO UPDATE SET kind = EXCLUDED.kind, key = EXCLUDED.key;
+        INSERT INTO mgrepl_admission.nodes AS n (cluster, name, kind, key, since)
+        VALUES (cluster_uuid, own.name, own.kind, own.key, split_part(mgrepl.gtid(), ':', 2)::bigint)
+        ON CONFLICT (cluster, name) DO UPDATE SET kind = EXCLUDED.kind, key = EXCLUDED.key, since = EXCLUDED.since;
     END IF;
     INSERT INTO mgrepl_admission.nodes AS n (cluster, name, invited_as, invitation, verifier, until)
     VALUES (cluster_uuid, invite.name, CASE WHEN arbitrator THEN 'arbitrator' ELSE 'node' END,
@@ -202,7 +207,7 @@ BEGIN
             HINT = 'Whoever has a copy of it would be let in as well. Remove the file with the secret key, and say the same again: a new one is made, and the token is as good as before.';
     END IF;
     IF invited.invited_as IS NOT NULL THEN
-        UPDATE mgrepl_admission.nodes n SET kind = invited_as, key = hex_key, invited_as = NULL
+        UPDATE mgrepl_admission.nodes n SET kind = invited_as, key = hex_key, invited_as = NULL, since = split_part(mgrepl.gtid(), ':', 2)::bigint
         WHERE n.cluster = cluster_uuid AND n.name = invited.name;
         invited.kind := invited.invited_as;
     END IF;
@@ -254,8 +259,8 @@ BEGIN
         SELECT k.key FROM mgrepl.known_keys() k WHERE k.name = expel.name UNION
         SELECT n.key FROM mgrepl_admission.nodes n WHERE n.cluster = cluster_uuid AND n.name = expel.name) k
     WHERE length(k.key) = 64 ON CONFLICT DO NOTHING;
-    INSERT INTO mgrepl_admission.nodes AS n (cluster, name, key) VALUES (cluster_uuid, expel.name, '')
-    ON CONFLICT (cluster, name) DO UPDATE SET key = '', invited_as = NULL, invitation = NULL, verifier = NULL, until = NULL;
+    INSERT INTO mgrepl_admission.nodes AS n (cluster, name, key, since) VALUES (cluster_uuid, expel.name, '', split_part(mgrepl.gtid(), ':', 2)::bigint)
+    ON CONFLICT (cluster, name) DO UPDATE SET key = '', since = EXCLUDED.since, invited_as = NULL, invitation = NULL, verifier = NULL, until = NULL;
 END
 $$;
 REVOKE ALL ON FUNCTION mgrepl.expel(text) FROM PUBLIC;

@@ -123,6 +123,7 @@ ok($c->try(3, q{INSERT INTO t VALUES (3, 'of n3')})->{ok}, 'a node that was down
 $c->wait_sql(2, 'SELECT count(*) FROM mgrepl.keys', 4);
 
 # ---- out ----
+$c->node(1)->run_log([ 'pg_dump', '-Fc', '-n', 'mgrepl_admission', '-f', "$dir/list.dump", 'postgres' ]) or die 'pg_dump failed';
 $c->refuses(1, q{SELECT mgrepl.expel('n1')}, '55006', qr/cannot expel itself/, 'a node does not expel itself');
 $c->refuses(1, q{SELECT mgrepl.expel('nobody')}, '42704', qr/no node named/, '... nor whom nobody knows');
 is(tool('', 'expel', '-h', '127.0.0.1', '-p', $c->node(2)->port, '-U', 'operator', 'n3')->{exit}, 0, 'n3 is expelled, on one node');
@@ -155,6 +156,19 @@ $c->node(3)->restart;
 $c->wait_synced(3);
 $c->wait_size(3);
 ok($c->try(3, q{INSERT INTO t VALUES (5, 'of n3')})->{ok}, 'it is a member again');
+
+# ---- an older list, with the key that n3 had before ----
+my $keys = q{SELECT string_agg(line, ', ' ORDER BY name) FROM mgrepl.keys};
+my $keys_now = $c->sql(1, $keys);
+ok($c->node(1)->run_log([ 'pg_restore', '--clean', '-d', 'postgres', "$dir/list.dump" ]), 'an older dump is restored over the list');
+
+# A node that shows this key has read the list since.
+redeem(invite(1, 'later'), 'later.key');
+$c->wait_sql($_, q{SELECT count(*) FROM mgrepl.keys WHERE name = 'later'}, 1) for 1, 2;
+is($c->sql($_, "$keys WHERE name <> 'later'"), $keys_now, "node $_ keeps the later key of n3") for 1, 2;
+ok($c->try(3, q{INSERT INTO t VALUES (7, 'of n3')})->{ok}, '... which goes on');
+$c->sql(1, q{SELECT mgrepl.expel('later')});
+$c->wait_sql($_, 'SELECT count(*) FROM mgrepl.keys', 4) for $c->all;
 
 # ---- a list that somebody else could write to ----
 my $owner = $c->sql(1, 'SELECT current_user');
