@@ -58,6 +58,7 @@
 #include "host/segment.h"
 #include "pg/ahead.h"
 #include "pg/apply.h"
+#include "pg/beside_prepared.h"
 #include "pg/commit.h"
 #include "pg/compat.h"
 #include "pg/counters.h"
@@ -515,6 +516,17 @@ step_over(const MgOrderEntry *entry)
 	return true;
 }
 
+/* The resolver has cancelled a wait that would not end: to try again and again would not end either. */
+static void
+blame_prepared(ErrorData *error, uint64 seqno)
+{
+	if (!mgrepl_beside_prepared_failed(number, seqno) || error->sqlerrcode != ERRCODE_QUERY_CANCELED)
+		return;
+	error->sqlerrcode = ERRCODE_DATA_CORRUPTED;
+	pfree(error->message);
+	error->message = pstrdup("a prepared transaction has a lock that it needs");
+}
+
 /* NULL when the first *n of the group are committed, which may become fewer; else why not: rolled back then. */
 static ErrorData *
 try_group(const MgOrderEntry *group, int *n)
@@ -535,6 +547,7 @@ try_group(const MgOrderEntry *group, int *n)
 		MemoryContextSwitchTo(old);
 		error = CopyErrorData();
 		FlushErrorState();
+		blame_prepared(error, group[0].seqno);
 		disable_timeout(blocked_timeout, false);
 		QueryCancelPending = false;
 		mgrepl_apply_transaction_end(false);

@@ -25,6 +25,7 @@
 
 #include "bgworkers/resolver.h"
 #include "bgworkers/worker.h"
+#include "pg/beside_prepared.h"
 #include "pg/bfabort.h"
 #include "pg/compat.h"
 #include "pg/counters.h"
@@ -127,8 +128,8 @@ look_after(int i, bool *fresh)
 
 	if (works_in_vain(i))
 		(void) kill(pid, SIGINT);
-	else if (mgrepl_proc(procno)->waitStatus == PROC_WAIT_STATUS_WAITING)
-		(void) mgrepl_bfabort_resolve(pid, busy);
+	else if (mgrepl_proc(procno)->waitStatus == PROC_WAIT_STATUS_WAITING && mgrepl_bfabort_resolve(pid, busy) == 0)
+		mgrepl_beside_prepared_resolve(i, pid, busy);
 	return true;
 }
 

@@ -507,6 +507,11 @@ apply_row_event(const mg_event *event, bool more, MgApplyPoint *at)
 	const MgRow *key;
 	MgOpenTable *t = decode_row_event_checked(event, at, &key);
 
+	if (unlikely(t->mode != RowExclusiveLock) && event->type != MG_EVENT_LOCK)
+		ereport(ERROR,
+				(errcode(ERRCODE_DATA_CORRUPTED),
+				 errmsg("a prepared transaction has locked table \"%s\", which writeset %llu changes",
+						RelationGetRelationName(t->rel), (unsigned long long) at->seqno)));
 	if (event->type == MG_EVENT_INSERT)
 		apply_insert(t, more, at);
 	else if (event->type == MG_EVENT_UPDATE)

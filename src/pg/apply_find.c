@@ -21,7 +21,6 @@
 #include "access/relscan.h"
 #include "access/table.h"
 #include "access/tableam.h"
-#include "access/twophase.h"
 #include "access/xact.h"
 #include "mb/pg_wchar.h"
 #include "miscadmin.h"
@@ -37,6 +36,7 @@
 #include "utils/snapmgr.h"
 
 #include "pg/apply_int.h"
+#include "pg/beside_prepared.h"
 #include "pg/bfabort.h"
 #include "pg/order.h"
 #include "pg/prepared.h"
@@ -246,14 +246,6 @@ mgrepl_lock_row(Relation rel, ItemPointerData tid, TupleTableSlot *scratch,
 
 /* ---- tables ---- */
 
-static bool
-is_prepared(VirtualTransactionId holder)
-{
-	bool		more;
-
-	return TransactionIdIsValid(TwoPhaseGetXidByVirtualXID(holder, &more));
-}
-
 /* One that is prepared while this waits in the queue stays there: then it is tried again. */
 static void
 wait_for_table(Oid relid, LOCKMODE mode)
@@ -282,15 +274,10 @@ void
 mgrepl_lock_table(Oid relid, LOCKMODE mode, mg_seqno seqno)
 {
 	VirtualTransactionId *holders;
-	bool		prepared = false;
 	LOCKTAG		tag;
 	int			n;
 
-	SET_LOCKTAG_RELATION(tag, MyDatabaseId, relid);
-	holders = GetLockConflicts(&tag, mode, &n);
-	for (int i = 0; i < n; i++)
-		prepared |= is_prepared(holders[i]);
-	if (!prepared)
+	if (!mgrepl_beside_prepared_is_locked(relid, mode))
 	{
 		wait_for_table(relid, mode);
 		return;
@@ -300,8 +287,10 @@ mgrepl_lock_table(Oid relid, LOCKMODE mode, mg_seqno seqno)
 				(errcode(ERRCODE_DATA_CORRUPTED),
 				 errmsg("a prepared transaction has locked table \"%s\", which writeset %llu locks",
 						get_rel_name(relid), (unsigned long long) seqno)));
+	SET_LOCKTAG_RELATION(tag, MyDatabaseId, relid);
+	holders = GetLockConflicts(&tag, mode, &n);
 	for (int i = 0; i < n; i++)
-		if (!is_prepared(holders[i]))
+		if (!mgrepl_beside_prepared_is(holders[i]))
 			(void) VirtualXactLock(holders[i], true);	/* the resolver sees to it that they end */
 }
 

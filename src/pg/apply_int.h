@@ -160,6 +160,7 @@ typedef struct MgOpenTable
 {
 	MgTable    *table;
 	Relation	rel;
+	LOCKMODE	mode;			/* less than RowExclusiveLock: a prepared transaction keeps writers out */
 	EState	   *estate;
 	int			n_indexes;
 	MgOpenIndex *indexes;

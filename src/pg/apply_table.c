@@ -38,7 +38,10 @@
 #include "utils/typcache.h"
 
 #include "pg/apply_int.h"
+#include "pg/beside_prepared.h"
 #include "pg/compat.h"
+#include "pg/order.h"
+#include "pg/ready.h"
 #include "pg/relation.h"
 
 static HTAB *tables = NULL;
@@ -330,11 +333,29 @@ find_by_name(const MgTableName *name)
 }
 
 /*
+ * A prepared transaction that keeps writers out lets others lock rows, and the table in some
+ * modes.  So it did at the origin: a writeset that only says so must not wait for it.
+ */
+static LOCKMODE
+lock_for_use(Oid relid)
+{
+	if (likely(ConditionalLockRelationOid(relid, RowExclusiveLock)))
+		return RowExclusiveLock;
+	if (mgrepl_order_committed() + 1 == mgrepl_order_busy(mgrepl_applier) && mgrepl_beside_prepared_is_locked(relid, RowExclusiveLock))
+	{
+		LockRelationOid(relid, RowShareLock);
+		return RowShareLock;
+	}
+	LockRelationOid(relid, RowExclusiveLock);
+	return RowExclusiveLock;
+}
+
+/*
  * Locks the table that bears the name now.  The lock may be waited for, and
  * the name may have moved meanwhile: look again whenever an invalidation came.
  */
 static Oid
-lock_by_name(MgTable *table)
+lock_by_name(MgTable *table, LOCKMODE *mode)
 {
 	Oid			locked = InvalidOid;
 
@@ -347,8 +368,8 @@ lock_by_name(MgTable *table)
 		if (relid != locked)
 		{
 			if (OidIsValid(locked))
-				UnlockRelationOid(locked, RowExclusiveLock);
-			LockRelationOid(relid, RowExclusiveLock);
+				UnlockRelationOid(locked, *mode);
+			*mode = lock_for_use(relid);
 			locked = relid;
 		}
 		if (seen == SharedInvalidMessageCounter)
@@ -401,7 +422,7 @@ open_indexes(MgOpenTable *t)
 	{
 		MgOpenIndex *index = &t->indexes[t->n_indexes++];
 
-		index->rel = index_open(lfirst_oid(cell), RowExclusiveLock);
+		index->rel = index_open(lfirst_oid(cell), t->mode);
 		index->info = index_info(index->rel);
 		for (int i = 0; i < t->table->n_evaluated; i++)
 			if (t->table->evaluated[i].indexoid == RelationGetRelid(index->rel))
@@ -417,7 +438,7 @@ open_indexes(MgOpenTable *t)
 
 /* Makes `rel`, which is locked, ready for any number of rows. */
 static MgOpenTable *
-open_table(MgTable *table, Relation rel)
+open_table(MgTable *table, Relation rel, LOCKMODE mode)
 {
 	MemoryContext old = MemoryContextSwitchTo(mgrepl_trx.context);
 	EState	   *estate = CreateExecutorState();
@@ -427,6 +448,7 @@ open_table(MgTable *table, Relation rel)
 	t = palloc0(sizeof(MgOpenTable));
 	t->table = table;
 	t->rel = rel;
+	t->mode = mode;
 	t->estate = estate;
 	open_indexes(t);
 	t->local_slot = table_slot_create(rel, &estate->es_tupleTable);
@@ -525,7 +547,8 @@ mgrepl_table_use(MgTable *table, uint64 fingerprint, const MgIdentity *identity)
 	}
 	if (!mgrepl_table_is_open(table) || table->names_seen != names_changed)
 	{
-		Oid			relid = lock_by_name(table);
+		LOCKMODE	mode = NoLock;
+		Oid			relid = lock_by_name(table, &mode);
 
 		if (mgrepl_table_is_open(table) && RelationGetRelid(table->open->rel) != relid)
 			mgrepl_table_close(table->open);
@@ -539,7 +562,7 @@ mgrepl_table_use(MgTable *table, uint64 fingerprint, const MgIdentity *identity)
 						 errmsg("\"%s.%s\" is not a table", table->name.schema, table->name.table)));
 			if (!table->built || table->stale || table->relid != relid)
 				learn_table(table, rel, identity);
-			table->open = open_table(table, rel);
+			table->open = open_table(table, rel, mode);
 			table->opened_in = mgrepl_trx.serial;
 			table->open->next = mgrepl_trx.open;
 			mgrepl_trx.open = table->open;

@@ -448,27 +448,6 @@ mgrepl_bfabort_xid(TransactionId xid, mg_seqno seqno)
 
 /* ---------- who blocks an applier ---------- */
 
-/* PostgreSQL cannot roll back a prepared transaction from outside its database; only people can. */
-static void
-warn_prepared(const LockInstanceData *blocker)
-{
-	static uint64 warned = 0;
-	uint64		who = DOOM_MARK(MgLockLxid(blocker));
-
-	if (warned == who)
-		return;
-	warned = who;
-	if (blocker->locktag.locktag_type == LOCKTAG_TRANSACTION)
-		ereport(WARNING,
-				(errmsg("bfabort: prepared transaction %u holds up replication",
-						blocker->locktag.locktag_field1),
-				 errhint("Find it in pg_prepared_xacts and end it with COMMIT PREPARED or ROLLBACK PREPARED.")));
-	else
-		ereport(WARNING,
-				(errmsg("bfabort: a prepared transaction holds up replication"),
-				 errhint("Find it in pg_prepared_xacts and end it with COMMIT PREPARED or ROLLBACK PREPARED.")));
-}
-
 /*
  * An applier on a higher seqno that is in the way starts its group again; it catches
  * the cancel.  The signal goes to the process that was that applier a moment ago, not
@@ -497,11 +476,7 @@ make_way(const LockInstanceData *blocker, mg_seqno seqno)
 	int			applier;
 
 	if (blocker->pid == 0)
-	{
-		if (mgrepl_order_committed() + 1 >= seqno)	/* else it may be ended before that */
-			warn_prepared(blocker);
-		return false;
-	}
+		return false;			/* prepared: pg/beside_prepared.h */
 	proc = BackendPidGetProc(blocker->leaderPid);
 	if (proc == NULL)
 		return false;

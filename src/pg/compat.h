@@ -37,13 +37,15 @@
 #define MgWalWriterLatch()	(&ProcGlobal->walwriterLatch)
 #endif
 
-/* ---- used by pg/bfabort.c ---- */
+/* ---- used by pg/bfabort.c and pg/beside_prepared.c ---- */
 #if PG_VERSION_NUM >= 170000
 #define MgProcBackendId(proc)	GetNumberFromPGProc(proc)
 #define MgLockLxid(instance)	((instance)->vxid.localTransactionId)
+#define MgLockIsOf(instance, proc)	((instance)->vxid.procNumber == (proc)->vxid.procNumber && MgLockLxid(instance) == MgProcLxid(proc))
 #else
 #define MgProcBackendId(proc)	((proc)->backendId)
 #define MgLockLxid(instance)	((instance)->lxid)
+#define MgLockIsOf(instance, proc)	((instance)->backend == (proc)->backendId && MgLockLxid(instance) == MgProcLxid(proc))
 #endif
 
 #include "utils/guc.h"

@@ -107,6 +107,7 @@ typedef struct MgApplier
 {
 	int			pid;			/* 0: none [lock] */
 	pg_atomic_uint32 blocked;	/* it was found waiting for a lock, and the resolver has not looked yet [atomic] */
+	pg_atomic_uint64 meets_prepared;	/* it is cancelled at this seqno for a prepared transaction's lock; 0: not [atomic] */
 } MgApplier;
 
 typedef struct MgMonitor

@@ -132,7 +132,10 @@ startup_hook(void)
 		SpinLockInit(&s->given_up.mutex);
 		mg_monitor_init(&s->monitor.ring);
 		for (int i = 0; i < MGREPL_APPLIERS_MAX; i++)
+		{
 			pg_atomic_init_u32(&s->monitor.appliers[i].blocked, 0);
+			pg_atomic_init_u64(&s->monitor.appliers[i].meets_prepared, 0);
+		}
 		for (int i = 0; i < MGREPL_COUNTERS_MAX; i++)
 		{
 			pg_atomic_init_u64(&s->counters[i], 0);

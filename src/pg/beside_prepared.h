@@ -1,0 +1,42 @@
+/*
+ * pg/beside_prepared.h - an applier whose turn it is never waits for a prepared
+ * transaction of the cluster.
+ *
+ * The end of that transaction is behind the applier in the order, so the wait would not end.
+ * The origin has run the writeset beside the same transaction, or has no key in common with
+ * it.  But an applier locks more than the origin's session did: it reads what a foreign key
+ * refers to, and definitions that the session had in its caches.  And what a prepared
+ * transaction has only read has no key, and is not the same on all nodes.
+ *
+ * A prepared transaction does nothing, and cannot end while the applier has the turn.  So
+ * where one of the two only reads a relation, or locks rows of it, the applier gets its
+ * lock beside the other.  Any other conflict is a difference between the nodes: the applier
+ * fails, and the members compare how the writeset ended (decisions 0009 and 0014).
+ *
+ * A prepared transaction of another database can be ended by people: it is waited for.
+ */
+#ifndef MGREPL_BESIDE_PREPARED_H
+#define MGREPL_BESIDE_PREPARED_H
+
+#include "postgres.h"
+
+#include "storage/lock.h"
+
+#include "core/base.h"
+
+/* Is this holder of a lock a prepared transaction? */
+extern bool mgrepl_beside_prepared_is(VirtualTransactionId holder);
+
+/* Does one keep others from locking this table in this mode? */
+extern bool mgrepl_beside_prepared_is_locked(Oid relid, LOCKMODE mode);
+
+/*
+ * In the resolver: this applier works on `seqno` and waits for a lock, and no running
+ * transaction is in its way.  Leaves garbage in the current memory context.
+ */
+extern void mgrepl_beside_prepared_resolve(int applier, int pid, mg_seqno seqno);
+
+/* In an applier that was cancelled at `seqno`: was it for such a conflict?  True once for each. */
+extern bool mgrepl_beside_prepared_failed(int applier, mg_seqno seqno);
+
+#endif							/* MGREPL_BESIDE_PREPARED_H */

@@ -1,0 +1,92 @@
+# The end of a prepared transaction is behind all that is committed beside it.  So no
+# applier may wait for one of its locks, whatever it locks that the origin has not.
+
+use strict;
+use warnings;
+
+use MgCluster;
+use Test::More;
+
+my $c = MgCluster->new(nodes => 3, setup => q{
+CREATE TABLE parent (id int PRIMARY KEY, v int);
+CREATE TABLE child (id int PRIMARY KEY, parent int REFERENCES parent, v int);
+CREATE TABLE guard (id int PRIMARY KEY, v int);
+CREATE TABLE shape (a int);
+CREATE TABLE shaped (id int PRIMARY KEY, s shape);
+CREATE TABLE emptied (a int);
+CREATE TABLE log (a int);
+INSERT INTO parent VALUES (1, 1);
+INSERT INTO child VALUES (1, 1, 1);
+INSERT INTO guard VALUES (1, 1);
+INSERT INTO emptied VALUES (1);
+});
+
+# All nodes have it while the other one is still prepared, and can end that.
+sub is_applied
+{
+	my ($name, $query, $expected) = @_;
+	local $Test::Builder::Level = $Test::Builder::Level + 1;
+	$c->settle;
+	is(join(' ', map { $c->sql($_, $query) } $c->all), join(' ', ($expected) x $c->size), $name);
+	$c->sql(3, q{COMMIT PREPARED 'p'});
+	$c->settle;
+	return;
+}
+
+sub prepare
+{
+	my ($i, $sql) = @_;
+	$c->sql($i, "BEGIN; $sql; PREPARE TRANSACTION 'p'");
+	return;
+}
+
+prepare(1, 'LOCK TABLE guard IN SHARE MODE');
+$c->sql(1, 'BEGIN; SELECT FROM guard FOR SHARE; INSERT INTO log VALUES (1); COMMIT');
+is_applied('a row is locked in a table from which a prepared transaction keeps writers', 'SELECT count(*) FROM log', 1);
+
+prepare(1, 'CREATE INDEX ON guard (v)');
+$c->sql(1, 'BEGIN; LOCK TABLE guard IN SHARE MODE; INSERT INTO log VALUES (2); COMMIT');
+is_applied('so is that table', 'SELECT count(*) FROM log', 2);
+
+prepare(1, 'ALTER TABLE parent ALTER v TYPE bigint');
+$c->sql(1, 'UPDATE child SET v = 2');
+is_applied('a row is changed that refers to a table which is being written anew', 'SELECT v FROM child', 2);
+
+{
+	my $s = $c->session(1);
+	$s->run(q{BEGIN; INSERT INTO shaped VALUES (1, '(1)'); ROLLBACK});
+	prepare(1, 'ALTER TABLE shape SET (fillfactor = 50), ALTER a SET NOT NULL');
+	$s->run(q{INSERT INTO shaped VALUES (1, NULL)});
+	$s->quit;
+	is_applied('a row is written whose type only its session has known', 'SELECT count(*) FROM shaped', 1);
+}
+
+# The two have no key in common, and neither has seen the other.
+{
+	my $s = $c->session(1);
+	my $pid = $s->pid;
+	$s->run('BEGIN; TRUNCATE emptied');
+	$c->pause_appliers(1);
+	prepare(2, 'CREATE VIEW reads AS TABLE emptied');
+	my $before = $c->status(2, 'committed_seqno');
+	$s->start('COMMIT');
+	$c->wait_sql(1, "SELECT count(*) FROM mgrepl.activity WHERE pid = $pid AND seqno > $before", 1);
+	$c->resume(1);
+	ok($s->finish->{ok}, 'a table is emptied that a transaction has read which is prepared before');
+	$s->quit;
+	is_applied('on all nodes', 'SELECT count(*) FROM emptied', 0);
+}
+
+$c->log_clean('nothing of that is worth a word');
+
+# Both change a table that only one node has: there they cannot be beside each other.
+$c->sql(2, 'SET mgrepl.replicate = off; CREATE TABLE heir () INHERITS (emptied, log)');
+prepare(1, 'ALTER TABLE emptied ADD b int');
+$c->sql(1, 'ALTER TABLE log ADD c int');
+$c->wait_sql(2, q{SELECT value FROM mgrepl.status WHERE name = 'node_state'}, 'INCONSISTENT');
+like($c->status(2, 'node_state_reason'), qr/a prepared transaction has a lock/, 'a node on which two changes meet leaves, and says why');
+$c->sql(3, q{COMMIT PREPARED 'p'});
+$c->ends_as(2 => 'INCONSISTENT');
+$c->may_differ(qr/emptied|heir/);
+
+done_testing();
