@@ -562,6 +562,13 @@ goes_before(const incoming *a, const incoming *b)
 	return (a->sender == NULL) != (b->sender == NULL) ? a->sender == NULL : a->until_us < b->until_us;
 }
 
+/* What a connection has said under a key that is no longer known keeps it no place. */
+static bool
+has_spoken(const mg_plain *p, const incoming *c)
+{
+	return c->heard && (p->known == NULL || c->sender != NULL);
+}
+
 /* The connection that has been silent for longest makes room, as in host/visitors.h.  -1: all have spoken. */
 static int
 make_room(mg_plain *p)
@@ -572,7 +579,7 @@ make_room(mg_plain *p)
 	{
 		if (!p->in[i].open)
 			return i;
-		if (!p->in[i].heard && (oldest < 0 || goes_before(&p->in[i], &p->in[oldest])))
+		if (!has_spoken(p, &p->in[i]) && (oldest < 0 || goes_before(&p->in[i], &p->in[oldest])))
 			oldest = i;
 	}
 	if (oldest >= 0)

@@ -336,8 +336,10 @@ come_in(void)
 {
 	int64_t		deadline = mg_clock_monotonic_us() + DEADLINE_US;
 	int			fd = call();
+	static uint32_t calls = 0;
 
 	talk_begin(&t, t.pair[SERVER].key);
+	mg_store_u32(t.end[CLIENT].id + 1, ++calls);	/* else it takes the place of the one before */
 	mg_buf_reset(&t.said[SERVER]);
 	while (t.step[CLIENT] == MG_ZMTP_GOES_ON)
 	{
@@ -500,6 +502,35 @@ strangers_do_not_push_out_a_member_that_is_silent(void **state)
 	mg_transport_close(port);
 }
 
+static void
+a_key_that_has_left_the_list_keeps_no_place(void **state)
+{
+	int			crowd[MG_PLAIN_INCOMING_MAX];
+	uint8_t		secret[MG_KEY_BYTES];
+	mg_buf		frame = {0};
+	int			member;
+
+	(void) state;
+	open_port(true);
+	for (int i = 0; i < MG_PLAIN_INCOMING_MAX; i++)
+	{
+		crowd[i] = come_in();
+		say_frame(crowd[i], &frame);
+	}
+	memset(secret, 0x33, sizeof(secret));
+	assert_true(mg_box_key_pair(&t.pair[CLIENT], secret));
+	mg_key_format(t.pair[CLIENT].key, t.known.known[0].key);
+	mg_transport_know(port, &t.known);
+
+	member = come_in();
+	say_frame(member, &frame);
+	close(member);
+	for (int i = 0; i < MG_PLAIN_INCOMING_MAX; i++)
+		close(crowd[i]);
+	mg_buf_free(&frame);
+	mg_transport_close(port);
+}
+
 #define TEST(name) cmocka_unit_test_setup_teardown(name, make_keys, forget_talk)
 
 int
@@ -519,6 +550,7 @@ main(void)
 		TEST(a_repeated_changed_or_open_frame_ends_its_connection),
 		TEST(handshakes_get_a_share_of_each_round_and_of_all_time),
 		TEST(strangers_do_not_push_out_a_member_that_is_silent),
+		TEST(a_key_that_has_left_the_list_keeps_no_place),
 	};
 
 	test_seed("test_host_zmtp");
