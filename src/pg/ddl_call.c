@@ -43,6 +43,7 @@
 #include "pg/guc.h"
 #include "pg/maintain.h"
 #include "pg/make_way.h"
+#include "pg/names.h"
 #include "pg/sequence.h"
 #include "pg/serializable.h"
 #include "pg/shmem.h"
@@ -68,6 +69,7 @@ call_hook_now(void *arg)
 static void
 call_hook(const DdlCall *call)
 {
+	mgrepl_names_lock_to_change(call->pstmt->utilityStmt);
 	if (IsA(call->pstmt->utilityStmt, CopyStmt))
 		mgrepl_across_during(call_hook_now, unconstify(DdlCall *, call));
 	else

@@ -39,6 +39,7 @@
 #include "pg/compat.h"
 #include "pg/ddl_plan.h"
 #include "pg/ddl_steps.h"
+#include "pg/names.h"
 
 static void
 set_tag(LOCKTAG *tag, mg_key key)
@@ -308,6 +309,7 @@ mgrepl_ddl_wait_for_tables(Node *parsetree)
 	List	   *held;
 	ListCell   *lc;
 
+	mgrepl_names_wait_to_change(parsetree);
 	switch (nodeTag(parsetree))
 	{
 		case T_AlterTableStmt:

@@ -17,6 +17,8 @@
  * tables of the snapshot are locked here, behind it, and one that has other files
  * by then, or is gone, is an error.  From there on such a statement of another node
  * rolls this session's transaction back (pg/bfabort.h), which ends the transfer.
+ * So does one that renames anything: two schemas or labels that exchange their names
+ * would exchange their rows in the dump (pg/names.h).
  *
  * How the joiner adopts a position: the session's replication origin goes into the
  * commit record of the transaction that loads the rows.  replorigin_advance() would
@@ -51,6 +53,7 @@
 #include "pg/guc.h"
 #include "pg/mark.h"
 #include "pg/message.h"
+#include "pg/names.h"
 #include "pg/position.h"
 #include "pg/prepared.h"
 #include "pg/shmem.h"
@@ -201,7 +204,7 @@ mgrepl_export_snapshot(PG_FUNCTION_ARGS)
 	Datum		values[3];
 	bool		nulls[3] = {false, false, false};
 	mg_gtid		position;
-	uint64		seqno;
+	uint64		seqno = 0;
 	List	   *tables;
 
 	mgrepl_require_database();
@@ -221,8 +224,14 @@ mgrepl_export_snapshot(PG_FUNCTION_ARGS)
 	if (!mgrepl_position_read(&position))
 		elog(ERROR, "mgrepl: a donor without a position");
 
+	/* A prepared transaction may have renamed something, and is not waited for. */
 	taken = NULL;
-	seqno = mgrepl_commit_message(&message);
+	left_out = mgrepl_prepared_any();
+	if (!left_out)
+	{
+		mgrepl_names_keep_all();
+		seqno = mgrepl_commit_message(&message);
+	}
 	if (left_out)
 		ereport(ERROR,
 				(errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),

@@ -3,6 +3,9 @@
  */
 #include "postgres.h"
 
+#include "catalog/namespace.h"
+#include "catalog/pg_class.h"
+#include "catalog/pg_database.h"
 #include "miscadmin.h"
 #include "storage/lmgr.h"
 #include "storage/proc.h"
@@ -11,12 +14,16 @@
 
 #include "pg/capture.h"
 #include "pg/compat.h"
+#include "pg/error.h"
 #include "pg/names.h"
 #include "pg/order.h"
 #include "pg/shmem.h"
 
 /* A list of all tables must not fill the lock table: from then on any statement is in the way. */
 #define LOCKED_TABLES_MAX	200
+
+/* In the tag of a lock, of no database: roles are renamed from all of them. */
+#define ALL_NAMES_SUBID		2
 
 /* Of the transaction that held some last. */
 static struct
@@ -120,4 +127,63 @@ mgrepl_names_change_by(uint64 seqno, const mg_writeset *ws)
 {
 	if ((ws->header.flags & MG_WS_STATEMENT) != 0)
 		mgrepl_names_change(seqno, changes(ws, mgrepl_key_hash_definitions()), changes(ws, mgrepl_key_hash_roles()));
+}
+
+/* ---- while a dump is taken ---- */
+
+/* PostgreSQL says what is wrong with a name, in its own order: so none with a schema is looked up here. */
+static bool
+is_temporary(const RangeVar *relation)
+{
+	Oid			relid;
+
+	if (relation == NULL || relation->schemaname != NULL)
+		return relation != NULL && strcmp(relation->schemaname, "pg_temp") == 0;
+	relid = RelnameGetRelid(relation->relname);
+	return OidIsValid(relid) && get_rel_persistence(relid) == RELPERSISTENCE_TEMP;
+}
+
+/* The attributes of a composite type are found by their places, as others are by their names. */
+static bool
+changes_names(const Node *stmt)
+{
+	const RenameStmt *rename = (const RenameStmt *) stmt;
+
+	switch (nodeTag(stmt))
+	{
+		case T_RenameStmt:
+			return rename->renameType == OBJECT_ROLE || (mgrepl_in_database() && !is_temporary(rename->relation));
+		case T_AlterObjectSchemaStmt:
+			return mgrepl_in_database();
+		case T_AlterEnumStmt:
+			return ((const AlterEnumStmt *) stmt)->oldVal != NULL && mgrepl_in_database();
+		case T_AlterTableStmt:
+			return ((const AlterTableStmt *) stmt)->objtype == OBJECT_TYPE && mgrepl_in_database();
+		default:
+			return false;
+	}
+}
+
+void
+mgrepl_names_keep_all(void)
+{
+	LockSharedObject(DatabaseRelationId, InvalidOid, ALL_NAMES_SUBID, ShareLock);
+}
+
+void
+mgrepl_names_wait_to_change(const Node *stmt)
+{
+	LOCKTAG		tag;
+
+	if (!changes_names(stmt))
+		return;
+	SET_LOCKTAG_OBJECT(tag, InvalidOid, DatabaseRelationId, InvalidOid, ALL_NAMES_SUBID);
+	WaitForLockers(tag, RowExclusiveLock, false);
+}
+
+void
+mgrepl_names_lock_to_change(const Node *stmt)
+{
+	if (changes_names(stmt))
+		LockSharedObject(DatabaseRelationId, InvalidOid, ALL_NAMES_SUBID, RowExclusiveLock);
 }

@@ -18,6 +18,8 @@
 
 #include "postgres.h"
 
+#include "nodes/nodes.h"
+
 #include "core/writeset.h"
 
 /* Before names are read that the writeset will hold, and that only statements about all definitions change. */
@@ -38,5 +40,16 @@ extern void mgrepl_names_check(void);
 /* A writeset with statements has its place, and is not committed here yet. */
 extern void mgrepl_names_change(uint64 seqno, bool all_definitions, bool roles);
 extern void mgrepl_names_change_by(uint64 seqno, const mg_writeset *ws);
+
+/*
+ * pg_dump reads rows in its snapshot, but finds tables, and writes values and definitions,
+ * under the names of the moment.  So nothing is renamed until this transaction ends.  A
+ * statement of this node waits for that; one of another node rolls the transaction back.
+ */
+extern void mgrepl_names_keep_all(void);
+
+/* The other side, for any statement: before it reserves anything, and when it is run. */
+extern void mgrepl_names_wait_to_change(const Node *stmt);
+extern void mgrepl_names_lock_to_change(const Node *stmt);
 
 #endif							/* MGREPL_NAMES_H */

@@ -29,6 +29,16 @@ CREATE EXTENSION citext VERSION '1.5';	-- whose unique values are hashed otherwi
 CREATE FUNCTION like_a_dump() RETURNS void LANGUAGE plpgsql AS $$BEGIN
 CREATE EXTENSION IF NOT EXISTS citext WITH SCHEMA public;
 END$$;
+CREATE FUNCTION replaced(int) RETURNS int LANGUAGE sql IMMUTABLE AS 'SELECT 1';	-- pg_dump would have these columns computed anew
+CREATE TABLE "It's made" (id int PRIMARY KEY, gone int, "a, b" int GENERATED ALWAYS AS (replaced(id)) STORED, t text);
+ALTER TABLE "It's made" DROP COLUMN gone;
+CREATE TABLE made_too (of int REFERENCES "It's made") INHERITS ("It's made");
+CREATE TABLE made_in_parts (id int, v int GENERATED ALWAYS AS (replaced(id)) STORED) PARTITION BY LIST (id);
+CREATE TABLE made_part PARTITION OF made_in_parts DEFAULT;
+INSERT INTO "It's made" (id, t) VALUES (1, E'\\\\.');
+INSERT INTO made_too (id, of) VALUES (2, 1);
+INSERT INTO made_in_parts VALUES (1);
+CREATE OR REPLACE FUNCTION replaced(int) RETURNS int LANGUAGE sql IMMUTABLE AS 'SELECT 2';
 CREATE TABLE cleared (id int PRIMARY KEY);
 CREATE TABLE state (id int PRIMARY KEY, what text);
 INSERT INTO state VALUES (1, 'empty');
@@ -158,6 +168,21 @@ MgCluster::wait_for('snapshots of a table that is cleared', sub {
 MgCluster::pgbench_stop($_) for @load;
 is("@wrong_rows", '', "no snapshot shows a table empty that was not ($good seen, $late not given)");
 
+# ---- pg_dump finds and writes things under the names of the moment ----
+$c->sql(1, q{CREATE SCHEMA live; CREATE TYPE live.label AS ENUM ('a'); CREATE TYPE live.pair AS (a int, b int); CREATE FUNCTION live.f() RETURNS int RETURN 1; CREATE ROLE named});
+for my $sql (q{ALTER TYPE live.label RENAME VALUE 'a' TO 'b'}, 'ALTER TYPE live.pair DROP ATTRIBUTE a', 'ALTER FUNCTION live.f SET SCHEMA public',
+	'ALTER ROLE named RENAME TO renamed', 'ALTER SCHEMA live RENAME TO old')
+{
+	$c->settle;
+	$donor->run("BEGIN ISOLATION LEVEL REPEATABLE READ, READ ONLY;\nSELECT * FROM mgrepl.export_snapshot()")->{ok} or die 'no export';
+	$c->refuses(1, "SET lock_timeout = 50; $sql", '55P03', qr/lock timeout/, 'a statement of the donor that renames waits for the dump', no_hint => 1) if $sql =~ /^ALTER SCHEMA/;
+	$c->sql(2, $sql);
+	$c->settle;
+	is($donor->run('SELECT 1')->{sqlstate}, '40001', "the snapshot is over behind $sql");
+	$donor->run('ROLLBACK');
+}
+$c->sql(1, 'DROP SCHEMA old CASCADE');
+
 # ---- a child that has columns of its own in front of what its parent got later ----
 my $heir = 'CREATE TABLE heir (own int, id int) INHERITS (parent, other_parent)';
 $c->sql(1, "CREATE TABLE parent (id int, a text); CREATE TABLE other_parent (b int, a text); $heir; ALTER TABLE parent ADD later int");
@@ -253,6 +278,8 @@ $c->wait_size(3);
 # A dump writes lists of names as pg_dumpall does: each quoted by itself.
 $c->may_differ(qr/^(?:role setting hostile|pg_dump: ALTER ROLE hostile )/);
 $c->same_content('a dump under load');
+is($c->sql($new, q{SELECT sum("a, b") + (SELECT sum(v) FROM made_in_parts) FROM "It's made"}), 3, 'generated columns have the values of the donor');
+is($c->sql($new, q{INSERT INTO made_in_parts VALUES (2) RETURNING v}), 2, 'and are generated from then on');
 is($c->sql(1, q{SELECT string_agg(rolname || coalesce(rolpassword, '-'), ',' ORDER BY rolname) FROM pg_authid WHERE rolname IN ('keeper', 'readers')}),
 	$c->sql($new, q{SELECT string_agg(rolname || coalesce(rolpassword, '-'), ',' ORDER BY rolname) FROM pg_authid WHERE rolname IN ('keeper', 'readers')}), 'roles and their passwords');
 is($c->sql($new, q{SELECT pg_has_role('keeper', 'readers', 'member') || (SELECT setconfig::text FROM pg_db_role_setting WHERE setrole = 'keeper'::regrole)}),
@@ -285,5 +312,5 @@ $c->start_node($new);
 $c->wait_synced($new);
 $c->same_content('after a crash');
 
-$c->log_clean('nothing unexpected in the logs', qr/mgrepl: snapshot: |invalid snapshot identifier|snapshot "\S+" does not exist|25P01|25P02|57P03|57P01|55000|57014|starting up|shutting down|terminating (?:connection|background worker)|provider|canceling|broken|client|terminated by signal/i);
+$c->log_clean('nothing unexpected in the logs', qr/mgrepl: snapshot: |invalid snapshot identifier|snapshot "\S+" does not exist|25P01|25P02|57P03|57P01|55000|55P03|57014|starting up|shutting down|terminating (?:connection|background worker)|provider|canceling|broken|client|terminated by signal/i);
 done_testing();
