@@ -139,8 +139,10 @@ MgReindexIndex(Oid index)
 /* ---- used by pg/value.c and all who look at columns ---- */
 #if PG_VERSION_NUM >= 180000
 #define MgColumnIsStored(att)	((att)->attgenerated != ATTRIBUTE_GENERATED_VIRTUAL)
+#define MgNotNullIsValid(desc, i)	(TupleDescCompactAttr((desc), (i))->attnullability == ATTNULLABLE_VALID)
 #else
 #define MgColumnIsStored(att)	((void) (att), true)
+#define MgNotNullIsValid(desc, i)	true	/* NOT NULL cannot be NOT VALID */
 #endif
 #if PG_VERSION_NUM >= 160000
 #define MgRangeSerialize(cache, lower, upper, empty)	range_serialize((cache), (lower), (upper), (empty), NULL)

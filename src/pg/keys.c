@@ -86,6 +86,7 @@ typedef struct MgIndexKey
 	bool		whole;			/* one key for all rows */
 	bool		whole_too;		/* and beside row keys that one, for a foreign key of another type */
 	bool		plain;			/* unique, neither expressions nor predicate */
+	bool		names_row;		/* the identity, or one of keys_in_change (relation.h) */
 	bool		nulls_equal;	/* NULLS NOT DISTINCT */
 	int			n_columns;
 	MgKeyColumn *columns;
@@ -553,6 +554,7 @@ mgrepl_keys_build(MgRelInfo *info, Relation rel)
 			continue;
 		if (key->indexoid == info->key)
 			keys->identity = keys->n_indexes;
+		key->names_row = key->indexoid == info->key || list_member_oid(info->keys_in_change, key->indexoid);
 		for (int i = 0; i < key->n_uses; i++)
 			keys->attnum_max = Max(keys->attnum_max, key->uses[i]);
 		keys->n_indexes++;
@@ -781,7 +783,7 @@ mgrepl_keys_update(MgRelKeys *keys, Relation rel, TupleTableSlot *old, uint64 ol
 		}
 		else if (key_update && key->plain)
 			add_index_keys(key, old, old_row, MG_KEY_UPDATE);
-		else if (i == keys->identity)
+		else if (key->names_row)
 			add_index_keys(key, old, old_row, MG_KEY_NO_KEY_UPDATE);
 	}
 
@@ -808,7 +810,7 @@ mgrepl_keys_lock(MgRelKeys *keys, TupleTableSlot *row, uint64 number, mg_key_str
 		mgrepl_capture_has_key(mg_key_make(hash, strength)))
 		return false;
 	for (int i = 0; i < keys->n_indexes; i++)
-		if (i == keys->identity || (strength == MG_KEY_UPDATE && keys->indexes[i].plain))
+		if (keys->indexes[i].names_row || (strength == MG_KEY_UPDATE && keys->indexes[i].plain))
 			add_index_keys(&keys->indexes[i], row, number, strength);
 	return true;
 }

@@ -20,6 +20,8 @@
  *	 no key (pg/relation.h)     UPDATE on the content of the row that goes, KEY
  *	                            SHARE on that of the row that comes
  *
+ * An index that is about to become the identity, or has just been it, counts as one too.
+ *
  * Rows with the same content need not keep each other out when they come, only
  * be there before one of them goes.  Two transactions that take one of them away
  * meet in the key, or in the row if one of them is local (pg/apply_content.c).

@@ -285,14 +285,13 @@ is_compared_by_users(Relation rel)
 	return calls;
 }
 
-/* Does every row have its own place in this index, at least when no transaction is at work? */
+/* Does every row that is written now get its own place in this index, at least when no transaction is at work? */
 static bool
-names_rows(Relation rel, Relation index)
+names_new_rows(Relation rel, Relation index)
 {
 	Form_pg_index form = index->rd_index;
 
-	if (!form->indisunique || !form->indisvalid || !form->indisready ||
-		!heap_attisnull(index->rd_indextuple, Anum_pg_index_indpred, NULL))
+	if (!form->indisunique || !form->indisready || !heap_attisnull(index->rd_indextuple, Anum_pg_index_indpred, NULL))
 		return false;
 	for (int i = 0; i < form->indnkeyatts; i++)
 	{
@@ -301,6 +300,18 @@ names_rows(Relation rel, Relation index)
 		if (attnum <= 0 || !TupleDescAttr(RelationGetDescr(rel), attnum - 1)->attnotnull)
 			return false;
 	}
+	return true;
+}
+
+/* And has every older row one? */
+static bool
+names_rows(Relation rel, Relation index)
+{
+	if (!index->rd_index->indisvalid || !names_new_rows(rel, index))
+		return false;
+	for (int i = 0; i < index->rd_index->indnkeyatts; i++)
+		if (!MgNotNullIsValid(RelationGetDescr(rel), index->rd_index->indkey.values[i] - 1))
+			return false;
 	return true;
 }
 
@@ -338,6 +349,25 @@ is_key_for_good(Relation rel, Relation index)
 }
 
 /*
+ * An index becomes valid, or stops being so, while writers go on (CONCURRENTLY, VALIDATE
+ * CONSTRAINT).  To some of them it is the key then, so the others must meet them in it.
+ */
+static void
+describe_keys_in_change(MgRelInfo *info, Relation rel, List *indexes, Relation key)
+{
+	ListCell   *cell;
+
+	foreach(cell, indexes)
+	{
+		Relation	index = index_open(lfirst_oid(cell), AccessShareLock);
+
+		if (names_new_rows(rel, index) && (key == NULL || is_better_key(index, key)))
+			info->keys_in_change = lappend_oid(info->keys_in_change, lfirst_oid(cell));
+		index_close(index, AccessShareLock);
+	}
+}
+
+/*
  * The primary key, or any unique index that leaves out no row.  A deferrable one
  * tells the rows of committed transactions apart, which is enough for
  * certification; but inside a transaction two rows may have the same values, so
@@ -364,6 +394,7 @@ describe_identity(MgRelInfo *info, Relation rel)
 			index_close(key, AccessShareLock);
 		key = index;
 	}
+	describe_keys_in_change(info, rel, indexes, key);
 	list_free(indexes);
 	if (key == NULL)
 		return;

@@ -69,6 +69,7 @@ typedef struct MgRelInfo
 	 * logical replication and means nothing here.
 	 */
 	Oid			key;			/* the unique index that tells rows apart between transactions; invalid: none */
+	List	   *keys_in_change; /* OIDs of those that would, if they were valid */
 	int			n_identity;		/* other nodes find a row by these columns; 0: by all, as the identical row */
 	AttrNumber *identity_columns;
 

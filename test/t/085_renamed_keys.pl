@@ -9,7 +9,7 @@ use MgCluster;
 use Test::More;
 
 # Who loses is to say so, and not to begin anew.
-my $c = MgCluster->new(nodes => 2, conf => "mgrepl.retry_autocommit = 0\n", setup => q{
+my $c = MgCluster->new(nodes => 2, conf => "mgrepl.retry_autocommit = 0\nmgrepl.ddl_idle_timeout = 0\n", setup => q{
 CREATE TABLE t (id int PRIMARY KEY, v int);
 INSERT INTO t SELECT g, 0 FROM generate_series(1, 9) g;
 CREATE INDEX plain ON t (v);
@@ -26,11 +26,20 @@ CREATE SCHEMA away;
 sub meanwhile
 {
 	my ($statement, $first, $second, $expected) = @_;
-	my ($s1, $s2) = map { $c->session($_) } 1, 2;
-	my $pid = $s2->pid;
+	my $s1 = $c->session(1);
 
 	$s1->run("BEGIN; $first");
 	$c->sql(2, $statement);
+	commits_first($s1, $second, $expected, $statement);
+	return;
+}
+
+sub commits_first
+{
+	my ($s1, $second, $expected, $name) = @_;
+	my $s2 = $c->session(2);
+	my $pid = $s2->pid;
+
 	$c->settle;
 	my @appliers = split /\n/, $c->sql(2, "SELECT pid FROM pg_stat_activity WHERE backend_type = 'mgrepl applier'");
 	kill 'STOP', @appliers;
@@ -40,7 +49,7 @@ sub meanwhile
 		$s2->finished || $c->sql(2, "SELECT count(*) FROM pg_stat_activity WHERE pid = $pid AND state = 'active' AND wait_event_type = 'Extension'") });
 	kill 'CONT', @appliers;
 	my $r2 = $s2->finish;
-	is(join(' ', map { $_->{ok} ? 'COMMIT' : $_->{sqlstate} } $r1, $r2), $expected, $statement);
+	is(join(' ', map { $_->{ok} ? 'COMMIT' : $_->{sqlstate} } $r1, $r2), $expected, $name);
 	$_->quit for $s1, $s2;
 	$c->settle;
 	return;
@@ -54,6 +63,37 @@ meanwhile('ALTER INDEX whole_id ATTACH PARTITION part_id', ('INSERT INTO part VA
 meanwhile('ALTER TABLE t RENAME CONSTRAINT other TO third', 'INSERT INTO child VALUES (1, 5)', 'DELETE FROM t WHERE id = 5', '40001 COMMIT');
 meanwhile('ALTER TABLE t RENAME TO u', 'INSERT INTO child VALUES (2, 6)', 'DELETE FROM u WHERE id = 6', '40001 COMMIT');
 meanwhile('ALTER TABLE u SET SCHEMA away', 'INSERT INTO child VALUES (3, 7)', 'DELETE FROM away.u WHERE id = 7', '40001 COMMIT');
+
+# CONCURRENTLY lets writers go on while another index comes to name the rows, or none.
+{
+	my ($steps, $holds, $early, $s1) = map { $c->session($_) } 2, 2, 2, 1;
+	my $waits_for = 'SELECT wait_event FROM pg_stat_activity WHERE pid = ' . $steps->pid;
+	my $add = 'UPDATE unnamed SET v = v + 1';
+	$c->sql(2, 'CREATE TABLE unnamed (id int NOT NULL, v int); INSERT INTO unnamed VALUES (1, 0)');
+
+	# The writer begins when the index is built, and before the last step.
+	$early->run('BEGIN; DELETE FROM unnamed WHERE false');
+	$steps->start('CREATE UNIQUE INDEX CONCURRENTLY names ON unnamed (id)');
+	$c->wait_sql(2, $waits_for, 'virtualxid');
+	$holds->run('BEGIN; CREATE SCHEMA never');
+	$early->run('ROLLBACK');
+	$c->wait_sql(2, $waits_for, 'userlock');
+	$s1->run("BEGIN; $add");
+	$holds->run('ROLLBACK');
+	ok($steps->finish->{ok}, 'an index is made beside a writer');
+	commits_first($s1, $add, 'COMMIT 40001', 'CREATE UNIQUE INDEX CONCURRENTLY');
+
+	$s1 = $c->session(1);
+	$s1->run("BEGIN; $add");
+	$steps->start('DROP INDEX CONCURRENTLY names');
+	$c->wait_sql(2, q{SELECT indisvalid FROM pg_index WHERE indexrelid = 'names'::regclass}, 'f');
+	$early->run('BEGIN; LOCK TABLE unnamed IN ACCESS SHARE MODE');	# else the next step could come between the two
+	commits_first($s1, $add, 'COMMIT 40001', 'DROP INDEX CONCURRENTLY');
+	$early->run('ROLLBACK');
+	ok($steps->finish->{ok}, 'and dropped beside one');
+	is($c->sql($_, 'SELECT v FROM unnamed'), 2, "no change is lost on node $_") for $c->all;
+	$_->quit for $steps, $holds, $early;
+}
 
 # Values are hashed as the operator classes of their type say, by sessions that have hashed some before, too.
 my $like_text = join '; ', 'CREATE TYPE word', map({ "CREATE FUNCTION word_$_->[0] LANGUAGE internal IMMUTABLE STRICT AS '$_->[1]'" }

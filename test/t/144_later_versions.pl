@@ -127,6 +127,11 @@ if ($major >= 18)
 		2, 'ALTER TABLE below ADD CONSTRAINT alone NOT NULL b NO INHERIT NOT VALID', 1, 'ALTER TABLE below VALIDATE CONSTRAINT alone', 1, 'ALTER TABLE up ALTER CONSTRAINT there NO INHERIT', 2, 'ALTER TABLE up ALTER CONSTRAINT there INHERIT');
 	everywhere('all are valid', q{SELECT count(*) || ' ' || bool_and(convalidated) FROM pg_constraint WHERE conrelid IN ('up'::regclass, 'down'::regclass, 'below'::regclass)}, '4 true');
 
+	# One that is not valid leaves rows that a unique index does not tell apart.
+	works('rows with NULL stay', 1, 'CREATE TABLE holes (u int UNIQUE, v int); INSERT INTO holes VALUES (NULL, 1), (NULL, 2), (NULL, 3)',
+		1, 'ALTER TABLE holes ADD CONSTRAINT filled NOT NULL u NOT VALID', 2, 'UPDATE holes SET u = 1 WHERE v = 2', 1, 'DELETE FROM holes WHERE v = 3');
+	everywhere('rows with NULL are found', q{SELECT string_agg(concat(u, ':', v), ' ' ORDER BY v) FROM holes}, ':1 1:2');
+
 	works('its name in a copy', 1, 'CREATE TEMP TABLE mine (a int CONSTRAINT chosen NOT NULL, b int CONSTRAINT other NOT NULL NO INHERIT); CREATE TABLE liked (LIKE mine)', 2, 'CREATE TABLE liked2 (LIKE liked)');
 
 	works('NOT ENFORCED', 1, 'CREATE TABLE head (id int PRIMARY KEY); CREATE TABLE tail (id int PRIMARY KEY, h int, CONSTRAINT h FOREIGN KEY (h) REFERENCES head NOT ENFORCED, CONSTRAINT pos CHECK (id > 0) NOT ENFORCED)',
