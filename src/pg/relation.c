@@ -42,10 +42,14 @@
 #include "pg/keys.h"
 #include "pg/relation.h"
 
+#define BUILDS_MAX		10		/* of one description in a row: debug_discard_caches disturbs them all */
+#define OID_BIT(oid)	(UINT64CONST(1) << ((oid) % 64))
+
 static HTAB *relations = NULL;	/* MgRelInfo by OID */
 static MgRelInfo *last_used = NULL;
 static bool some_stale = false;
 static uint64 invalidations = 0;	/* calls of our callbacks, to notice one during a build */
+static uint64 invalidated = 0;	/* OID_BIT of the relations among them, since the last build began */
 static MemoryContext relations_cxt = NULL;
 static MemoryContext retired_cxt = NULL;	/* replaced descriptions, until the writeset ends */
 
@@ -87,6 +91,7 @@ on_relation_invalidated(Datum arg, Oid relid)
 	MgRelInfo  *info;
 
 	invalidations++;
+	invalidated |= OidIsValid(relid) ? OID_BIT(relid) : PG_UINT64_MAX;
 	if (!OidIsValid(relid))
 	{
 		mark_dependents_stale(0, 0);
@@ -434,6 +439,49 @@ describe(MgRelInfo *info, Relation rel)
 	info->keys = mgrepl_keys_build(info, rel);
 }
 
+/*
+ * The lock of a writer does not keep REINDEX CONCURRENTLY from exchanging two indexes.  A
+ * description that was made across that moment has the one under the name of the other.
+ */
+static bool
+may_be_torn(const MgRelInfo *info)
+{
+	uint64		read = OID_BIT(info->relid);
+
+	for (int i = 0; i < info->n_depends; i++)
+		if (info->depends[i].kind == MG_DEPEND_RELATION)
+			read |= OID_BIT(info->depends[i].value);
+	return (read & invalidated) != 0;
+}
+
+/* In a new child of the current memory context. */
+static void
+build(MgRelInfo *info, Relation rel)
+{
+	MemoryContext cxt = AllocSetContextCreate(CurrentMemoryContext, "mgrepl relation", ALLOCSET_SMALL_SIZES);
+	MemoryContext caller = MemoryContextSwitchTo(cxt);
+	uint64		before;
+	int			builds = 0;
+
+	do
+	{
+		MemoryContextReset(cxt);
+		*info = (MgRelInfo) {.relid = RelationGetRelid(rel),.cxt = cxt};
+		before = invalidations;
+		invalidated = 0;
+		describe(info, rel);
+	} while (may_be_torn(info) && ++builds < BUILDS_MAX);
+	MemoryContextSwitchTo(caller);
+
+	/*
+	 * What else was invalidated meanwhile may have been read before it changed.
+	 * For this row it is good: the table is locked.  The next row builds anew.
+	 */
+	info->valid = before == invalidations;
+	if (!info->valid)
+		some_stale = true;
+}
+
 bool
 mgrepl_relation_is_unchecked(Relation rel)
 {
@@ -453,8 +501,6 @@ mgrepl_relation_get(Relation rel)
 	Oid			relid = RelationGetRelid(rel);
 	MgRelInfo	fresh;
 	MgRelInfo  *info;
-	MemoryContext caller;
-	uint64		before;
 	bool		found;
 
 	if (last_used != NULL && last_used->relid == relid && last_used->valid)
@@ -467,22 +513,7 @@ mgrepl_relation_get(Relation rel)
 	if (info != NULL && info->valid)
 		return last_used = info;
 
-	memset(&fresh, 0, sizeof(fresh));
-	fresh.relid = relid;
-	fresh.cxt = AllocSetContextCreate(CurrentMemoryContext, "mgrepl relation", ALLOCSET_SMALL_SIZES);
-	before = invalidations;
-	caller = MemoryContextSwitchTo(fresh.cxt);
-	describe(&fresh, rel);
-	MemoryContextSwitchTo(caller);
-
-	/*
-	 * What was invalidated meanwhile may have been read before it changed.
-	 * For this row it is good: the table is locked.  The next row builds anew.
-	 */
-	fresh.valid = before == invalidations;
-	if (!fresh.valid)
-		some_stale = true;
-
+	build(&fresh, rel);
 	info = hash_search(relations, &relid, HASH_ENTER, &found);
 	if (found)
 		MemoryContextSetParent(info->cxt, retired_cxt);

@@ -95,6 +95,28 @@ meanwhile('ALTER TABLE u SET SCHEMA away', 'INSERT INTO child VALUES (3, 7)', 'D
 	$_->quit for $steps, $holds, $early;
 }
 
+# REINDEX CONCURRENTLY exchanges the names of two indexes, on one node, while a writer there looks its table up.
+{
+	$c->sql(1, q{CREATE TABLE rebuilt (id int PRIMARY KEY, v int, r int4range); INSERT INTO rebuilt VALUES (1, 0, 'empty')});
+	my ($steps, $holds, $early, $s1) = map { $c->session(1) } 1 .. 4;
+	my ($steps_wait, $writer_waits) = map { 'SELECT wait_event FROM pg_stat_activity WHERE pid = ' . $_->pid } $steps, $s1;
+	my $add = 'UPDATE rebuilt SET v = v + 1';
+
+	$early->run('BEGIN ISOLATION LEVEL REPEATABLE READ; SELECT 1');
+	$steps->start('REINDEX INDEX CONCURRENTLY rebuilt_pkey');
+	$c->wait_sql(1, $steps_wait, 'virtualxid');
+	$holds->run('BEGIN; LOCK TABLE pg_range');	# the key is chosen before the columns are looked at, and named behind that
+	$s1->start("BEGIN; $add");
+	$c->wait_sql(1, $writer_waits, 'relation');
+	$early->run('ROLLBACK');
+	$c->wait_sql(1, q{SELECT count(*) FROM pg_class WHERE relname = 'rebuilt_pkey_ccold'}, 1);
+	$holds->run('ROLLBACK');
+	$s1->finish;
+	commits_first($s1, $add, 'COMMIT 40001', 'REINDEX CONCURRENTLY');
+	ok($steps->finish->{ok}, 'an index is rebuilt beside a writer');
+	$_->quit for $steps, $holds, $early;
+}
+
 # Values are hashed as the operator classes of their type say, by sessions that have hashed some before, too.
 my $like_text = join '; ', 'CREATE TYPE word', map({ "CREATE FUNCTION word_$_->[0] LANGUAGE internal IMMUTABLE STRICT AS '$_->[1]'" }
 		[ 'in(cstring) RETURNS word', 'textin' ], [ 'out(word) RETURNS cstring', 'textout' ]),
