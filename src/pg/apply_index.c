@@ -148,12 +148,13 @@ static bool
 index_values(MgOpenTable *t, MgOpenIndex *index, TupleTableSlot *slot, Datum *values, bool *isnull)
 {
 	IndexInfo  *info = index->info;
+	const MgOpenIndex *told = index->given || index->twin == NULL ? index : index->twin;
 	ExprContext *econtext;
 	int			n = 0;
 
-	if (index->evaluated == NULL || index->given)
+	if (index->evaluated == NULL || told->given)
 	{
-		if (index->evaluated != NULL && !index->holds)
+		if (index->evaluated != NULL && !told->holds)
 			return false;
 		for (int i = 0; i < info->ii_NumIndexAttrs; i++)
 		{
@@ -161,8 +162,8 @@ index_values(MgOpenTable *t, MgOpenIndex *index, TupleTableSlot *slot, Datum *va
 				values[i] = slot_getattr(slot, info->ii_IndexAttrNumbers[i], &isnull[i]);
 			else
 			{
-				values[i] = index->values[n];
-				isnull[i] = index->isnull[n++];
+				values[i] = told->values[n];
+				isnull[i] = told->isnull[n++];
 			}
 		}
 		return true;

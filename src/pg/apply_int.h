@@ -136,6 +136,7 @@ typedef struct MgOpenIndex
 	IndexInfo  *info;			/* without expressions and predicate: to look at them can run code of users */
 	IndexInfo  *whole;			/* with them; NULL until this node must evaluate them */
 	MgEvaluated *evaluated;		/* NULL: neither expressions nor a predicate */
+	struct MgOpenIndex *twin;	/* REINDEX CONCURRENTLY has made the one of the other: the origin speaks of that one; or NULL */
 	bool		given;			/* the row brought what this index holds of it: */
 	bool		holds;
 	Datum		values[INDEX_MAX_KEYS]; /* of the expressions, in their order */

@@ -40,6 +40,7 @@
 #include "pg/apply_int.h"
 #include "pg/beside_prepared.h"
 #include "pg/compat.h"
+#include "pg/ddl_plan.h"
 #include "pg/order.h"
 #include "pg/ready.h"
 #include "pg/relation.h"
@@ -412,6 +413,16 @@ index_info(Relation index)
 }
 
 static void
+find_twin(MgOpenTable *t, MgOpenIndex *index)
+{
+	if (index->evaluated == NULL || index->rel->rd_index->indisvalid || !mgrepl_ddl_is_left_over(RelationGetRelid(index->rel)))
+		return;
+	for (MgOpenIndex *other = t->indexes; other < t->indexes + t->n_indexes; other++)
+		if (other->rel->rd_index->indisvalid && mgrepl_ddl_computes_the_same(index->rel, other->rel))
+			index->twin = other;
+}
+
+static void
 open_indexes(MgOpenTable *t)
 {
 	List	   *list = RelationGetIndexList(t->rel);
@@ -431,6 +442,8 @@ open_indexes(MgOpenTable *t)
 			t->scan = MgIndexBeginScan(t->rel, index->rel, GetActiveSnapshot(), t->table->n_finder);
 	}
 	list_free(list);
+	for (int i = 0; i < t->n_indexes; i++)
+		find_twin(t, &t->indexes[i]);
 	if (OidIsValid(t->table->finder) && t->scan == NULL)
 		elog(ERROR, "index %u of table \"%s\" was not opened",
 			 t->table->finder, RelationGetRelationName(t->rel));

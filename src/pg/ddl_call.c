@@ -115,6 +115,36 @@ call_of_script(const DdlCall *call)
 	mgrepl_ddl_lock_reached(held);
 }
 
+static void
+before_commit_of_build(XactEvent event, void *arg)
+{
+	if (event == XACT_EVENT_PRE_COMMIT)
+		mgrepl_ddl_refuse_given_up();
+}
+
+/* An index is built on this node alone, in several transactions, of which the last goes on. */
+static void
+call_building(const DdlCall *call)
+{
+	RegisterXactCallback(before_commit_of_build, NULL);
+	PG_TRY();
+	{
+		call_hook(call);
+		mgrepl_ddl_refuse_given_up();
+	}
+	PG_FINALLY();
+	{
+		UnregisterXactCallback(before_commit_of_build, NULL);
+	}
+	PG_END_TRY();
+}
+
+static bool
+builds_concurrently(Node *parsetree)
+{
+	return (IsA(parsetree, IndexStmt) && ((IndexStmt *) parsetree)->concurrent) || mgrepl_ddl_reindexes_concurrently(parsetree);
+}
+
 void
 mgrepl_ddl_call(const DdlCall *call)
 {
@@ -126,6 +156,8 @@ mgrepl_ddl_call(const DdlCall *call)
 		call_maintenance(call);
 	else if (creating_extension && mgrepl_in_database() && mgrepl_clustered())
 		call_of_script(call);
+	else if (builds_concurrently(call->pstmt->utilityStmt))
+		call_building(call);
 	else
 		call_hook(call);
 }

@@ -323,6 +323,15 @@ extern bool mgrepl_ddl_keep_reindex_off(Oid table);
 /* An invalid index that a REINDEX CONCURRENTLY of this node has left behind, and that no other node has. */
 extern bool mgrepl_ddl_is_left_over(Oid index);
 
+/* Have the two the same expressions, and the same predicate?  Nothing of them is run. */
+extern bool mgrepl_ddl_computes_the_same(Relation a, Relation b);
+
+/*
+ * While PostgreSQL's own CONCURRENTLY builds an index, before each commit: ERROR if this transaction
+ * has made one valid that an applier has given up meanwhile.  It would be read and never written.
+ */
+extern void mgrepl_ddl_refuse_given_up(void);
+
 /* In PG_CATCH, at top level outside a transaction block: drops what it has left behind and raises the error. */
 extern _Noreturn void mgrepl_ddl_reindex_failed(void);
 

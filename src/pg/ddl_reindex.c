@@ -29,10 +29,13 @@
 #include "storage/proc.h"
 #include "storage/procarray.h"
 #include "storage/sinvaladt.h"
+#include "utils/builtins.h"
 #include "utils/fmgroids.h"
 #include "utils/lsyscache.h"
 #include "utils/memutils.h"
 #include "utils/rel.h"
+#include "utils/snapmgr.h"
+#include "utils/syscache.h"
 #include "utils/timestamp.h"
 
 #include "pg/bfabort.h"
@@ -54,6 +57,48 @@ mgrepl_ddl_is_left_over(Oid index)
 	return suffix != NULL && (strncmp(suffix, "_ccnew", 6) == 0 || strncmp(suffix, "_ccold", 6) == 0) &&
 		strspn(suffix + 6, "0123456789") == strlen(suffix + 6) &&
 		get_rel_relkind(index) == RELKIND_INDEX && !get_index_isvalid(index) && !get_rel_relispartition(index);
+}
+
+static Node *
+stored_tree(Relation index, AttrNumber column)
+{
+	bool		isnull;
+	Datum		source = SysCacheGetAttr(INDEXRELID, index->rd_indextuple, column, &isnull);
+
+	return isnull ? NULL : stringToNode(TextDatumGetCString(source));
+}
+
+bool
+mgrepl_ddl_computes_the_same(Relation a, Relation b)
+{
+	return equal(stored_tree(a, Anum_pg_index_indexprs), stored_tree(b, Anum_pg_index_indexprs)) &&
+		equal(stored_tree(a, Anum_pg_index_indpred), stored_tree(b, Anum_pg_index_indpred));
+}
+
+/* Of an applier that gives it up at the same time, and this one, the second fails in its change of pg_index. */
+void
+mgrepl_ddl_refuse_given_up(void)
+{
+	Relation	catalog;
+	SysScanDesc scan;
+	HeapTuple	tuple;
+
+	if (!TransactionIdIsValid(GetTopTransactionIdIfAny()))
+		return;
+	catalog = table_open(IndexRelationId, AccessShareLock);
+	scan = systable_beginscan(catalog, InvalidOid, false, SnapshotSelf, 0, NULL);
+	while (HeapTupleIsValid(tuple = systable_getnext(scan)))
+	{
+		Form_pg_index form = (Form_pg_index) GETSTRUCT(tuple);
+
+		if (form->indisvalid && !form->indisready && TransactionIdIsCurrentTransactionId(HeapTupleHeaderGetXmin(tuple->t_data)))
+			ereport(ERROR,
+					(errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),
+					 errmsg("could not create index \"%s\"", get_rel_name(form->indexrelid)),
+					 errdetail("While it was built, another node has written a row that it cannot hold.")));
+	}
+	systable_endscan(scan);
+	table_close(catalog, AccessShareLock);
 }
 
 /* The table is locked against everybody, so no REINDEX is under way that needs it. */

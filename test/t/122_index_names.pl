@@ -77,6 +77,37 @@ is($c->sql(2, q{SELECT string_agg(relname || ' ' || indisvalid, ', ' ORDER BY re
 is($c->sql(2, 'SELECT count(*), sum(b) FROM held'), '4|2', '... and the rows are there');
 $c->sql(2, 'SET mgrepl.replicate = off; DROP INDEX held_long, held_tenth, held_own');
 
+# Such a row comes when PostgreSQL's own CONCURRENTLY has looked at all rows, and waits for a reader.
+sub given_up_before_valid
+{
+	my ($setting, $statement, $row) = @_;
+	my ($builds, $reads) = map { $c->session(2) } 1, 2;
+	my $waits_for = 'SELECT wait_event FROM pg_stat_activity WHERE pid = ' . $builds->pid;
+
+	$c->settle;
+	$reads->run('BEGIN ISOLATION LEVEL REPEATABLE READ; SELECT 1');
+	$builds->run($setting);
+	$builds->start($statement);
+	$c->wait_sql(2, $waits_for, 'virtualxid');
+	$c->sql(1, $row);
+	$c->settle;
+	$reads->run('ROLLBACK');
+	my $result = $builds->finish;
+	$_->quit for $builds, $reads;
+	is($c->sql(2, 'SELECT count(*) FROM pg_index WHERE indisvalid AND NOT indisready'), 0, "$statement: no index is read that is not written");
+	return $result->{ok} ? 'ok' : $result->{sqlstate};
+}
+$c->sql(1, q{CREATE TABLE late (id int PRIMARY KEY, a int); CREATE FUNCTION scaled(int) RETURNS int LANGUAGE plpgsql IMMUTABLE AS $$ BEGIN RETURN $1 * current_setting('app.scale')::int; END $$});
+is(given_up_before_valid('SET mgrepl.replicate = off', 'CREATE INDEX CONCURRENTLY late_tenth ON late (tenth(a))', 'INSERT INTO late VALUES (1, 0)'),
+	'55000', 'an index of node 2 that was given up does not become valid');
+is($c->sql(2, 'SET enable_seqscan = off; SELECT count(*) FROM late'), 1, '... and the row is found');
+$c->sql(2, 'SET mgrepl.replicate = off; DROP INDEX late_tenth');
+$c->sql(1, 'TRUNCATE late; CREATE INDEX late_scaled ON late (scaled(a))');
+is(given_up_before_valid('SET app.scale = 2', 'REINDEX INDEX CONCURRENTLY late_scaled', 'SET app.scale = 2; INSERT INTO late VALUES (2, 2)'),
+	'ok', 'an index that is made anew gets what the origin has computed');
+is($c->sql(2, 'SET app.scale = 2; SET enable_seqscan = off; SELECT count(*) FROM late WHERE scaled(a) = 4'), 1, '... and finds the row');
+$c->sql(1, 'DROP TABLE late');
+
 # A unique index of node 1 only, and a statement that builds on it: then all have it.
 $c->sql(1, 'CREATE TABLE built (id int PRIMARY KEY, a int NOT NULL, b int, c int); INSERT INTO built SELECT g, g, g, g FROM generate_series(1, 9) g');
 $c->sql(1, 'SET mgrepl.replicate = off; CREATE UNIQUE INDEX built_a ON built (a); CREATE UNIQUE INDEX built_b ON built (b); CREATE UNIQUE INDEX built_c ON built (c); CREATE UNIQUE INDEX built_c_a ON built (c, a)');
