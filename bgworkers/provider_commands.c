@@ -183,6 +183,8 @@ takes_that_snapshot(const char *told)
 	if (!mgrepl_shared->transfer.automatic)
 		return false;
 	mgrepl_provider_addresses_of(told, addresses, sizeof(addresses));
+	if (addresses[0] == '\0')
+		return true;			/* rebuild() means the members that it knows */
 	while ((address = strsep(&rest, ",")) != NULL)
 		if (mgrepl_provider_lists_address(mgrepl_shared->transfer.seeds, address))
 			return true;
@@ -423,7 +425,7 @@ mgrepl_provider_take_command(void)
 			mgrepl_provider_stay_out();
 			mgrepl_provider_answer(true, "", "");
 		}
-		else if (c->kind != MG_COMMAND_JOIN || !takes_that_snapshot(c->argument))	/* else it is answered when the copy begins */
+		else if ((c->kind != MG_COMMAND_JOIN && c->kind != MG_COMMAND_REBUILD) || !takes_that_snapshot(c->argument))	/* else it is answered when the copy begins */
 			mgrepl_provider_answer(false, "a snapshot of another node's data is being taken", c->kind == MG_COMMAND_LEAVE ?
 				   "It is too late to call it off: the data is being put in place. Call mgrepl.leave() when that is done." :
 				   "See mgrepl.transfer_progress; mgrepl.leave() calls it off.");

@@ -178,6 +178,7 @@ unlink "$dir/pid" or die $!;
 $c->node($new)->start;
 MgCluster::wait_for('the program to run again', sub { -s "$dir/pid" });
 like($c->try($new, $join)->{err}, qr/NOTICE: .* is being replaced by a snapshot/, 'who tells it to join while it comes by itself hears that it does');
+like($c->try($new, $_)->{err}, qr/NOTICE: .* is being replaced by a snapshot/, "so does $_") for $join =~ s/\bjoin\(/rebuild(/r, 'SELECT mgrepl.rebuild()';
 chomp($pid = PostgreSQL::Test::Utils::slurp_file("$dir/pid"));
 $c->kill_node($new);
 MgCluster::wait_for('the program to end with the server', sub { !kill 0, $pid });
