@@ -5,7 +5,7 @@
  * An extension's script is a file of each machine.  Before the statement is ordered, its
  * node asks the others whether they have the same versions (ask.h).  If one says no, the
  * statement is refused.  The version is written into the statement, because what is the
- * newest one here need not be so elsewhere.
+ * newest one here need not be so elsewhere.  What CASCADE installs beside is said before it.
  *
  * A member that was not asked, or did not answer, waits for files that it lacks when it
  * comes to the statement: an operator installs them, and it goes on.  So it does for a
@@ -25,15 +25,15 @@
 #include "pg/ddl_plan.h"
 #include "pg/shmem.h"
 
-/* What the statement needs: the extension, and with CASCADE what that needs and is not here yet. */
+/* What the statement needs: the extension, and with CASCADE what that needs and is not here yet; each before what needs it. */
 static const char *const needed_sql =
-	"WITH RECURSIVE needed(name, version) AS ("
-	" SELECT $1::name, coalesce($2, (SELECT a.default_version FROM pg_catalog.pg_available_extensions() a WHERE a.name = $1))"
-	" UNION SELECT a.name, a.default_version FROM needed n"
+	"WITH RECURSIVE needed(name, version, depth) AS ("
+	" SELECT $1::name, coalesce($2, (SELECT a.default_version FROM pg_catalog.pg_available_extensions() a WHERE a.name = $1)), 0"
+	" UNION SELECT a.name, a.default_version, n.depth + 1 FROM needed n"
 	" JOIN pg_catalog.pg_available_extension_versions() v ON v.name = n.name AND v.version = n.version"
 	" JOIN pg_catalog.pg_available_extensions() a ON a.name = ANY (v.requires)"
-	" WHERE NOT EXISTS (SELECT FROM pg_catalog.pg_extension e WHERE e.extname = a.name))"
-	"SELECT name::text, version FROM needed WHERE version IS NOT NULL";
+	" WHERE n.depth < 32 AND NOT EXISTS (SELECT FROM pg_catalog.pg_extension e WHERE e.extname = a.name))"	/* they may need each other */
+	"SELECT name::text, version FROM needed WHERE version IS NOT NULL GROUP BY 1, 2 ORDER BY pg_catalog.max(depth) DESC, 1";
 
 static const char *const have_sql =
 	"SELECT 1 FROM pg_catalog.pg_available_extension_versions() v WHERE v.name = $1 AND v.version = $2";
@@ -42,7 +42,7 @@ static const char *const have_sql =
 
 /* NULL: the statement says none. */
 static const char *
-version_said(Node *parsetree)
+option_said(Node *parsetree, const char *name)
 {
 	ListCell   *lc;
 
@@ -51,15 +51,18 @@ version_said(Node *parsetree)
 	{
 		DefElem    *option = lfirst_node(DefElem, lc);
 
-		if (strcmp(option->defname, "new_version") == 0)
+		if (strcmp(option->defname, name) == 0)
 			return defGetString(option);
 	}
 	return NULL;
 }
 
-/* Puts the names and versions into the question; returns the version of the extension itself, or NULL. */
+/*
+ * Puts the names and versions into the question, and into `before` the statements that make
+ * what CASCADE would, in these versions.  Returns the version of the extension itself, or NULL.
+ */
 static char *
-find_needed(const char *name, const char *version, mg_buf *question)
+find_needed(const char *name, const char *version, const char *schema, mg_buf *question, StringInfo before)
 {
 	Oid			types[] = {NAMEOID, TEXTOID};
 	Datum		values[] = {(Datum) 0, version != NULL ? CStringGetTextDatum(version) : (Datum) 0};
@@ -84,6 +87,9 @@ find_needed(const char *name, const char *version, mg_buf *question)
 		mg_buf_put_text(question, needed_version);
 		if (strcmp(needed, name) == 0)
 			own = MemoryContextStrdup(caller, needed_version);
+		else
+			appendStringInfo(before, "CREATE EXTENSION IF NOT EXISTS %s VERSION %s%s%s CASCADE;\n", quote_identifier(needed),
+							 quote_literal_cstr(needed_version), schema != NULL ? " SCHEMA " : "", schema != NULL ? quote_identifier(schema) : "");
 	}
 	SPI_finish();
 	PopActiveSnapshot();
@@ -97,20 +103,25 @@ mgrepl_ddl_require_files(Node *parsetree, char *sql)
 	bool		creates = IsA(parsetree, CreateExtensionStmt);
 	const char *said;
 	char	   *version;
+	StringInfoData before;
 	MgObjection no;
 
 	if (!creates && !IsA(parsetree, AlterExtensionStmt))
 		return sql;
-	said = version_said(parsetree);
+	said = option_said(parsetree, "new_version");
+	initStringInfo(&before);
 	mgrepl_ask_begin(&question, MG_QUESTION_FILES);
 	version = find_needed(creates ? ((CreateExtensionStmt *) parsetree)->extname : ((AlterExtensionStmt *) parsetree)->extname,
-						  said, &question);
+						  said, option_said(parsetree, "schema"), &question, &before);
 	if (version != NULL && mgrepl_ask(&question, &no))
 		ereport(ERROR,
 				(errcode(ERRCODE_FEATURE_NOT_SUPPORTED),
 				 errmsg("extension \"%s\" is not available on node \"%s\"", no.what, no.member),
 				 errdetail("Its files are not there, or not those of the version that this node has."),
 				 errhint("Install the same package on every node, then try again.")));
+
+	if (creates && before.len > 0)
+		sql = psprintf("%s%s", before.data, sql);	/* without CASCADE it fails here, and nothing travels */
 
 	/* On a line of its own: the text may end with a comment. */
 	if (version == NULL || said != NULL)

@@ -48,6 +48,13 @@ $c->settle;
 is($c->sql(2, q{SELECT string_agg(extname || extversion, ' ' ORDER BY extname) FROM pg_extension}),
 	$c->sql(1, q{SELECT string_agg(extname || extversion, ' ' ORDER BY extname) FROM pg_extension}), 'the same versions');
 
+# Node 2 has another default for what CASCADE installs beside.
+system("cp $share/extension/cube* $tmp/files && sed -i \"s/^default_version.*/default_version = '1.4'/\" $tmp/files/cube.control") == 0 or die 'cp failed';
+$c->sql(1, 'CREATE SCHEMA earth; CREATE EXTENSION earthdistance SCHEMA earth CASCADE');
+$c->settle;
+my $cube = q{SELECT extversion, extnamespace::regnamespace FROM pg_extension WHERE extname = 'cube'};
+is($c->sql(2, $cube), $c->sql(1, $cube), 'and of what CASCADE installs');
+
 # Who is desynced is not asked.
 $c->sql(2, 'SELECT mgrepl.desync(true)');
 $c->wait_sql(1, "SELECT desynced FROM mgrepl.members WHERE name = '$name'", 't');
