@@ -396,7 +396,9 @@ DECLARE
     query constant text := format(
         'SELECT pg_catalog.concat(pg_catalog.count(*), '':'', '
         'coalesce(pg_catalog.sum(pg_catalog.hashtextextended(ROW(mgrepl_t.*)::text COLLATE "C", 0)::numeric), 0)) '
-        'FROM %s AS mgrepl_t', relation);
+        'FROM %s %s AS mgrepl_t',
+        -- A table that inherits from it has a hash of its own; or none, if its rows are each node's own.
+        (SELECT CASE WHEN c.relkind <> 'p' THEN 'ONLY' END FROM pg_class c WHERE c.oid = relation), relation);
 BEGIN
     IF relation::text = relation::oid::text THEN
         RETURN 'dropped meanwhile';     -- it has no name any more
@@ -465,6 +467,10 @@ AS $$
     ), rel AS MATERIALIZED (
         SELECT c.*, c.oid::regclass::text AS full_name FROM pg_class c JOIN ns ON ns.oid = c.relnamespace
         WHERE c.relpersistence <> 't'
+    ), ending AS MATERIALIZED (
+        -- Functions that take or return a temporary type end with its session, in whichever schema they are.
+        SELECT d.objid AS oid FROM pg_depend d JOIN pg_type t ON t.oid = d.refobjid JOIN pg_namespace n ON n.oid = t.typnamespace
+        WHERE d.classid = 'pg_proc'::regclass AND d.refclassid = 'pg_type'::regclass AND left(n.nspname, 7) = 'pg_temp'
     ), db AS MATERIALIZED (
         -- What nodes have kept when others dropped it is their own.
         SELECT d.*, CASE WHEN d.datname <> current_database() THEN quote_ident(d.datname) END AS other
@@ -546,14 +552,14 @@ AS $$
     UNION ALL
     SELECT 'function', p.oid::regprocedure::text,
         concat_ws(' ', pg_get_functiondef(p.oid), 'owner', pg_get_userbyid(p.proowner), 'rights', mgrepl.acl_text(p.proacl, 'f', p.proowner))
-    FROM pg_proc p JOIN ns ON ns.oid = p.pronamespace WHERE p.prokind <> 'a'
+    FROM pg_proc p JOIN ns ON ns.oid = p.pronamespace WHERE p.prokind <> 'a' AND p.oid NOT IN (SELECT oid FROM ending)
     UNION ALL
     SELECT 'aggregate', p.oid::regprocedure::text,
         concat_ws(' ', pg_get_function_arguments(p.oid), 'returns', pg_get_function_result(p.oid), p.provolatile, p.proparallel,
             'owner', pg_get_userbyid(p.proowner), 'rights', mgrepl.acl_text(p.proacl, 'f', p.proowner),
             'state', a.aggtranstype::regtype, a.aggmtranstype::regtype, 'sort', nullif(a.aggsortop, 0)::regoperator,
             to_jsonb(a) - '{aggfnoid,aggtranstype,aggmtranstype,aggsortop}'::text[])
-    FROM pg_proc p JOIN ns ON ns.oid = p.pronamespace JOIN pg_aggregate a ON a.aggfnoid = p.oid
+    FROM pg_proc p JOIN ns ON ns.oid = p.pronamespace JOIN pg_aggregate a ON a.aggfnoid = p.oid WHERE p.oid NOT IN (SELECT oid FROM ending)
     UNION ALL
     SELECT 'type', t.oid::regtype::text,
         concat_ws(' ', t.typtype, 'owner', pg_get_userbyid(t.typowner), 'rights', mgrepl.acl_text(t.typacl, 'T', t.typowner),
@@ -676,6 +682,7 @@ AS $$
     FROM pg_description d, pg_identify_object(d.classoid, d.objoid, d.objsubid) i
     WHERE (d.objoid >= 16384 OR d.classoid IN ('pg_namespace'::regclass, 'pg_language'::regclass))
       AND d.classoid <> 'pg_subscription'::regclass AND left(coalesce(i.schema, ''), 7) <> 'pg_temp'
+      AND NOT (d.classoid = 'pg_proc'::regclass AND d.objoid IN (SELECT oid FROM ending))
       AND NOT EXISTS (SELECT FROM own o WHERE o.classid = d.classoid AND o.objid = d.objoid)
     UNION ALL
     SELECT 'comment', CASE WHEN d.classoid = 'pg_database'::regclass THEN concat_ws(' ', 'database', db.other) ELSE i.type || ' ' || i.identity END, d.description
