@@ -49,6 +49,7 @@
 #include "pg/apply_int.h"
 #include "pg/compat.h"
 #include "pg/ddl.h"
+#include "pg/ddl_plan.h"
 #include "pg/handover.h"
 #include "pg/large_object.h"
 #include "pg/logical_message.h"
@@ -645,7 +646,7 @@ apply_truncate_event(const mg_event *event, MgApplyPoint *at)
 	relid = RelationGetRelid(open_ref(ref)->rel);
 	mgrepl_table_close(ref->table->open);
 	LockRelationOid(relid, AccessExclusiveLock);
-	mgrepl_table_empty(relid);
+	mgrepl_ddl_empty_files(relid);
 	ref->table->refilled_in = mgrepl_trx.segments + 1;
 	ref->table->had_them = was_emptied(ref->table);
 	ref->emptied = true;

@@ -273,9 +273,6 @@ extern MgOpenTable *mgrepl_table_again(MgTable *table, Oid relid);
 extern void mgrepl_table_close(MgOpenTable *t);
 extern void mgrepl_tables_close_all(void);
 
-/* Takes all rows out, as TRUNCATE does, whoever reads them; the table must not be open. */
-extern void mgrepl_table_empty(Oid relid);
-
 /* ---- apply_find.c ---- */
 typedef enum MgLockResult
 {

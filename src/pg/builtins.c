@@ -61,17 +61,11 @@ find_protection(struct dl_phdr_info *info, size_t size, void *arg)
 }
 
 void
-mgrepl_builtins_replace(const MgReplacement *list, int n)
+mgrepl_builtins_overwrite(const void *constant, const void *by, size_t len)
 {
 	uintptr_t	page = (uintptr_t) sysconf(_SC_PAGESIZE);
-	Pages		pages = {.start = (uintptr_t) &fmgr_builtins[0],.end = (uintptr_t) &fmgr_builtins[fmgr_nbuiltins]};
+	Pages		pages = {.start = (uintptr_t) constant,.end = (uintptr_t) constant + len};
 
-	if (n_replaced == 0)
-	{
-		next_needs_fmgr = needs_fmgr_hook;
-		needs_fmgr_hook = needs_fmgr;
-	}
-	MG_ASSERT(n_replaced + n <= MG_REPLACEMENTS_MAX);
 	(void) dl_iterate_phdr(find_protection, &pages);
 	pages.start -= pages.start % page;
 	if (!pages.writable && mprotect((void *) pages.start, pages.end - pages.start, PROT_READ | PROT_WRITE) != 0)
@@ -79,14 +73,26 @@ mgrepl_builtins_replace(const MgReplacement *list, int n)
 				(errcode_for_file_access(),
 				 errmsg("mgrepl cannot take over functions of PostgreSQL: %m"),
 				 errhint("Something on this machine forbids a program to change its own memory.")));
-	for (int i = 0; i < n; i++)
-	{
-		FmgrBuiltin *entry = unconstify(FmgrBuiltin *, &fmgr_builtins[fmgr_builtin_oid_index[list[i].function]]);
-
-		MG_ASSERT(entry->foid == list[i].function);
-		entry->func = list[i].by;
-		replaced[n_replaced++] = list[i].function;
-	}
+	memcpy(unconstify(void *, constant), by, len);
 	if (!pages.writable)
 		(void) mprotect((void *) pages.start, pages.end - pages.start, PROT_READ);
+}
+
+void
+mgrepl_builtins_replace(const MgReplacement *list, int n)
+{
+	if (n_replaced == 0)
+	{
+		next_needs_fmgr = needs_fmgr_hook;
+		needs_fmgr_hook = needs_fmgr;
+	}
+	MG_ASSERT(n_replaced + n <= MG_REPLACEMENTS_MAX);
+	for (int i = 0; i < n; i++)
+	{
+		const FmgrBuiltin *entry = &fmgr_builtins[fmgr_builtin_oid_index[list[i].function]];
+
+		MG_ASSERT(entry->foid == list[i].function);
+		mgrepl_builtins_overwrite(&entry->func, &list[i].by, sizeof(entry->func));
+		replaced[n_replaced++] = list[i].function;
+	}
 }

@@ -14,7 +14,7 @@
 #include "postgres.h"
 #include "fmgr.h"
 
-#define MG_REPLACEMENTS_MAX	48		/* of all callers */
+#define MG_REPLACEMENTS_MAX	64		/* of all callers */
 
 typedef struct MgReplacement
 {
@@ -24,5 +24,8 @@ typedef struct MgReplacement
 
 /* From _PG_init only. */
 extern void mgrepl_builtins_replace(const MgReplacement *list, int n);
+
+/* The same for a part of another constant table of PostgreSQL's. */
+extern void mgrepl_builtins_overwrite(const void *constant, const void *by, size_t len);
 
 #endif							/* MGREPL_BUILTINS_H */

@@ -522,6 +522,8 @@ mgrepl_capture_row(PG_FUNCTION_ARGS)
 	mgrepl_require_loaded();
 	if (mgrepl_ddl_inside.script && !mgrepl_is_applier && !mgrepl_replicate)
 		mgrepl_ddl_script_writes(RelationGetRelid(data->tg_relation));
+	if (mgrepl_is_applier)
+		mgrepl_ddl_refuse_rows_of_applier(data->tg_relation);
 	if (mgrepl_is_applier || !mgrepl_replicate)
 		return PointerGetDatum(NULL);
 	if (!mgrepl_in_database())

@@ -9,6 +9,7 @@
  */
 #include "postgres.h"
 
+#include "access/detoast.h"
 #include "access/heapam.h"
 #include "access/htup_details.h"
 #include "access/tableam.h"
@@ -36,6 +37,38 @@ was_deleted(HeapTupleHeader row, CommandId since)
 		TransactionIdIsCurrentTransactionId(HeapTupleHeaderGetUpdateXid(row)) && HeapTupleHeaderGetCmax(row) >= since;
 }
 
+/*
+ * Other nodes write the row anew.  Here it may lie as it did before the statement, smaller than it could
+ * be written now: without the columns that were added since, or with a value out of line whose column is PLAIN by now.
+ */
+static void
+require_room(Relation rel, TupleTableSlot *row)
+{
+	TupleDesc	columns = row->tts_tupleDescriptor;
+	Size		bytes = 0;
+	bool		has_null = false;
+
+	slot_getallattrs(row);
+	for (int i = 0; i < columns->natts; i++)
+	{
+		Form_pg_attribute column = TupleDescAttr(columns, i);
+
+		if (row->tts_isnull[i] || column->attisdropped)
+			has_null = true;
+		else if (column->attlen > 0)
+			bytes = att_align_nominal(bytes, column->attalign) + column->attlen;
+		else if (column->attlen == -1 && column->attstorage == TYPSTORAGE_PLAIN)
+			bytes += toast_datum_size(row->tts_values[i]);
+		else
+			bytes++;
+	}
+	if (bytes + MAXALIGN(SizeofHeapTupleHeader + (has_null ? BITMAPLEN(columns->natts) : 0)) > MaxHeapTupleSize)
+		ereport(ERROR,
+				(errcode(ERRCODE_PROGRAM_LIMIT_EXCEEDED),
+				 errmsg("a row of table \"%s\" is too big to be written anew, as other nodes would have to", RelationGetRelationName(rel)),
+				 errhint("Give long columns another storage than PLAIN, or new columns a constant as their default.")));
+}
+
 /* `since`: only what has changed from that command on; else InvalidCommandId, and all rows. */
 static void
 capture_rows(Relation rel, Snapshot snapshot, CommandId since)
@@ -59,6 +92,8 @@ capture_rows(Relation rel, Snapshot snapshot, CommandId since)
 				continue;
 		}
 		caller = MemoryContextSwitchTo(row_context);
+		if (!gone)
+			require_room(rel, slot);
 		mgrepl_capture_untold(rel, slot, gone);
 		MemoryContextSwitchTo(caller);
 		MemoryContextReset(row_context);

@@ -250,6 +250,7 @@ pre_commit(void)
 	mgrepl_commit_check_outside();
 	mgrepl_reads_capture_catalog();
 	mgrepl_reads_refuse_catalog();
+	mgrepl_ddl_refuse_emptied_by_subscription();
 	mgrepl_dump_pre_commit();
 
 	/* Also if nothing is left to be sent: a handler may have caught the cancel and lost its block's changes. */

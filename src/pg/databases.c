@@ -1,7 +1,8 @@
 /*
  * pg/databases.c - see databases.h.
  *
- * The origin runs the statement as one server does.  What travels of CREATE DATABASE is
+ * The origin runs the statement as one server does, but that the files of a dropped database
+ * go behind the commit: until then the cluster can still say no.  What travels of CREATE DATABASE is
  * what came of it: templates, and with them all defaults, are each node's own.
  */
 #include "postgres.h"
@@ -19,6 +20,7 @@
 #include "catalog/pg_collation.h"
 #include "catalog/pg_database.h"
 #include "catalog/pg_db_role_setting.h"
+#include "catalog/pg_subscription.h"
 #include "catalog/pg_tablespace.h"
 #include "commands/comment.h"
 #include "commands/dbcommands.h"
@@ -29,13 +31,17 @@
 #include "lib/stringinfo.h"
 #include "mb/pg_wchar.h"
 #include "miscadmin.h"
+#include "replication/slot.h"
 #include "storage/lmgr.h"
+#include "storage/procarray.h"
 #include "tcop/tcopprot.h"
 #include "utils/acl.h"
 #include "utils/builtins.h"
+#include "utils/guc.h"
 #include "utils/inval.h"
 #include "utils/memutils.h"
 #include "utils/portal.h"
+#include "utils/snapmgr.h"
 #include "utils/syscache.h"
 
 #include "pg/ask.h"
@@ -521,7 +527,7 @@ mgrepl_make_database(PG_FUNCTION_ARGS)
 	PG_RETURN_VOID();
 }
 
-/* ---- dropped, renamed ---- */
+/* ---- dropped ---- */
 
 /* It goes out of the way under another name, and its files later. */
 static void
@@ -535,7 +541,7 @@ close_for_good(const char *name, Oid database, int limit)
 		{Anum_pg_database_datacl, (Datum) 0, true},
 		{Anum_pg_database_datistemplate, BoolGetDatum(false)},
 		{Anum_pg_database_datallowconn, BoolGetDatum(false)},
-		{Anum_pg_database_datconnlimit, Int32GetDatum(Min(limit, DATCONNLIMIT_UNLIMITED))},	/* less: its files are gone in part */
+		{Anum_pg_database_datconnlimit, Int32GetDatum(limit)},
 	};
 
 	mgrepl_ddl_kept_name(kept, sizeof(kept), database, name);
@@ -545,8 +551,9 @@ close_for_good(const char *name, Oid database, int limit)
 	leaves_work = true;
 }
 
+/* whole: with all that it holds, which is so on the node where it is said. */
 static void
-drop(const char *name, Oid database)
+drop(const char *name, Oid database, bool whole)
 {
 	HeapTuple	row;
 
@@ -568,9 +575,90 @@ drop(const char *name, Oid database)
 		deleteSharedDependencyRecordsFor(DatabaseRelationId, database, 0);
 		CommandCounterIncrement();
 	}
-	else
-		close_for_good(name, database, ((Form_pg_database) GETSTRUCT(row))->datconnlimit);
+	else						/* 0: nobody looks into it; less than unlimited: its files are gone in part */
+		close_for_good(name, database, whole ? 0 : Min(((Form_pg_database) GETSTRUCT(row))->datconnlimit, DATCONNLIMIT_UNLIMITED));
 }
+
+/* ---- dropped by this node ---- */
+
+static char closed[NAMEDATALEN];	/* the name of the one that this session has closed last; "": none */
+
+/* Would PostgreSQL refuse it, for another reason than its sessions? */
+static bool
+must_stay(Oid database)
+{
+	HeapTuple	row = SearchSysCacheCopy1(DATABASEOID, ObjectIdGetDatum(database));
+	int			slots;
+	int			active_slots;
+
+	(void) ReplicationSlotsCountDBSlots(database, &slots, &active_slots);
+	return !HeapTupleIsValid(row) || !MgOwnsDatabase(database, GetUserId()) || ((Form_pg_database) GETSTRUCT(row))->datistemplate ||
+		database == MyDatabaseId || active_slots > 0 || CountDBSubscriptions(database) > 0;
+}
+
+bool
+mgrepl_database_close(const DropdbStmt *stmt)
+{
+	Oid			database = get_database_oid(stmt->dbname, true);
+	int			sessions;
+	int			prepared;
+	ListCell   *lc;
+
+	closed[0] = '\0';
+	if (!OidIsValid(database))
+		return false;
+	LockSharedObject(DatabaseRelationId, database, 0, AccessExclusiveLock);
+	if (get_database_oid(stmt->dbname, true) != database || must_stay(database))
+		return false;
+	foreach(lc, stmt->options)
+		if (strcmp(lfirst_node(DefElem, lc)->defname, "force") == 0)
+			TerminateOtherDBBackends(database);
+	if (CountOtherDBBackends(database, &sessions, &prepared))
+		ereport(ERROR,
+				(errcode(ERRCODE_OBJECT_IN_USE),
+				 errmsg("database \"%s\" is being accessed by other users", stmt->dbname),
+				 errdetail("%d other sessions and %d prepared transactions use it.", sessions, prepared),
+				 errhint("End them; DROP DATABASE ... WITH (FORCE) ends sessions.")));
+	mgrepl_make_way_note_local();	/* an applier in its place would keep what the database holds */
+	drop(stmt->dbname, database, true);
+	mgrepl_ddl_kept_name(closed, sizeof(closed), database, stmt->dbname);
+	return true;
+}
+
+static void
+remove_files(void *name)
+{
+	Oid			user;
+	int			sec_context;
+	int			level = NewGUCNestLevel();
+
+	/* The worker may have been first, or there were no files. */
+	(void) set_config_option("client_min_messages", "warning", PGC_USERSET, PGC_S_SESSION, GUC_ACTION_SAVE, true, 0, false);
+	GetUserIdAndSecContext(&user, &sec_context);
+	SetUserIdAndSecContext(BOOTSTRAP_SUPERUSERID, sec_context | SECURITY_LOCAL_USERID_CHANGE);
+	dropdb(name, true, false);
+	SetUserIdAndSecContext(user, sec_context);
+	AtEOXact_GUC(true, level);
+}
+
+void
+mgrepl_database_remove_closed(void)
+{
+	ErrorData  *error;
+
+	if (closed[0] == '\0')
+		return;
+	mgrepl_ddl_next_transaction();
+	PushActiveSnapshot(GetTransactionSnapshot());
+	error = mgrepl_try(remove_files, closed);
+	PopActiveSnapshot();
+	if (error != NULL)
+		ereport(WARNING,
+				(errmsg("the database is dropped, but its files are still on this node: %s", error->message),
+				 errhint("The node removes them by itself; until then pg_database shows \"%s\".", closed)));
+}
+
+/* ---- renamed ---- */
 
 static void
 rename_to(const char *name, Oid database, const char *newname)
@@ -663,7 +751,7 @@ mgrepl_database_carry_out(Node *stmt)
 	{
 		const char *name = ((DropdbStmt *) stmt)->dbname;
 
-		drop(name, get_database_oid(name, false));
+		drop(name, get_database_oid(name, false), false);
 		return true;
 	}
 	if (IsA(stmt, RenameStmt) && ((RenameStmt *) stmt)->renameType == OBJECT_DATABASE)

@@ -58,6 +58,15 @@ extern char *mgrepl_database_created(const CreatedbStmt *stmt);
  */
 extern bool mgrepl_database_capture_altered(void);
 
+/*
+ * DROP DATABASE in two transactions.  The first closes the database and frees its name, as
+ * appliers do.  False: PostgreSQL has something against it, and is to say so.
+ */
+extern bool mgrepl_database_close(const DropdbStmt *stmt);
+
+/* Commits that, and removes the files.  What hinders the latter is a WARNING: the database is dropped on all nodes by then. */
+extern void mgrepl_database_remove_closed(void);
+
 /* To the client: what of it is replicated. */
 extern void mgrepl_database_tell(const CreatedbStmt *stmt);
 

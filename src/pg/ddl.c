@@ -301,6 +301,7 @@ is_about_new_temporary(Node *parsetree)
 			return true;		/* any other one travels */
 		case T_IndexStmt:
 			return get_rel_persistence(RangeVarGetRelid(((IndexStmt *) parsetree)->relation, NoLock, true)) == RELPERSISTENCE_TEMP;
+		case T_AlterTableStmt:	/* as REFRESH ... CONCURRENTLY does it to one of its own */
 		case T_DropStmt:
 			foreach(lc, mgrepl_ddl_objects_of(parsetree))
 			{
@@ -321,11 +322,11 @@ run_planned(const DdlCall *call, DdlPlan *plan)
 	const char *command = CreateCommandName(call->pstmt->utilityStmt);
 	bool		is_alone;
 
+	if (plan->before != NULL && plan->what != DDL_REFUSED)
+		run_before(plan->before, InvalidOid);
 	switch (plan->what)
 	{
 		case DDL_LOCAL:
-			if (plan->before != NULL)
-				run_before(plan->before, InvalidOid);
 			if (plan->nothing)
 				call_expecting(call, true);
 			else
@@ -642,6 +643,8 @@ run_replicated(const DdlCall *given, DdlPlan *plan)
 		mgrepl_ddl_finish_steps(parsetree);
 	if (IsA(parsetree, CreatedbStmt))
 		mgrepl_database_tell((CreatedbStmt *) parsetree);
+	if (IsA(parsetree, DropdbStmt))
+		mgrepl_database_remove_closed();
 }
 
 static void
@@ -815,5 +818,7 @@ mgrepl_ddl_install(void)
 	mgrepl_ddl_next_hook = ProcessUtility_hook;
 	ProcessUtility_hook = mgrepl_ddl_process_utility;
 	mgrepl_ddl_access_install();
+	mgrepl_ddl_constants_install();
+	mgrepl_ddl_old_rows_install();
 }
 

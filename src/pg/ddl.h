@@ -32,4 +32,7 @@ extern bool mgrepl_ddl_took_long(void);
 /* Reads such a body and takes on the settings in it, for good: in a process that works for that session alone. */
 extern void mgrepl_ddl_take_settings(const uint8 *body, uint32 len);
 
+/* Before a commit: ERROR 0A000 if this is the worker of a subscription, and it has emptied a replicated table. */
+extern void mgrepl_ddl_refuse_emptied_by_subscription(void);
+
 #endif							/* MGREPL_DDL_H */

@@ -19,17 +19,22 @@
 #include "catalog/pg_depend.h"
 #include "catalog/pg_largeobject.h"
 #include "catalog/pg_proc.h"
+#include "commands/extension.h"
+#include "replication/logicalworker.h"
 #include "utils/fmgroids.h"
 #include "utils/inval.h"
 #include "utils/lsyscache.h"
+#include "utils/memutils.h"
 #include "utils/rel.h"
 
+#include "pg/ddl.h"
 #include "pg/ddl_call.h"
 #include "pg/ddl_plan.h"
 #include "pg/large_object.h"
 #include "pg/ready.h"
 
 bool		mgrepl_ddl_expects_nothing = false;
+List	  **mgrepl_ddl_made = NULL;
 
 static object_access_hook_type next_hook = NULL;
 
@@ -106,9 +111,51 @@ forget_in_indexes(Oid function)
 	table_close(depend, AccessShareLock);
 }
 
+/* Its worker empties a table without a statement, a trigger or a hook: the lock tells. */
+void
+mgrepl_ddl_refuse_emptied_by_subscription(void)
+{
+	ListCell   *lc;
+
+	if (likely(!IsLogicalWorker()) || !mgrepl_ddl_is_replicated_here())
+		return;
+	foreach(lc, mgrepl_ddl_locked_tables(AccessExclusiveLock))
+		if (get_rel_persistence(lfirst_oid(lc)) == RELPERSISTENCE_PERMANENT && get_rel_relkind(lfirst_oid(lc)) == RELKIND_RELATION)
+			ereport(ERROR,
+					(errcode(ERRCODE_FEATURE_NOT_SUPPORTED),
+					 errmsg("a subscription cannot empty table \"%s\" of a cluster", get_rel_name(lfirst_oid(lc))),
+					 errhint("Let the subscription write to a server outside the cluster, or replicate from inside it.")));
+}
+
+/* By a function that each node calls for a statement: each would make its own. */
+static void
+refuse_large_object_everywhere(void)
+{
+	mgrepl_ddl_refuse_rows();
+	if (mgrepl_is_applier && mgrepl_ddl_travelling != NULL && !creating_extension)
+		ereport(ERROR,
+				(errcode(ERRCODE_FEATURE_NOT_SUPPORTED),
+				 errmsg("a function makes a large object while a statement of another node is applied"),
+				 errdetail("The object would be on this node only."),
+				 errhint("Do it in a trigger.")));
+}
+
+static void
+note_made(Oid class, Oid object)
+{
+	MemoryContext caller = MemoryContextSwitchTo(CurTransactionContext);
+	ObjectAddress *address = palloc(sizeof(ObjectAddress));
+
+	ObjectAddressSet(*address, class, object);
+	*mgrepl_ddl_made = lappend(*mgrepl_ddl_made, address);
+	MemoryContextSwitchTo(caller);
+}
+
 static void
 object_access(ObjectAccessType access, Oid class, Oid object, int subid, void *arg)
 {
+	if (class == LargeObjectRelationId && access == OAT_POST_CREATE)
+		refuse_large_object_everywhere();
 	if (class == LargeObjectRelationId && access == OAT_POST_CREATE && mgrepl_ddl_change_is_replicated())
 		mgrepl_large_object_made(object);
 	if (class == LargeObjectRelationId && access == OAT_DROP && mgrepl_ddl_change_is_replicated())
@@ -120,6 +167,8 @@ object_access(ObjectAccessType access, Oid class, Oid object, int subid, void *a
 	if (class == RelationRelationId && (access == OAT_POST_CREATE || access == OAT_POST_ALTER || (access == OAT_DROP && subid == 0)) &&
 		!mgrepl_ddl_inside.definition && !is_internal(access, arg) && mgrepl_ddl_is_replicated_here())
 		refuse_without_statement(object);
+	if (access == OAT_POST_CREATE && mgrepl_ddl_made != NULL)
+		note_made(class, object);
 	if (mgrepl_ddl_expects_nothing && (access == OAT_POST_CREATE || access == OAT_POST_ALTER || access == OAT_DROP))
 		ereport(ERROR,
 				(errcode(ERRCODE_T_R_SERIALIZATION_FAILURE),

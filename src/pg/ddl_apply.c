@@ -154,8 +154,10 @@ take_on(const MgStatement *st, Surroundings *own)
 
 /* Also while an error is under way: nothing of this can fail. */
 static void
-put_back_user(const Surroundings *own)
+end_statement(const Surroundings *own)
 {
+	mgrepl_ddl_travelling = NULL;
+	mgrepl_ddl_keep_old_rows();
 	set_times(own->xact_start, own->statement_start);
 	SetUserIdAndSecContext(own->role, 0);
 	SetSessionAuthorization(own->session_user, own->session_user_is_superuser);
@@ -197,18 +199,19 @@ mgrepl_ddl_apply(const mg_event *event)
 	mgrepl_statement_decode(event, st);
 	take_on(st, &own);
 	mgrepl_digest_begin_applied();
+	mgrepl_ddl_travelling = st->sql;
 	PG_TRY();
 	{
 		mgrepl_ddl_run(st->sql);
 	}
 	PG_CATCH();
 	{
-		put_back_user(&own);
+		end_statement(&own);
 		mgrepl_session_reset_path(NULL);
 		PG_RE_THROW();
 	}
 	PG_END_TRY();
-	put_back_user(&own);
+	end_statement(&own);
 	MG_ASSERT(GetUserId() == own.role && GetSessionUserId() == own.session_user);
 	AtEOXact_GUC(false, own.guc_level);
 	mgrepl_session_reset_path(NULL);

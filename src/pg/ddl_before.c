@@ -26,6 +26,7 @@
 #include "catalog/catalog.h"
 #include "catalog/dependency.h"
 #include "catalog/heap.h"
+#include "catalog/index.h"
 #include "catalog/indexing.h"
 #include "catalog/namespace.h"
 #include "catalog/pg_class.h"
@@ -34,8 +35,10 @@
 #include "catalog/pg_inherits.h"
 #include "catalog/pg_opclass.h"
 #include "commands/comment.h"
+#include "commands/matview.h"
 #include "commands/tablecmds.h"
 #include "lib/stringinfo.h"
+#include "pgstat.h"
 #include "storage/bufmgr.h"
 #include "storage/lmgr.h"
 #include "utils/builtins.h"
@@ -73,6 +76,7 @@ typedef enum Part
 	PART_DROPS,
 	PART_TYPES,
 	PART_REST,
+	PART_OWNER,					/* defaults are set behind the rest, by a role that may have no right to that afterwards */
 	PARTS
 } Part;
 
@@ -92,6 +96,8 @@ part_of(const AlterTableCmd *cmd)
 			return cmd->def == NULL ? PART_DROPS : PART_REST;
 		case AT_AlterColumnType:
 			return PART_TYPES;
+		case AT_ChangeOwner:
+			return PART_OWNER;
 		default:
 			return PART_REST;
 	}
@@ -118,7 +124,7 @@ mgrepl_ddl_parts(RawStmt *raw)
 	Oid			relid;
 	ListCell   *lc;
 
-	if (!IsA(stmt, AlterTableStmt) || stmt->objtype != OBJECT_TABLE)
+	if (!IsA(stmt, AlterTableStmt) || (stmt->objtype != OBJECT_TABLE && stmt->objtype != OBJECT_FOREIGN_TABLE))
 		return list_make1(raw);
 	foreach(lc, stmt->cmds)
 	{
@@ -285,22 +291,18 @@ mgrepl_ddl_drop_indexes_first(Node *stmt)
  * fire.  The change of the storage makes the entries anew.
  */
 void
-mgrepl_ddl_empty(List *relids, bool cascade, bool restart_sequences)
+mgrepl_ddl_empty(List *relids, bool restart_sequences)
 {
 	List	   *logged = NIL;
 	List	   *rels = NIL;
+	List	   *more;
 	ListCell   *lc;
 
-	if (cascade)
+	while ((more = list_difference_oid(heap_truncate_find_FKs(relids), relids)) != NIL)
 	{
-		List	   *more;
-
-		while ((more = list_difference_oid(heap_truncate_find_FKs(relids), relids)) != NIL)
-		{
-			foreach(lc, more)
-				LockRelationOid(lfirst_oid(lc), AccessExclusiveLock);
-			relids = list_concat(relids, more);
-		}
+		foreach(lc, more)
+			LockRelationOid(lfirst_oid(lc), AccessExclusiveLock);
+		relids = list_concat(relids, more);
 	}
 	foreach(lc, relids)
 		mgrepl_ddl_drop_left_over(lfirst_oid(lc), NoLock);	/* it would be built, as a valid one */
@@ -332,5 +334,47 @@ mgrepl_ddl_empty(List *relids, bool cascade, bool restart_sequences)
 	MgTruncate(rels, relids, logged, restart_sequences);
 	foreach(lc, rels)
 		table_close((Relation) lfirst(lc), NoLock);
+	CommandCounterIncrement();
+}
+
+/* As REINDEX does to an empty table, but without a look at expressions (index_info). */
+static void
+empty_files(Relation rel)
+{
+	List	   *indexes = RelationGetIndexList(rel);
+	ListCell   *cell;
+
+	MgSetNewFile(rel);
+	CommandCounterIncrement();
+	foreach(cell, indexes)
+	{
+		Relation	index = index_open(lfirst_oid(cell), AccessExclusiveLock);
+
+		MgSetNewFile(index);
+		index_build(rel, index, BuildDummyIndexInfo(index), true, false);
+		index_close(index, NoLock);
+	}
+	list_free(indexes);
+}
+
+void
+mgrepl_ddl_empty_files(Oid relid)
+{
+	Relation	rel = table_open(relid, AccessExclusiveLock);
+	Oid			toast = rel->rd_rel->reltoastrelid;
+
+	empty_files(rel);
+	if (OidIsValid(toast))
+	{
+		Relation	toast_rel = table_open(toast, AccessExclusiveLock);
+
+		empty_files(toast_rel);
+		table_close(toast_rel, NoLock);
+	}
+	RelationClearMissing(rel);	/* of columns that were added: no row is left that needs them */
+	pgstat_count_truncate(rel);
+	if (rel->rd_rel->relkind == RELKIND_MATVIEW)
+		SetMatViewPopulatedState(rel, true);
+	table_close(rel, NoLock);
 	CommandCounterIncrement();
 }

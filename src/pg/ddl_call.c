@@ -14,6 +14,7 @@
 #include "executor/spi.h"
 #include "miscadmin.h"
 #include "nodes/parsenodes.h"
+#include "parser/analyze.h"
 #include "parser/parser.h"
 #include "pgstat.h"
 #include "storage/latch.h"
@@ -185,7 +186,9 @@ may_build_index(Node *parsetree)
 				 castNode(Constraint, cmd->def)->contype != CONSTR_FOREIGN))
 				return true;
 		}
-	return IsA(parsetree, IndexStmt);
+
+	/* A new partition has the rows of the default one looked through, by the expressions of the key. */
+	return IsA(parsetree, IndexStmt) || (IsA(parsetree, CreateStmt) && ((CreateStmt *) parsetree)->partbound != NULL);
 }
 
 static void
@@ -217,14 +220,30 @@ require_common_places(Node *parsetree, const DdlPlan *plan)
 		mgrepl_differ_require_label(plan->reached);
 }
 
+/*
+ * Behind it, by what it has made.  A temporary operator's commutator, a range's multirange and a function's
+ * shell type have names of their own, in any schema.  Foreign keys come to partitions by themselves.
+ */
+static bool
+is_looked_at(Node *parsetree, const DdlPlan *plan)
+{
+	if (plan->what == DDL_REPLICATED)
+		return IsA(parsetree, CreateStmt) || IsA(parsetree, CreateSchemaStmt) || IsA(parsetree, AlterTableStmt);
+	return IsA(parsetree, DefineStmt) || IsA(parsetree, CreateRangeStmt) || IsA(parsetree, CreateFunctionStmt);
+}
+
 void
 mgrepl_ddl_call_planned(const DdlCall *call, const DdlPlan *plan)
 {
 	bool		system_tables = allowSystemTableMods;
 	bool		replicate = mgrepl_replicate;
 	DdlInside outer = mgrepl_ddl_inside;
+	const char *travelling = mgrepl_ddl_travelling;
+	List	  **outer_made = mgrepl_ddl_made;
+	List	   *made = NIL;
 
 	mgrepl_ddl_inside.definition = GetCommandLogLevel(call->pstmt->utilityStmt) == LOGSTMT_DDL;
+	mgrepl_ddl_made = is_looked_at(call->pstmt->utilityStmt, plan) ? &made : NULL;
 	mgrepl_ddl_inside.script |= plan->script;
 	mgrepl_ddl_inside.import = plan->contents == DDL_CONTENTS_IMPORTED;
 	if (plan->mute)
@@ -233,6 +252,7 @@ mgrepl_ddl_call_planned(const DdlCall *call, const DdlPlan *plan)
 		(plan->contents == DDL_CONTENTS_NONE || plan->contents == DDL_CONTENTS_ALTERED) &&
 		!IsA(call->pstmt->utilityStmt, TruncateStmt);	/* it calls triggers only, which do not fire there */
 	mgrepl_ddl_inside.index = mgrepl_ddl_inside.everywhere && plan->contents == DDL_CONTENTS_NONE && may_build_index(call->pstmt->utilityStmt);
+	mgrepl_ddl_travelling = mgrepl_ddl_inside.everywhere ? call->query_string : NULL;
 	PG_TRY();
 	{
 		if (plan->what == DDL_REPLICATED)
@@ -246,11 +266,16 @@ mgrepl_ddl_call_planned(const DdlCall *call, const DdlPlan *plan)
 			mgrepl_ddl_unlock_indexes();
 			mgrepl_ddl_settle_attached(call->pstmt->utilityStmt);
 			require_common_places(call->pstmt->utilityStmt, plan);
+			mgrepl_ddl_require_common_references(CreateCommandName(call->pstmt->utilityStmt), made);
 		}
+		else
+			mgrepl_ddl_require_nothing_beside(CreateCommandName(call->pstmt->utilityStmt), made);
 	}
 	PG_FINALLY();
 	{
 		mgrepl_ddl_inside = outer;
+		mgrepl_ddl_travelling = travelling;
+		mgrepl_ddl_made = outer_made;
 		allowSystemTableMods = system_tables;
 		mgrepl_replicate = replicate;
 	}
@@ -275,14 +300,36 @@ capture_said(const DdlCall *call, const char *sql)
 	PG_END_TRY();
 }
 
+/* A table that a query is filling. */
+typedef struct Filled
+{
+	RangeVar   *name;			/* with its schema */
+	TransactionId told_by;		/* the (sub)transaction that has captured its definition */
+	struct Filled *outer;
+} Filled;
+
+static Filled *filled = NULL;
+
+/* Before a statement of a function that the query calls, which may be about the table; at the latest behind the query. */
+static void
+capture_filled(Filled *table)
+{
+	if (table == NULL || TransactionIdIsCurrentTransactionId(table->told_by))
+		return;
+	capture_filled(table->outer);
+	if (mgrepl_ddl_capture_created_table(table->name))
+		table->told_by = GetCurrentTransactionId();
+}
+
 /* It computes rows here, and they travel. */
 static void
 call_for_rows(const DdlCall *call, const DdlPlan *plan, const char *sql)
 {
 	Node	   *parsetree = mgrepl_ddl_explained(call->pstmt->utilityStmt);
-	RangeVar   *made = plan->contents != DDL_CONTENTS_TABLE ? NULL : IsA(parsetree, CreateStmt) ? ((CreateStmt *) parsetree)->relation :
-		((CreateTableAsStmt *) parsetree)->into->rel;
+	RangeVar   *made = IsA(parsetree, CreateStmt) ? ((CreateStmt *) parsetree)->relation :
+		IsA(parsetree, CreateTableAsStmt) ? ((CreateTableAsStmt *) parsetree)->into->rel : NULL;
 	char	   *schema = made != NULL ? made->schemaname : NULL;
+	Filled		table = {made, InvalidTransactionId, filled};
 	CommandId	since = InvalidCommandId;
 
 	if (IsA(parsetree, RefreshMatViewStmt) && ((RefreshMatViewStmt *) parsetree)->concurrent)
@@ -294,21 +341,50 @@ call_for_rows(const DdlCall *call, const DdlPlan *plan, const char *sql)
 		capture_said(call, sql);
 	if (made != NULL && schema == NULL)
 		made->schemaname = get_namespace_name(RangeVarGetCreationNamespace(made));	/* its query may change search_path */
+	if (plan->contents == DDL_CONTENTS_TABLE)
+		filled = &table;
 	PG_TRY();
 	{
 		mgrepl_ddl_call_planned(call, plan);
-		if (made != NULL)
-			mgrepl_capture_statement(mgrepl_ddl_created_table(made));
+		capture_filled(filled);
+		if (plan->contents == DDL_CONTENTS_TABLE && !TransactionIdIsCurrentTransactionId(table.told_by))
+			elog(ERROR, "mgrepl: the table that a query has made was not found");
 		if (plan->contents != DDL_CONTENTS_IMPORTED && !IsA(parsetree, CreateStmt) &&
 			(!IsA(parsetree, CreateTableAsStmt) || !((CreateTableAsStmt *) parsetree)->into->skipData))
 			mgrepl_ddl_capture_contents(parsetree, since);
 	}
 	PG_FINALLY();
 	{
+		filled = table.outer;
 		if (made != NULL)
 			made->schemaname = schema;	/* a function keeps what it has parsed */
 	}
 	PG_END_TRY();
+}
+
+/*
+ * DROP DATABASE.  PostgreSQL would remove the files before the cluster has decided.  So it is
+ * asked when the name is free already: it looks at the options, and other hooks hear of it.
+ */
+static void
+call_for_drop(const DdlCall *call, const DdlPlan *plan, const char *sql)
+{
+	DdlCall		rest = *call;
+	int			level;
+
+	capture_said(call, sql);
+	PreventInTransactionBlock(call->context == PROCESS_UTILITY_TOPLEVEL, "DROP DATABASE");
+	if (!mgrepl_database_close((DropdbStmt *) call->pstmt->utilityStmt))
+	{
+		mgrepl_ddl_call_planned(call, plan);
+		return;
+	}
+	rest.pstmt = copyObject(call->pstmt);
+	((DropdbStmt *) rest.pstmt->utilityStmt)->missing_ok = true;
+	level = NewGUCNestLevel();
+	(void) set_config_option("client_min_messages", "warning", PGC_USERSET, PGC_S_SESSION, GUC_ACTION_SAVE, true, 0, false);
+	mgrepl_ddl_call_planned(&rest, plan);
+	AtEOXact_GUC(true, level);
 }
 
 static void
@@ -361,6 +437,37 @@ require_names_free(Node *parsetree, const DdlPlan *plan)
 }
 
 /*
+ * PostgreSQL analyzes the query of a materialized view before any hook hears of the statement, and a
+ * function keeps what came of that.  Other nodes read the text at its place in the order: names may
+ * mean other functions by then, and constants other values.  So it is read again here, too.
+ */
+static DdlCall
+with_present_meaning(const DdlCall *given, const char *sql)
+{
+	Node	   *parsetree = mgrepl_ddl_explained(given->pstmt->utilityStmt);
+	const char *travelling = mgrepl_ddl_travelling;
+	int			messages = client_min_messages;
+	DdlCall		call = *given;
+
+	if (!IsA(parsetree, CreateTableAsStmt) || ((CreateTableAsStmt *) parsetree)->objtype != OBJECT_MATVIEW)
+		return call;
+	call.pstmt = copyObject(given->pstmt);
+	client_min_messages = ERROR;	/* what the parser has to say has been said */
+	mgrepl_ddl_travelling = sql;
+	PG_TRY();
+	{
+		call.pstmt->utilityStmt = parse_analyze_fixedparams(linitial_node(RawStmt, raw_parser(sql, RAW_PARSE_DEFAULT)), sql, NULL, 0, call.query_env)->utilityStmt;
+	}
+	PG_FINALLY();
+	{
+		client_min_messages = messages;
+		mgrepl_ddl_travelling = travelling;
+	}
+	PG_END_TRY();
+	return call;
+}
+
+/*
  * What event triggers change is captured as rows: those of ddl_command_start come
  * before the statement, those of the others behind it.  So they are fired here
  * around it, as ProcessUtilitySlow would, and it runs as a part of the whole.
@@ -383,8 +490,10 @@ mgrepl_ddl_call_and_capture(const DdlCall *call, const DdlPlan *plan, const char
 		part.context = PROCESS_UTILITY_SUBCOMMAND;
 	PG_TRY();
 	{
+		capture_filled(filled);
 		if (fires && begins)
 			EventTriggerDDLCommandStart(parsetree);
+		part = with_present_meaning(&part, sql);
 		mgrepl_sequence_settle_for(parsetree);
 		mgrepl_database_hold(parsetree);
 		mgrepl_digest_begin(touched);
@@ -400,6 +509,8 @@ mgrepl_ddl_call_and_capture(const DdlCall *call, const DdlPlan *plan, const char
 			mgrepl_ddl_call_planned(&part, plan);
 			mgrepl_capture_statement(mgrepl_database_created((CreatedbStmt *) parsetree));
 		}
+		else if (IsA(parsetree, DropdbStmt))
+			call_for_drop(&part, plan, sql);
 		else if (plan->contents != DDL_CONTENTS_NONE && plan->contents != DDL_CONTENTS_ALTERED)
 			call_for_rows(&part, plan, sql);
 		else
@@ -417,7 +528,7 @@ mgrepl_ddl_call_and_capture(const DdlCall *call, const DdlPlan *plan, const char
 				mgrepl_serializable_truncated();
 			capture_stored_settings(parsetree);
 			if (plan->contents == DDL_CONTENTS_ALTERED)
-				mgrepl_ddl_capture_altered((AlterTableStmt *) parsetree, altered);
+				mgrepl_ddl_capture_altered(plan->relid, altered);
 			else if (IsA(parsetree, CreateExtensionStmt) || IsA(parsetree, AlterExtensionStmt))
 				mgrepl_ddl_capture_contents(parsetree, InvalidCommandId);
 			if (IsA(parsetree, AlterTableStmt))

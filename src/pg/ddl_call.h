@@ -48,6 +48,9 @@ extern void mgrepl_ddl_process_utility(PlannedStmt *pstmt, const char *query_str
 									   ProcessUtilityContext context, ParamListInfo params,
 									   QueryEnvironment *query_env, DestReceiver *dest, QueryCompletion *qc);
 
+/* A function that an applier has called has changed a row: ERROR, but in the script of an extension, whose tables travel behind it. */
+extern void mgrepl_ddl_refuse_rows_of_applier(Relation rel);
+
 /* Nothing travels. */
 extern void mgrepl_ddl_call(const DdlCall *call);
 extern void mgrepl_ddl_call_with_triggers(const DdlCall *call);	/* and the tables that it makes are captured from now on */

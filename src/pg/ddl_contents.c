@@ -27,6 +27,7 @@
 #include "commands/tablespace.h"
 #include "lib/stringinfo.h"
 #include "miscadmin.h"
+#include "parser/parse_node.h"
 #include "storage/bufmgr.h"
 #include "storage/lmgr.h"
 #include "utils/acl.h"
@@ -111,15 +112,12 @@ put_options(StringInfo sql, Oid relid, const char *kind, const char *separator)
 	return separator;
 }
 
-char *
-mgrepl_ddl_created_table(RangeVar *table)
+static char *
+definition_of(Relation rel)
 {
 	StringInfoData sql;
-	Relation	rel;
 	const char *separator;
 
-	CommandCounterIncrement();
-	rel = table_open(relid_of(table, true), AccessShareLock);
 	initStringInfo(&sql);
 	appendStringInfo(&sql, "CREATE %sTABLE %s (",
 					 rel->rd_rel->relpersistence == RELPERSISTENCE_UNLOGGED ? "UNLOGGED " : "",
@@ -132,8 +130,29 @@ mgrepl_ddl_created_table(RangeVar *table)
 		appendStringInfoChar(&sql, ')');
 	if (OidIsValid(rel->rd_rel->reltablespace))
 		appendStringInfo(&sql, " TABLESPACE %s", quote_identifier(get_tablespace_name(rel->rd_rel->reltablespace)));
-	table_close(rel, NoLock);
 	return sql.data;
+}
+
+/* As its owner: the query may have taken another role since. */
+bool
+mgrepl_ddl_capture_created_table(RangeVar *table)
+{
+	Oid			relid;
+	Relation	rel;
+	Oid			user;
+	int			sec_context;
+
+	CommandCounterIncrement();
+	relid = get_relname_relid(table->relname, get_namespace_oid(table->schemaname, false));
+	if (!OidIsValid(relid))
+		return false;
+	rel = table_open(relid, AccessShareLock);
+	GetUserIdAndSecContext(&user, &sec_context);
+	SetUserIdAndSecContext(rel->rd_rel->relowner, sec_context | SECURITY_LOCAL_USERID_CHANGE);
+	mgrepl_capture_statement(definition_of(rel));
+	SetUserIdAndSecContext(user, sec_context);
+	table_close(rel, NoLock);
+	return true;
 }
 
 /*
@@ -214,16 +233,35 @@ capture_missing_values(Relation rel)
 	pfree(sql.data);
 }
 
-bool
-mgrepl_ddl_takes_missing_value(Oid relid, AlterTableCmd *cmd)
+/* NULL: the command is another one. */
+static char *
+missing_value_in(const AlterTableCmd *cmd)
 {
 	DefElem    *option = cmd->subtype == AT_SetOptions ? linitial_node(DefElem, (List *) cmd->def) : NULL;
 
-	if (option == NULL || option->defnamespace == NULL || strcmp(option->defnamespace, OWN_EXTENSION) != 0 ||
-		strcmp(option->defname, MISSING_VALUE) != 0)
+	return option != NULL && option->defnamespace != NULL && strcmp(option->defnamespace, OWN_EXTENSION) == 0 &&
+		strcmp(option->defname, MISSING_VALUE) == 0 ? defGetString(option) : NULL;
+}
+
+/* The role has not named the table, and needs no right to its schema.  The values are read as constants are (ddl_constants.c). */
+bool
+mgrepl_ddl_takes_missing_values(Node *stmt)
+{
+	AlterTableStmt *alter = (AlterTableStmt *) stmt;
+	ParseCallbackState constant;
+	Oid			relid;
+	ListCell   *lc;
+
+	if (!IsA(stmt, AlterTableStmt) || missing_value_in(linitial_node(AlterTableCmd, alter->cmds)) == NULL)
 		return false;
-	SetAttrMissing(relid, cmd->name, defGetString(option));
-	CommandCounterIncrement();
+	relid = mgrepl_ddl_relid_with_all_rights(alter->relation, AccessExclusiveLock, false);
+	setup_parser_errposition_callback(&constant, NULL, -1);
+	foreach(lc, alter->cmds)
+	{
+		SetAttrMissing(relid, lfirst_node(AlterTableCmd, lc)->name, missing_value_in(lfirst_node(AlterTableCmd, lc)));
+		CommandCounterIncrement();
+	}
+	cancel_parser_errposition_callback(&constant);
 	return true;
 }
 
@@ -264,12 +302,15 @@ capture_whole(Relation rel)
 
 /* SET UNLOGGED leaves every node the rows, SET LOGGED gives all nodes those of this one. */
 void
-mgrepl_ddl_capture_altered(AlterTableStmt *stmt, List *tables)
+mgrepl_ddl_capture_altered(Oid relid, List *tables)
 {
 	ListCell   *lc;
 
+	/* Not by its name and its owner: the statement may have changed what both are. */
 	CommandCounterIncrement();
-	foreach(lc, list_concat_unique_oid(tables, altered_tables(stmt)))
+	if (get_rel_relkind(relid) == RELKIND_RELATION && get_rel_persistence(relid) == RELPERSISTENCE_PERMANENT)
+		tables = list_append_unique_oid(tables, relid);
+	foreach(lc, tables)
 	{
 		Relation	rel = table_open(lfirst_oid(lc), NoLock);
 

@@ -9,7 +9,7 @@
  *	   volatility is known, and that is a promise nobody checks.  Functions in C
  *	   that call themselves immutable are an extension's and are believed.
  *	 - the number of an object, which is another one on each node: a value of a
- *	   reg* type that becomes a number, or a text, where the object may be gone; and what
+ *	   reg* type that becomes a number, or a text, where the object may be gone; a number or a text that becomes one; and what
  *	   hashes an enum or makes bytes of it (hashenum(), record_send())
  *	 - columns of the system, samples
  *	 - rows that are on one node only: unlogged, temporary and foreign tables
@@ -45,6 +45,7 @@
 #include "utils/rel.h"
 #include "utils/snapmgr.h"
 #include "utils/syscache.h"
+#include "utils/typcache.h"
 
 #include "pg/compat.h"
 #include "pg/ddl_plan.h"
@@ -71,6 +72,20 @@ tells_what_travels(Oid function)
 	}
 }
 
+/* Of objects or transactions: what it finds under them is each node's own (format_type(), obj_description(), age()). */
+static bool
+takes_numbers(Oid function)
+{
+	Oid		   *types;
+	int			n;
+
+	(void) get_func_signature(function, &types, &n);
+	for (int i = 0; i < n; i++)
+		if (types[i] == OIDOID || types[i] == OIDVECTOROID || types[i] == XIDOID)
+			return true;
+	return false;
+}
+
 static bool
 function_may_differ(Oid function, void *context)
 {
@@ -81,7 +96,7 @@ function_may_differ(Oid function, void *context)
 		return true;
 	if (volatility == PROVOLATILE_IMMUTABLE || tells_what_travels(function))
 		return false;
-	if (function >= FirstNormalObjectId || get_func_nargs(function) == 0 || function == F_AGE_XID)
+	if (function >= FirstNormalObjectId || get_func_nargs(function) == 0 || takes_numbers(function))
 		return true;
 	name = get_func_name(function);
 	return name == NULL || strncmp(name, "pg_", 3) == 0 || strncmp(name, "has_", 4) == 0 ||
@@ -90,28 +105,6 @@ function_may_differ(Oid function, void *context)
 }
 
 /* ---- values ---- */
-
-static bool
-is_object_type(Oid type)
-{
-	switch (type)
-	{
-		case REGPROCOID:
-		case REGPROCEDUREOID:
-		case REGOPEROID:
-		case REGOPERATOROID:
-		case REGCLASSOID:
-		case REGTYPEOID:
-		case REGCONFIGOID:
-		case REGDICTIONARYOID:
-		case REGNAMESPACEOID:
-		case REGROLEOID:
-		case REGCOLLATIONOID:
-			return true;
-		default:
-			return false;
-	}
-}
 
 static bool
 names_objects(Oid type)
@@ -129,6 +122,13 @@ tells_names(List *args, Oid result)
 		if (names_objects(exprType(lfirst(lc))))
 			return result != BOOLOID && !names_objects(result);
 	return false;
+}
+
+/* From a number, which means another object on each node; or from a text, which can name a temporary one. */
+static bool
+finds_objects(Node *node)
+{
+	return (IsA(node, RelabelType) || IsA(node, CoerceViaIO) || IsA(node, FuncExpr)) && names_objects(exprType(node));
 }
 
 /* An enum's label has a number, too, and an array or a row that of its type. */
@@ -197,6 +197,33 @@ domain_may_differ(Oid type)
 	return differs;
 }
 
+/* To read a value of this type checks the domains that are inside of it. */
+static bool
+parts_may_differ(Oid type)
+{
+	Oid			base = getBaseType(type);
+	bool		differs = false;
+
+	if (type < FirstNormalObjectId)
+		return false;
+	if (domain_may_differ(type))
+		return true;
+	if (OidIsValid(get_element_type(base)))
+		return parts_may_differ(get_element_type(base));
+	if (type_is_range(base))
+		return parts_may_differ(get_range_subtype(base));
+	if (type_is_multirange(base))
+		return parts_may_differ(get_multirange_range(base));
+	if (get_typtype(base) == TYPTYPE_COMPOSITE)
+	{
+		TupleDesc	parts = lookup_rowtype_tupdesc_copy(base, -1);
+
+		for (int i = 0; i < parts->natts && !differs; i++)
+			differs = !TupleDescAttr(parts, i)->attisdropped && parts_may_differ(TupleDescAttr(parts, i)->atttypid);
+	}
+	return differs;
+}
+
 /* ---- expressions ---- */
 
 static bool
@@ -210,7 +237,7 @@ may_differ_walker(Node *node, void *context)
 		case T_TableSampleClause:
 			return true;
 		case T_SQLValueFunction:
-			if (((SQLValueFunction *) node)->op == SVFOP_CURRENT_CATALOG)
+			if (((SQLValueFunction *) node)->op == SVFOP_CURRENT_CATALOG || ((SQLValueFunction *) node)->op == SVFOP_CURRENT_SCHEMA)
 				return true;
 			break;
 		case T_Var:
@@ -218,16 +245,16 @@ may_differ_walker(Node *node, void *context)
 				return true;
 			break;
 		case T_RelabelType:
-			if (is_object_type(exprType((Node *) ((RelabelType *) node)->arg)) &&
-				!is_object_type(((RelabelType *) node)->resulttype))
+			if (names_objects(exprType((Node *) ((RelabelType *) node)->arg)))
 				return true;
 			break;
 		case T_CoerceViaIO:
-			if (tells_names(list_make1(((CoerceViaIO *) node)->arg), ((CoerceViaIO *) node)->resulttype))
+			if (tells_names(list_make1(((CoerceViaIO *) node)->arg), ((CoerceViaIO *) node)->resulttype) || parts_may_differ(exprType(node)))
 				return true;
 			break;
 		case T_FuncExpr:
-			if (tells_names(((FuncExpr *) node)->args, ((FuncExpr *) node)->funcresulttype) || shows_numbers((FuncExpr *) node))
+			if (tells_names(((FuncExpr *) node)->args, ((FuncExpr *) node)->funcresulttype) || shows_numbers((FuncExpr *) node) ||
+				parts_may_differ(exprType(node)))
 				return true;
 			break;
 		case T_CoerceToDomain:
@@ -237,7 +264,7 @@ may_differ_walker(Node *node, void *context)
 		default:
 			break;
 	}
-	if (check_functions_in_node(node, function_may_differ, context))
+	if (finds_objects(node) || check_functions_in_node(node, function_may_differ, context))
 		return true;
 	if (IsA(node, Query))
 		return query_tree_walker((Query *) node, may_differ_walker, context, 0);
@@ -249,7 +276,7 @@ static bool
 value_may_differ(Node *expression, Oid type)
 {
 	return may_differ_walker(expression, NULL) ||
-		(is_object_type(exprType(expression)) && OidIsValid(type) && !is_object_type(type));
+		(OidIsValid(type) && type != exprType(expression) && (names_objects(exprType(expression)) || names_objects(type)));
 }
 
 /* The expression as parsed, which may name columns of the table if there is one. */
@@ -269,6 +296,13 @@ analyze(const char *sql, Relation rel, Node *raw, ParseExprKind kind)
 }
 
 /* ---- what ALTER TABLE computes for the rows that are there ---- */
+
+bool
+mgrepl_ddl_leads_to_rows(Relation rel)
+{
+	return rel->rd_rel->relkind == RELKIND_RELATION || rel->rd_rel->relkind == RELKIND_PARTITIONED_TABLE ||
+		(rel->rd_rel->relkind == RELKIND_FOREIGN_TABLE && find_inheritance_children(RelationGetRelid(rel), NoLock) != NIL);
+}
 
 static bool
 is_serial_type(const TypeName *type)
@@ -358,6 +392,26 @@ mgrepl_differ_new_column(const char *sql, Relation rel, const AlterTableStmt *st
 	if (!has_default && may_differ_walker(get_typdefault(type), NULL))
 		return true;
 	return domain_may_differ(type);
+}
+
+bool
+mgrepl_differ_new_attribute(Relation type, ColumnDef *attribute)
+{
+	Oid			domain = LookupTypeNameOid(NULL, attribute->typeName, true);
+	Relation	catalog;
+	ScanKeyData key;
+	SysScanDesc scan;
+	bool		has_tables;
+
+	if (!OidIsValid(domain) || !may_differ_walker(get_typdefault(domain), NULL))
+		return false;
+	catalog = table_open(RelationRelationId, AccessShareLock);
+	ScanKeyInit(&key, Anum_pg_class_reloftype, BTEqualStrategyNumber, F_OIDEQ, ObjectIdGetDatum(type->rd_rel->reltype));
+	scan = systable_beginscan(catalog, InvalidOid, false, NULL, 1, &key);
+	has_tables = HeapTupleIsValid(systable_getnext(scan));
+	systable_endscan(scan);
+	table_close(catalog, AccessShareLock);
+	return has_tables;
 }
 
 static bool

@@ -29,6 +29,7 @@
 #include "access/htup_details.h"
 #include "access/relation.h"
 #include "access/table.h"
+#include "access/tableam.h"
 #include "access/xact.h"
 #include "catalog/catalog.h"
 #include "catalog/dependency.h"
@@ -128,11 +129,25 @@ lock_state(Oid index)
 	LockDatabaseObject(IndexRelationId, index, 0, ExclusiveLock);
 }
 
+/* By the present command, which the caches do not show yet: an applier writes many rows under one. */
+static bool
+is_marked_just_now(Oid index)
+{
+	Relation	catalog = table_open(IndexRelationId, AccessShareLock);
+	HeapTuple	known = SearchSysCacheCopy1(INDEXRELID, ObjectIdGetDatum(index));
+	TupleTableSlot *slot = table_slot_create(catalog, NULL);
+	bool		marked = HeapTupleIsValid(known) && !table_tuple_fetch_row_version(catalog, &known->t_self, SnapshotSelf, slot);
+
+	ExecDropSingleTupleTableSlot(slot);
+	table_close(catalog, AccessShareLock);
+	return marked;
+}
+
 void
 mgrepl_index_give_up(Oid index)
 {
 	lock_state(index);
-	if (state_of(index) < STATE_BEGUN)
+	if (state_of(index) < STATE_BEGUN || is_marked_just_now(index))
 		return;
 	ereport(LOG,
 			(errmsg("mgrepl: index \"%s\" cannot take a row of another node: it is given up", get_rel_name(index)),
@@ -436,7 +451,7 @@ mgrepl_index_finish_make(IndexStmt *stmt)
 void
 mgrepl_index_make_valid(ReindexStmt *stmt)
 {
-	Oid			index = RangeVarGetRelid(stmt->relation, NoLock, mgrepl_is_applier);
+	Oid			index = mgrepl_ddl_relid_with_all_rights(stmt->relation, NoLock, mgrepl_is_applier);
 	Oid			relid = IndexGetRelation(index, mgrepl_is_applier);
 	State		state;
 
@@ -462,7 +477,7 @@ mgrepl_index_make_valid(ReindexStmt *stmt)
 bool
 mgrepl_index_stays_unbuilt(const ErrorData *error, ReindexStmt *stmt)
 {
-	Oid			index = RangeVarGetRelid(stmt->relation, NoLock, true);
+	Oid			index = mgrepl_ddl_relid_with_all_rights(stmt->relation, NoLock, true);
 	HeapTuple	tuple = SearchSysCacheCopy1(INDEXRELID, ObjectIdGetDatum(index));
 
 	if (!HeapTupleIsValid(tuple) || ((Form_pg_index) GETSTRUCT(tuple))->indisunique)

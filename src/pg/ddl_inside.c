@@ -4,7 +4,9 @@
  */
 #include "postgres.h"
 
+#include "commands/extension.h"
 #include "utils/memutils.h"
+#include "utils/rel.h"
 
 #include "pg/ddl.h"
 #include "pg/ddl_call.h"
@@ -29,6 +31,17 @@ mgrepl_ddl_refuse_rows(void)
 		ereport(ERROR,
 				(errcode(ERRCODE_FEATURE_NOT_SUPPORTED),
 				 errmsg("functions of indexes cannot write in a replicated database"),
+				 errhint("Do it in a trigger.")));
+}
+
+void
+mgrepl_ddl_refuse_rows_of_applier(Relation rel)
+{
+	if (!creating_extension && rel->rd_rel->relpersistence == RELPERSISTENCE_PERMANENT)
+		ereport(ERROR,
+				(errcode(ERRCODE_FEATURE_NOT_SUPPORTED),
+				 errmsg("a function writes to table \"%s\" while a transaction of another node is applied", RelationGetRelationName(rel)),
+				 errdetail("The rows would be on this node only."),
 				 errhint("Do it in a trigger.")));
 }
 

@@ -21,13 +21,17 @@
 #include "catalog/namespace.h"
 #include "catalog/objectaddress.h"
 #include "catalog/pg_am.h"
+#include "catalog/pg_amop.h"
+#include "catalog/pg_amproc.h"
 #include "catalog/pg_cast.h"
 #include "catalog/pg_class.h"
+#include "catalog/pg_constraint.h"
 #include "catalog/pg_depend.h"
 #include "catalog/pg_event_trigger.h"
 #include "catalog/pg_foreign_data_wrapper.h"
 #include "catalog/pg_language.h"
 #include "catalog/pg_namespace.h"
+#include "catalog/pg_opfamily.h"
 #include "catalog/pg_proc.h"
 #include "catalog/pg_statistic_ext.h"
 #include "catalog/pg_transform.h"
@@ -338,9 +342,31 @@ has_never_schema(Oid class)
 		class == LanguageRelationId || class == ForeignDataWrapperRelationId || class == AccessMethodRelationId;
 }
 
+/* A member of an operator family is as permanent as its family. */
+static Oid
+schema_of_family(const ObjectAddress *member)
+{
+	Relation	catalog = table_open(member->classId, AccessShareLock);
+	bool		is_operator = member->classId == AccessMethodOperatorRelationId;
+	ScanKeyData key;
+	SysScanDesc scan;
+	HeapTuple	tuple;
+	ObjectAddress family = {OperatorFamilyRelationId, InvalidOid, 0};
+
+	ScanKeyInit(&key, is_operator ? Anum_pg_amop_oid : Anum_pg_amproc_oid, BTEqualStrategyNumber, F_OIDEQ, ObjectIdGetDatum(member->objectId));
+	scan = systable_beginscan(catalog, is_operator ? AccessMethodOperatorOidIndexId : AccessMethodProcedureOidIndexId, true, NULL, 1, &key);
+	if (HeapTupleIsValid(tuple = systable_getnext(scan)))
+		family.objectId = is_operator ? ((Form_pg_amop) GETSTRUCT(tuple))->amopfamily : ((Form_pg_amproc) GETSTRUCT(tuple))->amprocfamily;
+	systable_endscan(scan);
+	table_close(catalog, AccessShareLock);
+	return mgrepl_ddl_schema_of(&family);
+}
+
 static bool
 refuse_permanent(const ObjectAddress *object, Oid schema, void *command)
 {
+	if (object->classId == AccessMethodOperatorRelationId || object->classId == AccessMethodProcedureRelationId)
+		schema = schema_of_family(object);
 	if (OidIsValid(schema) ? isAnyTempNamespace(schema) : !has_never_schema(object->classId))
 		return true;
 	if (object->classId == ProcedureRelationId && mgrepl_ddl_is_temporary_function(object->objectId))
@@ -352,6 +378,53 @@ refuse_permanent(const ObjectAddress *object, Oid schema, void *command)
 					   getObjectDescription(object, true)),
 			 errhint("Use a permanent object instead of the temporary one.")));
 	return false;
+}
+
+void
+mgrepl_ddl_require_nothing_beside(const char *command, const List *made)
+{
+	ListCell   *lc;
+
+	if (made != NIL)
+		CommandCounterIncrement();
+	foreach(lc, made)
+	{
+		const ObjectAddress *object = lfirst(lc);
+		Oid			schema = mgrepl_ddl_schema_of(object);
+
+		if (OidIsValid(schema) && !isAnyTempNamespace(schema) &&
+			!(object->classId == ProcedureRelationId && mgrepl_ddl_is_temporary_function(object->objectId)))
+			ereport(ERROR,
+					(errcode(ERRCODE_FEATURE_NOT_SUPPORTED),
+					 errmsg("%s cannot be replicated", command),
+					 errdetail("Beside a temporary object it makes %s, which other nodes would not have.", getObjectDescription(object, true)),
+					 errhint("Make both in pg_temp, or neither.")));
+	}
+}
+
+/* PostgreSQL refuses it for the table that a foreign key names, and does not look at the partitions. */
+void
+mgrepl_ddl_require_common_references(const char *command, const List *made)
+{
+	ListCell   *lc;
+
+	if (made != NIL)
+		CommandCounterIncrement();
+	foreach(lc, made)
+	{
+		const ObjectAddress *object = lfirst(lc);
+		HeapTuple	tuple = object->classId == ConstraintRelationId ? SearchSysCacheCopy1(CONSTROID, ObjectIdGetDatum(object->objectId)) : NULL;
+		Form_pg_constraint form = HeapTupleIsValid(tuple) ? (Form_pg_constraint) GETSTRUCT(tuple) : NULL;
+
+		if (form != NULL && form->contype == CONSTRAINT_FOREIGN && get_rel_persistence(form->conrelid) == RELPERSISTENCE_PERMANENT &&
+			get_rel_persistence(form->confrelid) == RELPERSISTENCE_UNLOGGED && get_rel_relkind(form->confrelid) == RELKIND_RELATION)
+			ereport(ERROR,
+					(errcode(ERRCODE_FEATURE_NOT_SUPPORTED),
+					 errmsg("%s cannot be replicated", command),
+					 errdetail("Table \"%s\" would refer to the unlogged table \"%s\", whose rows are on one node only.",
+							   get_rel_name(form->conrelid), get_rel_name(form->confrelid)),
+					 errhint("Use a table that is not unlogged.")));
+	}
 }
 
 void

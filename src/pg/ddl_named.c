@@ -6,9 +6,9 @@
  */
 #include "postgres.h"
 
+#include "catalog/dependency.h"
 #include "catalog/namespace.h"
 #include "catalog/pg_class.h"
-#include "catalog/pg_inherits.h"
 #include "tcop/utility.h"
 #include "utils/builtins.h"
 #include "utils/lsyscache.h"
@@ -87,16 +87,38 @@ mgrepl_ddl_plan_drop(DdlPlan *plan, DropStmt *stmt)
 						 stmt->behavior == DROP_CASCADE ? " CASCADE" : "");
 }
 
-/* An unlogged or foreign table can have partitions, or heirs, whose rows all nodes have. */
+/* An unlogged or foreign table can have partitions, heirs, and tables that refer to it, whose rows all nodes have. */
 static bool
-has_local_rows_only(Oid relid, bool with_heirs)
+has_local_rows_only(const TruncateStmt *stmt, RangeVar *rv)
 {
+	TruncateStmt one = {.type = T_TruncateStmt,.relations = list_make1(rv),.behavior = stmt->behavior};
 	ListCell   *lc;
 
-	foreach(lc, with_heirs ? find_all_inheritors(relid, NoLock, NULL) : list_make1_oid(relid))
+	foreach(lc, mgrepl_ddl_truncated(&one))
 		if (get_rel_persistence(lfirst_oid(lc)) == RELPERSISTENCE_PERMANENT && get_rel_relkind(lfirst_oid(lc)) != RELKIND_FOREIGN_TABLE)
 			return false;
 	return true;
+}
+
+/* A sequence that all nodes have can belong to a table that other nodes do not empty.  NULL: there is none. */
+static char *
+restart_shared_sequences(TruncateStmt *stmt)
+{
+	StringInfoData sql;
+	ListCell   *lc;
+	ListCell   *sequence;
+
+	initStringInfo(&sql);
+	foreach(lc, stmt->restart_seqs ? mgrepl_ddl_truncated(stmt) : NIL)
+	{
+		if (get_rel_persistence(lfirst_oid(lc)) != RELPERSISTENCE_UNLOGGED && get_rel_relkind(lfirst_oid(lc)) != RELKIND_FOREIGN_TABLE)
+			continue;
+		foreach(sequence, getOwnedSequences(lfirst_oid(lc)))
+			if (get_rel_persistence(lfirst_oid(sequence)) == RELPERSISTENCE_PERMANENT)
+				appendStringInfo(&sql, "ALTER SEQUENCE %s RESTART;",
+								 quote_qualified_identifier(get_namespace_name(get_rel_namespace(lfirst_oid(sequence))), get_rel_name(lfirst_oid(sequence))));
+	}
+	return sql.len > 0 ? sql.data : NULL;
 }
 
 /*
@@ -111,6 +133,7 @@ mgrepl_ddl_plan_truncate(DdlPlan *plan, TruncateStmt *stmt)
 	StringInfoData names;
 
 	plan->keeps_names = true;
+	plan->before = restart_shared_sequences(stmt);
 	initStringInfo(&names);
 	foreach(lc, mgrepl_ddl_with_schemas(stmt)->relations)
 	{
@@ -118,7 +141,7 @@ mgrepl_ddl_plan_truncate(DdlPlan *plan, TruncateStmt *stmt)
 		Oid			relid = RangeVarGetRelid(rv, NoLock, true);
 		int			n_everywhere = plan->n_everywhere;
 
-		if (OidIsValid(relid) && has_local_rows_only(relid, rv->inh))
+		if (OidIsValid(relid) && has_local_rows_only(stmt, rv))
 			plan->n_here++;
 		else
 			mgrepl_ddl_on_relation(plan, rv);

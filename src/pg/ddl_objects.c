@@ -11,6 +11,7 @@
 #include "catalog/pg_inherits.h"
 #include "catalog/pg_namespace.h"
 #include "catalog/pg_proc.h"
+#include "commands/defrem.h"
 #include "nodes/makefuncs.h"
 #include "storage/lmgr.h"
 #include "utils/fmgroids.h"
@@ -395,6 +396,19 @@ mgrepl_ddl_plan_create_function(DdlPlan *plan, CreateFunctionStmt *stmt)
 	}
 }
 
+/* A collation or a text search configuration: the copy does not depend on its original. */
+static bool
+copies_temporary(DefElem *option)
+{
+	char	   *schema;
+	char	   *name;
+
+	if (option->arg == NULL || (strcmp(option->defname, "from") != 0 && strcmp(option->defname, "copy") != 0))
+		return false;
+	DeconstructQualifiedName(defGetQualifiedName(option), &schema, &name);
+	return schema != NULL && isAnyTempNamespace(LookupNamespaceNoError(schema));
+}
+
 /* CREATE AGGREGATE, OPERATOR, TYPE and the like. */
 void
 mgrepl_ddl_plan_define(DdlPlan *plan, DefineStmt *stmt)
@@ -418,6 +432,8 @@ mgrepl_ddl_plan_define(DdlPlan *plan, DefineStmt *stmt)
 	{
 		DefElem    *option = lfirst_node(DefElem, lc);
 
+		if (copies_temporary(option))
+			mgrepl_ddl_refuse(plan, "copies a temporary object, which other nodes do not have", "Copy a permanent one, or make it in pg_temp.");
 		if (option->arg == NULL || !IsA(option->arg, TypeName))
 			continue;
 		on_column_type(plan, (TypeName *) option->arg);

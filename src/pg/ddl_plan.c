@@ -24,9 +24,11 @@
 #include "commands/dbcommands.h"
 #include "commands/defrem.h"
 #include "commands/extension.h"
+#include "commands/prepare.h"
 #include "commands/seclabel.h"
 #include "parser/analyze.h"
 #include "parser/parse_relation.h"
+#include "tcop/utility.h"
 #include "utils/acl.h"
 #include "utils/builtins.h"
 #include "utils/lsyscache.h"
@@ -119,6 +121,16 @@ plan_create_table(DdlPlan *plan, CreateStmt *stmt)
 		plan_columns(plan, stmt);
 }
 
+static void
+plan_schema_grant(DdlPlan *plan, GrantStmt *stmt)
+{
+	DdlPlan		part = {.sql = plan->sql,.what = DDL_REPLICATED};
+
+	mgrepl_ddl_plan_grant(&part, stmt);
+	if (part.what != DDL_REPLICATED || part.n_here > 0 || part.travels != NULL)
+		mgrepl_ddl_refuse(plan, "grants rights to what only this node has", "Create the schema first, then grant them.");
+}
+
 /* What is made in it at once is looked at as if it was made behind it. */
 static void
 plan_create_schema(DdlPlan *plan, CreateSchemaStmt *stmt)
@@ -128,6 +140,8 @@ plan_create_schema(DdlPlan *plan, CreateSchemaStmt *stmt)
 	foreach(lc, stmt->schemaElts)
 		if (IsA(lfirst(lc), CreateStmt) && plan->what == DDL_REPLICATED)
 			plan_columns(plan, lfirst_node(CreateStmt, lc));
+		else if (IsA(lfirst(lc), GrantStmt))
+			plan_schema_grant(plan, lfirst_node(GrantStmt, lc));
 	if (plan->contents == DDL_CONTENTS_TABLE)
 		mgrepl_ddl_refuse(plan, "takes columns from a temporary table, which other nodes do not have",
 						  "Create the schema first, then its tables.");
@@ -210,13 +224,6 @@ plan_refresh(DdlPlan *plan, RefreshMatViewStmt *stmt)
 		plan->keeps_names = true;	/* it may take long, and only rows travel */
 	}
 	mgrepl_ddl_on_relation(plan, stmt->relation);
-	plan->script = true;		/* CONCURRENTLY makes a temporary table */
-}
-
-static bool
-is_stored(Relation rel)
-{
-	return rel->rd_rel->relkind == RELKIND_RELATION || rel->rd_rel->relkind == RELKIND_PARTITIONED_TABLE;
 }
 
 /* Before it adds one of the same name, whatever the order in which it says so. */
@@ -245,14 +252,18 @@ plan_alter_table_command(DdlPlan *plan, AlterTableStmt *stmt, Relation rel, Alte
 					!drops_column(stmt, column->colname))
 					break;		/* IF NOT EXISTS: nothing happens */
 				mgrepl_ddl_on_foreign_keys(plan, column->constraints);
-				if (rel != NULL && is_stored(rel) && mgrepl_differ_new_column(plan->sql, rel, stmt, column))
+				if (rel != NULL && mgrepl_ddl_leads_to_rows(rel) && mgrepl_differ_new_column(plan->sql, rel, stmt, column))
 					plan->contents = DDL_CONTENTS_ALTERED;
+				else if (rel != NULL && cmd->behavior == DROP_CASCADE && rel->rd_rel->relkind == RELKIND_COMPOSITE_TYPE &&
+						 mgrepl_differ_new_attribute(rel, column))
+					mgrepl_ddl_refuse(plan, "would compute a domain's default for the rows of typed tables on every node anew, and the results could differ",
+									  "Take the tables out with ALTER TABLE ... NOT OF, and add their columns.");
 			}
 			break;
 		case AT_AlterColumnType:
 			if (rel != NULL && mgrepl_differ_uses_temporary(plan->sql, rel, castNode(ColumnDef, cmd->def)->raw_default))
 				mgrepl_ddl_refuse(plan, "USING names a temporary object, which other nodes do not have", "Use a permanent one.");
-			else if (rel != NULL && is_stored(rel) && mgrepl_differ_new_type(plan->sql, rel, cmd->name, castNode(ColumnDef, cmd->def)))
+			else if (rel != NULL && mgrepl_ddl_leads_to_rows(rel) && mgrepl_differ_new_type(plan->sql, rel, cmd->name, castNode(ColumnDef, cmd->def)))
 				plan->contents = DDL_CONTENTS_ALTERED;
 			else if (rel != NULL && cmd->behavior == DROP_CASCADE && rel->rd_rel->relkind == RELKIND_COMPOSITE_TYPE &&
 					 mgrepl_differ_new_type(plan->sql, rel, cmd->name, castNode(ColumnDef, cmd->def)))
@@ -289,7 +300,7 @@ plan_alter_table_command(DdlPlan *plan, AlterTableStmt *stmt, Relation rel, Alte
 				refuse_bound(plan);
 			break;
 		default:
-			if (MgSetsExpression(cmd) && rel != NULL && is_stored(rel) && mgrepl_differ_new_expression(plan->sql, rel, stmt, cmd->name, cmd->def))
+			if (MgSetsExpression(cmd) && rel != NULL && mgrepl_ddl_leads_to_rows(rel) && mgrepl_differ_new_expression(plan->sql, rel, stmt, cmd->name, cmd->def))
 				plan->contents = DDL_CONTENTS_ALTERED;
 			break;
 	}
@@ -395,6 +406,24 @@ is_for_temporary_schema(const CreateExtensionStmt *stmt)
 			schema = LookupNamespaceNoError(defGetString(lfirst_node(DefElem, lc)));
 	list_free(path);
 	return OidIsValid(schema) && isAnyTempNamespace(schema);
+}
+
+/* EXPLAIN ANALYZE EXECUTE runs a prepared SELECT INTO by itself: no statement comes through the hook. */
+static void
+plan_explain(DdlPlan *plan, ExplainStmt *stmt)
+{
+	Node	   *inner = castNode(Query, stmt->query)->utilityStmt;
+	PreparedStatement *prepared;
+	SelectStmt *select;
+
+	plan->what = DDL_LOCAL;
+	if (inner == NULL || !IsA(inner, ExecuteStmt) || GetCommandLogLevel((Node *) stmt) != LOGSTMT_DDL)
+		return;
+	prepared = FetchPreparedStatement(((ExecuteStmt *) inner)->name, true);
+	select = (SelectStmt *) prepared->plansource->raw_parse_tree->stmt;
+	if (!IsA(select, SelectStmt) || select->intoClause == NULL || select->intoClause->rel->relpersistence != RELPERSISTENCE_TEMP)
+		mgrepl_ddl_refuse(plan, "ANALYZE of a prepared statement that makes a table would make it on this node only",
+						  "Use EXPLAIN ANALYZE CREATE TABLE ... AS EXECUTE.");
 }
 
 /*
@@ -568,7 +597,6 @@ classify(DdlPlan *plan, Node *parsetree, const char *sql)
 		case T_ExecuteStmt:
 		case T_DeallocateStmt:
 		case T_DiscardStmt:
-		case T_ExplainStmt:
 		case T_ConstraintsSetStmt:
 		case T_LoadStmt:
 			/* Their statements come through here again, or their rows are captured. */
@@ -595,6 +623,9 @@ classify(DdlPlan *plan, Node *parsetree, const char *sql)
 		case T_AlterSubscriptionStmt:
 		case T_DropSubscriptionStmt:
 			plan->what = DDL_LOCAL;
+			break;
+		case T_ExplainStmt:
+			plan_explain(plan, (ExplainStmt *) parsetree);
 			break;
 		case T_ReindexStmt:
 			if (mgrepl_ddl_in_later_step())

@@ -54,7 +54,7 @@ typedef struct DdlPlan
 	DdlContents contents;
 	char	   *travels;		/* what other nodes run instead of the statement; NULL: the statement */
 	Oid			owner;			/* for CLUSTER by a role that may maintain the table, and not alter it: who says `travels`; else invalid */
-	char	   *before;			/* for LOCAL: what is to be replicated of it, as statements that are run before it; or NULL */
+	char	   *before;			/* what is to be replicated of it apart, as statements that are run before it; or NULL */
 	bool		wide;			/* no other statement that defines something runs at the same time */
 	bool		apart;			/* it defines nothing in the replicated database, and needs the names of roles only */
 	bool		everything;		/* nor any writer, whatever the table */
@@ -158,6 +158,12 @@ extern void mgrepl_ddl_install_triggers(Node *parsetree);
 
 /* ---- ddl_differ.c: expressions that another node could compute otherwise; `sql` is what they were parsed from ---- */
 
+/* Has it rows in the database, or may a table that inherits from it? */
+extern bool mgrepl_ddl_leads_to_rows(Relation rel);
+
+/* ALTER TYPE ... ADD ATTRIBUTE with CASCADE: would rows of the tables of this type get a domain's default that differs between nodes? */
+extern bool mgrepl_differ_new_attribute(Relation type, ColumnDef *attribute);
+
 /* ADD COLUMN: would the rows that are there already get values that differ between nodes? */
 extern bool mgrepl_differ_new_column(const char *sql, Relation rel, const AlterTableStmt *stmt, ColumnDef *column);
 
@@ -214,6 +220,14 @@ extern char *mgrepl_ddl_imported_table(CreateForeignTableStmt *stmt, const char 
 extern char *mgrepl_ddl_grant_begins(const GrantStmt *stmt);
 extern char *mgrepl_ddl_grant_ends(const GrantStmt *stmt);
 
+/*
+ * What this extension has written into a statement, the role has not named: it needs no right to
+ * the schema of a column's type, or of a partition.  A type or collation gets its number in the tree.
+ */
+extern Oid	mgrepl_ddl_relid_with_all_rights(const RangeVar *relation, LOCKMODE mode, bool missing_ok);
+extern void mgrepl_ddl_find_type(TypeName *type);
+extern void mgrepl_ddl_find_collation(ColumnDef *column);
+
 /* ---- ddl_settings.c: settings that definitions hold ---- */
 
 /* What this statement, which has been run, has stored, as a statement for other nodes; NULL: it is not about settings. */
@@ -224,17 +238,17 @@ extern bool mgrepl_ddl_store_settings(Node *stmt);
 
 /* ---- ddl_contents.c: statements that compute rows ---- */
 
-/* A statement that makes this table has been run here: the CREATE TABLE that makes the same one, with its columns and without rows. */
-extern char *mgrepl_ddl_created_table(RangeVar *table);
+/* A statement makes this table here: captures the CREATE TABLE that makes the same one, without rows.  False: it is not there yet. */
+extern bool mgrepl_ddl_capture_created_table(RangeVar *table);
 
 /* Before ALTER TABLE is captured: other nodes empty the table first.  Returns which ones, with those that inherit from it. */
 extern List *mgrepl_ddl_capture_contents_begin(AlterTableStmt *stmt);
 
 /* Behind it: their rows, and those of a table that all nodes have in common from now on. */
-extern void mgrepl_ddl_capture_altered(AlterTableStmt *stmt, List *tables);
+extern void mgrepl_ddl_capture_altered(Oid relid, List *tables);
 
-/* In an applier: this part of ALTER TABLE is what another node has as a column's value for old rows, and is done. */
-extern bool mgrepl_ddl_takes_missing_value(Oid relid, AlterTableCmd *cmd);
+/* In an applier: this statement tells what another node has as its columns' values for old rows, and is done. */
+extern bool mgrepl_ddl_takes_missing_values(Node *stmt);
 
 /*
  * The rows of what the statement has made or refreshed become part of the writeset.
@@ -285,6 +299,22 @@ extern List *mgrepl_ddl_temporary_statistics(void);
 
 /* ERROR 0A000 if a permanent object depends on a temporary one of this session, or on such a function of any session. */
 extern void mgrepl_ddl_require_no_temporary(const char *command);
+
+/* Behind a statement that has made a temporary operator, type or function: ERROR 0A000 if it has made a permanent object beside. */
+extern void mgrepl_ddl_require_nothing_beside(const char *command, const List *made);
+
+/* Behind a replicated statement: ERROR 0A000 if it has made a foreign key from replicated rows to an unlogged partition. */
+extern void mgrepl_ddl_require_common_references(const char *command, const List *made);
+
+/* Objects that are made are appended here, as ObjectAddress; NULL: none is noted. */
+extern List **mgrepl_ddl_made;
+
+/* ---- ddl_constants.c ---- */
+
+extern void mgrepl_ddl_constants_install(void);
+
+/* The text of the statement that is being run, if every node reads that text; else NULL. */
+extern const char *mgrepl_ddl_travelling;
 
 /* ---- ddl_events.c ---- */
 
@@ -472,6 +502,14 @@ extern void mgrepl_ddl_put_indexes_back(List *aside);
 /* With the present user's rights; `definition`: the text that was parsed. */
 extern void mgrepl_ddl_make_index(IndexStmt *stmt, const char *definition);
 
+/* ---- ddl_old_rows.c: in an applier ---- */
+
+extern void mgrepl_ddl_old_rows_install(void);
+
+/* A part of mgrepl_ddl_repair: true if the statement may do better with indexes that hold no deleted rows.  keep: a statement begins, or has ended. */
+extern bool mgrepl_ddl_try_without_old_rows(void);
+extern void mgrepl_ddl_keep_old_rows(void);
+
 /* ---- ddl_built_on.c: indexes that a statement builds on, and that other nodes may lack ---- */
 
 /* Before the statement is captured: their definitions go first. */
@@ -489,8 +527,11 @@ extern bool mgrepl_ddl_role_is_prepared(Oid role);
 /* An error for mgrepl_ddl_repair where DROP ROLE would wait for a prepared transaction. */
 extern void mgrepl_ddl_require_no_prepared(DropRoleStmt *stmt);
 
-/* Takes all rows out of these tables, which are locked; no trigger fires.  cascade: and of those that refer to them. */
-extern void mgrepl_ddl_empty(List *relids, bool cascade, bool restart_sequences);
+/* Takes all rows out of these tables, which are locked, and of those that refer to them; no trigger fires. */
+extern void mgrepl_ddl_empty(List *relids, bool restart_sequences);
+
+/* Of this one alone, whatever refers to it and whoever reads it; the table must not be open. */
+extern void mgrepl_ddl_empty_files(Oid relid);
 
 /* Locks the table and all that inherits from it.  Have they no rows?  Then those of the origin come behind the statement. */
 extern bool mgrepl_ddl_is_emptied(Oid relid);

@@ -11,6 +11,7 @@
  *	   table: they are dropped, as they would be at the end of their sessions
  *	 - an index that was made on this node only: ddl_own_index.c; one that the statement
  *	   builds on, and that was made on the origin only, is made here: ddl_built_on.c
+ *	 - deleted rows that a snapshot of this node keeps, and that an index cannot hold: ddl_old_rows.c
  *	 - rows of an unlogged table, which are this node's own and may be lost in any
  *	   crash: the table is emptied
  *	 - a role to be dropped that owns something in another database here, or that a
@@ -172,6 +173,32 @@ find_owned_by(Found *found, Oid role)
 	table_close(depend, AccessShareLock);
 }
 
+static List *
+with_table(List *objects, RangeVar *table)
+{
+	ObjectAddress *object = palloc(sizeof(ObjectAddress));
+
+	ObjectAddressSet(*object, RelationRelationId, RangeVarGetRelid(table, NoLock, true));
+	return OidIsValid(object->objectId) ? lappend(objects, object) : objects;
+}
+
+/* With the tables that it names beside: a temporary one can inherit from them. */
+static List *
+objects_concerned(Node *stmt)
+{
+	List	   *objects = mgrepl_ddl_objects_of(stmt);
+	ListCell   *lc;
+
+	foreach(lc, IsA(stmt, AlterTableStmt) ? ((AlterTableStmt *) stmt)->cmds : NIL)
+		if (lfirst_node(AlterTableCmd, lc)->subtype == AT_AttachPartition)
+			objects = with_table(objects, castNode(PartitionCmd, lfirst_node(AlterTableCmd, lc)->def)->name);
+	foreach(lc, IsA(stmt, CreatePublicationStmt) ? ((CreatePublicationStmt *) stmt)->pubobjects :
+			IsA(stmt, AlterPublicationStmt) ? ((AlterPublicationStmt *) stmt)->pubobjects : NIL)
+		if (lfirst_node(PublicationObjSpec, lc)->pubtable != NULL)
+			objects = with_table(objects, lfirst_node(PublicationObjSpec, lc)->pubtable->relation);
+	return IsA(stmt, RuleStmt) ? with_table(objects, ((RuleStmt *) stmt)->relation) : objects;
+}
+
 static bool
 end_sessions_in_the_way(Node *stmt)
 {
@@ -188,7 +215,7 @@ end_sessions_in_the_way(Node *stmt)
 				find_owned_by(&found, role);
 		}
 	else
-		mgrepl_ddl_follow_dependents(mgrepl_ddl_objects_of(stmt), visit_dependent, &found);
+		mgrepl_ddl_follow_dependents(objects_concerned(stmt), visit_dependent, &found);
 	forboth(lc, found.schemas, lc2, found.what)
 		end_session(lfirst_oid(lc), (const char *) lfirst(lc2));
 	return found.schemas != NIL;
@@ -252,14 +279,18 @@ tables_looked_at(Node *stmt)
 }
 
 static bool
-empty_unlogged(Node *stmt)
+empty_unlogged(const ErrorData *error, Node *stmt)
 {
+	List	   *looked_at = tables_looked_at(stmt);
 	List	   *relids = NIL;
 	ListCell   *lc;
 
-	foreach(lc, tables_looked_at(stmt))
+	/* A table that was made unlogged keeps its foreign keys. */
+	if (error->sqlerrcode == ERRCODE_FOREIGN_KEY_VIOLATION)
+		looked_at = list_concat_unique_oid(looked_at, heap_truncate_find_FKs(looked_at));
+	foreach(lc, looked_at)
 	{
-		Relation	rel = relation_open(lfirst_oid(lc), NoLock);
+		Relation	rel = relation_open(lfirst_oid(lc), AccessShareLock);
 
 		if (rel->rd_rel->relpersistence == RELPERSISTENCE_UNLOGGED && rel->rd_rel->relkind == RELKIND_RELATION)
 		{
@@ -270,10 +301,20 @@ empty_unlogged(Node *stmt)
 		}
 		relation_close(rel, NoLock);
 	}
-	if (relids == NIL)
-		return false;
-	mgrepl_ddl_empty(relids, true, false);
-	return true;
+
+	/* With those that refer to them; the list grows.  A replicated table can refer to an unlogged partition, and keeps its rows. */
+	for (int i = 0; i < list_length(relids); i++)
+	{
+		Oid			relid = list_nth_oid(relids, i);
+
+		foreach(lc, heap_truncate_find_FKs(list_make1_oid(relid)))
+			if (get_rel_persistence(lfirst_oid(lc)) == RELPERSISTENCE_UNLOGGED && get_rel_relkind(lfirst_oid(lc)) == RELKIND_RELATION)
+				relids = list_append_unique_oid(relids, lfirst_oid(lc));
+		LockRelationOid(relid, AccessExclusiveLock);
+		mgrepl_ddl_drop_left_over(relid, NoLock);
+		mgrepl_ddl_empty_files(relid);
+	}
+	return relids != NIL;
 }
 
 /* ---- roles ---- */
@@ -536,16 +577,14 @@ mgrepl_ddl_repair(const ErrorData *error, Node **left)
 	SetUserIdAndSecContext(BOOTSTRAP_SUPERUSERID, sec_context);
 	repaired = mgrepl_ddl_make_built_on() || end_sessions_in_the_way(stmt);
 	if (!repaired && (ERRCODE_TO_CATEGORY(error->sqlerrcode) == ERRCODE_SYNTAX_ERROR_OR_ACCESS_RULE_VIOLATION ||
-					  error->sqlerrcode == ERRCODE_DEPENDENT_OBJECTS_STILL_EXIST))
+					  error->sqlerrcode == ERRCODE_DEPENDENT_OBJECTS_STILL_EXIST || error->sqlerrcode == ERRCODE_FEATURE_NOT_SUPPORTED))
 		repaired = drop_temporary_objects() || mgrepl_ddl_settle_indexes(error, left);
-	if (!repaired && error->sqlerrcode == ERRCODE_FEATURE_NOT_SUPPORTED)
-		repaired = mgrepl_ddl_settle_indexes(error, left);
 	if (!repaired && error->sqlerrcode == ERRCODE_INVALID_PARAMETER_VALUE)
 		repaired = move_sequences(stmt);
 	if (!repaired)
-		repaired = mgrepl_ddl_try_without_indexes(stmt);
+		repaired = mgrepl_ddl_try_without_old_rows() || mgrepl_ddl_try_without_indexes(stmt);
 	if (!repaired)
-		repaired = IsA(stmt, DropRoleStmt) ? keep_owners((DropRoleStmt *) stmt) : empty_unlogged(stmt);
+		repaired = IsA(stmt, DropRoleStmt) ? keep_owners((DropRoleStmt *) stmt) : empty_unlogged(error, stmt);
 	if (IsA(stmt, DropRoleStmt) && ((DropRoleStmt *) stmt)->roles == NIL)
 		*left = NULL;
 	SetUserIdAndSecContext(role, sec_context);

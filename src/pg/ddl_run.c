@@ -39,6 +39,7 @@
 #include "parser/parse_type.h"
 #include "parser/parse_utilcmd.h"
 #include "storage/bufmgr.h"
+#include "storage/lmgr.h"
 #include "tcop/dest.h"
 #include "tcop/tcopprot.h"
 #include "tcop/utility.h"
@@ -60,7 +61,7 @@
 #include "pg/error.h"
 
 /* Of one statement: each takes away one kind of obstacle. */
-#define REPAIRS_MAX		5
+#define REPAIRS_MAX		6
 
 /* ---- tablespaces ---- */
 
@@ -225,7 +226,7 @@ mark_table_constraint_valid(RangeVar *table, const char *name)
 typedef struct Behind
 {
 	List	   *validated;		/* names of constraints: it may make them first */
-	List	   *defaults;		/* of AlterTableStmt */
+	List	   *defaults;		/* of Default */
 	List	   *references;		/* texts of statements that make foreign keys of other tables */
 	List	   *indexes;		/* that were taken out */
 } Behind;
@@ -257,21 +258,38 @@ is_added_before(const AlterTableStmt *stmt, const ColumnDef *column)
 	return false;
 }
 
-static AlterTableStmt *
+/* Of one table, by its number: the role needs no right to the schema of a partition. */
+typedef struct Default
+{
+	Oid			relid;
+	AlterTableCmd *cmd;
+} Default;
+
+static Default *
 set_default(Oid relid, char *column, Node *expression)
 {
-	AlterTableStmt *stmt = makeNode(AlterTableStmt);
-	AlterTableCmd *cmd = makeNode(AlterTableCmd);
+	Default    *set = palloc(sizeof(Default));
 
-	cmd->subtype = AT_ColumnDefault;
-	cmd->name = column;
-	cmd->def = expression;
-	cmd->behavior = DROP_RESTRICT;
-	stmt->relation = makeRangeVar(get_namespace_name(get_rel_namespace(relid)), get_rel_name(relid), -1);
-	stmt->relation->inh = false;
-	stmt->cmds = list_make1(cmd);
-	stmt->objtype = OBJECT_TABLE;
-	return stmt;
+	set->relid = relid;
+	set->cmd = makeNode(AlterTableCmd);
+	set->cmd->subtype = AT_ColumnDefault;
+	set->cmd->name = column;
+	set->cmd->def = copyObject(expression);
+	set->cmd->behavior = DROP_RESTRICT;
+	return set;
+}
+
+static Constraint *
+default_null(void)
+{
+	Constraint *constraint = makeNode(Constraint);
+	A_Const    *null = makeNode(A_Const);
+
+	null->isnull = true;
+	null->location = constraint->location = -1;
+	constraint->contype = CONSTR_DEFAULT;
+	constraint->raw_expr = (Node *) null;
+	return constraint;
 }
 
 /*
@@ -285,26 +303,38 @@ take_default_out(const char *sql, AlterTableStmt *stmt, Oid relid, ColumnDef *co
 {
 	Relation	rel;
 	bool		differs;
+	Node	   *expression = NULL;
+	Oid			type;
 	ListCell   *lc;
-	ListCell   *heir;
 
 	if (get_attnum(relid, column->colname) != InvalidAttrNumber || is_added_before(stmt, column) || !mgrepl_ddl_is_emptied(relid))
 		return;
 	rel = relation_open(relid, NoLock);
-	differs = (rel->rd_rel->relkind == RELKIND_RELATION || rel->rd_rel->relkind == RELKIND_PARTITIONED_TABLE) &&
-		mgrepl_differ_new_column(sql, rel, stmt, column);
+	differs = mgrepl_ddl_leads_to_rows(rel) && mgrepl_differ_new_column(sql, rel, stmt, column);
 	relation_close(rel, NoLock);
-	foreach(lc, differs ? column->constraints : NIL)
+	if (!differs)
+		return;
+	foreach(lc, column->constraints)
 	{
-		Node	   *expression = lfirst_node(Constraint, lc)->raw_expr;
+		Constraint *constraint = lfirst_node(Constraint, lc);
 
-		if (lfirst_node(Constraint, lc)->contype != CONSTR_DEFAULT)
+		if (constraint->contype == CONSTR_GENERATED || constraint->contype == CONSTR_IDENTITY)
+			return;
+		if (constraint->contype != CONSTR_DEFAULT)
 			continue;
+		expression = constraint->raw_expr;
 		column->constraints = foreach_delete_current(column->constraints, lc);
-		foreach(heir, sets_default(stmt, column->colname) ? NIL : find_all_inheritors(relid, NoLock, NULL))
-			if (get_attnum(lfirst_oid(heir), column->colname) == InvalidAttrNumber)
-				behind->defaults = lappend(behind->defaults, set_default(lfirst_oid(heir), column->colname, expression));
 	}
+
+	/* The default of a domain would be called in its place. */
+	type = LookupTypeNameOid(NULL, column->typeName, true);
+	if (OidIsValid(type) && get_typtype(type) == TYPTYPE_DOMAIN && get_typdefault(type) != NULL)
+		column->constraints = lappend(column->constraints, default_null());
+	else if (expression == NULL)
+		return;
+	foreach(lc, sets_default(stmt, column->colname) ? NIL : find_all_inheritors(relid, NoLock, NULL))
+		if (get_attnum(lfirst_oid(lc), column->colname) == InvalidAttrNumber)
+			behind->defaults = lappend(behind->defaults, set_default(lfirst_oid(lc), column->colname, expression));
 }
 
 static void
@@ -331,11 +361,6 @@ prepare_alter_table(AlterTableStmt *stmt, const char *sql, Behind *behind)
 	{
 		AlterTableCmd *cmd = lfirst_node(AlterTableCmd, lc);
 
-		if (mgrepl_ddl_takes_missing_value(relid, cmd))
-		{
-			stmt->cmds = foreach_delete_current(stmt->cmds, lc);
-			continue;
-		}
 		switch (cmd->subtype)
 		{
 			case AT_AddConstraint:
@@ -394,7 +419,25 @@ prepare_create_table(CreateStmt *stmt)
 		if (IsA(lfirst(lc), Constraint))
 			put_indexes(list_make1(lfirst(lc)), partitioned);
 		else if (IsA(lfirst(lc), ColumnDef))
+		{
 			put_indexes(lfirst_node(ColumnDef, lc)->constraints, partitioned);
+			mgrepl_ddl_find_type(lfirst_node(ColumnDef, lc)->typeName);	/* a query may have made the table */
+			mgrepl_ddl_find_collation(lfirst_node(ColumnDef, lc));
+		}
+	}
+}
+
+static void
+prepare_create_schema(CreateSchemaStmt *stmt)
+{
+	ListCell   *lc;
+
+	foreach(lc, stmt->schemaElts)
+	{
+		if (IsA(lfirst(lc), CreateStmt))
+			prepare_create_table(lfirst_node(CreateStmt, lc));
+		else if (IsA(lfirst(lc), IndexStmt))
+			here(&lfirst_node(IndexStmt, lc)->tableSpace, true);	/* its table is not there yet, and may be partitioned */
 	}
 }
 
@@ -431,26 +474,31 @@ set_label(SecLabelStmt *stmt)
 
 /* ---- TRUNCATE ---- */
 
-/* As the server itself: the rights that it was done with may have been taken since, and no code of users runs. */
+/*
+ * As the server itself: the rights that it was done with may have been taken since, and no code of users runs.
+ * Rows of unlogged tables are this node's own.  They go only with those that they refer to.
+ */
 static void
 run_truncate(TruncateStmt *stmt)
 {
 	Oid			user;
 	int			sec_context;
-	List	   *relids = NIL;
+	List	   *relids;
 	ListCell   *lc;
 
 	GetUserIdAndSecContext(&user, &sec_context);
 	SetUserIdAndSecContext(BOOTSTRAP_SUPERUSERID, sec_context);
 	foreach(lc, stmt->relations)
+		(void) RangeVarGetRelid(lfirst_node(RangeVar, lc), AccessExclusiveLock, false);
+	relids = mgrepl_ddl_truncated(stmt);
+	foreach(lc, relids)
 	{
-		RangeVar   *rv = lfirst_node(RangeVar, lc);
-		Oid			relid = RangeVarGetRelid(rv, AccessExclusiveLock, false);
-
-		relids = list_concat_unique_oid(relids, rv->inh ? find_all_inheritors(relid, AccessExclusiveLock, NULL)
-										: list_make1_oid(relid));
+		if (get_rel_persistence(lfirst_oid(lc)) == RELPERSISTENCE_PERMANENT || get_rel_relkind(lfirst_oid(lc)) == RELKIND_PARTITIONED_TABLE)
+			LockRelationOid(lfirst_oid(lc), AccessExclusiveLock);
+		else
+			relids = foreach_delete_current(relids, lc);
 	}
-	mgrepl_ddl_empty(relids, stmt->behavior == DROP_CASCADE, stmt->restart_seqs);
+	mgrepl_ddl_empty(relids, stmt->restart_seqs);
 	SetUserIdAndSecContext(user, sec_context);
 }
 
@@ -478,6 +526,13 @@ prepare(Node *stmt, const char *sql, Behind *behind)
 			return prepare_alter_domain((AlterDomainStmt *) stmt);
 		case T_CreateStmt:
 			prepare_create_table((CreateStmt *) stmt);
+			return true;
+		case T_CreateSchemaStmt:
+			prepare_create_schema((CreateSchemaStmt *) stmt);
+			return true;
+		case T_CommentStmt:
+			/* With this setting the origin lets any role comment on a large object.  No code of users runs here. */
+			(void) set_config_option("lo_compat_privileges", "on", PGC_SUSET, PGC_S_SESSION, GUC_ACTION_SAVE, true, 0, false);
 			return true;
 		case T_CreateTableAsStmt:
 			here(&((CreateTableAsStmt *) stmt)->into->tableSpaceName, false);
@@ -604,10 +659,12 @@ run_part(RawStmt *raw, const char *sql)
 	}
 	foreach(lc, behind.defaults)
 	{
-		RawStmt    *set = makeNode(RawStmt);
+		const Default *set = lfirst(lc);
 
-		set->stmt = lfirst(lc);
-		run_one(set, sql);
+		CommandCounterIncrement();
+		PushActiveSnapshot(GetTransactionSnapshot());
+		AlterTableInternal(set->relid, list_make1(set->cmd), false);
+		PopActiveSnapshot();
 	}
 	make_references(behind.references);
 	mgrepl_ddl_put_indexes_back(behind.indexes);
@@ -633,10 +690,13 @@ run_whole(void *arg)
 
 	CommandCounterIncrement();
 	PushActiveSnapshot(GetTransactionSnapshot());
-	parts = mgrepl_ddl_parts(whole->raw);
+	parts = mgrepl_ddl_takes_missing_values(whole->raw->stmt) ? NIL : mgrepl_ddl_parts(whole->raw);
 	PopActiveSnapshot();
 	foreach(lc, parts)
 		run_part(lfirst_node(RawStmt, lc), whole->sql);
+
+	/* A function of a session's temporary type can fit a call better than the one that the origin has found. */
+	mgrepl_ddl_require_no_temporary(CreateCommandName(whole->raw->stmt));
 }
 
 /* ---- an index that cannot be built here ---- */
@@ -681,6 +741,7 @@ mgrepl_ddl_run(const char *sql)
 		ErrorData  *error;
 
 		mgrepl_ddl_keep_indexes();
+		mgrepl_ddl_keep_old_rows();
 
 		/* What EXPLAIN ANALYZE has made at the origin. */
 		if (IsA(raw->stmt, ExplainStmt))

@@ -261,12 +261,16 @@ static void
 store_for_function(const ObjectWithArgs *function, const VariableSetStmt *set)
 {
 	Relation	catalog = table_open(ProcedureRelationId, RowExclusiveLock);
-	HeapTuple	tuple = find_function(function->objname, function->objargs);
+	HeapTuple	tuple;
+	ListCell   *lc;
 	ArrayType  *settings = settings_in(set);
 	Datum		values[Natts_pg_proc] = {0};
 	bool		nulls[Natts_pg_proc] = {false};
 	bool		replaces[Natts_pg_proc] = {false};
 
+	foreach(lc, function->objargs)
+		mgrepl_ddl_find_type(lfirst_node(TypeName, lc));
+	tuple = find_function(function->objname, function->objargs);
 	if (!HeapTupleIsValid(tuple))
 		ereport(ERROR,
 				(errcode(ERRCODE_UNDEFINED_FUNCTION),

@@ -9,6 +9,8 @@
  * - GRANT and REVOKE that name tables which only this node has together with
  *	 others: the statement is written anew, for the others alone.
  *
+ * A name that the role has not said needs no right to its schema, where such words are run.
+ *
  * All others travel as they were said.  A client's message is parsed as a whole, and a
  * function keeps what it has parsed: a setting that changes what a string means can be
  * another one by the time that the statement runs.
@@ -17,8 +19,11 @@
 
 #include "access/xact.h"
 #include "catalog/namespace.h"
+#include "catalog/pg_authid.h"
 #include "catalog/pg_class.h"
 #include "lib/stringinfo.h"
+#include "miscadmin.h"
+#include "parser/parse_type.h"
 #include "parser/parser.h"
 #include "parser/scanner.h"
 #include "tcop/utility.h"
@@ -188,4 +193,57 @@ mgrepl_ddl_grant_ends(const GrantStmt *stmt)
 	if (!stmt->is_grant && stmt->behavior == DROP_CASCADE)
 		appendStringInfoString(&sql, " CASCADE");
 	return sql.data;
+}
+
+/* ---- names that the role has not said ---- */
+
+Oid
+mgrepl_ddl_relid_with_all_rights(const RangeVar *relation, LOCKMODE mode, bool missing_ok)
+{
+	Oid			user;
+	int			sec_context;
+	Oid			relid;
+
+	if (relation->schemaname == NULL)
+		return RangeVarGetRelid(relation, mode, missing_ok);	/* search_path is the role's */
+	GetUserIdAndSecContext(&user, &sec_context);
+	SetUserIdAndSecContext(BOOTSTRAP_SUPERUSERID, sec_context);
+	relid = RangeVarGetRelid(relation, mode, missing_ok);
+	SetUserIdAndSecContext(user, sec_context);
+	return relid;
+}
+
+void
+mgrepl_ddl_find_type(TypeName *type)
+{
+	Oid			user;
+	int			sec_context;
+	Oid			found;
+
+	if (type == NULL || type->pct_type || list_length(type->names) != 2)
+		return;
+	GetUserIdAndSecContext(&user, &sec_context);
+	SetUserIdAndSecContext(BOOTSTRAP_SUPERUSERID, sec_context);
+	found = LookupTypeNameOid(NULL, type, true);
+	SetUserIdAndSecContext(user, sec_context);
+	if (!OidIsValid(found))
+		return;
+	type->names = NIL;
+	type->typeOid = found;
+}
+
+void
+mgrepl_ddl_find_collation(ColumnDef *column)
+{
+	Oid			user;
+	int			sec_context;
+
+	if (column->typeName == NULL || column->collClause == NULL || list_length(column->collClause->collname) != 2)
+		return;
+	GetUserIdAndSecContext(&user, &sec_context);
+	SetUserIdAndSecContext(BOOTSTRAP_SUPERUSERID, sec_context);
+	column->collOid = get_collation_oid(column->collClause->collname, true);
+	SetUserIdAndSecContext(user, sec_context);
+	if (OidIsValid(column->collOid))
+		column->collClause = NULL;
 }

@@ -21,14 +21,15 @@
 #include "catalog/indexing.h"
 #include "catalog/namespace.h"
 #include "catalog/pg_class.h"
+#include "catalog/pg_inherits.h"
 #include "catalog/pg_proc.h"
 #include "catalog/pg_trigger.h"
 #include "commands/extension.h"
 #include "commands/trigger.h"
 #include "miscadmin.h"
 #include "nodes/makefuncs.h"
-#include "parser/parse_func.h"
 #include "utils/acl.h"
+#include "utils/builtins.h"
 #include "utils/fmgroids.h"
 #include "utils/lsyscache.h"
 #include "utils/rel.h"
@@ -42,13 +43,12 @@
 #define CAPTURE_SCHEMA			"mgrepl"
 #define CAPTURE_FUNCTION		"capture_row"
 
+/* Whatever right the role has to the schema. */
 Oid
 mgrepl_capture_function(void)
 {
-	if (!OidIsValid(get_namespace_oid(CAPTURE_SCHEMA, true)))
-		return InvalidOid;
-	return LookupFuncName(list_make2(makeString(CAPTURE_SCHEMA), makeString(CAPTURE_FUNCTION)),
-						  0, NULL, true);
+	return GetSysCacheOid3(PROCNAMEARGSNSP, Anum_pg_proc_oid, CStringGetDatum(CAPTURE_FUNCTION),
+						   PointerGetDatum(buildoidvector(NULL, 0)), ObjectIdGetDatum(get_namespace_oid(CAPTURE_SCHEMA, true)));
 }
 
 static bool
@@ -157,16 +157,23 @@ mgrepl_capture_install(Oid relid)
 	return OidIsValid(function) && install(relid, function);
 }
 
-/* Its last trigger is gone: PostgreSQL leaves the mark until VACUUM, but looks at it before it makes a view. */
+/*
+ * Its last trigger is gone: PostgreSQL leaves the mark until VACUUM, but looks at it before it makes a view.
+ * So it does with those of indexes and of heirs, which VACUUM may have cleared at the origin alone.
+ */
 static void
-clear_mark_of_triggers(Oid relid)
+clear_marks(Oid relid)
 {
 	Relation	class = table_open(RelationRelationId, RowExclusiveLock);
 	HeapTuple	tuple = SearchSysCacheCopy1(RELOID, ObjectIdGetDatum(relid));
+	Relation	rel = table_open(relid, NoLock);
 
 	if (!HeapTupleIsValid(tuple))
 		elog(ERROR, "cache lookup failed for relation %u", relid);
 	((Form_pg_class) GETSTRUCT(tuple))->relhastriggers = false;
+	((Form_pg_class) GETSTRUCT(tuple))->relhasindex = RelationGetIndexList(rel) != NIL;
+	((Form_pg_class) GETSTRUCT(tuple))->relhassubclass = find_inheritance_children(relid, NoLock) != NIL;
+	table_close(rel, NoLock);
 	CatalogTupleUpdate(class, &tuple->t_self, tuple);
 	table_close(class, RowExclusiveLock);
 }
@@ -185,7 +192,7 @@ remove_capture_trigger(Oid relid)
 	(void) deleteDependencyRecordsFor(TriggerRelationId, trigger, false);
 	RemoveTriggerById(trigger);
 	if (last)
-		clear_mark_of_triggers(relid);
+		clear_marks(relid);
 	CommandCounterIncrement();
 }
 

@@ -16,11 +16,14 @@
 #include "commands/user.h"
 #include "mb/pg_wchar.h"
 #include "miscadmin.h"
+#include "tcop/tcopprot.h"
 #include "utils/guc.h"
 #include "utils/guc_tables.h"
 
 #include "pg/compat.h"
 #include "pg/session.h"
+
+#define STACK_BYTES_MAX	(64L * 1024 * 1024)	/* where the system sets no limit */
 
 typedef struct MgSetting
 {
@@ -151,9 +154,20 @@ keep_old_snapshots(void)
 		*threshold->variable = -1;
 }
 
+/* An expression that just fits into the stack of its origin's session lies deeper here; and that session may have raised its limit. */
+static void
+take_whole_stack(void)
+{
+	long		kb = (Min(get_stack_depth_rlimit(), STACK_BYTES_MAX) - STACK_DEPTH_SLOP) / 1024;
+
+	if (kb > max_stack_depth)
+		SetConfigOption("max_stack_depth", psprintf("%ld", kb), PGC_SUSET, PGC_S_OVERRIDE);
+}
+
 void
 mgrepl_session_make_applier(void)
 {
+	take_whole_stack();
 	fix(applier, lengthof(applier));
 	keep_old_snapshots();
 	check_password_hook = NULL; /* the origin has taken it, in the open */

@@ -146,6 +146,36 @@ is($c->status(2, 'node_state'), 'SYNCED', 'it ends no applier there');
 on(1, 'DROP DATABASE meanwhile');
 $c->wait_sql(2, q{SELECT count(*) FROM pg_database WHERE datname ~ 'meanwhile'}, 0);
 
+# ---- one that is cancelled while the files go ----
+{
+	on(1, 'CREATE DATABASE cut');
+	my $s = $c->session(1);
+	my $pid = $s->pid;
+	my $checkpointer = $c->sql(1, q{SELECT pid FROM pg_stat_activity WHERE backend_type = 'checkpointer'});
+	kill 'STOP', $checkpointer;
+	$s->start('DROP DATABASE cut');
+	my $waits = eval { $c->wait_sql(1, "SELECT wait_event ~ '^Checkpoint' FROM pg_stat_activity WHERE pid = $pid", 't'); 1 };
+	$c->sql(1, "SELECT pg_cancel_backend($pid)");
+	my $r = eval { $s->finish };
+	kill 'CONT', $checkpointer;
+	ok($waits && $r->{ok}, 'DROP DATABASE that is cancelled while the files go has happened') or diag($r->{err});
+	like($r->{err}, qr/WARNING: .*is dropped, but its files/, 'and says what is left');
+	$s->quit;
+	$c->wait_sql($_, q{SELECT count(*) FROM pg_database WHERE datname ~ 'cut$'}, 0) for $c->all;
+}
+
+# ---- what PostgreSQL has against it ----
+{
+	on(1, 'CREATE DATABASE stays IS_TEMPLATE true');
+	is($c->try(1, 'DROP DATABASE stays')->{sqlstate}, '42809', 'a template is not dropped');
+	on(1, 'ALTER DATABASE stays IS_TEMPLATE false');
+	is($c->try(1, 'SET ROLE owner; DROP DATABASE stays')->{sqlstate}, '42501', "nor another role's database");
+	is($c->try(1, 'BEGIN; DROP DATABASE stays')->{sqlstate}, '25001', 'nor one in a transaction');
+	on(1, 'CREATE TABLE holds (id int)', 'stays');
+	is(on(1, 'DROP DATABASE stays WITH (FORCE)'), '', 'else it is, without a word');
+	is($c->sql(1, q{SELECT count(*) FROM pg_database WHERE datname ~ 'stays'}), 0, 'and is gone with what it held when its client hears so');
+}
+
 # ---- a node that leaves ----
 on(1, 'CREATE DATABASE unused');
 $c->settle;

@@ -1,0 +1,146 @@
+/*
+ * pg/ddl_constants.c - constants in the text of a statement that travels.
+ *
+ * Each node's parser reads them anew, by the input functions of their types.  Two kinds
+ * of these look at more than the text:
+ *
+ * - A domain, also inside of an array or a row, has its constraints checked.  They can call
+ *	 functions that read what only the origin's session has, or that write.  The origin has
+ *	 checked them, so other nodes read a value of the base type.
+ * - regclass and its kin take a number, which names another object on each node, and the name
+ *	 of a temporary object, of which no dependency tells inside of an array.  The origin
+ *	 refuses both.
+ *
+ * The parser says where a constant stands while it reads one, by an error context callback.
+ * That tells the statement's constants from all that the same functions read at other times.
+ */
+#include "postgres.h"
+
+#include "access/transam.h"
+#include "catalog/namespace.h"
+#include "catalog/pg_authid.h"
+#include "catalog/pg_class.h"
+#include "catalog/pg_collation.h"
+#include "catalog/pg_namespace.h"
+#include "catalog/pg_operator.h"
+#include "catalog/pg_proc.h"
+#include "catalog/pg_ts_config.h"
+#include "catalog/pg_ts_dict.h"
+#include "catalog/pg_type.h"
+#include "parser/parse_node.h"
+#include "utils/builtins.h"
+#include "utils/fmgroids.h"
+#include "utils/lsyscache.h"
+#include "utils/syscache.h"
+
+#include "pg/builtins.h"
+#include "pg/ddl_plan.h"
+#include "pg/ready.h"
+
+const char *mgrepl_ddl_travelling = NULL;
+
+static void (*of_parser) (void *arg);
+
+/* Some parts of a statement are analyzed without its text; queries of functions never are. */
+static bool
+is_constant_of_statement(void)
+{
+	const ParseState *parser;
+
+	if (mgrepl_ddl_travelling == NULL || error_context_stack == NULL || error_context_stack->callback != of_parser)
+		return false;
+	parser = ((const ParseCallbackState *) error_context_stack->arg)->pstate;
+	return parser == NULL || parser->p_sourcetext == NULL || parser->p_sourcetext == mgrepl_ddl_travelling;
+}
+
+/* ---- domains ---- */
+
+static Datum
+read_domain(PG_FUNCTION_ARGS)
+{
+	int32		typmod = -1;
+	Oid			input;
+	Oid			ioparam;
+
+	if (!mgrepl_is_applier || PG_ARGISNULL(1) || !is_constant_of_statement())
+		return domain_in(fcinfo);
+	if (PG_ARGISNULL(0))
+		PG_RETURN_NULL();
+	getTypeInputInfo(getBaseTypeAndTypmod(PG_GETARG_OID(1), &typmod), &input, &ioparam);
+	return OidInputFunctionCall(input, PG_GETARG_CSTRING(0), ioparam, typmod);
+}
+
+/* ---- names of objects ---- */
+
+static void
+require_common_name(const char *said, Oid class, Oid number)
+{
+	ObjectAddress object;
+
+	ObjectAddressSet(object, class, number);
+	if (number < FirstNormalObjectId || !SearchSysCacheExists1(get_object_catcache_oid(class), ObjectIdGetDatum(number)))
+		return;
+	if (isAnyTempNamespace(class == NamespaceRelationId ? number : mgrepl_ddl_schema_of(&object)))
+		ereport(ERROR,
+				(errcode(ERRCODE_FEATURE_NOT_SUPPORTED),
+				 errmsg("a statement that names a temporary object cannot be replicated"),
+				 errdetail("Other nodes do not have %s.", getObjectDescription(&object, false)),
+				 errhint("Use a permanent object instead of the temporary one.")));
+	if (said[strspn(said, "0123456789")] == '\0')
+		ereport(ERROR,
+				(errcode(ERRCODE_FEATURE_NOT_SUPPORTED),
+				 errmsg("a statement that names an object by its number cannot be replicated"),
+				 errdetail("On each node %s has another number.", getObjectDescription(&object, false)),
+				 errhint("Write its name.")));
+}
+
+static Datum
+read_name(FunctionCallInfo fcinfo, PGFunction input, Oid class)
+{
+	Datum		number = input(fcinfo);
+
+	if (!mgrepl_is_applier && !fcinfo->isnull && is_constant_of_statement())
+		require_common_name(PG_GETARG_CSTRING(0), class, DatumGetObjectId(number));
+	return number;
+}
+
+#define READS_NAME(input, class) \
+	static Datum read_##input(PG_FUNCTION_ARGS) { return read_name(fcinfo, input, class); }
+
+READS_NAME(regclassin, RelationRelationId)
+READS_NAME(regcollationin, CollationRelationId)
+READS_NAME(regconfigin, TSConfigRelationId)
+READS_NAME(regdictionaryin, TSDictionaryRelationId)
+READS_NAME(regnamespacein, NamespaceRelationId)
+READS_NAME(regoperatorin, OperatorRelationId)
+READS_NAME(regoperin, OperatorRelationId)
+READS_NAME(regprocedurein, ProcedureRelationId)
+READS_NAME(regprocin, ProcedureRelationId)
+READS_NAME(regrolein, AuthIdRelationId)
+READS_NAME(regtypein, TypeRelationId)
+
+void
+mgrepl_ddl_constants_install(void)
+{
+	static const MgReplacement replacements[] = {
+		{F_DOMAIN_IN, read_domain},
+		{F_REGCLASSIN, read_regclassin},
+		{F_REGCOLLATIONIN, read_regcollationin},
+		{F_REGCONFIGIN, read_regconfigin},
+		{F_REGDICTIONARYIN, read_regdictionaryin},
+		{F_REGNAMESPACEIN, read_regnamespacein},
+		{F_REGOPERATORIN, read_regoperatorin},
+		{F_REGOPERIN, read_regoperin},
+		{F_REGPROCEDUREIN, read_regprocedurein},
+		{F_REGPROCIN, read_regprocin},
+		{F_REGROLEIN, read_regrolein},
+		{F_REGTYPEIN, read_regtypein},
+	};
+	ParseCallbackState position;
+
+	/* The callback has no name outside of the parser. */
+	setup_parser_errposition_callback(&position, NULL, -1);
+	of_parser = position.errcallback.callback;
+	cancel_parser_errposition_callback(&position);
+	mgrepl_builtins_replace(replacements, lengthof(replacements));
+}

@@ -1,0 +1,206 @@
+# Statements that one server takes, and that another node would carry out otherwise or not at
+# all: each has the same outcome on all nodes, or is refused before anything has happened.
+
+use strict;
+use warnings;
+
+use MgCluster;
+use PostgreSQL::Test::Utils qw(slurp_file);
+use Test::More;
+
+my $c = MgCluster->new(nodes => 2, conf => "wal_level = logical\nwal_retrieve_retry_interval = 100ms\n", setup => q{
+CREATE ROLE u;
+CREATE ROLE o;
+CREATE ROLE apart NOINHERIT IN ROLE o;
+GRANT CREATE ON SCHEMA public TO u, o, apart;
+CREATE TABLE log (x int);
+CREATE FUNCTION logs(int) RETURNS bool LANGUAGE sql AS 'INSERT INTO public.log VALUES ($1) RETURNING true';
+CREATE FUNCTION port() RETURNS int STABLE LANGUAGE sql AS $$ SELECT current_setting('port')::int $$;
+
+-- A cluster takes no such foreign key, but a database may bring one.
+CREATE TABLE mixed (id int PRIMARY KEY, v int) PARTITION BY RANGE (id);
+CREATE TABLE common PARTITION OF mixed FOR VALUES FROM (0) TO (10);
+CREATE UNLOGGED TABLE own PARTITION OF mixed FOR VALUES FROM (10) TO (20);
+CREATE TABLE refers (id int REFERENCES mixed);
+});
+
+# From here on the nodes give other numbers to what they make.
+$c->sql(2, 'CREATE TEMP TABLE shift (a text PRIMARY KEY)');
+
+# Both nodes have carried it out, and the query gives the same on them.
+sub same
+{
+	my ($name, $sql, $query, $expected) = @_;
+	local $Test::Builder::Level = $Test::Builder::Level + 1;
+	$c->sql(1, $sql);
+	$c->settle;
+	is($c->sql(2, $query), $expected // $c->sql(1, $query), $name);
+	return;
+}
+
+sub refused { local $Test::Builder::Level = $Test::Builder::Level + 1; return $c->refuses(1, $_[1], '0A000', qr/cannot be replicated/, $_[0]) }
+
+# ---- deleted rows that a snapshot of the other node keeps ----
+{
+	$c->sql(1, q{CREATE TABLE cleaned (id int PRIMARY KEY, a text, b text);
+		INSERT INTO cleaned VALUES (1, 'no number', (SELECT string_agg(md5(g::text), '') FROM generate_series(1, 200) g)), (2, '2', 'short')});
+	$c->settle;
+	my $old = $c->session(2);
+	$old->run('BEGIN ISOLATION LEVEL REPEATABLE READ; SELECT 1');
+	$c->sql(1, 'DELETE FROM cleaned WHERE id = 1');
+	MgCluster::wait_for('no snapshot of node 1 to keep the row', sub { $c->try(1, 'BEGIN; CREATE INDEX ON cleaned ((a::int)); ROLLBACK')->{ok} });
+	same('indexes that could not hold a deleted row are built', 'CREATE UNIQUE INDEX ON cleaned ((a::int)); CREATE INDEX ON cleaned ((a::int + 1)); ALTER TABLE cleaned ADD UNIQUE (b)',
+		q{SELECT count(*) FROM pg_index WHERE indrelid = 'cleaned'::regclass AND indisvalid}, 4);
+	like($old->run(q{SET enable_seqscan = off; SELECT id FROM cleaned WHERE b < 'short'})->{out}, qr/^1$/m, 'and the old snapshot still finds that row');
+	$old->quit;
+	is($c->sql(2, 'SET enable_seqscan = off; SELECT id FROM cleaned WHERE a::int = 2'), 2, 'others find theirs');
+}
+
+# ---- what else lies otherwise on the other node ----
+same('an index over a value that the origin holds in another compression', q{CREATE TABLE packed (a text COMPRESSION lz4);
+	INSERT INTO packed SELECT repeat(string_agg(chr(33 + (random() * 93)::int), ''), 5) FROM generate_series(1, 2000);
+	CREATE TABLE repacked AS TABLE packed; CREATE UNIQUE INDEX ON repacked (a)}, 'SET enable_seqscan = off; SELECT count(*) FROM repacked WHERE a = (TABLE packed)', 1)
+  if $c->sql(1, q{SELECT 'lz4' = ANY (enumvals) FROM pg_settings WHERE name = 'default_toast_compression'}) eq 't';
+$c->sql(1, 'DROP TABLE IF EXISTS repacked');	# amcheck cannot form such an entry
+same('a table becomes a view where VACUUM has not cleared the mark of its indexes', q{CREATE TABLE becomes (a int); CREATE INDEX gone ON becomes (a); DROP INDEX gone; VACUUM becomes;
+	CREATE RULE "_RETURN" AS ON SELECT TO becomes DO INSTEAD SELECT 1 AS a}, 'TABLE becomes', 1)
+  if $c->major < 16;
+
+# ---- an index that is given up ----
+$c->sql(1, 'CREATE TABLE words (a text)');
+$c->settle;
+$c->sql(2, 'SET mgrepl.replicate = off; CREATE INDEX of_numbers ON words ((a::int))');
+same('several rows of one statement that it cannot hold', q{INSERT INTO words VALUES ('one'), ('two'), ('three')},
+	q{SELECT count(*), (SELECT indisready FROM pg_index WHERE indrelid = 'words'::regclass) FROM words}, '3|f');
+$c->sql(2, 'SET mgrepl.replicate = off; DROP INDEX of_numbers');
+
+# ---- what is said in a statement's place needs no more rights than the statement ----
+$c->sql(1, q{CREATE SCHEMA hidden; CREATE TYPE hidden.mood AS ENUM ('sad'); CREATE COLLATION hidden.c FROM "C";
+	CREATE TABLE source (m hidden.mood, ms hidden.mood[], t varchar(5) COLLATE hidden.c); INSERT INTO source VALUES ('sad', '{sad}', 'x'); GRANT SELECT ON source TO u;
+	CREATE FUNCTION takes(hidden.mood) RETURNS int LANGUAGE sql AS 'SELECT 1'; ALTER FUNCTION takes OWNER TO u;
+	CREATE TABLE whole (id int PRIMARY KEY, n int) PARTITION BY RANGE (id); CREATE TABLE hidden.part PARTITION OF whole DEFAULT;
+	ALTER TABLE whole OWNER TO u; ALTER TABLE hidden.part OWNER TO u; INSERT INTO whole VALUES (1, 1)});
+same('a table of types and collations in a schema that the role may not use', 'SET ROLE u; CREATE TABLE copied AS TABLE source', 'TABLE copied', 'sad|{sad}|x');
+same('a setting of a function that takes such a type', q{SET ROLE u; ALTER FUNCTION takes SET work_mem = '1MB'}, q{SELECT proconfig FROM pg_proc WHERE proname = 'takes'}, '{work_mem=1MB}');
+same('new values in a partition in such a schema', 'SET ROLE u; ALTER TABLE whole ADD p int DEFAULT port(); ALTER TABLE whole ADD r float DEFAULT random()', 'TABLE whole');
+same('new values in a table that the role gives away', 'SET ROLE apart; CREATE TABLE given AS SELECT 1 AS id; ALTER TABLE given ADD r float DEFAULT random(), OWNER TO o', 'TABLE given');
+same('a query that takes another role', q{CREATE TABLE owned AS SELECT set_config('role', 'u', true)}, q{SELECT relowner::regrole FROM pg_class WHERE relname = 'owned'});
+same('a comment by lo_compat_privileges', q{SELECT lo_create(4711); SET lo_compat_privileges = on; SET ROLE u; COMMENT ON LARGE OBJECT 4711 IS 'x'}, q{SELECT obj_description(4711, 'pg_largeobject')}, 'x');
+same('a table of a role that may not use the schema of the extension', 'REVOKE USAGE ON SCHEMA mgrepl FROM PUBLIC; SET ROLE u; CREATE TABLE hardened (id int); INSERT INTO hardened VALUES (1); RESET ROLE; GRANT USAGE ON SCHEMA mgrepl TO PUBLIC',
+	'TABLE hardened', 1);
+same('an expression for which the session has raised its stack', "SET max_stack_depth = '6MB'; CREATE VIEW deep AS SELECT 1" . '+1' x 9000 . '; DROP VIEW deep; INSERT INTO hardened VALUES (2)', 'SELECT count(*) FROM hardened', 2);
+
+# ---- values that ALTER TABLE computes ----
+$c->sql(1, q{CREATE DOMAIN relation AS regclass; CREATE TABLE numbers (a oid, b relation, c oid); INSERT INTO numbers VALUES ('numbers'::regclass, 'numbers', 'numbers'::regtype)});
+same('a number becomes a name', 'ALTER TABLE numbers ALTER a TYPE regclass', 'SELECT a FROM numbers', 'numbers');
+same('a name in a domain becomes a number', 'ALTER TABLE numbers ALTER b TYPE oid', 'SELECT b FROM numbers');
+same('a function looks a number up', 'ALTER TABLE numbers ALTER c TYPE text USING format_type(c, NULL)', 'SELECT c FROM numbers', 'numbers');
+$c->sql(1, 'CREATE TABLE plain AS SELECT 1 AS id');
+same('a function looks a temporary table up', q{CREATE TEMP TABLE tmp (); ALTER TABLE plain ADD b bool DEFAULT (to_regclass(lower('TMP')) IS NOT NULL)}, 'SELECT b FROM plain', 't');
+same('the temporary schema is the current one', 'CREATE TEMP TABLE tmp (); SET search_path = pg_temp, public; ALTER TABLE plain ADD s text DEFAULT current_schema', 'SELECT s FROM plain');
+same('a table inherits from a foreign one', q{CREATE FOREIGN DATA WRAPPER w; CREATE SERVER far FOREIGN DATA WRAPPER w; CREATE FOREIGN TABLE above (id int) SERVER far;
+	CREATE TABLE below () INHERITS (above); INSERT INTO below VALUES (1); ALTER FOREIGN TABLE above ADD r float DEFAULT random(), ADD p int DEFAULT port()}, 'TABLE below');
+$c->sql(1, 'CREATE DOMAIN drawn AS float DEFAULT random(); CREATE TYPE shape AS (id int); ALTER TYPE shape ADD ATTRIBUTE r drawn CASCADE; CREATE TABLE typed OF shape; INSERT INTO typed VALUES (1)');
+refused('a default of a domain for the rows of a typed table', 'ALTER TYPE shape ADD ATTRIBUTE s drawn CASCADE');
+$c->sql(1, q{CREATE TABLE narrowed AS SELECT string_agg(md5(g::text), '') AS a FROM generate_series(1, 2000) g; ALTER TABLE narrowed ALTER a SET STORAGE PLAIN;
+	CREATE FUNCTION a_name() RETURNS name STABLE LANGUAGE sql AS $$ SELECT 'x'::name $$});
+$c->refuses(1, $_, '54000', qr/too big to be written anew/, 'a row that no other node could write: ' . substr($_, 0, 30))
+  for 'ALTER TABLE narrowed ADD p int DEFAULT port()', 'ALTER TABLE plain ' . join ', ', map {"ADD c$_ name DEFAULT a_name()"} 1 .. 140;
+
+# ---- constants ----
+$c->sql(1, q{CREATE DOMAIN logged AS int CHECK (logs(VALUE)); CREATE FUNCTION sees_tmp() RETURNS bool LANGUAGE plpgsql AS 'BEGIN PERFORM FROM tmp; RETURN true; END';
+	CREATE DOMAIN seen AS int CHECK (sees_tmp()); CREATE TABLE texts AS SELECT '{1}' AS a; CREATE SEQUENCE counter});
+same('the constraint of a constant is checked once', q{CREATE TABLE constants (a logged[] DEFAULT '{1}')}, 'SELECT count(*) FROM log', 1);
+same('and only where it was said', q{CREATE TEMP TABLE tmp (); CREATE TABLE constants2 (a seen[] DEFAULT '{1}'); ALTER TABLE texts ALTER a TYPE seen[] USING a::seen[]}, 'TABLE texts', '{1}');
+same('nor is the default of a domain called elsewhere', q{CREATE FUNCTION counts_tmp() RETURNS int STABLE LANGUAGE plpgsql AS 'BEGIN RETURN (SELECT count(*) FROM tmp); END';
+	CREATE DOMAIN counted AS int DEFAULT counts_tmp(); CREATE TEMP TABLE tmp (); ALTER TABLE texts ADD n counted, ADD m counted DEFAULT 1 + counts_tmp()}, 'TABLE texts', '{1}|0|1');
+refused('a temporary table in an array', q{CREATE TEMP TABLE tmp (); CREATE TABLE nope (r regclass[] DEFAULT '{tmp}')});
+refused('an object by its number', sprintf q{CREATE TABLE nope (a int DEFAULT nextval('%s'))}, $c->sql(1, q{SELECT 'counter'::regclass::oid}));
+
+# ---- the query of a materialized view means what it means at its place in the order ----
+{
+	$c->sql(1, q{CREATE FUNCTION first() RETURNS int LANGUAGE sql AS 'SELECT 1'});
+	$c->settle;
+	my ($maker, $renamer) = map { $c->session($_) } 1, 2;
+	my $pid = $maker->pid;
+	$renamer->run(q{BEGIN; ALTER FUNCTION first RENAME TO earlier; CREATE FUNCTION first() RETURNS int LANGUAGE sql AS 'SELECT 2'});
+	$maker->start('CREATE MATERIALIZED VIEW raced AS SELECT first()');
+	$c->wait_sql(1, "SELECT state = 'active' AND wait_event_type = 'Extension' FROM pg_stat_activity WHERE pid = $pid", 't');
+	$renamer->run('COMMIT');
+	ok($maker->finish->{ok}, 'it has waited for another node that gave a function its name');
+	$_->quit for $maker, $renamer;
+	$c->settle;
+	is($c->sql($_, q{SELECT first, pg_get_viewdef('raced') ~ 'earlier' FROM raced}), '2|f', "and calls that one, node $_") for $c->all;
+}
+
+# ---- statements in the middle of others ----
+$c->sql(1, q{CREATE FUNCTION says(sql text) RETURNS int LANGUAGE plpgsql AS 'BEGIN EXECUTE sql; RETURN 1; END';
+	CREATE MATERIALIZED VIEW empties AS SELECT says('TRUNCATE public.log') WITH NO DATA; CREATE UNIQUE INDEX ON empties (says)});
+same("what a function does in REFRESH $_", "INSERT INTO log VALUES (1); REFRESH MATERIALIZED VIEW $_ empties", 'SELECT count(*) FROM log', 0) for '', 'CONCURRENTLY';
+same('what it does to the table that its query fills', q{CREATE TABLE filled AS SELECT says('GRANT SELECT ON filled TO u')}, q{SELECT has_table_privilege('u', 'filled', 'SELECT'), * FROM filled}, 't|1');
+refused('EXPLAIN ANALYZE of a prepared SELECT INTO', 'PREPARE p AS SELECT 1 AS a INTO nope; EXPLAIN ANALYZE EXECUTE p');
+refused('rights to a temporary table in CREATE SCHEMA', 'CREATE TEMP TABLE tmp (); CREATE SCHEMA nope GRANT SELECT ON tmp TO u');
+$c->sql(1, "SET allow_in_place_tablespaces = on; CREATE TABLESPACE there LOCATION ''");
+same('a tablespace of one node in CREATE SCHEMA', 'CREATE SCHEMA spaced CREATE TABLE t (a int PRIMARY KEY USING INDEX TABLESPACE there) TABLESPACE there CREATE INDEX ON t (a) TABLESPACE there',
+	q{SELECT count(*) FROM pg_class WHERE relnamespace = 'spaced'::regnamespace}, 3);
+$c->sql(1, 'DROP SCHEMA spaced CASCADE; DROP TABLESPACE there');
+
+# ---- temporary objects ----
+refused(@$_) for
+  [ 'a permanent commutator', 'CREATE OPERATOR pg_temp.=== (leftarg = int, rightarg = bigint, function = int48eq, commutator = OPERATOR(public.===))' ],
+  [ 'a permanent multirange', 'CREATE TYPE pg_temp.r AS RANGE (subtype = int, multirange_type_name = public.nope)' ],
+  [ 'a copy of a collation', 'CREATE COLLATION pg_temp.c FROM "C"; CREATE COLLATION nope FROM pg_temp.c' ],
+  [ 'a copy of a text search configuration', 'CREATE TEXT SEARCH CONFIGURATION pg_temp.c (COPY = simple); CREATE TEXT SEARCH CONFIGURATION nope (COPY = pg_temp.c)' ],
+  [ 'a member of an operator family', 'CREATE OPERATOR pg_temp.=== (leftarg = int, rightarg = int, function = int4eq); CREATE OPERATOR FAMILY fam USING btree; ALTER OPERATOR FAMILY fam USING btree ADD OPERATOR 3 pg_temp.=== (int, int)' ];
+{
+	my $s = $c->session(2);
+	ok($s->run(q{CREATE TEMP TABLE tmp (a int); CREATE FUNCTION fits(int, tmp DEFAULT NULL) RETURNS int LANGUAGE sql AS 'SELECT 1'; COMMENT ON FUNCTION fits IS 'x'})->{ok}, 'a function of a temporary type');
+	$c->same_content('is no difference between the nodes');
+	same('nor does a statement of another node come to call it', q{CREATE FUNCTION fits(bigint) RETURNS int LANGUAGE sql AS 'SELECT 2'; CREATE VIEW calls AS SELECT fits(1)}, 'TABLE calls', 2);
+	$s->quit;
+}
+$c->sql(1, 'CREATE TABLE gets_one (a int) PARTITION BY LIST (a); CREATE TABLE inherited (a int)');
+$c->settle;
+for my $sql ('CREATE PUBLICATION pub FOR TABLE inherited', 'ALTER TABLE gets_one ATTACH PARTITION inherited DEFAULT')
+{
+	my $s = $c->session(2);
+	ok($s->run('CREATE TEMP TABLE tmp () INHERITS (inherited)')->{ok}, 'a temporary table inherits');
+	same("and gives way to $sql", $sql, q{SELECT count(*) FROM pg_inherits WHERE inhparent = 'inherited'::regclass}, 0);
+	$s->quit;
+}
+
+# ---- unlogged tables beside replicated ones ----
+refused('a foreign key to an unlogged partition', 'CREATE TABLE nope (id int REFERENCES mixed)');
+$c->sql(1, 'INSERT INTO mixed VALUES (1, 1), (11, 1)');
+$c->settle;
+$c->sql(2, 'INSERT INTO mixed VALUES (12, NULL)');
+same('TRUNCATE leaves other nodes the rows of an unlogged partition', 'TRUNCATE mixed, refers', 'SELECT id FROM mixed', 12);
+$c->sql(1, 'INSERT INTO mixed VALUES (1, 1); INSERT INTO refers VALUES (1)');
+same('one that is emptied for a constraint takes no replicated rows along', 'ALTER TABLE mixed ALTER v SET NOT NULL', 'SELECT (SELECT count(*) FROM own), * FROM refers', '0|1');
+same('CASCADE from an unlogged table reaches replicated ones on all nodes', 'TRUNCATE own CASCADE', 'SELECT count(*) FROM refers', 0);
+same('so does RESTART IDENTITY a sequence of all', q{CREATE UNLOGGED TABLE fast (id int); ALTER SEQUENCE counter OWNED BY fast.id; SELECT setval('counter', 1000); TRUNCATE fast RESTART IDENTITY},
+	q{SELECT nextval('counter')}, 1);
+$c->sql(2, 'INSERT INTO fast VALUES (1)');
+same("a default for another node's own rows writes to no replicated table", 'ALTER TABLE fast ADD b bool DEFAULT logs(1)', 'SELECT count(*) FROM log', 0);
+$c->sql(2, 'INSERT INTO fast VALUES (1)');
+same('and makes no large object', 'ALTER TABLE fast ADD lo oid DEFAULT lo_create(0)', 'SELECT count(*) FROM pg_largeobject_metadata');
+$c->sql(1, 'CREATE TABLE target (id int PRIMARY KEY); CREATE TABLE loose (id int REFERENCES target); ALTER TABLE loose SET UNLOGGED; INSERT INTO target VALUES (1)');
+$c->settle;
+$c->sql(2, 'INSERT INTO loose VALUES (1)');
+same('own rows that refer to keys which change give way', 'ALTER TABLE target ALTER id TYPE bigint USING id + 1', 'SELECT (SELECT count(*) FROM loose), * FROM target', '0|2');
+same('a table with a foreign key that was made unlogged is emptied with the other one', 'TRUNCATE target, loose', 'SELECT count(*) FROM target', 0);
+$c->sql(1, 'CREATE UNLOGGED TABLE heir () INHERITS (hardened); INSERT INTO heir VALUES (3)');
+$c->same_content('rows of an unlogged table count for no table that it inherits from');
+
+# ---- a subscription ----
+{
+	my $n = $c->node(1);
+	$c->sql(1, 'CREATE DATABASE publisher; TRUNCATE log; INSERT INTO log VALUES (1)');
+	$n->safe_psql('publisher', q{CREATE TABLE log (x int); CREATE PUBLICATION p FOR TABLE log; SELECT pg_create_logical_replication_slot('s', 'pgoutput'); TRUNCATE log});
+	$c->sql(1, sprintf q{CREATE SUBSCRIPTION s CONNECTION $$%s$$ PUBLICATION p WITH (create_slot = false, copy_data = false)}, $n->connstr('publisher'));
+	MgCluster::wait_for('its worker', sub { slurp_file($n->logfile) =~ /a subscription cannot empty table "log"/ || $c->sql(1, 'SELECT count(*) FROM log') == 0 });
+	is($c->sql(1, 'SELECT count(*) FROM log'), 1, 'empties no table on its node alone');
+	$c->sql(1, 'DROP SUBSCRIPTION s; DROP DATABASE publisher WITH (FORCE)');
+}
+
+done_testing();
