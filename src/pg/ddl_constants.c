@@ -78,9 +78,10 @@ require_common_name(const char *said, Oid class, Oid number)
 	ObjectAddress object;
 
 	ObjectAddressSet(object, class, number);
-	if (number < FirstNormalObjectId || !SearchSysCacheExists1(get_object_catcache_oid(class), ObjectIdGetDatum(number)))
+	if (number < FirstNormalObjectId)
 		return;
-	if (isAnyTempNamespace(class == NamespaceRelationId ? number : mgrepl_ddl_schema_of(&object)))
+	if (SearchSysCacheExists1(get_object_catcache_oid(class), ObjectIdGetDatum(number)) &&
+		isAnyTempNamespace(class == NamespaceRelationId ? number : mgrepl_ddl_schema_of(&object)))
 		ereport(ERROR,
 				(errcode(ERRCODE_FEATURE_NOT_SUPPORTED),
 				 errmsg("a statement that names a temporary object cannot be replicated"),
@@ -90,7 +91,7 @@ require_common_name(const char *said, Oid class, Oid number)
 		ereport(ERROR,
 				(errcode(ERRCODE_FEATURE_NOT_SUPPORTED),
 				 errmsg("a statement that names an object by its number cannot be replicated"),
-				 errdetail("On each node %s has another number.", getObjectDescription(&object, false)),
+				 errdetail("On each node %u can be the number of another object, or of none.", number),
 				 errhint("Write its name.")));
 }
 

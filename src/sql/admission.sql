@@ -233,6 +233,7 @@ DECLARE
     suspect_ms bigint := (SELECT max(s.setting::bigint) FROM pg_settings s WHERE s.name IN ('mgrepl.suspect_timeout', 'mgrepl.wan_suspect_timeout'));
 BEGIN
     PERFORM mgrepl.admission_list();
+    LOCK TABLE mgrepl_admission.nodes IN SHARE ROW EXCLUSIVE MODE;  -- two calls must not each count on the other's node
     IF EXISTS (SELECT FROM mgrepl.known_keys() k WHERE k.own AND k.name = expel.name)
         OR expel.name = current_setting('mgrepl.node_name') THEN
         RAISE 'a node cannot expel itself' USING ERRCODE = 'object_in_use',

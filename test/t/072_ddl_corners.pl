@@ -116,6 +116,7 @@ same('nor is the default of a domain called elsewhere', q{CREATE FUNCTION counts
 	CREATE DOMAIN counted AS int DEFAULT counts_tmp(); CREATE TEMP TABLE tmp (); ALTER TABLE texts ADD n counted, ADD m counted DEFAULT 1 + counts_tmp()}, 'TABLE texts', '{1}|0|1');
 refused('a temporary table in an array', q{CREATE TEMP TABLE tmp (); CREATE TABLE nope (r regclass[] DEFAULT '{tmp}')});
 refused('an object by its number', sprintf q{CREATE TABLE nope (a int DEFAULT nextval('%s'))}, $c->sql(1, q{SELECT 'counter'::regclass::oid}));
+refused('a number that only another node may have given out', q{CREATE VIEW nope AS SELECT '4000000000'::regclass});
 
 # ---- the query of a materialized view means what it means at its place in the order ----
 {
