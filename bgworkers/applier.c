@@ -85,6 +85,7 @@
 #define PAUSE_MAX_MS		1000
 #define CONFLICTS_AT_ONCE	20		/* then these pause, too */
 #define TELL_AFTER_MS		1000	/* what passes so soon is not told */
+#define NEW_FOR_MS			60000	/* see leave_to_new_process */
 #define AHEAD_PATIENCE_MS	1000	/* what is applied ahead waits for nothing for longer */
 
 static int	number;
@@ -93,6 +94,8 @@ static MemoryContext group_context;
 static TimeoutId blocked_timeout;
 static uint64 group_last = 0;	/* of the group that is being worked on */
 static uint64 first_tried = 0;	/* by this process */
+static uint64 began_behind;		/* so much was committed here when it began */
+static bool has_held_still = false;
 
 /* In a signal handler: nothing but a flag and a latch. */
 static void
@@ -436,11 +439,18 @@ wait_until_it_may_pass(const MgOrderEntry *entry, const ErrorData *error)
  * from earlier fails, while a new session, as the origin's may have been, does not.  So
  * the verdict belongs to a process that has tried nothing else; that ends, because each
  * process leaves at most once.
+ *
+ * A writeset that is set aside is often followed by many that build on it, and each new
+ * process takes a second.  So the one that has given a verdict gives the next ones, too, unless
+ * a statement has come since it began.  It does so for a minute only: statements that are not
+ * replicated leave no trace here.
  */
 static void
 leave_to_new_process(const MgOrderEntry *entry, const ErrorData *error)
 {
-	if (entry->seqno == first_tried)
+	if (entry->seqno == first_tried ||
+		(has_held_still && pg_atomic_read_u64(&mgrepl_shared->statement_at) <= began_behind &&
+		 !TimestampDifferenceExceeds(MyStartTimestamp, GetCurrentTimestamp(), NEW_FOR_MS)))
 		return;
 	ereport(LOG,
 			(errmsg("mgrepl: writeset %llu is left to a new process, which remembers nothing: %s",
@@ -459,6 +469,7 @@ hold_still(const MgOrderEntry *entry, const ErrorData *error)
 	char	   *why = describe(error);
 	bool		aside;
 
+	has_held_still = true;
 	snprintf(s->apply_trouble, MG_REASON_BYTES_MAX, "writeset %llu cannot be applied: %s", (unsigned long long) entry->seqno, why);
 	pg_atomic_write_u32(&s->apply_stuck_why, failure_of(error->sqlerrcode));
 	pg_write_barrier();
@@ -835,6 +846,7 @@ mgrepl_applier_main(Datum arg)
 {
 	static MgOrderEntry group[MGREPL_GROUP_MAX];
 
+	began_behind = mgrepl_order_committed();
 	begin(DatumGetInt32(arg));
 	if (mg_segment_reader_init(&reader, mgrepl_gcache_dir) != MG_OK)
 		ereport(FATAL, (errmsg("mgrepl: the path of mgrepl.gcache_dir is too long")));

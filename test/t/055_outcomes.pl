@@ -96,6 +96,27 @@ sub rebuild
 	$c->same_content('the origin is rebuilt');
 }
 
+# ---- many in a row: each builds on the one before ----
+{
+	my $id = $next_row++;
+	my $offset = -s $c->node(2)->logfile;
+	my $many = 4 + $c->sql(2, 'SHOW mgrepl.appliers');
+	my $before = $c->status(2, 'set_aside');
+
+	remove_row($id, 2, 3);
+	$c->pause_appliers($_) for 2, 3;
+	my $r = $c->try(1, "UPDATE t SET n = n + 1 WHERE id = $id;\n" x $many);
+	$c->resume($_) for 2, 3;
+	ok($r->{ok}, 'the origin commits many changes of a row that the others lack') or diag($r->{err});
+	$c->wait_sql(2, q{SELECT value FROM mgrepl.status WHERE name = 'set_aside'}, $before + $many);
+	cmp_ok(scalar(() = slurp_file($c->node(2)->logfile, $offset) =~ /is left to a new process/g), '<=', $many - 4,
+		'all are set aside, and no applier is started anew twice for them');
+	$c->wait_sql(1, $state, 'INCONSISTENT');
+	$c->wait_size(2, 2, 3);
+	rebuild(1);
+	$c->same_content('behind many that were set aside');
+}
+
 # ---- the same, when something else had kept the two from their turn before ----
 {
 	my $id = $next_row++;
