@@ -11,7 +11,7 @@ use Test::More;
 
 plan skip_all => MgNetns::reason() if MgNetns::reason();
 
-my $c = MgCluster->new(nodes => 2);
+my $c = MgCluster->new(nodes => 2, conf => $MgCluster::transfer_conf);
 
 # Node 2 sees a directory of its own in place of the server's.
 my $tmp = Cwd::abs_path($PostgreSQL::Test::Utils::tmp_check);
@@ -144,4 +144,17 @@ is($writer->run('COMMIT')->{sqlstate}, '40001', 'who has written it in the old f
 $writer->quit;
 $c->settle;
 is($c->status($_, 'node_state'), 'SYNCED', "node $_ goes on") for $c->all;
+
+# ---- a joiner by dump gets the rows of extensions' tables, not what their scripts make ----
+PostgreSQL::Test::Utils::append_to_file("$tmp/files/kept.control", "default_version = '1'\n");
+PostgreSQL::Test::Utils::append_to_file("$tmp/files/kept--1.sql", q{CREATE TABLE kinds (id serial PRIMARY KEY, r float8 DEFAULT random());
+	CREATE TABLE chosen (kind int REFERENCES kinds, twice int GENERATED ALWAYS AS (2 * kind) STORED); CREATE TABLE bare ();
+	SELECT pg_extension_config_dump('chosen', 'WHERE kind > 2'); INSERT INTO kinds SELECT FROM generate_series(1, 2); INSERT INTO chosen VALUES (1), (2)});
+$c->sql(1, 'DROP EXTENSION seeded CASCADE; CREATE EXTENSION kept');
+$c->sql(1, 'DELETE FROM chosen WHERE kind = 1; DELETE FROM kinds WHERE id = 1; INSERT INTO kinds DEFAULT VALUES; INSERT INTO chosen SELECT max(id) FROM kinds; INSERT INTO bare DEFAULT VALUES');
+$c->settle;
+system("cp $share/tsearch_data/* $tmp/words") == 0 or die 'cp failed';
+my $joiner = do { local $ENV{PATH} = "$tmp/bin:$ENV{PATH}"; $c->add_lone(conf => "mgrepl.sst_method = 'dump'\n") };
+$c->join_by_snapshot($joiner);
+is($c->sql($joiner, $_), $c->sql(1, $_), "a joiner by dump: $_") for 'TABLE kinds ORDER BY 1', 'TABLE chosen ORDER BY 1', 'SELECT count(*) FROM bare', 'SELECT last_value FROM kinds_id_seq';
 done_testing();
