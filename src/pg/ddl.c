@@ -93,6 +93,9 @@
 
 #define REPLANS_MAX		20
 
+/* Pauses between two looks at the catalogs double from 1 ms up to this. */
+#define LOOK_PAUSE_MAX_MS	256L
+
 /* Just this statement's part of what the client sent. */
 static char *
 statement_text(const DdlCall *call)
@@ -104,6 +107,71 @@ statement_text(const DdlCall *call)
 		return pstrdup(start);
 	start += call->pstmt->stmt_location;
 	return len > 0 ? pnstrdup(start, len) : pstrdup(start);
+}
+
+static void
+pause_for(long ms)
+{
+	(void) WaitLatch(MyLatch, WL_LATCH_SET | WL_TIMEOUT | WL_EXIT_ON_PM_DEATH, ms, MgWaitEvent(SESSION));
+	ResetLatch(MyLatch);
+	CHECK_FOR_INTERRUPTS();
+}
+
+/* What PostgreSQL says when an object is gone whose number the caller has. */
+static bool
+has_vanished(const ErrorData *error)
+{
+	return error->sqlerrcode == ERRCODE_INTERNAL_ERROR ||
+		(error->message_id != NULL && strstr(error->message_id, "with OID %u does not exist") != NULL);
+}
+
+/*
+ * A plan looks at objects without their locks, and so does the wait for their users.  Another
+ * transaction can drop one between two lookups, which PostgreSQL takes for an internal error.
+ * The next look no longer finds the name.  The pause is for a transaction that has committed,
+ * and has not told the caches yet.
+ */
+static void
+look_without_locks(void (*look) (void *arg), void *arg)
+{
+	ErrorData  *error;
+
+	for (long pause = 1; (error = mgrepl_try(look, arg)) != NULL; pause *= 2)
+	{
+		if (!has_vanished(error) || pause > LOOK_PAUSE_MAX_MS)
+			ReThrowError(error);
+		FreeErrorData(error);
+		pause_for(pause);
+		AcceptInvalidationMessages();
+	}
+}
+
+typedef struct Planning
+{
+	DdlPlan    *plan;
+	Node	   *parsetree;
+	const char *sql;
+} Planning;
+
+static void
+plan_once(void *arg)
+{
+	const Planning *planning = arg;
+
+	*planning->plan = (DdlPlan) {0};
+	mgrepl_ddl_classify(planning->plan, planning->parsetree, planning->sql);
+}
+
+/* Statements like FETCH and EXECUTE look at nothing, and are spared the subtransaction. */
+static void
+make_plan(DdlPlan *plan, Node *parsetree, const char *sql)
+{
+	Planning	planning = {plan, parsetree, sql};
+
+	if (IsA(parsetree, TruncateStmt) || (!IsA(parsetree, ExecuteStmt) && GetCommandLogLevel(parsetree) == LOGSTMT_DDL))
+		look_without_locks(plan_once, &planning);
+	else
+		plan_once(&planning);
 }
 
 /* What a function does in there would be done once more by each node that runs the statement. */
@@ -426,9 +494,15 @@ try_to_run(const DdlCall *call, const DdlPlan *plan, const char *sql, bool brief
 }
 
 static void
-wait_for_tables(void *parsetree)
+wait_for_tables_once(void *parsetree)
 {
 	mgrepl_ddl_wait_for_tables(parsetree);
+}
+
+static void
+wait_for_tables(void *parsetree)
+{
+	look_without_locks(wait_for_tables_once, parsetree);
 }
 
 /* These look at settings, of which lock_timeout is one, or run in no subtransaction; and wait for no table. */
@@ -449,16 +523,16 @@ plan_and_lock(const DdlCall *call, DdlPlan *plan)
 {
 	for (int i = 0; i < REPLANS_MAX; i++)
 	{
-		DdlPlan		again = {0};
+		DdlPlan		again;
 
 		/* Who writes to them may want to change definitions, too: not with these locks in hand. */
-		mgrepl_ddl_wait_for_tables(call->pstmt->utilityStmt);
+		wait_for_tables(call->pstmt->utilityStmt);
 		mgrepl_ddl_wait_for_snapshots(call->pstmt->utilityStmt);
 		mgrepl_ddl_lock_keys(plan, call->series);
 		AcceptInvalidationMessages();
 		require_granted(call);
 		PushActiveSnapshot(GetLatestSnapshot());
-		mgrepl_ddl_classify(&again, call->pstmt->utilityStmt, call->query_string);
+		make_plan(&again, call->pstmt->utilityStmt, call->query_string);
 		PopActiveSnapshot();
 		if (same_keys(plan, &again))
 			return;
@@ -501,7 +575,7 @@ reserve_and_run(const DdlCall *given, const DdlCall *call, DdlPlan *plan, const 
 {
 	Node	   *parsetree = call->pstmt->utilityStmt;
 	bool		first = !mgrepl_reservation_exists();
-	DdlPlan		again = {0};
+	DdlPlan		again;
 	DdlCall		named;
 
 	MG_ASSERT(plan->what == DDL_REPLICATED && plan->n_keys > 0);
@@ -519,7 +593,7 @@ reserve_and_run(const DdlCall *given, const DdlCall *call, DdlPlan *plan, const 
 	require_granted(call);
 	PushActiveSnapshot(GetLatestSnapshot());
 	named = call_with_schemas(call);
-	mgrepl_ddl_classify(&again, named.pstmt->utilityStmt, call->query_string);
+	make_plan(&again, named.pstmt->utilityStmt, call->query_string);
 	PopActiveSnapshot();
 	if (!same_keys(plan, &again) || mgrepl_ddl_takes_steps(given->pstmt->utilityStmt) != call->step)
 	{
@@ -560,9 +634,7 @@ pause_between_tries(TimestampTz start, long pause)
 		ereport(ERROR,
 				(errcode(ERRCODE_LOCK_NOT_AVAILABLE),
 				 errmsg("canceling statement due to lock timeout")));
-	(void) WaitLatch(MyLatch, WL_LATCH_SET | WL_TIMEOUT | WL_EXIT_ON_PM_DEATH, pause, MgWaitEvent(SESSION));
-	ResetLatch(MyLatch);
-	CHECK_FOR_INTERRUPTS();
+	pause_for(pause);
 }
 
 /* What of it is run here.  Without CONCURRENTLY where one step is as good, which others can change while they are waited for. */
@@ -606,6 +678,7 @@ run_replicated(const DdlCall *given, DdlPlan *plan)
 	if (mgrepl_ddl_is_concurrent(parsetree))
 		mgrepl_ddl_refuse_concurrency_in_block(parsetree, given->context == PROCESS_UTILITY_TOPLEVEL);
 	require_outermost(parsetree);
+	mgrepl_ddl_require_same_bytes(parsetree, sql);
 	mgrepl_commit_require_ready();
 	sql = mgrepl_ddl_require_files(parsetree, sql);
 	mgrepl_ddl_require_free_roles(parsetree);
@@ -709,7 +782,7 @@ mgrepl_ddl_process_utility(PlannedStmt *pstmt, const char *query_string, bool re
 {
 	DdlCall		call = {pstmt, query_string, read_only_tree, context, params, query_env, dest, qc};
 	Node	   *parsetree = pstmt->utilityStmt;
-	DdlPlan		plan = {0};
+	DdlPlan		plan;
 
 	mgrepl_bfabort_before_utility(parsetree);
 	mgrepl_retry_forget();
@@ -802,12 +875,11 @@ mgrepl_ddl_process_utility(PlannedStmt *pstmt, const char *query_string, bool re
 	}
 	if (IsA(parsetree, VacuumStmt) && !RecoveryInProgress())
 		XLogFlush(mgrepl_position_wal_end());	/* a page is all-visible only when its commits are flushed */
-	mgrepl_ddl_classify(&plan, parsetree, query_string);
+	make_plan(&plan, parsetree, query_string);
 	if (plan.nothing && may_be_behind(parsetree))
 	{
 		mgrepl_reservation_catch_up();
-		plan = (DdlPlan) {0};
-		mgrepl_ddl_classify(&plan, parsetree, query_string);
+		make_plan(&plan, parsetree, query_string);
 	}
 	run_planned(&call, &plan);
 }

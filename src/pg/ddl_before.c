@@ -53,6 +53,8 @@
 
 /* ---- the parts of ALTER TABLE ---- */
 
+bool		mgrepl_ddl_unlogged_is_emptied = false;
+
 bool
 mgrepl_ddl_is_emptied(Oid relid)
 {
@@ -64,7 +66,7 @@ mgrepl_ddl_is_emptied(Oid relid)
 	{
 		Relation	rel = relation_open(lfirst_oid(lc), NoLock);
 
-		emptied &= rel->rd_rel->relpersistence == RELPERSISTENCE_PERMANENT &&
+		emptied &= (rel->rd_rel->relpersistence == RELPERSISTENCE_PERMANENT || mgrepl_ddl_unlogged_is_emptied) &&
 			(rel->rd_rel->relkind != RELKIND_RELATION || RelationGetNumberOfBlocks(rel) == 0);
 		relation_close(rel, NoLock);
 	}

@@ -45,6 +45,7 @@
 #include "pg/maintain.h"
 #include "pg/make_way.h"
 #include "pg/names.h"
+#include "pg/ready.h"
 #include "pg/sequence.h"
 #include "pg/serializable.h"
 #include "pg/shmem.h"
@@ -91,18 +92,19 @@ call_maintenance(const DdlCall *call)
 	ErrorContextCallback hint = {.previous = error_context_stack, .callback = hint_at_desync};
 
 	error_context_stack = &hint;
+	mgrepl_ddl_keep_invalid(!IsA(call->pstmt->utilityStmt, ReindexStmt) && mgrepl_ddl_is_replicated_here());
 	PG_TRY();
 	{
 		call_hook(call);
+		mgrepl_ddl_restore_invalid();
 	}
-	PG_CATCH();
+	PG_FINALLY();
 	{
+		mgrepl_ddl_keep_invalid(false);
 		mgrepl_maintain_end();
-		PG_RE_THROW();
 	}
 	PG_END_TRY();
 	error_context_stack = hint.previous;
-	mgrepl_maintain_end();
 }
 
 /* A statement of an extension's script, here or in an applier: values of a type that it changes can be on their way. */

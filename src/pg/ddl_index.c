@@ -101,24 +101,6 @@ state_of(Oid index)
 	return form->indcheckxmin ? STATE_COMPLETE : STATE_BEGUN;
 }
 
-void
-mgrepl_index_mark(Oid index, bool valid, bool ready, bool complete)
-{
-	Relation	catalog = table_open(IndexRelationId, RowExclusiveLock);
-	HeapTuple	tuple = SearchSysCacheCopy1(INDEXRELID, ObjectIdGetDatum(index));
-	Form_pg_index form;
-
-	if (!HeapTupleIsValid(tuple))
-		elog(ERROR, "cache lookup failed for index %u", index);
-	form = (Form_pg_index) GETSTRUCT(tuple);
-	form->indisvalid = valid;
-	form->indisready = ready;
-	form->indcheckxmin = complete;
-	CatalogTupleUpdate(catalog, &tuple->t_self, tuple);
-	CacheInvalidateRelcacheByRelid(form->indrelid);
-	table_close(catalog, RowExclusiveLock);
-}
-
 /*
  * Until the transaction ends nobody else changes the state.  It is looked at behind this:
  * a builder that has waited for readers may know that of an hour ago.

@@ -6,7 +6,8 @@
  *	 temporary schema are followed; the statement is rolled back if they lead to a
  *	 permanent object.
  * - A function that takes or returns a temporary type ends with the session, in
- *	 whichever schema it is.  It is made on this node only, and counts as temporary.
+ *	 whichever schema it is.  Where mgrepl.local_functions allows it, it is made on
+ *	 this node only, and counts as temporary.
  */
 #include "postgres.h"
 

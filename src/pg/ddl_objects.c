@@ -20,6 +20,7 @@
 #include "pg/capture.h"
 #include "pg/compat.h"
 #include "pg/ddl_plan_int.h"
+#include "pg/guc.h"
 
 /* ---- plans ---- */
 
@@ -378,6 +379,17 @@ on_argument_types(DdlPlan *plan, Node *object)
 			on_column_type(plan, lfirst(lc));
 }
 
+/* It would be in a schema that all nodes have, and that all sessions here see, on this node alone (decision 0024). */
+static void
+on_function_of_temporary_type(DdlPlan *plan)
+{
+	plan->n_here++;
+	plan->n_everywhere = 0;
+	if (!mgrepl_local_functions)
+		mgrepl_ddl_refuse(plan, "takes or returns a temporary type, which other nodes do not have",
+						  "Make it in pg_temp, or use a permanent type. SET mgrepl.local_functions = on makes it on this node only.");
+}
+
 void
 mgrepl_ddl_plan_create_function(DdlPlan *plan, CreateFunctionStmt *stmt)
 {
@@ -390,10 +402,7 @@ mgrepl_ddl_plan_create_function(DdlPlan *plan, CreateFunctionStmt *stmt)
 	foreach(lc, stmt->parameters)
 		on_column_type(plan, lfirst_node(FunctionParameter, lc)->argType);
 	if (mgrepl_ddl_makes_temporary_function(stmt))
-	{
-		plan->n_here++;
-		plan->n_everywhere = 0;
-	}
+		on_function_of_temporary_type(plan);
 }
 
 /* A collation or a text search configuration: the copy does not depend on its original. */
@@ -440,10 +449,7 @@ mgrepl_ddl_plan_define(DdlPlan *plan, DefineStmt *stmt)
 		uses |= mgrepl_ddl_is_temporary_type_name((TypeName *) option->arg);
 	}
 	if (takes)
-	{
-		plan->n_here++;
-		plan->n_everywhere = 0;
-	}
+		on_function_of_temporary_type(plan);
 	else if (uses)
 		mgrepl_ddl_refuse(plan, "uses a temporary type, which other nodes do not have", "Use a permanent type, or make it in pg_temp.");
 }

@@ -198,6 +198,9 @@ extern bool mgrepl_ddl_is_shared(Node *parsetree);
 extern void mgrepl_ddl_refuse_elsewhere(Node *parsetree);
 extern bool mgrepl_ddl_server_is_clustered(void);
 
+/* ERROR if the text, said in another database, would mean other bytes in the replicated one. */
+extern void mgrepl_ddl_require_same_bytes(Node *parsetree, const char *sql);
+
 /* Statements about such a role are this node's own. */
 extern void mgrepl_ddl_look_for_kept_roles(DdlPlan *plan, Node *parsetree);
 
@@ -361,6 +364,17 @@ extern bool mgrepl_ddl_computes_the_same(Relation a, Relation b);
  * has made one valid that an applier has given up meanwhile.  It would be read and never written.
  */
 extern void mgrepl_ddl_refuse_given_up(void);
+
+/* Sets these flags in pg_index; ddl_index.c says what they mean. */
+extern void mgrepl_index_mark(Oid index, bool valid, bool ready, bool complete);
+
+/*
+ * Around VACUUM FULL and CLUSTER: indexes that were invalid stay so.  note: a table has got its
+ * new files.  restore: the statement has ended; its earlier transactions do that by themselves.
+ */
+extern void mgrepl_ddl_keep_invalid(bool keeps);
+extern void mgrepl_ddl_note_invalid(Oid table);
+extern void mgrepl_ddl_restore_invalid(void);
 
 /* In PG_CATCH, at top level outside a transaction block: drops what it has left behind and raises the error. */
 extern _Noreturn void mgrepl_ddl_reindex_failed(void);
@@ -535,6 +549,9 @@ extern void mgrepl_ddl_empty_files(Oid relid);
 
 /* Locks the table and all that inherits from it.  Have they no rows?  Then those of the origin come behind the statement. */
 extern bool mgrepl_ddl_is_emptied(Oid relid);
+
+/* The statement has failed over unlogged tables, which were emptied for it: nothing is computed for these either. */
+extern bool mgrepl_ddl_unlogged_is_emptied;
 
 /* The statements to run in the place of this one: itself; or its parts, if it alters an empty table. */
 extern List *mgrepl_ddl_parts(RawStmt *raw);

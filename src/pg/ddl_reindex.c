@@ -9,6 +9,10 @@
  * DROP INDEX, which is local for an invalid index (ddl_plan.c), or goes out of the way of
  * the next statement that looks at the table's indexes (ddl_indexes.c): PostgreSQL would
  * give it a partitioned index as a parent, or make it anew as a valid one.
+ *
+ * VACUUM FULL and CLUSTER are each node's own business, too.  They build a table's invalid
+ * indexes with the others, and PostgreSQL makes these valid.  Here they stay invalid, as on
+ * the other nodes.
  */
 #include "postgres.h"
 
@@ -31,6 +35,7 @@
 #include "storage/sinvaladt.h"
 #include "utils/builtins.h"
 #include "utils/fmgroids.h"
+#include "utils/inval.h"
 #include "utils/lsyscache.h"
 #include "utils/memutils.h"
 #include "utils/rel.h"
@@ -100,6 +105,99 @@ mgrepl_ddl_refuse_given_up(void)
 	systable_endscan(scan);
 	table_close(catalog, AccessShareLock);
 }
+
+/* ---- invalid indexes of a table that is written anew ---- */
+
+void
+mgrepl_index_mark(Oid index, bool valid, bool ready, bool complete)
+{
+	Relation	catalog = table_open(IndexRelationId, RowExclusiveLock);
+	HeapTuple	tuple = SearchSysCacheCopy1(INDEXRELID, ObjectIdGetDatum(index));
+	Form_pg_index form;
+
+	if (!HeapTupleIsValid(tuple))
+		elog(ERROR, "cache lookup failed for index %u", index);
+	form = (Form_pg_index) GETSTRUCT(tuple);
+	form->indisvalid = valid;
+	form->indisready = ready;
+	form->indcheckxmin = complete;
+	CatalogTupleUpdate(catalog, &tuple->t_self, tuple);
+	CacheInvalidateRelcacheByRelid(form->indrelid);
+	table_close(catalog, RowExclusiveLock);
+}
+
+static bool keeps_invalid = false;
+static List *invalid = NIL;		/* their rows of pg_index as they were, in the transaction's memory */
+
+/* The table is locked against everybody, and its indexes are built next. */
+void
+mgrepl_ddl_note_invalid(Oid table)
+{
+	Relation	catalog;
+	ScanKeyData key;
+	SysScanDesc scan;
+	HeapTuple	tuple;
+
+	if (!keeps_invalid || get_rel_persistence(table) == RELPERSISTENCE_TEMP)
+		return;
+	catalog = table_open(IndexRelationId, AccessShareLock);
+	ScanKeyInit(&key, Anum_pg_index_indrelid, BTEqualStrategyNumber, F_OIDEQ, ObjectIdGetDatum(table));
+	scan = systable_beginscan(catalog, IndexIndrelidIndexId, true, NULL, 1, &key);
+	while (HeapTupleIsValid(tuple = systable_getnext(scan)))
+		if (!((Form_pg_index) GETSTRUCT(tuple))->indisvalid)
+		{
+			MemoryContext caller = MemoryContextSwitchTo(TopTransactionContext);
+
+			invalid = lappend(invalid, heap_copytuple(tuple));
+			MemoryContextSwitchTo(caller);
+		}
+	systable_endscan(scan);
+	table_close(catalog, AccessShareLock);
+}
+
+void
+mgrepl_ddl_restore_invalid(void)
+{
+	ListCell   *lc;
+
+	if (invalid == NIL)
+		return;
+	CommandCounterIncrement();
+	PushActiveSnapshot(GetTransactionSnapshot());
+	foreach(lc, invalid)
+	{
+		Form_pg_index before = (Form_pg_index) GETSTRUCT((HeapTuple) lfirst(lc));
+
+		if (get_index_isvalid(before->indexrelid))
+			mgrepl_index_mark(before->indexrelid, false, before->indisready, before->indcheckxmin);
+	}
+	PopActiveSnapshot();
+	CommandCounterIncrement();
+	invalid = NIL;
+}
+
+/* One statement can take a transaction for each table. */
+static void
+restore_before_commit(XactEvent event, void *arg)
+{
+	if (event == XACT_EVENT_PRE_COMMIT)
+		mgrepl_ddl_restore_invalid();
+	else if (event == XACT_EVENT_ABORT)
+		invalid = NIL;
+}
+
+void
+mgrepl_ddl_keep_invalid(bool keeps)
+{
+	if (keeps && !keeps_invalid)
+		RegisterXactCallback(restore_before_commit, NULL);
+	else if (!keeps && keeps_invalid)
+		UnregisterXactCallback(restore_before_commit, NULL);
+	keeps_invalid = keeps;
+	invalid = NIL;
+}
+
+/* ---- what is left over ---- */
 
 /* The table is locked against everybody, so no REINDEX is under way that needs it. */
 static void

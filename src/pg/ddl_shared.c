@@ -18,9 +18,11 @@
 #include "catalog/pg_shdepend.h"
 #include "commands/dbcommands.h"
 #include "commands/defrem.h"
+#include "mb/pg_wchar.h"
 #include "miscadmin.h"
 #include "parser/parser.h"
 #include "parser/scanner.h"
+#include "tcop/utility.h"
 #include "utils/acl.h"
 #include "utils/builtins.h"
 #include "utils/fmgroids.h"
@@ -149,6 +151,30 @@ mgrepl_ddl_refuse_elsewhere(Node *parsetree)
 		require_no_shared_rights(((DropOwnedStmt *) parsetree)->roles, SHARED_DEPENDENCY_ACL);
 	else if (IsA(parsetree, ReassignOwnedStmt) && mgrepl_replicate)
 		require_no_shared_rights(((ReassignOwnedStmt *) parsetree)->roles, SHARED_DEPENDENCY_OWNER);
+}
+
+static int
+encoding_of(Oid database)
+{
+	HeapTuple	tuple = SearchSysCacheCopy1(DATABASEOID, ObjectIdGetDatum(database));
+
+	return HeapTupleIsValid(tuple) ? ((Form_pg_database) GETSTRUCT(tuple))->encoding : GetDatabaseEncoding();
+}
+
+/* Shared catalogs hold bytes.  An escape becomes those of the database in which the text is read. */
+void
+mgrepl_ddl_require_same_bytes(Node *parsetree, const char *sql)
+{
+	if (mgrepl_in_database() || encoding_of(mgrepl_replicated_database()) == GetDatabaseEncoding())
+		return;
+	for (const char *at = sql; *at != '\0'; at++)
+		if (pg_strncasecmp(at, "u&'", 3) == 0 || pg_strncasecmp(at, "u&\"", 3) == 0 ||
+			(pg_strncasecmp(at, "\\u", 2) == 0 && strspn(at + 2, "0123456789abcdefABCDEF") >= 4))
+			ereport(ERROR,
+					(errcode(ERRCODE_FEATURE_NOT_SUPPORTED),
+					 errmsg("%s cannot be replicated", CreateCommandName(parsetree)),
+					 errdetail("It has a Unicode escape, and other nodes read it in a database of another encoding."),
+					 errhint("Write the character itself, or run the statement in the replicated database.")));
 }
 
 /* ---- roles that other nodes have dropped ---- */

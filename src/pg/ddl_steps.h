@@ -81,9 +81,6 @@ extern bool mgrepl_index_rebuild(ReindexStmt *stmt, bool in_block);
  */
 extern void mgrepl_index_give_up(Oid index);
 
-/* Sets these flags in pg_index. */
-extern void mgrepl_index_mark(Oid index, bool valid, bool ready, bool complete);
-
 /*
  * Builds this node's part of it beside writers, in several transactions, of which the
  * first has done nothing and the last goes on.  False: it is gone.

@@ -68,6 +68,7 @@ int			mgrepl_ddl_wait_timeout_ms = 60000;
 int			mgrepl_ddl_idle_timeout_ms = 10000;
 int			mgrepl_lock_idle_timeout_ms = 300000;
 bool		mgrepl_cluster_locks = false;
+bool		mgrepl_local_functions = false;
 char	   *mgrepl_ordered_sequences = "";
 int			mgrepl_durability = MG_DURABILITY_MAJORITY;
 int			mgrepl_transport = MG_TRANSPORT_ZEROMQ;
@@ -519,6 +520,11 @@ define_cluster(void)
 							 "On: SELECT ... FOR UPDATE and its kin, LOCK TABLE and advisory locks of transactions hold off all nodes at once, "
 							 "for a round trip each. Off: other nodes learn of locks at the COMMIT of a transaction that writes.",
 							 &mgrepl_cluster_locks, false,
+							 PGC_USERSET, 0, NULL, NULL, NULL);
+	DefineCustomBoolVariable("mgrepl.local_functions",
+							 "Allows functions of temporary types outside of pg_temp, on this node only.",
+							 "All sessions of the node see such a function until its type is gone. Other nodes do not have it.",
+							 &mgrepl_local_functions, false,
 							 PGC_USERSET, 0, NULL, NULL, NULL);
 	DefineCustomIntVariable("mgrepl.lock_idle_timeout",
 							"Longest time that a transaction with locks in the whole cluster may be idle or wait for another lock; 0 means no limit.",

@@ -41,6 +41,7 @@ extern int	mgrepl_ddl_wait_timeout_ms; /* mgrepl.ddl_wait_timeout: longest wait 
 extern int	mgrepl_ddl_idle_timeout_ms; /* mgrepl.ddl_idle_timeout: how long who has reserved may stand still, 0 none */
 extern char *mgrepl_ordered_sequences;	/* mgrepl.ordered_sequences: names, or *; pg/sequence.c */
 extern bool mgrepl_cluster_locks;	/* mgrepl.cluster_locks */
+extern bool mgrepl_local_functions; /* mgrepl.local_functions: a function of a temporary type may be in any schema */
 extern int	mgrepl_lock_idle_timeout_ms;	/* mgrepl.lock_idle_timeout: the same for who has only locked something (pg/cluster_locks.h) */
 extern int	mgrepl_commit_timeout_ms;	/* mgrepl.commit_timeout: longest wait of a COMMIT for others, 0 none */
 extern int	mgrepl_retry_autocommit;	/* mgrepl.retry_autocommit: so often a statement is run again that has lost, 0 never */

@@ -23,6 +23,7 @@
 #include "catalog/pg_class.h"
 #include "catalog/pg_sequence.h"
 #include "catalog/pg_type.h"
+#include "commands/extension.h"
 #include "commands/sequence.h"
 #include "fmgr.h"
 #include "miscadmin.h"
@@ -47,6 +48,7 @@
 #include "pg/builtins.h"
 #include "pg/capture.h"
 #include "pg/compat.h"
+#include "pg/ddl.h"
 #include "pg/error.h"
 #include "pg/guc.h"
 #include "pg/ready.h"
@@ -165,6 +167,18 @@ mgrepl_sequence_note_altered(const RangeVar *relation)
 		note_new(drawn_from(lfirst_oid(lc)));
 }
 
+/* For a default of an unlogged table's rows, for example.  What the script of an extension draws travels behind it. */
+static void
+refuse_in_applier(Oid relid)
+{
+	if (!creating_extension && get_rel_persistence(relid) == RELPERSISTENCE_PERMANENT)
+		ereport(ERROR,
+				(errcode(ERRCODE_FEATURE_NOT_SUPPORTED),
+				 errmsg("a function moves sequence \"%s\" while a transaction of another node is applied", get_rel_name(relid)),
+				 errdetail("The cluster would hand the same numbers out again."),
+				 errhint("Do it in a trigger.")));
+}
+
 /*
  * Does the cluster share it?  Otherwise NULL: PostgreSQL's own function does the
  * rest.  If the present transaction has made its file, nobody else can draw from it
@@ -175,11 +189,14 @@ open_if_shared(Drawn *seq)
 {
 	Relation	rel;
 
+	if (mgrepl_is_applier)
+		refuse_in_applier(seq->relid);
 	if (!mgrepl_ddl_is_replicated_here() || IsBinaryUpgrade)
 		return NULL;
 	rel = open_sequence(seq);
 	if (rel->rd_rel->relkind == RELKIND_SEQUENCE && rel->rd_rel->relpersistence == RELPERSISTENCE_PERMANENT)
 	{
+		mgrepl_ddl_refuse_rows();
 		if (!MgFileIsNew(rel))
 			return rel;
 		note_new(seq);

@@ -27,6 +27,7 @@ BEGIN
         SELECT i.indkey::int2[] AS attnums, i.indnkeyatts AS n FROM pg_index i
         WHERE i.indrelid = relation AND i.indisunique AND i.indisvalid AND i.indpred IS NULL AND i.indexprs IS NULL
           AND NOT EXISTS (SELECT FROM pg_attribute c WHERE c.attrelid = relation AND c.attnum = ANY (i.indkey) AND NOT c.attnotnull)
+          AND NOT EXISTS (SELECT FROM pg_constraint c WHERE c.conrelid = relation AND c.contype = 'n' AND NOT c.convalidated AND c.conkey[1] = ANY (i.indkey))
         ORDER BY i.indisprimary DESC, i.indexrelid::regclass::text COLLATE "C" LIMIT 1) i
     WHERE a.attrelid = relation AND a.attnum = ANY (i.attnums[0:i.n - 1]);
 

@@ -44,6 +44,9 @@ mgrepl.suspect_timeout = 10s
 mgrepl.inactive_timeout = 20s
 };
 
+# Some files make functions of temporary tables' rows, and go on with them (decision 0024).
+$cluster_conf .= "mgrepl.local_functions = on\n";
+
 # ---- running ----
 
 # What pg_regress sets for a database that it makes itself.

@@ -99,7 +99,15 @@ $c->sql(1, q{UPDATE pg_class SET reltuples = 1000, relpages = 10 WHERE relname =
 	}
 	$s->run('RESET search_path');
 
-	# Functions of temporary types end with the session, whatever their schema.
+	# Functions of temporary types end with the session, whatever their schema.  No other node would have them.
+	for my $sql ('CREATE FUNCTION takes(tmp) RETURNS int LANGUAGE sql AS $$ SELECT 1 $$', 'CREATE FUNCTION gives() RETURNS SETOF tmp LANGUAGE sql AS $$ SELECT 1 $$',
+		'CREATE PROCEDURE takes(tmp[]) LANGUAGE sql AS $$ SELECT 1 $$', 'CREATE AGGREGATE total(tmp) (SFUNC = int8inc_any, STYPE = bigint)')
+	{
+		my $r = $s->run($sql);
+		is($r->{sqlstate}, '0A000', "of a temporary type, in a schema for all: $sql") or diag($r->{err});
+	}
+	ok($s->run('CREATE FUNCTION pg_temp.own(tmp) RETURNS int LANGUAGE sql AS $$ SELECT 1 $$')->{ok}, 'in pg_temp it is made');
+	$s->run('DROP FUNCTION pg_temp.own(tmp); SET mgrepl.local_functions = on');
 	for my $sql ('CREATE FUNCTION takes(pg_temp.ty) RETURNS int LANGUAGE sql AS $$ SELECT 1 $$', 'CREATE FUNCTION gives() RETURNS SETOF tmp LANGUAGE sql AS $$ SELECT 1 $$',
 		'CREATE FUNCTION fills(OUT pg_temp.ty) LANGUAGE sql AS $$ SELECT ROW(1)::pg_temp.ty $$', 'CREATE OR REPLACE FUNCTION gives() RETURNS SETOF tmp LANGUAGE sql AS $$ SELECT 2 $$',
 		'CREATE FUNCTION adds(int, tmp) RETURNS int LANGUAGE sql AS $$ SELECT $1 + 1 $$', 'CREATE AGGREGATE total(tmp) (SFUNC = adds, STYPE = int)', 'DROP AGGREGATE total(tmp)', 'DROP FUNCTION adds(int, tmp)',
@@ -291,11 +299,11 @@ my @obstacles = (
 	[ 'CREATE TEMP TABLE t (a int DEFAULT rf())', 'DROP FUNCTION rf()' ],
 	[ 'CREATE TEMP TABLE t (a rd)', 'DROP DOMAIN rd' ],
 	[ 'CREATE TEMP TABLE t () INHERITS (r3)', 'DROP TABLE r3' ],
-	[ 'CREATE TEMP TABLE t (a int); CREATE FUNCTION gives(int) RETURNS SETOF t LANGUAGE sql AS $$ SELECT 1 $$', 'CREATE FUNCTION gives(int) RETURNS int LANGUAGE sql AS $$ SELECT 1 $$' ],
+	[ 'SET mgrepl.local_functions = on; CREATE TEMP TABLE t (a int); CREATE FUNCTION gives(int) RETURNS SETOF t LANGUAGE sql AS $$ SELECT 1 $$', 'CREATE FUNCTION gives(int) RETURNS int LANGUAGE sql AS $$ SELECT 1 $$' ],
 	[ 'CREATE TEMP VIEW v AS SELECT * FROM of_leaves', 'DROP OWNED BY leaves' ],
 	[ 'CREATE TEMP VIEW v AS SELECT * FROM pg_stat_statements', q{ALTER EXTENSION pg_stat_statements UPDATE TO '1.10'} ],
-	[ 'CREATE TEMP TABLE t (a int); CREATE FUNCTION almost_empty.f(t) RETURNS int LANGUAGE sql AS $$ SELECT 1 $$; CREATE TEMP TABLE u (a int, b int); CREATE STATISTICS almost_empty.st ON a, b FROM u', 'DROP SCHEMA almost_empty' ],
-	[ 'CREATE TEMP TABLE t (a int); CREATE FUNCTION twin(t) RETURNS int LANGUAGE sql AS $$ SELECT 1 $$', 'CREATE VIEW of_twin AS SELECT twin(NULL)' ],
+	[ 'SET mgrepl.local_functions = on; CREATE TEMP TABLE t (a int); CREATE FUNCTION almost_empty.f(t) RETURNS int LANGUAGE sql AS $$ SELECT 1 $$; CREATE TEMP TABLE u (a int, b int); CREATE STATISTICS almost_empty.st ON a, b FROM u', 'DROP SCHEMA almost_empty' ],
+	[ 'SET mgrepl.local_functions = on; CREATE TEMP TABLE t (a int); CREATE FUNCTION twin(t) RETURNS int LANGUAGE sql AS $$ SELECT 1 $$', 'CREATE VIEW of_twin AS SELECT twin(NULL)' ],
 	[ 'CREATE TEMP TABLE t (a int, b int); CREATE STATISTICS st ON a, b FROM t', 'CREATE STATISTICS st ON id, a FROM indexed' ],
 	[ 'INSERT INTO ru_parts VALUES (5)', 'CREATE TABLE ru_parts_1 PARTITION OF ru_parts FOR VALUES FROM (1) TO (10)' ],
 	[ 'INSERT INTO ru_late VALUES (500)', 'ALTER TABLE ru_parts ATTACH PARTITION ru_late FOR VALUES FROM (10) TO (20)' ],

@@ -155,7 +155,7 @@ refused(@$_) for
   [ 'a member of an operator family', 'CREATE OPERATOR pg_temp.=== (leftarg = int, rightarg = int, function = int4eq); CREATE OPERATOR FAMILY fam USING btree; ALTER OPERATOR FAMILY fam USING btree ADD OPERATOR 3 pg_temp.=== (int, int)' ];
 {
 	my $s = $c->session(2);
-	ok($s->run(q{CREATE TEMP TABLE tmp (a int); CREATE FUNCTION fits(int, tmp DEFAULT NULL) RETURNS int LANGUAGE sql AS 'SELECT 1'; COMMENT ON FUNCTION fits IS 'x'})->{ok}, 'a function of a temporary type');
+	ok($s->run(q{SET mgrepl.local_functions = on; CREATE TEMP TABLE tmp (a int); CREATE FUNCTION fits(int, tmp DEFAULT NULL) RETURNS int LANGUAGE sql AS 'SELECT 1'; COMMENT ON FUNCTION fits IS 'x'})->{ok}, 'a function of a temporary type');
 	$c->same_content('is no difference between the nodes');
 	same('nor does a statement of another node come to call it', q{CREATE FUNCTION fits(bigint) RETURNS int LANGUAGE sql AS 'SELECT 2'; CREATE VIEW calls AS SELECT fits(1)}, 'TABLE calls', 2);
 	$s->quit;
@@ -185,6 +185,13 @@ $c->sql(2, 'INSERT INTO fast VALUES (1)');
 same("a default for another node's own rows writes to no replicated table", 'ALTER TABLE fast ADD b bool DEFAULT logs(1)', 'SELECT count(*) FROM log', 0);
 $c->sql(2, 'INSERT INTO fast VALUES (1)');
 same('and makes no large object', 'ALTER TABLE fast ADD lo oid DEFAULT lo_create(0)', 'SELECT count(*) FROM pg_largeobject_metadata');
+$c->sql(2, 'INSERT INTO fast VALUES (1)');
+same('and moves no sequence of all', q{CREATE SEQUENCE of_all; ALTER TABLE fast ADD n int DEFAULT nextval('of_all')}, 'SELECT is_called FROM of_all', 'f');
+$c->refuses(1, q{CREATE FUNCTION draws(int) RETURNS bigint IMMUTABLE LANGUAGE plpgsql AS $$ BEGIN RETURN nextval('public.of_all'); END $$;
+	CREATE TABLE nope AS SELECT 1 AS a; CREATE UNIQUE INDEX ON nope (draws(a))}, '0A000', qr/functions of indexes cannot write/, 'nor does the function of an index');
+same("a default that is computed once, and needs the origin's session", q{CREATE FUNCTION of_session() RETURNS int STABLE LANGUAGE plpgsql AS 'BEGIN RETURN (SELECT a FROM mine); END';
+	CREATE TEMP TABLE mine AS SELECT 1 AS a; ALTER TABLE fast ADD s int DEFAULT of_session()},
+	q{SELECT pg_get_expr(adbin, adrelid) FROM pg_attrdef WHERE adrelid = 'fast'::regclass ORDER BY adnum DESC LIMIT 1}, 'of_session()');
 $c->sql(1, 'CREATE TABLE target (id int PRIMARY KEY); CREATE TABLE loose (id int REFERENCES target); ALTER TABLE loose SET UNLOGGED; INSERT INTO target VALUES (1)');
 $c->settle;
 $c->sql(2, 'INSERT INTO loose VALUES (1)');
@@ -192,6 +199,22 @@ same('own rows that refer to keys which change give way', 'ALTER TABLE target AL
 same('a table with a foreign key that was made unlogged is emptied with the other one', 'TRUNCATE target, loose', 'SELECT count(*) FROM target', 0);
 $c->sql(1, 'CREATE UNLOGGED TABLE heir () INHERITS (hardened); INSERT INTO heir VALUES (3)');
 $c->same_content('rows of an unlogged table count for no table that it inherits from');
+
+# ---- a table is dropped while a statement about it is planned ----
+for ([ 'DROP TABLE IF EXISTS vanishes', undef ], [ 'ALTER TABLE vanishes ADD b int', '42P01' ], [ 'TRUNCATE vanishes', '42P01' ])
+{
+	my ($sql, $state) = @$_;
+	my ($drops, $plans) = ($c->session(1), $c->session(1));
+	my $pid = $plans->pid;
+	$c->sql(1, 'CREATE TABLE vanishes (a int)');
+	$drops->run('BEGIN; LOCK pg_catalog.pg_inherits');	# the plan has found the name when it comes to this
+	$plans->start($sql);
+	MgCluster::wait_for('the plan to wait', sub { $drops->run("SELECT count(*) FROM pg_locks WHERE NOT granted AND pid = $pid")->{out} == 1 });
+	$drops->run('DROP TABLE vanishes; COMMIT');
+	my $r = $plans->finish;
+	is($r->{ok} ? undef : $r->{sqlstate}, $state, "$sql ends as if it had come later") or diag($r->{err});
+	$_->quit for $drops, $plans;
+}
 
 # ---- a subscription ----
 {

@@ -47,6 +47,12 @@ is($c->sql(2, q{SELECT pg_encoding_to_char(encoding) || ' ' || datcollate || ' '
 $c->same_content('with all that was said of it');
 is($c->node(2)->safe_psql('market', 'SHOW work_mem'), '5MB', 'and its settings count there');
 
+for my $sql (q{CREATE ROLE U&"caf\00e9"}, q{COMMENT ON ROLE guest IS E'caf\u00e9'})
+{
+	isnt($c->node(1)->psql('market', $sql, stderr => \$err), 0, "an escape that gives other bytes in the replicated database: $sql");
+	like($err, qr/Unicode escape.*HINT/s, 'is refused');
+}
+
 # ---- a pool connects ----
 on(1, 'CREATE DATABASE pool');
 $c->settle;

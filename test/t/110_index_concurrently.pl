@@ -168,14 +168,22 @@ $r = $ddl->finish;
 ok($r->{ok}, 'then the index is there') or diag($r->{err});
 $c->sql(1, 'DROP INDEX i');
 
-# ---- one that VACUUM FULL has made whole on one node ----
+# ---- VACUUM FULL and CLUSTER are one node's: they make no index valid ----
 $writer->run('BEGIN; INSERT INTO t VALUES (5013, 5013, $$open$$)');
 $ddl->start('CREATE INDEX CONCURRENTLY i ON t (a)');
 $c->wait_sql($_, q{SELECT indisvalid FROM pg_index WHERE indexrelid = to_regclass('i')}, 'f') for $c->all;
 $c->sql(1, q{SELECT pg_cancel_backend(pid) FROM pg_stat_activity WHERE query LIKE 'CREATE INDEX CONC%'});
 is($ddl->finish->{sqlstate}, '57014', 'cancelled');
 $writer->run('COMMIT');
-$c->sql(1, $_) for 'SELECT mgrepl.desync(true)', 'VACUUM FULL t', 'SELECT mgrepl.desync(false)';
+$c->sql(1, 'SELECT mgrepl.desync(true)');
+for my $sql ('VACUUM FULL t', 'VACUUM FULL t, other', 'BEGIN; CLUSTER t USING t_pkey; COMMIT', 'CLUSTER')
+{
+	$c->sql(1, $sql);
+	is($c->sql(1, sprintf($flags, "'i'")), 'f|f|t', "the index stays invalid behind $sql");
+}
+
+# ---- one that is whole on one node ----
+$c->sql(1, $_) for 'ALTER TABLE t SET WITHOUT CLUSTER', 'SET mgrepl.replicate = off; VACUUM FULL t', 'SELECT mgrepl.desync(false)';
 is($c->sql($_, q{SELECT indisvalid FROM pg_index WHERE indexrelid = 'i'::regclass}), $_ == 1 ? 't' : 'f', "whole on node 1 alone: node $_") for $c->all;
 ok($c->try(1, 'CLUSTER t USING i')->{ok}, 'that node orders its rows by it');
 ok($c->try(2, 'REINDEX INDEX i')->{ok}, 'REINDEX makes it whole on all');
