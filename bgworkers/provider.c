@@ -41,19 +41,15 @@
 #include "bgworkers/sequencer.h"
 #include "bgworkers/worker.h"
 #include "bgworkers/workers.h"
-#include "core/address.h"
 #include "host/aside.h"
 #include "host/clock.h"
-#include "host/curve.h"
 #include "host/memory.h"
 #include "host/statefile.h"
-#include "pg/admission.h"
 #include "pg/compat.h"
 #include "pg/counters.h"
 #include "pg/donor.h"
 #include "pg/guc.h"
 #include "pg/order.h"
-#include "pg/own_key.h"
 #include "pg/position.h"
 #include "pg/sequence.h"
 #include "pg/slot.h"
@@ -115,72 +111,6 @@ log_network(const char *line)
 	ereport(LOG, (errmsg("mgrepl: network: %s", line)));
 }
 
-/* ---- keys ---- */
-
-/* Nobody hears a node that was expelled, or has taken another name, and all that it hears is silence: its own list says why. */
-static void
-look_for_own_key(const mg_credentials *credentials)
-{
-	const mg_known_peer *own = mg_credentials_find(credentials, mgrepl_me.own_key);
-
-	mgrepl_me.key_unlisted = credentials->n > 0 && (own == NULL || strcmp(own->name, mgrepl_node_name) != 0);
-}
-
-/* Whom this node knows; false: no keys are in use. */
-static bool
-read_credentials(mg_credentials *credentials)
-{
-	char		reason[MG_REASON_BYTES_MAX];
-	uint8_t		key[MG_KEY_BYTES];
-	mg_status	status;
-
-	while (!mgrepl_own_key_provide())
-		mgrepl_provider_wait_for_remedy("this node cannot make itself a key: ", strerror(errno),
-										"Others are not to reach it without one. Make room on the disk of the data directory, or set mgrepl.key_file.");
-	while ((status = mg_credentials_read(credentials, mgrepl_own_key_path(), mgrepl_own_key_peers(), MGREPL_ADMISSION_FILE, reason)) != MG_OK && status != MG_E_NOT_FOUND)
-		mgrepl_provider_wait_for_remedy("the keys cannot be used: ", reason,
-										"mgrepl.key_file has this node's secret key, mgrepl.peers_file the public keys of all nodes.");
-	pg_atomic_write_u32(&mgrepl_shared->encrypted, status == MG_OK);
-	if (status == MG_E_NOT_FOUND && mgrepl_key_file[0] == '\0' && !mg_address_is_loopback(mgrepl_listen_address))
-		ereport(LOG,
-				(errmsg("mgrepl: whoever reaches %s can read and change all data of the cluster: no keys are in use", mgrepl_listen_address),
-				 errhint("Make keys with mgreplctl keygen and set mgrepl.key_file and mgrepl.peers_file. If nobody but members reaches that address: mgrepl.key_file = 'none'.")));
-	if (status == MG_OK && credentials->n == 0)
-		ereport(LOG,
-				(errmsg("mgrepl: this node has a key, and knows no other node's: nobody is let in"),
-				 errhint("SELECT mgrepl.invite(name) lets another node into the cluster of this one. If this node is to come into one, say that there.")));
-	if (status == MG_OK && mg_curve_public_key(credentials->secret, key))
-	{
-		mg_key_format(key, mgrepl_me.own_key);
-		look_for_own_key(credentials);
-	}
-	return status == MG_OK;
-}
-
-static void
-reload_credentials(void)
-{
-	mg_credentials credentials;
-	char		reason[MG_REASON_BYTES_MAX];
-
-	if (mgrepl_own_key_path()[0] == '\0')
-		return;
-	if (pg_atomic_read_u32(&mgrepl_shared->encrypted) == 0)
-	{
-		mgrepl_provider_shutdown_asked = true;	/* it was invited, and got a key: the next process opens the network with that */
-		return;
-	}
-	if (mg_credentials_read_lists(&credentials, mgrepl_own_key_peers(), MGREPL_ADMISSION_FILE, reason) == MG_OK)
-	{
-		look_for_own_key(&credentials);
-		mg_transport_know(mgrepl_me.transport, &credentials);
-	}
-	else
-		ereport(LOG,
-				(errmsg("mgrepl: the keys known so far stay in use: %s", reason),
-				 errhint("Correct the file and reload the configuration.")));
-}
-
 static void
 open_host(void)
 {
@@ -198,7 +128,7 @@ open_host(void)
 	mg_transport_config net = {
 		.listen = mgrepl_listen_address,
 		.frame_bytes_max = MG_FRAME_BYTES_MAX,
-		.credentials = read_credentials(&credentials) ? &credentials : NULL,
+		.credentials = mgrepl_provider_read_keys(&credentials) ? &credentials : NULL,
 		.plain = mgrepl_transport == MG_TRANSPORT_PLAIN,
 		.log = log_network
 	};
@@ -236,6 +166,7 @@ open_host(void)
 	mgrepl_me.replica.state_path = mgrepl_me.state_path;
 	mgrepl_me.replica.journal_path = getenv("MGREPL_JOURNAL");
 	mgrepl_me.replica.on_effect = mgrepl_provider_on_effect;
+	mgrepl_me.replica.on_keys = mgrepl_provider_on_keys;
 }
 
 /*
@@ -583,7 +514,7 @@ mgrepl_provider_main(Datum arg)
 		ResetLatch(MyLatch);
 		QueryCancelPending = false;	/* there is no query */
 		if (mgrepl_worker_interrupts())
-			reload_credentials();
+			mgrepl_provider_reload_keys();
 		mgrepl_provider_carry_out_rest();		/* of the end of the last round: an outcome of a slot must not meet another one */
 		round_inputs();
 		apply_has_failed();
@@ -599,8 +530,7 @@ mgrepl_provider_main(Datum arg)
 		mgrepl_count(MG_COUNTER_PROVIDER_LOOPS, 1);
 		if (mgrepl_me.status_due || mgrepl_me.now - mgrepl_me.last_status >= STATUS_US)
 		{
-			if (pg_atomic_exchange_u32(&mgrepl_shared->admission_changed, 0) != 0)
-				reload_credentials();
+			mgrepl_provider_tend_keys();
 			mgrepl_provider_publish_status();
 			mgrepl_provider_withdraw_drafts();
 			mgrepl_provider_watch_commits();

@@ -210,6 +210,12 @@ extern void mgrepl_provider_search_members(void);
 extern void mgrepl_provider_settle_sent_slots(void);
 extern bool mgrepl_provider_ring_is_drained(void);
 
+/* ---- provider_keys.c ---- */
+extern bool mgrepl_provider_read_keys(mg_credentials *credentials);
+extern void mgrepl_provider_reload_keys(void);
+extern void mgrepl_provider_on_keys(void *arg, const mg_known_peer *from, const char *list, size_t len);
+extern void mgrepl_provider_tend_keys(void);
+
 /* ---- provider_order.c ---- */
 extern void mgrepl_provider_order_snapshot(bool nothing_lost, const char *why, const char *hint);
 extern void mgrepl_provider_rejoin_later(void);

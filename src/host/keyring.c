@@ -276,6 +276,8 @@ mg_keyring_failed(mg_keyring *k, int peer, mg_mishap mishap)
 	}
 	if (mishap == MG_MISHAP_FOREIGN || ++slot->wrong_keys >= k->credentials.n)
 	{
+		if (mishap != MG_MISHAP_FOREIGN && k->in_use)
+			k->stats->keys_unfit++;
 		complain(k, peer, no_connection);
 		return MG_RETRY_LATER;
 	}

@@ -378,7 +378,10 @@ mg_replica_take_frames(mg_replica *r)
 		in.len = len;
 		in.text = from != NULL ? from->name : NULL;
 		in.up = from != NULL && from->role == MG_ROLE_ARBITRATOR;
-		mg_replica_step(r, &in);
+		if (from == NULL || in.up || len < strlen(MG_KEYS_WORD) || memcmp(bytes, MG_KEYS_WORD, strlen(MG_KEYS_WORD)) != 0)
+			mg_replica_step(r, &in);
+		else if (r->on_keys != NULL)
+			r->on_keys(r->arg, from, (const char *) bytes + strlen(MG_KEYS_WORD), len - strlen(MG_KEYS_WORD));
 		received += len;
 		if (++n == FRAMES_PER_ROUND || received >= RECEIVED_BYTES_PER_ROUND)
 		{

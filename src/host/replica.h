@@ -46,6 +46,14 @@
  */
 typedef bool (*mg_replica_effect_cb) (void *arg, const mg_effect *e, const char *text, const char *hint);
 
+/*
+ * A frame that begins with this word is about keys, of which the core knows nothing.  A list
+ * of keys follows the word, or nothing, which asks for one.  Only nodes with data and a
+ * known key are heard so.  The bytes are not checked, and end with no 0.
+ */
+#define MG_KEYS_WORD	"MGKY"
+typedef void (*mg_replica_keys_cb) (void *arg, const mg_known_peer *from, const char *list, size_t len);
+
 typedef struct mg_replica
 {
 	/* the owner's, set before the first node is made */
@@ -57,6 +65,7 @@ typedef struct mg_replica
 	const char *journal_path;	/* a file for all that the node is told (host/journal.h); NULL: none */
 	uint64_t	journal_bytes;	/* it becomes no longer; 0: MG_JOURNAL_BYTES_MAX */
 	mg_replica_effect_cb on_effect;
+	mg_replica_keys_cb on_keys;	/* NULL: such frames are dropped */
 	void	   *arg;
 
 	/* to look at */

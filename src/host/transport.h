@@ -127,6 +127,7 @@ typedef struct mg_transport_stats
 	uint64_t	frames_unlinked;	/* not queued because the peer was not connected */
 	uint64_t	frames_dropped;	/* came in, but not from a mg_transport, or from one whose key is no longer known */
 	uint64_t	strangers;		/* connections refused because their key is not known */
+	uint64_t	keys_unfit;		/* how often an address was reached, and none of the known keys was its own */
 } mg_transport_stats;
 
 extern void mg_transport_get_stats(const mg_transport *transport, mg_transport_stats *stats);

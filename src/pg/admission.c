@@ -61,7 +61,6 @@ PG_FUNCTION_INFO_V1(mgrepl_known_keys);
 #define HEADING				"# mgrepl_admission.nodes of cluster "
 #define EXPELLED			"expelled "
 #define SINCE				"#since "	/* seqno and name; a comment to host/credentials.h */
-#define FILE_BYTES_MAX		(64 * 1024)
 
 /* ---- lines ---- */
 
@@ -220,16 +219,15 @@ read_table(StringInfo lines, const char *before, const char *cluster, const char
 
 /* ---- the file ---- */
 
-/* Its content; "": there is none. */
-static char *
-read_file(void)
+char *
+mgrepl_admission_read(void)
 {
-	char	   *text = palloc0(FILE_BYTES_MAX + 1);
+	char	   *text = palloc0(MGREPL_ADMISSION_BYTES_MAX + 1);
 	FILE	   *file = AllocateFile(MGREPL_ADMISSION_FILE, "r");
 
 	if (file != NULL)
 	{
-		text[fread(text, 1, FILE_BYTES_MAX, file)] = '\0';
+		text[fread(text, 1, MGREPL_ADMISSION_BYTES_MAX, file)] = '\0';
 		FreeFile(file);
 	}
 	return text;
@@ -296,7 +294,7 @@ follow(const char *cluster)
 {
 	const char *trouble = NULL;
 	char	   *heading = psprintf(HEADING "%s\n", cluster);
-	char	   *there = read_file();
+	char	   *there = mgrepl_admission_read();
 	bool		ours = strncmp(there, heading, strlen(heading)) == 0;
 	StringInfoData lines;
 
@@ -357,6 +355,42 @@ mgrepl_admission_watch(void)
 	if (!well)
 		next_look = TimestampTzPlusMilliseconds(GetCurrentTimestamp(), TROUBLE_MS);
 	return LOOK_MS;
+}
+
+/* ---- the file of another node ---- */
+
+/* False: the line gives no key. */
+static bool
+peer_of_line(const char *line, mg_known_peer *peer)
+{
+	const char *name = named_in(line);
+	size_t		len = strcspn(name, "\n");
+	uint8_t		key[MG_KEY_BYTES];
+
+	if (strcspn(line, " \n") != MG_KEY_TEXT_BYTES - 1 || len == 0 || len >= sizeof(peer->name) || name[len] != '\n')
+		return false;
+	*peer = (mg_known_peer) {.role = strncmp(line + MG_KEY_TEXT_BYTES, "node ", strlen("node ")) == 0 ? MG_ROLE_DATA : MG_ROLE_ARBITRATOR};
+	memcpy(peer->name, name, len);
+	memcpy(peer->key, line, MG_KEY_TEXT_BYTES - 1);
+	if (!mg_key_parse(peer->key, key))
+		return false;
+	mg_key_format(key, peer->key);
+	return true;
+}
+
+void
+mgrepl_admission_add_later(mg_credentials *to, const char *told)
+{
+	char	   *own = mgrepl_admission_read();
+	mg_known_peer peer;
+
+	/* The seqnos of two clusters cannot be compared.  The file that a token has brought names no cluster. */
+	if (strncmp(own, HEADING, strlen(HEADING)) != 0 || strncmp(own, told, next_line(own) - own) == 0)
+		for (const char *line = told; *line != '\0' && to->n < MG_KNOWN_PEERS_MAX; line = next_line(line))
+			if (peer_of_line(line, &peer) && mg_credentials_find(to, peer.key) == NULL &&
+				(!is_named(own, named_in(line)) || since_in(told, peer.name) > since_in(own, peer.name)))
+				to->known[to->n++] = peer;
+	pfree(own);
 }
 
 /* ---- what there is in all ---- */

@@ -21,8 +21,20 @@
 
 #include "postgres.h"
 
+#include "host/credentials.h"
+
 /* In the form of host/credentials.h, relative to the data directory.  Not there: nobody was ever invited or expelled. */
 #define MGREPL_ADMISSION_FILE	"pg_stat/mgrepl.peers"
+#define MGREPL_ADMISSION_BYTES_MAX	(64 * 1024)	/* the rest of it is not read */
+
+/* The content of the file, palloc'd; "": there is none. */
+extern char *mgrepl_admission_read(void);
+
+/*
+ * `told` is that content on another node.  Adds its keys that are later than what this node's
+ * file says of the same name, as far as there is room.  Takes no key away.
+ */
+extern void mgrepl_admission_add_later(mg_credentials *to, const char *told);
 
 /*
  * Notifier: writes the file anew if the table has changed, and has the provider read it.
