@@ -56,14 +56,14 @@ mgrepl_own_key_peers(void)
 
 /* False: errno says why not. */
 static bool
-make_key(void)
+make_key(const char *path)
 {
 	uint8_t		secret[MG_KEY_BYTES];
-	bool		made = mg_credentials_make_secret(secret, MGREPL_OWN_KEY_FILE) == MG_OK;
+	bool		made = mg_credentials_make_secret(secret, path) == MG_OK;
 
 	explicit_bzero(secret, sizeof(secret));
 	if (made)
-		ereport(LOG, (errmsg("mgrepl: this node has made itself a key: \"%s\"", MGREPL_OWN_KEY_FILE)));
+		ereport(LOG, (errmsg("mgrepl: this node has made itself a key: \"%s\"", path)));
 	return made;
 }
 
@@ -80,7 +80,7 @@ mgrepl_own_key_provide(void)
 	CommitTransactionCommand();
 
 	/* Data that were copied or restored are of a cluster with keys if its list came along. */
-	return (clustered && access(MGREPL_ADMISSION_FILE, F_OK) != 0) || make_key();
+	return (clustered && access(MGREPL_ADMISSION_FILE, F_OK) != 0) || make_key(MGREPL_OWN_KEY_FILE);
 }
 
 /* ---- coming in ---- */
@@ -123,6 +123,7 @@ read_keys(mg_credentials *credentials, uint8_t key[MG_KEY_BYTES])
 static void
 provide_key(uint8_t key[MG_KEY_BYTES])
 {
+	const char *path = mgrepl_key_file[0] != '\0' ? mgrepl_key_file : MGREPL_OWN_KEY_FILE;
 	mg_credentials credentials;
 
 	if (strcmp(mgrepl_key_file, MGREPL_NO_KEYS) == 0)
@@ -130,15 +131,20 @@ provide_key(uint8_t key[MG_KEY_BYTES])
 				(errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),
 				 errmsg("mgrepl.key_file is \"%s\", and a token is for a node with a key", MGREPL_NO_KEYS),
 				 errhint("Take that setting out of the configuration, and restart the server.")));
-	if (!read_keys(&credentials, key))
+	if (access(path, F_OK) != 0 && errno == ENOENT)
 	{
-		if (!make_key())
+		if (!make_key(path))
 			ereport(ERROR,
 					(errcode_for_file_access(),
-					 errmsg("the key of this node cannot be written to \"%s\": %m", MGREPL_OWN_KEY_FILE)));
-		(void) read_keys(&credentials, key);
+					 errmsg("the key of this node cannot be written to \"%s\": %m", path),
+					 errhint("Let the server's user write there, or make the key with mgreplctl keygen.")));
 		pg_atomic_write_u32(&mgrepl_shared->encrypted, 0);	/* the provider may have one that is gone: it makes way */
 	}
+	if (!read_keys(&credentials, key))
+		ereport(ERROR,
+				(errcode_for_file_access(),
+				 errmsg("the key of this node cannot be read from \"%s\": %m", path),
+				 errhint("Check the rights of that file, and the disk.")));
 }
 
 /* Machines are made as copies of one, whose server has run and has made itself a key. */
@@ -238,6 +244,30 @@ write_peers(const char *path, const char *lines)
 	(void) durable_rename(new, path, ERROR);
 }
 
+/*
+ * The list of the invitation, for the place of the cluster's list.  mgrepl.peers_file stays as
+ * it is, and may name nodes that were expelled since.  So a name that the invitation lacks
+ * does not count until the node has caught up, and has read the cluster's list.
+ */
+static char *
+over_peers_file(const char *peers)
+{
+	mg_credentials by_hand = {.n = 0};
+	char		reason[MG_REASON_BYTES_MAX];
+	char	   *lines = pstrdup(peers);
+
+	if (mg_credentials_read_lists(&by_hand, mgrepl_peers_file, NULL, reason) != MG_OK)
+		ereport(ERROR,
+				(errcode(ERRCODE_CONFIG_FILE_ERROR),
+				 errmsg("the keys cannot be used: %s", reason),
+				 errhint("Correct mgrepl.peers_file, and say the same again.")));
+
+	/* A later line of the same name counts more. */
+	for (int i = 0; i < by_hand.n; i++)
+		lines = psprintf("expelled %s\n%s", by_hand.known[i].name, lines);
+	return lines;
+}
+
 static bool
 provider_has_keys(void)
 {
@@ -309,11 +339,6 @@ mgrepl_own_key_come_in(char *text)
 				(errcode(ERRCODE_INVALID_PARAMETER_VALUE),
 				 errmsg("the cluster replicates the database \"%s\", and mgrepl.database is \"%s\"", token.database, mgrepl_database),
 				 errhint("Set it to that, and restart the server.")));
-	if (mgrepl_peers_file[0] != '\0')
-		ereport(ERROR,
-				(errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),
-				 errmsg("mgrepl.peers_file is set, and a token brings such a list"),
-				 errhint("Take that setting out of the configuration and reload it; or mgreplctl keygen --token writes the list to a file.")));
 	if (mgrepl_node_takes_work())
 		ereport(ERROR,
 				(errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),
@@ -325,7 +350,7 @@ mgrepl_own_key_come_in(char *text)
 
 	/* The first stays when the data are replaced.  The second goes before it, and may have been of a cluster that is no more. */
 	write_peers(MGREPL_OWN_PEERS_FILE, admission->peers);
-	write_peers(MGREPL_ADMISSION_FILE, admission->peers);
+	write_peers(MGREPL_ADMISSION_FILE, over_peers_file(admission->peers));
 	pg_atomic_write_u32(&mgrepl_shared->admission_changed, 1);
 	wait_for_provider();
 	return admission->addresses;

@@ -4,7 +4,8 @@
  *
  * mgrepl.key_file names the file, or says 'none'.  Empty, a key is made where it is needed:
  * when a server that other machines reach could begin a cluster, and when one is invited.
- * It lies in the data directory under a name that base backups leave out; a copy of the
+ * An invited node also makes the file that the setting names, if that is missing.
+ * Without the setting the key lies in the data directory under a name that base backups leave out; a copy of the
  * files that has it all the same gets another one when it is invited.
  *
  * An invitation brings the keys of the others.  They lie beside it: the cluster's own list

@@ -146,7 +146,7 @@ ok($r->{exit} == 5 && $r->{err} =~ /this key was expelled/, 'a key that was expe
 for my $function ('join', 'rebuild')
 {
 	$c->node(3)->psql('postgres', "SET log_statement = none;\nSELECT mgrepl.$function(' $token{n3}')", stderr => \my $said);
-	like($said, qr/peers_file is set, and a token brings such a list/, "$function() knows a token between blanks; the log is searched for it below");
+	like($said, qr/this key was expelled/, "$function() knows a token between blanks; the log is searched for it below");
 }
 $r = redeem($token{n3}, 'n3.key');
 is(() = $r->{out} =~ /^\w{64} (?:node|arbitrator) \w+$/mg, 4, 'a server that is there gets a new key, and all whom it has to know') or diag($r->{err});

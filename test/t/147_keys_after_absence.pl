@@ -36,18 +36,45 @@ sub add_invited
 
 sub writes { my ($i) = @_; $c->wait_synced($i); return $c->try($i, 'INSERT INTO t DEFAULT VALUES')->{ok}; }
 
+sub let_n3_lead
+{
+	$c->wait_sql($_, 'SELECT count(*) FROM mgrepl.members WHERE weight > 0', 2) for 1, 3;
+	$c->node(1)->restart;
+	$c->wait_synced(1);
+	is($c->leader(1), 3, 'n3 leads');
+	return;
+}
+
 # ---- the leader came while a node was away ----
 add_invited();
 $c->wait_sql(2, 'SELECT count(*) FROM mgrepl.keys', 2);
 $c->node(2)->stop;
 $c->wait_size(1, 1);
 add_invited();
-$c->wait_sql(3, 'SELECT count(*) FROM mgrepl.members WHERE weight > 0', 2);
-$c->node(1)->restart;
-$c->wait_synced(1);
-is($c->leader(1), 3, 'a node leads that came while n2 was away');
+let_n3_lead();
 $c->node(2)->start;
 ok(writes(2), 'n2 comes back by itself');
+$c->wait_size(3);
+
+# ---- a token on a node that mgreplctl has made ----
+my $keys = q{SELECT string_agg(line, ', ' ORDER BY name) FROM mgrepl.keys};
+my $old_keys = $c->sql(1, $keys);
+$c->sql(1, q{SELECT mgrepl.invite('never')});
+$c->node(1)->run_log([ 'pg_dump', '-Fc', '-n', 'mgrepl_admission', '-f', "$dir/list.dump", 'postgres' ]) or die 'pg_dump failed';
+$c->node(2)->stop;
+$c->wait_size(2, 1, 3);
+$c->sql(3, 'SELECT mgrepl.leave()');
+$c->wait_size(1, 1);
+unlink $c->node(3)->data_dir . '.key' or die "there is no key: $!";
+my $r = $c->try(3, q{SELECT mgrepl.join('} . $c->sql(1, q{SELECT mgrepl.invite('n3')}) . q{')});
+ok($r->{ok}, 'a node that mgreplctl has made takes a token') or die $r->{err};
+ok(writes(3), '... and is a member');
+isnt($c->sql(1, $keys), $old_keys, '... with a new key');
+
+# ---- the leader has got a new key while a node was away ----
+let_n3_lead();
+$c->node(2)->start;
+ok(writes(2), 'n2 comes back by itself, though it knew the leader by another key');
 
 $c->wait_size(3);
 $c->settle;
