@@ -13,7 +13,8 @@
  * first leaves none or an empty one, and then what was so when it was taken.  Therefore a row
  * that is missing says nothing: who was let in stays so until a row says otherwise.
  * Nor does an older row say anything: each key has the seqno at which it was written, in the
- * table and in the file, and the later one counts.
+ * table and in the file, and the later one counts.  mgrepl.admission_list() reads the
+ * file, too, and gives the table the later rows again.
  */
 #include "postgres.h"
 

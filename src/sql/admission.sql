@@ -33,6 +33,9 @@ SET search_path = pg_catalog, pg_temp
 AS $$
 DECLARE
     grantee text;
+    kept record;
+    file text := pg_read_file('pg_stat/mgrepl.peers', 0, 16777216, true);    -- MGREPL_ADMISSION_FILE
+    cluster_uuid text := substring(file FROM '^# mgrepl_admission.nodes of cluster ([0-9a-f-]+)');
 BEGIN
     IF to_regnamespace('mgrepl_admission') IS NULL THEN
         CREATE SCHEMA mgrepl_admission;
@@ -75,11 +78,30 @@ BEGIN
     IF NOT EXISTS (SELECT FROM pg_attribute a WHERE a.attrelid = 'mgrepl_admission.nodes'::regclass AND a.attname = 'since') THEN
         ALTER TABLE mgrepl_admission.nodes ADD COLUMN since bigint;     -- an earlier version has made it
     END IF;
+
+    -- The restore of a dump brings older rows back.  A member keeps the later ones in its file,
+    -- but a node that is invited has the table alone.  So the table gets them again.
+    FOR kept IN
+        SELECT l[3] AS name, l[2] AS kind, coalesce(l[1], '') AS key, s[1]::bigint AS since, n.key AS old_key
+        FROM regexp_matches(file, '^(?:expelled|([0-9a-fA-F]{64}) (node|arbitrator)) (.+)$', 'gn') l
+        LEFT JOIN regexp_matches(file, '^#since ([0-9]+) (.+)$', 'gn') s ON s[2] = l[3]
+        LEFT JOIN mgrepl_admission.nodes n ON n.cluster = cluster_uuid AND n.name = l[3]
+        WHERE cluster_uuid = mgrepl.admission_cluster() AND (n.name IS NULL OR s[1]::bigint > coalesce(n.since, 0))
+    LOOP
+        -- The file does not tell whether a key that has made way was expelled.
+        IF length(kept.old_key) = 64 AND kept.old_key <> kept.key THEN
+            INSERT INTO mgrepl_admission.nodes (cluster, name, key) VALUES (cluster_uuid, kept.old_key, 'expelled') ON CONFLICT DO NOTHING;
+        END IF;
+        INSERT INTO mgrepl_admission.nodes AS n (cluster, name, kind, key, since) VALUES (cluster_uuid, kept.name, kept.kind, kept.key, kept.since)
+        ON CONFLICT (cluster, name) DO UPDATE SET kind = EXCLUDED.kind, key = EXCLUDED.key, since = EXCLUDED.since,
+            invited_as = NULL, invitation = NULL, verifier = NULL, until = NULL
+        WHERE EXCLUDED.since > coalesce(n.since, 0);
+    END LOOP;
 END
 $$;
 REVOKE ALL ON FUNCTION mgrepl.admission_list() FROM PUBLIC;
 COMMENT ON FUNCTION mgrepl.admission_list() IS
-'internal: makes the table of nodes that are let in, if it is not there';
+'internal: makes the table of nodes that are let in, if it is not there, and gives it the later rows that this node knows';
 
 CREATE FUNCTION mgrepl.admission_cluster() RETURNS text
 LANGUAGE plpgsql VOLATILE PARALLEL UNSAFE

@@ -34,6 +34,7 @@ sub add_invited
 	return;
 }
 
+sub redeem { my ($name) = @_; return tool($c->sql(1, "SELECT mgrepl.invite('$name')"), 'keygen', '--token=-', '-U', 'postgres', "$dir/$name.key"); }
 sub writes { my ($i) = @_; $c->wait_synced($i); return $c->try($i, 'INSERT INTO t DEFAULT VALUES')->{ok}; }
 
 sub let_n3_lead
@@ -58,8 +59,9 @@ $c->wait_size(3);
 
 # ---- a token on a node that mgreplctl has made ----
 my $keys = q{SELECT string_agg(line, ', ' ORDER BY name) FROM mgrepl.keys};
-my $old_keys = $c->sql(1, $keys);
-$c->sql(1, q{SELECT mgrepl.invite('never')});
+my $old_keys = $c->sql(1, "$keys WHERE name = 'n3'");
+is(redeem('gone')->{exit}, 0, 'one more key is let in');
+$c->wait_sql($_, 'SELECT count(*) FROM mgrepl.keys', 4) for $c->all;
 $c->node(1)->run_log([ 'pg_dump', '-Fc', '-n', 'mgrepl_admission', '-f', "$dir/list.dump", 'postgres' ]) or die 'pg_dump failed';
 $c->node(2)->stop;
 $c->wait_size(2, 1, 3);
@@ -69,12 +71,28 @@ unlink $c->node(3)->data_dir . '.key' or die "there is no key: $!";
 my $r = $c->try(3, q{SELECT mgrepl.join('} . $c->sql(1, q{SELECT mgrepl.invite('n3')}) . q{')});
 ok($r->{ok}, 'a node that mgreplctl has made takes a token') or die $r->{err};
 ok(writes(3), '... and is a member');
-isnt($c->sql(1, $keys), $old_keys, '... with a new key');
+isnt($c->sql(1, "$keys WHERE name = 'n3'"), $old_keys, '... with a new key');
 
 # ---- the leader has got a new key while a node was away ----
 let_n3_lead();
 $c->node(2)->start;
 ok(writes(2), 'n2 comes back by itself, though it knew the leader by another key');
+$c->wait_size(3);
+
+# ---- an old dump is restored, and a node is invited again ----
+$c->sql(1, q{SELECT mgrepl.expel('gone')});
+$c->wait_sql($_, 'SELECT count(*) FROM mgrepl.keys', 3) for $c->all;
+my $keys_now = $c->sql(1, $keys);
+ok($c->node(1)->run_log([ 'pg_restore', '--clean', '-d', 'postgres', "$dir/list.dump" ]), 'the list is restored, with an expelled key and the old one of n3');
+$c->settle;
+$c->sql(2, 'SELECT mgrepl.leave()');
+$c->wait_size(2, 1, 3);
+$c->sql(2, q{SELECT mgrepl.join('} . $c->sql(1, q{SELECT mgrepl.invite('n2')}) . q{')});
+
+# The file that the token has brought has no heading.
+MgCluster::wait_for('n2 to read the table', sub { slurp_file($c->node(2)->data_dir . '/pg_stat/mgrepl.peers') =~ /^# mgrepl_admission/ });
+is($c->sql(2, $keys), $keys_now, 'a node that is invited again has the present keys');
+like(redeem('gone')->{err}, qr/this key was expelled/, 'the key that was expelled after the dump is not let in again');
 
 $c->wait_size(3);
 $c->settle;
