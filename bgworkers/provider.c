@@ -474,6 +474,7 @@ mgrepl_provider_main(Datum arg)
 	mgrepl_me.position.seqno = Max(mgrepl_me.position.seqno, mgrepl_order_published());
 	read_mark();
 	mgrepl_provider_read_freeze();
+	mgrepl_provider_compare_settings();
 	mgrepl_provider_refuse_foreign_log();
 	mgrepl_provider_look_for_older_data();
 	mgrepl_provider_drop_copied_identity();

@@ -80,6 +80,8 @@ typedef struct Provider
 	bool		evicted;
 	char		own_key[MG_KEY_TEXT_BYTES];		/* the public half; "": no keys are in use */
 	bool		key_unlisted;	/* ... and it is on no list under the name of this node, though others are */
+	char		changed_setting[MG_REASON_BYTES_MAX];	/* since it was last a member, as the status says it; "": none */
+	bool		settings_noted;	/* the file beside the log has the present ones */
 	bool		asked;			/* a command from SQL is being carried out */
 	bool		seeds_due;		/* to be written */
 	mg_seqno	frozen_at;		/* nothing from there on leaves the log, 0: not frozen */
@@ -184,6 +186,7 @@ extern bool mgrepl_provider_holds_no_longer(void);
 /* ---- provider_node.c ---- */
 extern void mgrepl_provider_show_state(MgNodeState state, const char *reason);
 extern void mgrepl_provider_release_log(void);
+extern void mgrepl_provider_compare_settings(void);
 extern void mgrepl_provider_publish_status(void);
 extern void mgrepl_provider_watch_commits(void);
 extern void mgrepl_provider_node_make(void);

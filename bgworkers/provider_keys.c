@@ -50,6 +50,9 @@ mgrepl_provider_read_keys(mg_credentials *credentials)
 	while (!mgrepl_own_key_provide())
 		mgrepl_provider_wait_for_remedy("this node cannot make itself a key: ", strerror(errno),
 										"Others are not to reach it without one. Make room on the disk of the data directory, or set mgrepl.key_file.");
+	while (strcmp(mgrepl_key_file, MGREPL_NO_KEYS) == 0 && mgrepl_peers_file[0] != '\0')
+		mgrepl_provider_wait_for_remedy("mgrepl.key_file is \"" MGREPL_NO_KEYS "\", ", "and mgrepl.peers_file says that the nodes have keys",
+										"Set mgrepl.key_file to this node's secret key, and restart the server. If no node is to have a key, take mgrepl.peers_file out.");
 	while ((status = mg_credentials_read(credentials, mgrepl_own_key_path(), mgrepl_own_key_peers(), MGREPL_ADMISSION_FILE, reason)) != MG_OK && status != MG_E_NOT_FOUND)
 		mgrepl_provider_wait_for_remedy("the keys cannot be used: ", reason,
 										"mgrepl.key_file has this node's secret key, mgrepl.peers_file the public keys of all nodes.");

@@ -16,11 +16,13 @@
 #include "host/home.h"
 #include "host/memory.h"
 #include "host/statefile.h"
+#include "pg/admission.h"
 #include "pg/capture.h"
 #include "pg/counters.h"
 #include "pg/donor.h"
 #include "pg/guc.h"
 #include "pg/order.h"
+#include "pg/own_key.h"
 #include "pg/position.h"
 #include "pg/slot.h"
 #include "bgworkers/provider_int.h"
@@ -29,6 +31,8 @@
 #define RESEND_US			300000
 #define FETCH_US			10000
 #define DROPPED_TELL_US		10000000
+#define PROVEN_US			30000000	/* a node that is a member for so long has the right settings */
+#define SETTINGS_FILE		"settings"
 #define REACHED_BYTES		(sizeof(mg_uuid) + 8 + 4)	/* a seqno and a checksum */
 #define LONG_PART		16			/* of the memory: what is longer is kept in a file on its way */
 #define LONG_BYTES_MAX	(1024 * 1024 * 1024)
@@ -153,6 +157,77 @@ blame_for_waiting(const mg_view *view)
 	blamed->us += more;
 }
 
+/*
+ * The members do not answer a node that has another cluster's name, an address that is not
+ * its own, or no key.  To that node they are just silent, as if they were lost.  So a file
+ * beside the log has these settings as they were when the node was last a member.
+ */
+typedef struct MemberSettings
+{
+	char		cluster_name[MG_NAME_BYTES_MAX];
+	char		address[MG_ADDRESS_BYTES_MAX];
+	uint8		has_key;
+} MemberSettings;
+
+static void
+present_settings(MemberSettings *now)
+{
+	memset(now, 0, sizeof(*now));
+	strlcpy(now->cluster_name, mgrepl_cluster_name, sizeof(now->cluster_name));
+	strlcpy(now->address, mgrepl_provider_own_address(), sizeof(now->address));
+	now->has_key = mgrepl_me.own_key[0] != '\0';
+}
+
+/* Each text begins with the name of the setting: mgreplctl doctor knows it by that. */
+void
+mgrepl_provider_compare_settings(void)
+{
+	char		path[MAXPGPATH];
+	MemberSettings now;
+	MemberSettings was;
+	size_t		len;
+	char	   *to = mgrepl_me.changed_setting;
+	size_t		cap = sizeof(mgrepl_me.changed_setting);
+
+	present_settings(&now);
+	mgrepl_provider_file_path(path, sizeof(path), SETTINGS_FILE);
+	if (mg_statefile_read(path, &was, sizeof(was), &len) == MG_OK && len == sizeof(was))
+		mgrepl_me.settings_noted = memcmp(&was, &now, sizeof(was)) == 0;
+	else
+	{
+		was = now;
+		if (strcmp(mgrepl_key_file, MGREPL_NO_KEYS) == 0)
+			was.has_key = access(MGREPL_ADMISSION_FILE, F_OK) == 0;	/* it came with a token, or with the data */
+	}
+	if (strncmp(was.cluster_name, now.cluster_name, sizeof(was.cluster_name)) != 0)
+		snprintf(to, cap, "mgrepl.cluster_name is \"%s\", and was \"%.63s\" when this node was last a member; ", now.cluster_name, was.cluster_name);
+	else if (was.has_key && !now.has_key)
+		snprintf(to, cap, "mgrepl.key_file is \"%.63s\": this node has no key, and the nodes of its cluster had keys; ", mgrepl_key_file);
+	else if (strncmp(was.address, now.address, sizeof(was.address)) != 0)
+		snprintf(to, cap, "mgrepl.%s_address is \"%.63s\", and this node was at \"%.63s\" when it was last a member; ",
+				 mgrepl_provider_own_address() == mgrepl_listen_address ? "listen" : "node", now.address, was.address);
+}
+
+/* A changed setting has to prove itself: the members reach a node over their old links until they hear of its new address. */
+static void
+note_settings(bool synced)
+{
+	static int64 out_at = 0;
+	char		path[MAXPGPATH];
+	MemberSettings now;
+
+	if (!synced || out_at == 0)
+		out_at = mgrepl_me.now;
+	if (!synced || mgrepl_me.settings_noted || (mgrepl_me.changed_setting[0] != '\0' && mgrepl_me.now - out_at < PROVEN_US))
+		return;
+	present_settings(&now);
+	mgrepl_me.changed_setting[0] = '\0';
+	mgrepl_me.settings_noted = true;
+	mgrepl_provider_file_path(path, sizeof(path), SETTINGS_FILE);
+	if (mg_statefile_write(path, &now, sizeof(now)) != MG_OK)
+		ereport(LOG, (errcode_for_file_access(), errmsg("mgrepl: cannot write \"%s\": %m", path)));
+}
+
 void
 mgrepl_provider_publish_status(void)
 {
@@ -199,6 +274,7 @@ mgrepl_provider_publish_status(void)
 	if (pg_atomic_read_u64(&s->apply_failed) != 0)
 		shown = MG_NODE_INCONSISTENT;
 
+	note_settings(mg_state_is_synced(state));
 	blame_for_waiting(view);
 	LWLockAcquire(s->status_lock, LW_EXCLUSIVE);
 	s->uuid = mgrepl_me.position.uuid;
@@ -249,7 +325,9 @@ mgrepl_provider_publish_status(void)
 		snprintf(s->state_reason, sizeof(s->state_reason), "joins again when seqno %llu is committed here: %s",
 				 (unsigned long long) next, who);
 	else
-		snprintf(s->state_reason, sizeof(s->state_reason), "%s%s", mgrepl_me.stuck_told ? mgrepl_me.stuck_reason : mg_node_reason(mgrepl_me.node),
+		snprintf(s->state_reason, sizeof(s->state_reason), "%s%s%s",
+				 shown == MG_NODE_NON_PRIMARY || shown == MG_NODE_PRIMARY ? mgrepl_me.changed_setting : "",
+				 mgrepl_me.stuck_told ? mgrepl_me.stuck_reason : mg_node_reason(mgrepl_me.node),
 				 mgrepl_me.key_unlisted && !mg_state_is_synced(state) ? "; its own key is on no list under this name: was it expelled, or renamed?" : "");
 	LWLockRelease(s->status_lock);
 	/* Who listens may not read the table whose row that names. */

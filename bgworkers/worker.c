@@ -124,6 +124,10 @@ wait_for_database(void)
 	BackgroundWorkerInitializeConnection(NULL, NULL, 0);
 	for (int looks = 0; !database_exists(); looks++)
 	{
+		LWLockAcquire(mgrepl_shared->status_lock, LW_EXCLUSIVE);
+		snprintf(mgrepl_shared->state_reason, sizeof(mgrepl_shared->state_reason),
+				 "database \"%s\" does not exist (mgrepl.database)", mgrepl_database);
+		LWLockRelease(mgrepl_shared->status_lock);
 		if (looks % LOOKS_PER_LINE == 0)
 			ereport(LOG,
 					(errmsg("mgrepl waits for database \"%s\", which does not exist", mgrepl_database),

@@ -223,6 +223,7 @@ PGconn *
 cli_connect(const cli_target *target)
 {
 	bool		named = is_database_named(target);
+	bool		by_setting = false;
 	char		replicated[NAME_BYTES];
 	char		refused[NAME_BYTES + 16];
 	PGconn	   *conn = connect_to(target, named ? NULL : target->database);
@@ -232,6 +233,7 @@ cli_connect(const cli_target *target)
 	{
 		PQfinish(conn);
 		conn = connect_to(target, replicated);
+		by_setting = true;
 	}
 	if (conn == NULL)
 	{
@@ -246,7 +248,9 @@ cli_connect(const cli_target *target)
 		if (PQconnectionNeedsPassword(conn))
 			cli_hint("Put it into a password file (~/.pgpass, or PGPASSFILE), or into PGPASSWORD.");
 		snprintf(refused, sizeof(refused), "database \"%s\"", PQdb(conn) != NULL ? PQdb(conn) : "");
-		if (!named && strstr(PQerrorMessage(conn), refused) != NULL)
+		if (by_setting && strstr(PQerrorMessage(conn), refused) != NULL)
+			cli_hint("mgrepl.database names that database there. If the setting is wrong, correct it and restart the server.");
+		else if (!named && strstr(PQerrorMessage(conn), refused) != NULL)
 			cli_hint("Name the replicated database with --dbname: that may be all that this role is let into.");
 	}
 	PQfinish(conn);
@@ -268,7 +272,8 @@ hint_by_state(PGconn *conn, const char *state)
 	else if (strcmp(replicated, PQdb(conn)) != 0)
 		cli_hint("The replicated database is \"%s\" there: name it with --dbname.", replicated);
 	else
-		cli_hint("In database \"%s\" say CREATE EXTENSION mgrepl, or ALTER EXTENSION mgrepl UPDATE if it is there.", replicated);
+		cli_hint("In database \"%s\" say CREATE EXTENSION mgrepl, or ALTER EXTENSION mgrepl UPDATE if it is there. "
+				 "If another database is the replicated one, correct mgrepl.database and restart the server.", replicated);
 }
 
 PGresult *

@@ -132,6 +132,42 @@ is_unlisted(PGconn *conn)
 }
 
 /*
+ * The others may be well, and a setting keeps this node from them.  A bootstrap would then
+ * divide the cluster, so none is suggested.  False: the node's reason names no such thing.
+ */
+static bool
+tell_setting(const char *node, const char *state, const char *reason)
+{
+	static const struct
+	{
+		const char *words;		/* in node_state_reason */
+		const char *why;
+		const char *remedy;
+	}			settings[] = {
+		{"(mgrepl.database)", "mgrepl does not start without the database that it replicates",
+			"Correct mgrepl.database and restart the server. On a new server create that database."},
+		{"mgrepl.cluster_name is ", "members hear only nodes that have the name of their cluster",
+			"Set mgrepl.cluster_name back and restart the server. A new name has to be the same on all nodes."},
+		{"join refused: this is cluster ", "members hear only nodes that have the name of their cluster",
+			"Correct mgrepl.cluster_name and restart the server, or correct the addresses at which it joins."},
+		{"mgrepl.key_file is ", "nodes with keys and nodes without do not talk to each other",
+			"Set mgrepl.key_file as it was, or take it out if the node has made its key itself, and restart the server."},
+		{"mgrepl.node_address is ", "members answer a node at the address that it names",
+			"If the members do not reach it there, correct mgrepl.node_address and restart the server. Else start the members that are missing."}
+	};
+	char		finding[CLI_TEXT_MAX];
+
+	snprintf(finding, sizeof(finding), "it is %s: %s", state, reason);
+	for (size_t i = 0; i < sizeof(settings) / sizeof(settings[0]); i++)
+		if (strstr(reason, settings[i].words) != NULL)
+		{
+			tell(node, finding, settings[i].why, settings[i].remedy);
+			return true;
+		}
+	return false;
+}
+
+/*
  * A node that is out of the cluster cannot ask the others through it: that it is out
  * is what has to be told then.  False: it could not be asked; `out`: it is out.
  */
@@ -147,7 +183,8 @@ is_it_out(PGconn *conn, bool *out)
 	}			states[] = {
 		{"NON_PRIMARY", "without a majority it takes no writes and reads no tables",
 			"Start the members that are missing, or mend the network: a majority goes on by itself. "
-			"Only if they are lost for good: SELECT mgrepl.bootstrap(force => true) on the one with the highest log_last in mgrepl.status.", true},
+			"Only if they are lost for good: SELECT mgrepl.bootstrap(force => true) on the one with the highest log_last in mgrepl.status. "
+			"While another member takes writes, that divides the cluster.", true},
 		{"INCONSISTENT", "its data is not what the cluster has; it serves nobody",
 			"Look at what its log names, then SELECT mgrepl.rebuild() there.", false},
 		{"PRIMARY", "it is not a member yet", "Wait a few seconds. If all nodes were stopped, start the one that was stopped last. Else its log says why nobody admits it: an address that is wrong, or keys that do not fit.", true},
@@ -157,8 +194,8 @@ is_it_out(PGconn *conn, bool *out)
 	PGresult   *node = cli_query(conn, "SELECT node_name, node_state, node_state_reason FROM mgrepl.stat_node", 0, NULL);
 	bool		good = node != NULL && PQntuples(node) == 1;
 
-	*out = false;
-	for (size_t i = 0; good && i < sizeof(states) / sizeof(states[0]); i++)
+	*out = good && tell_setting(PQgetvalue(node, 0, 0), PQgetvalue(node, 0, 1), PQgetvalue(node, 0, 2));
+	for (size_t i = 0; good && !*out && i < sizeof(states) / sizeof(states[0]); i++)
 		if (strcmp(PQgetvalue(node, 0, 1), states[i].state) == 0)
 		{
 			char		finding[CLI_TEXT_MAX];
@@ -173,6 +210,20 @@ is_it_out(PGconn *conn, bool *out)
 		}
 	PQclear(node);
 	return good;
+}
+
+/* A node that is no member is not in mgrepl.members, and the members answer it at this address. */
+static bool
+try_node_address(PGconn *conn)
+{
+	PGresult   *own = cli_query(conn, "SELECT node_name, a FROM mgrepl.stat_node, pg_catalog.current_setting('mgrepl.node_address') a"
+								" WHERE a <> '' AND a NOT IN (SELECT address FROM mgrepl.members)", 0, NULL);
+
+	if (own != NULL && PQntuples(own) == 1)
+		try_address(PQgetvalue(own, 0, 0), PQgetvalue(own, 0, 1), is_local(PQhost(conn)), try_port, "its mgrepl.node_address",
+					"the members answer it there", "Correct mgrepl.node_address and restart the server, or open that port in the firewall.");
+	PQclear(own);
+	return own != NULL;
 }
 
 /* Through which a node that has not joined yet would do so. */
@@ -272,7 +323,7 @@ cli_doctor(int argc, char **argv)
 	conn = cli_connect(&target);
 	if (conn == NULL)
 		return CLI_NO_SERVER;
-	good = is_it_out(conn, &out) && (out || take_advice(conn)) && try_members(conn) && try_cluster_address(conn) &&
+	good = is_it_out(conn, &out) && (out || take_advice(conn)) && try_members(conn) && try_node_address(conn) && try_cluster_address(conn) &&
 		cli_value(conn, "SELECT greatest(count(*), 1) FROM mgrepl.members", NULL, n_nodes, sizeof(n_nodes));
 	PQfinish(conn);
 	if (!good)

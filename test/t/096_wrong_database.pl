@@ -4,6 +4,7 @@
 use strict;
 use warnings;
 
+use IPC::Run;
 use MgCluster;
 use PostgreSQL::Test::Utils qw(slurp_file);
 use Test::More;
@@ -28,6 +29,15 @@ for my $database ('nope', 'other')
 {
 	restart_with($database);
 	$c->refuses(2, $_, '55000', qr/replicates another database/, "mgrepl.database = '$database': $_") for @changes;
+	$c->wait_sql(2, qq{SELECT value ~ '"$database".*mgrepl.database' FROM mgrepl.status WHERE name = 'node_state_reason'});
+
+	# Without a name the doctor goes to the database of the setting.
+	delete local $ENV{PGDATABASE};
+	for my $named ([], ['--dbname=postgres'])
+	{
+		IPC::Run::run([ 'mgreplctl', 'doctor', '-h', $c->node(2)->host, '-p', $c->node(2)->port, @$named ], '>&', \my $said);
+		ok($said =~ /correct mgrepl.database|mgrepl.database names that database/i && $said !~ /bootstrap/, "doctor @$named names the setting") or diag($said);
+	}
 }
 MgCluster::wait_for('the log', sub { slurp_file($c->node(2)->logfile) =~ /replicates database "postgres", not "other"/ });
 pass('the log says why');

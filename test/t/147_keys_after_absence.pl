@@ -1,4 +1,5 @@
-# A node that was away comes back to a cluster whose keys have changed.
+# A node that was away comes back to a cluster whose keys have changed.  One that a wrong
+# setting keeps out says which.
 
 use strict;
 use warnings;
@@ -93,6 +94,43 @@ $c->sql(2, q{SELECT mgrepl.join('} . $c->sql(1, q{SELECT mgrepl.invite('n2')}) .
 MgCluster::wait_for('n2 to read the table', sub { slurp_file($c->node(2)->data_dir . '/pg_stat/mgrepl.peers') =~ /^# mgrepl_admission/ });
 is($c->sql(2, $keys), $keys_now, 'a node that is invited again has the present keys');
 like(redeem('gone')->{err}, qr/this key was expelled/, 'the key that was expelled after the dump is not let in again');
+$c->wait_size(3);
+
+# ---- a wrong setting: the others are well, and silent ----
+my $auto = $c->node(1)->data_dir . '/postgresql.auto.conf';
+
+sub restart_with
+{
+	my ($conf) = @_;
+	$c->node(1)->stop('immediate');
+	unlink $auto;
+	append_to_file($auto, $conf);
+	$c->node(1)->start;
+	return;
+}
+
+for (
+	[ 'cluster_name', 'tset', qr/and was "test"/ ],
+	[ 'key_file', 'none', qr/had keys/ ],
+	[ 'node_address', '127.0.0.1:1', qr/was at "\Q${\ $c->address(1)}\E"/ ])
+{
+	my ($setting, $value, $before) = @$_;
+	restart_with("mgrepl.$setting = '$value'\n");
+	$c->wait_sql(1, qq{SELECT value ^@ 'mgrepl.$setting is "$value"' FROM mgrepl.status WHERE name = 'node_state_reason'});
+	my $said = tool('', 'doctor', '-h', '127.0.0.1', '-p', $c->node(1)->port, '-U', 'postgres')->{out};
+	like($said, qr/^n1: .*$before.*\n.*\n  do: .*mgrepl\.$setting/, "the status and the doctor name a wrong mgrepl.$setting");
+	unlike($said, qr/bootstrap/, '... and the doctor suggests no bootstrap');
+}
+restart_with('');
+ok(writes(1), 'with the right settings it is back');
+unlike($c->status(1, 'node_state_reason'), qr/mgrepl\./, '... and its status names none');
+$c->wait_size(3);
+$c->node(2)->append_conf('postgresql.auto.conf', "mgrepl.key_file = 'none'\n");
+$c->node(2)->restart;
+ok($c->wait_sql(2, q{SELECT value ^@ 'mgrepl.key_file is "none"' FROM mgrepl.status WHERE name = 'node_state_reason'}), 'a node that mgreplctl has made names a missing key, too');
+$c->node(2)->append_conf('postgresql.auto.conf', "mgrepl.key_file = '" . $c->node(2)->data_dir . ".key'\n");
+$c->node(2)->restart;
+$c->wait_synced(2);
 
 $c->wait_size(3);
 $c->settle;
