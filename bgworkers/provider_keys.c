@@ -73,6 +73,20 @@ mgrepl_provider_read_keys(mg_credentials *credentials)
 	return status == MG_OK;
 }
 
+/* What a member has told counts as long as the key of that member does. */
+static void
+add_told(mg_credentials *to)
+{
+	const mg_known_peer *member = told != NULL ? mg_credentials_find(to, teller.key) : NULL;
+	int			own = to->n;
+
+	if (member == NULL)
+		return;
+	mgrepl_admission_add_later(to, told);
+	for (int i = own; i < to->n; i++)
+		to->known[i].until_us = member->until_us;
+}
+
 void
 mgrepl_provider_reload_keys(void)
 {
@@ -89,8 +103,7 @@ mgrepl_provider_reload_keys(void)
 	if (mg_credentials_read_lists(&credentials, mgrepl_own_key_peers(), MGREPL_ADMISSION_FILE, reason) == MG_OK)
 	{
 		look_for_own_key(&credentials);
-		if (told != NULL && mg_credentials_find(&credentials, teller.key) != NULL)
-			mgrepl_admission_add_later(&credentials, told);
+		add_told(&credentials);
 		mg_transport_know(mgrepl_me.transport, &credentials);
 	}
 	else
