@@ -23,6 +23,7 @@
 
 #define SAY_US	500000			/* from one question to the next, and from one answer to the next */
 
+static mg_credentials listed;	/* the keys of its own lists, without the secret */
 static char *told = NULL;		/* the list of a member, NULL: none has answered */
 static mg_known_peer teller;
 static bool told_is_new = false;
@@ -37,6 +38,13 @@ look_for_own_key(const mg_credentials *credentials)
 	const mg_known_peer *own = mg_credentials_find(credentials, mgrepl_me.own_key);
 
 	mgrepl_me.key_unlisted = credentials->n > 0 && (own == NULL || strcmp(own->name, mgrepl_node_name) != 0);
+}
+
+static void
+note_listed(const mg_credentials *credentials)
+{
+	listed.n = credentials->n;
+	memcpy(listed.known, credentials->known, sizeof(listed.known));
 }
 
 /* Whom this node knows; false: no keys are in use. */
@@ -69,6 +77,7 @@ mgrepl_provider_read_keys(mg_credentials *credentials)
 	{
 		mg_key_format(key, mgrepl_me.own_key);
 		look_for_own_key(credentials);
+		note_listed(credentials);
 	}
 	return status == MG_OK;
 }
@@ -103,6 +112,7 @@ mgrepl_provider_reload_keys(void)
 	if (mg_credentials_read_lists(&credentials, mgrepl_own_key_peers(), MGREPL_ADMISSION_FILE, reason) == MG_OK)
 	{
 		look_for_own_key(&credentials);
+		note_listed(&credentials);
 		add_told(&credentials);
 		mg_transport_know(mgrepl_me.transport, &credentials);
 	}
@@ -120,7 +130,8 @@ mgrepl_provider_on_keys(void *arg, const mg_known_peer *from, const char *list, 
 {
 	if (len == 0)
 		answer_due = true;
-	else if (len <= MGREPL_ADMISSION_BYTES_MAX && !mg_state_is_synced(mg_node_get_state(mgrepl_me.node)))
+	else if (len <= MGREPL_ADMISSION_BYTES_MAX && !mg_state_is_synced(mg_node_get_state(mgrepl_me.node)) &&
+			 mg_credentials_find(&listed, from->key) != NULL)	/* the word of one that is known by hearsay would not count */
 	{
 		if (told == NULL)
 			told = MemoryContextAllocZero(TopMemoryContext, MGREPL_ADMISSION_BYTES_MAX + 1);
