@@ -53,6 +53,7 @@
 #include "pg/position.h"
 #include "pg/sequence.h"
 #include "pg/slot.h"
+#include "pg/unguarded.h"
 #include "pg/waits.h"
 #include "pg/wal_writer.h"
 #include "pg/xact_status.h"
@@ -376,6 +377,17 @@ read_mark(void)
 			 errhint("Look at it if you want to know why, then call mgrepl.rebuild(): it takes a snapshot of a member's data.")));
 }
 
+static void
+mark_unguarded(void)
+{
+	if (!mgrepl_unguarded_has_written())
+		return;
+	if (pg_atomic_read_u32(&mgrepl_shared->clustered) == MG_CLUSTERED_YES)
+		mgrepl_provider_mark_as_different(mgrepl_me.position.seqno + 1,
+										  "the server has run without mgrepl in shared_preload_libraries, or in single-user mode, and may have written meanwhile");
+	mgrepl_unguarded_forget();
+}
+
 /* The node says that it differs, or its files do: then each says so. */
 static void
 apply_has_failed(void)
@@ -473,6 +485,7 @@ mgrepl_provider_main(Datum arg)
 	read_position();
 	mgrepl_me.position.seqno = Max(mgrepl_me.position.seqno, mgrepl_order_published());
 	read_mark();
+	mark_unguarded();
 	mgrepl_provider_read_freeze();
 	mgrepl_provider_compare_settings();
 	mgrepl_provider_refuse_foreign_log();

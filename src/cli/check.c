@@ -234,10 +234,13 @@ hold_off_writers(const char *table, const char *mode)
 static bool
 look_for_good(const char *table, const char *buckets, char **keys)
 {
+	char		kind[2];
 	bool		good;
 
+	/* LOCK TABLE takes no materialized view. */
 	PQclear(PQexec(nodes[0].conn, BEGIN));
-	good = hold_off_writers(table, "SHARE") && look_again(table, buckets, keys);
+	good = cli_value(nodes[0].conn, "SELECT relkind FROM pg_catalog.pg_class WHERE oid = $1::pg_catalog.regclass", table, kind, sizeof(kind)) &&
+		(kind[0] == 'm' || hold_off_writers(table, "SHARE")) && look_again(table, buckets, keys);
 	PQclear(PQexec(nodes[0].conn, "ROLLBACK"));
 	return good;
 }

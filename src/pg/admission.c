@@ -358,6 +358,28 @@ mgrepl_admission_watch(void)
 	return LOOK_MS;
 }
 
+/* ---- restores ---- */
+
+CopyStmt *
+mgrepl_admission_without_rows(const CopyStmt *stmt)
+{
+	CopyStmt   *copy;
+	A_Const    *none;
+
+	if (!stmt->is_from || stmt->relation == NULL || stmt->relation->schemaname == NULL ||
+		strcmp(stmt->relation->schemaname, ADMISSION_SCHEMA) != 0 || strcmp(stmt->relation->relname, ADMISSION_TABLE) != 0)
+		return NULL;
+	ereport(NOTICE,
+			(errmsg("the rows of " ADMISSION_SCHEMA "." ADMISSION_TABLE " are not restored"),
+			 errdetail("The nodes of this cluster keep the keys that they have.")));
+	none = makeNode(A_Const);
+	none->val.boolval = *makeBoolean(false);
+	none->location = -1;
+	copy = copyObject(unconstify(CopyStmt *, stmt));
+	copy->whereClause = (Node *) none;
+	return copy;
+}
+
 /* ---- the file of another node ---- */
 
 /* False: the line gives no key. */

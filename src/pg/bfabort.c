@@ -920,7 +920,7 @@ on_emit_log(ErrorData *edata)
 		/* It was no administrator: the transaction was in the way, and heard no cancel. */
 		edata->sqlerrcode = ERRCODE_T_R_SERIALIZATION_FAILURE;
 		edata->message = pstrdup(lost_message(pg_atomic_read_u64(&own_slot()->doomed_by)));
-		edata->detail = pstrdup("The connection is ended, because its client did not go on with a statement that it had begun.");
+		edata->detail = pstrdup("The connection is ended, because its statement did not end when it was cancelled: its client did not go on with it, or a function caught the cancel.");
 		edata->hint = pstrdup(LOST_HINT);
 	}
 	if (edata->elevel == ERROR)

@@ -161,8 +161,11 @@ mgrepl_capture_truncate_begins(const List *relids)
 	{
 		MgAnnounced *table = &mgrepl_open.tables[i];
 
-		if (list_member_oid(relids, table->info.relid))
-			table->moved = current_file(table->info.relid) != table->info.file;
+		if (!list_member_oid(relids, table->info.relid) || table->emptied_at != 0)
+			continue;
+		MG_ASSERT(mgrepl_open.at.n_barriers > 0);	/* the TRUNCATE is the last of them */
+		table->moved = current_file(table->info.relid) != table->info.file;
+		table->emptied_from = mgrepl_open.at.n_barriers - 1;
 	}
 }
 

@@ -388,4 +388,11 @@ MgCopyDefault(CopyFromState copy, int column)
 #endif
 }
 
+/* The setting that says how many replication origins can have a position. */
+#if PG_VERSION_NUM >= 180000
+#define MG_ORIGINS_SETTING "max_active_replication_origins"
+#else
+#define MG_ORIGINS_SETTING "max_replication_slots"
+#endif
+
 #endif							/* MGREPL_COMPAT_H */

@@ -52,6 +52,7 @@
 #include "utils/snapmgr.h"
 #include "utils/timestamp.h"
 
+#include "pg/admission.h"
 #include "pg/bfabort.h"
 #include "pg/capture.h"
 #include "pg/cluster_locks.h"
@@ -149,8 +150,8 @@ look_without_locks(void (*look) (void *arg), void *arg)
 typedef struct Planning
 {
 	DdlPlan    *plan;
-	Node	   *parsetree;
-	const char *sql;
+	const DdlCall *call;
+	const char *text;
 } Planning;
 
 static void
@@ -159,14 +160,15 @@ plan_once(void *arg)
 	const Planning *planning = arg;
 
 	*planning->plan = (DdlPlan) {0};
-	mgrepl_ddl_classify(planning->plan, planning->parsetree, planning->sql);
+	mgrepl_ddl_classify(planning->plan, planning->call->pstmt->utilityStmt, planning->call->query_string, planning->text);
 }
 
 /* Statements like FETCH and EXECUTE look at nothing, and are spared the subtransaction. */
 static void
-make_plan(DdlPlan *plan, Node *parsetree, const char *sql)
+make_plan(DdlPlan *plan, const DdlCall *call)
 {
-	Planning	planning = {plan, parsetree, sql};
+	Node	   *parsetree = call->pstmt->utilityStmt;
+	Planning	planning = {plan, call, statement_text(call)};
 
 	if (IsA(parsetree, TruncateStmt) || (!IsA(parsetree, ExecuteStmt) && GetCommandLogLevel(parsetree) == LOGSTMT_DDL))
 		look_without_locks(plan_once, &planning);
@@ -532,7 +534,7 @@ plan_and_lock(const DdlCall *call, DdlPlan *plan)
 		AcceptInvalidationMessages();
 		require_granted(call);
 		PushActiveSnapshot(GetLatestSnapshot());
-		make_plan(&again, call->pstmt->utilityStmt, call->query_string);
+		make_plan(&again, call);
 		PopActiveSnapshot();
 		if (same_keys(plan, &again))
 			return;
@@ -593,7 +595,7 @@ reserve_and_run(const DdlCall *given, const DdlCall *call, DdlPlan *plan, const 
 	require_granted(call);
 	PushActiveSnapshot(GetLatestSnapshot());
 	named = call_with_schemas(call);
-	make_plan(&again, named.pstmt->utilityStmt, call->query_string);
+	make_plan(&again, &named);
 	PopActiveSnapshot();
 	if (!same_keys(plan, &again) || mgrepl_ddl_takes_steps(given->pstmt->utilityStmt) != call->step)
 	{
@@ -764,6 +766,17 @@ run_reindex(const DdlCall *call)
 	PG_END_TRY();
 }
 
+static void
+spare_list_of_keys(DdlCall *call)
+{
+	CopyStmt   *stmt = (CopyStmt *) call->pstmt->utilityStmt;
+
+	if (!stmt->is_from || !mgrepl_ddl_is_replicated_here() || (stmt = mgrepl_admission_without_rows(stmt)) == NULL)
+		return;
+	call->pstmt = copyObject(call->pstmt);
+	call->pstmt->utilityStmt = (Node *) stmt;
+}
+
 /*
  * IF [NOT] EXISTS finds nothing to do.  Another node may have made the object, or dropped
  * it, a moment ago, and its client goes on here.  What is temporary is this session's.
@@ -812,6 +825,7 @@ mgrepl_ddl_process_utility(PlannedStmt *pstmt, const char *query_string, bool re
 	if (IsA(parsetree, CopyStmt))
 	{
 		mgrepl_reads_check_copy((CopyStmt *) parsetree);
+		spare_list_of_keys(&call);
 		if (mgrepl_sequence_concerns_copy((CopyStmt *) parsetree))
 		{
 			uint64		rows = mgrepl_sequence_copy((CopyStmt *) parsetree, query_string);
@@ -875,11 +889,11 @@ mgrepl_ddl_process_utility(PlannedStmt *pstmt, const char *query_string, bool re
 	}
 	if (IsA(parsetree, VacuumStmt) && !RecoveryInProgress())
 		XLogFlush(mgrepl_position_wal_end());	/* a page is all-visible only when its commits are flushed */
-	make_plan(&plan, parsetree, query_string);
+	make_plan(&plan, &call);
 	if (plan.nothing && may_be_behind(parsetree))
 	{
 		mgrepl_reservation_catch_up();
-		make_plan(&plan, parsetree, query_string);
+		make_plan(&plan, &call);
 	}
 	run_planned(&call, &plan);
 }

@@ -167,8 +167,6 @@ object_access(ObjectAccessType access, Oid class, Oid object, int subid, void *a
 	if (class == RelationRelationId && (access == OAT_POST_CREATE || access == OAT_POST_ALTER || (access == OAT_DROP && subid == 0)) &&
 		!mgrepl_ddl_inside.definition && !is_internal(access, arg) && mgrepl_ddl_is_replicated_here())
 		refuse_without_statement(object);
-	if (class == RelationRelationId && access == OAT_POST_ALTER && subid == 0)
-		mgrepl_ddl_note_invalid(object);
 	if (access == OAT_POST_CREATE && mgrepl_ddl_made != NULL)
 		note_made(class, object);
 	if (mgrepl_ddl_expects_nothing && (access == OAT_POST_CREATE || access == OAT_POST_ALTER || access == OAT_DROP))

@@ -86,21 +86,35 @@ hint_at_desync(void *arg)
 		errhint("Other nodes write to the table. After SELECT mgrepl.desync(true) what they write waits on this node until the statement is done, and they do not wait for this node. SELECT mgrepl.desync(false) ends that.");
 }
 
+/* One statement can take a transaction for each table.  `since`: its first command in the present one. */
+static void
+before_commit_of_maintenance(XactEvent event, void *since)
+{
+	if (event != XACT_EVENT_PRE_COMMIT)
+		return;
+	mgrepl_ddl_restore_invalid(*(CommandId *) since);
+	*(CommandId *) since = FirstCommandId;
+}
+
 static void
 call_maintenance(const DdlCall *call)
 {
 	ErrorContextCallback hint = {.previous = error_context_stack, .callback = hint_at_desync};
+	bool		keeps_invalid = mgrepl_ddl_is_replicated_here();
+	CommandId	since = GetCurrentCommandId(false);
 
 	error_context_stack = &hint;
-	mgrepl_ddl_keep_invalid(!IsA(call->pstmt->utilityStmt, ReindexStmt) && mgrepl_ddl_is_replicated_here());
+	if (keeps_invalid)
+		RegisterXactCallback(before_commit_of_maintenance, &since);
 	PG_TRY();
 	{
 		call_hook(call);
-		mgrepl_ddl_restore_invalid();
+		if (keeps_invalid)
+			mgrepl_ddl_restore_invalid(since);
 	}
 	PG_FINALLY();
 	{
-		mgrepl_ddl_keep_invalid(false);
+		UnregisterXactCallback(before_commit_of_maintenance, &since);
 		mgrepl_maintain_end();
 	}
 	PG_END_TRY();

@@ -482,14 +482,14 @@ is_half_built(Form_pg_index form)
 
 /* Is it among what the statement is about?  Concurrently, invalid indexes are left alone unless they are named. */
 static bool
-concerns(ReindexStmt *stmt, Form_pg_index form, Oid named, List *tables)
+concerns(ReindexStmt *stmt, Form_pg_index form, List *named)
 {
 	if (stmt->kind == REINDEX_OBJECT_INDEX)
-		return form->indexrelid == named;
+		return list_member_oid(named, form->indexrelid);
 	if (mgrepl_ddl_reindexes_concurrently((Node *) stmt))
 		return false;
 	if (stmt->kind == REINDEX_OBJECT_TABLE)
-		return list_member_oid(tables, form->indrelid);
+		return list_member_oid(named, form->indrelid);
 	if (stmt->kind == REINDEX_OBJECT_SCHEMA)
 		return get_rel_namespace(form->indrelid) == get_namespace_oid(stmt->name, true);
 	return stmt->kind == REINDEX_OBJECT_DATABASE;
@@ -497,10 +497,9 @@ concerns(ReindexStmt *stmt, Form_pg_index form, Oid named, List *tables)
 
 /* *left: tables with what a REINDEX CONCURRENTLY of this node has left behind. */
 static List *
-half_built(ReindexStmt *stmt, List **left)
+half_built(ReindexStmt *stmt, Oid relid, List **left)
 {
-	Oid			named = stmt->relation != NULL ? RangeVarGetRelid(stmt->relation, NoLock, true) : InvalidOid;
-	List	   *tables = OidIsValid(named) && stmt->kind == REINDEX_OBJECT_TABLE ? find_all_inheritors(named, NoLock, NULL) : NIL;
+	List	   *named = OidIsValid(relid) ? find_all_inheritors(relid, NoLock, NULL) : NIL;
 	Relation	catalog = table_open(IndexRelationId, AccessShareLock);
 	SysScanDesc scan = systable_beginscan(catalog, InvalidOid, false, NULL, 0, NULL);
 	List	   *found = NIL;
@@ -510,8 +509,21 @@ half_built(ReindexStmt *stmt, List **left)
 	{
 		Form_pg_index form = (Form_pg_index) GETSTRUCT(tuple);
 
-		if (!concerns(stmt, form, named, tables) || !MgIsOwner(form->indrelid, GetUserId()))
+		if (!concerns(stmt, form, named))
 			continue;
+		if (!form->indislive && stmt->kind == REINDEX_OBJECT_INDEX && !mgrepl_ddl_is_left_over(form->indexrelid))
+			ereport(ERROR,
+					(errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),
+					 errmsg("index \"%s\" is what an interrupted DROP INDEX CONCURRENTLY has left", get_rel_name(form->indexrelid)),
+					 errdetail("It would be built on this node only."),
+					 errhint("Drop it, and create it anew.")));
+		if (!MgIsOwner(form->indrelid, GetUserId()))
+		{
+			/* A valid one would take its place on this node alone.  Without CONCURRENTLY it stays invalid (ddl_reindex.c). */
+			if (mgrepl_ddl_reindexes_concurrently((Node *) stmt) && is_half_built(form))
+				aclcheck_error(ACLCHECK_NOT_OWNER, OBJECT_INDEX, get_rel_name(form->indexrelid));
+			continue;
+		}
 		if (mgrepl_ddl_is_left_over(form->indexrelid))
 			*left = lappend_oid(*left, form->indrelid);
 		else if (is_half_built(form))
@@ -533,11 +545,13 @@ bool
 mgrepl_index_rebuild(ReindexStmt *stmt, bool in_block)
 {
 	List	   *left = NIL;
-	List	   *names = half_built(stmt, &left);
+	Oid			relid = stmt->relation != NULL ? RangeVarGetRelid(stmt->relation, NoLock, true) : InvalidOid;
+	bool		one_index = stmt->kind == REINDEX_OBJECT_INDEX && get_rel_relkind(relid) == RELKIND_INDEX;
+	List	   *names = half_built(stmt, relid, &left);
 	ListCell   *lc;
 
 	/* It would be a valid index that only this node has, and a unique one would refuse rows of others. */
-	if (left != NIL && stmt->kind == REINDEX_OBJECT_INDEX)
+	if (left != NIL && one_index)
 		ereport(ERROR,
 				(errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),
 				 errmsg("index \"%s\" is what an interrupted REINDEX CONCURRENTLY has left on this node", stmt->relation->relname),
@@ -553,11 +567,12 @@ mgrepl_index_rebuild(ReindexStmt *stmt, bool in_block)
 				 errdetail("Index \"%s\" is one.", ((IndexName *) linitial(names))->index)));
 	foreach(lc, names)
 		build_everywhere(*(IndexName *) lfirst(lc));
-	if (stmt->kind == REINDEX_OBJECT_INDEX)
+	if (one_index)
 		return true;
 
-	/* The statement itself goes on as it would have begun. */
+	/* The statement itself goes on as it would have begun: in memory that outlives its transactions. */
 	mgrepl_ddl_next_transaction();
+	MemoryContextSwitchTo(PortalContext);
 	EnsurePortalSnapshotExists();
 	return false;
 }

@@ -4,6 +4,8 @@
  */
 #include "postgres.h"
 
+#include <ctype.h>
+
 #include "access/relation.h"
 #include "access/table.h"
 #include "catalog/catalog.h"
@@ -13,6 +15,7 @@
 #include "catalog/pg_proc.h"
 #include "commands/defrem.h"
 #include "nodes/makefuncs.h"
+#include "parser/scansup.h"
 #include "storage/lmgr.h"
 #include "utils/fmgroids.h"
 #include "utils/lsyscache.h"
@@ -275,25 +278,74 @@ refuse_numbered_schema(DdlPlan *plan)
 					  "Leave it to the session that it belongs to, or say pg_temp for this session's own.");
 }
 
+static void
+keep_schema(DdlPlan *plan, Oid namespace)
+{
+	char	   *schema = IsCatalogNamespace(namespace) || isAnyTempNamespace(namespace) ? NULL : get_namespace_name(namespace);
+
+	if (schema != NULL)
+		mgrepl_ddl_add_key(plan, mgrepl_key_hash_table(schema, ""), MG_KEY_KEY_SHARE);
+}
+
 /*
- * The name says no schema, and means the first one in search_path that has such a relation.
- * Who makes one in an earlier schema would change what it means, here or on another node.
+ * A name without a schema means the first one in search_path that has such a relation.  Who makes one
+ * in an earlier schema would change what it means, here or on another node.  `until` is not among them.
  */
 static void
-keep_earlier_schemas(DdlPlan *plan, Oid relid)
+keep_path(DdlPlan *plan, Oid until)
 {
 	int			n = fetch_search_path_array(NULL, 0);
 	Oid		   *path = palloc(n * sizeof(Oid));
 
 	n = Min(n, fetch_search_path_array(path, n));
-	for (int i = 0; i < n && path[i] != get_rel_namespace(relid); i++)
-	{
-		char	   *schema = IsCatalogNamespace(path[i]) ? NULL : get_namespace_name(path[i]);
-
-		if (schema != NULL)
-			mgrepl_ddl_add_key(plan, mgrepl_key_hash_table(schema, ""), MG_KEY_KEY_SHARE);
-	}
+	for (int i = 0; i < n && path[i] != until; i++)
+		keep_schema(plan, path[i]);
 	pfree(path);
+}
+
+static bool
+is_letter(char c)
+{
+	return isalnum((unsigned char) c) || c == '_' || c == '$' || IS_HIGHBIT_SET(c);
+}
+
+/* The name that ends before this point, or NULL. */
+static char *
+name_before(const char *text, const char *point)
+{
+	const char *end = point;
+	const char *start;
+
+	while (end > text && scanner_isspace(end[-1]))
+		end--;
+	if (end > text && end[-1] == '"')
+	{
+		for (start = --end; start > text && start[-1] != '"' && end - start < NAMEDATALEN; start--)
+			;
+		return pnstrdup(start, end - start);
+	}
+	for (start = end; start > text && is_letter(start[-1]) && end - start < NAMEDATALEN; start--)
+		;
+	return start < end && !isdigit((unsigned char) *start) ? downcase_identifier(start, (int) (end - start), false, false) : NULL;
+}
+
+/* By its text, since strings name objects, too: nextval('s.numbers').  A schema too many costs little. */
+void
+mgrepl_ddl_on_schemas_used(DdlPlan *plan, const char *text)
+{
+	List	   *named = NIL;
+	ListCell   *lc;
+
+	keep_path(plan, InvalidOid);
+	for (const char *point = strchr(text, '.'); point != NULL; point = strchr(point + 1, '.'))
+	{
+		char	   *name = name_before(text, point);
+
+		if (name != NULL && strlen(name) < NAMEDATALEN)
+			named = list_append_unique_oid(named, get_namespace_oid(name, true));
+	}
+	foreach(lc, named)
+		keep_schema(plan, lfirst_oid(lc));
 }
 
 /* One that is not there may be made by another node at this moment: it has no key of its own yet. */
@@ -312,7 +364,7 @@ mgrepl_ddl_on_relation(DdlPlan *plan, RangeVar *rv)
 	{
 		mgrepl_ddl_on_relid(plan, relid);
 		if (rv->schemaname == NULL && get_rel_persistence(relid) != RELPERSISTENCE_TEMP)
-			keep_earlier_schemas(plan, relid);
+			keep_path(plan, get_rel_namespace(relid));
 	}
 	else
 	{

@@ -7,6 +7,7 @@
  * tables at both ends; so that writers of other tables go on.  As names of tables, indexes,
  * sequences and row types live side by side in a schema, it also takes the
  * schema's (the key of the table "" in it), which only such statements use.
+ * It shares that key of other schemas in which it may look for a type or a relation.
  * TRUNCATE makes no name, and so keeps nobody but those who use its tables.
  *
  * Any other statement (and one that reaches further than the tables that it
@@ -19,6 +20,7 @@
 
 #include "access/relation.h"
 #include "catalog/catalog.h"
+#include "catalog/dependency.h"
 #include "catalog/namespace.h"
 #include "catalog/pg_inherits.h"
 #include "commands/dbcommands.h"
@@ -377,9 +379,35 @@ plan_statistics(DdlPlan *plan, CreateStatsStmt *stmt)
 		plan->n_here++;
 		return;
 	}
+	plan->wide = true;			/* its name may be in any schema */
 	foreach(lc, stmt->relations)
 		if (IsA(lfirst(lc), RangeVar))
 			mgrepl_ddl_on_relation(plan, lfirst_node(RangeVar, lc));
+}
+
+/* TRUNCATE ... RESTART IDENTITY looks which sequences a table owns, and has no key but the table's. */
+static void
+plan_owners(DdlPlan *plan, RangeVar *sequence, List *options)
+{
+	ListCell   *lc;
+
+	plan->lets_write = true;
+	foreach(lc, plan->n_here == 0 ? options : NIL)
+	{
+		DefElem    *option = lfirst_node(DefElem, lc);
+		List	   *column = strcmp(option->defname, "owned_by") == 0 ? defGetQualifiedName(option) : NIL;
+		Oid			table;
+		int32		attnum;
+
+		if (column == NIL)
+			continue;
+		if (sequenceIsOwned(RangeVarGetRelid(sequence, NoLock, true), DEPENDENCY_AUTO, &table, &attnum))
+			mgrepl_ddl_add_relation_keys(plan, table);
+		if (list_length(column) > 1 && list_length(column) < 5 &&
+			OidIsValid(table = RangeVarGetRelid(makeRangeVarFromNameList(list_truncate(list_copy(column), list_length(column) - 1)), NoLock, true)))
+			mgrepl_ddl_add_relation_keys(plan, table);
+	}
+	plan->lets_write = false;
 }
 
 /* A script brings its rows with it on every node. */
@@ -700,10 +728,12 @@ classify(DdlPlan *plan, Node *parsetree, const char *sql)
 			break;
 		case T_CreateSeqStmt:
 			mgrepl_ddl_on_new_relation(plan, ((CreateSeqStmt *) parsetree)->sequence);
+			plan_owners(plan, ((CreateSeqStmt *) parsetree)->sequence, ((CreateSeqStmt *) parsetree)->options);
 			plan->wide = true;
 			break;
 		case T_AlterSeqStmt:
 			mgrepl_ddl_on_relation(plan, ((AlterSeqStmt *) parsetree)->sequence);
+			plan_owners(plan, ((AlterSeqStmt *) parsetree)->sequence, ((AlterSeqStmt *) parsetree)->options);
 			break;
 
 			/* ---- any kind of object ---- */
@@ -909,6 +939,9 @@ classify(DdlPlan *plan, Node *parsetree, const char *sql)
 	if (plan->what == DDL_REPLICATED)
 	{
 		add_reached_keys(plan, parsetree);
+		plan->wide |= mgrepl_ddl_changes_used_type(parsetree);
+		if (!plan->wide && !plan->keeps_names && !plan->apart)
+			mgrepl_ddl_on_schemas_used(plan, plan->text);
 
 		/* The database's key conflicts with whatever any other one would. */
 		plan->everything |= plan->n_keys > KEYS_MAX;
@@ -927,13 +960,14 @@ classify(DdlPlan *plan, Node *parsetree, const char *sql)
 }
 
 void
-mgrepl_ddl_classify(DdlPlan *plan, Node *parsetree, const char *sql)
+mgrepl_ddl_classify(DdlPlan *plan, Node *parsetree, const char *sql, const char *text)
 {
 	int			messages = client_min_messages;
 
 	/* Looking at a statement is not running it: what it has to say comes once. */
 	client_min_messages = ERROR;
 	plan->sql = sql;
+	plan->text = text;
 	PG_TRY();
 	{
 		classify(plan, mgrepl_ddl_explained(parsetree), sql);

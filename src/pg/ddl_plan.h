@@ -43,6 +43,7 @@ typedef enum DdlContents
 typedef struct DdlPlan
 {
 	const char *sql;			/* what the statement was parsed from */
+	const char *text;			/* its own part of that */
 	Disposition what;
 	const char *why;			/* for REFUSED: ends a sentence that begins with the command's name */
 	const char *hint;			/* for REFUSED */
@@ -74,8 +75,8 @@ typedef struct DdlPlan
 	uint32		n_reserve;
 } DdlPlan;
 
-/* Fills an empty plan.  `sql` is the text that the tree was parsed from.  The client hears errors, and nothing else. */
-extern void mgrepl_ddl_classify(DdlPlan *plan, Node *parsetree, const char *sql);
+/* Fills an empty plan.  `sql` is the text that the tree was parsed from, `text` this statement's part of it.  The client hears errors, and nothing else. */
+extern void mgrepl_ddl_classify(DdlPlan *plan, Node *parsetree, const char *sql, const char *text);
 
 /* The statement cannot be replicated; `why` ends a sentence that begins with its name. */
 extern void mgrepl_ddl_refuse(DdlPlan *plan, const char *why, const char *hint);
@@ -108,6 +109,9 @@ extern List *mgrepl_ddl_objects_of(Node *stmt);
  * row types, change; PostgreSQL does not lock these, so mgrepl_ddl_lock_reached has to.
  */
 extern List *mgrepl_ddl_reached(Node *stmt, List **held);
+
+/* It changes the columns of a table whose row type other objects have: any statement may come to these by way of them. */
+extern bool mgrepl_ddl_changes_used_type(Node *stmt);
 
 /* All that it empties: with children and partitions, and CASCADE follows foreign keys, nothing else. */
 extern List *mgrepl_ddl_truncated(TruncateStmt *stmt);
@@ -170,6 +174,9 @@ extern bool mgrepl_differ_new_column(const char *sql, Relation rel, const AlterT
 /* The same for ALTER COLUMN TYPE; the table's CHECK constraints are evaluated again then. */
 extern bool mgrepl_differ_new_type(const char *sql, Relation rel, const char *name, ColumnDef *column);
 extern bool mgrepl_differ_new_expression(const char *sql, Relation rel, const AlterTableStmt *stmt, const char *name, Node *raw);
+
+/* The same for its USING alone. */
+extern bool mgrepl_differ_using(const char *sql, Relation rel, const ColumnDef *column);
 
 /* Does USING (as parsed, or NULL) call what only this session sees? */
 extern bool mgrepl_differ_uses_temporary(const char *sql, Relation rel, Node *raw);
@@ -368,13 +375,8 @@ extern void mgrepl_ddl_refuse_given_up(void);
 /* Sets these flags in pg_index; ddl_index.c says what they mean. */
 extern void mgrepl_index_mark(Oid index, bool valid, bool ready, bool complete);
 
-/*
- * Around VACUUM FULL and CLUSTER: indexes that were invalid stay so.  note: a table has got its
- * new files.  restore: the statement has ended; its earlier transactions do that by themselves.
- */
-extern void mgrepl_ddl_keep_invalid(bool keeps);
-extern void mgrepl_ddl_note_invalid(Oid table);
-extern void mgrepl_ddl_restore_invalid(void);
+/* Indexes that this transaction has made valid, from the command `since` on, are invalid again. */
+extern void mgrepl_ddl_restore_invalid(CommandId since);
 
 /* In PG_CATCH, at top level outside a transaction block: drops what it has left behind and raises the error. */
 extern _Noreturn void mgrepl_ddl_reindex_failed(void);

@@ -38,6 +38,9 @@ extern void mgrepl_ddl_plan_define(DdlPlan *plan, DefineStmt *stmt);
 extern void mgrepl_ddl_on_object(DdlPlan *plan, ObjectType type, Node *object);
 extern void mgrepl_ddl_on_type(DdlPlan *plan, List *names);
 extern void mgrepl_ddl_on_schemas(DdlPlan *plan, List *names);
+
+/* No relation or row type is made, changed or dropped meanwhile in a schema in which the statement may look for one. */
+extern void mgrepl_ddl_on_schemas_used(DdlPlan *plan, const char *text);
 extern void mgrepl_ddl_on_partner(DdlPlan *plan, RangeVar *rv);
 extern void mgrepl_ddl_on_foreign_keys(DdlPlan *plan, List *constraints);
 

@@ -286,6 +286,31 @@ changed_row_types(Node *stmt)
 	return types;
 }
 
+static bool
+note_user(const ObjectAddress *object, Oid schema, void *used)
+{
+	bool		is_array = object->classId == TypeRelationId && get_typtype(object->objectId) == TYPTYPE_BASE;
+
+	*(bool *) used |= !is_array;
+	return is_array;
+}
+
+bool
+mgrepl_ddl_changes_used_type(Node *stmt)
+{
+	List	   *types = changed_row_types(stmt);
+	bool		used = false;
+	ListCell   *lc;
+	ListCell   *heir;
+
+	foreach(lc, IsA(stmt, RenameStmt) && ((RenameStmt *) stmt)->renameType == OBJECT_COLUMN ? mgrepl_ddl_objects_of(stmt) : NIL)
+		foreach(heir, find_all_inheritors(((ObjectAddress *) lfirst(lc))->objectId, NoLock, NULL))
+			types = with_row_type(types, lfirst_oid(heir));
+	if (types != NIL)
+		mgrepl_ddl_follow_dependents(types, note_user, &used);
+	return used;
+}
+
 /* ---- operator classes ---- */
 
 /* The types that a class, or any class of a family, is for. */
@@ -439,6 +464,73 @@ taken_along(Node *stmt, List **row_types)
 	return tables.relids;
 }
 
+/* ---- the names in keys ---- */
+
+static List *
+with_table(List *relids, RangeVar *rv)
+{
+	Oid			relid = RangeVarGetRelid(rv, NoLock, true);
+
+	if (OidIsValid(relid) && !has_rows(relid))
+		relid = table_of_key(relid);
+	return OidIsValid(relid) && has_rows(relid) ? lappend_oid(relids, relid) : relids;
+}
+
+static bool
+is_partitioned(RangeVar *rv)
+{
+	return get_rel_relkind(RangeVarGetRelid(rv, NoLock, true)) == RELKIND_PARTITIONED_TABLE;
+}
+
+/*
+ * A key is hashed with the names of the topmost index and of its table (pg/keys.c).  The tables
+ * whose unique indexes may get another such name: by a new name, by a new parent, or by none.
+ */
+static List *
+rekeyed_by_command(List *relids, AlterTableStmt *stmt, AlterTableCmd *cmd)
+{
+	Constraint *constraint = cmd->subtype == AT_AddConstraint ? castNode(Constraint, cmd->def) : NULL;
+
+	if (cmd->subtype == AT_AttachPartition || cmd->subtype == AT_DetachPartitionFinalize ||
+		(cmd->subtype == AT_DetachPartition && !castNode(PartitionCmd, cmd->def)->concurrent))
+		return with_table(relids, castNode(PartitionCmd, cmd->def)->name);
+	if (constraint != NULL && (constraint->contype == CONSTR_PRIMARY || constraint->contype == CONSTR_UNIQUE) &&
+		(constraint->indexname != NULL || is_partitioned(stmt->relation)))
+		return with_table(relids, stmt->relation);
+	return relids;
+}
+
+/* Those, with their partitions and the tables that refer to any of them.  `named`: the tables that pg_depend leads to. */
+static List *
+rekeyed(Node *stmt, List *named)
+{
+	RenameStmt *rename = IsA(stmt, RenameStmt) && names_rows(((RenameStmt *) stmt)->renameType) ? (RenameStmt *) stmt : NULL;
+	List	   *tables = NIL;
+	List	   *line = NIL;
+	ListCell   *lc;
+
+	if (rename != NULL && rename->renameType == OBJECT_SCHEMA)
+		tables = named;
+	else if (rename != NULL && rename->relation != NULL)
+		tables = with_table(NIL, rename->relation);
+	else if (IsA(stmt, AlterObjectSchemaStmt) && ((AlterObjectSchemaStmt *) stmt)->relation != NULL)
+		tables = with_table(NIL, ((AlterObjectSchemaStmt *) stmt)->relation);
+	else if (IsA(stmt, IndexStmt) && ((IndexStmt *) stmt)->unique && is_partitioned(((IndexStmt *) stmt)->relation))
+		tables = with_table(NIL, ((IndexStmt *) stmt)->relation);
+	else if (IsA(stmt, AlterTableStmt))
+		foreach(lc, ((AlterTableStmt *) stmt)->cmds)
+			tables = rekeyed_by_command(tables, (AlterTableStmt *) stmt, lfirst_node(AlterTableCmd, lc));
+	foreach(lc, tables)
+		line = list_concat_unique_oid(line, get_rel_relkind(lfirst_oid(lc)) == RELKIND_PARTITIONED_TABLE ?
+									  find_all_inheritors(lfirst_oid(lc), NoLock, NULL) : list_make1_oid(lfirst_oid(lc)));
+	if (line != NIL)
+		line = list_concat_unique_oid(line, heap_truncate_find_FKs(line));
+	foreach(lc, line)
+		if (!has_rows(lfirst_oid(lc)))
+			line = foreach_delete_current(line, lc);
+	return line;
+}
+
 List *
 mgrepl_ddl_reached(Node *stmt, List **held)
 {
@@ -456,16 +548,16 @@ mgrepl_ddl_reached(Node *stmt, List **held)
 		taken = taken_along(stmt, &start);
 	else if (reach == REACH_NAMES)
 		start = attached != NULL ? with_relation(NIL, attached) : mgrepl_ddl_objects_of(stmt);
-	if (start == NIL)
-		return taken;
 	foreach(lc, start)
 		if (((ObjectAddress *) lfirst(lc))->classId == RelationRelationId)
 			note_table_of_key(&tables, ((ObjectAddress *) lfirst(lc))->objectId);
-	mgrepl_ddl_follow_dependents(start, visit, &tables);
+	if (start != NIL)
+		mgrepl_ddl_follow_dependents(start, visit, &tables);
 
 	/* A value of a table's row type has what changes in it, too; the list grows. */
 	for (int i = 0; i < list_length(tables.relids); i++)
 		mgrepl_ddl_follow_dependents(with_row_type(NIL, list_nth_oid(tables.relids, i)), visit, &tables);
+	tables.relids = list_concat_unique_oid(tables.relids, rekeyed(stmt, tables.relids));
 	list_sort(tables.relids, list_oid_cmp);
 	*held = tables.relids;
 	taken = list_concat_unique_oid(taken, tables.relids);

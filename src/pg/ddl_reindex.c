@@ -10,9 +10,10 @@
  * the next statement that looks at the table's indexes (ddl_indexes.c): PostgreSQL would
  * give it a partitioned index as a parent, or make it anew as a valid one.
  *
- * VACUUM FULL and CLUSTER are each node's own business, too.  They build a table's invalid
- * indexes with the others, and PostgreSQL makes these valid.  Here they stay invalid, as on
- * the other nodes.
+ * VACUUM FULL, CLUSTER and REINDEX are each node's own business, too.  They build a table's
+ * invalid indexes with the others, and PostgreSQL makes these valid.  Here they stay invalid, as
+ * on the other nodes: a unique one could else name the rows in the keys of this node alone.
+ * REINDEX builds those that it knows of beforehand on all nodes (ddl_index.c).
  */
 #include "postgres.h"
 
@@ -126,75 +127,49 @@ mgrepl_index_mark(Oid index, bool valid, bool ready, bool complete)
 	table_close(catalog, RowExclusiveLock);
 }
 
-static bool keeps_invalid = false;
-static List *invalid = NIL;		/* their rows of pg_index as they were, in the transaction's memory */
-
-/* The table is locked against everybody, and its indexes are built next. */
-void
-mgrepl_ddl_note_invalid(Oid table)
+/* A row of pg_index as it was before this transaction changed it, by the command `since` or a later one. */
+static bool
+is_replaced(HeapTupleHeader row, CommandId since)
 {
-	Relation	catalog;
-	ScanKeyData key;
-	SysScanDesc scan;
-	HeapTuple	tuple;
-
-	if (!keeps_invalid || get_rel_persistence(table) == RELPERSISTENCE_TEMP)
-		return;
-	catalog = table_open(IndexRelationId, AccessShareLock);
-	ScanKeyInit(&key, Anum_pg_index_indrelid, BTEqualStrategyNumber, F_OIDEQ, ObjectIdGetDatum(table));
-	scan = systable_beginscan(catalog, IndexIndrelidIndexId, true, NULL, 1, &key);
-	while (HeapTupleIsValid(tuple = systable_getnext(scan)))
-		if (!((Form_pg_index) GETSTRUCT(tuple))->indisvalid)
-		{
-			MemoryContext caller = MemoryContextSwitchTo(TopTransactionContext);
-
-			invalid = lappend(invalid, heap_copytuple(tuple));
-			MemoryContextSwitchTo(caller);
-		}
-	systable_endscan(scan);
-	table_close(catalog, AccessShareLock);
+	return (row->t_infomask & HEAP_XMAX_INVALID) == 0 && !HEAP_XMAX_IS_LOCKED_ONLY(row->t_infomask) &&
+		TransactionIdIsCurrentTransactionId(HeapTupleHeaderGetUpdateXid(row)) && HeapTupleHeaderGetCmax(row) >= since;
 }
 
+/* No hook tells of it, and a look before the table is locked could be out of date: the old rows of pg_index tell. */
 void
-mgrepl_ddl_restore_invalid(void)
+mgrepl_ddl_restore_invalid(CommandId since)
 {
+	Relation	catalog;
+	SysScanDesc scan;
+	HeapTuple	tuple;
+	List	   *invalid = NIL;
 	ListCell   *lc;
 
-	if (invalid == NIL)
+	if (!TransactionIdIsValid(GetTopTransactionIdIfAny()))
 		return;
-	CommandCounterIncrement();
-	PushActiveSnapshot(GetTransactionSnapshot());
+	catalog = table_open(IndexRelationId, AccessShareLock);
+	scan = systable_beginscan(catalog, InvalidOid, false, SnapshotAny, 0, NULL);
+	while (HeapTupleIsValid(tuple = systable_getnext(scan)))
+		if (!((Form_pg_index) GETSTRUCT(tuple))->indisvalid && is_replaced(tuple->t_data, since))
+			invalid = lappend(invalid, heap_copytuple(tuple));
+	systable_endscan(scan);
+	table_close(catalog, AccessShareLock);
 	foreach(lc, invalid)
 	{
 		Form_pg_index before = (Form_pg_index) GETSTRUCT((HeapTuple) lfirst(lc));
 
-		if (get_index_isvalid(before->indexrelid))
-			mgrepl_index_mark(before->indexrelid, false, before->indisready, before->indcheckxmin);
+		CommandCounterIncrement();
+		if (get_rel_relkind(before->indexrelid) != RELKIND_INDEX || !get_index_isvalid(before->indexrelid) ||
+			get_rel_persistence(before->indexrelid) != RELPERSISTENCE_PERMANENT)
+			continue;
+		PushActiveSnapshot(GetTransactionSnapshot());
+		mgrepl_index_mark(before->indexrelid, false, before->indisready, before->indcheckxmin);
+		PopActiveSnapshot();
+		CommandCounterIncrement();
+		ereport(NOTICE,
+				(errmsg("index \"%s\" stays invalid, as it is on the other nodes", get_rel_name(before->indexrelid)),
+				 errhint("REINDEX INDEX, said by its owner, builds it on all nodes.")));
 	}
-	PopActiveSnapshot();
-	CommandCounterIncrement();
-	invalid = NIL;
-}
-
-/* One statement can take a transaction for each table. */
-static void
-restore_before_commit(XactEvent event, void *arg)
-{
-	if (event == XACT_EVENT_PRE_COMMIT)
-		mgrepl_ddl_restore_invalid();
-	else if (event == XACT_EVENT_ABORT)
-		invalid = NIL;
-}
-
-void
-mgrepl_ddl_keep_invalid(bool keeps)
-{
-	if (keeps && !keeps_invalid)
-		RegisterXactCallback(restore_before_commit, NULL);
-	else if (!keeps && keeps_invalid)
-		UnregisterXactCallback(restore_before_commit, NULL);
-	keeps_invalid = keeps;
-	invalid = NIL;
 }
 
 /* ---- what is left over ---- */

@@ -279,16 +279,24 @@ set_default(Oid relid, char *column, Node *expression)
 	return set;
 }
 
+static Node *
+raw_null(void)
+{
+	A_Const    *null = makeNode(A_Const);
+
+	null->isnull = true;
+	null->location = -1;
+	return (Node *) null;
+}
+
 static Constraint *
 default_null(void)
 {
 	Constraint *constraint = makeNode(Constraint);
-	A_Const    *null = makeNode(A_Const);
 
-	null->isnull = true;
-	null->location = constraint->location = -1;
+	constraint->location = -1;
 	constraint->contype = CONSTR_DEFAULT;
-	constraint->raw_expr = (Node *) null;
+	constraint->raw_expr = raw_null();
 	return constraint;
 }
 
@@ -337,6 +345,20 @@ take_default_out(const char *sql, AlterTableStmt *stmt, Oid relid, ColumnDef *co
 			behind->defaults = lappend(behind->defaults, set_default(lfirst_oid(lc), column->colname, expression));
 }
 
+/* What calls itself IMMUTABLE in USING is called also for a table without rows. */
+static void
+take_using_out(const char *sql, Oid relid, ColumnDef *column)
+{
+	Relation	rel;
+
+	if (column->raw_default == NULL || !mgrepl_ddl_is_emptied(relid))
+		return;
+	rel = relation_open(relid, NoLock);
+	if (mgrepl_ddl_leads_to_rows(rel) && mgrepl_differ_using(sql, rel, column))
+		column->raw_default = raw_null();
+	relation_close(rel, NoLock);
+}
+
 static void
 take_references_out(AlterTableStmt *stmt, Oid relid, Behind *behind)
 {
@@ -373,6 +395,7 @@ prepare_alter_table(AlterTableStmt *stmt, const char *sql, Behind *behind)
 				take_default_out(sql, stmt, relid, castNode(ColumnDef, cmd->def), behind);
 				break;
 			case AT_AlterColumnType:
+				take_using_out(sql, relid, castNode(ColumnDef, cmd->def));
 				take_references_out(stmt, relid, behind);
 				break;
 			case AT_SetTableSpace:

@@ -161,20 +161,23 @@ encoding_of(Oid database)
 	return HeapTupleIsValid(tuple) ? ((Form_pg_database) GETSTRUCT(tuple))->encoding : GetDatabaseEncoding();
 }
 
-/* Shared catalogs hold bytes.  An escape becomes those of the database in which the text is read. */
+/*
+ * Shared catalogs hold bytes.  The database in which a text is read says which bytes an escape
+ * stands for, which ones are valid, and where a long name is cut.
+ */
 void
 mgrepl_ddl_require_same_bytes(Node *parsetree, const char *sql)
 {
 	if (mgrepl_in_database() || encoding_of(mgrepl_replicated_database()) == GetDatabaseEncoding())
 		return;
 	for (const char *at = sql; *at != '\0'; at++)
-		if (pg_strncasecmp(at, "u&'", 3) == 0 || pg_strncasecmp(at, "u&\"", 3) == 0 ||
-			(pg_strncasecmp(at, "\\u", 2) == 0 && strspn(at + 2, "0123456789abcdefABCDEF") >= 4))
+		if (IS_HIGHBIT_SET(*at) || pg_strncasecmp(at, "u&'", 3) == 0 || pg_strncasecmp(at, "u&\"", 3) == 0 ||
+			(at[0] == '\\' && at[1] != '\0' && strchr("uUx01234567", at[1]) != NULL))
 			ereport(ERROR,
 					(errcode(ERRCODE_FEATURE_NOT_SUPPORTED),
 					 errmsg("%s cannot be replicated", CreateCommandName(parsetree)),
-					 errdetail("It has a Unicode escape, and other nodes read it in a database of another encoding."),
-					 errhint("Write the character itself, or run the statement in the replicated database.")));
+					 errdetail("It has an escape or a character outside of ASCII, and other nodes read it in a database of another encoding."),
+					 errhint("Run the statement in the replicated database.")));
 }
 
 /* ---- roles that other nodes have dropped ---- */

@@ -24,7 +24,7 @@
  * statement meets the rows as they were at its time.  One that came in the middle
  * of another statement is none to the tables that this one changes: their rows are
  * held back until the next one that is (pg/across.h).  Rows that a TRUNCATE of
- * this transaction has thrown away do not go out.
+ * this transaction has thrown away do not go out, unless another statement lies between.
  *
  * Closing runs the same code without a destination, to learn the size.
  */
@@ -529,9 +529,11 @@ put_as_captured(MgSink *sink, const MgRecord *record)
 
 /* A row, and not one that a TRUNCATE has thrown away. */
 static inline bool
-goes_out(const MgRecord *record)
+goes_out(const MgRecord *record, uint32 arrived)
 {
-	return is_row(record->type) && mgrepl_open.tables[record->table - 1].emptied_at == 0;
+	const MgAnnounced *table = is_row(record->type) ? &mgrepl_open.tables[record->table - 1] : NULL;
+
+	return table != NULL && (table->emptied_at == 0 || segment_of(record, arrived) < table->emptied_from);
 }
 
 static void
@@ -582,7 +584,7 @@ put_held(MgSink *sink, MgWindow *back, MgHeld *held, uint32 segment, uint64 end)
 
 		if (record.flags & MG_LOCAL_BARRIER)
 			arrived++;
-		if (!goes_out(&record))
+		if (!goes_out(&record, arrived))
 			continue;
 		due = segment_of(&record, arrived);
 		if (due > segment)
@@ -614,7 +616,7 @@ put_events(MgSink *sink)
 		}
 		if (!is_row(record.type))
 			put_as_captured(sink, &record);
-		else if (goes_out(&record))
+		else if (goes_out(&record, segment))
 		{
 			uint32		due = segment_of(&record, segment);
 

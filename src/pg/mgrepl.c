@@ -5,8 +5,8 @@
  * Hooks of the whole extension: shmem_request/startup (shmem_init.c), the one
  * transaction and the one subtransaction callback, the release of resources
  * (commit.c), ProcessUtility (ddl.c), ExecutorStart (reads.c), ExecutorFinish (hide.c, retry.c), the planner (sequence.c),
- * PostgreSQL's table of built-in functions (builtins.c), the end of parse analysis (reserved.c), emit_log and the relcache callback (bfabort.c).  One callback runs when the postmaster exits
- * (swap.c).
+ * PostgreSQL's table of built-in functions (builtins.c), the end of parse analysis (reserved.c), emit_log and the relcache callback (bfabort.c).  Two callbacks run when the postmaster exits
+ * (swap.c, unguarded.c).
  */
 #include "postgres.h"
 
@@ -27,6 +27,7 @@
 #include "pg/large_object.h"
 #include "pg/logical_message.h"
 #include "pg/notify.h"
+#include "pg/position.h"
 #include "pg/prepared.h"
 #include "pg/reads.h"
 #include "pg/reserved.h"
@@ -35,6 +36,7 @@
 #include "pg/shmem.h"
 #include "pg/swap.h"
 #include "pg/timeline.h"
+#include "pg/unguarded.h"
 #include "pg/xact_status.h"
 
 PG_MODULE_MAGIC;
@@ -62,7 +64,18 @@ _PG_init(void)
 		return;
 	warn_behind_pgaudit();
 	mgrepl_guc_define();
+	mgrepl_position_make_room();
+
+	/* pg_upgrade has read pg_control before it starts the server: nothing may be applied now. */
+	if (IsBinaryUpgrade)
+		return;
+	if (IsPostmasterEnvironment)
+		mgrepl_unguarded_install();
 	mgrepl_swap_install();
+
+	/* Single-user mode has no provider.  It is as a server without the library: VACUUM works, and tables take no rows. */
+	if (!IsPostmasterEnvironment)
+		return;
 	mgrepl_shmem_install();
 	mgrepl_commit_install();
 	mgrepl_bfabort_install();

@@ -75,6 +75,7 @@ typedef struct MgAnnounced
 	bool		moved;			/* when the last TRUNCATE began, its rows were in another file already */
 	bool		unchecked;		/* PostgreSQL does not hold its rows against constraints that are DEFERRABLE */
 	uint64		emptied_at;		/* MgPosition.bytes when a TRUNCATE had thrown this file away: its rows do not go out; 0: it has not */
+	uint32		emptied_from;	/* ... from this segment on: an earlier statement meets the rows before it */
 } MgAnnounced;
 
 /* A barrier that does not part a table's rows (pg/across.h). */

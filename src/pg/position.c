@@ -26,6 +26,7 @@
 #include "storage/lwlock.h"
 #include "utils/builtins.h"
 #include "utils/fmgroids.h"
+#include "utils/guc.h"
 #include "utils/rel.h"
 #include "utils/timestamp.h"
 
@@ -38,6 +39,17 @@
 #define DATABASE_FORMAT "mgrepl_database_%u"
 
 static bool entered = false;
+
+/* For the position and its epoch, and for those of a cluster before. */
+#define ORIGINS_MIN	4
+
+/* Without room PostgreSQL would read no position, and forget it at the next checkpoint. */
+void
+mgrepl_position_make_room(void)
+{
+	if (pg_strtoint32(GetConfigOption(MG_ORIGINS_SETTING, false, false)) < ORIGINS_MIN)
+		SetConfigOption(MG_ORIGINS_SETTING, CppAsString2(ORIGINS_MIN), PGC_POSTMASTER, PGC_S_OVERRIDE);
+}
 
 /* What the names of the origins say. */
 typedef struct Named
@@ -89,7 +101,7 @@ mgrepl_position_read(mg_gtid *gtid)
 		ereport(ERROR,
 				(errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),
 				 errmsg("this data carries the positions of %d clusters", named.n_clusters),
-				 errhint("Drop all replication origins whose names start with \"%s\" but that of the cluster the data belongs to.", PREFIX)));
+				 errhint("With mgrepl.replicate off, drop all replication origins whose names start with \"%s\" but that of the cluster the data belongs to.", PREFIX)));
 	if (named.n_clusters == 0)
 		return false;
 	gtid->uuid = named.uuid;

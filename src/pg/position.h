@@ -75,4 +75,7 @@ extern XLogRecPtr mgrepl_position_wal_end(void);
 /* "uuid:seqno" in this node's cluster; NULL outside of one. */
 extern char *mgrepl_position_text(mg_seqno seqno);
 
+/* From _PG_init: raises the number of replication origins that the server can have, if that is too low. */
+extern void mgrepl_position_make_room(void);
+
 #endif							/* MGREPL_POSITION_H */

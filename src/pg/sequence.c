@@ -60,6 +60,7 @@ typedef struct Drawn
 	Oid			relid;			/* hash key */
 	LocalTransactionId locked;	/* the transaction that has locked it */
 	LocalTransactionId drew_new;	/* the transaction that has drawn from a file of its own */
+	LocalTransactionId drew;	/* the transaction that has drawn `last` from a block */
 	bool		ordered;		/* as mgrepl.ordered_sequences says, looked up with the lock */
 	bool		valid;			/* `last` was drawn or set here, else ask PostgreSQL */
 	int64		last;
@@ -90,7 +91,7 @@ drawn_from(Oid relid)
 	recent = hash_search(drawn, &relid, HASH_ENTER, &found);
 	if (!found)
 	{
-		recent->locked = recent->drew_new = InvalidLocalTransactionId;
+		recent->locked = recent->drew_new = recent->drew = InvalidLocalTransactionId;
 		recent->valid = false;
 	}
 	return recent;
@@ -253,10 +254,11 @@ draw(Oid relid, bool check_rights)
 	PreventCommandIfParallelMode("nextval()");
 	start = seq->ordered ? mgrepl_sequence_now() : 0;
 	while (!mgrepl_sequence_take(relid, rel->rd_rel->relfilenode, start, &seq->last))
-		if (mgrepl_sequence_ask(relid, seq->ordered ? MG_ASK_ONE : MG_ASK_BLOCK, 0, false) == MG_ANSWER_EXHAUSTED)
+		if (mgrepl_sequence_ask(relid, seq->ordered ? MG_ASK_ONE : MG_ASK_BLOCK, 0, 0) == MG_ANSWER_EXHAUSTED)
 			raise_exhausted(rel);
 	relation_close(rel, NoLock);
 	seq->valid = true;
+	seq->drew = MgProcLxid(MyProc);
 	last_drawn = seq;
 	return seq->last;
 }
@@ -302,11 +304,25 @@ require_in_bounds(Relation rel, int64 value)
 	ReleaseSysCache(tuple);
 }
 
+/*
+ * setval(s, greatest(nextval(s), ...)) and its like take back no number on one server.  Here
+ * nextval() may have drawn from an old block, and other nodes have come further.
+ */
+static bool
+means_forward(const Drawn *seq, int64 value)
+{
+	HeapTuple	tuple = seq->drew == MgProcLxid(MyProc) ? SearchSysCacheCopy1(SEQRELID, ObjectIdGetDatum(seq->relid)) : NULL;
+	Form_pg_sequence def = HeapTupleIsValid(tuple) ? (Form_pg_sequence) GETSTRUCT(tuple) : NULL;
+
+	return def != NULL && !def->seqcycle && (def->seqincrement > 0 ? value >= seq->last : value <= seq->last);
+}
+
 static void
 set_sequence(Oid relid, int64 value, bool called)
 {
 	Drawn	   *seq = drawn_from(relid);
 	Relation	rel = open_if_shared(seq);
+	bool		forward;
 
 	if (rel == NULL)
 	{
@@ -319,7 +335,11 @@ set_sequence(Oid relid, int64 value, bool called)
 	PreventCommandIfReadOnly("setval()");
 	PreventCommandIfParallelMode("setval()");
 	require_in_bounds(rel, value);
-	(void) mgrepl_sequence_ask(relid, MG_ASK_SET, value, called);
+	forward = means_forward(seq, value);
+	if (forward)
+		mgrepl_sequence_settle(relid);	/* the rest of this node's own block is not in the way */
+	(void) mgrepl_sequence_ask(relid, MG_ASK_SET, value, (called ? MG_SET_CALLED : 0) | (forward ? MG_SET_FORWARD : 0));
+	seq->drew = InvalidLocalTransactionId;
 	relation_close(rel, NoLock);
 	if (called)
 	{
@@ -407,13 +427,29 @@ mgrepl_sequence_tell_new(void)
 	}
 }
 
+/* Does it look at how far a sequence has come, or is it the last that can tell other nodes of that? */
+static bool
+meets_positions(Node *parsetree)
+{
+	ListCell   *lc;
+
+	foreach(lc, IsA(parsetree, AlterTableStmt) ? ((AlterTableStmt *) parsetree)->cmds : NIL)
+	{
+		AlterTableType type = lfirst_node(AlterTableCmd, lc)->subtype;
+
+		if (type == AT_SetIdentity || type == AT_AlterColumnType || type == AT_SetUnLogged)
+			return true;
+	}
+	return IsA(parsetree, AlterSeqStmt) || IsA(parsetree, AlterExtensionStmt) || IsA(parsetree, CreateExtensionStmt);
+}
+
 void
 mgrepl_sequence_settle_for(Node *parsetree)
 {
 	Oid			relid;
 	ListCell   *lc;
 
-	if (IsA(parsetree, AlterSeqStmt) || IsA(parsetree, AlterExtensionStmt) || IsA(parsetree, CreateExtensionStmt))
+	if (meets_positions(parsetree))
 		mgrepl_sequence_tell_new();
 	if (IsA(parsetree, AlterSeqStmt))
 	{

@@ -53,6 +53,9 @@ typedef enum MgSequenceAsk
 	MG_ASK_SETTLE				/* give back what is unused, so that the row says what was drawn last */
 } MgSequenceAsk;
 
+#define MG_SET_CALLED	1		/* the value counts as drawn */
+#define MG_SET_FORWARD	2		/* a sequence that is beyond the value stays there */
+
 typedef enum MgSequenceAnswer
 {
 	MG_ANSWER_FAILED = 0,		/* ask again */
@@ -85,7 +88,7 @@ typedef struct MgSequence
 	uint8		ask;			/* MgSequenceAsk */
 	bool		is_on_its_way;	/* the sequencer has taken it up */
 	bool		is_given_up;	/* setval(): its session does not wait any longer */
-	bool		set_called;
+	uint8		set_how;		/* MG_SET_* */
 	int64		set_value;
 	uint32		answers;		/* so many were given */
 	uint8		answer[8];		/* the last ones, MgSequenceAnswer, by their number modulo 8 */
@@ -159,7 +162,7 @@ extern int64 mgrepl_sequence_now(void);	/* for `start` */
  * cancel, and after lock_timeout or mgrepl.ddl_wait_timeout: another node may be
  * changing the sequence's definition.
  */
-extern MgSequenceAnswer mgrepl_sequence_ask(Oid relid, MgSequenceAsk ask, int64 value, bool called);
+extern MgSequenceAnswer mgrepl_sequence_ask(Oid relid, MgSequenceAsk ask, int64 value, uint8 how);
 
 /*
  * Somebody wants to know, or to go on from, what was drawn last: if this node has the

@@ -273,12 +273,12 @@ mgrepl_sequence_settle(Oid relid)
 	unused = s != NULL && (s->block.left > 0 || s->ahead.left > 0 || s->ask != MG_ASK_NOTHING);
 	SpinLockRelease(&set->mutex);
 	if (unused && mgrepl_node_takes_work())
-		(void) mgrepl_sequence_ask(relid, MG_ASK_SETTLE, 0, false);
+		(void) mgrepl_sequence_ask(relid, MG_ASK_SETTLE, 0, 0);
 }
 
 /* Puts the question, or joins one that is the same; *ticket is the number of its answer.  False: not now. */
 static bool
-put_question(Oid relid, MgSequenceAsk ask, int64 value, bool called, uint32 *ticket)
+put_question(Oid relid, MgSequenceAsk ask, int64 value, uint8 how, uint32 *ticket)
 {
 	MgSequenceSet *set = set_of(relid);
 	MgSequence *s;
@@ -297,7 +297,7 @@ put_question(Oid relid, MgSequenceAsk ask, int64 value, bool called, uint32 *tic
 			s->ask = ask;
 			s->asked_us = mgrepl_sequence_now();
 			s->set_value = value;
-			s->set_called = called;
+			s->set_how = how;
 		}
 	}
 	SpinLockRelease(&set->mutex);
@@ -448,7 +448,7 @@ wait_until_set(Oid relid, uint32 ticket, TimestampTz start, MgSequenceAnswer *wh
 }
 
 MgSequenceAnswer
-mgrepl_sequence_ask(Oid relid, MgSequenceAsk ask, int64 value, bool called)
+mgrepl_sequence_ask(Oid relid, MgSequenceAsk ask, int64 value, uint8 how)
 {
 	TimestampTz start = GetCurrentTimestamp();
 	MgSequenceAnswer answer = MG_ANSWER_FAILED;
@@ -460,7 +460,7 @@ mgrepl_sequence_ask(Oid relid, MgSequenceAsk ask, int64 value, bool called)
 
 		mgrepl_commit_require_ready();
 		ConditionVariablePrepareToSleep(&mgrepl_sequences->answered);
-		asked = put_question(relid, ask, value, called, &ticket);
+		asked = put_question(relid, ask, value, how, &ticket);
 		if (asked && ask == MG_ASK_SET)
 			wait_until_set(relid, ticket, start, &answer);
 		else
@@ -811,9 +811,11 @@ decide(const FormData_pg_sequence *def)
 	if (now.asked.ask == MG_ASK_SET)
 	{
 		/* No block yet: the row is to say on every node what was set. */
-		now.last = now.asked.set_value;
-		now.called = now.asked.set_called;
 		now.numbers.left = 0;
+		if ((now.asked.set_how & MG_SET_FORWARD) && (def->seqincrement > 0 ? now.last > now.asked.set_value : now.last < now.asked.set_value))
+			return true;
+		now.last = now.asked.set_value;
+		now.called = (now.asked.set_how & MG_SET_CALLED) != 0;
 		return true;
 	}
 	cut_block(def, &now.last, &now.called, now.asked.ask == MG_ASK_ONE ? 1 : block_size(&now.asked, def), &now.numbers);

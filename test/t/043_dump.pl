@@ -39,6 +39,13 @@ INSERT INTO "It's made" (id, t) VALUES (1, E'\\\\.');
 INSERT INTO made_too (id, of) VALUES (2, 1);
 INSERT INTO made_in_parts VALUES (1);
 CREATE OR REPLACE FUNCTION replaced(int) RETURNS int LANGUAGE sql IMMUTABLE AS 'SELECT 2';
+CREATE TABLE "g
+--exclude-table-data=child
+--exclude-table-data=" (a int, b int GENERATED ALWAYS AS (a) STORED);
+CREATE TABLE doubles (a int NOT NULL);
+INSERT INTO doubles VALUES (1), (1);
+CREATE TABLE heard (tag text);
+CREATE FUNCTION hears() RETURNS event_trigger LANGUAGE plpgsql AS 'BEGIN INSERT INTO public.heard VALUES (tg_tag); END';
 CREATE TABLE cleared (id int PRIMARY KEY);
 CREATE TABLE state (id int PRIMARY KEY, what text);
 INSERT INTO state VALUES (1, 'empty');
@@ -204,6 +211,8 @@ is("@wrong", '', 'each has exactly what its position says');
 $c->refuses(1, 'BEGIN; SELECT * FROM mgrepl.export_snapshot()', '55000', qr/no donor's/, 'only a donor\'s session exports');
 
 # ---- a server whose database is not empty ----
+is($c->try(1, 'CREATE UNIQUE INDEX CONCURRENTLY of_doubles ON doubles (a)')->{sqlstate}, '23505', 'an index stays invalid');
+$c->sql(1, 'CREATE EVENT TRIGGER hears ON ddl_command_end EXECUTE FUNCTION hears(); ALTER EVENT TRIGGER hears ENABLE ALWAYS');
 my $new = $c->add_lone(conf => "mgrepl.sst_method = 'dump'\nmgrepl.sst_conninfo = 'user=copier'\n");
 my ($postmaster) = $c->processes($new);
 my $join = "SELECT mgrepl.join('gcomm://" . $c->address(1) . "')";
@@ -278,6 +287,10 @@ $c->wait_size(3);
 # A dump writes lists of names as pg_dumpall does: each quoted by itself.
 $c->may_differ(qr/^(?:role setting hostile|pg_dump: ALTER ROLE hostile )/);
 $c->same_content('a dump under load');
+is($c->sql($new, q{SELECT indisvalid FROM pg_index WHERE indexrelid = 'of_doubles'::regclass}), 'f', 'an invalid index has come along');
+$c->sql(1, $_) for 'DROP EVENT TRIGGER hears', 'DELETE FROM doubles', 'REINDEX INDEX of_doubles';
+$c->settle;
+is($c->sql($new, q{SELECT indisvalid FROM pg_index WHERE indexrelid = 'of_doubles'::regclass}), 't', 'and becomes valid with those of the others');
 is($c->sql($new, q{SELECT sum("a, b") + (SELECT sum(v) FROM made_in_parts) FROM "It's made"}), 3, 'generated columns have the values of the donor');
 is($c->sql($new, q{INSERT INTO made_in_parts VALUES (2) RETURNING v}), 2, 'and are generated from then on');
 is($c->sql(1, q{SELECT string_agg(rolname || coalesce(rolpassword, '-'), ',' ORDER BY rolname) FROM pg_authid WHERE rolname IN ('keeper', 'readers')}),
@@ -312,5 +325,5 @@ $c->start_node($new);
 $c->wait_synced($new);
 $c->same_content('after a crash');
 
-$c->log_clean('nothing unexpected in the logs', qr/mgrepl: snapshot: |invalid snapshot identifier|snapshot "\S+" does not exist|25P01|25P02|57P03|57P01|55000|55P03|57014|starting up|shutting down|terminating (?:connection|background worker)|provider|canceling|broken|client|terminated by signal/i);
+$c->log_clean('nothing unexpected in the logs', qr/unique index "of_doubles"|mgrepl: snapshot: |invalid snapshot identifier|snapshot "\S+" does not exist|25P01|25P02|57P03|57P01|55000|55P03|57014|starting up|shutting down|terminating (?:connection|background worker)|provider|canceling|broken|client|terminated by signal/i);
 done_testing();

@@ -217,6 +217,22 @@ done($migration->run('COMMIT'), 'the migration ends');
 done($writer->finish, 'the writer has waited without a lock, and goes on');
 is($c->sql(2, 'SELECT x FROM s1.t WHERE id = 1'), 5, 'with the table as it is now');
 
+# What a statement looks for outside of its table's schema stays as it was until its COMMIT.
+on(1, 'CREATE SCHEMA tenant; CREATE SCHEMA other; CREATE TABLE s2.u (id serial, x int); CREATE TABLE other.h (r s2.u); CREATE FUNCTION gives() RETURNS s2.u LANGUAGE sql AS $$ TABLE s2.u $$');
+for ([ q{SET LOCAL search_path = tenant, s2; ALTER TABLE s2.t ALTER id SET DEFAULT nextval('u_id_seq')}, 'CREATE TABLE tenant.u (id serial)' ],
+	[ 'CREATE TABLE other.audit (old "s2" . t)', 'ALTER TABLE s2.t ADD y int DEFAULT 5' ],
+	[ 'ALTER SEQUENCE s2.u_id_seq OWNED BY NONE', 'TRUNCATE s2.u RESTART IDENTITY' ],
+	[ 'CREATE INDEX ON other.h (((r).x))', 'ALTER TABLE s2.u RENAME x TO y' ],
+	[ 'CREATE STATISTICS tenant.st ON id, x FROM s2.u', 'CREATE STATISTICS IF NOT EXISTS tenant.st ON id, x FROM s1.t' ])
+{
+	my ($open, $other) = @$_;
+	done($migration->run("BEGIN; $open"), "open: $open");
+	$c->settle;
+	is($c->try(2, "SET mgrepl.ddl_wait_timeout = '50ms'; $other")->{sqlstate}, '40001', "this waits for it: $other");
+	done($migration->run('ROLLBACK'), 'it ends');
+}
+on(1, 'DROP SCHEMA tenant, other CASCADE; DROP TABLE s2.u CASCADE');
+
 done($migration->run('BEGIN; CREATE TABLE s1.copy (LIKE s1.t INCLUDING ALL); LOCK TABLE s1.t IN SHARE ROW EXCLUSIVE MODE; INSERT INTO s1.copy SELECT * FROM s1.t'),
 	'a migration locks a table and copies it');
 $c->settle;

@@ -189,6 +189,8 @@ $c->sql(2, 'INSERT INTO fast VALUES (1)');
 same('and moves no sequence of all', q{CREATE SEQUENCE of_all; ALTER TABLE fast ADD n int DEFAULT nextval('of_all')}, 'SELECT is_called FROM of_all', 'f');
 $c->refuses(1, q{CREATE FUNCTION draws(int) RETURNS bigint IMMUTABLE LANGUAGE plpgsql AS $$ BEGIN RETURN nextval('public.of_all'); END $$;
 	CREATE TABLE nope AS SELECT 1 AS a; CREATE UNIQUE INDEX ON nope (draws(a))}, '0A000', qr/functions of indexes cannot write/, 'nor does the function of an index');
+same('USING is not computed for a table whose rows travel', q{CREATE FUNCTION drawn() RETURNS bigint IMMUTABLE LANGUAGE plpgsql AS $$ BEGIN RETURN nextval('public.of_all'); END $$;
+	CREATE TABLE converted AS SELECT 1 AS a; ALTER TABLE converted ALTER a TYPE bigint USING drawn()}, 'TABLE converted');
 same("a default that is computed once, and needs the origin's session", q{CREATE FUNCTION of_session() RETURNS int STABLE LANGUAGE plpgsql AS 'BEGIN RETURN (SELECT a FROM mine); END';
 	CREATE TEMP TABLE mine AS SELECT 1 AS a; ALTER TABLE fast ADD s int DEFAULT of_session()},
 	q{SELECT pg_get_expr(adbin, adrelid) FROM pg_attrdef WHERE adrelid = 'fast'::regclass ORDER BY adnum DESC LIMIT 1}, 'of_session()');
@@ -199,6 +201,13 @@ same('own rows that refer to keys which change give way', 'ALTER TABLE target AL
 same('a table with a foreign key that was made unlogged is emptied with the other one', 'TRUNCATE target, loose', 'SELECT count(*) FROM target', 0);
 $c->sql(1, 'CREATE UNLOGGED TABLE heir () INHERITS (hardened); INSERT INTO heir VALUES (3)');
 $c->same_content('rows of an unlogged table count for no table that it inherits from');
+
+# ---- rows, a statement that needs them, and a TRUNCATE ----
+for my $sql ('DELETE FROM emptied; ALTER TABLE emptied ADD c int NOT NULL', 'UPDATE emptied SET v = id; CREATE UNIQUE INDEX ON emptied (v)')
+{
+	$c->sql(1, 'DROP TABLE IF EXISTS emptied; CREATE TABLE emptied (id int PRIMARY KEY, v int); INSERT INTO emptied VALUES (1, 1), (2, 1)');
+	same("$sql; TRUNCATE", "BEGIN; $sql; UPDATE emptied SET id = -id; TRUNCATE emptied; COMMIT", 'SELECT count(*) FROM emptied', 0);
+}
 
 # ---- a table is dropped while a statement about it is planned ----
 for ([ 'DROP TABLE IF EXISTS vanishes', undef ], [ 'ALTER TABLE vanishes ADD b int', '42P01' ], [ 'TRUNCATE vanishes', '42P01' ])

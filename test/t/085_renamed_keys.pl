@@ -64,6 +64,18 @@ meanwhile('ALTER TABLE t RENAME CONSTRAINT other TO third', 'INSERT INTO child V
 meanwhile('ALTER TABLE t RENAME TO u', 'INSERT INTO child VALUES (2, 6)', 'DELETE FROM u WHERE id = 6', '40001 COMMIT');
 meanwhile('ALTER TABLE u SET SCHEMA away', 'INSERT INTO child VALUES (3, 7)', 'DELETE FROM away.u WHERE id = 7', '40001 COMMIT');
 
+# The referenced index gets a parent, loses it, or gets the name of a constraint; its parent gets another name.
+$c->sql(1, q{CREATE TABLE top (id int) PARTITION BY RANGE (id); CREATE TABLE keyed (id int PRIMARY KEY) PARTITION BY RANGE (id);
+	CREATE TABLE x AS SELECT generate_series(1, 9) AS id; CREATE UNIQUE INDEX of_x ON x (id); CREATE TABLE refers (x int REFERENCES x (id) DEFERRABLE INITIALLY DEFERRED)});
+$c->settle;
+my $row = 0;
+for my $statement ('ALTER TABLE x ADD CONSTRAINT x_pkey PRIMARY KEY USING INDEX of_x', 'ALTER TABLE keyed ATTACH PARTITION x DEFAULT', 'ALTER TABLE keyed RENAME TO keyed2',
+	'ALTER TABLE keyed2 DETACH PARTITION x; ALTER TABLE top ATTACH PARTITION x DEFAULT', 'CREATE UNIQUE INDEX ON top (id)')
+{
+	$row++;
+	meanwhile($statement, "INSERT INTO refers VALUES ($row)", "DELETE FROM x WHERE id = $row", '40001 COMMIT');
+}
+
 # CONCURRENTLY lets writers go on while another index comes to name the rows, or none.
 {
 	my ($steps, $holds, $early, $s1) = map { $c->session($_) } 2, 2, 2, 1;

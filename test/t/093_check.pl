@@ -168,6 +168,12 @@ $c->same_content('all nodes hold what most held');
 
 # ---- what cannot be repaired ----
 
+$c->sql(1, 'CREATE MATERIALIZED VIEW drawn AS SELECT random()');
+$c->settle;
+alone(3, 'REFRESH MATERIALIZED VIEW drawn');
+is(check('drawn')->{exit}, 6, 'a materialized view that differs is a difference');
+$c->sql(1, 'DROP MATERIALIZED VIEW drawn');
+
 $c->sql(1, 'CREATE TABLE other_columns (id int); INSERT INTO other_columns VALUES (1)');
 $c->settle;
 alone(3, 'ALTER TABLE other_columns ADD more int');

@@ -47,10 +47,10 @@ is($c->sql(2, q{SELECT pg_encoding_to_char(encoding) || ' ' || datcollate || ' '
 $c->same_content('with all that was said of it');
 is($c->node(2)->safe_psql('market', 'SHOW work_mem'), '5MB', 'and its settings count there');
 
-for my $sql (q{CREATE ROLE U&"caf\00e9"}, q{COMMENT ON ROLE guest IS E'caf\u00e9'})
+for my $sql (q{CREATE ROLE U&"caf\00e9"}, q{COMMENT ON ROLE guest IS E'caf\u00e9'}, q{COMMENT ON ROLE guest IS E'caf\351'}, 'CREATE ROLE ' . 'a' x 61 . "\xe9" x 3)
 {
-	isnt($c->node(1)->psql('market', $sql, stderr => \$err), 0, "an escape that gives other bytes in the replicated database: $sql");
-	like($err, qr/Unicode escape.*HINT/s, 'is refused');
+	isnt($c->node(1)->psql('market', $sql, stderr => \$err), 0, "a text that gives other bytes in the replicated database: $sql");
+	like($err, qr/another encoding.*HINT/s, 'is refused');
 }
 
 # ---- a pool connects ----

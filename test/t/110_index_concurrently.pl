@@ -189,6 +189,26 @@ ok($c->try(1, 'CLUSTER t USING i')->{ok}, 'that node orders its rows by it');
 ok($c->try(2, 'REINDEX INDEX i')->{ok}, 'REINDEX makes it whole on all');
 is_everywhere(sprintf($flags, "'i'"), 't|t|t', 'valid');
 
+# ---- nor does a REINDEX that has not built it on all nodes ----
+$c->sql(1, q{CREATE ROLE of_schema; CREATE SCHEMA hers AUTHORIZATION of_schema; CREATE TABLE hers.parts (a int NOT NULL, b int) PARTITION BY RANGE (a);
+	CREATE TABLE hers.part PARTITION OF hers.parts DEFAULT; INSERT INTO hers.parts VALUES (1, 1), (1, 2); CREATE UNIQUE INDEX of_parts ON ONLY hers.parts (a)});
+is($c->try(1, 'CREATE UNIQUE INDEX CONCURRENTLY of_part ON hers.part (a)')->{sqlstate}, '23505', 'an index over duplicates');
+$c->sql(1, $_) for 'ALTER INDEX hers.of_parts ATTACH PARTITION hers.of_part; DELETE FROM hers.parts WHERE b = 2';
+is($c->node(1)->psql('postgres', 'SET ROLE of_schema; REINDEX SCHEMA hers'), 0, 'the owner of its schema, and not of its table, says REINDEX');
+is_everywhere(q{SELECT indisvalid FROM pg_index WHERE indexrelid = 'hers.of_part'::regclass}, 'f', 'it stays invalid');
+$c->sql(1, 'REINDEX INDEX hers.of_parts');
+is_everywhere(q{SELECT indisvalid FROM pg_index WHERE indexrelid = 'hers.of_part'::regclass}, 't', 'REINDEX of its parent builds it on all nodes');
+$c->sql(1, 'DROP INDEX hers.of_parts');
+for my $what ('TABLE hers.parts', 'SCHEMA hers')
+{
+	$c->sql(1, 'INSERT INTO hers.parts VALUES (1, 2)');
+	is($c->try(1, 'CREATE UNIQUE INDEX CONCURRENTLY of_part ON hers.part (a)')->{sqlstate}, '23505', 'once more');
+	$c->sql(1, $_) for 'DELETE FROM hers.parts WHERE b = 2', "REINDEX $what";
+	is_everywhere(q{SELECT indisvalid FROM pg_index WHERE indexrelid = 'hers.of_part'::regclass}, 't', "so does REINDEX $what");
+	$c->sql(1, 'DROP INDEX hers.of_part');
+}
+$c->sql(1, 'DROP SCHEMA hers CASCADE');
+
 # ---- a node that is out of the flow has clients, too: it is waited for ----
 # Else it would build the index in the order, and what is prepared, and ends behind that, would be in its way.
 $c->sql(2, 'SELECT mgrepl.desync(true)');

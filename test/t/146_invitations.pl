@@ -123,7 +123,7 @@ ok($c->try(3, q{INSERT INTO t VALUES (3, 'of n3')})->{ok}, 'a node that was down
 $c->wait_sql(2, 'SELECT count(*) FROM mgrepl.keys', 4);
 
 # ---- out ----
-$c->node(1)->run_log([ 'pg_dump', '-Fc', '-n', 'mgrepl_admission', '-f', "$dir/list.dump", 'postgres' ]) or die 'pg_dump failed';
+$c->node(1)->run_log([ 'pg_dump', '-Fc', '--inserts', '-n', 'mgrepl_admission', '-f', "$dir/list.dump", 'postgres' ]) or die 'pg_dump failed';
 $c->refuses(1, q{SELECT mgrepl.expel('n1')}, '55006', qr/cannot expel itself/, 'a node does not expel itself');
 $c->refuses(1, q{SELECT mgrepl.expel('nobody')}, '42704', qr/no node named/, '... nor whom nobody knows');
 is(tool('', 'expel', '-h', '127.0.0.1', '-p', $c->node(2)->port, '-U', 'operator', 'n3')->{exit}, 0, 'n3 is expelled, on one node');

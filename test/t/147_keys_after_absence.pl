@@ -63,7 +63,7 @@ my $keys = q{SELECT string_agg(line, ', ' ORDER BY name) FROM mgrepl.keys};
 my $old_keys = $c->sql(1, "$keys WHERE name = 'n3'");
 is(redeem('gone')->{exit}, 0, 'one more key is let in');
 $c->wait_sql($_, 'SELECT count(*) FROM mgrepl.keys', 4) for $c->all;
-$c->node(1)->run_log([ 'pg_dump', '-Fc', '-n', 'mgrepl_admission', '-f', "$dir/list.dump", 'postgres' ]) or die 'pg_dump failed';
+$c->node(1)->run_log([ 'pg_dump', '-Fc', '--inserts', '-n', 'mgrepl_admission', '-f', "$dir/list.dump", 'postgres' ]) or die 'pg_dump failed';
 $c->node(2)->stop;
 $c->wait_size(2, 1, 3);
 $c->sql(3, 'SELECT mgrepl.leave()');
@@ -97,6 +97,15 @@ MgCluster::wait_for('n2 to read the table', sub { slurp_file($c->node(2)->data_d
 is($c->sql(2, $keys), $keys_now, 'a node that is invited again has the present keys');
 like(redeem('gone')->{err}, qr/this key was expelled/, 'the key that was expelled after the dump is not let in again');
 $c->wait_size(3);
+
+# ---- the dump of a copy of the cluster has later keys for the same names ----
+my $later = $c->sql(1, q{COPY (SELECT cluster, name, kind, md5(key) || md5(name), since + 1000 FROM mgrepl_admission.nodes WHERE name ~ '^n[123]$') TO STDOUT});
+$keys_now = $c->sql(1, $keys);
+isnt($later, '', 'there are such rows');
+$c->node(1)->psql('postgres', "TRUNCATE mgrepl_admission.nodes; COPY mgrepl_admission.nodes (cluster, name, kind, key, since) FROM STDIN;\n$later\n\\.\n", on_error_die => 1);
+is($c->sql(1, 'SELECT count(*) FROM mgrepl_admission.nodes'), 0, 'a restore does not bring them');
+$c->sql(1, q{SELECT mgrepl.invite('n4')});
+is($c->sql(1, $keys =~ s/mgrepl.keys/mgrepl.keys WHERE name <> 'n4'/r), $keys_now, 'the members keep their keys');
 
 # ---- a wrong setting: the others are well, and silent ----
 my $auto = $c->node(1)->data_dir . '/postgresql.auto.conf';

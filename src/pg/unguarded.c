@@ -1,0 +1,159 @@
+/*
+ * pg/unguarded.c - see unguarded.h.
+ */
+#include "postgres.h"
+
+#include <unistd.h>
+
+#include "access/transam.h"
+#include "access/xlog.h"
+#include "catalog/pg_control.h"
+#include "common/controldata_utils.h"
+#include "fmgr.h"
+#include "miscadmin.h"
+#include "storage/fd.h"
+#include "storage/ipc.h"
+#include "utils/builtins.h"
+#include "utils/fmgroids.h"
+
+#include "host/statefile.h"
+#include "pg/builtins.h"
+#include "pg/guc.h"
+#include "pg/shmem.h"
+#include "pg/unguarded.h"
+
+/* In the data directory.  The first is there only while the server is stopped, so no base backup has it. */
+#define STOPPED_FILE	"mgrepl.stopped"
+#define WRITTEN_FILE	"mgrepl.unguarded"
+
+typedef struct Stopped
+{
+	uint64		system;
+	uint64		checkpoint;
+	uint64		next_xid;
+	uint32		timeline;
+	uint32		is_clean;
+} Stopped;
+
+static pid_t server = 0;		/* its children inherit the callback for a moment */
+
+/* ---- starts without the library ---- */
+
+static bool
+read_control(Stopped *to)
+{
+	bool		intact;
+	ControlFileData *control = access("global/pg_control", R_OK) == 0 ? get_controlfile(DataDir, &intact) : NULL;
+
+	if (control == NULL)
+		return false;
+	*to = (Stopped) {control->system_identifier, control->checkPoint, U64FromFullTransactionId(control->checkPointCopy.nextXid),
+	control->checkPointCopy.ThisTimeLineID, control->state == DB_SHUTDOWNED};
+	pfree(control);
+	return intact;
+}
+
+/* A postmaster that fails may leave children, which go on to write. */
+static void
+note_stop(int code, Datum arg)
+{
+	Stopped		now;
+
+	if (getpid() == server && read_control(&now) && (now.is_clean || code == 0) &&
+		mg_statefile_write(STOPPED_FILE, &now, sizeof(now)) != MG_OK && errno != ENOENT)
+		ereport(LOG, (errcode_for_file_access(), errmsg("mgrepl: cannot write \"%s\": %m", STOPPED_FILE)));
+}
+
+/* A backup that was put over the files is other data, with a position of its own. */
+static bool
+is_same_data(const Stopped *then, const Stopped *now)
+{
+	return now->system == then->system && now->timeline == then->timeline && now->checkpoint >= then->checkpoint &&
+		access(BACKUP_LABEL_FILE, F_OK) != 0 && access(STANDBY_SIGNAL_FILE, F_OK) != 0 && access(RECOVERY_SIGNAL_FILE, F_OK) != 0;
+}
+
+/* Behind a crash pg_control does not tell what the last transactions were. */
+static bool
+may_have_written(const Stopped *then, const Stopped *now)
+{
+	return now->next_xid > then->next_xid || (!now->is_clean && (then->is_clean || now->checkpoint != then->checkpoint));
+}
+
+static void
+look_at_start(void)
+{
+	Stopped		then;
+	Stopped		now;
+	size_t		len;
+
+	if (access(STOPPED_FILE, F_OK) != 0)
+		return;
+	if (mg_statefile_read(STOPPED_FILE, &then, sizeof(then), &len) == MG_OK && len == sizeof(then) &&
+		read_control(&now) && is_same_data(&then, &now) && may_have_written(&then, &now))
+		(void) durable_rename(STOPPED_FILE, WRITTEN_FILE, FATAL);
+	else
+		(void) durable_unlink(STOPPED_FILE, FATAL);
+}
+
+bool
+mgrepl_unguarded_has_written(void)
+{
+	return access(WRITTEN_FILE, F_OK) == 0;
+}
+
+void
+mgrepl_unguarded_forget(void)
+{
+	(void) durable_unlink(WRITTEN_FILE, ERROR);
+}
+
+/* ---- the origins that hold the position ---- */
+
+static void
+require_other_origin(FunctionCallInfo fcinfo)
+{
+	char	   *name = text_to_cstring(PG_GETARG_TEXT_PP(0));
+
+	if (strncmp(name, "mgrepl_", strlen("mgrepl_")) == 0 && mgrepl_replicate && mgrepl_clustered())
+		ereport(ERROR,
+				(errcode(ERRCODE_OBJECT_IN_USE),
+				 errmsg("replication origin \"%s\" is mgrepl's", name),
+				 errdetail("It says to which cluster this server's data belongs, and how far it has come."),
+				 errhint("Leave origins alone whose names begin with \"mgrepl_\". SET mgrepl.replicate = off allows it.")));
+}
+
+static Datum
+drop_origin(PG_FUNCTION_ARGS)
+{
+	require_other_origin(fcinfo);
+	return pg_replication_origin_drop(fcinfo);
+}
+
+static Datum
+advance_origin(PG_FUNCTION_ARGS)
+{
+	require_other_origin(fcinfo);
+	return pg_replication_origin_advance(fcinfo);
+}
+
+static Datum
+take_origin(PG_FUNCTION_ARGS)
+{
+	require_other_origin(fcinfo);
+	return pg_replication_origin_session_setup(fcinfo);
+}
+
+void
+mgrepl_unguarded_install(void)
+{
+	static const MgReplacement replacements[] = {
+		{F_PG_REPLICATION_ORIGIN_DROP, drop_origin},
+		{F_PG_REPLICATION_ORIGIN_ADVANCE, advance_origin},
+		{F_PG_REPLICATION_ORIGIN_SESSION_SETUP, take_origin},
+	};
+
+	mgrepl_builtins_replace(replacements, lengthof(replacements));
+	look_at_start();
+	server = getpid();
+	on_proc_exit(note_stop, (Datum) 0);
+}

@@ -1,0 +1,25 @@
+/*
+ * pg/unguarded.h - changes of a member's data that the library would not hear of.
+ *
+ * A server that is started without the library, or in single-user mode, refuses rows, by its triggers.  It takes
+ * TRUNCATE, definitions, roles and large objects.  At the next start with the library its
+ * position would still say that it holds what the cluster held.  So each stop leaves a note of
+ * what pg_control says, and each start looks whether a transaction has written since.  A server
+ * that was killed leaves no note.
+ *
+ * The position itself is in replication origins (pg/position.h).  Without them a member would
+ * start as a server of no cluster, and take writes.  So sessions cannot drop or move them.
+ */
+#ifndef MGREPL_UNGUARDED_H
+#define MGREPL_UNGUARDED_H
+
+#include "postgres.h"
+
+/* From _PG_init, before mgrepl_swap_install: the note is written behind an exchange of the data. */
+extern void mgrepl_unguarded_install(void);
+
+/* The server has written without the library.  That stays so over restarts, until the provider has drawn its conclusion. */
+extern bool mgrepl_unguarded_has_written(void);
+extern void mgrepl_unguarded_forget(void);
+
+#endif							/* MGREPL_UNGUARDED_H */
