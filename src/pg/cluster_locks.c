@@ -6,6 +6,10 @@
  * of the row, and looks once more whether the query wants it.  The other way round an
  * applier would meet the lock, and this transaction would have to make way.
  *
+ * A row is not reserved when the query is known to drop it.  A worker of a queue finds
+ * in its snapshot all the jobs that others have done since.  With a round trip for each
+ * of them it would never catch up with the others, and would end at the limit of locks.
+ *
  * Advisory locks are taken here first, since no applier needs them: who waits for another
  * session of this node has reserved nothing meanwhile.
  *
@@ -142,6 +146,26 @@ reserve_row(const ExecRowMark *mark, ItemPointer tid)
 	return false;
 }
 
+/* Which row of the mark's table `slot` was made from.  False: none, as with another partition or an outer join. */
+static bool
+marked_row(const ExecAuxRowMark *aux, TupleTableSlot *slot, ItemPointer tid)
+{
+	const ExecRowMark *mark = aux->rowmark;
+	Datum		value;
+	bool		isnull;
+
+	if (mark->rti != mark->prti)
+	{
+		value = ExecGetJunkAttribute(slot, aux->toidAttNo, &isnull);
+		if (isnull || DatumGetObjectId(value) != mark->relid)
+			return false;
+	}
+	value = ExecGetJunkAttribute(slot, aux->ctidAttNo, &isnull);
+	if (!isnull)
+		*tid = *(ItemPointer) DatumGetPointer(value);
+	return !isnull;
+}
+
 static bool
 reserve_marked(const LockRowsState *state, TupleTableSlot *slot)
 {
@@ -150,25 +174,68 @@ reserve_marked(const LockRowsState *state, TupleTableSlot *slot)
 	foreach(cell, state->lr_arowMarks)
 	{
 		const ExecAuxRowMark *aux = lfirst(cell);
-		const ExecRowMark *mark = aux->rowmark;
 		ItemPointerData tid;
-		Datum		value;
-		bool		isnull;
 
-		if (mark->rti != mark->prti)
-		{
-			value = ExecGetJunkAttribute(slot, aux->toidAttNo, &isnull);
-			if (isnull || DatumGetObjectId(value) != mark->relid)
-				continue;		/* the row is of another partition */
-		}
-		value = ExecGetJunkAttribute(slot, aux->ctidAttNo, &isnull);
-		if (isnull || !mgrepl_locks_may_travel(mark->relation))
-			continue;
-		tid = *(ItemPointer) DatumGetPointer(value);
-		if (!reserve_row(mark, &tid))
+		if (marked_row(aux, slot, &tid) && mgrepl_locks_may_travel(aux->rowmark->relation) && !reserve_row(aux->rowmark, &tid))
 			return false;
 	}
 	return true;
+}
+
+/* For a version that is not the newest any longer.  False: the row has left this table. */
+static bool
+fetch_successor(Relation relation, ItemPointer tid, TupleTableSlot *row)
+{
+	TableScanDesc scan = table_beginscan_tid(relation, SnapshotSelf);
+	ItemPointerData newest = *tid;
+
+	table_tuple_get_latest_tid(scan, &newest);
+	table_endscan(scan);
+	return !ItemPointerEquals(&newest, tid) && table_tuple_fetch_row_version(relation, &newest, SnapshotAny, row);
+}
+
+typedef enum Prospect
+{
+	ROW_MAY_BE_WANTED = 0,
+	ROW_IS_UNWANTED,			/* its newest version does not meet the query's conditions */
+	ROW_IS_GONE					/* PostgreSQL passes over it, or says that it has moved to another partition */
+} Prospect;
+
+/* The second look that READ COMMITTED takes at changed rows once they are locked, taken before any lock. */
+static Prospect
+look_ahead(LockRowsState *state, TupleTableSlot *slot)
+{
+	EPQState   *recheck = &state->lr_epqstate;
+	bool		changed = false;
+	ListCell   *cell;
+
+	if (IsolationUsesXactSnapshot())
+		return ROW_MAY_BE_WANTED;
+	foreach(cell, state->lr_arowMarks)
+	{
+		const ExecAuxRowMark *aux = lfirst(cell);
+		const ExecRowMark *mark = aux->rowmark;
+		TupleTableSlot *row = ExecClearTuple(EvalPlanQualSlot(recheck, mark->relation, mark->rti));
+		ItemPointerData tid;
+
+		if (!marked_row(aux, slot, &tid))
+			continue;
+
+		/* FOR KEY SHARE returns the old version of a row whose key has stayed. */
+		if (mark->markType == ROW_MARK_KEYSHARE || !mgrepl_locks_may_travel(mark->relation))
+			return ROW_MAY_BE_WANTED;
+		if (table_tuple_fetch_row_version(mark->relation, &tid, SnapshotSelf, row))
+			continue;
+		if (!fetch_successor(mark->relation, &tid, row))
+			return ROW_IS_GONE;
+		changed = true;
+	}
+	if (!changed)
+		return ROW_MAY_BE_WANTED;
+	EvalPlanQualBegin(recheck);
+	EvalPlanQualSetSlot(recheck, slot);
+	slot = EvalPlanQualNext(recheck);
+	return TupIsNull(slot) ? ROW_IS_UNWANTED : ROW_MAY_BE_WANTED;
 }
 
 static TupleTableSlot *
@@ -182,11 +249,15 @@ feed(PlanState *node)
 	do
 	{
 		MemoryContext caller;
+		Prospect	prospect;
 
 		CHECK_FOR_INTERRUPTS();
 		slot = ExecProcNode(feeder->finds);
+		if (TupIsNull(slot))
+			break;
+		prospect = look_ahead(feeder->locks, slot);
 		caller = MemoryContextSwitchTo(context);
-		found = TupIsNull(slot) || reserve_marked(feeder->locks, slot);
+		found = prospect == ROW_IS_GONE || (prospect == ROW_MAY_BE_WANTED && reserve_marked(feeder->locks, slot));
 		MemoryContextSwitchTo(caller);
 		MemoryContextReset(context);
 	} while (!found);

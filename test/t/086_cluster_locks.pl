@@ -20,6 +20,9 @@ CREATE TABLE job (id int PRIMARY KEY, done bool NOT NULL DEFAULT false);
 INSERT INTO job SELECT generate_series(1, $jobs);
 CREATE FUNCTION mine(bigint) RETURNS void LANGUAGE internal AS 'pg_advisory_xact_lock_int8';
 CREATE TABLE many AS SELECT generate_series(1, 10000) AS id;
+CREATE TABLE backlog (id int PRIMARY KEY, done bool NOT NULL DEFAULT false, tries int NOT NULL DEFAULT 0) PARTITION BY RANGE (id);
+CREATE TABLE backlog_1 PARTITION OF backlog FOR VALUES FROM (1) TO (2000);
+CREATE TABLE backlog_2 PARTITION OF backlog FOR VALUES FROM (2000) TO (4000);
 CREATE ROLE reader LOGIN;
 GRANT SELECT ON t TO reader;
 });
@@ -125,6 +128,29 @@ my @workers = map {
 $_->{run}->finish for @workers;
 is(join(' ', sort { $a <=> $b } map { split /\n/, $_->{out} } @workers), join(' ', 1 .. $jobs), 'six workers on three nodes do each job once');
 is(join("\n", grep { !/no rows returned/ } map { split /\n/, $_->{err} } @workers), '', 'and none has to do it again');
+
+# A worker whose snapshot is behind by more jobs than it may have locks.  A cursor keeps the snapshot.
+sub behind
+{
+	my ($query, $meanwhile, $expected, $name) = @_;
+
+	$c->sql(1, 'DELETE FROM backlog; INSERT INTO backlog SELECT generate_series(1, 1200)');
+	$c->wait_sql(2, 'SELECT count(*), sum(tries) FROM backlog WHERE NOT done', '1200|0');
+	$s[2]->run("BEGIN; DECLARE next CURSOR FOR $query");
+	$c->sql(1, "$meanwhile; UPDATE backlog SET tries = 1 WHERE id = 1101");
+	$c->wait_sql(2, 'SELECT tries FROM backlog WHERE id = 1101', 1);
+	gives(2, 'FETCH next', $expected, $name);
+	gives(3, 'SELECT FROM backlog WHERE id = 1101 FOR UPDATE NOWAIT', '55P03', "$name: the job that it gets is locked on all nodes") if $expected eq '1101|1';
+	$s[2]->run('ROLLBACK');
+	return;
+}
+my $next = 'SELECT id, tries FROM backlog WHERE NOT done ORDER BY id LIMIT 1 FOR UPDATE';
+my $done = 'UPDATE backlog SET done = true WHERE id <= 1100';
+behind("$next SKIP LOCKED", $done, '1101|1', 'a worker passes over jobs that are done');
+behind("$next SKIP LOCKED", "$done; DELETE FROM backlog WHERE id BETWEEN 20 AND 1100", '1101|1', 'and over deleted ones');
+behind('SELECT b.id, tries FROM backlog b JOIN many m USING (id) JOIN t ON t.id = 1 WHERE NOT done ORDER BY b.id LIMIT 1 FOR UPDATE OF b, t',
+	$done, '1101|1', 'so does a worker that would wait, in a join');
+behind($next, 'UPDATE backlog SET id = 3000 WHERE id = 1', '40001', 'a job that has moved to another partition is not passed over in silence');
 
 # ---- limits ----
 gives(1, 'SELECT count(pg_advisory_xact_lock(n)) FROM generate_series(1, 1002) n', '54000', 'a transaction cannot have any number of such locks');
