@@ -67,7 +67,7 @@ mgrepl_ddl_is_emptied(Oid relid)
 		Relation	rel = relation_open(lfirst_oid(lc), NoLock);
 
 		emptied &= (rel->rd_rel->relpersistence == RELPERSISTENCE_PERMANENT || mgrepl_ddl_unlogged_is_emptied) &&
-			(rel->rd_rel->relkind != RELKIND_RELATION || RelationGetNumberOfBlocks(rel) == 0);
+			(rel->rd_rel->relkind != RELKIND_RELATION || (MgFileIsNew(rel) && RelationGetNumberOfBlocks(rel) == 0));
 		relation_close(rel, NoLock);
 	}
 	return emptied;

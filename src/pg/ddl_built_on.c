@@ -119,7 +119,7 @@ capture_for(List *constraints, Oid table)
 }
 
 static void
-capture_for_command(const AlterTableCmd *cmd, Oid table, bool is_index)
+capture_for_command(const AlterTableCmd *cmd, Oid table, const AlterTableStmt *stmt)
 {
 	if (cmd->subtype == AT_AddConstraint)
 		capture_for(list_make1(cmd->def), table);
@@ -127,7 +127,9 @@ capture_for_command(const AlterTableCmd *cmd, Oid table, bool is_index)
 		capture_for(castNode(ColumnDef, cmd->def)->constraints, table);
 	else if (cmd->subtype == AT_ReplicaIdentity && castNode(ReplicaIdentityStmt, cmd->def)->identity_type == REPLICA_IDENTITY_INDEX)
 		capture_index(get_relname_relid(castNode(ReplicaIdentityStmt, cmd->def)->name, get_rel_namespace(table)));
-	else if (cmd->subtype == AT_AttachPartition && is_index)
+	else if (cmd->subtype == AT_ClusterOn && list_length(stmt->cmds) > 1)	/* alone, it is passed over (ddl_own_index.c) */
+		capture_index(get_relname_relid(cmd->name, get_rel_namespace(table)));
+	else if (cmd->subtype == AT_AttachPartition && stmt->objtype == OBJECT_INDEX)
 		capture_index(RangeVarGetRelid(castNode(PartitionCmd, cmd->def)->name, NoLock, true));
 }
 
@@ -142,7 +144,7 @@ mgrepl_ddl_capture_built_on(Node *parsetree)
 		Oid			table = RangeVarGetRelid(stmt->relation, NoLock, true);
 
 		foreach(lc, OidIsValid(table) ? stmt->cmds : NIL)
-			capture_for_command(lfirst_node(AlterTableCmd, lc), table, stmt->objtype == OBJECT_INDEX);
+			capture_for_command(lfirst_node(AlterTableCmd, lc), table, stmt);
 	}
 	else if (IsA(parsetree, CreateStmt))
 	{

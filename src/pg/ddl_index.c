@@ -150,7 +150,7 @@ mgrepl_index_is_made_in_steps(IndexStmt *stmt)
 		ereport(ERROR,
 				(errcode(ERRCODE_FEATURE_NOT_SUPPORTED),
 				 errmsg("cannot create index on partitioned table \"%s\" concurrently", get_rel_name(relid))));
-	return get_rel_relkind(relid) == RELKIND_RELATION || get_rel_relkind(relid) == RELKIND_MATVIEW;
+	return (get_rel_relkind(relid) == RELKIND_RELATION || get_rel_relkind(relid) == RELKIND_MATVIEW) && !mgrepl_ddl_names_left_over(stmt->idxname);
 }
 
 /* As PostgreSQL names an index without a name: table_column_column_idx. */

@@ -79,7 +79,8 @@ mgrepl_index_is_dropped_in_steps(DropStmt *stmt)
 				(errcode(ERRCODE_FEATURE_NOT_SUPPORTED),
 				 errmsg("cannot drop partitioned index \"%s\" concurrently", get_rel_name(index))));
 	return OidIsValid(index) && get_rel_relkind(index) == RELKIND_INDEX && MgIsOwner(index, GetUserId()) &&
-		!get_rel_relispartition(index) && !OidIsValid(get_index_constraint(index)) && !is_needed(index);
+		!get_rel_relispartition(index) && !OidIsValid(get_index_constraint(index)) && !is_needed(index) &&
+		!(mgrepl_ddl_names_left_over(get_rel_name(index)) && get_index_isvalid(index));
 }
 
 bool

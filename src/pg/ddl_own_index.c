@@ -169,7 +169,8 @@ drop_dependent_indexes(DropStmt *stmt)
 static bool
 clusters_by_index(Node *stmt)
 {
-	return IsA(stmt, AlterTableStmt) && linitial_node(AlterTableCmd, ((AlterTableStmt *) stmt)->cmds)->subtype == AT_ClusterOn;
+	return IsA(stmt, AlterTableStmt) && list_length(((AlterTableStmt *) stmt)->cmds) == 1 &&
+		linitial_node(AlterTableCmd, ((AlterTableStmt *) stmt)->cmds)->subtype == AT_ClusterOn;
 }
 
 static bool

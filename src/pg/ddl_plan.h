@@ -363,6 +363,9 @@ extern bool mgrepl_ddl_keep_reindex_off(Oid table);
 /* An invalid index that a REINDEX CONCURRENTLY of this node has left behind, and that no other node has. */
 extern bool mgrepl_ddl_is_left_over(Oid index);
 
+/* An index of this name would be taken for one while it is invalid: so CONCURRENTLY makes and drops it in one step. */
+extern bool mgrepl_ddl_names_left_over(const char *name);
+
 /* Have the two the same expressions, and the same predicate?  Nothing of them is run. */
 extern bool mgrepl_ddl_computes_the_same(Relation a, Relation b);
 
@@ -549,7 +552,8 @@ extern void mgrepl_ddl_empty(List *relids, bool restart_sequences);
 /* Of this one alone, whatever refers to it and whoever reads it; the table must not be open. */
 extern void mgrepl_ddl_empty_files(Oid relid);
 
-/* Locks the table and all that inherits from it.  Have they no rows?  Then those of the origin come behind the statement. */
+/* Locks the table and all that inherits from it.  Has this transaction emptied them?  Then the rows of the origin come behind
+ * the statement.  That a table has no blocks says nothing: VACUUM is each node's own. */
 extern bool mgrepl_ddl_is_emptied(Oid relid);
 
 /* The statement has failed over unlogged tables, which were emptied for it: nothing is computed for these either. */

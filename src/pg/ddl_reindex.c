@@ -55,13 +55,18 @@
 
 /* As ReindexRelationConcurrently names them, perhaps with a number behind. */
 bool
-mgrepl_ddl_is_left_over(Oid index)
+mgrepl_ddl_names_left_over(const char *name)
 {
-	char	   *name = get_rel_name(index);
-	char	   *suffix = name != NULL ? strrchr(name, '_') : NULL;
+	const char *suffix = name != NULL ? strrchr(name, '_') : NULL;
 
 	return suffix != NULL && (strncmp(suffix, "_ccnew", 6) == 0 || strncmp(suffix, "_ccold", 6) == 0) &&
-		strspn(suffix + 6, "0123456789") == strlen(suffix + 6) &&
+		strspn(suffix + 6, "0123456789") == strlen(suffix + 6);
+}
+
+bool
+mgrepl_ddl_is_left_over(Oid index)
+{
+	return mgrepl_ddl_names_left_over(get_rel_name(index)) &&
 		get_rel_relkind(index) == RELKIND_INDEX && !get_index_isvalid(index) && !get_rel_relispartition(index);
 }
 

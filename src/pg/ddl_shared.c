@@ -66,7 +66,7 @@ refuse_drop_of_database(DropdbStmt *stmt)
 		ereport(ERROR,
 				(errcode(ERRCODE_OBJECT_IN_USE),
 				 errmsg("database \"%s\" is replicated by a cluster that this node belongs to", stmt->dbname),
-				 errhint("Call mgrepl.leave() in it first.")));
+				 errhint(OWN_EXTENSION_HINT)));
 }
 
 /* Does it own a database, or have a right, that all nodes know of and no schema holds? */

@@ -42,7 +42,10 @@ CREATE OR REPLACE FUNCTION replaced(int) RETURNS int LANGUAGE sql IMMUTABLE AS '
 CREATE TABLE "g
 --exclude-table-data=child
 --exclude-table-data=" (a int, b int GENERATED ALWAYS AS (a) STORED);
+ALTER ROLE ALL SET lock_timeout = '1h';
 CREATE TABLE doubles (a int NOT NULL);
+CREATE TABLE laxer () INHERITS (doubles);
+DO $$ BEGIN ALTER TABLE laxer ALTER a DROP NOT NULL; INSERT INTO laxer VALUES (NULL); EXCEPTION WHEN invalid_table_definition THEN END $$;	-- not from PostgreSQL 18 on
 INSERT INTO doubles VALUES (1), (1);
 CREATE TABLE heard (tag text);
 CREATE FUNCTION hears() RETURNS event_trigger LANGUAGE plpgsql AS 'BEGIN INSERT INTO public.heard VALUES (tg_tag); END';

@@ -202,6 +202,21 @@ same('a table with a foreign key that was made unlogged is emptied with the othe
 $c->sql(1, 'CREATE UNLOGGED TABLE heir () INHERITS (hardened); INSERT INTO heir VALUES (3)');
 $c->same_content('rows of an unlogged table count for no table that it inherits from');
 
+# ---- indexes that look like something else ----
+$c->sql(1, 'CREATE TABLE named (id int, a varchar(5)); CREATE UNIQUE INDEX named_ccold ON named (a)');
+same('an index with the name of what REINDEX leaves is dropped CONCURRENTLY', 'DROP INDEX CONCURRENTLY named_ccold', q{SELECT to_regclass('named_ccold') IS NULL}, 't');
+same('and made', 'CREATE UNIQUE INDEX CONCURRENTLY named_ccnew ON named (a)', q{SELECT indisvalid FROM pg_index WHERE indexrelid = 'named_ccnew'::regclass}, 't');
+$c->sql(1, 'DROP INDEX named_ccnew; INSERT INTO named VALUES (1), (1)');
+is($c->try(1, 'CREATE UNIQUE INDEX CONCURRENTLY failed ON named (id)')->{sqlstate}, '23505', 'an index stays invalid');
+$c->sql(1, 'DELETE FROM named');
+$c->settle;
+MgCluster::wait_for('VACUUM to take all blocks', sub { $c->sql(2, q{VACUUM named; SELECT pg_relation_size('named')}) == 0 });
+same('also on a node where its table has no blocks', 'ALTER TABLE named ALTER a TYPE text USING a::text, ALTER a SET NOT NULL',
+	q{SELECT indisvalid FROM pg_index WHERE indexrelid = 'failed'::regclass}, 'f');
+same('CLUSTER ON an index of one node takes no other command along', 'SET mgrepl.replicate = off; CREATE INDEX mine ON named (a); RESET mgrepl.replicate; ALTER TABLE named CLUSTER ON mine, ADD z int',
+	'SELECT count(z) FROM named', 0);
+$c->sql(1, 'DROP TABLE named');
+
 # ---- rows, a statement that needs them, and a TRUNCATE ----
 for my $sql ('DELETE FROM emptied; ALTER TABLE emptied ADD c int NOT NULL', 'UPDATE emptied SET v = id; CREATE UNIQUE INDEX ON emptied (v)')
 {
