@@ -4,6 +4,15 @@
  */
 #include "postgres.h"
 
+#include "access/genam.h"
+#include "access/htup_details.h"
+#include "access/table.h"
+#include "access/xact.h"
+#include "catalog/indexing.h"
+#include "catalog/pg_subscription.h"
+#include "utils/rel.h"
+#include "utils/snapmgr.h"
+
 #include "bgworkers/joiner.h"
 #include "host/statefile.h"
 #include "pg/compat.h"
@@ -179,6 +188,39 @@ mgrepl_provider_watch_snapshot(void)
 }
 
 /*
+ * They came with the donor's files, and name its slots at their publishers.  A worker here would
+ * take rows away from the donor's, and DROP SUBSCRIPTION would drop the slot.
+ */
+static void
+disable_subscriptions(void)
+{
+	Relation	catalog;
+	SysScanDesc scan;
+	HeapTuple	tuple;
+	int			columns[] = {Anum_pg_subscription_subenabled, Anum_pg_subscription_subslotname};
+	Datum		values[] = {BoolGetDatum(false), (Datum) 0};
+	bool		nulls[] = {false, true};
+
+	StartTransactionCommand();
+	PushActiveSnapshot(GetTransactionSnapshot());
+	catalog = table_open(SubscriptionRelationId, RowExclusiveLock);
+	scan = systable_beginscan(catalog, InvalidOid, false, NULL, 0, NULL);
+	while (HeapTupleIsValid(tuple = systable_getnext(scan)))
+	{
+		ereport(LOG,
+				(errmsg("mgrepl: snapshot: subscription \"%s\" is the donor's: it is disabled here, and has no slot",
+						NameStr(((Form_pg_subscription) GETSTRUCT(tuple))->subname))));
+		CatalogTupleUpdate(catalog, &tuple->t_self,
+						   heap_modify_tuple_by_cols(tuple, RelationGetDescr(catalog), lengthof(columns), columns, values, nulls));
+		ForceSyncCommit();
+	}
+	systable_endscan(scan);
+	table_close(catalog, RowExclusiveLock);
+	PopActiveSnapshot();
+	CommitTransactionCommand();
+}
+
+/*
  * The data under this server has been replaced since the log was written: log,
  * promises and mark of inconsistency are not this data's.  Each step can be
  * repeated; the file that asks for them goes last.
@@ -195,6 +237,7 @@ mgrepl_provider_after_replacement(void)
 	status = mg_statefile_read(path, seeds, sizeof(seeds) - 1, &len);
 	if (status == MG_E_NOT_FOUND)
 		return;
+	disable_subscriptions();
 	mgrepl_provider_remove_obsolete();
 	if (status == MG_OK)
 	{

@@ -123,21 +123,49 @@ key_of_row(const ExecRowMark *mark, TupleTableSlot *row, bool *skip)
 	return *skip ? 0 : mgrepl_keys_row(info->keys, row, mgrepl_locks_strength(mark->markType));
 }
 
-/* False: the query passes over this row. */
+/* For a version that is not the newest any longer.  False: the row has left this table. */
 static bool
-reserve_row(const ExecRowMark *mark, ItemPointer tid)
+fetch_successor(Relation relation, ItemPointer tid, TupleTableSlot *row)
+{
+	TableScanDesc scan = table_beginscan_tid(relation, SnapshotSelf);
+	ItemPointerData newest = *tid;
+
+	table_tuple_get_latest_tid(scan, &newest);
+	table_endscan(scan);
+	return !ItemPointerEquals(&newest, tid) && table_tuple_fetch_row_version(relation, &newest, SnapshotAny, row);
+}
+
+/* Of the version that PostgreSQL would lock now.  An UPDATE can change the key, and does in a table without one. */
+static mg_key
+key_of_newest(const ExecRowMark *mark, ItemPointer tid, bool *skip)
 {
 	TupleTableSlot *row = table_slot_create(mark->relation, NULL);
 	mg_key		key = 0;
-	bool		skip = false;
 
-	if (table_tuple_fetch_row_version(mark->relation, tid, SnapshotAny, row))
-		key = key_of_row(mark, row, &skip);
+	*skip = false;
+	if (fetch_successor(mark->relation, tid, row) || table_tuple_fetch_row_version(mark->relation, tid, SnapshotAny, row))
+		key = key_of_row(mark, row, skip);
 	ExecDropSingleTupleTableSlot(row);
-	if (skip || key == 0)
-		return !skip;
-	if (mgrepl_reservation_lock(&key, 1, mark->waitPolicy == LockWaitBlock))
-		return true;
+	return key;
+}
+
+/* False: the query passes over this row.  The node that had the key may have changed it, so it is looked at again. */
+static bool
+reserve_row(const ExecRowMark *mark, ItemPointer tid)
+{
+	mg_key		held = 0;
+
+	for (;;)
+	{
+		bool		skip;
+		mg_key		key = key_of_newest(mark, tid, &skip);
+
+		if (skip || key == 0 || key == held)
+			return !skip;
+		if (!mgrepl_reservation_lock(&key, 1, mark->waitPolicy == LockWaitBlock))
+			break;
+		held = key;
+	}
 	if (mark->waitPolicy == LockWaitError)
 		ereport(ERROR,
 				(errcode(ERRCODE_LOCK_NOT_AVAILABLE),
@@ -180,18 +208,6 @@ reserve_marked(const LockRowsState *state, TupleTableSlot *slot)
 			return false;
 	}
 	return true;
-}
-
-/* For a version that is not the newest any longer.  False: the row has left this table. */
-static bool
-fetch_successor(Relation relation, ItemPointer tid, TupleTableSlot *row)
-{
-	TableScanDesc scan = table_beginscan_tid(relation, SnapshotSelf);
-	ItemPointerData newest = *tid;
-
-	table_tuple_get_latest_tid(scan, &newest);
-	table_endscan(scan);
-	return !ItemPointerEquals(&newest, tid) && table_tuple_fetch_row_version(relation, &newest, SnapshotAny, row);
 }
 
 typedef enum Prospect

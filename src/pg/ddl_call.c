@@ -135,8 +135,11 @@ call_of_script(const DdlCall *call)
 static void
 before_commit_of_build(XactEvent event, void *arg)
 {
-	if (event == XACT_EVENT_PRE_COMMIT)
-		mgrepl_ddl_refuse_given_up();
+	if (event != XACT_EVENT_PRE_COMMIT)
+		return;
+	mgrepl_ddl_refuse_given_up();
+	if (mgrepl_ddl_is_replicated_here())
+		mgrepl_ddl_refuse_swap_of_invalid();
 }
 
 /* An index is built on this node alone, in several transactions, of which the last goes on. */

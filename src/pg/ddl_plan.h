@@ -378,6 +378,9 @@ extern void mgrepl_ddl_refuse_given_up(void);
 /* Sets these flags in pg_index; ddl_index.c says what they mean. */
 extern void mgrepl_index_mark(Oid index, bool valid, bool ready, bool complete);
 
+/* Before each commit of a REINDEX CONCURRENTLY: ERROR 40001 if it has put a valid index in the place of an invalid one. */
+extern void mgrepl_ddl_refuse_swap_of_invalid(void);
+
 /* Indexes that this transaction has made valid, from the command `since` on, are invalid again. */
 extern void mgrepl_ddl_restore_invalid(CommandId since);
 

@@ -140,18 +140,17 @@ is_replaced(HeapTupleHeader row, CommandId since)
 		TransactionIdIsCurrentTransactionId(HeapTupleHeaderGetUpdateXid(row)) && HeapTupleHeaderGetCmax(row) >= since;
 }
 
-/* No hook tells of it, and a look before the table is locked could be out of date: the old rows of pg_index tell. */
-void
-mgrepl_ddl_restore_invalid(CommandId since)
+/* Copies of those that were invalid.  No hook tells of it, and a look before the table is locked could be out of date. */
+static List *
+replaced_invalid(CommandId since)
 {
 	Relation	catalog;
 	SysScanDesc scan;
 	HeapTuple	tuple;
 	List	   *invalid = NIL;
-	ListCell   *lc;
 
 	if (!TransactionIdIsValid(GetTopTransactionIdIfAny()))
-		return;
+		return NIL;
 	catalog = table_open(IndexRelationId, AccessShareLock);
 	scan = systable_beginscan(catalog, InvalidOid, false, SnapshotAny, 0, NULL);
 	while (HeapTupleIsValid(tuple = systable_getnext(scan)))
@@ -159,7 +158,44 @@ mgrepl_ddl_restore_invalid(CommandId since)
 			invalid = lappend(invalid, heap_copytuple(tuple));
 	systable_endscan(scan);
 	table_close(catalog, AccessShareLock);
-	foreach(lc, invalid)
+	return invalid;
+}
+
+/*
+ * In one transaction REINDEX CONCURRENTLY makes each copy valid, and its original invalid.  An
+ * applier takes no lock that it keeps out: so the original may have been invalid before.
+ */
+void
+mgrepl_ddl_refuse_swap_of_invalid(void)
+{
+	bool		swaps = false;
+	bool		was_invalid = false;
+	ListCell   *lc;
+
+	CommandCounterIncrement();
+	foreach(lc, replaced_invalid(FirstCommandId))
+	{
+		Oid			index = ((Form_pg_index) GETSTRUCT((HeapTuple) lfirst(lc)))->indexrelid;
+
+		if (get_rel_relkind(index) != RELKIND_INDEX || get_rel_persistence(index) != RELPERSISTENCE_PERMANENT)
+			continue;
+		swaps |= get_index_isvalid(index);
+		was_invalid |= !get_index_isvalid(index);
+	}
+	if (swaps && was_invalid)
+		ereport(ERROR,
+				(errcode(ERRCODE_T_R_SERIALIZATION_FAILURE),
+				 errmsg("REINDEX CONCURRENTLY has made way for a statement of another node"),
+				 errdetail("An index has become invalid meanwhile: its copy would be valid on this node only."),
+				 errhint("Try it again.")));
+}
+
+void
+mgrepl_ddl_restore_invalid(CommandId since)
+{
+	ListCell   *lc;
+
+	foreach(lc, replaced_invalid(since))
 	{
 		Form_pg_index before = (Form_pg_index) GETSTRUCT((HeapTuple) lfirst(lc));
 

@@ -33,6 +33,7 @@ $c->sql(2, "CREATE TABLESPACE space LOCATION '$dir/ts2'");
 $c->sql(1, 'CREATE TABLE in_space (id int PRIMARY KEY, v text) TABLESPACE space');
 $c->sql(1, q{INSERT INTO in_space SELECT g, repeat('y', 100) FROM generate_series(1, 10000) g});
 $c->sql(1, q{SELECT pg_create_physical_replication_slot('of_the_donor', true)});
+$c->sql(1, q{SET log_min_messages = error; CREATE SUBSCRIPTION of_the_donor CONNECTION 'host=/nowhere' PUBLICATION p WITH (connect = false)});
 $c->sql(1, q{BEGIN; INSERT INTO t VALUES (-1); PREPARE TRANSACTION 'before the copy'});
 
 # Its archive takes no name twice, and has WAL from before that is ahead of the members'.  What it would recover to is another matter.
@@ -82,6 +83,8 @@ is($c->sql($new, 'SHOW maintenance_work_mem'), '77MB', 'postgresql.auto.conf is 
 like(PostgreSQL::Test::Utils::slurp_file($c->node($new)->data_dir . '/pg_hba.conf'), qr/the joiner's/, 'pg_hba.conf is the joiner\'s');
 ok(-e $c->node($new)->data_dir . '/my_own_file', 'a file of somebody else\'s stays where it was');
 is($c->sql($new, 'SELECT count(*) FROM pg_replication_slots'), 0, 'the donor\'s replication slot is not inherited');
+is($c->sql($_, q{SELECT count(subslotname) FROM pg_subscription}), $_ == 1 ? 1 : 0, "the donor's subscription has its slot on the donor alone: node $_") for 1, $new;
+$c->sql($_, q{ALTER SUBSCRIPTION of_the_donor SET (slot_name = NONE); DROP SUBSCRIPTION of_the_donor}) for 1, $new;
 is($c->sql($new, 'SELECT pg_is_in_recovery()'), 'f', 'the server is no standby');
 is($c->sql($new, 'SELECT gid FROM pg_prepared_xacts'), 'before the copy', 'what was prepared is so there, too');
 $c->sql($new, q{COMMIT PREPARED 'before the copy'});

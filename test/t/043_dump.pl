@@ -47,6 +47,11 @@ CREATE TABLE doubles (a int NOT NULL);
 CREATE TABLE laxer () INHERITS (doubles);
 DO $$ BEGIN ALTER TABLE laxer ALTER a DROP NOT NULL; INSERT INTO laxer VALUES (NULL); EXCEPTION WHEN invalid_table_definition THEN END $$;	-- not from PostgreSQL 18 on
 INSERT INTO doubles VALUES (1), (1);
+CREATE MATERIALIZED VIEW grouped AS SELECT id, n, count(*) FROM counter GROUP BY id;	-- pg_dump makes it behind the key
+CREATE TABLE twice (a int NOT NULL) PARTITION BY RANGE (a);
+CREATE TABLE twice_all PARTITION OF twice DEFAULT;
+INSERT INTO twice VALUES (1), (1);
+CREATE UNIQUE INDEX of_twice ON ONLY twice (a);
 CREATE TABLE heard (tag text);
 CREATE FUNCTION hears() RETURNS event_trigger LANGUAGE plpgsql AS 'BEGIN INSERT INTO public.heard VALUES (tg_tag); END';
 CREATE TABLE cleared (id int PRIMARY KEY);
@@ -215,6 +220,8 @@ $c->refuses(1, 'BEGIN; SELECT * FROM mgrepl.export_snapshot()', '55000', qr/no d
 
 # ---- a server whose database is not empty ----
 is($c->try(1, 'CREATE UNIQUE INDEX CONCURRENTLY of_doubles ON doubles (a)')->{sqlstate}, '23505', 'an index stays invalid');
+$c->try(1, 'CREATE UNIQUE INDEX CONCURRENTLY of_doubles_too ON twice_all (a)');
+$c->sql(1, 'ALTER INDEX of_twice ATTACH PARTITION of_doubles_too');
 $c->sql(1, 'CREATE EVENT TRIGGER hears ON ddl_command_end EXECUTE FUNCTION hears(); ALTER EVENT TRIGGER hears ENABLE ALWAYS');
 my $new = $c->add_lone(conf => "mgrepl.sst_method = 'dump'\nmgrepl.sst_conninfo = 'user=copier'\n");
 my ($postmaster) = $c->processes($new);
@@ -291,6 +298,7 @@ $c->wait_size(3);
 $c->may_differ(qr/^(?:role setting hostile|pg_dump: ALTER ROLE hostile )/);
 $c->same_content('a dump under load');
 is($c->sql($new, q{SELECT indisvalid FROM pg_index WHERE indexrelid = 'of_doubles'::regclass}), 'f', 'an invalid index has come along');
+is($c->sql($new, q{SELECT pg_partition_root('of_doubles_too')}), 'of_twice', 'with its parent');
 $c->sql(1, $_) for 'DROP EVENT TRIGGER hears', 'DELETE FROM doubles', 'REINDEX INDEX of_doubles';
 $c->settle;
 is($c->sql($new, q{SELECT indisvalid FROM pg_index WHERE indexrelid = 'of_doubles'::regclass}), 't', 'and becomes valid with those of the others');
@@ -328,5 +336,5 @@ $c->start_node($new);
 $c->wait_synced($new);
 $c->same_content('after a crash');
 
-$c->log_clean('nothing unexpected in the logs', qr/unique index "of_doubles"|mgrepl: snapshot: |invalid snapshot identifier|snapshot "\S+" does not exist|25P01|25P02|57P03|57P01|55000|55P03|57014|starting up|shutting down|terminating (?:connection|background worker)|provider|canceling|broken|client|terminated by signal/i);
+$c->log_clean('nothing unexpected in the logs', qr/unique index "of_doubles|mgrepl: snapshot: |invalid snapshot identifier|snapshot "\S+" does not exist|25P01|25P02|57P03|57P01|55000|55P03|57014|starting up|shutting down|terminating (?:connection|background worker)|provider|canceling|broken|client|terminated by signal/i);
 done_testing();

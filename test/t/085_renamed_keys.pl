@@ -76,6 +76,12 @@ for my $statement ('ALTER TABLE x ADD CONSTRAINT x_pkey PRIMARY KEY USING INDEX 
 	meanwhile($statement, "INSERT INTO refers VALUES ($row)", "DELETE FROM x WHERE id = $row", '40001 COMMIT');
 }
 
+# A partition's own keys have the names of the topmost table, in whichever schema and how far below it is.
+$c->sql(1, q{CREATE SCHEMA above; CREATE TABLE above.root (id int PRIMARY KEY, v int) PARTITION BY RANGE (id);
+	CREATE TABLE middle PARTITION OF above.root DEFAULT PARTITION BY RANGE (id); CREATE TABLE leaf PARTITION OF middle DEFAULT; INSERT INTO leaf VALUES (1, 0)});
+$c->settle;
+meanwhile($_, ('UPDATE leaf SET v = v + 1') x 2, '40001 COMMIT') for 'ALTER TABLE above.root RENAME TO crown', 'ALTER SCHEMA above RENAME TO over';
+
 # CONCURRENTLY lets writers go on while another index comes to name the rows, or none.
 {
 	my ($steps, $holds, $early, $s1) = map { $c->session($_) } 2, 2, 2, 1;

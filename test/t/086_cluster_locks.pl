@@ -28,6 +28,24 @@ GRANT SELECT ON t TO reader;
 });
 my @s = (undef, map { $c->session($_) } $c->all);
 
+# ---- a row whose key has changed since the statement's snapshot: without a key every UPDATE does that ----
+{
+	my $pid = $s[1]->pid;
+	my $gate = $c->session(1);
+	$c->sql(1, 'CREATE TABLE keyless AS SELECT 0 AS v');
+	$c->settle;
+	$gate->run('SELECT pg_advisory_lock(4711)');
+	$s[1]->start('SELECT v FROM keyless WHERE (SELECT pg_advisory_lock_shared(4711)) IS NOT NULL FOR UPDATE NOWAIT');
+	$c->wait_sql(1, "SELECT wait_event FROM pg_stat_activity WHERE pid = $pid", 'advisory');
+	$c->sql(2, 'UPDATE keyless SET v = 1');
+	$c->settle;
+	$s[2]->run('BEGIN; SELECT FROM keyless FOR UPDATE');
+	$gate->quit;
+	is($s[1]->finish->{sqlstate}, '55P03', 'the newest version of a row is locked on one node at a time');
+	$s[2]->run('ROLLBACK');
+	$s[1]->run('SELECT pg_advisory_unlock_all()');
+}
+
 # Node 2 waits for the statement until node 1 ends its transaction.
 sub waits
 {

@@ -189,6 +189,25 @@ ok($c->try(1, 'CLUSTER t USING i')->{ok}, 'that node orders its rows by it');
 ok($c->try(2, 'REINDEX INDEX i')->{ok}, 'REINDEX makes it whole on all');
 is_everywhere(sprintf($flags, "'i'"), 't|t|t', 'valid');
 
+# ---- a REINDEX CONCURRENTLY of one node does not take back what a DROP of another one has done ----
+{
+	my ($old, $reindex, $drop) = map { $c->session($_) } 1, 1, 2;
+	my $pid = $reindex->pid;
+	$c->sql(1, 'CREATE TABLE raced (a int NOT NULL); CREATE UNIQUE INDEX of_raced ON raced (a)');
+	$c->settle;
+	$old->run('BEGIN ISOLATION LEVEL REPEATABLE READ; SELECT 1');
+	$reindex->start('REINDEX INDEX CONCURRENTLY of_raced');
+	$c->wait_sql(1, "SELECT phase FROM pg_stat_progress_create_index WHERE pid = $pid", 'waiting for old snapshots');
+	$drop->start('DROP INDEX CONCURRENTLY of_raced');
+	$c->wait_sql(1, q{SELECT count(*) FROM pg_index WHERE indexrelid = to_regclass('of_raced') AND indisvalid}, 0);
+	$old->run('COMMIT');
+	is($reindex->finish->{sqlstate}, '40001', 'the REINDEX makes way');
+	ok($drop->finish->{ok}, 'the DROP ends');
+	is_everywhere(q{SELECT count(*) FROM pg_index WHERE indrelid = 'raced'::regclass AND indisvalid}, 0, 'no valid index is left');
+	$c->sql(1, 'DROP TABLE raced');
+	$_->quit for $old, $reindex, $drop;
+}
+
 # ---- nor does a REINDEX that has not built it on all nodes ----
 $c->sql(1, q{CREATE ROLE of_schema; CREATE SCHEMA hers AUTHORIZATION of_schema; CREATE TABLE hers.parts (a int NOT NULL, b int) PARTITION BY RANGE (a);
 	CREATE TABLE hers.part PARTITION OF hers.parts DEFAULT; INSERT INTO hers.parts VALUES (1, 1), (1, 2); CREATE UNIQUE INDEX of_parts ON ONLY hers.parts (a)});
