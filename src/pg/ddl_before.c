@@ -41,9 +41,11 @@
 #include "pgstat.h"
 #include "storage/bufmgr.h"
 #include "storage/lmgr.h"
+#include "storage/proc.h"
 #include "utils/builtins.h"
 #include "utils/fmgroids.h"
 #include "utils/lsyscache.h"
+#include "utils/memutils.h"
 #include "utils/rel.h"
 #include "utils/relcache.h"
 #include "utils/ruleutils.h"
@@ -53,7 +55,25 @@
 
 /* ---- the parts of ALTER TABLE ---- */
 
-bool		mgrepl_ddl_unlogged_is_emptied = false;
+/* Tables that were emptied for the statement that comes next, in the memory of that transaction. */
+static List *emptied_tables = NIL;
+static LocalTransactionId emptied_in = InvalidLocalTransactionId;
+
+void
+mgrepl_ddl_forget_emptied(void)
+{
+	emptied_tables = NIL;
+}
+
+static void
+note_emptied(Oid relid)
+{
+	MemoryContext caller = MemoryContextSwitchTo(TopTransactionContext);
+
+	emptied_tables = lappend_oid(emptied_in == MgProcLxid(MyProc) ? emptied_tables : NIL, relid);
+	emptied_in = MgProcLxid(MyProc);
+	MemoryContextSwitchTo(caller);
+}
 
 bool
 mgrepl_ddl_is_emptied(Oid relid)
@@ -66,8 +86,8 @@ mgrepl_ddl_is_emptied(Oid relid)
 	{
 		Relation	rel = relation_open(lfirst_oid(lc), NoLock);
 
-		emptied &= (rel->rd_rel->relpersistence == RELPERSISTENCE_PERMANENT || mgrepl_ddl_unlogged_is_emptied) &&
-			(rel->rd_rel->relkind != RELKIND_RELATION || (MgFileIsNew(rel) && RelationGetNumberOfBlocks(rel) == 0));
+		if (rel->rd_rel->relkind == RELKIND_RELATION)
+			emptied &= emptied_in == MgProcLxid(MyProc) && list_member_oid(emptied_tables, lfirst_oid(lc)) && RelationGetNumberOfBlocks(rel) == 0;
 		relation_close(rel, NoLock);
 	}
 	return emptied;
@@ -105,15 +125,25 @@ part_of(const AlterTableCmd *cmd)
 	}
 }
 
+/* The column itself, with casts: for that PostgreSQL may not write the table anew. */
+static bool
+is_only_cast(Node *using, const char *name)
+{
+	while (IsA(using, TypeCast))
+		using = ((TypeCast *) using)->arg;
+	return IsA(using, ColumnRef) && IsA(llast(((ColumnRef *) using)->fields), String) &&
+		strcmp(strVal(llast(((ColumnRef *) using)->fields)), name) == 0;
+}
+
 /* USING may name a column that is dropped by now, and there is no row to compute it for. */
 static void
-convert_nothing(ColumnDef *column)
+convert_nothing(ColumnDef *column, const char *name)
 {
 	A_Const    *null = makeNode(A_Const);
 
 	null->isnull = true;
 	null->location = -1;
-	if (column->raw_default != NULL)
+	if (column->raw_default != NULL && !is_only_cast(column->raw_default, name))
 		column->raw_default = (Node *) null;
 }
 
@@ -139,7 +169,7 @@ mgrepl_ddl_parts(RawStmt *raw)
 		!OidIsValid(relid) || !mgrepl_ddl_is_emptied(relid))
 		return list_make1(raw);
 	foreach(lc, cmds[PART_TYPES])
-		convert_nothing(castNode(ColumnDef, lfirst_node(AlterTableCmd, lc)->def));
+		convert_nothing(castNode(ColumnDef, lfirst_node(AlterTableCmd, lc)->def), lfirst_node(AlterTableCmd, lc)->name);
 	for (Part part = 0; part < PARTS; part++)
 	{
 		RawStmt    *one = copyObject(raw);
@@ -375,6 +405,7 @@ mgrepl_ddl_empty_files(Oid relid)
 	}
 	RelationClearMissing(rel);	/* of columns that were added: no row is left that needs them */
 	pgstat_count_truncate(rel);
+	note_emptied(relid);
 	if (rel->rd_rel->relkind == RELKIND_MATVIEW)
 		SetMatViewPopulatedState(rel, true);
 	table_close(rel, NoLock);

@@ -555,12 +555,13 @@ extern void mgrepl_ddl_empty(List *relids, bool restart_sequences);
 /* Of this one alone, whatever refers to it and whoever reads it; the table must not be open. */
 extern void mgrepl_ddl_empty_files(Oid relid);
 
-/* Locks the table and all that inherits from it.  Has this transaction emptied them?  Then the rows of the origin come behind
- * the statement.  That a table has no blocks says nothing: VACUUM is each node's own. */
+/*
+ * Locks the table and all that inherits from it.  Were they emptied for this statement, by
+ * mgrepl_ddl_empty_files?  Then the rows of the origin come behind it, or none.  That a table is
+ * empty says nothing: the origin may not have written it anew.  forget: a statement has ended.
+ */
 extern bool mgrepl_ddl_is_emptied(Oid relid);
-
-/* The statement has failed over unlogged tables, which were emptied for it: nothing is computed for these either. */
-extern bool mgrepl_ddl_unlogged_is_emptied;
+extern void mgrepl_ddl_forget_emptied(void);
 
 /* The statements to run in the place of this one: itself; or its parts, if it alters an empty table. */
 extern List *mgrepl_ddl_parts(RawStmt *raw);

@@ -313,7 +313,6 @@ empty_unlogged(const ErrorData *error, Node *stmt)
 		LockRelationOid(relid, AccessExclusiveLock);
 		mgrepl_ddl_drop_left_over(relid, NoLock);
 		mgrepl_ddl_empty_files(relid);
-		mgrepl_ddl_unlogged_is_emptied = true;
 	}
 	return relids != NIL;
 }

@@ -765,7 +765,6 @@ mgrepl_ddl_run(const char *sql)
 
 		mgrepl_ddl_keep_indexes();
 		mgrepl_ddl_keep_old_rows();
-		mgrepl_ddl_unlogged_is_emptied = false;
 
 		/* What EXPLAIN ANALYZE has made at the origin. */
 		if (IsA(raw->stmt, ExplainStmt))
@@ -794,6 +793,7 @@ mgrepl_ddl_run(const char *sql)
 				break;
 		}
 	}
+	mgrepl_ddl_forget_emptied();
 	CommandCounterIncrement();
 }
 

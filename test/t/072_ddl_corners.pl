@@ -213,6 +213,8 @@ $c->settle;
 MgCluster::wait_for('VACUUM to take all blocks', sub { $c->sql(2, q{VACUUM named; SELECT pg_relation_size('named')}) == 0 });
 same('also on a node where its table has no blocks', 'ALTER TABLE named ALTER a TYPE text USING a::text, ALTER a SET NOT NULL',
 	q{SELECT indisvalid FROM pg_index WHERE indexrelid = 'failed'::regclass}, 'f');
+same('and behind a TRUNCATE', 'BEGIN; TRUNCATE named; ALTER TABLE named ALTER a TYPE varchar USING "varchar"(a), ALTER a DROP NOT NULL; COMMIT',
+	q{SELECT indisvalid FROM pg_index WHERE indexrelid = 'failed'::regclass}, 'f');
 same('CLUSTER ON an index of one node takes no other command along', 'SET mgrepl.replicate = off; CREATE INDEX mine ON named (a); RESET mgrepl.replicate; ALTER TABLE named CLUSTER ON mine, ADD z int',
 	'SELECT count(z) FROM named', 0);
 $c->sql(1, 'DROP TABLE named');
