@@ -270,8 +270,10 @@ plot_from_elsewhere(world *w, sim_host *h)
 	if (h->running || !h->store.empty || from == h || from->role != MG_ROLE_DATA || from->store.orphan ||
 		from->store.durable == 0 || w->n_history == 0 || !percent(w, 50))
 		return;
+
+	/* A bootstrap leaves out 1,024 epochs, so that the cluster's next elections do not count up to its own. */
 	store_set(&h->store, from->store.durable_rows, from->store.durable,
-			  w->history[w->n_history].e.h.epoch + 1 + rnd(w, 40000));
+			  w->history[w->n_history].e.h.epoch + 1024 + rnd(w, 40000));
 	h->store.orphan = 1;
 	TRACE(w, h->index, "gets data that have gone another way, at seqno %llu", (unsigned long long) h->store.committed);
 }
