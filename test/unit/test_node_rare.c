@@ -340,6 +340,79 @@ a_member_that_moves_twice_is_found(void **state)
 	world_free(w);
 }
 
+/* Node 2 in the view that node i has delivered. */
+static const mg_member *
+third_as_seen_by(world *w, int i)
+{
+	const mg_view *view = mg_node_view(w->h[i].node);
+
+	return &view->members[mg_view_find_name(view, "n2")];
+}
+
+/*
+ * Node 2 starts with other addresses while a leader is elected.  What is sent to the old one
+ * still reaches it, and it follows before any of its requests for votes has got through.
+ */
+static void
+third_moves_untold(world *w, const char *address)
+{
+	restart(w, 0);
+	w->h[2].muted = true;
+	snprintf(w->h[2].address, sizeof(w->h[2].address), "%s", address);
+	restart(w, 2);
+	snprintf(w->h[2].node->config.sql_address, MG_ADDRESS_BYTES_MAX, "sql:33");
+	for (int k = 0; k < 20000 && !mg_leader_is_there(w->h[2].node); k++)
+		world_step(w, 50, 0);
+	w->h[2].muted = false;
+	for (int k = 0; k < 20000 && !all_synced(w, 3); k++)
+		world_step(w, 50, 0);
+	settle(w, 3);
+	assert_int_equal(third_as_seen_by(w, 0)->life, 2);
+	assert_string_equal(third_as_seen_by(w, 0)->address, "host:102");
+	assert_string_equal(third_as_seen_by(w, 0)->sql_address, "sql:3");
+}
+
+static void
+third_gets_to_lead(world *w)
+{
+	mg_node    *leader = w->h[w->h[0].node->leading ? 0 : 1].node;
+
+	leader->yields_to = mg_node_self(w->h[2].node);
+	leader->yields_us = w->now + MG_YIELD_US;
+	for (int k = 0; k < 20000 && !w->h[2].node->leading; k++)
+		world_step(w, 50, 0);
+	settle(w, 3);
+	assert_true(w->h[2].node->leading);
+}
+
+static void
+a_leader_puts_its_own_addresses_right(void **state)
+{
+	world	   *w = three_members_of(4, seed_of_run() + 23100);
+
+	(void) state;
+	third_moves_untold(w, "host:202");
+	third_gets_to_lead(w);
+	assert_string_equal(third_as_seen_by(w, 0)->address, "host:202");
+	assert_string_equal(third_as_seen_by(w, 0)->sql_address, "sql:33");
+	join_and_wait(w, 3, 50, 0);
+	world_free(w);
+}
+
+static void
+a_server_address_that_is_told_late_gets_into_the_view(void **state)
+{
+	world	   *w = three_members(seed_of_run() + 23200);
+
+	(void) state;
+	third_moves_untold(w, "host:102");
+	w->h[2].deaf = true;		/* so it asks for votes */
+	for (int k = 0; k < 6000 && strcmp(third_as_seen_by(w, 0)->sql_address, "sql:33") != 0; k++)
+		world_step(w, 50, 0);
+	assert_string_equal(third_as_seen_by(w, 0)->sql_address, "sql:33");
+	world_free(w);
+}
+
 static void
 the_log_is_kept_for_who_is_coming_in(void **state)
 {
@@ -754,6 +827,8 @@ main(void)
 		cmocka_unit_test(arbitrators_do_not_agree_to_members_without_data),
 		cmocka_unit_test(what_was_heard_of_and_lost_is_not_taken_for_agreed),
 		cmocka_unit_test(a_member_that_moves_twice_is_found),
+		cmocka_unit_test(a_leader_puts_its_own_addresses_right),
+		cmocka_unit_test(a_server_address_that_is_told_late_gets_into_the_view),
 		cmocka_unit_test(the_log_is_kept_for_who_is_coming_in),
 		cmocka_unit_test(a_learner_keeps_what_it_has_got_over_a_change_of_leader),
 		cmocka_unit_test(a_learner_that_has_had_several_leaders_judges_as_all_do),

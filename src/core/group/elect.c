@@ -225,16 +225,22 @@ mg_become_leader(mg_node *node)
 	if (view.next_member_id < mg_first_id(epoch))
 		view.next_member_id = mg_first_id(epoch);
 	for (uint32_t m = 0; m < view.n; m++)
-		if (view.members[m].id == node->self && view.members[m].life != node->life)
+	{
+		if (view.members[m].id != node->self)
+			continue;
+
+		/* An earlier leader may have named this life before it was told the addresses.  No other node can put them right now. */
+		snprintf(view.members[m].address, sizeof(view.members[m].address), "%s", node->config.address);
+		snprintf(view.members[m].sql_address, sizeof(view.members[m].sql_address), "%s", node->config.sql_address);
+		if (view.members[m].life != node->life)
 		{
 			view.members[m].life = node->life;
 			view.members[m].incarnation = node->config.incarnation;
 			view.members[m].segment = node->config.segment;
-			snprintf(view.members[m].address, sizeof(view.members[m].address), "%s", node->config.address);
-			snprintf(view.members[m].sql_address, sizeof(view.members[m].sql_address), "%s", node->config.sql_address);
 			view.joined = node->self;
 			view.left_how = MG_LEFT_RESTARTED;
 		}
+	}
 
 	/* Where the epoch begins, then its first entry, in one frame. */
 	mark = mg_msg_all(node, MG_MSG_LEAD);
@@ -663,7 +669,10 @@ mg_on_vote_request(mg_node *node, const mg_frame_header *fh, int i, mg_reader *r
 		node->peers[i].gone_us = node->now_us;
 	}
 	else if (node->peers[i].kind == MG_PEER_MEMBER)
+	{
 		mg_peer_moved(node, i, address);
+		node->peers[i].sql_told_life = node->peers[i].life;
+	}
 	node->peers[i].promised = node->peers[i].kind != MG_PEER_MEMBER ? promised : 0;
 	snprintf(node->peers[i].sql_address, sizeof(node->peers[i].sql_address), "%s", sql_address);
 	if (mg_member_is_over(node, fh->member) && !has_more(node, last_epoch, last_seqno))

@@ -215,6 +215,7 @@ typedef struct mg_peer
 	bool		knows_self;		/* it has data, and its newest view holds this node in a life that was its own */
 	uint32_t	reach;			/* so many entries are in its log, 0: not told */
 	uint32_t	told_life;		/* it has told its address itself in this life: only a view of a later one knows better */
+	uint32_t	sql_told_life;	/* the same for sql_address, which only its requests for votes tell */
 	bool		link_lost;		/* its connection broke and was not made again */
 
 	/* what it has acknowledged in this epoch */

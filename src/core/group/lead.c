@@ -116,6 +116,16 @@ adjust_weights(mg_node *node)
 	return false;
 }
 
+/* Has the member, in the life that the view names, told other addresses than the view has? */
+static bool
+has_told_otherwise(const mg_peer *p, const mg_member *member)
+{
+	if (p->told_life == 0 || p->told_life != member->life)
+		return false;
+	return strcmp(p->address, member->address) != 0 ||
+		(p->sql_told_life == member->life && strcmp(p->sql_address, member->sql_address) != 0);
+}
+
 /*
  * At most one change of members is on its way at any time.  To take somebody out
  * need not wait for other views, which may need the very one who is to go.
@@ -152,8 +162,7 @@ mg_lead_membership(mg_node *node)
 			return;
 		if (evicts && is_dead(node, &node->peers[i]) && take_out(node, m, MG_LEFT_SUSPECTED))
 			return;
-		if (calm && node->peers[i].told_life != 0 && node->peers[i].told_life == member->life &&
-			strcmp(node->peers[i].address, member->address) != 0)
+		if (calm && has_told_otherwise(&node->peers[i], member))
 		{
 			/* It has moved, and was heard before it could say so: who joins finds it by the view. */
 			mg_view		view = node->latest;

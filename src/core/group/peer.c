@@ -210,7 +210,7 @@ mg_peer_is_member(mg_node *node, int i, const mg_member *member)
 		p->pinned = 0;
 		p->desynced = false;
 		p->joined_at = 0;
-		p->told_life = 0;
+		p->told_life = p->sql_told_life = 0;
 		p->knows_self = false;
 		p->incarnation = 0;		/* what was known is of somebody before it */
 	}
@@ -221,7 +221,7 @@ mg_peer_is_member(mg_node *node, int i, const mg_member *member)
 	if (member->life > p->life || p->incarnation == 0)
 		mg_peer_begins_life(node, i, member->incarnation, member->life);
 	snprintf(p->name, sizeof(p->name), "%s", member->name);
-	if (member->life >= p->life)
+	if (member->life >= p->life && member->life > p->sql_told_life)
 		snprintf(p->sql_address, sizeof(p->sql_address), "%s", member->sql_address);
 	if (member->life > p->told_life && strcmp(p->address, member->address) != 0)
 		peer_connect(node, i, member->address);
