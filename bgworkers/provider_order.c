@@ -6,6 +6,11 @@
  */
 #include "postgres.h"
 
+#include "access/transam.h"
+#include "common/relpath.h"
+#include "miscadmin.h"
+#include "storage/fd.h"
+
 #include "bgworkers/joiner.h"
 #include "bgworkers/provider_int.h"
 #include "pg/guc.h"
@@ -13,6 +18,50 @@
 
 #define SNAPSHOT_PAUSE_US		5000000		/* after a failed transfer that nobody waits for; doubled each time */
 #define SNAPSHOT_PAUSE_MAX_US	300000000
+
+/* Is there a file of a user's relation in the directory of a database that is not replicated? */
+static bool
+has_own_tables(const char *tablespace)
+{
+	DIR		   *databases = AllocateDir(tablespace);
+	struct dirent *database;
+	bool		found = false;
+
+	while (!found && databases != NULL && (database = ReadDirExtended(databases, tablespace, LOG)) != NULL)
+	{
+		Oid			oid = atooid(database->d_name);
+		char		path[2 * MAXPGPATH];
+		DIR		   *files;
+		struct dirent *file;
+
+		snprintf(path, sizeof(path), "%s/%s", tablespace, database->d_name);
+		files = OidIsValid(oid) && oid != MyDatabaseId ? AllocateDir(path) : NULL;
+		while (!found && files != NULL && (file = ReadDirExtended(files, path, LOG)) != NULL)
+			found = atooid(file->d_name) >= FirstNormalObjectId;
+		FreeDir(files);
+	}
+	FreeDir(databases);
+	return found;
+}
+
+/* What they hold is on this node alone, and a snapshot replaces it. */
+static bool
+other_databases_hold_tables(void)
+{
+	DIR		   *links = AllocateDir("pg_tblspc");
+	struct dirent *link;
+	bool		found = has_own_tables("base");
+
+	while (!found && links != NULL && (link = ReadDirExtended(links, "pg_tblspc", LOG)) != NULL)
+	{
+		char		path[MAXPGPATH];
+
+		snprintf(path, sizeof(path), "pg_tblspc/%s/" TABLESPACE_VERSION_DIRECTORY, link->d_name);
+		found = link->d_name[0] != '.' && has_own_tables(path);
+	}
+	FreeDir(links);
+	return found;
+}
 
 /* The members that the refuser knows, as far as they can give data. */
 static void
@@ -48,7 +97,7 @@ fill_order(bool nothing_lost)
 	t->automatic = !mgrepl_me.asked || mgrepl_me.rejoin_at != 0;
 
 	/* What the cluster lost in a forced bootstrap may be nowhere else: nobody has said to throw it away. */
-	t->keep_old = !mgrepl_me.asked && !nothing_lost;
+	t->keep_old = !mgrepl_me.asked && (!nothing_lost || other_databases_hold_tables());
 }
 
 /* Nothing will be otherwise soon: ever longer pauses. */

@@ -157,6 +157,7 @@ sub log_first
 # ---- away for longer than any log reaches: it takes a snapshot by itself, in the same process ----
 $c->sql($new, 'ALTER SYSTEM RESET mgrepl.sst_keep_old');
 $c->sql($new, 'ALTER SYSTEM RESET mgrepl.sst_method');
+$c->node($new)->safe_psql('template1', 'CREATE TABLE only_here (id int)');
 $c->node($new)->stop;
 $c->wait_size(2, 1, 2);
 my $away = $c->settle(1, 2) + 1;	# the first that it lacks
@@ -170,6 +171,8 @@ $c->wait_synced($new);
 is(pid_of($new), $pid, 'away for too long: a snapshot, by itself, and the same process id');
 like(PostgreSQL::Test::Utils::slurp_file($c->node($new)->logfile), qr/snapshot: needed, .*no longer in the log.*automatic=yes/, 'because no log reaches back');
 $c->same_content('away for too long');
+MgCluster::wait_for('the old data to be kept', sub { 2 == (() = glob($c->node($new)->data_dir . '/pgsql_tmp.mgrepl_kept.*')) });
+pass('the old data is kept, since another database had a table');
 push @timelines, archives('one more copy');
 ok($timelines[0] > 2 && $timelines[1] > $timelines[0] + 1 && $timelines[2] > $timelines[1] + 1, "... in timelines @timelines: none follows on an earlier one");
 
