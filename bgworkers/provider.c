@@ -378,11 +378,9 @@ read_mark(void)
 }
 
 static void
-mark_unguarded(void)
+mark_unguarded(bool has_written)
 {
-	if (!mgrepl_unguarded_has_written())
-		return;
-	if (pg_atomic_read_u32(&mgrepl_shared->clustered) == MG_CLUSTERED_YES)
+	if (pg_atomic_read_u32(&mgrepl_shared->clustered) == MG_CLUSTERED_YES && has_written)
 		mgrepl_provider_mark_as_different(mgrepl_me.position.seqno + 1,
 										  "the server has run without mgrepl in shared_preload_libraries, or in single-user mode, and may have written meanwhile");
 	mgrepl_unguarded_forget();
@@ -471,6 +469,8 @@ count_kept(void)
 void
 mgrepl_provider_main(Datum arg)
 {
+	bool		unguarded;
+
 	mgrepl_worker_init("mgrepl provider");
 	mgrepl_worker_connect_provider();
 	pqsignal(SIGTERM, shutdown_handler);
@@ -480,12 +480,13 @@ mgrepl_provider_main(Datum arg)
 	mg_memory_in_files(mgrepl_gcache_dir);
 	mgrepl_me.now = mg_clock_monotonic_us();
 	open_host();
+	unguarded = mgrepl_unguarded_has_written();	/* before this process commits anything */
 	mgrepl_provider_after_replacement();
 	forget_dropped_extension();
 	read_position();
 	mgrepl_me.position.seqno = Max(mgrepl_me.position.seqno, mgrepl_order_published());
 	read_mark();
-	mark_unguarded();
+	mark_unguarded(unguarded);
 	mgrepl_provider_read_freeze();
 	mgrepl_provider_compare_settings();
 	mgrepl_provider_refuse_foreign_log();

@@ -14,6 +14,7 @@
 #include "utils/snapmgr.h"
 
 #include "bgworkers/joiner.h"
+#include "host/home.h"
 #include "host/statefile.h"
 #include "pg/compat.h"
 #include "pg/donor.h"
@@ -208,7 +209,7 @@ disable_subscriptions(void)
 	while (HeapTupleIsValid(tuple = systable_getnext(scan)))
 	{
 		ereport(LOG,
-				(errmsg("mgrepl: snapshot: subscription \"%s\" is the donor's: it is disabled here, and has no slot",
+				(errmsg("mgrepl: subscription \"%s\" is the donor's: it is disabled here, and has no slot",
 						NameStr(((Form_pg_subscription) GETSTRUCT(tuple))->subname))));
 		CatalogTupleUpdate(catalog, &tuple->t_self,
 						   heap_modify_tuple_by_cols(tuple, RelationGetDescr(catalog), lengthof(columns), columns, values, nulls));
@@ -233,6 +234,11 @@ mgrepl_provider_after_replacement(void)
 	size_t		len;
 	mg_status	status;
 
+	if (access(MG_JOINED_FILE, F_OK) == 0)
+	{
+		disable_subscriptions();
+		(void) durable_unlink(MG_JOINED_FILE, ERROR);
+	}
 	mgrepl_provider_file_path(path, sizeof(path), MGREPL_REPLACED_FILE);
 	status = mg_statefile_read(path, seeds, sizeof(seeds) - 1, &len);
 	if (status == MG_E_NOT_FOUND)

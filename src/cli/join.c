@@ -28,6 +28,8 @@
 #include "cli/offer.h"
 #include "cli/place.h"
 #include "core/address.h"
+#include "host/home.h"
+#include "host/statefile.h"
 
 #define DONORS_MAX		MG_MEMBERS_MAX
 #define LOOK_MS			100
@@ -541,6 +543,18 @@ warn_of_addresses(PGconn *conn, const plan *p)
 /* ---------------------------------------------------------------------- copy */
 
 static bool
+mark_as_joined(const plan *p)
+{
+	char		path[CLI_PATH_MAX + sizeof(MG_JOINED_FILE) + 1];
+
+	snprintf(path, sizeof(path), "%s/" MG_JOINED_FILE, p->pgdata);
+	if (mg_statefile_write(path, "", 0) == MG_OK)
+		return true;
+	cli_error("cannot write %s: %s", path, strerror(errno));
+	return false;
+}
+
+static bool
 copy_data(PGconn *conn, const plan *p)
 {
 	char		application[MG_NAME_BYTES_MAX + 16];
@@ -552,7 +566,7 @@ copy_data(PGconn *conn, const plan *p)
 		mg_program_add(&program, "--tablespace-mapping=%s", p->place.mappings[i]);
 	cli_program_add(&program, p->more);
 	mg_program_add(&program, "--format=plain");
-	return cli_copy_run(conn, &program, p->pgdata, p->place.bindir, application, true);
+	return cli_copy_run(conn, &program, p->pgdata, p->place.bindir, application, true) && mark_as_joined(p);
 }
 
 /* PostgreSQL leaves out what a role may not see: the copy would lack shared_preload_libraries, and run alone. */

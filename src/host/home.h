@@ -27,4 +27,7 @@ extern mg_status mg_home_look(const char *dir, mg_home *out) MG_MUST_USE;
 /* Durably, and behind all that was renamed or removed there: this directory is where its files belong.  MG_E_IO: nothing changed. */
 extern mg_status mg_home_settle(const char *dir) MG_MUST_USE;
 
+/* A file in a data directory that mgreplctl join has made, until its first start: the donor goes on beside it. */
+#define MG_JOINED_FILE "mgrepl.joined"
+
 #endif							/* MG_HOST_HOME_H */

@@ -395,4 +395,10 @@ MgCopyDefault(CopyFromState copy, int column)
 #define MG_ORIGINS_SETTING "max_replication_slots"
 #endif
 
+#if PG_VERSION_NUM >= 170000
+#define MgTransamVariables TransamVariables
+#else
+#define MgTransamVariables ShmemVariableCache
+#endif
+
 #endif							/* MGREPL_COMPAT_H */

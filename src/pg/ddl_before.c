@@ -93,6 +93,23 @@ mgrepl_ddl_is_emptied(Oid relid)
 	return emptied;
 }
 
+bool
+mgrepl_ddl_alters_emptied(Node *stmt)
+{
+	Oid			relid;
+	ListCell   *lc;
+
+	if (!IsA(stmt, AlterTableStmt) || emptied_in != MgProcLxid(MyProc) || emptied_tables == NIL)
+		return false;
+	relid = mgrepl_ddl_relid_with_all_rights(((AlterTableStmt *) stmt)->relation, NoLock, true);
+
+	/* No lock for a table that nobody has emptied. */
+	foreach(lc, OidIsValid(relid) ? find_all_inheritors(relid, NoLock, NULL) : NIL)
+		if (list_member_oid(emptied_tables, lfirst_oid(lc)))
+			return mgrepl_ddl_is_emptied(relid);
+	return false;
+}
+
 typedef enum Part
 {
 	PART_DROPS,

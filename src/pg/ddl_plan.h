@@ -562,6 +562,7 @@ extern void mgrepl_ddl_empty_files(Oid relid);
  */
 extern bool mgrepl_ddl_is_emptied(Oid relid);
 extern void mgrepl_ddl_forget_emptied(void);
+extern bool mgrepl_ddl_alters_emptied(Node *stmt);	/* it is an ALTER TABLE of such a table */
 
 /* The statements to run in the place of this one: itself; or its parts, if it alters an empty table. */
 extern List *mgrepl_ddl_parts(RawStmt *raw);

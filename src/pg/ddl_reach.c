@@ -495,7 +495,8 @@ rekeyed_by_command(List *relids, AlterTableStmt *stmt, AlterTableCmd *cmd)
 		(cmd->subtype == AT_DetachPartition && !castNode(PartitionCmd, cmd->def)->concurrent))
 		return with_table(relids, castNode(PartitionCmd, cmd->def)->name);
 	if (constraint != NULL && (constraint->contype == CONSTR_PRIMARY || constraint->contype == CONSTR_UNIQUE) &&
-		(constraint->indexname != NULL || is_partitioned(stmt->relation)))
+		(constraint->indexname != NULL ? constraint->conname != NULL && strcmp(constraint->conname, constraint->indexname) != 0 :
+		 is_partitioned(stmt->relation)))
 		return with_table(relids, stmt->relation);
 	return relids;
 }

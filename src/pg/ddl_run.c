@@ -710,13 +710,21 @@ run_whole(void *arg)
 	Whole	   *whole = arg;
 	List	   *parts;
 	ListCell   *lc;
+	CommandId	since;
+	bool		emptied;
 
 	CommandCounterIncrement();
+	since = GetCurrentCommandId(false);
 	PushActiveSnapshot(GetTransactionSnapshot());
+	emptied = mgrepl_ddl_alters_emptied(whole->raw->stmt);
 	parts = mgrepl_ddl_takes_missing_values(whole->raw->stmt) ? NIL : mgrepl_ddl_parts(whole->raw);
 	PopActiveSnapshot();
 	foreach(lc, parts)
 		run_part(lfirst_node(RawStmt, lc), whole->sql);
+
+	/* The origin may not have written the table anew.  It names the indexes that it has made valid, behind the rows. */
+	if (emptied)
+		mgrepl_ddl_restore_invalid(since);
 
 	/* A function of a session's temporary type can fit a call better than the one that the origin has found. */
 	mgrepl_ddl_require_no_temporary(CreateCommandName(whole->raw->stmt));

@@ -25,6 +25,7 @@
 #include "catalog/pg_type.h"
 #include "commands/extension.h"
 #include "commands/sequence.h"
+#include "common/int.h"
 #include "fmgr.h"
 #include "miscadmin.h"
 #include "nodes/makefuncs.h"
@@ -308,13 +309,18 @@ require_in_bounds(Relation rel, int64 value)
  * setval(s, greatest(nextval(s), ...)) and its like take back no number on one server.  Here
  * nextval() may have drawn from an old block, and other nodes have come further.
  */
-static bool
-means_forward(const Drawn *seq, int64 value)
+static uint8
+how_forward(const Drawn *seq, int64 value, bool called)
 {
 	HeapTuple	tuple = seq->drew == MgProcLxid(MyProc) ? SearchSysCacheCopy1(SEQRELID, ObjectIdGetDatum(seq->relid)) : NULL;
 	Form_pg_sequence def = HeapTupleIsValid(tuple) ? (Form_pg_sequence) GETSTRUCT(tuple) : NULL;
+	int64		next;
 
-	return def != NULL && !def->seqcycle && (def->seqincrement > 0 ? value >= seq->last : value <= seq->last);
+	if (def == NULL || def->seqcycle)
+		return 0;
+	if (def->seqincrement > 0 ? value >= seq->last : value <= seq->last)
+		return MG_SET_FORWARD;
+	return called && !pg_add_s64_overflow(value, def->seqincrement, &next) && next == seq->last ? MG_SET_FORWARD | MG_SET_ONE_BACK : 0;
 }
 
 static void
@@ -322,7 +328,7 @@ set_sequence(Oid relid, int64 value, bool called)
 {
 	Drawn	   *seq = drawn_from(relid);
 	Relation	rel = open_if_shared(seq);
-	bool		forward;
+	uint8		forward;
 
 	if (rel == NULL)
 	{
@@ -335,10 +341,10 @@ set_sequence(Oid relid, int64 value, bool called)
 	PreventCommandIfReadOnly("setval()");
 	PreventCommandIfParallelMode("setval()");
 	require_in_bounds(rel, value);
-	forward = means_forward(seq, value);
-	if (forward)
+	forward = how_forward(seq, value, called);
+	if (forward != 0)
 		mgrepl_sequence_settle(relid);	/* the rest of this node's own block is not in the way */
-	(void) mgrepl_sequence_ask(relid, MG_ASK_SET, value, (called ? MG_SET_CALLED : 0) | (forward ? MG_SET_FORWARD : 0));
+	(void) mgrepl_sequence_ask(relid, MG_ASK_SET, value, (called ? MG_SET_CALLED : 0) | forward);
 	seq->drew = InvalidLocalTransactionId;
 	relation_close(rel, NoLock);
 	if (called)

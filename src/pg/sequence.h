@@ -55,6 +55,7 @@ typedef enum MgSequenceAsk
 
 #define MG_SET_CALLED	1		/* the value counts as drawn */
 #define MG_SET_FORWARD	2		/* a sequence that is beyond the value stays there */
+#define MG_SET_ONE_BACK	4		/* ... beyond the number behind it, which the session gives back */
 
 typedef enum MgSequenceAnswer
 {

@@ -810,9 +810,11 @@ decide(const FormData_pg_sequence *def)
 		return take_back(def);
 	if (now.asked.ask == MG_ASK_SET)
 	{
+		int64		own = now.asked.set_value + ((now.asked.set_how & MG_SET_ONE_BACK) ? def->seqincrement : 0);
+
 		/* No block yet: the row is to say on every node what was set. */
 		now.numbers.left = 0;
-		if ((now.asked.set_how & MG_SET_FORWARD) && (def->seqincrement > 0 ? now.last > now.asked.set_value : now.last < now.asked.set_value))
+		if ((now.asked.set_how & MG_SET_FORWARD) && (def->seqincrement > 0 ? now.last > own : now.last < own))
 			return true;
 		now.last = now.asked.set_value;
 		now.called = (now.asked.set_how & MG_SET_CALLED) != 0;

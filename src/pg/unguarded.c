@@ -6,6 +6,7 @@
 #include <unistd.h>
 
 #include "access/transam.h"
+#include "access/xact.h"
 #include "access/xlog.h"
 #include "catalog/pg_control.h"
 #include "common/controldata_utils.h"
@@ -13,11 +14,14 @@
 #include "miscadmin.h"
 #include "storage/fd.h"
 #include "storage/ipc.h"
+#include "storage/procarray.h"
 #include "utils/builtins.h"
 #include "utils/fmgroids.h"
+#include "utils/snapmgr.h"
 
 #include "host/statefile.h"
 #include "pg/builtins.h"
+#include "pg/compat.h"
 #include "pg/guc.h"
 #include "pg/shmem.h"
 #include "pg/unguarded.h"
@@ -25,6 +29,9 @@
 /* In the data directory.  The first is there only while the server is stopped, so no base backup has it. */
 #define STOPPED_FILE	"mgrepl.stopped"
 #define WRITTEN_FILE	"mgrepl.unguarded"
+
+/* Of more transactions than these it is taken for granted that one has committed. */
+#define LOOKED_AT_MAX	10000000
 
 typedef struct Stopped
 {
@@ -36,6 +43,7 @@ typedef struct Stopped
 } Stopped;
 
 static pid_t server = 0;		/* its children inherit the callback for a moment */
+static Stopped at_start;		/* the note that this start has found; zeros: none */
 
 /* ---- starts without the library ---- */
 
@@ -53,13 +61,13 @@ read_control(Stopped *to)
 	return intact;
 }
 
-/* A postmaster that fails may leave children, which go on to write. */
+/* A postmaster that fails may leave children, which go on to write: not if pg_control is as it has found it. */
 static void
 note_stop(int code, Datum arg)
 {
 	Stopped		now;
 
-	if (getpid() == server && read_control(&now) && (now.is_clean || code == 0) &&
+	if (getpid() == server && read_control(&now) && (now.is_clean || code == 0 || memcmp(&now, &at_start, sizeof(now)) == 0) &&
 		mg_statefile_write(STOPPED_FILE, &now, sizeof(now)) != MG_OK && errno != ENOENT)
 		ereport(LOG, (errcode_for_file_access(), errmsg("mgrepl: cannot write \"%s\": %m", STOPPED_FILE)));
 }
@@ -82,29 +90,55 @@ may_have_written(const Stopped *then, const Stopped *now)
 static void
 look_at_start(void)
 {
-	Stopped		then;
 	Stopped		now;
 	size_t		len;
 
 	if (access(STOPPED_FILE, F_OK) != 0)
 		return;
-	if (mg_statefile_read(STOPPED_FILE, &then, sizeof(then), &len) == MG_OK && len == sizeof(then) &&
-		read_control(&now) && is_same_data(&then, &now) && may_have_written(&then, &now))
+	if (mg_statefile_read(STOPPED_FILE, &at_start, sizeof(at_start), &len) == MG_OK && len == sizeof(at_start) &&
+		read_control(&now) && is_same_data(&at_start, &now) && may_have_written(&at_start, &now))
 		(void) durable_rename(STOPPED_FILE, WRITTEN_FILE, FATAL);
 	else
 		(void) durable_unlink(STOPPED_FILE, FATAL);
 }
 
+/* A row that is refused takes a transaction id, too, and clients go on trying. */
+static bool
+all_were_rolled_back(FullTransactionId first)
+{
+	FullTransactionId next = ReadNextFullTransactionId();
+
+	if (U64FromFullTransactionId(next) - U64FromFullTransactionId(first) > LOOKED_AT_MAX ||
+		TransactionIdPrecedes(XidFromFullTransactionId(first), MgTransamVariables->oldestClogXid))
+		return false;
+	for (FullTransactionId xid = first; FullTransactionIdPrecedes(xid, next); FullTransactionIdAdvance(&xid))
+		if (TransactionIdIsInProgress(XidFromFullTransactionId(xid)) || TransactionIdDidCommit(XidFromFullTransactionId(xid)))
+			return false;
+	return true;
+}
+
 bool
 mgrepl_unguarded_has_written(void)
 {
-	return access(WRITTEN_FILE, F_OK) == 0;
+	Stopped		then;
+	size_t		len;
+	bool		has;
+
+	if (access(WRITTEN_FILE, F_OK) != 0)
+		return false;
+	StartTransactionCommand();
+	(void) GetTransactionSnapshot();	/* which the look at transactions needs */
+	has = mg_statefile_read(WRITTEN_FILE, &then, sizeof(then), &len) != MG_OK || len != sizeof(then) ||
+		!all_were_rolled_back(FullTransactionIdFromU64(then.next_xid));
+	CommitTransactionCommand();
+	return has;
 }
 
 void
 mgrepl_unguarded_forget(void)
 {
-	(void) durable_unlink(WRITTEN_FILE, ERROR);
+	if (access(WRITTEN_FILE, F_OK) == 0)
+		(void) durable_unlink(WRITTEN_FILE, ERROR);
 }
 
 /* ---- the origins that hold the position ---- */

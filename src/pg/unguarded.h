@@ -18,7 +18,7 @@
 /* From _PG_init, before mgrepl_swap_install: the note is written behind an exchange of the data. */
 extern void mgrepl_unguarded_install(void);
 
-/* The server has written without the library.  That stays so over restarts, until the provider has drawn its conclusion. */
+/* Provider, outside of a transaction: one has committed without the library.  That stays so over restarts, until it is forgotten. */
 extern bool mgrepl_unguarded_has_written(void);
 extern void mgrepl_unguarded_forget(void);
 

@@ -126,6 +126,7 @@ for my $node (map { $c->node($_) } 1, 2)
 	append_to_file($hba, "local all copier reject\n$rules");
 	$node->reload;
 }
+$c->sql(2, q{SET log_min_messages = error; CREATE SUBSCRIPTION of_the_donor CONNECTION 'host=/nowhere' PUBLICATION p WITH (connect = false)});
 my $joined = tool('join', '--pgdata', $dir3, "--cluster=gcomm://$members", '--cluster-name=test', '--node-name=made3',
 	"--listen-address=127.0.0.1:$repl3", "--server-port=$port3", '-U', 'copier',
 	"--tablespace-mapping=$space/1=$space/3", "--tablespace-mapping=$space/2=$space/3", '--segment=3',
@@ -138,6 +139,10 @@ is(sql_at($port3, $state_sql), 'SYNCED', 'it is SYNCED under load');
 $c->wait_size(3);
 is($c->sql(1, "SELECT address, segment FROM mgrepl.members WHERE name = 'made3'"), "127.0.0.1:$repl3|3", 'under its own name, address and segment');
 is(sql_at($port3, 'SELECT count(*) FROM pg_replication_slots'), 0, "the donor's slot is not inherited");
+is(sql_at($port3, 'SELECT count(*), count(subslotname) FROM pg_subscription'), '1|0', "nor that of its subscription");
+my $unsubscribe = 'ALTER SUBSCRIPTION of_the_donor SET (slot_name = NONE); DROP SUBSCRIPTION of_the_donor';
+$c->sql(2, $unsubscribe);
+sql_at($port3, $unsubscribe);
 is(sql_at($port3, "SELECT pg_tablespace_location(oid) FROM pg_tablespace WHERE spcname = 'fast'"), "$space/3", 'the tablespace is where it was told to be');
 is(sql_at($port3, 'SHOW log_min_messages'), 'info', '--set is set');
 is(sql_at($port3, 'SHOW archive_mode'), 'off', "its WAL does not go to the donor's archive, where files have the same names");

@@ -123,7 +123,7 @@ sub rebuild
 	my $origin = 'mgrepl_' . $c->status(1, 'cluster_uuid');
 	my @holders = map { $c->session($_) } 2, 3;
 
-	$_->run("SELECT pg_replication_origin_session_setup('$origin')") for @holders;
+	$_->run("SET mgrepl.replicate = off; SELECT pg_replication_origin_session_setup('$origin')") for @holders;
 	ok($c->try(1, "UPDATE t SET n = $id WHERE id = $id")->{ok}, 'the origin commits it');
 	for my $i (2, 3)
 	{

@@ -215,6 +215,10 @@ same('also on a node where its table has no blocks', 'ALTER TABLE named ALTER a 
 	q{SELECT indisvalid FROM pg_index WHERE indexrelid = 'failed'::regclass}, 'f');
 same('and behind a TRUNCATE', 'BEGIN; TRUNCATE named; ALTER TABLE named ALTER a TYPE varchar USING "varchar"(a), ALTER a DROP NOT NULL; COMMIT',
 	q{SELECT indisvalid FROM pg_index WHERE indexrelid = 'failed'::regclass}, 'f');
+same('and where its rows travel, but the origin does not write it anew', q{CREATE FUNCTION itself(varchar) RETURNS varchar LANGUAGE sql AS 'SELECT $1'; ALTER TABLE named ALTER a TYPE varchar USING itself(a)},
+	q{SELECT indisvalid FROM pg_index WHERE indexrelid = 'failed'::regclass}, 'f');
+same('where it does, it is valid on all nodes', 'INSERT INTO named VALUES (1); ALTER TABLE named ALTER a TYPE text USING random()',
+	q{SELECT indisvalid FROM pg_index WHERE indexrelid = 'failed'::regclass}, 't');
 same('CLUSTER ON an index of one node takes no other command along', 'SET mgrepl.replicate = off; CREATE INDEX mine ON named (a); RESET mgrepl.replicate; ALTER TABLE named CLUSTER ON mine, ADD z int',
 	'SELECT count(z) FROM named', 0);
 $c->sql(1, 'DROP TABLE named');

@@ -407,6 +407,13 @@ my $highest = $c->sql(2, q{SELECT max(nextval('moved')) FROM generate_series(1, 
 $c->sql(1, q{SELECT setval('moved', greatest(nextval('moved'), 100))});
 $c->settle;
 cmp_ok($c->sql(3, q{SELECT nextval('moved')}), '>', $highest, 'setval() to what was just drawn takes back no number of another node');
+$c->sql(1, q{SELECT count(nextval('moved')) FROM generate_series(1, 200)});
+$c->settle;
+$highest = $c->sql(2, q{SELECT max(nextval('moved')) FROM generate_series(1, 5000)});
+$c->sql(1, q{SELECT setval('moved', nextval('moved') - 1)});
+$c->settle;
+cmp_ok($c->sql(3, q{SELECT nextval('moved')}), '>', $highest, 'nor does one that gives that number back');
+is($c->sql(3, q{SELECT setval('moved', nextval('moved') - 1) + 1 = nextval('moved')}), 't', 'a node that draws alone gets it again');
 is($c->sql(3, q{SELECT count(nextval('moved')) > 0 FROM generate_series(1, 200); SELECT setval('moved', nextval('moved') + 5) + 1 = nextval('moved')}), "t\nt", 'a node that draws alone goes on behind the value');
 
 # ---- a new sequence, and a statement of its transaction that meets its position ----

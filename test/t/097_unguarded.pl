@@ -10,7 +10,7 @@ use MgCluster;
 use PostgreSQL::Test::Utils;
 use Test::More;
 
-my $c = MgCluster->new(nodes => 2, conf => "$MgCluster::transfer_conf\nautovacuum = off\n", setup => 'CREATE TABLE t (id int PRIMARY KEY); INSERT INTO t VALUES (1)');
+my $c = MgCluster->new(nodes => 3, conf => "$MgCluster::transfer_conf\nautovacuum = off\n", setup => 'CREATE TABLE t (id int PRIMARY KEY); INSERT INTO t VALUES (1)');
 my $n = $c->node(2);
 
 # ---- origins ----
@@ -23,27 +23,29 @@ ok($c->try(2, q{SELECT pg_replication_origin_create('mine'); SELECT pg_replicati
 sub without_library
 {
 	my ($sql, $stop) = @_;
-	$n->stop;
+	$n->stop($stop);
+	ok(!run_log([ 'postgres', '-D', $n->data_dir, '-c', 'hba_file=/nowhere' ]), 'a start with the library fails');
 	$n->append_conf('postgresql.conf', "shared_preload_libraries = ''\n");
 	$n->start;
-	$n->safe_psql('postgres', $sql);
+	$n->psql('postgres', $sql);
 	$n->stop($stop);
 	$n->append_conf('postgresql.conf', "shared_preload_libraries = 'mgrepl'\n");
 	$n->start;
 	return;
 }
 
-without_library('TABLE t', 'fast');
+without_library('TABLE t; INSERT INTO t VALUES (9)', 'fast');
 $c->wait_synced(2);
-pass('a server that has only read is a member again');
+pass('a server that has only read, and refused rows, is a member again');
 for my $stop (qw(fast immediate))
 {
 	without_library('TRUNCATE t', $stop);
 	$c->wait_sql(2, q{SELECT value FROM mgrepl.status WHERE name = 'node_state'}, 'INCONSISTENT');
 	like($c->status(2, 'node_state_reason'), qr/without mgrepl in shared_preload_libraries/, "one that has written says why it is none, behind a stop that was $stop");
+	$c->wait_size(2, 1, 3);
 	$c->command(2, 'SELECT mgrepl.rebuild()');
 	$c->wait_synced(2);
-	$c->wait_size(2);
+	$c->wait_size(3);
 	is($c->sql(2, 'TABLE t'), 1, 'and gets the data of the cluster');
 }
 
