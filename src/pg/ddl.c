@@ -163,15 +163,18 @@ plan_once(void *arg)
 	mgrepl_ddl_classify(planning->plan, planning->call->pstmt->utilityStmt, planning->call->query_string, planning->text);
 }
 
-/* Statements like FETCH and EXECUTE look at nothing, and are spared the subtransaction. */
+/* Statements like FETCH and EXECUTE look at nothing, and are spared the subtransaction and the copy of their text. */
 static void
 make_plan(DdlPlan *plan, const DdlCall *call)
 {
 	Node	   *parsetree = call->pstmt->utilityStmt;
-	Planning	planning = {plan, call, statement_text(call)};
+	Planning	planning = {plan, call, ""};
 
 	if (IsA(parsetree, TruncateStmt) || (!IsA(parsetree, ExecuteStmt) && GetCommandLogLevel(parsetree) == LOGSTMT_DDL))
+	{
+		planning.text = statement_text(call);
 		look_without_locks(plan_once, &planning);
+	}
 	else
 		plan_once(&planning);
 }

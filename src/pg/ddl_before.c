@@ -142,28 +142,6 @@ part_of(const AlterTableCmd *cmd)
 	}
 }
 
-/* The column itself, with casts: for that PostgreSQL may not write the table anew. */
-static bool
-is_only_cast(Node *using, const char *name)
-{
-	while (IsA(using, TypeCast))
-		using = ((TypeCast *) using)->arg;
-	return IsA(using, ColumnRef) && IsA(llast(((ColumnRef *) using)->fields), String) &&
-		strcmp(strVal(llast(((ColumnRef *) using)->fields)), name) == 0;
-}
-
-/* USING may name a column that is dropped by now, and there is no row to compute it for. */
-static void
-convert_nothing(ColumnDef *column, const char *name)
-{
-	A_Const    *null = makeNode(A_Const);
-
-	null->isnull = true;
-	null->location = -1;
-	if (column->raw_default != NULL && !is_only_cast(column->raw_default, name))
-		column->raw_default = (Node *) null;
-}
-
 List *
 mgrepl_ddl_parts(RawStmt *raw)
 {
@@ -185,8 +163,6 @@ mgrepl_ddl_parts(RawStmt *raw)
 	if (list_length(cmds[part_of(linitial_node(AlterTableCmd, stmt->cmds))]) == list_length(stmt->cmds) ||
 		!OidIsValid(relid) || !mgrepl_ddl_is_emptied(relid))
 		return list_make1(raw);
-	foreach(lc, cmds[PART_TYPES])
-		convert_nothing(castNode(ColumnDef, lfirst_node(AlterTableCmd, lc)->def), lfirst_node(AlterTableCmd, lc)->name);
 	for (Part part = 0; part < PARTS; part++)
 	{
 		RawStmt    *one = copyObject(raw);

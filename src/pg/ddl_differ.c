@@ -486,12 +486,6 @@ mgrepl_differ_new_type(const char *sql, Relation rel, const char *name, ColumnDe
 }
 
 bool
-mgrepl_differ_using(const char *sql, Relation rel, const ColumnDef *column)
-{
-	return column->raw_default != NULL && may_differ_walker(analyze(sql, rel, column->raw_default, EXPR_KIND_ALTER_COL_TRANSFORM), NULL);
-}
-
-bool
 mgrepl_differ_new_expression(const char *sql, Relation rel, const AlterTableStmt *stmt, const char *name, Node *raw)
 {
 	Altered		altered = {RelationGetRelid(rel), stmt};

@@ -43,7 +43,7 @@ typedef enum DdlContents
 typedef struct DdlPlan
 {
 	const char *sql;			/* what the statement was parsed from */
-	const char *text;			/* its own part of that */
+	const char *text;			/* its own part of that, if it changes definitions; else "" */
 	Disposition what;
 	const char *why;			/* for REFUSED: ends a sentence that begins with the command's name */
 	const char *hint;			/* for REFUSED */
@@ -174,9 +174,6 @@ extern bool mgrepl_differ_new_column(const char *sql, Relation rel, const AlterT
 /* The same for ALTER COLUMN TYPE; the table's CHECK constraints are evaluated again then. */
 extern bool mgrepl_differ_new_type(const char *sql, Relation rel, const char *name, ColumnDef *column);
 extern bool mgrepl_differ_new_expression(const char *sql, Relation rel, const AlterTableStmt *stmt, const char *name, Node *raw);
-
-/* The same for its USING alone. */
-extern bool mgrepl_differ_using(const char *sql, Relation rel, const ColumnDef *column);
 
 /* Does USING (as parsed, or NULL) call what only this session sees? */
 extern bool mgrepl_differ_uses_temporary(const char *sql, Relation rel, Node *raw);

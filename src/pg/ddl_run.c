@@ -345,18 +345,15 @@ take_default_out(const char *sql, AlterTableStmt *stmt, Oid relid, ColumnDef *co
 			behind->defaults = lappend(behind->defaults, set_default(lfirst_oid(lc), column->colname, expression));
 }
 
-/* What calls itself IMMUTABLE in USING is called also for a table without rows. */
+/*
+ * There is no row to compute it for.  But it may name a column that an earlier part has dropped,
+ * and what calls itself IMMUTABLE in it would be called all the same.
+ */
 static void
-take_using_out(const char *sql, Oid relid, ColumnDef *column)
+take_using_out(Oid relid, ColumnDef *column)
 {
-	Relation	rel;
-
-	if (column->raw_default == NULL || !mgrepl_ddl_is_emptied(relid))
-		return;
-	rel = relation_open(relid, NoLock);
-	if (mgrepl_ddl_leads_to_rows(rel) && mgrepl_differ_using(sql, rel, column))
+	if (column->raw_default != NULL && mgrepl_ddl_is_emptied(relid))
 		column->raw_default = raw_null();
-	relation_close(rel, NoLock);
 }
 
 static void
@@ -395,7 +392,7 @@ prepare_alter_table(AlterTableStmt *stmt, const char *sql, Behind *behind)
 				take_default_out(sql, stmt, relid, castNode(ColumnDef, cmd->def), behind);
 				break;
 			case AT_AlterColumnType:
-				take_using_out(sql, relid, castNode(ColumnDef, cmd->def));
+				take_using_out(relid, castNode(ColumnDef, cmd->def));
 				take_references_out(stmt, relid, behind);
 				break;
 			case AT_SetTableSpace:

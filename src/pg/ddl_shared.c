@@ -127,7 +127,7 @@ static void
 refuse_second_extension(Node *parsetree)
 {
 	if (!IsA(parsetree, CreateExtensionStmt) || strcmp(((CreateExtensionStmt *) parsetree)->extname, OWN_EXTENSION) != 0 ||
-		mgrepl_in_database() || IsBinaryUpgrade || !mgrepl_ddl_server_is_clustered())
+		mgrepl_in_database() || !mgrepl_ddl_server_is_clustered())
 		return;
 	ereport(ERROR,
 			(errcode(ERRCODE_FEATURE_NOT_SUPPORTED),

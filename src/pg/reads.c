@@ -184,7 +184,7 @@ is_in_common(Oid catalog)
 		case ParameterAclRelationId:
 		case SharedDescriptionRelationId:
 		case SharedSecLabelRelationId:
-			return !mgrepl_is_applier && mgrepl_replicate && !IsBinaryUpgrade && mgrepl_ddl_server_is_clustered();
+			return !mgrepl_is_applier && mgrepl_replicate && mgrepl_ddl_server_is_clustered();
 		default:
 			return false;
 	}

@@ -193,7 +193,7 @@ open_if_shared(Drawn *seq)
 
 	if (mgrepl_is_applier)
 		refuse_in_applier(seq->relid);
-	if (!mgrepl_ddl_is_replicated_here() || IsBinaryUpgrade)
+	if (!mgrepl_ddl_is_replicated_here())
 		return NULL;
 	rel = open_sequence(seq);
 	if (rel->rd_rel->relkind == RELKIND_SEQUENCE && rel->rd_rel->relpersistence == RELPERSISTENCE_PERMANENT)
@@ -529,7 +529,7 @@ static PlannedStmt *
 plan(Query *query, const char *text, int options, ParamListInfo params)
 {
 	/* Whether the cluster shares the sequence is asked when it is run: a plan may be older than the cluster. */
-	if ((query->resultRelation != 0 || query->hasModifyingCTE) && mgrepl_in_database() && !IsBinaryUpgrade && may_fill_identity(query))
+	if ((query->resultRelation != 0 || query->hasModifyingCTE) && mgrepl_in_database() && may_fill_identity(query))
 		query = (Query *) call_nextval((Node *) query, NULL);
 	return next_planner != NULL ? next_planner(query, text, options, params) : standard_planner(query, text, options, params);
 }

@@ -205,6 +205,16 @@ sub add_lone
 	return $i;
 }
 
+# Runs mgreplctl with this on its standard input.  Returns { out, err, exit }.
+sub tool
+{
+	my ($input, @args) = @_;
+	my %r = (out => '', err => '');
+	IPC::Run::run([ 'mgreplctl', @args ], '<', \$input, '>', \$r{out}, '2>', \$r{err}, IPC::Run::timeout(limit_s(120)));
+	$r{exit} = $? >> 8;
+	return \%r;
+}
+
 # Settings with which a node can give and take snapshots: it must be reached by TCP.
 our $transfer_conf = q{
 listen_addresses = '127.0.0.1'

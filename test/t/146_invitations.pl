@@ -14,16 +14,7 @@ use Test::More;
 my $dir = PostgreSQL::Test::Utils::tempdir;
 my %token;
 
-sub tool
-{
-	my ($input, @args) = @_;
-	my %r = (out => '', err => '');
-	IPC::Run::run([ 'mgreplctl', @args ], '<', \$input, '>', \$r{out}, '2>', \$r{err}, IPC::Run::timeout(MgCluster::limit_s(120)));
-	$r{exit} = $? >> 8;
-	return \%r;
-}
-
-is(tool('', 'keygen', '--name=n1', "$dir/n1.key")->{exit}, 0, 'the first node has a key');
+is(MgCluster::tool('', 'keygen', '--name=n1', "$dir/n1.key")->{exit}, 0, 'the first node has a key');
 my $c = MgCluster->new(nodes => 1, conf => "listen_addresses = '127.0.0.1'\nlog_statement = all\nmgrepl.inactive_timeout = 3s\n",
 	node_conf => { 1 => "mgrepl.key_file = '$dir/n1.key'\n" },
 	setup => q{CREATE TABLE t (id int PRIMARY KEY, v text);
@@ -49,7 +40,7 @@ $c->refuses(1, q{SELECT mgrepl.invite('n1')}, '42710', qr/is a member/, 'who is 
 sub invite
 {
 	my ($i, $name, @more) = @_;
-	my $r = tool('', 'invite', '-h', '127.0.0.1', '-p', $c->node($i)->port, '-U', 'operator', @more, $name);
+	my $r = MgCluster::tool('', 'invite', '-h', '127.0.0.1', '-p', $c->node($i)->port, '-U', 'operator', @more, $name);
 	like($r->{out}, qr/^mgrepl1:\w{64}\@[\w.:,]+\/postgres\n\z/, "$name is invited on node $i") or diag($r->{err});
 	return $token{$name} = $r->{out};
 }
@@ -70,7 +61,7 @@ sub join_by_token
 {
 	my ($name, @more) = @_;
 	my $i = $c->add_place;
-	my $r = tool($token{$name}, 'join', '--token=-', '--pgdata=' . $c->node($i)->data_dir, '--listen-address=' . $c->address($i),
+	my $r = MgCluster::tool($token{$name}, 'join', '--token=-', '--pgdata=' . $c->node($i)->data_dir, '--listen-address=' . $c->address($i),
 		'--server-port=' . $c->node($i)->port, '-U', 'copier', @more);
 	is($r->{exit}, 0, "$name has its data") or diag("$r->{out}$r->{err}");
 	$c->start_node($i);
@@ -87,7 +78,7 @@ $c->wait_sql($_, q{SELECT string_agg(name, ' ' ORDER BY name) FROM mgrepl.keys},
 sub redeem
 {
 	my ($token, $file, @more) = @_;
-	return tool($token, 'keygen', '--token=-', '-U', 'copier', @more, "$dir/$file");
+	return MgCluster::tool($token, 'keygen', '--token=-', '-U', 'copier', @more, "$dir/$file");
 }
 
 my $again = redeem($token{n2}, 'thief');
@@ -126,7 +117,7 @@ $c->wait_sql(2, 'SELECT count(*) FROM mgrepl.keys', 4);
 $c->node(1)->run_log([ 'pg_dump', '-Fc', '--inserts', '-n', 'mgrepl_admission', '-f', "$dir/list.dump", 'postgres' ]) or die 'pg_dump failed';
 $c->refuses(1, q{SELECT mgrepl.expel('n1')}, '55006', qr/cannot expel itself/, 'a node does not expel itself');
 $c->refuses(1, q{SELECT mgrepl.expel('nobody')}, '42704', qr/no node named/, '... nor whom nobody knows');
-is(tool('', 'expel', '-h', '127.0.0.1', '-p', $c->node(2)->port, '-U', 'operator', 'n3')->{exit}, 0, 'n3 is expelled, on one node');
+is(MgCluster::tool('', 'expel', '-h', '127.0.0.1', '-p', $c->node(2)->port, '-U', 'operator', 'n3')->{exit}, 0, 'n3 is expelled, on one node');
 $c->wait_size(2, 1, 2);
 $c->node(1)->restart;
 $c->wait_synced(1);
@@ -134,12 +125,12 @@ $c->wait_size(2, 1, 2);
 $c->refuses(1, q{SELECT mgrepl.expel('n2')}, '55000', qr/would be no majority/, 'one of two members does not expel the other: both would stop');
 isnt($c->try(3, q{INSERT INTO t VALUES (4, 'of nobody')})->{ok}, 1, 'it is out, also after a restart of another one');
 $c->wait_sql(3, q{SELECT value ~ 'its own key is on no list under this name' FROM mgrepl.status WHERE name = 'node_state_reason'});
-my $doctor = tool('', 'doctor', '-h', '127.0.0.1', '-p', $c->node(3)->port, '-U', 'operator');
+my $doctor = MgCluster::tool('', 'doctor', '-h', '127.0.0.1', '-p', $c->node(3)->port, '-U', 'operator');
 like($doctor->{out}, qr/^n3: it is NON_PRIMARY: .*\n.*its own is on none.*\n  do:  If it was expelled, stop its server/, '... and its doctor says why') or diag($doctor->{err});
 
 # ---- and in again, as somebody new ----
 invite(2, 'n3');
-my $r = tool($token{n3}, 'keygen', '--token=-', '-U', 'copier', $c->node(3)->data_dir . '.key');
+my $r = MgCluster::tool($token{n3}, 'keygen', '--token=-', '-U', 'copier', $c->node(3)->data_dir . '.key');
 ok($r->{exit} == 5 && $r->{err} =~ /this key was expelled/, 'a key that was expelled is not let in again, whoever has it') or diag("$r->{out}$r->{err}");
 
 # A token that has failed is still good.  It is copied with the blank that psql puts before it.

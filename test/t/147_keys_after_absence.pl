@@ -11,23 +11,14 @@ use Test::More;
 
 my $dir = PostgreSQL::Test::Utils::tempdir;
 
-sub tool
-{
-	my ($input, @args) = @_;
-	my %r = (out => '', err => '');
-	IPC::Run::run([ 'mgreplctl', @args ], '<', \$input, '>', \$r{out}, '2>', \$r{err}, IPC::Run::timeout(MgCluster::limit_s(120)));
-	$r{exit} = $? >> 8;
-	return \%r;
-}
-
-tool('', 'keygen', '--name=n1', "$dir/n1.key")->{exit} == 0 or die 'no key was made';
+MgCluster::tool('', 'keygen', '--name=n1', "$dir/n1.key")->{exit} == 0 or die 'no key was made';
 my $c = MgCluster->new(nodes => 1, conf => $MgCluster::transfer_conf, node_conf => { 1 => "mgrepl.key_file = '$dir/n1.key'\n" },
 	setup => 'CREATE TABLE t (id serial PRIMARY KEY)');
 
 sub add_invited
 {
 	my $i = $c->add_place;
-	my $r = tool($c->sql(1, "SELECT mgrepl.invite('n$i')"), 'join', '--token=-', '--pgdata=' . $c->node($i)->data_dir,
+	my $r = MgCluster::tool($c->sql(1, "SELECT mgrepl.invite('n$i')"), 'join', '--token=-', '--pgdata=' . $c->node($i)->data_dir,
 		'--listen-address=' . $c->address($i), '--server-port=' . $c->node($i)->port, '-U', 'postgres');
 	$r->{exit} == 0 or die "$r->{out}$r->{err}";
 	$c->start_node($i);
@@ -35,7 +26,7 @@ sub add_invited
 	return;
 }
 
-sub redeem { my ($name) = @_; return tool($c->sql(1, "SELECT mgrepl.invite('$name')"), 'keygen', '--token=-', '-U', 'postgres', "$dir/$name.key"); }
+sub redeem { my ($name) = @_; return MgCluster::tool($c->sql(1, "SELECT mgrepl.invite('$name')"), 'keygen', '--token=-', '-U', 'postgres', "$dir/$name.key"); }
 sub writes { my ($i) = @_; $c->wait_synced($i); return $c->try($i, 'INSERT INTO t DEFAULT VALUES')->{ok}; }
 
 sub let_n3_lead
@@ -128,7 +119,7 @@ for (
 	my ($setting, $value, $before) = @$_;
 	restart_with("mgrepl.$setting = '$value'\n");
 	$c->wait_sql(1, qq{SELECT value ^@ 'mgrepl.$setting is "$value"' FROM mgrepl.status WHERE name = 'node_state_reason'});
-	my $said = tool('', 'doctor', '-h', '127.0.0.1', '-p', $c->node(1)->port, '-U', 'postgres')->{out};
+	my $said = MgCluster::tool('', 'doctor', '-h', '127.0.0.1', '-p', $c->node(1)->port, '-U', 'postgres')->{out};
 	like($said, qr/^n1: .*$before.*\n.*\n  do: .*mgrepl\.$setting/, "the status and the doctor name a wrong mgrepl.$setting");
 	unlike($said, qr/bootstrap/, '... and the doctor suggests no bootstrap');
 }
