@@ -380,6 +380,27 @@ mg_writeset_open(const void *bytes, size_t len, mg_writeset *out)
 }
 
 bool
+mg_writeset_has_key(const mg_writeset *ws, mg_key key)
+{
+	uint32_t	low = 0;
+	uint32_t	high = ws->header.n_keys;
+
+	MG_ASSERT(ws->keys != NULL || high == 0);
+
+	/* The strength is in the lowest bits: the first key that is not smaller is the only one that can do. */
+	while (low < high)
+	{
+		uint32_t	middle = low + (high - low) / 2;
+
+		if (mg_writeset_key(ws, middle) < key)
+			low = middle + 1;
+		else
+			high = middle;
+	}
+	return low < ws->header.n_keys && mg_key_get_hash(mg_writeset_key(ws, low)) == mg_key_get_hash(key);
+}
+
+bool
 mg_writeset_next_event(const mg_writeset *ws, uint64_t *at, mg_event *event)
 {
 	const uint8_t *p;

@@ -168,6 +168,9 @@ mg_writeset_key(const mg_writeset *ws, uint32_t i)
 	return mg_load_u64(ws->keys + (size_t) i * 8);
 }
 
+/* Has the opened writeset a key of this hash that is at least as strong?  A binary search. */
+extern bool mg_writeset_has_key(const mg_writeset *ws, mg_key key);
+
 typedef struct mg_event
 {
 	mg_event_type type;

@@ -51,6 +51,7 @@
 #include "pg/ddl.h"
 #include "pg/ddl_plan.h"
 #include "pg/handover.h"
+#include "pg/keys.h"
 #include "pg/large_object.h"
 #include "pg/logical_message.h"
 #include "pg/mark.h"
@@ -253,6 +254,7 @@ decode_row_event(const mg_event *event, MgApplyPoint *at, const MgRow **key)
 		mgrepl_value_damaged("a row event with the wrong parts");
 
 	at->name = &ref->table->name;
+	at->ref = ref;
 	t = open_ref(ref);
 	take_search_path(t, ref->search_path);
 	mgrepl_table_enter(t);
@@ -425,6 +427,25 @@ lock_for_change(MgOpenTable *t, LockTupleMode mode, const MgApplyPoint *at)
 		check_lock(mgrepl_lock_row(t->rel, t->local_slot->tts_tid, t->lock_slot, mode, 0, at->seqno));
 }
 
+/*
+ * Each node reads from its own catalog how rows are named to certification.  Two nodes that do
+ * it in different ways overwrite each other's updates, and stay equal: nothing else would tell.
+ * One row of a table shows it.  A writeset with a statement may have names from both sides of that.
+ */
+static void
+compare_keys(MgOpenTable *t, const MgApplyPoint *at)
+{
+	if (at->ref->keys_compared || (at->ws->header.flags & MG_WS_STATEMENT) != 0)
+		return;
+	at->ref->keys_compared = true;
+	if (!mgrepl_keys_meet(mgrepl_relation_get(t->rel)->keys, t->local_slot, at->ws))
+		ereport(ERROR,
+				(errcode(ERRCODE_DATA_CORRUPTED),
+				 errmsg("the key of table \"%s.%s\" differs from the origin's", at->name->schema, at->name->table),
+				 errdetail("The two nodes would not notice that they change the same row: its unique indexes, their names or its partitioned table are not the same."),
+				 errhint("This node's schema differs from the cluster's: it needs a state transfer.")));
+}
+
 static void
 apply_insert(MgOpenTable *t, bool more, const MgApplyPoint *at)
 {
@@ -446,6 +467,7 @@ apply_update(MgOpenTable *t, const MgRow *key, const MgApplyPoint *at)
 	do
 	{
 		mgrepl_find_row(t, key, at);
+		compare_keys(t, at);
 		mode = merge_new_row(t, &changed);
 		if (t->table->has_plain)
 			mgrepl_shrink_row(t->table, t->new_slot);
@@ -468,10 +490,12 @@ apply_delete(MgOpenTable *t, const MgRow *key, bool moved, const MgApplyPoint *a
 	TM_FailureData failure;
 
 	do
+	{
 		mgrepl_find_row(t, key, at);
-	while (!lock_for_change(t, LockTupleExclusive, at) ||
-		   !check_lock(mgrepl_lock_result(table_tuple_delete(t->rel, &t->local_slot->tts_tid, GetCurrentCommandId(true),
-															 GetActiveSnapshot(), InvalidSnapshot, true, &failure, moved))));
+		compare_keys(t, at);
+	} while (!lock_for_change(t, LockTupleExclusive, at) ||
+			 !check_lock(mgrepl_lock_result(table_tuple_delete(t->rel, &t->local_slot->tts_tid, GetCurrentCommandId(true),
+															   GetActiveSnapshot(), InvalidSnapshot, true, &failure, moved))));
 	ExecClearTuple(t->local_slot);
 }
 
@@ -839,6 +863,8 @@ begin_transaction(void)
 	mgrepl_trx.n_refs = 0;
 	mgrepl_entered.table = NULL;
 	mgrepl_index_forget();
+	if (!mgrepl_open.open)
+		mgrepl_relation_sweep();	/* of compare_keys */
 }
 
 void

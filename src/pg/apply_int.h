@@ -199,6 +199,7 @@ typedef struct MgTableRef
 	int			compression;	/* default_toast_compression of the origin's session */
 	char	   *search_path;	/* its search_path; NULL: nothing depends on it */
 	bool		emptied;		/* by a TRUNCATE event */
+	bool		keys_compared;	/* at the first row that it changes */
 	MgTable    *table;
 	int			n_listed;
 	MgListed   *listed;
@@ -230,6 +231,7 @@ typedef struct MgApplyPoint
 	mg_seqno	seqno;
 	mg_event_type type;
 	const MgTableName *name;
+	MgTableRef *ref;			/* of the row event at hand */
 	const mg_writeset *ws;
 	uint64		segment_start;	/* offsets of events */
 	uint64		segment_end;

@@ -122,6 +122,7 @@ struct MgRelKeys
 	int			cap_branches;
 	uint64	   *branches;
 	int			attnum_max;		/* columns up to here are looked at */
+	bool		calls_users;	/* what names a row may be hashed by a function that is not written in C */
 };
 
 /* ---- names to hashes ---- */
@@ -535,6 +536,21 @@ build_row_key(MgRelKeys *keys, Relation rel, uint64 table)
 	}
 }
 
+/* An array, a row or a range is hashed by the functions of its parts, which are not looked at here. */
+static bool
+may_call_users(const MgKeyColumn *columns, int n)
+{
+	for (int i = 0; i < n; i++)
+	{
+		Oid			function = columns[i].form == MG_HASH_TYPE ? columns[i].type->hash_extended_proc : InvalidOid;
+
+		if (mgrepl_differ_is_of_user(function) || function == F_HASH_ARRAY_EXTENDED || function == F_HASH_RECORD_EXTENDED ||
+			function == F_HASH_RANGE_EXTENDED || function == F_HASH_MULTIRANGE_EXTENDED)
+			return true;
+	}
+	return false;
+}
+
 MgRelKeys *
 mgrepl_keys_build(MgRelInfo *info, Relation rel)
 {
@@ -555,6 +571,7 @@ mgrepl_keys_build(MgRelInfo *info, Relation rel)
 		if (key->indexoid == info->key)
 			keys->identity = keys->n_indexes;
 		key->names_row = key->indexoid == info->key || list_member_oid(info->keys_in_change, key->indexoid);
+		keys->calls_users |= key->names_row && !key->whole && may_call_users(key->columns, key->n_columns);
 		for (int i = 0; i < key->n_uses; i++)
 			keys->attnum_max = Max(keys->attnum_max, key->uses[i]);
 		keys->n_indexes++;
@@ -572,6 +589,7 @@ mgrepl_keys_build(MgRelInfo *info, Relation rel)
 	if (keys->identity < 0)
 	{
 		build_row_key(keys, rel, table);
+		keys->calls_users |= may_call_users(keys->row_columns, keys->n_row_columns);
 		keys->attnum_max = RelationGetDescr(rel)->natts;
 	}
 	return keys;
@@ -831,4 +849,31 @@ mgrepl_keys_row(const MgRelKeys *keys, TupleTableSlot *row, mg_key_strength stre
 		return mg_key_make(whole_hash(identity->seed), strength);
 	return columns_hash(identity->columns, identity->n_columns, identity->seed, identity->nulls_equal, row, &hash) ?
 		mg_key_make(hash, strength) : 0;
+}
+
+/* ---- another node's keys ---- */
+
+bool
+mgrepl_keys_meet(const MgRelKeys *keys, TupleTableSlot *row, const mg_writeset *ws)
+{
+	uint64		hash;
+
+	if (keys->calls_users)
+		return true;
+	slot_getsomeattrs(row, keys->attnum_max);
+	for (int i = 0; i < keys->n_indexes; i++)
+	{
+		const MgIndexKey *key = &keys->indexes[i];
+
+		if (!key->names_row)
+			continue;
+		if (key->whole)
+			hash = whole_hash(key->seed);
+		else if (!columns_hash(key->columns, key->n_columns, key->seed, key->nulls_equal, row, &hash))
+			continue;
+		if (mg_writeset_has_key(ws, mg_key_make(hash, MG_KEY_NO_KEY_UPDATE)))
+			return true;
+	}
+	return (keys->identity < 0 && mg_writeset_has_key(ws, mgrepl_keys_row(keys, row, MG_KEY_UPDATE))) ||
+		mg_writeset_has_key(ws, mg_key_make(keys->table, MG_KEY_UPDATE));
 }

@@ -68,6 +68,13 @@ extern bool mgrepl_keys_lock(MgRelKeys *keys, TupleTableSlot *row, uint64 number
  */
 extern mg_key mgrepl_keys_row(const MgRelKeys *keys, TupleTableSlot *row, mg_key_strength strength);
 
+/*
+ * Would a transaction of this node that changed the row have met the writeset, which changes it?
+ * False: the two nodes name the row in different ways, and could overwrite each other's updates.
+ * True, too, where that is not known without calling a function that a user has written.
+ */
+extern bool mgrepl_keys_meet(const MgRelKeys *keys, TupleTableSlot *row, const mg_writeset *ws);
+
 /* Does this column hold the very same bytes in both rows? */
 extern bool mgrepl_keys_same(Relation rel, AttrNumber attnum, TupleTableSlot *old, TupleTableSlot *new);
 

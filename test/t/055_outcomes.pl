@@ -69,6 +69,23 @@ sub rebuild
 	$c->same_content('the one is rebuilt');
 }
 
+# ---- a node names rows in another way ----
+# It could apply all, and its updates and those of the others would overwrite each other.
+$c->sql(1, 'INSERT INTO t VALUES (21)');
+for ([ 'ALTER INDEX t_pkey RENAME TO own', 'UPDATE t SET n = 1 WHERE id = 21' ], [ 'ALTER TABLE t DROP CONSTRAINT t_pkey', 'DELETE FROM t WHERE id = 21' ])
+{
+	my ($drift, $change) = @$_;
+
+	$c->settle;
+	$c->sql(3, "SET mgrepl.replicate = off; $drift");
+	$c->sql(1, $change);
+	$c->wait_sql(3, $state, 'INCONSISTENT');
+	like($c->status(3, 'node_state_reason'), qr/key of table "public\.t" differs/, "$drift: that node leaves at the next change of a row");
+	$c->wait_size(2, 1, 2);
+	rebuild(3);
+	$c->same_content("$drift: it is rebuilt");
+}
+
 # ---- on two of three, and the origin is the third ----
 {
 	my @offsets = map { -s $c->node($_)->logfile } $c->all;

@@ -201,6 +201,24 @@ an_opened_writeset_says_what_was_written(void **state)
 }
 
 static void
+a_key_is_found_if_it_is_at_least_as_strong(void **state)
+{
+	mg_buf		buf = {0};
+	mg_writeset ws;
+
+	(void) state;
+	put_sample(&buf);
+	assert_int_equal(mg_writeset_open(buf.data, buf.len, &ws), MG_OK);
+	for (mg_key key = 0; key < 24; key++)
+		assert_int_equal(mg_writeset_has_key(&ws, key), (key >= 4 && key <= 8) || key == 12 || key == 13);
+	assert_true(mg_writeset_has_key(&ws, UINT64_MAX));
+	assert_false(mg_writeset_has_key(&ws, UINT64_MAX - 4));
+	ws.header.n_keys = 0;
+	assert_false(mg_writeset_has_key(&ws, 4));
+	mg_buf_free(&buf);
+}
+
+static void
 a_writeset_without_keys_and_events_is_valid(void **state)
 {
 	mg_buf		buf = {0};
@@ -394,6 +412,7 @@ main(void)
 		cmocka_unit_test(a_megabyte_of_budget_does_not_look_through_20000_events),
 		cmocka_unit_test(many_keys_are_sorted_whichever_bytes_they_differ_in),
 		cmocka_unit_test(an_opened_writeset_says_what_was_written),
+		cmocka_unit_test(a_key_is_found_if_it_is_at_least_as_strong),
 		cmocka_unit_test(a_writeset_without_keys_and_events_is_valid),
 		cmocka_unit_test(every_truncation_is_refused),
 		cmocka_unit_test(every_single_bit_flip_is_refused),
