@@ -149,7 +149,10 @@ read_file(const char *path)
 	return text;
 }
 
-/* Does this line set what the donor alone may have, or what is set anew? */
+/*
+ * Does this line set what the donor alone may have, or what is set anew?  No settings: it is a line of the
+ * operator's own file.  That stays, unless it would start the new server on the donor's data.
+ */
 static bool
 is_dropped(const char *line, const conf *settings)
 {
@@ -162,6 +165,8 @@ is_dropped(const char *line, const conf *settings)
 		return false;
 	memcpy(name, line, len);
 	name[len] = '\0';
+	if (settings == NULL)
+		return strcasecmp(name, "data_directory") == 0;
 	for (size_t i = 0; i < sizeof(personal) / sizeof(personal[0]); i++)
 		if (strcasecmp(name, personal[i]) == 0)
 			return true;
@@ -184,7 +189,7 @@ put_settings(char *to, size_t cap, const conf *settings)
 }
 
 static bool
-write_auto_conf(const char *directory, const conf *settings)
+rewrite(const char *directory, const char *name, const conf *settings)
 {
 	char		path[CLI_PATH_MAX];
 	char	   *old;
@@ -192,7 +197,7 @@ write_auto_conf(const char *directory, const conf *settings)
 	size_t		len = 0;
 	bool		good;
 
-	if (!path_in(path, directory, AUTO_CONF) || fresh == NULL || (old = read_file(path)) == NULL)
+	if (!path_in(path, directory, name) || fresh == NULL || (old = read_file(path)) == NULL)
 	{
 		free(fresh);
 		return false;
@@ -212,7 +217,7 @@ write_auto_conf(const char *directory, const conf *settings)
 		line += n + (stop != '\0');
 	}
 	fresh[len] = '\0';
-	good = put_settings(fresh, 2 * AUTO_CONF_MAX, settings);
+	good = settings == NULL || put_settings(fresh, 2 * AUTO_CONF_MAX, settings);
 	if (!good)
 		cli_error("the settings do not fit into \"%s\"", path);
 	else if (!cli_write_file(path, fresh, strlen(fresh), 0600))
@@ -295,5 +300,6 @@ remove_inherited(const char *directory, const char *log_directory)
 bool
 conf_make_own(const char *directory, const conf *settings, const char *log_directory)
 {
-	return remove_inherited(directory, log_directory) && write_missing(directory) && write_auto_conf(directory, settings);
+	return remove_inherited(directory, log_directory) && write_missing(directory) &&
+		rewrite(directory, "postgresql.conf", NULL) && rewrite(directory, AUTO_CONF, settings);
 }

@@ -124,6 +124,7 @@ for my $node (map { $c->node($_) } 1, 2)
 	my $rules = slurp_file($hba);
 	unlink $hba or die $!;
 	append_to_file($hba, "local all copier reject\n$rules");
+	$node->append_conf('postgresql.conf', "data_directory = '" . $node->data_dir . "'\n");	# not for the new node
 	$node->reload;
 }
 $c->sql(2, q{SET log_min_messages = error; CREATE SUBSCRIPTION of_the_donor CONNECTION 'host=/nowhere' PUBLICATION p WITH (connect = false)});

@@ -166,6 +166,12 @@ is($c->sql(3, 'SELECT (SELECT count(*) FROM log), (SELECT count(*) FROM child)')
 is($c->sql(3, 'SELECT count(*) FROM owned'), 5, '... what a table calls for a row has the rights of its owner');
 $c->same_content('all nodes hold what most held');
 
+$c->sql(1, 'CREATE TABLE hollow (); INSERT INTO hollow SELECT FROM generate_series(1, 3)');
+$c->settle;
+alone(3, 'DELETE FROM hollow');
+$r = check('--repair', 'hollow');
+is("$r->{exit} " . $c->sql(3, 'SELECT count(*) FROM hollow'), '0 3', 'a table without columns is repaired') or diag("$r->{out}$r->{err}");
+
 # ---- what cannot be repaired ----
 
 $c->sql(1, 'CREATE MATERIALIZED VIEW drawn AS SELECT random()');
