@@ -14,7 +14,7 @@
 #include "postgres.h"
 #include "fmgr.h"
 
-#define MG_REPLACEMENTS_MAX	64		/* of all callers */
+#define MG_REPLACEMENTS_MAX	96		/* of all callers */
 
 typedef struct MgReplacement
 {

@@ -205,7 +205,7 @@ option(const CreatedbStmt *stmt, const char *name)
 static void
 require_files(const char *template)
 {
-	HeapTuple	row = SearchSysCache1(DATABASEOID, ObjectIdGetDatum(template != NULL ? get_database_oid(template, true) : InvalidOid));
+	HeapTuple	row = SearchSysCache1(DATABASEOID, ObjectIdGetDatum(get_database_oid(template, true)));
 
 	if (mgrepl_ddl_is_own_database(template))
 		ereport(ERROR,
@@ -228,7 +228,11 @@ mgrepl_database_hold(Node *parsetree)
 	char	   *missing = NULL;
 
 	if (IsA(parsetree, CreatedbStmt))
-		require_files(option((CreatedbStmt *) parsetree, "template"));
+	{
+		const char *template = option((CreatedbStmt *) parsetree, "template");
+
+		require_files(template != NULL ? template : "template1");
+	}
 	if (!IsA(parsetree, CreatedbStmt) && !IsA(parsetree, DropdbStmt))
 		visit_names(parsetree, hold, &missing);
 }

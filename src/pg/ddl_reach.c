@@ -510,7 +510,8 @@ rekeyed(Node *stmt, List *named)
 	List	   *line = NIL;
 	ListCell   *lc;
 
-	if (rename != NULL && rename->renameType == OBJECT_SCHEMA)
+	if ((rename != NULL && rename->renameType == OBJECT_SCHEMA) ||
+		(IsA(stmt, AlterObjectSchemaStmt) && ((AlterObjectSchemaStmt *) stmt)->objectType == OBJECT_EXTENSION))
 		tables = named;
 	else if (rename != NULL && rename->relation != NULL)
 		tables = with_table(NIL, rename->relation);

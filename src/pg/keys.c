@@ -292,7 +292,7 @@ describe_index(MgRelInfo *info, Oid indexoid, MgIndexKey *key)
 	if (!HeapTupleIsValid(tuple))
 		elog(ERROR, "cache lookup failed for index %u", indexoid);
 	index = (Form_pg_index) GETSTRUCT(tuple);
-	if (!index->indisready || !(index->indisunique || index->indisexclusion))
+	if (!(index->indisready || list_member_oid(info->keys_in_change, indexoid)) || !(index->indisunique || index->indisexclusion))
 	{
 		ReleaseSysCache(tuple);
 		return false;

@@ -26,6 +26,7 @@
 #include "access/detoast.h"
 #include "access/genam.h"
 #include "access/htup_details.h"
+#include "access/parallel.h"
 #include "access/table.h"
 #include "access/xact.h"
 #include "catalog/indexing.h"
@@ -47,6 +48,7 @@
 #include "core/buf.h"
 #include "pg/builtins.h"
 #include "pg/capture.h"
+#include "pg/error.h"
 #include "pg/large_object.h"
 #include "pg/names.h"
 #include "pg/open_writeset.h"
@@ -181,11 +183,20 @@ touch_bytes(Oid oid, int64 offset, int64 len)
 static Oid *opened = NULL;
 static int	cap_opened = 0;
 
+static void
+require_readable(void)
+{
+	if (!mgrepl_is_applier && !IsParallelWorker() && mgrepl_in_database())
+		mgrepl_require_readable();
+}
+
 static Datum
 shared_open(PG_FUNCTION_ARGS)
 {
-	int32		fd = DatumGetInt32(be_lo_open(fcinfo));
+	int32		fd;
 
+	require_readable();
+	fd = DatumGetInt32(be_lo_open(fcinfo));
 	if (fd >= cap_opened)
 	{
 		int			cap = Max(64, 2 * fd);
@@ -195,6 +206,20 @@ shared_open(PG_FUNCTION_ARGS)
 	}
 	opened[fd] = PG_GETARG_OID(0);
 	PG_RETURN_INT32(fd);
+}
+
+static Datum
+shared_get(PG_FUNCTION_ARGS)
+{
+	require_readable();
+	return PG_NARGS() == 1 ? be_lo_get(fcinfo) : be_lo_get_fragment(fcinfo);
+}
+
+static Datum
+shared_export(PG_FUNCTION_ARGS)
+{
+	require_readable();
+	return be_lo_export(fcinfo);
 }
 
 /*
@@ -323,6 +348,9 @@ mgrepl_large_object_install(void)
 {
 	static const MgReplacement replacements[] = {
 		{F_LO_OPEN, shared_open},
+		{F_LO_GET_OID, shared_get},
+		{F_LO_GET_OID_INT8_INT4, shared_get},
+		{F_LO_EXPORT, shared_export},
 		{F_LOWRITE, shared_write},
 		{F_LO_TRUNCATE, shared_truncate},
 		{F_LO_TRUNCATE64, shared_truncate64},

@@ -112,47 +112,6 @@ is_replicated(Oid relid, char relkind)
 		get_rel_namespace(relid) != get_namespace_oid(OWN_SCHEMA, true);
 }
 
-static void
-check_read(void)
-{
-	const char *what = NULL;
-	const char *cure = "";
-	bool		passing = false;
-
-	if (mgrepl_dirty_reads || !mgrepl_clustered())
-		return;
-	switch (mgrepl_node_state())
-	{
-		case MG_NODE_SYNCED:
-			return;
-		case MG_NODE_DONOR:
-			if (mgrepl_donor_rejects())
-				mgrepl_donor_refuse("reads of tables");
-			return;
-		case MG_NODE_OPEN:
-			what = "this node belongs to a cluster but has not joined it";
-			break;
-		case MG_NODE_PRIMARY:
-		case MG_NODE_JOINER:
-		case MG_NODE_JOINED:
-			what = "this node is joining the cluster and is still behind it";
-			passing = true;
-			break;
-		case MG_NODE_NON_PRIMARY:
-			what = "this node is not in the primary component of the cluster";
-			passing = true;
-			break;
-		case MG_NODE_INCONSISTENT:
-			what = "this node's data differs from the cluster's";
-			cure = " When it is clear why, call mgrepl.rebuild() on this node.";
-			break;
-	}
-	ereport(ERROR,
-			(errcode(passing ? ERRCODE_CANNOT_CONNECT_NOW : ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),
-			 errmsg("%s: it does not read tables", what),
-			 errhint("Use a node of the primary component, or SET mgrepl.dirty_reads = on to read what this one has; mgrepl.status says why it is in this state.%s", cure)));
-}
-
 /* Before it waits for anybody's lock. */
 static void
 check_write(void)
@@ -470,7 +429,7 @@ executor_start(QueryDesc *query, int flags)
 			if (rte->rellockmode == RowExclusiveLock)
 				check_write();
 			else
-				check_read();
+				mgrepl_require_readable();
 		}
 	}
 	if (next_hook != NULL)
@@ -509,7 +468,7 @@ mgrepl_reads_check_copy(const CopyStmt *stmt)
 	if (stmt->is_from)
 		check_write();
 	else
-		check_read();
+		mgrepl_require_readable();
 }
 
 /*

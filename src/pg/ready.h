@@ -19,6 +19,9 @@ extern int	mgrepl_applier;
  */
 extern void mgrepl_commit_require_ready(void);
 
+/* The same for reading what is replicated, unless mgrepl.dirty_reads is on. */
+extern void mgrepl_require_readable(void);
+
 /* What this session does here now goes to other nodes. */
 extern bool mgrepl_ddl_is_replicated_here(void);
 

@@ -20,6 +20,7 @@
 #include "access/htup_details.h"
 #include "access/table.h"
 #include "access/transam.h"
+#include "access/xact.h"
 #include "catalog/pg_amop.h"
 #include "catalog/pg_class.h"
 #include "catalog/pg_index.h"
@@ -29,6 +30,7 @@
 #include "nodes/nodeFuncs.h"
 #include "parser/parse_coerce.h"
 #include "rewrite/rewriteHandler.h"
+#include "storage/lmgr.h"
 #include "utils/catcache.h"
 #include "utils/fmgroids.h"
 #include "utils/hsearch.h"
@@ -36,9 +38,11 @@
 #include "utils/lsyscache.h"
 #include "utils/memutils.h"
 #include "utils/rel.h"
+#include "utils/snapmgr.h"
 #include "utils/syscache.h"
 
 #include "pg/compat.h"
+#include "pg/ddl_plan.h"
 #include "pg/keys.h"
 #include "pg/relation.h"
 
@@ -290,13 +294,13 @@ is_compared_by_users(Relation rel)
 	return calls;
 }
 
-/* Does every row that is written now get its own place in this index, at least when no transaction is at work? */
+/* Would every row have its own place in this index once it is built, at least when no transaction is at work? */
 static bool
-names_new_rows(Relation rel, Relation index)
+could_name_rows(Relation rel, Relation index)
 {
 	Form_pg_index form = index->rd_index;
 
-	if (!form->indisunique || !form->indisready || !heap_attisnull(index->rd_indextuple, Anum_pg_index_indpred, NULL))
+	if (!form->indisunique || !heap_attisnull(index->rd_indextuple, Anum_pg_index_indpred, NULL))
 		return false;
 	for (int i = 0; i < form->indnkeyatts; i++)
 	{
@@ -312,7 +316,7 @@ names_new_rows(Relation rel, Relation index)
 static bool
 names_rows(Relation rel, Relation index)
 {
-	if (!index->rd_index->indisvalid || !names_new_rows(rel, index))
+	if (!index->rd_index->indisvalid || !index->rd_index->indisready || !could_name_rows(rel, index))
 		return false;
 	for (int i = 0; i < index->rd_index->indnkeyatts; i++)
 		if (!MgNotNullIsValid(RelationGetDescr(rel), index->rd_index->indkey.values[i] - 1))
@@ -356,6 +360,7 @@ is_key_for_good(Relation rel, Relation index)
 /*
  * An index becomes valid, or stops being so, while writers go on (CONCURRENTLY, VALIDATE
  * CONSTRAINT).  To some of them it is the key then, so the others must meet them in it.
+ * Whether rows are entered in it does not count: each node changes that by itself while it builds.
  */
 static void
 describe_keys_in_change(MgRelInfo *info, Relation rel, List *indexes, Relation key)
@@ -366,7 +371,7 @@ describe_keys_in_change(MgRelInfo *info, Relation rel, List *indexes, Relation k
 	{
 		Relation	index = index_open(lfirst_oid(cell), AccessShareLock);
 
-		if (names_new_rows(rel, index) && (key == NULL || is_better_key(index, key)))
+		if (could_name_rows(rel, index) && (key == NULL || is_better_key(index, key)))
 			info->keys_in_change = lappend_oid(info->keys_in_change, lfirst_oid(cell));
 		index_close(index, AccessShareLock);
 	}
@@ -440,6 +445,30 @@ describe(MgRelInfo *info, Relation rel)
 }
 
 /*
+ * A transaction is visible a moment before the caches hear of it, and gives up its locks behind
+ * that.  A cache that misses in between reads what the other caches do not know yet.
+ */
+static void
+hear_of_last_change(Oid relid)
+{
+	Relation	classes = table_open(RelationRelationId, AccessShareLock);
+	TransactionId writer = InvalidTransactionId;
+	ScanKeyData key;
+	SysScanDesc scan;
+	HeapTuple	tuple;
+
+	ScanKeyInit(&key, Anum_pg_class_oid, BTEqualStrategyNumber, F_OIDEQ, ObjectIdGetDatum(relid));
+	scan = systable_beginscan(classes, ClassOidIndexId, true, SnapshotSelf, 1, &key);
+	while (HeapTupleIsValid(tuple = systable_getnext(scan)))
+		writer = HeapTupleHeaderGetXmin(tuple->t_data);
+	systable_endscan(scan);
+	table_close(classes, AccessShareLock);
+	if (TransactionIdIsNormal(writer) && !TransactionIdIsCurrentTransactionId(writer))
+		XactLockTableWait(writer, NULL, NULL, XLTW_None);
+	AcceptInvalidationMessages();
+}
+
+/*
  * The lock of a writer does not keep REINDEX CONCURRENTLY from exchanging two indexes.  A
  * description that was made across that moment has the one under the name of the other.
  */
@@ -449,8 +478,13 @@ may_be_torn(const MgRelInfo *info)
 	uint64		read = OID_BIT(info->relid);
 
 	for (int i = 0; i < info->n_depends; i++)
-		if (info->depends[i].kind == MG_DEPEND_RELATION)
-			read |= OID_BIT(info->depends[i].value);
+	{
+		if (info->depends[i].kind != MG_DEPEND_RELATION)
+			continue;
+		read |= OID_BIT(info->depends[i].value);
+		if (mgrepl_ddl_names_left_over(get_rel_name(info->depends[i].value)))
+			hear_of_last_change(info->depends[i].value);
+	}
 	return (read & invalidated) != 0;
 }
 

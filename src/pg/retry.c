@@ -24,7 +24,7 @@
  *
  * Left to the client: what it has put into a block; CALL and DO, which may have committed
  * in between; what has written to foreign tables, which are committed by then, or taken a
- * lock that outlives its transaction; and a statement that has to make way while it runs.
+ * lock that outlives its transaction; what would get currval() or lastval() of its own lost try; and a statement that has to make way while it runs.
  */
 #include "postgres.h"
 
@@ -326,6 +326,20 @@ void
 mgrepl_retry_outlives(void)
 {
 	outlived = MgProcLxid(MyProc);
+}
+
+void
+mgrepl_retry_refuse_lost(LocalTransactionId lxid)
+{
+	/* The tries have the numbers from that of the first one on. */
+	if (!running || lxid - noted.lxid >= MgProcLxid(MyProc) - noted.lxid)
+		return;
+	mgrepl_retry_outlives();
+	ereport(ERROR,
+			(errcode(ERRCODE_T_R_SERIALIZATION_FAILURE),
+			 errmsg("could not serialize access due to a concurrent transaction on another node"),
+			 errdetail("The statement was run again, and asks for a sequence's value that its first try has changed."),
+			 errhint("Retry the transaction, with the statement that has drawn the value.")));
 }
 
 /* ---- once more ---- */

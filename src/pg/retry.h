@@ -23,4 +23,7 @@ extern void mgrepl_retry_forget(void);
 /* The present transaction has done something that a rollback does not undo, and that must not be done twice. */
 extern void mgrepl_retry_outlives(void);
 
+/* ERROR 40001 if the statement runs again, and is about to read what a lost try, this transaction, has left in the session. */
+extern void mgrepl_retry_refuse_lost(LocalTransactionId lxid);
+
 #endif							/* MGREPL_RETRY_H */

@@ -53,6 +53,7 @@
 #include "pg/error.h"
 #include "pg/guc.h"
 #include "pg/ready.h"
+#include "pg/retry.h"
 #include "pg/sequence.h"
 
 /* What this session knows of a sequence that it has used. */
@@ -62,6 +63,7 @@ typedef struct Drawn
 	LocalTransactionId locked;	/* the transaction that has locked it */
 	LocalTransactionId drew_new;	/* the transaction that has drawn from a file of its own */
 	LocalTransactionId drew;	/* the transaction that has drawn `last` from a block */
+	LocalTransactionId moved;	/* the transaction that has changed currval last */
 	bool		ordered;		/* as mgrepl.ordered_sequences says, looked up with the lock */
 	bool		valid;			/* `last` was drawn or set here, else ask PostgreSQL */
 	int64		last;
@@ -69,6 +71,7 @@ typedef struct Drawn
 
 static HTAB *drawn = NULL;
 static Drawn *last_drawn = NULL;	/* NULL: PostgreSQL knows */
+static LocalTransactionId any_moved = InvalidLocalTransactionId;	/* as Drawn.moved, of lastval */
 static LocalTransactionId any_new = InvalidLocalTransactionId;
 
 static planner_hook_type next_planner = NULL;
@@ -92,7 +95,7 @@ drawn_from(Oid relid)
 	recent = hash_search(drawn, &relid, HASH_ENTER, &found);
 	if (!found)
 	{
-		recent->locked = recent->drew_new = recent->drew = InvalidLocalTransactionId;
+		recent->locked = recent->drew_new = recent->drew = recent->moved = InvalidLocalTransactionId;
 		recent->valid = false;
 	}
 	return recent;
@@ -241,6 +244,7 @@ draw(Oid relid, bool check_rights)
 	Relation	rel = open_if_shared(seq);
 	int64		start;
 
+	seq->moved = any_moved = MgProcLxid(MyProc);
 	if (rel == NULL)
 	{
 		int64		value = nextval_internal(relid, check_rights);
@@ -330,6 +334,8 @@ set_sequence(Oid relid, int64 value, bool called)
 	Relation	rel = open_if_shared(seq);
 	uint8		forward;
 
+	if (called)
+		seq->moved = MgProcLxid(MyProc);
 	if (rel == NULL)
 	{
 		(void) DirectFunctionCall3(setval3_oid, ObjectIdGetDatum(relid), Int64GetDatum(value), BoolGetDatum(called));
@@ -385,6 +391,7 @@ shared_currval(PG_FUNCTION_ARGS)
 {
 	Drawn	   *seq = drawn_from(PG_GETARG_OID(0));
 
+	mgrepl_retry_refuse_lost(seq->moved);
 	if (!seq->valid)
 		return currval_oid(fcinfo);
 	PG_RETURN_INT64(last_of(seq));
@@ -393,8 +400,10 @@ shared_currval(PG_FUNCTION_ARGS)
 static Datum
 shared_lastval(PG_FUNCTION_ARGS)
 {
+	mgrepl_retry_refuse_lost(any_moved);
 	if (last_drawn == NULL)
 		return lastval(fcinfo);
+	mgrepl_retry_refuse_lost(last_drawn->moved);
 	if (!SearchSysCacheExists1(RELOID, ObjectIdGetDatum(last_drawn->relid)))
 		ereport(ERROR,
 				(errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),

@@ -14,6 +14,7 @@ DECLARE
     names text;
     pairs text;
     key text;
+    plain boolean;
 BEGIN
     -- A domain's constraints are nothing to a key that is only looked for.
     SELECT string_agg(format('%I %s', a.attname, (
@@ -21,8 +22,13 @@ BEGIN
                    SELECT a.atttypid, a.atttypmod UNION ALL SELECT d.typbasetype, d.typtypmod FROM b JOIN pg_type d ON d.oid = b.type WHERE d.typtype = 'd')
                SELECT format_type(b.type, b.modifier) FROM b JOIN pg_type d ON d.oid = b.type WHERE d.typtype <> 'd')), ', ' ORDER BY a.attnum),
            string_agg(format('%L, t.%I', a.attname, a.attname), ', ' ORDER BY a.attnum),
-           string_agg(format('t.%I OPERATOR(pg_catalog.=) k.%I', a.attname, a.attname), ' AND ' ORDER BY a.attnum)
-    INTO columns, names, pairs
+           string_agg(format('t.%I OPERATOR(pg_catalog.=) k.%I', a.attname, a.attname), ' AND ' ORDER BY a.attnum),
+           -- Other values do not come back from JSON as they were, or have no equality in pg_catalog: all rows are looked at then.
+           bool_and((SELECT d.typcategory = 'E' OR d.typoutput IN ('uuid_out'::regproc, 'byteaout'::regproc)
+                   OR (d.typcategory IN ('B', 'D', 'I', 'N', 'S', 'T') AND (SELECT pronamespace FROM pg_proc WHERE oid = d.typoutput) = 'pg_catalog'::regnamespace
+                       AND (d.typtype = 'd' OR d.typnamespace = 'pg_catalog'::regnamespace))
+               FROM pg_type d WHERE d.oid = a.atttypid))
+    INTO columns, names, pairs, plain
     FROM pg_attribute a, (
         SELECT i.indkey::int2[] AS attnums, i.indnkeyatts AS n FROM pg_index i
         WHERE i.indrelid = relation AND i.indisunique AND i.indisvalid AND i.indpred IS NULL AND i.indexprs IS NULL
@@ -35,7 +41,7 @@ BEGIN
     -- Tables that inherit from it are looked at by themselves.
     RETURN format('SELECT t.ctid AS place, ROW(t.*)::text AS content, %s AS key FROM %s %s AS t', key,
             (SELECT CASE WHEN c.relkind <> 'p' THEN 'ONLY' END FROM pg_class c WHERE c.oid = relation), relation)
-        || CASE WHEN given AND names IS NOT NULL
+        || CASE WHEN given AND plain
             THEN format(' JOIN pg_catalog.jsonb_to_recordset((SELECT pg_catalog.jsonb_agg(e::jsonb) FROM pg_catalog.jsonb_array_elements_text($1) e)) AS k (%s) ON %s', columns, pairs)
             ELSE '' END
         || CASE WHEN given THEN format(' WHERE $1 OPERATOR(pg_catalog.?) %s', key) ELSE '' END;

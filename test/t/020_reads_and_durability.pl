@@ -85,6 +85,7 @@ sub reads_are_refused
 	$r = $c->try($i, q{SET mgrepl.sync_wait = on; SET default_transaction_isolation = 'repeatable read'; SELECT * FROM mgrepl.status});
 	ok($r->{ok}, '... also at REPEATABLE READ') or diag($r->{err});
 	$c->refuses($i, 'SET mgrepl.sync_wait = on; SELECT * FROM t', $sqlstate, qr/$why.*does not read tables/, "$why: a table with mgrepl.sync_wait");
+	$c->refuses($i, "SELECT $_", $sqlstate, qr/$why.*does not read/, "$why: $_") for 'lo_get(77)', 'lo_get(77, 0, 1)', 'lo_open(77, 262144)', q{lo_export(77, '/dev/null')};
 
 	$r = $c->try($i, 'SET mgrepl.dirty_reads = on; SELECT t_count(); COPY t TO STDOUT');
 	ok($r->{ok}, "$why: dirty reads for whoever asks for them") or diag($r->{err});

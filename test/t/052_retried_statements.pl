@@ -213,6 +213,18 @@ for (
 }
 close $wire;
 
+# ---- what a lost try has drawn is not taken for the session's last number ----
+$c->sql(1, 'CREATE SEQUENCE own; CREATE SEQUENCE other');
+$c->settle;
+for ([ 'lastval()', 'other', '40001' ], [ q{currval('own')}, 'own', '40001' ], [ q{currval('own')}, 'other', 0 ], [ q{nextval('own') * 0 + lastval() - currval('own') + %d}, 'other', 0 ])
+{
+	my ($reads, $draws, $expected) = @$_;
+	my $drawn = $s->run(q{SELECT nextval('own')})->{out};
+
+	$reads =~ s/%d/$drawn/;
+	told("$reads, then nextval of $draws", answer(sprintf($plus_one, 25), "UPDATE counters SET n = $reads WHERE id = 25 RETURNING n - $drawn + 0 * nextval('$draws')"), $expected);
+}
+
 # ---- one number for all nodes: each gets every value once ----
 my $numbers = PostgreSQL::Test::Utils::tempdir() . '/numbers.sql';
 PostgreSQL::Test::Utils::append_to_file($numbers, sprintf($plus_one, 12) . " RETURNING n + 1000 AS n \\gset\nINSERT INTO told VALUES (:n);\n");

@@ -82,6 +82,9 @@ $c->sql(1, q{CREATE SCHEMA above; CREATE TABLE above.root (id int PRIMARY KEY, v
 $c->settle;
 meanwhile($_, ('UPDATE leaf SET v = v + 1') x 2, '40001 COMMIT') for 'ALTER TABLE above.root RENAME TO crown', 'ALTER SCHEMA above RENAME TO over';
 
+$c->sql(1, 'CREATE EXTENSION tsm_system_rows SCHEMA over; ALTER EXTENSION tsm_system_rows ADD TABLE over.crown');
+meanwhile('ALTER EXTENSION tsm_system_rows SET SCHEMA away', ('UPDATE leaf SET v = v + 1') x 2, '40001 COMMIT');
+
 # CONCURRENTLY lets writers go on while another index comes to name the rows, or none.
 {
 	my ($steps, $holds, $early, $s1) = map { $c->session($_) } 2, 2, 2, 1;
@@ -111,6 +114,28 @@ meanwhile($_, ('UPDATE leaf SET v = v + 1') x 2, '40001 COMMIT') for 'ALTER TABL
 	ok($steps->finish->{ok}, 'and dropped beside one');
 	is($c->sql($_, 'SELECT v FROM unnamed'), 2, "no change is lost on node $_") for $c->all;
 	$_->quit for $steps, $holds, $early;
+}
+
+# An index that has just been the key is built anew, and takes no rows meanwhile.
+{
+	my ($steps, $holds, $s1) = map { $c->session($_) } 2, 2, 1;
+	my $add = 'UPDATE unnamed SET v = v + 1';
+	my $pid = $steps->pid;
+
+	$c->sql(1, 'CREATE UNIQUE INDEX names ON unnamed (id)');
+	$c->settle;
+	$s1->run("BEGIN; $add");
+	$holds->run('BEGIN; DELETE FROM unnamed WHERE false');
+	$steps->start('DROP INDEX CONCURRENTLY names');
+	$c->wait_sql($_, q{SELECT indisvalid FROM pg_index WHERE indexrelid = 'names'::regclass}, 'f') for $c->all;
+	$c->sql(2, "SELECT pg_cancel_backend($pid)");
+	$steps->finish;
+	$steps->start('REINDEX INDEX CONCURRENTLY names');
+	$c->wait_sql(2, q{SELECT indisready FROM pg_index WHERE indexrelid = 'names'::regclass}, 'f');
+	commits_first($s1, $add, 'COMMIT 40001', 'REINDEX behind an interrupted DROP INDEX CONCURRENTLY');
+	$holds->run('ROLLBACK');
+	ok($steps->finish->{ok}, 'it is built');
+	$_->quit for $steps, $holds;
 }
 
 # REINDEX CONCURRENTLY exchanges the names of two indexes, on one node, while a writer there looks its table up.

@@ -166,6 +166,12 @@ is($c->sql(3, 'SELECT (SELECT count(*) FROM log), (SELECT count(*) FROM child)')
 is($c->sql(3, 'SELECT count(*) FROM owned'), 5, '... what a table calls for a row has the rights of its owner');
 $c->same_content('all nodes hold what most held');
 
+$c->sql(1, q{CREATE TABLE by_json (id jsonb PRIMARY KEY, v int); INSERT INTO by_json VALUES ('null', 1);
+	CREATE TABLE by_array (id int[] PRIMARY KEY, v int); INSERT INTO by_array VALUES ('[0:1]={1,2}', 1)});
+$c->settle;
+alone(3, 'UPDATE by_json SET v = 2; UPDATE by_array SET v = 2');
+like(check('--repair', 'by_json', 'by_array')->{out}, qr/by_json: 1 rows repaired on n3.*by_array: 1 rows repaired on n3|by_array: 1 rows repaired on n3.*by_json: 1 rows repaired on n3/s, 'keys that JSON does not keep as they are');
+
 $c->sql(1, 'CREATE TABLE hollow (); INSERT INTO hollow SELECT FROM generate_series(1, 3)');
 $c->settle;
 alone(3, 'DELETE FROM hollow');
