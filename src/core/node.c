@@ -359,7 +359,7 @@ watch_primary(mg_node *node)
 			return;
 		leave_primary(node, mg_quorum_heard(node, NULL) ? "no leader could be elected" : "the majority of the members is silent");
 	}
-	else if (node->state == MG_STATE_NON_PRIMARY && there &&
+	else if (node->state == MG_STATE_NON_PRIMARY && there && !node->differs &&
 			 (mg_is_arbitrator(node) ? node->told_epoch == node->epoch :
 			  node->committed >= node->sync_at && node->delivered >= node->lead_start && own_life_is_known(node)) &&
 			 (node->leading || node->probe == 0))
@@ -807,6 +807,8 @@ mg_node_log_needed(const mg_node *node)
 {
 	mg_seqno	low = mg_node_log_needed_here(node);
 
+	if (node->differs && node->self != 0)
+		return 0;				/* it gives no snapshot: a node with the right data may have no other way in */
 	if (node->pinned != 0 && node->pinned < low)
 		low = node->pinned;
 	for (int i = 0; i < MG_PEERS_MAX; i++)

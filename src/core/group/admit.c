@@ -24,7 +24,10 @@ mg_put_refuse(mg_node *node, int i, mg_refusal kind, const char *text, const cha
 	mg_buf_put_u8(&node->peers[i].out, (uint8_t) kind);
 	mg_buf_put_u64(&node->peers[i].out, node->peers[i].incarnation);
 	if (kind != MG_REFUSED)
+	{
 		mg_view_encode(&node->peers[i].out, &node->latest);
+		mg_missed_forget(node, node->peers[i].name);	/* it brings no data to go on with */
+	}
 	mg_msg_end(&node->peers[i].out, mark);
 	if (node->peers[i].kind == MG_PEER_LEARNER)
 	{
@@ -317,6 +320,17 @@ is_at_work(const mg_node *node, const mg_peer *p)
 		node->now_us - p->asked_us < mg_suspect_us(node, p);
 }
 
+/* A node that has lost its identity and has moved can show nothing but the name. */
+static void
+note_claim(mg_node *node, const request *q)
+{
+	int			m = mg_view_find_name(&node->latest, q->name);
+	int			k = m >= 0 ? mg_peer_of_member(node, node->latest.members[m].id) : -1;
+
+	if (k >= 0)
+		node->peers[k].claimed = true;
+}
+
 static void
 read_request(mg_reader *r, request *q)
 {
@@ -389,6 +403,8 @@ mg_on_join_request(mg_node *node, const mg_frame_header *fh, mg_reader *r)
 		mg_put_refuse(node, i, MG_REFUSED, text, "Set mgrepl.cluster_name to the cluster's name, or correct the address.");
 		return;
 	}
+	note_claim(node, &q);
+
 	/* A refusal would silence it before all members have its answer: it asks again in a moment. */
 	if (ask_if_replaced(node, &node->latest, &q, i) || (mg_is_joint(node) && ask_if_replaced(node, &node->old, &q, i)))
 		return;
@@ -423,7 +439,9 @@ mg_on_join_request(mg_node *node, const mg_frame_header *fh, mg_reader *r)
 	if (node->peers[i].kind == MG_PEER_MEMBER && (node->peers[i].acked || fh->member != 0))
 		return;					/* an old request: it is here */
 	node->peers[i].admitted = node->peers[i].near = false;
-	if (!mg_active(node) || node->delivered < node->lead_start || node->state == MG_STATE_NON_PRIMARY ||
+
+	/* A leader whose data differs never catches up.  Its log is right all the same, and a joiner gets nothing else. */
+	if (!mg_active(node) || node->delivered < node->lead_start || (node->state == MG_STATE_NON_PRIMARY && !node->differs) ||
 		node->latest.id > node->delivered)
 		return;					/* in a moment */
 	admit(node, i, &q);

@@ -251,6 +251,7 @@ typedef struct mg_peer
 	bool		leaving;		/* asked to leave */
 	bool		replaced;		/* its node asks to join anew: it has lost its identity */
 	uint64_t	replaced_probe; /* who asks in its place has to answer this before that is believed, 0: nobody does */
+	bool		claimed;		/* a node has asked to join under its name since it last spoke; that proves nothing */
 	mg_seqno	joined_at;		/* flow control waits for it only once it has committed this */
 	int64_t		gone_us;		/* MG_PEER_GONE: since when */
 	mg_sending	sending;
@@ -275,6 +276,13 @@ typedef struct mg_reservation
 	uint64_t	trx_id;
 	mg_seqno	seqno;			/* the first one */
 } mg_reservation;
+
+/* A member with data that was taken out without having asked for it. */
+typedef struct mg_missed
+{
+	mg_seqno	at;				/* by this view, 0: none */
+	char		name[MG_NAME_BYTES_MAX];	/* empty: the view before that one is not known */
+} mg_missed;
 
 /* An epoch's first entry in the own log. */
 typedef struct mg_epoch_start
@@ -505,6 +513,7 @@ struct mg_node
 	char		differs_why[MG_REASON_BYTES_MAX];
 	mg_outcome	outcomes[MG_OUTCOMES_MAX];	/* delivered, the newest at n_outcomes - 1, modulo */
 	uint32_t	n_outcomes;
+	mg_missed	missed[MG_MEMBERS_MAX];	/* the last ones, whose nodes have not come back */
 	mg_seqno	last_outcome;	/* the newest delivered entry of that kind */
 	mg_seqno	unsettled;		/* the first that the owner has not carried out is there or later, 0: none */
 	mg_seqno	ordered_outcome;	/* the last that has got a place, which it may have lost since */
@@ -750,6 +759,9 @@ extern void mg_deliver_outcome(mg_node *node, const mg_entry *e);
 extern void mg_decide_outcome(mg_node *node);
 extern bool mg_will_differ(const mg_node *node);
 extern void mg_is_out(mg_node *node);
+extern void mg_missed_follow(mg_node *node, const mg_view *view);
+extern void mg_missed_forget(mg_node *node, const char *name);
+extern bool mg_awaits_right_data(const mg_node *node);
 
 /* ---- check.c ---- */
 extern void mg_node_check(const mg_node *node);

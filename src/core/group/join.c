@@ -712,7 +712,10 @@ mg_leave_tick(mg_node *node)
 	}
 	if (!has_company(node))
 	{
-		leave_alone(node, "left the cluster as its last member");
+		if (!mg_awaits_right_data(node))
+			leave_alone(node, "left the cluster as its last member");
+		else if (mg_state_is_synced(node->state))
+			mg_node_shift(node, MG_STATE_NON_PRIMARY, "its data differs, and it waits for a node with the right data to join");
 		return;
 	}
 	for (int i = 0; i < MG_PEERS_MAX; i++)

@@ -127,6 +127,25 @@ has_told_otherwise(const mg_peer *p, const mg_member *member)
 }
 
 /*
+ * A joiner takes earlier verdicts from stamps, and an entry names only a few failures.  A
+ * leader whose data differs orders no writesets that would name the rest, so a view does.
+ * Else the joiner could neither catch up nor take the lead over.  False: all are named.
+ */
+static bool
+name_failures(mg_node *node)
+{
+	mg_view		view = node->latest;
+
+	if (mg_queue_above(&node->own_failed, node->tail_cert_upto) == node->own_failed.tail)
+		return false;
+	view.joined = view.left = 0;
+	view.left_how = MG_LEFT_NOBODY;
+	view.members_id = 0;		/* agreed as the joiner's own view will be: arbitrators count */
+	mg_order_view(node, &view);
+	return true;
+}
+
+/*
  * At most one change of members is on its way at any time.  To take somebody out
  * need not wait for other views, which may need the very one who is to go.
  */
@@ -138,7 +157,9 @@ mg_lead_membership(mg_node *node)
 	/*
 	 * A member whose data differs is on its way out.  It may lead, if its log is
 	 * the longest, but it takes out nobody who does not differ, also if that one
-	 * wants to leave: it may be the last member that holds the right data.
+	 * wants to leave: it may be the last member that holds the right data.  A
+	 * silent member under whose name a node asks to join is taken out all the
+	 * same: that node can bring the data back only as a new member.
 	 */
 	bool		evicts = !node->differs && !mg_will_differ(node);
 
@@ -158,9 +179,9 @@ mg_lead_membership(mg_node *node)
 			continue;
 		if (node->peers[i].leaving && (evicts || node->peers[i].differs) && take_out(node, m, MG_LEFT_GRACEFULLY))
 			return;
-		if (evicts && node->peers[i].replaced && !mg_member_is_heard(node, member->id) && take_out(node, m, MG_LEFT_RESTARTED))
+		if (node->peers[i].replaced && !mg_member_is_heard(node, member->id) && take_out(node, m, MG_LEFT_RESTARTED))
 			return;
-		if (evicts && is_dead(node, &node->peers[i]) && take_out(node, m, MG_LEFT_SUSPECTED))
+		if ((evicts || node->peers[i].claimed) && is_dead(node, &node->peers[i]) && take_out(node, m, MG_LEFT_SUSPECTED))
 			return;
 		if (calm && has_told_otherwise(&node->peers[i], member))
 		{
@@ -202,6 +223,8 @@ mg_lead_membership(mg_node *node)
 		{
 			int			m = mg_view_find_name(&node->latest, p->name);
 
+			if (node->differs && name_failures(node))
+				return;
 			if (m >= 0)
 				mg_refuse_name(node, i, &node->latest.members[m]);	/* it has come in while this one caught up */
 			else if (mg_first_id(node->epoch + 1) == 0 || node->latest.next_member_id < mg_first_id(node->epoch + 1))

@@ -170,6 +170,66 @@ mg_on_stuck(mg_node *node, mg_seqno seqno, uint8_t why)
 		lose_by(node, o);
 }
 
+/* ------------------------------------------------------- where the right data is */
+
+/* A node of that name counts again, or cannot be brought level by writesets. */
+void
+mg_missed_forget(mg_node *node, const char *name)
+{
+	for (int k = 0; k < MG_MEMBERS_MAX; k++)
+		if (strcmp(node->missed[k].name, name) == 0)
+			node->missed[k].at = 0;
+}
+
+/* A view comes out of the order, and is not in force yet. */
+void
+mg_missed_follow(mg_node *node, const mg_view *view)
+{
+	int			m = mg_view_find(&node->view, view->left);
+	mg_missed  *oldest = &node->missed[0];
+
+	MG_ASSERT(view->id == node->delivered);
+	for (uint32_t k = 0; k < view->n; k++)
+		if (view->members[k].weight > 0)
+			mg_missed_forget(node, view->members[k].name);	/* not before: a new member has no weight at first */
+	if (view->left == 0 || view->left_how == MG_LEFT_GRACEFULLY || (m >= 0 && node->view.members[m].role != MG_ROLE_DATA))
+		return;
+	for (int k = 1; k < MG_MEMBERS_MAX; k++)
+		if (node->missed[k].at < oldest->at)
+			oldest = &node->missed[k];
+	oldest->at = view->id;
+	snprintf(oldest->name, sizeof(oldest->name), "%s", m >= 0 ? node->view.members[m].name : "");
+}
+
+/* Is that node back as a member that is configured to have no weight?  It will never lead. */
+static bool
+is_back_without_weight(const mg_node *node, const char *name)
+{
+	int			m = mg_view_find_name(&node->latest, name);
+	int			i = m >= 0 ? mg_peer_of_member(node, node->latest.members[m].id) : -1;
+
+	return i >= 0 && node->peers[i].acked && node->peers[i].weight == 0;
+}
+
+/*
+ * Must this node stay, though its data differs and no member can take over?  A member that
+ * was taken out behind this node's data may hold the right data, and only this node's log
+ * can bring it back in.  Nothing of that is saved: a node that differs commits no more, so
+ * those views come out again when it starts.
+ */
+bool
+mg_awaits_right_data(const mg_node *node)
+{
+	if (!node->differs)
+		return false;
+	if (node->delivered < node->ordered)
+		return true;			/* such a view may be still to come out */
+	for (int k = 0; k < MG_MEMBERS_MAX; k++)
+		if (node->missed[k].at > node->committed && !is_back_without_weight(node, node->missed[k].name))
+			return true;
+	return false;
+}
+
 /* -------------------------------------------------------------------- deciding */
 
 static bool

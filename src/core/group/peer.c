@@ -193,7 +193,7 @@ mg_peer_begins_life(mg_node *node, int i, uint64_t incarnation, uint32_t life)
 	mg_shown_drop(node, i);
 	p->delivered = p->committed = p->stored = p->stuck = p->settled = 0;
 	p->vote_epoch = 0;
-	p->leaving = p->replaced = p->differs = false;
+	p->leaving = p->replaced = p->claimed = p->differs = false;
 	p->replaced_probe = 0;
 }
 

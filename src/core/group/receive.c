@@ -790,6 +790,7 @@ mg_on_receive(mg_node *node, const mg_input *in)
 		if (fh.member != 0)
 		{
 			node->peers[i].replaced = false;	/* it does speak as a member */
+			node->peers[i].claimed = false;
 			node->peers[i].replaced_probe = 0;
 		}
 		if (fh.member == node->leader && fh.member != 0 && fh.epoch == node->epoch &&
