@@ -3,6 +3,7 @@
  */
 #include "postgres.h"
 
+#include "catalog/pg_inherits.h"
 #include "commands/trigger.h"
 #include "executor/executor.h"
 #include "utils/hsearch.h"
@@ -12,6 +13,7 @@
 #include "pg/across.h"
 #include "pg/compat.h"
 #include "pg/open_writeset.h"
+#include "pg/ready.h"
 #include "pg/relation.h"
 
 static ExecutorRun_hook_type next_run = NULL;
@@ -28,6 +30,35 @@ changes_rows(const QueryDesc *query)
 	return query->operation != CMD_SELECT || query->plannedstmt->hasModifyingCTE;
 }
 
+/*
+ * ATTACH and DETACH PARTITION look through foreign keys by a query (ri_triggers.c).  The origin has
+ * done so, with rows that may go out behind the statement.  It has not seen this node's unlogged ones.
+ */
+static bool
+repeats_check_of_origin(const QueryDesc *query)
+{
+	ListCell   *lc;
+
+	if (!mgrepl_is_applier || query->dest->mydest != DestSPI || query->sourceText == NULL || strncmp(query->sourceText, "SELECT fk.", 10) != 0)
+		return false;
+	foreach(lc, query->plannedstmt->rtable)
+		if (lfirst_node(RangeTblEntry, lc)->rtekind == RTE_RELATION &&
+			get_rel_persistence(lfirst_node(RangeTblEntry, lc)->relid) != RELPERSISTENCE_PERMANENT)
+			return false;
+	return true;
+}
+
+static void
+run_next(MG_RUN_PARAMETERS)
+{
+	if (repeats_check_of_origin(query))
+		direction = NoMovementScanDirection;
+	if (next_run != NULL)
+		next_run(MG_RUN_ARGUMENTS);
+	else
+		standard_ExecutorRun(MG_RUN_ARGUMENTS);
+}
+
 static void
 run(MG_RUN_PARAMETERS)
 {
@@ -36,10 +67,7 @@ run(MG_RUN_PARAMETERS)
 	changing += changes_rows(query);
 	PG_TRY();
 	{
-		if (next_run != NULL)
-			next_run(MG_RUN_ARGUMENTS);
-		else
-			standard_ExecutorRun(MG_RUN_ARGUMENTS);
+		run_next(MG_RUN_ARGUMENTS);
 	}
 	PG_FINALLY();
 	{
@@ -136,6 +164,38 @@ mgrepl_across_refuse(Oid relid)
 				 errmsg("table \"%s\", its columns and types cannot be renamed or altered in the middle of a statement that changes its rows",
 						get_rel_name(relid)),
 				 errhint("Do it before or after that statement.")));
+}
+
+void
+mgrepl_across_refuse_look(Oid relid)
+{
+	ListCell   *lc;
+
+	foreach(lc, changing > 0 && OidIsValid(relid) ? find_all_inheritors(relid, NoLock, NULL) : NIL)
+		if (get_rel_persistence(lfirst_oid(lc)) == RELPERSISTENCE_PERMANENT && AfterTriggerPendingOnRel(lfirst_oid(lc)))
+			ereport(ERROR,
+					(errcode(ERRCODE_FEATURE_NOT_SUPPORTED),
+					 errmsg("table \"%s\" cannot be looked through for a partition or an index in the middle of a statement that changes its rows",
+							get_rel_name(lfirst_oid(lc))),
+					 errdetail("Other nodes get these rows when that statement has ended."),
+					 errhint("Do it before or after that statement.")));
+}
+
+void
+mgrepl_across_refuse_renaming(void)
+{
+	for (uint32 i = 0; changing > 0 && mgrepl_open.open && i < mgrepl_open.at.n_tables; i++)
+	{
+		const MgRelInfo *info = &mgrepl_open.tables[i].info;
+
+		for (int k = 0; k < info->n_columns; k++)
+			if (mgrepl_codec_names_objects(info->columns[k].codec) && AfterTriggerPendingOnRel(info->relid))
+				ereport(ERROR,
+						(errcode(ERRCODE_FEATURE_NOT_SUPPORTED),
+						 errmsg("nothing can be renamed or moved in the middle of a statement that changes rows of table \"%s\"", info->name),
+						 errdetail("Its values name objects, and other nodes get them when that statement has ended."),
+						 errhint("Do it before or after that statement, or in a deferred constraint trigger.")));
+	}
 }
 
 /* ---- reading ---- */

@@ -6,6 +6,7 @@
 #include "access/xact.h"
 #include "access/xlog.h"
 #include "catalog/namespace.h"
+#include "catalog/partition.h"
 #include "catalog/pg_class.h"
 #include "catalog/pg_inherits.h"
 #include "commands/dbcommands.h"
@@ -129,7 +130,7 @@ call_of_script(const DdlCall *call)
 
 	(void) mgrepl_ddl_reached(call->pstmt->utilityStmt, &held);
 	call_hook(call);
-	mgrepl_ddl_lock_reached(held);
+	mgrepl_ddl_lock_reached(call->pstmt->utilityStmt, held);
 }
 
 static void
@@ -453,6 +454,38 @@ require_names_free(Node *parsetree, const DdlPlan *plan)
 	}
 	foreach(lc, plan->held)
 		mgrepl_across_refuse(lfirst_oid(lc));
+	if (IsA(parsetree, RenameStmt) || IsA(parsetree, AlterObjectSchemaStmt))
+		mgrepl_across_refuse_renaming();
+}
+
+static void
+require_default_at_rest(RangeVar *parent)
+{
+	Oid			relid = RangeVarGetRelid(parent, NoLock, true);
+
+	if (OidIsValid(relid))
+		mgrepl_across_refuse_look(get_default_partition_oid(relid));
+}
+
+/* Of those that PostgreSQL looks through for a statement about another table, on every node. */
+static void
+require_rows_at_rest(Node *parsetree)
+{
+	ListCell   *lc;
+
+	if ((IsA(parsetree, CreateStmt) || IsA(parsetree, CreateForeignTableStmt)) && ((CreateStmt *) parsetree)->partbound != NULL)
+		require_default_at_rest(linitial_node(RangeVar, ((CreateStmt *) parsetree)->inhRelations));
+	if (IsA(parsetree, IndexStmt) && get_rel_relkind(RangeVarGetRelid(((IndexStmt *) parsetree)->relation, NoLock, true)) == RELKIND_PARTITIONED_TABLE)
+		mgrepl_across_refuse_look(RangeVarGetRelid(((IndexStmt *) parsetree)->relation, NoLock, true));
+	foreach(lc, IsA(parsetree, AlterTableStmt) && ((AlterTableStmt *) parsetree)->objtype == OBJECT_TABLE ? ((AlterTableStmt *) parsetree)->cmds : NIL)
+	{
+		AlterTableCmd *cmd = lfirst_node(AlterTableCmd, lc);
+
+		if (cmd->subtype != AT_AttachPartition)
+			continue;
+		require_default_at_rest(((AlterTableStmt *) parsetree)->relation);
+		mgrepl_across_refuse_look(RangeVarGetRelid(castNode(PartitionCmd, cmd->def)->name, NoLock, true));
+	}
 }
 
 /*
@@ -537,6 +570,7 @@ mgrepl_ddl_call_and_capture(const DdlCall *call, const DdlPlan *plan, const char
 			if (plan->contents == DDL_CONTENTS_ALTERED)
 				altered = mgrepl_ddl_capture_contents_begin((AlterTableStmt *) parsetree);
 			require_names_free(parsetree, plan);
+			require_rows_at_rest(parsetree);
 			mgrepl_ddl_script_begins();
 			mgrepl_ddl_capture_built_on(parsetree);
 			capture_said(call, plan->travels != NULL ? plan->travels : sql);
@@ -552,7 +586,7 @@ mgrepl_ddl_call_and_capture(const DdlCall *call, const DdlPlan *plan, const char
 				mgrepl_ddl_capture_contents(parsetree, InvalidCommandId);
 			if (IsA(parsetree, AlterTableStmt))
 				mgrepl_sequence_note_altered(((AlterTableStmt *) parsetree)->relation);
-			mgrepl_ddl_lock_reached(plan->held);
+			mgrepl_ddl_lock_reached(parsetree, plan->held);
 		}
 		mgrepl_digest_capture(touched);
 		for (uint32 i = 0; i < plan->n_keys; i++)

@@ -34,6 +34,22 @@
 #include "pg/errand.h"
 #include "pg/ready.h"
 
+/* The transaction that had changed the index last, when this session began its last wait for the users of all nodes. */
+static TransactionId waited_behind = InvalidTransactionId;
+
+static void
+wait_for_users(Oid index)
+{
+	HeapTuple	tuple = SearchSysCacheCopy1(INDEXRELID, ObjectIdGetDatum(index));
+	TransactionId behind;
+
+	if (!HeapTupleIsValid(tuple))
+		return;
+	behind = HeapTupleHeaderGetRawXmin(tuple->t_data);
+	mgrepl_errand_wait_for_users(((Form_pg_index) GETSTRUCT(tuple))->indrelid);
+	waited_behind = behind;
+}
+
 static Oid
 index_of(DropStmt *stmt)
 {
@@ -98,7 +114,7 @@ mgrepl_index_go_on_dropping(DropStmt *stmt)
 
 	if (!mgrepl_index_is_dropped_in_steps(stmt) || get_index_isvalid(index) || mgrepl_ddl_is_left_over(index))
 		return;
-	mgrepl_errand_wait_for_users(IndexGetRelation(index, false));
+	wait_for_users(index);
 	EnsurePortalSnapshotExists();
 	MemoryContextSwitchTo(PortalContext);
 }
@@ -123,6 +139,13 @@ mgrepl_index_drop_step(DropStmt *stmt)
 	if (!HeapTupleIsValid(tuple))
 		elog(ERROR, "cache lookup failed for index %u", index);
 	form = (Form_pg_index) GETSTRUCT(tuple);
+
+	/* Writers for which it is the key may still be open on any node. */
+	if (!mgrepl_is_applier && !form->indisvalid && form->indislive && HeapTupleHeaderGetRawXmin(tuple->t_data) != waited_behind)
+		ereport(ERROR,
+				(errcode(ERRCODE_T_R_SERIALIZATION_FAILURE),
+				 errmsg("another session has begun to drop or to build index \"%s\" meanwhile", get_rel_name(index)),
+				 errhint("Repeat the statement.")));
 	if (mgrepl_is_applier && !form->indisvalid)
 		mgrepl_ddl_clear_older_users(relid, HeapTupleHeaderGetXmin(tuple->t_data));
 	if (form->indisvalid)
@@ -143,13 +166,11 @@ void
 mgrepl_index_finish_drop(DropStmt *stmt)
 {
 	Oid			index = index_of(stmt);
-	Oid			relid;
 	char	   *sql;
 
 	/* An earlier try had come so far that the first step of this one was the last. */
 	if (!OidIsValid(index))
 		return;
-	relid = IndexGetRelation(index, false);
 	sql = MemoryContextStrdup(PortalContext, psprintf("DROP INDEX CONCURRENTLY %s",
 													   quote_qualified_identifier(get_namespace_name(get_rel_namespace(index)),
 																				  get_rel_name(index))));
@@ -158,7 +179,7 @@ mgrepl_index_finish_drop(DropStmt *stmt)
 		mgrepl_ddl_next_transaction();
 		if (!SearchSysCacheExists1(INDEXRELID, ObjectIdGetDatum(index)))
 			return;
-		mgrepl_errand_wait_for_users(relid);
+		wait_for_users(index);
 		if (!SearchSysCacheExists1(INDEXRELID, ObjectIdGetDatum(index)))
 			return;				/* another session has dropped it */
 		mgrepl_ddl_next_step(sql);

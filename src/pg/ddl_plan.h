@@ -117,7 +117,7 @@ extern bool mgrepl_ddl_changes_used_type(Node *stmt);
 extern List *mgrepl_ddl_truncated(TruncateStmt *stmt);
 
 /* Waits for all who write to them, and keeps others from it until the end of the transaction. */
-extern void mgrepl_ddl_lock_reached(List *relids);
+extern void mgrepl_ddl_lock_reached(Node *stmt, List *relids);
 
 /* Made by this transaction: nobody else knows it yet, and a large migration has many of them. */
 extern bool mgrepl_ddl_is_new(Oid relid);

@@ -569,15 +569,24 @@ mgrepl_ddl_reached(Node *stmt, List **held)
 
 /* ---- locks ---- */
 
+/* Sessions keep what they know of a type also while no table has it.  PostgreSQL itself tells them of new and dropped classes only. */
+static bool
+may_rehash(Node *stmt)
+{
+	return IsA(stmt, AlterOpFamilyStmt) || IsA(stmt, CreateCastStmt) ||
+		(IsA(stmt, DropStmt) && ((DropStmt *) stmt)->removeType == OBJECT_CAST) ||
+		(IsA(stmt, AlterTableStmt) && ((AlterTableStmt *) stmt)->objtype == OBJECT_TYPE);
+}
+
 void
-mgrepl_ddl_lock_reached(List *relids)
+mgrepl_ddl_lock_reached(Node *stmt, List *relids)
 {
 	ListCell   *lc;
 
 	foreach(lc, relids)
 		LockRelationOid(lfirst_oid(lc), ShareRowExclusiveLock);
 
-	if (relids == NIL)
+	if (relids == NIL && !may_rehash(stmt))
 		return;
 
 	/* Sessions ask once how a type is hashed, whatever it is made of, and anew only when classes have changed. */

@@ -352,8 +352,22 @@ take_default_out(const char *sql, AlterTableStmt *stmt, Oid relid, ColumnDef *co
 static void
 take_using_out(Oid relid, ColumnDef *column)
 {
-	if (column->raw_default != NULL && mgrepl_ddl_is_emptied(relid))
-		column->raw_default = raw_null();
+	ListCell   *lc;
+
+	if (column->raw_default == NULL || !mgrepl_ddl_is_emptied(relid))
+		return;
+
+	/* PostgreSQL refuses to write such a table anew, so the origin's USING has computed nothing. */
+	foreach(lc, find_all_inheritors(relid, NoLock, NULL))
+	{
+		Relation	rel = relation_open(lfirst_oid(lc), NoLock);
+		bool		stays = RelationIsUsedAsCatalogTable(rel);
+
+		relation_close(rel, NoLock);
+		if (stays)
+			return;
+	}
+	column->raw_default = raw_null();
 }
 
 static void
@@ -692,7 +706,7 @@ run_part(RawStmt *raw, const char *sql)
 		CommandCounterIncrement();
 	foreach(lc, behind.validated)
 		mark_table_constraint_valid(((AlterTableStmt *) raw->stmt)->relation, lfirst(lc));
-	mgrepl_ddl_lock_reached(held);
+	mgrepl_ddl_lock_reached(raw->stmt, held);
 }
 
 typedef struct Whole

@@ -182,6 +182,21 @@ index_seed(MgRelInfo *info, Oid indexoid)
 
 /* ---- types to hash functions ---- */
 
+/* A class or a cast can give a hash function to a type of PostgreSQL's own.  No table depends on such a type, so none is held still then. */
+static bool
+has_added_hash(Oid typid)
+{
+	Oid			base = getBaseType(typid);
+	TypeCacheEntry *type;
+
+	if (OidIsValid(get_element_type(base)))
+		return has_added_hash(get_element_type(base));
+	if (base >= FirstNormalObjectId || get_typtype(base) != TYPTYPE_BASE || base == VARCHAROID || base == CIDROID)
+		return false;
+	type = lookup_type_cache(base, TYPECACHE_HASH_OPFAMILY);
+	return type->hash_opf >= FirstNormalObjectId || type->hash_opintype != base;
+}
+
 static MgKeyColumn
 describe_column(AttrNumber attnum, Oid typid, Oid collation)
 {
@@ -191,7 +206,7 @@ describe_column(AttrNumber attnum, Oid typid, Oid collation)
 									TYPECACHE_HASH_EXTENDED_PROC_FINFO);
 	if (get_typtype(getBaseType(typid)) == TYPTYPE_ENUM)
 		column.form = MG_HASH_LABEL;
-	else if (OidIsValid(column.type->hash_extended_proc_finfo.fn_oid) && mgrepl_type_is_portable(typid))
+	else if (OidIsValid(column.type->hash_extended_proc_finfo.fn_oid) && mgrepl_type_is_portable(typid) && !has_added_hash(typid))
 		column.form = MG_HASH_TYPE;
 	return column;
 }

@@ -343,6 +343,24 @@ define(q{CREATE TYPE shade AS ENUM ('dark')}, q{CREATE TABLE paint (id int PRIMA
 $c->refuses(1, "INSERT INTO paint VALUES (1, 'dark') RETURNING alter_it('$_')", '0A000', qr/in the middle of a statement/, $_)
   for 'ALTER TABLE paint RENAME TO colour', 'ALTER TABLE paint RENAME s TO t', 'ALTER TYPE shade RENAME VALUE $$dark$$ TO $$light$$', 'ALTER TABLE paint SET SCHEMA app';
 
+# A statement in a trigger looks at rows that go out behind it.
+define('CREATE TABLE tenants (id int PRIMARY KEY)', 'CREATE TABLE of_tenants (tenant int REFERENCES tenants) PARTITION BY LIST (tenant)',
+	q{CREATE FUNCTION welcome() RETURNS trigger LANGUAGE plpgsql AS $$ BEGIN
+		EXECUTE format('CREATE TABLE of_%s (LIKE of_tenants); INSERT INTO of_%1$s VALUES (%1$s); ALTER TABLE of_tenants ATTACH PARTITION of_%1$s FOR VALUES IN (%1$s)', new.id);
+		RETURN NULL; END $$},
+	'CREATE TRIGGER welcome AFTER INSERT ON tenants FOR EACH ROW EXECUTE FUNCTION welcome()');
+everywhere(1, 'INSERT INTO tenants VALUES (1), (2)', 'a trigger attaches a partition that refers to its row');
+define('CREATE TABLE of_rest PARTITION OF of_tenants DEFAULT', 'INSERT INTO of_rest VALUES (NULL)', 'CREATE TABLE moved (what regclass)',
+	q{CREATE FUNCTION move() RETURNS trigger LANGUAGE plpgsql AS $$ BEGIN EXECUTE format('ALTER TABLE %s SET SCHEMA app', new.what); RETURN NULL; END $$},
+	'CREATE TRIGGER move AFTER INSERT ON moved FOR EACH ROW EXECUTE FUNCTION move()');
+$c->refuses(1, "DELETE FROM of_rest RETURNING alter_it('$_')", '0A000', qr/in the middle of a statement/, $_)
+  for 'CREATE TABLE of_none PARTITION OF of_tenants FOR VALUES IN (NULL)', 'CREATE UNIQUE INDEX ON of_tenants (tenant)';
+$c->refuses(1, q{INSERT INTO moved VALUES ('paint')}, '0A000', qr/in the middle of a statement/, 'a trigger moves the table that its row names');
+
+define('CREATE TABLE decoded (id int PRIMARY KEY, s varchar(9)) WITH (user_catalog_table = true)', q{INSERT INTO decoded VALUES (1, 'a')},
+	q{CREATE FUNCTION itself(int) RETURNS int LANGUAGE plpgsql IMMUTABLE AS 'BEGIN RETURN $1; END'});
+everywhere(2, 'ALTER TABLE decoded ADD y int DEFAULT itself(3), ALTER s TYPE text USING s', 'a table that cannot be written anew');
+
 # ---- the trigger that captures ----
 for my $sql (q{DROP TRIGGER "%s" ON net}, q{DROP FUNCTION mgrepl.capture_row() CASCADE})
 {

@@ -116,6 +116,27 @@ meanwhile('ALTER EXTENSION tsm_system_rows SET SCHEMA away', ('UPDATE leaf SET v
 	$_->quit for $steps, $holds, $early;
 }
 
+# Two sessions drop it.  The second has seen it valid, so it has not waited for the writers yet.
+{
+	my ($first, $second, $holds, $s1) = map { $c->session($_) } 2, 2, 2, 1;
+	my @waits = map { 'SELECT wait_event IS NOT NULL AND state = $$active$$ FROM pg_stat_activity WHERE pid = ' . $_->pid } $first, $second;
+
+	$c->sql(1, 'CREATE UNIQUE INDEX names ON unnamed (id)');
+	$c->settle;
+	$s1->run('BEGIN; UPDATE unnamed SET v = 7');
+	$holds->run('BEGIN; CREATE SCHEMA never');
+	$first->start('DROP INDEX CONCURRENTLY names');
+	$c->wait_sql(2, $waits[0]);
+	$second->start('DROP INDEX CONCURRENTLY names');
+	$c->wait_sql(2, $waits[1]);
+	$holds->run('ROLLBACK');
+	is($second->finish->{sqlstate}, '40001', 'the second takes no step that it has not waited for');
+	ok($s1->run('COMMIT')->{ok} && $first->finish->{ok}, 'the writer and the first end well');
+	$c->settle;
+	is($c->sql($_, 'SELECT v FROM unnamed'), 7, "node $_ has the change") for $c->all;
+	$_->quit for $first, $second, $holds, $s1;
+}
+
 # An index that has just been the key is built anew, and takes no rows meanwhile.
 {
 	my ($steps, $holds, $s1) = map { $c->session($_) } 2, 2, 1;
@@ -213,6 +234,24 @@ $c->sql(1, 'CREATE TYPE piece AS (i int); CREATE TABLE made (p piece[] PRIMARY K
 $old->run('INSERT INTO made VALUES (ARRAY[ROW(1)::piece])');
 $c->sql(1, 'ALTER TYPE piece ADD ATTRIBUTE m money');
 ok($old->run('INSERT INTO made VALUES (ARRAY[ROW(1, 1)::piece])')->{ok}, 'a part that has no hash function, which the session does not know');
+
+# And while no table has the type.
+$c->sql(1, 'DROP TABLE made');
+$c->sql(1, 'ALTER TYPE piece DROP ATTRIBUTE m');
+$c->sql(1, 'CREATE TABLE made (p piece[] PRIMARY KEY); INSERT INTO made VALUES (ARRAY[ROW(4)::piece]); CREATE TABLE part_of (id int, p piece[] REFERENCES made)');
+$c->settle;
+meets('DELETE FROM made', 'INSERT INTO part_of VALUES (4, ARRAY[ROW(4)::piece])', 'a type that has changed while no table had it');
+
+# A cast changes nothing in how a type of PostgreSQL's own is hashed.
+$c->sql(1, q{CREATE TABLE documents (j json, n int); INSERT INTO documents VALUES ('1', 0)});
+$old->run('UPDATE documents SET n = 1');
+$c->sql(1, 'CREATE CAST (json AS text) WITHOUT FUNCTION AS IMPLICIT');
+$c->sql(2, 'SET mgrepl.sync_wait = on; UPDATE documents SET n = n + 1');
+$c->settle;
+$old->run('UPDATE documents SET n = n + 1');
+$c->settle;
+is($c->sql($_, 'SELECT n FROM documents'), 3, "old and new sessions change rows with such a type, node $_") for $c->all;
+$c->sql(1, 'DROP CAST (json AS text)');
 $old->quit;
 $c->settle;
 
