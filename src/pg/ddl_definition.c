@@ -7,6 +7,7 @@
 #include "access/htup_details.h"
 #include "access/relation.h"
 #include "catalog/objectaddress.h"
+#include "catalog/partition.h"
 #include "catalog/pg_class.h"
 #include "catalog/pg_constraint.h"
 #include "catalog/pg_enum.h"
@@ -82,7 +83,10 @@ add_sequence(StringInfo to, Oid relid)
 	ReleaseSysCache(tuple);
 }
 
-/* CREATE [UNIQUE] INDEX name ON ..., with this name. */
+/*
+ * CREATE [UNIQUE] INDEX name ON ..., with this name.  Two equal indexes of a new partition are told apart
+ * by the topmost index of each: they were named in the order of OIDs, which a dump does not keep.
+ */
 static void
 add_index(StringInfo to, Oid index, const char *name)
 {
@@ -90,6 +94,8 @@ add_index(StringInfo to, Oid index, const char *name)
 	char	   *at = strstr(sql, " INDEX ") + strlen(" INDEX ");
 
 	appendStringInfo(to, "%.*s%s%s\n", (int) (at - sql), sql, quote_identifier(name), at + strlen(quote_identifier(get_rel_name(index))));
+	if (get_rel_relispartition(index))
+		appendStringInfo(to, "of %s\n", get_rel_name(llast_oid(get_partition_ancestors(index))));
 }
 
 static void

@@ -174,5 +174,8 @@ mgrepl_ddl_take_names(const MgTouched *made, List *definitions, bool same_versio
 {
 	take_names_of(ConstraintRelationId, made, definitions, same_version);
 	take_names_of(RelationRelationId, made, definitions, same_version);
+
+	/* The definition of a partition's index holds the name of the topmost one, which may have got it just now. */
+	take_names_of(RelationRelationId, made, definitions, same_version);
 	take_names_of(StatisticExtRelationId, made, definitions, same_version);
 }
