@@ -57,6 +57,7 @@ typedef struct Copy
 {
 	PGconn	   *donor;
 	mg_trouble *trouble;
+	char		hint[MG_REASON_BYTES_MAX];	/* if the program fails */
 } Copy;
 
 static bool
@@ -67,11 +68,13 @@ donor_is_alive(void *arg)
 	return mg_donor_is_alive(copy->donor, copy->trouble);
 }
 
-/* What tells no progress is for the log, and the last of it the reason if the program fails. */
+/* What tells no progress and is no hint is for the log, and the last of it the reason if the program fails. */
 static bool
 take_line(void *arg, char *line)
 {
+	static const char hint[] = "hint ";
 	MgTransfer *t = &mgrepl_shared->transfer;
+	Copy	   *copy = arg;
 	uint64		done;
 	uint64		total;
 
@@ -79,6 +82,11 @@ take_line(void *arg, char *line)
 	{
 		pg_atomic_write_u64(&t->bytes_done, done);
 		pg_atomic_write_u64(&t->bytes_total, total);
+		return true;
+	}
+	if (strncmp(line, hint, strlen(hint)) == 0)
+	{
+		strlcpy(copy->hint, line + strlen(hint), sizeof(copy->hint));
 		return true;
 	}
 	if (strcmp(line, "waiting for checkpoint") == 0)
@@ -91,7 +99,7 @@ take_line(void *arg, char *line)
 static bool
 run_program(mg_program *p, MgSst *sst, mg_trouble *trouble)
 {
-	Copy		copy = {.donor = sst->conn,.trouble = trouble};
+	Copy		copy = {.donor = sst->conn,.trouble = trouble,.hint = "Look into the server logs of both nodes."};
 	const char *last;
 	int			code;
 
@@ -102,7 +110,7 @@ run_program(mg_program *p, MgSst *sst, mg_trouble *trouble)
 	code = mg_program_run(p);
 	if (code == 0 || code == MG_PROGRAM_CALLED_OFF)
 		return code == 0;
-	strlcpy(trouble->hint, "Look into the server logs of both nodes.", sizeof(trouble->hint));
+	strlcpy(trouble->hint, copy.hint, sizeof(trouble->hint));
 	last = mg_program_last_line(p);
 	if (last[0] != '\0')
 		snprintf(trouble->error, sizeof(trouble->error), "%s", last);

@@ -446,6 +446,10 @@ COMMENT ON FUNCTION mgrepl.acl_text(aclitem[], "char", oid) IS
 -- collations, passwords (a node may hold them with another salt), the triggers and
 -- constraints that PostgreSQL makes for partitions by itself.  The places of dropped
 -- columns do not count.  A user mapping's options show to those only who may see them.
+--
+-- Text that PostgreSQL writes from a parsed expression stands last, behind " expressions: ".
+-- That text can come out otherwise when it is parsed again, or in another major version.
+-- So mgrepl-sst-dump compares what stands before it.
 CREATE FUNCTION mgrepl.definitions() RETURNS TABLE (class text, name text, definition text)
 LANGUAGE sql STABLE PARALLEL SAFE
 SET search_path = pg_catalog, pg_temp
@@ -491,40 +495,43 @@ AS $$
             'populated', c.relispopulated,
             'parents', (SELECT string_agg(i.inhparent::regclass || CASE WHEN i.inhdetachpending THEN ' detaching' ELSE '' END, ', ' ORDER BY i.inhseqno)
                         FROM pg_inherits i WHERE i.inhrelid = c.oid),
-            'bound', pg_get_expr(c.relpartbound, c.oid), 'key', CASE WHEN c.relkind = 'p' THEN pg_get_partkeydef(c.oid) END,
-            'query', CASE WHEN c.relkind IN ('v', 'm') THEN pg_get_viewdef(c.oid) END,
+            'bound', pg_get_expr(c.relpartbound, c.oid),
             'sequence', (SELECT concat_ws(' ', s.seqtypid::regtype, s.seqstart, s.seqincrement, s.seqmin, s.seqmax, s.seqcache, s.seqcycle)
                          FROM pg_sequence s WHERE s.seqrelid = c.oid),
             (SELECT 'of column ' || d.refobjid::regclass || '.' || quote_ident(a.attname) || ' ' || d.deptype::text
              FROM pg_depend d JOIN pg_attribute a ON a.attrelid = d.refobjid AND a.attnum = d.refobjsubid
              WHERE c.relkind = 'S' AND d.classid = 'pg_class'::regclass AND d.objid = c.oid AND d.objsubid = 0
-               AND d.refclassid = 'pg_class'::regclass AND d.refobjsubid > 0 AND d.deptype IN ('a', 'i')))
+               AND d.refclassid = 'pg_class'::regclass AND d.refobjsubid > 0 AND d.deptype IN ('a', 'i')),
+            'expressions: ' || CASE WHEN c.relkind = 'p' THEN pg_get_partkeydef(c.oid) WHEN c.relkind IN ('v', 'm') THEN pg_get_viewdef(c.oid) END)
     FROM rel c WHERE c.relkind IN ('r', 'p', 'v', 'm', 'f', 'c', 'S')
     UNION ALL
     SELECT 'column', c.full_name || '.' || quote_ident(a.attname),
         concat_ws(' ', row_number() OVER (PARTITION BY a.attrelid ORDER BY a.attnum), format_type(a.atttypid, a.atttypmod),
-            'not null', a.attnotnull, 'default', pg_get_expr(d.adbin, d.adrelid),
+            'not null', a.attnotnull, 'default', d.oid IS NOT NULL,
             'identity', nullif(a.attidentity, ''), 'generated', nullif(a.attgenerated, ''),
             'storage', a.attstorage, 'compression', nullif(a.attcompression, ''), 'local', a.attislocal,
             'collation', nullif(a.attcollation, 0)::regcollation, 'target', coalesce(nullif(a.attstattarget, -1)::text, '-'),
-            'options', (SELECT string_agg(k, ',' ORDER BY k COLLATE "C") FROM unnest(a.attoptions) k WHERE left(k, 3) <> 'pg_'), a.attfdwoptions::text, 'rights', CASE WHEN a.attacl IS NULL THEN '' ELSE mgrepl.acl_text(a.attacl, 'c', c.relowner) END)
+            'options', (SELECT string_agg(k, ',' ORDER BY k COLLATE "C") FROM unnest(a.attoptions) k WHERE left(k, 3) <> 'pg_'), a.attfdwoptions::text, 'rights', CASE WHEN a.attacl IS NULL THEN '' ELSE mgrepl.acl_text(a.attacl, 'c', c.relowner) END,
+            'expressions: ' || pg_get_expr(d.adbin, d.adrelid))
     FROM rel c JOIN pg_attribute a ON a.attrelid = c.oid AND a.attnum > 0 AND NOT a.attisdropped
         LEFT JOIN pg_attrdef d ON d.adrelid = c.oid AND d.adnum = a.attnum
     WHERE c.relkind IN ('r', 'p', 'v', 'm', 'f', 'c')
     UNION ALL
     SELECT 'constraint', coalesce(nullif(k.conrelid, 0)::regclass::text, k.contypid::regtype::text) || '.' || quote_ident(k.conname),
-        concat_ws(' ', k.contype, pg_get_constraintdef(k.oid), 'valid', k.convalidated, 'local', k.conislocal)
+        concat_ws(' ', k.contype, 'valid', k.convalidated, 'local', k.conislocal,
+            CASE WHEN k.contype IN ('c', 'x') THEN 'expressions:' END, pg_get_constraintdef(k.oid))
     FROM pg_constraint k JOIN ns ON ns.oid = k.connamespace LEFT JOIN pg_class c ON c.oid = k.conrelid
     WHERE (k.conparentid = 0 OR k.contype NOT IN ('f', 't')) AND coalesce(c.relpersistence, 'p') <> 't'
     UNION ALL
     SELECT 'index', i.indexrelid::regclass::text,
-        concat_ws(' ', pg_get_indexdef(i.indexrelid), 'valid', i.indisvalid, i.indislive, 'clustered', i.indisclustered,
+        concat_ws(' ', 'of', c.full_name, 'unique', i.indisunique, 'valid', i.indisvalid, i.indislive, 'clustered', i.indisclustered,
             'identity', i.indisreplident, 'parent', (SELECT h.inhparent::regclass FROM pg_inherits h WHERE h.inhrelid = i.indexrelid),
-            'targets', (SELECT string_agg(coalesce(nullif(a.attstattarget, -1)::text, '-'), ',' ORDER BY a.attnum) FROM pg_attribute a WHERE a.attrelid = i.indexrelid))
+            'targets', (SELECT string_agg(coalesce(nullif(a.attstattarget, -1)::text, '-'), ',' ORDER BY a.attnum) FROM pg_attribute a WHERE a.attrelid = i.indexrelid),
+            CASE WHEN i.indexprs IS NOT NULL OR i.indpred IS NOT NULL THEN 'expressions:' END, pg_get_indexdef(i.indexrelid))
     FROM rel c JOIN pg_index i ON i.indrelid = c.oid
     UNION ALL
     SELECT 'trigger', c.full_name || '.' || quote_ident(t.tgname),
-        concat_ws(' ', pg_get_triggerdef(t.oid), 'enabled', t.tgenabled, 'of partition', t.tgparentid <> 0)
+        concat_ws(' ', 'enabled', t.tgenabled, 'of partition', t.tgparentid <> 0, CASE WHEN t.tgqual IS NOT NULL THEN 'expressions:' END, pg_get_triggerdef(t.oid))
     FROM rel c JOIN pg_trigger t ON t.tgrelid = c.oid AND NOT t.tgisinternal
     WHERE NOT EXISTS (SELECT FROM own o WHERE o.classid = 'pg_proc'::regclass AND o.objid = t.tgfoid)
     UNION ALL
@@ -533,25 +540,27 @@ AS $$
     FROM rel c JOIN pg_trigger t ON t.tgrelid = c.oid AND t.tgisinternal
         JOIN pg_constraint k ON k.oid = t.tgconstraint AND k.conparentid = 0 AND k.conrelid <> 0
     UNION ALL
-    SELECT 'rule', c.full_name || '.' || quote_ident(r.rulename), concat_ws(' ', pg_get_ruledef(r.oid), 'enabled', r.ev_enabled)
+    SELECT 'rule', c.full_name || '.' || quote_ident(r.rulename), concat_ws(' ', 'enabled', r.ev_enabled, 'expressions:', pg_get_ruledef(r.oid))
     FROM rel c JOIN pg_rewrite r ON r.ev_class = c.oid AND r.rulename <> '_RETURN'
     UNION ALL
     SELECT 'policy', c.full_name || '.' || quote_ident(p.polname),
         concat_ws(' ', p.polcmd, p.polpermissive, 'to',
             (SELECT string_agg(CASE WHEN r = 0 THEN 'PUBLIC' ELSE pg_get_userbyid(r) END, ',' ORDER BY pg_get_userbyid(r) COLLATE "C") FROM unnest(p.polroles) r),
-            'using', pg_get_expr(p.polqual, p.polrelid), 'check', pg_get_expr(p.polwithcheck, p.polrelid))
+            'expressions: using', pg_get_expr(p.polqual, p.polrelid), 'check', pg_get_expr(p.polwithcheck, p.polrelid))
     FROM rel c JOIN pg_policy p ON p.polrelid = c.oid
     UNION ALL
     SELECT 'foreign table', c.full_name, concat_ws(' ', 'server', s.srvname, f.ftoptions::text)
     FROM rel c JOIN pg_foreign_table f ON f.ftrelid = c.oid JOIN pg_foreign_server s ON s.oid = f.ftserver
     UNION ALL
     SELECT 'statistics', format('%I.%I', ns.nspname, s.stxname),
-        concat_ws(' ', 'owner', pg_get_userbyid(s.stxowner), pg_get_statisticsobjdef(s.oid), 'target', coalesce(nullif(s.stxstattarget, -1)::text, '-'))
+        concat_ws(' ', 'owner', pg_get_userbyid(s.stxowner), 'target', coalesce(nullif(s.stxstattarget, -1)::text, '-'),
+            CASE WHEN s.stxexprs IS NOT NULL THEN 'expressions:' END, pg_get_statisticsobjdef(s.oid))
     FROM pg_statistic_ext s JOIN ns ON ns.oid = s.stxnamespace JOIN pg_class c ON c.oid = s.stxrelid
     WHERE c.relpersistence <> 't'
     UNION ALL
     SELECT 'function', p.oid::regprocedure::text,
-        concat_ws(' ', pg_get_functiondef(p.oid), 'owner', pg_get_userbyid(p.proowner), 'rights', mgrepl.acl_text(p.proacl, 'f', p.proowner))
+        concat_ws(' ', 'owner', pg_get_userbyid(p.proowner), 'rights', mgrepl.acl_text(p.proacl, 'f', p.proowner),
+            CASE WHEN p.prosqlbody IS NOT NULL OR p.proargdefaults IS NOT NULL THEN 'expressions:' END, pg_get_functiondef(p.oid))
     FROM pg_proc p JOIN ns ON ns.oid = p.pronamespace WHERE p.prokind <> 'a' AND p.oid NOT IN (SELECT oid FROM ending)
     UNION ALL
     SELECT 'aggregate', p.oid::regprocedure::text,
@@ -566,11 +575,12 @@ AS $$
             t.typlen, t.typbyval, t.typcategory, t.typispreferred, t.typisdefined, t.typdelim, t.typalign, t.typstorage,
             t.typinput, t.typoutput, t.typreceive, t.typsend, t.typmodin, t.typmodout, t.typanalyze, t.typsubscript,
             'base', CASE WHEN t.typbasetype <> 0 THEN format_type(t.typbasetype, t.typtypmod) END, 'not null', t.typnotnull,
-            'default', coalesce(pg_get_expr(t.typdefaultbin, 0), t.typdefault), 'collation', nullif(t.typcollation, 0)::regcollation,
+            'default', CASE WHEN t.typdefaultbin IS NULL THEN t.typdefault ELSE 'expression' END, 'collation', nullif(t.typcollation, 0)::regcollation,
             'labels', (SELECT string_agg(quote_literal(e.enumlabel), ',' ORDER BY e.enumsortorder) FROM pg_enum e WHERE e.enumtypid = t.oid),
             'range', (SELECT concat_ws(' ', format_type(r.rngsubtype, NULL), nullif(r.rngcollation, 0)::regcollation, o.opcnamespace::regnamespace, o.opcname,
                               r.rngcanonical, r.rngsubdiff, r.rngmultitypid::regtype)
-                      FROM pg_range r JOIN pg_opclass o ON o.oid = r.rngsubopc WHERE r.rngtypid = t.oid))
+                      FROM pg_range r JOIN pg_opclass o ON o.oid = r.rngsubopc WHERE r.rngtypid = t.oid),
+            'expressions: ' || pg_get_expr(t.typdefaultbin, 0))
     FROM pg_type t JOIN ns ON ns.oid = t.typnamespace LEFT JOIN pg_class c ON c.oid = t.typrelid
     WHERE (t.typrelid = 0 OR c.relkind = 'c') AND NOT EXISTS (SELECT FROM pg_type e WHERE e.typarray = t.oid)
     UNION ALL
@@ -650,8 +660,8 @@ AS $$
     FROM pg_publication p
     UNION ALL
     SELECT 'publication member', format('%I %s', p.pubname, m.prrelid::regclass),
-        concat_ws(' ', pg_get_expr(m.prqual, m.prrelid), 'columns', (SELECT string_agg(quote_ident(a.attname), ',' ORDER BY a.attnum)
-             FROM pg_attribute a WHERE a.attrelid = m.prrelid AND a.attnum = ANY (m.prattrs)))
+        concat_ws(' ', 'columns', (SELECT string_agg(quote_ident(a.attname), ',' ORDER BY a.attnum)
+             FROM pg_attribute a WHERE a.attrelid = m.prrelid AND a.attnum = ANY (m.prattrs)), 'expressions: ' || pg_get_expr(m.prqual, m.prrelid))
     FROM pg_publication_rel m JOIN pg_publication p ON p.oid = m.prpubid
     UNION ALL
     SELECT 'publication member', format('%I schema %s', p.pubname, m.pnnspid::regnamespace), ''

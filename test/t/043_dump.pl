@@ -294,8 +294,6 @@ for (@load)
 	is($_->{rc}, 0, "clients of node $_->{node} see no error") or diag($_->{err});
 }
 $c->wait_size(3);
-# A dump writes lists of names as pg_dumpall does: each quoted by itself.
-$c->may_differ(qr/^(?:role setting hostile|pg_dump: ALTER ROLE hostile )/);
 $c->same_content('a dump under load');
 is($c->sql($new, q{SELECT indisvalid FROM pg_index WHERE indexrelid = 'of_doubles'::regclass}), 'f', 'an invalid index has come along');
 is($c->sql($new, q{SELECT pg_partition_root('of_doubles_too')}), 'of_twice', 'with its parent');
@@ -312,14 +310,11 @@ is($c->sql($new, q{SELECT count(*) FROM pg_roles WHERE rolname = 'made_by_a_dump
 	'nothing in a name or a value is a command');
 for my $what (
 	[ 'roles with odd names', q{SELECT string_agg(rolname || coalesce(extract(epoch FROM rolvaliduntil)::text, ''), ',' ORDER BY rolname) FROM pg_roles} ],
-	[ 'their settings', q{SELECT string_agg(entry, '|' ORDER BY setrole::regrole::text, entry) FROM pg_db_role_setting, unnest(setconfig) AS entry WHERE entry NOT LIKE 'search_path%'} ],
+	[ 'their settings', q{SELECT string_agg(entry, '|' ORDER BY setrole::regrole::text, entry) FROM pg_db_role_setting, unnest(setconfig) AS entry} ],
 	[ 'rights on the database', q{SELECT string_agg(entry::text, '|' ORDER BY entry::text) FROM pg_database, unnest(datacl) AS entry WHERE datname = 'postgres'} ])
 {
 	is($c->sql($new, $what->[1]), $c->sql(1, $what->[1]), $what->[0]);
 }
-is($c->sql($new, q{SELECT string_agg(entry, '|' ORDER BY setdatabase) FROM pg_db_role_setting, unnest(setconfig) AS entry WHERE setrole = 'hostile'::regrole AND entry LIKE 'search_path%'}),
-	qq{search_path="a;\\!\\touch>was_here;\\q", "two, "" of\n them"|search_path="a;CREATE/**/ROLE/**/made_by_a_dump/**/SUPERUSER;--"},
-	'each name of a search_path is one name');
 
 # ---- it is a member like any other ----
 for my $write ([ $new, q{UPDATE t SET m = 'sad', v = 'from the new one' WHERE id = 1} ], [ 1, 'UPDATE t SET n = n + 1 WHERE id = 1' ],

@@ -27,6 +27,8 @@ CREATE TABLE part (id int, k int NOT NULL, PRIMARY KEY (id, k)) PARTITION BY HAS
 CREATE TABLE part0 PARTITION OF part FOR VALUES WITH (MODULUS 2, REMAINDER 0);
 CREATE TABLE part1 PARTITION OF part FOR VALUES WITH (MODULUS 2, REMAINDER 1);
 CREATE EXTENSION ltree;	-- 17 has a newer one, which hashes its values
+CREATE TABLE keywords (json int PRIMARY KEY, system_user int REFERENCES keywords);	-- later versions put these names in quotes
+GRANT ALL ON keywords TO readers;	-- from 17 on that is one right more
 CREATE VIEW view AS SELECT id, upper(v) AS v FROM t;
 CREATE MATERIALIZED VIEW sums AS SELECT m, count(*) FROM t GROUP BY m;
 });

@@ -1,0 +1,158 @@
+# A joiner by dump is the same as its donor, or it does not join.  What pg_dump loses is
+# carried, or is named in a refusal.  What only reads otherwise is no reason to refuse.
+
+use strict;
+use warnings;
+
+use MgCluster;
+use PostgreSQL::Test::Utils qw(slurp_file);
+use Test::More;
+
+my $c = MgCluster->new(nodes => 1, conf => $MgCluster::transfer_conf, setup => q{
+CREATE ROLE app;
+CREATE ROLE admin SUPERUSER;
+CREATE ROLE readers;
+GRANT readers TO admin WITH ADMIN OPTION;
+GRANT readers TO app GRANTED BY admin;
+GRANT CREATE ON DATABASE postgres TO app;
+SELECT set_config('search_path', 'Upper,"Quoted"', false);
+ALTER ROLE app SET search_path FROM CURRENT;
+DROP SCHEMA public;
+CREATE SCHEMA s AUTHORIZATION app;
+ALTER DATABASE postgres SET search_path = s;
+SET search_path = s;
+
+-- whose extensions are, and what comes with a range
+SET ROLE app;
+CREATE EXTENSION citext;
+CREATE TYPE span AS RANGE (subtype = float8);
+SET ROLE admin;
+CREATE EXTENSION pg_buffercache;
+CREATE EXTENSION file_fdw;
+RESET ROLE;
+
+-- foreign keys: their indexes, their names on partitions, their triggers
+CREATE TABLE x (id int NOT NULL);
+CREATE UNIQUE INDEX zz ON x (id);
+CREATE TABLE px (id int NOT NULL) PARTITION BY LIST (id);
+CREATE TABLE px1 PARTITION OF px DEFAULT;
+CREATE UNIQUE INDEX pzz ON px (id);
+CREATE TABLE r (x int REFERENCES x (id), px int REFERENCES px (id));
+ALTER TABLE x ADD PRIMARY KEY (id);
+ALTER TABLE px ADD PRIMARY KEY (id);
+CREATE TABLE pp (id int, r int REFERENCES x (id)) PARTITION BY LIST (id);
+CREATE TABLE p1 (id int, r int CONSTRAINT own REFERENCES x (id));
+ALTER TABLE pp ATTACH PARTITION p1 DEFAULT;
+CREATE TABLE lax (x int REFERENCES x (id), u int UNIQUE DEFERRABLE);
+ALTER TABLE lax DISABLE TRIGGER ALL;
+
+-- two indexes over the same columns, made in another order than that of their names
+CREATE TABLE two (a int, b int) PARTITION BY LIST (a);
+CREATE INDEX two_z ON two (b);
+CREATE INDEX two_a ON two (b);
+
+-- states that pg_dump does not write
+CREATE TABLE nameless (a int NOT NULL CONSTRAINT was UNIQUE);
+ALTER TABLE nameless REPLICA IDENTITY USING INDEX was;
+ALTER TABLE nameless DROP CONSTRAINT was;
+CREATE TABLE heir () INHERITS (nameless);
+ALTER TABLE nameless ADD CONSTRAINT positive CHECK (a > 0) NOT VALID;
+ALTER TABLE heir VALIDATE CONSTRAINT positive;
+CREATE TABLE begun (a int) PARTITION BY LIST (a);
+CREATE TABLE begun1 PARTITION OF begun DEFAULT;
+CREATE INDEX ON ONLY begun (a);
+DROP TABLE begun1;
+
+CREATE TABLE doubles (a int);
+CREATE TABLE doubles_too (a int);
+INSERT INTO doubles VALUES (1), (1);
+INSERT INTO doubles_too VALUES (1), (1);
+SELECT lo_truncate(lo_open(lo_create(4711), 131072), 4096), lo_truncate(lo_open(lo_from_bytea(4712, 'gone'), 131072), 0);
+
+-- PostgreSQL writes these otherwise when it has read its own text
+CREATE DOMAIN rewritten_domain AS int CHECK (VALUE BETWEEN 1 AND 9 AND VALUE <> 5);
+CREATE TABLE rewritten (a int CHECK (a BETWEEN 1 AND 9 AND a <> 5), v varchar CHECK (v IN ('a', 'b')), d bool DEFAULT (1 BETWEEN 1 AND 9 AND true));
+CREATE INDEX rewritten_index ON rewritten (a) WHERE v IN ('a', 'b');
+CREATE VIEW rewritten_view AS SELECT a FROM rewritten WHERE v IN ('a', 'b');
+CREATE POLICY rewritten ON rewritten USING (v IN ('a', 'b'));
+CREATE RULE rewritten AS ON DELETE TO rewritten WHERE old.v IN ('a', 'b') DO INSTEAD NOTHING;
+CREATE TRIGGER rewritten BEFORE UPDATE ON rewritten FOR EACH ROW WHEN (old.v IN ('a', 'b')) EXECUTE FUNCTION suppress_redundant_updates_trigger();
+CREATE FUNCTION rewritten(v varchar) RETURNS bool RETURN v IN ('a', 'b');
+CREATE STATISTICS rewritten ON (v IN ('a', 'b')) FROM rewritten;
+});
+$c->may_differ(qr/rewritten/);
+$c->try(1, 'CREATE UNIQUE INDEX CONCURRENTLY invalid ON doubles (a)');
+$c->sql(1, q{COMMENT ON INDEX invalid IS 'not yet'});
+
+# What an interrupted REINDEX CONCURRENTLY leaves on one node.
+$c->try(1, 'SET mgrepl.replicate = off; CREATE UNIQUE INDEX CONCURRENTLY left_ccnew ON doubles_too (a)');
+is($c->sql(1, 'SELECT count(*) FROM pg_index WHERE NOT indisvalid AND indisunique'), 2, 'the donor has two invalid indexes');
+
+my $new = $c->add_lone(conf => "mgrepl.sst_method = 'dump'\n");
+
+# The join fails, names exactly these objects, and leaves nothing.
+sub is_refused
+{
+	my ($name, $reason, @objects) = @_;
+	local $Test::Builder::Level = $Test::Builder::Level + 1;
+	my $log = $c->node($new)->logfile;
+	my $from = -s $log;
+	$c->try($new, "SELECT mgrepl.join('gcomm://" . $c->address(1) . "')");
+	MgCluster::wait_for('the end of the transfer', sub {
+		return $c->status($new, 'node_state') eq 'SYNCED' || slurp_file($log, $from) =~ /no snapshot could be had/ });
+	my $error = $c->sql($new, q{SELECT error FROM mgrepl.transfer_progress WHERE role = 'joiner'});
+	is($error =~ s/^.*\Q$reason\E: //r, join(', ', @objects), $name);
+	$c->wait_sql($new, q{SELECT value FROM mgrepl.status WHERE name = 'node_state'}, 'OPEN');
+	like(slurp_file($log, $from), qr/HINT: .*sst_method = basebackup/, 'the log has a hint');
+	is($c->sql($new, q{SELECT count(*) + (SELECT count(*) FROM pg_replication_origin) FROM pg_namespace WHERE nspname = 's'}), 0, 'neither data nor a position is left');
+	return;
+}
+
+# ---- what the joiner had before ----
+$c->sql($new, 'CREATE ROLE monitor; CREATE ROLE app IN ROLE pg_read_all_data; ALTER ROLE monitor SET work_mem = 1000; CREATE EXTENSION tcn; CREATE DATABASE mine');
+is_refused('what only the joiner has is named', 'this server has what the cluster has not',
+	map { "$_ (only here)" } 'database mine', 'extension tcn', 'membership app IN pg_read_all_data', 'role monitor', 'role setting monitor');
+$c->sql($new, 'DROP ROLE monitor; REVOKE pg_read_all_data FROM app; DROP EXTENSION tcn; DROP DATABASE mine');
+
+# ---- what no dump holds ----
+my $view = $c->sql(1, q{SELECT pg_get_viewdef('pg_buffercache')}) =~ s/;$//r;
+$c->sql($new, 'ALTER ROLE app SET work_mem = 1000');
+$c->sql(1, qq{
+CREATE OR REPLACE VIEW pg_buffercache AS $view WHERE false;
+ALTER FUNCTION citext_hash(citext) COST 7;
+CREATE VIEW added AS SELECT 1 AS a;
+ALTER EXTENSION citext ADD VIEW added;
+CREATE FUNCTION pg_catalog.mine() RETURNS int RETURN 1;
+CREATE TABLE slim (a int, b text) WITH (toast.autovacuum_enabled = off);
+ALTER TABLE slim DROP b;
+CREATE TABLE noted (a int);
+CREATE FUNCTION notes() RETURNS bool LANGUAGE sql AS 'INSERT INTO s.noted VALUES (1) RETURNING true';
+CREATE TABLE noting (a int CHECK (notes()));
+INSERT INTO noting VALUES (1)});
+is_refused('what the copy has otherwise is named', 'the copy differs from the donor',
+	'function pg_catalog.mine() (missing here)', 'function s.citext_hash(s.citext) (differs)', 'role setting app (differs)', 'table s.added (missing here)',
+	'table s.pg_buffercache (differs)', 'table s.slim (differs)', 'column s.added.a (missing here)', 'rows of s.noted (differs)');
+like(slurp_file($c->node($new)->logfile), qr/table s.slim \(differs\): ".*autovacuum_enabled=off.*" at the donor/, 'the log says in what');
+$c->sql($new, 'ALTER ROLE app RESET ALL');
+$c->sql(1, qq{CREATE OR REPLACE VIEW pg_buffercache AS $view; ALTER FUNCTION citext_hash(citext) COST 1;
+	ALTER EXTENSION citext DROP VIEW added; DROP FUNCTION pg_catalog.mine(); DROP TABLE noting; ALTER TABLE slim RESET (toast.autovacuum_enabled)});
+
+# ---- all else is carried ----
+$c->join_by_snapshot($new);
+$c->sql(1, 'SET mgrepl.replicate = off; DROP INDEX left_ccnew');
+$c->same_content('the joiner is the same as its donor');
+my $texts = q{SELECT string_agg(class || name || definition, '' ORDER BY class, name) FROM mgrepl.definitions() WHERE name ~ 'rewritten'};
+isnt($c->sql($new, $texts), $c->sql(1, $texts), 'though it writes some expressions otherwise');
+is($c->sql($new, q{SELECT obj_description('invalid'::regclass)}), 'not yet', 'an invalid index has its comment');
+is($c->sql($new, 'SELECT length(lo_get(4711))'), 4096, 'a large object ends where it was truncated');
+is($c->sql($new, q{SELECT count(*) FROM pg_trigger WHERE tgrelid = 'lax'::regclass AND tgconstraint <> 0 AND tgenabled = 'D'}), 3, 'triggers of constraints stay disabled');
+$c->refuses($new, 'SET mgrepl.replicate = off; BEGIN; REVOKE ALL ON DATABASE postgres FROM app; ALTER SCHEMA s OWNER TO admin; DROP TYPE span; DROP ROLE app',
+	'2BP01', qr/role "app" cannot be dropped/, 'an extension depends on its owner', no_hint => 1);
+
+# ---- later statements do the same on both ----
+$c->sql(1, $_) for 'ALTER TABLE x DROP CONSTRAINT x_pkey', 'ALTER TABLE px DROP CONSTRAINT px_pkey', 'ALTER TABLE pp DETACH PARTITION p1', 'ALTER TABLE p1 DROP CONSTRAINT own',
+	'DROP INDEX zz CASCADE', 'SET ROLE app; DROP EXTENSION citext';
+$c->same_content('behind statements that go by indexes of foreign keys, their names, and owners');
+$c->sql(1, 'CREATE TABLE two1 PARTITION OF two DEFAULT PARTITION BY LIST (b); CREATE TABLE two2 PARTITION OF two1 DEFAULT; CREATE TABLE two3 PARTITION OF two FOR VALUES IN (3)');
+$c->same_content('equal indexes of new partitions have the same names');
+done_testing();
