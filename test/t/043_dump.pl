@@ -90,6 +90,7 @@ ALTER DATABASE postgres OWNER TO keeper;
 ALTER DATABASE postgres CONNECTION LIMIT 500;
 COMMENT ON DATABASE postgres IS E'it''s \\\\! touch was_here';
 COMMENT ON ROLE keeper IS 'keeps';
+COMMENT ON SCHEMA public IS NULL;
 CREATE DATABASE "O'ther \! touch was_here" OWNER keeper LC_COLLATE 'C' CONNECTION LIMIT 7;
 ALTER DATABASE "O'ther \! touch was_here" SET work_mem = '5MB';
 ALTER ROLE readers IN DATABASE "O'ther \! touch was_here" SET work_mem = '6MB';
