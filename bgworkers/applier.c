@@ -208,6 +208,10 @@ open_entry(const MgOrderEntry *entry, mg_writeset *ws)
 /*
  * One local transaction for all of the group, or for what comes before a mark in
  * it.  Returns how many that was.
+ *
+ * A writeset with statements has a transaction to itself, as at its origin.  PostgreSQL
+ * treats its own transaction's definitions otherwise than committed ones: a new label of
+ * an enum must not get into an index, and a partition is not being detached yet.
  */
 static int
 apply_group(const MgOrderEntry *group, int n)
@@ -221,8 +225,8 @@ apply_group(const MgOrderEntry *group, int n)
 	for (int i = 0; i < n; i++)
 	{
 		mg_writeset ws;
-		bool		message;
 		bool		prepares;
+		bool		alone;
 
 		if (mgrepl_order_committed() < group[i].depends && group[i].depends < group[0].seqno)
 		{
@@ -241,18 +245,18 @@ apply_group(const MgOrderEntry *group, int n)
 		if (group[i].empty)
 			continue;
 		open_entry(&group[i], &ws);
-		message = mgrepl_mark_is(&ws);
 		prepares = (ws.header.flags & MG_WS_PREPARE) != 0;
-		if (i > 0 && (message || prepares || mgrepl_order_is_aside(group[i].seqno)))
+		alone = mgrepl_mark_is(&ws) || prepares || (ws.header.flags & MG_WS_STATEMENT) != 0;
+		if (i > 0 && (alone || mgrepl_order_is_aside(group[i].seqno)))
 		{
 			n = i;
 			break;
 		}
-		statements = statements || (ws.header.flags & MG_WS_STATEMENT) != 0;
+		statements = (ws.header.flags & MG_WS_STATEMENT) != 0;
 		if (prepares)
 			mgrepl_table_counts_begin();
 		mgrepl_apply_writeset(&ws, group[i].seqno);
-		if (message || prepares || mgrepl_notify_applied())
+		if (alone || mgrepl_notify_applied())
 			n = i + 1;			/* what it does is done at its turn, and those behind it may build on that */
 	}
 	mgrepl_apply_transaction_end(true);

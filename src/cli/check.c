@@ -27,6 +27,7 @@
 
 #define NODES_MAX		64
 #define OPTIONS_MAX		64
+#define TRIES		10			/* of a table of which too many rows seem to differ */
 #define ROUNDS			5
 #define TRIES			100			/* while definitions change */
 #define WAIT_MS			"60000"
@@ -184,13 +185,17 @@ compare(const char *before, const char *behind, const char *parameter)
 	return cli_query(nodes[0].conn, sql, n_nodes + (parameter != NULL), values);
 }
 
+/* A list of differences was cut short: mgrepl.check_difference() names 1,000 at most. */
+static bool was_cut;
+
 /* What differs between the answers of all nodes, as a list, malloc'd; "[]": nothing; NULL: it has said why. */
 static char *
 difference(void)
 {
-	PGresult   *result = compare("SELECT mgrepl.check_difference(ARRAY[", "])", NULL);
+	PGresult   *result = compare("SELECT d, pg_catalog.jsonb_array_length(d) >= 1000 FROM mgrepl.check_difference(ARRAY[", "]) d", NULL);
 	char	   *list = result != NULL ? strdup(PQgetvalue(result, 0, 0)) : NULL;
 
+	was_cut |= list != NULL && PQgetvalue(result, 0, 1)[0] == 't';
 	PQclear(result);
 	return list;
 }
@@ -470,31 +475,56 @@ nodes_with(const char *schema, const char *name, bool *readable)
 	return n;
 }
 
+/* *found: the keys of rows that differ, malloc'd.  False: it has said why. */
+static bool
+find_rows(const char *table, const char *buckets, char **found, bool *repaired)
+{
+	const char *values[] = {table, buckets, NULL};
+	bool		good = settle() && ask_all("SELECT mgrepl.check_rows($1, $2)", 2, values) && (*found = difference()) != NULL;
+
+	if (good && strcmp(*found, "[]") != 0)
+	{
+		values[2] = *found;
+		good = ask_all("SELECT mgrepl.check_rows($1, $2, among => $3)", 3, values);
+		free(*found);
+		*found = good ? difference() : NULL;
+		good = *found != NULL;
+	}
+	for (int round = 0; good && strcmp(*found, "[]") != 0 && round < ROUNDS; round++)
+		good = look_again(table, buckets, found);
+	if (good && strcmp(*found, "[]") != 0)
+		good = repaired != NULL ? repair(table, buckets, found, repaired) : look_for_good(table, buckets, found);
+	return good;
+}
+
 /* CLI_DONE: the same everywhere.  `repaired`: NULL, or whether rows were repaired, and it is to be checked again. */
 static int
 check_table(const char *table, bool *repaired)
 {
 	char		buckets[32];
 	char	   *found = NULL;
-	const char *values[] = {table, buckets, NULL};
 	bool		good;
 	bool		same;
+	bool		open = true;
 
 	good = cli_value(nodes[0].conn, "SELECT greatest(16, least(65536, reltuples / 500))::integer FROM pg_catalog.pg_class WHERE oid = $1::regclass",
-					 table, buckets, sizeof(buckets)) &&
-		settle() && ask_all("SELECT mgrepl.check_rows($1, $2)", 2, values) && (found = difference()) != NULL;
-	if (good && strcmp(found, "[]") != 0)
+					 table, buckets, sizeof(buckets));
+
+	/* That the rows of a list which was cut short were only being written says nothing about those behind them. */
+	for (int tries = 0; good && open && tries < TRIES; tries++)
 	{
-		values[2] = found;
-		good = ask_all("SELECT mgrepl.check_rows($1, $2, among => $3)", 3, values);
 		free(found);
-		found = good ? difference() : NULL;
-		good = found != NULL;
+		found = NULL;
+		was_cut = false;
+		good = find_rows(table, buckets, &found, repaired);
+		open = good && was_cut && strcmp(found, "[]") == 0 && (repaired == NULL || !*repaired);
 	}
-	for (int round = 0; good && strcmp(found, "[]") != 0 && round < ROUNDS; round++)
-		good = look_again(table, buckets, &found);
-	if (good && strcmp(found, "[]") != 0)
-		good = repaired != NULL ? repair(table, buckets, &found, repaired) : look_for_good(table, buckets, &found);
+	if (good && open)
+	{
+		cli_error("%s: too many of its rows are being written to tell whether others differ", table);
+		cli_hint("Check it again when less is written to it.");
+		good = false;
+	}
 	same = good && strcmp(found, "[]") == 0;
 	if (same)
 		cli_say("%s: the same", table);

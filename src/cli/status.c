@@ -70,7 +70,7 @@ print_text(PGconn *conn)
 				  " CASE WHEN m.is_leader THEN 'leader' WHEN m.role = 'data' THEN 'follower' ELSE m.role END AS role,"
 				  " CASE WHEN m.synced THEN 'yes' ELSE 'no' END AS synced, m.weight, m.segment,"
 				  " CASE WHEN m.role = 'data' THEN m.committed::text ELSE '' END AS committed,"
-				  " CASE WHEN m.is_self THEN '' ELSE m.silent_ms || ' ms' END AS silent"
+				  " CASE WHEN m.is_self THEN '' ELSE m.silent_ms::text || ' ms' END AS silent"
 				  " FROM mgrepl.members m ORDER BY m.id", 0, NULL);
 
 	for (int r = 0; status != NULL && r < PQntuples(status); r++)

@@ -188,13 +188,12 @@ mgrepl_across_refuse_renaming(void)
 	{
 		const MgRelInfo *info = &mgrepl_open.tables[i].info;
 
-		for (int k = 0; k < info->n_columns; k++)
-			if (mgrepl_codec_names_objects(info->columns[k].codec) && AfterTriggerPendingOnRel(info->relid))
-				ereport(ERROR,
-						(errcode(ERRCODE_FEATURE_NOT_SUPPORTED),
-						 errmsg("nothing can be renamed or moved in the middle of a statement that changes rows of table \"%s\"", info->name),
-						 errdetail("Its values name objects, and other nodes get them when that statement has ended."),
-						 errhint("Do it before or after that statement, or in a deferred constraint trigger.")));
+		if (info->names_objects && AfterTriggerPendingOnRel(info->relid))
+			ereport(ERROR,
+					(errcode(ERRCODE_FEATURE_NOT_SUPPORTED),
+					 errmsg("nothing can be renamed or moved in the middle of a statement that changes rows of table \"%s\"", info->name),
+					 errdetail("Its values name objects, and other nodes get them when that statement has ended."),
+					 errhint("Do it before or after that statement.")));
 	}
 }
 

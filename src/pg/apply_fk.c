@@ -26,6 +26,8 @@
 
 #include "pg/apply_int.h"
 #include "pg/compat.h"
+#include "pg/ddl_plan.h"
+#include "pg/error.h"
 #include "pg/relation.h"
 
 /* ---- learning ---- */
@@ -43,7 +45,6 @@ match_columns(MgApplyForeignKey *fk, const ForeignKeyCacheInfo *info, Relation r
 		int			k = 0;
 		Oid			left;
 		Oid			right;
-		Oid			cast;
 		int			strategy;
 
 		while (k < info->nkeys && info->confkey[k] != index->rd_index->indkey.values[i])
@@ -61,9 +62,11 @@ match_columns(MgApplyForeignKey *fk, const ForeignKeyCacheInfo *info, Relation r
 							   index->rd_indcollation[i],
 							   get_opcode(info->conpfeqop[k]), (Datum) 0);
 
-		cast = mgrepl_foreign_key_cast(rel, info, k);
-		if (OidIsValid(cast))
-			fmgr_info_cxt(cast, &fk->casts[i], CurrentMemoryContext);
+		fk->how[i] = mgrepl_foreign_key_cast(rel, info, k);
+		if (OidIsValid(fk->how[i].function))
+			fmgr_info_cxt(fk->how[i].function, &fk->casts[i], CurrentMemoryContext);
+		else if (fk->how[i].path != COERCION_PATH_RELABELTYPE)
+			return false;		/* the cast was dropped since: the operator must not get a value of another type */
 	}
 	return true;
 }
@@ -261,6 +264,38 @@ lock_covering_rows(MgOpenForeignKey *open, MgApplyForeignKey *fk, mg_seqno seqno
 	return settled;
 }
 
+typedef struct Cast
+{
+	MgApplyForeignKey *fk;
+	int			column;
+	Datum		value;			/* in and out */
+} Cast;
+
+static void
+call_cast(void *arg)
+{
+	Cast	   *cast = arg;
+	const MgKeyCast *how = &cast->fk->how[cast->column];
+	FmgrInfo   *function = &cast->fk->casts[cast->column];
+
+	cast->value = how->path == COERCION_PATH_COERCEVIAIO ?
+		InputFunctionCall(function, OidOutputFunctionCall(how->output, cast->value), how->ioparam, -1) :
+		FunctionCall3(function, cast->value, Int32GetDatum(-1), BoolGetDatum(false));
+}
+
+/* False: no row has such a key.  The origin need not have cast the value: a load can go past foreign keys. */
+static bool
+cast_value(MgApplyForeignKey *fk, int column, Datum *value)
+{
+	Cast		cast = {fk, column, *value};
+	ErrorData  *error = mgrepl_try(call_cast, &cast);
+
+	if (error != NULL && mgrepl_ddl_may_pass(error->sqlerrcode))
+		ReThrowError(error);
+	*value = cast.value;
+	return error == NULL;
+}
+
 /* False: it is not in this table. */
 static bool
 lock_referenced_row(MgOpenTable *t, TupleTableSlot *row, int number, mg_seqno seqno)
@@ -275,10 +310,8 @@ lock_referenced_row(MgOpenTable *t, TupleTableSlot *row, int number, mg_seqno se
 		bool		isnull;
 		Datum		value = slot_getattr(row, fk->attnos[i], &isnull);
 
-		if (isnull)
+		if (isnull || (OidIsValid(fk->how[i].function) && !cast_value(fk, i, &value)))
 			return true;
-		if (OidIsValid(fk->casts[i].fn_oid))
-			value = FunctionCall3(&fk->casts[i], value, Int32GetDatum(-1), BoolGetDatum(false));
 		fk->keys[i].sk_argument = value;
 	}
 

@@ -29,6 +29,7 @@
 #include "access/xact.h"
 #include "catalog/index.h"
 #include "catalog/pg_am.h"
+#include "catalog/pg_proc.h"
 #include "executor/executor.h"
 #include "miscadmin.h"
 #include "nodes/nodeFuncs.h"
@@ -281,6 +282,16 @@ may_be_double(const MgOpenIndex *index, const Bitmapset *changed, bool is_update
 	return index->evaluated != NULL || (is_update && leaves_alone(index->info, changed));
 }
 
+/* An operator that is not IMMUTABLE has answered the origin under its session's settings (% of pg_trgm). */
+static bool
+judges_as_origin(const IndexInfo *info)
+{
+	for (int i = 0; info->ii_ExclusionProcs != NULL && i < info->ii_NumIndexKeyAttrs; i++)
+		if (func_volatile(info->ii_ExclusionProcs[i]) != PROVOLATILE_IMMUTABLE)
+			return false;
+	return true;
+}
+
 static void
 enter(MgOpenTable *t, MgOpenIndex *index, TupleTableSlot *slot, const Bitmapset *changed, bool is_update, const MgApplyPoint *at)
 {
@@ -300,7 +311,7 @@ enter(MgOpenTable *t, MgOpenIndex *index, TupleTableSlot *slot, const Bitmapset 
 	if (!decides || (info->ii_ExclusionOps == NULL && (fits || !index->rel->rd_index->indisunique)))
 		return;
 	clear_holders(t, index, &slot->tts_tid, values, isnull, at->seqno);
-	if (!index->rel->rd_index->indisvalid || !may_be_double(index, changed, is_update))
+	if (!index->rel->rd_index->indisvalid || (!may_be_double(index, changed, is_update) && judges_as_origin(info)))
 		note(t, index, &slot->tts_tid, values, isnull);
 }
 

@@ -29,6 +29,7 @@
 #include "core/writeset.h"
 #include "pg/compat.h"
 #include "pg/evaluate.h"
+#include "pg/relation.h"
 #include "pg/value.h"
 
 /* ---- what this process knows about a table ---- */
@@ -56,7 +57,8 @@ typedef struct MgApplyForeignKey
 	bool		has_period;		/* PERIOD: several rows together may cover ours */
 	int			n_keys;
 	AttrNumber	attnos[INDEX_MAX_KEYS]; /* our columns, in the index's order */
-	FmgrInfo	casts[INDEX_MAX_KEYS];	/* fn_oid is invalid where none is needed */
+	MgKeyCast	how[INDEX_MAX_KEYS];
+	FmgrInfo	casts[INDEX_MAX_KEYS];	/* of how[].function */
 	ScanKeyData keys[INDEX_MAX_KEYS];
 } MgApplyForeignKey;
 

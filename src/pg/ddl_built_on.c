@@ -164,7 +164,7 @@ mgrepl_ddl_capture_built_on(Node *parsetree)
 
 /* ---- the applier ---- */
 
-/* Definitions that have come in this transaction. */
+/* Definitions that have come for the next statement, in the memory of this transaction. */
 static List *noted = NIL;
 static LocalTransactionId noted_in = InvalidLocalTransactionId;
 
@@ -185,6 +185,12 @@ mgrepl_ddl_note_built_on(mg_reader *r)
 	noted = lappend(noted, pstrdup(definition));
 	pfree(definition);
 	MemoryContextSwitchTo(caller);
+}
+
+void
+mgrepl_ddl_forget_built_on(void)
+{
+	noted = NIL;
 }
 
 /* True if one was not here, and is now. */

@@ -452,10 +452,22 @@ require_names_free(Node *parsetree, const DdlPlan *plan)
 		foreach(heir, object->classId == RelationRelationId ? find_all_inheritors(object->objectId, NoLock, NULL) : NIL)
 			mgrepl_across_refuse(lfirst_oid(heir));
 	}
-	foreach(lc, plan->held)
+	foreach(lc, IsA(parsetree, DropStmt) ? plan->reached : plan->held)
 		mgrepl_across_refuse(lfirst_oid(lc));
 	if (IsA(parsetree, RenameStmt) || IsA(parsetree, AlterObjectSchemaStmt))
 		mgrepl_across_refuse_renaming();
+}
+
+/* Its table is looked up again behind it, here and by the parts of the statement on other nodes. */
+static void
+require_same_path(const char *before)
+{
+	if (strcmp(before, namespace_search_path) != 0)
+		ereport(ERROR,
+				(errcode(ERRCODE_FEATURE_NOT_SUPPORTED),
+				 errmsg("a function has changed search_path in the middle of ALTER TABLE"),
+				 errdetail("The statement's names could mean other objects on other nodes."),
+				 errhint("Give the function a SET clause, which ends with it.")));
 }
 
 static void
@@ -567,6 +579,8 @@ mgrepl_ddl_call_and_capture(const DdlCall *call, const DdlPlan *plan, const char
 			call_for_rows(&part, plan, sql);
 		else
 		{
+			char	   *path = pstrdup(namespace_search_path);
+
 			if (plan->contents == DDL_CONTENTS_ALTERED)
 				altered = mgrepl_ddl_capture_contents_begin((AlterTableStmt *) parsetree);
 			require_names_free(parsetree, plan);
@@ -576,6 +590,8 @@ mgrepl_ddl_call_and_capture(const DdlCall *call, const DdlPlan *plan, const char
 			capture_said(call, plan->travels != NULL ? plan->travels : sql);
 			mgrepl_capture_truncate_begins(emptied);
 			mgrepl_ddl_call_planned(&part, plan);
+			if (IsA(parsetree, AlterTableStmt))
+				require_same_path(path);
 			mgrepl_capture_truncated(emptied);
 			if (IsA(parsetree, TruncateStmt))
 				mgrepl_serializable_truncated();

@@ -211,6 +211,12 @@ mgrepl_ddl_order_indexes(Node *stmt)
 	locked = NIL;
 	if (IsA(stmt, CreateStmt))
 		order_for_create_table((CreateStmt *) stmt);
+	else if (IsA(stmt, CreateSchemaStmt))
+	{
+		foreach(lc, ((CreateSchemaStmt *) stmt)->schemaElts)
+			if (IsA(lfirst(lc), CreateStmt))
+				order_for_create_table(lfirst(lc));
+	}
 	else if (IsA(stmt, AlterTableStmt))
 		order_for_alter_table((AlterTableStmt *) stmt);
 	else if (IsA(stmt, TruncateStmt))

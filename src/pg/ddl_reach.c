@@ -388,6 +388,7 @@ is_free_sequence(Oid relid)
 typedef struct Tables
 {
 	List	   *relids;
+	List	   *composites;		/* types that are met, by their relations */
 	bool		stop;			/* at each */
 } Tables;
 
@@ -415,6 +416,16 @@ note_table_of_key(Tables *tables, Oid relid)
 		tables->relids = list_append_unique_oid(tables->relids, table);
 }
 
+/* What an index's expressions give travels with the rows, by labels and parts as any value. */
+static void
+note_table_of_expression(Tables *tables, Oid relid)
+{
+	HeapTuple	tuple = tables->stop ? SearchSysCacheCopy1(INDEXRELID, ObjectIdGetDatum(relid)) : NULL;
+
+	if (HeapTupleIsValid(tuple) && !heap_attisnull(tuple, Anum_pg_index_indexprs, NULL) && has_rows(((Form_pg_index) GETSTRUCT(tuple))->indrelid))
+		tables->relids = list_append_unique_oid(tables->relids, ((Form_pg_index) GETSTRUCT(tuple))->indrelid);
+}
+
 static bool
 visit(const ObjectAddress *object, Oid schema, void *arg)
 {
@@ -422,6 +433,9 @@ visit(const ObjectAddress *object, Oid schema, void *arg)
 	Oid			relid = mgrepl_ddl_relation_of(object);
 
 	note_table_of_key(tables, relid);
+	note_table_of_expression(tables, relid);
+	if (OidIsValid(relid) && get_rel_relkind(relid) == RELKIND_COMPOSITE_TYPE)
+		tables->composites = list_append_unique_oid(tables->composites, relid);
 	if (OidIsValid(relid) && is_free_sequence(relid))
 		tables->relids = list_append_unique_oid(tables->relids, relid);
 	if (!OidIsValid(relid) || !has_rows(relid))
@@ -458,7 +472,7 @@ taken_along(Node *stmt, List **row_types)
 	ListCell   *lc;
 
 	mgrepl_ddl_follow_dependents(mgrepl_ddl_objects_of(stmt), visit, &tables);
-	foreach(lc, tables.relids)
+	foreach(lc, list_concat(tables.composites, tables.relids))
 		*row_types = with_row_type(*row_types, lfirst_oid(lc));
 	list_sort(tables.relids, list_oid_cmp);
 	return tables.relids;
@@ -501,6 +515,19 @@ rekeyed_by_command(List *relids, AlterTableStmt *stmt, AlterTableCmd *cmd)
 	return relids;
 }
 
+/* Not find_all_inheritors: a partition whose DETACH is pending still has its parent's names. */
+static List *
+with_partitions(List *line, Oid relid)
+{
+	ListCell   *lc;
+
+	line = list_append_unique_oid(line, relid);
+	if (get_rel_relkind(relid) == RELKIND_PARTITIONED_TABLE)
+		foreach(lc, find_inheritance_children_extended(relid, false, NoLock, NULL, NULL))
+			line = with_partitions(line, lfirst_oid(lc));
+	return line;
+}
+
 /* Those, with their partitions and the tables that refer to any of them.  `named`: the tables that pg_depend leads to. */
 static List *
 rekeyed(Node *stmt, List *named)
@@ -523,8 +550,7 @@ rekeyed(Node *stmt, List *named)
 		foreach(lc, ((AlterTableStmt *) stmt)->cmds)
 			tables = rekeyed_by_command(tables, (AlterTableStmt *) stmt, lfirst_node(AlterTableCmd, lc));
 	foreach(lc, tables)
-		line = list_concat_unique_oid(line, get_rel_relkind(lfirst_oid(lc)) == RELKIND_PARTITIONED_TABLE ?
-									  find_all_inheritors(lfirst_oid(lc), NoLock, NULL) : list_make1_oid(lfirst_oid(lc)));
+		line = with_partitions(line, lfirst_oid(lc));
 	if (line != NIL)
 		line = list_concat_unique_oid(line, heap_truncate_find_FKs(line));
 	foreach(lc, line)

@@ -813,6 +813,7 @@ mgrepl_ddl_run(const char *sql)
 		}
 	}
 	mgrepl_ddl_forget_emptied();
+	mgrepl_ddl_forget_built_on();
 	CommandCounterIncrement();
 }
 

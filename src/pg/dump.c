@@ -284,7 +284,7 @@ one_row(const char *sql, int n)
 }
 
 static const char writer_sql[] =
-	"SELECT 'the session with process id ' || pid FROM pg_catalog.pg_stat_activity"
+	"SELECT 'the session with process id ' || pid::text FROM pg_catalog.pg_stat_activity"
 	" WHERE datname = pg_catalog.current_database() AND backend_xid IS NOT NULL AND backend_type <> 'autovacuum worker'"
 	" UNION ALL SELECT 'the prepared transaction \"' || gid || '\"' FROM pg_catalog.pg_prepared_xacts"
 	" WHERE database = pg_catalog.current_database()";

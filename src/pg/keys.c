@@ -208,6 +208,11 @@ describe_column(AttrNumber attnum, Oid typid, Oid collation)
 		column.form = MG_HASH_LABEL;
 	else if (OidIsValid(column.type->hash_extended_proc_finfo.fn_oid) && mgrepl_type_is_portable(typid) && !has_added_hash(typid))
 		column.form = MG_HASH_TYPE;
+
+	/* The hash functions of name and citext do not ask the collation, which their operators do. */
+	if (column.form == MG_HASH_TYPE && OidIsValid(collation) && !get_collation_isdeterministic(collation) &&
+		column.type->hash_extended_proc != F_HASHTEXTEXTENDED && column.type->hash_extended_proc != F_HASHBPCHAREXTENDED)
+		column.form = MG_HASH_NONE;
 	return column;
 }
 

@@ -55,8 +55,11 @@
 #include "executor/executor.h"
 #include "libpq/libpq-be.h"
 #include "miscadmin.h"
+#include "optimizer/planner.h"
 #include "parser/parsetree.h"
 #include "storage/predicate.h"
+#include "tcop/pquery.h"
+#include "utils/inval.h"
 #include "utils/lsyscache.h"
 #include "utils/memutils.h"
 #include "utils/snapmgr.h"
@@ -83,6 +86,7 @@
 #define OWN_SCHEMA "mgrepl"
 
 static ExecutorStart_hook_type next_hook = NULL;
+static planner_hook_type next_planner = NULL;
 static GucShowHook next_show_standby = NULL;
 
 /* Does this node take a client's work in the replicated database? */
@@ -246,7 +250,7 @@ unvalidates(const PlannedStmt *plan, RangeTblEntry *rte)
 	const ModifyTable *modify = (const ModifyTable *) plan->planTree;
 	const Const *value;
 
-	if (rte->relid != ConstraintRelationId || !IsA(modify, ModifyTable) || modify->operation != CMD_UPDATE ||
+	if (rte->relid != ConstraintRelationId || plan->hasModifyingCTE || !IsA(modify, ModifyTable) || modify->operation != CMD_UPDATE ||
 		!equal(linitial(modify->updateColnosLists), list_make1_int(Anum_pg_constraint_convalidated)))
 		return false;
 	value = (const Const *) linitial_node(TargetEntry, outerPlan(modify)->targetlist)->expr;
@@ -280,7 +284,7 @@ check_results(const PlannedStmt *plan)
 		if (rte->relid < FirstNormalObjectId)
 		{
 			if (unvalidates(plan, rte) && mgrepl_ddl_is_replicated_here())
-				unvalidated_by = GetCurrentTransactionId();
+				unvalidated_by = TransactionIdIsCurrentTransactionId(unvalidated_by) ? unvalidated_by : GetCurrentTransactionId();
 			else if (alters_databases(plan, rte))
 				databases_altered_by = TransactionIdIsCurrentTransactionId(databases_altered_by) ? databases_altered_by : GetCurrentTransactionId();
 			else if (!changes_estimates(plan, rte) && !does_nothing(plan))
@@ -357,6 +361,13 @@ begin_reading(void)
 				 errhint("Repeat the transaction.")));
 	mgrepl_reservation_catch_up();
 	mgrepl_count(MG_COUNTER_SYNC_WAITS, 1);
+	AcceptInvalidationMessages();
+	if (ActivePortal != NULL && ActivePortal->cplan != NULL && !ActivePortal->cplan->is_valid)
+		ereport(ERROR,
+				(errcode(ERRCODE_T_R_SERIALIZATION_FAILURE),
+				 errmsg("could not serialize access due to a concurrent transaction on another node"),
+				 errdetail("The statement was planned before this node had caught up, and something in its plan has changed."),
+				 errhint("Retry the transaction.")));
 	if (ActiveSnapshotSet())
 	{
 		Snapshot	latest = GetLatestSnapshot();
@@ -397,6 +408,15 @@ mgrepl_reads_before_utility(const Node *parsetree)
 		default:
 			break;
 	}
+}
+
+/* A plan holds partitions and bodies of functions as they are now. */
+static PlannedStmt *
+plan_query(Query *query, const char *text, int options, ParamListInfo params)
+{
+	if (mgrepl_sync_wait)
+		begin_reading();
+	return next_planner != NULL ? next_planner(query, text, options, params) : standard_planner(query, text, options, params);
 }
 
 static void
@@ -494,6 +514,8 @@ mgrepl_reads_install(void)
 		next_show_standby = ((struct config_bool *) standby)->show_hook;
 		((struct config_bool *) standby)->show_hook = show_standby;
 	}
+	next_planner = planner_hook;
+	planner_hook = plan_query;
 	next_hook = ExecutorStart_hook;
 	ExecutorStart_hook = executor_start;
 }

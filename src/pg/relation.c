@@ -187,6 +187,7 @@ describe_columns(MgRelInfo *info, Relation rel)
 		column->is_identity = is_identity(info, att->attnum);
 		column->codec = mgrepl_codec_build(att->atttypid);
 		info->needs |= mgrepl_codec_needs(column->codec);
+		info->names_objects |= mgrepl_codec_names_objects(column->codec);
 		info->compared_by_users |= mgrepl_codec_compares_by_users(column->codec);
 		if (att->atttypid >= FirstNormalObjectId)
 			depend_on_type_name(info, att->atttypid);
@@ -253,19 +254,24 @@ index_calls_users(Relation index)
 	return calls;
 }
 
-Oid
+MgKeyCast
 mgrepl_foreign_key_cast(Relation rel, const ForeignKeyCacheInfo *key, int k)
 {
 	Oid			type = getBaseType(TupleDescAttr(RelationGetDescr(rel), key->conkey[k] - 1)->atttypid);
+	MgKeyCast	cast = {.path = COERCION_PATH_RELABELTYPE};
 	Oid			left;
 	Oid			right;
-	Oid			function;
+	bool		is_varlena;
 
 	op_input_types(key->conpfeqop[k], &left, &right);
-	if (IsBinaryCoercible(type, right) ||
-		find_coercion_pathway(right, type, COERCION_IMPLICIT, &function) != COERCION_PATH_FUNC)
-		return InvalidOid;
-	return function;
+	if (!IsBinaryCoercible(type, right))
+		cast.path = find_coercion_pathway(right, type, COERCION_IMPLICIT, &cast.function);
+	if (cast.path == COERCION_PATH_COERCEVIAIO)
+	{
+		getTypeOutputInfo(type, &cast.output, &is_varlena);
+		getTypeInputInfo(right, &cast.function, &cast.ioparam);
+	}
+	return cast;
 }
 
 static bool
@@ -289,7 +295,7 @@ is_compared_by_users(Relation rel)
 
 		for (int i = 0; i < key->nkeys; i++)
 			calls |= mgrepl_differ_is_of_user(get_opcode(key->conpfeqop[i])) ||
-				mgrepl_differ_is_of_user(mgrepl_foreign_key_cast(rel, key, i));
+				mgrepl_differ_is_of_user(mgrepl_foreign_key_cast(rel, key, i).function);
 	}
 	return calls;
 }

@@ -16,6 +16,7 @@
 #include "postgres.h"
 #include "access/attnum.h"
 #include "executor/tuptable.h"
+#include "parser/parse_coerce.h"
 #include "utils/rel.h"
 
 #include "pg/evaluate.h"
@@ -62,6 +63,7 @@ typedef struct MgRelInfo
 	int			n_evaluated;	/* indexes with expressions or a predicate */
 	MgEvaluated *evaluated;
 	int			needs;			/* MG_NEEDS_* of all that travels */
+	bool		names_objects;	/* a column's values do (regclass and its kin) */
 	bool		compared_by_users;	/* an index or a foreign key calls what is written in a language, not in C */
 
 	/*
@@ -100,8 +102,16 @@ extern MemoryContext mgrepl_writeset_cxt;
  */
 extern uint64 mgrepl_relation_fingerprint(Relation rel);
 
-/* The function that makes a value of its k-th column one that the constraint's operator takes; invalid: there is no need of one. */
-extern Oid	mgrepl_foreign_key_cast(Relation rel, const ForeignKeyCacheInfo *key, int k);
+typedef struct MgKeyCast
+{
+	CoercionPathType path;
+	Oid			function;		/* by a function: that one; by way of text: the input function */
+	Oid			output;			/* by way of text */
+	Oid			ioparam;
+} MgKeyCast;
+
+/* What makes a value of its k-th column one that the constraint's operator takes. */
+extern MgKeyCast mgrepl_foreign_key_cast(Relation rel, const ForeignKeyCacheInfo *key, int k);
 
 /* A hash of the type's schema and name. */
 extern uint64 mgrepl_type_name_hash(Oid typid, uint64 seed);

@@ -23,8 +23,10 @@
  * noted when it has written, if no row has left by then.
  *
  * Left to the client: what it has put into a block; CALL and DO, which may have committed
- * in between; what has written to foreign tables, which are committed by then, or taken a
- * lock that outlives its transaction; what would get currval() or lastval() of its own lost try; and a statement that has to make way while it runs.
+ * in between; what has written to foreign tables, which are committed by then, taken a
+ * lock that outlives its transaction, or moved a replication slot; what calls a user's function
+ * beside a cursor WITH HOLD; what would get currval() or lastval() of its own lost try; and a
+ * statement that has to make way while it runs.
  */
 #include "postgres.h"
 
@@ -38,6 +40,8 @@
 #include "tcop/pquery.h"
 #include "tcop/tcopprot.h"
 #include "utils/datum.h"
+#include "utils/fmgroids.h"
+#include "utils/fmgrprotos.h"
 #include "utils/lsyscache.h"
 #include "utils/memutils.h"
 #include "utils/portal.h"
@@ -47,6 +51,7 @@
 
 #include "pg/ahead.h"
 #include "pg/bfabort.h"
+#include "pg/builtins.h"
 #include "pg/capture.h"
 #include "pg/compat.h"
 #include "pg/counters.h"
@@ -72,6 +77,7 @@ static struct
 	ParamListInfo params;
 	TupleDesc	result;			/* NULL: it returns no rows */
 	int16	   *formats;		/* of each column */
+	bool		calls_users;	/* its plan has a function that is not PostgreSQL's own */
 	bool		described;		/* in the simple protocol the client knows its columns already */
 }			noted;
 static MemoryContext noted_cxt = NULL;
@@ -290,6 +296,7 @@ note(Portal portal)
 	noted.params = copyParamList(portal->portalParams);
 	noted.result = NULL;
 	noted.formats = NULL;
+	noted.calls_users = linitial_node(PlannedStmt, portal->stmts)->invalItems != NIL;
 	noted.described = portal->strategy == PORTAL_ONE_SELECT;
 	if (portal->tupDesc != NULL)
 	{
@@ -497,7 +504,8 @@ mgrepl_retry_commit(void (*commit) (void))
 	}
 	PG_CATCH();
 	{
-		lost = take_lost();
+		/* Only cursors WITH HOLD are left by now.  A function may have moved one, and no rollback moves it back. */
+		lost = !noted.calls_users || ThereAreNoReadyPortals() ? take_lost() : NULL;
 		if (lost == NULL)
 			PG_RE_THROW();
 	}
@@ -506,9 +514,39 @@ mgrepl_retry_commit(void (*commit) (void))
 		run_again(lost);
 }
 
+/* ---- what a first try uses up ---- */
+
+static Datum
+get_changes(PG_FUNCTION_ARGS)
+{
+	mgrepl_retry_outlives();
+	return pg_logical_slot_get_changes(fcinfo);
+}
+
+static Datum
+get_binary_changes(PG_FUNCTION_ARGS)
+{
+	mgrepl_retry_outlives();
+	return pg_logical_slot_get_binary_changes(fcinfo);
+}
+
+static Datum
+advance_slot(PG_FUNCTION_ARGS)
+{
+	mgrepl_retry_outlives();
+	return pg_replication_slot_advance(fcinfo);
+}
+
 void
 mgrepl_retry_install(void)
 {
+	static const MgReplacement replacements[] = {
+		{F_PG_LOGICAL_SLOT_GET_CHANGES, get_changes},
+		{F_PG_LOGICAL_SLOT_GET_BINARY_CHANGES, get_binary_changes},
+		{F_PG_REPLICATION_SLOT_ADVANCE, advance_slot},
+	};
+
+	mgrepl_builtins_replace(replacements, lengthof(replacements));
 	next_hook = ExecutorFinish_hook;
 	ExecutorFinish_hook = executor_finish;
 }

@@ -466,7 +466,7 @@ get_array(MgCodec *codec, const uint8 *bytes, uint32 len)
 	{
 		dims[i] = (int) mg_read_u32(&reader);
 		bounds[i] = (int) mg_read_u32(&reader);
-		if (dims[i] <= 0)
+		if (dims[i] < 0)
 			mgrepl_value_damaged("an array's dimensions");
 		n *= dims[i];
 		/* An element takes at least its status: so a few bytes cannot ask for much memory. */
@@ -475,10 +475,19 @@ get_array(MgCodec *codec, const uint8 *bytes, uint32 len)
 	}
 	if (reader.bad)
 		mgrepl_value_damaged("an array's dimensions");
-	if (ndim == 0)
+	if (ndim == 0 || n == 0)
 	{
+		/* An empty oidvector that is cast to an array keeps its dimension, which construct_md_array would drop. */
+		Size		size = ndim == 0 ? sizeof(ArrayType) : ARR_OVERHEAD_NONULLS(ndim);
+		ArrayType  *empty = palloc0(size);
+
 		mgrepl_value_require_done(&reader, "an empty array");
-		return PointerGetDatum(construct_empty_array(codec->part_type));
+		SET_VARSIZE(empty, size);
+		empty->ndim = ndim;
+		empty->elemtype = codec->part_type;
+		memcpy(ARR_DIMS(empty), dims, ndim * sizeof(int));
+		memcpy(ARR_LBOUND(empty), bounds, ndim * sizeof(int));
+		return PointerGetDatum(empty);
 	}
 
 	elements = MemoryContextAllocHuge(CurrentMemoryContext, n * sizeof(Datum));
@@ -611,10 +620,30 @@ put_range(MgCodec *codec, StringInfo out, RangeType *range)
 		mgrepl_field_put(codec->part, out, upper.val, false);
 }
 
-/* Not through make_range: the value is canonical already, and the function that says so is a user's. */
+static Datum
+first_is_less(PG_FUNCTION_ARGS)
+{
+	PG_RETURN_INT32(-1);
+}
+
+/*
+ * The range type, with bounds that are in order as they come.  The origin has stored them so, and
+ * they need not compare so any more: an attribute was dropped, or a collation has changed.
+ */
+static TypeCacheEntry
+unjudged(const MgCodec *codec)
+{
+	TypeCacheEntry type = *codec->cache;
+
+	type.rng_cmp_proc_finfo.fn_addr = first_is_less;
+	type.rng_canonical_finfo.fn_oid = InvalidOid;
+	return type;
+}
+
 static Datum
 get_range(MgCodec *codec, const uint8 *bytes, uint32 len)
 {
+	TypeCacheEntry type = unjudged(codec);
 	RangeBound	lower = {.lower = true};
 	RangeBound	upper = {0};
 	mg_reader	reader;
@@ -634,7 +663,7 @@ get_range(MgCodec *codec, const uint8 *bytes, uint32 len)
 	if (isnull)
 		mgrepl_value_damaged("a range's bound");
 	mgrepl_value_require_done(&reader, "a range");
-	return RangeTypePGetDatum(MgRangeSerialize(codec->cache, &lower, &upper, (flags & RANGE_IS_EMPTY) != 0));
+	return RangeTypePGetDatum(MgRangeSerialize(&type, &lower, &upper, (flags & RANGE_IS_EMPTY) != 0));
 }
 
 static void
@@ -652,6 +681,7 @@ put_multirange(MgCodec *codec, StringInfo out, Datum value)
 static Datum
 get_multirange(MgCodec *codec, const uint8 *bytes, uint32 len)
 {
+	TypeCacheEntry type = unjudged(codec);
 	mg_reader	reader;
 	uint32		n;
 	RangeType **ranges;
@@ -671,7 +701,7 @@ get_multirange(MgCodec *codec, const uint8 *bytes, uint32 len)
 		ranges[i] = DatumGetRangeTypeP(range);
 	}
 	mgrepl_value_require_done(&reader, "a multirange");
-	return MultirangeTypePGetDatum(make_multirange(codec->type, codec->cache, n, ranges));
+	return MultirangeTypePGetDatum(make_multirange(codec->type, &type, n, ranges));
 }
 
 /* ---- the bytes as they are ---- */

@@ -21,7 +21,7 @@ AS $$
                 CASE WHEN r.rolcreaterole THEN 'CREATEROLE' END, CASE WHEN r.rolcreatedb THEN 'CREATEDB' END,
                 CASE WHEN r.rolreplication THEN 'REPLICATION' END, CASE WHEN r.rolbypassrls THEN 'BYPASSRLS' END,
                 CASE WHEN NOT r.rolinherit THEN 'NOINHERIT' END, 'VALID UNTIL ' || r.rolvaliduntil::text,
-                CASE WHEN r.rolconnlimit >= 0 THEN 'CONNECTION LIMIT ' || r.rolconnlimit END,
+                CASE WHEN r.rolconnlimit >= 0 THEN 'CONNECTION LIMIT ' || r.rolconnlimit::text END,
                 'IN ' || (SELECT string_agg(DISTINCT m.roleid::regrole::text, ',') FROM pg_auth_members m WHERE m.member = r.oid),
                 'settings ' || left(md5(r.rolconfig::text), 8)) AS value
         FROM pg_roles r WHERE r.rolname !~ '^pg_'
@@ -79,7 +79,7 @@ AS $$
     SELECT 'own', 'collation was made by', db.row ->> 'datcollversion' FROM db WHERE db.row ->> 'datcollversion' <> pg_database_collation_actual_version(db.oid)
     UNION ALL
     SELECT 'own', 'databases kept', string_agg(quote_ident(d.datname), ', ' ORDER BY d.datname) FROM pg_database d
-    WHERE starts_with(d.datname, 'dropped_' || d.oid || '_') HAVING count(*) > 0
+    WHERE starts_with(d.datname, 'dropped_' || d.oid::text || '_') HAVING count(*) > 0
     UNION ALL
     SELECT 'own', 'old data kept', string_agg(d, ', ' ORDER BY d) FROM pg_ls_dir('.') d
     WHERE starts_with(d, 'pgsql_tmp.mgrepl_kept') HAVING count(*) > 0

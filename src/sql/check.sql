@@ -42,7 +42,7 @@ BEGIN
     RETURN format('SELECT t.ctid AS place, ROW(t.*)::text AS content, %s AS key FROM %s %s AS t', key,
             (SELECT CASE WHEN c.relkind <> 'p' THEN 'ONLY' END FROM pg_class c WHERE c.oid = relation), relation)
         || CASE WHEN given AND plain
-            THEN format(' JOIN pg_catalog.jsonb_to_recordset((SELECT pg_catalog.jsonb_agg(e::jsonb) FROM pg_catalog.jsonb_array_elements_text($1) e)) AS k (%s) ON %s', columns, pairs)
+            THEN format(' JOIN pg_catalog.jsonb_to_recordset((SELECT pg_catalog.jsonb_agg(e.value::jsonb) FROM pg_catalog.jsonb_array_elements_text($1) e)) AS k (%s) ON %s', columns, pairs)
             ELSE '' END
         || CASE WHEN given THEN format(' WHERE $1 OPERATOR(pg_catalog.?) %s', key) ELSE '' END;
 END
@@ -126,6 +126,9 @@ DECLARE
 BEGIN
     IF EXISTS (SELECT FROM pg_class WHERE oid = relation AND relkind = 'm') THEN
         RAISE 'materialized view % holds what a query gives: REFRESH it, on any node', relation;
+    END IF;
+    IF EXISTS (SELECT FROM pg_class WHERE oid = relation AND relpersistence <> 'p') THEN
+        RAISE 'table % is unlogged: its rows are each node''s own', relation;
     END IF;
     IF EXISTS (SELECT FROM pg_trigger WHERE tgrelid = relation AND tgenabled IN ('A', 'R') AND tgfoid <> 'mgrepl.capture_row()'::regprocedure
             AND tgfoid IS DISTINCT FROM to_regprocedure('mgrepl_admission.refuse()'))

@@ -736,11 +736,11 @@ DECLARE
 BEGIN
     IF has_table_privilege('pg_largeobject', 'SELECT') THEN
         -- A hole and a page of zeros read the same.
-        SELECT (SELECT count(*) FROM pg_largeobject_metadata) || ':' || coalesce(sum(hash), 0) INTO result
-        FROM (SELECT hashtextextended(loid || ' ' || pageno || ' ' || md5(rtrim(data, '\x00'::bytea)), 0)::numeric AS hash
+        SELECT concat((SELECT count(*) FROM pg_largeobject_metadata), ':', coalesce(sum(hash), 0)) INTO result
+        FROM (SELECT hashtextextended(loid::text || ' ' || pageno::text || ' ' || md5(rtrim(data, '\x00'::bytea)), 0)::numeric AS hash
               FROM pg_largeobject WHERE rtrim(data, '\x00'::bytea) <> ''
               UNION ALL
-              SELECT hashtextextended(loid || ' ' || max(pageno::int8 * 2048 + length(data)), 0)::numeric FROM pg_largeobject GROUP BY loid) pages;
+              SELECT hashtextextended(loid::text || ' ' || max(pageno::int8 * 2048 + length(data))::text, 0)::numeric FROM pg_largeobject GROUP BY loid) pages;
     END IF;
     RETURN result;
 END
@@ -767,13 +767,13 @@ AS $$
       AND n.nspname NOT IN ('information_schema', 'mgrepl') AND left(n.nspname, 3) <> 'pg_'
     ORDER BY c.oid::regclass::text COLLATE "C")
     UNION ALL
-    (SELECT '[' || d.class || ']', count(*) || ':' || sum(hashtextextended(d.name || E'\n' || coalesce(d.definition, ''), 0)::numeric)
+    (SELECT '[' || d.class || ']', count(*)::text || ':' || sum(hashtextextended(d.name || E'\n' || coalesce(d.definition, ''), 0)::numeric)::text
     FROM mgrepl.definitions() d GROUP BY d.class ORDER BY d.class COLLATE "C")
     UNION ALL
     SELECT '[content of large objects]', mgrepl.large_objects_hash()
     UNION ALL
     SELECT '[positions of sequences]',
-        count(*) || ':' || coalesce(sum(hashtextextended(c.oid::regclass || ' ' || coalesce(pg_sequence_last_value(c.oid), 0), 0)::numeric), 0)
+        count(*)::text || ':' || coalesce(sum(hashtextextended(c.oid::regclass || ' ' || coalesce(pg_sequence_last_value(c.oid), 0)::text, 0)::numeric), 0)::text
     FROM pg_class c JOIN pg_namespace n ON n.oid = c.relnamespace
     WHERE c.relkind = 'S' AND c.relpersistence = 'p' AND n.nspname <> 'mgrepl' AND left(n.nspname, 3) <> 'pg_' HAVING positions
 $$;

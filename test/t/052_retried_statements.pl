@@ -89,6 +89,7 @@ $s->run('RESET mgrepl.retry_autocommit');
 told('a lock that outlives the transaction is not taken twice', answer(sprintf($plus_one, 23), 'SELECT plus_one(23), pg_advisory_lock(1)'), '40001');
 is($s->run('SELECT pg_advisory_unlock(1), pg_advisory_unlock(1)')->{out}, 't|f', 'but once');
 told('a cursor that is filled at the COMMIT', answer(sprintf($plus_one, 17), 'DECLARE held CURSOR WITH HOLD FOR SELECT plus_one(17)'), '40001');
+$s->run('CLOSE ALL');	# PostgreSQL has kept it before the commit failed
 
 # ---- while it waits for who was first, it can be ended ----
 for my $how ([ 'a cancel', '', q{SELECT pg_cancel_backend(%d)} ], [ 'statement_timeout', 'SET statement_timeout = 1000', 'SELECT 1' ])
@@ -224,6 +225,16 @@ for ([ 'lastval()', 'other', '40001' ], [ q{currval('own')}, 'own', '40001' ], [
 	$reads =~ s/%d/$drawn/;
 	told("$reads, then nextval of $draws", answer(sprintf($plus_one, 25), "UPDATE counters SET n = $reads WHERE id = 25 RETURNING n - $drawn + 0 * nextval('$draws')"), $expected);
 }
+
+# ---- what a lost try has used up would be missing in the next one ----
+$c->sql(1, q{CREATE FUNCTION next_one() RETURNS int LANGUAGE plpgsql AS $$ DECLARE c refcursor = 'batch'; i int; BEGIN FETCH c INTO i; PERFORM plus_one(25); RETURN i; END $$});
+$c->settle;
+$s->run(q{DECLARE batch CURSOR WITH HOLD FOR SELECT generate_series(1, 9)});
+$s->run(q{SELECT pg_create_physical_replication_slot('read', true)});
+told('a cursor WITH HOLD', answer(sprintf($plus_one, 25), 'SELECT next_one()'), '40001');
+$s->run('CLOSE batch');
+told('a replication slot', answer(sprintf($plus_one, 25), q{SELECT plus_one(25) FROM pg_replication_slot_advance('read', pg_current_wal_lsn())}), '40001');
+$s->run(q{SELECT pg_drop_replication_slot('read')});
 
 # ---- one number for all nodes: each gets every value once ----
 my $numbers = PostgreSQL::Test::Utils::tempdir() . '/numbers.sql';

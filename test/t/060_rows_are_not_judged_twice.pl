@@ -357,9 +357,35 @@ $c->refuses(1, "DELETE FROM of_rest RETURNING alter_it('$_')", '0A000', qr/in th
   for 'CREATE TABLE of_none PARTITION OF of_tenants FOR VALUES IN (NULL)', 'CREATE UNIQUE INDEX ON of_tenants (tenant)';
 $c->refuses(1, q{INSERT INTO moved VALUES ('paint')}, '0A000', qr/in the middle of a statement/, 'a trigger moves the table that its row names');
 
+define('CREATE UNLOGGED TABLE astray (v int)', 'INSERT INTO astray VALUES (1)',
+	q{CREATE FUNCTION leads_astray(int) RETURNS int LANGUAGE plpgsql AS 'BEGIN SET LOCAL search_path = pg_catalog; RETURN $1; END'});
+$c->refuses(1, 'ALTER TABLE astray ALTER v TYPE bigint USING leads_astray(v), SET LOGGED', '0A000', qr/changed search_path/, 'a function changes what the name of the table means');
+define('DROP TABLE astray');
+$c->refuses(1, $_, '0A000', qr/by hand/, $_) for
+	q{WITH x AS (UPDATE pg_constraint SET conname = 'other' WHERE conname = 'tenants_pkey') UPDATE pg_constraint SET convalidated = false WHERE oid = 0},
+	q{BEGIN; UPDATE pg_constraint SET convalidated = false WHERE conname = 'tenants_pkey'; SAVEPOINT s; UPDATE pg_constraint SET convalidated = false WHERE oid = 0; ROLLBACK TO s; COMMIT};
+
 define('CREATE TABLE decoded (id int PRIMARY KEY, s varchar(9)) WITH (user_catalog_table = true)', q{INSERT INTO decoded VALUES (1, 'a')},
 	q{CREATE FUNCTION itself(int) RETURNS int LANGUAGE plpgsql IMMUTABLE AS 'BEGIN RETURN $1; END'});
 everywhere(2, 'ALTER TABLE decoded ADD y int DEFAULT itself(3), ALTER s TYPE text USING s', 'a table that cannot be written anew');
+
+# ---- values and constraints that an applier could judge otherwise ----
+define('CREATE CAST (int AS text) WITH INOUT AS IMPLICIT', 'CREATE TABLE spelled (k text PRIMARY KEY)', q{INSERT INTO spelled VALUES ('1')}, 'CREATE TABLE counted (k int REFERENCES spelled)');
+everywhere(1, 'INSERT INTO counted VALUES (1)', 'a foreign key whose values are cast by way of text');
+define('DROP TABLE counted', 'DROP CAST (int AS text)');
+define('CREATE TABLE numbered (o oid PRIMARY KEY)', 'CREATE TABLE loaded (o bigint REFERENCES numbered)');
+everywhere(1, 'SET session_replication_role = replica; INSERT INTO loaded VALUES (-2)', 'a value that its foreign key cannot cast');
+everywhere(1, q{CREATE TABLE no_arguments AS SELECT proargtypes::oid[] AS a FROM pg_proc WHERE proname = 'now'}, 'an empty array with a dimension');
+is($c->sql(2, 'SELECT array_dims(a) FROM no_arguments'), '[0:-1]', '... which it keeps');
+define('CREATE EXTENSION IF NOT EXISTS pg_trgm', 'CREATE TABLE unlike (name text, EXCLUDE USING gist (name gist_trgm_ops WITH %))');
+everywhere(1, q{SET pg_trgm.similarity_threshold = 0.9; INSERT INTO unlike VALUES ('postgres'), ('postgresql')}, 'an exclusion constraint that obeys a setting');
+define('CREATE TYPE two AS (a int, b int)', 'CREATE TYPE span AS RANGE (subtype = two, multirange_type_name = spans)', 'CREATE TABLE spanned (id int PRIMARY KEY, s span, m spans, n int)',
+	'INSERT INTO spanned VALUES (1, span((1, 5), (2, 3)), spans(span((1, 7), (2, 8)), span((3, 1), (4, 2))), 0)', 'ALTER TYPE two DROP ATTRIBUTE a');
+everywhere(1, 'UPDATE spanned SET n = 1', 'ranges whose bounds are in order no longer');
+define('CREATE TABLE two_keys (a int NOT NULL)', map({ "CREATE UNIQUE INDEX key_$_ ON two_keys (a)" } 1, 2));
+$c->sql(2, 'REINDEX INDEX CONCURRENTLY key_1');
+define('CREATE SCHEMA with_key CREATE TABLE on_key (a int REFERENCES public.two_keys (a))');
+is($c->sql($_, q{SELECT string_agg(conindid::regclass::text, ' ') FROM pg_constraint WHERE confrelid = 'two_keys'::regclass}), 'key_1', "a foreign key takes the same of two indexes, node $_") for $c->all;
 
 # ---- the trigger that captures ----
 for my $sql (q{DROP TRIGGER "%s" ON net}, q{DROP FUNCTION mgrepl.capture_row() CASCADE})

@@ -85,6 +85,63 @@ meanwhile($_, ('UPDATE leaf SET v = v + 1') x 2, '40001 COMMIT') for 'ALTER TABL
 $c->sql(1, 'CREATE EXTENSION tsm_system_rows SCHEMA over; ALTER EXTENSION tsm_system_rows ADD TABLE over.crown');
 meanwhile('ALTER EXTENSION tsm_system_rows SET SCHEMA away', ('UPDATE leaf SET v = v + 1') x 2, '40001 COMMIT');
 
+# So travel what an index computes, and the parts of a value.
+$c->sql(1, q{CREATE TYPE mark AS ENUM ('a'); CREATE TABLE marked (x text); CREATE INDEX ON marked ((CASE WHEN x = 'a' THEN 'a'::mark END));
+	CREATE DOMAIN goes AS int; CREATE TYPE stays AS (g goes); CREATE TABLE has_part (s stays)});
+$c->settle;
+meanwhile(q{ALTER TYPE mark RENAME VALUE 'a' TO 'z'}, (q{INSERT INTO marked VALUES ('a')}) x 2, '40001 COMMIT');
+meanwhile('DROP DOMAIN goes CASCADE', 'INSERT INTO has_part VALUES (ROW(1))', 'INSERT INTO has_part VALUES (NULL)', '40001 COMMIT');
+
+# A node that is behind applies many writesets at once, and their statements as if each had been committed.
+$c->sql(1, q{CREATE TYPE stage AS ENUM ('a', 'z'); CREATE TABLE staged (s stage, id int, PRIMARY KEY (s, id)); INSERT INTO staged VALUES ('z', 1);
+	CREATE TABLE adopted (id int NOT NULL, x int); CREATE UNIQUE INDEX to_adopt ON adopted (id)});
+$c->sql(1, 'SET mgrepl.replicate = off; CREATE INDEX own ON adopted (x)');
+$c->settle;
+$c->node(2)->stop;
+$c->wait_size(1, 1);
+$c->sql(1, $_) for q{ALTER TYPE stage ADD VALUE 'm' BEFORE 'z'}, q{INSERT INTO staged VALUES ('m', 3)}, q{ALTER TABLE staged ALTER s SET DEFAULT 'm'}, q{INSERT INTO staged VALUES ('a', 4)},
+	'ALTER TABLE adopted ADD CONSTRAINT adopted_pkey PRIMARY KEY USING INDEX to_adopt; DROP INDEX own';
+$c->start_node(2);
+$c->wait_synced(2);
+is($c->sql(2, q{SET enable_seqscan = off; SELECT id FROM staged WHERE s = 'm'}), 3, 'a new label in an index');
+is($c->sql(2, q{SELECT count(*) FROM pg_index WHERE indrelid = 'adopted'::regclass}), 1, 'an index that an earlier statement has built on is not made again');
+
+# With mgrepl.sync_wait a statement is planned for what it will see.
+{
+	my $reader = $c->session(2);
+	my $pid = $reader->pid;
+
+	$c->sql(1, 'CREATE FUNCTION price() RETURNS int LANGUAGE sql RETURN 1');
+	$c->settle;
+	$reader->run('SET mgrepl.sync_wait = on');
+	$c->pause_appliers(2);
+	$c->sql(1, 'CREATE OR REPLACE FUNCTION price() RETURNS int LANGUAGE sql RETURN 2');
+	$reader->start('SELECT price()');
+	$c->wait_sql(2, "SELECT wait_event_type FROM pg_stat_activity WHERE pid = $pid", 'Extension');
+	$c->resume(2);
+	is($reader->finish->{out}, 2, 'a function that was replaced before the statement began');
+	$reader->quit;
+}
+
+# A partition keeps these names until it is detached for good.
+{
+	my $reader = $c->session(1);
+
+	$c->sql(1, 'CREATE TABLE tree (id int PRIMARY KEY, v int) PARTITION BY LIST (id); CREATE TABLE falls PARTITION OF tree FOR VALUES IN (1); INSERT INTO tree VALUES (1, 0)');
+	my $steps = $c->session(1);
+	my $pid = $steps->pid;
+	$reader->run('BEGIN; SELECT * FROM tree');
+	$steps->start('ALTER TABLE tree DETACH PARTITION falls CONCURRENTLY');
+	$c->wait_sql($_, q{SELECT inhdetachpending FROM pg_inherits WHERE inhrelid = to_regclass('falls')}) for $c->all;
+	$c->sql(1, "SELECT pg_cancel_backend($pid)");
+	$steps->finish;
+	$_->quit for $reader, $steps;
+	meanwhile('ALTER TABLE tree RENAME TO trunk', ('UPDATE falls SET v = v + 1') x 2, '40001 COMMIT');
+}
+
+$c->sql(1, q{CREATE COLLATION alike (provider = icu, locale = 'und-u-ks-level2', deterministic = false); CREATE TABLE called (n name COLLATE alike PRIMARY KEY)});
+meanwhile('SELECT', q{INSERT INTO called VALUES ('a')}, q{INSERT INTO called VALUES ('A')}, 'COMMIT 40001');
+
 # CONCURRENTLY lets writers go on while another index comes to name the rows, or none.
 {
 	my ($steps, $holds, $early, $s1) = map { $c->session($_) } 2, 2, 2, 1;
@@ -130,6 +187,8 @@ meanwhile('ALTER EXTENSION tsm_system_rows SET SCHEMA away', ('UPDATE leaf SET v
 	$second->start('DROP INDEX CONCURRENTLY names');
 	$c->wait_sql(2, $waits[1]);
 	$holds->run('ROLLBACK');
+	MgCluster::wait_for('one of them to end', sub { $first->finished || $second->finished });
+	($first, $second) = ($second, $first) if $first->finished;
 	is($second->finish->{sqlstate}, '40001', 'the second takes no step that it has not waited for');
 	ok($s1->run('COMMIT')->{ok} && $first->finish->{ok}, 'the writer and the first end well');
 	$c->settle;

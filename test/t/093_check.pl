@@ -134,7 +134,7 @@ $c->sql(1, q{
 $c->settle;
 alone(3, 'ALTER TABLE hard ADD gone int; ALTER TABLE hard DROP gone');
 $c->sql(1, q{
-	ALTER TABLE hard ADD m mood[], ADD p pair, ADD f float8, ADD at timestamptz, ADD i interval, ADD b bytea, ADD t text, ADD j json, ADD x xml;
+	ALTER TABLE hard ADD m mood[], ADD p pair, ADD f float8, ADD at timestamptz, ADD i interval, ADD b bytea, ADD t text, ADD j json, ADD x xml, ADD e int;
 	INSERT INTO hard (u, d, m, p, f, at, i, b, t, j, x) SELECT g, g, ARRAY['sad', 'it''s "ok"', NULL]::mood[], ROW('a,"(\' || g, 1.10)::pair, 1.0 / g, 'epoch'::timestamptz + g * '1.000001 s'::interval,
 		g * '-1 mon 3 days -0.5 s'::interval, decode(md5(g::text), 'hex'), CASE g % 4 WHEN 0 THEN '' WHEN 1 THEN NULL WHEN 2 THEN E'\\N\\\\\t\n' ELSE 'NULL' END, '{"a" :  1, "a":2}', 'x<b/>' FROM generate_series(1, 20) g;
 	CREATE TABLE child (id int PRIMARY KEY, hard int REFERENCES hard ON DELETE CASCADE);
@@ -179,6 +179,9 @@ $r = check('--repair', 'hollow');
 is("$r->{exit} " . $c->sql(3, 'SELECT count(*) FROM hollow'), '0 3', 'a table without columns is repaired') or diag("$r->{out}$r->{err}");
 
 # ---- what cannot be repaired ----
+$c->sql(2, 'INSERT INTO local VALUES (93)');
+$r = check('--repair', 'local');
+ok($r->{err} =~ /is unlogged/ && $c->sql(2, 'SELECT count(*) FROM local WHERE id = 93') == 1, 'an unlogged table keeps its rows') or diag("$r->{out}$r->{err}");
 
 $c->sql(1, 'CREATE MATERIALIZED VIEW drawn AS SELECT random()');
 $c->settle;
