@@ -24,6 +24,7 @@
 #include "tcop/tcopprot.h"
 #include "tcop/utility.h"
 #include "utils/acl.h"
+#include "utils/evtcache.h"
 #include "utils/guc.h"
 #include "utils/inval.h"
 #include "utils/lsyscache.h"
@@ -76,7 +77,7 @@ call_hook(const DdlCall *call)
 	if (IsA(call->pstmt->utilityStmt, CopyStmt))
 		mgrepl_across_during(call_hook_now, unconstify(DdlCall *, call));
 	else
-		call_hook_now(unconstify(DdlCall *, call));
+		mgrepl_ddl_with_constants(call->pstmt->utilityStmt, call_hook_now, unconstify(DdlCall *, call));
 }
 
 /* An error context callback while VACUUM or its kin runs: what the client should do when it was rolled back. */
@@ -232,8 +233,9 @@ call_without_system_tables(const DdlCall *call)
 
 /* What the statement has made is looked at, which tells more than its text. */
 static void
-require_common_places(Node *parsetree, const DdlPlan *plan)
+require_common_places(Node *parsetree, const DdlPlan *plan, List *placed)
 {
+	mgrepl_differ_require_places(placed);
 	if (IsA(parsetree, CreateStmt) || IsA(parsetree, CreateSchemaStmt))
 		mgrepl_differ_require_partitions(parsetree);
 	else if (IsA(parsetree, AlterEnumStmt) && ((AlterEnumStmt *) parsetree)->oldVal == NULL)
@@ -261,6 +263,7 @@ mgrepl_ddl_call_planned(const DdlCall *call, const DdlPlan *plan)
 	const char *travelling = mgrepl_ddl_travelling;
 	List	  **outer_made = mgrepl_ddl_made;
 	List	   *made = NIL;
+	List	   *placed = mgrepl_differ_with_places(plan->held);
 
 	mgrepl_ddl_inside.definition = GetCommandLogLevel(call->pstmt->utilityStmt) == LOGSTMT_DDL;
 	mgrepl_ddl_made = is_looked_at(call->pstmt->utilityStmt, plan) ? &made : NULL;
@@ -285,7 +288,7 @@ mgrepl_ddl_call_planned(const DdlCall *call, const DdlPlan *plan)
 		{
 			mgrepl_ddl_unlock_indexes();
 			mgrepl_ddl_settle_attached(call->pstmt->utilityStmt);
-			require_common_places(call->pstmt->utilityStmt, plan);
+			require_common_places(call->pstmt->utilityStmt, plan, placed);
 			mgrepl_ddl_require_common_references(CreateCommandName(call->pstmt->utilityStmt), made);
 		}
 		else
@@ -531,13 +534,35 @@ with_present_meaning(const DdlCall *given, const char *sql)
 	return call;
 }
 
+/* Triggers of ddl_command_start can change what the plan has looked at: a default, a function, search_path. */
+static const DdlPlan *
+plan_behind_triggers(Node *parsetree, const DdlPlan *before)
+{
+	DdlPlan    *plan;
+
+	if (EventCacheLookup(EVT_DDLCommandStart) == NIL)
+		return before;
+	CommandCounterIncrement();
+	plan = palloc0(sizeof(DdlPlan));
+	mgrepl_ddl_classify(plan, parsetree, before->sql, before->text);
+	if (plan->what != DDL_REPLICATED)
+		ereport(ERROR,
+				(errcode(ERRCODE_FEATURE_NOT_SUPPORTED),
+				 errmsg("%s cannot be replicated", CreateCommandName(parsetree)),
+				 errdetail("An event trigger has changed what the statement is about."),
+				 errhint("Make that change before the statement.")));
+	for (uint32 i = 0; i < before->n_keys; i++)
+		mgrepl_capture_key(before->keys[i]);
+	return plan;
+}
+
 /*
  * What event triggers change is captured as rows: those of ddl_command_start come
  * before the statement, those of the others behind it.  So they are fired here
  * around it, as ProcessUtilitySlow would, and it runs as a part of the whole.
  */
 void
-mgrepl_ddl_call_and_capture(const DdlCall *call, const DdlPlan *plan, const char *sql)
+mgrepl_ddl_call_and_capture(const DdlCall *call, const DdlPlan *planned, const char *sql)
 {
 	Node	   *parsetree = call->pstmt->utilityStmt;
 	bool		fires = mgrepl_ddl_fires_event_triggers(parsetree);
@@ -554,9 +579,14 @@ mgrepl_ddl_call_and_capture(const DdlCall *call, const DdlPlan *plan, const char
 		part.context = PROCESS_UTILITY_SUBCOMMAND;
 	PG_TRY();
 	{
+		const DdlPlan *plan = planned;
+
 		capture_filled(filled);
 		if (fires && begins)
+		{
 			EventTriggerDDLCommandStart(parsetree);
+			plan = plan_behind_triggers(parsetree, planned);
+		}
 		part = with_present_meaning(&part, sql);
 		mgrepl_sequence_settle_for(parsetree);
 		mgrepl_database_hold(parsetree);

@@ -13,6 +13,9 @@
  *
  * The parser says where a constant stands while it reads one, by an error context callback.
  * That tells the statement's constants from all that the same functions read at other times.
+ *
+ * The options of foreign objects are constants, too.  The wrapper's validator has agreed to them
+ * at the origin, and other nodes do not call it.
  */
 #include "postgres.h"
 
@@ -27,6 +30,7 @@
 #include "catalog/pg_ts_config.h"
 #include "catalog/pg_ts_dict.h"
 #include "catalog/pg_type.h"
+#include "fmgr.h"
 #include "parser/parse_node.h"
 #include "utils/builtins.h"
 #include "utils/fmgroids.h"
@@ -80,13 +84,7 @@ require_common_name(const char *said, Oid class, Oid number)
 	ObjectAddressSet(object, class, number);
 	if (number < FirstNormalObjectId)
 		return;
-	if (SearchSysCacheExists1(get_object_catcache_oid(class), ObjectIdGetDatum(number)) &&
-		isAnyTempNamespace(class == NamespaceRelationId ? number : mgrepl_ddl_schema_of(&object)))
-		ereport(ERROR,
-				(errcode(ERRCODE_FEATURE_NOT_SUPPORTED),
-				 errmsg("a statement that names a temporary object cannot be replicated"),
-				 errdetail("Other nodes do not have %s.", getObjectDescription(&object, false)),
-				 errhint("Use a permanent object instead of the temporary one.")));
+	mgrepl_ddl_require_permanent(&object);
 	if (said[strspn(said, "0123456789")] == '\0')
 		ereport(ERROR,
 				(errcode(ERRCODE_FEATURE_NOT_SUPPORTED),
@@ -120,6 +118,91 @@ READS_NAME(regprocin, ProcedureRelationId)
 READS_NAME(regrolein, AuthIdRelationId)
 READS_NAME(regtypein, TypeRelationId)
 
+/* ---- validators of foreign data wrappers ---- */
+
+static bool spares_validators = false;
+static needs_fmgr_hook_type next_needs_fmgr = NULL;
+static fmgr_hook_type next_fmgr = NULL;
+
+static bool
+has_foreign_options(Node *parsetree)
+{
+	ListCell   *lc;
+
+	foreach(lc, IsA(parsetree, AlterTableStmt) ? ((AlterTableStmt *) parsetree)->cmds : NIL)
+		if (lfirst_node(AlterTableCmd, lc)->subtype == AT_GenericOptions || lfirst_node(AlterTableCmd, lc)->subtype == AT_AlterColumnGenericOptions)
+			return true;
+	return IsA(parsetree, CreateFdwStmt) || IsA(parsetree, AlterFdwStmt) || IsA(parsetree, CreateForeignServerStmt) ||
+		IsA(parsetree, AlterForeignServerStmt) || IsA(parsetree, CreateUserMappingStmt) || IsA(parsetree, AlterUserMappingStmt) ||
+		IsA(parsetree, CreateForeignTableStmt);
+}
+
+/* By its arguments: the catalogs do not name the validator of a new wrapper yet. */
+static bool
+is_spared(Oid function)
+{
+	Oid		   *types;
+	int			n;
+
+	if (!spares_validators)
+		return false;
+	(void) get_func_signature(function, &types, &n);
+	return n == 2 && types[0] == TEXTARRAYOID && types[1] == OIDOID;
+}
+
+static Datum
+agree(PG_FUNCTION_ARGS)
+{
+	PG_RETURN_VOID();
+}
+
+static bool
+needs_fmgr(Oid function)
+{
+	return is_spared(function) || (next_needs_fmgr != NULL && next_needs_fmgr(function));
+}
+
+/* PostgreSQL looks a validator up for each call, and calls what the lookup holds behind this hook. */
+static void
+around_function(FmgrHookEventType event, FmgrInfo *function, Datum *arg)
+{
+	if (event == FHET_START && is_spared(function->fn_oid))
+		function->fn_addr = agree;
+	if (next_fmgr != NULL)
+		next_fmgr(event, function, arg);
+}
+
+/* ---- statements ---- */
+
+void
+mgrepl_ddl_with_constants(Node *parsetree, void (*run) (void *arg), void *arg)
+{
+	ParseCallbackState constant;
+
+	if (IsA(parsetree, DefineStmt) && ((DefineStmt *) parsetree)->kind == OBJECT_AGGREGATE)
+	{
+		/* PostgreSQL reads INITCOND without the parser. */
+		setup_parser_errposition_callback(&constant, NULL, -1);
+		run(arg);
+		cancel_parser_errposition_callback(&constant);
+	}
+	else if (mgrepl_is_applier && !spares_validators && has_foreign_options(parsetree))
+	{
+		spares_validators = true;
+		PG_TRY();
+		{
+			run(arg);
+		}
+		PG_FINALLY();
+		{
+			spares_validators = false;
+		}
+		PG_END_TRY();
+	}
+	else
+		run(arg);
+}
+
 void
 mgrepl_ddl_constants_install(void)
 {
@@ -144,4 +227,8 @@ mgrepl_ddl_constants_install(void)
 	of_parser = position.errcallback.callback;
 	cancel_parser_errposition_callback(&position);
 	mgrepl_builtins_replace(replacements, lengthof(replacements));
+	next_needs_fmgr = needs_fmgr_hook;
+	needs_fmgr_hook = needs_fmgr;
+	next_fmgr = fmgr_hook;
+	fmgr_hook = around_function;
 }

@@ -17,7 +17,7 @@
 #include "access/reloptions.h"
 #include "access/table.h"
 #include "access/xact.h"
-#include "catalog/heap.h"
+#include "catalog/indexing.h"
 #include "catalog/namespace.h"
 #include "catalog/pg_am.h"
 #include "catalog/pg_class.h"
@@ -27,12 +27,11 @@
 #include "commands/tablespace.h"
 #include "lib/stringinfo.h"
 #include "miscadmin.h"
-#include "parser/parse_node.h"
 #include "storage/bufmgr.h"
 #include "storage/lmgr.h"
 #include "utils/acl.h"
+#include "utils/array.h"
 #include "utils/builtins.h"
-#include "utils/fmgroids.h"
 #include "utils/lsyscache.h"
 #include "utils/rel.h"
 #include "utils/ruleutils.h"
@@ -192,11 +191,26 @@ mgrepl_ddl_capture_contents_begin(AlterTableStmt *stmt)
 	return tables;
 }
 
+static char *
+value_in_hex(Oid type, Datum value)
+{
+	StringInfoData bytes;
+	char	   *hex;
+
+	initStringInfo(&bytes);
+	mgrepl_value_put(mgrepl_codec_build(type), &bytes, value);
+	hex = palloc(2 * (Size) bytes.len + 1);
+	hex[hex_encode(bytes.data, bytes.len, hex)] = '\0';
+	pfree(bytes.data);
+	return hex;
+}
+
 /*
  * An added column can have its value for old rows in the catalogs, where another node
  * could have computed another one.  None of its rows needs that, since all have come
  * from here, but it is there to be seen: this node's value travels as a statement that
- * nobody else can say, and whole, whatever the session has set for its own output.
+ * no client can say.  It holds the bytes that a row would have (pg/value.h): a value's text
+ * need not read back.
  */
 static void
 capture_missing_values(Relation rel)
@@ -211,21 +225,17 @@ capture_missing_values(Relation rel)
 	for (int i = 0; i < RelationGetNumberOfAttributes(rel); i++)
 	{
 		Form_pg_attribute column = TupleDescAttr(RelationGetDescr(rel), i);
-		HeapTuple	tuple;
 		Datum		value;
 		bool		isnull;
 
 		if (column->attisdropped || !column->atthasmissing)
 			continue;
-		tuple = SearchSysCache2(ATTNUM, ObjectIdGetDatum(RelationGetRelid(rel)), Int16GetDatum(column->attnum));
-		value = SysCacheGetAttr(ATTNUM, tuple, Anum_pg_attribute_attmissingval, &isnull);
-		if (!isnull)
-		{
-			appendStringInfo(&sql, "%sALTER %s SET (" OWN_EXTENSION "." MISSING_VALUE " = %s)", separator,
-							 quote_identifier(NameStr(column->attname)), quote_literal_cstr(OidOutputFunctionCall(F_ARRAY_OUT, value)));
-			separator = ", ";
-		}
-		ReleaseSysCache(tuple);
+		value = getmissingattr(RelationGetDescr(rel), column->attnum, &isnull);
+		if (isnull)
+			continue;
+		appendStringInfo(&sql, "%sALTER %s SET (" OWN_EXTENSION "." MISSING_VALUE " = '%s')", separator,
+						 quote_identifier(NameStr(column->attname)), value_in_hex(column->atttypid, value));
+		separator = ", ";
 	}
 	mgrepl_value_neutral_end(level);
 	if (separator[0] == ',')
@@ -243,25 +253,48 @@ missing_value_in(const AlterTableCmd *cmd)
 		strcmp(option->defname, MISSING_VALUE) == 0 ? defGetString(option) : NULL;
 }
 
-/* The role has not named the table, and needs no right to its schema.  The values are read as constants are (ddl_constants.c). */
+static void
+store_missing_value(Oid relid, const char *name, const char *hex)
+{
+	Relation	catalog = table_open(AttributeRelationId, RowExclusiveLock);
+	HeapTuple	tuple = SearchSysCacheCopyAttName(relid, name);
+	char	   *bytes = palloc(strlen(hex) / 2 + 1);
+	uint32		len = hex_decode(hex, strlen(hex), bytes);
+	Form_pg_attribute column;
+	Datum		value;
+	int			fields[] = {Anum_pg_attribute_atthasmissing, Anum_pg_attribute_attmissingval};
+	Datum		values[] = {BoolGetDatum(true), (Datum) 0};
+	bool		nulls[] = {false, false};
+
+	if (!HeapTupleIsValid(tuple))
+		elog(ERROR, "cache lookup failed for attribute %s of relation %u", name, relid);
+	column = (Form_pg_attribute) GETSTRUCT(tuple);
+	value = mgrepl_value_get(mgrepl_codec_build(column->atttypid), (const uint8 *) bytes, len);
+	values[1] = PointerGetDatum(construct_array(&value, 1, column->atttypid, column->attlen, column->attbyval, column->attalign));
+	tuple = heap_modify_tuple_by_cols(tuple, RelationGetDescr(catalog), lengthof(fields), fields, values, nulls);
+	CatalogTupleUpdate(catalog, &tuple->t_self, tuple);
+	table_close(catalog, RowExclusiveLock);
+}
+
+/* The role has not named the table, and needs no right to its schema. */
 bool
 mgrepl_ddl_takes_missing_values(Node *stmt)
 {
 	AlterTableStmt *alter = (AlterTableStmt *) stmt;
-	ParseCallbackState constant;
+	int			level;
 	Oid			relid;
 	ListCell   *lc;
 
 	if (!IsA(stmt, AlterTableStmt) || missing_value_in(linitial_node(AlterTableCmd, alter->cmds)) == NULL)
 		return false;
 	relid = mgrepl_ddl_relid_with_all_rights(alter->relation, AccessExclusiveLock, false);
-	setup_parser_errposition_callback(&constant, NULL, -1);
+	level = mgrepl_value_neutral_begin(MG_NEEDS_SETTINGS);
 	foreach(lc, alter->cmds)
 	{
-		SetAttrMissing(relid, lfirst_node(AlterTableCmd, lc)->name, missing_value_in(lfirst_node(AlterTableCmd, lc)));
+		store_missing_value(relid, lfirst_node(AlterTableCmd, lc)->name, missing_value_in(lfirst_node(AlterTableCmd, lc)));
 		CommandCounterIncrement();
 	}
-	cancel_parser_errposition_callback(&constant);
+	mgrepl_value_neutral_end(level);
 	return true;
 }
 

@@ -2,17 +2,17 @@
  * pg/ddl_differ.c - would another node compute the same?
  *
  * A statement runs on every node with the origin's users, settings and time, so
- * what depends on those is the same everywhere.  What may differ:
+ * what depends on those is the same everywhere.  An expression is judged as PostgreSQL
+ * evaluates it: with the cast to the type of its column or partition key.  It gives
+ * the same on every node if it consists of:
  *
- *	 - volatile functions, sequences, and what tells something of the server
- *	 - any function that a user has written, whatever it calls itself: only its
- *	   volatility is known, and that is a promise nobody checks.  Functions in C
- *	   that call themselves immutable are an extension's and are believed.
- *	 - the number of an object, which is another one on each node: a value of a
- *	   reg* type that becomes a number, or a text, where the object may be gone; a number or a text that becomes one; and what
- *	   hashes an enum or makes bytes of it (hashenum(), record_send())
- *	 - columns of the system, samples
- *	 - rows that are on one node only: unlogged, temporary and foreign tables
+ *	 - the kinds of nodes that may_differ_walker() lists
+ *	 - PostgreSQL's own immutable functions, and the stable ones that is_steady() lists.
+ *	   Of another function only its volatility is known, and nothing checks that promise.
+ *
+ * The number of an object is another one on each node.  So these differ all the same: a value
+ * of a reg* type that becomes a number, or a text, where the object may be gone; a number or a
+ * text that becomes one; and what hashes an enum or makes bytes of it (hashenum(), record_send()).
  */
 #include "postgres.h"
 
@@ -25,8 +25,10 @@
 #include "catalog/indexing.h"
 #include "catalog/namespace.h"
 #include "catalog/pg_class.h"
+#include "catalog/pg_collation.h"
 #include "catalog/pg_constraint.h"
 #include "catalog/pg_inherits.h"
+#include "catalog/pg_operator.h"
 #include "catalog/pg_proc.h"
 #include "catalog/pg_type.h"
 #include "miscadmin.h"
@@ -51,57 +53,77 @@
 #include "pg/ddl_plan.h"
 #include "pg/value.h"
 
-static bool may_differ_walker(Node *node, void *context);
+/*
+ * An extension's function in C that calls itself immutable can still look at its session
+ * (isn_weak()) or at a library of its machine.  Values that it computes for rows travel.  In a
+ * constraint or an index it is believed: every change of a column's type would send the table.
+ */
+typedef enum Use
+{
+	USE_COMPUTES = 0,
+	USE_CHECKS
+} Use;
+
+static bool may_differ_walker(Node *node, void *use);
+
+static bool
+may_differ(Node *expression, Use use)
+{
+	return may_differ_walker(expression, &use);
+}
 
 /* ---- functions ---- */
 
-/* Stable functions of PostgreSQL's own that tell the time or a user: both travel with the statement. */
+/* Stable functions of PostgreSQL's own that read only what travels with a statement: the time, users, settings and definitions. */
 static bool
-tells_what_travels(Oid function)
+is_steady(Oid function)
 {
-	switch (function)
-	{
-		case F_NOW:
-		case F_TRANSACTION_TIMESTAMP:
-		case F_STATEMENT_TIMESTAMP:
-		case F_CURRENT_USER:
-		case F_SESSION_USER:
+	static const char *const families[] = {"date", "time", "interval_", "json", "array_to_"};
+	static const char *const names[] = {
+		"now", "transaction_timestamp", "statement_timestamp", "current_user", "session_user",
+		"age", "extract", "make_timestamptz", "overlaps", "to_char", "to_date", "to_number", "to_timestamp",
+		"anytextcat", "textanycat", "concat", "concat_ws", "format", "quote_literal", "quote_nullable",
+		"convert", "convert_from", "convert_to", "length", "money", "numeric", "xml", "row_to_json", "to_json", "to_jsonb",
+		"to_tsvector", "to_tsquery", "plainto_tsquery", "enum_first", "enum_last", "enum_range",
+		"array_in", "array_out", "cash_in", "cash_out", "domain_in", "enum_in", "enum_out", "multirange_in", "multirange_out",
+		"range_in", "range_out", "record_in", "record_out", "xml_in",
+	};
+	char	   *name = get_func_name(function);
+
+	if (name == NULL || function == F_AGE_XID)
+		return false;
+	for (int i = 0; i < lengthof(families); i++)
+		if (strncmp(name, families[i], strlen(families[i])) == 0)
 			return true;
-		default:
-			return false;
-	}
-}
-
-/* Of objects or transactions: what it finds under them is each node's own (format_type(), obj_description(), age()). */
-static bool
-takes_numbers(Oid function)
-{
-	Oid		   *types;
-	int			n;
-
-	(void) get_func_signature(function, &types, &n);
-	for (int i = 0; i < n; i++)
-		if (types[i] == OIDOID || types[i] == OIDVECTOROID || types[i] == XIDOID)
+	for (int i = 0; i < lengthof(names); i++)
+		if (strcmp(name, names[i]) == 0)
 			return true;
 	return false;
 }
 
 static bool
-function_may_differ(Oid function, void *context)
+function_may_differ(Oid function, void *use)
 {
 	char		volatility = func_volatile(function);
-	char	   *name;
 
-	if (mgrepl_differ_is_of_user(function) || volatility == PROVOLATILE_VOLATILE)
-		return true;
-	if (volatility == PROVOLATILE_IMMUTABLE || tells_what_travels(function))
-		return false;
-	if (function >= FirstNormalObjectId || get_func_nargs(function) == 0 || takes_numbers(function))
-		return true;
-	name = get_func_name(function);
-	return name == NULL || strncmp(name, "pg_", 3) == 0 || strncmp(name, "has_", 4) == 0 ||
-		strncmp(name, "current_", 8) == 0 ||	/* current_setting(), and current_schemas(), which knows of the session's temporary one */
-		strstr(name, "_to_xml") != NULL;	/* of a table's rows, in the order in which they lie here */
+	if (function >= FirstNormalObjectId)
+		return *(Use *) use == USE_COMPUTES || volatility != PROVOLATILE_IMMUTABLE || mgrepl_differ_is_of_user(function);
+	return volatility != PROVOLATILE_IMMUTABLE && (volatility != PROVOLATILE_STABLE || !is_steady(function));
+}
+
+static bool
+has_type_of_user(Node *node, void *context)
+{
+	return node != NULL && ((!IsA(node, List) && exprType(node) >= FirstNormalObjectId) ||
+							expression_tree_walker(node, has_type_of_user, context));
+}
+
+/* to_json() and its kin look for a cast to json of each type that is not PostgreSQL's own, and call it. */
+static bool
+may_call_cast(const FuncExpr *call)
+{
+	return (call->funcresulttype == JSONOID || call->funcresulttype == JSONBOID) &&
+		func_volatile(call->funcid) == PROVOLATILE_STABLE && has_type_of_user((Node *) call->args, NULL);
 }
 
 /* ---- values ---- */
@@ -133,12 +155,16 @@ finds_objects(Node *node)
 
 /* An enum's label has a number, too, and an array or a row that of its type. */
 static bool
-shows_numbers(const FuncExpr *call)
+call_shows_numbers(const FuncExpr *call)
 {
 	char	   *name = call->funcid < FirstNormalObjectId ? get_func_name(call->funcid) : NULL;
 	ListCell   *lc;
 
-	if (name == NULL || (strncmp(name, "hash", 4) != 0 && strstr(name, "_send") == NULL))
+	if (name == NULL)
+		return false;
+	if (call->funcformat == COERCE_EXPLICIT_CAST || call->funcformat == COERCE_IMPLICIT_CAST)
+		return names_objects(exprType(linitial(call->args))) != names_objects(call->funcresulttype);
+	if (strncmp(name, "hash", 4) != 0 && strstr(name, "send") == NULL)
 		return false;
 	foreach(lc, call->args)
 		if (!mgrepl_type_is_portable(exprType(lfirst(lc))))
@@ -146,11 +172,29 @@ shows_numbers(const FuncExpr *call)
 	return false;
 }
 
+/* It makes a number of a name, or a name of a number, or puts names in the order of their numbers. */
+static bool
+shows_numbers(Node *node)
+{
+	switch (nodeTag(node))
+	{
+		case T_FuncExpr:
+			return call_shows_numbers((FuncExpr *) node);
+		case T_RelabelType:
+			return names_objects(exprType((Node *) ((RelabelType *) node)->arg)) != names_objects(exprType(node));
+		case T_OpExpr:
+			return ((OpExpr *) node)->opno < FirstNormalObjectId && names_objects(exprType(linitial(((OpExpr *) node)->args)));
+		case T_MinMaxExpr:
+			return names_objects(exprType(node));
+		default:
+			return false;
+	}
+}
+
 static bool
 shows_numbers_walker(Node *node, void *context)
 {
-	return node != NULL && ((IsA(node, FuncExpr) && shows_numbers((FuncExpr *) node)) ||
-							expression_tree_walker(node, shows_numbers_walker, context));
+	return node != NULL && (shows_numbers(node) || expression_tree_walker(node, shows_numbers_walker, context));
 }
 
 bool
@@ -179,7 +223,7 @@ domain_may_differ(Oid type)
 		Datum		expression = heap_getattr(tuple, Anum_pg_constraint_conbin, RelationGetDescr(catalog), &isnull);
 
 		if (!isnull)
-			differs = may_differ_walker(stringToNode(TextDatumGetCString(expression)), NULL);
+			differs = may_differ(stringToNode(TextDatumGetCString(expression)), USE_CHECKS);
 	}
 	systable_endscan(scan);
 	table_close(catalog, AccessShareLock);
@@ -197,9 +241,9 @@ domain_may_differ(Oid type)
 	return differs;
 }
 
-/* To read a value of this type checks the domains that are inside of it. */
+/* To read a value of this type checks the domains that are inside of it, and calls the input functions of extensions. */
 static bool
-parts_may_differ(Oid type)
+parts_may_differ(Oid type, Use use)
 {
 	Oid			base = getBaseType(type);
 	bool		differs = false;
@@ -209,17 +253,19 @@ parts_may_differ(Oid type)
 	if (domain_may_differ(type))
 		return true;
 	if (OidIsValid(get_element_type(base)))
-		return parts_may_differ(get_element_type(base));
+		return parts_may_differ(get_element_type(base), use);
 	if (type_is_range(base))
-		return parts_may_differ(get_range_subtype(base));
+		return parts_may_differ(get_range_subtype(base), use);
 	if (type_is_multirange(base))
-		return parts_may_differ(get_multirange_range(base));
+		return parts_may_differ(get_multirange_range(base), use);
+	if (get_typtype(base) == TYPTYPE_BASE)
+		return base >= FirstNormalObjectId && use == USE_COMPUTES;
 	if (get_typtype(base) == TYPTYPE_COMPOSITE)
 	{
 		TupleDesc	parts = lookup_rowtype_tupdesc_copy(base, -1);
 
 		for (int i = 0; i < parts->natts && !differs; i++)
-			differs = !TupleDescAttr(parts, i)->attisdropped && parts_may_differ(TupleDescAttr(parts, i)->atttypid);
+			differs = !TupleDescAttr(parts, i)->attisdropped && parts_may_differ(TupleDescAttr(parts, i)->atttypid, use);
 	}
 	return differs;
 }
@@ -227,59 +273,115 @@ parts_may_differ(Oid type)
 /* ---- expressions ---- */
 
 static bool
-may_differ_walker(Node *node, void *context)
+may_differ_walker(Node *node, void *use)
 {
 	if (node == NULL)
 		return false;
 	switch (nodeTag(node))
 	{
-		case T_NextValueExpr:
-		case T_TableSampleClause:
-			return true;
 		case T_SQLValueFunction:
-			if (((SQLValueFunction *) node)->op == SVFOP_CURRENT_CATALOG || ((SQLValueFunction *) node)->op == SVFOP_CURRENT_SCHEMA)
-				return true;
-			break;
+			return ((SQLValueFunction *) node)->op == SVFOP_CURRENT_CATALOG || ((SQLValueFunction *) node)->op == SVFOP_CURRENT_SCHEMA;
 		case T_Var:
-			if (((Var *) node)->varattno < 0)
-				return true;
-			break;
-		case T_RelabelType:
-			if (names_objects(exprType((Node *) ((RelabelType *) node)->arg)))
-				return true;
-			break;
+			return ((Var *) node)->varattno < 0;
 		case T_CoerceViaIO:
-			if (tells_names(list_make1(((CoerceViaIO *) node)->arg), ((CoerceViaIO *) node)->resulttype) || parts_may_differ(exprType(node)))
+			if (tells_names(list_make1(((CoerceViaIO *) node)->arg), exprType(node)) || parts_may_differ(exprType(node), *(Use *) use))
 				return true;
 			break;
 		case T_FuncExpr:
-			if (tells_names(((FuncExpr *) node)->args, ((FuncExpr *) node)->funcresulttype) || shows_numbers((FuncExpr *) node) ||
-				parts_may_differ(exprType(node)))
+			if (tells_names(((FuncExpr *) node)->args, exprType(node)) || may_call_cast((FuncExpr *) node) ||
+				parts_may_differ(exprType(node), *(Use *) use))
+				return true;
+			break;
+		case T_OpExpr:
+			if (tells_names(((OpExpr *) node)->args, exprType(node)))
 				return true;
 			break;
 		case T_CoerceToDomain:
-			if (domain_may_differ(((CoerceToDomain *) node)->resulttype))
+			if (domain_may_differ(exprType(node)))
 				return true;
 			break;
-		default:
+		case T_ArrayCoerceExpr:
+		case T_ArrayExpr:
+		case T_BoolExpr:
+		case T_BooleanTest:
+		case T_CaseExpr:
+		case T_CaseTestExpr:
+		case T_CoalesceExpr:
+		case T_CoerceToDomainValue:
+		case T_CollateExpr:
+		case T_Const:
+		case T_ConvertRowtypeExpr:
+		case T_DistinctExpr:
+		case T_FieldSelect:
+		case T_List:
+		case T_MinMaxExpr:
+		case T_NamedArgExpr:
+		case T_NullIfExpr:
+		case T_NullTest:
+		case T_RelabelType:
+		case T_RowCompareExpr:
+		case T_RowExpr:
+		case T_ScalarArrayOpExpr:
+		case T_SubscriptingRef:
 			break;
+		default:
+			return true;
 	}
-	if (finds_objects(node) || check_functions_in_node(node, function_may_differ, context))
-		return true;
-	if (IsA(node, Query))
-		return query_tree_walker((Query *) node, may_differ_walker, context, 0);
-	return expression_tree_walker(node, may_differ_walker, context);
+	return shows_numbers(node) || finds_objects(node) || check_functions_in_node(node, function_may_differ, use) ||
+		expression_tree_walker(node, may_differ_walker, use);
 }
 
-/* In a column of this type; the type's own constraints are looked at, too. */
+static void
+require_permanent(Oid class, Oid number)
+{
+	ObjectAddress object;
+
+	ObjectAddressSet(object, class, number);
+	mgrepl_ddl_require_permanent(&object);
+}
+
+static bool
+require_permanent_function(Oid function, void *context)
+{
+	require_permanent(ProcedureRelationId, function);
+	return false;
+}
+
+/* A bound or USING leaves no dependency behind, nor does a default that the same statement drops. */
+static bool
+require_permanent_walker(Node *node, void *context)
+{
+	ListCell   *lc;
+
+	if (node == NULL)
+		return false;
+	if (!IsA(node, List))
+	{
+		require_permanent(TypeRelationId, exprType(node));
+		require_permanent(CollationRelationId, exprCollation(node));
+	}
+	if (IsA(node, OpExpr))
+		require_permanent(OperatorRelationId, ((OpExpr *) node)->opno);
+	else if (IsA(node, ScalarArrayOpExpr))
+		require_permanent(OperatorRelationId, ((ScalarArrayOpExpr *) node)->opno);
+	foreach(lc, IsA(node, RowCompareExpr) ? ((RowCompareExpr *) node)->opnos : NIL)
+		require_permanent(OperatorRelationId, lfirst_oid(lc));
+	return check_functions_in_node(node, require_permanent_function, context) || expression_tree_walker(node, require_permanent_walker, context);
+}
+
+/*
+ * With the cast that makes a value of this type of it.  A bare literal is read by the type's input function, as all
+ * constants are (ddl_constants.c).  Without a type or a cast the statement will fail.
+ */
 static bool
 value_may_differ(Node *expression, Oid type)
 {
-	return may_differ_walker(expression, NULL) ||
-		(OidIsValid(type) && type != exprType(expression) && (names_objects(exprType(expression)) || names_objects(type)));
+	if (OidIsValid(type) && exprType(expression) != UNKNOWNOID)
+		expression = coerce_to_target_type(NULL, expression, exprType(expression), type, -1, COERCION_ASSIGNMENT, COERCE_IMPLICIT_CAST, -1);
+	return may_differ(expression, USE_COMPUTES);
 }
 
-/* The expression as parsed, which may name columns of the table if there is one. */
+/* The expression as parsed, which may name columns of the table if there is one.  ERROR if it names a temporary object. */
 static Node *
 analyze(const char *sql, Relation rel, Node *raw, ParseExprKind kind)
 {
@@ -292,6 +394,7 @@ analyze(const char *sql, Relation rel, Node *raw, ParseExprKind kind)
 						 false, true, true);
 	expression = transformExpr(pstate, copyObject(raw), kind);
 	free_parsestate(pstate);
+	(void) require_permanent_walker(expression, NULL);
 	return expression;
 }
 
@@ -389,29 +492,35 @@ mgrepl_differ_new_column(const char *sql, Relation rel, const AlterTableStmt *st
 	}
 	if (!OidIsValid(type))
 		return false;
-	if (!has_default && may_differ_walker(get_typdefault(type), NULL))
+	if (!has_default && may_differ(get_typdefault(type), USE_COMPUTES))
 		return true;
 	return domain_may_differ(type);
+}
+
+static List *
+typed_tables(Relation type)
+{
+	Relation	catalog = table_open(RelationRelationId, AccessShareLock);
+	ScanKeyData key;
+	SysScanDesc scan;
+	HeapTuple	tuple;
+	List	   *tables = NIL;
+
+	ScanKeyInit(&key, Anum_pg_class_reloftype, BTEqualStrategyNumber, F_OIDEQ, ObjectIdGetDatum(type->rd_rel->reltype));
+	scan = systable_beginscan(catalog, InvalidOid, false, NULL, 1, &key);
+	while (HeapTupleIsValid(tuple = systable_getnext(scan)))
+		tables = lappend_oid(tables, ((Form_pg_class) GETSTRUCT(tuple))->oid);
+	systable_endscan(scan);
+	table_close(catalog, AccessShareLock);
+	return tables;
 }
 
 bool
 mgrepl_differ_new_attribute(Relation type, ColumnDef *attribute)
 {
 	Oid			domain = LookupTypeNameOid(NULL, attribute->typeName, true);
-	Relation	catalog;
-	ScanKeyData key;
-	SysScanDesc scan;
-	bool		has_tables;
 
-	if (!OidIsValid(domain) || !may_differ_walker(get_typdefault(domain), NULL))
-		return false;
-	catalog = table_open(RelationRelationId, AccessShareLock);
-	ScanKeyInit(&key, Anum_pg_class_reloftype, BTEqualStrategyNumber, F_OIDEQ, ObjectIdGetDatum(type->rd_rel->reltype));
-	scan = systable_beginscan(catalog, InvalidOid, false, NULL, 1, &key);
-	has_tables = HeapTupleIsValid(systable_getnext(scan));
-	systable_endscan(scan);
-	table_close(catalog, AccessShareLock);
-	return has_tables;
+	return OidIsValid(domain) && may_differ(get_typdefault(domain), USE_COMPUTES) && typed_tables(type) != NIL;
 }
 
 static bool
@@ -420,7 +529,7 @@ checks_may_differ(Relation rel)
 	TupleConstr *constr = RelationGetDescr(rel)->constr;
 
 	for (int i = 0; constr != NULL && i < constr->num_check; i++)
-		if (may_differ_walker(stringToNode(constr->check[i].ccbin), NULL))
+		if (may_differ(stringToNode(constr->check[i].ccbin), USE_CHECKS))
 			return true;
 	return false;
 }
@@ -436,21 +545,22 @@ indexes_may_differ(Relation rel)
 	{
 		Relation	index = index_open(lfirst_oid(lc), AccessShareLock);
 
-		differs |= may_differ_walker((Node *) RelationGetIndexExpressions(index), NULL) ||
-			may_differ_walker((Node *) RelationGetIndexPredicate(index), NULL);
+		differs |= may_differ((Node *) RelationGetIndexExpressions(index), USE_CHECKS) ||
+			may_differ((Node *) RelationGetIndexPredicate(index), USE_CHECKS);
 		index_close(index, AccessShareLock);
 	}
 	return differs;
 }
 
-/* Those of its children and partitions, too. */
+/* Those of its children and partitions, too; of a composite type, those of its tables. */
 static bool
 looks_may_differ(Relation rel)
 {
 	bool		differs = checks_may_differ(rel) || indexes_may_differ(rel);
 	ListCell   *lc;
 
-	foreach(lc, differs ? NIL : find_inheritance_children(RelationGetRelid(rel), NoLock))
+	foreach(lc, differs ? NIL :
+			rel->rd_rel->relkind == RELKIND_COMPOSITE_TYPE ? typed_tables(rel) : find_inheritance_children(RelationGetRelid(rel), NoLock))
 	{
 		Relation	child = relation_open(lfirst_oid(lc), AccessShareLock);
 
@@ -477,12 +587,7 @@ mgrepl_differ_new_type(const char *sql, Relation rel, const char *name, ColumnDe
 
 		expression = (Node *) makeVar(1, attnum, att->atttypid, att->atttypmod, att->attcollation, 0);
 	}
-	if (may_differ_walker(expression, NULL))
-		return true;
-	expression = coerce_to_target_type(NULL, expression, exprType(expression), type, -1,
-									   COERCION_ASSIGNMENT, COERCE_IMPLICIT_CAST, -1);
-	return (expression != NULL && may_differ_walker(expression, NULL)) || domain_may_differ(type) ||
-		looks_may_differ(rel);
+	return value_may_differ(expression, type) || domain_may_differ(type) || looks_may_differ(rel);
 }
 
 bool
@@ -500,78 +605,43 @@ mgrepl_differ_new_expression(const char *sql, Relation rel, const AlterTableStmt
 		 domain_may_differ(att->atttypid) || looks_may_differ(rel));
 }
 
-static bool
-is_temporary(Oid function, void *context)
-{
-	return isAnyTempNamespace(get_func_namespace(function));
-}
-
-static bool
-names_temporary(const Const *value)
-{
-	if (value->constisnull)
-		return false;
-	if (value->consttype == REGCLASSOID)
-		return isAnyTempNamespace(get_rel_namespace(DatumGetObjectId(value->constvalue)));
-	return value->consttype == REGTYPEOID && mgrepl_ddl_is_temporary_type(DatumGetObjectId(value->constvalue));
-}
-
-static bool
-uses_temporary_walker(Node *node, void *context)
-{
-	if (node == NULL)
-		return false;
-	switch (nodeTag(node))
-	{
-		case T_Const:
-			if (names_temporary((Const *) node))
-				return true;
-			/* fall through */
-		case T_CoerceToDomain:
-		case T_CoerceViaIO:
-		case T_RelabelType:
-		case T_RowExpr:
-			if (mgrepl_ddl_is_temporary_type(exprType(node)))
-				return true;
-			break;
-		default:
-			break;
-	}
-	return check_functions_in_node(node, is_temporary, context) || expression_tree_walker(node, uses_temporary_walker, context);
-}
-
-bool
-mgrepl_differ_uses_temporary(const char *sql, Relation rel, Node *raw)
-{
-	return raw != NULL && uses_temporary_walker(analyze(sql, rel, raw, EXPR_KIND_ALTER_COL_TRANSFORM), NULL);
-}
-
 /* ---- partition bounds ---- */
 
+/* Every value of a list is for the one column of its key.  A domain's constraints do not change a value. */
 static bool
-bounds_may_differ(const char *sql, List *raw)
+bounds_may_differ(const char *sql, List *raw, PartitionKey key)
 {
 	ListCell   *lc;
 
 	foreach(lc, raw)
 	{
 		Node	   *bound = lfirst(lc);
+		int			column = key != NULL && key->strategy == PARTITION_STRATEGY_LIST ? 0 : foreach_current_index(lc);
 
 		/* MINVALUE and MAXVALUE look like columns, and were taken for what they are if it is analyzed. */
 		if (IsA(bound, ColumnRef) || IsA(bound, PartitionRangeDatum))
 			continue;
-		if (may_differ_walker(analyze(sql, NULL, bound, EXPR_KIND_PARTITION_BOUND), NULL))
+		if (value_may_differ(analyze(sql, NULL, bound, EXPR_KIND_PARTITION_BOUND),
+							 key != NULL && column < key->partnatts ? getBaseType(key->parttypid[column]) : InvalidOid))
 			return true;
 	}
 	return false;
 }
 
 bool
-mgrepl_differ_bound(const char *sql, PartitionBoundSpec *bound)
+mgrepl_differ_bound(const char *sql, RangeVar *parent, PartitionBoundSpec *bound)
 {
-	return bound != NULL && !bound->is_default &&
-		(bounds_may_differ(sql, bound->listdatums) || bounds_may_differ(sql, bound->lowerdatums) ||
-		 bounds_may_differ(sql, bound->upperdatums));
+	Oid			relid = RangeVarGetRelid(parent, NoLock, true);
+	Relation	rel = OidIsValid(relid) ? try_relation_open(relid, AccessShareLock) : NULL;
+	PartitionKey key = rel != NULL ? RelationGetPartitionKey(rel) : NULL;
+	bool		differs;
+
+	differs = bound != NULL && !bound->is_default &&
+		(bounds_may_differ(sql, bound->listdatums, key) || bounds_may_differ(sql, bound->lowerdatums, key) ||
+		 bounds_may_differ(sql, bound->upperdatums, key));
+	if (rel != NULL)
+		relation_close(rel, AccessShareLock);
+	return differs;
 }
 
 /* ---- partition keys ---- */
@@ -641,6 +711,37 @@ mgrepl_differ_type_without_place(Oid table)
 
 	relation_close(rel, NoLock);
 	return type;
+}
+
+List *
+mgrepl_differ_with_places(List *relids)
+{
+	List	   *placed = NIL;
+	ListCell   *lc;
+
+	foreach(lc, relids)
+	{
+		Relation	rel = get_rel_relkind(lfirst_oid(lc)) == RELKIND_PARTITIONED_TABLE ? try_relation_open(lfirst_oid(lc), AccessShareLock) : NULL;
+
+		if (rel == NULL)
+			continue;
+		if (!OidIsValid(type_without_place(rel)))
+			placed = lappend_oid(placed, lfirst_oid(lc));
+		relation_close(rel, AccessShareLock);
+	}
+	return placed;
+}
+
+void
+mgrepl_differ_require_places(List *relids)
+{
+	ListCell   *lc;
+
+	if (relids != NIL)
+		CommandCounterIncrement();
+	foreach(lc, relids)
+		if (get_rel_relkind(lfirst_oid(lc)) == RELKIND_PARTITIONED_TABLE)	/* else the statement has dropped it */
+			require_place(lfirst_oid(lc));
 }
 
 /* One that was there when the cluster was made: its labels have the same numbers everywhere, and new ones have not. */

@@ -167,6 +167,18 @@ mgrepl_ddl_schema_of(const ObjectAddress *object)
 	return isnull ? InvalidOid : schema;
 }
 
+void
+mgrepl_ddl_require_permanent(const ObjectAddress *object)
+{
+	if (object->objectId >= FirstNormalObjectId &&
+		isAnyTempNamespace(object->classId == NamespaceRelationId ? object->objectId : mgrepl_ddl_schema_of(object)))
+		ereport(ERROR,
+				(errcode(ERRCODE_FEATURE_NOT_SUPPORTED),
+				 errmsg("a statement that names a temporary object cannot be replicated"),
+				 errdetail("Other nodes do not have %s.", getObjectDescription(object, false)),
+				 errhint("Use a permanent object instead of the temporary one.")));
+}
+
 /* InvalidOid: of no schema, or not known. */
 static Oid
 schema_of(Relation depend, const ObjectAddress *object)

@@ -72,7 +72,7 @@ plan_columns(DdlPlan *plan, CreateStmt *stmt)
 {
 	ListCell   *lc;
 
-	if (mgrepl_differ_bound(plan->sql, stmt->partbound))
+	if (stmt->partbound != NULL && mgrepl_differ_bound(plan->sql, linitial_node(RangeVar, stmt->inhRelations), stmt->partbound))
 		refuse_bound(plan);
 	plan->partners = true;
 	plan->unlogged = stmt->relation->relpersistence == RELPERSISTENCE_UNLOGGED;
@@ -263,9 +263,7 @@ plan_alter_table_command(DdlPlan *plan, AlterTableStmt *stmt, Relation rel, Alte
 			}
 			break;
 		case AT_AlterColumnType:
-			if (rel != NULL && mgrepl_differ_uses_temporary(plan->sql, rel, castNode(ColumnDef, cmd->def)->raw_default))
-				mgrepl_ddl_refuse(plan, "USING names a temporary object, which other nodes do not have", "Use a permanent one.");
-			else if (rel != NULL && mgrepl_ddl_leads_to_rows(rel) && mgrepl_differ_new_type(plan->sql, rel, cmd->name, castNode(ColumnDef, cmd->def)))
+			if (rel != NULL && mgrepl_ddl_leads_to_rows(rel) && mgrepl_differ_new_type(plan->sql, rel, cmd->name, castNode(ColumnDef, cmd->def)))
 				plan->contents = DDL_CONTENTS_ALTERED;
 			else if (rel != NULL && cmd->behavior == DROP_CASCADE && rel->rd_rel->relkind == RELKIND_COMPOSITE_TYPE &&
 					 mgrepl_differ_new_type(plan->sql, rel, cmd->name, castNode(ColumnDef, cmd->def)))
@@ -298,7 +296,7 @@ plan_alter_table_command(DdlPlan *plan, AlterTableStmt *stmt, Relation rel, Alte
 			break;
 		case AT_AttachPartition:
 			mgrepl_ddl_on_partner(plan, castNode(PartitionCmd, cmd->def)->name);
-			if (mgrepl_differ_bound(plan->sql, castNode(PartitionCmd, cmd->def)->bound))
+			if (mgrepl_differ_bound(plan->sql, stmt->relation, castNode(PartitionCmd, cmd->def)->bound))
 				refuse_bound(plan);
 			break;
 		default:

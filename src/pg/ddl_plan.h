@@ -162,6 +162,8 @@ extern void mgrepl_ddl_install_triggers(Node *parsetree);
 
 /* ---- ddl_differ.c: expressions that another node could compute otherwise; `sql` is what they were parsed from ---- */
 
+/* Those that take `sql` raise an ERROR for an expression that names a temporary object. */
+
 /* Has it rows in the database, or may a table that inherits from it? */
 extern bool mgrepl_ddl_leads_to_rows(Relation rel);
 
@@ -175,20 +177,21 @@ extern bool mgrepl_differ_new_column(const char *sql, Relation rel, const AlterT
 extern bool mgrepl_differ_new_type(const char *sql, Relation rel, const char *name, ColumnDef *column);
 extern bool mgrepl_differ_new_expression(const char *sql, Relation rel, const AlterTableStmt *stmt, const char *name, Node *raw);
 
-/* Does USING (as parsed, or NULL) call what only this session sees? */
-extern bool mgrepl_differ_uses_temporary(const char *sql, Relation rel, Node *raw);
-
 /* Does it give numbers that are each node's own?  For what is kept in a table they travel; an index holds those of its node. */
 extern bool mgrepl_differ_shows_numbers(Node *expression);
 
-/* A partition's bound as parsed, or NULL. */
-extern bool mgrepl_differ_bound(const char *sql, PartitionBoundSpec *bound);
+/* The bound, as parsed, of a partition of `parent`; or NULL. */
+extern bool mgrepl_differ_bound(const char *sql, RangeVar *parent, PartitionBoundSpec *bound);
 
 /* ERROR if the nodes would not agree on the partition of a row: behind CREATE TABLE, or CREATE SCHEMA with tables in it. */
 extern void mgrepl_differ_require_partitions(Node *parsetree);
 
 /* Why they would not, of a table that was there when the cluster was made: this type in its partition key.  InvalidOid: they do. */
 extern Oid	mgrepl_differ_type_without_place(Oid table);
+
+/* A row type in a partition key can get another attribute.  Before a statement: the partitioned tables on which the nodes agree.  Behind it: ERROR if they no longer do. */
+extern List *mgrepl_differ_with_places(List *relids);
+extern void mgrepl_differ_require_places(List *relids);
 
 /* ERROR if a new label of the enum would lead to such a table among `relids`. */
 extern void mgrepl_differ_require_label(List *relids);
@@ -283,6 +286,9 @@ extern bool mgrepl_ddl_expects_nothing;
 /* InvalidOid: it has none, or is gone.  Of statistics: their table's. */
 extern Oid	mgrepl_ddl_schema_of(const ObjectAddress *object);
 
+/* ERROR if the object, which a statement names, is in a temporary schema. */
+extern void mgrepl_ddl_require_permanent(const ObjectAddress *object);
+
 /*
  * Follows pg_depend from these objects (a list of ObjectAddress) to what depends
  * on them: `visit` is told of each object and of its schema (InvalidOid if it has
@@ -322,6 +328,9 @@ extern void mgrepl_ddl_constants_install(void);
 
 /* The text of the statement that is being run, if every node reads that text; else NULL. */
 extern const char *mgrepl_ddl_travelling;
+
+/* Runs the statement by `run`.  What it holds outside of expressions is not judged again by appliers either. */
+extern void mgrepl_ddl_with_constants(Node *parsetree, void (*run) (void *arg), void *arg);
 
 /* ---- ddl_events.c ---- */
 

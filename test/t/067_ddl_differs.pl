@@ -118,6 +118,62 @@ is($c->sql(2, 'SELECT array_agg(t::text ORDER BY id) FROM feelings t'), $c->sql(
 is($c->sql($_, q{SET enable_seqscan = off; SELECT count(*) FROM feelings WHERE hashenum(m) = hashenum('sad'::feeling)}), 6, "an index over it, on node $_") for $c->all;
 is($c->try(1, 'CREATE TABLE by_number (m feeling) PARTITION BY LIST ((hashenum(m)))')->{sqlstate}, '0A000', 'partitions by it are refused');
 
+# An expression is judged with the cast to its column, and only listed functions are believed.
+$c->sql(1, q{CREATE EXTENSION isn; CREATE TYPE dice AS ENUM ('roll'); CREATE TABLE numbered ();
+CREATE FUNCTION roll(dice) RETURNS float8 LANGUAGE sql AS 'SELECT random()'; CREATE CAST (dice AS float8) WITH FUNCTION roll AS ASSIGNMENT;
+CREATE FUNCTION roll_json(dice) RETURNS json LANGUAGE sql AS 'SELECT to_json(random())'; CREATE CAST (dice AS json) WITH FUNCTION roll_json;
+CREATE FUNCTION twice(int) RETURNS int RETURN 1; CREATE DOMAIN late AS float8});
+$made = 0;
+for my $change (
+	q{ALTER TABLE %s ADD c float8 DEFAULT 'roll'::dice},
+	q{ALTER TABLE %s ADD c jsonb DEFAULT to_jsonb(ROW('roll'::dice))},
+	q{UPDATE %s SET v = chr(233); SET client_encoding = latin1; ALTER TABLE %s ALTER v TYPE bytea USING textsend(v)},
+	q{SELECT isn_weak(true); ALTER TABLE %s ALTER v TYPE isbn13 USING v::isbn13},
+	q{SELECT isn_weak(true); ALTER TABLE %s ALTER v TYPE isbn13[] USING ('{' || v || '}')::isbn13[]},
+	q{ALTER TABLE %s ADD h regproc DEFAULT 'twice'; CREATE FUNCTION twice(text) RETURNS int RETURN 1; ALTER TABLE %s ADD c int DEFAULT twice(1)},
+	q{ALTER TABLE %s ADD a int[] DEFAULT ARRAY[1, NULL]; SET array_nulls = off; ALTER TABLE %s ADD c int DEFAULT twice(1)},
+	q{CREATE FUNCTION too_late() RETURNS event_trigger LANGUAGE plpgsql AS 'BEGIN ALTER DOMAIN late SET DEFAULT random(); END';
+	CREATE EVENT TRIGGER too_late ON ddl_command_start WHEN TAG IN ('ALTER TABLE') EXECUTE FUNCTION too_late();
+	ALTER TABLE %s ADD c late; DROP EVENT TRIGGER too_late})
+{
+	my $table = 'judged' . ++$made;
+	$c->sql(1, "CREATE TABLE $table (id int PRIMARY KEY, v text); INSERT INTO $table VALUES (1, '978-0-11-000533-5'); " . ($change =~ s/%s/$table/gr));
+	$c->settle;
+	is($c->sql(2, "SELECT t::text FROM $table t"), $c->sql(1, "SELECT t::text FROM $table t"), $change);
+}
+is($c->sql(2, $for_old_rows), $c->sql(1, $for_old_rows), 'values for old rows arrive, also those whose text does not read back');
+
+$c->sql(1, q{CREATE TABLE by_name (id int PRIMARY KEY, r regclass); CREATE INDEX ON by_name ((r::oid::bigint)); CREATE INDEX ON by_name (regclasssend(r));
+INSERT INTO by_name VALUES (1, 'numbered')});
+$c->settle;
+is($c->sql(2, "SET enable_seqscan = off; SELECT count(*) FROM by_name WHERE $_"), 1, "an index holds the numbers of its own node: $_")
+  for q{r::oid::bigint = 'numbered'::regclass::oid::bigint}, q{regclasssend(r) = regclasssend('numbered')};
+
+$c->sql(1, q{CREATE TABLE by_oid (o oid) PARTITION BY LIST (o); CREATE TABLE by_oid_1 (o oid); CREATE TABLE by_text (k text) PARTITION BY LIST (k);
+CREATE TYPE pair AS (i int); CREATE TABLE by_pair (k pair) PARTITION BY HASH (k); ALTER TYPE pair ADD ATTRIBUTE j int;
+CREATE FUNCTION is_here(bigint) RETURNS bool LANGUAGE sql AS 'SELECT EXISTS (SELECT FROM public.here_only WHERE id = $1)';
+CREATE TYPE shape AS (a int); CREATE TABLE shaped OF shape (CHECK (is_here(a))); INSERT INTO shaped VALUES (1)});
+$c->refuses(1, $_->[0], '0A000', $_->[1], $_->[0])
+  for [q{CREATE TABLE by_oid_2 PARTITION OF by_oid FOR VALUES IN (1, 'numbered'::regclass)}, qr/cannot be replicated/],
+  [q{ALTER TABLE by_oid ATTACH PARTITION by_oid_1 FOR VALUES IN ('numbered'::regclass)}, qr/cannot be replicated/],
+  ['ALTER TYPE pair ADD ATTRIBUTE d dice', qr/partitioned by hash/],
+  ['ALTER TYPE shape ALTER ATTRIBUTE a TYPE bigint CASCADE', qr/cannot be replicated/],
+  map { [qq{CREATE TYPE pg_temp.e AS ENUM ('a'); CREATE COLLATION pg_temp.c (locale = 'C');
+	CREATE OPERATOR pg_temp.+ (function = int4pl, leftarg = int, rightarg = int); $_}, qr/names a temporary object/] }
+  q{CREATE TABLE by_text_1 PARTITION OF by_text FOR VALUES IN ('a'::e::text)},
+  'ALTER TABLE judged1 ALTER v TYPE text USING upper(v COLLATE pg_temp.c)',
+  'ALTER TABLE judged1 ALTER id TYPE int USING id OPERATOR(pg_temp.+) 1',
+  q{ALTER TABLE judged1 ADD d text DEFAULT 'a'::e::text, ALTER d SET DEFAULT 'b'};
+
+# Other nodes ask neither a domain about INITCOND nor a validator about options.
+$c->sql(1, q{CREATE DOMAIN known AS int CHECK (is_here(VALUE)); CREATE FUNCTION keep(known, int) RETURNS known RETURN $1;
+CREATE AGGREGATE kept(int) (sfunc = keep, stype = known, initcond = '1');
+CREATE TABLE validated (options text); CREATE FUNCTION validate(text[], oid) RETURNS bool LANGUAGE sql AS 'INSERT INTO public.validated VALUES ($1::text) RETURNING true';
+CREATE FOREIGN DATA WRAPPER w VALIDATOR validate OPTIONS (a '1'); CREATE SERVER s FOREIGN DATA WRAPPER w; CREATE USER MAPPING FOR PUBLIC SERVER s;
+CREATE FOREIGN TABLE far (a int OPTIONS (b '2')) SERVER s; ALTER FOREIGN TABLE far ADD b int OPTIONS (c '3'); ALTER SERVER s OPTIONS (d '4')});
+$c->settle;
+is($c->sql(2, q{SELECT count(*), to_regproc('kept') FROM validated}), '7|kept', 'an aggregate is made, and a validator has written once for each call');
+
 # Rows of an unlogged table are each node's own; then those of the node that says so are everybody's.
 $c->sql(1, 'CREATE TABLE moves (id int PRIMARY KEY, v int); INSERT INTO moves VALUES (1, 1); ALTER TABLE moves SET UNLOGGED');
 $c->settle;
