@@ -26,6 +26,7 @@
 #include "commands/defrem.h"
 #include "commands/tablespace.h"
 #include "lib/stringinfo.h"
+#include "mb/pg_wchar.h"
 #include "miscadmin.h"
 #include "storage/bufmgr.h"
 #include "storage/lmgr.h"
@@ -196,9 +197,19 @@ value_in_hex(Oid type, Datum value)
 {
 	StringInfoData bytes;
 	char	   *hex;
+	int			client_encoding = pg_get_client_encoding();
 
 	initStringInfo(&bytes);
-	mgrepl_value_put(mgrepl_codec_build(type), &bytes, value);
+	(void) SetClientEncoding(GetDatabaseEncoding());	/* MG_NEEDS_ENCODING */
+	PG_TRY();
+	{
+		mgrepl_value_put(mgrepl_codec_build(type), &bytes, value);
+	}
+	PG_FINALLY();
+	{
+		(void) SetClientEncoding(client_encoding);
+	}
+	PG_END_TRY();
 	hex = palloc(2 * (Size) bytes.len + 1);
 	hex[hex_encode(bytes.data, bytes.len, hex)] = '\0';
 	pfree(bytes.data);

@@ -621,8 +621,12 @@ bounds_may_differ(const char *sql, List *raw, PartitionKey key)
 		/* MINVALUE and MAXVALUE look like columns, and were taken for what they are if it is analyzed. */
 		if (IsA(bound, ColumnRef) || IsA(bound, PartitionRangeDatum))
 			continue;
-		if (value_may_differ(analyze(sql, NULL, bound, EXPR_KIND_PARTITION_BOUND),
-							 key != NULL && column < key->partnatts ? getBaseType(key->parttypid[column]) : InvalidOid))
+		bound = analyze(sql, NULL, bound, EXPR_KIND_PARTITION_BOUND);
+
+		/* CREATE SCHEMA makes the parent, too: the cast is not known yet. */
+		if (key == NULL && (exprType(bound) >= FirstNormalObjectId || names_objects(exprType(bound))))
+			return true;
+		if (value_may_differ(bound, key != NULL && column < key->partnatts ? getBaseType(key->parttypid[column]) : InvalidOid))
 			return true;
 	}
 	return false;

@@ -156,6 +156,7 @@ CREATE TYPE shape AS (a int); CREATE TABLE shaped OF shape (CHECK (is_here(a)));
 $c->refuses(1, $_->[0], '0A000', $_->[1], $_->[0])
   for [q{CREATE TABLE by_oid_2 PARTITION OF by_oid FOR VALUES IN (1, 'numbered'::regclass)}, qr/cannot be replicated/],
   [q{ALTER TABLE by_oid ATTACH PARTITION by_oid_1 FOR VALUES IN ('numbered'::regclass)}, qr/cannot be replicated/],
+  [q{CREATE SCHEMA made_at_once CREATE TABLE p (o oid) PARTITION BY LIST (o) CREATE TABLE p_1 PARTITION OF p FOR VALUES IN ('numbered'::regclass)}, qr/cannot be replicated/],
   ['ALTER TYPE pair ADD ATTRIBUTE d dice', qr/partitioned by hash/],
   ['ALTER TYPE shape ALTER ATTRIBUTE a TYPE bigint CASCADE', qr/cannot be replicated/],
   map { [qq{CREATE TYPE pg_temp.e AS ENUM ('a'); CREATE COLLATION pg_temp.c (locale = 'C');
