@@ -541,6 +541,7 @@ mgrepl_capture_row(PG_FUNCTION_ARGS)
 	if (rel->rd_rel->relpersistence != RELPERSISTENCE_PERMANENT)
 		return PointerGetDatum(NULL);	/* ALTER TABLE ... SET UNLOGGED */
 	mgrepl_ddl_refuse_rows();
+	mgrepl_ddl_refuse_rows_of_altered(RelationGetRelid(rel));
 
 	info = announced(rel);
 	if (TRIGGER_FIRED_BY_INSERT(data->tg_event))

@@ -265,6 +265,8 @@ mgrepl_ddl_call_planned(const DdlCall *call, const DdlPlan *plan)
 	List	   *made = NIL;
 	List	   *placed = mgrepl_differ_with_places(plan->held);
 
+	if (plan->what == DDL_REPLICATED && OidIsValid(plan->relid))
+		mgrepl_ddl_inside.altered = list_concat(find_all_inheritors(plan->relid, NoLock, NULL), plan->reached);
 	mgrepl_ddl_inside.definition = GetCommandLogLevel(call->pstmt->utilityStmt) == LOGSTMT_DDL;
 	mgrepl_ddl_made = is_looked_at(call->pstmt->utilityStmt, plan) ? &made : NULL;
 	mgrepl_ddl_inside.script |= plan->script;

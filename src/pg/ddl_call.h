@@ -38,6 +38,7 @@ typedef struct DdlInside
 	bool		import;			/* IMPORT FOREIGN SCHEMA */
 	bool		everywhere;		/* a statement that other nodes run as well, with all that it calls */
 	bool		index;			/* ... and that computes an index: its functions are called on every node */
+	List	   *altered;		/* OIDs: the tables that such a statement changes, if it is ALTER TABLE or ALTER TYPE */
 } DdlInside;
 
 extern DdlInside mgrepl_ddl_inside;

@@ -5,6 +5,7 @@
 #include "postgres.h"
 
 #include "commands/extension.h"
+#include "utils/lsyscache.h"
 #include "utils/memutils.h"
 #include "utils/rel.h"
 
@@ -32,6 +33,17 @@ mgrepl_ddl_refuse_rows(void)
 				(errcode(ERRCODE_FEATURE_NOT_SUPPORTED),
 				 errmsg("functions of indexes cannot write in a replicated database"),
 				 errhint("Do it in a trigger.")));
+}
+
+void
+mgrepl_ddl_refuse_rows_of_altered(Oid relid)
+{
+	if (unlikely(list_member_oid(mgrepl_ddl_inside.altered, relid)))
+		ereport(ERROR,
+				(errcode(ERRCODE_FEATURE_NOT_SUPPORTED),
+				 errmsg("a function cannot write to table \"%s\" while it is altered in a replicated database", get_rel_name(relid)),
+				 errdetail("Other nodes would apply the change behind the statement, not in its middle."),
+				 errhint("Change the rows before or after the statement.")));
 }
 
 void

@@ -431,6 +431,18 @@ on_argument_types(DdlPlan *plan, Node *object)
 			on_column_type(plan, lfirst(lc));
 }
 
+/* IF EXISTS finds nothing with such an argument.  On other nodes the type's name can mean a permanent type. */
+static bool
+takes_temporary_type(Node *object)
+{
+	ListCell   *lc;
+
+	foreach(lc, IsA(object, ObjectWithArgs) ? ((ObjectWithArgs *) object)->objargs : NIL)
+		if (mgrepl_ddl_is_temporary_type_name(lfirst(lc)))
+			return true;
+	return false;
+}
+
 /* It would be in a schema that all nodes have, and that all sessions here see, on this node alone (decision 0024). */
 static void
 on_function_of_temporary_type(DdlPlan *plan)
@@ -544,6 +556,8 @@ mgrepl_ddl_on_object(DdlPlan *plan, ObjectType type, Node *object)
 		else if (address.classId != RelationRelationId)
 			UnlockDatabaseObject(address.classId, address.objectId, 0, AccessShareLock);
 	}
+	else
+		here = takes_temporary_type(object);
 	if (rel != NULL)
 		relation_close(rel, AccessShareLock);
 	if (here)

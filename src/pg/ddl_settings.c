@@ -81,7 +81,7 @@ find_function(List *names, List *types)
 
 	DeconstructQualifiedName(names, &schema, &name);
 	foreach(lc, types)
-		oids[foreach_current_index(lc)] = typenameTypeId(NULL, lfirst_node(TypeName, lc));
+		oids[foreach_current_index(lc)] = LookupTypeNameOid(NULL, lfirst_node(TypeName, lc), false);	/* it may be a shell */
 	return SearchSysCacheCopy3(PROCNAMEARGSNSP, CStringGetDatum(name), PointerGetDatum(buildoidvector(oids, list_length(types))),
 							   ObjectIdGetDatum(schema != NULL ? get_namespace_oid(schema, false) : QualifiedNameGetCreationNamespace(names, &name)));
 }

@@ -122,10 +122,12 @@ is($c->try(1, 'CREATE TABLE by_number (m feeling) PARTITION BY LIST ((hashenum(m
 $c->sql(1, q{CREATE EXTENSION isn; CREATE TYPE dice AS ENUM ('roll'); CREATE TABLE numbered ();
 CREATE FUNCTION roll(dice) RETURNS float8 LANGUAGE sql AS 'SELECT random()'; CREATE CAST (dice AS float8) WITH FUNCTION roll AS ASSIGNMENT;
 CREATE FUNCTION roll_json(dice) RETURNS json LANGUAGE sql AS 'SELECT to_json(random())'; CREATE CAST (dice AS json) WITH FUNCTION roll_json;
+CREATE FUNCTION is_here(bigint) RETURNS bool LANGUAGE sql AS 'SELECT EXISTS (SELECT FROM public.here_only WHERE id = $1)';
 CREATE FUNCTION twice(int) RETURNS int RETURN 1; CREATE DOMAIN late AS float8});
 $made = 0;
 for my $change (
 	q{ALTER TABLE %s ADD c float8 DEFAULT 'roll'::dice},
+	q{CREATE DOMAIN listed AS int CHECK (is_here(VALUE)); ALTER TABLE %s ADD c listed[] DEFAULT ARRAY[1]},
 	q{ALTER TABLE %s ADD c jsonb DEFAULT to_jsonb(ROW('roll'::dice))},
 	q{UPDATE %s SET v = chr(233); SET client_encoding = latin1; ALTER TABLE %s ALTER v TYPE bytea USING textsend(v)},
 	q{SELECT isn_weak(true); ALTER TABLE %s ALTER v TYPE isbn13 USING v::isbn13},
@@ -151,12 +153,17 @@ is($c->sql(2, "SET enable_seqscan = off; SELECT count(*) FROM by_name WHERE $_")
 
 $c->sql(1, q{CREATE TABLE by_oid (o oid) PARTITION BY LIST (o); CREATE TABLE by_oid_1 (o oid); CREATE TABLE by_text (k text) PARTITION BY LIST (k);
 CREATE TYPE pair AS (i int); CREATE TABLE by_pair (k pair) PARTITION BY HASH (k); ALTER TYPE pair ADD ATTRIBUTE j int;
-CREATE FUNCTION is_here(bigint) RETURNS bool LANGUAGE sql AS 'SELECT EXISTS (SELECT FROM public.here_only WHERE id = $1)';
+CREATE TABLE by_float (f float8) PARTITION BY LIST (f);
 CREATE TYPE shape AS (a int); CREATE TABLE shaped OF shape (CHECK (is_here(a))); INSERT INTO shaped VALUES (1)});
 $c->refuses(1, $_->[0], '0A000', $_->[1], $_->[0])
   for [q{CREATE TABLE by_oid_2 PARTITION OF by_oid FOR VALUES IN (1, 'numbered'::regclass)}, qr/cannot be replicated/],
   [q{ALTER TABLE by_oid ATTACH PARTITION by_oid_1 FOR VALUES IN ('numbered'::regclass)}, qr/cannot be replicated/],
   [q{CREATE SCHEMA made_at_once CREATE TABLE p (o oid) PARTITION BY LIST (o) CREATE TABLE p_1 PARTITION OF p FOR VALUES IN ('numbered'::regclass)}, qr/cannot be replicated/],
+  [q{CREATE TABLE by_float_1 PARTITION OF by_float FOR VALUES IN ('roll'::dice)}, qr/cannot be replicated/],
+  [q{CREATE FUNCTION meddle() RETURNS event_trigger LANGUAGE plpgsql AS 'BEGIN UPDATE judged1 SET v = v || 1; END';
+	CREATE EVENT TRIGGER meddle ON table_rewrite EXECUTE FUNCTION meddle(); ALTER TABLE judged1 ALTER v TYPE text USING v || 2}, qr/while it is altered/],
+  [q{CREATE FUNCTION thin() RETURNS int LANGUAGE plpgsql AS 'BEGIN DELETE FROM child; RETURN 1; END'; ALTER TABLE parent ADD w int DEFAULT thin()}, qr/while it is altered/],
+  ['CREATE FUNCTION of_row(filled) RETURNS int RETURN 1; CREATE TEMP TABLE filled (); DROP FUNCTION IF EXISTS of_row(filled), twice(text)', qr/cannot be replicated/],
   ['ALTER TYPE pair ADD ATTRIBUTE d dice', qr/partitioned by hash/],
   ['ALTER TYPE shape ALTER ATTRIBUTE a TYPE bigint CASCADE', qr/cannot be replicated/],
   map { [qq{CREATE TYPE pg_temp.e AS ENUM ('a'); CREATE COLLATION pg_temp.c (locale = 'C');
@@ -165,6 +172,10 @@ $c->refuses(1, $_->[0], '0A000', $_->[1], $_->[0])
   'ALTER TABLE judged1 ALTER v TYPE text USING upper(v COLLATE pg_temp.c)',
   'ALTER TABLE judged1 ALTER id TYPE int USING id OPERATOR(pg_temp.+) 1',
   q{ALTER TABLE judged1 ADD d text DEFAULT 'a'::e::text, ALTER d SET DEFAULT 'b'};
+
+$c->sql(1, q{CREATE TYPE shell; CREATE FUNCTION husk_out(shell) RETURNS cstring LANGUAGE internal IMMUTABLE STRICT SET a.b = 1 AS 'int4out'});
+$c->settle;
+is($c->sql(2, q{SELECT proconfig FROM pg_proc WHERE proname = 'husk_out'}), '{a.b=1}', 'a function of a shell type has its settings');
 
 # Other nodes ask neither a domain about INITCOND nor a validator about options.
 $c->sql(1, q{CREATE DOMAIN known AS int CHECK (is_here(VALUE)); CREATE FUNCTION keep(known, int) RETURNS known RETURN $1;
