@@ -452,6 +452,7 @@ apply_insert(MgOpenTable *t, bool more, const MgApplyPoint *at)
 	store_new_row(t);
 	if (t->table->has_plain)
 		mgrepl_shrink_row(t->table, t->new_slot);
+	mgrepl_shrink_indexed(t, t->new_slot);
 	mgrepl_insert_row(t, more, at);
 	ExecClearTuple(t->new_slot);
 }
@@ -471,6 +472,7 @@ apply_update(MgOpenTable *t, const MgRow *key, const MgApplyPoint *at)
 		mode = merge_new_row(t, &changed);
 		if (t->table->has_plain)
 			mgrepl_shrink_row(t->table, t->new_slot);
+		mgrepl_shrink_indexed(t, t->new_slot);
 	} while (!lock_for_change(t, mode, at) ||
 			 !check_lock(mgrepl_lock_result(table_tuple_update(t->rel, &t->local_slot->tts_tid, t->new_slot,
 															   GetCurrentCommandId(true), GetActiveSnapshot(),

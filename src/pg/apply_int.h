@@ -349,6 +349,8 @@ extern void mgrepl_insert_row(MgOpenTable *t, bool more, const MgApplyPoint *at)
 
 /* The values of an index's entry, and of a row in a table with plain columns, which may be replaced by compressed ones. */
 extern void mgrepl_shrink_entry(Relation index, Datum *values, const bool *isnull);
+extern bool mgrepl_entry_may_be_long(Relation index);	/* false: that would never change a value */
+extern void mgrepl_shrink_indexed(MgOpenTable *t, TupleTableSlot *row);
 extern void mgrepl_shrink_row(const MgTable *table, TupleTableSlot *row);
 
 #endif							/* MGREPL_APPLY_INT_H */

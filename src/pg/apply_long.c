@@ -9,6 +9,8 @@
 #include "postgres.h"
 
 #include "access/detoast.h"
+#include "access/genam.h"
+#include "access/gist.h"
 #include "access/heaptoast.h"
 #include "access/htup_details.h"
 #include "access/toast_compression.h"
@@ -22,7 +24,7 @@
 /* An entry of a B-tree has no more than a third of a page; below this nobody need care. */
 #define LONG_ENTRY_BYTES	2000
 
-/* The same for those values of a row that nothing else makes smaller. */
+/* The same for a row, when PostgreSQL has moved out of it what it may. */
 #define LONG_ROW_BYTES		(MaxHeapTupleSize / 2)
 
 /* Compressed in whichever way makes it smallest. */
@@ -49,28 +51,48 @@ smallest(Datum value)
 }
 
 /*
+ * The access method stores the value as it is given, and in its own type.  Others store what
+ * they compute of it.  GIN, hash and BRIN have no included columns.
+ */
+static bool
+is_stored_as_given(Relation index, int i)
+{
+	return index->rd_rel->relam == BTREE_AM_OID || i >= IndexRelationGetNumberOfKeyAttributes(index) ||
+		(index->rd_rel->relam == GIST_AM_OID && !OidIsValid(index_getprocid(index, i + 1, GIST_COMPRESS_PROC)));
+}
+
+bool
+mgrepl_entry_may_be_long(Relation index)
+{
+	for (int i = 0; i < IndexRelationGetNumberOfAttributes(index); i++)
+		if (TupleDescAttr(RelationGetDescr(index), i)->attlen == -1 && is_stored_as_given(index, i))
+			return true;
+	return false;
+}
+
+/*
  * How a value is compressed depends on the session that wrote it, and on the table that
- * it was read from.  What had room in the origin's index has room here.
+ * it was read from.  What had room in the origin's index has room here.  Many short values
+ * make a long entry, too.
  */
 void
 mgrepl_shrink_entry(Relation index, Datum *values, const bool *isnull)
 {
 	TupleDesc	desc = RelationGetDescr(index);
-	bool		is_long[INDEX_MAX_KEYS] = {false};
+	bool		may_shrink[INDEX_MAX_KEYS] = {false};
 	Size		total = 0;
 
-	if (index->rd_rel->relam != BTREE_AM_OID)
-		return;
 	for (int i = 0; i < desc->natts; i++)
-		if (!isnull[i] && TupleDescAttr(desc, i)->attlen == -1)
-		{
-			Size		bytes = toast_raw_datum_size(values[i]);
+	{
+		int			len = TupleDescAttr(desc, i)->attlen;
 
-			total += bytes;
-			is_long[i] = bytes > TOAST_INDEX_TARGET && TypeIsToastable(TupleDescAttr(desc, i)->atttypid);
-		}
+		if (isnull[i])
+			continue;
+		may_shrink[i] = len == -1 && is_stored_as_given(index, i);
+		total += may_shrink[i] ? toast_raw_datum_size(values[i]) : len > 0 ? len : NAMEDATALEN;
+	}
 	for (int i = 0; total > LONG_ENTRY_BYTES && i < desc->natts; i++)
-		if (is_long[i])
+		if (may_shrink[i] && TypeIsToastable(TupleDescAttr(desc, i)->atttypid))
 			values[i] = smallest(values[i]);
 }
 
@@ -80,13 +102,48 @@ mgrepl_shrink_row(const MgTable *table, TupleTableSlot *row)
 	Size		total = 0;
 
 	for (int i = 0; i < table->n_columns; i++)
-		if (table->columns[i].is_plain && !row->tts_isnull[table->columns[i].att])
-			total += VARSIZE_ANY(row->tts_values[table->columns[i].att]);
+	{
+		const MgColumn *column = &table->columns[i];
+
+		if (!row->tts_isnull[column->att])
+			total += column->is_plain ? VARSIZE_ANY(row->tts_values[column->att]) : column->len > 0 ? column->len : MAXALIGN(TOAST_POINTER_SIZE);
+	}
 	for (int i = 0; total > LONG_ROW_BYTES && i < table->n_columns; i++)
 	{
 		Datum	   *value = &row->tts_values[table->columns[i].att];
 
-		if (table->columns[i].is_plain && !row->tts_isnull[table->columns[i].att] && VARSIZE_ANY(*value) > TOAST_INDEX_TARGET)
+		if (table->columns[i].is_plain && !row->tts_isnull[table->columns[i].att] && !VARATT_IS_EXTERNAL(DatumGetPointer(*value)))
 			*value = smallest(*value);
+	}
+}
+
+/* A session of this node that changes the row makes new entries of its values, as the table holds them. */
+void
+mgrepl_shrink_indexed(MgOpenTable *t, TupleTableSlot *row)
+{
+	for (int n = 0; n < t->n_indexes; n++)
+	{
+		const IndexInfo *info = t->indexes[n].info;
+		Datum		values[INDEX_MAX_KEYS];
+		bool		isnull[INDEX_MAX_KEYS];
+
+		if (!mgrepl_entry_may_be_long(t->indexes[n].rel))
+			continue;
+		for (int i = 0; i < info->ii_NumIndexAttrs; i++)
+		{
+			int			att = info->ii_IndexAttrNumbers[i] - 1;	/* -1: an expression */
+
+			isnull[i] = att < 0 || row->tts_isnull[att];
+			values[i] = isnull[i] ? (Datum) 0 : row->tts_values[att];
+		}
+		mgrepl_shrink_entry(t->indexes[n].rel, values, isnull);
+		for (int i = 0; i < info->ii_NumIndexAttrs; i++)
+		{
+			int			att = info->ii_IndexAttrNumbers[i] - 1;
+
+			/* A value that an update leaves alone stays where it is. */
+			if (!isnull[i] && values[i] != row->tts_values[att] && !VARATT_IS_EXTERNAL(DatumGetPointer(row->tts_values[att])))
+				row->tts_values[att] = values[i];
+		}
 	}
 }

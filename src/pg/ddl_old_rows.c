@@ -10,8 +10,9 @@
  * alone, as CONCURRENTLY takes them.  The index is marked as one over broken HOT chains is:
  * transactions that are older than the index do not use it.
  *
- * Long values are made as short as they can be then: the origin may hold one in another
- * compression (apply_long.c).
+ * Long values are made as short as they can be, in any build in the replicated database, also
+ * in a session's REINDEX or VACUUM FULL: the node that wrote one may hold it in another compression
+ * (apply_long.c).
  *
  * How: the heap's function that gives an index its rows is exchanged (pg/builtins.h).
  */
@@ -25,6 +26,8 @@
 #include "pg/apply_int.h"
 #include "pg/builtins.h"
 #include "pg/ddl_plan.h"
+#include "pg/error.h"
+#include "pg/shmem.h"
 
 static TableAmRoutine heap;		/* as PostgreSQL has it */
 static bool has_built = false;	/* the statement that is tried has begun to build an index */
@@ -54,16 +57,20 @@ give_rows(Relation table, Relation index, IndexInfo *info, bool allow_sync, bool
 		  BlockNumber start, BlockNumber blocks, IndexBuildCallback callback, void *state, TableScanDesc scan)
 {
 	Taker		taker = {callback, state, NULL};
+	bool		as_concurrent = present_only && !info->ii_Concurrent && !anyvisible && scan == NULL;
 	double		rows;
 
 	has_built = true;
-	if (!present_only || info->ii_Concurrent || anyvisible || scan != NULL)
+	if (!as_concurrent && !(mgrepl_entry_may_be_long(index) && mgrepl_in_database() && mgrepl_clustered()))
 		return heap.index_build_range_scan(table, index, info, allow_sync, anyvisible, progress, start, blocks, callback, state, scan);
 	taker.row_context = AllocSetContextCreate(CurrentMemoryContext, "mgrepl index entry", ALLOCSET_DEFAULT_SIZES);
-	info->ii_Concurrent = true;
+	info->ii_Concurrent |= as_concurrent;
 	rows = heap.index_build_range_scan(table, index, info, allow_sync, anyvisible, progress, start, blocks, give_short_row, &taker, scan);
-	info->ii_Concurrent = false;
-	info->ii_BrokenHotChain = true;
+	if (as_concurrent)
+	{
+		info->ii_Concurrent = false;
+		info->ii_BrokenHotChain = true;
+	}
 	MemoryContextDelete(taker.row_context);
 	return rows;
 }
