@@ -27,7 +27,7 @@
 
 #define NODES_MAX		64
 #define OPTIONS_MAX		64
-#define TRIES		10			/* of a table of which too many rows seem to differ */
+#define PASSES		10			/* of a table of which too many rows seem to differ */
 #define ROUNDS			5
 #define TRIES			100			/* while definitions change */
 #define WAIT_MS			"60000"
@@ -511,7 +511,7 @@ check_table(const char *table, bool *repaired)
 					 table, buckets, sizeof(buckets));
 
 	/* That the rows of a list which was cut short were only being written says nothing about those behind them. */
-	for (int tries = 0; good && open && tries < TRIES; tries++)
+	for (int tries = 0; good && open && tries < PASSES; tries++)
 	{
 		free(found);
 		found = NULL;

@@ -42,11 +42,13 @@
 #include "utils/snapmgr.h"
 
 #include "host/memory.h"
+#include "pg/acting.h"
 #include "pg/capture.h"
 #include "pg/compat.h"
 #include "pg/error.h"
 #include "pg/ddl.h"
 #include "pg/ddl_call.h"
+#include "pg/ddl_plan.h"
 #include "pg/guc.h"
 #include "pg/keys.h"
 #include "pg/large_object.h"
@@ -256,8 +258,16 @@ announce(MgRelInfo *info)
 	}
 	if (info->compared_by_users)
 	{
-		mg_buf_put_u32(&body, (uint32_t) strlen(namespace_search_path));
-		mg_buf_put(&body, namespace_search_path, strlen(namespace_search_path));
+		/*
+		 * An applier compares as the table's owner, for whom "$user" is another schema.  The setting
+		 * follows the schemas: here, too, foreign keys are checked as the owner.
+		 */
+		char	   *path = namespace_search_path[strspn(namespace_search_path, " \t\r\n")] == '\0' ? mgrepl_acting_path() :
+			psprintf("%s, %s", mgrepl_acting_path(), namespace_search_path);
+
+		mg_buf_put_u32(&body, (uint32_t) strlen(path));
+		mg_buf_put(&body, path, strlen(path));
+		info->user = GetUserId();
 		info->search_path = MemoryContextStrdup(mgrepl_writeset_cxt, namespace_search_path);
 	}
 
@@ -280,7 +290,7 @@ static inline bool
 same_session(const MgRelInfo *info)
 {
 	return info->compression == default_toast_compression && info->role == SessionReplicationRole &&
-		(!info->compared_by_users || strcmp(info->search_path, namespace_search_path) == 0);
+		(!info->compared_by_users || (info->user == GetUserId() && strcmp(info->search_path, namespace_search_path) == 0));
 }
 
 /* The description, named in the writeset; something of the table follows. */
@@ -542,6 +552,8 @@ mgrepl_capture_row(PG_FUNCTION_ARGS)
 		return PointerGetDatum(NULL);	/* ALTER TABLE ... SET UNLOGGED */
 	mgrepl_ddl_refuse_rows();
 	mgrepl_ddl_refuse_rows_of_altered(RelationGetRelid(rel));
+	if (unlikely(mgrepl_ddl_inside.trigger))
+		mgrepl_ddl_script_trigger_writes(RelationGetRelid(rel));
 
 	info = announced(rel);
 	if (TRIGGER_FIRED_BY_INSERT(data->tg_event))

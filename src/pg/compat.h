@@ -401,4 +401,15 @@ MgCopyDefault(CopyFromState copy, int column)
 #define MgTransamVariables ShmemVariableCache
 #endif
 
+/* A column that is not stored is computed where an expression names it. */
+#if PG_VERSION_NUM >= 180000
+#include "rewrite/rewriteHandler.h"
+#define MgWithVirtualColumns(expression, rel)	expand_generated_columns_in_expr((expression), (rel), 1)
+#else
+#define MgWithVirtualColumns(expression, rel)	(expression)
+#endif
+
+/* The contype of NOT NULL, which no table's constraint has before 18. */
+#define MG_CONSTRAINT_NOT_NULL	'n'
+
 #endif							/* MGREPL_COMPAT_H */

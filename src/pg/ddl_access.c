@@ -178,6 +178,7 @@ object_access(ObjectAccessType access, Oid class, Oid object, int subid, void *a
 		forget_in_indexes(object);	/* it can be one that has been replaced */
 	if (access == OAT_POST_CREATE || access == OAT_POST_ALTER)
 		mgrepl_digest_note(class, object, subid, access == OAT_POST_CREATE);
+	mgrepl_ddl_script_accesses(access, class, object, subid);
 	if (next_hook != NULL)
 		next_hook(access, class, object, subid, arg);
 }

@@ -52,6 +52,7 @@
 
 #include "pg/compat.h"
 #include "pg/ddl_plan.h"
+#include "pg/value.h"
 
 /* ---- the parts of ALTER TABLE ---- */
 
@@ -210,6 +211,17 @@ references_altered(const AlterTableStmt *stmt, List *tables, HeapTuple constrain
 	return false;
 }
 
+/* With the schema of the table that it refers to: the statement may make a name that comes earlier in search_path. */
+static char *
+definition_again(Oid constraint)
+{
+	int			level = mgrepl_value_neutral_begin(MG_NEEDS_SETTINGS);
+	char	   *sql = pg_get_constraintdef_command(constraint);
+
+	mgrepl_value_neutral_end(level);
+	return sql;
+}
+
 static char *
 comment_again(const char *comment, Form_pg_constraint form)
 {
@@ -239,7 +251,7 @@ mgrepl_ddl_take_references_out(const AlterTableStmt *stmt, Oid relid)
 		LockRelationOid(form->conrelid, AccessExclusiveLock);	/* as ALTER TABLE does */
 		ObjectAddressSet(key, ConstraintRelationId, form->oid);
 		add_exact_object_address(&key, keys);
-		again = lappend(again, pg_get_constraintdef_command(form->oid));
+		again = lappend(again, definition_again(form->oid));
 		if ((comment = GetComment(form->oid, ConstraintRelationId, 0)) != NULL)
 			again = lappend(again, comment_again(comment, form));
 	}

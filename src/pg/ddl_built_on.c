@@ -17,6 +17,8 @@
 #include "catalog/pg_class.h"
 #include "catalog/pg_index.h"
 #include "nodes/value.h"
+#include "parser/parse_utilcmd.h"
+#include "storage/lmgr.h"
 #include "tcop/tcopprot.h"
 #include "utils/lsyscache.h"
 #include "utils/memutils.h"
@@ -193,6 +195,18 @@ mgrepl_ddl_forget_built_on(void)
 	noted = NIL;
 }
 
+/* Its expressions are read under the settings that they were written under.  Its functions are called under the statement's. */
+static IndexStmt *
+as_written(Oid table, IndexStmt *stmt, const char *definition)
+{
+	int			level = mgrepl_value_neutral_begin(MG_NEEDS_SETTINGS);
+
+	LockRelationOid(table, ShareLock);
+	stmt = transformIndexStmt(table, stmt, definition);
+	mgrepl_value_neutral_end(level);
+	return stmt;
+}
+
 /* True if one was not here, and is now. */
 bool
 mgrepl_ddl_make_built_on(void)
@@ -211,7 +225,7 @@ mgrepl_ddl_make_built_on(void)
 		ereport(LOG,
 				(errmsg("mgrepl: index \"%s\" of another node is made here, too: a statement builds on it", stmt->idxname)));
 		PushActiveSnapshot(GetTransactionSnapshot());
-		mgrepl_ddl_make_index(stmt, lfirst(lc));
+		mgrepl_ddl_make_index(as_written(table, stmt, lfirst(lc)), lfirst(lc));
 		PopActiveSnapshot();
 		made = true;
 	}

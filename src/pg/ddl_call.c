@@ -267,9 +267,12 @@ mgrepl_ddl_call_planned(const DdlCall *call, const DdlPlan *plan)
 
 	if (plan->what == DDL_REPLICATED && OidIsValid(plan->relid))
 		mgrepl_ddl_inside.altered = list_concat(find_all_inheritors(plan->relid, NoLock, NULL), plan->reached);
+	if (plan->script)
+		mgrepl_ddl_script_watch_triggers();
 	mgrepl_ddl_inside.definition = GetCommandLogLevel(call->pstmt->utilityStmt) == LOGSTMT_DDL;
 	mgrepl_ddl_made = is_looked_at(call->pstmt->utilityStmt, plan) ? &made : NULL;
 	mgrepl_ddl_inside.script |= plan->script;
+	mgrepl_ddl_inside.travels = plan->what == DDL_REPLICATED;
 	mgrepl_ddl_inside.import = plan->contents == DDL_CONTENTS_IMPORTED;
 	if (plan->mute)
 		mgrepl_replicate = false;
@@ -289,6 +292,7 @@ mgrepl_ddl_call_planned(const DdlCall *call, const DdlPlan *plan)
 		if (plan->what == DDL_REPLICATED)
 		{
 			mgrepl_ddl_unlock_indexes();
+			mgrepl_ddl_script_has_run(call->pstmt->utilityStmt);
 			mgrepl_ddl_settle_attached(call->pstmt->utilityStmt);
 			require_common_places(call->pstmt->utilityStmt, plan, placed);
 			mgrepl_ddl_require_common_references(CreateCommandName(call->pstmt->utilityStmt), made);
@@ -612,12 +616,14 @@ mgrepl_ddl_call_and_capture(const DdlCall *call, const DdlPlan *planned, const c
 		else
 		{
 			char	   *path = pstrdup(namespace_search_path);
+			Oid			logged = mgrepl_ddl_becomes_logged(parsetree);
 
 			if (plan->contents == DDL_CONTENTS_ALTERED)
 				altered = mgrepl_ddl_capture_contents_begin((AlterTableStmt *) parsetree);
 			require_names_free(parsetree, plan);
 			require_rows_at_rest(parsetree);
-			mgrepl_ddl_script_begins();
+			if (plan->script)
+				mgrepl_ddl_script_begins();	/* not at the statement of a trigger that the script fires */
 			mgrepl_ddl_capture_built_on(parsetree);
 			capture_said(call, plan->travels != NULL ? plan->travels : sql);
 			mgrepl_capture_truncate_begins(emptied);
@@ -628,6 +634,8 @@ mgrepl_ddl_call_and_capture(const DdlCall *call, const DdlPlan *planned, const c
 			if (IsA(parsetree, TruncateStmt))
 				mgrepl_serializable_truncated();
 			capture_stored_settings(parsetree);
+			if (OidIsValid(logged))
+				mgrepl_ddl_require_referenced_rows(logged);
 			if (plan->contents == DDL_CONTENTS_ALTERED)
 				mgrepl_ddl_capture_altered(plan->relid, altered);
 			else if (IsA(parsetree, CreateExtensionStmt) || IsA(parsetree, AlterExtensionStmt))
@@ -664,7 +672,7 @@ fire_outside(void (*triggers) (Node *parsetree), Node *parsetree)
 	bool		replicate = mgrepl_replicate;
 	bool		of_extension = creating_extension;
 
-	mgrepl_ddl_inside = (DdlInside) {0};
+	mgrepl_ddl_inside = (DdlInside) {.trigger = true};
 	mgrepl_replicate = true;
 	creating_extension = false;
 	PG_TRY();
@@ -693,6 +701,7 @@ mgrepl_ddl_call_in_script(const DdlCall *call)
 	{
 		fire_outside(EventTriggerDDLCommandStart, parsetree);
 		mgrepl_ddl_call(&part);
+		mgrepl_ddl_script_has_run(parsetree);
 		fire_outside(EventTriggerSQLDrop, parsetree);
 		fire_outside(EventTriggerDDLCommandEnd, parsetree);
 	}

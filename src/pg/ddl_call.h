@@ -39,6 +39,8 @@ typedef struct DdlInside
 	bool		everywhere;		/* a statement that other nodes run as well, with all that it calls */
 	bool		index;			/* ... and that computes an index: its functions are called on every node */
 	List	   *altered;		/* OIDs: the tables that such a statement changes, if it is ALTER TABLE or ALTER TYPE */
+	bool		trigger;		/* an event trigger that a statement of a script has fired */
+	bool		travels;		/* a statement that is replicated */
 } DdlInside;
 
 extern DdlInside mgrepl_ddl_inside;

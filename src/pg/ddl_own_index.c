@@ -39,6 +39,7 @@
 #include "utils/ruleutils.h"
 #include "utils/snapmgr.h"
 
+#include "pg/acting.h"
 #include "pg/compat.h"
 #include "pg/ddl_plan.h"
 #include "pg/error.h"
@@ -365,14 +366,12 @@ try_to_make_again(Aside *one)
 void
 mgrepl_ddl_put_indexes_back(List *aside)
 {
-	Oid			user;
-	int			sec_context;
+	MgActing	before;
 	ListCell   *lc;
 
-	GetUserIdAndSecContext(&user, &sec_context);
-	SetUserIdAndSecContext(BOOTSTRAP_SUPERUSERID, sec_context);
+	mgrepl_acting_begin(&before, BOOTSTRAP_SUPERUSERID);
 	CommandCounterIncrement();
 	foreach(lc, aside)
 		try_to_make_again(lfirst(lc));
-	SetUserIdAndSecContext(user, sec_context);
+	mgrepl_acting_end(&before);
 }

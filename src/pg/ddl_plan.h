@@ -11,6 +11,7 @@
 
 #include "postgres.h"
 
+#include "catalog/objectaccess.h"
 #include "catalog/objectaddress.h"
 #include "nodes/parsenodes.h"
 #include "storage/lockdefs.h"
@@ -274,6 +275,18 @@ extern void mgrepl_ddl_script_begins(void);
 extern void mgrepl_ddl_script_writes(Oid relid);
 extern List *mgrepl_ddl_script_has_written(void);	/* those tables (OIDs), in a new list */
 
+/* ---- ddl_script.c: ERROR 0A000 if the order of a script and of what event triggers do in it matters ---- */
+
+/* Before the statement that has a script. */
+extern void mgrepl_ddl_script_watch_triggers(void);
+
+/* Behind any statement, and from object_access_hook. */
+extern void mgrepl_ddl_script_has_run(Node *stmt);
+extern void mgrepl_ddl_script_accesses(ObjectAccessType access, Oid class, Oid object, int subid);
+
+/* Such a trigger writes a row that travels. */
+extern void mgrepl_ddl_script_trigger_writes(Oid relid);
+
 /* ---- ddl_access.c ---- */
 
 extern void mgrepl_ddl_access_install(void);
@@ -510,6 +523,23 @@ extern bool mgrepl_ddl_repair(const ErrorData *error, Node **stmt);
 
 /* Before a table is dropped: subscriptions of this node that are still copying it do without. */
 extern void mgrepl_ddl_forget_subscribed(Oid relid);
+
+/* ---- ddl_unlogged.c: rows that only this node has ---- */
+
+/* Those of these tables (OIDs) that are unlogged, with the unlogged ones that refer to them.  False: there is none. */
+extern bool mgrepl_ddl_empty_unlogged(List *tables);
+
+/* Applier, behind the statement: empties unlogged tables whose rows break a constraint among `taken` (ObjectAddress). */
+extern void mgrepl_ddl_check_own_rows(Node *stmt, const List *taken);
+
+/* Before the statement: the unlogged table that it makes a logged one, or InvalidOid. */
+extern Oid	mgrepl_ddl_becomes_logged(Node *stmt);
+
+/* Behind it, in an applier: the origin's rows take the place of this node's, so unlogged tables that refer to these are emptied. */
+extern void mgrepl_ddl_empty_referring(Oid relid);
+
+/* Behind it, at the origin: ERROR 23503 if a row breaks a valid foreign key. */
+extern void mgrepl_ddl_require_referenced_rows(Oid relid);
 
 /* ---- ddl_own_index.c: in an applier ---- */
 

@@ -72,6 +72,7 @@
 #include "utils/snapmgr.h"
 #include "utils/syscache.h"
 
+#include "pg/acting.h"
 #include "pg/compat.h"
 #include "pg/databases.h"
 #include "pg/ddl_plan.h"
@@ -259,7 +260,9 @@ tables_looked_at(Node *stmt)
 
 	if (IsA(stmt, IndexStmt))
 		relids = with_line(relids, ((IndexStmt *) stmt)->relation);
-	else if (IsA(stmt, CreateStmt))
+	else if (IsA(stmt, RuleStmt) && ((RuleStmt *) stmt)->event == CMD_SELECT)
+		relids = with_line(relids, ((RuleStmt *) stmt)->relation);	/* only an empty table becomes a view */
+	else if (IsA(stmt, CreateStmt) || IsA(stmt, CreateForeignTableStmt))
 		foreach(lc, ((CreateStmt *) stmt)->inhRelations)
 			relids = with_line(relids, lfirst_node(RangeVar, lc));
 	else if (IsA(stmt, AlterTableStmt) && ((AlterTableStmt *) stmt)->objtype != OBJECT_TYPE)
@@ -278,43 +281,27 @@ tables_looked_at(Node *stmt)
 	return relids;
 }
 
+static List *
+with_named(List *relids, const char *schema, const char *table)
+{
+	Oid			relid = get_relname_relid(table, get_namespace_oid(schema, true));
+
+	return OidIsValid(relid) ? list_append_unique_oid(relids, relid) : relids;
+}
+
 static bool
 empty_unlogged(const ErrorData *error, Node *stmt)
 {
 	List	   *looked_at = tables_looked_at(stmt);
-	List	   *relids = NIL;
-	ListCell   *lc;
 
 	/* A table that was made unlogged keeps its foreign keys. */
 	if (error->sqlerrcode == ERRCODE_FOREIGN_KEY_VIOLATION)
 		looked_at = list_concat_unique_oid(looked_at, heap_truncate_find_FKs(looked_at));
-	foreach(lc, looked_at)
-	{
-		Relation	rel = relation_open(lfirst_oid(lc), AccessShareLock);
 
-		if (rel->rd_rel->relpersistence == RELPERSISTENCE_UNLOGGED && rel->rd_rel->relkind == RELKIND_RELATION)
-		{
-			relids = lappend_oid(relids, RelationGetRelid(rel));
-			ereport(LOG,
-					(errmsg("mgrepl: unlogged table \"%s.%s\" is emptied: its rows, which only this node has, do not allow a statement of another node",
-							get_namespace_name(RelationGetNamespace(rel)), RelationGetRelationName(rel))));
-		}
-		relation_close(rel, NoLock);
-	}
-
-	/* With those that refer to them; the list grows.  A replicated table can refer to an unlogged partition, and keeps its rows. */
-	for (int i = 0; i < list_length(relids); i++)
-	{
-		Oid			relid = list_nth_oid(relids, i);
-
-		foreach(lc, heap_truncate_find_FKs(list_make1_oid(relid)))
-			if (get_rel_persistence(lfirst_oid(lc)) == RELPERSISTENCE_UNLOGGED && get_rel_relkind(lfirst_oid(lc)) == RELKIND_RELATION)
-				relids = list_append_unique_oid(relids, lfirst_oid(lc));
-		LockRelationOid(relid, AccessExclusiveLock);
-		mgrepl_ddl_drop_left_over(relid, NoLock);
-		mgrepl_ddl_empty_files(relid);
-	}
-	return relids != NIL;
+	/* The statement that has failed may be a part of this one, or of its script. */
+	if (error->schema_name != NULL && error->table_name != NULL)
+		looked_at = with_named(looked_at, error->schema_name, error->table_name);
+	return mgrepl_ddl_empty_unlogged(looked_at);
 }
 
 /* ---- roles ---- */
@@ -561,8 +548,7 @@ bool
 mgrepl_ddl_repair(const ErrorData *error, Node **left)
 {
 	Node	   *stmt = *left;
-	Oid			role;
-	int			sec_context;
+	MgActing	before;
 	bool		repaired;
 
 	/* Nothing of this node alone is in its way: it has come before a statement that it builds on. */
@@ -573,8 +559,7 @@ mgrepl_ddl_repair(const ErrorData *error, Node **left)
 		*left = NULL;
 		return true;
 	}
-	GetUserIdAndSecContext(&role, &sec_context);
-	SetUserIdAndSecContext(BOOTSTRAP_SUPERUSERID, sec_context);
+	mgrepl_acting_begin(&before, BOOTSTRAP_SUPERUSERID);
 	repaired = mgrepl_ddl_make_built_on() || end_sessions_in_the_way(stmt);
 	if (!repaired && (ERRCODE_TO_CATEGORY(error->sqlerrcode) == ERRCODE_SYNTAX_ERROR_OR_ACCESS_RULE_VIOLATION ||
 					  error->sqlerrcode == ERRCODE_DEPENDENT_OBJECTS_STILL_EXIST || error->sqlerrcode == ERRCODE_FEATURE_NOT_SUPPORTED))
@@ -587,6 +572,6 @@ mgrepl_ddl_repair(const ErrorData *error, Node **left)
 		repaired = IsA(stmt, DropRoleStmt) ? keep_owners((DropRoleStmt *) stmt) : empty_unlogged(error, stmt);
 	if (IsA(stmt, DropRoleStmt) && ((DropRoleStmt *) stmt)->roles == NIL)
 		*left = NULL;
-	SetUserIdAndSecContext(role, sec_context);
+	mgrepl_acting_end(&before);
 	return repaired;
 }

@@ -5,7 +5,7 @@
  * The origin has run it with success, so it is carried out and not judged again:
  *
  * - Constraints that the present rows were held against there are taken over as
- *	 valid.
+ *	 valid.  Only rows of unlogged tables, which are this node's own, are looked at.
  * - No event trigger and no TRUNCATE trigger fires, whatever ENABLE says: what
  *	 they did at the origin comes as rows.  Event triggers belong to a complete
  *	 query, so statements run here as parts of one; a TRUNCATE goes around the
@@ -53,6 +53,7 @@
 #include "utils/resowner.h"
 #include "utils/syscache.h"
 
+#include "pg/acting.h"
 #include "pg/compat.h"
 #include "pg/databases.h"
 #include "pg/ddl.h"
@@ -140,6 +141,18 @@ take_all_as_valid(List *constraints)
 		take_as_valid(lfirst_node(Constraint, lc));
 }
 
+/* Of the statement that is tried, as ObjectAddress: what it has made, and the constraints that it has marked valid. */
+static List *taken = NIL;
+
+static void
+note_taken(Oid constraint)
+{
+	ObjectAddress *object = palloc(sizeof(ObjectAddress));
+
+	ObjectAddressSet(*object, ConstraintRelationId, constraint);
+	taken = lappend(taken, object);
+}
+
 /* Marks constraints of this name valid: of a table, or (then relid is invalid) of a domain. */
 static void
 mark_valid(Oid relid, Oid domain, const char *name)
@@ -159,6 +172,8 @@ mark_valid(Oid relid, Oid domain, const char *name)
 
 		((Form_pg_constraint) GETSTRUCT(copy))->convalidated = true;
 		CatalogTupleUpdate(catalog, &copy->t_self, copy);
+		if (!((Form_pg_constraint) GETSTRUCT(tuple))->convalidated)
+			note_taken(((Form_pg_constraint) GETSTRUCT(tuple))->oid);
 	}
 	systable_endscan(scan);
 	table_close(catalog, RowExclusiveLock);
@@ -515,13 +530,11 @@ set_label(SecLabelStmt *stmt)
 static void
 run_truncate(TruncateStmt *stmt)
 {
-	Oid			user;
-	int			sec_context;
+	MgActing	before;
 	List	   *relids;
 	ListCell   *lc;
 
-	GetUserIdAndSecContext(&user, &sec_context);
-	SetUserIdAndSecContext(BOOTSTRAP_SUPERUSERID, sec_context);
+	mgrepl_acting_begin(&before, BOOTSTRAP_SUPERUSERID);
 	foreach(lc, stmt->relations)
 		(void) RangeVarGetRelid(lfirst_node(RangeVar, lc), AccessExclusiveLock, false);
 	relids = mgrepl_ddl_truncated(stmt);
@@ -533,7 +546,7 @@ run_truncate(TruncateStmt *stmt)
 			relids = foreach_delete_current(relids, lc);
 	}
 	mgrepl_ddl_empty(relids, stmt->restart_seqs);
-	SetUserIdAndSecContext(user, sec_context);
+	mgrepl_acting_end(&before);
 }
 
 /* ---- running ---- */
@@ -650,13 +663,11 @@ run_one(RawStmt *raw, const char *sql)
 static void
 make_references(List *texts)
 {
-	Oid			user;
-	int			sec_context;
+	MgActing	before;
 	ListCell   *lc;
 	ListCell   *cmd;
 
-	GetUserIdAndSecContext(&user, &sec_context);
-	SetUserIdAndSecContext(BOOTSTRAP_SUPERUSERID, sec_context);
+	mgrepl_acting_begin(&before, BOOTSTRAP_SUPERUSERID);
 	foreach(lc, texts)
 	{
 		PlannedStmt *pstmt = makeNode(PlannedStmt);
@@ -670,7 +681,7 @@ make_references(List *texts)
 		ProcessUtility(pstmt, lfirst(lc), false, PROCESS_UTILITY_SUBCOMMAND, NULL, NULL, None_Receiver, NULL);
 		PopActiveSnapshot();
 	}
-	SetUserIdAndSecContext(user, sec_context);
+	mgrepl_acting_end(&before);
 }
 
 static void
@@ -723,15 +734,25 @@ run_whole(void *arg)
 	ListCell   *lc;
 	CommandId	since;
 	bool		emptied;
+	Oid			logged;
 
+	taken = NIL;
+	mgrepl_ddl_made = IsA(whole->raw->stmt, AlterTableStmt) || IsA(whole->raw->stmt, AlterDomainStmt) ? &taken : NULL;
 	CommandCounterIncrement();
 	since = GetCurrentCommandId(false);
 	PushActiveSnapshot(GetTransactionSnapshot());
 	emptied = mgrepl_ddl_alters_emptied(whole->raw->stmt);
+	logged = mgrepl_ddl_becomes_logged(whole->raw->stmt);
 	parts = mgrepl_ddl_takes_missing_values(whole->raw->stmt) ? NIL : mgrepl_ddl_parts(whole->raw);
 	PopActiveSnapshot();
 	foreach(lc, parts)
 		run_part(lfirst_node(RawStmt, lc), whole->sql);
+	mgrepl_ddl_made = NULL;
+	PushActiveSnapshot(GetTransactionSnapshot());
+	mgrepl_ddl_check_own_rows(whole->raw->stmt, taken);
+	if (OidIsValid(logged))
+		mgrepl_ddl_empty_referring(logged);
+	PopActiveSnapshot();
 
 	/* The origin may not have written the table anew.  It names the indexes that it has made valid, behind the rows. */
 	if (emptied)
@@ -792,6 +813,7 @@ mgrepl_ddl_run(const char *sql)
 		/* Analysis changes the tree: each try has its own. */
 		while ((error = mgrepl_try(run_whole, &(Whole) {copyObject(raw), sql})) != NULL)
 		{
+			mgrepl_ddl_made = NULL;
 			if (mgrepl_ddl_lacks_files(error, raw->stmt))
 			{
 				error->sqlerrcode = ERRCODE_UNDEFINED_FILE;	/* an operator can help */

@@ -86,6 +86,7 @@ typedef struct MgRelInfo
 	int			compression;	/* default_toast_compression then */
 	int			role;			/* SessionReplicationRole, likewise */
 	char	   *search_path;	/* then, if compared_by_users; in the writeset's memory */
+	Oid			user;			/* the current one then: it decides what search_path means */
 } MgRelInfo;
 
 /*

@@ -61,7 +61,21 @@ same('an index over a value that the origin holds in another compression', q{CRE
 	INSERT INTO packed SELECT repeat(string_agg(chr(33 + (random() * 93)::int), ''), 5) FROM generate_series(1, 2000);
 	CREATE TABLE repacked AS TABLE packed; CREATE UNIQUE INDEX ON repacked (a)}, 'SET enable_seqscan = off; SELECT count(*) FROM repacked WHERE a = (TABLE packed)', 1)
   if $c->sql(1, q{SELECT 'lz4' = ANY (enumvals) FROM pg_settings WHERE name = 'default_toast_compression'}) eq 't';
+ok($c->try(2, 'REINDEX TABLE repacked; VACUUM FULL repacked')->{ok}, 'which the other node can build again') if $c->sql(1, q{SELECT to_regclass('repacked')});
 $c->sql(1, 'DROP TABLE IF EXISTS repacked');	# amcheck cannot form such an entry
+same('a value that was copied compressed fits into GiST', q{CREATE TABLE squeezed AS SELECT repeat('abc', 10000) AS v;
+	CREATE TABLE beside (v text, p int4range); ALTER TABLE beside ALTER v SET STORAGE EXTERNAL, ADD EXCLUDE USING gist (p WITH &&) INCLUDE (v);
+	INSERT INTO beside SELECT v, '[1,2)' FROM squeezed; CREATE INDEX ON beside USING gist (p) INCLUDE (v)},
+	q{SELECT length(v), (SELECT count(*) FROM pg_index WHERE indrelid = 'beside'::regclass AND indisvalid) FROM beside}, '30000|2');
+ok($c->try(2, q{UPDATE beside SET p = '[2,3)'})->{ok}, 'and the other node can change that row');
+{
+	my @columns = map { "c$_" } 1 .. 24;
+	same('many short ones fit into an entry, and into a row', sprintf(q{CREATE TABLE shorts (%s) WITH (toast_tuple_target = 128); INSERT INTO shorts SELECT %s FROM repeat('x', 400) x;
+		CREATE TABLE entered (LIKE shorts); CREATE UNIQUE INDEX ON entered (%s); INSERT INTO entered TABLE shorts;
+		CREATE TABLE unpacked (LIKE shorts); ALTER TABLE unpacked %s; INSERT INTO unpacked TABLE shorts},
+		join(', ', map { "$_ text" } @columns), join(', ', ('x') x @columns), join(', ', @columns[ 0 .. 7 ]), join(', ', map { "ALTER $_ SET STORAGE PLAIN" } @columns)),
+		'SELECT length(e.c1), length(p.c24) FROM entered e, unpacked p', '400|400');
+}
 same('a table becomes a view where VACUUM has not cleared the mark of its indexes', q{CREATE TABLE becomes (a int); CREATE INDEX gone ON becomes (a); DROP INDEX gone; VACUUM becomes;
 	CREATE RULE "_RETURN" AS ON SELECT TO becomes DO INSTEAD SELECT 1 AS a}, 'TABLE becomes', 1)
   if $c->major < 16;
@@ -201,6 +215,76 @@ same('own rows that refer to keys which change give way', 'ALTER TABLE target AL
 same('a table with a foreign key that was made unlogged is emptied with the other one', 'TRUNCATE target, loose', 'SELECT count(*) FROM target', 0);
 $c->sql(1, 'CREATE UNLOGGED TABLE heir () INHERITS (hardened); INSERT INTO heir VALUES (3)');
 $c->same_content('rows of an unlogged table count for no table that it inherits from');
+
+# ---- the origin has not seen the rows that another node has in an unlogged table ----
+$c->sql(1, q{CREATE DOMAIN small AS int; CREATE DOMAIN smaller AS small; CREATE UNLOGGED TABLE known (id int PRIMARY KEY); CREATE UNLOGGED TABLE unseen (id smaller);
+	CREATE FOREIGN DATA WRAPPER nothing; CREATE SERVER nowhere FOREIGN DATA WRAPPER nothing;
+	CREATE TABLE listed (k int) PARTITION BY LIST (k); CREATE UNLOGGED TABLE others PARTITION OF listed DEFAULT});
+$c->settle;
+$c->sql(2, 'INSERT INTO known VALUES (1), (2), (3), (4), (5), (6), (7); INSERT INTO unseen VALUES (1)');
+same('rows that keep to new constraints stay', q{ALTER TABLE unseen ADD CHECK (id < 100), ADD CONSTRAINT k FOREIGN KEY (id) REFERENCES known; ALTER DOMAIN small ADD CHECK (VALUE < 100);
+	ALTER TABLE unseen ADD CONSTRAINT unchecked CHECK (id <> 1) NOT VALID; ALTER TABLE unseen DROP CONSTRAINT k}, 'TABLE unseen', 1);
+for (
+	[ 2, 'ALTER TABLE unseen ADD CHECK (id <> 2)' ],
+	[ 3, 'ALTER TABLE unseen ADD CONSTRAINT later CHECK (id <> 3) NOT VALID; ALTER TABLE unseen VALIDATE CONSTRAINT later' ],
+	[ 4, 'ALTER DOMAIN small ADD CHECK (VALUE <> 4)' ],
+	[ 5, 'ALTER DOMAIN small ADD CONSTRAINT later CHECK (VALUE <> 5) NOT VALID; ALTER DOMAIN small VALIDATE CONSTRAINT later' ],
+	[ 8, 'ALTER TABLE unseen ADD CONSTRAINT k FOREIGN KEY (id) REFERENCES known' ],
+	[ 9, 'ALTER TABLE known ENABLE ROW LEVEL SECURITY; ALTER TABLE unseen OWNER TO u, ADD CONSTRAINT k FOREIGN KEY (id) REFERENCES known' ])
+{
+	same('(the key goes)', 'ALTER TABLE unseen DROP CONSTRAINT k', 'SELECT count(*) FROM known', 7) if $_->[0] == 9;
+	$c->sql(2, "INSERT INTO unseen VALUES ($_->[0])");
+	same("others go: $_->[1]", $_->[1], 'SELECT count(*) FROM unseen', 0);
+}
+$c->sql(2, 'INSERT INTO unseen VALUES (6)');
+same('so do rows that refer to those which SET LOGGED replaces', 'INSERT INTO known VALUES (7); ALTER TABLE known SET LOGGED', 'SELECT count(*) FROM unseen', 0);
+$c->sql(1, 'INSERT INTO unseen VALUES (7)');
+$c->sql(2, 'DELETE FROM known');
+$c->settle;
+$c->refuses(1, 'ALTER TABLE unseen SET LOGGED', '23503', qr/violates foreign key/, 'SET LOGGED gives no node a row that refers to nothing');
+same('and takes the row once it refers to something', 'INSERT INTO known VALUES (7); ALTER TABLE unseen SET LOGGED', 'TABLE unseen', 7);
+for ([ 1, 'CREATE FOREIGN TABLE far PARTITION OF listed FOR VALUES IN (1) SERVER nowhere' ],
+	[ 2, 'CREATE SCHEMA parts CREATE TABLE two PARTITION OF public.listed FOR VALUES IN (2)' ])
+{
+	$c->sql(2, "INSERT INTO others VALUES ($_->[0])");
+	same("a default partition gives way: $_->[1]", $_->[1], 'SELECT count(*) FROM others', 0);
+}
+$c->sql(1, 'DROP TABLE listed');
+if ($c->major < 16)
+{
+	$c->sql(1, 'CREATE UNLOGGED TABLE viewed (a int)');
+	$c->settle;
+	$c->sql(2, 'INSERT INTO viewed VALUES (2)');
+	same('and a table that becomes a view', 'CREATE RULE "_RETURN" AS ON SELECT TO viewed DO INSTEAD SELECT 1 AS a', 'TABLE viewed', 1);
+}
+
+# ---- "$user" is the schema of the statement's role, whichever rights an applier takes ----
+$c->sql(1, q{CREATE SCHEMA AUTHORIZATION u; CREATE TABLE public.twin (id bigint PRIMARY KEY); INSERT INTO public.twin VALUES (42); GRANT USAGE ON FOREIGN SERVER nowhere TO u});
+same('a foreign key that is made anew refers to the same table', q{SET ROLE u; CREATE TABLE twin (id int PRIMARY KEY); CREATE TABLE of_twin (id int REFERENCES twin);
+	CREATE UNLOGGED TABLE twice (a int); CREATE FUNCTION widens(int) RETURNS bigint LANGUAGE sql AS 'SELECT $1'; ALTER TABLE twin ALTER id TYPE bigint USING widens(id)},
+	q{SELECT confrelid::regclass FROM pg_constraint WHERE conrelid = 'u.of_twin'::regclass}, 'u.twin');
+$c->sql(2, 'INSERT INTO u.twice VALUES (1), (1)');
+same('the unlogged table that is in the way is found', 'SET ROLE u; CREATE UNIQUE INDEX ON twice (a)', 'SELECT count(*) FROM u.twice', 0);
+{
+	my $views = $c->session(2);
+	ok($views->run('CREATE TEMP VIEW on_twice AS TABLE u.twice')->{ok}, 'a session of the other node has a temporary view');
+	same('it is found, too', 'SET ROLE u; ALTER TABLE twice ALTER a TYPE bigint', 'SELECT count(*) FROM pg_class WHERE relname = $$on_twice$$', 0);
+	$views->quit;
+}
+$c->sql(1, q{CREATE EXTENSION postgres_fdw; CREATE DATABASE beyond});
+$c->node(1)->safe_psql('beyond', 'CREATE TABLE remote (a int)');
+$c->sql(1, sprintf q{CREATE SERVER beyond FOREIGN DATA WRAPPER postgres_fdw OPTIONS (host '%s', port '%s', dbname 'beyond');
+	CREATE USER MAPPING FOR u SERVER beyond OPTIONS (user '%s', password_required 'false'); GRANT USAGE ON FOREIGN SERVER beyond TO u;
+	SET ROLE u; CREATE FOREIGN TABLE remote (a int) SERVER beyond OPTIONS (schema_name 'public'); CREATE TABLE near () INHERITS (remote); INSERT INTO twin VALUES (1)},
+	$c->node(1)->host, $c->node(1)->port, $c->sql(1, 'SELECT current_user'));
+same('TRUNCATE empties the same tables', 'SET ROLE u; TRUNCATE twin, of_twin, u.remote', 'SELECT (SELECT count(*) FROM u.twin), * FROM public.twin', '0|42');
+$c->sql(1, 'DROP SERVER beyond CASCADE; DROP DATABASE beyond WITH (FORCE)');
+same("functions that compare rows find names as the writer's role does", q{CREATE FUNCTION u.compares(int, int) RETURNS int IMMUTABLE LANGUAGE sql AS 'SELECT btint4cmp($1, $2)';
+	CREATE FUNCTION by_name(int, int) RETURNS int IMMUTABLE LANGUAGE plpgsql AS 'BEGIN RETURN compares($1, $2); END';
+	CREATE OPERATOR CLASS by_name FOR TYPE int USING btree AS OPERATOR 1 <, OPERATOR 3 =, FUNCTION 1 by_name(int, int);
+	CREATE TABLE compared (id int PRIMARY KEY, a int); CREATE INDEX compared_a ON compared (a by_name); GRANT ALL ON compared TO u; SET ROLE u; INSERT INTO compared VALUES (1, 1), (2, 2)},
+	q{SELECT indisvalid FROM pg_index WHERE indexrelid = 'compared_a'::regclass}, 't');
+$c->sql(1, 'DROP TABLE compared');
 
 # ---- indexes that look like something else ----
 $c->sql(1, 'CREATE TABLE named (id int, a varchar(5)); CREATE UNIQUE INDEX named_ccold ON named (a)');

@@ -145,6 +145,22 @@ $writer->quit;
 $c->settle;
 is($c->status($_, 'node_state'), 'SYNCED', "node $_ goes on") for $c->all;
 
+# ---- other nodes do behind the script what event triggers have done in the middle of it ----
+$c->sql(1, q{CREATE ROLE calls; CREATE FUNCTION grants() RETURNS event_trigger LANGUAGE plpgsql AS $$ BEGIN
+	EXECUTE (SELECT format('GRANT EXECUTE ON FUNCTION %s TO calls', object_identity) FROM pg_event_trigger_ddl_commands()); END $$;
+	CREATE EVENT TRIGGER grants ON ddl_command_end WHEN TAG IN ('CREATE FUNCTION') EXECUTE FUNCTION grants(); CREATE TABLE drawn (r float8)});
+my %rest = (revokes => 'REVOKE ALL ON FUNCTION made() FROM calls', drops => 'DROP FUNCTION made()', renames => 'ALTER FUNCTION made() RENAME TO other',
+	alters => q{ALTER FUNCTION made() STABLE; COMMENT ON FUNCTION made() IS 'made'});
+for (sort keys %rest)
+{
+	PostgreSQL::Test::Utils::append_to_file("$tmp/files/$_.control", "default_version = '1'\n");
+	PostgreSQL::Test::Utils::append_to_file("$tmp/files/$_--1.sql", "INSERT INTO public.drawn VALUES (random()); CREATE FUNCTION made() RETURNS int RETURN 1; $rest{$_}");
+}
+$c->refuses(1, "CREATE EXTENSION $_", '0A000', qr/event trigger .* cannot be replicated/, "a script that $_ what a trigger has granted is refused") for qw(revokes drops renames);
+$c->sql(1, 'CREATE EXTENSION alters');
+$c->same_content('one that leaves the rights alone is taken, with the rows that it wrote before the trigger ran');
+$c->sql(1, 'DROP EVENT TRIGGER grants; DROP EXTENSION alters');
+
 # ---- a joiner by dump gets the rows of extensions' tables, not what their scripts make ----
 PostgreSQL::Test::Utils::append_to_file("$tmp/files/kept.control", "default_version = '1'\n");
 PostgreSQL::Test::Utils::append_to_file("$tmp/files/kept--1.sql", q{CREATE TABLE kinds (id serial PRIMARY KEY, r float8 DEFAULT random());

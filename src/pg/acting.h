@@ -1,0 +1,27 @@
+/*
+ * pg/acting.h - a process acts with the rights of another role, and names keep their meaning.
+ *
+ * What search_path means depends on the current user: "$user" is that role's schema, and
+ * schemas that the role may not use are left out.  So code that changes the user, and then
+ * looks up a name that was said or written before, does it here.
+ */
+#ifndef MGREPL_ACTING_H
+#define MGREPL_ACTING_H
+
+#include "postgres.h"
+
+/* The schemas in which the current user finds names, as a value for search_path.  The temporary one is left out. */
+extern char *mgrepl_acting_path(void);
+
+typedef struct MgActing
+{
+	Oid			user;
+	int			sec_context;
+	char	   *search_path;
+} MgActing;
+
+/* After an error the end of the (sub)transaction puts user and path back. */
+extern void mgrepl_acting_begin(MgActing *before, Oid role);
+extern void mgrepl_acting_end(const MgActing *before);
+
+#endif							/* MGREPL_ACTING_H */
