@@ -862,9 +862,16 @@ mgrepl_ddl_process_utility(PlannedStmt *pstmt, const char *query_string, bool re
 	}
 	if (!mgrepl_clustered() || !mgrepl_replicate)
 	{
+		bool		in_steps = mgrepl_replicate && !RecoveryInProgress() && !IsInTransactionBlock(context == PROCESS_UTILITY_TOPLEVEL) &&
+			(mgrepl_ddl_is_concurrent(parsetree) || mgrepl_ddl_reindexes_concurrently(parsetree));
+
 		if (mgrepl_replicate)
 			mgrepl_commit_outside();
+		if (in_steps)
+			mgrepl_commit_steps_outside(true);
 		mgrepl_ddl_call_with_triggers(&call);
+		if (in_steps)
+			mgrepl_commit_steps_outside(false);
 		if (IsA(parsetree, DropStmt) && mgrepl_in_database() && mgrepl_clustered())
 			require_extension(CreateCommandName(parsetree));
 		return;

@@ -19,6 +19,7 @@
 
 /* Of the replicated database, in the tag of a lock: nothing else locks a part of a database. */
 #define FOUNDING_SUBID	1
+#define STEPS_SUBID		2
 
 bool		mgrepl_is_applier = false;
 int			mgrepl_applier = -1;
@@ -105,8 +106,28 @@ mgrepl_commit_outside(void)
 }
 
 void
+mgrepl_commit_steps_outside(bool begin)
+{
+	Oid			database = get_database_oid(mgrepl_database, true);
+
+	if (begin)
+		LockSharedObjectForSession(DatabaseRelationId, database, STEPS_SUBID, ShareLock);
+	else
+		UnlockSharedObjectForSession(DatabaseRelationId, database, STEPS_SUBID, ShareLock);
+}
+
+/* A statement in steps is not waited for: it would wait for the snapshot of this session. */
+void
 mgrepl_commit_wait_for_outsiders(void)
 {
+	LOCKTAG		steps;
+
+	SET_LOCKTAG_OBJECT(steps, InvalidOid, DatabaseRelationId, get_database_oid(mgrepl_database, true), STEPS_SUBID);
+	if (LockAcquire(&steps, ExclusiveLock, false, true) == LOCKACQUIRE_NOT_AVAIL)
+		ereport(ERROR,
+				(errcode(ERRCODE_OBJECT_IN_USE),
+				 errmsg("a statement with CONCURRENTLY is under way, and would end on this node alone"),
+				 errhint("Call this again when it has ended: pg_stat_activity shows it.")));
 	lock_founding(ExclusiveLock);
 }
 

@@ -31,6 +31,9 @@ extern bool mgrepl_ddl_change_is_replicated(void);
 /* This transaction changes something while the node is in no cluster. */
 extern void mgrepl_commit_outside(void);
 
+/* Around a statement of several transactions, outside of a transaction block: no cluster begins meanwhile.  An error ends that, too. */
+extern void mgrepl_commit_steps_outside(bool begin);
+
 /* From bootstrap(): who has done so and does not end before it does gets 40001. */
 extern void mgrepl_commit_wait_for_outsiders(void);
 

@@ -20,6 +20,7 @@
 #include "access/xact.h"
 #include "access/xlog.h"
 #include "catalog/pg_authid.h"
+#include "executor/spi.h"
 #include "fmgr.h"
 #include "funcapi.h"
 #include "miscadmin.h"
@@ -223,6 +224,22 @@ require_capture(void)
 				 errhint("Run SELECT mgrepl.install_capture(), then call this again.")));
 }
 
+/* The library may not have seen such a transaction.  Its tables would have no capture, and its roles would be on one node. */
+static void
+refuse_old_prepared(void)
+{
+	if (SPI_connect() != SPI_OK_CONNECT ||
+		SPI_execute("SELECT gid FROM pg_catalog.pg_prepared_xact() WHERE prepared OPERATOR(pg_catalog.<) pg_catalog.pg_postmaster_start_time()",
+					true, 1) != SPI_OK_SELECT)
+		elog(ERROR, "mgrepl: cannot look at the prepared transactions");
+	if (SPI_processed > 0)
+		ereport(ERROR,
+				(errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),
+				 errmsg("transaction \"%s\" was prepared before this server started", SPI_getvalue(SPI_tuptable->vals[0], SPI_tuptable->tupdesc, 1)),
+				 errhint("End it by COMMIT PREPARED or ROLLBACK PREPARED, then call this again.")));
+	SPI_finish();
+}
+
 /*
  * A table can be without its trigger if it was made while the extension was.  To make
  * triggers here would be wrong: the cluster begins before this transaction ends, and
@@ -235,7 +252,10 @@ mgrepl_bootstrap(PG_FUNCTION_ARGS)
 
 	command_prepare("mgrepl.bootstrap()");
 	if (!mgrepl_clustered())
+	{
+		refuse_old_prepared();
 		mgrepl_commit_wait_for_outsiders();
+	}
 	require_capture();
 	command_run(MG_COMMAND_BOOTSTRAP, force ? "force" : "");
 	return gtid_datum(fcinfo);
@@ -424,6 +444,11 @@ mgrepl_wait_for_seqno(PG_FUNCTION_ARGS)
 				 errmsg("the timeout must not be negative")));
 	if (seqno <= 0)
 		PG_RETURN_BOOL(true);
+	if (RecoveryInProgress())
+		ereport(ERROR,
+				(errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),
+				 errmsg("a standby cannot wait for a seqno"),
+				 errhint("Call it on a member of the cluster.")));
 	if (!mgrepl_clustered())
 		ereport(ERROR,
 				(errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),

@@ -9,15 +9,35 @@ use MgCluster;
 use Test::More;
 
 my $c = MgCluster->lone_server(name => 'n', without_extension => 1);
+
+$c->node(1)->append_conf('postgresql.conf', "shared_preload_libraries = ''\nmax_prepared_transactions = 1\n");
+$c->node(1)->restart;
+$c->sql(1, q{BEGIN; CREATE TABLE old (id int PRIMARY KEY); PREPARE TRANSACTION 'old'});
+$c->node(1)->append_conf('postgresql.conf', "shared_preload_libraries = 'mgrepl'\n");
+$c->node(1)->restart;
+
 my $early = $c->session(1);
 ok($early->run('BEGIN; CREATE TABLE early (id int PRIMARY KEY)')->{ok}, 'a table is made');
 $c->sql(1, 'CREATE EXTENSION mgrepl');
 ok($early->run('COMMIT')->{ok}, '... by a transaction that ends after the extension is there');
 $early->quit;
+$c->refuses(1, 'SELECT mgrepl.bootstrap()', '55000', qr/"old" was prepared before this server started/, 'no cluster begins beside what was prepared without the library');
+$c->sql(1, q{ROLLBACK PREPARED 'old'});
 $c->refuses(1, 'SELECT mgrepl.bootstrap()', '55000', qr/1 table has no capture trigger/, 'nobody would see what is written to it: no cluster begins');
 is($c->sql(1, 'SELECT mgrepl.install_capture()'), 1, '... until it has its trigger');
 
 $c->sql(1, 'CREATE TABLE t (id int GENERATED ALWAYS AS IDENTITY PRIMARY KEY, v text)');
+{
+	my ($reader, $builder) = map { $c->session(1) } 1, 2;
+	$reader->run("BEGIN ISOLATION LEVEL REPEATABLE READ;\nTABLE early");
+	$builder->start('CREATE UNIQUE INDEX CONCURRENTLY late ON early (id)');
+	$c->wait_sql(1, q{SELECT count(*) FROM pg_class WHERE relname = 'late'}, 1);
+	$c->refuses(1, 'SELECT mgrepl.bootstrap()', '55006', qr/CONCURRENTLY is under way/, 'no cluster begins between the steps of a statement');
+	$reader->run('COMMIT');
+	ok($builder->finish->{ok}, '... which ends');
+	ok($c->try(1, q{SELECT count(*) FROM pg_locks WHERE locktype = 'object' AND objsubid = 2})->{out} eq '0', '... and holds nothing up then');
+	$_->quit for $reader, $builder;
+}
 my ($prepared, $paints) = map { $c->session(1) } 1, 2;
 $prepared->run('SET plan_cache_mode = force_generic_plan; PREPARE add AS INSERT INTO t (v) VALUES ($1) RETURNING id');
 is($prepared->run(q{EXECUTE add('before')})->{out}, 1, 'before');
