@@ -50,6 +50,13 @@ mgrepl_durability_await(uint64 seqno)
 }
 
 void
+mgrepl_durability_await_committed(void)
+{
+	level = &levels[mgrepl_durability];
+	mgrepl_durability_await(mgrepl_order_committed());
+}
+
+void
 mgrepl_durability_wait_for_applier(uint64 seqno)
 {
 	mgrepl_handover_wait_for_applier(seqno);
@@ -119,6 +126,6 @@ mgrepl_durability_xact_end(bool is_commit)
 	if (seqno == 0)
 		return;
 	awaited_seqno = 0;
-	if (is_commit)
+	if (is_commit && level->then != MG_REACHED_COUNT)	/* the setting may have changed behind a setval() */
 		wait_reached(seqno);
 }

@@ -28,6 +28,9 @@ extern void mgrepl_durability_await(uint64 seqno);
 /* The same for what an applier commits in the place of this session: waits for that first. */
 extern void mgrepl_durability_wait_for_applier(uint64 seqno);
 
+/* The same for what the sequencer has just committed here for this session, by the setting of this moment. */
+extern void mgrepl_durability_await_committed(void);
+
 /* When the locks of the transaction are released: the wait for the rest.  What ends it early is a WARNING. */
 extern void mgrepl_durability_xact_end(bool is_commit);
 

@@ -50,6 +50,7 @@
 #include "pg/capture.h"
 #include "pg/compat.h"
 #include "pg/ddl.h"
+#include "pg/durability.h"
 #include "pg/error.h"
 #include "pg/guc.h"
 #include "pg/ready.h"
@@ -351,6 +352,7 @@ set_sequence(Oid relid, int64 value, bool called)
 	if (forward != 0)
 		mgrepl_sequence_settle(relid);	/* the rest of this node's own block is not in the way */
 	(void) mgrepl_sequence_ask(relid, MG_ASK_SET, value, (called ? MG_SET_CALLED : 0) | forward);
+	mgrepl_durability_await_committed();
 	seq->drew = InvalidLocalTransactionId;
 	relation_close(rel, NoLock);
 	if (called)

@@ -19,6 +19,7 @@ INSERT INTO parts SELECT g, 'p' FROM generate_series(1, 10) g;
 CREATE VIEW t_view AS SELECT * FROM t;
 CREATE VIEW catalog_view AS SELECT relname FROM pg_class;
 CREATE UNLOGGED TABLE scratch (id int);
+CREATE SEQUENCE is_set;
 CREATE FUNCTION t_has(int) RETURNS bigint LANGUAGE plpgsql AS 'BEGIN RETURN (SELECT count(*) FROM t WHERE id = $1); END';
 CREATE FUNCTION t_count() RETURNS bigint LANGUAGE plpgsql AS 'BEGIN RETURN (SELECT count(*) FROM t); END';
 });
@@ -265,6 +266,11 @@ sub ends_early
 	my $r = $waiting->finish;
 	ok($r->{ok} && $r->{err} eq '', 'applied: until the member goes on') or diag($r->{err});
 	$waiting->quit;
+
+	kill STOP => @appliers;
+	$r = $c->try(1, q{SET mgrepl.durability = applied; BEGIN; SELECT setval('is_set', 100); SET mgrepl.commit_timeout = '100ms'; COMMIT});
+	like($r->{err}, qr/maybe not visible on all members yet/, 'applied: a transaction of setval() alone waits, too');
+	kill CONT => @appliers;
 
 	ends_early('applied', 'visible on all members', sub { kill STOP => @appliers }, sub { kill CONT => @appliers });
 	$c->same_content('a member that did not apply for a while');
