@@ -47,6 +47,7 @@
 #include "host/statefile.h"
 #include "pg/compat.h"
 #include "pg/counters.h"
+#include "pg/ddl_plan.h"
 #include "pg/donor.h"
 #include "pg/guc.h"
 #include "pg/order.h"
@@ -353,8 +354,9 @@ round_inputs(void)
 }
 
 /*
- * A node that differs stays so after a restart: the mark lies with the log, which
- * no base backup copies, so rebuilding the node is what removes it.
+ * A node that differs stays so after a restart, and so does a copy of its data.  The
+ * mark is in the data.  A file beside the log is written first, and has the reason:
+ * that may name a row, and every role can read the names of origins.
  */
 static void
 read_mark(void)
@@ -366,10 +368,14 @@ read_mark(void)
 
 	mgrepl_provider_file_path(path, sizeof(path), "inconsistent");
 	status = mg_statefile_read(path, text, sizeof(text) - 1, &len);
-	if (status == MG_E_NOT_FOUND || pg_atomic_read_u64(&mgrepl_shared->apply_failed) != 0)
+	if (status != MG_E_NOT_FOUND && pg_atomic_read_u32(&mgrepl_shared->clustered) == MG_CLUSTERED_YES)
+		mgrepl_position_note_differs(true);
+	if ((status == MG_E_NOT_FOUND && !mgrepl_position_differs()) || pg_atomic_read_u64(&mgrepl_shared->apply_failed) != 0)
 		return;
 	text[status == MG_OK ? len : 0] = '\0';
-	strlcpy(mgrepl_shared->apply_error, status == MG_OK ? text : "its mark of inconsistency cannot be read", MG_REASON_BYTES_MAX);
+	strlcpy(mgrepl_shared->apply_error, status == MG_OK ? text : status == MG_E_NOT_FOUND ?
+			"this data was found to differ before it was copied, or before its writeset log was lost" :
+			"its mark of inconsistency cannot be read", MG_REASON_BYTES_MAX);
 	pg_write_barrier();
 	pg_atomic_write_u64(&mgrepl_shared->apply_failed, mgrepl_me.position.seqno + 1);
 	ereport(LOG,
@@ -384,6 +390,8 @@ mark_unguarded(bool has_written)
 		mgrepl_provider_mark_as_different(mgrepl_me.position.seqno + 1,
 										  "the server has run without mgrepl in shared_preload_libraries, or in single-user mode, and may have written meanwhile");
 	mgrepl_unguarded_forget();
+	if (pg_atomic_read_u32(&mgrepl_shared->clustered) == MG_CLUSTERED_YES)
+		mgrepl_unguarded_watch();
 }
 
 /* The node says that it differs, or its files do: then each says so. */
@@ -470,6 +478,7 @@ void
 mgrepl_provider_main(Datum arg)
 {
 	bool		unguarded;
+	bool		is_first = pg_atomic_read_u32(&mgrepl_shared->initialized) == 0;
 
 	mgrepl_worker_init("mgrepl provider");
 	mgrepl_worker_connect_provider();
@@ -487,6 +496,8 @@ mgrepl_provider_main(Datum arg)
 	mgrepl_me.position.seqno = Max(mgrepl_me.position.seqno, mgrepl_order_published());
 	read_mark();
 	mark_unguarded(unguarded);
+	if (is_first && pg_atomic_read_u32(&mgrepl_shared->clustered) == MG_CLUSTERED_YES)
+		mgrepl_ddl_drop_all_left_over();
 	mgrepl_provider_read_freeze();
 	mgrepl_provider_compare_settings();
 	mgrepl_provider_refuse_foreign_log();
@@ -545,6 +556,8 @@ mgrepl_provider_main(Datum arg)
 		mgrepl_count(MG_COUNTER_PROVIDER_LOOPS, 1);
 		if (mgrepl_me.status_due || mgrepl_me.now - mgrepl_me.last_status >= STATUS_US)
 		{
+			if (pg_atomic_read_u32(&mgrepl_shared->clustered) == MG_CLUSTERED_YES)
+				mgrepl_unguarded_watch();
 			mgrepl_provider_tend_keys();
 			mgrepl_provider_publish_status();
 			mgrepl_provider_withdraw_drafts();
@@ -613,14 +626,9 @@ void
 mgrepl_workers_register(void)
 {
 	if (max_worker_processes < WORKERS_MIN)
-		SetConfigOption("max_worker_processes", psprintf("%d", WORKERS_MIN), PGC_POSTMASTER, PGC_S_OVERRIDE);
+		mgrepl_guc_override("max_worker_processes", WORKERS_MIN);
 	if (mgrepl_appliers == 0)
-	{
-		char		number[16];
-
-		snprintf(number, sizeof(number), "%ld", Max(1, Min(sysconf(_SC_NPROCESSORS_ONLN), MG_MONITOR_AHEAD)));
-		SetConfigOption("mgrepl.appliers", number, PGC_POSTMASTER, PGC_S_OVERRIDE);
-	}
+		mgrepl_guc_override("mgrepl.appliers", (int) Max(1, Min(sysconf(_SC_NPROCESSORS_ONLN), MG_MONITOR_AHEAD)));
 	mgrepl_worker_register("mgrepl provider", "mgrepl provider", "mgrepl_provider_main", true, 1, (Datum) 0);
 	mgrepl_resolver_register();
 	mgrepl_notifier_register();

@@ -278,11 +278,13 @@ count_as_right(void)
 	if (unlink(path) != 0 && errno != ENOENT)
 		mgrepl_provider_disk_is_broken("removing the mark of inconsistency");
 	fsync_fname(mgrepl_gcache_dir, true);
+	mgrepl_position_note_differs(false);
 	ereport(LOG,
 			(errmsg("mgrepl: this node's data counts from now on, by mgrepl.bootstrap(force => true), though it differed from the cluster's: %s",
 					mgrepl_shared->apply_error),
 			 errhint("Rebuild every other node of the cluster from it: mgrepl.rebuild().")));
 	pg_atomic_write_u64(&mgrepl_shared->apply_failed, 0);
+	mgrepl_provider_settle_position();	/* behind the outcome, which counts no longer */
 	mgrepl_me.evicted = true;			/* a new node is made, whatever this one is */
 	mgrepl_order_wake_appliers();
 	return true;
@@ -373,6 +375,20 @@ ask_there_first(const char *addresses)
 	}
 }
 
+/*
+ * A member that differs is out within moments.  But a leader that differs takes no silent
+ * member out, and has none to hand over to then: so a command does not wait for ever.
+ */
+static bool
+is_about_to_leave(void)
+{
+	if (pg_atomic_read_u64(&mgrepl_shared->apply_failed) == 0 || !mg_state_is_synced(mg_node_get_state(mgrepl_me.node)))
+		return false;
+	if (mgrepl_me.differs_until == 0)
+		mgrepl_me.differs_until = mgrepl_me.now + mgrepl_inactive_timeout_ms * INT64CONST(1000);
+	return mgrepl_me.now < mgrepl_me.differs_until;
+}
+
 void
 mgrepl_provider_take_command(void)
 {
@@ -386,6 +402,7 @@ mgrepl_provider_take_command(void)
 	{
 		uint32		gone = 4;
 
+		mgrepl_me.differs_until = 0;
 		if (mgrepl_me.asked && pg_atomic_read_u32(&c->stage) == gone)
 			asker_is_gone();
 
@@ -431,9 +448,9 @@ mgrepl_provider_take_command(void)
 				   "See mgrepl.transfer_progress; mgrepl.leave() calls it off.");
 		return;
 	}
-	if (pg_atomic_read_u64(&mgrepl_shared->apply_failed) != 0 && mg_state_is_synced(mg_node_get_state(mgrepl_me.node)))
+	if (is_about_to_leave())
 	{
-		mgrepl_me.asked = false;		/* it is about to leave: look again in a moment */
+		mgrepl_me.asked = false;		/* look again in a moment */
 		return;
 	}
 	if (pg_atomic_read_u64(&mgrepl_shared->apply_failed) != 0 && c->kind == MG_COMMAND_BOOTSTRAP &&

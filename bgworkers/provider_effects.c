@@ -170,6 +170,7 @@ mgrepl_provider_mark_as_different(mg_seqno seqno, const char *why)
 	ereport(LOG,
 			(errmsg("mgrepl: this node's data differs from the cluster's, it leaves: %s", why),
 			 errhint("Look at it if you want to know why, then call mgrepl.rebuild(): it takes a snapshot of a member's data.")));
+	mgrepl_position_note_differs(true);
 }
 
 void
@@ -354,11 +355,13 @@ take_draft(const mg_effect *e, const char *bytes)
  * The data stands behind what had nothing to commit as well: views, locks in the cluster,
  * losers of certification.  A node that has left says so: else it would ask for all since
  * the last commit when it comes back, and the log of who leads then may begin later.
+ * A node that differs stays before the outcome that says so: a start reads it again.
  */
 void
 mgrepl_provider_settle_position(void)
 {
-	if (mgrepl_provider_ring_is_drained() && mgrepl_position_now() < mgrepl_order_committed())
+	if (pg_atomic_read_u64(&mgrepl_shared->apply_failed) == 0 &&
+		mgrepl_provider_ring_is_drained() && mgrepl_position_now() < mgrepl_order_committed())
 		mgrepl_position_advance(mgrepl_order_committed());
 }
 

@@ -69,6 +69,7 @@ typedef struct Provider
 	int64		rejoin_at;		/* 0: no */
 	int64		linger_until;	/* has left: others may still need its last words, 0: not yet */
 	int64		leave_until;	/* shutting down: wait for the leave until then, 0: no */
+	int64		differs_until;	/* a command waits so long for this node to leave, since it differs; 0: none waits */
 	int64		join_until;		/* told to join, but it is a member and in search of the others: waits so long, 0: no */
 	int64		snapshot_pause;	/* before the next transfer, if this one fails */
 	int64		ordered_at;		/* the transfer that is under way; 0: none is */

@@ -67,6 +67,7 @@
 #include "pg/shmem.h"
 #include "pg/slot.h"
 #include "pg/table_counts.h"
+#include "pg/unguarded.h"
 #include "pg/waits.h"
 
 /* Of the present transaction of this process. */
@@ -465,6 +466,7 @@ xact_callback(XactEvent event, void *arg)
 	switch (event)
 	{
 		case XACT_EVENT_PRE_COMMIT:
+			mgrepl_unguarded_pre_commit();
 			mgrepl_retry_commit(pre_commit);
 			break;
 		case XACT_EVENT_COMMIT:
@@ -474,6 +476,7 @@ xact_callback(XactEvent event, void *arg)
 			at_abort();
 			break;
 		case XACT_EVENT_PRE_PREPARE:
+			mgrepl_unguarded_pre_commit();
 			if (applier_first != 0)
 			{
 				mgrepl_table_counts_take();

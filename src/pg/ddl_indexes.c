@@ -186,8 +186,8 @@ order_for_alter_table(AlterTableStmt *stmt)
 	ListCell   *lc;
 
 	foreach(lc, stmt->cmds)
-		if (builds_indexes(lfirst_node(AlterTableCmd, lc)))
-			clear(stmt->relation);
+		if (builds_indexes(lfirst_node(AlterTableCmd, lc)) || lfirst_node(AlterTableCmd, lc)->subtype == AT_DropConstraint)
+			clear(stmt->relation);	/* a copy of a constraint's index would go on refusing rows */
 	foreach(lc, stmt->cmds)
 	{
 		AlterTableCmd *cmd = lfirst_node(AlterTableCmd, lc);

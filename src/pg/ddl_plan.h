@@ -406,6 +406,9 @@ extern void mgrepl_ddl_restore_invalid(CommandId since);
 /* In PG_CATCH, at top level outside a transaction block: drops what it has left behind and raises the error. */
 extern _Noreturn void mgrepl_ddl_reindex_failed(void);
 
+/* Provider, in no transaction, when the server starts: drops what a REINDEX CONCURRENTLY of an earlier life, or of a donor, has left. */
+extern void mgrepl_ddl_drop_all_left_over(void);
+
 /* ---- ddl_detach.c ---- */
 
 extern bool mgrepl_ddl_detaches_concurrently(Node *parsetree);

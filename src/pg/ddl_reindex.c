@@ -5,7 +5,8 @@
  * It is several transactions, and ends when a statement of another node needs the
  * table.  PostgreSQL leaves an invalid index then, for people to drop; here it
  * would be one that only this node has.  So the session drops it before its
- * client hears of the failure.  What it does not get, or a crash leaves, is dropped by
+ * client hears of the failure.  What a crash leaves, or a copy brings that was taken meanwhile,
+ * is dropped when the server starts.  What is locked at these moments is dropped by
  * DROP INDEX, which is local for an invalid index (ddl_plan.c), or goes out of the way of
  * the next statement that looks at the table's indexes (ddl_indexes.c): PostgreSQL would
  * give it a partitioned index as a parent, or make it anew as a valid one.
@@ -232,6 +233,7 @@ drop(Oid index)
 static bool
 drop_one(Oid table, Oid index)
 {
+	MemoryContext context = CurrentMemoryContext;
 	int			lock_timeout = LockTimeout;
 	volatile bool done = false;
 
@@ -240,14 +242,16 @@ drop_one(Oid table, Oid index)
 	{
 		LockTimeout = LOCK_WAIT_MS;
 		LockRelationOid(table, AccessExclusiveLock);
+		PushActiveSnapshot(GetTransactionSnapshot());
 		if (mgrepl_ddl_is_left_over(index))
 			drop(index);
+		PopActiveSnapshot();
 		CommitTransactionCommand();
 		done = true;
 	}
 	PG_CATCH();
 	{
-		MemoryContextSwitchTo(PortalContext);
+		MemoryContextSwitchTo(context);
 		FlushErrorState();
 		AbortCurrentTransaction();
 	}
@@ -288,6 +292,15 @@ drop_left_over(void)
 	forboth(lc, tables, lc2, indexes)
 		all &= drop_one(lfirst_oid(lc), lfirst_oid(lc2));
 	return all;
+}
+
+void
+mgrepl_ddl_drop_all_left_over(void)
+{
+	if (!drop_left_over())
+		ereport(LOG,
+				(errmsg("mgrepl: an index that REINDEX CONCURRENTLY has left cannot be dropped now"),
+				 errhint("Its name ends with _ccnew or _ccold. DROP INDEX on this node removes it.")));
 }
 
 static void

@@ -631,17 +631,71 @@ define_membership(void)
 							PGC_POSTMASTER, GUC_UNIT_MS, NULL, NULL, NULL);
 }
 
+/*
+ * PostgreSQL compares the files with the value in force at each reload, behind the setting's
+ * check.  So that check gives the same value for the same wish.  A check is not told its setting:
+ * each place has a function of its own.
+ */
+static struct
+{
+	struct config_int *setting;
+	GucIntCheckHook check;		/* its own */
+	int			asked;
+	int			used;
+}			overrides[8];
+
+static bool
+check_override(int i, int *value, void **extra, GucSource source)
+{
+	if (*value == overrides[i].asked)
+		*value = overrides[i].used;
+	return overrides[i].check == NULL || overrides[i].check(value, extra, source);
+}
+
+#define CHECK_OVERRIDE(i) \
+	static bool check_override_##i(int *value, void **extra, GucSource source) { return check_override(i, value, extra, source); }
+CHECK_OVERRIDE(0)
+CHECK_OVERRIDE(1)
+CHECK_OVERRIDE(2)
+CHECK_OVERRIDE(3)
+CHECK_OVERRIDE(4)
+CHECK_OVERRIDE(5)
+CHECK_OVERRIDE(6)
+CHECK_OVERRIDE(7)
+
+void
+mgrepl_guc_override(const char *name, int value)
+{
+	static const GucIntCheckHook checks[lengthof(overrides)] = {
+		check_override_0, check_override_1, check_override_2, check_override_3,
+		check_override_4, check_override_5, check_override_6, check_override_7
+	};
+	struct config_int *setting = (struct config_int *) MgFindSetting(name);
+	int			i = 0;
+
+	MG_ASSERT(setting != NULL && setting->gen.vartype == PGC_INT);
+	while (i < lengthof(overrides) && overrides[i].setting != NULL && overrides[i].setting != setting)
+		i++;
+	MG_ASSERT(i < lengthof(overrides));
+	if (overrides[i].setting == NULL)
+	{
+		overrides[i].setting = setting;
+		overrides[i].check = setting->check_hook;
+		overrides[i].asked = *setting->variable;
+		setting->check_hook = checks[i];
+	}
+	overrides[i].used = value;
+	SetConfigOption(name, psprintf("%d", value), PGC_POSTMASTER, PGC_S_OVERRIDE);
+}
+
 /* Another value than asked for, which works.  A default that gives way is no reason to warn. */
 static void
 use_instead(const char *name, bool is_default, int ms, const char *why)
 {
-	char		value[16];
-
-	snprintf(value, sizeof(value), "%d", ms);
 	ereport(is_default ? LOG : WARNING,
 			(errmsg("%s is set to %d ms instead of %s ms", name, ms, GetConfigOption(name, false, false)),
 			 errhint("%s", why)));
-	SetConfigOption(name, value, PGC_POSTMASTER, PGC_S_OVERRIDE);
+	mgrepl_guc_override(name, ms);
 }
 
 /*

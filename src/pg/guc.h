@@ -76,6 +76,9 @@ typedef enum MgDurability
 
 extern void mgrepl_guc_define(void);		/* from _PG_init */
 
+/* From _PG_init: the server runs with `value` for an integer setting, and a reload of the same files asks for no restart. */
+extern void mgrepl_guc_override(const char *name, int value);
+
 /*
  * Checks the syntax of a cluster address and counts its addresses; false
  * leaves the reason in GUC_check_errdetail and GUC_check_errhint.

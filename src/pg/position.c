@@ -31,16 +31,18 @@
 #include "utils/timestamp.h"
 
 #include "pg/compat.h"
+#include "pg/guc.h"
 #include "pg/position.h"
 #include "pg/shmem.h"
 
 #define PREFIX "mgrepl_"
 #define EPOCH_PREFIX "mgrepl_epoch_"
 #define DATABASE_FORMAT "mgrepl_database_%u"
+#define DIFFERS_ORIGIN "mgrepl_differs"
 
 static bool entered = false;
 
-/* For the position and its epoch, and for those of a cluster before. */
+/* For the position, its epoch, its database, and the transactions that the library has seen. */
 #define ORIGINS_MIN	4
 
 /* Without room PostgreSQL would read no position, and forget it at the next checkpoint. */
@@ -48,7 +50,7 @@ void
 mgrepl_position_make_room(void)
 {
 	if (pg_strtoint32(GetConfigOption(MG_ORIGINS_SETTING, false, false)) < ORIGINS_MIN)
-		SetConfigOption(MG_ORIGINS_SETTING, CppAsString2(ORIGINS_MIN), PGC_POSTMASTER, PGC_S_OVERRIDE);
+		mgrepl_guc_override(MG_ORIGINS_SETTING, ORIGINS_MIN);
 }
 
 /* What the names of the origins say. */
@@ -182,6 +184,31 @@ mgrepl_position_note_epoch(const mg_uuid *uuid, uint64 epoch)
 	replorigin_advance(id, (XLogRecPtr) epoch, InvalidXLogRecPtr, false, true);
 }
 
+bool
+mgrepl_position_differs(void)
+{
+	bool		differs;
+
+	StartTransactionCommand();
+	differs = replorigin_by_name(DIFFERS_ORIGIN, true) != InvalidRepOriginId;
+	CommitTransactionCommand();
+	return differs;
+}
+
+void
+mgrepl_position_note_differs(bool differs)
+{
+	if (mgrepl_position_differs() == differs)
+		return;
+	StartTransactionCommand();
+	if (differs)
+		(void) replorigin_create(DIFFERS_ORIGIN);
+	else
+		replorigin_drop_by_name(DIFFERS_ORIGIN, true, false);
+	ForceSyncCommit();
+	CommitTransactionCommand();
+}
+
 void
 mgrepl_position_create(const mg_uuid *uuid)
 {
@@ -199,6 +226,8 @@ mgrepl_position_forget(void)
 {
 	Named		named = read_names();
 
+	replorigin_drop_by_name(DIFFERS_ORIGIN, true, false);
+	replorigin_drop_by_name(MGREPL_GUARDED_ORIGIN, true, false);
 	if (OidIsValid(named.database))
 		replorigin_drop_by_name(psprintf(DATABASE_FORMAT, named.database), true, false);
 	for (; named.n_clusters > 0; named = read_names())

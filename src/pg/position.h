@@ -53,6 +53,17 @@ extern Oid	mgrepl_position_database(void);
 /* Notes that it is this session's (commits with the caller's transaction). */
 extern void mgrepl_position_note_database(void);
 
+/*
+ * The data is not what the cluster has at this position.  An origin of the name
+ * "mgrepl_differs" says so, because backups and standbys take that along with the
+ * data.  Both are called in no transaction; a change is on disk at the return.
+ */
+extern bool mgrepl_position_differs(void);
+extern void mgrepl_position_note_differs(bool differs);
+
+/* The origin that says up to which transaction id the library has seen all commits (pg/unguarded.h). */
+#define MGREPL_GUARDED_ORIGIN "mgrepl_guarded"
+
 /* Makes the origins for a new cluster, in its database (commits with the caller's transaction). */
 extern void mgrepl_position_create(const mg_uuid *uuid);
 

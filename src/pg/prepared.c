@@ -49,6 +49,7 @@
 #include "pg/compat.h"
 #include "pg/ddl_plan.h"
 #include "pg/error.h"
+#include "pg/guc.h"
 #include "pg/make_way.h"
 #include "pg/message.h"
 #include "pg/order.h"
@@ -447,5 +448,5 @@ void
 mgrepl_prepared_install(void)
 {
 	if (max_prepared_xacts < ROOM_MIN + MaxConnections)
-		SetConfigOption("max_prepared_transactions", psprintf("%d", ROOM_MIN + MaxConnections), PGC_POSTMASTER, PGC_S_OVERRIDE);
+		mgrepl_guc_override("max_prepared_transactions", ROOM_MIN + MaxConnections);
 }

@@ -41,6 +41,7 @@
 #include "access/table.h"
 #include "access/transam.h"
 #include "access/xact.h"
+#include "access/xlog.h"
 #include "catalog/namespace.h"
 #include "catalog/pg_auth_members.h"
 #include "catalog/pg_authid.h"
@@ -334,12 +335,29 @@ renew_snapshot(Snapshot snapshot, Snapshot latest)
 static LocalTransactionId begun = InvalidLocalTransactionId;	/* the last transaction that has read, or waited to */
 static LocalTransactionId too_early = InvalidLocalTransactionId;	/* the last one that keeps a snapshot for which it could not wait */
 
+/* Once for a session.  It is no error: the setting comes with the files and the roles of the node that the standby follows. */
+static void
+warn_on_standby(void)
+{
+	static bool warned = false;
+
+	if (warned || mgrepl_dirty_reads || MyBackendType != B_BACKEND || !RecoveryInProgress())
+		return;
+	warned = true;
+	ereport(WARNING,
+			(errmsg("mgrepl.sync_wait has no effect on a standby"),
+			 errdetail("This session may not see what the cluster has committed."),
+			 errhint("Connect to a member of the cluster, or SET mgrepl.sync_wait = off.")));
+}
+
 /* Before anything is read in a transaction. */
 static void
 begin_reading(void)
 {
 	if (begun == MgProcLxid(MyProc))
 		return;
+	if (mgrepl_sync_wait)
+		warn_on_standby();
 
 	/*
 	 * This node reads no tables now; what says why, and what helps, has nothing to wait for.

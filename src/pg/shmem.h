@@ -336,6 +336,8 @@ typedef struct MgShared
 	pg_atomic_uint32 admission_changed; /* 1: the list of nodes that are let in was written anew (pg/admission.h) [atomic] */
 	pg_atomic_uint32 encrypted;	/* 1: the provider uses the keys that are there [atomic; pg/own_key.c sets it to 0 with a new one] */
 	pg_atomic_uint32 origin_id;		/* replication origin that carries the position, 0: none [atomic] */
+	pg_atomic_uint32 guarded_origin;	/* replication origin that carries guarded_below, 0: not yet (pg/unguarded.h) [atomic] */
+	pg_atomic_uint64 guarded_below; /* a full transaction id that WAL has for that origin [atomic] */
 	pg_atomic_uint32 initialized;	/* 1: the provider has set the monitor since the server started [atomic] */
 	pg_atomic_uint64 apply_failed;	/* this node's data differs since that seqno, 0: it does not [atomic] */
 	char		apply_error[MG_REASON_BYTES_MAX];	/* why [owner: provider, before apply_failed] */

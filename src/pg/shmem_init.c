@@ -97,6 +97,8 @@ startup_hook(void)
 		pg_atomic_init_u32(&s->admission_changed, 0);
 		pg_atomic_init_u32(&s->encrypted, 0);
 		pg_atomic_init_u32(&s->origin_id, 0);
+		pg_atomic_init_u32(&s->guarded_origin, 0);
+		pg_atomic_init_u64(&s->guarded_below, 0);
 		pg_atomic_init_u32(&s->initialized, 0);
 		pg_atomic_init_u64(&s->apply_failed, 0);
 		pg_atomic_init_u32(&s->apply_given_up, 0);

@@ -12,6 +12,7 @@
 #include "common/controldata_utils.h"
 #include "fmgr.h"
 #include "miscadmin.h"
+#include "replication/origin.h"
 #include "storage/fd.h"
 #include "storage/ipc.h"
 #include "storage/procarray.h"
@@ -23,12 +24,14 @@
 #include "pg/builtins.h"
 #include "pg/compat.h"
 #include "pg/guc.h"
+#include "pg/position.h"
 #include "pg/shmem.h"
 #include "pg/unguarded.h"
 
 /* In the data directory.  The first is there only while the server is stopped, so no base backup has it. */
 #define STOPPED_FILE	"mgrepl.stopped"
 #define WRITTEN_FILE	"mgrepl.unguarded"
+#define FOUND_FILE		"mgrepl.found_stopped"	/* pg_control, as a stop in order has left it that has left no note */
 
 /* Of more transactions than these it is taken for granted that one has committed. */
 #define LOOKED_AT_MAX	10000000
@@ -92,22 +95,25 @@ look_at_start(void)
 {
 	Stopped		now;
 	size_t		len;
+	bool		has_control = read_control(&now);
+	bool		is_noted = mg_statefile_read(STOPPED_FILE, &at_start, sizeof(at_start), &len) == MG_OK && len == sizeof(at_start) &&
+		has_control && is_same_data(&at_start, &now);
 
-	if (access(STOPPED_FILE, F_OK) != 0)
-		return;
-	if (mg_statefile_read(STOPPED_FILE, &at_start, sizeof(at_start), &len) == MG_OK && len == sizeof(at_start) &&
-		read_control(&now) && is_same_data(&at_start, &now) && may_have_written(&at_start, &now))
+	if (!is_noted && has_control && now.is_clean && mg_statefile_write(FOUND_FILE, &now, sizeof(now)) != MG_OK)
+		ereport(FATAL, (errcode_for_file_access(), errmsg("mgrepl: cannot write \"%s\": %m", FOUND_FILE),
+						errhint("Check the disk of the data directory.")));
+	if (is_noted && may_have_written(&at_start, &now))
 		(void) durable_rename(STOPPED_FILE, WRITTEN_FILE, FATAL);
-	else
+	else if (access(STOPPED_FILE, F_OK) == 0)
 		(void) durable_unlink(STOPPED_FILE, FATAL);
 }
 
 /* A row that is refused takes a transaction id, too, and clients go on trying. */
 static bool
-all_were_rolled_back(FullTransactionId first)
+all_were_rolled_back(FullTransactionId first, FullTransactionId next)
 {
-	FullTransactionId next = ReadNextFullTransactionId();
-
+	if (!FullTransactionIdPrecedes(first, next))
+		return true;
 	if (U64FromFullTransactionId(next) - U64FromFullTransactionId(first) > LOOKED_AT_MAX ||
 		TransactionIdPrecedes(XidFromFullTransactionId(first), MgTransamVariables->oldestClogXid))
 		return false;
@@ -117,19 +123,39 @@ all_were_rolled_back(FullTransactionId first)
 	return true;
 }
 
-bool
-mgrepl_unguarded_has_written(void)
+static bool
+has_written_since_note(void)
 {
 	Stopped		then;
 	size_t		len;
+
+	return access(WRITTEN_FILE, F_OK) == 0 &&
+		(mg_statefile_read(WRITTEN_FILE, &then, sizeof(then), &len) != MG_OK || len != sizeof(then) ||
+		 !all_were_rolled_back(FullTransactionIdFromU64(then.next_xid), ReadNextFullTransactionId()));
+}
+
+/* Data of no cluster, or from a version without that origin, does not say what the library has seen. */
+static bool
+has_written_without_note(void)
+{
+	RepOriginId origin = replorigin_by_name(MGREPL_GUARDED_ORIGIN, true);
+	uint64		below = origin != InvalidRepOriginId ? (uint64) replorigin_get_progress(origin, false) : 0;
+	Stopped		found;
+	size_t		len;
+
+	return below != 0 && mg_statefile_read(FOUND_FILE, &found, sizeof(found), &len) == MG_OK && len == sizeof(found) &&
+		found.next_xid <= U64FromFullTransactionId(ReadNextFullTransactionId()) &&
+		!all_were_rolled_back(FullTransactionIdFromU64(below), FullTransactionIdFromU64(found.next_xid));
+}
+
+bool
+mgrepl_unguarded_has_written(void)
+{
 	bool		has;
 
-	if (access(WRITTEN_FILE, F_OK) != 0)
-		return false;
 	StartTransactionCommand();
 	(void) GetTransactionSnapshot();	/* which the look at transactions needs */
-	has = mg_statefile_read(WRITTEN_FILE, &then, sizeof(then), &len) != MG_OK || len != sizeof(then) ||
-		!all_were_rolled_back(FullTransactionIdFromU64(then.next_xid));
+	has = has_written_since_note() || has_written_without_note();
 	CommitTransactionCommand();
 	return has;
 }
@@ -139,6 +165,54 @@ mgrepl_unguarded_forget(void)
 {
 	if (access(WRITTEN_FILE, F_OK) == 0)
 		(void) durable_unlink(WRITTEN_FILE, ERROR);
+	if (access(FOUND_FILE, F_OK) == 0)
+		(void) durable_unlink(FOUND_FILE, ERROR);
+}
+
+/* ---- what the library has seen ---- */
+
+/* Shared memory says a number only when WAL has it.  Two processes at once cost one record too many. */
+static void
+note_transactions(void)
+{
+	RepOriginId origin = (RepOriginId) pg_atomic_read_u32(&mgrepl_shared->guarded_origin);
+	uint64		next;
+
+	if (origin == InvalidRepOriginId)
+		return;
+	next = U64FromFullTransactionId(ReadNextFullTransactionId());
+	if (next <= pg_atomic_read_u64(&mgrepl_shared->guarded_below))
+		return;
+	replorigin_advance(origin, (XLogRecPtr) next, InvalidXLogRecPtr, false, true);
+	pg_atomic_write_u64(&mgrepl_shared->guarded_below, next);
+}
+
+void
+mgrepl_unguarded_pre_commit(void)
+{
+	if (TransactionIdIsValid(GetTopTransactionIdIfAny()))
+		note_transactions();
+}
+
+/* It also notes a transaction that takes its id behind the last callback, as a NOTIFY in another database does. */
+void
+mgrepl_unguarded_watch(void)
+{
+	if (pg_atomic_read_u32(&mgrepl_shared->guarded_origin) == InvalidRepOriginId)
+	{
+		RepOriginId origin;
+
+		StartTransactionCommand();
+		origin = replorigin_by_name(MGREPL_GUARDED_ORIGIN, true);
+		if (origin == InvalidRepOriginId)
+			origin = replorigin_create(MGREPL_GUARDED_ORIGIN);
+		CommitTransactionCommand();
+
+		/* Also backwards: ids that a crash took back are given out again. */
+		replorigin_advance(origin, (XLogRecPtr) U64FromFullTransactionId(ReadNextFullTransactionId()), InvalidXLogRecPtr, true, true);
+		(void) pg_atomic_exchange_u32(&mgrepl_shared->guarded_origin, origin);
+	}
+	note_transactions();
 }
 
 /* ---- the origins that hold the position ---- */

@@ -25,6 +25,10 @@ is($standby->safe_psql('postgres', q{SET statement_timeout = '5s'; SELECT count(
 is($standby->safe_psql('postgres', q{SELECT value FROM mgrepl.status WHERE name = 'node_state_reason'}), 'a standby of a node is no member', '... and says what it is');
 my ($rc, $out, $err) = $standby->psql('postgres', 'INSERT INTO t VALUES (0)');
 like($err, qr/read-only transaction/, 'that it does not write is said by PostgreSQL itself');
+($rc, $out, $err) = $standby->psql('postgres', 'SET mgrepl.sync_wait = on; SELECT count(*) FROM t; SELECT count(*) FROM t');
+is(scalar(() = $err =~ /WARNING:.*sync_wait has no effect on a standby/g) . " $out", "1 100\n100", 'it says once that it does not wait for the cluster');
+like(($standby->psql('postgres', 'SELECT mgrepl.wait_for_seqno(1, 100)'))[2], qr/a standby cannot wait/, '... nor for a seqno');
+$node->append_conf('postgresql.conf', "max_worker_processes = 8\nmax_prepared_transactions = 1\nmgrepl.appliers = 0\nmgrepl.keepalive_period = 30s\n");
 $node->stop('immediate');
 $node->start;
 $c->wait_synced(1);
@@ -32,6 +36,22 @@ $c->sql(1, 'INSERT INTO t VALUES (101)');
 MgCluster::wait_for('the standby to follow', sub { ($standby->psql('postgres', 'SELECT count(*) FROM t'))[1] == 101 });
 pass('it follows its node across a crash');
 $standby->stop;
+
+# ---- settings that mgrepl has raised or lowered at the start ----
+sub pending_after
+{
+	my ($conf, $work_mem) = @_;
+	my $session = $c->session(1);
+	$session->run('SELECT 1');
+	$node->append_conf('postgresql.conf', "${conf}work_mem = $work_mem\n");
+	$node->reload;
+	MgCluster::wait_for('the reload', sub { $session->run('SHOW work_mem')->{out} eq $work_mem });
+	my $pending = $session->run('SELECT name FROM pg_settings WHERE pending_restart')->{out};
+	$session->quit;
+	return $pending;
+}
+is(pending_after('', '5MB'), '', 'a reload of the same values asks for no restart');
+is(pending_after("max_worker_processes = 100\n", '6MB'), 'max_worker_processes', 'a reload of another value does');
 
 # ---- an address that tells others nothing ----
 my ($port) = $c->address(1) =~ /:(\d+)$/;

@@ -1,10 +1,12 @@
 # A member's data changes by way of the cluster alone.  A server that has written without
 # the library does not come back as if it had only been away, the origins that hold its position
-# stay, and pg_upgrade meets a server that stands still.
+# stay, and pg_upgrade meets a server that stands still.  The mark of a node that differs goes
+# with its data.
 
 use strict;
 use warnings;
 
+use File::Path qw(rmtree);
 use IPC::Run;
 use MgCluster;
 use PostgreSQL::Test::Utils;
@@ -49,6 +51,96 @@ for my $stop (qw(fast immediate))
 	is($c->sql(2, 'TABLE t'), 1, 'and gets the data of the cluster');
 }
 
+# ---- without a note of the last stop: a backup, and a server that was killed ----
+my $state = q{SELECT value FROM mgrepl.status WHERE name = 'node_state'};
+
+sub run_unguarded
+{
+	my ($node, $sql) = @_;
+	$node->append_conf('postgresql.conf', "shared_preload_libraries = ''\n");
+	$node->start;
+	$node->psql('postgres', $sql);
+	$node->stop;
+	$node->append_conf('postgresql.conf', "shared_preload_libraries = 'mgrepl'\n");
+	return;
+}
+
+# Starts the backup of that name, and returns the server and its state.  It is told of no cluster.
+sub restored
+{
+	my ($name, $sql) = @_;
+	my $node = PostgreSQL::Test::Cluster->new($name . PostgreSQL::Test::Cluster::get_free_port());
+	$node->init_from_backup($n, $name);
+	$node->append_conf('postgresql.conf', "mgrepl.node_name = 'restored'\nmgrepl.listen_address = '127.0.0.1:" . PostgreSQL::Test::Cluster::get_free_port() . "'\n");
+	run_unguarded($node, $sql) if defined $sql;
+	$node->start;
+
+	# An answer to a command shows that the provider has judged the data.
+	MgCluster::wait_for('the provider', sub { ($node->psql('postgres', 'SELECT mgrepl.gcache_unfreeze()'))[0] == 0 });
+	my $said = ($node->psql('postgres', 'SELECT mgrepl.leave()'))[2];
+	$node->stop('immediate');
+	return $said;
+}
+
+{
+	# Commits go on to the backup's last moment.
+	my $script = "$PostgreSQL::Test::Utils::tmp_check/load.sql";
+	append_to_file($script, "UPDATE t SET id = id;\n");
+	my $from = $c->status(2, 'committed_seqno');
+	my $load = $c->pgbench_start(2, '-f', $script, '-T', 600, '-R', 200);
+	MgCluster::wait_for('load', sub { $c->status(2, 'committed_seqno') > $from + 5 });
+	$n->backup('healthy');
+	MgCluster::pgbench_stop($load);
+}
+like(restored('healthy', 'TABLE t; INSERT INTO t VALUES (9)'), qr/this node is in no cluster/, 'a backup that was only read without the library is not marked');
+like(restored('healthy', 'TRUNCATE t'), qr/data differs/, 'a backup that was written to without the library is');
+
+$c->sql(2, 'UPDATE t SET id = id');
+$c->kill_node(2);
+run_unguarded($n, 'TABLE t');
+$n->start;
+$c->wait_synced(2);
+pass('a server that was killed, and has only read without the library, is a member again');
+$c->kill_node(2);
+run_unguarded($n, 'TRUNCATE t');
+$n->start;
+$c->wait_sql(2, $state, 'INCONSISTENT');
+like($c->status(2, 'node_state_reason'), qr/without mgrepl in shared_preload_libraries/, 'one that has written is found out');
+
+# ---- the mark goes with the data ----
+$c->wait_size(2, 1, 3);
+$n->backup('differs');
+like(restored('differs'), qr/data differs/, 'a backup of a node that differs is marked, too');
+$n->stop;
+ok(rmtree($n->data_dir . '/pgsql_tmp.mgrepl'), 'the directory of its log is removed');
+$n->start;
+$c->wait_sql(2, $state, 'INCONSISTENT');
+like($c->status(2, 'node_state_reason'), qr/before its writeset log was lost/, 'and the node still differs');
+
+# ---- its snapshot is taken in the middle of a REINDEX CONCURRENTLY ----
+{
+	my $copies = q{SELECT count(*) FROM pg_class WHERE relname = 't_pkey_ccnew'};
+	my @sessions;
+	for my $i (1, 3)
+	{
+		my ($reader, $reindex) = map { $c->session($i) } 1, 2;
+		$reader->run("BEGIN ISOLATION LEVEL REPEATABLE READ;\nTABLE t");
+		$reindex->start('REINDEX TABLE CONCURRENTLY t');
+		$c->wait_sql($i, $copies, 1);
+		push @sessions, [ $reader, $reindex ];
+	}
+	$c->command(2, "SELECT mgrepl.rebuild('gcomm://" . $c->address(1) . "')");
+	$c->wait_synced(2);
+	$c->wait_size(3);
+	is($c->sql(2, $copies), 0, "the joiner does not keep the donor's unfinished index");
+	for (@sessions)
+	{
+		$_->[0]->run('COMMIT');
+		ok($_->[1]->finish->{ok}, 'which is finished there');
+		$_->quit for @$_;
+	}
+}
+
 # ---- single-user mode, and no room for origins ----
 $n->stop;
 $n->append_conf('postgresql.conf', ($c->major < 18 ? 'max_replication_slots' : 'max_active_replication_origins') . " = 0\n");
@@ -69,5 +161,22 @@ is($n->safe_psql('postgres', 'TABLE t'), 1, 'which reads what was there');
 system_or_bail('pg_ctl', '-w', '-D', $n->data_dir, 'stop');
 $n->start;
 $c->wait_synced(2);
+
+# ---- the operator lets the data of a marked node count ----
+{
+	my $two = MgCluster->new(nodes => 2, name => 'w', node_conf => { 1 => "mgrepl.weight = 3\n", 2 => "mgrepl.weight = 1\n" }, setup => 'CREATE TABLE t (id int PRIMARY KEY)');
+	$two->kill_node(1, 2);
+	run_unguarded($two->node(1), 'CREATE ROLE unguarded');
+	$two->node(1)->append_conf('postgresql.conf', "mgrepl.suspect_timeout = 1s\nmgrepl.inactive_timeout = 1s\n");
+	$two->start_node(1);
+	$two->wait_sql(1, $state, 'INCONSISTENT');
+	$two->wait_sql(1, 'SELECT count(*) FROM mgrepl.members WHERE is_leader', 1);
+	$two->command(1, 'SELECT mgrepl.bootstrap(force => true)');
+	$two->wait_synced(1);
+	ok($two->try(1, 'INSERT INTO t VALUES (1)')->{ok}, 'bootstrap(force => true) takes the mark out of the data');
+	$two->node(1)->restart;
+	$two->wait_synced(1);
+	pass('and the mark is gone for good');
+}
 
 done_testing();
