@@ -6,6 +6,7 @@
 #include "postgres.h"
 
 #include "catalog/namespace.h"
+#include "catalog/pg_namespace.h"
 #include "lib/stringinfo.h"
 #include "miscadmin.h"
 #include "utils/builtins.h"
@@ -27,7 +28,8 @@ mgrepl_acting_path(void)
 	{
 		char	   *name = get_namespace_name(schemas[i]);
 
-		if (name != NULL)
+		/* It is looked at first anyway.  Named, it would be where new objects go. */
+		if (name != NULL && (i > 0 || schemas[i] != PG_CATALOG_NAMESPACE))
 			appendStringInfo(&path, "%s%s", path.len > 0 ? ", " : "", quote_identifier(name));
 	}
 	pfree(schemas);

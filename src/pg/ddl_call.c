@@ -7,6 +7,7 @@
 #include "access/xlog.h"
 #include "catalog/namespace.h"
 #include "catalog/partition.h"
+#include "catalog/pg_authid.h"
 #include "catalog/pg_class.h"
 #include "catalog/pg_inherits.h"
 #include "commands/dbcommands.h"
@@ -20,6 +21,7 @@
 #include "pgstat.h"
 #include "storage/latch.h"
 #include "storage/proc.h"
+#include "storage/lmgr.h"
 #include "tcop/dest.h"
 #include "tcop/tcopprot.h"
 #include "tcop/utility.h"
@@ -467,16 +469,42 @@ require_names_free(Node *parsetree, const DdlPlan *plan)
 		mgrepl_across_refuse_renaming();
 }
 
+static Oid
+altered_by(Node *parsetree)
+{
+	return IsA(parsetree, AlterTableStmt) ? RangeVarGetRelid(((AlterTableStmt *) parsetree)->relation, NoLock, true) : InvalidOid;
+}
+
 /* Its table is looked up again behind it, here and by the parts of the statement on other nodes. */
 static void
-require_same_path(const char *before)
+require_same_names(Node *parsetree, const char *path, Oid relid)
 {
-	if (strcmp(before, namespace_search_path) != 0)
+	if (OidIsValid(relid) && (strcmp(path, namespace_search_path) != 0 || altered_by(parsetree) != relid))
 		ereport(ERROR,
 				(errcode(ERRCODE_FEATURE_NOT_SUPPORTED),
-				 errmsg("a function has changed search_path in the middle of ALTER TABLE"),
+				 errmsg("a function has changed search_path, or what the table's name means, in the middle of ALTER TABLE"),
 				 errdetail("The statement's names could mean other objects on other nodes."),
 				 errhint("Give the function a SET clause, which ends with it.")));
+}
+
+/*
+ * Other nodes look for what the roles own at the statement's place in the order.  A session of this
+ * node that makes a large object meanwhile takes no turn, but it has this lock in the weakest mode.
+ */
+static void
+hold_owners(Node *parsetree)
+{
+	ListCell   *lc;
+
+	foreach(lc, IsA(parsetree, DropOwnedStmt) ? ((DropOwnedStmt *) parsetree)->roles :
+			IsA(parsetree, ReassignOwnedStmt) ? ((ReassignOwnedStmt *) parsetree)->roles : NIL)
+	{
+		RoleSpec   *spec = lfirst_node(RoleSpec, lc);
+		Oid			role = spec->roletype != ROLESPEC_PUBLIC ? get_rolespec_oid(spec, true) : InvalidOid;
+
+		if (OidIsValid(role) && has_privs_of_role(GetUserId(), role))
+			LockSharedObject(AuthIdRelationId, role, 0, AccessExclusiveLock);
+	}
 }
 
 static void
@@ -616,20 +644,21 @@ mgrepl_ddl_call_and_capture(const DdlCall *call, const DdlPlan *planned, const c
 		else
 		{
 			char	   *path = pstrdup(namespace_search_path);
+			Oid			named = altered_by(parsetree);
 			Oid			logged = mgrepl_ddl_becomes_logged(parsetree);
 
 			if (plan->contents == DDL_CONTENTS_ALTERED)
 				altered = mgrepl_ddl_capture_contents_begin((AlterTableStmt *) parsetree);
 			require_names_free(parsetree, plan);
 			require_rows_at_rest(parsetree);
+			hold_owners(parsetree);
 			if (plan->script)
 				mgrepl_ddl_script_begins();	/* not at the statement of a trigger that the script fires */
 			mgrepl_ddl_capture_built_on(parsetree);
 			capture_said(call, plan->travels != NULL ? plan->travels : sql);
 			mgrepl_capture_truncate_begins(emptied);
 			mgrepl_ddl_call_planned(&part, plan);
-			if (IsA(parsetree, AlterTableStmt))
-				require_same_path(path);
+			require_same_names(parsetree, path, named);
 			mgrepl_capture_truncated(emptied);
 			if (IsA(parsetree, TruncateStmt))
 				mgrepl_serializable_truncated();

@@ -75,6 +75,7 @@
 #include "pg/guc.h"
 #include "pg/locks.h"
 #include "pg/make_way.h"
+#include "pg/order.h"
 #include "pg/reads.h"
 #include "pg/ready.h"
 #include "pg/reservation.h"
@@ -350,6 +351,17 @@ warn_on_standby(void)
 			 errhint("Connect to a member of the cluster, or SET mgrepl.sync_wait = off.")));
 }
 
+/* Since this session has waited last.  ANALYZE makes plans invalid, too, but not wrong. */
+static bool
+has_statement_come(void)
+{
+	static uint64 seen = 0;
+	uint64		before = seen;
+
+	seen = mgrepl_order_committed();
+	return pg_atomic_read_u64(&mgrepl_shared->statement_at) > before;
+}
+
 /* Before anything is read in a transaction. */
 static void
 begin_reading(void)
@@ -380,7 +392,7 @@ begin_reading(void)
 	mgrepl_reservation_catch_up();
 	mgrepl_count(MG_COUNTER_SYNC_WAITS, 1);
 	AcceptInvalidationMessages();
-	if (ActivePortal != NULL && ActivePortal->cplan != NULL && !ActivePortal->cplan->is_valid)
+	if (has_statement_come() && ActivePortal != NULL && ActivePortal->cplan != NULL && !ActivePortal->cplan->is_valid)
 		ereport(ERROR,
 				(errcode(ERRCODE_T_R_SERIALIZATION_FAILURE),
 				 errmsg("could not serialize access due to a concurrent transaction on another node"),

@@ -77,7 +77,7 @@ static struct
 	ParamListInfo params;
 	TupleDesc	result;			/* NULL: it returns no rows */
 	int16	   *formats;		/* of each column */
-	bool		calls_users;	/* its plan has a function that is not PostgreSQL's own */
+	bool		calls_users;	/* its plan has a function that is not PostgreSQL's own, or its table a trigger */
 	bool		described;		/* in the simple protocol the client knows its columns already */
 }			noted;
 static MemoryContext noted_cxt = NULL;
@@ -277,8 +277,24 @@ parameters_fit(const ParamListInfo params)
 	return bytes < BYTES_MAX;
 }
 
+static bool
+has_triggers_of_users(const EState *estate)
+{
+	ListCell   *lc;
+
+	foreach(lc, estate->es_opened_result_relations)
+	{
+		const TriggerDesc *triggers = lfirst_node(ResultRelInfo, lc)->ri_TrigDesc;
+
+		for (int i = 0; triggers != NULL && i < triggers->numtriggers; i++)
+			if (!triggers->triggers[i].tgisinternal)
+				return true;
+	}
+	return false;
+}
+
 static void
-note(Portal portal)
+note(Portal portal, const QueryDesc *ended)
 {
 	MemoryContext caller;
 
@@ -296,7 +312,7 @@ note(Portal portal)
 	noted.params = copyParamList(portal->portalParams);
 	noted.result = NULL;
 	noted.formats = NULL;
-	noted.calls_users = linitial_node(PlannedStmt, portal->stmts)->invalItems != NIL;
+	noted.calls_users = linitial_node(PlannedStmt, portal->stmts)->invalItems != NIL || has_triggers_of_users(ended->estate);
 	noted.described = portal->strategy == PORTAL_ONE_SELECT;
 	if (portal->tupDesc != NULL)
 	{
@@ -318,7 +334,7 @@ executor_finish(QueryDesc *query)
 		standard_ExecutorFinish(query);
 	if (mgrepl_retry_autocommit > 0 && !running && client == NULL && ActivePortal != NULL && mgrepl_capture_pending() &&
 		is_all(ActivePortal) && can_be_noted(ActivePortal, query))
-		note(ActivePortal);
+		note(ActivePortal, query);
 }
 
 void

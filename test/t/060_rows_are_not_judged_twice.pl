@@ -360,6 +360,8 @@ $c->refuses(1, q{INSERT INTO moved VALUES ('paint')}, '0A000', qr/in the middle 
 define('CREATE UNLOGGED TABLE astray (v int)', 'INSERT INTO astray VALUES (1)',
 	q{CREATE FUNCTION leads_astray(int) RETURNS int LANGUAGE plpgsql AS 'BEGIN SET LOCAL search_path = pg_catalog; RETURN $1; END'});
 $c->refuses(1, 'ALTER TABLE astray ALTER v TYPE bigint USING leads_astray(v), SET LOGGED', '0A000', qr/changed search_path/, 'a function changes what the name of the table means');
+define(q{CREATE FUNCTION shadows(int) RETURNS int LANGUAGE plpgsql AS 'BEGIN CREATE TEMP TABLE astray (); RETURN $1; END'});
+$c->refuses(1, 'ALTER TABLE astray ALTER v TYPE bigint USING shadows(v), SET LOGGED', '0A000', qr/name means/, '... by a temporary table');
 define('DROP TABLE astray');
 $c->refuses(1, $_, '0A000', qr/by hand/, $_) for
 	q{WITH x AS (UPDATE pg_constraint SET conname = 'other' WHERE conname = 'tenants_pkey') UPDATE pg_constraint SET convalidated = false WHERE oid = 0},

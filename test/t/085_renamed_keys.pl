@@ -106,6 +106,27 @@ $c->wait_synced(2);
 is($c->sql(2, q{SET enable_seqscan = off; SELECT id FROM staged WHERE s = 'm'}), 3, 'a new label in an index');
 is($c->sql(2, q{SELECT count(*) FROM pg_index WHERE indrelid = 'adopted'::regclass}), 1, 'an index that an earlier statement has built on is not made again');
 
+$c->sql(2, 'SET mgrepl.replicate = off; CREATE INDEX taken ON adopted (x)');
+$c->sql(1, 'CREATE SEQUENCE taken');
+$c->settle;
+is($c->sql(2, q{SELECT relkind FROM pg_class WHERE relname = 'taken'}), 'S', 'an index of one node gives its name to a sequence');
+
+# DROP OWNED takes the same large objects on all nodes.
+{
+	my ($drops, $makes) = map { $c->session(1) } 1, 2;
+	my $pid = $makes->pid;
+
+	$c->sql(1, 'CREATE ROLE maker');
+	$drops->run('BEGIN; DROP OWNED BY maker');
+	$makes->start('SET ROLE maker; SELECT lo_create(85)');
+	MgCluster::wait_for('it to wait or end', sub { $makes->finished || $c->sql(1, "SELECT count(*) FROM pg_stat_activity WHERE pid = $pid AND wait_event_type = 'Lock'") });
+	$drops->run('COMMIT');
+	my $made = $makes->finish->{ok} ? 1 : 0;
+	$c->settle;
+	is($c->sql($_, 'SELECT count(*) FROM pg_largeobject_metadata'), $made, "a large object that is made beside DROP OWNED, node $_") for $c->all;
+	$_->quit for $drops, $makes;
+}
+
 # With mgrepl.sync_wait a statement is planned for what it will see.
 {
 	my $reader = $c->session(2);
