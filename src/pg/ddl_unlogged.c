@@ -96,6 +96,7 @@ typedef struct Look
 	ExprState  *check;			/* of a CHECK constraint */
 	List	   *columns;		/* for a domain's: the numbers of those that have the domain */
 	Trigger		key;			/* for a foreign key: what PostgreSQL's functions read of its trigger */
+	bool		passed;
 } Look;
 
 static bool
@@ -256,27 +257,31 @@ look_as_owner(void *arg)
 	Look	   *look = arg;
 	Relation	rel = table_open(look->relid, AccessShareLock);
 	Oid			owner = rel->rd_rel->relowner;
-	int			level = NewGUCNestLevel();
 	MgActing	before;
 
 	table_close(rel, NoLock);
 	mgrepl_acting_begin(&before, owner);
 	look_at_rows(look);
-	mgrepl_acting_end(&before);
-	AtEOXact_GUC(false, level);
+
+	/* What a function of the constraint has defined would be on this node alone.  The rollback gives the rights back, too. */
+	look->passed = true;
+	elog(ERROR, "the look at the rows is rolled back");
 }
 
 static void
 empty_unless_valid(Oid relid, HeapTuple constraint)
 {
-	ErrorData  *error = has_own_rows(relid) ? mgrepl_try(look_as_owner, &(Look) {.relid = relid,.constraint = constraint}) : NULL;
+	Look		look = {.relid = relid,.constraint = constraint};
+	ErrorData  *error;
 
-	if (error == NULL)
+	if (!has_own_rows(relid))
 		return;
-	if (mgrepl_ddl_may_pass(error->sqlerrcode))
+	error = mgrepl_try(look_as_owner, &look);
+	if (!look.passed && mgrepl_ddl_may_pass(error->sqlerrcode))
 		ReThrowError(error);
 	FreeErrorData(error);
-	(void) mgrepl_ddl_empty_unlogged(list_make1_oid(relid));
+	if (!look.passed)
+		(void) mgrepl_ddl_empty_unlogged(list_make1_oid(relid));
 }
 
 void

@@ -111,6 +111,13 @@ $c->sql(1, 'CREATE SEQUENCE taken');
 $c->settle;
 is($c->sql(2, q{SELECT relkind FROM pg_class WHERE relname = 'taken'}), 'S', 'an index of one node gives its name to a sequence');
 
+$c->sql(1, q{CREATE UNLOGGED TABLE scratch (a int); CREATE FUNCTION defines(int) RETURNS bool LANGUAGE plpgsql AS 'BEGIN CREATE TABLE by_check (); RETURN true; END'});
+$c->settle;
+$c->sql(2, 'INSERT INTO scratch VALUES (1)');
+$c->sql(1, 'ALTER TABLE scratch ADD CHECK (defines(a))');
+$c->settle;
+is($c->sql(2, q{SELECT to_regclass('by_check') IS NULL, count(*) FROM scratch}), 't|1', 'a look at unlogged rows leaves nothing behind');
+
 # DROP OWNED takes the same large objects on all nodes.
 {
 	my ($drops, $makes) = map { $c->session(1) } 1, 2;
