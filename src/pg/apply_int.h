@@ -98,7 +98,7 @@ typedef struct MgTable
 	AttrNumber *finder_attnos;
 	int			n_foreign_keys;
 	MgApplyForeignKey *foreign_keys;
-	List	   *watched;		/* OIDs of partitioned tables that went into foreign_keys */
+	List	   *watched;		/* OIDs of partitioned tables that went into foreign_keys, and of the indexes in `evaluated` */
 	bool		is_extensions;	/* belongs to an extension */
 	char	   *search_path;	/* with which functions of users compare its values, as the origin has said last; NULL: there are none */
 	int			n_evaluated;

@@ -282,6 +282,7 @@ learn_evaluated(MgTable *table, Relation rel)
 			MgEvaluated *e = &table->evaluated[table->n_evaluated++];
 
 			mgrepl_evaluated_describe(e, index);
+			table->watched = lappend_oid(table->watched, e->indexoid);	/* a new name does not invalidate the table */
 			for (int i = 0; i < e->n_expressions; i++)
 				table->needs |= mgrepl_codec_needs(e->codecs[i]);
 		}

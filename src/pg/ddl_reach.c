@@ -392,7 +392,10 @@ typedef struct Tables
 	bool		stop;			/* at each */
 } Tables;
 
-/* The table whose rows this index names in keys; invalid: it is none, or names none. */
+/*
+ * The table whose writesets have this index's name and types: in keys, or with what its expressions
+ * and its predicate give for a row.  Invalid: it is no index, or no such one.
+ */
 static Oid
 table_of_key(Oid relid)
 {
@@ -401,7 +404,8 @@ table_of_key(Oid relid)
 
 	if (!HeapTupleIsValid(tuple))
 		return InvalidOid;
-	if (((Form_pg_index) GETSTRUCT(tuple))->indisunique || ((Form_pg_index) GETSTRUCT(tuple))->indisexclusion)
+	if (((Form_pg_index) GETSTRUCT(tuple))->indisunique || ((Form_pg_index) GETSTRUCT(tuple))->indisexclusion ||
+		!heap_attisnull(tuple, Anum_pg_index_indexprs, NULL) || !heap_attisnull(tuple, Anum_pg_index_indpred, NULL))
 		table = ((Form_pg_index) GETSTRUCT(tuple))->indrelid;
 	ReleaseSysCache(tuple);
 	return table;
@@ -416,16 +420,6 @@ note_table_of_key(Tables *tables, Oid relid)
 		tables->relids = list_append_unique_oid(tables->relids, table);
 }
 
-/* What an index's expressions give travels with the rows, by labels and parts as any value. */
-static void
-note_table_of_expression(Tables *tables, Oid relid)
-{
-	HeapTuple	tuple = tables->stop ? SearchSysCacheCopy1(INDEXRELID, ObjectIdGetDatum(relid)) : NULL;
-
-	if (HeapTupleIsValid(tuple) && !heap_attisnull(tuple, Anum_pg_index_indexprs, NULL) && has_rows(((Form_pg_index) GETSTRUCT(tuple))->indrelid))
-		tables->relids = list_append_unique_oid(tables->relids, ((Form_pg_index) GETSTRUCT(tuple))->indrelid);
-}
-
 static bool
 visit(const ObjectAddress *object, Oid schema, void *arg)
 {
@@ -433,7 +427,6 @@ visit(const ObjectAddress *object, Oid schema, void *arg)
 	Oid			relid = mgrepl_ddl_relation_of(object);
 
 	note_table_of_key(tables, relid);
-	note_table_of_expression(tables, relid);
 	if (OidIsValid(relid) && get_rel_relkind(relid) == RELKIND_COMPOSITE_TYPE)
 		tables->composites = list_append_unique_oid(tables->composites, relid);
 	if (OidIsValid(relid) && is_free_sequence(relid))

@@ -167,8 +167,27 @@ is($c->sql(2, q{SELECT to_regclass('by_check') IS NULL, count(*) FROM scratch}),
 	meanwhile('ALTER TABLE tree RENAME TO trunk', ('UPDATE falls SET v = v + 1') x 2, '40001 COMMIT');
 }
 
-$c->sql(1, q{CREATE COLLATION alike (provider = icu, locale = 'und-u-ks-level2', deterministic = false); CREATE TABLE called (n name COLLATE alike PRIMARY KEY)});
-meanwhile('SELECT', q{INSERT INTO called VALUES ('a')}, q{INSERT INTO called VALUES ('A')}, 'COMMIT 40001');
+SKIP:
+{
+	skip 'this server is built without ICU', 1 unless $c->sql(1, q{SELECT count(*) FROM pg_collation WHERE collprovider = 'i' AND collname = 'und-x-icu'});
+	$c->sql(1, q{CREATE COLLATION alike (provider = icu, locale = 'und-u-ks-level2', deterministic = false); CREATE TABLE called (n name COLLATE alike PRIMARY KEY)});
+	meanwhile('SELECT', q{INSERT INTO called VALUES ('a')}, q{INSERT INTO called VALUES ('A')}, 'COMMIT 40001');
+}
+
+# What an index computes travels under its name, which another one can get.
+$c->sql(1, q{CREATE TABLE cased (v text); CREATE INDEX used ON cased (lower(v)); CREATE INDEX next ON cased (upper(v))});
+$c->settle;
+for my $row (1 .. 4)
+{
+	$c->sql(1, qq{INSERT INTO cased VALUES ('Aa')});
+	$c->settle;
+}
+my $exchange = 'ALTER INDEX used RENAME TO former; ALTER INDEX next RENAME TO used; ALTER INDEX former RENAME TO next';
+meanwhile($exchange, (q{INSERT INTO cased VALUES ('Bb')}) x 2, '40001 COMMIT');
+$c->sql(1, q{INSERT INTO cased VALUES ('Bb')});
+$c->settle;
+is($c->sql($_, q{SET enable_seqscan = off; SELECT count(*) FROM cased WHERE lower(v) = 'bb' UNION ALL SELECT count(*) FROM cased WHERE upper(v) = 'BB'}), "2\n2",
+	"indexes that have exchanged their names find their rows, node $_") for $c->all;
 
 # CONCURRENTLY lets writers go on while another index comes to name the rows, or none.
 {
