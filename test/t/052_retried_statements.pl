@@ -215,8 +215,7 @@ for (
 close $wire;
 
 # ---- what a lost try has drawn is not taken for the session's last number ----
-$c->sql(1, 'CREATE SEQUENCE own; CREATE SEQUENCE other');
-$c->settle;
+$s->run('CREATE TEMP SEQUENCE own; CREATE TEMP SEQUENCE other');	# a replicated one would wait for the appliers, to get numbers
 for ([ 'lastval()', 'other', '40001' ], [ q{currval('own')}, 'own', '40001' ], [ q{currval('own')}, 'other', 0 ], [ q{nextval('own') * 0 + lastval() - currval('own') + %d}, 'other', 0 ])
 {
 	my ($reads, $draws, $expected) = @$_;
