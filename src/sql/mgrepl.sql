@@ -446,6 +446,7 @@ COMMENT ON FUNCTION mgrepl.acl_text(aclitem[], "char", oid) IS
 -- collations, passwords (a node may hold them with another salt), the triggers and
 -- constraints that PostgreSQL makes for partitions by itself.  The places of dropped
 -- columns do not count.  A user mapping's options show to those only who may see them.
+-- The options of foreign data are sorted: their order means nothing, and pg_dump changes it.
 --
 -- Text that PostgreSQL writes from a parsed expression stands last, behind " expressions: ".
 -- That text can come out otherwise when it is parsed again, or in another major version.
@@ -511,7 +512,9 @@ AS $$
             'identity', nullif(a.attidentity, ''), 'generated', nullif(a.attgenerated, ''),
             'storage', a.attstorage, 'compression', nullif(a.attcompression, ''), 'local', a.attislocal,
             'collation', nullif(a.attcollation, 0)::regcollation, 'target', coalesce(nullif(a.attstattarget, -1)::text, '-'),
-            'options', (SELECT string_agg(k, ',' ORDER BY k COLLATE "C") FROM unnest(a.attoptions) k WHERE left(k, 3) <> 'pg_'), a.attfdwoptions::text, 'rights', CASE WHEN a.attacl IS NULL THEN '' ELSE mgrepl.acl_text(a.attacl, 'c', c.relowner) END,
+            'options', (SELECT string_agg(k, ',' ORDER BY k COLLATE "C") FROM unnest(a.attoptions) k WHERE left(k, 3) <> 'pg_'),
+            (SELECT array_agg(k ORDER BY k COLLATE "C")::text FROM unnest(a.attfdwoptions) k),
+            'rights', CASE WHEN a.attacl IS NULL THEN '' ELSE mgrepl.acl_text(a.attacl, 'c', c.relowner) END,
             'expressions: ' || pg_get_expr(d.adbin, d.adrelid))
     FROM rel c JOIN pg_attribute a ON a.attrelid = c.oid AND a.attnum > 0 AND NOT a.attisdropped
         LEFT JOIN pg_attrdef d ON d.adrelid = c.oid AND d.adnum = a.attnum
@@ -549,7 +552,7 @@ AS $$
             'expressions: using', pg_get_expr(p.polqual, p.polrelid), 'check', pg_get_expr(p.polwithcheck, p.polrelid))
     FROM rel c JOIN pg_policy p ON p.polrelid = c.oid
     UNION ALL
-    SELECT 'foreign table', c.full_name, concat_ws(' ', 'server', s.srvname, f.ftoptions::text)
+    SELECT 'foreign table', c.full_name, concat_ws(' ', 'server', s.srvname, (SELECT array_agg(k ORDER BY k COLLATE "C")::text FROM unnest(f.ftoptions) k))
     FROM rel c JOIN pg_foreign_table f ON f.ftrelid = c.oid JOIN pg_foreign_server s ON s.oid = f.ftserver
     UNION ALL
     SELECT 'statistics', format('%I.%I', ns.nspname, s.stxname),
@@ -645,15 +648,16 @@ AS $$
     UNION ALL
     SELECT 'foreign-data wrapper', quote_ident(w.fdwname),
         concat_ws(' ', 'owner', pg_get_userbyid(w.fdwowner), 'rights', mgrepl.acl_text(w.fdwacl, 'F', w.fdwowner),
-            nullif(w.fdwhandler, 0)::regprocedure, nullif(w.fdwvalidator, 0)::regprocedure, w.fdwoptions::text)
+            nullif(w.fdwhandler, 0)::regprocedure, nullif(w.fdwvalidator, 0)::regprocedure,
+            (SELECT array_agg(k ORDER BY k COLLATE "C")::text FROM unnest(w.fdwoptions) k))
     FROM pg_foreign_data_wrapper w
     UNION ALL
     SELECT 'foreign server', quote_ident(s.srvname),
         concat_ws(' ', 'owner', pg_get_userbyid(s.srvowner), 'rights', mgrepl.acl_text(s.srvacl, 'S', s.srvowner),
-            w.fdwname, s.srvtype, s.srvversion, s.srvoptions::text)
+            w.fdwname, s.srvtype, s.srvversion, (SELECT array_agg(k ORDER BY k COLLATE "C")::text FROM unnest(s.srvoptions) k))
     FROM pg_foreign_server s JOIN pg_foreign_data_wrapper w ON w.oid = s.srvfdw
     UNION ALL
-    SELECT 'user mapping', format('%I FOR %I', m.srvname, m.usename), m.umoptions::text FROM pg_user_mappings m
+    SELECT 'user mapping', format('%I FOR %I', m.srvname, m.usename), (SELECT array_agg(k ORDER BY k COLLATE "C")::text FROM unnest(m.umoptions) k) FROM pg_user_mappings m
     UNION ALL
     SELECT 'publication', quote_ident(p.pubname),
         concat_ws(' ', 'owner', pg_get_userbyid(p.pubowner), to_jsonb(p) - '{oid,pubname,pubowner}'::text[])

@@ -27,9 +27,29 @@ SET ROLE app;
 CREATE EXTENSION citext;
 CREATE TYPE span AS RANGE (subtype = float8);
 SET ROLE admin;
+ALTER DEFAULT PRIVILEGES IN SCHEMA s GRANT SELECT ON TABLES TO readers WITH GRANT OPTION;
+ALTER DEFAULT PRIVILEGES IN SCHEMA s GRANT EXECUTE ON FUNCTIONS TO readers;
+ALTER DEFAULT PRIVILEGES REVOKE TRUNCATE ON TABLES FROM admin;
 CREATE EXTENSION pg_buffercache;
 CREATE EXTENSION file_fdw;
 RESET ROLE;
+CREATE TYPE first_name AS RANGE (subtype = int, multirange_type_name = many);
+ALTER TYPE first_name RENAME TO second_name;
+CREATE SCHEMA moved;
+ALTER TYPE second_name SET SCHEMA moved;
+
+-- comments that pg_dump leaves out
+COMMENT ON EXTENSION citext IS NULL;
+COMMENT ON FUNCTION citext_hash(citext) IS 'of an extension';
+COMMENT ON COLUMN pg_buffercache.bufferid IS 'of its view';
+COMMENT ON TYPE many IS 'of a multirange';
+COMMENT ON FUNCTION first_name(int, int) IS 'of a constructor';
+
+-- pg_dump sorts options
+CREATE FOREIGN DATA WRAPPER wrapper OPTIONS (z '1', a '2');
+CREATE SERVER far FOREIGN DATA WRAPPER wrapper OPTIONS (host 'h', dbname 'd');
+CREATE USER MAPPING FOR readers SERVER far OPTIONS (user 'u', password 'p');
+CREATE FOREIGN TABLE far (a int OPTIONS (z '1', a '2')) SERVER far OPTIONS (table_name 't', schema_name 's');
 
 -- foreign keys: their indexes, their names on partitions, their triggers
 CREATE TABLE x (id int NOT NULL);
@@ -62,6 +82,7 @@ CREATE TABLE begun (a int) PARTITION BY LIST (a);
 CREATE TABLE begun1 PARTITION OF begun DEFAULT;
 CREATE INDEX ON ONLY begun (a);
 DROP TABLE begun1;
+CREATE COLLATION bytewise FROM "C";
 
 CREATE TABLE doubles (a int);
 CREATE TABLE doubles_too (a int);
@@ -144,6 +165,9 @@ $c->same_content('the joiner is the same as its donor');
 my $texts = q{SELECT string_agg(class || name || definition, '' ORDER BY class, name) FROM mgrepl.definitions() WHERE name ~ 'rewritten'};
 isnt($c->sql($new, $texts), $c->sql(1, $texts), 'though it writes some expressions otherwise');
 is($c->sql($new, q{SELECT obj_description('invalid'::regclass)}), 'not yet', 'an invalid index has its comment');
+is($c->sql($new, q{SELECT has_table_privilege('readers', 'pg_buffercache', 'SELECT WITH GRANT OPTION')}), 't', "an extension's view has the rights that default privileges gave it");
+is($c->sql($new, q{SELECT obj_description('first_name(int, int)'::regprocedure), first_name(1, 2)}), 'of a constructor|[1,2)', 'the constructors of a renamed range keep their name');
+is($c->sql($new, q{SELECT definition FROM mgrepl.definitions() WHERE class = 'user mapping'}), '{password=p,user=u}', 'options are compared with their values');
 is($c->sql($new, 'SELECT length(lo_get(4711))'), 4096, 'a large object ends where it was truncated');
 is($c->sql($new, q{SELECT count(*) FROM pg_trigger WHERE tgrelid = 'lax'::regclass AND tgconstraint <> 0 AND tgenabled = 'D'}), 3, 'triggers of constraints stay disabled');
 $c->refuses($new, 'SET mgrepl.replicate = off; BEGIN; REVOKE ALL ON DATABASE postgres FROM app; ALTER SCHEMA s OWNER TO admin; DROP TYPE span; DROP ROLE app',
