@@ -721,6 +721,7 @@ check_definitions(int code)
 	PGresult   *objects = NULL;
 	bool		good = true;
 
+	was_cut = false;
 	for (int round = 0; good && (found == NULL || strcmp(found, "[]") != 0) && round < ROUNDS; round++)
 	{
 		const char *values[] = {found};
@@ -730,7 +731,13 @@ check_definitions(int code)
 		found = good ? difference() : NULL;
 		good = found != NULL;
 	}
-	if (good && strcmp(found, "[]") == 0)
+	if (good && was_cut && strcmp(found, "[]") == 0)
+	{
+		cli_error("definitions: too many of them are being changed to tell whether others differ");
+		cli_hint("Check them again when no migration runs.");
+		good = false;
+	}
+	else if (good && strcmp(found, "[]") == 0)
 		cli_say("definitions: the same");
 	else if (good && (objects = contents(found)) != NULL)
 	{

@@ -30,6 +30,14 @@ changes_rows(const QueryDesc *query)
 	return query->operation != CMD_SELECT || query->plannedstmt->hasModifyingCTE;
 }
 
+/* Nothing but its text tells that query from one of a user's function. */
+static bool
+is_worded_by_postgres(const char *sql)
+{
+	return strncmp(sql, "SELECT fk.\"", 11) == 0 && strstr(sql, "\" pk ON ( pk.\"") != NULL &&
+		(strstr(sql, "\" fk LEFT OUTER JOIN ") != NULL || strstr(sql, "\" fk JOIN ") != NULL);
+}
+
 /*
  * ATTACH and DETACH PARTITION look through foreign keys by a query (ri_triggers.c).  The origin has
  * done so, with rows that may go out behind the statement.  It has not seen this node's unlogged ones.
@@ -39,7 +47,7 @@ repeats_check_of_origin(const QueryDesc *query)
 {
 	ListCell   *lc;
 
-	if (!mgrepl_is_applier || query->dest->mydest != DestSPI || query->sourceText == NULL || strncmp(query->sourceText, "SELECT fk.", 10) != 0)
+	if (!mgrepl_is_applier || query->dest->mydest != DestSPI || query->sourceText == NULL || !is_worded_by_postgres(query->sourceText))
 		return false;
 	foreach(lc, query->plannedstmt->rtable)
 		if (lfirst_node(RangeTblEntry, lc)->rtekind == RTE_RELATION &&

@@ -139,6 +139,7 @@ typedef struct MgOpenIndex
 	IndexInfo  *whole;			/* with them; NULL until this node must evaluate them */
 	MgEvaluated *evaluated;		/* NULL: neither expressions nor a predicate */
 	struct MgOpenIndex *twin;	/* REINDEX CONCURRENTLY has made the one of the other: the origin speaks of that one; or NULL */
+	bool		may_be_long;	/* mgrepl_entry_may_be_long */
 	bool		given;			/* the row brought what this index holds of it: */
 	bool		holds;
 	Datum		values[INDEX_MAX_KEYS]; /* of the expressions, in their order */

@@ -127,7 +127,7 @@ mgrepl_shrink_indexed(MgOpenTable *t, TupleTableSlot *row)
 		Datum		values[INDEX_MAX_KEYS];
 		bool		isnull[INDEX_MAX_KEYS];
 
-		if (!mgrepl_entry_may_be_long(t->indexes[n].rel))
+		if (!t->indexes[n].may_be_long)
 			continue;
 		for (int i = 0; i < info->ii_NumIndexAttrs; i++)
 		{

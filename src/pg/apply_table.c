@@ -436,6 +436,7 @@ open_indexes(MgOpenTable *t)
 
 		index->rel = index_open(lfirst_oid(cell), t->mode);
 		index->info = index_info(index->rel);
+		index->may_be_long = mgrepl_entry_may_be_long(index->rel);
 		for (int i = 0; i < t->table->n_evaluated; i++)
 			if (t->table->evaluated[i].indexoid == RelationGetRelid(index->rel))
 				index->evaluated = &t->table->evaluated[i];

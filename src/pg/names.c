@@ -116,10 +116,7 @@ mgrepl_names_change(uint64 seqno, bool all_definitions, bool roles)
 static bool
 changes(const mg_writeset *ws, uint64 hash)
 {
-	for (uint32 i = 0; i < ws->header.n_keys; i++)
-		if (mg_writeset_key(ws, i) == mg_key_make(hash, MG_KEY_UPDATE))
-			return true;
-	return false;
+	return mg_writeset_has_key(ws, mg_key_make(hash, MG_KEY_UPDATE));
 }
 
 void

@@ -118,6 +118,13 @@ $c->sql(1, 'ALTER TABLE scratch ADD CHECK (defines(a))');
 $c->settle;
 is($c->sql(2, q{SELECT to_regclass('by_check') IS NULL, count(*) FROM scratch}), 't|1', 'a look at unlogged rows leaves nothing behind');
 
+# An applier leaves out PostgreSQL's own check of a foreign key, and no query that merely begins like it.
+$c->sql(1, q{CREATE TABLE allowed AS SELECT 1 AS a;
+	CREATE FUNCTION is_allowed(int) RETURNS bool LANGUAGE plpgsql AS 'DECLARE r record; BEGIN EXECUTE ''SELECT fk.a FROM public.allowed fk'' INTO r; RETURN r.a IS NOT DISTINCT FROM $1; END'});
+$c->sql(1, 'ALTER TABLE scratch ADD CHECK (is_allowed(a))');
+$c->settle;
+is($c->sql(2, 'SELECT count(*) FROM scratch'), 1, 'a query of a function gets its rows in an applier');
+
 # DROP OWNED takes the same large objects on all nodes.
 {
 	my ($drops, $makes) = map { $c->session(1) } 1, 2;
