@@ -17,6 +17,7 @@
 #include "access/reloptions.h"
 #include "access/table.h"
 #include "access/xact.h"
+#include "catalog/heap.h"
 #include "catalog/indexing.h"
 #include "catalog/namespace.h"
 #include "catalog/pg_am.h"
@@ -28,6 +29,7 @@
 #include "lib/stringinfo.h"
 #include "mb/pg_wchar.h"
 #include "miscadmin.h"
+#include "parser/parse_node.h"
 #include "storage/bufmgr.h"
 #include "storage/lmgr.h"
 #include "utils/acl.h"
@@ -264,6 +266,20 @@ missing_value_in(const AlterTableCmd *cmd)
 		strcmp(option->defname, MISSING_VALUE) == 0 ? defGetString(option) : NULL;
 }
 
+/* Earlier builds have sent the text of an array, and a log may still hold that. */
+static bool
+store_missing_text(Oid relid, char *name, char *text)
+{
+	ParseCallbackState constant;
+
+	if (text[0] != '{')
+		return false;
+	setup_parser_errposition_callback(&constant, NULL, -1); /* it is read as a constant is (ddl_constants.c) */
+	SetAttrMissing(relid, name, text);
+	cancel_parser_errposition_callback(&constant);
+	return true;
+}
+
 static void
 store_missing_value(Oid relid, const char *name, const char *hex)
 {
@@ -302,7 +318,10 @@ mgrepl_ddl_takes_missing_values(Node *stmt)
 	level = mgrepl_value_neutral_begin(MG_NEEDS_SETTINGS);
 	foreach(lc, alter->cmds)
 	{
-		store_missing_value(relid, lfirst_node(AlterTableCmd, lc)->name, missing_value_in(lfirst_node(AlterTableCmd, lc)));
+		AlterTableCmd *cmd = lfirst_node(AlterTableCmd, lc);
+
+		if (!store_missing_text(relid, cmd->name, missing_value_in(cmd)))
+			store_missing_value(relid, cmd->name, missing_value_in(cmd));
 		CommandCounterIncrement();
 	}
 	mgrepl_value_neutral_end(level);

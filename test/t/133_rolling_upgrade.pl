@@ -45,6 +45,11 @@ for my $i (2, 3, 1)
 {
 	$clients->goes_on("before node $i");
 	$c->node($i)->stop('smart');
+
+	# The first one finds in the log what an old node has written meanwhile: a value for old rows has changed its form.
+	$c->sql(1, q{CREATE TABLE grown (id int PRIMARY KEY); INSERT INTO grown VALUES (1);
+		CREATE FUNCTION drawn() RETURNS text STABLE LANGUAGE plpgsql AS 'BEGIN RETURN md5(random()::text); END';
+		ALTER TABLE grown ADD t text DEFAULT drawn()}) if $i == 2;
 	$c->node($i)->append_conf('postgresql.conf', "dynamic_library_path = '\$libdir'\n");
 	$c->node($i)->start;
 	$c->wait_synced($i);
