@@ -70,13 +70,9 @@ mgrepl_entry_may_be_long(Relation index)
 	return false;
 }
 
-/*
- * How a value is compressed depends on the session that wrote it, and on the table that
- * it was read from.  What had room in the origin's index has room here.  Many short values
- * make a long entry, too.
- */
-void
-mgrepl_shrink_entry(Relation index, Datum *values, const bool *isnull)
+/* Many short values make a long entry, too.  `stays` says of each column that it only counts; NULL: of none. */
+static void
+shrink_entry(Relation index, Datum *values, const bool *isnull, const bool *stays)
 {
 	TupleDesc	desc = RelationGetDescr(index);
 	bool		may_shrink[INDEX_MAX_KEYS] = {false};
@@ -92,8 +88,18 @@ mgrepl_shrink_entry(Relation index, Datum *values, const bool *isnull)
 		total += may_shrink[i] ? toast_raw_datum_size(values[i]) : len > 0 ? len : NAMEDATALEN;
 	}
 	for (int i = 0; total > LONG_ENTRY_BYTES && i < desc->natts; i++)
-		if (may_shrink[i] && TypeIsToastable(TupleDescAttr(desc, i)->atttypid))
+		if (may_shrink[i] && (stays == NULL || !stays[i]) && TypeIsToastable(TupleDescAttr(desc, i)->atttypid))
 			values[i] = smallest(values[i]);
+}
+
+/*
+ * How a value is compressed depends on the session that wrote it, and on the table that
+ * it was read from.  What had room in the origin's index has room here.
+ */
+void
+mgrepl_shrink_entry(Relation index, Datum *values, const bool *isnull)
+{
+	shrink_entry(index, values, isnull, NULL);
 }
 
 void
@@ -126,6 +132,7 @@ mgrepl_shrink_indexed(MgOpenTable *t, TupleTableSlot *row)
 		const IndexInfo *info = t->indexes[n].info;
 		Datum		values[INDEX_MAX_KEYS];
 		bool		isnull[INDEX_MAX_KEYS];
+		bool		stays[INDEX_MAX_KEYS];
 
 		if (!t->indexes[n].may_be_long)
 			continue;
@@ -135,15 +142,13 @@ mgrepl_shrink_indexed(MgOpenTable *t, TupleTableSlot *row)
 
 			isnull[i] = att < 0 || row->tts_isnull[att];
 			values[i] = isnull[i] ? (Datum) 0 : row->tts_values[att];
-		}
-		mgrepl_shrink_entry(t->indexes[n].rel, values, isnull);
-		for (int i = 0; i < info->ii_NumIndexAttrs; i++)
-		{
-			int			att = info->ii_IndexAttrNumbers[i] - 1;
 
-			/* A value that an update leaves alone stays where it is. */
-			if (!isnull[i] && values[i] != row->tts_values[att] && !VARATT_IS_EXTERNAL(DatumGetPointer(row->tts_values[att])))
-				row->tts_values[att] = values[i];
+			/* A value outside of the row is one that an update leaves alone. */
+			stays[i] = isnull[i] || TupleDescAttr(row->tts_tupleDescriptor, att)->attlen != -1 || VARATT_IS_EXTERNAL(DatumGetPointer(values[i]));
 		}
+		shrink_entry(t->indexes[n].rel, values, isnull, stays);
+		for (int i = 0; i < info->ii_NumIndexAttrs; i++)
+			if (!stays[i])
+				row->tts_values[info->ii_IndexAttrNumbers[i] - 1] = values[i];
 	}
 }
