@@ -468,6 +468,15 @@ restart_applier(int applier, int procno, mg_seqno seqno)
 	return true;
 }
 
+bool
+mgrepl_bfabort_temporary(int procno, int pid)
+{
+	if (slot_exists(procno))
+		mgrepl_slot(procno)->ended = pid;
+	pg_memory_barrier();
+	return kill(pid, SIGTERM) == 0;
+}
+
 static bool
 make_way(const LockInstanceData *blocker, mg_seqno seqno)
 {
@@ -915,7 +924,13 @@ on_emit_log(ErrorData *edata)
 			edata->detail = lost_detail(to);
 		}
 	}
-	if (edata->elevel == FATAL && edata->sqlerrcode == ERRCODE_ADMIN_SHUTDOWN && lost())
+	if (edata->elevel == FATAL && edata->sqlerrcode == ERRCODE_ADMIN_SHUTDOWN && own_slot() != NULL && own_slot()->ended == MyProcPid)
+	{
+		own_slot()->ended = 0;
+		edata->message = pstrdup("terminating connection: a temporary object of this session depends on what another node has changed");
+		edata->hint = pstrdup("Connect again, and make the temporary objects anew. The server log names the object.");
+	}
+	else if (edata->elevel == FATAL && edata->sqlerrcode == ERRCODE_ADMIN_SHUTDOWN && lost())
 	{
 		/* It was no administrator: the transaction was in the way, and heard no cancel. */
 		edata->sqlerrcode = ERRCODE_T_R_SERIALIZATION_FAILURE;

@@ -48,6 +48,9 @@ extern void mgrepl_bfabort_victim(int procno, mg_seqno seqno);
  */
 extern bool mgrepl_bfabort_xid(TransactionId xid, mg_seqno seqno);
 
+/* Ends the session, a temporary object of which is in the way; its client is told so.  False: it has gone. */
+extern bool mgrepl_bfabort_temporary(int procno, int pid);
+
 /*
  * In the resolver: the applier with this pid, working on `seqno`, is blocked;
  * finds all who hold it up (GetBlockerStatusData, transitively not needed)

@@ -73,6 +73,7 @@
 #include "utils/syscache.h"
 
 #include "pg/acting.h"
+#include "pg/bfabort.h"
 #include "pg/compat.h"
 #include "pg/databases.h"
 #include "pg/ddl_plan.h"
@@ -113,7 +114,7 @@ end_session(Oid temp_schema, const char *what)
 	ereport(LOG,
 			(errmsg("mgrepl: the session with pid %d is ended: a temporary object of it depends on what a statement of another node changes", pid),
 			 errdetail("It is %s.", what)));
-	if (kill(pid, SIGTERM) != 0)
+	if (!mgrepl_bfabort_temporary((int) (proc - ProcGlobal->allProcs), pid))
 		return;
 	for (int ms = 0; ms < END_WAIT_MS && BackendPidGetProc(pid) == proc; ms += 10)
 	{

@@ -81,6 +81,8 @@ typedef struct MgSlot
 	pg_atomic_uint64 doomed_by;	/* seqno that needed the way free [atomic] */
 	pg_atomic_uint64 doomed_at;	/* when `doomed` got its mark, in microseconds of the monotonic clock [atomic] */
 
+	int			ended;			/* pid of a session whose temporary object is in the way [an applier, before its SIGTERM] */
+
 	/* Seqno at which its transaction first reserved something in the cluster, 0: it has not; see pg/slot.h [atomic, written by the owner] */
 	pg_atomic_uint64 reserved_at;
 	bool		defines;		/* it has changed definitions, not only locked something [owner: backend, before reserved_at] */

@@ -325,6 +325,8 @@ for my $pair (@obstacles)
 	is($c->status(2, 'node_state'), 'SYNCED', "node 2 has done: $statement");
 	eval { $s->quit };
 }
+like(PostgreSQL::Test::Utils::slurp_file($c->node(2)->logfile), qr/57P01 .*FATAL:  terminating connection: a temporary object .*\n.*HINT/, 'a session that is ended so is told why');
+
 # An index that was made on this node only is dropped, though nobody says so.
 $c->{may_differ} = qr/alone/;
 $c->sql(1, $_) for 'SET mgrepl.replicate = off; CREATE INDEX alone ON indexed (a); SET mgrepl.replicate = on; ALTER INDEX alone RENAME TO alone_2; ALTER INDEX alone_2 SET (fillfactor = 50);
