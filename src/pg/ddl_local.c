@@ -27,6 +27,7 @@
 #include "catalog/pg_cast.h"
 #include "catalog/pg_class.h"
 #include "catalog/pg_constraint.h"
+#include "catalog/pg_default_acl.h"
 #include "catalog/pg_depend.h"
 #include "catalog/pg_event_trigger.h"
 #include "catalog/pg_foreign_data_wrapper.h"
@@ -86,28 +87,28 @@ note(Search *search, Oid class, Oid object)
 		note(search, TypeRelationId, type);
 }
 
-/* The relation that a default, a trigger, a rule, a policy or a constraint is part of. */
+/* The object of `whole_class` that this is a part of: the relation of a default, a trigger, a rule, a policy or a constraint, for example. */
 static Oid
-relation_of_part(Relation depend, Oid class, Oid object)
+whole_of_part(Relation depend, Oid class, Oid object, Oid whole_class)
 {
 	ScanKeyData keys[2];
 	SysScanDesc scan;
 	HeapTuple	tuple;
-	Oid			relid = InvalidOid;
+	Oid			whole = InvalidOid;
 
 	ScanKeyInit(&keys[0], Anum_pg_depend_classid, BTEqualStrategyNumber, F_OIDEQ, ObjectIdGetDatum(class));
 	ScanKeyInit(&keys[1], Anum_pg_depend_objid, BTEqualStrategyNumber, F_OIDEQ, ObjectIdGetDatum(object));
 	scan = systable_beginscan(depend, DependDependerIndexId, true, NULL, 2, keys);
-	while (!OidIsValid(relid) && HeapTupleIsValid(tuple = systable_getnext(scan)))
+	while (!OidIsValid(whole) && HeapTupleIsValid(tuple = systable_getnext(scan)))
 	{
 		Form_pg_depend form = (Form_pg_depend) GETSTRUCT(tuple);
 
-		if (form->refclassid == RelationRelationId &&
+		if (form->refclassid == whole_class &&
 			(form->deptype == DEPENDENCY_AUTO || form->deptype == DEPENDENCY_INTERNAL))
-			relid = form->refobjid;
+			whole = form->refobjid;
 	}
 	systable_endscan(scan);
-	return relid;
+	return whole;
 }
 
 Oid
@@ -119,7 +120,7 @@ mgrepl_ddl_relation_of(const ObjectAddress *object)
 	if (object->classId == RelationRelationId)
 		return object->objectId;
 	depend = table_open(DependRelationId, AccessShareLock);
-	relid = relation_of_part(depend, object->classId, object->objectId);
+	relid = whole_of_part(depend, object->classId, object->objectId, RelationRelationId);
 	table_close(depend, AccessShareLock);
 	return relid;
 }
@@ -179,7 +180,27 @@ mgrepl_ddl_require_permanent(const ObjectAddress *object)
 				 errhint("Use a permanent object instead of the temporary one.")));
 }
 
-/* InvalidOid: of no schema, or not known. */
+/* A member of an operator family is as permanent as its family. */
+static Oid
+schema_of_family(const ObjectAddress *member)
+{
+	Relation	catalog = table_open(member->classId, AccessShareLock);
+	bool		is_operator = member->classId == AccessMethodOperatorRelationId;
+	ScanKeyData key;
+	SysScanDesc scan;
+	HeapTuple	tuple;
+	ObjectAddress family = {OperatorFamilyRelationId, InvalidOid, 0};
+
+	ScanKeyInit(&key, is_operator ? Anum_pg_amop_oid : Anum_pg_amproc_oid, BTEqualStrategyNumber, F_OIDEQ, ObjectIdGetDatum(member->objectId));
+	scan = systable_beginscan(catalog, is_operator ? AccessMethodOperatorOidIndexId : AccessMethodProcedureOidIndexId, true, NULL, 1, &key);
+	if (HeapTupleIsValid(tuple = systable_getnext(scan)))
+		family.objectId = is_operator ? ((Form_pg_amop) GETSTRUCT(tuple))->amopfamily : ((Form_pg_amproc) GETSTRUCT(tuple))->amprocfamily;
+	systable_endscan(scan);
+	table_close(catalog, AccessShareLock);
+	return mgrepl_ddl_schema_of(&family);
+}
+
+/* Its own schema, or that of what it is a part of.  InvalidOid: of no schema, or not known. */
 static Oid
 schema_of(Relation depend, const ObjectAddress *object)
 {
@@ -188,8 +209,22 @@ schema_of(Relation depend, const ObjectAddress *object)
 
 	if (OidIsValid(namespace))
 		return namespace;
-	relid = relation_of_part(depend, object->classId, object->objectId);
+	if (object->classId == AccessMethodOperatorRelationId || object->classId == AccessMethodProcedureRelationId)
+		return schema_of_family(object);
+	if (object->classId == DefaultAclRelationId)
+		return whole_of_part(depend, object->classId, object->objectId, NamespaceRelationId);
+	relid = whole_of_part(depend, object->classId, object->objectId, RelationRelationId);
 	return OidIsValid(relid) ? get_rel_namespace(relid) : InvalidOid;
+}
+
+Oid
+mgrepl_ddl_home_of(const ObjectAddress *object)
+{
+	Relation	depend = table_open(DependRelationId, AccessShareLock);
+	Oid			schema = schema_of(depend, object);
+
+	table_close(depend, AccessShareLock);
+	return schema;
 }
 
 void
@@ -321,9 +356,8 @@ mgrepl_ddl_temporary_functions(void)
 	return found;
 }
 
-/* Statistics about temporary tables whose names are in a schema for all. */
 List *
-mgrepl_ddl_temporary_statistics(void)
+mgrepl_ddl_temporary_statistics(Oid relid)
 {
 	Relation	catalog = table_open(StatisticExtRelationId, AccessShareLock);
 	SysScanDesc scan = systable_beginscan(catalog, InvalidOid, false, NULL, 0, NULL);
@@ -334,7 +368,8 @@ mgrepl_ddl_temporary_statistics(void)
 	{
 		Form_pg_statistic_ext form = (Form_pg_statistic_ext) GETSTRUCT(tuple);
 
-		if (isAnyTempNamespace(get_rel_namespace(form->stxrelid)) && !isAnyTempNamespace(form->stxnamespace))
+		if ((!OidIsValid(relid) || form->stxrelid == relid) &&
+			(isAnyTempNamespace(get_rel_namespace(form->stxrelid)) || isAnyTempNamespace(form->stxnamespace)))
 		{
 			ObjectAddress *statistics = palloc(sizeof(ObjectAddress));
 
@@ -355,31 +390,9 @@ has_never_schema(Oid class)
 		class == LanguageRelationId || class == ForeignDataWrapperRelationId || class == AccessMethodRelationId;
 }
 
-/* A member of an operator family is as permanent as its family. */
-static Oid
-schema_of_family(const ObjectAddress *member)
-{
-	Relation	catalog = table_open(member->classId, AccessShareLock);
-	bool		is_operator = member->classId == AccessMethodOperatorRelationId;
-	ScanKeyData key;
-	SysScanDesc scan;
-	HeapTuple	tuple;
-	ObjectAddress family = {OperatorFamilyRelationId, InvalidOid, 0};
-
-	ScanKeyInit(&key, is_operator ? Anum_pg_amop_oid : Anum_pg_amproc_oid, BTEqualStrategyNumber, F_OIDEQ, ObjectIdGetDatum(member->objectId));
-	scan = systable_beginscan(catalog, is_operator ? AccessMethodOperatorOidIndexId : AccessMethodProcedureOidIndexId, true, NULL, 1, &key);
-	if (HeapTupleIsValid(tuple = systable_getnext(scan)))
-		family.objectId = is_operator ? ((Form_pg_amop) GETSTRUCT(tuple))->amopfamily : ((Form_pg_amproc) GETSTRUCT(tuple))->amprocfamily;
-	systable_endscan(scan);
-	table_close(catalog, AccessShareLock);
-	return mgrepl_ddl_schema_of(&family);
-}
-
 static bool
 refuse_permanent(const ObjectAddress *object, Oid schema, void *command)
 {
-	if (object->classId == AccessMethodOperatorRelationId || object->classId == AccessMethodProcedureRelationId)
-		schema = schema_of_family(object);
 	if (OidIsValid(schema) ? isAnyTempNamespace(schema) : !has_never_schema(object->classId))
 		return true;
 	if (object->classId == ProcedureRelationId && mgrepl_ddl_is_temporary_function(object->objectId))

@@ -12,9 +12,11 @@
 #include "catalog/namespace.h"
 #include "catalog/pg_inherits.h"
 #include "catalog/pg_namespace.h"
+#include "catalog/pg_opfamily.h"
 #include "catalog/pg_proc.h"
 #include "commands/defrem.h"
 #include "nodes/makefuncs.h"
+#include "parser/parse_type.h"
 #include "parser/scansup.h"
 #include "storage/lmgr.h"
 #include "utils/fmgroids.h"
@@ -516,6 +518,39 @@ mgrepl_ddl_plan_define(DdlPlan *plan, DefineStmt *stmt)
 		on_function_of_temporary_type(plan);
 	else if (uses)
 		mgrepl_ddl_refuse(plan, "uses a temporary type, which other nodes do not have", "Use a permanent type, or make it in pg_temp.");
+}
+
+/*
+ * PostgreSQL finds the default class of a type, and the members of a family, in whichever schema
+ * they are.  A temporary one would decide for all sessions of this node, and for its appliers, how
+ * values are indexed and how keys are hashed.
+ */
+void
+mgrepl_ddl_plan_operator_class(DdlPlan *plan, CreateOpClassStmt *stmt)
+{
+	Oid			method = get_index_am_oid(stmt->amname, true);
+	Oid			type;
+	ObjectAddress family;
+
+	mgrepl_ddl_on_new_name(plan, stmt->opclassname);
+	if (plan->n_here == 0 || !OidIsValid(method))
+		return;
+	type = LookupTypeNameOid(NULL, stmt->datatype, true);
+	if (stmt->isDefault && OidIsValid(type) && !mgrepl_ddl_is_temporary_type(type))
+		mgrepl_ddl_refuse(plan, "would make a temporary class the default for all sessions, on this node only",
+						  "Leave DEFAULT out, or make the class in a permanent schema.");
+	ObjectAddressSet(family, OperatorFamilyRelationId, stmt->opfamilyname != NIL ? get_opfamily_oid(method, stmt->opfamilyname, true) : InvalidOid);
+	if (OidIsValid(family.objectId) && !isAnyTempNamespace(mgrepl_ddl_schema_of(&family)))
+		mgrepl_ddl_refuse(plan, "would add the members of a temporary class to a permanent family, on this node only",
+						  "Use a family in pg_temp, or make the class in a permanent schema.");
+}
+
+/* LIKE makes permanent copies of temporary statistics.  An applier drops those of its node first. */
+void
+mgrepl_ddl_on_copied(DdlPlan *plan, Oid relid, const TableLikeClause *like)
+{
+	if (OidIsValid(relid) && (like->options & CREATE_TABLE_LIKE_STATISTICS) != 0 && mgrepl_ddl_temporary_statistics(relid) != NIL)
+		mgrepl_ddl_refuse(plan, "would copy temporary statistics, which other nodes do not have", "Drop them, or say EXCLUDING STATISTICS.");
 }
 
 /* Any object that the grammar can name. */

@@ -93,6 +93,7 @@ plan_columns(DdlPlan *plan, CreateStmt *stmt)
 			Oid			like = RangeVarGetRelid(((TableLikeClause *) element)->relation, NoLock, true);
 
 			plan->wide = true;
+			mgrepl_ddl_on_copied(plan, like, (TableLikeClause *) element);
 			if (!OidIsValid(like) || get_rel_persistence(like) != RELPERSISTENCE_TEMP)
 				continue;
 			if (copies_columns_only(stmt))
@@ -849,7 +850,7 @@ classify(DdlPlan *plan, Node *parsetree, const char *sql)
 			mgrepl_ddl_on_new_name(plan, ((CreateConversionStmt *) parsetree)->conversion_name);
 			break;
 		case T_CreateOpClassStmt:
-			mgrepl_ddl_on_new_name(plan, ((CreateOpClassStmt *) parsetree)->opclassname);
+			mgrepl_ddl_plan_operator_class(plan, (CreateOpClassStmt *) parsetree);
 			break;
 		case T_CreateOpFamilyStmt:
 			mgrepl_ddl_on_new_name(plan, ((CreateOpFamilyStmt *) parsetree)->opfamilyname);

@@ -299,6 +299,9 @@ extern bool mgrepl_ddl_expects_nothing;
 /* InvalidOid: it has none, or is gone.  Of statistics: their table's. */
 extern Oid	mgrepl_ddl_schema_of(const ObjectAddress *object);
 
+/* The same; and for a part without a schema (a policy, a member of a family, default privileges) that of the whole. */
+extern Oid	mgrepl_ddl_home_of(const ObjectAddress *object);
+
 /* ERROR if the object, which a statement names, is in a temporary schema. */
 extern void mgrepl_ddl_require_permanent(const ObjectAddress *object);
 
@@ -321,7 +324,9 @@ extern bool mgrepl_ddl_is_temporary_type_name(const TypeName *name);
 
 /* Those of all sessions, as a list of ObjectAddress: each can be called by all. */
 extern List *mgrepl_ddl_temporary_functions(void);
-extern List *mgrepl_ddl_temporary_statistics(void);
+
+/* Likewise statistics that are temporary, or about a temporary table.  Those about this table; with InvalidOid about any. */
+extern List *mgrepl_ddl_temporary_statistics(Oid relid);
 
 /* ERROR 0A000 if a permanent object depends on a temporary one of this session, or on such a function of any session. */
 extern void mgrepl_ddl_require_no_temporary(const char *command);
@@ -523,6 +528,9 @@ extern void mgrepl_ddl_run(const char *sql);
  * statement, as parsed, may have been changed for that, and is NULL if nothing is left of it.
  */
 extern bool mgrepl_ddl_repair(const ErrorData *error, Node **stmt);
+
+/* Before LIKE copies the statistics of a table: the temporary ones are dropped. */
+extern void mgrepl_ddl_drop_uncopied(const TableLikeClause *like);
 
 /* Before a table is dropped: subscriptions of this node that are still copying it do without. */
 extern void mgrepl_ddl_forget_subscribed(Oid relid);

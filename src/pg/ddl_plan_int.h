@@ -35,6 +35,8 @@ extern void mgrepl_ddl_on_new_relation(DdlPlan *plan, RangeVar *rv);
 extern void mgrepl_ddl_on_new_name(DdlPlan *plan, List *names);
 extern void mgrepl_ddl_plan_create_function(DdlPlan *plan, CreateFunctionStmt *stmt);
 extern void mgrepl_ddl_plan_define(DdlPlan *plan, DefineStmt *stmt);
+extern void mgrepl_ddl_plan_operator_class(DdlPlan *plan, CreateOpClassStmt *stmt);
+extern void mgrepl_ddl_on_copied(DdlPlan *plan, Oid relid, const TableLikeClause *like);
 extern void mgrepl_ddl_on_object(DdlPlan *plan, ObjectType type, Node *object);
 extern void mgrepl_ddl_on_type(DdlPlan *plan, List *names);
 extern void mgrepl_ddl_on_schemas(DdlPlan *plan, List *names);

@@ -7,8 +7,8 @@
  *
  *	 - temporary objects of a session that depend on what is changed or dropped:
  *	   the session is ended, as a standby's queries are
- *	 - functions that take or return a temporary type, and statistics about a temporary
- *	   table: they are dropped, as they would be at the end of their sessions
+ *	 - functions that take or return a temporary type, and statistics that are temporary
+ *	   or about a temporary table: they are dropped, as they would be at the end of their sessions
  *	 - an index that was made on this node only: ddl_own_index.c; one that the statement
  *	   builds on, and that was made on the origin only, is made here: ddl_built_on.c
  *	 - deleted rows that a snapshot of this node keeps, and that an index cannot hold: ddl_old_rows.c
@@ -167,7 +167,7 @@ find_owned_by(Found *found, Oid role)
 		if (form->dbid != MyDatabaseId)
 			continue;
 		ObjectAddressSet(object, form->classid, form->objid);
-		schema = mgrepl_ddl_schema_of(&object);
+		schema = mgrepl_ddl_home_of(&object);
 		if (OidIsValid(schema) && isOtherTempNamespace(schema))
 			note_found(found, schema, &object);
 	}
@@ -223,22 +223,38 @@ end_sessions_in_the_way(Node *stmt)
 	return found.schemas != NIL;
 }
 
-/* By its name or by what it depends on one is in the way, and nobody can tell which. */
 static bool
-drop_temporary_objects(void)
+drop_temporary(List *objects)
 {
-	List	   *objects = list_concat(mgrepl_ddl_temporary_functions(), mgrepl_ddl_temporary_statistics());
 	ListCell   *lc;
 
 	foreach(lc, objects)
 	{
 		ereport(LOG,
-				(errmsg("mgrepl: %s is dropped: it is of a temporary type or table, and may be in the way of a statement of another node",
+				(errmsg("mgrepl: %s is dropped: it ends with its session, and may be in the way of a statement of another node",
 						getObjectDescription(lfirst(lc), true))));
 		performDeletion(lfirst(lc), DROP_CASCADE, PERFORM_DELETION_QUIETLY);
 		CommandCounterIncrement();
 	}
 	return objects != NIL;
+}
+
+/* By its name or by what it depends on one is in the way, and nobody can tell which. */
+static bool
+drop_temporary_objects(void)
+{
+	bool		dropped = drop_temporary(mgrepl_ddl_temporary_statistics(InvalidOid));
+
+	return drop_temporary(mgrepl_ddl_temporary_functions()) || dropped;
+}
+
+void
+mgrepl_ddl_drop_uncopied(const TableLikeClause *like)
+{
+	Oid			relid = (like->options & CREATE_TABLE_LIKE_STATISTICS) != 0 ? RangeVarGetRelid(like->relation, NoLock, true) : InvalidOid;
+
+	if (OidIsValid(relid))
+		(void) drop_temporary(mgrepl_ddl_temporary_statistics(relid));
 }
 
 /* ---- unlogged tables ---- */

@@ -467,6 +467,8 @@ prepare_create_table(CreateStmt *stmt)
 	{
 		if (IsA(lfirst(lc), Constraint))
 			put_indexes(list_make1(lfirst(lc)), partitioned);
+		else if (IsA(lfirst(lc), TableLikeClause))
+			mgrepl_ddl_drop_uncopied(lfirst_node(TableLikeClause, lc));
 		else if (IsA(lfirst(lc), ColumnDef))
 		{
 			put_indexes(lfirst_node(ColumnDef, lc)->constraints, partitioned);

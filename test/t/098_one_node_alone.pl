@@ -1,0 +1,86 @@
+# What one node has alone neither reaches the others by a statement, nor is
+# lost or in the way without a cause: temporary objects that act outside of
+# their schema, TOAST tables, rows and positions of unlogged relations, and
+# what a role may do in another database.
+
+use strict;
+use warnings;
+
+use MgCluster;
+use Test::More;
+
+my $c = MgCluster->new(nodes => 2, conf => "autovacuum = off\n", setup => q{
+CREATE TABLE brought (id int PRIMARY KEY) PARTITION BY LIST (id);
+CREATE UNLOGGED TABLE brought_1 PARTITION OF brought FOR VALUES IN (1);
+CREATE TABLE to_brought (id int REFERENCES brought);
+});
+
+# In a session, which keeps its temporary objects.
+sub works
+{
+	my ($s, @statements) = @_;
+	local $Test::Builder::Level = $Test::Builder::Level + 1;
+	for my $sql (@statements)
+	{
+		my $r = $s->run($sql);
+		ok($r->{ok}, $sql) or diag($r->{err});
+	}
+	return;
+}
+
+sub applied
+{
+	my ($sql) = @_;
+	local $Test::Builder::Level = $Test::Builder::Level + 1;
+	$c->sql(1, $sql);
+	$c->settle;
+	is($c->status($_, 'node_state'), 'SYNCED', "node $_ has done: $sql") for $c->all;
+	return;
+}
+
+# ---- temporary operator classes that all sessions would use ----
+{
+	$c->sql(1, 'CREATE OPERATOR FAMILY for_all USING btree');
+	$c->refuses(1, "CREATE OPERATOR CLASS pg_temp.o $_", '0A000', qr/cannot be replicated/, "a temporary class $_")
+	  for 'DEFAULT FOR TYPE varchar USING hash AS OPERATOR 1 =(text, text), FUNCTION 1 hashtext(text)',
+	  'FOR TYPE int USING btree FAMILY for_all AS OPERATOR 1 <(int, int), OPERATOR 1 <(int, bigint), FUNCTION 1 btint4cmp(int, int)';
+	my $s = $c->session(1);
+	works($s, 'CREATE OPERATOR FAMILY pg_temp.own USING btree', 'CREATE OPERATOR CLASS pg_temp.o FOR TYPE int USING btree FAMILY pg_temp.own AS OPERATOR 1 <');
+	$s->quit;
+}
+
+# ---- parts of temporary objects in the way ----
+{
+	$c->sql(1, 'CREATE OPERATOR <<< (FUNCTION = int4lt, LEFTARG = int, RIGHTARG = int); CREATE ROLE in_policy; CREATE ROLE in_default');
+	$c->settle;
+	for (
+		[ 'CREATE OPERATOR CLASS pg_temp.o FOR TYPE int USING btree AS OPERATOR 1 <<<', 'DROP OPERATOR <<< (int, int)' ],
+		[ 'CREATE TEMP TABLE t (a int); CREATE POLICY p ON t TO in_policy USING (true)', 'DROP ROLE in_policy' ],
+		[ 'CREATE TEMP TABLE t (); DO $$ BEGIN EXECUTE format($f$ALTER DEFAULT PRIVILEGES IN SCHEMA %s GRANT SELECT ON TABLES TO in_default$f$, pg_my_temp_schema()::regnamespace); END $$', 'DROP ROLE in_default' ])
+	{
+		my $s = $c->session(2);
+		works($s, $_->[0]);
+		applied($_->[1]);
+		eval { $s->quit };
+	}
+	is($c->sql(2, q{SELECT count(*) FROM pg_roles WHERE rolname ~ 'in_(policy|default)'}), 0, 'no role is kept for what ends with a session');
+}
+
+# ---- temporary statistics about a table for all ----
+{
+	$c->sql(1, 'CREATE TABLE studied (a int, b int, c text)');
+	$c->settle;
+	my $s = $c->session(2);
+	works($s, 'CREATE STATISTICS pg_temp.s ON a, b FROM studied');
+	$c->refuses(2, 'CREATE TABLE copied (LIKE studied INCLUDING ALL)', '0A000', qr/cannot be replicated/, 'their own node does not copy them');
+	applied('CREATE TABLE copied (LIKE studied INCLUDING ALL)');
+	is($c->sql(2, q{SELECT count(*) FROM pg_statistic_ext WHERE stxrelid = 'copied'::regclass}), 0, 'a statement of another node does not copy them');
+	works($s, 'CREATE STATISTICS pg_temp.s2 ON a, b FROM studied');
+	applied('ALTER TABLE studied ALTER a TYPE json USING to_json(a)');
+	works($s, 'CREATE STATISTICS pg_temp.s3 ON b, c FROM studied');
+	applied('ALTER TABLE studied ALTER b TYPE bigint');
+	works($s, 'CREATE STATISTICS pg_temp.s4 ON b, c FROM studied', 'ALTER TABLE studied ALTER b TYPE int');
+	$s->quit;
+}
+
+done_testing();
