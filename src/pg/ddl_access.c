@@ -178,6 +178,9 @@ object_access(ObjectAccessType access, Oid class, Oid object, int subid, void *a
 		forget_in_indexes(object);	/* it can be one that has been replaced */
 	if (access == OAT_POST_CREATE || access == OAT_POST_ALTER)
 		mgrepl_digest_note(class, object, subid, access == OAT_POST_CREATE);
+	if ((access == OAT_POST_CREATE || access == OAT_POST_ALTER) &&
+		(mgrepl_is_applier ? mgrepl_ddl_travelling != NULL : mgrepl_ddl_inside.travels))
+		mgrepl_ddl_note_defined(class, object, subid);
 	mgrepl_ddl_script_accesses(access, class, object, subid);
 	if (next_hook != NULL)
 		next_hook(access, class, object, subid, arg);

@@ -4,7 +4,8 @@
  * - A permanent object that leans on a temporary one could not be made on
  *	 another node.  After a statement the dependencies of what is in the session's
  *	 temporary schema are followed; the statement is rolled back if they lead to a
- *	 permanent object.
+ *	 permanent object.  So it is if what it has made or altered depends on a temporary
+ *	 object of another session, or on a TOAST table, which each node names by a number.
  * - A function that takes or returns a temporary type ends with the session, in
  *	 whichever schema it is.  Where mgrepl.local_functions allows it, it is made on
  *	 this node only, and counts as temporary.
@@ -24,6 +25,7 @@
 #include "catalog/pg_am.h"
 #include "catalog/pg_amop.h"
 #include "catalog/pg_amproc.h"
+#include "catalog/pg_attrdef.h"
 #include "catalog/pg_cast.h"
 #include "catalog/pg_class.h"
 #include "catalog/pg_constraint.h"
@@ -41,10 +43,13 @@
 #include "funcapi.h"
 #include "miscadmin.h"
 #include "parser/parse_type.h"
+#include "storage/proc.h"
 #include "utils/fmgroids.h"
 #include "utils/lsyscache.h"
+#include "utils/memutils.h"
 #include "utils/syscache.h"
 
+#include "pg/compat.h"
 #include "pg/ddl_plan.h"
 #include "pg/shmem.h"
 
@@ -168,9 +173,21 @@ mgrepl_ddl_schema_of(const ObjectAddress *object)
 	return isnull ? InvalidOid : schema;
 }
 
+bool
+mgrepl_ddl_is_numbered_toast(Oid relid)
+{
+	return relid >= FirstNormalObjectId && IsToastNamespace(get_rel_namespace(relid));
+}
+
 void
 mgrepl_ddl_require_permanent(const ObjectAddress *object)
 {
+	if (object->classId == RelationRelationId && mgrepl_ddl_is_numbered_toast(object->objectId))
+		ereport(ERROR,
+				(errcode(ERRCODE_FEATURE_NOT_SUPPORTED),
+				 errmsg("a statement that names a TOAST table cannot be replicated"),
+				 errdetail("On each node %s has another name.", getObjectDescription(object, false)),
+				 errhint("Look it up in pg_class.reltoastrelid.")));
 	if (object->objectId >= FirstNormalObjectId &&
 		isAnyTempNamespace(object->classId == NamespaceRelationId ? object->objectId : mgrepl_ddl_schema_of(object)))
 		ereport(ERROR,
@@ -391,11 +408,18 @@ has_never_schema(Oid class)
 }
 
 static bool
+is_on_all_nodes(const ObjectAddress *object, Oid schema)
+{
+	if (!OidIsValid(schema))
+		return has_never_schema(object->classId);
+	return !isAnyTempNamespace(schema) && !IsToastNamespace(schema) &&
+		!(object->classId == ProcedureRelationId && mgrepl_ddl_is_temporary_function(object->objectId));
+}
+
+static bool
 refuse_permanent(const ObjectAddress *object, Oid schema, void *command)
 {
-	if (OidIsValid(schema) ? isAnyTempNamespace(schema) : !has_never_schema(object->classId))
-		return true;
-	if (object->classId == ProcedureRelationId && mgrepl_ddl_is_temporary_function(object->objectId))
+	if (!is_on_all_nodes(object, schema))
 		return true;
 	ereport(ERROR,
 			(errcode(ERRCODE_FEATURE_NOT_SUPPORTED),
@@ -453,6 +477,75 @@ mgrepl_ddl_require_common_references(const char *command, const List *made)
 	}
 }
 
+/* What replicated statements have made or altered since the last look, in the memory of that transaction. */
+static List *defined = NIL;
+static LocalTransactionId defined_in = InvalidLocalTransactionId;
+
+void
+mgrepl_ddl_note_defined(Oid class, Oid object, int subid)
+{
+	MemoryContext caller = MemoryContextSwitchTo(TopTransactionContext);
+	ObjectAddress *address = palloc(sizeof(ObjectAddress));
+
+	ObjectAddressSubSet(*address, class, object, subid);
+	defined = lappend(defined_in == MgProcLxid(MyProc) ? defined : NIL, address);
+	defined_in = MgProcLxid(MyProc);
+	MemoryContextSwitchTo(caller);
+}
+
+/* The error names the schema: an applier ends the session that has it. */
+static void
+require_common_ground(const char *command, Relation depend, const ObjectAddress *object)
+{
+	ScanKeyData keys[2];
+	SysScanDesc scan;
+	HeapTuple	tuple;
+
+	ScanKeyInit(&keys[0], Anum_pg_depend_classid, BTEqualStrategyNumber, F_OIDEQ, ObjectIdGetDatum(object->classId));
+	ScanKeyInit(&keys[1], Anum_pg_depend_objid, BTEqualStrategyNumber, F_OIDEQ, ObjectIdGetDatum(object->objectId));
+	scan = systable_beginscan(depend, DependDependerIndexId, true, NULL, 2, keys);
+	while (HeapTupleIsValid(tuple = systable_getnext(scan)))
+	{
+		Form_pg_depend form = (Form_pg_depend) GETSTRUCT(tuple);
+		ObjectAddress ground = {form->refclassid, form->refobjid, 0};
+		Oid			schema = ground.objectId >= FirstNormalObjectId ? mgrepl_ddl_schema_of(&ground) : InvalidOid;
+
+		if (OidIsValid(schema) && (isAnyTempNamespace(schema) || IsToastNamespace(schema)) && is_on_all_nodes(object, schema_of(depend, object)))
+			ereport(ERROR,
+					(errcode(ERRCODE_FEATURE_NOT_SUPPORTED),
+					 errmsg("%s cannot be replicated", command),
+					 errdetail("%s depends on %s, which other nodes do not have.", getObjectDescription(object, true), getObjectDescription(&ground, true)),
+					 errhint("A permanent object can use neither temporary objects nor TOAST tables. Make it in pg_temp."),
+					 err_generic_string(PG_DIAG_SCHEMA_NAME, get_namespace_name(schema))));
+	}
+	systable_endscan(scan);
+}
+
+/* From the statement's side: there are too many TOAST tables and objects of other sessions to begin with them. */
+static void
+require_common_grounds(const char *command)
+{
+	List	   *objects = defined_in == MgProcLxid(MyProc) ? defined : NIL;
+	Relation	depend = table_open(DependRelationId, AccessShareLock);
+	ListCell   *lc;
+
+	foreach(lc, objects)
+	{
+		ObjectAddress object = *(ObjectAddress *) lfirst(lc);
+
+		/* PostgreSQL tells of a default by its column. */
+		if (object.classId == AttrDefaultRelationId)
+			object.objectId = GetAttrDefaultOid(object.objectId, object.objectSubId);
+		object.objectSubId = 0;
+		require_common_ground(command, depend, &object);
+	}
+	table_close(depend, AccessShareLock);
+
+	/* Not before: this can be the statement of an event trigger that catches the error. */
+	defined = NIL;
+	list_free_deep(objects);
+}
+
 void
 mgrepl_ddl_require_no_temporary(const char *command)
 {
@@ -469,4 +562,5 @@ mgrepl_ddl_require_no_temporary(const char *command)
 		start = lappend(start, &temporary);
 	if (start != NIL)
 		mgrepl_ddl_follow_dependents(start, refuse_permanent, (void *) command);
+	require_common_grounds(command);
 }

@@ -201,19 +201,12 @@ add_family_keys(DdlPlan *plan, Oid relid)
 			mgrepl_ddl_add_relation_keys(plan, lfirst_oid(lc));
 }
 
-/* Where values of a table are stored out of line: its name is the table's number, another one on each node. */
-static bool
-is_numbered_toast(Oid relid)
-{
-	return IsToastNamespace(get_rel_namespace(relid)) && relid >= FirstNormalObjectId;
-}
-
 void
 mgrepl_ddl_on_relid(DdlPlan *plan, Oid relid)
 {
 	char		kind = get_rel_relkind(relid);
 
-	if (get_rel_persistence(relid) == RELPERSISTENCE_TEMP || is_numbered_toast(relid))
+	if (get_rel_persistence(relid) == RELPERSISTENCE_TEMP || mgrepl_ddl_is_numbered_toast(relid))
 	{
 		plan->n_here++;
 		return;
@@ -421,6 +414,8 @@ on_column_type(DdlPlan *plan, TypeName *type)
 	relid = RangeVarGetRelid(rv, NoLock, true);
 	if (OidIsValid(relid) && get_rel_persistence(relid) == RELPERSISTENCE_TEMP)
 		mgrepl_ddl_refuse(plan, "takes a type from a temporary table, which other nodes do not have", "Write the type out.");
+	else if (mgrepl_ddl_is_numbered_toast(relid))
+		mgrepl_ddl_refuse(plan, "takes a type from a TOAST table, which has another name on each node", "Write the type out.");
 }
 
 static void
@@ -584,7 +579,7 @@ mgrepl_ddl_on_object(DdlPlan *plan, ObjectType type, Node *object)
 		Oid			namespace = rel != NULL ? RelationGetNamespace(rel) :
 			address.classId == NamespaceRelationId ? address.objectId : mgrepl_ddl_schema_of(&address);
 
-		here = (OidIsValid(namespace) && isAnyTempNamespace(namespace)) ||
+		here = (OidIsValid(namespace) && isAnyTempNamespace(namespace)) || (rel != NULL && mgrepl_ddl_is_numbered_toast(RelationGetRelid(rel))) ||
 			(address.classId == ProcedureRelationId && mgrepl_ddl_is_temporary_function(address.objectId));
 		if (IsSharedRelation(address.classId))
 			UnlockSharedObject(address.classId, address.objectId, 0, AccessShareLock);

@@ -302,7 +302,10 @@ extern Oid	mgrepl_ddl_schema_of(const ObjectAddress *object);
 /* The same; and for a part without a schema (a policy, a member of a family, default privileges) that of the whole. */
 extern Oid	mgrepl_ddl_home_of(const ObjectAddress *object);
 
-/* ERROR if the object, which a statement names, is in a temporary schema. */
+/* A table for values that are stored out of line, or its index: the name holds a number, another one on each node. */
+extern bool mgrepl_ddl_is_numbered_toast(Oid relid);
+
+/* ERROR if the object, which a statement names, is such a one, or in a temporary schema. */
 extern void mgrepl_ddl_require_permanent(const ObjectAddress *object);
 
 /*
@@ -328,8 +331,12 @@ extern List *mgrepl_ddl_temporary_functions(void);
 /* Likewise statistics that are temporary, or about a temporary table.  Those about this table; with InvalidOid about any. */
 extern List *mgrepl_ddl_temporary_statistics(Oid relid);
 
-/* ERROR 0A000 if a permanent object depends on a temporary one of this session, or on such a function of any session. */
+/*
+ * ERROR 0A000 if a permanent object depends on a temporary one of this session, or on such a function of any session;
+ * or if one that was noted since the last call depends on any temporary object, or on a TOAST table.
+ */
 extern void mgrepl_ddl_require_no_temporary(const char *command);
+extern void mgrepl_ddl_note_defined(Oid class, Oid object, int subid);	/* from object_access_hook */
 
 /* Behind a statement that has made a temporary operator, type or function: ERROR 0A000 if it has made a permanent object beside. */
 extern void mgrepl_ddl_require_nothing_beside(const char *command, const List *made);

@@ -202,12 +202,16 @@ objects_concerned(Node *stmt)
 }
 
 static bool
-end_sessions_in_the_way(Node *stmt)
+end_sessions_in_the_way(const ErrorData *error, Node *stmt)
 {
 	Found		found = {0};
+	ObjectAddress told;
 	ListCell   *lc;
 	ListCell   *lc2;
 
+	/* What the statement makes would depend on an object there. */
+	ObjectAddressSet(told, NamespaceRelationId, error->schema_name != NULL ? get_namespace_oid(error->schema_name, true) : InvalidOid);
+	(void) visit_dependent(&told, told.objectId, &found);
 	if (IsA(stmt, DropRoleStmt))
 		foreach(lc, ((DropRoleStmt *) stmt)->roles)
 		{
@@ -577,7 +581,7 @@ mgrepl_ddl_repair(const ErrorData *error, Node **left)
 		return true;
 	}
 	mgrepl_acting_begin(&before, BOOTSTRAP_SUPERUSERID);
-	repaired = mgrepl_ddl_make_built_on() || end_sessions_in_the_way(stmt);
+	repaired = mgrepl_ddl_make_built_on() || end_sessions_in_the_way(error, stmt);
 	if (!repaired && (ERRCODE_TO_CATEGORY(error->sqlerrcode) == ERRCODE_SYNTAX_ERROR_OR_ACCESS_RULE_VIOLATION ||
 					  error->sqlerrcode == ERRCODE_DEPENDENT_OBJECTS_STILL_EXIST || error->sqlerrcode == ERRCODE_FEATURE_NOT_SUPPORTED))
 		repaired = drop_temporary_objects() || mgrepl_ddl_settle_indexes(error, left);

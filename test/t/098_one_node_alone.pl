@@ -83,4 +83,33 @@ sub applied
 	$s->quit;
 }
 
+# ---- what depends on a TOAST table, or on another session's objects ----
+{
+	my $toast = $c->sql(1, q{CREATE TABLE stores (t text); SELECT reltoastrelid::regclass FROM pg_class WHERE relname = 'stores'});
+	$c->refuses(1, $_, '0A000', qr/cannot be replicated/, $_) for "CREATE VIEW v AS SELECT count(*) FROM $toast",
+	  "CREATE FUNCTION f() RETURNS bigint BEGIN ATOMIC SELECT count(*) FROM $toast; END", "CREATE POLICY p ON stores USING (EXISTS (SELECT FROM $toast))",
+	  "CREATE TABLE s (a regclass[] DEFAULT '{$toast}')", "CREATE FUNCTION f($toast.chunk_seq%TYPE) RETURNS int RETURN 1";
+	my $before = $c->settle;
+	$c->sql(1, "COMMENT ON INDEX ${toast}_index IS 'here'; COMMENT ON INDEX ${toast}_index IS NULL; CREATE TEMP VIEW v AS SELECT count(*) FROM $toast");
+	is($c->settle, $before, 'a comment on its index, and a temporary view over it, stay on their node');
+	applied("CREATE TABLE chunks AS SELECT count(*) FROM $toast; CREATE VIEW of_catalog AS SELECT count(*) FROM pg_toast.pg_toast_2619");
+
+	my $s = $c->session(1);
+	works($s, 'CREATE DOMAIN pg_temp.d AS int', 'CREATE FUNCTION pg_temp.f() RETURNS int RETURN 1');
+	my $schema = $c->sql(1, q{SELECT typnamespace::regnamespace FROM pg_type WHERE typname = 'd'});
+	$c->refuses(1, $_, '0A000', qr/cannot be replicated/, $_) for "CREATE TABLE s (a $schema.d)", "ALTER TABLE stores ALTER t SET DEFAULT $schema.f()",
+	  "CREATE VIEW v AS SELECT $schema.f()", "CREATE DOMAIN s AS int DEFAULT $schema.f()";
+	$s->quit;
+
+	# A comparison of rows takes the oldest family that has its operator.
+	$c->sql(1, 'CREATE OPERATOR <<<< (FUNCTION = int4lt, LEFTARG = int, RIGHTARG = int)');
+	$c->settle;
+	$s = $c->session(2);
+	works($s, 'CREATE OPERATOR CLASS pg_temp.o FOR TYPE int USING btree AS OPERATOR 1 <<<<, FUNCTION 1 btint4cmp(int, int)');
+	applied('CREATE OPERATOR CLASS o FOR TYPE int USING btree AS OPERATOR 1 <<<<, FUNCTION 1 btint4cmp(int, int); CREATE VIEW compares AS SELECT (1, 2) <<<< (3, 4)');
+	eval { $s->quit };
+	$c->wait_sql(2, q{SELECT count(*) FROM pg_opclass WHERE opcname = 'o'}, 1);
+	is($c->sql(2, q{SELECT count(*) FROM pg_views WHERE viewname = 'compares'}), 1, 'a view of another node does not end with a session of this one');
+}
+
 done_testing();
