@@ -130,6 +130,12 @@ note_any(char **name, void *arg)
 	*(bool *) arg = true;
 }
 
+void
+mgrepl_database_visit_names(Node *parsetree, void (*visit) (char **name, void *arg), void *arg)
+{
+	visit_names(parsetree, visit, arg);
+}
+
 bool
 mgrepl_database_is_named(Node *parsetree)
 {

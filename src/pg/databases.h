@@ -39,6 +39,7 @@ extern char *mgrepl_database_wording(HeapTuple row);
 
 /* Is the statement about databases, by their names? */
 extern bool mgrepl_database_is_named(Node *parsetree);
+extern void mgrepl_database_visit_names(Node *parsetree, void (*visit) (char **name, void *arg), void *arg);
 
 /* ... and not about the replicated one. */
 extern bool mgrepl_database_is_other(Node *parsetree);

@@ -684,6 +684,7 @@ run_replicated(const DdlCall *given, DdlPlan *plan)
 		mgrepl_ddl_refuse_concurrency_in_block(parsetree, given->context == PROCESS_UTILITY_TOPLEVEL);
 	require_outermost(parsetree);
 	mgrepl_ddl_require_same_bytes(parsetree, sql);
+	mgrepl_ddl_require_same_rights(parsetree);
 	mgrepl_commit_require_ready();
 	sql = mgrepl_ddl_require_files(parsetree, sql);
 	mgrepl_ddl_require_free_roles(parsetree);

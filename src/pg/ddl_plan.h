@@ -209,6 +209,9 @@ extern bool mgrepl_ddl_server_is_clustered(void);
 /* ERROR if the text, said in another database, would mean other bytes in the replicated one. */
 extern void mgrepl_ddl_require_same_bytes(Node *parsetree, const char *sql);
 
+/* ERROR if the role may have other rights for it in the replicated database than in the one where it is said. */
+extern void mgrepl_ddl_require_same_rights(Node *parsetree);
+
 /* Statements about such a role are this node's own. */
 extern void mgrepl_ddl_look_for_kept_roles(DdlPlan *plan, Node *parsetree);
 

@@ -180,6 +180,76 @@ mgrepl_ddl_require_same_bytes(Node *parsetree, const char *sql)
 					 errhint("Run the statement in the replicated database.")));
 }
 
+/* ---- pg_database_owner ---- */
+
+static Oid
+owner_of(Oid database)
+{
+	HeapTuple	tuple = SearchSysCacheCopy1(DATABASEOID, ObjectIdGetDatum(database));
+
+	return HeapTupleIsValid(tuple) ? ((Form_pg_database) GETSTRUCT(tuple))->datdba : InvalidOid;
+}
+
+static bool
+gives_database_owner_rights(int cache, Oid object, AttrNumber column)
+{
+	HeapTuple	tuple = SearchSysCacheCopy1(cache, ObjectIdGetDatum(object));
+	bool		isnull = true;
+	Datum		stored = HeapTupleIsValid(tuple) ? SysCacheGetAttr(cache, tuple, column, &isnull) : (Datum) 0;
+	Oid		   *roles;
+	int			n = isnull ? 0 : aclmembers(DatumGetAclP(stored), &roles);
+
+	for (int i = 0; i < n; i++)
+		if (roles[i] == ROLE_PG_DATABASE_OWNER)
+			return true;
+	return false;
+}
+
+static void
+note_if_database_owners(char **name, void *counts)
+{
+	*(bool *) counts |= owner_of(get_database_oid(*name, true)) == ROLE_PG_DATABASE_OWNER;
+}
+
+/* It can be a member of no role.  So only what it owns, is to own, or has rights to can make a difference. */
+static bool
+database_owner_counts(Node *parsetree)
+{
+	bool		counts = IsA(parsetree, AlterOwnerStmt) && get_rolespec_oid(((AlterOwnerStmt *) parsetree)->newowner, true) == ROLE_PG_DATABASE_OWNER;
+	ListCell   *lc;
+
+	mgrepl_database_visit_names(parsetree, note_if_database_owners, &counts);
+	foreach(lc, IsA(parsetree, GrantStmt) ? ((GrantStmt *) parsetree)->objects : NIL)
+		if (((GrantStmt *) parsetree)->objtype == OBJECT_PARAMETER_ACL)
+			counts |= gives_database_owner_rights(PARAMETERACLOID, ParameterAclLookup(strVal(lfirst(lc)), true), Anum_pg_parameter_acl_paracl);
+		else
+		{
+			Oid			database = get_database_oid(strVal(lfirst(lc)), true);
+
+			/* An owner grants as itself, whatever others may do. */
+			counts |= owner_of(database) != GetUserId() && gives_database_owner_rights(DATABASEOID, database, Anum_pg_database_datacl);
+		}
+	return counts;
+}
+
+void
+mgrepl_ddl_require_same_rights(Node *parsetree)
+{
+	Oid			here;
+	Oid			there;
+
+	if (mgrepl_in_database() || superuser())
+		return;
+	here = owner_of(MyDatabaseId);
+	there = owner_of(mgrepl_replicated_database());
+	if (here != there && (is_member_of_role(GetUserId(), here) || is_member_of_role(GetUserId(), there)) && database_owner_counts(parsetree))
+		ereport(ERROR,
+				(errcode(ERRCODE_FEATURE_NOT_SUPPORTED),
+				 errmsg("%s cannot be replicated", CreateCommandName(parsetree)),
+				 errdetail("It can depend on the rights of pg_database_owner, and other nodes run it in a database of another owner."),
+				 errhint("Run the statement in the replicated database, or as a superuser.")));
+}
+
 /* ---- roles that other nodes have dropped ---- */
 
 /* Can a role get this name only by being kept?  `number` is what it holds. */

@@ -112,4 +112,20 @@ sub applied
 	is($c->sql(2, q{SELECT count(*) FROM pg_views WHERE viewname = 'compares'}), 1, 'a view of another node does not end with a session of this one');
 }
 
+# ---- pg_database_owner is another role in each database ----
+{
+	$c->sql(1, $_) for 'CREATE ROLE owns_other; CREATE ROLE given', 'CREATE DATABASE other OWNER owns_other', 'CREATE DATABASE third OWNER pg_database_owner',
+	  'GRANT SET ON PARAMETER log_statement TO pg_database_owner WITH GRANT OPTION; GRANT CREATE ON DATABASE postgres TO pg_database_owner WITH GRANT OPTION';
+	for my $sql ('GRANT SET ON PARAMETER log_statement TO given', 'GRANT CREATE ON DATABASE postgres TO given', 'ALTER DATABASE third CONNECTION LIMIT 5')
+	{
+		my (undef, undef, $err) = $c->node(1)->psql('other', "SET ROLE owns_other; $sql");
+		like($err, qr/cannot be replicated.*HINT:/s, "by the rights of pg_database_owner in another database: $sql");
+	}
+	$c->node(1)->safe_psql('other', 'SET ROLE owns_other; GRANT CONNECT ON DATABASE other TO pg_database_owner; GRANT CONNECT ON DATABASE other TO given');
+	$c->node(1)->safe_psql('other', 'GRANT SET ON PARAMETER log_statement TO given');
+	$c->settle;
+	my $rights = q{SELECT datacl, (SELECT paracl FROM pg_parameter_acl) FROM pg_database WHERE datname = 'other'};
+	is($c->sql(2, $rights), $c->sql(1, $rights), 'owners and superusers grant from there');
+}
+
 done_testing();
