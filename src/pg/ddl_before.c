@@ -94,6 +94,53 @@ mgrepl_ddl_is_emptied(Oid relid)
 	return emptied;
 }
 
+/* It was emptied, and the origin's rows come behind the statement. */
+static bool
+awaits_rows(Oid relid)
+{
+	Relation	rel;
+	bool		awaits;
+
+	if (emptied_in != MgProcLxid(MyProc) || !list_member_oid(emptied_tables, relid))
+		return false;
+	rel = relation_open(relid, NoLock);
+	awaits = rel->rd_rel->relpersistence == RELPERSISTENCE_PERMANENT && RelationGetNumberOfBlocks(rel) == 0;
+	relation_close(rel, NoLock);
+	return awaits;
+}
+
+static bool
+any_awaits_rows(Oid relid)
+{
+	ListCell   *lc;
+
+	foreach(lc, find_all_inheritors(relid, NoLock, NULL))
+		if (awaits_rows(lfirst_oid(lc)))
+			return true;
+	return false;
+}
+
+bool
+mgrepl_ddl_lacks_referenced_rows(Oid relid)
+{
+	return get_rel_relkind(relid) == RELKIND_PARTITIONED_TABLE ? any_awaits_rows(relid) : awaits_rows(relid);
+}
+
+bool
+mgrepl_ddl_goes_in_parts(const AlterTableStmt *stmt, Oid relid)
+{
+	ListCell   *lc;
+
+	if (mgrepl_ddl_is_emptied(relid))
+		return true;
+
+	/* Unlogged heirs have kept their rows, for which USING can need a column that is dropped. */
+	foreach(lc, stmt->cmds)
+		if (lfirst_node(AlterTableCmd, lc)->subtype == AT_DropColumn)
+			return false;
+	return any_awaits_rows(relid);
+}
+
 bool
 mgrepl_ddl_alters_emptied(Node *stmt)
 {
@@ -162,7 +209,7 @@ mgrepl_ddl_parts(RawStmt *raw)
 	}
 	relid = RangeVarGetRelid(stmt->relation, NoLock, true);
 	if (list_length(cmds[part_of(linitial_node(AlterTableCmd, stmt->cmds))]) == list_length(stmt->cmds) ||
-		!OidIsValid(relid) || !mgrepl_ddl_is_emptied(relid))
+		!OidIsValid(relid) || !mgrepl_ddl_goes_in_parts(stmt, relid))
 		return list_make1(raw);
 	for (Part part = 0; part < PARTS; part++)
 	{

@@ -622,6 +622,12 @@ extern bool mgrepl_ddl_is_emptied(Oid relid);
 extern void mgrepl_ddl_forget_emptied(void);
 extern bool mgrepl_ddl_alters_emptied(Node *stmt);	/* it is an ALTER TABLE of such a table */
 
+/* Likewise, but unlogged heirs may have rows: its commands are run in parts, and foreign keys to the table are taken out meanwhile. */
+extern bool mgrepl_ddl_goes_in_parts(const AlterTableStmt *stmt, Oid relid);
+
+/* A foreign key to this table misses rows now that come behind the statement.  Takes no lock. */
+extern bool mgrepl_ddl_lacks_referenced_rows(Oid relid);
+
 /* The statements to run in the place of this one: itself; or its parts, if it alters an empty table. */
 extern List *mgrepl_ddl_parts(RawStmt *raw);
 

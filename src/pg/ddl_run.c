@@ -388,7 +388,7 @@ take_using_out(Oid relid, ColumnDef *column)
 static void
 take_references_out(AlterTableStmt *stmt, Oid relid, Behind *behind)
 {
-	if (behind->references == NIL && mgrepl_ddl_is_emptied(relid))
+	if (behind->references == NIL && mgrepl_ddl_goes_in_parts(stmt, relid))
 		behind->references = mgrepl_ddl_take_references_out(stmt, relid);
 }
 

@@ -272,9 +272,14 @@ static void
 empty_unless_valid(Oid relid, HeapTuple constraint)
 {
 	Look		look = {.relid = relid,.constraint = constraint};
+	Oid			referenced = ((Form_pg_constraint) GETSTRUCT(constraint))->confrelid;
 	ErrorData  *error;
 
 	if (!has_own_rows(relid))
+		return;
+
+	/* No row would pass now.  Such a key is not guarded at other times either. */
+	if (OidIsValid(referenced) && mgrepl_ddl_lacks_referenced_rows(referenced))
 		return;
 	error = mgrepl_try(look_as_owner, &look);
 	if (!look.passed && mgrepl_ddl_may_pass(error->sqlerrcode))

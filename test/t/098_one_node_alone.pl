@@ -128,4 +128,26 @@ sub applied
 	is($c->sql(2, $rights), $c->sql(1, $rights), 'owners and superusers grant from there');
 }
 
+# ---- unlogged rows beside a table whose rows travel ----
+{
+	$c->sql(1, q{CREATE ROLE alters; GRANT CREATE ON SCHEMA public TO alters; CREATE FUNCTION wider(bigint) RETURNS bigint LANGUAGE sql AS 'SELECT $1';
+		CREATE TABLE above (id int PRIMARY KEY, up int CONSTRAINT up REFERENCES above); CREATE UNLOGGED TABLE heir () INHERITS (above);
+		CREATE TABLE refers (id int REFERENCES above); CREATE TABLE stays (id int REFERENCES above);
+		INSERT INTO above VALUES (1); INSERT INTO refers VALUES (1); INSERT INTO stays VALUES (1); ALTER TABLE stays SET UNLOGGED;
+		ALTER TABLE above OWNER TO alters; ALTER TABLE heir OWNER TO alters});
+	$c->settle;
+	$c->sql(2, 'INSERT INTO heir VALUES (5)');
+
+	# A role that may not read the other table has its rows checked one by one.
+	for my $sql ('SET ROLE alters; ALTER TABLE above ALTER id TYPE bigint USING wider(id) + 10 * (id / 5)',
+		'ALTER TABLE above ALTER id TYPE int USING wider(id), DROP CONSTRAINT up')
+	{
+		applied($sql);
+		is($c->sql(2, 'SELECT (SELECT id FROM heir), (SELECT id FROM stays)'), '15|1', 'an unlogged heir, and an unlogged table that refers to it, keep their rows');
+	}
+	applied('DROP TABLE heir; ALTER TABLE above ALTER id TYPE bigint USING wider(id)');
+	is($c->sql(2, 'SELECT id FROM stays'), 1, 'also where it has no heir');
+	applied('DROP TABLE stays');
+}
+
 done_testing();
