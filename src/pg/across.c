@@ -41,6 +41,7 @@ is_worded_by_postgres(const char *sql)
 /*
  * ATTACH and DETACH PARTITION look through foreign keys by a query (ri_triggers.c).  The origin has
  * done so, with rows that may go out behind the statement.  It has not seen this node's unlogged ones.
+ * The rows that refer decide: what replicated rows refer to in an unlogged partition is on their origin only.
  */
 static bool
 repeats_check_of_origin(const QueryDesc *query)
@@ -50,9 +51,13 @@ repeats_check_of_origin(const QueryDesc *query)
 	if (!mgrepl_is_applier || query->dest->mydest != DestSPI || query->sourceText == NULL || !is_worded_by_postgres(query->sourceText))
 		return false;
 	foreach(lc, query->plannedstmt->rtable)
-		if (lfirst_node(RangeTblEntry, lc)->rtekind == RTE_RELATION &&
-			get_rel_persistence(lfirst_node(RangeTblEntry, lc)->relid) != RELPERSISTENCE_PERMANENT)
+	{
+		const RangeTblEntry *table = lfirst_node(RangeTblEntry, lc);
+
+		if (table->rtekind == RTE_RELATION && table->relkind != RELKIND_PARTITIONED_TABLE && strcmp(table->eref->aliasname, "fk") == 0 &&
+			get_rel_persistence(table->relid) != RELPERSISTENCE_PERMANENT)
 			return false;
+	}
 	return true;
 }
 

@@ -12,7 +12,7 @@ use Test::More;
 my $c = MgCluster->new(nodes => 2, conf => "autovacuum = off\n", setup => q{
 CREATE TABLE brought (id int PRIMARY KEY) PARTITION BY LIST (id);
 CREATE UNLOGGED TABLE brought_1 PARTITION OF brought FOR VALUES IN (1);
-CREATE TABLE to_brought (id int REFERENCES brought);
+CREATE TABLE to_brought (id int REFERENCES brought) PARTITION BY LIST (id);
 });
 
 # In a session, which keeps its temporary objects.
@@ -148,6 +148,13 @@ sub applied
 	applied('DROP TABLE heir; ALTER TABLE above ALTER id TYPE bigint USING wider(id)');
 	is($c->sql(2, 'SELECT id FROM stays'), 1, 'also where it has no heir');
 	applied('DROP TABLE stays');
+}
+
+# ---- a foreign key to an unlogged partition, from before the cluster ----
+{
+	applied('INSERT INTO brought VALUES (1); CREATE TABLE to_brought_1 AS SELECT 1 AS id');
+	applied('ALTER TABLE to_brought ATTACH PARTITION to_brought_1 DEFAULT');
+	applied('DROP TABLE to_brought, brought');
 }
 
 done_testing();
