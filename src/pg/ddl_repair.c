@@ -539,6 +539,33 @@ move_into_bounds(Oid sequence, List *options)
 	return true;
 }
 
+/* What a command of ALTER TABLE says to the sequence of an identity column, as options of ALTER SEQUENCE. */
+static List *
+identity_options(const AlterTableCmd *cmd)
+{
+	if (cmd->subtype == AT_AlterColumnType)
+		return list_make1(makeDefElem("as", (Node *) castNode(ColumnDef, cmd->def)->typeName, -1));
+	return cmd->subtype == AT_SetIdentity ? (List *) cmd->def : NIL;
+}
+
+static bool
+move_identities(Oid relid, const AlterTableCmd *cmd)
+{
+	List	   *options = identity_options(cmd);
+	bool		moved = false;
+	ListCell   *lc;
+
+	/* A new type reaches heirs, which can have an identity of their own. */
+	foreach(lc, cmd->subtype == AT_AlterColumnType ? find_all_inheritors(relid, NoLock, NULL) : options != NIL ? list_make1_oid(relid) : NIL)
+	{
+		AttrNumber	column = get_attnum(lfirst_oid(lc), cmd->name);
+
+		if (column != InvalidAttrNumber)
+			moved |= move_into_bounds(MgIdentitySequence(lfirst_oid(lc), column, true), options);
+	}
+	return moved;
+}
+
 static bool
 move_sequences(Node *stmt)
 {
@@ -551,17 +578,8 @@ move_sequences(Node *stmt)
 	if (!IsA(stmt, AlterTableStmt))
 		return false;
 	relid = RangeVarGetRelid(((AlterTableStmt *) stmt)->relation, NoLock, true);
-	foreach(lc, ((AlterTableStmt *) stmt)->cmds)
-	{
-		AlterTableCmd *cmd = lfirst_node(AlterTableCmd, lc);
-		AttrNumber	column;
-
-		if (cmd->subtype != AT_SetIdentity || !OidIsValid(relid))
-			continue;
-		column = get_attnum(relid, cmd->name);
-		if (column != InvalidAttrNumber)
-			moved |= move_into_bounds(MgIdentitySequence(relid, column, true), (List *) cmd->def);
-	}
+	foreach(lc, OidIsValid(relid) ? ((AlterTableStmt *) stmt)->cmds : NIL)
+		moved |= move_identities(relid, lfirst_node(AlterTableCmd, lc));
 	return moved;
 }
 

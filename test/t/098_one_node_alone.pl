@@ -157,4 +157,15 @@ sub applied
 	applied('DROP TABLE to_brought, brought');
 }
 
+# ---- unlogged identity columns get a smaller type ----
+{
+	$c->sql(1, 'CREATE UNLOGGED TABLE counts (i bigint GENERATED ALWAYS AS IDENTITY, j bigint NOT NULL); CREATE UNLOGGED TABLE counts_too () INHERITS (counts);
+		ALTER TABLE counts_too ALTER j ADD GENERATED ALWAYS AS IDENTITY (INCREMENT -1)') if $c->major < 17;
+	$c->sql(1, 'CREATE UNLOGGED TABLE counts (i bigint GENERATED ALWAYS AS IDENTITY, j bigint CONSTRAINT j GENERATED ALWAYS AS IDENTITY (SEQUENCE NAME counts_too_j_seq INCREMENT -1))') if $c->major >= 17;
+	$c->settle;
+	$c->sql(2, q{INSERT INTO counts (j) OVERRIDING SYSTEM VALUE VALUES (7); SELECT setval('counts_i_seq', 100000), setval('counts_too_j_seq', -100000)});
+	applied('ALTER TABLE counts ALTER i TYPE smallint, ALTER j TYPE smallint');
+	is($c->sql(2, 'SELECT i.last_value, j.last_value, (SELECT j FROM counts) FROM counts_i_seq i, counts_too_j_seq j'), '32767|-32768|7', 'their sequences end at the new bounds, and the rows stay');
+}
+
 done_testing();
