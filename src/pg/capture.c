@@ -55,6 +55,7 @@
 #include "pg/open_writeset.h"
 #include "pg/ready.h"
 #include "pg/relation.h"
+#include "pg/sequence_unlogged.h"
 #include "pg/shmem.h"
 #include "pg/statement.h"
 
@@ -552,6 +553,8 @@ mgrepl_capture_row(PG_FUNCTION_ARGS)
 		return PointerGetDatum(NULL);	/* ALTER TABLE ... SET UNLOGGED */
 	mgrepl_ddl_refuse_rows();
 	mgrepl_ddl_refuse_rows_of_altered(RelationGetRelid(rel));
+	if (!TRIGGER_FIRED_BY_DELETE(data->tg_event))
+		mgrepl_sequence_refuse_unlogged(RelationGetRelid(rel));
 	if (unlikely(mgrepl_ddl_inside.trigger))
 		mgrepl_ddl_script_trigger_writes(RelationGetRelid(rel));
 

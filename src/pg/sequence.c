@@ -56,6 +56,7 @@
 #include "pg/ready.h"
 #include "pg/retry.h"
 #include "pg/sequence.h"
+#include "pg/sequence_unlogged.h"
 
 /* What this session knows of a sequence that it has used. */
 typedef struct Drawn
@@ -191,7 +192,7 @@ refuse_in_applier(Oid relid)
  * before the commit, which will say what it has come to.
  */
 static Relation
-open_if_shared(Drawn *seq)
+open_if_shared(Drawn *seq, bool draws)
 {
 	Relation	rel;
 
@@ -207,6 +208,8 @@ open_if_shared(Drawn *seq)
 			return rel;
 		note_new(seq);
 	}
+	else if (draws && rel->rd_rel->relpersistence == RELPERSISTENCE_UNLOGGED)
+		mgrepl_sequence_note_unlogged(seq->relid);
 	relation_close(rel, NoLock);
 	return NULL;
 }
@@ -242,7 +245,7 @@ static int64
 draw(Oid relid, bool check_rights)
 {
 	Drawn	   *seq = drawn_from(relid);
-	Relation	rel = open_if_shared(seq);
+	Relation	rel = open_if_shared(seq, true);
 	int64		start;
 
 	seq->moved = any_moved = MgProcLxid(MyProc);
@@ -332,7 +335,7 @@ static void
 set_sequence(Oid relid, int64 value, bool called)
 {
 	Drawn	   *seq = drawn_from(relid);
-	Relation	rel = open_if_shared(seq);
+	Relation	rel = open_if_shared(seq, false);
 	uint8		forward;
 
 	if (called)

@@ -168,4 +168,22 @@ sub applied
 	is($c->sql(2, 'SELECT i.last_value, j.last_value, (SELECT j FROM counts) FROM counts_i_seq i, counts_too_j_seq j'), '32767|-32768|7', 'their sequences end at the new bounds, and the rows stay');
 }
 
+# ---- replicated rows with numbers of an unlogged sequence ----
+{
+	$c->sql(1, q{CREATE UNLOGGED TABLE staged (id serial PRIMARY KEY); CREATE TABLE like_staged (LIKE staged INCLUDING ALL);
+		CREATE TABLE identified (id int GENERATED ALWAYS AS IDENTITY, v int); ALTER SEQUENCE identified_id_seq SET UNLOGGED;
+		CREATE DOMAIN numbered AS int DEFAULT nextval('staged_id_seq'); CREATE TABLE of_domain (id numbered); CREATE TABLE apart (id int);
+		CREATE TABLE divided (id int DEFAULT nextval('staged_id_seq')) PARTITION BY RANGE (id);
+		CREATE TABLE divided_1 (id int); ALTER TABLE divided ATTACH PARTITION divided_1 DEFAULT});
+	$c->refuses(1, "INSERT INTO $_ DEFAULT VALUES", '0A000', qr/unlogged sequence/, "$_ would get the same numbers on each node")
+	  for qw(like_staged identified of_domain divided);
+	applied('BEGIN; INSERT INTO staged DEFAULT VALUES; INSERT INTO apart SELECT * FROM staged; COMMIT; INSERT INTO like_staged VALUES (-1)');
+	$c->refuses(1, "COPY identified (v) FROM stdin;\n1\n\\.\n", '0A000', qr/unlogged sequence/, 'also by COPY');
+	$c->refuses(1, 'UPDATE like_staged SET id = DEFAULT', '0A000', qr/unlogged sequence/, 'also by UPDATE');
+	applied('ALTER SEQUENCE staged_id_seq SET LOGGED');
+	$c->sql($_, 'INSERT INTO like_staged DEFAULT VALUES') for $c->all;
+	$c->settle;
+	is($c->sql(1, 'SELECT count(*) FROM like_staged'), 3, 'the hint helps');
+}
+
 done_testing();
