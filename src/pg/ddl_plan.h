@@ -539,6 +539,9 @@ extern void mgrepl_ddl_run(const char *sql);
  */
 extern bool mgrepl_ddl_repair(const ErrorData *error, Node **stmt);
 
+/* Likewise for a missing file, which could pass by itself: removes temporary tables that no session has any more.  True if there were some. */
+extern bool mgrepl_ddl_remove_fileless(const ErrorData *error, Node *stmt);
+
 /* Before LIKE copies the statistics of a table: the temporary ones are dropped. */
 extern void mgrepl_ddl_drop_uncopied(const TableLikeClause *like);
 

@@ -84,17 +84,31 @@
 
 /* ---- temporary objects of other sessions ---- */
 
-/* What a session left behind that had no time to clean up: the next one to take the schema would remove it. */
-static void
+/*
+ * What a session left behind that had no time to clean up: the next one to take the schema would remove it.
+ * False: a session has the schema.
+ */
+static bool
 remove_leftovers(Oid temp_schema)
 {
 	ObjectAddress object;
 
+	if (checkTempNamespaceStatus(temp_schema) == TEMP_NAMESPACE_IN_USE)
+		return false;
+
+	/* A session that takes the schema just now holds this lock while it cleans it. */
+	LockDatabaseObject(NamespaceRelationId, temp_schema, 0, AccessExclusiveLock);
+	if (checkTempNamespaceStatus(temp_schema) == TEMP_NAMESPACE_IN_USE)
+	{
+		UnlockDatabaseObject(NamespaceRelationId, temp_schema, 0, AccessExclusiveLock);
+		return false;
+	}
 	ObjectAddressSet(object, NamespaceRelationId, temp_schema);
 	performDeletion(&object, DROP_CASCADE,
 					PERFORM_DELETION_INTERNAL | PERFORM_DELETION_QUIETLY | PERFORM_DELETION_SKIP_ORIGINAL |
 					PERFORM_DELETION_SKIP_EXTENSIONS);
 	CommandCounterIncrement();
+	return true;
 }
 
 /* Waits until it is gone, at most END_WAIT_MS. */
@@ -104,12 +118,7 @@ end_session(Oid temp_schema, const char *what)
 	PGPROC	   *proc = MgTempOwner(temp_schema);
 	int			pid = proc != NULL ? proc->pid : 0;
 
-	if (checkTempNamespaceStatus(temp_schema) != TEMP_NAMESPACE_IN_USE)
-	{
-		remove_leftovers(temp_schema);
-		return;
-	}
-	if (pid == 0 || pid == MyProcPid)
+	if (remove_leftovers(temp_schema) || pid == 0 || pid == MyProcPid)
 		return;
 	ereport(LOG,
 			(errmsg("mgrepl: the session with pid %d is ended: a temporary object of it depends on what a statement of another node changes", pid),
@@ -225,6 +234,25 @@ end_sessions_in_the_way(const ErrorData *error, Node *stmt)
 	forboth(lc, found.schemas, lc2, found.what)
 		end_session(lfirst_oid(lc), (const char *) lfirst(lc2));
 	return found.schemas != NIL;
+}
+
+/* A start after a crash removes the files of temporary tables, and a copy of the node leaves them out.  The catalogs keep them. */
+bool
+mgrepl_ddl_remove_fileless(const ErrorData *error, Node *stmt)
+{
+	Found		found = {0};
+	MgActing	before;
+	bool		removed = false;
+	ListCell   *lc;
+
+	if (error->sqlerrcode != ERRCODE_UNDEFINED_FILE)
+		return false;
+	mgrepl_acting_begin(&before, BOOTSTRAP_SUPERUSERID);
+	mgrepl_ddl_follow_dependents(objects_concerned(stmt), visit_dependent, &found);
+	foreach(lc, found.schemas)
+		removed |= remove_leftovers(lfirst_oid(lc));
+	mgrepl_acting_end(&before);
+	return removed;
 }
 
 static bool

@@ -816,6 +816,12 @@ mgrepl_ddl_run(const char *sql)
 		while ((error = mgrepl_try(run_whole, &(Whole) {copyObject(raw), sql})) != NULL)
 		{
 			mgrepl_ddl_made = NULL;
+			if (repairs < REPAIRS_MAX && mgrepl_ddl_remove_fileless(error, raw->stmt))
+			{
+				repairs++;
+				FreeErrorData(error);
+				continue;
+			}
 			if (mgrepl_ddl_lacks_files(error, raw->stmt))
 			{
 				error->sqlerrcode = ERRCODE_UNDEFINED_FILE;	/* an operator can help */

@@ -186,4 +186,19 @@ sub applied
 	is($c->sql(1, 'SELECT count(*) FROM like_staged'), 3, 'the hint helps');
 }
 
+# ---- a temporary table that a crash has left ----
+{
+	$c->sql(1, 'CREATE DOMAIN left_behind AS int');
+	$c->settle;
+	my @before = map { $c->session(2) } 1 .. 4;    # no later session takes the same schema, and cleans it
+	my $s = $c->session(2);
+	works($s, 'CREATE TEMP TABLE z (a left_behind)', 'CHECKPOINT');
+	$c->node(2)->stop('immediate');
+	eval { $_->quit } for $s, @before;
+	$c->start_node(2);
+	$c->wait_synced($_) for $c->all;
+	is($c->sql(2, q{SELECT count(*) FROM pg_class WHERE relname = 'z'}), 1, 'the table is still in the catalogs');
+	applied('ALTER DOMAIN left_behind SET NOT NULL');
+}
+
 done_testing();
