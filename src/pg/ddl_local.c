@@ -35,6 +35,7 @@
 #include "catalog/pg_foreign_data_wrapper.h"
 #include "catalog/pg_language.h"
 #include "catalog/pg_namespace.h"
+#include "catalog/pg_operator.h"
 #include "catalog/pg_opfamily.h"
 #include "catalog/pg_proc.h"
 #include "catalog/pg_statistic_ext.h"
@@ -430,6 +431,22 @@ refuse_permanent(const ObjectAddress *object, Oid schema, void *command)
 	return false;
 }
 
+/* PostgreSQL writes a new operator into its commutator and its negator, where these have none yet. */
+static void
+require_no_permanent_partner(const char *command, Oid operator)
+{
+	ObjectAddress partners[] = {{OperatorRelationId, get_commutator(operator), 0}, {OperatorRelationId, get_negator(operator), 0}};
+
+	for (int i = 0; i < lengthof(partners); i++)
+		if (OidIsValid(partners[i].objectId) && !isAnyTempNamespace(mgrepl_ddl_schema_of(&partners[i])) &&
+			(get_commutator(partners[i].objectId) == operator || get_negator(partners[i].objectId) == operator))
+			ereport(ERROR,
+					(errcode(ERRCODE_FEATURE_NOT_SUPPORTED),
+					 errmsg("%s cannot be replicated", command),
+					 errdetail("The temporary operator would be the commutator or negator of %s, on this node only.", getObjectDescription(&partners[i], true)),
+					 errhint("Make both in pg_temp, or neither.")));
+}
+
 void
 mgrepl_ddl_require_nothing_beside(const char *command, const List *made)
 {
@@ -449,6 +466,8 @@ mgrepl_ddl_require_nothing_beside(const char *command, const List *made)
 					 errmsg("%s cannot be replicated", command),
 					 errdetail("Beside a temporary object it makes %s, which other nodes would not have.", getObjectDescription(object, true)),
 					 errhint("Make both in pg_temp, or neither.")));
+		if (object->classId == OperatorRelationId)
+			require_no_permanent_partner(command, object->objectId);
 	}
 }
 

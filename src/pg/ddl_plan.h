@@ -341,7 +341,7 @@ extern List *mgrepl_ddl_temporary_statistics(Oid relid);
 extern void mgrepl_ddl_require_no_temporary(const char *command);
 extern void mgrepl_ddl_note_defined(Oid class, Oid object, int subid);	/* from object_access_hook */
 
-/* Behind a statement that has made a temporary operator, type or function: ERROR 0A000 if it has made a permanent object beside. */
+/* Behind a statement that has made a temporary operator, type or function: ERROR 0A000 if it has made or changed a permanent object beside. */
 extern void mgrepl_ddl_require_nothing_beside(const char *command, const List *made);
 
 /* Behind a replicated statement: ERROR 0A000 if it has made a foreign key from replicated rows to an unlogged partition. */

@@ -49,6 +49,16 @@ sub applied
 	$s->quit;
 }
 
+# ---- temporary operators that a permanent one would point to ----
+{
+	my $equals = 'FUNCTION = int4eq, LEFTARG = int, RIGHTARG = int';
+	$c->sql(1, "CREATE OPERATOR === ($equals)");
+	$c->refuses(1, "CREATE OPERATOR pg_temp.=-= ($equals, $_ = ===)", '0A000', qr/cannot be replicated/, "a temporary $_") for qw(COMMUTATOR NEGATOR);
+	my $s = $c->session(1);
+	works($s, "CREATE OPERATOR pg_temp.=-= ($equals, COMMUTATOR = OPERATOR(pg_temp.=-=), NEGATOR = OPERATOR(pg_temp.=/=))");
+	$s->quit;
+}
+
 # ---- parts of temporary objects in the way ----
 {
 	$c->sql(1, 'CREATE OPERATOR <<< (FUNCTION = int4lt, LEFTARG = int, RIGHTARG = int); CREATE ROLE in_policy; CREATE ROLE in_default');
