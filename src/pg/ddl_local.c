@@ -218,6 +218,15 @@ schema_of_family(const ObjectAddress *member)
 	return mgrepl_ddl_schema_of(&family);
 }
 
+/* The cast of a range to its multirange is a part of the type.  Other casts have no schema. */
+static Oid
+schema_of_cast(Relation depend, Oid cast)
+{
+	ObjectAddress type = {TypeRelationId, whole_of_part(depend, CastRelationId, cast, TypeRelationId), 0};
+
+	return mgrepl_ddl_schema_of(&type);
+}
+
 /* Its own schema, or that of what it is a part of.  InvalidOid: of no schema, or not known. */
 static Oid
 schema_of(Relation depend, const ObjectAddress *object)
@@ -231,6 +240,8 @@ schema_of(Relation depend, const ObjectAddress *object)
 		return schema_of_family(object);
 	if (object->classId == DefaultAclRelationId)
 		return whole_of_part(depend, object->classId, object->objectId, NamespaceRelationId);
+	if (object->classId == CastRelationId)
+		return schema_of_cast(depend, object->objectId);
 	relid = whole_of_part(depend, object->classId, object->objectId, RelationRelationId);
 	return OidIsValid(relid) ? get_rel_namespace(relid) : InvalidOid;
 }

@@ -59,6 +59,14 @@ sub applied
 	$s->quit;
 }
 
+# ---- the cast that comes with a temporary range ----
+{
+	my $s = $c->session(1);
+	works($s, 'CREATE TYPE pg_temp.span AS RANGE (SUBTYPE = int)', 'CREATE TABLE beside_span ()');
+	is($s->run('CREATE CAST (pg_temp.span AS int) WITH INOUT')->{sqlstate}, '0A000', 'a cast that is said is no part of the type');
+	$s->quit;
+}
+
 # ---- parts of temporary objects in the way ----
 {
 	$c->sql(1, 'CREATE OPERATOR <<< (FUNCTION = int4lt, LEFTARG = int, RIGHTARG = int); CREATE ROLE in_policy; CREATE ROLE in_default');
