@@ -539,8 +539,11 @@ extern void mgrepl_ddl_run(const char *sql);
  */
 extern bool mgrepl_ddl_repair(const ErrorData *error, Node **stmt);
 
-/* Likewise for a missing file, which could pass by itself: removes temporary tables that no session has any more.  True if there were some. */
-extern bool mgrepl_ddl_remove_fileless(const ErrorData *error, Node *stmt);
+/*
+ * Likewise for an error whose SQLSTATE says that it may pass, and that would last: the missing file of a temporary
+ * table that no session has any more, and what a function raises for rows of an unlogged table.
+ */
+extern bool mgrepl_ddl_repair_lasting(const ErrorData *error, Node *stmt);
 
 /* Before LIKE copies the statistics of a table: the temporary ones are dropped. */
 extern void mgrepl_ddl_drop_uncopied(const TableLikeClause *like);
@@ -552,6 +555,12 @@ extern void mgrepl_ddl_forget_subscribed(Oid relid);
 
 /* Those of these tables (OIDs) that are unlogged, with the unlogged ones that refer to them.  False: there is none. */
 extern bool mgrepl_ddl_empty_unlogged(List *tables);
+
+/* It is an unlogged table, and not empty here. */
+extern bool mgrepl_ddl_has_own_rows(Oid relid);
+
+/* A function in a procedural language has chosen the error's SQLSTATE: that does not say whether the trouble passes. */
+extern bool mgrepl_ddl_is_raised_by_function(const ErrorData *error);
 
 /* Applier, behind the statement: empties unlogged tables whose rows break a constraint among `taken` (ObjectAddress). */
 extern void mgrepl_ddl_check_own_rows(Node *stmt, const List *taken);

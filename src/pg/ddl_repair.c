@@ -237,21 +237,16 @@ end_sessions_in_the_way(const ErrorData *error, Node *stmt)
 }
 
 /* A start after a crash removes the files of temporary tables, and a copy of the node leaves them out.  The catalogs keep them. */
-bool
-mgrepl_ddl_remove_fileless(const ErrorData *error, Node *stmt)
+static bool
+remove_fileless(Node *stmt)
 {
 	Found		found = {0};
-	MgActing	before;
 	bool		removed = false;
 	ListCell   *lc;
 
-	if (error->sqlerrcode != ERRCODE_UNDEFINED_FILE)
-		return false;
-	mgrepl_acting_begin(&before, BOOTSTRAP_SUPERUSERID);
 	mgrepl_ddl_follow_dependents(objects_concerned(stmt), visit_dependent, &found);
 	foreach(lc, found.schemas)
 		removed |= remove_leftovers(lfirst_oid(lc));
-	mgrepl_acting_end(&before);
 	return removed;
 }
 
@@ -351,6 +346,19 @@ empty_unlogged(const ErrorData *error, Node *stmt)
 	if (error->schema_name != NULL && error->table_name != NULL)
 		looked_at = with_named(looked_at, error->schema_name, error->table_name);
 	return mgrepl_ddl_empty_unlogged(looked_at);
+}
+
+/* The origin has not called the function for these rows, and it would say the same at each try. */
+static bool
+empty_refused(Node *stmt)
+{
+	List	   *filled = NIL;
+	ListCell   *lc;
+
+	foreach(lc, tables_looked_at(stmt))
+		if (mgrepl_ddl_has_own_rows(lfirst_oid(lc)))
+			filled = lappend_oid(filled, lfirst_oid(lc));
+	return mgrepl_ddl_empty_unlogged(filled);
 }
 
 /* ---- roles ---- */
@@ -609,6 +617,21 @@ move_sequences(Node *stmt)
 	foreach(lc, OidIsValid(relid) ? ((AlterTableStmt *) stmt)->cmds : NIL)
 		moved |= move_identities(relid, lfirst_node(AlterTableCmd, lc));
 	return moved;
+}
+
+bool
+mgrepl_ddl_repair_lasting(const ErrorData *error, Node *stmt)
+{
+	bool		raised = mgrepl_ddl_is_raised_by_function(error);
+	MgActing	before;
+	bool		repaired;
+
+	if (!raised && error->sqlerrcode != ERRCODE_UNDEFINED_FILE)
+		return false;
+	mgrepl_acting_begin(&before, BOOTSTRAP_SUPERUSERID);
+	repaired = raised ? empty_refused(stmt) : remove_fileless(stmt);
+	mgrepl_acting_end(&before);
+	return repaired;
 }
 
 bool

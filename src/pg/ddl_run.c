@@ -816,7 +816,7 @@ mgrepl_ddl_run(const char *sql)
 		while ((error = mgrepl_try(run_whole, &(Whole) {copyObject(raw), sql})) != NULL)
 		{
 			mgrepl_ddl_made = NULL;
-			if (repairs < REPAIRS_MAX && mgrepl_ddl_remove_fileless(error, raw->stmt))
+			if (mgrepl_ddl_may_pass(error->sqlerrcode) && repairs < REPAIRS_MAX && mgrepl_ddl_repair_lasting(error, raw->stmt))
 			{
 				repairs++;
 				FreeErrorData(error);

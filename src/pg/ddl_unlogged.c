@@ -43,8 +43,8 @@ is_unlogged(Oid relid)
 	return get_rel_relkind(relid) == RELKIND_RELATION && get_rel_persistence(relid) == RELPERSISTENCE_UNLOGGED;
 }
 
-static bool
-has_own_rows(Oid relid)
+bool
+mgrepl_ddl_has_own_rows(Oid relid)
 {
 	Relation	rel;
 	bool		has;
@@ -250,6 +250,13 @@ valid_constraint(Oid constraint)
 
 /* ---- in an applier ---- */
 
+/* Each procedural language has its own domain of messages. */
+bool
+mgrepl_ddl_is_raised_by_function(const ErrorData *error)
+{
+	return error->domain != NULL && strncmp(error->domain, "pl", 2) == 0;
+}
+
 /* The statement's role need not own a partition, or a table that has a column of its domain. */
 static void
 look_as_owner(void *arg)
@@ -275,14 +282,14 @@ empty_unless_valid(Oid relid, HeapTuple constraint)
 	Oid			referenced = ((Form_pg_constraint) GETSTRUCT(constraint))->confrelid;
 	ErrorData  *error;
 
-	if (!has_own_rows(relid))
+	if (!mgrepl_ddl_has_own_rows(relid))
 		return;
 
 	/* No row would pass now.  Such a key is not guarded at other times either. */
 	if (OidIsValid(referenced) && mgrepl_ddl_lacks_referenced_rows(referenced))
 		return;
 	error = mgrepl_try(look_as_owner, &look);
-	if (!look.passed && mgrepl_ddl_may_pass(error->sqlerrcode))
+	if (!look.passed && mgrepl_ddl_may_pass(error->sqlerrcode) && !mgrepl_ddl_is_raised_by_function(error))
 		ReThrowError(error);
 	FreeErrorData(error);
 	if (!look.passed)
@@ -337,7 +344,7 @@ mgrepl_ddl_empty_referring(Oid relid)
 	ListCell   *lc;
 
 	foreach(lc, heap_truncate_find_FKs(list_make1_oid(relid)))
-		if (has_own_rows(lfirst_oid(lc)))
+		if (mgrepl_ddl_has_own_rows(lfirst_oid(lc)))
 			(void) mgrepl_ddl_empty_unlogged(list_make1_oid(lfirst_oid(lc)));
 }
 

@@ -175,6 +175,19 @@ sub applied
 	applied('DROP TABLE to_brought, brought');
 }
 
+# ---- a function refuses unlogged rows in words that promise an end ----
+{
+	$c->sql(1, q{CREATE UNLOGGED TABLE refused (a int);
+		CREATE FUNCTION later(int) RETURNS int IMMUTABLE LANGUAGE plpgsql AS $$ BEGIN RAISE 'later' USING ERRCODE = '40001'; END $$});
+	$c->settle;
+	for my $command ('ALTER a TYPE int USING later(a)', 'ADD CHECK (later(a) > 0)')
+	{
+		$c->sql(2, 'INSERT INTO refused VALUES (1)');
+		applied("ALTER TABLE refused $command");
+		is($c->sql(2, 'SELECT count(*) FROM refused'), 0, 'the rows make way');
+	}
+}
+
 # ---- unlogged identity columns get a smaller type ----
 {
 	$c->sql(1, 'CREATE UNLOGGED TABLE counts (i bigint GENERATED ALWAYS AS IDENTITY, j bigint NOT NULL); CREATE UNLOGGED TABLE counts_too () INHERITS (counts);
