@@ -388,6 +388,7 @@ at_commit(void)
 	applier_first = applier_last = 0;
 	mgrepl_dump_xact_end(true);
 	mgrepl_database_xact_end(true);
+	mgrepl_retry_xact_end();
 	mgrepl_locks_forget();
 	mgrepl_serializable_forget();
 	mgrepl_prepared_forget();
@@ -424,6 +425,7 @@ at_abort(void)
 	mgrepl_errand_forget();
 	mgrepl_dump_xact_end(false);
 	mgrepl_database_xact_end(false);
+	mgrepl_retry_xact_end();
 	mgrepl_locks_forget();
 	mgrepl_serializable_forget();
 	mgrepl_prepared_forget();

@@ -24,8 +24,8 @@
  *
  * Left to the client: what it has put into a block; CALL and DO, which may have committed
  * in between; what has written to foreign tables, which are committed by then, taken a
- * lock that outlives its transaction, or moved a replication slot; what calls a user's function
- * beside a cursor WITH HOLD; what would get currval() or lastval() of its own lost try; and a
+ * lock that outlives its transaction, or moved a replication slot; what has moved, opened or closed
+ * a cursor WITH HOLD; what would get currval() or lastval() of its own lost try; and a
  * statement that has to make way while it runs.
  */
 #include "postgres.h"
@@ -67,6 +67,11 @@
 /* What stands before each message that is held back: its type, and its length. */
 #define HEAD_BYTES	(1 + sizeof(uint32))
 
+/* Cursors WITH HOLD of a session whose places are kept; and what stands for a place. */
+#define CURSORS_MAX		32
+#define PLACE_CLOSED	PG_UINT64_MAX
+#define PLACE_NEW		(PG_UINT64_MAX - 1)
+
 static ExecutorFinish_hook_type next_hook = NULL;
 
 static struct
@@ -77,7 +82,6 @@ static struct
 	ParamListInfo params;
 	TupleDesc	result;			/* NULL: it returns no rows */
 	int16	   *formats;		/* of each column */
-	bool		calls_users;	/* its plan has a function that is not PostgreSQL's own, or its table a trigger */
 	bool		described;		/* in the simple protocol the client knows its columns already */
 }			noted;
 static MemoryContext noted_cxt = NULL;
@@ -224,6 +228,64 @@ hold_back(void)
 	PqCommMethods = &holding_back;
 }
 
+/* ---- cursors WITH HOLD ---- */
+
+/*
+ * No rollback moves such a cursor back, and no hook hears of a function or trigger that fetches
+ * from one.  So their places are compared with those at the end of the last transaction.
+ */
+static struct
+{
+	char		name[NAMEDATALEN];
+	uint64		place;
+}			cursors[CURSORS_MAX];
+static int	n_cursors = 0;
+static bool too_many_cursors = false;	/* until all are closed: any may have moved */
+
+static uint64
+place_of(const char *name)
+{
+	Portal		portal = GetPortalByName(name);
+
+	return portal != NULL && portal->holdStore != NULL ? 2 * portal->portalPos + portal->atEnd : PLACE_CLOSED;
+}
+
+/* PostgreSQL runs its query to the end when the transaction of its DECLARE commits. */
+static void
+note_cursor(const char *name)
+{
+	int			i = 0;
+
+	while (i < n_cursors && strncmp(cursors[i].name, name, NAMEDATALEN - 1) != 0)
+		i++;
+	if (i == CURSORS_MAX)
+	{
+		too_many_cursors = true;
+		return;
+	}
+	n_cursors = Max(n_cursors, i + 1);
+	strlcpy(cursors[i].name, name, NAMEDATALEN);
+	cursors[i].place = PLACE_NEW;
+}
+
+static bool
+has_moved_cursor(void)
+{
+	for (int i = 0; i < n_cursors; i++)
+		if (place_of(cursors[i].name) != cursors[i].place)
+			return true;
+	return too_many_cursors;
+}
+
+void
+mgrepl_retry_xact_end(void)
+{
+	for (int i = n_cursors; i-- > 0;)
+		if ((cursors[i].place = place_of(cursors[i].name)) == PLACE_CLOSED)
+			cursors[i] = cursors[--n_cursors];
+	too_many_cursors = too_many_cursors && !ThereAreNoReadyPortals();
+}
+
 /* ---- the statement ---- */
 
 /* Is its text that of a PREPARE, and what else was sent with that? */
@@ -277,24 +339,8 @@ parameters_fit(const ParamListInfo params)
 	return bytes < BYTES_MAX;
 }
 
-static bool
-has_triggers_of_users(const EState *estate)
-{
-	ListCell   *lc;
-
-	foreach(lc, estate->es_opened_result_relations)
-	{
-		const TriggerDesc *triggers = lfirst_node(ResultRelInfo, lc)->ri_TrigDesc;
-
-		for (int i = 0; triggers != NULL && i < triggers->numtriggers; i++)
-			if (!triggers->triggers[i].tgisinternal)
-				return true;
-	}
-	return false;
-}
-
 static void
-note(Portal portal, const QueryDesc *ended)
+note(Portal portal)
 {
 	MemoryContext caller;
 
@@ -312,7 +358,6 @@ note(Portal portal, const QueryDesc *ended)
 	noted.params = copyParamList(portal->portalParams);
 	noted.result = NULL;
 	noted.formats = NULL;
-	noted.calls_users = linitial_node(PlannedStmt, portal->stmts)->invalItems != NIL || has_triggers_of_users(ended->estate);
 	noted.described = portal->strategy == PORTAL_ONE_SELECT;
 	if (portal->tupDesc != NULL)
 	{
@@ -332,9 +377,11 @@ executor_finish(QueryDesc *query)
 		next_hook(query);
 	else
 		standard_ExecutorFinish(query);
+	if (ActivePortal != NULL && (ActivePortal->cursorOptions & CURSOR_OPT_HOLD) != 0)
+		note_cursor(ActivePortal->name);
 	if (mgrepl_retry_autocommit > 0 && !running && client == NULL && ActivePortal != NULL && mgrepl_capture_pending() &&
 		is_all(ActivePortal) && can_be_noted(ActivePortal, query))
-		note(ActivePortal, query);
+		note(ActivePortal);
 }
 
 void
@@ -375,7 +422,7 @@ take_lost(void)
 	ErrorData  *error = CopyErrorData();
 
 	MemoryContextSwitchTo(caller);
-	if (mgrepl_make_way_wrote_foreign() || (LocalTransactionIdIsValid(outlived) && outlived == MgProcLxid(MyProc)) ||
+	if (mgrepl_make_way_wrote_foreign() || has_moved_cursor() || (LocalTransactionIdIsValid(outlived) && outlived == MgProcLxid(MyProc)) ||
 		(error->sqlerrcode != ERRCODE_T_R_SERIALIZATION_FAILURE &&
 		 !(error->sqlerrcode == ERRCODE_QUERY_CANCELED && mgrepl_bfabort_doomed())))
 	{
@@ -520,8 +567,7 @@ mgrepl_retry_commit(void (*commit) (void))
 	}
 	PG_CATCH();
 	{
-		/* Only cursors WITH HOLD are left by now.  A function may have moved one, and no rollback moves it back. */
-		lost = !noted.calls_users || ThereAreNoReadyPortals() ? take_lost() : NULL;
+		lost = take_lost();
 		if (lost == NULL)
 			PG_RE_THROW();
 	}

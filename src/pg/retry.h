@@ -20,6 +20,9 @@ extern void mgrepl_retry_commit(void (*commit) (void));
 /* Another statement of the client begins: the one before is no transaction by itself. */
 extern void mgrepl_retry_forget(void);
 
+/* At COMMIT and ABORT.  Neither allocates nor fails. */
+extern void mgrepl_retry_xact_end(void);
+
 /* The present transaction has done something that a rollback does not undo, and that must not be done twice. */
 extern void mgrepl_retry_outlives(void);
 

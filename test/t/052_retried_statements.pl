@@ -235,6 +235,12 @@ $c->sql(1, q{CREATE TABLE starts (); CREATE FUNCTION starts() RETURNS trigger LA
 	CREATE TRIGGER starts AFTER INSERT ON starts FOR EACH ROW EXECUTE FUNCTION starts()});
 told('... that a trigger moves', answer(sprintf($plus_one, 25), 'INSERT INTO starts DEFAULT VALUES'), '40001');
 told('... that nothing can have moved', answer(sprintf($plus_one, 25), sprintf($plus_one, 25)), '');
+$c->sql(1, q{CREATE TABLE above (k int) PARTITION BY LIST (k); CREATE TABLE below PARTITION OF above DEFAULT;
+	CREATE TRIGGER starts AFTER INSERT ON below FOR EACH ROW EXECUTE FUNCTION starts()});
+told('... that the trigger of a partition moves', answer(sprintf($plus_one, 25), 'INSERT INTO above VALUES (1)'), '40001');
+told("... that a function of PostgreSQL's own moves", answer(sprintf($plus_one, 25), sprintf($plus_one, 25) . q{ AND cursor_to_xml('batch', 1, false, false, '') IS NOT NULL}), '40001');
+$s->run('FETCH batch');
+told('... that a function leaves where the client has put it', answer(sprintf($plus_one, 25), 'SELECT plus_one(25) * 0'), 0);
 $s->run('CLOSE batch');
 told('a replication slot', answer(sprintf($plus_one, 25), q{SELECT plus_one(25) FROM pg_replication_slot_advance('read', pg_current_wal_lsn())}), '40001');
 $s->run(q{SELECT pg_drop_replication_slot('read')});
