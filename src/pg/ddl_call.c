@@ -269,6 +269,8 @@ mgrepl_ddl_call_planned(const DdlCall *call, const DdlPlan *plan)
 
 	if (plan->what == DDL_REPLICATED && OidIsValid(plan->relid))
 		mgrepl_ddl_inside.altered = list_concat(find_all_inheritors(plan->relid, NoLock, NULL), plan->reached);
+	if (IsA(call->pstmt->utilityStmt, TruncateStmt) && ((TruncateStmt *) call->pstmt->utilityStmt)->restart_seqs)
+		mgrepl_ddl_inside.restarted = list_concat(mgrepl_sequence_note_restarted(mgrepl_ddl_truncated((TruncateStmt *) call->pstmt->utilityStmt)), outer.restarted);
 	if (plan->script)
 		mgrepl_ddl_script_watch_triggers();
 	mgrepl_ddl_inside.definition = GetCommandLogLevel(call->pstmt->utilityStmt) == LOGSTMT_DDL;
@@ -622,7 +624,7 @@ mgrepl_ddl_call_and_capture(const DdlCall *call, const DdlPlan *planned, const c
 			plan = plan_behind_triggers(parsetree, planned);
 		}
 		part = with_present_meaning(&part, sql);
-		mgrepl_sequence_settle_for(parsetree);
+		mgrepl_sequence_settle_for(parsetree, mgrepl_ddl_inside.restarted);
 		mgrepl_database_hold(parsetree);
 		mgrepl_digest_begin(touched);
 		if (mgrepl_ddl_sets_password(parsetree))

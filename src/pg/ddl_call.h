@@ -39,6 +39,7 @@ typedef struct DdlInside
 	bool		everywhere;		/* a statement that other nodes run as well, with all that it calls */
 	bool		index;			/* ... and that computes an index: its functions are called on every node */
 	List	   *altered;		/* OIDs: the tables that such a statement changes, if it is ALTER TABLE or ALTER TYPE */
+	List	   *restarted;		/* OIDs: the sequences of a TRUNCATE ... RESTART IDENTITY */
 	bool		trigger;		/* an event trigger that a statement of a script has fired */
 	bool		travels;		/* a statement that is replicated */
 } DdlInside;

@@ -174,6 +174,23 @@ mgrepl_sequence_note_altered(const RangeVar *relation)
 		note_new(drawn_from(lfirst_oid(lc)));
 }
 
+List *
+mgrepl_sequence_note_restarted(const List *tables)
+{
+	List	   *shared = NIL;
+	ListCell   *table;
+	ListCell   *lc;
+
+	foreach(table, tables)
+		foreach(lc, getOwnedSequences(lfirst_oid(table)))
+			if (get_rel_persistence(lfirst_oid(lc)) == RELPERSISTENCE_PERMANENT)
+			{
+				note_new(drawn_from(lfirst_oid(lc)));
+				shared = lappend_oid(shared, lfirst_oid(lc));
+			}
+	return shared;
+}
+
 /* For a default of an unlogged table's rows, for example.  What the script of an extension draws travels behind it. */
 static void
 refuse_in_applier(Oid relid)
@@ -418,10 +435,22 @@ shared_lastval(PG_FUNCTION_ARGS)
 
 /* ---- statements ---- */
 
+static void
+tell_position(Relation rel)
+{
+	static mg_buf body;			/* kept, so that an error leaks nothing */
+	int64		last;
+	bool		called;
+
+	mgrepl_sequence_read(rel, &last, &called);
+	mg_buf_reset(&body);
+	mgrepl_sequence_encode(&body, rel, last, called, true);
+	mgrepl_capture_sequence(&body);
+}
+
 void
 mgrepl_sequence_tell_new(void)
 {
-	static mg_buf body;			/* kept, so that an error leaks nothing */
 	HASH_SEQ_STATUS all;
 	Drawn	   *seq;
 
@@ -431,18 +460,11 @@ mgrepl_sequence_tell_new(void)
 	while ((seq = hash_seq_search(&all)) != NULL)
 	{
 		Relation	rel = seq->drew_new == any_new ? try_relation_open(seq->relid, AccessShareLock) : NULL;
-		int64		last;
-		bool		called;
 
 		if (rel == NULL)
 			continue;			/* or dropped, or rolled back */
 		if (MgFileIsNew(rel) && rel->rd_rel->relpersistence == RELPERSISTENCE_PERMANENT)
-		{
-			mgrepl_sequence_read(rel, &last, &called);
-			mg_buf_reset(&body);
-			mgrepl_sequence_encode(&body, rel, last, called, true);
-			mgrepl_capture_sequence(&body);
-		}
+			tell_position(rel);
 		relation_close(rel, NoLock);
 	}
 }
@@ -463,8 +485,23 @@ meets_positions(Node *parsetree)
 	return IsA(parsetree, AlterSeqStmt) || IsA(parsetree, AlterExtensionStmt) || IsA(parsetree, CreateExtensionStmt);
 }
 
+/* In a BEFORE TRUNCATE trigger it is restarted on other nodes already, and the statement must meet the same position there. */
+static void
+settle(Oid relid, const List *restarted)
+{
+	Relation	rel;
+
+	mgrepl_sequence_settle(relid);
+	if (!list_member_oid(restarted, relid))
+		return;
+	rel = relation_open(relid, AccessShareLock);
+	if (rel->rd_rel->relpersistence == RELPERSISTENCE_PERMANENT)
+		tell_position(rel);
+	relation_close(rel, NoLock);
+}
+
 void
-mgrepl_sequence_settle_for(Node *parsetree)
+mgrepl_sequence_settle_for(Node *parsetree, const List *restarted)
 {
 	Oid			relid;
 	ListCell   *lc;
@@ -475,7 +512,7 @@ mgrepl_sequence_settle_for(Node *parsetree)
 	{
 		relid = RangeVarGetRelid(((AlterSeqStmt *) parsetree)->sequence, NoLock, true);
 		if (OidIsValid(relid))
-			mgrepl_sequence_settle(relid);
+			settle(relid, restarted);
 	}
 	if (!IsA(parsetree, AlterTableStmt))
 		return;
@@ -483,7 +520,7 @@ mgrepl_sequence_settle_for(Node *parsetree)
 	if (!OidIsValid(relid))
 		return;
 	if (get_rel_relkind(relid) == RELKIND_SEQUENCE)
-		mgrepl_sequence_settle(relid);
+		settle(relid, restarted);
 	foreach(lc, ((AlterTableStmt *) parsetree)->cmds)
 	{
 		AlterTableCmd *cmd = lfirst_node(AlterTableCmd, lc);
@@ -492,7 +529,7 @@ mgrepl_sequence_settle_for(Node *parsetree)
 		Oid			sequence = column != InvalidAttrNumber ? MgIdentitySequence(relid, column, true) : InvalidOid;
 
 		if (OidIsValid(sequence))
-			mgrepl_sequence_settle(sequence);
+			settle(sequence, restarted);
 	}
 }
 

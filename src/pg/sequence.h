@@ -130,8 +130,14 @@ extern void mgrepl_sequence_discard_by(const DiscardStmt *stmt);
 /* What fills an identity column of this type; asks for no right to the sequence. */
 extern Expr *mgrepl_sequence_identity(Oid sequence, Oid type);
 
-/* Before a statement that goes on from what its sequences have come to. */
-extern void mgrepl_sequence_settle_for(Node *parsetree);
+/* Before a statement that goes on from what its sequences have come to.  `restarted`: by a TRUNCATE whose trigger says it. */
+extern void mgrepl_sequence_settle_for(Node *parsetree, const List *restarted);
+
+/*
+ * Before TRUNCATE ... RESTART IDENTITY of these tables; returns the sequences (OIDs) that all nodes have.
+ * Other nodes restart them before the work of its BEFORE triggers, and this one behind it.  So positions travel.
+ */
+extern List *mgrepl_sequence_note_restarted(const List *tables);
 
 /*
  * ALTER TABLE, of a sequence or of a table that owns some: it may have made them, and drawn from them, or have made

@@ -155,6 +155,17 @@ on(1, q{CREATE TEMP TABLE mine (id int); CREATE FUNCTION on_mine() RETURNS bigin
 same(q{SELECT count(*) FROM pg_proc WHERE proname = 'on_mine'}, 1, 'a function on a temporary table');
 
 # ---- triggers ----
+on(1, q{CREATE FUNCTION say_it() RETURNS trigger LANGUAGE plpgsql AS $$ BEGIN EXECUTE tg_argv[0]; RETURN NULL; END $$});
+for ([ 'SELECT', 'START 100', 100 ], [ 'ALTER TABLE anew SET UNLOGGED; ALTER SEQUENCE anew_id_seq SET LOGGED', 'START 7', 7 ], [ 'SELECT', 'RESTART 70', 1 ], [ 'SELECT', 'MINVALUE 10 START 10', 10 ])
+{
+	my ($before, $options, $expected) = @$_;
+
+	$c->sql(1, $_) for 'CREATE TABLE anew (id serial)', $before, q{SELECT setval('anew_id_seq', 50)},
+	  "CREATE TRIGGER t BEFORE TRUNCATE ON anew EXECUTE FUNCTION say_it('ALTER SEQUENCE anew_id_seq $options')", 'TRUNCATE anew RESTART IDENTITY';
+	same('SELECT last_value, is_called FROM anew_id_seq', "$expected|f", "a sequence is restarted behind the $options of a trigger");
+	$c->sql(1, 'DROP TABLE anew');
+}
+
 on(1, 'CREATE TABLE log (id timestamptz DEFAULT clock_timestamp(), what text)');
 on(1, q{CREATE FUNCTION note() RETURNS event_trigger LANGUAGE plpgsql AS $$ BEGIN
 	INSERT INTO log (what) VALUES (tg_event || ' ' || tg_tag);
