@@ -194,20 +194,36 @@ mgrepl_across_refuse_look(Oid relid)
 					 errhint("Do it before or after that statement.")));
 }
 
-void
-mgrepl_across_refuse_renaming(void)
+static const MgRelInfo *
+table_with_names(void)
 {
 	for (uint32 i = 0; changing > 0 && mgrepl_open.open && i < mgrepl_open.at.n_tables; i++)
 	{
 		const MgRelInfo *info = &mgrepl_open.tables[i].info;
 
 		if (info->names_objects && AfterTriggerPendingOnRel(info->relid))
-			ereport(ERROR,
-					(errcode(ERRCODE_FEATURE_NOT_SUPPORTED),
-					 errmsg("nothing can be renamed or moved in the middle of a statement that changes rows of table \"%s\"", info->name),
-					 errdetail("Its values name objects, and other nodes get them when that statement has ended."),
-					 errhint("Do it before or after that statement.")));
+			return info;
 	}
+	return NULL;
+}
+
+bool
+mgrepl_across_holds_names(void)
+{
+	return table_with_names() != NULL;
+}
+
+void
+mgrepl_across_refuse_renaming(void)
+{
+	const MgRelInfo *info = table_with_names();
+
+	if (info != NULL)
+		ereport(ERROR,
+				(errcode(ERRCODE_FEATURE_NOT_SUPPORTED),
+				 errmsg("nothing can be renamed or moved in the middle of a statement that changes rows of table \"%s\"", info->name),
+				 errdetail("Its values name objects, and other nodes get them when that statement has ended."),
+				 errhint("Do it before or after that statement.")));
 }
 
 /* ---- reading ---- */

@@ -34,6 +34,9 @@ extern void mgrepl_across_refuse(Oid relid);
 /* It also lets it check rows against bounds of partitions, or build an index on a partition: ERROR if it would do so in this table or below it. */
 extern void mgrepl_across_refuse_look(Oid relid);
 
+/* May rows that were captured, and go out later, name objects by their values (regclass)? */
+extern bool mgrepl_across_holds_names(void);
+
 /* Something gets another name: ERROR if rows that were captured, and go out later, may have the old one as a value (regclass). */
 extern void mgrepl_across_refuse_renaming(void);
 

@@ -888,6 +888,7 @@ mgrepl_apply_writeset(const mg_writeset *ws, mg_seqno seqno)
 	if (mgrepl_trx.lxid != MgProcLxid(MyProc))
 		begin_transaction();
 	mgrepl_trx.n_refs = 0;
+	mgrepl_value_forget_named();
 	if (seqno != MG_AHEAD_SEQNO)
 		mgrepl_names_change_by(seqno, ws);	/* else when its place is known */
 	if ((ws->header.flags & MG_WS_STATEMENT) != 0)

@@ -42,6 +42,7 @@
 #include "utils/snapmgr.h"
 
 #include "host/memory.h"
+#include "pg/across.h"
 #include "pg/acting.h"
 #include "pg/capture.h"
 #include "pg/compat.h"
@@ -136,6 +137,8 @@ mgrepl_capture_statement(const char *sql)
 
 	mgrepl_large_object_settle();	/* it may be about them */
 	mgrepl_capture_prepare();
+	if (mgrepl_across_holds_names())
+		mgrepl_value_tell_named();
 	mg_buf_reset(&body);
 	mgrepl_ddl_encode(&body, sql);
 	mgrepl_open_begin_event();

@@ -30,6 +30,7 @@
 #include "pg/position.h"
 #include "pg/shmem.h"
 #include "pg/table_counts.h"
+#include "pg/value.h"
 
 PG_FUNCTION_INFO_V1(mgrepl_mark);
 
@@ -64,6 +65,8 @@ mgrepl_mark_note(const mg_event *event)
 		return;
 	if (!r.bad && kind == MG_MESSAGE_BUILT_ON)
 		mgrepl_ddl_note_built_on(&r);
+	if (!r.bad && kind == MG_MESSAGE_NAMED)
+		mgrepl_value_find_named(&r);
 	if (!r.bad && kind >= MG_MESSAGE_OPTIONAL)
 		return;
 	if (!r.bad && kind == MG_MESSAGE_DEFINITIONS)

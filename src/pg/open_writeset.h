@@ -59,6 +59,7 @@ typedef struct MgPosition
 	uint32		n_settled;		/* what has become of so many of them is captured */
 	uint32		n_barriers;
 	uint32		n_across;
+	uint32		n_told;			/* of the named objects */
 } MgPosition;
 
 typedef struct MgSavepoint
@@ -107,6 +108,13 @@ typedef struct MgLargeObject
 	uint32		number;			/* in order of arrival */
 } MgLargeObject;
 
+/* An object that a value has named (pg/value_names.c). */
+typedef struct MgNamed
+{
+	Oid			type;			/* regclass or its kin */
+	Oid			number;			/* at the origin */
+} MgNamed;
+
 typedef struct MgOpenWriteset
 {
 	bool		open;
@@ -137,6 +145,11 @@ typedef struct MgOpenWriteset
 
 	MgLargeObject  *touched;
 	uint32		cap_touched;
+
+	MgNamed    *named;			/* each once; a rollback takes none out */
+	uint32		n_named;
+	uint32		cap_named;
+	HTAB	   *is_named;		/* the same; NULL: nothing */
 
 	uint64		out_bytes;		/* of events as they will be sent; set by close */
 	uint32		out_events;

@@ -69,6 +69,16 @@ extern bool mgrepl_codec_compares_by_users(MgCodec *codec);
  */
 extern bool mgrepl_value_is_same(MgCodec *codec, Datum a, Datum b);
 
+/*
+ * A statement in the middle of another one goes out before the rows of that one (pg/across.h).  It may
+ * drop what they name, and give the name to something else.  So before it the origin tells which
+ * objects its rows have named.  An applier finds them then, and keeps them by the origin's numbers
+ * until _forget_named, which is called before each writeset.
+ */
+extern void mgrepl_value_tell_named(void);
+extern void mgrepl_value_find_named(mg_reader *message);
+extern void mgrepl_value_forget_named(void);
+
 /* Appends a value, detoasted; never null. */
 extern void mgrepl_value_put(MgCodec *codec, StringInfo out, Datum value);
 

@@ -24,8 +24,11 @@
 #include "utils/syscache.h"
 #include "utils/typcache.h"
 
+#include "pg/capture.h"
 #include "pg/compat.h"
+#include "pg/mark.h"
 #include "pg/names.h"
+#include "pg/open_writeset.h"
 #include "pg/order.h"
 #include "pg/ready.h"
 #include "pg/value_int.h"
@@ -216,15 +219,13 @@ hold_name(int cache, Oid object)
 		mgrepl_names_hold_table(relid);
 }
 
-void
-mgrepl_value_put_reg(const MgCodec *codec, StringInfo out, Datum value)
+static void
+put_reg(const MgCodec *codec, StringInfo out, Datum value)
 {
 	MgRegName	name = {0};
 	Oid			args[2];
 	HeapTuple	tuple;
 
-	if (!mgrepl_is_applier && DatumGetObjectId(value) >= FirstNormalObjectId)
-		hold_name(reg_cache(codec->type), DatumGetObjectId(value));
 	mgrepl_value_put_u32(out, names_only ? InvalidOid : DatumGetObjectId(value));
 	tuple = SearchSysCache1(reg_cache(codec->type), value);
 	if (!HeapTupleIsValid(tuple))
@@ -279,6 +280,63 @@ mgrepl_value_put_reg(const MgCodec *codec, StringInfo out, Datum value)
 	require_common_name(codec, name.schema);
 	put_reg_name(out, &name);
 	ReleaseSysCache(tuple);
+}
+
+static void
+note_named(Oid type, Oid number)
+{
+	MgNamed		named = {type, number};
+	bool		found;
+
+	if (mgrepl_open.is_named == NULL)
+	{
+		HASHCTL		ctl = {.keysize = sizeof(MgNamed),.entrysize = sizeof(MgNamed),.hcxt = mgrepl_writeset_cxt};
+
+		mgrepl_open.cap_named = 16;
+		mgrepl_open.named = MemoryContextAlloc(mgrepl_writeset_cxt, mgrepl_open.cap_named * sizeof(MgNamed));
+		mgrepl_open.is_named = hash_create("mgrepl named objects", 16, &ctl, HASH_ELEM | HASH_BLOBS | HASH_CONTEXT);
+	}
+	mgrepl_open_make_room((void **) &mgrepl_open.named, mgrepl_open.n_named, &mgrepl_open.cap_named, sizeof(MgNamed));
+	(void) hash_search(mgrepl_open.is_named, &named, HASH_ENTER, &found);
+	if (!found)
+		mgrepl_open.named[mgrepl_open.n_named++] = named;
+}
+
+void
+mgrepl_value_put_reg(const MgCodec *codec, StringInfo out, Datum value)
+{
+	if (!mgrepl_is_applier && DatumGetObjectId(value) >= FirstNormalObjectId)
+		hold_name(reg_cache(codec->type), DatumGetObjectId(value));
+	if (!mgrepl_is_applier && mgrepl_open.open && SearchSysCacheExists1(reg_cache(codec->type), value))
+		note_named(codec->type, DatumGetObjectId(value));
+	put_reg(codec, out, value);
+}
+
+/* For each object: u32 type, u32 length, the value. */
+void
+mgrepl_value_tell_named(void)
+{
+	static mg_buf body;			/* kept, so that an error leaks nothing */
+	StringInfoData value;
+
+	if (mgrepl_open.at.n_told == mgrepl_open.n_named)
+		return;
+	initStringInfo(&value);
+	mg_buf_reset(&body);
+	mg_buf_put_u8(&body, MG_MESSAGE_NAMED);
+	for (uint32 i = mgrepl_open.at.n_told; i < mgrepl_open.n_named; i++)
+	{
+		MgCodec		codec = {.type = mgrepl_open.named[i].type};
+
+		resetStringInfo(&value);
+		put_reg(&codec, &value, ObjectIdGetDatum(mgrepl_open.named[i].number));
+		mg_buf_put_u32(&body, codec.type);
+		mg_buf_put_u32(&body, value.len);
+		mg_buf_put(&body, value.data, value.len);
+	}
+	pfree(value.data);
+	mgrepl_capture_message(&body);
+	mgrepl_open.at.n_told = mgrepl_open.n_named;
 }
 
 static Oid
@@ -363,17 +421,17 @@ number_of_nothing(const MgCodec *codec, Oid number)
 	return number;
 }
 
-Datum
-mgrepl_value_get_reg(const MgCodec *codec, const uint8 *bytes, uint32 len)
+/* Invalid: nothing has its name, or it has none. */
+static Oid
+read_reg(Oid type, const uint8 *bytes, uint32 len)
 {
 	char		(*text)[NAMEDATALEN];
 	mg_reader	reader;
-	Oid			number;
 	Oid			found;
 	int			n;
 
 	mg_reader_init(&reader, bytes, len);
-	number = mg_read_u32(&reader);
+	(void) mg_read_u32(&reader);
 	n = mg_read_u8(&reader);
 	if (n > 2 + 2 * FUNC_MAX_ARGS || (n > 1 && n % 2 != 0))
 		mgrepl_value_damaged("an object's name");
@@ -381,11 +439,60 @@ mgrepl_value_get_reg(const MgCodec *codec, const uint8 *bytes, uint32 len)
 	for (int i = 0; i < n; i++)
 		mg_read_text(&reader, text[i], NAMEDATALEN);
 	mgrepl_value_require_done(&reader, "an object's name");
-	found = n > 0 ? find_reg(codec->type, text, n) : InvalidOid;
+	found = n > 0 ? find_reg(type, text, n) : InvalidOid;
 
 	/* An earlier writeset may be about to make it: at its turn the applier looks again. */
 	if (n > 0 && !OidIsValid(found) && mgrepl_is_applier && mgrepl_order_committed() + 1 < mgrepl_order_busy(mgrepl_applier))
 		mgrepl_value_damaged("the name of an object that is not there yet");
 	pfree(text);
-	return ObjectIdGetDatum(OidIsValid(found) ? found : number_of_nothing(codec, number));
+	return found;
+}
+
+/* An object that the origin has told of. */
+typedef struct MgFound
+{
+	MgNamed		named;			/* hash key */
+	Oid			here;
+} MgFound;
+
+static HTAB *told = NULL;		/* MgFound; NULL: none */
+
+void
+mgrepl_value_forget_named(void)
+{
+	if (told != NULL)
+		hash_destroy(told);
+	told = NULL;
+}
+
+void
+mgrepl_value_find_named(mg_reader *message)
+{
+	HASHCTL		ctl = {.keysize = sizeof(MgNamed),.entrysize = sizeof(MgFound)};
+
+	if (told == NULL)
+		told = hash_create("mgrepl objects of the origin", 16, &ctl, HASH_ELEM | HASH_BLOBS);
+	while (!mg_reader_done(message))
+	{
+		Oid			type = mg_read_u32(message);
+		uint32		len = mg_read_u32(message);
+		const uint8 *bytes = mg_read_bytes(message, len);
+		Oid			here;
+
+		if (message->bad || !mgrepl_type_is_reg(type))
+			mgrepl_value_damaged("a list of named objects");
+		here = read_reg(type, bytes, len);
+		if (OidIsValid(here))
+			((MgFound *) hash_search(told, &(MgNamed) {type, mg_load_u32(bytes)}, HASH_ENTER, NULL))->here = here;
+	}
+}
+
+Datum
+mgrepl_value_get_reg(const MgCodec *codec, const uint8 *bytes, uint32 len)
+{
+	MgNamed		named = {codec->type, len >= sizeof(uint32) ? mg_load_u32(bytes) : InvalidOid};
+	const MgFound *known = told != NULL ? hash_search(told, &named, HASH_FIND, NULL) : NULL;
+	Oid			found = known != NULL ? known->here : read_reg(codec->type, bytes, len);
+
+	return ObjectIdGetDatum(OidIsValid(found) ? found : number_of_nothing(codec, named.number));
 }

@@ -356,6 +356,15 @@ define('CREATE TABLE of_rest PARTITION OF of_tenants DEFAULT', 'INSERT INTO of_r
 $c->refuses(1, "DELETE FROM of_rest RETURNING alter_it('$_')", '0A000', qr/in the middle of a statement/, $_)
   for 'CREATE TABLE of_none PARTITION OF of_tenants FOR VALUES IN (NULL)', 'CREATE UNIQUE INDEX ON of_tenants (tenant)';
 $c->refuses(1, q{INSERT INTO moved VALUES ('paint')}, '0A000', qr/in the middle of a statement/, 'a trigger moves the table that its row names');
+define('CREATE TABLE renewed (what regclass PRIMARY KEY)', 'CREATE TABLE first_one ()', 'CREATE TABLE second_one ()', 'CREATE TABLE third_one ()',
+	q{INSERT INTO renewed VALUES ('second_one'), ('third_one')},
+	q{CREATE FUNCTION renew() RETURNS trigger LANGUAGE plpgsql AS $$ DECLARE renews text = format('DROP TABLE %s; CREATE TABLE %1$s ()', coalesce(new.what, old.what));
+		BEGIN BEGIN EXECUTE renews; RAISE 'undone'; EXCEPTION WHEN raise_exception THEN END; EXECUTE renews; RETURN NULL; END $$},
+	'CREATE TRIGGER renew AFTER INSERT OR DELETE ON renewed FOR EACH ROW EXECUTE FUNCTION renew()');
+define(q{INSERT INTO renewed VALUES ('first_one')});
+is($c->sql($_, q{SELECT count(*) FROM renewed WHERE what = 'first_one'::regclass}), 0, "a trigger gives the name in its row to a new table: the row does not name that one, node $_") for $c->all;
+define('ALTER TABLE renewed DISABLE TRIGGER renew', q{DELETE FROM renewed WHERE what::text !~ '^(second|third)'}, 'ALTER TABLE renewed ENABLE TRIGGER renew');
+everywhere(1, 'DELETE FROM renewed', 'and rows that are deleted are found by the tables that they have named');
 
 define('CREATE UNLOGGED TABLE astray (v int)', 'INSERT INTO astray VALUES (1)',
 	q{CREATE FUNCTION leads_astray(int) RETURNS int LANGUAGE plpgsql AS 'BEGIN SET LOCAL search_path = pg_catalog; RETURN $1; END'});
