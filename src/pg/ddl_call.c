@@ -15,6 +15,7 @@
 #include "commands/extension.h"
 #include "executor/spi.h"
 #include "miscadmin.h"
+#include "nodes/nodeFuncs.h"
 #include "nodes/parsenodes.h"
 #include "parser/analyze.h"
 #include "parser/parser.h"
@@ -539,6 +540,18 @@ require_rows_at_rest(Node *parsetree)
 	}
 }
 
+static bool
+reads_transition_table(Node *node, void *context)
+{
+	if (node == NULL)
+		return false;
+	if (IsA(node, RangeTblEntry))
+		return ((RangeTblEntry *) node)->rtekind == RTE_NAMEDTUPLESTORE;
+	if (IsA(node, Query))
+		return query_tree_walker((Query *) node, reads_transition_table, context, QTW_EXAMINE_RTES_BEFORE);
+	return expression_tree_walker(node, reads_transition_table, context);
+}
+
 /*
  * PostgreSQL analyzes the query of a materialized view before any hook hears of the statement, and a
  * function keeps what came of that.  Other nodes read the text at its place in the order: names may
@@ -567,6 +580,12 @@ with_present_meaning(const DdlCall *given, const char *sql)
 		mgrepl_ddl_travelling = travelling;
 	}
 	PG_END_TRY();
+	if (call.query_env != NULL && reads_transition_table(((CreateTableAsStmt *) mgrepl_ddl_explained(call.pstmt->utilityStmt))->query, NULL))
+		ereport(ERROR,
+				(errcode(ERRCODE_FEATURE_NOT_SUPPORTED),
+				 errmsg("a materialized view over a transition table cannot be replicated"),
+				 errdetail("Its definition means nothing outside of the trigger: it could be neither refreshed nor dumped."),
+				 errhint("Use CREATE TABLE AS.")));
 	return call;
 }
 

@@ -366,6 +366,12 @@ is($c->sql($_, q{SELECT count(*) FROM renewed WHERE what = 'first_one'::regclass
 define('ALTER TABLE renewed DISABLE TRIGGER renew', q{DELETE FROM renewed WHERE what::text !~ '^(second|third)'}, 'ALTER TABLE renewed ENABLE TRIGGER renew');
 everywhere(1, 'DELETE FROM renewed', 'and rows that are deleted are found by the tables that they have named');
 
+define('CREATE TABLE orders_of (statement text)', q{CREATE FUNCTION obey() RETURNS trigger LANGUAGE plpgsql AS 'BEGIN EXECUTE (SELECT statement FROM arrived); RETURN NULL; END'},
+	'CREATE TRIGGER obey AFTER INSERT ON orders_of REFERENCING NEW TABLE AS arrived EXECUTE FUNCTION obey()');
+$c->refuses(1, "INSERT INTO orders_of VALUES ('CREATE MATERIALIZED VIEW of_arrived AS $_')", '0A000', qr/transition table/, "a materialized view in a trigger: $_")
+  for 'TABLE arrived', 'SELECT (WITH w AS (TABLE arrived) SELECT count(*) FROM w) WITH NO DATA';
+everywhere(1, q{INSERT INTO orders_of VALUES ('CREATE TABLE of_arrived AS TABLE arrived; CREATE MATERIALIZED VIEW of_that AS TABLE of_arrived')}, 'a table is made of a transition table');
+
 define('CREATE UNLOGGED TABLE astray (v int)', 'INSERT INTO astray VALUES (1)',
 	q{CREATE FUNCTION leads_astray(int) RETURNS int LANGUAGE plpgsql AS 'BEGIN SET LOCAL search_path = pg_catalog; RETURN $1; END'});
 $c->refuses(1, 'ALTER TABLE astray ALTER v TYPE bigint USING leads_astray(v), SET LOGGED', '0A000', qr/changed search_path/, 'a function changes what the name of the table means');
