@@ -58,6 +58,9 @@
 
 PG_FUNCTION_INFO_V1(mgrepl_make_database);
 
+/* So many digits have room behind the name of a database that is kept. */
+#define NAMESAKES_MAX	9999
+
 /* ---- which databases a statement names ---- */
 
 typedef void (*Visit) (char **name, void *arg);
@@ -162,13 +165,26 @@ mgrepl_database_is_other(Node *parsetree)
 
 /* ---- what has been dropped elsewhere ---- */
 
-/* Can a database get this name only by being dropped elsewhere?  `number` is what it holds. */
+/* Is it a name of a database that one node has alone, since it was dropped elsewhere?  `number` is what it holds. */
 static bool
 looks_dropped(const char *name, Oid *number)
 {
 	int			end = 0;
 
 	return sscanf(name, "dropped_%u_%n", number, &end) == 1 && end > 0;
+}
+
+/* A database from a dump can have the name already. */
+static void
+dropped_name(char to[NAMEDATALEN], Oid database, const char *name)
+{
+	size_t		len;
+	Oid			other;
+
+	mgrepl_ddl_kept_name(to, NAMEDATALEN, database, name);
+	len = strlen(to);
+	for (int i = 1; i <= NAMESAKES_MAX && OidIsValid(other = get_database_oid(to, true)) && other != database; i++)
+		snprintf(to + len, NAMEDATALEN - len, "%d", i);
 }
 
 MgDatabaseWork
@@ -249,7 +265,8 @@ plan_name(char **name, void *arg)
 	DdlPlan    *plan = arg;
 	Oid			number;
 
-	if (looks_dropped(*name, &number) && get_database_oid(*name, true) == number)
+	/* Whatever its number is: the restore of a dump makes such a database anew. */
+	if (looks_dropped(*name, &number) && !mgrepl_ddl_is_own_database(*name))
 		plan->n_here++;
 	else
 	{
@@ -367,9 +384,17 @@ mgrepl_database_capture_altered(void)
 void
 mgrepl_database_tell(const CreatedbStmt *stmt)
 {
-	ereport(NOTICE,
-			(errmsg("what database \"%s\" will hold is each node's own", stmt->dbname),
-			 errdetail("A server replicates one database: mgrepl.database is \"%s\".", mgrepl_database)));
+	Oid			number;
+
+	if (looks_dropped(stmt->dbname, &number))
+		ereport(WARNING,
+				(errmsg("database \"%s\" is made on this node only", stmt->dbname),
+				 errdetail("It has a name like those that one node keeps when others drop them."),
+				 errhint("Choose another name for a database that all nodes are to have.")));
+	else
+		ereport(NOTICE,
+				(errmsg("what database \"%s\" will hold is each node's own", stmt->dbname),
+				 errdetail("A server replicates one database: mgrepl.database is \"%s\".", mgrepl_database)));
 }
 
 /* ---- an applier: rows of pg_database ---- */
@@ -554,7 +579,7 @@ close_for_good(const char *name, Oid database, int limit)
 		{Anum_pg_database_datconnlimit, Int32GetDatum(limit)},
 	};
 
-	mgrepl_ddl_kept_name(kept, sizeof(kept), database, name);
+	dropped_name(kept, database, name);
 	namestrcpy(&datname, kept);
 	mgrepl_database_change(database, changes, lengthof(changes));
 	set_owner(database, BOOTSTRAP_SUPERUSERID);
@@ -631,7 +656,7 @@ mgrepl_database_close(const DropdbStmt *stmt)
 				 errhint("End them; DROP DATABASE ... WITH (FORCE) ends sessions.")));
 	mgrepl_make_way_note_local();	/* an applier in its place would keep what the database holds */
 	drop(stmt->dbname, database, true);
-	mgrepl_ddl_kept_name(closed, sizeof(closed), database, stmt->dbname);
+	dropped_name(closed, database, stmt->dbname);
 	return true;
 }
 

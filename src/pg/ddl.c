@@ -409,6 +409,8 @@ run_planned(const DdlCall *call, DdlPlan *plan)
 					!is_about_new_temporary(call->pstmt->utilityStmt))
 					mgrepl_make_way_note_local();
 				mgrepl_ddl_call_planned(call, plan);
+				if (IsA(call->pstmt->utilityStmt, CreatedbStmt))
+					mgrepl_database_tell((CreatedbStmt *) call->pstmt->utilityStmt);
 			}
 			break;
 		case DDL_REPLICATED:

@@ -79,7 +79,7 @@ AS $$
     SELECT 'own', 'collation was made by', db.row ->> 'datcollversion' FROM db WHERE db.row ->> 'datcollversion' <> pg_database_collation_actual_version(db.oid)
     UNION ALL
     SELECT 'own', 'databases kept', string_agg(quote_ident(d.datname), ', ' ORDER BY d.datname) FROM pg_database d
-    WHERE starts_with(d.datname, 'dropped_' || d.oid::text || '_') HAVING count(*) > 0
+    WHERE d.datname ~ '^dropped_[0-9]+_' AND d.datname <> current_database() HAVING count(*) > 0
     UNION ALL
     SELECT 'own', 'old data kept', string_agg(d, ', ' ORDER BY d) FROM pg_ls_dir('.') d
     WHERE starts_with(d, 'pgsql_tmp.mgrepl_kept') HAVING count(*) > 0

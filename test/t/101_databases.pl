@@ -94,6 +94,19 @@ like($c->sql(1, 'SELECT finding FROM mgrepl.advice'), qr/^databases that other n
 on(2, qq{DROP DATABASE "$kept"});
 is(databases(2), databases(1), 'it can be dropped where it is');
 
+# What pg_dumpall says of such a database.  In a new cluster another one can get its number.
+on(1, 'CREATE DATABASE twin');
+$c->settle;
+on(2, 'CREATE TABLE made_here (id int)', 'twin');
+$kept = $c->sql(2, q{SELECT 'dropped_' || oid || '_twin' FROM pg_database WHERE datname = 'twin'});
+like(on(2, "CREATE DATABASE $kept WITH TEMPLATE = template0;\nALTER DATABASE $kept OWNER TO owner;\n\\connect $kept\nCOMMENT ON DATABASE $kept IS 'old';\nCREATE TABLE restored ()"),
+	qr/WARNING: .*on this node only/, 'a dump with such a database is restored, on one node');
+on(1, 'DROP DATABASE twin');
+$c->settle;
+$c->wait_sql(2, "SELECT datallowconn FROM pg_database WHERE datname = '${kept}1'");
+is($c->node(2)->safe_psql("${kept}1", 'SELECT count(*) FROM made_here'), 0, 'one that is kept under the same name gets a number behind it');
+on(2, "DROP DATABASE $_") for $kept, "${kept}1";
+
 # ---- of another role ----
 on(2, "SET mgrepl.replicate = off;\nCREATE DATABASE secret OWNER owner");
 on(1, 'CREATE ROLE maker CREATEDB');
