@@ -29,6 +29,7 @@
 #include "access/xact.h"
 #include "access/xlog.h"
 #include "catalog/namespace.h"
+#include "catalog/pg_authid.h"
 #include "catalog/pg_class.h"
 #include "catalog/pg_inherits.h"
 #include "commands/dbcommands.h"
@@ -52,6 +53,7 @@
 #include "utils/snapmgr.h"
 #include "utils/timestamp.h"
 
+#include "pg/acting.h"
 #include "pg/admission.h"
 #include "pg/bfabort.h"
 #include "pg/capture.h"
@@ -794,6 +796,27 @@ may_be_behind(Node *parsetree)
 		!(IsA(parsetree, CreateStmt) && ((CreateStmt *) parsetree)->relation->relpersistence == RELPERSISTENCE_TEMP);
 }
 
+/*
+ * Functions of mgrepl run with their owner's rights, and need a superuser's.  A role may have
+ * these just for CREATE EXTENSION.  The server's first superuser keeps them in a cluster.
+ */
+static bool
+makes_own_extension(Node *parsetree)
+{
+	return IsA(parsetree, CreateExtensionStmt) && strcmp(((CreateExtensionStmt *) parsetree)->extname, OWN_EXTENSION) == 0 &&
+		!mgrepl_is_applier && GetUserId() != BOOTSTRAP_SUPERUSERID && superuser();
+}
+
+static void
+run_as_first_superuser(const DdlCall *call)
+{
+	MgActing	before;
+
+	mgrepl_acting_begin(&before, BOOTSTRAP_SUPERUSERID);
+	mgrepl_ddl_process_utility(call->pstmt, call->query_string, call->read_only_tree, call->context, call->params, call->query_env, call->dest, call->qc);
+	mgrepl_acting_end(&before);
+}
+
 void
 mgrepl_ddl_process_utility(PlannedStmt *pstmt, const char *query_string, bool read_only_tree,
 						   ProcessUtilityContext context, ParamListInfo params,
@@ -803,6 +826,11 @@ mgrepl_ddl_process_utility(PlannedStmt *pstmt, const char *query_string, bool re
 	Node	   *parsetree = pstmt->utilityStmt;
 	DdlPlan		plan;
 
+	if (makes_own_extension(parsetree))
+	{
+		run_as_first_superuser(&call);
+		return;
+	}
 	mgrepl_bfabort_before_utility(parsetree);
 	mgrepl_retry_forget();
 	mgrepl_reads_before_utility(parsetree);

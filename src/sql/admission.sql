@@ -114,6 +114,10 @@ BEGIN
         RAISE 'this node is in no cluster' USING ERRCODE = 'object_not_in_prerequisite_state',
             HINT = 'Say it on a member.';
     END IF;
+    IF NOT (SELECT r.rolsuper FROM pg_roles r WHERE r.rolname = current_user) THEN
+        RAISE 'role "%" owns the functions of mgrepl, and is no superuser', current_user USING ERRCODE = 'insufficient_privilege',
+            HINT = 'Give them to a superuser by REASSIGN OWNED, which takes all else that the role owns, too.';
+    END IF;
     IF NOT EXISTS (SELECT FROM mgrepl.known_keys()) THEN
         RAISE 'the nodes of this cluster have no keys: whoever reaches them is let in' USING ERRCODE = 'object_not_in_prerequisite_state',
             HINT = 'A new one joins by their address: SELECT mgrepl.join(''gcomm://host:port''). To give them keys make one with mgreplctl keygen for each node that there is, and set mgrepl.key_file and mgrepl.peers_file.';

@@ -186,4 +186,19 @@ for my $i ($c->all)
 $c->settle;
 $c->same_content('all who were invited');
 
+# ---- the role that has made the extension is a superuser no longer ----
+{
+	my $lone = MgCluster->lone_server(without_extension => 1, conf => "mgrepl.key_file = '$dir/n1.key'\nlisten_addresses = '127.0.0.1'\n");
+
+	$lone->sql(1, 'CREATE ROLE installer SUPERUSER; SET ROLE installer; CREATE EXTENSION mgrepl; RESET ROLE; ALTER ROLE installer NOSUPERUSER');
+	$lone->command(1, 'SELECT mgrepl.bootstrap()');
+	$lone->wait_synced(1);
+	my $r = $lone->try(1, q{SELECT mgrepl.invite('next'); SELECT mgrepl.expel('next')});
+	ok($r->{ok}, 'nodes are invited and expelled when the role that has made the extension is no superuser any more') or diag($r->{err});
+	$lone->sql(1, 'SET mgrepl.replicate = off; ALTER FUNCTION mgrepl.expel OWNER TO installer; GRANT USAGE ON SCHEMA mgrepl TO installer;
+		GRANT EXECUTE ON FUNCTION mgrepl.admission_cluster TO installer');
+	$lone->refuses(1, q{SELECT mgrepl.expel('next')}, '42501', qr/"installer" owns the functions/, 'an owner from before that lacks the rights is named');
+	$lone->node(1)->stop;
+}
+
 done_testing();
