@@ -333,8 +333,8 @@ asks_to_come_in(void)
 	return state == MG_STATE_PRIMARY || state == MG_STATE_JOINER;
 }
 
-static void
-give_attempt_up(void)
+void
+mgrepl_provider_give_attempt_up(void)
 {
 	mg_input	in = mgrepl_provider_input(MG_IN_LEAVE);
 
@@ -354,7 +354,7 @@ asker_is_gone(void)
 	if ((kind != MG_COMMAND_JOIN && kind != MG_COMMAND_REBUILD) || mgrepl_me.ordered_at != 0)
 		return;					/* it ends soon; a snapshot: mgrepl_provider_watch_snapshot */
 	if (asks_to_come_in())
-		give_attempt_up();
+		mgrepl_provider_give_attempt_up();
 	mgrepl_provider_answer(false, "", "");
 }
 
@@ -426,7 +426,7 @@ mgrepl_provider_take_command(void)
 	coming = mgrepl_me.rejoin_at != 0 && mgrepl_me.ordered_at == 0 &&
 		(mgrepl_provider_is_out() || asks_to_come_in());
 	if (coming && asks_to_come_in())
-		give_attempt_up();		/* its own, for what the user wants */
+		mgrepl_provider_give_attempt_up();		/* its own, for what the user wants */
 	mgrepl_me.asked = true;
 	if (coming && c->kind == MG_COMMAND_LEAVE)
 	{

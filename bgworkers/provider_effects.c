@@ -485,8 +485,11 @@ mgrepl_provider_on_effect(void *arg, const mg_effect *e, const char *text, const
 			if (e->ok && mgrepl_me.asked && mgrepl_shared->command.kind == MG_COMMAND_LEAVE)
 				mgrepl_provider_stay_out();
 			mgrepl_provider_answer(e->ok, text, hint);
+			mgrepl_me.alone_until = 0;
 			if (e->ok)
 			{
+				mgrepl_me.asked_alone = false;
+				mgrepl_me.ask_alone[0] = '\0';
 				mgrepl_me.rejoin_at = mgrepl_me.snapshot_pause = 0;
 				mgrepl_provider_forget_wish();	/* it is where it was to get, whichever way */
 			}

@@ -24,6 +24,7 @@
 #include "pg/shmem.h"
 
 #define JOIN_TIMEOUT_US		10000000
+#define ASK_ALONE_US		3000000	/* behind suspect_timeout: a cluster that runs has a leader again by then */
 #define REJOIN_US			1000000
 #define TELL_AGAIN_US		60000000	/* what is tried each second, and fails for the same reason */
 #define SEGMENT_BYTES		(16 * 1024 * 1024)
@@ -94,6 +95,10 @@ typedef struct Provider
 	uint64		view_told;		/* to the notifier */
 	HeldBack	held_back[MG_MEMBERS_MAX];
 	uint64		held_back_told;	/* of what the node has counted */
+	char		last_members[1024];	/* addresses of the others in the last view that this node was in */
+	char		ask_alone[1024];	/* the next attempt to join asks only there; "": everywhere */
+	int64		alone_until;	/* that attempt is given up then; 0: it is not under way */
+	bool		asked_alone;	/* since this node was a member, or ordered a snapshot */
 	char		seeds[2048];	/* where to ask for admission again */
 
 	/* what could not be applied */
@@ -240,6 +245,7 @@ extern void mgrepl_provider_carry_out_rest(void);
 extern void mgrepl_provider_claim_origin(void);
 extern void mgrepl_provider_node_renew(void);
 extern void mgrepl_provider_join(const char *addresses);
+extern void mgrepl_provider_give_attempt_up(void);
 extern void mgrepl_provider_rebuild(const char *addresses);
 extern void mgrepl_provider_read_freeze(void);
 extern void mgrepl_provider_take_command(void);

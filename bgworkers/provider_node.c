@@ -635,6 +635,7 @@ mgrepl_provider_remember_seeds(void)
 
 	/* Also when they are the addresses that it was told to join at: those are in no file yet. */
 	strlcpy(mgrepl_me.seeds, seeds, sizeof(mgrepl_me.seeds));
+	strlcpy(mgrepl_me.last_members, seeds, sizeof(mgrepl_me.last_members));
 	mgrepl_me.seeds_due = true;
 }
 
@@ -654,7 +655,7 @@ mgrepl_provider_write_seeds(void)
 void
 mgrepl_provider_forget_seeds(void)
 {
-	mgrepl_me.seeds[0] = '\0';
+	mgrepl_me.seeds[0] = mgrepl_me.last_members[0] = mgrepl_me.ask_alone[0] = '\0';
 	mgrepl_provider_write_seeds();
 }
 
@@ -741,6 +742,7 @@ mgrepl_provider_read_seeds(void)
 	if (mg_statefile_read(path, mgrepl_me.seeds, sizeof(mgrepl_me.seeds) / 2 - 2, &len) != MG_OK)
 		len = 0;
 	mgrepl_me.seeds[len] = '\0';
+	strlcpy(mgrepl_me.last_members, mgrepl_me.seeds, sizeof(mgrepl_me.last_members));
 	mgrepl_provider_add_setting_to_seeds();
 }
 

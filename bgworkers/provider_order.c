@@ -100,6 +100,46 @@ fill_order(bool nothing_lost)
 	t->keep_old = !mgrepl_me.asked && (!nothing_lost || other_databases_hold_tables());
 }
 
+static bool
+is_offered(const char *address)
+{
+	const mg_view *offer = mg_node_offer(mgrepl_me.node);
+
+	for (uint32 i = 0; i < offer->n; i++)
+		if (strcmp(offer->members[i].address, address) == 0)
+			return true;
+	return false;
+}
+
+/*
+ * The member that has answered first has another history.  A forced bootstrap may have begun that
+ * beside the cluster of this node, which still runs.  So before the node gives its data up by
+ * itself, it asks those of its last members alone that are not in that other cluster.
+ */
+static bool
+asks_last_members_first(void)
+{
+	char		members[sizeof(mgrepl_me.last_members)];
+	char	   *rest = members;
+	char	   *address;
+	size_t		len = 0;
+
+	if (mgrepl_me.asked || mgrepl_me.by_force || mgrepl_me.asked_alone)
+		return false;
+	strlcpy(members, mgrepl_me.last_members, sizeof(members));
+	while ((address = strsep(&rest, ",")) != NULL)
+		if (address[0] != '\0' && !is_offered(address))
+			len += snprintf(mgrepl_me.ask_alone + len, sizeof(mgrepl_me.ask_alone) - len, "%s%s", len > 0 ? "," : "", address);
+	if (len == 0)
+		return false;
+	ereport(LOG,
+			(errmsg("mgrepl: a cluster with another history has answered: this node asks its last members first: %s", mgrepl_me.ask_alone),
+			 errhint("If these run, there are two clusters: stop the one that mgrepl.bootstrap(force => true) has begun, or give it other addresses.")));
+	mgrepl_me.asked_alone = true;
+	mgrepl_me.rejoin_at = mgrepl_me.now;
+	return true;
+}
+
 /* Nothing will be otherwise soon: ever longer pauses. */
 void
 mgrepl_provider_rejoin_later(void)
@@ -117,8 +157,10 @@ mgrepl_provider_order_snapshot(bool nothing_lost, const char *why, const char *h
 {
 	MgTransfer *t = &mgrepl_shared->transfer;
 
-	if (mgrepl_me.ordered_at != 0)
+	if (mgrepl_me.ordered_at != 0 || (!nothing_lost && asks_last_members_first()))
 		return;
+	mgrepl_me.asked_alone = false;
+	mgrepl_me.alone_until = 0;
 	if (strcmp(mgrepl_sst_method, MGREPL_SST_METHOD_NONE) == 0)
 	{
 		mgrepl_provider_answer(false, why, hint);

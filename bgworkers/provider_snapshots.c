@@ -301,6 +301,13 @@ mgrepl_provider_maybe_rejoin(void)
 {
 	bool		is_out = mgrepl_provider_is_out();
 
+	if (mgrepl_me.alone_until != 0 && mgrepl_me.now >= mgrepl_me.alone_until)
+	{
+		mgrepl_me.alone_until = 0;
+		if (!mgrepl_me.asked && !is_out && mg_node_get_state(mgrepl_me.node) == MG_STATE_PRIMARY)
+			mgrepl_provider_give_attempt_up();
+	}
+
 	/* Also if it is to stay out: sessions wait for their turns behind that. */
 	if (is_out && !mgrepl_provider_holds_no_longer())
 		return;
@@ -313,6 +320,12 @@ mgrepl_provider_maybe_rejoin(void)
 	mgrepl_provider_add_setting_to_seeds();
 	if (mgrepl_me.by_force)
 		mgrepl_provider_rebuild(mgrepl_me.seeds);
+	else if (mgrepl_me.ask_alone[0] != '\0')
+	{
+		mgrepl_me.alone_until = mgrepl_me.now + mgrepl_suspect_timeout_ms * INT64CONST(1000) + ASK_ALONE_US;
+		mgrepl_provider_join(mgrepl_me.ask_alone);
+		mgrepl_me.ask_alone[0] = '\0';
+	}
 	else
 		mgrepl_provider_join(mgrepl_me.seeds);
 }

@@ -83,4 +83,21 @@ $c->wait_synced($copy);
 is($c->sql($copy, 'SELECT string_agg(id::text, $$ $$ ORDER BY id) FROM t WHERE id >= 500'), '500 502',
 	'the last member of the old cluster does not go on beside the new one, but joins it');
 $c->wait_size(2, $restored, $copy);
+
+# ---- a backup becomes a cluster beside the one that runs, at an address that a member knows ----
+my $beside = $c->add_node(join => 0, from => $restored);
+$c->sql($restored, q{INSERT INTO t VALUES (600, 'behind the backup')});
+$c->settle($restored, $copy);
+$c->command($beside, 'SELECT mgrepl.bootstrap(force => true)');
+$c->wait_synced($beside);
+$c->node($copy)->stop;
+$c->node($copy)->append_conf('postgresql.conf', "mgrepl.cluster_address = 'gcomm://" . $c->address($beside) . "'\n");
+my $offset = -s $c->node($copy)->logfile;
+$c->pause($restored, 'provider');	# so that the other one answers first
+$c->start_node($copy);
+MgCluster::wait_for('an answer', sub { PostgreSQL::Test::Utils::slurp_file($c->node($copy)->logfile, $offset) =~ /needs a snapshot/ });
+$c->resume($restored);
+$c->wait_synced($copy);
+is($c->sql($copy, 'SELECT count(*) FROM t WHERE id = 600'), 1, 'a member that starts again stays with its cluster, as long as that runs');
+$c->node($beside)->stop;
 done_testing();
