@@ -158,6 +158,27 @@ is($c->sql(2, 'SELECT count(*) FROM scratch'), 1, 'a query of a function gets it
 	$reader->quit;
 }
 
+# ANALYZE during that wait makes a plan invalid, too, but not wrong.  The second run of the script has its plan from the first.
+{
+	my $gate = $c->session(2);
+	my $script = PostgreSQL::Test::Utils::tempdir() . '/read.sql';
+	my $waits = q{SELECT count(*) FROM pg_stat_activity WHERE backend_type = 'client backend' AND query ~ '%s' AND wait_event_type = '%s'};
+
+	$c->sql(1, 'CREATE TABLE analyzed AS SELECT 1 AS v');
+	$c->settle;
+	$gate->run('SELECT pg_advisory_lock(85)');
+	PostgreSQL::Test::Utils::append_to_file($script, "SELECT v FROM analyzed;\nSELECT pg_advisory_lock(85);\n");
+	my $reader = do { local $ENV{PGOPTIONS} = '-c mgrepl.sync_wait=on'; $c->pgbench_start(2, '-M', 'prepared', '-t', 2, '-f', $script) };
+	$c->wait_sql(2, sprintf($waits, 'advisory', 'Lock'), 1);
+	$c->pause_appliers(2);
+	$c->sql(1, 'INSERT INTO analyzed VALUES (2)');
+	$gate->quit;
+	$c->wait_sql(2, sprintf($waits, 'analyzed', 'Extension'), 1);
+	$c->sql(2, 'ANALYZE analyzed');
+	$c->resume(2);
+	is(MgCluster::pgbench_finish($reader)->{done}, 2, 'a prepared statement beside ANALYZE');
+}
+
 # A partition keeps these names until it is detached for good.
 {
 	my $reader = $c->session(1);

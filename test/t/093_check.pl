@@ -82,6 +82,16 @@ alone(2, 'DELETE FROM hot WHERE id > 500');
 $r = check('--repair', 'hot');
 is("$r->{exit} " . $c->sql(2, 'SELECT count(*) FROM hot'), '0 2000', 'more rows than a check names') or diag($r->{err});
 
+# A stand-in plays rows that are being written: those below 2000 are the same at a closer look.  The last one is not in the list.
+alone(2, 'UPDATE hot SET n = n + 1 WHERE id BETWEEN 1000 AND 2000');
+alone($_, q{ALTER FUNCTION mgrepl.check_rows RENAME TO real_rows;
+	CREATE FUNCTION mgrepl.check_rows(relation regclass, buckets integer, among jsonb DEFAULT NULL, keys jsonb DEFAULT NULL) RETURNS jsonb LANGUAGE sql
+	RETURN CASE WHEN keys IS NULL OR keys::text ~ '2000' THEN mgrepl.real_rows(relation, buckets, among, keys) ELSE '{}' END}) for $c->all;
+$r = check('hot');
+like("$r->{exit} $r->{out}$r->{err}", qr/^1 .*too many of its rows are being written/, 'a list that was cut short says nothing of the rows behind it');
+alone($_, 'DROP FUNCTION mgrepl.check_rows; ALTER FUNCTION mgrepl.real_rows RENAME TO check_rows') for $c->all;
+alone(2, 'UPDATE hot SET n = n - 1 WHERE id BETWEEN 1000 AND 2000');
+
 alone(3, q{UPDATE odd SET v = 'y' WHERE "a name" = 'it''s "5'});
 alone(3, q{INSERT INTO bare VALUES ('row 1')});
 $r = check(qw(odd bare empty));
