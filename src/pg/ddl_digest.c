@@ -70,6 +70,7 @@ void
 mgrepl_digest_begin(MgTouched *t)
 {
 	t->outer = touched;
+	t->overtaken = false;
 	t->n = 0;
 	touched = t;
 }
@@ -214,7 +215,10 @@ mgrepl_digest_capture(MgTouched *t)
 	PushActiveSnapshot(GetLatestSnapshot());	/* also under REPEATABLE READ: what has just been made */
 	mg_buf_reset(&objects);
 	for (int i = 0; i < t->n; i++)
+	{
+		t->objects[i].is_new &= !t->overtaken;	/* an applier forgets what it has made at each comparison */
 		n += put_object(&objects, &t->objects[i]);
+	}
 	PopActiveSnapshot();
 	AtEOXact_GUC(false, level);
 	if (n == 0)
@@ -225,6 +229,8 @@ mgrepl_digest_capture(MgTouched *t)
 	mg_buf_put_u16(&body, n);
 	mg_buf_put(&body, objects.data, objects.len);
 	mgrepl_capture_message(&body);
+	for (MgTouched *outer = t->outer; outer != NULL; outer = outer->outer)
+		outer->overtaken = true;
 }
 
 /* ---- the applier ---- */

@@ -488,6 +488,7 @@ typedef struct MgTouchedObject
 typedef struct MgTouched
 {
 	struct MgTouched *outer;
+	bool		overtaken;		/* the definitions of a statement inside of it were sent first */
 	int			n;
 	MgTouchedObject objects[MG_TOUCHED_MAX];
 } MgTouched;

@@ -371,6 +371,8 @@ define('CREATE TABLE orders_of (statement text)', q{CREATE FUNCTION obey() RETUR
 $c->refuses(1, "INSERT INTO orders_of VALUES ('CREATE MATERIALIZED VIEW of_arrived AS $_')", '0A000', qr/transition table/, "a materialized view in a trigger: $_")
   for 'TABLE arrived', 'SELECT (WITH w AS (TABLE arrived) SELECT count(*) FROM w) WITH NO DATA';
 everywhere(1, q{INSERT INTO orders_of VALUES ('CREATE TABLE of_arrived AS TABLE arrived; CREATE MATERIALIZED VIEW of_that AS TABLE of_arrived')}, 'a table is made of a transition table');
+define(q{CREATE TABLE outer_one AS SELECT alter_it('CREATE TABLE inner_one ()')}, q{CREATE MATERIALIZED VIEW outer_view AS SELECT alter_it('CREATE TABLE public.inner_two ()')});
+is($c->status(2, 'definitions_differ'), 0, 'a query that fills a new table makes another one: no node takes that for a difference');
 
 define('CREATE UNLOGGED TABLE astray (v int)', 'INSERT INTO astray VALUES (1)',
 	q{CREATE FUNCTION leads_astray(int) RETURNS int LANGUAGE plpgsql AS 'BEGIN SET LOCAL search_path = pg_catalog; RETURN $1; END'});
