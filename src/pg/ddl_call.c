@@ -334,11 +334,13 @@ capture_said(const DdlCall *call, const char *sql)
 	PG_END_TRY();
 }
 
-/* A table that a query is filling. */
+/* A table or materialized view that a query is filling. */
 typedef struct Filled
 {
-	RangeVar   *name;			/* with its schema */
-	TransactionId told_by;		/* the (sub)transaction that has captured its definition */
+	RangeVar   *name;			/* with its schema; a function of the query may give it to another table */
+	Oid			relid;			/* invalid: it is not there yet */
+	bool		is_told;		/* its definition travels as it was made, not as it was said */
+	TransactionId told_by;		/* the (sub)transaction that has captured that */
 	struct Filled *outer;
 } Filled;
 
@@ -348,11 +350,16 @@ static Filled *filled = NULL;
 static void
 capture_filled(Filled *table)
 {
-	if (table == NULL || TransactionIdIsCurrentTransactionId(table->told_by))
+	if (table == NULL)
 		return;
 	capture_filled(table->outer);
-	if (mgrepl_ddl_capture_created_table(table->name))
-		table->told_by = GetCurrentTransactionId();
+	CommandCounterIncrement();
+	if (!OidIsValid(table->relid))
+		table->relid = get_relname_relid(table->name->relname, get_namespace_oid(table->name->schemaname, false));
+	if (!OidIsValid(table->relid) || !table->is_told || TransactionIdIsCurrentTransactionId(table->told_by))
+		return;
+	mgrepl_ddl_capture_created_table(table->relid);
+	table->told_by = GetCurrentTransactionId();
 }
 
 /* It computes rows here, and they travel. */
@@ -360,38 +367,38 @@ static void
 call_for_rows(const DdlCall *call, const DdlPlan *plan, const char *sql)
 {
 	Node	   *parsetree = mgrepl_ddl_explained(call->pstmt->utilityStmt);
-	RangeVar   *made = IsA(parsetree, CreateStmt) ? ((CreateStmt *) parsetree)->relation :
+	RefreshMatViewStmt *refresh = IsA(parsetree, RefreshMatViewStmt) ? (RefreshMatViewStmt *) parsetree : NULL;
+	RangeVar   *name = refresh != NULL ? refresh->relation : IsA(parsetree, CreateStmt) ? ((CreateStmt *) parsetree)->relation :
 		IsA(parsetree, CreateTableAsStmt) ? ((CreateTableAsStmt *) parsetree)->into->rel : NULL;
-	char	   *schema = made != NULL ? made->schemaname : NULL;
-	Filled		table = {made, InvalidTransactionId, filled};
+	char	   *schema = name != NULL ? name->schemaname : NULL;
+	Filled		table = {name, InvalidOid, plan->contents == DDL_CONTENTS_TABLE, InvalidTransactionId, filled};
 	CommandId	since = InvalidCommandId;
 
-	if (IsA(parsetree, RefreshMatViewStmt) && ((RefreshMatViewStmt *) parsetree)->concurrent)
+	if (refresh != NULL && refresh->concurrent)
 	{
 		CommandCounterIncrement();
 		since = GetCurrentCommandId(false);
 	}
 	if (plan->contents == DDL_CONTENTS_MATVIEW)
 		capture_said(call, sql);
-	if (made != NULL && schema == NULL)
-		made->schemaname = get_namespace_name(RangeVarGetCreationNamespace(made));	/* its query may change search_path */
-	if (plan->contents == DDL_CONTENTS_TABLE)
+	if (name != NULL && schema == NULL)	/* its query may change search_path */
+		name->schemaname = get_namespace_name(refresh != NULL ? get_rel_namespace(RangeVarGetRelid(name, NoLock, false)) : RangeVarGetCreationNamespace(name));
+	if (name != NULL)
 		filled = &table;
 	PG_TRY();
 	{
 		mgrepl_ddl_call_planned(call, plan);
 		capture_filled(filled);
-		if (plan->contents == DDL_CONTENTS_TABLE && !TransactionIdIsCurrentTransactionId(table.told_by))
+		if (name != NULL && !OidIsValid(table.relid))
 			elog(ERROR, "mgrepl: the table that a query has made was not found");
-		if (plan->contents != DDL_CONTENTS_IMPORTED && !IsA(parsetree, CreateStmt) &&
-			(!IsA(parsetree, CreateTableAsStmt) || !((CreateTableAsStmt *) parsetree)->into->skipData))
-			mgrepl_ddl_capture_contents(parsetree, since);
+		if (refresh != NULL || (IsA(parsetree, CreateTableAsStmt) && !((CreateTableAsStmt *) parsetree)->into->skipData))
+			mgrepl_ddl_capture_contents(table.relid, since);
 	}
 	PG_FINALLY();
 	{
 		filled = table.outer;
-		if (made != NULL)
-			made->schemaname = schema;	/* a function keeps what it has parsed */
+		if (name != NULL)
+			name->schemaname = schema;	/* a function keeps what it has parsed */
 	}
 	PG_END_TRY();
 }
@@ -689,7 +696,7 @@ mgrepl_ddl_call_and_capture(const DdlCall *call, const DdlPlan *planned, const c
 			if (plan->contents == DDL_CONTENTS_ALTERED)
 				mgrepl_ddl_capture_altered(plan->relid, altered);
 			else if (IsA(parsetree, CreateExtensionStmt) || IsA(parsetree, AlterExtensionStmt))
-				mgrepl_ddl_capture_contents(parsetree, InvalidCommandId);
+				mgrepl_ddl_capture_scripted();
 			if (IsA(parsetree, AlterTableStmt))
 				mgrepl_sequence_note_altered(((AlterTableStmt *) parsetree)->relation);
 			mgrepl_ddl_lock_reached(parsetree, plan->held);

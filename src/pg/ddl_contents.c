@@ -47,12 +47,6 @@
 
 #define MISSING_VALUE	"value_for_old_rows"	/* as if it were an option of a column */
 
-static Oid
-relid_of(RangeVar *rv, bool created)
-{
-	return created ? get_relname_relid(rv->relname, RangeVarGetCreationNamespace(rv)) : RangeVarGetRelid(rv, NoLock, false);
-}
-
 /* LIKE takes the constraint's name with it. */
 static void
 put_not_null(StringInfo sql, Oid relid, const char *column)
@@ -136,25 +130,19 @@ definition_of(Relation rel)
 }
 
 /* As its owner: the query may have taken another role since. */
-bool
-mgrepl_ddl_capture_created_table(RangeVar *table)
+void
+mgrepl_ddl_capture_created_table(Oid relid)
 {
-	Oid			relid;
 	Relation	rel;
 	Oid			user;
 	int			sec_context;
 
-	CommandCounterIncrement();
-	relid = get_relname_relid(table->relname, get_namespace_oid(table->schemaname, false));
-	if (!OidIsValid(relid))
-		return false;
 	rel = table_open(relid, AccessShareLock);
 	GetUserIdAndSecContext(&user, &sec_context);
 	SetUserIdAndSecContext(rel->rd_rel->relowner, sec_context | SECURITY_LOCAL_USERID_CHANGE);
 	mgrepl_capture_statement(definition_of(rel));
 	SetUserIdAndSecContext(user, sec_context);
 	table_close(rel, NoLock);
-	return true;
 }
 
 /*
@@ -407,12 +395,14 @@ written_by_script(void)
  * The script has run everywhere, and may have drawn random numbers.  Who writes to a table
  * that it has written to, on whichever node, waits or makes way (cover_locked_tables).
  */
-static void
-capture_scripted(void)
+void
+mgrepl_ddl_capture_scripted(void)
 {
-	List	   *relids = mgrepl_ddl_new_members();
+	List	   *relids;
 	ListCell   *lc;
 
+	CommandCounterIncrement();
+	relids = mgrepl_ddl_new_members();
 	foreach(lc, written_by_script())
 	{
 		if (get_rel_relkind(lfirst_oid(lc)) == '\0' || get_rel_persistence(lfirst_oid(lc)) != RELPERSISTENCE_PERMANENT)
@@ -432,20 +422,10 @@ capture_scripted(void)
 }
 
 void
-mgrepl_ddl_capture_contents(Node *parsetree, CommandId since)
+mgrepl_ddl_capture_contents(Oid relid, CommandId since)
 {
-	Relation	rel;
-	Oid			relid;
+	Relation	rel = table_open(relid, AccessShareLock);
 
-	CommandCounterIncrement();
-	if (IsA(parsetree, CreateExtensionStmt) || IsA(parsetree, AlterExtensionStmt))
-	{
-		capture_scripted();
-		return;
-	}
-	relid = IsA(parsetree, RefreshMatViewStmt) ? relid_of(((RefreshMatViewStmt *) parsetree)->relation, false)
-		: relid_of(((CreateTableAsStmt *) parsetree)->into->rel, true);
-	rel = table_open(relid, AccessShareLock);
 	if (rel->rd_rel->relpersistence == RELPERSISTENCE_PERMANENT && since == InvalidCommandId)
 		capture_whole(rel);
 	else if (rel->rd_rel->relpersistence == RELPERSISTENCE_PERMANENT)

@@ -252,8 +252,8 @@ extern bool mgrepl_ddl_store_settings(Node *stmt);
 
 /* ---- ddl_contents.c: statements that compute rows ---- */
 
-/* A statement makes this table here: captures the CREATE TABLE that makes the same one, without rows.  False: it is not there yet. */
-extern bool mgrepl_ddl_capture_created_table(RangeVar *table);
+/* A statement makes this table here: captures the CREATE TABLE that makes the same one, without rows. */
+extern void mgrepl_ddl_capture_created_table(Oid relid);
 
 /* Before ALTER TABLE is captured: other nodes empty the table first.  Returns which ones, with those that inherit from it. */
 extern List *mgrepl_ddl_capture_contents_begin(AlterTableStmt *stmt);
@@ -269,7 +269,10 @@ extern bool mgrepl_ddl_takes_missing_values(Node *stmt);
  * `since`: of a view that is refreshed CONCURRENTLY, those that have changed from this
  * command on; else InvalidCommandId, and all.
  */
-extern void mgrepl_ddl_capture_contents(Node *parsetree, CommandId since);
+extern void mgrepl_ddl_capture_contents(Oid relid, CommandId since);
+
+/* The same for the tables that the script of an extension has made or written to. */
+extern void mgrepl_ddl_capture_scripted(void);
 
 /* ---- ddl_inside.c ---- */
 
