@@ -334,21 +334,9 @@ capture_said(const DdlCall *call, const char *sql)
 	PG_END_TRY();
 }
 
-/* A table or materialized view that a query is filling. */
-typedef struct Filled
-{
-	RangeVar   *name;			/* with its schema; a function of the query may give it to another table */
-	Oid			relid;			/* invalid: it is not there yet */
-	bool		is_told;		/* its definition travels as it was made, not as it was said */
-	TransactionId told_by;		/* the (sub)transaction that has captured that */
-	struct Filled *outer;
-} Filled;
-
-static Filled *filled = NULL;
-
 /* Before a statement of a function that the query calls, which may be about the table; at the latest behind the query. */
 static void
-capture_filled(Filled *table)
+capture_filled(DdlFilled *table)
 {
 	if (table == NULL)
 		return;
@@ -371,7 +359,7 @@ call_for_rows(const DdlCall *call, const DdlPlan *plan, const char *sql)
 	RangeVar   *name = refresh != NULL ? refresh->relation : IsA(parsetree, CreateStmt) ? ((CreateStmt *) parsetree)->relation :
 		IsA(parsetree, CreateTableAsStmt) ? ((CreateTableAsStmt *) parsetree)->into->rel : NULL;
 	char	   *schema = name != NULL ? name->schemaname : NULL;
-	Filled		table = {name, InvalidOid, plan->contents == DDL_CONTENTS_TABLE, InvalidTransactionId, filled};
+	DdlFilled	table = {name, InvalidOid, plan->contents == DDL_CONTENTS_TABLE, InvalidTransactionId, mgrepl_ddl_filled};
 	CommandId	since = InvalidCommandId;
 
 	if (refresh != NULL && refresh->concurrent)
@@ -384,19 +372,21 @@ call_for_rows(const DdlCall *call, const DdlPlan *plan, const char *sql)
 	if (name != NULL && schema == NULL)	/* its query may change search_path */
 		name->schemaname = get_namespace_name(refresh != NULL ? get_rel_namespace(RangeVarGetRelid(name, NoLock, false)) : RangeVarGetCreationNamespace(name));
 	if (name != NULL)
-		filled = &table;
+		mgrepl_ddl_filled = &table;
 	PG_TRY();
 	{
 		mgrepl_ddl_call_planned(call, plan);
-		capture_filled(filled);
+		capture_filled(mgrepl_ddl_filled);
 		if (name != NULL && !OidIsValid(table.relid))
 			elog(ERROR, "mgrepl: the table that a query has made was not found");
+		if (table.is_told)
+			(void) mgrepl_capture_install(table.relid);	/* it may have another name by now */
 		if (refresh != NULL || (IsA(parsetree, CreateTableAsStmt) && !((CreateTableAsStmt *) parsetree)->into->skipData))
 			mgrepl_ddl_capture_contents(table.relid, since);
 	}
 	PG_FINALLY();
 	{
-		filled = table.outer;
+		mgrepl_ddl_filled = table.outer;
 		if (name != NULL)
 			name->schemaname = schema;	/* a function keeps what it has parsed */
 	}
@@ -643,7 +633,7 @@ mgrepl_ddl_call_and_capture(const DdlCall *call, const DdlPlan *planned, const c
 	{
 		const DdlPlan *plan = planned;
 
-		capture_filled(filled);
+		capture_filled(mgrepl_ddl_filled);
 		if (fires && begins)
 		{
 			EventTriggerDDLCommandStart(parsetree);

@@ -44,6 +44,17 @@ typedef struct DdlInside
 	bool		travels;		/* a statement that is replicated */
 } DdlInside;
 
+/* A table or materialized view that a query is filling. */
+typedef struct DdlFilled
+{
+	RangeVar   *name;			/* with its schema; a function of the query may give it to another table */
+	Oid			relid;			/* invalid: it is not there yet */
+	bool		is_told;		/* its definition travels as it was made, not as it was said */
+	TransactionId told_by;		/* the (sub)transaction that has captured that */
+	struct DdlFilled *outer;
+} DdlFilled;
+
+extern DdlFilled *mgrepl_ddl_filled;	/* the innermost; NULL: none */
 extern DdlInside mgrepl_ddl_inside;
 extern ProcessUtility_hook_type mgrepl_ddl_next_hook;	/* NULL: PostgreSQL itself */
 

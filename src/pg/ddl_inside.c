@@ -15,6 +15,7 @@
 #include "pg/ddl_steps.h"
 
 DdlInside	mgrepl_ddl_inside;
+DdlFilled  *mgrepl_ddl_filled = NULL;
 
 /* Tables that were there before the script, and in which it has changed rows. */
 static List *written = NIL;
@@ -35,13 +36,23 @@ mgrepl_ddl_refuse_rows(void)
 				 errhint("Do it in a trigger.")));
 }
 
+/* A new table mostly has no capture yet.  ATTACH PARTITION gives it one, for rows that other nodes do not have yet. */
+static bool
+is_filled(Oid relid)
+{
+	for (const DdlFilled *table = mgrepl_ddl_filled; table != NULL; table = table->outer)
+		if (table->relid == relid)
+			return true;
+	return false;
+}
+
 void
 mgrepl_ddl_refuse_rows_of_altered(Oid relid)
 {
-	if (unlikely(list_member_oid(mgrepl_ddl_inside.altered, relid)))
+	if (unlikely(list_member_oid(mgrepl_ddl_inside.altered, relid) || is_filled(relid)))
 		ereport(ERROR,
 				(errcode(ERRCODE_FEATURE_NOT_SUPPORTED),
-				 errmsg("a function cannot write to table \"%s\" while it is altered in a replicated database", get_rel_name(relid)),
+				 errmsg("a function cannot write to table \"%s\" while it is altered or filled in a replicated database", get_rel_name(relid)),
 				 errdetail("Other nodes would apply the change behind the statement, not in its middle."),
 				 errhint("Change the rows before or after the statement.")));
 }

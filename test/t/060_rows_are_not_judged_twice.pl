@@ -373,8 +373,11 @@ $c->refuses(1, "INSERT INTO orders_of VALUES ('CREATE MATERIALIZED VIEW of_arriv
 everywhere(1, q{INSERT INTO orders_of VALUES ('CREATE TABLE of_arrived AS TABLE arrived; CREATE MATERIALIZED VIEW of_that AS TABLE of_arrived')}, 'a table is made of a transition table');
 define(q{CREATE TABLE outer_one AS SELECT alter_it('CREATE TABLE inner_one ()')}, q{CREATE MATERIALIZED VIEW outer_view AS SELECT alter_it('CREATE TABLE public.inner_two ()')});
 is($c->status(2, 'definitions_differ'), 0, 'a query that fills a new table makes another one: no node takes that for a difference');
-everywhere(1, q{CREATE TABLE named_one AS SELECT alter_it('ALTER TABLE named_one RENAME TO renamed_one; CREATE TABLE named_one ()')},
+everywhere(1, q{CREATE TABLE named_one AS SELECT alter_it('ALTER TABLE named_one RENAME TO renamed_one; CREATE TABLE named_one ()'); INSERT INTO renamed_one VALUES (2)},
 	'the query gives the name of its new table to another one');
+define('CREATE TABLE adopts (v int) PARTITION BY LIST (v)');
+$c->refuses(1, q{CREATE TABLE adopted AS SELECT alter_it(s) AS v FROM unnest('{SELECT, ALTER TABLE adopts ATTACH PARTITION adopted DEFAULT; DELETE FROM adopts}'::text[]) s},
+	'0A000', qr/while it is altered or filled/, 'the query attaches its new table, and changes rows there');
 define(q{CREATE TABLE wishes AS SELECT 'SELECT' AS wish}, 'CREATE MATERIALIZED VIEW granted AS SELECT wish, alter_it(wish) FROM wishes',
 	q{UPDATE wishes SET wish = 'CREATE MATERIALIZED VIEW app.granted AS SELECT 1 AS one'});
 everywhere(1, 'SET search_path = app, public; REFRESH MATERIALIZED VIEW granted', 'the query of REFRESH hides its view behind another one');
