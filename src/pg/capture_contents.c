@@ -21,7 +21,9 @@
 #include "utils/rel.h"
 #include "utils/snapmgr.h"
 
+#include "core/buf.h"
 #include "pg/capture.h"
+#include "pg/mark.h"
 
 /* By this transaction, in the command `since` or a later one? */
 static bool
@@ -103,6 +105,17 @@ capture_rows(Relation rel, Snapshot snapshot, CommandId since)
 	MemoryContextDelete(row_context);
 }
 
+/* The same event empties a table before its ALTER TABLE.  Where no row follows, other nodes could not tell the two apart. */
+static void
+capture_end_of_rows(void)
+{
+	static mg_buf body;			/* kept, so that an error leaks nothing */
+
+	mg_buf_reset(&body);
+	mg_buf_put_u8(&body, MG_MESSAGE_REFILLED);
+	mgrepl_capture_message(&body);
+}
+
 /* Functions of indexes are called as by REFRESH and REINDEX: with the rights of the owner, whoever says the statement. */
 void
 mgrepl_capture_contents(Relation rel, CommandId since)
@@ -122,6 +135,7 @@ mgrepl_capture_contents(Relation rel, CommandId since)
 		PushActiveSnapshot(GetLatestSnapshot());
 		capture_rows(rel, GetActiveSnapshot(), InvalidCommandId);
 		PopActiveSnapshot();
+		capture_end_of_rows();
 	}
 	AtEOXact_GUC(false, level);
 	SetUserIdAndSecContext(user, sec_context);

@@ -632,7 +632,8 @@ extern void mgrepl_ddl_empty_files(Oid relid);
 /*
  * Locks the table and all that inherits from it.  Were they emptied for this statement, by
  * mgrepl_ddl_empty_files?  Then the rows of the origin come behind it, or none.  That a table is
- * empty says nothing: the origin may not have written it anew.  forget: a statement has ended.
+ * empty says nothing: the origin may not have written it anew.  forget: a statement has ended, or the
+ * rows that a table was emptied for.
  */
 extern bool mgrepl_ddl_is_emptied(Oid relid);
 extern void mgrepl_ddl_forget_emptied(void);
