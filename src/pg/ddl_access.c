@@ -140,10 +140,11 @@ refuse_large_object_everywhere(void)
 				 errhint("Do it in a trigger.")));
 }
 
+/* The list outlives a subtransaction that fails inside the statement.  What that one has made is gone when the list is read. */
 static void
 note_made(Oid class, Oid object)
 {
-	MemoryContext caller = MemoryContextSwitchTo(CurTransactionContext);
+	MemoryContext caller = MemoryContextSwitchTo(TopTransactionContext);
 	ObjectAddress *address = palloc(sizeof(ObjectAddress));
 
 	ObjectAddressSet(*address, class, object);

@@ -288,15 +288,15 @@ mgrepl_ddl_call_planned(const DdlCall *call, const DdlPlan *plan)
 	mgrepl_ddl_travelling = mgrepl_ddl_inside.everywhere ? call->query_string : NULL;
 	PG_TRY();
 	{
-		if (plan->what == DDL_REPLICATED)
-			mgrepl_ddl_order_indexes(call->pstmt->utilityStmt);
+		List	   *locked = plan->what == DDL_REPLICATED ? mgrepl_ddl_order_indexes(call->pstmt->utilityStmt) : NIL;
+
 		if (plan->what == DDL_REPLICATED && system_tables)
 			call_without_system_tables(call);
 		else
 			mgrepl_ddl_call_with_triggers(call);
 		if (plan->what == DDL_REPLICATED)
 		{
-			mgrepl_ddl_unlock_indexes();
+			mgrepl_ddl_unlock_indexes(locked);
 			mgrepl_ddl_script_has_run(call->pstmt->utilityStmt);
 			mgrepl_ddl_settle_attached(call->pstmt->utilityStmt);
 			require_common_places(call->pstmt->utilityStmt, plan, placed);

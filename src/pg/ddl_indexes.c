@@ -31,9 +31,6 @@
 #include "pg/compat.h"
 #include "pg/ddl_plan.h"
 
-/* Tables that a REINDEX is kept off meanwhile, in the memory of the statement. */
-static List *locked = NIL;
-
 typedef struct Named
 {
 	Oid			index;
@@ -127,14 +124,14 @@ clear(RangeVar *table)
 
 /* They are copied, also those that are not valid. */
 static void
-order_copied(TableLikeClause *like)
+order_copied(TableLikeClause *like, List **locked)
 {
 	Oid			relid = RangeVarGetRelid(like->relation, NoLock, true);
 
 	if (!OidIsValid(relid) || (like->options & CREATE_TABLE_LIKE_INDEXES) == 0)
 		return;
 	if (mgrepl_ddl_keep_reindex_off(relid))
-		locked = lappend_oid(locked, relid);
+		*locked = lappend_oid(*locked, relid);
 	mgrepl_ddl_drop_left_over(relid, NoLock);
 	order_indexes(relid);
 }
@@ -150,7 +147,7 @@ order_referenced(List *constraints)
 }
 
 static void
-order_for_create_table(CreateStmt *stmt)
+order_for_create_table(CreateStmt *stmt, List **locked)
 {
 	ListCell   *lc;
 
@@ -159,7 +156,7 @@ order_for_create_table(CreateStmt *stmt)
 		order(lfirst_node(RangeVar, lc));
 	foreach(lc, stmt->tableElts)
 		if (IsA(lfirst(lc), TableLikeClause))
-			order_copied(lfirst_node(TableLikeClause, lc));
+			order_copied(lfirst_node(TableLikeClause, lc), locked);
 		else
 			order_referenced(IsA(lfirst(lc), ColumnDef) ? lfirst_node(ColumnDef, lc)->constraints : list_make1(lfirst(lc)));
 }
@@ -203,19 +200,19 @@ order_for_alter_table(AlterTableStmt *stmt)
 	}
 }
 
-void
+List *
 mgrepl_ddl_order_indexes(Node *stmt)
 {
+	List	   *locked = NIL;
 	ListCell   *lc;
 
-	locked = NIL;
 	if (IsA(stmt, CreateStmt))
-		order_for_create_table((CreateStmt *) stmt);
+		order_for_create_table((CreateStmt *) stmt, &locked);
 	else if (IsA(stmt, CreateSchemaStmt))
 	{
 		foreach(lc, ((CreateSchemaStmt *) stmt)->schemaElts)
 			if (IsA(lfirst(lc), CreateStmt))
-				order_for_create_table(lfirst(lc));
+				order_for_create_table(lfirst(lc), &locked);
 	}
 	else if (IsA(stmt, AlterTableStmt))
 		order_for_alter_table((AlterTableStmt *) stmt);
@@ -226,14 +223,14 @@ mgrepl_ddl_order_indexes(Node *stmt)
 		clear(((RefreshMatViewStmt *) stmt)->relation);
 	else if (IsA(stmt, IndexStmt) && !((IndexStmt *) stmt)->concurrent)	/* which is of one table, and locks out nobody */
 		order_partitions(((IndexStmt *) stmt)->relation, ShareLock);
+	return locked;
 }
 
 void
-mgrepl_ddl_unlock_indexes(void)
+mgrepl_ddl_unlock_indexes(const List *locked)
 {
 	ListCell   *lc;
 
 	foreach(lc, locked)
 		UnlockRelationOid(lfirst_oid(lc), ShareUpdateExclusiveLock);
-	locked = NIL;
 }

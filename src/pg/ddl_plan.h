@@ -370,11 +370,14 @@ extern bool mgrepl_ddl_fires_event_triggers(Node *parsetree);
 
 /* ---- ddl_indexes.c ---- */
 
-/* The statement is about to run, here or as another node's: what it makes of a table's indexes is the same everywhere. */
-extern void mgrepl_ddl_order_indexes(Node *stmt);
+/*
+ * The statement is about to run, here or as another node's: what it makes of a table's indexes is the same everywhere.
+ * Returns the tables that a REINDEX is kept off meanwhile.
+ */
+extern List *mgrepl_ddl_order_indexes(Node *stmt);
 
 /* Behind the statement: what only kept off others is unlocked. */
-extern void mgrepl_ddl_unlock_indexes(void);
+extern void mgrepl_ddl_unlock_indexes(const List *locked);
 
 /* ---- ddl_attach.c ---- */
 

@@ -638,6 +638,7 @@ run_one(RawStmt *raw, const char *sql)
 	foreach(lc, plans)
 	{
 		PlannedStmt *pstmt = lfirst_node(PlannedStmt, lc);
+		List	   *locked;
 
 		if (pstmt->utilityStmt == NULL || IsA(pstmt->utilityStmt, TransactionStmt))
 			ereport(ERROR,
@@ -648,10 +649,10 @@ run_one(RawStmt *raw, const char *sql)
 			((CreateTableAsStmt *) pstmt->utilityStmt)->into->skipData = true;
 		CommandCounterIncrement();
 		PushActiveSnapshot(GetTransactionSnapshot());
-		mgrepl_ddl_order_indexes(pstmt->utilityStmt);
+		locked = mgrepl_ddl_order_indexes(pstmt->utilityStmt);
 		ProcessUtility(pstmt, sql, false, PROCESS_UTILITY_SUBCOMMAND, NULL, NULL, None_Receiver, NULL);
 		PopActiveSnapshot();
-		mgrepl_ddl_unlock_indexes();
+		mgrepl_ddl_unlock_indexes(locked);
 		mgrepl_ddl_settle_attached(pstmt->utilityStmt);
 		mgrepl_ddl_install_triggers(pstmt->utilityStmt);
 	}
