@@ -192,19 +192,14 @@ settle_references(List *tables)
 	while (HeapTupleIsValid(tuple = systable_getnext(scan)))
 	{
 		Form_pg_constraint key = (Form_pg_constraint) GETSTRUCT(tuple);
-		Oid			before = key->conindid;
 		Oid			index;
 
 		if (key->contype != CONSTRAINT_FOREIGN || !OidIsValid(key->conparentid) || !list_member_oid(tables, key->confrelid))
 			continue;
 		index = index_for_reference(key);
-		if (index == before)
+		if (index == key->conindid)
 			continue;
-		tuple = heap_copytuple(tuple);
-		key = (Form_pg_constraint) GETSTRUCT(tuple);
-		key->conindid = index;
-		CatalogTupleUpdate(catalog, &tuple->t_self, tuple);
-		(void) changeDependencyFor(ConstraintRelationId, key->oid, RelationRelationId, before, index);
+		mgrepl_ddl_move_reference(tuple, index);
 		changed = true;
 	}
 	systable_endscan(scan);

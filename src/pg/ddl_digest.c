@@ -71,6 +71,7 @@ mgrepl_digest_begin(MgTouched *t)
 {
 	t->outer = touched;
 	t->overtaken = false;
+	t->constraints = NIL;
 	t->n = 0;
 	touched = t;
 }
@@ -110,6 +111,13 @@ mgrepl_digest_note(Oid class, Oid object, int subid, bool is_new)
 		class = RelationRelationId;	/* it names the column */
 	if (!is_compared(class))
 		return;
+	if (class == ConstraintRelationId && is_new && touched != &applied)
+	{
+		MemoryContext caller = MemoryContextSwitchTo(TopTransactionContext);
+
+		touched->constraints = lappend_oid(touched->constraints, object);
+		MemoryContextSwitchTo(caller);
+	}
 	for (int i = 0; i < touched->n; i++)
 	{
 		MgTouchedObject *o = &touched->objects[i];
@@ -231,6 +239,9 @@ mgrepl_digest_capture(MgTouched *t)
 	mgrepl_capture_message(&body);
 	for (MgTouched *outer = t->outer; outer != NULL; outer = outer->outer)
 		outer->overtaken = true;
+
+	/* By now they have the origin's names everywhere. */
+	mgrepl_ddl_capture_references(t->constraints);
 }
 
 /* ---- the applier ---- */

@@ -379,6 +379,17 @@ extern List *mgrepl_ddl_order_indexes(Node *stmt);
 /* Behind the statement: what only kept off others is unlocked. */
 extern void mgrepl_ddl_unlock_indexes(const List *locked);
 
+/* ---- ddl_references.c ---- */
+
+/* Behind a statement that has made these constraints, by their OIDs: the indexes of the foreign keys among them travel. */
+extern void mgrepl_ddl_capture_references(const List *constraints);
+
+/* Applier: reads that behind the kind of its message, and gives the keys these indexes. */
+extern void mgrepl_ddl_take_references(mg_reader *r);
+
+/* The foreign key, a row of pg_constraint, depends on this index from the next command on. */
+extern void mgrepl_ddl_move_reference(HeapTuple constraint, Oid index);
+
 /* ---- ddl_attach.c ---- */
 
 /* Behind the statement, here or as another node's: the indexes of a partition belong to the same ones of its table everywhere. */
@@ -495,6 +506,7 @@ typedef struct MgTouched
 {
 	struct MgTouched *outer;
 	bool		overtaken;		/* the definitions of a statement inside of it were sent first */
+	List	   *constraints;	/* at the origin: OIDs of all new ones, also beyond MG_TOUCHED_MAX */
 	int			n;
 	MgTouchedObject objects[MG_TOUCHED_MAX];
 } MgTouched;

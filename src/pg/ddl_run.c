@@ -660,8 +660,7 @@ run_one(RawStmt *raw, const char *sql)
 
 /*
  * The role may alter the table that they refer to, and need not own the one that they belong to.
- * Of several indexes each takes the first one that was made, as at the origin: they are not put
- * in order.
+ * Which of several indexes each has, the origin says behind the statement (ddl_references.c).
  */
 static void
 make_references(List *texts)

@@ -69,6 +69,8 @@ mgrepl_mark_note(const mg_event *event)
 		mgrepl_value_find_named(&r);
 	if (!r.bad && kind == MG_MESSAGE_REFILLED)
 		mgrepl_ddl_forget_emptied();
+	if (!r.bad && kind == MG_MESSAGE_REFERENCES)
+		mgrepl_ddl_take_references(&r);
 	if (!r.bad && kind >= MG_MESSAGE_OPTIONAL)
 		return;
 	if (!r.bad && kind == MG_MESSAGE_DEFINITIONS)

@@ -43,4 +43,24 @@ $c->sql(2, 'SET mgrepl.replicate = off; CREATE INDEX ON shrinks ((1 / a)); CREAT
 $c->sql(1, 'ALTER TABLE shrinks ALTER a TYPE numeric(3, 0), ADD CHECK (b > 0)');
 is_everywhere(q{SELECT count(*) FROM pg_index WHERE indrelid = 'shrinks'::regclass}, 0, 'nor does an index that cannot be made again');
 
+# ---- of two fitting indexes a foreign key has the one that it has at the origin ----
+$c->sql(1, q{CREATE TABLE two (a int NOT NULL); CREATE UNIQUE INDEX two_1 ON two (a); CREATE UNIQUE INDEX two_2 ON two (a); INSERT INTO two VALUES (1);
+	CREATE TABLE refers (a int REFERENCES two (a)); INSERT INTO refers VALUES (1);
+	CREATE TABLE parts (a int REFERENCES two (a)) PARTITION BY LIST (a); CREATE TABLE parts_1 PARTITION OF parts DEFAULT});
+$c->settle;
+$c->sql(2, 'REINDEX INDEX CONCURRENTLY two_1');
+my $indexes_of_keys = q{SELECT string_agg(line, ', ' ORDER BY line) FROM (
+	SELECT conrelid::regclass || ' ' || conindid::regclass FROM pg_constraint WHERE contype = 'f'
+	UNION ALL SELECT tgrelid::regclass || ' trigger ' || tgconstrindid::regclass FROM pg_trigger WHERE tgconstrindid <> 0
+	UNION ALL SELECT 'needs ' || refobjid::regclass FROM pg_depend WHERE classid = 'pg_constraint'::regclass AND refobjid::regclass::text ~ '^two_') AS l (line)};
+for my $step ([ 1, 'ALTER TABLE refers ALTER a TYPE bigint' ], [ 2, 'ALTER TABLE refers ALTER a TYPE int' ], [ 1, 'ALTER TABLE two ALTER a TYPE bigint' ],
+	[ 2, 'ALTER TABLE two ALTER a TYPE int USING a + 0 * random()' ], [ 3, 'ALTER TABLE two ADD b int, ADD FOREIGN KEY (b) REFERENCES two (a)' ])
+{
+	$c->sql(@$step);
+	is_everywhere($indexes_of_keys, $c->sql($step->[0], $indexes_of_keys), "node $step->[0]: $step->[1]");
+	$c->sql(2, 'REINDEX INDEX CONCURRENTLY two_1');
+}
+$c->sql(1, 'DROP INDEX two_2 CASCADE');
+is_everywhere($indexes_of_keys, $c->sql(1, $indexes_of_keys), 'the same keys go with an index');
+
 done_testing();
