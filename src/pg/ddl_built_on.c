@@ -5,7 +5,7 @@
  * index, and a foreign key finds a unique one over its columns.  If that was made with
  * mgrepl.replicate off, other nodes do not have it.  The statement makes it everybody's
  * business: so its definition travels before the statement.  A node where the statement then
- * fails makes the index, if it lacks it, and tries again (ddl_repair.c).
+ * fails makes the index, if it lacks it or has it invalid, and tries again (ddl_repair.c).
  *
  * Event body (MESSAGE): u8 MG_MESSAGE_BUILT_ON, text definition.
  */
@@ -207,9 +207,17 @@ as_written(Oid table, IndexStmt *stmt, const char *definition)
 	return stmt;
 }
 
+/* A constraint has not taken it, as the origin's has: CONCURRENTLY has failed here, or is still under way. */
+static bool
+is_missed_as_invalid(const ErrorData *error, Oid table, const IndexStmt *stmt, Oid index)
+{
+	return (error->sqlerrcode == ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE || error->sqlerrcode == ERRCODE_INVALID_FOREIGN_KEY) &&
+		stmt->unique && get_rel_relkind(index) == RELKIND_INDEX && IndexGetRelation(index, false) == table && !get_index_isvalid(index);
+}
+
 /* True if one was not here, and is now. */
 bool
-mgrepl_ddl_make_built_on(void)
+mgrepl_ddl_make_built_on(const ErrorData *error)
 {
 	bool		made = false;
 	ListCell   *lc;
@@ -218,14 +226,18 @@ mgrepl_ddl_make_built_on(void)
 	{
 		IndexStmt  *stmt = castNode(IndexStmt, linitial_node(RawStmt, pg_parse_query(lfirst(lc)))->stmt);
 		Oid			table = RangeVarGetRelid(stmt->relation, NoLock, true);
+		Oid			index = OidIsValid(table) ? get_relname_relid(stmt->idxname, get_rel_namespace(table)) : InvalidOid;
 
-		if (!OidIsValid(table) || OidIsValid(get_relname_relid(stmt->idxname, get_rel_namespace(table))))
+		if (!OidIsValid(table) || (OidIsValid(index) && !is_missed_as_invalid(error, table, stmt, index)))
 			continue;
 		stmt->tableSpace = NULL;	/* a matter of each server */
 		ereport(LOG,
 				(errmsg("mgrepl: index \"%s\" of another node is made here, too: a statement builds on it", stmt->idxname)));
 		PushActiveSnapshot(GetTransactionSnapshot());
-		mgrepl_ddl_make_index(as_written(table, stmt, lfirst(lc)), lfirst(lc));
+		if (OidIsValid(index))
+			MgReindexIndex(index);
+		else
+			mgrepl_ddl_make_index(as_written(table, stmt, lfirst(lc)), lfirst(lc));
 		PopActiveSnapshot();
 		made = true;
 	}

@@ -167,11 +167,38 @@ drop_dependent_indexes(DropStmt *stmt)
 	return indexes != NIL;
 }
 
-static bool
-clusters_by_index(Node *stmt)
+static void
+tell_passed_over(void)
 {
-	return IsA(stmt, AlterTableStmt) && list_length(((AlterTableStmt *) stmt)->cmds) == 1 &&
-		linitial_node(AlterTableCmd, ((AlterTableStmt *) stmt)->cmds)->subtype == AT_ClusterOn;
+	ereport(LOG,
+			(errmsg("mgrepl: a statement of another node is about an index that this node does not have, or cannot use yet: it is passed over")));
+}
+
+/*
+ * CLUSTER ON decides nothing about rows.  Its index may be missing here, invalid, or another one under the
+ * same name: each has an SQLSTATE that other commands have, too.  The statement's other commands stay.
+ */
+static bool
+pass_over_cluster_on(const ErrorData *error, Node **stmt)
+{
+	AlterTableStmt *alter = (AlterTableStmt *) *stmt;
+	bool		found = false;
+	ListCell   *lc;
+
+	if (!IsA(*stmt, AlterTableStmt) || error->funcname == NULL ||
+		(strcmp(error->funcname, "ATExecClusterOn") != 0 && strcmp(error->funcname, "check_index_is_clusterable") != 0))
+		return false;
+	foreach(lc, alter->cmds)
+		if (lfirst_node(AlterTableCmd, lc)->subtype == AT_ClusterOn)
+		{
+			alter->cmds = foreach_delete_current(alter->cmds, lc);
+			found = true;
+		}
+	if (alter->cmds == NIL)
+		*stmt = NULL;
+	if (found)
+		tell_passed_over();
+	return found;
 }
 
 static bool
@@ -184,7 +211,7 @@ changes_index(Node *stmt)
 		case T_CommentStmt:
 			return ((CommentStmt *) stmt)->objtype == OBJECT_INDEX;
 		case T_AlterTableStmt:
-			return ((AlterTableStmt *) stmt)->objtype == OBJECT_INDEX || clusters_by_index(stmt);
+			return ((AlterTableStmt *) stmt)->objtype == OBJECT_INDEX;
 		default:
 			return false;
 	}
@@ -202,8 +229,7 @@ pass_over_index(Node **stmt)
 		*stmt = NULL;
 	else
 		return false;
-	ereport(LOG,
-			(errmsg("mgrepl: a statement of another node is about an index that this node does not have, or cannot use yet: it is passed over")));
+	tell_passed_over();
 	return true;
 }
 
@@ -212,6 +238,8 @@ mgrepl_ddl_settle_indexes(const ErrorData *error, Node **stmt_p)
 {
 	Node	   *stmt = *stmt_p;
 
+	if (pass_over_cluster_on(error, stmt_p))
+		return true;
 	switch (error->sqlerrcode)
 	{
 		case ERRCODE_DUPLICATE_TABLE:
@@ -223,8 +251,6 @@ mgrepl_ddl_settle_indexes(const ErrorData *error, Node **stmt_p)
 		case ERRCODE_UNDEFINED_OBJECT:
 		case ERRCODE_UNDEFINED_TABLE:
 			return pass_over_index(stmt_p);
-		case ERRCODE_FEATURE_NOT_SUPPORTED:
-			return clusters_by_index(stmt) && pass_over_index(stmt_p);	/* it is invalid here */
 		default:
 			return false;
 	}

@@ -627,7 +627,7 @@ extern void mgrepl_ddl_capture_built_on(Node *parsetree);
 
 /* Applier: reads one behind the kind of its message; and, when the statement has failed, makes those that are missing.  True if there were some. */
 extern void mgrepl_ddl_note_built_on(mg_reader *r);
-extern bool mgrepl_ddl_make_built_on(void);
+extern bool mgrepl_ddl_make_built_on(const ErrorData *error);
 extern void mgrepl_ddl_forget_built_on(void);	/* the statement is through */
 
 /* ---- */

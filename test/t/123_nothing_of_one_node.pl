@@ -63,4 +63,27 @@ for my $step ([ 1, 'ALTER TABLE refers ALTER a TYPE bigint' ], [ 2, 'ALTER TABLE
 $c->sql(1, 'DROP INDEX two_2 CASCADE');
 is_everywhere($indexes_of_keys, $c->sql(1, $indexes_of_keys), 'the same keys go with an index');
 
+# ---- an index of single nodes that is another one on node 2, or invalid there ----
+$c->sql(1, q{CREATE TABLE own (a int NOT NULL, b int); INSERT INTO own VALUES (1, 1), (1, 2); CREATE UNLOGGED TABLE own_rows (a int)});
+$c->settle;
+is($c->try(2, "SET mgrepl.replicate = off; CREATE UNIQUE INDEX CONCURRENTLY $_ ON own (a)")->{sqlstate}, '23505', "$_ is invalid on node 2")
+  for qw(own_invalid own_key own_referred);
+$c->sql(2, 'SET mgrepl.replicate = off; CREATE INDEX own_partial ON own (a) WHERE b > 0; CREATE INDEX own_elsewhere ON own_rows (a)');
+$c->sql(1, 'DELETE FROM own WHERE b = 2');
+$c->sql(1, join ';', 'SET mgrepl.replicate = off', 'CREATE INDEX own_unlogged ON own_rows (a)', map { "CREATE INDEX own_$_ ON own (a)" } qw(invalid partial elsewhere));
+my $fill = 50;
+for my $start ((map { "own CLUSTER ON own_$_" } qw(invalid partial elsewhere)), 'own_rows CLUSTER ON own_unlogged')
+{
+	$fill++;
+	$c->sql(1, "ALTER TABLE $start, SET (fillfactor = $fill)");
+	is_everywhere("SELECT count(*) FROM pg_class WHERE reloptions = '{fillfactor=$fill}'", 1, "ALTER TABLE $start: the other command is carried out");
+}
+$c->sql(1, 'DROP INDEX own_invalid, own_partial, own_elsewhere, own_unlogged');
+for my $step ([ own_referred => 'CREATE TABLE own_refers (a int REFERENCES own (a))' ], [ own_key => 'ALTER TABLE own ADD UNIQUE USING INDEX own_key' ])
+{
+	$c->sql(1, "SET mgrepl.replicate = off; CREATE UNIQUE INDEX $step->[0] ON own (a)");
+	$c->sql(1, $step->[1]);
+	is_everywhere("SELECT indisvalid FROM pg_index WHERE indexrelid = '$step->[0]'::regclass", 't', "$step->[1]: node 2 builds its index");
+}
+
 done_testing();
