@@ -171,7 +171,9 @@ mgrepl_index_finish_drop(DropStmt *stmt)
 	/* An earlier try had come so far that the first step of this one was the last. */
 	if (!OidIsValid(index))
 		return;
-	sql = MemoryContextStrdup(PortalContext, psprintf("DROP INDEX CONCURRENTLY %s",
+
+	/* The index was there when this session began.  Another one may finish the work while a step waits for the table. */
+	sql = MemoryContextStrdup(PortalContext, psprintf("DROP INDEX CONCURRENTLY IF EXISTS %s",
 													   quote_qualified_identifier(get_namespace_name(get_rel_namespace(index)),
 																				  get_rel_name(index))));
 	for (;;)

@@ -86,4 +86,17 @@ for my $step ([ own_referred => 'CREATE TABLE own_refers (a int REFERENCES own (
 	is_everywhere("SELECT indisvalid FROM pg_index WHERE indexrelid = '$step->[0]'::regclass", 't', "$step->[1]: node 2 builds its index");
 }
 
+# ---- another session drops the index while a later step waits for the table ----
+$c->sql(1, 'CREATE TABLE twice (a int); CREATE INDEX twice_a ON twice (a)');
+my ($first, $reads, $second) = map { $c->session(1) } 1 .. 3;
+my $first_waits = 'SELECT wait_event FROM pg_stat_activity WHERE pid = ' . $first->pid;
+$reads->run('BEGIN; SELECT count(*) FROM twice');
+$first->start('DROP INDEX CONCURRENTLY IF EXISTS twice_a');
+$c->wait_sql(1, $first_waits, 'virtualxid');
+$second->run('BEGIN; LOCK twice IN SHARE UPDATE EXCLUSIVE MODE');
+$reads->run('COMMIT');
+$c->wait_sql(1, "SELECT wait_event_type = 'Lock' AND pg_blocking_pids(pid) = ARRAY[" . $second->pid . '] FROM pg_stat_activity WHERE pid = ' . $first->pid);
+ok($second->run('DROP INDEX twice_a; COMMIT')->{ok}, 'one session drops an index');
+is($first->finish->{sqlstate}, undef, 'DROP INDEX CONCURRENTLY IF EXISTS beside it is content');
+
 done_testing();
