@@ -18,7 +18,10 @@
 #include "catalog/pg_class.h"
 #include "catalog/pg_depend.h"
 #include "catalog/pg_index.h"
+#include "miscadmin.h"
 #include "storage/lmgr.h"
+#include "storage/proc.h"
+#include "storage/sinvaladt.h"
 #include "tcop/pquery.h"
 #include "utils/acl.h"
 #include "utils/builtins.h"
@@ -119,6 +122,27 @@ mgrepl_index_go_on_dropping(DropStmt *stmt)
 	MemoryContextSwitchTo(PortalContext);
 }
 
+/*
+ * On a node that was not waited for.  A transaction that is idle at READ COMMITTED has no snapshot
+ * that tells its age, and the index may name the rows in its keys.  So each one makes way that has
+ * written or locked rows: the resolver rolls back those that an applier waits for.  What is prepared
+ * has its place in the order already.
+ */
+static void
+clear_writers(Oid relid)
+{
+	LOCKTAG		tag;
+
+	SET_LOCKTAG_RELATION(tag, MyDatabaseId, relid);
+	for (VirtualTransactionId *user = GetLockConflicts(&tag, ExclusiveLock, NULL); VirtualTransactionIdIsValid(*user); user++)
+	{
+		PGPROC	   *proc = MgHolder(*user);
+
+		if (proc != NULL && MgProcLxid(proc) == user->localTransactionId && (proc->statusFlags & (PROC_IS_AUTOVACUUM | PROC_IN_VACUUM)) == 0)
+			(void) VirtualXactLock(*user, true);
+	}
+}
+
 void
 mgrepl_index_drop_step(DropStmt *stmt)
 {
@@ -148,6 +172,9 @@ mgrepl_index_drop_step(DropStmt *stmt)
 				 errhint("Repeat the statement.")));
 	if (mgrepl_is_applier && !form->indisvalid)
 		mgrepl_ddl_clear_older_users(relid, HeapTupleHeaderGetXmin(tuple->t_data));
+	if (mgrepl_is_applier && !form->indisvalid && form->indislive && form->indisunique &&
+		!mgrepl_errand_has_waited(HeapTupleHeaderGetRawXmin(tuple->t_data)))
+		clear_writers(relid);
 	if (form->indisvalid)
 		index_set_state_flags(index, INDEX_DROP_CLEAR_VALID);
 	else if (form->indislive)

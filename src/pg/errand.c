@@ -8,13 +8,19 @@
  */
 #include "postgres.h"
 
+#include "access/genam.h"
+#include "access/htup_details.h"
+#include "access/table.h"
+#include "catalog/pg_index.h"
 #include "miscadmin.h"
 #include "pgstat.h"
 #include "storage/latch.h"
 #include "storage/lmgr.h"
 #include "storage/lock.h"
+#include "utils/fmgroids.h"
 #include "utils/lsyscache.h"
 #include "utils/memutils.h"
+#include "utils/snapmgr.h"
 #include "utils/timestamp.h"
 
 #include "pg/ddl_steps.h"
@@ -93,13 +99,76 @@ mgrepl_errand_wait(void)
 	open_number = 0;
 }
 
+/* The transactions that have last changed the table's invalid indexes.  A list has no kind for them in all versions. */
+static List *
+changes_of_invalid(Oid relid)
+{
+	Relation	catalog = table_open(IndexRelationId, AccessShareLock);
+	List	   *changes = NIL;
+	ScanKeyData key;
+	SysScanDesc scan;
+	HeapTuple	tuple;
+
+	ScanKeyInit(&key, Anum_pg_index_indrelid, BTEqualStrategyNumber, F_OIDEQ, ObjectIdGetDatum(relid));
+	scan = systable_beginscan(catalog, IndexIndrelidIndexId, true, NULL, 1, &key);
+	while (HeapTupleIsValid(tuple = systable_getnext(scan)))
+		if (!((Form_pg_index) GETSTRUCT(tuple))->indisvalid)
+			changes = lappend_oid(changes, (Oid) HeapTupleHeaderGetRawXmin(tuple->t_data));
+	systable_endscan(scan);
+	table_close(catalog, AccessShareLock);
+	InvalidateCatalogSnapshot();	/* another CONCURRENTLY would wait for it */
+	return changes;
+}
+
+static void
+note_waited(List *changes)
+{
+	MgInquiry  *inquiry = &mgrepl_shared->inquiry;
+	ListCell   *lc;
+
+	foreach(lc, changes)
+	{
+		SpinLockAcquire(&inquiry->mutex);
+		inquiry->waited[inquiry->n_waited++ % MGREPL_WAITED_MAX] = (TransactionId) lfirst_oid(lc);
+		SpinLockRelease(&inquiry->mutex);
+	}
+}
+
+bool
+mgrepl_errand_has_waited(TransactionId behind)
+{
+	MgInquiry  *inquiry = &mgrepl_shared->inquiry;
+	bool		has = false;
+
+	SpinLockAcquire(&inquiry->mutex);
+	for (int i = 0; i < MGREPL_WAITED_MAX; i++)
+		has |= inquiry->waited[i] == behind;
+	SpinLockRelease(&inquiry->mutex);
+	return has;
+}
+
+bool
+mgrepl_errand_finds_no_users(Oid relid)
+{
+	List	   *changes = changes_of_invalid(relid);
+	LOCKTAG		tag;
+
+	SET_LOCKTAG_RELATION(tag, MyDatabaseId, relid);
+	if (VirtualTransactionIdIsValid(*GetLockConflicts(&tag, AccessExclusiveLock, NULL)))
+		return false;
+	note_waited(changes);
+	return true;
+}
+
 void
 mgrepl_errand_wait_here(Oid relid)
 {
+	List	   *changes = changes_of_invalid(relid);
 	LOCKTAG		tag;
 
 	SET_LOCKTAG_RELATION(tag, MyDatabaseId, relid);
 	WaitForLockers(tag, AccessExclusiveLock, false);
+	note_waited(changes);
 }
 
 void

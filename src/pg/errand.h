@@ -35,6 +35,12 @@ extern void mgrepl_errand_wait_for_users(Oid relid);
 /* The same for the transactions of this node alone. */
 extern void mgrepl_errand_wait_here(Oid relid);
 
+/* True if there is none: that is as good as the wait. */
+extern bool mgrepl_errand_finds_no_users(Oid relid);
+
+/* That transaction has changed an index last, which is invalid.  Has this node waited for the users of its table since? */
+extern bool mgrepl_errand_has_waited(TransactionId behind);
+
 /* ---- the nodes that are asked ---- */
 
 typedef struct MgErrand

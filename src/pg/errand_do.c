@@ -7,7 +7,6 @@
 #include "access/xact.h"
 #include "catalog/namespace.h"
 #include "miscadmin.h"
-#include "storage/lock.h"
 #include "utils/lsyscache.h"
 
 #include "pg/bfabort.h"
@@ -15,15 +14,6 @@
 #include "pg/ddl_steps.h"
 #include "pg/errand.h"
 #include "pg/shmem.h"
-
-static bool
-is_used(Oid relid)
-{
-	LOCKTAG		tag;
-
-	SET_LOCKTAG_RELATION(tag, MyDatabaseId, relid);
-	return VirtualTransactionIdIsValid(*GetLockConflicts(&tag, AccessExclusiveLock, NULL));
-}
 
 static Oid
 read_relation(mg_reader *asked)
@@ -44,7 +34,7 @@ mgrepl_errand_take(mg_reader *asked, MgQuestionKind kind, uint64 number, MgErran
 		return true;
 	errand->relid = read_relation(asked);
 	return OidIsValid(errand->relid) &&
-		(kind == MG_QUESTION_BUILD ? mgrepl_index_is_to_be_built(errand->relid) : is_used(errand->relid));
+		(kind == MG_QUESTION_BUILD ? mgrepl_index_is_to_be_built(errand->relid) : !mgrepl_errand_finds_no_users(errand->relid));
 }
 
 /* Those of the session that has asked.  False: nobody knows any more. */

@@ -212,6 +212,7 @@ typedef struct MgNotices
 
 /* ---- what a statement asks other nodes before it is ordered (pg/ask.h) ---- */
 #define MGREPL_QUESTIONS_MAX	8	/* the oldest gives way, and is not answered */
+#define MGREPL_WAITED_MAX		64	/* the oldest gives way: writers are rolled back that need not be */
 #define MGREPL_QUESTION_BYTES	4096
 #define MGREPL_ANSWERS_MAX		(4 * MG_MEMBERS_MAX)	/* the oldest gives way */
 
@@ -236,6 +237,8 @@ typedef struct MgInquiry
 	MgQuestion	questions[MGREPL_QUESTIONS_MAX];	/* of other nodes [lock: mutex] */
 	uint32		n_answers;		/* [lock: mutex] */
 	MgAnswer	answers[MGREPL_ANSWERS_MAX];	/* [lock: mutex] */
+	uint32		n_waited;		/* [lock: mutex] */
+	TransactionId waited[MGREPL_WAITED_MAX];	/* see mgrepl_errand_has_waited [lock: mutex] */
 } MgInquiry;
 
 /* A command from SQL to the provider; one at a time. */

@@ -99,4 +99,44 @@ $c->wait_sql(1, "SELECT wait_event_type = 'Lock' AND pg_blocking_pids(pid) = ARR
 ok($second->run('DROP INDEX twice_a; COMMIT')->{ok}, 'one session drops an index');
 is($first->finish->{sqlstate}, undef, 'DROP INDEX CONCURRENTLY IF EXISTS beside it is content');
 
+# ---- DROP INDEX CONCURRENTLY beside a node that it does not wait for ----
+$c->sql(1, 'CREATE TABLE keyed (id int NOT NULL, n int); CREATE UNIQUE INDEX keyed_id ON keyed (id); INSERT INTO keyed VALUES (1, 0), (2, 0)');
+$c->settle;
+my ($drops, $holds, $locks, $writes) = ($c->session(1), $c->session(1), $c->session(1), $c->session(3));
+my $index_state = q{SELECT indisvalid, indislive FROM pg_index WHERE indexrelid = to_regclass('keyed_id')};
+my $drop_waits = 'SELECT wait_event FROM pg_stat_activity WHERE pid = ' . $drops->pid;
+
+# Readers of node 1 hold the statement between its second step and its last, which would roll the writer back anyway.
+$writes->run('BEGIN; UPDATE keyed SET n = n + 1 WHERE id = 1');
+$holds->run('BEGIN; SELECT count(*) FROM keyed');
+$c->pause(3, 1);
+$drops->start('DROP INDEX CONCURRENTLY keyed_id');
+$c->wait_sql(1, $drop_waits, 'virtualxid');
+$locks->run('BEGIN; SELECT count(*) FROM keyed');
+$holds->run('COMMIT');
+$c->wait_sql(1, $index_state, 'f|f');
+$c->resume(3);
+$c->wait_sql(3, $index_state, 'f|f');
+$c->wait_synced(3);
+is($writes->run('COMMIT')->{sqlstate}, '40001', 'an idle writer for which the index was the key makes way');
+
+# The statement would ask the node that is back after ten seconds only.
+$c->sql(1, 'SELECT pg_cancel_backend(' . $drops->pid . ')');
+$drops->finish;
+$locks->run('COMMIT');
+$c->sql(1, 'DROP INDEX keyed_id');
+
+# A node that was waited for has no such writer.
+$c->sql(1, 'CREATE UNIQUE INDEX keyed_id ON keyed (id)');
+$c->settle;
+$holds->run('BEGIN; SELECT count(*) FROM keyed');
+$drops->start('DROP INDEX CONCURRENTLY keyed_id');
+$c->wait_sql(1, $drop_waits, 'virtualxid');
+ok($c->try(1, 'SELECT count(*) FROM mgrepl.drift')->{ok}, 'all nodes have answered a later question');
+$writes->run('BEGIN; UPDATE keyed SET n = n + 1 WHERE id = 2');
+$holds->run('COMMIT');
+$c->wait_sql(3, $index_state, 'f|f');
+ok($writes->run('COMMIT')->{ok}, 'a writer that has begun behind the first step commits');
+ok($drops->finish->{ok}, 'and the index is dropped');
+
 done_testing();
