@@ -947,5 +947,6 @@ mgrepl_ddl_install(void)
 	mgrepl_ddl_access_install();
 	mgrepl_ddl_constants_install();
 	mgrepl_ddl_old_rows_install();
+	mgrepl_ddl_inlined_install();
 }
 

@@ -158,6 +158,7 @@ end_statement(const Surroundings *own)
 {
 	mgrepl_ddl_travelling = NULL;
 	mgrepl_ddl_keep_old_rows();
+	mgrepl_ddl_keep_inlining();
 	set_times(own->xact_start, own->statement_start);
 	SetUserIdAndSecContext(own->role, 0);
 	SetSessionAuthorization(own->session_user, own->session_user_is_superuser);

@@ -18,6 +18,7 @@
 
 #include "access/relation.h"
 #include "catalog/namespace.h"
+#include "catalog/partition.h"
 #include "catalog/pg_inherits.h"
 #include "commands/tablecmds.h"
 #include "miscadmin.h"
@@ -122,6 +123,44 @@ clear(RangeVar *table)
 		mgrepl_ddl_drop_left_over(lfirst_oid(lc), AccessExclusiveLock);
 }
 
+/* Each node will compute them for its rows (ddl_inlined.c). */
+static void
+read_indexes_anew(RangeVar *table)
+{
+	ListCell   *lc;
+
+	foreach(lc, own_line(table))
+		mgrepl_ddl_forget_indexed(lfirst_oid(lc));
+}
+
+/* For ATTACH and DETACH.  Not the table's other partitions, which may be thousands. */
+static void
+read_bounds_anew(RangeVar *table, RangeVar *partition)
+{
+	Oid			relid = RangeVarGetRelid(table, NoLock, true);
+	ListCell   *lc;
+
+	if (!OidIsValid(relid) || !MgIsOwner(relid, GetUserId()))
+		return;
+	mgrepl_ddl_forget_keys(relid);
+	mgrepl_ddl_forget_indexed(relid);
+	foreach(lc, own_line(partition))
+	{
+		mgrepl_ddl_forget_keys(lfirst_oid(lc));
+		mgrepl_ddl_forget_indexed(lfirst_oid(lc));
+	}
+}
+
+/* A new partition has the rows of the default one looked through. */
+static void
+read_key_anew(RangeVar *table)
+{
+	Oid			relid = RangeVarGetRelid(table, NoLock, true);
+
+	if (OidIsValid(relid) && MgIsOwner(relid, GetUserId()) && OidIsValid(get_default_partition_oid(relid)))
+		mgrepl_ddl_forget_keys(relid);
+}
+
 /* They are copied, also those that are not valid. */
 static void
 order_copied(TableLikeClause *like, List **locked)
@@ -151,6 +190,8 @@ order_for_create_table(CreateStmt *stmt, List **locked)
 {
 	ListCell   *lc;
 
+	if (stmt->partbound != NULL)
+		read_key_anew(linitial_node(RangeVar, stmt->inhRelations));
 	order_referenced(stmt->constraints);
 	foreach(lc, stmt->inhRelations)
 		order(lfirst_node(RangeVar, lc));
@@ -189,6 +230,10 @@ order_for_alter_table(AlterTableStmt *stmt)
 	{
 		AlterTableCmd *cmd = lfirst_node(AlterTableCmd, lc);
 
+		if (builds_indexes(cmd))
+			read_indexes_anew(stmt->relation);
+		else if ((cmd->subtype == AT_AttachPartition || cmd->subtype == AT_DetachPartition) && stmt->objtype == OBJECT_TABLE)
+			read_bounds_anew(stmt->relation, castNode(PartitionCmd, cmd->def)->name);
 		if (cmd->subtype == AT_AddColumn)
 			order_referenced(castNode(ColumnDef, cmd->def)->constraints);
 		else if (cmd->subtype == AT_AddConstraint && castNode(Constraint, cmd->def)->contype == CONSTR_FOREIGN)
@@ -208,6 +253,8 @@ mgrepl_ddl_order_indexes(Node *stmt)
 
 	if (IsA(stmt, CreateStmt))
 		order_for_create_table((CreateStmt *) stmt, &locked);
+	else if (IsA(stmt, CreateForeignTableStmt) && ((CreateStmt *) stmt)->partbound != NULL)
+		read_key_anew(linitial_node(RangeVar, ((CreateStmt *) stmt)->inhRelations));
 	else if (IsA(stmt, CreateSchemaStmt))
 	{
 		foreach(lc, ((CreateSchemaStmt *) stmt)->schemaElts)

@@ -620,6 +620,20 @@ extern void mgrepl_ddl_old_rows_install(void);
 extern bool mgrepl_ddl_try_without_old_rows(void);
 extern void mgrepl_ddl_keep_old_rows(void);
 
+/* ---- ddl_inlined.c: functions in SQL that a process has written out ---- */
+
+/* Applier: true if the statement may do better when the function of the error stays a call.  keep: it has ended, also by an error. */
+extern bool mgrepl_ddl_try_without_inlining(const ErrorData *error);
+extern void mgrepl_ddl_keep_inlining(void);
+extern void mgrepl_ddl_inlined_install(void);
+
+/* Applier, before a statement: what such a try has left in the relation cache is gone. */
+extern void mgrepl_ddl_forget_calls(void);
+
+/* The next use reads them anew: the expressions of the table's indexes; its key and bounds, and those of the tables above it. */
+extern void mgrepl_ddl_forget_indexed(Oid relid);
+extern void mgrepl_ddl_forget_keys(Oid relid);
+
 /* ---- ddl_built_on.c: indexes that a statement builds on, and that other nodes may lack ---- */
 
 /* Before the statement is captured: their definitions go first. */

@@ -807,6 +807,8 @@ mgrepl_ddl_run(const char *sql)
 
 		mgrepl_ddl_keep_indexes();
 		mgrepl_ddl_keep_old_rows();
+		mgrepl_ddl_keep_inlining();
+		mgrepl_ddl_forget_calls();
 
 		/* What EXPLAIN ANALYZE has made at the origin. */
 		if (IsA(raw->stmt, ExplainStmt))
@@ -827,6 +829,10 @@ mgrepl_ddl_run(const char *sql)
 				error->sqlerrcode = ERRCODE_UNDEFINED_FILE;	/* an operator can help */
 				error->hint = pstrdup("Install the same package as on the other nodes; restart the server if it goes on waiting.");
 			}
+
+			/* Once for each function, of which a TRUNCATE can meet many. */
+			if (!mgrepl_ddl_may_pass(error->sqlerrcode) && mgrepl_ddl_try_without_inlining(error))
+				continue;
 			if (mgrepl_ddl_may_pass(error->sqlerrcode) || repairs++ == REPAIRS_MAX)
 				ReThrowError(error);
 			if (!mgrepl_ddl_repair(error, &raw->stmt))

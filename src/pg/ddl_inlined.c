@@ -1,0 +1,133 @@
+/*
+ * pg/ddl_inlined.c - functions in SQL that a process has written out in its caches.
+ *
+ * PostgreSQL reads the expressions of an index or of a partition's key once for each process,
+ * and puts the body of a function in SQL in the place of its call.  Later that body may not be
+ * readable: it needs another search_path, or calls a function that was renamed.  A statement
+ * then works in the origin's session, and fails in an applier.
+ *
+ * - Most statements only look at such an expression, as TRUNCATE and PARTITION OF do.  An applier
+ *	 tries these again, and leaves the function that has failed as a call.
+ * - Some compute the expression for rows, compare it or store it.  Before these, each node forgets
+ *	 what it has read.  So the origin fails if a new session would, and nothing has happened.
+ */
+#include "postgres.h"
+
+#include "access/relation.h"
+#include "catalog/partition.h"
+#include "fmgr.h"
+#include "utils/lsyscache.h"
+#include "utils/memutils.h"
+#include "utils/partcache.h"
+#include "utils/rel.h"
+#include "utils/relcache.h"
+
+#include "pg/ddl_plan.h"
+
+/* As optimizer/util/clauses.c words the context of an error.  Appliers have their messages in English. */
+#define INLINING		" during inlining"
+
+/* ---- an applier tries again ---- */
+
+/* The contexts of the statement's errors, in its memory; NULL: there was none. */
+static char *failed = NULL;
+static needs_fmgr_hook_type next_hook = NULL;
+
+/* The relation cache may hold a call where other processes have a body. */
+static bool has_left_calls = false;
+
+/* PostgreSQL writes out no function that a hook wants to hear of. */
+static bool
+stays_a_call(Oid function)
+{
+	char	   *name = failed != NULL ? get_func_name(function) : NULL;
+
+	return (name != NULL && strstr(failed, psprintf("\"%s\"" INLINING, name)) != NULL) || (next_hook != NULL && next_hook(function));
+}
+
+bool
+mgrepl_ddl_try_without_inlining(const ErrorData *error)
+{
+	if (error->context == NULL || strstr(error->context, INLINING) == NULL || (failed != NULL && strstr(failed, error->context) != NULL))
+		return false;
+	failed = psprintf("%s%s", failed != NULL ? failed : "", error->context);
+	has_left_calls = true;
+	RelationCacheInvalidate(false);	/* two indexes that the statement compares must be read alike */
+	return true;
+}
+
+void
+mgrepl_ddl_keep_inlining(void)
+{
+	failed = NULL;
+}
+
+void
+mgrepl_ddl_forget_calls(void)
+{
+	if (has_left_calls)
+		RelationCacheInvalidate(false);
+	has_left_calls = false;
+}
+
+void
+mgrepl_ddl_inlined_install(void)
+{
+	next_hook = needs_fmgr_hook;
+	needs_fmgr_hook = stays_a_call;
+}
+
+/* ---- each node reads them anew ---- */
+
+/* An invalidation would not do: it spares these parts of an entry that is open, or new in the transaction. */
+static void
+forget_key(Oid relid)
+{
+	Relation	rel = try_relation_open(relid, AccessShareLock);
+
+	if (rel == NULL)
+		return;
+	if (rel->rd_partkey != NULL && rel->rd_partkey->partexprs != NIL)
+	{
+		MemoryContextSetParent(rel->rd_partkeycxt, TopTransactionContext);	/* an outer query may point into it */
+		rel->rd_partkeycxt = NULL;
+		rel->rd_partkey = NULL;
+	}
+	if (rel->rd_partcheckcxt != NULL)
+		MemoryContextDelete(rel->rd_partcheckcxt);	/* its users have copies */
+	rel->rd_partcheckcxt = NULL;
+	rel->rd_partcheck = NIL;
+	rel->rd_partcheckvalid = false;
+	relation_close(rel, AccessShareLock);
+}
+
+void
+mgrepl_ddl_forget_indexed(Oid relid)
+{
+	Relation	rel = try_relation_open(relid, AccessShareLock);
+	ListCell   *lc;
+
+	if (rel == NULL)
+		return;
+	foreach(lc, RelationGetIndexList(rel))
+	{
+		Relation	index = try_relation_open(lfirst_oid(lc), AccessShareLock);
+
+		if (index == NULL)
+			continue;
+		index->rd_indexprs = NIL;
+		index->rd_indpred = NIL;
+		relation_close(index, AccessShareLock);
+	}
+	relation_close(rel, AccessShareLock);
+}
+
+void
+mgrepl_ddl_forget_keys(Oid relid)
+{
+	ListCell   *lc;
+
+	forget_key(relid);
+	foreach(lc, get_rel_relispartition(relid) ? get_partition_ancestors(relid) : NIL)
+		forget_key(lfirst_oid(lc));
+}
