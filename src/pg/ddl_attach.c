@@ -7,6 +7,9 @@
  * statement, at the origin and elsewhere, they are given out once more, in the order of
  * their names: to the primary key first, then to constraints, which an index without one
  * cannot serve.  Where no two are equal nothing changes.
+ *
+ * ADD CONSTRAINT of a partitioned table chooses in the same way, and may have changed the
+ * partitions before: by a new column, or by the NOT NULL of a primary key.
  */
 #include "postgres.h"
 
@@ -53,9 +56,8 @@ compare(const void *a, const void *b)
 }
 
 static TableIndex *
-open_indexes(Relation table, int *n)
+open_indexes(Relation table, List *oids, int *n)
 {
-	List	   *oids = RelationGetIndexList(table);
 	TableIndex *indexes = palloc0(Max(list_length(oids), 1) * sizeof(TableIndex));
 	ListCell   *lc;
 
@@ -70,7 +72,6 @@ open_indexes(Relation table, int *n)
 		if (index->rel->rd_rel->relispartition)
 			index->parent = get_partition_parent(lfirst_oid(lc), false);
 	}
-	qsort(indexes, *n, sizeof(TableIndex), compare);
 	return indexes;
 }
 
@@ -210,18 +211,62 @@ settle_references(List *tables)
 
 /* ---- */
 
+/* By the statement that has just run. */
+static bool
+is_made(Oid index)
+{
+	ListCell   *lc;
+
+	foreach(lc, mgrepl_ddl_made != NULL ? *mgrepl_ddl_made : NIL)
+		if (((ObjectAddress *) lfirst(lc))->classId == RelationRelationId && ((ObjectAddress *) lfirst(lc))->objectId == index)
+			return true;
+	return false;
+}
+
+/*
+ * Returns the new constraints' indexes that have taken an old one of the partition, in the order in which they
+ * were made: their names may still differ between nodes.  *choice: the old ones that they could have taken.
+ * An invalid one makes its new parent invalid, and stays with it.
+ */
+static List *
+new_parents(Relation partition, List **choice)
+{
+	List	   *parents = NIL;
+	ListCell   *lc;
+
+	*choice = NIL;
+	foreach(lc, RelationGetIndexList(partition))
+	{
+		Oid			index = lfirst_oid(lc);
+		Oid			parent = get_rel_relispartition(index) ? get_partition_parent(index, false) : InvalidOid;
+
+		if (!OidIsValid(get_index_constraint(index)) || !get_index_isvalid(index) || is_made(index) || (OidIsValid(parent) && !is_made(parent)))
+			continue;
+		*choice = lappend_oid(*choice, index);
+		if (OidIsValid(parent))
+			parents = lappend_oid(parents, parent);
+	}
+	list_sort(parents, list_oid_cmp);
+	return parents;
+}
+
 static void
-settle(Oid table_oid, Oid partition_oid)
+settle(Oid table_oid, Oid partition_oid, bool only_new)
 {
 	Relation	table = table_open(table_oid, AccessShareLock);
 	Relation	partition = table_open(partition_oid, AccessShareLock);
+	List	   *choice = RelationGetIndexList(partition);
+	List	   *choosing = only_new ? new_parents(partition, &choice) : RelationGetIndexList(table);
 	int			n_parents;
 	int			n_own;
-	TableIndex *parents = open_indexes(table, &n_parents);
-	TableIndex *own = open_indexes(partition, &n_own);
+	TableIndex *parents = open_indexes(table, choosing, &n_parents);
+	TableIndex *own = open_indexes(partition, only_new && choosing == NIL ? NIL : choice, &n_own);
 	AttrMap    *columns = MgAttrMapByName(RelationGetDescr(partition), RelationGetDescr(table));
 	bool		changed;
 
+	if (!only_new)
+		qsort(parents, n_parents, sizeof(TableIndex), compare);
+	qsort(own, n_own, sizeof(TableIndex), compare);
 	for (int i = 0; i < n_parents; i++)
 		choose(&parents[i], own, n_own, columns);
 	changed = give_out_again(partition, own, n_own);
@@ -238,10 +283,31 @@ settle(Oid table_oid, Oid partition_oid)
 	}
 }
 
+static bool
+adds_key(const AlterTableCmd *cmd)
+{
+	return cmd->subtype == AT_AddConstraint && castNode(Constraint, cmd->def)->contype != CONSTR_CHECK &&
+		castNode(Constraint, cmd->def)->contype != CONSTR_FOREIGN;
+}
+
+/* The statement has locked the partitions that it has given an index. */
+static void
+settle_added(RangeVar *table)
+{
+	Oid			relid = RangeVarGetRelid(table, NoLock, true);
+	ListCell   *lc;
+
+	CommandCounterIncrement();
+	foreach(lc, table->inh && get_rel_relkind(relid) == RELKIND_PARTITIONED_TABLE ? find_all_inheritors(relid, AccessShareLock, NULL) : NIL)
+		if (lfirst_oid(lc) != relid)
+			settle(get_partition_parent(lfirst_oid(lc), true), lfirst_oid(lc), true);
+}
+
 void
 mgrepl_ddl_settle_attached(Node *parsetree)
 {
 	AlterTableStmt *stmt = (AlterTableStmt *) parsetree;
+	bool		added = false;
 	ListCell   *lc;
 
 	if (!IsA(parsetree, AlterTableStmt) || stmt->objtype != OBJECT_TABLE)
@@ -252,12 +318,15 @@ mgrepl_ddl_settle_attached(Node *parsetree)
 		Oid			table;
 		Oid			partition;
 
+		added |= adds_key(cmd);
 		if (cmd->subtype != AT_AttachPartition)
 			continue;
 		CommandCounterIncrement();
 		table = RangeVarGetRelid(stmt->relation, NoLock, true);
 		partition = RangeVarGetRelid(castNode(PartitionCmd, cmd->def)->name, NoLock, true);
 		if (OidIsValid(table) && OidIsValid(partition) && get_rel_relkind(partition) != RELKIND_FOREIGN_TABLE)
-			settle(table, partition);
+			settle(table, partition, false);
 	}
+	if (added)
+		settle_added(stmt->relation);
 }

@@ -168,4 +168,16 @@ is(from_cache('RESET search_path', q{CREATE TABLE app.p_c PARTITION OF app.p FOR
 is(from_cache('SELECT 1', q{CREATE TABLE p_c PARTITION OF p FOR VALUES IN ('c'); ALTER TABLE t ALTER id TYPE bigint}), 'ok', 'with its search_path all that works');
 $c->sql(1, 'DROP SCHEMA app CASCADE');
 
+# ---- of two fitting constraints of a partition a new one of its table takes the same on all nodes ----
+$c->sql(1, q{CREATE TABLE whole (a int, b int) PARTITION BY LIST (a); CREATE TABLE half PARTITION OF whole DEFAULT PARTITION BY LIST (a);
+	CREATE TABLE leaf PARTITION OF half DEFAULT; ALTER TABLE leaf ADD CONSTRAINT leaf_1 UNIQUE (a); ALTER TABLE leaf ADD CONSTRAINT leaf_2 UNIQUE (a)});
+$c->settle;
+$c->sql(2, 'REINDEX INDEX CONCURRENTLY leaf_1');
+$c->sql(1, 'ALTER TABLE whole ADD c int, ADD UNIQUE (a), ADD FOREIGN KEY (b) REFERENCES whole (a)');
+is_everywhere(q{SELECT conname, conparentid <> 0, relispartition, (SELECT count(*) FROM pg_constraint WHERE contype = 'f' AND conindid = c.oid)
+	FROM pg_constraint JOIN pg_class c ON c.oid = conindid WHERE conname ~ '^leaf_' ORDER BY 1}, "leaf_1|t|t|1\nleaf_2|f|f|0", 'the first by name');
+$c->sql(1, 'ALTER TABLE leaf DROP CONSTRAINT leaf_2');
+$c->sql(1, 'ALTER TABLE ONLY half ADD CONSTRAINT half_only UNIQUE (a, b); ALTER TABLE whole ADD UNIQUE (a, b)');
+is_everywhere(q{SELECT conparentid <> 0 FROM pg_constraint WHERE conname = 'half_only'}, 't', 'an invalid one is taken, as on one server');
+
 done_testing();
