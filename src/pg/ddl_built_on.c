@@ -7,7 +7,10 @@
  * business: so its definition travels before the statement.  A node where the statement then
  * fails makes the index, if it lacks it or has it invalid, and tries again (ddl_repair.c).
  *
- * Event body (MESSAGE): u8 MG_MESSAGE_BUILT_ON, text definition.
+ * A statement that only alters an index which is not unique builds on nothing, and a node where
+ * it fails passes over it.  Its text does not tell that: ALTER TABLE can name an index.
+ *
+ * Event bodies (MESSAGE): u8 MG_MESSAGE_BUILT_ON, text definition; u8 MG_MESSAGE_ABOUT_INDEX.
  */
 #include "postgres.h"
 
@@ -135,11 +138,36 @@ capture_for_command(const AlterTableCmd *cmd, Oid table, const AlterTableStmt *s
 		capture_index(RangeVarGetRelid(castNode(PartitionCmd, cmd->def)->name, NoLock, true));
 }
 
+static RangeVar *
+altered_relation(Node *parsetree)
+{
+	if (IsA(parsetree, AlterTableStmt))
+		return linitial_node(AlterTableCmd, ((AlterTableStmt *) parsetree)->cmds)->subtype != AT_AttachPartition ?
+			((AlterTableStmt *) parsetree)->relation : NULL;
+	return IsA(parsetree, RenameStmt) ? ((RenameStmt *) parsetree)->relation :
+		IsA(parsetree, AlterObjectDependsStmt) ? ((AlterObjectDependsStmt *) parsetree)->relation : NULL;
+}
+
+static void
+capture_about_index(RangeVar *altered)
+{
+	static mg_buf body;
+	Oid			index = altered != NULL ? RangeVarGetRelid(altered, NoLock, true) : InvalidOid;
+	HeapTuple	tuple = OidIsValid(index) ? SearchSysCacheCopy1(INDEXRELID, ObjectIdGetDatum(index)) : NULL;
+
+	if (!HeapTupleIsValid(tuple) || ((Form_pg_index) GETSTRUCT(tuple))->indisunique || ((Form_pg_index) GETSTRUCT(tuple))->indisexclusion)
+		return;
+	mg_buf_reset(&body);
+	mg_buf_put_u8(&body, MG_MESSAGE_ABOUT_INDEX);
+	mgrepl_capture_message(&body);
+}
+
 void
 mgrepl_ddl_capture_built_on(Node *parsetree)
 {
 	ListCell   *lc;
 
+	capture_about_index(altered_relation(parsetree));
 	if (IsA(parsetree, AlterTableStmt))
 	{
 		AlterTableStmt *stmt = (AlterTableStmt *) parsetree;
@@ -170,6 +198,21 @@ mgrepl_ddl_capture_built_on(Node *parsetree)
 static List *noted = NIL;
 static LocalTransactionId noted_in = InvalidLocalTransactionId;
 
+/* The transaction whose next statement alters such an index. */
+static LocalTransactionId about_index_in = InvalidLocalTransactionId;
+
+void
+mgrepl_ddl_note_about_index(void)
+{
+	about_index_in = MgProcLxid(MyProc);
+}
+
+bool
+mgrepl_ddl_is_about_index(void)
+{
+	return about_index_in == MgProcLxid(MyProc);
+}
+
 void
 mgrepl_ddl_note_built_on(mg_reader *r)
 {
@@ -193,6 +236,7 @@ void
 mgrepl_ddl_forget_built_on(void)
 {
 	noted = NIL;
+	about_index_in = InvalidLocalTransactionId;
 }
 
 /* Its expressions are read under the settings that they were written under.  Its functions are called under the statement's. */

@@ -644,6 +644,10 @@ extern void mgrepl_ddl_note_built_on(mg_reader *r);
 extern bool mgrepl_ddl_make_built_on(const ErrorData *error);
 extern void mgrepl_ddl_forget_built_on(void);	/* the statement is through */
 
+/* Applier: the origin says that its next statement alters an index that is not unique; does the present one? */
+extern void mgrepl_ddl_note_about_index(void);
+extern bool mgrepl_ddl_is_about_index(void);
+
 /* ---- */
 
 /* Has a prepared transaction of another database named it? */

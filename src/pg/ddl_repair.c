@@ -660,6 +660,13 @@ mgrepl_ddl_repair(const ErrorData *error, Node **left)
 		repaired = mgrepl_ddl_try_without_old_rows() || mgrepl_ddl_try_without_indexes(stmt);
 	if (!repaired)
 		repaired = IsA(stmt, DropRoleStmt) ? keep_owners((DropRoleStmt *) stmt) : empty_unlogged(error, stmt);
+	if (!repaired && mgrepl_ddl_is_about_index())
+	{
+		ereport(LOG,
+				(errmsg("mgrepl: a statement of another node alters an index that this node lacks, or has in another form: it is passed over")));
+		*left = NULL;
+		repaired = true;
+	}
 	if (IsA(stmt, DropRoleStmt) && ((DropRoleStmt *) stmt)->roles == NIL)
 		*left = NULL;
 	mgrepl_acting_end(&before);

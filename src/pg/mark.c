@@ -67,6 +67,8 @@ mgrepl_mark_note(const mg_event *event)
 		mgrepl_ddl_note_built_on(&r);
 	if (!r.bad && kind == MG_MESSAGE_NAMED)
 		mgrepl_value_find_named(&r);
+	if (!r.bad && kind == MG_MESSAGE_ABOUT_INDEX)
+		mgrepl_ddl_note_about_index();
 	if (!r.bad && kind == MG_MESSAGE_REFILLED)
 		mgrepl_ddl_forget_emptied();
 	if (!r.bad && kind == MG_MESSAGE_REFERENCES)

@@ -180,4 +180,16 @@ $c->sql(1, 'ALTER TABLE leaf DROP CONSTRAINT leaf_2');
 $c->sql(1, 'ALTER TABLE ONLY half ADD CONSTRAINT half_only UNIQUE (a, b); ALTER TABLE whole ADD UNIQUE (a, b)');
 is_everywhere(q{SELECT conparentid <> 0 FROM pg_constraint WHERE conname = 'half_only'}, 't', 'an invalid one is taken, as on one server');
 
+# ---- however a statement names an index of one node, the others pass over it ----
+$c->may_differ(qr/lone/);	# the log tells that the others lack it
+$c->sql(1, 'CREATE TABLE single (a int, b int); SET mgrepl.replicate = off; CREATE INDEX lone ON single ((a + 1))');
+$c->settle;
+$c->sql(2, 'SET mgrepl.replicate = off; CREATE INDEX lone ON single (b)');
+for my $sql ('ALTER TABLE lone SET (fillfactor = 40)', 'ALTER INDEX lone DEPENDS ON EXTENSION plpgsql', 'ALTER TABLE lone RENAME expr TO sum',
+	'ALTER INDEX lone ALTER 1 SET STATISTICS 5', 'ALTER TABLE lone RENAME TO lonely', 'DROP INDEX lonely')
+{
+	$c->sql(1, "$sql; INSERT INTO single VALUES (1, 1)");
+	is_everywhere('SELECT count(*) FROM single', $c->sql(1, 'SELECT count(*) FROM single'), $sql);
+}
+
 done_testing();
