@@ -192,4 +192,31 @@ for my $sql ('ALTER TABLE lone SET (fillfactor = 40)', 'ALTER INDEX lone DEPENDS
 	is_everywhere('SELECT count(*) FROM single', $c->sql(1, 'SELECT count(*) FROM single'), $sql);
 }
 
+# ---- a node that is behind meets the mark of DETACH CONCURRENTLY and a TRUNCATE right behind it ----
+# A question follows the mark, unless its session ends first.  A deferred trigger holds that session before its COMMIT.
+$c->sql(1, q{CREATE TABLE marked (id int) PARTITION BY LIST (id); CREATE TABLE pending PARTITION OF marked FOR VALUES IN (1); INSERT INTO marked VALUES (1);
+	CREATE TABLE gate (id int); CREATE TABLE earlier (id int);
+	CREATE FUNCTION at_gate() RETURNS trigger LANGUAGE plpgsql AS 'BEGIN PERFORM pg_advisory_xact_lock(1); RETURN NULL; END';
+	CREATE CONSTRAINT TRIGGER at_gate AFTER INSERT ON gate INITIALLY DEFERRED FOR EACH ROW EXECUTE FUNCTION at_gate();
+	CREATE FUNCTION to_gate() RETURNS event_trigger LANGUAGE plpgsql AS 'BEGIN INSERT INTO gate VALUES (1); END';
+	CREATE EVENT TRIGGER to_gate ON ddl_command_start WHEN TAG IN ('ALTER TABLE') EXECUTE FUNCTION to_gate()});
+$c->settle;
+my ($keeper, $detaches) = map { $c->session(1) } 1, 2;
+my $detaching = $detaches->pid;
+$keeper->run('SELECT pg_advisory_lock(1)');
+$detaches->start('ALTER TABLE marked DETACH PARTITION pending CONCURRENTLY');
+$c->wait_sql(1, "SELECT wait_event FROM pg_stat_activity WHERE pid = $detaching", 'advisory');
+$c->pause_appliers($_) for 1, 3;
+$c->sql(2, 'INSERT INTO earlier VALUES (1)');
+$keeper->run('SELECT pg_advisory_unlock(1)');
+$c->wait_sql(2, 'SELECT count(*) FROM pg_inherits WHERE inhdetachpending', 1);
+$keeper->run("SELECT pg_cancel_backend($detaching)");
+$c->resume(1);
+ok(!$detaches->finish->{ok}, 'DETACH CONCURRENTLY is cancelled with its mark in the order');
+$c->settle(1, 2);
+$c->sql(1, 'TRUNCATE marked');
+$c->resume(3);
+is_everywhere('SELECT count(*) FROM pending', 1, 'TRUNCATE leaves the pending partition alone');
+$c->sql(1, 'DROP EVENT TRIGGER to_gate; DROP TABLE marked');
+
 done_testing();
