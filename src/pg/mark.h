@@ -34,10 +34,10 @@
 #define MG_MESSAGE_OPTIONAL	128
 #define MG_MESSAGE_BUILT_ON	128		/* before a statement: an index that it builds on (pg/ddl_built_on.c) */
 #define MG_MESSAGE_LOGICAL	129		/* for logical decoding (pg/logical_message.h) */
-#define MG_MESSAGE_NAMED	130		/* before a statement: objects that rows behind it name (pg/value.h) */
 #define MG_MESSAGE_REFILLED	130		/* behind all rows of a table: it was emptied for these, and not for a statement */
 #define MG_MESSAGE_REFERENCES 131	/* behind a statement: the indexes of its foreign keys (pg/ddl_references.c) */
 #define MG_MESSAGE_ABOUT_INDEX 132	/* before a statement: it alters an index that decides nothing (pg/ddl_built_on.c) */
+#define MG_MESSAGE_NAMED	133		/* before a statement: objects that rows behind it name (pg/value.h) */
 
 /* Is the writeset a mark, another message, a sequence's new position, or about a prepared transaction?  Then it is nothing else. */
 extern bool mgrepl_mark_is(const mg_writeset *ws);
