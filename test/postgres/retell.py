@@ -176,7 +176,8 @@ class Fault(Exception):
 
 # Internal errors that one server raises, too, for what a user has said.
 postgres_says = matcher(r'cannot rename trigger|role .* cannot (have explicit members|be a member)|could not find suitable unique index|could not open collator'
-                        r'|ttdummy|cannot alter constraint|cannot start a subtransaction when there are unprocessed inval')
+                        r'|ttdummy|cannot alter constraint|cannot start a subtransaction when there are unprocessed inval'
+                        r'|could not find tuple for constraint')  # it is newer than the snapshot of REPEATABLE READ
 
 
 def literal(sql):

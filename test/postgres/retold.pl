@@ -9,6 +9,7 @@ use strict;
 use warnings;
 
 use File::Basename qw(dirname);
+use IPC::Run;
 use MgCluster;
 use PostgreSQL::Test::Utils;
 use Test::More;
@@ -36,8 +37,9 @@ for my $line (slurp_file("$work/source/regress/parallel_schedule") =~ /^test:(.*
 
 	$c->node(4)->stop;
 	$c->wait_size(3, 1 .. 3);
-	is(system('/usr/bin/python3', dirname(__FILE__) . '/retell.py', $seed, "$work/source/regress", "$work/lib",
-			(map { $c->node($_)->connstr('postgres') } 1 .. 3), '--', @files), 0, "$name: no fault");
+	my $told = '';
+	ok(IPC::Run::run([ '/usr/bin/python3', dirname(__FILE__) . '/retell.py', $seed, "$work/source/regress", "$work/lib",
+				(map { $c->node($_)->connstr('postgres') } 1 .. 3), '--', @files ], '>&', \$told), "$name: no fault") or diag($told);
 	$c->start_node(4);
 	$c->wait_synced(4, 300);
 	$c->same_content("$name: the node that was away has the same");
