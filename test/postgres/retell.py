@@ -81,9 +81,9 @@ is_query = matcher(r'[(\s]*(select|values|table|explain|show|fetch|move|declare|
 may_write = matcher(r'.*\b(into|insert|update|delete|create|merge|nextval|setval|lo_\w+|lowrite)\b')
 stands_alone = matcher(r'(vacuum|call|discard|cluster|reindex|(create|alter|drop)\s+(database|tablespace|subscription))\b|(?!refresh).*\bconcurrently\b')
 
-# No node of a cluster is to be told these: they change catalogs by hand, or the session could do nothing behind them.
+# No node of a cluster is to be told these: they change catalogs by hand, start workers that stay, or leave the session unable to go on.
 is_left_out = matcher(r'(insert\s+into|update|delete\s+from)\s+(pg_catalog\.)?pg_|set\s+session\s+characteristics|set\s+\w+_timeout'
-                      r'|set\s+(default_)?transaction_|set\s+allow_system_table_mods|.*\bpg_(sleep|terminate)|copy.*\bprogram\b')
+                      r'|set\s+(default_)?transaction_|set\s+allow_system_table_mods|.*\bpg_(sleep|terminate)|copy.*\bprogram\b|\w+\s+subscription')
 
 
 # The suite has most of its tables and indexes in one kind only.
@@ -165,6 +165,8 @@ class Session:
             line.append('  -- %s %s' % (code, str(error).partition('\n')[0]))
             if self.connection.closed:
                 self.connect()  # its temporary objects were in the way; the logs tell of a crash
+            if code == '08007' and 'by the cluster as seqno' in str(error):
+                return True  # it had to make way, and its temporary tables were undone
             if code in ('XX001', 'XX002', '08007') or code == 'XX000' and not postgres_says(str(error)):
                 raise Fault('%s in %s' % (code, error.diag.source_file)) from error
             return False
