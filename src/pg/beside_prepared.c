@@ -14,6 +14,7 @@
 
 #include "access/twophase.h"
 #include "miscadmin.h"
+#include "storage/lmgr.h"
 #include "storage/lwlock.h"
 #include "storage/proc.h"
 #include "storage/procarray.h"
@@ -59,6 +60,24 @@ mgrepl_beside_prepared_is_locked(Oid relid, LOCKMODE mode)
 	return false;
 }
 
+bool
+mgrepl_beside_prepared_lock_for_build(Oid relid)
+{
+	MgSlot	   *slot = mgrepl_slot(MgMyProcno());
+
+	slot->builds = MyProcPid;	/* the lock table's own locks let the resolver see it in time */
+	PG_TRY();
+	{
+		LockRelationOid(relid, ShareLock);
+	}
+	PG_FINALLY();
+	{
+		slot->builds = 0;
+	}
+	PG_END_TRY();
+	return mgrepl_beside_prepared_is_locked(relid, ShareLock);
+}
+
 /* ---- in the resolver ---- */
 
 static bool
@@ -99,10 +118,14 @@ find_holders(const LockInstanceData *locks, int n, const PGPROC *proc, Holders *
 }
 
 static bool
-is_harmless(const Holders *holders)
+is_harmless(const Holders *holders, const PGPROC *proc)
 {
+	LOCKMASK	passed = READING_MODES;
+
+	if (holders->waiter->waitLockMode == ShareLock && mgrepl_slot((int) (proc - ProcGlobal->allProcs))->builds == proc->pid)
+		passed |= LOCKBIT_ON(RowExclusiveLock);
 	return holders->waiter->locktag.locktag_type == LOCKTAG_RELATION &&
-		((LOCKBIT_ON(holders->waiter->waitLockMode) & READING_MODES) != 0 || (holders->prepared & ~READING_MODES) == 0);
+		((LOCKBIT_ON(holders->waiter->waitLockMode) & READING_MODES) != 0 || (holders->prepared & ~passed) == 0);
 }
 
 /* Only if the process still waits for the same, and no other transaction holds what is in its way. */
@@ -171,7 +194,7 @@ mgrepl_beside_prepared_resolve(int applier, int pid, mg_seqno seqno)
 		find_holders(locks, blocked->num_locks, proc, &holders);
 		if (holders.foreign != NULL)
 			warn_of(holders.foreign);
-		else if (holders.prepared != 0 && is_harmless(&holders))
+		else if (holders.prepared != 0 && is_harmless(&holders, proc))
 			grant(proc, &holders, seqno);
 		else if (holders.prepared != 0)
 		{

@@ -10,8 +10,9 @@
  *
  * A prepared transaction does nothing, and cannot end while the applier has the turn.  So
  * where one of the two only reads a relation, or locks rows of it, the applier gets its
- * lock beside the other.  Any other conflict is a difference between the nodes: the applier
- * fails, and the members compare how the writeset ended (decisions 0009 and 0014).
+ * lock beside the other.  So it does to build an index that its origin has built beside writers.
+ * Any other conflict is a difference between the nodes: the applier fails, and the members
+ * compare how the writeset ended (decisions 0009 and 0014).
  *
  * A prepared transaction of another database can be ended by people: it is waited for.
  */
@@ -29,6 +30,12 @@ extern bool mgrepl_beside_prepared_is(VirtualTransactionId holder);
 
 /* Does one keep others from locking this table in this mode? */
 extern bool mgrepl_beside_prepared_is_locked(Oid relid, LOCKMODE mode);
+
+/*
+ * In an applier that has to build an index: keeps all writers of the table out, but for prepared ones.
+ * True: there are some, and they stay until this transaction has ended.
+ */
+extern bool mgrepl_beside_prepared_lock_for_build(Oid relid);
 
 /*
  * In the resolver: this applier works on `seqno` and waits for a lock, and no running

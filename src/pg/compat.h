@@ -123,6 +123,13 @@ typedef bool MgUpdateIndexes;
 	DefineIndex((relid), (stmt), InvalidOid, InvalidOid, InvalidOid, false, true, true, true, false)
 #endif
 
+/* Behind the last index_insert(): BRIN keeps pages pinned between two. */
+#if PG_VERSION_NUM >= 170000
+#define MgIndexInsertCleanup(index, info)	index_insert_cleanup((index), (info))
+#else
+#define MgIndexInsertCleanup(index, info)	((void) 0)
+#endif
+
 /* Builds it under locks that keep writers out. */
 static inline void
 MgReindexIndex(Oid index)

@@ -44,11 +44,13 @@
 #include "commands/event_trigger.h"
 #include "commands/progress.h"
 #include "commands/tablecmds.h"
+#include "executor/executor.h"
 #include "miscadmin.h"
 #include "parser/parse_utilcmd.h"
 #include "pgstat.h"
 #include "storage/latch.h"
 #include "storage/lmgr.h"
+#include "storage/procarray.h"
 #include "tcop/pquery.h"
 #include "utils/acl.h"
 #include "utils/builtins.h"
@@ -62,6 +64,7 @@
 
 #include "core/buf.h"
 #include "core/wire.h"
+#include "pg/beside_prepared.h"
 #include "pg/bfabort.h"
 #include "pg/compat.h"
 #include "pg/ddl_plan.h"
@@ -430,6 +433,93 @@ mgrepl_index_finish_make(IndexStmt *stmt)
 
 /* ---- the last step ---- */
 
+/*
+ * A version that hangs on an earlier one (HOT) is found by that one's entry.  It has the same values
+ * in it: the origin has waited for every transaction that was prepared before the index was there.
+ */
+static bool
+is_prepared_and_needs_entry(TupleTableSlot *slot)
+{
+	HeapTuple	row = ExecFetchSlotHeapTuple(slot, false, NULL);
+	TransactionId writer = HeapTupleHeaderGetXmin(row->t_data);
+
+	return !HeapTupleIsHeapOnly(row) && !TransactionIdIsCurrentTransactionId(writer) && TransactionIdIsInProgress(writer);
+}
+
+/* As the table's owner, like the build.  The origin's index has held these rows: uniqueness is not looked at. */
+static void
+enter_prepared(Oid relid, Oid index)
+{
+	Relation	table = table_open(relid, NoLock);
+	Relation	rel = index_open(index, RowExclusiveLock);
+	EState	   *estate = CreateExecutorState();
+	ExprContext *econtext = GetPerTupleExprContext(estate);
+	TupleTableSlot *slot = table_slot_create(table, NULL);
+	TableScanDesc scan = table_beginscan(table, SnapshotAny, 0, NULL);
+	IndexInfo  *info;
+	ExprState  *predicate;
+	Oid			user;
+	int			context;
+	int			level;
+
+	GetUserIdAndSecContext(&user, &context);
+	SetUserIdAndSecContext(table->rd_rel->relowner, context | SECURITY_RESTRICTED_OPERATION);
+	level = NewGUCNestLevel();
+	info = BuildIndexInfo(rel);
+	predicate = ExecPrepareQual(info->ii_Predicate, estate);
+	econtext->ecxt_scantuple = slot;
+	while (table_scan_getnextslot(scan, ForwardScanDirection, slot))
+	{
+		Datum		values[INDEX_MAX_KEYS];
+		bool		isnull[INDEX_MAX_KEYS];
+
+		CHECK_FOR_INTERRUPTS();
+		ResetExprContext(econtext);
+		if (!is_prepared_and_needs_entry(slot) || !ExecQual(predicate, econtext))
+			continue;
+		FormIndexDatum(info, slot, estate, values, isnull);
+		(void) index_insert(rel, values, isnull, &slot->tts_tid, table, UNIQUE_CHECK_NO, false, info);
+	}
+	MgIndexInsertCleanup(rel, info);
+	AtEOXact_GUC(false, level);
+	SetUserIdAndSecContext(user, context);
+	table_endscan(scan);
+	ExecDropSingleTupleTableSlot(slot);
+	FreeExecutorState(estate);
+	index_close(rel, NoLock);
+	table_close(table, NoLock);
+}
+
+/*
+ * On a node that has not built it beside its writers.  PostgreSQL's plain build waits for the end of
+ * prepared ones, which comes behind this step.  Its concurrent build takes the committed rows of the
+ * present alone, so indcheckxmin keeps older snapshots from the index.
+ */
+static void
+build_late(Oid relid, Oid index)
+{
+	if (!mgrepl_beside_prepared_lock_for_build(relid) || state_of(index) == STATE_GONE)
+	{
+		MgReindexIndex(index);
+		return;
+	}
+	mgrepl_index_mark(index, false, false, false);
+	CommandCounterIncrement();
+	PG_TRY();
+	{
+		build_anew(relid, index);
+		CommandCounterIncrement();
+		mgrepl_ddl_computes_index(true);
+		enter_prepared(relid, index);
+	}
+	PG_FINALLY();
+	{
+		mgrepl_ddl_computes_index(false);
+	}
+	PG_END_TRY();
+	mgrepl_index_mark(index, true, true, true);
+}
+
 void
 mgrepl_index_make_valid(ReindexStmt *stmt)
 {
@@ -446,7 +536,7 @@ mgrepl_index_make_valid(ReindexStmt *stmt)
 	if (state == STATE_COMPLETE)
 		mgrepl_index_mark(index, true, true, false);
 	else if (state != STATE_VALID && mgrepl_is_applier)
-		MgReindexIndex(index);
+		build_late(relid, index);
 	else if (state == STATE_GONE)
 		raise_removed(stmt->relation->relname);
 	else if (state != STATE_VALID)

@@ -79,6 +79,48 @@ is_applied('a row is changed that refers to a table which is being written anew'
 
 $c->log_clean('nothing of that is worth a word');
 
+# Steps of CONCURRENTLY are ordered beside prepared writers.  A node that was away builds the index at the last one.
+{
+	my ($old, $s) = map { $c->session(1) } 1, 2;
+	my $pid = $s->pid;
+	my $waits = "SELECT count(*) FROM pg_locks WHERE pid = $pid AND locktype = 'virtualxid' AND NOT granted";
+
+	$c->sql(1, 'CREATE TABLE built (id int PRIMARY KEY, k int, v int) WITH (fillfactor = 50); INSERT INTO built SELECT g, g, 0 FROM generate_series(1, 9) g');
+	$c->settle;
+	$c->node(3)->stop;
+	$old->run('BEGIN ISOLATION LEVEL REPEATABLE READ; SELECT 1');
+	$s->start('CREATE UNIQUE INDEX CONCURRENTLY built_k ON built ((-k)) WHERE k < 100');
+	$c->wait_sql(1, $waits, 1);
+	prepare(1, q{INSERT INTO built VALUES (10, 10, 0), (11, 100, 0); UPDATE built SET v = 1 WHERE id = 1; UPDATE built SET k = 20 WHERE id = 2;
+		DELETE FROM built WHERE id = 3; INSERT INTO built VALUES (12, 3, 0)});
+	$c->sql(1, q{BEGIN; INSERT INTO built VALUES (13, 13, 0); UPDATE built SET k = 40 WHERE id = 4; PREPARE TRANSACTION 'q'});
+	$old->run('COMMIT');
+	ok($s->finish->{ok}, 'an index is finished beside prepared writers');
+	$c->start_node(3);
+	$c->wait_sql(3, q{SELECT value IN ('SYNCED', 'INCONSISTENT') FROM mgrepl.status WHERE name = 'node_state'});
+	is($c->status(3, 'node_state'), 'SYNCED', 'a node that was away builds it beside them') or die $c->status(3, 'node_state_reason');
+	$c->sql(3, q{ROLLBACK PREPARED 'q'; COMMIT PREPARED 'p'});
+	$c->settle;
+	my $by_index = q{SELECT string_agg(k::text, ' ') FROM (SELECT k FROM built WHERE k < 100 AND -k < 0 ORDER BY -k) s};
+	$c->wait_sql(3, "SET enable_seqscan = off; SET enable_sort = off; $by_index", '20 10 9 8 7 6 5 4 3 1');
+	like($c->sql(3, "SET enable_seqscan = off; SET enable_sort = off; EXPLAIN $by_index"), qr/built_k/, 'its index has the rows that they have left');
+	is($c->try(3, 'INSERT INTO built VALUES (14, 20, 0)')->{sqlstate}, '23505', 'and is unique');
+
+	$c->node(3)->stop;
+	$old->run('BEGIN; TABLE built');
+	$s->start('DROP INDEX CONCURRENTLY built_k');
+	$c->wait_sql(1, $waits, 1);
+	prepare(1, 'UPDATE built SET k = 50 WHERE id = 5');
+	$old->run('COMMIT');
+	$c->wait_sql(1, q{SELECT indislive FROM pg_index WHERE indexrelid = 'built_k'::regclass}, 'f');
+	$c->sql(1, q{COMMIT PREPARED 'p'});
+	ok($s->finish->{ok}, 'it is dropped beside one');
+	$_->quit for $old, $s;
+	$c->start_node(3);
+	$c->wait_synced(3);
+	$c->same_content('also on a node that was away');
+}
+
 # Both change a table that only one node has: there they cannot be beside each other.
 $c->sql(2, 'SET mgrepl.replicate = off; CREATE TABLE heir () INHERITS (emptied, log)');
 prepare(1, 'ALTER TABLE emptied ADD b int');
