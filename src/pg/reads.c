@@ -521,27 +521,15 @@ mgrepl_reads_check_copy(const CopyStmt *stmt)
 		mgrepl_require_readable();
 }
 
-/* The data says which database is replicated, and mgrepl.database may be wrong.  It is first asked outside of any transaction. */
-static bool
-is_in_database(void)
-{
-	MemoryContext caller = CurrentMemoryContext;
-	bool		is;
-
-	if (IsTransactionOrTransactionBlock())
-		return mgrepl_in_database();
-	StartTransactionCommand();
-	is = mgrepl_in_database();
-	CommitTransactionCommand();
-	MemoryContextSwitchTo(caller);
-	return is;
-}
-
-/* The value of in_hot_standby. */
+/*
+ * The value of in_hot_standby.  It is first asked for outside of any transaction,
+ * so the session's database is known by the name that its client gave.
+ */
 static const char *
 show_standby(void)
 {
-	if (MyProcPort != NULL && OidIsValid(MyDatabaseId) && IsNormalProcessingMode() && !node_is_open() && !RecoveryInProgress() && is_in_database())
+	if (MyProcPort != NULL && OidIsValid(MyDatabaseId) && MyProcPort->database_name != NULL &&
+		strcmp(MyProcPort->database_name, mgrepl_database) == 0 && !node_is_open())
 		return "on";
 	return next_show_standby != NULL ? next_show_standby() : "off";
 }

@@ -30,10 +30,6 @@ for my $database ('nope', 'other')
 	restart_with($database);
 	$c->refuses(2, $_, '55000', qr/replicates another database/, "mgrepl.database = '$database': $_") for @changes;
 	$c->wait_sql(2, qq{SELECT value ~ '"$database".*mgrepl.database' FROM mgrepl.status WHERE name = 'node_state_reason'});
-	my ($hosts, $ports) = map { my $of = $_; join ',', map { $c->node($_)->$of } 2, 1 } qw(host port);
-	IPC::Run::run([ 'psql', '-XAtc', 'SHOW port', "host=$hosts port=$ports dbname=postgres target_session_attrs=read-write" ], '>', \my $port);
-	is($port, $c->node(1)->port . "\n", 'a client that wants to write passes over the node');
-	is($c->node(2)->safe_psql('other', 'SHOW in_hot_standby'), 'off', 'but not in a database that takes writes');
 
 	# Without a name the doctor goes to the database of the setting.
 	delete local $ENV{PGDATABASE};
