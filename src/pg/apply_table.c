@@ -489,7 +489,10 @@ close_table(MgOpenTable *t)
 	if (t->scan != NULL)
 		index_endscan(t->scan);
 	for (int i = 0; i < t->n_indexes; i++)
+	{
+		MgIndexInsertCleanup(t->indexes[i].rel, t->indexes[i].info);
 		index_close(t->indexes[i].rel, NoLock);
+	}
 	for (int i = 0; i < t->table->n_foreign_keys; i++)
 	{
 		MgOpenForeignKey *fk = &t->foreign_keys[i];

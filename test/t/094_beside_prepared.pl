@@ -15,7 +15,7 @@ CREATE TABLE shape (a int);
 CREATE TABLE shaped (id int PRIMARY KEY, s shape);
 CREATE TABLE emptied (a int);
 CREATE TABLE log (a int);
-CREATE INDEX ON log USING brin (a);
+CREATE INDEX ON log USING brin (a);	-- an applier has to give its pages back
 INSERT INTO parent VALUES (1, 1);
 INSERT INTO child VALUES (1, 1, 1);
 INSERT INTO guard VALUES (1, 1);
