@@ -66,6 +66,7 @@ typedef enum MgHashForm
 {
 	MG_HASH_NONE = 0,			/* no hash that agrees with equality on every node */
 	MG_HASH_TYPE,				/* the type's extended hash function */
+	MG_HASH_TRIMMED,			/* the same, of char(n) without its padding */
 	MG_HASH_LABEL,				/* an enum: its label */
 	MG_HASH_BYTES				/* only to tell rows apart: the bytes */
 } MgHashForm;
@@ -211,8 +212,8 @@ describe_column(AttrNumber attnum, Oid typid, Oid collation)
 
 	/* The hash functions of name and citext do not ask the collation, which their operators do. */
 	if (column.form == MG_HASH_TYPE && OidIsValid(collation) && !get_collation_isdeterministic(collation) &&
-		column.type->hash_extended_proc != F_HASHTEXTEXTENDED && column.type->hash_extended_proc != F_HASHBPCHAREXTENDED)
-		column.form = MG_HASH_NONE;
+		column.type->hash_extended_proc != F_HASHTEXTEXTENDED)
+		column.form = column.type->hash_extended_proc == F_HASHBPCHAREXTENDED ? MG_HASH_TRIMMED : MG_HASH_NONE;
 	return column;
 }
 
@@ -236,6 +237,10 @@ value_hash(const MgKeyColumn *column, Datum value)
 		return enum_label_hash(DatumGetObjectId(value));
 	if (column->form == MG_HASH_BYTES)
 		return datum_image_hash(value, column->type->typbyval, column->type->typlen);
+
+	/* Under a nondeterministic collation hashbpcharextended() takes in the padding, which = leaves out. */
+	if (column->form == MG_HASH_TRIMMED)
+		value = DirectFunctionCall1(rtrim1, value);
 	return DatumGetUInt64(FunctionCall2Coll(&column->type->hash_extended_proc_finfo,
 											column->collation, value,
 											UInt64GetDatum(VALUE_SEED)));

@@ -13,7 +13,8 @@
  * only makes others retry.
  *
  * The lock of a referenced row that a foreign key's check takes is not noted: it
- * has its key already (pg/keys.h), and other nodes take it by themselves.
+ * has its key already (pg/keys.h), and other nodes take it by themselves.  But they
+ * would not find a row that was found by the session's settings, such as its time zone.
  *
  * Not seen, as they go through no LockRows node: the row that ON CONFLICT DO
  * UPDATE ... WHERE leaves alone, one whose BEFORE trigger prevents the change, and one
@@ -28,6 +29,7 @@
 #include "executor/executor.h"
 #include "miscadmin.h"
 #include "nodes/nodeFuncs.h"
+#include "optimizer/optimizer.h"
 #include "storage/lmgr.h"
 #include "utils/hsearch.h"
 #include "utils/memutils.h"
@@ -173,6 +175,17 @@ mgrepl_locks_is_foreign_key_check(const QueryDesc *query)
 	return InNoForceRLSOperation() && strncmp(query->sourceText, "SELECT 1 FROM ", 14) == 0;
 }
 
+static bool
+compares_by_settings(PlanState *state, void *context)
+{
+	Plan	   *plan = state->plan;
+	List	   *by_index = IsA(plan, IndexScan) ? ((IndexScan *) plan)->indexqualorig :
+		IsA(plan, BitmapHeapScan) ? ((BitmapHeapScan *) plan)->bitmapqualorig : NIL;
+
+	return contain_mutable_functions((Node *) by_index) || contain_mutable_functions((Node *) plan->qual) ||
+		planstate_tree_walker(state, compares_by_settings, context);
+}
+
 void
 mgrepl_locks_watch(QueryDesc *query)
 {
@@ -181,7 +194,7 @@ mgrepl_locks_watch(QueryDesc *query)
 
 	foreach(cell, query->plannedstmt->rowMarks)
 		any |= RowMarkRequiresRowShareLock(lfirst_node(PlanRowMark, cell)->markType);
-	if (any && mgrepl_ddl_is_replicated_here() && !mgrepl_locks_is_foreign_key_check(query))
+	if (any && mgrepl_ddl_is_replicated_here() && (!mgrepl_locks_is_foreign_key_check(query) || compares_by_settings(query->planstate, NULL)))
 		(void) wrap_node(query->planstate, NULL);
 }
 

@@ -70,5 +70,34 @@ one_gives_way('foreign key to a partitioned table', 'DELETE FROM p WHERE id = 12
 define(q{CREATE TABLE p3 PARTITION OF p FOR VALUES FROM (100) TO (200)}, q{INSERT INTO p VALUES (100)});
 one_gives_way('foreign key to a partition made later', 'DELETE FROM p WHERE id = 100', 'INSERT INTO c VALUES (3, 100)', $orphans);
 
+# Only the origin's session knows which row is meant.
+for my $types ([ 'timestamptz', 'timestamp', '' ], [ 'date', 'timestamptz', 'SET enable_seqscan = off;' ], [ 'timetz', 'time', 'SET enable_indexscan = off;' ])
+{
+	my ($parent, $child, $plan) = @$types;
+	my $zone = q{SET timezone = 'Europe/Berlin';};
+	define("CREATE TABLE slot (at $parent PRIMARY KEY); CREATE TABLE booked (at $child REFERENCES slot ON DELETE CASCADE)",
+		"$zone INSERT INTO slot VALUES ('" . ($child eq 'time' ? '' : '2020-01-01 ') . "00:00')");
+	one_gives_way("foreign key from $child to $parent", "$zone DELETE FROM slot", "$zone $plan INSERT INTO booked TABLE slot",
+		'SELECT count(*) FROM booked WHERE NOT EXISTS (TABLE slot)');
+	define('DROP TABLE booked, slot');
+}
+
+# Neither has seen the other: only their keys can tell.
+SKIP:
+{
+	skip 'no ICU', 1 unless $c->try(1, q{CREATE COLLATION blind (provider = icu, locale = 'und-u-ks-level2', deterministic = false)})->{ok};
+	define(q{CREATE TABLE short (k char(3) COLLATE blind PRIMARY KEY); CREATE TABLE long (k char(5) COLLATE blind REFERENCES short); INSERT INTO short VALUES ('de')});
+	my $s = $c->session(2);
+	my $pid = $s->pid;
+	$s->run(q{BEGIN; INSERT INTO long VALUES ('de')});
+	$c->pause_appliers(2);
+	$c->sql(1, 'DELETE FROM short');
+	$s->start('COMMIT');
+	MgCluster::wait_for('its verdict', sub { $s->finished || $c->sql(2, "SELECT count(*) FROM mgrepl.activity WHERE pid = $pid AND seqno > 0") });
+	$c->resume(2);
+	is($s->finish->{sqlstate}, '40001', 'padding is no part of a key, under a nondeterministic collation either');
+	$s->quit;
+}
+
 $c->log_clean('no errors but serialization failures and broken constraints in the logs', qr/ (?:25P01|23505|23P01) /);
 done_testing();
