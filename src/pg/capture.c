@@ -606,7 +606,14 @@ mgrepl_capture_locked_row(Relation rel, TupleTableSlot *row, mg_key_strength str
 	MgRelInfo  *info = announced(rel);
 	MgRowChange change = {.info = info,.old = row,.lock = strength};
 
-	if (mgrepl_keys_lock(info->keys, row, ++mgrepl_open.rows, strength))
+	/*
+	 * A key that is there already says that appliers take the lock by themselves.  They may not if the change
+	 * was taken back (pg/emit.c): a child has come and gone, or a unique value is the old one again.
+	 * The two strengths in between come from a change of the row itself, of which the net effect keeps as much.
+	 */
+	bool		may_be_undone = mgrepl_open.chained && (strength == MG_KEY_KEY_SHARE || strength == MG_KEY_UPDATE);
+
+	if (mgrepl_keys_lock(info->keys, row, ++mgrepl_open.rows, strength) || may_be_undone)
 		add_row(MG_EVENT_LOCK, &change, 0, NULL, NULL);
 }
 

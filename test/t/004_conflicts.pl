@@ -238,6 +238,11 @@ my %rule = (
 	'FOR SHARE and a change' => [ locked('SHARE'), locked('NO KEY UPDATE', $close) ],
 	'FOR KEY SHARE and a deletion' => [ locked('KEY SHARE'), [ "DELETE FROM guard WHERE id = \$k; $look", 'SELECT' ] ],
 	'FOR UPDATE, then a change, and a child' => [ locked('UPDATE', $close), [ "$put_fk; SELECT open FROM guard WHERE id = \$k", $put ] ],
+	'FOR KEY SHARE, a child that comes and goes, and a deletion' =>
+	  [ locked('KEY SHARE', "$put_fk; DELETE FROM item_fk WHERE g = \$k; $put"), [ "DELETE FROM guard WHERE id = \$k; $look", 'SELECT' ] ],
+	'FOR UPDATE, a key that is changed and put back, and a child' =>
+	  [ locked('UPDATE', 'UPDATE guard SET id = -id WHERE id = $k; UPDATE guard SET id = -id WHERE id = -$k'), [ "$put_fk; $look", $put ] ],
+	'a row that is inserted as a lock, and stays' => [ ([ "INSERT INTO guard VALUES (-\$k) ON CONFLICT (id) DO UPDATE SET open = true; $look", $put ]) x 2 ],
 	'all of a group locked, one changed' => [ map { [ 'SELECT FROM guard WHERE id IN ($k, $k + 1) AND open ORDER BY id FOR UPDATE', "UPDATE guard SET open = false WHERE id = \$k + $_" ] } 0, 1 ],
 	'a trigger that locks' => [ ([ 'SELECT', q{INSERT INTO limited VALUES (gen_random_uuid(), $k)} ]) x 2 ],
 	'a function that locks' => [ ([ "DO 'BEGIN PERFORM FROM guard WHERE id = \$k FOR UPDATE; END'; $look", $put ]) x 2 ],
