@@ -555,6 +555,13 @@ call_nextval(Node *node, void *context)
 	return expression_tree_mutator(node, call_nextval, context);
 }
 
+/* NEW in a rule's action can stand for the default of the rule's table, whatever the action does with it. */
+static bool
+is_action_of_rule(const Query *query)
+{
+	return query->querySource != QSRC_ORIGINAL && query->querySource != QSRC_PARSER;
+}
+
 /* Does it write to a table that has an identity column?  The rewriter has put its default in. */
 static bool
 may_fill_identity(const Query *query)
@@ -562,6 +569,8 @@ may_fill_identity(const Query *query)
 	bool		fills = false;
 	ListCell   *lc;
 
+	if (is_action_of_rule(query))
+		return true;
 	if (query->resultRelation != 0 && query->commandType != CMD_DELETE)
 	{
 		Relation	rel = relation_open(rt_fetch(query->resultRelation, query->rtable)->relid, NoLock);
@@ -580,7 +589,7 @@ static PlannedStmt *
 plan(Query *query, const char *text, int options, ParamListInfo params)
 {
 	/* Whether the cluster shares the sequence is asked when it is run: a plan may be older than the cluster. */
-	if ((query->resultRelation != 0 || query->hasModifyingCTE) && mgrepl_in_database() && may_fill_identity(query))
+	if ((query->resultRelation != 0 || query->hasModifyingCTE || is_action_of_rule(query)) && mgrepl_in_database() && may_fill_identity(query))
 		query = (Query *) call_nextval((Node *) query, NULL);
 	return next_planner != NULL ? next_planner(query, text, options, params) : standard_planner(query, text, options, params);
 }
