@@ -236,11 +236,11 @@ call_without_system_tables(const DdlCall *call)
 
 /* What the statement has made is looked at, which tells more than its text. */
 static void
-require_common_places(Node *parsetree, const DdlPlan *plan, List *placed)
+require_common_places(Node *parsetree, const DdlPlan *plan, List *placed, const List *made)
 {
 	mgrepl_differ_require_places(placed);
 	if (IsA(parsetree, CreateStmt) || IsA(parsetree, CreateSchemaStmt))
-		mgrepl_differ_require_partitions(parsetree);
+		mgrepl_differ_require_partitions(made);
 	else if (IsA(parsetree, AlterEnumStmt) && ((AlterEnumStmt *) parsetree)->oldVal == NULL)
 		mgrepl_differ_require_label(plan->reached);
 }
@@ -299,7 +299,7 @@ mgrepl_ddl_call_planned(const DdlCall *call, const DdlPlan *plan)
 			mgrepl_ddl_unlock_indexes(locked);
 			mgrepl_ddl_script_has_run(call->pstmt->utilityStmt);
 			mgrepl_ddl_settle_attached(call->pstmt->utilityStmt);
-			require_common_places(call->pstmt->utilityStmt, plan, placed);
+			require_common_places(call->pstmt->utilityStmt, plan, placed, made);
 			mgrepl_ddl_require_common_references(CreateCommandName(call->pstmt->utilityStmt), made);
 		}
 		else

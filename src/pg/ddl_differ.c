@@ -687,24 +687,21 @@ require_place(Oid table)
 	relation_close(rel, NoLock);
 }
 
+/* Not by its name: a temporary table or a catalog can hide a new table. */
 void
-mgrepl_differ_require_partitions(Node *parsetree)
+mgrepl_differ_require_partitions(const List *made)
 {
-	CreateSchemaStmt *schema = (CreateSchemaStmt *) parsetree;
-	Oid			namespace;
 	ListCell   *lc;
 
 	CommandCounterIncrement();
-	if (IsA(parsetree, CreateStmt))
+	foreach(lc, made)
 	{
-		if (((CreateStmt *) parsetree)->partspec != NULL)
-			require_place(RangeVarGetRelid(((CreateStmt *) parsetree)->relation, NoLock, false));
-		return;
+		const ObjectAddress *object = lfirst(lc);
+
+		if (object->classId == RelationRelationId && get_rel_relkind(object->objectId) == RELKIND_PARTITIONED_TABLE &&
+			get_rel_persistence(object->objectId) != RELPERSISTENCE_TEMP)
+			require_place(object->objectId);
 	}
-	namespace = get_namespace_oid(schema->schemaname != NULL ? schema->schemaname : get_rolespec_name(schema->authrole), false);
-	foreach(lc, schema->schemaElts)
-		if (IsA(lfirst(lc), CreateStmt) && lfirst_node(CreateStmt, lc)->partspec != NULL)
-			require_place(get_relname_relid(lfirst_node(CreateStmt, lc)->relation->relname, namespace));
 }
 
 Oid

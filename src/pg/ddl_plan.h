@@ -184,8 +184,8 @@ extern bool mgrepl_differ_shows_numbers(Node *expression);
 /* The bound, as parsed, of a partition of `parent`; or NULL. */
 extern bool mgrepl_differ_bound(const char *sql, RangeVar *parent, PartitionBoundSpec *bound);
 
-/* ERROR if the nodes would not agree on the partition of a row: behind CREATE TABLE, or CREATE SCHEMA with tables in it. */
-extern void mgrepl_differ_require_partitions(Node *parsetree);
+/* ERROR if the nodes would not agree on the partition of a row: in what CREATE TABLE or CREATE SCHEMA has made (of ObjectAddress). */
+extern void mgrepl_differ_require_partitions(const List *made);
 
 /* Why they would not, of a table that was there when the cluster was made: this type in its partition key.  InvalidOid: they do. */
 extern Oid	mgrepl_differ_type_without_place(Oid table);

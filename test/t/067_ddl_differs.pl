@@ -238,7 +238,8 @@ for my $sql ('ALTER TABLE list ATTACH PARTITION list_8 FOR VALUES IN (7 + 1)',
 }
 $c->refuses(1, 'CREATE SCHEMA made_at_once CREATE TABLE list_7 PARTITION OF public.list FOR VALUES IN ((random() * 1000)::int)', '0A000', qr/cannot be replicated/, 'a random bound in a new schema');
 $c->sql(1, q{CREATE TYPE mood AS ENUM ('sad', 'happy')});
-$c->refuses(1, $_, '0A000', qr/partitioned by hash/, $_) for 'CREATE TABLE moods (m mood) PARTITION BY HASH (m)', 'CREATE SCHEMA made_at_once CREATE TABLE moods (m mood) PARTITION BY HASH (m)';
+$c->refuses(1, $_, '0A000', qr/partitioned by hash/, $_) for 'CREATE TABLE moods (m mood) PARTITION BY HASH (m)', 'CREATE SCHEMA made_at_once CREATE TABLE moods (m mood) PARTITION BY HASH (m)',
+  'CREATE TEMP TABLE hidden (); CREATE TABLE hidden (m mood) PARTITION BY HASH (m)', 'CREATE TABLE pg_am (m mood) PARTITION BY HASH (m)';
 
 # What a default calls is called once, though it says that it is stable, and the table is empty.
 $c->sql(1, q{CREATE TABLE called (v int); CREATE TABLE calls (id int); CREATE TABLE calls_too (id int); INSERT INTO calls VALUES (1);
