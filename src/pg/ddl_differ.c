@@ -7,7 +7,7 @@
  * the same on every node if it consists of:
  *
  *	 - the kinds of nodes that may_differ_walker() lists
- *	 - PostgreSQL's own immutable functions, and the stable ones that is_steady() lists.
+ *	 - PostgreSQL's own immutable functions but sends_own_bytes(), and the stable ones that is_steady() lists.
  *	   Of another function only its volatility is known, and nothing checks that promise.
  *
  * The number of an object is another one on each node.  So these differ all the same: a value
@@ -101,6 +101,17 @@ is_steady(Oid function)
 	return false;
 }
 
+/*
+ * A type's send function calls itself immutable.  But one that sends a text converts it to the
+ * client's encoding, and one that sends a float shows the sign of NaN.  Neither travels.
+ */
+static bool
+sends_own_bytes(Oid function)
+{
+	return function == F_FLOAT4SEND || function == F_FLOAT8SEND || function == F_JSON_SEND || function == F_JSONB_SEND ||
+		function == F_JSONPATH_SEND || function == F_TSVECTORSEND || function == F_TSQUERYSEND || function == F_UNKNOWNSEND;
+}
+
 static bool
 function_may_differ(Oid function, void *use)
 {
@@ -108,6 +119,8 @@ function_may_differ(Oid function, void *use)
 
 	if (function >= FirstNormalObjectId)
 		return *(Use *) use == USE_COMPUTES || volatility != PROVOLATILE_IMMUTABLE || mgrepl_differ_is_of_user(function);
+	if (sends_own_bytes(function))
+		return true;
 	return volatility != PROVOLATILE_IMMUTABLE && (volatility != PROVOLATILE_STABLE || !is_steady(function));
 }
 

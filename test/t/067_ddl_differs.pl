@@ -130,6 +130,10 @@ for my $change (
 	q{CREATE DOMAIN listed AS int CHECK (is_here(VALUE)); ALTER TABLE %s ADD c listed[] DEFAULT ARRAY[1]},
 	q{ALTER TABLE %s ADD c jsonb DEFAULT to_jsonb(ROW('roll'::dice))},
 	q{UPDATE %s SET v = chr(233); SET client_encoding = latin1; ALTER TABLE %s ALTER v TYPE bytea USING textsend(v)},
+	(map { qq{UPDATE %s SET v = '"' || chr(233) || '"'; ALTER TABLE %s ALTER v TYPE $_->[0] USING v::$_->[0]; SET client_encoding = latin1; ALTER TABLE %s ALTER v TYPE bytea USING $_->[1](v)} }
+		[qw(json json_send)], [qw(jsonb jsonb_send)], [qw(jsonpath jsonpath_send)], [qw(tsvector tsvectorsend)], [qw(tsquery tsquerysend)]),
+	q{ALTER TABLE %s ADD f float8; UPDATE %s SET f = '-NaN'; ALTER TABLE %s ALTER f TYPE bytea USING float8send(f)},
+	q{ALTER TABLE %s ADD f float4; UPDATE %s SET f = '-NaN'; ALTER TABLE %s ADD c bytea GENERATED ALWAYS AS (float4send(f)) STORED},
 	q{SELECT isn_weak(true); ALTER TABLE %s ALTER v TYPE isbn13 USING v::isbn13},
 	q{SELECT isn_weak(true); ALTER TABLE %s ALTER v TYPE isbn13[] USING ('{' || v || '}')::isbn13[]},
 	q{ALTER TABLE %s ADD h regproc DEFAULT 'twice'; CREATE FUNCTION twice(text) RETURNS int RETURN 1; ALTER TABLE %s ADD c int DEFAULT twice(1)},
