@@ -42,6 +42,7 @@
 #include "utils/acl.h"
 #include "utils/builtins.h"
 #include "utils/fmgroids.h"
+#include "utils/guc.h"
 #include "utils/lsyscache.h"
 #include "utils/partcache.h"
 #include "utils/rel.h"
@@ -91,6 +92,10 @@ is_steady(Oid function)
 	char	   *name = get_func_name(function);
 
 	if (name == NULL || function == F_AGE_XID)
+		return false;
+
+	/* The setting travels, and a temporary configuration does not.  PostgreSQL has put its schema into the setting. */
+	if (strstr(name, "to_ts") != NULL && strncmp(GetConfigOption("default_text_search_config", false, false), "pg_temp_", 8) == 0)
 		return false;
 	for (int i = 0; i < lengthof(families); i++)
 		if (strncmp(name, families[i], strlen(families[i])) == 0)
