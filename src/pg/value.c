@@ -706,6 +706,9 @@ get_multirange(MgCodec *codec, const uint8 *bytes, uint32 len)
 
 /* ---- the bytes as they are ---- */
 
+/* The typlen of a type whose values end with a zero byte, and have no header. */
+#define LEN_OF_CSTRING	(-2)
+
 static void
 put_image(const MgCodec *codec, StringInfo out, Datum value)
 {
@@ -719,6 +722,11 @@ put_image(const MgCodec *codec, StringInfo out, Datum value)
 	if (codec->len > 0)
 	{
 		appendBinaryStringInfo(out, DatumGetPointer(value), codec->len);
+		return;
+	}
+	if (codec->len == LEN_OF_CSTRING)
+	{
+		appendStringInfoString(out, DatumGetCString(value));
 		return;
 	}
 	bytes = PG_DETOAST_DATUM_PACKED(value);
@@ -760,6 +768,8 @@ get_image(const MgCodec *codec, const uint8 *bytes, uint32 len)
 		return get_fixed(codec, bytes, len);
 	if (len > MaxAllocSize - VARHDRSZ)
 		mgrepl_value_damaged("a value is too long");
+	if (codec->len == LEN_OF_CSTRING)
+		return CStringGetDatum(pnstrdup((const char *) bytes, len));
 	value = palloc(VARHDRSZ + (Size) len);
 	SET_VARSIZE(value, VARHDRSZ + len);
 	memcpy(VARDATA(value), bytes, len);
