@@ -10,7 +10,7 @@
  * It travels as a statement of the same kind about the setting "mgrepl.stored": a
  * list of texts, each as the catalogs have it, name=value.  Nobody else can say this
  * name, because PostgreSQL reserves names that begin with "mgrepl." for those that
- * there are.
+ * there are.  It lets RESET say it, which the origin refuses for a function.
  */
 #include "postgres.h"
 
@@ -39,6 +39,12 @@
 #include "pg/ddl_plan.h"
 
 #define STORED "mgrepl.stored"
+
+static bool
+is_stored(const VariableSetStmt *set)
+{
+	return set->name != NULL && strcmp(set->name, STORED) == 0;
+}
 
 /* ---- whose settings ---- */
 
@@ -119,6 +125,19 @@ static HeapTuple
 altered_function(AlterFunctionStmt *stmt)
 {
 	return SearchSysCacheCopy1(PROCOID, ObjectIdGetDatum(LookupFuncWithArgs(stmt->objtype, stmt->func, false)));
+}
+
+/* Other nodes would take the statement for the one that travels behind it, and pass over its other actions. */
+static void
+refuse_reserved_name(const AlterFunctionStmt *stmt)
+{
+	DefElem    *first = linitial_node(DefElem, stmt->actions);
+
+	if (strcmp(first->defname, "set") == 0 && is_stored(castNode(VariableSetStmt, first->arg)))
+		ereport(ERROR,
+				(errcode(ERRCODE_FEATURE_NOT_SUPPORTED),
+				 errmsg("a statement that names the setting \"%s\" cannot be replicated", STORED),
+				 errhint("Leave it out: no function has this setting.")));
 }
 
 /* "ALTER ... SET" and the list; or RESET, if there is none. */
@@ -204,6 +223,7 @@ mgrepl_ddl_stored_settings(Node *stmt)
 		case T_AlterFunctionStmt:
 			if (!has_settings(((AlterFunctionStmt *) stmt)->actions))
 				return NULL;
+			refuse_reserved_name((AlterFunctionStmt *) stmt);
 			CommandCounterIncrement();
 			return say_of_function(altered_function((AlterFunctionStmt *) stmt));
 		default:
@@ -212,12 +232,6 @@ mgrepl_ddl_stored_settings(Node *stmt)
 }
 
 /* ---- an applier ---- */
-
-static bool
-is_stored(const VariableSetStmt *set)
-{
-	return set->name != NULL && strcmp(set->name, STORED) == 0;
-}
 
 /* NULL: none. */
 static ArrayType *

@@ -169,6 +169,7 @@ $c->refuses(1, $_->[0], '0A000', $_->[1], $_->[0])
 	CREATE EVENT TRIGGER meddle ON table_rewrite EXECUTE FUNCTION meddle(); ALTER TABLE judged1 ALTER v TYPE text USING v || 2}, qr/while it is altered/],
   [q{CREATE FUNCTION thin() RETURNS int LANGUAGE plpgsql AS 'BEGIN DELETE FROM child; RETURN 1; END'; ALTER TABLE parent ADD w int DEFAULT thin()}, qr/while it is altered/],
   ['CREATE FUNCTION of_row(filled) RETURNS int RETURN 1; CREATE TEMP TABLE filled (); DROP FUNCTION IF EXISTS of_row(filled), twice(text)', qr/cannot be replicated/],
+  ['ALTER FUNCTION liar() RESET mgrepl.stored SECURITY DEFINER', qr/cannot be replicated/],
   ['ALTER TYPE pair ADD ATTRIBUTE d dice', qr/partitioned by hash/],
   ['ALTER TYPE shape ALTER ATTRIBUTE a TYPE bigint CASCADE', qr/cannot be replicated/],
   map { [qq{CREATE TYPE pg_temp.e AS ENUM ('a'); CREATE COLLATION pg_temp.c (locale = 'C');
