@@ -423,7 +423,7 @@ on_argument_types(DdlPlan *plan, Node *object)
 {
 	ListCell   *lc;
 
-	if (IsA(object, ObjectWithArgs))
+	if (object != NULL && IsA(object, ObjectWithArgs))
 		foreach(lc, ((ObjectWithArgs *) object)->objargs)
 			on_column_type(plan, lfirst(lc));
 }
@@ -466,17 +466,23 @@ mgrepl_ddl_plan_create_function(DdlPlan *plan, CreateFunctionStmt *stmt)
 		on_function_of_temporary_type(plan);
 }
 
-/* A collation or a text search configuration: the copy does not depend on its original. */
+/* Only relations and types are found there without the schema. */
 static bool
-copies_temporary(DefElem *option)
+names_temporary_schema(List *names)
 {
 	char	   *schema;
 	char	   *name;
 
-	if (option->arg == NULL || (strcmp(option->defname, "from") != 0 && strcmp(option->defname, "copy") != 0))
-		return false;
-	DeconstructQualifiedName(defGetQualifiedName(option), &schema, &name);
+	DeconstructQualifiedName(names, &schema, &name);
 	return schema != NULL && isAnyTempNamespace(LookupNamespaceNoError(schema));
+}
+
+/* A collation or a text search configuration: the copy does not depend on its original. */
+static bool
+copies_temporary(DefElem *option)
+{
+	return option->arg != NULL && (strcmp(option->defname, "from") == 0 || strcmp(option->defname, "copy") == 0) &&
+		names_temporary_schema(defGetQualifiedName(option));
 }
 
 /* CREATE AGGREGATE, OPERATOR, TYPE and the like. */
@@ -538,6 +544,50 @@ mgrepl_ddl_plan_operator_class(DdlPlan *plan, CreateOpClassStmt *stmt)
 	if (OidIsValid(family.objectId) && !isAnyTempNamespace(mgrepl_ddl_schema_of(&family)))
 		mgrepl_ddl_refuse(plan, "would add the members of a temporary class to a permanent family, on this node only",
 						  "Use a family in pg_temp, or make the class in a permanent schema.");
+}
+
+static void
+on_members(DdlPlan *plan, List *items)
+{
+	ListCell   *lc;
+
+	foreach(lc, items)
+		on_argument_types(plan, (Node *) lfirst_node(CreateOpClassItem, lc)->name);
+}
+
+void
+mgrepl_ddl_look_for_passing_names(DdlPlan *plan, Node *parsetree)
+{
+	ListCell   *lc;
+
+	switch (nodeTag(parsetree))
+	{
+		case T_CreateRangeStmt:
+			foreach(lc, ((CreateRangeStmt *) parsetree)->params)
+			{
+				Node	   *value = lfirst_node(DefElem, lc)->arg;
+
+				if (value != NULL && IsA(value, TypeName))
+					on_column_type(plan, (TypeName *) value);
+			}
+			break;
+		case T_CreateCastStmt:
+			on_argument_types(plan, (Node *) ((CreateCastStmt *) parsetree)->func);
+			break;
+		case T_CreateOpClassStmt:
+			on_members(plan, ((CreateOpClassStmt *) parsetree)->items);
+			break;
+		case T_AlterOpFamilyStmt:
+			on_members(plan, ((AlterOpFamilyStmt *) parsetree)->items);
+			break;
+		case T_AlterTSConfigurationStmt:
+			foreach(lc, ((AlterTSConfigurationStmt *) parsetree)->dicts)
+				if (names_temporary_schema(lfirst(lc)))
+					mgrepl_ddl_refuse(plan, "names a temporary dictionary, which other nodes do not have", "Use a permanent one.");
+			break;
+		default:
+			break;
+	}
 }
 
 /* LIKE makes permanent copies of temporary statistics.  An applier drops those of its node first. */

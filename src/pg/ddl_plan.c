@@ -921,6 +921,8 @@ classify(DdlPlan *plan, Node *parsetree, const char *sql)
 
 	if (plan->what == DDL_REPLICATED)
 		mgrepl_ddl_look_for_systems_trigger(plan, parsetree);
+	if (plan->what == DDL_REPLICATED && plan->n_here == 0)
+		mgrepl_ddl_look_for_passing_names(plan, parsetree);
 	if (plan->what == DDL_REPLICATED)
 		mgrepl_ddl_look_for_own_objects(plan, parsetree);
 	if (plan->what == DDL_REPLICATED)

@@ -41,6 +41,9 @@ extern void mgrepl_ddl_on_object(DdlPlan *plan, ObjectType type, Node *object);
 extern void mgrepl_ddl_on_type(DdlPlan *plan, List *names);
 extern void mgrepl_ddl_on_schemas(DdlPlan *plan, List *names);
 
+/* Refuses a statement for all nodes that names a temporary object, where what it makes will not depend on that. */
+extern void mgrepl_ddl_look_for_passing_names(DdlPlan *plan, Node *parsetree);
+
 /* No relation or row type is made, changed or dropped meanwhile in a schema in which the statement may look for one. */
 extern void mgrepl_ddl_on_schemas_used(DdlPlan *plan, const char *text);
 extern void mgrepl_ddl_on_partner(DdlPlan *plan, RangeVar *rv);

@@ -76,7 +76,8 @@ $c->sql(1, q{UPDATE pg_class SET reltuples = 1000, relpages = 10 WHERE relname =
 	my $s = $c->session(1);
 	$s->run($_) for 'CREATE TYPE pg_temp.ty AS (a int)', q{CREATE FUNCTION pg_temp.f() RETURNS int LANGUAGE sql AS 'SELECT 1'}, 'CREATE TEMP SEQUENCE sq',
 	  q{CREATE FUNCTION pg_temp.tr() RETURNS trigger LANGUAGE plpgsql AS 'BEGIN RETURN NEW; END'}, 'CREATE TEMP TABLE tmp (a int)',
-	  q{CREATE FUNCTION pg_temp.et() RETURNS event_trigger LANGUAGE plpgsql AS 'BEGIN END'}, q{CREATE FUNCTION pg_temp.of_b(b) RETURNS int LANGUAGE sql AS 'SELECT 1'};
+	  q{CREATE FUNCTION pg_temp.et() RETURNS event_trigger LANGUAGE plpgsql AS 'BEGIN END'}, q{CREATE FUNCTION pg_temp.of_b(b) RETURNS int LANGUAGE sql AS 'SELECT 1'},
+	  'CREATE TEXT SEARCH DICTIONARY pg_temp.words (template = simple)';
 	for my $sql ('CREATE TABLE s (a pg_temp.ty)', 'CREATE TABLE s (a int DEFAULT pg_temp.f())', q{CREATE TABLE s (a int DEFAULT nextval('sq'))},
 		'ALTER TABLE a ADD COLUMN c pg_temp.ty', 'CREATE TRIGGER t BEFORE INSERT ON a FOR EACH ROW EXECUTE FUNCTION pg_temp.tr()',
 		'CREATE FUNCTION s() RETURNS bigint LANGUAGE sql BEGIN ATOMIC SELECT count(*) FROM tmp; END',
@@ -86,7 +87,11 @@ $c->sql(1, q{UPDATE pg_class SET reltuples = 1000, relpages = 10 WHERE relname =
 		'COMMENT ON FUNCTION factorial(tmp.a%TYPE) IS $$$$', 'ALTER TABLE a ALTER id TYPE int USING pg_temp.f()',
 		q{ALTER TABLE r1 ALTER v TYPE int USING length('tmp'::regclass::text)}, 'ALTER TABLE r1 ALTER v TYPE int USING length(ROW(v)::tmp::text)',
 		'CREATE SCHEMA s CREATE TABLE x (LIKE tmp)', 'CREATE AGGREGATE s(tmp.a%TYPE) (SFUNC = int4pl, STYPE = int)', 'CREATE AGGREGATE s(int) (SFUNC = to_tmp, STYPE = tmp)',
-		'CREATE EVENT TRIGGER e ON ddl_command_start EXECUTE FUNCTION pg_temp.et()', 'CREATE CAST (b AS int) WITH FUNCTION pg_temp.of_b(b)')
+		'CREATE EVENT TRIGGER e ON ddl_command_start EXECUTE FUNCTION pg_temp.et()', 'CREATE CAST (b AS int) WITH FUNCTION pg_temp.of_b(b)',
+		'CREATE TYPE s AS RANGE (subtype = tmp.a%TYPE)', 'CREATE CAST (int AS text) WITH FUNCTION to_hex(tmp.a%TYPE)',
+		'CREATE OPERATOR CLASS s FOR TYPE int USING hash AS FUNCTION 1 hashint4(tmp.a%TYPE)',
+		'CREATE OPERATOR FAMILY s USING hash; ALTER OPERATOR FAMILY s USING hash ADD FUNCTION 1 hashint4(tmp.a%TYPE)',
+		'CREATE TEXT SEARCH CONFIGURATION s (copy = english); ALTER TEXT SEARCH CONFIGURATION s ALTER MAPPING REPLACE pg_temp.words WITH simple')
 	{
 		my $r = $s->run($sql);
 		is($r->{sqlstate}, '0A000', "temporary: $sql") or diag($r->{err});
