@@ -392,6 +392,25 @@ take_references_out(AlterTableStmt *stmt, Oid relid, Behind *behind)
 		behind->references = mgrepl_ddl_take_references_out(stmt, relid);
 }
 
+/* Does a command behind this one give the table a parent that has a valid constraint of this name? */
+static bool
+is_needed_valid(const AlterTableStmt *stmt, int place, const char *name)
+{
+	ListCell   *lc;
+
+	for_each_from(lc, stmt->cmds, place + 1)
+	{
+		AlterTableCmd *cmd = lfirst_node(AlterTableCmd, lc);
+		Oid			parent = cmd->subtype == AT_AddInherit ? RangeVarGetRelid((RangeVar *) cmd->def, NoLock, true) : InvalidOid;
+		Oid			constraint = OidIsValid(parent) ? get_relation_constraint_oid(parent, name, true) : InvalidOid;
+		HeapTuple	tuple = SearchSysCacheCopy1(CONSTROID, ObjectIdGetDatum(constraint));
+
+		if (HeapTupleIsValid(tuple) && ((Form_pg_constraint) GETSTRUCT(tuple))->convalidated)
+			return true;
+	}
+	return false;
+}
+
 /* False if nothing is left to be run. */
 static bool
 prepare_alter_table(AlterTableStmt *stmt, const char *sql, Behind *behind)
@@ -428,8 +447,16 @@ prepare_alter_table(AlterTableStmt *stmt, const char *sql, Behind *behind)
 				here(&cmd->name, false);
 				break;
 			case AT_ValidateConstraint:
-				behind->validated = lappend(behind->validated, cmd->name);
-				stmt->cmds = foreach_delete_current(stmt->cmds, lc);
+				if (!is_needed_valid(stmt, foreach_current_index(lc), cmd->name))
+				{
+					behind->validated = lappend(behind->validated, cmd->name);
+					stmt->cmds = foreach_delete_current(stmt->cmds, lc);
+				}
+				else if (OidIsValid(get_relation_constraint_oid(relid, cmd->name, true)))
+				{
+					/* The command stays, and looks at rows only if the statement makes the constraint anew. */
+					mark_table_constraint_valid(stmt->relation, cmd->name);
+				}
 				break;
 			default:
 				if (MgSetsExpression(cmd))

@@ -301,6 +301,11 @@ on(1, "ALTER TABLE $_ ADD CONSTRAINT own_fk FOREIGN KEY (v) REFERENCES held NOT 
 on(1, "ALTER TABLE held VALIDATE CONSTRAINT $_") for qw(own_fk own_check);
 same(q{SELECT string_agg(conrelid::regclass || convalidated::text, ' ' ORDER BY conname, conrelid::regclass::text) FROM pg_constraint WHERE conname ~ '^own'},
 	'heirfalse heldtrue heirfalse heldtrue', 'constraints of another table by the same name are not');
+on(1, 'CREATE TABLE adopts (v int, CONSTRAINT here_6 CHECK (is_here(v))); CREATE TABLE adopted (v int); CREATE TABLE adopted_too (v int); INSERT INTO adopted VALUES (1)');
+on(1, 'ALTER TABLE adopted ADD CONSTRAINT here_6 CHECK (is_here(v)) NOT VALID');
+on(1, 'ALTER TABLE adopted VALIDATE CONSTRAINT here_6, INHERIT adopts');
+on(1, 'ALTER TABLE adopted_too ADD CONSTRAINT here_6 CHECK (is_here(v)) NOT VALID, VALIDATE CONSTRAINT here_6, INHERIT adopts');
+same(q{SELECT count(*) FROM pg_constraint WHERE conname = 'here_6' AND convalidated AND coninhcount = 1}, 2, 'a constraint is valid when INHERIT of the same statement needs that');
 
 # ---- what a process remembers ----
 # DROP EXTENSION removes a function of the operator class before the index; a new session does not miss it.
