@@ -44,6 +44,9 @@ add_expression(StringInfo to, const char *expression, Oid relid)
 static void
 add_column(StringInfo to, Relation rel, Form_pg_attribute column, bool whole)
 {
+	/* A default names no column.  Given a table, PostgreSQL compares the names of all its columns with each other. */
+	Oid			named = column->attgenerated ? RelationGetRelid(rel) : InvalidOid;
+
 	appendStringInfo(to, "%s %s", NameStr(column->attname),
 					 format_type_extended(column->atttypid, column->atttypmod, FORMAT_TYPE_TYPEMOD_GIVEN | FORMAT_TYPE_FORCE_QUALIFY));
 	if (whole)
@@ -52,7 +55,7 @@ add_column(StringInfo to, Relation rel, Form_pg_attribute column, bool whole)
 		if (column->atthasdef)
 			for (int i = 0; i < rel->rd_att->constr->num_defval; i++)
 				if (rel->rd_att->constr->defval[i].adnum == column->attnum)
-					add_expression(to, rel->rd_att->constr->defval[i].adbin, RelationGetRelid(rel));
+					add_expression(to, rel->rd_att->constr->defval[i].adbin, named);
 	}
 	appendStringInfoChar(to, '\n');
 }
