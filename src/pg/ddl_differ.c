@@ -180,8 +180,9 @@ call_shows_numbers(const FuncExpr *call)
 
 	if (name == NULL)
 		return false;
-	if (call->funcformat == COERCE_EXPLICIT_CAST || call->funcformat == COERCE_IMPLICIT_CAST)
-		return names_objects(exprType(linitial(call->args))) != names_objects(call->funcresulttype);
+	if ((call->funcformat == COERCE_EXPLICIT_CAST || call->funcformat == COERCE_IMPLICIT_CAST) &&
+		names_objects(exprType(linitial(call->args))) != names_objects(call->funcresulttype))
+		return true;
 	if (strncmp(name, "hash", 4) != 0 && strstr(name, "send") == NULL)
 		return false;
 	foreach(lc, call->args)

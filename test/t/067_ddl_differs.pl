@@ -127,6 +127,7 @@ CREATE FUNCTION twice(int) RETURNS int RETURN 1; CREATE DOMAIN late AS float8});
 $made = 0;
 for my $change (
 	q{ALTER TABLE %s ADD c float8 DEFAULT 'roll'::dice},
+	q{CREATE CAST (dice AS int) WITH FUNCTION hashenum(anyenum); ALTER TABLE %s ADD c int DEFAULT 'roll'::dice::int},
 	q{CREATE DOMAIN listed AS int CHECK (is_here(VALUE)); ALTER TABLE %s ADD c listed[] DEFAULT ARRAY[1]},
 	q{ALTER TABLE %s ADD c jsonb DEFAULT to_jsonb(ROW('roll'::dice))},
 	q{UPDATE %s SET v = chr(233); SET client_encoding = latin1; ALTER TABLE %s ALTER v TYPE bytea USING textsend(v)},
