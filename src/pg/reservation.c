@@ -118,6 +118,10 @@ reserve(const mg_key *keys, uint32 n, bool wait)
 			mgrepl_reserved_wait_keys(missing, n_missing);
 		else if (mgrepl_reserved_by_others(missing, n_missing))
 			return false;
+
+		/* It has to wait for these anyway.  With a reservation all nodes would wait with it, and this one may be stuck. */
+		if (slot->defines && mgrepl_reserved_trx == 0)
+			mgrepl_reservation_wait_committed(mgrepl_order_published());
 		mgrepl_commit_require_ready();
 		mgrepl_handover_wait_for_slot(slot);
 		lives_ended = pg_atomic_read_u32(&mgrepl_shared->lives_ended);

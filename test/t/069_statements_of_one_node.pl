@@ -70,6 +70,25 @@ for my $case ([ 'CREATE TABLE late (id int PRIMARY KEY)', 'DROP TABLE IF EXISTS 
 	is($c->sql($_, "SELECT to_regclass('$table') IS NULL"), $gone, "is done on node $_") for $c->all;
 }
 
+# ---- a node that cannot apply keeps no other one waiting for its statement ----
+{
+	my $pid = $first->pid;
+	$c->sql(2, 'CREATE TABLE held (a int); CREATE TABLE behind (a int)');
+	$c->settle;
+
+	$c->pause_appliers(1);
+	$c->sql(2, 'INSERT INTO held VALUES (2)');
+	$second->start('INSERT INTO behind VALUES (1)');
+	$c->wait_sql(1, q{SELECT count(*) FROM mgrepl.activity WHERE stage = 'waiting for its turn'}, 1);
+	$first->start('ALTER TABLE held ADD b int');
+	$c->wait_sql(1, "SELECT wait_event_type FROM pg_stat_activity WHERE pid = $pid", 'Extension');
+	ended($c->try(2, 'SET lock_timeout = 1000; INSERT INTO held VALUES (3); CREATE TABLE beside_held ()'), 'others write and define meanwhile');
+	$c->resume(1);
+	ended($first->finish, 'and it is done when its node has caught up');
+	$second->finish;
+	$c->sql(1, 'DROP TABLE held, behind');
+}
+
 # ---- what depends on a table, and is dropped while a statement looks for it ----
 my $gone = q{SET mgrepl.replicate = off; SET allow_system_table_mods = on;};
 my $row = q{('pg_type'::regclass, 4000000000::oid, 0, 'pg_class'::regclass, 'p'::regclass, 0, 'n')};
