@@ -41,6 +41,9 @@
 /* The transaction that had changed the index last, when this session began its last wait for the users of all nodes. */
 static TransactionId waited_behind = InvalidTransactionId;
 
+/* The index of this session's last step.  A later step travels by name, and must not meet another index under it. */
+static Oid	dropping = InvalidOid;
+
 static void
 wait_for_users(Oid index)
 {
@@ -93,6 +96,11 @@ mgrepl_index_is_dropped_in_steps(DropStmt *stmt)
 				(errcode(ERRCODE_FEATURE_NOT_SUPPORTED),
 				 errmsg("DROP INDEX CONCURRENTLY does not support CASCADE")));
 	index = index_of(stmt);
+	if (mgrepl_ddl_in_later_step() && OidIsValid(index) && index != dropping)
+		ereport(ERROR,
+				(errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),
+				 errmsg("the name of index \"%s\" was given to another relation concurrently", strVal(llast(linitial_node(List, stmt->objects)))),
+				 errhint("If the index was renamed, it is still there, and invalid. Drop it by its new name.")));
 	if (OidIsValid(index) && get_rel_relkind(index) == RELKIND_PARTITIONED_INDEX &&
 		get_rel_persistence(index) != RELPERSISTENCE_TEMP && MgIsOwner(index, GetUserId()))
 		ereport(ERROR,
@@ -158,6 +166,7 @@ mgrepl_index_drop_step(DropStmt *stmt)
 		ereport(ERROR,
 				(errcode(ERRCODE_UNDEFINED_OBJECT),
 				 errmsg("index \"%s\" does not exist", strVal(llast(linitial_node(List, stmt->objects))))));
+	dropping = index;
 	relid = IndexGetRelation(index, false);
 	LockRelationOid(relid, mgrepl_ddl_step_lock());
 	tuple = SearchSysCacheCopy1(INDEXRELID, ObjectIdGetDatum(index));
@@ -190,27 +199,37 @@ mgrepl_index_drop_step(DropStmt *stmt)
 	CacheInvalidateRelcacheByRelid(relid);
 }
 
+/* By the name that the index has now.  NULL: it is gone.  Another session may drop or rename it while the step waits for the table. */
+static char *
+next_step_text(void)
+{
+	HeapTuple	tuple;
+	Form_pg_class form;
+
+	AcceptInvalidationMessages();
+	tuple = SearchSysCacheCopy1(RELOID, ObjectIdGetDatum(dropping));
+	if (!HeapTupleIsValid(tuple))
+		return NULL;
+	form = (Form_pg_class) GETSTRUCT(tuple);
+	return MemoryContextStrdup(PortalContext, psprintf("DROP INDEX CONCURRENTLY IF EXISTS %s",
+													   quote_qualified_identifier(get_namespace_name(form->relnamespace), NameStr(form->relname))));
+}
+
 void
 mgrepl_index_finish_drop(DropStmt *stmt)
 {
-	Oid			index = index_of(stmt);
-	char	   *sql;
-
 	/* An earlier try had come so far that the first step of this one was the last. */
-	if (!OidIsValid(index))
+	if (!OidIsValid(index_of(stmt)))
 		return;
-
-	/* The index was there when this session began.  Another one may finish the work while a step waits for the table. */
-	sql = MemoryContextStrdup(PortalContext, psprintf("DROP INDEX CONCURRENTLY IF EXISTS %s",
-													   quote_qualified_identifier(get_namespace_name(get_rel_namespace(index)),
-																				  get_rel_name(index))));
 	for (;;)
 	{
+		char	   *sql;
+
 		mgrepl_ddl_next_transaction();
-		if (!SearchSysCacheExists1(INDEXRELID, ObjectIdGetDatum(index)))
+		if (!SearchSysCacheExists1(INDEXRELID, ObjectIdGetDatum(dropping)))
 			return;
-		wait_for_users(index);
-		if (!SearchSysCacheExists1(INDEXRELID, ObjectIdGetDatum(index)))
+		wait_for_users(dropping);
+		if ((sql = next_step_text()) == NULL)
 			return;				/* another session has dropped it */
 		mgrepl_ddl_next_step(sql);
 	}

@@ -99,6 +99,33 @@ $c->wait_sql(1, "SELECT wait_event_type = 'Lock' AND pg_blocking_pids(pid) = ARR
 ok($second->run('DROP INDEX twice_a; COMMIT')->{ok}, 'one session drops an index');
 is($first->finish->{sqlstate}, undef, 'DROP INDEX CONCURRENTLY IF EXISTS beside it is content');
 
+# ---- another session renames the index between the steps, or while one waits for the table ----
+my $reads_there = $c->session(2);    # a rename would wait for a reader of its own node
+my $swap = 'ALTER INDEX twice_a RENAME TO twice_old; ALTER INDEX twice_new RENAME TO twice_a';
+for (
+	[ 0, 'ALTER INDEX twice_a RENAME TO twice_old', undef, 'twice_new true' ],
+	[ 0, $swap, undef, 'twice_a true' ],
+	[ 1, 'ALTER INDEX twice_a RENAME TO twice_old', undef, 'twice_new true' ],
+	[ 1, $swap, '55000', 'twice_a true,twice_old false' ])
+{
+	my ($in_step, $renames, $sqlstate, $left) = @$_;
+	$c->sql(1, 'DROP TABLE twice; CREATE TABLE twice (a int); CREATE INDEX twice_a ON twice (a); CREATE INDEX twice_new ON twice (a)');
+	$c->settle;
+	$reads_there->run('BEGIN; SELECT count(*) FROM twice');
+	$first->start('DROP INDEX CONCURRENTLY twice_a');
+	$c->wait_sql(1, q{SELECT indisvalid FROM pg_index WHERE indexrelid = 'twice_a'::regclass}, 'f');
+	$second->run($in_step ? 'BEGIN; LOCK twice IN SHARE UPDATE EXCLUSIVE MODE' : $renames);
+	$reads_there->run('ROLLBACK');
+	if ($in_step)
+	{
+		$c->wait_sql(1, "SELECT wait_event_type = 'Lock' AND pg_blocking_pids(pid) = ARRAY[" . $second->pid . '] FROM pg_stat_activity WHERE pid = ' . $first->pid);
+		$second->run("$renames; COMMIT");
+	}
+	is($first->finish->{sqlstate}, $sqlstate, 'DROP INDEX CONCURRENTLY ends behind a rename ' . ($in_step ? 'in a step' : 'between steps'));
+	is_everywhere(q{SELECT string_agg(indexrelid::regclass || ' ' || indisvalid, ',' ORDER BY indexrelid::regclass::text) FROM pg_index WHERE indrelid = 'twice'::regclass},
+		$left, 'and has touched no other index');
+}
+
 # ---- DROP INDEX CONCURRENTLY beside a node that it does not wait for ----
 $c->sql(1, 'CREATE TABLE keyed (id int NOT NULL, n int); CREATE UNIQUE INDEX keyed_id ON keyed (id); INSERT INTO keyed VALUES (1, 0), (2, 0)');
 $c->settle;
