@@ -385,6 +385,15 @@ mgrepl_ddl_temporary_functions(void)
 	return found;
 }
 
+/* Either the table is temporary, or the name.  The table may be gone just now, with its statistics. */
+static bool
+is_half_temporary(Form_pg_statistic_ext form)
+{
+	Oid			schema = get_rel_namespace(form->stxrelid);
+
+	return OidIsValid(schema) && isAnyTempNamespace(schema) != isAnyTempNamespace(form->stxnamespace);
+}
+
 List *
 mgrepl_ddl_temporary_statistics(Oid relid)
 {
@@ -397,8 +406,7 @@ mgrepl_ddl_temporary_statistics(Oid relid)
 	{
 		Form_pg_statistic_ext form = (Form_pg_statistic_ext) GETSTRUCT(tuple);
 
-		if ((!OidIsValid(relid) || form->stxrelid == relid) &&
-			(isAnyTempNamespace(get_rel_namespace(form->stxrelid)) || isAnyTempNamespace(form->stxnamespace)))
+		if ((!OidIsValid(relid) || form->stxrelid == relid) && is_half_temporary(form))
 		{
 			ObjectAddress *statistics = palloc(sizeof(ObjectAddress));
 

@@ -334,7 +334,7 @@ extern bool mgrepl_ddl_is_temporary_type_name(const TypeName *name);
 /* Those of all sessions, as a list of ObjectAddress: each can be called by all. */
 extern List *mgrepl_ddl_temporary_functions(void);
 
-/* Likewise statistics that are temporary, or about a temporary table.  Those about this table; with InvalidOid about any. */
+/* Likewise statistics of which either the name or the table is temporary, not both.  Those about this table; with InvalidOid about any. */
 extern List *mgrepl_ddl_temporary_statistics(Oid relid);
 
 /*

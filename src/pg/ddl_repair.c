@@ -7,8 +7,8 @@
  *
  *	 - temporary objects of a session that depend on what is changed or dropped:
  *	   the session is ended, as a standby's queries are
- *	 - functions that take or return a temporary type, and statistics that are temporary
- *	   or about a temporary table: they are dropped, as they would be at the end of their sessions
+ *	 - functions that take or return a temporary type, and statistics of which only the name
+ *	   or only the table is temporary: they are dropped, as they would be at the end of their sessions
  *	 - an index that was made on this node only: ddl_own_index.c; one that the statement
  *	   builds on, and that was made on the origin only, is made here: ddl_built_on.c
  *	 - deleted rows that a snapshot of this node keeps, and that an index cannot hold: ddl_old_rows.c
@@ -148,10 +148,21 @@ note_found(Found *found, Oid schema, const ObjectAddress *object)
 	found->what = lappend(found->what, getObjectDescription(object, true));
 }
 
+/* Statistics with a permanent name or table are dropped instead: their session goes on. */
+static bool
+is_dropped_instead(const ObjectAddress *object)
+{
+	Datum		number = ObjectIdGetDatum(object->objectId);
+
+	return object->classId == StatisticExtRelationId &&
+		(!isAnyTempNamespace(GetSysCacheOid1(STATEXTOID, Anum_pg_statistic_ext_stxnamespace, number)) ||
+		 !isAnyTempNamespace(get_rel_namespace(GetSysCacheOid1(STATEXTOID, Anum_pg_statistic_ext_stxrelid, number))));
+}
+
 static bool
 visit_dependent(const ObjectAddress *object, Oid schema, void *arg)
 {
-	if (OidIsValid(schema) && isOtherTempNamespace(schema) && object->classId != StatisticExtRelationId)
+	if (OidIsValid(schema) && isOtherTempNamespace(schema) && !is_dropped_instead(object))
 		note_found((Found *) arg, schema, object);
 	return true;
 }
@@ -257,10 +268,16 @@ drop_temporary(List *objects)
 
 	foreach(lc, objects)
 	{
+		const ObjectAddress *object = lfirst(lc);
+
+		/* The list was read without locks.  The object's session may have dropped it since. */
+		AcquireDeletionLock(object, 0);
+		if (!SearchSysCacheExists1(get_object_catcache_oid(object->classId), ObjectIdGetDatum(object->objectId)))
+			continue;
 		ereport(LOG,
 				(errmsg("mgrepl: %s is dropped: it ends with its session, and may be in the way of a statement of another node",
-						getObjectDescription(lfirst(lc), true))));
-		performDeletion(lfirst(lc), DROP_CASCADE, PERFORM_DELETION_QUIETLY);
+						getObjectDescription(object, true))));
+		performDeletion(object, DROP_CASCADE, PERFORM_DELETION_QUIETLY);
 		CommandCounterIncrement();
 	}
 	return objects != NIL;

@@ -101,6 +101,19 @@ sub applied
 	$s->quit;
 }
 
+# ---- temporary statistics about a temporary table ----
+{
+	$c->sql(1, q{CREATE FUNCTION studies(int) RETURNS int IMMUTABLE LANGUAGE sql AS 'SELECT $1'; SET mgrepl.replicate = off; CREATE INDEX of_one ON studied (b)});
+	$c->settle;
+	my $s = $c->session(2);
+	works($s, 'CREATE TEMP TABLE x (a int, b int)', 'CREATE STATISTICS pg_temp.of_x ON a, (studies(b)) FROM x');
+	applied($_) for q{COMMENT ON INDEX of_one IS 'needs a repair'}, 'DROP INDEX of_one';
+	is($c->sql(2, q{SELECT count(*) FROM pg_statistic_ext WHERE stxname = 'of_x'}), 1, 'they stay through the repair of something else');
+	applied('DROP FUNCTION studies');
+	is($c->sql(2, q{SELECT count(*) FROM pg_statistic_ext WHERE stxname = 'of_x'}), 0, 'they make way for what they depend on');
+	eval { $s->quit };
+}
+
 # ---- what depends on a TOAST table, or on another session's objects ----
 {
 	my $toast = $c->sql(1, q{CREATE TABLE stores (t text); SELECT reltoastrelid::regclass FROM pg_class WHERE relname = 'stores'});
