@@ -557,7 +557,7 @@ mgrepl_capture_row(PG_FUNCTION_ARGS)
 	mgrepl_ddl_refuse_rows();
 	mgrepl_ddl_refuse_rows_of_altered(RelationGetRelid(rel));
 	if (!TRIGGER_FIRED_BY_DELETE(data->tg_event))
-		mgrepl_sequence_refuse_unlogged(RelationGetRelid(rel));
+		mgrepl_sequence_warn_unlogged(RelationGetRelid(rel));
 	if (unlikely(mgrepl_ddl_inside.trigger))
 		mgrepl_ddl_script_trigger_writes(RelationGetRelid(rel));
 

@@ -19,6 +19,7 @@
 static LocalTransactionId drawn_in = InvalidLocalTransactionId;
 static List *sequences = NIL;
 static List *cleared = NIL;		/* tables that draw from none of them */
+static List *warned = NIL;		/* sequences, for the life of the session */
 
 void
 mgrepl_sequence_note_unlogged(Oid sequence)
@@ -27,7 +28,7 @@ mgrepl_sequence_note_unlogged(Oid sequence)
 
 	if (drawn_in != MgProcLxid(MyProc))
 		sequences = NIL;
-	if (list_member_oid(sequences, sequence))
+	if (list_member_oid(sequences, sequence) || list_member_oid(warned, sequence))
 		return;
 	caller = MemoryContextSwitchTo(TopTransactionContext);
 	sequences = lappend_oid(sequences, sequence);
@@ -70,7 +71,7 @@ draws_from(Oid relid, Oid sequence)
 }
 
 void
-mgrepl_sequence_refuse_unlogged(Oid relid)
+mgrepl_sequence_warn_unlogged(Oid relid)
 {
 	MemoryContext caller;
 	ListCell   *lc;
@@ -82,13 +83,17 @@ mgrepl_sequence_refuse_unlogged(Oid relid)
 		Oid			sequence = lfirst_oid(lc);
 
 		/* It may have been dropped or made logged since. */
-		if (get_rel_relkind(sequence) == RELKIND_SEQUENCE && get_rel_persistence(sequence) == RELPERSISTENCE_UNLOGGED && draws_from(relid, sequence))
-			ereport(ERROR,
-					(errcode(ERRCODE_FEATURE_NOT_SUPPORTED),
-					 errmsg("replicated table \"%s\" cannot take numbers from unlogged sequence \"%s\"", get_rel_name(relid), get_rel_name(sequence)),
-					 errdetail("Each node hands out the same numbers of an unlogged sequence."),
-					 errhint("Run ALTER SEQUENCE %s SET LOGGED on the node that has drawn most from it.",
-							 quote_qualified_identifier(get_namespace_name(get_rel_namespace(sequence)), get_rel_name(sequence)))));
+		if (list_member_oid(warned, sequence) || get_rel_relkind(sequence) != RELKIND_SEQUENCE ||
+			get_rel_persistence(sequence) != RELPERSISTENCE_UNLOGGED || !draws_from(relid, sequence))
+			continue;
+		ereport(WARNING,
+				(errmsg("replicated table \"%s\" takes numbers from unlogged sequence \"%s\"", get_rel_name(relid), get_rel_name(sequence)),
+				 errdetail("Each node hands out the same numbers of an unlogged sequence."),
+				 errhint("If more than one node draws from it, run ALTER SEQUENCE %s SET LOGGED on the node that has drawn most.",
+						 quote_qualified_identifier(get_namespace_name(get_rel_namespace(sequence)), get_rel_name(sequence)))));
+		caller = MemoryContextSwitchTo(TopMemoryContext);
+		warned = lappend_oid(warned, sequence);
+		MemoryContextSwitchTo(caller);
 	}
 	caller = MemoryContextSwitchTo(TopTransactionContext);
 	cleared = lappend_oid(cleared, relid);

@@ -219,15 +219,22 @@ sub applied
 		CREATE DOMAIN numbered AS int DEFAULT nextval('staged_id_seq'); CREATE TABLE of_domain (id numbered); CREATE TABLE apart (id int);
 		CREATE TABLE divided (id int DEFAULT nextval('staged_id_seq')) PARTITION BY RANGE (id);
 		CREATE TABLE divided_1 (id int); ALTER TABLE divided ATTACH PARTITION divided_1 DEFAULT});
-	$c->refuses(1, "INSERT INTO $_ DEFAULT VALUES", '0A000', qr/unlogged sequence/, "$_ would get the same numbers on each node")
-	  for qw(like_staged identified of_domain divided);
-	applied('BEGIN; INSERT INTO staged DEFAULT VALUES; INSERT INTO apart SELECT * FROM staged; COMMIT; INSERT INTO like_staged VALUES (-1)');
-	$c->refuses(1, "COPY identified (v) FROM stdin;\n1\n\\.\n", '0A000', qr/unlogged sequence/, 'also by COPY');
-	$c->refuses(1, 'UPDATE like_staged SET id = DEFAULT', '0A000', qr/unlogged sequence/, 'also by UPDATE');
+	for (
+		(map { [ "INSERT INTO $_ DEFAULT VALUES; INSERT INTO $_ DEFAULT VALUES", 1 ] } qw(like_staged identified of_domain divided)),
+		[ "COPY identified (v) FROM stdin;\n1\n\\.\n", 1 ],
+		[ 'UPDATE like_staged SET id = DEFAULT', 1 ],
+		[ 'BEGIN; INSERT INTO staged DEFAULT VALUES; INSERT INTO like_staged SELECT * FROM staged; COMMIT', 1 ],
+		[ 'BEGIN; INSERT INTO staged DEFAULT VALUES; INSERT INTO apart SELECT * FROM staged; COMMIT; INSERT INTO like_staged VALUES (-1)', 0 ])
+	{
+		my ($sql, $warnings) = @$_;
+		my $r = $c->try(1, $sql);
+		ok($r->{ok}, 'it works: ' . $sql =~ s/\n.*//sr) or diag($r->{err});
+		is(scalar(() = $r->{err} =~ /WARNING: .*unlogged sequence/g), $warnings, "with $warnings warning(s)");
+	}
 	applied('ALTER SEQUENCE staged_id_seq SET LOGGED');
 	$c->sql($_, 'INSERT INTO like_staged DEFAULT VALUES') for $c->all;
 	$c->settle;
-	is($c->sql(1, 'SELECT count(*) FROM like_staged'), 3, 'the hint helps');
+	is($c->sql(1, 'SELECT count(*) FROM like_staged'), 6, 'the hint helps');
 }
 
 # ---- a temporary table that a crash has left ----
