@@ -152,6 +152,24 @@ note_made(Oid class, Oid object)
 	MemoryContextSwitchTo(caller);
 }
 
+/*
+ * The new relation may be the one into which ALTER TABLE writes a table anew.  Only then does each node
+ * compute the table's indexes for its rows (ddl_inlined.c).
+ */
+static void
+forget_if_rewritten(Oid made)
+{
+	Relation	rel = RelationIdGetRelation(made);	/* a new one is in no catalog that we see */
+	Oid			table;
+
+	if (rel == NULL)
+		return;
+	table = rel->rd_rel->relkind == RELKIND_RELATION ? rel->rd_rel->relrewrite : InvalidOid;
+	RelationClose(rel);
+	if (OidIsValid(table))
+		mgrepl_ddl_forget_indexed(table);
+}
+
 static void
 object_access(ObjectAccessType access, Oid class, Oid object, int subid, void *arg)
 {
@@ -170,6 +188,8 @@ object_access(ObjectAccessType access, Oid class, Oid object, int subid, void *a
 		refuse_without_statement(object);
 	if (access == OAT_POST_CREATE && mgrepl_ddl_made != NULL)
 		note_made(class, object);
+	if (access == OAT_POST_CREATE && mgrepl_ddl_made != NULL && class == RelationRelationId && subid == 0 && is_internal(access, arg))
+		forget_if_rewritten(object);
 	if (mgrepl_ddl_expects_nothing && (access == OAT_POST_CREATE || access == OAT_POST_ALTER || access == OAT_DROP))
 		ereport(ERROR,
 				(errcode(ERRCODE_T_R_SERIALIZATION_FAILURE),

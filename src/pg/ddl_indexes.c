@@ -123,17 +123,7 @@ clear(RangeVar *table)
 		mgrepl_ddl_drop_left_over(lfirst_oid(lc), AccessExclusiveLock);
 }
 
-/* Each node will compute them for its rows (ddl_inlined.c). */
-static void
-read_indexes_anew(RangeVar *table)
-{
-	ListCell   *lc;
-
-	foreach(lc, own_line(table))
-		mgrepl_ddl_forget_indexed(lfirst_oid(lc));
-}
-
-/* For ATTACH and DETACH.  Not the table's other partitions, which may be thousands. */
+/* For ATTACH and DETACH (ddl_inlined.c).  Not the table's other partitions, which may be thousands. */
 static void
 read_bounds_anew(RangeVar *table, RangeVar *partition)
 {
@@ -230,9 +220,7 @@ order_for_alter_table(AlterTableStmt *stmt)
 	{
 		AlterTableCmd *cmd = lfirst_node(AlterTableCmd, lc);
 
-		if (builds_indexes(cmd))
-			read_indexes_anew(stmt->relation);
-		else if ((cmd->subtype == AT_AttachPartition || cmd->subtype == AT_DetachPartition) && stmt->objtype == OBJECT_TABLE)
+		if ((cmd->subtype == AT_AttachPartition || cmd->subtype == AT_DetachPartition) && stmt->objtype == OBJECT_TABLE)
 			read_bounds_anew(stmt->relation, castNode(PartitionCmd, cmd->def)->name);
 		if (cmd->subtype == AT_AddColumn)
 			order_referenced(castNode(ColumnDef, cmd->def)->constraints);

@@ -186,9 +186,12 @@ is(from_cache('RESET search_path', 'TRUNCATE app.t'), 'ok', 'TRUNCATE needs no f
 is(from_cache('RESET search_path', q{CREATE TABLE app.p_b PARTITION OF app.p FOR VALUES IN ('b')}), 'ok', 'nor does a new partition');
 is(from_cache('ALTER FUNCTION inner_one RENAME TO renamed', 'TRUNCATE t; ALTER FUNCTION renamed RENAME TO inner_one'), 'ok', 'nor one that was renamed');
 is(from_cache('RESET search_path', 'ALTER TABLE app.t ADD n int; ALTER TABLE app.p_a ADD CHECK (id > 0); DROP TABLE app.p_b'), 'ok', 'nor a new column');
+is(from_cache('RESET search_path', "ALTER TABLE app.t $_; INSERT INTO app.t SELECT max(id) + 1, 'B' FROM app.t"), 'ok', "the session can still write behind $_")
+  for 'ADD w varchar(5) DEFAULT current_user::varchar(5)', 'ALTER w TYPE varchar(9)';
 
 # Every node would call it for rows: the origin fails as a new session does.
 is(from_cache('RESET search_path', 'ALTER TABLE app.t ALTER id TYPE bigint'), '42883', 'a table is not written anew');
+is(from_cache('RESET search_path', 'ALTER TABLE app.t ADD g int GENERATED ALWAYS AS (id + 1) STORED'), '42883', 'nor for a new column');
 is(from_cache('RESET search_path', q{ALTER TABLE app.p ATTACH PARTITION app.loose FOR VALUES IN ('l')}), '42883', 'no table with rows is attached');
 $c->sql(1, q{SET search_path = app; CREATE TABLE p_rest PARTITION OF p DEFAULT; INSERT INTO p VALUES (1, 'Z')});
 is(from_cache('RESET search_path', q{CREATE TABLE app.p_c PARTITION OF app.p FOR VALUES IN ('c')}), '42883', 'no default partition is looked through');
