@@ -307,9 +307,11 @@ mgrepl_value_put_reg(const MgCodec *codec, StringInfo out, Datum value)
 {
 	if (!mgrepl_is_applier && DatumGetObjectId(value) >= FirstNormalObjectId)
 		hold_name(reg_cache(codec->type), DatumGetObjectId(value));
+	put_reg(codec, out, value);
+
+	/* Only a value that was not refused: no rollback takes a note out. */
 	if (!mgrepl_is_applier && mgrepl_open.open && SearchSysCacheExists1(reg_cache(codec->type), value))
 		note_named(codec->type, DatumGetObjectId(value));
-	put_reg(codec, out, value);
 }
 
 /* For each object: u32 type, u32 length, the value. */

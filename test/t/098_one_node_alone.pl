@@ -237,6 +237,20 @@ sub applied
 	is($c->sql(1, 'SELECT count(*) FROM like_staged'), 6, 'the hint helps');
 }
 
+# ---- a value that names a temporary table is refused, and the transaction goes on ----
+{
+	$c->sql(1, q{CREATE TABLE names (id int PRIMARY KEY, what regclass);
+		CREATE FUNCTION makes() RETURNS trigger LANGUAGE plpgsql AS $$ BEGIN EXECUTE format('CREATE TABLE made_%s ()', new.id); RETURN NULL; END $$;
+		CREATE TRIGGER makes AFTER INSERT ON names FOR EACH ROW EXECUTE FUNCTION makes()});
+	my $s = $c->session(1);
+	works($s, 'CREATE TEMP TABLE own ()', q{BEGIN; INSERT INTO names VALUES (0, 'names'); SAVEPOINT s});
+	is($s->run(q{INSERT INTO names VALUES (1, 'own')})->{sqlstate}, '0A000', 'other nodes do not have the table');
+	works($s, 'ROLLBACK TO s', q{INSERT INTO names VALUES (2, 'names'), (3, 'names')}, 'COMMIT');
+	$s->quit;
+	$c->settle;
+	is($c->sql(2, q{SELECT count(*) FROM names WHERE what = 'names'::regclass}), 3, 'the other rows arrive');
+}
+
 # ---- a temporary table that a crash has left ----
 {
 	$c->sql(1, 'CREATE DOMAIN left_behind AS int');
