@@ -27,10 +27,14 @@
 /* As optimizer/util/clauses.c words the context of an error.  Appliers have their messages in English. */
 #define INLINING		" during inlining"
 
+/* For one statement.  A function can give each of its errors a new context with those words. */
+#define TRIES_MAX		64
+
 /* ---- an applier tries again ---- */
 
 /* The contexts of the statement's errors, in its memory; NULL: there was none. */
 static char *failed = NULL;
+static int	tries = 0;
 static needs_fmgr_hook_type next_hook = NULL;
 
 /* The relation cache may hold a call where other processes have a body. */
@@ -50,6 +54,9 @@ mgrepl_ddl_try_without_inlining(const ErrorData *error)
 {
 	if (error->context == NULL || strstr(error->context, INLINING) == NULL || (failed != NULL && strstr(failed, error->context) != NULL))
 		return false;
+	if (tries == TRIES_MAX)
+		return false;
+	tries++;
 	failed = psprintf("%s%s", failed != NULL ? failed : "", error->context);
 	has_left_calls = true;
 	RelationCacheInvalidate(false);	/* two indexes that the statement compares must be read alike */
@@ -60,6 +67,7 @@ void
 mgrepl_ddl_keep_inlining(void)
 {
 	failed = NULL;
+	tries = 0;
 }
 
 void

@@ -201,6 +201,16 @@ sub applied
 	}
 }
 
+# ---- a function refuses unlogged rows in words that look like those of inlining, and are new each time ----
+{
+	$c->sql(1, q{CREATE UNLOGGED TABLE mimicked (a int); CREATE FUNCTION mimics(a int) RETURNS int IMMUTABLE LANGUAGE plpgsql AS
+		$$ BEGIN EXECUTE format('SELECT 1 / $1 /* %s during inlining */', random()) USING a; RETURN a; END $$});
+	$c->settle;
+	$c->sql(2, 'INSERT INTO mimicked VALUES (0)');
+	applied('CREATE UNIQUE INDEX ON mimicked (mimics(a))');
+	is($c->sql(2, 'SELECT count(*) FROM mimicked'), 0, 'the tries end, and the rows make way');
+}
+
 # ---- unlogged identity columns get a smaller type ----
 {
 	$c->sql(1, 'CREATE UNLOGGED TABLE counts (i bigint GENERATED ALWAYS AS IDENTITY, j bigint NOT NULL); CREATE UNLOGGED TABLE counts_too () INHERITS (counts);
