@@ -342,7 +342,9 @@ capture_filled(DdlFilled *table)
 		return;
 	capture_filled(table->outer);
 	CommandCounterIncrement();
-	if (!OidIsValid(table->relid))
+
+	/* A parameter's function runs before the table is made.  It may have made one of that name, and rolled that back. */
+	if (!OidIsValid(table->relid) || get_rel_name(table->relid) == NULL)
 		table->relid = get_relname_relid(table->name->relname, get_namespace_oid(table->name->schemaname, false));
 	if (!OidIsValid(table->relid) || !table->is_told || TransactionIdIsCurrentTransactionId(table->told_by))
 		return;

@@ -198,6 +198,12 @@ is(from_cache('RESET search_path', q{CREATE TABLE app.p_c PARTITION OF app.p FOR
 is(from_cache('SELECT 1', q{CREATE TABLE p_c PARTITION OF p FOR VALUES IN ('c'); ALTER TABLE t ALTER id TYPE bigint}), 'ok', 'with its search_path all that works');
 $c->sql(1, 'DROP SCHEMA app CASCADE');
 
+# ---- a function that CREATE TABLE AS calls meets the new table ----
+$c->sql(1, q{CREATE FUNCTION tries_name() RETURNS int LANGUAGE plpgsql AS
+	$$ BEGIN CREATE TABLE filled (z int); COMMENT ON TABLE filled IS 'x'; RAISE 'undone'; EXCEPTION WHEN raise_exception THEN RETURN 1; END $$});
+is($c->try(1, 'PREPARE fills (int) AS SELECT $1 AS a; CREATE TABLE filled AS EXECUTE fills (tries_name())')->{sqlstate}, undef, 'a table of the same name was rolled back before');
+is_everywhere(q{SELECT count(*) FROM pg_attribute WHERE attrelid = to_regclass('filled') AND attname = 'a'}, 1, 'all nodes have the one that was meant');
+
 # ---- of two fitting constraints of a partition a new one of its table takes the same on all nodes ----
 $c->sql(1, q{CREATE TABLE whole (a int, b int) PARTITION BY LIST (a); CREATE TABLE half PARTITION OF whole DEFAULT PARTITION BY LIST (a);
 	CREATE TABLE leaf PARTITION OF half DEFAULT; ALTER TABLE leaf ADD CONSTRAINT leaf_1 UNIQUE (a); ALTER TABLE leaf ADD CONSTRAINT leaf_2 UNIQUE (a)});
