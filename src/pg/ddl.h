@@ -29,6 +29,9 @@ extern void mgrepl_ddl_refuse_rows(void);
 /* ERROR if the present statement alters the row's table: other nodes would apply the row behind the statement. */
 extern void mgrepl_ddl_refuse_rows_of_altered(Oid relid);
 
+/* A value names this relation: ERROR if CREATE TABLE AS is filling it, and other nodes would get the value before the table. */
+extern void mgrepl_ddl_refuse_name_of_filled(Oid relid);
+
 /* Have the statements of this transaction taken so long that others should not wait while a node runs them? */
 extern bool mgrepl_ddl_took_long(void);
 

@@ -4,6 +4,8 @@
  */
 #include "postgres.h"
 
+#include "access/xact.h"
+#include "catalog/namespace.h"
 #include "commands/extension.h"
 #include "utils/lsyscache.h"
 #include "utils/memutils.h"
@@ -55,6 +57,19 @@ mgrepl_ddl_refuse_rows_of_altered(Oid relid)
 				 errmsg("a function cannot write to table \"%s\" while it is altered or filled in a replicated database", get_rel_name(relid)),
 				 errdetail("Other nodes would apply the change behind the statement, not in its middle."),
 				 errhint("Change the rows before or after the statement.")));
+}
+
+void
+mgrepl_ddl_refuse_name_of_filled(Oid relid)
+{
+	for (const DdlFilled *table = mgrepl_ddl_filled; table != NULL; table = table->outer)
+		if (table->is_told && !TransactionIdIsCurrentTransactionId(table->told_by) &&
+			relid == (OidIsValid(table->relid) ? table->relid : get_relname_relid(table->name->relname, get_namespace_oid(table->name->schemaname, true))))
+			ereport(ERROR,
+					(errcode(ERRCODE_FEATURE_NOT_SUPPORTED),
+					 errmsg("a function cannot store a value that names table \"%s\" while that table is made and filled", get_rel_name(relid)),
+					 errdetail("Other nodes would get the value before the table."),
+					 errhint("Store it after the statement, or in a column of type text.")));
 }
 
 void

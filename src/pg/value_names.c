@@ -26,6 +26,7 @@
 
 #include "pg/capture.h"
 #include "pg/compat.h"
+#include "pg/ddl.h"
 #include "pg/mark.h"
 #include "pg/names.h"
 #include "pg/open_writeset.h"
@@ -215,8 +216,10 @@ hold_name(int cache, Oid object)
 
 	mgrepl_names_hold();
 	relid = relation_behind(cache, object);
-	if (OidIsValid(relid))
-		mgrepl_names_hold_table(relid);
+	if (!OidIsValid(relid))
+		return;
+	mgrepl_ddl_refuse_name_of_filled(relid);
+	mgrepl_names_hold_table(relid);
 }
 
 static void
