@@ -675,7 +675,7 @@ mgrepl_ddl_call_and_capture(const DdlCall *call, const DdlPlan *planned, const c
 			if (plan->script)
 				mgrepl_ddl_script_begins();	/* not at the statement of a trigger that the script fires */
 			mgrepl_ddl_capture_built_on(parsetree);
-			capture_said(call, plan->travels != NULL ? plan->travels : sql);
+			capture_said(call, plan->travels != NULL ? plan->travels : mgrepl_ddl_with_index_schemas(parsetree, sql, call->pstmt->stmt_location));
 			mgrepl_capture_truncate_begins(emptied);
 			mgrepl_ddl_call_planned(&part, plan);
 			require_same_names(parsetree, path, named);

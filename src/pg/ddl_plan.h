@@ -227,6 +227,9 @@ extern bool mgrepl_ddl_strings_of(const char *sql, Node *parsetree);
 /* A copy that names the schema of each table that there is. */
 extern TruncateStmt *mgrepl_ddl_with_schemas(const TruncateStmt *stmt);
 
+/* Before it runs: its text, with the schema of each index that it is about.  `location`: where `sql` begins in what was parsed. */
+extern const char *mgrepl_ddl_with_index_schemas(Node *stmt, const char *sql, int location);
+
 /* A part of IMPORT FOREIGN SCHEMA, with its schema; `location` and `len` say where it stands in the text. */
 extern char *mgrepl_ddl_imported_table(CreateForeignTableStmt *stmt, const char *sql, int location, int len);
 

@@ -6,6 +6,8 @@
  *	 PostgreSQL runs them as parts of the statement, in the schema that it names.
  *	 These travel, with that schema written in.
  * - TRUNCATE says the schemas of its tables.
+ * - A statement about an index says its schema, if search_path has more than one.  A node may
+ *	 lack the index, or have one more, and would find another one under the name.
  * - GRANT and REVOKE that name tables which only this node has together with
  *	 others: the statement is written anew, for the others alone.
  *
@@ -23,6 +25,7 @@
 #include "catalog/pg_class.h"
 #include "lib/stringinfo.h"
 #include "miscadmin.h"
+#include "nodes/makefuncs.h"
 #include "parser/parse_type.h"
 #include "parser/parser.h"
 #include "parser/scanner.h"
@@ -95,6 +98,69 @@ mgrepl_ddl_with_schemas(const TruncateStmt *stmt)
 			rv->schemaname = get_namespace_name(get_rel_namespace(relid));
 	}
 	return copy;
+}
+
+/* NULL: the name has its schema, or is not that of a permanent index which a node can have alone. */
+static char *
+schema_of_index(const RangeVar *name)
+{
+	Oid			relid = name != NULL && name->schemaname == NULL ? RangeVarGetRelid(name, NoLock, true) : InvalidOid;
+
+	if (!OidIsValid(relid) || (get_rel_relkind(relid) != RELKIND_INDEX && get_rel_relkind(relid) != RELKIND_PARTITIONED_INDEX) ||
+		get_rel_persistence(relid) == RELPERSISTENCE_TEMP)
+		return NULL;
+	return get_namespace_name(get_rel_namespace(relid));
+}
+
+static const char *
+index_with_schema(List *names)
+{
+	char	   *schema = schema_of_index(makeRangeVarFromNameList(names));
+
+	return schema != NULL ? quote_qualified_identifier(schema, strVal(linitial(names))) : NameListToQuotedString(names);
+}
+
+static char *
+drop_with_schemas(const DropStmt *stmt)
+{
+	StringInfoData sql;
+	ListCell   *lc;
+
+	initStringInfo(&sql);
+	appendStringInfo(&sql, "DROP INDEX %s%s", stmt->concurrent ? "CONCURRENTLY " : "", stmt->missing_ok ? "IF EXISTS " : "");
+	foreach(lc, stmt->objects)
+		appendStringInfo(&sql, "%s%s", foreach_current_index(lc) > 0 ? ", " : "", index_with_schema(lfirst_node(List, lc)));
+	if (stmt->behavior == DROP_CASCADE)
+		appendStringInfoString(&sql, " CASCADE");
+	return sql.data;
+}
+
+/* Of a statement that changes or renames a relation.  NULL: it is another one. */
+static RangeVar *
+altered_name(Node *stmt)
+{
+	return IsA(stmt, AlterTableStmt) ? ((AlterTableStmt *) stmt)->relation :
+		IsA(stmt, RenameStmt) ? ((RenameStmt *) stmt)->relation :
+		IsA(stmt, AlterObjectDependsStmt) ? ((AlterObjectDependsStmt *) stmt)->relation : NULL;
+}
+
+const char *
+mgrepl_ddl_with_index_schemas(Node *stmt, const char *sql, int location)
+{
+	CommentStmt *comment = IsA(stmt, CommentStmt) && ((CommentStmt *) stmt)->objtype == OBJECT_INDEX ? (CommentStmt *) stmt : NULL;
+	bool		drops = IsA(stmt, DropStmt) && ((DropStmt *) stmt)->removeType == OBJECT_INDEX;
+	RangeVar   *name = altered_name(stmt);
+	char	   *schema = schema_of_index(name);
+	int			at = schema != NULL ? name->location - Max(location, 0) : 0;
+
+	if ((comment == NULL && !drops && (at <= 0 || at >= (int) strlen(sql))) || list_length(fetch_search_path(false)) < 2)
+		return sql;
+	if (drops)
+		return drop_with_schemas((DropStmt *) stmt);
+	if (comment != NULL)
+		return psprintf("COMMENT ON INDEX %s IS %s", index_with_schema(castNode(List, comment->object)),
+						comment->comment != NULL ? quote_literal_cstr(comment->comment) : "NULL");
+	return psprintf("%.*s %s.%s", at, sql, quote_identifier(schema), sql + at);
 }
 
 /* Where the name that begins here ends: words with points between them. */

@@ -198,6 +198,23 @@ is(from_cache('RESET search_path', q{CREATE TABLE app.p_c PARTITION OF app.p FOR
 is(from_cache('SELECT 1', q{CREATE TABLE p_c PARTITION OF p FOR VALUES IN ('c'); ALTER TABLE t ALTER id TYPE bigint}), 'ok', 'with its search_path all that works');
 $c->sql(1, 'DROP SCHEMA app CASCADE');
 
+# ---- an index of one node hides an index of all, further on in search_path ----
+$c->sql(1, 'CREATE SCHEMA "Near"; CREATE TABLE "Near".o (d int); CREATE TABLE public.o (d int); CREATE UNIQUE INDEX by_d ON public.o (d)');
+my $near = 'SET search_path = "Near", public';
+my $far_index = q{SELECT count(*) FROM pg_class c JOIN pg_index ON indexrelid = c.oid
+	WHERE relname = 'by_d' AND indrelid = 'public.o'::regclass AND indisvalid AND reloptions IS NULL AND obj_description(c.oid) IS NULL};
+for my $sql (q{COMMENT ON INDEX by_d IS 'it''s \ near'; DROP INDEX by_d}, 'DROP INDEX CONCURRENTLY by_d', 'DROP INDEX IF EXISTS no_such, by_d CASCADE',
+	q{SELECT 1 \; ALTER INDEX"by_d" SET (fillfactor = 50); DO 'BEGIN ALTER TABLE by_d RENAME TO gone; END'; DROP INDEX gone})
+{
+	$c->sql(1, "SET mgrepl.replicate = off; CREATE INDEX by_d ON \"Near\".o (d); RESET mgrepl.replicate; $near; $sql");
+	is_everywhere($far_index, 1, "the hidden index is left alone: $sql");
+}
+$c->sql(2, 'SET mgrepl.replicate = off; CREATE INDEX by_d ON "Near".o (d)');
+$c->sql(1, qq{$near; COMMENT ON INDEX by_d IS 'it''s \\ far'; ALTER INDEX by_d RENAME TO far_d});
+is_everywhere(q{SELECT obj_description(to_regclass('public.far_d'))}, q{it's \ far}, 'and is found on a node where another one hides it');
+$c->sql(1, "$near; DROP INDEX CONCURRENTLY far_d; DROP SCHEMA \"Near\" CASCADE");
+is_everywhere(q{SELECT count(*) FROM pg_index WHERE indrelid = 'public.o'::regclass}, 0, 'and dropped');
+
 # ---- a function that CREATE TABLE AS calls meets the new table ----
 $c->sql(1, q{CREATE FUNCTION tries_name() RETURNS int LANGUAGE plpgsql AS
 	$$ BEGIN CREATE TABLE filled (z int); COMMENT ON TABLE filled IS 'x'; RAISE 'undone'; EXCEPTION WHEN raise_exception THEN RETURN 1; END $$});
@@ -222,7 +239,7 @@ $c->sql(1, 'ALTER TABLE ONLY half ADD CONSTRAINT half_only UNIQUE (a, b); ALTER 
 is_everywhere(q{SELECT conparentid <> 0 FROM pg_constraint WHERE conname = 'half_only'}, 't', 'an invalid one is taken, as on one server');
 
 # ---- however a statement names an index of one node, the others pass over it ----
-$c->may_differ(qr/lone/);	# the log tells that the others lack it
+$c->may_differ(qr/lone|Near/);	# the log tells that the others lack it
 $c->sql(1, 'CREATE TABLE single (a int, b int); SET mgrepl.replicate = off; CREATE INDEX lone ON single ((a + 1))');
 $c->settle;
 $c->sql(2, 'SET mgrepl.replicate = off; CREATE INDEX lone ON single (b)');
