@@ -7,6 +7,9 @@
  *	 table come from the origin (ddl_contents.c) it is empty at that moment, and they would
  *	 find none.  So these keys are dropped, and come back behind the statement as valid: the
  *	 origin has looked.
+ * - All foreign keys of such a column, if the statement has failed for a name.  PostgreSQL makes keys
+ *	 anew in the order of pg_depend's rows, which is each node's own.  The part of one key for a
+ *	 partition can then take the name of a later key.  They come back in the order of their OIDs.
  * - What the same statement drops.  PostgreSQL carries out the commands of one ALTER TABLE in
  *	 an order of its own: first all that drop something, then new types, then the rest.  A
  *	 foreign key that is gone by then must not come back, so an empty table is altered in
@@ -239,6 +242,42 @@ is_altered(const AlterTableStmt *stmt, const char *column)
 	return false;
 }
 
+/* The statement that is tried has its foreign keys made anew behind it, also where the table has rows. */
+static bool keys_in_order = false;
+
+void
+mgrepl_ddl_keep_references(void)
+{
+	keys_in_order = false;
+}
+
+bool
+mgrepl_ddl_try_references_in_order(const ErrorData *error, Node *stmt)
+{
+	bool		retypes = false;
+	ListCell   *lc;
+
+	if (keys_in_order || error->sqlerrcode != ERRCODE_DUPLICATE_OBJECT || !IsA(stmt, AlterTableStmt))
+		return false;
+	foreach(lc, ((AlterTableStmt *) stmt)->cmds)
+	{
+		AlterTableType kind = lfirst_node(AlterTableCmd, lc)->subtype;
+
+		/* A key that the statement drops or changes must be there for it. */
+		if (kind == AT_DropColumn || kind == AT_DropConstraint || kind == AT_AlterConstraint || kind == AT_ValidateConstraint)
+			return false;
+		retypes |= kind == AT_AlterColumnType;
+	}
+	keys_in_order = retypes;
+	return keys_in_order;
+}
+
+bool
+mgrepl_ddl_takes_references_out(const AlterTableStmt *stmt, Oid relid)
+{
+	return mgrepl_ddl_goes_in_parts(stmt, relid) || keys_in_order;
+}
+
 /* Partitions have theirs from the table above. */
 static bool
 references_altered(const AlterTableStmt *stmt, List *tables, HeapTuple constraint)
@@ -248,12 +287,15 @@ references_altered(const AlterTableStmt *stmt, List *tables, HeapTuple constrain
 	AttrNumber	own[INDEX_MAX_KEYS];
 	AttrNumber	referenced[INDEX_MAX_KEYS];
 	Oid			equal[INDEX_MAX_KEYS];
+	bool		to = list_member_oid(tables, form->confrelid);
+	bool		from = keys_in_order && list_member_oid(tables, form->conrelid);
 
-	if (form->contype != CONSTRAINT_FOREIGN || OidIsValid(form->conparentid) || !list_member_oid(tables, form->confrelid))
+	if (form->contype != CONSTRAINT_FOREIGN || OidIsValid(form->conparentid) || !(to || from))
 		return false;
 	DeconstructFkConstraintRow(constraint, &n, own, referenced, equal, NULL, NULL, NULL, NULL);
 	for (int i = 0; i < n; i++)
-		if (is_altered(stmt, get_attname(form->confrelid, referenced[i], false)))
+		if ((to && is_altered(stmt, get_attname(form->confrelid, referenced[i], false))) ||
+			(from && is_altered(stmt, get_attname(form->conrelid, own[i], false))))
 			return true;
 	return false;
 }
@@ -284,7 +326,7 @@ mgrepl_ddl_take_references_out(const AlterTableStmt *stmt, Oid relid)
 	ObjectAddresses *keys = new_object_addresses();
 	List	   *again = NIL;
 	Relation	catalog = table_open(ConstraintRelationId, AccessShareLock);
-	SysScanDesc scan = systable_beginscan(catalog, InvalidOid, false, NULL, 0, NULL);
+	SysScanDesc scan = systable_beginscan(catalog, ConstraintOidIndexId, true, NULL, 0, NULL);
 	HeapTuple	tuple;
 
 	while (HeapTupleIsValid(tuple = systable_getnext(scan)))

@@ -689,6 +689,11 @@ extern List *mgrepl_ddl_parts(RawStmt *raw);
  * alters.  Returns the texts of statements that make them again, with their comments.
  */
 extern List *mgrepl_ddl_take_references_out(const AlterTableStmt *stmt, Oid relid);
+extern bool mgrepl_ddl_takes_references_out(const AlterTableStmt *stmt, Oid relid);
+
+/* True if the statement may do better with all keys of its columns taken out.  keep: before the next statement. */
+extern bool mgrepl_ddl_try_references_in_order(const ErrorData *error, Node *stmt);
+extern void mgrepl_ddl_keep_references(void);
 
 /* DROP ... CASCADE and DROP OWNED: drops what they might not be able to open when they come to it. */
 extern void mgrepl_ddl_drop_indexes_first(Node *stmt);

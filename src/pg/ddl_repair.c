@@ -667,7 +667,7 @@ mgrepl_ddl_repair(const ErrorData *error, Node **left)
 		return true;
 	}
 	mgrepl_acting_begin(&before, BOOTSTRAP_SUPERUSERID);
-	repaired = mgrepl_ddl_make_built_on(error) || end_sessions_in_the_way(error, stmt);
+	repaired = mgrepl_ddl_make_built_on(error) || mgrepl_ddl_try_references_in_order(error, stmt) || end_sessions_in_the_way(error, stmt);
 	if (!repaired && (ERRCODE_TO_CATEGORY(error->sqlerrcode) == ERRCODE_SYNTAX_ERROR_OR_ACCESS_RULE_VIOLATION ||
 					  error->sqlerrcode == ERRCODE_DEPENDENT_OBJECTS_STILL_EXIST || error->sqlerrcode == ERRCODE_FEATURE_NOT_SUPPORTED))
 		repaired = drop_temporary_objects() || mgrepl_ddl_settle_indexes(error, left);

@@ -388,7 +388,7 @@ take_using_out(Oid relid, ColumnDef *column)
 static void
 take_references_out(AlterTableStmt *stmt, Oid relid, Behind *behind)
 {
-	if (behind->references == NIL && mgrepl_ddl_goes_in_parts(stmt, relid))
+	if (behind->references == NIL && mgrepl_ddl_takes_references_out(stmt, relid))
 		behind->references = mgrepl_ddl_take_references_out(stmt, relid);
 }
 
@@ -833,6 +833,7 @@ mgrepl_ddl_run(const char *sql)
 		ErrorData  *error;
 
 		mgrepl_ddl_keep_indexes();
+		mgrepl_ddl_keep_references();
 		mgrepl_ddl_keep_old_rows();
 		mgrepl_ddl_keep_inlining();
 		mgrepl_ddl_forget_calls();

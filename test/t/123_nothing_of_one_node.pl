@@ -198,6 +198,18 @@ is(from_cache('RESET search_path', q{CREATE TABLE app.p_c PARTITION OF app.p FOR
 is(from_cache('SELECT 1', q{CREATE TABLE p_c PARTITION OF p FOR VALUES IN ('c'); ALTER TABLE t ALTER id TYPE bigint}), 'ok', 'with its search_path all that works');
 $c->sql(1, 'DROP SCHEMA app CASCADE');
 
+# ---- keys to partitioned tables are made anew in the order of pg_depend's rows ----
+$c->sql(1, join('', map { "CREATE TABLE $_ (a int PRIMARY KEY) PARTITION BY LIST (a); CREATE TABLE ${_}_1 PARTITION OF $_ DEFAULT; INSERT INTO $_ VALUES (1);" } qw(kp kq))
+	  . q{CREATE TABLE kx (a int REFERENCES kp); ALTER TABLE kx ADD CONSTRAINT second FOREIGN KEY (a) REFERENCES kq; INSERT INTO kx VALUES (1);
+	COMMENT ON CONSTRAINT second ON kx IS 'stays'});
+$c->settle;
+$c->sql($_->[0], qq{SET mgrepl.replicate = off; VACUUM FULL pg_depend;
+	WITH last AS (DELETE FROM pg_depend WHERE classid = 'pg_constraint'::regclass AND objid = (SELECT oid FROM pg_constraint WHERE conname = '$_->[1]' AND conrelid = 'kx'::regclass) RETURNING *)
+	INSERT INTO pg_depend TABLE last}) for [ 1, 'second' ], [ 2, 'kx_a_fkey' ];
+$c->sql(1, 'ALTER TABLE kx ALTER a TYPE bigint');
+my $keys = q{SELECT string_agg(concat_ws(' ', conname, confrelid::regclass, convalidated, obj_description(oid)), ',' ORDER BY conname) FROM pg_constraint WHERE conrelid = 'kx'::regclass};
+is_everywhere($keys, $c->sql(1, $keys), 'no part of a key takes the name of another key');
+
 # ---- an index of one node hides an index of all, further on in search_path ----
 $c->sql(1, 'CREATE SCHEMA "Near"; CREATE TABLE "Near".o (d int); CREATE TABLE public.o (d int); CREATE UNIQUE INDEX by_d ON public.o (d)');
 my $near = 'SET search_path = "Near", public';
