@@ -275,6 +275,26 @@ plan_name(char **name, void *arg)
 	}
 }
 
+/* A database that was kept here has its OID in its name.  Another one with such a name may be on all nodes. */
+static void
+warn_if_namesake(char **name, void *arg)
+{
+	Oid			number;
+	Oid			database = looks_dropped(*name, &number) ? get_database_oid(*name, true) : InvalidOid;
+
+	if (OidIsValid(database) && database != number)
+		ereport(WARNING,
+				(errmsg("database \"%s\" is changed on this node only", *name),
+				 errdetail("It has a name like those that one node keeps when others drop them."),
+				 errhint("If other nodes have it, too, run the statement on each.")));
+}
+
+void
+mgrepl_database_tell_alone(Node *parsetree)
+{
+	visit_names(parsetree, warn_if_namesake, NULL);
+}
+
 void
 mgrepl_database_plan(DdlPlan *plan, Node *parsetree)
 {

@@ -71,6 +71,9 @@ extern void mgrepl_database_remove_closed(void);
 /* To the client: what of it is replicated. */
 extern void mgrepl_database_tell(const CreatedbStmt *stmt);
 
+/* Before a statement that stays on this node: WARNING if only the name of its database is the reason. */
+extern void mgrepl_database_tell_alone(Node *parsetree);
+
 /* ---- its row ---- */
 
 typedef struct MgDatabaseChange

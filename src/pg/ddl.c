@@ -410,6 +410,8 @@ run_planned(const DdlCall *call, DdlPlan *plan)
 				if (GetCommandLogLevel(call->pstmt->utilityStmt) == LOGSTMT_DDL && !IsA(call->pstmt->utilityStmt, ClusterStmt) &&
 					!is_about_new_temporary(call->pstmt->utilityStmt))
 					mgrepl_make_way_note_local();
+				if (plan->n_here > 0)
+					mgrepl_database_tell_alone(call->pstmt->utilityStmt);
 				mgrepl_ddl_call_planned(call, plan);
 				if (IsA(call->pstmt->utilityStmt, CreatedbStmt))
 					mgrepl_database_tell((CreatedbStmt *) call->pstmt->utilityStmt);

@@ -105,7 +105,9 @@ on(1, 'DROP DATABASE twin');
 $c->settle;
 $c->wait_sql(2, "SELECT datallowconn FROM pg_database WHERE datname = '${kept}1'");
 is($c->node(2)->safe_psql("${kept}1", 'SELECT count(*) FROM made_here'), 0, 'one that is kept under the same name gets a number behind it');
-on(2, "DROP DATABASE $_") for $kept, "${kept}1";
+like(on(2, $_), qr/WARNING: .*on this node only/, 'other nodes may have one of that name, and do not hear of it')
+  for "REVOKE CONNECT ON DATABASE $kept FROM PUBLIC", "DROP DATABASE $kept";
+unlike(on(2, "DROP DATABASE ${kept}1"), qr/WARNING/, 'no other node has one that was kept');
 
 # ---- of another role ----
 on(2, "SET mgrepl.replicate = off;\nCREATE DATABASE secret OWNER owner");
