@@ -221,9 +221,37 @@ objects_concerned(Node *stmt)
 	return IsA(stmt, RuleStmt) ? with_table(objects, ((RuleStmt *) stmt)->relation) : objects;
 }
 
+/*
+ * The try that has failed has given its locks back, and sessions could go on to make new temporary
+ * objects over its tables.  What fails over dependents needs this lock anyway.  True: one was taken,
+ * which is worth another try also if the sessions have ended by themselves.
+ */
+static bool
+hold_against_temporary(const ErrorData *error, Node *stmt)
+{
+	bool		taken = false;
+	ListCell   *lc;
+
+	if ((error->sqlerrcode != ERRCODE_DEPENDENT_OBJECTS_STILL_EXIST && error->sqlerrcode != ERRCODE_FEATURE_NOT_SUPPORTED) ||
+		error->detail == NULL || strstr(error->detail, "pg_temp_") == NULL)
+		return false;
+	foreach(lc, mgrepl_ddl_objects_of(stmt))
+	{
+		const ObjectAddress *object = lfirst(lc);
+
+		if (object->classId == RelationRelationId && !CheckRelationOidLockedByMe(object->objectId, AccessExclusiveLock, false))
+		{
+			LockRelationOid(object->objectId, AccessExclusiveLock);
+			taken = true;
+		}
+	}
+	return taken;
+}
+
 static bool
 end_sessions_in_the_way(const ErrorData *error, Node *stmt)
 {
+	bool		held = hold_against_temporary(error, stmt);
 	Found		found = {0};
 	ObjectAddress told;
 	ListCell   *lc;
@@ -244,7 +272,7 @@ end_sessions_in_the_way(const ErrorData *error, Node *stmt)
 		mgrepl_ddl_follow_dependents(objects_concerned(stmt), visit_dependent, &found);
 	forboth(lc, found.schemas, lc2, found.what)
 		end_session(lfirst_oid(lc), (const char *) lfirst(lc2));
-	return found.schemas != NIL;
+	return held || found.schemas != NIL;
 }
 
 /* A start after a crash removes the files of temporary tables, and a copy of the node leaves them out.  The catalogs keep them. */

@@ -276,4 +276,23 @@ sub applied
 	applied('ALTER DOMAIN left_behind SET NOT NULL');
 }
 
+# ---- while the sessions in the way are ended, no other one gets in the way ----
+my $stopped;
+END { kill 'CONT', $stopped if $stopped }
+{
+	my $s = $c->session(2);
+	my $alters = $c->session(1);
+	applied('CREATE TABLE looked_at (a int)');
+	works($s, 'CREATE TEMP VIEW looks AS TABLE looked_at');
+	my $offset = -s $c->node(2)->logfile;
+	kill 'STOP', $stopped = $s->pid;
+	$alters->start('ALTER TABLE looked_at ALTER a TYPE bigint');
+	$c->node(2)->wait_for_log(qr/pid $stopped is ended/, $offset);
+	is($c->try(2, 'SET lock_timeout = 10; CREATE TEMP VIEW looks AS TABLE looked_at')->{sqlstate}, '55P03', 'a new temporary view waits');
+	kill 'CONT', $stopped;
+	undef $stopped;
+	ok($alters->finish->{ok}, 'and the table is altered');
+	eval { $_->quit } for $s, $alters;
+}
+
 done_testing();

@@ -167,36 +167,40 @@ ok($writes->run('COMMIT')->{ok}, 'a writer that has begun behind the first step 
 ok($drops->finish->{ok}, 'and the index is dropped');
 
 # ---- a function in SQL that only the origin's session can still read, from its cache ----
-$c->sql(1, q{CREATE SCHEMA app; SET search_path = app;
-	CREATE FUNCTION inner_one(text) RETURNS text IMMUTABLE LANGUAGE sql AS 'SELECT lower($1)';
-	CREATE FUNCTION outer_one(text) RETURNS text IMMUTABLE LANGUAGE sql AS 'SELECT inner_one($1)';
-	CREATE TABLE t (id int PRIMARY KEY, v text); CREATE INDEX ON t (outer_one(v)); CREATE INDEX ON t (id) WHERE outer_one(v) > '';
-	CREATE TABLE p (id int, v text) PARTITION BY LIST (outer_one(v)); CREATE TABLE p_a PARTITION OF p FOR VALUES IN ('a');
-	CREATE TABLE loose (LIKE p); INSERT INTO loose VALUES (1, 'L')});
-
-# By a session that has used the tables.
-sub from_cache
+SKIP:
 {
-	my ($change, $sql) = @_;
-	my $r = $c->try(1, "SET search_path = app; INSERT INTO t SELECT coalesce(max(id), 0) + 1, 'A' FROM t; INSERT INTO p VALUES (1, 'A'); $change; $sql");
-	$c->settle;
-	return $r->{sqlstate} // 'ok';
-}
-is(from_cache('RESET search_path', 'TRUNCATE app.t'), 'ok', 'TRUNCATE needs no function');
-is(from_cache('RESET search_path', q{CREATE TABLE app.p_b PARTITION OF app.p FOR VALUES IN ('b')}), 'ok', 'nor does a new partition');
-is(from_cache('ALTER FUNCTION inner_one RENAME TO renamed', 'TRUNCATE t; ALTER FUNCTION renamed RENAME TO inner_one'), 'ok', 'nor one that was renamed');
-is(from_cache('RESET search_path', 'ALTER TABLE app.t ADD n int; ALTER TABLE app.p_a ADD CHECK (id > 0); DROP TABLE app.p_b'), 'ok', 'nor a new column');
-is(from_cache('RESET search_path', "ALTER TABLE app.t $_; INSERT INTO app.t SELECT max(id) + 1, 'B' FROM app.t"), 'ok', "the session can still write behind $_")
-  for 'ADD w varchar(5) DEFAULT current_user::varchar(5)', 'ALTER w TYPE varchar(9)';
+	skip 'from PostgreSQL 17 on no index can be built over such a function', 1 if $c->major >= 17;
+	$c->sql(1, q{CREATE SCHEMA app; SET search_path = app;
+		CREATE FUNCTION inner_one(text) RETURNS text IMMUTABLE LANGUAGE sql AS 'SELECT lower($1)';
+		CREATE FUNCTION outer_one(text) RETURNS text IMMUTABLE LANGUAGE sql AS 'SELECT inner_one($1)';
+		CREATE TABLE t (id int PRIMARY KEY, v text); CREATE INDEX ON t (outer_one(v)); CREATE INDEX ON t (id) WHERE outer_one(v) > '';
+		CREATE TABLE p (id int, v text) PARTITION BY LIST (outer_one(v)); CREATE TABLE p_a PARTITION OF p FOR VALUES IN ('a');
+		CREATE TABLE loose (LIKE p); INSERT INTO loose VALUES (1, 'L')});
 
-# Every node would call it for rows: the origin fails as a new session does.
-is(from_cache('RESET search_path', 'ALTER TABLE app.t ALTER id TYPE bigint'), '42883', 'a table is not written anew');
-is(from_cache('RESET search_path', 'ALTER TABLE app.t ADD g int GENERATED ALWAYS AS (id + 1) STORED'), '42883', 'nor for a new column');
-is(from_cache('RESET search_path', q{ALTER TABLE app.p ATTACH PARTITION app.loose FOR VALUES IN ('l')}), '42883', 'no table with rows is attached');
-$c->sql(1, q{SET search_path = app; CREATE TABLE p_rest PARTITION OF p DEFAULT; INSERT INTO p VALUES (1, 'Z')});
-is(from_cache('RESET search_path', q{CREATE TABLE app.p_c PARTITION OF app.p FOR VALUES IN ('c')}), '42883', 'no default partition is looked through');
-is(from_cache('SELECT 1', q{CREATE TABLE p_c PARTITION OF p FOR VALUES IN ('c'); ALTER TABLE t ALTER id TYPE bigint}), 'ok', 'with its search_path all that works');
-$c->sql(1, 'DROP SCHEMA app CASCADE');
+	# By a session that has used the tables.
+	sub from_cache
+	{
+		my ($change, $sql) = @_;
+		my $r = $c->try(1, "SET search_path = app; INSERT INTO t SELECT coalesce(max(id), 0) + 1, 'A' FROM t; INSERT INTO p VALUES (1, 'A'); $change; $sql");
+		$c->settle;
+		return $r->{sqlstate} // 'ok';
+	}
+	is(from_cache('RESET search_path', 'TRUNCATE app.t'), 'ok', 'TRUNCATE needs no function');
+	is(from_cache('RESET search_path', q{CREATE TABLE app.p_b PARTITION OF app.p FOR VALUES IN ('b')}), 'ok', 'nor does a new partition');
+	is(from_cache('ALTER FUNCTION inner_one RENAME TO renamed', 'TRUNCATE t; ALTER FUNCTION renamed RENAME TO inner_one'), 'ok', 'nor one that was renamed');
+	is(from_cache('RESET search_path', 'ALTER TABLE app.t ADD n int; ALTER TABLE app.p_a ADD CHECK (id > 0); DROP TABLE app.p_b'), 'ok', 'nor a new column');
+	is(from_cache('RESET search_path', "ALTER TABLE app.t $_; INSERT INTO app.t SELECT max(id) + 1, 'B' FROM app.t"), 'ok', "the session can still write behind $_")
+	  for 'ADD w varchar(5) DEFAULT current_user::varchar(5)', 'ALTER w TYPE varchar(9)';
+
+	# Every node would call it for rows: the origin fails as a new session does.
+	is(from_cache('RESET search_path', 'ALTER TABLE app.t ALTER id TYPE bigint'), '42883', 'a table is not written anew');
+	is(from_cache('RESET search_path', 'ALTER TABLE app.t ADD g int GENERATED ALWAYS AS (id + 1) STORED'), '42883', 'nor for a new column');
+	is(from_cache('RESET search_path', q{ALTER TABLE app.p ATTACH PARTITION app.loose FOR VALUES IN ('l')}), '42883', 'no table with rows is attached');
+	$c->sql(1, q{SET search_path = app; CREATE TABLE p_rest PARTITION OF p DEFAULT; INSERT INTO p VALUES (1, 'Z')});
+	is(from_cache('RESET search_path', q{CREATE TABLE app.p_c PARTITION OF app.p FOR VALUES IN ('c')}), '42883', 'no default partition is looked through');
+	is(from_cache('SELECT 1', q{CREATE TABLE p_c PARTITION OF p FOR VALUES IN ('c'); ALTER TABLE t ALTER id TYPE bigint}), 'ok', 'with its search_path all that works');
+	$c->sql(1, 'DROP SCHEMA app CASCADE');
+}
 
 # ---- keys to partitioned tables are made anew in the order of pg_depend's rows ----
 $c->sql(1, join('', map { "CREATE TABLE $_ (a int PRIMARY KEY) PARTITION BY LIST (a); CREATE TABLE ${_}_1 PARTITION OF $_ DEFAULT; INSERT INTO $_ VALUES (1);" } qw(kp kq))
