@@ -85,7 +85,8 @@ for my $types ([ 'timestamptz', 'timestamp', '' ], [ 'date', 'timestamptz', 'SET
 # Neither has seen the other: only their keys can tell.
 SKIP:
 {
-	skip 'no ICU', 1 unless $c->try(1, q{CREATE COLLATION blind (provider = icu, locale = 'und-u-ks-level2', deterministic = false)})->{ok};
+	skip 'no ICU', 1 if $c->sql(1, q{SELECT count(*) FROM pg_collation WHERE collname = 'und-x-icu'}) == 0;
+	define(q{CREATE COLLATION blind (provider = icu, locale = 'und-u-ks-level2', deterministic = false)});
 	define(q{CREATE TABLE short (k char(3) COLLATE blind PRIMARY KEY); CREATE TABLE long (k char(5) COLLATE blind REFERENCES short); INSERT INTO short VALUES ('de')});
 	my $s = $c->session(2);
 	my $pid = $s->pid;
