@@ -79,8 +79,8 @@ mgrepl_ddl_kept_name(char *to, size_t cap, Oid number, const char *name)
 	snprintf(to, cap, "dropped_%u_%.*s", number, pg_mbcliplen(name, (int) strlen(name), 40), name);
 }
 
-static void
-visit_names(Node *stmt, Visit visit, void *arg)
+void
+mgrepl_database_visit_names(Node *stmt, Visit visit, void *arg)
 {
 	Node	   *object = NULL;
 	ListCell   *lc;
@@ -133,18 +133,12 @@ note_any(char **name, void *arg)
 	*(bool *) arg = true;
 }
 
-void
-mgrepl_database_visit_names(Node *parsetree, void (*visit) (char **name, void *arg), void *arg)
-{
-	visit_names(parsetree, visit, arg);
-}
-
 bool
 mgrepl_database_is_named(Node *parsetree)
 {
 	bool		any = false;
 
-	visit_names(parsetree, note_any, &any);
+	mgrepl_database_visit_names(parsetree, note_any, &any);
 	return any;
 }
 
@@ -159,7 +153,7 @@ mgrepl_database_is_other(Node *parsetree)
 {
 	bool		own = false;
 
-	visit_names(parsetree, note_own, &own);
+	mgrepl_database_visit_names(parsetree, note_own, &own);
 	return !own && mgrepl_database_is_named(parsetree);
 }
 
@@ -256,7 +250,7 @@ mgrepl_database_hold(Node *parsetree)
 		require_files(template != NULL ? template : "template1");
 	}
 	if (!IsA(parsetree, CreatedbStmt) && !IsA(parsetree, DropdbStmt))
-		visit_names(parsetree, hold, &missing);
+		mgrepl_database_visit_names(parsetree, hold, &missing);
 }
 
 static void
@@ -292,7 +286,7 @@ warn_if_namesake(char **name, void *arg)
 void
 mgrepl_database_tell_alone(Node *parsetree)
 {
-	visit_names(parsetree, warn_if_namesake, NULL);
+	mgrepl_database_visit_names(parsetree, warn_if_namesake, NULL);
 }
 
 void
@@ -302,7 +296,7 @@ mgrepl_database_plan(DdlPlan *plan, Node *parsetree)
 		IsA(parsetree, RenameStmt) && ((RenameStmt *) parsetree)->renameType == OBJECT_DATABASE ? ((RenameStmt *) parsetree)->newname : NULL;
 	Oid			number;
 
-	visit_names(parsetree, plan_name, plan);
+	mgrepl_database_visit_names(parsetree, plan_name, plan);
 	if (fresh == NULL || plan->n_here > 0)
 		return;
 	if (looks_dropped(fresh, &number))
@@ -778,13 +772,13 @@ mgrepl_database_carry_out(Node *stmt)
 {
 	char	   *missing = NULL;
 
-	visit_names(stmt, put_own, NULL);
+	mgrepl_database_visit_names(stmt, put_own, NULL);
 	if (IsA(stmt, CreatedbStmt))
 	{
 		make((CreatedbStmt *) stmt);
 		return true;
 	}
-	visit_names(stmt, hold, &missing);
+	mgrepl_database_visit_names(stmt, hold, &missing);
 	if (missing != NULL)
 	{
 		ereport(LOG,

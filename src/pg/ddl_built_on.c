@@ -138,16 +138,6 @@ capture_for_command(const AlterTableCmd *cmd, Oid table, const AlterTableStmt *s
 		capture_index(RangeVarGetRelid(castNode(PartitionCmd, cmd->def)->name, NoLock, true));
 }
 
-static RangeVar *
-altered_relation(Node *parsetree)
-{
-	if (IsA(parsetree, AlterTableStmt))
-		return linitial_node(AlterTableCmd, ((AlterTableStmt *) parsetree)->cmds)->subtype != AT_AttachPartition ?
-			((AlterTableStmt *) parsetree)->relation : NULL;
-	return IsA(parsetree, RenameStmt) ? ((RenameStmt *) parsetree)->relation :
-		IsA(parsetree, AlterObjectDependsStmt) ? ((AlterObjectDependsStmt *) parsetree)->relation : NULL;
-}
-
 static void
 capture_about_index(RangeVar *altered)
 {
@@ -167,7 +157,8 @@ mgrepl_ddl_capture_built_on(Node *parsetree)
 {
 	ListCell   *lc;
 
-	capture_about_index(altered_relation(parsetree));
+	if (!IsA(parsetree, AlterTableStmt) || linitial_node(AlterTableCmd, ((AlterTableStmt *) parsetree)->cmds)->subtype != AT_AttachPartition)
+		capture_about_index(mgrepl_ddl_altered_name(parsetree));
 	if (IsA(parsetree, AlterTableStmt))
 	{
 		AlterTableStmt *stmt = (AlterTableStmt *) parsetree;

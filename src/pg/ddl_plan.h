@@ -227,6 +227,9 @@ extern bool mgrepl_ddl_strings_of(const char *sql, Node *parsetree);
 /* A copy that names the schema of each table that there is. */
 extern TruncateStmt *mgrepl_ddl_with_schemas(const TruncateStmt *stmt);
 
+/* Of a statement that changes or renames a relation.  NULL: it is another one. */
+extern RangeVar *mgrepl_ddl_altered_name(Node *stmt);
+
 /* Before it runs: its text, with the schema of each index that it is about.  `location`: where `sql` begins in what was parsed. */
 extern const char *mgrepl_ddl_with_index_schemas(Node *stmt, const char *sql, int location);
 

@@ -135,9 +135,8 @@ drop_with_schemas(const DropStmt *stmt)
 	return sql.data;
 }
 
-/* Of a statement that changes or renames a relation.  NULL: it is another one. */
-static RangeVar *
-altered_name(Node *stmt)
+RangeVar *
+mgrepl_ddl_altered_name(Node *stmt)
 {
 	return IsA(stmt, AlterTableStmt) ? ((AlterTableStmt *) stmt)->relation :
 		IsA(stmt, RenameStmt) ? ((RenameStmt *) stmt)->relation :
@@ -149,7 +148,7 @@ mgrepl_ddl_with_index_schemas(Node *stmt, const char *sql, int location)
 {
 	CommentStmt *comment = IsA(stmt, CommentStmt) && ((CommentStmt *) stmt)->objtype == OBJECT_INDEX ? (CommentStmt *) stmt : NULL;
 	bool		drops = IsA(stmt, DropStmt) && ((DropStmt *) stmt)->removeType == OBJECT_INDEX;
-	RangeVar   *name = altered_name(stmt);
+	RangeVar   *name = mgrepl_ddl_altered_name(stmt);
 	char	   *schema = schema_of_index(name);
 	int			at = schema != NULL ? name->location - Max(location, 0) : 0;
 

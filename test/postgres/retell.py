@@ -122,21 +122,25 @@ def groups_of(statements, chance):
 
 # ---- saying ----
 
+def when_it_works(attempt):
+    """Waits for a server that starts, or a node that is rebuilt."""
+    end = time.monotonic() + PATIENCE
+    while True:
+        try:
+            return attempt()
+        except (Fault, psycopg2.Error):
+            if time.monotonic() > end:
+                raise
+            time.sleep(0.2)
+
+
 class Session:
     def __init__(self, conninfo, told, label=''):
         self.conninfo, self.told, self.label = conninfo, told, label
         self.connect()
 
     def connect(self):
-        end = time.monotonic() + PATIENCE
-        while True:
-            try:
-                self.connection = psycopg2.connect(self.conninfo, options='-c statement_timeout=20s -c mgrepl.sync_wait=off')
-                break
-            except psycopg2.OperationalError:
-                if time.monotonic() > end:
-                    raise
-                time.sleep(0.2)
+        self.connection = when_it_works(lambda: psycopg2.connect(self.conninfo, options='-c statement_timeout=20s -c mgrepl.sync_wait=off'))
         self.connection.autocommit = True
         self.cursor = self.connection.cursor()
 
@@ -376,7 +380,7 @@ class Neighbour(threading.Thread):
                 else:
                     begin(self.session, self.chance)
                     all(self.session.say(*step) for step in steps)
-                    time.sleep(self.chance.random() * 0.02)
+                    time.sleep(self.chance.random() * 0.02)  # waits for nothing: others are to meet an idle holder of locks
                     self.session.say('COMMIT')
         except Fault as fault:
             self.fault = fault
@@ -432,18 +436,11 @@ class Cluster:
         if names:
             raise Fault('the nodes differ in ' + ', '.join(sorted(names)[:8]))
 
-    def recover(self):
-        end = time.monotonic() + PATIENCE
-        while True:
-            try:
-                return self.settle()
-            except (Fault, psycopg2.Error):
-                if time.monotonic() > end:
-                    raise
-                time.sleep(0.5)
-                for watcher in self.watchers:
-                    if watcher.connection.closed:
-                        watcher.connect()
+    def settle_anew(self):
+        for watcher in self.watchers:
+            if watcher.connection.closed:
+                watcher.connect()
+        return self.settle()
 
 
 def retell(name, groups, cluster, conninfos, chance):
@@ -494,7 +491,7 @@ def retell(name, groups, cluster, conninfos, chance):
             for neighbour in neighbours:
                 neighbour.join()
                 neighbour.session.give_up()
-            seqno = cluster.recover()
+            seqno = when_it_works(cluster.settle_anew)
     return faults
 
 
