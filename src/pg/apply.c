@@ -33,12 +33,15 @@
 #include "access/tableam.h"
 #include "access/toast_compression.h"
 #include "access/xact.h"
+#include "catalog/namespace.h"
 #include "commands/trigger.h"
 #include "executor/executor.h"
 #include "mb/pg_wchar.h"
 #include "miscadmin.h"
 #include "storage/lmgr.h"
 #include "utils/datum.h"
+#include "utils/inval.h"
+#include "utils/lsyscache.h"
 #include "utils/memutils.h"
 #include "utils/rel.h"
 #include "utils/snapmgr.h"
@@ -419,12 +422,13 @@ check_lock(MgLockResult result)
  * The row in local_slot is about to be changed.  If nobody had locked it when it was found, the
  * change itself locks it, which saves a record of WAL for each row.  Who comes between
  * the two is met as whoever holds an index entry is: the resolver clears it away.
+ * `held` is stronger than `mode` where the origin has changed a key and put it back.
  */
 static bool
-lock_for_change(MgOpenTable *t, LockTupleMode mode, const MgApplyPoint *at)
+lock_for_change(MgOpenTable *t, LockTupleMode mode, LockTupleMode held, const MgApplyPoint *at)
 {
-	return mgrepl_row_is_free(t->local_slot) ||
-		check_lock(mgrepl_lock_row(t->rel, t->local_slot->tts_tid, t->lock_slot, mode, 0, at->seqno));
+	return (held <= mode && mgrepl_row_is_free(t->local_slot)) ||
+		check_lock(mgrepl_lock_row(t->rel, t->local_slot->tts_tid, t->lock_slot, Max(mode, held), 0, at->seqno));
 }
 
 /*
@@ -458,7 +462,7 @@ apply_insert(MgOpenTable *t, bool more, const MgApplyPoint *at)
 }
 
 static void
-apply_update(MgOpenTable *t, const MgRow *key, const MgApplyPoint *at)
+apply_update(MgOpenTable *t, const MgRow *key, LockTupleMode held, const MgApplyPoint *at)
 {
 	MgUpdateIndexes which = MG_UPDATE_NO_INDEX;
 	Bitmapset  *changed;
@@ -473,7 +477,7 @@ apply_update(MgOpenTable *t, const MgRow *key, const MgApplyPoint *at)
 		if (t->table->has_plain)
 			mgrepl_shrink_row(t->table, t->new_slot);
 		mgrepl_shrink_indexed(t, t->new_slot);
-	} while (!lock_for_change(t, mode, at) ||
+	} while (!lock_for_change(t, mode, held, at) ||
 			 !check_lock(mgrepl_lock_result(table_tuple_update(t->rel, &t->local_slot->tts_tid, t->new_slot,
 															   GetCurrentCommandId(true), GetActiveSnapshot(),
 															   InvalidSnapshot, true, &failure, &mode, &which))));
@@ -495,7 +499,7 @@ apply_delete(MgOpenTable *t, const MgRow *key, bool moved, const MgApplyPoint *a
 	{
 		mgrepl_find_row(t, key, at);
 		compare_keys(t, at);
-	} while (!lock_for_change(t, LockTupleExclusive, at) ||
+	} while (!lock_for_change(t, LockTupleExclusive, LockTupleExclusive, at) ||
 			 !check_lock(mgrepl_lock_result(table_tuple_delete(t->rel, &t->local_slot->tts_tid, GetCurrentCommandId(true),
 															   GetActiveSnapshot(), InvalidSnapshot, true, &failure, moved))));
 	ExecClearTuple(t->local_slot);
@@ -542,7 +546,7 @@ apply_row_event(const mg_event *event, bool more, MgApplyPoint *at)
 	if (event->type == MG_EVENT_INSERT)
 		apply_insert(t, more, at);
 	else if (event->type == MG_EVENT_UPDATE)
-		apply_update(t, key, at);
+		apply_update(t, key, lock_mode_of(event), at);
 	else if (event->type == MG_EVENT_DELETE)
 		apply_delete(t, key, (event->body[MG_ROW_HEAD_BYTES - 1] & MG_ROW_MOVED) != 0, at);
 	else
@@ -698,6 +702,30 @@ apply_lock_table_event(const mg_event *event, MgApplyPoint *at)
 	mgrepl_lock_table(RelationGetRelid(open_ref(ref)->rel), Min(mode, ExclusiveLock), at->seqno);
 }
 
+/* The same for a partitioned table, which is known by its name alone.  False: the message is another one. */
+static bool
+apply_lock_partitioned(const mg_event *event, const MgApplyPoint *at)
+{
+	mg_reader	reader;
+	MgTableName name;
+	LOCKMODE	mode;
+	Oid			relid;
+
+	mg_reader_init(&reader, event->body, event->len);
+	if (mg_read_u8(&reader) != MG_MESSAGE_LOCK_PARTITIONED)
+		return false;
+	mg_read_text(&reader, name.schema, sizeof(name.schema));
+	mg_read_text(&reader, name.table, sizeof(name.table));
+	mode = mg_read_u8(&reader);
+	if (!mg_reader_done(&reader) || mode < ShareUpdateExclusiveLock || mode > AccessExclusiveLock)
+		mgrepl_value_damaged("how a table is to be locked");
+	AcceptInvalidationMessages();
+	relid = get_relname_relid(name.table, get_namespace_oid(name.schema, true));
+	if (OidIsValid(relid))
+		mgrepl_lock_table(relid, Min(mode, ExclusiveLock), at->seqno);
+	return true;
+}
+
 static void
 apply_barrier_event(const mg_event *event, MgApplyPoint *at)
 {
@@ -715,7 +743,8 @@ apply_barrier_event(const mg_event *event, MgApplyPoint *at)
 			apply_truncate_event(event, at);
 			return;
 		case MG_EVENT_MESSAGE:
-			mgrepl_mark_note(event);
+			if (!apply_lock_partitioned(event, at))
+				mgrepl_mark_note(event);
 			return;
 		case MG_EVENT_SEQUENCE:
 			mgrepl_sequence_apply(event, at->seqno);

@@ -37,6 +37,7 @@
 #include "mb/pg_wchar.h"
 #include "miscadmin.h"
 #include "storage/fd.h"
+#include "utils/lsyscache.h"
 #include "utils/memutils.h"
 #include "utils/rel.h"
 #include "utils/snapmgr.h"
@@ -53,12 +54,14 @@
 #include "pg/guc.h"
 #include "pg/keys.h"
 #include "pg/large_object.h"
+#include "pg/mark.h"
 #include "pg/open_writeset.h"
 #include "pg/ready.h"
 #include "pg/relation.h"
 #include "pg/sequence_unlogged.h"
 #include "pg/shmem.h"
 #include "pg/statement.h"
+#include "pg/taken_back.h"
 
 PG_FUNCTION_INFO_V1(mgrepl_capture_row);
 
@@ -276,7 +279,7 @@ announce(MgRelInfo *info)
 	}
 
 	mgrepl_open_make_room((void **) &mgrepl_open.tables, mgrepl_open.at.n_tables, &mgrepl_open.cap_tables, sizeof(MgAnnounced));
-	mgrepl_open.tables[mgrepl_open.at.n_tables] = (MgAnnounced) {.current = info,.info = *info,.storage = storage};
+	mgrepl_open.tables[mgrepl_open.at.n_tables] = (MgAnnounced) {.current = info,.info = *info,.storage = storage,.taken_back = mgrepl_taken_back_position()};
 	mgrepl_open_begin_event();
 	mgrepl_open_put_body(&body);
 	mgrepl_open_end_event(MG_EVENT_RELATION, number, (flags & MG_RELATION_BARRIER) != 0 ? MG_LOCAL_BARRIER : 0, NULL, NULL);
@@ -384,7 +387,7 @@ typedef struct MgRowChange
 	TupleTableSlot *old;		/* to be sent as what finds the row; NULL: not needed, or none */
 	TupleTableSlot *new;		/* NULL: none */
 	TupleTableSlot *unchanged;	/* put_row */
-	mg_key_strength lock;		/* of a row that is locked only */
+	mg_key_strength lock;		/* of a row that is locked only, or more than its change may show */
 	bool		moved;			/* deleted here, because it goes to another partition */
 	uint64		number;			/* of the new row */
 } MgRowChange;
@@ -501,7 +504,9 @@ capture_update(MgRelInfo *info, Relation rel, TriggerData *data)
 	uint64		old_number = ++mgrepl_open.rows;
 	MgRowChange change = {.info = info,.new = new,.number = ++mgrepl_open.rows};
 
-	mgrepl_keys_update(info->keys, rel, old, old_number, new, change.number);
+	/* A key that is changed for the second time may be the old one again. */
+	if (mgrepl_keys_update(info->keys, rel, old, old_number, own, new, change.number) == MG_KEY_UPDATE && own)
+		change.lock = MG_KEY_UPDATE;
 	if (identity_changed(info, rel, old, new))
 		change.old = old;
 	/* No other node has a version of our own, so nothing of it can be left out. */
@@ -515,10 +520,10 @@ capture_delete(MgRelInfo *info, TriggerData *data)
 {
 	TupleTableSlot *old = data->tg_trigslot;
 	MgRowChange change = {.info = info,.old = old,.moved = has_moved(old, data->tg_trigtuple)};
+	bool		own = is_own_version(old, data->tg_trigtuple);
 
-	mgrepl_keys_delete(info->keys, old, ++mgrepl_open.rows);
-	add_row(MG_EVENT_DELETE, &change, is_own_version(old, data->tg_trigtuple) ? MG_LOCAL_OWN : 0,
-			&old->tts_tid, NULL);
+	mgrepl_keys_delete(info->keys, old, ++mgrepl_open.rows, own);
+	add_row(MG_EVENT_DELETE, &change, own ? MG_LOCAL_OWN : 0, &old->tts_tid, NULL);
 }
 
 Datum
@@ -621,12 +626,24 @@ void
 mgrepl_capture_locked_table(Relation rel, LOCKMODE mode)
 {
 	static mg_buf body;
-	MgRelInfo  *info = announced(rel);
+	const char *schema = get_namespace_name(RelationGetNamespace(rel));
+	MgRelInfo  *info;
 
 	/* Writers have KEY SHARE on this key, which SHARE UPDATE EXCLUSIVE lets pass. */
-	mgrepl_capture_key(mg_key_make(mgrepl_key_hash_table(info->schema, info->name),
+	mgrepl_capture_key(mg_key_make(mgrepl_key_hash_table(schema, RelationGetRelationName(rel)),
 								   mode == ShareUpdateExclusiveLock ? MG_KEY_NO_KEY_UPDATE : MG_KEY_UPDATE));
 	mg_buf_reset(&body);
+	if (rel->rd_rel->relkind == RELKIND_PARTITIONED_TABLE)
+	{
+		/* It has no rows to be announced for. */
+		mg_buf_put_u8(&body, MG_MESSAGE_LOCK_PARTITIONED);
+		mg_buf_put_text(&body, schema);
+		mg_buf_put_text(&body, RelationGetRelationName(rel));
+		mg_buf_put_u8(&body, mode);
+		mgrepl_capture_message(&body);
+		return;
+	}
+	info = announced(rel);
 	mg_buf_put_u32(&body, info->number);
 	mg_buf_put_u8(&body, mode);
 	mgrepl_open_begin_event();

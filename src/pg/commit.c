@@ -67,6 +67,7 @@
 #include "pg/shmem.h"
 #include "pg/slot.h"
 #include "pg/table_counts.h"
+#include "pg/taken_back.h"
 #include "pg/unguarded.h"
 #include "pg/waits.h"
 
@@ -193,6 +194,7 @@ send_writeset(MgSlot *slot, uint64 len, bool is_prepared)
 		flags |= MG_WS_STRICT;
 	slot->last_seen = Min(seen, mgrepl_seen_take(MgMyProcno()));
 	mgrepl_names_check();
+	mgrepl_taken_back_check();
 	if (is_prepared)
 		mgrepl_prepared_require_free();
 	slot->trx_id = trx_id;
@@ -280,6 +282,7 @@ pre_commit(void)
 
 	mgrepl_serializable_capture();
 	mgrepl_locks_capture();
+	mgrepl_taken_back_capture();
 	if (mgrepl_capture_has_statements() && mgrepl_ddl_took_long() && !is_prepared)
 		mgrepl_capture_ballast();
 	notifies = fail_early();
@@ -362,6 +365,8 @@ at_commit(void)
 
 		MG_DEBUG_POINT(applier_first == 0 ? MG_POINT_COMMITTED : MG_POINT_APPLIER_COMMITTED);
 		mgrepl_serializable_visible(applier_first != 0 ? applier_first : last, last);
+		if (applier_first != 0)
+			mgrepl_taken_back_remember();
 		MgForgetTimeOut();		/* it has run out in the turn: too late */
 		mgrepl_position_leave();
 		if (turn_passes == TURN_AT_COMMIT)
@@ -390,6 +395,7 @@ at_commit(void)
 	mgrepl_database_xact_end(true);
 	mgrepl_retry_xact_end();
 	mgrepl_locks_forget();
+	mgrepl_taken_back_forget();
 	mgrepl_serializable_forget();
 	mgrepl_prepared_forget();
 	mgrepl_capture_reset();
@@ -427,6 +433,7 @@ at_abort(void)
 	mgrepl_database_xact_end(false);
 	mgrepl_retry_xact_end();
 	mgrepl_locks_forget();
+	mgrepl_taken_back_forget();
 	mgrepl_serializable_forget();
 	mgrepl_prepared_forget();
 	mgrepl_capture_reset();
@@ -501,6 +508,7 @@ xact_callback(XactEvent event, void *arg)
 				mgrepl_prepared_leave();
 				break;
 			}
+			mgrepl_locks_forget();
 			mgrepl_capture_reset();
 			mgrepl_bfabort_xact_end(true);
 			break;

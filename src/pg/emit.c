@@ -368,7 +368,7 @@ typedef struct MgRowParts
 	uint32		old_len;
 	const uint8 *new;			/* with what indexes hold of it; NULL: none */
 	uint32		new_len;
-	uint8		moved;			/* MG_ROW_MOVED or 0 */
+	uint8		flags;			/* MG_ROW_MOVED and the strength */
 } MgRowParts;
 
 /* Walks over a row; returns its length. */
@@ -399,7 +399,7 @@ split_row(const MgRecord *record, MgRowParts *parts)
 	int			flags = p[-1];
 
 	memset(parts, 0, sizeof(*parts));
-	parts->moved = flags & MG_ROW_MOVED;
+	parts->flags = flags & MG_ROW_MOVED;
 	if (flags & MG_ROW_HAS_OLD)
 	{
 		parts->old = p;
@@ -447,7 +447,7 @@ put_event(MgSink *sink, mg_event_type type, uint32 table, const MgRowParts *part
 	head[0] = type;
 	mg_store_u32(head + 1, MG_ROW_HEAD_BYTES + parts->old_len + parts->new_len);
 	mg_store_u32(head + 5, table);
-	head[9] = (parts->old != NULL ? MG_ROW_HAS_OLD : 0) | (parts->new != NULL ? MG_ROW_HAS_NEW : 0) | parts->moved;
+	head[9] = (parts->old != NULL ? MG_ROW_HAS_OLD : 0) | (parts->new != NULL ? MG_ROW_HAS_NEW : 0) | parts->flags;
 	sink_put(sink, (const char *) head, sizeof(head));
 	if (parts->old != NULL)
 		sink_put(sink, (const char *) parts->old, parts->old_len);
@@ -456,9 +456,9 @@ put_event(MgSink *sink, mg_event_type type, uint32 table, const MgRowParts *part
 	sink->n_events++;
 }
 
-/* The net effect of the chain that `first` begins and `last` ends. */
+/* The net effect of the chain that `first` begins and `last` ends.  `strength`: as find_first returns it. */
 static void
-put_net_effect(MgSink *sink, const MgRecord *first, const MgRecord *last)
+put_net_effect(MgSink *sink, const MgRecord *first, const MgRecord *last, uint8 strength)
 {
 	const MgRelInfo *first_info = &mgrepl_open.tables[first->table - 1].info;
 	MgRowParts	begin;
@@ -478,6 +478,8 @@ put_net_effect(MgSink *sink, const MgRecord *first, const MgRecord *last)
 		return;
 	}
 
+	if (last->type == MG_EVENT_UPDATE)
+		net.flags |= strength;
 	initStringInfo(&old);
 	initStringInfo(&new);
 	if (begin.old != NULL)
@@ -506,18 +508,22 @@ put_net_effect(MgSink *sink, const MgRecord *first, const MgRecord *last)
 	pfree(new.data);
 }
 
-/* The event that began the chain of this one. */
-static void
+/* The event that began the chain of this one.  Returns the strength, as in an event's flags, with which the later ones have locked the row. */
+static uint8
 find_first(MgWindow *window, uint32 segment, MgRecord *record)
 {
+	uint8		strength = 0;
+
 	while (record->flags & MG_LOCAL_OWN)
 	{
 		MgVersion  *version = find_version(segment, record, &record->old);
 
 		if (version == NULL || !version->made)
-			return;
+			break;
+		strength |= record->event[MG_EVENT_HEADER_BYTES + MG_ROW_HEAD_BYTES - 1] & MG_ROW_STRENGTH_MASK;
 		read_record(window, version->at, 0, record);
 	}
+	return strength;
 }
 
 static void
@@ -540,15 +546,16 @@ static void
 put_row_event(MgSink *sink, MgWindow *back, uint32 segment, const MgRecord *record)
 {
 	MgRecord	first = *record;
+	uint8		strength = 0;
 
 	if (versions != NULL && find_version(segment, record, &record->new) != NULL)
 		return;
 	if (versions != NULL)
-		find_first(back, segment, &first);
+		strength = find_first(back, segment, &first);
 	if (first.offset == record->offset)
 		put_as_captured(sink, record);
 	else
-		put_net_effect(sink, &first, record);
+		put_net_effect(sink, &first, record, strength);
 }
 
 /* Rows that go out in a later segment than they have arrived in. */

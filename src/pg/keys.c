@@ -58,6 +58,7 @@
 #include "pg/capture.h"
 #include "pg/compat.h"
 #include "pg/keys.h"
+#include "pg/taken_back.h"
 
 #define VALUE_SEED		UINT64CONST(0x6d677265706c7631)
 #define NULL_HASH		UINT64CONST(0x9e3779b97f4a7c15)
@@ -669,30 +670,45 @@ evaluated_hash(MgIndexKey *key, TupleTableSlot *slot, uint64 row, uint64 *hash)
 	return true;
 }
 
+/* False if the index holds nothing of the row that another row could meet. */
+static bool
+index_hash(MgIndexKey *key, TupleTableSlot *slot, uint64 row, uint64 *hash)
+{
+	if (key->whole)
+	{
+		*hash = whole_hash(key->seed);
+		return true;
+	}
+	return key->evaluated == NULL ? columns_hash(key->columns, key->n_columns, key->seed, key->nulls_equal, slot, hash) :
+		evaluated_hash(key, slot, row, hash);
+}
+
 /* The keys of one row under one unique index. */
 static void
 add_index_keys(MgIndexKey *key, TupleTableSlot *slot, uint64 row, mg_key_strength strength)
 {
 	uint64		hash;
 
-	if (key->whole || (key->whole_too && strength == MG_KEY_UPDATE))
+	if (key->whole_too && strength == MG_KEY_UPDATE)
 		add_key(whole_hash(key->seed), strength);
-	if (key->whole)
-		return;
-	if (key->evaluated == NULL
-		? columns_hash(key->columns, key->n_columns, key->seed, key->nulls_equal, slot, &hash)
-		: evaluated_hash(key, slot, row, &hash))
+	if (index_hash(key, slot, row, &hash))
 		add_key(hash, strength);
 }
 
 /* Of the old row.  What it had in the index may not be known any more: then it is in the way of all who write to the table. */
 static void
-add_old_index_keys(const MgRelKeys *keys, MgIndexKey *key, TupleTableSlot *old, uint64 row, mg_key_strength strength)
+add_old_index_keys(const MgRelKeys *keys, MgIndexKey *key, TupleTableSlot *old, uint64 row, bool own, mg_key_strength strength)
 {
+	uint64		hash;
+
 	if (key->evaluated != NULL && !key->whole && !mgrepl_evaluate_old(key->evaluated, old, row))
+	{
 		add_key(keys->table, MG_KEY_UPDATE);
-	else
-		add_index_keys(key, old, row, strength);
+		return;
+	}
+	add_index_keys(key, old, row, strength);
+	if (own && index_hash(key, old, row, &hash))
+		mgrepl_taken_back_note(keys->table, hash);
 }
 
 static void
@@ -780,7 +796,7 @@ mgrepl_keys_insert(MgRelKeys *keys, TupleTableSlot *new, uint64 row)
 }
 
 void
-mgrepl_keys_delete(MgRelKeys *keys, TupleTableSlot *old, uint64 row)
+mgrepl_keys_delete(MgRelKeys *keys, TupleTableSlot *old, uint64 row, bool own)
 {
 	slot_getsomeattrs(old, keys->attnum_max);
 	for (int i = 0; i < keys->n_indexes; i++)
@@ -791,14 +807,14 @@ mgrepl_keys_delete(MgRelKeys *keys, TupleTableSlot *old, uint64 row)
 		 * Deletes do not offend an exclusion constraint, nor each other; but
 		 * a later insert that they made room for must be applied after them.
 		 */
-		add_old_index_keys(keys, key, old, row, key->exclusion ? MG_KEY_KEY_SHARE : MG_KEY_UPDATE);
+		add_old_index_keys(keys, key, old, row, own, key->exclusion ? MG_KEY_KEY_SHARE : MG_KEY_UPDATE);
 	}
 	if (keys->identity < 0)
 		add_row_key(keys, old, MG_KEY_UPDATE);
 }
 
-void
-mgrepl_keys_update(MgRelKeys *keys, Relation rel, TupleTableSlot *old, uint64 old_row,
+mg_key_strength
+mgrepl_keys_update(MgRelKeys *keys, Relation rel, TupleTableSlot *old, uint64 old_row, bool own,
 				   TupleTableSlot *new, uint64 new_row)
 {
 	bool		key_update = false;
@@ -820,7 +836,7 @@ mgrepl_keys_update(MgRelKeys *keys, Relation rel, TupleTableSlot *old, uint64 ol
 
 		if (key->changed)
 		{
-			add_old_index_keys(keys, key, old, old_row, MG_KEY_UPDATE);
+			add_old_index_keys(keys, key, old, old_row, own, MG_KEY_UPDATE);
 			if (!key->whole)
 				add_index_keys(key, new, new_row, MG_KEY_UPDATE);
 		}
@@ -838,6 +854,7 @@ mgrepl_keys_update(MgRelKeys *keys, Relation rel, TupleTableSlot *old, uint64 ol
 		add_row_key(keys, old, MG_KEY_UPDATE);
 		add_row_key(keys, new, MG_KEY_KEY_SHARE);
 	}
+	return key_update ? MG_KEY_UPDATE : MG_KEY_NO_KEY_UPDATE;
 }
 
 bool

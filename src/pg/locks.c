@@ -286,7 +286,9 @@ capture_table(MgLockedTable *table)
 	rel = try_relation_open(table->key.relid, NoLock);
 	if (rel == NULL)
 		return;
-	if (mgrepl_locks_may_travel(rel) && mgrepl_capture_is_installed(rel))
+	if (rel->rd_rel->relkind == RELKIND_PARTITIONED_TABLE && rel->rd_rel->relpersistence == RELPERSISTENCE_PERMANENT)
+		mgrepl_capture_locked_table(rel, table->mode);
+	else if (mgrepl_locks_may_travel(rel) && mgrepl_capture_is_installed(rel))
 	{
 		if (table->n > 0 && !mgrepl_capture_finds_rows(rel))
 			note_table(table, MODE_FOR_ROWS);

@@ -30,6 +30,7 @@
 #include "pg/position.h"
 #include "pg/shmem.h"
 #include "pg/table_counts.h"
+#include "pg/taken_back.h"
 #include "pg/value.h"
 
 PG_FUNCTION_INFO_V1(mgrepl_mark);
@@ -73,6 +74,8 @@ mgrepl_mark_note(const mg_event *event)
 		mgrepl_ddl_forget_emptied();
 	if (!r.bad && kind == MG_MESSAGE_REFERENCES)
 		mgrepl_ddl_take_references(&r);
+	if (!r.bad && kind == MG_MESSAGE_TAKEN_BACK)
+		mgrepl_taken_back_apply(&r);
 	if (!r.bad && kind >= MG_MESSAGE_OPTIONAL)
 		return;
 	if (!r.bad && kind == MG_MESSAGE_DEFINITIONS)

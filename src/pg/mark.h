@@ -38,6 +38,8 @@
 #define MG_MESSAGE_REFERENCES 131	/* behind a statement: the indexes of its foreign keys (pg/ddl_references.c) */
 #define MG_MESSAGE_ABOUT_INDEX 132	/* before a statement: it alters an index that decides nothing (pg/ddl_built_on.c) */
 #define MG_MESSAGE_NAMED	133		/* before a statement: objects that rows behind it name (pg/value.h) */
+#define MG_MESSAGE_TAKEN_BACK 134	/* behind all rows: unique values that were held and given up (pg/taken_back.h) */
+#define MG_MESSAGE_LOCK_PARTITIONED 135 /* behind all rows: LOCK TABLE of a partitioned table (pg/locks.h) */
 
 /* Is the writeset a mark, another message, a sequence's new position, or about a prepared transaction?  Then it is nothing else. */
 extern bool mgrepl_mark_is(const mg_writeset *ws);

@@ -38,7 +38,8 @@
 #define MG_ROW_HAS_OLD		0x01
 #define MG_ROW_HAS_NEW		0x02
 #define MG_ROW_MOVED		0x04	/* of a DELETE: the row is in another partition now */
-#define MG_ROW_STRENGTH_SHIFT	4	/* of a LOCK: two bits of mg_key_strength */
+#define MG_ROW_STRENGTH_SHIFT	4	/* two bits of mg_key_strength: of a LOCK, and of an UPDATE that has locked more than it shows */
+#define MG_ROW_STRENGTH_MASK	(3 << MG_ROW_STRENGTH_SHIFT)
 #define MG_ROW_HEAD_BYTES	5		/* u32 table, u8 flags */
 
 /* Flags of a RELATION event. */
@@ -75,6 +76,7 @@ typedef struct MgAnnounced
 	uint32		storage;		/* number of the first entry with the same table and file: addresses are comparable */
 	bool		moved;			/* when the last TRUNCATE began, its rows were in another file already */
 	bool		unchecked;		/* PostgreSQL does not hold its rows against constraints that are DEFERRABLE */
+	uint64		taken_back;		/* mgrepl_taken_back_position before the first of its rows was written */
 	uint64		emptied_at;		/* MgPosition.bytes when a TRUNCATE had thrown this file away: its rows do not go out; 0: it has not */
 	uint32		emptied_from;	/* ... from this segment on: an earlier statement meets the rows before it */
 } MgAnnounced;

@@ -84,6 +84,7 @@
 #include "pg/sequence.h"
 #include "pg/serializable.h"
 #include "pg/shmem.h"
+#include "pg/taken_back.h"
 
 #define OWN_SCHEMA "mgrepl"
 
@@ -486,6 +487,8 @@ executor_start(QueryDesc *query, int flags)
 		next_hook(query, flags);
 	else
 		standard_ExecutorStart(query, flags);
+	if (query->plannedstmt->resultRelations != NIL)
+		mgrepl_taken_back_statement(query->estate->es_query_cxt);
 	if (query->plannedstmt->rowMarks != NIL)
 		mgrepl_locks_watch(query);
 }
@@ -503,6 +506,7 @@ mgrepl_reads_check_copy(const CopyStmt *stmt)
 			note_catalog(relid);
 			mgrepl_reserved_wait_table(relid);
 		}
+		mgrepl_taken_back_statement(CurrentMemoryContext);
 	}
 	if (stmt->relation != NULL && !stmt->is_from)
 	{

@@ -18,6 +18,7 @@
 #include "pg/libraries.h"
 #include "pg/sequence.h"
 #include "pg/shmem.h"
+#include "pg/taken_back.h"
 #include "pg/waits.h"
 #include "pg/wal_writer.h"
 
@@ -58,7 +59,7 @@ request_hook(void)
 {
 	if (prev_request_hook)
 		prev_request_hook();
-	RequestAddinShmemSpace(add_size(add_size(shared_size(), recent_size()), mgrepl_sequence_shmem_size()));
+	RequestAddinShmemSpace(add_size(add_size(shared_size(), recent_size()), add_size(mgrepl_sequence_shmem_size(), mgrepl_taken_back_shmem_size())));
 	RequestNamedLWLockTranche(TRANCHE, 1);
 	mgrepl_libraries_redirect();	/* this hook is called when all are loaded */
 }
@@ -161,6 +162,7 @@ startup_hook(void)
 		}
 	}
 	mgrepl_sequence_shmem_init();
+	mgrepl_taken_back_shmem_init();
 	if (recent_size() > 0)
 	{
 		mgrepl_recent = ShmemInitStruct("mgrepl recent", recent_size(), &found);

@@ -30,11 +30,17 @@ END $$;
 CREATE TRIGGER one BEFORE INSERT ON limited FOR EACH ROW EXECUTE FUNCTION one_per_guard();
 CREATE TABLE parted (id int PRIMARY KEY) PARTITION BY LIST (id);
 CREATE TABLE parted_rest PARTITION OF parted DEFAULT;
+CREATE TABLE unparted (id int) PARTITION BY LIST (id);
+CREATE TABLE mutex (id int PRIMARY KEY);
+CREATE FUNCTION waits_and_writes() RETURNS void LANGUAGE sql AS 'SELECT pg_advisory_xact_lock(79); DELETE FROM nokey WHERE false';
+CREATE TABLE run (id uuid PRIMARY KEY DEFAULT gen_random_uuid(), g int, running bool DEFAULT true);
+CREATE UNIQUE INDEX ON run (g) WHERE running;
+CREATE TABLE span (during int4range, EXCLUDE USING gist (during WITH &&));
 CREATE TABLE guard_nokey (id int);
 CREATE VIEW seen AS SELECT id FROM guard WHERE open;
-INSERT INTO guard SELECT g FROM generate_series(1, 200) g;
-INSERT INTO parted SELECT g FROM generate_series(1, 200) g;
-INSERT INTO guard_nokey SELECT g FROM generate_series(1, 200) g;
+INSERT INTO guard SELECT g FROM generate_series(1, 300) g;
+INSERT INTO parted SELECT g FROM generate_series(1, 300) g;
+INSERT INTO guard_nokey SELECT g FROM generate_series(1, 300) g;
 });
 
 sub is_40001
@@ -231,7 +237,17 @@ my $put_fk = q{INSERT INTO item_fk VALUES (gen_random_uuid(), $k)};
 my $close = 'UPDATE guard SET open = false WHERE id = $k';
 
 sub locked { return [ "SELECT FROM guard WHERE id = \$k FOR $_[0]; $look", $_[1] // $put ]; }
+my $mutex = [ "INSERT INTO mutex VALUES (\$k); $look", "$put; DELETE FROM mutex WHERE id = \$k" ];
 my %rule = (
+	'a row that is inserted as a lock, and deleted' => [ $mutex, $mutex ],
+	'a row that is inserted as a lock, and one that stays' => [ $mutex, [ $mutex->[0], $put ] ],
+	'a row that is copied as a lock, and deleted' => [ ([ "COPY mutex FROM PROGRAM 'echo \$k'; $look", $mutex->[1] ]) x 2 ],
+	'a job that runs, and is done' => [ ([ "INSERT INTO run (g) VALUES (\$k); $look", "$put; UPDATE run SET running = false WHERE g = \$k" ]) x 2 ],
+	'a range that is excluded for a while' => [ ([ "INSERT INTO span VALUES ('[\$k,\$k]'); $look", "$put; DELETE FROM span" ]) x 2 ],
+	'a key that is changed and put back, and a child' =>
+	  [ [ "UPDATE guard SET id = -id WHERE id = \$k; UPDATE guard SET id = -id WHERE id = -\$k; $look", "$put; $close" ], [ "$put_fk; $look", $put ] ],
+	'LOCK TABLE of a table without partitions' => [ ([ "LOCK TABLE unparted; $look", $put ]) x 2 ],
+	'LOCK TABLE ONLY' => [ ([ "LOCK TABLE ONLY parted IN SHARE ROW EXCLUSIVE MODE; $look", $put ]) x 2 ],
 	'FOR UPDATE' => [ locked('UPDATE'), locked('UPDATE') ],
 	'FOR UPDATE, a foreign key' => [ locked('UPDATE', $put_fk), locked('UPDATE', $put_fk) ],
 	'FOR NO KEY UPDATE, a foreign key' => [ locked('NO KEY UPDATE', $put_fk), locked('NO KEY UPDATE', $put_fk) ],
@@ -305,6 +321,7 @@ for my $name (sort keys %rule)
 
 # What does not conflict on one server does not do so here, and who only reads tells nobody.
 for (
+	[ 'two rows that are inserted as locks', $mutex, [ map { s/\$k/-\$k/gr } @$mutex ] ],
 	[ 'two FOR SHARE', locked('SHARE'), locked('SHARE') ],
 	[ 'FOR KEY SHARE and a change', locked('KEY SHARE'), [ 'SELECT', $close ] ],
 	[ 'FOR NO KEY UPDATE and a child', locked('NO KEY UPDATE'), [ 'SELECT', $put_fk ] ])
@@ -314,6 +331,36 @@ for (
 	$_->[0]->run("BEGIN; $_->[1][0]; $_->[1][1]") for [ $one, $first ], [ $two, $second ];
 	is_fine($_->run('COMMIT'), "$name: both commit") for $one, $two;
 	follow();
+}
+
+# Node 1 inserts and deletes these rows while node 2 stands between two steps.
+sub beside_taken_back
+{
+	my ($values, $before, $behind) = @_;
+	$two->run("BEGIN; $before");
+	is_fine($one->run("BEGIN; INSERT INTO mutex $values; DELETE FROM mutex WHERE id < 0; COMMIT"), 'rows come and go on another node');
+	follow();
+	return $two->run("$behind; COMMIT");
+}
+{
+	my $write = 'INSERT INTO nokey VALUES (0)';
+	my $take = 'INSERT INTO mutex VALUES (-1); DELETE FROM mutex WHERE id = -1';
+	my $many = 'SELECT generate_series(-262200, -1)';
+
+	is_fine(beside_taken_back('VALUES (-1)', $write, $take), 'a value that was given up is free for a transaction that has begun before');
+	is_fine(beside_taken_back('VALUES (-2)', $take, 'SELECT'), 'another value of the same table is in nobody\'s way');
+	is_40001(beside_taken_back($many, $take, 'SELECT'), 'a value is not forgotten among more than a node remembers');
+	is_fine(beside_taken_back($many, $write, $take), 'so many do not fail a transaction that has written to other tables');
+
+	# The row is written before the other transaction commits, and captured behind that.
+	my $pid = $two->pid;
+	$beside->run('SELECT pg_advisory_lock(79)');
+	$two->start('BEGIN; INSERT INTO mutex VALUES (-1) RETURNING waits_and_writes(); COMMIT');
+	$c->wait_sql(2, "SELECT wait_event FROM pg_stat_activity WHERE pid = $pid", 'advisory');
+	$one->run("BEGIN; $take; COMMIT");
+	follow();
+	$beside->run('SELECT pg_advisory_unlock(79)');
+	is_40001($two->finish, 'a value counts from the start of its statement, whatever that calls');
 }
 {
 	$c->settle;
