@@ -23,6 +23,7 @@ use Time::HiRes qw(time);
 use Test::More;
 
 use MgCompare;
+use MgQuery;
 use PostgreSQL::Test::Cluster;
 use PostgreSQL::Test::Utils;
 
@@ -171,7 +172,12 @@ sub add_node
 	my $i    = $self->size;
 
 	$self->node($from)->backup("for_" . $node->name);
-	$node->init_from_backup($self->node($from), "for_" . $node->name);
+	{
+		# This backup serves one node: it need not be copied once more.
+		no warnings qw(redefine once);
+		local *PostgreSQL::Test::RecursiveCopy::copypath = sub { rename $_[0], $_[1] or croak "rename $_[0]: $!" };
+		$node->init_from_backup($self->node($from), "for_" . $node->name);
+	}
 	$self->_configure($i, conf => $p{conf});
 	$self->start_node($i);
 	$self->join_node($i, $from) if $p{join} // 1;
@@ -453,6 +459,15 @@ sub sql
 	return $self->node($i)->safe_psql('postgres', $sql);
 }
 
+# The same for a question of this module's own, at less cost.
+sub _ask
+{
+	my ($self, $i, $sql) = @_;
+	my ($rc, $out, $err) = MgQuery::ask($self->node($i), $sql);
+	croak "node $i: $sql: $err" if $rc != 0;
+	return $out;
+}
+
 # Runs SQL that may fail: { ok, out, err, sqlstate, message, hint, errors }.
 sub try
 {
@@ -533,7 +548,7 @@ sub wait_sql
 		wait_for($sql,
 			sub {
 				# psql() dies when there is no connection, as to a server that starts.
-				my ($rc, $out, $err) = eval { $self->node($i)->psql('postgres', $sql) };
+				my ($rc, $out, $err) = eval { MgQuery::ask($self->node($i), $sql) };
 				$last = !defined $rc ? $@ : $rc == 0 ? $out : $err;
 				return defined $rc && $rc == 0 && $out eq ($expected // 't');
 			}, $seconds);
@@ -561,7 +576,7 @@ sub wait_size
 sub status
 {
 	my ($self, $i, $name) = @_;
-	return $self->sql($i, "SELECT value FROM mgrepl.status WHERE name = '$name'");
+	return $self->_ask($i, "SELECT value FROM mgrepl.status WHERE name = '$name'");
 }
 
 # All the given nodes have committed what any of them has; returns that seqno.
@@ -577,7 +592,7 @@ sub settle
 	}
 	for (@nodes)
 	{
-		my $there = $self->sql($_,
+		my $there = $self->_ask($_,
 			"SELECT mgrepl.wait_for_seqno($highest, " . 1000 * limit_s() . ")");
 		croak "node $_ did not reach seqno $highest; it stands at "
 		  . $self->status($_, 'committed_seqno') . ", state " . $self->status($_, 'node_state')
