@@ -45,19 +45,44 @@ const char *mgrepl_ddl_travelling = NULL;
 
 static void (*of_parser) (void *arg);
 
+static bool
+is_constant(void)
+{
+	return mgrepl_ddl_travelling != NULL && error_context_stack != NULL && error_context_stack->callback == of_parser;
+}
+
+static const ParseState *
+parser_of_constant(void)
+{
+	return ((const ParseCallbackState *) error_context_stack->arg)->pstate;
+}
+
 /* Some parts of a statement are analyzed without its text; queries of functions never are. */
 static bool
 is_constant_of_statement(void)
 {
 	const ParseState *parser;
 
-	if (mgrepl_ddl_travelling == NULL || error_context_stack == NULL || error_context_stack->callback != of_parser)
+	if (!is_constant())
 		return false;
-	parser = ((const ParseCallbackState *) error_context_stack->arg)->pstate;
+	parser = parser_of_constant();
 	return parser == NULL || parser->p_sourcetext == NULL || parser->p_sourcetext == mgrepl_ddl_travelling;
 }
 
 /* ---- domains ---- */
+
+/* ALTER COLUMN TYPE writes the column's indexes and statistics out as text, and reads that anew. */
+static bool
+is_constant_of_definition(void)
+{
+	const ParseState *parser;
+
+	if (!is_constant())
+		return false;
+	parser = parser_of_constant();
+	return parser != NULL && (parser->p_expr_kind == EXPR_KIND_INDEX_EXPRESSION || parser->p_expr_kind == EXPR_KIND_INDEX_PREDICATE ||
+							  parser->p_expr_kind == EXPR_KIND_STATS_EXPRESSION);
+}
 
 static Datum
 read_domain(PG_FUNCTION_ARGS)
@@ -66,7 +91,7 @@ read_domain(PG_FUNCTION_ARGS)
 	Oid			input;
 	Oid			ioparam;
 
-	if (!mgrepl_is_applier || PG_ARGISNULL(1) || !is_constant_of_statement())
+	if (!mgrepl_is_applier || PG_ARGISNULL(1) || !(is_constant_of_statement() || is_constant_of_definition()))
 		return domain_in(fcinfo);
 	if (PG_ARGISNULL(0))
 		PG_RETURN_NULL();

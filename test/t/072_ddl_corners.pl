@@ -128,6 +128,9 @@ same('the constraint of a constant is checked once', q{CREATE TABLE constants (a
 same('and only where it was said', q{CREATE TEMP TABLE tmp (); CREATE TABLE constants2 (a seen[] DEFAULT '{1}'); ALTER TABLE texts ALTER a TYPE seen[] USING a::seen[]}, 'TABLE texts', '{1}');
 same('nor is the default of a domain called elsewhere', q{CREATE FUNCTION counts_tmp() RETURNS int STABLE LANGUAGE plpgsql AS 'BEGIN RETURN (SELECT count(*) FROM tmp); END';
 	CREATE DOMAIN counted AS int DEFAULT counts_tmp(); CREATE TEMP TABLE tmp (); ALTER TABLE texts ADD n counted, ADD m counted DEFAULT 1 + counts_tmp()}, 'TABLE texts', '{1}|0|1');
+same('nor when a new type of a column has indexes and statistics read anew', q{CREATE TEMP TABLE tmp (); CREATE TABLE reread (id int, a seen[]);
+	CREATE INDEX ON reread (id) WHERE a <> '{1}'; CREATE INDEX ON reread (id, (a || '{1}'::seen[])); CREATE STATISTICS of_reread ON id, (a || '{1}'::seen[]) FROM reread;
+	ALTER TABLE reread ALTER id TYPE bigint}, q{SELECT count(*), (SELECT count(*) FROM pg_statistic_ext WHERE stxname = 'of_reread') FROM pg_index WHERE indrelid = 'reread'::regclass}, '2|1');
 refused('a temporary table in an array', q{CREATE TEMP TABLE tmp (); CREATE TABLE nope (r regclass[] DEFAULT '{tmp}')});
 refused('an object by its number', sprintf q{CREATE TABLE nope (a int DEFAULT nextval('%s'))}, $c->sql(1, q{SELECT 'counter'::regclass::oid}));
 refused('a number that only another node may have given out', q{CREATE VIEW nope AS SELECT '4000000000'::regclass});
