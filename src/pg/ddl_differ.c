@@ -539,7 +539,7 @@ mgrepl_differ_new_attribute(Relation type, ColumnDef *attribute)
 {
 	Oid			domain = LookupTypeNameOid(NULL, attribute->typeName, true);
 
-	return OidIsValid(domain) && may_differ(get_typdefault(domain), USE_COMPUTES) && typed_tables(type) != NIL;
+	return OidIsValid(domain) && (may_differ(get_typdefault(domain), USE_COMPUTES) || domain_may_differ(domain)) && typed_tables(type) != NIL;
 }
 
 static bool

@@ -259,7 +259,7 @@ plan_alter_table_command(DdlPlan *plan, AlterTableStmt *stmt, Relation rel, Alte
 					plan->contents = DDL_CONTENTS_ALTERED;
 				else if (rel != NULL && cmd->behavior == DROP_CASCADE && rel->rd_rel->relkind == RELKIND_COMPOSITE_TYPE &&
 						 mgrepl_differ_new_attribute(rel, column))
-					mgrepl_ddl_refuse(plan, "would compute a domain's default for the rows of typed tables on every node anew, and the results could differ",
+					mgrepl_ddl_refuse(plan, "would compute a domain's default or constraints for the rows of typed tables on every node anew, and the results could differ",
 									  "Take the tables out with ALTER TABLE ... NOT OF, and add their columns.");
 			}
 			break;

@@ -168,7 +168,7 @@ extern void mgrepl_ddl_install_triggers(Node *parsetree);
 /* Has it rows in the database, or may a table that inherits from it? */
 extern bool mgrepl_ddl_leads_to_rows(Relation rel);
 
-/* ALTER TYPE ... ADD ATTRIBUTE with CASCADE: would rows of the tables of this type get a domain's default that differs between nodes? */
+/* ALTER TYPE ... ADD ATTRIBUTE with CASCADE: would rows of the tables of this type get a domain whose default or constraints differ between nodes? */
 extern bool mgrepl_differ_new_attribute(Relation type, ColumnDef *attribute);
 
 /* ADD COLUMN: would the rows that are there already get values that differ between nodes? */

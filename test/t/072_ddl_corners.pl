@@ -131,6 +131,8 @@ same('nor is the default of a domain called elsewhere', q{CREATE FUNCTION counts
 same('nor when a new type of a column has indexes and statistics read anew', q{CREATE TEMP TABLE tmp (); CREATE TABLE reread (id int, a seen[]);
 	CREATE INDEX ON reread (id) WHERE a <> '{1}'; CREATE INDEX ON reread (id, (a || '{1}'::seen[])); CREATE STATISTICS of_reread ON id, (a || '{1}'::seen[]) FROM reread;
 	ALTER TABLE reread ALTER id TYPE bigint}, q{SELECT count(*), (SELECT count(*) FROM pg_statistic_ext WHERE stxname = 'of_reread') FROM pg_index WHERE indrelid = 'reread'::regclass}, '2|1');
+refused('a constraint that only the session can check, for the rows of a typed table', 'CREATE TEMP TABLE tmp (); ALTER TYPE shape ADD ATTRIBUTE s seen CASCADE');
+same('a plain one is checked everywhere', 'CREATE DOMAIN above_0 AS int CHECK (VALUE > 0); ALTER TYPE shape ADD ATTRIBUTE p above_0 CASCADE', 'TABLE typed');
 refused('a temporary table in an array', q{CREATE TEMP TABLE tmp (); CREATE TABLE nope (r regclass[] DEFAULT '{tmp}')});
 refused('an object by its number', sprintf q{CREATE TABLE nope (a int DEFAULT nextval('%s'))}, $c->sql(1, q{SELECT 'counter'::regclass::oid}));
 refused('a number that only another node may have given out', q{CREATE VIEW nope AS SELECT '4000000000'::regclass});
