@@ -132,6 +132,7 @@ read_bounds_anew(RangeVar *table, RangeVar *partition)
 
 	if (!OidIsValid(relid) || !MgIsOwner(relid, GetUserId()))
 		return;
+	mgrepl_ddl_forget_domains();
 	mgrepl_ddl_forget_keys(relid);
 	mgrepl_ddl_forget_indexed(relid);
 	foreach(lc, own_line(partition))
@@ -147,6 +148,7 @@ read_key_anew(RangeVar *table)
 {
 	Oid			relid = RangeVarGetRelid(table, NoLock, true);
 
+	mgrepl_ddl_forget_domains();
 	if (OidIsValid(relid) && MgIsOwner(relid, GetUserId()) && OidIsValid(get_default_partition_oid(relid)))
 		mgrepl_ddl_forget_keys(relid);
 }

@@ -1,7 +1,7 @@
 /*
  * pg/ddl_inlined.c - functions in SQL that a process has written out in its caches.
  *
- * PostgreSQL reads the expressions of an index or of a partition's key once for each process,
+ * PostgreSQL reads the expressions of an index, a domain or a partition's key once for each process,
  * and puts the body of a function in SQL in the place of its call.  Later that body may not be
  * readable: it needs another search_path, or calls a function that was renamed.  A statement
  * then works in the origin's session, and fails in an applier.
@@ -16,11 +16,13 @@
 #include "access/relation.h"
 #include "catalog/partition.h"
 #include "fmgr.h"
+#include "utils/inval.h"
 #include "utils/lsyscache.h"
 #include "utils/memutils.h"
 #include "utils/partcache.h"
 #include "utils/rel.h"
 #include "utils/relcache.h"
+#include "utils/syscache.h"
 
 #include "pg/ddl_plan.h"
 
@@ -128,6 +130,13 @@ mgrepl_ddl_forget_indexed(Oid relid)
 		relation_close(index, AccessShareLock);
 	}
 	relation_close(rel, AccessShareLock);
+}
+
+/* The type cache reads all domains anew when any constraint has changed.  Other caches look at which one it is. */
+void
+mgrepl_ddl_forget_domains(void)
+{
+	CallSyscacheCallbacks(CONSTROID, GetSysCacheHashValue1(CONSTROID, ObjectIdGetDatum(InvalidOid)));
 }
 
 void

@@ -640,6 +640,9 @@ extern void mgrepl_ddl_forget_calls(void);
 extern void mgrepl_ddl_forget_indexed(Oid relid);
 extern void mgrepl_ddl_forget_keys(Oid relid);
 
+/* The same for the constraints of all domains: each node checks a partition's bound by those of its key. */
+extern void mgrepl_ddl_forget_domains(void);
+
 /* ---- ddl_built_on.c: indexes that a statement builds on, and that other nodes may lack ---- */
 
 /* Before the statement is captured: their definitions go first. */

@@ -133,6 +133,11 @@ same('nor when a new type of a column has indexes and statistics read anew', q{C
 	ALTER TABLE reread ALTER id TYPE bigint}, q{SELECT count(*), (SELECT count(*) FROM pg_statistic_ext WHERE stxname = 'of_reread') FROM pg_index WHERE indrelid = 'reread'::regclass}, '2|1');
 refused('a constraint that only the session can check, for the rows of a typed table', 'CREATE TEMP TABLE tmp (); ALTER TYPE shape ADD ATTRIBUTE s seen CASCADE');
 same('a plain one is checked everywhere', 'CREATE DOMAIN above_0 AS int CHECK (VALUE > 0); ALTER TYPE shape ADD ATTRIBUTE p above_0 CASCADE', 'TABLE typed');
+$c->sql(1, q{CREATE FUNCTION inner_check(int) RETURNS bool IMMUTABLE RETURN $1 > 0; CREATE FUNCTION outer_check(int) RETURNS bool IMMUTABLE LANGUAGE sql AS 'SELECT public.inner_check($1)';
+	CREATE DOMAIN cached AS int CHECK (outer_check(VALUE)); CREATE TABLE by_cached (k cached) PARTITION BY LIST (k)});
+same('a bound is checked by the domain of its key', 'SELECT 1::cached; CREATE TABLE by_cached_1 PARTITION OF by_cached FOR VALUES IN (1); INSERT INTO by_cached VALUES (1)', 'TABLE by_cached', 1);
+$c->refuses(1, 'SELECT 1::cached; ALTER FUNCTION inner_check RENAME TO other_check; CREATE TABLE nope PARTITION OF by_cached FOR VALUES IN (2)',
+	'42883', qr/inner_check/, 'as a new session reads it');
 refused('a temporary table in an array', q{CREATE TEMP TABLE tmp (); CREATE TABLE nope (r regclass[] DEFAULT '{tmp}')});
 refused('an object by its number', sprintf q{CREATE TABLE nope (a int DEFAULT nextval('%s'))}, $c->sql(1, q{SELECT 'counter'::regclass::oid}));
 refused('a number that only another node may have given out', q{CREATE VIEW nope AS SELECT '4000000000'::regclass});
