@@ -191,6 +191,20 @@ call_shows_numbers(const FuncExpr *call)
 	return false;
 }
 
+/* Nothing tells what a user's function does with a name.  A number that it gives may be the object's. */
+static bool
+user_may_show_numbers(Oid function, List *args, Oid result)
+{
+	Oid			base;
+
+	if (function < FirstNormalObjectId)
+		return false;
+	base = getBaseType(result);
+	if (OidIsValid(get_element_type(base)))
+		base = getBaseType(get_element_type(base));
+	return (base == OIDOID || base == INT4OID || base == INT8OID || base == NUMERICOID) && tells_names(args, result);
+}
+
 /* It makes a number of a name, or a name of a number, or puts names in the order of their numbers. */
 static bool
 shows_numbers(Node *node)
@@ -198,11 +212,14 @@ shows_numbers(Node *node)
 	switch (nodeTag(node))
 	{
 		case T_FuncExpr:
-			return call_shows_numbers((FuncExpr *) node);
+			return call_shows_numbers((FuncExpr *) node) ||
+				user_may_show_numbers(((FuncExpr *) node)->funcid, ((FuncExpr *) node)->args, exprType(node));
 		case T_RelabelType:
 			return names_objects(exprType((Node *) ((RelabelType *) node)->arg)) != names_objects(exprType(node));
 		case T_OpExpr:
-			return ((OpExpr *) node)->opno < FirstNormalObjectId && names_objects(exprType(linitial(((OpExpr *) node)->args)));
+			if (((OpExpr *) node)->opno >= FirstNormalObjectId)
+				return user_may_show_numbers(get_opcode(((OpExpr *) node)->opno), ((OpExpr *) node)->args, exprType(node));
+			return names_objects(exprType(linitial(((OpExpr *) node)->args)));
 		case T_MinMaxExpr:
 			return names_objects(exprType(node));
 		default:

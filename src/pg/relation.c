@@ -214,6 +214,7 @@ describe_evaluated(MgRelInfo *info, Relation rel)
 			MgEvaluated *e = &info->evaluated[info->n_evaluated++];
 
 			mgrepl_evaluated_describe(e, index);
+			info->compared_by_users |= e->is_own;	/* other nodes call its functions, which may need search_path */
 			mgrepl_relation_depend(info, MG_DEPEND_RELATION, e->indexoid);
 			foreach(expression, RelationGetDummyIndexExpressions(index))
 				depend_on_type_name(info, exprType(lfirst(expression)));	/* in its signature */

@@ -141,6 +141,11 @@ $c->refuses(1, 'SELECT 1::cached; ALTER FUNCTION inner_check RENAME TO other_che
 refused('a temporary table in an array', q{CREATE TEMP TABLE tmp (); CREATE TABLE nope (r regclass[] DEFAULT '{tmp}')});
 refused('an object by its number', sprintf q{CREATE TABLE nope (a int DEFAULT nextval('%s'))}, $c->sql(1, q{SELECT 'counter'::regclass::oid}));
 refused('a number that only another node may have given out', q{CREATE VIEW nope AS SELECT '4000000000'::regclass});
+same('an index over a function that gives the number of an object holds the numbers of its own node', q{CREATE FUNCTION oid_of(regclass) RETURNS oid IMMUTABLE LANGUAGE plpgsql AS 'BEGIN RETURN $1; END';
+	CREATE FUNCTION number_of(regclass) RETURNS bigint IMMUTABLE LANGUAGE plpgsql AS 'BEGIN RETURN oid_of($1); END';
+	CREATE TABLE objects (r regclass); CREATE INDEX ON objects (oid_of(r)); CREATE UNIQUE INDEX ON objects (number_of(r)); INSERT INTO objects VALUES ('objects')},
+	q{SET enable_seqscan = off; SELECT count(*), (SELECT count(*) FROM objects WHERE number_of(r) = number_of('objects')) FROM objects WHERE oid_of(r) = oid_of('objects')}, '1|1');
+refused('partitions by such a function', 'CREATE TABLE nope (r regclass) PARTITION BY HASH (oid_of(r))');
 
 # ---- the query of a materialized view means what it means at its place in the order ----
 {
