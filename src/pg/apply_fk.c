@@ -28,6 +28,7 @@
 #include "pg/compat.h"
 #include "pg/ddl_plan.h"
 #include "pg/error.h"
+#include "pg/keys.h"
 #include "pg/relation.h"
 
 /* ---- learning ---- */
@@ -46,6 +47,7 @@ match_columns(MgApplyForeignKey *fk, const ForeignKeyCacheInfo *info, Relation r
 		Oid			left;
 		Oid			right;
 		int			strategy;
+		Oid			collation;
 
 		while (k < info->nkeys && info->confkey[k] != index->rd_index->indkey.values[i])
 			k++;
@@ -58,8 +60,10 @@ match_columns(MgApplyForeignKey *fk, const ForeignKeyCacheInfo *info, Relation r
 		strategy = get_op_opfamily_strategy(info->conpfeqop[k], index->rd_opfamily[i]);
 		if (strategy == InvalidStrategy)
 			return false;
+		collation = mgrepl_foreign_key_collation(info->confrelid, info->confkey[k], index->rd_indcollation[i]);
+		fk->without_index |= OidIsValid(collation);
 		ScanKeyEntryInitialize(&fk->keys[i], 0, i + 1, strategy, right,
-							   index->rd_indcollation[i],
+							   OidIsValid(collation) ? collation : index->rd_indcollation[i],
 							   get_opcode(info->conpfeqop[k]), (Datum) 0);
 
 		fk->how[i] = mgrepl_foreign_key_cast(rel, info, k);
@@ -264,6 +268,34 @@ lock_covering_rows(MgOpenForeignKey *open, MgApplyForeignKey *fk, mg_seqno seqno
 	return settled;
 }
 
+/* Each row that is equal to ours, by a pass over the table as in PostgreSQL's own check.  False: one has changed meanwhile. */
+static bool
+lock_equal_rows(MgOpenForeignKey *open, MgApplyForeignKey *fk, mg_seqno seqno, bool *found)
+{
+	TupleTableSlot *row = table_slot_create(open->rel, NULL);
+	ScanKeyData keys[INDEX_MAX_KEYS];
+	TableScanDesc scan;
+	bool		settled = true;
+
+	*found = false;
+	for (int i = 0; i < fk->n_keys; i++)
+	{
+		keys[i] = fk->keys[i];
+		keys[i].sk_attno = open->index->rd_index->indkey.values[i];
+		fmgr_info(fk->keys[i].sk_func.fn_oid, &keys[i].sk_func);
+	}
+	scan = table_beginscan(open->rel, GetActiveSnapshot(), fk->n_keys, keys);
+	while (settled && table_scan_getnextslot(scan, ForwardScanDirection, row))
+	{
+		*found = true;
+		settled = mgrepl_lock_row(open->rel, row->tts_tid, open->slot, LockTupleKeyShare,
+								  TUPLE_LOCK_FLAG_LOCK_UPDATE_IN_PROGRESS, seqno) != MG_LOCK_CHANGED;
+	}
+	ExecDropSingleTupleTableSlot(row);
+	table_endscan(scan);
+	return settled;
+}
+
 typedef struct Cast
 {
 	MgApplyForeignKey *fk;
@@ -327,7 +359,10 @@ lock_referenced_row(MgOpenTable *t, TupleTableSlot *row, int number, mg_seqno se
 	while (!settled)
 	{
 		PushActiveSnapshot(GetLatestSnapshot());
-		settled = fk->has_period ? lock_covering_rows(open, fk, seqno, &found) : lock_one_row(open, fk, seqno, &found);
+		if (fk->without_index)
+			settled = lock_equal_rows(open, fk, seqno, &found);
+		else
+			settled = fk->has_period ? lock_covering_rows(open, fk, seqno, &found) : lock_one_row(open, fk, seqno, &found);
 		PopActiveSnapshot();
 	}
 	return found;
@@ -340,7 +375,7 @@ lock_in_some_leaf(MgOpenTable *t, TupleTableSlot *row, int first, mg_seqno seqno
 	MgApplyForeignKey *fk = &t->table->foreign_keys[first];
 
 	for (int i = 0; i < fk->n_leaves; i++)
-		if (lock_referenced_row(t, row, first + (fk->latest + i) % fk->n_leaves, seqno) && !fk->has_period)
+		if (lock_referenced_row(t, row, first + (fk->latest + i) % fk->n_leaves, seqno) && !fk->has_period && !fk->without_index)
 		{
 			fk->latest = (fk->latest + i) % fk->n_leaves;
 			return;

@@ -55,6 +55,7 @@ typedef struct MgApplyForeignKey
 	Oid			relid;			/* the referenced table */
 	Oid			index;			/* its unique index */
 	bool		has_period;		/* PERIOD: several rows together may cover ours */
+	bool		without_index;	/* the index has another collation, and would miss rows */
 	int			n_keys;
 	AttrNumber	attnos[INDEX_MAX_KEYS]; /* our columns, in the index's order */
 	MgKeyCast	how[INDEX_MAX_KEYS];

@@ -359,6 +359,17 @@ describe_index(MgRelInfo *info, Oid indexoid, MgIndexKey *key)
 
 /* ---- building: foreign keys ---- */
 
+Oid
+mgrepl_foreign_key_collation(Oid referenced, AttrNumber attnum, Oid of_index)
+{
+	Oid			type;
+	int32		typmod;
+	Oid			collation;
+
+	get_atttypetypmodcoll(referenced, attnum, &type, &typmod, &collation);
+	return OidIsValid(collation) && collation != of_index && !get_collation_isdeterministic(collation) ? collation : InvalidOid;
+}
+
 /*
  * The columns of the constraint, in the order of the referenced index, hashed
  * so that they meet the referenced row's key; false if that cannot be.
@@ -386,6 +397,8 @@ foreign_columns(HeapTuple constraint, const MgIndexKey *referenced, MgKeyColumn 
 		while (j < n && confkey[j] != target->attnum)
 			j++;
 		if (j == n)
+			return false;
+		if (OidIsValid(mgrepl_foreign_key_collation(con->confrelid, confkey[j], target->collation)))
 			return false;
 		typid = get_atttype(con->conrelid, conkey[j]);
 		columns[i] = describe_column(conkey[j], typid, target->collation);

@@ -44,6 +44,12 @@ typedef struct MgRelKeys MgRelKeys;
 /* Describes the table's keys, in the current memory context; part of mgrepl_relation_get. */
 extern MgRelKeys *mgrepl_keys_build(MgRelInfo *info, Relation rel);
 
+/*
+ * A foreign key compares by the collation of the referenced column.  Returns that one if it takes
+ * values for equal which the column's unique index may tell apart; else InvalidOid.
+ */
+extern Oid	mgrepl_foreign_key_collation(Oid referenced, AttrNumber attnum, Oid of_index);
+
 /* The branch keys of the table: the database, it, its ancestors, the tables that it references. */
 extern void mgrepl_keys_branches(const MgRelKeys *keys);
 

@@ -85,7 +85,7 @@ for my $types ([ 'timestamptz', 'timestamp', '' ], [ 'date', 'timestamptz', 'SET
 # Neither has seen the other: only their keys can tell.
 SKIP:
 {
-	skip 'no ICU', 1 if $c->sql(1, q{SELECT count(*) FROM pg_collation WHERE collname = 'und-x-icu'}) == 0;
+	skip 'no ICU', 9 if $c->sql(1, q{SELECT count(*) FROM pg_collation WHERE collname = 'und-x-icu'}) == 0;
 	define(q{CREATE COLLATION blind (provider = icu, locale = 'und-u-ks-level2', deterministic = false)});
 	define(q{CREATE TABLE short (k char(3) COLLATE blind PRIMARY KEY); CREATE TABLE long (k char(5) COLLATE blind REFERENCES short); INSERT INTO short VALUES ('de')});
 	my $s = $c->session(2);
@@ -97,6 +97,19 @@ SKIP:
 	MgCluster::wait_for('its verdict', sub { $s->finished || $c->sql(2, "SELECT count(*) FROM mgrepl.activity WHERE pid = $pid AND seqno > 0") });
 	$c->resume(2);
 	is($s->finish->{sqlstate}, '40001', 'padding is no part of a key, under a nondeterministic collation either');
+	$s->quit;
+	define(q{CREATE TABLE word (k text COLLATE blind); CREATE UNIQUE INDEX ON word (k COLLATE "C"); CREATE TABLE used (k text COLLATE blind REFERENCES word (k)); INSERT INTO word VALUES ('de'), ('fr')});
+	one_gives_way('a foreign key with another collation than its index', q{DELETE FROM word WHERE k = 'de'}, q{INSERT INTO used VALUES ('DE')},
+		'SELECT count(*) FROM used WHERE k NOT IN (TABLE word)');
+	$s = $c->session(2);
+	$pid = $s->pid;
+	$s->run(q{BEGIN; INSERT INTO used VALUES ('FR')});
+	$c->pause_appliers(2);
+	$c->sql(1, q{DELETE FROM word WHERE k = 'fr'});
+	$s->start('COMMIT');
+	MgCluster::wait_for('its verdict', sub { $s->finished || $c->sql(2, "SELECT count(*) FROM mgrepl.activity WHERE pid = $pid AND seqno > 0") });
+	$c->resume(2);
+	is($s->finish->{sqlstate}, '40001', 'and keys meet for values that only the column takes for equal');
 	$s->quit;
 }
 
