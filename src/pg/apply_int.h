@@ -355,4 +355,7 @@ extern bool mgrepl_entry_may_be_long(Relation index);	/* false: that would never
 extern void mgrepl_shrink_indexed(MgOpenTable *t, TupleTableSlot *row);
 extern void mgrepl_shrink_row(const MgTable *table, TupleTableSlot *row);
 
+/* Of a table that ALTER TABLE writes anew: the row to write in its place, in a new slot; NULL: the row itself. */
+extern TupleTableSlot *mgrepl_shrink_rewritten(TupleTableSlot *row);
+
 #endif							/* MGREPL_APPLY_INT_H */

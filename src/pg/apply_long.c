@@ -123,6 +123,42 @@ mgrepl_shrink_row(const MgTable *table, TupleTableSlot *row)
 	}
 }
 
+static bool
+is_plain(Form_pg_attribute column)
+{
+	return !column->attisdropped && column->attlen == -1 && column->attstorage == TYPSTORAGE_PLAIN && TypeIsToastable(column->atttypid);
+}
+
+/* A value that lay outside of its row would come back into it in its full length.  The origin may have it compressed. */
+TupleTableSlot *
+mgrepl_shrink_rewritten(TupleTableSlot *row)
+{
+	TupleDesc	desc = row->tts_tupleDescriptor;
+	TupleTableSlot *shrunk;
+	Size		total = 0;
+	bool		has_plain = false;
+
+	slot_getallattrs(row);
+	for (int i = 0; i < desc->natts; i++)
+	{
+		Form_pg_attribute column = TupleDescAttr(desc, i);
+
+		if (row->tts_isnull[i])
+			continue;
+		has_plain |= is_plain(column);
+		total += is_plain(column) ? toast_raw_datum_size(row->tts_values[i]) : column->attlen > 0 ? column->attlen : MAXALIGN(TOAST_POINTER_SIZE);
+	}
+	if (!has_plain || total <= LONG_ROW_BYTES)
+		return NULL;
+	shrunk = MakeSingleTupleTableSlot(desc, &TTSOpsVirtual);
+	for (int i = 0; i < desc->natts; i++)
+	{
+		shrunk->tts_isnull[i] = row->tts_isnull[i];
+		shrunk->tts_values[i] = !row->tts_isnull[i] && is_plain(TupleDescAttr(desc, i)) ? smallest(row->tts_values[i]) : row->tts_values[i];
+	}
+	return ExecStoreVirtualTuple(shrunk);
+}
+
 /* A session of this node that changes the row makes new entries of its values, as the table holds them. */
 void
 mgrepl_shrink_indexed(MgOpenTable *t, TupleTableSlot *row)

@@ -12,9 +12,9 @@
  *
  * Long values are made as short as they can be, in any build in the replicated database, also
  * in a session's REINDEX or VACUUM FULL: the node that wrote one may hold it in another compression
- * (apply_long.c).
+ * (apply_long.c).  So are those of a table that an applier writes anew.
  *
- * How: the heap's function that gives an index its rows is exchanged (pg/builtins.h).
+ * How: the heap's functions that give an index its rows, and that insert a row, are exchanged (pg/builtins.h).
  */
 #include "postgres.h"
 
@@ -22,11 +22,13 @@
 #include "nodes/execnodes.h"
 #include "utils/guc.h"
 #include "utils/memutils.h"
+#include "utils/rel.h"
 
 #include "pg/apply_int.h"
 #include "pg/builtins.h"
 #include "pg/ddl_plan.h"
 #include "pg/error.h"
+#include "pg/ready.h"
 #include "pg/shmem.h"
 
 static TableAmRoutine heap;		/* as PostgreSQL has it */
@@ -75,6 +77,18 @@ give_rows(Relation table, Relation index, IndexInfo *info, bool allow_sync, bool
 	return rows;
 }
 
+static void
+insert_row(Relation table, TupleTableSlot *row, CommandId command, int options, struct BulkInsertStateData *bulk)
+{
+	TupleTableSlot *shrunk = unlikely(OidIsValid(table->rd_rel->relrewrite)) && mgrepl_is_applier ? mgrepl_shrink_rewritten(row) : NULL;
+
+	heap.tuple_insert(table, shrunk != NULL ? shrunk : row, command, options, bulk);
+	if (shrunk == NULL)
+		return;
+	row->tts_tid = shrunk->tts_tid;
+	ExecDropSingleTupleTableSlot(shrunk);
+}
+
 void
 mgrepl_ddl_keep_old_rows(void)
 {
@@ -100,5 +114,6 @@ mgrepl_ddl_old_rows_install(void)
 
 	heap = changed;
 	changed.index_build_range_scan = give_rows;
+	changed.tuple_insert = insert_row;
 	mgrepl_builtins_overwrite(GetHeapamTableAmRoutine(), &changed, sizeof(changed));
 }

@@ -76,6 +76,9 @@ ok($c->try(2, q{UPDATE beside SET p = '[2,3)'})->{ok}, 'and the other node can c
 		join(', ', map { "$_ text" } @columns), join(', ', ('x') x @columns), join(', ', @columns[ 0 .. 7 ]), join(', ', map { "ALTER $_ SET STORAGE PLAIN" } @columns)),
 		'SELECT length(e.c1), length(p.c24) FROM entered e, unpacked p', '400|400');
 }
+same('a table is written anew whose long value is compressed at the origin only', q{CREATE TABLE compressed AS SELECT repeat('x', 50000) AS a; CREATE TABLE repacks (id int, a text);
+	ALTER TABLE repacks ALTER a SET STORAGE EXTERNAL; INSERT INTO repacks SELECT 1, a FROM compressed; ALTER TABLE repacks ALTER a SET STORAGE PLAIN; ALTER TABLE repacks ALTER id TYPE bigint},
+	'SELECT length(a) FROM repacks', 50000);
 same('a table becomes a view where VACUUM has not cleared the mark of its indexes', q{CREATE TABLE becomes (a int); CREATE INDEX gone ON becomes (a); DROP INDEX gone; VACUUM becomes;
 	CREATE RULE "_RETURN" AS ON SELECT TO becomes DO INSTEAD SELECT 1 AS a}, 'TABLE becomes', 1)
   if $c->major < 16;
