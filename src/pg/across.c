@@ -3,12 +3,20 @@
  */
 #include "postgres.h"
 
+#include "access/relation.h"
+#include "access/table.h"
+#include "catalog/pg_constraint.h"
 #include "catalog/pg_inherits.h"
 #include "commands/trigger.h"
 #include "executor/executor.h"
+#include "miscadmin.h"
+#include "storage/bufmgr.h"
+#include "utils/acl.h"
 #include "utils/hsearch.h"
 #include "utils/lsyscache.h"
 #include "utils/memutils.h"
+#include "utils/rel.h"
+#include "utils/syscache.h"
 
 #include "pg/across.h"
 #include "pg/compat.h"
@@ -192,6 +200,65 @@ mgrepl_across_refuse_look(Oid relid)
 							get_rel_name(lfirst_oid(lc))),
 					 errdetail("Other nodes get these rows when that statement has ended."),
 					 errhint("Do it before or after that statement.")));
+}
+
+/* As RI_Initial_Check() decides.  Else PostgreSQL asks for each row by itself, and repeats_check_of_origin() does not see that. */
+static bool
+is_read_at_once(const ForeignKeyCacheInfo *key)
+{
+	Relation	rel = table_open(key->confrelid, AccessShareLock);
+	bool		may = !rel->rd_rel->relrowsecurity || has_bypassrls_privilege(GetUserId()) || MgIsOwner(key->confrelid, GetUserId());
+
+	table_close(rel, AccessShareLock);
+	if (pg_class_aclcheck(key->confrelid, GetUserId(), ACL_SELECT) != ACLCHECK_OK)
+		for (int i = 0; i < key->nkeys; i++)
+			may &= pg_attribute_aclcheck(key->confrelid, key->confkey[i], GetUserId(), ACL_SELECT) == ACLCHECK_OK;
+	return may;
+}
+
+/* A foreign key has a part for each partition that it refers to.  A role needs no right to these. */
+static bool
+is_part_of_key(const ForeignKeyCacheInfo *key)
+{
+	Oid			parent = GetSysCacheOid1(CONSTROID, Anum_pg_constraint_conparentid, ObjectIdGetDatum(key->conoid));
+
+	return OidIsValid(parent) && GetSysCacheOid1(CONSTROID, Anum_pg_constraint_conrelid, ObjectIdGetDatum(parent)) == key->conrelid;
+}
+
+static bool
+may_have_rows(Oid relid)
+{
+	bool		may = false;
+	ListCell   *lc;
+
+	foreach(lc, find_all_inheritors(relid, AccessShareLock, NULL))
+	{
+		Relation	rel = relation_open(lfirst_oid(lc), AccessShareLock);
+
+		may |= rel->rd_rel->relkind == RELKIND_RELATION && RelationGetNumberOfBlocks(rel) > 0;
+		relation_close(rel, NoLock);
+	}
+	return may;
+}
+
+void
+mgrepl_across_refuse_references(Oid table, Oid partition)
+{
+	Relation	rel = changing > 0 && OidIsValid(table) && OidIsValid(partition) ? try_relation_open(table, AccessShareLock) : NULL;
+	List	   *keys;
+	ListCell   *lc;
+
+	if (rel == NULL)
+		return;
+	keys = copyObject(RelationGetFKeyList(rel));
+	relation_close(rel, AccessShareLock);
+	foreach(lc, keys)
+	{
+		const ForeignKeyCacheInfo *key = lfirst_node(ForeignKeyCacheInfo, lc);
+
+		if (!is_part_of_key(key) && !is_read_at_once(key) && may_have_rows(partition))
+			mgrepl_across_refuse_look(key->confrelid);
+	}
 }
 
 static const MgRelInfo *

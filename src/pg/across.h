@@ -34,6 +34,9 @@ extern void mgrepl_across_refuse(Oid relid);
 /* It also lets it check rows against bounds of partitions, or build an index on a partition: ERROR if it would do so in this table or below it. */
 extern void mgrepl_across_refuse_look(Oid relid);
 
+/* ATTACH PARTITION: the same ERROR if other nodes would look up each row of the partition in such a table, for a foreign key. */
+extern void mgrepl_across_refuse_references(Oid table, Oid partition);
+
 /* May rows that were captured, and go out later, name objects by their values (regclass)? */
 extern bool mgrepl_across_holds_names(void);
 

@@ -531,11 +531,14 @@ require_rows_at_rest(Node *parsetree)
 	foreach(lc, IsA(parsetree, AlterTableStmt) && ((AlterTableStmt *) parsetree)->objtype == OBJECT_TABLE ? ((AlterTableStmt *) parsetree)->cmds : NIL)
 	{
 		AlterTableCmd *cmd = lfirst_node(AlterTableCmd, lc);
+		Oid			partition;
 
 		if (cmd->subtype != AT_AttachPartition)
 			continue;
 		require_default_at_rest(((AlterTableStmt *) parsetree)->relation);
-		mgrepl_across_refuse_look(RangeVarGetRelid(castNode(PartitionCmd, cmd->def)->name, NoLock, true));
+		partition = RangeVarGetRelid(castNode(PartitionCmd, cmd->def)->name, NoLock, true);
+		mgrepl_across_refuse_look(partition);
+		mgrepl_across_refuse_references(altered_by(parsetree), partition);
 	}
 }
 

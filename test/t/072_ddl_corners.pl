@@ -106,6 +106,14 @@ same('a comment by lo_compat_privileges', q{SELECT lo_create(4711); SET lo_compa
 same('a table of a role that may not use the schema of the extension', 'REVOKE USAGE ON SCHEMA mgrepl FROM PUBLIC; SET ROLE u; CREATE TABLE hardened (id int); INSERT INTO hardened VALUES (1); RESET ROLE; GRANT USAGE ON SCHEMA mgrepl TO PUBLIC',
 	'TABLE hardened', 1);
 same('an expression for which the session has raised its stack', "SET max_stack_depth = '6MB'; CREATE VIEW deep AS SELECT 1" . '+1' x 9000 . '; DROP VIEW deep; INSERT INTO hardened VALUES (2)', 'SELECT count(*) FROM hardened', 2);
+$c->sql(1, q{CREATE TABLE tenants (id int PRIMARY KEY); ALTER TABLE tenants ENABLE ROW LEVEL SECURITY; CREATE POLICY everything ON tenants USING (true); GRANT ALL ON tenants TO u; SET ROLE u;
+	CREATE TABLE orders (tenant int REFERENCES tenants) PARTITION BY LIST (tenant);
+	CREATE FUNCTION attaches() RETURNS trigger LANGUAGE plpgsql AS $$ BEGIN EXECUTE format('CREATE TABLE orders_%s AS SELECT %1$s AS tenant WHERE %1$s > 1;
+		ALTER TABLE orders ATTACH PARTITION orders_%1$s FOR VALUES IN (%1$s)', NEW.id); RETURN NULL; END $$;
+	CREATE TRIGGER a AFTER INSERT ON tenants FOR EACH ROW EXECUTE FUNCTION attaches()});
+same('an empty partition is attached in the middle of an INSERT into the table that it refers to', 'SET ROLE u; INSERT INTO tenants VALUES (1); INSERT INTO orders VALUES (1)', 'TABLE orders', 1);
+same('and one with rows, by a role that reads all of that table', 'INSERT INTO tenants VALUES (2), (5)', 'SELECT sum(tenant) FROM orders', 8);
+$c->refuses(1, 'SET ROLE u; INSERT INTO tenants VALUES (3), (4)', '0A000', qr/in the middle of a statement/, 'but not under its row security');
 
 # ---- values that ALTER TABLE computes ----
 $c->sql(1, q{CREATE DOMAIN relation AS regclass; CREATE TABLE numbers (a oid, b relation, c oid); INSERT INTO numbers VALUES ('numbers'::regclass, 'numbers', 'numbers'::regtype)});
