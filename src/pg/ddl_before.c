@@ -182,6 +182,11 @@ part_of(const AlterTableCmd *cmd)
 		case AT_DropExpression:
 		case AT_DropIdentity:
 			return PART_DROPS;
+		case AT_SetRelOptions:
+		case AT_ResetRelOptions:
+		case AT_ReplaceRelOptions:
+			/* PostgreSQL sets options before it makes a TOAST table for new types, and forgets those for that table. */
+			return PART_DROPS;
 		case AT_ColumnDefault:
 			return cmd->def == NULL ? PART_DROPS : PART_REST;
 		case AT_AlterColumnType:

@@ -131,6 +131,8 @@ $c->sql(1, q{CREATE TABLE narrowed AS SELECT string_agg(md5(g::text), '') AS a F
 	CREATE FUNCTION a_name() RETURNS name STABLE LANGUAGE sql AS $$ SELECT 'x'::name $$});
 $c->refuses(1, $_, '54000', qr/too big to be written anew/, 'a row that no other node could write: ' . substr($_, 0, 30))
   for 'ALTER TABLE narrowed ADD p int DEFAULT port()', 'ALTER TABLE plain ' . join ', ', map {"ADD c$_ name DEFAULT a_name()"} 1 .. 140;
+same('options for long values of a table that gets its first such column', q{CREATE TABLE untoasted AS SELECT 1 AS a; ALTER TABLE untoasted ALTER a TYPE text USING random(), SET (toast.autovacuum_enabled = off, fillfactor = 50)},
+	q{SELECT t.reloptions, c.reloptions FROM pg_class c JOIN pg_class t ON t.oid = c.reltoastrelid WHERE c.relname = 'untoasted'});
 
 # ---- constants ----
 $c->sql(1, q{CREATE DOMAIN logged AS int CHECK (logs(VALUE)); CREATE FUNCTION sees_tmp() RETURNS bool LANGUAGE plpgsql AS 'BEGIN PERFORM FROM tmp; RETURN true; END';
