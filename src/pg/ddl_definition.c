@@ -167,6 +167,22 @@ add_type(StringInfo to, Oid type)
 	ReleaseSysCache(tuple);
 }
 
+/* The parts of two equal foreign keys for a partition are told apart by their keys: each node names them in the order of its catalog's rows. */
+static void
+add_constraint(StringInfo to, Oid constraint)
+{
+	Oid			table = GetSysCacheOid1(CONSTROID, Anum_pg_constraint_conrelid, ObjectIdGetDatum(constraint));
+	Oid			key = constraint;
+	Oid			parent;
+
+	add_function(to, pg_get_constraintdef, constraint);
+	while (OidIsValid(parent = GetSysCacheOid1(CONSTROID, Anum_pg_constraint_conparentid, ObjectIdGetDatum(key))) &&
+		   GetSysCacheOid1(CONSTROID, Anum_pg_constraint_conrelid, ObjectIdGetDatum(parent)) == table)
+		key = parent;
+	if (key != constraint)
+		appendStringInfo(to, "of %s\n", get_constraint_name(key));
+}
+
 uint64
 mgrepl_digest_of(const ObjectAddress *object, bool is_new, const char *name)
 {
@@ -180,7 +196,7 @@ mgrepl_digest_of(const ObjectAddress *object, bool is_new, const char *name)
 			add_relation(&text, object, is_new, name);
 			break;
 		case ConstraintRelationId:
-			add_function(&text, pg_get_constraintdef, object->objectId);
+			add_constraint(&text, object->objectId);
 			break;
 		case TriggerRelationId:
 			add_function(&text, pg_get_triggerdef, object->objectId);

@@ -173,6 +173,9 @@ void
 mgrepl_ddl_take_names(const MgTouched *made, List *definitions, bool same_version)
 {
 	take_names_of(ConstraintRelationId, made, definitions, same_version);
+
+	/* The definition of a foreign key's part holds the name of the key, which may have got it just now. */
+	take_names_of(ConstraintRelationId, made, definitions, same_version);
 	take_names_of(RelationRelationId, made, definitions, same_version);
 
 	/* The definition of a partition's index holds the name of the topmost one, which may have got it just now. */

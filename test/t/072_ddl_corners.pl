@@ -82,6 +82,11 @@ same('a table is written anew whose long value is compressed at the origin only'
 same('a table becomes a view where VACUUM has not cleared the mark of its indexes', q{CREATE TABLE becomes (a int); CREATE INDEX gone ON becomes (a); DROP INDEX gone; VACUUM becomes;
 	CREATE RULE "_RETURN" AS ON SELECT TO becomes DO INSTEAD SELECT 1 AS a}, 'TABLE becomes', 1)
   if $c->major < 16;
+$c->sql(1, q{CREATE TABLE referred (id int PRIMARY KEY) PARTITION BY LIST (id); CREATE TABLE to_referred (id int CONSTRAINT one REFERENCES referred CONSTRAINT two REFERENCES referred)});
+$c->settle;
+$c->sql(2, q{SET mgrepl.replicate = off; ALTER TABLE to_referred RENAME CONSTRAINT one TO moved; ALTER TABLE to_referred RENAME CONSTRAINT moved TO one; VACUUM FULL pg_constraint});
+same('the parts of two equal foreign keys for a new partition have the same names everywhere', 'CREATE TABLE referred_1 PARTITION OF referred FOR VALUES IN (1)',
+	q{SELECT string_agg(c.conname || ' ' || p.conname, ', ' ORDER BY c.conname) FROM pg_constraint c JOIN pg_constraint p ON p.oid = c.conparentid WHERE c.conrelid = 'to_referred'::regclass});
 
 # ---- an index that is given up ----
 $c->sql(1, 'CREATE TABLE words (a text)');
