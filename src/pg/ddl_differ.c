@@ -30,6 +30,7 @@
 #include "catalog/pg_inherits.h"
 #include "catalog/pg_operator.h"
 #include "catalog/pg_proc.h"
+#include "catalog/pg_ts_config.h"
 #include "catalog/pg_type.h"
 #include "miscadmin.h"
 #include "nodes/makefuncs.h"
@@ -39,6 +40,7 @@
 #include "parser/parse_relation.h"
 #include "parser/parse_type.h"
 #include "storage/lmgr.h"
+#include "tsearch/ts_cache.h"
 #include "utils/acl.h"
 #include "utils/builtins.h"
 #include "utils/fmgroids.h"
@@ -75,6 +77,20 @@ may_differ(Node *expression, Use use)
 
 /* ---- functions ---- */
 
+/*
+ * The setting travels, and PostgreSQL has put the schema into it.  But a temporary configuration does not
+ * travel, and a session keeps the one that it has found also when the schema gets another name.
+ */
+static bool
+text_search_is_steady(void)
+{
+	ObjectAddress config = {TSConfigRelationId, getTSCurrentConfig(false), 0};
+
+	return config.objectId < FirstNormalObjectId ||
+		(!isAnyTempNamespace(mgrepl_ddl_schema_of(&config)) &&
+		 strcmp(getObjectIdentity(&config, false), GetConfigOption("default_text_search_config", false, false)) == 0);
+}
+
 /* Stable functions of PostgreSQL's own that read only what travels with a statement: the time, users, settings and definitions. */
 static bool
 is_steady(Oid function)
@@ -94,8 +110,7 @@ is_steady(Oid function)
 	if (name == NULL || function == F_AGE_XID)
 		return false;
 
-	/* The setting travels, and a temporary configuration does not.  PostgreSQL has put its schema into the setting. */
-	if (strstr(name, "to_ts") != NULL && strncmp(GetConfigOption("default_text_search_config", false, false), "pg_temp_", 8) == 0)
+	if (strstr(name, "to_ts") != NULL && !text_search_is_steady())
 		return false;
 	for (int i = 0; i < lengthof(families); i++)
 		if (strncmp(name, families[i], strlen(families[i])) == 0)

@@ -138,6 +138,9 @@ $c->refuses(1, $_, '54000', qr/too big to be written anew/, 'a row that no other
   for 'ALTER TABLE narrowed ADD p int DEFAULT port()', 'ALTER TABLE plain ' . join ', ', map {"ADD c$_ name DEFAULT a_name()"} 1 .. 140;
 same('options for long values of a table that gets its first such column', q{CREATE TABLE untoasted AS SELECT 1 AS a; ALTER TABLE untoasted ALTER a TYPE text USING random(), SET (toast.autovacuum_enabled = off, fillfactor = 50)},
 	q{SELECT t.reloptions, c.reloptions FROM pg_class c JOIN pg_class t ON t.oid = c.reltoastrelid WHERE c.relname = 'untoasted'});
+same('the schema of the default configuration of text search has been renamed', q{CREATE SCHEMA early; CREATE TEXT SEARCH CONFIGURATION early.c (copy = english);
+	CREATE TABLE searched AS SELECT 'the dogs' AS a; SET default_text_search_config = 'early.c'; SELECT to_tsvector('x'); ALTER SCHEMA early RENAME TO late;
+	ALTER TABLE searched ALTER a TYPE tsvector USING to_tsvector(a)}, 'TABLE searched', q{'dog':2});
 
 # ---- constants ----
 $c->sql(1, q{CREATE DOMAIN logged AS int CHECK (logs(VALUE)); CREATE FUNCTION sees_tmp() RETURNS bool LANGUAGE plpgsql AS 'BEGIN PERFORM FROM tmp; RETURN true; END';
