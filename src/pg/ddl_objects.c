@@ -560,6 +560,9 @@ mgrepl_ddl_look_for_passing_names(DdlPlan *plan, Node *parsetree)
 {
 	ListCell   *lc;
 
+	/* The query of CREATE TABLE AS does not travel. */
+	if (plan->contents != DDL_CONTENTS_TABLE && mgrepl_ddl_names_temporary_collation(plan->text))
+		mgrepl_ddl_refuse(plan, "names a temporary collation, which other nodes do not have", "Use a permanent one.");
 	switch (nodeTag(parsetree))
 	{
 		case T_CreateRangeStmt:

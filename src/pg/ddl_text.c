@@ -182,6 +182,38 @@ end_of_name(const char *sql, int at)
 	return token != 0 ? at + location : (int) strlen(sql);
 }
 
+/* By its words: PostgreSQL has no walker for all kinds of raw statements. */
+bool
+mgrepl_ddl_names_temporary_collation(const char *sql)
+{
+	core_yyscan_t scanner;
+	core_yy_extra_type extra;
+	core_YYSTYPE value;
+	YYLTYPE		location;
+	const char *word = NULL;	/* the latest one of a collation's name */
+	bool		word_follows = false;
+	bool		names = false;
+	int			token;
+
+	if (strcasestr(sql, "pg_temp") == NULL || strcasestr(sql, "collate") == NULL)
+		return false;
+	scanner = scanner_init(sql, &extra, &ScanKeywords, ScanKeywordTokens);
+	while (!names && (token = core_yylex(&value, &location, scanner)) != 0)
+	{
+		names = token == '.' && word != NULL && pg_strncasecmp(word + (word[0] == '"'), "pg_temp", 7) == 0;
+		if (word_follows)
+		{
+			word = sql + location;
+			word_follows = false;
+			continue;
+		}
+		word_follows = token == ScanKeywordTokens[ScanKeywordLookup("collate", &ScanKeywords)] || (token == '.' && word != NULL);
+		word = NULL;
+	}
+	scanner_finish(scanner);
+	return names;
+}
+
 char *
 mgrepl_ddl_imported_table(CreateForeignTableStmt *stmt, const char *sql, int location, int len)
 {

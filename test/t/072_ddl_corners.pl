@@ -159,6 +159,9 @@ $c->sql(1, q{CREATE FUNCTION inner_check(int) RETURNS bool IMMUTABLE RETURN $1 >
 same('a bound is checked by the domain of its key', 'SELECT 1::cached; CREATE TABLE by_cached_1 PARTITION OF by_cached FOR VALUES IN (1); INSERT INTO by_cached VALUES (1)', 'TABLE by_cached', 1);
 $c->refuses(1, 'SELECT 1::cached; ALTER FUNCTION inner_check RENAME TO other_check; CREATE TABLE nope PARTITION OF by_cached FOR VALUES IN (2)',
 	'42883', qr/inner_check/, 'as a new session reads it');
+refused('a temporary collation that the parser drops', q{CREATE COLLATION pg_temp.c (locale = 'C'); CREATE TABLE nope (a int DEFAULT ('1' COLLATE pg_temp.c)::int)});
+same('which a temporary table and a query may use', q{CREATE COLLATION pg_temp.c (locale = 'C'); CREATE TEMP TABLE tmp (a text COLLATE pg_temp.c); CREATE VIEW over_tmp AS SELECT a COLLATE pg_temp.c FROM tmp;
+	CREATE TABLE collated AS SELECT 'a' < 'b' COLLATE pg_temp.c AS less}, 'TABLE collated', 't');
 refused('a temporary table in an array', q{CREATE TEMP TABLE tmp (); CREATE TABLE nope (r regclass[] DEFAULT '{tmp}')});
 refused('an object by its number', sprintf q{CREATE TABLE nope (a int DEFAULT nextval('%s'))}, $c->sql(1, q{SELECT 'counter'::regclass::oid}));
 refused('a number that only another node may have given out', q{CREATE VIEW nope AS SELECT '4000000000'::regclass});
