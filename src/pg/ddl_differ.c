@@ -195,6 +195,8 @@ call_shows_numbers(const FuncExpr *call)
 
 	if (name == NULL)
 		return false;
+	if (call->funcid == F_FLOAT4SEND || call->funcid == F_FLOAT8SEND)
+		return true;			/* the sign of NaN does not travel */
 	if ((call->funcformat == COERCE_EXPLICIT_CAST || call->funcformat == COERCE_IMPLICIT_CAST) &&
 		names_objects(exprType(linitial(call->args))) != names_objects(call->funcresulttype))
 		return true;

@@ -170,6 +170,8 @@ same('an index over a function that gives the number of an object holds the numb
 	CREATE TABLE objects (r regclass); CREATE INDEX ON objects (oid_of(r)); CREATE UNIQUE INDEX ON objects (number_of(r)); INSERT INTO objects VALUES ('objects')},
 	q{SET enable_seqscan = off; SELECT count(*), (SELECT count(*) FROM objects WHERE number_of(r) = number_of('objects')) FROM objects WHERE oid_of(r) = oid_of('objects')}, '1|1');
 refused('partitions by such a function', 'CREATE TABLE nope (r regclass) PARTITION BY HASH (oid_of(r))');
+same('an index over the bytes of a float fits the NaN of its own node', q{CREATE TABLE floats (f float8); CREATE INDEX ON floats (float8send(f)); INSERT INTO floats VALUES ('-NaN')},
+	'SET enable_seqscan = off; SELECT count(*) FROM floats WHERE float8send(f) = (SELECT float8send(f) FROM floats)', 1);
 
 # ---- the query of a materialized view means what it means at its place in the order ----
 {
