@@ -70,6 +70,7 @@
 #include "pg/ready.h"
 #include "pg/session.h"
 #include "pg/shmem.h"
+#include "pg/standstill.h"
 #include "pg/table_counts.h"
 #include "pg/waits.h"
 
@@ -97,7 +98,7 @@ static uint64 first_tried = 0;	/* by this process */
 static uint64 began_behind;		/* so much was committed here when it began */
 static bool has_held_still = false;
 
-/* In a signal handler: nothing but a flag and a latch. */
+/* In a signal handler: nothing but flags and a latch. */
 static void
 on_blocked_timeout(void)
 {
@@ -106,6 +107,8 @@ on_blocked_timeout(void)
 	/* The process may be on its way out: an error that ends it leaves the timer armed. */
 	if (proc != NULL && proc->waitLock != NULL)
 		mgrepl_resolver_call(number);
+	else if (proc != NULL)
+		mgrepl_standstill_sample();
 }
 
 /* A cancel is for the group it was sent for; outside of a transaction it is late. */

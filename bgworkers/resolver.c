@@ -32,6 +32,7 @@
 #include "pg/guc.h"
 #include "pg/order.h"
 #include "pg/shmem.h"
+#include "pg/standstill.h"
 #include "pg/waits.h"
 
 static const long pauses_ms[] = {2, 5, 10, 20, 50};
@@ -169,7 +170,7 @@ mgrepl_resolver_main(Datum arg)
 	{
 		long		pause_ms = look_round(&round);
 
-		if (mgrepl_bfabort_end_still() && pause_ms < 0)
+		if (mgrepl_standstill_end() && pause_ms < 0)
 			pause_ms = STILL_LOOK_MS;
 		MemoryContextReset(scratch);
 		(void) WaitLatch(MyLatch,

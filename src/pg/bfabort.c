@@ -60,7 +60,6 @@
 #include "utils/memutils.h"
 #include "utils/portal.h"
 #include "utils/ps_status.h"
-#include "utils/timestamp.h"
 #include "utils/wait_event.h"
 
 #include "pg/ahead.h"
@@ -97,9 +96,6 @@
 
 /* Not asked for this long: it was out of the way meanwhile; above the resolver's longest pause. */
 #define ASKED_ANEW_US		1000000
-
-/* In place of a seqno that needs the way free: it has reserved something in the cluster, and stood still. */
-#define STOOD_STILL			UINT64_MAX
 
 /* No relation has this OID (it is the database template1). */
 #define NO_RELATION			((Oid) 1)
@@ -599,51 +595,6 @@ mgrepl_bfabort_resolve(int applier_pid, mg_seqno seqno)
 	return n;
 }
 
-/* ---------- who has reserved something and stands still ---------- */
-
-/* When the process became idle in a transaction, 0: it has not. */
-static TimestampTz
-idle_since(PGPROC *proc)
-{
-	TimestampTz since = 0;
-
-	if (proc->wait_event_info != WAIT_EVENT_CLIENT_READ)
-		return 0;
-	pgstat_clear_backend_activity_snapshot();
-	for (int i = 1; i <= pgstat_fetch_stat_numbackends() && since == 0; i++)
-	{
-		LocalPgBackendStatus *local = MgLocalBackendStatus(i);
-
-		if (local != NULL && local->backendStatus.st_procpid == proc->pid &&
-			local->backendStatus.st_state == STATE_IDLEINTRANSACTION)
-			since = local->backendStatus.st_state_start_timestamp;
-	}
-	pgstat_clear_backend_activity_snapshot();
-	return since;
-}
-
-bool
-mgrepl_bfabort_end_still(void)
-{
-	bool		any = false;
-
-	for (int i = 0; i < (int) mgrepl_shared->n_slots; i++)
-	{
-		PGPROC	   *proc = mgrepl_proc(i);
-		TimestampTz since;
-		int			timeout;
-
-		if (pg_atomic_read_u64(&mgrepl_slot(i)->reserved_at) == 0)
-			continue;
-		timeout = mgrepl_slot(i)->defines ? mgrepl_ddl_idle_timeout_ms : mgrepl_lock_idle_timeout_ms;
-		any = true;
-		since = proc->waitStatus == PROC_WAIT_STATUS_WAITING ? (TimestampTz) pg_atomic_read_u64(&proc->waitStart) : idle_since(proc);
-		if (timeout > 0 && since != 0 && TimestampDifferenceExceeds(since, GetCurrentTimestamp(), timeout))
-			mgrepl_bfabort_victim(i, STOOD_STILL);
-	}
-	return any;
-}
-
 /* ---------- the victim ---------- */
 
 bool
@@ -679,10 +630,12 @@ lost_message(uint64 to)
 {
 	if (to == MG_AHEAD_SEQNO)
 		return "could not serialize access: rolled back to let a large transaction of another node pass";
-	if (to == STOOD_STILL && !own_slot()->defines)
+	if (to == MG_STOOD_STILL && !own_slot()->defines)
 		return "rolled back: a transaction that has locked something in the whole cluster stood still for longer than mgrepl.lock_idle_timeout";
-	if (to == STOOD_STILL)
+	if (to == MG_STOOD_STILL)
 		return "rolled back: a transaction that has changed definitions keeps other nodes waiting, and stood still for longer than mgrepl.ddl_idle_timeout";
+	if (to == MG_NODE_STOOD_STILL)
+		return "rolled back: the transaction keeps other nodes waiting, and its own node has applied nothing for longer than mgrepl.stall_timeout";
 	return "could not serialize access: rolled back to let a transaction of another node pass";
 }
 
@@ -690,7 +643,9 @@ lost_message(uint64 to)
 static char *
 lost_detail(uint64 to)
 {
-	if (to == MG_AHEAD_SEQNO || to == STOOD_STILL)
+	if (to == MG_NODE_STOOD_STILL)
+		return pstrdup("mgrepl.activity shows what this node waits for. Another node can run the transaction meanwhile.");
+	if (to == MG_AHEAD_SEQNO || to == MG_STOOD_STILL)
 		return NULL;
 	return psprintf("That one has the seqno %llu.", (unsigned long long) to);
 }

@@ -39,6 +39,10 @@
 /* From _PG_init: emit_log_hook and the relcache callback, which backends inherit. */
 extern void mgrepl_bfabort_install(void);
 
+/* In place of a seqno that needs the way free (pg/standstill.h): the transaction has stood still, or its node has. */
+#define MG_STOOD_STILL		UINT64_MAX
+#define MG_NODE_STOOD_STILL	(UINT64_MAX - 1)
+
 /* Asks for the transaction of backend `procno` to make way for `seqno`.  Idempotent. */
 extern void mgrepl_bfabort_victim(int procno, mg_seqno seqno);
 
@@ -58,13 +62,6 @@ extern bool mgrepl_bfabort_temporary(int procno, int pid);
  * the current memory context.
  */
 extern int	mgrepl_bfabort_resolve(int applier_pid, mg_seqno seqno);
-
-/*
- * In the resolver: rolls those back that have reserved something in the cluster and
- * have been idle, or waited for a lock, for mgrepl.ddl_idle_timeout.  True as long
- * as there is anybody to look after.
- */
-extern bool mgrepl_bfabort_end_still(void);
 
 /*
  * Is the present transaction of this backend doomed?  False while its writeset

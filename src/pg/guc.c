@@ -67,6 +67,7 @@ int			mgrepl_commit_timeout_ms = 0;
 int			mgrepl_ddl_wait_timeout_ms = 60000;
 int			mgrepl_ddl_idle_timeout_ms = 10000;
 int			mgrepl_lock_idle_timeout_ms = 300000;
+int			mgrepl_stall_timeout_ms = 10000;
 bool		mgrepl_cluster_locks = false;
 bool		mgrepl_local_functions = false;
 char	   *mgrepl_ordered_sequences = "";
@@ -530,6 +531,11 @@ define_cluster(void)
 							"Longest time that a transaction with locks in the whole cluster may be idle or wait for another lock; 0 means no limit.",
 							"All nodes keep what was written since such a lock was taken in mind. When the time runs out the transaction is rolled back.",
 							&mgrepl_lock_idle_timeout_ms, 300000, 0, INT_MAX,
+							PGC_SIGHUP, GUC_UNIT_MS, NULL, NULL, NULL);
+	DefineCustomIntVariable("mgrepl.stall_timeout",
+							"Longest time that a transaction which keeps other nodes waiting may wait while its own node applies nothing; 0 means no limit.",
+							"When the time runs out the transaction is rolled back. An applier that works at one writeset has 30 times as long.",
+							&mgrepl_stall_timeout_ms, 10000, 0, INT_MAX,
 							PGC_SIGHUP, GUC_UNIT_MS, NULL, NULL, NULL);
 	DefineCustomStringVariable("mgrepl.ordered_sequences",
 							   "Sequences whose numbers rise with time on all nodes together; * for all.",

@@ -43,6 +43,7 @@ extern char *mgrepl_ordered_sequences;	/* mgrepl.ordered_sequences: names, or *;
 extern bool mgrepl_cluster_locks;	/* mgrepl.cluster_locks */
 extern bool mgrepl_local_functions; /* mgrepl.local_functions: a function of a temporary type may be in any schema */
 extern int	mgrepl_lock_idle_timeout_ms;	/* mgrepl.lock_idle_timeout: the same for who has only locked something (pg/cluster_locks.h) */
+extern int	mgrepl_stall_timeout_ms;	/* mgrepl.stall_timeout: how long either may wait for a node that stalls (pg/standstill.h), 0 none */
 extern int	mgrepl_commit_timeout_ms;	/* mgrepl.commit_timeout: longest wait of a COMMIT for others, 0 none */
 extern int	mgrepl_retry_autocommit;	/* mgrepl.retry_autocommit: so often a statement is run again that has lost, 0 never */
 extern int	mgrepl_durability;			/* mgrepl.durability: MgDurability */

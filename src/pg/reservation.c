@@ -86,6 +86,19 @@ mgrepl_reservation_wait_committed(uint64 seqno)
 	AcceptInvalidationMessages();	/* of the statements among them, before a catalog is looked at */
 }
 
+/*
+ * The session has to wait for these anyway.  With a reservation all nodes would wait with it, and
+ * this one may be stuck.  A transaction that has one already only needs room in the ring: a node
+ * whose ring is full hears no verdict, and cannot give back what is on its way.
+ */
+void
+mgrepl_reservation_wait_to_ask(void)
+{
+	uint64		published = mgrepl_order_published();
+
+	mgrepl_reservation_wait_committed(mgrepl_reserved_trx == 0 ? published : published - Min(published, MG_MONITOR_ENTRIES / 2));
+}
+
 static bool
 reserve(const mg_key *keys, uint32 n, bool wait)
 {
@@ -118,10 +131,7 @@ reserve(const mg_key *keys, uint32 n, bool wait)
 			mgrepl_reserved_wait_keys(missing, n_missing);
 		else if (mgrepl_reserved_by_others(missing, n_missing))
 			return false;
-
-		/* It has to wait for these anyway.  With a reservation all nodes would wait with it, and this one may be stuck. */
-		if (slot->defines && mgrepl_reserved_trx == 0)
-			mgrepl_reservation_wait_committed(mgrepl_order_published());
+		mgrepl_reservation_wait_to_ask();
 		mgrepl_commit_require_ready();
 		mgrepl_handover_wait_for_slot(slot);
 		lives_ended = pg_atomic_read_u32(&mgrepl_shared->lives_ended);

@@ -40,6 +40,9 @@ extern void mgrepl_reservation_catch_up(void);
 /* Everything ordered up to there is committed here, and visible to the next statement. */
 extern void mgrepl_reservation_wait_committed(uint64 seqno);
 
+/* Before keys are sent that are reserved, or that go under the number of a reservation: the node must not be far behind. */
+extern void mgrepl_reservation_wait_to_ask(void);
+
 /* Has this transaction reserved anything? */
 extern bool mgrepl_reservation_exists(void);
 

@@ -342,6 +342,8 @@ certify_keys(mg_key *keys, uint32 n)
 		uint64		last_seen;
 		uint64		seqno;
 
+		if (trx_id == mgrepl_reserved_trx)
+			mgrepl_reservation_wait_to_ask();
 		mgrepl_handover_wait_for_slot(slot);
 		last_seen = mgrepl_serializable_seen(seen, &strict);
 		mgrepl_handover_keys(slot, keys + i, Min(n - i, KEYS_AT_ONCE), strict ? MG_WS_STRICT : 0, trx_id, last_seen);

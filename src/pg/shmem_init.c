@@ -106,6 +106,7 @@ startup_hook(void)
 		pg_atomic_init_u64(&s->apply_stuck, 0);
 		pg_atomic_init_u32(&s->apply_stuck_why, 0);
 		pg_atomic_init_u64(&s->apply_hindered, 0);
+		pg_atomic_init_u32(&s->apply_worked, 0);
 		pg_atomic_init_u64(&s->next_trx_id, 1);
 		pg_atomic_init_u32(&s->lives_ended, 0);
 		pg_atomic_init_u32(&s->orphans_in_flight, 0);

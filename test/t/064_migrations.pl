@@ -338,6 +338,10 @@ done($migration->run('BEGIN; ALTER TABLE s1.t ADD COLUMN never int'), 'a migrati
 $c->settle;
 done($writer->run('INSERT INTO s1.t VALUES (4)'), 'it does not keep others waiting for ever');
 is($migration->run('COMMIT')->{sqlstate}, '40001', 'and is told so');
+$migration->run('BEGIN; ALTER TABLE s1.t ADD COLUMN never int; SAVEPOINT s; SELECT 1 / 0');
+$c->settle;
+done($writer->run('INSERT INTO s1.t VALUES (5)'), 'nor does one that is forgotten behind an error in a savepoint');
+$migration->run('ROLLBACK');
 done($loader->run('INSERT INTO s2.t VALUES (1); COMMIT'), 'who has emptied a table keeps only those waiting who would on one server, and may be slower');
 $_->quit for $migration, $writer, $loader;
 $c->same_content('after all of that');

@@ -89,6 +89,58 @@ for my $case ([ 'CREATE TABLE late (id int PRIMARY KEY)', 'DROP TABLE IF EXISTS 
 	$c->sql(1, 'DROP TABLE held, behind');
 }
 
+# ---- nor one that gets stuck while a transaction of it has reserved something ----
+{
+	my $pid = $first->pid;
+	my $limit = MgCluster::limit_s(5);
+	my $writes = sub { ended($c->try(2, "SET lock_timeout = '${limit}s'; INSERT INTO held VALUES (4)"), $_[0]) };
+	my $waits = sub { $c->wait_sql(1, "SELECT wait_event_type FROM pg_stat_activity WHERE pid = $pid", 'Extension') };
+	my $stuck = sub { $c->settle; $c->pause_appliers(1); $c->sql(2, 'INSERT INTO behind VALUES (2)') };
+
+	$c->sql(2, q{CREATE TABLE held (a int); CREATE TABLE behind (a int); CREATE TABLE slow AS SELECT 1 AS a; CREATE SEQUENCE drawn;
+		CREATE FUNCTION works(int) RETURNS int IMMUTABLE LANGUAGE plpgsql AS $$ BEGIN
+			WHILE EXISTS (SELECT FROM pg_locks WHERE locktype = 'advisory' AND objid = 69) LOOP END LOOP; RETURN $1; END $$});
+	$c->sql(1, q{ALTER SYSTEM SET mgrepl.stall_timeout = '700ms'});
+	$c->sql(1, 'SELECT pg_reload_conf()');
+	$c->settle;
+
+	for my $case ([ 'its next statement', 'ALTER TABLE behind ADD b int' ], [ 'a sequence, in a savepoint', q{SAVEPOINT s; SELECT nextval('drawn')} ])
+	{
+		my ($what, $sql) = @$case;
+		$first->run('BEGIN; ALTER TABLE held ADD b int');
+		$stuck->();
+		$first->start($sql);
+		$writes->("others write when a migration has waited for $what");
+		$c->resume(1);
+		like($first->finish->{err}, qr/40001.*mgrepl.stall_timeout/s, 'which is told why it is rolled back');
+		$first->run('ROLLBACK');
+	}
+
+	$stuck->();
+	$first->start('BEGIN; SET LOCAL mgrepl.cluster_locks = on; LOCK TABLE held');
+	$waits->();
+	$writes->('a lock is not asked for while the node is stuck');
+	$c->resume(1);
+	ended($first->finish, 'but when it has caught up');
+	$first->run('ROLLBACK');
+
+	# The applier of node 1 computes for as long as a session there has an advisory lock.
+	$first->run('BEGIN; SET LOCAL mgrepl.cluster_locks = on; SELECT pg_advisory_xact_lock(1)');
+	$holder->run('SELECT pg_advisory_lock(69)');
+	$c->sql(2, 'CREATE INDEX ON slow (works(a))');
+	$first->start('SELECT pg_advisory_xact_lock(2)');
+	$waits->();
+	$c->wait_sql(1, "SELECT state <> 'active' OR now() - query_start > '2s' FROM pg_stat_activity WHERE pid = $pid");
+	ok(!$first->finished, 'a transaction with a reservation waits for an applier that works');
+	$holder->run('SELECT pg_advisory_unlock(69)');
+	ended($first->finish, 'and goes on behind it');
+	$first->run('ROLLBACK');
+
+	$c->sql(1, 'ALTER SYSTEM RESET mgrepl.stall_timeout');
+	$c->sql(1, 'SELECT pg_reload_conf()');
+	$c->sql(1, 'DROP TABLE held, behind, slow');
+}
+
 # ---- what depends on a table, and is dropped while a statement looks for it ----
 my $gone = q{SET mgrepl.replicate = off; SET allow_system_table_mods = on;};
 my $row = q{('pg_type'::regclass, 4000000000::oid, 0, 'pg_class'::regclass, 'p'::regclass, 0, 'n')};

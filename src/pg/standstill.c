@@ -1,0 +1,153 @@
+/*
+ * pg/standstill.c - see standstill.h.
+ *
+ * A session waits for its own node in many places: behind each reservation, for the end of
+ * another node's one, for numbers of a sequence, in mgrepl.wait_for_seqno(), for a lock of a
+ * session that waits for its turn.  So the resolver judges the node, and these waits have no
+ * clocks of their own for that.  A transaction that runs needs no applier, and is left alone.
+ * So is one that commits: its writeset ends the reservation on the other nodes, whenever its
+ * turn comes here.
+ *
+ * A node stalls when another member has committed more, and it neither commits nor works at
+ * that.  Where no member is further, their writers would wait without the reservation, too.
+ *
+ * An index or a large writeset takes long without a commit.  So an applier's timer tells whether
+ * it has found the applier at work.  A process that is stopped, or hangs in a system call, runs no
+ * timer.  A function that never ends looks like work, so work counts for a limited time.
+ */
+#include "postgres.h"
+
+#include "storage/proc.h"
+#include "utils/backend_status.h"
+#include "utils/timestamp.h"
+#include "utils/wait_event.h"
+
+#include "core/wire.h"
+#include "pg/bfabort.h"
+#include "pg/compat.h"
+#include "pg/durability.h"
+#include "pg/guc.h"
+#include "pg/order.h"
+#include "pg/shmem.h"
+#include "pg/slot.h"
+#include "pg/standstill.h"
+
+/* Work without a commit counts for so many times mgrepl.stall_timeout. */
+#define WORK_TIMEOUTS	30
+
+static uint32
+wait_class(const PGPROC *proc)
+{
+	return *(const volatile uint32 *) &proc->wait_event_info & 0xFF000000U;
+}
+
+/* ---- the node ---- */
+
+void
+mgrepl_standstill_sample(void)
+{
+	uint32		waits = wait_class(MyProc);
+
+	/* An applier that is hindered does the same work again and again. */
+	if ((waits == 0 || waits == PG_WAIT_IO || waits == PG_WAIT_LWLOCK || waits == PG_WAIT_IPC) &&
+		pg_atomic_read_u64(&mgrepl_shared->apply_hindered) == 0)
+		pg_atomic_write_u32(&mgrepl_shared->apply_worked, 1);
+}
+
+static bool
+another_member_is_beyond(uint64 seqno)
+{
+	bool		found = false;
+
+	LWLockAcquire(mgrepl_shared->status_lock, LW_SHARED);
+	for (uint32 i = 0; i < mgrepl_shared->n_members && !found; i++)
+		found = mgrepl_shared->members[i].role != MG_ROLE_ARBITRATOR && mgrepl_shared->members[i].committed > seqno &&
+			!mgrepl_shared->members[i].self;
+	LWLockRelease(mgrepl_shared->status_lock);
+	return found;
+}
+
+static bool
+node_stalls(void)
+{
+	static uint64 position = 0;
+	static int64 behind_us = 0;	/* since then the node is seen behind at `position`; 0: it is not */
+	static int64 worked_us = 0;
+	uint64		committed = mgrepl_order_committed();
+	int64		limit_us = mgrepl_stall_timeout_ms * INT64CONST(1000);
+	int64		now = mgrepl_now_us();
+
+	if (pg_atomic_exchange_u32(&mgrepl_shared->apply_worked, 0) != 0)
+		worked_us = now;
+	if (!another_member_is_beyond(committed))
+		behind_us = 0;
+	else if (behind_us == 0 || position != committed)
+		behind_us = now;
+	position = committed;
+	return limit_us > 0 && behind_us != 0 &&
+		(now - Max(behind_us, worked_us) > limit_us || now - behind_us > WORK_TIMEOUTS * limit_us);
+}
+
+/* ---- its sessions ---- */
+
+/* When the process became idle in a transaction, 0: it has not.  A savepoint that has failed keeps the reservation. */
+static TimestampTz
+idle_since(PGPROC *proc)
+{
+	TimestampTz since = 0;
+
+	if (proc->wait_event_info != WAIT_EVENT_CLIENT_READ)
+		return 0;
+	pgstat_clear_backend_activity_snapshot();
+	for (int i = 1; i <= pgstat_fetch_stat_numbackends() && since == 0; i++)
+	{
+		LocalPgBackendStatus *local = MgLocalBackendStatus(i);
+
+		if (local != NULL && local->backendStatus.st_procpid == proc->pid &&
+			(local->backendStatus.st_state == STATE_IDLEINTRANSACTION || local->backendStatus.st_state == STATE_IDLEINTRANSACTION_ABORTED))
+			since = local->backendStatus.st_state_start_timestamp;
+	}
+	pgstat_clear_backend_activity_snapshot();
+	return since;
+}
+
+/* Why the transaction of this process is to be rolled back; 0: it is not. */
+static uint64
+reason_to_end(int procno, bool stalls)
+{
+	PGPROC	   *proc = mgrepl_proc(procno);
+	MgSlot	   *slot = mgrepl_slot(procno);
+	uint64		asked = pg_atomic_read_u64(&slot->doomed_by);
+	int			timeout = slot->defines ? mgrepl_ddl_idle_timeout_ms : mgrepl_lock_idle_timeout_ms;
+	bool		waits_for_lock = proc->waitStatus == PROC_WAIT_STATUS_WAITING;
+	TimestampTz since;
+
+	/* A savepoint may have caught the cancel. */
+	if (asked == MG_STOOD_STILL || asked == MG_NODE_STOOD_STILL)
+		return asked;
+	if (stalls && (waits_for_lock || wait_class(proc) == PG_WAIT_EXTENSION))
+		return MG_NODE_STOOD_STILL;
+	since = waits_for_lock ? (TimestampTz) pg_atomic_read_u64(&proc->waitStart) : idle_since(proc);
+	return timeout > 0 && since != 0 && TimestampDifferenceExceeds(since, GetCurrentTimestamp(), timeout) ? MG_STOOD_STILL : 0;
+}
+
+bool
+mgrepl_standstill_end(void)
+{
+	bool		any = false;
+	bool		stalls = false;
+
+	for (int i = 0; i < (int) mgrepl_shared->n_slots; i++)
+	{
+		uint64		reason;
+
+		if (pg_atomic_read_u64(&mgrepl_slot(i)->reserved_at) == 0)
+			continue;
+		if (!any)
+			stalls = node_stalls();
+		any = true;
+		if ((reason = reason_to_end(i, stalls)) != 0)
+			mgrepl_bfabort_victim(i, reason);
+	}
+	return any;
+}

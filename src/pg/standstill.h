@@ -1,0 +1,20 @@
+/*
+ * pg/standstill.h - a transaction that has reserved something keeps other nodes
+ * waiting, so it is rolled back (pg/bfabort.h) when it cannot go on:
+ *
+ *	 it is idle, or waits for a lock	after mgrepl.ddl_idle_timeout; after
+ *										mgrepl.lock_idle_timeout if it has only locked something
+ *	 it waits, and its node stalls		after mgrepl.stall_timeout
+ */
+#ifndef MGREPL_STANDSTILL_H
+#define MGREPL_STANDSTILL_H
+
+#include "postgres.h"
+
+/* In the resolver: rolls these back.  True as long as any transaction has reserved something. */
+extern bool mgrepl_standstill_end(void);
+
+/* In an applier's timer, which is a signal handler: notes it if the applier works at this moment. */
+extern void mgrepl_standstill_sample(void);
+
+#endif							/* MGREPL_STANDSTILL_H */
