@@ -935,7 +935,7 @@ mgrepl_ddl_process_utility(PlannedStmt *pstmt, const char *query_string, bool re
 	make_plan(&plan, &call);
 	if (plan.nothing && may_be_behind(parsetree))
 	{
-		mgrepl_reservation_catch_up();
+		mgrepl_reservation_catch_up(LockTimeout);
 		make_plan(&plan, &call);
 	}
 	run_planned(&call, &plan);

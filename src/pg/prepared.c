@@ -167,7 +167,7 @@ catch_up(const char *name, bool expected)
 	Found		found;
 
 	if (find(name, &found) != expected)
-		mgrepl_reservation_catch_up();
+		mgrepl_reservation_catch_up(0);
 }
 
 static void

@@ -390,7 +390,7 @@ begin_reading(void)
 				(errcode(ERRCODE_T_R_SERIALIZATION_FAILURE),
 				 errmsg("this transaction began while the node was outside the primary component, and would read what it had then"),
 				 errhint("Repeat the transaction.")));
-	mgrepl_reservation_catch_up();
+	mgrepl_reservation_catch_up(0);
 	mgrepl_count(MG_COUNTER_SYNC_WAITS, 1);
 	AcceptInvalidationMessages();
 	if (has_statement_come() && ActivePortal != NULL && ActivePortal->cplan != NULL && !ActivePortal->cplan->is_valid)

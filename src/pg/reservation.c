@@ -5,12 +5,14 @@
 
 #include "miscadmin.h"
 #include "storage/latch.h"
+#include "storage/proc.h"
 #include "utils/inval.h"
 #include "utils/memutils.h"
 
 #include "core/cert.h"
 #include "core/wire.h"
 #include "pg/compat.h"
+#include "pg/durability.h"
 #include "pg/handover.h"
 #include "pg/order.h"
 #include "pg/ready.h"
@@ -23,6 +25,7 @@
 static mg_key *reserved_keys = NULL;	/* under mgrepl_reserved_trx, ascending; in TopMemoryContext, kept */
 static uint32 n_reserved_keys = 0;
 static uint32 cap_reserved_keys = 0;
+static uint64 reserved_last = 0;	/* the seqno of the last of them */
 static uint64 locked_trx = 0;	/* the last that has reserved a lock, not only what a statement needs */
 
 void
@@ -73,17 +76,32 @@ mgrepl_reservation_require(void)
 				 errhint("Retry the transaction.")));
 }
 
-void
-mgrepl_reservation_wait_committed(uint64 seqno)
+/* timeout_ms: lock_timeout where one server would wait for a lock of these transactions, else 0. */
+static void
+wait_committed(uint64 seqno, int timeout_ms)
 {
+	int64		start_us = timeout_ms > 0 ? mgrepl_now_us() : 0;
+
 	while (mgrepl_order_committed() < seqno)
 	{
+		if (timeout_ms > 0 && mgrepl_now_us() - start_us >= timeout_ms * INT64CONST(1000))
+			ereport(ERROR,
+					(errcode(ERRCODE_LOCK_NOT_AVAILABLE),
+					 errmsg("canceling statement due to lock timeout"),
+					 errdetail("This node has not committed yet what the cluster has ordered before the statement."),
+					 errhint("Retry it later, or on another node; mgrepl.activity shows what this one waits for.")));
 		(void) WaitLatch(MyLatch, WL_LATCH_SET | WL_TIMEOUT | WL_EXIT_ON_PM_DEATH, 2, MgWaitEvent(CATCH_UP));
 		ResetLatch(MyLatch);
 		CHECK_FOR_INTERRUPTS();
 		mgrepl_commit_require_ready();	/* one that cannot apply them will never get there */
 	}
 	AcceptInvalidationMessages();	/* of the statements among them, before a catalog is looked at */
+}
+
+void
+mgrepl_reservation_wait_committed(uint64 seqno)
+{
+	wait_committed(seqno, 0);
 }
 
 /*
@@ -96,7 +114,7 @@ mgrepl_reservation_wait_to_ask(void)
 {
 	uint64		published = mgrepl_order_published();
 
-	mgrepl_reservation_wait_committed(mgrepl_reserved_trx == 0 ? published : published - Min(published, MG_MONITOR_ENTRIES / 2));
+	wait_committed(mgrepl_reserved_trx == 0 ? published : published - Min(published, MG_MONITOR_ENTRIES / 2), LockTimeout);
 }
 
 static bool
@@ -112,6 +130,10 @@ reserve(const mg_key *keys, uint32 n, bool wait)
 	for (; n > lengthof(missing); keys += lengthof(missing), n -= lengthof(missing))
 		if (!reserve(keys, lengthof(missing), wait))
 			return false;
+
+	/* A savepoint may have caught the error that ended the wait behind the last keys.  They are reserved all the same. */
+	if (mgrepl_reserved_trx != 0 && mgrepl_order_committed() < reserved_last)
+		wait_committed(reserved_last, LockTimeout);
 	mgrepl_reservation_require();
 	for (uint32 i = 0; i < n; i++)
 		if (!is_reserved(keys[i]))
@@ -139,6 +161,7 @@ reserve(const mg_key *keys, uint32 n, bool wait)
 		{
 			mgrepl_reserved_trx = pg_atomic_fetch_add_u64(&mgrepl_shared->next_trx_id, 1);
 			n_reserved_keys = 0;	/* those of an earlier transaction */
+			reserved_last = 0;
 		}
 		mgrepl_handover_keys(slot, missing, n_missing, MG_WS_RESERVE, mgrepl_reserved_trx, UINT64_MAX);
 		mgrepl_handover_submit(slot, NULL);
@@ -161,7 +184,8 @@ reserve(const mg_key *keys, uint32 n, bool wait)
 	memcpy(reserved_keys + n_reserved_keys, missing, n_missing * sizeof(mg_key));
 	n_reserved_keys += n_missing;
 	mg_keys_normalize(reserved_keys, &n_reserved_keys);
-	mgrepl_reservation_wait_committed(seqno);
+	reserved_last = seqno;
+	wait_committed(seqno, LockTimeout);
 	mgrepl_reservation_require();
 	return true;
 }
@@ -250,7 +274,7 @@ mgrepl_reservation_confirm(void)
  * end here, tells the provider what is to be released.
  */
 void
-mgrepl_reservation_catch_up(void)
+mgrepl_reservation_catch_up(int timeout_ms)
 {
 	MgSlot	   *slot = mgrepl_my_slot();
 	uint64		trx_id = pg_atomic_fetch_add_u64(&mgrepl_shared->next_trx_id, 1);
@@ -269,5 +293,5 @@ mgrepl_reservation_catch_up(void)
 	mgrepl_handover_submit(slot, NULL);
 	seqno = mgrepl_handover_wait(slot, MG_UNTIL_VERDICT, MG_LOSS_RAISES);
 	(void) mgrepl_slot_shift(slot, MG_TRX_END);
-	mgrepl_reservation_wait_committed(seqno);
+	wait_committed(seqno, timeout_ms);
 }

@@ -14,7 +14,7 @@
  * Reserves these keys for this transaction all over the cluster, as far as it has
  * not reserved them already, and returns once every earlier writeset is committed
  * here.  Released by this transaction's own writeset, or by its abort.  ERROR
- * 40001 if another member holds one of them.  Used by ddl.  defines: it keeps more
+ * 40001 if another member holds one of them, 55P03 after lock_timeout.  defines: it keeps more
  * from others than tables that are locked anyway, and may not stand still for long.
  */
 extern void mgrepl_reservation_make(const mg_key *keys, uint32 n, bool defines);
@@ -33,9 +33,10 @@ extern bool mgrepl_reservation_has_locks(void);
 
 /*
  * Returns when all that the cluster has ordered until now is committed here: whoever is
- * about to say that something does not exist can be believed then.
+ * about to say that something does not exist can be believed then.  ERROR 55P03 after
+ * `timeout_ms`, which is lock_timeout or 0 for none.
  */
-extern void mgrepl_reservation_catch_up(void);
+extern void mgrepl_reservation_catch_up(int timeout_ms);
 
 /* Everything ordered up to there is committed here, and visible to the next statement. */
 extern void mgrepl_reservation_wait_committed(uint64 seqno);

@@ -141,6 +141,28 @@ for my $case ([ 'CREATE TABLE late (id int PRIMARY KEY)', 'DROP TABLE IF EXISTS 
 	$c->sql(1, 'DROP TABLE held, behind, slow');
 }
 
+# ---- lock_timeout ends the wait of a statement for its own node ----
+{
+	my $limit = MgCluster::limit_s(5);
+	my $set = "SET LOCAL lock_timeout = 50; SET LOCAL statement_timeout = '${limit}s'";
+
+	$c->sql(2, 'CREATE TABLE held (a int); CREATE TABLE behind (a int)');
+	$c->settle;
+	$second->run('BEGIN; ALTER TABLE held ADD b int');
+	$c->pause_appliers(1);
+	$c->sql(2, 'INSERT INTO behind VALUES (1)');
+	$second->run($set);
+	for my $what ('in the middle of a migration', 'and again behind a savepoint, with all reserved that it needs')
+	{
+		is($second->run('SAVEPOINT s; ALTER TABLE behind ADD b int')->{sqlstate}, '55P03', "lock_timeout ends the wait for a node that is behind: $what");
+		$second->run('ROLLBACK TO s');
+	}
+	$second->run('ROLLBACK');
+	is($c->try(1, "BEGIN; $set; $_")->{sqlstate}, '55P03', "so it does for $_") for 'ALTER TABLE held ADD b int', 'DROP TABLE IF EXISTS never_made';
+	$c->resume(1);
+	$c->sql(1, 'DROP TABLE held, behind');
+}
+
 # ---- what depends on a table, and is dropped while a statement looks for it ----
 my $gone = q{SET mgrepl.replicate = off; SET allow_system_table_mods = on;};
 my $row = q{('pg_type'::regclass, 4000000000::oid, 0, 'pg_class'::regclass, 'p'::regclass, 0, 'n')};
