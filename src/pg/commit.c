@@ -232,6 +232,7 @@ commit_by_applier(MgSlot *slot)
 	uint64		seqno = slot->seqno;
 
 	(void) mgrepl_handover_give_up(slot);
+	mgrepl_retry_xact_end(true);	/* its cursors WITH HOLD outlive the rollback */
 	mgrepl_make_way();
 	mgrepl_durability_wait_for_applier(seqno);
 }
@@ -393,7 +394,7 @@ at_commit(void)
 	applier_first = applier_last = 0;
 	mgrepl_dump_xact_end(true);
 	mgrepl_database_xact_end(true);
-	mgrepl_retry_xact_end();
+	mgrepl_retry_xact_end(true);
 	mgrepl_locks_forget();
 	mgrepl_taken_back_forget();
 	mgrepl_serializable_forget();
@@ -431,7 +432,7 @@ at_abort(void)
 	mgrepl_errand_forget();
 	mgrepl_dump_xact_end(false);
 	mgrepl_database_xact_end(false);
-	mgrepl_retry_xact_end();
+	mgrepl_retry_xact_end(false);
 	mgrepl_locks_forget();
 	mgrepl_taken_back_forget();
 	mgrepl_serializable_forget();

@@ -834,7 +834,7 @@ mgrepl_ddl_process_utility(PlannedStmt *pstmt, const char *query_string, bool re
 		return;
 	}
 	mgrepl_bfabort_before_utility(parsetree);
-	mgrepl_retry_forget();
+	mgrepl_retry_before_utility(parsetree);
 	mgrepl_reads_before_utility(parsetree);
 	if (mgrepl_ddl_expects_nothing && context != PROCESS_UTILITY_SUBCOMMAND)
 	{

@@ -24,9 +24,10 @@
  *
  * Left to the client: what it has put into a block; CALL and DO, which may have committed
  * in between; what has written to foreign tables, which are committed by then, taken a
- * lock that outlives its transaction, or moved a replication slot; what has moved, opened or closed
- * a cursor WITH HOLD; what would get currval() or lastval() of its own lost try; and a
- * statement that has to make way while it runs.
+ * lock that outlives its transaction, or made, moved or dropped a replication slot; what has moved,
+ * opened or closed a cursor WITH HOLD; what has said DISCARD, or DEALLOCATE of an older statement;
+ * what would get currval() or lastval() of its own lost try; and a statement that has to make way
+ * while it runs.
  */
 #include "postgres.h"
 
@@ -71,6 +72,9 @@
 #define CURSORS_MAX		32
 #define PLACE_CLOSED	PG_UINT64_MAX
 #define PLACE_NEW		(PG_UINT64_MAX - 1)
+
+/* Statements that one try has prepared, and whose names are kept. */
+#define PREPARED_MAX	32
 
 static ExecutorFinish_hook_type next_hook = NULL;
 
@@ -228,6 +232,61 @@ hold_back(void)
 	PqCommMethods = &holding_back;
 }
 
+/* ---- PREPARE in a function ---- */
+
+/* No rollback takes it back, and the next try would find the name taken. */
+static List *prepared = NIL;	/* names (String); in TopTransactionContext */
+static LocalTransactionId prepared_by = InvalidLocalTransactionId;
+
+static List *
+prepared_now(void)
+{
+	return prepared_by == MgProcLxid(MyProc) ? prepared : NIL;
+}
+
+static void
+note_prepared(const char *name)
+{
+	MemoryContext caller;
+
+	if (FetchPreparedStatement(name, false) != NULL)
+		return;					/* it fails */
+	caller = MemoryContextSwitchTo(TopTransactionContext);
+	prepared = prepared_now();
+	prepared_by = MgProcLxid(MyProc);
+	if (list_length(prepared) < PREPARED_MAX)
+		prepared = list_append_unique(prepared, makeString(pstrdup(name)));
+	else
+		mgrepl_retry_outlives();
+	MemoryContextSwitchTo(caller);
+}
+
+void
+mgrepl_retry_before_utility(const Node *parsetree)
+{
+	mgrepl_retry_forget();
+	if (IsA(parsetree, PrepareStmt))
+		note_prepared(((const PrepareStmt *) parsetree)->name);
+	else if (IsA(parsetree, DiscardStmt))
+		mgrepl_retry_outlives();
+	else if (IsA(parsetree, DeallocateStmt))
+	{
+		char	   *name = ((const DeallocateStmt *) parsetree)->name;	/* NULL: all */
+
+		if (name == NULL || !list_member(prepared_now(), makeString(name)))
+			mgrepl_retry_outlives();
+	}
+}
+
+static void
+drop_prepared(void)
+{
+	ListCell   *lc;
+
+	foreach(lc, prepared_now())
+		DropPreparedStatement(strVal(lfirst(lc)), false);
+}
+
 /* ---- cursors WITH HOLD ---- */
 
 /*
@@ -277,12 +336,33 @@ has_moved_cursor(void)
 	return too_many_cursors;
 }
 
+/*
+ * PostgreSQL takes a cursor out of its transaction before it asks whether that may commit.  This
+ * puts it back, so that the rollback drops it.
+ */
+static void
+give_back_to_transaction(const char *name)
+{
+	Portal		portal = GetPortalByName(name);
+
+	if (portal == NULL || portal->status != PORTAL_READY || portal->createSubid != InvalidSubTransactionId)
+		return;
+	MarkPortalFailed(portal);
+	portal->createSubid = TopSubTransactionId;
+}
+
 void
-mgrepl_retry_xact_end(void)
+mgrepl_retry_xact_end(bool is_commit)
 {
 	for (int i = n_cursors; i-- > 0;)
-		if ((cursors[i].place = place_of(cursors[i].name)) == PLACE_CLOSED)
+	{
+		bool		goes = !is_commit && cursors[i].place == PLACE_NEW;
+
+		if (goes)
+			give_back_to_transaction(cursors[i].name);
+		if (goes || (cursors[i].place = place_of(cursors[i].name)) == PLACE_CLOSED)
 			cursors[i] = cursors[--n_cursors];
+	}
 	too_many_cursors = too_many_cursors && !ThereAreNoReadyPortals();
 }
 
@@ -430,6 +510,7 @@ take_lost(void)
 		return NULL;
 	}
 	FlushErrorState();
+	drop_prepared();
 	return error;
 }
 
@@ -578,34 +659,31 @@ mgrepl_retry_commit(void (*commit) (void))
 
 /* ---- what a first try uses up ---- */
 
-static Datum
-get_changes(PG_FUNCTION_ARGS)
-{
-	mgrepl_retry_outlives();
-	return pg_logical_slot_get_changes(fcinfo);
+#define OUTLIVING(function) \
+static Datum \
+outliving_##function(PG_FUNCTION_ARGS) \
+{ \
+	mgrepl_retry_outlives(); \
+	return function(fcinfo); \
 }
 
-static Datum
-get_binary_changes(PG_FUNCTION_ARGS)
-{
-	mgrepl_retry_outlives();
-	return pg_logical_slot_get_binary_changes(fcinfo);
-}
-
-static Datum
-advance_slot(PG_FUNCTION_ARGS)
-{
-	mgrepl_retry_outlives();
-	return pg_replication_slot_advance(fcinfo);
-}
+OUTLIVING(pg_logical_slot_get_changes)
+OUTLIVING(pg_logical_slot_get_binary_changes)
+OUTLIVING(pg_replication_slot_advance)
+OUTLIVING(pg_create_physical_replication_slot)
+OUTLIVING(pg_create_logical_replication_slot)
+OUTLIVING(pg_drop_replication_slot)
 
 void
 mgrepl_retry_install(void)
 {
 	static const MgReplacement replacements[] = {
-		{F_PG_LOGICAL_SLOT_GET_CHANGES, get_changes},
-		{F_PG_LOGICAL_SLOT_GET_BINARY_CHANGES, get_binary_changes},
-		{F_PG_REPLICATION_SLOT_ADVANCE, advance_slot},
+		{F_PG_LOGICAL_SLOT_GET_CHANGES, outliving_pg_logical_slot_get_changes},
+		{F_PG_LOGICAL_SLOT_GET_BINARY_CHANGES, outliving_pg_logical_slot_get_binary_changes},
+		{F_PG_REPLICATION_SLOT_ADVANCE, outliving_pg_replication_slot_advance},
+		{F_PG_CREATE_PHYSICAL_REPLICATION_SLOT, outliving_pg_create_physical_replication_slot},
+		{F_PG_CREATE_LOGICAL_REPLICATION_SLOT, outliving_pg_create_logical_replication_slot},
+		{F_PG_DROP_REPLICATION_SLOT, outliving_pg_drop_replication_slot},
 	};
 
 	mgrepl_builtins_replace(replacements, lengthof(replacements));

@@ -7,6 +7,8 @@
 
 #include "postgres.h"
 
+#include "nodes/nodes.h"
+
 extern void mgrepl_retry_install(void); /* from _PG_init: ExecutorFinish hook */
 
 /*
@@ -20,8 +22,11 @@ extern void mgrepl_retry_commit(void (*commit) (void));
 /* Another statement of the client begins: the one before is no transaction by itself. */
 extern void mgrepl_retry_forget(void);
 
-/* At COMMIT and ABORT.  Neither allocates nor fails. */
-extern void mgrepl_retry_xact_end(void);
+/* The same before a utility statement, which may also leave something in the session. */
+extern void mgrepl_retry_before_utility(const Node *parsetree);
+
+/* At COMMIT and ABORT; the latter takes the transaction's cursors WITH HOLD along.  Neither allocates nor fails. */
+extern void mgrepl_retry_xact_end(bool is_commit);
 
 /* The present transaction has done something that a rollback does not undo, and that must not be done twice. */
 extern void mgrepl_retry_outlives(void);

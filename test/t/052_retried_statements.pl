@@ -89,7 +89,6 @@ $s->run('RESET mgrepl.retry_autocommit');
 told('a lock that outlives the transaction is not taken twice', answer(sprintf($plus_one, 23), 'SELECT plus_one(23), pg_advisory_lock(1)'), '40001');
 is($s->run('SELECT pg_advisory_unlock(1), pg_advisory_unlock(1)')->{out}, 't|f', 'but once');
 told('a cursor that is filled at the COMMIT', answer(sprintf($plus_one, 17), 'DECLARE held CURSOR WITH HOLD FOR SELECT plus_one(17)'), '40001');
-$s->run('CLOSE ALL');	# PostgreSQL has kept it before the commit failed
 
 # ---- while it waits for who was first, it can be ended ----
 for my $how ([ 'a cancel', '', q{SELECT pg_cancel_backend(%d)} ], [ 'statement_timeout', 'SET statement_timeout = 1000', 'SELECT 1' ])
@@ -244,6 +243,19 @@ told('... that a function leaves where the client has put it', answer(sprintf($p
 $s->run('CLOSE batch');
 told('a replication slot', answer(sprintf($plus_one, 25), q{SELECT plus_one(25) FROM pg_replication_slot_advance('read', pg_current_wal_lsn())}), '40001');
 $s->run(q{SELECT pg_drop_replication_slot('read')});
+
+# ---- what a lost try has left in the session ----
+$c->sql(1, q{CREATE FUNCTION says(text) RETURNS int LANGUAGE plpgsql AS 'BEGIN EXECUTE $1; RETURN 0 * plus_one(25); END'});
+told('a statement that a function prepares is not there for the next try', answer(sprintf($plus_one, 25), q{SELECT says('PREPARE mine AS SELECT 7')}), 0);
+told('... but behind the last one', $s->run('EXECUTE mine'), 7);
+told('... nor is one missed that it has deallocated itself', answer(sprintf($plus_one, 25), q{SELECT says('PREPARE brief AS SELECT 1; DEALLOCATE brief')}), 0);
+told('an older one that it has deallocated is gone', answer(sprintf($plus_one, 25), q{SELECT says('DEALLOCATE mine')}), '40001');
+told('a replication slot that it has made stays', answer(sprintf($plus_one, 25), q{SELECT plus_one(25) FROM pg_create_physical_replication_slot('made')}), '40001');
+told('... and so does the end of one', answer(sprintf($plus_one, 25), q{SELECT plus_one(25) FROM pg_drop_replication_slot('made')}), '40001');
+$s->run('DECLARE older CURSOR WITH HOLD FOR SELECT 1');
+told('a block with a cursor WITH HOLD', answer(sprintf($plus_one, 25), 'BEGIN; DECLARE lost CURSOR WITH HOLD FOR SELECT plus_one(25); COMMIT'), '40001');
+told('... leaves no rows that were rolled back, and older cursors as they are', $s->run('SELECT name FROM pg_cursors'), 'older');
+$s->run('CLOSE ALL');
 
 # ---- one number for all nodes: each gets every value once ----
 my $numbers = PostgreSQL::Test::Utils::tempdir() . '/numbers.sql';
