@@ -365,6 +365,9 @@ doom(int procno, LocalTransactionId lxid, mg_seqno seqno)
 	in_time = MgProcLxid(proc) == lxid;
 	state = mgrepl_slot_state(slot);
 	is_open = !mg_trx_holds_locks(state);
+	pg_read_barrier();
+	if (signo == SIGINT && slot->makes_way)
+		signo = 0;
 	if (in_time)
 	{
 		note_doomed_by(slot, seqno);
@@ -680,7 +683,8 @@ mgrepl_bfabort_check(void)
 /*
  * Waits until no sender is inside, then takes delivery of what they sent: POSIX
  * has sigprocmask() deliver a pending signal before it returns.  A cancel that
- * is pending then is ours.  Returns the word without senders.
+ * is pending then is ours, unless the session makes way by itself.  Returns the word
+ * without senders.
  */
 static uint64
 drain_senders(MgSlot *slot)
@@ -697,8 +701,16 @@ drain_senders(MgSlot *slot)
 	}
 	sigemptyset(&none);
 	sigprocmask(SIG_UNBLOCK, &none, NULL);
-	QueryCancelPending = false;
+	if (!slot->makes_way)
+		QueryCancelPending = false;
 	return word;
+}
+
+void
+mgrepl_bfabort_makes_way(void)
+{
+	own_slot()->makes_way = true;
+	pg_write_barrier();
 }
 
 void
@@ -730,12 +742,16 @@ mgrepl_bfabort_xact_end(bool is_commit)
 	mgrepl_maintain_xact_end();
 	pg_memory_barrier();		/* our lxid is gone from MyProc; now look who came before */
 	if (pg_atomic_read_u64(&slot->doomed) == 0)
+	{
+		slot->makes_way = false;
 		return;
+	}
 
 	do
 	{
 		word = drain_senders(slot);
 	} while (!pg_atomic_compare_exchange_u64(&slot->doomed, &word, 0));
+	slot->makes_way = false;
 
 	/* Latecomers take their marks away again, so one that is left was ours. */
 	if (word != 0 && !is_commit && own_fate && MyBackendType != B_AUTOVAC_WORKER)

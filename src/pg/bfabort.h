@@ -88,6 +88,12 @@ extern void mgrepl_bfabort_before_utility(Node *parsetree);
 extern void mgrepl_bfabort_submitted(bool final);
 
 /*
+ * Before a certified transaction gives its place to an applier and rolls back.  It is sent no
+ * cancel until its end, so one that is pending then is its user's, and stays.
+ */
+extern void mgrepl_bfabort_makes_way(void);
+
+/*
  * After each utility statement, from the one ProcessUtility hook: ERROR 40001
  * if it was the COMMIT of a transaction that was rolled back in place, which
  * PostgreSQL would answer with a mere ROLLBACK.

@@ -231,6 +231,7 @@ commit_by_applier(MgSlot *slot)
 {
 	uint64		seqno = slot->seqno;
 
+	mgrepl_bfabort_makes_way();
 	(void) mgrepl_handover_give_up(slot);
 	mgrepl_retry_xact_end(true);	/* its cursors WITH HOLD outlive the rollback */
 	mgrepl_make_way();

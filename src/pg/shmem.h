@@ -80,6 +80,7 @@ typedef struct MgSlot
 	pg_atomic_uint64 doomed;
 	pg_atomic_uint64 doomed_by;	/* seqno that needed the way free [atomic] */
 	pg_atomic_uint64 doomed_at;	/* when `doomed` got its mark, in microseconds of the monotonic clock [atomic] */
+	bool		makes_way;		/* it rolls back by itself, and needs no cancel [owner: backend, before state] */
 
 	int			ended;			/* pid of a session whose temporary object is in the way [an applier, before its SIGTERM] */
 

@@ -83,6 +83,39 @@ sub everywhere
 	everywhere($names, '', 'both are ended');
 }
 
+# ---- a cancel that comes while the session rolls back for the applier that prepares ----
+{
+	my $s = $c->session(1);
+	my $pid = $s->pid;
+	my $limit = MgCluster::limit_s(5);
+
+	$c->sql(1, 'CREATE TABLE only_read (a int); CREATE TABLE written (a int)');
+	$c->settle;
+	$s->run("SET mgrepl.commit_timeout = '${limit}s'; BEGIN; TABLE only_read; INSERT INTO written VALUES (1)");
+	$c->pause_appliers(1);
+	$c->sql(2, 'TRUNCATE only_read');
+
+	# The session stands still with its verdict, and is asked to make way meanwhile.
+	$c->pause(1, 1);
+	$s->start(q{PREPARE TRANSACTION 'cancelled'});
+	$c->wait_sql(1, "SELECT stage FROM mgrepl.activity WHERE pid = $pid", 'being ordered');
+	kill 'STOP', $pid;
+	kill 'CONT', $c->provider_pid(1);
+	$c->wait_sql(1, "SELECT stage FROM mgrepl.activity WHERE pid = $pid", 'waiting for its turn');
+	my $calls = $c->status(1, 'resolver_calls');
+	$c->resume(1);
+	MgCluster::wait_for('the resolver', sub { $c->status(1, 'resolver_calls') > $calls + 1 });
+	$c->pause_appliers(1);
+	$c->sql(1, "SELECT pg_cancel_backend($pid)");
+	my $began = time;
+	kill 'CONT', $pid;
+	is($s->finish->{sqlstate}, '08007', 'a session that makes way is told that the cluster prepares its transaction');
+	cmp_ok(time - $began, '<', $limit - 1, 'because of its cancel, and not of the timeout');
+	$c->resume(1);
+	$s->quit;
+	$c->sql(2, q{ROLLBACK PREPARED 'cancelled'});
+}
+
 # ---- what it holds ----
 {
 	$c->sql(1, q{BEGIN; SELECT count(*) FROM seen; PREPARE TRANSACTION 'read'});
