@@ -587,7 +587,7 @@ extern bool mgrepl_ddl_empty_unlogged(List *tables);
 /* It is an unlogged table, and not empty here. */
 extern bool mgrepl_ddl_has_own_rows(Oid relid);
 
-/* A function in a procedural language has chosen the error's SQLSTATE: that does not say whether the trouble passes. */
+/* A function in a procedural language has chosen the error's SQLSTATE, or the file that it is about: that does not say whether the trouble passes. */
 extern bool mgrepl_ddl_is_raised_by_function(const ErrorData *error);
 
 /* Applier, behind the statement: empties unlogged tables whose rows break a constraint among `taken` (ObjectAddress). */

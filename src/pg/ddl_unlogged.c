@@ -250,11 +250,12 @@ valid_constraint(Oid constraint)
 
 /* ---- in an applier ---- */
 
-/* Each procedural language has its own domain of messages. */
+/* Each procedural language has its own domain of messages.  pg_read_file() and its kin are asked for files that are none of the server's. */
 bool
 mgrepl_ddl_is_raised_by_function(const ErrorData *error)
 {
-	return error->domain != NULL && strncmp(error->domain, "pl", 2) == 0;
+	return (error->domain != NULL && strncmp(error->domain, "pl", 2) == 0) ||
+		(error->filename != NULL && strcmp(error->filename, "genfile.c") == 0 && ERRCODE_TO_CATEGORY(error->sqlerrcode) == ERRCODE_SYSTEM_ERROR);
 }
 
 /* The statement's role need not own a partition, or a table that has a column of its domain. */

@@ -191,13 +191,21 @@ sub applied
 # ---- a function refuses unlogged rows in words that promise an end ----
 {
 	$c->sql(1, q{CREATE UNLOGGED TABLE refused (a int);
-		CREATE FUNCTION later(int) RETURNS int IMMUTABLE LANGUAGE plpgsql AS $$ BEGIN RAISE 'later' USING ERRCODE = '40001'; END $$});
+		CREATE FUNCTION later(int) RETURNS int IMMUTABLE LANGUAGE plpgsql AS $$ BEGIN RAISE 'later' USING ERRCODE = '40001'; END $$;
+		CREATE FUNCTION from_file(int) RETURNS int IMMUTABLE LANGUAGE sql AS $$ SELECT length(pg_read_file('missing' || $1)) $$});
 	$c->settle;
 	for my $command ('ALTER a TYPE int USING later(a)', 'ADD CHECK (later(a) > 0)')
 	{
 		$c->sql(2, 'INSERT INTO refused VALUES (1)');
 		applied("ALTER TABLE refused $command");
 		is($c->sql(2, 'SELECT count(*) FROM refused'), 0, 'the rows make way');
+	}
+	applied('ALTER TABLE refused DROP CONSTRAINT refused_a_check');
+	for my $command ('ALTER a TYPE int USING from_file(a)', 'ADD CHECK (from_file(a) > 0)')
+	{
+		$c->sql(2, 'INSERT INTO refused VALUES (1)');
+		applied("ALTER TABLE refused $command");
+		is($c->sql(2, 'SELECT count(*) FROM refused'), 0, 'so do rows that name a file which is missing');
 	}
 }
 
