@@ -15,11 +15,15 @@ use warnings;
 use Carp;
 use PostgreSQL::Test::Utils ();
 
+# Column by column: the text of a whole row is quoted byte by byte, which takes long for large values.
 my $rows_sql = q{
 SET search_path = '';
 SET mgrepl.dirty_reads = on;
-SELECT pg_catalog.format('SELECT %L, pg_catalog.count(*), coalesce(pg_catalog.sum(pg_catalog.hashtextextended(t::text, 0)::numeric), 0) FROM ONLY %s t',
-		'rows of ' || c.oid::regclass, c.oid::regclass)
+SELECT pg_catalog.format('SELECT %L, pg_catalog.count(*), coalesce(pg_catalog.sum(pg_catalog.hash_array_extended(ARRAY[%s]::bigint[], 0)), 0) FROM ONLY %s t',
+		'rows of ' || c.oid::regclass,
+		(SELECT pg_catalog.string_agg(pg_catalog.format('pg_catalog.hashtextextended(pg_catalog.concat(t.%1$I) COLLATE "C", pg_catalog.num_nulls(t.%1$I))', attname), ', ' ORDER BY attnum)
+		 FROM pg_catalog.pg_attribute WHERE attrelid = c.oid AND attnum > 0 AND NOT attisdropped),
+		c.oid::regclass)
 FROM pg_catalog.pg_class c JOIN pg_catalog.pg_namespace n ON n.oid = c.relnamespace
 WHERE c.relkind IN ('r', 'm') AND c.relpersistence = 'p' AND c.relispopulated
 	AND n.nspname NOT IN ('pg_catalog', 'information_schema', 'mgrepl') AND n.nspname NOT LIKE 'pg\_%'
