@@ -283,7 +283,7 @@ pre_commit(void)
 				 errhint("Let the subscription write to a server outside the cluster, or replicate from inside it.")));
 
 	mgrepl_serializable_capture();
-	mgrepl_locks_capture();
+	mgrepl_locks_capture(is_prepared);
 	mgrepl_taken_back_capture();
 	if (mgrepl_capture_has_statements() && mgrepl_ddl_took_long() && !is_prepared)
 		mgrepl_capture_ballast();
@@ -527,6 +527,8 @@ subxact_callback(SubXactEvent event, SubTransactionId my, SubTransactionId paren
 	if (mgrepl_shared == NULL)
 		return;
 	mgrepl_capture_subxact(event, my, parent);
+	if (event == SUBXACT_EVENT_ABORT_SUB)
+		mgrepl_locks_roll_back(my);
 }
 
 void

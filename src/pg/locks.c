@@ -8,9 +8,12 @@
  * it is, and whether the transaction has changed it meanwhile, is asked at COMMIT
  * only, and only if there is a writeset.
  *
- * Savepoints: what was locked in one that was rolled back is no longer locked,
- * but still noted.  Its row may be another one by then, or gone; a lock too many
- * only makes others retry.
+ * FOR KEY SHARE lets other transactions update the row, and the version that was locked can
+ * be pruned before the COMMIT.  So its key is copied at once.
+ *
+ * Savepoints: a rollback takes its notes along.  A lock too many would do harm in a transaction
+ * that is prepared: certification lets writesets of its own node pass, and they would meet that lock.
+ * For the same reason such a transaction takes the lock of a table that stands in for its rows'.
  *
  * The lock of a referenced row that a foreign key's check takes is not noted: it
  * has its key already (pg/keys.h), and other nodes take it by themselves.  But they
@@ -24,6 +27,7 @@
 
 #include "access/htup_details.h"
 #include "access/relation.h"
+#include "access/sysattr.h"
 #include "access/tableam.h"
 #include "access/xact.h"
 #include "executor/executor.h"
@@ -55,13 +59,22 @@ typedef struct MgLockedKey
 	Oid			file;
 } MgLockedKey;
 
+typedef struct MgLockedRow
+{
+	ItemPointerData tid;
+	uint16		strength;		/* mg_key_strength */
+	SubTransactionId by;
+	HeapTuple	key;			/* for KEY SHARE: the row, with NULL in columns of no unique index */
+} MgLockedRow;
+
 typedef struct MgLockedTable
 {
 	MgLockedKey key;
-	LOCKMODE	mode;			/* of the table as a whole; NoLock: its rows */
+	SubTransactionId locked_by[MaxLockMode + 1];	/* the first that has locked it in this mode; invalid: none */
+	SubTransactionId too_many_by;	/* the first that has locked rows which are not noted any more */
 	uint32		n;
 	uint32		cap;
-	uint64	   *rows;			/* block << 32 | offset << 16 | mg_key_strength */
+	MgLockedRow *rows;			/* in the order of locking */
 } MgLockedTable;
 
 static HTAB *tables = NULL;		/* in locks_cxt */
@@ -98,40 +111,75 @@ table_entry(Oid relid, Oid file)
 	return latest;
 }
 
-static void
-note_table(MgLockedTable *table, LOCKMODE mode)
+/* NoLock: by no LOCK TABLE. */
+static LOCKMODE
+mode_of(const MgLockedTable *table)
 {
-	table->mode = Max(table->mode, mode);
-	if (table->mode < MODE_FOR_ROWS || table->rows == NULL)
-		return;
-	n_rows -= table->n;
-	pfree(table->rows);
-	table->rows = NULL;
-	table->n = table->cap = 0;
+	LOCKMODE	mode = MaxLockMode;
+
+	while (mode != NoLock && table->locked_by[mode] == InvalidSubTransactionId)
+		mode--;
+	return mode;
+}
+
+/* Those of this subtransaction and of later ones, which lie inside of it, are the last. */
+static void
+forget_rows(MgLockedTable *table, SubTransactionId from)
+{
+	for (; table->n > 0 && table->rows[table->n - 1].by >= from; table->n--, n_rows--)
+		if (table->rows[table->n - 1].key != NULL)
+			heap_freetuple(table->rows[table->n - 1].key);
+}
+
+static HeapTuple
+copy_key(Relation rel, ItemPointerData tid)
+{
+	Bitmapset  *columns = RelationGetIndexAttrBitmap(rel, INDEX_ATTR_BITMAP_KEY);
+	TupleDesc	desc = RelationGetDescr(rel);
+	TupleTableSlot *row = table_slot_create(rel, NULL);
+	HeapTuple	key;
+	MemoryContext caller;
+
+	if (!table_tuple_fetch_row_version(rel, &tid, SnapshotAny, row))
+		elog(ERROR, "mgrepl: a row of table \"%s\" has gone while it was locked", RelationGetRelationName(rel));
+	slot_getallattrs(row);
+	for (int i = 0; i < desc->natts; i++)
+		row->tts_isnull[i] |= !bms_is_member(i + 1 - FirstLowInvalidHeapAttributeNumber, columns);
+	caller = MemoryContextSwitchTo(locks_cxt);
+	key = heap_form_tuple(desc, row->tts_values, row->tts_isnull);
+	MemoryContextSwitchTo(caller);
+	ExecDropSingleTupleTableSlot(row);
+	bms_free(columns);
+	return key;
 }
 
 static void
 note_row(Relation rel, const ItemPointerData *tid, mg_key_strength strength)
 {
 	MgLockedTable *table = table_entry(RelationGetRelid(rel), rel->rd_rel->relfilenode);
+	MgLockedRow row = {*tid, strength, GetCurrentSubTransactionId()};
 
-	if (table->mode >= MODE_FOR_ROWS)
+	if (table->too_many_by != InvalidSubTransactionId)
 		return;
 	if (n_rows == MG_LOCKED_ROWS_MAX)
 	{
-		note_table(table, MODE_FOR_ROWS);
+		table->too_many_by = row.by;
+		for (uint32 i = 0; i < table->n; i++)
+			table->too_many_by = Min(table->too_many_by, table->rows[i].by);
+		forget_rows(table, TopSubTransactionId);
 		return;
 	}
 	if (table->n == table->cap)
 	{
 		uint32		cap = Max(ROWS_AT_FIRST, 2 * table->cap);
 
-		table->rows = table->rows == NULL ? MemoryContextAlloc(locks_cxt, cap * sizeof(uint64)) :
-			repalloc(table->rows, cap * sizeof(uint64));
+		table->rows = table->rows == NULL ? MemoryContextAlloc(locks_cxt, cap * sizeof(MgLockedRow)) :
+			repalloc(table->rows, cap * sizeof(MgLockedRow));
 		table->cap = cap;
 	}
-	table->rows[table->n++] = (uint64) ItemPointerGetBlockNumber(tid) << 32 |
-		(uint64) ItemPointerGetOffsetNumber(tid) << 16 | strength;
+	if (strength == MG_KEY_KEY_SHARE)
+		row.key = copy_key(rel, *tid);
+	table->rows[table->n++] = row;
 	n_rows++;
 }
 
@@ -210,7 +258,32 @@ mgrepl_locks_note_tables(const LockStmt *stmt)
 	if (stmt->mode < ShareUpdateExclusiveLock)
 		return;
 	foreach(cell, mgrepl_ddl_locked_tables(stmt->mode))
-		note_table(table_entry(lfirst_oid(cell), InvalidOid), stmt->mode);
+	{
+		MgLockedTable *table = table_entry(lfirst_oid(cell), InvalidOid);
+
+		if (table->locked_by[stmt->mode] == InvalidSubTransactionId)
+			table->locked_by[stmt->mode] = GetCurrentSubTransactionId();
+	}
+}
+
+void
+mgrepl_locks_roll_back(SubTransactionId from)
+{
+	HASH_SEQ_STATUS status;
+	MgLockedTable *table;
+
+	if (tables == NULL)
+		return;
+	hash_seq_init(&status, tables);
+	while ((table = hash_seq_search(&status)) != NULL)
+	{
+		forget_rows(table, from);
+		if (table->too_many_by >= from)
+			table->too_many_by = InvalidSubTransactionId;
+		for (LOCKMODE mode = NoLock; mode <= MaxLockMode; mode++)
+			if (table->locked_by[mode] >= from)
+				table->locked_by[mode] = InvalidSubTransactionId;
+	}
 }
 
 /* ---- at COMMIT ---- */
@@ -218,92 +291,87 @@ mgrepl_locks_note_tables(const LockStmt *stmt)
 static int
 compare_rows(const void *a, const void *b)
 {
-	uint64		x = *(const uint64 *) a;
-	uint64		y = *(const uint64 *) b;
+	MgLockedRow x = *(const MgLockedRow *) a;
+	MgLockedRow y = *(const MgLockedRow *) b;
+	int			order = ItemPointerCompare(&x.tid, &y.tid);
 
-	return (x > y) - (x < y);
+	return order != 0 ? order : x.strength - y.strength;
 }
 
-/* Has this transaction changed it since? */
+/* Is `next`, which is sorted behind it, a lock of the same row?  The address of a copied one may have been used again. */
 static bool
-is_changed(TupleTableSlot *slot)
+is_covered(MgLockedRow *row, MgLockedRow *next)
 {
-	HeapTupleHeader header;
-
-	if (!TTS_IS_BUFFERTUPLE(slot))
-		return true;
-	header = ((BufferHeapTupleTableSlot *) slot)->base.tuple->t_data;
-	return !(header->t_infomask & HEAP_XMAX_INVALID) && !HEAP_XMAX_IS_LOCKED_ONLY(header->t_infomask) &&
-		TransactionIdIsCurrentTransactionId(HeapTupleHeaderGetUpdateXid(header));
-}
-
-/* As it was when it was locked.  False: its lock went with a savepoint, and so has the row. */
-static bool
-fetch_locked(Relation rel, ItemPointer tid, TupleTableSlot *slot)
-{
-	return table_tuple_fetch_row_version(rel, tid, GetActiveSnapshot(), slot) ||
-		(table_tuple_fetch_row_version(rel, tid, SnapshotAny, slot) && is_changed(slot));
+	if (row->key == NULL)
+		return ItemPointerEquals(&row->tid, &next->tid);
+	return next->key != NULL && row->key->t_len == next->key->t_len && memcmp(row->key->t_data, next->key->t_data, row->key->t_len) == 0;
 }
 
 static void
 capture_rows(Relation rel, MgLockedTable *table)
 {
 	TupleTableSlot *slot = table_slot_create(rel, NULL);
+	TupleTableSlot *copied = MakeSingleTupleTableSlot(RelationGetDescr(rel), &TTSOpsHeapTuple);
 	TableScanDesc scan = table_beginscan_tid(rel, GetActiveSnapshot());
 	MemoryContext row_context = AllocSetContextCreate(CurrentMemoryContext, "mgrepl locked row", ALLOCSET_SMALL_SIZES);
 	MemoryContext caller = MemoryContextSwitchTo(row_context);
 
-	qsort(table->rows, table->n, sizeof(uint64), compare_rows);
+	qsort(table->rows, table->n, sizeof(MgLockedRow), compare_rows);
 	for (uint32 i = 0; i < table->n; i++)
 	{
-		uint64		row = table->rows[i];
-		ItemPointerData tid;
+		MgLockedRow *row = &table->rows[i];
 
-		/* The strongest lock of a row comes last. */
-		if (i + 1 < table->n && table->rows[i + 1] >> 16 == row >> 16)
+		if (i + 1 < table->n && is_covered(row, row + 1))
 			continue;
 		CHECK_FOR_INTERRUPTS();
-		ItemPointerSet(&tid, row >> 32, (row >> 16) & PG_UINT16_MAX);
-		if (table_tuple_tid_valid(scan, &tid) && fetch_locked(rel, &tid, slot))
-			mgrepl_capture_locked_row(rel, slot, row & PG_UINT16_MAX);
+
+		/* As it was when it was locked: this transaction may have changed it since, or emptied the table. */
+		if (row->key != NULL)
+			mgrepl_capture_locked_row(rel, ExecStoreHeapTuple(row->key, copied, false), row->strength);
+		else if (table_tuple_tid_valid(scan, &row->tid) && table_tuple_fetch_row_version(rel, &row->tid, SnapshotAny, slot))
+			mgrepl_capture_locked_row(rel, slot, row->strength);
 		ExecClearTuple(slot);
 		MemoryContextReset(row_context);
 	}
 	MemoryContextSwitchTo(caller);
 	MemoryContextDelete(row_context);
 	table_endscan(scan);
+	ExecDropSingleTupleTableSlot(copied);
 	ExecDropSingleTupleTableSlot(slot);
 }
 
+/* The transaction has a lock of the table, so a request for another one passes those that wait for it. */
 static void
-capture_table(MgLockedTable *table)
+capture_table(MgLockedTable *table, bool is_prepared)
 {
+	LOCKMODE	mode = mode_of(table);
+	bool		whole = table->too_many_by != InvalidSubTransactionId;
 	Relation	rel;
 
-	/* Not to be had, or not there: it was locked in a savepoint that has been rolled back, or dropped. */
-	if (!ConditionalLockRelationOid(table->key.relid, RowShareLock))
+	if (mode == NoLock && !whole && table->n == 0)
 		return;
-	rel = try_relation_open(table->key.relid, NoLock);
+	rel = try_relation_open(table->key.relid, AccessShareLock);
 	if (rel == NULL)
-		return;
+		return;					/* it has dropped it */
 	if (rel->rd_rel->relkind == RELKIND_PARTITIONED_TABLE && rel->rd_rel->relpersistence == RELPERSISTENCE_PERMANENT)
-		mgrepl_capture_locked_table(rel, table->mode);
+		mgrepl_capture_locked_table(rel, mode);
 	else if (mgrepl_locks_may_travel(rel) && mgrepl_capture_is_installed(rel))
 	{
-		if (table->n > 0 && !mgrepl_capture_finds_rows(rel))
-			note_table(table, MODE_FOR_ROWS);
-		if (table->mode != NoLock)
-			mgrepl_capture_locked_table(rel, table->mode);
+		whole |= table->n > 0 && !mgrepl_capture_finds_rows(rel);
+		if (whole && is_prepared)
+			LockRelation(rel, MODE_FOR_ROWS);
+		if (whole || mode != NoLock)
+			mgrepl_capture_locked_table(rel, whole ? Max(mode, MODE_FOR_ROWS) : mode);
 
 		/* One that was rewritten was locked for that, in the whole cluster. */
-		if (table->n > 0 && table->key.file == rel->rd_rel->relfilenode)
+		if (!whole && table->n > 0 && table->key.file == rel->rd_rel->relfilenode)
 			capture_rows(rel, table);
 	}
 	relation_close(rel, NoLock);
 }
 
 void
-mgrepl_locks_capture(void)
+mgrepl_locks_capture(bool is_prepared)
 {
 	HASH_SEQ_STATUS status;
 	MgLockedTable *table;
@@ -314,7 +382,7 @@ mgrepl_locks_capture(void)
 	PushActiveSnapshot(GetLatestSnapshot());
 	hash_seq_init(&status, tables);
 	while ((table = hash_seq_search(&status)) != NULL)
-		capture_table(table);
+		capture_table(table, is_prepared);
 	PopActiveSnapshot();
 }
 

@@ -8,7 +8,8 @@
  * as events, by which other nodes take the same locks when they apply it.  Those
  * of a transaction that writes nothing stay on its node (unless pg/cluster_locks.h).
  *
- * Until the COMMIT a row costs 8 bytes and a few instructions.  Of more rows than
+ * Until the COMMIT a row costs 24 bytes and a few instructions, under KEY SHARE also a copy of its key.
+ * Of more rows than
  * MG_LOCKED_ROWS_MAX, and in a table without a key to find them by, the table is
  * locked as a whole.  The weakest mode of LOCK TABLE that counts is SHARE UPDATE
  * EXCLUSIVE: those below are what any statement takes.
@@ -65,8 +66,11 @@ mgrepl_locks_may_travel(Relation rel)
 		RelationGetRelid(rel) >= FirstNormalObjectId;
 }
 
-/* At COMMIT, before the writeset is closed: the locks go into it. */
-extern void mgrepl_locks_capture(void);
+/* This subtransaction is rolled back, with those inside of it.  Neither fails nor allocates. */
+extern void mgrepl_locks_roll_back(SubTransactionId from);
+
+/* At COMMIT, before the writeset is closed: the locks go into it.  For one that is to be prepared it may wait for a table's. */
+extern void mgrepl_locks_capture(bool is_prepared);
 
 /* End of the transaction, either way.  Neither fails nor allocates. */
 extern void mgrepl_locks_forget(void);

@@ -295,7 +295,7 @@ for my $name (sort keys %rule)
 	is_fine($_->[0]->run("BEGIN; $_->[1][0]; $_->[1][1]"), "$name: a transaction runs") for [ $one, $first ], [ $two, $second ];
 	my @outcome = ($one->run('COMMIT'), $two->run('COMMIT'));
 	is(scalar(grep { $_->{ok} } @outcome), 1, "$name: of two at the same time one commits");
-	is_40001((grep { !$_->{ok} } @outcome)[0], "$name: the other one fails with 40001");
+	is_40001((grep { !$_->{ok} } @outcome)[0] // $outcome[1], "$name: the other one fails with 40001");
 	follow();
 
 	# one begins and ends while the other one holds its lock
@@ -322,6 +322,7 @@ for my $name (sort keys %rule)
 # What does not conflict on one server does not do so here, and who only reads tells nobody.
 for (
 	[ 'two rows that are inserted as locks', $mutex, [ map { s/\$k/-\$k/gr } @$mutex ] ],
+	[ 'a lock that a savepoint has given back', [ 'SAVEPOINT s; SELECT FROM guard WHERE id = $k FOR UPDATE; LOCK TABLE guard; ROLLBACK TO s', $put ], locked('UPDATE') ],
 	[ 'two FOR SHARE', locked('SHARE'), locked('SHARE') ],
 	[ 'FOR KEY SHARE and a change', locked('KEY SHARE'), [ 'SELECT', $close ] ],
 	[ 'FOR NO KEY UPDATE and a child', locked('NO KEY UPDATE'), [ 'SELECT', $put_fk ] ])
@@ -331,6 +332,32 @@ for (
 	$_->[0]->run("BEGIN; $_->[1][0]; $_->[1][1]") for [ $one, $first ], [ $two, $second ];
 	is_fine($_->run('COMMIT'), "$name: both commit") for $one, $two;
 	follow();
+}
+
+# The lock goes into the writeset whatever happens to it before the COMMIT.  Node 2 holds its own until then.
+for (
+	[ 'LOCK TABLE, and a session that waits for it', 'LOCK TABLE mutex', 'LOCK TABLE mutex', sub {
+		my $pid = $_[0]->pid;
+		$_[0]->start('BEGIN; LOCK TABLE mutex; COMMIT');
+		$c->wait_sql(1, "SELECT wait_event FROM pg_stat_activity WHERE pid = $pid", 'relation') } ],
+	[ 'FOR KEY SHARE, and an update', 'SELECT FROM guard WHERE id = 299 FOR KEY SHARE', 'SELECT FROM guard WHERE id = 299 FOR UPDATE', sub {
+		$_[0]->run('UPDATE guard SET open = NOT open WHERE id = 299; COMMIT; VACUUM guard');
+		$_[0]->start('SELECT') } ],
+	[ 'a row, and its table in a savepoint', 'SELECT FROM guard WHERE id = 298 FOR UPDATE; SAVEPOINT s; LOCK TABLE guard; ROLLBACK TO s',
+		'SELECT FROM guard WHERE id = 298 FOR UPDATE', sub { $_[0]->start('SELECT') } ])
+{
+	my ($name, $first, $second, $meanwhile) = @$_;
+	my $neighbour = $c->session(1);
+	$neighbour->run('BEGIN; SELECT txid_current()') if $name =~ /update/;	# its old version can be pruned
+	$one->run("BEGIN; $first; INSERT INTO nokey VALUES (0)");
+	$meanwhile->($neighbour);
+	follow();
+	$two->run("BEGIN; $second; INSERT INTO nokey VALUES (0)");
+	is_fine($one->run('COMMIT'), "$name: one commits");
+	$neighbour->finish;
+	$neighbour->quit;
+	follow();
+	is_40001($two->run('COMMIT'), "$name: the other node's does not");
 }
 
 # Node 1 inserts and deletes these rows while node 2 stands between two steps.

@@ -150,6 +150,11 @@ sub everywhere
 	ok($s->run('BEGIN; SELECT * FROM keyless WHERE a = 1 FOR UPDATE; INSERT INTO seen VALUES (1); COMMIT')->{ok}, 'rows beside a prepared one are locked');
 	everywhere('SELECT count(*) FROM seen', 1, 'and that is applied');
 	is($writer->run('COMMIT')->{sqlstate}, '40001', 'who writes to the table without having seen it makes way');
+	is($s->run(q{BEGIN; SET LOCAL lock_timeout = 100; SELECT FROM keyless WHERE a = 1 FOR UPDATE; INSERT INTO seen VALUES (2); PREPARE TRANSACTION 'beside'})->{sqlstate},
+		'55P03', 'a transaction that is to keep such a lock waits for the table');
+	ok($s->run(q{BEGIN; SAVEPOINT s; SELECT FROM account WHERE id = 99 FOR UPDATE; ROLLBACK TO s; INSERT INTO seen VALUES (2); PREPARE TRANSACTION 'less'})->{ok} &&
+		$s->run('SELECT FROM account WHERE id = 99 FOR UPDATE NOWAIT')->{ok}, 'what a savepoint has given back is not locked again by PREPARE');
+	$s->run(q{ROLLBACK PREPARED 'less'});
 	$_->quit for $s, $writer;
 	$c->sql(3, q{ROLLBACK PREPARED 'keyless'});
 	everywhere($names, '', 'and the prepared one can be ended');
