@@ -434,13 +434,14 @@ has_looked_up_names(const Query *query)
 
 /*
  * PostgreSQL has no hook before it looks names up.  Only the client's own text is analyzed again:
- * the check of a parameter's domain can call a function before there is a portal.
+ * the check of a parameter's domain can call a function before there is a portal.  A Parse
+ * message, which may have parameters, does not wait: its Bind can come any time later.
  */
 static void
 after_analysis(ParseState *pstate, Query *query, JumbleState *jstate)
 {
 	if (mgrepl_sync_wait && ActivePortal == NULL && pstate->p_sourcetext == debug_query_string &&
-		has_looked_up_names(query) && begin_reading())
+		pstate->p_paramref_hook == NULL && has_looked_up_names(query) && begin_reading())
 		mgrepl_reserved_analyze_again(pstate, query);
 	if (next_analysis != NULL)
 		next_analysis(pstate, query, jstate);

@@ -194,6 +194,20 @@ sub execute { my ($name) = @_;       return message(E => "$name\0" . "\0" x 4) }
 
 syswrite $wire, message('', pack('N', 196608) . "user\0" . $c->sql(2, 'SELECT current_user') . "\0database\0postgres\0\0");
 heard();
+{
+	syswrite $wire, message(Q => "SET mgrepl.sync_wait = on\0");
+	heard();
+	syswrite $wire, parse('early', 'SELECT n FROM t WHERE id = 23') . message(H => '');
+	MgCluster::wait_for('ParseComplete', sub { sysread $wire, my $bytes, 5 });
+	is(behind('UPDATE t SET n = 7 WHERE id = 23', sub {
+		my ($has_lost, $go_on) = @_;
+		syswrite $wire, bind_to('early') . execute('early') . message(S => '');
+		$c->wait_sql(2, q{SELECT count(*) FROM pg_stat_activity WHERE query = 'SELECT n FROM t WHERE id = 23' AND (state = 'idle' OR wait_event_type = 'Extension')}, 1);
+		$go_on->();
+		return heard() }), '2 D7 C Z', 'with sync_wait a statement that was parsed long before waits when it is bound');
+	syswrite $wire, message(Q => "RESET mgrepl.sync_wait\0");
+	heard();
+}
 syswrite $wire, message(Q => 'PREPARE by_sql AS ' . sprintf($plus_one, 21) . " RETURNING n\0");
 heard();
 for (
