@@ -849,7 +849,8 @@ mgrepl_keys_update(MgRelKeys *keys, Relation rel, TupleTableSlot *old, uint64 ol
 
 		if (key->changed)
 		{
-			add_old_index_keys(keys, key, old, old_row, own, MG_KEY_UPDATE);
+			/* Every writer of the table has a key for the whole index.  To insert a row and correct it shall not fail them all. */
+			add_old_index_keys(keys, key, old, old_row, own && !key->whole, MG_KEY_UPDATE);
 			if (!key->whole)
 				add_index_keys(key, new, new_row, MG_KEY_UPDATE);
 		}

@@ -375,6 +375,8 @@ sub beside_taken_back
 	my $many = 'SELECT generate_series(-262200, -1)';
 
 	is_fine(beside_taken_back('VALUES (-1)', $write, $take), 'a value that was given up is free for a transaction that has begun before');
+	is_fine(beside_taken_back(q{VALUES (-2); INSERT INTO span VALUES ('[-2,-2]'); UPDATE span SET during = '[-3,-2]' WHERE during @> -2}, q{INSERT INTO span VALUES ('[-9,-9]')}, 'SELECT'),
+		'a range that is corrected is not in the way of all others');
 	is_fine(beside_taken_back('VALUES (-2)', $take, 'SELECT'), 'another value of the same table is in nobody\'s way');
 	is_40001(beside_taken_back($many, $take, 'SELECT'), 'a value is not forgotten among more than a node remembers');
 	is_fine(beside_taken_back($many, $write, $take), 'so many do not fail a transaction that has written to other tables');
