@@ -208,7 +208,7 @@ call_shows_numbers(const FuncExpr *call)
 	return false;
 }
 
-/* Nothing tells what a user's function does with a name.  A number that it gives may be the object's. */
+/* Nothing tells what a user's function does with a name.  An oid that it gives may be the object's; other numbers seldom are, and must travel. */
 static bool
 user_may_show_numbers(Oid function, List *args, Oid result)
 {
@@ -219,7 +219,7 @@ user_may_show_numbers(Oid function, List *args, Oid result)
 	base = getBaseType(result);
 	if (OidIsValid(get_element_type(base)))
 		base = getBaseType(get_element_type(base));
-	return (base == OIDOID || base == INT4OID || base == INT8OID || base == NUMERICOID) && tells_names(args, result);
+	return base == OIDOID && tells_names(args, result);
 }
 
 /* It makes a number of a name, or a name of a number, or puts names in the order of their numbers. */
