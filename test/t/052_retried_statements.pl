@@ -197,12 +197,12 @@ heard();
 {
 	syswrite $wire, message(Q => "SET mgrepl.sync_wait = on\0");
 	heard();
-	syswrite $wire, parse('early', 'SELECT n FROM t WHERE id = 23') . message(H => '');
+	syswrite $wire, parse('early', 'SELECT n FROM counters WHERE id = 25') . message(H => '');
 	MgCluster::wait_for('ParseComplete', sub { sysread $wire, my $bytes, 5 });
-	is(behind('UPDATE t SET n = 7 WHERE id = 23', sub {
+	is(behind('UPDATE counters SET n = 7 WHERE id = 25', sub {
 		my ($has_lost, $go_on) = @_;
 		syswrite $wire, bind_to('early') . execute('early') . message(S => '');
-		$c->wait_sql(2, q{SELECT count(*) FROM pg_stat_activity WHERE query = 'SELECT n FROM t WHERE id = 23' AND (state = 'idle' OR wait_event_type = 'Extension')}, 1);
+		$c->wait_sql(2, q{SELECT count(*) FROM pg_stat_activity WHERE query = 'SELECT n FROM counters WHERE id = 25' AND (state = 'idle' OR wait_event_type = 'Extension')}, 1);
 		$go_on->();
 		return heard() }), '2 D7 C Z', 'with sync_wait a statement that was parsed long before waits when it is bound');
 	syswrite $wire, message(Q => "RESET mgrepl.sync_wait\0");

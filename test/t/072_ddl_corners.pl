@@ -169,9 +169,9 @@ same('an index over a function that gives the number of an object holds the numb
 	CREATE FUNCTION number_of(regclass) RETURNS oid IMMUTABLE LANGUAGE plpgsql AS 'BEGIN RETURN oid_of($1); END';
 	CREATE TABLE objects (r regclass); CREATE INDEX ON objects (oid_of(r)); CREATE UNIQUE INDEX ON objects (number_of(r)); INSERT INTO objects VALUES ('objects')},
 	q{SET enable_seqscan = off; SELECT count(*), (SELECT count(*) FROM objects WHERE number_of(r) = number_of('objects')) FROM objects WHERE oid_of(r) = oid_of('objects')}, '1|1');
-same('one over a function that looks a name up holds what its origin found', q{CREATE TABLE listed (id int, r regclass); CREATE TABLE audited (r regclass);
-	CREATE FUNCTION id_of(regclass) RETURNS int IMMUTABLE LANGUAGE sql AS 'SELECT id FROM public.listed WHERE r = $1'; CREATE INDEX ON audited (id_of(r));
-	BEGIN; INSERT INTO listed VALUES (7, 'listed'); INSERT INTO audited VALUES ('listed'); COMMIT},
+same('one over a function that looks a name up holds what its origin found', q{CREATE TABLE registry (id int, r regclass); CREATE TABLE audited (r regclass);
+	CREATE FUNCTION id_of(regclass) RETURNS int IMMUTABLE LANGUAGE sql AS 'SELECT id FROM public.registry WHERE r = $1'; CREATE INDEX ON audited (id_of(r));
+	BEGIN; INSERT INTO registry VALUES (7, 'registry'); INSERT INTO audited VALUES ('registry'); COMMIT},
 	'SET enable_seqscan = off; SELECT count(*) FROM audited WHERE id_of(r) = 7', 1);
 refused('partitions by a function that gives an oid', 'CREATE TABLE nope (r regclass) PARTITION BY HASH (oid_of(r))');
 same('an index over the bytes of a float fits the NaN of its own node', q{CREATE TABLE floats (f float8); CREATE INDEX ON floats (float8send(f)); INSERT INTO floats VALUES ('-NaN')},
