@@ -216,11 +216,12 @@ wrap_node(PlanState *state, void *context)
 	return planstate_tree_walker(state, wrap_node, context);
 }
 
-/* Only the checks of foreign keys work in this security context; what is called from them has another text. */
+/* The triggers that a cascade fires work in this security context, too, and PERFORM 1 FROM begins with the same words. */
 bool
 mgrepl_locks_is_foreign_key_check(const QueryDesc *query)
 {
-	return InNoForceRLSOperation() && strncmp(query->sourceText, "SELECT 1 FROM ", 14) == 0;
+	return InNoForceRLSOperation() && strncmp(query->sourceText, "SELECT 1 FROM ", 14) == 0 &&
+		strstr(query->sourceText, "\" x WHERE ") != NULL && strstr(query->sourceText, " FOR KEY SHARE OF x") != NULL;
 }
 
 static bool

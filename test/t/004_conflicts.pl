@@ -28,6 +28,12 @@ BEGIN
 	RETURN new;
 END $$;
 CREATE TRIGGER one BEFORE INSERT ON limited FOR EACH ROW EXECUTE FUNCTION one_per_guard();
+CREATE TABLE head (id int PRIMARY KEY);
+CREATE TABLE line (head int REFERENCES head ON DELETE CASCADE);
+INSERT INTO head SELECT generate_series(1, 600);
+INSERT INTO line TABLE head;
+CREATE FUNCTION locks_guard() RETURNS trigger LANGUAGE plpgsql AS 'BEGIN PERFORM 1 FROM guard WHERE id = (old.head - 1) % 300 + 1 FOR UPDATE; RETURN old; END';
+CREATE TRIGGER locks BEFORE DELETE ON line FOR EACH ROW EXECUTE FUNCTION locks_guard();
 CREATE TABLE parted (id int PRIMARY KEY) PARTITION BY LIST (id);
 CREATE TABLE parted_rest PARTITION OF parted DEFAULT;
 CREATE TABLE unparted (id int) PARTITION BY LIST (id);
@@ -261,6 +267,7 @@ my %rule = (
 	'a row that is inserted as a lock, and stays' => [ ([ "INSERT INTO guard VALUES (-\$k) ON CONFLICT (id) DO UPDATE SET open = true; $look", $put ]) x 2 ],
 	'all of a group locked, one changed' => [ map { [ 'SELECT FROM guard WHERE id IN ($k, $k + 1) AND open ORDER BY id FOR UPDATE', "UPDATE guard SET open = false WHERE id = \$k + $_" ] } 0, 1 ],
 	'a trigger that locks' => [ ([ 'SELECT', q{INSERT INTO limited VALUES (gen_random_uuid(), $k)} ]) x 2 ],
+	'a trigger that locks, below a cascade' => [ map { [ "DELETE FROM head WHERE id = \$k + $_; $look", $put ] } 0, 300 ],
 	'a function that locks' => [ ([ "DO 'BEGIN PERFORM FROM guard WHERE id = \$k FOR UPDATE; END'; $look", $put ]) x 2 ],
 	'a cursor' => [ ([ "DECLARE c CURSOR FOR SELECT FROM guard WHERE id >= \$k ORDER BY id FOR UPDATE; FETCH c; $look", $put ]) x 2 ],
 	'a view, and a savepoint' => [ ([ "SAVEPOINT a; SELECT FROM seen WHERE id = \$k FOR UPDATE; RELEASE a; $look", $put ]) x 2 ],
