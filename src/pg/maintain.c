@@ -81,6 +81,13 @@ waits_for_client(const PGPROC *proc)
 	return proc->wait_event_info == WAIT_EVENT_CLIENT_READ;
 }
 
+/* The transaction has gone on to write, or to change definitions.  What it waits for may be the applier that it holds up. */
+static bool
+waits_for_cluster(const PGPROC *proc)
+{
+	return (proc->wait_event_info & 0xFF000000U) == PG_WAIT_EXTENSION;
+}
+
 /* For how long it has waited for a lock, in ms; 0: it does not. */
 static int64
 waited_ms(PGPROC *proc)
@@ -99,5 +106,6 @@ mgrepl_maintain_spares(const LockInstanceData *holder, PGPROC *waiter)
 		return false;
 	if ((proc->statusFlags & PROC_IN_VACUUM) != 0 && (holder->holdMask & LOCKBIT_ON(AccessExclusiveLock)) != 0)
 		return waited_ms(waiter) < VACUUM_PATIENCE_MS;
-	return maintains(proc) && !waits_for_client(proc) && mgrepl_donor_is_desynced() && waited_ms(proc) < WAITS_MAX_MS;
+	return maintains(proc) && !waits_for_client(proc) && !waits_for_cluster(proc) &&
+		mgrepl_donor_is_desynced() && waited_ms(proc) < WAITS_MAX_MS;
 }

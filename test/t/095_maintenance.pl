@@ -81,6 +81,13 @@ for my $sql ('VACUUM FULL busy', 'REINDEX TABLE busy', 'CLUSTER busy USING busy_
 my $maintains = $c->session(1);
 $r = $maintains->run('BEGIN\\; REINDEX TABLE busy\\; SELECT pg_sleep(0.3)\\; COMMIT');
 ok($r->{ok}, '... and until it is committed') or diag($r->{err});
+$r = $maintains->run(q{SET statement_timeout = '} . MgCluster::limit_s(20) . q{s'; DO $$ BEGIN
+	REINDEX TABLE busy;
+	WHILE NOT EXISTS (SELECT FROM pg_locks WHERE relation = 'busy'::regclass AND NOT granted AND pid IN (SELECT pid FROM pg_stat_activity WHERE backend_type = 'mgrepl applier')) LOOP
+		PERFORM pg_sleep(0.01), pg_stat_clear_snapshot();
+	END LOOP;
+	COMMENT ON TABLE busy IS 'rebuilt'; END $$; RESET statement_timeout});
+is($r->{sqlstate}, '40001', '... but not while it waits for the applier that it holds up');
 $c->sql(1, 'SELECT mgrepl.desync(false)');
 end_writers('busy', @runs);
 $c->settle;
