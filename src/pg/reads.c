@@ -57,11 +57,9 @@
 #include "libpq/libpq-be.h"
 #include "miscadmin.h"
 #include "optimizer/planner.h"
-#include "parser/analyze.h"
 #include "parser/parsetree.h"
 #include "storage/predicate.h"
 #include "tcop/pquery.h"
-#include "tcop/tcopprot.h"
 #include "utils/inval.h"
 #include "utils/lsyscache.h"
 #include "utils/memutils.h"
@@ -91,7 +89,6 @@
 #define OWN_SCHEMA "mgrepl"
 
 static ExecutorStart_hook_type next_hook = NULL;
-static post_parse_analyze_hook_type next_analysis = NULL;
 static planner_hook_type next_planner = NULL;
 static GucShowHook next_show_standby = NULL;
 
@@ -366,14 +363,12 @@ has_statement_come(void)
 	return pg_atomic_read_u64(&mgrepl_shared->statement_at) > before;
 }
 
-/* Before anything is read in a transaction.  True: it has waited, and names may stand for other objects now. */
-static bool
+/* Before anything is read in a transaction. */
+static void
 begin_reading(void)
 {
-	bool		defined;
-
 	if (begun == MgProcLxid(MyProc))
-		return false;
+		return;
 	if (mgrepl_sync_wait)
 		warn_on_standby();
 
@@ -385,11 +380,11 @@ begin_reading(void)
 	{
 		if (IsolationUsesXactSnapshot())
 			too_early = MgProcLxid(MyProc);
-		return false;
+		return;
 	}
 	begun = MgProcLxid(MyProc);
 	if (!mgrepl_sync_wait || mgrepl_dirty_reads || MyBackendType != B_BACKEND || !mgrepl_in_database() || !mgrepl_clustered())
-		return false;
+		return;
 	if (too_early == begun)
 		ereport(ERROR,
 				(errcode(ERRCODE_T_R_SERIALIZATION_FAILURE),
@@ -398,8 +393,7 @@ begin_reading(void)
 	mgrepl_reservation_catch_up(0);
 	mgrepl_count(MG_COUNTER_SYNC_WAITS, 1);
 	AcceptInvalidationMessages();
-	defined = has_statement_come();
-	if (defined && ActivePortal != NULL && ActivePortal->cplan != NULL && !ActivePortal->cplan->is_valid)
+	if (has_statement_come() && ActivePortal != NULL && ActivePortal->cplan != NULL && !ActivePortal->cplan->is_valid)
 		ereport(ERROR,
 				(errcode(ERRCODE_T_R_SERIALIZATION_FAILURE),
 				 errmsg("could not serialize access due to a concurrent transaction on another node"),
@@ -420,31 +414,6 @@ begin_reading(void)
 		if (IsolationUsesXactSnapshot())
 			renew_snapshot(GetTransactionSnapshot(), latest);
 	}
-	return defined;
-}
-
-/* Utility statements but these look their names up when they run. */
-static bool
-has_looked_up_names(const Query *query)
-{
-	const Node *stmt = query->utilityStmt;
-
-	return stmt == NULL || IsA(stmt, CallStmt) || IsA(stmt, CreateTableAsStmt) || IsA(stmt, DeclareCursorStmt) || IsA(stmt, ExplainStmt);
-}
-
-/*
- * PostgreSQL has no hook before it looks names up.  Only the client's own text is analyzed again:
- * the check of a parameter's domain can call a function before there is a portal.  A Parse
- * message, which may have parameters, does not wait: its Bind can come any time later.
- */
-static void
-after_analysis(ParseState *pstate, Query *query, JumbleState *jstate)
-{
-	if (mgrepl_sync_wait && ActivePortal == NULL && pstate->p_sourcetext == debug_query_string &&
-		pstate->p_paramref_hook == NULL && has_looked_up_names(query) && begin_reading())
-		mgrepl_reserved_analyze_again(pstate, query);
-	if (next_analysis != NULL)
-		next_analysis(pstate, query, jstate);
 }
 
 void
@@ -455,7 +424,7 @@ mgrepl_reads_before_utility(const Node *parsetree)
 		case T_TransactionStmt:
 			if (mgrepl_sync_wait && (((const TransactionStmt *) parsetree)->kind == TRANS_STMT_BEGIN ||
 									 ((const TransactionStmt *) parsetree)->kind == TRANS_STMT_START))
-				(void) begin_reading();
+				begin_reading();
 			break;
 		case T_CallStmt:
 		case T_CopyStmt:
@@ -464,7 +433,7 @@ mgrepl_reads_before_utility(const Node *parsetree)
 		case T_ExecuteStmt:
 		case T_ExplainStmt:
 		case T_RefreshMatViewStmt:
-			(void) begin_reading();
+			begin_reading();
 			mgrepl_serializable_begin();
 			break;
 		default:
@@ -477,7 +446,7 @@ static PlannedStmt *
 plan_query(Query *query, const char *text, int options, ParamListInfo params)
 {
 	if (mgrepl_sync_wait)
-		(void) begin_reading();
+		begin_reading();
 	return next_planner != NULL ? next_planner(query, text, options, params) : standard_planner(query, text, options, params);
 }
 
@@ -488,7 +457,7 @@ executor_start(QueryDesc *query, int flags)
 	mgrepl_retry_forget();
 	if ((flags & EXEC_FLAG_EXPLAIN_ONLY) == 0)
 	{
-		(void) begin_reading();
+		begin_reading();
 		mgrepl_serializable_begin();
 	}
 	if (query->plannedstmt->resultRelations != NIL && (flags & EXEC_FLAG_EXPLAIN_ONLY) == 0)
@@ -579,8 +548,6 @@ mgrepl_reads_install(void)
 		next_show_standby = ((struct config_bool *) standby)->show_hook;
 		((struct config_bool *) standby)->show_hook = show_standby;
 	}
-	next_analysis = post_parse_analyze_hook;
-	post_parse_analyze_hook = after_analysis;
 	next_planner = planner_hook;
 	planner_hook = plan_query;
 	next_hook = ExecutorStart_hook;

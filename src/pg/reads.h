@@ -8,7 +8,7 @@
 
 #include "nodes/parsenodes.h"
 
-extern void mgrepl_reads_install(void); /* from _PG_init: hooks behind the analysis, of the planner and of ExecutorStart */
+extern void mgrepl_reads_install(void); /* from _PG_init: planner and ExecutorStart hooks */
 
 /* COPY reads a table without the executor: the same check; called by pg/ddl.c. */
 extern void mgrepl_reads_check_copy(const CopyStmt *stmt);

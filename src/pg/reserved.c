@@ -307,13 +307,8 @@ analyze_again(ParseState *outer, const Query *query)
 		{
 			RawStmt    *raw = lfirst_node(RawStmt, lc);
 
-			if (raw->stmt_location != query->stmt_location)
-				continue;
-
-			/* A client can bind a statement that SQL has prepared, and that has the text of its PREPARE. */
-			if (IsA(raw->stmt, PrepareStmt))
-				raw->stmt = ((PrepareStmt *) raw->stmt)->query;
-			again = transformTopLevelStmt(pstate, raw);
+			if (raw->stmt_location == query->stmt_location)
+				again = transformTopLevelStmt(pstate, raw);
 		}
 	}
 	PG_FINALLY();
@@ -325,7 +320,7 @@ analyze_again(ParseState *outer, const Query *query)
 	return again;
 }
 
-/* Gives the statement's locks back, and begins anew.  In between it waits for what was `found` reserved, if anything. */
+/* Another node changes what the statement is about to write to: it waits without a lock, and begins anew. */
 static void
 wait_and_analyze(ParseState *pstate, Query *query, Targets *found)
 {
@@ -336,19 +331,12 @@ wait_and_analyze(ParseState *pstate, Query *query, Targets *found)
 		table_close(pstate->p_target_relation, NoLock);
 	pstate->p_target_relation = NULL;
 	(void) walk_tables((Node *) query, &release);
-	if (found != NULL)
-		(void) wait_until_free(found->keys, 2, 0);
+	(void) wait_until_free(found->keys, 2, 0);
 	again = analyze_again(pstate, query);
 	if (again == NULL)
 		elog(ERROR, "mgrepl: a statement was not found in its text");
 	again->queryId = query->queryId;
 	*query = *again;
-}
-
-void
-mgrepl_reserved_analyze_again(ParseState *pstate, Query *query)
-{
-	wait_and_analyze(pstate, query, NULL);
 }
 
 static void

@@ -14,7 +14,6 @@
 
 #include "core/writeset.h"
 #include "nodes/parsenodes.h"
-#include "parser/parse_node.h"
 
 /* Waits as long as another node reserves one of these keys, which ascend.  One load if there is nothing reserved. */
 extern void mgrepl_reserved_wait_keys(const mg_key *keys, uint32 n);
@@ -27,9 +26,6 @@ extern void mgrepl_reserved_wait_end(uint64 seqno);
 
 /* Before rows of this table are written. */
 extern void mgrepl_reserved_wait_table(Oid relid);
-
-/* Right behind the analysis of a client's statement: gives its locks back, and replaces it by a new analysis. */
-extern void mgrepl_reserved_analyze_again(ParseState *pstate, Query *query);
 
 /* From _PG_init: a client's statement waits before it has locked anything. */
 extern void mgrepl_reserved_install(void);

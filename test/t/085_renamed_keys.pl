@@ -158,28 +158,6 @@ is($c->sql(2, 'SELECT count(*) FROM scratch'), 1, 'a query of a function gets it
 	$reader->quit;
 }
 
-# Its names are those of that time, too.
-{
-	my $reader = $c->session(2);
-	my $pid = $reader->pid;
-
-	$c->sql(1, q{CREATE SCHEMA preferred; CREATE TABLE hidden AS SELECT 'old' AS v});
-	$reader->run('SET mgrepl.sync_wait = on; SET search_path = preferred, public');
-	for my $sql ('TABLE hidden', q{UPDATE hidden SET v = v RETURNING v}, 'CREATE TEMP TABLE copied AS TABLE hidden; TABLE copied')
-	{
-		$c->settle;
-		$c->pause_appliers(2);
-		$c->sql(1, q{CREATE TABLE preferred.hidden AS SELECT 'new' AS v});
-		$reader->start($sql);
-		$c->wait_sql(2, "SELECT wait_event_type FROM pg_stat_activity WHERE pid = $pid", 'Extension');
-		$c->resume(2);
-		is($reader->finish->{out}, 'new', "a table that was hidden before the statement began: $sql");
-		$c->settle;
-		$c->sql(1, 'DROP TABLE preferred.hidden');
-	}
-	$reader->quit;
-}
-
 # ANALYZE during that wait makes a plan invalid, too, but not wrong.  The second run of the script has its plan from the first.
 {
 	my $gate = $c->session(2);
