@@ -466,6 +466,7 @@ executor_start(QueryDesc *query, int flags)
 	{
 		settle_sequences(query->plannedstmt);
 		mgrepl_serializable_query(query->plannedstmt, mgrepl_locks_is_foreign_key_check(query));
+		query->plannedstmt = mgrepl_serializable_plan(query->plannedstmt);
 	}
 	if (!uses_anything() && (flags & EXEC_FLAG_EXPLAIN_ONLY) == 0)
 	{

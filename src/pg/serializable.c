@@ -270,6 +270,20 @@ mgrepl_serializable_query(const PlannedStmt *plan, bool checks_foreign_key)
 	}
 }
 
+/* A plan depends on each function that is not PostgreSQL's own.  Without parallel mode its leader does all the work. */
+PlannedStmt *
+mgrepl_serializable_plan(PlannedStmt *plan)
+{
+	PlannedStmt *alone;
+
+	if (!plan->parallelModeNeeded || plan->invalItems == NIL || !counts())
+		return plan;
+	alone = palloc(sizeof(PlannedStmt));
+	*alone = *plan;
+	alone->parallelModeNeeded = false;
+	return alone;
+}
+
 void
 mgrepl_serializable_table(Oid relid)
 {

@@ -32,6 +32,9 @@ extern void mgrepl_serializable_begin(void);
 extern void mgrepl_serializable_query(const PlannedStmt *plan, bool checks_foreign_key);
 extern void mgrepl_serializable_table(Oid relid);
 
+/* The plan to execute in its place.  What a user's function reads in a parallel worker would not be known, so it gets none. */
+extern PlannedStmt *mgrepl_serializable_plan(PlannedStmt *plan);
+
 /* Behind a TRUNCATE, which is like writing. */
 extern void mgrepl_serializable_truncated(void);
 

@@ -143,6 +143,12 @@ $s->run('SELECT count(*) FROM l1');
 $c->sql(2, 'UPDATE l1 SET id = id');
 $c->settle;
 ok($s->run('COMMIT')->{ok}, 'but not because of another isolation level');
+$c->sql(1, q{CREATE FUNCTION reads_l1(int) RETURNS bigint STABLE PARALLEL SAFE LANGUAGE plpgsql AS 'BEGIN RETURN count(*) FROM l1; END'});
+$s->run(q{BEGIN ISOLATION LEVEL SERIALIZABLE; SET LOCAL parallel_setup_cost = 0; SET LOCAL parallel_tuple_cost = 0; SET LOCAL min_parallel_table_scan_size = 0;
+	SET LOCAL parallel_leader_participation = off; SELECT count(*) FROM l2 WHERE reads_l1(id) > 0});
+$c->sql(2, 'BEGIN ISOLATION LEVEL SERIALIZABLE; UPDATE l1 SET id = id; COMMIT');
+$c->settle;
+is($s->run('COMMIT')->{sqlstate}, '40001', 'what a function reads in a parallel plan counts, too');
 
 # ---- the snapshot is as old as the first statement, whatever that was ----
 $c->sql(1, q{
