@@ -81,7 +81,7 @@ sub new
 	}, $class;
 
 	my $first = $self->_make_node;
-	$first->init(allows_streaming => 1, extra => [ '--encoding=UTF8', '--locale=C' ]);
+	$self->_init_first;
 	$self->_configure(1);
 	$self->start_node(1);
 	$self->sql(1, 'CREATE EXTENSION mgrepl');
@@ -116,6 +116,21 @@ sub lone_server
 	$node->start;
 	$self->sql(1, 'CREATE EXTENSION mgrepl') unless $p{without_library} or $p{without_extension};
 	return $self;
+}
+
+# A file's first cluster begins with a copy of what test/run has made with the same options.  All
+# other servers need a system identifier of their own.
+sub _init_first
+{
+	my ($self) = @_;
+	my $template = $self->{postgresql} ? undef : delete $ENV{MG_INITDB_TEMPLATE};
+	my $run = \&PostgreSQL::Test::Utils::system_or_bail;
+
+	no warnings 'redefine';
+	local *PostgreSQL::Test::Utils::system_or_bail = sub {
+		return $run->($template && $_[0] eq 'initdb' ? ('cp', '-a', $template, $self->node(1)->data_dir) : @_) };
+	$self->node(1)->init(allows_streaming => 1, extra => [ '--encoding=UTF8', '--locale=C' ]);
+	return;
 }
 
 sub _make_node
