@@ -457,14 +457,19 @@ try_to(void (*what) (void *arg), void *arg, int ms)
 {
 	TimestampTz start = GetCurrentTimestamp();
 	int			lock_timeout = LockTimeout;
+	int			of_session = mgrepl_lock_timeout_of_session;
 	bool		again = found_circle;
 	ErrorData  *error;
 
 	/* Not by way of the setting: a statement may look at that. */
 	if (ms > 0 && (LockTimeout == 0 || LockTimeout > ms))
+	{
+		mgrepl_lock_timeout_of_session = mgrepl_reservation_lock_timeout();
 		LockTimeout = ms;
+	}
 	error = mgrepl_try(what, arg);
 	LockTimeout = lock_timeout;
+	mgrepl_lock_timeout_of_session = of_session;
 	if (error == NULL)
 		return true;
 	found_circle = ms > 0 && !again && error->sqlerrcode == ERRCODE_T_R_DEADLOCK_DETECTED;
@@ -935,7 +940,7 @@ mgrepl_ddl_process_utility(PlannedStmt *pstmt, const char *query_string, bool re
 	make_plan(&plan, &call);
 	if (plan.nothing && may_be_behind(parsetree))
 	{
-		mgrepl_reservation_catch_up(LockTimeout);
+		mgrepl_reservation_catch_up(mgrepl_reservation_lock_timeout());
 		make_plan(&plan, &call);
 	}
 	run_planned(&call, &plan);

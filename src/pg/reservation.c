@@ -76,6 +76,14 @@ mgrepl_reservation_require(void)
 				 errhint("Retry the transaction.")));
 }
 
+int			mgrepl_lock_timeout_of_session = -1;
+
+int
+mgrepl_reservation_lock_timeout(void)
+{
+	return mgrepl_lock_timeout_of_session >= 0 ? mgrepl_lock_timeout_of_session : LockTimeout;
+}
+
 /* timeout_ms: lock_timeout where one server would wait for a lock of these transactions, else 0. */
 static void
 wait_committed(uint64 seqno, int timeout_ms)
@@ -114,7 +122,7 @@ mgrepl_reservation_wait_to_ask(void)
 {
 	uint64		published = mgrepl_order_published();
 
-	wait_committed(mgrepl_reserved_trx == 0 ? published : published - Min(published, MG_MONITOR_ENTRIES / 2), LockTimeout);
+	wait_committed(mgrepl_reserved_trx == 0 ? published : published - Min(published, MG_MONITOR_ENTRIES / 2), mgrepl_reservation_lock_timeout());
 }
 
 static bool
@@ -133,7 +141,7 @@ reserve(const mg_key *keys, uint32 n, bool wait)
 
 	/* A savepoint may have caught the error that ended the wait behind the last keys.  They are reserved all the same. */
 	if (mgrepl_reserved_trx != 0 && mgrepl_order_committed() < reserved_last)
-		wait_committed(reserved_last, LockTimeout);
+		wait_committed(reserved_last, mgrepl_reservation_lock_timeout());
 	mgrepl_reservation_require();
 	for (uint32 i = 0; i < n; i++)
 		if (!is_reserved(keys[i]))
@@ -185,7 +193,7 @@ reserve(const mg_key *keys, uint32 n, bool wait)
 	n_reserved_keys += n_missing;
 	mg_keys_normalize(reserved_keys, &n_reserved_keys);
 	reserved_last = seqno;
-	wait_committed(seqno, LockTimeout);
+	wait_committed(seqno, mgrepl_reservation_lock_timeout());
 	mgrepl_reservation_require();
 	return true;
 }

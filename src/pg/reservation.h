@@ -38,6 +38,14 @@ extern bool mgrepl_reservation_has_locks(void);
  */
 extern void mgrepl_reservation_catch_up(int timeout_ms);
 
+/*
+ * lock_timeout for a wait for this node.  A statement that tries briefly for its tables lowers
+ * PostgreSQL's variable, and keeps the session's value here meanwhile (else -1): a try that ended
+ * because the node is behind would be repeated for ever.
+ */
+extern int	mgrepl_lock_timeout_of_session;
+extern int	mgrepl_reservation_lock_timeout(void);
+
 /* Everything ordered up to there is committed here, and visible to the next statement. */
 extern void mgrepl_reservation_wait_committed(uint64 seqno);
 

@@ -160,7 +160,25 @@ for my $case ([ 'CREATE TABLE late (id int PRIMARY KEY)', 'DROP TABLE IF EXISTS 
 	$second->run('ROLLBACK');
 	is($c->try(1, "BEGIN; $set; $_")->{sqlstate}, '55P03', "so it does for $_") for 'ALTER TABLE held ADD b int', 'DROP TABLE IF EXISTS never_made';
 	$c->resume(1);
-	$c->sql(1, 'DROP TABLE held, behind');
+
+	# The node falls behind while the statement runs, whose trigger then waits for longer than a try for a lock.
+	$c->sql(1, q{CREATE FUNCTION nested() RETURNS trigger LANGUAGE plpgsql AS
+		'BEGIN RAISE NOTICE ''fired''; WHILE NOT pg_try_advisory_xact_lock(69) LOOP PERFORM pg_sleep(0.01); END LOOP; ALTER TABLE behind ADD c int; RETURN NULL; END';
+		CREATE TRIGGER nested AFTER TRUNCATE ON held EXECUTE FUNCTION nested()});
+	my ($gate, $pid) = ($c->session(1), $second->pid);
+	$gate->run('SELECT pg_advisory_lock(69)');
+	$second->start('TRUNCATE held');
+	$c->wait_sql(1, "SELECT wait_event FROM pg_stat_activity WHERE pid = $pid", 'PgSleep');
+	$c->settle;
+	$c->pause_appliers(1);
+	$c->sql(2, 'INSERT INTO behind VALUES (2)');
+	my $since = $gate->run('SELECT now() FROM pg_advisory_unlock(69)')->{out};
+	$c->wait_sql(1, "SELECT now() > timestamptz '$since' + '0.6 s'");
+	$c->resume(1);
+	my $r = $second->finish;
+	is(($r->{sqlstate} // '') . (() = $r->{err} =~ /: fired/g), 1, 'without lock_timeout a statement is not tried anew because its node is behind');
+	$gate->quit;
+	$c->sql(1, 'DROP TABLE held, behind; DROP FUNCTION nested');
 }
 
 # ---- what depends on a table, and is dropped while a statement looks for it ----
