@@ -61,21 +61,21 @@ mgrepl_beside_prepared_is_locked(Oid relid, LOCKMODE mode)
 }
 
 bool
-mgrepl_beside_prepared_lock_for_build(Oid relid)
+mgrepl_beside_prepared_lock_for_index(Oid relid, LOCKMODE mode)
 {
 	MgSlot	   *slot = mgrepl_slot(MgMyProcno());
 
 	slot->builds = MyProcPid;	/* the lock table's own locks let the resolver see it in time */
 	PG_TRY();
 	{
-		LockRelationOid(relid, ShareLock);
+		LockRelationOid(relid, mode);
 	}
 	PG_FINALLY();
 	{
 		slot->builds = 0;
 	}
 	PG_END_TRY();
-	return mgrepl_beside_prepared_is_locked(relid, ShareLock);
+	return mgrepl_beside_prepared_is_locked(relid, mode);
 }
 
 /* ---- in the resolver ---- */
@@ -122,7 +122,9 @@ is_harmless(const Holders *holders, const PGPROC *proc)
 {
 	LOCKMASK	passed = READING_MODES;
 
-	if (holders->waiter->waitLockMode == ShareLock && mgrepl_slot((int) (proc - ProcGlobal->allProcs))->builds == proc->pid)
+	if (holders->waiter->waitLockMode == ShareUpdateExclusiveLock)
+		passed = ~LOCKBIT_ON(AccessExclusiveLock);
+	if (mgrepl_slot((int) (proc - ProcGlobal->allProcs))->builds == proc->pid)
 		passed |= LOCKBIT_ON(RowExclusiveLock);
 	return holders->waiter->locktag.locktag_type == LOCKTAG_RELATION &&
 		((LOCKBIT_ON(holders->waiter->waitLockMode) & READING_MODES) != 0 || (holders->prepared & ~passed) == 0);

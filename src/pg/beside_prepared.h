@@ -10,7 +10,9 @@
  *
  * A prepared transaction does nothing, and cannot end while the applier has the turn.  So
  * where one of the two only reads a relation, or locks rows of it, the applier gets its
- * lock beside the other.  So it does to build an index that its origin has built beside writers.
+ * lock beside the other.  So it does to build an index that its origin has built beside writers,
+ * or to drop one that REINDEX CONCURRENTLY has left here.  And so it gets SHARE UPDATE EXCLUSIVE, unless
+ * the other has the table to itself: what needs no more changes no rows, and may have no key for the table.
  * Any other conflict is a difference between the nodes: the applier fails, and the members
  * compare how the writeset ended (decisions 0009 and 0014).
  *
@@ -32,10 +34,10 @@ extern bool mgrepl_beside_prepared_is(VirtualTransactionId holder);
 extern bool mgrepl_beside_prepared_is_locked(Oid relid, LOCKMODE mode);
 
 /*
- * In an applier that has to build an index: keeps all writers of the table out, but for prepared ones.
+ * In an applier that has to build or drop an index: locks the table in this mode, which keeps writers out, but for prepared ones.
  * True: there are some, and they stay until this transaction has ended.
  */
-extern bool mgrepl_beside_prepared_lock_for_build(Oid relid);
+extern bool mgrepl_beside_prepared_lock_for_index(Oid relid, LOCKMODE mode);
 
 /*
  * In the resolver: this applier works on `seqno` and waits for a lock, and no running

@@ -498,7 +498,7 @@ enter_prepared(Oid relid, Oid index)
 static void
 build_late(Oid relid, Oid index)
 {
-	if (!mgrepl_beside_prepared_lock_for_build(relid) || state_of(index) == STATE_GONE)
+	if (!mgrepl_beside_prepared_lock_for_index(relid, ShareLock) || state_of(index) == STATE_GONE)
 	{
 		MgReindexIndex(index);
 		return;

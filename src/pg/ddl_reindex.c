@@ -45,6 +45,7 @@
 #include "utils/syscache.h"
 #include "utils/timestamp.h"
 
+#include "pg/beside_prepared.h"
 #include "pg/bfabort.h"
 #include "pg/compat.h"
 #include "pg/ddl_plan.h"
@@ -379,10 +380,15 @@ mgrepl_ddl_drop_left_over(Oid table, LOCKMODE mode)
 		LockRelationOid(table, mode);
 	if (left_over_of(table) == NIL)
 		return;
-	LockRelationOid(table, AccessExclusiveLock);	/* one that is under way ends here */
+
+	/* One that is under way ends here.  The origin's statement may only read the table, beside prepared writers. */
+	(void) mgrepl_beside_prepared_lock_for_index(table, AccessExclusiveLock);
 	indexes = left_over_of(table);
 	foreach(lc, indexes)
+	{
+		(void) mgrepl_beside_prepared_lock_for_index(lfirst_oid(lc), AccessExclusiveLock);
 		drop(lfirst_oid(lc));
+	}
 	CommandCounterIncrement();
 }
 

@@ -91,7 +91,7 @@ typedef struct MgSlot
 	/* It is being committed at SERIALIZABLE: one more than transactions of that kind had been lost when that began; 0: no [atomic, written by the owner] */
 	pg_atomic_uint64 serializable;
 
-	int			builds;			/* pid of an applier that waits to build an index, 0: none (pg/beside_prepared.h) [owner: applier; read alone] */
+	int			builds;			/* pid of an applier that waits to build or drop an index, 0: none (pg/beside_prepared.h) [owner: applier; read alone] */
 
 	int			maintains;		/* pid of a backend that runs VACUUM FULL or the like, 0: none (pg/maintain.h) [owner: backend; read alone] */
 

@@ -49,6 +49,26 @@ prepare(1, 'CREATE INDEX ON guard (v)');
 $c->sql(1, 'BEGIN; LOCK TABLE guard IN SHARE MODE; INSERT INTO log VALUES (2); COMMIT');
 is_applied('so is that table', 'SELECT count(*) FROM log', 2);
 
+{
+	my $s = $c->session(1);
+	$s->run('BEGIN; CREATE TABLE alike (LIKE guard INCLUDING ALL)');
+	prepare(1, 'LOCK TABLE guard IN SHARE ROW EXCLUSIVE MODE');
+	$s->run('COMMIT');
+	is_applied('a table is copied that a prepared transaction has locked since', 'SELECT count(*) FROM alike', 0);
+	$s->quit;
+
+	$s = $c->session(3);
+	my $pid = $s->pid;
+	prepare(2, 'UPDATE guard SET v = v');
+	$c->settle;
+	$s->start('REINDEX INDEX CONCURRENTLY guard_pkey');
+	$c->wait_sql(3, "SELECT wait_event_type FROM pg_stat_activity WHERE pid = $pid", 'Lock');
+	$c->sql(1, 'CREATE TABLE alike_too (LIKE guard INCLUDING ALL)');
+	is_applied('a table is copied whose REINDEX waits for a prepared writer on one node', q{SELECT count(*) FROM pg_indexes WHERE tablename = 'alike_too' AND indexdef LIKE '%(id)'}, 1);
+	$s->finish;
+	$s->quit;
+}
+
 prepare(1, 'ALTER TABLE parent ALTER v TYPE bigint');
 $c->sql(1, 'UPDATE child SET v = 2');
 is_applied('a row is changed that refers to a table which is being written anew', 'SELECT v FROM child', 2);
