@@ -184,10 +184,8 @@ note_row(Relation rel, const ItemPointerData *tid, mg_key_strength strength)
 }
 
 static TupleTableSlot *
-lock_and_note(PlanState *state)
+note_locked(PlanState *state, TupleTableSlot *slot)
 {
-	TupleTableSlot *slot = mgrepl_cluster_locks_apply() ?
-		mgrepl_cluster_locks_next((LockRowsState *) state, lock_rows) : lock_rows(state);
 	ListCell   *cell;
 
 	if (TupIsNull(slot))
@@ -202,16 +200,30 @@ lock_and_note(PlanState *state)
 	return slot;
 }
 
+static TupleTableSlot *
+lock_and_note(PlanState *state)
+{
+	return note_locked(state, lock_rows(state));
+}
+
+static TupleTableSlot *
+ask_lock_and_note(PlanState *state)
+{
+	return note_locked(state, mgrepl_cluster_locks_apply() ? mgrepl_cluster_locks_next((LockRowsState *) state, lock_rows) : lock_rows(state));
+}
+
 static bool
 wrap_node(PlanState *state, void *context)
 {
-	if (IsA(state, LockRowsState) && state->ExecProcNodeReal != lock_and_note)
+	ExecProcNodeMtd wrapper = *(ExecProcNodeMtd *) context;
+
+	if (IsA(state, LockRowsState) && state->ExecProcNodeReal != wrapper)
 	{
 		if (lock_rows == NULL)
 			lock_rows = state->ExecProcNodeReal;
 		if (state->ExecProcNodeReal != lock_rows)
 			elog(ERROR, "mgrepl: another extension has changed how rows are locked");
-		state->ExecProcNodeReal = lock_and_note;
+		state->ExecProcNodeReal = wrapper;
 	}
 	return planstate_tree_walker(state, wrap_node, context);
 }
@@ -240,11 +252,13 @@ mgrepl_locks_watch(QueryDesc *query)
 {
 	ListCell   *cell;
 	bool		any = false;
+	bool		checks_key = mgrepl_locks_is_foreign_key_check(query);
+	ExecProcNodeMtd wrapper = checks_key ? lock_and_note : ask_lock_and_note;	/* no foreign key asks the cluster */
 
 	foreach(cell, query->plannedstmt->rowMarks)
 		any |= RowMarkRequiresRowShareLock(lfirst_node(PlanRowMark, cell)->markType);
-	if (any && mgrepl_ddl_is_replicated_here() && (!mgrepl_locks_is_foreign_key_check(query) || compares_by_settings(query->planstate, NULL)))
-		(void) wrap_node(query->planstate, NULL);
+	if (any && mgrepl_ddl_is_replicated_here() && (!checks_key || compares_by_settings(query->planstate, NULL)))
+		(void) wrap_node(query->planstate, &wrapper);
 }
 
 /*

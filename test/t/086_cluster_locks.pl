@@ -171,6 +171,8 @@ behind('SELECT b.id, tries FROM backlog b JOIN many m USING (id) JOIN t ON t.id 
 behind($next, 'UPDATE backlog SET id = 3000 WHERE id = 1', '40001', 'a job that has moved to another partition is not passed over in silence');
 
 # ---- limits ----
+$c->sql(1, q{CREATE TABLE day (at timestamptz PRIMARY KEY); CREATE TABLE event (day date REFERENCES day); INSERT INTO day SELECT date '2000-01-01' + generate_series(1, 1002)});
+gives(1, 'INSERT INTO event TABLE day', '', 'checks of a foreign key take no such locks, also if they depend on the time zone');
 gives(1, 'SELECT count(pg_advisory_xact_lock(n)) FROM generate_series(1, 1002) n', '54000', 'a transaction cannot have any number of such locks');
 $c->sql(1, q{ALTER SYSTEM SET mgrepl.lock_idle_timeout = '100ms'});
 $c->sql(1, 'SELECT pg_reload_conf()');
