@@ -93,11 +93,14 @@ wait_committed(uint64 seqno, int timeout_ms)
 	while (mgrepl_order_committed() < seqno)
 	{
 		if (timeout_ms > 0 && mgrepl_now_us() - start_us >= timeout_ms * INT64CONST(1000))
+		{
+			pg_atomic_write_u64(&mgrepl_my_slot()->waited_in_vain, mgrepl_order_committed() + 1);
 			ereport(ERROR,
 					(errcode(ERRCODE_LOCK_NOT_AVAILABLE),
 					 errmsg("canceling statement due to lock timeout"),
 					 errdetail("This node has not committed yet what the cluster has ordered before the statement."),
 					 errhint("Retry it later, or on another node; mgrepl.activity shows what this one waits for.")));
+		}
 		(void) WaitLatch(MyLatch, WL_LATCH_SET | WL_TIMEOUT | WL_EXIT_ON_PM_DEATH, 2, MgWaitEvent(CATCH_UP));
 		ResetLatch(MyLatch);
 		CHECK_FOR_INTERRUPTS();

@@ -158,6 +158,7 @@ startup_hook(void)
 			pg_atomic_init_u64(&slot->doomed_by, 0);
 			pg_atomic_init_u64(&slot->doomed_at, 0);
 			pg_atomic_init_u64(&slot->reserved_at, 0);
+			pg_atomic_init_u64(&slot->waited_in_vain, 0);
 			pg_atomic_init_u64(&slot->waits_until, 0);
 			pg_atomic_init_u64(&slot->waits_reserved, 0);
 		}

@@ -127,6 +127,10 @@ reason_to_end(int procno, bool stalls)
 		return asked;
 	if (stalls && (waits_for_lock || wait_class(proc) == PG_WAIT_EXTENSION))
 		return MG_NODE_STOOD_STILL;
+
+	/* A migration that tries again and again with a short lock_timeout is hardly ever seen to wait. */
+	if (stalls && pg_atomic_read_u64(&slot->waited_in_vain) == mgrepl_order_committed() + 1)
+		return MG_NODE_STOOD_STILL;
 	since = waits_for_lock ? (TimestampTz) pg_atomic_read_u64(&proc->waitStart) : idle_since(proc);
 	return timeout > 0 && since != 0 && TimestampDifferenceExceeds(since, GetCurrentTimestamp(), timeout) ? MG_STOOD_STILL : 0;
 }

@@ -104,7 +104,9 @@ for my $case ([ 'CREATE TABLE late (id int PRIMARY KEY)', 'DROP TABLE IF EXISTS 
 	$c->sql(1, 'SELECT pg_reload_conf()');
 	$c->settle;
 
-	for my $case ([ 'its next statement', 'ALTER TABLE behind ADD b int' ], [ 'a sequence, in a savepoint', q{SAVEPOINT s; SELECT nextval('drawn')} ])
+	for my $case ([ 'its next statement', 'ALTER TABLE behind ADD b int' ], [ 'a sequence, in a savepoint', q{SAVEPOINT s; SELECT nextval('drawn')} ],
+		[ 'a moment, again and again', q{DO $$ BEGIN LOOP BEGIN SET LOCAL lock_timeout = 1; ALTER TABLE behind ADD b int; EXIT;
+			EXCEPTION WHEN lock_not_available THEN PERFORM pg_sleep(3); END; END LOOP; END $$} ])
 	{
 		my ($what, $sql) = @$case;
 		$first->run('BEGIN; ALTER TABLE held ADD b int');
