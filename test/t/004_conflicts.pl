@@ -588,6 +588,32 @@ CREATE TABLE moving_rest PARTITION OF moving DEFAULT; INSERT INTO moving VALUES 
 	$_->quit for $gate, $updater, $locker;
 }
 
+# Numbers without gaps, as max() + 1 under a lock of each kind.  Sessions of one node queue for it, and so do appliers.
+{
+	my %lock = (
+		table => [ 'LOCK TABLE nokey IN EXCLUSIVE MODE' ],
+		partitioned => [ 'LOCK TABLE unparted' ],
+		row => [ 'SELECT FROM guard WHERE id = 297 FOR UPDATE' ],
+		keyless => [ 'SAVEPOINT s; SELECT FROM guard_nokey WHERE id = 1 FOR UPDATE; RELEASE s' ],
+		deleted => [ 'INSERT INTO mutex VALUES (0)', 'DELETE FROM mutex WHERE id = 0;' ],
+		done => [ 'INSERT INTO run (g) VALUES (0)', 'UPDATE run SET running = false WHERE g = 0 AND running;' ]);
+	my @scripts;
+
+	$c->sql(1, 'CREATE TABLE invoice (id uuid PRIMARY KEY DEFAULT gen_random_uuid(), kind text, n int)');
+	$c->settle;
+	for my $kind (sort keys %lock)
+	{
+		my ($take, $give) = @{ $lock{$kind} };
+		push @scripts, '-f', "$PostgreSQL::Test::Utils::tmp_check/$kind.sql";
+		append_to_file($scripts[-1], "BEGIN;\n$take;\nINSERT INTO invoice (kind, n) SELECT '$kind', coalesce(max(n), 0) + 1 FROM invoice WHERE kind = '$kind';\n" . ($give // '') . "\nCOMMIT;\n");
+	}
+	my @runs = map { $c->pgbench_start($_, @scripts, '-t', 60, '-c', 5, '--max-tries', 100000) } $c->all;
+	is(MgCluster::pgbench_finish($_)->{rc}, 0, "invoices on node $_->{node} end well") or diag($_->{err}) for @runs;
+	$c->settle;
+	is($c->sql(1, 'SELECT count(*) FROM invoice'), 900, 'all are written');
+	is($c->sql(1, 'SELECT kind FROM invoice GROUP BY kind HAVING count(*) <> count(DISTINCT n) ORDER BY 1'), '', 'no number is given twice under any kind of lock');
+}
+
 # Money moved between rows by everybody: the sum stays, and sessions that read see it at every moment.
 # The purses have no key, and each owner has two with the same in them.
 {
