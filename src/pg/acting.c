@@ -11,7 +11,9 @@
 #include "miscadmin.h"
 #include "utils/builtins.h"
 #include "utils/guc.h"
+#include "utils/inval.h"
 #include "utils/lsyscache.h"
+#include "utils/syscache.h"
 
 #include "pg/acting.h"
 
@@ -56,4 +58,18 @@ mgrepl_acting_end(const MgActing *before)
 {
 	SetUserIdAndSecContext(before->user, before->sec_context);
 	set_path(before->search_path);
+}
+
+/* PostgreSQL makes the list anew when it hears of a role. */
+static void
+forget_path(Datum arg, int cache, uint32 hash)
+{
+	CallSyscacheCallbacks(AUTHOID, hash);
+}
+
+void
+mgrepl_acting_install(void)
+{
+	CacheRegisterSyscacheCallback(AUTHMEMROLEMEM, forget_path, (Datum) 0);
+	CacheRegisterSyscacheCallback(DATABASEOID, forget_path, (Datum) 0);
 }

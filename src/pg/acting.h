@@ -24,4 +24,11 @@ typedef struct MgActing
 extern void mgrepl_acting_begin(MgActing *before, Oid role);
 extern void mgrepl_acting_end(const MgActing *before);
 
+/*
+ * Before version 17 a process keeps its list of schemas when its role joins or leaves a group, or
+ * gets or loses the database.  The same search_path would mean other schemas on other nodes.
+ * Behind this call each process makes the list anew after such a change.
+ */
+extern void mgrepl_acting_install(void);
+
 #endif							/* MGREPL_ACTING_H */

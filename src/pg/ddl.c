@@ -951,6 +951,7 @@ mgrepl_ddl_install(void)
 {
 	mgrepl_ddl_next_hook = ProcessUtility_hook;
 	ProcessUtility_hook = mgrepl_ddl_process_utility;
+	mgrepl_acting_install();
 	mgrepl_ddl_access_install();
 	mgrepl_ddl_constants_install();
 	mgrepl_ddl_old_rows_install();

@@ -205,6 +205,24 @@ same('a tablespace of one node in CREATE SCHEMA', 'CREATE SCHEMA spaced CREATE T
 	q{SELECT count(*) FROM pg_class WHERE relnamespace = 'spaced'::regnamespace}, 3);
 $c->sql(1, 'DROP SCHEMA spaced CASCADE; DROP TABLESPACE there');
 
+# ---- a session has read its search_path before its role's rights change ----
+$c->sql(1, 'CREATE ROLE grouped; CREATE SCHEMA of_group AUTHORIZATION grouped; CREATE SCHEMA of_owner AUTHORIZATION pg_database_owner');
+{
+	my $s = $c->session(1);
+	my $n = 0;
+	$s->run('SET ROLE u; SET search_path = of_owner, of_group, public; SELECT current_schema');
+	for ([ 'GRANT grouped TO u', 'of_group' ], [ 'REVOKE grouped FROM u', 'public' ], [ 'ALTER DATABASE postgres OWNER TO u', 'of_owner' ], [ 'ALTER DATABASE postgres OWNER TO CURRENT_USER', 'public' ])
+	{
+		my ($change, $schema) = @$_;
+		my $table = 'placed_' . ++$n;
+		$c->sql(1, $change);
+		$s->run("CREATE TABLE $table ()");
+		$c->settle;
+		is(join(' ', map { $c->sql($_, "SELECT relnamespace::regnamespace FROM pg_class WHERE relname = '$table'") } $c->all), "$schema $schema", "a name means the same on all nodes behind $change");
+	}
+	$s->quit;
+}
+
 # ---- temporary objects ----
 refused(@$_) for
   [ 'a permanent commutator', 'CREATE OPERATOR pg_temp.=== (leftarg = int, rightarg = bigint, function = int48eq, commutator = OPERATOR(public.===))' ],
