@@ -203,7 +203,16 @@ refused('rights to a temporary table in CREATE SCHEMA', 'CREATE TEMP TABLE tmp (
 $c->sql(1, "SET allow_in_place_tablespaces = on; CREATE TABLESPACE there LOCATION ''");
 same('a tablespace of one node in CREATE SCHEMA', 'CREATE SCHEMA spaced CREATE TABLE t (a int PRIMARY KEY USING INDEX TABLESPACE there) TABLESPACE there CREATE INDEX ON t (a) TABLESPACE there',
 	q{SELECT count(*) FROM pg_class WHERE relnamespace = 'spaced'::regnamespace}, 3);
-$c->sql(1, 'DROP SCHEMA spaced CASCADE; DROP TABLESPACE there');
+$c->sql(2, "SET allow_in_place_tablespaces = on; CREATE TABLESPACE there LOCATION ''");
+$c->sql(1, q{CREATE TABLE spaced.p (a int) PARTITION BY LIST (a) TABLESPACE there; CREATE INDEX ON spaced.p (a) TABLESPACE there; ALTER TABLE spaced.p OWNER TO u; GRANT ALL ON SCHEMA spaced TO u});
+$c->sql(1, 'GRANT CREATE ON TABLESPACE there TO u');
+same('a tablespace that is inherited needs no right on other nodes', q{SET ROLE u; CREATE TABLE spaced.p1 PARTITION OF spaced.p FOR VALUES IN (1);
+	CREATE TABLE spaced.p2 (a int); ALTER TABLE spaced.p ATTACH PARTITION spaced.p2 DEFAULT; CREATE TABLE spaced.copy (LIKE spaced.p INCLUDING ALL)},
+	q{SELECT string_agg(relname, ' ' ORDER BY relname) FROM pg_class WHERE relnamespace = 'spaced'::regnamespace AND reltablespace <> 0}, 'copy_a_idx p p1 p1_a_idx p2_a_idx p_a_idx');
+is($c->sql(2, q{SELECT spcacl IS NULL FROM pg_tablespace WHERE spcname = 'there'}), 't', 'and gives none');
+$c->sql(1, 'DROP SCHEMA spaced CASCADE');
+$c->settle;
+$c->sql($_, 'DROP TABLESPACE there') for $c->all;
 
 # ---- a session has read its search_path before its role's rights change ----
 $c->sql(1, 'CREATE ROLE grouped; CREATE SCHEMA of_group AUTHORIZATION grouped; CREATE SCHEMA of_owner AUTHORIZATION pg_database_owner');
