@@ -560,9 +560,13 @@ mgrepl_ddl_look_for_passing_names(DdlPlan *plan, Node *parsetree)
 {
 	ListCell   *lc;
 
-	/* The query of CREATE TABLE AS does not travel. */
-	if (plan->contents != DDL_CONTENTS_TABLE && mgrepl_ddl_names_temporary_collation(plan->text))
-		mgrepl_ddl_refuse(plan, "names a temporary collation, which other nodes do not have", "Use a permanent one.");
+	/*
+	 * The query of CREATE TABLE AS does not travel.  The parser can drop a collation in any statement.  A command
+	 * of ALTER TABLE can undo an earlier one, and statistics that exist have their expressions read all the same.
+	 */
+	if (plan->contents != DDL_CONTENTS_TABLE &&
+		mgrepl_ddl_names_temporary(plan->text, !IsA(parsetree, AlterTableStmt) && !IsA(parsetree, CreateStatsStmt)))
+		mgrepl_ddl_refuse(plan, "names a temporary object, which other nodes do not have", "Use a permanent one.");
 	switch (nodeTag(parsetree))
 	{
 		case T_CreateRangeStmt:

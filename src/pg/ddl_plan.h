@@ -230,8 +230,8 @@ extern TruncateStmt *mgrepl_ddl_with_schemas(const TruncateStmt *stmt);
 /* Of a statement that changes or renames a relation.  NULL: it is another one. */
 extern RangeVar *mgrepl_ddl_altered_name(Node *stmt);
 
-/* Does it say COLLATE with a temporary schema?  The parser can drop that, and then no dependency tells. */
-extern bool mgrepl_ddl_names_temporary_collation(const char *sql);
+/* Does it say a name with a temporary schema?  PostgreSQL can read one and drop it, and then no dependency tells. */
+extern bool mgrepl_ddl_names_temporary(const char *sql, bool collations_only);
 
 /* Before it runs: its text, with the schema of each index that it is about.  `location`: where `sql` begins in what was parsed. */
 extern const char *mgrepl_ddl_with_index_schemas(Node *stmt, const char *sql, int location);

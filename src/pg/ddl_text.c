@@ -182,26 +182,39 @@ end_of_name(const char *sql, int at)
 	return token != 0 ? at + location : (int) strlen(sql);
 }
 
+/* The word that begins here is pg_temp, or that with a number. */
+static bool
+is_temporary_schema(const char *word)
+{
+	word += word[0] == '"';
+	if (pg_strncasecmp(word, "pg_temp", 7) != 0)
+		return false;
+	word += 7;
+	if (word[0] == '_' && isdigit((unsigned char) word[1]))
+		word += 1 + strspn(word + 1, "0123456789");
+	return !isalnum((unsigned char) word[0]) && word[0] != '_' && word[0] != '$' && !IS_HIGHBIT_SET(word[0]);
+}
+
 /* By its words: PostgreSQL has no walker for all kinds of raw statements. */
 bool
-mgrepl_ddl_names_temporary_collation(const char *sql)
+mgrepl_ddl_names_temporary(const char *sql, bool collations_only)
 {
 	core_yyscan_t scanner;
 	core_yy_extra_type extra;
 	core_YYSTYPE value;
 	YYLTYPE		location;
-	const char *word = NULL;	/* the latest one of a collation's name */
+	const char *word = NULL;	/* the latest one of a name that counts */
 	bool		word_follows = false;
 	bool		names = false;
 	int			token;
 
-	if (strcasestr(sql, "pg_temp") == NULL || strcasestr(sql, "collate") == NULL)
+	if (strcasestr(sql, "pg_temp") == NULL || (collations_only && strcasestr(sql, "collate") == NULL))
 		return false;
 	scanner = scanner_init(sql, &extra, &ScanKeywords, ScanKeywordTokens);
 	while (!names && (token = core_yylex(&value, &location, scanner)) != 0)
 	{
-		names = token == '.' && word != NULL && pg_strncasecmp(word + (word[0] == '"'), "pg_temp", 7) == 0;
-		if (word_follows)
+		names = token == '.' && word != NULL && is_temporary_schema(word);
+		if (word_follows || !collations_only)
 		{
 			word = sql + location;
 			word_follows = false;

@@ -235,10 +235,14 @@ $c->sql(1, 'CREATE ROLE grouped; CREATE SCHEMA of_group AUTHORIZATION grouped; C
 # ---- temporary objects ----
 refused(@$_) for
   [ 'a permanent commutator', 'CREATE OPERATOR pg_temp.=== (leftarg = int, rightarg = bigint, function = int48eq, commutator = OPERATOR(public.===))' ],
+  [ 'a default that gives way to another one', q{CREATE FUNCTION pg_temp.f() RETURNS int RETURN 1; ALTER TABLE log ALTER x SET DEFAULT pg_temp.f(), ALTER x SET DEFAULT 1} ],
+  [ 'statistics that are there already', q{CREATE FUNCTION pg_temp.f() RETURNS int IMMUTABLE RETURN 1; CREATE STATISTICS st ON (x + 1) FROM log; CREATE STATISTICS IF NOT EXISTS st ON (x + "pg_temp".f()) FROM log} ],
   [ 'a permanent multirange', 'CREATE TYPE pg_temp.r AS RANGE (subtype = int, multirange_type_name = public.nope)' ],
   [ 'a copy of a collation', 'CREATE COLLATION pg_temp.c FROM "C"; CREATE COLLATION nope FROM pg_temp.c' ],
   [ 'a copy of a text search configuration', 'CREATE TEXT SEARCH CONFIGURATION pg_temp.c (COPY = simple); CREATE TEXT SEARCH CONFIGURATION nope (COPY = pg_temp.c)' ],
   [ 'a member of an operator family', 'CREATE OPERATOR pg_temp.=== (leftarg = int, rightarg = int, function = int4eq); CREATE OPERATOR FAMILY fam USING btree; ALTER OPERATOR FAMILY fam USING btree ADD OPERATOR 3 pg_temp.=== (int, int)' ];
+same('a name that only begins so is no temporary schema', q{CREATE TABLE pg_temporal (a text); ALTER TABLE pg_temporal ADD CHECK (pg_temporal.a <> 'pg_temp.f()')},
+	q{SELECT relchecks FROM pg_class WHERE relname = 'pg_temporal'}, 1);
 {
 	my $s = $c->session(2);
 	ok($s->run(q{SET mgrepl.local_functions = on; CREATE TEMP TABLE tmp (a int); CREATE FUNCTION fits(int, tmp DEFAULT NULL) RETURNS int LANGUAGE sql AS 'SELECT 1'; COMMENT ON FUNCTION fits IS 'x'})->{ok}, 'a function of a temporary type');
