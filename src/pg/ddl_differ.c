@@ -159,6 +159,24 @@ may_call_cast(const FuncExpr *call)
 		func_volatile(call->funcid) == PROVOLATILE_STABLE && has_type_of_user((Node *) call->args, NULL);
 }
 
+/* These functions are written in SQL, and say $1::text.  That calls a cast, which can be a user's for any type. */
+static bool
+cast_to_text_may_differ(Oid function, List *args, void *use)
+{
+	ListCell   *lc;
+
+	if (function != F_ANYTEXTCAT && function != F_TEXTANYCAT && function != F_QUOTE_LITERAL_ANYELEMENT && function != F_QUOTE_NULLABLE_ANYELEMENT)
+		return false;
+	foreach(lc, args)
+	{
+		Oid			cast;
+
+		if (find_coercion_pathway(TEXTOID, exprType(lfirst(lc)), COERCION_EXPLICIT, &cast) == COERCION_PATH_FUNC && function_may_differ(cast, use))
+			return true;
+	}
+	return false;
+}
+
 /* ---- values ---- */
 
 static bool
@@ -342,11 +360,12 @@ may_differ_walker(Node *node, void *use)
 			break;
 		case T_FuncExpr:
 			if (tells_names(((FuncExpr *) node)->args, exprType(node)) || may_call_cast((FuncExpr *) node) ||
-				parts_may_differ(exprType(node), *(Use *) use))
+				cast_to_text_may_differ(((FuncExpr *) node)->funcid, ((FuncExpr *) node)->args, use) || parts_may_differ(exprType(node), *(Use *) use))
 				return true;
 			break;
 		case T_OpExpr:
-			if (tells_names(((OpExpr *) node)->args, exprType(node)))
+			if (tells_names(((OpExpr *) node)->args, exprType(node)) ||
+				cast_to_text_may_differ(get_opcode(((OpExpr *) node)->opno), ((OpExpr *) node)->args, use))
 				return true;
 			break;
 		case T_CoerceToDomain:

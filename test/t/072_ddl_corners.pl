@@ -214,6 +214,11 @@ $c->sql(1, 'DROP SCHEMA spaced CASCADE');
 $c->settle;
 $c->sql($_, 'DROP TABLESPACE there') for $c->all;
 
+# ---- functions of PostgreSQL that call a user's cast ----
+same('rows that are computed with a cast to text travel', q{CREATE TYPE mood AS ENUM ('a'); CREATE TABLE moods (id int PRIMARY KEY, x mood, y mood); INSERT INTO moods VALUES (1, 'a', 'a');
+	CREATE FUNCTION tell(mood) RETURNS text LANGUAGE sql AS 'SELECT public.port()::text'; CREATE CAST (mood AS text) WITH FUNCTION tell(mood)} . join('', map { "; ALTER TABLE moods $_" }
+	q{ADD l text DEFAULT 'a'::mood || 'z'::text}, q{ADD r text DEFAULT 'z'::text || 'a'::mood}, 'ALTER x TYPE text USING quote_literal(x)', 'ALTER y TYPE text USING quote_nullable(y)'), 'TABLE moods');
+
 # ---- a session has read its search_path before its role's rights change ----
 $c->sql(1, 'CREATE ROLE grouped; CREATE SCHEMA of_group AUTHORIZATION grouped; CREATE SCHEMA of_owner AUTHORIZATION pg_database_owner');
 {
