@@ -611,6 +611,7 @@ try_again(const MgOrderEntry *entry, const ErrorData *error, bool *alone, int *h
 				wait_latch(Min(*conflicts - CONFLICTS_AT_ONCE, PAUSE_MAX_MS / 10));
 			return true;
 		case TROUBLE_PASSES:
+			mgrepl_apply_saves_locks |= error->sqlerrcode == ERRCODE_OUT_OF_MEMORY;
 			if (!turn)
 				break;
 			wait_until_it_may_pass(entry, error);
@@ -655,6 +656,7 @@ apply_with_retry(const MgOrderEntry *group, int n)
 		{
 			hindrance_is_over(group[done].seqno, true);
 			mgrepl_index_may_give_up = false;
+			mgrepl_apply_saves_locks = false;
 			done += take;
 			if (done < n)
 				mgrepl_order_go_on(number, group[done].seqno);

@@ -234,7 +234,7 @@ decode_listed(MgTableRef *ref, MgOpenTable *t, mg_reader *reader)
 	}
 }
 
-/* A statement in between has closed all tables. */
+/* A statement in between has closed all tables, or the want of locks has. */
 static MgOpenTable *
 open_ref(const MgTableRef *ref)
 {

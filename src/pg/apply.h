@@ -44,4 +44,7 @@ extern void mgrepl_apply_transaction_end(bool is_commit);
 /* The writeset has failed for a reason of its own: an index that only this node has is given up where it cannot hold a row. */
 extern bool mgrepl_index_may_give_up;
 
+/* The writeset has found the lock table full: only few tables are open at a time, and the locks of their indexes go with them. */
+extern bool mgrepl_apply_saves_locks;
+
 #endif							/* MGREPL_APPLY_H */

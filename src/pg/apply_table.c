@@ -7,6 +7,10 @@
  * puts many small writesets into one; opening anew for each would add about a
  * quarter to a one-row UPDATE (measured: 8.3-9.3 us of CPU in groups of 64,
  * 10.5-11.8 one by one).
+ *
+ * An open table has a lock on each of its indexes.  The origin gave those back
+ * behind each statement, so its lock table may have had room where this one has
+ * none.  The next try then closes tables as it goes (mgrepl_apply_saves_locks).
  */
 #include "postgres.h"
 
@@ -44,6 +48,8 @@
 #include "pg/order.h"
 #include "pg/ready.h"
 #include "pg/relation.h"
+
+bool		mgrepl_apply_saves_locks = false;
 
 static HTAB *tables = NULL;
 
@@ -491,7 +497,7 @@ close_table(MgOpenTable *t)
 	for (int i = 0; i < t->n_indexes; i++)
 	{
 		MgIndexInsertCleanup(t->indexes[i].rel, t->indexes[i].info);
-		index_close(t->indexes[i].rel, NoLock);
+		index_close(t->indexes[i].rel, mgrepl_apply_saves_locks ? t->mode : NoLock);
 	}
 	for (int i = 0; i < t->table->n_foreign_keys; i++)
 	{
@@ -501,14 +507,14 @@ close_table(MgOpenTable *t)
 			continue;
 		index_endscan(fk->scan);
 		ExecClearTuple(fk->slot);
-		index_close(fk->index, NoLock);
+		index_close(fk->index, mgrepl_apply_saves_locks ? AccessShareLock : NoLock);
 	}
 	ExecResetTupleTable(estate->es_tupleTable, false);
 	for (int i = 0; i < t->table->n_foreign_keys; i++)
 		if (t->foreign_keys[i].rel != NULL)
 			table_close(t->foreign_keys[i].rel, NoLock);
 
-	/* `t` is gone after this.  All locks stay until the end of the transaction. */
+	/* `t` is gone after this.  The locks of tables stay until the end of the transaction. */
 	FreeExecutorState(estate);
 	table_close(rel, NoLock);
 }
@@ -542,6 +548,20 @@ mgrepl_table_is_open(const MgTable *table)
 	return table->opened_in == mgrepl_trx.serial;
 }
 
+/* Before another table is opened.  The open ones may have as many locks as the server reckons with for a process. */
+static void
+save_locks(void)
+{
+	int			locks = 0;
+
+	for (MgOpenTable *t = mgrepl_trx.open; t != NULL; t = t->next)
+		locks += 1 + t->n_indexes;
+	if (locks < max_locks_per_xact)
+		return;
+	mgrepl_table_leave();
+	mgrepl_tables_close_all();
+}
+
 static bool
 same_identity(const MgIdentity *a, const MgIdentity *b)
 {
@@ -563,6 +583,8 @@ mgrepl_table_use(MgTable *table, uint64 fingerprint, const MgIdentity *identity)
 			mgrepl_table_close(table->open);
 		table->stale = true;
 	}
+	if (unlikely(mgrepl_apply_saves_locks) && !mgrepl_table_is_open(table))
+		save_locks();
 	if (!mgrepl_table_is_open(table) || table->names_seen != names_changed)
 	{
 		LOCKMODE	mode = NoLock;

@@ -67,6 +67,22 @@ sub goes_on
 	goes_on('lock table full', $offset);
 }
 
+# The origin gives the locks of indexes back behind each statement.  Node 2 has room for the tables, and not for all their indexes.
+{
+	$c->sql(1, 'CREATE TABLE many (a int PRIMARY KEY, b int REFERENCES t, c int UNIQUE DEFERRABLE);' . 'CREATE INDEX ON many (b);' x 8
+		  . join '', map { "CREATE TABLE many_$_ (LIKE many INCLUDING ALL, FOREIGN KEY (b) REFERENCES t);" } 1 .. 10);
+	$c->settle;
+	my $s = $c->session(2);
+	$s->run(q{DO $$ BEGIN FOR g IN 1 .. 1000000 LOOP PERFORM pg_advisory_lock(g); END LOOP; EXCEPTION WHEN out_of_memory THEN PERFORM pg_advisory_unlock(g) FROM generate_series(1, 60) g; END $$});
+	for my $sql ('INSERT INTO %s VALUES (1, 1, 1), (2, 2, 2)', 'UPDATE %s SET c = 3 - c, b = 3')
+	{
+		$c->sql(1, join ';', 'BEGIN', (map { sprintf $sql, "many_$_" } 1 .. 10), 'COMMIT');
+		$c->settle;
+	}
+	$s->quit;
+	$c->same_content('a transaction that writes to many tables needs no lock for all their indexes');
+}
+
 {
 	cmp_ok(MgNetns::fill_disk($disk), '>', 0, 'disk full: no room is left');
 	my $offset = is_hindered('disk full', q{INSERT INTO wide SELECT g, repeat(md5(g::text), 50) FROM generate_series(1, 3000) g},
