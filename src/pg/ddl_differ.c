@@ -251,6 +251,8 @@ shows_numbers(Node *node)
 				user_may_show_numbers(((FuncExpr *) node)->funcid, ((FuncExpr *) node)->args, exprType(node));
 		case T_RelabelType:
 			return names_objects(exprType((Node *) ((RelabelType *) node)->arg)) != names_objects(exprType(node));
+		case T_CoerceToDomain:	/* stands in the place of RelabelType */
+			return names_objects(exprType((Node *) ((CoerceToDomain *) node)->arg)) != names_objects(exprType(node));
 		case T_OpExpr:
 			if (((OpExpr *) node)->opno >= FirstNormalObjectId)
 				return user_may_show_numbers(get_opcode(((OpExpr *) node)->opno), ((OpExpr *) node)->args, exprType(node));

@@ -219,6 +219,12 @@ same('rows that are computed with a cast to text travel', q{CREATE TYPE mood AS 
 	CREATE FUNCTION tell(mood) RETURNS text LANGUAGE sql AS 'SELECT public.port()::text'; CREATE CAST (mood AS text) WITH FUNCTION tell(mood)} . join('', map { "; ALTER TABLE moods $_" }
 	q{ADD l text DEFAULT 'a'::mood || 'z'::text}, q{ADD r text DEFAULT 'z'::text || 'a'::mood}, 'ALTER x TYPE text USING quote_literal(x)', 'ALTER y TYPE text USING quote_nullable(y)'), 'TABLE moods');
 
+# ---- a domain over the number of an object ----
+same('rows that a cast to it computes travel', q{CREATE DOMAIN number AS oid; CREATE TABLE numbered (id int PRIMARY KEY, r regclass); INSERT INTO numbered VALUES (1, 'numbered');
+	ALTER TABLE numbered ADD n number DEFAULT 'numbered'::regclass; ALTER TABLE numbered ALTER r TYPE number}, 'TABLE numbered');
+same('an index over such a cast holds the numbers of its own node', q{ALTER TABLE numbered ADD named regclass; CREATE INDEX ON numbered ((named::number)); INSERT INTO numbered (id, named) VALUES (2, 'numbered')},
+	q{SET enable_seqscan = off; SELECT id FROM numbered WHERE named::number = 'numbered'::regclass::oid}, 2);
+
 # ---- a session has read its search_path before its role's rights change ----
 $c->sql(1, 'CREATE ROLE grouped; CREATE SCHEMA of_group AUTHORIZATION grouped; CREATE SCHEMA of_owner AUTHORIZATION pg_database_owner');
 {
