@@ -606,6 +606,7 @@ reserve_and_run(const DdlCall *given, const DdlCall *call, DdlPlan *plan, const 
 
 	/* What was committed while we waited must be seen, whatever the isolation level. */
 	AcceptInvalidationMessages();
+	mgrepl_ddl_forget_operators(parsetree);
 	require_granted(call);
 	PushActiveSnapshot(GetLatestSnapshot());
 	named = call_with_schemas(call);

@@ -139,6 +139,19 @@ mgrepl_ddl_forget_domains(void)
 	CallSyscacheCallbacks(CONSTROID, GetSysCacheHashValue1(CONSTROID, ObjectIdGetDatum(InvalidOid)));
 }
 
+/*
+ * A process keeps which operator a name means for two types, and how a type is compared.  A table that gets
+ * a parent or a column can change both, and PostgreSQL does not tell the caches.
+ */
+void
+mgrepl_ddl_forget_operators(const Node *stmt)
+{
+	if (IsA(stmt, TruncateStmt))
+		return;					/* it reads no expression, and applications say it often */
+	CallSyscacheCallbacks(OPERNAMENSP, 0);
+	CallSyscacheCallbacks(CLAOID, 0);
+}
+
 void
 mgrepl_ddl_forget_keys(Oid relid)
 {

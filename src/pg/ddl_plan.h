@@ -645,6 +645,7 @@ extern void mgrepl_ddl_forget_keys(Oid relid);
 
 /* The same for the constraints of all domains: each node checks a partition's bound by those of its key. */
 extern void mgrepl_ddl_forget_domains(void);
+extern void mgrepl_ddl_forget_operators(const Node *stmt);	/* on each node, before each statement that travels */
 
 /* ---- ddl_built_on.c: indexes that a statement builds on, and that other nodes may lack ---- */
 

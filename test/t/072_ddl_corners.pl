@@ -243,6 +243,15 @@ $c->sql(1, 'CREATE ROLE grouped; CREATE SCHEMA of_group AUTHORIZATION grouped; C
 	$s->quit;
 }
 
+# ---- a session has looked an operator up before a table changes ----
+$c->sql(1, q{CREATE TABLE elder (a int); CREATE TABLE junior (a int);
+	CREATE FUNCTION which(elder, int) RETURNS text RETURN 'elder'; CREATE FUNCTION which(anyelement, int) RETURNS text LANGUAGE sql AS $$ SELECT 'any' $$;
+	CREATE OPERATOR ### (leftarg = elder, rightarg = int, function = which); CREATE OPERATOR ### (leftarg = anyelement, rightarg = int, function = which)});
+$c->refuses(1, 'SELECT junior ### 1 FROM junior; ALTER TABLE junior INHERIT elder; CREATE VIEW nope AS SELECT junior ### 1 AS x FROM junior',
+	'42725', qr/not unique/, 'a statement finds the operators that a new session finds');
+is($c->try(1, 'SELECT DISTINCT ARRAY[junior] FROM junior; ALTER TABLE junior ADD j json; CREATE VIEW nope AS SELECT DISTINCT ARRAY[junior] AS x FROM junior')->{sqlstate},
+	'42883', 'also those of a type');
+
 # ---- temporary objects ----
 refused(@$_) for
   [ 'a permanent commutator', 'CREATE OPERATOR pg_temp.=== (leftarg = int, rightarg = bigint, function = int48eq, commutator = OPERATOR(public.===))' ],
