@@ -114,10 +114,12 @@ mgrepl_ddl_require_no_systems_trigger(Oid relid)
 {
 	ListCell   *lc;
 
-	foreach(lc, find_all_inheritors(relid, AccessShareLock, NULL))
+	foreach(lc, find_all_inheritors(relid, NoLock, NULL))
 	{
-		Relation	rel = relation_open(lfirst_oid(lc), NoLock);
+		Relation	rel = try_relation_open(lfirst_oid(lc), AccessShareLock);
 
+		if (rel == NULL)
+			continue;
 		require_none_on(rel);
 		relation_close(rel, AccessShareLock);
 	}
