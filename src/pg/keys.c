@@ -512,29 +512,35 @@ build_foreign_keys(MgRelInfo *info, MgRelKeys *keys, Relation rel)
 
 /* ---- building: branches, the row as its own key ---- */
 
-/* Partition ancestors and inheritance parents: DDL on them reaches this table. */
-static void
-build_ancestors(MgRelInfo *info, MgRelKeys *keys, Oid relid)
+/* Adds those that the list lacks: many paths can lead to one ancestor. */
+static List *
+with_parents(List *relids, Oid relid)
 {
 	Relation	inherits;
 	SysScanDesc scan;
 	ScanKeyData skey;
 	HeapTuple	tuple;
-	List	   *parents = NIL;
-	ListCell   *cell;
 
 	inherits = table_open(InheritsRelationId, AccessShareLock);
 	ScanKeyInit(&skey, Anum_pg_inherits_inhrelid, BTEqualStrategyNumber, F_OIDEQ, ObjectIdGetDatum(relid));
 	scan = systable_beginscan(inherits, InheritsRelidSeqnoIndexId, true, NULL, 1, &skey);
 	while (HeapTupleIsValid(tuple = systable_getnext(scan)))
-		parents = lappend_oid(parents, ((Form_pg_inherits) GETSTRUCT(tuple))->inhparent);
+		relids = list_append_unique_oid(relids, ((Form_pg_inherits) GETSTRUCT(tuple))->inhparent);
 	systable_endscan(scan);
 	table_close(inherits, AccessShareLock);
+	return relids;
+}
 
-	foreach(cell, parents)
+/* Partition ancestors and inheritance parents: DDL on them reaches this table. */
+static void
+build_ancestors(MgRelInfo *info, MgRelKeys *keys, Oid relid)
+{
+	List	   *ancestors = with_parents(NIL, relid);
+
+	for (int i = 0; i < list_length(ancestors); i++)
 	{
-		add_branch(keys, table_hash(info, lfirst_oid(cell)));
-		build_ancestors(info, keys, lfirst_oid(cell));
+		add_branch(keys, table_hash(info, list_nth_oid(ancestors, i)));
+		ancestors = with_parents(ancestors, list_nth_oid(ancestors, i));
 	}
 }
 

@@ -227,6 +227,11 @@ same('rows that a cast to it computes travel', q{CREATE DOMAIN number AS oid; CR
 same('an index over such a cast holds the numbers of its own node', q{ALTER TABLE numbered ADD named regclass; CREATE INDEX ON numbered ((named::number)); INSERT INTO numbered (id, named) VALUES (2, 'numbered')},
 	q{SET enable_seqscan = off; SELECT id FROM numbered WHERE named::number = 'numbered'::regclass::oid}, 2);
 
+# ---- two million paths lead from a table to its ancestors ----
+$c->sql(1, 'BEGIN; CREATE TABLE l0 (a int); CREATE TABLE r0 (a int);'
+	  . join('', map { my $up = $_ - 1; "CREATE TABLE l$_ () INHERITS (l$up, r$up); CREATE TABLE r$_ () INHERITS (l$up, r$up);" } 1 .. 20) . 'COMMIT');
+same('its first row does not walk them all', q{SET statement_timeout = '10s'; INSERT INTO l20 VALUES (1)}, 'TABLE l20', 1);
+
 # ---- a session has read its search_path before its role's rights change ----
 $c->sql(1, 'CREATE ROLE grouped; CREATE SCHEMA of_group AUTHORIZATION grouped; CREATE SCHEMA of_owner AUTHORIZATION pg_database_owner');
 {
