@@ -154,13 +154,16 @@ add_type(StringInfo to, Oid type)
 		appendStringInfo(to, " %s", format_type_extended(t->typbasetype, t->typtypmod, FORMAT_TYPE_TYPEMOD_GIVEN | FORMAT_TYPE_FORCE_QUALIFY));
 	if (t->typtype == TYPTYPE_ENUM)
 	{
-		/* By name, as the cache has them; each with its place. */
+		/* By name, as the cache has them; each with its place.  A dump does not keep the numbers that they are sorted by. */
 		labels = SearchSysCacheList1(ENUMTYPOIDNAME, ObjectIdGetDatum(type));
 		for (int i = 0; i < labels->n_members; i++)
 		{
 			Form_pg_enum label = (Form_pg_enum) GETSTRUCT(&labels->members[i]->tuple);
+			int			place = 0;
 
-			appendStringInfo(to, " %s %g", NameStr(label->enumlabel), label->enumsortorder);
+			for (int k = 0; k < labels->n_members; k++)
+				place += ((Form_pg_enum) GETSTRUCT(&labels->members[k]->tuple))->enumsortorder <= label->enumsortorder;
+			appendStringInfo(to, " %s %d", NameStr(label->enumlabel), place);
 		}
 		ReleaseSysCacheList(labels);
 	}
