@@ -238,7 +238,8 @@ same('rows that are computed with a cast to text travel', q{CREATE TYPE mood AS 
 	CREATE FUNCTION tell(mood) RETURNS text LANGUAGE sql AS 'SELECT public.port()::text'; CREATE CAST (mood AS text) WITH FUNCTION tell(mood)} . join('', map { "; ALTER TABLE moods $_" }
 	q{ADD l text DEFAULT 'a'::mood || 'z'::text}, q{ADD r text DEFAULT 'z'::text || 'a'::mood}, 'ALTER x TYPE text USING quote_literal(x)', 'ALTER y TYPE text USING quote_nullable(y)'), 'TABLE moods');
 
-is($c->try(1, 'SET ROLE u; CREATE TABLE untriggered (a int); ALTER TABLE untriggered DISABLE TRIGGER ALL')->{err}, '', 'an owner disables all triggers without a warning');
+$c->sql(1, 'SET ROLE u; CREATE TABLE untriggered (a int); ALTER TABLE untriggered DISABLE TRIGGER ALL');
+unlike(slurp_file($c->node(1)->logfile), qr/you don't own a lock/, 'an owner disables all triggers without a warning');
 
 # ---- a domain over the number of an object ----
 same('rows that a cast to it computes travel', q{CREATE DOMAIN number AS oid; CREATE TABLE numbered (id int PRIMARY KEY, r regclass); INSERT INTO numbered VALUES (1, 'numbered');
