@@ -16,7 +16,9 @@
 
 #include "access/genam.h"
 #include "access/htup_details.h"
+#include "access/multixact.h"
 #include "access/table.h"
+#include "access/transam.h"
 #include "access/xact.h"
 #include "access/xloginsert.h"
 #include "catalog/dependency.h"
@@ -33,6 +35,7 @@
 #include "parser/parse_node.h"
 #include "parser/parser.h"
 #include "pgstat.h"
+#include "postmaster/autovacuum.h"
 #include "postmaster/bgworker.h"
 #include "postmaster/bgwriter.h"
 #include "storage/bufmgr.h"
@@ -62,6 +65,7 @@
 
 #define FIRST_LOOK_MS	1000
 #define LAST_LOOK_MS	3600000
+#define AGE_LOOK_S		60
 #define TRIES			20
 #define PAUSE_MS		200L
 
@@ -293,31 +297,31 @@ mgrepl_databases_install(void)
 	ClientAuthentication_hook = client_authentication;
 }
 
+/* ---- growing old ---- */
+
 /*
- * It has no rows that could grow old.  Where it cannot be made for months, autovacuum would
- * care for it alone in the end, and transactions would run out.
+ * Autovacuum cannot connect to a database without files.  Once that is the oldest one and beyond
+ * a limit, autovacuum tries no other, and transactions run out in the end.  So it is made
+ * young halfway there.
  */
+static bool
+grows_old(const FormData_pg_database *row)
+{
+	return mgrepl_database_work(row) == MG_DATABASE_TO_MAKE &&
+		((uint32) (ReadNextTransactionId() - row->datfrozenxid) > (uint32) autovacuum_freeze_max_age / 2 ||
+		 (uint32) (ReadNextMultiXactId() - row->datminmxid) > (uint32) MultiXactMemberFreezeThreshold() / 2);
+}
+
 static void
 keep_young(Oid database)
 {
-	HeapTuple	own;
 	HeapTuple	row;
 
-	strlcpy(trouble, "a database without files grows old", sizeof(trouble));
+	strlcpy(trouble, "a database without files cannot be kept from growing old", sizeof(trouble));
 	LockSharedObject(DatabaseRelationId, database, 0, AccessExclusiveLock);
-	own = SearchSysCacheCopy1(DATABASEOID, ObjectIdGetDatum(MyDatabaseId));
 	row = SearchSysCacheCopy1(DATABASEOID, ObjectIdGetDatum(database));
-	if (HeapTupleIsValid(row) && HeapTupleIsValid(own) && mgrepl_database_work((Form_pg_database) GETSTRUCT(row)) == MG_DATABASE_TO_MAKE)
-	{
-		Form_pg_database young = (Form_pg_database) GETSTRUCT(own);
-		MgDatabaseChange ages[] = {
-			{Anum_pg_database_datfrozenxid, TransactionIdGetDatum(young->datfrozenxid)},
-			{Anum_pg_database_datminmxid, TransactionIdGetDatum(young->datminmxid)},
-		};
-
-		if (((Form_pg_database) GETSTRUCT(row))->datfrozenxid != young->datfrozenxid)
-			mgrepl_database_change(database, ages, lengthof(ages));
-	}
+	if (HeapTupleIsValid(row) && grows_old((Form_pg_database) GETSTRUCT(row)))
+		mgrepl_database_make_young(database);
 }
 
 /* ---- dropping ---- */
@@ -419,22 +423,35 @@ typedef struct Task
 	Step		step;
 } Task;
 
-/* NULL: nothing.  A node that has left its cluster may go on without this library: no database waits for a client there. */
+/*
+ * NULL: nothing.  A node that has left its cluster may go on without this library: no database waits for a client there.
+ * A database with statistics has been tried by a process that is no client.  Autovacuum would fail at it in each round.
+ */
 static Step
-step_for(const FormData_pg_database *row, const FormData_pg_database *own, bool has_left)
+step_for(const FormData_pg_database *row, bool has_left)
 {
 	switch (mgrepl_database_work(row))
 	{
 		case MG_DATABASE_TO_DROP:
 			return drop;
 		case MG_DATABASE_TO_MAKE:
-			if (has_left)
-				return make;
-			return row->datfrozenxid != own->datfrozenxid ? keep_young : NULL;
+			return has_left || pgstat_fetch_stat_dbentry(row->oid) != NULL ? make : NULL;
 		case MG_DATABASE_NO_WORK:
 			break;
 	}
 	return NULL;
+}
+
+static List *
+add_task(List *found, MemoryContext context, Oid database, Step step)
+{
+	MemoryContext old = MemoryContextSwitchTo(context);
+	Task	   *task = palloc(sizeof(Task));
+
+	*task = (Task) {database, step};
+	found = step == keep_young ? lcons(task, found) : lappend(found, task); /* the other steps can take long */
+	MemoryContextSwitchTo(old);
+	return found;
 }
 
 /* In a transaction; allocated in this context. */
@@ -442,25 +459,19 @@ static List *
 tasks(MemoryContext context, bool has_left)
 {
 	Relation	catalog = table_open(DatabaseRelationId, AccessShareLock);
-	HeapTuple	own = SearchSysCacheCopy1(DATABASEOID, ObjectIdGetDatum(MyDatabaseId));
 	SysScanDesc scan = systable_beginscan(catalog, InvalidOid, false, NULL, 0, NULL);
 	HeapTuple	row;
 	List	   *found = NIL;
 
-	while (HeapTupleIsValid(own) && HeapTupleIsValid(row = systable_getnext(scan)))
+	while (HeapTupleIsValid(row = systable_getnext(scan)))
 	{
 		Form_pg_database form = (Form_pg_database) GETSTRUCT(row);
-		Step		step = step_for(form, (Form_pg_database) GETSTRUCT(own), has_left);
+		Step		step = step_for(form, has_left);
 
+		if (grows_old(form))
+			found = add_task(found, context, form->oid, keep_young);
 		if (step != NULL)
-		{
-			MemoryContext old = MemoryContextSwitchTo(context);
-			Task	   *task = palloc(sizeof(Task));
-
-			*task = (Task) {form->oid, step};
-			found = lappend(found, task);
-			MemoryContextSwitchTo(old);
-		}
+			found = add_task(found, context, form->oid, step);
 	}
 	systable_endscan(scan);
 	table_close(catalog, AccessShareLock);
@@ -488,16 +499,19 @@ mgrepl_database_tidy_main(Datum has_left)
 	proc_exit(0);
 }
 
-static bool
-is_anything_to_do(bool has_left)
+/* NULL: there is nothing to do. */
+static Step
+first_step(bool has_left)
 {
-	bool		any;
+	List	   *all;
+	Step		step;
 
 	SetCurrentStatementStartTimestamp();
 	StartTransactionCommand();
-	any = tasks(CurrentMemoryContext, has_left) != NIL;
+	all = tasks(CurrentMemoryContext, has_left);
+	step = all != NIL ? ((Task *) linitial(all))->step : NULL;
 	CommitTransactionCommand();
-	return any;
+	return step;
 }
 
 long
@@ -505,6 +519,7 @@ mgrepl_databases_watch(void)
 {
 	static BackgroundWorkerHandle *process = NULL;
 	static TimestampTz next_look = 0;
+	static TimestampTz next_age_look = 0;
 	static long pause_ms = FIRST_LOOK_MS;
 	static MgNodeState state = MG_NODE_OPEN;
 	static bool has_left = false;
@@ -525,9 +540,16 @@ mgrepl_databases_watch(void)
 		pfree(process);
 		process = NULL;
 	}
+	if (now >= next_age_look)
+	{
+		/* Nothing tells this process that a database has grown old. */
+		if (process == NULL && first_step(has_left) == keep_young)
+			next_look = now;
+		next_age_look = TimestampTzPlusMilliseconds(now, Min(autovacuum_naptime, AGE_LOOK_S) * 1000L);
+	}
 	if (now >= next_look)
 	{
-		if (process == NULL && !is_anything_to_do(has_left))
+		if (process == NULL && first_step(has_left) == NULL)
 			pause_ms = LAST_LOOK_MS;
 		else if (process == NULL)
 		{
@@ -539,5 +561,5 @@ mgrepl_databases_watch(void)
 		}
 		next_look = TimestampTzPlusMilliseconds(now, pause_ms);
 	}
-	return Max(TimestampDifferenceMilliseconds(now, next_look), 1);
+	return Max(TimestampDifferenceMilliseconds(now, Min(next_look, next_age_look)), 1);
 }

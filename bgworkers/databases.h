@@ -6,6 +6,8 @@
  * that.  One that another node has dropped loses them, if it holds nothing, within seconds.
  * Whatever hinders it (the disk is full, a locale is missing, sessions are connected) costs
  * replication nothing: it is tried again, in the end each hour.
+ *
+ * A database without files never grows so old that autovacuum would have to visit it.
  */
 #ifndef MGREPL_DATABASES_WORK_H
 #define MGREPL_DATABASES_WORK_H

@@ -11,7 +11,9 @@
 
 #include "access/genam.h"
 #include "access/htup_details.h"
+#include "access/multixact.h"
 #include "access/table.h"
+#include "access/transam.h"
 #include "access/xact.h"
 #include "catalog/catalog.h"
 #include "catalog/dependency.h"
@@ -452,6 +454,17 @@ mgrepl_database_change(Oid database, const MgDatabaseChange *changes, int n)
 	CommandCounterIncrement();
 }
 
+void
+mgrepl_database_make_young(Oid database)
+{
+	MgDatabaseChange ages[] = {
+		{Anum_pg_database_datfrozenxid, TransactionIdGetDatum(ReadNextTransactionId())},
+		{Anum_pg_database_datminmxid, MultiXactIdGetDatum(ReadNextMultiXactId())},
+	};
+
+	mgrepl_database_change(database, ages, lengthof(ages));
+}
+
 static void
 set_owner(Oid database, Oid owner)
 {
@@ -520,6 +533,7 @@ insert_row(const char *name, Oid owner)
 	CatalogTupleInsert(catalog, heap_modify_tuple(lent, RelationGetDescr(catalog), values, nulls, replaces));
 	table_close(catalog, NoLock);
 	CommandCounterIncrement();
+	mgrepl_database_make_young(database);
 	return database;
 }
 

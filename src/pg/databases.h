@@ -85,6 +85,9 @@ typedef struct MgDatabaseChange
 
 extern void mgrepl_database_change(Oid database, const MgDatabaseChange *changes, int n);
 
+/* For a database without files only: it holds no number of a transaction or multixact, so its age may be none. */
+extern void mgrepl_database_make_young(Oid database);
+
 /* ---- an applier ---- */
 
 /* What the replicated database is called at the origin of the statement that is about to be run; "": not said. */

@@ -1,6 +1,6 @@
 # A statement of another node does not wait for an autovacuum that prevents wraparound,
 # which nobody interrupts on one server and which can take hours: all that the node
-# commits would wait behind it.
+# commits would wait behind it.  A database without files does not keep autovacuum from the others.
 
 use strict;
 use warnings;
@@ -13,6 +13,10 @@ CREATE TABLE slow (id int, pad text) WITH (autovacuum_vacuum_cost_delay = 100, a
 INSERT INTO slow SELECT g, repeat('x', 1000) FROM generate_series(1, 30000) g;
 CREATE TABLE other (id int PRIMARY KEY);
 });
+
+# Of two databases of one age autovacuum takes the one whose row comes first.
+$c->sql(1, $_) for 'CREATE DATABASE unused', 'CREATE DATABASE closed ALLOW_CONNECTIONS false', 'ALTER DATABASE postgres CONNECTION LIMIT 1000';
+$c->settle;
 
 # Each turn of the loop is a subtransaction with a number of its own.
 $c->sql(2, q{
@@ -29,4 +33,7 @@ pass('the vacuum begins anew');
 
 # It is not to keep the judge waiting.
 $c->sql(1, 'DROP TABLE slow');
+
+$c->wait_sql(2, 'SELECT max(age(datfrozenxid)) < 100000 FROM pg_database', 't');
+pass('no database stays old, though no client has connected to two of them');
 done_testing();
