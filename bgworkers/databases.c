@@ -269,7 +269,15 @@ client_authentication(Port *port, int status)
 
 	if (next_hook != NULL)
 		next_hook(port, status);
-	if (status != STATUS_OK || name == NULL || name[0] == '\0' || strcmp(name, mgrepl_database) == 0 || RecoveryInProgress())
+	if (status != STATUS_OK || name == NULL || name[0] == '\0' || strcmp(name, mgrepl_database) == 0)
+		return;
+	if (RecoveryInProgress() && OidIsValid(unmade_database(name)))
+		ereport(FATAL,
+				(errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),
+				 errmsg("database \"%s\" has no files on this standby", name),
+				 errdetail("Another node has made it, and no client has connected to it on the node that this standby follows."),
+				 errhint("Connect to it once on that node, or leave it out: pg_dumpall --exclude-database.")));
+	if (RecoveryInProgress())
 		return;
 	do
 	{

@@ -32,9 +32,15 @@ $node->append_conf('postgresql.conf', "max_worker_processes = 8\nmax_prepared_tr
 $node->stop('immediate');
 $node->start;
 $c->wait_synced(1);
+$c->sql(1, q{SELECT mgrepl.make_database($$CREATE DATABASE unused OWNER '$$ || current_user || $$' ENCODING 'UTF8' LOCALE_PROVIDER libc
+	LC_COLLATE 'C' LC_CTYPE 'C' IS_TEMPLATE false ALLOW_CONNECTIONS true CONNECTION LIMIT -1$$)});
 $c->sql(1, 'INSERT INTO t VALUES (101)');
 MgCluster::wait_for('the standby to follow', sub { ($standby->psql('postgres', 'SELECT count(*) FROM t'))[1] == 101 });
 pass('it follows its node across a crash');
+like(($standby->psql('unused', 'SELECT 1'))[2], qr/has no files on this standby.*HINT: +Connect to it once/s, 'it says what a database without files needs');
+$node->safe_psql('unused', 'SELECT 1');
+MgCluster::wait_for('the files on the standby', sub { ($standby->psql('unused', 'SELECT 1'))[0] == 0 });
+pass('... and that helps');
 $standby->stop;
 
 # ---- settings that mgrepl has raised or lowered at the start ----
