@@ -34,6 +34,7 @@
 #include "mb/pg_wchar.h"
 #include "miscadmin.h"
 #include "replication/slot.h"
+#include "storage/latch.h"
 #include "storage/lmgr.h"
 #include "storage/procarray.h"
 #include "tcop/tcopprot.h"
@@ -57,11 +58,16 @@
 #include "pg/guc.h"
 #include "pg/make_way.h"
 #include "pg/shmem.h"
+#include "pg/waits.h"
 
 PG_FUNCTION_INFO_V1(mgrepl_make_database);
 
 /* So many digits have room behind the name of a database that is kept. */
 #define NAMESAKES_MAX	9999
+
+/* So long mgrepl.leave() waits for the files of one more database. */
+#define FILES_LOOK_MS	100L
+#define FILES_LOOKS		150
 
 /* ---- which databases a statement names ---- */
 
@@ -719,6 +725,50 @@ mgrepl_database_remove_closed(void)
 		ereport(WARNING,
 				(errmsg("the database is dropped, but its files are still on this node: %s", error->message),
 				 errhint("The node removes them by itself; until then pg_database shows \"%s\".", closed)));
+}
+
+/* ---- a node that has left ---- */
+
+/* Their names go to `names`. */
+static int
+count_without_files(StringInfo names)
+{
+	Relation	catalog = table_open(DatabaseRelationId, AccessShareLock);
+	SysScanDesc scan;
+	HeapTuple	row;
+	int			n = 0;
+
+	resetStringInfo(names);
+	InvalidateCatalogSnapshot();
+	scan = systable_beginscan(catalog, InvalidOid, false, NULL, 0, NULL);
+	while (HeapTupleIsValid(row = systable_getnext(scan)))
+		if (mgrepl_database_work((Form_pg_database) GETSTRUCT(row)) == MG_DATABASE_TO_MAKE)
+			appendStringInfo(names, "%s%s", n++ > 0 ? ", " : "", quote_identifier(NameStr(((Form_pg_database) GETSTRUCT(row))->datname)));
+	systable_endscan(scan);
+	table_close(catalog, AccessShareLock);
+	return n;
+}
+
+void
+mgrepl_database_await_files(bool are_coming)
+{
+	StringInfoData names;
+	int			n;
+	int			before = 0;
+
+	initStringInfo(&names);
+	for (int looks = 0; (n = count_without_files(&names)) > 0 && are_coming && looks < FILES_LOOKS; before = n)
+	{
+		looks = n < before ? 0 : looks + 1;
+		(void) WaitLatch(MyLatch, WL_LATCH_SET | WL_TIMEOUT | WL_EXIT_ON_PM_DEATH, FILES_LOOK_MS, MgWaitEvent(SESSION));
+		ResetLatch(MyLatch);
+		CHECK_FOR_INTERRUPTS();
+	}
+	if (n > 0)
+		ereport(WARNING,
+				(errmsg("this node has left, but databases that other nodes have made have no files here: %s", names.data),
+				 errdetail("A server without mgrepl can neither connect to them nor vacuum them."),
+				 errhint("If this server is to go on without mgrepl, connect to each of them first.")));
 }
 
 /* ---- renamed ---- */

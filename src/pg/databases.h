@@ -74,6 +74,9 @@ extern void mgrepl_database_tell(const CreatedbStmt *stmt);
 /* Before a statement that stays on this node: WARNING if only the name of its database is the reason. */
 extern void mgrepl_database_tell_alone(Node *parsetree);
 
+/* The node has left its cluster.  are_coming: it makes the files that databases lack, and this waits for that.  WARNING if some still do. */
+extern void mgrepl_database_await_files(bool are_coming);
+
 /* ---- its row ---- */
 
 typedef struct MgDatabaseChange

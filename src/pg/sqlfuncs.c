@@ -36,6 +36,7 @@
 #include "pg/capture.h"
 #include "pg/compat.h"
 #include "pg/counters.h"
+#include "pg/databases.h"
 #include "pg/donor.h"
 #include "pg/error.h"
 #include "pg/guc.h"
@@ -373,8 +374,12 @@ mgrepl_rebuild(PG_FUNCTION_ARGS)
 Datum
 mgrepl_leave(PG_FUNCTION_ARGS)
 {
+	MgNodeState before;
+
 	command_prepare("mgrepl.leave()");
+	before = mgrepl_node_state();
 	command_run(MG_COMMAND_LEAVE, "");
+	mgrepl_database_await_files(before == MG_NODE_SYNCED || before == MG_NODE_DONOR);
 	if (mgrepl_cluster_address[0] != '\0' && pg_atomic_read_u32(&mgrepl_shared->clustered) == MG_CLUSTERED_YES)
 		ereport(NOTICE,
 				(errmsg("this node joins again when its server starts, because mgrepl.cluster_address is set"),

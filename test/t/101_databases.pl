@@ -203,8 +203,7 @@ $c->settle;
 my $without_files = q{SELECT string_agg(datname, ' ') FROM pg_database WHERE dattablespace = 0};
 is($c->sql(2, $without_files), 'unused', 'a database has no files where nobody has connected to it');
 $c->sql(2, 'SELECT mgrepl.leave()');
-$c->wait_sql(2, $without_files, '');
-pass('a node that has left the cluster makes them, and could do without the extension');
+is($c->sql(2, $without_files), '', 'a node that has left the cluster has made them, and could do without the extension at once');
 $c->join_node(2);
 $c->wait_size(2);
 
