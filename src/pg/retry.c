@@ -17,7 +17,7 @@
  * one the second time.  In the simple protocol the client gets the rows before, and the
  * count behind the commit; in the extended one both before.  It is let go with the next
  * message that is none of it, when the client asks for it (Flush), or when it grows too long; before
- * the commit that also ends the statement's chance.
+ * the commit that also ends the statement's chance.  A notice in front of the answer passes.
  *
  * A SELECT sends its rows while it runs, and writes by the functions that it calls.  It is
  * noted when it has written, if no row has left by then.
@@ -172,7 +172,7 @@ put_message(char type, const char *bytes, size_t len)
 	}
 	if (!belongs_to_answer(type, len))
 	{
-		if (type == 'N' && (running || end_is_known))
+		if (type == 'N' && (running || end_is_known || answer.len == 0))
 			return client->putmessage(type, bytes, len);
 		let_go();
 		return PqCommMethods->putmessage(type, bytes, len);
@@ -197,6 +197,8 @@ flush(void)
 {
 	if (running || end_is_known)
 		return 0;
+	if (answer.len == 0)
+		return client->flush(); /* nothing of the answer is told by that */
 	let_go();
 	return PqCommMethods->flush();
 }

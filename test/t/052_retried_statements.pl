@@ -264,6 +264,11 @@ told('a statement that a function prepares is not there for the next try', answe
 told('... but behind the last one', $s->run('EXECUTE mine'), 7);
 told('... nor is one missed that it has deallocated itself', answer(sprintf($plus_one, 25), q{SELECT says('PREPARE brief AS SELECT 1; DEALLOCATE brief')}), 0);
 told('an older one that it has deallocated is gone', answer(sprintf($plus_one, 25), q{SELECT says('DEALLOCATE mine')}), '40001');
+{
+	my $r = answer(sprintf($plus_one, 25), q{SELECT says($$DO 'BEGIN PERFORM plus_one(25); RAISE NOTICE ''written''; END'$$)});
+	told('a notice behind a write costs no try', $r, 0);
+	like($r->{err}, qr/written.*written/s, '... and the client gets that of each');
+}
 told('a replication slot that it has made stays', answer(sprintf($plus_one, 25), q{SELECT plus_one(25) FROM pg_create_physical_replication_slot('made')}), '40001');
 told('... and so does the end of one', answer(sprintf($plus_one, 25), q{SELECT plus_one(25) FROM pg_drop_replication_slot('made')}), '40001');
 $s->run('DECLARE older CURSOR WITH HOLD FOR SELECT 1');
