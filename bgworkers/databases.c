@@ -443,7 +443,8 @@ step_for(const FormData_pg_database *row, bool has_left)
 		case MG_DATABASE_TO_DROP:
 			return drop;
 		case MG_DATABASE_TO_MAKE:
-			return has_left || pgstat_fetch_stat_dbentry(row->oid) != NULL ? make : NULL;
+			return has_left || strcmp(NameStr(row->datname), MG_DEFAULT_TEMPLATE) == 0 ||
+				pgstat_fetch_stat_dbentry(row->oid) != NULL ? make : NULL;
 		case MG_DATABASE_NO_WORK:
 			break;
 	}

@@ -255,7 +255,7 @@ mgrepl_database_hold(Node *parsetree)
 	{
 		const char *template = option((CreatedbStmt *) parsetree, "template");
 
-		require_files(template != NULL ? template : "template1");
+		require_files(template != NULL ? template : MG_DEFAULT_TEMPLATE);
 	}
 	if (!IsA(parsetree, CreatedbStmt) && !IsA(parsetree, DropdbStmt))
 		mgrepl_database_visit_names(parsetree, hold, &missing);
@@ -578,6 +578,7 @@ make(const CreatedbStmt *stmt)
 	}
 	mgrepl_database_change(database, rights, lengthof(rights));
 	set_owner(database, owner);
+	leaves_work |= strcmp(stmt->dbname, MG_DEFAULT_TEMPLATE) == 0;
 }
 
 /* make_database(statement text): a copy by statements is loaded, and the donor has this one, too */
@@ -788,6 +789,7 @@ rename_to(const char *name, Oid database, const char *newname)
 						name, newname)));
 	else
 		mgrepl_database_change(database, &change, 1);
+	leaves_work |= strcmp(newname, MG_DEFAULT_TEMPLATE) == 0;
 }
 
 /* ---- any statement ---- */

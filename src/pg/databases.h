@@ -22,6 +22,9 @@
 
 #include "pg/ddl_plan.h"
 
+/* It gets its files unasked: each CREATE DATABASE needs them, and no client connects to it. */
+#define MG_DEFAULT_TEMPLATE	"template1"
+
 typedef enum MgDatabaseWork
 {
 	MG_DATABASE_NO_WORK = 0,

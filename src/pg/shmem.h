@@ -341,7 +341,7 @@ typedef struct MgShared
 	pg_atomic_uint32 node_state;	/* MgNodeState [atomic] */
 	pg_atomic_uint32 clustered;		/* MgClustered [atomic] */
 	pg_atomic_uint32 temporary_functions;	/* 1: some session has made a function of a temporary type (pg/ddl_local.c) [atomic] */
-	pg_atomic_uint32 database_work;	/* 1: another node has dropped a database that has files here (pg/databases.h) [atomic] */
+	pg_atomic_uint32 database_work;	/* 1: another node has dropped a database that has files here, or made template1 (pg/databases.h) [atomic] */
 	pg_atomic_uint32 admission_changed; /* 1: the list of nodes that are let in was written anew (pg/admission.h) [atomic] */
 	pg_atomic_uint32 encrypted;	/* 1: the provider uses the keys that are there [atomic; pg/own_key.c sets it to 0 with a new one] */
 	pg_atomic_uint32 origin_id;		/* replication origin that carries the position, 0: none [atomic] */

@@ -212,5 +212,6 @@ on(1, "DROP DATABASE $_") for qw(late unused);
 # The usual way to another encoding of new databases.
 $c->sql(1, $_) for 'ALTER DATABASE template1 IS_TEMPLATE false', 'DROP DATABASE template1', 'CREATE DATABASE template1 TEMPLATE template0 IS_TEMPLATE true';
 $c->settle;
-$c->refuses(2, 'CREATE DATABASE next', '55000', qr/template database "template1" was made by another node/, 'the template that is not named has no files yet');
+$c->wait_sql(2, $without_files, '');
+ok($c->try(2, 'CREATE DATABASE next')->{ok}, 'the template that is not named gets its files unasked');
 done_testing();
