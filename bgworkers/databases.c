@@ -408,7 +408,7 @@ look(Oid database)
 		ereport(WARNING,
 				(errmsg("mgrepl: a database was dropped by another node, but holds what only this node has (%s): it stays as \"%s\"",
 						SPI_getvalue(SPI_tuptable->vals[0], SPI_tuptable->tupdesc, 1), get_database_name(database)),
-				 errhint("Drop it, or give it another name, on this node.")));
+				 errhint("Drop it, or give it another name, on this node.  Only superusers can connect to it.")));
 	mgrepl_database_change(database, SPI_processed > 0 ? &kept : &empty, 1);
 	SPI_finish();
 }

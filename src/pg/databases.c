@@ -57,6 +57,7 @@
 #include "pg/error.h"
 #include "pg/guc.h"
 #include "pg/make_way.h"
+#include "pg/ready.h"
 #include "pg/shmem.h"
 #include "pg/waits.h"
 
@@ -543,6 +544,16 @@ insert_row(const char *name, Oid owner)
 	return database;
 }
 
+/* What it holds may be guarded by nothing else. */
+static bool
+keeps_roles_out(Oid database)
+{
+	HeapTuple	row = SearchSysCacheCopy1(DATABASEOID, ObjectIdGetDatum(database));
+
+	return HeapTupleIsValid(row) &&
+		(!((Form_pg_database) GETSTRUCT(row))->datallowconn || !heap_attisnull(row, Anum_pg_database_datacl, NULL));
+}
+
 static void
 make(const CreatedbStmt *stmt)
 {
@@ -559,6 +570,13 @@ make(const CreatedbStmt *stmt)
 
 	if (OidIsValid(database) && is_of_another(database, stmt->dbname))
 		return;
+	if (OidIsValid(database) && mgrepl_is_applier && keeps_roles_out(database))
+	{
+		ereport(LOG,
+				(errmsg("mgrepl: database \"%s\" was made by another node, and is here already, with rights of its own: it stays as it is", stmt->dbname),
+				 errhint("If all nodes are to have the same owner and rights, set them again.")));
+		return;
+	}
 	if (OidIsValid(database))
 		ereport(LOG,
 				(errmsg("mgrepl: database \"%s\" was made by another node, and is here already: what it holds stays", stmt->dbname)));
@@ -599,6 +617,16 @@ mgrepl_make_database(PG_FUNCTION_ARGS)
 
 /* ---- dropped ---- */
 
+/* No list of rights would mean that every role may connect. */
+static Datum
+rights_of_superusers(void)
+{
+	AclItem		public = {.ai_grantee = ACL_ID_PUBLIC,.ai_grantor = BOOTSTRAP_SUPERUSERID,.ai_privs = ACL_ALL_RIGHTS_DATABASE};
+
+	return PointerGetDatum(aclupdate(acldefault(OBJECT_DATABASE, BOOTSTRAP_SUPERUSERID), &public, ACL_MODECHG_DEL,
+									 BOOTSTRAP_SUPERUSERID, DROP_RESTRICT));
+}
+
 /* It goes out of the way under another name, and its files later. */
 static void
 close_for_good(const char *name, Oid database, int limit)
@@ -608,7 +636,7 @@ close_for_good(const char *name, Oid database, int limit)
 	MgDatabaseChange changes[] = {
 		{Anum_pg_database_datname, NameGetDatum(&datname)},
 		{Anum_pg_database_datdba, ObjectIdGetDatum(BOOTSTRAP_SUPERUSERID)},
-		{Anum_pg_database_datacl, (Datum) 0, true},
+		{Anum_pg_database_datacl, rights_of_superusers()},
 		{Anum_pg_database_datistemplate, BoolGetDatum(false)},
 		{Anum_pg_database_datallowconn, BoolGetDatum(false)},
 		{Anum_pg_database_datconnlimit, Int32GetDatum(limit)},

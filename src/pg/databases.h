@@ -9,7 +9,7 @@
  *	 made       a row without a tablespace, until somebody connects to it on this node
  *	 dropped    the row goes; one with files gives its name back at once, gets one as
  *				roles do (mgrepl_ddl_kept_name), is closed, and goes when it holds nothing
- *	 kept       the same, open again: it holds what only this node has
+ *	 kept       the same, open again for superusers: it holds what only this node has
  */
 #ifndef MGREPL_DATABASES_H
 #define MGREPL_DATABASES_H

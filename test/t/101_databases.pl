@@ -89,6 +89,7 @@ on(1, 'DROP OWNED BY guest; DROP ROLE guest', 'postgres');
 $c->wait_sql(2, q{SELECT count(*) FROM pg_database WHERE datname ~ '^dropped_[0-9]+_app$' AND datallowconn}, 1);
 my $kept = $c->sql(2, q{SELECT datname FROM pg_database WHERE datname ~ 'app'});
 is($c->node(2)->safe_psql($kept, 'SELECT count(*) FROM made_here'), 0, 'what only the other node has is still there');
+like(($c->node(2)->psql($kept, 'SELECT 1', extra_params => [ '-U', 'owner' ]))[2], qr/permission denied for database/, 'for superusers only');
 like(slurp_file($c->node(2)->logfile), qr/WARNING: .*holds what only this node has \(table (?:public\.)?made_here\): it stays as "$kept"/, 'it says so');
 like($c->sql(1, 'SELECT finding FROM mgrepl.advice'), qr/^databases that other nodes have dropped are still there: $kept$/m, 'so does the advice of each node');
 on(2, qq{DROP DATABASE "$kept"});
@@ -116,7 +117,12 @@ on(1, "SET ROLE maker;\n$_") for 'CREATE DATABASE secret', 'GRANT CONNECT ON DAT
 $c->settle;
 is($c->sql(2, q{SELECT datdba::regrole || ' ' || datallowconn || (datacl::text ~ 'maker') FROM pg_database WHERE datname = 'secret'}), 'owner truefalse',
 	'who may make databases gets none that another role has on another node');
-on(2, "SET mgrepl.replicate = off;\nDROP DATABASE secret");
+on(2, "SET mgrepl.replicate = off;\nREVOKE CONNECT ON DATABASE secret FROM PUBLIC");
+on(1, 'CREATE DATABASE secret');
+$c->settle;
+is($c->sql(2, q{SELECT has_database_privilege('maker', 'secret', 'CONNECT')}), 'f', 'nor is it opened because a superuser makes one of its name elsewhere');
+on(1, 'DROP DATABASE secret');
+$c->wait_sql(2, q{SELECT count(*) FROM pg_database WHERE datname ~ 'secret'}, 0);
 
 # ---- what hinders one node ----
 {
