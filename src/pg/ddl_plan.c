@@ -803,11 +803,13 @@ classify(DdlPlan *plan, Node *parsetree, const char *sql)
 			break;
 		case T_AlterExtensionContentsStmt:
 			plan->wide = true;
-			if (strcmp(((AlterExtensionContentsStmt *) parsetree)->extname, OWN_EXTENSION) == 0)
-				plan->what = DDL_LOCAL;
-			else
+			if (strcmp(((AlterExtensionContentsStmt *) parsetree)->extname, OWN_EXTENSION) != 0)
 				mgrepl_ddl_on_object(plan, ((AlterExtensionContentsStmt *) parsetree)->objtype,
 						  ((AlterExtensionContentsStmt *) parsetree)->object);
+			else if (creating_extension)
+				plan->what = DDL_LOCAL;
+			else
+				mgrepl_ddl_refuse(plan, "changes which objects belong to mgrepl, which each node installs by itself", "Leave them as they are.");
 			break;
 
 			/* ---- types, functions ---- */

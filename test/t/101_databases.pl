@@ -165,6 +165,8 @@ for (q{UPDATE pg_authid SET rolconnlimit = 5}, 'UPDATE pg_database SET datallowc
 	like($err, qr/system catalog .* by hand/, 'which says why');
 }
 
+$c->refuses(1, "ALTER EXTENSION mgrepl $_", '0A000', qr/ALTER EXTENSION cannot be replicated/, "nor is the extension changed by hand: $_") for 'DROP VIEW mgrepl.advice', 'ADD TABLE t';
+
 # ---- a DROP DATABASE that was cut short on one node ----
 on(2, "SET mgrepl.replicate = off;\nSET allow_system_table_mods = on;\nUPDATE pg_database SET datconnlimit = -2 WHERE datname = 'meanwhile'");
 on(1, 'ALTER DATABASE meanwhile CONNECTION LIMIT 5');
