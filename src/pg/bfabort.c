@@ -339,6 +339,13 @@ signal_for(PGPROC *proc, uint64 asked_us, uint64 doomed_us)
 	return asked_us > PATIENCE_US || looks_busy(proc) ? SIGINT : 0;
 }
 
+/* As pg_terminate_backend() does it: a session that waits for the program of a COPY hears nothing until that has ended. */
+static bool
+end_with_programs(int pid)
+{
+	return pid > 0 && (kill(-pid, SIGTERM) == 0 || kill(pid, SIGTERM) == 0);
+}
+
 /* Asks the transaction `lxid` of backend `procno` to make way, if it is still the one there. */
 static void
 doom(int procno, LocalTransactionId lxid, mg_seqno seqno)
@@ -371,7 +378,9 @@ doom(int procno, LocalTransactionId lxid, mg_seqno seqno)
 	if (in_time)
 	{
 		note_doomed_by(slot, seqno);
-		if (is_open && signo != 0)
+		if (is_open && signo == SIGTERM)
+			(void) end_with_programs(proc->pid);
+		else if (is_open && signo != 0)
 			kill(proc->pid, signo);
 	}
 	sender_leave(slot, in_time);
@@ -473,7 +482,7 @@ mgrepl_bfabort_temporary(int procno, int pid)
 	if (slot_exists(procno))
 		mgrepl_slot(procno)->ended = pid;
 	pg_memory_barrier();
-	return kill(pid, SIGTERM) == 0;
+	return end_with_programs(pid);
 }
 
 static bool
@@ -876,6 +885,9 @@ on_emit_log(ErrorData *edata)
 	{
 		uint64		to = 0;
 
+		/* The program of its COPY was ended, to make it give way. */
+		if (is_lost && ProcDiePending && edata->sqlerrcode == ERRCODE_EXTERNAL_ROUTINE_EXCEPTION)
+			edata->sqlerrcode = ERRCODE_QUERY_CANCELED;
 		if (is_lost && (edata->sqlerrcode == ERRCODE_QUERY_CANCELED || IsAbortedTransactionBlockState()))
 			to = pg_atomic_read_u64(&own_slot()->doomed_by);
 		else if (block_stands_in || (block_lost && IsAbortedTransactionBlockState()))

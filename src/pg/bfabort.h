@@ -19,7 +19,7 @@
  *	                                 client stalls in COPY, takes no more of what it
  *	                                 is sent, or stalls between the messages of an
  *	                                 implicit transaction, where PostgreSQL hears no
- *	                                 cancel; any other after 5 s
+ *	                                 cancel; any other after 5 s, with its programs
  *
  * An autovacuum worker is cancelled, also one that prevents wraparound, which
  * PostgreSQL spares: it can take hours, and all that is to be committed here would

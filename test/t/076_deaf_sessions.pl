@@ -114,7 +114,9 @@ end_clients(@deaf);
 # ---- one that does not hear even that ----
 my $stopped = $c->session(2);
 my $pid = $stopped->run('SELECT pg_backend_pid()')->{out};
-$stopped->run("BEGIN;\nSELECT n FROM t WHERE id = 2 FOR UPDATE");
+$stopped->run("BEGIN;\nSELECT n FROM t WHERE id = 2 FOR SHARE");
+my $importer = stalled_client('importer', "BEGIN;\nSELECT n FROM t WHERE id = 2 FOR SHARE;\nCOPY sink FROM PROGRAM 'tail -f /dev/null';\n");
+$c->wait_sql(2, q{SELECT count(*) FROM pg_stat_progress_copy WHERE type = 'PROGRAM'}, 1);
 kill 'STOP', $pid;
 ok($c->try(1, 'UPDATE t SET n = 2 WHERE id = 2')->{ok}, 'the cluster goes on');
 MgCluster::wait_for('the reason', sub { $c->status(2, 'node_state_reason') =~ /has not been committed here for \d+ s: the applier with pid \d+/ });
@@ -123,6 +125,8 @@ kill 'CONT', $pid;
 $c->wait_sql(2, 'SELECT n FROM t WHERE id = 2', 2);
 MgCluster::wait_for('the reason to go', sub { $c->status(2, 'node_state_reason') !~ /has not been committed/ });
 $stopped->quit;
+close $importer;
+like(PostgreSQL::Test::Utils::slurp_file("$dir/importer"), qr/ERROR: +40001/, 'one that waits for a program is ended with that, and told why');
 
 $c->same_content('at the end');
 $c->log_clean('nothing unexpected in the logs', qr/terminating connection|unexpected EOF|connection to client lost|could not send data to client/);
