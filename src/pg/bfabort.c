@@ -69,6 +69,7 @@
 #include "pg/guc.h"
 #include "pg/log_level.h"
 #include "pg/maintain.h"
+#include "pg/make_way.h"
 #include "pg/order.h"
 #include "pg/shmem.h"
 #include "pg/slot.h"
@@ -635,8 +636,6 @@ lost(void)
 	return !handed_over && mgrepl_bfabort_doomed() && !mg_trx_holds_locks(mgrepl_slot_state(own_slot()));
 }
 
-#define LOST_HINT		"Retry the transaction."
-
 static const char *
 lost_message(uint64 to)
 {
@@ -671,7 +670,7 @@ raise_lost(uint64 to)
 			(errcode(ERRCODE_T_R_SERIALIZATION_FAILURE),
 			 errmsg("%s", lost_message(to)),
 			 detail != NULL ? errdetail("%s", detail) : 0,
-			 errhint(LOST_HINT)));
+			 errhint("%s", mgrepl_make_way_retry_hint())));
 }
 
 void
@@ -903,7 +902,7 @@ on_emit_log(ErrorData *edata)
 			edata->sqlerrcode = ERRCODE_T_R_SERIALIZATION_FAILURE;
 			edata->message = pstrdup(lost_message(to));
 			if (edata->hint == NULL)
-				edata->hint = pstrdup(LOST_HINT);
+				edata->hint = pstrdup(mgrepl_make_way_retry_hint());
 			edata->detail = lost_detail(to);
 		}
 	}
@@ -919,7 +918,7 @@ on_emit_log(ErrorData *edata)
 		edata->sqlerrcode = ERRCODE_T_R_SERIALIZATION_FAILURE;
 		edata->message = pstrdup(lost_message(pg_atomic_read_u64(&own_slot()->doomed_by)));
 		edata->detail = pstrdup("The connection is ended, because its statement did not end when it was cancelled: its client did not go on with it, or a function caught the cancel.");
-		edata->hint = pstrdup(LOST_HINT);
+		edata->hint = pstrdup(mgrepl_make_way_retry_hint());
 	}
 	if (edata->elevel == ERROR)
 		roll_back_before_telling(is_lost);

@@ -287,14 +287,6 @@ mgrepl_handover_submit(MgSlot *slot, const MgFate *decides)
 	mgrepl_bfabort_submitted(decides != NULL);
 }
 
-static int
-hint_to_retry(void)
-{
-	if (mgrepl_make_way_wrote_foreign())
-		return errhint("What it has written to foreign tables may be committed there: look at them, and then retry the transaction.");
-	return errhint("Retry the transaction.");
-}
-
 static void
 lost_certification(MgSlot *slot)
 {
@@ -307,13 +299,13 @@ lost_certification(MgSlot *slot)
 		ereport(ERROR,
 				(errcode(ERRCODE_T_R_SERIALIZATION_FAILURE),
 				 errmsg("could not serialize access: another node is changing the definition of what this transaction touched"),
-				 hint_to_retry()));
+				 errhint("%s", mgrepl_make_way_retry_hint())));
 	ereport(ERROR,
 			(errcode(ERRCODE_T_R_SERIALIZATION_FAILURE),
 			 errmsg("could not serialize access due to a concurrent transaction on another node"),
 			 errdetail("Certification found a conflict with seqno %llu (%s).",
 					   (unsigned long long) against, mg_verdict_name(verdict)),
-			 hint_to_retry()));
+			 errhint("%s", mgrepl_make_way_retry_hint())));
 }
 
 static void

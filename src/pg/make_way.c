@@ -60,6 +60,14 @@ mgrepl_make_way_wrote_foreign(void)
 	return wrote_foreign == MgProcLxid(MyProc);
 }
 
+const char *
+mgrepl_make_way_retry_hint(void)
+{
+	if (LocalTransactionIdIsValid(wrote_foreign) && mgrepl_make_way_wrote_foreign())
+		return "What it has written to foreign tables may be committed there: look at them, and then retry the transaction.";
+	return "Retry the transaction.";
+}
+
 void
 mgrepl_make_way_prepare(bool listens)
 {

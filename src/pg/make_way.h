@@ -24,6 +24,9 @@ extern void mgrepl_make_way_note_local(void);
 extern bool mgrepl_make_way_wrote_foreign(void);
 extern void mgrepl_make_way_note_foreign(void);
 
+/* The hint for a transaction that has lost, which says so then. */
+extern const char *mgrepl_make_way_retry_hint(void);
+
 /*
  * At COMMIT, before temporary tables are emptied.  `listens`: it has said LISTEN or
  * UNLISTEN, or notifies what is not in its writeset.

@@ -118,6 +118,14 @@ if ($c->major >= 17)
 		is($r->{hint} =~ /foreign tables/ ? 1 : 0, $foreign ? 1 : 0, 'and the hint says that a foreign server does not undo it');
 		is($c->sql(1, "SELECT pg_xact_status('$xid')"), 'aborted', 'pg_xact_status() calls it aborted');
 		$c->settle;
+
+		$s->run("BEGIN; $foreign; UPDATE t SET v = 3 WHERE id = 1");
+		$s->start('SELECT pg_sleep(600)');
+		$c->wait_sql(1, q{SELECT count(*) FROM pg_stat_activity WHERE wait_event = 'PgSleep'}, 1);
+		$c->sql(2, 'UPDATE t SET v = 4 WHERE id = 1');
+		like($s->finish->{hint}, $foreign ? qr/foreign tables/ : qr/^Retry/, 'also if it is rolled back to make way');
+		$s->run('ROLLBACK');
+		$c->settle;
 	}
 	is($s->run("BEGIN; INSERT INTO far VALUES (2); PREPARE TRANSACTION 'far'")->{sqlstate}, '0A000', 'a foreign table cannot be prepared');
 	is($c->node(1)->safe_psql('far', 'SELECT count(*) FROM far WHERE id = 2'), 0, 'nor has its server committed');
