@@ -649,6 +649,35 @@ close_for_good(const char *name, Oid database, int limit)
 	leaves_work = true;
 }
 
+static bool
+is_forced(const DropdbStmt *stmt)
+{
+	ListCell   *lc;
+
+	foreach(lc, stmt->options)
+		if (strcmp(lfirst_node(DefElem, lc)->defname, "force") == 0)
+			return true;
+	return false;
+}
+
+static void
+terminate(void *database)
+{
+	TerminateOtherDBBackends(*(Oid *) database);
+}
+
+/* With the rights of the role that has said FORCE.  The applier does not wait for them, and goes on if they stay. */
+static void
+end_sessions(const char *name, Oid database)
+{
+	ErrorData  *error = mgrepl_try(terminate, &database);
+
+	if (error != NULL)
+		ereport(LOG,
+				(errmsg("mgrepl: database \"%s\" was dropped by another node with FORCE, but its sessions here stay: %s", name, error->message),
+				 errhint("End them with pg_terminate_backend().")));
+}
+
 /* whole: with all that it holds, which is so on the node where it is said. */
 static void
 drop(const char *name, Oid database, bool whole)
@@ -700,7 +729,6 @@ mgrepl_database_close(const DropdbStmt *stmt)
 	Oid			database = get_database_oid(stmt->dbname, true);
 	int			sessions;
 	int			prepared;
-	ListCell   *lc;
 
 	closed[0] = '\0';
 	if (!OidIsValid(database))
@@ -708,9 +736,8 @@ mgrepl_database_close(const DropdbStmt *stmt)
 	LockSharedObject(DatabaseRelationId, database, 0, AccessExclusiveLock);
 	if (get_database_oid(stmt->dbname, true) != database || must_stay(database))
 		return false;
-	foreach(lc, stmt->options)
-		if (strcmp(lfirst_node(DefElem, lc)->defname, "force") == 0)
-			TerminateOtherDBBackends(database);
+	if (is_forced(stmt))
+		TerminateOtherDBBackends(database);
 	if (CountOtherDBBackends(database, &sessions, &prepared))
 		ereport(ERROR,
 				(errcode(ERRCODE_OBJECT_IN_USE),
@@ -893,8 +920,12 @@ mgrepl_database_carry_out(Node *stmt)
 	if (IsA(stmt, DropdbStmt))
 	{
 		const char *name = ((DropdbStmt *) stmt)->dbname;
+		Oid			database = get_database_oid(name, false);
+		bool		forced = is_forced((DropdbStmt *) stmt) && MgOwnsDatabase(database, GetUserId());
 
-		drop(name, get_database_oid(name, false), false);
+		drop(name, database, false);
+		if (forced)
+			end_sessions(name, database);
 		return true;
 	}
 	if (IsA(stmt, RenameStmt) && ((RenameStmt *) stmt)->renameType == OBJECT_DATABASE)

@@ -201,7 +201,13 @@ $c->wait_sql(2, q{SELECT count(*) FROM pg_database WHERE datname ~ 'meanwhile'},
 	is($c->try(1, 'SET ROLE owner; DROP DATABASE stays')->{sqlstate}, '42501', "nor another role's database");
 	is($c->try(1, 'BEGIN; DROP DATABASE stays')->{sqlstate}, '25001', 'nor one in a transaction');
 	on(1, 'CREATE TABLE holds (id int)', 'stays');
+	$c->settle;
+	my $client = IPC::Run::start([ 'psql', '-Xc', 'SELECT pg_sleep(600)', $c->node(2)->connstr('stays') ], '<', '/dev/null', '>&', \my $heard);
+	$c->wait_sql(2, q{SELECT count(*) FROM pg_stat_activity WHERE wait_event = 'PgSleep'}, 1);
 	is(on(1, 'DROP DATABASE stays WITH (FORCE)'), '', 'else it is, without a word');
+	$c->wait_sql(2, q{SELECT count(*) FROM pg_database WHERE datname ~ 'stays'}, 0);
+	$client->finish;
+	like($heard, qr/terminating connection/, 'FORCE ends the sessions of other nodes, too');
 	is($c->sql(1, q{SELECT count(*) FROM pg_database WHERE datname ~ 'stays'}), 0, 'and is gone with what it held when its client hears so');
 }
 
