@@ -5,17 +5,24 @@
  */
 #include "postgres.h"
 
+#include "access/htup_details.h"
 #include "catalog/namespace.h"
+#include "catalog/pg_authid.h"
+#include "catalog/pg_database.h"
 #include "catalog/pg_namespace.h"
 #include "lib/stringinfo.h"
 #include "miscadmin.h"
+#include "utils/acl.h"
 #include "utils/builtins.h"
 #include "utils/guc.h"
 #include "utils/inval.h"
 #include "utils/lsyscache.h"
+#include "utils/rel.h"
 #include "utils/syscache.h"
+#include "utils/varlena.h"
 
 #include "pg/acting.h"
+#include "pg/compat.h"
 
 char *
 mgrepl_acting_path(void)
@@ -36,6 +43,71 @@ mgrepl_acting_path(void)
 	}
 	pfree(schemas);
 	return path.data;
+}
+
+/* The database's owner sets the path of all sessions anyway. */
+static bool
+is_trusted(Oid role, Oid owner)
+{
+	return role != ACL_ID_PUBLIC && (role == ROLE_PG_DATABASE_OWNER || has_privs_of_role(role, owner) || MgOwnsDatabase(MyDatabaseId, role));
+}
+
+/* May a role make objects in it that has not the rights of `owner`? */
+static bool
+is_open(Oid schema, Oid owner)
+{
+	HeapTuple	tuple = SearchSysCacheCopy1(NAMESPACEOID, ObjectIdGetDatum(schema));
+	bool		isnull;
+	Datum		stored;
+	Acl		   *rights;
+
+	if (!HeapTupleIsValid(tuple) || !is_trusted(((Form_pg_namespace) GETSTRUCT(tuple))->nspowner, owner))
+		return true;
+	stored = SysCacheGetAttr(NAMESPACEOID, tuple, Anum_pg_namespace_nspacl, &isnull);
+	rights = isnull ? NULL : DatumGetAclP(stored);
+	for (int i = 0; rights != NULL && i < ACL_NUM(rights); i++)
+		if ((ACLITEM_GET_PRIVS(ACL_DAT(rights)[i]) & ACL_CREATE) != 0 && !is_trusted(ACL_DAT(rights)[i].ai_grantee, owner))
+			return true;
+	return false;
+}
+
+static void
+refuse_open(const char *schema, Relation table)
+{
+	ereport(ERROR,
+			(errcode(ERRCODE_INSUFFICIENT_PRIVILEGE),
+			 errmsg("table \"%s\" cannot be written by this role with schema \"%s\" in search_path", RelationGetRelationName(table), schema),
+			 errdetail("Other nodes run the functions that compare its values as the table's owner, under this path, and roles with fewer rights can create functions in that schema."),
+			 errhint("Take the schema out of search_path, or revoke CREATE on it from these roles.")));
+}
+
+char *
+mgrepl_acting_path_for_owner(Relation table)
+{
+	Oid			owner = table->rd_rel->relowner;
+	char	   *path = mgrepl_acting_path();
+	bool		is_owner = has_privs_of_role(GetUserId(), owner);
+	List	   *used;
+	List	   *named;
+	ListCell   *lc;
+	StringInfoData all;
+
+	if (!SplitIdentifierString(pstrdup(path), ',', &used) || !SplitIdentifierString(pstrdup(namespace_search_path), ',', &named))
+		elog(ERROR, "invalid list syntax");
+	initStringInfo(&all);
+	foreach(lc, list_concat_copy(used, named))
+	{
+		const char *name = strcmp(lfirst(lc), "$user") == 0 ? GetUserNameFromId(owner, false) : lfirst(lc);
+		Oid			schema = get_namespace_oid(name, true);
+
+		if (!OidIsValid(schema) || isAnyTempNamespace(schema))
+			continue;
+		if (is_owner || !is_open(schema, owner))
+			appendStringInfo(&all, "%s%s", all.len > 0 ? ", " : "", quote_identifier(name));
+		else if (foreach_current_index(lc) < list_length(used))
+			refuse_open(name, table);
+	}
+	return all.data;
 }
 
 static void

@@ -10,8 +10,17 @@
 
 #include "postgres.h"
 
+#include "utils/relcache.h"
+
 /* The schemas in which the current user finds names, as a value for search_path.  The temporary one is left out. */
 extern char *mgrepl_acting_path(void);
+
+/*
+ * The path for an applier that runs the table's functions as its owner: those schemas, and then what the
+ * setting means to the owner, as in the check of a foreign key.  A path chooses the code that runs.  So
+ * ERROR 42501 if the current user has not the owner's rights, and uses a schema in which such roles may create.
+ */
+extern char *mgrepl_acting_path_for_owner(Relation table);
 
 typedef struct MgActing
 {

@@ -8,7 +8,7 @@
  * are written to the table and its indexes without any of these, and the little
  * code of users that must run nevertheless (equality operators, casts of foreign
  * keys, an index that only this node has) runs as the table's owner in a
- * security-restricted operation; as the writer where its search_path chooses that code.
+ * security-restricted operation.
  *
  * Segments.  The row events of a writeset are net effects: none of them builds
  * on another one, so they have no order (pg/emit.c).  All of those between two
@@ -39,7 +39,6 @@
 #include "mb/pg_wchar.h"
 #include "miscadmin.h"
 #include "storage/lmgr.h"
-#include "utils/acl.h"
 #include "utils/datum.h"
 #include "utils/inval.h"
 #include "utils/lsyscache.h"
@@ -120,21 +119,17 @@ add_error_context(void *arg)
 /* ---- as the owner ---- */
 
 static void
-take_search_path(MgOpenTable *t, const MgTableRef *ref)
+take_search_path(MgOpenTable *t, const char *search_path)
 {
 	MgTable    *table = t->table;
 
-	if (table->writer == ref->writer && (table->search_path == NULL ? ref->search_path == NULL :
-										 ref->search_path != NULL && strcmp(table->search_path, ref->search_path) == 0))
+	if (search_path == NULL || (table->search_path != NULL && strcmp(table->search_path, search_path) == 0))
 		return;
 	if (mgrepl_entered.table == t)
 		mgrepl_table_leave();
 	if (table->search_path != NULL)
 		pfree(table->search_path);
-	table->search_path = NULL;
-	table->writer = ref->writer;
-	if (ref->search_path != NULL)
-		table->search_path = MemoryContextStrdup(TopMemoryContext, ref->search_path);
+	table->search_path = MemoryContextStrdup(TopMemoryContext, search_path);
 }
 
 /* ---- decoding ---- */
@@ -264,7 +259,7 @@ decode_row_event(const mg_event *event, MgApplyPoint *at, const MgRow **key)
 	at->name = &ref->table->name;
 	at->ref = ref;
 	t = open_ref(ref);
-	take_search_path(t, ref);
+	take_search_path(t, ref->search_path);
 	mgrepl_table_enter(t);
 	default_toast_compression = ref->compression;
 	if (has_old)
@@ -571,7 +566,6 @@ typedef struct MgNaming
 	int			n_listed;
 	MgListed   *listed;
 	char	   *search_path;
-	const char *writer;			/* NULL: the owner may use that path */
 } MgNaming;
 
 static void
@@ -612,8 +606,6 @@ decode_relation_event(const mg_event *event, MgNaming *naming)
 			mgrepl_value_damaged("a search_path");
 		naming->search_path = MemoryContextAllocZero(mgrepl_trx.writeset_context, (Size) len + 1);
 		memcpy(naming->search_path, path, len);
-		if (strlen(naming->search_path) + 1 < len)
-			naming->writer = naming->search_path + strlen(naming->search_path) + 1;
 	}
 	if (!mg_reader_done(&reader))
 		mgrepl_value_damaged("a table's name");
@@ -652,9 +644,7 @@ apply_relation_event(const MgNaming *naming, MgApplyPoint *at)
 	ref->fingerprint = naming->fingerprint;
 	ref->identity = naming->identity;
 	ref->compression = compression_of(naming->flags);
-	ref->writer = naming->writer != NULL ? get_role_oid(naming->writer, true) : InvalidOid;
-	if (naming->writer == NULL || OidIsValid(ref->writer))
-		ref->search_path = naming->search_path;
+	ref->search_path = naming->search_path;
 	ref->table = table;
 	ref->n_listed = naming->n_listed;
 	ref->listed = naming->listed;

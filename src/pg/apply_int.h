@@ -102,7 +102,6 @@ typedef struct MgTable
 	List	   *watched;		/* OIDs of partitioned tables that went into foreign_keys, and of the indexes in `evaluated` */
 	bool		is_extensions;	/* belongs to an extension */
 	char	   *search_path;	/* with which functions of users compare its values, as the origin has said last; NULL: there are none */
-	Oid			writer;			/* the role that they run as under that path; invalid: the owner */
 	int			n_evaluated;
 	MgEvaluated *evaluated;		/* of its indexes, in their order */
 
@@ -203,7 +202,6 @@ typedef struct MgTableRef
 	MgIdentity	identity;
 	int			compression;	/* default_toast_compression of the origin's session */
 	char	   *search_path;	/* its search_path; NULL: nothing depends on it */
-	Oid			writer;			/* as in MgTable */
 	bool		emptied;		/* by a TRUNCATE event */
 	bool		keys_compared;	/* at the first row that it changes */
 	MgTable    *table;

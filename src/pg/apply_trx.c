@@ -35,8 +35,7 @@ mgrepl_table_enter(MgOpenTable *t)
 		return;
 	mgrepl_table_leave();
 	GetUserIdAndSecContext(&mgrepl_entered.outer_user, &mgrepl_entered.outer_context);
-	SetUserIdAndSecContext(OidIsValid(t->table->writer) ? t->table->writer : t->rel->rd_rel->relowner,
-						   mgrepl_entered.outer_context | SECURITY_RESTRICTED_OPERATION);
+	SetUserIdAndSecContext(t->rel->rd_rel->relowner, mgrepl_entered.outer_context | SECURITY_RESTRICTED_OPERATION);
 	mgrepl_entered.settings_level = mgrepl_value_neutral_begin(t->table->needs);
 	if (t->table->search_path != NULL)
 		(void) set_config_option("search_path", t->table->search_path, PGC_USERSET, PGC_S_SESSION, GUC_ACTION_SAVE, true, 0, false);

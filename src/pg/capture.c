@@ -37,7 +37,6 @@
 #include "mb/pg_wchar.h"
 #include "miscadmin.h"
 #include "storage/fd.h"
-#include "utils/acl.h"
 #include "utils/lsyscache.h"
 #include "utils/memutils.h"
 #include "utils/rel.h"
@@ -56,7 +55,6 @@
 #include "pg/keys.h"
 #include "pg/large_object.h"
 #include "pg/mark.h"
-#include "pg/names.h"
 #include "pg/open_writeset.h"
 #include "pg/ready.h"
 #include "pg/relation.h"
@@ -224,7 +222,7 @@ put_identity_columns(mg_buf *body, const MgRelInfo *info)
  * once: what was captured until now is settled first.
  */
 static void
-announce(MgRelInfo *info, Oid owner)
+announce(MgRelInfo *info, Relation rel)
 {
 	static mg_buf body;
 	uint32		number = mgrepl_open.at.n_tables + 1;
@@ -267,23 +265,10 @@ announce(MgRelInfo *info, Oid owner)
 	}
 	if (info->compared_by_users)
 	{
-		/*
-		 * An applier may compare as the table's owner, for whom "$user" is another schema.  The setting
-		 * follows the schemas: here, too, foreign keys are checked as the owner.
-		 */
-		char	   *path = namespace_search_path[strspn(namespace_search_path, " \t\r\n")] == '\0' ? mgrepl_acting_path() :
-			psprintf("%s, %s", mgrepl_acting_path(), namespace_search_path);
-		const char *writer = "";
+		char	   *path = mgrepl_acting_path_for_owner(rel);
 
-		/* The path decides which code runs.  It gets the owner's rights only from a role that has them. */
-		if (!has_privs_of_role(GetUserId(), owner))
-		{
-			mgrepl_names_hold_role();
-			writer = GetUserNameFromId(GetUserId(), false);
-		}
-		mg_buf_put_u32(&body, (uint32_t) (strlen(path) + 1 + strlen(writer)));
-		mg_buf_put(&body, path, strlen(path) + 1);
-		mg_buf_put(&body, writer, strlen(writer));
+		mg_buf_put_u32(&body, (uint32_t) strlen(path));
+		mg_buf_put(&body, path, strlen(path));
 		info->user = GetUserId();
 		info->search_path = MemoryContextStrdup(mgrepl_writeset_cxt, namespace_search_path);
 	}
@@ -320,7 +305,7 @@ announced(Relation rel)
 	info = mgrepl_relation_get(rel);
 	if (info->announced != mgrepl_writeset_number || !same_session(info))
 	{
-		announce(info, rel->rd_rel->relowner);
+		announce(info, rel);
 		mgrepl_open.tables[info->number - 1].unchecked = mgrepl_relation_is_unchecked(rel);
 		mgrepl_open.unchecked |= mgrepl_open.tables[info->number - 1].unchecked;
 	}

@@ -310,7 +310,10 @@ ok(!$c->try(3, "SET search_path = app; $_")->{ok}, "a constraint that they decid
 define('CREATE ROLE weigher; CREATE SCHEMA scales AUTHORIZATION weigher; GRANT USAGE ON SCHEMA app TO weigher; GRANT INSERT ON app.weighed TO weigher',
 	q{CREATE FUNCTION scales.weight(text) RETURNS int LANGUAGE plpgsql AS
 		'BEGIN IF current_user <> ''weigher'' THEN RAISE ''runs as %'', current_user; END IF; RETURN length($1); END'});
-everywhere(1, q{SET ROLE weigher; SET search_path = scales, app; INSERT INTO weighed VALUES ('seventy', 7)}, "a function that the writer's search_path chooses does not get the owner's rights");
+$c->refuses(1, q{SET ROLE weigher; SET search_path = scales, app; INSERT INTO weighed VALUES ('seventy', 7)}, '42501', qr/with schema "scales" in search_path/,
+	"a function that the writer's search_path chooses does not get the owner's rights");
+everywhere(1, q{SET ROLE weigher; REVOKE ALL ON SCHEMA scales FROM weigher; SET search_path = scales, app, public; INSERT INTO weighed VALUES ('seventy', 7)},
+	'nor does one in a schema that only the owner would look into');
 
 # ---- rows that became equal to a unique index when a function was replaced, or an attribute was dropped ----
 define(q{CREATE FUNCTION folded(text) RETURNS text LANGUAGE plpgsql IMMUTABLE AS 'BEGIN RETURN $1; END'}, 'CREATE TYPE twofold AS (a int, b int)',
