@@ -40,6 +40,7 @@
 #include "utils/rel.h"
 #include "utils/snapmgr.h"
 
+#include "pg/beside_prepared.h"
 #include "pg/capture.h"
 #include "pg/cluster_locks.h"
 #include "pg/ddl_plan.h"
@@ -72,6 +73,7 @@ typedef struct MgLockedTable
 	MgLockedKey key;
 	SubTransactionId locked_by[MaxLockMode + 1];	/* the first that has locked it in this mode; invalid: none */
 	SubTransactionId too_many_by;	/* the first that has locked rows which are not noted any more */
+	Bitmapset  *copied;			/* the columns that the first copy of a key has; later ones have these, or a key has gone */
 	uint32		n;
 	uint32		cap;
 	MgLockedRow *rows;			/* in the order of locking */
@@ -132,7 +134,7 @@ forget_rows(MgLockedTable *table, SubTransactionId from)
 }
 
 static HeapTuple
-copy_key(Relation rel, ItemPointerData tid)
+copy_key(MgLockedTable *table, Relation rel, ItemPointerData tid)
 {
 	Bitmapset  *columns = RelationGetIndexAttrBitmap(rel, INDEX_ATTR_BITMAP_KEY);
 	TupleDesc	desc = RelationGetDescr(rel);
@@ -146,6 +148,8 @@ copy_key(Relation rel, ItemPointerData tid)
 	for (int i = 0; i < desc->natts; i++)
 		row->tts_isnull[i] |= !bms_is_member(i + 1 - FirstLowInvalidHeapAttributeNumber, columns);
 	caller = MemoryContextSwitchTo(locks_cxt);
+	if (table->copied == NULL)
+		table->copied = bms_copy(columns);
 	key = heap_form_tuple(desc, row->tts_values, row->tts_isnull);
 	MemoryContextSwitchTo(caller);
 	ExecDropSingleTupleTableSlot(row);
@@ -178,7 +182,7 @@ note_row(Relation rel, const ItemPointerData *tid, mg_key_strength strength)
 		table->cap = cap;
 	}
 	if (strength == MG_KEY_KEY_SHARE)
-		row.key = copy_key(rel, *tid);
+		row.key = copy_key(table, rel, *tid);
 	table->rows[table->n++] = row;
 	n_rows++;
 }
@@ -373,8 +377,13 @@ capture_table(MgLockedTable *table, bool is_prepared)
 	else if (mgrepl_locks_may_travel(rel) && mgrepl_capture_is_installed(rel))
 	{
 		whole |= table->n > 0 && !mgrepl_capture_finds_rows(rel);
-		if (whole && is_prepared)
+
+		/* A unique index that was made since may name the rows now. */
+		whole |= table->n > 0 && table->copied != NULL && !bms_is_subset(RelationGetIndexAttrBitmap(rel, INDEX_ATTR_BITMAP_KEY), table->copied);
+		if (is_prepared && whole)
 			LockRelation(rel, MODE_FOR_ROWS);
+		else if (is_prepared && table->n > 0 && !mgrepl_beside_prepared_is_locked(table->key.relid, RowExclusiveLock))
+			LockRelation(rel, RowExclusiveLock);	/* as its applier will (apply_table.c) */
 		if (whole || mode != NoLock)
 			mgrepl_capture_locked_table(rel, whole ? Max(mode, MODE_FOR_ROWS) : mode);
 

@@ -155,6 +155,11 @@ sub everywhere
 	ok($s->run(q{BEGIN; SAVEPOINT s; SELECT FROM account WHERE id = 99 FOR UPDATE; ROLLBACK TO s; INSERT INTO seen VALUES (2); PREPARE TRANSACTION 'less'})->{ok} &&
 		$s->run('SELECT FROM account WHERE id = 99 FOR UPDATE NOWAIT')->{ok}, 'what a savepoint has given back is not locked again by PREPARE');
 	$s->run(q{ROLLBACK PREPARED 'less'});
+	my $neighbour = $c->session(2);
+	$neighbour->run('BEGIN; LOCK TABLE account IN SHARE MODE');
+	is($s->run(q{BEGIN; SET LOCAL lock_timeout = 100; SELECT FROM account WHERE id = 99 FOR UPDATE; INSERT INTO seen VALUES (2); PREPARE TRANSACTION 'more'})->{sqlstate},
+		'55P03', 'its session takes the lock of the table that an applier will take for its rows');
+	$neighbour->quit;
 	$_->quit for $s, $writer;
 	$c->sql(3, q{ROLLBACK PREPARED 'keyless'});
 	everywhere($names, '', 'and the prepared one can be ended');
