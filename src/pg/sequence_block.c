@@ -54,6 +54,7 @@
 #include "pg/message.h"
 #include "pg/order.h"
 #include "pg/ready.h"
+#include "pg/reservation.h"
 #include "pg/sequence.h"
 #include "pg/shmem.h"
 #include "pg/value.h"
@@ -346,8 +347,9 @@ static void
 check_patience(TimestampTz start)
 {
 	TimestampTz now = GetCurrentTimestamp();
+	int			timeout = pg_atomic_read_u32(&mgrepl_shared->reservations.n) > 0 ? LockTimeout : mgrepl_reservation_lock_timeout();
 
-	if (LockTimeout > 0 && TimestampDifferenceExceeds(start, now, LockTimeout))
+	if (timeout > 0 && TimestampDifferenceExceeds(start, now, timeout))
 		ereport(ERROR,
 				(errcode(ERRCODE_LOCK_NOT_AVAILABLE),
 				 errmsg("canceling statement due to lock timeout"),

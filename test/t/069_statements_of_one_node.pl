@@ -179,8 +179,22 @@ for my $case ([ 'CREATE TABLE late (id int PRIMARY KEY)', 'DROP TABLE IF EXISTS 
 	$c->resume(1);
 	my $r = $second->finish;
 	is(($r->{sqlstate} // '') . (() = $r->{err} =~ /: fired/g), 1, 'without lock_timeout a statement is not tried anew because its node is behind');
+
+	$c->sql(1, q{CREATE SEQUENCE late; CREATE FUNCTION draws() RETURNS bigint LANGUAGE plpgsql AS
+		'BEGIN RAISE NOTICE ''fired''; WHILE NOT pg_try_advisory_xact_lock(69) LOOP PERFORM pg_sleep(0.01); END LOOP; RETURN nextval(''late''); END'});
+	$gate->run('SELECT pg_advisory_lock(69)');
+	$second->start('CREATE TABLE numbered AS SELECT draws()');
+	$c->wait_sql(1, "SELECT wait_event FROM pg_stat_activity WHERE pid = $pid", 'PgSleep');
+	$c->settle;
+	$c->pause_appliers(1);
+	$c->sql(2, 'INSERT INTO behind VALUES (2)');
+	$since = $gate->run('SELECT now() FROM pg_advisory_unlock(69)')->{out};
+	$c->wait_sql(1, "SELECT now() > timestamptz '$since' + '0.6 s'");
+	$c->resume(1);
+	$r = $second->finish;
+	is(($r->{sqlstate} // '') . (() = $r->{err} =~ /: fired/g), 1, 'nor because it waits there for numbers');
 	$gate->quit;
-	$c->sql(1, 'DROP TABLE held, behind; DROP FUNCTION nested');
+	$c->sql(1, 'DROP TABLE held, behind, numbered; DROP FUNCTION nested, draws; DROP SEQUENCE late');
 }
 
 # ---- what depends on a table, and is dropped while a statement looks for it ----
