@@ -390,8 +390,11 @@ sub beside_taken_back
 	is_fine(beside_taken_back(q{VALUES (-2); INSERT INTO span VALUES ('[-2,-2]'); UPDATE span SET during = '[-3,-2]' WHERE during @> -2}, q{INSERT INTO span VALUES ('[-9,-9]')}, 'SELECT'),
 		'a range that is corrected is not in the way of all others');
 	is_fine(beside_taken_back('VALUES (-2)', $take, 'SELECT'), 'another value of the same table is in nobody\'s way');
+	my $other = $c->session(2);
+	$other->run("BEGIN; $write");
 	is_40001(beside_taken_back($many, $take, 'SELECT'), 'a value is not forgotten among more than a node remembers');
-	is_fine(beside_taken_back($many, $write, $take), 'so many do not fail a transaction that has written to other tables');
+	is_fine($other->run("$take; COMMIT"), 'so many do not fail a transaction that has written to other tables');
+	$other->quit;
 
 	# The row is written before the other transaction commits, and captured behind that.
 	my $pid = $two->pid;

@@ -307,13 +307,14 @@ INSERT INTO shelf VALUES (1), (2); INSERT INTO box VALUES (ROW('x'))}, 'rows tha
 everywhere(2, q{SET search_path = app; UPDATE weighed SET n = n + 1 WHERE v #= 'x'; UPDATE weighed SET v = 'dddd', r = '[a,zzzz]' WHERE v = 'bb'; DELETE FROM weighed WHERE v = 'ccc'; UPDATE apart SET v = v || 'zz'; UPDATE box SET l.v = 'xy'},
 	'and find');
 ok(!$c->try(3, "SET search_path = app; $_")->{ok}, "a constraint that they decide: $_") for q{INSERT INTO weighed VALUES ('x', 1)}, q{INSERT INTO apart VALUES ('xxx')};
-define('CREATE ROLE weigher; CREATE SCHEMA scales AUTHORIZATION weigher; GRANT USAGE ON SCHEMA app TO weigher; GRANT INSERT ON app.weighed TO weigher',
+define('REVOKE CREATE ON SCHEMA app FROM teller; CREATE ROLE weigher; CREATE SCHEMA scales AUTHORIZATION weigher; GRANT USAGE ON SCHEMA app TO weigher; GRANT INSERT ON app.weighed TO weigher',
 	q{CREATE FUNCTION scales.weight(text) RETURNS int LANGUAGE plpgsql AS
 		'BEGIN IF current_user <> ''weigher'' THEN RAISE ''runs as %'', current_user; END IF; RETURN length($1); END'});
 $c->refuses(1, q{SET ROLE weigher; SET search_path = scales, app; INSERT INTO weighed VALUES ('seventy', 7)}, '42501', qr/with schema "scales" in search_path/,
 	"a function that the writer's search_path chooses does not get the owner's rights");
 everywhere(1, q{SET ROLE weigher; REVOKE ALL ON SCHEMA scales FROM weigher; SET search_path = scales, app, public; INSERT INTO weighed VALUES ('seventy', 7)},
 	'nor does one in a schema that only the owner would look into');
+define('GRANT CREATE ON SCHEMA app TO teller');
 
 # ---- rows that became equal to a unique index when a function was replaced, or an attribute was dropped ----
 define(q{CREATE FUNCTION folded(text) RETURNS text LANGUAGE plpgsql IMMUTABLE AS 'BEGIN RETURN $1; END'}, 'CREATE TYPE twofold AS (a int, b int)',
