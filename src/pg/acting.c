@@ -99,12 +99,14 @@ mgrepl_acting_path_for_owner(Relation table)
 	{
 		const char *name = strcmp(lfirst(lc), "$user") == 0 ? GetUserNameFromId(owner, false) : lfirst(lc);
 		Oid			schema = get_namespace_oid(name, true);
+		bool		is_used = foreach_current_index(lc) < list_length(used);
 
-		if (!OidIsValid(schema) || isAnyTempNamespace(schema))
+		/* Where `used` has no pg_catalog, that comes first.  Named here it would come behind the others. */
+		if (!OidIsValid(schema) || isAnyTempNamespace(schema) || (schema == PG_CATALOG_NAMESPACE && !is_used))
 			continue;
 		if (is_owner || !is_open(schema, owner))
 			appendStringInfo(&all, "%s%s", all.len > 0 ? ", " : "", quote_identifier(name));
-		else if (foreach_current_index(lc) < list_length(used))
+		else if (is_used)
 			refuse_open(name, table);
 	}
 	return all.data;

@@ -21,6 +21,7 @@
 #include "access/table.h"
 #include "access/transam.h"
 #include "access/xact.h"
+#include "catalog/pg_am.h"
 #include "catalog/pg_amop.h"
 #include "catalog/pg_class.h"
 #include "catalog/pg_index.h"
@@ -165,11 +166,23 @@ depend_on_type_name(MgRelInfo *info, Oid typid)
 	mgrepl_relation_depend(info, MG_DEPEND_TYPE, GetSysCacheHashValue1(TYPEOID, ObjectIdGetDatum(typid)));
 }
 
+static bool
+has_gist_index(Relation rel)
+{
+	ListCell   *cell;
+
+	foreach(cell, RelationGetIndexList(rel))
+		if (GetSysCacheOid1(RELOID, Anum_pg_class_relam, ObjectIdGetDatum(lfirst_oid(cell))) == GIST_AM_OID)
+			return true;
+	return false;
+}
+
 /* After describe_identity. */
 static void
 describe_columns(MgRelInfo *info, Relation rel)
 {
 	TupleDesc	desc = RelationGetDescr(rel);
+	bool		in_gist = has_gist_index(rel);
 
 	info->columns = palloc(Max(desc->natts, 1) * sizeof(MgSentColumn));
 	for (int i = 0; i < desc->natts; i++)
@@ -188,7 +201,7 @@ describe_columns(MgRelInfo *info, Relation rel)
 		column->codec = mgrepl_codec_build(att->atttypid);
 		info->needs |= mgrepl_codec_needs(column->codec);
 		info->names_objects |= mgrepl_codec_names_objects(column->codec);
-		info->compared_by_users |= mgrepl_codec_compares_by_users(column->codec);
+		info->compared_by_users |= mgrepl_codec_compares_by_users(column->codec, in_gist);
 		if (att->atttypid >= FirstNormalObjectId)
 			depend_on_type_name(info, att->atttypid);
 	}

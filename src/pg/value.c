@@ -273,15 +273,19 @@ mgrepl_codec_has_rows(MgCodec *codec)
 static bool
 compares_by_users(const MgCodec *codec)
 {
-	return (codec->form == MG_FORM_RANGE || codec->form == MG_FORM_MULTIRANGE) &&
-		(mgrepl_differ_is_of_user(codec->cache->rng_cmp_proc_finfo.fn_oid) ||
-		 mgrepl_differ_is_of_user(codec->cache->rng_subdiff_finfo.fn_oid));	/* for GiST */
+	return (codec->form == MG_FORM_RANGE || codec->form == MG_FORM_MULTIRANGE) && mgrepl_differ_is_of_user(codec->cache->rng_cmp_proc_finfo.fn_oid);
+}
+
+static bool
+measures_by_users(const MgCodec *codec)
+{
+	return (codec->form == MG_FORM_RANGE || codec->form == MG_FORM_MULTIRANGE) && mgrepl_differ_is_of_user(codec->cache->rng_subdiff_finfo.fn_oid);
 }
 
 bool
-mgrepl_codec_compares_by_users(MgCodec *codec)
+mgrepl_codec_compares_by_users(MgCodec *codec, bool in_gist)
 {
-	return is_true_of(codec, compares_by_users);
+	return is_true_of(codec, compares_by_users) || (in_gist && is_true_of(codec, measures_by_users));
 }
 
 /* ---- small things ---- */

@@ -61,7 +61,7 @@ extern bool mgrepl_codec_names_objects(MgCodec *codec);
 extern bool mgrepl_codec_has_rows(MgCodec *codec);
 
 /* Do functions that are written in SQL or another language compare the bounds of ranges in it? */
-extern bool mgrepl_codec_compares_by_users(MgCodec *codec);
+extern bool mgrepl_codec_compares_by_users(MgCodec *codec, bool in_gist);	/* GiST also asks for the difference of two bounds */
 
 /*
  * Do two datums of this node say the same, if all objects that are gone count as one?

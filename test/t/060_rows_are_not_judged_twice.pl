@@ -314,7 +314,11 @@ $c->refuses(1, q{SET ROLE weigher; SET search_path = scales, app; INSERT INTO we
 	"a function that the writer's search_path chooses does not get the owner's rights");
 everywhere(1, q{SET ROLE weigher; REVOKE ALL ON SCHEMA scales FROM weigher; SET search_path = scales, app, public; INSERT INTO weighed VALUES ('seventy', 7)},
 	'nor does one in a schema that only the owner would look into');
-define('GRANT CREATE ON SCHEMA app TO teller');
+define(q{CREATE FUNCTION app.length(text) RETURNS int LANGUAGE plpgsql AS 'BEGIN RAISE ''hides a function of pg_catalog''; END'});
+everywhere(1, q{SET search_path = pg_catalog, app; INSERT INTO weighed VALUES ('eighteen', 8)}, 'pg_catalog stays in front');
+define('DROP FUNCTION app.length; GRANT CREATE ON SCHEMA app TO teller', q{CREATE FUNCTION app.span(time, time) RETURNS float8 LANGUAGE sql IMMUTABLE AS 'SELECT extract(epoch FROM $1 - $2)'},
+	'CREATE TYPE app.hours AS RANGE (subtype = time, subtype_diff = app.span); CREATE TABLE app.opening (h app.hours); GRANT INSERT ON app.opening TO weigher');
+everywhere(1, q{SET ROLE weigher; SET search_path = app; INSERT INTO opening VALUES ('[08:00,12:00)')}, "a range's difference counts only where a GiST index asks for it");
 
 # ---- rows that became equal to a unique index when a function was replaced, or an attribute was dropped ----
 define(q{CREATE FUNCTION folded(text) RETURNS text LANGUAGE plpgsql IMMUTABLE AS 'BEGIN RETURN $1; END'}, 'CREATE TYPE twofold AS (a int, b int)',
