@@ -73,6 +73,7 @@ typedef struct MgLockedTable
 	MgLockedKey key;
 	SubTransactionId locked_by[MaxLockMode + 1];	/* the first that has locked it in this mode; invalid: none */
 	SubTransactionId too_many_by;	/* the first that has locked rows which are not noted any more */
+	bool		has_copies;
 	Bitmapset  *copied;			/* the columns that the first copy of a key has; later ones have these, or a key has gone */
 	uint32		n;
 	uint32		cap;
@@ -148,8 +149,9 @@ copy_key(MgLockedTable *table, Relation rel, ItemPointerData tid)
 	for (int i = 0; i < desc->natts; i++)
 		row->tts_isnull[i] |= !bms_is_member(i + 1 - FirstLowInvalidHeapAttributeNumber, columns);
 	caller = MemoryContextSwitchTo(locks_cxt);
-	if (table->copied == NULL)
+	if (!table->has_copies)
 		table->copied = bms_copy(columns);
+	table->has_copies = true;
 	key = heap_form_tuple(desc, row->tts_values, row->tts_isnull);
 	MemoryContextSwitchTo(caller);
 	ExecDropSingleTupleTableSlot(row);
@@ -379,7 +381,7 @@ capture_table(MgLockedTable *table, bool is_prepared)
 		whole |= table->n > 0 && !mgrepl_capture_finds_rows(rel);
 
 		/* A unique index that was made since may name the rows now. */
-		whole |= table->n > 0 && table->copied != NULL && !bms_is_subset(RelationGetIndexAttrBitmap(rel, INDEX_ATTR_BITMAP_KEY), table->copied);
+		whole |= table->n > 0 && table->has_copies && !bms_is_subset(RelationGetIndexAttrBitmap(rel, INDEX_ATTR_BITMAP_KEY), table->copied);
 		if (is_prepared && whole)
 			LockRelation(rel, MODE_FOR_ROWS);
 		else if (is_prepared && table->n > 0 && !mgrepl_beside_prepared_is_locked(table->key.relid, RowExclusiveLock))

@@ -37,7 +37,7 @@ CREATE TRIGGER locks BEFORE DELETE ON line FOR EACH ROW EXECUTE FUNCTION locks_g
 CREATE TABLE parted (id int PRIMARY KEY) PARTITION BY LIST (id);
 CREATE TABLE parted_rest PARTITION OF parted DEFAULT;
 CREATE TABLE unparted (id int) PARTITION BY LIST (id);
-CREATE TABLE rekeyed (code text NOT NULL, id int NOT NULL UNIQUE);
+CREATE TABLE rekeyed (code text NOT NULL, id int NOT NULL);
 INSERT INTO rekeyed VALUES ('a', 1);
 CREATE TABLE mutex (id int PRIMARY KEY);
 CREATE FUNCTION waits_and_writes() RETURNS void LANGUAGE sql AS 'SELECT pg_advisory_xact_lock(79); DELETE FROM nokey WHERE false';
@@ -351,6 +351,9 @@ for (
 		$c->wait_sql(1, "SELECT wait_event FROM pg_stat_activity WHERE pid = $pid", 'relation') } ],
 	[ 'FOR KEY SHARE, and an update', 'SELECT FROM guard WHERE id = 299 FOR KEY SHARE', 'SELECT FROM guard WHERE id = 299 FOR UPDATE', sub {
 		$_[0]->run('UPDATE guard SET open = NOT open WHERE id = 299; COMMIT; VACUUM guard');
+		$_[0]->start('SELECT') } ],
+	[ 'FOR KEY SHARE, and a first key', 'SELECT FROM rekeyed FOR KEY SHARE', 'SELECT FROM rekeyed FOR UPDATE', sub {
+		$_[0]->run('CREATE UNIQUE INDEX ON rekeyed (id)');
 		$_[0]->start('SELECT') } ],
 	[ 'FOR KEY SHARE, and a new key', 'SELECT FROM rekeyed FOR KEY SHARE', 'SELECT FROM rekeyed FOR UPDATE', sub {
 		$_[0]->run('CREATE UNIQUE INDEX a_first ON rekeyed (code)');
