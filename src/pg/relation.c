@@ -228,6 +228,8 @@ describe_evaluated(MgRelInfo *info, Relation rel)
 
 			mgrepl_evaluated_describe(e, index);
 			info->compared_by_users |= e->is_own;	/* other nodes call its functions, which may need search_path */
+			for (int i = 0; i < e->n_expressions; i++)
+				info->compared_by_users |= mgrepl_codec_compares_by_users(e->codecs[i], index->rd_rel->relam == GIST_AM_OID);
 			mgrepl_relation_depend(info, MG_DEPEND_RELATION, e->indexoid);
 			foreach(expression, RelationGetDummyIndexExpressions(index))
 				depend_on_type_name(info, exprType(lfirst(expression)));	/* in its signature */
