@@ -321,7 +321,7 @@ define('DROP FUNCTION app.length; GRANT CREATE ON SCHEMA app TO teller', q{CREAT
 everywhere(1, q{SET ROLE weigher; SET search_path = app; INSERT INTO opening VALUES ('[08:00,12:00)')}, "a range's difference counts only where a GiST index asks for it");
 define(q{CREATE FUNCTION app.seconds(interval) RETURNS float8 LANGUAGE sql IMMUTABLE AS 'SELECT extract(epoch FROM $1)'},
 	q{SET search_path = app; CREATE OR REPLACE FUNCTION app.span(time, time) RETURNS float8 LANGUAGE sql IMMUTABLE AS 'SELECT seconds($1 - $2)'},
-	'CREATE TABLE app.shift (a time, b time); CREATE INDEX ON app.shift USING gist (app.hours(a, b))');
+	'CREATE TABLE app.shift (a time, b time) WITH (autovacuum_enabled = off); CREATE INDEX ON app.shift USING gist (app.hours(a, b))');
 everywhere(1, q{SET search_path = app; INSERT INTO shift SELECT time '00:00' + g * interval '1 s', '12:00' FROM generate_series(1, 600) g}, 'so it does for a range that an index makes');
 
 # ---- rows that became equal to a unique index when a function was replaced, or an attribute was dropped ----

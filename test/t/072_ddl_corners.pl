@@ -402,12 +402,15 @@ $c->sql(1, sprintf q{CREATE SERVER beyond FOREIGN DATA WRAPPER postgres_fdw OPTI
 	$c->node(1)->host, $c->node(1)->port, $c->sql(1, 'SELECT current_user'));
 same('TRUNCATE empties the same tables', 'SET ROLE u; TRUNCATE twin, of_twin, u.remote', 'SELECT (SELECT count(*) FROM u.twin), * FROM public.twin', '0|42');
 $c->sql(1, 'DROP SERVER beyond CASCADE; DROP DATABASE beyond WITH (FORCE)');
-same("functions that compare rows find names as the writer's role does", q{CREATE FUNCTION u.compares(int, int) RETURNS int IMMUTABLE LANGUAGE sql AS 'SELECT btint4cmp($1, $2)';
+$c->sql(1, q{CREATE FUNCTION u.compares(int, int) RETURNS int IMMUTABLE LANGUAGE sql AS 'SELECT btint4cmp($1, $2)';
 	CREATE FUNCTION by_name(int, int) RETURNS int IMMUTABLE LANGUAGE plpgsql AS 'BEGIN RETURN compares($1, $2); END';
 	CREATE OPERATOR CLASS by_name FOR TYPE int USING btree AS OPERATOR 1 <, OPERATOR 3 =, FUNCTION 1 by_name(int, int);
-	CREATE TABLE compared (id int PRIMARY KEY, a int); CREATE INDEX compared_a ON compared (a by_name); GRANT ALL ON compared TO u; SET ROLE u; INSERT INTO compared VALUES (1, 1), (2, 2)},
+	CREATE TABLE compared (id int PRIMARY KEY, a int); CREATE INDEX compared_a ON compared (a by_name); GRANT ALL ON compared TO u});
+$c->refuses(1, 'SET ROLE u; INSERT INTO compared VALUES (1, 1), (2, 2)', '42501', qr/with schema "u" in search_path/, "a role's own schema gives no functions to another owner's table");
+same("functions that compare rows find names as the writer's role does",
+	q{ALTER SCHEMA u OWNER TO CURRENT_USER; GRANT USAGE ON SCHEMA u TO u; SET ROLE u; SET search_path = "$user"; INSERT INTO public.compared VALUES (1, 1), (2, 2)},
 	q{SELECT indisvalid FROM pg_index WHERE indexrelid = 'compared_a'::regclass}, 't');
-$c->sql(1, 'DROP TABLE compared');
+$c->sql(1, 'DROP TABLE compared; ALTER SCHEMA u OWNER TO u');
 
 # ---- indexes that look like something else ----
 $c->sql(1, 'CREATE TABLE named (id int, a varchar(5)); CREATE UNIQUE INDEX named_ccold ON named (a)');
