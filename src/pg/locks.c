@@ -5,8 +5,7 @@
  * address of the row that it has just locked.  Each such node of a query gets a
  * function around its own that reads this address.  So it does not matter where
  * the query stands: in a function, a trigger, a cursor, below a view.  Which row
- * it is, and whether the transaction has changed it meanwhile, is asked at COMMIT
- * only, and only if there is a writeset.
+ * it is, is asked at COMMIT only, and only if there is a writeset.
  *
  * FOR KEY SHARE lets other transactions update the row, and the version that was locked can
  * be pruned before the COMMIT.  So its key is copied at once.
@@ -132,6 +131,14 @@ forget_rows(MgLockedTable *table, SubTransactionId from)
 	for (; table->n > 0 && table->rows[table->n - 1].by >= from; table->n--, n_rows--)
 		if (table->rows[table->n - 1].key != NULL)
 			heap_freetuple(table->rows[table->n - 1].key);
+
+	/* Else each of many tables could keep room for MG_LOCKED_ROWS_MAX. */
+	if (table->n == 0 && table->rows != NULL)
+	{
+		pfree(table->rows);
+		table->rows = NULL;
+		table->cap = 0;
+	}
 }
 
 static HeapTuple

@@ -15,6 +15,7 @@
 #include "pg/donor.h"
 #include "pg/maintain.h"
 #include "pg/shmem.h"
+#include "pg/waits.h"
 
 /*
  * VACUUM looks every 20 ms whether somebody waits (VACUUM_TRUNCATE_LOCK_CHECK_INTERVAL).  Once
@@ -85,7 +86,7 @@ waits_for_client(const PGPROC *proc)
 static bool
 waits_for_cluster(const PGPROC *proc)
 {
-	return (proc->wait_event_info & 0xFF000000U) == PG_WAIT_EXTENSION;
+	return mgrepl_wait_class(proc) == PG_WAIT_EXTENSION;
 }
 
 /* For how long it has waited for a lock, in ms; 0: it does not. */

@@ -31,22 +31,17 @@
 #include "pg/shmem.h"
 #include "pg/slot.h"
 #include "pg/standstill.h"
+#include "pg/waits.h"
 
 /* Work without a commit counts for so many times mgrepl.stall_timeout. */
 #define WORK_TIMEOUTS	30
-
-static uint32
-wait_class(const PGPROC *proc)
-{
-	return *(const volatile uint32 *) &proc->wait_event_info & 0xFF000000U;
-}
 
 /* ---- the node ---- */
 
 void
 mgrepl_standstill_sample(void)
 {
-	uint32		waits = wait_class(MyProc);
+	uint32		waits = mgrepl_wait_class(MyProc);
 
 	/* An applier that is hindered does the same work again and again. */
 	if ((waits == 0 || waits == PG_WAIT_IO || waits == PG_WAIT_LWLOCK || waits == PG_WAIT_IPC) &&
@@ -125,7 +120,7 @@ reason_to_end(int procno, bool stalls)
 	/* A savepoint may have caught the cancel. */
 	if (asked == MG_STOOD_STILL || asked == MG_NODE_STOOD_STILL)
 		return asked;
-	if (stalls && (waits_for_lock || wait_class(proc) == PG_WAIT_EXTENSION))
+	if (stalls && (waits_for_lock || mgrepl_wait_class(proc) == PG_WAIT_EXTENSION))
 		return MG_NODE_STOOD_STILL;
 
 	/* A migration that tries again and again with a short lock_timeout is hardly ever seen to wait. */

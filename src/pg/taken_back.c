@@ -17,11 +17,13 @@
  */
 #include "postgres.h"
 
+#include "miscadmin.h"
 #include "storage/shmem.h"
 #include "utils/memutils.h"
 
 #include "pg/capture.h"
 #include "pg/compat.h"
+#include "pg/make_way.h"
 #include "pg/mark.h"
 #include "pg/open_writeset.h"
 #include "pg/taken_back.h"
@@ -163,7 +165,7 @@ raise_conflict(const MgAnnounced *table, bool is_certain)
 			 is_certain ?
 			 errdetail("Both transactions have held the same unique value, or any under an exclusion constraint, in table \"%s\".", table->info.name) :
 			 errdetail("Other nodes have held and given up more unique values than this node remembers, some of them in table \"%s\".", table->info.name),
-			 errhint("Retry the transaction.")));
+			 errhint("%s", mgrepl_make_way_retry_hint())));
 }
 
 static void
@@ -215,6 +217,7 @@ mgrepl_taken_back_apply(mg_reader *message)
 		uint64		table = mg_read_u64(message);
 		uint64		hash = mg_read_u64(message);
 
+		CHECK_FOR_INTERRUPTS();
 		if (message->bad)
 			mgrepl_value_damaged("a list of unique values");
 		mgrepl_taken_back_note(table, hash);

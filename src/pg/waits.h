@@ -9,6 +9,8 @@
 
 #include "postgres.h"
 
+#include "storage/proc.h"
+
 typedef enum MgWait
 {
 	MG_WAIT_ANSWER,
@@ -32,5 +34,12 @@ extern uint32 mgrepl_wait_events[MG_WAIT_COUNT];
 
 /* At the start of the server, when there is shared memory. */
 extern void mgrepl_waits_init(void);
+
+/* Of what the process waits for now: PG_WAIT_EXTENSION and its kin, 0 for nothing. */
+static inline uint32
+mgrepl_wait_class(const PGPROC *proc)
+{
+	return *(const volatile uint32 *) &proc->wait_event_info & 0xFF000000U;
+}
 
 #endif							/* MGREPL_WAITS_H */
