@@ -159,6 +159,7 @@ end_statement(const Surroundings *own)
 	mgrepl_ddl_travelling = NULL;
 	mgrepl_ddl_keep_old_rows();
 	mgrepl_ddl_keep_inlining();
+	mgrepl_ddl_take_tablespaces_back();
 	set_times(own->xact_start, own->statement_start);
 	SetUserIdAndSecContext(own->role, 0);
 	SetSessionAuthorization(own->session_user, own->session_user_is_superuser);

@@ -560,6 +560,9 @@ extern void mgrepl_ddl_take_names(const MgTouched *made, List *definitions, bool
 /* Runs the statement with the present user, settings and time. */
 extern void mgrepl_ddl_run(const char *sql);
 
+/* Behind that, however it has ended, and before its memory goes: roles lose the rights that it has lent them.  Cannot fail. */
+extern void mgrepl_ddl_take_tablespaces_back(void);
+
 /*
  * It has failed with this error and is rolled back: takes out of its way what only
  * this node has.  True if there was something, and it can be tried again; the

@@ -45,6 +45,7 @@
 #include "tcop/tcopprot.h"
 #include "tcop/utility.h"
 #include "utils/acl.h"
+#include "utils/catcache.h"
 #include "utils/fmgroids.h"
 #include "utils/guc.h"
 #include "utils/inval.h"
@@ -102,58 +103,56 @@ here(char **name, bool partitioned)
 		(void) set_config_option("default_tablespace", "", PGC_SUSET, PGC_S_SESSION, GUC_ACTION_SAVE, true, 0, false);
 }
 
+/* The catalog cache has a row of pg_tablespace that points into the statement's memory. */
+static bool has_lent = false;
+
 /*
  * A partition takes the tablespace of its table, and an index that of the one that it copies.  No word of the
  * statement can be changed for that, and PostgreSQL asks for the right.  So all roles have it for the next try.
- * The row of pg_tablespace as it was is added to `lent`, and is back before another session can see the change.
+ * Only this process's cache says so: a prepared transaction would keep a changed row of the catalog locked.
+ * If the cache forgets it meanwhile, the statement fails again and comes back here.
  */
 static bool
-lend_tablespace(const ErrorData *error, List **lent)
+lend_tablespace(const ErrorData *error)
 {
 	static const char words[] = "permission denied for tablespace %s";	/* appliers have their messages in English */
 	AclItem		item = {ACL_ID_PUBLIC, BOOTSTRAP_SUPERUSERID, ACL_CREATE};
 	int			column = Anum_pg_tablespace_spcacl;
 	bool		isnull = false;
 	Oid			tablespace;
-	HeapTuple	tuple;
+	HeapTuple	cached;
+	HeapTuple	lent;
 	Relation	catalog;
 	Datum		rights;
 
 	if (error->message_id == NULL || strcmp(error->message_id, words) != 0)
 		return false;
 	tablespace = get_tablespace_oid(error->message + strcspn(words, "%"), true);
-	tuple = SearchSysCacheCopy1(TABLESPACEOID, ObjectIdGetDatum(tablespace));
-	if (!HeapTupleIsValid(tuple) || MgTablespaceAclCheck(tablespace, ACL_ID_PUBLIC, ACL_CREATE) == ACLCHECK_OK)
+	if (!OidIsValid(tablespace) || MgTablespaceAclCheck(tablespace, ACL_ID_PUBLIC, ACL_CREATE) == ACLCHECK_OK)
 		return false;
-	*lent = lappend(*lent, tuple);
 	rights = PointerGetDatum(aclupdate(make_empty_acl(), &item, ACL_MODECHG_ADD, BOOTSTRAP_SUPERUSERID, DROP_RESTRICT));
-	catalog = table_open(TableSpaceRelationId, RowExclusiveLock);
-	CatalogTupleUpdate(catalog, &tuple->t_self, heap_modify_tuple_by_cols(tuple, RelationGetDescr(catalog), 1, &column, &rights, &isnull));
-	table_close(catalog, RowExclusiveLock);
-	CommandCounterIncrement();
+	catalog = table_open(TableSpaceRelationId, AccessShareLock);
+	cached = SearchSysCache1(TABLESPACEOID, ObjectIdGetDatum(tablespace));
+	if (!HeapTupleIsValid(cached))
+		elog(ERROR, "cache lookup failed for tablespace %u", tablespace);
+	lent = heap_modify_tuple_by_cols(cached, RelationGetDescr(catalog), 1, &column, &rights, &isnull);
+	has_lent = true;
+	cached->t_data = lent->t_data;
+	cached->t_len = lent->t_len;
+	ReleaseSysCache(cached);
+	table_close(catalog, AccessShareLock);
 	ereport(LOG,
 			(errmsg("mgrepl: a replicated statement uses tablespace \"%s\", although its role has no right to it on this node", get_tablespace_name(tablespace)),
 			 errhint("GRANT ... ON TABLESPACE holds for one node. Say it on each.")));
-	return true;
+	return MgTablespaceAclCheck(tablespace, ACL_ID_PUBLIC, ACL_CREATE) == ACLCHECK_OK;	/* debug_discard_caches keeps nothing */
 }
 
-static void
-take_tablespaces_back(List *lent)
+void
+mgrepl_ddl_take_tablespaces_back(void)
 {
-	ListCell   *lc;
-
-	foreach(lc, lent)
-	{
-		HeapTuple	before = lfirst(lc);
-		Oid			tablespace = ((Form_pg_tablespace) GETSTRUCT(before))->oid;
-		Relation	catalog = table_open(TableSpaceRelationId, RowExclusiveLock);
-		HeapTuple	present = SearchSysCacheCopy1(TABLESPACEOID, ObjectIdGetDatum(tablespace));
-
-		if (!HeapTupleIsValid(present))
-			elog(ERROR, "cache lookup failed for tablespace %u", tablespace);
-		CatalogTupleUpdate(catalog, &present->t_self, before);
-		table_close(catalog, RowExclusiveLock);
-	}
+	if (has_lent)
+		CatalogCacheFlushCatalog(TableSpaceRelationId);
+	has_lent = false;
 }
 
 static bool
@@ -879,7 +878,6 @@ make_unbuilt(const ErrorData *error, IndexStmt *stmt, const char *sql)
 void
 mgrepl_ddl_run(const char *sql)
 {
-	List	   *lent = NIL;
 	ListCell   *lc;
 
 	foreach(lc, pg_parse_query(sql))
@@ -903,7 +901,7 @@ mgrepl_ddl_run(const char *sql)
 		while ((error = mgrepl_try(run_whole, &(Whole) {copyObject(raw), sql})) != NULL)
 		{
 			mgrepl_ddl_made = NULL;
-			if (lend_tablespace(error, &lent))
+			if (lend_tablespace(error))
 				continue;
 			if (mgrepl_ddl_may_pass(error->sqlerrcode) && repairs < REPAIRS_MAX && mgrepl_ddl_repair_lasting(error, raw->stmt))
 			{
@@ -935,7 +933,6 @@ mgrepl_ddl_run(const char *sql)
 				break;
 		}
 	}
-	take_tablespaces_back(lent);
 	mgrepl_ddl_forget_emptied();
 	mgrepl_ddl_forget_built_on();
 	CommandCounterIncrement();

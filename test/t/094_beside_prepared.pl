@@ -100,6 +100,23 @@ is_applied('a row is changed that refers to a table which is being written anew'
 
 $c->log_clean('nothing of that is worth a word');
 
+# The role has its right to the tablespace on one node.
+$c->sql($_, "SET allow_in_place_tablespaces = on; CREATE TABLESPACE there LOCATION ''") for $c->all;
+$c->sql(1, 'CREATE ROLE copier; CREATE SCHEMA spaced AUTHORIZATION copier');
+$c->sql(1, 'GRANT CREATE ON TABLESPACE there TO copier');
+$c->sql(1, 'SET ROLE copier; CREATE TABLE spaced.t (a int PRIMARY KEY USING INDEX TABLESPACE there)');
+$c->settle;
+$c->sql($_, 'SET mgrepl.replicate = off; ALTER INDEX spaced.t_pkey SET TABLESPACE there') for 2, 3;
+prepare(1, 'SET LOCAL ROLE copier; CREATE TABLE spaced.one (LIKE spaced.t INCLUDING INDEXES)');
+$c->sql(1, 'SET ROLE copier; CREATE TABLE spaced.two (LIKE spaced.t INCLUDING INDEXES)');
+is_applied('a tablespace is inherited beside a prepared transaction that has done the same', q{SELECT tablespace FROM pg_indexes WHERE indexname = 'two_pkey' AND schemaname = 'spaced'}, 'there');
+$c->sql(1, 'SET ROLE copier; CREATE TABLE spaced.named () TABLESPACE there');
+$c->settle;
+is($c->sql(2, q{SELECT reltablespace FROM pg_class WHERE oid = 'spaced.named'::regclass}), 0, 'the right is gone behind the statement');
+$c->sql(1, 'DROP SCHEMA spaced CASCADE');
+$c->settle;
+$c->sql($_, 'DROP TABLESPACE there') for $c->all;
+
 # Steps of CONCURRENTLY are ordered beside prepared writers.  A node that was away builds the index at the last one.
 {
 	my ($old, $s) = map { $c->session(1) } 1, 2;
