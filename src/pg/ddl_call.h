@@ -42,6 +42,7 @@ typedef struct DdlInside
 	List	   *restarted;		/* OIDs: the sequences of a TRUNCATE ... RESTART IDENTITY */
 	bool		trigger;		/* an event trigger that a statement of a script has fired */
 	bool		travels;		/* a statement that is replicated */
+	List	   *uncopied;		/* the indexes that its LIKE must not copy (ddl_indexes.c) */
 } DdlInside;
 
 /* A table or materialized view that a query is filling. */

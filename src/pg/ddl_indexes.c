@@ -13,15 +13,21 @@
  * that is the same everywhere while such a statement runs: the primary key, then by name.
  * The lists say the same as before, and come back as they were with the next change of
  * the table.  ATTACH PARTITION changes the partition before it looks: see ddl_attach.c.
+ *
+ * LIKE also copies what a REINDEX CONCURRENTLY has left on one node.  To drop that first would
+ * lock a table that the statement only reads, and a prepared transaction would keep the lock.
+ * So it stays, and the subcommand that would make its copy is left out.
  */
 #include "postgres.h"
 
+#include "access/attmap.h"
 #include "access/relation.h"
 #include "catalog/namespace.h"
 #include "catalog/partition.h"
 #include "catalog/pg_inherits.h"
 #include "commands/tablecmds.h"
 #include "miscadmin.h"
+#include "parser/parse_utilcmd.h"
 #include "storage/lmgr.h"
 #include "utils/acl.h"
 #include "utils/inval.h"
@@ -30,14 +36,24 @@
 #include "utils/relcache.h"
 
 #include "pg/compat.h"
+#include "pg/ddl_call.h"
 #include "pg/ddl_plan.h"
 
 typedef struct Named
 {
 	Oid			index;
+	bool		is_left_over;
 	bool		is_primary;
 	char	   *name;
 } Named;
+
+/* A left-over index that LIKE will copy to a new table. */
+typedef struct Uncopied
+{
+	const char *table;			/* the new one */
+	Oid			source;
+	Oid			index;			/* invalid: its copy has been left out */
+} Uncopied;
 
 static int
 compare(const void *a, const void *b)
@@ -45,13 +61,16 @@ compare(const void *a, const void *b)
 	const Named *x = a;
 	const Named *y = b;
 
+	if (x->is_left_over != y->is_left_over)
+		return x->is_left_over ? -1 : 1;
 	if (x->is_primary != y->is_primary)
 		return x->is_primary ? -1 : 1;
 	return strcmp(x->name, y->name);
 }
 
+/* Those in `left_over` come first, so that no twin is taken for one of them. */
 static void
-order_indexes(Oid relid)
+order_indexes(Oid relid, const List *left_over)
 {
 	Relation	rel = try_relation_open(relid, AccessShareLock);
 	List	   *indexes;
@@ -68,6 +87,7 @@ order_indexes(Oid relid)
 		char	   *name = get_rel_name(list_nth_oid(indexes, i));
 
 		named[i].index = list_nth_oid(indexes, i);
+		named[i].is_left_over = list_member_oid(left_over, named[i].index);
 		named[i].is_primary = named[i].index == rel->rd_pkindex;
 		named[i].name = name != NULL ? name : "";
 	}
@@ -86,7 +106,7 @@ order(RangeVar *table)
 	Oid			relid = table != NULL ? RangeVarGetRelid(table, NoLock, true) : InvalidOid;
 
 	if (OidIsValid(relid))
-		order_indexes(relid);
+		order_indexes(relid, NIL);
 }
 
 /* Only what the role could lock by the statement itself. */
@@ -109,7 +129,7 @@ order_partitions(RangeVar *table, LOCKMODE mode)
 	{
 		if (get_rel_relkind(linitial_oid(line)) == RELKIND_PARTITIONED_TABLE)
 			mgrepl_ddl_drop_left_over(lfirst_oid(lc), mode);
-		order_indexes(lfirst_oid(lc));
+		order_indexes(lfirst_oid(lc), NIL);
 	}
 }
 
@@ -155,16 +175,65 @@ read_key_anew(RangeVar *table)
 
 /* They are copied, also those that are not valid. */
 static void
-order_copied(TableLikeClause *like, List **locked)
+order_copied(const CreateStmt *stmt, TableLikeClause *like, List **locked)
 {
 	Oid			relid = RangeVarGetRelid(like->relation, NoLock, true);
+	List	   *left_over = NIL;
+	Relation	rel;
+	ListCell   *lc;
 
 	if (!OidIsValid(relid) || (like->options & CREATE_TABLE_LIKE_INDEXES) == 0)
 		return;
 	if (mgrepl_ddl_keep_reindex_off(relid))
 		*locked = lappend_oid(*locked, relid);
-	mgrepl_ddl_drop_left_over(relid, NoLock);
-	order_indexes(relid);
+	if ((rel = try_relation_open(relid, AccessShareLock)) == NULL)
+		return;
+	foreach(lc, RelationGetIndexList(rel))
+		if (mgrepl_ddl_is_left_over(lfirst_oid(lc)))
+		{
+			Uncopied   *one = palloc(sizeof(Uncopied));
+
+			*one = (Uncopied) {stmt->relation->relname, relid, lfirst_oid(lc)};
+			mgrepl_ddl_inside.uncopied = lappend(mgrepl_ddl_inside.uncopied, one);
+			left_over = lappend_oid(left_over, one->index);
+		}
+	relation_close(rel, NoLock);	/* as the statement will: a session that drops them has to wait */
+	order_indexes(relid, left_over);
+}
+
+/* PostgreSQL's subcommand does not tell which index it copies.  So the same is made once more, and compared. */
+static bool
+copies(const IndexStmt *stmt, const Uncopied *one)
+{
+	Relation	table = relation_openrv(stmt->relation, NoLock);
+	Relation	source = relation_open(one->source, NoLock);
+	Relation	index = try_relation_open(one->index, AccessShareLock);
+	bool		same = index != NULL &&
+		equal(stmt, generateClonedIndexStmt(stmt->relation, index, MgAttrMapByName(RelationGetDescr(table), RelationGetDescr(source)), NULL));
+
+	if (index != NULL)
+		relation_close(index, AccessShareLock);
+	relation_close(source, NoLock);
+	relation_close(table, NoLock);
+	return same;
+}
+
+bool
+mgrepl_ddl_leaves_copy_out(const IndexStmt *stmt)
+{
+	ListCell   *lc;
+
+	foreach(lc, mgrepl_ddl_inside.uncopied)
+	{
+		Uncopied   *one = lfirst(lc);
+
+		if (OidIsValid(one->index) && stmt->transformed && strcmp(stmt->relation->relname, one->table) == 0 && copies(stmt, one))
+		{
+			one->index = InvalidOid;
+			return true;
+		}
+	}
+	return false;
 }
 
 static void
@@ -189,7 +258,7 @@ order_for_create_table(CreateStmt *stmt, List **locked)
 		order(lfirst_node(RangeVar, lc));
 	foreach(lc, stmt->tableElts)
 		if (IsA(lfirst(lc), TableLikeClause))
-			order_copied(lfirst_node(TableLikeClause, lc), locked);
+			order_copied(stmt, lfirst_node(TableLikeClause, lc), locked);
 		else
 			order_referenced(IsA(lfirst(lc), ColumnDef) ? lfirst_node(ColumnDef, lc)->constraints : list_make1(lfirst(lc)));
 }
@@ -241,6 +310,7 @@ mgrepl_ddl_order_indexes(Node *stmt)
 	List	   *locked = NIL;
 	ListCell   *lc;
 
+	mgrepl_ddl_inside.uncopied = NIL;
 	if (IsA(stmt, CreateStmt))
 		order_for_create_table((CreateStmt *) stmt, &locked);
 	else if (IsA(stmt, CreateForeignTableStmt) && ((CreateStmt *) stmt)->partbound != NULL)

@@ -381,9 +381,12 @@ extern bool mgrepl_ddl_fires_event_triggers(Node *parsetree);
 
 /*
  * The statement is about to run, here or as another node's: what it makes of a table's indexes is the same everywhere.
- * Returns the tables that a REINDEX is kept off meanwhile.
+ * Returns the tables that a REINDEX is kept off meanwhile.  Sets mgrepl_ddl_inside.uncopied, which the caller puts back.
  */
 extern List *mgrepl_ddl_order_indexes(Node *stmt);
+
+/* A subcommand of it: would it copy what a REINDEX CONCURRENTLY has left on this node?  True once for each such index. */
+extern bool mgrepl_ddl_leaves_copy_out(const IndexStmt *stmt);
 
 /* Behind the statement: what only kept off others is unlocked. */
 extern void mgrepl_ddl_unlock_indexes(const List *locked);

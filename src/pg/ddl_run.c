@@ -59,6 +59,7 @@
 #include "pg/compat.h"
 #include "pg/databases.h"
 #include "pg/ddl.h"
+#include "pg/ddl_call.h"
 #include "pg/ddl_plan.h"
 #include "pg/ddl_steps.h"
 #include "pg/error.h"
@@ -733,6 +734,7 @@ run_one(RawStmt *raw, const char *sql)
 		locked = mgrepl_ddl_order_indexes(pstmt->utilityStmt);
 		ProcessUtility(pstmt, sql, false, PROCESS_UTILITY_SUBCOMMAND, NULL, NULL, None_Receiver, NULL);
 		PopActiveSnapshot();
+		mgrepl_ddl_inside.uncopied = NIL;
 		mgrepl_ddl_unlock_indexes(locked);
 		mgrepl_ddl_settle_attached(pstmt->utilityStmt);
 		mgrepl_ddl_install_triggers(pstmt->utilityStmt);
@@ -901,6 +903,7 @@ mgrepl_ddl_run(const char *sql)
 		while ((error = mgrepl_try(run_whole, &(Whole) {copyObject(raw), sql})) != NULL)
 		{
 			mgrepl_ddl_made = NULL;
+			mgrepl_ddl_inside.uncopied = NIL;
 			if (lend_tablespace(error))
 				continue;
 			if (mgrepl_ddl_may_pass(error->sqlerrcode) && repairs < REPAIRS_MAX && mgrepl_ddl_repair_lasting(error, raw->stmt))
