@@ -260,6 +260,9 @@ decode_row_event(const mg_event *event, MgApplyPoint *at, const MgRow **key)
 	at->ref = ref;
 	t = open_ref(ref);
 	take_search_path(t, ref->search_path);
+	mgrepl_ddl_renew_range_calls();
+	if (t->table->search_path != NULL)
+		mgrepl_ddl_renew_index_calls(t->rel, &t->table->functions_seen);
 	mgrepl_table_enter(t);
 	default_toast_compression = ref->compression;
 	if (has_old)

@@ -102,6 +102,7 @@ typedef struct MgTable
 	List	   *watched;		/* OIDs of partitioned tables that went into foreign_keys, and of the indexes in `evaluated` */
 	bool		is_extensions;	/* belongs to an extension */
 	char	   *search_path;	/* with which functions of users compare its values, as the origin has said last; NULL: there are none */
+	uint64		functions_seen; /* for mgrepl_ddl_renew_index_calls */
 	int			n_evaluated;
 	MgEvaluated *evaluated;		/* of its indexes, in their order */
 

@@ -10,11 +10,19 @@
  *	 tries these again, and leaves the function that has failed as a call.
  * - Some compute the expression for rows, compare it or store it.  Before these, each node forgets
  *	 what it has read.  So the origin fails if a new session would, and nothing has happened.
+ *
+ * A process also keeps how it calls the functions of a range type or an index: their language, and whether
+ * they have settings.  A session can connect anew when one is replaced.  An applier looks them up again.
  */
 #include "postgres.h"
 
+#include "access/amapi.h"
+#include "access/genam.h"
+#include "access/htup_details.h"
 #include "access/relation.h"
+#include "access/transam.h"
 #include "catalog/partition.h"
+#include "catalog/pg_range.h"
 #include "fmgr.h"
 #include "utils/inval.h"
 #include "utils/lsyscache.h"
@@ -23,6 +31,7 @@
 #include "utils/rel.h"
 #include "utils/relcache.h"
 #include "utils/syscache.h"
+#include "utils/typcache.h"
 
 #include "pg/ddl_plan.h"
 
@@ -80,9 +89,98 @@ mgrepl_ddl_forget_calls(void)
 	has_left_calls = false;
 }
 
+/* ---- functions that were replaced ---- */
+
+#define FUNCTION_BUCKETS	256
+
+/* Counts what this process has heard of pg_proc. */
+static uint64 function_changes = 0;
+
+/* That count at the last change of these functions.  The others keep their calls: what a call has cached is never freed. */
+static uint64 changed_at[FUNCTION_BUCKETS];
+
+static void
+on_function_invalidated(Datum arg, int cache, uint32 hash)
+{
+	function_changes++;
+	changed_at[hash % FUNCTION_BUCKETS] = function_changes;
+	for (int i = 0; hash == 0 && i < FUNCTION_BUCKETS; i++)
+		changed_at[i] = function_changes;
+}
+
+static bool
+may_have_changed(Oid function, uint64 seen)
+{
+	return function >= FirstNormalObjectId && changed_at[GetSysCacheHashValue1(PROCOID, ObjectIdGetDatum(function)) % FUNCTION_BUCKETS] > seen;
+}
+
+/* In place: an invalidation spares this part of the type cache, and callers point to it. */
+static void
+look_up_again(FmgrInfo *call, uint64 seen)
+{
+	FmgrInfo	fresh;
+
+	if (!may_have_changed(call->fn_oid, seen) || !SearchSysCacheExists1(PROCOID, ObjectIdGetDatum(call->fn_oid)))
+		return;
+	fmgr_info_cxt(call->fn_oid, &fresh, CacheMemoryContext);
+	*call = fresh;
+}
+
+void
+mgrepl_ddl_renew_range_calls(void)
+{
+	static uint64 seen = 0;
+	uint64		changes = function_changes;
+	Relation	catalog;
+	SysScanDesc scan;
+	HeapTuple	tuple;
+
+	if (likely(seen == changes))
+		return;
+	catalog = relation_open(RangeRelationId, AccessShareLock);
+	scan = systable_beginscan(catalog, InvalidOid, false, NULL, 0, NULL);
+	while (HeapTupleIsValid(tuple = systable_getnext(scan)))
+	{
+		Oid			range = ((Form_pg_range) GETSTRUCT(tuple))->rngtypid;
+		TypeCacheEntry *type;
+
+		if (range < FirstNormalObjectId || !SearchSysCacheExists1(TYPEOID, ObjectIdGetDatum(range)))
+			continue;
+		type = lookup_type_cache(range, 0);	/* what was never read has no functions yet */
+		look_up_again(&type->rng_cmp_proc_finfo, seen);
+		look_up_again(&type->rng_subdiff_finfo, seen);
+	}
+	systable_endscan(scan);
+	relation_close(catalog, AccessShareLock);
+	seen = changes;
+}
+
+void
+mgrepl_ddl_renew_index_calls(Relation table, uint64 *seen)
+{
+	uint64		changes = function_changes;
+	ListCell   *lc;
+
+	if (likely(*seen == changes))
+		return;
+	foreach(lc, RelationGetIndexList(table))
+	{
+		Relation	index = try_relation_open(lfirst_oid(lc), AccessShareLock);
+
+		if (index == NULL)
+			continue;
+		for (int i = 0; index->rd_supportinfo != NULL && i < index->rd_indam->amsupport * index->rd_index->indnkeyatts; i++)
+			if (may_have_changed(index->rd_supportinfo[i].fn_oid, *seen))
+				index->rd_supportinfo[i].fn_oid = InvalidOid;	/* as before its first use */
+		relation_close(index, AccessShareLock);
+	}
+	*seen = changes;
+}
+
 void
 mgrepl_ddl_inlined_install(void)
 {
+	CacheRegisterSyscacheCallback(PROCOID, on_function_invalidated, (Datum) 0);
 	next_hook = needs_fmgr_hook;
 	needs_fmgr_hook = stays_a_call;
 }

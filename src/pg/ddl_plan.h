@@ -642,6 +642,12 @@ extern bool mgrepl_ddl_try_without_inlining(const ErrorData *error);
 extern void mgrepl_ddl_keep_inlining(void);
 extern void mgrepl_ddl_inlined_install(void);
 
+/* In an applier, between events: functions of range types are called as the catalog says now. */
+extern void mgrepl_ddl_renew_range_calls(void);
+
+/* So are those of this table's indexes.  The caller keeps `seen` with the table, and begins with 0. */
+extern void mgrepl_ddl_renew_index_calls(Relation table, uint64 *seen);
+
 /* Applier, before a statement: what such a try has left in the relation cache is gone. */
 extern void mgrepl_ddl_forget_calls(void);
 

@@ -893,6 +893,7 @@ mgrepl_ddl_run(const char *sql)
 		mgrepl_ddl_keep_old_rows();
 		mgrepl_ddl_keep_inlining();
 		mgrepl_ddl_forget_calls();
+		mgrepl_ddl_renew_range_calls();
 		mgrepl_ddl_forget_operators(raw->stmt);
 
 		/* What EXPLAIN ANALYZE has made at the origin. */

@@ -323,6 +323,11 @@ define(q{CREATE FUNCTION app.seconds(interval) RETURNS float8 LANGUAGE sql IMMUT
 	q{SET search_path = app; CREATE OR REPLACE FUNCTION app.span(time, time) RETURNS float8 LANGUAGE sql IMMUTABLE AS 'SELECT seconds($1 - $2)'},
 	'CREATE TABLE app.shift (a time, b time) WITH (autovacuum_enabled = off); CREATE INDEX ON app.shift USING gist (app.hours(a, b))');
 everywhere(1, q{SET search_path = app; INSERT INTO shift SELECT time '00:00' + g * interval '1 s', '12:00' FROM generate_series(1, 600) g}, 'so it does for a range that an index makes');
+my $shifts = q{SET search_path = app; INSERT INTO shift SELECT time '01:00' + g * interval '1 s', '12:00' FROM generate_series(1, 600) g};
+my $valid = q{SELECT bool_and(indisvalid) FROM pg_index WHERE indrelid = 'app.shift'::regclass};
+define(q{CREATE OR REPLACE FUNCTION app.span(time, time) RETURNS float8 LANGUAGE plpgsql IMMUTABLE AS 'BEGIN RETURN seconds($1 - $2); END'});
+everywhere(1, $shifts, 'the difference is written in another language');
+is($c->sql($_, $valid), 't', "node $_ keeps its index") for 2, 3;
 
 # ---- rows that became equal to a unique index when a function was replaced, or an attribute was dropped ----
 define(q{CREATE FUNCTION folded(text) RETURNS text LANGUAGE plpgsql IMMUTABLE AS 'BEGIN RETURN $1; END'}, 'CREATE TYPE twofold AS (a int, b int)',
