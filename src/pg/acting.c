@@ -23,6 +23,7 @@
 
 #include "pg/acting.h"
 #include "pg/compat.h"
+#include "pg/pathless.h"
 
 char *
 mgrepl_acting_path(void)
@@ -78,11 +79,11 @@ refuse_open(const char *schema, Relation table)
 			(errcode(ERRCODE_INSUFFICIENT_PRIVILEGE),
 			 errmsg("table \"%s\" cannot be written by this role with schema \"%s\" in search_path", RelationGetRelationName(table), schema),
 			 errdetail("Other nodes run the functions that compare its values as the table's owner, under this path, and roles with fewer rights can create functions in that schema."),
-			 errhint("Take the schema out of search_path, or revoke CREATE on it from these roles.")));
+			 errhint("Take the schema out of search_path, or revoke CREATE on it from these roles. Where they are functions of an operator class or a range type, SET search_path on each of them does it, too.")));
 }
 
 char *
-mgrepl_acting_path_for_owner(Relation table)
+mgrepl_acting_path_for_owner(Relation table, const List *functions)
 {
 	Oid			owner = table->rd_rel->relowner;
 	char	   *path = mgrepl_acting_path();
@@ -106,7 +107,7 @@ mgrepl_acting_path_for_owner(Relation table)
 			continue;
 		if (is_owner || !is_open(schema, owner))
 			appendStringInfo(&all, "%s%s", all.len > 0 ? ", " : "", quote_identifier(name));
-		else if (is_used)
+		else if (is_used && !mgrepl_pathless(functions))
 			refuse_open(name, table);
 	}
 	return all.data;

@@ -19,8 +19,9 @@ extern char *mgrepl_acting_path(void);
  * The path for an applier that runs the table's functions as its owner: those schemas, and then what the
  * setting means to the owner, as in the check of a foreign key.  A path chooses the code that runs.  So
  * ERROR 42501 if the current user has not the owner's rights, and uses a schema in which such roles may create.
+ * If no path reaches `functions` (pg/pathless.h), such a schema is left out instead.
  */
-extern char *mgrepl_acting_path_for_owner(Relation table);
+extern char *mgrepl_acting_path_for_owner(Relation table, const List *functions);
 
 typedef struct MgActing
 {

@@ -246,7 +246,7 @@ announce(MgRelInfo *info, Relation rel)
 	flags = renamed || (moved && storage == number) ? MG_RELATION_BARRIER : 0;
 	if (default_toast_compression == TOAST_LZ4_COMPRESSION)
 		flags |= MG_RELATION_LZ4;
-	if (info->compared_by_users)
+	if (info->compared_by_users != NIL)
 		flags |= MG_RELATION_PATH;
 
 	mg_buf_reset(&body);
@@ -263,9 +263,9 @@ announce(MgRelInfo *info, Relation rel)
 		mg_buf_put_u64(&body, info->evaluated[i].signature);
 		mg_buf_put_u16(&body, info->evaluated[i].n_expressions);
 	}
-	if (info->compared_by_users)
+	if (info->compared_by_users != NIL)
 	{
-		char	   *path = mgrepl_acting_path_for_owner(rel);
+		char	   *path = mgrepl_acting_path_for_owner(rel, info->compared_by_users);
 
 		mg_buf_put_u32(&body, (uint32_t) strlen(path));
 		mg_buf_put(&body, path, strlen(path));
@@ -292,7 +292,7 @@ static inline bool
 same_session(const MgRelInfo *info)
 {
 	return info->compression == default_toast_compression && info->role == SessionReplicationRole &&
-		(!info->compared_by_users || (info->user == GetUserId() && strcmp(info->search_path, namespace_search_path) == 0));
+		(info->compared_by_users == NIL || (info->user == GetUserId() && strcmp(info->search_path, namespace_search_path) == 0));
 }
 
 /* The description, named in the writeset; something of the table follows. */

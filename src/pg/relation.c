@@ -201,7 +201,7 @@ describe_columns(MgRelInfo *info, Relation rel)
 		column->codec = mgrepl_codec_build(att->atttypid);
 		info->needs |= mgrepl_codec_needs(column->codec);
 		info->names_objects |= mgrepl_codec_names_objects(column->codec);
-		info->compared_by_users |= mgrepl_codec_compares_by_users(column->codec, in_gist);
+		info->compared_by_users = mgrepl_codec_add_comparing(info->compared_by_users, column->codec, in_gist);
 		if (att->atttypid >= FirstNormalObjectId)
 			depend_on_type_name(info, att->atttypid);
 	}
@@ -227,9 +227,10 @@ describe_evaluated(MgRelInfo *info, Relation rel)
 			MgEvaluated *e = &info->evaluated[info->n_evaluated++];
 
 			mgrepl_evaluated_describe(e, index);
-			info->compared_by_users |= e->is_own;	/* other nodes call its functions, which may need search_path */
+			if (e->is_own)		/* other nodes call its functions, which may need search_path */
+				info->compared_by_users = list_append_unique_oid(info->compared_by_users, InvalidOid);
 			for (int i = 0; i < e->n_expressions; i++)
-				info->compared_by_users |= mgrepl_codec_compares_by_users(e->codecs[i], index->rd_rel->relam == GIST_AM_OID);
+				info->compared_by_users = mgrepl_codec_add_comparing(info->compared_by_users, e->codecs[i], index->rd_rel->relam == GIST_AM_OID);
 			mgrepl_relation_depend(info, MG_DEPEND_RELATION, e->indexoid);
 			foreach(expression, RelationGetDummyIndexExpressions(index))
 				depend_on_type_name(info, exprType(lfirst(expression)));	/* in its signature */
@@ -242,32 +243,30 @@ describe_evaluated(MgRelInfo *info, Relation rel)
 }
 
 /* Operators of an extension are written in C; others may call functions by their bare names. */
-static bool
-operators_are_of_users(Oid family)
+static List *
+add_operators_of_users(List *functions, Oid family)
 {
 	CatCList   *members;
-	bool		found = false;
 
 	if (family < FirstNormalObjectId)
-		return false;
+		return functions;
 	members = SearchSysCacheList1(AMOPSTRATEGY, ObjectIdGetDatum(family));
 	for (int i = 0; i < members->n_members; i++)
-		found |= mgrepl_differ_is_of_user(get_opcode(((Form_pg_amop) GETSTRUCT(&members->members[i]->tuple))->amopopr));
+		functions = mgrepl_differ_add_of_user(functions, get_opcode(((Form_pg_amop) GETSTRUCT(&members->members[i]->tuple))->amopopr));
 	ReleaseSysCacheList(members);
-	return found;
+	return functions;
 }
 
-static bool
-index_calls_users(Relation index)
+static List *
+add_calls_of_index(List *functions, Relation index)
 {
 	int			n = index->rd_indam->amsupport * index->rd_index->indnkeyatts;
-	bool		calls = false;
 
 	for (int i = 0; i < n; i++)
-		calls |= mgrepl_differ_is_of_user(index->rd_support[i]);
+		functions = mgrepl_differ_add_of_user(functions, index->rd_support[i]);
 	for (int i = 0; i < index->rd_index->indnkeyatts; i++)
-		calls |= operators_are_of_users(index->rd_opfamily[i]);
-	return calls;
+		functions = add_operators_of_users(functions, index->rd_opfamily[i]);
+	return functions;
 }
 
 MgKeyCast
@@ -290,18 +289,18 @@ mgrepl_foreign_key_cast(Relation rel, const ForeignKeyCacheInfo *key, int k)
 	return cast;
 }
 
-static bool
-is_compared_by_users(Relation rel)
+/* A foreign key also calls what the other table's index does, so its functions are not listed. */
+static void
+describe_comparing(MgRelInfo *info, Relation rel)
 {
 	List	   *indexes = RelationGetIndexList(rel);
-	bool		calls = false;
 	ListCell   *cell;
 
 	foreach(cell, indexes)
 	{
 		Relation	index = index_open(lfirst_oid(cell), AccessShareLock);
 
-		calls |= index_calls_users(index);
+		info->compared_by_users = add_calls_of_index(info->compared_by_users, index);
 		index_close(index, AccessShareLock);
 	}
 	list_free(indexes);
@@ -310,10 +309,10 @@ is_compared_by_users(Relation rel)
 		const ForeignKeyCacheInfo *key = lfirst(cell);
 
 		for (int i = 0; i < key->nkeys; i++)
-			calls |= mgrepl_differ_is_of_user(get_opcode(key->conpfeqop[i])) ||
-				mgrepl_differ_is_of_user(mgrepl_foreign_key_cast(rel, key, i).function);
+			if (mgrepl_differ_is_of_user(get_opcode(key->conpfeqop[i])) ||
+				mgrepl_differ_is_of_user(mgrepl_foreign_key_cast(rel, key, i).function))
+				info->compared_by_users = list_append_unique_oid(info->compared_by_users, InvalidOid);
 	}
-	return calls;
 }
 
 /* Would every row have its own place in this index once it is built, at least when no transaction is at work? */
@@ -462,7 +461,7 @@ describe(MgRelInfo *info, Relation rel)
 	describe_identity(info, rel);
 	describe_columns(info, rel);
 	describe_evaluated(info, rel);
-	info->compared_by_users |= is_compared_by_users(rel);
+	describe_comparing(info, rel);
 	info->keys = mgrepl_keys_build(info, rel);
 }
 

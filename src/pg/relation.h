@@ -64,7 +64,9 @@ typedef struct MgRelInfo
 	MgEvaluated *evaluated;
 	int			needs;			/* MG_NEEDS_* of all that travels */
 	bool		names_objects;	/* a column's values do (regclass and its kin) */
-	bool		compared_by_users;	/* an index or a foreign key calls what is written in a language, not in C */
+
+	/* OIDs of what an index or a foreign key calls that is written in a language, not in C.  InvalidOid: some that are not listed. */
+	List	   *compared_by_users;
 
 	/*
 	 * What names a row (relation.c, describe_identity).  REPLICA IDENTITY is for

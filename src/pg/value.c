@@ -270,22 +270,31 @@ mgrepl_codec_has_rows(MgCodec *codec)
 	return is_true_of(codec, is_row);
 }
 
-static bool
-compares_by_users(const MgCodec *codec)
+List *
+mgrepl_differ_add_of_user(List *functions, Oid function)
 {
-	return (codec->form == MG_FORM_RANGE || codec->form == MG_FORM_MULTIRANGE) && mgrepl_differ_is_of_user(codec->cache->rng_cmp_proc_finfo.fn_oid);
+	return mgrepl_differ_is_of_user(function) ? list_append_unique_oid(functions, function) : functions;
 }
 
-static bool
-measures_by_users(const MgCodec *codec)
+List *
+mgrepl_codec_add_comparing(List *functions, MgCodec *codec, bool in_gist)
 {
-	return (codec->form == MG_FORM_RANGE || codec->form == MG_FORM_MULTIRANGE) && mgrepl_differ_is_of_user(codec->cache->rng_subdiff_finfo.fn_oid);
-}
+	TupleDesc	desc;
 
-bool
-mgrepl_codec_compares_by_users(MgCodec *codec, bool in_gist)
-{
-	return is_true_of(codec, compares_by_users) || (in_gist && is_true_of(codec, measures_by_users));
+	if (codec->form == MG_FORM_RANGE || codec->form == MG_FORM_MULTIRANGE)
+	{
+		functions = mgrepl_differ_add_of_user(functions, codec->cache->rng_cmp_proc_finfo.fn_oid);
+		if (in_gist)
+			functions = mgrepl_differ_add_of_user(functions, codec->cache->rng_subdiff_finfo.fn_oid);
+	}
+	if (codec->form != MG_FORM_COMPOSITE)
+		return codec->part != NULL ? mgrepl_codec_add_comparing(functions, codec->part, in_gist) : functions;
+	desc = row_desc(codec);
+	for (int i = 0; i < desc->natts; i++)
+		if (codec->parts[i] != NULL)
+			functions = mgrepl_codec_add_comparing(functions, codec->parts[i], in_gist);
+	ReleaseTupleDesc(desc);
+	return functions;
 }
 
 /* ---- small things ---- */

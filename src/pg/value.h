@@ -28,6 +28,7 @@
 
 #include "postgres.h"
 #include "lib/stringinfo.h"
+#include "nodes/pg_list.h"
 
 #include "core/buf.h"
 
@@ -60,8 +61,8 @@ extern bool mgrepl_codec_names_objects(MgCodec *codec);
 /* Is it a value of several attributes, or has one inside?  Two can become equal when one of these is dropped: no unique index is asked. */
 extern bool mgrepl_codec_has_rows(MgCodec *codec);
 
-/* Do functions that are written in SQL or another language compare the bounds of ranges in it? */
-extern bool mgrepl_codec_compares_by_users(MgCodec *codec, bool in_gist);	/* GiST also asks for the difference of two bounds */
+/* Adds the functions in SQL or another language that compare the bounds of ranges in it. */
+extern List *mgrepl_codec_add_comparing(List *functions, MgCodec *codec, bool in_gist);	/* GiST also asks for the difference of two bounds */
 
 /*
  * Do two datums of this node say the same, if all objects that are gone count as one?
@@ -108,5 +109,6 @@ extern bool mgrepl_type_is_portable(Oid typid);
 
 /* Written in a language: what it names without a schema depends on search_path.  False for no function. */
 extern bool mgrepl_differ_is_of_user(Oid function);
+extern List *mgrepl_differ_add_of_user(List *functions, Oid function);	/* if it is one */
 
 #endif							/* MGREPL_VALUE_H */

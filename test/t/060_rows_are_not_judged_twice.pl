@@ -329,6 +329,27 @@ define(q{CREATE OR REPLACE FUNCTION app.span(time, time) RETURNS float8 LANGUAGE
 everywhere(1, $shifts, 'the difference is written in another language');
 is($c->sql($_, $valid), 't', "node $_ keeps its index") for 2, 3;
 
+# Another role may create in app.
+define('GRANT INSERT ON app.shift TO weigher');
+my $open = sub { $c->refuses(1, "SET ROLE weigher; $shifts", '42501', qr/with schema "app" in search_path/, "an open path reaches $_[0]") };
+my $span = sub { define("CREATE OR REPLACE FUNCTION app.span(time, time) RETURNS float8 IMMUTABLE RETURN $_[0]") };
+$open->('a function in PL/pgSQL');
+define('ALTER FUNCTION app.span SET search_path = app; ALTER FUNCTION app.heavier SET search_path = app');
+everywhere(1, "SET ROLE weigher; $shifts", 'but not one with a path of its own');
+$c->refuses(1, q{SET ROLE weigher; SET search_path = app; INSERT INTO weighed VALUES ('ninetynine', 9)}, '42501', qr/in search_path/, 'each function of the table needs one');
+define(join '; ', map { "ALTER FUNCTION app.weight_$_ SET search_path = app" } keys %compare);
+everywhere(1, q{SET ROLE weigher; SET search_path = app; INSERT INTO weighed VALUES ('ninetynine', 9, '[a,bb]')}, 'appliers take it up for an index that they have used before');
+$span->('app.seconds($1 - $2)');
+$open->('what RETURN calls');
+$span->(q{(to_regclass('shift'::text) IS NULL)::int});
+$open->("PostgreSQL's own look-ups");
+define('CREATE DOMAIN app.checked AS interval CHECK (app.seconds(VALUE) IS NOT NULL)');
+$span->('extract(epoch FROM ($1 - $2)::app.checked)');
+$open->('the check of a domain');
+$span->('extract(epoch FROM $1 - $2)');
+everywhere(1, "SET ROLE weigher; $shifts", 'but not a RETURN that only computes');
+is($c->sql($_, $valid), 't', "node $_ still has its index") for 2, 3;
+
 # ---- rows that became equal to a unique index when a function was replaced, or an attribute was dropped ----
 define(q{CREATE FUNCTION folded(text) RETURNS text LANGUAGE plpgsql IMMUTABLE AS 'BEGIN RETURN $1; END'}, 'CREATE TYPE twofold AS (a int, b int)',
 	'CREATE TABLE folder (id int PRIMARY KEY, t text, f twofold UNIQUE, n int, room text) WITH (fillfactor = 50, autovacuum_enabled = off)', 'CREATE UNIQUE INDEX folder_t ON folder (folded(t))',
