@@ -299,13 +299,13 @@ lost_certification(MgSlot *slot)
 		ereport(ERROR,
 				(errcode(ERRCODE_T_R_SERIALIZATION_FAILURE),
 				 errmsg("could not serialize access: another node is changing the definition of what this transaction touched"),
-				 errhint("%s", mgrepl_make_way_retry_hint())));
+				 errhint("Retry the transaction.")));
 	ereport(ERROR,
 			(errcode(ERRCODE_T_R_SERIALIZATION_FAILURE),
 			 errmsg("could not serialize access due to a concurrent transaction on another node"),
 			 errdetail("Certification found a conflict with seqno %llu (%s).",
 					   (unsigned long long) against, mg_verdict_name(verdict)),
-			 errhint("%s", mgrepl_make_way_retry_hint())));
+			 errhint("Retry the transaction.")));
 }
 
 static void

@@ -57,15 +57,7 @@ mgrepl_make_way_note_foreign(void)
 bool
 mgrepl_make_way_wrote_foreign(void)
 {
-	return wrote_foreign == MgProcLxid(MyProc);
-}
-
-const char *
-mgrepl_make_way_retry_hint(void)
-{
-	if (LocalTransactionIdIsValid(wrote_foreign) && mgrepl_make_way_wrote_foreign())
-		return "What it has written to foreign tables may be committed there: look at them, and then retry the transaction.";
-	return "Retry the transaction.";
+	return LocalTransactionIdIsValid(wrote_foreign) && MyProc != NULL && wrote_foreign == MgProcLxid(MyProc);
 }
 
 void

@@ -19,13 +19,11 @@ extern void mgrepl_make_way_note_local(void);
 
 /*
  * Has the transaction written to foreign tables?  postgres_fdw commits there before the
- * cluster decides here: a transaction that loses has not been undone there.
+ * cluster decides here: a transaction that loses has not been undone there.  pg/bfabort.c
+ * adds that to the hint of each 40001.
  */
 extern bool mgrepl_make_way_wrote_foreign(void);
 extern void mgrepl_make_way_note_foreign(void);
-
-/* The hint for a transaction that has lost, which says so then. */
-extern const char *mgrepl_make_way_retry_hint(void);
 
 /*
  * At COMMIT, before temporary tables are emptied.  `listens`: it has said LISTEN or

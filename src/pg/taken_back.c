@@ -23,7 +23,6 @@
 
 #include "pg/capture.h"
 #include "pg/compat.h"
-#include "pg/make_way.h"
 #include "pg/mark.h"
 #include "pg/open_writeset.h"
 #include "pg/taken_back.h"
@@ -165,7 +164,7 @@ raise_conflict(const MgAnnounced *table, bool is_certain)
 			 is_certain ?
 			 errdetail("Both transactions have held the same unique value, or any under an exclusion constraint, in table \"%s\".", table->info.name) :
 			 errdetail("Other nodes have held and given up more unique values than this node remembers, some of them in table \"%s\".", table->info.name),
-			 errhint("%s", mgrepl_make_way_retry_hint())));
+			 errhint("Retry the transaction.")));
 }
 
 static void

@@ -127,6 +127,12 @@ if ($c->major >= 17)
 		$s->run('ROLLBACK');
 		$c->settle;
 	}
+	$c->sql(1, 'CREATE TABLE naming (r regclass); CREATE SCHEMA named');
+	$s->run(q{BEGIN; INSERT INTO far VALUES (3); INSERT INTO naming VALUES ('t')});
+	$c->sql(2, 'ALTER SCHEMA named RENAME TO renamed');
+	$c->settle;
+	like($s->run('COMMIT')->{err}, qr/40001.*has written names of objects.*foreign tables/s, 'so does a COMMIT that fails before it is sent');
+	$c->sql(1, 'DROP TABLE naming; DROP SCHEMA renamed');
 	is($s->run("BEGIN; INSERT INTO far VALUES (2); PREPARE TRANSACTION 'far'")->{sqlstate}, '0A000', 'a foreign table cannot be prepared');
 	is($c->node(1)->safe_psql('far', 'SELECT count(*) FROM far WHERE id = 2'), 0, 'nor has its server committed');
 	$s->quit;
