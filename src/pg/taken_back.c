@@ -28,7 +28,7 @@
 #include "pg/taken_back.h"
 #include "pg/value.h"
 
-#define TABLE_BUCKETS	1024
+#define TABLE_BUCKETS	1024	/* the same on all nodes: a long list names one table for each */
 #define VALUES_AT_FIRST 16
 
 typedef struct MgHeldValue
@@ -50,6 +50,7 @@ static MgTakenBack *shared = NULL;
 static MgHeldValue *values = NULL;	/* in TopMemoryContext: PREPARE ends the transaction's before they are remembered */
 static uint32 n_values = 0;
 static uint32 cap_values = 0;
+static bool is_listed[TABLE_BUCKETS];	/* behind the first MG_TAKEN_BACK_MAX values */
 
 /* Statements that write and have not ended, and where the ring stood before the first of them. */
 static int	n_statements = 0;
@@ -79,16 +80,17 @@ mgrepl_taken_back_shmem_init(void)
 void
 mgrepl_taken_back_note(uint64 table, uint64 hash)
 {
-	/* So many fill the ring, and other transactions go by the table then. */
-	for (uint32 i = MG_TAKEN_BACK_MAX; i < n_values; i++)
-		if (values[i].table == table)
-			return;
+	/* So many fill the ring, and other transactions go by the table's bucket then. */
+	if (n_values >= MG_TAKEN_BACK_MAX && is_listed[table % TABLE_BUCKETS])
+		return;
 	if (values == NULL)
 	{
 		values = MemoryContextAlloc(TopMemoryContext, VALUES_AT_FIRST * sizeof(MgHeldValue));
 		cap_values = VALUES_AT_FIRST;
 	}
 	mgrepl_open_make_room((void **) &values, n_values, &cap_values, sizeof(MgHeldValue));
+	if (n_values >= MG_TAKEN_BACK_MAX)
+		is_listed[table % TABLE_BUCKETS] = true;
 	values[n_values++] = (MgHeldValue) {table, hash};
 }
 
@@ -97,6 +99,8 @@ mgrepl_taken_back_forget(void)
 {
 	if (values != NULL)
 		pfree(values);
+	if (n_values > MG_TAKEN_BACK_MAX)
+		memset(is_listed, 0, sizeof(is_listed));
 	values = NULL;
 	n_values = 0;
 }
