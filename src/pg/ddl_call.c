@@ -29,6 +29,7 @@
 #include "utils/acl.h"
 #include "utils/evtcache.h"
 #include "utils/guc.h"
+#include "utils/guc_tables.h"
 #include "utils/inval.h"
 #include "utils/lsyscache.h"
 #include "utils/memutils.h"
@@ -234,6 +235,51 @@ call_without_system_tables(const DdlCall *call)
 	error_context_stack = hint.previous;
 }
 
+static void
+hint_library_path(void *arg)
+{
+	if (geterrcode() == ERRCODE_UNDEFINED_FILE)
+		errhint("What is replicated runs without the dynamic_library_path of its session or role. Set that in postgresql.conf on every node, or name the library with its directory.");
+}
+
+/*
+ * Other nodes look for a library where their own setting says, and wait until it is there.  Returns the
+ * level of settings under which this session does the same; 0: it does anyway.
+ */
+static int
+leave_own_library_path(const Node *stmt)
+{
+	struct config_string *path;
+	int			level;
+
+	if (!IsA(stmt, CreateFunctionStmt) && !IsA(stmt, CreateExtensionStmt) && !IsA(stmt, AlterExtensionStmt))
+		return 0;
+	path = (struct config_string *) MgFindSetting("dynamic_library_path");
+	if (path->gen.source <= PGC_S_DATABASE)
+		return 0;
+	level = NewGUCNestLevel();
+	(void) set_config_option(path->gen.name, path->gen.reset_source <= PGC_S_DATABASE ? path->reset_val : path->boot_val,
+							 PGC_SUSET, PGC_S_SESSION, GUC_ACTION_SAVE, true, 0, false);
+	return level;
+}
+
+static void
+call_as_other_nodes(const DdlCall *call)
+{
+	ErrorContextCallback hint = {.previous = error_context_stack, .callback = hint_library_path};
+	int			level = leave_own_library_path(call->pstmt->utilityStmt);
+
+	if (level != 0)
+		error_context_stack = &hint;
+	if (allowSystemTableMods)
+		call_without_system_tables(call);
+	else
+		mgrepl_ddl_call_with_triggers(call);
+	error_context_stack = hint.previous;
+	if (level != 0)
+		AtEOXact_GUC(true, level);
+}
+
 /* What the statement has made is looked at, which tells more than its text. */
 static void
 require_common_places(Node *parsetree, const DdlPlan *plan, List *placed, const List *made)
@@ -290,8 +336,8 @@ mgrepl_ddl_call_planned(const DdlCall *call, const DdlPlan *plan)
 	{
 		List	   *locked = plan->what == DDL_REPLICATED ? mgrepl_ddl_order_indexes(call->pstmt->utilityStmt) : NIL;
 
-		if (plan->what == DDL_REPLICATED && system_tables)
-			call_without_system_tables(call);
+		if (plan->what == DDL_REPLICATED)
+			call_as_other_nodes(call);
 		else
 			mgrepl_ddl_call_with_triggers(call);
 		if (plan->what == DDL_REPLICATED)

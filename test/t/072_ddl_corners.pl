@@ -233,6 +233,19 @@ $c->sql(1, 'DROP SCHEMA spaced CASCADE');
 $c->settle;
 $c->sql($_, 'DROP TABLESPACE there') for $c->all;
 
+# ---- a library that only the session finds ----
+{
+	my $libdir = $c->sql(1, q{SELECT setting FROM pg_config WHERE name = 'PKGLIBDIR'});
+	my $create = q{CREATE FUNCTION handles() RETURNS language_handler LANGUAGE c AS '%s', 'plpgsql_call_handler'};
+	my $own = PostgreSQL::Test::Utils::tempdir();
+	symlink((glob "$libdir/plpgsql.*")[0], "$own/found_here") or die $!;
+	my $set = "SET dynamic_library_path = '$own:\$libdir'";
+	my $r = $c->refuses(1, "$set; BEGIN; " . sprintf($create, 'found_here'), '58P01', qr/found_here/, 'other nodes would wait for it');
+	like($r->{hint}, qr/dynamic_library_path/, 'the hint names the setting');
+	is($c->sql(1, "$set; " . sprintf($create, 'plpgsql') . '; SHOW dynamic_library_path'), "$own:\$libdir", 'one that the server finds is taken, and the session keeps its path');
+	$c->sql(1, 'DROP FUNCTION handles');
+}
+
 # ---- functions of PostgreSQL that call a user's cast ----
 same('rows that are computed with a cast to text travel', q{CREATE TYPE mood AS ENUM ('a'); CREATE TABLE moods (id int PRIMARY KEY, x mood, y mood); INSERT INTO moods VALUES (1, 'a', 'a');
 	CREATE FUNCTION tell(mood) RETURNS text LANGUAGE sql AS 'SELECT public.port()::text'; CREATE CAST (mood AS text) WITH FUNCTION tell(mood)} . join('', map { "; ALTER TABLE moods $_" }
