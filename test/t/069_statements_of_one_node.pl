@@ -28,6 +28,16 @@ sub start_waiting
 	return;
 }
 
+# A timeout that must not end a wait shows only with time.  That counts from when node 1 is seen in the state.
+sub stays_for
+{
+	my ($time, $state) = @_;
+	$c->wait_sql(1, "SELECT $state");
+	my $since = $c->sql(1, 'SELECT now()');
+	$c->wait_sql(1, "SELECT now() > timestamptz '$since' + '$time'");
+	return;
+}
+
 sub ended
 {
 	my ($r, $what) = @_;
@@ -132,7 +142,8 @@ for my $case ([ 'CREATE TABLE late (id int PRIMARY KEY)', 'DROP TABLE IF EXISTS 
 	$c->sql(2, 'CREATE INDEX ON slow (works(a))');
 	$first->start('SELECT pg_advisory_xact_lock(2)');
 	$waits->();
-	$c->wait_sql(1, "SELECT state <> 'active' OR now() - query_start > '2s' FROM pg_stat_activity WHERE pid = $pid");
+	stays_for('2 s', q{EXISTS (SELECT FROM pg_locks WHERE relation = 'slow'::regclass AND mode = 'ShareLock' AND granted)
+		AND max(committed) > max(committed) FILTER (WHERE is_self) FROM mgrepl.members});
 	ok(!$first->finished, 'a transaction with a reservation waits for an applier that works');
 	$holder->run('SELECT pg_advisory_unlock(69)');
 	ended($first->finish, 'and goes on behind it');
@@ -174,8 +185,9 @@ for my $case ([ 'CREATE TABLE late (id int PRIMARY KEY)', 'DROP TABLE IF EXISTS 
 	$c->settle;
 	$c->pause_appliers(1);
 	$c->sql(2, 'INSERT INTO behind VALUES (2)');
-	my $since = $gate->run('SELECT now() FROM pg_advisory_unlock(69)')->{out};
-	$c->wait_sql(1, "SELECT now() > timestamptz '$since' + '0.6 s'");
+	my $waits_for_node = "wait_event_type = 'Extension' FROM pg_stat_activity WHERE pid = $pid";
+	$gate->run('SELECT pg_advisory_unlock(69)');
+	stays_for('0.6 s', $waits_for_node);
 	$c->resume(1);
 	my $r = $second->finish;
 	is(($r->{sqlstate} // '') . (() = $r->{err} =~ /: fired/g), 1, 'without lock_timeout a statement is not tried anew because its node is behind');
@@ -188,8 +200,8 @@ for my $case ([ 'CREATE TABLE late (id int PRIMARY KEY)', 'DROP TABLE IF EXISTS 
 	$c->settle;
 	$c->pause_appliers(1);
 	$c->sql(2, 'INSERT INTO behind VALUES (2)');
-	$since = $gate->run('SELECT now() FROM pg_advisory_unlock(69)')->{out};
-	$c->wait_sql(1, "SELECT now() > timestamptz '$since' + '0.6 s'");
+	$gate->run('SELECT pg_advisory_unlock(69)');
+	stays_for('0.6 s', $waits_for_node);
 	$c->resume(1);
 	$r = $second->finish;
 	is(($r->{sqlstate} // '') . (() = $r->{err} =~ /: fired/g), 1, 'nor because it waits there for numbers');
