@@ -116,6 +116,15 @@ is_applied('a row is changed that refers to a table which is being written anew'
 
 $c->log_clean('nothing of that is worth a word');
 
+$c->sql(1, 'CREATE TABLE divided (a int)');
+$c->settle;
+$c->sql(2, 'SET mgrepl.replicate = off; CREATE INDEX divided_own ON divided ((1 / a))');
+prepare(1, 'INSERT INTO divided VALUES (1)');
+$c->sql(1, 'INSERT INTO divided VALUES (0)');
+is_applied('a node gives up an index of its own beside a prepared writer', 'SELECT a FROM divided', 0);
+is($c->sql(2, q{SELECT indisvalid FROM pg_index WHERE indexrelid = 'divided_own'::regclass}), 'f', 'and does not use it');
+$c->sql(1, 'DROP TABLE divided');
+
 # The role has its right to the tablespace on one node.
 $c->sql($_, "SET allow_in_place_tablespaces = on; CREATE TABLESPACE there LOCATION ''") for $c->all;
 $c->sql(1, 'CREATE ROLE copier; CREATE SCHEMA spaced AUTHORIZATION copier');
