@@ -67,22 +67,6 @@ is_applied('so is that table', 'SELECT count(*) FROM log', 2);
 	is_applied('a table is copied whose REINDEX waits for a prepared writer on one node', q{SELECT count(*) FROM pg_indexes WHERE tablename = 'alike_too' AND indexdef LIKE '%(id)'}, 1);
 	$s->finish;
 	$s->quit;
-
-	$s = $c->session(3);
-	$pid = $s->pid;
-	my $old = $c->session(3);
-	$old->run('BEGIN; UPDATE guard SET v = v WHERE false');
-	$s->start('REINDEX TABLE CONCURRENTLY guard');
-	$c->wait_sql(3, "SELECT wait_event_type FROM pg_stat_activity WHERE pid = $pid", 'Lock');
-	$c->sql(3, "SELECT pg_terminate_backend($pid, 10000)");
-	$old->run('COMMIT');
-	$old->quit;
-	prepare(1, 'CREATE TABLE alike_later (LIKE guard INCLUDING ALL); CREATE SCHEMA alike CREATE TABLE one (LIKE guard INCLUDING INDEXES) CREATE TABLE two (LIKE guard INCLUDING INDEXES)');
-	$c->sql(1, 'UPDATE guard SET v = 7');
-	is_applied('a table is written that a prepared transaction has copied beside what a REINDEX has left', 'SELECT v FROM guard', 7);
-	my $copies = q{SELECT string_agg(indexname, ' ' ORDER BY indexname) FROM pg_indexes WHERE tablename IN ('alike_later', 'one', 'two')};
-	is($c->sql(3, $copies), 'alike_later_pkey alike_later_v_idx one_pkey one_v_idx two_pkey two_v_idx', 'the copies have none of that');
-	$c->sql(3, 'DROP INDEX guard_pkey_ccnew, guard_v_idx_ccnew');
 }
 
 prepare(1, 'ALTER TABLE parent ALTER v TYPE bigint');
@@ -115,6 +99,24 @@ is_applied('a row is changed that refers to a table which is being written anew'
 }
 
 $c->log_clean('nothing of that is worth a word');
+
+# A REINDEX that is killed leaves its indexes on one node.
+{
+	my ($s, $old) = map { $c->session(3) } 1, 2;
+	my $pid = $s->pid;
+	$old->run('BEGIN; UPDATE guard SET v = v WHERE false');
+	$s->start('REINDEX TABLE CONCURRENTLY guard');
+	$c->wait_sql(3, "SELECT wait_event_type FROM pg_stat_activity WHERE pid = $pid", 'Lock');
+	$c->sql(3, "SELECT pg_terminate_backend($pid, 10000)");
+	$old->run('COMMIT');
+	$old->quit;
+	prepare(1, 'CREATE TABLE alike_later (LIKE guard INCLUDING ALL); CREATE SCHEMA alike CREATE TABLE one (LIKE guard INCLUDING INDEXES) CREATE TABLE two (LIKE guard INCLUDING INDEXES)');
+	$c->sql(1, 'UPDATE guard SET v = 7');
+	is_applied('a table is written that a prepared transaction has copied beside what a REINDEX has left', 'SELECT v FROM guard', 7);
+	my $copies = q{SELECT string_agg(indexname, ' ' ORDER BY indexname) FROM pg_indexes WHERE tablename IN ('alike_later', 'one', 'two')};
+	is($c->sql(3, $copies), 'alike_later_pkey alike_later_v_idx one_pkey one_v_idx two_pkey two_v_idx', 'the copies have none of that');
+	$c->sql(3, 'DROP INDEX guard_pkey_ccnew, guard_v_idx_ccnew');
+}
 
 $c->sql(1, 'CREATE TABLE divided (a int)');
 $c->settle;
