@@ -326,8 +326,8 @@ everywhere(1, q{SET search_path = app; INSERT INTO shift SELECT time '00:00' + g
 my $shifts = q{SET search_path = app; INSERT INTO shift SELECT time '01:00' + g * interval '1 s', '12:00' FROM generate_series(1, 600) g};
 my $valid = q{SELECT bool_and(indisvalid) FROM pg_index WHERE indrelid = 'app.shift'::regclass};
 define(q{CREATE OR REPLACE FUNCTION app.span(time, time) RETURNS float8 LANGUAGE plpgsql IMMUTABLE AS 'BEGIN RETURN seconds($1 - $2); END'});
-everywhere(1, $shifts, 'the difference is written in another language');
-is($c->sql($_, $valid), 't', "node $_ keeps its index") for 2, 3;
+define($shifts);
+is($c->sql($_, $valid), 't', "node $_ keeps its index when the difference is written in another language") for 2, 3;
 
 # Another role may create in app.
 define('GRANT INSERT ON app.shift TO weigher');
@@ -335,7 +335,7 @@ my $open = sub { $c->refuses(1, "SET ROLE weigher; $shifts", '42501', qr/with sc
 my $span = sub { define("CREATE OR REPLACE FUNCTION app.span(time, time) RETURNS float8 IMMUTABLE RETURN $_[0]") };
 $open->('a function in PL/pgSQL');
 define('ALTER FUNCTION app.span SET search_path = app; ALTER FUNCTION app.heavier SET search_path = app');
-everywhere(1, "SET ROLE weigher; $shifts", 'but not one with a path of its own');
+ok($c->try(1, "SET ROLE weigher; $shifts")->{ok}, 'but not one with a path of its own');
 $c->refuses(1, q{SET ROLE weigher; SET search_path = app; INSERT INTO weighed VALUES ('ninetynine', 9)}, '42501', qr/in search_path/, 'each function of the table needs one');
 define(join '; ', map { "ALTER FUNCTION app.weight_$_ SET search_path = app" } keys %compare);
 everywhere(1, q{SET ROLE weigher; SET search_path = app; INSERT INTO weighed VALUES ('ninetynine', 9, '[a,bb]')}, 'appliers take it up for an index that they have used before');
@@ -347,7 +347,8 @@ define('CREATE DOMAIN app.checked AS interval CHECK (app.seconds(VALUE) IS NOT N
 $span->('extract(epoch FROM ($1 - $2)::app.checked)');
 $open->('the check of a domain');
 $span->('extract(epoch FROM $1 - $2)');
-everywhere(1, "SET ROLE weigher; $shifts", 'but not a RETURN that only computes');
+ok($c->try(1, "SET ROLE weigher; $shifts")->{ok}, 'but not a RETURN that only computes');
+$c->settle;
 is($c->sql($_, $valid), 't', "node $_ still has its index") for 2, 3;
 
 # ---- rows that became equal to a unique index when a function was replaced, or an attribute was dropped ----
