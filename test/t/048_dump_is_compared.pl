@@ -1,5 +1,5 @@
 # A joiner by dump is the same as its donor, or it does not join.  What pg_dump loses is
-# carried, or is named in a refusal.  What only reads otherwise is no reason to refuse.
+# carried, or is named in a refusal.  Its expressions are the donor's, word for word.
 
 use strict;
 use warnings;
@@ -90,7 +90,7 @@ INSERT INTO doubles VALUES (1), (1);
 INSERT INTO doubles_too VALUES (1), (1);
 SELECT lo_truncate(lo_open(lo_create(4711), 131072), 4096), lo_truncate(lo_open(lo_from_bytea(4712, 'gone'), 131072), 0);
 
--- PostgreSQL writes these otherwise when it has read its own text
+-- PostgreSQL's parser makes other trees of its own text of these
 CREATE DOMAIN rewritten_domain AS int CHECK (VALUE BETWEEN 1 AND 9 AND VALUE <> 5);
 CREATE TABLE rewritten (a int CHECK (a BETWEEN 1 AND 9 AND a <> 5), v varchar CHECK (v IN ('a', 'b')), d bool DEFAULT (1 BETWEEN 1 AND 9 AND true));
 CREATE INDEX rewritten_index ON rewritten (a) WHERE v IN ('a', 'b');
@@ -100,8 +100,22 @@ CREATE RULE rewritten AS ON DELETE TO rewritten WHERE old.v IN ('a', 'b') DO INS
 CREATE TRIGGER rewritten BEFORE UPDATE ON rewritten FOR EACH ROW WHEN (old.v IN ('a', 'b')) EXECUTE FUNCTION suppress_redundant_updates_trigger();
 CREATE FUNCTION rewritten(v varchar) RETURNS bool RETURN v IN ('a', 'b');
 CREATE STATISTICS rewritten ON (v IN ('a', 'b')) FROM rewritten;
+ALTER DOMAIN rewritten_domain ADD CHECK (VALUE BETWEEN 0 AND 9 AND VALUE <> 6) NOT VALID;
+CREATE PUBLICATION rewritten FOR TABLE rewritten WHERE (a BETWEEN 1 AND 9 AND a <> 5) WITH (publish = 'insert');
+CREATE RULE rewritten_too AS ON UPDATE TO rewritten DO ALSO (NOTIFY rewritten; SELECT new.v IN ('a', 'b'));
+CREATE FUNCTION rewritten_too(v varchar, b bool = 1 BETWEEN 1 AND 9 AND true) RETURNS text BEGIN ATOMIC SELECT 'a' WHERE v IN ('a', 'b'); END;
+CREATE MATERIALIZED VIEW rewritten_union AS SELECT 'a' AS kind, v FROM rewritten UNION SELECT 'b', v FROM rewritten WHERE EXISTS (SELECT 'c' WHERE v IN ('a', 'b'));
+CREATE VIEW rewritten_nests AS SELECT a IN (1, 2, a + 1, a + 2) OR d AS o, ARRAY[]::int[] AS e, ARRAY[v::varchar(3), v::varchar(3)]::varchar(3)[]::text[] AS t,
+	a BETWEEN 1 AND 9 AND CASE WHEN d AND d THEN d END AND v <> ') AND ''(' AND (d AND d) AS n, ARRAY[v::text, 'restored'::varchar::text] AS r FROM rewritten;
+CREATE TABLE rewritten_key (a int, v varchar, EXCLUDE ((v IN ('a', 'b')) WITH =) WHERE (a BETWEEN 1 AND 9 AND a <> 5));
+CREATE TABLE rewritten_by (v varchar) PARTITION BY LIST ((v IN ('a', 'b')));
+CREATE TABLE rewritten_parent (a int, v varchar, g bool GENERATED ALWAYS AS (v IN ('a', 'b')) STORED, CONSTRAINT c CHECK (a BETWEEN 1 AND 5 AND v IN ('a', 'b')));
+CREATE TABLE rewritten_child (CONSTRAINT later CHECK (v NOT IN ('c', 'd'))) INHERITS (rewritten_parent);
+CREATE TABLE rewritten_parts (LIKE rewritten_parent INCLUDING ALL) PARTITION BY LIST (a);
+CREATE TABLE rewritten_part PARTITION OF rewritten_parts DEFAULT;
+CREATE INDEX rewritten_found ON rewritten_part (a) WHERE v IN ('a', 'b');
+CREATE INDEX rewritten_attached ON rewritten_part ((a BETWEEN 1 AND 5 AND a <> 3));
 });
-$c->may_differ(qr/rewritten/);
 $c->try(1, 'CREATE UNIQUE INDEX CONCURRENTLY invalid ON doubles (a)');
 $c->sql(1, q{COMMENT ON INDEX invalid IS 'not yet'});
 
@@ -162,8 +176,8 @@ $c->sql(1, qq{CREATE OR REPLACE VIEW pg_buffercache AS $view; ALTER FUNCTION cit
 $c->join_by_snapshot($new);
 $c->sql(1, 'SET mgrepl.replicate = off; DROP INDEX left_ccnew');
 $c->same_content('the joiner is the same as its donor');
-my $texts = q{SELECT string_agg(class || name || definition, '' ORDER BY class, name) FROM mgrepl.definitions() WHERE name ~ 'rewritten'};
-isnt($c->sql($new, $texts), $c->sql(1, $texts), 'though it writes some expressions otherwise');
+my $hash = 'SELECT * FROM mgrepl.database_hash() ORDER BY 1';
+is($c->sql($new, $hash), $c->sql(1, $hash), 'database_hash() says so, too');
 is($c->sql($new, q{SELECT obj_description('invalid'::regclass)}), 'not yet', 'an invalid index has its comment');
 is($c->sql($new, q{SELECT has_table_privilege('readers', 'pg_buffercache', 'SELECT WITH GRANT OPTION')}), 't', "an extension's view has the rights that default privileges gave it");
 is($c->sql($new, q{SELECT obj_description('first_name(int, int)'::regprocedure), first_name(1, 2)}), 'of a constructor|[1,2)', 'the constructors of a renamed range keep their name');
@@ -179,4 +193,12 @@ $c->sql(1, $_) for 'ALTER TABLE x DROP CONSTRAINT x_pkey', 'ALTER TABLE px DROP 
 $c->same_content('behind statements that go by indexes of foreign keys, their names, and owners');
 $c->sql(1, 'CREATE TABLE two1 PARTITION OF two DEFAULT PARTITION BY LIST (b); CREATE TABLE two2 PARTITION OF two1 DEFAULT; CREATE TABLE two3 PARTITION OF two FOR VALUES IN (3)');
 $c->same_content('equal indexes of new partitions have the same names');
+my $columns = q{a int, v varchar, g bool GENERATED ALWAYS AS (v IN ('a', 'b')) STORED, CONSTRAINT c CHECK (a BETWEEN 1 AND 5 AND v IN ('a', 'b'))};
+$c->sql(1, qq{CREATE TABLE merged (CONSTRAINT c CHECK (a BETWEEN 1 AND 5 AND v IN ('a', 'b'))) INHERITS (rewritten_parent);
+	CREATE TABLE adopted ($columns); ALTER TABLE adopted INHERIT rewritten_parent;
+	CREATE TABLE attached ($columns); ALTER TABLE rewritten_parts ATTACH PARTITION attached FOR VALUES IN (1);
+	ALTER TABLE rewritten_parent ADD CONSTRAINT later CHECK (v NOT IN ('c', 'd'));
+	CREATE INDEX ON rewritten_parts (a) WHERE v IN ('a', 'b');
+	CREATE INDEX of_parts ON ONLY rewritten_parts ((a BETWEEN 1 AND 5 AND a <> 3)); ALTER INDEX of_parts ATTACH PARTITION rewritten_attached});
+$c->same_content('behind statements that compare stored expressions with new ones');
 done_testing();

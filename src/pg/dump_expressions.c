@@ -1,0 +1,214 @@
+/*
+ * pg/dump_expressions.c - the expressions of a dump are read into the trees that the donor holds.
+ *
+ * PostgreSQL writes an expression without loss, but its parser takes three short cuts when it reads that text:
+ *
+ *	 - ((a AND b) AND c) becomes one list.  BETWEEN, and IN over columns, leave such nests.
+ *	 - The cast of (ARRAY[a, b])::text[] moves to the elements.  IN over varchar leaves such a cast.
+ *	 - A column of a subquery or of a later branch of UNION that has no name gets that of its cast.
+ *
+ * The result means the same.  But PostgreSQL compares stored expressions with new ones, for heirs, partitions
+ * and their indexes, and nodes compare their definitions.  So the session that loads a dump takes the short
+ * cuts back, in the raw tree of each statement.  PostgreSQL then analyses and checks that tree as any other.
+ *
+ * Rejected: to copy the donor's trees, which hold its OIDs and differ between major versions; and to compare
+ * in a normal form, which PostgreSQL's own comparisons would not use.
+ */
+#include "postgres.h"
+
+#include "nodes/makefuncs.h"
+#include "nodes/nodeFuncs.h"
+#include "parser/analyze.h"
+#include "parser/scansup.h"
+#include "tcop/tcopprot.h"
+
+#include "pg/dump_expressions.h"
+#include "pg/error.h"
+#include "pg/guc.h"
+#include "pg/sst.h"
+#include "pg/transfer.h"
+
+/*
+ * The text is PostgreSQL's own: it has no comments, no BETWEEN outside of parentheses, and a quote in a
+ * string is doubled.  Whatever is read here, the arguments stay the same and in their order.
+ */
+static void
+nest_as_written(BoolExpr *expression, const char *text)
+{
+	const char *word = expression->boolop == AND_EXPR ? " AND" : " OR";
+	int			read = 2;		/* arguments; the location is that of the first AND or OR */
+	int			depth = 0;
+	char		quote = '\0';
+
+	for (const char *at = text + expression->location; *at != '\0' && read < list_length(expression->args); at++)
+	{
+		if (quote != '\0')
+			quote = *at == quote ? '\0' : quote;
+		else if (*at == '\'' || *at == '"')
+			quote = *at;
+		else if (*at == '(')
+			depth++;
+		else if (*at == ')' && depth > 0)
+			depth--;
+		else if (*at == ')' && read > 1)
+		{
+			Expr	   *nest = makeBoolExpr(expression->boolop, list_truncate(list_copy(expression->args), read), -1);
+
+			expression->args = lcons(nest, list_copy_tail(expression->args, read));
+			read = 1;
+		}
+		else if (depth == 0 && strncmp(at, word, strlen(word)) == 0 && scanner_isspace(at[strlen(word)]))
+			read++;
+	}
+}
+
+/* An indirection without a subscript hides the array from the cast, and leaves no trace.  An empty array needs its cast. */
+static void
+cast_whole_array(TypeCast *cast)
+{
+	if (IsA(cast->arg, A_ArrayExpr) && ((A_ArrayExpr *) cast->arg)->elements != NIL)
+	{
+		A_Indirection *hidden = makeNode(A_Indirection);
+
+		hidden->arg = cast->arg;
+		cast->arg = (Node *) hidden;
+	}
+}
+
+/* PostgreSQL leaves AS out only for a column under its own name, and for what has no name. */
+static void
+leave_unnamed(ResTarget *target)
+{
+	if (target->name == NULL && target->val != NULL && !IsA(target->val, ColumnRef))
+		target->name = pstrdup("?column?");
+}
+
+#define WALK(type, field)	walk((Node *) ((type *) node)->field, text)
+
+/* PostgreSQL's walker knows expressions and queries, but no statements about definitions. */
+static bool
+walk(Node *node, void *text)
+{
+	if (node == NULL)
+		return false;
+	switch (nodeTag(node))
+	{
+		case T_BoolExpr:
+			if (((BoolExpr *) node)->location >= 0)
+				nest_as_written((BoolExpr *) node, text);
+			break;
+		case T_TypeCast:
+			cast_whole_array((TypeCast *) node);
+			break;
+		case T_ResTarget:
+			leave_unnamed((ResTarget *) node);
+			break;
+		case T_AlterTableCmd:
+			{
+				AlterTableType what = ((AlterTableCmd *) node)->subtype;
+
+				return (what == AT_AddConstraint || what == AT_ColumnDefault) && WALK(AlterTableCmd, def);
+			}
+		case T_ColumnDef:
+			return WALK(ColumnDef, constraints);
+		case T_Constraint:
+			return WALK(Constraint, raw_expr) || WALK(Constraint, exclusions) || WALK(Constraint, where_clause);
+		case T_FunctionParameter:
+			return WALK(FunctionParameter, defexpr);
+		case T_PartitionElem:
+			return WALK(PartitionElem, expr);
+		case T_PartitionSpec:
+			return WALK(PartitionSpec, partParams);
+		case T_PublicationObjSpec:
+			return WALK(PublicationObjSpec, pubtable);
+		case T_PublicationTable:
+			return WALK(PublicationTable, whereClause);
+		case T_ReturnStmt:
+			return WALK(ReturnStmt, returnval);
+		case T_StatsElem:
+			return WALK(StatsElem, expr);
+		case T_NotifyStmt:		/* the action of a rule */
+		case T_TableLikeClause:
+			return false;
+		default:
+			break;
+	}
+	return raw_expression_tree_walker(node, walk, text);
+}
+
+/* The statements in which pg_dump writes expressions. */
+static bool
+walk_statement(Node *node, void *text)
+{
+	switch (nodeTag(node))
+	{
+		case T_AlterDomainStmt:
+			return WALK(AlterDomainStmt, def);
+		case T_AlterPublicationStmt:
+			return WALK(AlterPublicationStmt, pubobjects);
+		case T_AlterTableStmt:
+			return WALK(AlterTableStmt, cmds);
+		case T_CreateDomainStmt:
+			return WALK(CreateDomainStmt, constraints);
+		case T_CreateForeignTableStmt:
+		case T_CreateStmt:
+			return WALK(CreateStmt, tableElts) || WALK(CreateStmt, partspec);
+		case T_CreateFunctionStmt:
+			return WALK(CreateFunctionStmt, parameters) || WALK(CreateFunctionStmt, sql_body);
+		case T_CreatePolicyStmt:
+			return WALK(CreatePolicyStmt, qual) || WALK(CreatePolicyStmt, with_check);
+		case T_CreateStatsStmt:
+			return WALK(CreateStatsStmt, exprs);
+		case T_CreateTrigStmt:
+			return WALK(CreateTrigStmt, whenClause);
+		case T_IndexStmt:
+			return WALK(IndexStmt, indexParams) || WALK(IndexStmt, whereClause);
+		case T_RuleStmt:
+			return WALK(RuleStmt, whereClause) || WALK(RuleStmt, actions);
+		case T_ViewStmt:
+			return WALK(ViewStmt, query);
+		default:
+			return false;
+	}
+}
+
+/* The query of a materialized view is analysed before any hook sees its statement, so it is read again. */
+static Node *
+materialized_view_as_written(const PlannedStmt *pstmt, const char *text)
+{
+	ListCell   *lc;
+
+	foreach(lc, pg_parse_query(text))
+	{
+		RawStmt    *raw = lfirst_node(RawStmt, lc);
+
+		if (raw->stmt_location == pstmt->stmt_location && IsA(raw->stmt, CreateTableAsStmt))
+		{
+			walk(((CreateTableAsStmt *) raw->stmt)->query, unconstify(char *, text));
+			return parse_analyze_fixedparams(raw, text, NULL, 0, NULL)->utilityStmt;
+		}
+	}
+	return pstmt->utilityStmt;
+}
+
+/* mgrepl-sst-dump has mgrepl.replicate off.  Sessions that have it on cannot write meanwhile. */
+static bool
+session_loads_dump(void)
+{
+	return !mgrepl_replicate && mgrepl_in_database() && mgrepl_transfer_stage() == MG_TRANSFER_COPYING && mgrepl_sst_is_logical();
+}
+
+PlannedStmt *
+mgrepl_dump_as_written(PlannedStmt *pstmt, const char *text)
+{
+	PlannedStmt *copy;
+
+	if (!session_loads_dump())
+		return pstmt;
+	copy = copyObject(pstmt);
+	if (IsA(copy->utilityStmt, CreateTableAsStmt) && ((CreateTableAsStmt *) copy->utilityStmt)->objtype == OBJECT_MATVIEW)
+		copy->utilityStmt = materialized_view_as_written(copy, text);
+	else
+		walk_statement(copy->utilityStmt, unconstify(char *, text));
+	return copy;
+}
