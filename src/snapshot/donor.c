@@ -57,6 +57,12 @@ mg_donor_said(PGconn *conn)
 	return line[0] != '\0' ? line : "no reason given";
 }
 
+static bool
+is_gone(PGconn *conn, mg_trouble *trouble)
+{
+	return mg_trouble_is(trouble, "Look into the server log there.", "the donor is gone: %s", mg_donor_said(conn));
+}
+
 /* The result of what was sent last, NULL if there is none in time; the caller looks at its status. */
 static PGresult *
 collect(PGconn *conn, int ms)
@@ -93,9 +99,10 @@ mg_donor_query(PGconn *conn, const char *sql, const char *parameter, const char 
 	if (result != NULL && ((PQresultStatus(result) == PGRES_TUPLES_OK && PQntuples(result) > 0) ||
 						   PQresultStatus(result) == PGRES_COMMAND_OK))
 		return result;
-	if (result == NULL)
-		(void) mg_trouble_is(trouble, "Look into the server log there.", "%s",
-							 PQstatus(conn) == CONNECTION_OK ? "the server there does not answer" : mg_donor_said(conn));
+	if (PQstatus(conn) != CONNECTION_OK)
+		(void) is_gone(conn, trouble);
+	else if (result == NULL)
+		(void) mg_trouble_is(trouble, "Look into the server log there.", "the server there does not answer");
 	else
 	{
 		primary = PQresultErrorField(result, PG_DIAG_MESSAGE_PRIMARY);
@@ -380,12 +387,6 @@ mg_room_is_there(const mg_room *room, mg_trouble *trouble)
 }
 
 /* ---- while it is copied, and then ---- */
-
-static bool
-is_gone(PGconn *conn, mg_trouble *trouble)
-{
-	return mg_trouble_is(trouble, "", "the donor is gone: %s", mg_donor_said(conn));
-}
 
 bool
 mg_donor_is_alive(PGconn *conn, mg_trouble *trouble)
