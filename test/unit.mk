@@ -9,7 +9,8 @@
 
 SAN_FLAGS = -fsanitize=address,undefined -fno-sanitize-recover=all
 UNIT_CC ?= gcc
-UNIT_CFLAGS = $(HOST_CFLAGS) -O1 $(SAN_FLAGS)
+# With sanitizers -O1 takes five times as long to compile, which the tests do not win back.
+UNIT_CFLAGS = $(HOST_CFLAGS) -Og $(SAN_FLAGS)
 UNIT_LIBS = -lcmocka -lzmq -lsodium -lpthread
 
 PURE_HEADERS = $(wildcard src/core/*.h src/core/*/*.h src/host/*.h)
