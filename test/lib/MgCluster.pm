@@ -28,6 +28,7 @@ use PostgreSQL::Test::Cluster;
 use PostgreSQL::Test::Utils;
 
 our $deadline_s = 60;
+my $longest_s = 3600;	# for SQL that has to work: test/run ends the file before
 our $patience = $ENV{MG_PATIENCE} || 3;
 
 # So long pg_ctl waits for a server.
@@ -94,7 +95,8 @@ sub new
 	$self->wait_size($self->size);
 
 	# A new member's weight comes with a view of its own, which would be ordered while the test begins.
-	$self->wait_sql($_, 'SELECT count(*) FROM mgrepl.members WHERE weight = 0', 0) for $self->all;
+	# And a node is synced a moment before the others hear of it.
+	$self->wait_sql($_, 'SELECT count(*) FROM mgrepl.members WHERE weight = 0 OR NOT synced', 0) for $self->all;
 	$self->settle;
 	$self->mark_logs;
 	return $self;
@@ -281,6 +283,16 @@ sub start_node
 	local $ENV{PATH} = $self->{net}->path($i) . ":$ENV{PATH}" if $self->{net};
 	$self->node($i)->start;
 	return;
+}
+
+# A server that waits for its clients before it stops shall not wait for the test's own.
+{
+	my $stop = \&PostgreSQL::Test::Cluster::stop;
+	no warnings 'redefine';
+	*PostgreSQL::Test::Cluster::stop = sub {
+		MgQuery::look_away($_[0]);
+		goto &$stop;
+	};
 }
 
 # ---- faults ----
@@ -471,15 +483,21 @@ sub major { my ($self) = @_; return $self->{major} //= int($self->sql(1, 'SHOW s
 sub sql
 {
 	my ($self, $i, $sql) = @_;
-	return $self->node($i)->safe_psql('postgres', $sql);
+	return _worked($i, $sql, MgQuery::script($self->node($i), $sql, limit_s($longest_s)));
 }
 
 # The same for a question of this module's own, at less cost.
 sub _ask
 {
 	my ($self, $i, $sql) = @_;
-	my ($rc, $out, $err) = MgQuery::ask($self->node($i), $sql);
+	return _worked($i, $sql, MgQuery::ask($self->node($i), $sql, limit_s($longest_s)));
+}
+
+sub _worked
+{
+	my ($i, $sql, $rc, $out, $err) = @_;
 	croak "node $i: $sql: $err" if $rc != 0;
+	print "$err\n" if $err ne '';
 	return $out;
 }
 
@@ -487,10 +505,7 @@ sub _ask
 sub try
 {
 	my ($self, $i, $sql, %p) = @_;
-	my ($rc, $out, $err) = $self->node($i)->psql(
-		'postgres', $sql,
-		timeout      => limit_s($p{timeout}),
-		extra_params => [ '-v', 'VERBOSITY=verbose' ]);
+	my ($rc, $out, $err) = MgQuery::script($self->node($i), $sql, limit_s($p{timeout}));
 	return _outcome($rc == 0, $out, $err);
 }
 
@@ -562,8 +577,8 @@ sub wait_sql
 	my $done = eval {
 		wait_for($sql,
 			sub {
-				# psql() dies when there is no connection, as to a server that starts.
-				my ($rc, $out, $err) = eval { MgQuery::ask($self->node($i), $sql) };
+				# psql dies when there is no connection, as to a server that starts.
+				my ($rc, $out, $err) = eval { MgQuery::ask($self->node($i), $sql, limit_s($seconds)) };
 				$last = !defined $rc ? $@ : $rc == 0 ? $out : $err;
 				return defined $rc && $rc == 0 && $out eq ($expected // 't');
 			}, $seconds);
@@ -728,7 +743,7 @@ sub judge
 		my $expected = $self->{ends_as}{$i} // 'SYNCED|OPEN';
 		my $state = '';
 		eval { wait_for('its state', sub {
-				$state = eval { $self->sql($i, q{SELECT value FROM mgrepl.status WHERE name = 'node_state'}) } // '';
+				$state = eval { $self->status($i, 'node_state') } // '';
 				return $state =~ /^(?:$expected)/ }) };
 		like($state, qr/^(?:$expected)/, 'at the end: ' . $self->node($i)->name . ' is ' . ($expected =~ s/\|OPEN//r));
 		next if $state ne 'SYNCED';
@@ -793,6 +808,7 @@ sub unexpected_log
 			  or $line =~ /TRAP:|terminated by signal|assertion/i;
 			next if defined $1 && $1 eq '40001';
 			next if $line =~ $of_postgresql;
+			next if $line =~ /\] 57P01 $MgQuery::observer /;	# that session is open whenever a server stops
 			next if defined $allowed && $line =~ $allowed;
 			push @found, $self->node($i)->name . ": $line";
 		}

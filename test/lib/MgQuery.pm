@@ -1,43 +1,149 @@
-# MgQuery - one query in a session of its own, without a psql.
+# MgQuery - SQL through libpq in this process, with the answers of psql -At.
 #
-# Tests ask for a node's state some ten thousand times.  To start psql for each
-# question costs more than its answer, so these go through libpq in this process.
+# Tests send some ten thousand scripts, and ask as often for a node's state.  To start
+# psql costs more than most of them, and so does a new server process for a question.
 
 package MgQuery;
 
 use strict;
 use warnings;
 
+use Carp;
 use FFI::Platypus 2.00;
+use Time::HiRes qw(time);
 
 my $libpq = FFI::Platypus->new(api => 2, lib => 'libpq.so.5');
 $libpq->attach(@$_) for (
-	[ PQconnectdb    => ['string'], 'opaque' ],
-	[ PQerrorMessage => ['opaque'], 'string' ],
-	[ PQexec         => [qw(opaque string)], 'opaque' ],
-	[ PQresultStatus => ['opaque'], 'int' ],
-	[ PQntuples      => ['opaque'], 'int' ],
-	[ PQnfields      => ['opaque'], 'int' ],
-	[ PQgetvalue     => [qw(opaque int int)], 'string' ],
-	[ PQclear        => ['opaque'], 'void' ],
-	[ PQfinish       => ['opaque'], 'void' ]);
+	[ PQconnectdb          => ['string'], 'opaque' ],
+	[ PQstatus             => ['opaque'], 'int' ],
+	[ PQerrorMessage       => ['opaque'], 'string' ],
+	[ PQsetErrorVerbosity  => [qw(opaque int)], 'int' ],
+	[ PQsetNoticeProcessor => [ 'opaque', '(opaque,string)->void', 'opaque' ], 'opaque' ],
+	[ PQsendQuery          => [qw(opaque string)], 'int' ],
+	[ PQsocket             => ['opaque'], 'int' ],
+	[ PQisBusy             => ['opaque'], 'int' ],
+	[ PQconsumeInput       => ['opaque'], 'int' ],
+	[ PQgetResult          => ['opaque'], 'opaque' ],
+	[ PQresultStatus       => ['opaque'], 'int' ],
+	[ PQntuples            => ['opaque'], 'int' ],
+	[ PQnfields            => ['opaque'], 'int' ],
+	[ PQgetvalue           => [qw(opaque int int)], 'string' ],
+	[ PQclear              => ['opaque'], 'void' ],
+	[ PQfinish             => ['opaque'], 'void' ]);
 
-use constant TUPLES_OK => 2;
+use constant { CONNECTION_OK => 0, TUPLES_OK => 2, FATAL_ERROR => 7, VERBOSE => 2 };
 
-# Returns (0, the rows as psql -At prints them), or (1, '', the error).  Anything but a single SELECT is left to psql.
+my $messages;
+my $on_notice = $libpq->closure(sub { $messages .= $_[1]; return });
+
+# The statements of a script, as psql would send them.  None if it takes psql to tell:
+# for its commands, its variables, COPY, and what changes how a script is read.
+sub _statements
+{
+	my ($script) = @_;
+	my ($depth, $start, @statements) = (0, 0);
+
+	return if $script =~ /\b(?:COPY|ATOMIC|LISTEN|standard_conforming_strings|client_encoding)\b/i;
+	for ($script)
+	{
+		until (/\G\z/gc)
+		{
+			next if /\G(?:\s+|--.*|[eE]'(?:[^'\\]++|\\[\s\S])*+'(?!')|(?![eE]')\w[\w\$]*|'[^']*'|"[^"]*"|\$((?:[a-zA-Z_]\w*)?)\$[\s\S]*?\$\1\$|::)/gc;
+			return if m{\G(?:[\\'"]|[eE]'|/\*|:[a-zA-Z'"]|\$\D)};
+			/\G([\s\S])/gc;
+			$depth += ($1 eq '(') - ($1 eq ')');
+			next if $1 ne ';' || $depth > 0;
+			push @statements, substr $_, $start, pos() - $start;
+			$start = pos;
+		}
+	}
+	return grep { $_ ne '' } map { s/\A(?:\s+|--.*)+|\s+\z//gr } @statements, substr $script, $start;
+}
+
+sub _connect
+{
+	my ($node, $timeout, $options) = @_;
+	my $connection = PQconnectdb($node->connstr('postgres') . ' connect_timeout=' . int($timeout) . " $options");
+
+	PQsetErrorVerbosity($connection, VERBOSE);
+	PQsetNoticeProcessor($connection, $on_notice, undef);
+	return $connection;
+}
+
+# Stops at the first error.  Returns (0 or 1, the rows, the messages).
+sub _run
+{
+	my ($connection, $timeout, @statements) = @_;
+	my $end = time + $timeout;
+	my ($out, $failed) = ('', PQstatus($connection) != CONNECTION_OK);
+
+	$messages = '';
+	for my $statement (@statements)
+	{
+		last if $failed ||= !PQsendQuery($connection, $statement);
+		while (1)
+		{
+			while (PQisBusy($connection))
+			{
+				croak "no answer within $timeout s: $statement" if time > $end;
+				vec(my $readable = '', PQsocket($connection), 1) = 1;
+				select $readable, undef, undef, 1;
+				last if !PQconsumeInput($connection);
+			}
+			my $result = PQgetResult($connection) // last;
+			$failed ||= PQresultStatus($result) == FATAL_ERROR;
+			for my $row (PQresultStatus($result) == TUPLES_OK ? 0 .. PQntuples($result) - 1 : ())
+			{
+				$out .= join('|', map { PQgetvalue($result, $row, $_) } 0 .. PQnfields($result) - 1) . "\n";
+			}
+			PQclear($result);
+		}
+	}
+	$messages .= PQerrorMessage($connection) if $failed;
+	chomp($out, $messages);
+	return ($failed ? 1 : 0, $out, $messages);
+}
+
+# A script in a session of its own.  Returns (0 if all has worked, the rows, the messages); dies after $timeout seconds.
+sub script
+{
+	my ($node, $script, $timeout) = @_;
+	my @statements = _statements($script)
+	  or return $node->psql('postgres', $script, timeout => $timeout, extra_params => [ '-v', 'VERBOSITY=verbose' ]);
+
+	my $connection = _connect($node, $timeout, '');
+	my @answer = eval { _run($connection, $timeout, @statements) };
+	PQfinish($connection);
+	return @answer ? @answer : die $@;
+}
+
+# The sessions that ask() keeps, by process and port.  The logs know them by this name.
+my %observers;
+our $observer = 'observer';
+
+# Ends that session, for which a server would wait.
+sub look_away
+{
+	my ($node) = @_;
+	PQfinish(delete $observers{$$}{ $node->port } // return);
+	return;
+}
+
+# As script(), for a question that any session may answer: a single SELECT goes to one that stays open.
 sub ask
 {
-	my ($node, $sql) = @_;
-	return $node->psql('postgres', $sql) if $sql !~ /\A\s*SELECT\b[^;\\]*\z/;
+	my ($node, $sql, $timeout) = @_;
+	return script(@_) if $sql !~ /\A\s*SELECT\b[^;\\]*\z/;
 
-	my $connection = PQconnectdb($node->connstr('postgres'));
-	my $error = PQerrorMessage($connection);
-	my $result = $error eq '' ? PQexec($connection, $sql) : undef;
-	my @answer = PQresultStatus($result) != TUPLES_OK ? (1, '', $error || PQerrorMessage($connection)) :
-	  (0, join "\n", map { my $row = $_; join '|', map { PQgetvalue($result, $row, $_) } 0 .. PQnfields($result) - 1 } 0 .. PQntuples($result) - 1);
-	PQclear($result);
-	PQfinish($connection);
-	return @answer;
+	my $is_old = exists $observers{$$}{ $node->port };
+	my $connection = $observers{$$}{ $node->port } //= _connect($node, $timeout, "application_name=$observer");
+	my @answer = eval { _run($connection, $timeout, $sql) };
+	return @answer if @answer && $answer[0] == 0;
+
+	my $is_lost = PQstatus($connection) != CONNECTION_OK;
+	look_away($node);
+	die $@ if !@answer;
+	return $is_old && $is_lost ? ask(@_) : @answer;
 }
 
 1;
