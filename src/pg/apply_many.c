@@ -11,7 +11,8 @@
  *
  * Rows that replace all those that there were are there for everybody, as REFRESH
  * MATERIALIZED VIEW makes them: whoever has an older snapshot would find nothing at all.
- * Those that ALTER TABLE has changed are no news to logical replication, which knows no
+ * A table's readers are warned off (pg/refilled.h).  A new table is empty to them, as at the origin.
+ * Rows that ALTER TABLE has changed are no news to logical replication, which knows no
  * way to insert many of them at once.
  */
 #include "postgres.h"
@@ -33,9 +34,12 @@
 static int
 options_for(const MgOpenTable *t)
 {
+	bool		is_new_table;
+
 	if (t->table->refilled_in != mgrepl_trx.segments)
 		return 0;
-	return TABLE_INSERT_FROZEN | (t->table->had_them && RelationIsLogicallyLogged(t->rel) ? TABLE_INSERT_NO_LOGICAL : 0);
+	is_new_table = t->rel->rd_rel->relkind == RELKIND_RELATION && t->rel->rd_createSubid != InvalidSubTransactionId;
+	return (is_new_table ? 0 : TABLE_INSERT_FROZEN) | (t->table->had_them && RelationIsLogicallyLogged(t->rel) ? TABLE_INSERT_NO_LOGICAL : 0);
 }
 
 static void

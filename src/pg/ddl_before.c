@@ -55,6 +55,7 @@
 
 #include "pg/compat.h"
 #include "pg/ddl_plan.h"
+#include "pg/refilled.h"
 #include "pg/value.h"
 
 /* ---- the parts of ALTER TABLE ---- */
@@ -507,6 +508,8 @@ mgrepl_ddl_empty_files(Oid relid)
 	note_emptied(relid);
 	if (rel->rd_rel->relkind == RELKIND_MATVIEW)
 		SetMatViewPopulatedState(rel, true);
+	else if (rel->rd_createSubid == InvalidSubTransactionId)
+		mgrepl_refilled_note(relid);
 	table_close(rel, NoLock);
 	CommandCounterIncrement();
 }

@@ -78,6 +78,7 @@
 #include "pg/order.h"
 #include "pg/reads.h"
 #include "pg/ready.h"
+#include "pg/refilled.h"
 #include "pg/reservation.h"
 #include "pg/reserved.h"
 #include "pg/retry.h"
@@ -451,6 +452,22 @@ plan_query(Query *query, const char *text, int options, ParamListInfo params)
 }
 
 static void
+check_refilled(const QueryDesc *query)
+{
+	ListCell   *cell;
+
+	if (!IsolationUsesXactSnapshot() || query->snapshot == InvalidSnapshot || !IsMVCCSnapshot(query->snapshot))
+		return;
+	foreach(cell, query->plannedstmt->rtable)
+	{
+		RangeTblEntry *rte = lfirst_node(RangeTblEntry, cell);
+
+		if (rte->rtekind == RTE_RELATION && rte->relkind == RELKIND_RELATION && rte->relid >= FirstNormalObjectId)
+			mgrepl_refilled_check(rte->relid, query->snapshot);
+	}
+}
+
+static void
 executor_start(QueryDesc *query, int flags)
 {
 	mgrepl_bfabort_check_block();
@@ -464,6 +481,7 @@ executor_start(QueryDesc *query, int flags)
 		check_results(query->plannedstmt);
 	if ((flags & EXEC_FLAG_EXPLAIN_ONLY) == 0)
 	{
+		check_refilled(query);
 		settle_sequences(query->plannedstmt);
 		mgrepl_serializable_query(query->plannedstmt, mgrepl_locks_is_foreign_key_check(query));
 		query->plannedstmt = mgrepl_serializable_plan(query->plannedstmt);
@@ -511,7 +529,9 @@ mgrepl_reads_check_copy(const CopyStmt *stmt)
 	}
 	if (stmt->relation != NULL && !stmt->is_from)
 	{
-		relid = RangeVarGetRelid(stmt->relation, NoLock, true);
+		relid = RangeVarGetRelid(stmt->relation, IsolationUsesXactSnapshot() ? AccessShareLock : NoLock, true);
+		if (OidIsValid(relid) && IsolationUsesXactSnapshot() && ActiveSnapshotSet())
+			mgrepl_refilled_check(relid, GetActiveSnapshot());
 		if (OidIsValid(relid))
 			mgrepl_serializable_table(relid);
 	}

@@ -374,6 +374,28 @@ ROLLBACK TO s; REFRESH MATERIALIZED VIEW CONCURRENTLY mv_read; UPDATE shown SET 
 	is($c->sql($_, 'SELECT count(*), sum(v) FROM mv_read'), $c->sql(2, 'SELECT count(*), sum(v) FROM shown'), "refreshed several times in a transaction, it is right on node $_") for $c->all;
 }
 
+# An older snapshot reads no later commit in a table whose rows have travelled.
+{
+	$c->sql(1, 'CREATE TABLE refilled (v int); CREATE TABLE vacuumed (v int); INSERT INTO refilled VALUES (100); INSERT INTO vacuumed VALUES (100)');
+	$c->settle;
+	my $reader = $c->session(2);
+	$reader->run('BEGIN ISOLATION LEVEL REPEATABLE READ; SELECT 1; SAVEPOINT s');
+	$c->sql(1, $_) for 'UPDATE refilled SET v = 0', q{ALTER TABLE refilled ADD tenant text DEFAULT current_setting('app.tenant', true)},
+	  'CREATE TABLE made_later AS SELECT * FROM refilled', 'UPDATE vacuumed SET v = 0', 'ALTER TABLE vacuumed ADD c int DEFAULT 1', 'GRANT ALL ON vacuumed TO public';
+	$c->settle;
+	$c->sql(2, 'VACUUM FULL vacuumed');
+	for my $read ('SELECT v FROM refilled', q{COPY refilled TO '/dev/null'})
+	{
+		is($reader->run($read)->{sqlstate}, '40001', "an older snapshot is refused a table that was filled anew: $read");
+		$reader->run('ROLLBACK TO s');
+	}
+	is($reader->run('SELECT count(*) FROM made_later')->{out}, 0, 'it finds a later table empty');
+	is($reader->run('SELECT v FROM vacuumed')->{out}, 100, 'and reads one that has kept its rows as it was');
+	$reader->run('ROLLBACK; BEGIN ISOLATION LEVEL REPEATABLE READ');
+	is($reader->run('SELECT v FROM refilled')->{out}, 0, 'the next transaction reads the new rows');
+	$reader->quit;
+}
+
 # What EXPLAIN ANALYZE makes is made.
 $c->sql(1, $_) for 'EXPLAIN ANALYZE CREATE TABLE explained AS SELECT random() AS r FROM generate_series(1, 9)',
   'EXPLAIN ANALYZE CREATE MATERIALIZED VIEW mv_explained AS SELECT random() AS r FROM explained',
