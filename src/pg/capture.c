@@ -138,6 +138,7 @@ mgrepl_capture_statement(const char *sql)
 {
 	static mg_buf body;			/* kept, so that an error leaks nothing */
 
+	mgrepl_ddl_require_readable(sql);
 	mgrepl_large_object_settle();	/* it may be about them */
 	mgrepl_capture_prepare();
 	if (mgrepl_across_holds_names())

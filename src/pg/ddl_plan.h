@@ -224,6 +224,9 @@ extern char *mgrepl_ddl_with_verifier(Node *parsetree, const char *sql, int sql_
 /* standard_conforming_strings, as it has to be for this text to mean that tree; ERROR if the text means another one. */
 extern bool mgrepl_ddl_strings_of(const char *sql, Node *parsetree);
 
+/* Before a text travels: ERROR 0A000 if no node could parse it. */
+extern void mgrepl_ddl_require_readable(const char *sql);
+
 /* A copy that names the schema of each table that there is. */
 extern TruncateStmt *mgrepl_ddl_with_schemas(const TruncateStmt *stmt);
 

@@ -428,6 +428,7 @@ stored_password(Node *parsetree)
 /*
  * The scanner finds the literal: the word at the option's place, maybe ENCRYPTED
  * before it, then the literal, which ends where the next token but UESCAPE begins.
+ * ENCRYPTED is left out: it means nothing, and the grammar has no NULL behind it.
  */
 char *
 mgrepl_ddl_with_verifier(Node *parsetree, const char *sql, int sql_location)
@@ -462,5 +463,5 @@ mgrepl_ddl_with_verifier(Node *parsetree, const char *sql, int sql_location)
 	scanner_finish(scanner);
 	if (start < 0)
 		elog(ERROR, "mgrepl: the password of a statement was not found in its text");
-	return psprintf("%.*s%s %s", start, sql, stored_password(parsetree), sql + end);
+	return psprintf("%.*s PASSWORD %s %s", at, sql, stored_password(parsetree), sql + end);
 }

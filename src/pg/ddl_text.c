@@ -34,27 +34,29 @@
 #include "utils/builtins.h"
 #include "utils/guc.h"
 #include "utils/lsyscache.h"
+#include "utils/memutils.h"
 
 #include "pg/ddl_plan.h"
 
-/* Parsing reads this setting and memory, and leaves nothing behind when it fails.  What it has to say has been said. */
-static bool
-has_meaning(const char *sql, Node *parsetree, bool strings)
+/*
+ * NIL: the text is no SQL.  Parsing reads this setting and memory, and leaves nothing behind when it fails.
+ * What it has to say has been said.
+ */
+static List *
+parse_in_silence(const char *sql, bool strings)
 {
 	MemoryContext context = CurrentMemoryContext;
 	bool		present = standard_conforming_strings;
 	bool		warns = escape_string_warning;
 	int			messages = client_min_messages;
-	volatile bool same = false;
+	List	   *volatile parsed = NIL;
 
 	standard_conforming_strings = strings;
 	escape_string_warning = false;	/* in the server's log, too */
 	client_min_messages = ERROR;
 	PG_TRY();
 	{
-		List	   *parsed = raw_parser(sql, RAW_PARSE_DEFAULT);
-
-		same = list_length(parsed) == 1 && equal(linitial_node(RawStmt, parsed)->stmt, parsetree);
+		parsed = raw_parser(sql, RAW_PARSE_DEFAULT);
 	}
 	PG_CATCH();
 	{
@@ -65,7 +67,33 @@ has_meaning(const char *sql, Node *parsetree, bool strings)
 	standard_conforming_strings = present;
 	escape_string_warning = warns;
 	client_min_messages = messages;
-	return same;
+	return parsed;
+}
+
+static bool
+has_meaning(const char *sql, Node *parsetree, bool strings)
+{
+	List	   *parsed = parse_in_silence(sql, strings);
+
+	return list_length(parsed) == 1 && equal(linitial_node(RawStmt, parsed)->stmt, parsetree);
+}
+
+/* The error does not show the text, which may hold a password's verifier. */
+void
+mgrepl_ddl_require_readable(const char *sql)
+{
+	MemoryContext trees = AllocSetContextCreate(CurrentMemoryContext, "mgrepl statement read back", ALLOCSET_DEFAULT_SIZES);
+	MemoryContext caller = MemoryContextSwitchTo(trees);
+	bool		readable = parse_in_silence(sql, standard_conforming_strings) != NIL;
+
+	MemoryContextSwitchTo(caller);
+	MemoryContextDelete(trees);
+	if (!readable)
+		ereport(ERROR,
+				(errcode(ERRCODE_FEATURE_NOT_SUPPORTED),
+				 errmsg("this statement cannot be replicated"),
+				 errdetail("Other nodes could not read the text that mgrepl has made of it."),
+				 errhint("Say it in other words, and report this as a fault of mgrepl.")));
 }
 
 bool

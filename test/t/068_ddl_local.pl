@@ -217,7 +217,7 @@ sub on
 on($_) for 'CLUSTER a USING a_pkey', 'CREATE TABLE parted (id int PRIMARY KEY) PARTITION BY LIST (id); CREATE TABLE parted_1 PARTITION OF parted FOR VALUES IN (1)', 'CLUSTER parted USING parted_pkey', 'GRANT CREATE ON DATABASE postgres TO public', q{ALTER DATABASE postgres SET work_mem = '5MB'},
   q{COMMENT ON DATABASE postgres IS 'commented'};
 on($_, 'template1') for q{CREATE ROLE elsewhere LOGIN PASSWORD 'secret'}, q{CREATE ROLE elsewhere_2 PASSWORD U&'!0061b' UESCAPE '!' LOGIN},
-  'ALTER ROLE elsewhere_2 ENCRYPTED PASSWORD $$hello$$', 'GRANT elsewhere TO elsewhere_2', 'GRANT SET ON PARAMETER log_min_messages TO elsewhere', q{ALTER ROLE elsewhere IN DATABASE template1 SET work_mem = '9MB'},
+  q{CREATE USER elsewhere_3 WITH ENCRYPTED PASSWORD '' CREATEDB}, 'ALTER ROLE elsewhere_2 ENCRYPTED PASSWORD $$hello$$', 'GRANT elsewhere TO elsewhere_2', 'GRANT SET ON PARAMETER log_min_messages TO elsewhere', q{ALTER ROLE elsewhere IN DATABASE template1 SET work_mem = '9MB'},
   q{ALTER ROLE elsewhere IN DATABASE postgres SET work_mem = '8MB'}, q{ALTER ROLE elsewhere SET work_mem = '7MB'}, 'ALTER DATABASE postgres CONNECTION LIMIT 77 IS_TEMPLATE true';
 {
 	my $err;
