@@ -40,6 +40,7 @@
 #include "catalog/pg_enum.h"
 #include "catalog/pg_index.h"
 #include "catalog/pg_inherits.h"
+#include "catalog/pg_range.h"
 #include "catalog/pg_type.h"
 #include "commands/trigger.h"
 #include "common/hashfn.h"
@@ -199,6 +200,40 @@ has_added_hash(Oid typid)
 	return type->hash_opf >= FirstNormalObjectId || type->hash_opintype != base;
 }
 
+/* A range is hashed by its subtype's default class, even if it is compared by another one. */
+static bool
+has_range_of_own_order(Oid typid)
+{
+	Oid			base = getBaseType(typid);
+	bool		has = false;
+
+	if (OidIsValid(get_element_type(base)))
+		return has_range_of_own_order(get_element_type(base));
+	if (type_is_multirange(base))
+		return has_range_of_own_order(get_multirange_range(base));
+	if (type_is_range(base))
+	{
+		HeapTuple	tuple = SearchSysCache1(RANGETYPE, ObjectIdGetDatum(base));
+		Form_pg_range range;
+
+		if (!HeapTupleIsValid(tuple))
+			elog(ERROR, "cache lookup failed for range type %u", base);
+		range = (Form_pg_range) GETSTRUCT(tuple);
+		has = get_opclass_family(range->rngsubopc) != lookup_type_cache(getBaseType(range->rngsubtype), TYPECACHE_BTREE_OPFAMILY)->btree_opf ||
+			has_range_of_own_order(range->rngsubtype);
+		ReleaseSysCache(tuple);
+	}
+	else if (get_typtype(base) == TYPTYPE_COMPOSITE)
+	{
+		TupleDesc	fields = lookup_rowtype_tupdesc_copy(base, -1);
+
+		for (int i = 0; i < fields->natts && !has; i++)
+			has = !TupleDescAttr(fields, i)->attisdropped && has_range_of_own_order(TupleDescAttr(fields, i)->atttypid);
+		FreeTupleDesc(fields);
+	}
+	return has;
+}
+
 static MgKeyColumn
 describe_column(AttrNumber attnum, Oid typid, Oid collation)
 {
@@ -208,7 +243,8 @@ describe_column(AttrNumber attnum, Oid typid, Oid collation)
 									TYPECACHE_HASH_EXTENDED_PROC_FINFO);
 	if (get_typtype(getBaseType(typid)) == TYPTYPE_ENUM)
 		column.form = MG_HASH_LABEL;
-	else if (OidIsValid(column.type->hash_extended_proc_finfo.fn_oid) && mgrepl_type_is_portable(typid) && !has_added_hash(typid))
+	else if (OidIsValid(column.type->hash_extended_proc_finfo.fn_oid) && mgrepl_type_is_portable(typid) && !has_added_hash(typid) &&
+			 !has_range_of_own_order(typid))
 		column.form = MG_HASH_TYPE;
 
 	/* The hash functions of name and citext do not ask the collation, which their operators do. */

@@ -113,5 +113,19 @@ SKIP:
 	$s->quit;
 }
 
+{
+	define('CREATE TYPE padded AS RANGE (subtype = text, subtype_opclass = bpchar_ops); CREATE TABLE ranged (k padded PRIMARY KEY)');
+	my $s = $c->session(2);
+	my $pid = $s->pid;
+	$s->run(q{BEGIN; INSERT INTO ranged VALUES ('["a ",b]')});
+	$c->pause_appliers(2);
+	$c->sql(1, q{INSERT INTO ranged VALUES ('[a,b]')});
+	$s->start('COMMIT');
+	MgCluster::wait_for('its verdict', sub { $s->finished || $c->sql(2, "SELECT count(*) FROM mgrepl.activity WHERE pid = $pid AND seqno > 0") });
+	$c->resume(2);
+	is($s->finish->{sqlstate}, '40001', 'keys meet for ranges that only their own operator class takes for equal');
+	$s->quit;
+}
+
 $c->log_clean('no errors but serialization failures and broken constraints in the logs', qr/ (?:25P01|23505|23P01) /);
 done_testing();
