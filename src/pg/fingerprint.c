@@ -8,6 +8,7 @@
 #include "catalog/pg_type.h"
 #include "common/hashfn.h"
 #include "lib/stringinfo.h"
+#include "mb/pg_wchar.h"
 #include "utils/lsyscache.h"
 #include "utils/rel.h"
 #include "utils/syscache.h"
@@ -28,6 +29,29 @@ mgrepl_column_is_sent(Form_pg_attribute att)
 	return !att->attisdropped && MgColumnIsStored(att);
 }
 
+/*
+ * PostgreSQL renames an array type when another type takes its name, and waits for no writer then.
+ * So an array counts by the name that it has if nothing is in its way.
+ */
+static void
+append_plain_name(StringInfo text, Form_pg_type type)
+{
+	HeapTuple	tuple = OidIsValid(type->typelem) ? SearchSysCache1(TYPEOID, ObjectIdGetDatum(type->typelem)) : NULL;
+	Form_pg_type element = HeapTupleIsValid(tuple) ? (Form_pg_type) GETSTRUCT(tuple) : NULL;
+
+	if (element != NULL && element->typarray == type->oid)
+	{
+		const char *name = NameStr(element->typname);
+
+		appendStringInfoChar(text, '_');
+		appendBinaryStringInfo(text, name, pg_mbcliplen(name, strlen(name), NAMEDATALEN - 2));
+	}
+	else
+		appendStringInfoString(text, NameStr(type->typname));
+	if (element != NULL)
+		ReleaseSysCache(tuple);
+}
+
 /* Names hold no 0, so a 0 behind each makes the text unambiguous. */
 static void
 append_type_name(StringInfo text, Oid typid)
@@ -46,7 +70,8 @@ append_type_name(StringInfo text, Oid typid)
 		pfree(schema);
 	}
 	appendStringInfoChar(text, '\0');
-	appendBinaryStringInfo(text, NameStr(type->typname), strlen(NameStr(type->typname)) + 1);
+	append_plain_name(text, type);
+	appendStringInfoChar(text, '\0');
 	ReleaseSysCache(tuple);
 }
 

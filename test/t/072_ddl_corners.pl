@@ -284,6 +284,18 @@ $c->refuses(1, 'SELECT junior ### 1 FROM junior; ALTER TABLE junior INHERIT elde
 is($c->try(1, 'SELECT DISTINCT ARRAY[junior] FROM junior; ALTER TABLE junior ADD j json; CREATE VIEW nope AS SELECT DISTINCT ARRAY[junior] AS x FROM junior')->{sqlstate},
 	'42883', 'also those of a type');
 
+# ---- a new table takes the name of an array type ----
+{
+	$c->sql(1, q{CREATE TYPE phase AS ENUM ('a'); CREATE TABLE phased (v phase[])});
+	my $s = $c->session(1);
+	$s->run(q{BEGIN; INSERT INTO phased VALUES ('{a}')});
+	$c->sql(1, 'CREATE TABLE _phase ()');
+	ok($s->run('COMMIT')->{ok}, 'a writer commits though the array type of its column was renamed');
+	$s->quit;
+	$c->settle;
+	is($c->sql(2, 'TABLE phased'), '{a}', 'and its row arrives');
+}
+
 # ---- temporary objects ----
 refused(@$_) for
   [ 'a permanent commutator', 'CREATE OPERATOR pg_temp.=== (leftarg = int, rightarg = bigint, function = int48eq, commutator = OPERATOR(public.===))' ],
