@@ -810,6 +810,8 @@ classify(DdlPlan *plan, Node *parsetree, const char *sql)
 				plan->what = DDL_LOCAL;
 			else
 				mgrepl_ddl_refuse(plan, "changes which objects belong to mgrepl, which each node installs by itself", "Leave them as they are.");
+			if (plan->n_here > 0 && ((AlterExtensionContentsStmt *) parsetree)->action > 0 && !creating_extension)
+				mgrepl_ddl_refuse(plan, "adds a temporary object, with which the extension could be dropped on this node alone", "Use a permanent one.");
 			break;
 
 			/* ---- types, functions ---- */

@@ -301,6 +301,7 @@ refused(@$_) for
   [ 'a permanent commutator', 'CREATE OPERATOR pg_temp.=== (leftarg = int, rightarg = bigint, function = int48eq, commutator = OPERATOR(public.===))' ],
   [ 'a default that gives way to another one', q{CREATE FUNCTION pg_temp.f() RETURNS int RETURN 1; ALTER TABLE log ALTER x SET DEFAULT pg_temp.f(), ALTER x SET DEFAULT 1} ],
   [ 'statistics that are there already', q{CREATE FUNCTION pg_temp.f() RETURNS int IMMUTABLE RETURN 1; CREATE STATISTICS st ON (x + 1) FROM log; CREATE STATISTICS IF NOT EXISTS st ON (x + "pg_temp".f()) FROM log} ],
+  [ 'a member of an extension', 'CREATE FUNCTION pg_temp.member() RETURNS int RETURN 1; ALTER EXTENSION plpgsql ADD FUNCTION pg_temp.member' ],
   [ 'a permanent multirange', 'CREATE TYPE pg_temp.r AS RANGE (subtype = int, multirange_type_name = public.nope)' ],
   [ 'a copy of a collation', 'CREATE COLLATION pg_temp.c FROM "C"; CREATE COLLATION nope FROM pg_temp.c' ],
   [ 'a copy of a text search configuration', 'CREATE TEXT SEARCH CONFIGURATION pg_temp.c (COPY = simple); CREATE TEXT SEARCH CONFIGURATION nope (COPY = pg_temp.c)' ],
