@@ -379,9 +379,14 @@ mgrepl_database_capture_altered(void)
 {
 	Relation	catalog = table_open(DatabaseRelationId, AccessShareLock);
 	bool		travels = true;
+	Oid			user;
+	int			sec_context;
 	SysScanDesc scan;
 	HeapTuple	row;
 
+	/* The role that commits need not be the one that was allowed to change the catalog. */
+	GetUserIdAndSecContext(&user, &sec_context);
+	SetUserIdAndSecContext(BOOTSTRAP_SUPERUSERID, sec_context | SECURITY_LOCAL_USERID_CHANGE);
 	CommandCounterIncrement();
 	scan = systable_beginscan(catalog, InvalidOid, false, NULL, 0, NULL);
 	while (travels && HeapTupleIsValid(row = systable_getnext(scan)))
@@ -401,6 +406,7 @@ mgrepl_database_capture_altered(void)
 	}
 	systable_endscan(scan);
 	table_close(catalog, AccessShareLock);
+	SetUserIdAndSecContext(user, sec_context);
 	return travels;
 }
 

@@ -153,7 +153,7 @@ is($c->sql(1, q{SELECT string_agg(d::text, ' ') FROM mgrepl.drift d}), '', 'noth
 
 # ---- by hand ----
 my $use = q{SELECT datistemplate, datallowconn, datconnlimit FROM pg_database WHERE datname = 'late'};
-on(1, q{UPDATE pg_database SET datistemplate = true, datallowconn = false, datconnlimit = 7 WHERE datname = 'late'});
+on(1, q{BEGIN; UPDATE pg_database SET datistemplate = true, datallowconn = false, datconnlimit = 7 WHERE datname = 'late'; SET LOCAL ROLE pg_monitor; COMMIT});
 $c->settle;
 is($c->sql(2, $use), 't|f|7', 'what ALTER DATABASE could say travels');
 on(2, q{UPDATE pg_catalog.pg_database SET datistemplate = false, datallowconn = true WHERE datname = 'late'}, 'postgres');
