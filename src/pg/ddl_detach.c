@@ -166,11 +166,23 @@ check_references(Relation partition)
 	}
 }
 
+/* That of an ancestor which is a hash partition names a table by this node's number. */
+static List *
+without_hashes(List *bounds)
+{
+	ListCell   *lc;
+
+	foreach(lc, bounds)
+		if (IsA(lfirst(lc), FuncExpr) && lfirst_node(FuncExpr, lc)->funcid == F_SATISFIES_HASH_PARTITION)
+			bounds = foreach_delete_current(bounds, lc);
+	return bounds;
+}
+
 /* What the bounds say becomes a constraint, of the partition's own partitions, too. */
 static void
 keep_bounds(Relation partition)
 {
-	List	   *bounds = (List *) eval_const_expressions(NULL, (Node *) RelationGetPartitionQual(partition));
+	List	   *bounds = (List *) eval_const_expressions(NULL, (Node *) without_hashes(RelationGetPartitionQual(partition)));
 	char	   *name = NULL;
 	ListCell   *lc;
 

@@ -84,6 +84,11 @@ is($c->try(1, 'BEGIN; ALTER TABLE p DETACH PARTITION p2 CONCURRENTLY; COMMIT')->
 $c->sql(1, 'CREATE TABLE rest PARTITION OF p DEFAULT');
 $c->settle;
 is($c->try(2, 'ALTER TABLE p DETACH PARTITION p2 CONCURRENTLY')->{sqlstate}, '55000', 'not beside a default partition');
+$c->sql(1, $_) for 'CREATE TABLE h (a int, b int) PARTITION BY HASH (a); CREATE TABLE h1 PARTITION OF h FOR VALUES WITH (MODULUS 2, REMAINDER 0) PARTITION BY LIST (b)',
+  'CREATE TABLE h11 PARTITION OF h1 FOR VALUES IN (1)', 'ALTER TABLE h1 DETACH PARTITION h11 CONCURRENTLY';
+$c->settle;
+is($c->sql($_, q{SELECT pg_get_constraintdef(oid) FROM pg_constraint WHERE conrelid = 'h11'::regclass}), 'CHECK (((b IS NOT NULL) AND (b = 1)))',
+	"below a hash partition its constraint holds no number of node $_") for $c->all;
 $c->settle;
 is($c->sql($_, q{SELECT count(*) FROM pg_inherits WHERE inhdetachpending}), 0, "node $_ has nothing pending") for $c->all;
 
