@@ -109,6 +109,8 @@ mgrepl_ddl_require_files(Node *parsetree, char *sql)
 	if (!creates && !IsA(parsetree, AlterExtensionStmt))
 		return sql;
 	said = option_said(parsetree, "new_version");
+	if (said != NULL && strlen(said) >= MAXPGPATH)
+		return sql;				/* no file has such a name, and a question has no room for it */
 	initStringInfo(&before);
 	mgrepl_ask_begin(&question, MG_QUESTION_FILES);
 	version = find_needed(creates ? ((CreateExtensionStmt *) parsetree)->extname : ((AlterExtensionStmt *) parsetree)->extname,

@@ -41,6 +41,8 @@ my $name = $c->node(2)->name;
 $c->refuses(1, 'CREATE EXTENSION citext', '0A000', qr/"citext" is not available on node "$name"/, 'files that node 2 lacks');
 $c->refuses(1, 'CREATE EXTENSION earthdistance CASCADE', '0A000', qr/"cube" is not available on node "$name"/, 'files of what it needs');
 $c->sql(1, 'CREATE EXTENSION hstore -- with a comment');
+is($c->try(2, q{DO $$ BEGIN EXECUTE format('ALTER EXTENSION plpgsql UPDATE TO %L', repeat('1', 70000)); EXCEPTION WHEN invalid_parameter_value THEN RAISE 'no such version'; END $$})->{sqlstate},
+	'P0001', "a version of any length gets PostgreSQL's error");
 $c->sql(2, q{CREATE EXTENSION pg_trgm VERSION '1.5'});
 $c->settle;
 $c->sql(1, 'ALTER EXTENSION pg_trgm UPDATE');
