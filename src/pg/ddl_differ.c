@@ -185,6 +185,21 @@ names_objects(Oid type)
 	return OidIsValid(type) && mgrepl_codec_names_objects(mgrepl_codec_build(type));
 }
 
+static bool
+holds_names(Node *node, void *context)
+{
+	return node != NULL && ((!IsA(node, List) && names_objects(exprType(node))) || expression_tree_walker(node, holds_names, context));
+}
+
+/* The type of an anonymous row does not tell what is in it. */
+static bool
+value_names_objects(Node *value)
+{
+	Oid			type = exprType(value);
+
+	return type == RECORDOID || type == RECORDARRAYOID ? holds_names(value, NULL) : names_objects(type);
+}
+
 /* Of an object that is gone nothing is left but its number. */
 static bool
 tells_names(List *args, Oid result)
@@ -192,7 +207,7 @@ tells_names(List *args, Oid result)
 	ListCell   *lc;
 
 	foreach(lc, args)
-		if (names_objects(exprType(lfirst(lc))))
+		if (value_names_objects(lfirst(lc)))
 			return result != BOOLOID && !names_objects(result);
 	return false;
 }

@@ -374,6 +374,11 @@ ROLLBACK TO s; REFRESH MATERIALIZED VIEW CONCURRENTLY mv_read; UPDATE shown SET 
 	is($c->sql($_, 'SELECT count(*), sum(v) FROM mv_read'), $c->sql(2, 'SELECT count(*), sum(v) FROM shown'), "refreshed several times in a transaction, it is right on node $_") for $c->all;
 }
 
+$c->sql(1, q{CREATE TEMP TABLE takes_numbers (a text); CREATE TABLE goes (); CREATE TABLE in_a_row (r regclass); INSERT INTO in_a_row VALUES ('goes')});
+$c->sql(1, $_) for 'DROP TABLE goes', 'ALTER TABLE in_a_row ALTER r TYPE text USING to_json(ROW(r))';
+$c->settle;
+is($c->sql(2, 'TABLE in_a_row'), $c->sql(1, 'TABLE in_a_row'), 'the number of a dropped table is the same everywhere, also out of an anonymous row');
+
 # An older snapshot reads no later commit in a table whose rows have travelled.
 {
 	$c->sql(1, 'CREATE TABLE refilled (v int); CREATE TABLE vacuumed (v int); INSERT INTO refilled VALUES (100); INSERT INTO vacuumed VALUES (100)');
