@@ -215,13 +215,14 @@ hold(char **name, void *arg)
 
 /* ---- the origin ---- */
 
+/* NULL: the statement does not say it, or says DEFAULT. */
 static char *
 option(const CreatedbStmt *stmt, const char *name)
 {
 	ListCell   *lc;
 
 	foreach(lc, stmt->options)
-		if (strcmp(lfirst_node(DefElem, lc)->defname, name) == 0)
+		if (strcmp(lfirst_node(DefElem, lc)->defname, name) == 0 && lfirst_node(DefElem, lc)->arg != NULL)
 			return defGetString(lfirst_node(DefElem, lc));
 	return NULL;
 }

@@ -500,7 +500,7 @@ plan_cluster(DdlPlan *plan, ClusterStmt *stmt)
 		IsCatalogRelationOid(relid) || IsToastNamespace(get_rel_namespace(relid)))
 		return;
 	index = get_relname_relid(stmt->indexname, get_rel_namespace(relid));
-	if (!OidIsValid(index) || get_index_isclustered(index))
+	if ((get_rel_relkind(index) != RELKIND_INDEX && get_rel_relkind(index) != RELKIND_PARTITIONED_INDEX) || get_index_isclustered(index))
 		return;
 	if (get_rel_relkind(relid) == RELKIND_PARTITIONED_TABLE)
 	{

@@ -224,6 +224,7 @@ on($_, 'template1') for q{CREATE ROLE elsewhere LOGIN PASSWORD 'secret'}, q{CREA
 	isnt($c->node(1)->psql('template1', 'ALTER DATABASE postgres ALLOW_CONNECTIONS false', stderr => \$err), 0, 'the replicated database stays open to the processes that replicate it');
 	like($err, qr/cannot be replicated.*HINT:/s, 'with a hint');
 }
+is($c->try(1, 'CLUSTER a USING a')->{sqlstate}, '42809', "CLUSTER by a table gets PostgreSQL's error");
 on('GRANT SELECT ON a TO elsewhere');
 on('SET SESSION AUTHORIZATION elsewhere; CREATE SCHEMA theirs');
 $c->settle;

@@ -128,7 +128,7 @@ $c->wait_sql(2, q{SELECT count(*) FROM pg_database WHERE datname ~ 'secret'}, 0)
 {
 	on(2, "SET mgrepl.replicate = off;\nALTER DATABASE template0 ALLOW_CONNECTIONS true");
 	my $busy = $c->node(2)->background_psql('template0');
-	on(1, 'CREATE DATABASE late');
+	on(1, 'CREATE DATABASE late TEMPLATE DEFAULT');
 	on(1, 'COMMENT ON DATABASE late IS $$late$$');
 	$c->sql(1, 'INSERT INTO t VALUES (1)');
 	$c->settle;
