@@ -135,6 +135,9 @@ mgrepl_ddl_goes_in_parts(const AlterTableStmt *stmt, Oid relid)
 {
 	ListCell   *lc;
 
+	/* No table is emptied for a statement that lets readers in, and the look would lock them out. */
+	if (AlterTableGetLockLevel(stmt->cmds) < AccessExclusiveLock)
+		return false;
 	if (mgrepl_ddl_is_emptied(relid))
 		return true;
 

@@ -313,6 +313,17 @@ on(1, $_) for 'CREATE EXTENSION intarray', 'CREATE TABLE arrays (id int, a int[]
 	'CREATE INDEX ON arrays USING gist (a gist__int_ops)', 'ALTER TABLE arrays ADD COLUMN b int', 'DROP EXTENSION intarray CASCADE';
 same(q{SELECT count(*) FROM pg_index WHERE indrelid = 'arrays'::regclass}, 0, 'the index went with the extension');
 
+# ---- locks ----
+{
+	$c->settle;
+	my $reader = $c->session(2);
+	$reader->run('BEGIN; TABLE arrays');
+	on(1, 'ALTER TABLE arrays SET (autovacuum_vacuum_scale_factor = 0.01), ALTER id SET STATISTICS 500');
+	$c->settle;
+	ok($reader->run('TABLE arrays; COMMIT')->{ok}, 'two commands that let readers in do so on another node, too');
+	$reader->quit;
+}
+
 same(q{SELECT value FROM mgrepl.status WHERE name = 'node_state'}, 'SYNCED', 'state at the end');
 $c->same_content('at the end');
 done_testing();
