@@ -367,11 +367,12 @@ read_and_do(void *arg)
 	PopActiveSnapshot();
 }
 
-/* NULL, or why it is rolled back. */
+/* NULL, or why it has failed.  A comparison keeps no locks: it takes one for each object, which the origin need not have. */
 static ErrorData *
 try_with(void (*what) (List *definitions, bool same_version), mg_reader r)
 {
-	ErrorData  *error = mgrepl_try(read_and_do, &(Attempt) {what, r});
+	Attempt		attempt = {what, r};
+	ErrorData  *error = what == compare ? mgrepl_try_to_look(read_and_do, &attempt) : mgrepl_try(read_and_do, &attempt);
 
 	if (error != NULL && mgrepl_ddl_may_pass(error->sqlerrcode))
 		ReThrowError(error);

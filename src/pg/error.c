@@ -77,8 +77,8 @@ mgrepl_require_right_setting(void)
 				 errhint("Set mgrepl.database to \"%s\" in postgresql.conf and restart the server.", get_database_name(noted))));
 }
 
-ErrorData *
-mgrepl_try(void (*what) (void *arg), void *arg)
+static ErrorData *
+in_subtransaction(void (*what) (void *arg), void *arg, bool keep)
 {
 	MemoryContext context = CurrentMemoryContext;
 	ResourceOwner owner = CurrentResourceOwner;
@@ -89,7 +89,10 @@ mgrepl_try(void (*what) (void *arg), void *arg)
 	PG_TRY();
 	{
 		what(arg);
-		ReleaseCurrentSubTransaction();
+		if (keep)
+			ReleaseCurrentSubTransaction();
+		else
+			RollbackAndReleaseCurrentSubTransaction();
 	}
 	PG_CATCH();
 	{
@@ -102,6 +105,18 @@ mgrepl_try(void (*what) (void *arg), void *arg)
 	MemoryContextSwitchTo(context);
 	CurrentResourceOwner = owner;
 	return error;
+}
+
+ErrorData *
+mgrepl_try(void (*what) (void *arg), void *arg)
+{
+	return in_subtransaction(what, arg, true);
+}
+
+ErrorData *
+mgrepl_try_to_look(void (*what) (void *arg), void *arg)
+{
+	return in_subtransaction(what, arg, false);
 }
 
 bool

@@ -33,6 +33,9 @@ extern void mgrepl_require_right_setting(void);
  */
 extern ErrorData *mgrepl_try(void (*what) (void *arg), void *arg);
 
+/* The same for what only reads.  It is rolled back in any case, which gives its locks back. */
+extern ErrorData *mgrepl_try_to_look(void (*what) (void *arg), void *arg);
+
 /* SQLSTATEs of errors that end by themselves: the whole writeset is applied again. */
 extern bool mgrepl_ddl_may_pass(int code);
 

@@ -79,6 +79,9 @@ sub goes_on
 		$c->sql(1, join ';', 'BEGIN', (map { sprintf $sql, "many_$_" } 1 .. 10), 'COMMIT');
 		$c->settle;
 	}
+	$c->sql(1, join '', map { "CREATE FUNCTION one_of_many_$_() RETURNS int RETURN 1;" } 1 .. 100);
+	$c->settle;
+	is($c->sql(2, 'SELECT one_of_many_100()'), 1, 'a transaction that makes many functions needs no lock for each');
 	$s->quit;
 	$c->same_content('a transaction that writes to many tables needs no lock for all their indexes');
 }
