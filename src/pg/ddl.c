@@ -886,7 +886,7 @@ mgrepl_ddl_process_utility(PlannedStmt *pstmt, const char *query_string, bool re
 		if (mgrepl_ddl_is_concurrent(parsetree))
 			call.pstmt = mgrepl_ddl_without_concurrency(pstmt);
 	}
-	if (context == PROCESS_UTILITY_SUBCOMMAND && IsA(parsetree, IndexStmt) && mgrepl_ddl_leaves_copy_out((IndexStmt *) parsetree))
+	if (context == PROCESS_UTILITY_SUBCOMMAND && mgrepl_ddl_leaves_copy_out(parsetree))
 		return;
 	if (mgrepl_ddl_inside.import && context == PROCESS_UTILITY_SUBCOMMAND && IsA(parsetree, CreateForeignTableStmt))
 		mgrepl_capture_statement(mgrepl_ddl_imported_table((CreateForeignTableStmt *) parsetree, query_string,

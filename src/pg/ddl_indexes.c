@@ -51,8 +51,9 @@ typedef struct Named
 typedef struct Uncopied
 {
 	const char *table;			/* the new one */
-	Oid			source;
-	Oid			index;			/* invalid: its copy has been left out */
+	const RangeVar *like;
+	Oid			source;			/* what `like` has meant before the statement */
+	Oid			index;			/* invalid: its copy has been left out, or none is made */
 } Uncopied;
 
 static int
@@ -193,7 +194,7 @@ order_copied(const CreateStmt *stmt, TableLikeClause *like, List **locked)
 		{
 			Uncopied   *one = palloc(sizeof(Uncopied));
 
-			*one = (Uncopied) {stmt->relation->relname, relid, lfirst_oid(lc)};
+			*one = (Uncopied) {stmt->relation->relname, like->relation, relid, lfirst_oid(lc)};
 			mgrepl_ddl_inside.uncopied = lappend(mgrepl_ddl_inside.uncopied, one);
 			left_over = lappend_oid(left_over, one->index);
 		}
@@ -218,16 +219,27 @@ copies(const IndexStmt *stmt, const Uncopied *one)
 	return same;
 }
 
-bool
-mgrepl_ddl_leaves_copy_out(const IndexStmt *stmt)
+/* In CREATE SCHEMA the name can mean another table by now: one of the same statement, or one that the new owner finds. */
+static void
+confirm_source(const CreateStmt *stmt, Uncopied *one)
 {
+	if (strcmp(stmt->relation->relname, one->table) == 0 && RangeVarGetRelid(one->like, NoLock, true) != one->source)
+		one->index = InvalidOid;
+}
+
+bool
+mgrepl_ddl_leaves_copy_out(const Node *subcommand)
+{
+	const IndexStmt *stmt = IsA(subcommand, IndexStmt) ? (const IndexStmt *) subcommand : NULL;
 	ListCell   *lc;
 
 	foreach(lc, mgrepl_ddl_inside.uncopied)
 	{
 		Uncopied   *one = lfirst(lc);
 
-		if (OidIsValid(one->index) && stmt->transformed && strcmp(stmt->relation->relname, one->table) == 0 && copies(stmt, one))
+		if (IsA(subcommand, CreateStmt))
+			confirm_source((const CreateStmt *) subcommand, one);
+		if (stmt != NULL && OidIsValid(one->index) && stmt->transformed && strcmp(stmt->relation->relname, one->table) == 0 && copies(stmt, one))
 		{
 			one->index = InvalidOid;
 			return true;

@@ -388,8 +388,8 @@ extern bool mgrepl_ddl_fires_event_triggers(Node *parsetree);
  */
 extern List *mgrepl_ddl_order_indexes(Node *stmt);
 
-/* A subcommand of it: would it copy what a REINDEX CONCURRENTLY has left on this node?  True once for each such index. */
-extern bool mgrepl_ddl_leaves_copy_out(const IndexStmt *stmt);
+/* Before each subcommand of it: would it copy what a REINDEX CONCURRENTLY has left on this node?  True once for each such index. */
+extern bool mgrepl_ddl_leaves_copy_out(const Node *subcommand);
 
 /* Behind the statement: what only kept off others is unlocked. */
 extern void mgrepl_ddl_unlock_indexes(const List *locked);
