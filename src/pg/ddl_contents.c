@@ -351,7 +351,10 @@ capture_whole(Relation rel)
 	capture_built_indexes(rel);
 }
 
-/* SET UNLOGGED leaves every node the rows, SET LOGGED gives all nodes those of this one. */
+/*
+ * SET UNLOGGED leaves every node the rows, SET LOGGED gives all nodes those of this one.  A table that has become
+ * logged is emptied twice, as the others are: that tells an applier that its rows are no news (apply_many.c).
+ */
 void
 mgrepl_ddl_capture_altered(Oid relid, List *tables)
 {
@@ -359,8 +362,15 @@ mgrepl_ddl_capture_altered(Oid relid, List *tables)
 
 	/* Not by its name and its owner: the statement may have changed what both are. */
 	CommandCounterIncrement();
-	if (get_rel_relkind(relid) == RELKIND_RELATION && get_rel_persistence(relid) == RELPERSISTENCE_PERMANENT)
-		tables = list_append_unique_oid(tables, relid);
+	if (get_rel_relkind(relid) == RELKIND_RELATION && get_rel_persistence(relid) == RELPERSISTENCE_PERMANENT &&
+		!list_member_oid(tables, relid))
+	{
+		Relation	rel = table_open(relid, NoLock);
+
+		mgrepl_capture_contents_begin(rel);
+		table_close(rel, NoLock);
+		tables = lappend_oid(tables, relid);
+	}
 	foreach(lc, tables)
 	{
 		Relation	rel = table_open(lfirst_oid(lc), NoLock);
