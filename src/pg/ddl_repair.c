@@ -16,6 +16,8 @@
  *	   crash: the table is emptied
  *	 - a role to be dropped that owns something in another database here, or that a
  *	   prepared transaction there has named: it stays under another name and without LOGIN
+ *	 - a CHECK constraint in the words that a dump has made of it: a new heir or partition
+ *	   gets its own in these words, too
  *	 - the position of an unlogged sequence, which each node has for itself, outside
  *	   of the bounds that the statement sets: it moves to the nearer bound
  *
@@ -25,6 +27,7 @@
 
 #include <signal.h>
 
+#include "access/attmap.h"
 #include "access/genam.h"
 #include "access/heapam.h"
 #include "access/htup_details.h"
@@ -39,6 +42,7 @@
 #include "catalog/namespace.h"
 #include "catalog/objectaddress.h"
 #include "catalog/pg_authid.h"
+#include "catalog/pg_constraint.h"
 #include "catalog/pg_inherits.h"
 #include "catalog/pg_namespace.h"
 #include "catalog/pg_proc.h"
@@ -58,6 +62,7 @@
 #include "parser/parse_type.h"
 #include "pgstat.h"
 #include "replication/slot.h"
+#include "rewrite/rewriteManip.h"
 #include "storage/latch.h"
 #include "storage/lmgr.h"
 #include "storage/lock.h"
@@ -67,6 +72,7 @@
 #include "utils/acl.h"
 #include "utils/builtins.h"
 #include "utils/fmgroids.h"
+#include "utils/inval.h"
 #include "utils/lsyscache.h"
 #include "utils/rel.h"
 #include "utils/snapmgr.h"
@@ -531,6 +537,91 @@ mgrepl_ddl_forget_subscribed(Oid relid)
 	}
 }
 
+/* ---- constraints in other words ---- */
+
+/* False: the heir has no such constraint, or has it in these words. */
+static bool
+reword_check(Relation heir, Relation parent, const ConstrCheck *check)
+{
+	Oid			constraint = get_relation_constraint_oid(RelationGetRelid(heir), check->ccname, true);
+	HeapTuple	tuple = SearchSysCacheCopy1(CONSTROID, ObjectIdGetDatum(constraint));
+	int			column = Anum_pg_constraint_conbin;
+	bool		isnull = false;
+	bool		whole_row;
+	Node	   *expression;
+	Datum		stored;
+	Relation	catalog;
+
+	if (check->ccnoinherit || !HeapTupleIsValid(tuple) || ((Form_pg_constraint) GETSTRUCT(tuple))->contype != CONSTRAINT_CHECK)
+		return false;
+	expression = map_variable_attnos(stringToNode(check->ccbin), 1, 0, MgAttrMapByName(RelationGetDescr(heir), RelationGetDescr(parent)),
+									 InvalidOid, &whole_row);
+	if (whole_row || equal(expression, stringToNode(TextDatumGetCString(SysCacheGetAttr(CONSTROID, tuple, column, &isnull)))))
+		return false;
+	stored = CStringGetTextDatum(nodeToString(expression));
+	catalog = table_open(ConstraintRelationId, RowExclusiveLock);
+	CatalogTupleUpdate(catalog, &tuple->t_self, heap_modify_tuple_by_cols(tuple, RelationGetDescr(catalog), 1, &column, &stored, &isnull));
+	table_close(catalog, RowExclusiveLock);
+	CacheInvalidateRelcache(heir);
+	ereport(LOG,
+			(errmsg("mgrepl: constraint \"%s\" of table \"%s\" takes the words that it has in table \"%s\": another node has found them equal",
+					check->ccname, RelationGetRelationName(heir), RelationGetRelationName(parent))));
+	return true;
+}
+
+/* Another command of the statement may add a column. */
+static bool
+has_columns_of(Relation heir, Relation parent)
+{
+	for (int i = 0; i < parent->rd_att->natts; i++)
+		if (!TupleDescAttr(parent->rd_att, i)->attisdropped &&
+			get_attnum(RelationGetRelid(heir), NameStr(TupleDescAttr(parent->rd_att, i)->attname)) == InvalidAttrNumber)
+			return false;
+	return true;
+}
+
+static bool
+reword_checks_of(RangeVar *heir_name, RangeVar *parent_name)
+{
+	Relation	parent = relation_openrv(parent_name, AccessShareLock);
+	Relation	heir = relation_openrv(heir_name, AccessExclusiveLock);
+	TupleConstr *checks = CreateTupleDescCopyConstr(RelationGetDescr(parent))->constr;
+	bool		reworded = false;
+
+	for (int i = 0; checks != NULL && i < checks->num_check && has_columns_of(heir, parent); i++)
+		reworded |= reword_check(heir, parent, &checks->check[i]);
+	relation_close(heir, NoLock);
+	relation_close(parent, NoLock);
+	CommandCounterIncrement();
+	return reworded;
+}
+
+/*
+ * PostgreSQL does not read its own text of an expression back into the same tree, as for IN over varchar.
+ * So a node that has joined by a dump can find two constraints different that the origin has found equal.
+ * dump_expressions.c prevents the known cases.  This is for the others, and for nodes that an earlier build has loaded.
+ */
+static bool
+reword_checks(const ErrorData *error, Node *stmt)
+{
+	AlterTableStmt *alter = (AlterTableStmt *) stmt;
+	bool		reworded = false;
+	ListCell   *lc;
+
+	if (!IsA(stmt, AlterTableStmt) || error->message_id == NULL || strstr(error->message_id, "different definition for check constraint") == NULL)
+		return false;
+	foreach(lc, alter->cmds)
+	{
+		AlterTableCmd *cmd = lfirst_node(AlterTableCmd, lc);
+
+		if (cmd->subtype == AT_AddInherit)
+			reworded |= reword_checks_of(alter->relation, castNode(RangeVar, cmd->def));
+		else if (cmd->subtype == AT_AttachPartition)
+			reworded |= reword_checks_of(castNode(PartitionCmd, cmd->def)->name, alter->relation);
+	}
+	return reworded;
+}
+
 /* ---- sequences ---- */
 
 typedef struct Bounds
@@ -695,7 +786,8 @@ mgrepl_ddl_repair(const ErrorData *error, Node **left)
 		return true;
 	}
 	mgrepl_acting_begin(&before, BOOTSTRAP_SUPERUSERID);
-	repaired = mgrepl_ddl_make_built_on(error) || mgrepl_ddl_try_references_in_order(error, stmt) || end_sessions_in_the_way(error, stmt);
+	repaired = reword_checks(error, stmt) || mgrepl_ddl_make_built_on(error) || mgrepl_ddl_try_references_in_order(error, stmt) ||
+		end_sessions_in_the_way(error, stmt);
 	if (!repaired && (ERRCODE_TO_CATEGORY(error->sqlerrcode) == ERRCODE_SYNTAX_ERROR_OR_ACCESS_RULE_VIOLATION ||
 					  error->sqlerrcode == ERRCODE_DEPENDENT_OBJECTS_STILL_EXIST || error->sqlerrcode == ERRCODE_FEATURE_NOT_SUPPORTED))
 		repaired = drop_temporary_objects() || mgrepl_ddl_settle_indexes(error, left);

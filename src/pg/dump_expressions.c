@@ -1,11 +1,14 @@
 /*
  * pg/dump_expressions.c - the expressions of a dump are read into the trees that the donor holds.
  *
- * PostgreSQL writes an expression without loss, but its parser takes three short cuts when it reads that text:
+ * PostgreSQL writes an expression without loss, but its parser takes short cuts when it reads that text:
  *
  *	 - ((a AND b) AND c) becomes one list.  BETWEEN, and IN over columns, leave such nests.
  *	 - The cast of (ARRAY[a, b])::text[] moves to the elements.  IN over varchar leaves such a cast.
  *	 - A column of a subquery or of a later branch of UNION that has no name gets that of its cast.
+ *	 - (- 1) becomes a constant.  -1::integer leaves such an operator.
+ *	 - The field of EXTRACT gets small letters.  EXTRACT('YEAR' FROM d) leaves capitals.
+ *	 - (ROW(a, b) = ROW(c, d)) is compared field by field.  A row inside a compared row leaves such an operator.
  *
  * The result means the same.  But PostgreSQL compares stored expressions with new ones, for heirs, partitions
  * and their indexes, and nodes compare their definitions.  So the session that loads a dump takes the short
@@ -16,6 +19,7 @@
  */
 #include "postgres.h"
 
+#include "catalog/pg_type.h"
 #include "nodes/makefuncs.h"
 #include "nodes/nodeFuncs.h"
 #include "parser/analyze.h"
@@ -62,17 +66,78 @@ nest_as_written(BoolExpr *expression, const char *text)
 	}
 }
 
-/* An indirection without a subscript hides the array from the cast, and leaves no trace.  An empty array needs its cast. */
+/*
+ * An indirection without a subscript hides the kind of an expression from the parser, and leaves no trace.
+ * Only for the argument of a cast or an operator: in a list of columns the parser reads the last subscript.
+ */
+static Node *
+hidden(Node *expression)
+{
+	A_Indirection *cover = makeNode(A_Indirection);
+
+	cover->arg = expression;
+	return (Node *) cover;
+}
+
+/* An empty array needs its cast. */
 static void
 cast_whole_array(TypeCast *cast)
 {
 	if (IsA(cast->arg, A_ArrayExpr) && ((A_ArrayExpr *) cast->arg)->elements != NIL)
-	{
-		A_Indirection *hidden = makeNode(A_Indirection);
+		cast->arg = hidden(cast->arg);
+}
 
-		hidden->arg = cast->arg;
-		cast->arg = (Node *) hidden;
-	}
+/* Rows that were compared field by field are written so, but for < and its kin. */
+static void
+compare_whole_rows(A_Expr *operator)
+{
+	if (operator->kind == AEXPR_OP && operator->lexpr != NULL && IsA(operator->lexpr, RowExpr) && IsA(operator->rexpr, RowExpr) &&
+		(strcmp(strVal(llast(operator->name)), "=") == 0 || strcmp(strVal(llast(operator->name)), "<>") == 0))
+		operator->lexpr = hidden(operator->lexpr);
+}
+
+/*
+ * A folded constant has the location of its first minus.  PostgreSQL writes a blank behind an operator, and none
+ * behind the sign of a type's modifier.  The walker cannot replace a node, so the constant's memory takes a cast to
+ * its own type, which leaves no trace.
+ */
+static void
+negate_as_written(A_Const *constant, const char *text)
+{
+	A_Const    *number;
+	TypeCast   *cast;
+
+	StaticAssertStmt(sizeof(TypeCast) <= sizeof(A_Const), "a constant has room for a cast");
+	if (constant->isnull || constant->location < 0 || strncmp(text + constant->location, "- ", 2) != 0 ||
+		!(IsA(&constant->val, Integer) || IsA(&constant->val, Float)))
+		return;
+	number = copyObject(constant);
+	number->location = -1;
+	if (IsA(&number->val, Integer))
+		number->val.ival.ival = abs(number->val.ival.ival);
+	else if (number->val.fval.fval[0] == '-')
+		number->val.fval.fval++;
+	cast = makeNode(TypeCast);
+	cast->arg = (Node *) number;
+	cast->typeName = makeTypeNameFromOid(IsA(&number->val, Integer) ? INT4OID : NUMERICOID, -1);
+	cast->location = -1;
+	for (const char *at = text + constant->location; *at == '-' || *at == ' ' || *at == '('; at++)
+		if (*at == '-')
+			cast->arg = (Node *) makeSimpleA_Expr(AEXPR_OP, "-", NULL, cast->arg, -1);
+	memcpy(constant, cast, sizeof(TypeCast));
+}
+
+/* PostgreSQL writes the field as it holds it, without quotes. */
+static void
+extract_as_written(FuncCall *call, const char *text)
+{
+	A_Const    *field;
+
+	if (call->funcformat != COERCE_SQL_SYNTAX || strcmp(strVal(llast(call->funcname)), "extract") != 0)
+		return;
+	field = linitial_node(A_Const, call->args);
+	if (pg_strncasecmp(text + field->location, field->val.sval.sval, strlen(field->val.sval.sval)) == 0)
+		field->val.sval.sval = pnstrdup(text + field->location, strlen(field->val.sval.sval));
 }
 
 /* PostgreSQL leaves AS out only for a column under its own name, and for what has no name. */
@@ -99,6 +164,15 @@ walk(Node *node, void *text)
 			break;
 		case T_TypeCast:
 			cast_whole_array((TypeCast *) node);
+			break;
+		case T_A_Expr:
+			compare_whole_rows((A_Expr *) node);
+			break;
+		case T_A_Const:
+			negate_as_written((A_Const *) node, text);
+			return false;
+		case T_FuncCall:
+			extract_as_written((FuncCall *) node, text);
 			break;
 		case T_ResTarget:
 			leave_unnamed((ResTarget *) node);

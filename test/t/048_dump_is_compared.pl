@@ -107,6 +107,9 @@ CREATE FUNCTION rewritten_too(v varchar, b bool = 1 BETWEEN 1 AND 9 AND true) RE
 CREATE MATERIALIZED VIEW rewritten_union AS SELECT 'a' AS kind, v FROM rewritten UNION SELECT 'b', v FROM rewritten WHERE EXISTS (SELECT 'c' WHERE v IN ('a', 'b'));
 CREATE VIEW rewritten_nests AS SELECT a IN (1, 2, a + 1, a + 2) OR d AS o, ARRAY[]::int[] AS e, ARRAY[v::varchar(3), v::varchar(3)]::varchar(3)[]::text[] AS t,
 	a BETWEEN 1 AND 9 AND CASE WHEN d AND d THEN d END AND v <> ') AND ''(' AND (d AND d) AS n, ARRAY[v::text, 'restored'::varchar::text] AS r FROM rewritten;
+CREATE TABLE rewritten_signs (a int DEFAULT -1::integer CHECK (a > - -1::integer AND a > -0::integer AND a > -1), n numeric(5, -2) CHECK (n > -0.5::numeric),
+	d date CHECK (extract('YEAR' FROM d) > extract(day FROM d)), CHECK (((a, n), d) <> ((1, 2.0), d) AND (a, n) < (1, 2)));
+CREATE VIEW rewritten_minus AS SELECT -1::integer, ROW(-1.5::numeric) IS NULL AS r FROM rewritten ORDER BY -2::integer LIMIT -1::integer;
 CREATE TABLE rewritten_key (a int, v varchar, EXCLUDE ((v IN ('a', 'b')) WITH =) WHERE (a BETWEEN 1 AND 9 AND a <> 5));
 CREATE TABLE rewritten_by (v varchar) PARTITION BY LIST ((v IN ('a', 'b')));
 CREATE TABLE rewritten_parent (a int, v varchar, g bool GENERATED ALWAYS AS (v IN ('a', 'b')) STORED, CONSTRAINT c CHECK (a BETWEEN 1 AND 5 AND v IN ('a', 'b')));

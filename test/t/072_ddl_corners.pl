@@ -40,15 +40,23 @@ sub same
 
 sub refused { local $Test::Builder::Level = $Test::Builder::Level + 1; return $c->refuses(1, $_[1], '0A000', qr/cannot be replicated/, $_[0]) }
 
-# ---- an enum as a node holds it that has joined by a dump ----
+# ---- definitions as an ordinary restore leaves them ----
 {
-	$c->sql(1, q{CREATE TYPE sorted AS ENUM ('a', 'c'); ALTER TYPE sorted ADD VALUE 'b' BEFORE 'c'});
+	my $check = q{CONSTRAINT c CHECK (a BETWEEN 1 AND 5 AND v IN ('a', 'b'))};
+	$c->sql(1, qq{CREATE TABLE dumped (a int, v varchar(5), $check); CREATE TABLE dumped_parts (LIKE dumped INCLUDING ALL) PARTITION BY LIST (a);
+		CREATE TYPE sorted AS ENUM ('a', 'c'); ALTER TYPE sorted ADD VALUE 'b' BEFORE 'c'});
 	$c->settle;
-	$c->sql(2, q{SET mgrepl.replicate = off; DROP TYPE sorted; CREATE TYPE sorted AS ENUM ('a', 'b', 'c')});
+	my $text = $c->sql(2, q{SELECT pg_get_constraintdef(oid) FROM pg_constraint WHERE conrelid = 'dumped'::regclass});
+	$c->sql(2, qq{SET mgrepl.replicate = off; DROP TYPE sorted; CREATE TYPE sorted AS ENUM ('a', 'b', 'c');} . join '', map { "ALTER TABLE $_ DROP CONSTRAINT c, ADD CONSTRAINT c $text;" } qw(dumped dumped_parts));
+	same('a constraint in other words does not hinder INHERIT and ATTACH PARTITION', qq{CREATE TABLE dumped_heir (v varchar(5), a int, $check); ALTER TABLE dumped_heir INHERIT dumped;
+		CREATE TABLE dumped_part (v varchar(5), a int, $check); ALTER TABLE dumped_parts ATTACH PARTITION dumped_part DEFAULT},
+		q{SELECT count(*) FROM pg_constraint WHERE conrelid::regclass::text ~ '^dumped' AND contype = 'c' AND coninhcount = 1}, 2);
+	is($c->try(2, q{INSERT INTO dumped_part VALUES ('a', 1); INSERT INTO dumped_part VALUES ('a', 6)})->{sqlstate}, '23514', 'and holds');
 	my $offset = -s $c->node(2)->logfile;
 	$c->sql(1, q{ALTER TYPE sorted ADD VALUE 'd'});
 	$c->settle;
 	unlike(slurp_file($c->node(2)->logfile, $offset), qr/definitions differ/, 'labels in the same order are no difference');
+	$c->sql(1, 'DROP TABLE dumped, dumped_parts CASCADE');
 }
 
 # ---- deleted rows that a snapshot of the other node keeps ----
