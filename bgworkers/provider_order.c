@@ -134,10 +134,21 @@ asks_last_members_first(void)
 		return false;
 	ereport(LOG,
 			(errmsg("mgrepl: a cluster with another history has answered: this node asks its last members first: %s", mgrepl_me.ask_alone),
-			 errhint("If these run, there are two clusters: stop the one that mgrepl.bootstrap(force => true) has begun, or give it other addresses.")));
+			 errhint("If these run, there are two clusters: stop the one that mgrepl.bootstrap() has begun, or give it other addresses.")));
 	mgrepl_me.asked_alone = true;
 	mgrepl_me.rejoin_at = mgrepl_me.now;
 	return true;
+}
+
+/*
+ * The member that has answered is of another cluster than this node's data, and the node has come by itself.
+ * mgrepl.bootstrap() on a machine that was set up anew begins such a cluster, and this data may be the last copy.
+ */
+static bool
+meets_another_cluster_untold(void)
+{
+	return !mg_uuid_is_zero(&mgrepl_me.position.uuid) && !mg_uuid_equal(&mgrepl_me.position.uuid, &mg_node_offer(mgrepl_me.node)->uuid) &&
+		!mgrepl_me.asked && !mgrepl_me.by_force && !mgrepl_provider_has_wish();
 }
 
 /* Nothing will be otherwise soon: ever longer pauses. */
@@ -156,11 +167,21 @@ void
 mgrepl_provider_order_snapshot(bool nothing_lost, const char *why, const char *hint)
 {
 	MgTransfer *t = &mgrepl_shared->transfer;
+	bool		is_foreign = mgrepl_me.ordered_at == 0 && meets_another_cluster_untold();
 
-	if (mgrepl_me.ordered_at != 0 || (!nothing_lost && asks_last_members_first()))
+	if (mgrepl_me.ordered_at != 0 || ((!nothing_lost || is_foreign) && asks_last_members_first()))
 		return;
 	mgrepl_me.asked_alone = false;
 	mgrepl_me.alone_until = 0;
+	if (is_foreign)
+	{
+		ereport(LOG,
+				(errmsg("mgrepl: a member of another cluster has answered: this node keeps its data, and does not join it by itself"),
+				 errdetail("mgrepl.bootstrap() on an empty server begins another cluster, whatever its name and address are."),
+				 errhint("If that was a mistake, call mgrepl.leave() there, and let that server join this node's cluster. To replace this node's data by that cluster's, call mgrepl.join() here.")));
+		mgrepl_provider_rejoin_later();
+		return;
+	}
 	if (strcmp(mgrepl_sst_method, MGREPL_SST_METHOD_NONE) == 0)
 	{
 		mgrepl_provider_answer(false, why, hint);
