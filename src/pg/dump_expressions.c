@@ -1,7 +1,7 @@
 /*
  * pg/dump_expressions.c - the expressions of a dump are read into the trees that the donor holds.
  *
- * PostgreSQL writes an expression without loss, but its parser takes short cuts when it reads that text:
+ * PostgreSQL's parser takes short cuts when it reads the text that PostgreSQL has written of an expression:
  *
  *	 - ((a AND b) AND c) becomes one list.  BETWEEN, and IN over columns, leave such nests.
  *	 - The cast of (ARRAY[a, b])::text[] moves to the elements.  IN over varchar leaves such a cast.
@@ -13,6 +13,8 @@
  * The result means the same.  But PostgreSQL compares stored expressions with new ones, for heirs, partitions
  * and their indexes, and nodes compare their definitions.  So the session that loads a dump takes the short
  * cuts back, in the raw tree of each statement.  PostgreSQL then analyses and checks that tree as any other.
+ *
+ * What the text has lost is not found here.  mgrepl-sst-dump compares the operators for that reason.
  *
  * Rejected: to copy the donor's trees, which hold its OIDs and differ between major versions; and to compare
  * in a normal form, which PostgreSQL's own comparisons would not use.

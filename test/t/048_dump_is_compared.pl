@@ -166,14 +166,18 @@ ALTER TABLE slim DROP b;
 CREATE TABLE noted (a int);
 CREATE FUNCTION notes() RETURNS bool LANGUAGE sql AS 'INSERT INTO s.noted VALUES (1) RETURNING true';
 CREATE TABLE noting (a int CHECK (notes()));
-INSERT INTO noting VALUES (1)});
+INSERT INTO noting VALUES (1);
+CREATE TABLE mails (a citext, b citext, CONSTRAINT other CHECK (a IS DISTINCT FROM b), CONSTRAINT kept CHECK (a <> 'x' AND b IN ('y', 'z')));
+CREATE VIEW joined AS SELECT a FROM mails JOIN mails AS m USING (a) WHERE m.b = mails.b;
+CREATE VIEW joined_on AS SELECT m.a FROM mails JOIN mails AS m ON m.a = mails.a});
 is_refused('what the copy has otherwise is named', 'the copy differs from the donor',
-	'function pg_catalog.mine() (missing here)', 'function s.citext_hash(s.citext) (differs)', 'role setting app (differs)', 'table s.added (missing here)',
+	'function pg_catalog.mine() (missing here)', 'function s.citext_hash(s.citext) (differs)',
+	'operators of rule "_RETURN" on s.joined (differs)', 'operators of table constraint other on s.mails (missing here)', 'role setting app (differs)', 'table s.added (missing here)',
 	'table s.pg_buffercache (differs)', 'table s.slim (differs)', 'column s.added.a (missing here)', 'rows of s.noted (differs)');
 like(slurp_file($c->node($new)->logfile), qr/table s.slim \(differs\): ".*autovacuum_enabled=off.*" at the donor/, 'the log says in what');
 $c->sql($new, 'ALTER ROLE app RESET ALL');
 $c->sql(1, qq{CREATE OR REPLACE VIEW pg_buffercache AS $view; ALTER FUNCTION citext_hash(citext) COST 1;
-	ALTER EXTENSION citext DROP VIEW added; DROP FUNCTION pg_catalog.mine(); DROP TABLE noting; ALTER TABLE slim RESET (toast.autovacuum_enabled)});
+	ALTER EXTENSION citext DROP VIEW added; DROP FUNCTION pg_catalog.mine(); DROP TABLE noting; DROP VIEW joined; ALTER TABLE mails DROP CONSTRAINT other; ALTER TABLE slim RESET (toast.autovacuum_enabled)});
 
 # ---- all else is carried ----
 $c->join_by_snapshot($new);
@@ -192,7 +196,7 @@ $c->refuses($new, 'SET mgrepl.replicate = off; BEGIN; REVOKE ALL ON DATABASE pos
 
 # ---- later statements do the same on both ----
 $c->sql(1, $_) for 'ALTER TABLE x DROP CONSTRAINT x_pkey', 'ALTER TABLE px DROP CONSTRAINT px_pkey', 'ALTER TABLE pp DETACH PARTITION p1', 'ALTER TABLE p1 DROP CONSTRAINT own',
-	'DROP INDEX zz CASCADE', 'SET ROLE app; DROP EXTENSION citext';
+	'DROP INDEX zz CASCADE', 'DROP TABLE mails CASCADE', 'SET ROLE app; DROP EXTENSION citext';
 $c->same_content('behind statements that go by indexes of foreign keys, their names, and owners');
 $c->sql(1, 'CREATE TABLE two1 PARTITION OF two DEFAULT PARTITION BY LIST (b); CREATE TABLE two2 PARTITION OF two1 DEFAULT; CREATE TABLE two3 PARTITION OF two FOR VALUES IN (3)');
 $c->same_content('equal indexes of new partitions have the same names');
