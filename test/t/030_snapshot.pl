@@ -185,6 +185,7 @@ $c->sql($other, 'INSERT INTO theirs VALUES (2)');
 $c->sql($other, 'SELECT mgrepl.leave()');
 $c->node($other)->append_conf('postgresql.auto.conf', "mgrepl.cluster_address = 'gcomm://" . $c->address(1) . "'");
 $c->node($other)->stop;
+unlink $c->node($other)->data_dir . '/pgsql_tmp.mgrepl/node.state' or die $!;	# a last member would go on alone
 $c->start_node($other);
 my $outcome;
 MgCluster::wait_for('an answer of the cluster', sub { ($outcome) = PostgreSQL::Test::Utils::slurp_file($c->node($other)->logfile) =~ /(this node keeps its data|snapshot: needed)/ });
