@@ -614,6 +614,10 @@ try_again(const MgOrderEntry *entry, const ErrorData *error, bool *alone, int *h
 			mgrepl_apply_saves_locks |= error->sqlerrcode == ERRCODE_OUT_OF_MEMORY;
 			if (!turn)
 				break;
+
+			/* A new process has the dynamic_library_path that ALTER DATABASE has set meanwhile. */
+			if (error->funcname != NULL && strcmp(error->funcname, "internal_load_library") == 0)
+				leave_to_new_process(entry, error);
 			wait_until_it_may_pass(entry, error);
 			return true;
 		case TROUBLE_HARD:

@@ -244,6 +244,9 @@ $c->sql($_, 'DROP TABLESPACE there') for $c->all;
 	like($r->{hint}, qr/dynamic_library_path/, 'the hint names the setting');
 	is($c->sql(1, "$set; " . sprintf($create, 'plpgsql') . '; SHOW dynamic_library_path'), "$own:\$libdir", 'one that the server finds is taken, and the session keeps its path');
 	$c->sql(1, 'DROP FUNCTION handles');
+	$c->sql(1, "ALTER DATABASE postgres $set");
+	same('appliers find a library by the path that the database has got since they began', sprintf($create, 'found_here'), q{SELECT probin FROM pg_proc WHERE proname = 'handles'}, 'found_here');
+	$c->sql(1, 'DROP FUNCTION handles; ALTER DATABASE postgres RESET dynamic_library_path');
 }
 
 # ---- functions of PostgreSQL that call a user's cast ----
