@@ -387,6 +387,9 @@ capture_table(MgLockedTable *table, bool is_prepared)
 	{
 		whole |= table->n > 0 && !mgrepl_capture_finds_rows(rel);
 
+		/* The rows have other places now.  CLUSTER does that without a word to other nodes. */
+		whole |= table->n > 0 && table->key.file != rel->rd_rel->relfilenode;
+
 		/* A unique index that was made since may name the rows now. */
 		whole |= table->n > 0 && table->has_copies && !bms_is_subset(RelationGetIndexAttrBitmap(rel, INDEX_ATTR_BITMAP_KEY), table->copied);
 		if (is_prepared && whole)
@@ -395,9 +398,7 @@ capture_table(MgLockedTable *table, bool is_prepared)
 			LockRelation(rel, RowExclusiveLock);	/* as its applier will (apply_table.c) */
 		if (whole || mode != NoLock)
 			mgrepl_capture_locked_table(rel, whole ? Max(mode, MODE_FOR_ROWS) : mode);
-
-		/* One that was rewritten was locked for that, in the whole cluster. */
-		if (!whole && table->n > 0 && table->key.file == rel->rd_rel->relfilenode)
+		if (!whole && table->n > 0)
 			capture_rows(rel, table);
 	}
 	relation_close(rel, NoLock);

@@ -39,6 +39,9 @@ CREATE TABLE parted_rest PARTITION OF parted DEFAULT;
 CREATE TABLE unparted (id int) PARTITION BY LIST (id);
 CREATE TABLE rekeyed (code text NOT NULL, id int NOT NULL);
 INSERT INTO rekeyed VALUES ('a', 1);
+CREATE TABLE clustered (id int PRIMARY KEY);
+INSERT INTO clustered VALUES (1);
+ALTER TABLE clustered CLUSTER ON clustered_pkey;
 CREATE TABLE mutex (id int PRIMARY KEY);
 CREATE FUNCTION waits_and_writes() RETURNS void LANGUAGE sql AS 'SELECT pg_advisory_xact_lock(79); DELETE FROM nokey WHERE false';
 CREATE TABLE run (id uuid PRIMARY KEY DEFAULT gen_random_uuid(), g int, running bool DEFAULT true);
@@ -358,6 +361,7 @@ for (
 	[ 'FOR KEY SHARE, and a new key', 'SELECT FROM rekeyed FOR KEY SHARE', 'SELECT FROM rekeyed FOR UPDATE', sub {
 		$_[0]->run('CREATE UNIQUE INDEX a_first ON rekeyed (code)');
 		$_[0]->start('SELECT') } ],
+	[ 'a row, and CLUSTER', 'SELECT FROM clustered FOR UPDATE; CLUSTER clustered', 'SELECT FROM clustered FOR UPDATE', sub { $_[0]->start('SELECT') } ],
 	[ 'a row, and its table in a savepoint', 'SELECT FROM guard WHERE id = 298 FOR UPDATE; SAVEPOINT s; LOCK TABLE guard; ROLLBACK TO s',
 		'SELECT FROM guard WHERE id = 298 FOR UPDATE', sub { $_[0]->start('SELECT') } ])
 {
