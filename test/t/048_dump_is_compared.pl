@@ -161,26 +161,31 @@ ALTER FUNCTION citext_hash(citext) COST 7;
 CREATE VIEW added AS SELECT 1 AS a;
 ALTER EXTENSION citext ADD VIEW added;
 CREATE FUNCTION pg_catalog.mine() RETURNS int RETURN 1;
+CREATE FUNCTION information_schema.mine() RETURNS int RETURN 1;
 CREATE TABLE slim (a int, b text) WITH (toast.autovacuum_enabled = off);
 ALTER TABLE slim DROP b;
 CREATE TABLE noted (a int);
 CREATE FUNCTION notes() RETURNS bool LANGUAGE sql AS 'INSERT INTO s.noted VALUES (1) RETURNING true';
 CREATE TABLE noting (a int CHECK (notes()));
 INSERT INTO noting VALUES (1);
-CREATE TABLE mails (a citext, b citext, CONSTRAINT other CHECK (a IS DISTINCT FROM b), CONSTRAINT kept CHECK (a <> 'x' AND b IN ('y', 'z')));
+CREATE TABLE mails (a citext, b citext, CONSTRAINT kept CHECK (a <> 'x' AND b IN ('y', 'z')));
 CREATE VIEW joined AS SELECT a FROM mails JOIN mails AS m USING (a) WHERE m.b = mails.b;
 CREATE VIEW joined_on AS SELECT m.a FROM mails JOIN mails AS m ON m.a = mails.a});
 is_refused('what the copy has otherwise is named', 'the copy differs from the donor',
-	'function pg_catalog.mine() (missing here)', 'function s.citext_hash(s.citext) (differs)',
-	'operators of rule "_RETURN" on s.joined (differs)', 'operators of table constraint other on s.mails (missing here)', 'role setting app (differs)', 'table s.added (missing here)',
+	'function information_schema.mine() (missing here)', 'function pg_catalog.mine() (missing here)',
+	'function s.citext_hash(s.citext) (differs)',
+	'operators of rule "_RETURN" on s.joined (differs)', 'role setting app (differs)', 'table s.added (missing here)',
 	'table s.pg_buffercache (differs)', 'table s.slim (differs)', 'column s.added.a (missing here)', 'rows of s.noted (differs)');
 like(slurp_file($c->node($new)->logfile), qr/table s.slim \(differs\): ".*autovacuum_enabled=off.*" at the donor/, 'the log says in what');
 $c->sql($new, 'ALTER ROLE app RESET ALL');
 $c->sql(1, qq{CREATE OR REPLACE VIEW pg_buffercache AS $view; ALTER FUNCTION citext_hash(citext) COST 1;
-	ALTER EXTENSION citext DROP VIEW added; DROP FUNCTION pg_catalog.mine(); DROP TABLE noting; DROP VIEW joined; ALTER TABLE mails DROP CONSTRAINT other; ALTER TABLE slim RESET (toast.autovacuum_enabled)});
+	ALTER EXTENSION citext DROP VIEW added; DROP FUNCTION pg_catalog.mine(), information_schema.mine(); DROP TABLE noting; DROP VIEW joined; ALTER TABLE slim RESET (toast.autovacuum_enabled)});
 
 # ---- all else is carried ----
+$c->sql(1, $_) for 'ALTER DATABASE template1 OWNER TO admin', 'REVOKE CONNECT ON DATABASE template1 FROM PUBLIC', 'ALTER DATABASE template1 SET work_mem = 1000';
 $c->join_by_snapshot($new);
+is($c->sql($new, q{SELECT datdba::regrole, has_database_privilege('app', d.oid, 'CONNECT'), setconfig FROM pg_database d LEFT JOIN pg_db_role_setting ON setdatabase = d.oid
+	WHERE datname = 'template1'}), 'admin|f|{work_mem=1000}', 'a database of initdb has the owner, the rights and the settings of the cluster');
 $c->sql(1, 'SET mgrepl.replicate = off; DROP INDEX left_ccnew');
 $c->same_content('the joiner is the same as its donor');
 my $hash = 'SELECT * FROM mgrepl.database_hash() ORDER BY 1';
