@@ -119,11 +119,11 @@ own_line(RangeVar *table)
 	return OidIsValid(relid) && MgIsOwner(relid, GetUserId()) ? find_all_inheritors(relid, NoLock, NULL) : NIL;
 }
 
-/* An index of a partition may become a part of a partitioned one.  The statement will take the lock, too. */
+/* An index of a partition may become a part of a partitioned one.  The statement will take the lock, too, unless it says ONLY. */
 static void
 order_partitions(RangeVar *table, LOCKMODE mode)
 {
-	List	   *line = own_line(table);
+	List	   *line = table->inh ? own_line(table) : NIL;
 	ListCell   *lc;
 
 	foreach(lc, line)
@@ -132,6 +132,8 @@ order_partitions(RangeVar *table, LOCKMODE mode)
 			mgrepl_ddl_drop_left_over(lfirst_oid(lc), mode);
 		order_indexes(lfirst_oid(lc), NIL);
 	}
+	if (!table->inh)
+		order(table);
 }
 
 /* All indexes of the table, or of a column, are built anew, as valid ones. */

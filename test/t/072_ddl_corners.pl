@@ -233,6 +233,17 @@ $c->sql(1, 'DROP SCHEMA spaced CASCADE');
 $c->settle;
 $c->sql($_, 'DROP TABLESPACE there') for $c->all;
 
+# ---- ONLY leaves the partitions alone ----
+{
+	$c->sql(1, 'CREATE TABLE only_parent (a int) PARTITION BY LIST (a); CREATE TABLE only_part PARTITION OF only_parent DEFAULT');
+	my $writer = $c->session(1);
+	$writer->run('BEGIN; INSERT INTO only_part VALUES (1)');
+	ok($c->try(1, q{SET lock_timeout = '2s'; CREATE INDEX ON ONLY only_parent (a)})->{ok}, 'CREATE INDEX ON ONLY does not wait for a writer of a partition');
+	$writer->run('ROLLBACK');
+	$writer->quit;
+	$c->sql(1, 'DROP TABLE only_parent');
+}
+
 # ---- a library that only the session finds ----
 {
 	my $libdir = $c->sql(1, q{SELECT setting FROM pg_config WHERE name = 'PKGLIBDIR'});
