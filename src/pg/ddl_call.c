@@ -239,7 +239,7 @@ static void
 hint_library_path(void *arg)
 {
 	if (geterrcode() == ERRCODE_UNDEFINED_FILE)
-		errhint("What is replicated runs without the dynamic_library_path of its session or role. Set that in postgresql.conf on every node, or name the library with its directory.");
+		errhint("What is replicated runs without the dynamic_library_path of its session or role. Set that in postgresql.conf on every node and not for the role, or name the library with its directory.");
 }
 
 /*
