@@ -535,6 +535,7 @@ mgrepl_provider_drop_copied_identity(void)
 	if (home == MG_HOME_COPY && put_identity_aside())
 		ereport(LOG,
 				(errmsg("mgrepl: \"%s\" is a copy of another node's: this node joins as a new member", mgrepl_gcache_dir),
+				 errdetail("Its files were not written in this place, or older ones were put back."),
 				 errhint("If it was moved here, and all other members as well, call mgrepl.bootstrap(force => true) on the one whose log reaches furthest.")));
 	if (mgrepl_me.put_back && put_identity_aside())
 	{
@@ -546,7 +547,7 @@ mgrepl_provider_drop_copied_identity(void)
 				 errhint("If the cluster lives, mgrepl.join() lets this node catch up. If it is to go on from this data: mgrepl.bootstrap(force => true). "
 						 "If it is to go on from the end of that log: stop the server, remove \"" REACHED_FILE "\" there, and rename \"node.state.copied\" to \"node.state\".")));
 	}
-	if (home != MG_HOME_OWN && mg_home_settle(mgrepl_gcache_dir) != MG_OK)
+	if (mg_home_settle(mgrepl_gcache_dir) != MG_OK)
 		mgrepl_provider_disk_is_broken("writing where the files belong");
 }
 

@@ -92,8 +92,6 @@ check_home(mg_options_trouble *trouble)
 
 	if (mg_home_look(".", &home) != MG_OK)
 		return refuse(trouble, "Check the disk.", "directory \"%s\" cannot be examined: %s", me.options.data_dir, strerror(errno));
-	if (home == MG_HOME_OWN)
-		return true;
 	if (home == MG_HOME_COPY)
 	{
 		mg_report(MG_LOG_WARNING, "\"%s\" is a copy of another arbitrator's directory: joins as a new member", me.options.data_dir);

@@ -18,7 +18,8 @@
 #include "host/statefile.h"
 
 #define NOTE_NAME		"home"
-#define NOTE_BYTES		16
+#define PLACE_BYTES		16
+#define NOTE_BYTES		(2 * PLACE_BYTES)	/* of the directory, and of the note if that is known */
 #define PATH_BYTES_MAX	4096
 
 typedef struct place
@@ -28,17 +29,32 @@ typedef struct place
 } place;
 
 static mg_status
-place_of(const char *dir, place *out)
+place_of(const char *path, place *out)
 {
 	struct statx st;
 
-	if (statx(AT_FDCWD, dir, 0, STATX_INO | STATX_BTIME, &st) != 0)
+	if (statx(AT_FDCWD, path, 0, STATX_INO | STATX_BTIME, &st) != 0)
 		return MG_E_IO;
 	out->inode = st.stx_ino;
 	out->born_ns = 0;
 	if ((st.stx_mask & STATX_BTIME) != 0)
 		out->born_ns = (uint64_t) st.stx_btime.tv_sec * UINT64_C(1000000000) + st.stx_btime.tv_nsec;
 	return MG_OK;
+}
+
+static bool
+is_noted(const uint8_t *bytes, const place *here)
+{
+	uint64_t	born_ns = mg_load_u64(bytes + 8);
+
+	return mg_load_u64(bytes) == here->inode && (born_ns == here->born_ns || born_ns == 0 || here->born_ns == 0);
+}
+
+static void
+store_place(uint8_t *bytes, const place *here)
+{
+	mg_store_u64(bytes, here->inode);
+	mg_store_u64(bytes + 8, here->born_ns);
 }
 
 static mg_status
@@ -59,6 +75,7 @@ mg_home_look(const char *dir, mg_home *out)
 	uint8_t		note[NOTE_BYTES];
 	size_t		len;
 	place		here;
+	place		file;
 	mg_status	status;
 
 	*out = MG_HOME_NONE;
@@ -67,14 +84,11 @@ mg_home_look(const char *dir, mg_home *out)
 	status = mg_statefile_read(path, note, sizeof(note), &len);
 	if (status == MG_E_IO)
 		return MG_E_IO;
-	if (status == MG_OK && len == NOTE_BYTES)
-	{
-		uint64_t	inode = mg_load_u64(note);
-		uint64_t	born_ns = mg_load_u64(note + 8);
-
-		*out = inode == here.inode && (born_ns == here.born_ns || born_ns == 0 || here.born_ns == 0) ?
-			MG_HOME_OWN : MG_HOME_COPY;
-	}
+	if (status != MG_OK || (len != PLACE_BYTES && len != NOTE_BYTES))
+		return MG_OK;
+	if (place_of(path, &file) != MG_OK)
+		return MG_E_IO;
+	*out = is_noted(note, &here) && (len == PLACE_BYTES || is_noted(note + PLACE_BYTES, &file)) ? MG_HOME_OWN : MG_HOME_COPY;
 	return MG_OK;
 }
 
@@ -101,7 +115,11 @@ mg_home_settle(const char *dir)
 
 	if (note_path(path, dir) != MG_OK || place_of(dir, &here) != MG_OK || sync_directory(dir) != MG_OK)
 		return MG_E_IO;
-	mg_store_u64(note, here.inode);
-	mg_store_u64(note + 8, here.born_ns);
+
+	/* In two steps: the first write may make the file anew. */
+	store_place(note, &here);
+	if (mg_statefile_write(path, note, PLACE_BYTES) != MG_OK || place_of(path, &here) != MG_OK)
+		return MG_E_IO;
+	store_place(note + PLACE_BYTES, &here);
 	return mg_statefile_write(path, note, sizeof(note));
 }

@@ -6,8 +6,12 @@
  * of the same member.  So the directory carries a note of its own inode number
  * and time of birth, which no copying program can take along.
  *
- * Not noticed: a copy of the whole block device (a snapshot of a volume, a
- * clone of a virtual machine), and old files put back into the same directory.
+ * Old files that are put back into the same directory are a copy as well: that
+ * member has spoken since.  So the note also has these two of its own file, and
+ * is written at each start.  rsync and tar then replace it by another file.
+ *
+ * Not noticed: a copy or a rollback of the whole block device (a snapshot of a volume,
+ * a clone of a virtual machine), and files that are written over (cp, rsync --inplace).
  */
 #ifndef MG_HOST_HOME_H
 #define MG_HOST_HOME_H
@@ -24,7 +28,7 @@ typedef enum mg_home
 /* MG_E_IO (errno): the directory, or a note that is there, cannot be read.  A damaged note counts as none. */
 extern mg_status mg_home_look(const char *dir, mg_home *out) MG_MUST_USE;
 
-/* Durably, and behind all that was renamed or removed there: this directory is where its files belong.  MG_E_IO: nothing changed. */
+/* At each start.  Durably, and behind all that was renamed or removed there: this directory is where its files belong.  MG_E_IO: errno. */
 extern mg_status mg_home_settle(const char *dir) MG_MUST_USE;
 
 /* A file in a data directory that mgreplctl join has made, until its first start: the donor goes on beside it. */

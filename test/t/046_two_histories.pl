@@ -100,4 +100,26 @@ $c->resume($restored);
 $c->wait_synced($copy);
 is($c->sql($copy, 'SELECT count(*) FROM t WHERE id = 600'), 1, 'a member that starts again stays with its cluster, as long as that runs');
 $c->node($beside)->stop;
+
+# ---- a cold backup of the last member is put back over its directory ----
+my $cold = PostgreSQL::Test::Utils::tempdir();
+my $files = $c->node($restored)->data_dir;
+$c->node($_)->stop for $copy, $restored;
+PostgreSQL::Test::Utils::system_or_bail('rsync', '-a', "$files/", "$cold/");
+$c->start_node($restored);
+$c->wait_synced($restored);
+$c->node($copy)->append_conf('postgresql.conf', "mgrepl.cluster_address = 'gcomm://" . $c->address($restored) . "'\n");
+$c->start_node($copy);
+$c->wait_synced($copy);
+$c->sql($restored, q{INSERT INTO t VALUES (700, 'undone')});
+$c->settle($restored, $copy);
+$c->node($_)->stop for $copy, $restored;
+PostgreSQL::Test::Utils::system_or_bail('rsync', '-a', '--modify-window=-1', '--delete', "$cold/", "$files/");
+$c->start_node($restored);
+$c->command($restored, 'SELECT mgrepl.bootstrap(force => true)');
+$c->wait_synced($restored);
+$c->sql($restored, "INSERT INTO t VALUES ($_, 'instead')") for 710 .. 720;
+$c->start_node($copy);
+$c->wait_synced($copy);
+$c->same_content('a directory that was put back is not the member that it was', $restored, $copy);
 done_testing();

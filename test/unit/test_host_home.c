@@ -94,6 +94,44 @@ a_copy_is_noticed_and_can_settle(void **state)
 	assert_int_equal(look(two), MG_HOME_OWN);
 }
 
+/* As rsync does it: a new file beside the note takes its name. */
+static void
+a_note_that_is_put_back_is_a_copy(void **state)
+{
+	char		from[128];
+	char		to[128];
+
+	(void) state;
+	assert_int_equal(mg_home_settle(one), MG_OK);
+	copy_note(one, two);
+	assert_int_equal(mg_home_settle(one), MG_OK);
+	assert_int_equal(look(one), MG_HOME_OWN);
+	snprintf(from, sizeof(from), "%s/home", two);
+	snprintf(to, sizeof(to), "%s/home", one);
+	assert_int_equal(rename(from, to), 0);
+	assert_int_equal(look(one), MG_HOME_COPY);
+	assert_int_equal(mg_home_settle(one), MG_OK);
+	assert_int_equal(look(one), MG_HOME_OWN);
+}
+
+/* So an earlier version wrote it, and so a crash between the two steps leaves it. */
+static void
+a_note_of_the_directory_alone_is_believed(void **state)
+{
+	char		path[128];
+	uint8_t		bytes[64];
+	size_t		len;
+
+	(void) state;
+	assert_int_equal(mg_home_settle(one), MG_OK);
+	snprintf(path, sizeof(path), "%s/home", one);
+	assert_int_equal(mg_statefile_read(path, bytes, sizeof(bytes), &len), MG_OK);
+	assert_int_equal(mg_statefile_write(path, bytes, len / 2), MG_OK);
+	assert_int_equal(look(one), MG_HOME_OWN);
+	copy_note(one, two);
+	assert_int_equal(look(two), MG_HOME_COPY);
+}
+
 static void
 another_name_of_the_directory_is_the_same_directory(void **state)
 {
@@ -143,6 +181,8 @@ main(void)
 	const struct CMUnitTest tests[] = {
 		cmocka_unit_test_setup_teardown(a_new_directory_has_no_note, make_dirs, remove_dirs),
 		cmocka_unit_test_setup_teardown(a_copy_is_noticed_and_can_settle, make_dirs, remove_dirs),
+		cmocka_unit_test_setup_teardown(a_note_that_is_put_back_is_a_copy, make_dirs, remove_dirs),
+		cmocka_unit_test_setup_teardown(a_note_of_the_directory_alone_is_believed, make_dirs, remove_dirs),
 		cmocka_unit_test_setup_teardown(another_name_of_the_directory_is_the_same_directory, make_dirs, remove_dirs),
 		cmocka_unit_test_setup_teardown(a_damaged_note_counts_as_none, make_dirs, remove_dirs),
 		cmocka_unit_test_setup_teardown(a_directory_that_is_not_there_is_an_error, make_dirs, remove_dirs),
