@@ -670,7 +670,7 @@ raise_lost(uint64 to)
 			(errcode(ERRCODE_T_R_SERIALIZATION_FAILURE),
 			 errmsg("%s", lost_message(to)),
 			 detail != NULL ? errdetail("%s", detail) : 0,
-			 errhint("Retry the transaction.")));
+			 errhint("%s", mgrepl_make_way_hint("Retry the transaction."))));	/* a handler may read it */
 }
 
 void
@@ -920,8 +920,8 @@ on_emit_log(ErrorData *edata)
 		edata->detail = pstrdup("The connection is ended, because its statement did not end when it was cancelled: its client did not go on with it, or a function caught the cancel.");
 		edata->hint = pstrdup("Retry the transaction.");
 	}
-	if (edata->elevel >= ERROR && edata->sqlerrcode == ERRCODE_T_R_SERIALIZATION_FAILURE && edata->hint != NULL && mgrepl_make_way_wrote_foreign())
-		edata->hint = psprintf("What the transaction has written to foreign tables may be committed there: look at them first. %s", edata->hint);
+	if (edata->elevel >= ERROR && edata->sqlerrcode == ERRCODE_T_R_SERIALIZATION_FAILURE && edata->hint != NULL)
+		edata->hint = pstrdup(mgrepl_make_way_hint(edata->hint));
 	if (edata->elevel == ERROR)
 		roll_back_before_telling(is_lost);
 	if (!mgrepl_log_level_includes(edata->elevel) || (!mgrepl_log_conflicts && is_lost_to_another_node(edata)))

@@ -41,6 +41,7 @@ static bool did_more = false;	/* than its rows and statements */
 static bool left_more = false;	/* ... and that is to outlive the session */
 static LocalTransactionId noted = InvalidLocalTransactionId;	/* the last transaction that did */
 static LocalTransactionId wrote_foreign = InvalidLocalTransactionId;	/* the last transaction that has written to a foreign table */
+static TimestampTz wrote_foreign_in = 0;	/* when the client's message began that has done so last */
 
 void
 mgrepl_make_way_note_local(void)
@@ -52,12 +53,25 @@ void
 mgrepl_make_way_note_foreign(void)
 {
 	wrote_foreign = MgProcLxid(MyProc);
+	wrote_foreign_in = GetCurrentStatementStartTimestamp();
 }
 
 bool
 mgrepl_make_way_wrote_foreign(void)
 {
 	return LocalTransactionIdIsValid(wrote_foreign) && MyProc != NULL && wrote_foreign == MgProcLxid(MyProc);
+}
+
+/* The error of a procedure's COMMIT is told when the next transaction has begun. */
+const char *
+mgrepl_make_way_hint(const char *hint)
+{
+	static const char foreign[] = "What the transaction has written to foreign tables may be committed there: look at them first.";
+
+	if (strncmp(hint, foreign, strlen(foreign)) != 0 &&
+		(mgrepl_make_way_wrote_foreign() || (wrote_foreign_in != 0 && wrote_foreign_in == GetCurrentStatementStartTimestamp())))
+		return psprintf("%s %s", foreign, hint);
+	return hint;
 }
 
 void

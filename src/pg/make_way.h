@@ -25,6 +25,9 @@ extern void mgrepl_make_way_note_local(void);
 extern bool mgrepl_make_way_wrote_foreign(void);
 extern void mgrepl_make_way_note_foreign(void);
 
+/* The hint of a 40001, with that warning in front where it is due. */
+extern const char *mgrepl_make_way_hint(const char *hint);
+
 /*
  * At COMMIT, before temporary tables are emptied.  `listens`: it has said LISTEN or
  * UNLISTEN, or notifies what is not in its writeset.

@@ -127,6 +127,12 @@ if ($c->major >= 17)
 		$s->run('ROLLBACK');
 		$c->settle;
 	}
+	$c->pause_appliers(1);
+	$c->sql(2, 'UPDATE t SET v = 5 WHERE id = 1');
+	my $inside = $s->run(q{DO 'BEGIN INSERT INTO far VALUES (4); UPDATE t SET v = 3 WHERE id = 1; COMMIT; END'});
+	$c->resume(1);
+	like($inside->{err}, qr/40001.*foreign tables/s, 'also if the COMMIT of a procedure loses');
+	$c->settle;
 	$c->sql(1, 'CREATE TABLE naming (r regclass); CREATE SCHEMA named');
 	$s->run(q{BEGIN; INSERT INTO far VALUES (3); INSERT INTO naming VALUES ('t')});
 	$c->sql(2, 'ALTER SCHEMA named RENAME TO renamed');
