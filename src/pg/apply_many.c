@@ -46,7 +46,10 @@ static void
 finish_row(MgOpenTable *t, TupleTableSlot *row, const MgApplyPoint *at)
 {
 	mgrepl_index_row(t, row, NULL, NULL, at);
-	mgrepl_lock_referenced(t, row, NULL, at->seqno);
+
+	/* The origin has locked no referenced row for these.  A session that deletes one looks into this table, and waits for its lock. */
+	if (t->table->refilled_in != mgrepl_trx.segments || !t->table->had_them)
+		mgrepl_lock_referenced(t, row, NULL, at->seqno);
 }
 
 static void

@@ -324,6 +324,17 @@ same(q{SELECT count(*) FROM pg_index WHERE indrelid = 'arrays'::regclass}, 0, 't
 	$reader->quit;
 }
 
+{
+	on(1, 'CREATE TABLE referenced (id int PRIMARY KEY); CREATE TABLE referring (id int REFERENCES referenced); INSERT INTO referenced VALUES (1); INSERT INTO referring VALUES (1)');
+	$c->settle;
+	my $locker = $c->session(2);
+	$locker->run('BEGIN; SELECT FROM referenced FOR UPDATE');
+	on(1, 'ALTER TABLE referring ADD u uuid DEFAULT gen_random_uuid()');
+	$c->settle;
+	is($locker->run('DELETE FROM referenced')->{sqlstate}, '23503', 'rows that ALTER TABLE has computed lock none that they refer to, and still guard these');
+	$locker->quit;
+}
+
 same(q{SELECT value FROM mgrepl.status WHERE name = 'node_state'}, 'SYNCED', 'state at the end');
 $c->same_content('at the end');
 done_testing();
