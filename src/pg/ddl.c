@@ -457,20 +457,9 @@ static bool
 try_to(void (*what) (void *arg), void *arg, int ms)
 {
 	TimestampTz start = GetCurrentTimestamp();
-	int			lock_timeout = LockTimeout;
-	int			of_session = mgrepl_lock_timeout_of_session;
 	bool		again = found_circle;
-	ErrorData  *error;
+	ErrorData  *error = mgrepl_ddl_try_briefly(what, arg, ms);
 
-	/* Not by way of the setting: a statement may look at that. */
-	if (ms > 0 && (LockTimeout == 0 || LockTimeout > ms))
-	{
-		mgrepl_lock_timeout_of_session = mgrepl_reservation_lock_timeout();
-		LockTimeout = ms;
-	}
-	error = mgrepl_try(what, arg);
-	LockTimeout = lock_timeout;
-	mgrepl_lock_timeout_of_session = of_session;
 	if (error == NULL)
 		return true;
 	found_circle = ms > 0 && !again && error->sqlerrcode == ERRCODE_T_R_DEADLOCK_DETECTED;

@@ -86,4 +86,7 @@ mgrepl_ddl_elapsed_ms(TimestampTz since)
 	return (GetCurrentTimestamp() - since) / 1000;
 }
 
+/* As mgrepl_try(), but no lock is waited for longer than `ms`, unless that is 0.  The error has the code 55P03 then. */
+extern ErrorData *mgrepl_ddl_try_briefly(void (*what) (void *arg), void *arg, int ms);
+
 #endif							/* MGREPL_DDL_CALL_H */

@@ -335,6 +335,22 @@ same(q{SELECT count(*) FROM pg_index WHERE indrelid = 'arrays'::regclass}, 0, 't
 	$locker->quit;
 }
 
+# The node gives a try of the statement up, and begins again: the sequence counts the tries.
+on(1, q{CREATE TABLE rate (v int); INSERT INTO rate VALUES (7); CREATE UNLOGGED SEQUENCE tries});
+for my $caught ('OTHERS', 'query_canceled OR lock_not_available')
+{
+	my ($holder, $maker) = map { $c->session(1) } 1, 2;
+	$c->sql(1, qq{DROP TABLE IF EXISTS report; SELECT setval('tries', 1, false); CREATE OR REPLACE FUNCTION looks_up() RETURNS int LANGUAGE plpgsql AS
+		'BEGIN PERFORM nextval(''tries''); RETURN (SELECT v FROM rate); EXCEPTION WHEN $caught THEN RETURN NULL; END'});
+	$holder->run('BEGIN; LOCK TABLE rate');
+	$maker->start('CREATE TABLE report AS SELECT looks_up() AS v');
+	MgCluster::wait_for('a second try', sub { $maker->finished || $c->sql(1, 'SELECT last_value > 1 FROM tries') eq 't' });
+	$holder->run('ROLLBACK');
+	$maker->finish;
+	$_->quit for $holder, $maker;
+	same('TABLE report', 7, "a function that catches $caught makes nothing of the node's own timeout");
+}
+
 same(q{SELECT value FROM mgrepl.status WHERE name = 'node_state'}, 'SYNCED', 'state at the end');
 $c->same_content('at the end');
 done_testing();

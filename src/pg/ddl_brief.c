@@ -1,0 +1,92 @@
+/*
+ * pg/ddl_brief.c - a try of a statement that waits only briefly for locks.
+ *
+ * The session has not asked for that timeout, and the statement may call functions of users.  One that
+ * catches the error would go on with a result which it never has on one server.  So the error gets
+ * the code of a cancel, which WHEN OTHERS lets pass.  If a function catches it all the same, the try
+ * fails at its end.
+ */
+#include "postgres.h"
+
+#include "storage/proc.h"
+
+#include "pg/ddl_call.h"
+#include "pg/error.h"
+#include "pg/reservation.h"
+
+#define TIMED_OUT	"canceling statement due to lock timeout"
+
+typedef struct Brief
+{
+	void		(*what) (void *arg);
+	void	   *arg;
+	int			ms;
+	MemoryContext context;
+	bool		timed_out;
+} Brief;
+
+/* NOWAIT has the same code. */
+static bool
+says_timeout(const ErrorData *error)
+{
+	return error->message_id != NULL && strcmp(error->message_id, TIMED_OUT) == 0;
+}
+
+static void
+note_timeout(void *arg)
+{
+	Brief	   *brief = arg;
+	MemoryContext caller;
+	ErrorData  *error;
+
+	/* A function may have set a lock_timeout of its own. */
+	if (geterrcode() != ERRCODE_LOCK_NOT_AVAILABLE || LockTimeout != brief->ms)
+		return;
+	caller = MemoryContextSwitchTo(brief->context);
+	error = CopyErrorData();
+	MemoryContextSwitchTo(caller);
+	if (says_timeout(error))
+	{
+		brief->timed_out = true;
+		errcode(ERRCODE_QUERY_CANCELED);
+	}
+	FreeErrorData(error);
+}
+
+static void
+run_watched(void *arg)
+{
+	Brief	   *brief = arg;
+	ErrorContextCallback watch = {.previous = error_context_stack,.callback = note_timeout,.arg = brief};
+
+	error_context_stack = &watch;
+	brief->what(brief->arg);
+	error_context_stack = watch.previous;
+	if (brief->timed_out)
+		ereport(ERROR, (errcode(ERRCODE_LOCK_NOT_AVAILABLE), errmsg(TIMED_OUT)));
+}
+
+ErrorData *
+mgrepl_ddl_try_briefly(void (*what) (void *arg), void *arg, int ms)
+{
+	Brief		brief = {what, arg, ms, CurrentMemoryContext, false};
+	int			lock_timeout = LockTimeout;
+	int			of_session = mgrepl_lock_timeout_of_session;
+	bool		shortens = ms > 0 && (LockTimeout == 0 || LockTimeout > ms);
+	ErrorData  *error;
+
+	/* Not by way of the setting: a statement may look at that. */
+	if (shortens)
+	{
+		mgrepl_lock_timeout_of_session = mgrepl_reservation_lock_timeout();
+		LockTimeout = ms;
+	}
+	error = shortens ? mgrepl_try(run_watched, &brief) : mgrepl_try(what, arg);
+	LockTimeout = lock_timeout;
+	mgrepl_lock_timeout_of_session = of_session;
+
+	/* A later error may be what a function has made of the timeout.  A client's cancel is not. */
+	if (brief.timed_out && (says_timeout(error) || !mgrepl_ddl_may_pass(error->sqlerrcode)))
+		error->sqlerrcode = ERRCODE_LOCK_NOT_AVAILABLE;
+	return error;
+}
