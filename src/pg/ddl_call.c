@@ -698,7 +698,7 @@ mgrepl_ddl_call_and_capture(const DdlCall *call, const DdlPlan *planned, const c
 		{
 			/* The verifier travels, not the password, which would get another salt on each node. */
 			mgrepl_ddl_call_planned(&part, plan);
-			capture_said(call, mgrepl_ddl_with_verifier(parsetree, sql, call->pstmt->stmt_location));
+			capture_said(call, mgrepl_ddl_with_verifier(parsetree, sql, call->pstmt->stmt_location, call->strings));
 		}
 		else if (IsA(parsetree, CreatedbStmt))
 		{

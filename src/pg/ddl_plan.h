@@ -217,7 +217,7 @@ extern void mgrepl_ddl_look_for_kept_roles(DdlPlan *plan, Node *parsetree);
 
 /* CREATE or ALTER ROLE ... PASSWORD; after it was run, its text with what is stored in place of what was said. */
 extern bool mgrepl_ddl_sets_password(Node *parsetree);
-extern char *mgrepl_ddl_with_verifier(Node *parsetree, const char *sql, int sql_location);
+extern char *mgrepl_ddl_with_verifier(Node *parsetree, const char *sql, int sql_location, bool strings);
 
 /* ---- ddl_text.c: the words in which statements travel ---- */
 

@@ -431,7 +431,7 @@ stored_password(Node *parsetree)
  * ENCRYPTED is left out: it means nothing, and the grammar has no NULL behind it.
  */
 char *
-mgrepl_ddl_with_verifier(Node *parsetree, const char *sql, int sql_location)
+mgrepl_ddl_with_verifier(Node *parsetree, const char *sql, int sql_location, bool strings)
 {
 	int			at = password_of(parsetree)->location - Max(sql_location, 0);
 	core_yyscan_t scanner;
@@ -443,6 +443,7 @@ mgrepl_ddl_with_verifier(Node *parsetree, const char *sql, int sql_location)
 	int			skip = 0;
 
 	scanner = scanner_init(sql, &extra, &ScanKeywords, ScanKeywordTokens);
+	extra.standard_conforming_strings = strings;	/* as when the text was parsed */
 	while (core_yylex(&value, &location, scanner) != 0)
 	{
 		if (location < at)

@@ -225,6 +225,9 @@ on($_, 'template1') for q{CREATE ROLE elsewhere LOGIN PASSWORD 'secret'}, q{CREA
 	like($err, qr/cannot be replicated.*HINT:/s, 'with a hint');
 }
 is($c->try(1, 'CLUSTER a USING a')->{sqlstate}, '42809', "CLUSTER by a table gets PostgreSQL's error");
+$c->sql(1, <<'SQL');
+SET standard_conforming_strings = off \; ALTER ROLE elsewhere_2 PASSWORD 'a\' VALID UNTIL 'infinity'
+SQL
 on('GRANT SELECT ON a TO elsewhere');
 on('SET SESSION AUTHORIZATION elsewhere; CREATE SCHEMA theirs');
 $c->settle;
