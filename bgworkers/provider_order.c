@@ -18,6 +18,7 @@
 
 #define SNAPSHOT_PAUSE_US		5000000		/* after a failed transfer that nobody waits for; doubled each time */
 #define SNAPSHOT_PAUSE_MAX_US	300000000
+#define LEAP_EPOCHS				512			/* half of the least that a forced bootstrap leaps (core/group/join.c) */
 
 /* Is there a file of a user's relation in the directory of a database that is not replicated? */
 static bool
@@ -96,8 +97,12 @@ fill_order(bool nothing_lost)
 	}
 	t->automatic = !mgrepl_me.asked || mgrepl_me.rejoin_at != 0;
 
-	/* What the cluster lost in a forced bootstrap may be nowhere else: nobody has said to throw it away. */
-	t->keep_old = !mgrepl_me.asked && (!nothing_lost || other_databases_hold_tables());
+	/*
+	 * What the cluster lost in a forced bootstrap may be nowhere else: nobody has said to throw it away.
+	 * A member whose log begins later cannot tell that, but the leap of the epochs does.
+	 */
+	t->keep_old = !mgrepl_me.asked &&
+		(!nothing_lost || offer->epoch > mgrepl_me.data_epoch + LEAP_EPOCHS || other_databases_hold_tables());
 }
 
 static bool

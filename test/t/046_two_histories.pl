@@ -122,4 +122,12 @@ $c->sql($restored, "INSERT INTO t VALUES ($_, 'instead')") for 710 .. 720;
 $c->start_node($copy);
 $c->wait_synced($copy);
 $c->same_content('a directory that was put back is not the member that it was', $restored, $copy);
+
+# ---- a member of the first history comes back, and the only log begins with a snapshot ----
+$c->node($restored)->stop;
+$c->node(1)->append_conf('postgresql.conf', "mgrepl.cluster_address = 'gcomm://" . $c->address($copy) . "'\n");
+$c->start_node(1);
+$c->wait_synced(1);
+like(PostgreSQL::Test::Utils::slurp_file($c->node(1)->logfile), qr/snapshot: needed, the log does not reach back/, 'no log shows what a forced bootstrap has given up');
+ok(eval { MgCluster::wait_for('its old data', sub { my @kept = glob $c->node(1)->data_dir . '/pgsql_tmp.mgrepl_kept.*' }) }, 'the old data is kept all the same');
 done_testing();

@@ -418,38 +418,6 @@ data_that_end_right_before_the_log_are_not_taken_on_trust(void **state)
 	world_free(w);
 }
 
-/* The joiner's data may hold what the bootstrap gave up, and be the last copy of it. */
-static void
-data_from_before_a_forced_bootstrap_and_before_the_log_are_kept(void **state)
-{
-	world	   *w = world_new(2, seed_of_run() + 13300);
-	mg_seqno	end;
-	uint64_t	epoch;
-
-	(void) state;
-	bootstrap(w, 0);
-	for (int k = 0; k < 200; k++)
-		world_step(w, 50, 20);
-	settle(w, 1);
-	end = w->h[0].committed;
-	epoch = mg_node_epoch(w->h[0].node);
-	restart(w, 0);
-	feed(w, 0, &(mg_input) {.type = MG_IN_BOOTSTRAP,.uuid = w->uuid,.up = true});
-	for (int k = 0; k < 8000 && !all_synced(w, 1); k++)
-		world_step(w, 50, 0);
-	settle(w, 1);
-	assert_true(mg_node_epoch(w->h[0].node) > epoch + MG_EPOCH_LEAP_MIN);
-
-	w->h[0].log_first = end + 1;	/* recycled up to there */
-	restart(w, 0);
-	for (int k = 0; k < 8000 && !all_synced(w, 1); k++)
-		world_step(w, 50, 0);
-	join_with_data(w, 1, end, epoch);
-	assert_non_null(strstr(w->h[1].answer, "cannot be told"));
-	assert_false(w->h[1].nothing_lost);
-	world_free(w);
-}
-
 /* Its data end right before the last writeset, which refers to before that: only the log can tell the verdict. */
 static void
 a_joiner_takes_the_last_verdict_of_before_its_time_from_the_log(void **state)
@@ -662,7 +630,6 @@ main(void)
 		cmocka_unit_test(who_holds_what_a_joiner_needs_leads),
 		cmocka_unit_test(a_node_that_starts_again_gives_all_of_its_log),
 		cmocka_unit_test(data_that_end_right_before_the_log_are_not_taken_on_trust),
-		cmocka_unit_test(data_from_before_a_forced_bootstrap_and_before_the_log_are_kept),
 		cmocka_unit_test(a_joiner_takes_the_last_verdict_of_before_its_time_from_the_log),
 		cmocka_unit_test(who_comes_in_while_nobody_writes_knows_all_verdicts),
 		cmocka_unit_test(who_has_not_carried_out_an_outcome_has_no_word_in_the_next),

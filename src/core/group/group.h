@@ -49,7 +49,6 @@
 #define MG_UNCOMMITTED_HELD_MAX	(MG_ENTRIES_MAX * 4)	/* of a node that waits for an outcome, which is in the order, too */
 #define MG_OUTCOMES_MAX		64			/* of the last ones it is known how they ended */
 #define MG_MEET_US			1000000		/* in which MG_PEERS_MAX unknown processes are answered */
-#define MG_EPOCH_LEAP_MIN	1024		/* of a bootstrap with data that belong to a cluster */
 #define MG_EPOCH_LEAP_MAX	(UINT64_C(1) << 20)
 #define MG_IDS_PER_EPOCH	256			/* member ids that a leader gives */
 #define MG_LIVES_MAX		32			/* of its last lives a member can tell which process that was */

@@ -238,18 +238,6 @@ mg_on_redirect(mg_node *node, mg_reader *r)
 		mg_on_addresses(node, address);
 }
 
-/*
- * A log that does not reach back to the data cannot show that they are a part of its history.  A forced
- * bootstrap may have given them up.  That leaves a leap between the epochs, where elections count by one.
- */
-static bool
-may_be_begun_anew(const mg_node *node, const mg_view *offer)
-{
-	uint64_t	own = node->config.data_epoch;
-
-	return own != 0 && (offer->epoch > own ? offer->epoch - own : own - offer->epoch) >= MG_EPOCH_LEAP_MIN / 2;
-}
-
 /* The owner gets it, and makes a new node with what it got. */
 static void
 need_snapshot(mg_node *node, const mg_view *offer, bool nothing_lost, const char *text, const char *hint)
@@ -311,7 +299,7 @@ mg_on_refuse(mg_node *node, const mg_frame_header *fh, mg_reader *r, bool same_v
 		if (!mg_is_arbitrator(node) && (kind == MG_REFUSED_TOO_OLD || kind == MG_REFUSED_DIFFERS) &&
 			mg_view_decode(r, &offer) == MG_OK && mg_reader_done(r))
 		{
-			need_snapshot(node, &offer, kind == MG_REFUSED_TOO_OLD && !may_be_begun_anew(node, &offer), text, hint);
+			need_snapshot(node, &offer, kind == MG_REFUSED_TOO_OLD, text, hint);
 			return;
 		}
 	}
@@ -374,7 +362,7 @@ mg_join_tick(mg_node *node)
 static uint64_t
 mg_forced_epoch(const mg_node *node, uint64_t highest, bool new_cluster)
 {
-	return new_cluster && highest == 0 ? 1 : highest + MG_EPOCH_LEAP_MIN + mg_mix64(node->config.incarnation) % 32768;
+	return new_cluster && highest == 0 ? 1 : highest + 1024 + mg_mix64(node->config.incarnation) % 32768;
 }
 
 /* The other members that this node knows, by name; returns how many. */
