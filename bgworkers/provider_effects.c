@@ -10,6 +10,7 @@
 
 #include "bgworkers/ahead.h"
 #include "host/aside.h"
+#include "host/home.h"
 #include "host/statefile.h"
 #include "pg/counters.h"
 #include "pg/guc.h"
@@ -472,6 +473,7 @@ mgrepl_provider_on_effect(void *arg, const mg_effect *e, const char *text, const
 		case MG_FX_STATE:
 			mgrepl_me.status_due = true;
 			mgrepl_provider_remember_seeds();
+			mg_home_touch(mgrepl_gcache_dir);
 			break;
 		case MG_FX_EVICTED:
 			mgrepl_me.evicted = true;

@@ -123,3 +123,12 @@ mg_home_settle(const char *dir)
 	store_place(note + PLACE_BYTES, &here);
 	return mg_statefile_write(path, note, sizeof(note));
 }
+
+void
+mg_home_touch(const char *dir)
+{
+	char		path[PATH_BYTES_MAX];
+
+	if (note_path(path, dir) == MG_OK)
+		(void) utimensat(AT_FDCWD, path, NULL, 0);
+}

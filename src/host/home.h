@@ -8,10 +8,11 @@
  *
  * Old files that are put back into the same directory are a copy as well: that
  * member has spoken since.  So the note also has these two of its own file, and
- * is written at each start.  rsync and tar then replace it by another file.
+ * is written at each start and touched with each view.  rsync and tar then replace it by another file.
  *
  * Not noticed: a copy or a rollback of the whole block device (a snapshot of a volume,
- * a clone of a virtual machine), and files that are written over (cp, rsync --inplace).
+ * a clone of a virtual machine), files that are written over (cp, rsync --inplace),
+ * and a tool that leaves equal files alone whatever their times (rsync --checksum).
  */
 #ifndef MG_HOST_HOME_H
 #define MG_HOST_HOME_H
@@ -30,6 +31,9 @@ extern mg_status mg_home_look(const char *dir, mg_home *out) MG_MUST_USE;
 
 /* At each start.  Durably, and behind all that was renamed or removed there: this directory is where its files belong.  MG_E_IO: errno. */
 extern mg_status mg_home_settle(const char *dir) MG_MUST_USE;
+
+/* The member has gone on: the note gets another time than it has in any backup.  Not durable, and a failure is not told. */
+extern void mg_home_touch(const char *dir);
 
 /* A file in a data directory that mgreplctl join has made, until its first start: the donor goes on beside it. */
 #define MG_JOINED_FILE "mgrepl.joined"

@@ -101,16 +101,21 @@ $c->wait_synced($copy);
 is($c->sql($copy, 'SELECT count(*) FROM t WHERE id = 600'), 1, 'a member that starts again stays with its cluster, as long as that runs');
 $c->node($beside)->stop;
 
-# ---- a cold backup of the last member is put back over its directory ----
+# ---- a backup of the last member is put back over its directory ----
 my $cold = PostgreSQL::Test::Utils::tempdir();
 my $files = $c->node($restored)->data_dir;
 $c->node($_)->stop for $copy, $restored;
 PostgreSQL::Test::Utils::system_or_bail('rsync', '-a', "$files/", "$cold/");
 $c->start_node($restored);
 $c->wait_synced($restored);
+
+# A backup of the running node has this file as it is now: rsync passes it over unless its time changes.
+my $note = "$files/pgsql_tmp.mgrepl/home";
+utime 1, 1, $note or die "$note: $!";
 $c->node($copy)->append_conf('postgresql.conf', "mgrepl.cluster_address = 'gcomm://" . $c->address($restored) . "'\n");
 $c->start_node($copy);
 $c->wait_synced($copy);
+cmp_ok((stat $note)[9], '>', 1, 'a new view makes the note of the directory differ from that in a backup');
 $c->sql($restored, q{INSERT INTO t VALUES (700, 'undone')});
 $c->settle($restored, $copy);
 $c->node($_)->stop for $copy, $restored;
