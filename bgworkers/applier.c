@@ -439,6 +439,15 @@ wait_until_it_may_pass(const MgOrderEntry *entry, const ErrorData *error)
 
 /* ---- what does not pass ---- */
 
+static void
+leave(const MgOrderEntry *entry, const ErrorData *error)
+{
+	ereport(LOG,
+			(errmsg("mgrepl: writeset %llu is left to a new process, which remembers nothing: %s",
+					(unsigned long long) entry->seqno, error->message)));
+	proc_exit(1);
+}
+
 /*
  * PostgreSQL keeps some things for as long as a process lives.  What an operator
  * class consists of is one: when ALTER EXTENSION ... UPDATE gives it a function, or
@@ -459,10 +468,7 @@ leave_to_new_process(const MgOrderEntry *entry, const ErrorData *error)
 		(has_held_still && pg_atomic_read_u64(&mgrepl_shared->statement_at) <= began_behind &&
 		 !TimestampDifferenceExceeds(MyStartTimestamp, GetCurrentTimestamp(), NEW_FOR_MS)))
 		return;
-	ereport(LOG,
-			(errmsg("mgrepl: writeset %llu is left to a new process, which remembers nothing: %s",
-					(unsigned long long) entry->seqno, error->message)));
-	proc_exit(1);
+	leave(entry, error);
 }
 
 /*
@@ -615,9 +621,9 @@ try_again(const MgOrderEntry *entry, const ErrorData *error, bool *alone, int *h
 			if (!turn)
 				break;
 
-			/* A new process has the dynamic_library_path that ALTER DATABASE has set meanwhile. */
-			if (error->funcname != NULL && strcmp(error->funcname, "internal_load_library") == 0)
-				leave_to_new_process(entry, error);
+			/* A new process has the dynamic_library_path that ALTER DATABASE has set meanwhile.  An idle one is old, too. */
+			if (error->funcname != NULL && strcmp(error->funcname, "internal_load_library") == 0 && began_behind < mgrepl_order_committed())
+				leave(entry, error);
 			wait_until_it_may_pass(entry, error);
 			return true;
 		case TROUBLE_HARD:
