@@ -681,7 +681,7 @@ apply_truncate_event(const mg_event *event, MgApplyPoint *at)
 	LockRelationOid(relid, AccessExclusiveLock);
 	mgrepl_ddl_empty_files(relid);
 	ref->table->refilled_in = mgrepl_trx.segments + 1;
-	ref->table->had_them = was_emptied(ref->table) || get_rel_relkind(relid) == RELKIND_MATVIEW;
+	ref->table->had_them = was_emptied(ref->table);
 	ref->emptied = true;
 }
 

@@ -107,7 +107,7 @@ typedef struct MgTable
 	MgEvaluated *evaluated;		/* of its indexes, in their order */
 
 	uint64		refilled_in;	/* segment (MgApplyTransaction) that brings all its rows anew, */
-	bool		had_them;		/* which were there before a statement that has altered or refreshed them */
+	bool		had_them;		/* which were there before a statement that has altered them */
 	uint64		opened_in;		/* `open` is good in the transaction with this serial number only */
 	struct MgOpenTable *open;
 } MgTable;

@@ -12,7 +12,7 @@
  * Rows that replace all those that there were are there for everybody, as REFRESH
  * MATERIALIZED VIEW makes them: whoever has an older snapshot would find nothing at all.
  * A table's readers are warned off (pg/refilled.h).  A new table is empty to them, as at the origin.
- * Rows of ALTER TABLE and REFRESH are no news to logical replication, which knows no
+ * Rows that ALTER TABLE has changed are no news to logical replication, which knows no
  * way to insert many of them at once.
  */
 #include "postgres.h"
