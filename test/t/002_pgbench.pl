@@ -25,6 +25,7 @@ CREATE TABLE pgbench_tellers (tid int NOT NULL PRIMARY KEY, bid int, tbalance in
 CREATE TABLE pgbench_accounts (aid int NOT NULL PRIMARY KEY, bid int, abalance int, filler char(84)) WITH (fillfactor = 100);
 CREATE TABLE pgbench_branches (bid int NOT NULL PRIMARY KEY, bbalance int, filler char(88)) WITH (fillfactor = 100);
 });
+$c->settle;
 $c->sql(1, qq{
 INSERT INTO pgbench_branches (bid, bbalance) SELECT g, 0 FROM generate_series(1, $scale) g;
 INSERT INTO pgbench_tellers (tid, bid, tbalance) SELECT g, (g - 1) / 10 + 1, 0 FROM generate_series(1, $scale * 10) g;
