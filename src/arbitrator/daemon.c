@@ -206,6 +206,7 @@ on_effect(void *arg, const mg_effect *e, const char *text, const char *hint)
 			break;
 		case MG_FX_STATE:
 			write_seeds();
+			mg_home_touch(".");
 			log_view();
 			break;
 		case MG_FX_EVICTED:

@@ -116,6 +116,7 @@ $c->log_clean('nothing of that is worth a word');
 	my $copies = q{SELECT string_agg(indexname, ' ' ORDER BY indexname) FROM pg_indexes WHERE tablename IN ('alike_later', 'one', 'two')};
 	is($c->sql(3, $copies), 'alike_later_pkey alike_later_v_idx one_pkey one_v_idx two_pkey two_v_idx', 'the copies have none of that');
 	$c->sql(1, 'CREATE SCHEMA hiding CREATE TABLE guard (LIKE guard INCLUDING ALL) CREATE TABLE three (LIKE guard INCLUDING ALL)');
+	$c->settle;
 	is($c->sql(3, q{SELECT count(*) FROM pg_indexes WHERE schemaname = 'hiding'}), 4, 'a table that hides that one has all its indexes copied');
 	$c->sql(3, 'DROP INDEX guard_pkey_ccnew, guard_v_idx_ccnew');
 }
