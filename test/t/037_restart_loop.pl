@@ -41,6 +41,8 @@ sub end_nodes
 	my ($how) = @_;
 	my (@killed, @pids);
 
+	# A postmaster that stands still has no more children.
+	kill 'STOP', map { ($c->processes($_))[0] } grep { $how->{$_} eq 'kill' } keys %$how;
 	for my $i (keys %$how)
 	{
 		my ($postmaster, @children) = $c->processes($i);

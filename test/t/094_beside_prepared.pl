@@ -149,20 +149,21 @@ $c->sql($_, 'DROP TABLESPACE there') for $c->all;
 
 # Steps of CONCURRENTLY are ordered beside prepared writers.  A node that was away builds the index at the last one.
 {
-	my ($old, $s) = map { $c->session(1) } 1, 2;
-	my $pid = $s->pid;
-	my $waits = "SELECT count(*) FROM pg_locks WHERE pid = $pid AND locktype = 'virtualxid' AND NOT granted";
+	# Each node waits for its own writers.  One that comes to that late would wait for the prepared ones, too.
+	my $s = $c->session(1);
+	my @old = map { $c->session($_) } 1, 2;
+	my @waits = map { 'SELECT count(*) FROM pg_locks WHERE NOT granted AND ' . $_->pid . ' = ANY (pg_blocking_pids(pid))' } @old;
 
 	$c->sql(1, 'CREATE TABLE built (id int PRIMARY KEY, k int, v int) WITH (fillfactor = 50); INSERT INTO built SELECT g, g, 0 FROM generate_series(1, 9) g');
 	$c->settle;
 	$c->node(3)->stop;
-	$old->run('BEGIN ISOLATION LEVEL REPEATABLE READ; SELECT 1');
+	$_->run('BEGIN ISOLATION LEVEL REPEATABLE READ; SELECT 1') for @old;
 	$s->start('CREATE UNIQUE INDEX CONCURRENTLY built_k ON built ((-k)) WHERE k < 100');
-	$c->wait_sql(1, $waits, 1);
+	$c->wait_sql($_, $waits[ $_ - 1 ], 1) for 1, 2;
 	prepare(1, q{INSERT INTO built VALUES (10, 10, 0), (11, 100, 0); UPDATE built SET v = 1 WHERE id = 1; UPDATE built SET k = 20 WHERE id = 2;
 		DELETE FROM built WHERE id = 3; INSERT INTO built VALUES (12, 3, 0)});
 	$c->sql(1, q{BEGIN; INSERT INTO built VALUES (13, 13, 0); UPDATE built SET k = 40 WHERE id = 4; PREPARE TRANSACTION 'q'});
-	$old->run('COMMIT');
+	$_->run('COMMIT') for @old;
 	ok($s->finish->{ok}, 'an index is finished beside prepared writers');
 	$c->start_node(3);
 	$c->wait_sql(3, q{SELECT value IN ('SYNCED', 'INCONSISTENT') FROM mgrepl.status WHERE name = 'node_state'});
@@ -175,15 +176,15 @@ $c->sql($_, 'DROP TABLESPACE there') for $c->all;
 	is($c->try(3, 'INSERT INTO built VALUES (14, 20, 0)')->{sqlstate}, '23505', 'and is unique');
 
 	$c->node(3)->stop;
-	$old->run('BEGIN; TABLE built');
+	$_->run('BEGIN; TABLE built') for @old;
 	$s->start('DROP INDEX CONCURRENTLY built_k');
-	$c->wait_sql(1, $waits, 1);
+	$c->wait_sql($_, $waits[ $_ - 1 ], 1) for 1, 2;
 	prepare(1, 'UPDATE built SET k = 50 WHERE id = 5');
-	$old->run('COMMIT');
+	$_->run('COMMIT') for @old;
 	$c->wait_sql(1, q{SELECT indislive FROM pg_index WHERE indexrelid = 'built_k'::regclass}, 'f');
 	$c->sql(1, q{COMMIT PREPARED 'p'});
 	ok($s->finish->{ok}, 'it is dropped beside one');
-	$_->quit for $old, $s;
+	$_->quit for @old, $s;
 	$c->start_node(3);
 	$c->wait_synced(3);
 	$c->same_content('also on a node that was away');
