@@ -68,6 +68,7 @@ typedef enum mg_msg_type
 #define MG_FRAME_LEADING	0x01	/* the sender leads its epoch and hears a quorum */
 #define MG_FRAME_LIVES		0x02	/* the sender takes votes that name its life: earlier versions refuse them */
 #define MG_FRAME_LONG		0x04	/* the sender takes writesets of more than MG_WRITESET_BYTES_EARLIER */
+#define MG_FRAME_HISTORY	0x08	/* the sender names the processes that have led its epochs, and takes a LEAD that does */
 
 typedef struct mg_frame_header
 {

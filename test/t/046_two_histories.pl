@@ -128,6 +128,30 @@ $c->start_node($copy);
 $c->wait_synced($copy);
 $c->same_content('a directory that was put back is not the member that it was', $restored, $copy);
 
+# ---- its files are written over, which no server can notice, as with the rollback of a volume ----
+$c->node($_)->stop for $copy, $restored;
+my @in_place = qw(rsync -a --modify-window=-1 --inplace --delete);
+PostgreSQL::Test::Utils::system_or_bail(@in_place, "$files/", "$cold/");
+$c->start_node($restored);
+$c->wait_synced($restored);
+my $epoch = $c->status($restored, 'epoch');
+$c->start_node($copy);
+$c->wait_synced($copy);
+$c->sql($restored, q{INSERT INTO t VALUES (800, 'rolled back')});
+my $lost = $c->settle($restored, $copy);
+$c->node($_)->stop for $copy, $restored;
+PostgreSQL::Test::Utils::system_or_bail(@in_place, "$cold/", "$files/");
+$c->start_node($restored);
+$c->wait_synced($restored);
+is($c->status($restored, 'epoch'), $epoch, 'the last member leads the same epoch a second time');
+$c->sql($restored, "INSERT INTO t VALUES ($_, 'instead')") for 810 .. 830;
+cmp_ok($c->settle($restored), '>', $lost + 5, 'and gets further than the first time');
+$offset = -s $c->node($copy)->logfile;
+$c->start_node($copy);
+$c->wait_synced($copy);
+like(PostgreSQL::Test::Utils::slurp_file($c->node($copy)->logfile, $offset), qr/snapshot: needed, .*another transaction/, 'a node of the first time takes a snapshot');
+$c->same_content('a directory that was rolled back unnoticed', $restored, $copy);
+
 # ---- a member of the first history comes back, and the only log begins with a snapshot ----
 $c->node($restored)->stop;
 $c->node(1)->append_conf('postgresql.conf', "mgrepl.cluster_address = 'gcomm://" . $c->address($copy) . "'\n");

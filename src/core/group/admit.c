@@ -48,6 +48,7 @@ typedef struct request
 	mg_seqno	position;
 	uint64_t	epoch;			/* of the entry there, 0: its log does not tell, but ... */
 	uint64_t	limit;			/* ... not above this */
+	uint64_t	led_by;			/* the process that has led `epoch`, 0: not known */
 	uint64_t	seen;			/* an epoch whose entries have come out there, 0: not known */
 	uint8_t		role;
 	uint8_t		segment;
@@ -183,12 +184,13 @@ admit(mg_node *node, int i, const request *q)
 		mg_put_refuse(node, i, MG_REFUSED_DIFFERS, text, "Bootstrap the cluster from the most advanced node, or start this one from a base backup of a member.");
 		return;
 	}
-	if (data && ((q->epoch != 0 ? here != 0 && here != q->epoch : here > q->limit) || never_was(node, q->seen)))
+	if (data && ((q->epoch != 0 ? here != 0 && here != q->epoch : here > q->limit) || never_was(node, q->seen) ||
+				 mg_history_differs(node, q->epoch, q->led_by)))
 	{
 		snprintf(text, sizeof(text), "the joining node has another transaction at seqno %llu than the cluster",
 				 (unsigned long long) q->position);
 		mg_put_refuse(node, i, MG_REFUSED_DIFFERS, text,
-					  "Its data went another way (a forced bootstrap elsewhere, or transactions lost with the power). " REBUILD_HINT);
+					  "Its data went another way (a forced bootstrap elsewhere, disks that were rolled back, or transactions lost with the power). " REBUILD_HINT);
 		return;
 	}
 	if (data && node->latest.n >= MG_MEMBERS_MAX)
@@ -369,6 +371,7 @@ mg_on_join_request(mg_node *node, const mg_frame_header *fh, mg_reader *r)
 	read_request(r, &q);
 	q.was = fh->was;
 	q.life = fh->life;
+	q.led_by = q.epoch != 0 && (fh->flags & MG_FRAME_HISTORY) != 0 ? q.limit : 0;	/* a known epoch needs no limit */
 	if (!mg_reader_done(r) || fh->incarnation == 0 || !mg_address_is_valid(q.address) || q.role > MG_ROLE_ARBITRATOR)
 	{
 		node->frames_damaged++;

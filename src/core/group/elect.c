@@ -115,8 +115,15 @@ mg_read_addresses(mg_node *node, mg_reader *r, bool believe)
 	}
 }
 
+/* An earlier version refuses a LEAD with a history.  If it has not spoken yet, it gets another LEAD when it has. */
+static bool
+refuses_history(const mg_peer *p)
+{
+	return p->kind != MG_PEER_NONE && p->spoke && !p->takes_history;
+}
+
 static void
-put_lead_body(mg_node *node, mg_buf *b)
+put_lead_body(mg_node *node, mg_buf *b, bool with_history)
 {
 	MG_ASSERT(node->leading && node->lead_start != 0);
 	mg_buf_put(b, node->uuid.bytes, sizeof(node->uuid.bytes));
@@ -128,6 +135,8 @@ put_lead_body(mg_node *node, mg_buf *b)
 	mg_view_encode(b, &node->latest);
 	mg_put_epochs(node, b);
 	put_addresses(node, b);
+	if (with_history)
+		mg_history_encode(b, &node->history);
 }
 
 void
@@ -135,7 +144,7 @@ mg_put_lead(mg_node *node, int i)
 {
 	size_t		mark = mg_msg_peer(node, i, MG_MSG_LEAD);
 
-	put_lead_body(node, &node->peers[i].out);
+	put_lead_body(node, &node->peers[i].out, !refuses_history(&node->peers[i]));
 	mg_msg_end(&node->peers[i].out, mark);
 	node->peers[i].lead_us = node->now_us;
 }
@@ -199,10 +208,12 @@ mg_become_leader(mg_node *node)
 	mg_view		view;
 	size_t		mark;
 	uint64_t	epoch = node->elect_epoch;
+	bool		with_history = true;
 
 	MG_ASSERT((node->promised == epoch && node->voted == node->self) || MG_CANARY != 0);	/* its own vote is on its disk */
 	mg_unorder(node, node->appended);
 	mg_begin_epoch(node, epoch, node->self);
+	mg_history_note(node, epoch, node->config.incarnation);	/* LEAD goes out before the first view */
 	if (node->heard_delivered > node->appended)
 		node->heard_delivered = node->appended; /* of durability memory, and lost: what comes in its place is agreed anew */
 	node->probe = 0;			/* votes are answers */
@@ -243,11 +254,14 @@ mg_become_leader(mg_node *node)
 	}
 
 	/* Where the epoch begins, then its first entry, in one frame. */
-	mark = mg_msg_all(node, MG_MSG_LEAD);
-	put_lead_body(node, &node->out_all);
-	mg_msg_end(&node->out_all, mark);
 	for (int i = 0; i < MG_PEERS_MAX; i++)
+	{
 		node->peers[i].lead_us = node->now_us;
+		with_history = with_history && !refuses_history(&node->peers[i]);
+	}
+	mark = mg_msg_all(node, MG_MSG_LEAD);
+	put_lead_body(node, &node->out_all, with_history);
+	mg_msg_end(&node->out_all, mark);
 	mg_order_view(node, &view);
 	mg_fx_add(node, MG_FX_STATE);
 }

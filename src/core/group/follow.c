@@ -126,6 +126,7 @@ mg_on_lead(mg_node *node, const mg_frame_header *fh, int i, mg_reader *r)
 	uint32_t	n;
 	mg_epoch_start table[MG_EPOCHS_MAX + 1];
 	mg_reader	addresses;
+	mg_history	history;
 
 	mg_read_copy(r, uuid.bytes, sizeof(uuid.bytes));
 	mg_read_text(r, address, sizeof(address));
@@ -139,6 +140,7 @@ mg_on_lead(mg_node *node, const mg_frame_header *fh, int i, mg_reader *r)
 	n = mg_read_epochs(r, table);
 	addresses = *r;
 	mg_read_addresses(node, r, false);
+	mg_history_decode(r, &history);
 	if (!mg_reader_done(r) || fh->member == 0 || mg_epoch_is_absurd(node, fh->epoch))
 	{
 		node->frames_damaged++;
@@ -176,6 +178,12 @@ mg_on_lead(mg_node *node, const mg_frame_header *fh, int i, mg_reader *r)
 		/* A learner belongs to the leader that has admitted it. */
 		if (node->state == MG_STATE_JOINER && fh->epoch > node->epoch)
 			node->last_entries_us = INT64_MIN / 2;	/* asks anew */
+		return;
+	}
+	if (mg_history_log_differs(node, &history))
+	{
+		/* Its request to join shows whether its data has gone that other way, too. */
+		mg_give_up_membership(node, "another process has led one of its epochs: the disks of a quorum were rolled back");
 		return;
 	}
 	if (fh->epoch == node->epoch && node->leader == fh->member && mg_active(node))

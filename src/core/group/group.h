@@ -212,6 +212,7 @@ typedef struct mg_peer
 	bool		spoke;			/* this process has heard it ... */
 	bool		takes_lives;	/* ... say MG_FRAME_LIVES */
 	bool		takes_long;		/* ... and MG_FRAME_LONG */
+	bool		takes_history;	/* ... and MG_FRAME_HISTORY */
 	bool		knows_self;		/* it has data, and its newest view holds this node in a life that was its own */
 	uint32_t	reach;			/* so many entries are in its log, 0: not told */
 	uint32_t	told_life;		/* it has told its address itself in this life: only a view of a later one knows better */
@@ -290,6 +291,17 @@ typedef struct mg_epoch_start
 	uint64_t	epoch;
 	mg_seqno	first;
 } mg_epoch_start;
+
+/* Which process has led which epoch, in no order (history.c). */
+typedef struct mg_history
+{
+	uint32_t	n;
+	struct
+	{
+		uint64_t	epoch;
+		uint64_t	incarnation;
+	}			led[MG_EPOCHS_MAX];
+} mg_history;
 
 typedef enum mg_vote_kind
 {
@@ -415,6 +427,7 @@ struct mg_node
 	mg_seqno	sync_at;		/* SYNCED once this is committed here, 0: no wait */
 	mg_epoch_start epochs[MG_EPOCHS_MAX];
 	uint32_t	n_epochs;
+	mg_history	history;		/* saved: the log may have lost the views of an epoch */
 
 	/* stamps: see take_stamps in deliver.c */
 	mg_seqno	known_upto;		/* verdicts up to here come from stamps */
@@ -774,6 +787,16 @@ extern void mg_put_not_member(mg_node *node, int i, mg_member_id whom, mg_no_mem
 extern void mg_doubt_ends(mg_node *node, const char *why);
 extern void mg_on_not_member(mg_node *node, const mg_frame_header *fh, mg_reader *r);
 extern bool mg_on_own_life(mg_node *node, const mg_frame_header *fh, int i, uint32_t life, uint64_t incarnation);
+
+/* ---- history.c ---- */
+extern uint64_t mg_history_leader(const mg_node *node, uint64_t epoch);
+extern bool mg_history_differs(const mg_node *node, uint64_t epoch, uint64_t incarnation);
+extern bool mg_history_log_differs(const mg_node *node, const mg_history *other);
+extern void mg_history_note(mg_node *node, uint64_t epoch, uint64_t incarnation);
+extern void mg_history_note_view(mg_node *node, const mg_view *view);
+extern void mg_history_forget_after(mg_node *node, uint64_t epoch);
+extern void mg_history_encode(mg_buf *b, const mg_history *h);
+extern void mg_history_decode(mg_reader *r, mg_history *h);
 
 /* ---- elect.c ---- */
 extern bool mg_may_lead(const mg_member *member);

@@ -27,6 +27,7 @@ mg_put_join_request(mg_node *node, int i)
 	size_t		mark = mg_msg_peer(node, i, MG_MSG_JOIN_REQUEST);
 	mg_buf	   *b = &node->peers[i].out;
 	mg_seqno	at = node->delivered > node->position ? node->delivered : node->position;
+	uint64_t	epoch = epoch_of_data(node, at);
 
 	mg_buf_put_text(b, node->config.cluster_name);
 	mg_buf_put_text(b, node->config.name);
@@ -35,8 +36,8 @@ mg_put_join_request(mg_node *node, int i)
 	mg_buf_put_u8(b, node->wants_snapshot);
 	mg_buf_put(b, node->uuid.bytes, sizeof(node->uuid.bytes));
 	mg_buf_put_u64(b, at);
-	mg_buf_put_u64(b, epoch_of_data(node, at));
-	mg_buf_put_u64(b, node->data_limit);
+	mg_buf_put_u64(b, epoch);
+	mg_buf_put_u64(b, epoch != 0 ? mg_history_leader(node, epoch) : node->data_limit);
 	mg_buf_put_u64(b, node->config.data_epoch);
 	mg_buf_put_u8(b, (uint8_t) node->config.role);
 	mg_buf_put_u8(b, node->config.segment);
@@ -200,6 +201,8 @@ mg_on_join_reply(mg_node *node, const mg_frame_header *fh, mg_reader *r)
 		node->view = node->latest = node->old = view;
 		node->at_epoch = epoch_of_data(node, node->position);
 		node->at_seqno = node->position;
+		mg_history_forget_after(node, node->at_epoch);
+		mg_history_note_view(node, &view);
 	}
 	if (!mg_is_arbitrator(node))
 	{

@@ -319,7 +319,7 @@ frame_open(mg_node *node, mg_buf *frame)
 			.cluster_hash = node->cluster_hash,
 			.epoch = node->epoch,
 			.life = node->life,
-			.flags = MG_FRAME_LIVES | MG_FRAME_LONG | (node->leading ? MG_FRAME_LEADING : 0),
+			.flags = MG_FRAME_LIVES | MG_FRAME_LONG | MG_FRAME_HISTORY | (node->leading ? MG_FRAME_LEADING : 0),
 			.member = node->self,
 			.reach = log_reach(node),
 			.was = node->was

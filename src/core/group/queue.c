@@ -186,7 +186,10 @@ take_view(mg_node *node, const mg_entry *e)
 	view.id = e->seqno;
 	if (view.joined != 0 && view.joined == node->self && view.members_id == view.id)
 		node->member_since = view.id;	/* so says the own log, when it is read again */
-	if (view.id <= node->latest.id || view.members_id > view.id || !mg_uuid_equal(&view.uuid, &node->uuid))
+	if (view.members_id > view.id || !mg_uuid_equal(&view.uuid, &node->uuid))
+		return;
+	mg_history_note_view(node, &view);
+	if (view.id <= node->latest.id)
 		return;					/* on the way to one that is known already */
 	if (view.members_id == view.id)
 	{

@@ -786,6 +786,7 @@ mg_on_receive(mg_node *node, const mg_input *in)
 		node->peers[i].spoke = true;
 		node->peers[i].takes_lives = (fh.flags & MG_FRAME_LIVES) != 0;
 		node->peers[i].takes_long = (fh.flags & MG_FRAME_LONG) != 0;
+		node->peers[i].takes_history = (fh.flags & MG_FRAME_HISTORY) != 0;
 		node->peers[i].reach = fh.reach;
 		if (fh.member != 0)
 		{

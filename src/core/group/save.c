@@ -1,6 +1,6 @@
 /*
  * core/group/save.c - what a node must not forget: its identity, its promises,
- * and the newest view.
+ * the newest view, and which processes have led its epochs.
  *
  * How: these are one small block of bytes that the owner keeps durable (MG_FX_SAVE).
  * What was promised holds in the next life. state.c says what a node makes of it when
@@ -50,6 +50,7 @@ mg_state_save(mg_node *node)
 	mg_view_encode(b, &node->old);
 	for (int i = 0; i < MG_LIVES_MAX; i++)
 		mg_buf_put_u64(b, node->lives[i]);
+	mg_history_encode(b, &node->history);
 	fx = mg_fx_add(node, MG_FX_SAVE);
 	fx->at = at;
 	fx->len = b->len - at;
@@ -85,6 +86,7 @@ mg_state_restore(mg_node *node, const void *bytes, size_t len)
 	mg_view		latest,
 				old;
 	uint64_t	lives[MG_LIVES_MAX] = {0};
+	mg_history	history;
 
 	if (node->state != MG_STATE_OPEN || node->self != 0)
 		return;
@@ -109,6 +111,7 @@ mg_state_restore(mg_node *node, const void *bytes, size_t len)
 		r.bad = true;
 	for (int i = 0; i < MG_LIVES_MAX && !r.bad && mg_reader_left(&r) > 0; i++)
 		lives[i] = mg_read_u64(&r);	/* an earlier version has saved none */
+	mg_history_decode(&r, &history);
 	if (!mg_reader_done(&r) ||
 		(self != 0 && (latest.members_id > latest.id || old.members_id > old.id)) || promised >= UINT64_MAX / 2 ||
 		life >= UINT32_C(1) << (63 - MG_LIFE_SHIFT))
@@ -138,6 +141,8 @@ mg_state_restore(mg_node *node, const void *bytes, size_t len)
 	node->at_epoch = at_epoch;
 	node->latest = latest;
 	node->old = old;
+	node->history = history;
+	mg_history_note_view(node, &latest);
 	if (mg_view_find(&latest, self) >= 0 || mg_view_find(&old, self) >= 0)
 		node->self = self;
 }

@@ -1,0 +1,223 @@
+/*
+ * test_history.c - the disks of a quorum are rolled back, and no host notices it.  The
+ * quorum counts the same epochs again, and meets a node that has them from the first time.
+ */
+#include "cluster.h"
+
+typedef struct disk
+{
+	mg_seqno	seqno;
+	uint8_t		saved[8192];
+	size_t		saved_len;
+} disk;
+
+static void
+run(world *w, int steps, int load_percent)
+{
+	for (int k = 0; k < steps; k++)
+		world_step(w, 5000, load_percent);
+}
+
+static void
+wait_synced(world *w, int n)
+{
+	for (int k = 0; k < 40000 && !all_synced(w, n); k++)
+		run(w, 1, 0);
+	assert_true(all_synced(w, n));
+}
+
+/* Of a settled node: its log only grows from here on. */
+static void
+take_copy(world *w, int i, disk *d)
+{
+	assert_true(w->h[i].saved_len <= sizeof(d->saved));
+	d->seqno = w->h[i].log_last;
+	d->saved_len = w->h[i].saved_len;
+	memcpy(d->saved, w->h[i].saved, d->saved_len);
+}
+
+static void
+roll_back(world *w, int i, const disk *d)
+{
+	host	   *h = &w->h[i];
+
+	h->log_last = h->flushed = h->committed = w->n_agreed = d->seqno;
+	h->saved = realloc(h->saved, d->saved_len);
+	h->saved_len = d->saved_len;
+	memcpy(h->saved, d->saved, d->saved_len);
+	restart(w, i);
+}
+
+static void
+write_past(world *w, int n, mg_seqno seqno)
+{
+	while (w->h[0].delivered <= seqno)
+		run(w, 10, 5);
+	settle(w, n);
+}
+
+/* The log of node 0 has lost the views of its epochs, as if it had been recycled. */
+static void
+restart_with_log_from(world *w, mg_seqno first)
+{
+	w->h[0].log_first = first;
+	restart(w, 0);
+	wait_synced(w, 1);
+}
+
+/* Node 1 joins node 0 in its second epoch, and leaves. */
+static world *
+one_has_left(uint64_t seed, disk *before)
+{
+	world	   *w = world_new(2, seed);
+
+	bootstrap(w, 0);
+	write_past(w, 1, 20);
+	take_copy(w, 0, before);
+	restart(w, 0);
+	wait_synced(w, 1);
+	join_and_wait(w, 1, 5000, 0);
+	write_past(w, 2, before->seqno + 40);
+	feed(w, 1, &(mg_input) {.type = MG_IN_LEAVE});
+	run(w, 2000, 0);
+	assert_int_equal(mg_node_get_state(w->h[1].node), MG_STATE_OPEN);
+	return w;
+}
+
+static void
+asks_to_join(world *w, int i)
+{
+	restart(w, i);
+	join(w, i, "host:100");
+	for (int k = 0; k < 20000 && w->h[i].snapshots == 0 && mg_node_get_state(w->h[i].node) != MG_STATE_SYNCED; k++)
+		run(w, 1, 0);
+}
+
+static void
+assert_data_differs(const host *h)
+{
+	assert_int_equal(h->snapshots, 1);
+	assert_false(h->nothing_lost);
+	assert_non_null(strstr(h->answer, "another transaction"));
+}
+
+static void
+a_joiner_of_the_same_history_needs_no_snapshot(void **state)
+{
+	disk		before;
+	world	   *w = one_has_left(seed_of_run() + 14000, &before);
+
+	(void) state;
+	write_past(w, 1, w->h[1].committed + 20);
+	restart(w, 0);
+	wait_synced(w, 1);
+	asks_to_join(w, 1);
+	assert_int_equal(w->h[1].snapshots, 0);
+	settle(w, 2);
+	world_free(w);
+}
+
+static void
+a_joiner_from_before_the_rollback_is_refused(void **state)
+{
+	(void) state;
+	for (int recycled = 0; recycled < 2; recycled++)
+	{
+		disk		before;
+		world	   *w = one_has_left(seed_of_run() + 14010, &before);
+		uint64_t	epoch = mg_node_epoch(w->h[0].node);
+
+		roll_back(w, 0, &before);
+		wait_synced(w, 1);
+		assert_int_equal(mg_node_epoch(w->h[0].node), epoch);
+		write_past(w, 1, w->h[1].committed + 20);
+		for (int k = 0; k < 2 * recycled; k++)
+			restart_with_log_from(w, before.seqno + 10);
+		asks_to_join(w, 1);
+		assert_data_differs(&w->h[1]);
+		world_free(w);
+	}
+}
+
+/* The third member is in the view still.  No node is started again before the rollback, so their lives tell nothing. */
+static void
+a_member_from_before_the_rollback_follows_no_leader(void **state)
+{
+	(void) state;
+	for (int later = 0; later < 2; later++)
+	{
+		world	   *w = three_members(seed_of_run() + 14020);
+		disk		before[2];
+		uint64_t	epoch;
+
+		settle(w, 3);
+		for (int i = 0; i < 2; i++)
+			take_copy(w, i, &before[i]);
+		epoch = mg_node_epoch(w->h[0].node) + 1;
+		w->h[0].cut = true;
+		for (int k = 0; k < 20000 && mg_node_epoch(w->h[2].node) < epoch; k++)
+			run(w, 1, 0);
+		w->h[0].cut = false;
+		wait_synced(w, 3);
+		write_past(w, 3, before[0].seqno + 20);
+		assert_int_equal(mg_node_epoch(w->h[2].node), epoch);
+
+		w->h[1].cut = w->h[2].cut = true;
+		while (w->n_frames > 0)
+			free(w->frames[--w->n_frames].bytes);
+		roll_back(w, 0, &before[0]);
+		run(w, 1000, 0);		/* so that one of the two alone asks for votes */
+		roll_back(w, 1, &before[1]);
+		w->h[1].cut = false;
+		wait_synced(w, 2);
+		assert_int_equal(mg_node_epoch(w->h[0].node), epoch);
+		write_past(w, 2, w->h[2].committed + 20);
+		for (int i = 0; i < 2 * later; i++)
+			restart(w, i);
+		wait_synced(w, 2);
+
+		assert_int_equal(mg_node_view(w->h[0].node)->n, 3);
+		restart(w, 2);
+		w->h[2].cut = false;
+		for (int k = 0; k < 20000 && !w->h[2].evicted; k++)
+		{
+			run(w, 1, 0);
+			assert_false(mg_state_is_synced(mg_node_get_state(w->h[2].node)));
+		}
+		assert_true(w->h[2].evicted);
+		asks_to_join(w, 2);
+		assert_data_differs(&w->h[2]);
+		world_free(w);
+	}
+}
+
+static void
+the_newest_epochs_are_remembered(void **state)
+{
+	world	   *w = world_new(1, seed_of_run() + 14030);
+	mg_node    *node = w->h[0].node;
+
+	(void) state;
+	for (uint64_t epoch = 1; epoch <= MG_EPOCHS_MAX + 10; epoch++)
+		mg_history_note(node, epoch, 1000 + epoch);
+	for (uint64_t epoch = 1; epoch <= MG_EPOCHS_MAX + 10; epoch++)
+		assert_int_equal(mg_history_leader(node, epoch), epoch > 10 ? 1000 + epoch : 0);
+	mg_history_forget_after(node, 20);
+	for (uint64_t epoch = 11; epoch <= MG_EPOCHS_MAX + 10; epoch++)
+		assert_int_equal(mg_history_leader(node, epoch), epoch <= 20 ? 1000 + epoch : 0);
+	world_free(w);
+}
+
+int
+main(void)
+{
+	const struct CMUnitTest tests[] = {
+		cmocka_unit_test(a_joiner_of_the_same_history_needs_no_snapshot),
+		cmocka_unit_test(a_joiner_from_before_the_rollback_is_refused),
+		cmocka_unit_test(a_member_from_before_the_rollback_follows_no_leader),
+		cmocka_unit_test(the_newest_epochs_are_remembered),
+	};
+
+	cmocka_set_test_filter(getenv("MG_TEST"));	/* one alone, by its name */
+	return cmocka_run_group_tests(tests, NULL, NULL);
+}
