@@ -43,6 +43,7 @@
 #include "bgworkers/workers.h"
 #include "host/aside.h"
 #include "host/clock.h"
+#include "host/home.h"
 #include "host/memory.h"
 #include "host/statefile.h"
 #include "pg/compat.h"
@@ -474,6 +475,28 @@ count_kept(void)
 	return last;
 }
 
+/*
+ * What this member has acknowledged is in no backup of before (host/home.h).  rsync compares
+ * whole seconds, so the note is touched once more in the second behind the last entry.
+ */
+static void
+touch_home(void)
+{
+	static mg_seqno seen;
+	static int64 touched_at;
+	static int	due;
+	mg_seqno	held = mg_node_held(mgrepl_me.node);
+
+	if (held != seen)
+		due = 2;
+	seen = held;
+	if (due == 0 || mgrepl_me.now - touched_at < USECS_PER_SEC)
+		return;
+	due--;
+	touched_at = mgrepl_me.now;
+	mg_home_touch(mgrepl_gcache_dir);
+}
+
 void
 mgrepl_provider_main(Datum arg)
 {
@@ -564,6 +587,7 @@ mgrepl_provider_main(Datum arg)
 			mgrepl_provider_watch_commits();
 			mgrepl_provider_release_log();
 			mgrepl_provider_note_reached(false);
+			touch_home();
 			if (mgrepl_me.seeds_due)
 				mgrepl_provider_write_seeds();
 		}

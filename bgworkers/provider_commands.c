@@ -111,7 +111,10 @@ bootstrap(bool force)
 	}
 	in.uuid = mgrepl_me.position.uuid;
 	in.up = force;
+	in.flags = mgrepl_me.has_differed;
 	mgrepl_provider_step(&in);
+	if (mg_node_get_state(mgrepl_me.node) == MG_STATE_JOINED)
+		mgrepl_me.has_differed = false;
 }
 
 void
@@ -279,10 +282,11 @@ count_as_right(void)
 		mgrepl_provider_disk_is_broken("removing the mark of inconsistency");
 	fsync_fname(mgrepl_gcache_dir, true);
 	mgrepl_position_note_differs(false);
+	mgrepl_me.has_differed = true;
 	ereport(LOG,
 			(errmsg("mgrepl: this node's data counts from now on, by mgrepl.bootstrap(force => true), though it differed from the cluster's: %s",
 					mgrepl_shared->apply_error),
-			 errhint("Rebuild every other node of the cluster from it: mgrepl.rebuild().")));
+			 errhint("Every other node takes a snapshot of it when it joins. Call mgrepl.rebuild() on those that are INCONSISTENT.")));
 	pg_atomic_write_u64(&mgrepl_shared->apply_failed, 0);
 	mgrepl_provider_settle_position();	/* behind the outcome, which counts no longer */
 	mgrepl_me.evicted = true;			/* a new node is made, whatever this one is */

@@ -78,6 +78,7 @@ typedef struct Provider
 	bool		by_force;		/* told to take a snapshot whatever its data is */
 	bool		clean_due;		/* a transfer has left something; removed by a joiner worker */
 	bool		old_there;		/* replaced data, removed when the node is SYNCED */
+	bool		has_differed;	/* its data counts by force, and the core has not begun with that yet */
 	bool		status_due;
 	bool		evicted;
 	char		own_key[MG_KEY_TEXT_BYTES];		/* the public half; "": no keys are in use */

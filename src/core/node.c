@@ -570,7 +570,7 @@ mg_node_step(mg_node *node, const mg_input *in, mg_effects *out)
 			mg_on_log_read(node, in);
 			break;
 		case MG_IN_BOOTSTRAP:
-			mg_on_bootstrap(node, &in->uuid, in->up);
+			mg_on_bootstrap(node, &in->uuid, in->up, in->flags != 0);
 			break;
 		case MG_IN_JOIN:
 			mg_on_join(node, in->text, in->up);

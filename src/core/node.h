@@ -165,7 +165,8 @@ typedef enum mg_input_type
 	MG_IN_START,				/* up: the log is as it was left; false: it lost entries that were durable */
 	MG_IN_LOG_READ,				/* peer, seqno, generation, bytes: answers READ_LOG, one per entry; with
 								 * offset and total one piece of a large one */
-	MG_IN_BOOTSTRAP,			/* uuid: of the new cluster, or of the one this data belongs to; up: force */
+	MG_IN_BOOTSTRAP,			/* uuid: of the new cluster, or of the one this data belongs to; up: force;
+								 * flags 1: the data has differed, so no other node has a beginning of it */
 	MG_IN_JOIN,					/* text: "host:port,host:port"; up: with a snapshot, whatever its data is */
 	MG_IN_ADDRESSES,			/* text as for JOIN: where members may be, too.  A member that hears no leader
 								 * asks there as well: the others may have moved, or the cluster may have others */

@@ -8,7 +8,8 @@
  *
  * Old files that are put back into the same directory are a copy as well: that
  * member has spoken since.  So the note also has these two of its own file, and
- * is written at each start and touched with each view.  rsync and tar then replace it by another file.
+ * is written at each start and touched with each view and as the log grows.
+ * rsync and tar then replace it by another file.
  *
  * Not noticed: a copy or a rollback of the whole block device (a snapshot of a volume,
  * a clone of a virtual machine), files that are written over (cp, rsync --inplace),

@@ -116,7 +116,9 @@ $c->node($copy)->append_conf('postgresql.conf', "mgrepl.cluster_address = 'gcomm
 $c->start_node($copy);
 $c->wait_synced($copy);
 cmp_ok((stat $note)[9], '>', 1, 'a new view makes the note of the directory differ from that in a backup');
+utime 1, 1, $note or die "$note: $!";
 $c->sql($restored, q{INSERT INTO t VALUES (700, 'undone')});
+ok(eval { MgCluster::wait_for('another time of the note', sub { (stat $note)[9] > 1 }) }, 'so does a commit');
 $c->settle($restored, $copy);
 $c->node($_)->stop for $copy, $restored;
 PostgreSQL::Test::Utils::system_or_bail('rsync', '-a', '--modify-window=-1', '--delete', "$cold/", "$files/");

@@ -164,7 +164,7 @@ $c->wait_synced(2);
 
 # ---- the operator lets the data of a marked node count ----
 {
-	my $two = MgCluster->new(nodes => 2, name => 'w', node_conf => { 1 => "mgrepl.weight = 3\n", 2 => "mgrepl.weight = 1\n" }, setup => 'CREATE TABLE t (id int PRIMARY KEY)');
+	my $two = MgCluster->new(nodes => 2, name => 'w', conf => $MgCluster::transfer_conf, node_conf => { 1 => "mgrepl.weight = 3\n", 2 => "mgrepl.weight = 1\n" }, setup => 'CREATE TABLE t (id int PRIMARY KEY)');
 	$two->kill_node(1, 2);
 	run_unguarded($two->node(1), 'CREATE ROLE unguarded');
 	$two->node(1)->append_conf('postgresql.conf', "mgrepl.suspect_timeout = 1s\nmgrepl.inactive_timeout = 1s\n");
@@ -177,6 +177,9 @@ $c->wait_synced(2);
 	$two->node(1)->restart;
 	$two->wait_synced(1);
 	pass('and the mark is gone for good');
+	$two->start_node(2);
+	$two->wait_synced(2);
+	is($two->sql(2, q{SELECT count(*) FROM pg_roles WHERE rolname = 'unguarded'}), 1, 'a member that was away does not join such data by the log');
 }
 
 done_testing();

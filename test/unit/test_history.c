@@ -191,6 +191,48 @@ a_member_from_before_the_rollback_follows_no_leader(void **state)
 	}
 }
 
+/* Nodes 1 and 2 hold the entries that node 0 holds.  Node 1 comes back by a snapshot, and is the last member. */
+static void
+data_that_differed_is_joined_by_snapshots_alone(void **state)
+{
+	world	   *w = three_members(seed_of_run() + 14040);
+	mg_input	in = {.type = MG_IN_BOOTSTRAP,.uuid = w->uuid,.up = true,.flags = 1};
+	mg_seqno	before;
+
+	(void) state;
+	settle(w, 3);
+	before = w->h[0].committed;
+	w->h[1].cut = w->h[2].cut = true;
+	restart(w, 0);
+	feed(w, 0, &in);
+	wait_synced(w, 1);
+	restart(w, 0);
+	wait_synced(w, 1);
+
+	for (int i = 1; i < 3; i++)
+	{
+		char		donor[32];
+
+		snprintf(donor, sizeof(donor), "host:%d", 100 + i - 1);
+		w->h[i].cut = false;
+		for (int copied = 0; copied < 2; copied++)
+		{
+			/* A snapshot stands at the last writeset, and has seen the donor's epoch. */
+			node_start(w, i, before, true);
+			w->h[i].node->config.data_epoch = copied ? mg_node_epoch(w->h[i - 1].node) : mg_epoch_of(w->h[0].node, before);
+			join(w, i, donor);
+			run(w, 2000, 0);
+			assert_int_equal(w->h[i].snapshots, 1);
+			assert_true(copied || strstr(w->h[i].answer, "differed from the others") != NULL);
+		}
+		assert_int_equal(mg_node_get_state(w->h[i].node), MG_STATE_SYNCED);
+		feed(w, i - 1, &(mg_input) {.type = MG_IN_LEAVE});
+		run(w, 2000, 0);
+		assert_int_equal(mg_node_view(w->h[i].node)->n, 1);
+	}
+	world_free(w);
+}
+
 static void
 the_newest_epochs_are_remembered(void **state)
 {
@@ -202,7 +244,7 @@ the_newest_epochs_are_remembered(void **state)
 		mg_history_note(node, epoch, 1000 + epoch);
 	for (uint64_t epoch = 1; epoch <= MG_EPOCHS_MAX + 10; epoch++)
 		assert_int_equal(mg_history_leader(node, epoch), epoch > 10 ? 1000 + epoch : 0);
-	mg_history_forget_after(node, 20);
+	mg_history_adopt(node, 20, &(mg_history) {0});
 	for (uint64_t epoch = 11; epoch <= MG_EPOCHS_MAX + 10; epoch++)
 		assert_int_equal(mg_history_leader(node, epoch), epoch <= 20 ? 1000 + epoch : 0);
 	world_free(w);
@@ -215,6 +257,7 @@ main(void)
 		cmocka_unit_test(a_joiner_of_the_same_history_needs_no_snapshot),
 		cmocka_unit_test(a_joiner_from_before_the_rollback_is_refused),
 		cmocka_unit_test(a_member_from_before_the_rollback_follows_no_leader),
+		cmocka_unit_test(data_that_differed_is_joined_by_snapshots_alone),
 		cmocka_unit_test(the_newest_epochs_are_remembered),
 	};
 

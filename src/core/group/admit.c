@@ -50,6 +50,7 @@ typedef struct request
 	uint64_t	limit;			/* ... not above this */
 	uint64_t	led_by;			/* the process that has led `epoch`, 0: not known */
 	uint64_t	seen;			/* an epoch whose entries have come out there, 0: not known */
+	bool		takes_history;
 	uint8_t		role;
 	uint8_t		segment;
 	uint32_t	weight;
@@ -193,6 +194,11 @@ admit(mg_node *node, int i, const request *q)
 					  "Its data went another way (a forced bootstrap elsewhere, disks that were rolled back, or transactions lost with the power). " REBUILD_HINT);
 		return;
 	}
+	if (data && q->seen < node->history.broken_at)
+	{
+		mg_put_refuse(node, i, MG_REFUSED_DIFFERS, "the cluster has gone on by force from the data of a node that differed from the others", REBUILD_HINT);
+		return;
+	}
 	if (data && node->latest.n >= MG_MEMBERS_MAX)
 	{
 		mg_put_refuse(node, i, MG_REFUSED, "the cluster has as many members as it can have", "Let a member leave first.");
@@ -255,6 +261,8 @@ admit(mg_node *node, int i, const request *q)
 	mg_buf_put_u64(&p->out, node->lead_start);
 	mg_put_epochs(node, &p->out);
 	mg_view_encode(&p->out, &node->view);
+	if (q->takes_history)
+		mg_history_encode(&p->out, &node->history);
 	mg_msg_end(&p->out, mark);
 }
 
@@ -371,7 +379,8 @@ mg_on_join_request(mg_node *node, const mg_frame_header *fh, mg_reader *r)
 	read_request(r, &q);
 	q.was = fh->was;
 	q.life = fh->life;
-	q.led_by = q.epoch != 0 && (fh->flags & MG_FRAME_HISTORY) != 0 ? q.limit : 0;	/* a known epoch needs no limit */
+	q.takes_history = (fh->flags & MG_FRAME_HISTORY) != 0;
+	q.led_by = q.epoch != 0 && q.takes_history ? q.limit : 0;	/* a known epoch needs no limit */
 	if (!mg_reader_done(r) || fh->incarnation == 0 || !mg_address_is_valid(q.address) || q.role > MG_ROLE_ARBITRATOR)
 	{
 		node->frames_damaged++;

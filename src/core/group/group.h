@@ -295,6 +295,7 @@ typedef struct mg_epoch_start
 /* Which process has led which epoch, in no order (history.c). */
 typedef struct mg_history
 {
+	uint64_t	broken_at;		/* this epoch began from data that differed: data that has not seen it is not the cluster's */
 	uint32_t	n;
 	struct
 	{
@@ -794,7 +795,7 @@ extern bool mg_history_differs(const mg_node *node, uint64_t epoch, uint64_t inc
 extern bool mg_history_log_differs(const mg_node *node, const mg_history *other);
 extern void mg_history_note(mg_node *node, uint64_t epoch, uint64_t incarnation);
 extern void mg_history_note_view(mg_node *node, const mg_view *view);
-extern void mg_history_forget_after(mg_node *node, uint64_t epoch);
+extern void mg_history_adopt(mg_node *node, uint64_t epoch, const mg_history *other);
 extern void mg_history_encode(mg_buf *b, const mg_history *h);
 extern void mg_history_decode(mg_reader *r, mg_history *h);
 
@@ -842,7 +843,7 @@ extern void mg_on_redirect(mg_node *node, mg_reader *r);
 extern void mg_on_refuse(mg_node *node, const mg_frame_header *fh, mg_reader *r, bool same_version);
 extern void mg_join_failed(mg_node *node, const char *text, const char *hint);
 extern void mg_join_tick(mg_node *node);
-extern void mg_on_bootstrap(mg_node *node, const mg_uuid *uuid, bool force);
+extern void mg_on_bootstrap(mg_node *node, const mg_uuid *uuid, bool force, bool differed);
 extern void mg_on_join(mg_node *node, const char *addresses, bool with_snapshot);
 extern void mg_on_addresses(mg_node *node, const char *addresses);
 extern void mg_on_leave(mg_node *node);

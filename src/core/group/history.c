@@ -10,6 +10,9 @@
  * each epoch which process has led it, from the views of that epoch.  Joiners and leaders
  * say that along with the epoch.  What one of the two does not know is not compared.
  *
+ * A history also breaks where an operator lets data count that differed.  Other nodes then
+ * hold the same entries, and other rows.  So the epoch of that break is noted, too.
+ *
  * Source: the timeline of PostgreSQL and the failover log of Couchbase's DCP, whose
  * branches have random names.
  */
@@ -43,6 +46,8 @@ mg_history_note(mg_node *node, uint64_t epoch, uint64_t incarnation)
 	for (; k < h->n && h->led[k].epoch != epoch; k++)
 		if (h->led[k].epoch < h->led[oldest].epoch)
 			oldest = k;
+	if (k == MG_EPOCHS_MAX && epoch < h->led[oldest].epoch)
+		return;
 	if (k == MG_EPOCHS_MAX)
 		k = oldest;
 	else if (k == h->n)
@@ -61,20 +66,25 @@ mg_history_note_view(mg_node *node, const mg_view *view)
 		mg_history_note(node, view->epoch, view->members[m].incarnation);
 }
 
-/* A joiner's later epochs may be of another history than the one that it is about to fetch. */
+/* A joiner whose data is of `epoch` is admitted.  Its own notes of later epochs may be of another history. */
 void
-mg_history_forget_after(mg_node *node, uint64_t epoch)
+mg_history_adopt(mg_node *node, uint64_t epoch, const mg_history *other)
 {
 	mg_history *h = &node->history;
 
 	for (uint32_t k = h->n; k-- > 0;)
 		if (h->led[k].epoch > epoch)
 			h->led[k] = h->led[--h->n];
+	for (uint32_t k = 0; k < other->n; k++)
+		mg_history_note(node, other->led[k].epoch, other->led[k].incarnation);
+	if (other->broken_at > h->broken_at)
+		h->broken_at = other->broken_at;
 }
 
 void
 mg_history_encode(mg_buf *b, const mg_history *h)
 {
+	mg_buf_put_u64(b, h->broken_at);
 	mg_buf_put_u32(b, h->n);
 	for (uint32_t k = 0; k < h->n; k++)
 	{
@@ -87,7 +97,11 @@ mg_history_encode(mg_buf *b, const mg_history *h)
 void
 mg_history_decode(mg_reader *r, mg_history *h)
 {
-	h->n = mg_reader_left(r) > 0 ? mg_read_u32(r) : 0;
+	h->broken_at = h->n = 0;
+	if (mg_reader_left(r) == 0)
+		return;
+	h->broken_at = mg_read_u64(r);
+	h->n = mg_read_u32(r);
 	if (h->n > MG_EPOCHS_MAX)
 	{
 		r->bad = true;

@@ -146,6 +146,7 @@ mg_on_join_reply(mg_node *node, const mg_frame_header *fh, mg_reader *r)
 	mg_epoch_start table[MG_EPOCHS_MAX];
 	uint32_t	n;
 	mg_view		view;
+	mg_history	history;
 
 	mg_read_text(r, address, sizeof(address));
 	if (r->bad || node->state != MG_STATE_PRIMARY)
@@ -178,7 +179,10 @@ mg_on_join_reply(mg_node *node, const mg_frame_header *fh, mg_reader *r)
 	known = mg_read_u64(r);
 	lead_start = mg_read_u64(r);
 	n = mg_read_epochs(r, table);
-	if (r->bad || mg_view_decode(r, &view) != MG_OK || !mg_message_is_whole(node, r) || view.n == 0 || view.members_id > view.id ||
+	if (r->bad || mg_view_decode(r, &view) != MG_OK)
+		return;
+	mg_history_decode(r, &history);
+	if (!mg_message_is_whole(node, r) || view.n == 0 || view.members_id > view.id ||
 		fh->epoch >= UINT64_MAX / 2 || fh->member == 0)
 		return;
 	if (node->again ? fh->epoch < node->epoch : start > node->position && !mg_is_arbitrator(node))
@@ -201,7 +205,7 @@ mg_on_join_reply(mg_node *node, const mg_frame_header *fh, mg_reader *r)
 		node->view = node->latest = node->old = view;
 		node->at_epoch = epoch_of_data(node, node->position);
 		node->at_seqno = node->position;
-		mg_history_forget_after(node, node->at_epoch);
+		mg_history_adopt(node, node->at_epoch, &history);
 		mg_history_note_view(node, &view);
 	}
 	if (!mg_is_arbitrator(node))
@@ -395,7 +399,7 @@ name_other_members(const mg_node *node, char *names, size_t cap)
 }
 
 void
-mg_on_bootstrap(mg_node *node, const mg_uuid *uuid, bool force)
+mg_on_bootstrap(mg_node *node, const mg_uuid *uuid, bool force, bool differed)
 {
 	mg_view		view;
 	mg_member  *me;
@@ -538,6 +542,8 @@ mg_on_bootstrap(mg_node *node, const mg_uuid *uuid, bool force)
 	node->deciding = 0;
 	node->lead_start = node->ordered + 1;
 	node->sync_at = node->lead_start;
+	if (differed)
+		node->history.broken_at = epoch;
 	mg_own_stream_begin(node);
 	mg_order_view(node, &view);
 }
