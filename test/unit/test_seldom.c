@@ -614,6 +614,26 @@ of_two_joiners_with_one_name_one_comes_in(void **state)
 	(void) state;
 }
 
+static void
+a_leader_that_commits_nothing_hands_over(void **state)
+{
+	world	   *w = three_members(seed_of_run() + 13900);
+	mg_member_id sick = mg_node_self(w->h[0].node);
+	mg_seqno	until;
+
+	(void) state;
+	assert_int_equal(mg_node_leader(w->h[1].node), sick);
+	w->h[0].hangs = true;
+	until = w->h[0].committed + MG_UNCOMMITTED_MAX;
+	while (w->h[1].committed < until && (mg_node_leader(w->h[1].node) == sick || mg_node_leader(w->h[1].node) == 0))
+		world_step(w, 1000000, 100);
+	assert_true(w->h[1].committed < until);
+	w->h[0].hangs = false;
+	settle(w, 3);
+	assert_int_equal(w->h[0].unknown + w->h[1].unknown + w->h[2].unknown, 0);
+	world_free(w);
+}
+
 int
 main(void)
 {
@@ -628,6 +648,7 @@ main(void)
 		cmocka_unit_test(who_takes_a_snapshot_need_not_have_committed_everything),
 		cmocka_unit_test(who_holds_the_same_as_a_bootstrapped_node_needs_no_snapshot),
 		cmocka_unit_test(who_holds_what_a_joiner_needs_leads),
+		cmocka_unit_test(a_leader_that_commits_nothing_hands_over),
 		cmocka_unit_test(a_node_that_starts_again_gives_all_of_its_log),
 		cmocka_unit_test(data_that_end_right_before_the_log_are_not_taken_on_trust),
 		cmocka_unit_test(a_joiner_takes_the_last_verdict_of_before_its_time_from_the_log),

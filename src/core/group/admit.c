@@ -116,6 +116,15 @@ refused_by_name(mg_node *node, int i, const request *q)
 	return true;
 }
 
+static bool
+could_take_over(const mg_node *node, const mg_peer *p)
+{
+	int			m = p->kind == MG_PEER_MEMBER ? mg_view_find(&node->latest, p->member) : -1;
+
+	return m >= 0 && mg_may_lead(&node->latest.members[m]) && p->acked && !p->differs && !p->leaving &&
+		mg_member_is_heard(node, p->member);
+}
+
 /*
  * The own log begins behind what a joiner needs, since this node came in by a snapshot not
  * long ago, say.  A member whose log reaches further back should lead: otherwise the joiner
@@ -131,11 +140,8 @@ yields(mg_node *node, int i, mg_seqno needed)
 	for (int k = 0; k < MG_PEERS_MAX; k++)
 	{
 		const mg_peer *p = &node->peers[k];
-		int			m = p->kind == MG_PEER_MEMBER ? mg_view_find(&node->latest, p->member) : -1;
 
-		if (m < 0 || !mg_may_lead(&node->latest.members[m]) || !p->acked || p->differs || p->leaving ||
-			!mg_member_is_heard(node, p->member) || p->held + 1 > needed + p->reach ||
-			p->held + MG_JOIN_NEAR < node->ordered)
+		if (!could_take_over(node, p) || p->held + 1 > needed + p->reach || p->held + MG_JOIN_NEAR < node->ordered)
 			continue;
 		if (joiner->passed_on_us == 0)
 		{
@@ -150,12 +156,42 @@ yields(mg_node *node, int i, mg_seqno needed)
 	return false;
 }
 
+/*
+ * A leader delivers only so far beyond what it has committed, and orders only so far beyond that.
+ * If its appliers stand still, it would stop all members.  So one that is far ahead is to lead.
+ * Each try holds the order up for a moment, so they are far apart.
+ */
+static void
+yield_if_behind(mg_node *node)
+{
+	mg_seqno	most = node->committed + MG_UNCOMMITTED_MAX / 2;
+	int			best = -1;
+
+	if (!node->leading || node->yields_to != 0 || node->differs || node->stuck != 0 || node->appended <= most ||
+		node->now_us < node->yields_us + 10 * MG_YIELD_US)
+		return;
+	for (int k = 0; k < MG_PEERS_MAX; k++)
+		if (could_take_over(node, &node->peers[k]) && node->peers[k].committed > most)
+		{
+			best = k;
+			most = node->peers[k].committed;
+		}
+	if (best < 0)
+		return;
+	mg_fx_log(node, "group: this node has committed %llu seqnos less than \"%s\": that one is to lead",
+			  (unsigned long long) (most - node->committed), node->peers[best].name);
+	node->yields_to = node->peers[best].member;
+	node->yields_us = node->now_us + MG_YIELD_US;
+}
+
 /* Until then nothing is ordered: it can lead only when its log is as long as this one. */
 void
 mg_yield_tick(mg_node *node)
 {
-	int			i = node->yields_to != 0 ? mg_peer_of_member(node, node->yields_to) : -1;
+	int			i;
 
+	yield_if_behind(node);
+	i = node->yields_to != 0 ? mg_peer_of_member(node, node->yields_to) : -1;
 	if (i < 0 || !node->leading || node->now_us >= node->yields_us)
 		node->yields_to = 0;
 	else if (node->peers[i].held >= node->ordered && node->now_us - node->handover_us >= MG_LEAD_REPEAT_US / 2)

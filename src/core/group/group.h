@@ -497,7 +497,7 @@ struct mg_node
 	int64_t		last_fetch_us;
 	int64_t		next_fetch_us;
 	int64_t		handover_us;
-	mg_member_id yields_to;		/* leader: this member is to lead, for a joiner's sake ... */
+	mg_member_id yields_to;		/* leader: this member is to lead in its place ... */
 	int64_t		yields_us;		/* ... and nothing is ordered until then */
 	int64_t		commit_us;		/* when `committed` last moved */
 	mg_pace		pace;
