@@ -401,6 +401,7 @@ hindrance_is_over(uint64 seqno, bool applied)
 		return;
 	pause_ms = 0;
 	pg_atomic_write_u64(&mgrepl_shared->apply_hindered, 0);
+	pg_atomic_write_u32(&mgrepl_shared->apply_stalled, 0);
 	if (hindered_told && applied)
 		ereport(LOG,
 				(errmsg("mgrepl: writeset %llu could be applied after all, this node goes on", (unsigned long long) seqno)));
@@ -434,6 +435,9 @@ wait_until_it_may_pass(const MgOrderEntry *entry, const ErrorData *error)
 				 error->hint ? errhint("%s", error->hint) : 0));
 		pfree(why);
 	}
+	if (hindered_told)
+		pg_atomic_write_u32(&mgrepl_shared->apply_stalled, mgrepl_stall_timeout_ms > 0 &&
+							TimestampDifferenceExceeds(hindered_since, GetCurrentTimestamp(), mgrepl_stall_timeout_ms));
 	wait_latch(pause_ms);
 }
 
@@ -695,8 +699,7 @@ leave_ring(int code, Datum arg)
 	disable_timeout(blocked_timeout, false);
 	AbortOutOfAnyTransaction();	/* whoever takes its place must not meet names that it has taken: pg/handover.h */
 	mgrepl_order_stop_waiting(number);
-	if (pause_ms != 0)
-		pg_atomic_write_u64(&mgrepl_shared->apply_hindered, 0);
+	hindrance_is_over(busy, false);
 	if (busy != 0 && pg_atomic_read_u64(&mgrepl_shared->apply_stuck) == busy)
 		pg_atomic_write_u64(&mgrepl_shared->apply_stuck, 0);	/* the next one tries it again */
 	if (busy != 0)

@@ -65,6 +65,7 @@
 #define IDLE_WAIT_MS		50
 #define BUSY_WAIT_MS		1
 #define STATUS_US			100000
+#define VOUCH_STEP_US		10000
 #define APPLIED_US			1000000	/* so long after one client had to wait for all members, others are expected to */
 #define SEEN_LAG_US			1000000
 #define HELD_MAX			262144		/* writesets */
@@ -476,6 +477,21 @@ count_kept(void)
 }
 
 /*
+ * The core notices that this process has stood still only when it runs again.  Sessions do
+ * by this time.  Each statement reads it, so it is not written in every round.
+ */
+static void
+vouch_for_state(void)
+{
+	int64		until = mgrepl_me.now + mgrepl_suspect_timeout_ms * INT64CONST(1000);
+
+	pg_write_barrier();			/* the state of this round first */
+	until = mg_node_others_count(mgrepl_me.node) ? until - until % VOUCH_STEP_US : 0;
+	if (pg_atomic_read_u64(&mgrepl_shared->state_holds_until) != (uint64) until)
+		pg_atomic_write_u64(&mgrepl_shared->state_holds_until, (uint64) until);
+}
+
+/*
  * What this member has acknowledged is in no backup of before (host/home.h).  rsync compares
  * whole seconds, so the note is touched once more in the second behind the last entry.
  */
@@ -594,6 +610,7 @@ mgrepl_provider_main(Datum arg)
 		if (mgrepl_me.donor_told)
 			mgrepl_donor_acts(mgrepl_me.donor_change);
 		state = mg_node_get_state(mgrepl_me.node);
+		vouch_for_state();
 		watch_round(began);
 
 		if (mgrepl_provider_shutdown_asked)

@@ -255,8 +255,8 @@ leave_primary(mg_node *node, const char *why)
 }
 
 /* Is there another member that could help to elect somebody else? */
-static bool
-others_count(const mg_node *node)
+bool
+mg_node_others_count(const mg_node *node)
 {
 	for (uint32_t m = 0; m < node->latest.n; m++)
 		if (node->latest.members[m].id != node->self && node->latest.members[m].weight > 0)
@@ -289,7 +289,7 @@ notice_pause(mg_node *node)
 		p->heard_us = p->heard_us + pause < node->now_us ? p->heard_us + pause : node->now_us;
 		p->progress_us = p->progress_us + pause < node->now_us ? p->progress_us + pause : node->now_us;
 	}
-	if (pause < node->config.suspect_us || node->self == 0 || !others_count(node))
+	if (pause < node->config.suspect_us || node->self == 0 || !mg_node_others_count(node))
 		return;
 	mg_want_answer(node);
 	node->electing = MG_VOTE_NONE;	/* votes that come now may be of that time, too */

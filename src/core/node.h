@@ -302,6 +302,9 @@ extern bool mg_node_has_more(const mg_node *node);
 /* Would it take a small writeset now? */
 extern bool mg_node_takes_submissions(mg_node *node);
 
+/* Has another member a weight?  If not, no cluster can go on without this node. */
+extern bool mg_node_others_count(const mg_node *node);
+
 /* Something waits for the time to pass: tick again within a millisecond. */
 extern bool mg_node_wants_tick(const mg_node *node);
 

@@ -21,7 +21,7 @@
 bool
 mgrepl_metrics_serves(bool writes)
 {
-	return mgrepl_node_takes_work() && !mgrepl_donor_rejects_clients() && !(writes && DefaultXactReadOnly);
+	return mgrepl_node_serves() && !mgrepl_donor_rejects_clients() && !(writes && DefaultXactReadOnly);
 }
 
 static void
@@ -66,7 +66,7 @@ put_states(StringInfo to)
 	begin_metric(to, "mgrepl_node_state", "gauge", "1 for the state that this node is in, 0 for all others");
 	for (int i = MG_NODE_OPEN; i <= MG_NODE_INCONSISTENT; i++)
 		appendStringInfo(to, "mgrepl_node_state{state=\"%s\"} %d\n",
-						 mgrepl_node_state_name((MgNodeState) i), mgrepl_node_state() == (MgNodeState) i);
+						 mgrepl_node_state_name((MgNodeState) i), mgrepl_node_state_for_clients() == (MgNodeState) i);
 }
 
 /* A label's value: names of members are whatever other nodes say. */

@@ -97,7 +97,7 @@ static GucShowHook next_show_standby = NULL;
 static bool
 node_is_open(void)
 {
-	return mgrepl_shared == NULL || (mgrepl_node_takes_work() && !mgrepl_donor_rejects()) ||
+	return mgrepl_shared == NULL || (mgrepl_node_serves() && !mgrepl_donor_rejects()) ||
 		pg_atomic_read_u32(&mgrepl_shared->clustered) == MG_CLUSTERED_NO;
 }
 

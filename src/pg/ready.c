@@ -31,7 +31,7 @@ mgrepl_commit_require_ready(void)
 {
 	if (!mgrepl_clustered())
 		return;
-	switch (mgrepl_node_state())
+	switch (mgrepl_node_state_for_clients())
 	{
 		case MG_NODE_SYNCED:
 			return;
@@ -39,6 +39,11 @@ mgrepl_commit_require_ready(void)
 			/* What has begun may end. */
 			if (mgrepl_donor_rejects() && !mgrepl_capture_pending())
 				mgrepl_donor_refuse("writes");
+			if (pg_atomic_read_u32(&mgrepl_shared->apply_stalled) != 0 && !mgrepl_capture_pending())
+				ereport(ERROR,
+						(errcode(ERRCODE_CANNOT_CONNECT_NOW),
+						 errmsg("this node cannot apply what other nodes have committed: it takes no writes"),
+						 errhint("Use another node; mgrepl.status says what this one waits for.")));
 			return;
 		case MG_NODE_OPEN:
 			ereport(ERROR,
@@ -155,7 +160,7 @@ mgrepl_require_readable(void)
 
 	if (mgrepl_dirty_reads || !mgrepl_clustered())
 		return;
-	switch (mgrepl_node_state())
+	switch (mgrepl_node_state_for_clients())
 	{
 		case MG_NODE_SYNCED:
 			return;

@@ -6,6 +6,7 @@
  */
 #include "postgres.h"
 
+#include "host/clock.h"
 #include "pg/compat.h"
 #include "pg/guc.h"
 #include "pg/shmem.h"
@@ -102,6 +103,26 @@ mgrepl_submit_pop(uint32 *slot_no)
 		*slot_no = mgrepl_submit_ring()[s->submit_head++ & (s->submit_cap - 1)];
 	SpinLockRelease(&s->submit_mutex);
 	return any;
+}
+
+bool
+mgrepl_node_state_is_stale(void)
+{
+	int64		until = (int64) pg_atomic_read_u64(&mgrepl_shared->state_holds_until);
+
+	return until != 0 && mgrepl_node_takes_work() && mg_clock_monotonic_us() > until;
+}
+
+MgNodeState
+mgrepl_node_state_for_clients(void)
+{
+	return mgrepl_node_state_is_stale() ? MG_NODE_NON_PRIMARY : mgrepl_node_state();
+}
+
+bool
+mgrepl_node_serves(void)
+{
+	return mgrepl_node_takes_work() && !mgrepl_node_state_is_stale() && pg_atomic_read_u32(&mgrepl_shared->apply_stalled) == 0;
 }
 
 const char *

@@ -356,6 +356,8 @@ typedef struct MgShared
 	/* the applier that has the turn and cannot use it; only one can have it */
 	pg_atomic_uint64 apply_stuck;	/* seqno that it cannot apply, until that is decided; 0: none [atomic] */
 	pg_atomic_uint32 apply_stuck_why;	/* mg_failure of core/wire.h [atomic, before apply_stuck] */
+	pg_atomic_uint32 apply_stalled; /* 1: an applier has been hindered for mgrepl.stall_timeout [atomic] */
+	pg_atomic_uint64 state_holds_until; /* node_state, by mg_clock_monotonic_us(); 0: for good [atomic] */
 	pg_atomic_uint64 apply_hindered;	/* seqno that it will apply when what hinders it has passed; 0: none [atomic] */
 	char		apply_trouble[MG_REASON_BYTES_MAX];	/* of either [owner: that applier, before them] */
 	pg_atomic_uint32 apply_worked;	/* 1: any applier was found at work since the resolver has looked (pg/standstill.h) [atomic] */
@@ -463,6 +465,15 @@ mgrepl_apply_is_over(void)
 	return pg_atomic_read_u64(&mgrepl_shared->apply_failed) != 0 ||
 		pg_atomic_read_u32(&mgrepl_shared->apply_given_up) != 0;
 }
+
+/* The provider has stood still for as long as the other members wait for it: they may have gone on. */
+extern bool mgrepl_node_state_is_stale(void);
+
+/* What clients go by before they begin: NON_PRIMARY if the state is stale. */
+extern MgNodeState mgrepl_node_state_for_clients(void);
+
+/* Will a client's COMMIT here come to an end, as far as this node knows? */
+extern bool mgrepl_node_serves(void);
 
 /* In the primary component and level with it. */
 static inline bool

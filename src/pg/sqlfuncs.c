@@ -536,7 +536,7 @@ may_see_reason(void)
 static void
 put_node_rows(ReturnSetInfo *rsinfo, const StatusCopy *status)
 {
-	MgNodeState state = mgrepl_node_state();
+	MgNodeState state = mgrepl_node_state_for_clients();
 	char		uuid[MG_UUID_TEXT_BYTES];
 	const char *leader = NULL;
 	uint64		published;
@@ -552,6 +552,7 @@ put_node_rows(ReturnSetInfo *rsinfo, const StatusCopy *status)
 	put_row(rsinfo, "node_name", mgrepl_node_name, "name of this node");
 	put_row(rsinfo, "node_state", mgrepl_node_state_name(state), "state of this node");
 	put_row(rsinfo, "node_state_reason", !may_see_reason() ? "<insufficient privilege>" :
+			mgrepl_node_state_is_stale() ? "the provider process stands still: the others may have gone on" :
 			status->state_reason[0] ? status->state_reason :
 			RecoveryInProgress() ? "a standby of a node is no member" : NULL, "why it is in this state");
 	put_row(rsinfo, "desynced", mgrepl_donor_why(),
@@ -562,7 +563,7 @@ put_node_rows(ReturnSetInfo *rsinfo, const StatusCopy *status)
 	put_number(rsinfo, "view_id", status->view_id, "number of the present view");
 	put_number(rsinfo, "epoch", status->epoch, "number of the present leader's epoch");
 	put_number(rsinfo, "cluster_size", status->n_members, "members of the present view");
-	put_row(rsinfo, "primary", mgrepl_node_takes_work() ? "on" : "off",
+	put_row(rsinfo, "primary", state == MG_NODE_SYNCED || state == MG_NODE_DONOR ? "on" : "off",
 			"is this node in the primary component");
 	put_row(rsinfo, "leader", leader, "name of the member that orders the writesets");
 	put_number(rsinfo, "committed_seqno", mgrepl_order_committed(),

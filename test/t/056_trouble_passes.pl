@@ -90,8 +90,14 @@ sub goes_on
 	cmp_ok(MgNetns::fill_disk($disk), '>', 0, 'disk full: no room is left');
 	my $offset = is_hindered('disk full', q{INSERT INTO wide SELECT g, repeat(md5(g::text), 50) FROM generate_series(1, 3000) g},
 		'No space left on device');
+	$c->sql(2, q{ALTER SYSTEM SET mgrepl.stall_timeout = '1s'});
+	$c->node(2)->reload;
+	MgCluster::wait_for('node 2 to turn clients away', sub { $c->try(2, 'SHOW in_hot_standby')->{out} eq 'on' });
+	$c->refuses(2, 'UPDATE t SET n = n + 1 WHERE id = 19', '57P03', qr/cannot apply what other nodes/, 'disk full: a writer is refused, and does not hang in its COMMIT');
+	is($c->sql(2, 'SELECT count(*) FROM t'), 20, 'disk full: a session can still read');
 	unlink "$disk/filler" or die "filler: $!";
 	goes_on('disk full', $offset);
+	ok($c->try(2, 'UPDATE t SET n = n + 1 WHERE id = 19')->{ok}, 'disk full: and takes writes again');
 }
 
 # PostgreSQL gives this the SQLSTATE of a role without rights.

@@ -126,4 +126,18 @@ $c->start_node($_) for 1, 3;
 $c->wait_synced($_) for 1 .. 3;
 writes_go_to('n1', 'when all are back the first one takes the writes');
 
+$c->pause(3, 'provider only');
+wait_status(3, '/health/read', 503);
+$c->refuses(3, 'TABLE t', '57P03', qr/not in the primary component/, 'a node whose provider stands still serves no old rows');
+is($c->sql(3, 'SHOW in_hot_standby'), 'on', '... and libpq passes it over');
+like($c->status(3, 'node_state_reason'), qr/provider process stands still/, '... and its status says why');
+$c->resume(3);
+wait_status(3, '/health', 200);
+
+my $last = $c->session(1);
+kill 'TERM', ($c->processes(1))[0];
+wait_status(1, '/health', 503);
+like(get(1, '/health')->{content}, qr/shutting down/, 'a smart shutdown sends new clients elsewhere');
+$c->node(1)->stop('immediate');
+
 done_testing();
