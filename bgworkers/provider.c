@@ -390,7 +390,7 @@ mark_unguarded(bool has_written)
 {
 	if (pg_atomic_read_u32(&mgrepl_shared->clustered) == MG_CLUSTERED_YES && has_written)
 		mgrepl_provider_mark_as_different(mgrepl_me.position.seqno + 1,
-										  "the server has run without mgrepl in shared_preload_libraries, or in single-user mode, and may have written meanwhile");
+										  "the server has run without mgrepl in shared_preload_libraries, or in single-user mode, and may have written meanwhile; or pg_resetwal has run");
 	mgrepl_unguarded_forget();
 	if (pg_atomic_read_u32(&mgrepl_shared->clustered) == MG_CLUSTERED_YES)
 		mgrepl_unguarded_watch();

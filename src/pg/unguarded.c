@@ -90,6 +90,18 @@ may_have_written(const Stopped *then, const Stopped *now)
 	return now->next_xid > then->next_xid || (!now->is_clean && (then->is_clean || now->checkpoint != then->checkpoint));
 }
 
+/* No server writes this pair, and pg_resetwal does. */
+static bool
+wal_was_reset(void)
+{
+	bool		intact;
+	ControlFileData *control = get_controlfile(DataDir, &intact);
+	bool		was = control->wal_level == WAL_LEVEL_MINIMAL && control->max_wal_senders > 0;
+
+	pfree(control);
+	return was;
+}
+
 static void
 look_at_start(void)
 {
@@ -102,9 +114,16 @@ look_at_start(void)
 	if (!is_noted && has_control && now.is_clean && mg_statefile_write(FOUND_FILE, &now, sizeof(now)) != MG_OK)
 		ereport(FATAL, (errcode_for_file_access(), errmsg("mgrepl: cannot write \"%s\": %m", FOUND_FILE),
 						errhint("Check the disk of the data directory.")));
-	if (is_noted && may_have_written(&at_start, &now))
+	if (has_control && wal_was_reset() && !(is_noted && at_start.is_clean))
+	{
+		/* Pages may be ahead of the position.  A note without a number of transactions counts as written. */
+		if (mg_statefile_write(WRITTEN_FILE, "", 1) != MG_OK)
+			ereport(FATAL, (errcode_for_file_access(), errmsg("mgrepl: cannot write \"%s\": %m", WRITTEN_FILE),
+							errhint("Check the disk of the data directory.")));
+	}
+	else if (is_noted && may_have_written(&at_start, &now))
 		(void) durable_rename(STOPPED_FILE, WRITTEN_FILE, FATAL);
-	else if (access(STOPPED_FILE, F_OK) == 0)
+	if (access(STOPPED_FILE, F_OK) == 0)
 		(void) durable_unlink(STOPPED_FILE, FATAL);
 }
 

@@ -11,6 +11,8 @@
  * That is asked only if another server has stopped the data in order, never behind a mere crash:
  * a fault in it must not mark all members after a loss of power.
  *
+ * pg_resetwal behind a crash leaves pages that the position does not count.  That is told in the same way.
+ *
  * The position itself is in replication origins (pg/position.h).  Without them a member would
  * start as a server of no cluster, and take writes.  So sessions cannot drop or move them.
  */

@@ -180,6 +180,14 @@ $c->wait_synced(2);
 	$two->start_node(2);
 	$two->wait_synced(2);
 	is($two->sql(2, q{SELECT count(*) FROM pg_roles WHERE rolname = 'unguarded'}), 1, 'a member that was away does not join such data by the log');
+
+	$two->kill_node(2);
+	unlink $two->node(2)->data_dir . '/postmaster.pid';
+	system_or_bail('pg_resetwal', '-f', $two->node(2)->data_dir);
+	$two->start_node(2);
+	$two->wait_sql(2, $state, 'INCONSISTENT');
+	like($two->status(2, 'node_state_reason'), qr/pg_resetwal/, 'a node whose WAL was reset behind a crash is no member');
+	$two->ends_as(2 => 'INCONSISTENT');
 }
 
 done_testing();
