@@ -451,8 +451,10 @@ COMMENT ON FUNCTION mgrepl.acl_text(aclitem[], "char", oid) IS
 -- Text that PostgreSQL writes from a parsed expression stands last, behind " expressions: ".
 -- That text can come out otherwise when it is parsed again, or in another major version.
 -- So mgrepl-sst-dump compares what stands before it.
+--
+-- In PL/pgSQL, because a session then keeps the plan: to make it takes longer than to run it.
 CREATE FUNCTION mgrepl.definitions() RETURNS TABLE (class text, name text, definition text)
-LANGUAGE sql STABLE PARALLEL SAFE
+LANGUAGE plpgsql STABLE PARALLEL SAFE
 SET search_path = pg_catalog, pg_temp
 SET datestyle = 'ISO, YMD'
 SET intervalstyle = 'iso_8601'
@@ -463,6 +465,9 @@ SET lc_monetary = 'C'
 SET quote_all_identifiers = off
 SET standard_conforming_strings = on
 AS $$
+#variable_conflict use_column
+BEGIN
+    RETURN QUERY
     WITH ns AS MATERIALIZED (
         SELECT n.oid, n.nspname, n.nspowner, n.nspacl FROM pg_namespace n
         WHERE n.nspname NOT IN ('information_schema', 'mgrepl') AND left(n.nspname, 3) <> 'pg_'
@@ -716,7 +721,8 @@ AS $$
     UNION ALL
     SELECT 'database', coalesce(d.other, ''), concat_ws(' ', 'owner', pg_get_userbyid(d.datdba), 'rights', mgrepl.acl_text(d.datacl, 'd', d.datdba),
         to_jsonb(d) - '{oid,datname,datdba,datacl,datfrozenxid,datminmxid,datlastsysoid,dattablespace,datcollversion,other}'::text[])
-    FROM db d
+    FROM db d;
+END
 $$;
 COMMENT ON FUNCTION mgrepl.definitions() IS
 'everything that is defined in this database, and roles, by names: equal on nodes that hold the same definitions';
