@@ -16,12 +16,16 @@ use Carp;
 use PostgreSQL::Test::Utils ();
 
 # Column by column: the text of a whole row is quoted byte by byte, which takes long for large values.
+# Integers and texts, which most columns are, need not be printed at all.
 my $rows_sql = q{
 SET search_path = '';
 SET mgrepl.dirty_reads = on;
 SELECT pg_catalog.format('SELECT %L, pg_catalog.count(*), coalesce(pg_catalog.sum(pg_catalog.hash_array_extended(ARRAY[%s]::bigint[], 0)), 0) FROM ONLY %s t',
 		'rows of ' || c.oid::regclass,
-		(SELECT pg_catalog.string_agg(pg_catalog.format('pg_catalog.hashtextextended(pg_catalog.concat(t.%1$I) COLLATE "C", pg_catalog.num_nulls(t.%1$I))', attname), ', ' ORDER BY attnum)
+		(SELECT pg_catalog.string_agg(pg_catalog.format(CASE atttypid
+				WHEN 'pg_catalog.int4'::regtype THEN 't.%I'
+				WHEN 'pg_catalog.text'::regtype THEN 'pg_catalog.hashtextextended(t.%I COLLATE "C", 0)'
+				ELSE 'pg_catalog.hashtextextended(pg_catalog.concat(t.%1$I) COLLATE "C", pg_catalog.num_nulls(t.%1$I))' END, attname), ', ' ORDER BY attnum)
 		 FROM pg_catalog.pg_attribute WHERE attrelid = c.oid AND attnum > 0 AND NOT attisdropped),
 		c.oid::regclass)
 FROM pg_catalog.pg_class c JOIN pg_catalog.pg_namespace n ON n.oid = c.relnamespace
@@ -32,13 +36,19 @@ SELECT 'content of large objects', mgrepl.large_objects_hash();
 SELECT 'position of ' || c.oid::regclass || ': ' || coalesce(pg_catalog.pg_sequence_last_value(c.oid)::text, 'not used')
 FROM pg_catalog.pg_class c JOIN pg_catalog.pg_namespace n ON n.oid = c.relnamespace
 WHERE c.relkind = 'S' AND c.relpersistence = 'p' AND n.nspname <> 'mgrepl';
-SELECT class || ' ' || name || ': ' || pg_catalog.replace(coalesce(definition, ''), E'\n', ' ') FROM mgrepl.definitions();
+};
+
+# Asked in the session that stays open: it has the plan of this large query already.
+my $definitions_sql = q{
+SET LOCAL search_path = '';
+SET LOCAL mgrepl.dirty_reads = on;
+SELECT class || ' ' || name || ': ' || pg_catalog.replace(coalesce(definition, ''), pg_catalog.chr(10), ' ') FROM mgrepl.definitions()
 };
 
 sub lines
 {
 	my ($cluster, $i) = @_;
-	return [ split /\n/, $cluster->sql($i, $rows_sql) ];
+	return [ map { split /\n/ } $cluster->sql($i, $rows_sql), $cluster->_ask($i, $definitions_sql) ];
 }
 
 sub _dump

@@ -37,7 +37,7 @@ my $messages;
 my $on_notice = $libpq->closure(sub { $messages .= $_[1]; return });
 
 # The statements of a script, as psql would send them.  None if it takes psql to tell:
-# for its commands, its variables, COPY, and what changes how a script is read.
+# for its commands but \gexec, its variables, COPY, and what changes how a script is read.
 sub _statements
 {
 	my ($script) = @_;
@@ -49,6 +49,12 @@ sub _statements
 		until (/\G\z/gc)
 		{
 			next if /\G(?:\s+|--.*|[eE]'(?:[^'\\]++|\\[\s\S])*+'(?!')|(?![eE]')\w[\w\$]*|'[^']*'|"[^"]*"|\$((?:[a-zA-Z_]\w*)?)\$[\s\S]*?\$\1\$|::)/gc;
+			if (/\G\\gexec$/mgc)
+			{
+				push @statements, substr $_, $start, pos() - $start;
+				$start = pos;
+				next;
+			}
 			return if m{\G(?:[\\'"]|[eE]'|/\*|:[a-zA-Z'"]|\$\D)};
 			/\G([\s\S])/gc;
 			$depth += ($1 eq '(') - ($1 eq ')');
@@ -78,8 +84,10 @@ sub _run
 	my ($out, $failed) = ('', PQstatus($connection) != CONNECTION_OK);
 
 	$messages = '';
-	for my $statement (@statements)
+	while (defined(my $statement = shift @statements))
 	{
+		my $makes_statements = $statement =~ s/\\gexec\z//;
+
 		last if $failed ||= !PQsendQuery($connection, $statement);
 		while (1)
 		{
@@ -92,10 +100,14 @@ sub _run
 			}
 			my $result = PQgetResult($connection) // last;
 			$failed ||= PQresultStatus($result) == FATAL_ERROR;
+			my @made;
 			for my $row (PQresultStatus($result) == TUPLES_OK ? 0 .. PQntuples($result) - 1 : ())
 			{
-				$out .= join('|', map { PQgetvalue($result, $row, $_) } 0 .. PQnfields($result) - 1) . "\n";
+				my @values = map { PQgetvalue($result, $row, $_) } 0 .. PQnfields($result) - 1;
+				if ($makes_statements) { push @made, @values }
+				else                   { $out .= join('|', @values) . "\n" }
 			}
+			unshift @statements, @made;
 			PQclear($result);
 		}
 	}
@@ -129,11 +141,11 @@ sub look_away
 	return;
 }
 
-# As script(), for a question that any session may answer: a single SELECT goes to one that stays open.
+# As script(), for a question that any session may answer: a single SELECT, also behind SET LOCAL, goes to one that stays open.
 sub ask
 {
 	my ($node, $sql, $timeout) = @_;
-	return script(@_) if $sql !~ /\A\s*SELECT\b[^;\\]*\z/;
+	return script(@_) if $sql !~ /\A\s*(?:SET LOCAL [^;]*;\s*)*SELECT\b[^;\\]*\z/;
 
 	my $is_old = exists $observers{$$}{ $node->port };
 	my $connection = $observers{$$}{ $node->port } //= _connect($node, $timeout, "application_name=$observer");

@@ -268,12 +268,6 @@ $c->sql(1, 'INSERT INTO broad SELECT g, ' . $columns->('md5(g::text)::uuid', 400
 define('ALTER TABLE broad ' . $columns->('DROP old%d', 250) . ', ' . $columns->('ADD new%d uuid', 300));
 everywhere(1, 'UPDATE broad SET ' . $columns->(q{new%d = md5('x')::uuid}, 300), 'a row has the room that it has at its origin');
 
-# many rows of a large table without any index: not one pass over it for each of them
-define(q{CREATE TABLE journal (kind int, what text)});
-$c->sql(1, q{INSERT INTO journal SELECT g % 10, 'entry ' || g / 2 FROM generate_series(1, 200000) g});
-$c->settle;
-everywhere(2, q{UPDATE journal SET what = what || ', seen' WHERE kind = 3; DELETE FROM journal WHERE kind > 7}, 'large statements on a table without any index');
-
 # any unique index without NULLs is a key; a deferrable one is when the transaction is over
 define(q{CREATE TABLE pairs (a int NOT NULL, b text NOT NULL, n int)}, q{CREATE UNIQUE INDEX pairs_key ON pairs (b, a)},
 	q{CREATE TABLE places (id int PRIMARY KEY DEFERRABLE INITIALLY DEFERRED, v text)});
@@ -467,6 +461,13 @@ for my $sql (q{DROP TRIGGER "%s" ON net}, q{DROP FUNCTION mgrepl.capture_row() C
 }
 define(q{CREATE TABLE short (id int PRIMARY KEY)}, q{DROP TABLE short});
 $c->same_content('a table takes its trigger along');
+
+# ---- many rows of a large table without any index: not one pass over it for each of them ----
+# At the end, because each later comparison would read the table again.
+define(q{CREATE TABLE journal (kind int, what text)});
+$c->sql(1, q{INSERT INTO journal SELECT g % 10, 'entry ' || g / 2 FROM generate_series(1, 200000) g});
+$c->settle;
+everywhere(2, q{UPDATE journal SET what = what || ', seen' WHERE kind = 3; DELETE FROM journal WHERE kind > 7}, 'large statements on a table without any index');
 
 $c->may_differ(qr/item_hour/);	# it holds what the time zone of whoever wrote the row said
 $c->log_clean('no errors in the logs', qr/ (2BP01|0A000|42501|55000|23505|23P01) /);
