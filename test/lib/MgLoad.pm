@@ -36,6 +36,7 @@ my $hot_rows = 500;
 # The tables of the load: for MgCluster->new's setup.
 our $tables = qq{
 CREATE TABLE acked (client int, n int, pad text, PRIMARY KEY (client, n));
+ALTER TABLE acked ALTER pad SET STORAGE EXTERNAL;	-- noise: each node would try in vain to compress it
 CREATE TABLE hot (id int PRIMARY KEY, v int NOT NULL) WITH (fillfactor = 50);
 INSERT INTO hot SELECT g, 0 FROM generate_series(0, $hot_rows - 1) g;
 };
