@@ -82,7 +82,7 @@ sub new
 	}, $class;
 
 	my $first = $self->_make_node;
-	$self->_init_first;
+	$self->_init(1);
 	$self->_configure(1);
 	$self->start_node(1);
 	$self->sql(1, 'CREATE EXTENSION mgrepl');
@@ -113,25 +113,27 @@ sub lone_server
 	}, $class;
 
 	my $node = $self->_make_node;
-	$node->init(allows_streaming => 1, extra => [ '--encoding=UTF8', '--locale=C' ]);
+	$self->_init(1);
 	$self->_configure(1, without_library => $p{without_library});
 	$node->start;
 	$self->sql(1, 'CREATE EXTENSION mgrepl') unless $p{without_library} or $p{without_extension};
 	return $self;
 }
 
-# A file's first cluster begins with a copy of what test/run has made with the same options.  All
-# other servers need a system identifier of their own.
-sub _init_first
+# A new server begins with a copy of what test/run has made with the same options.  Each template
+# serves once in a file, because each server needs a system identifier of its own.
+my @templates = split /:/, $ENV{MG_INITDB_TEMPLATES} // '';
+
+sub _init
 {
-	my ($self) = @_;
-	my $template = $self->{postgresql} ? undef : delete $ENV{MG_INITDB_TEMPLATE};
+	my ($self, $i, @options) = @_;
+	my $template = $self->{postgresql} || @options ? undef : shift @templates;
 	my $run = \&PostgreSQL::Test::Utils::system_or_bail;
 
 	no warnings 'redefine';
 	local *PostgreSQL::Test::Utils::system_or_bail = sub {
-		return $run->($template && $_[0] eq 'initdb' ? ('cp', '-a', $template, $self->node(1)->data_dir) : @_) };
-	$self->node(1)->init(allows_streaming => 1, extra => [ '--encoding=UTF8', '--locale=C' ]);
+		return $run->($template && $_[0] eq 'initdb' ? ('cp', '-a', $template, $self->node($i)->data_dir) : @_) };
+	$self->node($i)->init(allows_streaming => 1, extra => [ '--encoding=UTF8', '--locale=C', @options ]);
 	return;
 }
 
@@ -219,9 +221,9 @@ sub add_lone
 {
 	my ($self, %p) = @_;
 	local $self->{postgresql} = undef if $p{other_version};
-	my $node = $self->_make_node;
-	my $i    = $self->size;
-	$node->init(allows_streaming => 1, extra => [ '--encoding=UTF8', '--locale=C', @{ $p{initdb} // [] } ]);
+	$self->_make_node;
+	my $i = $self->size;
+	$self->_init($i, @{ $p{initdb} // [] });
 	$self->_configure($i, conf => $p{conf});
 	$self->start_node($i);
 	$self->sql($i, 'CREATE EXTENSION mgrepl');
@@ -304,9 +306,18 @@ sub processes
 	open my $f, '<', $self->node($i)->data_dir . '/postmaster.pid' or croak "node $i does not run";
 	chomp(my $postmaster = <$f>);
 	close $f;
-	my @children = `pgrep -P $postmaster`;
-	chomp @children;
-	return ($postmaster, @children);
+	return ($postmaster, _children($postmaster));
+}
+
+# As pgrep -P, which takes several times as long.
+sub _children
+{
+	my ($parent) = @_;
+	opendir my $proc, '/proc' or croak "/proc: $!";
+	return grep {
+		my ($f, $stat);
+		/^\d+$/ && open($f, '<:unix', "/proc/$_/stat") && sysread($f, $stat, 128) && $stat =~ /\) \S $parent /
+	} readdir $proc;
 }
 
 # kill -9 of every process of these servers at once; returns when all are gone.

@@ -88,16 +88,17 @@ mg_give()
 	fi
 }
 
-# mg_tap_env DIR NAME COMMAND ...: with what PostgreSQL's test modules need, in DIR/NAME
+# mg_tap_env DIR NAME COMMAND ...: with what PostgreSQL's test modules need, in DIR/NAME, or in NAME if that is absolute
 mg_tap_env()
 {
-	local dir=$1 name=$2 pgxs
+	local dir=$1 place=$2 pgxs
 	shift 2
+	[[ $place == /* ]] || place=$dir/$place
 	pgxs=$(cd "$(dirname "$("$PG_CONFIG" --pgxs)")/../.." && pwd)
 	mg_as_user "$dir" env \
 		PATH="$MG_BIN:$PATH" PERL5LIB="$pgxs/src/test/perl:$dir/src/test/lib" \
-		PG_REGRESS="$pgxs/src/test/regress/pg_regress" TESTDIR="$dir/$name" TESTDATADIR="$dir/$name/tmp_check" \
-		TESTLOGDIR="$dir/$name/tmp_check/log" PG_TEST_PORT_DIR="$dir/ports" "$@"
+		PG_REGRESS="$pgxs/src/test/regress/pg_regress" TESTDIR="$place" TESTDATADIR="$place/tmp_check" \
+		TESTLOGDIR="$place/tmp_check/log" PG_TEST_PORT_DIR="$dir/ports" "$@"
 }
 
 # mg_stop_leftovers DIR: servers below it that were left behind, by their own
