@@ -7,7 +7,7 @@
 #   build/mgsim --seed 7 --trace   one seed, told line by line
 #   build/mgsim --replay FILE      one node, with what it was told elsewhere
 #
-# It links the core, src/host/replica.c and journal.c, from objects of its own.
+# It links the core, src/host/replica.c and journal.c: the objects that ship, or for SAN and CANARY those of its own.
 
 SEEDS ?= 500
 FIRST ?= 1
@@ -30,7 +30,8 @@ SIM_PROGRAM = $(SIM_DIR)/mgsim
 SIM_DEFINES = -DMG_CANARY=$(CANARY)
 endif
 
-SIM_OBJECTS = $(SIM_CORE:src/%.c=$(SIM_DIR)/%.o) $(SIM_DIR)/host/replica.o $(SIM_DIR)/host/journal.o $(SIM_SRC:test/%.c=$(SIM_DIR)/%.o)
+SIM_FROM = $(if $(SAN)$(CANARY)$(SIM_DEFINES),$(SIM_DIR),build)
+SIM_OBJECTS = $(SIM_CORE:src/%.c=$(SIM_FROM)/%.o) $(SIM_FROM)/host/replica.o $(SIM_FROM)/host/journal.o $(SIM_SRC:test/%.c=$(SIM_DIR)/%.o)
 
 .PHONY: sim mgsim sim-canaries sim-mutations
 

@@ -10,7 +10,9 @@
 SAN_FLAGS = -fsanitize=address,undefined -fno-sanitize-recover=all
 UNIT_CC ?= gcc
 # With sanitizers -O1 takes five times as long to compile, which the tests do not win back.
-UNIT_CFLAGS = $(HOST_CFLAGS) -Og $(SAN_FLAGS)
+# A report names files and lines with -g1 too.  For a debugger: make unit UNIT_DEBUG=-g
+UNIT_DEBUG ?= -g1
+UNIT_CFLAGS = $(filter-out -g,$(HOST_CFLAGS)) -Og $(UNIT_DEBUG) -pipe $(SAN_FLAGS)
 UNIT_LIBS = -lcmocka -lzmq -lsodium -lpthread
 
 PURE_HEADERS = $(wildcard src/core/*.h src/core/*/*.h src/host/*.h)
