@@ -17,10 +17,11 @@ use PostgreSQL::Test::Utils ();
 
 # Column by column: the text of a whole row is quoted byte by byte, which takes long for large values.
 # Integers and texts, which most columns are, need not be printed at all.
+# An array's hash is linear in its elements: without a second hash the sum misses values that two rows have swapped.
 my $rows_sql = q{
 SET search_path = '';
 SET mgrepl.dirty_reads = on;
-SELECT pg_catalog.format('SELECT %L, pg_catalog.count(*), coalesce(pg_catalog.sum(pg_catalog.hash_array_extended(ARRAY[%s]::bigint[], 0)), 0) FROM ONLY %s t',
+SELECT pg_catalog.format('SELECT %L, pg_catalog.count(*), coalesce(pg_catalog.sum(pg_catalog.hashint8extended(pg_catalog.hash_array_extended(ARRAY[%s]::bigint[], 0), 0)), 0) FROM ONLY %s t',
 		'rows of ' || c.oid::regclass,
 		(SELECT pg_catalog.string_agg(pg_catalog.format(CASE atttypid
 				WHEN 'pg_catalog.int4'::regtype THEN 't.%I'
