@@ -61,11 +61,15 @@ log_line_prefix = '%m [%p] %e %q%a '
 log_error_verbosity = default
 };
 
-=head1 MgCluster->new(nodes => 3, conf => '...', setup => '...', name => 'n', net => MgNetns, node_conf => { 2 => '...' }, postgresql => '/usr/lib/postgresql/15')
+# For a test that waits for no node to be suspected: a provider that stands still for seconds, at a busy disk, changes nothing.
+my $calm_conf = "mgrepl.suspect_timeout = 60s\nmgrepl.inactive_timeout = 300s\n";
+
+=head1 MgCluster->new(nodes => 3, calm => 1, conf => '...', setup => '...', name => 'n', net => MgNetns, node_conf => { 2 => '...' }, postgresql => '/usr/lib/postgresql/15')
 
 A running cluster, every node synced.  C<setup> is SQL that node 1 runs before
 it bootstraps (its result travels in the base backups).  With C<net> each node
 is in its network there; with C<postgresql> nodes are of that installation.
+With C<calm> no node is suspected while the test runs.
 
 =cut
 
@@ -74,7 +78,7 @@ sub new
 	my ($class, %p) = @_;
 	my $self = bless {
 		name  => $p{name} // 'n',
-		conf  => $p{conf} // '',
+		conf  => ($p{calm} ? $calm_conf : '') . ($p{conf} // ''),
 		net   => $p{net},
 		node_conf => $p{node_conf} // {},
 		postgresql => $p{postgresql},

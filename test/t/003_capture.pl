@@ -7,7 +7,7 @@ use MgCapture;
 use MgCluster;
 use Test::More;
 
-my $c = MgCluster->new(nodes => 3, conf => "mgrepl.capture_mem = '64kB'\n");
+my $c = MgCluster->new(nodes => 3, calm => 1, conf => "mgrepl.capture_mem = '64kB'\n");
 
 MgCapture::everything($c);
 $c->log_clean('no errors but serialization failures in the logs');

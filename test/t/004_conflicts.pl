@@ -8,7 +8,7 @@ use MgCluster;
 use PostgreSQL::Test::Utils qw(append_to_file);
 use Test::More;
 
-my $c = MgCluster->new(nodes => 3, setup => q{
+my $c = MgCluster->new(nodes => 3, calm => 1, setup => q{
 CREATE TABLE t (id int PRIMARY KEY, n int NOT NULL DEFAULT 0, u int UNIQUE);
 INSERT INTO t SELECT g, 0, g FROM generate_series(1, 20) g;
 CREATE TABLE parent (id int PRIMARY KEY, note text);

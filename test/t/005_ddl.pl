@@ -7,7 +7,7 @@ use warnings;
 use MgCluster;
 use Test::More;
 
-my $c = MgCluster->new(nodes => 3);
+my $c = MgCluster->new(nodes => 3, calm => 1);
 
 sub on
 {

@@ -8,7 +8,7 @@ use warnings;
 use MgCluster;
 use Test::More;
 
-my $c = MgCluster->new(nodes => 2, conf => "mgrepl.suspect_timeout = '60s'\nmgrepl.inactive_timeout = '300s'\n", setup => q{
+my $c = MgCluster->new(nodes => 2, calm => 1, setup => q{
 CREATE TABLE t (id int PRIMARY KEY, v int);
 CREATE SEQUENCE s;
 });

@@ -8,7 +8,7 @@ use warnings;
 use MgCluster;
 use Test::More;
 
-my $c = MgCluster->new(nodes => 2, setup => q{
+my $c = MgCluster->new(nodes => 2, calm => 1, setup => q{
 CREATE EXTENSION seg;
 CREATE TABLE v (s seg PRIMARY KEY, id int);
 CREATE TABLE odd (id int PRIMARY KEY, c circle, t timetz, a circle[]);

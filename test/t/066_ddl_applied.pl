@@ -7,7 +7,7 @@ use warnings;
 use MgCluster;
 use Test::More;
 
-my $c = MgCluster->new(nodes => 2);
+my $c = MgCluster->new(nodes => 2, calm => 1);
 
 my $last = 1;
 

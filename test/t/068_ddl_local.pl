@@ -8,7 +8,7 @@ use warnings;
 use MgCluster;
 use Test::More;
 
-my $c = MgCluster->new(nodes => 2, conf => "max_prepared_transactions = 2\n", setup => q{
+my $c = MgCluster->new(nodes => 2, calm => 1, conf => "max_prepared_transactions = 2\n", setup => q{
 CREATE TABLE a (id int PRIMARY KEY);
 CREATE TABLE b (id int PRIMARY KEY REFERENCES a);
 CREATE TABLE r1 (id int PRIMARY KEY, v int);

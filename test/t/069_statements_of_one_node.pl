@@ -10,7 +10,7 @@ use MgCluster;
 use Test::More;
 
 # Sessions stand still for as long as others take, on whatever machine.
-my $c = MgCluster->new(nodes => 2, conf => "mgrepl.ddl_idle_timeout = '300s'\n", setup => q{
+my $c = MgCluster->new(nodes => 2, calm => 1, conf => "mgrepl.ddl_idle_timeout = '300s'\n", setup => q{
 CREATE TABLE p (id int PRIMARY KEY);
 CREATE TABLE gone (id int PRIMARY KEY);
 CREATE TABLE w1 (id int PRIMARY KEY, v int);

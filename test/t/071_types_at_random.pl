@@ -20,7 +20,7 @@ my $seconds = $ENV{MGREPL_LONG} ? 120 : 15;
 note("MG_SEED=$seed");
 srand($seed);
 
-my $c = MgCluster->new(nodes => 2, setup => q{
+my $c = MgCluster->new(nodes => 2, calm => 1, setup => q{
 CREATE SCHEMA s0;
 CREATE TYPE mood AS ENUM ('a', 'b');
 CREATE TYPE comp AS (x int, m mood);

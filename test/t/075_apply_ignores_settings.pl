@@ -11,7 +11,7 @@ use MgCluster;
 use Test::More;
 
 my $wrong = 3;
-my $c = MgCluster->new(nodes => 3, setup => q{
+my $c = MgCluster->new(nodes => 3, calm => 1, setup => q{
 CREATE ROLE tester SUPERUSER LOGIN;
 CREATE ROLE nobody;
 });

@@ -11,7 +11,7 @@ use Test::More;
 my $root = "$FindBin::Bin/../..";
 my $page = PostgreSQL::Test::Utils::slurp_file("$root/docs/compatibility.md");
 
-my $c = MgCluster->new(nodes => 2, conf => "wal_level = logical\n");
+my $c = MgCluster->new(nodes => 2, calm => 1, conf => "wal_level = logical\n");
 my $s = $c->session(1);
 
 # What this session's statements have cost the cluster: places in the order, and commits.

@@ -8,7 +8,7 @@ use Digest::MD5 qw(md5_hex);
 use MgCluster;
 use Test::More;
 
-my $c = MgCluster->new(nodes => 3, setup => q{
+my $c = MgCluster->new(nodes => 3, calm => 1, setup => q{
 CREATE TABLE news (id serial PRIMARY KEY, what text);
 CREATE TABLE bulk (id int PRIMARY KEY);
 CREATE FUNCTION tell() RETURNS trigger LANGUAGE plpgsql AS $$ BEGIN PERFORM pg_notify('bulk', TG_OP); RETURN NULL; END $$;

@@ -7,7 +7,7 @@ use warnings;
 use MgCluster;
 use Test::More;
 
-my $c = MgCluster->new(nodes => 2, conf => "max_connections = 12\nmax_prepared_transactions = 2\n", setup => 'CREATE TABLE t (id int PRIMARY KEY)');
+my $c = MgCluster->new(nodes => 2, calm => 1, conf => "max_connections = 12\nmax_prepared_transactions = 2\n", setup => 'CREATE TABLE t (id int PRIMARY KEY)');
 my $count = 'SELECT count(*) FROM pg_prepared_xacts';
 
 sub prepare { my ($id) = @_; return "BEGIN; INSERT INTO t VALUES ($id); PREPARE TRANSACTION '$id'"; }

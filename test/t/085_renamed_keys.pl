@@ -9,7 +9,7 @@ use MgCluster;
 use Test::More;
 
 # Who loses is to say so, and not to begin anew.
-my $c = MgCluster->new(nodes => 2, conf => "mgrepl.retry_autocommit = 0\nmgrepl.ddl_idle_timeout = 0\n", setup => q{
+my $c = MgCluster->new(nodes => 2, calm => 1, conf => "mgrepl.retry_autocommit = 0\nmgrepl.ddl_idle_timeout = 0\n", setup => q{
 CREATE TABLE t (id int PRIMARY KEY, v int);
 INSERT INTO t SELECT g, 0 FROM generate_series(1, 9) g;
 CREATE INDEX plain ON t (v);

@@ -7,7 +7,7 @@ use warnings;
 use MgCluster;
 use Test::More;
 
-my $c = MgCluster->new(nodes => 3, setup => q{
+my $c = MgCluster->new(nodes => 3, calm => 1, setup => q{
 CREATE TABLE parent (id int PRIMARY KEY, v int);
 CREATE TABLE child (id int PRIMARY KEY, parent int REFERENCES parent, v int);
 CREATE TABLE guard (id int PRIMARY KEY, v int);

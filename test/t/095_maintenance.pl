@@ -10,7 +10,7 @@ use PostgreSQL::Test::Utils;
 use Test::More;
 
 # A machine that stands still for a second under this load is none of its business.
-my $c = MgCluster->new(nodes => 2, conf => "mgrepl.suspect_timeout = '60s'\nmgrepl.inactive_timeout = '300s'\n", setup => q{
+my $c = MgCluster->new(nodes => 2, calm => 1, setup => q{
 CREATE TABLE queue (id int PRIMARY KEY, n int DEFAULT 0, pad text) WITH (autovacuum_enabled = off);
 INSERT INTO queue SELECT g, 0, '' FROM generate_series(1, 50) g;
 INSERT INTO queue SELECT g, 0, repeat('x', 1900) FROM generate_series(51, 40000) g;

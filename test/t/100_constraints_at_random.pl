@@ -21,7 +21,7 @@ my $seconds = $ENV{MGREPL_LONG} ? 120 : 15;
 note("MG_SEED=$seed");
 srand($seed);
 
-my $c = MgCluster->new(nodes => 2, setup => q{
+my $c = MgCluster->new(nodes => 2, calm => 1, setup => q{
 CREATE EXTENSION btree_gist;
 CREATE TABLE a (id int PRIMARY KEY, k int UNIQUE DEFERRABLE, n numeric UNIQUE NULLS NOT DISTINCT, v text, g int GENERATED ALWAYS AS (id * 2) STORED);
 CREATE UNIQUE INDEX a_part ON a ((k % 50)) WHERE id > 200;

@@ -7,7 +7,7 @@ use warnings;
 use MgCluster;
 use Test::More;
 
-my $c = MgCluster->new(nodes => 2, setup => 'CREATE TABLE t (id int PRIMARY KEY, a int, "B c" text); CREATE TABLE "T t" (LIKE t); INSERT INTO t SELECT g, g FROM generate_series(1, 100) g; CREATE TABLE p (a int) PARTITION BY LIST (a); CREATE TABLE p1 PARTITION OF p FOR VALUES IN (1);');
+my $c = MgCluster->new(nodes => 2, calm => 1, setup => 'CREATE TABLE t (id int PRIMARY KEY, a int, "B c" text); CREATE TABLE "T t" (LIKE t); INSERT INTO t SELECT g, g FROM generate_series(1, 100) g; CREATE TABLE p (a int) PARTITION BY LIST (a); CREATE TABLE p1 PARTITION OF p FOR VALUES IN (1);');
 my $list = q{SELECT string_agg(indexdef, E'\n' ORDER BY indexname COLLATE "C") FROM pg_indexes WHERE tablename NOT LIKE 'pg_%' AND schemaname = 'public'};
 $c->sql(2, 'SET mgrepl.replicate = off; CREATE INDEX ON t (a)');
 for my $sql ('CREATE UNIQUE INDEX ON t (a)', 'SELECT 1; CREATE INDEX/* x */ON"T t"USING btree (lower("B c")) WHERE a > 0', 'CREATE INDEX CONCURRENTLY ON t (a, id)',

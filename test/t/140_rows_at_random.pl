@@ -18,7 +18,7 @@ plan skip_all => 'for MGREPL_LONG=1, or with a MG_SEED' if !$ENV{MGREPL_LONG} &&
 
 my $seed = $ENV{MG_SEED} || time() % 1_000_000;
 my $rounds = $ENV{MG_ROUNDS} // ($ENV{MGREPL_LONG} ? 100 : 2);
-my $c = MgCluster->new(node_conf => { 2 => "mgrepl.capture_mem = 64kB\n" });	# one of them reads its rows back from a file
+my $c = MgCluster->new(calm => 1, node_conf => { 2 => "mgrepl.capture_mem = 64kB\n" });	# one of them reads its rows back from a file
 note("MG_SEED=$seed");
 
 $c->sql(1, $_) for split /;;\n/, <<'SQL';

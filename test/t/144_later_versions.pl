@@ -9,7 +9,7 @@ use Test::More;
 my ($major) = `pg_config --version` =~ /(\d+)/;
 plan skip_all => 'needs PostgreSQL 16 or later' if $major < 16;
 
-my $c = MgCluster->new(nodes => 2, node_conf => { 2 => "icu_validation_level = error\n" });
+my $c = MgCluster->new(nodes => 2, calm => 1, node_conf => { 2 => "icu_validation_level = error\n" });
 $c->sql(1, 'CREATE EXTENSION btree_gist');
 
 # Statements that have to work, each on the node that is named.
