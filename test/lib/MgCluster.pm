@@ -389,14 +389,24 @@ sub pause_postmaster
 	return;
 }
 
+# SIGSTOP of the processes of one backend_type, as soon as so many are there and all of them wait for something.
+# A process that is stopped at its work keeps its locks, and one that starts later would not be stopped.
+sub pause_workers
+{
+	my ($self, $i, $type, $at_least) = @_;
+	my @pids = split / /, wait_for("node $i: each $type to wait", sub {
+		return $self->_ask($i, "SELECT string_agg(pid::text, ' ') FROM pg_stat_activity WHERE backend_type = '$type' HAVING count(*) >= " . ($at_least // 1)
+			  . " AND bool_and(coalesce(wait_event_type, '') IN ('Activity', 'Extension', 'Lock', 'Timeout'))") });
+	$paused{$_} = 1 for @pids;
+	kill 'STOP', @pids;
+	return;
+}
+
 # The node hears the order, and commits nothing of the others.
 sub pause_appliers
 {
 	my ($self, $i) = @_;
-	my @pids = split /\n/, $self->sql($i, "SELECT pid FROM pg_stat_activity WHERE backend_type = 'mgrepl applier'");
-	$paused{$_} = 1 for @pids;
-	kill 'STOP', @pids;
-	return;
+	return $self->pause_workers($i, 'mgrepl applier', q{current_setting('mgrepl.appliers')::int});
 }
 
 # Node $i comes to the second of two pieces of work of node 1 before it has done the first:

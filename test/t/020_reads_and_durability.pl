@@ -25,12 +25,6 @@ CREATE FUNCTION t_count() RETURNS bigint LANGUAGE plpgsql AS 'BEGIN RETURN (SELE
 });
 $c->join_node($_) for grep { $c->status($_, 'node_state') eq 'OPEN' } $c->all;
 
-sub pids
-{
-	my ($i, $type) = @_;
-	return split /\n/, $c->sql($i, "SELECT pid FROM pg_stat_activity WHERE backend_type = 'mgrepl $type'");
-}
-
 # Which of these nodes a client gets that wants to write, and knows them all.
 sub writer_finds
 {
@@ -157,7 +151,6 @@ is($c->sql($_, 'SELECT count(*) FROM t WHERE id > 1000'), $n - 1000, "node $_ ha
 # The same from the reader's side: its appliers are kept behind, so that it would read too early each time.
 {
 	my $writer = $c->session(1);
-	my @appliers = pids(3, 'applier');
 	my %reads = (
 		'a query' => 'SELECT count(*) FROM t WHERE id = %d',
 		'a transaction' => 'BEGIN ISOLATION LEVEL REPEATABLE READ; SELECT count(*) FROM t WHERE id = %d; COMMIT',
@@ -175,12 +168,12 @@ is($c->sql($_, 'SELECT count(*) FROM t WHERE id > 1000'), $n - 1000, "node $_ ha
 		my @statements = split /; /, sprintf $reads{$what}, ++$n;
 
 		$reader->run('SET mgrepl.sync_wait = on');
-		kill STOP => @appliers;
+		$c->pause_appliers(3);
 		$writer->run("INSERT INTO t VALUES ($n, 'seen')");
 		is($c->sql(3, "SELECT count(*) FROM t WHERE id = $n"), 0, "$what: who does not wait reads too early");
 		$reader->start(join('; ', @statements) . ';');
 		$c->wait_sql(3, "SELECT state = 'active' AND wait_event_type = 'Extension' FROM pg_stat_activity WHERE pid = $pid");
-		kill CONT => @appliers;
+		$c->resume(3);
 		my $r = $reader->finish;
 		ok($r->{ok}, "$what: sync_wait waits") or diag($r->{err});
 		is((grep { /^\d+$/ } split /\n/, $r->{out})[-1], 1, '... and reads what was committed before');
@@ -249,10 +242,9 @@ sub ends_early
 
 # ---- a member that does not apply holds up "applied", and nobody else ----
 {
-	my @appliers = pids(3, 'applier');
 	my $waiting = $c->session(1);
 
-	kill STOP => @appliers;
+	$c->pause_appliers(3);
 	$waiting->run('SET mgrepl.durability = applied');
 	my $id = start_waiting(1, $waiting);
 	for my $i (1, 2)
@@ -262,17 +254,17 @@ sub ends_early
 	ok($c->try(2, "UPDATE t SET v = 'again' WHERE id = $id")->{ok}, 'the waiting one has released its locks');
 	cmp_ok($c->status(1, 'applied_everywhere'), '<', $c->status(1, 'committed_seqno'), 'applied_everywhere tells it');
 	ok(!$waiting->finished, 'applied: it waits');
-	kill CONT => @appliers;
+	$c->resume(3);
 	my $r = $waiting->finish;
 	ok($r->{ok} && $r->{err} eq '', 'applied: until the member goes on') or diag($r->{err});
 	$waiting->quit;
 
-	kill STOP => @appliers;
+	$c->pause_appliers(3);
 	$r = $c->try(1, q{SET mgrepl.durability = applied; BEGIN; SELECT setval('is_set', 100); SET mgrepl.commit_timeout = '100ms'; COMMIT});
 	like($r->{err}, qr/maybe not visible on all members yet/, 'applied: a transaction of setval() alone waits, too');
-	kill CONT => @appliers;
+	$c->resume(3);
 
-	ends_early('applied', 'visible on all members', sub { kill STOP => @appliers }, sub { kill CONT => @appliers });
+	ends_early('applied', 'visible on all members', sub { $c->pause_appliers(3) }, sub { $c->resume(3) });
 	$c->same_content('a member that did not apply for a while');
 }
 
@@ -361,7 +353,7 @@ for my $level (qw(all applied))
 
 	# Nobody is left who could hold "applied" up, and nobody who could confirm it.
 	my $waiting = $c->session(1);
-	kill STOP => map { pids($_, 'applier') } 2, 3;
+	$c->pause_appliers($_) for 2, 3;
 	$waiting->run('SET mgrepl.durability = applied');
 	start_waiting(1, $waiting);
 	$c->kill_node(2, 3);

@@ -138,38 +138,30 @@ for my $name (sort keys %case)
 sub makes_way
 {
 	my ($session, @sql) = @_;
-	my $meanwhile = ref $sql[0] ? shift @sql : sub { };
+	my $meanwhile = ref $sql[0] ? shift @sql : undef;
 	my $last = pop @sql;
-	my @appliers = appliers();
 
-	$session->pid;				# it cannot be asked when it waits
-	kill 'STOP', @appliers;
+	$c->pause_appliers(1);
 	$c->sql(2, 'TRUNCATE looked');
 	my $delivered = $c->status(2, 'delivered');
 	$c->wait_sql(1, "SELECT value::bigint >= $delivered FROM mgrepl.status WHERE name = 'delivered'");
 	$session->run($_) for @sql;
 	$session->start($last);
-	return comes_behind($session, $meanwhile, @appliers);
-}
-
-sub appliers
-{
-	return split /\n/, $c->sql(1, "SELECT pid FROM pg_stat_activity WHERE backend_type = 'mgrepl applier'");
+	return comes_behind($session, $meanwhile);
 }
 
 # It has handed its transaction over, or is about to; the appliers stand still.
 sub comes_behind
 {
-	my ($session, @appliers) = @_;
-	my $meanwhile = ref $appliers[0] ? shift @appliers : sub { };
+	my ($session, $meanwhile) = @_;
 	my $pid = $session->pid;
 	my $replays = $c->status(1, 'local_replays');
 
 	$c->wait_sql(1, "SELECT count(*) FROM pg_stat_activity WHERE pid = $pid AND state = 'active' AND wait_event_type = 'Extension'", 1);
-	$meanwhile->();
+	$meanwhile->() if $meanwhile;
 	my $delivered = $c->status(2, 'delivered');
 	$c->wait_sql(1, "SELECT value::bigint >= $delivered FROM mgrepl.status WHERE name = 'delivered'");
-	kill 'CONT', @appliers;
+	$c->resume(1);
 	my $r = $session->finish;
 	$r->{replays} = $c->status(1, 'local_replays') - $replays;
 	return $r;
@@ -255,15 +247,14 @@ ok($r->{ok}, 'makes way: with rows that were put in order') or diag($r->{err});
 # The other node comes first while the view is being computed.
 {
 	my $gate = $c->session(1);
-	my @appliers = appliers();
 
 	$gate->run('SELECT pg_advisory_lock(3)');
 	$s->start('REFRESH MATERIALIZED VIEW CONCURRENTLY looked_at');
 	$c->wait_sql(1, q{SELECT count(*) FROM pg_stat_activity WHERE wait_event = 'PgSleep'}, 1);
-	kill 'STOP', @appliers;
+	$c->pause_appliers(1);
 	$c->sql(2, 'TRUNCATE looked');
 	$gate->run('SELECT pg_advisory_unlock(3)');
-	$r = comes_behind($s, @appliers);
+	$r = comes_behind($s);
 	ok($r->{ok}, 'makes way: REFRESH, whose temporary table is gone') or diag($r->{err});
 	is($r->{replays}, 1, 'makes way: and an applier has brought the rows');
 	$gate->quit;

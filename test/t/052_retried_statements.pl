@@ -23,12 +23,11 @@ sub behind
 {
 	my ($first, $work) = @_;
 	$c->settle;
-	my @appliers = split / /, $c->sql(2, q{SELECT string_agg(pid::text, ' ') FROM pg_stat_activity WHERE backend_type = 'mgrepl applier'});
 	my $lost = $c->status(2, 'local_cert_failures');
-	kill STOP => @appliers;
-	my $r = eval { $c->sql($_, $first) for 1; $work->(sub { $c->status(2, 'local_cert_failures') > $lost }, sub { kill CONT => @appliers }) };
+	$c->pause_appliers(2);
+	my $r = eval { $c->sql($_, $first) for 1; $work->(sub { $c->status(2, 'local_cert_failures') > $lost }, sub { $c->resume(2) }) };
 	my $error = $@;
-	kill CONT => @appliers;
+	$c->resume(2);
 	die $error if $error;
 	return $r;
 }

@@ -20,11 +20,10 @@ $c->settle;
 
 # All see that there are two places, and none is prepared before all have asked.
 my @s = map { $c->session($_) } (1) x 9, (2) x 9;
-my @appliers = map { split /\n/, $c->sql($_, "SELECT pid FROM pg_stat_activity WHERE backend_type = 'mgrepl applier'") } $c->all;
-kill 'STOP', @appliers;
+$c->pause_appliers($_) for $c->all;
 $s[$_]->start(prepare(100 + $_)) for 0 .. $#s;
 $c->wait_sql($_, q{SELECT count(*) FROM pg_stat_activity WHERE query LIKE 'PREPARE%' AND state = 'active' AND wait_event_type = 'Extension'}, 9) for $c->all;
-kill 'CONT', @appliers;
+$c->resume($_) for $c->all;
 my @told = map { $_->finish } @s;
 my $prepared = grep { $_->{ok} } @told;
 is(scalar(grep { $_->{ok} || $_->{sqlstate} eq '40000' } @told), 18, 'more than all places at once: each client is told what became of it');

@@ -41,13 +41,12 @@ sub commits_first
 	my $pid = $s2->pid;
 
 	$c->settle;
-	my @appliers = split /\n/, $c->sql(2, "SELECT pid FROM pg_stat_activity WHERE backend_type = 'mgrepl applier'");
-	kill 'STOP', @appliers;
+	$c->pause_appliers(2);
 	my $r1 = $s1->run('COMMIT');
 	$s2->start($second);
 	MgCluster::wait_for('the second one to be sent', sub {
 		$s2->finished || $c->sql(2, "SELECT count(*) FROM pg_stat_activity WHERE pid = $pid AND state = 'active' AND wait_event_type = 'Extension'") });
-	kill 'CONT', @appliers;
+	$c->resume(2);
 	my $r2 = $s2->finish;
 	is(join(' ', map { $_->{ok} ? 'COMMIT' : $_->{sqlstate} } $r1, $r2), $expected, $name);
 	$_->quit for $s1, $s2;

@@ -25,8 +25,7 @@ sub process
 sub crash_after
 {
 	my ($do) = @_;
-	my $writer = process('walwriter');
-	kill 'STOP', $writer;
+	$c->pause_workers(2, 'walwriter');
 	my $result = $do->();
 	$c->kill_node(2);
 	$c->start_node(2);
@@ -86,8 +85,7 @@ SELECT pg_current_wal_lsn() > :'before' AND pg_current_wal_flush_lsn() > :'befor
 	isnt($c->sql(2, "SELECT pg_xact_status('$xid')") || 'not known', 'aborted', 'pg_xact_status() does not call it aborted');
 	is($c->sql(2, 'SELECT count(*) FROM t WHERE pg_xact_commit_timestamp(xmin) IS NULL'), 0, 'a crash takes back no time of a commit');
 
-	my $writer = process('walwriter');
-	kill 'STOP', $writer;		# what is not flushed is shown, too
+	$c->pause_workers(2, 'walwriter');		# what is not flushed is shown, too
 	for my $node ($c->all)
 	{
 		$write->($node, 100 * $node);
@@ -98,7 +96,7 @@ SELECT count(*) FILTER (WHERE get_byte(data, 0) = ascii('B') AND abs(s - extract
  string_agg(substring(encode(data, 'escape') FROM 'row [0-9]+'), ', ') FILTER (WHERE get_byte(data, 0) = ascii('M'))
 FROM pg_logical_slot_get_binary_changes('outside', NULL, NULL, 'proto_version', '1', 'publication_names', 'outside', 'messages', 'true'),
  LATERAL (SELECT ('x' || encode(substring(data FROM 10 FOR 8), 'hex'))::bit(64)::bigint / 1000000 + extract(epoch FROM timestamptz '2000-01-01 00:00:00Z') AS s) AS committed});
-	kill 'CONT', $writer;
+	$c->resume(2);
 	is($wrong_times, 0, 'subscribers outside hear when a transaction was committed, whichever node has written it');
 	is($messages, 'row 2000, row 100, row 200', 'and once what was said in it with pg_logical_emit_message()');
 	$c->sql(2, q{SELECT pg_drop_replication_slot('outside')});
