@@ -902,11 +902,20 @@ use PostgreSQL::Test::Utils qw(pump_until);
 sub new
 {
 	my ($class, $node) = @_;
-	my $psql = $node->background_psql('postgres',
-		on_error_stop => 0, timeout => 4 * MgCluster::limit_s());
+	my $psql = $node->background_psql('postgres', on_error_stop => 0, timeout => MgCluster::limit_s());
 	my $self = bless { psql => $psql, n => 0 }, $class;
-	$psql->query('\set VERBOSITY verbose');
+	$self->{pid} = $self->run("\\set VERBOSITY verbose\nSELECT pg_backend_pid()")->{out};
 	return $self;
+}
+
+# The deadline is for one wait, however old the session is.
+sub _set_deadline
+{
+	my ($self) = @_;
+	my $timer = $self->{psql}{timeout};
+	$timer->exception("a session has not answered in time: $self->{sql}");
+	$timer->start(MgCluster::limit_s() * ($ENV{MGREPL_LONG} ? 4 : 1));
+	return;
 }
 
 # Runs SQL and waits for its end.
@@ -923,6 +932,8 @@ sub start
 	my ($self, $sql) = @_;
 	my $p = $self->{psql};
 	$p->{stdout} = $p->{stderr} = '';
+	$self->{sql} = substr $sql, 0, 200;
+	$self->_set_deadline;
 	my $mark = 'mgsession ' . ++$self->{n};
 	$p->{stdin} .= "$sql\n;\n\\echo '$mark'\n\\warn '$mark'\n";
 	$p->{run}->pump_nb;
@@ -943,6 +954,7 @@ sub finish
 	my ($self) = @_;
 	my $p = $self->{psql};
 	my $mark = qr/mgsession $self->{n}\n/;
+	$self->_set_deadline;
 	pump_until($p->{run}, $p->{timeout}, \$p->{stdout}, $mark);
 	pump_until($p->{run}, $p->{timeout}, \$p->{stderr}, $mark);
 	(my $out = $p->{stdout}) =~ s/$mark//;
@@ -951,16 +963,16 @@ sub finish
 	return MgCluster::_outcome($err !~ /(?:ERROR|FATAL|PANIC):/, $out, $err);
 }
 
-sub pid
-{
-	my ($self) = @_;
-	return $self->{pid} //= $self->run('SELECT pg_backend_pid()')->{out};
-}
+sub pid { my ($self) = @_; return $self->{pid}; }
 
+# Returns when the server's process has ended, too: until then it has its locks, its temporary tables and its donation.
 sub quit
 {
 	my ($self) = @_;
-	return $self->{psql}->quit;
+	$self->_set_deadline;
+	$self->{psql}->quit;
+	MgCluster::wait_for("the session with pid $self->{pid} to end", sub { !kill 0, $self->{pid} });
+	return;
 }
 
 1;

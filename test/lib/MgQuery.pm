@@ -116,6 +116,25 @@ sub _run
 	return ($failed ? 1 : 0, $out, $messages);
 }
 
+# Returns when the server's process has ended, too: until then it has its locks, its temporary tables and its donation.
+# PostgreSQL keeps the socket open for that long.
+sub _disconnect
+{
+	my ($connection, $timeout) = @_;
+	my $end = time + $timeout;
+	my $socket;
+
+	open $socket, '<&', PQsocket($connection) or croak "dup: $!" if PQstatus($connection) == CONNECTION_OK;
+	PQfinish($connection);
+	while ($socket)
+	{
+		croak "a session has not ended within $timeout s" if time > $end;
+		vec(my $readable = '', fileno $socket, 1) = 1;
+		last if select($readable, undef, undef, 1) > 0 && !sysread $socket, my $ignored, 8192;
+	}
+	return;
+}
+
 # A script in a session of its own.  Returns (0 if all has worked, the rows, the messages); dies after $timeout seconds.
 sub script
 {
@@ -125,8 +144,13 @@ sub script
 
 	my $connection = _connect($node, $timeout, '');
 	my @answer = eval { _run($connection, $timeout, @statements) };
-	PQfinish($connection);
-	return @answer ? @answer : die $@;
+	if (!@answer)
+	{
+		PQfinish($connection);
+		die $@;
+	}
+	_disconnect($connection, $timeout);
+	return @answer;
 }
 
 # The sessions that ask() keeps, by process and port.  The logs know them by this name.
