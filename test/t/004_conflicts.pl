@@ -292,14 +292,6 @@ sub trial
 	return map { [ map { s/\$k/$trial/gr } @$_ ] } @_;
 }
 
-# Node 2 has what node 1 has.
-sub follow
-{
-	my $seqno = $one->run("SELECT value FROM mgrepl.status WHERE name = 'committed_seqno'")->{out};
-	$beside->run("SELECT mgrepl.wait_for_seqno($seqno, " . 1000 * MgCluster::limit_s() . ')')->{out} eq 't' or die "node 2 does not reach seqno $seqno";
-	return;
-}
-
 for my $name (sort keys %rule)
 {
 	# at the same time: certification decides
@@ -308,7 +300,7 @@ for my $name (sort keys %rule)
 	my @outcome = ($one->run('COMMIT'), $two->run('COMMIT'));
 	is(scalar(grep { $_->{ok} } @outcome), 1, "$name: of two at the same time one commits");
 	is_40001((grep { !$_->{ok} } @outcome)[0] // $outcome[1], "$name: the other one fails with 40001");
-	follow();
+	$c->settle(1, 2);
 
 	# one begins and ends while the other one holds its lock
 	for my $turned (0, 1)
@@ -316,7 +308,7 @@ for my $name (sort keys %rule)
 		($first, $second) = trial($turned ? reverse @{ $rule{$name} } : @{ $rule{$name} });
 		$two->run("BEGIN; $second->[0]");
 		is_fine($one->run("BEGIN; $first->[0]; $first->[1]; COMMIT"), "$name: one is committed while another node holds the lock");
-		follow();
+		$c->settle(1, 2);
 		my ($failed) = grep { !$_->{ok} } map { $two->run($_) } $second->[1], 'COMMIT';
 
 		# It has locked nothing yet: it sees what the first one did.
@@ -343,7 +335,7 @@ for (
 	my ($first, $second) = trial(@do);
 	$_->[0]->run("BEGIN; $_->[1][0]; $_->[1][1]") for [ $one, $first ], [ $two, $second ];
 	is_fine($_->run('COMMIT'), "$name: both commit") for $one, $two;
-	follow();
+	$c->settle(1, 2);
 }
 
 # The lock goes into the writeset whatever happens to it before the COMMIT.  Node 2 holds its own until then.
@@ -370,12 +362,12 @@ for (
 	$neighbour->run('BEGIN; SELECT txid_current()') if $name =~ /update/;	# its old version can be pruned
 	$one->run("BEGIN; $first; INSERT INTO nokey VALUES (0)");
 	$meanwhile->($neighbour);
-	follow();
+	$c->settle(1, 2);
 	$two->run("BEGIN; $second; INSERT INTO nokey VALUES (0)");
 	is_fine($one->run('COMMIT'), "$name: one commits");
 	$neighbour->finish;
 	$neighbour->quit;
-	follow();
+	$c->settle(1, 2);
 	is_40001($two->run('COMMIT'), "$name: the other node's does not");
 }
 
@@ -383,9 +375,10 @@ for (
 sub beside_taken_back
 {
 	my ($values, $before, $behind) = @_;
+	$c->settle(1, 2);
 	$two->run("BEGIN; $before");
 	is_fine($one->run("BEGIN; INSERT INTO mutex $values; DELETE FROM mutex WHERE id < 0; COMMIT"), 'rows come and go on another node');
-	follow();
+	$c->settle(1, 2);
 	return $two->run("$behind; COMMIT");
 }
 {
@@ -405,11 +398,12 @@ sub beside_taken_back
 
 	# The row is written before the other transaction commits, and captured behind that.
 	my $pid = $two->pid;
+	$c->settle(1, 2);
 	$beside->run('SELECT pg_advisory_lock(79)');
 	$two->start('BEGIN; INSERT INTO mutex VALUES (-1) RETURNING waits_and_writes(); COMMIT');
 	$c->wait_sql(2, "SELECT wait_event FROM pg_stat_activity WHERE pid = $pid", 'advisory');
-	$one->run("BEGIN; $take; COMMIT");
-	follow();
+	is_fine($one->run("BEGIN; $take; COMMIT"), 'another node takes the value and gives it up');
+	$c->settle(1, 2);
 	$beside->run('SELECT pg_advisory_unlock(79)');
 	is_40001($two->finish, 'a value counts from the start of its statement, whatever that calls');
 }

@@ -35,6 +35,7 @@ sub wait_for_commit_of
 	$ended->start('UPDATE t SET n = n + 1 WHERE id = 2;');
 	wait_for_commit_of(1, $ended_pid);
 	kill 'CONT', $provider;
+	$c->wait_sql(1, "SELECT value::bigint >= $before + 2 FROM mgrepl.status WHERE name = 'delivered'", 't');
 	$c->sql(2, 'UPDATE t SET n = n + 1 WHERE id = 3');
 	$c->wait_sql(1, "SELECT value::bigint >= $before + 3 FROM mgrepl.status WHERE name = 'delivered'", 't');
 	$c->wait_sql(1, "SELECT xact_start IS NOT NULL AND wait_event_type = 'Extension' FROM pg_stat_activity WHERE backend_type = 'mgrepl applier'", 't');

@@ -71,6 +71,7 @@ for my $what (qw(server provider))
 	MgCluster::wait_for('some load', sub { $load->count('a') > 20 });
 	$load->stop;
 	my ($acked) = grep { $_->{outcome} eq 'a' } @{ $load->poll };
+	$c->settle;
 	$c->sql(1, "DELETE FROM acked WHERE client = $acked->{client} AND n = $acked->{n}");
 	$c->settle;
 	my ($lost) = $load->compare(3);

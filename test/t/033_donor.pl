@@ -57,6 +57,8 @@ sub donations { my ($where) = @_; return $c->sql(1, "SELECT count(*) FROM mgrepl
 	is($c->status(1, 'primary'), 'on', 'desync: it is in the primary component');
 	$c->sql(1, 'SELECT mgrepl.desync(true)');
 	is(state(1), 'DONOR', 'desync: twice is once');
+	# The command hears of the present state, not of each one that there has been.
+	MgCluster::wait_for('the command', sub { -e $told && slurp_file($told) =~ /--status DONOR/ });
 	$c->sql(1, 'SELECT mgrepl.desync(false)');
 	is(state(1), 'SYNCED', 'desync: back');
 	is($c->status(1, 'desynced'), '', 'desync: no reason any more');

@@ -21,8 +21,8 @@ my $a = MgArbitrator->new('arb', cluster_name => 'test', cluster_address => 'gco
 $a->start;
 $a->wait_state('SYNCED');
 $c->wait_size(3);
-is($c->sql(1, "SELECT name, address, synced FROM mgrepl.members WHERE role = 'arbitrator'"),
-	'arb|' . $a->address . '|t', 'the nodes see the arbitrator');
+ok($c->wait_sql(1, "SELECT name, address, synced FROM mgrepl.members WHERE role = 'arbitrator'",
+	'arb|' . $a->address . '|t'), 'the nodes see the arbitrator');
 my $status = $a->status;
 is($status->{exit}, 0, '--status in the primary component: exit code 0');
 is_deeply([ sort map { "$_->{name} $_->{role}" } @{ $status->{members} } ],

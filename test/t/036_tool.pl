@@ -151,7 +151,7 @@ like($joined->{out}, qr/^archive_mode is off here/m, '... as it says');
 my $log3 = slurp_file("$dir3/server.log");
 like($log3, qr/join: admitted, catching up/, 'it came by the writesets since the copy');
 unlike($log3, qr/snapshot/, 'and needed no other copy');
-is($c->status(2, 'node_state'), 'SYNCED', 'the donor is SYNCED again');
+ok($c->wait_synced(2), 'the donor is SYNCED again');
 is(sql_at($port3, "INSERT INTO big VALUES (0, 'by made3')"), '', 'it takes writes');
 $load->stop;
 $load->check('with a node that joined under load');
@@ -310,7 +310,7 @@ refused([ 'join', '-D', "$tmp/new", "--listen-address=127.0.0.1:$repl6", '-U', '
 	'a role that cannot see what the new node needs');
 ok(!-e "$tmp/new", 'nothing was made');
 is(slurp_file("$tmp/full/file"), 'x', 'and nothing was removed');
-is($c->status($_, 'node_state'), 'SYNCED', "node $_ is SYNCED") for 1, 2;
+ok($c->wait_synced($_), "node $_ is SYNCED") for 1, 2;
 $c->same_content('both nodes are the same at the end');
 
 done_testing();

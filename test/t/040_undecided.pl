@@ -94,7 +94,7 @@ my $c = MgCluster->new(
 	kill 'CONT', $deaf_pid;
 	$c->wait_synced(3);
 	$c->wait_size(3);
-	is($c->status(3, 'next_commit'), '', 'with the row free it is back by itself');
+	ok($c->wait_sql(3, q{SELECT value FROM mgrepl.status WHERE name = 'next_commit'}, ''), 'with the row free it is back by itself');
 	my @ends = slurp_file($log, $from) =~ /ending connection pid=$deaf_pid/g;
 	cmp_ok(scalar @ends, '==', 1, 'that the connection in the way is being ended is said once');
 }

@@ -16,7 +16,6 @@ INSERT INTO counters SELECT g, 0, g FROM generate_series(1, 25) g;
 CREATE FUNCTION plus_one(int) RETURNS int LANGUAGE plpgsql AS 'BEGIN UPDATE counters SET n = n + 1 WHERE id = $1; RETURN (SELECT n FROM counters WHERE id = $1); END';
 });
 my $s = $c->session(2);
-$s->pid;
 
 # Node 1 commits something that node 2 does not apply yet, so that what node 2 does next loses for certain.
 sub behind
@@ -143,6 +142,7 @@ for my $mode (qw(extended prepared))
 	});
 	is($p->{done}, 1, "$mode: the client hears of nothing");
 }
+$c->settle;
 is($c->sql(1, q{SELECT string_agg(n::text, ' ' ORDER BY n) FROM told}), '2 4', 'and gets what was committed');
 
 my $call = PostgreSQL::Test::Utils::tempdir() . '/call.sql';
@@ -154,6 +154,7 @@ is(behind(sprintf($plus_one, 16), sub {
 	$go_on->();
 	return MgCluster::pgbench_finish($p)->{done};
 }), 1, 'a function, too');
+$c->settle;
 is($c->sql(1, 'SELECT max(n) FROM told'), 102, 'and gives what was committed');
 
 my $batch = PostgreSQL::Test::Utils::tempdir() . '/batch.sql';
@@ -281,6 +282,7 @@ PostgreSQL::Test::Utils::append_to_file($numbers, sprintf($plus_one, 12) . " RET
 my @runs = map { $c->pgbench_start($_, '-M', $_ == 1 ? 'simple' : 'extended', '-c', 2, '-t', 30, '--max-tries', 1000, '-f', $numbers) } $c->all;
 MgCluster::pgbench_finish($_) for @runs;
 is(join(' ', map { $_->{done} } @runs), '60 60 60', 'one counter, written to by all nodes: each client gets its numbers');
+$c->settle;
 is($c->sql(1, 'SELECT count(*) || \' \' || max(n) - 1000 FROM told WHERE n > 1000'), '180 180', 'each number once, and none left out');
 
 $s->quit;

@@ -55,7 +55,7 @@ sub goes_on
 	my ($name, $offset) = @_;
 	$c->wait_synced(2);
 	$c->same_content("$name: node 2 goes on when it is over");
-	like(slurp_file($c->node(2)->logfile, $offset), qr/could be applied after all/, "$name: and says so");
+	ok(MgCluster::wait_for('the log', sub { slurp_file($c->node(2)->logfile, $offset) =~ /could be applied after all/ }), "$name: and says so");
 	return;
 }
 

@@ -347,6 +347,7 @@ BEGIN
 EXCEPTION WHEN unique_violation THEN
 	NULL;
 END $$});
+$c->settle;
 open $f, '>', $script or die $!;
 print $f "\\set a random(1, 3000)\nSELECT put(:a);\n";
 close $f;
