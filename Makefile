@@ -31,8 +31,8 @@ PG_INCLUDE := $(shell $(PG_CONFIG) --includedir 2>/dev/null)
 # The HTTP endpoint is there if libmicrohttpd is.
 HTTP := $(shell echo '\#include <microhttpd.h>' | $(CC) -I$(PG_INCLUDE) -E -x c - >/dev/null 2>&1 && echo yes)
 
-# What was built for another server, or without HTTP, is built anew.
-SERVER := $(shell $(PG_CONFIG) --version --pgxs 2>/dev/null) $(if $(HTTP),http) mgrepl $(OWN_VERSION) $(PREVIOUS_VERSION)
+# What was built for another server, without HTTP, or for slow nodes, is built anew.
+SERVER := $(shell $(PG_CONFIG) --version --pgxs 2>/dev/null) $(if $(HTTP),http)$(if $(MG_LAG_MS), lag $(MG_LAG_MS)) mgrepl $(OWN_VERSION) $(PREVIOUS_VERSION)
 ifneq ($(SERVER),$(shell cat build/server 2>/dev/null))
 $(shell mkdir -p build && echo '$(SERVER)' >build/server)
 endif
@@ -82,6 +82,9 @@ build/page.h: bgworkers/page.html
 	sed 's/[\\"]/\\&/g; s/^/"/; s/$$/\\n"/' $< >$@
 
 bgworkers/http.o: build/page.h
+
+# For make test-slow-nodes only.
+bgworkers/%.o: override CPPFLAGS += $(if $(MG_LAG_MS),-DMGREPL_LAG_MS=$(MG_LAG_MS))
 
 # ---- core and host: plain C11, no PostgreSQL ----
 PURE_CFLAGS = -std=c11 -O2 -g -fPIC -fno-omit-frame-pointer -Wall -Wextra -Werror -Wshadow -Wstrict-prototypes -Wmissing-prototypes -Isrc

@@ -890,7 +890,10 @@ mgrepl_applier_main(Datum arg)
 			long		counts_due = pgstat_report_stat(false);
 
 			if (mgrepl_apply_is_over() || !mgrepl_order_idle(number))
+			{
 				wait_latch(counts_due);
+				MG_COME_LATE(1);
+			}
 			continue;
 		}
 		group_last = group[n - 1].seqno;

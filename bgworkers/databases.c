@@ -495,6 +495,7 @@ mgrepl_database_tidy_main(Datum has_left)
 
 	mgrepl_worker_init(NULL);
 	mgrepl_worker_connect();
+	MG_COME_LATE(5);
 	SetCurrentStatementStartTimestamp();
 	StartTransactionCommand();
 	all = tasks(TopMemoryContext, DatumGetBool(has_left));

@@ -100,6 +100,7 @@ mgrepl_errand_main(Datum arg)
 	memcpy(&errand, MyBgworkerEntry->bgw_extra, sizeof(errand));
 	mgrepl_worker_init("mgrepl errand");
 	mgrepl_worker_connect();
+	MG_COME_LATE(5);
 	mgrepl_errand_do(&errand);
 	proc_exit(0);
 }

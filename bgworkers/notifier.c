@@ -370,6 +370,7 @@ mgrepl_notifier_main(Datum arg)
 		}
 		(void) WaitLatch(MyLatch, WL_LATCH_SET | WL_EXIT_ON_PM_DEATH | WL_TIMEOUT, child != 0 ? Min(pause, CHILD_LOOK_MS) : pause, MgWaitEvent(MAIN));
 		ResetLatch(MyLatch);
+		MG_COME_LATE(1);
 	}
 }
 

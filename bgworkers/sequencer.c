@@ -52,6 +52,7 @@ mgrepl_sequencer_main(Datum arg)
 			pause_ms = Min(Max(1, 2 * pause_ms), PAUSE_MAX_MS);
 		(void) WaitLatch(MyLatch, WL_LATCH_SET | WL_EXIT_ON_PM_DEATH | (conflict ? WL_TIMEOUT : 0), pause_ms, MgWaitEvent(MAIN));
 		ResetLatch(MyLatch);
+		MG_COME_LATE(1);
 	}
 }
 

@@ -35,4 +35,11 @@ extern void mgrepl_worker_connect_to(Oid database);
 /* Ends the process if asked to; reads the configuration again if asked to. */
 extern bool mgrepl_worker_interrupts(void);	/* true: the configuration has been read again */
 
+/* In the build of `make test-slow-nodes` a worker comes late to its work, as on a busy machine: by so many times its lag. */
+#ifdef MGREPL_LAG_MS
+#define MG_COME_LATE(times)	pg_usleep(1000L * MGREPL_LAG_MS * (times))
+#else
+#define MG_COME_LATE(times)	((void) 0)
+#endif
+
 #endif							/* MGREPL_WORKER_H */

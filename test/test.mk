@@ -6,6 +6,7 @@
 #   make test TIER=unit              one tier: lint unit regress pgtap tap
 #   make test TESTS=test/t/002*.pl   these TAP tests only
 #   make test-long                   the same, with more rounds where a test has rounds, and the fuzzers and canaries
+#   make test-slow-nodes             the TAP tests with background workers that come late: finds tests that do not wait
 #   make soak                        20 minutes of light load: nothing grows
 #   make test-versions               other versions of PostgreSQL, each in a clean root of the Debian release that has it
 #   make test-upgrade FROM=rev       a rolling upgrade from an earlier commit, under load
@@ -21,7 +22,7 @@
 #   make bench-transfer              nodes that come and go: catching up, copying
 #   make bench-sql                   what statements hold up, what numbers and row locks cost
 
-.PHONY: deps demo demo-stop test test-long soak test-versions test-upgrade test-asserts check-postgres check-apps check-random deb dist test-packages bench bench-group bench-transfer bench-sql lint
+.PHONY: deps demo demo-stop test test-long test-slow-nodes soak test-versions test-upgrade test-asserts check-postgres check-apps check-random deb dist test-packages bench bench-group bench-transfer bench-sql lint
 
 deps:
 	@bash test/deps test
@@ -38,6 +39,9 @@ test:
 test-long:
 	@MGREPL_LONG=1 bash test/run
 	@$(MAKE) --no-print-directory fuzz sim-canaries
+
+test-slow-nodes:
+	@MG_LAG_MS=$${MG_LAG_MS:-80} TIER=tap bash test/run
 
 soak:
 	@TESTS=test/soak.pl bash test/run
