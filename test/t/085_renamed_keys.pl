@@ -377,6 +377,7 @@ meets('DELETE FROM made', 'INSERT INTO part_of VALUES (4, ARRAY[ROW(4)::piece])'
 
 # A cast changes nothing in how a type of PostgreSQL's own is hashed.
 $c->sql(1, q{CREATE TABLE documents (j json, n int); INSERT INTO documents VALUES ('1', 0)});
+$c->settle;
 $old->run('UPDATE documents SET n = 1');
 $c->sql(1, 'CREATE CAST (json AS text) WITHOUT FUNCTION AS IMPLICIT');
 $c->sql(2, 'SET mgrepl.sync_wait = on; UPDATE documents SET n = n + 1');
