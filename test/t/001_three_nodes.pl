@@ -6,7 +6,7 @@ use warnings;
 use MgCluster;
 use Test::More;
 
-my $c = MgCluster->new(nodes => 3, calm => 1);
+my $c = MgCluster->new(nodes => 3);
 
 # ---- a cluster comes into being ----
 for my $i ($c->all)

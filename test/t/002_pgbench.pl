@@ -16,7 +16,7 @@ use Test::More;
 my $seconds = $ENV{MG_PGBENCH_SECONDS} || 60;
 my $scale   = $ENV{MG_PGBENCH_SCALE}   || 10;
 
-my $c = MgCluster->new(nodes => 3, calm => 1, conf => "shared_buffers = 256MB\nmax_wal_size = 4GB\n");
+my $c = MgCluster->new(nodes => 3, conf => "shared_buffers = 256MB\nmax_wal_size = 4GB\n");
 
 # ---- the tables, made and filled through the cluster ----
 $c->sql(2, q{

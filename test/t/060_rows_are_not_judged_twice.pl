@@ -7,7 +7,7 @@ use warnings;
 use MgCluster;
 use Test::More;
 
-my $c = MgCluster->new(nodes => 3, calm => 1, conf => "mgrepl.appliers = 8\n");
+my $c = MgCluster->new(nodes => 3, conf => "mgrepl.appliers = 8\n");
 
 sub define
 {
