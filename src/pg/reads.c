@@ -105,7 +105,7 @@ node_is_open(void)
 static bool
 uses_anything(void)
 {
-	return node_is_open() || mgrepl_is_applier || IsParallelWorker() || MyBackendType == B_AUTOVAC_WORKER ||
+	return (node_is_open() && !mgrepl_lacks_sync_wait()) || mgrepl_is_applier || IsParallelWorker() || MyBackendType == B_AUTOVAC_WORKER ||
 		!mgrepl_in_database();
 }
 
@@ -381,8 +381,10 @@ begin_reading(void)
 	{
 		if (IsolationUsesXactSnapshot())
 			too_early = MgProcLxid(MyProc);
+		mgrepl_note_sync_wait_skipped(true);
 		return;
 	}
+	mgrepl_note_sync_wait_skipped(false);
 	begun = MgProcLxid(MyProc);
 	if (!mgrepl_sync_wait || mgrepl_dirty_reads || MyBackendType != B_BACKEND || !mgrepl_in_database() || !mgrepl_clustered())
 		return;

@@ -151,6 +151,20 @@ mgrepl_commit_check_outside(void)
 				 errhint("Retry the transaction.")));
 }
 
+static LocalTransactionId unsynced = InvalidLocalTransactionId;
+
+void
+mgrepl_note_sync_wait_skipped(bool skipped)
+{
+	unsynced = skipped ? MgProcLxid(MyProc) : InvalidLocalTransactionId;
+}
+
+bool
+mgrepl_lacks_sync_wait(void)
+{
+	return mgrepl_sync_wait && unsynced == MgProcLxid(MyProc) && MyBackendType == B_BACKEND;
+}
+
 void
 mgrepl_require_readable(void)
 {
@@ -163,10 +177,16 @@ mgrepl_require_readable(void)
 	switch (mgrepl_node_state_for_clients())
 	{
 		case MG_NODE_SYNCED:
-			return;
 		case MG_NODE_DONOR:
-			if (mgrepl_donor_rejects())
+			if (mgrepl_node_state() == MG_NODE_DONOR && mgrepl_donor_rejects())
 				mgrepl_donor_refuse("reads of tables");
+
+			/* A node that is hindered answers other reads, and any node may have opened since the wait was left out. */
+			if (mgrepl_lacks_sync_wait())
+				ereport(ERROR,
+						(errcode(ERRCODE_CANNOT_CONNECT_NOW),
+						 errmsg("this node cannot catch up with the cluster at present, as mgrepl.sync_wait asks"),
+						 errhint("Use another node, or SET mgrepl.sync_wait = off to read what this one has; mgrepl.status says what it waits for.")));
 			return;
 		case MG_NODE_OPEN:
 			what = "this node belongs to a cluster but has not joined it";

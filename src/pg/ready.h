@@ -22,6 +22,10 @@ extern void mgrepl_commit_require_ready(void);
 /* The same for reading what is replicated, unless mgrepl.dirty_reads is on. */
 extern void mgrepl_require_readable(void);
 
+/* This transaction has asked for mgrepl.sync_wait when the node was not open: it reads nothing replicated until it has waited. */
+extern void mgrepl_note_sync_wait_skipped(bool skipped);
+extern bool mgrepl_lacks_sync_wait(void);
+
 /* What this session does here now goes to other nodes. */
 extern bool mgrepl_ddl_is_replicated_here(void);
 

@@ -95,6 +95,7 @@ sub goes_on
 	MgCluster::wait_for('node 2 to turn clients away', sub { $c->try(2, 'SHOW in_hot_standby')->{out} eq 'on' });
 	$c->refuses(2, 'UPDATE t SET n = n + 1 WHERE id = 19', '57P03', qr/cannot apply what other nodes/, 'disk full: a writer is refused, and does not hang in its COMMIT');
 	is($c->sql(2, 'SELECT count(*) FROM t'), 20, 'disk full: a session can still read');
+	$c->refuses(2, 'SET mgrepl.sync_wait = on; TABLE t', '57P03', qr/cannot catch up/, 'disk full: but not one that asks for the newest rows');
 	unlink "$disk/filler" or die "filler: $!";
 	goes_on('disk full', $offset);
 	ok($c->try(2, 'UPDATE t SET n = n + 1 WHERE id = 19')->{ok}, 'disk full: and takes writes again');

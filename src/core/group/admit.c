@@ -178,6 +178,7 @@ yield_if_behind(mg_node *node)
 		}
 	if (best < 0)
 		return;
+	MG_ASSERT(most > node->committed && node->peers[best].member != node->self);
 	mg_fx_log(node, "group: this node has committed %llu seqnos less than \"%s\": that one is to lead",
 			  (unsigned long long) (most - node->committed), node->peers[best].name);
 	node->yields_to = node->peers[best].member;

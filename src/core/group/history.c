@@ -43,6 +43,7 @@ mg_history_note(mg_node *node, uint64_t epoch, uint64_t incarnation)
 	uint32_t	k = 0;
 	uint32_t	oldest = 0;
 
+	MG_ASSERT(h->n <= MG_EPOCHS_MAX);
 	for (; k < h->n && h->led[k].epoch != epoch; k++)
 		if (h->led[k].epoch < h->led[oldest].epoch)
 			oldest = k;
@@ -84,6 +85,7 @@ mg_history_adopt(mg_node *node, uint64_t epoch, const mg_history *other)
 void
 mg_history_encode(mg_buf *b, const mg_history *h)
 {
+	MG_ASSERT(h->n <= MG_EPOCHS_MAX);
 	mg_buf_put_u64(b, h->broken_at);
 	mg_buf_put_u32(b, h->n);
 	for (uint32_t k = 0; k < h->n; k++)
