@@ -89,8 +89,8 @@ reply_health(struct MHD_Connection *connection, bool writes)
 	bool		stopping = server_is_stopping();
 	bool		ok = !stopping && mgrepl_metrics_serves(writes);
 	const char *why = ok ? "" : stopping ? ": the server is shutting down" :
-		mgrepl_metrics_serves(false) ? ": default_transaction_read_only is on" :
-		pg_atomic_read_u32(&mgrepl_shared->apply_stalled) != 0 ? ": it cannot apply what other nodes have committed" : "";
+		!mgrepl_metrics_serves(false) ? "" :
+		mgrepl_node_serves() ? ": default_transaction_read_only is on" : ": it cannot apply what other nodes have committed";
 
 	return reply_text(connection, ok ? MHD_HTTP_OK : MHD_HTTP_SERVICE_UNAVAILABLE,
 					  psprintf("%s%s\n", mgrepl_node_state_name(mgrepl_node_state_for_clients()), why));

@@ -483,8 +483,12 @@ count_kept(void)
 static void
 vouch_for_state(void)
 {
-	int64		until = mgrepl_me.now + mgrepl_suspect_timeout_ms * INT64CONST(1000);
+	int64		suspect_us = mgrepl_suspect_timeout_ms * INT64CONST(1000);
+	int64		now = mg_clock_monotonic_us();
+	int64		until = now + suspect_us;
 
+	if (now - mgrepl_me.now >= suspect_us && mg_node_others_count(mgrepl_me.node))
+		return;					/* it has stood still in this round, and the core does not know yet */
 	pg_write_barrier();			/* the state of this round first */
 	until = mg_node_others_count(mgrepl_me.node) ? until - until % VOUCH_STEP_US : 0;
 	if (pg_atomic_read_u64(&mgrepl_shared->state_holds_until) != (uint64) until)

@@ -21,7 +21,11 @@
 bool
 mgrepl_metrics_serves(bool writes)
 {
-	return mgrepl_node_serves() && !mgrepl_donor_rejects_clients() && !(writes && DefaultXactReadOnly);
+	if (!mgrepl_node_takes_work() || mgrepl_node_state_is_stale() || mgrepl_donor_rejects_clients())
+		return false;
+
+	/* Equal disks are full at the same time: readers keep hindered nodes. */
+	return !writes || (mgrepl_node_serves() && !DefaultXactReadOnly);
 }
 
 static void

@@ -278,6 +278,7 @@ admit(mg_node *node, int i, const request *q)
 	p->wait_delivered = node->ordered;
 	p->near = !data;			/* an arbitrator has nothing to fetch */
 	p->admitted = true;
+	p->takes_history = q->takes_history;
 	p->asked_us = 0;
 	if (!again)
 	{

@@ -119,7 +119,7 @@ mg_read_addresses(mg_node *node, mg_reader *r, bool believe)
 static bool
 refuses_history(const mg_peer *p)
 {
-	return p->kind != MG_PEER_NONE && p->spoke && !p->takes_history;
+	return p->kind != MG_PEER_NONE && (p->spoke || p->admitted) && !p->takes_history;
 }
 
 static void
