@@ -40,6 +40,7 @@
 #include "parser/parser.h"
 #include "pgstat.h"
 #include "storage/latch.h"
+#include "storage/lmgr.h"
 #include "storage/proc.h"
 #include "tcop/dest.h"
 #include "tcop/tcopprot.h"
@@ -205,15 +206,6 @@ require_extension(const char *command)
 				 errhint(OWN_EXTENSION_HINT)));
 }
 
-static void
-raise_changed(void)
-{
-	ereport(ERROR,
-			(errcode(ERRCODE_T_R_SERIALIZATION_FAILURE),
-			 errmsg("could not serialize access due to a concurrent change of the schema"),
-			 errhint("Try the statement again.")));
-}
-
 /* For a transaction: it cannot be prepared, and stands still for less long. */
 static bool
 defines(const DdlPlan *plan)
@@ -254,7 +246,7 @@ require_granted(const DdlCall *call)
 			continue;
 		if (get_rel_relkind(lfirst_oid(relid)) == '\0')
 			elog(ERROR, "cache lookup failed for relation %u", lfirst_oid(relid));	/* as PostgreSQL says it */
-		raise_changed();
+		mgrepl_ddl_raise_changed();
 	}
 }
 
@@ -413,7 +405,7 @@ run_planned(const DdlCall *call, DdlPlan *plan)
 					mgrepl_make_way_note_local();
 				if (plan->n_here > 0)
 					mgrepl_database_tell_alone(call->pstmt->utilityStmt);
-				mgrepl_ddl_call_planned(call, plan);
+				mgrepl_ddl_call_local(call, plan);
 				if (IsA(call->pstmt->utilityStmt, CreatedbStmt))
 					mgrepl_database_tell((CreatedbStmt *) call->pstmt->utilityStmt);
 			}
@@ -547,7 +539,7 @@ plan_and_lock(const DdlCall *call, DdlPlan *plan)
 		if (plan->what != DDL_REPLICATED)
 			return;
 	}
-	raise_changed();
+	mgrepl_ddl_raise_changed();
 }
 
 /* TRUNCATE empties what its plan says, whatever is made meanwhile in a schema that its session prefers. */
@@ -702,7 +694,7 @@ run_replicated(const DdlCall *given, DdlPlan *plan)
 			one.lock_wait_ms = LOCK_WAIT_MS + (++tries % TRIES_PER_LOOK == FIRST_LOOK || found_circle ? Min(DeadlockTimeout, LOOK_MAX_MS) : 0);
 		}
 		else if (changes++ == REPLANS_MAX)
-			raise_changed();
+			mgrepl_ddl_raise_changed();
 		else
 			choose_statement(&one, given);
 		plan_and_lock(call, plan);
@@ -792,6 +784,22 @@ may_be_behind(Node *parsetree)
 {
 	return mgrepl_node_state() == MG_NODE_SYNCED &&
 		!(IsA(parsetree, CreateStmt) && ((CreateStmt *) parsetree)->relation->relpersistence == RELPERSISTENCE_TEMP);
+}
+
+/*
+ * While TRUNCATE waits for an unlogged table, that may become logged, get an heir that is, or leave its name to
+ * another table.  So the plan is made again under the lock.  A replicated statement begins without such locks.
+ */
+static void
+plan_under_locks(const DdlCall *call, DdlPlan *plan)
+{
+	List	   *locked = mgrepl_ddl_lock_emptied((TruncateStmt *) call->pstmt->utilityStmt);
+	ListCell   *lc;
+
+	if (locked != NIL)
+		make_plan(plan, call);
+	foreach(lc, plan->what != DDL_LOCAL ? locked : NIL)
+		UnlockRelationOid(lfirst_oid(lc), AccessExclusiveLock);
 }
 
 /*
@@ -938,6 +946,8 @@ mgrepl_ddl_process_utility(PlannedStmt *pstmt, const char *query_string, bool re
 		mgrepl_reservation_catch_up(mgrepl_reservation_lock_timeout());
 		make_plan(&plan, &call);
 	}
+	if (plan.what == DDL_LOCAL && plan.empties_here)
+		plan_under_locks(&call, &plan);
 	run_planned(&call, &plan);
 }
 

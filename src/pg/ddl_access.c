@@ -13,20 +13,27 @@
 #include "access/genam.h"
 #include "access/htup_details.h"
 #include "access/table.h"
+#include "catalog/catalog.h"
 #include "catalog/dependency.h"
+#include "catalog/index.h"
 #include "catalog/objectaccess.h"
 #include "catalog/pg_class.h"
 #include "catalog/pg_depend.h"
+#include "catalog/pg_index.h"
 #include "catalog/pg_largeobject.h"
 #include "catalog/pg_proc.h"
 #include "commands/extension.h"
+#include "miscadmin.h"
 #include "replication/logicalworker.h"
+#include "utils/acl.h"
 #include "utils/fmgroids.h"
 #include "utils/inval.h"
 #include "utils/lsyscache.h"
 #include "utils/memutils.h"
 #include "utils/rel.h"
+#include "utils/syscache.h"
 
+#include "pg/compat.h"
 #include "pg/ddl.h"
 #include "pg/ddl_call.h"
 #include "pg/ddl_plan.h"
@@ -170,6 +177,38 @@ forget_if_rewritten(Oid made)
 		mgrepl_ddl_forget_indexed(table);
 }
 
+void
+mgrepl_ddl_raise_changed(void)
+{
+	ereport(ERROR,
+			(errcode(ERRCODE_T_R_SERIALIZATION_FAILURE),
+			 errmsg("could not serialize access due to a concurrent change of the schema"),
+			 errhint("Try the statement again.")));
+}
+
+/* CLUSTER of a partitioned table sorts partitions of other owners, too, if the role may maintain them.  No mark travels for those. */
+static bool
+has_common_mark(Oid index)
+{
+	Oid			table = IndexGetRelation(index, false);
+
+	return get_rel_persistence(table) != RELPERSISTENCE_TEMP && !IsCatalogRelationOid(table) && !IsToastNamespace(get_rel_namespace(table)) &&
+		(!get_rel_relispartition(table) || MgIsOwner(table, GetUserId()));
+}
+
+/*
+ * A plan is made before the statement has all its locks.  PostgreSQL tells of each table that TRUNCATE comes to,
+ * and of the indexes if CLUSTER moves a mark: then it shows whether something would change on this node alone.
+ */
+static bool
+goes_beyond_plan(ObjectAccessType access, Oid class, Oid object)
+{
+	if (access == OAT_TRUNCATE && mgrepl_ddl_inside.empties != NULL)
+		return mgrepl_ddl_is_replicated_here() && SearchSysCacheExists1(RELOID, ObjectIdGetDatum(object)) &&
+			mgrepl_ddl_has_common_rows(object) && !list_member_oid(mgrepl_ddl_inside.empties->emptied, object);
+	return access == OAT_POST_ALTER && class == IndexRelationId && mgrepl_ddl_inside.sorts && has_common_mark(object);
+}
+
 static void
 object_access(ObjectAccessType access, Oid class, Oid object, int subid, void *arg)
 {
@@ -191,10 +230,9 @@ object_access(ObjectAccessType access, Oid class, Oid object, int subid, void *a
 	if (access == OAT_POST_CREATE && mgrepl_ddl_made != NULL && class == RelationRelationId && subid == 0 && is_internal(access, arg))
 		forget_if_rewritten(object);
 	if (mgrepl_ddl_expects_nothing && (access == OAT_POST_CREATE || access == OAT_POST_ALTER || access == OAT_DROP))
-		ereport(ERROR,
-				(errcode(ERRCODE_T_R_SERIALIZATION_FAILURE),
-				 errmsg("could not serialize access due to a concurrent change of the schema"),
-				 errhint("Try the statement again.")));
+		mgrepl_ddl_raise_changed();
+	if (goes_beyond_plan(access, class, object))
+		mgrepl_ddl_raise_changed();
 	if (class == ProcedureRelationId && access == OAT_POST_CREATE)
 		forget_in_indexes(object);	/* it can be one that has been replaced */
 	if (access == OAT_POST_CREATE || access == OAT_POST_ALTER)

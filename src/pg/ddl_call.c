@@ -324,6 +324,8 @@ mgrepl_ddl_call_planned(const DdlCall *call, const DdlPlan *plan)
 	mgrepl_ddl_made = is_looked_at(call->pstmt->utilityStmt, plan) ? &made : NULL;
 	mgrepl_ddl_inside.script |= plan->script;
 	mgrepl_ddl_inside.travels = plan->what == DDL_REPLICATED;
+	mgrepl_ddl_inside.empties = plan->empties_here ? plan : NULL;
+	mgrepl_ddl_inside.sorts = plan->what == DDL_LOCAL && IsA(call->pstmt->utilityStmt, ClusterStmt);
 	mgrepl_ddl_inside.import = plan->contents == DDL_CONTENTS_IMPORTED;
 	if (plan->mute)
 		mgrepl_replicate = false;
@@ -648,15 +650,49 @@ plan_behind_triggers(Node *parsetree, const DdlPlan *before)
 	CommandCounterIncrement();
 	plan = palloc0(sizeof(DdlPlan));
 	mgrepl_ddl_classify(plan, parsetree, before->sql, before->text);
-	if (plan->what != DDL_REPLICATED)
+	if (plan->what != before->what)
 		ereport(ERROR,
 				(errcode(ERRCODE_FEATURE_NOT_SUPPORTED),
 				 errmsg("%s cannot be replicated", CreateCommandName(parsetree)),
 				 errdetail("An event trigger has changed what the statement is about."),
 				 errhint("Make that change before the statement.")));
-	for (uint32 i = 0; i < before->n_keys; i++)
+	for (uint32 i = 0; plan->what == DDL_REPLICATED && i < before->n_keys; i++)
 		mgrepl_capture_key(before->keys[i]);
 	return plan;
+}
+
+/*
+ * Event triggers are fired here, as ProcessUtilitySlow would, so that the plan can be made again behind the
+ * first ones.  PostgreSQL takes CONCURRENTLY only in a statement that is no part of another.
+ */
+void
+mgrepl_ddl_call_local(const DdlCall *call, const DdlPlan *plan)
+{
+	Node	   *parsetree = call->pstmt->utilityStmt;
+	DdlCall		part = *call;
+	bool		cleanup;
+
+	if (plan->n_here == 0 || !mgrepl_ddl_fires_event_triggers(parsetree) || mgrepl_ddl_is_concurrent(parsetree) ||
+		XactReadOnly || IsInParallelMode() || EventCacheLookup(EVT_DDLCommandStart) == NIL)
+	{
+		mgrepl_ddl_call_planned(call, plan);
+		return;
+	}
+	part.context = PROCESS_UTILITY_SUBCOMMAND;
+	cleanup = EventTriggerBeginCompleteQuery();
+	PG_TRY();
+	{
+		EventTriggerDDLCommandStart(parsetree);
+		mgrepl_ddl_call_planned(&part, plan_behind_triggers(parsetree, plan));
+		EventTriggerSQLDrop(parsetree);
+		EventTriggerDDLCommandEnd(parsetree);
+	}
+	PG_FINALLY();
+	{
+		if (cleanup)
+			EventTriggerEndCompleteQuery();
+	}
+	PG_END_TRY();
 }
 
 /*

@@ -42,6 +42,8 @@ typedef struct DdlInside
 	List	   *restarted;		/* OIDs: the sequences of a TRUNCATE ... RESTART IDENTITY */
 	bool		trigger;		/* an event trigger that a statement of a script has fired */
 	bool		travels;		/* a statement that is replicated */
+	const DdlPlan *empties;		/* of a TRUNCATE that empties some tables on this node only; else NULL */
+	bool		sorts;			/* a CLUSTER whose plan has found its index marked already */
 	List	   *uncopied;		/* the indexes that its LIKE must not copy (ddl_indexes.c) */
 } DdlInside;
 
@@ -73,6 +75,12 @@ extern void mgrepl_ddl_call_with_triggers(const DdlCall *call);	/* and the table
 
 /* As planned; its rows are captured, if it writes any. */
 extern void mgrepl_ddl_call_planned(const DdlCall *call, const DdlPlan *plan);
+
+/* The same for a local plan.  ERROR if an event trigger turns the statement to what all nodes have. */
+extern void mgrepl_ddl_call_local(const DdlCall *call, const DdlPlan *plan);
+
+/* ERROR 40001: the statement's names no longer mean what its plan has found. */
+extern void mgrepl_ddl_raise_changed(void);
 
 /* And so is the statement, with its keys, or what other nodes do in its place. */
 extern void mgrepl_ddl_call_and_capture(const DdlCall *call, const DdlPlan *plan, const char *sql);

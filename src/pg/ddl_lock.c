@@ -296,6 +296,30 @@ mgrepl_ddl_lets_write(const AlterTableStmt *stmt)
 	return true;
 }
 
+/* In PostgreSQL's order, and as far as PostgreSQL would come before an error. */
+List *
+mgrepl_ddl_lock_emptied(const TruncateStmt *stmt)
+{
+	List	   *locked = NIL;
+	ListCell   *lc;
+
+	foreach(lc, XactReadOnly ? NIL : stmt->relations)
+	{
+		RangeVar   *rv = lfirst_node(RangeVar, lc);
+		Oid			relid = RangeVarGetRelid(rv, NoLock, true);
+		bool		is_gone = false;
+
+		if (!OidIsValid(relid) || pg_class_aclcheck_ext(relid, GetUserId(), ACL_TRUNCATE, &is_gone) != ACLCHECK_OK)
+			break;
+		if (isAnyTempNamespace(get_rel_namespace(relid)))
+			continue;
+		relid = RangeVarGetRelid(rv, AccessExclusiveLock, true);
+		if (OidIsValid(relid))
+			locked = lappend_oid(locked, relid);
+	}
+	return locked;
+}
+
 void
 mgrepl_ddl_wait_for_snapshots(Node *parsetree)
 {

@@ -87,15 +87,20 @@ mgrepl_ddl_plan_drop(DdlPlan *plan, DropStmt *stmt)
 						 stmt->behavior == DROP_CASCADE ? " CASCADE" : "");
 }
 
+bool
+mgrepl_ddl_has_common_rows(Oid relid)
+{
+	return get_rel_persistence(relid) == RELPERSISTENCE_PERMANENT && get_rel_relkind(relid) != RELKIND_FOREIGN_TABLE;
+}
+
 /* An unlogged or foreign table can have partitions, heirs, and tables that refer to it, whose rows all nodes have. */
 static bool
-has_local_rows_only(const TruncateStmt *stmt, RangeVar *rv)
+has_local_rows_only(const List *relids)
 {
-	TruncateStmt one = {.type = T_TruncateStmt,.relations = list_make1(rv),.behavior = stmt->behavior};
 	ListCell   *lc;
 
-	foreach(lc, mgrepl_ddl_truncated(&one))
-		if (get_rel_persistence(lfirst_oid(lc)) == RELPERSISTENCE_PERMANENT && get_rel_relkind(lfirst_oid(lc)) != RELKIND_FOREIGN_TABLE)
+	foreach(lc, relids)
+		if (mgrepl_ddl_has_common_rows(lfirst_oid(lc)))
 			return false;
 	return true;
 }
@@ -139,12 +144,19 @@ mgrepl_ddl_plan_truncate(DdlPlan *plan, TruncateStmt *stmt)
 	{
 		RangeVar   *rv = lfirst_node(RangeVar, lc);
 		Oid			relid = RangeVarGetRelid(rv, NoLock, true);
+		List	   *relids = mgrepl_ddl_truncated(&(TruncateStmt) {.type = T_TruncateStmt,.relations = list_make1(rv),.behavior = stmt->behavior});
 		int			n_everywhere = plan->n_everywhere;
 
-		if (OidIsValid(relid) && has_local_rows_only(stmt, rv))
+		if (OidIsValid(relid) && has_local_rows_only(relids))
+		{
 			plan->n_here++;
+			plan->empties_here = true;
+		}
 		else
+		{
 			mgrepl_ddl_on_relation(plan, rv);
+			plan->emptied = list_concat(plan->emptied, relids);
+		}
 		add_name(&names, plan, n_everywhere, rv->inh ? "" : "ONLY ", quote_qualified_identifier(rv->schemaname, rv->relname));
 	}
 	if (plan->n_everywhere > 0 && !plan->wide)

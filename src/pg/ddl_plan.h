@@ -62,6 +62,8 @@ typedef struct DdlPlan
 	bool		everything;		/* nor any writer, whatever the table */
 	List	   *reached;		/* OIDs: mgrepl_ddl_reached */
 	List	   *held;			/* those of them that mgrepl_ddl_lock_reached has to lock */
+	bool		empties_here;	/* TRUNCATE names a table whose rows only this node has */
+	List	   *emptied;		/* OIDs: the tables that other nodes empty for it */
 	bool		nothing;		/* IF [NOT] EXISTS finds nothing to do: LOCAL, as long as that is so */
 	bool		script;			/* runs statements of its own, which are part of it */
 	bool		mute;			/* and whose rows are not to be captured */
@@ -87,6 +89,12 @@ extern mg_key mgrepl_ddl_table_key(Oid relid);
 
 /* The tables at the other ends of this table's foreign keys. */
 extern List *mgrepl_ddl_partners(Oid relid);
+
+/* All nodes have the same rows in this table. */
+extern bool mgrepl_ddl_has_common_rows(Oid relid);
+
+/* Takes the locks of a TRUNCATE that was planned as local on the tables that it names, unless they are temporary.  Returns these (OIDs). */
+extern List *mgrepl_ddl_lock_emptied(const TruncateStmt *stmt);
 
 /* ---- ddl_tree.c ---- */
 

@@ -65,14 +65,14 @@ names_column(const List *columns, const char *name)
 bool
 mgrepl_sequence_concerns_copy(const CopyStmt *stmt)
 {
-	Oid			relid;
 	Relation	rel;
 	bool		concerns = false;
 
 	if (!stmt->is_from || stmt->relation == NULL || (stmt->attlist == NIL && !has_default_marker(stmt)) || !mgrepl_ddl_is_replicated_here())
 		return false;
-	relid = RangeVarGetRelid(stmt->relation, NoLock, true);
-	rel = OidIsValid(relid) ? try_relation_open(relid, AccessShareLock) : NULL;
+
+	/* With the lock that COPY takes first of all: the name may be another table's behind the wait. */
+	rel = relation_openrv_extended(stmt->relation, RowExclusiveLock, true);
 	if (rel == NULL)
 		return false;
 	for (int i = 0; i < RelationGetNumberOfAttributes(rel) && !concerns; i++)
@@ -82,7 +82,7 @@ mgrepl_sequence_concerns_copy(const CopyStmt *stmt)
 		concerns = att->attidentity && !att->attisdropped &&
 			(has_default_marker(stmt) || !names_column(stmt->attlist, NameStr(att->attname)));
 	}
-	relation_close(rel, AccessShareLock);
+	relation_close(rel, NoLock);
 	return concerns;
 }
 

@@ -425,6 +425,48 @@ is($c->sql($_, 'SELECT count(*) FROM below'), 0, "node $_: TRUNCATE of an unlogg
 }
 on('DROP EXTENSION postgres_fdw CASCADE');
 
+# ---- a statement is local when it begins, and no longer when it has its lock ----
+sub behind
+{
+	my ($change, $statement) = @_;
+	my ($changes, $waits) = map { $c->session(1) } 1, 2;
+	my $waits_for = 'SELECT wait_event FROM pg_stat_activity WHERE pid = ' . $waits->pid;
+
+	$changes->run("BEGIN; $change");
+	$waits->start($statement);
+	$c->wait_sql(1, $waits_for, 'relation');
+	$changes->run('COMMIT');
+	my $result = $waits->finish;
+	$_->quit for $changes, $waits;
+	$c->settle;
+	return $result->{ok} ? 'ok' : $result->{sqlstate};
+}
+for (['ALTER TABLE staged SET LOGGED', 'staged'], ['DROP TABLE staged; ALTER TABLE loaded RENAME TO staged', 'staged'], ['ALTER TABLE loaded INHERIT staged', 'loaded'])
+{
+	my ($change, $table) = @$_;
+	$c->sql(1, 'CREATE UNLOGGED TABLE staged (a int); CREATE TABLE loaded (a int); INSERT INTO staged VALUES (1); INSERT INTO loaded VALUES (2)');
+	is(behind($change, 'TRUNCATE staged'), 'ok', "TRUNCATE of an unlogged table waits for $change");
+	is($c->sql($_, "SELECT count(*) FROM $table"), 0, "... and empties the table on node $_") for $c->all;
+	$c->sql(1, 'DROP TABLE IF EXISTS loaded, staged');
+}
+$c->sql(1, 'CREATE UNLOGGED TABLE staged (a int); CREATE UNLOGGED TABLE loaded () INHERITS (staged); INSERT INTO loaded VALUES (2)');
+is(behind('ALTER TABLE loaded SET LOGGED', 'BEGIN; TRUNCATE staged; COMMIT'), '40001', 'TRUNCATE does not empty an heir that has become logged meanwhile');
+is($c->sql($_, 'SELECT count(*) FROM loaded'), 1, "... on node $_") for $c->all;
+$c->sql(1, 'DROP TABLE loaded, staged; CREATE TABLE sorted (a int PRIMARY KEY, b int UNIQUE); ALTER TABLE sorted CLUSTER ON sorted_pkey');
+like(behind('ALTER TABLE sorted CLUSTER ON sorted_b_key', 'CLUSTER sorted USING sorted_pkey'), qr/^(ok|40001)$/, 'CLUSTER waits for a statement that moves the mark');
+{
+	my $marked = q{SELECT indexrelid::regclass FROM pg_index WHERE indrelid = 'sorted'::regclass AND indisclustered};
+	is($c->sql(2, $marked), $c->sql(1, $marked), '... and both nodes have the same mark');
+}
+$c->sql(1, 'CREATE TABLE numbered (id int GENERATED ALWAYS AS IDENTITY, b int)');
+is(behind('DROP TABLE sorted; ALTER TABLE numbered RENAME TO sorted', q{COPY sorted (b) FROM PROGRAM 'echo 1'}), 'ok', 'COPY waits for a table with an identity column');
+is($c->sql(2, 'INSERT INTO sorted (b) VALUES (2); SELECT count(DISTINCT id) FROM sorted'), 2, '... and draws numbers that no other node draws');
+$c->settle;
+$c->sql(1, q{CREATE FUNCTION turn() RETURNS event_trigger LANGUAGE plpgsql AS 'BEGIN SET search_path = public; END'; CREATE EVENT TRIGGER turn ON ddl_command_start EXECUTE FUNCTION turn()});
+$c->refuses(1, 'SET search_path = pg_temp; CREATE TABLE turned (a int)', '0A000', qr/cannot be replicated/, 'an event trigger turns a statement to a permanent table');
+on('CREATE TEMP TABLE stays (a serial PRIMARY KEY); CREATE INDEX CONCURRENTLY ON stays (a); ALTER TABLE stays ADD b int; CREATE TEMP TABLE copied AS TABLE stays; DROP TABLE stays');
+$c->sql(1, 'DROP EVENT TRIGGER turn');
+
 like($c->try(1, 'CREATE TABLE nosuch.t (a int)')->{err}, qr/^LINE 1: /m, 'an error says where it is');
 is($c->status($_, 'node_state'), 'SYNCED', "node $_ is well") for $c->all;
 done_testing();
