@@ -770,6 +770,10 @@ mgrepl_ddl_call_and_capture(const DdlCall *call, const DdlPlan *planned, const c
 			capture_stored_settings(parsetree);
 			if (OidIsValid(logged))
 				mgrepl_ddl_require_referenced_rows(logged);
+
+			/* Entries of indexes travel by name: other nodes need this node's names before the rows. */
+			if (plan->contents == DDL_CONTENTS_ALTERED || plan->script)
+				mgrepl_digest_capture(touched);
 			if (plan->contents == DDL_CONTENTS_ALTERED)
 				mgrepl_ddl_capture_altered(plan->relid, altered);
 			else if (IsA(parsetree, CreateExtensionStmt) || IsA(parsetree, AlterExtensionStmt))

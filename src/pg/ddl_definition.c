@@ -87,22 +87,24 @@ add_sequence(StringInfo to, Oid relid)
 }
 
 /*
- * CREATE [UNIQUE] INDEX name ON ..., with this name.  Two equal indexes of a new partition are told apart
+ * CREATE [UNIQUE] INDEX name ON ..., without the name.  Two equal indexes of a new partition are told apart
  * by the topmost index of each: they were named in the order of OIDs, which a dump does not keep.
  */
 static void
-add_index(StringInfo to, Oid index, const char *name)
+add_index(StringInfo to, Oid index, int *name_at)
 {
 	char	   *sql = TextDatumGetCString(DirectFunctionCall1(pg_get_indexdef, ObjectIdGetDatum(index)));
 	char	   *at = strstr(sql, " INDEX ") + strlen(" INDEX ");
 
-	appendStringInfo(to, "%.*s%s%s\n", (int) (at - sql), sql, quote_identifier(name), at + strlen(quote_identifier(get_rel_name(index))));
+	appendBinaryStringInfo(to, sql, (int) (at - sql));
+	*name_at = to->len;
+	appendStringInfo(to, "%s\n", at + strlen(quote_identifier(get_rel_name(index))));
 	if (get_rel_relispartition(index))
 		appendStringInfo(to, "of %s\n", get_rel_name(llast_oid(get_partition_ancestors(index))));
 }
 
 static void
-add_relation(StringInfo to, const ObjectAddress *object, bool is_new, const char *name)
+add_relation(StringInfo to, const ObjectAddress *object, bool is_new, int *name_at)
 {
 	Relation	rel = relation_open(object->objectId, AccessShareLock);
 
@@ -123,7 +125,7 @@ add_relation(StringInfo to, const ObjectAddress *object, bool is_new, const char
 				break;
 			case RELKIND_INDEX:
 			case RELKIND_PARTITIONED_INDEX:
-				add_index(to, object->objectId, name != NULL ? name : RelationGetRelationName(rel));
+				add_index(to, object->objectId, name_at);
 				break;
 			case RELKIND_PARTITIONED_TABLE:
 				add_function(to, pg_get_partkeydef, object->objectId);
@@ -186,38 +188,65 @@ add_constraint(StringInfo to, Oid constraint)
 		appendStringInfo(to, "of %s\n", get_constraint_name(key));
 }
 
-uint64
-mgrepl_digest_of(const ObjectAddress *object, bool is_new, const char *name)
+void
+mgrepl_digest_word(MgWording *wording, const ObjectAddress *object, bool is_new)
 {
-	StringInfoData text;
-	uint64		hash;
+	StringInfo	text = &wording->text;
 
-	initStringInfo(&text);
+	initStringInfo(text);
+	wording->name_at = -1;
 	switch (object->classId)
 	{
 		case RelationRelationId:
-			add_relation(&text, object, is_new, name);
+			add_relation(text, object, is_new, &wording->name_at);
 			break;
 		case ConstraintRelationId:
-			add_constraint(&text, object->objectId);
+			add_constraint(text, object->objectId);
 			break;
 		case TriggerRelationId:
-			add_function(&text, pg_get_triggerdef, object->objectId);
+			add_function(text, pg_get_triggerdef, object->objectId);
 			break;
 		case RewriteRelationId:
-			add_function(&text, pg_get_ruledef, object->objectId);
+			add_function(text, pg_get_ruledef, object->objectId);
 			break;
 		case ProcedureRelationId:
 			if (get_func_prokind(object->objectId) != PROKIND_AGGREGATE)
-				add_function(&text, pg_get_functiondef, object->objectId);
+				add_function(text, pg_get_functiondef, object->objectId);
 			break;
 		case TypeRelationId:
-			add_type(&text, object->objectId);
+			add_type(text, object->objectId);
 			break;
 		default:
 			break;
 	}
+}
+
+uint64
+mgrepl_digest_named(const MgWording *wording, const char *name)
+{
+	const char *words = wording->text.data;
+	StringInfoData text;
+	uint64		hash;
+
+	if (wording->name_at < 0)
+		return hash_bytes_extended((const unsigned char *) words, wording->text.len, DIGEST_SEED);
+	initStringInfo(&text);
+	appendBinaryStringInfo(&text, words, wording->name_at);
+	appendStringInfoString(&text, name);
+	appendStringInfoString(&text, words + wording->name_at);
 	hash = hash_bytes_extended((const unsigned char *) text.data, text.len, DIGEST_SEED);
 	pfree(text.data);
+	return hash;
+}
+
+uint64
+mgrepl_digest_of(const ObjectAddress *object, bool is_new)
+{
+	MgWording	wording;
+	uint64		hash;
+
+	mgrepl_digest_word(&wording, object, is_new);
+	hash = mgrepl_digest_named(&wording, wording.name_at < 0 ? NULL : quote_identifier(get_rel_name(object->objectId)));
+	pfree(wording.text.data);
 	return hash;
 }

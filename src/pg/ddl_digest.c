@@ -73,6 +73,8 @@ mgrepl_digest_begin(MgTouched *t)
 	t->overtaken = false;
 	t->constraints = NIL;
 	t->n = 0;
+	t->room = MG_TOUCHED_ANY;
+	t->objects = palloc(t->room * sizeof(MgTouchedObject));
 	touched = t;
 }
 
@@ -87,6 +89,11 @@ mgrepl_digest_end(MgTouched *t)
 void
 mgrepl_digest_begin_applied(void)
 {
+	if (applied.objects == NULL)
+	{
+		applied.objects = MemoryContextAlloc(TopMemoryContext, MG_TOUCHED_ANY * sizeof(MgTouchedObject));
+		applied.room = MG_TOUCHED_ANY;
+	}
 	if (applied_in != MgProcLxid(MyProc))
 		applied.n = 0;
 	applied_in = MgProcLxid(MyProc);
@@ -99,6 +106,12 @@ is_compared(Oid class)
 {
 	return class == RelationRelationId || class == ConstraintRelationId || class == TriggerRelationId ||
 		class == ProcedureRelationId || class == TypeRelationId || class == RewriteRelationId || class == StatisticExtRelationId;
+}
+
+static bool
+may_get_name(Oid class)
+{
+	return class == RelationRelationId || class == ConstraintRelationId || class == StatisticExtRelationId;
 }
 
 /* From object_access_hook, while catalogs are being changed: notes, and looks at nothing. */
@@ -118,7 +131,7 @@ mgrepl_digest_note(Oid class, Oid object, int subid, bool is_new)
 		touched->constraints = lappend_oid(touched->constraints, object);
 		MemoryContextSwitchTo(caller);
 	}
-	for (int i = 0; i < touched->n; i++)
+	for (int i = 0; i < Min(touched->n, MG_TOUCHED_ANY); i++)
 	{
 		MgTouchedObject *o = &touched->objects[i];
 
@@ -128,8 +141,13 @@ mgrepl_digest_note(Oid class, Oid object, int subid, bool is_new)
 			return;
 		}
 	}
-	if (touched->n == MG_TOUCHED_MAX)
+	if (touched->n == MG_TOUCHED_MAX || (touched->n >= MG_TOUCHED_ANY && !(is_new && subid == 0 && may_get_name(class))))
 		return;
+	if (touched->n == touched->room)
+	{
+		touched->objects = repalloc(touched->objects, 2 * touched->room * sizeof(MgTouchedObject));
+		touched->room *= 2;
+	}
 	ObjectAddressSubSet(touched->objects[touched->n].address, class, object, subid);
 	touched->objects[touched->n++].is_new = is_new && subid == 0;
 }
@@ -203,7 +221,7 @@ put_object(mg_buf *to, const MgTouchedObject *o)
 	put_texts(to, args);
 	mg_buf_put_text(to, column != NULL ? column : "");
 	mg_buf_put_u8(to, o->is_new);
-	mg_buf_put_u64(to, mgrepl_digest_of(&o->address, o->is_new, NULL));
+	mg_buf_put_u64(to, mgrepl_digest_of(&o->address, o->is_new));
 	return true;
 }
 
@@ -227,6 +245,7 @@ mgrepl_digest_capture(MgTouched *t)
 		t->objects[i].is_new &= !t->overtaken;	/* an applier forgets what it has made at each comparison */
 		n += put_object(&objects, &t->objects[i]);
 	}
+	t->n = 0;
 	PopActiveSnapshot();
 	AtEOXact_GUC(false, level);
 	if (n == 0)
@@ -312,7 +331,7 @@ read_definitions(mg_reader *r, bool *same_version)
 static bool
 is_made(const ObjectAddress *object)
 {
-	if (object->classId != RelationRelationId && object->classId != ConstraintRelationId && object->classId != StatisticExtRelationId)
+	if (!may_get_name(object->classId))
 		return true;
 	for (int i = 0; i < applied.n; i++)
 		if (applied.objects[i].is_new && applied.objects[i].address.classId == object->classId &&
@@ -321,24 +340,45 @@ is_made(const ObjectAddress *object)
 	return applied.n == MG_TOUCHED_MAX;
 }
 
-static void
-compare(List *definitions, bool same_version)
+/* A part of the origin's list. */
+typedef struct Compared
 {
-	ListCell   *lc;
+	List	   *definitions;
+	bool		same_version;
+	int			first;
+} Compared;
 
-	foreach(lc, definitions)
+static void
+compare_some(void *arg)
+{
+	const Compared *some = arg;
+
+	for (int i = some->first; i < Min(some->first + MG_TOUCHED_ANY, list_length(some->definitions)); i++)
 	{
-		const MgDefinition *d = lfirst(lc);
+		const MgDefinition *d = list_nth(some->definitions, i);
 		ObjectAddress object = find_object(d);
 
 		if (object.classId == TypeRelationId && OidIsValid(get_typ_typrelid(object.objectId)))
 			ObjectAddressSet(object, RelationRelationId, get_typ_typrelid(object.objectId));
 		if (d->column[0] != '\0')
 			object.objectSubId = get_attnum(object.objectId, d->column);
-		if ((d->is_new && !is_made(&object)) || (same_version && mgrepl_digest_of(&object, d->is_new, NULL) != d->hash))
+		if ((d->is_new && !is_made(&object)) || (some->same_version && mgrepl_digest_of(&object, d->is_new) != d->hash))
 			ereport(ERROR,
 					(errcode(ERRCODE_INVALID_OBJECT_DEFINITION),
 					 errmsg("%s has another definition here", getObjectDescription(&object, false))));
+	}
+}
+
+/* The locks of each part are given back before the next one. */
+static void
+compare(List *definitions, bool same_version)
+{
+	for (int first = 0; first < list_length(definitions); first += MG_TOUCHED_ANY)
+	{
+		ErrorData  *error = mgrepl_try_to_look(compare_some, &(Compared) {definitions, same_version, first});
+
+		if (error != NULL)
+			ReThrowError(error);
 	}
 }
 

@@ -22,8 +22,10 @@
 #include "catalog/pg_statistic_ext.h"
 #include "commands/alter.h"
 #include "commands/tablecmds.h"
+#include "miscadmin.h"
 #include "nodes/makefuncs.h"
 #include "nodes/value.h"
+#include "utils/builtins.h"
 #include "utils/lsyscache.h"
 #include "utils/syscache.h"
 
@@ -59,27 +61,65 @@ same_names(List *a, List *b, bool but_the_last)
 	return true;
 }
 
-static bool
-can_fit(const MgTouchedObject *o, Oid class)
+/* A new object of this node.  There can be thousands, and each is looked up once. */
+typedef struct Candidate
 {
-	return o->is_new && o->address.classId == class;
+	ObjectAddress object;
+	char	   *type;
+	List	   *name;
+	MgWording	wording;
+} Candidate;
+
+static List *
+candidates_of(const MgTouched *made, Oid class, bool same_version)
+{
+	List	   *candidates = NIL;
+
+	for (int i = 0; i < made->n; i++)
+	{
+		const MgTouchedObject *o = &made->objects[i];
+		Candidate  *one;
+
+		if (!o->is_new || o->address.classId != class)
+			continue;
+		one = palloc(sizeof(Candidate));
+		one->object = o->address;
+		if ((one->name = name_of(o, &one->type)) == NIL)
+			continue;
+		if (same_version)
+			mgrepl_digest_word(&one->wording, &one->object, true);
+		candidates = lappend(candidates, one);
+	}
+	return candidates;
 }
 
-static bool
-fits(const MgTouchedObject *o, const MgDefinition *wanted, bool by_name, bool same_version)
+/* Takes the first that fits out of the list; NULL: none does. */
+static Candidate *
+take_fitting(List **candidates, const MgDefinition *wanted, bool by_name, bool same_version)
 {
-	char	   *type;
-	List	   *name = name_of(o, &type);
+	const char *name = wanted->name != NIL ? quote_identifier(llast(wanted->name)) : "";
+	ListCell   *lc;
 
-	return name != NIL && strcmp(type, wanted->type) == 0 && same_names(name, wanted->name, !by_name) &&
-		(!same_version || mgrepl_digest_of(&o->address, true, llast(wanted->name)) == wanted->hash);
+	CHECK_FOR_INTERRUPTS();
+	foreach(lc, *candidates)
+	{
+		Candidate  *one = lfirst(lc);
+
+		if (strcmp(one->type, wanted->type) == 0 && same_names(one->name, wanted->name, !by_name) &&
+			(!same_version || mgrepl_digest_named(&one->wording, name) == wanted->hash))
+		{
+			*candidates = list_delete_cell(*candidates, lc);
+			return one;
+		}
+	}
+	return NULL;
 }
 
 /* Those that have their names already are none of the others. */
 static List *
 find_pairs(const MgTouched *made, Oid class, List *definitions, bool same_version)
 {
-	bool		taken[MG_TOUCHED_MAX] = {false};
+	List	   *candidates = candidates_of(made, class, same_version);
 	List	   *pairs = NIL;
 	ListCell   *lc;
 
@@ -87,22 +127,16 @@ find_pairs(const MgTouched *made, Oid class, List *definitions, bool same_versio
 		foreach(lc, definitions)
 		{
 			const MgDefinition *wanted = lfirst(lc);
-			int			i = 0;
+			const Candidate *found;
 
-			if (!wanted->is_new || wanted->column[0] != '\0')
+			if (!wanted->is_new || wanted->column[0] != '\0' || (found = take_fitting(&candidates, wanted, by_name, same_version)) == NULL)
 				continue;
-			while (i < made->n && (taken[i] || !can_fit(&made->objects[i], class) ||
-									!fits(&made->objects[i], wanted, by_name, same_version)))
-				i++;
-			if (i == made->n)
-				continue;
-			taken[i] = true;
 			definitions = foreach_delete_current(definitions, lc);
 			if (!by_name)
 			{
 				Pair	   *pair = palloc(sizeof(Pair));
 
-				pair->object = made->objects[i].address;
+				pair->object = found->object;
 				pair->wanted = wanted;
 				pairs = lappend(pairs, pair);
 			}

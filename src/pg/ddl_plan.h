@@ -13,6 +13,7 @@
 
 #include "catalog/objectaccess.h"
 #include "catalog/objectaddress.h"
+#include "lib/stringinfo.h"
 #include "nodes/parsenodes.h"
 #include "storage/lockdefs.h"
 #include "utils/relcache.h"
@@ -517,7 +518,8 @@ extern void mgrepl_ddl_reassign(ReassignOwnedStmt *stmt);
 
 /* ---- ddl_digest.c: do other nodes have the same definitions afterwards? ---- */
 
-#define MG_TOUCHED_MAX	256		/* objects of one statement; more are not compared */
+#define MG_TOUCHED_ANY	256		/* objects of one statement; beyond these only new ones whose names PostgreSQL may make up */
+#define MG_TOUCHED_MAX	UINT16_MAX	/* more are not compared */
 
 typedef struct MgTouchedObject
 {
@@ -531,7 +533,8 @@ typedef struct MgTouched
 	bool		overtaken;		/* the definitions of a statement inside of it were sent first */
 	List	   *constraints;	/* at the origin: OIDs of all new ones, also beyond MG_TOUCHED_MAX */
 	int			n;
-	MgTouchedObject objects[MG_TOUCHED_MAX];
+	int			room;
+	MgTouchedObject *objects;
 } MgTouched;
 
 /* Around a statement; end() also after an error, and after capture() again without harm. */
@@ -539,7 +542,7 @@ extern void mgrepl_digest_begin(MgTouched *touched);
 extern void mgrepl_digest_end(MgTouched *touched);
 extern void mgrepl_digest_note(Oid class, Oid object, int subid, bool is_new);
 
-/* What it has touched becomes part of the writeset, by names and hashes. */
+/* What it has touched becomes part of the writeset, by names and hashes.  A second call does nothing. */
 extern void mgrepl_digest_capture(MgTouched *touched);
 
 /* Applier: a statement of another node is about to run. */
@@ -550,8 +553,20 @@ extern void mgrepl_digest_compare(const mg_reader *r);
 
 /* ---- ddl_definition.c ---- */
 
-/* A hash of its definition; `name`: as if it had this one, or NULL. */
-extern uint64 mgrepl_digest_of(const ObjectAddress *object, bool is_new, const char *name);
+/* A definition in words, without the object's own name. */
+typedef struct MgWording
+{
+	StringInfoData text;
+	int			name_at;		/* where the name belongs; -1: nowhere */
+} MgWording;
+
+extern void mgrepl_digest_word(MgWording *wording, const ObjectAddress *object, bool is_new);
+
+/* A hash of the definition, as if the object had this name, which is quoted as in SQL. */
+extern uint64 mgrepl_digest_named(const MgWording *wording, const char *name);
+
+/* The same with the name that it has. */
+extern uint64 mgrepl_digest_of(const ObjectAddress *object, bool is_new);
 
 /* ---- ddl_names.c: names that PostgreSQL makes up ---- */
 
