@@ -170,13 +170,14 @@ require_sent(MgTable *table, const MgRow *row, bool identity_only)
 			mgrepl_value_damaged("a value that is needed was not sent");
 }
 
-/* Which of our indexes the origin speaks of. */
+/* Which of our indexes the origin speaks of.  A nameless one has the digest of the one before it; earlier builds send none. */
 static void
 match_listed(MgTableRef *ref, MgOpenTable *t)
 {
 	for (int i = 0; i < ref->n_listed; i++)
 	{
 		MgListed   *listed = &ref->listed[i];
+		const MgListed *digest = i + 1 < ref->n_listed && listed[1].name[0] == '\0' ? &listed[1] : NULL;
 
 		listed->index = NULL;
 		for (int k = 0; k < t->n_indexes; k++)
@@ -184,7 +185,7 @@ match_listed(MgTableRef *ref, MgOpenTable *t)
 			MgOpenIndex *index = &t->indexes[k];
 
 			if (index->evaluated != NULL && !index->evaluated->is_own && strcmp(index->evaluated->name, listed->name) == 0 &&
-				index->evaluated->signature == listed->signature &&
+				index->evaluated->signature == listed->signature && (digest == NULL || index->evaluated->digest == digest->signature) &&
 				index->evaluated->n_expressions == listed->n_expressions)
 				listed->index = index;
 		}

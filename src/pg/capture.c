@@ -257,12 +257,17 @@ announce(MgRelInfo *info, Relation rel)
 	mg_buf_put_text(&body, info->name);
 	mg_buf_put_u64(&body, info->fingerprint);
 	put_identity_columns(&body, info);
-	mg_buf_put_u16(&body, info->n_evaluated);
+
+	/* Each index has its digest behind it, in the form of a nameless index: earlier builds pass over that. */
+	mg_buf_put_u16(&body, 2 * info->n_evaluated);
 	for (int i = 0; i < info->n_evaluated; i++)
 	{
 		mg_buf_put_text(&body, info->evaluated[i].name);
 		mg_buf_put_u64(&body, info->evaluated[i].signature);
 		mg_buf_put_u16(&body, info->evaluated[i].n_expressions);
+		mg_buf_put_text(&body, "");
+		mg_buf_put_u64(&body, info->evaluated[i].digest);
+		mg_buf_put_u16(&body, 0);
 	}
 	if (info->compared_by_users != NIL)
 	{
@@ -373,6 +378,7 @@ put_evaluated(const MgRelInfo *info, TupleTableSlot *row, uint64 number)
 		appendStringInfoCharMacro(&mgrepl_open.buf, holds);
 		for (int k = 0; holds && k < e->n_expressions; k++)
 			mgrepl_field_put(e->codecs[k], &mgrepl_open.buf, e->values[e->places[k]], e->isnull[e->places[k]]);
+		appendStringInfoCharMacro(&mgrepl_open.buf, false);	/* the nameless one holds no row */
 	}
 }
 

@@ -64,6 +64,7 @@ mgrepl_evaluated_describe(MgEvaluated *e, Relation index)
 	e->name = pstrdup(RelationGetRelationName(index));
 	e->has_predicate = !heap_attisnull(index->rd_indextuple, Anum_pg_index_indpred, NULL);
 	e->is_own = shows_numbers(index);
+	e->digest = mgrepl_evaluated_digest(index);
 	e->places = palloc(Max(list_length(expressions), 1) * sizeof(int));
 	e->codecs = palloc(Max(list_length(expressions), 1) * sizeof(MgCodec *));
 	e->signature = SIGNATURE_SEED + e->has_predicate;

@@ -20,6 +20,7 @@ typedef struct MgEvaluated
 	Oid			indexoid;
 	char	   *name;
 	uint64		signature;		/* equal on two nodes if the values of the one fit the other's index */
+	uint64		digest;			/* and if both compute the same, as far as mgrepl_evaluated_digest() can tell */
 	bool		has_predicate;
 	bool		is_own;			/* each node has other values in it, and evaluates them */
 	int			n_expressions;
@@ -41,6 +42,9 @@ typedef struct MgEvaluated
 
 /* Has it expressions or a predicate?  The index is open. */
 extern bool mgrepl_index_is_evaluated(Relation index);
+
+/* A hash of its expressions and its predicate that is the same on all nodes (evaluate_digest.c). */
+extern uint64 mgrepl_evaluated_digest(Relation index);
 
 /* Fills in what does not change from row to row, in the current memory context. */
 extern void mgrepl_evaluated_describe(MgEvaluated *e, Relation index);

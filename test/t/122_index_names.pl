@@ -120,4 +120,61 @@ for my $sql ('ALTER TABLE built REPLICA IDENTITY USING INDEX built_a', 'ALTER TA
 }
 is($c->sql(2, $list), $c->sql(1, $list), 'both nodes have the indexes that statements build on');
 $c->sql(2, 'UPDATE built SET b = 20 WHERE c = 2; DELETE FROM refers');
+
+# Under one name each node has an index of its own.
+my @twins = ('b = 1', 'b = 2', 'b > 1', 'a = 1', 'b IS NULL', 'b IN (1, 3)', q{m = 'x'}, q{m = 'y'}, q{s = 'x'}, q{s = 'y'}, 'tenth(b) = 10', 'fifth(b) = 10');
+$c->sql(1, q{CREATE TYPE mood AS ENUM ('x', 'y'); CREATE TABLE twins (a int, b int, m mood, s varchar); CREATE FUNCTION fifth(int) RETURNS int LANGUAGE sql IMMUTABLE AS 'SELECT 5 * $1'});
+$c->settle;
+for my $node (1, 2)
+{
+	$c->sql($node, join ';', 'SET mgrepl.replicate = off', map { "CREATE INDEX twins_$_ ON twins (a) WHERE " . $twins[($_ + $node) % @twins] } 0 .. $#twins);
+}
+$c->sql(1, q{INSERT INTO twins VALUES (1, NULL, 'x', 'y'), (2, 1, 'y', 'x'), (3, 2, NULL, NULL), (4, 3, NULL, NULL)});
+$c->settle;
+my $found = join ';', map { "SELECT string_agg(a::text, ' ' ORDER BY a) FROM twins WHERE $_" } @twins;
+is($c->sql(2, "SET enable_seqscan = off; $found"), $c->sql(1, $found), 'entries do not go into another index of the same name');
+
+$c->sql(1, 'DROP TABLE twins');
+
+# Node 2 reads an index from its text, as from a dump, and cannot compute it.
+$c->sql(1, q{CREATE TABLE worded (gone int, a int, b bigint, s varchar(9), m mood, d date, j jsonb); ALTER TABLE worded DROP gone;
+	CREATE INDEX worded_i ON worded (scaled(a), (j ->> 'k'), to_tsvector('english', s), (s COLLATE "C" || a::text), (CASE WHEN b > -1 THEN 1.5 END))
+	WHERE a BETWEEN 1 AND 9 AND s IN ('x', 'y') AND b IN (1, a, 5000000000) AND m = ANY ('{x}') AND d > '2020-01-01' AND (a, b) IS DISTINCT FROM (0, 0) AND s NOT LIKE 'z%'});
+$c->settle;
+$c->sql(2, 'SET mgrepl.replicate = off; DROP INDEX worded_i; ' . $c->sql(1, q{SELECT pg_get_indexdef('worded_i'::regclass)}));
+$c->sql(1, q{SET app.scale = 2; INSERT INTO worded VALUES (1, 1, 'x', 'x', '2021-01-01', '{"k": 1}')});
+$c->settle;
+is($c->sql(2, q{SELECT indisvalid FROM pg_index WHERE indexrelid = 'worded_i'::regclass}), 't', 'an index is the same one in the words of a dump');
+$c->sql(1, 'DROP TABLE worded');
+
+$c->sql(1, q{CREATE TABLE renames (a int); CREATE INDEX ON renames (scaled(a))});
+{
+	my $writes = $c->session(1);
+	$writes->run('SET app.scale = 2; INSERT INTO renames VALUES (1)');
+	$c->sql(1, 'ALTER FUNCTION scaled RENAME TO rescaled');
+	$writes->run('INSERT INTO renames VALUES (2)');
+	$writes->quit;
+}
+$c->sql(1, 'SET app.scale = 2; INSERT INTO renames VALUES (2)');
+$c->settle;
+is($c->sql(2, 'SET app.scale = 2; SET enable_seqscan = off; SELECT count(*) FROM renames WHERE rescaled(a) = 4'), 2, 'an index is the same one when its function has another name');
+
+# PostgreSQL makes a column's indexes anew in the order of rows in pg_depend, which is another one on node 2 here.
+$c->sql(1, q{CREATE FUNCTION same(int) RETURNS int LANGUAGE plpgsql AS 'BEGIN RETURN $1; END'});
+for (['few', 1, 'USING same(a)'], ['many', 70, ''])
+{
+	my ($table, $n, $using) = @$_;
+	$c->sql(1, qq{CREATE TABLE $table (id int, a int, b int) PARTITION BY LIST (id);
+		DO \$\$ BEGIN FOR i IN 1 .. $n LOOP EXECUTE format('CREATE TABLE $table%s PARTITION OF $table FOR VALUES IN (%s)', i, i); END LOOP; END \$\$;
+		INSERT INTO $table VALUES ($n, 7, 1), ($n, 8, 2)});
+	$c->sql(1, join ';', map { "CREATE INDEX ${table}_is_$_ ON $table (a) WHERE b = $_" } 1 .. 4);
+	$c->settle;
+	$c->sql(2, qq{SET mgrepl.replicate = off;
+		WITH old AS (DELETE FROM pg_depend WHERE classid = 'pg_class'::regclass AND objid IN (SELECT relid FROM pg_partition_tree('${table}_is_1')) RETURNING *) INSERT INTO pg_depend TABLE old});
+	$c->sql(1, "ALTER TABLE $table ALTER a TYPE bigint $using; INSERT INTO $table VALUES ($n, 9, 1)");
+	$c->settle;
+	my $indexes = qq{SELECT md5(string_agg(indexdef, ' ' ORDER BY indexname)) FROM pg_indexes WHERE tablename ~ '^$table'};
+	is($c->sql(2, $indexes), $c->sql(1, $indexes), "ALTER COLUMN TYPE, $table partitions: the indexes have the same names on both nodes");
+	is($c->sql(2, "SET enable_seqscan = off; SELECT sum(a) FROM $table$n WHERE b = 1"), 16, '... and hold their own rows');
+}
 done_testing();
