@@ -73,7 +73,7 @@ find_capture_trigger(Relation rel, Oid function)
 	TriggerDesc *triggers = rel->trigdesc;
 
 	for (int i = 0; triggers != NULL && i < triggers->numtriggers; i++)
-		if (triggers->triggers[i].tgfoid == function)
+		if (triggers->triggers[i].tgfoid == function && triggers->triggers[i].tgisinternal)
 			return &triggers->triggers[i];
 	return NULL;
 }
@@ -243,7 +243,7 @@ has_capture_trigger(Oid relid, Oid function)
 	ScanKeyInit(&key, Anum_pg_trigger_tgrelid, BTEqualStrategyNumber, F_OIDEQ, ObjectIdGetDatum(relid));
 	scan = systable_beginscan(triggers, TriggerRelidNameIndexId, true, NULL, 1, &key);
 	while (!found && HeapTupleIsValid(tuple = systable_getnext(scan)))
-		found = ((Form_pg_trigger) GETSTRUCT(tuple))->tgfoid == function;
+		found = ((Form_pg_trigger) GETSTRUCT(tuple))->tgfoid == function && ((Form_pg_trigger) GETSTRUCT(tuple))->tgisinternal;
 	systable_endscan(scan);
 	table_close(triggers, AccessShareLock);
 	return found;

@@ -467,6 +467,9 @@ $c->refuses(1, 'SET search_path = pg_temp; CREATE TABLE turned (a int)', '0A000'
 on('CREATE TEMP TABLE stays (a serial PRIMARY KEY); CREATE INDEX CONCURRENTLY ON stays (a); ALTER TABLE stays ADD b int; CREATE TEMP TABLE copied AS TABLE stays; DROP TABLE stays');
 $c->sql(1, 'DROP EVENT TRIGGER turn');
 
+$c->sql(1, 'CREATE SCHEMA forged CREATE TABLE u (a int) CREATE TRIGGER own AFTER TRUNCATE ON u EXECUTE FUNCTION mgrepl.capture_row(); INSERT INTO forged.u VALUES (1)');
+$c->settle;
+is($c->sql(2, 'SELECT count(*) FROM forged.u'), 1, "a user's trigger is not taken for the one that captures rows");
 like($c->try(1, 'CREATE TABLE nosuch.t (a int)')->{err}, qr/^LINE 1: /m, 'an error says where it is');
 is($c->status($_, 'node_state'), 'SYNCED', "node $_ is well") for $c->all;
 done_testing();
