@@ -52,6 +52,7 @@
 
 #include "pg/compat.h"
 #include "pg/ddl_plan.h"
+#include "pg/ready.h"
 #include "pg/shmem.h"
 
 typedef struct Search
@@ -559,6 +560,35 @@ require_common_ground(const char *command, Relation depend, const ObjectAddress 
 	systable_endscan(scan);
 }
 
+/* Of a relation, or of a type that is none; else NULL.  A function's statement may come while PostgreSQL writes a table anew: that copy has none. */
+static const char *
+given_name(const ObjectAddress *object)
+{
+	HeapTuple	tuple;
+
+	if (object->classId == RelationRelationId && HeapTupleIsValid(tuple = SearchSysCacheCopy1(RELOID, ObjectIdGetDatum(object->objectId))))
+		return OidIsValid(((Form_pg_class) GETSTRUCT(tuple))->relrewrite) ? NULL : NameStr(((Form_pg_class) GETSTRUCT(tuple))->relname);
+	if (object->classId == TypeRelationId && HeapTupleIsValid(tuple = SearchSysCacheCopy1(TYPEOID, ObjectIdGetDatum(object->objectId))))
+		return OidIsValid(((Form_pg_type) GETSTRUCT(tuple))->typrelid) ? NULL : NameStr(((Form_pg_type) GETSTRUCT(tuple))->typname);
+	return NULL;
+}
+
+/* PostgreSQL writes a table anew into a relation pg_temp_<OID> of the same schema, and each node has its own OIDs. */
+static void
+require_common_name(const char *command, const ObjectAddress *object)
+{
+	const char *name = given_name(object);
+	int			end = 0;
+
+	if (name != NULL && sscanf(name, "pg_temp_%*[0-9]%n", &end) == 0 && end > 0 && name[end] == '\0' &&
+		is_on_all_nodes(object, mgrepl_ddl_schema_of(object)))
+		ereport(ERROR,
+				(errcode(ERRCODE_FEATURE_NOT_SUPPORTED),
+				 errmsg("%s cannot be replicated", command),
+				 errdetail("Another node may need the name \"%s\" when it writes a table anew.", name),
+				 errhint("Use another name.")));
+}
+
 /* From the statement's side: there are too many TOAST tables and objects of other sessions to begin with them. */
 static void
 require_common_grounds(const char *command)
@@ -576,6 +606,8 @@ require_common_grounds(const char *command)
 			object.objectId = GetAttrDefaultOid(object.objectId, object.objectSubId);
 		object.objectSubId = 0;
 		require_common_ground(command, depend, &object);
+		if (!mgrepl_is_applier)
+			require_common_name(command, &object);
 	}
 	table_close(depend, AccessShareLock);
 

@@ -55,6 +55,17 @@ refuse_systems_trigger_in(DdlPlan *plan, List *names)
 							   strVal(llast(names)));
 }
 
+/* On another node a trigger of the system may have just this number. */
+static void
+refuse_systems_name(DdlPlan *plan, const char *name)
+{
+	static const char *const prefixes[] = {MGREPL_CAPTURE_TRIGGER, "RI_ConstraintTrigger_a_", "RI_ConstraintTrigger_c_", "PK_ConstraintTrigger_", "Unique_ConstraintTrigger_"};
+
+	for (int i = 0; plan->n_here == 0 && i < lengthof(prefixes); i++)
+		if (strncmp(name, prefixes[i], strlen(prefixes[i])) == 0)
+			mgrepl_ddl_refuse(plan, "gives a trigger a name that one of the system may have on another node", "Use another name.");
+}
+
 void
 mgrepl_ddl_look_for_systems_trigger(DdlPlan *plan, Node *parsetree)
 {
@@ -72,9 +83,18 @@ mgrepl_ddl_look_for_systems_trigger(DdlPlan *plan, Node *parsetree)
 					refuse_systems_trigger(plan, ((AlterTableStmt *) parsetree)->relation, cmd->name);
 			}
 			break;
+		case T_CreateTrigStmt:
+			refuse_systems_name(plan, ((CreateTrigStmt *) parsetree)->trigname);
+			break;
+		case T_CreateSchemaStmt:
+			foreach(lc, ((CreateSchemaStmt *) parsetree)->schemaElts)
+				mgrepl_ddl_look_for_systems_trigger(plan, lfirst(lc));
+			break;
 		case T_RenameStmt:
-			if (((RenameStmt *) parsetree)->renameType == OBJECT_TRIGGER)
-				refuse_systems_trigger(plan, ((RenameStmt *) parsetree)->relation, ((RenameStmt *) parsetree)->subname);
+			if (((RenameStmt *) parsetree)->renameType != OBJECT_TRIGGER)
+				break;
+			refuse_systems_name(plan, ((RenameStmt *) parsetree)->newname);
+			refuse_systems_trigger(plan, ((RenameStmt *) parsetree)->relation, ((RenameStmt *) parsetree)->subname);
 			break;
 		case T_AlterObjectDependsStmt:
 			if (((AlterObjectDependsStmt *) parsetree)->objectType == OBJECT_TRIGGER)

@@ -470,6 +470,11 @@ $c->sql(1, 'DROP EVENT TRIGGER turn');
 $c->sql(1, 'CREATE SCHEMA forged CREATE TABLE u (a int) CREATE TRIGGER own AFTER TRUNCATE ON u EXECUTE FUNCTION mgrepl.capture_row(); INSERT INTO forged.u VALUES (1)');
 $c->settle;
 is($c->sql(2, 'SELECT count(*) FROM forged.u'), 1, "a user's trigger is not taken for the one that captures rows");
+$c->refuses(1, $_, '0A000', qr/cannot be replicated/, "a name that the system may need on another node: $_")
+  for 'CREATE TABLE pg_temp_1 ()', 'CREATE DOMAIN pg_temp_1 AS int', 'ALTER TABLE forged.u RENAME TO pg_temp_1',
+  'CREATE TRIGGER "00_mgrepl_capture_1" BEFORE UPDATE ON forged.u EXECUTE FUNCTION suppress_redundant_updates_trigger()',
+  'ALTER TRIGGER own ON forged.u RENAME TO "RI_ConstraintTrigger_a_1"';
+on('CREATE TABLE forged.pg_temp_1st (a int); ALTER TABLE forged.pg_temp_1st ALTER a TYPE bigint');
 like($c->try(1, 'CREATE TABLE nosuch.t (a int)')->{err}, qr/^LINE 1: /m, 'an error says where it is');
 is($c->status($_, 'node_state'), 'SYNCED', "node $_ is well") for $c->all;
 done_testing();
