@@ -10,7 +10,12 @@
 #include <sys/mman.h>
 #include <unistd.h>
 
+#include "access/htup_details.h"
+#include "catalog/pg_language.h"
+#include "catalog/pg_proc.h"
+#include "utils/builtins.h"
 #include "utils/fmgrtab.h"
+#include "utils/syscache.h"
 
 #include "core/base.h"
 #include "pg/builtins.h"
@@ -19,12 +24,29 @@ static Oid	replaced[MG_REPLACEMENTS_MAX];
 static int	n_replaced = 0;
 static needs_fmgr_hook_type next_needs_fmgr = NULL;
 
+/* CREATE FUNCTION ... LANGUAGE internal gives a built-in function another name. */
+static Oid
+builtin_behind(Oid function)
+{
+	HeapTuple	tuple = function >= FirstNormalObjectId ? SearchSysCache1(PROCOID, ObjectIdGetDatum(function)) : NULL;
+	bool		isnull;
+
+	if (!HeapTupleIsValid(tuple))
+		return function;
+	if (((Form_pg_proc) GETSTRUCT(tuple))->prolang == INTERNALlanguageId && ((Form_pg_proc) GETSTRUCT(tuple))->prokind == PROKIND_FUNCTION)
+		function = fmgr_internal_function(TextDatumGetCString(SysCacheGetAttr(PROCOID, tuple, Anum_pg_proc_prosrc, &isnull)));
+	ReleaseSysCache(tuple);
+	return function;
+}
+
 /* Compiled expressions call built-in functions by their names, unless there is a hook on them. */
 static bool
 needs_fmgr(Oid function)
 {
+	Oid			builtin = builtin_behind(function);
+
 	for (int i = 0; i < n_replaced; i++)
-		if (replaced[i] == function)
+		if (replaced[i] == builtin)
 			return true;
 	return next_needs_fmgr != NULL && next_needs_fmgr(function);
 }

@@ -475,6 +475,9 @@ $c->refuses(1, $_, '0A000', qr/cannot be replicated/, "a name that the system ma
   'CREATE TRIGGER "00_mgrepl_capture_1" BEFORE UPDATE ON forged.u EXECUTE FUNCTION suppress_redundant_updates_trigger()',
   'ALTER TRIGGER own ON forged.u RENAME TO "RI_ConstraintTrigger_a_1"';
 on('CREATE TABLE forged.pg_temp_1st (a int); ALTER TABLE forged.pg_temp_1st ALTER a TYPE bigint');
+$c->sql(1, q{CREATE FUNCTION draw(regclass) RETURNS bigint LANGUAGE internal STRICT AS 'nextval_oid'; CREATE SEQUENCE drawn});
+$c->settle;
+isnt($c->sql(1, q{SET jit = on; SET jit_above_cost = 0; SELECT draw('drawn') FROM generate_series(1, 1)}), $c->sql(2, q{SELECT nextval('drawn')}), 'compiled code draws numbers of its own node by another name of nextval');
 like($c->try(1, 'CREATE TABLE nosuch.t (a int)')->{err}, qr/^LINE 1: /m, 'an error says where it is');
 is($c->status($_, 'node_state'), 'SYNCED', "node $_ is well") for $c->all;
 done_testing();
