@@ -33,6 +33,7 @@
 #include "utils/rel.h"
 #include "utils/syscache.h"
 
+#include "pg/across.h"
 #include "pg/compat.h"
 #include "pg/ddl.h"
 #include "pg/ddl_call.h"
@@ -220,6 +221,8 @@ object_access(ObjectAccessType access, Oid class, Oid object, int subid, void *a
 		mgrepl_large_object_dropped(object);
 	if (class == RelationRelationId && access == OAT_DROP && subid == 0 && mgrepl_is_applier)
 		mgrepl_ddl_forget_subscribed(object);
+	if (class == RelationRelationId && access == OAT_DROP && subid != 0 && mgrepl_ddl_inside.travels)
+		mgrepl_across_refuse(object);	/* CASCADE comes to a column without a look at what its table is in the middle of */
 	if (access == OAT_FUNCTION_EXECUTE && object == F_PG_IMPORT_SYSTEM_COLLATIONS && mgrepl_ddl_is_replicated_here())
 		refuse_import_of_collations();
 	if (class == RelationRelationId && (access == OAT_POST_CREATE || access == OAT_POST_ALTER || (access == OAT_DROP && subid == 0)) &&

@@ -478,6 +478,11 @@ on('CREATE TABLE forged.pg_temp_1st (a int); ALTER TABLE forged.pg_temp_1st ALTE
 $c->sql(1, q{CREATE FUNCTION draw(regclass) RETURNS bigint LANGUAGE internal STRICT AS 'nextval_oid'; CREATE SEQUENCE drawn});
 $c->settle;
 isnt($c->sql(1, q{SET jit = on; SET jit_above_cost = 0; SELECT draw('drawn') FROM generate_series(1, 1)}), $c->sql(2, q{SELECT nextval('drawn')}), 'compiled code draws numbers of its own node by another name of nextval');
+$c->sql(1, q{CREATE ROLE owns_domain; CREATE DOMAIN goes AS int; ALTER DOMAIN goes OWNER TO owns_domain; CREATE TABLE loses (a int PRIMARY KEY, b goes);
+	CREATE FUNCTION lose() RETURNS trigger LANGUAGE plpgsql AS 'BEGIN DROP OWNED BY owns_domain CASCADE; RETURN NULL; END';
+	CREATE TRIGGER lose AFTER INSERT ON loses FOR EACH ROW EXECUTE FUNCTION lose()});
+$c->refuses(1, 'INSERT INTO loses VALUES (1, 1), (2, 2)', '0A000', qr/in the middle of a statement/, 'CASCADE takes no column from a table whose rows are still to be captured');
+$c->settle;
 like($c->try(1, 'CREATE TABLE nosuch.t (a int)')->{err}, qr/^LINE 1: /m, 'an error says where it is');
 is($c->status($_, 'node_state'), 'SYNCED', "node $_ is well") for $c->all;
 done_testing();
