@@ -34,6 +34,7 @@
 #include "nodes/nodeFuncs.h"
 #include "optimizer/optimizer.h"
 #include "storage/lmgr.h"
+#include "utils/datum.h"
 #include "utils/hsearch.h"
 #include "utils/memutils.h"
 #include "utils/rel.h"
@@ -59,12 +60,19 @@ typedef struct MgLockedKey
 	Oid			file;
 } MgLockedKey;
 
+/* Not a tuple: PostgreSQL refuses to read one whose row type has been altered since it was formed. */
+typedef struct MgKeyCopy
+{
+	Size		len;
+	char		columns[FLEXIBLE_ARRAY_MEMBER];	/* of each: its AttrNumber, and its value by datumSerialize() */
+} MgKeyCopy;
+
 typedef struct MgLockedRow
 {
 	ItemPointerData tid;
 	uint16		strength;		/* mg_key_strength */
 	SubTransactionId by;
-	HeapTuple	key;			/* for KEY SHARE: the row, with NULL in columns of no unique index */
+	MgKeyCopy  *key;			/* for KEY SHARE: the columns of unique indexes */
 } MgLockedRow;
 
 typedef struct MgLockedTable
@@ -130,7 +138,7 @@ forget_rows(MgLockedTable *table, SubTransactionId from)
 {
 	for (; table->n > 0 && table->rows[table->n - 1].by >= from; table->n--, n_rows--)
 		if (table->rows[table->n - 1].key != NULL)
-			heap_freetuple(table->rows[table->n - 1].key);
+			pfree(table->rows[table->n - 1].key);
 
 	/* Else each of many tables could keep room for MG_LOCKED_ROWS_MAX. */
 	if (table->n == 0 && table->rows != NULL)
@@ -141,25 +149,43 @@ forget_rows(MgLockedTable *table, SubTransactionId from)
 	}
 }
 
-static HeapTuple
+static MgKeyCopy *
 copy_key(MgLockedTable *table, Relation rel, ItemPointerData tid)
 {
 	Bitmapset  *columns = RelationGetIndexAttrBitmap(rel, INDEX_ATTR_BITMAP_KEY);
 	TupleDesc	desc = RelationGetDescr(rel);
 	TupleTableSlot *row = table_slot_create(rel, NULL);
-	HeapTuple	key;
+	Size		len = 0;
+	MgKeyCopy  *key;
+	char	   *at;
 	MemoryContext caller;
 
 	if (!table_tuple_fetch_row_version(rel, &tid, SnapshotAny, row))
 		elog(ERROR, "mgrepl: a row of table \"%s\" has gone while it was locked", RelationGetRelationName(rel));
 	slot_getallattrs(row);
 	for (int i = 0; i < desc->natts; i++)
+	{
 		row->tts_isnull[i] |= !bms_is_member(i + 1 - FirstLowInvalidHeapAttributeNumber, columns);
+		if (!row->tts_isnull[i])
+			len += sizeof(AttrNumber) + datumEstimateSpace(row->tts_values[i], false, TupleDescAttr(desc, i)->attbyval, TupleDescAttr(desc, i)->attlen);
+	}
 	caller = MemoryContextSwitchTo(locks_cxt);
 	if (!table->has_copies)
 		table->copied = bms_copy(columns);
 	table->has_copies = true;
-	key = heap_form_tuple(desc, row->tts_values, row->tts_isnull);
+	key = palloc(offsetof(MgKeyCopy, columns) + len);
+	key->len = len;
+	at = key->columns;
+	for (AttrNumber attnum = 1; attnum <= desc->natts; attnum++)
+	{
+		Form_pg_attribute column = TupleDescAttr(desc, attnum - 1);
+
+		if (row->tts_isnull[attnum - 1])
+			continue;
+		memcpy(at, &attnum, sizeof(attnum));
+		at += sizeof(attnum);
+		datumSerialize(row->tts_values[attnum - 1], false, column->attbyval, column->attlen, &at);
+	}
 	MemoryContextSwitchTo(caller);
 	ExecDropSingleTupleTableSlot(row);
 	bms_free(columns);
@@ -332,14 +358,30 @@ is_covered(MgLockedRow *row, MgLockedRow *next)
 {
 	if (row->key == NULL)
 		return ItemPointerEquals(&row->tid, &next->tid);
-	return next->key != NULL && row->key->t_len == next->key->t_len && memcmp(row->key->t_data, next->key->t_data, row->key->t_len) == 0;
+	return next->key != NULL && row->key->len == next->key->len && memcmp(row->key->columns, next->key->columns, row->key->len) == 0;
+}
+
+/* As a row with NULL in its other columns. */
+static TupleTableSlot *
+restore_key(MgKeyCopy *key, TupleTableSlot *row)
+{
+	ExecStoreAllNullTuple(row);
+	for (char *at = key->columns; at < key->columns + key->len;)
+	{
+		AttrNumber	attnum;
+
+		memcpy(&attnum, at, sizeof(attnum));
+		at += sizeof(attnum);
+		row->tts_values[attnum - 1] = datumRestore(&at, &row->tts_isnull[attnum - 1]);
+	}
+	return row;
 }
 
 static void
 capture_rows(Relation rel, MgLockedTable *table)
 {
 	TupleTableSlot *slot = table_slot_create(rel, NULL);
-	TupleTableSlot *copied = MakeSingleTupleTableSlot(RelationGetDescr(rel), &TTSOpsHeapTuple);
+	TupleTableSlot *copied = MakeSingleTupleTableSlot(RelationGetDescr(rel), &TTSOpsVirtual);
 	TableScanDesc scan = table_beginscan_tid(rel, GetActiveSnapshot());
 	MemoryContext row_context = AllocSetContextCreate(CurrentMemoryContext, "mgrepl locked row", ALLOCSET_SMALL_SIZES);
 	MemoryContext caller = MemoryContextSwitchTo(row_context);
@@ -355,7 +397,7 @@ capture_rows(Relation rel, MgLockedTable *table)
 
 		/* As it was when it was locked: this transaction may have changed it since, or emptied the table. */
 		if (row->key != NULL)
-			mgrepl_capture_locked_row(rel, ExecStoreHeapTuple(row->key, copied, false), row->strength);
+			mgrepl_capture_locked_row(rel, restore_key(row->key, copied), row->strength);
 		else if (table_tuple_tid_valid(scan, &row->tid) && table_tuple_fetch_row_version(rel, &row->tid, SnapshotAny, slot))
 			mgrepl_capture_locked_row(rel, slot, row->strength);
 		ExecClearTuple(slot);

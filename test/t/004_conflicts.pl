@@ -42,6 +42,8 @@ INSERT INTO rekeyed VALUES ('a', 1);
 CREATE TABLE clustered (id int PRIMARY KEY);
 INSERT INTO clustered VALUES (1);
 ALTER TABLE clustered CLUSTER ON clustered_pkey;
+CREATE TABLE widened (id int PRIMARY KEY, v varchar(10));
+INSERT INTO widened VALUES (1, 'a');
 CREATE TABLE mutex (id int PRIMARY KEY);
 CREATE FUNCTION waits_and_writes() RETURNS void LANGUAGE sql AS 'SELECT pg_advisory_xact_lock(79); DELETE FROM nokey WHERE false';
 CREATE TABLE run (id uuid PRIMARY KEY DEFAULT gen_random_uuid(), g int, running bool DEFAULT true);
@@ -370,6 +372,9 @@ for (
 	$c->settle(1, 2);
 	is_40001($two->run('COMMIT'), "$name: the other node's does not");
 }
+
+is_fine($one->run('BEGIN; SELECT FROM widened FOR KEY SHARE; ALTER TABLE widened ALTER v TYPE varchar(20); COMMIT'), 'a table is altered behind FOR KEY SHARE of its row');
+follow();
 
 # Node 1 inserts and deletes these rows while node 2 stands between two steps.
 sub beside_taken_back
