@@ -9,6 +9,8 @@
 #include "postgres.h"
 
 #include "storage/proc.h"
+#include "utils/builtins.h"
+#include "utils/guc.h"
 
 #include "pg/ddl_call.h"
 #include "pg/error.h"
@@ -54,13 +56,44 @@ note_timeout(void *arg)
 }
 
 static void
+set_timeout(int ms, GucAction action)
+{
+	char		value[16];
+
+	pg_ltoa(ms, value);
+	(void) set_config_option("lock_timeout", value, PGC_USERSET, PGC_S_SESSION, action, true, 0, false);
+}
+
+/* As under a function's SET clause, so that PostgreSQL never takes the short timeout for the value to go back to. */
+static void
+run_shortened(Brief *brief)
+{
+	int			before = LockTimeout;
+	int			level = NewGUCNestLevel();
+	int			left;
+
+	set_timeout(brief->ms, GUC_ACTION_SAVE);
+	brief->what(brief->arg);
+	left = LockTimeout;
+	AtEOXact_GUC(true, level);
+
+	/* A function has read the setting, and has set it to that again. */
+	if (LockTimeout == brief->ms)
+		set_timeout(before, GUC_ACTION_SET);
+
+	/* A function's SET LOCAL holds until the transaction ends. */
+	if (left != brief->ms && left != LockTimeout)
+		set_timeout(left, GUC_ACTION_LOCAL);
+}
+
+static void
 run_watched(void *arg)
 {
 	Brief	   *brief = arg;
 	ErrorContextCallback watch = {.previous = error_context_stack,.callback = note_timeout,.arg = brief};
 
 	error_context_stack = &watch;
-	brief->what(brief->arg);
+	run_shortened(brief);
 	error_context_stack = watch.previous;
 	if (brief->timed_out)
 		ereport(ERROR, (errcode(ERRCODE_LOCK_NOT_AVAILABLE), errmsg(TIMED_OUT)));
@@ -70,19 +103,13 @@ ErrorData *
 mgrepl_ddl_try_briefly(void (*what) (void *arg), void *arg, int ms)
 {
 	Brief		brief = {what, arg, ms, CurrentMemoryContext, false};
-	int			lock_timeout = LockTimeout;
 	int			of_session = mgrepl_lock_timeout_of_session;
 	bool		shortens = ms > 0 && (LockTimeout == 0 || LockTimeout > ms);
 	ErrorData  *error;
 
-	/* Not by way of the setting: a statement may look at that. */
 	if (shortens)
-	{
 		mgrepl_lock_timeout_of_session = mgrepl_reservation_lock_timeout();
-		LockTimeout = ms;
-	}
 	error = shortens ? mgrepl_try(run_watched, &brief) : mgrepl_try(what, arg);
-	LockTimeout = lock_timeout;
 	mgrepl_lock_timeout_of_session = of_session;
 
 	/* A later error may be what a function has made of the timeout.  A client's cancel is not. */

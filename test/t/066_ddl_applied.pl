@@ -351,6 +351,19 @@ for my $caught ('OTHERS', 'query_canceled OR lock_not_available')
 	same('TABLE report', 7, "a function that catches $caught makes nothing of the node's own timeout");
 }
 
+# The timeout of the node's tries is not what a function's SET goes back to.
+for ([ q{PERFORM set_config(''lock_timeout'', ''5s'', true)}, '5s', '0' ], [ 'SET lock_timeout = 5000', '5s', '5s' ],
+	[ q{PERFORM set_config(''lock_timeout'', current_setting(''lock_timeout''), false)}, '0', '0' ])
+{
+	my ($set, $inside, $behind) = @$_;
+	my $s = $c->session(1);
+	$s->run(qq{SET lock_timeout = 0; DROP TABLE IF EXISTS report; CREATE OR REPLACE FUNCTION sets() RETURNS int LANGUAGE plpgsql AS 'BEGIN $set; RETURN 1; END'});
+	$s->run('BEGIN; CREATE TABLE report AS SELECT sets()');
+	is($s->run('SHOW lock_timeout')->{out}, $inside, "lock_timeout is as on one server behind $set");
+	is($s->run('COMMIT; SHOW lock_timeout')->{out}, $behind, 'and behind the COMMIT');
+	$s->quit;
+}
+
 same(q{SELECT value FROM mgrepl.status WHERE name = 'node_state'}, 'SYNCED', 'state at the end');
 $c->same_content('at the end');
 done_testing();
