@@ -512,16 +512,39 @@ waits_for_no_table(Node *parsetree)
 		IsA(parsetree, CreatedbStmt) || IsA(parsetree, DropdbStmt);
 }
 
+static void
+plan_by_latest(void *arg)
+{
+	const Planning *planning = arg;
+
+	PushActiveSnapshot(GetLatestSnapshot());
+	make_plan(planning->plan, planning->call);
+	PopActiveSnapshot();
+}
+
+/* With keys in hand.  A transaction may have been prepared with one of its tables, and its end needs these keys. */
+static bool
+try_to_plan(DdlPlan *plan, const DdlCall *call, bool first)
+{
+	Planning	planning = {plan, call, NULL};
+
+	if (first && !waits_for_no_table(call->pstmt->utilityStmt))
+		return try_to(plan_by_latest, &planning, call->lock_wait_ms);
+	plan_by_latest(&planning);
+	return true;
+}
+
 /*
  * The plan, its keys locked against other statements of this node.  What was
- * committed while we waited for them counts, so it is made until it stays.
+ * committed while we waited for them counts, so it is made until it stays.  False: a lock was in the way.
  */
-static void
+static bool
 plan_and_lock(const DdlCall *call, DdlPlan *plan)
 {
 	for (int i = 0; i < REPLANS_MAX; i++)
 	{
 		DdlPlan		again;
+		bool		planned;
 
 		/* Who writes to them may want to change definitions, too: not with these locks in hand. */
 		wait_for_tables(call->pstmt->utilityStmt);
@@ -529,17 +552,18 @@ plan_and_lock(const DdlCall *call, DdlPlan *plan)
 		mgrepl_ddl_lock_keys(plan, call->series);
 		AcceptInvalidationMessages();
 		require_granted(call);
-		PushActiveSnapshot(GetLatestSnapshot());
-		make_plan(&again, call);
-		PopActiveSnapshot();
-		if (same_keys(plan, &again))
-			return;
+		planned = try_to_plan(&again, call, !mgrepl_reservation_exists());
+		if (planned && same_keys(plan, &again))
+			return true;
 		mgrepl_ddl_unlock_keys(plan, call->series);
+		if (!planned)
+			return false;
 		*plan = again;
 		if (plan->what != DDL_REPLICATED)
-			return;
+			return true;
 	}
 	mgrepl_ddl_raise_changed();
+	pg_unreachable();
 }
 
 /* TRUNCATE empties what its plan says, whatever is made meanwhile in a schema that its session prefers. */
@@ -562,6 +586,15 @@ typedef enum Try
 	TRY_LOCKED,					/* a lock was in the way */
 	TRY_CHANGED					/* its names stand for other objects now, or for none: *plan is new */
 } Try;
+
+/* The transaction that has the lock may wait for these keys. */
+static Try
+give_back(const DdlPlan *plan, const DdlCall *call)
+{
+	mgrepl_reservation_release();
+	mgrepl_ddl_unlock_keys(plan, call->series);
+	return TRY_LOCKED;
+}
 
 /*
  * No lock is waited for while keys are reserved: the reservation is given back
@@ -592,8 +625,9 @@ reserve_and_run(const DdlCall *given, const DdlCall *call, DdlPlan *plan, const 
 	require_granted(call);
 	PushActiveSnapshot(GetLatestSnapshot());
 	named = call_with_schemas(call);
-	make_plan(&again, &named);
 	PopActiveSnapshot();
+	if (!try_to_plan(&again, &named, first))
+		return give_back(plan, call);
 	if (!same_keys(plan, &again) || mgrepl_ddl_takes_steps(given->pstmt->utilityStmt) != call->step)
 	{
 		if (first)
@@ -616,13 +650,7 @@ reserve_and_run(const DdlCall *given, const DdlCall *call, DdlPlan *plan, const 
 		PopActiveSnapshot();
 		return TRY_DONE;
 	}
-	if (try_to_run(&named, &again, sql, true))
-		return TRY_DONE;
-
-	/* Who has that lock may wait for ours. */
-	mgrepl_reservation_release();
-	mgrepl_ddl_unlock_keys(plan, call->series);
-	return TRY_LOCKED;
+	return try_to_run(&named, &again, sql, true) ? TRY_DONE : give_back(plan, call);
 }
 
 /* Writers of other nodes go first. */
@@ -697,7 +725,9 @@ run_replicated(const DdlCall *given, DdlPlan *plan)
 			mgrepl_ddl_raise_changed();
 		else
 			choose_statement(&one, given);
-		plan_and_lock(call, plan);
+		outcome = TRY_LOCKED;
+		if (!plan_and_lock(call, plan))
+			continue;
 		if (plan->what != DDL_REPLICATED)
 		{
 			run_planned(given, plan);

@@ -239,6 +239,21 @@ sub everywhere
 	$_->quit for $s, $open;
 }
 
+# A statement that has waited for its turn comes to a table that has been prepared meanwhile.
+{
+	my ($first, $second) = map { $c->session(1) } 1, 2;
+	my $pid = $second->pid;
+	$c->sql(1, 'CREATE TABLE wanted (a int)');
+	$first->run('BEGIN; CREATE TABLE unwanted (a int)');
+	$second->start('ALTER TABLE wanted ADD later int');
+	$c->wait_sql(1, "SELECT wait_event FROM pg_stat_activity WHERE pid = $pid", 'userlock');
+	$first->run(q{ALTER TABLE wanted ADD earlier int; PREPARE TRANSACTION 'wanted'});
+	ok($first->run(q{SET statement_timeout = '20s'; COMMIT PREPARED 'wanted'})->{ok}, 'its end does not wait for a statement that waits for it') or $c->sql(2, q{COMMIT PREPARED 'wanted'});
+	ok($second->finish->{ok}, 'that one comes behind it');
+	everywhere('SELECT count(earlier) + count(later) FROM wanted', 0, 'both have altered the table');
+	$_->quit for $first, $second;
+}
+
 # ---- its end is cancelled, at any moment ----
 {
 	my ($s, $other) = map { $c->session(1) } 1, 2;
