@@ -647,6 +647,8 @@ lost_message(uint64 to)
 		return "rolled back: a transaction that has changed definitions keeps other nodes waiting, and stood still for longer than mgrepl.ddl_idle_timeout";
 	if (to == MG_NODE_STOOD_STILL)
 		return "rolled back: the transaction keeps other nodes waiting, and its own node has applied nothing for longer than mgrepl.stall_timeout";
+	if (to == MG_BEHIND_PREPARED)
+		return "could not serialize access: rolled back to let a prepared transaction end";
 	return "could not serialize access: rolled back to let a transaction of another node pass";
 }
 
@@ -656,6 +658,8 @@ lost_detail(uint64 to)
 {
 	if (to == MG_NODE_STOOD_STILL)
 		return pstrdup("mgrepl.activity shows what this node waits for. Another node can run the transaction meanwhile.");
+	if (to == MG_BEHIND_PREPARED)
+		return pstrdup("This transaction waited for a lock of that one, which has changed definitions, and cannot end beside a TRUNCATE or another change of them.");
 	if (to == MG_AHEAD_SEQNO || to == MG_STOOD_STILL)
 		return NULL;
 	return psprintf("That one has the seqno %llu.", (unsigned long long) to);

@@ -42,6 +42,7 @@ extern void mgrepl_bfabort_install(void);
 /* In place of a seqno that needs the way free (pg/standstill.h): the transaction has stood still, or its node has. */
 #define MG_STOOD_STILL		UINT64_MAX
 #define MG_NODE_STOOD_STILL	(UINT64_MAX - 1)
+#define MG_BEHIND_PREPARED	(UINT64_MAX - 2)	/* it waits for a prepared transaction whose end would wait for it */
 
 /* Asks for the transaction of backend `procno` to make way for `seqno`.  Idempotent. */
 extern void mgrepl_bfabort_victim(int procno, mg_seqno seqno);

@@ -736,6 +736,7 @@ run_replicated(const DdlCall *given, DdlPlan *plan)
 		outcome = reserve_and_run(given, call, plan, sql);
 	}
 
+	mgrepl_reservation_keep();
 	cover_locked_tables(plan);
 	if (mgrepl_in_database())
 	{

@@ -40,6 +40,7 @@
 #include "pg/ddl_plan.h"
 #include "pg/ddl_steps.h"
 #include "pg/names.h"
+#include "pg/standstill.h"
 
 static void
 set_tag(LOCKTAG *tag, mg_key key)
@@ -101,7 +102,7 @@ set_prepared_tag(LOCKTAG *tag, TransactionId xid)
 {
 	set_tag(tag, 0);
 	tag->locktag_field2 = xid;
-	tag->locktag_field4 = 1;
+	tag->locktag_field4 = MG_PREPARED_MARK;
 }
 
 void

@@ -66,6 +66,12 @@ mgrepl_reservation_defines(void)
 }
 
 void
+mgrepl_reservation_keep(void)
+{
+	mgrepl_my_slot()->has_run = true;
+}
+
+void
 mgrepl_reservation_require(void)
 {
 	if (mgrepl_reserved_trx != 0 && pg_atomic_read_u64(&mgrepl_my_slot()->reserved_at) == MG_RESERVED_LOST)

@@ -58,6 +58,9 @@ extern bool mgrepl_reservation_exists(void);
 /* ... and definitions among it? */
 extern bool mgrepl_reservation_defines(void);
 
+/* A statement has run under the reservation, which now stays until the transaction ends. */
+extern void mgrepl_reservation_keep(void);
+
 /* Gives the reservation back before the transaction ends, if there is one; it may reserve again. */
 extern void mgrepl_reservation_release(void);
 

@@ -106,6 +106,33 @@ idle_since(PGPROC *proc)
 	return since;
 }
 
+/* A prepared transaction has no process.  Its locks have its local id in common. */
+static bool
+is_marked(const LockData *all, const LockInstanceData *held)
+{
+	for (const LockInstanceData *mark = all->locks; mark < all->locks + all->nelements; mark++)
+		if (mark->pid == 0 && MgLockLxid(mark) == MgLockLxid(held) &&
+			mark->locktag.locktag_type == LOCKTAG_USERLOCK && mark->locktag.locktag_field4 == MG_PREPARED_MARK)
+			return true;
+	return false;
+}
+
+static bool
+waits_for_prepared_definitions(int pid)
+{
+	const LockData *all = GetLockStatusData();
+	const LockInstanceData *end = all->locks + all->nelements;
+	const LockInstanceData *wanted = all->locks;
+
+	while (wanted < end && (wanted->pid != pid || wanted->waitLockMode == NoLock))
+		wanted++;
+	for (const LockInstanceData *held = all->locks; wanted < end && held < end; held++)
+		if (held->pid == 0 && memcmp(&held->locktag, &wanted->locktag, sizeof(LOCKTAG)) == 0 &&
+			(held->holdMask & GetLockTagsMethodTable(&held->locktag)->conflictTab[wanted->waitLockMode]) != 0 && is_marked(all, held))
+			return true;
+	return false;
+}
+
 /* Why the transaction of this process is to be rolled back; 0: it is not. */
 static uint64
 reason_to_end(int procno, bool stalls)
@@ -118,7 +145,7 @@ reason_to_end(int procno, bool stalls)
 	TimestampTz since;
 
 	/* A savepoint may have caught the cancel. */
-	if (asked == MG_STOOD_STILL || asked == MG_NODE_STOOD_STILL)
+	if (asked == MG_STOOD_STILL || asked == MG_NODE_STOOD_STILL || asked == MG_BEHIND_PREPARED)
 		return asked;
 	if (stalls && (waits_for_lock || mgrepl_wait_class(proc) == PG_WAIT_EXTENSION))
 		return MG_NODE_STOOD_STILL;
@@ -127,6 +154,11 @@ reason_to_end(int procno, bool stalls)
 	if (stalls && pg_atomic_read_u64(&slot->waited_in_vain) == mgrepl_order_committed() + 1)
 		return MG_NODE_STOOD_STILL;
 	since = waits_for_lock ? (TimestampTz) pg_atomic_read_u64(&proc->waitStart) : idle_since(proc);
+
+	/* The end of prepared definitions waits for every replicated statement (pg/prepared.c): a deadlock that PostgreSQL cannot see. */
+	if (waits_for_lock && slot->has_run && since != 0 && TimestampDifferenceExceeds(since, GetCurrentTimestamp(), DeadlockTimeout) &&
+		waits_for_prepared_definitions(proc->pid))
+		return MG_BEHIND_PREPARED;
 	return timeout > 0 && since != 0 && TimestampDifferenceExceeds(since, GetCurrentTimestamp(), timeout) ? MG_STOOD_STILL : 0;
 }
 

@@ -5,11 +5,15 @@
  *	 it is idle, or waits for a lock	after mgrepl.ddl_idle_timeout; after
  *										mgrepl.lock_idle_timeout if it has only locked something
  *	 it waits, and its node stalls		after mgrepl.stall_timeout
+ *	 it waits for prepared definitions	after deadlock_timeout, if it has run a replicated statement
  */
 #ifndef MGREPL_STANDSTILL_H
 #define MGREPL_STANDSTILL_H
 
 #include "postgres.h"
+
+/* The last field of the user lock that a transaction holds which is prepared with definitions in it (pg/ddl_lock.c). */
+#define MG_PREPARED_MARK	1
 
 /* In the resolver: rolls these back.  True as long as any transaction has reserved something. */
 extern bool mgrepl_standstill_end(void);

@@ -254,6 +254,19 @@ sub everywhere
 	$_->quit for $first, $second;
 }
 
+# Its end would wait for this transaction.
+{
+	my $s = $c->session(2);
+	$c->sql(1, q{BEGIN; ALTER TABLE wanted ADD last int; PREPARE TRANSACTION 'wanted'});
+	$c->settle;
+	my $r = $s->run(q{SET statement_timeout = '20s'; BEGIN; TRUNCATE unwanted; INSERT INTO wanted VALUES (1)});
+	like("$r->{sqlstate} $r->{err}", qr/^40001 .*prepared transaction/s, 'a transaction that has emptied a table does not wait for prepared definitions');
+	$s->run('ROLLBACK');
+	$c->sql(1, q{COMMIT PREPARED 'wanted'});
+	$c->settle;
+	$s->quit;
+}
+
 # ---- its end is cancelled, at any moment ----
 {
 	my ($s, $other) = map { $c->session(1) } 1, 2;
