@@ -183,7 +183,11 @@ $c->sql(1, qq{CREATE OR REPLACE VIEW pg_buffercache AS $view; ALTER FUNCTION cit
 
 # ---- all else is carried ----
 $c->sql(1, $_) for 'ALTER DATABASE template1 OWNER TO admin', 'REVOKE CONNECT ON DATABASE template1 FROM PUBLIC', 'ALTER DATABASE template1 SET work_mem = 1000';
+$c->sql(1, $_) for 'CREATE DATABASE "Own" OWNER app', q{COMMENT ON DATABASE "Own" IS 'of the cluster'}, 'ALTER DATABASE "Own" SET work_mem = 1000';
+$c->sql($new, $_) for 'CREATE DATABASE "Own"', 'REVOKE ALL ON DATABASE "Own" FROM PUBLIC';
 $c->join_by_snapshot($new);
+is($c->sql($new, q{SELECT has_database_privilege('app', 'Own', 'CONNECT')}), 'f', 'a database of the joiner is not opened because the cluster has one of its name');
+$c->sql($_, 'SET mgrepl.replicate = off; DROP DATABASE "Own"') for 1, $new;
 is($c->sql($new, q{SELECT datdba::regrole, has_database_privilege('app', d.oid, 'CONNECT'), setconfig FROM pg_database d LEFT JOIN pg_db_role_setting ON setdatabase = d.oid
 	WHERE datname = 'template1'}), 'admin|f|{work_mem=1000}', 'a database of initdb has the owner, the rights and the settings of the cluster');
 $c->sql(1, 'SET mgrepl.replicate = off; DROP INDEX left_ccnew');
