@@ -654,12 +654,12 @@ apply_relation_event(const MgNaming *naming, MgApplyPoint *at)
 	ref->listed = naming->listed;
 }
 
-/* By this writeset.  The table may have got another description since, and with it another number. */
+/* By this writeset.  The table may have got another description since, and with it another number.  Another one may have taken its name. */
 static bool
-was_emptied(const MgTable *table)
+was_emptied(const MgTable *table, Oid relid)
 {
 	for (int i = 0; i < mgrepl_trx.n_refs; i++)
-		if (mgrepl_trx.refs[i].table == table && mgrepl_trx.refs[i].emptied)
+		if (mgrepl_trx.refs[i].table == table && mgrepl_trx.refs[i].emptied == relid)
 			return true;
 	return false;
 }
@@ -682,8 +682,8 @@ apply_truncate_event(const mg_event *event, MgApplyPoint *at)
 	LockRelationOid(relid, AccessExclusiveLock);
 	mgrepl_ddl_empty_files(relid);
 	ref->table->refilled_in = mgrepl_trx.segments + 1;
-	ref->table->had_them = was_emptied(ref->table);
-	ref->emptied = true;
+	ref->table->had_them = was_emptied(ref->table, relid);
+	ref->emptied = relid;
 }
 
 /*

@@ -203,7 +203,7 @@ typedef struct MgTableRef
 	MgIdentity	identity;
 	int			compression;	/* default_toast_compression of the origin's session */
 	char	   *search_path;	/* its search_path; NULL: nothing depends on it */
-	bool		emptied;		/* by a TRUNCATE event */
+	Oid			emptied;		/* the table that a TRUNCATE event has emptied under this number; invalid: none */
 	bool		keys_compared;	/* at the first row that it changes */
 	MgTable    *table;
 	int			n_listed;

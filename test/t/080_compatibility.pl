@@ -67,12 +67,15 @@ $s->quit;
 
 # ---- what a subscriber outside of the cluster gets from a node ----
 $c->sql(2, q{SELECT pg_create_logical_replication_slot('outside', 'test_decoding')});
+$c->sql(1, q{BEGIN; CREATE TABLE rebuilt AS SELECT 'old' AS v; ALTER TABLE rebuilt RENAME TO built; CREATE TABLE rebuilt AS SELECT 'built anew' AS v; COMMIT});
+$c->settle;
 $c->sql($_, "INSERT INTO t VALUES (10$_, 'of node $_')") for $c->all;
 $c->settle;
 # The WAL of what is committed is written a moment later: the cluster's log has it already.
 $c->wait_sql(2, q{SELECT count(*) FROM pg_logical_slot_peek_changes('outside', NULL, NULL) WHERE data LIKE '%of node%'}, scalar(() = $c->all));
 my $changes = $c->sql(2, q{SELECT data FROM pg_logical_slot_get_changes('outside', NULL, NULL)});
 like($changes, qr/INSERT.*'of node $_'/, "node 2 publishes what node $_ has written") for $c->all;
+like($changes, qr/INSERT.*'built anew'/, 'and the rows of a second table of one name in a transaction');
 $c->sql(1, q{CREATE UNLOGGED TABLE loaded AS SELECT v FROM t});
 $c->sql(1, 'ALTER TABLE loaded SET LOGGED');
 $c->sql(1, q{ALTER TABLE t ADD drawn float8 DEFAULT random(); INSERT INTO t (id, v) VALUES (110, 'the last')});
