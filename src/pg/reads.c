@@ -63,6 +63,7 @@
 #include "utils/inval.h"
 #include "utils/lsyscache.h"
 #include "utils/memutils.h"
+#include "utils/rel.h"
 #include "utils/snapmgr.h"
 
 #include "pg/bfabort.h"
@@ -90,6 +91,7 @@
 #define OWN_SCHEMA "mgrepl"
 
 static ExecutorStart_hook_type next_hook = NULL;
+static ExecutorFinish_hook_type next_finish = NULL;
 static planner_hook_type next_planner = NULL;
 static GucShowHook next_show_standby = NULL;
 
@@ -453,12 +455,18 @@ plan_query(Query *query, const char *text, int options, ParamListInfo params)
 	return next_planner != NULL ? next_planner(query, text, options, params) : standard_planner(query, text, options, params);
 }
 
+static bool
+may_have_old_snapshot(const QueryDesc *query)
+{
+	return IsolationUsesXactSnapshot() && query->snapshot != InvalidSnapshot && IsMVCCSnapshot(query->snapshot);
+}
+
 static void
 check_refilled(const QueryDesc *query)
 {
 	ListCell   *cell;
 
-	if (!IsolationUsesXactSnapshot() || query->snapshot == InvalidSnapshot || !IsMVCCSnapshot(query->snapshot))
+	if (!may_have_old_snapshot(query))
 		return;
 	foreach(cell, query->plannedstmt->rtable)
 	{
@@ -467,6 +475,37 @@ check_refilled(const QueryDesc *query)
 		if (rte->rtekind == RTE_RELATION && rte->relkind == RELKIND_RELATION && rte->relid >= FirstNormalObjectId)
 			mgrepl_refilled_check(rte->relid, query->snapshot);
 	}
+}
+
+static bool
+has_on_conflict(const Plan *plan)
+{
+	return plan != NULL && IsA(plan, ModifyTable) && ((const ModifyTable *) plan)->onConflictAction != ONCONFLICT_NONE;
+}
+
+/* ON CONFLICT reads the partitions that rows are routed to, which no plan names. */
+static void
+check_routed(const QueryDesc *query)
+{
+	bool		reads = has_on_conflict(query->plannedstmt->planTree);
+	ListCell   *cell;
+
+	foreach(cell, query->plannedstmt->subplans)
+		reads |= has_on_conflict(lfirst(cell));
+	if (reads)
+		foreach(cell, query->estate->es_tuple_routing_result_relations)
+			mgrepl_refilled_check(RelationGetRelid(((ResultRelInfo *) lfirst(cell))->ri_RelationDesc), query->snapshot);
+}
+
+static void
+executor_finish(QueryDesc *query)
+{
+	if (next_finish != NULL)
+		next_finish(query);
+	else
+		standard_ExecutorFinish(query);
+	if (query->estate->es_tuple_routing_result_relations != NIL && may_have_old_snapshot(query))
+		check_routed(query);
 }
 
 static void
@@ -575,4 +614,6 @@ mgrepl_reads_install(void)
 	planner_hook = plan_query;
 	next_hook = ExecutorStart_hook;
 	ExecutorStart_hook = executor_start;
+	next_finish = ExecutorFinish_hook;
+	ExecutorFinish_hook = executor_finish;
 }

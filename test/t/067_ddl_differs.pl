@@ -382,14 +382,16 @@ is($c->sql(2, 'TABLE in_a_row'), $c->sql(1, 'TABLE in_a_row'), 'the number of a 
 # An older snapshot reads no later commit in a table whose rows have travelled.
 {
 	$c->sql(1, 'CREATE TABLE refilled (v int); CREATE TABLE vacuumed (v int); INSERT INTO refilled VALUES (100); INSERT INTO vacuumed VALUES (100)');
+	$c->sql(1, 'CREATE TABLE routed (id int PRIMARY KEY) PARTITION BY LIST (id); CREATE TABLE routed_to PARTITION OF routed DEFAULT');
 	$c->settle;
 	my $reader = $c->session(2);
 	$reader->run('BEGIN ISOLATION LEVEL REPEATABLE READ; SELECT 1; SAVEPOINT s');
 	$c->sql(1, $_) for 'UPDATE refilled SET v = 0', q{ALTER TABLE refilled ADD tenant text DEFAULT current_setting('app.tenant', true)},
-	  'CREATE TABLE made_later AS SELECT * FROM refilled', 'UPDATE vacuumed SET v = 0', 'ALTER TABLE vacuumed ADD c int DEFAULT 1', 'GRANT ALL ON vacuumed TO public';
+	  'CREATE TABLE made_later AS SELECT * FROM refilled', 'UPDATE vacuumed SET v = 0', 'ALTER TABLE vacuumed ADD c int DEFAULT 1', 'GRANT ALL ON vacuumed TO public',
+	  'INSERT INTO routed VALUES (1)', 'ALTER TABLE routed ADD r float8 DEFAULT random()';
 	$c->settle;
 	$c->sql(2, 'VACUUM FULL vacuumed');
-	for my $read ('SELECT v FROM refilled', q{COPY refilled TO '/dev/null'})
+	for my $read ('SELECT v FROM refilled', q{COPY refilled TO '/dev/null'}, 'INSERT INTO routed VALUES (1) ON CONFLICT (id) DO UPDATE SET r = 0')
 	{
 		is($reader->run($read)->{sqlstate}, '40001', "an older snapshot is refused a table that was filled anew: $read");
 		$reader->run('ROLLBACK TO s');
