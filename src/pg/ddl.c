@@ -450,7 +450,7 @@ try_to(void (*what) (void *arg), void *arg, int ms)
 {
 	TimestampTz start = GetCurrentTimestamp();
 	bool		again = found_circle;
-	ErrorData  *error = mgrepl_ddl_try_briefly(what, arg, ms);
+	ErrorData  *error = mgrepl_ddl_try_briefly(what, arg, ms, ms > 0 && !again);
 
 	if (error == NULL)
 		return true;

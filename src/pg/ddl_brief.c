@@ -4,7 +4,7 @@
  * The session has not asked for that timeout, and the statement may call functions of users.  One that
  * catches the error would go on with a result which it never has on one server.  So the error gets
  * the code of a cancel, which WHEN OTHERS lets pass.  If a function catches it all the same, the try
- * fails at its end.
+ * fails at its end.  The same holds for a deadlock that may be over the statement's keys only.
  */
 #include "postgres.h"
 
@@ -17,39 +17,44 @@
 #include "pg/reservation.h"
 
 #define TIMED_OUT	"canceling statement due to lock timeout"
+#define DEADLOCKED	"deadlock detected"
 
 typedef struct Brief
 {
 	void		(*what) (void *arg);
 	void	   *arg;
 	int			ms;
+	bool		shortens;
+	bool		hides_deadlock;
 	MemoryContext context;
-	bool		timed_out;
+	int			hidden;			/* the code of the last error that was made a cancel; 0: none */
 } Brief;
 
-/* NOWAIT has the same code. */
+/* NOWAIT and RAISE have the same codes. */
 static bool
-says_timeout(const ErrorData *error)
+is_of_wait(const ErrorData *error)
 {
-	return error->message_id != NULL && strcmp(error->message_id, TIMED_OUT) == 0;
+	return error->message_id != NULL && (strcmp(error->message_id, TIMED_OUT) == 0 || strcmp(error->message_id, DEADLOCKED) == 0);
 }
 
 static void
-note_timeout(void *arg)
+hide_error(void *arg)
 {
 	Brief	   *brief = arg;
+	int			code = geterrcode();
 	MemoryContext caller;
 	ErrorData  *error;
 
 	/* A function may have set a lock_timeout of its own. */
-	if (geterrcode() != ERRCODE_LOCK_NOT_AVAILABLE || LockTimeout != brief->ms)
+	if (!(code == ERRCODE_LOCK_NOT_AVAILABLE && brief->shortens && LockTimeout == brief->ms) &&
+		!(code == ERRCODE_T_R_DEADLOCK_DETECTED && brief->hides_deadlock))
 		return;
 	caller = MemoryContextSwitchTo(brief->context);
 	error = CopyErrorData();
 	MemoryContextSwitchTo(caller);
-	if (says_timeout(error))
+	if (is_of_wait(error))
 	{
-		brief->timed_out = true;
+		brief->hidden = code;
 		errcode(ERRCODE_QUERY_CANCELED);
 	}
 	FreeErrorData(error);
@@ -90,30 +95,32 @@ static void
 run_watched(void *arg)
 {
 	Brief	   *brief = arg;
-	ErrorContextCallback watch = {.previous = error_context_stack,.callback = note_timeout,.arg = brief};
+	ErrorContextCallback watch = {.previous = error_context_stack,.callback = hide_error,.arg = brief};
 
 	error_context_stack = &watch;
-	run_shortened(brief);
+	if (brief->shortens)
+		run_shortened(brief);
+	else
+		brief->what(brief->arg);
 	error_context_stack = watch.previous;
-	if (brief->timed_out)
-		ereport(ERROR, (errcode(ERRCODE_LOCK_NOT_AVAILABLE), errmsg(TIMED_OUT)));
+	if (brief->hidden != 0)
+		ereport(ERROR, (errcode(brief->hidden), errmsg(TIMED_OUT)));
 }
 
 ErrorData *
-mgrepl_ddl_try_briefly(void (*what) (void *arg), void *arg, int ms)
+mgrepl_ddl_try_briefly(void (*what) (void *arg), void *arg, int ms, bool hides_deadlock)
 {
-	Brief		brief = {what, arg, ms, CurrentMemoryContext, false};
+	Brief		brief = {what, arg, ms, ms > 0 && (LockTimeout == 0 || LockTimeout > ms), hides_deadlock, CurrentMemoryContext, 0};
 	int			of_session = mgrepl_lock_timeout_of_session;
-	bool		shortens = ms > 0 && (LockTimeout == 0 || LockTimeout > ms);
 	ErrorData  *error;
 
-	if (shortens)
+	if (brief.shortens)
 		mgrepl_lock_timeout_of_session = mgrepl_reservation_lock_timeout();
-	error = shortens ? mgrepl_try(run_watched, &brief) : mgrepl_try(what, arg);
+	error = mgrepl_try(run_watched, &brief);
 	mgrepl_lock_timeout_of_session = of_session;
 
 	/* A later error may be what a function has made of the timeout.  A client's cancel is not. */
-	if (brief.timed_out && (says_timeout(error) || !mgrepl_ddl_may_pass(error->sqlerrcode)))
-		error->sqlerrcode = ERRCODE_LOCK_NOT_AVAILABLE;
+	if (brief.hidden != 0 && (is_of_wait(error) || !mgrepl_ddl_may_pass(error->sqlerrcode)))
+		error->sqlerrcode = brief.hidden;
 	return error;
 }

@@ -94,7 +94,10 @@ mgrepl_ddl_elapsed_ms(TimestampTz since)
 	return (GetCurrentTimestamp() - since) / 1000;
 }
 
-/* As mgrepl_try(), but no lock is waited for longer than `ms`, unless that is 0.  The error has the code 55P03 then. */
-extern ErrorData *mgrepl_ddl_try_briefly(void (*what) (void *arg), void *arg, int ms);
+/*
+ * As mgrepl_try(), but no lock is waited for longer than `ms`, unless that is 0.  The error has the code 55P03 then.
+ * hides_deadlock: the caller tries again behind a 40P01, so no function is to catch that either.
+ */
+extern ErrorData *mgrepl_ddl_try_briefly(void (*what) (void *arg), void *arg, int ms, bool hides_deadlock);
 
 #endif							/* MGREPL_DDL_CALL_H */

@@ -351,6 +351,20 @@ for my $caught ('OTHERS', 'query_canceled OR lock_not_available')
 	same('TABLE report', 7, "a function that catches $caught makes nothing of the node's own timeout");
 }
 
+# A long try finds a circle over the statement's keys, which one server does not have.
+{
+	my ($holder, $maker) = map { $c->session(1) } 1, 2;
+	$c->sql(1, q{DROP TABLE report; SELECT setval('tries', 1, false); CREATE OR REPLACE FUNCTION looks_up() RETURNS int LANGUAGE plpgsql AS
+		'BEGIN PERFORM nextval(''tries''); RETURN (SELECT v FROM rate); EXCEPTION WHEN OTHERS THEN RETURN NULL; END'});
+	$holder->run(q{SET deadlock_timeout = '1min'; BEGIN; LOCK TABLE rate});
+	$maker->start('CREATE TABLE report AS SELECT looks_up() AS v');
+	$c->wait_sql(1, 'SELECT last_value >= 4 FROM tries', 't');
+	ok($holder->run('CREATE TABLE beside_report (); COMMIT')->{ok}, 'the transaction that it waits for changes definitions');
+	$maker->finish;
+	$_->quit for $holder, $maker;
+	same('TABLE report', 7, "a function that catches OTHERS makes nothing of the node's own deadlock");
+}
+
 # The timeout of the node's tries is not what a function's SET goes back to.
 for ([ q{PERFORM set_config(''lock_timeout'', ''5s'', true)}, '5s', '0' ], [ 'SET lock_timeout = 5000', '5s', '5s' ],
 	[ q{PERFORM set_config(''lock_timeout'', current_setting(''lock_timeout''), false)}, '0', '0' ])
