@@ -86,6 +86,7 @@ typedef struct MgIndexKey
 	Oid			indexoid;
 	uint64		seed;			/* stands for table and index name */
 	bool		exclusion;
+	bool		overlaps;		/* an exclusion constraint, or a key WITHOUT OVERLAPS */
 	bool		whole;			/* one key for all rows */
 	bool		whole_too;		/* and beside row keys that one, for a foreign key of another type */
 	bool		plain;			/* unique, neither expressions nor predicate */
@@ -367,6 +368,7 @@ describe_index(MgRelInfo *info, Oid indexoid, MgIndexKey *key)
 		if (info->evaluated[i].indexoid == indexoid)
 			key->evaluated = &info->evaluated[i];
 	key->exclusion = index->indisexclusion && !index->indisunique;
+	key->overlaps = index->indisexclusion;
 	index_uses(key, index, tuple);
 
 	classes = (oidvector *) DatumGetPointer(SysCacheGetAttr(INDEXRELID, tuple, Anum_pg_index_indclass, &isnull));
@@ -891,8 +893,8 @@ mgrepl_keys_update(MgRelKeys *keys, Relation rel, TupleTableSlot *old, uint64 ol
 
 		if (key->changed)
 		{
-			/* Every writer of the table has a key for the whole index.  To insert a row and correct it shall not fail them all. */
-			add_old_index_keys(keys, key, old, old_row, own && !key->whole, MG_KEY_UPDATE);
+			/* Every writer of the table has a key for the whole index.  To insert a range and correct it shall not fail them all. */
+			add_old_index_keys(keys, key, old, old_row, own && !key->overlaps, MG_KEY_UPDATE);
 			if (!key->whole)
 				add_index_keys(key, new, new_row, MG_KEY_UPDATE);
 		}

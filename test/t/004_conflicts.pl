@@ -48,6 +48,8 @@ CREATE TABLE mutex (id int PRIMARY KEY);
 CREATE FUNCTION waits_and_writes() RETURNS void LANGUAGE sql AS 'SELECT pg_advisory_xact_lock(79); DELETE FROM nokey WHERE false';
 CREATE TABLE run (id uuid PRIMARY KEY DEFAULT gen_random_uuid(), g int, running bool DEFAULT true);
 CREATE UNIQUE INDEX ON run (g) WHERE running;
+CREATE TABLE paid_run (LIKE run INCLUDING DEFAULTS, PRIMARY KEY (id), price money DEFAULT 1);
+CREATE UNIQUE INDEX ON paid_run (g, price) WHERE running;
 CREATE TABLE span (during int4range, EXCLUDE USING gist (during WITH &&));
 CREATE TABLE guard_nokey (id int);
 CREATE VIEW seen AS SELECT id FROM guard WHERE open;
@@ -256,6 +258,7 @@ my %rule = (
 	'a row that is inserted as a lock, and one that stays' => [ $mutex, [ $mutex->[0], $put ] ],
 	'a row that is copied as a lock, and deleted' => [ ([ "COPY mutex FROM PROGRAM 'echo \$k'; $look", $mutex->[1] ]) x 2 ],
 	'a job that runs, and is done' => [ ([ "INSERT INTO run (g) VALUES (\$k); $look", "$put; UPDATE run SET running = false WHERE g = \$k" ]) x 2 ],
+	'such a job, with a column that has no hash' => [ ([ "INSERT INTO paid_run (g) VALUES (\$k); $look", "$put; UPDATE paid_run SET running = false WHERE g = \$k" ]) x 2 ],
 	'a range that is excluded for a while' => [ ([ "INSERT INTO span VALUES ('[\$k,\$k]'); $look", "$put; DELETE FROM span" ]) x 2 ],
 	'a key that is changed and put back, and a child' =>
 	  [ [ "UPDATE guard SET id = -id WHERE id = \$k; UPDATE guard SET id = -id WHERE id = -\$k; $look", "$put; $close" ], [ "$put_fk; $look", $put ] ],
