@@ -201,17 +201,22 @@ has_added_hash(Oid typid)
 	return type->hash_opf >= FirstNormalObjectId || type->hash_opintype != base;
 }
 
-/* A range is hashed by its subtype's default class, even if it is compared by another one. */
+/*
+ * A range is hashed by its subtype's default class, even if it is compared by another one.  Of the bounds and
+ * fields that have a nondeterministic collation only text is hashed by that.  `collation` is such a part's.
+ */
 static bool
-has_range_of_own_order(Oid typid)
+has_part_of_own_order(Oid typid, Oid collation)
 {
 	Oid			base = getBaseType(typid);
 	bool		has = false;
 
 	if (OidIsValid(get_element_type(base)))
-		return has_range_of_own_order(get_element_type(base));
+		return has_part_of_own_order(get_element_type(base), collation);
+	if (OidIsValid(collation) && !get_collation_isdeterministic(collation))
+		return base != TEXTOID && base != VARCHAROID;
 	if (type_is_multirange(base))
-		return has_range_of_own_order(get_multirange_range(base));
+		return has_part_of_own_order(get_multirange_range(base), InvalidOid);
 	if (type_is_range(base))
 	{
 		HeapTuple	tuple = SearchSysCache1(RANGETYPE, ObjectIdGetDatum(base));
@@ -221,7 +226,7 @@ has_range_of_own_order(Oid typid)
 			elog(ERROR, "cache lookup failed for range type %u", base);
 		range = (Form_pg_range) GETSTRUCT(tuple);
 		has = get_opclass_family(range->rngsubopc) != lookup_type_cache(getBaseType(range->rngsubtype), TYPECACHE_BTREE_OPFAMILY)->btree_opf ||
-			has_range_of_own_order(range->rngsubtype);
+			has_part_of_own_order(range->rngsubtype, range->rngcollation);
 		ReleaseSysCache(tuple);
 	}
 	else if (get_typtype(base) == TYPTYPE_COMPOSITE)
@@ -229,7 +234,8 @@ has_range_of_own_order(Oid typid)
 		TupleDesc	fields = lookup_rowtype_tupdesc_copy(base, -1);
 
 		for (int i = 0; i < fields->natts && !has; i++)
-			has = !TupleDescAttr(fields, i)->attisdropped && has_range_of_own_order(TupleDescAttr(fields, i)->atttypid);
+			has = !TupleDescAttr(fields, i)->attisdropped &&
+				has_part_of_own_order(TupleDescAttr(fields, i)->atttypid, TupleDescAttr(fields, i)->attcollation);
 		FreeTupleDesc(fields);
 	}
 	return has;
@@ -245,7 +251,7 @@ describe_column(AttrNumber attnum, Oid typid, Oid collation)
 	if (get_typtype(getBaseType(typid)) == TYPTYPE_ENUM)
 		column.form = MG_HASH_LABEL;
 	else if (OidIsValid(column.type->hash_extended_proc_finfo.fn_oid) && mgrepl_type_is_portable(typid) && !has_added_hash(typid) &&
-			 !has_range_of_own_order(typid))
+			 !has_part_of_own_order(typid, InvalidOid))
 		column.form = MG_HASH_TYPE;
 
 	/* The hash functions of name and citext do not ask the collation, which their operators do. */

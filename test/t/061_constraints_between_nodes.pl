@@ -85,7 +85,7 @@ for my $types ([ 'timestamptz', 'timestamp', '' ], [ 'date', 'timestamptz', 'SET
 # Neither has seen the other: only their keys can tell.
 SKIP:
 {
-	skip 'no ICU', 9 if $c->sql(1, q{SELECT count(*) FROM pg_collation WHERE collname = 'und-x-icu'}) == 0;
+	skip 'no ICU', 10 if $c->sql(1, q{SELECT count(*) FROM pg_collation WHERE collname = 'und-x-icu'}) == 0;
 	define(q{CREATE COLLATION blind (provider = icu, locale = 'und-u-ks-level2', deterministic = false)});
 	define(q{CREATE TABLE short (k char(3) COLLATE blind PRIMARY KEY); CREATE TABLE long (k char(5) COLLATE blind REFERENCES short); INSERT INTO short VALUES ('de')});
 	my $s = $c->session(2);
@@ -110,6 +110,17 @@ SKIP:
 	MgCluster::wait_for('its verdict', sub { $s->finished || $c->sql(2, "SELECT count(*) FROM mgrepl.activity WHERE pid = $pid AND seqno > 0") });
 	$c->resume(2);
 	is($s->finish->{sqlstate}, '40001', 'and keys meet for values that only the column takes for equal');
+	$s->quit;
+	define(q{CREATE TYPE pair AS (a bpchar COLLATE blind, b int); CREATE TABLE paired (k pair PRIMARY KEY); CREATE TABLE of_pair (k pair REFERENCES paired); INSERT INTO paired VALUES ('(a,1)')});
+	$s = $c->session(2);
+	$pid = $s->pid;
+	$s->run(q{BEGIN; INSERT INTO of_pair VALUES ('("a ",1)')});
+	$c->pause_appliers(2);
+	$c->sql(1, 'DELETE FROM paired');
+	$s->start('COMMIT');
+	MgCluster::wait_for('its verdict', sub { $s->finished || $c->sql(2, "SELECT count(*) FROM mgrepl.activity WHERE pid = $pid AND seqno > 0") });
+	$c->resume(2);
+	is($s->finish->{sqlstate}, '40001', 'also if the collation is that of a field');
 	$s->quit;
 }
 
