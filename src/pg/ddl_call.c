@@ -3,12 +3,15 @@
  */
 #include "postgres.h"
 
+#include "access/genam.h"
+#include "access/table.h"
 #include "access/xact.h"
 #include "access/xlog.h"
 #include "catalog/namespace.h"
 #include "catalog/partition.h"
 #include "catalog/pg_authid.h"
 #include "catalog/pg_class.h"
+#include "catalog/pg_db_role_setting.h"
 #include "catalog/pg_inherits.h"
 #include "commands/dbcommands.h"
 #include "commands/event_trigger.h"
@@ -27,12 +30,15 @@
 #include "tcop/tcopprot.h"
 #include "tcop/utility.h"
 #include "utils/acl.h"
+#include "utils/array.h"
+#include "utils/builtins.h"
 #include "utils/evtcache.h"
 #include "utils/guc.h"
 #include "utils/guc_tables.h"
 #include "utils/inval.h"
 #include "utils/lsyscache.h"
 #include "utils/memutils.h"
+#include "utils/rel.h"
 #include "utils/resowner.h"
 #include "utils/snapmgr.h"
 #include "utils/timestamp.h"
@@ -239,7 +245,54 @@ static void
 hint_library_path(void *arg)
 {
 	if (geterrcode() == ERRCODE_UNDEFINED_FILE)
-		errhint("What is replicated runs without the dynamic_library_path of its session or role. Set that in postgresql.conf on every node and not for the role, or name the library with its directory.");
+		errhint("What is replicated runs without the dynamic_library_path of its session or role. Set that in postgresql.conf on every node and not for the role, or name the library with its directory. If the database has got another value since this session began, connect again.");
+}
+
+/* Does the catalog say so for all roles in that database, or in any (InvalidOid)?  *is_set: it has some value there. */
+static bool
+is_stored_path(Oid database, const char *value, bool *is_set)
+{
+	const char *name = "dynamic_library_path=";
+	Relation	catalog = table_open(DbRoleSettingRelationId, AccessShareLock);
+	SysScanDesc scan = systable_beginscan(catalog, InvalidOid, false, NULL, 0, NULL);
+	HeapTuple	tuple;
+	bool		equal = false;
+
+	while (HeapTupleIsValid(tuple = systable_getnext(scan)))
+	{
+		Form_pg_db_role_setting row = (Form_pg_db_role_setting) GETSTRUCT(tuple);
+		bool		isnull;
+		Datum		list = heap_getattr(tuple, Anum_pg_db_role_setting_setconfig, RelationGetDescr(catalog), &isnull);
+		Datum	   *entries;
+		int			n;
+
+		if (isnull || row->setdatabase != database || OidIsValid(row->setrole))
+			continue;
+		deconstruct_array(DatumGetArrayTypeP(list), TEXTOID, -1, false, TYPALIGN_INT, &entries, NULL, &n);
+		for (int i = 0; i < n; i++)
+		{
+			const char *entry = TextDatumGetCString(entries[i]);
+
+			if (strncmp(entry, name, strlen(name)) != 0)
+				continue;
+			*is_set = true;
+			equal = strcmp(entry + strlen(name), value) == 0;
+		}
+	}
+	systable_endscan(scan);
+	table_close(catalog, AccessShareLock);
+	return equal;
+}
+
+/* Would a new applier have that value?  A session has the settings that its database had when it began. */
+static bool
+is_common_path(GucSource source, const char *value)
+{
+	bool		is_set = false;
+
+	if (source > PGC_S_DATABASE)
+		return false;
+	return source < PGC_S_GLOBAL || is_stored_path(MyDatabaseId, value, &is_set) || (!is_set && is_stored_path(InvalidOid, value, &is_set));
 }
 
 /*
@@ -255,10 +308,10 @@ leave_own_library_path(const Node *stmt)
 	if (!IsA(stmt, CreateFunctionStmt) && !IsA(stmt, CreateExtensionStmt) && !IsA(stmt, AlterExtensionStmt))
 		return 0;
 	path = (struct config_string *) MgFindSetting("dynamic_library_path");
-	if (path->gen.source <= PGC_S_DATABASE)
+	if (is_common_path(path->gen.source, *path->variable))
 		return 0;
 	level = NewGUCNestLevel();
-	(void) set_config_option(path->gen.name, path->gen.reset_source <= PGC_S_DATABASE ? path->reset_val : path->boot_val,
+	(void) set_config_option(path->gen.name, is_common_path(path->gen.reset_source, path->reset_val) ? path->reset_val : path->boot_val,
 							 PGC_SUSET, PGC_S_SESSION, GUC_ACTION_SAVE, true, 0, false);
 	return level;
 }

@@ -257,7 +257,11 @@ $c->sql($_, 'DROP TABLESPACE there') for $c->all;
 	$c->sql(1, 'DROP FUNCTION handles');
 	$c->sql(1, "ALTER DATABASE postgres $set");
 	same('appliers find a library by the path that the database has got since they began', sprintf($create, 'found_here'), q{SELECT probin FROM pg_proc WHERE proname = 'handles'}, 'found_here');
+	my $old = $c->session(1);
+	$old->run('SELECT');
 	$c->sql(1, 'DROP FUNCTION handles; ALTER DATABASE postgres RESET dynamic_library_path');
+	is($old->run('BEGIN; ' . sprintf($create, 'found_here'))->{sqlstate}, '58P01', 'a session does not find one by a path that the database has lost');
+	$old->quit;
 }
 
 # ---- functions of PostgreSQL that call a user's cast ----
