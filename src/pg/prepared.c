@@ -212,7 +212,7 @@ require_possible(void)
 		ereport(ERROR,
 				(errcode(ERRCODE_FEATURE_NOT_SUPPORTED),
 				 errmsg("cannot PREPARE a transaction that has locked something in the whole cluster"),
-				 errhint("Use COMMIT, or set mgrepl.cluster_locks to off.")));
+				 errhint("Use COMMIT, or set mgrepl.cluster_locks to off and say LOCK TABLE before the first statement that changes definitions.")));
 }
 
 /* As PostgreSQL does it, but that the block ends with a COMMIT; an error is to meet it there. */

@@ -267,6 +267,10 @@ sub everywhere
 	$s->quit;
 }
 
+like($c->try(1, q{BEGIN; COMMENT ON TABLE wanted IS 'x'; LOCK wanted; PREPARE TRANSACTION 'locked'})->{hint}, qr/LOCK TABLE before/, 'a lock behind a definition cannot be prepared');
+ok($c->try(1, q{BEGIN; LOCK wanted; COMMENT ON TABLE wanted IS 'x'; PREPARE TRANSACTION 'locked'; COMMIT PREPARED 'locked'})->{ok}, 'what the hint says works');
+$c->settle;
+
 # ---- its end is cancelled, at any moment ----
 {
 	my ($s, $other) = map { $c->session(1) } 1, 2;
