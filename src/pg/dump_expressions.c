@@ -179,6 +179,15 @@ walk(Node *node, void *text)
 		case T_ResTarget:
 			leave_unnamed((ResTarget *) node);
 			break;
+		case T_RangeTableFunc:
+			{
+				ListCell   *lc;
+
+				/* These are no columns: the one without a name is the DEFAULT. */
+				foreach(lc, ((RangeTableFunc *) node)->namespaces)
+					(void) walk(lfirst_node(ResTarget, lc)->val, text);
+				return WALK(RangeTableFunc, docexpr) || WALK(RangeTableFunc, rowexpr) || WALK(RangeTableFunc, columns);
+			}
 		case T_AlterTableCmd:
 			{
 				AlterTableType what = ((AlterTableCmd *) node)->subtype;

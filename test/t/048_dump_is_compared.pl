@@ -110,6 +110,7 @@ CREATE VIEW rewritten_nests AS SELECT a IN (1, 2, a + 1, a + 2) OR d AS o, ARRAY
 CREATE TABLE rewritten_signs (a int DEFAULT -1::integer CHECK (a > - -1::integer AND a > -0::integer AND a > -1), n numeric(5, -2) CHECK (n > -0.5::numeric),
 	d date CHECK (extract('YEAR' FROM d) > extract(day FROM d)), CHECK (((a, n), d) <> ((1, 2.0), d) AND (a, n) < (1, 2)));
 CREATE VIEW rewritten_minus AS SELECT -1::integer, ROW(-1.5::numeric) IS NULL AS r FROM rewritten ORDER BY -2::integer LIMIT -1::integer;
+CREATE VIEW rewritten_xml AS SELECT a FROM XMLTABLE(XMLNAMESPACES(DEFAULT 'http://x'), '/r' PASSING (NULL::xml) COLUMNS a int);
 CREATE TABLE rewritten_key (a int, v varchar, EXCLUDE ((v IN ('a', 'b')) WITH =) WHERE (a BETWEEN 1 AND 9 AND a <> 5));
 CREATE TABLE rewritten_by (v varchar) PARTITION BY LIST ((v IN ('a', 'b')));
 CREATE TABLE rewritten_parent (a int, v varchar, g bool GENERATED ALWAYS AS (v IN ('a', 'b')) STORED, CONSTRAINT c CHECK (a BETWEEN 1 AND 5 AND v IN ('a', 'b')));
