@@ -377,7 +377,7 @@ for (
 }
 
 is_fine($one->run('BEGIN; SELECT FROM widened FOR KEY SHARE; ALTER TABLE widened ALTER v TYPE varchar(20); COMMIT'), 'a table is altered behind FOR KEY SHARE of its row');
-follow();
+$c->settle(1, 2);
 
 # Node 1 inserts and deletes these rows while node 2 stands between two steps.
 sub beside_taken_back
