@@ -236,8 +236,8 @@ object_access(ObjectAccessType access, Oid class, Oid object, int subid, void *a
 		mgrepl_ddl_raise_changed();
 	if (goes_beyond_plan(access, class, object))
 		mgrepl_ddl_raise_changed();
-	if (class == ProcedureRelationId && (access == OAT_POST_CREATE || access == OAT_POST_ALTER))
-		forget_in_indexes(object);	/* it can be one that has been replaced, or renamed (evaluate_digest.c) */
+	if (class == ProcedureRelationId && access == OAT_POST_CREATE)
+		forget_in_indexes(object);	/* it can be one that has been replaced */
 	if (access == OAT_POST_CREATE || access == OAT_POST_ALTER)
 		mgrepl_digest_note(class, object, subid, access == OAT_POST_CREATE);
 	if ((access == OAT_POST_CREATE || access == OAT_POST_ALTER) &&

@@ -8,17 +8,14 @@
  *
  * - OIDs, and the numbers of columns and of kinds of nodes;
  * - casts of constants, and the nesting of AND in AND or OR in OR, which a dump changes;
- * - the names of schemas and types, which can change while a row is on its way.
- *
- * The names of functions do count: an index is often replaced by one that calls another function.
- * Entries that are on their way while such a function is renamed are computed again.
+ * - every name that can change while a row is on its way: of schemas, types, collations, labels of
+ *	 enums, and of functions and text search configurations that users have made.
  */
 #include "postgres.h"
 
 #include "access/htup_details.h"
 #include "access/transam.h"
 #include "access/tupmacs.h"
-#include "catalog/pg_enum.h"
 #include "catalog/pg_ts_config.h"
 #include "catalog/pg_type.h"
 #include "common/hashfn.h"
@@ -62,18 +59,6 @@ add_choice(Digest *digest, const char *word, int choice)
 	digest->hash = hash_combine64(digest->hash, (uint64) choice);
 }
 
-static void
-add_name(Digest *digest, int cache, AttrNumber column, Datum object)
-{
-	HeapTuple	tuple = SearchSysCache1(cache, object);
-	bool		isnull;
-
-	if (!HeapTupleIsValid(tuple))
-		return;
-	add_word(digest, NameStr(*DatumGetName(SysCacheGetAttr(cache, tuple, column, &isnull))));
-	ReleaseSysCache(tuple);
-}
-
 static void add_value(Digest *digest, Oid type, Datum value);
 
 static void
@@ -88,7 +73,19 @@ add_elements(Digest *digest, ArrayType *array)
 			add_value(digest, ARR_ELEMTYPE(array), value);
 }
 
-/* Values that hold OIDs count by their names, or not at all. */
+/* As its name, if PostgreSQL has made it. */
+static void
+add_configuration(Digest *digest, Oid configuration)
+{
+	HeapTuple	tuple = configuration < FirstNormalObjectId ? SearchSysCache1(TSCONFIGOID, ObjectIdGetDatum(configuration)) : NULL;
+
+	if (!HeapTupleIsValid(tuple))
+		return;
+	add_word(digest, NameStr(((Form_pg_ts_config) GETSTRUCT(tuple))->cfgname));
+	ReleaseSysCache(tuple);
+}
+
+/* Values that hold OIDs do not count. */
 static void
 add_value(Digest *digest, Oid declared, Datum value)
 {
@@ -100,13 +97,11 @@ add_value(Digest *digest, Oid declared, Datum value)
 	get_typlenbyval(type, &len, &by_value);
 	if (len == -1)
 		value = PointerGetDatum(PG_DETOAST_DATUM(value));
-	if (kind == TYPTYPE_ENUM)
-		add_name(digest, ENUMOID, Anum_pg_enum_enumlabel, value);
-	else if (type == REGCONFIGOID)
-		add_name(digest, TSCONFIGOID, Anum_pg_ts_config_cfgname, value);
+	if (type == REGCONFIGOID)
+		add_configuration(digest, DatumGetObjectId(value));
 	else if (len == -1 && type_is_array(type))
 		add_elements(digest, DatumGetArrayTypeP(value));
-	else if (kind == TYPTYPE_COMPOSITE || kind == TYPTYPE_PSEUDO || (kind != TYPTYPE_BASE && type >= FirstNormalObjectId) ||
+	else if (kind == TYPTYPE_ENUM || kind == TYPTYPE_COMPOSITE || kind == TYPTYPE_PSEUDO || (kind != TYPTYPE_BASE && type >= FirstNormalObjectId) ||
 			 type == ACLITEMOID || (type < FirstNormalObjectId && strncmp(format_type_be(type), "reg", strlen("reg")) == 0))
 		add_word(digest, "value");
 	else if (by_value)
@@ -142,7 +137,7 @@ add_call(Digest *digest, const FuncExpr *call)
 		(void) add_node(linitial(call->args), digest);
 		return;
 	}
-	add_word(digest, get_func_name(call->funcid));
+	add_word(digest, call->funcid < FirstNormalObjectId ? get_func_name(call->funcid) : "function");
 	(void) add_node((Node *) call->args, digest);
 	add_word(digest, ")");
 }
@@ -202,7 +197,7 @@ add_node(Node *node, void *context)
 			add_choice(digest, "greatest", ((MinMaxExpr *) node)->op);
 			break;
 		case T_CollateExpr:
-			add_word(digest, get_collation_name(((CollateExpr *) node)->collOid));
+			add_word(digest, "collate");
 			break;
 		default:
 			break;

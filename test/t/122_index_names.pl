@@ -122,8 +122,8 @@ is($c->sql(2, $list), $c->sql(1, $list), 'both nodes have the indexes that state
 $c->sql(2, 'UPDATE built SET b = 20 WHERE c = 2; DELETE FROM refers');
 
 # Under one name each node has an index of its own.
-my @twins = ('b = 1', 'b = 2', 'b > 1', 'a = 1', 'b IS NULL', 'b IN (1, 3)', q{m = 'x'}, q{m = 'y'}, q{s = 'x'}, q{s = 'y'}, 'tenth(b) = 10', 'fifth(b) = 10');
-$c->sql(1, q{CREATE TYPE mood AS ENUM ('x', 'y'); CREATE TABLE twins (a int, b int, m mood, s varchar); CREATE FUNCTION fifth(int) RETURNS int LANGUAGE sql IMMUTABLE AS 'SELECT 5 * $1'});
+my @twins = ('b = 1', 'b = 2', 'b > 1', 'a = 1', 'b IS NULL', 'b IN (1, 3)', q{m = 'x'}, q{s = 'x'}, q{s = 'y'}, 'tenth(b) = 10', 'abs(b) = 10', 'sign(b) = 10');
+$c->sql(1, q{CREATE TYPE mood AS ENUM ('x', 'y'); CREATE TABLE twins (a int, b int, m mood, s varchar)});
 $c->settle;
 for my $node (1, 2)
 {
@@ -158,6 +158,25 @@ $c->sql(1, q{CREATE TABLE renames (a int); CREATE INDEX ON renames (scaled(a))})
 $c->sql(1, 'SET app.scale = 2; INSERT INTO renames VALUES (2)');
 $c->settle;
 is($c->sql(2, 'SET app.scale = 2; SET enable_seqscan = off; SELECT count(*) FROM renames WHERE rescaled(a) = 4'), 2, 'an index is the same one when its function has another name');
+
+# Other nodes cannot compute this index, so they must know it for the origin's all the time.
+$c->sql(1, q{CREATE TEXT SEARCH CONFIGURATION words (COPY = simple); CREATE COLLATION bytes FROM "C"; CREATE TABLE labels (a int, m mood, s text);
+	CREATE UNIQUE INDEX labels_i ON labels (rescaled(a)) WHERE m = 'x' AND to_tsvector('words', s) @@ 'w' AND s COLLATE bytes > ''});
+$c->settle;
+{
+	my $writes = $c->session(2);
+	$writes->run(q{SET app.scale = 2; BEGIN; INSERT INTO labels VALUES (1, 'x', 'w')});
+	$c->sql(1, 'ALTER FUNCTION rescaled RENAME TO scaled; ALTER TEXT SEARCH CONFIGURATION words RENAME TO terms');
+	ok($writes->run('COMMIT')->{ok}, 'a row is on its way while what its index names is renamed');
+	$writes->quit;
+}
+$c->settle;
+$c->sql(1, q{SET app.scale = 2; BEGIN; INSERT INTO labels VALUES (2, 'x', 'w'); ALTER TYPE mood RENAME VALUE 'x' TO 'z'; ALTER COLLATION bytes RENAME TO octets;
+	INSERT INTO labels VALUES (3, 'z', 'w'); COMMIT});
+$c->settle;
+is(join(' ', map { $c->sql($_, q{SELECT count(*), (SELECT indisvalid FROM pg_index WHERE indexrelid = 'labels_i'::regclass) FROM labels}) } 1, 2), '3|t 3|t',
+	'an index is the same one when a label of an enum or a collation has another name');
+$c->sql(1, 'DROP TABLE labels');
 
 # PostgreSQL makes a column's indexes anew in the order of rows in pg_depend, which is another one on node 2 here.
 $c->sql(1, q{CREATE FUNCTION same(int) RETURNS int LANGUAGE plpgsql AS 'BEGIN RETURN $1; END'});
