@@ -860,19 +860,25 @@ client_takes_nothing(void)
  * all of that it keeps its locks, and hears no signal, not even SIGTERM: an applier could wait for
  * as long as somebody looks at the first page of a result.  So the rollback comes first; the one
  * that follows finds nothing to do.
+ *
+ * So it does if the cancel has met a COMMIT before that has run.  A COMMIT that fails ends its
+ * block, but PostgreSQL would leave this one open.
  */
 static void
-roll_back_before_telling(bool is_lost)
+roll_back_before_telling(bool is_lost, bool is_cancelled)
 {
 	MemoryContext caller = CurrentMemoryContext;
+	bool		ends = is_lost && is_cancelled && mgrepl_make_way_is_asked_to_end();
 
 	/* In PostgresMain, when an error has come that far. */
 	if (MyBackendType != B_BACKEND || error_context_stack != NULL || InterruptHoldoffCount == 0 || !IsTransactionState() ||
-		!client_takes_nothing())
+		!(ends || client_takes_nothing()))
 		return;
 	if (debug_query_string != NULL)
 		debug_query_string = pstrdup(debug_query_string);	/* the log may show it, and it may go with its portal */
-	if (is_lost && IsTransactionBlock())
+	if (ends)
+		AbortOutOfAnyTransaction();
+	else if (is_lost && IsTransactionBlock())
 		roll_back_in_place();
 	else
 		AbortCurrentTransaction();
@@ -883,6 +889,7 @@ static void
 on_emit_log(ErrorData *edata)
 {
 	bool		is_lost = edata->elevel == ERROR && MyBackendType != B_AUTOVAC_WORKER && lost();
+	bool		is_cancelled = edata->sqlerrcode == ERRCODE_QUERY_CANCELED;
 
 	if (edata->elevel == ERROR && MyBackendType != B_AUTOVAC_WORKER)
 	{
@@ -927,7 +934,7 @@ on_emit_log(ErrorData *edata)
 	if (edata->elevel >= ERROR && edata->sqlerrcode == ERRCODE_T_R_SERIALIZATION_FAILURE && edata->hint != NULL)
 		edata->hint = pstrdup(mgrepl_make_way_hint(edata->hint));
 	if (edata->elevel == ERROR)
-		roll_back_before_telling(is_lost);
+		roll_back_before_telling(is_lost, is_cancelled);
 	if (!mgrepl_log_level_includes(edata->elevel) || (!mgrepl_log_conflicts && is_lost_to_another_node(edata)))
 		edata->output_to_server = false;
 	else if (previous_emit_log_hook != NULL)
