@@ -324,6 +324,7 @@ is($s->run('COMMIT')->{sqlstate}, '40001', 'what was written since its snapshot 
 
 	$c->sql(1, 'CREATE TABLE a (v int); CREATE TABLE b (v int); INSERT INTO a VALUES (1); INSERT INTO b VALUES (1)');
 	$c->settle;
+	$c->sql($i, 'CHECKPOINT');	# else the kill can take these tables back, and the snapshot is older than they are
 	$lost->run('BEGIN ISOLATION LEVEL SERIALIZABLE; SELECT v FROM b');
 	$lost->run('UPDATE a SET v = 0');
 	$c->pause($_) for @others;
@@ -335,12 +336,14 @@ is($s->run('COMMIT')->{sqlstate}, '40001', 'what was written since its snapshot 
 	$c->pause($_) for @others;
 	$c->kill_node($i);
 	$c->start_node($i);
+	$c->wait_sql($i, q{SELECT value ~ 'in search of the other members' FROM mgrepl.status WHERE name = 'node_state_reason'});
 
 	my $early = $c->session($i);
 	$early->run('BEGIN ISOLATION LEVEL SERIALIZABLE; SELECT 1');
 	$c->resume($_) for @others;
 	$c->wait_synced($i);
-	is($early->run('SELECT v FROM a')->{out}, 1, 'a snapshot from before the node has caught up');
+	my $read = $early->run('SELECT v FROM a');
+	is($read->{out}, 1, 'a snapshot from before the node has caught up') or diag($read->{err});
 	$early->run('UPDATE b SET v = 0');
 	is($early->run('COMMIT')->{sqlstate}, '40001', 'does not pass by what the node had sent before it was killed');
 	$early->quit;
