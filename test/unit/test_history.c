@@ -233,6 +233,27 @@ data_that_differed_is_joined_by_snapshots_alone(void **state)
 	world_free(w);
 }
 
+/* A node that saved such a break would refuse every joiner when it leads.  An arbitrator is admitted whatever it has seen. */
+static void
+a_break_in_an_epoch_to_come_is_not_believed(void **state)
+{
+	world	   *w = world_new(2, seed_of_run() + 14050);
+
+	(void) state;
+	bootstrap(w, 0);
+	w->h[1].role = MG_ROLE_ARBITRATOR;
+	node_start(w, 1, 0, false);
+	w->h[0].node->history.broken_at = mg_node_epoch(w->h[0].node) + 1;
+	join(w, 1, "host:100");
+	run(w, 100, 0);
+	assert_int_equal(w->h[1].node->history.broken_at, 0);
+
+	w->h[0].node->history.broken_at--;
+	run(w, 400, 0);
+	assert_int_equal(w->h[1].node->history.broken_at, mg_node_epoch(w->h[0].node));
+	world_free(w);
+}
+
 static void
 the_newest_epochs_are_remembered(void **state)
 {
@@ -258,6 +279,7 @@ main(void)
 		cmocka_unit_test(a_joiner_from_before_the_rollback_is_refused),
 		cmocka_unit_test(a_member_from_before_the_rollback_follows_no_leader),
 		cmocka_unit_test(data_that_differed_is_joined_by_snapshots_alone),
+		cmocka_unit_test(a_break_in_an_epoch_to_come_is_not_believed),
 		cmocka_unit_test(the_newest_epochs_are_remembered),
 	};
 

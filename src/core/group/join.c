@@ -183,7 +183,7 @@ mg_on_join_reply(mg_node *node, const mg_frame_header *fh, mg_reader *r)
 		return;
 	mg_history_decode(r, &history);
 	if (!mg_message_is_whole(node, r) || view.n == 0 || view.members_id > view.id ||
-		fh->epoch >= UINT64_MAX / 2 || fh->member == 0)
+		fh->epoch >= UINT64_MAX / 2 || fh->member == 0 || history.broken_at > fh->epoch)
 		return;
 	if (node->again ? fh->epoch < node->epoch : start > node->position && !mg_is_arbitrator(node))
 		return;					/* an old answer, or not one to this node */
