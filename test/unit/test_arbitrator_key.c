@@ -147,6 +147,32 @@ who_is_in_the_primary_component_votes(void **state)
 	world_free(w);
 }
 
+/* The node follows a leader, so it has no reason of its own to ask the members whether they know it. */
+static void
+a_doubted_node_that_does_not_catch_up_still_takes_the_lead_over(void **state)
+{
+	world	   *w = two_and_an_arbitrator(43700);
+	mg_node    *node;
+
+	(void) state;
+	restart(w, 1);				/* node 0 leads */
+	w->h[1].hangs = true;
+	node = w->h[1].node;
+	for (int k = 0; k < 4000; k++)
+		world_step(w, 50, 0);
+	assert_true(mg_active(node));
+	for (int i = 0; i < MG_PEERS_MAX; i++)
+		node->peers[i].knows_self = false;
+	say_not_member(w, 1, MG_NO_MEMBER_EARLIER_LIFE);
+	assert_int_not_equal(node->doubted_by, 0);
+	feed(w, 0, &(mg_input) {.type = MG_IN_LEAVE});
+	run_effects(w, 0);
+	for (int k = 0; k < 40000 && !node->leading; k++)
+		world_step(w, 50, 0);
+	assert_true(node->leading);
+	world_free(w);
+}
+
 /* An old copy of node 0's disk, which its host takes for the disk itself, beside the arbitrator alone. */
 static void
 an_old_copy_does_not_lead_with_the_arbitrator(void **state)
@@ -259,6 +285,7 @@ main(void)
 		cmocka_unit_test(nobody_who_works_is_taken_out_by_it),
 		cmocka_unit_test(who_has_just_started_waits_for_a_member_with_data),
 		cmocka_unit_test(who_has_no_doubts_any_more_can_say_so),
+		cmocka_unit_test(a_doubted_node_that_does_not_catch_up_still_takes_the_lead_over),
 		cmocka_unit_test(who_is_in_the_primary_component_votes),
 		cmocka_unit_test(an_old_copy_does_not_lead_with_the_arbitrator),
 		cmocka_unit_test(it_gets_at_no_data),

@@ -777,8 +777,16 @@ mg_on_handover(mg_node *node, int i)
 	if (node->self == 0 || mg_is_arbitrator(node) || !mg_active(node) || node->leading ||
 		node->peers[i].member != node->leader || node->electing > MG_VOTE_ASKING ||
 		(node->leave_asked && (node->differs || !node->peers[i].differs)) ||
-		!self_may_lead(node) || mg_view_find(&node->latest, node->self) < 0)
+		mg_view_find(&node->latest, node->self) < 0)
 		return;
+	if (!self_may_lead(node))
+	{
+		/* Only answers end an arbitrator's doubt, and a node that has a leader asks for none otherwise. */
+		if (node->doubted_by != 0)
+			ask_for_votes(node, MG_VOTE_ASKING);
+		node->electing = MG_VOTE_NONE;
+		return;
+	}
 	node->elect_at = node->now_us + MG_ELECT_RETRY_US + turn(node);
 
 	/* Whom this process has not heard yet answers that, and gives its vote the next time. */
