@@ -28,9 +28,8 @@
  * calls our relcache callback, and that rolls back.  The interrupt is sent in
  * both cases (the victim may be just about to become idle) and does nothing to a
  * running statement.  The cancel is held back at first from a victim that does
- * not look as if it ran something: it may be about to run the client's ROLLBACK,
- * and a ROLLBACK that fails makes drivers give up the connection.  PostgreSQL's
- * own way, the recovery conflict, kills an idle session.
+ * not look as if it ran something, and spares the end of a block (pg/block_end.h).
+ * PostgreSQL's own way, the recovery conflict, kills an idle session.
  */
 #include "postgres.h"
 
@@ -64,6 +63,7 @@
 
 #include "pg/ahead.h"
 #include "pg/bfabort.h"
+#include "pg/block_end.h"
 #include "pg/compat.h"
 #include "pg/counters.h"
 #include "pg/guc.h"
@@ -285,22 +285,13 @@ interrupt_idle(PGPROC *proc)
 
 /*
  * Does the backend look as if it ran a statement that a cancel should end?
- * Whatever takes long without waiting for a lock holds a snapshot, and a ROLLBACK
- * needs none; under REPEATABLE READ, or with a cursor, the snapshot says nothing.
+ * Whatever takes long without waiting for a lock holds a snapshot.
  */
 static bool
 looks_busy(PGPROC *proc)
 {
-	const char *text;
-
-	if (proc->waitStatus == PROC_WAIT_STATUS_WAITING)
-		return true;
-	if (!TransactionIdIsValid(proc->xmin) || proc->wait_event_info == WAIT_EVENT_CLIENT_READ)
-		return false;
-
-	text = pgstat_get_backend_current_activity(proc->pid, false);
-	text += strspn(text, " \t\r\n");
-	return pg_strncasecmp(text, "rollback", 8) != 0 && pg_strncasecmp(text, "abort", 5) != 0;
+	return proc->waitStatus == PROC_WAIT_STATUS_WAITING ||
+		(TransactionIdIsValid(proc->xmin) && proc->wait_event_info != WAIT_EVENT_CLIENT_READ);
 }
 
 /*
@@ -860,25 +851,19 @@ client_takes_nothing(void)
  * all of that it keeps its locks, and hears no signal, not even SIGTERM: an applier could wait for
  * as long as somebody looks at the first page of a result.  So the rollback comes first; the one
  * that follows finds nothing to do.
- *
- * So it does if the cancel has met a COMMIT before that has run.  A COMMIT that fails ends its
- * block, but PostgreSQL would leave this one open.
  */
 static void
-roll_back_before_telling(bool is_lost, bool is_cancelled)
+roll_back_before_telling(bool is_lost)
 {
 	MemoryContext caller = CurrentMemoryContext;
-	bool		ends = is_lost && is_cancelled && mgrepl_make_way_is_asked_to_end();
 
 	/* In PostgresMain, when an error has come that far. */
 	if (MyBackendType != B_BACKEND || error_context_stack != NULL || InterruptHoldoffCount == 0 || !IsTransactionState() ||
-		!(ends || client_takes_nothing()))
+		!client_takes_nothing())
 		return;
 	if (debug_query_string != NULL)
 		debug_query_string = pstrdup(debug_query_string);	/* the log may show it, and it may go with its portal */
-	if (ends)
-		AbortOutOfAnyTransaction();
-	else if (is_lost && IsTransactionBlock())
+	if (is_lost && IsTransactionBlock())
 		roll_back_in_place();
 	else
 		AbortCurrentTransaction();
@@ -889,7 +874,6 @@ static void
 on_emit_log(ErrorData *edata)
 {
 	bool		is_lost = edata->elevel == ERROR && MyBackendType != B_AUTOVAC_WORKER && lost();
-	bool		is_cancelled = edata->sqlerrcode == ERRCODE_QUERY_CANCELED;
 
 	if (edata->elevel == ERROR && MyBackendType != B_AUTOVAC_WORKER)
 	{
@@ -934,32 +918,35 @@ on_emit_log(ErrorData *edata)
 	if (edata->elevel >= ERROR && edata->sqlerrcode == ERRCODE_T_R_SERIALIZATION_FAILURE && edata->hint != NULL)
 		edata->hint = pstrdup(mgrepl_make_way_hint(edata->hint));
 	if (edata->elevel == ERROR)
-		roll_back_before_telling(is_lost, is_cancelled);
+		roll_back_before_telling(is_lost);
 	if (!mgrepl_log_level_includes(edata->elevel) || (!mgrepl_log_conflicts && is_lost_to_another_node(edata)))
 		edata->output_to_server = false;
 	else if (previous_emit_log_hook != NULL)
 		previous_emit_log_hook(edata);
 }
 
+static bool
+is_statement(const Node *parsetree, TransactionStmtKind kind)
+{
+	return IsA(parsetree, TransactionStmt) && ((const TransactionStmt *) parsetree)->kind == kind;
+}
+
 void
 mgrepl_bfabort_before_utility(Node *parsetree)
 {
-	if (IsA(parsetree, TransactionStmt) &&
-		(((TransactionStmt *) parsetree)->kind == TRANS_STMT_COMMIT || ((TransactionStmt *) parsetree)->kind == TRANS_STMT_ROLLBACK))
-		return;					/* mgrepl_bfabort_check tells a COMMIT */
-	mgrepl_bfabort_check_block();
+	/* An error would leave the block open.  COMMIT and PREPARE get theirs when they have run. */
+	if (!is_statement(parsetree, TRANS_STMT_COMMIT) && !is_statement(parsetree, TRANS_STMT_PREPARE) &&
+		!is_statement(parsetree, TRANS_STMT_ROLLBACK))
+		mgrepl_bfabort_check_block();
 }
 
 void
 mgrepl_bfabort_after_utility(Node *parsetree)
 {
-	TransactionStmtKind kind;
-
-	if (!IsA(parsetree, TransactionStmt))
+	if (!is_statement(parsetree, TRANS_STMT_COMMIT) && !is_statement(parsetree, TRANS_STMT_PREPARE))
 		return;
-	kind = ((TransactionStmt *) parsetree)->kind;
-	if (kind != TRANS_STMT_COMMIT && kind != TRANS_STMT_PREPARE)
-		return;
+	mgrepl_block_end_has_run();
+	mgrepl_bfabort_check_block();
 
 	/* Not in a live transaction: the block had failed, and what it ends with is a ROLLBACK. */
 	if (IsTransactionState())
@@ -978,5 +965,6 @@ mgrepl_bfabort_install(void)
 	/* In the postmaster: every child inherits the list by fork. */
 	CacheRegisterRelcacheCallback(on_relcache, (Datum) 0);
 
+	mgrepl_block_end_install(lost);
 	mgrepl_log_level_install();
 }

@@ -27,11 +27,9 @@
 #include "miscadmin.h"
 #include "storage/lock.h"
 #include "storage/proc.h"
-#include "tcop/tcopprot.h"
 #include "utils/guc.h"
 #include "utils/lsyscache.h"
 #include "utils/memutils.h"
-#include "utils/ps_status.h"
 
 #include "pg/compat.h"
 #include "pg/ddl_plan.h"
@@ -167,26 +165,4 @@ mgrepl_make_way(void)
 	unlock_for_session(held);
 	pfree(held);
 	RESUME_INTERRUPTS();
-}
-
-/* To parse or bind such a statement is not to ask for that, and the title of the process alone tells these apart. */
-bool
-mgrepl_make_way_is_asked_to_end(void)
-{
-	static const char *const words[] = {"commit", "end", "rollback", "abort"};
-	const char *text = debug_query_string;
-	int			len;
-	const char *title = get_ps_display(&len);
-
-	if (text == NULL || !update_process_title || len == 0 || strncmp(title, "PARSE", 5) == 0 || strncmp(title, "BIND", 4) == 0)
-		return false;
-	text += strspn(text, " \t\r\n");
-	for (int i = 0; i < lengthof(words); i++)
-	{
-		size_t		n = strlen(words[i]);
-
-		if (pg_strncasecmp(text, words[i], n) == 0 && text[n + strspn(text + n, " \t\r\n;")] == '\0')
-			return true;
-	}
-	return false;
 }

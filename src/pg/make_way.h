@@ -49,7 +49,4 @@ extern bool mgrepl_make_way_left_more(void);
  */
 extern void mgrepl_make_way(void);
 
-/* Is the present statement a plain COMMIT or ROLLBACK that the client has asked to run?  False where that cannot be told. */
-extern bool mgrepl_make_way_is_asked_to_end(void);
-
 #endif							/* MGREPL_MAKE_WAY_H */

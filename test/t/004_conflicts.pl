@@ -91,19 +91,40 @@ sub is_fine
 }
 
 # the same, the next thing being COMMIT; and inside a savepoint
-for my $savepoint (0, 1)
+for my $case ([ 'COMMIT', 0 ], [ 'COMMIT', 1 ], [ q{PREPARE TRANSACTION 'lost'}, 0 ])
 {
-	my $name = 'idle, then COMMIT' . ($savepoint ? ', in a savepoint' : '');
+	my ($end, $savepoint) = @$case;
+	my $name = "idle, then $end" . ($savepoint ? ', in a savepoint' : '');
 	my $s = $c->session(3);
 	$s->run('BEGIN');
 	$s->run('SAVEPOINT a') if $savepoint;
 	$s->run('UPDATE t SET n = -1 WHERE id = 2');
 	$c->sql(1, 'UPDATE t SET n = 5 WHERE id = 2');
 	$c->settle;
-	is_40001($s->run('COMMIT'), "$name: COMMIT reports 40001");
+	is_40001($s->run($end), "$name: that reports 40001");
 	is_fine($s->run('SELECT count(*) FROM t'), "$name: the session goes on");
 	is($c->sql(3, 'SELECT n FROM t WHERE id = 2'), 5, "$name: the certified change stands");
 	$s->quit;
+}
+
+# The cancel meets the end of a block while that is parsed: millions of empty statements make that moment long.
+for my $end ('COMMIT WORK', '/* c */ ROLLBACK', q{PREPARE TRANSACTION 'lost'})
+{
+	my $dir = PostgreSQL::Test::Utils::tempdir();
+	append_to_file("$dir/end", $end . ' \\;' x 3_000_000 . ";\n");
+	my $s = $c->session(2);
+	my $pid = $s->pid;
+	$s->run('BEGIN ISOLATION LEVEL REPEATABLE READ; UPDATE t SET n = -1 WHERE id = 2');
+	$c->pause_appliers(2);
+	$c->sql(1, 'UPDATE t SET n = 5 WHERE id = 2');
+	$s->start("\\i $dir/end");
+	$c->wait_sql(2, "SELECT query !~ 'UPDATE' FROM pg_stat_activity WHERE pid = $pid");
+	$c->resume(2);
+	my $r = $s->finish;
+	like($r->{err}, $end =~ /ROLLBACK/ ? qr/^$/ : qr/could not serialize/, "$end of a transaction in the way fails only if it was to commit");
+	is_fine($s->run('SELECT 1'), 'and has ended its block');
+	$s->quit;
+	$c->settle;
 }
 
 # whatever comes next says so, until the transaction is ended
