@@ -10,11 +10,11 @@
 #include <netdb.h>
 #include <sys/socket.h>
 
+#include "access/xact.h"
 #include "miscadmin.h"
 #include "storage/ipc.h"
 #include "storage/latch.h"
 #include "utils/memutils.h"
-#include "utils/pidfile.h"
 
 #include "bgworkers/http.h"
 #include "bgworkers/worker.h"
@@ -67,30 +67,13 @@ reply_text(struct MHD_Connection *connection, unsigned int status, const char *t
 	return reply(connection, status, "text/plain; charset=utf-8", text, strlen(text));
 }
 
-/* A smart shutdown refuses new clients, and tells no worker.  The postmaster notes it for pg_ctl. */
-static bool
-server_is_stopping(void)
-{
-	FILE	   *file = fopen("postmaster.pid", "r");
-	char		line[MAXPGPATH + 2];
-	int			n = 0;
-
-	if (file == NULL)
-		return false;
-	while (n < LOCK_FILE_LINE_PM_STATUS && fgets(line, sizeof(line), file) != NULL)
-		n++;
-	fclose(file);
-	return n == LOCK_FILE_LINE_PM_STATUS && strncmp(line, PM_STATUS_STOPPING, strlen(PM_STATUS_STOPPING)) == 0;
-}
-
 static enum MHD_Result
 reply_health(struct MHD_Connection *connection, bool writes)
 {
-	bool		stopping = server_is_stopping();
-	bool		ok = !stopping && mgrepl_metrics_serves(writes);
-	const char *why = ok ? "" : stopping ? ": the server is shutting down" :
+	bool		ok = mgrepl_metrics_serves(writes);
+	const char *why = ok ? "" : mgrepl_server_is_stopping() ? ": the server is shutting down" :
 		!mgrepl_metrics_serves(false) ? "" :
-		mgrepl_node_serves() ? ": default_transaction_read_only is on" : ": it cannot apply what other nodes have committed";
+		DefaultXactReadOnly ? ": default_transaction_read_only is on" : ": it cannot apply what other nodes have committed";
 
 	return reply_text(connection, ok ? MHD_HTTP_OK : MHD_HTTP_SERVICE_UNAVAILABLE,
 					  psprintf("%s%s\n", mgrepl_node_state_name(mgrepl_node_state_for_clients()), why));

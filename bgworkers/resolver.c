@@ -37,7 +37,7 @@
 
 static const long pauses_ms[] = {2, 5, 10, 20, 50};
 
-/* Between two looks at those who have reserved something. */
+/* Between two looks at the node, and at the transactions that have reserved something. */
 #define STILL_LOOK_MS		500
 
 /* The group of each applier that is watched, by its first seqno; 0: none. */
@@ -170,12 +170,10 @@ mgrepl_resolver_main(Datum arg)
 	{
 		long		pause_ms = look_round(&round);
 
-		if (mgrepl_standstill_end() && pause_ms < 0)
-			pause_ms = STILL_LOOK_MS;
+		mgrepl_standstill_end();
 		MemoryContextReset(scratch);
-		(void) WaitLatch(MyLatch,
-						 WL_LATCH_SET | WL_EXIT_ON_PM_DEATH | (pause_ms >= 0 ? WL_TIMEOUT : 0),
-						 pause_ms, MgWaitEvent(MAIN));
+		(void) WaitLatch(MyLatch, WL_LATCH_SET | WL_EXIT_ON_PM_DEATH | WL_TIMEOUT, pause_ms >= 0 ? pause_ms : STILL_LOOK_MS,
+						 MgWaitEvent(MAIN));
 		ResetLatch(MyLatch);
 		mgrepl_worker_interrupts();
 	}

@@ -8,6 +8,7 @@
 
 #include "access/xact.h"
 #include "storage/lwlock.h"
+#include "utils/pidfile.h"
 
 #include "core/wire.h"
 #include "pg/counters.h"
@@ -17,15 +18,31 @@
 #include "pg/order.h"
 #include "pg/shmem.h"
 
+/* A smart shutdown refuses new clients, and tells no worker.  The postmaster notes it for pg_ctl. */
+bool
+mgrepl_server_is_stopping(void)
+{
+	FILE	   *file = fopen("postmaster.pid", "r");
+	char		line[MAXPGPATH + 2];
+	int			n = 0;
+
+	if (file == NULL)
+		return false;
+	while (n < LOCK_FILE_LINE_PM_STATUS && fgets(line, sizeof(line), file) != NULL)
+		n++;
+	fclose(file);
+	return n == LOCK_FILE_LINE_PM_STATUS && strncmp(line, PM_STATUS_STOPPING, strlen(PM_STATUS_STOPPING)) == 0;
+}
+
 /* Unlike a session, a load balancer is not sent to a node that belongs to no cluster: what is written there is alone. */
 bool
 mgrepl_metrics_serves(bool writes)
 {
-	if (!mgrepl_node_takes_work() || mgrepl_node_state_is_stale() || mgrepl_donor_rejects_clients())
+	if (!mgrepl_node_takes_work() || mgrepl_node_state_is_stale() || mgrepl_donor_rejects_clients() || mgrepl_server_is_stopping())
 		return false;
 
 	/* Equal disks are full at the same time: readers keep hindered nodes. */
-	return !writes || (mgrepl_node_serves() && !DefaultXactReadOnly);
+	return !writes || (mgrepl_node_serves() && !mgrepl_node_stands_still() && !DefaultXactReadOnly);
 }
 
 static void

@@ -36,6 +36,12 @@ mgrepl_order_committed(void)
 	return *(volatile uint64 *) &mgrepl_shared->monitor.ring.committed;
 }
 
+bool
+mgrepl_node_stands_still(void)
+{
+	return mgrepl_node_takes_work() && pg_atomic_read_u64(&mgrepl_shared->stands_still_at) == mgrepl_order_committed() + 1;
+}
+
 uint64
 mgrepl_order_published(void)
 {

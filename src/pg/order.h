@@ -109,4 +109,11 @@ extern void mgrepl_order_wake_appliers(void);
  */
 extern bool mgrepl_order_give_up(void);
 
+/*
+ * Is the node behind another one, and have its appliers done nothing for mgrepl.stall_timeout
+ * (pg/standstill.h)?  Their wait has no error, and may end at any moment.  So clients are sent
+ * elsewhere, and those that come are not refused.
+ */
+extern bool mgrepl_node_stands_still(void);
+
 #endif							/* MGREPL_ORDER_H */

@@ -595,7 +595,7 @@ static const char *
 show_standby(void)
 {
 	if (MyProcPort != NULL && OidIsValid(MyDatabaseId) && MyProcPort->database_name != NULL &&
-		strcmp(MyProcPort->database_name, mgrepl_database) == 0 && !node_is_open())
+		strcmp(MyProcPort->database_name, mgrepl_database) == 0 && (!node_is_open() || mgrepl_node_stands_still()))
 		return "on";
 	return next_show_standby != NULL ? next_show_standby() : "off";
 }

@@ -194,10 +194,7 @@ reserve(const mg_key *keys, uint32 n, bool wait)
 	}
 	(void) mgrepl_slot_shift(slot, MG_TRX_END);
 	if (pg_atomic_read_u64(&slot->reserved_at) == 0)
-	{
 		mgrepl_reservations_begin(slot, seqno, lives_ended);
-		mgrepl_wake(*(volatile int *) &mgrepl_shared->resolver_procno);
-	}
 	memcpy(reserved_keys + n_reserved_keys, missing, n_missing * sizeof(mg_key));
 	n_reserved_keys += n_missing;
 	mg_keys_normalize(reserved_keys, &n_reserved_keys);

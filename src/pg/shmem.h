@@ -357,6 +357,7 @@ typedef struct MgShared
 	/* the applier that has the turn and cannot use it; only one can have it */
 	pg_atomic_uint64 apply_stuck;	/* seqno that it cannot apply, until that is decided; 0: none [atomic] */
 	pg_atomic_uint32 apply_stuck_why;	/* mg_failure of core/wire.h [atomic, before apply_stuck] */
+	pg_atomic_uint64 stands_still_at;	/* the appliers have not worked at this seqno for mgrepl.stall_timeout; 0: none [atomic] */
 	pg_atomic_uint32 apply_stalled; /* 1: an applier has been hindered for mgrepl.stall_timeout [atomic] */
 	pg_atomic_uint64 state_holds_until; /* node_state, by mg_clock_monotonic_us(); 0: for good [atomic] */
 	pg_atomic_uint64 apply_hindered;	/* seqno that it will apply when what hinders it has passed; 0: none [atomic] */

@@ -71,6 +71,7 @@ node_stalls(void)
 	uint64		committed = mgrepl_order_committed();
 	int64		limit_us = mgrepl_stall_timeout_ms * INT64CONST(1000);
 	int64		now = mgrepl_now_us();
+	bool		stands_still;
 
 	if (pg_atomic_exchange_u32(&mgrepl_shared->apply_worked, 0) != 0)
 		worked_us = now;
@@ -79,8 +80,9 @@ node_stalls(void)
 	else if (behind_us == 0 || position != committed)
 		behind_us = now;
 	position = committed;
-	return limit_us > 0 && behind_us != 0 &&
-		(now - Max(behind_us, worked_us) > limit_us || now - behind_us > WORK_TIMEOUTS * limit_us);
+	stands_still = limit_us > 0 && behind_us != 0 && now - Max(behind_us, worked_us) > limit_us;
+	pg_atomic_write_u64(&mgrepl_shared->stands_still_at, stands_still ? committed + 1 : 0);
+	return stands_still || (limit_us > 0 && behind_us != 0 && now - behind_us > WORK_TIMEOUTS * limit_us);
 }
 
 /* ---- its sessions ---- */
@@ -162,23 +164,16 @@ reason_to_end(int procno, bool stalls)
 	return timeout > 0 && since != 0 && TimestampDifferenceExceeds(since, GetCurrentTimestamp(), timeout) ? MG_STOOD_STILL : 0;
 }
 
-bool
+void
 mgrepl_standstill_end(void)
 {
-	bool		any = false;
-	bool		stalls = false;
+	bool		stalls = node_stalls();
 
 	for (int i = 0; i < (int) mgrepl_shared->n_slots; i++)
 	{
 		uint64		reason;
 
-		if (pg_atomic_read_u64(&mgrepl_slot(i)->reserved_at) == 0)
-			continue;
-		if (!any)
-			stalls = node_stalls();
-		any = true;
-		if ((reason = reason_to_end(i, stalls)) != 0)
+		if (pg_atomic_read_u64(&mgrepl_slot(i)->reserved_at) != 0 && (reason = reason_to_end(i, stalls)) != 0)
 			mgrepl_bfabort_victim(i, reason);
 	}
-	return any;
 }

@@ -15,8 +15,8 @@
 /* The last field of the user lock that a transaction holds which is prepared with definitions in it (pg/ddl_lock.c). */
 #define MG_PREPARED_MARK	1
 
-/* In the resolver: rolls these back.  True as long as any transaction has reserved something. */
-extern bool mgrepl_standstill_end(void);
+/* In the resolver, twice a second at least: judges the node, and rolls these transactions back. */
+extern void mgrepl_standstill_end(void);
 
 /* In an applier's timer, which is a signal handler: notes it if the applier works at this moment. */
 extern void mgrepl_standstill_sample(void);

@@ -132,8 +132,11 @@ for my $case ([ 'CREATE TABLE late (id int PRIMARY KEY)', 'DROP TABLE IF EXISTS 
 	$first->start('BEGIN; SET LOCAL mgrepl.cluster_locks = on; LOCK TABLE held');
 	$waits->();
 	$writes->('a lock is not asked for while the node is stuck');
+	$c->wait_sql(1, 'SHOW in_hot_standby', 'on');
+	is($c->sql(2, 'SHOW in_hot_standby'), 'off', 'the stuck node alone sends clients elsewhere');
 	$c->resume(1);
 	ended($first->finish, 'but when it has caught up');
+	$c->wait_sql(1, 'SHOW in_hot_standby', 'off');
 	$first->run('ROLLBACK');
 
 	# The applier of node 1 computes for as long as a session there has an advisory lock.

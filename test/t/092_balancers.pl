@@ -138,6 +138,7 @@ my $last = $c->session(1);
 kill 'TERM', ($c->processes(1))[0];
 wait_status(1, '/health', 503);
 like(get(1, '/health')->{content}, qr/shutting down/, 'a smart shutdown sends new clients elsewhere');
+like(get(1, '/metrics')->{content}, qr/^mgrepl_writable 0$/m, '... and the metric says the same');
 $c->node(1)->stop('immediate');
 
 done_testing();
