@@ -650,7 +650,7 @@ lost_detail(uint64 to)
 	if (to == MG_NODE_STOOD_STILL)
 		return pstrdup("mgrepl.activity shows what this node waits for. Another node can run the transaction meanwhile.");
 	if (to == MG_BEHIND_PREPARED)
-		return pstrdup("This transaction waited for a lock of that one, which has changed definitions, and cannot end beside a TRUNCATE or another change of them.");
+		return pstrdup("This transaction waited, itself or behind others, for a lock of that one, which has changed definitions, and cannot end beside a TRUNCATE or another change of them.");
 	if (to == MG_AHEAD_SEQNO || to == MG_STOOD_STILL)
 		return NULL;
 	return psprintf("That one has the seqno %llu.", (unsigned long long) to);

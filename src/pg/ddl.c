@@ -552,7 +552,7 @@ plan_and_lock(const DdlCall *call, DdlPlan *plan)
 		mgrepl_ddl_lock_keys(plan, call->series);
 		AcceptInvalidationMessages();
 		require_granted(call);
-		planned = try_to_plan(&again, call, !mgrepl_reservation_exists());
+		planned = try_to_plan(&again, call, !mgrepl_reservation_for_statement());
 		if (planned && same_keys(plan, &again))
 			return true;
 		mgrepl_ddl_unlock_keys(plan, call->series);
@@ -612,7 +612,7 @@ reserve_and_run(const DdlCall *given, const DdlCall *call, DdlPlan *plan, const 
 	MG_ASSERT(plan->what == DDL_REPLICATED && plan->n_keys > 0);
 
 	/* Who has come to a table while this session waited for its keys may want one of them now. */
-	if (!try_to(wait_for_tables, parsetree, first ? call->lock_wait_ms : 0))
+	if (!try_to(wait_for_tables, parsetree, mgrepl_reservation_for_statement() ? 0 : call->lock_wait_ms))
 	{
 		mgrepl_ddl_unlock_keys(plan, call->series);
 		return TRY_LOCKED;
@@ -736,7 +736,6 @@ run_replicated(const DdlCall *given, DdlPlan *plan)
 		outcome = reserve_and_run(given, call, plan, sql);
 	}
 
-	mgrepl_reservation_keep();
 	cover_locked_tables(plan);
 	if (mgrepl_in_database())
 	{

@@ -15,6 +15,7 @@
 #include "pg/ddl_call.h"
 #include "pg/error.h"
 #include "pg/reservation.h"
+#include "pg/shmem.h"
 
 #define TIMED_OUT	"canceling statement due to lock timeout"
 #define DEADLOCKED	"deadlock detected"
@@ -116,8 +117,10 @@ mgrepl_ddl_try_briefly(void (*what) (void *arg), void *arg, int ms, bool hides_d
 
 	if (brief.shortens)
 		mgrepl_lock_timeout_of_session = mgrepl_reservation_lock_timeout();
+	mgrepl_my_slot()->tries_briefly = mgrepl_lock_timeout_of_session >= 0;
 	error = mgrepl_try(run_watched, &brief);
 	mgrepl_lock_timeout_of_session = of_session;
+	mgrepl_my_slot()->tries_briefly = of_session >= 0;
 
 	/* A later error may be what a function has made of the timeout.  A client's cancel is not. */
 	if (brief.hidden != 0 && (is_of_wait(error) || !mgrepl_ddl_may_pass(error->sqlerrcode)))

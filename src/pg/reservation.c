@@ -65,10 +65,10 @@ mgrepl_reservation_defines(void)
 	return mgrepl_reservation_exists() && mgrepl_my_slot()->defines;
 }
 
-void
-mgrepl_reservation_keep(void)
+bool
+mgrepl_reservation_for_statement(void)
 {
-	mgrepl_my_slot()->has_run = true;
+	return mgrepl_reservation_exists() && mgrepl_my_slot()->for_statement;
 }
 
 void
@@ -208,6 +208,7 @@ void
 mgrepl_reservation_make(const mg_key *keys, uint32 n, bool defines)
 {
 	mgrepl_my_slot()->defines = defines || (mgrepl_reserved_trx != 0 && mgrepl_my_slot()->defines);
+	mgrepl_my_slot()->for_statement = true;
 	(void) reserve(keys, n, true);
 }
 
@@ -215,7 +216,7 @@ bool
 mgrepl_reservation_lock(const mg_key *keys, uint32 n, bool wait)
 {
 	if (mgrepl_reserved_trx == 0)
-		mgrepl_my_slot()->defines = false;
+		mgrepl_my_slot()->defines = mgrepl_my_slot()->for_statement = false;
 	else if (!mgrepl_my_slot()->defines && n_reserved_keys + n > MG_CLUSTER_LOCKS_MAX && !is_reserved(keys[n - 1]))
 		ereport(ERROR,
 				(errcode(ERRCODE_PROGRAM_LIMIT_EXCEEDED),

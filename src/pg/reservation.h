@@ -58,8 +58,8 @@ extern bool mgrepl_reservation_exists(void);
 /* ... and definitions among it? */
 extern bool mgrepl_reservation_defines(void);
 
-/* A statement has run under the reservation, which now stays until the transaction ends. */
-extern void mgrepl_reservation_keep(void);
+/* ... or the keys of any statement, not only locks?  The end of prepared definitions waits for these. */
+extern bool mgrepl_reservation_for_statement(void);
 
 /* Gives the reservation back before the transaction ends, if there is one; it may reserve again. */
 extern void mgrepl_reservation_release(void);

@@ -88,7 +88,8 @@ typedef struct MgSlot
 	pg_atomic_uint64 reserved_at;
 	pg_atomic_uint64 waited_in_vain;	/* one more than was committed when its last wait for this node ran out; 0: none has [atomic] */
 	bool		defines;		/* it has changed definitions, not only locked something [owner: backend, before reserved_at] */
-	bool		has_run;		/* a replicated statement relies on what it has reserved [owner: backend, false before reserved_at] */
+	bool		for_statement;	/* it has reserved the keys of a statement, also of a TRUNCATE [owner: backend, before reserved_at] */
+	bool		tries_briefly;	/* its statement soon gives up a wait for a lock, and its keys with it [owner: backend] */
 
 	/* It is being committed at SERIALIZABLE: one more than transactions of that kind had been lost when that began; 0: no [atomic, written by the owner] */
 	pg_atomic_uint64 serializable;

@@ -213,8 +213,6 @@ mgrepl_reservations_lose(void)
 void
 mgrepl_reservations_begin(MgSlot *slot, uint64 seqno, uint32 lives_ended)
 {
-	slot->has_run = false;
-	pg_write_barrier();
 	pg_atomic_write_u64(&slot->reserved_at, seqno);
 	pg_memory_barrier();
 	if (pg_atomic_read_u32(&mgrepl_shared->lives_ended) != lives_ended)

@@ -18,7 +18,10 @@
 #include "postgres.h"
 
 #include "storage/proc.h"
+#include "storage/procarray.h"
+#include "utils/array.h"
 #include "utils/backend_status.h"
+#include "utils/fmgrprotos.h"
 #include "utils/timestamp.h"
 #include "utils/wait_event.h"
 
@@ -108,21 +111,25 @@ idle_since(PGPROC *proc)
 	return since;
 }
 
+static bool
+is_mark(const LockInstanceData *lock)
+{
+	return lock->pid == 0 && lock->locktag.locktag_type == LOCKTAG_USERLOCK && lock->locktag.locktag_field4 == MG_PREPARED_MARK;
+}
+
 /* A prepared transaction has no process.  Its locks have its local id in common. */
 static bool
 is_marked(const LockData *all, const LockInstanceData *held)
 {
 	for (const LockInstanceData *mark = all->locks; mark < all->locks + all->nelements; mark++)
-		if (mark->pid == 0 && MgLockLxid(mark) == MgLockLxid(held) &&
-			mark->locktag.locktag_type == LOCKTAG_USERLOCK && mark->locktag.locktag_field4 == MG_PREPARED_MARK)
+		if (is_mark(mark) && MgLockLxid(mark) == MgLockLxid(held))
 			return true;
 	return false;
 }
 
 static bool
-waits_for_prepared_definitions(int pid)
+wants_marked_lock(const LockData *all, int pid)
 {
-	const LockData *all = GetLockStatusData();
 	const LockInstanceData *end = all->locks + all->nelements;
 	const LockInstanceData *wanted = all->locks;
 
@@ -132,6 +139,44 @@ waits_for_prepared_definitions(int pid)
 		if (held->pid == 0 && memcmp(&held->locktag, &wanted->locktag, sizeof(LOCKTAG)) == 0 &&
 			(held->holdMask & GetLockTagsMethodTable(&held->locktag)->conflictTab[wanted->waitLockMode]) != 0 && is_marked(all, held))
 			return true;
+	return false;
+}
+
+/* Such a transaction gives its wait up, or is judged by itself.  The transactions behind it can stay. */
+static bool
+has_keys_of_statement(int pid)
+{
+	PGPROC	   *proc = BackendPidGetProc(pid);
+	uint32		procno = proc != NULL ? (uint32) (proc - ProcGlobal->allProcs) : PG_UINT32_MAX;
+	MgSlot	   *slot = procno < mgrepl_shared->n_slots ? mgrepl_slot((int) procno) : NULL;
+
+	return slot != NULL && pg_atomic_read_u64(&slot->reserved_at) != 0 && slot->for_statement;
+}
+
+/* For a lock of theirs, or for a chain of other transactions that ends at one. */
+static bool
+waits_for_prepared_definitions(int pid)
+{
+	const LockData *all = GetLockStatusData();
+	List	   *chain = NIL;
+
+	/* Each link stops the lock manager for a moment, and mostly no definitions are prepared. */
+	for (int i = 0; i < all->nelements && chain == NIL; i++)
+		if (is_mark(&all->locks[i]))
+			chain = list_make1_int(pid);
+	for (int i = 0; i < list_length(chain); i++)
+	{
+		ArrayType  *blockers = DatumGetArrayTypeP(DirectFunctionCall1(pg_blocking_pids, Int32GetDatum(list_nth_int(chain, i))));
+		const int32 *pids = (const int32 *) ARR_DATA_PTR(blockers);
+
+		for (int j = ArrayGetNItems(ARR_NDIM(blockers), ARR_DIMS(blockers)) - 1; j >= 0; j--)
+		{
+			if (pids[j] == 0 && wants_marked_lock(all, list_nth_int(chain, i)))
+				return true;
+			if (pids[j] != 0 && !list_member_int(chain, pids[j]) && !has_keys_of_statement(pids[j]))
+				chain = lappend_int(chain, pids[j]);
+		}
+	}
 	return false;
 }
 
@@ -158,8 +203,9 @@ reason_to_end(int procno, bool stalls)
 	since = waits_for_lock ? (TimestampTz) pg_atomic_read_u64(&proc->waitStart) : idle_since(proc);
 
 	/* The end of prepared definitions waits for every replicated statement (pg/prepared.c): a deadlock that PostgreSQL cannot see. */
-	if (waits_for_lock && slot->has_run && since != 0 && TimestampDifferenceExceeds(since, GetCurrentTimestamp(), DeadlockTimeout) &&
-		waits_for_prepared_definitions(proc->pid))
+	if (waits_for_lock && slot->for_statement && !slot->tries_briefly && since != 0 &&
+		TimestampDifferenceExceeds(since, GetCurrentTimestamp(), DeadlockTimeout) && waits_for_prepared_definitions(proc->pid) &&
+		since == (TimestampTz) pg_atomic_read_u64(&proc->waitStart))
 		return MG_BEHIND_PREPARED;
 	return timeout > 0 && since != 0 && TimestampDifferenceExceeds(since, GetCurrentTimestamp(), timeout) ? MG_STOOD_STILL : 0;
 }

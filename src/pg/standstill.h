@@ -5,7 +5,8 @@
  *	 it is idle, or waits for a lock	after mgrepl.ddl_idle_timeout; after
  *										mgrepl.lock_idle_timeout if it has only locked something
  *	 it waits, and its node stalls		after mgrepl.stall_timeout
- *	 it waits for prepared definitions	after deadlock_timeout, if it has run a replicated statement
+ *	 it waits for prepared definitions	after deadlock_timeout, if it keeps the keys of a statement;
+ *										also if it waits for them by way of other transactions
  */
 #ifndef MGREPL_STANDSTILL_H
 #define MGREPL_STANDSTILL_H

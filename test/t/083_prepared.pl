@@ -240,31 +240,45 @@ sub everywhere
 }
 
 # A statement that has waited for its turn comes to a table that has been prepared meanwhile.
+$c->sql(1, 'CREATE TABLE wanted (a int)');
+for my $case ([ 1, 'a statement', '' ], [ 2, 'a statement behind a cluster lock', 'SET LOCAL mgrepl.cluster_locks = on; SELECT pg_advisory_xact_lock(1);' ])
 {
+	my ($i, $what, $lock) = @$case;
 	my ($first, $second) = map { $c->session(1) } 1, 2;
 	my $pid = $second->pid;
-	$c->sql(1, 'CREATE TABLE wanted (a int)');
-	$first->run('BEGIN; CREATE TABLE unwanted (a int)');
-	$second->start('ALTER TABLE wanted ADD later int');
+	$first->run("BEGIN; CREATE TABLE unwanted$i (a int)");
+	$second->start(($lock && "BEGIN; $lock") . "ALTER TABLE wanted ADD later$i int" . ($lock && '; COMMIT'));
 	$c->wait_sql(1, "SELECT wait_event FROM pg_stat_activity WHERE pid = $pid", 'userlock');
-	$first->run(q{ALTER TABLE wanted ADD earlier int; PREPARE TRANSACTION 'wanted'});
-	ok($first->run(q{SET statement_timeout = '20s'; COMMIT PREPARED 'wanted'})->{ok}, 'its end does not wait for a statement that waits for it') or $c->sql(2, q{COMMIT PREPARED 'wanted'});
+	$first->run("ALTER TABLE wanted ADD earlier$i int; PREPARE TRANSACTION 'wanted'");
+	my $r = $first->run(q{SET statement_timeout = '20s'; COMMIT PREPARED 'wanted'});
+	ok($r->{ok}, "its end does not wait for $what that waits for it") or $c->sql(2, q{COMMIT PREPARED 'wanted'});
 	ok($second->finish->{ok}, 'that one comes behind it');
-	everywhere('SELECT count(earlier) + count(later) FROM wanted', 0, 'both have altered the table');
+	everywhere("SELECT count(earlier$i) + count(later$i) FROM wanted", 0, 'both have altered the table');
 	$_->quit for $first, $second;
 }
 
-# Its end would wait for this transaction.
+# Its end would wait for these transactions.  They wait side by side, each for deadlock_timeout.
 {
-	my $s = $c->session(2);
-	$c->sql(1, q{BEGIN; ALTER TABLE wanted ADD last int; PREPARE TRANSACTION 'wanted'});
+	my ($direct, $chained, $between, $undone) = map { $c->session($_) } 1, 2, 2, 3;
+	my $gives_way = sub { my $r = $_[0]->finish; like("$r->{sqlstate} $r->{err}", qr/^40001 .*prepared transaction/s, $_[1]); $_[0]->run('ROLLBACK') };
+	$c->sql(1, q{CREATE TABLE unwanted3 (a int); BEGIN; ALTER TABLE wanted ADD last int; PREPARE TRANSACTION 'wanted'});
 	$c->settle;
-	my $r = $s->run(q{SET statement_timeout = '20s'; BEGIN; TRUNCATE unwanted; INSERT INTO wanted VALUES (1)});
-	like("$r->{sqlstate} $r->{err}", qr/^40001 .*prepared transaction/s, 'a transaction that has emptied a table does not wait for prepared definitions');
-	$s->run('ROLLBACK');
+	$_->run(q{SET statement_timeout = '20s'}) for $direct, $chained, $undone;
+	$between->run('SELECT pg_advisory_lock(2)');
+	$between->start('SELECT count(*) FROM wanted');
+	$direct->start('BEGIN; TRUNCATE unwanted1; INSERT INTO wanted VALUES (1)');
+	$chained->start('BEGIN; TRUNCATE unwanted2; SELECT pg_advisory_xact_lock(2)');
+	$undone->run('BEGIN; SAVEPOINT s; ALTER TABLE unwanted3 DROP CONSTRAINT missing');
+	$undone->start('ROLLBACK TO s; INSERT INTO wanted VALUES (1)');
+	$gives_way->($direct, 'a transaction that has emptied a table does not wait for prepared definitions');
+	$gives_way->($chained, 'nor for a session that waits for them');
+	$gives_way->($undone, 'nor does one whose statement has failed behind a savepoint');
+	$direct->start(q{CREATE FUNCTION count_wanted() RETURNS bigint LANGUAGE sql AS 'SELECT count(*) FROM wanted'});
+	$gives_way->($direct, 'nor the check of a function in SQL');
 	$c->sql(1, q{COMMIT PREPARED 'wanted'});
+	ok($between->finish->{ok}, 'a session that is not in the way of their end goes on waiting');
 	$c->settle;
-	$s->quit;
+	$_->quit for $direct, $chained, $between, $undone;
 }
 
 like($c->try(1, q{BEGIN; COMMENT ON TABLE wanted IS 'x'; LOCK wanted; PREPARE TRANSACTION 'locked'})->{hint}, qr/LOCK TABLE before/, 'a lock behind a definition cannot be prepared');
