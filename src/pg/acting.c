@@ -6,6 +6,7 @@
 #include "postgres.h"
 
 #include "access/htup_details.h"
+#include "catalog/catalog.h"
 #include "catalog/namespace.h"
 #include "catalog/pg_authid.h"
 #include "catalog/pg_database.h"
@@ -82,6 +83,25 @@ refuse_open(const char *schema, Relation table)
 			 errhint("Take the schema out of search_path, or revoke CREATE on it from these roles. Where they are functions of an operator class or a range type, SET search_path on each of them does it, too.")));
 }
 
+bool
+mgrepl_acting_path_has_gap(Relation table, const List *functions)
+{
+	List	   *named;
+	ListCell   *lc;
+
+	if (has_privs_of_role(GetUserId(), table->rd_rel->relowner) || !SplitIdentifierString(pstrdup(namespace_search_path), ',', &named))
+		return false;
+	foreach(lc, named)
+	{
+		const char *name = lfirst(lc);
+
+		/* "$user" is in the default path, and mostly no schema.  An empty path is written as an empty name. */
+		if (name[0] != '\0' && strcmp(name, "$user") != 0 && !IsReservedName(name) && !OidIsValid(get_namespace_oid(name, true)))
+			return !mgrepl_pathless(functions);
+	}
+	return false;
+}
+
 char *
 mgrepl_acting_path_for_owner(Relation table, const List *functions)
 {
@@ -103,11 +123,13 @@ mgrepl_acting_path_for_owner(Relation table, const List *functions)
 		bool		is_used = foreach_current_index(lc) < list_length(used);
 
 		/* Where `used` has no pg_catalog, that comes first.  Named here it would come behind the others. */
-		if (!OidIsValid(schema) || isAnyTempNamespace(schema) || (schema == PG_CATALOG_NAMESPACE && !is_used))
+		if (OidIsValid(schema) ? isAnyTempNamespace(schema) || (schema == PG_CATALOG_NAMESPACE && !is_used) : IsReservedName(name))
 			continue;
+
+		/* A missing schema may be there before the commit.  It counts as open, since any role may be the one to make it. */
 		if (is_owner || !is_open(schema, owner))
 			appendStringInfo(&all, "%s%s", all.len > 0 ? ", " : "", quote_identifier(name));
-		else if (is_used && !mgrepl_pathless(functions))
+		else if (is_used && OidIsValid(schema) && !mgrepl_pathless(functions))
 			refuse_open(name, table);
 	}
 	return all.data;

@@ -23,6 +23,12 @@ extern char *mgrepl_acting_path(void);
  */
 extern char *mgrepl_acting_path_for_owner(Relation table, const List *functions);
 
+/*
+ * For a user without the owner's rights that path leaves out each name that is no schema now.  Is there
+ * such a name, and could `functions` need it once a schema gets it?
+ */
+extern bool mgrepl_acting_path_has_gap(Relation table, const List *functions);
+
 typedef struct MgActing
 {
 	Oid			user;

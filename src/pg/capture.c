@@ -55,6 +55,7 @@
 #include "pg/keys.h"
 #include "pg/large_object.h"
 #include "pg/mark.h"
+#include "pg/names.h"
 #include "pg/open_writeset.h"
 #include "pg/ready.h"
 #include "pg/relation.h"
@@ -271,8 +272,11 @@ announce(MgRelInfo *info, Relation rel)
 	}
 	if (info->compared_by_users != NIL)
 	{
-		char	   *path = mgrepl_acting_path_for_owner(rel, info->compared_by_users);
+		char	   *path;
 
+		if (mgrepl_acting_path_has_gap(rel, info->compared_by_users))
+			mgrepl_names_hold();
+		path = mgrepl_acting_path_for_owner(rel, info->compared_by_users);
 		mg_buf_put_u32(&body, (uint32_t) strlen(path));
 		mg_buf_put(&body, path, strlen(path));
 		info->user = GetUserId();

@@ -308,6 +308,24 @@ $c->refuses(1, q{SET ROLE weigher; SET search_path = scales, app; INSERT INTO we
 	"a function that the writer's search_path chooses does not get the owner's rights");
 everywhere(1, q{SET ROLE weigher; REVOKE ALL ON SCHEMA scales FROM weigher; SET search_path = scales, app, public; INSERT INTO weighed VALUES ('seventy', 7)},
 	'nor does one in a schema that only the owner would look into');
+
+# A schema is renamed under open writers that have both names in their path.
+define('CREATE SCHEMA old_name; GRANT USAGE ON SCHEMA old_name TO weigher; ALTER FUNCTION app.weight(text) SET SCHEMA old_name');
+{
+	my ($owner, $other) = map { $c->session($_) } 1, 3;
+	my $begin = 'SET search_path = app, new_name, old_name, pg_temp; BEGIN';
+	$owner->run("$begin; INSERT INTO weighed VALUES (repeat('o', 20), 20)");
+	$other->run("SET ROLE weigher; $begin; INSERT INTO weighed VALUES (repeat('w', 21), 21)");
+	$c->sql(2, 'ALTER SCHEMA old_name RENAME TO new_name');
+	$c->settle;
+	like($other->run('COMMIT')->{err}, qr/40001.*definitions were changed/, "a role without the owner's rights retries if a name in its path may have become a schema");
+	ok($owner->run('COMMIT')->{ok}, "the owner's rows travel with a name that became a schema meanwhile");
+	$c->settle;
+	ok($other->run("INSERT INTO weighed VALUES (repeat('w', 21), 21)")->{ok}, 'so do those of the retry');
+	$c->same_content('rows beside a renamed schema');
+	$_->quit for $owner, $other;
+}
+define('ALTER FUNCTION new_name.weight(text) SET SCHEMA app');
 define(q{CREATE FUNCTION app.length(text) RETURNS int LANGUAGE plpgsql AS 'BEGIN RAISE ''hides a function of pg_catalog''; END'});
 everywhere(1, q{SET search_path = pg_catalog, app; INSERT INTO weighed VALUES ('eighteen', 8)}, 'pg_catalog stays in front');
 define('DROP FUNCTION app.length; GRANT CREATE ON SCHEMA app TO teller', q{CREATE FUNCTION app.span(time, time) RETURNS float8 LANGUAGE sql IMMUTABLE AS 'SELECT extract(epoch FROM $1 - $2)'},
