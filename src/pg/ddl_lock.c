@@ -297,6 +297,22 @@ mgrepl_ddl_lets_write(const AlterTableStmt *stmt)
 	return true;
 }
 
+/* The table, which is locked already, and its heirs.  TRUNCATE does not keep the lock of another session's temporary heir. */
+static List *
+lock_heirs(Oid relid)
+{
+	List	   *line = find_all_inheritors(relid, AccessExclusiveLock, NULL);
+	ListCell   *lc;
+
+	foreach(lc, line)
+		if (isOtherTempNamespace(get_rel_namespace(lfirst_oid(lc))))
+		{
+			UnlockRelationOid(lfirst_oid(lc), AccessExclusiveLock);
+			line = foreach_delete_current(line, lc);
+		}
+	return line;
+}
+
 /* In PostgreSQL's order, and as far as PostgreSQL would come before an error. */
 List *
 mgrepl_ddl_lock_emptied(const TruncateStmt *stmt)
@@ -316,7 +332,7 @@ mgrepl_ddl_lock_emptied(const TruncateStmt *stmt)
 			continue;
 		relid = RangeVarGetRelid(rv, AccessExclusiveLock, true);
 		if (OidIsValid(relid))
-			locked = lappend_oid(locked, relid);
+			locked = list_concat(locked, rv->inh ? lock_heirs(relid) : list_make1_oid(relid));
 	}
 	return locked;
 }

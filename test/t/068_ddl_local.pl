@@ -428,15 +428,16 @@ on('DROP EXTENSION postgres_fdw CASCADE');
 # ---- a statement is local when it begins, and no longer when it has its lock ----
 sub behind
 {
-	my ($change, $statement) = @_;
+	my ($change, $statement, $then) = @_;
 	my ($changes, $waits) = map { $c->session(1) } 1, 2;
 	my $waits_for = 'SELECT wait_event FROM pg_stat_activity WHERE pid = ' . $waits->pid;
 
 	$changes->run("BEGIN; $change");
 	$waits->start($statement);
 	$c->wait_sql(1, $waits_for, 'relation');
-	$changes->run('COMMIT');
+	my $ended = $changes->run(($then // '') . 'COMMIT');
 	my $result = $waits->finish;
+	$result = $ended if !$ended->{ok};
 	$_->quit for $changes, $waits;
 	$c->settle;
 	return $result->{ok} ? 'ok' : $result->{sqlstate};
@@ -450,8 +451,11 @@ for (['ALTER TABLE staged SET LOGGED', 'staged'], ['DROP TABLE staged; ALTER TAB
 	$c->sql(1, 'DROP TABLE IF EXISTS loaded, staged');
 }
 $c->sql(1, 'CREATE UNLOGGED TABLE staged (a int); CREATE UNLOGGED TABLE loaded () INHERITS (staged); INSERT INTO loaded VALUES (2)');
-is(behind('ALTER TABLE loaded SET LOGGED', 'BEGIN; TRUNCATE staged; COMMIT'), '40001', 'TRUNCATE does not empty an heir that has become logged meanwhile');
-is($c->sql($_, 'SELECT count(*) FROM loaded'), 1, "... on node $_") for $c->all;
+is(behind('ALTER TABLE loaded SET LOGGED', 'BEGIN; TRUNCATE staged; COMMIT'), 'ok', 'TRUNCATE waits for an heir that becomes logged');
+is($c->sql($_, 'SELECT count(*) FROM loaded'), 0, "... and empties it on node $_") for $c->all;
+$c->sql(1, 'ALTER TABLE loaded SET UNLOGGED; CREATE UNLOGGED TABLE spooled (a int)');
+is(behind('INSERT INTO loaded VALUES (1)', 'TRUNCATE staged, spooled', 'INSERT INTO spooled VALUES (1);'), 'ok', 'it has not locked the next table while it waits for an heir');
+$c->sql(1, 'DROP TABLE spooled');
 $c->sql(1, 'DROP TABLE loaded, staged; CREATE TABLE sorted (a int PRIMARY KEY, b int UNIQUE); ALTER TABLE sorted CLUSTER ON sorted_pkey');
 like(behind('ALTER TABLE sorted CLUSTER ON sorted_b_key', 'CLUSTER sorted USING sorted_pkey'), qr/^(ok|40001)$/, 'CLUSTER waits for a statement that moves the mark');
 {
