@@ -41,10 +41,12 @@
 #if PG_VERSION_NUM >= 170000
 #define MgProcBackendId(proc)	GetNumberFromPGProc(proc)
 #define MgLockLxid(instance)	((instance)->vxid.localTransactionId)
+#define MgLockBackend(instance)	((instance)->vxid.procNumber)
 #define MgLockIsOf(instance, proc)	((instance)->vxid.procNumber == (proc)->vxid.procNumber && MgLockLxid(instance) == MgProcLxid(proc))
 #else
 #define MgProcBackendId(proc)	((proc)->backendId)
 #define MgLockLxid(instance)	((instance)->lxid)
+#define MgLockBackend(instance)	((instance)->backend)
 #define MgLockIsOf(instance, proc)	((instance)->backend == (proc)->backendId && MgLockLxid(instance) == MgProcLxid(proc))
 #endif
 

@@ -117,12 +117,12 @@ is_mark(const LockInstanceData *lock)
 	return lock->pid == 0 && lock->locktag.locktag_type == LOCKTAG_USERLOCK && lock->locktag.locktag_field4 == MG_PREPARED_MARK;
 }
 
-/* A prepared transaction has no process.  Its locks have its local id in common. */
+/* A prepared transaction has no process.  Its locks have its virtual id in common. */
 static bool
 is_marked(const LockData *all, const LockInstanceData *held)
 {
 	for (const LockInstanceData *mark = all->locks; mark < all->locks + all->nelements; mark++)
-		if (is_mark(mark) && MgLockLxid(mark) == MgLockLxid(held))
+		if (is_mark(mark) && MgLockBackend(mark) == MgLockBackend(held) && MgLockLxid(mark) == MgLockLxid(held))
 			return true;
 	return false;
 }
