@@ -106,7 +106,7 @@ reserver_is_blocked(void)
 {
 	for (uint32 i = 0; i < mgrepl_shared->n_slots; i++)
 		if (i != (uint32) MgMyProcno() && pg_atomic_read_u64(&mgrepl_slot(i)->reserved_at) != 0 &&
-			mgrepl_proc((int) i)->waitStatus == PROC_WAIT_STATUS_WAITING)
+			mgrepl_proc_waiting((int) i) != NULL)
 			return true;
 	return false;
 }

@@ -50,6 +50,19 @@ mgrepl_proc(int procno)
 	return &ProcGlobal->allProcs[procno];
 }
 
+PGPROC *
+mgrepl_proc_waiting(int procno)
+{
+	PGPROC	   *proc = mgrepl_proc(procno);
+
+	if (proc->waitStatus == PROC_WAIT_STATUS_WAITING)
+		return proc;
+	for (int i = 0; proc->lockGroupLeader == proc && i < (int) mgrepl_shared->n_slots; i++)
+		if (mgrepl_proc(i)->lockGroupLeader == proc && mgrepl_proc(i)->waitStatus == PROC_WAIT_STATUS_WAITING)
+			return mgrepl_proc(i);
+	return NULL;
+}
+
 void
 mgrepl_wake(int procno)
 {

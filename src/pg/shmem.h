@@ -440,6 +440,9 @@ extern MgSlot *mgrepl_slot(uint32 slot);	/* slot number = proc number */
 extern MgSlot *mgrepl_my_slot(void);
 extern pg_atomic_uint64 *mgrepl_seen_word(uint32 i);	/* two for each slot, one behind the last slot's first; UINT64_MAX: holds nothing (pg/slot.h) [atomic] */
 extern PGPROC *mgrepl_proc(int procno);
+
+/* That process if it waits for a lock, or one of its parallel workers that does; else NULL.  No lock is taken. */
+extern PGPROC *mgrepl_proc_waiting(int procno);
 extern void mgrepl_wake(int procno);		/* sets that process's latch; -1 is ignored */
 
 /*

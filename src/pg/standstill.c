@@ -131,14 +131,16 @@ static bool
 wants_marked_lock(const LockData *all, int pid)
 {
 	const LockInstanceData *end = all->locks + all->nelements;
-	const LockInstanceData *wanted = all->locks;
 
-	while (wanted < end && (wanted->pid != pid || wanted->waitLockMode == NoLock))
-		wanted++;
-	for (const LockInstanceData *held = all->locks; wanted < end && held < end; held++)
-		if (held->pid == 0 && memcmp(&held->locktag, &wanted->locktag, sizeof(LOCKTAG)) == 0 &&
-			(held->holdMask & GetLockTagsMethodTable(&held->locktag)->conflictTab[wanted->waitLockMode]) != 0 && is_marked(all, held))
-			return true;
+	for (const LockInstanceData *wanted = all->locks; wanted < end; wanted++)
+	{
+		if (wanted->leaderPid != pid || wanted->waitLockMode == NoLock)
+			continue;
+		for (const LockInstanceData *held = all->locks; held < end; held++)
+			if (held->pid == 0 && memcmp(&held->locktag, &wanted->locktag, sizeof(LOCKTAG)) == 0 &&
+				(held->holdMask & GetLockTagsMethodTable(&held->locktag)->conflictTab[wanted->waitLockMode]) != 0 && is_marked(all, held))
+				return true;
+	}
 	return false;
 }
 
@@ -188,7 +190,8 @@ reason_to_end(int procno, bool stalls)
 	MgSlot	   *slot = mgrepl_slot(procno);
 	uint64		asked = pg_atomic_read_u64(&slot->doomed_by);
 	int			timeout = slot->defines ? mgrepl_ddl_idle_timeout_ms : mgrepl_lock_idle_timeout_ms;
-	bool		waits_for_lock = proc->waitStatus == PROC_WAIT_STATUS_WAITING;
+	PGPROC	   *waiter = mgrepl_proc_waiting(procno);
+	bool		waits_for_lock = waiter != NULL;
 	TimestampTz since;
 
 	/* A savepoint may have caught the cancel. */
@@ -200,12 +203,12 @@ reason_to_end(int procno, bool stalls)
 	/* A migration that tries again and again with a short lock_timeout is hardly ever seen to wait. */
 	if (stalls && pg_atomic_read_u64(&slot->waited_in_vain) == mgrepl_order_committed() + 1)
 		return MG_NODE_STOOD_STILL;
-	since = waits_for_lock ? (TimestampTz) pg_atomic_read_u64(&proc->waitStart) : idle_since(proc);
+	since = waits_for_lock ? (TimestampTz) pg_atomic_read_u64(&waiter->waitStart) : idle_since(proc);
 
 	/* The end of prepared definitions waits for every replicated statement (pg/prepared.c): a deadlock that PostgreSQL cannot see. */
 	if (waits_for_lock && slot->for_statement && !slot->tries_briefly && since != 0 &&
 		TimestampDifferenceExceeds(since, GetCurrentTimestamp(), DeadlockTimeout) && waits_for_prepared_definitions(proc->pid) &&
-		since == (TimestampTz) pg_atomic_read_u64(&proc->waitStart))
+		since == (TimestampTz) pg_atomic_read_u64(&waiter->waitStart))
 		return MG_BEHIND_PREPARED;
 	return timeout > 0 && since != 0 && TimestampDifferenceExceeds(since, GetCurrentTimestamp(), timeout) ? MG_STOOD_STILL : 0;
 }

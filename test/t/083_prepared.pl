@@ -261,6 +261,7 @@ for my $case ([ 1, 'a statement', '' ], [ 2, 'a statement behind a cluster lock'
 {
 	my ($direct, $chained, $between, $undone) = map { $c->session($_) } 1, 2, 2, 3;
 	my $gives_way = sub { my $r = $_[0]->finish; like("$r->{sqlstate} $r->{err}", qr/^40001 .*prepared transaction/s, $_[1]); $_[0]->run('ROLLBACK') };
+	$c->sql(1, q{CREATE FUNCTION in_worker() RETURNS bigint LANGUAGE plpgsql PARALLEL SAFE AS 'BEGIN RETURN (SELECT count(*) FROM wanted); END'});
 	$c->sql(1, q{CREATE TABLE unwanted3 (a int); BEGIN; ALTER TABLE wanted ADD last int; PREPARE TRANSACTION 'wanted'});
 	$c->settle;
 	$_->run(q{SET statement_timeout = '20s'}) for $direct, $chained, $undone;
@@ -275,6 +276,9 @@ for my $case ([ 1, 'a statement', '' ], [ 2, 'a statement behind a cluster lock'
 	$gives_way->($undone, 'nor does one whose statement has failed behind a savepoint');
 	$direct->start(q{CREATE FUNCTION count_wanted() RETURNS bigint LANGUAGE sql AS 'SELECT count(*) FROM wanted'});
 	$gives_way->($direct, 'nor the check of a function in SQL');
+	$direct->run(q{SELECT set_config(name, 'on', false) FROM pg_settings WHERE name IN ('force_parallel_mode', 'debug_parallel_query')});
+	$direct->start('BEGIN; TRUNCATE unwanted1; SELECT in_worker()');
+	$gives_way->($direct, 'nor a parallel worker');
 	$c->sql(1, q{COMMIT PREPARED 'wanted'});
 	ok($between->finish->{ok}, 'a session that is not in the way of their end goes on waiting');
 	$c->settle;
