@@ -219,7 +219,8 @@ may_build_index(Node *parsetree)
 		}
 
 	/* A new partition has the rows of the default one looked through, by the expressions of the key. */
-	return IsA(parsetree, IndexStmt) || (IsA(parsetree, CreateStmt) && ((CreateStmt *) parsetree)->partbound != NULL);
+	return IsA(parsetree, IndexStmt) || (IsA(parsetree, CreateStmt) && ((CreateStmt *) parsetree)->partbound != NULL) ||
+		(IsA(parsetree, ReindexStmt) && !mgrepl_ddl_in_later_step());
 }
 
 static void

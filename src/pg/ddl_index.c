@@ -535,6 +535,8 @@ mgrepl_index_make_valid(ReindexStmt *stmt)
 	state = state_of(index);
 	if (state == STATE_COMPLETE)
 		mgrepl_index_mark(index, true, true, false);
+	else if (state == STATE_VALID && stmt->params != NIL)
+		MgReindexIndex(index);	/* no last step: ddl_redefined.c */
 	else if (state != STATE_VALID && mgrepl_is_applier)
 		build_late(relid, index);
 	else if (state == STATE_GONE)
@@ -554,6 +556,13 @@ mgrepl_index_stays_unbuilt(const ErrorData *error, ReindexStmt *stmt)
 
 	if (!HeapTupleIsValid(tuple) || ((Form_pg_index) GETSTRUCT(tuple))->indisunique)
 		return false;
+
+	/* Its entries are those of an earlier definition. */
+	if (((Form_pg_index) GETSTRUCT(tuple))->indisvalid)
+	{
+		LockRelationOid(((Form_pg_index) GETSTRUCT(tuple))->indrelid, ShareLock);
+		mgrepl_index_mark(index, false, false, false);
+	}
 	ereport(LOG,
 			(errmsg("mgrepl: index \"%s\" could not be built on this node: %s", get_rel_name(index), error->message),
 			 errhint("It is not used here until REINDEX has built it.")));
@@ -576,7 +585,7 @@ concerns(ReindexStmt *stmt, Form_pg_index form, List *named)
 {
 	if (stmt->kind == REINDEX_OBJECT_INDEX)
 		return list_member_oid(named, form->indexrelid);
-	if (mgrepl_ddl_reindexes_concurrently((Node *) stmt))
+	if (mgrepl_ddl_reindexes_concurrently((Node *) stmt) && !form->indisvalid)
 		return false;
 	if (stmt->kind == REINDEX_OBJECT_TABLE)
 		return list_member_oid(named, form->indrelid);
@@ -593,6 +602,7 @@ half_built(ReindexStmt *stmt, Oid relid, List **left)
 	Relation	catalog = table_open(IndexRelationId, AccessShareLock);
 	SysScanDesc scan = systable_beginscan(catalog, InvalidOid, false, NULL, 0, NULL);
 	List	   *found = NIL;
+	bool		is_local = mgrepl_ddl_reindex_travels(stmt) == NULL;
 	HeapTuple	tuple;
 
 	while (HeapTupleIsValid(tuple = systable_getnext(scan)))
@@ -625,6 +635,8 @@ half_built(ReindexStmt *stmt, Oid relid, List **left)
 			found = lappend(found, name);
 			MemoryContextSwitchTo(old);
 		}
+		else if (is_local && get_rel_relkind(form->indexrelid) == RELKIND_INDEX)
+			mgrepl_ddl_warn_if_redefined(form->indexrelid);
 	}
 	systable_endscan(scan);
 	table_close(catalog, AccessShareLock);

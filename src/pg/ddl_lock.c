@@ -251,6 +251,17 @@ wait_for_create_table(CreateStmt *stmt)
 }
 
 static void
+wait_for_reindex(ReindexStmt *stmt)
+{
+	Oid			relid = RangeVarGetRelid(stmt->relation, NoLock, true);
+	Oid			table = IndexGetRelation(relid, true);
+
+	wait_for_relid(OidIsValid(table) ? table : relid, ShareLock, false);
+	if (OidIsValid(table))
+		wait_for_relid(relid, AccessExclusiveLock, false);
+}
+
+static void
 wait_for_drop(DropStmt *stmt)
 {
 	ListCell   *lc;
@@ -355,6 +366,10 @@ mgrepl_ddl_wait_for_tables(Node *parsetree)
 			break;
 		case T_IndexStmt:
 			wait_for(((IndexStmt *) parsetree)->relation, mgrepl_ddl_takes_steps(parsetree) ? ShareUpdateExclusiveLock : ShareLock);
+			break;
+		case T_ReindexStmt:
+			if (!mgrepl_ddl_takes_steps(parsetree))
+				wait_for_reindex((ReindexStmt *) parsetree);
 			break;
 		case T_CreateTrigStmt:
 			wait_for(((CreateTrigStmt *) parsetree)->relation, ShareRowExclusiveLock);

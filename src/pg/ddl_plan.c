@@ -655,7 +655,7 @@ classify(DdlPlan *plan, Node *parsetree, const char *sql)
 			plan_explain(plan, (ExplainStmt *) parsetree);
 			break;
 		case T_ReindexStmt:
-			if (mgrepl_ddl_in_later_step())
+			if (mgrepl_ddl_in_later_step() || (plan->travels = mgrepl_ddl_reindex_travels((ReindexStmt *) parsetree)) != NULL)
 				mgrepl_ddl_on_relation(plan, ((ReindexStmt *) parsetree)->relation);
 			else
 				plan->what = DDL_LOCAL;

@@ -419,6 +419,14 @@ extern void mgrepl_ddl_move_reference(HeapTuple constraint, Oid index);
 /* Behind the statement, here or as another node's: the indexes of a partition belong to the same ones of its table everywhere. */
 extern void mgrepl_ddl_settle_attached(Node *parsetree);
 
+/* ---- ddl_redefined.c ---- */
+
+/* What other nodes run for this REINDEX; NULL: it is this node's own. */
+extern char *mgrepl_ddl_reindex_travels(ReindexStmt *stmt);
+
+/* Before a REINDEX of this node alone. */
+extern void mgrepl_ddl_warn_if_redefined(Oid index);
+
 /* ---- ddl_reindex.c ---- */
 
 /*

@@ -377,4 +377,27 @@ note(join ', ', map { "$_: $told{$_}" } sort keys %told);
 is(join(' ', grep { !/^(?:made|23505)$/ } keys %told), '', 'it is made, or finds duplicates');
 cmp_ok($told{made} // 0, '>', 0, 'and is made at times');
 
+# ---- REINDEX behind a new definition of what the index is made with ----
+$c->sql(1, q{CREATE FUNCTION norm(text) RETURNS text IMMUTABLE LANGUAGE sql RETURN lower($1);
+	CREATE TEXT SEARCH CONFIGURATION words (COPY = simple);
+	CREATE TABLE mail (id int PRIMARY KEY, address text, body text); INSERT INTO mail VALUES (1, ' a', 'running');
+	CREATE UNIQUE INDEX mail_address ON mail (norm(address)); CREATE INDEX mail_body ON mail USING gin (to_tsvector('words', body))});
+$c->settle;
+$c->sql(2, q{BEGIN; CREATE OR REPLACE FUNCTION norm(text) RETURNS text IMMUTABLE LANGUAGE sql RETURN lower(trim($1));
+	REINDEX INDEX mail_address; COMMIT});
+is_everywhere(q{SET enable_seqscan = off; SELECT count(*) FROM mail WHERE norm(address) = 'a'}, 1, 'REINDEX follows a replaced function');
+is($c->try(3, q{INSERT INTO mail VALUES (2, 'a')})->{sqlstate}, '23505', 'and no node lets a duplicate in');
+$c->sql(1, 'ALTER TEXT SEARCH CONFIGURATION words ALTER MAPPING FOR asciiword WITH english_stem');
+like($c->try(1, 'REINDEX TABLE CONCURRENTLY mail')->{err}, qr/^(?!.*mail_address).*WARNING.*"mail_body" is built anew on this node only/s,
+	'CONCURRENTLY warns of the index whose definition is newer');
+my $pkey = q{SELECT pg_relation_filenode('mail_pkey')};
+my $file = $c->sql(3, $pkey);
+$c->sql(1, 'REINDEX TABLE mail');
+is_everywhere(q{SET enable_seqscan = off; SELECT count(*) FROM mail WHERE to_tsvector('words', body) @@ 'run'}, 1, 'REINDEX TABLE follows a text search configuration');
+is($c->sql(3, $pkey), $file, 'other indexes of other nodes are left alone');
+$file = $c->sql(3, q{SELECT pg_relation_filenode('mail_address')});
+$c->sql(1, $_) for 'SELECT mgrepl.desync(true)', 'REINDEX TABLE mail', 'SELECT mgrepl.desync(false)';
+$c->settle;
+is($c->sql(3, q{SELECT pg_relation_filenode('mail_address')}), $file, 'the maintenance of a node that is out of the flow is its own');
+
 done_testing();
