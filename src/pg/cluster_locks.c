@@ -57,14 +57,26 @@
 #include "pg/ready.h"
 #include "pg/relation.h"
 #include "pg/reservation.h"
+#include "pg/reserved.h"
 #include "pg/retry.h"
 
 #define ADVISORY_SEED	UINT64CONST(0x6d677265706c7033)
+#define ROW_LOCKS_SEED	UINT64CONST(0x6d677265706c726c)
 
 bool
 mgrepl_cluster_locks_apply(void)
 {
 	return mgrepl_cluster_locks && !IsParallelWorker() && mgrepl_ddl_is_replicated_here();
+}
+
+/*
+ * Stands for PostgreSQL's ROW SHARE lock, which EXCLUSIVE keeps out.  The table's own key would
+ * not do: LOCK TABLE IN SHARE MODE and CREATE INDEX take that in its strongest form, too.
+ */
+static mg_key
+key_of_row_locks(Oid relid, mg_key_strength strength)
+{
+	return mg_key_make(hash_combine64(mg_key_get_hash(mgrepl_ddl_table_key(relid)), ROW_LOCKS_SEED), strength);
 }
 
 /* ---- rows ---- */
@@ -153,6 +165,7 @@ key_of_newest(const ExecRowMark *mark, ItemPointer tid, bool *skip)
 static bool
 reserve_row(const ExecRowMark *mark, ItemPointer tid)
 {
+	mg_key		table = key_of_row_locks(mark->relid, MG_KEY_KEY_SHARE);
 	mg_key		held = 0;
 
 	for (;;)
@@ -162,9 +175,12 @@ reserve_row(const ExecRowMark *mark, ItemPointer tid)
 
 		if (skip || key == 0 || key == held)
 			return !skip;
-		if (!mgrepl_reservation_lock(&key, 1, mark->waitPolicy == LockWaitBlock))
+		if (mgrepl_reservation_lock((mg_key[]) {table, key}, 2, mark->waitPolicy == LockWaitBlock))
+			held = key;
+		else if (mgrepl_reserved_by_others(&table, 1))
+			(void) mgrepl_reservation_lock(&table, 1, true);	/* NOWAIT and SKIP LOCKED are about rows only */
+		else
 			break;
-		held = key;
 	}
 	if (mark->waitPolicy == LockWaitError)
 		ereport(ERROR,
@@ -320,7 +336,7 @@ concerns_cluster(const LockStmt *stmt)
 static void
 reserve_tables(const List *relids, const LockStmt *stmt)
 {
-	mg_key	   *keys = palloc((list_length(relids) + 1) * sizeof(mg_key));
+	mg_key	   *keys = palloc((2 * list_length(relids) + 1) * sizeof(mg_key));
 	uint32		n = 0;
 	ListCell   *cell;
 
@@ -333,6 +349,8 @@ reserve_tables(const List *relids, const LockStmt *stmt)
 		/* Writers have KEY SHARE on this key, which SHARE UPDATE EXCLUSIVE lets pass. */
 		if (key != 0)
 			keys[n++] = mg_key_make(mg_key_get_hash(key), stmt->mode == ShareUpdateExclusiveLock ? MG_KEY_NO_KEY_UPDATE : MG_KEY_UPDATE);
+		if (key != 0 && stmt->mode >= ExclusiveLock)
+			keys[n++] = key_of_row_locks(relid, MG_KEY_UPDATE);
 	}
 	if (n > 0 && !mgrepl_reservation_lock(keys, n, !stmt->nowait))
 		ereport(ERROR,

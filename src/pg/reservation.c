@@ -214,9 +214,14 @@ mgrepl_reservation_make(const mg_key *keys, uint32 n, bool defines)
 bool
 mgrepl_reservation_lock(const mg_key *keys, uint32 n, bool wait)
 {
+	static uint32 n_locks = 0;
+	bool		is_new = mgrepl_reserved_trx == 0 || !is_reserved(keys[n - 1]);
+
+	if (!mgrepl_reservation_has_locks())
+		n_locks = 0;
 	if (mgrepl_reserved_trx == 0)
 		mgrepl_my_slot()->defines = false;
-	else if (!mgrepl_my_slot()->defines && n_reserved_keys + n > MG_CLUSTER_LOCKS_MAX && !is_reserved(keys[n - 1]))
+	else if (!mgrepl_my_slot()->defines && n_locks >= MG_CLUSTER_LOCKS_MAX && is_new)
 		ereport(ERROR,
 				(errcode(ERRCODE_PROGRAM_LIMIT_EXCEEDED),
 				 errmsg("a transaction cannot have more than %d locks in the whole cluster", MG_CLUSTER_LOCKS_MAX),
@@ -224,6 +229,7 @@ mgrepl_reservation_lock(const mg_key *keys, uint32 n, bool wait)
 	if (!reserve(keys, n, wait))
 		return false;
 	locked_trx = mgrepl_reserved_trx;
+	n_locks += is_new ? 1 : 0;
 	return true;
 }
 

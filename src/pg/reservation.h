@@ -22,7 +22,8 @@ extern void mgrepl_reservation_make(const mg_key *keys, uint32 n, bool defines);
 /*
  * The same for a lock, not a definition (pg/cluster_locks.h).  Unless it is to wait,
  * false if another node has reserved one of these keys.  ERROR 54000 above
- * MG_CLUSTER_LOCKS_MAX, unless the transaction changes definitions, too.
+ * MG_CLUSTER_LOCKS_MAX, unless the transaction changes definitions, too.  A call counts as one
+ * lock if its last key is new.
  */
 extern bool mgrepl_reservation_lock(const mg_key *keys, uint32 n, bool wait);
 

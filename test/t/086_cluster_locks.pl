@@ -122,6 +122,12 @@ $s[1]->run('BEGIN; LOCK TABLE seen');
 waits('INSERT INTO t VALUES (101)', 'table below a view');
 $s[1]->run('BEGIN; LOCK TABLE parted');
 waits('INSERT INTO part VALUES (50)', 'partition');
+$s[1]->run('BEGIN; LOCK TABLE t IN EXCLUSIVE MODE');
+waits('SELECT FROM t WHERE id = 8 FOR UPDATE SKIP LOCKED', 'a row of a table that is locked exclusively');
+$s[1]->run('BEGIN; SELECT FROM t WHERE id = 9 FOR SHARE');
+gives(2, 'BEGIN; LOCK TABLE t IN EXCLUSIVE MODE NOWAIT', '55P03', "a row's lock keeps another node from locking its table exclusively");
+gives(2, 'ROLLBACK; BEGIN; LOCK TABLE t IN SHARE MODE; ROLLBACK', '', 'but not from a lock that lets it pass on one server');
+$s[1]->run('ROLLBACK');
 $s[1]->run('SET ROLE reader; BEGIN');
 gives(1, 'LOCK TABLE t', '42501', 'who may not lock a table does not');
 ok($c->try(2, q{SET lock_timeout = '5s'; INSERT INTO t VALUES (102)})->{ok}, 'nor keep others from it');
@@ -173,6 +179,7 @@ behind($next, 'UPDATE backlog SET id = 3000 WHERE id = 1', '40001', 'a job that 
 # ---- limits ----
 $c->sql(1, q{CREATE TABLE day (at timestamptz PRIMARY KEY); CREATE TABLE event (day date REFERENCES day); INSERT INTO day SELECT date '2000-01-01' + generate_series(1, 1002)});
 gives(1, 'INSERT INTO event TABLE day', '', 'checks of a foreign key take no such locks, also if they depend on the time zone');
+gives(1, 'SELECT count(*) FROM (SELECT FROM day LIMIT 1000 FOR UPDATE) d', 1000, 'a transaction can lock a thousand rows');
 gives(1, 'SELECT count(pg_advisory_xact_lock(n)) FROM generate_series(1, 1002) n', '54000', 'a transaction cannot have any number of such locks');
 $c->sql(1, q{ALTER SYSTEM SET mgrepl.lock_idle_timeout = '100ms'});
 $c->sql(1, 'SELECT pg_reload_conf()');
