@@ -338,6 +338,7 @@ renew_snapshot(Snapshot snapshot, Snapshot latest)
 }
 
 static LocalTransactionId begun = InvalidLocalTransactionId;	/* the last transaction that has read, or waited to */
+static LocalTransactionId asked = InvalidLocalTransactionId;	/* the last one that has done so with mgrepl.sync_wait */
 static LocalTransactionId too_early = InvalidLocalTransactionId;	/* the last one that keeps a snapshot for which it could not wait */
 
 /* Once for a session.  It is no error: the setting comes with the files and the roles of the node that the standby follows. */
@@ -366,11 +367,29 @@ has_statement_come(void)
 	return pg_atomic_read_u64(&mgrepl_shared->statement_at) > before;
 }
 
+/*
+ * The setting has come behind the transaction's first query, as it always does by set_config().
+ * Can the present query still get a snapshot of its own?  Its own descriptor registers that once.
+ */
+static bool
+can_wait_late(void)
+{
+	if (!IsolationUsesXactSnapshot() && !IsInParallelMode() && (!ActiveSnapshotSet() || GetActiveSnapshot()->regd_count <= 1))
+		return true;
+	ereport(WARNING,
+			(errmsg("mgrepl.sync_wait was switched on too late for this transaction"),
+			 errdetail("The query reads by a snapshot that is in use already, and may not see what other nodes have committed."),
+			 errhint("Set it before the transaction's first query.")));
+	return false;
+}
+
 /* Before anything is read in a transaction. */
 static void
 begin_reading(void)
 {
-	if (begun == MgProcLxid(MyProc))
+	bool		is_late = begun == MgProcLxid(MyProc);
+
+	if (is_late && (!mgrepl_sync_wait || asked == begun || ActivePortal == NULL))
 		return;
 	if (mgrepl_sync_wait)
 		warn_on_standby();
@@ -388,7 +407,10 @@ begin_reading(void)
 	}
 	mgrepl_note_sync_wait_skipped(false);
 	begun = MgProcLxid(MyProc);
-	if (!mgrepl_sync_wait || mgrepl_dirty_reads || MyBackendType != B_BACKEND || !mgrepl_in_database() || !mgrepl_clustered())
+	if (!mgrepl_sync_wait)
+		return;
+	asked = begun;
+	if (mgrepl_dirty_reads || MyBackendType != B_BACKEND || !mgrepl_in_database() || !mgrepl_clustered() || (is_late && !can_wait_late()))
 		return;
 	if (too_early == begun)
 		ereport(ERROR,

@@ -158,6 +158,7 @@ is($c->sql($_, 'SELECT count(*) FROM t WHERE id > 1000'), $n - 1000, "node $_ ha
 		'a function at REPEATABLE READ' => q{SET default_transaction_isolation = 'repeatable read'; SELECT t_has(%d)},
 		'COPY' => 'COPY (SELECT count(*) FROM t WHERE id = %d) TO STDOUT',
 		'a prepared statement' => 'PREPARE q AS SELECT count(*) FROM t WHERE id = $1; EXECUTE q(%d)',
+		'set_config()' => q{SET mgrepl.sync_wait = off; BEGIN; SELECT set_config('mgrepl.sync_wait', 'on', true); SELECT count(*) FROM t WHERE id = %d; COMMIT},
 		'a setting in the transaction' => 'SET mgrepl.sync_wait = off; BEGIN; SET LOCAL mgrepl.sync_wait = on; SELECT count(*) FROM t WHERE id = %d; COMMIT',
 	);
 
@@ -180,6 +181,8 @@ is($c->sql($_, 'SELECT count(*) FROM t WHERE id > 1000'), $n - 1000, "node $_ ha
 		$reader->quit;
 	}
 	cmp_ok($c->status(3, 'sync_waits'), '>=', scalar keys %reads, 'sync_waits counts them');
+	like($c->try(3, q{BEGIN ISOLATION LEVEL REPEATABLE READ; SELECT set_config('mgrepl.sync_wait', 'on', true); SELECT t_count(); COMMIT})->{err},
+		qr/WARNING.*switched on too late/, 'a transaction that keeps its snapshot is told that it has not waited');
 	$writer->quit;
 }
 
