@@ -634,3 +634,36 @@ mgrepl_ddl_require_no_temporary(const char *command)
 		mgrepl_ddl_follow_dependents(start, refuse_permanent, (void *) command);
 	require_common_grounds(command);
 }
+
+static bool
+refuse_brought(const ObjectAddress *object, Oid schema, void *arg)
+{
+	if (is_on_all_nodes(object, schema))
+		ereport(ERROR,
+				(errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),
+				 errmsg("%s depends on a temporary object", getObjectDescription(object, true)),
+				 errdetail("It would go with that object's session, on this node only."),
+				 errhint("Make it depend on a permanent object, or drop it, then call this again.")));
+	return true;
+}
+
+void
+mgrepl_ddl_require_none_on_temporary(void)
+{
+	Relation	catalog = table_open(NamespaceRelationId, AccessShareLock);
+	SysScanDesc scan = systable_beginscan(catalog, InvalidOid, false, NULL, 0, NULL);
+	List	   *start = NIL;
+	HeapTuple	tuple;
+
+	while (HeapTupleIsValid(tuple = systable_getnext(scan)))
+		if (isAnyTempNamespace(((Form_pg_namespace) GETSTRUCT(tuple))->oid))
+		{
+			ObjectAddress *schema = palloc(sizeof(ObjectAddress));
+
+			ObjectAddressSet(*schema, NamespaceRelationId, ((Form_pg_namespace) GETSTRUCT(tuple))->oid);
+			start = lappend(start, schema);
+		}
+	systable_endscan(scan);
+	table_close(catalog, AccessShareLock);
+	mgrepl_ddl_follow_dependents(start, refuse_brought, NULL);
+}

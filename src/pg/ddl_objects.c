@@ -565,7 +565,8 @@ mgrepl_ddl_look_for_passing_names(DdlPlan *plan, Node *parsetree)
 	 * of ALTER TABLE can undo an earlier one, and statistics that exist have their expressions read all the same.
 	 */
 	if (plan->contents != DDL_CONTENTS_TABLE &&
-		mgrepl_ddl_names_temporary(plan->text, !IsA(parsetree, AlterTableStmt) && !IsA(parsetree, CreateStatsStmt)))
+		(mgrepl_ddl_names_temporary(plan->text, !IsA(parsetree, AlterTableStmt) && !IsA(parsetree, CreateStatsStmt)) ||
+		 mgrepl_ddl_casts_to_temporary(plan->text)))
 		mgrepl_ddl_refuse(plan, "names a temporary object, which other nodes do not have", "Use a permanent one.");
 	switch (nodeTag(parsetree))
 	{

@@ -245,6 +245,9 @@ extern RangeVar *mgrepl_ddl_altered_name(Node *stmt);
 /* Does it say a name with a temporary schema?  PostgreSQL can read one and drop it, and then no dependency tells. */
 extern bool mgrepl_ddl_names_temporary(const char *sql, bool collations_only);
 
+/* Does it cast to a temporary type that it names without a schema?  No dependency tells of an empty array's type, for example. */
+extern bool mgrepl_ddl_casts_to_temporary(const char *sql);
+
 /* Before it runs: its text, with the schema of each index that it is about.  `location`: where `sql` begins in what was parsed. */
 extern const char *mgrepl_ddl_with_index_schemas(Node *stmt, const char *sql, int location);
 
@@ -363,6 +366,9 @@ extern List *mgrepl_ddl_temporary_statistics(Oid relid);
  * or if one that was noted since the last call depends on any temporary object, or on a TOAST table.
  */
 extern void mgrepl_ddl_require_no_temporary(const char *command);
+
+/* Before a cluster begins: ERROR if a permanent object depends on a temporary one of any session. */
+extern void mgrepl_ddl_require_none_on_temporary(void);
 extern void mgrepl_ddl_note_defined(Oid class, Oid object, int subid);	/* from object_access_hook */
 
 /* Behind a statement that has made a temporary operator, type or function: ERROR 0A000 if it has made or changed a permanent object beside. */

@@ -38,6 +38,10 @@
 
 #include "pg/ddl_plan.h"
 
+/* Tokens of the scanner, whose numbers parser/scanner.h promises.  Not all versions install the header that names them. */
+#define IDENT_TOKEN		258
+#define TYPECAST_TOKEN	268
+
 /*
  * NIL: the text is no SQL.  Parsing reads this setting and memory, and leaves nothing behind when it fails.
  * What it has to say has been said.
@@ -253,6 +257,39 @@ mgrepl_ddl_names_temporary(const char *sql, bool collations_only)
 	}
 	scanner_finish(scanner);
 	return names;
+}
+
+/* A word behind AS is more often an alias than a type, unless it is that of an array. */
+bool
+mgrepl_ddl_casts_to_temporary(const char *sql)
+{
+	core_yyscan_t scanner;
+	core_yy_extra_type extra;
+	core_YYSTYPE value;
+	YYLTYPE		location;
+	int			as = ScanKeywordTokens[ScanKeywordLookup("as", &ScanKeywords)];
+	int			before = 0;
+	const char *name = NULL;	/* the token before, if it may be a type */
+	bool		is_after_as = false;
+	bool		casts = false;
+	Oid			temp;
+	Oid			temp_toast;
+	int			token;
+
+	GetTempNamespaceState(&temp, &temp_toast);
+	if (!OidIsValid(temp))
+		return false;
+	scanner = scanner_init(sql, &extra, &ScanKeywords, ScanKeywordTokens);
+	do
+	{
+		token = core_yylex(&value, &location, scanner);
+		casts = name != NULL && (is_after_as ? token == '[' : token != '.') && mgrepl_ddl_is_temporary_type(TypenameGetTypid(name));
+		name = token == IDENT_TOKEN && (before == TYPECAST_TOKEN || before == as) ? value.str : NULL;
+		is_after_as = before == as;
+		before = token;
+	} while (!casts && token != 0);
+	scanner_finish(scanner);
+	return casts;
 }
 
 char *

@@ -37,6 +37,7 @@
 #include "pg/compat.h"
 #include "pg/counters.h"
 #include "pg/databases.h"
+#include "pg/ddl_plan.h"
 #include "pg/donor.h"
 #include "pg/error.h"
 #include "pg/guc.h"
@@ -256,6 +257,7 @@ mgrepl_bootstrap(PG_FUNCTION_ARGS)
 	{
 		refuse_old_prepared();
 		mgrepl_commit_wait_for_outsiders();
+		mgrepl_ddl_require_none_on_temporary();
 	}
 	require_capture();
 	command_run(MG_COMMAND_BOOTSTRAP, force ? "force" : "");

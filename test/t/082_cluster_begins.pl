@@ -25,6 +25,13 @@ $c->refuses(1, 'SELECT mgrepl.bootstrap()', '55000', qr/"old" was prepared befor
 $c->sql(1, q{ROLLBACK PREPARED 'old'});
 $c->refuses(1, 'SELECT mgrepl.bootstrap()', '55000', qr/1 table has no capture trigger/, 'nobody would see what is written to it: no cluster begins');
 is($c->sql(1, 'SELECT mgrepl.install_capture()'), 1, '... until it has its trigger');
+{
+	my $s = $c->session(1);
+	$s->run(q{CREATE TYPE pg_temp.mood AS ENUM ('a'); CREATE TABLE leans (m mood)});
+	$c->refuses(1, 'SELECT mgrepl.bootstrap()', '55000', qr/table leans depends on a temporary/, 'no cluster begins with a column that ends with a session');
+	$s->run('DROP TABLE leans');
+	$s->quit;
+}
 
 $c->sql(1, 'CREATE TABLE t (id int GENERATED ALWAYS AS IDENTITY PRIMARY KEY, v text)');
 {
