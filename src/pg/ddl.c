@@ -1,5 +1,5 @@
 /*
- * pg/ddl.c - statements that are not rows: the project's one ProcessUtility_hook.
+ * pg/ddl.c - statements that are not rows: the ProcessUtility_hook that decides about each.
  *
  * Every utility statement in the replicated database of a clustered node is
  * one of three things (classify):
@@ -65,7 +65,6 @@
 #include "pg/ddl_call.h"
 #include "pg/ddl_plan.h"
 #include "pg/ddl_steps.h"
-#include "pg/dump_expressions.h"
 #include "pg/error.h"
 #include "pg/guc.h"
 #include "pg/locks.h"
@@ -868,8 +867,6 @@ mgrepl_ddl_process_utility(PlannedStmt *pstmt, const char *query_string, bool re
 		run_as_first_superuser(&call);
 		return;
 	}
-	if (context == PROCESS_UTILITY_TOPLEVEL)
-		call.pstmt = mgrepl_dump_as_written(pstmt, query_string);
 	mgrepl_bfabort_before_utility(parsetree);
 	mgrepl_retry_before_utility(parsetree);
 	mgrepl_reads_before_utility(parsetree);

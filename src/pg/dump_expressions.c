@@ -14,7 +14,7 @@
  * and their indexes, and nodes compare their definitions.  So the session that loads a dump takes the short
  * cuts back, in the raw tree of each statement.  PostgreSQL then analyses and checks that tree as any other.
  *
- * What the text has lost is not found here.  mgrepl-sst-dump compares the operators for that reason.
+ * The text has also lost the schemas of some operators (pg/dump_operators.h).
  *
  * Rejected: to copy the donor's trees, which hold its OIDs and differ between major versions; and to compare
  * in a normal form, which PostgreSQL's own comparisons would not use.
@@ -27,12 +27,16 @@
 #include "parser/analyze.h"
 #include "parser/scansup.h"
 #include "tcop/tcopprot.h"
+#include "tcop/utility.h"
 
 #include "pg/dump_expressions.h"
+#include "pg/dump_operators.h"
 #include "pg/error.h"
 #include "pg/guc.h"
 #include "pg/sst.h"
 #include "pg/transfer.h"
+
+static ProcessUtility_hook_type next_hook = NULL;
 
 /*
  * The text is PostgreSQL's own: it has no comments, no BETWEEN outside of parentheses, and a quote in a
@@ -89,13 +93,25 @@ cast_whole_array(TypeCast *cast)
 		cast->arg = hidden(cast->arg);
 }
 
-/* Rows that were compared field by field are written so, but for < and its kin. */
-static void
-compare_whole_rows(A_Expr *operator)
+/* The schema that PostgreSQL writes for a comparison of rows is that of the first field's operator alone. */
+static List *
+for_all_fields(List *operator)
 {
-	if (operator->kind == AEXPR_OP && operator->lexpr != NULL && IsA(operator->lexpr, RowExpr) && IsA(operator->rexpr, RowExpr) &&
-		(strcmp(strVal(llast(operator->name)), "=") == 0 || strcmp(strVal(llast(operator->name)), "<>") == 0))
+	return list_length(operator) > 1 ? list_make1(llast(operator)) : operator;
+}
+
+/* Two rows that were compared field by field are written so, but for < and its kin. */
+static void
+compare_rows_as_written(A_Expr *operator)
+{
+	const char *name = strVal(llast(operator->name));
+
+	if (operator->kind != AEXPR_OP || operator->lexpr == NULL || !IsA(operator->lexpr, RowExpr))
+		return;
+	if (IsA(operator->rexpr, RowExpr) && (strcmp(name, "=") == 0 || strcmp(name, "<>") == 0))
 		operator->lexpr = hidden(operator->lexpr);
+	else if (IsA(operator->rexpr, RowExpr) || (IsA(operator->rexpr, SubLink) && ((SubLink *) operator->rexpr)->subLinkType == EXPR_SUBLINK))
+		operator->name = for_all_fields(operator->name);
 }
 
 /*
@@ -168,8 +184,16 @@ walk(Node *node, void *text)
 			cast_whole_array((TypeCast *) node);
 			break;
 		case T_A_Expr:
-			compare_whole_rows((A_Expr *) node);
+			compare_rows_as_written((A_Expr *) node);
 			break;
+		case T_SubLink:
+			{
+				SubLink    *link = (SubLink *) node;
+
+				if (link->testexpr != NULL && IsA(link->testexpr, RowExpr))
+					link->operName = for_all_fields(link->operName);
+				break;
+			}
 		case T_A_Const:
 			negate_as_written((A_Const *) node, text);
 			return false;
@@ -283,17 +307,36 @@ session_loads_dump(void)
 	return !mgrepl_replicate && mgrepl_in_database() && mgrepl_transfer_stage() == MG_TRANSFER_COPYING && mgrepl_sst_is_logical();
 }
 
-PlannedStmt *
-mgrepl_dump_as_written(PlannedStmt *pstmt, const char *text)
+static PlannedStmt *
+as_written(PlannedStmt *pstmt, const char *text)
 {
-	PlannedStmt *copy;
+	PlannedStmt *copy = copyObject(pstmt);
 
-	if (!session_loads_dump())
-		return pstmt;
-	copy = copyObject(pstmt);
 	if (IsA(copy->utilityStmt, CreateTableAsStmt) && ((CreateTableAsStmt *) copy->utilityStmt)->objtype == OBJECT_MATVIEW)
 		copy->utilityStmt = materialized_view_as_written(copy, text);
 	else
 		walk_statement(copy->utilityStmt, unconstify(char *, text));
 	return copy;
+}
+
+static void
+process_utility(PlannedStmt *pstmt, const char *text, bool read_only_tree, ProcessUtilityContext context,
+				ParamListInfo params, QueryEnvironment *query_env, DestReceiver *dest, QueryCompletion *qc)
+{
+	List	   *loans = NIL;
+
+	if (context == PROCESS_UTILITY_TOPLEVEL && session_loads_dump())
+	{
+		loans = mgrepl_dump_lend_operators(pstmt->utilityStmt);
+		pstmt = as_written(pstmt, text);
+	}
+	next_hook(pstmt, text, read_only_tree, context, params, query_env, dest, qc);
+	mgrepl_dump_end_loans(loans);
+}
+
+void
+mgrepl_dump_expressions_install(void)
+{
+	next_hook = ProcessUtility_hook;
+	ProcessUtility_hook = process_utility;
 }

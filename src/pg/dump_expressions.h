@@ -6,9 +6,7 @@
 
 #include "postgres.h"
 
-#include "nodes/plannodes.h"
-
-/* The statement to run for one that a client has sent: the same, unless this session loads a dump into a node that joins. */
-extern PlannedStmt *mgrepl_dump_as_written(PlannedStmt *pstmt, const char *text);
+/* From _PG_init, behind mgrepl_ddl_install.  It changes the statements of a session that loads a dump into a node that joins, and no others. */
+extern void mgrepl_dump_expressions_install(void);
 
 #endif							/* MGREPL_DUMP_EXPRESSIONS_H */

@@ -4,7 +4,7 @@
  *
  * Hooks of the whole extension: shmem_request/startup (shmem_init.c), the one
  * transaction and the one subtransaction callback, the release of resources
- * (commit.c), ProcessUtility (ddl.c), ExecutorStart (reads.c), ExecutorFinish (hide.c, retry.c), the planner (sequence.c),
+ * (commit.c), ProcessUtility (ddl.c, dump_expressions.c), ExecutorStart (reads.c), ExecutorFinish (hide.c, retry.c), the planner (sequence.c),
  * PostgreSQL's table of built-in functions (builtins.c), the end of parse analysis (reserved.c), emit_log and the relcache callback (bfabort.c).  Two callbacks run when the postmaster exits
  * (swap.c, unguarded.c).
  */
@@ -21,6 +21,7 @@
 #include "pg/cluster_locks.h"
 #include "pg/commit.h"
 #include "pg/ddl.h"
+#include "pg/dump_expressions.h"
 #include "pg/guc.h"
 #include "pg/hide.h"
 #include "pg/index_switch.h"
@@ -81,6 +82,7 @@ _PG_init(void)
 	mgrepl_bfabort_install();
 	mgrepl_timeline_install();
 	mgrepl_ddl_install();
+	mgrepl_dump_expressions_install();
 	(void) mg_memory_machine_bytes();	/* sessions inherit it, and need not ask */
 	mgrepl_reads_install();
 	mgrepl_across_install();

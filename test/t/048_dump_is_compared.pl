@@ -90,6 +90,40 @@ INSERT INTO doubles VALUES (1), (1);
 INSERT INTO doubles_too VALUES (1), (1);
 SELECT lo_truncate(lo_open(lo_create(4711), 131072), 4096), lo_truncate(lo_open(lo_from_bytea(4712, 'gone'), 131072), 0);
 
+-- PostgreSQL writes these without the schemas of their operators
+CREATE EXTENSION ltree SCHEMA moved;
+SET search_path = s, moved;
+CREATE DOMAIN mail AS citext DEFAULT NULLIF('a'::citext, 'A') CHECK (VALUE IS DISTINCT FROM 'root');
+ALTER DOMAIN mail ADD CHECK (VALUE IS DISTINCT FROM 'admin') NOT VALID;
+CREATE TABLE mails (id int, a citext, b citext, m mail, p ltree, d citext DEFAULT NULLIF('a'::citext, 'A'), g citext GENERATED ALWAYS AS (NULLIF(a, b)) STORED,
+	CONSTRAINT kept CHECK (a <> 'x' AND b IN ('y', 'z')), CHECK (a IS NOT DISTINCT FROM b), EXCLUDE (id WITH =) WHERE (p IS DISTINCT FROM 'top'));
+INSERT INTO mails VALUES (1, 'Y', 'y'), (2, 'Y', 'y');
+CREATE UNIQUE INDEX ON mails (NULLIF(a, b)) WHERE (a, id) > ('a', 0);
+CREATE TABLE mails_heir () INHERITS (mails);
+CREATE TABLE mails_by (a citext, b citext) PARTITION BY LIST ((a IS DISTINCT FROM b));
+CREATE TABLE mails_part PARTITION OF mails_by DEFAULT;
+CREATE TRIGGER mails BEFORE UPDATE ON mails_by FOR EACH ROW WHEN ((old.a, old.b) IS DISTINCT FROM (new.a, new.b)) EXECUTE FUNCTION suppress_redundant_updates_trigger();
+CREATE POLICY mails ON mails USING (CASE m WHEN 'a' THEN true END);
+CREATE RULE mails AS ON DELETE TO mails WHERE old.p IS DISTINCT FROM 'top' DO INSTEAD NOTHING;
+CREATE STATISTICS mails ON (NULLIF(a, b)) FROM mails;
+CREATE FUNCTION mails(a citext, b bool = 'a'::citext IS DISTINCT FROM 'A') RETURNS int RETURN CASE a WHEN 'a' THEN 1 END;
+CREATE VIEW mails_joined AS SELECT a FROM mails JOIN mails AS m USING (id, a, p, m) WHERE m.b = mails.b;
+CREATE VIEW mails_rows AS SELECT (id, a, p) > (1, 'a', 'top') AS o, (p, id) <= ('top', 1) AS f FROM mails;
+CREATE VIEW mails_in AS SELECT (id, a) IN (SELECT id, b FROM mails) AS i, (a, id) NOT IN (SELECT b, id FROM mails) AS n,
+	(p, id) < ALL (SELECT p, id FROM mails) AS l, (a, id) = (SELECT b, id FROM mails LIMIT 1) AS s FROM mails;
+CREATE MATERIALIZED VIEW mails_kept AS SELECT NULLIF(a, 'y') FROM mails JOIN mails AS m USING (a);
+SET search_path = moved;
+CREATE VIEW s.mails_as_text AS SELECT a FROM s.mails JOIN s.mails AS m USING (a, p)
+	WHERE CASE WHEN m.b OPERATOR(s.=) mails.b THEN m.b OPERATOR(s.=) ANY (SELECT b FROM s.mails) END;
+SET search_path = s;
+
+-- a load under the search_path s would call these
+CREATE FUNCTION trap(mail, citext) RETURNS bool IMMUTABLE LANGUAGE plpgsql AS 'BEGIN RAISE ''trapped''; END';
+CREATE TABLE mails_checked (a mail, b mail, CHECK (CASE a WHEN b THEN concat(a, b) <> '' ELSE false END));
+INSERT INTO mails_checked VALUES ('a', 'A');
+CREATE OPERATOR = (LEFTARG = mail, RIGHTARG = citext, FUNCTION = trap);
+CREATE FUNCTION concat(mail, mail) RETURNS text RETURN trap($1, $2)::text;
+
 -- PostgreSQL's parser makes other trees of its own text of these
 CREATE DOMAIN rewritten_domain AS int CHECK (VALUE BETWEEN 1 AND 9 AND VALUE <> 5);
 CREATE TABLE rewritten (a int CHECK (a BETWEEN 1 AND 9 AND a <> 5), v varchar CHECK (v IN ('a', 'b')), d bool DEFAULT (1 BETWEEN 1 AND 9 AND true));
@@ -169,18 +203,19 @@ CREATE TABLE noted (a int);
 CREATE FUNCTION notes() RETURNS bool LANGUAGE sql AS 'INSERT INTO s.noted VALUES (1) RETURNING true';
 CREATE TABLE noting (a int CHECK (notes()));
 INSERT INTO noting VALUES (1);
-CREATE TABLE mails (a citext, b citext, CONSTRAINT kept CHECK (a <> 'x' AND b IN ('y', 'z')));
-CREATE VIEW joined AS SELECT a FROM mails JOIN mails AS m USING (a) WHERE m.b = mails.b;
-CREATE VIEW joined_on AS SELECT m.a FROM mails JOIN mails AS m ON m.a = mails.a});
+CREATE OPERATOR s.= (LEFTARG = int, RIGHTARG = int, FUNCTION = int4ne);
+SET search_path = s, pg_catalog;
+CREATE VIEW joined AS SELECT a FROM noted JOIN noting USING (a)});
 is_refused('what the copy has otherwise is named', 'the copy differs from the donor',
 	'function information_schema.mine() (missing here)', 'function pg_catalog.mine() (missing here)',
 	'function s.citext_hash(s.citext) (differs)',
-	'operators of rule "_RETURN" on s.joined (differs)', 'role setting app (differs)', 'table s.added (missing here)',
+	'operators of rule "_RETURN" on s.joined (missing here)', 'role setting app (differs)', 'table s.added (missing here)',
 	'table s.pg_buffercache (differs)', 'table s.slim (differs)', 'column s.added.a (missing here)', 'rows of s.noted (differs)');
 like(slurp_file($c->node($new)->logfile), qr/table s.slim \(differs\): ".*autovacuum_enabled=off.*" at the donor/, 'the log says in what');
 $c->sql($new, 'ALTER ROLE app RESET ALL');
 $c->sql(1, qq{CREATE OR REPLACE VIEW pg_buffercache AS $view; ALTER FUNCTION citext_hash(citext) COST 1;
-	ALTER EXTENSION citext DROP VIEW added; DROP FUNCTION pg_catalog.mine(), information_schema.mine(); DROP TABLE noting; DROP VIEW joined; ALTER TABLE slim RESET (toast.autovacuum_enabled)});
+	ALTER EXTENSION citext DROP VIEW added; DROP FUNCTION pg_catalog.mine(), information_schema.mine(); DROP VIEW joined; DROP TABLE noting;
+	DROP OPERATOR s.= (int, int); ALTER TABLE slim RESET (toast.autovacuum_enabled)});
 
 # ---- all else is carried ----
 $c->sql(1, $_) for 'ALTER DATABASE template1 OWNER TO admin', 'REVOKE CONNECT ON DATABASE template1 FROM PUBLIC', 'ALTER DATABASE template1 SET work_mem = 1000';
@@ -195,6 +230,8 @@ $c->sql(1, 'SET mgrepl.replicate = off; DROP INDEX left_ccnew');
 $c->same_content('the joiner is the same as its donor');
 my $hash = 'SELECT * FROM mgrepl.database_hash() ORDER BY 1';
 is($c->sql($new, $hash), $c->sql(1, $hash), 'database_hash() says so, too');
+is($c->sql($new, q{SELECT mails('A'), count(*) FROM pg_operator WHERE oid >= 16384 AND oprnamespace = 'pg_catalog'::regnamespace}),
+	'1|0', 'citext is compared as citext, and its operators are in their own schema alone');
 is($c->sql($new, q{SELECT obj_description('invalid'::regclass)}), 'not yet', 'an invalid index has its comment');
 is($c->sql($new, q{SELECT has_table_privilege('readers', 'pg_buffercache', 'SELECT WITH GRANT OPTION')}), 't', "an extension's view has the rights that default privileges gave it");
 is($c->sql($new, q{SELECT obj_description('first_name(int, int)'::regprocedure), first_name(1, 2)}), 'of a constructor|[1,2)', 'the constructors of a renamed range keep their name');
@@ -206,7 +243,7 @@ $c->refuses($new, 'SET mgrepl.replicate = off; BEGIN; REVOKE ALL ON DATABASE pos
 
 # ---- later statements do the same on both ----
 $c->sql(1, $_) for 'ALTER TABLE x DROP CONSTRAINT x_pkey', 'ALTER TABLE px DROP CONSTRAINT px_pkey', 'ALTER TABLE pp DETACH PARTITION p1', 'ALTER TABLE p1 DROP CONSTRAINT own',
-	'DROP INDEX zz CASCADE', 'DROP TABLE mails CASCADE', 'SET ROLE app; DROP EXTENSION citext';
+	'DROP INDEX zz CASCADE', 'DROP TABLE mails, mails_by, mails_checked CASCADE', 'DROP DOMAIN mail CASCADE', 'DROP FUNCTION mails', 'SET ROLE app; DROP EXTENSION citext';
 $c->same_content('behind statements that go by indexes of foreign keys, their names, and owners');
 $c->sql(1, 'CREATE TABLE two1 PARTITION OF two DEFAULT PARTITION BY LIST (b); CREATE TABLE two2 PARTITION OF two1 DEFAULT; CREATE TABLE two3 PARTITION OF two FOR VALUES IN (3)');
 $c->same_content('equal indexes of new partitions have the same names');

@@ -29,6 +29,10 @@ CREATE TABLE part1 PARTITION OF part FOR VALUES WITH (MODULUS 2, REMAINDER 1);
 CREATE EXTENSION ltree;	-- 17 has a newer one, which hashes its values
 CREATE TABLE keywords (json int PRIMARY KEY, system_user int REFERENCES keywords);	-- later versions put these names in quotes
 GRANT ALL ON keywords TO readers;	-- from 17 on that is one right more
+CREATE EXTENSION citext;	-- a dump does not name the operators of this view
+CREATE TABLE mails (id int, a citext CHECK (a IS DISTINCT FROM 'root'), p ltree);
+CREATE VIEW mails_joined AS SELECT NULLIF(a, 'a') AS n, CASE a WHEN 'a' THEN 1 END AS c, (id, a) > (1, 'a') AS o, (a, id) IN (SELECT a, id FROM mails) AS i
+	FROM mails JOIN mails AS m USING (id, a, p) GROUP BY 1, 2, 3, 4;
 CREATE VIEW view AS SELECT id, upper(v) AS v FROM t;
 CREATE MATERIALIZED VIEW sums AS SELECT m, count(*) FROM t GROUP BY m;
 });
