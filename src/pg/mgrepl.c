@@ -70,8 +70,7 @@ _PG_init(void)
 	/* pg_upgrade has read pg_control before it starts the server: nothing may be applied now. */
 	if (IsBinaryUpgrade)
 		return;
-	if (IsPostmasterEnvironment)
-		mgrepl_unguarded_install();
+	mgrepl_unguarded_install();
 	mgrepl_swap_install();
 
 	/* Single-user mode has no provider.  It is as a server without the library: VACUUM works, and tables take no rows. */

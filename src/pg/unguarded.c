@@ -15,6 +15,7 @@
 #include "replication/origin.h"
 #include "storage/fd.h"
 #include "storage/ipc.h"
+#include "storage/pmsignal.h"
 #include "storage/procarray.h"
 #include "utils/builtins.h"
 #include "utils/fmgroids.h"
@@ -32,6 +33,9 @@
 #define STOPPED_FILE	"mgrepl.stopped"
 #define WRITTEN_FILE	"mgrepl.unguarded"
 #define FOUND_FILE		"mgrepl.found_stopped"	/* pg_control, as a stop in order has left it that has left no note */
+
+/* PostgreSQL's recovery empties this directory, with or without the library, and no backup has its files. */
+#define UNRECOVERED_FILE	"pg_snapshots/mgrepl.unrecovered"
 
 /* Of more transactions than these it is taken for granted that one has committed. */
 #define LOOKED_AT_MAX	10000000
@@ -64,15 +68,37 @@ read_control(Stopped *to)
 	return intact;
 }
 
-/* A postmaster that fails may leave children, which go on to write: not if pg_control is as it has found it. */
+/* A server must start and stop on a full disk, too. */
+static void
+try_to_write(const char *file, const void *body, size_t len)
+{
+	if (mg_statefile_write(file, body, len) != MG_OK && errno != ENOENT)
+		ereport(LOG, (errcode_for_file_access(), errmsg("mgrepl: cannot write \"%s\": %m", file)));
+}
+
 static void
 note_stop(int code, Datum arg)
 {
 	Stopped		now;
 
-	if (getpid() == server && read_control(&now) && (now.is_clean || code == 0 || memcmp(&now, &at_start, sizeof(now)) == 0) &&
-		mg_statefile_write(STOPPED_FILE, &now, sizeof(now)) != MG_OK && errno != ENOENT)
-		ereport(LOG, (errcode_for_file_access(), errmsg("mgrepl: cannot write \"%s\": %m", STOPPED_FILE)));
+	if (getpid() != server || !read_control(&now))
+		return;
+
+	/* A recovery that has failed has removed the file. */
+	if (!now.is_clean)
+		try_to_write(UNRECOVERED_FILE, "", 1);
+
+	/* A postmaster that fails may leave children, which go on to write: not if pg_control is as it has found it. */
+	if (IsPostmasterEnvironment && (now.is_clean || code == 0 || memcmp(&now, &at_start, sizeof(now)) == 0))
+		try_to_write(STOPPED_FILE, &now, sizeof(now));
+}
+
+/* Not left to the postmaster: that can be killed behind the last checkpoint, while it waits for its archiver. */
+static void
+provider_ends(int code, Datum arg)
+{
+	if (PostmasterIsAlive() && access(UNRECOVERED_FILE, F_OK) == 0)
+		(void) durable_unlink(UNRECOVERED_FILE, LOG);
 }
 
 /* A backup that was put over the files is other data, with a position of its own. */
@@ -90,13 +116,14 @@ may_have_written(const Stopped *then, const Stopped *now)
 	return now->next_xid > then->next_xid || (!now->is_clean && (then->is_clean || now->checkpoint != then->checkpoint));
 }
 
-/* No server writes this pair, and pg_resetwal does. */
+/* No server writes this pair of settings, and pg_resetwal does.  The next start replaces them, but recovers nothing. */
 static bool
 wal_was_reset(void)
 {
 	bool		intact;
 	ControlFileData *control = get_controlfile(DataDir, &intact);
-	bool		was = control->wal_level == WAL_LEVEL_MINIMAL && control->max_wal_senders > 0;
+	bool		was = (control->wal_level == WAL_LEVEL_MINIMAL && control->max_wal_senders > 0) ||
+		(control->state == DB_SHUTDOWNED && access(UNRECOVERED_FILE, F_OK) == 0);
 
 	pfree(control);
 	return was;
@@ -110,18 +137,22 @@ look_at_start(void)
 	bool		has_control = read_control(&now);
 	bool		is_noted = mg_statefile_read(STOPPED_FILE, &at_start, sizeof(at_start), &len) == MG_OK && len == sizeof(at_start) &&
 		has_control && is_same_data(&at_start, &now);
+	bool		was_reset = has_control && wal_was_reset() && !(is_noted && at_start.is_clean);
 
+	/* Pages may be ahead of the position.  A note without a number of transactions counts as written. */
+	if (was_reset && mg_statefile_write(WRITTEN_FILE, "", 1) != MG_OK)
+		ereport(FATAL, (errcode_for_file_access(), errmsg("mgrepl: cannot write \"%s\": %m", WRITTEN_FILE),
+						errhint("Check the disk of the data directory.")));
+
+	/* Single-user mode may write, so the next server needs the note of the last one. */
+	if (!IsPostmasterEnvironment)
+		return;
 	if (!is_noted && has_control && now.is_clean && mg_statefile_write(FOUND_FILE, &now, sizeof(now)) != MG_OK)
 		ereport(FATAL, (errcode_for_file_access(), errmsg("mgrepl: cannot write \"%s\": %m", FOUND_FILE),
 						errhint("Check the disk of the data directory.")));
-	if (has_control && wal_was_reset() && !(is_noted && at_start.is_clean))
-	{
-		/* Pages may be ahead of the position.  A note without a number of transactions counts as written. */
-		if (mg_statefile_write(WRITTEN_FILE, "", 1) != MG_OK)
-			ereport(FATAL, (errcode_for_file_access(), errmsg("mgrepl: cannot write \"%s\": %m", WRITTEN_FILE),
-							errhint("Check the disk of the data directory.")));
-	}
-	else if (is_noted && may_have_written(&at_start, &now))
+
+	/* An earlier note that no provider has judged says more. */
+	if (is_noted && may_have_written(&at_start, &now) && access(WRITTEN_FILE, F_OK) != 0)
 		(void) durable_rename(STOPPED_FILE, WRITTEN_FILE, FATAL);
 	if (access(STOPPED_FILE, F_OK) == 0)
 		(void) durable_unlink(STOPPED_FILE, FATAL);
@@ -217,6 +248,14 @@ mgrepl_unguarded_pre_commit(void)
 void
 mgrepl_unguarded_watch(void)
 {
+	static bool watches = false;
+
+	if (!watches)
+	{
+		watches = true;
+		on_proc_exit(provider_ends, (Datum) 0);
+		try_to_write(UNRECOVERED_FILE, "", 1);
+	}
 	if (pg_atomic_read_u32(&mgrepl_shared->guarded_origin) == InvalidRepOriginId)
 	{
 		RepOriginId origin;
@@ -279,7 +318,8 @@ mgrepl_unguarded_install(void)
 		{F_PG_REPLICATION_ORIGIN_SESSION_SETUP, take_origin},
 	};
 
-	mgrepl_builtins_replace(replacements, lengthof(replacements));
+	if (IsPostmasterEnvironment)
+		mgrepl_builtins_replace(replacements, lengthof(replacements));
 	look_at_start();
 	server = getpid();
 	on_proc_exit(note_stop, (Datum) 0);

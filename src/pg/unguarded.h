@@ -12,6 +12,8 @@
  * a fault in it must not mark all members after a loss of power.
  *
  * pg_resetwal behind a crash leaves pages that the position does not count.  That is told in the same way.
+ * pg_control shows it until the next start only, which may be one without the library.  So a crash also
+ * leaves a file that PostgreSQL's recovery removes: data that is stopped in order and has it was not recovered.
  *
  * The position itself is in replication origins (pg/position.h).  Without them a member would
  * start as a server of no cluster, and take writes.  So sessions cannot drop or move them.

@@ -68,10 +68,11 @@ sub run_unguarded
 # Starts the backup of that name, and returns the server and its state.  It is told of no cluster.
 sub restored
 {
-	my ($name, $sql) = @_;
+	my ($name, $sql, $prepare) = @_;
 	my $node = PostgreSQL::Test::Cluster->new($name . PostgreSQL::Test::Cluster::get_free_port());
 	$node->init_from_backup($n, $name);
 	$node->append_conf('postgresql.conf', "mgrepl.node_name = 'restored'\nmgrepl.listen_address = '127.0.0.1:" . PostgreSQL::Test::Cluster::get_free_port() . "'\n");
+	$prepare->($node->data_dir) if $prepare;
 	run_unguarded($node, $sql) if defined $sql;
 	$node->start;
 
@@ -94,6 +95,18 @@ sub restored
 }
 like(restored('healthy', 'TABLE t; INSERT INTO t VALUES (9)'), qr/this node is in no cluster/, 'a backup that was only read without the library is not marked');
 like(restored('healthy', 'TRUNCATE t'), qr/data differs/, 'a backup that was written to without the library is');
+
+# A backup shows no crash, and neither does a server whose recovery has begun.
+sub reset_wal
+{
+	my ($dir) = @_;
+	unlink "$dir/backup_label";
+	system_or_bail('pg_resetwal', '-f', $dir);
+	return;
+}
+like(restored('healthy', undef, \&reset_wal), qr/data differs/, 'so is one whose WAL was reset');
+like(restored('healthy', undef, sub { reset_wal(@_); IPC::Run::run([ 'postgres', '--single', '-D', @_, 'postgres' ], \'', '>&', \my $said) or die }),
+	qr/data differs/, 'also behind a start in single-user mode');
 
 $c->sql(2, 'UPDATE t SET id = id');
 $c->kill_node(2);
@@ -181,12 +194,16 @@ $c->wait_synced(2);
 	$two->wait_synced(2);
 	is($two->sql(2, q{SELECT count(*) FROM pg_roles WHERE rolname = 'unguarded'}), 1, 'a member that was away does not join such data by the log');
 
-	$two->kill_node(2);
+	# The other processes of a postmaster that is killed alone end in order.
+	my @processes = $two->processes(2);
+	$two->node(2)->kill9;
+	MgCluster::wait_for('the end of its processes', sub { !grep { kill 0, $_ } @processes });
 	unlink $two->node(2)->data_dir . '/postmaster.pid';
 	system_or_bail('pg_resetwal', '-f', $two->node(2)->data_dir);
+	run_unguarded($two->node(2), 'TABLE t');
 	$two->start_node(2);
 	$two->wait_sql(2, $state, 'INCONSISTENT');
-	like($two->status(2, 'node_state_reason'), qr/pg_resetwal/, 'a node whose WAL was reset behind a crash is no member');
+	like($two->status(2, 'node_state_reason'), qr/pg_resetwal/, 'a node whose WAL was reset behind a crash is no member, also behind a start without the library');
 	$two->ends_as(2 => 'INCONSISTENT');
 }
 
