@@ -74,6 +74,24 @@ position_of_new_cluster(void)
 }
 
 /*
+ * The core has begun with data that differed, and saves the break of the history with its first view.
+ * The mark goes behind that: a provider that ends earlier leaves a node that is INCONSISTENT as before.
+ */
+static void
+take_mark_off(void)
+{
+	char		path[MAXPGPATH];
+
+	mgrepl_provider_carry_out_rest();
+	mgrepl_provider_file_path(path, sizeof(path), "inconsistent");
+	if (unlink(path) != 0 && errno != ENOENT)
+		mgrepl_provider_disk_is_broken("removing the mark of inconsistency");
+	fsync_fname(mgrepl_gcache_dir, true);
+	mgrepl_position_note_differs(false);
+	mgrepl_me.has_differed = false;
+}
+
+/*
  * A member in search of the others decides by itself whether it may: it has its
  * log and its promises.  In all other cases a new node is made from what lies
  * on the disk.  A log that does not reach the data cannot be continued by a node
@@ -113,8 +131,8 @@ bootstrap(bool force)
 	in.up = force;
 	in.flags = mgrepl_me.has_differed;
 	mgrepl_provider_step(&in);
-	if (mg_node_get_state(mgrepl_me.node) == MG_STATE_JOINED)
-		mgrepl_me.has_differed = false;
+	if (mgrepl_me.has_differed && mg_node_get_state(mgrepl_me.node) == MG_STATE_JOINED)
+		take_mark_off();
 }
 
 void
@@ -273,16 +291,9 @@ await_member(void)
 static bool
 count_as_right(void)
 {
-	char		path[MAXPGPATH];
-
 	if (!mgrepl_provider_give_up_ring())
 		return false;
-	mgrepl_provider_file_path(path, sizeof(path), "inconsistent");
-	if (unlink(path) != 0 && errno != ENOENT)
-		mgrepl_provider_disk_is_broken("removing the mark of inconsistency");
-	fsync_fname(mgrepl_gcache_dir, true);
-	mgrepl_position_note_differs(false);
-	mgrepl_me.has_differed = true;
+	mgrepl_me.has_differed = true;		/* the mark stays on disk until take_mark_off */
 	ereport(LOG,
 			(errmsg("mgrepl: this node's data counts from now on, by mgrepl.bootstrap(force => true), though it differed from the cluster's: %s",
 					mgrepl_shared->apply_error),

@@ -184,6 +184,13 @@ $c->wait_synced(2);
 	$two->start_node(1);
 	$two->wait_sql(1, $state, 'INCONSISTENT');
 	$two->wait_sql(1, 'SELECT count(*) FROM mgrepl.members WHERE is_leader', 1);
+
+	# A directory in the place of its saved state ends the provider before its first view.
+	my $saved = $two->node(1)->data_dir . '/pgsql_tmp.mgrepl/node.state';
+	rename $saved, "$saved.aside" and mkdir $saved or die "$saved: $!";
+	like($two->try(1, 'SELECT mgrepl.bootstrap(force => true)')->{message}, qr/provider process has ended/, 'the provider ends in the middle of a forced bootstrap');
+	is($two->sql(1, q{SELECT count(*) FROM pg_replication_origin WHERE roname = 'mgrepl_differs'}), 1, 'which leaves the mark on the data');
+	rmdir $saved and rename "$saved.aside", $saved or die "$saved: $!";
 	$two->command(1, 'SELECT mgrepl.bootstrap(force => true)');
 	$two->wait_synced(1);
 	ok($two->try(1, 'INSERT INTO t VALUES (1)')->{ok}, 'bootstrap(force => true) takes the mark out of the data');
