@@ -19,7 +19,8 @@ INSERT INTO busy SELECT g, 0, md5(g::text) FROM generate_series(1, 100000) g;
 CREATE INDEX busy_pad ON busy (pad);
 });
 
-# Clients that add one to rows of a table, on these nodes, as fast as they can.
+# Clients that add one to rows of a table, on these nodes, as fast as they can.  Those of the queue
+# leave gaps: VACUUM needs a moment without a lock, and a busy machine's appliers would never have one.
 sub writers
 {
 	my ($table, @nodes) = @_;
@@ -28,7 +29,7 @@ sub writers
 	print $f "\\set id random(1, 50)\nUPDATE $table SET n = n + 1 WHERE id = :id;\n";
 	close $f;
 	my $before = $c->sql(1, "SELECT sum(n) FROM $table");
-	my @runs = map { $c->pgbench_start($_, '-f', $script, '-T', 3600, '-c', 3, '--max-tries', 1000000) } @nodes;
+	my @runs = map { $c->pgbench_start($_, '-f', $script, '-T', 3600, '-c', 3, '--max-tries', 1000000, $table eq 'queue' ? ('-R', 300) : ()) } @nodes;
 	MgCluster::wait_for("writers of $table", sub { return $c->sql(1, "SELECT sum(n) FROM $table") > $before + 100; });
 	return @runs;
 }
