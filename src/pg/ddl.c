@@ -398,9 +398,9 @@ run_planned(const DdlCall *call, DdlPlan *plan)
 				call_expecting(call, true);
 			else
 			{
-				/* Nobody misses the order of rows that CLUSTER has made. */
-				if (GetCommandLogLevel(call->pstmt->utilityStmt) == LOGSTMT_DDL && !IsA(call->pstmt->utilityStmt, ClusterStmt) &&
-					!is_about_new_temporary(call->pstmt->utilityStmt))
+				/* Nobody misses the order of rows that CLUSTER has made.  REINDEX may be a repair. */
+				if ((GetCommandLogLevel(call->pstmt->utilityStmt) == LOGSTMT_DDL || IsA(call->pstmt->utilityStmt, ReindexStmt)) &&
+					!IsA(call->pstmt->utilityStmt, ClusterStmt) && !is_about_new_temporary(call->pstmt->utilityStmt))
 					mgrepl_make_way_note_local();
 				if (plan->n_here > 0)
 					mgrepl_database_tell_alone(call->pstmt->utilityStmt);

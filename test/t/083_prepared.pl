@@ -206,6 +206,7 @@ sub everywhere
 	}
 	$plain->node(1)->stop;
 	$c->refuses(1, q{SET mgrepl.replicate = off; BEGIN; INSERT INTO seen VALUES (9); PREPARE TRANSACTION 'mine'}, '0A000', qr/this node alone/, 'nor is what other nodes do not get');
+	$c->refuses(1, q{BEGIN; INSERT INTO seen VALUES (9); REINDEX TABLE seen; PREPARE TRANSACTION 'mine'}, '0A000', qr/this node alone/, 'nor a REINDEX, which would be lost');
 	everywhere($names, '', 'nothing of that is left');
 }
 
