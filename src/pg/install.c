@@ -146,7 +146,7 @@ install(Oid relid, Oid function)
 	relation_close(rel, NoLock);
 	if (wanted)
 		create_capture_trigger(relid, function);
-	return wanted;
+	return true;
 }
 
 bool
@@ -230,7 +230,7 @@ candidate_tables(void)
 	return tables;
 }
 
-/* As committed, without a lock on the table. */
+/* As committed, without a lock on the table.  Outside of a cluster a superuser can have switched it off. */
 static bool
 has_capture_trigger(Oid relid, Oid function)
 {
@@ -243,7 +243,11 @@ has_capture_trigger(Oid relid, Oid function)
 	ScanKeyInit(&key, Anum_pg_trigger_tgrelid, BTEqualStrategyNumber, F_OIDEQ, ObjectIdGetDatum(relid));
 	scan = systable_beginscan(triggers, TriggerRelidNameIndexId, true, NULL, 1, &key);
 	while (!found && HeapTupleIsValid(tuple = systable_getnext(scan)))
-		found = ((Form_pg_trigger) GETSTRUCT(tuple))->tgfoid == function && ((Form_pg_trigger) GETSTRUCT(tuple))->tgisinternal;
+	{
+		Form_pg_trigger form = (Form_pg_trigger) GETSTRUCT(tuple);
+
+		found = form->tgfoid == function && form->tgisinternal && form->tgenabled == TRIGGER_FIRES_ALWAYS;
+	}
 	systable_endscan(scan);
 	table_close(triggers, AccessShareLock);
 	return found;

@@ -163,7 +163,7 @@ static void
 note_catalog(Oid relid)
 {
 	if (relid >= FirstNormalObjectId || TransactionIdIsCurrentTransactionId(changed_by) ||
-		!(mgrepl_ddl_is_replicated_here() || is_in_common(relid)))
+		!(mgrepl_ddl_change_is_replicated() || is_in_common(relid)))
 		return;
 	changed_catalog = relid;
 	changed_by = GetCurrentTransactionId();

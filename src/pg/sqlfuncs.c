@@ -223,6 +223,7 @@ require_capture(void)
 				(errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),
 				 errmsg_plural("%d table has no capture trigger yet",
 							   "%d tables have no capture trigger yet", n, n),
+				 errdetail("One that is disabled, or does not fire always, counts as none."),
 				 errhint("Run SELECT mgrepl.install_capture(), then call this again.")));
 }
 

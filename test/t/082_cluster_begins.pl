@@ -25,6 +25,9 @@ $c->refuses(1, 'SELECT mgrepl.bootstrap()', '55000', qr/"old" was prepared befor
 $c->sql(1, q{ROLLBACK PREPARED 'old'});
 $c->refuses(1, 'SELECT mgrepl.bootstrap()', '55000', qr/1 table has no capture trigger/, 'nobody would see what is written to it: no cluster begins');
 is($c->sql(1, 'SELECT mgrepl.install_capture()'), 1, '... until it has its trigger');
+$c->sql(1, q{DO $$ BEGIN EXECUTE (SELECT format('ALTER TABLE early ENABLE TRIGGER %I', tgname) FROM pg_trigger WHERE tgrelid = 'early'::regclass); END $$});
+$c->refuses(1, 'SELECT mgrepl.bootstrap()', '55000', qr/1 table has no capture trigger/, 'nor with a trigger that session_replication_role can switch off');
+is($c->sql(1, 'SELECT mgrepl.install_capture()'), 1, '... until that fires always');
 {
 	my $s = $c->session(1);
 	$s->run(q{CREATE TYPE pg_temp.mood AS ENUM ('a'); CREATE TABLE leans (m mood)});
@@ -45,10 +48,11 @@ $c->sql(1, 'CREATE TABLE t (id int GENERATED ALWAYS AS IDENTITY PRIMARY KEY, v t
 	ok($c->try(1, q{SELECT count(*) FROM pg_locks WHERE locktype = 'object' AND objsubid = 2})->{out} eq '0', '... and holds nothing up then');
 	$_->quit for $reader, $builder;
 }
-my ($prepared, $paints) = map { $c->session(1) } 1, 2;
+my ($prepared, $paints, $tunes) = map { $c->session(1) } 1 .. 3;
 $prepared->run('SET plan_cache_mode = force_generic_plan; PREPARE add AS INSERT INTO t (v) VALUES ($1) RETURNING id');
 is($prepared->run(q{EXECUTE add('before')})->{out}, 1, 'before');
 ok($paints->run(q{BEGIN; SELECT lo_from_bytea(1, 'x')})->{ok}, 'a large object is made and not committed');
+$tunes->run(q{BEGIN; UPDATE pg_proc SET procost = 7 WHERE proname = 'int4pl'});
 
 my $founder = $c->session(1);
 ok($founder->run('SELECT mgrepl.bootstrap()')->{ok}, 'a cluster begins');
@@ -58,13 +62,14 @@ $c->{founded} = 1;
 $c->add_node;
 
 is($paints->run('COMMIT')->{sqlstate}, '40001', 'a large object that the new node does not have is not committed');
+is($tunes->run('COMMIT')->{sqlstate}, '40001', 'nor is a change of a catalog by hand');
 for my $n (1 .. 3)
 {
 	ok($prepared->run(q{EXECUTE add('prepared')})->{ok}, "a statement that was prepared before, $n");
 	my $r = $c->try(2, q{INSERT INTO t (v) VALUES ('new')});
 	ok($r->{ok}, "... takes no number that another node has, $n") or diag($r->{err});
 }
-$_->quit for $founder, $prepared, $paints;
+$_->quit for $founder, $prepared, $paints, $tunes;
 $c->same_content('in the end');
 
 done_testing();
