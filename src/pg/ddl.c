@@ -1,5 +1,5 @@
 /*
- * pg/ddl.c - statements that are not rows: the project's one ProcessUtility_hook.
+ * pg/ddl.c - statements that are not rows: the ProcessUtility_hook that decides about each.
  *
  * Every utility statement in the replicated database of a clustered node is
  * one of three things (classify):
@@ -65,7 +65,6 @@
 #include "pg/ddl_call.h"
 #include "pg/ddl_plan.h"
 #include "pg/ddl_steps.h"
-#include "pg/dump_expressions.h"
 #include "pg/error.h"
 #include "pg/guc.h"
 #include "pg/locks.h"
@@ -399,9 +398,9 @@ run_planned(const DdlCall *call, DdlPlan *plan)
 				call_expecting(call, true);
 			else
 			{
-				/* Nobody misses the order of rows that CLUSTER has made. */
-				if (GetCommandLogLevel(call->pstmt->utilityStmt) == LOGSTMT_DDL && !IsA(call->pstmt->utilityStmt, ClusterStmt) &&
-					!is_about_new_temporary(call->pstmt->utilityStmt))
+				/* Nobody misses the order of rows that CLUSTER has made.  REINDEX may be a repair. */
+				if ((GetCommandLogLevel(call->pstmt->utilityStmt) == LOGSTMT_DDL || IsA(call->pstmt->utilityStmt, ReindexStmt)) &&
+					!IsA(call->pstmt->utilityStmt, ClusterStmt) && !is_about_new_temporary(call->pstmt->utilityStmt))
 					mgrepl_make_way_note_local();
 				if (plan->n_here > 0)
 					mgrepl_database_tell_alone(call->pstmt->utilityStmt);
@@ -867,8 +866,6 @@ mgrepl_ddl_process_utility(PlannedStmt *pstmt, const char *query_string, bool re
 		run_as_first_superuser(&call);
 		return;
 	}
-	if (context == PROCESS_UTILITY_TOPLEVEL)
-		call.pstmt = mgrepl_dump_as_written(pstmt, query_string);
 	mgrepl_bfabort_before_utility(parsetree);
 	mgrepl_retry_before_utility(parsetree);
 	mgrepl_reads_before_utility(parsetree);

@@ -37,6 +37,7 @@
 #include "pg/compat.h"
 #include "pg/counters.h"
 #include "pg/databases.h"
+#include "pg/ddl_plan.h"
 #include "pg/donor.h"
 #include "pg/error.h"
 #include "pg/guc.h"
@@ -222,6 +223,7 @@ require_capture(void)
 				(errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),
 				 errmsg_plural("%d table has no capture trigger yet",
 							   "%d tables have no capture trigger yet", n, n),
+				 errdetail("One that is disabled, or does not fire always, counts as none."),
 				 errhint("Run SELECT mgrepl.install_capture(), then call this again.")));
 }
 
@@ -256,6 +258,7 @@ mgrepl_bootstrap(PG_FUNCTION_ARGS)
 	{
 		refuse_old_prepared();
 		mgrepl_commit_wait_for_outsiders();
+		mgrepl_ddl_require_none_on_temporary();
 	}
 	require_capture();
 	command_run(MG_COMMAND_BOOTSTRAP, force ? "force" : "");
