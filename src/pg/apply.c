@@ -360,6 +360,20 @@ says_the_same(const MgColumn *column, Datum a, Datum b)
 }
 
 /*
+ * A transaction that changes a row twice sends all of its values.  Where the whole old row has come,
+ * that shows which names of objects were left alone (is_kept in pg/capture.c).
+ */
+static bool
+names_the_same(const MgOpenTable *t, const MgColumn *column)
+{
+	int			att = column->att;
+
+	return t->table->identity.n == 0 && t->content.names_objects && !t->old_row.isnull[att] && !t->new_row.isnull[att] &&
+		t->old_row.lens[att] == t->new_row.lens[att] && memcmp(t->old_row.bytes[att], t->new_row.bytes[att], t->new_row.lens[att]) == 0 &&
+		mgrepl_codec_names_objects(column->codec);
+}
+
+/*
  * The local row with what differs in the new one; `*changed` is the set of
  * columns that differ.  Returns how strong a lock that needs.  The slot points
  * into local_slot, which must stay.  What the row still has of dropped columns goes,
@@ -388,7 +402,7 @@ merge_new_row(MgOpenTable *t, Bitmapset **changed)
 		bool		isnull = t->new_row.isnull[att];
 		Datum		value = t->new_row.values[att];
 
-		if (t->new_row.unsent[att])
+		if (t->new_row.unsent[att] || names_the_same(t, column))
 			continue;
 		if (isnull == local->tts_isnull[att] &&
 			(isnull || says_the_same(column, value, local->tts_values[att])))

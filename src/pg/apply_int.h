@@ -119,7 +119,7 @@ typedef struct MgRow
 {
 	Datum	   *values;
 	bool	   *isnull;
-	bool	   *unsent;			/* unchanged toasted value that was not sent */
+	bool	   *unsent;			/* unchanged value that was not sent */
 	const uint8 **bytes;		/* the value as it travelled */
 	uint32	   *lens;
 	const uint8 *all;			/* all of it as it travelled */

@@ -16,7 +16,7 @@
  * write.)
  *
  * Values travel by pg/value.h.  A value that is stored out of line and that
- * an UPDATE did not touch is not sent.
+ * an UPDATE did not touch is not sent, nor is such a one that names an object.
  *
  * The temporary file is not bound to a resource owner: it outlives portals and
  * subtransactions and is closed by mgrepl_capture_reset.  That needs no flush
@@ -37,6 +37,7 @@
 #include "mb/pg_wchar.h"
 #include "miscadmin.h"
 #include "storage/fd.h"
+#include "utils/datum.h"
 #include "utils/lsyscache.h"
 #include "utils/memutils.h"
 #include "utils/rel.h"
@@ -336,9 +337,26 @@ same_toast(TupleTableSlot *old, TupleTableSlot *new, int at)
 }
 
 /*
+ * The new row's value, which is not null, is the old one's, and other nodes are to keep theirs.
+ * Of an object that is gone each node has its own number, by which its other rows refer to this one.
+ */
+static bool
+is_kept(const MgSentColumn *column, TupleTableSlot *old, TupleTableSlot *new)
+{
+	int			at = column->attnum - 1;
+	Form_pg_attribute att;
+
+	if (!column->names_objects)
+		return column->toastable && same_toast(old, new, at);
+	att = TupleDescAttr(new->tts_tupleDescriptor, at);
+	slot_getsomeattrs(old, at + 1);
+	return !old->tts_isnull[at] && datumIsEqual(old->tts_values[at], new->tts_values[at], att->attbyval, att->attlen);
+}
+
+/*
  * A row: u16 number of columns, a field for each.  identity_only: what finds
- * the row, null for the others.  `unchanged`: the old row, whose values stored
- * out of line need not be sent again, unless they find the row.  (Where the whole
+ * the row, null for the others.  `unchanged`: the old row; values that are kept
+ * are not sent again, unless they find the row.  (Where the whole
  * row finds it, the old one has been sent.)
  */
 static void
@@ -357,9 +375,7 @@ put_row(const MgRelInfo *info, TupleTableSlot *row, bool identity_only, TupleTab
 
 		if (row->tts_isnull[at] || (identity_only && !column->is_identity))
 			appendStringInfoCharMacro(out, MG_FIELD_NULL);
-		else if (unchanged != NULL && column->toastable &&
-				 (!column->is_identity || info->n_identity == 0) &&
-				 same_toast(unchanged, row, at))
+		else if (unchanged != NULL && (!column->is_identity || info->n_identity == 0) && is_kept(column, unchanged, row))
 			appendStringInfoCharMacro(out, MG_FIELD_UNSENT);
 		else
 			mgrepl_field_put(column->codec, out, row->tts_values[at], false);

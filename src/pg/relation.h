@@ -27,6 +27,7 @@ typedef struct MgSentColumn
 {
 	AttrNumber	attnum;
 	bool		toastable;		/* may be stored out of line */
+	bool		names_objects;	/* mgrepl_codec_names_objects */
 	bool		is_identity;	/* other nodes find the row by it */
 	MgCodec    *codec;
 } MgSentColumn;

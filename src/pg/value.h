@@ -34,7 +34,7 @@
 
 /* The status of a field. */
 #define MG_FIELD_NULL		0
-#define MG_FIELD_UNSENT		1	/* stored out of line and not changed: the row has it already */
+#define MG_FIELD_UNSENT		1	/* not changed: the row has it already */
 #define MG_FIELD_VALUE		2
 
 /* What must be neutral around a codec's work. */

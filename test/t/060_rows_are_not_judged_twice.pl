@@ -209,8 +209,11 @@ define(q{DELETE FROM names WHERE id = 2}, q{CREATE TABLE named ()});
 # of an object that is gone a number is left, another one on each node
 $c->sql($_, join ';', ('CREATE TEMP TABLE numbers (a int); DROP TABLE numbers') x $_) for $c->all;
 define('CREATE TABLE dropped ()', 'CREATE TABLE stays ()', 'CREATE TABLE trail (t regclass, what text)', 'CREATE TABLE by_table (t regclass PRIMARY KEY, n int)',
-	q{INSERT INTO trail SELECT (ARRAY['dropped', 'stays'])[1 + i % 2]::regclass, i FROM generate_series(1, 300) i}, q{INSERT INTO by_table VALUES ('dropped', 1), ('stays', 2)}, 'DROP TABLE dropped');
-define(q{UPDATE trail SET what = 'u' || what}, 'UPDATE by_table SET n = n + 1', q{DELETE FROM trail WHERE what = 'u2'});
+	q{INSERT INTO trail SELECT (ARRAY['dropped', 'stays'])[1 + i % 2]::regclass, i FROM generate_series(1, 300) i}, q{INSERT INTO by_table VALUES ('dropped', 1), ('stays', 2)},
+	q{CREATE TABLE of_table (id int PRIMARY KEY, t regclass REFERENCES by_table ON DELETE CASCADE, n int); INSERT INTO of_table VALUES (1, 'dropped', 0), (2, 'dropped', 0)}, 'DROP TABLE dropped');
+define(q{UPDATE trail SET what = 'u' || what}, 'UPDATE by_table SET n = n + 1', q{DELETE FROM trail WHERE what = 'u2'},
+	'UPDATE of_table SET n = 1 WHERE id = 1', 'BEGIN; UPDATE by_table SET n = -n; UPDATE by_table SET n = -n; COMMIT');
+is($c->sql($_, 'SELECT count(*) FROM by_table JOIN of_table USING (t)'), 2, "an UPDATE of other columns leaves node $_ its number, by which rows refer to each other") for $c->all;
 $c->sql(2, $_) for q{DELETE FROM trail WHERE t <> 'stays'::regclass}, 'DELETE FROM by_table WHERE NOT EXISTS (SELECT FROM pg_class WHERE oid = t)';
 $c->same_content('rows that name something which is gone');
 is($c->sql($_, q{SELECT (SELECT count(*) FROM trail WHERE t = 'stays'::regclass), (SELECT string_agg(t || ' ' || n, ' ') FROM by_table)}), '150|stays 3', "node $_ has the others") for $c->all;
