@@ -379,3 +379,21 @@ mgrepl_find_by_content(MgOpenTable *t, const MgRow *key, const MgApplyPoint *at)
 	MemoryContextDelete(scratch);
 	return found;
 }
+
+/*
+ * Only for a row without an identity: many such searches lead to gathering.  Rows that an index should
+ * find by their identity would cost a pass each, and hold up the cluster for one node's damaged index.
+ */
+bool
+mgrepl_find_past_index(MgOpenTable *t, const MgRow *key)
+{
+	MemoryContext scratch;
+	bool		found;
+
+	if (t->scan == NULL || t->table->identity.n > 0)
+		return false;
+	scratch = AllocSetContextCreate(CurrentMemoryContext, "mgrepl match", ALLOCSET_SMALL_SIZES);
+	found = search_table(t, key, scratch);
+	MemoryContextDelete(scratch);
+	return found;
+}

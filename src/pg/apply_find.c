@@ -413,6 +413,6 @@ mgrepl_seek_row(MgOpenTable *t, const MgRow *key, const MgApplyPoint *at)
 void
 mgrepl_find_row(MgOpenTable *t, const MgRow *key, const MgApplyPoint *at)
 {
-	if (!mgrepl_seek_row(t, key, at))
+	if (!mgrepl_seek_row(t, key, at) && !mgrepl_find_past_index(t, key))
 		report_missing(t, key, at);
 }

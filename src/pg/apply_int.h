@@ -317,6 +317,9 @@ extern void mgrepl_wait_out(TransactionId xid, mg_seqno seqno, Relation rel, Ite
  */
 extern bool mgrepl_find_by_content(MgOpenTable *t, const MgRow *key, const MgApplyPoint *at);
 
+/* Once more, where that has not found it: an index is out of order when an attribute of its type has been dropped. */
+extern bool mgrepl_find_past_index(MgOpenTable *t, const MgRow *key);
+
 /* Sets the keys of t->scan to the row's values; false if it cannot have any such row. */
 extern bool mgrepl_set_finder_keys(MgOpenTable *t, const MgRow *key);
 

@@ -359,7 +359,10 @@ everywhere(1, "UPDATE folder SET n = 1 WHERE id = $_", "row $_ where its twin ha
 define('CREATE TYPE halved AS (a int, b int)', 'CREATE TABLE half (h halved PRIMARY KEY, v int)', 'INSERT INTO half VALUES (ROW(1, 1), 1), (ROW(1, 2), 2), (ROW(1, 3), 3)',
 	'ALTER TYPE halved DROP ATTRIBUTE b');
 everywhere(2, 'UPDATE half SET v = 4 WHERE v = 2; DELETE FROM half WHERE v = 3', 'and where it is the key that has become equal');
-define('DROP TABLE folder, half');
+define('CREATE TYPE reversed AS (a int, b int)', 'CREATE TABLE unsorted (k reversed PRIMARY KEY, v int)',
+	'INSERT INTO unsorted SELECT ROW(g, 1000 - g)::reversed, g FROM generate_series(1, 500) g', 'ALTER TYPE reversed DROP ATTRIBUTE a');
+everywhere(1, 'UPDATE unsorted SET v = 0 WHERE v = 2; DELETE FROM unsorted WHERE v > 100', 'rows are found although their index is out of order since');
+define('DROP TABLE folder, half, unsorted');
 
 # ---- keys that one server does not mind ----
 define('CREATE TABLE twice (a int NOT NULL, v int)', 'CREATE UNIQUE INDEX ON twice (a, a DESC)', 'CREATE TABLE unordered (id int, j json[], v int, PRIMARY KEY (id, j))');
