@@ -907,6 +907,7 @@ mgrepl_ddl_process_utility(PlannedStmt *pstmt, const char *query_string, bool re
 	}
 	if (mgrepl_is_applier)
 	{
+		mgrepl_ddl_refuse_statement_of_applier(&call);
 		call.context = PROCESS_UTILITY_SUBCOMMAND;	/* fires no event triggers, see ddl_run.c */
 		if (mgrepl_ddl_is_concurrent(parsetree))
 			call.pstmt = mgrepl_ddl_without_concurrency(pstmt);

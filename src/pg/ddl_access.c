@@ -22,7 +22,6 @@
 #include "catalog/pg_index.h"
 #include "catalog/pg_largeobject.h"
 #include "catalog/pg_proc.h"
-#include "commands/extension.h"
 #include "miscadmin.h"
 #include "replication/logicalworker.h"
 #include "utils/acl.h"
@@ -140,12 +139,8 @@ static void
 refuse_large_object_everywhere(void)
 {
 	mgrepl_ddl_refuse_rows();
-	if (mgrepl_is_applier && mgrepl_ddl_travelling != NULL && !creating_extension)
-		ereport(ERROR,
-				(errcode(ERRCODE_FEATURE_NOT_SUPPORTED),
-				 errmsg("a function makes a large object while a statement of another node is applied"),
-				 errdetail("The object would be on this node only."),
-				 errhint("Do it in a trigger.")));
+	if (mgrepl_ddl_travelling != NULL)
+		mgrepl_large_object_refuse_in_applier();
 }
 
 /* The list outlives a subtransaction that fails inside the statement.  What that one has made is gone when the list is read. */

@@ -194,6 +194,25 @@ mgrepl_ddl_call(const DdlCall *call)
 		call_hook(call);
 }
 
+/* The applier's own statements are parts of a query (ddl_run.c).  The origin refuses the same, if it comes to call the function. */
+void
+mgrepl_ddl_refuse_statement_of_applier(const DdlCall *call)
+{
+	Node	   *parsetree = call->pstmt->utilityStmt;
+	DdlPlan		plan = {0};
+
+	if (call->context == PROCESS_UTILITY_SUBCOMMAND || creating_extension ||
+		(!IsA(parsetree, TruncateStmt) && GetCommandLogLevel(parsetree) != LOGSTMT_DDL))
+		return;
+	mgrepl_ddl_classify(&plan, parsetree, call->query_string, call->query_string);
+	if (plan.what != DDL_LOCAL || plan.before != NULL)
+		ereport(ERROR,
+				(errcode(ERRCODE_FEATURE_NOT_SUPPORTED),
+				 errmsg("a function says %s while a transaction of another node is applied", CreateCommandName(parsetree)),
+				 errdetail("That would happen on this node only."),
+				 errhint("Run it before or after the statement that calls the function.")));
+}
+
 void
 mgrepl_ddl_call_with_triggers(const DdlCall *call)
 {

@@ -69,6 +69,9 @@ extern void mgrepl_ddl_process_utility(PlannedStmt *pstmt, const char *query_str
 /* A function that an applier has called has changed a row: ERROR, but in the script of an extension, whose tables travel behind it. */
 extern void mgrepl_ddl_refuse_rows_of_applier(Relation rel);
 
+/* The same for a statement that would travel if a session said it. */
+extern void mgrepl_ddl_refuse_statement_of_applier(const DdlCall *call);
+
 /* Nothing travels. */
 extern void mgrepl_ddl_call(const DdlCall *call);
 extern void mgrepl_ddl_call_with_triggers(const DdlCall *call);	/* and the tables that it makes are captured from now on */

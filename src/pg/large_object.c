@@ -32,6 +32,7 @@
 #include "catalog/indexing.h"
 #include "catalog/pg_largeobject.h"
 #include "catalog/pg_largeobject_metadata.h"
+#include "commands/extension.h"
 #include "common/hashfn.h"
 #include "common/pg_prng.h"
 #include "libpq/libpq-fs.h"
@@ -222,6 +223,32 @@ shared_export(PG_FUNCTION_ARGS)
 	return be_lo_export(fcinfo);
 }
 
+void
+mgrepl_large_object_refuse_in_applier(void)
+{
+	if (mgrepl_is_applier && !creating_extension)
+		ereport(ERROR,
+				(errcode(ERRCODE_FEATURE_NOT_SUPPORTED),
+				 errmsg("a function makes, changes or drops a large object while a transaction of another node is applied"),
+				 errdetail("That would happen on this node only."),
+				 errhint("Do it in a trigger.")));
+}
+
+static bool
+write_is_replicated(void)
+{
+	mgrepl_large_object_refuse_in_applier();
+	return mgrepl_ddl_change_is_replicated();
+}
+
+/* The hook on objects cannot tell a function from DROP OWNED, which appliers do run. */
+static Datum
+shared_unlink(PG_FUNCTION_ARGS)
+{
+	mgrepl_large_object_refuse_in_applier();
+	return be_lo_unlink(fcinfo);
+}
+
 /*
  * What is behind the descriptor, locked.  One that is not open is for PostgreSQL to
  * refuse.  An object that is gone since it was opened takes nothing more: PostgreSQL
@@ -252,7 +279,7 @@ shared_write(PG_FUNCTION_ARGS)
 	Oid			oid;
 	int32		n;
 
-	if (!mgrepl_ddl_change_is_replicated())
+	if (!write_is_replicated())
 		return be_lowrite(fcinfo);
 	oid = lock_opened(PG_GETARG_INT32(0), &offset);
 	n = DatumGetInt32(be_lowrite(fcinfo));
@@ -267,7 +294,7 @@ truncate_opened(FunctionCallInfo fcinfo, PGFunction by, int64 len)
 	Oid			oid;
 	Datum		result;
 
-	if (!mgrepl_ddl_change_is_replicated())
+	if (!write_is_replicated())
 		return by(fcinfo);
 	oid = lock_opened(PG_GETARG_INT32(0), &offset);
 	result = by(fcinfo);
@@ -292,7 +319,7 @@ shared_put(PG_FUNCTION_ARGS)
 {
 	Oid			oid = PG_GETARG_OID(0);
 
-	if (!mgrepl_ddl_change_is_replicated())
+	if (!write_is_replicated())
 		return be_lo_put(fcinfo);
 	mgrepl_commit_require_ready();
 	lock_object(oid);
@@ -355,6 +382,7 @@ mgrepl_large_object_install(void)
 		{F_LO_TRUNCATE, shared_truncate},
 		{F_LO_TRUNCATE64, shared_truncate64},
 		{F_LO_PUT, shared_put},
+		{F_LO_UNLINK, shared_unlink},
 		{F_LO_CREAT, shared_creat},
 		{F_LO_CREATE, shared_create},
 		{F_LO_FROM_BYTEA, shared_from_bytea},

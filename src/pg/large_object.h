@@ -22,6 +22,9 @@ extern void mgrepl_large_object_install(void);
 extern void mgrepl_large_object_made(Oid oid);
 extern void mgrepl_large_object_dropped(Oid oid);
 
+/* A function is about to write to one: ERROR in an applier, but in the script of an extension. */
+extern void mgrepl_large_object_refuse_in_applier(void);
+
 /* Captures what has become of those that were touched since the last call. */
 extern void mgrepl_large_object_settle(void);
 

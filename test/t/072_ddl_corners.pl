@@ -370,6 +370,19 @@ $c->sql(2, 'INSERT INTO fast VALUES (1)');
 same('and moves no sequence of all', q{CREATE SEQUENCE of_all; ALTER TABLE fast ADD n int DEFAULT nextval('of_all')}, 'SELECT is_called FROM of_all', 'f');
 $c->refuses(1, q{CREATE FUNCTION draws(int) RETURNS bigint IMMUTABLE LANGUAGE plpgsql AS $$ BEGIN RETURN nextval('public.of_all'); END $$;
 	CREATE TABLE nope AS SELECT 1 AS a; CREATE UNIQUE INDEX ON nope (draws(a))}, '0A000', qr/functions of indexes cannot write/, 'nor does the function of an index');
+$c->sql(1, q{SELECT lo_from_bytea(6000, 'abc'); CREATE FUNCTION obeys(text) RETURNS int LANGUAGE plpgsql AS 'BEGIN EXECUTE $1; RETURN 1; END';
+	CREATE UNLOGGED TABLE each_own (id int); CREATE TABLE for_all AS SELECT 1 AS a});
+$c->settle;
+for my $sql ('SELECT lo_unlink(6000)', q{SELECT lo_put(6000, 0, 'z')}, q{SELECT lowrite(lo_open(6000, 131072), 'z')}, 'SELECT lo_truncate(lo_open(6000, 131072), 1)',
+	'TRUNCATE for_all', 'CREATE TABLE unmade ()', 'GRANT SELECT ON for_all TO u')
+{
+	$c->sql(2, 'INSERT INTO each_own VALUES (1)');
+	same("USING for another node's own rows cannot say: $sql", "ALTER TABLE each_own ALTER id TYPE int USING obeys(\$\$$sql\$\$)",
+		q{SELECT lo_get(6000), count(*), to_regclass('unmade'), has_table_privilege('u', 'for_all', 'SELECT') FROM for_all}, '\x616263|1||f');
+}
+$c->sql(2, 'INSERT INTO each_own VALUES (1)');
+same('but what changes nothing of all', q{ALTER TABLE each_own ALTER id TYPE int USING obeys('DROP TABLE IF EXISTS unmade') + length(lo_get(6000))}, 'SELECT id FROM each_own', 4);
+$c->sql(1, 'SELECT lo_unlink(6000)');
 same('USING is not computed for a table whose rows travel', q{CREATE FUNCTION drawn() RETURNS bigint IMMUTABLE LANGUAGE plpgsql AS $$ BEGIN RETURN nextval('public.of_all'); END $$;
 	CREATE TABLE converted AS SELECT 1 AS a; ALTER TABLE converted ALTER a TYPE bigint USING drawn()}, 'TABLE converted');
 same("a default that is computed once, and needs the origin's session", q{CREATE FUNCTION of_session() RETURNS int STABLE LANGUAGE plpgsql AS 'BEGIN RETURN (SELECT a FROM mine); END';
