@@ -598,14 +598,19 @@ altered_by(Node *parsetree)
 	return IsA(parsetree, AlterTableStmt) ? RangeVarGetRelid(((AlterTableStmt *) parsetree)->relation, NoLock, true) : InvalidOid;
 }
 
-/* Its table is looked up again behind it, here and by the parts of the statement on other nodes. */
+/*
+ * What it has made or altered is looked up again behind it, here and by the parts of the statement on other
+ * nodes.  The role counts for "$user".  Scripts and triggers of TRUNCATE may set what they like.
+ */
 static void
-require_same_names(Node *parsetree, const char *path, Oid relid)
+require_same_names(Node *parsetree, const DdlPlan *plan, const char *path, Oid role, Oid relid)
 {
-	if (OidIsValid(relid) && (strcmp(path, namespace_search_path) != 0 || altered_by(parsetree) != relid))
+	if (!plan->script && !IsA(parsetree, TruncateStmt) &&
+		(strcmp(path, namespace_search_path) != 0 || GetUserId() != role || (OidIsValid(relid) && altered_by(parsetree) != relid)))
 		ereport(ERROR,
 				(errcode(ERRCODE_FEATURE_NOT_SUPPORTED),
-				 errmsg("a function has changed search_path, or what the table's name means, in the middle of ALTER TABLE"),
+				 errmsg("a function has changed search_path, the role, or what the table's name means, in the middle of %s",
+						CreateCommandName(parsetree)),
 				 errdetail("The statement's names could mean other objects on other nodes."),
 				 errhint("Give the function a SET clause, which ends with it.")));
 }
@@ -822,6 +827,7 @@ mgrepl_ddl_call_and_capture(const DdlCall *call, const DdlPlan *planned, const c
 		else
 		{
 			char	   *path = pstrdup(namespace_search_path);
+			Oid			role = GetUserId();
 			Oid			named = altered_by(parsetree);
 			Oid			logged = mgrepl_ddl_becomes_logged(parsetree);
 
@@ -836,7 +842,7 @@ mgrepl_ddl_call_and_capture(const DdlCall *call, const DdlPlan *planned, const c
 			capture_said(call, plan->travels != NULL ? plan->travels : mgrepl_ddl_with_index_schemas(parsetree, sql, call->pstmt->stmt_location));
 			mgrepl_capture_truncate_begins(emptied);
 			mgrepl_ddl_call_planned(&part, plan);
-			require_same_names(parsetree, path, named);
+			require_same_names(parsetree, plan, path, role, named);
 			mgrepl_capture_truncated(emptied);
 			if (IsA(parsetree, TruncateStmt))
 				mgrepl_serializable_truncated();

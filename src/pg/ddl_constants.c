@@ -34,6 +34,7 @@
 #include "parser/parse_node.h"
 #include "utils/builtins.h"
 #include "utils/fmgroids.h"
+#include "utils/guc.h"
 #include "utils/lsyscache.h"
 #include "utils/syscache.h"
 
@@ -84,6 +85,17 @@ is_constant_of_definition(void)
 							  parser->p_expr_kind == EXPR_KIND_STATS_EXPRESSION);
 }
 
+/* Other nodes do not call the functions of its constraints.  So what these set must not reach the rest of the statement. */
+static Datum
+read_checked(FunctionCallInfo fcinfo)
+{
+	int			level = NewGUCNestLevel();
+	Datum		value = domain_in(fcinfo);
+
+	AtEOXact_GUC(false, level);
+	return value;
+}
+
 static Datum
 read_domain(PG_FUNCTION_ARGS)
 {
@@ -91,8 +103,10 @@ read_domain(PG_FUNCTION_ARGS)
 	Oid			input;
 	Oid			ioparam;
 
-	if (!mgrepl_is_applier || PG_ARGISNULL(1) || !(is_constant_of_statement() || is_constant_of_definition()))
+	if (PG_ARGISNULL(1) || !(is_constant_of_statement() || is_constant_of_definition()))
 		return domain_in(fcinfo);
+	if (!mgrepl_is_applier)
+		return read_checked(fcinfo);
 	if (PG_ARGISNULL(0))
 		PG_RETURN_NULL();
 	getTypeInputInfo(getBaseTypeAndTypmod(PG_GETARG_OID(1), &typmod), &input, &ioparam);

@@ -430,7 +430,12 @@ define('CREATE UNLOGGED TABLE astray (v int)', 'INSERT INTO astray VALUES (1)',
 $c->refuses(1, 'ALTER TABLE astray ALTER v TYPE bigint USING leads_astray(v), SET LOGGED', '0A000', qr/changed search_path/, 'a function changes what the name of the table means');
 define(q{CREATE FUNCTION shadows(int) RETURNS int LANGUAGE plpgsql AS 'BEGIN CREATE TEMP TABLE astray (); RETURN $1; END'});
 $c->refuses(1, 'ALTER TABLE astray ALTER v TYPE bigint USING shadows(v), SET LOGGED', '0A000', qr/name means/, '... by a temporary table');
-define('DROP TABLE astray');
+define('DROP TABLE astray', q{CREATE FUNCTION to_app() RETURNS int LANGUAGE plpgsql AS 'BEGIN SET LOCAL search_path = app, public; SET LOCAL DateStyle = DMY; RETURN 1; END'},
+	q{CREATE FUNCTION sure() RETURNS int IMMUTABLE LANGUAGE plpgsql AS 'BEGIN RETURN public.to_app(); END'}, 'CREATE DOMAIN misleading AS int CHECK (to_app() = 1)');
+everywhere(1, q{CREATE TABLE astray (a misleading[] DEFAULT '{1}', d date DEFAULT '01/02/2003'); CREATE VIEW astray_too AS SELECT '{1}'::misleading[] AS a; INSERT INTO public.astray VALUES (NULL)},
+	'what the check of a constant sets does not reach the statement');
+$c->refuses(1, 'CREATE TABLE nope (a int, b int GENERATED ALWAYS AS (sure()) STORED)', '0A000', qr/changed search_path/, 'a function changes where the new table is looked for');
+define('DROP TABLE astray; DROP VIEW astray_too');
 $c->refuses(1, $_, '0A000', qr/by hand/, $_) for
 	q{WITH x AS (UPDATE pg_constraint SET conname = 'other' WHERE conname = 'tenants_pkey') UPDATE pg_constraint SET convalidated = false WHERE oid = 0},
 	q{BEGIN; UPDATE pg_constraint SET convalidated = false WHERE conname = 'tenants_pkey'; SAVEPOINT s; UPDATE pg_constraint SET convalidated = false WHERE oid = 0; ROLLBACK TO s; COMMIT};
