@@ -159,6 +159,9 @@ extern void mgrepl_capture_subxact(SubXactEvent event, SubTransactionId my, SubT
  */
 extern bool mgrepl_capture_install(Oid relid);
 
+/* A statement has just altered this trigger.  If it captures rows, it fires again at once: the statement may go on to call functions that write. */
+extern void mgrepl_capture_keep_firing(Oid trigger);
+
 /* What that trigger calls; InvalidOid without the extension. */
 extern Oid	mgrepl_capture_function(void);
 

@@ -22,6 +22,7 @@
 #include "catalog/pg_index.h"
 #include "catalog/pg_largeobject.h"
 #include "catalog/pg_proc.h"
+#include "catalog/pg_trigger.h"
 #include "miscadmin.h"
 #include "replication/logicalworker.h"
 #include "utils/acl.h"
@@ -33,6 +34,7 @@
 #include "utils/syscache.h"
 
 #include "pg/across.h"
+#include "pg/capture.h"
 #include "pg/compat.h"
 #include "pg/ddl.h"
 #include "pg/ddl_call.h"
@@ -238,6 +240,8 @@ object_access(ObjectAccessType access, Oid class, Oid object, int subid, void *a
 	if ((access == OAT_POST_CREATE || access == OAT_POST_ALTER) &&
 		(mgrepl_is_applier ? mgrepl_ddl_travelling != NULL : mgrepl_ddl_inside.travels))
 		mgrepl_ddl_note_defined(class, object, subid);
+	if (class == TriggerRelationId && access == OAT_POST_ALTER && (mgrepl_is_applier || mgrepl_ddl_inside.travels))
+		mgrepl_capture_keep_firing(object);
 	mgrepl_ddl_script_accesses(access, class, object, subid);
 	if (next_hook != NULL)
 		next_hook(access, class, object, subid, arg);

@@ -281,7 +281,7 @@ plan_alter_table_command(DdlPlan *plan, AlterTableStmt *stmt, Relation rel, Alte
 			break;
 		case AT_EnableTrigAll:
 		case AT_DisableTrigAll:
-			/* A superuser reaches the trigger that captures rows, which is put right behind it; for others it is not there. */
+			/* A superuser reaches the trigger that captures rows, which is put right at once; for others it is not there. */
 			if (!superuser() && rel != NULL)
 				mgrepl_ddl_require_no_systems_trigger(RelationGetRelid(rel));
 			break;

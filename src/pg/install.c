@@ -31,8 +31,10 @@
 #include "utils/acl.h"
 #include "utils/builtins.h"
 #include "utils/fmgroids.h"
+#include "utils/inval.h"
 #include "utils/lsyscache.h"
 #include "utils/rel.h"
+#include "utils/snapmgr.h"
 #include "utils/syscache.h"
 
 #include "pg/capture.h"
@@ -155,6 +157,31 @@ mgrepl_capture_install(Oid relid)
 	Oid			function = mgrepl_capture_function();
 
 	return OidIsValid(function) && install(relid, function);
+}
+
+void
+mgrepl_capture_keep_firing(Oid trigger)
+{
+	Relation	triggers = table_open(TriggerRelationId, RowExclusiveLock);
+	ScanKeyData key;
+	SysScanDesc scan;
+	HeapTuple	tuple;
+	Form_pg_trigger form;
+
+	ScanKeyInit(&key, Anum_pg_trigger_oid, BTEqualStrategyNumber, F_OIDEQ, ObjectIdGetDatum(trigger));
+	scan = systable_beginscan(triggers, TriggerOidIndexId, true, SnapshotSelf, 1, &key);
+	tuple = heap_copytuple(systable_getnext(scan));
+	systable_endscan(scan);
+	form = HeapTupleIsValid(tuple) ? (Form_pg_trigger) GETSTRUCT(tuple) : NULL;
+	if (form != NULL && form->tgisinternal && form->tgenabled != TRIGGER_FIRES_ALWAYS && form->tgfoid == mgrepl_capture_function())
+	{
+		CommandCounterIncrement();
+		form->tgenabled = TRIGGER_FIRES_ALWAYS;
+		CatalogTupleUpdate(triggers, &tuple->t_self, tuple);
+		CacheInvalidateRelcacheByRelid(form->tgrelid);
+		CommandCounterIncrement();
+	}
+	table_close(triggers, RowExclusiveLock);
 }
 
 /*

@@ -271,6 +271,11 @@ same('rows that are computed with a cast to text travel', q{CREATE TYPE mood AS 
 
 $c->sql(1, 'SET ROLE u; CREATE TABLE untriggered (a int); ALTER TABLE untriggered DISABLE TRIGGER ALL');
 unlike(slurp_file($c->node(1)->logfile), qr/you don't own a lock/, 'an owner disables all triggers without a warning');
+$c->sql(1, q{INSERT INTO untriggered VALUES (1); CREATE FUNCTION adds(int) RETURNS bool LANGUAGE sql AS 'INSERT INTO untriggered SELECT 2 WHERE $1 = 1; SELECT true'});
+$c->refuses(1, "SET session_replication_role = replica; ALTER TABLE untriggered $_ TRIGGER ALL, ADD CHECK (adds(a))", '0A000', qr/while it is altered/, "no row gets past capture behind $_ TRIGGER ALL")
+  for qw(DISABLE ENABLE);
+same('which can be said twice', 'ALTER TABLE untriggered DISABLE TRIGGER ALL, ENABLE TRIGGER ALL; INSERT INTO untriggered VALUES (3)', 'SELECT sum(a) FROM untriggered', 4);
+same('and with SET LOGGED', 'ALTER TABLE untriggered SET UNLOGGED; ALTER TABLE untriggered DISABLE TRIGGER ALL, SET LOGGED; INSERT INTO untriggered VALUES (4)', 'SELECT sum(a) FROM untriggered', 8);
 
 # ---- a domain over the number of an object ----
 same('rows that a cast to it computes travel', q{CREATE DOMAIN number AS oid; CREATE TABLE numbered (id int PRIMARY KEY, r regclass); INSERT INTO numbered VALUES (1, 'numbered');
