@@ -7,7 +7,7 @@
  * the same on every node if it consists of:
  *
  *	 - the kinds of nodes that may_differ_walker() lists
- *	 - PostgreSQL's own immutable functions but sends_own_bytes(), and the stable ones that is_steady() lists.
+ *	 - PostgreSQL's own immutable functions but sends_own_bytes() and compares_bytes(), and the stable ones that is_steady() lists.
  *	   Of another function only its volatility is known, and nothing checks that promise.
  *
  * The number of an object is another one on each node.  So these differ all the same: a value
@@ -132,6 +132,14 @@ sends_own_bytes(Oid function)
 		function == F_JSONPATH_SEND || function == F_TSVECTORSEND || function == F_TSQUERYSEND || function == F_UNKNOWNSEND;
 }
 
+/* *= and its kin.  Equal values can have other bytes on other nodes: an array's bitmap of nulls does not travel. */
+static bool
+compares_bytes(Oid function)
+{
+	return function == F_RECORD_IMAGE_EQ || function == F_RECORD_IMAGE_NE || function == F_RECORD_IMAGE_LT || function == F_RECORD_IMAGE_GT ||
+		function == F_RECORD_IMAGE_LE || function == F_RECORD_IMAGE_GE || function == F_BTRECORDIMAGECMP;
+}
+
 static bool
 function_may_differ(Oid function, void *use)
 {
@@ -139,7 +147,7 @@ function_may_differ(Oid function, void *use)
 
 	if (function >= FirstNormalObjectId)
 		return *(Use *) use == USE_COMPUTES || volatility != PROVOLATILE_IMMUTABLE || mgrepl_differ_is_of_user(function);
-	if (sends_own_bytes(function))
+	if (sends_own_bytes(function) || compares_bytes(function))
 		return true;
 	return volatility != PROVOLATILE_IMMUTABLE && (volatility != PROVOLATILE_STABLE || !is_steady(function));
 }

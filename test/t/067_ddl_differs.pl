@@ -135,6 +135,7 @@ for my $change (
 		[qw(json json_send)], [qw(jsonb jsonb_send)], [qw(jsonpath jsonpath_send)], [qw(tsvector tsvectorsend)], [qw(tsquery tsquerysend)]),
 	q{ALTER TABLE %s ADD f float8; UPDATE %s SET f = '-NaN'; ALTER TABLE %s ALTER f TYPE bytea USING float8send(f)},
 	q{ALTER TABLE %s ADD f float4; UPDATE %s SET f = '-NaN'; ALTER TABLE %s ADD c bytea GENERATED ALWAYS AS (float4send(f)) STORED},
+	q{CREATE TYPE imaged AS (f float8); ALTER TABLE %s ADD k imaged; UPDATE %s SET k.f = '-NaN'; ALTER TABLE %s ADD c bool GENERATED ALWAYS AS (k *= '(NaN)'::imaged) STORED},
 	q{CREATE TEXT SEARCH CONFIGURATION pg_temp.c (copy = english); SET default_text_search_config = 'pg_temp.c'; ALTER TABLE %s ALTER v TYPE tsvector USING to_tsvector('the running dogs')},
 	q{SELECT isn_weak(true); ALTER TABLE %s ALTER v TYPE isbn13 USING v::isbn13},
 	q{SELECT isn_weak(true); ALTER TABLE %s ALTER v TYPE isbn13[] USING ('{' || v || '}')::isbn13[]},
