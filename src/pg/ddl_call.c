@@ -61,6 +61,7 @@
 #include "pg/sequence.h"
 #include "pg/serializable.h"
 #include "pg/shmem.h"
+#include "pg/statement.h"
 
 /* So long nobody minds to wait for a transaction's statements. */
 #define LONG_MS			200
@@ -600,18 +601,19 @@ altered_by(Node *parsetree)
 
 /*
  * What it has made or altered is looked up again behind it, here and by the parts of the statement on other
- * nodes.  The role counts for "$user".  Scripts and triggers of TRUNCATE may set what they like.
+ * nodes.  These may not call the function, and read the rest of the statement under the settings with which
+ * it has begun.  Scripts and triggers of TRUNCATE may set what they like.
  */
 static void
-require_same_names(Node *parsetree, const DdlPlan *plan, const char *path, Oid role, Oid relid)
+require_same_meaning(Node *parsetree, const DdlPlan *plan, const char *environment, Oid relid)
 {
 	if (!plan->script && !IsA(parsetree, TruncateStmt) &&
-		(strcmp(path, namespace_search_path) != 0 || GetUserId() != role || (OidIsValid(relid) && altered_by(parsetree) != relid)))
+		(strcmp(environment, mgrepl_statement_environment()) != 0 || (OidIsValid(relid) && altered_by(parsetree) != relid)))
 		ereport(ERROR,
 				(errcode(ERRCODE_FEATURE_NOT_SUPPORTED),
-				 errmsg("a function has changed search_path, the role, or what the table's name means, in the middle of %s",
+				 errmsg("a function has changed search_path, another setting, the role, or what the table's name means, in the middle of %s",
 						CreateCommandName(parsetree)),
-				 errdetail("The statement's names could mean other objects on other nodes."),
+				 errdetail("The statement's names and constants could mean something else on other nodes."),
 				 errhint("Give the function a SET clause, which ends with it.")));
 }
 
@@ -826,8 +828,7 @@ mgrepl_ddl_call_and_capture(const DdlCall *call, const DdlPlan *planned, const c
 			call_for_rows(&part, plan, sql);
 		else
 		{
-			char	   *path = pstrdup(namespace_search_path);
-			Oid			role = GetUserId();
+			char	   *environment = mgrepl_statement_environment();
 			Oid			named = altered_by(parsetree);
 			Oid			logged = mgrepl_ddl_becomes_logged(parsetree);
 
@@ -842,7 +843,7 @@ mgrepl_ddl_call_and_capture(const DdlCall *call, const DdlPlan *planned, const c
 			capture_said(call, plan->travels != NULL ? plan->travels : mgrepl_ddl_with_index_schemas(parsetree, sql, call->pstmt->stmt_location));
 			mgrepl_capture_truncate_begins(emptied);
 			mgrepl_ddl_call_planned(&part, plan);
-			require_same_names(parsetree, plan, path, role, named);
+			require_same_meaning(parsetree, plan, environment, named);
 			mgrepl_capture_truncated(emptied);
 			if (IsA(parsetree, TruncateStmt))
 				mgrepl_serializable_truncated();

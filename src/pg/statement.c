@@ -4,6 +4,7 @@
 #include "postgres.h"
 
 #include "access/xact.h"
+#include "lib/stringinfo.h"
 #include "miscadmin.h"
 #include "utils/guc.h"
 
@@ -64,6 +65,22 @@ carry_own(Settings *settings)
 		if (all[i]->source >= PGC_S_GLOBAL && (all[i]->context == PGC_USERSET || all[i]->context == PGC_SUSET) &&
 			strchr(all[i]->name, '.') != NULL && pg_strncasecmp(all[i]->name, "mgrepl.", 7) != 0)
 			carry(settings, all[i]->name);
+}
+
+char *
+mgrepl_statement_environment(void)
+{
+	StringInfoData text;
+
+	initStringInfo(&text);
+	appendStringInfo(&text, "%u %u", GetSessionUserId(), GetUserId());
+	for (int i = 0; i < lengthof(carried_settings); i++)
+	{
+		const char *value = strchr(carried_settings[i], '.') == NULL ? GetConfigOption(carried_settings[i], true, false) : NULL;
+
+		appendStringInfo(&text, "\n%s", value != NULL ? value : "");
+	}
+	return text.data;
 }
 
 void

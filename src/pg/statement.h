@@ -32,6 +32,9 @@ typedef struct MgStatement
 /* Encodes the body of a STATEMENT event: the SQL text with the present environment. */
 extern void mgrepl_ddl_encode(mg_buf *body, const char *sql);
 
+/* The role and PostgreSQL's settings of that environment, as a text that is only to be compared. */
+extern char *mgrepl_statement_environment(void);
+
 /* Reads such a body, into the current memory context.  ERROR if it is none. */
 extern void mgrepl_statement_decode(const mg_event *event, MgStatement *st);
 

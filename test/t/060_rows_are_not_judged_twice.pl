@@ -435,6 +435,8 @@ define('DROP TABLE astray', q{CREATE FUNCTION to_app() RETURNS int LANGUAGE plpg
 everywhere(1, q{CREATE TABLE astray (a misleading[] DEFAULT '{1}', d date DEFAULT '01/02/2003'); CREATE VIEW astray_too AS SELECT '{1}'::misleading[] AS a; INSERT INTO public.astray VALUES (NULL)},
 	'what the check of a constant sets does not reach the statement');
 $c->refuses(1, 'CREATE TABLE nope (a int, b int GENERATED ALWAYS AS (sure()) STORED)', '0A000', qr/changed search_path/, 'a function changes where the new table is looked for');
+define(q{CREATE FUNCTION flies() RETURNS int STABLE LANGUAGE plpgsql AS $$ BEGIN PERFORM set_config('TimeZone', 'Asia/Tokyo', true); RETURN 1; END $$});
+$c->refuses(1, q{ALTER TABLE astray ADD b int DEFAULT flies(), ADD c timestamptz DEFAULT '2020-01-01'}, '0A000', qr/another setting/, '... or what a later constant means');
 define('DROP TABLE astray; DROP VIEW astray_too');
 $c->refuses(1, $_, '0A000', qr/by hand/, $_) for
 	q{WITH x AS (UPDATE pg_constraint SET conname = 'other' WHERE conname = 'tenants_pkey') UPDATE pg_constraint SET convalidated = false WHERE oid = 0},
