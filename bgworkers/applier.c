@@ -62,6 +62,7 @@
 #include "pg/commit.h"
 #include "pg/compat.h"
 #include "pg/counters.h"
+#include "pg/error.h"
 #include "pg/guc.h"
 #include "pg/mark.h"
 #include "pg/names.h"
@@ -575,6 +576,8 @@ try_group(const MgOrderEntry *group, int *n)
 		MemoryContextSwitchTo(old);
 		error = CopyErrorData();
 		FlushErrorState();
+		if (mgrepl_error_is_made_up(error))
+			error->sqlerrcode = ERRCODE_RAISE_EXCEPTION;	/* no wait would end it */
 		blame_prepared(error, group[0].seqno);
 		disable_timeout(blocked_timeout, false);
 		QueryCancelPending = false;

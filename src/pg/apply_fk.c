@@ -322,7 +322,7 @@ cast_value(MgApplyForeignKey *fk, int column, Datum *value)
 	Cast		cast = {fk, column, *value};
 	ErrorData  *error = mgrepl_try(call_cast, &cast);
 
-	if (error != NULL && mgrepl_ddl_may_pass(error->sqlerrcode))
+	if (error != NULL && mgrepl_ddl_may_pass(error))
 		ReThrowError(error);
 	*value = cast.value;
 	return error == NULL;

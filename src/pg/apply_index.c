@@ -351,7 +351,7 @@ enter_or_give_up(Entry *e)
 
 	if (error == NULL)
 		return;
-	if (mgrepl_ddl_may_pass(error->sqlerrcode))
+	if (mgrepl_ddl_may_pass(error))
 		ReThrowError(error);
 	if (index->rd_index->indisvalid)
 		mgrepl_lock_table(RelationGetRelid(e->t->rel), AccessExclusiveLock, e->at->seqno);

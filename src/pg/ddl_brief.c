@@ -120,7 +120,7 @@ mgrepl_ddl_try_briefly(void (*what) (void *arg), void *arg, int ms, bool hides_d
 	mgrepl_lock_timeout_of_session = of_session;
 
 	/* A later error may be what a function has made of the timeout.  A client's cancel is not. */
-	if (brief.hidden != 0 && (is_of_wait(error) || !mgrepl_ddl_may_pass(error->sqlerrcode)))
+	if (brief.hidden != 0 && (is_of_wait(error) || !mgrepl_ddl_may_pass(error)))
 		error->sqlerrcode = brief.hidden;
 	return error;
 }

@@ -414,7 +414,7 @@ try_with(void (*what) (List *definitions, bool same_version), mg_reader r)
 	Attempt		attempt = {what, r};
 	ErrorData  *error = what == compare ? mgrepl_try_to_look(read_and_do, &attempt) : mgrepl_try(read_and_do, &attempt);
 
-	if (error != NULL && mgrepl_ddl_may_pass(error->sqlerrcode))
+	if (error != NULL && mgrepl_ddl_may_pass(error))
 		ReThrowError(error);
 	return error;
 }

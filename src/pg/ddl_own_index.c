@@ -381,7 +381,7 @@ try_to_make_again(Aside *one)
 
 	if (error == NULL)
 		return;
-	if (mgrepl_ddl_may_pass(error->sqlerrcode))
+	if (mgrepl_ddl_may_pass(error))
 		ReThrowError(error);
 	ereport(LOG,
 			(errmsg("mgrepl: index \"%s\" of this node only is dropped: it does not go with what another node has made of its table: %s",

@@ -907,7 +907,7 @@ mgrepl_ddl_run(const char *sql)
 			mgrepl_ddl_inside.uncopied = NIL;
 			if (lend_tablespace(error))
 				continue;
-			if (mgrepl_ddl_may_pass(error->sqlerrcode) && repairs < REPAIRS_MAX && mgrepl_ddl_repair_lasting(error, raw->stmt))
+			if (mgrepl_ddl_may_pass(error) && repairs < REPAIRS_MAX && mgrepl_ddl_repair_lasting(error, raw->stmt))
 			{
 				repairs++;
 				FreeErrorData(error);
@@ -920,9 +920,9 @@ mgrepl_ddl_run(const char *sql)
 			}
 
 			/* Once for each function, of which a TRUNCATE can meet many. */
-			if (!mgrepl_ddl_may_pass(error->sqlerrcode) && mgrepl_ddl_try_without_inlining(error))
+			if (!mgrepl_ddl_may_pass(error) && mgrepl_ddl_try_without_inlining(error))
 				continue;
-			if (mgrepl_ddl_may_pass(error->sqlerrcode) || repairs++ == REPAIRS_MAX)
+			if (mgrepl_ddl_may_pass(error) || repairs++ == REPAIRS_MAX)
 				ReThrowError(error);
 			if (!mgrepl_ddl_repair(error, &raw->stmt))
 			{

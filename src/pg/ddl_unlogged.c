@@ -290,7 +290,7 @@ empty_unless_valid(Oid relid, HeapTuple constraint)
 	if (OidIsValid(referenced) && mgrepl_ddl_lacks_referenced_rows(referenced))
 		return;
 	error = mgrepl_try(look_as_owner, &look);
-	if (!look.passed && mgrepl_ddl_may_pass(error->sqlerrcode) && !mgrepl_ddl_is_raised_by_function(error))
+	if (!look.passed && mgrepl_ddl_may_pass(error) && !mgrepl_ddl_is_raised_by_function(error))
 		ReThrowError(error);
 	FreeErrorData(error);
 	if (!look.passed)

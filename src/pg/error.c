@@ -120,8 +120,18 @@ mgrepl_try_to_look(void (*what) (void *arg), void *arg)
 }
 
 bool
-mgrepl_ddl_may_pass(int code)
+mgrepl_error_is_made_up(const ErrorData *error)
 {
+	return error->domain != NULL && strcmp(error->domain, PG_TEXTDOMAIN("plpgsql")) == 0;
+}
+
+bool
+mgrepl_ddl_may_pass(const ErrorData *error)
+{
+	int			code = error->sqlerrcode;
+
+	if (mgrepl_error_is_made_up(error))
+		return false;
 	switch (ERRCODE_TO_CATEGORY(code))
 	{
 		case ERRCODE_TRANSACTION_ROLLBACK:

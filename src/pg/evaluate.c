@@ -187,7 +187,7 @@ mgrepl_evaluate_old(MgEvaluated *e, TupleTableSlot *slot, uint64 row)
 
 	if (error == NULL)
 		return true;
-	if (mgrepl_ddl_may_pass(error->sqlerrcode))
+	if (mgrepl_ddl_may_pass(error))
 		ReThrowError(error);
 	FreeErrorData(error);
 	return false;

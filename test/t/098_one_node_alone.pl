@@ -209,6 +209,15 @@ sub applied
 	}
 }
 
+# ---- and rows of all, for an index ----
+{
+	$c->sql(1, q{CREATE TABLE stalls AS SELECT 1 AS a; CREATE FUNCTION pretends(int) RETURNS int IMMUTABLE LANGUAGE plpgsql AS
+		$$ BEGIN IF current_setting('port') <> 'PORT' THEN RAISE disk_full; END IF; RETURN $1; END $$} =~ s/PORT/$c->node(1)->port/er);
+	applied('CREATE INDEX stalls_i ON stalls (pretends(a))');
+	is($c->sql(2, q{SELECT indisvalid FROM pg_index WHERE indexrelid = 'stalls_i'::regclass}), 'f', 'a node does not wait for a disk that a function calls full');
+	applied('DROP TABLE stalls');
+}
+
 # ---- a function refuses unlogged rows in words that look like those of inlining, and are new each time ----
 {
 	$c->sql(1, q{CREATE UNLOGGED TABLE mimicked (a int); CREATE FUNCTION mimics(a int) RETURNS int IMMUTABLE LANGUAGE plpgsql AS
