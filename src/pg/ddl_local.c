@@ -420,6 +420,54 @@ mgrepl_ddl_temporary_statistics(Oid relid)
 	return found;
 }
 
+bool
+mgrepl_ddl_drop_temporary(List *objects)
+{
+	ListCell   *lc;
+
+	foreach(lc, objects)
+	{
+		const ObjectAddress *object = lfirst(lc);
+
+		/* The list was read without locks.  The object's session may have dropped it since. */
+		AcquireDeletionLock(object, 0);
+		if (!SearchSysCacheExists1(get_object_catcache_oid(object->classId), ObjectIdGetDatum(object->objectId)))
+			continue;
+		ereport(LOG,
+				(errmsg("mgrepl: %s is dropped: it ends with its session, and may be in the way of a statement of another node",
+						getObjectDescription(object, true))));
+		performDeletion(object, DROP_CASCADE, PERFORM_DELETION_QUIETLY);
+		CommandCounterIncrement();
+	}
+	return objects != NIL;
+}
+
+void
+mgrepl_ddl_free_statistics_name(const char *name)
+{
+	List	   *objects = mgrepl_ddl_temporary_statistics(InvalidOid);
+	ListCell   *lc;
+
+	foreach(lc, objects)
+	{
+		HeapTuple	tuple = SearchSysCacheCopy1(STATEXTOID, ObjectIdGetDatum(((ObjectAddress *) lfirst(lc))->objectId));
+
+		if (!HeapTupleIsValid(tuple) || strcmp(NameStr(((Form_pg_statistic_ext) GETSTRUCT(tuple))->stxname), name) != 0)
+			objects = foreach_delete_current(objects, lc);
+	}
+	(void) mgrepl_ddl_drop_temporary(objects);
+}
+
+bool
+mgrepl_ddl_is_name_of_temporary_statistics(List *names)
+{
+	char	   *name;
+	Oid			schema = QualifiedNameGetCreationNamespace(names, &name);
+	Oid			table = GetSysCacheOid2(STATEXTNAMENSP, Anum_pg_statistic_ext_stxrelid, CStringGetDatum(name), ObjectIdGetDatum(schema));
+
+	return OidIsValid(table) && isAnyTempNamespace(get_rel_namespace(table));
+}
+
 /* Of the database as a whole: permanent, although in no schema. */
 static bool
 has_never_schema(Oid class)

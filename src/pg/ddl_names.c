@@ -152,6 +152,7 @@ rename_statistics(Oid object, const char *name)
 	List	   *args = NIL;
 	ObjectAddress address;
 
+	mgrepl_ddl_free_statistics_name(name);
 	ObjectAddressSet(address, StatisticExtRelationId, object);
 	(void) getObjectIdentityParts(&address, &parts, &args, false);
 	stmt->renameType = OBJECT_STATISTIC_EXT;

@@ -583,6 +583,8 @@ has_nothing_to_do(Node *parsetree)
 			return ((CreateTableAsStmt *) parsetree)->if_not_exists && is_there(((CreateTableAsStmt *) parsetree)->into->rel);
 		case T_CreateSeqStmt:
 			return ((CreateSeqStmt *) parsetree)->if_not_exists && is_there(((CreateSeqStmt *) parsetree)->sequence);
+		case T_CreateStatsStmt:
+			return ((CreateStatsStmt *) parsetree)->if_not_exists && mgrepl_ddl_is_name_of_temporary_statistics(((CreateStatsStmt *) parsetree)->defnames);
 		case T_CreateSchemaStmt:
 			return ((CreateSchemaStmt *) parsetree)->if_not_exists && ((CreateSchemaStmt *) parsetree)->schemaname != NULL &&
 				OidIsValid(get_namespace_oid(((CreateSchemaStmt *) parsetree)->schemaname, true));

@@ -361,6 +361,13 @@ extern List *mgrepl_ddl_temporary_functions(void);
 /* Likewise statistics of which either the name or the table is temporary, not both.  Those about this table; with InvalidOid about any. */
 extern List *mgrepl_ddl_temporary_statistics(Oid relid);
 
+/* An applier drops such functions or statistics; false: the list is empty.  And such statistics of this name, in any schema. */
+extern bool mgrepl_ddl_drop_temporary(List *objects);
+extern void mgrepl_ddl_free_statistics_name(const char *name);
+
+/* Is the name for new statistics taken by some about a temporary table?  Other nodes would find it free. */
+extern bool mgrepl_ddl_is_name_of_temporary_statistics(List *names);
+
 /*
  * ERROR 0A000 if a permanent object depends on a temporary one of this session, or on such a function of any session;
  * or if one that was noted since the last call depends on any temporary object, or on a TOAST table.
@@ -621,6 +628,9 @@ extern bool mgrepl_ddl_repair_lasting(const ErrorData *error, Node *stmt);
 
 /* Before LIKE copies the statistics of a table: the temporary ones are dropped. */
 extern void mgrepl_ddl_drop_uncopied(const TableLikeClause *like);
+
+/* So are those of a name that the statement says.  It could mean them, or be skipped for them, without an error. */
+extern void mgrepl_ddl_free_statistics_names(Node *stmt);
 
 /* Before a table is dropped: subscriptions of this node that are still copying it do without. */
 extern void mgrepl_ddl_forget_subscribed(Oid relid);

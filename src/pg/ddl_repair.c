@@ -295,35 +295,13 @@ remove_fileless(Node *stmt)
 	return removed;
 }
 
-static bool
-drop_temporary(List *objects)
-{
-	ListCell   *lc;
-
-	foreach(lc, objects)
-	{
-		const ObjectAddress *object = lfirst(lc);
-
-		/* The list was read without locks.  The object's session may have dropped it since. */
-		AcquireDeletionLock(object, 0);
-		if (!SearchSysCacheExists1(get_object_catcache_oid(object->classId), ObjectIdGetDatum(object->objectId)))
-			continue;
-		ereport(LOG,
-				(errmsg("mgrepl: %s is dropped: it ends with its session, and may be in the way of a statement of another node",
-						getObjectDescription(object, true))));
-		performDeletion(object, DROP_CASCADE, PERFORM_DELETION_QUIETLY);
-		CommandCounterIncrement();
-	}
-	return objects != NIL;
-}
-
 /* By its name or by what it depends on one is in the way, and nobody can tell which. */
 static bool
 drop_temporary_objects(void)
 {
-	bool		dropped = drop_temporary(mgrepl_ddl_temporary_statistics(InvalidOid));
+	bool		dropped = mgrepl_ddl_drop_temporary(mgrepl_ddl_temporary_statistics(InvalidOid));
 
-	return drop_temporary(mgrepl_ddl_temporary_functions()) || dropped;
+	return mgrepl_ddl_drop_temporary(mgrepl_ddl_temporary_functions()) || dropped;
 }
 
 void
@@ -332,7 +310,41 @@ mgrepl_ddl_drop_uncopied(const TableLikeClause *like)
 	Oid			relid = (like->options & CREATE_TABLE_LIKE_STATISTICS) != 0 ? RangeVarGetRelid(like->relation, NoLock, true) : InvalidOid;
 
 	if (OidIsValid(relid))
-		(void) drop_temporary(mgrepl_ddl_temporary_statistics(relid));
+		(void) mgrepl_ddl_drop_temporary(mgrepl_ddl_temporary_statistics(relid));
+}
+
+/* As lists of schema and name. */
+static List *
+statistics_named(Node *stmt)
+{
+	switch (nodeTag(stmt))
+	{
+		case T_CreateStatsStmt:
+			return ((CreateStatsStmt *) stmt)->defnames != NIL ? list_make1(((CreateStatsStmt *) stmt)->defnames) : NIL;
+		case T_AlterStatsStmt:
+			return list_make1(((AlterStatsStmt *) stmt)->defnames);
+		case T_DropStmt:
+			return ((DropStmt *) stmt)->removeType == OBJECT_STATISTIC_EXT ? ((DropStmt *) stmt)->objects : NIL;
+		case T_CommentStmt:
+			return ((CommentStmt *) stmt)->objtype == OBJECT_STATISTIC_EXT ? list_make1(((CommentStmt *) stmt)->object) : NIL;
+		case T_RenameStmt:
+			return ((RenameStmt *) stmt)->renameType == OBJECT_STATISTIC_EXT ? list_make1(((RenameStmt *) stmt)->object) : NIL;
+		case T_AlterOwnerStmt:
+			return ((AlterOwnerStmt *) stmt)->objectType == OBJECT_STATISTIC_EXT ? list_make1(((AlterOwnerStmt *) stmt)->object) : NIL;
+		case T_AlterObjectSchemaStmt:
+			return ((AlterObjectSchemaStmt *) stmt)->objectType == OBJECT_STATISTIC_EXT ? list_make1(((AlterObjectSchemaStmt *) stmt)->object) : NIL;
+		default:
+			return NIL;
+	}
+}
+
+void
+mgrepl_ddl_free_statistics_names(Node *stmt)
+{
+	ListCell   *lc;
+
+	foreach(lc, statistics_named(stmt))
+		mgrepl_ddl_free_statistics_name(strVal(llast(lfirst_node(List, lc))));
 }
 
 /* ---- unlogged tables ---- */

@@ -642,6 +642,7 @@ prepare(Node *stmt, const char *sql, Behind *behind)
 	if (mgrepl_database_carry_out(stmt) || mgrepl_ddl_store_settings(stmt))
 		return false;
 	make_in_any_case(stmt);
+	mgrepl_ddl_free_statistics_names(stmt);
 	if (IsA(stmt, IndexStmt))
 		here(&((IndexStmt *) stmt)->tableSpace, is_partitioned(((IndexStmt *) stmt)->relation));
 	if (mgrepl_ddl_takes_steps(stmt))

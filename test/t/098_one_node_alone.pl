@@ -101,6 +101,24 @@ sub applied
 	$s->quit;
 }
 
+# ---- statistics about a temporary table have a name in a schema of all ----
+{
+	my $s = $c->session(2);
+	my $of_all = q{SELECT string_agg(stxname, ' ' ORDER BY stxname) FROM pg_statistic_ext JOIN pg_class c ON c.oid = stxrelid WHERE relname ~ '^counted'};
+	applied('CREATE TABLE counted (a int, b int); CREATE SCHEMA early');
+	works($s, 'CREATE TEMP TABLE x (a int, b int)', 'CREATE STATISTICS st ON a, b FROM x', 'CREATE STATISTICS IF NOT EXISTS st ON a, b FROM counted');
+	$c->settle;
+	is($c->sql(1, $of_all), '', 'what their node skips for them, no other one makes');
+	applied('CREATE STATISTICS IF NOT EXISTS st ON a, b FROM counted');
+	is($c->sql(2, $of_all), 'st', 'a statement of another node is not skipped for them');
+	works($s, 'CREATE STATISTICS counted_too_a_b_stat ON a, b FROM x');
+	applied('CREATE TABLE counted_too (LIKE counted INCLUDING ALL)');
+	works($s, 'CREATE STATISTICS early.st ON a, b FROM x');
+	applied('SET search_path = early, public; DROP STATISTICS st');
+	is($c->sql(2, $of_all), 'counted_too_a_b_stat', 'nor does it mean them, or choose another name');
+	$s->quit;
+}
+
 # ---- temporary statistics about a temporary table ----
 {
 	$c->sql(1, q{CREATE FUNCTION studies(int) RETURNS int IMMUTABLE LANGUAGE sql AS 'SELECT $1'; SET mgrepl.replicate = off; CREATE INDEX of_one ON studied (b)});
