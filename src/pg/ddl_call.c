@@ -365,6 +365,16 @@ require_common_places(Node *parsetree, const DdlPlan *plan, List *placed, const 
 		mgrepl_differ_require_label(plan->reached);
 }
 
+/* A function that the statement calls can change search_path before the relation is made. */
+static bool
+is_temporary_by_path(Node *parsetree)
+{
+	RangeVar   *name = IsA(parsetree, CreateTableAsStmt) ? ((CreateTableAsStmt *) parsetree)->into->rel :
+		IsA(parsetree, ViewStmt) ? ((ViewStmt *) parsetree)->view : NULL;
+
+	return name != NULL && name->schemaname == NULL && name->relpersistence != RELPERSISTENCE_TEMP;
+}
+
 /*
  * Behind it, by what it has made.  A temporary operator's commutator, a range's multirange and a function's
  * shell type have names of their own, in any schema.  Foreign keys come to partitions by themselves.
@@ -374,7 +384,8 @@ is_looked_at(Node *parsetree, const DdlPlan *plan)
 {
 	if (plan->what == DDL_REPLICATED)
 		return IsA(parsetree, CreateStmt) || IsA(parsetree, CreateSchemaStmt) || IsA(parsetree, AlterTableStmt);
-	return IsA(parsetree, DefineStmt) || IsA(parsetree, CreateRangeStmt) || IsA(parsetree, CreateFunctionStmt);
+	return IsA(parsetree, DefineStmt) || IsA(parsetree, CreateRangeStmt) || IsA(parsetree, CreateFunctionStmt) ||
+		(plan->n_here > 0 && is_temporary_by_path(mgrepl_ddl_explained(parsetree)));
 }
 
 void

@@ -12,6 +12,7 @@
 #include "catalog/dependency.h"
 #include "catalog/namespace.h"
 #include "catalog/pg_inherits.h"
+#include "catalog/pg_namespace.h"
 #include "commands/extension.h"
 #include "miscadmin.h"
 #include "nodes/makefuncs.h"
@@ -176,5 +177,7 @@ mgrepl_ddl_look_for_own_objects(DdlPlan *plan, Node *parsetree)
 
 		if (OidIsValid(extension) && getExtensionOfObject(object->classId, object->objectId) == extension)
 			mgrepl_ddl_refuse(plan, "would hide from mgrepl what belongs to it", "Leave it as it is.");
+		if (object->classId == NamespaceRelationId && isAnyTempNamespace(object->objectId))
+			mgrepl_ddl_refuse(plan, "renames a temporary schema, which other nodes do not have", "Use CREATE SCHEMA.");
 	}
 }

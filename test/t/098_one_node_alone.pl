@@ -101,6 +101,14 @@ sub applied
 	$s->quit;
 }
 
+# ---- what is temporary does not become permanent on one node ----
+$c->refuses(1, q{SET search_path = pg_temp, public; PREPARE p(text) AS SELECT $1 AS a; CREATE TABLE turned AS EXECUTE p(set_config('search_path', 'public', true))},
+	'0A000', qr/cannot be replicated/, 'a table by a change of search_path in its statement');
+is($c->sql(1, q{SET search_path = pg_temp, public; CREATE TABLE stays AS SELECT 'a'::text AS a; CREATE VIEW over AS TABLE stays; RESET search_path; CREATE VIEW over_too AS TABLE over; TABLE over_too}),
+	'a', 'without that it is made');
+$c->refuses(1, q{CREATE TEMP TABLE x (); DROP TABLE x; DO $$ BEGIN EXECUTE format('ALTER SCHEMA %s RENAME TO turned', pg_my_temp_schema()::regnamespace); END $$},
+	'0A000', qr/cannot be replicated/, 'a schema by another name');
+
 # ---- statistics about a temporary table have a name in a schema of all ----
 {
 	my $s = $c->session(2);
