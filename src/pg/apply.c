@@ -185,7 +185,8 @@ match_listed(MgTableRef *ref, MgOpenTable *t)
 			MgOpenIndex *index = &t->indexes[k];
 
 			if (index->evaluated != NULL && !index->evaluated->is_own && strcmp(index->evaluated->name, listed->name) == 0 &&
-				index->evaluated->signature == listed->signature && (digest == NULL || index->evaluated->digest == digest->signature) &&
+				(index->evaluated->signature == listed->signature || mgrepl_evaluated_sign(index->evaluated) == listed->signature) &&
+				(digest == NULL || index->evaluated->digest == digest->signature) &&
 				index->evaluated->n_expressions == listed->n_expressions)
 				listed->index = index;
 		}

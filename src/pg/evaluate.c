@@ -53,6 +53,15 @@ shows_numbers(Relation index)
 	return shows;
 }
 
+uint64
+mgrepl_evaluated_sign(MgEvaluated *e)
+{
+	e->signature = SIGNATURE_SEED + e->has_predicate;
+	for (int i = 0; i < e->n_expressions; i++)
+		e->signature = hash_combine64(mgrepl_type_name_hash(e->types[i], e->signature), e->places[i]);
+	return e->signature;
+}
+
 void
 mgrepl_evaluated_describe(MgEvaluated *e, Relation index)
 {
@@ -67,7 +76,7 @@ mgrepl_evaluated_describe(MgEvaluated *e, Relation index)
 	e->digest = mgrepl_evaluated_digest(index);
 	e->places = palloc(Max(list_length(expressions), 1) * sizeof(int));
 	e->codecs = palloc(Max(list_length(expressions), 1) * sizeof(MgCodec *));
-	e->signature = SIGNATURE_SEED + e->has_predicate;
+	e->types = palloc(Max(list_length(expressions), 1) * sizeof(Oid));
 	for (int i = 0; i < index->rd_index->indnatts; i++)
 	{
 		Oid			type;
@@ -78,11 +87,12 @@ mgrepl_evaluated_describe(MgEvaluated *e, Relation index)
 			elog(ERROR, "too few entries in indexprs list");
 		type = exprType(lfirst(cell));
 		e->places[e->n_expressions] = i;
+		e->types[e->n_expressions] = type;
 		e->codecs[e->n_expressions++] = mgrepl_codec_build(type);
-		e->signature = hash_combine64(mgrepl_type_name_hash(type, e->signature), i);
 		cell = lnext(expressions, cell);
 	}
 	list_free_deep(expressions);
+	(void) mgrepl_evaluated_sign(e);
 }
 
 static void

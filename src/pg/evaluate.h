@@ -25,6 +25,7 @@ typedef struct MgEvaluated
 	bool		is_own;			/* each node has other values in it, and evaluates them */
 	int			n_expressions;
 	int		   *places;			/* of the expressions, among the index's columns */
+	Oid		   *types;			/* of each expression */
 	MgCodec   **codecs;
 
 	/* For evaluation here: set up once per writeset. */
@@ -48,6 +49,9 @@ extern uint64 mgrepl_evaluated_digest(Relation index);
 
 /* Fills in what does not change from row to row, in the current memory context. */
 extern void mgrepl_evaluated_describe(MgEvaluated *e, Relation index);
+
+/* Makes the signature anew, and returns it.  A type or its schema gets another name without a change to the index. */
+extern uint64 mgrepl_evaluated_sign(MgEvaluated *e);
 
 /*
  * Evaluates for the row in the slot; the result is good until the next call.

@@ -364,6 +364,16 @@ define('CREATE TYPE reversed AS (a int, b int)', 'CREATE TABLE unsorted (k rever
 everywhere(1, 'UPDATE unsorted SET v = 0 WHERE v = 2; DELETE FROM unsorted WHERE v > 100', 'rows are found although their index is out of order since');
 define('DROP TABLE folder, half, unsorted');
 
+# the type of an expression gets other names, and the function still fails in an applier
+define(q{CREATE SCHEMA of_marks; CREATE DOMAIN of_marks.mark AS int; CREATE TABLE marked (id int PRIMARY KEY);
+	CREATE FUNCTION mark_of(int) RETURNS of_marks.mark IMMUTABLE LANGUAGE plpgsql AS $$ BEGIN RETURN $1 + current_setting('app.mark')::int; END $$;
+	CREATE UNIQUE INDEX ON marked (mark_of(id))});
+$c->sql(1, 'SET app.mark = 1; BEGIN; INSERT INTO marked VALUES (1); ALTER SCHEMA of_marks RENAME TO of_signs; INSERT INTO marked VALUES (2);
+	ALTER DOMAIN of_signs.mark RENAME TO sign; INSERT INTO marked VALUES (3); COMMIT');
+$c->settle;
+is($c->sql(2, 'SET app.mark = 1; SET enable_seqscan = off; SELECT sum(id) FROM marked WHERE mark_of(id) > 1'), 6, 'entries of an index travel also behind a new name for their type');
+define('DROP TABLE marked');
+
 # ---- keys that one server does not mind ----
 define('CREATE TABLE twice (a int NOT NULL, v int)', 'CREATE UNIQUE INDEX ON twice (a, a DESC)', 'CREATE TABLE unordered (id int, j json[], v int, PRIMARY KEY (id, j))');
 everywhere(1, q{INSERT INTO twice VALUES (1, 1), (2, 2); INSERT INTO unordered VALUES (1, '{1}', 1), (2, '{2}', 2)}, 'rows whose key has a column twice, or one that cannot be compared');
