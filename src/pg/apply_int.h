@@ -119,7 +119,7 @@ typedef struct MgRow
 {
 	Datum	   *values;
 	bool	   *isnull;
-	bool	   *unsent;			/* unchanged toasted value that was not sent */
+	bool	   *unsent;			/* unchanged value that was not sent */
 	const uint8 **bytes;		/* the value as it travelled */
 	uint32	   *lens;
 	const uint8 *all;			/* all of it as it travelled */
@@ -316,6 +316,9 @@ extern void mgrepl_wait_out(TransactionId xid, mg_seqno seqno, Relation rel, Ite
  * snapshot, into t->local_slot.  Each row is found by one event of a segment only.
  */
 extern bool mgrepl_find_by_content(MgOpenTable *t, const MgRow *key, const MgApplyPoint *at);
+
+/* Once more, where that has not found it: an index is out of order when an attribute of its type has been dropped. */
+extern bool mgrepl_find_past_index(MgOpenTable *t, const MgRow *key);
 
 /* Sets the keys of t->scan to the row's values; false if it cannot have any such row. */
 extern bool mgrepl_set_finder_keys(MgOpenTable *t, const MgRow *key);

@@ -22,7 +22,7 @@
 #include "catalog/pg_index.h"
 #include "catalog/pg_largeobject.h"
 #include "catalog/pg_proc.h"
-#include "commands/extension.h"
+#include "catalog/pg_trigger.h"
 #include "miscadmin.h"
 #include "replication/logicalworker.h"
 #include "utils/acl.h"
@@ -34,6 +34,7 @@
 #include "utils/syscache.h"
 
 #include "pg/across.h"
+#include "pg/capture.h"
 #include "pg/compat.h"
 #include "pg/ddl.h"
 #include "pg/ddl_call.h"
@@ -140,12 +141,8 @@ static void
 refuse_large_object_everywhere(void)
 {
 	mgrepl_ddl_refuse_rows();
-	if (mgrepl_is_applier && mgrepl_ddl_travelling != NULL && !creating_extension)
-		ereport(ERROR,
-				(errcode(ERRCODE_FEATURE_NOT_SUPPORTED),
-				 errmsg("a function makes a large object while a statement of another node is applied"),
-				 errdetail("The object would be on this node only."),
-				 errhint("Do it in a trigger.")));
+	if (mgrepl_ddl_travelling != NULL)
+		mgrepl_large_object_refuse_in_applier();
 }
 
 /* The list outlives a subtransaction that fails inside the statement.  What that one has made is gone when the list is read. */
@@ -243,6 +240,8 @@ object_access(ObjectAccessType access, Oid class, Oid object, int subid, void *a
 	if ((access == OAT_POST_CREATE || access == OAT_POST_ALTER) &&
 		(mgrepl_is_applier ? mgrepl_ddl_travelling != NULL : mgrepl_ddl_inside.travels))
 		mgrepl_ddl_note_defined(class, object, subid);
+	if (class == TriggerRelationId && access == OAT_POST_ALTER && (mgrepl_is_applier || mgrepl_ddl_inside.travels))
+		mgrepl_capture_keep_firing(object);
 	mgrepl_ddl_script_accesses(access, class, object, subid);
 	if (next_hook != NULL)
 		next_hook(access, class, object, subid, arg);

@@ -123,7 +123,7 @@ mgrepl_ddl_try_briefly(void (*what) (void *arg), void *arg, int ms, bool hides_d
 	mgrepl_my_slot()->tries_briefly = of_session >= 0;
 
 	/* A later error may be what a function has made of the timeout.  A client's cancel is not. */
-	if (brief.hidden != 0 && (is_of_wait(error) || !mgrepl_ddl_may_pass(error->sqlerrcode)))
+	if (brief.hidden != 0 && (is_of_wait(error) || !mgrepl_ddl_may_pass(error)))
 		error->sqlerrcode = brief.hidden;
 	return error;
 }

@@ -61,6 +61,7 @@
 #include "pg/sequence.h"
 #include "pg/serializable.h"
 #include "pg/shmem.h"
+#include "pg/statement.h"
 
 /* So long nobody minds to wait for a transaction's statements. */
 #define LONG_MS			200
@@ -192,6 +193,25 @@ mgrepl_ddl_call(const DdlCall *call)
 		call_building(call);
 	else
 		call_hook(call);
+}
+
+/* The applier's own statements are parts of a query (ddl_run.c).  The origin refuses the same, if it comes to call the function. */
+void
+mgrepl_ddl_refuse_statement_of_applier(const DdlCall *call)
+{
+	Node	   *parsetree = call->pstmt->utilityStmt;
+	DdlPlan		plan = {0};
+
+	if (call->context == PROCESS_UTILITY_SUBCOMMAND || creating_extension ||
+		(!IsA(parsetree, TruncateStmt) && GetCommandLogLevel(parsetree) != LOGSTMT_DDL))
+		return;
+	mgrepl_ddl_classify(&plan, parsetree, call->query_string, call->query_string);
+	if (plan.what != DDL_LOCAL || plan.before != NULL)
+		ereport(ERROR,
+				(errcode(ERRCODE_FEATURE_NOT_SUPPORTED),
+				 errmsg("a function says %s while a transaction of another node is applied", CreateCommandName(parsetree)),
+				 errdetail("That would happen on this node only."),
+				 errhint("Run it before or after the statement that calls the function.")));
 }
 
 void
@@ -345,6 +365,16 @@ require_common_places(Node *parsetree, const DdlPlan *plan, List *placed, const 
 		mgrepl_differ_require_label(plan->reached);
 }
 
+/* A function that the statement calls can change search_path before the relation is made. */
+static bool
+is_temporary_by_path(Node *parsetree)
+{
+	RangeVar   *name = IsA(parsetree, CreateTableAsStmt) ? ((CreateTableAsStmt *) parsetree)->into->rel :
+		IsA(parsetree, ViewStmt) ? ((ViewStmt *) parsetree)->view : NULL;
+
+	return name != NULL && name->schemaname == NULL && name->relpersistence != RELPERSISTENCE_TEMP;
+}
+
 /*
  * Behind it, by what it has made.  A temporary operator's commutator, a range's multirange and a function's
  * shell type have names of their own, in any schema.  Foreign keys come to partitions by themselves.
@@ -354,7 +384,8 @@ is_looked_at(Node *parsetree, const DdlPlan *plan)
 {
 	if (plan->what == DDL_REPLICATED)
 		return IsA(parsetree, CreateStmt) || IsA(parsetree, CreateSchemaStmt) || IsA(parsetree, AlterTableStmt);
-	return IsA(parsetree, DefineStmt) || IsA(parsetree, CreateRangeStmt) || IsA(parsetree, CreateFunctionStmt);
+	return IsA(parsetree, DefineStmt) || IsA(parsetree, CreateRangeStmt) || IsA(parsetree, CreateFunctionStmt) ||
+		(plan->n_here > 0 && is_temporary_by_path(mgrepl_ddl_explained(parsetree)));
 }
 
 void
@@ -579,15 +610,21 @@ altered_by(Node *parsetree)
 	return IsA(parsetree, AlterTableStmt) ? RangeVarGetRelid(((AlterTableStmt *) parsetree)->relation, NoLock, true) : InvalidOid;
 }
 
-/* Its table is looked up again behind it, here and by the parts of the statement on other nodes. */
+/*
+ * What it has made or altered is looked up again behind it, here and by the parts of the statement on other
+ * nodes.  These may not call the function, and read the rest of the statement under the settings with which
+ * it has begun.  Scripts and triggers of TRUNCATE may set what they like.
+ */
 static void
-require_same_names(Node *parsetree, const char *path, Oid relid)
+require_same_meaning(Node *parsetree, const DdlPlan *plan, const char *environment, Oid relid)
 {
-	if (OidIsValid(relid) && (strcmp(path, namespace_search_path) != 0 || altered_by(parsetree) != relid))
+	if (!plan->script && !IsA(parsetree, TruncateStmt) &&
+		(strcmp(environment, mgrepl_statement_environment()) != 0 || (OidIsValid(relid) && altered_by(parsetree) != relid)))
 		ereport(ERROR,
 				(errcode(ERRCODE_FEATURE_NOT_SUPPORTED),
-				 errmsg("a function has changed search_path, or what the table's name means, in the middle of ALTER TABLE"),
-				 errdetail("The statement's names could mean other objects on other nodes."),
+				 errmsg("a function has changed search_path, another setting, the role, or what the table's name means, in the middle of %s",
+						CreateCommandName(parsetree)),
+				 errdetail("The statement's names and constants could mean something else on other nodes."),
 				 errhint("Give the function a SET clause, which ends with it.")));
 }
 
@@ -802,7 +839,7 @@ mgrepl_ddl_call_and_capture(const DdlCall *call, const DdlPlan *planned, const c
 			call_for_rows(&part, plan, sql);
 		else
 		{
-			char	   *path = pstrdup(namespace_search_path);
+			char	   *environment = mgrepl_statement_environment();
 			Oid			named = altered_by(parsetree);
 			Oid			logged = mgrepl_ddl_becomes_logged(parsetree);
 
@@ -817,7 +854,7 @@ mgrepl_ddl_call_and_capture(const DdlCall *call, const DdlPlan *planned, const c
 			capture_said(call, plan->travels != NULL ? plan->travels : mgrepl_ddl_with_index_schemas(parsetree, sql, call->pstmt->stmt_location));
 			mgrepl_capture_truncate_begins(emptied);
 			mgrepl_ddl_call_planned(&part, plan);
-			require_same_names(parsetree, path, named);
+			require_same_meaning(parsetree, plan, environment, named);
 			mgrepl_capture_truncated(emptied);
 			if (IsA(parsetree, TruncateStmt))
 				mgrepl_serializable_truncated();

@@ -281,7 +281,7 @@ plan_alter_table_command(DdlPlan *plan, AlterTableStmt *stmt, Relation rel, Alte
 			break;
 		case AT_EnableTrigAll:
 		case AT_DisableTrigAll:
-			/* A superuser reaches the trigger that captures rows, which is put right behind it; for others it is not there. */
+			/* A superuser reaches the trigger that captures rows, which is put right at once; for others it is not there. */
 			if (!superuser() && rel != NULL)
 				mgrepl_ddl_require_no_systems_trigger(RelationGetRelid(rel));
 			break;
@@ -583,6 +583,8 @@ has_nothing_to_do(Node *parsetree)
 			return ((CreateTableAsStmt *) parsetree)->if_not_exists && is_there(((CreateTableAsStmt *) parsetree)->into->rel);
 		case T_CreateSeqStmt:
 			return ((CreateSeqStmt *) parsetree)->if_not_exists && is_there(((CreateSeqStmt *) parsetree)->sequence);
+		case T_CreateStatsStmt:
+			return ((CreateStatsStmt *) parsetree)->if_not_exists && mgrepl_ddl_is_name_of_temporary_statistics(((CreateStatsStmt *) parsetree)->defnames);
 		case T_CreateSchemaStmt:
 			return ((CreateSchemaStmt *) parsetree)->if_not_exists && ((CreateSchemaStmt *) parsetree)->schemaname != NULL &&
 				OidIsValid(get_namespace_oid(((CreateSchemaStmt *) parsetree)->schemaname, true));

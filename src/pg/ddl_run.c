@@ -642,6 +642,7 @@ prepare(Node *stmt, const char *sql, Behind *behind)
 	if (mgrepl_database_carry_out(stmt) || mgrepl_ddl_store_settings(stmt))
 		return false;
 	make_in_any_case(stmt);
+	mgrepl_ddl_free_statistics_names(stmt);
 	if (IsA(stmt, IndexStmt))
 		here(&((IndexStmt *) stmt)->tableSpace, is_partitioned(((IndexStmt *) stmt)->relation));
 	if (mgrepl_ddl_takes_steps(stmt))
@@ -907,7 +908,7 @@ mgrepl_ddl_run(const char *sql)
 			mgrepl_ddl_inside.uncopied = NIL;
 			if (lend_tablespace(error))
 				continue;
-			if (mgrepl_ddl_may_pass(error->sqlerrcode) && repairs < REPAIRS_MAX && mgrepl_ddl_repair_lasting(error, raw->stmt))
+			if (mgrepl_ddl_may_pass(error) && repairs < REPAIRS_MAX && mgrepl_ddl_repair_lasting(error, raw->stmt))
 			{
 				repairs++;
 				FreeErrorData(error);
@@ -920,9 +921,9 @@ mgrepl_ddl_run(const char *sql)
 			}
 
 			/* Once for each function, of which a TRUNCATE can meet many. */
-			if (!mgrepl_ddl_may_pass(error->sqlerrcode) && mgrepl_ddl_try_without_inlining(error))
+			if (!mgrepl_ddl_may_pass(error) && mgrepl_ddl_try_without_inlining(error))
 				continue;
-			if (mgrepl_ddl_may_pass(error->sqlerrcode) || repairs++ == REPAIRS_MAX)
+			if (mgrepl_ddl_may_pass(error) || repairs++ == REPAIRS_MAX)
 				ReThrowError(error);
 			if (!mgrepl_ddl_repair(error, &raw->stmt))
 			{

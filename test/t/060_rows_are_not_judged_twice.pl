@@ -209,8 +209,11 @@ define(q{DELETE FROM names WHERE id = 2}, q{CREATE TABLE named ()});
 # of an object that is gone a number is left, another one on each node
 $c->sql($_, join ';', ('CREATE TEMP TABLE numbers (a int); DROP TABLE numbers') x $_) for $c->all;
 define('CREATE TABLE dropped ()', 'CREATE TABLE stays ()', 'CREATE TABLE trail (t regclass, what text)', 'CREATE TABLE by_table (t regclass PRIMARY KEY, n int)',
-	q{INSERT INTO trail SELECT (ARRAY['dropped', 'stays'])[1 + i % 2]::regclass, i FROM generate_series(1, 300) i}, q{INSERT INTO by_table VALUES ('dropped', 1), ('stays', 2)}, 'DROP TABLE dropped');
-define(q{UPDATE trail SET what = 'u' || what}, 'UPDATE by_table SET n = n + 1', q{DELETE FROM trail WHERE what = 'u2'});
+	q{INSERT INTO trail SELECT (ARRAY['dropped', 'stays'])[1 + i % 2]::regclass, i FROM generate_series(1, 300) i}, q{INSERT INTO by_table VALUES ('dropped', 1), ('stays', 2)},
+	q{CREATE TABLE of_table (id int PRIMARY KEY, t regclass REFERENCES by_table ON DELETE CASCADE, n int); INSERT INTO of_table VALUES (1, 'dropped', 0), (2, 'dropped', 0)}, 'DROP TABLE dropped');
+define(q{UPDATE trail SET what = 'u' || what}, 'UPDATE by_table SET n = n + 1', q{DELETE FROM trail WHERE what = 'u2'},
+	'UPDATE of_table SET n = 1 WHERE id = 1', 'BEGIN; UPDATE by_table SET n = -n; UPDATE by_table SET n = -n; COMMIT');
+is($c->sql($_, 'SELECT count(*) FROM by_table JOIN of_table USING (t)'), 2, "an UPDATE of other columns leaves node $_ its number, by which rows refer to each other") for $c->all;
 $c->sql(2, $_) for q{DELETE FROM trail WHERE t <> 'stays'::regclass}, 'DELETE FROM by_table WHERE NOT EXISTS (SELECT FROM pg_class WHERE oid = t)';
 $c->same_content('rows that name something which is gone');
 is($c->sql($_, q{SELECT (SELECT count(*) FROM trail WHERE t = 'stays'::regclass), (SELECT string_agg(t || ' ' || n, ' ') FROM by_table)}), '150|stays 3', "node $_ has the others") for $c->all;
@@ -374,7 +377,20 @@ everywhere(1, "UPDATE folder SET n = 1 WHERE id = $_", "row $_ where its twin ha
 define('CREATE TYPE halved AS (a int, b int)', 'CREATE TABLE half (h halved PRIMARY KEY, v int)', 'INSERT INTO half VALUES (ROW(1, 1), 1), (ROW(1, 2), 2), (ROW(1, 3), 3)',
 	'ALTER TYPE halved DROP ATTRIBUTE b');
 everywhere(2, 'UPDATE half SET v = 4 WHERE v = 2; DELETE FROM half WHERE v = 3', 'and where it is the key that has become equal');
-define('DROP TABLE folder, half');
+define('CREATE TYPE reversed AS (a int, b int)', 'CREATE TABLE unsorted (k reversed PRIMARY KEY, v int)',
+	'INSERT INTO unsorted SELECT ROW(g, 1000 - g)::reversed, g FROM generate_series(1, 500) g', 'ALTER TYPE reversed DROP ATTRIBUTE a');
+everywhere(1, 'UPDATE unsorted SET v = 0 WHERE v = 2; DELETE FROM unsorted WHERE v > 100', 'rows are found although their index is out of order since');
+define('DROP TABLE folder, half, unsorted');
+
+# the type of an expression gets other names, and the function still fails in an applier
+define(q{CREATE SCHEMA of_marks; CREATE DOMAIN of_marks.mark AS int; CREATE TABLE marked (id int PRIMARY KEY);
+	CREATE FUNCTION mark_of(int) RETURNS of_marks.mark IMMUTABLE LANGUAGE plpgsql AS $$ BEGIN RETURN $1 + current_setting('app.mark')::int; END $$;
+	CREATE UNIQUE INDEX ON marked (mark_of(id))});
+$c->sql(1, 'SET app.mark = 1; BEGIN; INSERT INTO marked VALUES (1); ALTER SCHEMA of_marks RENAME TO of_signs; INSERT INTO marked VALUES (2);
+	ALTER DOMAIN of_signs.mark RENAME TO sign; INSERT INTO marked VALUES (3); COMMIT');
+$c->settle;
+is($c->sql(2, 'SET app.mark = 1; SET enable_seqscan = off; SELECT sum(id) FROM marked WHERE mark_of(id) > 1'), 6, 'entries of an index travel also behind a new name for their type');
+define('DROP TABLE marked');
 
 # ---- keys that one server does not mind ----
 define('CREATE TABLE twice (a int NOT NULL, v int)', 'CREATE UNIQUE INDEX ON twice (a, a DESC)', 'CREATE TABLE unordered (id int, j json[], v int, PRIMARY KEY (id, j))');
@@ -442,7 +458,14 @@ define('CREATE UNLOGGED TABLE astray (v int)', 'INSERT INTO astray VALUES (1)',
 $c->refuses(1, 'ALTER TABLE astray ALTER v TYPE bigint USING leads_astray(v), SET LOGGED', '0A000', qr/changed search_path/, 'a function changes what the name of the table means');
 define(q{CREATE FUNCTION shadows(int) RETURNS int LANGUAGE plpgsql AS 'BEGIN CREATE TEMP TABLE astray (); RETURN $1; END'});
 $c->refuses(1, 'ALTER TABLE astray ALTER v TYPE bigint USING shadows(v), SET LOGGED', '0A000', qr/name means/, '... by a temporary table');
-define('DROP TABLE astray');
+define('DROP TABLE astray', q{CREATE FUNCTION to_app() RETURNS int LANGUAGE plpgsql AS 'BEGIN SET LOCAL search_path = app, public; SET LOCAL DateStyle = DMY; RETURN 1; END'},
+	q{CREATE FUNCTION sure() RETURNS int IMMUTABLE LANGUAGE plpgsql AS 'BEGIN RETURN public.to_app(); END'}, 'CREATE DOMAIN misleading AS int CHECK (to_app() = 1)');
+everywhere(1, q{CREATE TABLE astray (a misleading[] DEFAULT '{1}', d date DEFAULT '01/02/2003'); CREATE VIEW astray_too AS SELECT '{1}'::misleading[] AS a; INSERT INTO public.astray VALUES (NULL)},
+	'what the check of a constant sets does not reach the statement');
+$c->refuses(1, 'CREATE TABLE nope (a int, b int GENERATED ALWAYS AS (sure()) STORED)', '0A000', qr/changed search_path/, 'a function changes where the new table is looked for');
+define(q{CREATE FUNCTION flies() RETURNS int STABLE LANGUAGE plpgsql AS $$ BEGIN PERFORM set_config('TimeZone', 'Asia/Tokyo', true); RETURN 1; END $$});
+$c->refuses(1, q{ALTER TABLE astray ADD b int DEFAULT flies(), ADD c timestamptz DEFAULT '2020-01-01'}, '0A000', qr/another setting/, '... or what a later constant means');
+define('DROP TABLE astray; DROP VIEW astray_too');
 $c->refuses(1, $_, '0A000', qr/by hand/, $_) for
 	q{WITH x AS (UPDATE pg_constraint SET conname = 'other' WHERE conname = 'tenants_pkey') UPDATE pg_constraint SET convalidated = false WHERE oid = 0},
 	q{BEGIN; UPDATE pg_constraint SET convalidated = false WHERE conname = 'tenants_pkey'; SAVEPOINT s; UPDATE pg_constraint SET convalidated = false WHERE oid = 0; ROLLBACK TO s; COMMIT};

@@ -271,6 +271,11 @@ same('rows that are computed with a cast to text travel', q{CREATE TYPE mood AS 
 
 $c->sql(1, 'SET ROLE u; CREATE TABLE untriggered (a int); ALTER TABLE untriggered DISABLE TRIGGER ALL');
 unlike(slurp_file($c->node(1)->logfile), qr/you don't own a lock/, 'an owner disables all triggers without a warning');
+$c->sql(1, q{INSERT INTO untriggered VALUES (1); CREATE FUNCTION adds(int) RETURNS bool LANGUAGE sql AS 'INSERT INTO untriggered SELECT 2 WHERE $1 = 1; SELECT true'});
+$c->refuses(1, "SET session_replication_role = replica; ALTER TABLE untriggered $_ TRIGGER ALL, ADD CHECK (adds(a))", '0A000', qr/while it is altered/, "no row gets past capture behind $_ TRIGGER ALL")
+  for qw(DISABLE ENABLE);
+same('which can be said twice', 'ALTER TABLE untriggered DISABLE TRIGGER ALL, ENABLE TRIGGER ALL; INSERT INTO untriggered VALUES (3)', 'SELECT sum(a) FROM untriggered', 4);
+same('and with SET LOGGED', 'ALTER TABLE untriggered SET UNLOGGED; ALTER TABLE untriggered DISABLE TRIGGER ALL, SET LOGGED; INSERT INTO untriggered VALUES (4)', 'SELECT sum(a) FROM untriggered', 8);
 
 # ---- a domain over the number of an object ----
 same('rows that a cast to it computes travel', q{CREATE DOMAIN number AS oid; CREATE TABLE numbered (id int PRIMARY KEY, r regclass); INSERT INTO numbered VALUES (1, 'numbered');
@@ -370,6 +375,19 @@ $c->sql(2, 'INSERT INTO fast VALUES (1)');
 same('and moves no sequence of all', q{CREATE SEQUENCE of_all; ALTER TABLE fast ADD n int DEFAULT nextval('of_all')}, 'SELECT is_called FROM of_all', 'f');
 $c->refuses(1, q{CREATE FUNCTION draws(int) RETURNS bigint IMMUTABLE LANGUAGE plpgsql AS $$ BEGIN RETURN nextval('public.of_all'); END $$;
 	CREATE TABLE nope AS SELECT 1 AS a; CREATE UNIQUE INDEX ON nope (draws(a))}, '0A000', qr/functions of indexes cannot write/, 'nor does the function of an index');
+$c->sql(1, q{SELECT lo_from_bytea(6000, 'abc'); CREATE FUNCTION obeys(text) RETURNS int LANGUAGE plpgsql AS 'BEGIN EXECUTE $1; RETURN 1; END';
+	CREATE UNLOGGED TABLE each_own (id int); CREATE TABLE for_all AS SELECT 1 AS a});
+$c->settle;
+for my $sql ('SELECT lo_unlink(6000)', q{SELECT lo_put(6000, 0, 'z')}, q{SELECT lowrite(lo_open(6000, 131072), 'z')}, 'SELECT lo_truncate(lo_open(6000, 131072), 1)',
+	'TRUNCATE for_all', 'CREATE TABLE unmade ()', 'GRANT SELECT ON for_all TO u')
+{
+	$c->sql(2, 'INSERT INTO each_own VALUES (1)');
+	same("USING for another node's own rows cannot say: $sql", "ALTER TABLE each_own ALTER id TYPE int USING obeys(\$\$$sql\$\$)",
+		q{SELECT lo_get(6000), count(*), to_regclass('unmade'), has_table_privilege('u', 'for_all', 'SELECT') FROM for_all}, '\x616263|1||f');
+}
+$c->sql(2, 'INSERT INTO each_own VALUES (1)');
+same('but what changes nothing of all', q{ALTER TABLE each_own ALTER id TYPE int USING obeys('DROP TABLE IF EXISTS unmade') + length(lo_get(6000))}, 'SELECT id FROM each_own', 4);
+$c->sql(1, 'SELECT lo_unlink(6000)');
 same('USING is not computed for a table whose rows travel', q{CREATE FUNCTION drawn() RETURNS bigint IMMUTABLE LANGUAGE plpgsql AS $$ BEGIN RETURN nextval('public.of_all'); END $$;
 	CREATE TABLE converted AS SELECT 1 AS a; ALTER TABLE converted ALTER a TYPE bigint USING drawn()}, 'TABLE converted');
 same("a default that is computed once, and needs the origin's session", q{CREATE FUNCTION of_session() RETURNS int STABLE LANGUAGE plpgsql AS 'BEGIN RETURN (SELECT a FROM mine); END';

@@ -101,6 +101,32 @@ sub applied
 	$s->quit;
 }
 
+# ---- what is temporary does not become permanent on one node ----
+$c->refuses(1, q{SET search_path = pg_temp, public; PREPARE p(text) AS SELECT $1 AS a; CREATE TABLE turned AS EXECUTE p(set_config('search_path', 'public', true))},
+	'0A000', qr/cannot be replicated/, 'a table by a change of search_path in its statement');
+is($c->sql(1, q{SET search_path = pg_temp, public; CREATE TABLE stays AS SELECT 'a'::text AS a; CREATE VIEW over AS TABLE stays; RESET search_path; CREATE VIEW over_too AS TABLE over; TABLE over_too}),
+	'a', 'without that it is made');
+$c->refuses(1, q{CREATE TEMP TABLE x (); DROP TABLE x; DO $$ BEGIN EXECUTE format('ALTER SCHEMA %s RENAME TO turned', pg_my_temp_schema()::regnamespace); END $$},
+	'0A000', qr/cannot be replicated/, 'a schema by another name');
+
+# ---- statistics about a temporary table have a name in a schema of all ----
+{
+	my $s = $c->session(2);
+	my $of_all = q{SELECT string_agg(stxname, ' ' ORDER BY stxname) FROM pg_statistic_ext JOIN pg_class c ON c.oid = stxrelid WHERE relname ~ '^counted'};
+	applied('CREATE TABLE counted (a int, b int); CREATE SCHEMA early');
+	works($s, 'CREATE TEMP TABLE x (a int, b int)', 'CREATE STATISTICS st ON a, b FROM x', 'CREATE STATISTICS IF NOT EXISTS st ON a, b FROM counted');
+	$c->settle;
+	is($c->sql(1, $of_all), '', 'what their node skips for them, no other one makes');
+	applied('CREATE STATISTICS IF NOT EXISTS st ON a, b FROM counted');
+	is($c->sql(2, $of_all), 'st', 'a statement of another node is not skipped for them');
+	works($s, 'CREATE STATISTICS counted_too_a_b_stat ON a, b FROM x');
+	applied('CREATE TABLE counted_too (LIKE counted INCLUDING ALL)');
+	works($s, 'CREATE STATISTICS early.st ON a, b FROM x');
+	applied('SET search_path = early, public; DROP STATISTICS st');
+	is($c->sql(2, $of_all), 'counted_too_a_b_stat', 'nor does it mean them, or choose another name');
+	$s->quit;
+}
+
 # ---- temporary statistics about a temporary table ----
 {
 	$c->sql(1, q{CREATE FUNCTION studies(int) RETURNS int IMMUTABLE LANGUAGE sql AS 'SELECT $1'; SET mgrepl.replicate = off; CREATE INDEX of_one ON studied (b)});
@@ -207,6 +233,15 @@ sub applied
 		applied("ALTER TABLE refused $command");
 		is($c->sql(2, 'SELECT count(*) FROM refused'), 0, 'so do rows that name a file which is missing');
 	}
+}
+
+# ---- and rows of all, for an index ----
+{
+	$c->sql(1, q{CREATE TABLE stalls AS SELECT 1 AS a; CREATE FUNCTION pretends(int) RETURNS int IMMUTABLE LANGUAGE plpgsql AS
+		$$ BEGIN IF current_setting('port') <> 'PORT' THEN RAISE disk_full; END IF; RETURN $1; END $$} =~ s/PORT/$c->node(1)->port/er);
+	applied('CREATE INDEX stalls_i ON stalls (pretends(a))');
+	is($c->sql(2, q{SELECT indisvalid FROM pg_index WHERE indexrelid = 'stalls_i'::regclass}), 'f', 'a node does not wait for a disk that a function calls full');
+	applied('DROP TABLE stalls');
 }
 
 # ---- a function refuses unlogged rows in words that look like those of inlining, and are new each time ----
