@@ -349,7 +349,7 @@ reserve_tables(const List *relids, const LockStmt *stmt)
 		/* Writers have KEY SHARE on this key, which SHARE UPDATE EXCLUSIVE lets pass. */
 		if (key != 0)
 			keys[n++] = mg_key_make(mg_key_get_hash(key), stmt->mode == ShareUpdateExclusiveLock ? MG_KEY_NO_KEY_UPDATE : MG_KEY_UPDATE);
-		if (key != 0 && stmt->mode >= ExclusiveLock)
+		if (key != 0 && stmt->mode >= ExclusiveLock && mgrepl_cluster_locks)
 			keys[n++] = key_of_row_locks(relid, MG_KEY_UPDATE);
 	}
 	if (n > 0 && !mgrepl_reservation_lock(keys, n, !stmt->nowait))
