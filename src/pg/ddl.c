@@ -719,6 +719,10 @@ run_replicated(const DdlCall *given, DdlPlan *plan)
 			pause_between_tries(start, pause);
 			pause = Min(2 * pause, PAUSE_MAX_MS);
 			one.lock_wait_ms = LOCK_WAIT_MS + (++tries % TRIES_PER_LOOK == FIRST_LOOK || found_circle ? Min(DeadlockTimeout, LOOK_MAX_MS) : 0);
+
+			/* It is said beside readers, which may never leave a gap.  Writers wait behind it on one server, too. */
+			if (IsA(parsetree, ReindexStmt) && !one.step)
+				one.lock_wait_ms = Max(one.lock_wait_ms, LOCK_WAIT_MS << Min(tries, 4));
 		}
 		else if (changes++ == REPLANS_MAX)
 			mgrepl_ddl_raise_changed();

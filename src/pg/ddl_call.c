@@ -848,6 +848,8 @@ mgrepl_ddl_call_and_capture(const DdlCall *call, const DdlPlan *planned, const c
 			require_names_free(parsetree, plan);
 			require_rows_at_rest(parsetree);
 			hold_owners(parsetree);
+			if (IsA(parsetree, ReindexStmt) && ((ReindexStmt *) parsetree)->kind == REINDEX_OBJECT_TABLE)
+				mgrepl_make_way_note_local();	/* not all of its indexes travel */
 			if (plan->script)
 				mgrepl_ddl_script_begins();	/* not at the statement of a trigger that the script fires */
 			mgrepl_ddl_capture_built_on(parsetree);

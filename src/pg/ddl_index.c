@@ -536,7 +536,11 @@ mgrepl_index_make_valid(ReindexStmt *stmt)
 	if (state == STATE_COMPLETE)
 		mgrepl_index_mark(index, true, true, false);
 	else if (state == STATE_VALID && stmt->params != NIL)
-		MgReindexIndex(index);	/* no last step: ddl_redefined.c */
+	{
+		/* No last step: ddl_redefined.c. */
+		mgrepl_ddl_forget_indexed(relid);
+		MgReindexIndex(index);
+	}
 	else if (state != STATE_VALID && mgrepl_is_applier)
 		build_late(relid, index);
 	else if (state == STATE_GONE)
@@ -554,7 +558,7 @@ mgrepl_index_stays_unbuilt(const ErrorData *error, ReindexStmt *stmt)
 	Oid			index = mgrepl_ddl_relid_with_all_rights(stmt->relation, NoLock, true);
 	HeapTuple	tuple = SearchSysCacheCopy1(INDEXRELID, ObjectIdGetDatum(index));
 
-	if (!HeapTupleIsValid(tuple) || ((Form_pg_index) GETSTRUCT(tuple))->indisunique)
+	if (!HeapTupleIsValid(tuple) || ((Form_pg_index) GETSTRUCT(tuple))->indisunique || ((Form_pg_index) GETSTRUCT(tuple))->indisexclusion)
 		return false;
 
 	/* Its entries are those of an earlier definition. */

@@ -318,6 +318,17 @@ order_for_alter_table(AlterTableStmt *stmt)
 	}
 }
 
+/* Of a table, or of the table of an index. */
+static void
+read_expressions_anew(RangeVar *name)
+{
+	Oid			relid = RangeVarGetRelid(name, NoLock, true);
+	Oid			table = IndexGetRelation(relid, true);
+
+	if (OidIsValid(relid))
+		mgrepl_ddl_forget_indexed(OidIsValid(table) ? table : relid);
+}
+
 List *
 mgrepl_ddl_order_indexes(Node *stmt)
 {
@@ -344,6 +355,8 @@ mgrepl_ddl_order_indexes(Node *stmt)
 		clear(((RefreshMatViewStmt *) stmt)->relation);
 	else if (IsA(stmt, IndexStmt) && !((IndexStmt *) stmt)->concurrent)	/* which is of one table, and locks out nobody */
 		order_partitions(((IndexStmt *) stmt)->relation, ShareLock);
+	else if (IsA(stmt, ReindexStmt))
+		read_expressions_anew(((ReindexStmt *) stmt)->relation);
 	return locked;
 }
 

@@ -387,6 +387,11 @@ $c->sql(2, q{BEGIN; CREATE OR REPLACE FUNCTION norm(text) RETURNS text IMMUTABLE
 	REINDEX INDEX mail_address; COMMIT});
 is_everywhere(q{SET enable_seqscan = off; SELECT count(*) FROM mail WHERE norm(address) = 'a'}, 1, 'REINDEX follows a replaced function');
 is($c->try(3, q{INSERT INTO mail VALUES (2, 'a')})->{sqlstate}, '23505', 'and no node lets a duplicate in');
+$c->sql(1, q{CREATE FUNCTION inner_part(text) RETURNS text IMMUTABLE LANGUAGE sql RETURN $1;
+	CREATE FUNCTION outer_part(text) RETURNS text IMMUTABLE LANGUAGE sql RETURN lower(inner_part($1));
+	CREATE INDEX mail_nested ON mail (outer_part(body)); UPDATE mail SET body = ' running';
+	CREATE OR REPLACE FUNCTION inner_part(text) RETURNS text IMMUTABLE LANGUAGE sql RETURN trim($1); REINDEX INDEX mail_nested});
+is_everywhere(q{SET enable_seqscan = off; SELECT count(*) FROM mail WHERE outer_part(body) = 'running'}, 1, 'and a function that this one calls, which the session has cached');
 $c->sql(1, 'ALTER TEXT SEARCH CONFIGURATION words ALTER MAPPING FOR asciiword WITH english_stem');
 like($c->try(1, 'REINDEX TABLE CONCURRENTLY mail')->{err}, qr/^(?!.*mail_address).*WARNING.*"mail_body" is built anew on this node only/s,
 	'CONCURRENTLY warns of the index whose definition is newer');
