@@ -202,7 +202,7 @@ mgrepl_ddl_refuse_statement_of_applier(const DdlCall *call)
 	Node	   *parsetree = call->pstmt->utilityStmt;
 	DdlPlan		plan = {0};
 
-	if (call->context == PROCESS_UTILITY_SUBCOMMAND || creating_extension ||
+	if (call->context == PROCESS_UTILITY_SUBCOMMAND || creating_extension || mgrepl_ddl_inside.looks ||
 		(!IsA(parsetree, TruncateStmt) && GetCommandLogLevel(parsetree) != LOGSTMT_DDL))
 		return;
 	mgrepl_ddl_classify(&plan, parsetree, call->query_string, call->query_string);
@@ -516,6 +516,8 @@ call_for_rows(const DdlCall *call, const DdlPlan *plan, const char *sql)
 			elog(ERROR, "mgrepl: the table that a query has made was not found");
 		if (table.is_told)
 			(void) mgrepl_capture_install(table.relid);	/* it may have another name by now */
+		if (plan->contents == DDL_CONTENTS_MATVIEW && IsA(parsetree, CreateTableAsStmt))
+			mgrepl_ddl_columns_as_parsed(table.relid, (Query *) ((CreateTableAsStmt *) parsetree)->into->viewQuery);
 		if (refresh != NULL || (IsA(parsetree, CreateTableAsStmt) && !((CreateTableAsStmt *) parsetree)->into->skipData))
 			mgrepl_ddl_capture_contents(table.relid, since);
 	}
@@ -667,6 +669,8 @@ require_rows_at_rest(Node *parsetree)
 		require_default_at_rest(linitial_node(RangeVar, ((CreateStmt *) parsetree)->inhRelations));
 	if (IsA(parsetree, IndexStmt) && get_rel_relkind(RangeVarGetRelid(((IndexStmt *) parsetree)->relation, NoLock, true)) == RELKIND_PARTITIONED_TABLE)
 		mgrepl_across_refuse_look(RangeVarGetRelid(((IndexStmt *) parsetree)->relation, NoLock, true));
+	if (IsA(parsetree, ReindexStmt))
+		mgrepl_across_refuse_look(mgrepl_ddl_reindexed_table((ReindexStmt *) parsetree));
 	foreach(lc, IsA(parsetree, AlterTableStmt) && ((AlterTableStmt *) parsetree)->objtype == OBJECT_TABLE ? ((AlterTableStmt *) parsetree)->cmds : NIL)
 	{
 		AlterTableCmd *cmd = lfirst_node(AlterTableCmd, lc);

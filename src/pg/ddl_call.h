@@ -43,6 +43,7 @@ typedef struct DdlInside
 	bool		trigger;		/* an event trigger that a statement of a script has fired */
 	bool		travels;		/* a statement that is replicated */
 	const DdlPlan *empties;		/* of a TRUNCATE that empties some tables on this node only; else NULL */
+	bool		looks;			/* an applier looks at its own rows, and rolls back all that functions do meanwhile */
 	bool		sorts;			/* a CLUSTER whose plan has found its index marked already */
 	List	   *uncopied;		/* the indexes that its LIKE must not copy (ddl_indexes.c) */
 } DdlInside;

@@ -12,29 +12,36 @@
  */
 #include "postgres.h"
 
+#include "access/genam.h"
 #include "access/htup_details.h"
 #include "access/relation.h"
 #include "access/reloptions.h"
 #include "access/table.h"
 #include "access/xact.h"
+#include "catalog/dependency.h"
 #include "catalog/heap.h"
 #include "catalog/indexing.h"
 #include "catalog/namespace.h"
 #include "catalog/pg_am.h"
 #include "catalog/pg_class.h"
+#include "catalog/pg_collation.h"
+#include "catalog/pg_depend.h"
 #include "catalog/pg_index.h"
 #include "catalog/pg_inherits.h"
+#include "catalog/toasting.h"
 #include "commands/defrem.h"
 #include "commands/tablespace.h"
 #include "lib/stringinfo.h"
 #include "mb/pg_wchar.h"
 #include "miscadmin.h"
+#include "nodes/nodeFuncs.h"
 #include "parser/parse_node.h"
 #include "storage/bufmgr.h"
 #include "storage/lmgr.h"
 #include "utils/acl.h"
 #include "utils/array.h"
 #include "utils/builtins.h"
+#include "utils/fmgroids.h"
 #include "utils/lsyscache.h"
 #include "utils/rel.h"
 #include "utils/ruleutils.h"
@@ -143,6 +150,72 @@ mgrepl_ddl_capture_created_table(Oid relid)
 	mgrepl_capture_statement(definition_of(rel));
 	SetUserIdAndSecContext(user, sec_context);
 	table_close(rel, NoLock);
+}
+
+static void
+forget_collation(const ObjectAddress *column)
+{
+	Relation	depend = table_open(DependRelationId, RowExclusiveLock);
+	ScanKeyData keys[3];
+	SysScanDesc scan;
+	HeapTuple	tuple;
+
+	ScanKeyInit(&keys[0], Anum_pg_depend_classid, BTEqualStrategyNumber, F_OIDEQ, ObjectIdGetDatum(column->classId));
+	ScanKeyInit(&keys[1], Anum_pg_depend_objid, BTEqualStrategyNumber, F_OIDEQ, ObjectIdGetDatum(column->objectId));
+	ScanKeyInit(&keys[2], Anum_pg_depend_objsubid, BTEqualStrategyNumber, F_INT4EQ, Int32GetDatum(column->objectSubId));
+	scan = systable_beginscan(depend, DependDependerIndexId, true, NULL, 3, keys);
+	while (HeapTupleIsValid(tuple = systable_getnext(scan)))
+		if (((Form_pg_depend) GETSTRUCT(tuple))->refclassid == CollationRelationId)
+			CatalogTupleDelete(depend, &tuple->t_self);
+	systable_endscan(scan);
+	table_close(depend, RowExclusiveLock);
+}
+
+/*
+ * WITH DATA, PostgreSQL takes both from the plan, in which functions are inlined and branches are gone.
+ * Without data it takes them from the parsed query, and so do other nodes and the restore of a dump.
+ */
+void
+mgrepl_ddl_columns_as_parsed(Oid relid, const Query *query)
+{
+	Relation	catalog = table_open(AttributeRelationId, RowExclusiveLock);
+	AttrNumber	attnum = 0;
+	bool		changed = false;
+	ListCell   *lc;
+
+	foreach(lc, query->targetList)
+	{
+		const TargetEntry *entry = lfirst(lc);
+		HeapTuple	tuple = entry->resjunk ? NULL : SearchSysCacheCopyAttNum(relid, ++attnum);
+		Form_pg_attribute column = HeapTupleIsValid(tuple) ? (Form_pg_attribute) GETSTRUCT(tuple) : NULL;
+		ObjectAddress object;
+		ObjectAddress collation;
+
+		ObjectAddressSubSet(object, RelationRelationId, relid, attnum);
+		ObjectAddressSet(collation, CollationRelationId, exprCollation((Node *) entry->expr));
+		if (column == NULL || (column->atttypmod == exprTypmod((Node *) entry->expr) && column->attcollation == collation.objectId))
+			continue;
+		if (!OidIsValid(collation.objectId) && type_is_collatable(column->atttypid))
+			ereport(ERROR,
+					(errcode(ERRCODE_INDETERMINATE_COLLATION),
+					 errmsg("no collation was derived for column \"%s\" with collatable type %s",
+							NameStr(column->attname), format_type_be(column->atttypid)),
+					 errhint("Use the COLLATE clause to set the collation explicitly.")));
+		if (column->attcollation != collation.objectId)
+		{
+			forget_collation(&object);
+			recordDependencyOn(&object, &collation, DEPENDENCY_NORMAL);
+		}
+		column->atttypmod = exprTypmod((Node *) entry->expr);
+		column->attcollation = collation.objectId;
+		CatalogTupleUpdate(catalog, &tuple->t_self, tuple);
+		changed = true;
+	}
+	table_close(catalog, RowExclusiveLock);
+	if (!changed)
+		return;
+	CommandCounterIncrement();
+	AlterTableCreateToastTable(relid, (Datum) 0, AccessExclusiveLock);	/* a column without a length may need one */
 }
 
 /*

@@ -318,17 +318,6 @@ order_for_alter_table(AlterTableStmt *stmt)
 	}
 }
 
-/* Of a table, or of the table of an index. */
-static void
-read_expressions_anew(RangeVar *name)
-{
-	Oid			relid = RangeVarGetRelid(name, NoLock, true);
-	Oid			table = IndexGetRelation(relid, true);
-
-	if (OidIsValid(relid))
-		mgrepl_ddl_forget_indexed(OidIsValid(table) ? table : relid);
-}
-
 List *
 mgrepl_ddl_order_indexes(Node *stmt)
 {
@@ -355,8 +344,8 @@ mgrepl_ddl_order_indexes(Node *stmt)
 		clear(((RefreshMatViewStmt *) stmt)->relation);
 	else if (IsA(stmt, IndexStmt) && !((IndexStmt *) stmt)->concurrent)	/* which is of one table, and locks out nobody */
 		order_partitions(((IndexStmt *) stmt)->relation, ShareLock);
-	else if (IsA(stmt, ReindexStmt))
-		read_expressions_anew(((ReindexStmt *) stmt)->relation);
+	else if (IsA(stmt, ReindexStmt) && OidIsValid(mgrepl_ddl_reindexed_table((ReindexStmt *) stmt)))
+		mgrepl_ddl_forget_indexed(mgrepl_ddl_reindexed_table((ReindexStmt *) stmt));
 	return locked;
 }
 

@@ -253,12 +253,9 @@ wait_for_create_table(CreateStmt *stmt)
 static void
 wait_for_reindex(ReindexStmt *stmt)
 {
-	Oid			relid = RangeVarGetRelid(stmt->relation, NoLock, true);
-	Oid			table = IndexGetRelation(relid, true);
-
-	wait_for_relid(OidIsValid(table) ? table : relid, ShareLock, false);
-	if (OidIsValid(table))
-		wait_for_relid(relid, AccessExclusiveLock, false);
+	wait_for_relid(mgrepl_ddl_reindexed_table(stmt), ShareLock, false);
+	if (stmt->kind == REINDEX_OBJECT_INDEX)
+		wait_for_relid(RangeVarGetRelid(stmt->relation, NoLock, true), AccessExclusiveLock, false);
 }
 
 static void

@@ -103,6 +103,9 @@ extern List *mgrepl_ddl_lock_emptied(const TruncateStmt *stmt);
 extern Node *mgrepl_ddl_explained(Node *parsetree);
 extern bool mgrepl_ddl_reindexes_concurrently(Node *parsetree);
 
+/* Of REINDEX TABLE or INDEX, without a lock; InvalidOid: there is none. */
+extern Oid	mgrepl_ddl_reindexed_table(const ReindexStmt *stmt);
+
 /* ---- ddl_triggers.c ---- */
 
 /* TRIGGER ALL of a role that is no superuser becomes TRIGGER USER: it has not to see the trigger that captures rows. */
@@ -278,6 +281,9 @@ extern bool mgrepl_ddl_store_settings(Node *stmt);
 
 /* A statement makes this table here: captures the CREATE TABLE that makes the same one, without rows. */
 extern void mgrepl_ddl_capture_created_table(Oid relid);
+
+/* A materialized view has just been made here: gives its columns the lengths and collations that they get on other nodes. */
+extern void mgrepl_ddl_columns_as_parsed(Oid relid, const Query *query);
 
 /* Before ALTER TABLE is captured: other nodes empty the table first.  Returns which ones, with those that inherit from it. */
 extern List *mgrepl_ddl_capture_contents_begin(AlterTableStmt *stmt);

@@ -808,7 +808,11 @@ mgrepl_ddl_repair(const ErrorData *error, Node **left)
 	if (!repaired)
 		repaired = mgrepl_ddl_try_without_old_rows() || mgrepl_ddl_try_without_indexes(stmt);
 	if (!repaired)
+	{
 		repaired = IsA(stmt, DropRoleStmt) ? keep_owners((DropRoleStmt *) stmt) : empty_unlogged(error, stmt);
+		if (repaired)
+			mgrepl_ddl_keep_indexes();	/* these were not in the way, and would not come back quite as they were */
+	}
 	if (!repaired && mgrepl_ddl_is_about_index())
 	{
 		ereport(LOG,

@@ -3,6 +3,8 @@
  */
 #include "postgres.h"
 
+#include "catalog/index.h"
+#include "catalog/namespace.h"
 #include "commands/defrem.h"
 
 #include "pg/ddl_plan.h"
@@ -33,4 +35,12 @@ mgrepl_ddl_reindexes_concurrently(Node *parsetree)
 			if (strcmp(lfirst_node(DefElem, lc)->defname, "concurrently") == 0)
 				concurrently = defGetBoolean(lfirst_node(DefElem, lc));
 	return concurrently;
+}
+
+Oid
+mgrepl_ddl_reindexed_table(const ReindexStmt *stmt)
+{
+	Oid			relid = RangeVarGetRelid(stmt->relation, NoLock, true);
+
+	return stmt->kind == REINDEX_OBJECT_INDEX ? IndexGetRelation(relid, true) : relid;
 }

@@ -34,6 +34,7 @@
 
 #include "pg/acting.h"
 #include "pg/compat.h"
+#include "pg/ddl_call.h"
 #include "pg/ddl_plan.h"
 #include "pg/error.h"
 
@@ -289,7 +290,9 @@ empty_unless_valid(Oid relid, HeapTuple constraint)
 	/* No row would pass now.  Such a key is not guarded at other times either. */
 	if (OidIsValid(referenced) && mgrepl_ddl_lacks_referenced_rows(referenced))
 		return;
+	mgrepl_ddl_inside.looks = true;
 	error = mgrepl_try(look_as_owner, &look);
+	mgrepl_ddl_inside.looks = false;
 	if (!look.passed && mgrepl_ddl_may_pass(error) && !mgrepl_ddl_is_raised_by_function(error))
 		ReThrowError(error);
 	FreeErrorData(error);

@@ -124,6 +124,21 @@ $c->sql(1, 'ALTER TABLE scratch ADD CHECK (is_allowed(a))');
 $c->settle;
 is($c->sql(2, 'SELECT count(*) FROM scratch'), 1, 'a query of a function gets its rows in an applier');
 
+$c->sql(1, q{CREATE UNLOGGED TABLE typed (a text, b int); CREATE INDEX typed_b ON typed ((b + 1)); ALTER INDEX typed_b ALTER 1 SET STATISTICS 500});
+$c->settle;
+$c->sql(2, q{INSERT INTO typed VALUES ('x', 1)});
+$c->sql(1, 'ALTER TABLE typed ALTER a TYPE int USING a::int');
+$c->settle;
+is($c->sql(2, q{SELECT attstattarget FROM pg_attribute WHERE attrelid = 'typed_b'::regclass}), 500, 'unlogged rows that a new type does not take leave the indexes alone');
+
+$c->sql(1, q{CREATE TABLE named (a text COLLATE "C", short varchar(3), long varchar(30)); INSERT INTO named VALUES ('a', 'b', 'c');
+	CREATE FUNCTION report() RETURNS TABLE (a text) STABLE LANGUAGE sql AS 'SELECT a FROM public.named';
+	CREATE MATERIALIZED VIEW inlined AS SELECT * FROM report();
+	CREATE MATERIALIZED VIEW folded AS SELECT short FROM named UNION ALL SELECT long FROM named WHERE false});
+$c->settle;
+is($c->sql($_, q{SELECT string_agg(concat_ws(' ', attcollation::regcollation, atttypmod, reltoastrelid <> 0), ',') FROM pg_attribute JOIN pg_class c ON c.oid = attrelid
+	WHERE relname IN ('inlined', 'folded') AND attnum = 1}), '"default" -1 t,"default" -1 t', "the plan of a materialized view does not choose its columns, node $_") for $c->all;
+
 # DROP OWNED takes the same large objects on all nodes.
 {
 	my ($drops, $makes) = map { $c->session(1) } 1, 2;

@@ -395,6 +395,9 @@ is_everywhere(q{SET enable_seqscan = off; SELECT count(*) FROM mail WHERE outer_
 $c->sql(1, 'ALTER TEXT SEARCH CONFIGURATION words ALTER MAPPING FOR asciiword WITH english_stem');
 like($c->try(1, 'REINDEX TABLE CONCURRENTLY mail')->{err}, qr/^(?!.*mail_address).*WARNING.*"mail_body" is built anew on this node only/s,
 	'CONCURRENTLY warns of the index whose definition is newer');
+$c->refuses(1, q{CREATE FUNCTION reindexes() RETURNS trigger LANGUAGE plpgsql AS 'BEGIN REINDEX INDEX mail_address; RETURN NULL; END';
+	CREATE TRIGGER z AFTER DELETE ON mail FOR EACH ROW EXECUTE FUNCTION reindexes(); BEGIN; INSERT INTO mail VALUES (3, 'c'); DELETE FROM mail},
+	'0A000', qr/in the middle of a statement/, 'it does not travel ahead of the rows of the statement that says it');
 my $pkey = q{SELECT pg_relation_filenode('mail_pkey')};
 my $file = $c->sql(3, $pkey);
 $c->sql(1, 'REINDEX TABLE mail');
