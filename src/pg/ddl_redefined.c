@@ -66,6 +66,22 @@ row_of(Oid class, Oid oid)
 	return rows_by(class, get_object_oid_index(class), get_object_attnum_oid(class), oid);
 }
 
+/* With those of its dictionaries.  initdb has frozen the rows of its own configurations: these count if a user has changed one since. */
+static List *
+rows_of_configuration(Oid configuration)
+{
+	List	   *map = rows_by(TSConfigMapRelationId, TSConfigMapIndexId, Anum_pg_ts_config_map_mapcfg, configuration);
+	List	   *rows = list_copy(map);
+	ListCell   *lc;
+
+	foreach(lc, map)
+		rows = list_concat(rows, row_of(TSDictionaryRelationId, ((Form_pg_ts_config_map) GETSTRUCT((HeapTuple) lfirst(lc)))->mapdict));
+	foreach(lc, rows)
+		if (configuration >= FirstNormalObjectId || TransactionIdIsNormal(HeapTupleHeaderGetXmin(((HeapTuple) lfirst(lc))->t_data)))
+			return rows;
+	return NIL;
+}
+
 /* The rows that say what a user's object does.  NIL: it is code in C, or does nothing to an index's entries. */
 static List *
 definition_of(Oid class, Oid oid)
@@ -73,6 +89,8 @@ definition_of(Oid class, Oid oid)
 	List	   *rows;
 	Oid			language;
 
+	if (class == TSConfigRelationId)
+		return rows_of_configuration(oid);
 	if (oid < FirstNormalObjectId)
 		return NIL;
 	switch (class)
@@ -85,8 +103,6 @@ definition_of(Oid class, Oid oid)
 			return language != ClanguageId && language != INTERNALlanguageId ? rows : NIL;
 		case OperatorClassRelationId:
 			return OidIsValid(getExtensionOfObject(class, oid)) ? NIL : row_of(class, oid);
-		case TSConfigRelationId:
-			return rows_by(TSConfigMapRelationId, TSConfigMapIndexId, Anum_pg_ts_config_map_mapcfg, oid);
 		case TSDictionaryRelationId:
 			return row_of(class, oid);
 		default:

@@ -268,6 +268,7 @@ mgrepl_ddl_casts_to_temporary(const char *sql)
 	core_YYSTYPE value;
 	YYLTYPE		location;
 	int			as = ScanKeywordTokens[ScanKeywordLookup("as", &ScanKeywords)];
+	int			array = ScanKeywordTokens[ScanKeywordLookup("array", &ScanKeywords)];
 	int			before = 0;
 	const char *name = NULL;	/* the token before, if it may be a type */
 	bool		is_after_as = false;
@@ -283,8 +284,11 @@ mgrepl_ddl_casts_to_temporary(const char *sql)
 	do
 	{
 		token = core_yylex(&value, &location, scanner);
-		casts = name != NULL && (is_after_as ? token == '[' : token != '.') && mgrepl_ddl_is_temporary_type(TypenameGetTypid(name));
-		name = token == IDENT_TOKEN && (before == TYPECAST_TOKEN || before == as) ? value.str : NULL;
+		casts = name != NULL && (is_after_as ? token == '[' || token == array : token != '.') && mgrepl_ddl_is_temporary_type(TypenameGetTypid(name));
+		if (before != TYPECAST_TOKEN && before != as)
+			name = NULL;
+		else
+			name = token == IDENT_TOKEN ? value.str : token >= ScanKeywordTokens[0] ? value.keyword : NULL;
 		is_after_as = before == as;
 		before = token;
 	} while (!casts && token != 0);

@@ -122,7 +122,9 @@ mgrepl_try_to_look(void (*what) (void *arg), void *arg)
 bool
 mgrepl_error_is_made_up(const ErrorData *error)
 {
-	return error->domain != NULL && strcmp(error->domain, PG_TEXTDOMAIN("plpgsql")) == 0;
+	/* The error of a parallel worker comes without its domain. */
+	return (error->domain != NULL && strcmp(error->domain, PG_TEXTDOMAIN("plpgsql")) == 0) ||
+		(error->funcname != NULL && strcmp(error->funcname, "exec_stmt_raise") == 0);
 }
 
 bool

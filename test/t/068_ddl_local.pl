@@ -83,6 +83,7 @@ $c->sql(1, q{UPDATE pg_class SET reltuples = 1000, relpages = 10 WHERE relname =
 		'CREATE FUNCTION s() RETURNS bigint LANGUAGE sql BEGIN ATOMIC SELECT count(*) FROM tmp; END',
 		'CREATE POLICY p ON a USING (id IN (SELECT a FROM tmp))', 'CREATE RULE r AS ON INSERT TO a DO ALSO INSERT INTO tmp VALUES (1)',
 		'CREATE VIEW s AS SELECT cardinality(ARRAY[]::tmp[])', 'CREATE VIEW s AS SELECT cardinality(CAST(ARRAY[] AS "tmp"[]))',
+		'CREATE TEMP TABLE data (); CREATE VIEW s AS SELECT cardinality(CAST(ARRAY[] AS data ARRAY))',
 		'ALTER TABLE a ALTER id SET DEFAULT (ROW(1)::ty).a, ALTER id DROP DEFAULT',
 		'CREATE DOMAIN d AS int DEFAULT pg_temp.f()', 'CREATE TYPE d AS (a pg_temp.ty)',
 		'CREATE FUNCTION s(tmp.a%TYPE) RETURNS int LANGUAGE sql AS $$ SELECT 1 $$', 'CREATE FUNCTION s() RETURNS tmp.a%TYPE LANGUAGE sql AS $$ SELECT 1 $$',
