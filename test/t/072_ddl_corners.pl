@@ -155,6 +155,8 @@ $c->sql(1, q{CREATE TABLE narrowed AS SELECT string_agg(md5(g::text), '') AS a F
 	CREATE FUNCTION a_name() RETURNS name STABLE LANGUAGE sql AS $$ SELECT 'x'::name $$});
 $c->refuses(1, $_, '54000', qr/too big to be written anew/, 'a row that no other node could write: ' . substr($_, 0, 30))
   for 'ALTER TABLE narrowed ADD p int DEFAULT port()', 'ALTER TABLE plain ' . join ', ', map {"ADD c$_ name DEFAULT a_name()"} 1 .. 140;
+$c->sql(1, 'CREATE TABLE short_texts AS SELECT 1 AS id; ALTER TABLE short_texts ' . join ', ', map {"ADD c$_ text DEFAULT '" . 'x' x 17 . "'"} 1 .. 500);
+$c->refuses(1, 'ALTER TABLE short_texts ADD n name DEFAULT a_name()', '54000', qr/too big to be written anew/, 'nor one of many short texts');
 same('options for long values of a table that gets its first such column', q{CREATE TABLE untoasted AS SELECT 1 AS a; ALTER TABLE untoasted ALTER a TYPE text USING random(), SET (toast.autovacuum_enabled = off, fillfactor = 50)},
 	q{SELECT t.reloptions, c.reloptions FROM pg_class c JOIN pg_class t ON t.oid = c.reltoastrelid WHERE c.relname = 'untoasted'});
 same('the schema of the default configuration of text search has been renamed', q{CREATE SCHEMA early; CREATE TEXT SEARCH CONFIGURATION early.c (copy = english);
