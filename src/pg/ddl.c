@@ -16,7 +16,7 @@
  *	    committed here, so the statement meets here exactly what it will meet
  *	    at its place in the order.
  *	 2. It runs in its ordinary transaction.  If it fails, nothing has happened
- *	    anywhere.  If a lock is in its way for longer than LOCK_WAIT_MS, the
+ *	    anywhere.  If a lock is in its way for longer than a moment, the
  *	    reservation is given back, and it begins again.
  *	 3. Its text and environment are the transaction's writeset; every other
  *	    node runs it (mgrepl_ddl_apply) when that writeset's turn comes.
@@ -82,16 +82,7 @@
 #include "pg/table_counts.h"
 #include "pg/waits.h"
 
-/* Longest wait for a lock while keys are reserved; and the pause before the next try. */
-#define LOCK_WAIT_MS	300
-
-/*
- * Who waits for us looks for a deadlock once, and may find us between two tries.  So one try in so
- * many is long enough for us to look.
- */
-#define TRIES_PER_LOOK	8
-#define FIRST_LOOK		3
-#define LOOK_MAX_MS		3000
+/* Between two tries. */
 #define PAUSE_MIN_MS	50L
 #define PAUSE_MAX_MS	1000L
 
@@ -583,6 +574,7 @@ typedef enum Try
 {
 	TRY_DONE,
 	TRY_LOCKED,					/* a lock was in the way */
+	TRY_CROWDED,				/* ... of a session that came while earlier ones were waited for */
 	TRY_CHANGED					/* its names stand for other objects now, or for none: *plan is new */
 } Try;
 
@@ -614,7 +606,7 @@ reserve_and_run(const DdlCall *given, const DdlCall *call, DdlPlan *plan, const 
 	if (!try_to(wait_for_tables, parsetree, mgrepl_reservation_for_statement() ? 0 : call->lock_wait_ms))
 	{
 		mgrepl_ddl_unlock_keys(plan, call->series);
-		return TRY_LOCKED;
+		return plan->everything || found_circle ? TRY_LOCKED : TRY_CROWDED;	/* a longer wait must not stop all writers */
 	}
 	mgrepl_reservation_make(plan->reserve, plan->n_reserve, defines(plan));
 
@@ -693,10 +685,11 @@ run_replicated(const DdlCall *given, DdlPlan *plan)
 	long		pause = PAUSE_MIN_MS;
 	int			changes = 0;
 	int			tries = 0;
+	int			crowded = 0;
 	Try			outcome = TRY_CHANGED;
 
 	found_circle = false;
-	one.lock_wait_ms = LOCK_WAIT_MS;
+	one.lock_wait_ms = mgrepl_ddl_lock_wait_ms(0, 0, false);
 	one.strings = mgrepl_ddl_strings_of(sql, parsetree);
 	one.granted = relations_granted(parsetree);
 	one.series = IsInTransactionBlock(given->context == PROCESS_UTILITY_TOPLEVEL);
@@ -714,15 +707,12 @@ run_replicated(const DdlCall *given, DdlPlan *plan)
 	(void) GetTopTransactionId();
 	while (outcome != TRY_DONE)
 	{
-		if (outcome == TRY_LOCKED)
+		if (outcome == TRY_LOCKED || outcome == TRY_CROWDED)
 		{
 			pause_between_tries(start, pause);
 			pause = Min(2 * pause, PAUSE_MAX_MS);
-			one.lock_wait_ms = LOCK_WAIT_MS + (++tries % TRIES_PER_LOOK == FIRST_LOOK || found_circle ? Min(DeadlockTimeout, LOOK_MAX_MS) : 0);
-
-			/* It is said beside readers, which may never leave a gap.  Writers wait behind it on one server, too. */
-			if (IsA(parsetree, ReindexStmt) && !one.step)
-				one.lock_wait_ms = Max(one.lock_wait_ms, LOCK_WAIT_MS << Min(tries, 4));
+			crowded += outcome == TRY_CROWDED || (IsA(parsetree, ReindexStmt) && !one.step);	/* which meets readers in its run only */
+			one.lock_wait_ms = mgrepl_ddl_lock_wait_ms(++tries, crowded, found_circle);
 		}
 		else if (changes++ == REPLANS_MAX)
 			mgrepl_ddl_raise_changed();

@@ -20,6 +20,28 @@
 #define TIMED_OUT	"canceling statement due to lock timeout"
 #define DEADLOCKED	"deadlock detected"
 
+/* Longest wait for a lock while keys are reserved. */
+#define LOCK_WAIT_MS	300
+
+/*
+ * A session that waits for this one looks for a deadlock once, and may find it between two tries.
+ * So one try in so many is long enough for this session to look.
+ */
+#define TRIES_PER_LOOK	8
+#define FIRST_LOOK		3
+#define LOOK_MAX_MS		3000
+
+/* Readers that always overlap leave no gap.  Then the wait grows fourfold, so many times: it stays below mgrepl.ddl_idle_timeout's default. */
+#define CROWDED_MAX		2
+
+int
+mgrepl_ddl_lock_wait_ms(int tries, int crowded, bool has_found_circle)
+{
+	int			look_ms = tries % TRIES_PER_LOOK == FIRST_LOOK || has_found_circle ? Min(DeadlockTimeout, LOOK_MAX_MS) : 0;
+
+	return Max(LOCK_WAIT_MS + look_ms, LOCK_WAIT_MS << 2 * Min(crowded, CROWDED_MAX));
+}
+
 typedef struct Brief
 {
 	void		(*what) (void *arg);

@@ -104,4 +104,7 @@ mgrepl_ddl_elapsed_ms(TimestampTz since)
  */
 extern ErrorData *mgrepl_ddl_try_briefly(void (*what) (void *arg), void *arg, int ms, bool hides_deadlock);
 
+/* How long the next try may wait, behind `tries` that have failed; `crowded` of them for sessions that kept coming. */
+extern int	mgrepl_ddl_lock_wait_ms(int tries, int crowded, bool has_found_circle);
+
 #endif							/* MGREPL_DDL_CALL_H */

@@ -431,4 +431,15 @@ is($c->status($_, 'node_state'), 'SYNCED', "node $_ is well") for $c->all;
 	ok($r->{ok}, 'and who waits for it') or diag($r->{err});
 }
 
+# ---- readers that always overlap, each for longer than a brief try ----
+{
+	my $script = "$PostgreSQL::Test::Utils::tmp_check/reads.sql";
+	$c->sql(1, 'CREATE TABLE crowded (id int)');
+	PostgreSQL::Test::Utils::append_to_file($script, "SELECT pg_sleep(1.5 + random()), (SELECT count(*) FROM crowded);\n");
+	my $run = $c->pgbench_start(1, '-f', $script, '-T', 3600, '-c', 8);
+	$c->wait_sql(1, q{SELECT count(*) > 4 FROM pg_locks WHERE relation = 'crowded'::regclass});
+	ended($c->try(1, "SET statement_timeout = '" . MgCluster::limit_s(60) . "s'; ALTER TABLE crowded ADD a int"), 'a statement gets its turn among them');
+	MgCluster::pgbench_stop($run);
+}
+
 done_testing();
