@@ -540,6 +540,11 @@ mgrepl_index_make_valid(ReindexStmt *stmt)
 		/* No last step: ddl_redefined.c. */
 		mgrepl_ddl_forget_indexed(relid);
 		MgReindexIndex(index);
+
+		/* REINDEX leaves indcheckxmin alone, which has to keep older snapshots from such an index. */
+		CommandCounterIncrement();
+		if (mgrepl_ddl_is_without_old_rows())
+			mgrepl_index_mark(index, true, true, true);
 	}
 	else if (state != STATE_VALID && mgrepl_is_applier)
 		build_late(relid, index);

@@ -107,6 +107,12 @@ mgrepl_ddl_try_without_old_rows(void)
 	return true;
 }
 
+bool
+mgrepl_ddl_is_without_old_rows(void)
+{
+	return present_only;
+}
+
 void
 mgrepl_ddl_old_rows_install(void)
 {

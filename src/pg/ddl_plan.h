@@ -690,6 +690,7 @@ extern void mgrepl_ddl_old_rows_install(void);
 /* A part of mgrepl_ddl_repair: true if the statement may do better with indexes that hold no deleted rows.  keep: a statement begins, or has ended. */
 extern bool mgrepl_ddl_try_without_old_rows(void);
 extern void mgrepl_ddl_keep_old_rows(void);
+extern bool mgrepl_ddl_is_without_old_rows(void);
 
 /* ---- ddl_inlined.c: functions in SQL that a process has written out ---- */
 

@@ -7,7 +7,7 @@
  * functions a function calls, so it travels whether or not a change is known.
  *
  * The forms that take several transactions stay on their node, and so does the work of a node that
- * an operator has spared.  These warn if a definition is newer than the index.
+ * an operator has spared, or that is hindered.  These warn if a definition is newer than the index.
  */
 #include "postgres.h"
 
@@ -38,6 +38,7 @@
 
 #include "pg/ddl_plan.h"
 #include "pg/donor.h"
+#include "pg/shmem.h"
 
 /* ---- what an index means ---- */
 
@@ -129,8 +130,11 @@ definitions_of_index(Oid index)
 	systable_endscan(scan);
 	table_close(depend, AccessShareLock);
 	for (AttrNumber column = 1; OidIsValid(type = get_atttype(index, column)); column++)
+	{
+		type = OidIsValid(get_base_element_type(type)) ? get_base_element_type(type) : type;
 		if (type_is_rowtype(type))
 			rows = list_concat(rows, row_of(RelationRelationId, get_typ_typrelid(getBaseType(type))));
+	}
 	return rows;
 }
 
@@ -145,6 +149,14 @@ has_option(const ReindexStmt *stmt, const char *name)
 		if (strcmp(lfirst_node(DefElem, lc)->defname, name) == 0)
 			return true;
 	return false;
+}
+
+/* A node that cannot apply may need this very REINDEX to go on. */
+static bool
+is_left_to_itself(void)
+{
+	return mgrepl_donor_is_desynced() || pg_atomic_read_u64(&mgrepl_shared->apply_hindered) != 0 ||
+		pg_atomic_read_u64(&mgrepl_shared->apply_stuck) != 0;
 }
 
 static List *
@@ -184,7 +196,7 @@ mgrepl_ddl_reindex_travels(ReindexStmt *stmt)
 	StringInfoData sql;
 	ListCell   *lc;
 
-	if (mgrepl_ddl_reindexes_concurrently((Node *) stmt) || has_option(stmt, "tablespace") || XactReadOnly || mgrepl_donor_is_desynced())
+	if (mgrepl_ddl_reindexes_concurrently((Node *) stmt) || has_option(stmt, "tablespace") || XactReadOnly || is_left_to_itself())
 		return NULL;
 	initStringInfo(&sql);
 	foreach(lc, indexes_named(stmt))

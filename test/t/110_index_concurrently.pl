@@ -398,6 +398,17 @@ like($c->try(1, 'REINDEX TABLE CONCURRENTLY mail')->{err}, qr/^(?!.*mail_address
 $c->refuses(1, q{CREATE FUNCTION reindexes() RETURNS trigger LANGUAGE plpgsql AS 'BEGIN REINDEX INDEX mail_address; RETURN NULL; END';
 	CREATE TRIGGER z AFTER DELETE ON mail FOR EACH ROW EXECUTE FUNCTION reindexes(); BEGIN; INSERT INTO mail VALUES (3, 'c'); DELETE FROM mail},
 	'0A000', qr/in the middle of a statement/, 'it does not travel ahead of the rows of the statement that says it');
+$c->sql(1, q{CREATE FUNCTION number(text) RETURNS int IMMUTABLE LANGUAGE plpgsql AS 'BEGIN RETURN length($1); END';
+	CREATE TABLE numbers (id int PRIMARY KEY, e text); CREATE INDEX ON numbers (number(e)); INSERT INTO numbers VALUES (1, 'x'), (2, '333')});
+$c->settle;
+my $report = $c->session(2);
+$report->run('BEGIN ISOLATION LEVEL REPEATABLE READ; SELECT 1');
+$c->sql(1, q{DELETE FROM numbers WHERE id = 1; UPDATE numbers SET e = '444'});
+$c->sql(1, q{CREATE OR REPLACE FUNCTION number(text) RETURNS int IMMUTABLE LANGUAGE plpgsql AS 'BEGIN RETURN $1::int; END'});
+MgCluster::wait_for('REINDEX to meet no deleted row', sub { $c->try(1, 'REINDEX TABLE numbers')->{ok} });
+$c->settle;
+is($report->run(q{SET LOCAL enable_seqscan = off; SELECT id FROM numbers WHERE e <> 'x' AND number(e) = 333})->{out}, 2, 'an older snapshot of another node finds its rows');
+$report->quit;
 my $pkey = q{SELECT pg_relation_filenode('mail_pkey')};
 my $file = $c->sql(3, $pkey);
 $c->sql(1, 'REINDEX TABLE mail');
