@@ -61,22 +61,11 @@
 #include "pg/retry.h"
 
 #define ADVISORY_SEED	UINT64CONST(0x6d677265706c7033)
-#define ROW_LOCKS_SEED	UINT64CONST(0x6d677265706c726c)
 
 bool
 mgrepl_cluster_locks_apply(void)
 {
 	return mgrepl_cluster_locks && !IsParallelWorker() && mgrepl_ddl_is_replicated_here();
-}
-
-/*
- * Stands for PostgreSQL's ROW SHARE lock, which EXCLUSIVE keeps out.  The table's own key would
- * not do: LOCK TABLE IN SHARE MODE and CREATE INDEX take that in its strongest form, too.
- */
-static mg_key
-key_of_row_locks(Oid relid, mg_key_strength strength)
-{
-	return mg_key_make(hash_combine64(mg_key_get_hash(mgrepl_ddl_table_key(relid)), ROW_LOCKS_SEED), strength);
 }
 
 /* ---- rows ---- */
@@ -165,7 +154,7 @@ key_of_newest(const ExecRowMark *mark, ItemPointer tid, bool *skip)
 static bool
 reserve_row(const ExecRowMark *mark, ItemPointer tid)
 {
-	mg_key		table = key_of_row_locks(mark->relid, MG_KEY_KEY_SHARE);
+	mg_key		table = mgrepl_reserved_key_of_row_locks(mark->relid, MG_KEY_KEY_SHARE);
 	mg_key		held = 0;
 
 	for (;;)
@@ -350,7 +339,7 @@ reserve_tables(const List *relids, const LockStmt *stmt)
 		if (key != 0)
 			keys[n++] = mg_key_make(mg_key_get_hash(key), stmt->mode == ShareUpdateExclusiveLock ? MG_KEY_NO_KEY_UPDATE : MG_KEY_UPDATE);
 		if (key != 0 && stmt->mode >= ExclusiveLock && mgrepl_cluster_locks)
-			keys[n++] = key_of_row_locks(relid, MG_KEY_UPDATE);
+			keys[n++] = mgrepl_reserved_key_of_row_locks(relid, MG_KEY_UPDATE);
 	}
 	if (n > 0 && !mgrepl_reservation_lock(keys, n, !stmt->nowait))
 		ereport(ERROR,

@@ -19,6 +19,7 @@
 
 #include "access/xact.h"
 #include "access/table.h"
+#include "common/hashfn.h"
 #include "miscadmin.h"
 #include "nodes/nodeFuncs.h"
 #include "parser/analyze.h"
@@ -217,6 +218,14 @@ keys_of_table(Oid relid, mg_key keys[2])
 	mg_keys_normalize(keys, &n);
 }
 
+#define ROW_LOCKS_SEED	UINT64CONST(0x6d677265706c726c)
+
+mg_key
+mgrepl_reserved_key_of_row_locks(Oid relid, mg_key_strength strength)
+{
+	return mg_key_make(hash_combine64(mg_key_get_hash(mgrepl_ddl_table_key(relid)), ROW_LOCKS_SEED), strength);
+}
+
 static bool
 is_concerned(void)
 {
@@ -275,6 +284,11 @@ walk_tables(Node *node, void *context)
 			else if (rte->rellockmode == RowExclusiveLock && get_rel_persistence(rte->relid) == RELPERSISTENCE_PERMANENT)
 			{
 				keys_of_table(rte->relid, targets->keys);
+				targets->in_the_way = find_in_the_way(targets->keys, 2, 0, &by);
+			}
+			else if (rte->rellockmode == RowShareLock && mgrepl_cluster_locks)
+			{
+				targets->keys[0] = targets->keys[1] = mgrepl_reserved_key_of_row_locks(rte->relid, MG_KEY_KEY_SHARE);
 				targets->in_the_way = find_in_the_way(targets->keys, 2, 0, &by);
 			}
 		}

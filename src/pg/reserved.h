@@ -24,6 +24,12 @@ extern bool mgrepl_reserved_by_others(const mg_key *keys, uint32 n);
 /* This transaction has lost against the reservation at that seqno: waits for its end. */
 extern void mgrepl_reserved_wait_end(uint64 seqno);
 
+/*
+ * Stands for PostgreSQL's ROW SHARE lock, which EXCLUSIVE keeps out.  The table's own key would
+ * not do: LOCK TABLE IN SHARE MODE and CREATE INDEX take that in its strongest form, too.
+ */
+extern mg_key mgrepl_reserved_key_of_row_locks(Oid relid, mg_key_strength strength);
+
 /* Before rows of this table are written. */
 extern void mgrepl_reserved_wait_table(Oid relid);
 
