@@ -141,8 +141,7 @@ static void
 refuse_large_object_everywhere(void)
 {
 	mgrepl_ddl_refuse_rows();
-	if (mgrepl_ddl_travelling != NULL)
-		mgrepl_large_object_refuse_in_applier();
+	mgrepl_large_object_refuse_in_applier();
 }
 
 /* The list outlives a subtransaction that fails inside the statement.  What that one has made is gone when the list is read. */

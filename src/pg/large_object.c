@@ -223,10 +223,12 @@ shared_export(PG_FUNCTION_ARGS)
 	return be_lo_export(fcinfo);
 }
 
+static bool applier_makes = false;	/* for a writeset, not for a function */
+
 void
 mgrepl_large_object_refuse_in_applier(void)
 {
-	if (mgrepl_is_applier && !creating_extension)
+	if (mgrepl_is_applier && !creating_extension && !applier_makes)
 		ereport(ERROR,
 				(errcode(ERRCODE_FEATURE_NOT_SUPPORTED),
 				 errmsg("a function makes, changes or drops a large object while a transaction of another node is applied"),
@@ -569,7 +571,16 @@ make(Oid oid, const char *owner)
 
 	GetUserIdAndSecContext(&user, &context);
 	SetUserIdAndSecContext(get_role_oid(owner, false), context);
-	(void) inv_create(oid);
+	applier_makes = true;
+	PG_TRY();
+	{
+		(void) inv_create(oid);
+	}
+	PG_FINALLY();
+	{
+		applier_makes = false;
+	}
+	PG_END_TRY();
 	SetUserIdAndSecContext(user, context);
 }
 
