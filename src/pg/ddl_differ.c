@@ -504,8 +504,8 @@ mgrepl_ddl_leads_to_rows(Relation rel)
 		(rel->rd_rel->relkind == RELKIND_FOREIGN_TABLE && find_inheritance_children(RelationGetRelid(rel), NoLock) != NIL);
 }
 
-static bool
-is_serial_type(const TypeName *type)
+bool
+mgrepl_ddl_is_serial_type(const TypeName *type)
 {
 	static const char *const serials[] = {"smallserial", "serial2", "serial", "serial4", "bigserial", "serial8"};
 
@@ -561,7 +561,7 @@ mgrepl_differ_new_column(const char *sql, Relation rel, const AlterTableStmt *st
 	bool		has_default = false;
 	Oid			type;
 
-	if (is_serial_type(column->typeName))
+	if (mgrepl_ddl_is_serial_type(column->typeName))
 		return true;
 	type = column->typeName != NULL ? LookupTypeNameOid(NULL, column->typeName, true) : InvalidOid;
 	foreach(lc, column->constraints)

@@ -205,6 +205,8 @@ void
 mgrepl_ddl_on_relid(DdlPlan *plan, Oid relid)
 {
 	char		kind = get_rel_relkind(relid);
+	Oid			owner;
+	int32		column;
 
 	if (get_rel_persistence(relid) == RELPERSISTENCE_TEMP || mgrepl_ddl_is_numbered_toast(relid))
 	{
@@ -228,6 +230,11 @@ mgrepl_ddl_on_relid(DdlPlan *plan, Oid relid)
 		mgrepl_ddl_add_relation_keys(plan, relid);
 	else
 		plan->wide = true;
+
+	/* TRUNCATE ... RESTART IDENTITY has only the key of the sequence's table.  That table's writers pass. */
+	if (kind == RELKIND_SEQUENCE && (sequenceIsOwned(relid, DEPENDENCY_AUTO, &owner, &column) || sequenceIsOwned(relid, DEPENDENCY_INTERNAL, &owner, &column)) &&
+		mgrepl_ddl_table_key(owner) != 0)
+		mgrepl_ddl_add_key(plan, mg_key_get_hash(mgrepl_ddl_table_key(owner)), MG_KEY_SHARE);
 }
 
 /*

@@ -183,6 +183,9 @@ extern bool mgrepl_ddl_leads_to_rows(Relation rel);
 /* ALTER TYPE ... ADD ATTRIBUTE with CASCADE: would rows of the tables of this type get a domain whose default or constraints differ between nodes? */
 extern bool mgrepl_differ_new_attribute(Relation type, ColumnDef *attribute);
 
+/* As a column's type such a name is no type, also if there is one of that name. */
+extern bool mgrepl_ddl_is_serial_type(const TypeName *type);
+
 /* ADD COLUMN: would the rows that are there already get values that differ between nodes? */
 extern bool mgrepl_differ_new_column(const char *sql, Relation rel, const AlterTableStmt *stmt, ColumnDef *column);
 

@@ -248,7 +248,8 @@ changes_columns(const AlterTableStmt *stmt)
 	ListCell   *lc;
 
 	foreach(lc, stmt->cmds)
-		if (lfirst_node(AlterTableCmd, lc)->subtype == AT_AddColumn || lfirst_node(AlterTableCmd, lc)->subtype == AT_DropColumn)
+		if (lfirst_node(AlterTableCmd, lc)->subtype == AT_AddColumn || lfirst_node(AlterTableCmd, lc)->subtype == AT_DropColumn ||
+			lfirst_node(AlterTableCmd, lc)->subtype == AT_AlterColumnType)
 			return true;
 	return false;
 }

@@ -405,7 +405,7 @@ take_default_out(const char *sql, AlterTableStmt *stmt, Oid relid, ColumnDef *co
 	}
 
 	/* The default of a domain would be called in its place. */
-	type = LookupTypeNameOid(NULL, column->typeName, true);
+	type = mgrepl_ddl_is_serial_type(column->typeName) ? InvalidOid : LookupTypeNameOid(NULL, column->typeName, true);
 	if (OidIsValid(type) && get_typtype(type) == TYPTYPE_DOMAIN && get_typdefault(type) != NULL)
 		column->constraints = lappend(column->constraints, default_null());
 	else if (expression == NULL)

@@ -57,7 +57,8 @@ sub waits
 		$s[2]->finished || $c->sql(2, "SELECT count(*) FROM pg_stat_activity WHERE pid = $pid AND wait_event_type = 'Extension'") });
 	ok(!$s[2]->finished, "$name: another node waits");
 	$s[1]->run('COMMIT');
-	ok($s[2]->finish->{ok}, "$name: until the transaction ends");
+	my $r = $s[2]->finish;
+	ok($r->{ok}, "$name: until the transaction ends") or diag($r->{err});
 	$s[2]->run('COMMIT');
 	return;
 }
@@ -124,7 +125,15 @@ $s[1]->run('BEGIN; LOCK TABLE parted');
 waits('INSERT INTO part VALUES (50)', 'partition');
 $s[1]->run('BEGIN; LOCK TABLE t IN EXCLUSIVE MODE');
 waits('SELECT FROM t WHERE id = 8 FOR UPDATE SKIP LOCKED', 'a row of a table that is locked exclusively');
+$s[1]->run('BEGIN; LOCK TABLE t IN EXCLUSIVE MODE; UPDATE t SET v = 8 WHERE id = 8');
+$c->sql(2, 'SET mgrepl.sync_wait = on; SELECT 1');	# node 2 knows of the lock before the query begins
+waits('SELECT FROM t WHERE id = 9 FOR UPDATE', '... and written to');
 $s[1]->run('BEGIN; SELECT FROM t WHERE id = 9 FOR SHARE');
+$c->sql(2, 'CREATE TABLE numbered (id serial)');
+$c->settle;
+$s[2]->run('BEGIN; TRUNCATE numbered RESTART IDENTITY');
+$c->refuses(1, q{SET lock_timeout = 100; ALTER SEQUENCE numbered_id_seq RENAME TO other_name}, '55P03', qr/lock timeout/, 'a sequence that another node restarts is not renamed meanwhile', no_hint => 1);
+$s[2]->run('ROLLBACK');
 gives(2, 'BEGIN; LOCK TABLE t IN EXCLUSIVE MODE NOWAIT', '55P03', "a row's lock keeps another node from locking its table exclusively");
 gives(2, 'ROLLBACK; BEGIN; LOCK TABLE t IN SHARE MODE; ROLLBACK', '', 'but not from a lock that lets it pass on one server');
 $s[1]->run('ROLLBACK');
