@@ -82,6 +82,7 @@ static struct
 {
 	LocalTransactionId lxid;	/* that is this statement and nothing else; Invalid: there is none */
 	const char *text;
+	const char *name;			/* under which the client has prepared it; NULL: none */
 	CommandTag	tag;
 	ParamListInfo params;
 	TupleDesc	result;			/* NULL: it returns no rows */
@@ -436,6 +437,7 @@ note(Portal portal)
 	MemoryContextReset(noted_cxt);
 	caller = MemoryContextSwitchTo(noted_cxt);
 	noted.text = pstrdup(portal->sourceText);
+	noted.name = portal->prepStmtName != NULL ? pstrdup(portal->prepStmtName) : NULL;
 	noted.tag = portal->commandTag;
 	noted.params = copyParamList(portal->portalParams);
 	noted.result = NULL;
@@ -522,6 +524,8 @@ run(CommandDest dest, QueryCompletion *end)
 	MemoryContext caller = CurrentMemoryContext;
 	int			n = noted.params != NULL ? noted.params->numParams : 0;
 	Oid		   *types;
+	PreparedStatement *statement = noted.name != NULL ? FetchPreparedStatement(noted.name, false) : NULL;
+	CachedPlan *plan = NULL;
 	List	   *queries;
 	Portal		portal;
 	DestReceiver *receiver;
@@ -531,14 +535,23 @@ run(CommandDest dest, QueryCompletion *end)
 	types = palloc(Max(n, 1) * sizeof(Oid));
 	for (int i = 0; i < n; i++)
 		types[i] = noted.params->params[i].ptype;
-	PushActiveSnapshot(GetTransactionSnapshot());
-	queries = pg_analyze_and_rewrite_fixedparams(linitial_node(RawStmt, pg_parse_query(noted.text)), noted.text, types, n, NULL);
-	queries = pg_plan_queries(queries, noted.text, CURSOR_OPT_PARALLEL_OK, noted.params);
-	PopActiveSnapshot();
-
 	portal = CreateNewPortal();
 	portal->visible = false;
-	PortalDefineQuery(portal, NULL, noted.text, noted.tag, queries, NULL);
+	PushActiveSnapshot(GetTransactionSnapshot());
+
+	/* The constants of a prepared statement were read under the settings of that time. */
+	if (statement != NULL && strcmp(statement->plansource->query_string, noted.text) == 0)
+	{
+		plan = GetCachedPlan(statement->plansource, noted.params, NULL, NULL);
+		queries = plan->stmt_list;
+	}
+	else
+	{
+		queries = pg_analyze_and_rewrite_fixedparams(linitial_node(RawStmt, pg_parse_query(noted.text)), noted.text, types, n, NULL);
+		queries = pg_plan_queries(queries, noted.text, CURSOR_OPT_PARALLEL_OK, noted.params);
+	}
+	PortalDefineQuery(portal, NULL, noted.text, noted.tag, queries, plan);
+	PopActiveSnapshot();
 	PortalStart(portal, noted.params, 0, InvalidSnapshot);
 	if ((noted.described || dest == DestRemoteExecute) &&
 		((portal->tupDesc == NULL) != (noted.result == NULL) ||

@@ -225,6 +225,18 @@ for (
 		return heard();
 	}), $expected, $name);
 }
+syswrite $wire, message(Q => "SET DateStyle = MDY\0");
+heard();
+syswrite $wire, parse('dated', q{UPDATE counters SET n = extract(month FROM date '01/02/2020') WHERE id = 25 RETURNING n}) . message(S => '');
+heard();
+syswrite $wire, message(Q => "SET DateStyle = DMY\0");
+heard();
+is(behind(sprintf($plus_one, 25), sub {
+	my ($has_lost, $go_on) = @_;
+	syswrite $wire, bind_to('dated') . execute('dated') . message(S => '');
+	MgCluster::wait_for('it to lose', $has_lost);
+	$go_on->();
+	return heard() }), '2 D1 C Z', 'a prepared statement keeps the constants that it was parsed with');
 close $wire;
 
 # ---- what a lost try has drawn is not taken for the session's last number ----
