@@ -278,9 +278,12 @@ mgrepl_ddl_casts_to_temporary(const char *sql)
 	int			token;
 
 	GetTempNamespaceState(&temp, &temp_toast);
-	if (!OidIsValid(temp))
+	if (!OidIsValid(temp) || (strstr(sql, "::") == NULL && strcasestr(sql, "cast") == NULL))
 		return false;
 	scanner = scanner_init(sql, &extra, &ScanKeywords, ScanKeywordTokens);
+	extra.escape_string_warning = false;
+	if (strchr(sql, '\\') != NULL && parse_in_silence(sql, standard_conforming_strings) == NIL)
+		extra.standard_conforming_strings = !standard_conforming_strings;	/* it was parsed before that was set */
 	do
 	{
 		token = core_yylex(&value, &location, scanner);

@@ -338,7 +338,7 @@ renew_snapshot(Snapshot snapshot, Snapshot latest)
 }
 
 static LocalTransactionId begun = InvalidLocalTransactionId;	/* the last transaction that has read, or waited to */
-static LocalTransactionId asked = InvalidLocalTransactionId;	/* the last one that has done so with mgrepl.sync_wait */
+static LocalTransactionId waited = InvalidLocalTransactionId;	/* the last one that has waited for mgrepl.sync_wait */
 static LocalTransactionId too_early = InvalidLocalTransactionId;	/* the last one that keeps a snapshot for which it could not wait */
 
 /* Once for a session.  It is no error: the setting comes with the files and the roles of the node that the standby follows. */
@@ -374,8 +374,13 @@ has_statement_come(void)
 static bool
 can_wait_late(void)
 {
+	static LocalTransactionId warned = InvalidLocalTransactionId;
+
 	if (!IsolationUsesXactSnapshot() && !IsInParallelMode() && (!ActiveSnapshotSet() || GetActiveSnapshot()->regd_count <= 1))
 		return true;
+	if (warned == begun)
+		return false;
+	warned = begun;
 	ereport(WARNING,
 			(errmsg("mgrepl.sync_wait was switched on too late for this transaction"),
 			 errdetail("The query reads by a snapshot that is in use already, and may not see what other nodes have committed."),
@@ -389,7 +394,7 @@ begin_reading(void)
 {
 	bool		is_late = begun == MgProcLxid(MyProc);
 
-	if (is_late && (!mgrepl_sync_wait || asked == begun || ActivePortal == NULL))
+	if (is_late && (!mgrepl_sync_wait || waited == begun || ActivePortal == NULL))
 		return;
 	if (mgrepl_sync_wait)
 		warn_on_standby();
@@ -409,9 +414,9 @@ begin_reading(void)
 	begun = MgProcLxid(MyProc);
 	if (!mgrepl_sync_wait)
 		return;
-	asked = begun;
 	if (mgrepl_dirty_reads || MyBackendType != B_BACKEND || !mgrepl_in_database() || !mgrepl_clustered() || (is_late && !can_wait_late()))
 		return;
+	waited = begun;
 	if (too_early == begun)
 		ereport(ERROR,
 				(errcode(ERRCODE_T_R_SERIALIZATION_FAILURE),
