@@ -371,7 +371,7 @@ names_the_same(const MgOpenTable *t, const MgColumn *column)
 
 	return t->table->identity.n == 0 && t->content.names_objects && !t->old_row.isnull[att] && !t->new_row.isnull[att] &&
 		t->old_row.lens[att] == t->new_row.lens[att] && memcmp(t->old_row.bytes[att], t->new_row.bytes[att], t->new_row.lens[att]) == 0 &&
-		mgrepl_codec_names_objects(column->codec);
+		mgrepl_codec_has_reg(column->codec);
 }
 
 /*

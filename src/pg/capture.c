@@ -350,7 +350,7 @@ is_kept(const MgSentColumn *column, TupleTableSlot *old, TupleTableSlot *new)
 	int			at = column->attnum - 1;
 	Form_pg_attribute att;
 
-	if (!column->names_objects)
+	if (!column->has_reg)
 		return column->toastable && same_toast(old, new, at);
 	att = TupleDescAttr(new->tts_tupleDescriptor, at);
 	slot_getsomeattrs(old, at + 1);

@@ -27,7 +27,7 @@ typedef struct MgSentColumn
 {
 	AttrNumber	attnum;
 	bool		toastable;		/* may be stored out of line */
-	bool		names_objects;	/* mgrepl_codec_names_objects */
+	bool		has_reg;		/* mgrepl_codec_has_reg */
 	bool		is_identity;	/* other nodes find the row by it */
 	MgCodec    *codec;
 } MgSentColumn;

@@ -259,6 +259,18 @@ mgrepl_codec_names_objects(MgCodec *codec)
 }
 
 static bool
+is_reg(const MgCodec *codec)
+{
+	return codec->form == MG_FORM_REG;
+}
+
+bool
+mgrepl_codec_has_reg(MgCodec *codec)
+{
+	return is_true_of(codec, is_reg);
+}
+
+static bool
 is_row(const MgCodec *codec)
 {
 	return codec->form == MG_FORM_COMPOSITE;

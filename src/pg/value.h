@@ -58,6 +58,9 @@ extern bool mgrepl_codec_is_exact(const MgCodec *codec);
 /* Can a value name an object (regclass and its kin, rights), itself or in a part?  Its type may have changed since it was asked last. */
 extern bool mgrepl_codec_names_objects(MgCodec *codec);
 
+/* ... by a type such as regclass, which keys can be made of?  An aclitem has no order. */
+extern bool mgrepl_codec_has_reg(MgCodec *codec);
+
 /* Is it a value of several attributes, or has one inside?  Two can become equal when one of these is dropped: no unique index is asked. */
 extern bool mgrepl_codec_has_rows(MgCodec *codec);
 

@@ -214,6 +214,9 @@ define('CREATE TABLE dropped ()', 'CREATE TABLE stays ()', 'CREATE TABLE trail (
 define(q{UPDATE trail SET what = 'u' || what}, 'UPDATE by_table SET n = n + 1', q{DELETE FROM trail WHERE what = 'u2'},
 	'UPDATE of_table SET n = 1 WHERE id = 1', 'BEGIN; UPDATE by_table SET n = -n; UPDATE by_table SET n = -n; COMMIT');
 is($c->sql($_, 'SELECT count(*) FROM by_table JOIN of_table USING (t)'), 2, "an UPDATE of other columns leaves node $_ its number, by which rows refer to each other") for $c->all;
+define('CREATE ROLE granted', q{CREATE TABLE rights AS SELECT 1 AS n, makeaclitem('granted'::regrole, current_user::regrole, 'SELECT', false) AS a}, 'ALTER TABLE rights ADD PRIMARY KEY (n)', 'DROP ROLE granted', 'UPDATE rights SET n = 2');
+is($c->sql($_, 'TABLE rights'), $c->sql(1, 'TABLE rights'), "rights, by which no row refers to another, become the same on node $_") for 2, 3;
+define('DROP TABLE rights');
 $c->sql(2, $_) for q{DELETE FROM trail WHERE t <> 'stays'::regclass}, 'DELETE FROM by_table WHERE NOT EXISTS (SELECT FROM pg_class WHERE oid = t)';
 $c->same_content('rows that name something which is gone');
 is($c->sql($_, q{SELECT (SELECT count(*) FROM trail WHERE t = 'stays'::regclass), (SELECT string_agg(t || ' ' || n, ' ') FROM by_table)}), '150|stays 3', "node $_ has the others") for $c->all;
