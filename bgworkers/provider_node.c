@@ -25,6 +25,7 @@
 #include "pg/own_key.h"
 #include "pg/position.h"
 #include "pg/slot.h"
+#include "pg/unguarded.h"
 #include "bgworkers/provider_int.h"
 
 #define STUCK_US			1000000	/* nothing was committed for so long, though there is something: it is told why */
@@ -524,6 +525,7 @@ put_identity_aside(void)
  *
  * Data that were put back are to come into a cluster only if the configuration or
  * somebody says so: it may be that the others went on with what was undone here.
+ * The same holds for a backup that was taken by copying files, and so has the log.
  */
 void
 mgrepl_provider_drop_copied_identity(void)
@@ -533,10 +535,20 @@ mgrepl_provider_drop_copied_identity(void)
 	if (mg_home_look(mgrepl_gcache_dir, &home) != MG_OK)
 		mgrepl_provider_disk_is_broken("reading where the files belong");
 	if (home == MG_HOME_COPY && put_identity_aside())
+	{
+		bool		is_backup = mgrepl_unguarded_began_as_backup();
+
+		if (is_backup)
+		{
+			mgrepl_provider_forget_seeds();
+			mgrepl_provider_forget_wish();
+		}
 		ereport(LOG,
 				(errmsg("mgrepl: \"%s\" is a copy of another node's: this node joins as a new member", mgrepl_gcache_dir),
+				 is_backup ? errdetail("It is part of a backup, so the node joins only where mgrepl.cluster_address or mgrepl.join() says so.") :
 				 errdetail("Its files were not written in this place, or older ones were put back."),
 				 errhint("If it was moved here, and all other members as well, call mgrepl.bootstrap(force => true) on the one whose log reaches furthest.")));
+	}
 	if (mgrepl_me.put_back && put_identity_aside())
 	{
 		mgrepl_provider_forget_seeds();

@@ -51,6 +51,7 @@ typedef struct Stopped
 
 static pid_t server = 0;		/* its children inherit the callback for a moment */
 static Stopped at_start;		/* the note that this start has found; zeros: none */
+static bool began_as_backup = false;
 
 /* ---- starts without the library ---- */
 
@@ -101,12 +102,24 @@ provider_ends(int code, Datum arg)
 		(void) durable_unlink(UNRECOVERED_FILE, LOG);
 }
 
+/* PostgreSQL removes these files by the end of its recovery. */
+static bool
+is_backup(void)
+{
+	return access(BACKUP_LABEL_FILE, F_OK) == 0 || access(STANDBY_SIGNAL_FILE, F_OK) == 0 || access(RECOVERY_SIGNAL_FILE, F_OK) == 0;
+}
+
+bool
+mgrepl_unguarded_began_as_backup(void)
+{
+	return began_as_backup;
+}
+
 /* A backup that was put over the files is other data, with a position of its own. */
 static bool
 is_same_data(const Stopped *then, const Stopped *now)
 {
-	return now->system == then->system && now->timeline == then->timeline && now->checkpoint >= then->checkpoint &&
-		access(BACKUP_LABEL_FILE, F_OK) != 0 && access(STANDBY_SIGNAL_FILE, F_OK) != 0 && access(RECOVERY_SIGNAL_FILE, F_OK) != 0;
+	return now->system == then->system && now->timeline == then->timeline && now->checkpoint >= then->checkpoint && !is_backup();
 }
 
 /* Behind a crash pg_control does not tell what the last transactions were. */
@@ -320,6 +333,7 @@ mgrepl_unguarded_install(void)
 
 	if (IsPostmasterEnvironment)
 		mgrepl_builtins_replace(replacements, lengthof(replacements));
+	began_as_backup = is_backup();
 	look_at_start();
 	server = getpid();
 	on_proc_exit(note_stop, (Datum) 0);

@@ -48,6 +48,9 @@ sub line_of
 
 # ---- marks under load, from both nodes ----
 $c->node($_)->backup("base$_") for 1, 2;
+
+# That of node 2 is as cp takes it: with what pg_basebackup leaves out, the members' addresses among it.
+system_or_bail('cp', '-a', $c->node(2)->data_dir . '/pgsql_tmp.mgrepl', $c->node(2)->backup_dir . '/base2');
 my @runs = map { $c->pgbench_start($_, '-f', $script, '-T', 600, '-c', 4, '--max-tries', 100000) } 1, 2;
 my $from = $c->status(1, 'committed_seqno');
 MgCluster::wait_for('load', sub { $c->status(1, 'committed_seqno') > $from + 300 });
@@ -105,6 +108,8 @@ mgrepl.cluster_address = ''
 	$node->set_recovery_mode;
 	$node->start;
 	$node->poll_query_until('postgres', 'SELECT NOT pg_is_in_recovery() AND mgrepl.gtid() IS NOT NULL') or die 'no recovery';
+	$node->poll_query_until('postgres', q{SELECT value <> '0' FROM mgrepl.status WHERE name = 'provider_loops'}) or die 'no provider';
+	unlike(slurp_file($node->logfile), qr/asks the primary component for admission/, "node $i, recovered to mark $name, stays out of the cluster that went on");
 	my $r = {
 		gtid => $node->safe_psql('postgres', 'SELECT mgrepl.gtid()'),
 		hash => $node->safe_psql('postgres', 'SELECT * FROM mgrepl.database_hash(positions => true)'),
