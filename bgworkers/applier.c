@@ -47,6 +47,7 @@
 #include "utils/memutils.h"
 #include "utils/snapmgr.h"
 #include "utils/timeout.h"
+#include "utils/timestamp.h"
 
 #include "bgworkers/resolver.h"
 #include "bgworkers/worker.h"
@@ -88,6 +89,7 @@
 #define CONFLICTS_AT_ONCE	20		/* then these pause, too */
 #define TELL_AFTER_MS		1000	/* what passes so soon is not told */
 #define NEW_FOR_MS			60000	/* see leave_to_new_process */
+#define COUNTS_MS			1000	/* an idle applier keeps what it has counted for no longer */
 #define AHEAD_PATIENCE_MS	1000	/* what is applied ahead waits for nothing for longer */
 
 static int	number;
@@ -866,6 +868,23 @@ mgrepl_ahead_main(Datum arg)
 
 /* ------------------------------------------------------------------- the loop */
 
+/*
+ * Nothing but these counts tells autovacuum on this node what other nodes have written.  Unless it
+ * is forced, PostgreSQL takes the end of the last transaction for the time, so an idle applier's
+ * counts would never be due.  Returns when to call again, in ms; 0: all is reported.
+ */
+static long
+report_counts(void)
+{
+	static TimestampTz forced_at = 0;
+	TimestampTz now = GetCurrentTimestamp();
+	bool		force = TimestampDifferenceExceeds(forced_at, now, COUNTS_MS);
+
+	if (force)
+		forced_at = now;
+	return pgstat_report_stat(force) > 0 ? COUNTS_MS : 0;
+}
+
 void
 mgrepl_applier_main(Datum arg)
 {
@@ -889,8 +908,7 @@ mgrepl_applier_main(Datum arg)
 			mgrepl_order_claim(group, MGREPL_GROUP_MAX, number);
 		if (n == 0)
 		{
-			/* Nothing but these counts tells autovacuum on this node what other nodes have written. */
-			long		counts_due = pgstat_report_stat(false);
+			long		counts_due = report_counts();
 
 			if (mgrepl_apply_is_over() || !mgrepl_order_idle(number))
 			{

@@ -67,6 +67,9 @@ MgCluster::wait_for('node 2 to count what node 1 changes', sub {
 	$c->sql(1, 'UPDATE counted SET n = n + 1');
 	return $c->sql(2, q{SELECT n_tup_upd > 0 AND n_mod_since_analyze > 0 FROM pg_stat_user_tables WHERE relname = 'counted'}) eq 't' });
 pass('a node counts what it applies');
+$c->sql(1, "INSERT INTO counted VALUES ($_, 0)"), $c->settle for 2 .. 5;
+$c->wait_sql(2, q{SELECT n_tup_ins FROM pg_stat_user_tables WHERE relname = 'counted'}, 5);
+pass('also the last rows before its appliers fall idle');
 
 # ---- what locks the table for long: rolled back with a hint, or waited for out of the flow ----
 @runs = writers('busy', 1, 2);
