@@ -41,13 +41,25 @@ add_expression(StringInfo to, const char *expression, Oid relid)
 	appendStringInfo(to, " %s", TextDatumGetCString(wording));
 }
 
+/* An index keeps the names that columns and functions had when it was made.  A dump gives it the present ones. */
+static const char *
+column_name(Relation rel, Form_pg_attribute column)
+{
+	AttrNumber	of_table;
+
+	if (rel->rd_index == NULL)
+		return NameStr(column->attname);
+	of_table = rel->rd_index->indkey.values[column->attnum - 1];
+	return of_table != 0 ? get_attname(rel->rd_index->indrelid, of_table, false) : "expr";
+}
+
 static void
 add_column(StringInfo to, Relation rel, Form_pg_attribute column, bool whole)
 {
 	/* A default names no column.  Given a table, PostgreSQL compares the names of all its columns with each other. */
 	Oid			named = column->attgenerated ? RelationGetRelid(rel) : InvalidOid;
 
-	appendStringInfo(to, "%s %s", NameStr(column->attname),
+	appendStringInfo(to, "%s %s", column_name(rel, column),
 					 format_type_extended(column->atttypid, column->atttypmod, FORMAT_TYPE_TYPEMOD_GIVEN | FORMAT_TYPE_FORCE_QUALIFY));
 	if (whole)
 	{

@@ -57,6 +57,19 @@ for my $sql ('ALTER TABLE u ADD PRIMARY KEY (id)', 'ALTER TABLE u ADD UNIQUE (a)
 }
 note($c->sql(1, $names));
 
+# An index keeps the old name of a column, and PostgreSQL names its copies by that.  Node 2 has its indexes as from a dump.
+my $indexes_of_mail = 'CREATE UNIQUE INDEX mail_u ON mail (E); CREATE INDEX mail_x ON mail ((E::varchar), lower(E)) INCLUDE (E)';
+$c->sql(1, 'CREATE TABLE mail (e text) PARTITION BY LIST (e);' . $indexes_of_mail . '; ALTER TABLE mail RENAME e TO email');
+$c->settle;
+$c->sql(2, 'SET mgrepl.replicate = off; DROP INDEX mail_u, mail_x;' . $indexes_of_mail =~ s/\bE\b/email/gr);
+for my $node (1, 2)
+{
+	$c->sql($node, "CREATE TABLE mail$node PARTITION OF mail FOR VALUES IN ('$node'); CREATE TABLE like_mail$node (LIKE mail INCLUDING ALL)");
+	$c->settle;
+	is($c->sql(2, $list), $c->sql(1, $list), "node $node copies indexes of a renamed column: they have the same names on both nodes");
+}
+$c->sql(1, 'DROP TABLE mail, like_mail1, like_mail2');
+
 # An index of one node that does not go with a column's new type: the others stay.
 $c->sql(1, q{CREATE TABLE typed (id int PRIMARY KEY, a text, b int); INSERT INTO typed VALUES (1, '1', 1); CREATE INDEX typed_b ON typed (b); COMMENT ON INDEX typed_b IS 'of all'; CLUSTER typed USING typed_b});
 $c->settle;
