@@ -610,15 +610,29 @@ make(const CreatedbStmt *stmt)
 Datum
 mgrepl_make_database(PG_FUNCTION_ARGS)
 {
+	static const char *const needed[] = {"owner", "encoding", "locale_provider", "lc_collate", "lc_ctype", "is_template", "allow_connections", "connection_limit"};
 	List	   *statements = pg_parse_query(text_to_cstring(PG_GETARG_TEXT_PP(0)));
+	const CreatedbStmt *stmt;
 
 	mgrepl_require_database();
+	if (!superuser())
+		ereport(ERROR,
+				(errcode(ERRCODE_INSUFFICIENT_PRIVILEGE),
+				 errmsg("only a superuser can call mgrepl.make_database()"),
+				 errhint("This function is for mgrepl-sst-dump.")));
 	if (list_length(statements) != 1 || !IsA(linitial_node(RawStmt, statements)->stmt, CreatedbStmt))
 		ereport(ERROR,
 				(errcode(ERRCODE_INVALID_PARAMETER_VALUE),
 				 errmsg("this is no CREATE DATABASE"),
 				 errhint("This function is for mgrepl-sst-dump.")));
-	make((CreatedbStmt *) linitial_node(RawStmt, statements)->stmt);
+	stmt = (CreatedbStmt *) linitial_node(RawStmt, statements)->stmt;
+	for (size_t i = 0; i < lengthof(needed); i++)
+		if (option(stmt, needed[i]) == NULL)
+			ereport(ERROR,
+					(errcode(ERRCODE_INVALID_PARAMETER_VALUE),
+					 errmsg("this CREATE DATABASE lacks the option \"%s\"", needed[i]),
+					 errhint("This function is for mgrepl-sst-dump.")));
+	make(stmt);
 	PG_RETURN_VOID();
 }
 

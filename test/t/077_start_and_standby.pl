@@ -34,6 +34,7 @@ $node->start;
 $c->wait_synced(1);
 $c->sql(1, q{SELECT mgrepl.make_database($$CREATE DATABASE unused OWNER '$$ || current_user || $$' ENCODING 'UTF8' LOCALE_PROVIDER libc
 	LC_COLLATE 'C' LC_CTYPE 'C' IS_TEMPLATE false ALLOW_CONNECTIONS true CONNECTION LIMIT -1$$)});
+$c->refuses(1, q{SELECT mgrepl.make_database('CREATE DATABASE bare')}, '22023', qr/lacks the option/, 'make_database() without its options is refused');
 $c->sql(1, 'INSERT INTO t VALUES (101)');
 MgCluster::wait_for('the standby to follow', sub { ($standby->psql('postgres', 'SELECT count(*) FROM t'))[1] == 101 });
 pass('it follows its node across a crash');
