@@ -228,8 +228,13 @@ hold_off_writers(const char *table, const char *mode)
 		good = PQresultStatus(result) == PGRES_COMMAND_OK;
 		if (!good)
 		{
+			const char *sqlstate = PQresultErrorField(result, PG_DIAG_SQLSTATE);
+
 			say_trouble("the table cannot be held still", nodes[0].conn);
-			cli_hint("Rows seem to differ. Check it again when less is written to it.");
+			if (sqlstate != NULL && strcmp(sqlstate, "42501") == 0)
+				cli_hint("Rows seem to differ. Check it again as a user who may update the table: LOCK TABLE takes that right.");
+			else
+				cli_hint("Rows seem to differ. Check it again when less is written to it.");
 		}
 		PQclear(result);
 	}
