@@ -64,7 +64,7 @@ endif
 CC := $(if $(shell command -v $(firstword $(CC))),$(CC),gcc)
 override CFLAGS := $(filter-out -Wmissing-variable-declarations,$(CFLAGS))
 
-SQL_PARTS = src/sql/mgrepl.sql src/sql/check.sql src/sql/admission.sql src/sql/advice.sql
+SQL_PARTS = src/sql/mgrepl.sql src/sql/check.sql src/sql/admission.sql src/sql/advice.sql src/sql/rights.sql
 
 build/mgrepl--$(OWN_VERSION).sql: $(SQL_PARTS)
 	@mkdir -p $(@D)

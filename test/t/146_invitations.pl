@@ -190,7 +190,11 @@ $c->same_content('all who were invited');
 {
 	my $lone = MgCluster->lone_server(without_extension => 1, conf => "mgrepl.key_file = '$dir/n1.key'\nlisten_addresses = '127.0.0.1'\n");
 
+	$lone->sql(1, 'CREATE ROLE app; ALTER DEFAULT PRIVILEGES GRANT ALL ON FUNCTIONS TO app; ALTER DEFAULT PRIVILEGES GRANT ALL ON SCHEMAS TO app');
 	$lone->sql(1, 'CREATE ROLE installer SUPERUSER; SET ROLE installer; CREATE EXTENSION mgrepl; RESET ROLE; ALTER ROLE installer NOSUPERUSER');
+	is($lone->sql(1, q{SELECT string_agg(proname, ' '), has_schema_privilege('app', 'mgrepl', 'CREATE') FROM pg_proc WHERE pronamespace = 'mgrepl'::regnamespace
+		AND has_function_privilege('app', oid, 'EXECUTE') AND NOT has_function_privilege('public', oid, 'EXECUTE')}), '|f',
+		'default privileges give a role no function of mgrepl that is not for everybody, and no place in its schema');
 	$lone->command(1, 'SELECT mgrepl.bootstrap()');
 	$lone->wait_synced(1);
 	my $r = $lone->try(1, q{SELECT mgrepl.invite('next'); SELECT mgrepl.expel('next')});

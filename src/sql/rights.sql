@@ -1,0 +1,27 @@
+
+-- Default privileges ----------------------------------------------------------
+
+-- ALTER DEFAULT PRIVILEGES is meant for an application's objects.  It must not give a role the
+-- functions that are taken from PUBLIC above, nor a place beside them for functions of the same name.
+DO $$
+DECLARE
+    statement text;
+BEGIN
+    FOR statement IN
+        SELECT DISTINCT pg_catalog.format('REVOKE %s FROM %s', o.what, CASE WHEN a.grantee = 0 THEN 'PUBLIC' ELSE a.grantee::pg_catalog.regrole::text END)
+        FROM (SELECT 'n', n.nspowner, 'CREATE ON SCHEMA mgrepl' FROM pg_catalog.pg_namespace n WHERE n.nspname = 'mgrepl'
+              UNION ALL
+              SELECT 'f', p.proowner, pg_catalog.format('ALL ON FUNCTION %s', p.oid::pg_catalog.regprocedure)
+              FROM pg_catalog.pg_proc p WHERE p.pronamespace = 'mgrepl'::pg_catalog.regnamespace AND p.proname IN (
+                  'activity_rows', 'admission_cluster', 'admission_list', 'adopt_position', 'bootstrap', 'capture_row', 'desync', 'expel',
+                  'fact_rows', 'facts', 'gcache_freeze', 'gcache_unfreeze', 'install_capture', 'invite', 'join', 'known_keys', 'leave',
+                  'make_database', 'mark', 'rebuild', 'run_as_owner', 'stat_reset')
+        ) AS o (kind, owner, what)
+        JOIN pg_catalog.pg_default_acl d ON d.defaclobjtype::text = o.kind AND d.defaclrole = o.owner AND d.defaclnamespace = 0,
+        pg_catalog.aclexplode(d.defaclacl) a
+        WHERE a.grantee NOT IN (o.owner, 'mgrepl_admin'::pg_catalog.regrole, 'pg_monitor'::pg_catalog.regrole)
+    LOOP
+        EXECUTE statement;
+    END LOOP;
+END
+$$;
