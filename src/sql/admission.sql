@@ -69,6 +69,11 @@ BEGIN
         $refuse$;
         CREATE TRIGGER refuse BEFORE INSERT OR UPDATE OR DELETE ON mgrepl_admission.nodes EXECUTE FUNCTION mgrepl_admission.refuse();
         ALTER TABLE mgrepl_admission.nodes ENABLE ALWAYS TRIGGER refuse;    -- whatever session_replication_role is
+        IF EXISTS (SELECT FROM pg_publication p WHERE p.puballtables) THEN
+            RAISE WARNING 'the new table mgrepl_admission.nodes is in each publication FOR ALL TABLES'
+                USING DETAIL = 'A subscriber that lacks the table stops at its first row, and its slot keeps WAL here.',
+                HINT = 'Give each subscriber what pg_dump --schema-only --no-owner -n mgrepl_admission writes: then it goes on.';
+        END IF;
     END IF;
     IF EXISTS (SELECT FROM pg_namespace n LEFT JOIN pg_class c ON c.relnamespace = n.oid JOIN pg_roles r ON r.oid IN (n.nspowner, c.relowner)
                WHERE n.nspname = 'mgrepl_admission' AND NOT r.rolsuper) THEN
