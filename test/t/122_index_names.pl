@@ -65,6 +65,7 @@ $c->sql(2, 'SET mgrepl.replicate = off; DROP INDEX mail_u, mail_x;' . $indexes_o
 for my $node (1, 2)
 {
 	$c->sql($node, "CREATE TABLE mail$node PARTITION OF mail FOR VALUES IN ('$node'); CREATE TABLE like_mail$node (LIKE mail INCLUDING ALL)");
+	$c->sql($node, "CREATE TABLE more_mail$node (LIKE mail); ALTER TABLE mail ATTACH PARTITION more_mail$node FOR VALUES IN ('more $node')");
 	$c->settle;
 	is($c->sql(2, $list), $c->sql(1, $list), "node $node copies indexes of a renamed column: they have the same names on both nodes");
 }
