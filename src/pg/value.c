@@ -259,15 +259,15 @@ mgrepl_codec_names_objects(MgCodec *codec)
 }
 
 static bool
-is_reg(const MgCodec *codec)
+is_aclitem(const MgCodec *codec)
 {
-	return codec->form == MG_FORM_REG;
+	return codec->form == MG_FORM_ACLITEM;
 }
 
 bool
 mgrepl_codec_has_reg(MgCodec *codec)
 {
-	return is_true_of(codec, is_reg);
+	return is_true_of(codec, names_object) && !is_true_of(codec, is_aclitem);
 }
 
 static bool
