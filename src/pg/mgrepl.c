@@ -5,7 +5,8 @@
  * Hooks of the whole extension: shmem_request/startup (shmem_init.c), the one
  * transaction and the one subtransaction callback, the release of resources
  * (commit.c), ProcessUtility (ddl.c, dump_expressions.c), ExecutorStart (reads.c), ExecutorFinish (hide.c, retry.c), the planner (sequence.c),
- * PostgreSQL's table of built-in functions (builtins.c), the end of parse analysis (reserved.c), emit_log and the relcache callback (bfabort.c).  Two callbacks run when the postmaster exits
+ * PostgreSQL's table of built-in functions (builtins.c), the end of parse analysis (reserved.c), emit_log and the relcache callback (bfabort.c),
+ * authentication and the handler of SIGINT (block_end.c).  Two callbacks run when the postmaster exits
  * (swap.c, unguarded.c).
  */
 #include "postgres.h"

@@ -412,9 +412,8 @@ begin_reading(void)
 	}
 	mgrepl_note_sync_wait_skipped(false);
 	begun = MgProcLxid(MyProc);
-	if (!mgrepl_sync_wait)
-		return;
-	if (mgrepl_dirty_reads || MyBackendType != B_BACKEND || !mgrepl_in_database() || !mgrepl_clustered() || (is_late && !can_wait_late()))
+	if (!mgrepl_sync_wait || mgrepl_dirty_reads || MyBackendType != B_BACKEND || !mgrepl_in_database() || !mgrepl_clustered() ||
+		(is_late && !can_wait_late()))
 		return;
 	waited = begun;
 	if (too_early == begun)
