@@ -13,7 +13,6 @@
 #include <unistd.h>
 
 /* As ZeroMQ is told to in host/zeromq.c. */
-#define UNACKNOWLEDGED_MS	3000
 #define KEEPALIVE_IDLE_S	2
 #define KEEPALIVE_EVERY_S	1
 #define KEEPALIVE_TRIES		3
@@ -74,7 +73,7 @@ void
 mg_tcp_tune(int fd)
 {
 	(void) set(fd, IPPROTO_TCP, TCP_NODELAY, 1);
-	(void) set(fd, IPPROTO_TCP, TCP_USER_TIMEOUT, UNACKNOWLEDGED_MS);
+	(void) set(fd, IPPROTO_TCP, TCP_USER_TIMEOUT, MG_TCP_UNACKNOWLEDGED_MS);
 	(void) set(fd, SOL_SOCKET, SO_KEEPALIVE, 1);
 	(void) set(fd, IPPROTO_TCP, TCP_KEEPIDLE, KEEPALIVE_IDLE_S);
 	(void) set(fd, IPPROTO_TCP, TCP_KEEPINTVL, KEEPALIVE_EVERY_S);

@@ -9,6 +9,9 @@
 
 #define MG_TCP_BACKLOG	512		/* connections that wait in the kernel until they are accepted */
 
+/* The kernel ends a connection whose peer has taken nothing for so long, also if that one only does not read. */
+#define MG_TCP_UNACKNOWLEDGED_MS	3000
+
 /* A socket that listens, and the port really bound.  -1: errno says why. */
 extern int	mg_tcp_listen(const mg_host_port *at, int *port);
 

@@ -46,6 +46,7 @@
 
 #include "core/buf.h"
 #include "host/curve.h"
+#include "host/tcp.h"
 #include "host/visitors.h"
 #include "host/zmtp.h"
 
@@ -59,7 +60,6 @@
  * Not by ZeroMQ's heartbeats: with them libzmq 4.3 aborts the process when a
  * queue is full at the wrong moment (its issues 3937 and 4767, open).
  */
-#define UNACKNOWLEDGED_MS	3000
 #define KEEPALIVE_IDLE_S	2
 #define KEEPALIVE_EVERY_S	1
 #define KEEPALIVE_TRIES		3
@@ -133,7 +133,7 @@ set_common(void *socket, bool ipv6)
 		set_int(socket, ZMQ_RCVHWM, MG_TRANSPORT_QUEUE_MAX) &&
 		set_int(socket, ZMQ_IPV6, ipv6 ? 1 : 0) &&
 		set_int(socket, ZMQ_HANDSHAKE_IVL, HANDSHAKE_MS) &&
-		set_int(socket, ZMQ_TCP_MAXRT, UNACKNOWLEDGED_MS) &&
+		set_int(socket, ZMQ_TCP_MAXRT, MG_TCP_UNACKNOWLEDGED_MS) &&
 		set_int(socket, ZMQ_TCP_KEEPALIVE, 1) &&
 		set_int(socket, ZMQ_TCP_KEEPALIVE_IDLE, KEEPALIVE_IDLE_S) &&
 		set_int(socket, ZMQ_TCP_KEEPALIVE_INTVL, KEEPALIVE_EVERY_S) &&

@@ -21,6 +21,7 @@
 #include "core/buf.h"
 #include "host/clock.h"
 #include "host/curve.h"
+#include "host/tcp.h"
 #include "host/transport.h"
 #include "carriers.h"
 #include "ends.h"
@@ -602,18 +603,36 @@ nothing_is_queued_for_a_peer_that_is_away(void **state)
 	close_end(b);
 }
 
-static void
-full_queue_is_refused_counted_and_keeps_order(void **state)
+/* As wait_frame.  False: the link of `from` has broken. */
+static bool
+wait_frame_of(mg_transport *from, link_log *links, mg_transport *t, const void **bytes, size_t *len)
 {
-	mg_transport *a = open_any();
-	mg_transport *b = open_any();
+	int64_t		deadline = mg_clock_monotonic_us() + DEADLINE_US;
+
+	while (!mg_transport_receive(t, bytes, len))
+	{
+		struct pollfd p = {.fd = mg_transport_fd(t),.events = POLLIN};
+
+		take_links(from, links);
+		if (links->downs > 0)
+			return false;
+		assert_true(mg_clock_monotonic_us() < deadline);
+		look_after_others(t);
+		poll(&p, 1, 1);
+	}
+	return true;
+}
+
+/* False: the link has broken. */
+static bool
+fill_and_drain(mg_transport *a, mg_transport *b)
+{
 	static uint8_t frame[4096];
 	link_log	links = {0};
 	mg_transport_stats stats;
 	uint64_t	sent = 0;
 	mg_status	status;
 
-	(void) state;
 	connect_to(a, PEER, b);
 	wait_link(a, &links, true);
 
@@ -642,7 +661,8 @@ full_queue_is_refused_counted_and_keeps_order(void **state)
 		const void *bytes;
 		size_t		len;
 
-		wait_frame(b, &bytes, &len);
+		if (!wait_frame_of(a, &links, b, &bytes, &len))
+			return false;
 		assert_int_equal(len, sizeof(frame));
 		assert_int_equal(mg_load_u64(bytes), i);
 	}
@@ -650,8 +670,28 @@ full_queue_is_refused_counted_and_keeps_order(void **state)
 	/* And there is room again. */
 	assert_int_equal(send_u64(a, PEER, 77), MG_OK);
 	expect_u64(b, 77);
-	close_end(a);
-	close_end(b);
+	return true;
+}
+
+/* The kernel ends a link whose receiver takes nothing for a while, as on a busy machine.  Only then is it tried again. */
+static void
+full_queue_is_refused_counted_and_keeps_order(void **state)
+{
+	bool		lasted = false;
+
+	for (int tries = 0; !lasted; tries++)
+	{
+		mg_transport *a = open_any();
+		mg_transport *b = open_any();
+		int64_t		start = mg_clock_monotonic_us();
+
+		assert_true(tries < 5);
+		lasted = fill_and_drain(a, b);
+		assert_true(lasted || mg_clock_monotonic_us() - start >= MG_TCP_UNACKNOWLEDGED_MS * 1000);
+		close_end(a);
+		close_end(b);
+		begin_test(state);
+	}
 }
 
 static void
