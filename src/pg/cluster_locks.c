@@ -166,7 +166,7 @@ reserve_row(const ExecRowMark *mark, ItemPointer tid)
 			return !skip;
 		if (mgrepl_reservation_lock((mg_key[]) {table, key}, 2, mark->waitPolicy == LockWaitBlock))
 			held = key;
-		else if (mgrepl_reserved_by_others(&table, 1))
+		else if (mgrepl_reservation_would_wait(table))
 			(void) mgrepl_reservation_lock(&table, 1, true);	/* NOWAIT and SKIP LOCKED are about rows only */
 		else
 			break;

@@ -3,6 +3,7 @@
  */
 #include "postgres.h"
 
+#include "common/hashfn.h"
 #include "miscadmin.h"
 #include "storage/latch.h"
 #include "storage/proc.h"
@@ -212,6 +213,78 @@ mgrepl_reservation_make(const mg_key *keys, uint32 n, bool defines)
 	(void) reserve(keys, n, true);
 }
 
+/*
+ * The queue of a lock.  A transaction that has to wait reserves a place: a second key, as strong
+ * as the one that it waits for.  Later ones on other nodes look at the place first.  Without that
+ * shared locks that always overlap, or the sessions of a nearer node, would keep it out for ever.
+ * A place guards no data, so it does no harm if a transaction does not see it or does not get one.
+ */
+#define PLACE_SEED	UINT64CONST(0x6d677265706c7175)
+
+/* Of the keys that this transaction lacks; with `taken`, of those that another node has.  Ascending. */
+static uint32
+places_of(const mg_key *keys, uint32 n, bool taken, mg_key *places)
+{
+	uint32		n_places = 0;
+
+	for (uint32 i = 0; i < n; i++)
+		if (!is_reserved(keys[i]) && (!taken || mgrepl_reserved_by_others(&keys[i], 1)))
+			places[n_places++] = mg_key_make(hash_combine64(mg_key_get_hash(keys[i]), PLACE_SEED), mg_key_get_strength(keys[i]));
+	mg_keys_normalize(places, &n_places);
+	return n_places;
+}
+
+bool
+mgrepl_reservation_would_wait(mg_key key)
+{
+	mg_key		place;
+
+	return places_of(&key, 1, false, &place) > 0 && (mgrepl_reserved_by_others(&key, 1) || mgrepl_reserved_by_others(&place, 1));
+}
+
+static void
+wait_in_queue(const mg_key *keys, uint32 n, mg_key *places)
+{
+	bool		is_first = !mgrepl_reservation_exists();
+	uint32		n_places = places_of(keys, n, true, places);
+
+	/* The verdict has come before the list of reservations. */
+	if (n_places == 0)
+		n_places = places_of(keys, n, false, places);
+	PG_TRY();
+	{
+		mgrepl_reserved_only_places = is_first;
+		(void) reserve(places, n_places, false);
+		(void) reserve(keys, n, true);
+		mgrepl_reserved_only_places = false;
+	}
+	PG_CATCH();
+	{
+		/* A savepoint may catch the error.  A reservation can only be given back as a whole. */
+		mgrepl_reserved_only_places = false;
+		if (is_first)
+			mgrepl_reservation_release();
+		PG_RE_THROW();
+	}
+	PG_END_TRY();
+}
+
+static bool
+reserve_in_turn(const mg_key *keys, uint32 n, bool wait)
+{
+	mg_key	   *places = palloc(n * sizeof(mg_key));
+	uint32		n_places = places_of(keys, n, false, places);
+	bool		got;
+
+	if (wait)
+		mgrepl_reserved_wait_places(places, n_places);
+	got = (wait || !mgrepl_reserved_by_others(places, n_places)) && reserve(keys, n, false);
+	if (!got && wait)
+		wait_in_queue(keys, n, places);
+	pfree(places);
+	return got || wait;
+}
+
 bool
 mgrepl_reservation_lock(const mg_key *keys, uint32 n, bool wait)
 {
@@ -227,7 +300,7 @@ mgrepl_reservation_lock(const mg_key *keys, uint32 n, bool wait)
 				(errcode(ERRCODE_PROGRAM_LIMIT_EXCEEDED),
 				 errmsg("a transaction cannot have more than %d locks in the whole cluster", MG_CLUSTER_LOCKS_MAX),
 				 errhint("Lock fewer rows at a time, or the table as a whole, or set mgrepl.cluster_locks to off.")));
-	if (!reserve(keys, n, wait))
+	if (!reserve_in_turn(keys, n, wait))
 		return false;
 	locked_trx = mgrepl_reserved_trx;
 	n_locks += is_new ? 1 : 0;

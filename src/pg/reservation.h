@@ -21,13 +21,16 @@ extern void mgrepl_reservation_make(const mg_key *keys, uint32 n, bool defines);
 
 /*
  * The same for a lock, not a definition (pg/cluster_locks.h).  Unless it is to wait,
- * false if another node has reserved one of these keys.  ERROR 54000 above
+ * false if another node has reserved one of these keys, or waits for it.  ERROR 54000 above
  * MG_CLUSTER_LOCKS_MAX, unless the transaction changes definitions, too.  A call counts as one
  * lock if its last key is new.
  */
 extern bool mgrepl_reservation_lock(const mg_key *keys, uint32 n, bool wait);
 
-/* Has this transaction done so? */
+/* Would it be false for this key, as far as this node knows? */
+extern bool mgrepl_reservation_would_wait(mg_key key);
+
+/* Has this transaction reserved a lock? */
 extern bool mgrepl_reservation_has_locks(void);
 
 #define MG_CLUSTER_LOCKS_MAX	1000	/* of a transaction; all nodes keep them in memory */

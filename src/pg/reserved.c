@@ -48,6 +48,8 @@
 
 #define LOOK_MS			100
 
+bool		mgrepl_reserved_only_places = false;
+
 static post_parse_analyze_hook_type next_hook = NULL;
 
 /* ---- looking ---- */
@@ -123,10 +125,8 @@ raise_reserved(const char *detail)
 }
 
 static void
-check_limits(int64 waited_ms, const mg_cert_reserved *by)
+check_limits(int64 waited_ms)
 {
-	uint64		own = pg_atomic_read_u64(&mgrepl_my_slot()->reserved_at);
-
 	CHECK_FOR_INTERRUPTS();
 	mgrepl_bfabort_check();
 	mgrepl_commit_require_ready();
@@ -137,8 +137,15 @@ check_limits(int64 waited_ms, const mg_cert_reserved *by)
 				 errdetail("Another node is changing the definition of what this transaction touches.")));
 	if (mgrepl_ddl_wait_timeout_ms > 0 && waited_ms >= mgrepl_ddl_wait_timeout_ms)
 		raise_reserved("mgrepl.ddl_wait_timeout has passed.");
-	if (waited_ms >= DeadlockTimeout && ((own != 0 && own > by->first) || reserver_is_blocked()))
-		raise_reserved("The two may wait for each other.");
+}
+
+/* For a place in a queue any reservation of this transaction is reason enough: to pass costs nothing. */
+static bool
+may_be_in_circle(const mg_cert_reserved *by, bool is_place)
+{
+	uint64		own = mgrepl_reserved_only_places ? 0 : pg_atomic_read_u64(&mgrepl_my_slot()->reserved_at);
+
+	return own > (is_place ? 0 : by->first) || reserver_is_blocked();
 }
 
 static void
@@ -149,7 +156,7 @@ show_no_wait(int code, Datum arg)
 
 /* False: nothing was in the way. */
 static bool
-wait_until_free(const mg_key *keys, uint32 n, uint64 seqno)
+wait_while_reserved(const mg_key *keys, uint32 n, uint64 seqno, bool are_places)
 {
 	ConditionVariable *changed = &mgrepl_shared->reservations.changed;
 	TimestampTz start = GetCurrentTimestamp();
@@ -162,8 +169,16 @@ wait_until_free(const mg_key *keys, uint32 n, uint64 seqno)
 	{
 		while (find_in_the_way(keys, n, seqno, &by))
 		{
+			int64		waited_ms = (GetCurrentTimestamp() - start) / 1000;
+
 			pg_atomic_write_u64(&mgrepl_my_slot()->waits_reserved, by.seqno);
-			check_limits((GetCurrentTimestamp() - start) / 1000, &by);
+			check_limits(waited_ms);
+			if (waited_ms >= DeadlockTimeout && may_be_in_circle(&by, are_places))
+			{
+				if (are_places)
+					break;
+				raise_reserved("The two may wait for each other.");
+			}
 			(void) ConditionVariableTimedSleep(changed, LOOK_MS, MgWaitEvent(RESERVED));
 		}
 	}
@@ -171,6 +186,18 @@ wait_until_free(const mg_key *keys, uint32 n, uint64 seqno)
 	show_no_wait(0, (Datum) 0);
 	ConditionVariableCancelSleep();
 	return true;
+}
+
+static bool
+wait_until_free(const mg_key *keys, uint32 n, uint64 seqno)
+{
+	return wait_while_reserved(keys, n, seqno, false);
+}
+
+void
+mgrepl_reserved_wait_places(const mg_key *places, uint32 n)
+{
+	(void) wait_while_reserved(places, n, 0, true);
 }
 
 void

@@ -72,6 +72,55 @@ sub gives
 	return;
 }
 
+# ---- a waiter has its place in a queue ----
+{
+	my $later = $c->session(1);
+	my ($waiter, $pid) = ($s[2]->pid, $later->pid);
+	my $waits = "SELECT count(*) FROM mgrepl.activity WHERE pid = %d AND waits_for LIKE '%%reserv%%'";
+	my $row = 'SELECT id FROM t WHERE id = 2 FOR UPDATE';
+
+	for ([ 'SELECT FROM t WHERE id = 1 FOR UPDATE', 'LOCK TABLE t', $row ],
+		[ 'SELECT FROM t WHERE id = 1 FOR UPDATE', 'LOCK TABLE t', "$row SKIP LOCKED" ],
+		[ 'SELECT pg_advisory_xact_lock_shared(3)', 'SELECT pg_advisory_xact_lock(3)', 'SELECT pg_advisory_xact_lock_shared(3)' ])
+	{
+		my ($held, $strong, $weak) = @$_;
+
+		$s[1]->run("BEGIN; $held");
+		$s[2]->start("BEGIN; $strong");
+		$c->wait_sql(2, sprintf($waits, $waiter), 1);
+		$c->settle;
+		$later->start("BEGIN; $weak");
+		MgCluster::wait_for('the later one', sub { $later->finished || $c->sql(1, sprintf($waits, $pid)) });
+		ok(!$later->finished, "$weak does not pass $strong of another node");
+		$s[1]->run('COMMIT');
+		$later->run('COMMIT') if $later->finished && $later->finish;
+		ok($s[2]->finish->{ok}, 'which is next');
+		$s[2]->run('COMMIT');
+		ok($later->finish->{ok}, 'and then it is its turn');
+		$later->run('COMMIT');
+	}
+
+	$s[1]->run('BEGIN; SELECT pg_advisory_xact_lock(4)');
+	$s[3]->run('BEGIN; SELECT pg_advisory_xact_lock_shared(3)');
+	$s[2]->start(q{BEGIN; SET LOCAL deadlock_timeout = '1ms'; SELECT pg_advisory_xact_lock(3)});
+	$c->wait_sql(2, sprintf($waits, $waiter), 1);
+	$c->settle;
+	gives(1, 'SELECT pg_try_advisory_xact_lock_shared(3)', 'f', 'a try does not pass a waiter');
+	gives(1, q{SET LOCAL deadlock_timeout = '1ms'; SELECT 1 FROM pg_advisory_xact_lock_shared(3)}, 1, 'a transaction with other locks does, after deadlock_timeout');
+	$s[$_]->run('COMMIT') for 1, 3;
+	ok($s[2]->finish->{ok}, 'a place is no lock for which a waiter would have to give up');
+	$s[2]->run('COMMIT');
+
+	$s[3]->run('BEGIN; SELECT pg_advisory_xact_lock_shared(3)');
+	$s[2]->start('BEGIN; SAVEPOINT s; SELECT pg_advisory_xact_lock(3)');
+	$c->wait_sql(2, sprintf($waits, $waiter), 1);
+	$c->sql(2, "SELECT pg_cancel_backend($waiter)");
+	is($s[2]->finish->{sqlstate}, '57014', 'a waiter gives up');
+	gives(1, 'SELECT 1 FROM pg_advisory_xact_lock_shared(3)', 1, 'and its place is free before its transaction ends');
+	$s[$_]->run('ROLLBACK') for 2, 3;
+	$later->quit;
+}
+
 # ---- advisory locks ----
 $s[1]->run('BEGIN; SELECT pg_advisory_xact_lock(7), pg_advisory_xact_lock_shared(1, 2)');
 gives(2, 'SELECT pg_try_advisory_xact_lock(7)', 'f', 'an advisory lock holds off another node');
