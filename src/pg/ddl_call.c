@@ -517,7 +517,7 @@ call_for_rows(const DdlCall *call, const DdlPlan *plan, const char *sql)
 		if (table.is_told)
 			(void) mgrepl_capture_install(table.relid);	/* it may have another name by now */
 		if (plan->contents == DDL_CONTENTS_MATVIEW && IsA(parsetree, CreateTableAsStmt))
-			mgrepl_ddl_columns_as_parsed(table.relid, (Query *) ((CreateTableAsStmt *) parsetree)->into->viewQuery);
+			mgrepl_ddl_columns_as_parsed(table.relid, ((CreateTableAsStmt *) parsetree)->into);
 		if (refresh != NULL || (IsA(parsetree, CreateTableAsStmt) && !((CreateTableAsStmt *) parsetree)->into->skipData))
 			mgrepl_ddl_capture_contents(table.relid, since);
 	}
@@ -899,26 +899,31 @@ mgrepl_ddl_call_and_capture(const DdlCall *call, const DdlPlan *planned, const c
 	PG_END_TRY();
 }
 
+/* Inlined, it makes gcc -O1 warn of a variable of PG_TRY. */
+static pg_noinline void
+set_inside(const DdlInside *inside, bool replicate, bool of_extension)
+{
+	mgrepl_ddl_inside = *inside;
+	mgrepl_replicate = replicate;
+	creating_extension = of_extension;
+}
+
 /* What event triggers do at a part of a statement is no part of it: it is done on this node only, and travels. */
 static void
 fire_outside(void (*triggers) (Node *parsetree), Node *parsetree)
 {
-	DdlInside outer = mgrepl_ddl_inside;
+	DdlInside	outer = mgrepl_ddl_inside;
 	bool		replicate = mgrepl_replicate;
 	bool		of_extension = creating_extension;
 
-	mgrepl_ddl_inside = (DdlInside) {.trigger = true};
-	mgrepl_replicate = true;
-	creating_extension = false;
+	set_inside(&(DdlInside) {.trigger = true}, true, false);
 	PG_TRY();
 	{
 		triggers(parsetree);
 	}
 	PG_FINALLY();
 	{
-		mgrepl_ddl_inside = outer;
-		mgrepl_replicate = replicate;
-		creating_extension = of_extension;
+		set_inside(&outer, replicate, of_extension);
 	}
 	PG_END_TRY();
 }

@@ -176,14 +176,14 @@ forget_collation(const ObjectAddress *column)
  * Without data it takes them from the parsed query, and so do other nodes and the restore of a dump.
  */
 void
-mgrepl_ddl_columns_as_parsed(Oid relid, const Query *query)
+mgrepl_ddl_columns_as_parsed(Oid relid, const IntoClause *into)
 {
 	Relation	catalog = table_open(AttributeRelationId, RowExclusiveLock);
 	AttrNumber	attnum = 0;
 	bool		changed = false;
 	ListCell   *lc;
 
-	foreach(lc, query->targetList)
+	foreach(lc, ((Query *) into->viewQuery)->targetList)
 	{
 		const TargetEntry *entry = lfirst(lc);
 		HeapTuple	tuple = entry->resjunk ? NULL : SearchSysCacheCopyAttNum(relid, ++attnum);
@@ -215,7 +215,10 @@ mgrepl_ddl_columns_as_parsed(Oid relid, const Query *query)
 	if (!changed)
 		return;
 	CommandCounterIncrement();
-	AlterTableCreateToastTable(relid, (Datum) 0, AccessExclusiveLock);	/* a column without a length may need one */
+
+	/* A column without a length may need one.  The cast fits the parameter's type in all versions. */
+	AlterTableCreateToastTable(relid, transformRelOptions((Datum) 0, into->options, "toast", (void *) (const char *[]) HEAP_RELOPT_NAMESPACES, true, false),
+							   AccessExclusiveLock);
 }
 
 /*

@@ -277,8 +277,8 @@ order_for_create_table(CreateStmt *stmt, List **locked)
 			order_referenced(IsA(lfirst(lc), ColumnDef) ? lfirst_node(ColumnDef, lc)->constraints : list_make1(lfirst(lc)));
 }
 
-static bool
-builds_indexes(const AlterTableCmd *cmd)
+bool
+mgrepl_ddl_builds_indexes(const AlterTableCmd *cmd)
 {
 	switch (cmd->subtype)
 	{
@@ -299,7 +299,7 @@ order_for_alter_table(AlterTableStmt *stmt)
 	ListCell   *lc;
 
 	foreach(lc, stmt->cmds)
-		if (builds_indexes(lfirst_node(AlterTableCmd, lc)) || lfirst_node(AlterTableCmd, lc)->subtype == AT_DropConstraint)
+		if (mgrepl_ddl_builds_indexes(lfirst_node(AlterTableCmd, lc)) || lfirst_node(AlterTableCmd, lc)->subtype == AT_DropConstraint)
 			clear(stmt->relation);	/* a copy of a constraint's index would go on refusing rows */
 	foreach(lc, stmt->cmds)
 	{

@@ -6,9 +6,10 @@
  *
  *	 - under a name that the statement gives, or on a function that it drops: dropped
  *	 - one that the statement is about and that only the origin has: passed over
- *	 - one that does not go with a column's new type: PostgreSQL does not say which.  So the
- *	   statement is run without the table's indexes, these are made again behind it, and
- *	   what cannot be made is not
+ *	 - one that the statement builds anew, and that does not go with the rows or with a column's
+ *	   new type: PostgreSQL does not say which.  So the statement is run without the table's
+ *	   invalid indexes, then without the valid ones, too.  These are made again behind it, as
+ *	   valid as they were, and what cannot be made is not
  *
  * Unique indexes are not for one node, and are left alone.  What another statement builds on is
  * made everywhere (ddl_built_on.c).
@@ -26,8 +27,10 @@
 #include "catalog/pg_inherits.h"
 #include "commands/cluster.h"
 #include "commands/comment.h"
+#include "commands/defrem.h"
 #include "miscadmin.h"
 #include "nodes/makefuncs.h"
+#include "parser/parse_utilcmd.h"
 #include "storage/lmgr.h"
 #include "tcop/dest.h"
 #include "tcop/tcopprot.h"
@@ -42,6 +45,7 @@
 #include "pg/acting.h"
 #include "pg/compat.h"
 #include "pg/ddl_plan.h"
+#include "pg/ddl_steps.h"
 #include "pg/error.h"
 
 /* ---- names, and what is dropped ---- */
@@ -256,10 +260,15 @@ mgrepl_ddl_settle_indexes(const ErrorData *error, Node **stmt_p)
 	}
 }
 
-/* ---- new types of columns ---- */
+/* ---- indexes that are built anew ---- */
 
-/* The statement that is tried runs without the indexes of its table. */
-static bool	without_indexes = false;
+/* Of its table, for the statement that is tried. */
+static enum
+{
+	WITH_ALL,
+	WITHOUT_INVALID,
+	WITHOUT_ANY
+}			tried = WITH_ALL;
 
 typedef struct Aside
 {
@@ -267,12 +276,13 @@ typedef struct Aside
 	char	   *definition;
 	char	   *comment;
 	bool		is_clustered;
+	bool		is_valid;
 } Aside;
 
 void
 mgrepl_ddl_keep_indexes(void)
 {
-	without_indexes = false;
+	tried = WITH_ALL;
 }
 
 bool
@@ -280,19 +290,23 @@ mgrepl_ddl_try_without_indexes(Node *stmt)
 {
 	ListCell   *lc;
 
-	if (without_indexes || !IsA(stmt, AlterTableStmt) || ((AlterTableStmt *) stmt)->objtype != OBJECT_TABLE)
+	if (tried == WITHOUT_ANY || !IsA(stmt, AlterTableStmt) || ((AlterTableStmt *) stmt)->objtype != OBJECT_TABLE)
 		return false;
 	foreach(lc, ((AlterTableStmt *) stmt)->cmds)
-		without_indexes |= lfirst_node(AlterTableCmd, lc)->subtype == AT_AlterColumnType || MgSetsExpression(lfirst_node(AlterTableCmd, lc));
-	return without_indexes;
+		if (mgrepl_ddl_builds_indexes(lfirst_node(AlterTableCmd, lc)))
+		{
+			tried++;
+			return true;
+		}
+	return false;
 }
 
 /* Those of partitions go and come with that of the table above. */
 static bool
 can_be_aside(Relation index)
 {
-	return !OidIsValid(get_index_constraint(RelationGetRelid(index))) && !index->rd_index->indisunique && index->rd_index->indisvalid &&
-		!index->rd_rel->relispartition;
+	return !OidIsValid(get_index_constraint(RelationGetRelid(index))) && !index->rd_index->indisunique && !index->rd_rel->relispartition &&
+		(index->rd_index->indisvalid ? tried == WITHOUT_ANY : index->rd_rel->relkind == RELKIND_INDEX);
 }
 
 static List *
@@ -305,6 +319,7 @@ take_out(Oid index_oid, List *aside)
 
 	one->name = pstrdup(RelationGetRelationName(index));
 	one->is_clustered = index->rd_index->indisclustered;
+	one->is_valid = index->rd_index->indisvalid;
 	relation_close(index, NoLock);
 	if (!can_be)
 		return aside;
@@ -322,7 +337,7 @@ mgrepl_ddl_take_indexes_out(Oid relid)
 	ListCell   *lc;
 	ListCell   *lc2;
 
-	if (!without_indexes)
+	if (tried == WITH_ALL)
 		return NIL;
 	LockRelationOid(relid, AccessExclusiveLock);	/* the others are locked by being listed */
 	foreach(lc, find_all_inheritors(relid, AccessExclusiveLock, NULL))
@@ -349,6 +364,18 @@ mgrepl_ddl_make_index(IndexStmt *stmt, const char *definition)
 	CommandCounterIncrement();
 }
 
+Oid
+mgrepl_ddl_make_unbuilt(Oid relid, IndexStmt *stmt, const char *definition)
+{
+	Oid			index = MgDefineUnbuiltIndex(relid, transformIndexStmt(relid, copyObject(stmt), definition)).objectId;
+	ListCell   *lc;
+
+	CommandCounterIncrement();
+	foreach(lc, find_all_inheritors(index, NoLock, NULL))
+		mgrepl_index_mark(lfirst_oid(lc), false, false, false);
+	return index;
+}
+
 static void
 make_again(const Aside *one)
 {
@@ -356,7 +383,10 @@ make_again(const Aside *one)
 	Oid			relid = RangeVarGetRelid(stmt->relation, NoLock, false);
 
 	stmt->idxcomment = one->comment;
-	mgrepl_ddl_make_index(stmt, one->definition);
+	if (one->is_valid)
+		mgrepl_ddl_make_index(stmt, one->definition);
+	else
+		(void) mgrepl_ddl_make_unbuilt(relid, stmt, one->definition);
 	if (one->is_clustered)
 	{
 		Relation	rel = relation_open(relid, NoLock);

@@ -286,7 +286,7 @@ extern bool mgrepl_ddl_store_settings(Node *stmt);
 extern void mgrepl_ddl_capture_created_table(Oid relid);
 
 /* A materialized view has just been made here: gives its columns the lengths and collations that they get on other nodes. */
-extern void mgrepl_ddl_columns_as_parsed(Oid relid, const Query *query);
+extern void mgrepl_ddl_columns_as_parsed(Oid relid, const IntoClause *into);
 
 /* Before ALTER TABLE is captured: other nodes empty the table first.  Returns which ones, with those that inherit from it. */
 extern List *mgrepl_ddl_capture_contents_begin(AlterTableStmt *stmt);
@@ -418,6 +418,9 @@ extern bool mgrepl_ddl_fires_event_triggers(Node *parsetree);
  * Returns the tables that a REINDEX is kept off meanwhile.  Sets mgrepl_ddl_inside.uncopied, which the caller puts back.
  */
 extern List *mgrepl_ddl_order_indexes(Node *stmt);
+
+/* May it build indexes of its table anew?  PostgreSQL builds the invalid ones, too. */
+extern bool mgrepl_ddl_builds_indexes(const AlterTableCmd *cmd);
 
 /* Before each subcommand of it: would it copy what a REINDEX CONCURRENTLY has left on this node?  True once for each such index. */
 extern bool mgrepl_ddl_leaves_copy_out(const Node *subcommand);
@@ -685,6 +688,9 @@ extern void mgrepl_ddl_put_indexes_back(List *aside);
 
 /* With the present user's rights; `definition`: the text that was parsed. */
 extern void mgrepl_ddl_make_index(IndexStmt *stmt, const char *definition);
+
+/* The same, invalid and without entries, until REINDEX. */
+extern Oid	mgrepl_ddl_make_unbuilt(Oid relid, IndexStmt *stmt, const char *definition);
 
 /* ---- ddl_old_rows.c: in an applier ---- */
 

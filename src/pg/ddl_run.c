@@ -860,16 +860,11 @@ make_unbuilt(const ErrorData *error, IndexStmt *stmt, const char *sql)
 {
 	Oid			relid = RangeVarGetRelid(stmt->relation, ShareLock, true);
 	Oid			index;
-	ListCell   *lc;
 
 	if (stmt->unique || stmt->primary || stmt->excludeOpNames != NIL || !OidIsValid(relid))
 		return false;
 	PushActiveSnapshot(GetTransactionSnapshot());
-	stmt = transformIndexStmt(relid, copyObject(stmt), sql);
-	index = MgDefineUnbuiltIndex(relid, stmt).objectId;
-	CommandCounterIncrement();
-	foreach(lc, find_all_inheritors(index, NoLock, NULL))
-		mgrepl_index_mark(lfirst_oid(lc), false, false, false);
+	index = mgrepl_ddl_make_unbuilt(relid, stmt, sql);
 	PopActiveSnapshot();
 	ereport(LOG,
 			(errmsg("mgrepl: index \"%s\" of a replicated statement could not be built on this node: %s",

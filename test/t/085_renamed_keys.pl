@@ -134,10 +134,25 @@ is($c->sql(2, q{SELECT attstattarget FROM pg_attribute WHERE attrelid = 'typed_b
 $c->sql(1, q{CREATE TABLE named (a text COLLATE "C", short varchar(3), long varchar(30)); INSERT INTO named VALUES ('a', 'b', 'c');
 	CREATE FUNCTION report() RETURNS TABLE (a text) STABLE LANGUAGE sql AS 'SELECT a FROM public.named';
 	CREATE MATERIALIZED VIEW inlined AS SELECT * FROM report();
-	CREATE MATERIALIZED VIEW folded AS SELECT short FROM named UNION ALL SELECT long FROM named WHERE false});
+	CREATE MATERIALIZED VIEW folded WITH (toast.autovacuum_enabled = false) AS SELECT short FROM named UNION ALL SELECT long FROM named WHERE false});
 $c->settle;
 is($c->sql($_, q{SELECT string_agg(concat_ws(' ', attcollation::regcollation, atttypmod, reltoastrelid <> 0), ',') FROM pg_attribute JOIN pg_class c ON c.oid = attrelid
 	WHERE relname IN ('inlined', 'folded') AND attnum = 1}), '"default" -1 t,"default" -1 t', "the plan of a materialized view does not choose its columns, node $_") for $c->all;
+is($c->sql($_, q{SELECT t.reloptions FROM pg_class v JOIN pg_class t ON t.oid = v.reltoastrelid WHERE v.relname = 'folded'}), '{autovacuum_enabled=false}',
+	"nor the options of its TOAST table, node $_") for $c->all;
+
+# An index that a node has given up is built by none of the statements that build a table's indexes.
+$c->sql(1, 'CREATE TABLE rebuilt (a varchar(9), b int)');
+$c->settle;
+$c->sql(2, 'SET mgrepl.replicate = off; CREATE INDEX given_up ON rebuilt ((a::int))');
+$c->sql(1, q{INSERT INTO rebuilt VALUES ('five', 1)});
+for my $command ('ALTER b TYPE bigint', 'ADD z int GENERATED ALWAYS AS (b + 1) STORED', 'ALTER a TYPE varchar(20)', 'SET UNLOGGED')
+{
+	$c->sql(1, "ALTER TABLE rebuilt $command");
+	$c->settle;
+	is($c->sql(2, q{SELECT indisvalid FROM pg_index WHERE indexrelid = 'given_up'::regclass}), 'f', "an index that is given up stays so: $command");
+}
+$c->sql(1, 'DROP TABLE rebuilt');
 
 # DROP OWNED takes the same large objects on all nodes.
 {
