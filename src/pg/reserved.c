@@ -275,6 +275,7 @@ mgrepl_reserved_wait_table(Oid relid)
 typedef struct Targets
 {
 	bool		release;		/* the locks, instead of looking */
+	List	   *released;		/* then: where in the text its sublinks stand */
 	bool		in_the_way;
 	mg_key		keys[2];		/* then: of the table that is reserved */
 } Targets;
@@ -294,6 +295,14 @@ walk_tables(Node *node, void *context)
 
 	if (node == NULL)
 		return false;
+
+	/* The parser has locked once for a sublink that it has copied, as for each item of IN. */
+	if (IsA(node, SubLink) && targets->release)
+	{
+		if (list_member_int(targets->released, ((SubLink *) node)->location))
+			return false;
+		targets->released = lappend_int(targets->released, ((SubLink *) node)->location);
+	}
 	if (IsA(node, Query))
 	{
 		Query	   *query = (Query *) node;
@@ -380,11 +389,17 @@ wait_and_analyze(ParseState *pstate, Query *query, Targets *found)
 	*query = *again;
 }
 
+/* Not from inside a function or another statement: its caller has locks anyway.  A deferred trigger runs in no portal. */
+static bool
+is_of_client(const ParseState *pstate)
+{
+	return ActivePortal == NULL && debug_query_string != NULL && pstate->p_sourcetext != NULL && strcmp(debug_query_string, pstate->p_sourcetext) == 0;
+}
+
 static void
 after_analysis(ParseState *pstate, Query *query, JumbleState *jstate)
 {
-	/* Not from inside a function or another statement: its caller has locks anyway. */
-	while (unlikely(anything_reserved()) && ActivePortal == NULL && query->commandType != CMD_UTILITY && is_concerned())
+	while (unlikely(anything_reserved()) && query->commandType != CMD_UTILITY && is_of_client(pstate) && is_concerned())
 	{
 		Targets		found = {0};
 

@@ -72,6 +72,18 @@ sub gives
 	return;
 }
 
+# ---- what waits for another node's LOCK TABLE before it has run ----
+$c->sql(1, q{CREATE TABLE checked (id int);
+	CREATE FUNCTION locks() RETURNS trigger LANGUAGE plpgsql AS 'BEGIN IF NOT EXISTS (SELECT FROM t WHERE id = 1 FOR SHARE) THEN RAISE ''gone''; END IF; RETURN NULL; END';
+	CREATE CONSTRAINT TRIGGER locks AFTER INSERT ON checked INITIALLY DEFERRED FOR EACH ROW EXECUTE FUNCTION locks()});
+$s[1]->run('BEGIN; LOCK TABLE t');
+$c->settle;
+waits('INSERT INTO checked VALUES (1)', 'an expression of a deferred trigger');
+$s[1]->run('BEGIN; LOCK TABLE t');
+$c->settle;
+waits('UPDATE t SET v = v WHERE (SELECT max(id) FROM checked) IN (id, v, id + v)', 'a sublink that the parser copies');
+unlike(PostgreSQL::Test::Utils::slurp_file($c->node(2)->logfile), qr/you don't own a lock/, 'gives its lock back once');
+
 # ---- a waiter has its place in a queue ----
 {
 	my $later = $c->session(1);
