@@ -352,11 +352,19 @@ connect_to(const plan *p, const donor *d)
 {
 	cli_target	target = p->target;
 	char		address[MG_ADDRESS_BYTES_MAX];
+	mg_trouble	trouble;
+	PGconn	   *conn;
 
 	memcpy(address, d->address, sizeof(address));
-	if (address[0] == '\0' || mg_address_split(address, &target.host, &target.port))
-		return cli_connect(&target);
-	cli_error("\"%s\" is not the address of a server", d->address);
+	if (address[0] != '\0' && !mg_address_split(address, &target.host, &target.port))
+	{
+		cli_error("\"%s\" is not the address of a server", d->address);
+		return NULL;
+	}
+	if ((conn = cli_connect(&target)) == NULL || mg_donor_as_user(conn, &trouble))
+		return conn;
+	cli_trouble(conn, &trouble);
+	PQfinish(conn);
 	return NULL;
 }
 

@@ -115,6 +115,16 @@ mg_donor_query(PGconn *conn, const char *sql, const char *parameter, const char 
 	return NULL;
 }
 
+bool
+mg_donor_as_user(PGconn *conn, mg_trouble *trouble)
+{
+	PGresult   *result = mg_donor_query(conn, "SET role = none", NULL, "Look into the server log there.", trouble);
+	bool		good = result != NULL;
+
+	PQclear(result);
+	return good;
+}
+
 /* ---- the choice ---- */
 
 /* Names are apart by commas or spaces, and may have spaces in them. */
