@@ -70,6 +70,7 @@
 #include "storage/procarray.h"
 #include "storage/sinvaladt.h"
 #include "utils/acl.h"
+#include "utils/array.h"
 #include "utils/builtins.h"
 #include "utils/fmgroids.h"
 #include "utils/inval.h"
@@ -117,22 +118,53 @@ remove_leftovers(Oid temp_schema)
 	return true;
 }
 
-/* Waits until it is gone, at most END_WAIT_MS. */
-static void
+/* Returns the pid of the session that is ending, or 0. */
+static int
 end_session(Oid temp_schema, const char *what)
 {
 	PGPROC	   *proc = MgTempOwner(temp_schema);
 	int			pid = proc != NULL ? proc->pid : 0;
 
 	if (remove_leftovers(temp_schema) || pid == 0 || pid == MyProcPid)
-		return;
+		return 0;
 	ereport(LOG,
 			(errmsg("mgrepl: the session with pid %d is ended: a temporary object of it depends on what a statement of another node changes", pid),
 			 errdetail("It is %s.", what)));
-	if (!mgrepl_bfabort_temporary((int) (proc - ProcGlobal->allProcs), pid))
-		return;
-	for (int ms = 0; ms < END_WAIT_MS && BackendPidGetProc(pid) == proc; ms += 10)
+	return mgrepl_bfabort_temporary((int) (proc - ProcGlobal->allProcs), pid) ? pid : 0;
+}
+
+static bool
+waits_for_this_process(int pid)
+{
+	ArrayType  *blockers = DatumGetArrayTypeP(DirectFunctionCall1(pg_blocking_pids, Int32GetDatum(pid)));
+	bool		found = false;
+
+	for (int i = ArrayGetNItems(ARR_NDIM(blockers), ARR_DIMS(blockers)) - 1; i >= 0; i--)
+		found |= ((const int32 *) ARR_DATA_PTR(blockers))[i] == MyProcPid;
+	pfree(blockers);
+	return found;
+}
+
+/*
+ * At most END_WAIT_MS.  A session drops its temporary objects when it ends, and may need a lock of this
+ * applier for that.  PostgreSQL cannot see that deadlock.  The writeset is rolled back, and tried again.
+ */
+static void
+wait_for_sessions(List *pids)
+{
+	for (int ms = 0; ms < END_WAIT_MS; ms += 10)
 	{
+		ListCell   *lc;
+
+		foreach(lc, pids)
+			if (BackendPidGetProc(lfirst_int(lc)) == NULL)
+				pids = foreach_delete_current(pids, lc);
+			else if (waits_for_this_process(lfirst_int(lc)))
+				ereport(ERROR,
+						(errcode(ERRCODE_T_R_DEADLOCK_DETECTED),
+						 errmsg("the session with pid %d cannot end while this applier has its locks", lfirst_int(lc))));
+		if (pids == NIL)
+			return;
 		(void) WaitLatch(MyLatch, WL_LATCH_SET | WL_TIMEOUT | WL_EXIT_ON_PM_DEATH, 10, MgWaitEvent(SESSION));
 		ResetLatch(MyLatch);
 		CHECK_FOR_INTERRUPTS();
@@ -259,6 +291,7 @@ end_sessions_in_the_way(const ErrorData *error, Node *stmt)
 {
 	bool		held = hold_against_temporary(error, stmt);
 	Found		found = {0};
+	List	   *ending = NIL;
 	ObjectAddress told;
 	ListCell   *lc;
 	ListCell   *lc2;
@@ -277,7 +310,8 @@ end_sessions_in_the_way(const ErrorData *error, Node *stmt)
 	else
 		mgrepl_ddl_follow_dependents(objects_concerned(stmt), visit_dependent, &found);
 	forboth(lc, found.schemas, lc2, found.what)
-		end_session(lfirst_oid(lc), (const char *) lfirst(lc2));
+		ending = lappend_int(ending, end_session(lfirst_oid(lc), (const char *) lfirst(lc2)));
+	wait_for_sessions(ending);
 	return held || found.schemas != NIL;
 }
 

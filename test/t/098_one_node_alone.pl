@@ -319,6 +319,18 @@ $c->refuses(1, q{CREATE TEMP TABLE x (); DROP TABLE x; DO $$ BEGIN EXECUTE forma
 	applied('ALTER DOMAIN left_behind SET NOT NULL');
 }
 
+# ---- a session that is ended needs the locks of the applier to drop its temporary objects ----
+{
+	my @sessions = map { $c->session(2) } 1, 2;
+	applied('CREATE TABLE viewed (a int, b int); CREATE VIEW of_viewed AS TABLE viewed');
+	works($_, 'CREATE TEMP VIEW r1 AS TABLE of_viewed', 'CREATE TEMP VIEW r2 AS SELECT b FROM viewed') for @sessions;
+	my $offset = -s $c->node(2)->logfile;
+	applied('BEGIN; DROP VIEW of_viewed CASCADE; ALTER TABLE viewed ALTER b TYPE bigint; COMMIT');
+	my $ended = () = PostgreSQL::Test::Utils::slurp_file($c->node(2)->logfile, $offset) =~ /is ended: a temporary/g;
+	cmp_ok($ended, '<', 7, 'the applier does not wait for such a session again and again');
+	eval { $_->quit } for @sessions;
+}
+
 # ---- while the sessions in the way are ended, no other one gets in the way ----
 my $stopped;
 END { kill 'CONT', $stopped if $stopped }
