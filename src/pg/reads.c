@@ -60,6 +60,7 @@
 #include "parser/parsetree.h"
 #include "storage/predicate.h"
 #include "tcop/pquery.h"
+#include "tcop/utility.h"
 #include "utils/inval.h"
 #include "utils/lsyscache.h"
 #include "utils/memutils.h"
@@ -93,6 +94,7 @@
 static ExecutorStart_hook_type next_hook = NULL;
 static ExecutorFinish_hook_type next_finish = NULL;
 static planner_hook_type next_planner = NULL;
+static ProcessUtility_hook_type next_utility = NULL;
 static GucShowHook next_show_standby = NULL;
 
 /* Does this node take a client's work in the replicated database? */
@@ -388,13 +390,21 @@ can_wait_late(void)
 	return false;
 }
 
+/*
+ * A statement like CREATE INDEX or VACUUM runs.  A query of one of its functions may be the first of the
+ * transaction.  But the active snapshot is the statement's then, and it holds locks that appliers wait for.
+ */
+static bool in_command = false;
+
 /* Before anything is read in a transaction. */
 static void
 begin_reading(void)
 {
 	bool		is_late = begun == MgProcLxid(MyProc);
 
-	if (is_late && (!mgrepl_sync_wait || waited == begun || ActivePortal == NULL))
+	if (in_command)
+		begun = MgProcLxid(MyProc);
+	if (in_command || (is_late && (!mgrepl_sync_wait || waited == begun || ActivePortal == NULL)))
 		return;
 	if (mgrepl_sync_wait)
 		warn_on_standby();
@@ -447,16 +457,11 @@ begin_reading(void)
 	}
 }
 
-void
-mgrepl_reads_before_utility(const Node *parsetree)
+static bool
+runs_queries(const Node *parsetree)
 {
 	switch (nodeTag(parsetree))
 	{
-		case T_TransactionStmt:
-			if (mgrepl_sync_wait && (((const TransactionStmt *) parsetree)->kind == TRANS_STMT_BEGIN ||
-									 ((const TransactionStmt *) parsetree)->kind == TRANS_STMT_START))
-				begin_reading();
-			break;
 		case T_CallStmt:
 		case T_CopyStmt:
 		case T_CreateTableAsStmt:
@@ -464,12 +469,42 @@ mgrepl_reads_before_utility(const Node *parsetree)
 		case T_ExecuteStmt:
 		case T_ExplainStmt:
 		case T_RefreshMatViewStmt:
-			begin_reading();
-			mgrepl_serializable_begin();
-			break;
+			return true;
 		default:
-			break;
+			return false;
 	}
+}
+
+void
+mgrepl_reads_before_utility(const Node *parsetree)
+{
+	if (mgrepl_sync_wait && IsA(parsetree, TransactionStmt) &&
+		(((const TransactionStmt *) parsetree)->kind == TRANS_STMT_BEGIN || ((const TransactionStmt *) parsetree)->kind == TRANS_STMT_START))
+		begin_reading();
+	if (runs_queries(parsetree))
+	{
+		begin_reading();
+		mgrepl_serializable_begin();
+	}
+}
+
+static void
+process_utility(PlannedStmt *pstmt, const char *text, bool read_only_tree, ProcessUtilityContext context,
+				ParamListInfo params, QueryEnvironment *env, DestReceiver *dest, QueryCompletion *qc)
+{
+	Node	   *parsetree = pstmt->utilityStmt;
+	bool		outer = in_command;
+
+	in_command |= !runs_queries(parsetree) && !IsA(parsetree, TransactionStmt) && !IsA(parsetree, DeclareCursorStmt) && !IsA(parsetree, FetchStmt);
+	PG_TRY();
+	{
+		next_utility(pstmt, text, read_only_tree, context, params, env, dest, qc);
+	}
+	PG_FINALLY();
+	{
+		in_command = outer;
+	}
+	PG_END_TRY();
 }
 
 /* A plan holds partitions and bodies of functions as they are now. */
@@ -636,6 +671,9 @@ mgrepl_reads_install(void)
 		next_show_standby = ((struct config_bool *) standby)->show_hook;
 		((struct config_bool *) standby)->show_hook = show_standby;
 	}
+	MG_ASSERT(ProcessUtility_hook != NULL);	/* that of pg/ddl.c, whose steps are to be inside */
+	next_utility = ProcessUtility_hook;
+	ProcessUtility_hook = process_utility;
 	next_planner = planner_hook;
 	planner_hook = plan_query;
 	next_hook = ExecutorStart_hook;

@@ -181,6 +181,18 @@ is($c->sql($_, 'SELECT count(*) FROM t WHERE id > 1000'), $n - 1000, "node $_ ha
 		$reader->quit;
 	}
 	cmp_ok($c->status(3, 'sync_waits'), '>=', scalar keys %reads, 'sync_waits counts them');
+
+	# A wait renews the active snapshot.  That of an index build would then find rows which are in the index already.
+	$c->sql(3, q{CREATE FUNCTION folded(text) RETURNS text IMMUTABLE PARALLEL SAFE LANGUAGE plpgsql AS 'BEGIN RETURN (SELECT lower($1)); END';
+		CREATE TABLE indexed WITH (parallel_workers = 1) AS SELECT g::text AS v FROM generate_series(1, 100) g});
+	my $waits = $c->status(3, 'sync_waits');
+	for my $sql ('CREATE INDEX CONCURRENTLY ON indexed (folded(v))', 'REINDEX TABLE CONCURRENTLY indexed', 'VACUUM FULL indexed', 'ANALYZE indexed')
+	{
+		my $r = $c->try(3, "SET mgrepl.sync_wait = on;\n$sql");
+		ok($r->{ok}, "with sync_wait: $sql") or diag($r->{err});
+	}
+	is($c->status(3, 'sync_waits'), $waits, "the queries of an index's function do not wait in the middle of its scan");
+	$c->sql(3, 'DROP TABLE indexed');
 	like($c->try(3, q{BEGIN ISOLATION LEVEL REPEATABLE READ; SELECT set_config('mgrepl.sync_wait', 'on', true); SELECT t_count(); COMMIT})->{err},
 		qr/WARNING.*switched on too late/, 'a transaction that keeps its snapshot is told that it has not waited');
 	$writer->quit;
