@@ -85,6 +85,7 @@ typedef struct MgSequence
 	int64		asked_us;		/* when the next one was asked for */
 	int64		wanted_us;		/* when this one was */
 	bool		ends;			/* there is nothing behind these blocks */
+	uint32		forgotten;		/* so many times its blocks were ended */
 
 	uint8		ask;			/* MgSequenceAsk */
 	bool		is_on_its_way;	/* the sequencer has taken it up */

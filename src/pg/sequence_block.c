@@ -228,6 +228,7 @@ mgrepl_sequence_forget(Oid relid)
 	{
 		s->block.left = s->ahead.left = 0;
 		s->ends = false;
+		s->forgotten++;
 	}
 	SpinLockRelease(&set->mutex);
 }
@@ -241,7 +242,10 @@ mgrepl_sequence_forget_all(void)
 
 		SpinLockAcquire(&set->mutex);
 		for (int j = 0; j < MG_SEQUENCE_WAYS; j++)
+		{
 			set->of[j].block.left = set->of[j].ahead.left = 0;
+			set->of[j].forgotten++;
+		}
 		SpinLockRelease(&set->mutex);
 	}
 }
@@ -751,15 +755,13 @@ last_number(const MgNumbers *numbers, int64 increment)
 static bool
 take_back(const FormData_pg_sequence *def)
 {
-	MgSequenceSet *set = set_of(now.asked.relid);
-	MgSequence *s;
+	MgSequence *s = now.of;
 	MgNumbers	block = {0};
 	MgNumbers	ahead = {0};
 	int64		step = def->seqincrement;
 
-	SpinLockAcquire(&set->mutex);
-	s = find(set, now.asked.relid);
-	if (s != NULL && s->file == now.rel->rd_rel->relfilenode && now.called)
+	SpinLockAcquire(&now.set->mutex);
+	if (s->file == now.rel->rd_rel->relfilenode && now.called)
 	{
 		ahead = s->ahead;
 		if (ahead.left > 0 && last_number(&ahead, step) == now.last)
@@ -772,7 +774,7 @@ take_back(const FormData_pg_sequence *def)
 		else
 			block.left = 0;
 	}
-	SpinLockRelease(&set->mutex);
+	SpinLockRelease(&now.set->mutex);
 
 	now.numbers = block.left > 0 ? block : ahead;
 	if (block.left > 0)
@@ -788,19 +790,16 @@ take_back(const FormData_pg_sequence *def)
 	return true;
 }
 
+/* The writeset that was first may be a setval(), and may have been applied already. */
 static void
 put_back(void)
 {
-	MgSequenceSet *set = set_of(now.asked.relid);
-	MgSequence *s;
+	MgSequence *s = now.of;
 
-	SpinLockAcquire(&set->mutex);
-	s = find(set, now.asked.relid);
-	if (s != NULL && s->file == now.rel->rd_rel->relfilenode && s->block.left == 0)
-		s->block = now.numbers;
-	else if (s != NULL && s->file == now.rel->rd_rel->relfilenode)
-		s->ahead = now.numbers;
-	SpinLockRelease(&set->mutex);
+	SpinLockAcquire(&now.set->mutex);
+	if (s->file == now.rel->rd_rel->relfilenode && s->forgotten == now.asked.forgotten)
+		*(s->block.left == 0 ? &s->block : &s->ahead) = now.numbers;
+	SpinLockRelease(&now.set->mutex);
 }
 
 /* What the row shall say and which numbers that gives.  False: nothing is to be changed. */
