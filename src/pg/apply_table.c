@@ -25,6 +25,7 @@
 #include "catalog/namespace.h"
 #include "catalog/pg_am.h"
 #include "catalog/pg_class.h"
+#include "catalog/pg_statistic.h"
 #include "catalog/pg_type.h"
 #include "commands/matview.h"
 #include "executor/executor.h"
@@ -37,6 +38,7 @@
 #include "utils/lsyscache.h"
 #include "utils/memutils.h"
 #include "utils/rel.h"
+#include "utils/selfuncs.h"
 #include "utils/snapmgr.h"
 #include "utils/syscache.h"
 #include "utils/typcache.h"
@@ -193,6 +195,37 @@ rate_finder(const MgTable *table, Relation index, bool *finds_one)
 	return n;
 }
 
+/* The share of the table's rows that have a given row's value in this column, by its statistics or by the planner's guess. */
+static double
+share_of_equal(Relation rel, AttrNumber attnum)
+{
+	HeapTuple	tuple = SearchSysCache3(STATRELATTINH, ObjectIdGetDatum(RelationGetRelid(rel)), Int16GetDatum(attnum), BoolGetDatum(false));
+	double		distinct = TupleDescAttr(RelationGetDescr(rel), attnum - 1)->atttypid == BOOLOID ? 2 : DEFAULT_NUM_DISTINCT;
+	double		nulls = 0;
+
+	if (HeapTupleIsValid(tuple))
+	{
+		Form_pg_statistic form = (Form_pg_statistic) GETSTRUCT(tuple);
+
+		nulls = form->stanullfrac;
+		if (form->stadistinct != 0)
+			distinct = Max(form->stadistinct > 0 ? form->stadistinct : -form->stadistinct * rel->rd_rel->reltuples, 1);
+		ReleaseSysCache(tuple);
+	}
+	return nulls * nulls + (1 - nulls) * (1 - nulls) / distinct;
+}
+
+/* The share of the table's rows that a search by the index's first `n` columns gives.  A unique one is preferred, unless it is full of NULLs. */
+static double
+share_found(Relation rel, Relation index, int n)
+{
+	double		share = 1;
+
+	for (int i = 0; i < n; i++)
+		share *= share_of_equal(rel, index->rd_index->indkey.values[i]);
+	return index->rd_index->indisunique && n == index->rd_index->indnkeyatts ? share * share : share;
+}
+
 static void
 use_finder(MgTable *table, Relation index, int n)
 {
@@ -219,7 +252,7 @@ use_finder(MgTable *table, Relation index, int n)
 /*
  * The index by which rows are looked for.  The origin says what names a row; the
  * index of that key is here, too, unless somebody has dropped it on this node:
- * then, and for rows without a key, any index that narrows the search will do.
+ * then, and for rows without a key, the index that narrows the search most.
  */
 static void
 learn_identity(MgTable *table, Relation rel, const MgIdentity *identity)
@@ -228,7 +261,7 @@ learn_identity(MgTable *table, Relation rel, const MgIdentity *identity)
 	ListCell   *cell;
 	Oid			best = InvalidOid;
 	int			best_n = 0;
-	bool		best_unique = false;
+	double		best_share = 0;
 
 	table->identity = *identity;
 	table->finder = InvalidOid;
@@ -248,14 +281,13 @@ learn_identity(MgTable *table, Relation rel, const MgIdentity *identity)
 		Relation	index = index_open(lfirst_oid(cell), AccessShareLock);
 		bool		finds_one;
 		int			n = rate_finder(table, index, &finds_one);
-		bool		unique = index->rd_index->indisunique && n == index->rd_index->indnkeyatts;
+		double		share = finds_one || table->finds_one ? 0 : share_found(rel, index, n);
 
-		if (n > 0 && !table->finds_one &&
-			(finds_one || unique > best_unique || (unique == best_unique && n > best_n)))
+		if (n > 0 && !table->finds_one && (finds_one || !OidIsValid(best) || share < best_share))
 		{
 			best = RelationGetRelid(index);
 			best_n = n;
-			best_unique = unique;
+			best_share = share;
 			table->finds_one = finds_one;
 		}
 		index_close(index, AccessShareLock);
