@@ -850,6 +850,7 @@ mgrepl_ddl_call_and_capture(const DdlCall *call, const DdlPlan *planned, const c
 			if (plan->contents == DDL_CONTENTS_ALTERED)
 				altered = mgrepl_ddl_capture_contents_begin((AlterTableStmt *) parsetree);
 			require_names_free(parsetree, plan);
+			mgrepl_ddl_require_constraints_seen(parsetree);
 			require_rows_at_rest(parsetree);
 			hold_owners(parsetree);
 			if (IsA(parsetree, ReindexStmt) && ((ReindexStmt *) parsetree)->kind == REINDEX_OBJECT_TABLE)

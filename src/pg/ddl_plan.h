@@ -439,6 +439,9 @@ extern void mgrepl_ddl_take_references(mg_reader *r);
 /* The foreign key, a row of pg_constraint, depends on this index from the next command on. */
 extern void mgrepl_ddl_move_reference(HeapTuple constraint, Oid index);
 
+/* ALTER COLUMN TYPE reads the constraints that it makes anew by the transaction's snapshot.  ERROR 40001 if one is newer. */
+extern void mgrepl_ddl_require_constraints_seen(Node *stmt);
+
 /* ---- ddl_attach.c ---- */
 
 /* Behind the statement, here or as another node's: the indexes of a partition belong to the same ones of its table everywhere. */

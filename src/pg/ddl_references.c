@@ -23,6 +23,7 @@
 #include "catalog/pg_class.h"
 #include "catalog/pg_constraint.h"
 #include "catalog/pg_index.h"
+#include "catalog/pg_inherits.h"
 #include "catalog/pg_trigger.h"
 #include "utils/fmgroids.h"
 #include "utils/inval.h"
@@ -32,6 +33,7 @@
 
 #include "core/buf.h"
 #include "pg/capture.h"
+#include "pg/compat.h"
 #include "pg/ddl_plan.h"
 #include "pg/mark.h"
 
@@ -157,4 +159,50 @@ mgrepl_ddl_take_references(mg_reader *r)
 		take_index(get_relname_relid(table, get_namespace_oid(schema, true)), name, index);
 	}
 	PopActiveSnapshot();
+}
+
+/* ---- constraints that are made anew ---- */
+
+/* ALTER TYPE ... ALTER ATTRIBUTE has the same command, and comes to the tables of its type. */
+static bool
+remakes_constraints(Node *stmt)
+{
+	ListCell   *lc;
+
+	foreach(lc, IsA(stmt, AlterTableStmt) ? ((AlterTableStmt *) stmt)->cmds : NIL)
+		if (lfirst_node(AlterTableCmd, lc)->subtype == AT_AlterColumnType || MgSetsExpression(lfirst_node(AlterTableCmd, lc)))
+			return true;
+	return false;
+}
+
+void
+mgrepl_ddl_require_constraints_seen(Node *stmt)
+{
+	Oid			relid;
+	List	   *line;
+	Relation	catalog;
+	SysScanDesc scan;
+	HeapTuple	tuple;
+
+	if (!IsolationUsesXactSnapshot() || !remakes_constraints(stmt) ||
+		!OidIsValid(relid = RangeVarGetRelid(((AlterTableStmt *) stmt)->relation, NoLock, true)))
+		return;
+	line = find_all_inheritors(relid, NoLock, NULL);
+	catalog = table_open(ConstraintRelationId, AccessShareLock);
+	scan = systable_beginscan(catalog, InvalidOid, false, NULL, 0, NULL);
+	while (HeapTupleIsValid(tuple = systable_getnext(scan)))
+	{
+		Form_pg_constraint form = (Form_pg_constraint) GETSTRUCT(tuple);
+		TransactionId xmin = HeapTupleHeaderGetXmin(tuple->t_data);
+
+		if (!TransactionIdIsCurrentTransactionId(xmin) && XidInMVCCSnapshot(xmin, GetTransactionSnapshot()) &&
+			(list_member_oid(line, form->conrelid) || list_member_oid(line, form->confrelid) || get_rel_relkind(relid) == RELKIND_COMPOSITE_TYPE))
+			ereport(ERROR,
+					(errcode(ERRCODE_T_R_SERIALIZATION_FAILURE),
+					 errmsg("could not serialize access due to a concurrent change of constraint \"%s\"", NameStr(form->conname)),
+					 errdetail("The statement would make it anew as this transaction's snapshot sees it, and other nodes as it is now."),
+					 errhint("Retry the transaction.")));
+	}
+	systable_endscan(scan);
+	table_close(catalog, AccessShareLock);
 }

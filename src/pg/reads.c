@@ -481,6 +481,9 @@ mgrepl_reads_before_utility(const Node *parsetree)
 	if (mgrepl_sync_wait && IsA(parsetree, TransactionStmt) &&
 		(((const TransactionStmt *) parsetree)->kind == TRANS_STMT_BEGIN || ((const TransactionStmt *) parsetree)->kind == TRANS_STMT_START))
 		begin_reading();
+	if (IsA(parsetree, VariableSetStmt) && ((const VariableSetStmt *) parsetree)->kind == VAR_SET_MULTI &&
+		strcmp(((const VariableSetStmt *) parsetree)->name, "TRANSACTION SNAPSHOT") == 0)
+		begun = MgProcLxid(MyProc);	/* its queries are to see what the exporter sees */
 	if (runs_queries(parsetree))
 	{
 		begin_reading();

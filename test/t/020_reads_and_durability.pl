@@ -182,6 +182,12 @@ is($c->sql($_, 'SELECT count(*) FROM t WHERE id > 1000'), $n - 1000, "node $_ ha
 	}
 	cmp_ok($c->status(3, 'sync_waits'), '>=', scalar keys %reads, 'sync_waits counts them');
 
+	my $snapshot = $writer->run('BEGIN ISOLATION LEVEL REPEATABLE READ; SELECT pg_export_snapshot()')->{out};
+	$c->sql(1, 'INSERT INTO t VALUES (' . ++$n . ", 'later')");
+	is($c->try(1, "BEGIN ISOLATION LEVEL REPEATABLE READ; SET LOCAL mgrepl.sync_wait = on; SET TRANSACTION SNAPSHOT '$snapshot';
+		SELECT count(*) FROM t WHERE id = $n")->{out}, 0, 'an imported snapshot stays as it is');
+	$writer->run('COMMIT');
+
 	# A wait renews the active snapshot.  That of an index build would then find rows which are in the index already.
 	$c->sql(3, q{CREATE FUNCTION folded(text) RETURNS text IMMUTABLE PARALLEL SAFE LANGUAGE plpgsql AS 'BEGIN RETURN (SELECT lower($1)); END';
 		CREATE TABLE indexed WITH (parallel_workers = 1) AS SELECT g::text AS v FROM generate_series(1, 100) g});

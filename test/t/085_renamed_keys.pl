@@ -141,6 +141,33 @@ is($c->sql($_, q{SELECT string_agg(concat_ws(' ', attcollation::regcollation, at
 is($c->sql($_, q{SELECT t.reloptions FROM pg_class v JOIN pg_class t ON t.oid = v.reltoastrelid WHERE v.relname = 'folded'}), '{autovacuum_enabled=false}',
 	"nor the options of its TOAST table, node $_") for $c->all;
 
+# ALTER COLUMN TYPE reads constraints by its transaction's snapshot.
+{
+	my $s = $c->session(1);
+	$c->sql(1, 'CREATE TABLE older (id int PRIMARY KEY); CREATE TABLE newer (id int CONSTRAINT fk REFERENCES older)');
+	$c->settle;
+	for ([ 'newer', 'DEFERRABLE' ], [ 'older', 'NOT DEFERRABLE' ])
+	{
+		my $alter = "ALTER TABLE $_->[0] ALTER id TYPE bigint";
+		$s->run('BEGIN ISOLATION LEVEL REPEATABLE READ; SELECT 1');
+		$c->sql(2, "ALTER TABLE newer ALTER CONSTRAINT fk $_->[1]");
+		is($s->run($alter)->{sqlstate}, '40001', "a constraint that has changed since is not made as it was: $_->[0]");
+		$s->run('COMMIT');
+		ok($s->run("BEGIN ISOLATION LEVEL REPEATABLE READ; ALTER TABLE newer ADD CHECK (id > 0); $alter; COMMIT")->{ok}, 'the next try works');
+	}
+	$s->quit;
+}
+
+# Rows without a key are looked for by the index that leaves the fewest.
+$c->sql(1, q{CREATE TABLE sought (flag bool, kind int, serial int, rare int UNIQUE); CREATE INDEX ON sought (flag); CREATE INDEX ON sought (kind);
+	CREATE INDEX ON sought (serial); INSERT INTO sought SELECT true, g % 3, g FROM generate_series(1, 1000) g});
+$c->settle;
+$c->sql(2, 'ANALYZE sought');
+$c->sql(1, 'DELETE FROM sought WHERE serial = 500');
+$c->wait_sql(2, q{SELECT sum(idx_scan) > 0 FROM pg_stat_user_indexes WHERE relname = 'sought'}, 't');
+is($c->sql(2, q{SELECT string_agg(indexrelname, ' ') FROM pg_stat_user_indexes WHERE relname = 'sought' AND idx_scan > 0}), 'sought_serial_idx',
+	'an applier takes the most selective index');
+
 # An index that a node has given up is built by none of the statements that build a table's indexes.
 $c->sql(1, 'CREATE TABLE rebuilt (a varchar(9), b int)');
 $c->settle;
