@@ -333,12 +333,23 @@ walk_tables(Node *node, void *context)
 	return expression_tree_walker(node, walk_tables, context);
 }
 
+/* The first analysis has given parameters without a type those of the columns as they were.  Which ones, it does not tell. */
+static void
+blame_parameters(void *arg)
+{
+	if (geterrcode() != ERRCODE_DATATYPE_MISMATCH && geterrcode() != ERRCODE_UNDEFINED_FUNCTION)
+		return;
+	errcode(ERRCODE_T_R_SERIALIZATION_FAILURE);
+	errhint("Another node has changed a table while the statement waited. Retry the transaction.");
+}
+
 /* The same statement, parsed anew.  What there is to say about it has been said. */
 static Query *
 analyze_again(ParseState *outer, const Query *query)
 {
 	ParseState *pstate = make_parsestate(NULL);
 	int			messages = client_min_messages;
+	ErrorContextCallback watch = {.previous = error_context_stack,.callback = blame_parameters};
 	Query	   *volatile again = NULL;
 
 	pstate->p_sourcetext = outer->p_sourcetext;
@@ -348,6 +359,8 @@ analyze_again(ParseState *outer, const Query *query)
 	pstate->p_paramref_hook = outer->p_paramref_hook;
 	pstate->p_coerce_param_hook = outer->p_coerce_param_hook;
 	pstate->p_ref_hook_state = outer->p_ref_hook_state;
+	if (outer->p_coerce_param_hook != NULL)
+		error_context_stack = &watch;
 	client_min_messages = ERROR;
 	PG_TRY();
 	{
@@ -357,6 +370,8 @@ analyze_again(ParseState *outer, const Query *query)
 		{
 			RawStmt    *raw = lfirst_node(RawStmt, lc);
 
+			if (IsA(raw->stmt, PrepareStmt))
+				raw->stmt = ((PrepareStmt *) raw->stmt)->query;	/* the protocol binds what SQL has prepared */
 			if (raw->stmt_location == query->stmt_location)
 				again = transformTopLevelStmt(pstate, raw);
 		}
@@ -366,6 +381,7 @@ analyze_again(ParseState *outer, const Query *query)
 		client_min_messages = messages;
 	}
 	PG_END_TRY();
+	error_context_stack = watch.previous;
 	free_parsestate(pstate);
 	return again;
 }
