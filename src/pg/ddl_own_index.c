@@ -17,9 +17,11 @@
 #include "postgres.h"
 
 #include "access/genam.h"
+#include "access/htup_details.h"
 #include "access/relation.h"
 #include "access/xact.h"
 #include "catalog/dependency.h"
+#include "catalog/index.h"
 #include "catalog/namespace.h"
 #include "catalog/objectaddress.h"
 #include "catalog/pg_authid.h"
@@ -41,6 +43,7 @@
 #include "utils/resowner.h"
 #include "utils/ruleutils.h"
 #include "utils/snapmgr.h"
+#include "utils/syscache.h"
 
 #include "pg/acting.h"
 #include "pg/compat.h"
@@ -62,10 +65,13 @@ drop_own_index(Oid index)
 	CommandCounterIncrement();
 }
 
+/* That of a partition goes with the index of its table. */
 static bool
 is_plain_index(Oid relid)
 {
-	return OidIsValid(relid) && get_rel_relkind(relid) == RELKIND_INDEX && !OidIsValid(get_index_constraint(relid));
+	char		kind = get_rel_relkind(relid);
+
+	return (kind == RELKIND_INDEX || kind == RELKIND_PARTITIONED_INDEX) && !OidIsValid(get_index_constraint(relid)) && !get_rel_relispartition(relid);
 }
 
 bool
@@ -136,6 +142,33 @@ name_told(const ErrorData *error)
 	return name;
 }
 
+static bool
+is_unique(Oid index)
+{
+	HeapTuple	tuple = SearchSysCacheCopy1(INDEXRELID, ObjectIdGetDatum(index));
+
+	return HeapTupleIsValid(tuple) && ((Form_pg_index) GETSTRUCT(tuple))->indisunique;
+}
+
+/*
+ * SET SCHEMA moves the indexes of its table.  Of the two relations with this name either may be this
+ * node's own.  The one that moves is taken for that, unless it decides about rows.
+ */
+static bool
+free_name_for_move(const AlterObjectSchemaStmt *stmt, const char *name, Oid schema)
+{
+	Oid			table = RangeVarGetRelid(stmt->relation, NoLock, true);
+	Oid			both[] = {get_relname_relid(name, get_rel_namespace(table)), get_relname_relid(name, schema)};
+
+	for (int i = is_plain_index(both[0]) && IndexGetRelation(both[0], false) == table ? 0 : 1; i < 2; i++)
+		if (is_plain_index(both[i]) && !is_unique(both[i]))
+		{
+			drop_own_index(both[i]);
+			return true;
+		}
+	return false;
+}
+
 /* The origin has made a relation under this name, so it was free there. */
 static bool
 free_name(const ErrorData *error, Node *stmt)
@@ -143,7 +176,11 @@ free_name(const ErrorData *error, Node *stmt)
 	char	   *name = name_told(error);
 	Oid			schema = schema_of_names(stmt);
 
-	return name != NULL && OidIsValid(schema) && mgrepl_ddl_drop_own_index(name, schema);
+	if (name == NULL || !OidIsValid(schema))
+		return false;
+	if (IsA(stmt, AlterObjectSchemaStmt) && ((AlterObjectSchemaStmt *) stmt)->relation != NULL)
+		return free_name_for_move((AlterObjectSchemaStmt *) stmt, name, schema);
+	return mgrepl_ddl_drop_own_index(name, schema);
 }
 
 static bool
@@ -158,14 +195,16 @@ note_index(const ObjectAddress *object, Oid schema, void *arg)
 
 /* What is dropped without CASCADE has nothing that depends on it at the origin. */
 static bool
-drop_dependent_indexes(DropStmt *stmt)
+drop_dependent_indexes(Node *stmt)
 {
+	DropStmt   *drop = IsA(stmt, DropStmt) ? (DropStmt *) stmt : NULL;
 	List	   *indexes = NIL;
 	ListCell   *lc;
 
-	if (stmt->behavior == DROP_CASCADE || stmt->removeType == OBJECT_TABLE || stmt->removeType == OBJECT_MATVIEW)
+	if (drop != NULL ? drop->behavior == DROP_CASCADE || drop->removeType == OBJECT_TABLE || drop->removeType == OBJECT_MATVIEW :
+		!IsA(stmt, DropOwnedStmt) || ((DropOwnedStmt *) stmt)->behavior == DROP_CASCADE)
 		return false;
-	mgrepl_ddl_follow_dependents(mgrepl_ddl_objects_of((Node *) stmt), note_index, &indexes);
+	mgrepl_ddl_follow_dependents(mgrepl_ddl_objects_of(stmt), note_index, &indexes);
 	foreach(lc, indexes)
 		drop_own_index(lfirst_oid(lc));
 	return indexes != NIL;
@@ -251,7 +290,7 @@ mgrepl_ddl_settle_indexes(const ErrorData *error, Node **stmt_p)
 		case ERRCODE_WRONG_OBJECT_TYPE:
 			return IsA(stmt, ViewStmt) && free_name(error, stmt);	/* CREATE OR REPLACE */
 		case ERRCODE_DEPENDENT_OBJECTS_STILL_EXIST:
-			return IsA(stmt, DropStmt) && drop_dependent_indexes((DropStmt *) stmt);
+			return drop_dependent_indexes(stmt);
 		case ERRCODE_UNDEFINED_OBJECT:
 		case ERRCODE_UNDEFINED_TABLE:
 			return pass_over_index(stmt_p);
