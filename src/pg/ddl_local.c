@@ -437,7 +437,6 @@ mgrepl_ddl_drop_temporary(List *objects)
 				(errmsg("mgrepl: %s is dropped: it ends with its session, and may be in the way of a statement of another node",
 						getObjectDescription(object, true))));
 		performDeletion(object, DROP_CASCADE, PERFORM_DELETION_QUIETLY);
-		MyXactFlags &= ~XACT_FLAGS_ACCESSEDTEMPNAMESPACE;	/* only catalogs have changed, so the transaction can be prepared */
 		CommandCounterIncrement();
 	}
 	return objects != NIL;

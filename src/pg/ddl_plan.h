@@ -635,6 +635,15 @@ extern void mgrepl_ddl_take_tablespaces_back(void);
  */
 extern bool mgrepl_ddl_repair(const ErrorData *error, Node **stmt);
 
+/* How often this process has told a session to end for its temporary objects. */
+extern uint64 mgrepl_ddl_sessions_ended;
+
+/* Applier: ERROR 40P01 if its transaction has a lock on a session's temporary relation.  That session is ended. */
+extern void mgrepl_ddl_end_sessions_before_prepare(void);
+
+/* Session: waits while an applier ends such sessions, no longer than lock_timeout. */
+extern void mgrepl_ddl_wait_to_make_temporary(void);
+
 /*
  * Likewise for an error whose SQLSTATE says that it may pass, and that would last: the missing file of a temporary
  * table that no session has any more, and what a function raises for rows of an unlogged table.

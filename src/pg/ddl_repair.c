@@ -78,16 +78,20 @@
 #include "utils/rel.h"
 #include "utils/snapmgr.h"
 #include "utils/syscache.h"
+#include "utils/timestamp.h"
 
 #include "pg/acting.h"
 #include "pg/bfabort.h"
 #include "pg/compat.h"
 #include "pg/databases.h"
 #include "pg/ddl_plan.h"
+#include "pg/order.h"
+#include "pg/shmem.h"
 #include "pg/waits.h"
 
 /* A session that does not end meanwhile is left for the next try. */
 #define END_WAIT_MS		10000
+#define LOOK_MS			10
 
 /* ---- temporary objects of other sessions ---- */
 
@@ -118,6 +122,40 @@ remove_leftovers(Oid temp_schema)
 	return true;
 }
 
+/* A pool replaces each session that is ended, and the new one would make the same object again. */
+static void
+hold_off_temporary(void)
+{
+	pg_atomic_write_u64(&mgrepl_shared->clears_until, (uint64) TimestampTzPlusMilliseconds(GetCurrentTimestamp(), 2 * END_WAIT_MS));
+	pg_atomic_write_u64(&mgrepl_shared->clears_for, mgrepl_order_committed() + 1);
+}
+
+static void
+wait_a_moment(void)
+{
+	(void) WaitLatch(MyLatch, WL_LATCH_SET | WL_TIMEOUT | WL_EXIT_ON_PM_DEATH, LOOK_MS, MgWaitEvent(SESSION));
+	ResetLatch(MyLatch);
+	CHECK_FOR_INTERRUPTS();
+}
+
+void
+mgrepl_ddl_wait_to_make_temporary(void)
+{
+	for (int ms = 0; mgrepl_order_committed() < pg_atomic_read_u64(&mgrepl_shared->clears_for) &&
+		 GetCurrentTimestamp() < (TimestampTz) pg_atomic_read_u64(&mgrepl_shared->clears_until); ms += LOOK_MS)
+	{
+		if (LockTimeout > 0 && ms >= LockTimeout)
+			ereport(ERROR,
+					(errcode(ERRCODE_LOCK_NOT_AVAILABLE),
+					 errmsg("canceling statement due to lock timeout"),
+					 errdetail("This node removes temporary objects that are in the way of a statement of another node.")));
+		wait_a_moment();
+		AcceptInvalidationMessages();
+	}
+}
+
+uint64		mgrepl_ddl_sessions_ended = 0;
+
 /* Returns the pid of the session that is ending, or 0. */
 static int
 end_session(Oid temp_schema, const char *what)
@@ -127,6 +165,8 @@ end_session(Oid temp_schema, const char *what)
 
 	if (remove_leftovers(temp_schema) || pid == 0 || pid == MyProcPid)
 		return 0;
+	hold_off_temporary();
+	mgrepl_ddl_sessions_ended++;
 	ereport(LOG,
 			(errmsg("mgrepl: the session with pid %d is ended: a temporary object of it depends on what a statement of another node changes", pid),
 			 errdetail("It is %s.", what)));
@@ -152,7 +192,7 @@ waits_for_this_process(int pid)
 static void
 wait_for_sessions(List *pids)
 {
-	for (int ms = 0; ms < END_WAIT_MS; ms += 10)
+	for (int ms = 0; ms < END_WAIT_MS; ms += LOOK_MS)
 	{
 		ListCell   *lc;
 
@@ -165,10 +205,12 @@ wait_for_sessions(List *pids)
 						 errmsg("the session with pid %d cannot end while this applier has its locks", lfirst_int(lc))));
 		if (pids == NIL)
 			return;
-		(void) WaitLatch(MyLatch, WL_LATCH_SET | WL_TIMEOUT | WL_EXIT_ON_PM_DEATH, 10, MgWaitEvent(SESSION));
-		ResetLatch(MyLatch);
-		CHECK_FOR_INTERRUPTS();
+		wait_a_moment();
 	}
+	ereport(ERROR,
+			(errcode(ERRCODE_LOCK_NOT_AVAILABLE),
+			 errmsg("the session with pid %d does not end, and a temporary object of it is in the way", linitial_int(pids)),
+			 errhint("See what keeps that process from running.")));
 }
 
 typedef struct Found
@@ -313,6 +355,54 @@ end_sessions_in_the_way(const ErrorData *error, Node *stmt)
 		ending = lappend_int(ending, end_session(lfirst_oid(lc), (const char *) lfirst(lc2)));
 	wait_for_sessions(ending);
 	return held || found.schemas != NIL;
+}
+
+/* The temporary schemas of the relations that this transaction has locked, also of those that it has dropped. */
+static void
+find_locked(Found *found)
+{
+	Relation	catalog = table_open(RelationRelationId, AccessShareLock);
+	SysScanDesc scan;
+	HeapTuple	tuple;
+
+	PushCopiedSnapshot(GetLatestSnapshot());
+	GetActiveSnapshot()->curcid = FirstCommandId;
+	scan = systable_beginscan(catalog, InvalidOid, false, GetActiveSnapshot(), 0, NULL);
+	while (HeapTupleIsValid(tuple = systable_getnext(scan)))
+	{
+		Form_pg_class form = (Form_pg_class) GETSTRUCT(tuple);
+
+		if (form->relpersistence == RELPERSISTENCE_TEMP && !list_member_oid(found->schemas, form->relnamespace) &&
+			CheckRelationOidLockedByMe(form->oid, AccessShareLock, true))
+		{
+			found->schemas = lappend_oid(found->schemas, form->relnamespace);
+			found->what = lappend(found->what, psprintf("relation %s", NameStr(form->relname)));
+		}
+	}
+	systable_endscan(scan);
+	PopActiveSnapshot();
+	table_close(catalog, AccessShareLock);
+}
+
+void
+mgrepl_ddl_end_sessions_before_prepare(void)
+{
+	Found		found = {0};
+	uint64		before = mgrepl_ddl_sessions_ended;
+	ListCell   *lc;
+	ListCell   *lc2;
+
+	if ((MyXactFlags & XACT_FLAGS_ACCESSEDTEMPNAMESPACE) == 0)
+		return;
+	find_locked(&found);
+	forboth(lc, found.schemas, lc2, found.what)
+		(void) end_session(lfirst_oid(lc), (const char *) lfirst(lc2));
+	if (mgrepl_ddl_sessions_ended != before)
+		ereport(ERROR,
+				(errcode(ERRCODE_T_R_DEADLOCK_DETECTED),
+				 errmsg("a session has to end before the transaction is prepared, which would keep a lock on its temporary relation")));
+	if (found.schemas != NIL)
+		MyXactFlags &= ~XACT_FLAGS_ACCESSEDTEMPNAMESPACE;	/* they were of no session any more */
 }
 
 /* A start after a crash removes the files of temporary tables, and a copy of the node leaves them out.  The catalogs keep them. */

@@ -899,6 +899,8 @@ mgrepl_ddl_run(const char *sql)
 		/* Analysis changes the tree: each try has its own. */
 		while ((error = mgrepl_try(run_whole, &(Whole) {copyObject(raw), sql})) != NULL)
 		{
+			uint64		ended = mgrepl_ddl_sessions_ended;
+
 			mgrepl_ddl_made = NULL;
 			mgrepl_ddl_inside.uncopied = NIL;
 			if (lend_tablespace(error))
@@ -927,6 +929,7 @@ mgrepl_ddl_run(const char *sql)
 					ReThrowError(error);
 				break;
 			}
+			repairs -= mgrepl_ddl_sessions_ended != ended;	/* however many come, they are no difference between nodes */
 			FreeErrorData(error);
 			CommandCounterIncrement();
 			if (raw->stmt == NULL)

@@ -385,6 +385,7 @@ mgrepl_prepared_apply(const mg_event *event, bool defines, uint64 seqno)
 		noted.owner = get_role_oid(owner, mgrepl_order_committed() + 1 == seqno);	/* before its turn it may still have to be made */
 		if (!OidIsValid(noted.owner))
 			noted.owner = GetUserId();	/* dropped meanwhile: a superuser can end it */
+		mgrepl_ddl_end_sessions_before_prepare();
 		if (defines)
 			mgrepl_ddl_mark_prepared();
 	}

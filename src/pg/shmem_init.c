@@ -114,6 +114,8 @@ startup_hook(void)
 		pg_atomic_init_u32(&s->lives_ended, 0);
 		pg_atomic_init_u32(&s->orphans_in_flight, 0);
 		pg_atomic_init_u64(&s->orphans_upto, 0);
+		pg_atomic_init_u64(&s->clears_for, 0);
+		pg_atomic_init_u64(&s->clears_until, 0);
 		pg_atomic_init_u64(&s->statement_at, 0);
 		pg_atomic_init_u64(&s->definitions_at, 0);
 		pg_atomic_init_u64(&s->roles_at, 0);

@@ -280,6 +280,29 @@ is($c->sql(2, q{SELECT nextval('s')}), 1000001, 'the node that has set it goes o
 $c->settle;
 cmp_ok($c->sql($_, q{SELECT nextval('s')}), '>', 1000001, "so does node $_") for 1, 3;
 
+# ---- a reader of the sequence has its node give the block back, which loses against the setval() ----
+{
+	my $reader = $c->session(1);
+	my $pid = $reader->pid;
+	my $sequencer = $c->sql(1, q{SELECT pid FROM pg_stat_activity WHERE backend_type = 'mgrepl sequencer'});
+	$c->sql(1, q{CREATE SEQUENCE raced CACHE 1000; SELECT nextval('raced')});
+	$c->settle;
+	$c->pause_appliers(1);
+	$c->sql(2, q{SELECT setval('raced', 1000000)});
+	$c->pause(1, 1);
+	$reader->start('SELECT last_value FROM raced');
+	$c->wait_sql(1, "SELECT count(*) FROM pg_stat_activity WHERE pid = $pid AND wait_event_type = 'Extension'", 1);
+	$c->wait_sql(1, "SELECT count(*) FROM pg_stat_activity WHERE pid = $sequencer AND wait_event_type = 'Extension' AND xact_start IS NOT NULL", 1);
+	kill 'STOP', $sequencer;
+	$c->resume(1);
+	eval { $c->settle };
+	kill 'CONT', $sequencer;
+	$reader->finish;
+	$c->wait_synced(1);
+	cmp_ok($c->sql(1, q{SELECT nextval('raced')}), '>', 1000000, 'the block that a setval() has ended does not come back');
+	$reader->quit;
+}
+
 # ---- a setval() is done once, and not when nobody waits for it any more ----
 {
 	$c->sql(1, 'CREATE SEQUENCE once');

@@ -319,6 +319,9 @@ $c->refuses(1, q{CREATE TEMP TABLE x (); DROP TABLE x; DO $$ BEGIN EXECUTE forma
 	applied('ALTER DOMAIN left_behind SET NOT NULL');
 }
 
+my $stopped;
+END { kill 'CONT', $stopped if $stopped }
+
 # ---- a session that is ended needs the locks of the applier to drop its temporary objects ----
 {
 	my @sessions = map { $c->session(2) } 1, 2;
@@ -331,9 +334,47 @@ $c->refuses(1, q{CREATE TEMP TABLE x (); DROP TABLE x; DO $$ BEGIN EXECUTE forma
 	eval { $_->quit } for @sessions;
 }
 
+# ---- a pool replaces the sessions that are ended ----
+{
+	my ($first, $next, $alters) = map { $c->session($_) } 2, 2, 1;
+	my $offset = -s $c->node(2)->logfile;
+	applied(q{CREATE TYPE phase AS ENUM ('a')});
+	works($first, 'CREATE TEMP TABLE stage (s phase)');
+	kill 'STOP', $stopped = $first->pid;
+	$alters->start('DROP TYPE phase');
+	$c->node(2)->wait_for_log(qr/pid $stopped is ended/, $offset);
+	is($next->run('SET lock_timeout = 10; CREATE TEMP TABLE stage (s phase)')->{sqlstate}, '55P03', 'a new session does not make the same again');
+	kill 'CONT', $stopped;
+	undef $stopped;
+	ok($alters->finish->{ok}, 'the type is dropped');
+	$c->settle;
+	ok($c->try(2, 'SET lock_timeout = 10; CREATE TEMP TABLE stage (s int)')->{ok}, 'and then it makes what it likes');
+	eval { $_->quit } for $first, $next, $alters;
+}
+
+# ---- a prepared transaction keeps no lock on a temporary relation of a session ----
+for ([ 'CREATE TEMP VIEW h AS TABLE reached_view', 'DROP VIEW reached_view CASCADE' ], [ 'CREATE TEMP TABLE h () INHERITS (reached)', 'ALTER TABLE reached RENAME b TO c' ])
+{
+	my $s = $c->session(2);
+	my $pid = $s->pid;
+	applied('CREATE TABLE reached (a int, b int); CREATE VIEW reached_view AS TABLE reached');
+	works($s, $_->[0]);
+	applied("BEGIN; $_->[1]; PREPARE TRANSACTION 'reaches'");
+	is($c->sql(2, "SELECT count(*) FROM pg_stat_activity WHERE pid = $pid"), 0, 'its session has ended');
+	applied(q{COMMIT PREPARED 'reaches'; DROP TABLE reached CASCADE});
+	eval { $s->quit };
+}
+
+# ---- an index of one node gives way, and no other one ----
+applied(q{CREATE SCHEMA archive; CREATE TABLE archive.old (a int); CREATE UNIQUE INDEX by_a ON archive.old (a); CREATE TABLE moves (a int);
+	CREATE ROLE has_function; CREATE FUNCTION of_role(int) RETURNS int IMMUTABLE LANGUAGE sql RETURN $1; ALTER FUNCTION of_role OWNER TO has_function;
+	CREATE TABLE own_parted (a int) PARTITION BY LIST (a); CREATE TABLE own_part PARTITION OF own_parted DEFAULT});
+$c->sql(2, 'SET mgrepl.replicate = off; CREATE INDEX by_a ON moves (a); CREATE INDEX ON own_parted (of_role(a))');
+applied('ALTER TABLE moves SET SCHEMA archive');
+is($c->sql(2, q{SELECT indrelid::regclass FROM pg_index WHERE indexrelid = 'archive.by_a'::regclass}), 'archive.old', 'SET SCHEMA leaves the index of all nodes');
+applied('DROP OWNED BY has_function');
+
 # ---- while the sessions in the way are ended, no other one gets in the way ----
-my $stopped;
-END { kill 'CONT', $stopped if $stopped }
 {
 	my $s = $c->session(2);
 	my $alters = $c->session(1);
