@@ -78,6 +78,7 @@ typedef struct host
 	mg_seqno	stands;			/* ... or that all must apply */
 	int			role;
 	uint32_t	weight;			/* 0: 1 */
+	uint64_t	data_epoch;		/* what its data tells a node that starts; 0: nothing */
 	uint32_t	generation;		/* of the log */
 	uint8_t	   *saved;			/* the node's durable state */
 	size_t		saved_len;
@@ -102,6 +103,7 @@ typedef struct world
 	uint64_t	fc_bytes;
 	int64_t		fc_age_us;
 	int64_t		fetch_us;
+	int64_t		suspect_us;		/* of nodes that start from now on; 0: a second */
 	uint32_t	draft_bytes;	/* 0: as a node has it */
 	uint64_t	rng;
 	uint64_t	orders;
@@ -335,8 +337,9 @@ node_start(world *w, int i, mg_seqno position, bool belongs)
 	c.incarnation = chance(w, UINT64_MAX) | 1;
 	c.weight = h->weight != 0 ? h->weight : 1;
 	c.role = h->role;
+	c.data_epoch = h->data_epoch;
 	c.keepalive_us = 100000;
-	c.suspect_us = 1000000;
+	c.suspect_us = w->suspect_us != 0 ? w->suspect_us : 1000000;
 	c.resend_us = 100000;
 	c.fetch_us = w->fetch_us;
 	c.join_timeout_us = 20000000;

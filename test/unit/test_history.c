@@ -117,6 +117,75 @@ a_joiner_of_the_same_history_needs_no_snapshot(void **state)
 	world_free(w);
 }
 
+/* It takes the leader for one of the past at first, for longer than a join waits for an answer. */
+static void
+a_joiner_of_a_higher_epoch_hears_that_it_differs(void **state)
+{
+	disk		before;
+	world	   *w = one_has_left(seed_of_run() + 14005, &before);
+
+	(void) state;
+	restart(w, 0);
+	wait_synced(w, 1);
+	join_and_wait(w, 1, 5000, 0);
+	write_past(w, 2, w->h[0].delivered + 20);
+	w->h[1].data_epoch = mg_node_epoch(w->h[1].node);
+	feed(w, 1, &(mg_input) {.type = MG_IN_LEAVE});
+	run(w, 2000, 0);
+	roll_back(w, 0, &before);
+	wait_synced(w, 1);
+	write_past(w, 1, w->h[1].committed + 20);
+	w->suspect_us = 15000000;
+	asks_to_join(w, 1);
+	for (int64_t until = w->now + 2 * w->suspect_us; w->now < until && w->h[1].snapshots == 0;)
+		run(w, 1, 0);
+	assert_data_differs(&w->h[1]);
+	world_free(w);
+}
+
+static void
+begins_by_force(world *w)
+{
+	feed(w, 0, &(mg_input) {.type = MG_IN_LEAVE});
+	run(w, 200, 0);
+	feed(w, 0, &(mg_input) {.type = MG_IN_BOOTSTRAP,.up = true,.uuid = w->uuid});
+	wait_synced(w, 1);
+}
+
+/* A backup from before an earlier forced bootstrap is restored.  What is left of that one elects a leader. */
+static void
+a_forced_leader_obeys_no_stranger_of_a_higher_epoch(void **state)
+{
+	world	   *left = world_new(3, seed_of_run() + 14006);
+	world	   *restored = world_new(1, seed_of_run() + 14007);
+	uint64_t	epoch;
+
+	(void) state;
+	bootstrap(restored, 0);
+	begins_by_force(restored);
+	write_past(restored, 1, 20);
+	epoch = mg_node_epoch(restored->h[0].node);
+	bootstrap(left, 0);
+	while (mg_node_epoch(left->h[0].node) <= epoch)
+		begins_by_force(left);
+	join_and_wait(left, 1, 5000, 0);
+	join_and_wait(left, 2, 5000, 0);
+	epoch = mg_node_epoch(left->h[1].node);
+	left->h[0].muted = true;
+	for (int k = 0; k < 10000; k++)
+	{
+		run(left, 1, 0);
+		for (flying *f = left->frames; f < left->frames + left->n_frames; f++)
+			if (f->to == 0)
+				feed(restored, 0, &(mg_input) {.type = MG_IN_RECEIVE,.bytes = f->bytes,.len = f->len});
+		run(restored, 1, 0);
+		assert_int_equal(mg_node_get_state(restored->h[0].node), MG_STATE_SYNCED);
+	}
+	assert_true(mg_node_epoch(left->h[1].node) > epoch);
+	world_free(left);
+	world_free(restored);
+}
+
 static void
 a_joiner_from_before_the_rollback_is_refused(void **state)
 {
@@ -276,6 +345,8 @@ main(void)
 {
 	const struct CMUnitTest tests[] = {
 		cmocka_unit_test(a_joiner_of_the_same_history_needs_no_snapshot),
+		cmocka_unit_test(a_joiner_of_a_higher_epoch_hears_that_it_differs),
+		cmocka_unit_test(a_forced_leader_obeys_no_stranger_of_a_higher_epoch),
 		cmocka_unit_test(a_joiner_from_before_the_rollback_is_refused),
 		cmocka_unit_test(a_member_from_before_the_rollback_follows_no_leader),
 		cmocka_unit_test(data_that_differed_is_joined_by_snapshots_alone),

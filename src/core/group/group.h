@@ -50,6 +50,7 @@
 #define MG_OUTCOMES_MAX		64			/* of the last ones it is known how they ended */
 #define MG_MEET_US			1000000		/* in which MG_PEERS_MAX unknown processes are answered */
 #define MG_EPOCH_LEAP_MAX	(UINT64_C(1) << 20)
+#define MG_FORCED_LEAP_MIN	1024	/* a forced bootstrap leaps at least so far */
 #define MG_IDS_PER_EPOCH	256			/* member ids that a leader gives */
 #define MG_LIVES_MAX		32			/* of its last lives a member can tell which process that was */
 #define MG_LIFE_SHIFT		40			/* a message's number: life of its origin, then a count from 1 */
@@ -494,6 +495,7 @@ struct mg_node
 	int64_t		last_ack_us;
 	int64_t		last_join_us;
 	int64_t		join_since_us;
+	bool		doubts_refusal;	/* since then one has come from a leader that may be of the past */
 	int64_t		last_fetch_us;
 	int64_t		next_fetch_us;
 	int64_t		handover_us;
@@ -793,6 +795,7 @@ extern bool mg_on_own_life(mg_node *node, const mg_frame_header *fh, int i, uint
 extern uint64_t mg_history_leader(const mg_node *node, uint64_t epoch);
 extern bool mg_history_differs(const mg_node *node, uint64_t epoch, uint64_t incarnation);
 extern bool mg_history_log_differs(const mg_node *node, const mg_history *other);
+extern bool mg_history_came_by_force(const mg_node *node);
 extern void mg_history_note(mg_node *node, uint64_t epoch, uint64_t incarnation);
 extern void mg_history_note_view(mg_node *node, const mg_view *view);
 extern void mg_history_adopt(mg_node *node, uint64_t epoch, const mg_history *other);

@@ -67,6 +67,18 @@ mg_history_note_view(mg_node *node, const mg_view *view)
 		mg_history_note(node, view->epoch, view->members[m].incarnation);
 }
 
+/* A member's id tells the epoch in which it has come in.  Only a forced bootstrap leaves so many epochs out. */
+bool
+mg_history_came_by_force(const mg_node *node)
+{
+	uint64_t	epoch = node->self / MG_IDS_PER_EPOCH;
+
+	for (uint32_t k = 0; k < node->history.n; k++)
+		if (node->history.led[k].epoch < epoch && node->history.led[k].epoch + MG_FORCED_LEAP_MIN > epoch)
+			return false;
+	return epoch >= MG_FORCED_LEAP_MIN && mg_history_leader(node, epoch) != 0;
+}
+
 /* A joiner whose data is of `epoch` is admitted.  Its own notes of later epochs may be of another history. */
 void
 mg_history_adopt(mg_node *node, uint64_t epoch, const mg_history *other)

@@ -302,7 +302,10 @@ mg_on_refuse(mg_node *node, const mg_frame_header *fh, mg_reader *r, bool same_v
 		if (r->bad || whom != node->config.incarnation)
 			return;				/* an earlier attempt, whose data may have been other */
 		if (kind == MG_REFUSED_DIFFERS && is_of_the_past(node, fh->epoch))
+		{
+			node->doubts_refusal = true;
 			return;
+		}
 		if (!mg_is_arbitrator(node) && (kind == MG_REFUSED_TOO_OLD || kind == MG_REFUSED_DIFFERS) &&
 			mg_view_decode(r, &offer) == MG_OK && mg_reader_done(r))
 		{
@@ -311,6 +314,15 @@ mg_on_refuse(mg_node *node, const mg_frame_header *fh, mg_reader *r, bool same_v
 		}
 	}
 	mg_join_failed(node, text, hint);
+}
+
+/* A leader that has answered gets the time to say the same again, however long suspect_us is. */
+static bool
+join_is_overdue(const mg_node *node)
+{
+	int64_t		doubt_us = node->doubts_refusal ? 2 * node->config.suspect_us : 0;
+
+	return node->config.join_timeout_us > 0 && node->now_us - node->join_since_us > node->config.join_timeout_us + doubt_us;
 }
 
 void
@@ -332,7 +344,7 @@ mg_join_tick(mg_node *node)
 			if (node->now_us - node->join_since_us > 4 * node->config.suspect_us)
 				ask_as_another(node, "no leader admits it again");	/* all may have moved: the owner knows more addresses */
 		}
-		else if (node->config.join_timeout_us > 0 && node->now_us - node->join_since_us > node->config.join_timeout_us)
+		else if (join_is_overdue(node))
 			mg_join_failed(node, "no member of a primary component answered at the given addresses",
 						   "Check the addresses (the port is that of mgrepl.listen_address, not PostgreSQL's), that the nodes there run and are SYNCED, that all or none have keys, and that they reach this node's mgrepl.node_address.");
 		return;
@@ -369,7 +381,7 @@ mg_join_tick(mg_node *node)
 static uint64_t
 mg_forced_epoch(const mg_node *node, uint64_t highest, bool new_cluster)
 {
-	return new_cluster && highest == 0 ? 1 : highest + 1024 + mg_mix64(node->config.incarnation) % 32768;
+	return new_cluster && highest == 0 ? 1 : highest + MG_FORCED_LEAP_MIN + mg_mix64(node->config.incarnation) % 32768;
 }
 
 /* The other members that this node knows, by name; returns how many. */
@@ -644,6 +656,7 @@ mg_on_join(mg_node *node, const char *addresses, bool with_snapshot)
 	node->data_limit = node->config.data_epoch != 0 ? node->config.data_epoch : node->doubt != 0 ? node->doubt :
 		node->promised != 0 ? node->promised : UINT64_MAX;
 	node->recovered = UINT64_MAX;
+	node->doubts_refusal = false;
 	node->join_since_us = node->now_us;
 	node->last_join_us = node->now_us - MG_JOIN_RETRY_US;
 	mg_node_shift(node, MG_STATE_PRIMARY, "asks the primary component for admission");

@@ -553,9 +553,23 @@ on_admission(mg_node *node, const mg_frame_header *fh, int i, mg_msg_type type, 
 	return mg_peer_of_incarnation(node, fh->incarnation);
 }
 
+/*
+ * What is left of an earlier forced bootstrap can have a higher epoch than a later one, and know
+ * this address.  To obey it would undo what the operator has forced.  If the stranger is of this
+ * history after all, this node loses its quorum, and listens then.
+ */
+static bool
+may_be_of_abandoned_history(const mg_node *node, const mg_frame_header *fh, int i)
+{
+	return fh->epoch > node->epoch && node->leading && (i < 0 || node->peers[i].kind != MG_PEER_MEMBER) && mg_history_came_by_force(node);
+}
+
 static void
 on_message(mg_node *node, const mg_frame_header *fh, int i, mg_msg_type type, mg_reader *body)
 {
+	if (may_be_of_abandoned_history(node, fh, i))
+		return;
+
 	/* Across epochs. */
 	switch (type)
 	{
