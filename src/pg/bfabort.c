@@ -781,12 +781,15 @@ roll_back_in_place(void)
 {
 	MemoryContext caller = CurrentMemoryContext;
 	uint64		to = pg_atomic_read_u64(&own_slot()->doomed_by);
+	SavedTransactionCharacteristics kept;	/* for AND CHAIN */
 
 	HOLD_INTERRUPTS();
+	SaveTransactionCharacteristics(&kept);
 	AbortOutOfAnyTransaction();
 	StartTransactionCommand();
 	BeginTransactionBlock();
 	CommitTransactionCommand();
+	RestoreTransactionCharacteristics(&kept);
 	MemoryContextSwitchTo(caller);
 	RESUME_INTERRUPTS();
 
@@ -810,7 +813,7 @@ on_relcache(Datum arg, Oid relid)
 
 	if (inside || !lost())
 		return;
-	if (!pq_is_reading_msg() || ActivePortal != NULL || !IsTransactionBlock())
+	if (!pq_is_reading_msg() || ActivePortal != NULL || !IsTransactionBlock() || mgrepl_block_end_is_bound())
 		return;
 	inside = true;
 	roll_back_in_place();

@@ -24,6 +24,20 @@ static bool (*transaction_is_lost) (void) = NULL;
 
 static volatile LocalTransactionId ending = InvalidLocalTransactionId;
 
+static bool
+ends_block(Portal portal)
+{
+	return portal->commandTag == CMDTAG_COMMIT || portal->commandTag == CMDTAG_ROLLBACK || portal->commandTag == CMDTAG_PREPARE_TRANSACTION;
+}
+
+bool
+mgrepl_block_end_is_bound(void)
+{
+	Portal		portal = GetPortalByName("");
+
+	return PortalIsValid(portal) && portal->status == PORTAL_READY && ends_block(portal);
+}
+
 /* Outside of a portal, what takes long has a snapshot or waits for a lock.  The end of a block does neither. */
 static bool
 may_be_about_to_end(void)
@@ -31,8 +45,7 @@ may_be_about_to_end(void)
 	if (!IsTransactionBlock() || ending == MgProcLxid(MyProc) || ActiveSnapshotSet() ||
 		MyProc->waitStatus == PROC_WAIT_STATUS_WAITING)
 		return false;
-	return ActivePortal == NULL || ActivePortal->commandTag == CMDTAG_COMMIT || ActivePortal->commandTag == CMDTAG_ROLLBACK ||
-		ActivePortal->commandTag == CMDTAG_PREPARE_TRANSACTION;
+	return ActivePortal == NULL || ends_block(ActivePortal);
 }
 
 static void

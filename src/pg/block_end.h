@@ -17,6 +17,9 @@
  */
 extern void mgrepl_block_end_install(bool (*is_lost) (void));
 
+/* The client has bound such a statement, and not executed it yet.  A rollback would drop its portal. */
+extern bool mgrepl_block_end_is_bound(void);
+
 /* COMMIT or PREPARE TRANSACTION has run: an error ends the block from here on, and the commit may take long. */
 extern void mgrepl_block_end_has_run(void);
 

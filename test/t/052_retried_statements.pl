@@ -237,7 +237,47 @@ is(behind(sprintf($plus_one, 25), sub {
 	MgCluster::wait_for('it to lose', $has_lost);
 	$go_on->();
 	return heard() }), '2 D1 C Z', 'a prepared statement keeps the constants that it was parsed with');
+
+# ---- a block that loses is ended by the statement that is bound already ----
+{
+	my $bytes = '';
+	syswrite $wire, message(Q => 'BEGIN; ' . sprintf($plus_one, 25) . "\0") . parse('', 'ROLLBACK') . bind_to('') . message(H => '');
+	MgCluster::wait_for('BindComplete', sub { sysread $wire, $bytes, 65536, length $bytes; $bytes =~ /2\0\0\0\x04\z/ });
+	my $seqno = $c->status(2, 'committed_seqno');
+	$c->sql(1, sprintf $plus_one, 25);
+	MgCluster::wait_for('the applier to meet it', sub {
+		$c->status(2, 'committed_seqno') > $seqno || $c->sql(2, q{SELECT count(*) FROM pg_locks WHERE NOT granted}) });
+	syswrite $wire, execute('') . message(S => '');
+	is(heard(), 'C Z', 'a bound ROLLBACK ends a block that has lost');
+	$c->settle;
+}
+
+# ---- a statement that is parsed again behind another node's ALTER TABLE ----
+$c->sql(1, 'CREATE TABLE retyped (u text)');
+$c->settle;
+syswrite $wire, message(Q => "PREPARE of_retyped AS DELETE FROM retyped\0");
+heard();
+$c->sql(1, 'ALTER TABLE retyped ADD a int');
+for ([ 'ADD b int', message(B => "\0of_retyped\0" . "\0" x 6) . execute(''), '2 C Z', 'is not the PREPARE that has made it' ],
+	[ 'ALTER u TYPE uuid USING u::uuid', parse('', 'UPDATE retyped SET u = $1'), 'E40001 Z', 'is to be retried if its parameter has got the old type' ])
+{
+	my ($command, $messages, $expected, $name) = @$_;
+	my $alters = $c->session(1);
+	$alters->run("BEGIN; ALTER TABLE retyped $command");
+	$c->settle;
+	syswrite $wire, $messages . message(S => '');
+	$c->wait_sql(2, q{SELECT count(*) FROM mgrepl.activity WHERE waits_for LIKE '%reserved%'}, 1);
+	$alters->run('COMMIT');
+	is(heard(), $expected, "a statement that has waited $name");
+	$alters->quit;
+}
 close $wire;
+
+$s->run('BEGIN ISOLATION LEVEL SERIALIZABLE; ' . sprintf $plus_one, 25);
+$c->sql(1, sprintf $plus_one, 25);
+$c->settle;
+is($s->run('ROLLBACK AND CHAIN; SHOW transaction_isolation')->{out}, 'serializable', 'a block that has lost is chained to one like it');
+$s->run('ROLLBACK');
 
 # ---- what a lost try has drawn is not taken for the session's last number ----
 $s->run('CREATE TEMP SEQUENCE own; CREATE TEMP SEQUENCE other');	# a replicated one would wait for the appliers, to get numbers
