@@ -574,9 +574,16 @@ typedef enum Try
 {
 	TRY_DONE,
 	TRY_LOCKED,					/* a lock was in the way */
-	TRY_CROWDED,				/* ... of a session that came while earlier ones were waited for */
+	TRY_CROWDED,				/* ... of sessions that may never leave a gap */
 	TRY_CHANGED					/* its names stand for other objects now, or for none: *plan is new */
 } Try;
+
+/* The next wait is longer, unless that would stop all writers. */
+static Try
+lock_in_the_way(const DdlPlan *plan)
+{
+	return plan->everything || found_circle ? TRY_LOCKED : TRY_CROWDED;
+}
 
 /* The transaction that has the lock may wait for these keys. */
 static Try
@@ -584,7 +591,7 @@ give_back(const DdlPlan *plan, const DdlCall *call)
 {
 	mgrepl_reservation_release();
 	mgrepl_ddl_unlock_keys(plan, call->series);
-	return TRY_LOCKED;
+	return call->step ? TRY_LOCKED : lock_in_the_way(plan);
 }
 
 /*
@@ -606,7 +613,7 @@ reserve_and_run(const DdlCall *given, const DdlCall *call, DdlPlan *plan, const 
 	if (!try_to(wait_for_tables, parsetree, mgrepl_reservation_for_statement() ? 0 : call->lock_wait_ms))
 	{
 		mgrepl_ddl_unlock_keys(plan, call->series);
-		return plan->everything || found_circle ? TRY_LOCKED : TRY_CROWDED;	/* a longer wait must not stop all writers */
+		return lock_in_the_way(plan);
 	}
 	mgrepl_reservation_make(plan->reserve, plan->n_reserve, defines(plan));
 
@@ -711,7 +718,7 @@ run_replicated(const DdlCall *given, DdlPlan *plan)
 		{
 			pause_between_tries(start, pause);
 			pause = Min(2 * pause, PAUSE_MAX_MS);
-			crowded += outcome == TRY_CROWDED || (IsA(parsetree, ReindexStmt) && !one.step);	/* which meets readers in its run only */
+			crowded += outcome == TRY_CROWDED;
 			one.lock_wait_ms = mgrepl_ddl_lock_wait_ms(++tries, crowded, found_circle);
 		}
 		else if (changes++ == REPLANS_MAX)

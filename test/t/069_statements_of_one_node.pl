@@ -434,11 +434,12 @@ is($c->status($_, 'node_state'), 'SYNCED', "node $_ is well") for $c->all;
 # ---- readers that always overlap, each for longer than a brief try ----
 {
 	my $script = "$PostgreSQL::Test::Utils::tmp_check/reads.sql";
-	$c->sql(1, 'CREATE TABLE crowded (id int)');
-	PostgreSQL::Test::Utils::append_to_file($script, "SELECT pg_sleep(1.5 + random()), (SELECT count(*) FROM crowded);\n");
+	$c->sql(1, 'CREATE TABLE crowded (id int) PARTITION BY LIST (id); CREATE TABLE crowded_1 PARTITION OF crowded FOR VALUES IN (1)');
+	PostgreSQL::Test::Utils::append_to_file($script, "SELECT pg_sleep(1.5 + random()), (SELECT count(*) FROM crowded WHERE id = 2);\n");
 	my $run = $c->pgbench_start(1, '-f', $script, '-T', 3600, '-c', 8);
 	$c->wait_sql(1, q{SELECT count(*) > 4 FROM pg_locks WHERE relation = 'crowded'::regclass});
 	ended($c->try(1, "SET statement_timeout = '" . MgCluster::limit_s(60) . "s'; ALTER TABLE crowded ADD a int"), 'a statement gets its turn among them');
+	ended($c->try(1, "SET statement_timeout = '" . MgCluster::limit_s(60) . "s'; DROP TABLE crowded_1"), 'also one that meets them only when it runs');
 	MgCluster::pgbench_stop($run);
 }
 
