@@ -65,8 +65,8 @@ require_room(Relation rel, TupleTableSlot *row)
 		{
 			Size		in_line = toast_raw_datum_size(row->tts_values[i]) - VARHDRSZ + VARHDRSZ_SHORT;
 
-			/* PostgreSQL moves no value out that is hardly longer than a pointer to it. */
-			bytes += in_line <= MAXALIGN(TOAST_POINTER_SIZE) ? in_line : TOAST_POINTER_SIZE;
+			/* PostgreSQL moves no value out that is hardly longer than a pointer to it, also when it is compressed. */
+			bytes += Min(in_line, MAXALIGN(TOAST_POINTER_SIZE));
 		}
 	}
 	if (bytes + MAXALIGN(SizeofHeapTupleHeader + (has_null ? BITMAPLEN(columns->natts) : 0)) > MaxHeapTupleSize)

@@ -930,13 +930,12 @@ mgrepl_ddl_repair(const ErrorData *error, Node **left)
 	if (!repaired && error->sqlerrcode == ERRCODE_INVALID_PARAMETER_VALUE)
 		repaired = move_sequences(stmt);
 	if (!repaired)
-		repaired = mgrepl_ddl_try_without_old_rows() || mgrepl_ddl_try_without_indexes(stmt);
+		repaired = mgrepl_ddl_try_without_old_rows() ||
+			(IsA(stmt, DropRoleStmt) ? keep_owners((DropRoleStmt *) stmt) : empty_unlogged(error, stmt));
+
+	/* Behind unlogged rows: an index of all nodes that these do not fit would be dropped for them. */
 	if (!repaired)
-	{
-		repaired = IsA(stmt, DropRoleStmt) ? keep_owners((DropRoleStmt *) stmt) : empty_unlogged(error, stmt);
-		if (repaired)
-			mgrepl_ddl_keep_indexes();	/* these were not in the way, and would not come back quite as they were */
-	}
+		repaired = mgrepl_ddl_try_without_indexes(stmt);
 	if (!repaired && mgrepl_ddl_is_about_index())
 	{
 		ereport(LOG,

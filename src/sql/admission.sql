@@ -46,9 +46,11 @@ BEGIN
         COMMENT ON SCHEMA mgrepl_admission IS 'mgrepl: nodes that are let into the cluster';
         FOR grantee IN
             SELECT DISTINCT CASE WHEN a.grantee = 0 THEN 'PUBLIC' ELSE a.grantee::regrole::text END
-            FROM pg_class c, aclexplode(c.relacl) a WHERE c.oid = 'mgrepl_admission.nodes'::regclass AND a.grantee <> c.relowner
+            FROM pg_class c JOIN pg_namespace n ON n.oid = c.relnamespace, aclexplode(c.relacl || n.nspacl) a
+            WHERE c.oid = 'mgrepl_admission.nodes'::regclass AND a.grantee <> c.relowner
         LOOP
             EXECUTE 'REVOKE ALL ON mgrepl_admission.nodes FROM ' || grantee;
+            EXECUTE 'REVOKE ALL ON SCHEMA mgrepl_admission FROM ' || grantee;
         END LOOP;
 
         -- pg_dump reads all tables, whoever runs it.  Row security would end it.

@@ -214,7 +214,8 @@ sub everywhere
 	$c->sql(1, q{BEGIN; CREATE TABLE paired (a int, b int); CREATE STATISTICS pair ON a, b FROM paired; PREPARE TRANSACTION 'pair'});
 	everywhere($names, 'pair postgres', 'a node prepares what has taken the name of its temporary statistics');
 	$c->sql(1, q{ROLLBACK PREPARED 'pair'});
-	$s->quit;
+	is($c->sql(3, 'SELECT count(*) FROM pg_stat_activity WHERE pid = ' . $s->pid), 0, 'their session is ended, which could not end beside its locks');
+	eval { $s->quit };
 	everywhere($names, '', 'nothing of that is left');
 }
 

@@ -141,6 +141,13 @@ is($c->sql($_, q{SELECT string_agg(concat_ws(' ', attcollation::regcollation, at
 is($c->sql($_, q{SELECT t.reloptions FROM pg_class v JOIN pg_class t ON t.oid = v.reltoastrelid WHERE v.relname = 'folded'}), '{autovacuum_enabled=false}',
 	"nor the options of its TOAST table, node $_") for $c->all;
 
+$c->sql(1, 'CREATE UNLOGGED TABLE divides (a int); CREATE INDEX divides_a ON divides ((100 / a))');
+$c->settle;
+$c->sql(2, 'INSERT INTO divides VALUES (1)');
+$c->sql(1, 'ALTER TABLE divides ALTER a TYPE bigint USING a - 1');
+$c->settle;
+is($c->sql(2, q{SELECT count(*), to_regclass('divides_a') FROM divides}), '0|divides_a', 'an index of all nodes does not give way to unlogged rows');
+
 # ALTER COLUMN TYPE reads constraints by its transaction's snapshot.
 {
 	my $s = $c->session(1);

@@ -200,6 +200,7 @@ $c->same_content('all who were invited');
 	$lone->sql(1, 'CREATE PUBLICATION everything FOR ALL TABLES');
 	my $r = $lone->try(1, q{SELECT mgrepl.invite('next'); SELECT mgrepl.expel('next')});
 	like($r->{err}, qr/WARNING: .*mgrepl_admission.nodes is in each publication/, 'the first invitation warns that subscribers need its table');
+	is($lone->sql(1, q{SELECT has_schema_privilege('app', 'mgrepl_admission', 'CREATE')}), 'f', 'default privileges give no place beside the list of keys');
 	ok($r->{ok}, 'nodes are invited and expelled when the role that has made the extension is no superuser any more') or diag($r->{err});
 	$lone->sql(1, 'SET mgrepl.replicate = off; ALTER FUNCTION mgrepl.expel OWNER TO installer; GRANT USAGE ON SCHEMA mgrepl TO installer;
 		GRANT EXECUTE ON FUNCTION mgrepl.admission_cluster TO installer');
