@@ -531,6 +531,13 @@ mgrepl_index_make_valid(ReindexStmt *stmt)
 	if (!OidIsValid(relid))
 		return;
 	LockRelationOid(relid, mgrepl_ddl_step_lock());
+	if (stmt->params != NIL)
+	{
+		/* Until this lock is granted, a REINDEX CONCURRENTLY of this node can give the name to its copy. */
+		LockRelationOid(relid, ShareLock);
+		mgrepl_ddl_drop_left_over(relid, NoLock);
+		index = mgrepl_ddl_relid_with_all_rights(stmt->relation, NoLock, false);
+	}
 	lock_state(index);
 	state = state_of(index);
 	if (state == STATE_COMPLETE)

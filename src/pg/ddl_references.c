@@ -196,7 +196,8 @@ mgrepl_ddl_require_constraints_seen(Node *stmt)
 		TransactionId xmin = HeapTupleHeaderGetXmin(tuple->t_data);
 
 		if (!TransactionIdIsCurrentTransactionId(xmin) && XidInMVCCSnapshot(xmin, GetTransactionSnapshot()) &&
-			(list_member_oid(line, form->conrelid) || list_member_oid(line, form->confrelid) || get_rel_relkind(relid) == RELKIND_COMPOSITE_TYPE))
+			(list_member_oid(line, form->conrelid) || list_member_oid(line, form->confrelid) || OidIsValid(form->contypid) ||
+			 get_rel_relkind(relid) == RELKIND_COMPOSITE_TYPE))
 			ereport(ERROR,
 					(errcode(ERRCODE_T_R_SERIALIZATION_FAILURE),
 					 errmsg("could not serialize access due to a concurrent change of constraint \"%s\"", NameStr(form->conname)),

@@ -389,6 +389,16 @@ sub pause_postmaster
 	return;
 }
 
+# Nothing is rolled back for an applier that waits for a table.  The resolver has no database, so its pid comes from the log.
+sub pause_resolver
+{
+	my ($self, $i) = @_;
+	my $pid = (PostgreSQL::Test::Utils::slurp_file($self->node($i)->logfile) =~ /mgrepl resolver: started pid=(\d+)/g)[-1];
+	$paused{$pid} = 1;
+	kill 'STOP', $pid;
+	return;
+}
+
 # SIGSTOP of the processes of one backend_type, as soon as so many are there and all of them wait for something.
 # A process that is stopped at its work keeps its locks, and one that starts later would not be stopped.
 sub pause_workers

@@ -409,6 +409,26 @@ MgCluster::wait_for('REINDEX to meet no deleted row', sub { $c->try(1, 'REINDEX 
 $c->settle;
 is($report->run(q{SET LOCAL enable_seqscan = off; SELECT id FROM numbers WHERE e <> 'x' AND number(e) = 333})->{out}, 2, 'an older snapshot of another node finds its rows');
 $report->quit;
+{
+	my ($old, $reader, $reindex) = map { $c->session(2) } 1 .. 3;
+	my $pid = $reindex->pid;
+	$c->sql(1, q{CREATE FUNCTION shifted(int) RETURNS int IMMUTABLE RETURN $1; CREATE TABLE swapped AS SELECT 5 AS a; CREATE INDEX of_swapped ON swapped (shifted(a))});
+	$c->settle;
+	$old->run('BEGIN ISOLATION LEVEL REPEATABLE READ; SELECT 1');
+	$reader->run('BEGIN; LOCK swapped IN ACCESS SHARE MODE');
+	$reindex->start('REINDEX INDEX CONCURRENTLY of_swapped');
+	$c->wait_sql(2, "SELECT phase FROM pg_stat_progress_create_index WHERE pid = $pid", 'waiting for old snapshots');
+	$c->pause_resolver(2);
+	$c->sql(1, q{CREATE OR REPLACE FUNCTION shifted(int) RETURNS int IMMUTABLE RETURN $1 + 1000; REINDEX INDEX of_swapped});
+	$c->wait_sql(2, q{SELECT count(*) FROM pg_locks WHERE relation = 'swapped'::regclass AND NOT granted}, 1);
+	$old->run('COMMIT');
+	$c->wait_sql(2, q{SELECT to_regclass('of_swapped_ccold') IS NOT NULL});
+	$c->resume(2);
+	$reindex->finish;
+	$_->quit for $old, $reader, $reindex;
+	is_everywhere(q{SET enable_seqscan = off; SELECT count(*) FROM swapped WHERE shifted(a) = 1005}, 1, 'it builds the index that has the name behind a swap');
+	is_everywhere(q{SELECT count(*) FROM pg_index WHERE indrelid = 'swapped'::regclass AND indisvalid}, 1, 'and no other one');
+}
 my $pkey = q{SELECT pg_relation_filenode('mail_pkey')};
 my $file = $c->sql(3, $pkey);
 $c->sql(1, 'REINDEX TABLE mail');
