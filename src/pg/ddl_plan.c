@@ -159,7 +159,7 @@ plan_create_table_as(DdlPlan *plan, CreateTableAsStmt *stmt)
 	mgrepl_ddl_on_new_relation(plan, rv);
 	if (plan->n_here > 0)
 		return;
-	plan->wide = stmt->objtype == OBJECT_MATVIEW;
+	plan->wide = stmt->objtype == OBJECT_MATVIEW || mgrepl_ddl_gives_rows_as_values(stmt);
 
 	/* IF NOT EXISTS: nothing happens. */
 	if (OidIsValid(get_relname_relid(rv->relname, RangeVarGetCreationNamespace(rv))))

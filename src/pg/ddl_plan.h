@@ -126,6 +126,9 @@ extern List *mgrepl_ddl_reached(Node *stmt, List **held);
 /* It changes the columns of a table whose row type other objects have: any statement may come to these by way of them. */
 extern bool mgrepl_ddl_changes_used_type(Node *stmt);
 
+/* It makes a column of a row type, which its text need not name: another node may be changing that type's table. */
+extern bool mgrepl_ddl_gives_rows_as_values(const CreateTableAsStmt *stmt);
+
 /* All that it empties: with children and partitions, and CASCADE follows foreign keys, nothing else. */
 extern List *mgrepl_ddl_truncated(TruncateStmt *stmt);
 

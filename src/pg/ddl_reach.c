@@ -34,6 +34,7 @@
 #include "catalog/pg_type.h"
 #include "miscadmin.h"
 #include "nodes/makefuncs.h"
+#include "nodes/nodeFuncs.h"
 #include "storage/lmgr.h"
 #include "storage/lock.h"
 #include "utils/acl.h"
@@ -310,6 +311,25 @@ mgrepl_ddl_changes_used_type(Node *stmt)
 	if (types != NIL)
 		mgrepl_ddl_follow_dependents(types, note_user, &used);
 	return used;
+}
+
+/* A type that is made of a row type makes the other statement wait for all, by the function above. */
+bool
+mgrepl_ddl_gives_rows_as_values(const CreateTableAsStmt *stmt)
+{
+	Query	   *query = IsA(stmt->query, Query) ? (Query *) stmt->query : NULL;
+	ListCell   *lc;
+
+	if (query == NULL || query->commandType == CMD_UTILITY)
+		return true;			/* not analyzed yet, or EXECUTE */
+	foreach(lc, query->targetList)
+	{
+		Oid			type = exprType((Node *) lfirst_node(TargetEntry, lc)->expr);
+
+		if (OidIsValid(get_typ_typrelid(OidIsValid(get_element_type(type)) ? get_element_type(type) : type)))
+			return true;
+	}
+	return false;
 }
 
 /* ---- operator classes ---- */

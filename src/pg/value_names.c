@@ -6,6 +6,7 @@
 
 #include "access/htup_details.h"
 #include "access/transam.h"
+#include "catalog/dependency.h"
 #include "catalog/index.h"
 #include "catalog/namespace.h"
 #include "catalog/pg_authid.h"
@@ -213,6 +214,8 @@ static void
 hold_name(int cache, Oid object)
 {
 	Oid			relid;
+	Oid			owner;
+	int32		column;
 
 	mgrepl_names_hold();
 	relid = relation_behind(cache, object);
@@ -220,6 +223,11 @@ hold_name(int cache, Oid object)
 		return;
 	mgrepl_ddl_refuse_name_of_filled(relid);
 	mgrepl_names_hold_table(relid);
+
+	/* ALTER TABLE drops and makes the sequences of its table under that table's key. */
+	if (get_rel_relkind(relid) == RELKIND_SEQUENCE &&
+		(sequenceIsOwned(relid, DEPENDENCY_AUTO, &owner, &column) || sequenceIsOwned(relid, DEPENDENCY_INTERNAL, &owner, &column)))
+		mgrepl_names_hold_table(owner);
 }
 
 static void

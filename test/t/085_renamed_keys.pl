@@ -148,6 +148,28 @@ $c->sql(1, 'ALTER TABLE divides ALTER a TYPE bigint USING a - 1');
 $c->settle;
 is($c->sql(2, q{SELECT count(*), to_regclass('divides_a') FROM divides}), '0|divides_a', 'an index of all nodes does not give way to unlogged rows');
 
+# What a statement or a value leans on without naming it.
+{
+	my ($alters, $other) = map { $c->session($_) } 1, 2;
+	my $pid = $other->pid;
+	$c->sql(1, q{CREATE SCHEMA apart; CREATE TABLE apart.shape (a int, c int); CREATE TABLE owns (id int GENERATED ALWAYS AS IDENTITY); CREATE TABLE names_it (r regclass)});
+	$c->settle;
+	$alters->run('BEGIN; ALTER TABLE apart.shape DROP c, ADD e int');
+	$c->settle;
+	$other->start(q{DO 'DECLARE v apart.shape := ROW(1, 1); BEGIN CREATE TABLE of_shape AS SELECT v; END'});
+	MgCluster::wait_for('it', sub { $other->finished || $c->sql(2, "SELECT count(*) FROM mgrepl.activity WHERE pid = $pid AND waits_for LIKE '%reserved%'") });
+	ok(!$other->finished, 'CREATE TABLE AS waits for the table whose row type its variable has');
+	$alters->run('COMMIT');
+	$other->finish;
+
+	$other->run(q{BEGIN; INSERT INTO names_it VALUES ('owns_id_seq')});
+	$c->pause_appliers(2);
+	$c->sql(1, 'ALTER TABLE owns ALTER id DROP IDENTITY');
+	is($other->run(q{SET LOCAL mgrepl.commit_timeout = '10s'; COMMIT})->{sqlstate}, '40001', 'the name of a sequence meets the statement that drops it with its column');
+	$c->resume(2);
+	$_->quit for $alters, $other;
+}
+
 # ALTER COLUMN TYPE reads constraints by its transaction's snapshot.
 {
 	my $s = $c->session(1);
