@@ -452,6 +452,19 @@ try_to_make_again(Aside *one)
 		return;
 	if (mgrepl_ddl_may_pass(error))
 		ReThrowError(error);
+
+	/* If only rows are in its way it may be an index of all nodes, with a function that fails here.  It waits for REINDEX. */
+	if (one->is_valid)
+	{
+		one->is_valid = false;
+		if (mgrepl_try(make_again_with_snapshot, one) == NULL)
+		{
+			ereport(LOG,
+					(errmsg("mgrepl: index \"%s\" could not be built on this node: %s", one->name, error->message),
+					 errhint("It is not used here until REINDEX has built it.")));
+			return;
+		}
+	}
 	ereport(LOG,
 			(errmsg("mgrepl: index \"%s\" of this node only is dropped: it does not go with what another node has made of its table: %s",
 					one->name, error->message)));

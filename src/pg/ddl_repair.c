@@ -401,8 +401,7 @@ mgrepl_ddl_end_sessions_before_prepare(void)
 		ereport(ERROR,
 				(errcode(ERRCODE_T_R_DEADLOCK_DETECTED),
 				 errmsg("a session has to end before the transaction is prepared, which would keep a lock on its temporary relation")));
-	if (found.schemas != NIL)
-		MyXactFlags &= ~XACT_FLAGS_ACCESSEDTEMPNAMESPACE;	/* they were of no session any more */
+	MyXactFlags &= ~XACT_FLAGS_ACCESSEDTEMPNAMESPACE;	/* they were only looked at, or of no session any more */
 }
 
 /* A start after a crash removes the files of temporary tables, and a copy of the node leaves them out.  The catalogs keep them. */
@@ -546,6 +545,16 @@ empty_refused(Node *stmt)
 		if (mgrepl_ddl_has_own_rows(lfirst_oid(lc)))
 			filled = lappend_oid(filled, lfirst_oid(lc));
 	return mgrepl_ddl_empty_unlogged(filled);
+}
+
+/* An index of all nodes is not to give way to unlogged rows that it cannot hold.  No row causes an error about a definition. */
+static bool
+empty_before_indexes(const ErrorData *error, Node *stmt)
+{
+	int			category = ERRCODE_TO_CATEGORY(error->sqlerrcode);
+
+	return IsA(stmt, AlterTableStmt) && (category == ERRCODE_DATA_EXCEPTION || category == ERRCODE_PROGRAM_LIMIT_EXCEEDED || category == ERRCODE_PLPGSQL_ERROR) &&
+		empty_refused(stmt);
 }
 
 /* ---- roles ---- */
@@ -930,12 +939,13 @@ mgrepl_ddl_repair(const ErrorData *error, Node **left)
 	if (!repaired && error->sqlerrcode == ERRCODE_INVALID_PARAMETER_VALUE)
 		repaired = move_sequences(stmt);
 	if (!repaired)
-		repaired = mgrepl_ddl_try_without_old_rows() ||
-			(IsA(stmt, DropRoleStmt) ? keep_owners((DropRoleStmt *) stmt) : empty_unlogged(error, stmt));
-
-	/* Behind unlogged rows: an index of all nodes that these do not fit would be dropped for them. */
+		repaired = mgrepl_ddl_try_without_old_rows() || empty_before_indexes(error, stmt) || mgrepl_ddl_try_without_indexes(stmt);
 	if (!repaired)
-		repaired = mgrepl_ddl_try_without_indexes(stmt);
+	{
+		repaired = IsA(stmt, DropRoleStmt) ? keep_owners((DropRoleStmt *) stmt) : empty_unlogged(error, stmt);
+		if (repaired)
+			mgrepl_ddl_keep_indexes();	/* these were not in the way, and would not come back quite as they were */
+	}
 	if (!repaired && mgrepl_ddl_is_about_index())
 	{
 		ereport(LOG,

@@ -3,6 +3,7 @@
  */
 #include "postgres.h"
 
+#include "access/xact.h"
 #include "common/hashfn.h"
 #include "miscadmin.h"
 #include "storage/latch.h"
@@ -254,7 +255,8 @@ wait_in_queue(const mg_key *keys, uint32 n, mg_key *places)
 	PG_TRY();
 	{
 		mgrepl_reserved_only_places = is_first;
-		(void) reserve(places, n_places, false);
+		if (is_first || !IsSubTransaction())	/* else it could outlast the wait */
+			(void) reserve(places, n_places, false);
 		(void) reserve(keys, n, true);
 		mgrepl_reserved_only_places = false;
 	}

@@ -148,6 +148,13 @@ $c->sql(1, 'ALTER TABLE divides ALTER a TYPE bigint USING a - 1');
 $c->settle;
 is($c->sql(2, q{SELECT count(*), to_regclass('divides_a') FROM divides}), '0|divides_a', 'an index of all nodes does not give way to unlogged rows');
 
+$c->sql(1, 'CREATE UNLOGGED TABLE lowered (v text)');
+$c->settle;
+$c->sql(2, q{INSERT INTO lowered VALUES ('7'); SET mgrepl.replicate = off; CREATE INDEX lowered_v ON lowered (lower(v))});
+$c->sql(1, 'ALTER TABLE lowered ALTER v TYPE int USING v::int');
+$c->settle;
+is($c->sql(2, q{SELECT v, to_regclass('lowered_v') FROM lowered}), '7|', 'nor do they give way to an index of their node');
+
 # What a statement or a value leans on without naming it.
 {
 	my ($alters, $other) = map { $c->session($_) } 1, 2;

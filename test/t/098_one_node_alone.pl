@@ -365,6 +365,14 @@ for ([ 'CREATE TEMP VIEW h AS TABLE reached_view', 'DROP VIEW reached_view CASCA
 	eval { $s->quit };
 }
 
+{
+	my $s = $c->session(2);
+	applied('CREATE TABLE glanced (a int)');
+	works($s, 'CREATE TEMP VIEW h AS SELECT g FROM glanced g');
+	applied(q{BEGIN; ALTER TABLE glanced ADD b int DEFAULT 1; PREPARE TRANSACTION 'glances'; COMMIT PREPARED 'glances'});
+	eval { $s->quit };
+}
+
 # ---- an index of one node gives way, and no other one ----
 applied(q{CREATE SCHEMA archive; CREATE TABLE archive.old (a int); CREATE UNIQUE INDEX by_a ON archive.old (a); CREATE TABLE moves (a int);
 	CREATE ROLE has_function; CREATE FUNCTION of_role(int) RETURNS int IMMUTABLE LANGUAGE sql RETURN $1; ALTER FUNCTION of_role OWNER TO has_function;
