@@ -12,6 +12,8 @@
 #include <sys/socket.h>
 #include <unistd.h>
 
+int			mg_tcp_unacknowledged_ms = 3000;
+
 /* As ZeroMQ is told to in host/zeromq.c. */
 #define KEEPALIVE_IDLE_S	2
 #define KEEPALIVE_EVERY_S	1
@@ -73,7 +75,7 @@ void
 mg_tcp_tune(int fd)
 {
 	(void) set(fd, IPPROTO_TCP, TCP_NODELAY, 1);
-	(void) set(fd, IPPROTO_TCP, TCP_USER_TIMEOUT, MG_TCP_UNACKNOWLEDGED_MS);
+	(void) set(fd, IPPROTO_TCP, TCP_USER_TIMEOUT, mg_tcp_unacknowledged_ms);
 	(void) set(fd, SOL_SOCKET, SO_KEEPALIVE, 1);
 	(void) set(fd, IPPROTO_TCP, TCP_KEEPIDLE, KEEPALIVE_IDLE_S);
 	(void) set(fd, IPPROTO_TCP, TCP_KEEPINTVL, KEEPALIVE_EVERY_S);

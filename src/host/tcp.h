@@ -1,6 +1,6 @@
 /*
  * host/tcp.h - the kernel's sockets, as host/plain.c wants them: none blocks, and none is
- * left to a child process.  Addresses are numeric, so no name server is asked.  No state.
+ * left to a child process.  Addresses are numeric, so no name server is asked.
  */
 #ifndef MG_HOST_TCP_H
 #define MG_HOST_TCP_H
@@ -9,8 +9,8 @@
 
 #define MG_TCP_BACKLOG	512		/* connections that wait in the kernel until they are accepted */
 
-/* The kernel ends a connection whose peer has taken nothing for so long, also if that one only does not read. */
-#define MG_TCP_UNACKNOWLEDGED_MS	3000
+/* The kernel ends a connection whose peer has taken nothing for so long, also if that one only does not read.  Only tests change it. */
+extern int	mg_tcp_unacknowledged_ms;
 
 /* A socket that listens, and the port really bound.  -1: errno says why. */
 extern int	mg_tcp_listen(const mg_host_port *at, int *port);

@@ -133,7 +133,7 @@ set_common(void *socket, bool ipv6)
 		set_int(socket, ZMQ_RCVHWM, MG_TRANSPORT_QUEUE_MAX) &&
 		set_int(socket, ZMQ_IPV6, ipv6 ? 1 : 0) &&
 		set_int(socket, ZMQ_HANDSHAKE_IVL, HANDSHAKE_MS) &&
-		set_int(socket, ZMQ_TCP_MAXRT, MG_TCP_UNACKNOWLEDGED_MS) &&
+		set_int(socket, ZMQ_TCP_MAXRT, mg_tcp_unacknowledged_ms) &&
 		set_int(socket, ZMQ_TCP_KEEPALIVE, 1) &&
 		set_int(socket, ZMQ_TCP_KEEPALIVE_IDLE, KEEPALIVE_IDLE_S) &&
 		set_int(socket, ZMQ_TCP_KEEPALIVE_INTVL, KEEPALIVE_EVERY_S) &&

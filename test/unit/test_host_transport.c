@@ -44,6 +44,25 @@ begin_test(void **state)
 	return 0;
 }
 
+static int	usual_unacknowledged_ms;
+
+/* To fill the queues can take seconds on a busy machine.  The kernel would end the link of a receiver that takes nothing for so long. */
+static int
+begin_patient_test(void **state)
+{
+	usual_unacknowledged_ms = mg_tcp_unacknowledged_ms;
+	mg_tcp_unacknowledged_ms = 600000;
+	return begin_test(state);
+}
+
+static int
+end_patient_test(void **state)
+{
+	(void) state;
+	mg_tcp_unacknowledged_ms = usual_unacknowledged_ms;
+	return 0;
+}
+
 static void
 make_keys(void)
 {
@@ -532,36 +551,18 @@ nothing_is_queued_for_a_peer_that_is_away(void **state)
 	close_end(b);
 }
 
-/* As wait_frame.  False: the link of `from` has broken. */
-static bool
-wait_frame_of(mg_transport *from, link_log *links, mg_transport *t, const void **bytes, size_t *len)
+static void
+full_queue_is_refused_counted_and_keeps_order(void **state)
 {
-	int64_t		deadline = mg_clock_monotonic_us() + DEADLINE_US;
-
-	while (!mg_transport_receive(t, bytes, len))
-	{
-		struct pollfd p = {.fd = mg_transport_fd(t),.events = POLLIN};
-
-		take_links(from, links);
-		if (links->downs > 0)
-			return false;
-		assert_true(mg_clock_monotonic_us() < deadline);
-		look_after_others(t);
-		poll(&p, 1, 1);
-	}
-	return true;
-}
-
-/* False: the link has broken. */
-static bool
-fill_and_drain(mg_transport *a, mg_transport *b)
-{
+	mg_transport *a = open_any();
+	mg_transport *b = open_any();
 	static uint8_t frame[4096];
 	link_log	links = {0};
 	mg_transport_stats stats;
 	uint64_t	sent = 0;
 	mg_status	status;
 
+	(void) state;
 	connect_to(a, PEER, b);
 	wait_link(a, &links, true);
 
@@ -590,8 +591,7 @@ fill_and_drain(mg_transport *a, mg_transport *b)
 		const void *bytes;
 		size_t		len;
 
-		if (!wait_frame_of(a, &links, b, &bytes, &len))
-			return false;
+		wait_frame(b, &bytes, &len);
 		assert_int_equal(len, sizeof(frame));
 		assert_int_equal(mg_load_u64(bytes), i);
 	}
@@ -599,28 +599,8 @@ fill_and_drain(mg_transport *a, mg_transport *b)
 	/* And there is room again. */
 	assert_int_equal(send_u64(a, PEER, 77), MG_OK);
 	expect_u64(b, 77);
-	return true;
-}
-
-/* The kernel ends a link whose receiver takes nothing for a while, as on a busy machine.  Only then is it tried again. */
-static void
-full_queue_is_refused_counted_and_keeps_order(void **state)
-{
-	bool		lasted = false;
-
-	for (int tries = 0; !lasted; tries++)
-	{
-		mg_transport *a = open_any();
-		mg_transport *b = open_any();
-		int64_t		start = mg_clock_monotonic_us();
-
-		assert_true(tries < 5);
-		lasted = fill_and_drain(a, b);
-		assert_true(lasted || mg_clock_monotonic_us() - start >= MG_TCP_UNACKNOWLEDGED_MS * 1000);
-		close_end(a);
-		close_end(b);
-		begin_test(state);
-	}
+	close_end(a);
+	close_end(b);
 }
 
 static void
@@ -924,7 +904,7 @@ main(void)
 		cmocka_unit_test_setup(bad_addresses_are_refused, begin_test),
 		cmocka_unit_test_setup(names_and_ipv6_reach_too, begin_test),
 		cmocka_unit_test_setup(nothing_is_queued_for_a_peer_that_is_away, begin_test),
-		cmocka_unit_test_setup(full_queue_is_refused_counted_and_keeps_order, begin_test),
+		cmocka_unit_test_setup_teardown(full_queue_is_refused_counted_and_keeps_order, begin_patient_test, end_patient_test),
 		cmocka_unit_test_setup(link_down_and_up_again_are_reported, begin_test),
 		cmocka_unit_test_setup(slot_can_be_closed_and_replaced, begin_test),
 		cmocka_unit_test_setup(two_slots_to_one_peer_do_not_disturb_each_other, begin_test),
