@@ -263,7 +263,7 @@ typedef struct mg_effect
 	bool		aside;			/* OUTCOME: it is set aside: who has applied it differs */
 	bool		lost;			/* OUTCOME: this node leaves, whatever its data holds */
 	mg_failure	why;			/* OUTCOME */
-	uint64_t	epoch;			/* DELIVER: of the entry */
+	uint64_t	epoch;			/* DELIVER: of the entry; TRUNCATE: of the leader that has others, or 0 */
 	uint64_t	draft;			/* DELIVER: as which it was shown before, 0: it was not */
 	size_t		at;				/* bytes or text: offset into effects->bytes */
 	size_t		len;

@@ -415,6 +415,7 @@ history_add(world *w, sim_host *h, mg_seqno seqno, const sim_record *record, sim
 	before = &w->history[seqno - 1];
 	x->hash = record->hash;
 	x->passed = passed;
+	x->delivered_in = mg_node_epoch(h->node);
 	x->e = *e;
 	x->spoiled = 0;
 	x->decided = x->aside = x->broken = false;
@@ -511,15 +512,19 @@ check_delivery(world *w, sim_host *h, const mg_effect *fx, const sim_record *rec
 	}
 }
 
-/* What was delivered anywhere may be cut nowhere. */
+/*
+ * What was delivered anywhere may be cut nowhere, from the epoch of its delivery on.  A node that has stood
+ * still may follow the leader of an earlier one first.  Its copy was not counted then, and it gets another.
+ */
 void
-check_truncate(world *w, sim_host *h, mg_seqno seqno)
+check_truncate(world *w, sim_host *h, mg_seqno seqno, uint64_t epoch)
 {
 	if (seqno < h->delivered)
 		sim_fail(w, "%s is told to cut its log behind seqno %llu, it has delivered seqno %llu", h->name,
 				 (unsigned long long) seqno, (unsigned long long) h->delivered);
 	for (mg_seqno s = seqno + 1; s <= h->log.last && s <= w->n_history; s++)
-		if (log_has(&h->log, s) && log_at(&h->log, s)->hash == w->history[s].hash && !is_volatile(&w->history[s].e))
+		if (log_has(&h->log, s) && log_at(&h->log, s)->hash == w->history[s].hash && !is_volatile(&w->history[s].e) &&
+			(epoch == 0 || epoch >= w->history[s].delivered_in))
 			sim_fail(w, "%s is told to cut seqno %llu, which was delivered", h->name, (unsigned long long) s);
 }
 

@@ -547,7 +547,9 @@ on_effect(void *arg, const mg_effect *e, const char *text, const char *hint)
 		case MG_FX_SEND:
 		case MG_FX_SAVE:
 		case MG_FX_BODY:
+			break;
 		case MG_FX_TRUNCATE:
+			h->cuts_for = e->epoch;
 			break;
 		case MG_FX_STATE:
 			if (host_is(h, MG_STATE_INCONSISTENT))
@@ -558,6 +560,7 @@ on_effect(void *arg, const mg_effect *e, const char *text, const char *hint)
 				sim_fail(w, "the arbitrator %s is told to append seqno %llu", h->name, (unsigned long long) e->seqno);
 			break;
 		case MG_FX_RESET_LOG:
+			h->cuts_for = 0;
 			store_flush(w, h);	/* the log that could bring it back goes */
 			break;
 		case MG_FX_READ_LOG:

@@ -373,7 +373,7 @@ mg_log_truncate(mg_log *log, mg_seqno seqno)
 	else
 	{
 		w->sum.truncations++;
-		check_truncate(w, h, seqno);
+		check_truncate(w, h, seqno, h->cuts_for);
 	}
 	return cut(h, seqno);
 }

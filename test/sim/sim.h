@@ -338,6 +338,7 @@ typedef struct sim_host
 	mg_seqno	late_flush;		/* told of a log that has been cut since, 0: no ... */
 	uint32_t	late_generation;	/* ... of this one */
 	mg_seqno	delivered;
+	uint64_t	cuts_for;		/* the epoch of the last TRUNCATE */
 	mg_seqno	view_id;		/* of the last view seen in an APPEND */
 	mg_seqno	change_id;		/* of the last view that stands for a change of members */
 	int64_t		slow_flush_us;	/* disk hangs: a flush takes so long */
@@ -388,6 +389,7 @@ typedef struct sim_history
 	uint64_t	hash;
 	uint64_t	content;		/* of the store once this is committed */
 	mg_seqno	floor;			/* the highest so far */
+	uint64_t	delivered_in;	/* the epoch of the node that has delivered it first */
 	mg_seqno	view_before;	/* the last view below, 0: none */
 	bool		passed;
 	uint32_t	spoiled;		/* hosts that cannot apply it */
@@ -694,7 +696,7 @@ extern void entry_parse(world *w, const uint8_t *bytes, size_t len, sim_entry *e
 extern void entry_free(sim_entry *e);
 extern void check_delivery(world *w, sim_host *h, const mg_effect *fx, const sim_record *record,
 						   sim_entry *e);	/* may take over e->view */
-extern void check_truncate(world *w, sim_host *h, mg_seqno seqno);
+extern void check_truncate(world *w, sim_host *h, mg_seqno seqno, uint64_t epoch);	/* for its leader; 0: for none */
 extern void check_host(world *w, sim_host *h);
 extern void check_lost(world *w, mg_seqno seqno);
 extern void check_log_lost(world *w, const sim_host *h);	/* all of it */

@@ -498,6 +498,7 @@ mg_truncate(mg_node *node, mg_seqno to)
 	mg_effect  *fx = mg_fx_add(node, MG_FX_TRUNCATE);
 
 	fx->seqno = to;
+	fx->epoch = node->leader != 0 ? node->epoch : 0;
 	fx->generation = ++node->generation;
 }
 
