@@ -22,6 +22,7 @@
 #include "utils/array.h"
 #include "utils/backend_status.h"
 #include "utils/fmgrprotos.h"
+#include "utils/memutils.h"
 #include "utils/timestamp.h"
 #include "utils/wait_event.h"
 
@@ -90,12 +91,26 @@ node_stalls(void)
 
 /* ---- its sessions ---- */
 
-/* When the process became idle in a transaction, 0: it has not.  A savepoint that has failed keeps the reservation. */
-static TimestampTz
-idle_since(PGPROC *proc)
+/* What the resolver has seen of a process that waits for its client. */
+typedef struct Silence
 {
+	int			changes;		/* of its entry in pg_stat_activity: each statement counts, and each row of a COPY */
+	TimestampTz since;
+} Silence;
+
+/*
+ * Since when the process has had nothing from its client; 0: it does not wait for that.  Its state would not tell:
+ * it stays active in the middle of a COPY, and until the client sends Sync.
+ */
+static TimestampTz
+idle_since(int procno)
+{
+	static Silence *seen = NULL;
+	PGPROC	   *proc = mgrepl_proc(procno);
 	TimestampTz since = 0;
 
+	if (seen == NULL)
+		seen = MemoryContextAllocZero(TopMemoryContext, mgrepl_shared->n_slots * sizeof(Silence));
 	if (proc->wait_event_info != WAIT_EVENT_CLIENT_READ)
 		return 0;
 	pgstat_clear_backend_activity_snapshot();
@@ -103,9 +118,11 @@ idle_since(PGPROC *proc)
 	{
 		LocalPgBackendStatus *local = MgLocalBackendStatus(i);
 
-		if (local != NULL && local->backendStatus.st_procpid == proc->pid &&
-			(local->backendStatus.st_state == STATE_IDLEINTRANSACTION || local->backendStatus.st_state == STATE_IDLEINTRANSACTION_ABORTED))
-			since = local->backendStatus.st_state_start_timestamp;
+		if (local == NULL || local->backendStatus.st_procpid != proc->pid || local->backendStatus.st_state == STATE_DISABLED)
+			continue;
+		if (seen[procno].since < local->backendStatus.st_proc_start_timestamp || seen[procno].changes != local->backendStatus.st_changecount)
+			seen[procno] = (Silence) {local->backendStatus.st_changecount, GetCurrentTimestamp()};
+		since = seen[procno].since;
 	}
 	pgstat_clear_backend_activity_snapshot();
 	return since;
@@ -203,7 +220,7 @@ reason_to_end(int procno, bool stalls)
 	/* A migration that tries again and again with a short lock_timeout is hardly ever seen to wait. */
 	if (stalls && pg_atomic_read_u64(&slot->waited_in_vain) == mgrepl_order_committed() + 1)
 		return MG_NODE_STOOD_STILL;
-	since = waits_for_lock ? (TimestampTz) pg_atomic_read_u64(&waiter->waitStart) : idle_since(proc);
+	since = waits_for_lock ? (TimestampTz) pg_atomic_read_u64(&waiter->waitStart) : idle_since(procno);
 
 	/* The end of prepared definitions waits for every replicated statement (pg/prepared.c): a deadlock that PostgreSQL cannot see. */
 	if (waits_for_lock && slot->for_statement && !slot->tries_briefly && since != 0 &&

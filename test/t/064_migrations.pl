@@ -4,6 +4,7 @@
 use strict;
 use warnings;
 
+use IO::Socket::UNIX;
 use MgCluster;
 use Test::More;
 
@@ -342,6 +343,16 @@ $migration->run('BEGIN; ALTER TABLE s1.t ADD COLUMN never int; SAVEPOINT s; SELE
 $c->settle;
 done($writer->run('INSERT INTO s1.t VALUES (5)'), 'nor does one that is forgotten behind an error in a savepoint');
 $migration->run('ROLLBACK');
+{
+	my $wire = IO::Socket::UNIX->new(Peer => $c->node(1)->host . '/.s.PGSQL.' . $c->node(1)->port) or BAIL_OUT("cannot connect: $!");
+	my $start = pack('N', 196608) . "user\0" . $c->sql(1, 'SELECT current_user') . "\0database\0postgres\0\0";
+	my $query = "BEGIN; ALTER TABLE s1.t ADD COLUMN never int; COPY other FROM STDIN\0";
+	syswrite $wire, pack('N', 4 + length $start) . $start . 'Q' . pack('N', 4 + length $query) . $query;
+	$c->wait_sql(1, 'SELECT count(*) FROM pg_stat_progress_copy', 1);
+	$c->settle;
+	done($writer->run('INSERT INTO s1.t VALUES (606)'), 'nor one whose client falls silent in the middle of a COPY');
+	close $wire;
+}
 done($loader->run('INSERT INTO s2.t VALUES (1); COMMIT'), 'who has emptied a table keeps only those waiting who would on one server, and may be slower');
 $_->quit for $migration, $writer, $loader;
 $c->same_content('after all of that');
