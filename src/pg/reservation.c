@@ -221,6 +221,7 @@ mgrepl_reservation_make(const mg_key *keys, uint32 n, bool defines)
  * A place guards no data, so it does no harm if a transaction does not see it or does not get one.
  */
 #define PLACE_SEED	UINT64CONST(0x6d677265706c7175)
+#define PLACE_TRIES	16			/* then it waits without one */
 
 /* Of the keys that this transaction lacks; with `taken`, of those that another node has.  Ascending. */
 static uint32
@@ -243,6 +244,15 @@ mgrepl_reservation_would_wait(mg_key key)
 	return places_of(&key, 1, false, &place) > 0 && (mgrepl_reserved_by_others(&key, 1) || mgrepl_reserved_by_others(&place, 1));
 }
 
+/* Waiters of several nodes may ask for it at once.  One that has lost is behind the winner, and asks again. */
+static void
+take_place(const mg_key *places, uint32 n)
+{
+	for (int tries = 0; tries < PLACE_TRIES && !reserve(places, n, false); tries++)
+		if (!mgrepl_reserved_wait_places(places, n))
+			return;
+}
+
 static void
 wait_in_queue(const mg_key *keys, uint32 n, mg_key *places)
 {
@@ -256,7 +266,7 @@ wait_in_queue(const mg_key *keys, uint32 n, mg_key *places)
 	{
 		mgrepl_reserved_only_places = is_first;
 		if (is_first || !IsSubTransaction())	/* else it could outlast the wait */
-			(void) reserve(places, n_places, false);
+			take_place(places, n_places);
 		(void) reserve(keys, n, true);
 		mgrepl_reserved_only_places = false;
 	}
@@ -279,7 +289,7 @@ reserve_in_turn(const mg_key *keys, uint32 n, bool wait)
 	bool		got;
 
 	if (wait)
-		mgrepl_reserved_wait_places(places, n_places);
+		(void) mgrepl_reserved_wait_places(places, n_places);
 	got = (wait || !mgrepl_reserved_by_others(places, n_places)) && reserve(keys, n, false);
 	if (!got && wait)
 		wait_in_queue(keys, n, places);

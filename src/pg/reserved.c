@@ -154,16 +154,23 @@ show_no_wait(int code, Datum arg)
 	pg_atomic_write_u64(&mgrepl_my_slot()->waits_reserved, 0);
 }
 
-/* False: nothing was in the way. */
-static bool
+typedef enum Wait
+{
+	WAIT_NEEDLESS,				/* nothing was in the way */
+	WAIT_OVER,
+	WAIT_PASSED					/* the place is still taken */
+} Wait;
+
+static Wait
 wait_while_reserved(const mg_key *keys, uint32 n, uint64 seqno, bool are_places)
 {
 	ConditionVariable *changed = &mgrepl_shared->reservations.changed;
 	TimestampTz start = GetCurrentTimestamp();
 	mg_cert_reserved by;
+	volatile Wait how = WAIT_OVER;
 
 	if (!find_in_the_way(keys, n, seqno, &by))
-		return false;
+		return WAIT_NEEDLESS;
 	ConditionVariablePrepareToSleep(changed);
 	PG_ENSURE_ERROR_CLEANUP(show_no_wait, (Datum) 0);
 	{
@@ -175,9 +182,10 @@ wait_while_reserved(const mg_key *keys, uint32 n, uint64 seqno, bool are_places)
 			check_limits(waited_ms);
 			if (waited_ms >= DeadlockTimeout && may_be_in_circle(&by, are_places))
 			{
-				if (are_places)
-					break;
-				raise_reserved("The two may wait for each other.");
+				if (!are_places)
+					raise_reserved("The two may wait for each other.");
+				how = WAIT_PASSED;
+				break;
 			}
 			(void) ConditionVariableTimedSleep(changed, LOOK_MS, MgWaitEvent(RESERVED));
 		}
@@ -185,19 +193,20 @@ wait_while_reserved(const mg_key *keys, uint32 n, uint64 seqno, bool are_places)
 	PG_END_ENSURE_ERROR_CLEANUP(show_no_wait, (Datum) 0);
 	show_no_wait(0, (Datum) 0);
 	ConditionVariableCancelSleep();
-	return true;
+	return how;
 }
 
+/* False: nothing was in the way. */
 static bool
 wait_until_free(const mg_key *keys, uint32 n, uint64 seqno)
 {
-	return wait_while_reserved(keys, n, seqno, false);
+	return wait_while_reserved(keys, n, seqno, false) != WAIT_NEEDLESS;
 }
 
-void
+bool
 mgrepl_reserved_wait_places(const mg_key *places, uint32 n)
 {
-	(void) wait_while_reserved(places, n, 0, true);
+	return wait_while_reserved(places, n, 0, true) != WAIT_PASSED;
 }
 
 void

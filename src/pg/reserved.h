@@ -20,9 +20,9 @@ extern void mgrepl_reserved_wait_keys(const mg_key *keys, uint32 n);
 
 /*
  * The same for places in the queues of locks (pg/reservation.c).  Where there may be a deadlock it
- * returns after deadlock_timeout, and the transaction goes ahead of the queue, as in PostgreSQL.
+ * returns false after deadlock_timeout, and the transaction goes ahead of the queue, as in PostgreSQL.
  */
-extern void mgrepl_reserved_wait_places(const mg_key *places, uint32 n);
+extern bool mgrepl_reserved_wait_places(const mg_key *places, uint32 n);
 
 /* This transaction has reserved nothing but such places.  No deadlock leads through these. */
 extern bool mgrepl_reserved_only_places;
