@@ -972,6 +972,8 @@ mgrepl_ddl_process_utility(PlannedStmt *pstmt, const char *query_string, bool re
 	make_plan(&plan, &call);
 	if (plan.what == DDL_LOCAL && plan.n_here > 0 && GetCommandLogLevel(parsetree) == LOGSTMT_DDL && !IsA(parsetree, DropStmt))
 		mgrepl_ddl_wait_to_make_temporary();
+	while (plan.what == DDL_LOCAL && !mgrepl_ddl_hold_temporary(&plan))
+		make_plan(&plan, &call);
 	if (plan.nothing && may_be_behind(parsetree))
 	{
 		mgrepl_reservation_catch_up(mgrepl_reservation_lock_timeout());

@@ -217,6 +217,8 @@ object_access(ObjectAccessType access, Oid class, Oid object, int subid, void *a
 		mgrepl_large_object_dropped(object);
 	if (class == RelationRelationId && access == OAT_DROP && subid == 0 && mgrepl_is_applier)
 		mgrepl_ddl_forget_subscribed(object);
+	if (access == OAT_DROP && mgrepl_is_applier && class != RelationRelationId)
+		mgrepl_ddl_note_dropped(class, object);
 	if (class == RelationRelationId && access == OAT_DROP && subid != 0 && mgrepl_ddl_inside.travels)
 		mgrepl_across_refuse(object);	/* CASCADE comes to a column without a look at what its table is in the middle of */
 	if (access == OAT_FUNCTION_EXECUTE && object == F_PG_IMPORT_SYSTEM_COLLATIONS && mgrepl_ddl_is_replicated_here())

@@ -9,6 +9,7 @@
 #include "access/relation.h"
 #include "access/table.h"
 #include "catalog/catalog.h"
+#include "catalog/index.h"
 #include "catalog/namespace.h"
 #include "catalog/pg_inherits.h"
 #include "catalog/pg_namespace.h"
@@ -21,6 +22,7 @@
 #include "storage/lmgr.h"
 #include "utils/fmgroids.h"
 #include "utils/lsyscache.h"
+#include "utils/syscache.h"
 
 #include "pg/capture.h"
 #include "pg/compat.h"
@@ -201,6 +203,34 @@ add_family_keys(DdlPlan *plan, Oid relid)
 			mgrepl_ddl_add_relation_keys(plan, lfirst_oid(lc));
 }
 
+static void
+note_temporary(DdlPlan *plan, Oid class, Oid oid)
+{
+	ObjectAddress *object = palloc(sizeof(ObjectAddress));
+
+	ObjectAddressSet(*object, class, oid);
+	plan->temporary = lappend(plan->temporary, object);
+}
+
+bool
+mgrepl_ddl_hold_temporary(const DdlPlan *plan)
+{
+	ListCell   *lc;
+
+	foreach(lc, plan->temporary)
+	{
+		const ObjectAddress *object = lfirst(lc);
+
+		if (object->classId == RelationRelationId)
+			LockRelationOid(object->objectId, AccessShareLock);
+		else
+			LockDatabaseObject(object->classId, object->objectId, 0, AccessShareLock);
+		if (!SearchSysCacheExists1(object->classId == RelationRelationId ? RELOID : TYPEOID, ObjectIdGetDatum(object->objectId)))
+			return false;
+	}
+	return true;
+}
+
 void
 mgrepl_ddl_on_relid(DdlPlan *plan, Oid relid)
 {
@@ -210,6 +240,7 @@ mgrepl_ddl_on_relid(DdlPlan *plan, Oid relid)
 
 	if (get_rel_persistence(relid) == RELPERSISTENCE_TEMP || mgrepl_ddl_is_numbered_toast(relid))
 	{
+		note_temporary(plan, RelationRelationId, get_rel_relkind(relid) == RELKIND_INDEX ? IndexGetRelation(relid, false) : relid);
 		plan->n_here++;
 		return;
 	}
@@ -646,6 +677,10 @@ mgrepl_ddl_on_object(DdlPlan *plan, ObjectType type, Node *object)
 
 		here = (OidIsValid(namespace) && isAnyTempNamespace(namespace)) || (rel != NULL && mgrepl_ddl_is_numbered_toast(RelationGetRelid(rel))) ||
 			(address.classId == ProcedureRelationId && mgrepl_ddl_is_temporary_function(address.objectId));
+
+		/* Only relations and types are found in a temporary schema without its name. */
+		if (here && (rel != NULL || address.classId == TypeRelationId))
+			note_temporary(plan, rel != NULL ? RelationRelationId : TypeRelationId, rel != NULL ? RelationGetRelid(rel) : address.objectId);
 		if (IsSharedRelation(address.classId))
 			UnlockSharedObject(address.classId, address.objectId, 0, AccessShareLock);
 		else if (address.classId != RelationRelationId)

@@ -329,7 +329,8 @@ mgrepl_ddl_try_without_indexes(Node *stmt)
 {
 	ListCell   *lc;
 
-	if (tried == WITHOUT_ANY || !IsA(stmt, AlterTableStmt) || ((AlterTableStmt *) stmt)->objtype != OBJECT_TABLE)
+	if (tried == WITHOUT_ANY || !IsA(stmt, AlterTableStmt) ||
+		(((AlterTableStmt *) stmt)->objtype != OBJECT_TABLE && ((AlterTableStmt *) stmt)->objtype != OBJECT_MATVIEW))
 		return false;
 	foreach(lc, ((AlterTableStmt *) stmt)->cmds)
 		if (mgrepl_ddl_builds_indexes(lfirst_node(AlterTableCmd, lc)))

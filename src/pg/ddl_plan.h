@@ -69,6 +69,7 @@ typedef struct DdlPlan
 	bool		script;			/* runs statements of its own, which are part of it */
 	bool		mute;			/* and whose rows are not to be captured */
 	int			n_here;			/* objects met that exist on this node only */
+	List	   *temporary;		/* of ObjectAddress: the temporary ones among them, or their tables */
 	int			n_everywhere;	/* objects met that exist on every node */
 	mg_key	   *keys;
 	uint32		n_keys;
@@ -84,6 +85,12 @@ extern void mgrepl_ddl_classify(DdlPlan *plan, Node *parsetree, const char *sql,
 
 /* The statement cannot be replicated; `why` ends a sentence that begins with its name. */
 extern void mgrepl_ddl_refuse(DdlPlan *plan, const char *why, const char *hint);
+
+/*
+ * Locks the temporary objects that a plan has met.  False: one has gone, by another session's CASCADE.
+ * Its name may mean a permanent object now, so the statement needs a new plan.
+ */
+extern bool mgrepl_ddl_hold_temporary(const DdlPlan *plan);
 
 /* The key that a statement about this table takes; 0 if it is gone. */
 extern mg_key mgrepl_ddl_table_key(Oid relid);
@@ -623,6 +630,26 @@ typedef struct MgDefinition
 /* Renames what the last statement has made here; an index of this node alone makes way.  With !same_version hashes say nothing. */
 extern void mgrepl_ddl_take_names(const MgTouched *made, List *definitions, bool same_version);
 
+/* ---- ddl_sessions.c ---- */
+
+/* Applier, behind this error: ends the sessions whose temporary objects may be in the statement's way.  True: it is worth another try. */
+extern bool mgrepl_ddl_end_sessions(const ErrorData *error, Node *stmt);
+
+/* Likewise for temporary objects that no session has any more. */
+extern bool mgrepl_ddl_remove_fileless(Node *stmt);
+
+/* How often this process has told a session to end for its temporary objects. */
+extern uint64 mgrepl_ddl_sessions_ended;
+
+/* Applier: ERROR 40P01 if its transaction has a lock on a session's temporary object.  That session is ended. */
+extern void mgrepl_ddl_end_sessions_before_prepare(void);
+
+/* Session: waits while an applier ends such sessions, no longer than lock_timeout. */
+extern void mgrepl_ddl_wait_to_make_temporary(void);
+
+/* Applier, before it drops an object that is no relation: nothing else tells later whose that was. */
+extern void mgrepl_ddl_note_dropped(Oid class, Oid oid);
+
 /* ---- ddl_run.c: in an applier ---- */
 
 /* Runs the statement with the present user, settings and time. */
@@ -637,15 +664,6 @@ extern void mgrepl_ddl_take_tablespaces_back(void);
  * statement, as parsed, may have been changed for that, and is NULL if nothing is left of it.
  */
 extern bool mgrepl_ddl_repair(const ErrorData *error, Node **stmt);
-
-/* How often this process has told a session to end for its temporary objects. */
-extern uint64 mgrepl_ddl_sessions_ended;
-
-/* Applier: ERROR 40P01 if its transaction has a lock on a session's temporary relation.  That session is ended. */
-extern void mgrepl_ddl_end_sessions_before_prepare(void);
-
-/* Session: waits while an applier ends such sessions, no longer than lock_timeout. */
-extern void mgrepl_ddl_wait_to_make_temporary(void);
 
 /*
  * Likewise for an error whose SQLSTATE says that it may pass, and that would last: the missing file of a temporary

@@ -373,7 +373,7 @@ typedef struct MgShared
 	pg_atomic_uint64 orphans_upto;	/* highest seqno of one that passed [atomic] */
 
 	/* writesets that have changed names, committed here or about to be (pg/names.h) */
-	pg_atomic_uint64 clears_for;	/* until this seqno is committed no session makes a temporary object (pg/ddl_repair.c) [atomic] */
+	pg_atomic_uint64 clears_for;	/* until this seqno is committed no session makes a temporary object (pg/ddl_sessions.c) [atomic] */
 	pg_atomic_uint64 clears_until;	/* a TimestampTz: but no longer than this [atomic] */
 	pg_atomic_uint64 statement_at;	/* the last one with a statement [atomic] */
 	pg_atomic_uint64 definitions_at;	/* ... that had all definitions to itself [atomic] */

@@ -334,6 +334,34 @@ END { kill 'CONT', $stopped if $stopped }
 	eval { $_->quit } for @sessions;
 }
 
+# ---- or the lock of an idle reader ----
+{
+	my ($ends, $reads) = map { $c->session(2) } 1, 2;
+	applied('CREATE FUNCTION shown() RETURNS int RETURN 1');
+	works($ends, 'CREATE TEMP VIEW other AS SELECT 1');
+	works($reads, 'BEGIN; SELECT count(definition) FROM pg_views');
+	works($ends, 'CREATE TEMP VIEW shows AS SELECT shown()');
+	applied('DROP FUNCTION shown');
+	is($reads->run('COMMIT')->{sqlstate}, '40001', 'which makes way');
+	eval { $_->quit } for $ends, $reads;
+}
+
+# ---- a temporary object goes while a statement waits for it, and its name means one of all nodes ----
+{
+	my ($s, $drops) = map { $c->session(2) } 1, 2;
+	my $pid = $s->pid;
+	applied('CREATE VIEW below AS SELECT 1 AS a; CREATE VIEW shadowed AS SELECT 1 AS a');
+	works($s, 'CREATE TEMP VIEW shadowed AS TABLE below');
+	works($drops, 'BEGIN; DROP VIEW below CASCADE');
+	$s->start('ALTER VIEW shadowed RENAME TO unshadowed');
+	$c->wait_sql(2, "SELECT wait_event_type FROM pg_stat_activity WHERE pid = $pid", 'Lock');
+	works($drops, 'COMMIT');
+	ok($s->finish->{ok}, 'the statement turns to that one');
+	$c->settle;
+	is($c->sql(1, q{SELECT to_regclass('unshadowed')}), 'unshadowed', 'on all nodes');
+	$_->quit for $s, $drops;
+}
+
 # ---- a pool replaces the sessions that are ended ----
 {
 	my ($first, $next, $alters) = map { $c->session($_) } 2, 2, 1;
@@ -353,7 +381,8 @@ END { kill 'CONT', $stopped if $stopped }
 }
 
 # ---- a prepared transaction keeps no lock on a temporary relation of a session ----
-for ([ 'CREATE TEMP VIEW h AS TABLE reached_view', 'DROP VIEW reached_view CASCADE' ], [ 'CREATE TEMP TABLE h () INHERITS (reached)', 'ALTER TABLE reached RENAME b TO c' ])
+for ([ 'CREATE TEMP VIEW h AS TABLE reached_view', 'DROP VIEW reached_view CASCADE' ], [ 'CREATE TEMP TABLE h () INHERITS (reached)', 'ALTER TABLE reached RENAME b TO c' ],
+	[ 'CREATE FUNCTION pg_temp.g(reached) RETURNS int RETURN 1', 'DROP TABLE reached CASCADE; CREATE TABLE reached ()' ])
 {
 	my $s = $c->session(2);
 	my $pid = $s->pid;
