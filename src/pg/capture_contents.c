@@ -13,6 +13,7 @@
 #include "access/heapam.h"
 #include "access/htup_details.h"
 #include "access/tableam.h"
+#include "access/toast_internals.h"
 #include "access/xact.h"
 #include "executor/tuptable.h"
 #include "miscadmin.h"
@@ -40,6 +41,25 @@ was_deleted(HeapTupleHeader row, CommandId since)
 }
 
 /*
+ * The room that a value takes in a row that is too long.  PostgreSQL moves none out that is hardly longer than
+ * a pointer to it, also when it is compressed.  That is worth finding out only among hundreds of columns.
+ */
+static Size
+least_size(Form_pg_attribute column, Datum value, int n_columns)
+{
+	Size		stays = MAXALIGN(TOAST_POINTER_SIZE);
+	Size		size = toast_raw_datum_size(value) - VARHDRSZ + VARHDRSZ_SHORT;
+
+	if (size > stays && size < BLCKSZ && n_columns * stays > MaxHeapTupleSize / 2 && column->attstorage != TYPSTORAGE_EXTERNAL)
+	{
+		Pointer		compressed = DatumGetPointer(toast_compress_datum(PointerGetDatum(PG_DETOAST_DATUM(value)), column->attcompression));
+
+		size = compressed != NULL ? VARSIZE(compressed) : size;
+	}
+	return size <= stays ? size : TOAST_POINTER_SIZE;
+}
+
+/*
  * Other nodes write the row anew.  Here it may lie as it did before the statement, smaller than it could
  * be written now: without the columns that were added since, or with a value out of line whose column is PLAIN by now.
  */
@@ -62,12 +82,7 @@ require_room(Relation rel, TupleTableSlot *row)
 		else if (column->attlen == -1 && column->attstorage == TYPSTORAGE_PLAIN)
 			bytes += toast_datum_size(row->tts_values[i]);
 		else
-		{
-			Size		in_line = toast_raw_datum_size(row->tts_values[i]) - VARHDRSZ + VARHDRSZ_SHORT;
-
-			/* PostgreSQL moves no value out that is hardly longer than a pointer to it, also when it is compressed. */
-			bytes += Min(in_line, MAXALIGN(TOAST_POINTER_SIZE));
-		}
+			bytes += least_size(column, row->tts_values[i], columns->natts);
 	}
 	if (bytes + MAXALIGN(SizeofHeapTupleHeader + (has_null ? BITMAPLEN(columns->natts) : 0)) > MaxHeapTupleSize)
 		ereport(ERROR,

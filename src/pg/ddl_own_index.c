@@ -30,6 +30,7 @@
 #include "commands/cluster.h"
 #include "commands/comment.h"
 #include "commands/defrem.h"
+#include "commands/tablecmds.h"
 #include "miscadmin.h"
 #include "nodes/makefuncs.h"
 #include "parser/parse_utilcmd.h"
@@ -79,6 +80,13 @@ mgrepl_ddl_drop_own_index(const char *name, Oid schema)
 {
 	Oid			index = get_relname_relid(name, schema);
 
+	/* A part of a partitioned index cannot go alone.  Its name can. */
+	if (get_rel_relkind(index) == RELKIND_INDEX && get_rel_relispartition(index) && !OidIsValid(get_index_constraint(index)))
+	{
+		RenameRelationInternal(index, ChooseRelationName(name, NULL, "own", schema, false), true, true);
+		CommandCounterIncrement();
+		return true;
+	}
 	if (!is_plain_index(index))
 		return false;
 	drop_own_index(index);
@@ -198,13 +206,18 @@ static bool
 drop_dependent_indexes(Node *stmt)
 {
 	DropStmt   *drop = IsA(stmt, DropStmt) ? (DropStmt *) stmt : NULL;
+	List	   *objects;
 	List	   *indexes = NIL;
 	ListCell   *lc;
 
 	if (drop != NULL ? drop->behavior == DROP_CASCADE || drop->removeType == OBJECT_TABLE || drop->removeType == OBJECT_MATVIEW :
 		!IsA(stmt, DropOwnedStmt) || ((DropOwnedStmt *) stmt)->behavior == DROP_CASCADE)
 		return false;
-	mgrepl_ddl_follow_dependents(mgrepl_ddl_objects_of(stmt), note_index, &indexes);
+	objects = mgrepl_ddl_objects_of(stmt);
+	foreach(lc, objects)
+		if (drop == NULL && ((ObjectAddress *) lfirst(lc))->classId == RelationRelationId)
+			objects = foreach_delete_current(objects, lc);	/* its indexes go with it */
+	mgrepl_ddl_follow_dependents(objects, note_index, &indexes);
 	foreach(lc, indexes)
 		drop_own_index(lfirst_oid(lc));
 	return indexes != NIL;

@@ -175,6 +175,36 @@ remakes_constraints(Node *stmt)
 	return false;
 }
 
+static void
+raise_changed(Form_pg_constraint form)
+{
+	ereport(ERROR,
+			(errcode(ERRCODE_T_R_SERIALIZATION_FAILURE),
+			 errmsg("could not serialize access due to a concurrent change of constraint \"%s\"", NameStr(form->conname)),
+			 errdetail("The statement might make it anew as this transaction's snapshot sees it, and other nodes as it is now."),
+			 errhint("Retry the transaction.")));
+}
+
+/* Of whichever table or domain: a CHECK can depend on the column by way of a row type. */
+static void
+require_present_versions(Relation catalog)
+{
+	Snapshot	snapshot = RegisterSnapshot(GetTransactionSnapshot());
+	SysScanDesc scan = systable_beginscan(catalog, InvalidOid, false, snapshot, 0, NULL);
+	HeapTuple	tuple;
+
+	while (HeapTupleIsValid(tuple = systable_getnext(scan)))
+	{
+		Form_pg_constraint form = (Form_pg_constraint) GETSTRUCT(tuple);
+		HeapTuple	present = (tuple->t_data->t_infomask & HEAP_XMAX_INVALID) ? NULL : SearchSysCacheCopy1(CONSTROID, ObjectIdGetDatum(form->oid));
+
+		if (HeapTupleIsValid(present) && !ItemPointerEquals(&present->t_self, &tuple->t_self))
+			raise_changed(form);
+	}
+	systable_endscan(scan);
+	UnregisterSnapshot(snapshot);
+}
+
 void
 mgrepl_ddl_require_constraints_seen(Node *stmt)
 {
@@ -189,6 +219,9 @@ mgrepl_ddl_require_constraints_seen(Node *stmt)
 		return;
 	line = find_all_inheritors(relid, NoLock, NULL);
 	catalog = table_open(ConstraintRelationId, AccessShareLock);
+	require_present_versions(catalog);
+
+	/* PostgreSQL would not find one that is newer than the snapshot. */
 	scan = systable_beginscan(catalog, InvalidOid, false, NULL, 0, NULL);
 	while (HeapTupleIsValid(tuple = systable_getnext(scan)))
 	{
@@ -196,13 +229,8 @@ mgrepl_ddl_require_constraints_seen(Node *stmt)
 		TransactionId xmin = HeapTupleHeaderGetXmin(tuple->t_data);
 
 		if (!TransactionIdIsCurrentTransactionId(xmin) && XidInMVCCSnapshot(xmin, GetTransactionSnapshot()) &&
-			(list_member_oid(line, form->conrelid) || list_member_oid(line, form->confrelid) || OidIsValid(form->contypid) ||
-			 get_rel_relkind(relid) == RELKIND_COMPOSITE_TYPE))
-			ereport(ERROR,
-					(errcode(ERRCODE_T_R_SERIALIZATION_FAILURE),
-					 errmsg("could not serialize access due to a concurrent change of constraint \"%s\"", NameStr(form->conname)),
-					 errdetail("The statement would make it anew as this transaction's snapshot sees it, and other nodes as it is now."),
-					 errhint("Retry the transaction.")));
+			(list_member_oid(line, form->conrelid) || list_member_oid(line, form->confrelid)))
+			raise_changed(form);
 	}
 	systable_endscan(scan);
 	table_close(catalog, AccessShareLock);

@@ -191,6 +191,9 @@ is($c->sql(2, q{SELECT v, to_regclass('lowered_v') FROM lowered}), '7|', 'nor do
 		$s->run('COMMIT');
 		ok($s->run("BEGIN ISOLATION LEVEL REPEATABLE READ; ALTER TABLE newer ADD CHECK (id > 0); $alter; COMMIT")->{ok}, 'the next try works');
 	}
+	$s->run('BEGIN ISOLATION LEVEL REPEATABLE READ; SELECT 1');
+	$c->sql(2, 'ALTER TABLE newer ALTER CONSTRAINT fk DEFERRABLE');
+	is($s->run('ALTER TABLE newer RENAME CONSTRAINT fk TO own_fk; ALTER TABLE newer ALTER id TYPE int')->{sqlstate}, '40001', 'nor one that the transaction has changed again');
 	$s->quit;
 }
 

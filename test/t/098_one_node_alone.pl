@@ -409,6 +409,9 @@ applied(q{CREATE SCHEMA archive; CREATE TABLE archive.old (a int); CREATE UNIQUE
 $c->sql(2, 'SET mgrepl.replicate = off; CREATE INDEX by_a ON moves (a); CREATE INDEX ON own_parted (of_role(a))');
 applied('ALTER TABLE moves SET SCHEMA archive');
 is($c->sql(2, q{SELECT indrelid::regclass FROM pg_index WHERE indexrelid = 'archive.by_a'::regclass}), 'archive.old', 'SET SCHEMA leaves the index of all nodes');
+applied('CREATE UNIQUE INDEX ON own_part (of_role(a)); CREATE TABLE keyed (a int); CREATE UNIQUE INDEX ON keyed (a); CREATE TABLE to_keyed (a int REFERENCES keyed (a))');
+is($c->sql(2, q{SELECT indisunique FROM pg_index WHERE indexrelid = 'own_part_of_role_idx'::regclass}), 't', 'a part of an index of one node gives its name up');
+applied('DROP INDEX own_part_of_role_idx; ALTER TABLE keyed OWNER TO has_function; ALTER TABLE to_keyed OWNER TO has_function');
 applied('DROP OWNED BY has_function');
 
 # ---- while the sessions in the way are ended, no other one gets in the way ----
