@@ -44,6 +44,7 @@
 #include "pgstat.h"
 #include "storage/bufmgr.h"
 #include "storage/lmgr.h"
+#include "storage/predicate.h"
 #include "storage/proc.h"
 #include "utils/builtins.h"
 #include "utils/fmgroids.h"
@@ -420,6 +421,68 @@ mgrepl_ddl_drop_indexes_first(Node *stmt)
 	CommandCounterIncrement();
 }
 
+/* As REINDEX does to an empty table, but without a look at expressions (index_info).  The TOAST table goes along. */
+static void
+empty_files(Relation rel)
+{
+	List	   *indexes = RelationGetIndexList(rel);
+	ListCell   *cell;
+
+	MgSetNewFile(rel);
+	CommandCounterIncrement();
+	foreach(cell, indexes)
+	{
+		Relation	index = index_open(lfirst_oid(cell), AccessExclusiveLock);
+
+		TransferPredicateLocksToHeapRelation(index);
+		MgSetNewFile(index);
+		index_build(rel, index, BuildDummyIndexInfo(index), true, false);
+		index_close(index, NoLock);
+	}
+	list_free(indexes);
+	if (OidIsValid(rel->rd_rel->reltoastrelid))
+	{
+		Relation	toast = table_open(rel->rd_rel->reltoastrelid, AccessExclusiveLock);
+
+		empty_files(toast);
+		table_close(toast, NoLock);
+	}
+}
+
+/*
+ * TRUNCATE reads the expressions of indexes, and computes each call with constant arguments.  The origin's
+ * session may have had the result from before, when the function did not fail yet.  Of a table whose files
+ * are new in the subtransaction PostgreSQL reads none.  It then leaves invalid indexes as they are, where
+ * the origin has made those valid that decide nothing about rows.
+ */
+static void
+spare_expressions(Relation rel)
+{
+	List	   *invalid = NIL;
+	bool		computes = false;
+	ListCell   *lc;
+
+	if (rel->rd_rel->relkind != RELKIND_RELATION)
+		return;
+	foreach(lc, RelationGetIndexList(rel))
+	{
+		Relation	index = index_open(lfirst_oid(lc), AccessExclusiveLock);
+		Form_pg_index form = index->rd_index;
+
+		computes |= !heap_attisnull(index->rd_indextuple, Anum_pg_index_indexprs, NULL) || !heap_attisnull(index->rd_indextuple, Anum_pg_index_indpred, NULL);
+		if (!form->indisunique && !form->indisexclusion && (!form->indisvalid || !form->indisready || form->indcheckxmin))
+			invalid = lappend_oid(invalid, lfirst_oid(lc));
+		index_close(index, NoLock);
+	}
+	if (!computes)
+		return;
+	empty_files(rel);
+	CommandCounterIncrement();
+	foreach(lc, invalid)
+		mgrepl_index_mark(lfirst_oid(lc), true, true, false);
+	CommandCounterIncrement();
+}
+
 /*
  * All tables that it reaches are open and locked, so that their entries in the
  * relation cache stay as they are; triggers that the entries do not show do not
@@ -452,6 +515,7 @@ mgrepl_ddl_empty(List *relids, bool restart_sequences)
 			relids = foreach_delete_current(relids, lc);
 			continue;
 		}
+		spare_expressions(rel);
 		rels = lappend(rels, rel);
 		if (RelationIsLogicallyLogged(rel))
 			logged = lappend_oid(logged, RelationGetRelid(rel));
@@ -472,40 +536,12 @@ mgrepl_ddl_empty(List *relids, bool restart_sequences)
 	CommandCounterIncrement();
 }
 
-/* As REINDEX does to an empty table, but without a look at expressions (index_info). */
-static void
-empty_files(Relation rel)
-{
-	List	   *indexes = RelationGetIndexList(rel);
-	ListCell   *cell;
-
-	MgSetNewFile(rel);
-	CommandCounterIncrement();
-	foreach(cell, indexes)
-	{
-		Relation	index = index_open(lfirst_oid(cell), AccessExclusiveLock);
-
-		MgSetNewFile(index);
-		index_build(rel, index, BuildDummyIndexInfo(index), true, false);
-		index_close(index, NoLock);
-	}
-	list_free(indexes);
-}
-
 void
 mgrepl_ddl_empty_files(Oid relid)
 {
 	Relation	rel = table_open(relid, AccessExclusiveLock);
-	Oid			toast = rel->rd_rel->reltoastrelid;
 
 	empty_files(rel);
-	if (OidIsValid(toast))
-	{
-		Relation	toast_rel = table_open(toast, AccessExclusiveLock);
-
-		empty_files(toast_rel);
-		table_close(toast_rel, NoLock);
-	}
 	RelationClearMissing(rel);	/* of columns that were added: no row is left that needs them */
 	pgstat_count_truncate(rel);
 	note_emptied(relid);

@@ -6,7 +6,7 @@
  * readable: it needs another search_path, or calls a function that was renamed.  A statement
  * then works in the origin's session, and fails in an applier.
  *
- * - Most statements only look at such an expression, as TRUNCATE and PARTITION OF do.  An applier
+ * - Most statements only look at such an expression, as PARTITION OF does.  An applier
  *	 tries these again, and leaves the function that has failed as a call.
  * - Some compute the expression for rows, compare it or store it.  Before these, each node forgets
  *	 what it has read.  So the origin fails if a new session would, and nothing has happened.

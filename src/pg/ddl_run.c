@@ -917,7 +917,7 @@ mgrepl_ddl_run(const char *sql)
 				error->hint = pstrdup("Install the same package as on the other nodes; restart the server if it goes on waiting.");
 			}
 
-			/* Once for each function, of which a TRUNCATE can meet many. */
+			/* Once for each function, of which a statement can meet many. */
 			if (!mgrepl_ddl_may_pass(error) && mgrepl_ddl_try_without_inlining(error))
 				continue;
 			if (mgrepl_ddl_may_pass(error) || repairs++ == REPAIRS_MAX)

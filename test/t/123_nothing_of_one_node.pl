@@ -41,7 +41,33 @@ $c->sql(1, 'CREATE TABLE shrinks (a numeric, b int); INSERT INTO shrinks VALUES 
 $c->settle;
 $c->sql(2, 'SET mgrepl.replicate = off; CREATE INDEX ON shrinks ((1 / a)); CREATE INDEX ON shrinks ((2 / a))');
 $c->sql(1, 'ALTER TABLE shrinks ALTER a TYPE numeric(3, 0), ADD CHECK (b > 0)');
-is_everywhere(q{SELECT count(*) FROM pg_index WHERE indrelid = 'shrinks'::regclass}, 0, 'nor does an index that cannot be made again');
+is_everywhere(q{SELECT count(*) FROM pg_index WHERE indrelid = 'shrinks'::regclass AND (indisvalid OR indisready)}, 0, 'nor does an index that cannot be built again');
+is($c->sql(2, q{SELECT count(*) FROM pg_index WHERE indrelid = 'shrinks'::regclass}), 2, 'it waits for REINDEX: it might be an index of all nodes');
+$c->sql(2, 'SET mgrepl.replicate = off; DROP INDEX shrinks_expr_idx, shrinks_expr_idx1');
+
+# ---- TRUNCATE computes nothing of an index on other nodes ----
+$c->sql(1, q{CREATE TABLE statuses (id int PRIMARY KEY, name text); INSERT INTO statuses VALUES (1, 'active');
+	CREATE FUNCTION status_id(wanted text) RETURNS int LANGUAGE plpgsql IMMUTABLE AS
+		'DECLARE r int; BEGIN SELECT id INTO STRICT r FROM public.statuses WHERE name = wanted; RETURN r; END';
+	CREATE TABLE tasks (id int PRIMARY KEY, status int REFERENCES statuses, n int, note text);
+	CREATE UNIQUE INDEX ON tasks (n) WHERE status = status_id('active'); INSERT INTO tasks VALUES (1, 1, 0), (2, 1, NULL), (3, 1, NULL)});
+is($c->try(1, $_)->{ok} ? 'ok' : 'fails', 'fails', "invalid: $_")
+  for 'CREATE INDEX CONCURRENTLY tasks_plain ON tasks ((1 / n))', 'CREATE UNIQUE INDEX CONCURRENTLY tasks_unique ON tasks (status)';
+{
+	my $session = $c->session(1);
+	$session->run('INSERT INTO tasks VALUES (4, 1, 4)');
+	$session->run($_) for 'BEGIN', 'TRUNCATE statuses, tasks', "INSERT INTO statuses VALUES (1, 'active')",
+	  'INSERT INTO tasks SELECT 5, 1, 5, string_agg(md5(i::text), chr(32)) FROM generate_series(1, 500) i', 'COMMIT';
+	is_everywhere('SELECT id, length(note) FROM tasks', '5|16499', 'a reload passes an index that looks a constant up in an emptied table');
+	is_everywhere(q{SELECT string_agg(indexrelid::regclass::text, ' ') FROM pg_index WHERE indrelid = 'tasks'::regclass AND NOT indisvalid},
+		'tasks_unique', 'the same indexes have become valid');
+	$c->sql(1, 'DROP INDEX tasks_unique');
+	$session->run('INSERT INTO tasks VALUES (6, 1, 6)');
+	$session->run($_) for 'TRUNCATE statuses CASCADE', "INSERT INTO statuses VALUES (1, 'active')";
+	is_everywhere('SELECT count(*) FROM tasks', 0, 'so does TRUNCATE alone');
+	$session->quit;
+}
+$c->sql(1, 'DROP TABLE tasks');
 
 # ---- of two fitting indexes a foreign key has the one that it has at the origin ----
 $c->sql(1, q{CREATE TABLE two (a int NOT NULL); CREATE UNIQUE INDEX two_1 ON two (a); CREATE UNIQUE INDEX two_2 ON two (a); INSERT INTO two VALUES (1);
