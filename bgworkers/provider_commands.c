@@ -457,6 +457,8 @@ mgrepl_provider_take_command(void)
 			mgrepl_provider_stay_out();
 			mgrepl_provider_answer(true, "", "");
 		}
+		else if (c->kind != MG_COMMAND_LEAVE && pg_atomic_read_u32(&mgrepl_shared->transfer.cancelled) != 0)
+			mgrepl_me.asked = false;	/* a transfer that is called off is no answer to this: look again when it has ended */
 		else if ((c->kind != MG_COMMAND_JOIN && c->kind != MG_COMMAND_REBUILD) || !takes_that_snapshot(c->argument))	/* else it is answered when the copy begins */
 			mgrepl_provider_answer(false, "a snapshot of another node's data is being taken", c->kind == MG_COMMAND_LEAVE ?
 				   "It is too late to call it off: the data is being put in place. Call mgrepl.leave() when that is done." :

@@ -168,6 +168,9 @@ intact('a program that hangs');
 # killed while it hangs: the next start removes what it has left, and tries again by itself
 unlink "$dir/pid" or die $!;
 ok($c->try($new, $join)->{ok}, 'it is told to join again');
+MgCluster::wait_for('the program', sub { -s "$dir/pid" });
+unlink "$dir/pid" or die $!;
+ok($c->try($new, "SELECT mgrepl.leave(); $join")->{ok}, 'a join right behind leave() begins another copy');
 $c->wait_sql($new, q{SELECT phase FROM mgrepl.transfer_progress WHERE role = 'joiner'}, 'copying');
 MgCluster::wait_for('the program', sub { -s "$dir/pid" });
 ok(-d "$data/pgsql_tmp.mgrepl_staging", 'a copy is being made');
