@@ -295,6 +295,9 @@ pre_commit(void)
 	{
 		mgrepl_capture_wait_reserved();
 		mgrepl_bfabort_check(); /* a lock may have been waited for */
+
+		/* statement_timeout may have passed in the statement's last moment.  Behind the hand-over that would leave the outcome open. */
+		CHECK_FOR_INTERRUPTS();
 		if ((seqno = send_writeset(slot, len, is_prepared)) != 0)
 			break;
 

@@ -21,6 +21,19 @@ sub waits_in_commit
 	return;
 }
 
+# ---- a cancel, or statement_timeout, that comes in the last moment before the COMMIT ----
+{
+	$c->sql(1, q{CREATE TABLE late (id int PRIMARY KEY);
+		CREATE FUNCTION cancels() RETURNS trigger LANGUAGE plpgsql AS 'BEGIN RETURN CASE WHEN pg_cancel_backend(pg_backend_pid()) THEN new END; END';
+		CREATE CONSTRAINT TRIGGER cancels AFTER INSERT ON late INITIALLY DEFERRED FOR EACH ROW EXECUTE FUNCTION cancels()});
+	my $s = $c->session(1);
+	my %told = map { ($s->run("INSERT INTO late VALUES ($_); COMMENT ON TABLE late IS '$_'" =~ s/;/\\;/r)->{sqlstate} // 'ok') => 1 } 1 .. 50;
+	is(join(' ', sort keys %told), '57014', 'it is heard before anything is sent: the outcome is not left open');
+	$s->quit;
+	$c->settle;
+	is($c->sql(2, 'SELECT count(*) FROM late'), 0, 'and nothing has happened');
+}
+
 # ---- the connection is ended during COMMIT ----
 {
 	my $s = $c->session(1);
