@@ -635,7 +635,7 @@ lost_message(uint64 to)
 	if (to == MG_STOOD_STILL && !own_slot()->defines)
 		return "rolled back: a transaction that has locked something in the whole cluster stood still for longer than mgrepl.lock_idle_timeout";
 	if (to == MG_STOOD_STILL)
-		return "rolled back: a transaction that has changed definitions keeps other nodes waiting, and stood still for longer than mgrepl.ddl_idle_timeout";
+		return "rolled back: a transaction that has changed definitions keeps other nodes waiting, and stood still for longer than mgrepl.ddl_idle_timeout (while it sends or gets rows: mgrepl.lock_idle_timeout)";
 	if (to == MG_NODE_STOOD_STILL)
 		return "rolled back: the transaction keeps other nodes waiting, and its own node has applied nothing for longer than mgrepl.stall_timeout";
 	if (to == MG_BEHIND_PREPARED)

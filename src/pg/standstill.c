@@ -101,18 +101,25 @@ typedef struct Silence
 /*
  * Since when the process has had nothing from its client; 0: it does not wait for that.  Its state would not tell:
  * it stays active in the middle of a COPY, and until the client sends Sync.
+ *
+ * *in_transfer: it is in the middle of a COPY, or its client does not take what it is sent.  A client that is slow
+ * looks the same there, since both sides send some kB at a time.
  */
 static TimestampTz
-idle_since(int procno)
+idle_since(int procno, bool *in_transfer)
 {
 	static Silence *seen = NULL;
 	PGPROC	   *proc = mgrepl_proc(procno);
+	uint32		waits = proc->wait_event_info;
 	TimestampTz since = 0;
 
 	if (seen == NULL)
 		seen = MemoryContextAllocZero(TopMemoryContext, mgrepl_shared->n_slots * sizeof(Silence));
-	if (proc->wait_event_info != WAIT_EVENT_CLIENT_READ)
+	if (waits != WAIT_EVENT_CLIENT_READ && waits != WAIT_EVENT_CLIENT_WRITE)
+	{
+		seen[procno].since = 0;	/* a query that sends its rows changes no count */
 		return 0;
+	}
 	pgstat_clear_backend_activity_snapshot();
 	for (int i = 1; i <= pgstat_fetch_stat_numbackends() && since == 0; i++)
 	{
@@ -123,6 +130,7 @@ idle_since(int procno)
 		if (seen[procno].since < local->backendStatus.st_proc_start_timestamp || seen[procno].changes != local->backendStatus.st_changecount)
 			seen[procno] = (Silence) {local->backendStatus.st_changecount, GetCurrentTimestamp()};
 		since = seen[procno].since;
+		*in_transfer = waits == WAIT_EVENT_CLIENT_WRITE || local->backendStatus.st_progress_command == PROGRESS_COMMAND_COPY;
 	}
 	pgstat_clear_backend_activity_snapshot();
 	return since;
@@ -206,9 +214,10 @@ reason_to_end(int procno, bool stalls)
 	PGPROC	   *proc = mgrepl_proc(procno);
 	MgSlot	   *slot = mgrepl_slot(procno);
 	uint64		asked = pg_atomic_read_u64(&slot->doomed_by);
-	int			timeout = slot->defines ? mgrepl_ddl_idle_timeout_ms : mgrepl_lock_idle_timeout_ms;
 	PGPROC	   *waiter = mgrepl_proc_waiting(procno);
 	bool		waits_for_lock = waiter != NULL;
+	bool		in_transfer = false;
+	int			timeout;
 	TimestampTz since;
 
 	/* A savepoint may have caught the cancel. */
@@ -220,7 +229,8 @@ reason_to_end(int procno, bool stalls)
 	/* A migration that tries again and again with a short lock_timeout is hardly ever seen to wait. */
 	if (stalls && pg_atomic_read_u64(&slot->waited_in_vain) == mgrepl_order_committed() + 1)
 		return MG_NODE_STOOD_STILL;
-	since = waits_for_lock ? (TimestampTz) pg_atomic_read_u64(&waiter->waitStart) : idle_since(procno);
+	since = waits_for_lock ? (TimestampTz) pg_atomic_read_u64(&waiter->waitStart) : idle_since(procno, &in_transfer);
+	timeout = slot->defines && !in_transfer ? mgrepl_ddl_idle_timeout_ms : mgrepl_lock_idle_timeout_ms;
 
 	/* The end of prepared definitions waits for every replicated statement (pg/prepared.c): a deadlock that PostgreSQL cannot see. */
 	if (waits_for_lock && slot->for_statement && !slot->tries_briefly && since != 0 &&

@@ -343,17 +343,32 @@ $migration->run('BEGIN; ALTER TABLE s1.t ADD COLUMN never int; SAVEPOINT s; SELE
 $c->settle;
 done($writer->run('INSERT INTO s1.t VALUES (5)'), 'nor does one that is forgotten behind an error in a savepoint');
 $migration->run('ROLLBACK');
+
+# A client that says this, and then neither sends nor reads.
+sub falls_silent
 {
+	my ($sql, $wait_event) = @_;
 	my $wire = IO::Socket::UNIX->new(Peer => $c->node(1)->host . '/.s.PGSQL.' . $c->node(1)->port) or BAIL_OUT("cannot connect: $!");
-	my $start = pack('N', 196608) . "user\0" . $c->sql(1, 'SELECT current_user') . "\0database\0postgres\0\0";
-	my $query = "BEGIN; ALTER TABLE s1.t ADD COLUMN never int; COPY other FROM STDIN\0";
+	my $start = pack('N', 196608) . "user\0" . $c->sql(1, 'SELECT current_user') . "\0database\0postgres\0application_name\0$wait_event\0\0";
+	my $query = "BEGIN; ALTER TABLE s1.t ADD COLUMN never int; $sql\0";
 	syswrite $wire, pack('N', 4 + length $start) . $start . 'Q' . pack('N', 4 + length $query) . $query;
-	$c->wait_sql(1, 'SELECT count(*) FROM pg_stat_progress_copy', 1);
+	$c->wait_sql(1, "SELECT count(*) FROM pg_stat_activity WHERE application_name = '$wait_event' AND wait_event = application_name AND state = 'active'", 1);
 	$c->settle;
-	done($writer->run('INSERT INTO s1.t VALUES (606)'), 'nor one whose client falls silent in the middle of a COPY');
+	return $wire;
+}
+
+done($loader->run('INSERT INTO s2.t VALUES (1); COMMIT'), 'who has emptied a table keeps only those waiting who would on one server, and may be slower');
+{
+	my $wire = falls_silent('COPY other FROM STDIN', 'ClientRead');
+	is($writer->run(q{SET lock_timeout = '2500ms'; INSERT INTO s1.t VALUES (606)})->{sqlstate}, '55P03', 'so may the source of a COPY');
+	$writer->run('RESET lock_timeout');
+	$c->sql(1, q{ALTER SYSTEM SET mgrepl.lock_idle_timeout = '1s'; SELECT pg_reload_conf()});
+	done($writer->run('INSERT INTO s1.t VALUES (606)'), 'but not for ever');
+	close $wire;
+	$wire = falls_silent(q{SELECT repeat('x', 1000) FROM generate_series(1, 50000)}, 'ClientWrite');
+	done($writer->run('INSERT INTO s1.t VALUES (607)'), 'nor does a client that stops reading keep others waiting for ever');
 	close $wire;
 }
-done($loader->run('INSERT INTO s2.t VALUES (1); COMMIT'), 'who has emptied a table keeps only those waiting who would on one server, and may be slower');
 $_->quit for $migration, $writer, $loader;
 $c->same_content('after all of that');
 
