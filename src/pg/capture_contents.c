@@ -41,30 +41,30 @@ was_deleted(HeapTupleHeader row, CommandId since)
 }
 
 /*
- * The room that a value takes in a row that is too long.  PostgreSQL moves none out that is hardly longer than
- * a pointer to it, also when it is compressed.  That is worth finding out only among hundreds of columns.
+ * Where a value that begins behind `bytes` ends in a row that is too long.  PostgreSQL moves none out that is hardly
+ * longer than a pointer to it, also when it is compressed.  Without `closely` nothing is compressed, and the worst is assumed.
  */
 static Size
-least_size(Form_pg_attribute column, Datum value, int n_columns)
+end_of_value(Size bytes, Form_pg_attribute column, Datum value, bool closely)
 {
 	Size		stays = MAXALIGN(TOAST_POINTER_SIZE);
 	Size		size = toast_raw_datum_size(value) - VARHDRSZ + VARHDRSZ_SHORT;
+	Pointer		compressed;
 
-	if (size > stays && size < BLCKSZ && n_columns * stays > MaxHeapTupleSize / 2 && column->attstorage != TYPSTORAGE_EXTERNAL)
-	{
-		Pointer		compressed = DatumGetPointer(toast_compress_datum(PointerGetDatum(PG_DETOAST_DATUM(value)), column->attcompression));
-
-		size = compressed != NULL ? VARSIZE(compressed) : size;
-	}
-	return size <= stays ? size : TOAST_POINTER_SIZE;
+	if (size <= stays)
+		return bytes + size;
+	if (size >= BLCKSZ || column->attstorage == TYPSTORAGE_EXTERNAL)
+		return bytes + TOAST_POINTER_SIZE;
+	if (!closely)
+		return att_align_nominal(bytes, column->attalign) + stays;
+	compressed = DatumGetPointer(toast_compress_datum(PointerGetDatum(PG_DETOAST_DATUM(value)), column->attcompression));
+	if (compressed == NULL || VARSIZE(compressed) > stays)
+		return bytes + TOAST_POINTER_SIZE;
+	return att_align_nominal(bytes, column->attalign) + VARSIZE(compressed);
 }
 
-/*
- * Other nodes write the row anew.  Here it may lie as it did before the statement, smaller than it could
- * be written now: without the columns that were added since, or with a value out of line whose column is PLAIN by now.
- */
-static void
-require_room(Relation rel, TupleTableSlot *row)
+static bool
+fits(TupleTableSlot *row, bool closely)
 {
 	TupleDesc	columns = row->tts_tupleDescriptor;
 	Size		bytes = 0;
@@ -82,9 +82,19 @@ require_room(Relation rel, TupleTableSlot *row)
 		else if (column->attlen == -1 && column->attstorage == TYPSTORAGE_PLAIN)
 			bytes += toast_datum_size(row->tts_values[i]);
 		else
-			bytes += least_size(column, row->tts_values[i], columns->natts);
+			bytes = end_of_value(bytes, column, row->tts_values[i], closely);
 	}
-	if (bytes + MAXALIGN(SizeofHeapTupleHeader + (has_null ? BITMAPLEN(columns->natts) : 0)) > MaxHeapTupleSize)
+	return bytes + MAXALIGN(SizeofHeapTupleHeader + (has_null ? BITMAPLEN(columns->natts) : 0)) <= MaxHeapTupleSize;
+}
+
+/*
+ * Other nodes write the row anew.  Here it may lie as it did before the statement, smaller than it could
+ * be written now: without the columns that were added since, or with a value out of line whose column is PLAIN by now.
+ */
+static void
+require_room(Relation rel, TupleTableSlot *row)
+{
+	if (!fits(row, false) && !fits(row, true))
 		ereport(ERROR,
 				(errcode(ERRCODE_PROGRAM_LIMIT_EXCEEDED),
 				 errmsg("a row of table \"%s\" is too big to be written anew, as other nodes would have to", RelationGetRelationName(rel)),

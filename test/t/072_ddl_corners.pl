@@ -159,6 +159,8 @@ $c->sql(1, 'CREATE TABLE short_texts AS SELECT 1 AS id; ALTER TABLE short_texts 
 $c->refuses(1, 'ALTER TABLE short_texts ADD n name DEFAULT a_name()', '54000', qr/too big to be written anew/, 'nor one of many short texts');
 $c->sql(1, 'CREATE TABLE shrunk_texts AS SELECT 1 AS id; ALTER TABLE shrunk_texts ' . join ', ', map {"ADD c$_ text DEFAULT '" . 'abcdefghij' x 8 . "'"} 1 .. 380);
 $c->refuses(1, 'ALTER TABLE shrunk_texts ADD n name DEFAULT a_name()', '54000', qr/too big to be written anew/, 'nor of texts that are short when compressed');
+$c->sql(1, 'CREATE TABLE aligned_texts AS SELECT ' . join ', ', map {"repeat('a', 900) AS c$_"} 1 .. 330);
+$c->refuses(1, 'ALTER TABLE aligned_texts ' . join(', ', map {"ADD n$_ name DEFAULT a_name()"} 1 .. 4), '54000', qr/too big to be written anew/, 'nor of such texts with their padding');
 same('one of many long texts fits', 'CREATE TABLE long_texts AS SELECT ' . join(', ', map {"md5('$_') || md5('x$_') AS c$_"} 1 .. 400), 'SELECT count(*) FROM long_texts', 1);
 same('a domain is called serial', 'CREATE DOMAIN serial AS int DEFAULT 7; ALTER TABLE plain ADD counted serial', 'SELECT counted FROM plain ORDER BY 1');
 same('options for long values of a table that gets its first such column', q{CREATE TABLE untoasted AS SELECT 1 AS a; ALTER TABLE untoasted ALTER a TYPE text USING random(), SET (toast.autovacuum_enabled = off, fillfactor = 50)},
