@@ -229,7 +229,7 @@ mgrepl_ddl_require_constraints_seen(Node *stmt)
 		TransactionId xmin = HeapTupleHeaderGetXmin(tuple->t_data);
 
 		if (!TransactionIdIsCurrentTransactionId(xmin) && XidInMVCCSnapshot(xmin, GetTransactionSnapshot()) &&
-			(list_member_oid(line, form->conrelid) || list_member_oid(line, form->confrelid)))
+			(list_member_oid(line, form->conrelid) || list_member_oid(line, form->confrelid) || get_rel_relkind(relid) == RELKIND_COMPOSITE_TYPE))
 			raise_changed(form);
 	}
 	systable_endscan(scan);

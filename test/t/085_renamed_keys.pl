@@ -194,6 +194,11 @@ is($c->sql(2, q{SELECT v, to_regclass('lowered_v') FROM lowered}), '7|', 'nor do
 	$s->run('BEGIN ISOLATION LEVEL REPEATABLE READ; SELECT 1');
 	$c->sql(2, 'ALTER TABLE newer ALTER CONSTRAINT fk DEFERRABLE');
 	is($s->run('ALTER TABLE newer RENAME CONSTRAINT fk TO own_fk; ALTER TABLE newer ALTER id TYPE int')->{sqlstate}, '40001', 'nor one that the transaction has changed again');
+	$c->sql(1, 'CREATE TYPE of_typed AS (x int); CREATE TABLE is_typed OF of_typed');
+	$s->run('ROLLBACK; BEGIN ISOLATION LEVEL REPEATABLE READ; SELECT 1');
+	$c->settle;
+	$c->sql(2, 'ALTER TABLE is_typed ADD CHECK (x > 0)');
+	is($s->run('ALTER TYPE of_typed ALTER ATTRIBUTE x TYPE bigint CASCADE')->{sqlstate}, '40001', 'nor a new one of a typed table');
 	$s->quit;
 }
 
