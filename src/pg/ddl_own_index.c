@@ -207,19 +207,24 @@ drop_dependent_indexes(Node *stmt)
 {
 	DropStmt   *drop = IsA(stmt, DropStmt) ? (DropStmt *) stmt : NULL;
 	List	   *objects;
+	List	   *dropped = NIL;
 	List	   *indexes = NIL;
 	ListCell   *lc;
 
-	if (drop != NULL ? drop->behavior == DROP_CASCADE || drop->removeType == OBJECT_TABLE || drop->removeType == OBJECT_MATVIEW :
-		!IsA(stmt, DropOwnedStmt) || ((DropOwnedStmt *) stmt)->behavior == DROP_CASCADE)
+	if (drop != NULL ? drop->behavior == DROP_CASCADE : !IsA(stmt, DropOwnedStmt) || ((DropOwnedStmt *) stmt)->behavior == DROP_CASCADE)
 		return false;
 	objects = mgrepl_ddl_objects_of(stmt);
 	foreach(lc, objects)
-		if (drop == NULL && ((ObjectAddress *) lfirst(lc))->classId == RelationRelationId)
-			objects = foreach_delete_current(objects, lc);	/* its indexes go with it */
+		if (((ObjectAddress *) lfirst(lc))->classId == RelationRelationId)
+			dropped = lappend_oid(dropped, ((ObjectAddress *) lfirst(lc))->objectId);
 	mgrepl_ddl_follow_dependents(objects, note_index, &indexes);
 	foreach(lc, indexes)
-		drop_own_index(lfirst_oid(lc));
+	{
+		if (list_member_oid(dropped, IndexGetRelation(lfirst_oid(lc), false)))
+			indexes = foreach_delete_current(indexes, lc);	/* it goes with its table */
+		else
+			drop_own_index(lfirst_oid(lc));
+	}
 	return indexes != NIL;
 }
 
@@ -324,6 +329,7 @@ static enum
 
 typedef struct Aside
 {
+	Oid			table;
 	char	   *name;
 	char	   *definition;
 	char	   *comment;
@@ -354,12 +360,12 @@ mgrepl_ddl_try_without_indexes(Node *stmt)
 	return false;
 }
 
-/* Those of partitions go and come with that of the table above. */
+/* Those of partitions go and come with that of the table above.  That one is ready if it is invalid only for a part that it lacks. */
 static bool
 can_be_aside(Relation index)
 {
 	return !OidIsValid(get_index_constraint(RelationGetRelid(index))) && !index->rd_index->indisunique && !index->rd_rel->relispartition &&
-		(index->rd_index->indisvalid ? tried == WITHOUT_ANY : index->rd_rel->relkind == RELKIND_INDEX);
+		(index->rd_index->indisvalid ? tried == WITHOUT_ANY : index->rd_rel->relkind == RELKIND_INDEX || !index->rd_index->indisready);
 }
 
 static List *
@@ -370,6 +376,7 @@ take_out(Oid index_oid, List *aside)
 	Aside	   *one = palloc(sizeof(Aside));
 	ObjectAddress object;
 
+	one->table = index->rd_index->indrelid;
 	one->name = pstrdup(RelationGetRelationName(index));
 	one->is_clustered = index->rd_index->indisclustered;
 	one->is_valid = index->rd_index->indisvalid;
@@ -457,6 +464,21 @@ make_again_with_snapshot(void *one)
 	PopActiveSnapshot();
 }
 
+/* An index of all nodes is not to give way to unlogged rows that it cannot hold.  No row causes an error about a definition. */
+static bool
+may_be_unlogged_rows(const ErrorData *error, const Aside *one)
+{
+	int			category = ERRCODE_TO_CATEGORY(error->sqlerrcode);
+	ListCell   *lc;
+
+	if (!one->is_valid || (category != ERRCODE_DATA_EXCEPTION && category != ERRCODE_PROGRAM_LIMIT_EXCEEDED && category != ERRCODE_PLPGSQL_ERROR))
+		return false;
+	foreach(lc, get_rel_relkind(one->table) == RELKIND_PARTITIONED_TABLE ? find_all_inheritors(one->table, NoLock, NULL) : list_make1_oid(one->table))
+		if (mgrepl_ddl_has_own_rows(lfirst_oid(lc)))
+			return true;
+	return false;
+}
+
 static void
 try_to_make_again(Aside *one)
 {
@@ -464,7 +486,7 @@ try_to_make_again(Aside *one)
 
 	if (error == NULL)
 		return;
-	if (mgrepl_ddl_may_pass(error))
+	if (mgrepl_ddl_may_pass(error) || may_be_unlogged_rows(error, one))
 		ReThrowError(error);
 
 	/* If only rows are in its way it may be an index of all nodes, with a function that fails here.  It waits for REINDEX. */

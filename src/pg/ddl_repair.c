@@ -211,16 +211,6 @@ empty_refused(Node *stmt)
 	return mgrepl_ddl_empty_unlogged(filled);
 }
 
-/* An index of all nodes is not to give way to unlogged rows that it cannot hold.  No row causes an error about a definition. */
-static bool
-empty_before_indexes(const ErrorData *error, Node *stmt)
-{
-	int			category = ERRCODE_TO_CATEGORY(error->sqlerrcode);
-
-	return IsA(stmt, AlterTableStmt) && (category == ERRCODE_DATA_EXCEPTION || category == ERRCODE_PROGRAM_LIMIT_EXCEEDED || category == ERRCODE_PLPGSQL_ERROR) &&
-		empty_refused(stmt);
-}
-
 /* ---- roles ---- */
 
 static void
@@ -603,7 +593,7 @@ mgrepl_ddl_repair(const ErrorData *error, Node **left)
 	if (!repaired && error->sqlerrcode == ERRCODE_INVALID_PARAMETER_VALUE)
 		repaired = move_sequences(stmt);
 	if (!repaired)
-		repaired = mgrepl_ddl_try_without_old_rows() || empty_before_indexes(error, stmt) || mgrepl_ddl_try_without_indexes(stmt);
+		repaired = mgrepl_ddl_try_without_old_rows() || mgrepl_ddl_try_without_indexes(stmt);
 	if (!repaired)
 	{
 		repaired = IsA(stmt, DropRoleStmt) ? keep_owners((DropRoleStmt *) stmt) : empty_unlogged(error, stmt);

@@ -412,7 +412,24 @@ is($c->sql(2, q{SELECT indrelid::regclass FROM pg_index WHERE indexrelid = 'arch
 applied('CREATE UNIQUE INDEX ON own_part (of_role(a)); CREATE TABLE keyed (a int); CREATE UNIQUE INDEX ON keyed (a); CREATE TABLE to_keyed (a int REFERENCES keyed (a))');
 is($c->sql(2, q{SELECT indisunique FROM pg_index WHERE indexrelid = 'own_part_of_role_idx'::regclass}), 't', 'a part of an index of one node gives its name up');
 applied('DROP INDEX own_part_of_role_idx; ALTER TABLE keyed OWNER TO has_function; ALTER TABLE to_keyed OWNER TO has_function');
-applied('DROP OWNED BY has_function');
+applied('CREATE TABLE row_type (a int); CREATE INDEX ON row_type (a)');
+$c->sql(2, 'SET mgrepl.replicate = off; CREATE INDEX ON to_keyed (((ROW(a)::row_type).a)); CREATE INDEX ON archive.moves (((ROW(a)::keyed).a))');
+applied($_) for 'DROP TABLE row_type', 'DROP OWNED BY has_function';
+
+applied(q{CREATE TABLE rounded (id int, a numeric, b int) PARTITION BY LIST (id); CREATE TABLE rounded_1 PARTITION OF rounded FOR VALUES IN (1);
+	CREATE UNLOGGED TABLE rounded_2 PARTITION OF rounded FOR VALUES IN (2); INSERT INTO rounded VALUES (1, 0.4, 1);
+	CREATE TABLE whole (a numeric, b int) PARTITION BY LIST (b); CREATE TABLE whole_1 PARTITION OF whole DEFAULT; INSERT INTO whole VALUES (0.4, 1);
+	CREATE UNLOGGED TABLE fleeting (a numeric, b int); CREATE INDEX ON fleeting ((1 / a));
+	CREATE INDEX fleeting_b ON fleeting ((b + 1)); ALTER INDEX fleeting_b ALTER 1 SET STATISTICS 7});
+$c->sql(2, q{INSERT INTO rounded_2 VALUES (2, 5); INSERT INTO fleeting VALUES (0.4);
+	SET mgrepl.replicate = off; CREATE INDEX rounded_own ON rounded_1 ((1 / a)); CREATE INDEX whole_own ON whole ((1 / a))});
+applied("ALTER TABLE $_ ALTER a TYPE int") for qw(rounded whole fleeting);
+is($c->sql(2, 'SELECT count(*) FROM rounded_2'), 1, 'an index that fails costs no other table its unlogged rows');
+is($c->sql(2, q{SELECT count(*) FILTER (WHERE indisvalid), max(attstattarget) FROM pg_index JOIN pg_attribute ON attrelid = indexrelid WHERE indrelid = 'fleeting'::regclass}),
+	'2|7', 'unlogged rows give way to an index of their own table');
+applied('ALTER TABLE whole ADD c float DEFAULT random()');
+applied('ALTER TABLE whole ALTER a TYPE bigint');
+applied('DROP TABLE rounded, whole');
 
 # ---- while the sessions in the way are ended, no other one gets in the way ----
 {
