@@ -256,7 +256,7 @@ take_place(const mg_key *places, uint32 n)
 static void
 wait_in_queue(const mg_key *keys, uint32 n, mg_key *places)
 {
-	bool		is_first = !mgrepl_reservation_exists();
+	volatile bool is_first = !mgrepl_reservation_exists();
 	uint32		n_places = places_of(keys, n, true, places);
 
 	/* The verdict has come before the list of reservations. */
