@@ -338,7 +338,7 @@ END { kill 'CONT', $stopped if $stopped }
 {
 	my ($ends, $reads) = map { $c->session(2) } 1, 2;
 	applied('CREATE FUNCTION shown() RETURNS int RETURN 1');
-	works($ends, 'CREATE TEMP VIEW other AS SELECT 1');
+	works($ends, 'CREATE TEMP VIEW other AS SELECT 1', 'CREATE TEMP VIEW above AS TABLE other');	# the text of a view locks what it reads
 	works($reads, 'BEGIN; SELECT count(definition) FROM pg_views');
 	works($ends, 'CREATE TEMP VIEW shows AS SELECT shown()');
 	applied('DROP FUNCTION shown');
