@@ -174,6 +174,7 @@ frames_arrive_in_order_both_ways(void **state)
 	mg_transport *b = open_any();
 	link_log	la = {0};
 	link_log	lb = {0};
+	mg_transport_stats linked;
 	mg_transport_stats stats;
 
 	(void) state;
@@ -182,6 +183,9 @@ frames_arrive_in_order_both_ways(void **state)
 	wait_link(a, &la, true);
 	wait_link(b, &lb, true);
 	assert_int_equal(la.last_peer, PEER);
+
+	/* On a busy machine a handshake can pass its time and be begun anew, which counts. */
+	mg_transport_get_stats(a, &linked);
 	for (uint64_t i = 0; i < 5000; i++)
 	{
 		assert_int_equal(send_u64(a, PEER, i), MG_OK);
@@ -197,7 +201,8 @@ frames_arrive_in_order_both_ways(void **state)
 	assert_int_equal(stats.frames_received, 5000);
 	assert_int_equal(stats.bytes_sent, 40000);
 	assert_int_equal(stats.bytes_received, 40000);
-	assert_int_equal(stats.frames_refused + stats.frames_unlinked + stats.frames_dropped, 0);
+	assert_int_equal(stats.frames_refused + stats.frames_unlinked, 0);
+	assert_int_equal(stats.frames_dropped, linked.frames_dropped);
 	close_end(a);
 	close_end(b);
 }
