@@ -27,7 +27,7 @@
 /* The same for a row, when PostgreSQL has moved out of it what it may. */
 #define LONG_ROW_BYTES		(MaxHeapTupleSize / 2)
 
-/* Compressed in whichever way makes it smallest. */
+/* With a short header, or compressed in whichever way makes it smallest.  The origin may hold either in a PLAIN column. */
 static Datum
 smallest(Datum value)
 {
@@ -40,6 +40,15 @@ smallest(Datum value)
 	struct varlena *best = detoast_external_attr((struct varlena *) DatumGetPointer(value));
 	struct varlena *plain = detoast_attr(best);
 
+	if (VARATT_CAN_MAKE_SHORT(best))
+	{
+		Size		len = VARATT_CONVERTED_SHORT_SIZE(best);
+		struct varlena *packed = palloc(len);
+
+		SET_VARSIZE_SHORT(packed, len);
+		memcpy(VARDATA_SHORT(packed), VARDATA(best), len - VARHDRSZ_SHORT);
+		best = packed;
+	}
 	for (int i = 0; i < lengthof(methods); i++)
 	{
 		struct varlena *other = (struct varlena *) DatumGetPointer(toast_compress_datum(PointerGetDatum(plain), methods[i]));

@@ -80,7 +80,7 @@ fits(TupleTableSlot *row, bool closely)
 		else if (column->attlen > 0)
 			bytes = att_align_nominal(bytes, column->attalign) + column->attlen;
 		else if (column->attlen == -1 && column->attstorage == TYPSTORAGE_PLAIN)
-			bytes += toast_datum_size(row->tts_values[i]);
+			bytes = att_align_datum(bytes, column->attalign, -1, row->tts_values[i]) + toast_datum_size(row->tts_values[i]);
 		else
 			bytes = end_of_value(bytes, column, row->tts_values[i], closely);
 	}

@@ -161,6 +161,10 @@ $c->sql(1, 'CREATE TABLE shrunk_texts AS SELECT 1 AS id; ALTER TABLE shrunk_text
 $c->refuses(1, 'ALTER TABLE shrunk_texts ADD n name DEFAULT a_name()', '54000', qr/too big to be written anew/, 'nor of texts that are short when compressed');
 $c->sql(1, 'CREATE TABLE aligned_texts AS SELECT ' . join ', ', map {"repeat('a', 900) AS c$_"} 1 .. 330);
 $c->refuses(1, 'ALTER TABLE aligned_texts ' . join(', ', map {"ADD n$_ name DEFAULT a_name()"} 1 .. 4), '54000', qr/too big to be written anew/, 'nor of such texts with their padding');
+same('a row of PLAIN texts fits by their short headers',
+	'CREATE TABLE packed_texts AS SELECT ' . join(', ', (map {"'x'::name AS n$_"} 1 .. 120), map {"'a'::text AS c$_"} 1 .. 100)
+	  . '; CREATE TABLE plain_texts (LIKE packed_texts); ALTER TABLE plain_texts ' . join(', ', map {"ALTER c$_ SET STORAGE PLAIN"} 1 .. 100)
+	  . '; INSERT INTO plain_texts TABLE packed_texts; ALTER TABLE plain_texts ADD n name DEFAULT a_name()', 'SELECT c1, c100 FROM plain_texts', 'a|a');
 same('one of many long texts fits', 'CREATE TABLE long_texts AS SELECT ' . join(', ', map {"md5('$_') || md5('x$_') AS c$_"} 1 .. 400), 'SELECT count(*) FROM long_texts', 1);
 same('a domain is called serial', 'CREATE DOMAIN serial AS int DEFAULT 7; ALTER TABLE plain ADD counted serial', 'SELECT counted FROM plain ORDER BY 1');
 same('options for long values of a table that gets its first such column', q{CREATE TABLE untoasted AS SELECT 1 AS a; ALTER TABLE untoasted ALTER a TYPE text USING random(), SET (toast.autovacuum_enabled = off, fillfactor = 50)},
