@@ -77,6 +77,7 @@ mgrepl_commit_message(MgMessage *message)
 				 errhint("Do it in a transaction of its own.")));
 	mgrepl_handover_wait_for_slot(slot);
 	mgrepl_reservation_require();
+	CHECK_FOR_INTERRUPTS();		/* behind the hand-over a pending cancel would leave the outcome open */
 	if (!message_writeset(slot, message))
 		return 0;
 	if (by_applier)
