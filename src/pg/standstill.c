@@ -230,7 +230,9 @@ reason_to_end(int procno, bool stalls)
 	if (stalls && pg_atomic_read_u64(&slot->waited_in_vain) == mgrepl_order_committed() + 1)
 		return MG_NODE_STOOD_STILL;
 	since = waits_for_lock ? (TimestampTz) pg_atomic_read_u64(&waiter->waitStart) : idle_since(procno, &in_transfer);
-	timeout = slot->defines && !in_transfer ? mgrepl_ddl_idle_timeout_ms : mgrepl_lock_idle_timeout_ms;
+	timeout = slot->defines ? mgrepl_ddl_idle_timeout_ms : mgrepl_lock_idle_timeout_ms;
+	if (in_transfer && timeout != 0)	/* the longer one; 0 is no limit */
+		timeout = mgrepl_lock_idle_timeout_ms == 0 ? 0 : Max(timeout, mgrepl_lock_idle_timeout_ms);
 
 	/* The end of prepared definitions waits for every replicated statement (pg/prepared.c): a deadlock that PostgreSQL cannot see. */
 	if (waits_for_lock && slot->for_statement && !slot->tries_briefly && since != 0 &&

@@ -4,6 +4,7 @@
  *
  *	 it is idle, or waits for a lock	after mgrepl.ddl_idle_timeout; after
  *										mgrepl.lock_idle_timeout if it has only locked something
+ *	 its client is slow with rows		after the longer of these two
  *	 it waits, and its node stalls		after mgrepl.stall_timeout
  *	 it waits for prepared definitions	after deadlock_timeout, if it keeps the keys of a statement;
  *										also if it waits for them by way of other transactions

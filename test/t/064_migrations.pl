@@ -361,8 +361,10 @@ done($loader->run('INSERT INTO s2.t VALUES (1); COMMIT'), 'who has emptied a tab
 {
 	my $wire = falls_silent('COPY other FROM STDIN', 'ClientRead');
 	is($writer->run(q{SET lock_timeout = '2500ms'; INSERT INTO s1.t VALUES (606)})->{sqlstate}, '55P03', 'so may the source of a COPY');
+	$c->sql(1, q{ALTER SYSTEM SET mgrepl.ddl_idle_timeout = 0; ALTER SYSTEM SET mgrepl.lock_idle_timeout = '1s'; SELECT pg_reload_conf()});
+	is($writer->run('INSERT INTO s1.t VALUES (606)')->{sqlstate}, '55P03', 'without a limit for definitions that for locks does not end it');
 	$writer->run('RESET lock_timeout');
-	$c->sql(1, q{ALTER SYSTEM SET mgrepl.lock_idle_timeout = '1s'; SELECT pg_reload_conf()});
+	$c->sql(1, q{ALTER SYSTEM SET mgrepl.ddl_idle_timeout = '1s'; SELECT pg_reload_conf()});
 	done($writer->run('INSERT INTO s1.t VALUES (606)'), 'but not for ever');
 	close $wire;
 	$wire = falls_silent(q{SELECT repeat('x', 1000) FROM generate_series(1, 50000)}, 'ClientWrite');
