@@ -39,6 +39,7 @@
 #include "bgworkers/provider/ahead.h"
 #include "bgworkers/provider/hold.h"
 #include "bgworkers/provider/provider_int.h"
+#include "bgworkers/provider/reads.h"
 #include "bgworkers/resolver.h"
 #include "bgworkers/sequencer.h"
 #include "bgworkers/verifier.h"
@@ -357,6 +358,7 @@ round_inputs(void)
 
 	mg_replica_take_frames(&mgrepl_me.replica);
 	mgrepl_ahead_advance();
+	mgrepl_provider_take_tickets();
 	if (pg_atomic_read_u32(&mgrepl_shared->some_yield) != 0)
 		mgrepl_provider_withdraw_drafts();
 	mgrepl_provider_spool_advance();
@@ -373,6 +375,7 @@ round_inputs(void)
 		mgrepl_resolver_call_for_blocked();
 	}
 	mg_replica_end(&mgrepl_me.replica);
+	mgrepl_provider_publish_reads();
 }
 
 /*

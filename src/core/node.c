@@ -439,6 +439,7 @@ round_work(mg_node *node)
 	{
 		mg_show_drafts(node);
 		mg_put_chunks(node);
+		mg_reads_round(node);
 		mg_put_acks(node);
 	}
 	mg_send_frames(node);
@@ -543,6 +544,9 @@ mg_node_step(mg_node *node, const mg_input *in, mg_effects *out)
 			if (in->seqno > node->stored)
 				node->stored = in->seqno;
 			node->ack_due = node->ack_due || in->up;
+			break;
+		case MG_IN_READ:
+			mg_reads_want(node, in->seqno, in->up);
 			break;
 		case MG_IN_SEEN:
 			node->seen_to_come = in->last_seen;
@@ -703,7 +707,7 @@ mg_node_wants_tick(const mg_node *node)
 {
 	return (mg_state_is_joining(node->state) && !node->over) || node->ack_lazy_us != 0 || node->appended < node->ordered ||
 		node->no_leader_us != 0 || node->leave_asked || node->more_to_deliver || node->n_large > 0 || node->n_uploads > 0 ||
-		(node->probe != 0 && mg_active(node));
+		(node->probe != 0 && mg_active(node)) || mg_reads_wants_tick(node);
 }
 
 mg_node_state

@@ -184,8 +184,9 @@ typedef enum mg_input_type
 								 * reason that does not pass, and waits for what is decided; 0: no more */
 	MG_IN_SETTLED,				/* seqno: the outcomes in the order up to it are carried out here */
 	MG_IN_DIFFERS,				/* text: this node's data differs from the cluster's: it leaves */
-	MG_IN_DESYNC				/* up: flow control need not wait for this node; seqno, if not 0: all
+	MG_IN_DESYNC,				/* up: flow control need not wait for this node; seqno, if not 0: all
 								 * members keep what is behind it, for somebody that this node gives its data */
+	MG_IN_READ					/* seqno: the highest ticket of a reader; up: a lease is wanted (core/reads.h) */
 } mg_input_type;
 
 typedef struct mg_input

@@ -984,6 +984,7 @@ check_end(world *w)
 			sim_fail(w, "the store of %s is not what the history makes of it", h->name);
 	}
 	apply_check_end(w);
+	reads_check_end(w);
 	if (w->n_reserved != 0)
 		sim_fail(w, "the reservation of trx %llu of member %u is never given back", (unsigned long long) w->reserved[0].trx_id,
 				 w->reserved[0].origin);

@@ -134,6 +134,7 @@ fault_scenario(world *w)
 	w->kinds &= ~w->opt.without;
 	w->spoils = (w->kinds & BIT(FAULT_apply)) != 0;
 	w->clocks_lie = (w->kinds & BIT(FAULT_clock)) != 0;
+	reads_begin(w);
 	w->fault_every_us = between(w, 200 * MS, 1500 * MS);
 }
 

@@ -393,6 +393,7 @@ host_crash(world *w, sim_host *h, crash_kind how, int64_t restart_in_us)
 		log_lose(w, h, keep, percent(w, 50));
 	}
 	store_restart(w, h, how);
+	reads_crash(w, h, how);
 
 	for (int i = 0; i < w->n; i++)
 		for (int p = 0; p < MG_PEERS_MAX; p++)
@@ -744,7 +745,9 @@ host_round(world *w, sim_host *h)
 		}
 	if (mg_replica_tick(&h->replica) && mg_replica_searches(&h->replica))
 		search_members(w, h);
+	reads_take_tickets(w, h);
 	mg_replica_end(&h->replica);
+	reads_publish(w, h);
 	if (h->desync_due)
 		tell_desync(w, h);
 	carry_out_all(w, h);

@@ -134,6 +134,7 @@ rules_heard(world *w, sim_host *h, sim_frame *frame)
 	uint32_t	k = 0;
 
 	branch_heard(w, frame);
+	reads_heard(w, frame);
 	if (frame->len < MG_FRAME_HEADER_BYTES || w->damaging > 0)
 		return;
 	member = mg_load_u32(frame->bytes + 48);
@@ -402,6 +403,9 @@ on_message(world *w, sim_host *h, const mg_frame_header *fh, mg_msg_type type, m
 			break;
 		case MG_MSG_NOT_MEMBER:
 			branch_not_member(w, h, body, to);
+			break;
+		case MG_MSG_READS:
+			reads_sent(w, h, to);
 			break;
 		case MG_MSG_FETCH:
 		case MG_MSG_FETCH_PART:

@@ -45,6 +45,7 @@
 	X(snapshots) X(snapshots_failed) X(desyncs) X(restored_copies) X(unnoticed_copies) X(lies) X(doubts) X(ended) X(join_refusals) X(asked_again) X(recycled) X(dropped_though_needed) X(log_reads) \
 	X(bootstraps_refused) X(bootstraps_forced) X(minority_failed) X(came_back_without) X(arbitrator_runs) \
 	X(strays) X(stray_frames) X(consents) X(companions) \
+	X(reads_by_ticket) X(reads_by_lease) X(reads_by_entry) X(announcements_awaited) X(announcements_timed_out) \
 	X(apply_failures) X(outcomes) X(set_aside) X(differ) \
 	X(trials) X(trials_refused) X(trials_too_slow) X(trials_unanswered) X(trials_yielded) X(trials_lost) \
 	X(holds_released) X(holds_failed) X(holds_lapsed) X(doubts_ended) X(stood_after_change) \
@@ -564,6 +565,7 @@ typedef struct world
 	int8_t		epoch_leader[EPOCHS_MAX];	/* host + 1 */
 	struct sim_rules *rules;	/* rules.c */
 	struct sim_branches *branches;	/* branch.c */
+	struct sim_reads *reads;	/* reads.c */
 
 	sim_totals	sum;
 } world;
@@ -724,6 +726,17 @@ extern void confirm_refused(world *w, sim_host *h, const mg_effect *e);
 extern void confirm_history(world *w, sim_history *x);
 extern bool confirm_holds(world *w, sim_host *h);	/* the next commit waits */
 extern void confirm_committed(world *w, sim_host *h, const sim_delivery *d, bool acknowledged);
+
+/* ---- reads.c ---- */
+extern void reads_begin(world *w);
+extern void reads_end(world *w);
+extern void reads_take_tickets(world *w, sim_host *h);
+extern void reads_publish(world *w, sim_host *h);
+extern void reads_committed(world *w, sim_host *h, mg_seqno seqno);	/* for a client of this host */
+extern void reads_crash(world *w, sim_host *h, crash_kind how);
+extern void reads_heard(const world *w, sim_frame *frame);
+extern void reads_sent(world *w, const sim_host *h, int to);
+extern void reads_check_end(world *w);
 
 /* ---- lie.c ---- */
 extern void lie_scenario(world *w, int arbitrators);

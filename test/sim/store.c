@@ -366,6 +366,7 @@ commit_one(world *w, sim_host *h)
 		t->seqno = d->seqno;
 		w->sum.acked++;
 		h->n_acked++;
+		reads_committed(w, h, d->seqno);
 		if (t->flags == MG_ENTRY_MEMORY)
 			w->sum.volatile_acked++;
 		client_reset(w, c);

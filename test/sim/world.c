@@ -227,6 +227,7 @@ world_free(world *w)
 	for (mg_seqno s = 1; s <= w->n_history; s++)
 		entry_free(&w->history[s].e);
 	rules_end(w);
+	reads_end(w);
 	free(w->heap);
 	free(w->history);
 	free(w->lost);

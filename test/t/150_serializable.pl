@@ -285,7 +285,7 @@ is($s->run('COMMIT')->{sqlstate}, '40001', 'what was written since its snapshot 
 	$late->start('COMMIT');
 	sent(1, $pids[0]);
 	$reader->start('SELECT v FROM account ORDER BY id');
-	sent(1, $pids[1]);
+	$c->wait_sql(1, "SELECT wait_event_type FROM pg_stat_activity WHERE pid = $pids[1]", 'Extension');
 	$c->resume($_) for 2, 3;
 	ok($late->finish->{ok}, 'a transaction is committed while a reader waits for it');
 	is($reader->finish->{out}, "20\n0", 'who sees it');

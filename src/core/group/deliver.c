@@ -365,6 +365,8 @@ deliver_writeset(mg_node *node, mg_entry *e, mg_work *work)
 		fx->verdict = result.verdict;
 		return true;
 	}
+	if (own)
+		node->reads.own_last = e->seqno;
 	fx = mg_fx_add(node, MG_FX_DELIVER);
 	fx->kind = e->slot >= 0 ? MG_DELIVER_LOCAL : MG_DELIVER_REMOTE;
 	fx->slot = e->slot;

@@ -17,6 +17,7 @@
 
 #include "core/address.h"
 #include "core/node.h"
+#include "core/reads.h"
 #include "core/writeset.h"
 
 #define MG_ENTRY_MASK		(MG_ENTRIES_MAX - 1)
@@ -248,6 +249,7 @@ typedef struct mg_peer
 	bool		takes_lives;	/* ... say MG_FRAME_LIVES */
 	bool		takes_long;		/* ... and MG_FRAME_LONG */
 	bool		takes_history;	/* ... and MG_FRAME_HISTORY */
+	bool		takes_reads;	/* ... and MG_FRAME_READS */
 	bool		takes_trials;	/* ... and MG_FRAME_TRIALS */
 	bool		knows_self;		/* it has data, and its newest view holds this node in a life that was its own */
 	uint32_t	reach;			/* so many entries are in its log, 0: not told */
@@ -489,6 +491,7 @@ struct mg_node
 	uint32_t	n_epochs;
 	mg_history	history;		/* saved: the log may have lost the views of an epoch */
 	mg_branches branches;
+	mg_reads	reads;
 
 	/* stamps: see take_stamps in deliver.c */
 	mg_seqno	known_upto;		/* verdicts up to here come from stamps */
@@ -828,6 +831,7 @@ extern uint32_t mg_body_use(mg_node *node, const uint8_t *bytes);
 /* ---- quorum.c ---- */
 extern bool mg_quorum_heard(const mg_node *node, const mg_view *without);
 extern bool mg_quorum_votes(const mg_node *node);
+extern bool mg_quorum_delivers(const mg_node *node, uint32_t members);
 extern bool mg_quorum_has(const mg_node *node, const mg_entry *e);
 extern mg_seqno mg_agreed(const mg_node *node);
 extern bool mg_quorum_knows_self(const mg_node *node);

@@ -231,6 +231,17 @@ weigh_acks(const mg_node *node, const mg_view *view, const mg_view *next, mg_seq
 		weigh(node, w, &view->members[m], next, acknowledged(node, &view->members[m], memory) >= seqno);
 }
 
+/* Could these members deliver an entry?  There is one bit for each position in the delivered view. */
+bool
+mg_quorum_delivers(const mg_node *node, uint32_t members)
+{
+	weights		w = {0};
+
+	for (uint32_t m = 0; m < node->view.n; m++)
+		weigh(node, &w, &node->view.members[m], NULL, (members >> m & 1) != 0);
+	return is_data_majority(&w);
+}
+
 /*
  * Is the view at `seqno` agreed, and with it all before it?  `view` is in force
  * below it, `next` from it on.  A view of an epoch that begins on top of a change

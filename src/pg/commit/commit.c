@@ -68,6 +68,7 @@
 #include "pg/nontable/sequence.h"
 #include "pg/nontable/table_counts.h"
 #include "pg/sst/dump.h"
+#include "pg/patch/statement_start.h"
 #include "pg/submit/confirm.h"
 #include "pg/submit/durability.h"
 #include "pg/submit/handover.h"
@@ -477,7 +478,9 @@ xact_callback(XactEvent event, void *arg)
 	{
 		case XACT_EVENT_PRE_COMMIT:
 			mgrepl_unguarded_pre_commit();
+			mgrepl_statement_start_hold();
 			mgrepl_retry_commit(pre_commit);
+			mgrepl_statement_start_resume();
 			break;
 		case XACT_EVENT_COMMIT:
 			at_commit();

@@ -20,6 +20,7 @@
 #include "pg/sst/dump.h"
 #include "pg/submit/reservation.h"
 #include "pg/submit/retry.h"
+#include "pg/submit/sync_wait.h"
 
 #define COMMIT_OR_ABORT (MG_XACT_COMMIT | MG_XACT_ABORT)
 #define ANY_END			(COMMIT_OR_ABORT | MG_XACT_PREPARE)
@@ -45,6 +46,7 @@ static const XactEndCallback callbacks[] = {
 	{COMMIT_OR_ABORT,.reset = mgrepl_serializable_forget},
 	{COMMIT_OR_ABORT,.reset = mgrepl_prepared_forget},
 	{COMMIT_OR_ABORT,.reset = mgrepl_token_xact_end},
+	{MG_XACT_COMMIT,.reset = mgrepl_sync_wait_follow_mode},
 	{ANY_END,.reset = mgrepl_capture_reset},
 	{ANY_END,.end = mgrepl_bfabort_xact_end},
 };

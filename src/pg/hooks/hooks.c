@@ -90,6 +90,8 @@ on_client_authentication(Port *port, int status)
 	if (prev_client_authentication != NULL)
 		prev_client_authentication(port, status);
 	mgrepl_block_end_start_session();
+	if (status == STATUS_OK)
+		mgrepl_sync_wait_login(port->user_name);
 	prepare_client_database(port, status);
 }
 
@@ -109,7 +111,7 @@ on_planner(Query *query, const char *text, int options, ParamListInfo params)
 	mgrepl_hide_before_plan(query);
 
 	/* Wait before planning: a plan depends on the current partitions and function bodies. */
-	if (mgrepl_sync_wait)
+	if (mgrepl_sync_wait || mgrepl_is_transparent())
 		mgrepl_sync_wait_begin_reading();
 
 	if (prev_planner != NULL)
@@ -218,7 +220,7 @@ on_process_utility(PlannedStmt *pstmt, const char *text, bool read_only_tree,
 				   DestReceiver *dest, QueryCompletion *qc)
 {
 	/* This is outermost so that it covers all steps into which a statement is divided. */
-	bool		outer = mgrepl_sync_wait_enter_utility(pstmt->utilityStmt);
+	bool		outer = mgrepl_sync_wait_enter_utility(pstmt->utilityStmt, context);
 
 	PG_TRY();
 	{

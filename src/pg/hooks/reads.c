@@ -199,7 +199,7 @@ mgrepl_reads_check_available(const PlannedStmt *plan)
 			continue;
 		if (rte->rellockmode == RowExclusiveLock)
 			check_write();
-		else
+		if (rte->rellockmode != RowExclusiveLock || (mgrepl_is_transparent() && mgrepl_replicate))
 			mgrepl_require_readable();
 	}
 }

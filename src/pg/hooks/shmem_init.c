@@ -124,6 +124,13 @@ mgrepl_shmem_startup(void)
 			pg_atomic_init_u64(&s->reached[i], 0);
 			pg_atomic_init_u32(&s->n_waiters[i], 0);
 		}
+		pg_atomic_init_u64(&s->reads.tickets, 0);
+		pg_atomic_init_u32(&s->reads.wants_lease, 0);
+		pg_atomic_init_u64(&s->reads.lease_renewed, 0);
+		pg_atomic_init_u64(&s->reads.index, 0);
+		pg_atomic_init_u64(&s->reads.lease_index, 0);
+		pg_atomic_init_u64(&s->reads.lease_until, 0);
+		pg_atomic_init_u64(&s->reads.needs_entry, 0);
 		pg_atomic_init_u32(&s->command.stage, 0);
 		for (int i = 0; i < MGREPL_AHEAD_MAX; i++)
 		{

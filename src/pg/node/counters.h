@@ -25,7 +25,7 @@
 	X(SET_ASIDE_LAST, "set_aside_last", "seqno of the last skipped writeset; 0 if none") \
 	X(DEFINITIONS_DIFFER, "definitions_differ", "replicated statements after which the schema differed from the origin's; see the server log") \
 	X(NOTIFICATIONS_LOST, "notifications_lost", "writesets of other nodes whose notifications were not delivered on this node because the queue was full or locked") \
-	X(SYNC_WAITS, "sync_waits", "local transactions that waited before reading (mgrepl.sync_wait)") \
+	X(SYNC_WAITS, "sync_waits", "waits before reading (mgrepl.sync_wait, transparent mode)") \
 	X(APPLY_WAITS, "apply_waits", "times that an applier waited for an earlier writeset to be committed") \
 	X(RESOLVER_CALLS, "resolver_calls", "times that a blocked applier invoked conflict resolution") \
 	X(REPLICATED_BYTES, "replicated_bytes", "bytes of writesets sent by this node") \

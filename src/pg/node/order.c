@@ -23,11 +23,31 @@ lock_ring(void)
 }
 
 static void
+wake_waiters(MgReached what, uint64 seqno)
+{
+	MgShared   *s = mgrepl_shared;
+
+	if (pg_atomic_read_u32(&s->n_waiters[what]) == 0)
+		return;
+	pg_read_barrier();
+	for (uint32 i = 0; i < s->n_slots; i++)
+	{
+		MgSlot	   *slot = mgrepl_slot(i);
+		uint64		until = pg_atomic_read_u64(&slot->waits_until);
+
+		if (until != 0 && until <= seqno && slot->waits_for == what)
+			mgrepl_wake(i);
+	}
+}
+
+static void
 unlock_ring(const mg_wakes *wakes)
 {
 	SpinLockRelease(&mgrepl_shared->monitor.mutex);
 	for (int i = 0; wakes != NULL && i < wakes->n; i++)
 		mgrepl_wake(wakes->ids[i]);
+	if (wakes != NULL)
+		wake_waiters(MG_REACHED_COMMITTED_HERE, mgrepl_order_committed());
 }
 
 uint64
@@ -256,17 +276,21 @@ mgrepl_order_set_reached(MgReached what, uint64 seqno)
 		return;
 	pg_atomic_write_u64(&s->reached[what], seqno);
 	pg_memory_barrier();
-	if (pg_atomic_read_u32(&s->n_waiters[what]) == 0)
-		return;
-	pg_read_barrier();
-	for (uint32 i = 0; i < s->n_slots; i++)
-	{
-		MgSlot	   *slot = mgrepl_slot(i);
-		uint64		until = pg_atomic_read_u64(&slot->waits_until);
+	wake_waiters(what, seqno);
+}
 
-		if (until != 0 && until <= seqno && slot->waits_for == what)
-			mgrepl_wake(i);
-	}
+static uint64
+reached(MgReached what)
+{
+	uint64		committed;
+
+	if (what != MG_REACHED_COMMITTED_HERE)
+		return pg_atomic_read_u64(&mgrepl_shared->reached[what]);
+
+	/* The lock orders this read with unlock_ring(), which therefore needs no barrier. */
+	committed = lock_ring()->committed;
+	unlock_ring(NULL);
+	return committed;
 }
 
 bool
@@ -275,7 +299,7 @@ mgrepl_order_wait_reached(MgReached what, uint64 seqno)
 	MgShared   *s = mgrepl_shared;
 	MgSlot	   *slot = mgrepl_my_slot();
 
-	if (pg_atomic_read_u64(&s->reached[what]) >= seqno)
+	if (reached(what) >= seqno)
 		return true;
 	if (pg_atomic_read_u64(&slot->waits_until) == 0)
 	{
@@ -287,7 +311,7 @@ mgrepl_order_wait_reached(MgReached what, uint64 seqno)
 
 	/* Announced before the second look: either this or the provider sees the other's. */
 	pg_memory_barrier();
-	return pg_atomic_read_u64(&s->reached[what]) >= seqno;
+	return reached(what) >= seqno;
 }
 
 void

@@ -324,8 +324,23 @@ typedef enum MgReached
 	MG_REACHED_FLUSHED_HERE,	/* in this node's log, on disk */
 	MG_REACHED_FLUSHED_EVERYWHERE,	/* in the log of every data member that is not suspected */
 	MG_REACHED_APPLIED_EVERYWHERE,	/* committed by every data member that is not suspected */
+	MG_REACHED_ANNOUNCED,		/* known to every holder of a read lease */
+	MG_REACHED_COMMITTED_HERE,	/* for readers; the value is in the monitor, not in "reached" */
+	MG_REACHED_TICKET,			/* for readers: not a seqno, but the last ticket that is answered */
 	MG_REACHED_COUNT			/* as what to wait for: nothing */
 } MgReached;
+
+/* Read index and lease (pg/submit/read_index.h). */
+typedef struct MgReads
+{
+	pg_atomic_uint64 tickets;	/* the last one taken [atomic] */
+	pg_atomic_uint32 wants_lease;	/* [atomic, before tickets] */
+	pg_atomic_uint64 lease_renewed; /* the lease_until for which a reader has taken a ticket [atomic] */
+	pg_atomic_uint64 index;		/* [atomic, written by the provider before MG_REACHED_TICKET] */
+	pg_atomic_uint64 lease_index;	/* [atomic, written by the provider before lease_until] */
+	pg_atomic_uint64 lease_until;	/* by mg_clock_monotonic_us() [atomic, written by the provider] */
+	pg_atomic_uint64 needs_entry;	/* 1: tickets cannot be answered [atomic, written by the provider] */
+} MgReads;
 
 /* What the workers know of mgrepl.database. */
 typedef enum MgDatabaseKnown
@@ -430,6 +445,7 @@ typedef struct MgShared
 	/* durability beyond delivery (mgrepl_order_set_reached) */
 	pg_atomic_uint64 reached[MG_REACHED_COUNT]; /* seqnos up to which that is so [atomic, written by the provider] */
 	pg_atomic_uint32 n_waiters[MG_REACHED_COUNT];	/* slots that wait for it [atomic] */
+	MgReads		reads;
 
 	/* submissions: slot numbers in order, each slot at most once */
 	slock_t		submit_mutex;

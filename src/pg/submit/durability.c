@@ -13,6 +13,7 @@
 #include "pg/node/shmem.h"
 #include "pg/submit/durability.h"
 #include "pg/submit/handover.h"
+#include "pg/submit/read_index.h"
 #include "pg/util/clock.h"
 #include "pg/util/guc.h"
 #include "pg/util/waits.h"
@@ -37,6 +38,7 @@ static const struct Level
 
 static const struct Level *level = &levels[MG_DURABILITY_MAJORITY];
 static uint64 awaited_seqno = 0;	/* committed here; its client waits for level->then, too */
+static uint64 unannounced = 0;	/* committed here; holders of read leases must hear of it */
 static bool confirmed = false;	/* the last submission */
 static bool flush_due = false;	/* it is committed here, and this node counts toward its majority */
 
@@ -55,6 +57,7 @@ mgrepl_durability_await(uint64 seqno)
 	confirmed = false;
 	if (level->then != MG_REACHED_COUNT)
 		awaited_seqno = seqno;
+	unannounced = seqno;
 }
 
 void
@@ -134,6 +137,9 @@ mgrepl_durability_xact_end(bool is_commit)
 	if (flush_due && is_commit)
 		XLogFlush(mgrepl_position_wal_end());
 	flush_due = false;
+	if (unannounced != 0 && is_commit)
+		mgrepl_read_index_announce(unannounced);
+	unannounced = 0;
 	if (seqno == 0)
 		return;
 	awaited_seqno = 0;

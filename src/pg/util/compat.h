@@ -80,6 +80,15 @@ MgFindSetting(const char *name)
 #define MG_RUN_ARGUMENTS	query, direction, count, once
 #endif
 
+/* ---- used by pg/patch/statement_start.c ---- */
+#if PG_VERSION_NUM >= 170000
+#define MG_ALLOC_PARAMETERS	MemoryContext context, Size size, int flags
+#define MG_ALLOC_ARGUMENTS	context, size, flags
+#else
+#define MG_ALLOC_PARAMETERS	MemoryContext context, Size size
+#define MG_ALLOC_ARGUMENTS	context, size
+#endif
+
 /* ---- used by pg/submit/retry.c ---- */
 #include "access/tupdesc.h"
 #if PG_VERSION_NUM >= 180000

@@ -163,7 +163,16 @@ mgrepl_note_sync_wait_skipped(bool skipped)
 bool
 mgrepl_lacks_sync_wait(void)
 {
-	return mgrepl_sync_wait && unsynced == MgProcLxid(MyProc) && MyBackendType == B_BACKEND;
+	return (mgrepl_sync_wait || mgrepl_is_transparent()) && unsynced == MgProcLxid(MyProc) && MyBackendType == B_BACKEND;
+}
+
+void
+mgrepl_raise_behind(void)
+{
+	ereport(ERROR,
+			(errcode(ERRCODE_CANNOT_CONNECT_NOW),
+			 errmsg("this node cannot catch up with the cluster at present, as transparent mode requires"),
+			 errhint("Use another node, or SET mgrepl.dirty_reads = on to read possibly stale data. mgrepl.status shows what this node is waiting for.")));
 }
 
 void
@@ -183,6 +192,8 @@ mgrepl_require_readable(void)
 				mgrepl_donor_refuse("reads of tables");
 
 			/* A node that is hindered answers other reads, and any node may have opened since the wait was left out. */
+			if (mgrepl_lacks_sync_wait() && mgrepl_is_transparent())
+				mgrepl_raise_behind();
 			if (mgrepl_lacks_sync_wait())
 				ereport(ERROR,
 						(errcode(ERRCODE_CANNOT_CONNECT_NOW),

@@ -26,6 +26,9 @@ extern void mgrepl_require_readable(void);
 extern void mgrepl_note_sync_wait_skipped(bool skipped);
 extern bool mgrepl_lacks_sync_wait(void);
 
+/* ERROR 57P03 for a statement in transparent mode that could not wait for this node. */
+extern void mgrepl_raise_behind(void);
+
 /* Does this node take a client's work in the replicated database? */
 extern bool mgrepl_node_is_open(void);
 
