@@ -4,7 +4,8 @@
  * It applies one draft at a time, and exits after a few idle seconds.  A draft without a trial
  * gets one attempt.  In a trial:
  *
- * - A lock conflict is retried until the origin withdraws the draft.
+ * - A lock conflict is retried until the origin withdraws the draft.  A wait for readers that
+ *	 reaches its limit is a NO (pg/conflict/readers.h).
  * - Any other error can come from what this process has cached.  It therefore exits, unless the
  *	 draft is its first, and the provider gives the draft to a new process.
  * - The second such error in a new process is a NO.  The first can be due to a concurrent commit.
@@ -28,6 +29,7 @@
 #include "host/os/memory.h"
 #include "pg/apply/apply.h"
 #include "pg/commit/commit.h"
+#include "pg/conflict/readers.h"
 #include "pg/node/ahead.h"
 #include "pg/node/counters.h"
 #include "pg/node/order.h"
@@ -164,6 +166,12 @@ apply_draft(uint64 base)
 		raise_canceled();
 	PushActiveSnapshot(GetTransactionSnapshot());
 	mgrepl_order_turn_assumed = false;
+
+	/*
+	 * The holder of a lock may itself wait for this process, through another node.  The resolver
+	 * checks that for a draft that waits for readers, which must keep its place in the queue.
+	 */
+	LockTimeout = mgrepl_confirm_reader_limit(&ws) != 0 ? 0 : PATIENCE_MS;
 	if (prepares)
 		mgrepl_table_counts_begin();
 	mgrepl_applying_watch(BLOCKED_AFTER_MS);
@@ -223,6 +231,15 @@ refuse(const ErrorData *error)
 	vote(MG_TRIAL_NO);
 }
 
+/* The origin reports this SQLSTATE with a message of its own (pg/submit/confirm.c). */
+static void
+refuse_for_reader(int pid)
+{
+	snprintf(ahead->reason, sizeof(ahead->reason), "%sprocess %d",
+			 unpack_sql_state(ERRCODE_LOCK_NOT_AVAILABLE), pid);
+	vote(MG_TRIAL_NO);
+}
+
 /* Decides on an error.  Returns true if there is to be another attempt. */
 static bool
 try_again(const ErrorData *error, int attempts, int *failures)
@@ -237,6 +254,13 @@ try_again(const ErrorData *error, int attempts, int *failures)
 		return false;
 	if (mgrepl_applying_trouble(error->sqlerrcode) == MG_TROUBLE_CONFLICT)
 	{
+		int			reader = mgrepl_readers_outlasted();
+
+		if (reader != 0)
+		{
+			refuse_for_reader(reader);
+			return false;
+		}
 		mgrepl_applying_wait(Min(attempts, PAUSE_MAX_MS));
 		return true;
 	}
@@ -346,10 +370,6 @@ mgrepl_ahead_main(Datum arg)
 	draft_context = AllocSetContextCreate(TopMemoryContext, "mgrepl draft", ALLOCSET_SMALL_SIZES);
 
 	while (wait_for_draft())
-	{
-		/* The holder of a lock may itself wait for this process, through another node. */
-		LockTimeout = PATIENCE_MS;
 		take_draft();
-	}
 	proc_exit(0);
 }

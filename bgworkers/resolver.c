@@ -27,6 +27,7 @@
 #include "bgworkers/worker.h"
 #include "pg/conflict/beside_prepared.h"
 #include "pg/conflict/bfabort.h"
+#include "pg/conflict/readers.h"
 #include "pg/conflict/standstill.h"
 #include "pg/node/counters.h"
 #include "pg/node/order.h"
@@ -129,7 +130,8 @@ look_after(int i, bool *fresh)
 
 	if (works_in_vain(i))
 		(void) kill(pid, SIGINT);
-	else if (mgrepl_proc(procno)->waitStatus == PROC_WAIT_STATUS_WAITING && mgrepl_bfabort_resolve(pid, busy) == 0)
+	else if (mgrepl_proc(procno)->waitStatus == PROC_WAIT_STATUS_WAITING && !mgrepl_readers_just_checked(i) &&
+			 mgrepl_bfabort_resolve(pid, busy) == 0)
 		mgrepl_beside_prepared_resolve(i, pid, busy);
 	return true;
 }

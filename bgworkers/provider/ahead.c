@@ -8,6 +8,9 @@
  * A process keeps an applied draft open until it has a seqno.  With full pools, nodes could then
  * wait for each other's votes forever.  So an applied draft is rolled back when another has waited
  * for longer than it takes to apply it again.  Its vote stands.
+ *
+ * A draft can wait for readers for a long time (pg/conflict/readers.h).  It gives up its process
+ * first, and waits for another one.
  */
 #include "postgres.h"
 
@@ -33,6 +36,7 @@
 #define TERMINATE_US	INT64CONST(1000000)	/* for a process that ignores a cancel request */
 #define STALLED_US		INT64CONST(1000000)	/* without a commit or an applier at work */
 #define NO_START_US		INT64CONST(3000000)	/* for a process, before the node counts as stalled */
+#define SUSPEND_US		INT64CONST(1000000)	/* a suspended draft lets newer ones go first */
 #define DEATHS_MAX		3
 
 typedef struct Draft
@@ -43,12 +47,13 @@ typedef struct Draft
 	bool		trial;
 	uint32		file;
 	int			fd;				/* -1: the file is complete */
+	mg_trial_vote told;			/* to the core */
 	uint64		len;
 	int			process;		/* index in the pool; -1: none */
 	int			deaths;			/* processes that ended without a result */
 	int64		since_us;		/* since it is complete, or has its process */
+	int64		waited_us;		/* for readers, when it was suspended; 0: it is not */
 	int64		took_us;		/* until it was applied */
-	mg_trial_vote told;			/* to the core */
 	uint64		seqno;			/* 0: not known */
 } Draft;
 
@@ -254,11 +259,22 @@ start_process(int i)
 		(RegisterDynamicBackgroundWorker(&worker, NULL) ? START_AGAIN_US : NO_SLOT_US);
 }
 
+static MgReaderWait *
+reader_wait(int i)
+{
+	return &mgrepl_shared->monitor.appliers[MG_MONITOR_AHEAD + i].readers;
+}
+
 static void
 assign(Draft *d, int i)
 {
 	MgAhead    *ahead = &mgrepl_shared->ahead[i];
 
+	if (d->waited_us != 0)
+		d->waited_us += mgrepl_me.now - (d->since_us - SUSPEND_US);
+	pg_atomic_write_u64(&reader_wait(i)->waited_us, (uint64) d->waited_us);
+	pg_atomic_write_u64(&reader_wait(i)->exporter, 0);
+	d->waited_us = 0;
 	d->process = i;
 	d->since_us = mgrepl_me.now;
 	pool[i] = (Process) {.draft = d};
@@ -343,18 +359,18 @@ watch_process(int i)
 
 	pg_read_barrier();
 	if (vote >= MG_TRIAL_YES && d->told < MG_TRIAL_YES)
-		d->took_us = mgrepl_me.now - d->since_us;
+		d->took_us = Max(mgrepl_me.now - d->since_us -
+						 (int64) pg_atomic_read_u64(&reader_wait(i)->waited_us), 0);
 	if (vote >= MG_TRIAL_YES)
 		tell(d, vote, vote == MG_TRIAL_NO ? ahead->reason : NULL);
 	else
 		tell(d, progress_of(ahead), NULL);
 
-	if (stage == MG_AHEAD_WANTED && !d->trial && mgrepl_me.now - d->since_us > OPTIONAL_US)
+	if ((stage == MG_AHEAD_WANTED && !d->trial && mgrepl_me.now - d->since_us > OPTIONAL_US) ||
+		(stage == MG_AHEAD_NONE && (vote >= MG_TRIAL_YES || d->seqno != 0 || !d->trial)))
 		give_up(d, MG_TRIAL_ABSTAIN, NULL);
 	else if (stage == MG_AHEAD_WANTED && pg_atomic_read_u32(&ahead->pid) == 0)
 		start_process(i);
-	else if (stage == MG_AHEAD_NONE && (vote >= MG_TRIAL_YES || d->seqno != 0 || !d->trial))
-		give_up(d, MG_TRIAL_ABSTAIN, NULL);
 	else if (stage == MG_AHEAD_NONE && ++d->deaths == DEATHS_MAX)
 		give_up(d, MG_TRIAL_NO, "55000the process that applied it ended repeatedly");
 	else if (stage == MG_AHEAD_NONE)
@@ -387,10 +403,41 @@ oldest_waiting(void)
 	return oldest;
 }
 
+static bool
+waits_for_readers(const Draft *d)
+{
+	int			procno = *(volatile int *) &mgrepl_shared->ahead[d->process].procno;
+
+	return d->trial && d->told < MG_TRIAL_YES && d->seqno == 0 && procno >= 0 &&
+		pg_atomic_read_u64(&reader_wait(d->process)->waited_us) != 0 &&
+		mgrepl_proc(procno)->waitStatus == PROC_WAIT_STATUS_WAITING;
+}
+
+static void
+suspend(Draft *d)
+{
+	d->waited_us = (int64) pg_atomic_read_u64(&reader_wait(d->process)->waited_us);
+	d->since_us = mgrepl_me.now + SUSPEND_US;
+	stop_process(d->process);
+	pool[d->process].draft = NULL;
+	d->process = -1;
+}
+
+/* Of two applied drafts.  One that keeps readers out would later have to abort those it lets in. */
+static bool
+is_cheaper(const Draft *a, const Draft *b)
+{
+	bool		a_spares = reader_wait(a->process)->limit_ms != 0;
+	bool		b_spares = reader_wait(b->process)->limit_ms != 0;
+
+	return a_spares != b_spares ? b_spares : a->took_us < b->took_us;
+}
+
 static void
 evict_for(const Draft *waiting)
 {
 	Draft	   *cheapest = NULL;
+	Draft	   *blocked = NULL;
 
 	for (int i = 0; i < MGREPL_AHEAD_MAX; i++)
 	{
@@ -399,10 +446,16 @@ evict_for(const Draft *waiting)
 		if (pool[i].void_us != 0 && mgrepl_me.now - pool[i].void_us < EVICT_MIN_US)
 			return;				/* that one is about to become free */
 		if (d != NULL && d->told == MG_TRIAL_YES && d->seqno == 0 &&
-			(cheapest == NULL || d->took_us < cheapest->took_us))
+			(cheapest == NULL || is_cheaper(d, cheapest)))
 			cheapest = d;
+		if (d != NULL && waits_for_readers(d) &&
+			(blocked == NULL || d->since_us < blocked->since_us))
+			blocked = d;
 	}
-	if (cheapest != NULL && mgrepl_me.now - waiting->since_us > cheapest->took_us + EVICT_MIN_US)
+	if (blocked != NULL && mgrepl_me.now - waiting->since_us > EVICT_MIN_US)
+		suspend(blocked);
+	else if (cheapest != NULL &&
+			 mgrepl_me.now - waiting->since_us > cheapest->took_us + EVICT_MIN_US)
 		make_void(cheapest);
 }
 

@@ -65,6 +65,7 @@
 #include "pg/conflict/block_end.h"
 #include "pg/conflict/maintain.h"
 #include "pg/conflict/make_way.h"
+#include "pg/conflict/readers.h"
 #include "pg/conflict/trials.h"
 #include "pg/node/ahead.h"
 #include "pg/node/counters.h"
@@ -511,6 +512,18 @@ make_way(const LockInstanceData *blocker, mg_seqno seqno)
 	return true;
 }
 
+/* The applier waits for a reader, and this process keeps that reader from ending.  -1: none does. */
+static void
+end_deadlock(int procno, mg_seqno seqno)
+{
+	int			applier = procno >= 0 ? find_applier(procno) : -1;
+
+	if (applier >= 0)
+		(void) restart_applier(applier, procno, seqno);
+	else
+		mgrepl_bfabort_victim(procno, seqno);
+}
+
 /* Is `other` ahead of the blocked process in the queue for the lock? */
 static bool
 is_ahead(const BlockedProcsData *data, const BlockedProcData *blocked, int other)
@@ -581,12 +594,18 @@ clear_lock(const BlockedProcsData *data, const BlockedProcData *blocked, mg_seqn
 		bool		holds = (conflicts & other->holdMask) != 0;
 		bool		wants = other->waitLockMode != NoLock &&
 			(conflicts & LOCKBIT_ON(other->waitLockMode)) != 0;
+		int			victim;
 
 		if (other == own || other->leaderPid == own->leaderPid)
 			continue;
 		if (!holds && !(wants && is_ahead(data, blocked, other->pid)))
 			continue;
-		if (waiter == NULL || !mgrepl_maintain_spares(other, waiter))
+		if (waiter != NULL && mgrepl_readers_spare(other, waiter, seqno, &victim))
+		{
+			end_deadlock(victim, seqno);
+			n++;
+		}
+		else if (waiter == NULL || !mgrepl_maintain_spares(other, waiter))
 			n += make_way(other, seqno) ? 1 : 0;
 		else
 			n += clear_way_of(other->pid, seqno);

@@ -21,6 +21,8 @@
  *	                                 implicit transaction, where PostgreSQL hears no
  *	                                 cancel; any other after 5 s, with its programs
  *
+ * Appliers wait for some blockers instead: see readers.h and maintain.h.
+ *
  * An autovacuum worker is cancelled, also one that prevents wraparound, which
  * PostgreSQL spares: it can take hours, and all that is to be committed here would
  * wait for it.  It begins anew by itself, and passes over the pages that it has frozen.

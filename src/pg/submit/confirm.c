@@ -6,14 +6,18 @@
 #include "access/xact.h"
 #include "access/xlog.h"
 #include "mb/pg_wchar.h"
+#include "miscadmin.h"
 #include "storage/proc.h"
 #include "utils/timestamp.h"
 
 #include "core/buf.h"
+#include "pg/conflict/trials.h"
 #include "pg/node/counters.h"
 #include "pg/node/order.h"
 #include "pg/node/position.h"
+#include "pg/node/slot.h"
 #include "pg/submit/confirm.h"
+#include "pg/util/clock.h"
 #include "pg/util/compat.h"
 #include "pg/util/guc.h"
 #include "pg/writeset/capture_event.h"
@@ -25,11 +29,36 @@
 /* A node that exceeds the limit at a seqno leaves the cluster, so that limit is more generous. */
 #define ORDERED_LIMITS	3
 
+/* A draft that has passed its trial cannot be withdrawn, and its verdict may never come. */
+#define WITHDRAW_US		INT64CONST(1000000)
+
 #define BODY_BYTES		(1 + 8 + 4)
+#define READERS_BYTES	4
 #define SQLSTATE_BYTES	5
 
 static LocalTransactionId timed_out = InvalidLocalTransactionId;
 static uint64 applying = 0;	/* the last confirmed writeset in this transaction */
+
+/* Of the last confirmed writeset of this session */
+static uint32 readers_ms = 0;
+static int64 withdrawn_us = 0;
+
+/* PostgreSQL has stopped statement_timeout by now, but it would have limited the same wait. */
+static uint32
+reader_limit(void)
+{
+	const int	timeouts[] = {LockTimeout, StatementTimeout, mgrepl_ddl_wait_timeout_ms};
+	MgSlot	   *slot = mgrepl_my_slot();
+	int			limit = PG_INT32_MAX;
+
+	if (!mgrepl_is_transparent() || pg_atomic_read_u64(&slot->reserved_at) == 0 ||
+		!slot->for_statement)
+		return 0;
+	for (size_t i = 0; i < lengthof(timeouts); i++)
+		if (timeouts[i] > 0)
+			limit = Min(limit, timeouts[i]);
+	return (uint32) limit;
+}
 
 uint32
 mgrepl_confirm_capture(bool is_plain)
@@ -47,9 +76,26 @@ mgrepl_confirm_capture(bool is_plain)
 	mg_buf_put_u8(&body, MG_MESSAGE_CONFIRM);
 	mg_buf_put_u64(&body, mgrepl_order_visible());
 	mg_buf_put_u32(&body, limit_ms);
+	readers_ms = reader_limit();
+	withdrawn_us = 0;
+	if (readers_ms != 0)
+		mg_buf_put_u32(&body, readers_ms);
 	mgrepl_capture_message(&body);
 	mgrepl_count(MG_COUNTER_LOCAL_CONFIRMED, 1);
-	return limit_ms;
+	return Min(limit_ms + readers_ms, PG_INT32_MAX);
+}
+
+bool
+mgrepl_confirm_withdraws(MgSlot *slot)
+{
+	mg_trx_state state = mgrepl_slot_state(slot);
+
+	if (slot->trial_ms == 0 || readers_ms == 0 || state != MG_TRX_SENT)
+		return false;
+	if (withdrawn_us == 0)
+		withdrawn_us = mgrepl_now_us();
+	mgrepl_trials_yield(slot, slot->trx_id);
+	return mgrepl_now_us() - withdrawn_us < WITHDRAW_US;
 }
 
 /* The voter's SQLSTATE, unless a client would take it for success, doubt or a reason to retry. */
@@ -82,6 +128,15 @@ raise_no(const char *node, const char *reason)
 	int			bytes = (int) strlen(message);
 	int			len = pg_encoding_verifymbstr(GetDatabaseEncoding(), message, bytes);
 
+	/* An applier retries after any other error with this SQLSTATE. */
+	if (sqlstate_of(reason) == ERRCODE_LOCK_NOT_AVAILABLE)
+		ereport(ERROR,
+				(errcode(ERRCODE_LOCK_NOT_AVAILABLE),
+				 errmsg("canceling statement due to lock timeout on node \"%s\"", node),
+				 errdetail("A relation is still being read by %.*s on that node. The transaction "
+						   "was rolled back on all nodes.", len, message),
+				 errhint("Retry when that transaction has ended, or increase lock_timeout and "
+						 "mgrepl.ddl_wait_timeout.")));
 	ereport(ERROR,
 			(errcode(sqlstate_of(reason)),
 			 errmsg("node \"%s\" cannot apply the transaction: %.*s", node, len, message),
@@ -93,6 +148,8 @@ raise_no(const char *node, const char *reason)
 void
 mgrepl_confirm_raise_unsent(mg_unsent kind, const char *node, const char *reason)
 {
+	if (kind == MG_UNSENT_YIELDED && withdrawn_us != 0)
+		CHECK_FOR_INTERRUPTS();
 	if (kind != MG_UNSENT_NOT_READY && kind != MG_UNSENT_YIELDED)
 		mgrepl_count(MG_COUNTER_LOCAL_REFUSED, 1);
 	switch (kind)
@@ -142,15 +199,15 @@ mgrepl_confirm_timed_out(void)
 	return LocalTransactionIdIsValid(timed_out) && timed_out == MgProcLxid(MyProc);
 }
 
-/* The body of the message, or NULL. */
+/* The body of the message if it has at least this length, or NULL. */
 static const uint8 *
-find_message(const mg_writeset *ws)
+find_message(const mg_writeset *ws, uint32 len)
 {
 	uint64		at = 0;
 	mg_event	event;
 
 	while (mg_writeset_next_event(ws, &at, &event))
-		if (event.type == MG_EVENT_MESSAGE && event.len >= BODY_BYTES &&
+		if (event.type == MG_EVENT_MESSAGE && event.len >= len &&
 			event.body[0] == MG_MESSAGE_CONFIRM)
 			return event.body;
 	return NULL;
@@ -159,7 +216,7 @@ find_message(const mg_writeset *ws)
 uint64
 mgrepl_confirm_base(const mg_writeset *ws)
 {
-	const uint8 *body = find_message(ws);
+	const uint8 *body = find_message(ws, BODY_BYTES);
 
 	return body != NULL ? Max(ws->header.last_seen, mg_load_u64(body + 1)) : ws->header.last_seen;
 }
@@ -167,11 +224,19 @@ mgrepl_confirm_base(const mg_writeset *ws)
 int64
 mgrepl_confirm_apply_limit(const mg_writeset *ws)
 {
-	const uint8 *body = find_message(ws);
+	const uint8 *body = find_message(ws, BODY_BYTES);
 
 	if (body == NULL)
 		return 0;
 	return ORDERED_LIMITS * Max((int64) mg_load_u32(body + 1 + 8), mgrepl_confirm_timeout_ms);
+}
+
+uint32
+mgrepl_confirm_reader_limit(const mg_writeset *ws)
+{
+	const uint8 *body = find_message(ws, BODY_BYTES + READERS_BYTES);
+
+	return body != NULL ? mg_load_u32(body + BODY_BYTES) : 0;
 }
 
 void

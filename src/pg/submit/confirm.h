@@ -5,7 +5,9 @@
  * ordered, its origin holds the commit until a majority has it on disk (core/group/hold.c).
  *
  * The writeset carries an optional message, MG_MESSAGE_CONFIRM.  Its body is a u64, the seqno up
- * to which the transaction can have seen commits, and a u32, the time limit in milliseconds.
+ * to which the transaction can have seen commits, and a u32, the time limit in milliseconds.  DDL,
+ * TRUNCATE and REFRESH of a transparent session add a u32, the reader limit: the milliseconds for
+ * which an applier waits for readers (pg/conflict/readers.h).
  */
 #ifndef MGREPL_SUBMIT_CONFIRM_H
 #define MGREPL_SUBMIT_CONFIRM_H
@@ -19,9 +21,16 @@
 
 /*
  * Call this before the writeset is closed.  If it is to be confirmed, adds the message and returns
- * the time limit in milliseconds.  Otherwise returns 0.
+ * the time limit in milliseconds, including the reader limit.  Otherwise returns 0.
  */
 extern uint32 mgrepl_confirm_capture(bool is_plain);
+
+/*
+ * Call this while a cancel request is pending in the wait for a verdict.  If the trial can be
+ * waiting for readers, withdraws it and returns true for a moment, so that the client gets a
+ * definite outcome.
+ */
+extern bool mgrepl_confirm_withdraws(MgSlot *slot);
 
 /* Raises the error for a writeset that was not sent.  "node" is the cause, or "". */
 extern void mgrepl_confirm_raise_unsent(mg_unsent kind, const char *node, const char *reason);
@@ -36,6 +45,9 @@ extern uint64 mgrepl_confirm_base(const mg_writeset *ws);
 
 /* How long this node may work on the writeset once it has a seqno, in milliseconds; 0: no limit. */
 extern int64 mgrepl_confirm_apply_limit(const mg_writeset *ws);
+
+/* The reader limit in milliseconds; 0: readers are aborted. */
+extern uint32 mgrepl_confirm_reader_limit(const mg_writeset *ws);
 
 /* The transaction applies a confirmed writeset.  A draft has the seqno MG_AHEAD_SEQNO. */
 extern void mgrepl_confirm_note(uint64 seqno);
