@@ -18,6 +18,7 @@
 #include "bgworkers/worker.h"
 #include "host/os/memory.h"
 #include "pg/apply/apply.h"
+#include "pg/conflict/readers.h"
 #include "pg/conflict/standstill.h"
 #include "pg/ddl/reconcile/pending.h"
 #include "pg/node/ahead.h"
@@ -80,6 +81,7 @@ mgrepl_applying_writeset(const mg_writeset *ws, uint64 seqno)
 				(errcode(ERRCODE_PROGRAM_LIMIT_EXCEEDED),
 				 errmsg("applying it took longer than mgrepl.confirm_timeout allows")));
 	time_left_ms = mgrepl_confirm_apply_limit(ws);
+	mgrepl_readers_begin(seqno, time_left_ms != 0 ? mgrepl_confirm_reader_limit(ws) : 0);
 	current_seqno = seqno;
 	mgrepl_apply_writeset(ws, seqno);
 	current_seqno = 0;

@@ -21,6 +21,7 @@
 #include "pg/ddl/reconcile/inlined.h"
 #include "pg/ddl/reconcile/old_rows.h"
 #include "pg/hooks/hooks.h"
+#include "pg/hooks/snapshot_ids.h"
 #include "pg/lock/cluster_locks.h"
 #include "pg/node/position.h"
 #include "pg/node/unguarded.h"
@@ -88,6 +89,7 @@ _PG_init(void)
 	mgrepl_ddl_inlined_install();
 	(void) mg_memory_machine_bytes();	/* sessions inherit it, and need not ask */
 	mgrepl_hide_install();
+	mgrepl_snapshot_ids_install();
 	mgrepl_sequence_install();
 	mgrepl_cluster_locks_install();
 	mgrepl_notify_install();

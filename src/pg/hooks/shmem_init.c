@@ -152,6 +152,8 @@ mgrepl_shmem_startup(void)
 		{
 			pg_atomic_init_u32(&s->monitor.appliers[i].blocked, 0);
 			pg_atomic_init_u64(&s->monitor.appliers[i].meets_prepared, 0);
+			pg_atomic_init_u64(&s->monitor.appliers[i].readers.waited_us, 0);
+			pg_atomic_init_u64(&s->monitor.appliers[i].readers.exporter, 0);
 		}
 		for (int i = 0; i < MGREPL_COUNTERS_MAX; i++)
 		{
@@ -175,6 +177,7 @@ mgrepl_shmem_startup(void)
 			pg_atomic_init_u64(&slot->waited_in_vain, 0);
 			pg_atomic_init_u64(&slot->waits_until, 0);
 			pg_atomic_init_u64(&slot->waits_reserved, 0);
+			pg_atomic_init_u64(&slot->blocked_since_us, 0);
 		}
 	}
 	mgrepl_verify_shmem_init();

@@ -47,6 +47,7 @@
 #include "pg/ddl/rolling.h"
 #include "pg/ddl/statements.h"
 #include "pg/hooks/reads.h"
+#include "pg/hooks/snapshot_ids.h"
 #include "pg/hooks/utility.h"
 #include "pg/lock/cluster_locks.h"
 #include "pg/lock/locks.h"
@@ -268,6 +269,8 @@ mgrepl_ddl_process_utility(PlannedStmt *pstmt, const char *query_string, bool re
 	{
 		if (mgrepl_is_applier)
 			run_in_applier(&call);
+		else if (mgrepl_snapshot_ids_is_import(parsetree))
+			mgrepl_snapshot_ids_import(&call);
 		else
 			mgrepl_ddl_call(&call);
 		if (IsA(parsetree, VariableSetStmt))

@@ -109,17 +109,30 @@ typedef struct MgSlot
 	/* For people: waits until another node's reservation at this seqno has ended (pg/submit/reserved.c), 0: does not [atomic] */
 	pg_atomic_uint64 waits_reserved;
 
+	/* Since when it has waited for a transaction of another node (pg/conflict/readers.h), 0: it does not [atomic] */
+	pg_atomic_uint64 blocked_since_us;
+
 	char		bytes[MGREPL_SLOT_BYTES];	/* the writeset [owner: backend until SUBMITTED] */
 } MgSlot;
 
 /* ---- monitor: strict commit order ---- */
 typedef mg_order_entry MgOrderEntry;
 
+/* An applier's wait for local readers (pg/conflict/readers.h). */
+typedef struct MgReaderWait
+{
+	uint32		limit_ms;		/* of its writeset; 0: it spares no reader [owner: applier; read alone] */
+	int			reader_pid;		/* the last one that it waited for [owner: resolver, before waited_us] */
+	pg_atomic_uint64 waited_us; /* in all attempts at this writeset [atomic] */
+	pg_atomic_uint64 exporter;	/* virtual transaction ID to wait for before the next attempt; 0: none [atomic] */
+} MgReaderWait;
+
 typedef struct MgApplier
 {
 	int			pid;			/* 0: none [lock] */
 	pg_atomic_uint32 blocked;	/* it was found waiting for a lock, and the resolver has not looked yet [atomic] */
 	pg_atomic_uint64 meets_prepared;	/* it is cancelled at this seqno for a prepared transaction's lock; 0: not [atomic] */
+	MgReaderWait readers;
 } MgApplier;
 
 typedef struct MgMonitor

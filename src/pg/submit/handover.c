@@ -385,7 +385,7 @@ wait_is_over(MgSlot *slot, mg_trx_state state, int64 deadline)
 		return "the connection is being terminated";
 	if (MgTimedOut())
 		return "transaction_timeout has expired";
-	if (QueryCancelPending)
+	if (QueryCancelPending && !mgrepl_confirm_withdraws(slot))
 		return "the wait was canceled";
 	if (deadline != 0 && now_us() >= deadline)
 		return "mgrepl.commit_timeout has expired";

@@ -37,6 +37,7 @@
 
 #include "core/writeset.h"
 #include "pg/conflict/bfabort.h"
+#include "pg/conflict/readers.h"
 #include "pg/node/order.h"
 #include "pg/node/shmem.h"
 #include "pg/submit/reserved.h"
@@ -150,6 +151,7 @@ static void
 show_no_wait(int code, Datum arg)
 {
 	pg_atomic_write_u64(&mgrepl_my_slot()->waits_reserved, 0);
+	mgrepl_readers_wait_end();
 }
 
 typedef enum Wait
@@ -170,6 +172,7 @@ wait_while_reserved(const mg_key *keys, uint32 n, uint64 seqno, bool are_places)
 	if (!find_in_the_way(keys, n, seqno, &by))
 		return WAIT_NEEDLESS;
 	ConditionVariablePrepareToSleep(changed);
+	mgrepl_readers_wait_begin();
 	PG_ENSURE_ERROR_CLEANUP(show_no_wait, (Datum) 0);
 	{
 		while (find_in_the_way(keys, n, seqno, &by))

@@ -565,8 +565,8 @@ define_cluster(void)
 							&mgrepl_retry_autocommit, 1000, 0, INT_MAX,
 							PGC_USERSET, 0, NULL, NULL, NULL);
 	DefineCustomIntVariable("mgrepl.ddl_wait_timeout",
-							"Maximum time that a write waits for DDL that another node runs on the same object; 0 means no limit.",
-							"On timeout, the statement fails with a serialization failure. lock_timeout also limits this wait.",
+							"Maximum time that a write waits for DDL on another node, or transparent DDL for readers there; 0 means no limit.",
+							"On timeout, the statement fails. lock_timeout also limits this wait.",
 							&mgrepl_ddl_wait_timeout_ms, 60000, 0, INT_MAX,
 							PGC_USERSET, GUC_UNIT_MS, NULL, NULL, NULL);
 	DefineCustomIntVariable("mgrepl.ddl_idle_timeout",
