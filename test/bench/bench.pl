@@ -23,7 +23,8 @@
 # transactions.  A second, short run of the same load is counted: CPU, context
 # switches and system calls of each kind of process and thread.  It is apart
 # because counting costs time.  With BENCH_PROFILE a third one tells the functions
-# (profile.pl).  Large transactions and idle systems: large.pl.
+# (profile.pl).  Large transactions and idle systems: large.pl.  Transparent against
+# optimistic mode: modes.pl.
 
 use strict;
 use warnings;
@@ -33,6 +34,7 @@ use List::Util qw(shuffle sum0);
 use Time::HiRes qw(time);
 
 require "$FindBin::RealBin/large.pl";
+require "$FindBin::RealBin/modes.pl";
 require "$FindBin::RealBin/profile.pl";
 
 my $work    = $ENV{BENCH_WORK} or die "called by test/bench/run\n";
@@ -176,8 +178,8 @@ sub wait_for
 
 sub fill
 {
-	my ($s) = @_;
-	run("$bin/pgbench", '-h', $work, '-p', $s->{port}, '-U', 'postgres', '-i', '-q', '-s', $scale, 'postgres');
+	my ($s, $own_scale) = @_;
+	run("$bin/pgbench", '-h', $work, '-p', $s->{port}, '-U', 'postgres', '-i', '-q', '-s', $own_scale // $scale, 'postgres');
 	return;
 }
 
@@ -227,6 +229,7 @@ sub json
 }
 
 # pgbench's clients, spread over the servers, for so many seconds: a pipe and a process number for each server.
+# The script is a name, or a reference to pgbench's options.
 sub load_begin
 {
 	my ($script, $n, $from, $for, $log) = @_;
@@ -234,23 +237,24 @@ sub load_begin
 
 	# pgbench cannot retry a PREPARE that meets 40001 at its first execution: not prepared where conflicts are many.
 	my $protocol = $script eq 'tpcb-like' ? 'extended' : 'prepared';
+	my $options = ref $script ? "@$script"
+	  : "-M $protocol --max-tries=0 " . ($script eq 'one-row-update' ? "-D scale=$scale -f '$work/one-row-update.sql'" : "-b $script");
 	my @pgbench;
 	for my $k (grep { $share[$_] > 0 } 0 .. $#$from)
 	{
-		my $pid = open my $p, '-|', "exec $bin/pgbench -h '$work' -p $from->[$k]{port} -U postgres -n -M $protocol -T $for"
+		my $pid = open my $p, '-|', "exec $bin/pgbench -h '$work' -p $from->[$k]{port} -U postgres -n -T $for"
 		  . " -c $share[$k] -j " . ($share[$k] < 4 ? $share[$k] : 4)
-		  . ($script eq 'one-row-update' ? " -D scale=$scale -f '$work/one-row-update.sql'" : " -b $script")
-		  . " --max-tries=0" . ($log ? " -l --log-prefix=$log.$k" : '') . " postgres 2>&1" or die $!;
+		  . " -D server=$k $options" . ($log ? " -l --log-prefix=$log.$k" : '') . " postgres 2>&1" or die $!;
 		push @pgbench, { pipe => $p, pid => $pid };
 		$running{$pid} = 1;
 	}
 	return @pgbench;
 }
 
-# Transactions done, a second, and retries.
+# Transactions done, a second, retries, and transactions that failed.
 sub load_end
 {
-	my ($done, $tps, $retries) = (0, 0, 0);
+	my ($done, $tps, $retries, $failed) = (0, 0, 0, 0);
 	for my $pgbench (@_)
 	{
 		my $p = $pgbench->{pipe};
@@ -260,8 +264,9 @@ sub load_end
 		$done    += $1 if $out =~ /number of transactions actually processed: (\d+)/;
 		$tps     += $1 if $out =~ /^tps = ([\d.]+)/m;
 		$retries += $1 if $out =~ /total number of retries: (\d+)/;
+		$failed  += $1 if $out =~ /^number of failed transactions: (\d+)/m;
 	}
-	return ($done, $tps, $retries);
+	return ($done, $tps, $retries, $failed);
 }
 
 sub put_load
@@ -383,35 +388,45 @@ sub ratio
 	return $other && $other->{$what} ? sprintf('%.2f', $run->{$what} / $other->{$what}) : undef;
 }
 
-# Runs one script with n clients on the systems, in turns; prints the figures.
-sub measure
+# Runs one script with n clients on the systems, in turns, for so many seconds each.  Adds the figures to each run.
+sub run_in_turns
 {
-	my ($script, $n, @systems) = @_;
-	my @runs = map { +{ %$_, log => "$work/pgbench_log.$_->{name}", from => $n == 1 ? [ $_->{targets}[-1] ] : $_->{targets} } }
-	  grep { !$filter || "$_->{name} $script $n" =~ $filter } @systems;
-	my %run = map { $_->{name} => $_ } @runs;
+	my ($script, $n, $for, @runs) = @_;
 
 	for my $run (@runs)
 	{
+		$run->{log} = "$work/pgbench_log.$run->{name}";
 		$run->{pgbench} = [ load_begin($script, $n, $run->{from}, 86400, $run->{log}) ];
 		take_turn($run, 1);		# sessions connect, and fill their caches
 		@$run{ 'turns', 'cpu' } = ([], 0);
 		$run->{stages} = { $run->{name} =~ /^mgrepl/ ? stages(@{ $run->{servers} }) : () };
 	}
-	for (1 .. $seconds / $turn)
+	for (1 .. $for / $turn)
 	{
 		take_turn($_, $turn) for shuffle @runs;
 	}
 	for my $run (@runs)
 	{
 		kill $_, map { $_->{pid} } @{ $run->{pgbench} } for 'ALRM', 'CONT';	# its time is over
-		$run->{retries} = (load_end(@{ $run->{pgbench} }))[2];
+		@$run{ 'succeeded', 'retries', 'failed' } = (load_end(@{ $run->{pgbench} }))[ 0, 2, 3 ];
 		my ($done, @ms) = read_turns($run);
-		die "$run->{name}: no transaction has ended ($script $n)\n" if !@ms;
+		die "$run->{name}: no transaction has ended (" . (ref $script ? "@$script" : $script) . " $n)\n" if !@ms;
 		$run->{tps} = $done / sum0(map { $_->[1] - $_->[0] } @{ $run->{turns} });
 		$run->{cpu} *= 1000 / $done;
 		@$run{ 'median', 'p99' } = @ms[ $#ms / 2, $#ms * 0.99 ];
 	}
+	return;
+}
+
+# Prints the figures of one script with n clients.
+sub measure
+{
+	my ($script, $n, @systems) = @_;
+	my @runs = map { +{ %$_, from => $n == 1 ? [ $_->{targets}[-1] ] : $_->{targets} } }
+	  grep { !$filter || "$_->{name} $script $n" =~ $filter } @systems;
+	my %run = map { $_->{name} => $_ } @runs;
+
+	run_in_turns($script, $n, $seconds, @runs);
 	for my $run (@runs)
 	{
 		my @names = (system => $run->{name}, script => $script, clients => $n);
@@ -475,7 +490,7 @@ sub make_standbys
 
 sub make_cluster
 {
-	my ($name, $settings, $keys) = @_;
+	my ($name, $settings, $keys, $own_scale) = @_;
 	my @address = map { '127.0.0.1:' . free_port() } 1 .. 3;
 	my $node_conf = sub {
 		my ($i) = @_;
@@ -486,7 +501,7 @@ sub make_cluster
 	};
 	run('sh', '-c', "'$bin/mgreplctl' keygen --name=node$_ '$work/$name-$_.key' >>'$work/$name.peers'") for $keys ? 1 .. 3 : ();
 	my @nodes = new_server("$name-1", conf => $node_conf->(1));
-	fill($nodes[0]);
+	fill($nodes[0], $own_scale);
 	query($nodes[0], 'CREATE EXTENSION mgrepl');
 	wait_for($nodes[0], "SELECT count(*) FROM pg_stat_activity WHERE backend_type = 'mgrepl provider'", 1);
 	query($nodes[0], 'SELECT mgrepl.bootstrap()');
@@ -526,3 +541,4 @@ for my $script (@scripts)
 }
 measure_large(@systems);
 stop(reverse @{ $_->{servers} }) for @systems;
+measure_modes($work, $perf ? $counted : 0);
