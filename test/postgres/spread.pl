@@ -156,7 +156,7 @@ sub listed
 sub is_expected
 {
 	my ($spec, $result) = @_;
-	return scalar grep { slurp_file($_) eq $result } glob "$source/expected/$spec.out $source/expected/${spec}_[0-9].out";
+	return scalar grep { -e && slurp_file($_) eq $result } glob "$source/expected/$spec.out $source/expected/${spec}_[0-9].out";
 }
 
 # "3 of 14 permutations", and the start of the first one that differs, as a diff.
