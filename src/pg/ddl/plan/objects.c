@@ -724,11 +724,11 @@ mgrepl_ddl_on_schemas(DdlPlan *plan, List *names)
 }
 
 static bool
-is_permanent(RangeVar *rv)
+has_persistence(RangeVar *rv, char persistence)
 {
 	Oid			relid = RangeVarGetRelid(rv, NoLock, true);
 
-	return OidIsValid(relid) && get_rel_persistence(relid) == RELPERSISTENCE_PERMANENT;
+	return OidIsValid(relid) && get_rel_persistence(relid) == persistence;
 }
 
 /* Another table that has to be everywhere as well: if it is temporary, PostgreSQL says what is wrong with that. */
@@ -753,10 +753,20 @@ mgrepl_ddl_on_foreign_keys(DdlPlan *plan, List *constraints)
 
 		if (constraint->contype != CONSTR_FOREIGN || constraint->pktable == NULL)
 			continue;
-		if (plan->unlogged && is_permanent(constraint->pktable))
+		if (plan->unlogged && has_persistence(constraint->pktable, RELPERSISTENCE_PERMANENT))
 		{
 			mgrepl_ddl_refuse(plan, "would make an unlogged table, whose rows exist on one node only, reference a replicated table",
 							  "Use a logged table.");
+			return;
+		}
+
+		/* PostgreSQL's own error would puzzle a user who has specified UNLOGGED. */
+		if (!plan->unlogged && mgrepl_is_transparent() &&
+			has_persistence(constraint->pktable, RELPERSISTENCE_UNLOGGED))
+		{
+			mgrepl_ddl_refuse(plan, "would make a replicated table reference an unlogged table",
+							  "In transparent mode, new unlogged tables are replicated. "
+							  "Run ALTER TABLE ... SET LOGGED on the referenced table first.");
 			return;
 		}
 		mgrepl_ddl_on_partner(plan, constraint->pktable);

@@ -1,0 +1,19 @@
+/*
+ * pg/capture/unlogged_writes.h - warns that the rows of an unlogged table are not replicated.
+ *
+ * A session gets one WARNING for each table.  It gets none if it replicates nothing.
+ */
+#ifndef MGREPL_CAPTURE_UNLOGGED_WRITES_H
+#define MGREPL_CAPTURE_UNLOGGED_WRITES_H
+
+#include "postgres.h"
+
+#include "executor/execdesc.h"
+
+/* Call after ExecutorFinish, when the partitions that have received rows are known. */
+extern void mgrepl_unlogged_after_finish(const QueryDesc *query);
+
+/* Call after a utility statement has succeeded. */
+extern void mgrepl_unlogged_after_utility(Node *parsetree);
+
+#endif							/* MGREPL_CAPTURE_UNLOGGED_WRITES_H */
