@@ -6,6 +6,7 @@
  */
 #include "postgres.h"
 
+#include "access/htup_details.h"
 #include "access/relation.h"
 #include "catalog/namespace.h"
 #include "partitioning/partdesc.h"
@@ -14,6 +15,7 @@
 #include "utils/hsearch.h"
 #include "utils/lsyscache.h"
 #include "utils/rel.h"
+#include "utils/syscache.h"
 
 #include "pg/capture/unlogged_writes.h"
 #include "pg/catalog/ddl_tree.h"
@@ -59,6 +61,39 @@ mgrepl_unlogged_after_finish(const QueryDesc *query)
 		note_write(lfirst_node(ResultRelInfo, lc)->ri_RelationDesc);
 	foreach(lc, query->estate->es_tuple_routing_result_relations)
 		note_write(lfirst_node(ResultRelInfo, lc)->ri_RelationDesc);
+}
+
+/* Unlike get_rel_persistence(), this accepts a table that was dropped concurrently. */
+static bool
+is_unlogged(Oid relid)
+{
+	HeapTuple	tuple = SearchSysCache1(RELOID, ObjectIdGetDatum(relid));
+	bool		unlogged;
+
+	if (!HeapTupleIsValid(tuple))
+		return false;
+	unlogged = ((Form_pg_class) GETSTRUCT(tuple))->relpersistence == RELPERSISTENCE_UNLOGGED;
+	ReleaseSysCache(tuple);
+	return unlogged;
+}
+
+void
+mgrepl_unlogged_before_utility(const Node *parsetree)
+{
+	const CopyStmt *copy = (const CopyStmt *) parsetree;
+	Oid			relid;
+	Relation	rel;
+
+	if (!IsA(parsetree, CopyStmt) || !copy->is_from || !mgrepl_ddl_is_replicated_here())
+		return;
+	relid = RangeVarGetRelid(copy->relation, NoLock, true);
+	if (!OidIsValid(relid) || !is_unlogged(relid))
+		return;
+	rel = try_relation_open(relid, AccessShareLock);
+	if (rel == NULL)
+		return;
+	note_write(rel);
+	relation_close(rel, AccessShareLock);
 }
 
 /* The locks show which tables and partitions the statement has written. */

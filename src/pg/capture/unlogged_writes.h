@@ -13,6 +13,9 @@
 /* Call after ExecutorFinish, when the partitions that have received rows are known. */
 extern void mgrepl_unlogged_after_finish(const QueryDesc *query);
 
+/* Call before a utility statement.  Some clients overlook a warning that follows COPY's data. */
+extern void mgrepl_unlogged_before_utility(const Node *parsetree);
+
 /* Call after a utility statement has succeeded. */
 extern void mgrepl_unlogged_after_utility(Node *parsetree);
 
