@@ -41,6 +41,7 @@
 #include "pg/admin/admission.h"
 #include "pg/admin/answer.h"
 #include "pg/commit/token.h"
+#include "pg/cron/claim.h"
 #include "pg/node/shmem.h"
 #include "pg/util/compat.h"
 #include "pg/util/guc.h"
@@ -356,6 +357,7 @@ mgrepl_notifier_main(Datum arg)
 		mgrepl_ask_answer_all(mgrepl_errand_start);
 		pause = Min(mgrepl_databases_watch(), mgrepl_admission_watch());
 		pause = mgrepl_token_watch(pause);
+		pause = mgrepl_cron_watch(pause);
 		MemoryContextReset(scratch);
 		MemoryContextSwitchTo(scratch);
 		if (command_is_done() && mgrepl_notify_command[0] != '\0')

@@ -514,5 +514,5 @@ $c->settle;
 everywhere(2, q{UPDATE journal SET what = what || ', seen' WHERE kind = 3; DELETE FROM journal WHERE kind > 7}, 'large statements on a table without any index');
 
 $c->may_differ(qr/item_hour/);	# it holds what the time zone of whoever wrote the row said
-$c->log_clean('no errors in the logs', qr/ (2BP01|0A000|42501|55000|23505|23P01) /);
+$c->log_clean('no errors in the logs', qr/ (2BP01|0A000|42501|55000|23505|23P01) |unlogged table "astray" are not replicated/);
 done_testing();

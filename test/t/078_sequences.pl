@@ -198,6 +198,7 @@ DROP ROLE seq_user;
 		IPC::Run::run(\@cmd, '<', '/dev/null', '>&', \$out{$db}, IPC::Run::timeout(MgCluster::limit_s()));
 		$out{$db} =~ s/^LOCATION:.*\n//mg;		# where in the source
 	}
+	ok($out{postgres} =~ s/^.*unlogged table "u" are not replicated\nDETAIL:.*\nHINT:.*\n//m, 'the cluster warns about the unlogged table');
 	my @shared = split /\n/, $out{postgres};
 	my @plain = split /\n/, $out{plain};
 	is($plain[-1], 'DROP ROLE', 'the script has run');

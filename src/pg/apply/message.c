@@ -9,6 +9,7 @@
 #include "pg/commit/mark.h"
 #include "pg/commit/token.h"
 #include "pg/commit/verify_shared.h"
+#include "pg/cron/claim.h"
 #include "pg/ddl/reconcile/before.h"
 #include "pg/ddl/reconcile/built_on.h"
 #include "pg/ddl/reconcile/digest.h"
@@ -45,6 +46,8 @@ mgrepl_apply_message(const mg_event *event, mg_seqno seqno)
 		mgrepl_ddl_note_about_index();
 	if (!r.bad && kind == MG_MESSAGE_FENCE)
 		mgrepl_token_apply_fence(&r);
+	if (!r.bad && kind == MG_MESSAGE_CRON)
+		mgrepl_cron_apply(&r);
 	if (!r.bad && kind == MG_MESSAGE_ADOPT)
 		mgrepl_pending_adopt(&r);
 	if (!r.bad && kind == MG_MESSAGE_REFILLED)

@@ -18,8 +18,10 @@
 
 #include "pg/capture/hide.h"
 #include "pg/capture/taken_back.h"
+#include "pg/capture/unlogged_writes.h"
 #include "pg/conflict/bfabort.h"
 #include "pg/conflict/block_end.h"
+#include "pg/cron/job.h"
 #include "pg/ddl/access.h"
 #include "pg/ddl/call.h"
 #include "pg/ddl/constants.h"
@@ -96,6 +98,7 @@ on_client_authentication(Port *port, int status)
 static void
 on_post_parse_analyze(ParseState *pstate, Query *query, JumbleState *jstate)
 {
+	mgrepl_cron_before_statement(pstate, query);
 	mgrepl_reserved_after_analysis(pstate, query);
 	if (prev_post_parse_analyze != NULL)
 		prev_post_parse_analyze(pstate, query, jstate);
@@ -194,6 +197,7 @@ on_executor_finish(QueryDesc *query)
 	}
 	PG_END_TRY();
 
+	mgrepl_unlogged_after_finish(query);
 	mgrepl_hide_after_finish(query);
 	mgrepl_retry_after_finish(query);
 }
@@ -208,7 +212,9 @@ run_utility(PlannedStmt *pstmt, const char *text, bool read_only_tree,
 
 	if (context == PROCESS_UTILITY_TOPLEVEL)
 		pstmt = mgrepl_dump_before_utility(pstmt, text, &loans);
+	mgrepl_unlogged_before_utility(pstmt->utilityStmt);
 	mgrepl_ddl_process_utility(pstmt, text, read_only_tree, context, params, env, dest, qc);
+	mgrepl_unlogged_after_utility(pstmt->utilityStmt);
 	mgrepl_dump_end_loans(loans);
 }
 

@@ -15,6 +15,7 @@
 #include "pg/capture/taken_back.h"
 #include "pg/commit/token.h"
 #include "pg/commit/verify_shared.h"
+#include "pg/cron/claim.h"
 #include "pg/hooks/shmem_init.h"
 #include "pg/node/ahead.h"
 #include "pg/node/donor.h"
@@ -59,6 +60,7 @@ mgrepl_shmem_request(void)
 {
 	RequestAddinShmemSpace(add_size(add_size(shared_size(), recent_size()), add_size(mgrepl_sequence_shmem_size(), mgrepl_taken_back_shmem_size())));
 	RequestAddinShmemSpace(mgrepl_token_shmem_size());
+	RequestAddinShmemSpace(mgrepl_cron_shmem_size());
 	RequestNamedLWLockTranche(TRANCHE, 1);
 	RequestAddinShmemSpace(mgrepl_verify_shmem_size());
 }
@@ -181,6 +183,7 @@ mgrepl_shmem_startup(void)
 	mgrepl_sequence_shmem_init();
 	mgrepl_taken_back_shmem_init();
 	mgrepl_token_shmem_init();
+	mgrepl_cron_shmem_init();
 	if (recent_size() > 0)
 	{
 		mgrepl_recent = ShmemInitStruct("mgrepl recent", recent_size(), &found);

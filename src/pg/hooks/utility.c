@@ -39,6 +39,7 @@
 #include "pg/ddl/events.h"
 #include "pg/ddl/local_changes.h"
 #include "pg/ddl/origin.h"
+#include "pg/ddl/plan/persistence.h"
 #include "pg/ddl/plan/shared.h"
 #include "pg/ddl/reconcile/indexes.h"
 #include "pg/ddl/reconcile/inlined.h"
@@ -315,5 +316,7 @@ mgrepl_ddl_process_utility(PlannedStmt *pstmt, const char *query_string, bool re
 	}
 	if (IsA(parsetree, VacuumStmt) && !RecoveryInProgress())
 		XLogFlush(mgrepl_position_wal_end());	/* a page is all-visible only when its commits are flushed */
+	if (mgrepl_is_transparent())
+		mgrepl_ddl_keep_logged(&call.pstmt, &call.query_string);
 	run_on_origin(&call);
 }

@@ -62,6 +62,9 @@
 /* behind all rows: the writeset is confirmed (pg/submit/confirm.h) */
 #define MG_MESSAGE_CONFIRM	136
 
+/* alone: u64 job, u64 scheduled time, u32 member, u32 its restart generation (pg/cron/claim.c) */
+#define MG_MESSAGE_CRON		174
+
 /* 16 bytes: the transaction with this token must not commit any more (pg/commit/token.h) */
 #define MG_MESSAGE_FENCE	160
 
