@@ -76,7 +76,25 @@ is(behind(sprintf($plus_one, 24), sub {
 }), '24|2|24|9', 'and columns that the table has got meanwhile');
 $c->same_content('all nodes have the same');
 
-told('an answer that is long only at the second try', answer('UPDATE counters SET n = 1000 WHERE id = 25', q{UPDATE counters SET n = n + 1 WHERE id = 25 RETURNING repeat('x', 100 * n)}), '40001');
+my $long = q{UPDATE counters SET n = n + 1 WHERE id = 25 RETURNING repeat('x', 100 * n)};
+is(length answer('UPDATE counters SET n = 999 WHERE id = 25', $long)->{out}, 100_000, 'an answer that fits into work_mem');
+$s->run(q{SET work_mem = '64kB'; UPDATE counters SET n = 0 WHERE id = 25});
+told('an answer that is too long only at the second try', answer('UPDATE counters SET n = 1000 WHERE id = 25', $long), '40001');
+$s->run('RESET work_mem');
+
+# ---- utility statements that run queries ----
+$c->sql(1, q{INSERT INTO counters VALUES (40, 0, 40);
+	CREATE PROCEDURE add_one(INOUT result int, commits bool = false) LANGUAGE plpgsql AS
+		'BEGIN result := plus_one(40); IF commits THEN COMMIT; END IF; END';
+	CREATE FUNCTION loops() RETURNS int LANGUAGE plpgsql AS
+		'DECLARE i int; BEGIN PERFORM plus_one(40); FOR i IN SELECT n FROM counters WHERE id = 40 LOOP RETURN i; END LOOP; END'});
+$c->settle;
+$s->run('PREPARE of_row (int) AS UPDATE counters SET n = n + 1 WHERE id = $1 RETURNING n');
+told('EXECUTE', answer(sprintf($plus_one, 40), 'EXECUTE of_row(40)'), 2);
+told('CALL', answer(sprintf($plus_one, 40), 'CALL add_one(0)'), 4);
+told('DO', answer(sprintf($plus_one, 40), q{DO 'BEGIN PERFORM plus_one(40); END'}), '');
+told('a function that opens a cursor after its write', answer(sprintf($plus_one, 40), 'SELECT loops()'), 8);
+told('a procedure that loses at its own COMMIT', answer(sprintf($plus_one, 40), 'CALL add_one(0, true)'), '40001');
 
 # ---- not what its client has to decide ----
 told('a transaction block', answer(sprintf($plus_one, 6), 'BEGIN; ' . sprintf($plus_one, 6) . '; COMMIT'), '40001');
@@ -190,7 +208,7 @@ sub message
 
 sub parse   { my ($name, $sql) = @_; return message(P => "$name\0$sql\0\0\0") }
 sub bind_to { my ($name) = @_;       return message(B => "$name\0$name\0" . "\0" x 6) }
-sub execute { my ($name) = @_;       return message(E => "$name\0" . "\0" x 4) }
+sub execute { my ($name, $rows) = @_; return message(E => "$name\0" . pack 'N', $rows // 0) }
 
 syswrite $wire, message('', pack('N', 196608) . "user\0" . $c->sql(2, 'SELECT current_user') . "\0database\0postgres\0\0");
 heard();
@@ -212,6 +230,8 @@ syswrite $wire, message(Q => 'PREPARE by_sql AS ' . sprintf($plus_one, 21) . " R
 heard();
 for (
 	[ 'Close behind Execute', 18, parse('', sprintf($plus_one, 18) . ' RETURNING n') . bind_to('') . execute('') . message(C => "P\0"), '1 2 D2 C 3 Z' ],
+	[ 'a row limit', 40, parse('', sprintf($plus_one, 40) . ' RETURNING n') . bind_to('') . execute('', 1), '1 2 D11 s Z' ],
+	[ 'a row limit that the retry does not reach', 40, parse('', sprintf($plus_one, 40) . ' AND n = 11 RETURNING n') . bind_to('') . execute('', 1), '1 2 C Z' ],
 	[ 'Describe behind Execute', 19, parse('', sprintf($plus_one, 19) . ' RETURNING n') . bind_to('') . execute('') . message(D => "P\0"), '1 2 D1 C T E40001 Z' ],
 	[ 'two portals, bound before', 20, parse('a', sprintf($plus_one, 20)) . parse('b', 'SELECT plus_one(22)') . bind_to('a') . bind_to('b') . execute('a') . execute('b'), '1 1 2 2 C D1 C E40001 Z' ],
 	[ 'a statement that SQL has prepared', 21, message(B => "\0by_sql\0" . "\0" x 6) . execute(''), '2 D1 C E40001 Z' ])
@@ -321,6 +341,7 @@ told('an older one that it has deallocated is gone', answer(sprintf($plus_one, 2
 	told('a notice behind a write costs no try', $r, 0);
 	like($r->{err}, qr/written.*written/s, '... and the client gets that of each');
 }
+told('a program that it has run', answer(sprintf($plus_one, 25), q{SELECT says($$COPY (SELECT WHERE false) TO PROGRAM 'true'$$)}), '40001');
 told('a replication slot that it has made stays', answer(sprintf($plus_one, 25), q{SELECT plus_one(25) FROM pg_create_physical_replication_slot('made')}), '40001');
 told('... and so does the end of one', answer(sprintf($plus_one, 25), q{SELECT plus_one(25) FROM pg_drop_replication_slot('made')}), '40001');
 $s->run('DECLARE older CURSOR WITH HOLD FOR SELECT 1');

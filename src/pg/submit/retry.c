@@ -1,33 +1,29 @@
 /*
  * pg/submit/retry.c - see retry.h.
  *
- * Why: two clients that change one row on two nodes meet, and one of them gets 40001.
- * One that has said BEGIN has read something before it wrote, and only it knows whether
- * that still holds.  Of a single statement the node knows as much as its client.
+ * A client that has sent BEGIN may have acted on what it read, so only the client can repeat its
+ * transaction.  About a single statement the node knows as much as the client.  Such a statement
+ * can lose in three phases.
  *
- * How: when such a statement has ended, and has captured something, its text and
- * parameters are noted, and from then on the answer to its client is held back.  If
- * the COMMIT fails with 40001, the transaction is rolled back inside PostgreSQL's own
- * commit, when the callback has it and nothing of the statement is active any more.
- * The statement runs again as the client's message would run it, through a portal, in a
- * transaction of its own, and gives a new answer.  PostgreSQL's commit then goes on with an
- * empty transaction.
+ * While it runs, an applier cancels it.  The error is caught in the outermost executor or utility
+ * hook.  The transaction is replaced under the client's portal (pg/patch/portal.h), and the
+ * statement starts again.  PostgreSQL sees one execution.
  *
- * The answer is held back because what it says (how many rows; RETURNING) can be another
- * one the second time.  In the simple protocol the client gets the rows before, and the
- * count behind the commit; in the extended one both before.  It is let go with the next
- * message that is none of it, when the client asks for it (Flush), or when it grows too long; before
- * the commit that also ends the statement's chance.  A notice in front of the answer passes.
+ * Between its end and the commit, no hook could catch an error.  The applier's cancel is therefore
+ * postponed, and the commit finds the transaction aborted.
  *
- * A SELECT sends its rows while it runs, and writes by the functions that it calls.  It is
- * noted when it has written, if no row has left by then.
+ * At the commit, it fails certification or is found aborted.  The transaction is rolled back inside
+ * PostgreSQL's own commit, where nothing of the statement is active.  The statement runs again
+ * through a new portal and commits, and PostgreSQL then commits an empty transaction.  For this,
+ * the text and parameters are noted when the statement has written or locked rows.
  *
- * Left to the client: what it has put into a block; CALL and DO, which may have committed
- * in between; what has written to foreign tables, which are committed by then, taken a
- * lock that outlives its transaction, or made, moved or dropped a replication slot; what has moved,
- * opened or closed a cursor WITH HOLD; what has said DISCARD, or DEALLOCATE of an older statement;
- * what would get currval() or lastval() of its own lost try; and a statement that has to make way
- * while it runs.
+ * From then on the answer to the client is held back, because the row count or the RETURNING values
+ * can differ in the next attempt.  The simple protocol sends the rows before the commit and the
+ * count after it; the extended protocol sends both before.  The answer is released by the next
+ * message that is not part of it, by a Flush, or when it grows too long.  If that happens before
+ * the commit, the statement cannot be retried.  A notice in front of the answer passes.
+ *
+ * A SELECT sends its rows while it runs.  It is noted only if no row has been sent yet.
  */
 #include "postgres.h"
 
@@ -37,12 +33,11 @@
 #include "executor/executor.h"
 #include "lib/stringinfo.h"
 #include "libpq/libpq.h"
+#include "libpq/pqformat.h"
 #include "miscadmin.h"
 #include "tcop/pquery.h"
 #include "tcop/tcopprot.h"
 #include "utils/datum.h"
-#include "utils/fmgroids.h"
-#include "utils/fmgrprotos.h"
 #include "utils/lsyscache.h"
 #include "utils/memutils.h"
 #include "utils/portal.h"
@@ -51,33 +46,32 @@
 #include "utils/timestamp.h"
 
 #include "pg/conflict/bfabort.h"
-#include "pg/conflict/make_way.h"
 #include "pg/node/ahead.h"
 #include "pg/node/counters.h"
+#include "pg/node/error.h"
 #include "pg/node/shmem.h"
-#include "pg/node/xact_status.h"
-#include "pg/patch/builtins.h"
+#include "pg/patch/portal.h"
 #include "pg/patch/process.h"
 #include "pg/submit/confirm.h"
 #include "pg/submit/reservation.h"
 #include "pg/submit/retry.h"
+#include "pg/submit/retry_reserve.h"
+#include "pg/util/clock.h"
 #include "pg/util/compat.h"
 #include "pg/util/guc.h"
 #include "pg/writeset/open_writeset.h"
 
-/* Of the text and of the parameters of a statement that is noted, and of an answer that is held back. */
-#define BYTES_MAX	65536
+/* The limit for the text, the parameters and the answer of a noted statement, each. */
+#define BYTES_MAX	((Size) Min(work_mem, 256 * 1024) * 1024)
+
+/* A larger buffer for the answer is freed after use. */
+#define KEPT_BYTES	65536
+
+/* For this long an applier's cancel can be postponed.  Only deferred triggers take so long. */
+#define POSTPONE_US	500000
 
 /* What stands before each message that is held back: its type, and its length. */
 #define HEAD_BYTES	(1 + sizeof(uint32))
-
-/* Cursors WITH HOLD of a session whose places are kept; and what stands for a place. */
-#define CURSORS_MAX		32
-#define PLACE_CLOSED	PG_UINT64_MAX
-#define PLACE_NEW		(PG_UINT64_MAX - 1)
-
-/* Statements that one try has prepared, and whose names are kept. */
-#define PREPARED_MAX	32
 
 static struct
 {
@@ -89,17 +83,33 @@ static struct
 	TupleDesc	result;			/* NULL: it returns no rows */
 	int16	   *formats;		/* of each column */
 	bool		described;		/* in the simple protocol the client knows its columns already */
+	long		row_limit;		/* at which its portal was suspended; 0: it was not */
 }			noted;
 static MemoryContext noted_cxt = NULL;
 static MemoryContext plan_cxt = NULL;	/* of the present try */
 
+/* The attempts at the client's current statement */
+static struct
+{
+	Portal		portal;			/* the client's, while the statement runs in it; else NULL */
+	LocalTransactionId first;
+	LocalTransactionId current;
+	int			lost;
+	int			lost_max;		/* mgrepl.retry_autocommit when it began */
+	uint64		winner;			/* the seqno that the last attempt lost against */
+	TimestampTz deadline;		/* statement_timeout covers all attempts; 0: none */
+}			attempts;
+
+/* The transaction that is between the end of its noted statement and its commit */
+static volatile LocalTransactionId ended = InvalidLocalTransactionId;
+
 static const PQcommMethods *client = NULL;	/* NULL: nothing is held back */
 static StringInfoData answer;
 static bool answer_is_whole;	/* its end is in it, so this is the extended protocol */
+static long rows;				/* in it */
 static int	closed;				/* so many portals or statements the client has closed behind it */
 static bool end_is_known;		/* it is in `answer`; the one that PostgreSQL will send is of the first try */
-static bool running = false;	/* the statement runs again */
-static LocalTransactionId outlived = InvalidLocalTransactionId; /* has done what a rollback does not undo */
+static bool running = false;	/* the statement runs again, inside the commit */
 
 /* ---- the answer ---- */
 
@@ -111,6 +121,7 @@ let_go(void)
 	if (to == NULL)
 		return;
 	client = NULL;
+	ended = InvalidLocalTransactionId;
 	mgrepl_process_restore_output(to);
 	for (int at = 0; at < answer.len;)
 	{
@@ -121,6 +132,11 @@ let_go(void)
 		at += HEAD_BYTES + len;
 	}
 	resetStringInfo(&answer);
+	if (answer.maxlen > KEPT_BYTES)
+	{
+		pfree(answer.data);
+		answer.data = NULL;
+	}
 	if (noted.lxid == MgProcLxid(MyProc))
 		noted.lxid = InvalidLocalTransactionId; /* it has been told */
 }
@@ -130,6 +146,7 @@ forget_answer(void)
 {
 	resetStringInfo(&answer);
 	answer_is_whole = false;
+	rows = 0;
 }
 
 static void
@@ -149,7 +166,7 @@ belongs_to_answer(char type, size_t len)
 	if (running || end_is_known)
 		return type != 'E' && type != 'N';
 	return noted.lxid == MgProcLxid(MyProc) && answer.len + len + HEAD_BYTES <= BYTES_MAX &&
-		(answer_is_whole ? type == '3' : type == 'T' || type == 'D' || type == 'C');
+		(answer_is_whole ? type == '3' : type == 'T' || type == 'D' || type == 'C' || type == 's');
 }
 
 static int
@@ -163,6 +180,8 @@ put_message(char type, const char *bytes, size_t len)
 	}
 	if (running && type == 'T' && noted.described)
 		return 0;
+	if (type == 'T' && noted.described && answer.len == 0)
+		return client->putmessage(type, bytes, len);
 	if (running && type == 'D' && answer.len + len + HEAD_BYTES > BYTES_MAX)
 	{
 		mgrepl_retry_outlives();	/* nor would a third answer be shorter */
@@ -180,10 +199,14 @@ put_message(char type, const char *bytes, size_t len)
 		return pq_putmessage(type, bytes, len);
 	}
 	append(type, bytes, len);
+	if (type == 'D')
+		rows++;
+	else if (type == 's' && !running)
+		noted.row_limit = rows;
 	if (type == '3')
 		closed++;
 	else
-		answer_is_whole = type == 'C';
+		answer_is_whole = type == 'C' || type == 's';
 	return 0;
 }
 
@@ -235,140 +258,6 @@ hold_back(void)
 	client = mgrepl_process_divert_output(&holding_back);
 }
 
-/* ---- PREPARE in a function ---- */
-
-/* No rollback takes it back, and the next try would find the name taken. */
-static List *prepared = NIL;	/* names (String); in TopTransactionContext */
-static LocalTransactionId prepared_by = InvalidLocalTransactionId;
-
-static List *
-prepared_now(void)
-{
-	return prepared_by == MgProcLxid(MyProc) ? prepared : NIL;
-}
-
-static void
-note_prepared(const char *name)
-{
-	MemoryContext caller;
-
-	if (FetchPreparedStatement(name, false) != NULL)
-		return;					/* it fails */
-	caller = MemoryContextSwitchTo(TopTransactionContext);
-	prepared = prepared_now();
-	prepared_by = MgProcLxid(MyProc);
-	if (list_length(prepared) < PREPARED_MAX)
-		prepared = list_append_unique(prepared, makeString(pstrdup(name)));
-	else
-		mgrepl_retry_outlives();
-	MemoryContextSwitchTo(caller);
-}
-
-void
-mgrepl_retry_before_utility(const Node *parsetree)
-{
-	mgrepl_retry_forget();
-	if (IsA(parsetree, PrepareStmt))
-		note_prepared(((const PrepareStmt *) parsetree)->name);
-	else if (IsA(parsetree, DiscardStmt))
-		mgrepl_retry_outlives();
-	else if (IsA(parsetree, DeallocateStmt))
-	{
-		char	   *name = ((const DeallocateStmt *) parsetree)->name;	/* NULL: all */
-
-		if (name == NULL || !list_member(prepared_now(), makeString(name)))
-			mgrepl_retry_outlives();
-	}
-}
-
-static void
-drop_prepared(void)
-{
-	ListCell   *lc;
-
-	foreach(lc, prepared_now())
-		DropPreparedStatement(strVal(lfirst(lc)), false);
-}
-
-/* ---- cursors WITH HOLD ---- */
-
-/*
- * No rollback moves such a cursor back, and no hook hears of a function or trigger that fetches
- * from one.  So their places are compared with those at the end of the last transaction.
- */
-static struct
-{
-	char		name[NAMEDATALEN];
-	uint64		place;
-}			cursors[CURSORS_MAX];
-static int	n_cursors = 0;
-static bool too_many_cursors = false;	/* until all are closed: any may have moved */
-
-static uint64
-place_of(const char *name)
-{
-	Portal		portal = GetPortalByName(name);
-
-	return portal != NULL && portal->holdStore != NULL ? 2 * portal->portalPos + portal->atEnd : PLACE_CLOSED;
-}
-
-/* PostgreSQL runs its query to the end when the transaction of its DECLARE commits. */
-static void
-note_cursor(const char *name)
-{
-	int			i = 0;
-
-	while (i < n_cursors && strncmp(cursors[i].name, name, NAMEDATALEN - 1) != 0)
-		i++;
-	if (i == CURSORS_MAX)
-	{
-		too_many_cursors = true;
-		return;
-	}
-	n_cursors = Max(n_cursors, i + 1);
-	strlcpy(cursors[i].name, name, NAMEDATALEN);
-	cursors[i].place = PLACE_NEW;
-}
-
-static bool
-has_moved_cursor(void)
-{
-	for (int i = 0; i < n_cursors; i++)
-		if (place_of(cursors[i].name) != cursors[i].place)
-			return true;
-	return too_many_cursors;
-}
-
-/*
- * PostgreSQL takes a cursor out of its transaction before it asks whether that may commit.  This
- * puts it back, so that the rollback drops it.
- */
-static void
-give_back_to_transaction(const char *name)
-{
-	Portal		portal = GetPortalByName(name);
-
-	if (portal == NULL || portal->status != PORTAL_READY || portal->createSubid != InvalidSubTransactionId)
-		return;
-	MarkPortalFailed(portal);
-	portal->createSubid = TopSubTransactionId;
-}
-
-void
-mgrepl_retry_xact_end(bool is_commit)
-{
-	for (int i = n_cursors; i-- > 0;)
-	{
-		bool		goes = !is_commit && cursors[i].place == PLACE_NEW;
-
-		if (goes)
-			give_back_to_transaction(cursors[i].name);
-		if (goes || (cursors[i].place = place_of(cursors[i].name)) == PLACE_CLOSED)
-			cursors[i] = cursors[--n_cursors];
-	}
-	too_many_cursors = too_many_cursors && !ThereAreNoReadyPortals();
-}
-
 /* ---- the statement ---- */
 
 /* Is its text that of a PREPARE, and what else was sent with that? */
@@ -383,24 +272,53 @@ is_prepared_by_sql(Portal portal)
 	return statement == NULL || statement->from_sql;
 }
 
-/* Is the active portal what the client has sent, all of it, and a transaction by itself? */
+/* Is this the portal of the client's message, and not a cursor of a function? */
 static bool
-is_all(Portal portal)
+is_of_client(Portal portal)
 {
-	return list_length(portal->stmts) == 1 && !IsTransactionBlock() && (MyXactFlags & XACT_FLAGS_PIPELINING) == 0 &&
-		whereToSendOutput == DestRemote && strnlen(portal->sourceText, BYTES_MAX) < BYTES_MAX &&
-		debug_query_string != NULL && strcmp(debug_query_string, portal->sourceText) == 0 &&	/* not a cursor of a function */
-		(portal->cursorOptions & CURSOR_OPT_HOLD) == 0 &&	/* whose rows are fetched at the COMMIT of its DECLARE */
-		!is_prepared_by_sql(portal);
+	return debug_query_string != NULL && strcmp(debug_query_string, portal->sourceText) == 0;
 }
 
-/* Has it written all that it will, or told nothing of what it does? */
+/* A function can run a portal with the same text, but it has an error context of its own. */
 static bool
-can_be_noted(Portal portal, const QueryDesc *ended)
+is_top_level(void)
 {
-	if (portal->strategy == PORTAL_ONE_SELECT)
-		return portal->queryDesc != NULL && portal->queryDesc->estate->es_processed == 0;
-	return linitial(portal->stmts) == (void *) ended->plannedstmt;
+	return error_context_stack == NULL ||
+		(error_context_stack->callback == ParamsErrorCallback && error_context_stack->previous == NULL);
+}
+
+/* Is the active portal what the client has sent, all of it, and a transaction by itself? */
+static bool
+is_single_statement(void)
+{
+	Portal		portal = ActivePortal;
+
+	return !IsTransactionBlock() && attempts.portal == NULL && !running && portal != NULL &&
+		is_top_level() && list_length(portal->stmts) == 1 &&
+		(MyXactFlags & XACT_FLAGS_PIPELINING) == 0 && whereToSendOutput == DestRemote &&
+		(portal->cursorOptions & CURSOR_OPT_HOLD) == 0 &&	/* filled at the commit */
+		is_of_client(portal) && mgrepl_in_database();
+}
+
+static bool
+is_utility(Portal portal)
+{
+	return linitial_node(PlannedStmt, portal->stmts)->utilityStmt != NULL;
+}
+
+/* DDL has timeouts of its own, and a loss at a higher isolation level is the client's business. */
+static bool
+is_ordinary(void)
+{
+	return !IsolationUsesXactSnapshot() && !mgrepl_capture_has_statements() &&
+		!mgrepl_reservation_for_statement();
+}
+
+/* Other statements have a complete result before they send any of it. */
+static bool
+has_produced_rows(Portal portal)
+{
+	return portal->queryDesc != NULL && portal->queryDesc->estate->es_processed > 0;
 }
 
 static bool
@@ -427,7 +345,8 @@ note(Portal portal)
 {
 	MemoryContext caller;
 
-	if (!parameters_fit(portal->portalParams))
+	if (client != NULL || attempts.lost_max == 0 || has_produced_rows(portal) || is_prepared_by_sql(portal) ||
+		strlen(portal->sourceText) >= BYTES_MAX || !parameters_fit(portal->portalParams))
 		return;
 	if (noted_cxt == NULL)
 	{
@@ -440,6 +359,7 @@ note(Portal portal)
 	noted.name = portal->prepStmtName != NULL ? pstrdup(portal->prepStmtName) : NULL;
 	noted.tag = portal->commandTag;
 	noted.params = copyParamList(portal->portalParams);
+	noted.row_limit = 0;
 	noted.result = NULL;
 	noted.formats = NULL;
 	noted.described = portal->strategy == PORTAL_ONE_SELECT;
@@ -454,35 +374,56 @@ note(Portal portal)
 	hold_back();
 }
 
+/* A statement that has only locked rows can be aborted, too. */
+static void
+note_if_it_can_lose(Portal portal)
+{
+	if (attempts.current != MgProcLxid(MyProc))
+		return;					/* a procedure has committed */
+	if (!is_utility(portal) && mgrepl_capture_pending())
+		note(portal);
+	else if (TransactionIdIsValid(GetTopTransactionIdIfAny()) && is_ordinary() && mgrepl_clustered())
+		note(portal);
+}
+
 void
-mgrepl_retry_after_finish(QueryDesc *query)
+mgrepl_retry_after_finish(void)
 {
 	if (ActivePortal != NULL && (ActivePortal->cursorOptions & CURSOR_OPT_HOLD) != 0)
-		note_cursor(ActivePortal->name);
-	if (mgrepl_retry_autocommit > 0 && !running && client == NULL && ActivePortal != NULL && mgrepl_capture_pending() &&
-		is_all(ActivePortal) && can_be_noted(ActivePortal, query))
-		note(ActivePortal);
+		mgrepl_retry_effects_note_cursor(ActivePortal->name);
+	if (attempts.portal != NULL && attempts.portal->queryDesc != NULL)
+		note_if_it_can_lose(attempts.portal);
 }
 
 void
 mgrepl_retry_forget(void)
 {
-	/* Not one of a function that a SELECT calls, nor of a deferred trigger, when no portal is active any more. */
-	if (unlikely(client != NULL) && !running && ActivePortal != NULL && ActivePortal->queryDesc == NULL)
+	/* Not for a query of a function or of a deferred trigger. */
+	if (unlikely(client != NULL) && !running && attempts.portal == NULL && ActivePortal != NULL &&
+		ActivePortal->queryDesc == NULL && is_of_client(ActivePortal))
 		let_go();
 }
 
 void
-mgrepl_retry_outlives(void)
+mgrepl_retry_before_utility(const Node *parsetree)
 {
-	outlived = MgProcLxid(MyProc);
+	mgrepl_retry_forget();
+	mgrepl_retry_effects_note_utility(parsetree);
+}
+
+void
+mgrepl_retry_xact_end(bool is_commit)
+{
+	mgrepl_retry_reserve_end();
+	mgrepl_retry_effects_xact_end(is_commit);
 }
 
 bool
 mgrepl_retry_repeats(LocalTransactionId lxid)
 {
-	/* The tries have the numbers from that of the first one on. */
-	return running && lxid - noted.lxid < MgProcLxid(MyProc) - noted.lxid;
+	/* The attempts have consecutive IDs. */
+	return attempts.current == MgProcLxid(MyProc) &&
+		lxid - attempts.first < attempts.current - attempts.first;
 }
 
 void
@@ -498,63 +439,285 @@ mgrepl_retry_refuse_lost(LocalTransactionId lxid)
 			 errhint("Retry the transaction, including the statement that called nextval().")));
 }
 
-/* ---- once more ---- */
-
-/* Of the error that is being handled: NULL if it does not say that; else it is over. */
-static ErrorData *
-take_lost(void)
-{
-	MemoryContext caller = MemoryContextSwitchTo(noted_cxt);
-	ErrorData  *error = CopyErrorData();
-
-	MemoryContextSwitchTo(caller);
-	if (mgrepl_make_way_wrote_foreign() || has_moved_cursor() || (LocalTransactionIdIsValid(outlived) && outlived == MgProcLxid(MyProc)) ||
-		mgrepl_confirm_timed_out() ||
-		(error->sqlerrcode != ERRCODE_T_R_SERIALIZATION_FAILURE &&
-		 !(error->sqlerrcode == ERRCODE_QUERY_CANCELED && mgrepl_bfabort_doomed())))
-	{
-		FreeErrorData(error);
-		return NULL;
-	}
-	FlushErrorState();
-	drop_prepared();
-	return error;
-}
+/* ---- attempts ---- */
 
 static void
-run(CommandDest dest, QueryCompletion *end)
+begin_statement(Portal portal)
 {
-	MemoryContext caller = CurrentMemoryContext;
-	int			n = noted.params != NULL ? noted.params->numParams : 0;
-	Oid		   *types;
-	PreparedStatement *statement = noted.name != NULL ? FetchPreparedStatement(noted.name, false) : NULL;
-	CachedPlan *plan = NULL;
-	List	   *queries;
-	Portal		portal;
-	DestReceiver *receiver;
+	attempts.portal = portal;
+	attempts.first = attempts.current = MgProcLxid(MyProc);
+	attempts.lost = 0;
+	attempts.lost_max = mgrepl_retry_autocommit;
+	attempts.deadline = get_timeout_active(STATEMENT_TIMEOUT) ? get_timeout_finish_time(STATEMENT_TIMEOUT) : 0;
+}
 
-	MemoryContextReset(plan_cxt);	/* the last try may have failed in here */
-	MemoryContextSwitchTo(plan_cxt);
-	types = palloc(Max(n, 1) * sizeof(Oid));
-	for (int i = 0; i < n; i++)
-		types[i] = noted.params->params[i].ptype;
-	portal = CreateNewPortal();
-	portal->visible = false;
+/* Call in PG_CATCH.  Has the attempt lost, and may another one follow its rollback? */
+static bool
+may_try_again(void)
+{
+	int			code = geterrcode();
+
+	return (code == ERRCODE_T_R_SERIALIZATION_FAILURE || (code == ERRCODE_QUERY_CANCELED && mgrepl_bfabort_doomed())) &&
+		attempts.lost < attempts.lost_max && attempts.current == MgProcLxid(MyProc) &&
+		!mgrepl_retry_effects_remain() && !mgrepl_confirm_timed_out();
+}
+
+/* Ends the error, and collects what the next attempt needs to know.  The rollback must follow. */
+static void
+take_loss(void)
+{
+	MgSlot	   *slot = mgrepl_my_slot();
+	uint64		asked = pg_atomic_read_u64(&slot->doomed_by);
+
+	MemoryContextSwitchTo(TopTransactionContext);
+	FlushErrorState();
+	HOLD_INTERRUPTS();			/* the applier repeats its cancel until the rollback */
+	attempts.winner = Max(asked < MG_AHEAD_SEQNO ? asked : 0, slot->against);
+	attempts.lost++;
+	mgrepl_count(MG_COUNTER_LOCAL_RETRIES, 1);
+	mgrepl_retry_reserve_note_loss(attempts.lost, is_ordinary());
+	mgrepl_retry_effects_undo();
+	RESUME_INTERRUPTS();
+}
+
+/* In the new transaction, before it has a lock or a snapshot. */
+static void
+begin_next_attempt(void)
+{
+	attempts.current = MgProcLxid(MyProc);
+	CHECK_FOR_INTERRUPTS();
+
+	/* The timeout may have expired together with the applier's cancel. */
+	if (attempts.deadline != 0)
+		enable_timeout_at(STATEMENT_TIMEOUT, attempts.deadline);
+	mgrepl_reservation_wait_committed(attempts.winner); /* before that it would lose again */
+	mgrepl_retry_reserve_begin();
+}
+
+/* Returns a list of PlannedStmt in the current memory context. */
+static List *
+plan_again(const char *text, const char *name, ParamListInfo params)
+{
+	PreparedStatement *statement = name != NULL ? FetchPreparedStatement(name, false) : NULL;
+	List	   *plans;
+
 	PushActiveSnapshot(GetTransactionSnapshot());
 
 	/* The constants of a prepared statement were read under the settings of that time. */
-	if (statement != NULL && strcmp(statement->plansource->query_string, noted.text) == 0)
+	if (statement != NULL && strcmp(statement->plansource->query_string, text) == 0)
 	{
-		plan = GetCachedPlan(statement->plansource, noted.params, NULL, NULL);
-		queries = plan->stmt_list;
+		CachedPlan *plan = GetCachedPlan(statement->plansource, params, CurrentResourceOwner, NULL);
+
+		plans = copyObject(plan->stmt_list);
+		ReleaseCachedPlan(plan, CurrentResourceOwner);
 	}
 	else
 	{
-		queries = pg_analyze_and_rewrite_fixedparams(linitial_node(RawStmt, pg_parse_query(noted.text)), noted.text, types, n, NULL);
-		queries = pg_plan_queries(queries, noted.text, CURSOR_OPT_PARALLEL_OK, noted.params);
+		int			n = params != NULL ? params->numParams : 0;
+		Oid		   *types = palloc(Max(n, 1) * sizeof(Oid));
+		List	   *queries;
+
+		for (int i = 0; i < n; i++)
+			types[i] = params->params[i].ptype;
+		queries = pg_analyze_and_rewrite_fixedparams(linitial_node(RawStmt, pg_parse_query(text)), text, types, n, NULL);
+		plans = pg_plan_queries(queries, text, CURSOR_OPT_PARALLEL_OK, params);
 	}
-	PortalDefineQuery(portal, NULL, noted.text, noted.tag, queries, plan);
 	PopActiveSnapshot();
+	return plans;
+}
+
+/* ---- a loss while the statement runs ---- */
+
+/* Call in PG_CATCH. */
+static bool
+may_restart(Portal portal)
+{
+	/* Other serialization failures are PostgreSQL's or the user's, or report a timeout. */
+	if (!mgrepl_bfabort_doomed() || !may_try_again() || !is_ordinary() || is_prepared_by_sql(portal))
+		return false;
+	if (pg_atomic_read_u64(&mgrepl_my_slot()->doomed_by) > MG_AHEAD_SEQNO && !mgrepl_retry_reserve_is_held())
+		return false;			/* it has stalled with cluster-wide locks of its own */
+	if (has_produced_rows(portal) && (client == NULL || noted.lxid != MgProcLxid(MyProc)))
+		return false;
+	return attempts.lost > 0 || TransactionIdIsValid(GetTopTransactionIdIfAny()) || mgrepl_retry_reserve_locks_rows();
+}
+
+typedef void (*Attempt) (void *arg, bool again);
+
+/* Returns false if it has lost. */
+static bool
+try_in_portal(Portal portal, Attempt attempt, void *arg, bool again)
+{
+	volatile bool done = false;
+
+	PG_TRY();
+	{
+		if (again)
+			begin_next_attempt();
+		attempt(arg, again);
+		mgrepl_retry_reserve_end();
+		note_if_it_can_lose(portal);
+		if (client != NULL)
+			ended = noted.lxid;
+		CHECK_FOR_INTERRUPTS(); /* for a cancel that came too early to be postponed */
+		done = true;
+	}
+	PG_CATCH();
+	{
+		MemoryContextSwitchTo(portal->portalContext);
+		if (!may_restart(portal))
+		{
+			attempts.portal = NULL;
+			PG_RE_THROW();
+		}
+	}
+	PG_END_TRY();
+	return done;
+}
+
+static void
+run_in_portal(Portal portal, Attempt attempt, void *arg)
+{
+	begin_statement(portal);
+	for (bool again = false; !try_in_portal(portal, attempt, arg, again); again = true)
+	{
+		attempts.portal = NULL; /* in case of an error here */
+		take_loss();
+		if (client != NULL)
+			forget_answer();
+		let_go();
+		mgrepl_portal_replace_transaction(portal);
+		attempts.portal = portal;
+	}
+	attempts.portal = NULL;
+}
+
+typedef struct QueryCall
+{
+	QueryDesc  *query;
+	MgRetryRun	run;
+	void	   *arg;
+} QueryCall;
+
+static void
+restart_query(Portal portal, QueryDesc *query)
+{
+	List	   *plans;
+
+	/* The next loss deletes it. */
+	MemoryContextSwitchTo(AllocSetContextCreate(portal->portalContext, "mgrepl attempt", ALLOCSET_DEFAULT_SIZES));
+	plans = plan_again(portal->sourceText, portal->prepStmtName, portal->portalParams);
+	if (!mgrepl_portal_restart_query(portal, query, plans))
+		ereport(ERROR,
+				(errcode(ERRCODE_T_R_SERIALIZATION_FAILURE),
+				 errmsg("could not serialize access due to concurrent DDL"),
+				 errdetail("The statement was retried, but its result type or its rules have changed."),
+				 errhint("Retry the transaction.")));
+	MemoryContextSwitchTo(portal->portalContext);
+}
+
+static void
+attempt_query(void *arg, bool again)
+{
+	QueryCall  *call = arg;
+	Portal		portal = attempts.portal;
+
+	if (again)
+		restart_query(portal, call->query);
+	if (portal->queryDesc != NULL && call->query->plannedstmt->rowMarks != NIL && is_ordinary() && mgrepl_clustered())
+		note(portal);
+	call->run(call->query, call->arg, portal->queryDesc == NULL);
+}
+
+void
+mgrepl_retry_run_query(QueryDesc *query, MgRetryRun run, void *arg)
+{
+	QueryCall	call = {query, run, arg};
+
+	if (is_single_statement() && query->sourceText == ActivePortal->sourceText && !is_utility(ActivePortal))
+		run_in_portal(ActivePortal, attempt_query, &call);
+	else
+		run(query, arg, false);
+}
+
+typedef struct UtilityCall
+{
+	void		(*run) (void *arg);
+	void	   *arg;
+} UtilityCall;
+
+static void
+attempt_utility(void *arg, bool again)
+{
+	UtilityCall *call = arg;
+
+	if (again)
+		EnsurePortalSnapshotExists();
+	call->run(call->arg);
+}
+
+void
+mgrepl_retry_run_utility(const PlannedStmt *statement, bool top_level, void (*run) (void *arg), void *arg)
+{
+	const Node *tree = statement->utilityStmt;
+	UtilityCall call = {run, arg};
+
+	if ((IsA(tree, ExecuteStmt) || IsA(tree, CallStmt) || IsA(tree, DoStmt)) && top_level && is_single_statement())
+		run_in_portal(ActivePortal, attempt_utility, &call);
+	else
+		run(arg);
+}
+
+/* ---- a loss between the statement and its commit ---- */
+
+/* In the signal handler.  The applier repeats its cancel for as long as it is blocked. */
+static bool
+postpones_cancel(void)
+{
+	static LocalTransactionId postponed = InvalidLocalTransactionId;
+	static int64 since_us;
+
+	if (!LocalTransactionIdIsValid(ended) || ended != MgProcLxid(MyProc) || !mgrepl_bfabort_doomed() ||
+		MyProc->waitStatus == PROC_WAIT_STATUS_WAITING)
+		return false;
+	if (postponed != ended)
+		since_us = mgrepl_now_us();
+	postponed = ended;
+	return mgrepl_now_us() - since_us < POSTPONE_US;
+}
+
+void
+mgrepl_retry_start_session(void)
+{
+	if (MyBackendType == B_BACKEND)
+		mgrepl_process_filter_cancel(postpones_cancel);
+}
+
+/* ---- a loss at the commit ---- */
+
+/* Returns false if the portal is suspended at the client's row limit. */
+static bool
+fetch(Portal portal, DestReceiver *receiver, QueryCompletion *end)
+{
+	if (noted.row_limit == 0)
+		return MgPortalRun(portal, receiver, end);
+	end->nprocessed = PortalRunFetch(portal, FETCH_FORWARD, noted.row_limit, receiver);
+	end->commandTag = portal->qc.commandTag;
+	return portal->atEnd;
+}
+
+static bool
+run(CommandDest dest, QueryCompletion *end)
+{
+	Portal		portal;
+	DestReceiver *receiver;
+	bool		completed;
+
+	MemoryContextReset(plan_cxt);	/* the last try may have failed in here */
+	MemoryContextSwitchTo(plan_cxt);
+	portal = CreateNewPortal();
+	portal->visible = false;
+	PortalDefineQuery(portal, NULL, noted.text, noted.tag, plan_again(noted.text, noted.name, noted.params), NULL);
 	PortalStart(portal, noted.params, 0, InvalidSnapshot);
 	if ((noted.described || dest == DestRemoteExecute) &&
 		((portal->tupDesc == NULL) != (noted.result == NULL) ||
@@ -566,82 +729,65 @@ run(CommandDest dest, QueryCompletion *end)
 	PortalSetResultFormat(portal, dest == DestRemoteExecute && noted.result != NULL ? noted.result->natts : 0, noted.formats);
 	receiver = CreateDestReceiver(dest);
 	SetRemoteDestReceiverParams(receiver, portal);
-	MemoryContextSwitchTo(caller);
+	MemoryContextSwitchTo(TopTransactionContext);
 
-	(void) MgPortalRun(portal, receiver, end);
+	completed = fetch(portal, receiver, end);
 	receiver->rDestroy(receiver);
 	PortalDrop(portal, false);
+	return completed;
 }
 
-/* The transaction of another node that the present one has lost against, at its COMMIT or before; or an earlier one. */
-static uint64
-winner_of(MgSlot *slot)
+/* Returns false if it has lost again. */
+static bool
+try_again(CommandDest dest)
 {
-	uint64		asked = pg_atomic_read_u64(&slot->doomed_by);
-
-	return Max(asked < MG_AHEAD_SEQNO ? asked : 0, slot->against);
-}
-
-/* NULL, or it has lost again.  `limit`: statement_timeout is for all tries together; 0: no limit. */
-static ErrorData *
-try_again(CommandDest dest, uint64 winner, TimestampTz limit)
-{
-	ErrorData  *volatile lost = NULL;
+	volatile bool done = false;
 	QueryCompletion end;
 
 	PG_TRY();
 	{
-		if (limit != 0)
-			enable_timeout_at(STATEMENT_TIMEOUT, limit);
-		mgrepl_reservation_wait_committed(winner);	/* before that it would lose again */
 		StartTransactionCommand();
-		run(dest, &end);
-		if (dest == DestRemoteExecute)
+		begin_next_attempt();
+		if (!run(dest, &end))
+			pq_putemptymessage('s');
+		else if (dest == DestRemoteExecute)
 			EndCommand(&end, dest, false);
 		disable_timeout(STATEMENT_TIMEOUT, false);
 		CommitTransactionCommand();
 		if (dest == DestRemote)
 			EndCommand(&end, dest, false);
+		done = true;
 	}
 	PG_CATCH();
 	{
-		lost = take_lost();
-		if (lost == NULL)
+		/* Before the rollback, which would hide that a cancel was an applier's. */
+		if (!may_try_again())
 		{
+			forget_answer();
 			running = false;
 			PG_RE_THROW();
 		}
 	}
 	PG_END_TRY();
-	return lost;
+	return done;
 }
 
 static void
-run_again(ErrorData *lost)
+run_again(void)
 {
 	CommandDest dest = answer_is_whole ? DestRemoteExecute : DestRemote;
 	const char *shown = debug_query_string;
-	TimestampTz limit = StatementTimeout > 0 ? TimestampTzPlusMilliseconds(GetCurrentTimestamp(), StatementTimeout) : 0;
 
-	running = true;
 	debug_query_string = noted.text;	/* for the log */
-	for (int left = mgrepl_retry_autocommit; lost != NULL; left--)
+	do
 	{
-		uint64		winner = winner_of(mgrepl_my_slot());
-
-		disable_timeout(STATEMENT_TIMEOUT, false);
+		running = false;		/* in case of an error here */
 		forget_answer();
-		if (left == 0)
-		{
-			/* Before the rollback: behind it nothing tells a cancel that made way from one of the client (pg/conflict/bfabort.c). */
-			running = false;
-			ReThrowError(lost);
-		}
-		AbortCurrentTransaction();
-		FreeErrorData(lost);
-		mgrepl_count(MG_COUNTER_LOCAL_RETRIES, 1);
-		lost = try_again(dest, winner, limit);
-	}
+		disable_timeout(STATEMENT_TIMEOUT, false);
+		take_loss();
+		mgrepl_portal_roll_back();
+		running = true;
+	} while (!try_again(dest));
 	running = false;
 	for (; closed > 0; closed--)
 		append('3', "", 0);
@@ -653,7 +799,7 @@ run_again(ErrorData *lost)
 void
 mgrepl_retry_commit(void (*commit) (void))
 {
-	ErrorData  *volatile lost = NULL;
+	volatile bool done = false;
 
 	if (likely(client == NULL) || running || noted.lxid != MgProcLxid(MyProc) || ActivePortal != NULL)
 	{
@@ -662,67 +808,16 @@ mgrepl_retry_commit(void (*commit) (void))
 	}
 	PG_TRY();
 	{
+		ended = InvalidLocalTransactionId;
 		commit();
+		done = true;
 	}
 	PG_CATCH();
 	{
-		lost = take_lost();
-		if (lost == NULL)
+		if (!may_try_again())
 			PG_RE_THROW();
 	}
 	PG_END_TRY();
-	if (lost != NULL)
-		run_again(lost);
-}
-
-/* ---- what a first try uses up ---- */
-
-#define OUTLIVING(function) \
-static Datum \
-outliving_##function(PG_FUNCTION_ARGS) \
-{ \
-	mgrepl_retry_outlives(); \
-	return function(fcinfo); \
-}
-
-/* Logical decoding stops at the flush position, so these must also flush recent commits. */
-#define CONSUMING(function) \
-static Datum \
-outliving_##function(PG_FUNCTION_ARGS) \
-{ \
-	mgrepl_retry_outlives(); \
-	mgrepl_xact_status_flush_commits(); \
-	return function(fcinfo); \
-}
-
-CONSUMING(pg_logical_slot_get_changes)
-CONSUMING(pg_logical_slot_get_binary_changes)
-OUTLIVING(pg_replication_slot_advance)
-OUTLIVING(pg_create_physical_replication_slot)
-OUTLIVING(pg_create_logical_replication_slot)
-OUTLIVING(pg_copy_physical_replication_slot_a)
-OUTLIVING(pg_copy_physical_replication_slot_b)
-OUTLIVING(pg_copy_logical_replication_slot_a)
-OUTLIVING(pg_copy_logical_replication_slot_b)
-OUTLIVING(pg_copy_logical_replication_slot_c)
-OUTLIVING(pg_drop_replication_slot)
-
-void
-mgrepl_retry_install(void)
-{
-	static const MgReplacement replacements[] = {
-		{F_PG_LOGICAL_SLOT_GET_CHANGES, outliving_pg_logical_slot_get_changes},
-		{F_PG_LOGICAL_SLOT_GET_BINARY_CHANGES, outliving_pg_logical_slot_get_binary_changes},
-		{F_PG_REPLICATION_SLOT_ADVANCE, outliving_pg_replication_slot_advance},
-		{F_PG_CREATE_PHYSICAL_REPLICATION_SLOT, outliving_pg_create_physical_replication_slot},
-		{F_PG_CREATE_LOGICAL_REPLICATION_SLOT, outliving_pg_create_logical_replication_slot},
-		{F_PG_COPY_PHYSICAL_REPLICATION_SLOT_NAME_NAME_BOOL, outliving_pg_copy_physical_replication_slot_a},
-		{F_PG_COPY_PHYSICAL_REPLICATION_SLOT_NAME_NAME, outliving_pg_copy_physical_replication_slot_b},
-		{F_PG_COPY_LOGICAL_REPLICATION_SLOT_NAME_NAME_BOOL_NAME, outliving_pg_copy_logical_replication_slot_a},
-		{F_PG_COPY_LOGICAL_REPLICATION_SLOT_NAME_NAME_BOOL, outliving_pg_copy_logical_replication_slot_b},
-		{F_PG_COPY_LOGICAL_REPLICATION_SLOT_NAME_NAME, outliving_pg_copy_logical_replication_slot_c},
-		{F_PG_DROP_REPLICATION_SLOT, outliving_pg_drop_replication_slot},
-	};
-
-	mgrepl_builtins_replace(replacements, lengthof(replacements));
+	if (!done)
+		run_again();
 }

@@ -1,6 +1,12 @@
 /*
- * pg/submit/retry.h - a statement that is a transaction by itself, and loses against one of
- * another node, is run again here.  Its client does not hear of it.
+ * pg/submit/retry.h - retries a statement that is a transaction by itself and loses against a
+ * transaction of another node.
+ *
+ * Client backends run this code.  A statement is retried up to mgrepl.retry_autocommit times, and
+ * its client gets the result of the last attempt.  An attempt is always rolled back before the next
+ * one starts.  No statement is retried once a part of its result has been sent, or if it has had
+ * an effect that outlives the rollback (pg/submit/retry_effects.h).  A statement that keeps losing
+ * reserves its keys (pg/submit/retry_reserve.h).
  */
 #ifndef MGREPL_RETRY_H
 #define MGREPL_RETRY_H
@@ -10,16 +16,33 @@
 #include "executor/execdesc.h"
 #include "nodes/nodes.h"
 
-extern void mgrepl_retry_install(void); /* from _PG_init: replaces the functions that change slots */
+#include "pg/submit/retry_effects.h"
 
-/* From the ExecutorFinish hook: remembers the statement if it can be retried. */
-extern void mgrepl_retry_after_finish(QueryDesc *query);
+/* From the ClientAuthentication hook: starts to filter the cancel requests of this session. */
+extern void mgrepl_retry_start_session(void);
 
 /*
- * From the transaction callback: calls `commit`.  If that raises 40001 and the
- * transaction is one statement, runs this again and commits it, up to
- * mgrepl.retry_autocommit times.  Returns with a new transaction that has done nothing,
- * for PostgreSQL to commit.
+ * Does the work of the ExecutorRun hook.  With "finish", it also does that of the ExecutorFinish
+ * hook, which must then skip the query.
+ */
+typedef void (*MgRetryRun) (QueryDesc *query, void *arg, bool finish);
+
+/*
+ * From the ExecutorRun and ProcessUtility hooks: calls run().  If that is aborted for another node
+ * and is the client's single statement, calls it again in a new transaction.  The contents of
+ * *query are then those of a new execution.
+ */
+extern void mgrepl_retry_run_query(QueryDesc *query, MgRetryRun run, void *arg);
+extern void mgrepl_retry_run_utility(const PlannedStmt *statement, bool top_level,
+									 void (*run) (void *arg), void *arg);
+
+/* From the ExecutorFinish hook: a function of the client's SELECT may have written. */
+extern void mgrepl_retry_after_finish(void);
+
+/*
+ * From the transaction callback: calls commit().  If that raises 40001 and the transaction is one
+ * statement, runs the statement again and commits it.  Then returns with a new transaction that has
+ * done nothing, for PostgreSQL to commit.
  */
 extern void mgrepl_retry_commit(void (*commit) (void));
 
@@ -31,9 +54,6 @@ extern void mgrepl_retry_before_utility(const Node *parsetree);
 
 /* At COMMIT and ABORT; the latter takes the transaction's cursors WITH HOLD along.  Neither allocates nor fails. */
 extern void mgrepl_retry_xact_end(bool is_commit);
-
-/* The present transaction has done something that a rollback does not undo, and that must not be done twice. */
-extern void mgrepl_retry_outlives(void);
 
 /* Returns true if that transaction was an earlier attempt at the statement that is running. */
 extern bool mgrepl_retry_repeats(LocalTransactionId lxid);

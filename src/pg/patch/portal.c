@@ -1,0 +1,92 @@
+/*
+ * pg/patch/portal.c - see portal.h.
+ */
+#include "postgres.h"
+
+#include "access/printtup.h"
+#include "access/xact.h"
+#include "executor/executor.h"
+#include "executor/spi.h"
+#include "jit/jit.h"
+#include "miscadmin.h"
+#include "tcop/pquery.h"
+#include "utils/memutils.h"
+#include "utils/snapmgr.h"
+
+#include "pg/patch/portal.h"
+#include "pg/util/compat.h"
+
+void
+mgrepl_portal_roll_back(void)
+{
+	/* The abort callbacks must not take this for a procedure's own end of a transaction. */
+	AtEOXact_SPI(false);
+	AbortOutOfAnyTransaction();
+	jit_reset_after_error();
+
+	/* Since PostgreSQL 17, the next transaction returns to the context in which it began. */
+	MemoryContextSwitchTo(MessageContext);
+}
+
+void
+mgrepl_portal_replace_transaction(Portal portal)
+{
+	CachedPlan *plan = portal->cplan;
+	void		(*cleanup) (Portal) = portal->cleanup;
+
+	MemoryContextSwitchTo(portal->portalContext);
+	if (portal->queryDesc != NULL)
+		portal->tupDesc = CreateTupleDescCopy(portal->tupDesc); /* it is the executor's */
+
+	/* The rollback would free the plan that the callers still use, and finish the executor. */
+	HOLD_INTERRUPTS();
+	portal->cplan = NULL;
+	portal->cleanup = NULL;
+	portal->queryDesc = NULL;
+	portal->holdSnapshot = NULL;
+	portal->portalSnapshot = NULL;
+	mgrepl_portal_roll_back();
+	portal->cplan = plan;
+	portal->cleanup = cleanup;
+	MemoryContextDeleteChildren(portal->portalContext);
+
+	StartTransactionCommand();
+	portal->resowner = ResourceOwnerCreate(CurTransactionResourceOwner, "Portal");
+	CurrentResourceOwner = portal->resowner;
+	MemoryContextSwitchTo(portal->portalContext);
+	RESUME_INTERRUPTS();
+	if (portal->holdStore != NULL)
+		tuplestore_clear(portal->holdStore);
+}
+
+bool
+mgrepl_portal_restart_query(Portal portal, QueryDesc *query, List *plans)
+{
+	DestReceiver *dest = query->dest;
+	PlannedStmt *plan;
+
+	if (list_length(plans) != 1 || ChoosePortalStrategy(plans) != portal->strategy)
+		return false;
+	plan = linitial_node(PlannedStmt, plans);
+	if (plan->commandType != query->operation ||
+		plan->canSetTag != linitial_node(PlannedStmt, portal->stmts)->canSetTag)
+		return false;
+
+	/* This receiver does not describe the rows a second time. */
+	if (portal->strategy == PORTAL_ONE_SELECT)
+	{
+		dest = CreateDestReceiver(DestRemoteExecute);
+		SetRemoteDestReceiverParams(dest, portal);
+	}
+
+	/* The caller of ExecutorRun() pops the snapshot.  A stored result can have TOAST pointers. */
+	PushCopiedSnapshot(GetTransactionSnapshot());
+	if (portal->holdStore != NULL)
+		portal->holdSnapshot = RegisterSnapshot(GetActiveSnapshot());
+	*query = *CreateQueryDesc(plan, portal->sourceText, GetActiveSnapshot(), InvalidSnapshot, dest,
+							  portal->portalParams, portal->queryEnv, 0);
+	ExecutorStart(query, 0);
+	if (portal->strategy == PORTAL_ONE_SELECT)
+		portal->queryDesc = query;
+	return portal->tupDesc == NULL || MgEqualRowTypes(portal->tupDesc, query->tupDesc);
+}

@@ -1,0 +1,36 @@
+/*
+ * pg/patch/portal.h - restarts the statement of a client's portal in a new transaction.
+ *
+ * The caller has caught and flushed an error, outside of a transaction block.  It is the outermost
+ * ExecutorRun or ProcessUtility hook, so only PortalRun() and its helpers are on the stack above
+ * it.  These already allow for a change of transaction, because procedures can commit.  See
+ * docs/decisions/0021.
+ *
+ * Test: test/t/212_retry_while_running.pl.
+ */
+#ifndef MGREPL_PATCH_PORTAL_H
+#define MGREPL_PATCH_PORTAL_H
+
+#include "postgres.h"
+
+#include "executor/execdesc.h"
+#include "utils/portal.h"
+
+/* Rolls the transaction back, with the cleanup that the top level does after an error. */
+extern void mgrepl_portal_roll_back(void);
+
+/*
+ * Rolls the transaction back and starts another one, in which the active portal lives on.  Frees
+ * the portal's executor state and result, and all children of its memory context.  Returns in
+ * that context, without an active snapshot.
+ */
+extern void mgrepl_portal_replace_transaction(Portal portal);
+
+/*
+ * Call after that for a portal that was in ExecutorRun(query).  Pushes a snapshot, and starts an
+ * executor for "plans" in *query.  Returns false if the portal cannot run these plans, or if their
+ * result has another type.  The caller must then raise an error.
+ */
+extern bool mgrepl_portal_restart_query(Portal portal, QueryDesc *query, List *plans);
+
+#endif							/* MGREPL_PATCH_PORTAL_H */
