@@ -33,7 +33,7 @@
 #include "pg/patch/internals.h"
 #include "pg/sst/swap.h"
 #include "pg/sst/timeline.h"
-#include "pg/submit/retry.h"
+#include "pg/submit/retry_effects.h"
 #include "pg/util/acting.h"
 #include "pg/util/guc.h"
 
@@ -94,7 +94,7 @@ _PG_init(void)
 	mgrepl_logical_message_install();
 	mgrepl_large_object_install();
 	mgrepl_prepared_install();
-	mgrepl_retry_install();
+	mgrepl_retry_effects_install();
 	mgrepl_xact_status_install();
 	mgrepl_workers_register();
 	mgrepl_internals_check_replacements();

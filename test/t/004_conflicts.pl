@@ -194,6 +194,7 @@ my $changed = 0;
 for my $condition (qw(others query_canceled))
 {
 	my $s = $c->session(2);
+	$s->run('SET mgrepl.retry_autocommit = 0');
 	my $pid = $s->pid;
 	$s->start(q{DO $$ BEGIN
 		UPDATE t SET n = n + 1 WHERE id = 5; PERFORM pg_sleep(600); EXCEPTION WHEN } . $condition . q{ THEN NULL;

@@ -90,6 +90,7 @@ on_client_authentication(Port *port, int status)
 	if (prev_client_authentication != NULL)
 		prev_client_authentication(port, status);
 	mgrepl_block_end_start_session();
+	mgrepl_retry_start_session();
 	prepare_client_database(port, status);
 }
 
@@ -159,7 +160,7 @@ run_plan(MG_RUN_PARAMETERS)
 }
 
 static void
-on_executor_run(MG_RUN_PARAMETERS)
+run_query(MG_RUN_PARAMETERS)
 {
 	int			outer = mgrepl_across_enter(query);
 
@@ -175,7 +176,7 @@ on_executor_run(MG_RUN_PARAMETERS)
 }
 
 static void
-on_executor_finish(QueryDesc *query)
+finish_query(QueryDesc *query)
 {
 	int			outer = mgrepl_across_enter(query);
 
@@ -195,7 +196,32 @@ on_executor_finish(QueryDesc *query)
 	PG_END_TRY();
 
 	mgrepl_hide_after_finish(query);
-	mgrepl_retry_after_finish(query);
+	mgrepl_retry_after_finish();
+}
+
+static void
+attempt_query(QueryDesc *query, void *arg, bool finish)
+{
+	const MgRunArguments *saved = arg;
+
+	run_query(MG_RUN_SAVED(query, saved));
+	if (finish)
+		finish_query(query);
+}
+
+static void
+on_executor_run(MG_RUN_PARAMETERS)
+{
+	MgRunArguments saved = {MG_RUN_ARGUMENTS};
+
+	mgrepl_retry_run_query(query, attempt_query, &saved);
+}
+
+static void
+on_executor_finish(QueryDesc *query)
+{
+	if (!query->estate->es_finished)	/* by attempt_query() */
+		finish_query(query);
 }
 
 /* Separate from its caller, so that no variable is modified inside PG_TRY. */
@@ -213,16 +239,27 @@ run_utility(PlannedStmt *pstmt, const char *text, bool read_only_tree,
 }
 
 static void
+attempt_utility(void *arg)
+{
+	const DdlCall *call = arg;
+
+	run_utility(call->pstmt, call->query_string, call->read_only_tree, call->context, call->params,
+				call->query_env, call->dest, call->qc);
+}
+
+static void
 on_process_utility(PlannedStmt *pstmt, const char *text, bool read_only_tree,
 				   ProcessUtilityContext context, ParamListInfo params, QueryEnvironment *env,
 				   DestReceiver *dest, QueryCompletion *qc)
 {
+	DdlCall		call = {pstmt, text, read_only_tree, context, params, env, dest, qc};
+
 	/* This is outermost so that it covers all steps into which a statement is divided. */
 	bool		outer = mgrepl_sync_wait_enter_utility(pstmt->utilityStmt);
 
 	PG_TRY();
 	{
-		run_utility(pstmt, text, read_only_tree, context, params, env, dest, qc);
+		mgrepl_retry_run_utility(pstmt, context == PROCESS_UTILITY_TOPLEVEL, attempt_utility, &call);
 	}
 	PG_FINALLY();
 	{

@@ -94,6 +94,7 @@ typedef struct MgSlot
 	bool		defines;		/* it has changed definitions, not only locked something [owner: backend, before reserved_at] */
 	bool		for_statement;	/* it has reserved the keys of a statement, also of a TRUNCATE [owner: backend, before reserved_at] */
 	bool		tries_briefly;	/* its statement soon gives up a wait for a lock, and its keys with it [owner: backend] */
+	int			retry_wait_ms;	/* its keys are reserved for a retry, which may wait this long; 0: no [owner: backend] */
 
 	/* It is being committed at SERIALIZABLE: one more than transactions of that kind had been lost when that began; 0: no [atomic, written by the owner] */
 	pg_atomic_uint64 serializable;

@@ -18,7 +18,8 @@
 
 #define FORCE_AFTER_MS	500
 
-static bool (*cancel_filter) (void) = NULL;
+static bool (*cancel_filters[MG_CANCEL_FILTERS_MAX]) (void);
+static volatile sig_atomic_t n_cancel_filters = 0;
 
 const PQcommMethods *
 mgrepl_process_divert_output(const PQcommMethods *methods)
@@ -38,14 +39,19 @@ mgrepl_process_restore_output(const PQcommMethods *previous)
 static void
 handle_cancel(SIGNAL_ARGS)
 {
-	if (!cancel_filter())
-		StatementCancelHandler(postgres_signal_arg);
+	for (int i = 0; i < n_cancel_filters; i++)
+		if (cancel_filters[i] ())
+			return;
+	StatementCancelHandler(postgres_signal_arg);
 }
 
 void
 mgrepl_process_filter_cancel(bool (*ignore) (void))
 {
-	cancel_filter = ignore;
+	if (n_cancel_filters == MG_CANCEL_FILTERS_MAX)
+		elog(ERROR, "mgrepl: too many cancel filters");
+	cancel_filters[n_cancel_filters] = ignore;
+	n_cancel_filters++;
 	pqsignal(SIGINT, handle_cancel);
 }
 

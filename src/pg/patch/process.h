@@ -22,8 +22,10 @@ extern void mgrepl_process_restore_output(const PQcommMethods *previous);
 
 /*
  * Makes this backend ignore a cancel request whenever ignore() returns true.  That function runs
- * in a signal handler.  The current SIGINT handler must be StatementCancelHandler().
+ * in a signal handler.  The current SIGINT handler must be StatementCancelHandler(), or the
+ * one that an earlier call has installed.
  */
+#define MG_CANCEL_FILTERS_MAX	2
 extern void mgrepl_process_filter_cancel(bool (*ignore) (void));
 
 /*

@@ -101,13 +101,13 @@ find_in_the_way(const mg_key *keys, uint32 n, uint64 seqno, mg_cert_reserved *fo
 
 /* ---- waiting ---- */
 
-/* Does a transaction of this node that has reserved something wait for a lock? */
+/* Does a transaction of this node that has reserved something wait for a lock?  A retry gives up by itself. */
 static bool
 reserver_is_blocked(void)
 {
 	for (uint32 i = 0; i < mgrepl_shared->n_slots; i++)
 		if (i != (uint32) MgMyProcno() && pg_atomic_read_u64(&mgrepl_slot(i)->reserved_at) != 0 &&
-			mgrepl_proc_waiting((int) i) != NULL)
+			mgrepl_slot(i)->retry_wait_ms == 0 && mgrepl_proc_waiting((int) i) != NULL)
 			return true;
 	return false;
 }

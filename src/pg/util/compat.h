@@ -75,10 +75,23 @@ MgFindSetting(const char *name)
 #if PG_VERSION_NUM >= 180000
 #define MG_RUN_PARAMETERS	QueryDesc *query, ScanDirection direction, uint64 count
 #define MG_RUN_ARGUMENTS	query, direction, count
+#define MG_RUN_SAVED(query, s)	(query), (s)->direction, (s)->count
 #else
 #define MG_RUN_PARAMETERS	QueryDesc *query, ScanDirection direction, uint64 count, bool once
 #define MG_RUN_ARGUMENTS	query, direction, count, once
+#define MG_RUN_SAVED(query, s)	(query), (s)->direction, (s)->count, (s)->once
 #endif
+
+#include "access/sdir.h"
+typedef struct MgRunArguments
+{
+	struct QueryDesc *query;
+	ScanDirection direction;
+	uint64		count;
+#if PG_VERSION_NUM < 180000
+	bool		once;
+#endif
+} MgRunArguments;
 
 /* ---- used by pg/submit/retry.c ---- */
 #include "access/tupdesc.h"
