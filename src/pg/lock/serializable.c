@@ -1,10 +1,18 @@
 /*
  * pg/lock/serializable.c - see serializable.h.
  *
- * How: a key for each table beside its own.  Who has read the table has SHARE on it, and who has
- * written to it NO KEY UPDATE.
+ * The keys are separate from those of other isolation levels (decision 0034):
  *
- * Who has read it has KEY SHARE on its own key, too, as every writer, and so meets who has
+ *	                  table           writer keys of the table      row
+ *	 read by key      SHARE                                         SHARE
+ *	 scan             SHARE           SHARE on all
+ *	 write by row     SHARE           NO KEY UPDATE on this node's  NO KEY UPDATE
+ *	 write by table   NO KEY UPDATE
+ *
+ * No pair of strengths lets writers conflict with scans but not with each other.  A table therefore
+ * has one writer key for each member.  Releases 1.1 and 1.2 know only the first column.
+ *
+ * Who has read a table has KEY SHARE on its own key, too, as every writer, and so meets who has
  * changed its definition.  But while a statement on another node has reserved that, perhaps
  * for the hour in which it builds an index, it keeps no reader from its COMMIT.
  *
@@ -27,21 +35,28 @@
  */
 #include "postgres.h"
 
+#include "access/genam.h"
+#include "access/htup_details.h"
 #include "access/parallel.h"
+#include "access/table.h"
 #include "access/transam.h"
 #include "access/xact.h"
-#include "catalog/namespace.h"
-#include "catalog/pg_class.h"
+#include "catalog/pg_extension.h"
 #include "miscadmin.h"
-#include "parser/parsetree.h"
-#include "utils/hsearch.h"
+#include "storage/lwlock.h"
+#include "utils/builtins.h"
+#include "utils/fmgroids.h"
 #include "utils/lsyscache.h"
 #include "utils/memutils.h"
+#include "utils/rel.h"
 #include "utils/snapmgr.h"
 
 #include "core/wire.h"
 #include "pg/capture/capture.h"
 #include "pg/catalog/ddl_reach.h"
+#include "pg/lock/locks.h"
+#include "pg/lock/read_set.h"
+#include "pg/lock/read_watch.h"
 #include "pg/lock/serializable.h"
 #include "pg/node/error.h"
 #include "pg/node/order.h"
@@ -51,9 +66,10 @@
 #include "pg/submit/reservation.h"
 #include "pg/submit/reserved.h"
 #include "pg/util/compat.h"
+#include "pg/util/extension.h"
 #include "pg/util/guc.h"
 #include "pg/writeset/capture_event.h"
-#include "pg/writeset/key_hash.h"
+#include "pg/writeset/open_writeset.h"
 #include "pg/writeset/ready.h"
 
 #define KEYS_AT_ONCE	((MGREPL_SLOT_BYTES - MG_WRITESET_HEADER_BYTES) / sizeof(mg_key))
@@ -62,17 +78,6 @@ static LocalTransactionId begun = InvalidLocalTransactionId;	/* the last one of 
 static LocalTransactionId expected = InvalidLocalTransactionId; /* the last one whose snapshot was still to come when it began */
 static uint64 seen;				/* its snapshot has all up to here */
 static uint64 oldest;			/* ... or up to here, if it takes over another session's that is older than the transaction */
-static HTAB *tables = NULL;		/* what it has read, as Table; in TopTransactionContext */
-
-typedef struct Table
-{
-	Oid			relid;
-	mg_key		key;			/* by its name as others know it: the transaction may rename it, or drop it */
-	mg_key		own;			/* KEY SHARE on the table's own key */
-	bool		read;
-	bool		truncated;
-	TransactionId checked_by;	/* the last (sub)transaction that has looked here for what its rows refer to */
-} Table;
 
 static void
 raise_too_old(void)
@@ -165,13 +170,8 @@ refuse_beside_lost(void)
 static void
 begin(void)
 {
-	HASHCTL		ctl = {0};
-
 	refuse_beside_lost();
-	ctl.keysize = sizeof(Oid);
-	ctl.entrysize = sizeof(Table);
-	ctl.hcxt = TopTransactionContext;
-	tables = hash_create("mgrepl tables read", 16, &ctl, HASH_ELEM | HASH_BLOBS | HASH_CONTEXT);
+	mgrepl_read_set_begin();
 	seen = seen_by(GetTransactionSnapshot());
 	mgrepl_seen_hold(MgMyProcno(), seen);
 	begun = MgProcLxid(MyProc);
@@ -218,58 +218,26 @@ mgrepl_serializable_expect(void)
 	expected = MgProcLxid(MyProc);
 }
 
-/* NULL: it does not count.  As PostgreSQL, which watches no system catalogs either. */
-static Table *
-table_of(Oid relid, char relkind)
-{
-	Table	   *table;
-
-	if (relkind != RELKIND_RELATION || relid < FirstNormalObjectId || get_rel_persistence(relid) != RELPERSISTENCE_PERMANENT ||
-		get_rel_namespace(relid) == get_namespace_oid("mgrepl", true))
-		return NULL;
-	table = hash_search(tables, &relid, HASH_FIND, NULL);
-	if (table == NULL)
-	{
-		char	   *schema = get_namespace_name(get_rel_namespace(relid));
-		char	   *name = get_rel_name(relid);
-		Table		new = {.relid = relid};
-
-		new.key = mg_key_make(mgrepl_key_hash_serializable(schema, name), MG_KEY_SHARE);
-		new.own = mg_key_make(mgrepl_key_hash_table(schema, name), MG_KEY_KEY_SHARE);
-		table = hash_search(tables, &relid, HASH_ENTER, NULL);
-		*table = new;
-	}
-	return table;
-}
-
 /*
- * The key of a row that was referred to is in the writeset.  If there was none, the statement failed, and its
- * savepoint was rolled back: then the transaction knows what it has read.
+ * Row keys depend on the table's unique indexes.  They are comparable with those of concurrent
+ * transactions only if there has been no DDL since the snapshot, in this transaction or another.
+ * A transaction with a reservation is certified in two steps, and the first one lacks its rows.
  */
 static bool
-was_read(const Table *table)
+may_use_row_keys(void)
 {
-	return table->read || (TransactionIdIsValid(table->checked_by) && !TransactionIdIsCurrentTransactionId(table->checked_by));
+	return !mgrepl_reservation_exists() && !mgrepl_capture_has_statements() &&
+		pg_atomic_read_u64(&mgrepl_shared->statement_at) <= seen;
 }
 
 void
-mgrepl_serializable_query(const PlannedStmt *plan, bool checks_foreign_key)
+mgrepl_serializable_query(QueryDesc *query)
 {
-	ListCell   *cell;
-
-	if (!counts())
+	if (!has_begun() || !counts())
 		return;
-	foreach(cell, plan->rtable)
-	{
-		const RangeTblEntry *rte = lfirst_node(RangeTblEntry, cell);
-		Table	   *table = rte->rtekind == RTE_RELATION ? table_of(rte->relid, rte->relkind) : NULL;
-
-		if (table == NULL)
-			continue;
-		table->read = !checks_foreign_key || was_read(table);
-		if (checks_foreign_key)
-			table->checked_by = GetCurrentTransactionId();
-	}
+	mgrepl_read_watch(query,
+					  mgrepl_locks_is_foreign_key_check(query) ? MG_READ_IF_ABORTED : MG_READ_ALWAYS,
+					  may_use_row_keys());
 }
 
 /* A plan depends on each function that is not PostgreSQL's own.  Without parallel mode its leader does all the work. */
@@ -289,10 +257,10 @@ mgrepl_serializable_plan(PlannedStmt *plan)
 void
 mgrepl_serializable_table(Oid relid)
 {
-	Table	   *table = counts() ? table_of(relid, get_rel_relkind(relid)) : NULL;
+	MgReadTable *table = counts() ? mgrepl_read_set_table(relid, get_rel_relkind(relid)) : NULL;
 
 	if (table != NULL)
-		table->read = true;
+		mgrepl_read_set_add_whole(table, MG_READ_ALWAYS);
 }
 
 /* Those that are locked like that by an earlier statement count, too. */
@@ -306,10 +274,12 @@ mgrepl_serializable_truncated(void)
 		return;
 	foreach(cell, mgrepl_ddl_locked_tables(AccessExclusiveLock))
 	{
-		Table	   *table = table_of(lfirst_oid(cell), get_rel_relkind(lfirst_oid(cell)));
+		MgReadTable *table = mgrepl_read_set_table(lfirst_oid(cell), get_rel_relkind(lfirst_oid(cell)));
 
-		if (table != NULL)
-			table->read = table->truncated = true;
+		if (table == NULL)
+			continue;
+		mgrepl_read_set_add_whole(table, MG_READ_ALWAYS);
+		table->truncated = true;
 	}
 }
 
@@ -318,29 +288,103 @@ mgrepl_serializable_truncated(void)
 bool
 mgrepl_serializable_has_read(void)
 {
-	return has_begun() && hash_get_num_entries(tables) > 0;
+	return has_begun() && !mgrepl_read_set_is_empty();
 }
 
-/* In the current memory context. */
-static uint32
-keys_of_tables(mg_key **keys, bool definitions)
+/* Until ALTER EXTENSION UPDATE, a member may go back to release 1.1 or 1.2 at any time. */
+static bool
+upgrade_is_final(void)
 {
-	HASH_SEQ_STATUS status;
-	const Table *table;
-	uint32		n = mgrepl_capture_serializable(NULL);
+	static bool final = false;
+	Relation	extensions;
+	SysScanDesc scan;
+	ScanKeyData key;
+	HeapTuple	tuple;
 
-	*keys = MemoryContextAllocHuge(CurrentMemoryContext, (n + 2 * (Size) hash_get_num_entries(tables)) * sizeof(mg_key));
-	(void) mgrepl_capture_serializable(*keys);
-	hash_seq_init(&status, tables);
-	while ((table = hash_seq_search(&status)) != NULL)
+	if (final)
+		return true;
+	extensions = table_open(ExtensionRelationId, AccessShareLock);
+	ScanKeyInit(&key, Anum_pg_extension_extname, BTEqualStrategyNumber, F_NAMEEQ,
+				CStringGetDatum(OWN_EXTENSION));
+	scan = systable_beginscan(extensions, ExtensionNameIndexId, true, NULL, 1, &key);
+	if (HeapTupleIsValid(tuple = systable_getnext(scan)))
 	{
-		if (!was_read(table))
-			continue;
-		(*keys)[n++] = table->truncated ? mg_key_make(table->key, MG_KEY_NO_KEY_UPDATE) : table->key;
-		if (definitions && !mgrepl_reserved_by_others(&table->own, 1))
-			(*keys)[n++] = table->own;
+		bool		isnull;
+		char	   *version = TextDatumGetCString(heap_getattr(tuple, Anum_pg_extension_extversion,
+															   RelationGetDescr(extensions), &isnull));
+
+		final = strcmp(version, "1.0") != 0 && strcmp(version, "1.1") != 0 && strcmp(version, "1.2") != 0;
 	}
-	mg_keys_normalize(*keys, &n);
+	systable_endscan(scan);
+	table_close(extensions, AccessShareLock);
+	return final;
+}
+
+/*
+ * Returns the number of this node's writer key, or -1 if writes must be certified by table.  A
+ * reader of release 1.1 or 1.2 conflicts only with those, so none may have been a member since the
+ * snapshot.  Any number is correct; distinct numbers avoid conflicts between writers.
+ */
+static int
+own_writer_number(void)
+{
+	MgShared   *s = mgrepl_shared;
+	int			number = -1;
+	bool		by_row;
+
+	LWLockAcquire(s->status_lock, LW_SHARED);
+	by_row = s->view_id <= seen;
+	for (uint32 i = 0; i < s->n_members; i++)
+	{
+		by_row &= s->members[i].since_1_3 || s->members[i].role == MG_ROLE_ARBITRATOR;
+		if (s->members[i].self)
+			number = (int) i;
+	}
+	LWLockRelease(s->status_lock);
+	return by_row && upgrade_is_final() ? number : -1;
+}
+
+static mg_key
+writer_key(uint64 table, int number, mg_key_strength strength)
+{
+	return mg_key_make(mg_mix64(mg_key_get_hash(table) + 1 + number), strength);
+}
+
+/* All keys but those of written rows, which the writeset has already.  In the current memory context. */
+static uint32
+collect_keys(mg_key **result, bool definitions)
+{
+	List	   *tables = mgrepl_read_set_tables();
+	bool		by_row = may_use_row_keys();
+	uint32		n_written = mgrepl_capture_serializable(NULL);
+	int			writer = by_row && n_written > 0 ? own_writer_number() : -1;
+	Size		max = 2 * (Size) n_written + (2 + MG_MEMBERS_MAX) * (Size) list_length(tables) +
+		mgrepl_read_set_keys(NULL);
+	mg_key	   *keys = MemoryContextAllocHuge(CurrentMemoryContext, max * sizeof(mg_key));
+	uint32		n = mgrepl_capture_serializable(keys);
+	ListCell   *cell;
+
+	for (uint32 i = 0; i < n_written && writer >= 0; i++)
+	{
+		keys[n++] = writer_key(keys[i], writer, MG_KEY_NO_KEY_UPDATE);
+		keys[i] = mg_key_make(keys[i], MG_KEY_SHARE);
+	}
+	foreach(cell, tables)
+	{
+		const MgReadTable *table = lfirst(cell);
+		mg_key		own = mg_key_make(table->own_hash, MG_KEY_KEY_SHARE);
+
+		keys[n++] = mg_key_make(table->hash, table->truncated ? MG_KEY_NO_KEY_UPDATE : MG_KEY_SHARE);
+		if (definitions && !mgrepl_reserved_by_others(&own, 1))
+			keys[n++] = own;
+		if (!by_row || mgrepl_read_set_is_whole(table))
+			for (int i = 0; i < MG_MEMBERS_MAX; i++)
+				keys[n++] = writer_key(table->hash, i, MG_KEY_SHARE);
+	}
+	if (by_row)
+		n += mgrepl_read_set_keys(keys + n);
+	mg_keys_normalize(keys, &n);
+	*result = keys;
 	return n;
 }
 
@@ -382,13 +426,13 @@ static uint64
 certify(void)
 {
 	mg_key	   *keys;
-	uint32		n = keys_of_tables(&keys, true);
+	uint32		n = collect_keys(&keys, true);
 	uint64		upto = certify_keys(keys, n);
 
 	if (upto == 0)
 	{
 		/* This node did not know of the reservation. */
-		n = keys_of_tables(&keys, false);
+		n = collect_keys(&keys, false);
 		upto = certify_keys(keys, n);
 	}
 	return upto;
@@ -409,7 +453,7 @@ mgrepl_serializable_capture(void)
 		return;
 	if (!has_begun())
 		begin();				/* a NOTIFY needs no snapshot */
-	n = keys_of_tables(&keys, true);
+	n = collect_keys(&keys, true);
 	for (uint32 i = 0; i < n; i++)
 		mgrepl_capture_key(keys[i]);
 	pfree(keys);
@@ -455,7 +499,7 @@ mgrepl_serializable_forget(void)
 	if (begun == InvalidLocalTransactionId && expected == InvalidLocalTransactionId)
 		return;
 	begun = expected = InvalidLocalTransactionId;
-	tables = NULL;				/* its memory goes with the transaction */
+	mgrepl_read_set_forget();
 	pg_atomic_write_u64(&mgrepl_my_slot()->serializable, 0);
 	mgrepl_seen_let_go(MgMyProcno());
 }

@@ -1,22 +1,20 @@
 /*
  * pg/lock/serializable.h - SERIALIZABLE over all nodes.
  *
- * Between transactions of one node PostgreSQL decides, as ever.  Between those of two
- * nodes certification does: one that has read a table fails, or makes the other fail, if
- * the other has written to it and neither has seen what the other one did.  So the order
- * of commits is one in which all of them could have run one by one
- * (docs/decisions/0020, with the proof).
+ * PostgreSQL detects the conflicts between transactions of one node.  Certification detects those
+ * between nodes: if one of two concurrent transactions has written what the other one has read,
+ * the second to commit fails.  Decisions 0020 and 0034 have the proof.
  *
- * What a transaction has read is known by table.  So two that use the same table on two
- * nodes at the same time exclude each other, unless both only read it; on one node they
- * do not.  One that has written nothing asks the cluster at its COMMIT, too, if it has
- * read a table.  Transactions of other isolation levels notice nothing of all this.
+ * A read by unique key covers that key value, whether or not a row has it.  Any other read covers
+ * the table (read_watch.h).  A read-only transaction is certified at COMMIT, too, if it has read a
+ * table.  Transactions of other isolation levels are not affected.
  */
 #ifndef MGREPL_SERIALIZABLE_H
 #define MGREPL_SERIALIZABLE_H
 
 #include "postgres.h"
 
+#include "executor/execdesc.h"
 #include "nodes/plannodes.h"
 
 /* Behind BEGIN and SET: its snapshot, which may take long to come, will have all that is committed now. */
@@ -28,8 +26,8 @@ extern void mgrepl_serializable_expect(void);
  */
 extern void mgrepl_serializable_begin(void);
 
-/* Behind that, before a query is executed or a table copied: what is read. */
-extern void mgrepl_serializable_query(const PlannedStmt *plan, bool checks_foreign_key);
+/* Record the reads of a query, after ExecutorStart, and of a table that is about to be copied. */
+extern void mgrepl_serializable_query(QueryDesc *query);
 extern void mgrepl_serializable_table(Oid relid);
 
 /* The plan to execute in its place.  What a user's function reads in a parallel worker would not be known, so it gets none. */
