@@ -427,6 +427,7 @@ typedef struct mg_peer_info
 	mg_seqno	joined_at;		/* the view that took it in, 0 if that was before this node's time */
 	int64_t		heard_us;		/* time of its last word */
 	bool		desynced;		/* flow control does not wait for it */
+	uint32_t	life_since_1_3;	/* a life in which it runs release 1.3 or later, 0: none is known */
 	mg_seqno	stuck;			/* it holds still at this seqno, which it cannot apply; 0: no */
 	mg_seqno	pinned;			/* all keep what is behind it, 0: nothing */
 	uint64_t	lag_bytes;		/* of writesets that this node has and the member has not committed; at least, if they are very many */

@@ -249,6 +249,7 @@ typedef struct mg_peer
 	bool		takes_long;		/* ... and MG_FRAME_LONG */
 	bool		takes_history;	/* ... and MG_FRAME_HISTORY */
 	bool		takes_trials;	/* ... and MG_FRAME_TRIALS */
+	uint32_t	life_since_1_3;	/* the life in its last frame, if that came from release 1.3 or later; else 0 */
 	bool		knows_self;		/* it has data, and its newest view holds this node in a life that was its own */
 	uint32_t	reach;			/* so many entries are in its log, 0: not told */
 	uint32_t	told_life;		/* it has told its address itself in this life: only a view of a later one knows better */

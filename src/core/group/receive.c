@@ -814,6 +814,7 @@ mg_on_receive(mg_node *node, const mg_input *in)
 		node->peers[i].takes_history = (fh.flags & MG_FRAME_HISTORY) != 0;
 		node->peers[i].takes_trials = (fh.flags & MG_FRAME_TRIALS) != 0;
 		node->peers[i].reach = fh.reach;
+		node->peers[i].life_since_1_3 = (fh.flags & MG_FRAME_BRANCH) != 0 ? fh.life : 0;
 		if (fh.member != 0)
 		{
 			node->peers[i].replaced = false;	/* it does speak as a member */

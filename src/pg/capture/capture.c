@@ -133,7 +133,10 @@ void
 mgrepl_capture_reset(void)
 {
 	if (!mgrepl_open.open)
+	{
+		mgrepl_relation_sweep();	/* SERIALIZABLE readers use descriptions, too */
 		return;
+	}
 	if (mgrepl_open.file > 0)
 		FileClose(mgrepl_open.file);
 	memset(&mgrepl_open, 0, sizeof(mgrepl_open));
@@ -640,6 +643,12 @@ mgrepl_capture_row(PG_FUNCTION_ARGS)
 		capture_update(info, rel, data);
 	else
 		capture_delete(info, data);
+	if (IsolationIsSerializable())
+	{
+		mgrepl_keys_serializable_write(info->keys, rel, data->tg_trigslot);
+		if (TRIGGER_FIRED_BY_UPDATE(data->tg_event))
+			mgrepl_keys_serializable_write(info->keys, rel, data->tg_newslot);
+	}
 	return PointerGetDatum(NULL);
 }
 

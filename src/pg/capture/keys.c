@@ -27,6 +27,7 @@
 #include "postgres.h"
 
 #include "access/genam.h"
+#include "access/hash.h"
 #include "access/htup_details.h"
 #include "access/stratnum.h"
 #include "access/sysattr.h"
@@ -990,4 +991,121 @@ mgrepl_keys_meet(const MgRelKeys *keys, TupleTableSlot *row, const mg_writeset *
 	}
 	return (keys->identity < 0 && mg_writeset_has_key(ws, mgrepl_keys_row(keys, row, MG_KEY_UPDATE))) ||
 		mg_writeset_has_key(ws, mg_key_make(keys->table, MG_KEY_UPDATE));
+}
+
+/* ---- SERIALIZABLE ---- */
+
+/* Column names identify the key, because an index can be renamed or rebuilt beside its readers. */
+static uint64
+lookup_seed(const MgRelKeys *keys, const MgIndexKey *key, Relation rel)
+{
+	uint64		seed = mgrepl_hash_text("lookup", keys->table);
+
+	for (int i = 0; i < key->n_columns; i++)
+	{
+		Form_pg_attribute att = TupleDescAttr(RelationGetDescr(rel), key->columns[i].attnum - 1);
+
+		seed = mgrepl_hash_text(NameStr(att->attname), seed);
+	}
+	return seed;
+}
+
+void
+mgrepl_keys_serializable_write(const MgRelKeys *keys, Relation rel, TupleTableSlot *row)
+{
+	slot_getsomeattrs(row, keys->attnum_max);
+	for (int i = 0; i < keys->n_indexes; i++)
+	{
+		const MgIndexKey *key = &keys->indexes[i];
+		uint64		hash;
+
+		if (key->plain && !key->whole &&
+			columns_hash(key->columns, key->n_columns, lookup_seed(keys, key, rel), false, row, &hash))
+			add_key(hash, MG_KEY_NO_KEY_UPDATE);
+	}
+}
+
+int
+mgrepl_keys_count(const MgRelKeys *keys)
+{
+	return keys->n_indexes;
+}
+
+List *
+mgrepl_keys_lookups(const MgRelKeys *keys, Relation rel)
+{
+	List	   *lookups = NIL;
+
+	for (int i = 0; i < keys->n_indexes; i++)
+	{
+		const MgIndexKey *key = &keys->indexes[i];
+		MgLookupKey *lookup;
+
+		/* Writers on other nodes may ignore an index that is not valid. */
+		if (!key->plain || key->whole || !get_index_isvalid(key->indexoid))
+			continue;
+		lookup = palloc(sizeof(MgLookupKey));
+		lookup->index = key->indexoid;
+		lookup->seed = lookup_seed(keys, key, rel);
+		lookup->nulls_equal = key->nulls_equal;
+		lookup->n_columns = key->n_columns;
+		lookup->columns = palloc(key->n_columns * sizeof(MgKeyColumn));
+		for (int k = 0; k < key->n_columns; k++)
+		{
+			lookup->columns[k] = key->columns[k];
+			lookup->attnums[k] = key->columns[k].attnum;
+		}
+		lookups = lappend(lookups, lookup);
+	}
+	return lookups;
+}
+
+bool
+mgrepl_keys_lookup_row(const MgLookupKey *key, TupleTableSlot *row, uint64 *hash)
+{
+	slot_getallattrs(row);
+	return columns_hash(key->columns, key->n_columns, key->seed, false, row, hash);
+}
+
+/* Is the column hashed by the function that the operator family has for this input type? */
+static bool
+is_hashed_as(const MgKeyColumn *column, Oid family, Oid input)
+{
+	return column->type->hash_extended_proc ==
+		get_opfamily_proc(family, input, input, HASHEXTENDED_PROC);
+}
+
+MgKeyColumn *
+mgrepl_keys_comparand(const MgLookupKey *key, int i, Oid opno, Oid collation, bool column_is_left,
+					  Oid type)
+{
+	const MgKeyColumn *column = &key->columns[i];
+	Oid			family = column->type->hash_opf;
+	MgKeyColumn *value;
+	Oid			left;
+	Oid			right;
+
+	if (!OidIsValid(type) || !op_in_opfamily(opno, family) || !op_strict(opno))
+		return NULL;
+
+	/* Values that are equal under a deterministic collation are equal under any. */
+	if (OidIsValid(collation) && collation != column->collation &&
+		!get_collation_isdeterministic(collation))
+		return NULL;
+
+	op_input_types(opno, &left, &right);
+	if (get_typtype(left) == TYPTYPE_PSEUDO && getBaseType(type) != getBaseType(column->type->type_id))
+		return NULL;
+	value = palloc(sizeof(MgKeyColumn));
+	*value = describe_column(0, type, column->collation);
+	if (value->form != column->form || !is_hashed_as(column, family, column_is_left ? left : right) ||
+		!is_hashed_as(value, family, column_is_left ? right : left))
+		return NULL;
+	return value;
+}
+
+uint64
+mgrepl_keys_add_value(uint64 hash, const MgKeyColumn *comparand, Datum value)
+{
+	return add_hash(hash, value_hash(comparand, value));
 }

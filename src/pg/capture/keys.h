@@ -85,4 +85,38 @@ extern bool mgrepl_keys_meet(const MgRelKeys *keys, TupleTableSlot *row, const m
 /* Does this column hold the very same bytes in both rows? */
 extern bool mgrepl_keys_same(Relation rel, AttrNumber attnum, TupleTableSlot *old, TupleTableSlot *new);
 
+/*
+ * SERIALIZABLE has its own keys for rows (pg/lock/serializable.h), so that other isolation levels
+ * never conflict with its reads.  They exist for the unique indexes on plain, hashable columns.
+ */
+typedef struct MgLookupKey
+{
+	Oid			index;
+	uint64		seed;			/* the hash before the first value is added */
+	bool		nulls_equal;	/* NULLS NOT DISTINCT */
+	int			n_columns;
+	AttrNumber	attnums[INDEX_MAX_KEYS];
+	struct MgKeyColumn *columns;
+} MgLookupKey;
+
+/* Adds these keys for an old or a new row version to the writeset. */
+extern void mgrepl_keys_serializable_write(const MgRelKeys *keys, Relation rel, TupleTableSlot *row);
+
+/* The number of all unique indexes and exclusion constraints */
+extern int	mgrepl_keys_count(const MgRelKeys *keys);
+
+/* The MgLookupKey entries that a reader may use, in the current memory context */
+extern List *mgrepl_keys_lookups(const MgRelKeys *keys, Relation rel);
+
+/* Computes the key of a row.  Returns false if it contains a NULL. */
+extern bool mgrepl_keys_lookup_row(const MgLookupKey *key, TupleTableSlot *row, uint64 *hash);
+
+/*
+ * Describes how to hash a value of this type that the operator compares with column i.  Returns
+ * NULL unless every row for which the operator is true has the same hash as the value.
+ */
+extern struct MgKeyColumn *mgrepl_keys_comparand(const MgLookupKey *key, int i, Oid opno,
+												 Oid collation, bool column_is_left, Oid type);
+extern uint64 mgrepl_keys_add_value(uint64 hash, const struct MgKeyColumn *comparand, Datum value);
+
 #endif							/* MGREPL_KEYS_H */

@@ -130,7 +130,6 @@ on_executor_start(QueryDesc *query, int flags)
 			mgrepl_reads_check_results(query->plannedstmt);
 		mgrepl_reads_check_refilled(query);
 		mgrepl_reads_settle_sequences(query->plannedstmt);
-		mgrepl_serializable_query(query->plannedstmt, mgrepl_locks_is_foreign_key_check(query));
 		query->plannedstmt = mgrepl_serializable_plan(query->plannedstmt);
 		mgrepl_reads_check_available(query->plannedstmt);
 	}
@@ -140,6 +139,8 @@ on_executor_start(QueryDesc *query, int flags)
 	else
 		standard_ExecutorStart(query, flags);
 
+	if ((flags & EXEC_FLAG_EXPLAIN_ONLY) == 0)
+		mgrepl_serializable_query(query);
 	if (query->plannedstmt->resultRelations != NIL)
 		mgrepl_taken_back_statement(query->estate->es_query_cxt);
 	if (query->plannedstmt->rowMarks != NIL)

@@ -143,6 +143,7 @@ typedef struct MgMemberInfo
 	bool		self;
 	bool		synced;
 	bool		desynced;		/* flow control does not wait for it */
+	bool		since_1_3;		/* in this life it is known to run release 1.3 or later */
 	char		name[MG_NAME_BYTES_MAX];
 	char		address[MG_ADDRESS_BYTES_MAX];
 	char		sql_address[MG_ADDRESS_BYTES_MAX];
