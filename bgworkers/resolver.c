@@ -30,6 +30,7 @@
 #include "pg/conflict/readers.h"
 #include "pg/conflict/standstill.h"
 #include "pg/node/counters.h"
+#include "pg/node/lock_slots.h"
 #include "pg/node/order.h"
 #include "pg/node/shmem.h"
 #include "pg/submit/retry_reserve.h"
@@ -174,6 +175,7 @@ mgrepl_resolver_main(Datum arg)
 		long		pause_ms = look_round(&round);
 
 		mgrepl_standstill_end();
+		mgrepl_lock_end_expired();
 		mgrepl_retry_reserve_abort_blocked();
 		MemoryContextReset(scratch);
 		(void) WaitLatch(MyLatch, WL_LATCH_SET | WL_EXIT_ON_PM_DEATH | WL_TIMEOUT, pause_ms >= 0 ? pause_ms : STILL_LOOK_MS,

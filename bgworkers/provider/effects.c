@@ -11,6 +11,7 @@
 
 #include "bgworkers/provider/ahead.h"
 #include "bgworkers/provider/hold.h"
+#include "bgworkers/provider/locks.h"
 #include "bgworkers/provider/provider_int.h"
 #include "host/log/aside.h"
 #include "host/log/home.h"
@@ -516,6 +517,9 @@ mgrepl_provider_on_effect(void *arg, const mg_effect *e, const char *text, const
 			}
 			else if (mgrepl_me.rejoin_at != 0)
 				mgrepl_me.rejoin_at = mgrepl_me.now + REJOIN_US;
+			break;
+		case MG_FX_LOCKS:
+			mgrepl_provider_answer_locks(text, e->len);
 			break;
 		case MG_FX_LOG:
 			if (!was_told_lately(text))

@@ -13,6 +13,7 @@
 #include "utils/memutils.h"
 
 #include "bgworkers/notifier.h"
+#include "bgworkers/provider/locks.h"
 #include "bgworkers/provider/provider_int.h"
 #include "host/log/home.h"
 #include "host/os/clock.h"
@@ -474,6 +475,7 @@ mgrepl_provider_node_make(void)
 	if (!mg_replica_make(&mgrepl_me.replica, &config, &mgrepl_me.position, mgrepl_me.now))
 		mgrepl_provider_disk_is_broken(mgrepl_me.replica.trouble);
 	mgrepl_me.node = mgrepl_me.replica.node;
+	mgrepl_provider_forget_locks();
 	mgrepl_me.stored = mgrepl_me.storing = mgrepl_me.found = 0;
 	mgrepl_me.position_at = mgrepl_position_now();
 	mgrepl_me.position_us = mgrepl_me.now;

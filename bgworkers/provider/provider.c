@@ -38,6 +38,7 @@
 #include "bgworkers/notifier.h"
 #include "bgworkers/provider/ahead.h"
 #include "bgworkers/provider/hold.h"
+#include "bgworkers/provider/locks.h"
 #include "bgworkers/provider/provider_int.h"
 #include "bgworkers/provider/reads.h"
 #include "bgworkers/resolver.h"
@@ -359,6 +360,7 @@ round_inputs(void)
 	mg_replica_take_frames(&mgrepl_me.replica);
 	mgrepl_ahead_advance();
 	mgrepl_provider_take_tickets();
+	mgrepl_provider_take_locks();
 	if (pg_atomic_read_u32(&mgrepl_shared->some_yield) != 0)
 		mgrepl_provider_withdraw_drafts();
 	mgrepl_provider_spool_advance();
@@ -376,6 +378,7 @@ round_inputs(void)
 	}
 	mg_replica_end(&mgrepl_me.replica);
 	mgrepl_provider_publish_reads();
+	mgrepl_provider_publish_locks();
 }
 
 /*

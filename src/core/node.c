@@ -14,6 +14,7 @@
 
 #include <stdio.h>
 
+#include "core/lock/leader.h"
 #include "core/writeset.h"
 
 #define NO_ROOM "there is not enough disk space for the writeset in the log directory"
@@ -440,6 +441,7 @@ round_work(mg_node *node)
 		mg_show_drafts(node);
 		mg_put_chunks(node);
 		mg_reads_round(node);
+		mg_locks_round(node);
 		mg_put_acks(node);
 	}
 	mg_send_frames(node);
@@ -547,6 +549,9 @@ mg_node_step(mg_node *node, const mg_input *in, mg_effects *out)
 			break;
 		case MG_IN_READ:
 			mg_reads_want(node, in->seqno, in->up);
+			break;
+		case MG_IN_LOCKS:
+			mg_locks_input(node, in->bytes, in->len);
 			break;
 		case MG_IN_SEEN:
 			node->seen_to_come = in->last_seen;
@@ -681,6 +686,7 @@ mg_node_free(mg_node *node)
 	mg_payloads_tidy(node, true);
 	mg_free(node->uploads);
 	mg_free(node->large);
+	mg_locks_free(node);
 	mg_cert_free(node->cert);
 	mg_buf_free(&node->out_all);
 	mg_buf_free(&node->scratch);
@@ -707,7 +713,7 @@ mg_node_wants_tick(const mg_node *node)
 {
 	return (mg_state_is_joining(node->state) && !node->over) || node->ack_lazy_us != 0 || node->appended < node->ordered ||
 		node->no_leader_us != 0 || node->leave_asked || node->more_to_deliver || node->n_large > 0 || node->n_uploads > 0 ||
-		(node->probe != 0 && mg_active(node)) || mg_reads_wants_tick(node);
+		(node->probe != 0 && mg_active(node)) || mg_reads_wants_tick(node) || mg_lock_leader_wants_tick(node);
 }
 
 mg_node_state

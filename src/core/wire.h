@@ -65,6 +65,7 @@ typedef enum mg_msg_type
 	MG_MSG_NAMED,				/* u64 msgno, u8 flags, u64 number of the draft that has become this message */
 	MG_MSG_PROBE,				/* u64 number, u8 this is the answer */
 	MG_MSG_READS,				/* u8 kind, then as in core/reads.c; only to senders of MG_FRAME_READS */
+	MG_MSG_LOCKS,				/* as in core/lock/channel.h; only to senders of MG_FRAME_LOCKS */
 	MG_MSG_TYPE_COUNT
 } mg_msg_type;
 
@@ -74,6 +75,7 @@ typedef enum mg_msg_type
 #define MG_FRAME_HISTORY	0x08	/* the sender names the processes that have led its epochs, and takes a LEAD that does */
 #define MG_FRAME_TRIALS		0x10	/* the sender accepts drafts in lanes other than 0, and votes on them */
 #define MG_FRAME_BRANCH		0x20	/* the sender knows branches (core/branch.h) */
+#define MG_FRAME_LOCKS		0x40	/* the sender takes MG_MSG_LOCKS */
 #define MG_FRAME_READS		0x80	/* the sender takes MG_MSG_READS */
 
 typedef struct mg_frame_header

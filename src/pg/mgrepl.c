@@ -22,7 +22,8 @@
 #include "pg/ddl/reconcile/old_rows.h"
 #include "pg/hooks/hooks.h"
 #include "pg/hooks/snapshot_ids.h"
-#include "pg/lock/cluster_locks.h"
+#include "pg/lock/advisory_locks.h"
+#include "pg/lock/row_locks.h"
 #include "pg/node/position.h"
 #include "pg/node/unguarded.h"
 #include "pg/node/xact_status.h"
@@ -91,7 +92,8 @@ _PG_init(void)
 	mgrepl_hide_install();
 	mgrepl_snapshot_ids_install();
 	mgrepl_sequence_install();
-	mgrepl_cluster_locks_install();
+	mgrepl_advisory_locks_install();
+	mgrepl_row_locks_install();
 	mgrepl_notify_install();
 	mgrepl_logical_message_install();
 	mgrepl_large_object_install();

@@ -13,7 +13,7 @@ BEGIN
               UNION ALL
               SELECT 'f', p.proowner, pg_catalog.format('ALL ON FUNCTION %s', p.oid::pg_catalog.regprocedure)
               FROM pg_catalog.pg_proc p WHERE p.pronamespace = 'mgrepl'::pg_catalog.regnamespace AND p.proname IN (
-                  'verify', 'verify_finding_rows', 'verify_total_rows',
+                  'lock_rows', 'verify', 'verify_finding_rows', 'verify_total_rows',
                   'activity_rows', 'admission_cluster', 'admission_list', 'adopt_position', 'bootstrap', 'capture_row', 'desync', 'expel',
                   'enable_commit_tokens', 'forget_local_changes',
                   'fact_rows', 'facts', 'gcache_freeze', 'gcache_unfreeze', 'install_capture', 'invite', 'join', 'known_keys', 'leave',

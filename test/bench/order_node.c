@@ -144,6 +144,8 @@ on_effect(void *arg, const mg_effect *e, const char *text, const char *hint)
 			fail("node %d: evicted", me.no);
 		case MG_FX_SNAPSHOT:
 			fail("node %d: %s", me.no, text);
+		case MG_FX_LOCKS:
+			break;
 		case MG_FX_LOG:
 			if (options.verbose)
 				fprintf(stderr, "%d %lld %s\n", me.no, (long long) me.replica.now_us, text);

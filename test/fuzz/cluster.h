@@ -237,6 +237,7 @@ carry_out(cluster *c, int i, const mg_effect *e)
 			MG_ASSERT(e->len <= e->total && e->offset <= e->total - e->len);
 			break;
 		case MG_FX_NONE:
+		case MG_FX_LOCKS:
 		case MG_FX_BODY:
 		case MG_FX_STATE:
 		case MG_FX_ANSWER:

@@ -51,7 +51,8 @@ sub wait_query
 	my @locks = q{pg_isolation_test_session_is_blocked($1, ARRAY(
 		SELECT pid FROM pg_stat_get_activity(NULL) WHERE backend_type <> 'autovacuum worker'))};
 
-	push @locks, 'mgrepl.is_waiting($1)' if $has->('mgrepl.is_waiting');
+	push @locks, q{EXISTS (SELECT FROM mgrepl.locks WHERE pid = $1 AND NOT granted)}
+	  if $has->('mgrepl.lock_rows');
 	push @locks, q{EXISTS (SELECT FROM mgrepl.activity WHERE pid = $1 AND stage = 'before writing')}
 	  if $has->('mgrepl.activity_rows');
 	return 'SELECT CASE WHEN ' . join(' OR ', @locks) . q{ THEN 'lock'

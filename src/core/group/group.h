@@ -16,6 +16,7 @@
 #define MG_CORE_GROUP_GROUP_H
 
 #include "core/address.h"
+#include "core/lock/locks.h"
 #include "core/node.h"
 #include "core/reads.h"
 #include "core/writeset.h"
@@ -250,6 +251,7 @@ typedef struct mg_peer
 	bool		takes_long;		/* ... and MG_FRAME_LONG */
 	bool		takes_history;	/* ... and MG_FRAME_HISTORY */
 	bool		takes_reads;	/* ... and MG_FRAME_READS */
+	bool		takes_locks;	/* ... and MG_FRAME_LOCKS */
 	bool		takes_trials;	/* ... and MG_FRAME_TRIALS */
 	uint32_t	life_since_1_3;	/* the life in its last frame, if that came from release 1.3 or later; else 0 */
 	bool		knows_self;		/* it has data, and its newest view holds this node in a life that was its own */
@@ -493,6 +495,7 @@ struct mg_node
 	mg_history	history;		/* saved: the log may have lost the views of an epoch */
 	mg_branches branches;
 	mg_reads	reads;
+	mg_locks	locks;
 
 	/* stamps: see take_stamps in deliver.c */
 	mg_seqno	known_upto;		/* verdicts up to here come from stamps */

@@ -642,6 +642,9 @@ on_message(mg_node *node, const mg_frame_header *fh, int i, mg_msg_type type, mg
 		case MG_MSG_READS:
 			mg_reads_receive(node, i, body);
 			break;
+		case MG_MSG_LOCKS:
+			mg_locks_receive(node, i, body);
+			break;
 		case MG_MSG_LEAVE_REQUEST:
 			if (node->leading && node->peers[i].kind == MG_PEER_MEMBER)
 				node->peers[i].leaving = true;
@@ -815,6 +818,7 @@ mg_on_receive(mg_node *node, const mg_input *in)
 		node->peers[i].takes_lives = (fh.flags & MG_FRAME_LIVES) != 0;
 		node->peers[i].takes_long = (fh.flags & MG_FRAME_LONG) != 0;
 		node->peers[i].takes_reads = (fh.flags & MG_FRAME_READS) != 0;
+		node->peers[i].takes_locks = (fh.flags & MG_FRAME_LOCKS) != 0;
 		node->peers[i].takes_history = (fh.flags & MG_FRAME_HISTORY) != 0;
 		node->peers[i].takes_trials = (fh.flags & MG_FRAME_TRIALS) != 0;
 		node->peers[i].reach = fh.reach;

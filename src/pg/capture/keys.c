@@ -966,6 +966,72 @@ mgrepl_keys_row(const MgRelKeys *keys, TupleTableSlot *row, mg_key_strength stre
 		mg_key_make(hash, strength) : 0;
 }
 
+/* ---- keys to lock ---- */
+
+uint64
+mgrepl_keys_table(const MgRelKeys *keys)
+{
+	return mg_key_get_hash(keys->table);
+}
+
+static void
+list_key(MgKeyList *list, mg_key key)
+{
+	if (list->n == list->cap)
+	{
+		list->cap = Max(8, 2 * list->cap);
+		list->keys = list->keys == NULL ? palloc(list->cap * sizeof(mg_key)) :
+			repalloc(list->keys, list->cap * sizeof(mg_key));
+	}
+	if (key != 0)
+		list->keys[list->n++] = key;
+}
+
+static void
+list_index_key(MgKeyList *list, MgIndexKey *key, TupleTableSlot *row, bool evaluate)
+{
+	static uint64 number = PG_UINT64_MAX;	/* capture counts its rows upward */
+	uint64		hash;
+
+	if (key->evaluated != NULL && !key->whole)
+	{
+		if (!evaluate)
+			return;
+		mgrepl_capture_prepare();
+	}
+	if (index_hash(key, row, number--, &hash))
+		list_key(list, mg_key_make(hash, MG_KEY_UPDATE));
+}
+
+void
+mgrepl_keys_to_lock(MgRelKeys *keys, Relation rel, TupleTableSlot *old, TupleTableSlot *new,
+					bool evaluate, MgKeyList *list)
+{
+	bool		is_update = old != NULL && new != NULL;
+	bool		keeps_keys = is_update;
+
+	if (new != NULL)
+		slot_getsomeattrs(new, keys->attnum_max);
+	if (old != NULL)
+	{
+		slot_getsomeattrs(old, keys->attnum_max);
+		for (int i = 0; i < keys->n_indexes && keeps_keys; i++)
+			keeps_keys = !keys->indexes[i].plain || !index_changed(&keys->indexes[i], rel, old, new);
+		list_key(list, mgrepl_keys_row(keys, old, keeps_keys ? MG_KEY_NO_KEY_UPDATE : MG_KEY_UPDATE));
+	}
+	for (int i = 0; i < keys->n_indexes; i++)
+	{
+		MgIndexKey *key = &keys->indexes[i];
+
+		if (is_update && !index_changed(key, rel, old, new))
+			continue;
+		if (old != NULL && i != keys->identity)
+			list_index_key(list, key, old, false);
+		if (new != NULL)
+			list_index_key(list, key, new, evaluate);
+	}
+}
+
 /* ---- another node's keys ---- */
 
 bool

@@ -75,6 +75,24 @@ extern bool mgrepl_keys_lock(MgRelKeys *keys, TupleTableSlot *row, uint64 number
  */
 extern mg_key mgrepl_keys_row(const MgRelKeys *keys, TupleTableSlot *row, mg_key_strength strength);
 
+/* The hash of the table's own key */
+extern uint64 mgrepl_keys_table(const MgRelKeys *keys);
+
+typedef struct MgKeyList
+{
+	mg_key	   *keys;			/* in the current memory context */
+	int			n;
+	int			cap;
+} MgKeyList;
+
+/*
+ * Adds the keys that must be locked before a row is changed (pg/lock/row_locks.h).  "old" is NULL
+ * for an INSERT, and "new" for a DELETE.  Index expressions and predicates count only if
+ * "evaluate", and only for the new row.  Foreign key checks lock the referenced rows themselves.
+ */
+extern void mgrepl_keys_to_lock(MgRelKeys *keys, Relation rel, TupleTableSlot *old,
+								TupleTableSlot *new, bool evaluate, MgKeyList *list);
+
 /*
  * Would a transaction of this node that changed the row have met the writeset, which changes it?
  * False: the two nodes name the row in different ways, and could overwrite each other's updates.

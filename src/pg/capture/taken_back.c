@@ -24,6 +24,8 @@
 #include "core/buf.h"
 #include "core/writeset.h"
 #include "pg/capture/taken_back.h"
+#include "pg/node/order.h"
+#include "pg/submit/held_locks.h"
 #include "pg/util/compat.h"
 #include "pg/writeset/capture_event.h"
 #include "pg/writeset/key_hash.h"
@@ -38,6 +40,7 @@ typedef struct MgHeldValue
 {
 	uint64		table;
 	uint64		hash;
+	uint64		seqno;			/* in the ring: the first of those that were applied together */
 } MgHeldValue;
 
 typedef struct MgTakenBack
@@ -94,7 +97,7 @@ mgrepl_taken_back_note(uint64 table, uint64 hash)
 	mgrepl_open_make_room((void **) &values, n_values, &cap_values, sizeof(MgHeldValue));
 	if (n_values >= MG_TAKEN_BACK_MAX)
 		is_listed[table % TABLE_BUCKETS] = true;
-	values[n_values++] = (MgHeldValue) {table, hash};
+	values[n_values++] = (MgHeldValue) {table, hash, 0};
 }
 
 void
@@ -177,7 +180,8 @@ raise_conflict(const MgAnnounced *table, bool is_certain)
 static void
 check_value(MgHeldValue value, uint64 at)
 {
-	if (!mgrepl_capture_has_key(mg_key_make(value.hash, MG_KEY_UPDATE)))
+	if (!mgrepl_capture_has_key(mg_key_make(value.hash, MG_KEY_UPDATE)) ||
+		mgrepl_locked_after(value.table, value.hash, value.seqno))
 		return;
 	for (uint32 i = 0; i < mgrepl_open.at.n_tables; i++)
 		if (mgrepl_open.tables[i].taken_back <= at && hash_of(&mgrepl_open.tables[i]) == value.table)
@@ -237,6 +241,7 @@ mgrepl_taken_back_remember(void)
 	{
 		uint64		n = pg_atomic_read_u64(&shared->n);
 
+		values[i].seqno = mgrepl_order_committed() + 1;
 		shared->ring[n % MG_TAKEN_BACK_MAX] = values[i];
 		pg_atomic_write_u64(&shared->n_by_table[values[i].table % TABLE_BUCKETS], n + 1);
 		pg_write_barrier();

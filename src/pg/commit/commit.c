@@ -72,6 +72,7 @@
 #include "pg/submit/confirm.h"
 #include "pg/submit/durability.h"
 #include "pg/submit/handover.h"
+#include "pg/submit/held_locks.h"
 #include "pg/submit/reservation.h"
 #include "pg/submit/reserved.h"
 #include "pg/submit/retry.h"
@@ -269,6 +270,7 @@ pre_commit(void)
 		pre_commit_applier();
 		return;
 	}
+	mgrepl_lock_fence_check();
 	mgrepl_commit_check_outside();
 	mgrepl_catalog_guard_capture();
 	mgrepl_catalog_guard_check();
@@ -528,7 +530,10 @@ subxact_callback(SubXactEvent event, SubTransactionId my, SubTransactionId paren
 		return;
 	mgrepl_capture_subxact(event, my, parent);
 	if (event == SUBXACT_EVENT_ABORT_SUB)
+	{
 		mgrepl_locks_roll_back(my);
+		mgrepl_held_locks_roll_back(my);
+	}
 }
 
 void

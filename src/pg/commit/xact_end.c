@@ -18,6 +18,7 @@
 #include "pg/lock/locks.h"
 #include "pg/lock/serializable.h"
 #include "pg/sst/dump.h"
+#include "pg/submit/held_locks.h"
 #include "pg/submit/reservation.h"
 #include "pg/submit/retry.h"
 #include "pg/submit/sync_wait.h"
@@ -36,6 +37,7 @@ typedef struct XactEndCallback
 
 static const XactEndCallback callbacks[] = {
 	{COMMIT_OR_ABORT,.reset = mgrepl_reservation_release},
+	{ANY_END,.reset = mgrepl_held_locks_release},
 	{MG_XACT_ABORT,.reset = mgrepl_mark_forget},
 	{MG_XACT_ABORT,.reset = mgrepl_errand_forget},
 	{COMMIT_OR_ABORT,.end = mgrepl_dump_xact_end},

@@ -46,6 +46,7 @@
 #include "pg/ddl/plan/plan.h"
 #include "pg/ddl/plan/statement_type.h"
 #include "pg/ddl/reconcile/reindex.h"
+#include "pg/lock/table_locks.h"
 #include "pg/util/compat.h"
 #include "pg/writeset/key_hash.h"
 #include "pg/writeset/names.h"
@@ -148,6 +149,8 @@ wait_for_relid(Oid relid, LOCKMODE mode, bool line)
 	{
 		LOCKTAG		tag;
 
+		if (mode >= ShareLock)
+			(void) mgrepl_table_lock(lfirst_oid(lc), mode, true);
 		SET_LOCKTAG_RELATION(tag, MyDatabaseId, lfirst_oid(lc));
 		WaitForLockers(tag, mode, false);
 	}

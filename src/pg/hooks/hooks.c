@@ -32,8 +32,11 @@
 #include "pg/hooks/reads.h"
 #include "pg/hooks/shmem_init.h"
 #include "pg/hooks/utility.h"
+#include "pg/lock/cluster_locks.h"
+#include "pg/lock/lock_ahead.h"
 #include "pg/lock/locks.h"
 #include "pg/lock/serializable.h"
+#include "pg/lock/table_locks.h"
 #include "pg/nontable/sequence.h"
 #include "pg/patch/builtins.h"
 #include "pg/patch/guc_records.h"
@@ -41,6 +44,7 @@
 #include "pg/sst/dump_expressions.h"
 #include "pg/sst/dump_operators.h"
 #include "pg/sst/timeline.h"
+#include "pg/submit/lock_request.h"
 #include "pg/submit/reserved.h"
 #include "pg/submit/retry.h"
 #include "pg/submit/sync_wait.h"
@@ -102,6 +106,7 @@ static void
 on_post_parse_analyze(ParseState *pstate, Query *query, JumbleState *jstate)
 {
 	mgrepl_cron_before_statement(pstate, query);
+	mgrepl_table_locks_after_analysis(pstate, query);
 	mgrepl_reserved_after_analysis(pstate, query);
 	if (prev_post_parse_analyze != NULL)
 		prev_post_parse_analyze(pstate, query, jstate);
@@ -127,6 +132,7 @@ static void
 on_executor_start(QueryDesc *query, int flags)
 {
 	mgrepl_bfabort_check_block();
+	mgrepl_cluster_locks_check();
 	mgrepl_retry_forget();
 	if ((flags & EXEC_FLAG_EXPLAIN_ONLY) == 0)
 	{
@@ -151,6 +157,8 @@ on_executor_start(QueryDesc *query, int flags)
 		mgrepl_taken_back_statement(query->estate->es_query_cxt);
 	if (query->plannedstmt->rowMarks != NIL)
 		mgrepl_locks_watch(query);
+	if (mgrepl_is_transparent() && (flags & EXEC_FLAG_EXPLAIN_ONLY) == 0)
+		mgrepl_lock_ahead_watch(query);
 }
 
 /* Separate from its caller, so that no variable is modified inside PG_TRY. */
@@ -239,6 +247,7 @@ run_utility(PlannedStmt *pstmt, const char *text, bool read_only_tree,
 {
 	List	   *loans = NIL;
 
+	mgrepl_lock_fence_check();
 	if (context == PROCESS_UTILITY_TOPLEVEL)
 		pstmt = mgrepl_dump_before_utility(pstmt, text, &loans);
 	mgrepl_unlogged_before_utility(pstmt->utilityStmt);
@@ -309,6 +318,7 @@ on_emit_log(ErrorData *edata)
 	{
 		/* This comes first because it must also see the messages that are not logged. */
 		mgrepl_timeline_on_message();
+		mgrepl_lock_fence_on_message(edata);
 		if (!mgrepl_bfabort_on_message(edata))
 		{
 			edata->output_to_server = false;

@@ -19,6 +19,7 @@
 #include "pg/hooks/shmem_init.h"
 #include "pg/node/ahead.h"
 #include "pg/node/donor.h"
+#include "pg/node/lock_slots.h"
 #include "pg/node/shmem.h"
 #include "pg/node/transfer.h"
 #include "pg/nontable/sequence.h"
@@ -61,6 +62,7 @@ mgrepl_shmem_request(void)
 	RequestAddinShmemSpace(add_size(add_size(shared_size(), recent_size()), add_size(mgrepl_sequence_shmem_size(), mgrepl_taken_back_shmem_size())));
 	RequestAddinShmemSpace(mgrepl_token_shmem_size());
 	RequestAddinShmemSpace(mgrepl_cron_shmem_size());
+	RequestAddinShmemSpace(mgrepl_lock_slots_shmem_size());
 	RequestNamedLWLockTranche(TRANCHE, 1);
 	RequestAddinShmemSpace(mgrepl_verify_shmem_size());
 }
@@ -194,6 +196,7 @@ mgrepl_shmem_startup(void)
 	mgrepl_taken_back_shmem_init();
 	mgrepl_token_shmem_init();
 	mgrepl_cron_shmem_init();
+	mgrepl_lock_slots_shmem_init();
 	if (recent_size() > 0)
 	{
 		mgrepl_recent = ShmemInitStruct("mgrepl recent", recent_size(), &found);

@@ -58,6 +58,7 @@
 #include "pg/node/shmem.h"
 #include "pg/nontable/notify.h"
 #include "pg/nontable/sequence.h"
+#include "pg/submit/held_locks.h"
 #include "pg/submit/reservation.h"
 #include "pg/submit/retry.h"
 #include "pg/util/acting.h"
@@ -230,6 +231,11 @@ mgrepl_ddl_process_utility(PlannedStmt *pstmt, const char *query_string, bool re
 	}
 	if (IsA(parsetree, DiscardStmt))
 	{
+		if (((DiscardStmt *) parsetree)->target == DISCARD_ALL)
+		{
+			PreventInTransactionBlock(context == PROCESS_UTILITY_TOPLEVEL, "DISCARD ALL");
+			mgrepl_drop_session_locks();
+		}
 		mgrepl_sequence_discard_by((DiscardStmt *) parsetree);
 		mgrepl_make_way_note_local();	/* temporary tables may go */
 	}

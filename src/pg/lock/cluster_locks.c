@@ -10,9 +10,6 @@
  * in its snapshot all the jobs that others have done since.  With a round trip for each
  * of them it would never catch up with the others, and would end at the limit of locks.
  *
- * Advisory locks are taken here first, since no applier needs them: who waits for another
- * session of this node has reserved nothing meanwhile.
- *
  * Reservations are their node's: two sessions of one node may both reserve a key.  The
  * ordinary locks keep these apart.
  */
@@ -29,8 +26,6 @@
 #include "catalog/namespace.h"
 #include "catalog/pg_class.h"
 #include "catalog/pg_inherits.h"
-#include "catalog/pg_proc.h"
-#include "common/hashfn.h"
 #include "executor/executor.h"
 #include "miscadmin.h"
 #include "storage/bufmgr.h"
@@ -38,13 +33,9 @@
 #include "storage/lock.h"
 #include "storage/procarray.h"
 #include "utils/acl.h"
-#include "utils/builtins.h"
-#include "utils/fmgroids.h"
-#include "utils/fmgrprotos.h"
 #include "utils/lsyscache.h"
 #include "utils/rel.h"
 #include "utils/snapmgr.h"
-#include "utils/syscache.h"
 
 #include "core/writeset.h"
 #include "pg/capture/keys.h"
@@ -52,22 +43,32 @@
 #include "pg/catalog/ddl_reach.h"
 #include "pg/lock/cluster_locks.h"
 #include "pg/lock/locks.h"
-#include "pg/patch/builtins.h"
+#include "pg/lock/table_locks.h"
+#include "pg/node/shmem.h"
+#include "pg/submit/held_locks.h"
 #include "pg/submit/reservation.h"
 #include "pg/submit/reserved.h"
-#include "pg/submit/retry.h"
 #include "pg/util/compat.h"
 #include "pg/util/guc.h"
 #include "pg/writeset/key_hash.h"
 #include "pg/writeset/ready.h"
 #include "pg/writeset/table_info.h"
 
-#define ADVISORY_SEED	UINT64CONST(0x6d677265706c7033)
-
 bool
 mgrepl_cluster_locks_apply(void)
 {
-	return mgrepl_cluster_locks && !IsParallelWorker() && mgrepl_ddl_is_replicated_here();
+	return mgrepl_cluster_locks && !mgrepl_is_transparent() && !IsParallelWorker() && mgrepl_ddl_is_replicated_here();
+}
+
+void
+mgrepl_cluster_locks_check(void)
+{
+	mgrepl_lock_fence_check();
+	if (!mgrepl_reservation_has_locks())
+		return;
+	mgrepl_reservation_require();
+	if (!mgrepl_node_takes_work())
+		mgrepl_commit_require_ready();
 }
 
 /* ---- rows ---- */
@@ -280,7 +281,8 @@ feed(PlanState *node)
 			break;
 		prospect = look_ahead(feeder->locks, slot);
 		caller = MemoryContextSwitchTo(context);
-		found = prospect == ROW_IS_GONE || (prospect == ROW_MAY_BE_WANTED && reserve_marked(feeder->locks, slot));
+		found = prospect == ROW_IS_GONE ||
+			(prospect == ROW_MAY_BE_WANTED && (mgrepl_is_transparent() || reserve_marked(feeder->locks, slot)));
 		MemoryContextSwitchTo(caller);
 		MemoryContextReset(context);
 	} while (!found);
@@ -288,11 +290,25 @@ feed(PlanState *node)
 	return slot;
 }
 
+static bool
+skips_locked(const LockRowsState *state)
+{
+	ListCell   *cell;
+
+	foreach(cell, state->lr_arowMarks)
+		if (((ExecAuxRowMark *) lfirst(cell))->rowmark->waitPolicy == LockWaitSkip)
+			return true;
+	return false;
+}
+
 TupleTableSlot *
 mgrepl_cluster_locks_next(LockRowsState *state, ExecProcNodeMtd lock_rows)
 {
 	Feeder		feeder = {.finds = outerPlanState(state),.locks = state};
 	TupleTableSlot *slot;
+
+	if (!mgrepl_cluster_locks_apply() && !(mgrepl_held_locks_apply() && skips_locked(state)))
+		return lock_rows(&state->ps);
 
 	/* An error ends the query, and nothing looks at its nodes any more. */
 	feeder.node.type = T_ResultState;	/* a tag that all versions have */
@@ -351,13 +367,25 @@ reserve_tables(const List *relids, const LockStmt *stmt)
 	pfree(keys);
 }
 
+static void
+hold_tables(const List *relids, const LockStmt *stmt)
+{
+	ListCell   *cell;
+
+	foreach(cell, relids)
+		if (!mgrepl_table_lock(lfirst_oid(cell), stmt->mode, !stmt->nowait))
+			ereport(ERROR,
+					(errcode(ERRCODE_LOCK_NOT_AVAILABLE),
+					 errmsg("could not obtain lock on relation \"%s\"", get_rel_name(lfirst_oid(cell)))));
+}
+
 void
 mgrepl_cluster_locks_before(const LockStmt *stmt)
 {
 	List	   *relids = NIL;
 	ListCell   *cell;
 
-	if (!concerns_cluster(stmt))
+	if (!concerns_cluster(stmt) && !mgrepl_held_locks_apply())
 		return;
 	foreach(cell, stmt->relations)
 	{
@@ -367,6 +395,9 @@ mgrepl_cluster_locks_before(const LockStmt *stmt)
 		if (OidIsValid(relid) && may_lock(relid))
 			relids = list_concat(relids, rv->inh ? find_all_inheritors(relid, NoLock, NULL) : list_make1_oid(relid));
 	}
+	hold_tables(relids, stmt);
+	if (!concerns_cluster(stmt))
+		return;
 
 	/* Nobody of this node is waited for while others wait for the reservation. */
 	if (!stmt->nowait)
@@ -383,143 +414,8 @@ mgrepl_cluster_locks_before(const LockStmt *stmt)
 void
 mgrepl_cluster_locks_after(const LockStmt *stmt)
 {
+	if (mgrepl_held_locks_apply() && stmt->mode >= ShareUpdateExclusiveLock)
+		hold_tables(mgrepl_ddl_locked_tables(stmt->mode), stmt);
 	if (concerns_cluster(stmt))
 		reserve_tables(mgrepl_ddl_locked_tables(stmt->mode), stmt);
-}
-
-/* ---- advisory locks ---- */
-
-typedef struct Advisory
-{
-	Oid			function;
-	PGFunction	own;			/* PostgreSQL's */
-	uint8		n_args;
-	bool		shared;
-	bool		tries;
-	bool		of_session;
-	bool		releases;
-} Advisory;
-
-static const Advisory advisory[] = {
-	{F_PG_ADVISORY_XACT_LOCK_INT8, pg_advisory_xact_lock_int8, 1, false, false, false},
-	{F_PG_ADVISORY_XACT_LOCK_SHARED_INT8, pg_advisory_xact_lock_shared_int8, 1, true, false, false},
-	{F_PG_TRY_ADVISORY_XACT_LOCK_INT8, pg_try_advisory_xact_lock_int8, 1, false, true, false},
-	{F_PG_TRY_ADVISORY_XACT_LOCK_SHARED_INT8, pg_try_advisory_xact_lock_shared_int8, 1, true, true, false},
-	{F_PG_ADVISORY_XACT_LOCK_INT4_INT4, pg_advisory_xact_lock_int4, 2, false, false, false},
-	{F_PG_ADVISORY_XACT_LOCK_SHARED_INT4_INT4, pg_advisory_xact_lock_shared_int4, 2, true, false, false},
-	{F_PG_TRY_ADVISORY_XACT_LOCK_INT4_INT4, pg_try_advisory_xact_lock_int4, 2, false, true, false},
-	{F_PG_TRY_ADVISORY_XACT_LOCK_SHARED_INT4_INT4, pg_try_advisory_xact_lock_shared_int4, 2, true, true, false},
-	{F_PG_ADVISORY_LOCK_INT8, pg_advisory_lock_int8, 1, false, false, true},
-	{F_PG_ADVISORY_LOCK_SHARED_INT8, pg_advisory_lock_shared_int8, 1, true, false, true},
-	{F_PG_TRY_ADVISORY_LOCK_INT8, pg_try_advisory_lock_int8, 1, false, true, true},
-	{F_PG_TRY_ADVISORY_LOCK_SHARED_INT8, pg_try_advisory_lock_shared_int8, 1, true, true, true},
-	{F_PG_ADVISORY_LOCK_INT4_INT4, pg_advisory_lock_int4, 2, false, false, true},
-	{F_PG_ADVISORY_LOCK_SHARED_INT4_INT4, pg_advisory_lock_shared_int4, 2, true, false, true},
-	{F_PG_TRY_ADVISORY_LOCK_INT4_INT4, pg_try_advisory_lock_int4, 2, false, true, true},
-	{F_PG_TRY_ADVISORY_LOCK_SHARED_INT4_INT4, pg_try_advisory_lock_shared_int4, 2, true, true, true},
-	{F_PG_ADVISORY_UNLOCK_INT8, pg_advisory_unlock_int8, 1, false, false, true, true},
-	{F_PG_ADVISORY_UNLOCK_SHARED_INT8, pg_advisory_unlock_shared_int8, 1, true, false, true, true},
-	{F_PG_ADVISORY_UNLOCK_INT4_INT4, pg_advisory_unlock_int4, 2, false, false, true, true},
-	{F_PG_ADVISORY_UNLOCK_SHARED_INT4_INT4, pg_advisory_unlock_shared_int4, 2, true, false, true, true},
-	{F_PG_ADVISORY_UNLOCK_ALL, pg_advisory_unlock_all, 0, false, false, true, true},
-};
-
-static const Advisory *
-find_advisory(Oid function)
-{
-	HeapTuple	tuple;
-	Datum		source;
-	bool		isnull;
-
-	for (int i = 0; i < (int) lengthof(advisory); i++)
-		if (advisory[i].function == function)
-			return &advisory[i];
-
-	/* Somebody has given it another name: CREATE FUNCTION ... LANGUAGE internal. */
-	tuple = SearchSysCache1(PROCOID, ObjectIdGetDatum(function));
-	if (!HeapTupleIsValid(tuple) || function < FirstNormalObjectId)
-		elog(ERROR, "mgrepl: function %u takes no advisory lock", function);
-	source = SysCacheGetAttr(PROCOID, tuple, Anum_pg_proc_prosrc, &isnull);
-	function = fmgr_internal_function(TextDatumGetCString(source));
-	ReleaseSysCache(tuple);
-	return find_advisory(function);
-}
-
-/* As PostgreSQL's functions make it. */
-static void
-set_advisory_tag(LOCKTAG *tag, const Advisory *which, FunctionCallInfo fcinfo)
-{
-	if (which->n_args == 1)
-	{
-		uint64		key = (uint64) PG_GETARG_INT64(0);
-
-		SET_LOCKTAG_ADVISORY(*tag, MyDatabaseId, (uint32) (key >> 32), (uint32) key, 1);
-	}
-	else
-		SET_LOCKTAG_ADVISORY(*tag, MyDatabaseId, PG_GETARG_INT32(0), PG_GETARG_INT32(1), 2);
-}
-
-/* The same on every node: the database's OID is not. */
-static mg_key
-advisory_key(const LOCKTAG *tag, bool shared)
-{
-	uint64		hash = ADVISORY_SEED;
-
-	hash = DatumGetUInt64(hash_uint32_extended(tag->locktag_field2, hash));
-	hash = DatumGetUInt64(hash_uint32_extended(tag->locktag_field3, hash));
-	hash = DatumGetUInt64(hash_uint32_extended(tag->locktag_field4, hash));
-	return mg_key_make(hash, shared ? MG_KEY_KEY_SHARE : MG_KEY_UPDATE);
-}
-
-static void
-warn_of_session_lock(void)
-{
-	static bool warned = false;
-
-	if (warned)
-		return;
-	warned = true;
-	ereport(WARNING,
-			(errmsg("session-level advisory locks apply only to this node"),
-			 errdetail("mgrepl.cluster_locks applies only to transaction-level locks."),
-			 errhint("Use pg_advisory_xact_lock() or a related function.")));
-}
-
-static Datum
-take_advisory(PG_FUNCTION_ARGS)
-{
-	const Advisory *which = find_advisory(fcinfo->flinfo->fn_oid);
-	LOCKMODE	mode = which->shared ? ShareLock : ExclusiveLock;
-	LOCKTAG		tag;
-	mg_key		key;
-
-	if (which->of_session)
-		mgrepl_retry_outlives();
-	if (which->releases || !mgrepl_cluster_locks_apply())
-		return which->own(fcinfo);
-	if (which->of_session)
-	{
-		warn_of_session_lock();
-		return which->own(fcinfo);
-	}
-	set_advisory_tag(&tag, which, fcinfo);
-	if (LockAcquire(&tag, mode, false, which->tries) == LOCKACQUIRE_NOT_AVAIL)
-		PG_RETURN_BOOL(false);
-	key = advisory_key(&tag, which->shared);
-	if (!mgrepl_reservation_lock(&key, 1, !which->tries))
-	{
-		(void) LockRelease(&tag, mode, false);
-		PG_RETURN_BOOL(false);
-	}
-	PG_RETURN_BOOL(true);		/* of no meaning to who does not try */
-}
-
-void
-mgrepl_cluster_locks_install(void)
-{
-	MgReplacement replacements[lengthof(advisory)];
-
-	for (int i = 0; i < (int) lengthof(advisory); i++)
-		replacements[i] = (MgReplacement) {advisory[i].function, take_advisory};
-	mgrepl_builtins_replace(replacements, lengthof(replacements));
 }

@@ -16,6 +16,8 @@
  *
  * Each of them costs a round trip, a row that is locked already none.  Locks of a session
  * (pg_advisory_lock()) outlive transactions, and stay on their node.
+ *
+ * In transparent mode, the lock service takes the place of these reservations.
  */
 #ifndef MGREPL_CLUSTER_LOCKS_H
 #define MGREPL_CLUSTER_LOCKS_H
@@ -25,16 +27,19 @@
 #include "nodes/execnodes.h"
 #include "nodes/parsenodes.h"
 
-/* From _PG_init: takes over the functions that take advisory locks. */
-extern void mgrepl_cluster_locks_install(void);
-
 /*
  * Are this session's locks those of the cluster?  False in an applier, and where
  * nothing is replicated.
  */
 extern bool mgrepl_cluster_locks_apply(void);
 
-/* What the node does by its own function `lock_rows`, with each row reserved before. */
+/* Before each query: an error if the session may have lost a lock that it holds in the cluster. */
+extern void mgrepl_cluster_locks_check(void);
+
+/*
+ * What the node does by its own function `lock_rows`, with each row reserved before if that applies.
+ * In transparent mode, SKIP LOCKED passes over outdated rows without asking the cluster.
+ */
 extern TupleTableSlot *mgrepl_cluster_locks_next(LockRowsState *state, ExecProcNodeMtd lock_rows);
 
 /*

@@ -250,7 +250,7 @@ lock_and_note(PlanState *state)
 static TupleTableSlot *
 ask_lock_and_note(PlanState *state)
 {
-	return note_locked(state, mgrepl_cluster_locks_apply() ? mgrepl_cluster_locks_next((LockRowsState *) state, lock_rows) : lock_rows(state));
+	return note_locked(state, mgrepl_cluster_locks_next((LockRowsState *) state, lock_rows));
 }
 
 static bool

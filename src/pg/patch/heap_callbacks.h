@@ -1,15 +1,17 @@
 /*
- * pg/patch/heap_callbacks.h - replaces two callbacks of the heap access method.
+ * pg/patch/heap_callbacks.h - replaces callbacks of the heap access method.
  *
- * PostgreSQL has no hook for the rows that an index build reads or that a table rewrite inserts.
+ * PostgreSQL has no hook for the rows that an index build reads or that a table rewrite inserts,
+ * and none that runs before every change or lock of a row (pg/lock/row_locks.h).
  * It recognizes heap tables by the address of their TableAmRoutine, so mgrepl overwrites that
  * constant structure in place.
  *
- * Assumption: index builds and table rewrites call the heap only through this structure.
+ * Assumption: the executor, index builds and rewrites call the heap only through this structure.
  * internals.c refuses to start the server if a library loaded later replaces the same callbacks.
  *
- * Tests: test/t/072_ddl_corners.pl needs both callbacks, in its cases about deleted rows and about
- * values in another compression.  test/t/160_startup_checks.pl covers other libraries.
+ * Tests: test/t/072_ddl_corners.pl needs two callbacks, in its cases about deleted rows and about
+ * values in another compression.  test/t/200_row_locks.pl needs the others.
+ * test/t/160_startup_checks.pl covers other libraries.
  */
 #ifndef MGREPL_PATCH_HEAP_CALLBACKS_H
 #define MGREPL_PATCH_HEAP_CALLBACKS_H
@@ -18,22 +20,10 @@
 
 #include "access/tableam.h"
 
-/* The members of TableAmRoutine that can be replaced */
-typedef struct MgHeapCallbacks
-{
-	void		(*tuple_insert) (Relation table, TupleTableSlot *row, CommandId command,
-								 int options, struct BulkInsertStateData *bulk);
-	double		(*index_build_range_scan) (Relation table, Relation index, struct IndexInfo *info,
-										   bool allow_sync, bool anyvisible, bool progress,
-										   BlockNumber start, BlockNumber blocks,
-										   IndexBuildCallback callback, void *state,
-										   TableScanDesc scan);
-} MgHeapCallbacks;
-
 /*
- * Installs both callbacks for all processes and returns the previous ones, which the replacements
- * must call.  Only for _PG_init().
+ * Installs this changed copy of *GetHeapamTableAmRoutine() for all processes.  Its callbacks must
+ * call the ones that they replace.  Only for _PG_init().
  */
-extern MgHeapCallbacks mgrepl_heap_callbacks_replace(MgHeapCallbacks replacements);
+extern void mgrepl_heap_callbacks_replace(const TableAmRoutine *replacement);
 
 #endif							/* MGREPL_PATCH_HEAP_CALLBACKS_H */

@@ -241,6 +241,14 @@ mgrepl_internals_check_at_shmem_startup(void)
 		if (builtins_ours[i] != NULL && fmgr_builtins[i].func != builtins_ours[i])
 			report_builtin_conflict(&fmgr_builtins[i], fmgr_builtins[i].func);
 	check_heap_callback("tuple_insert", heap->tuple_insert, heap_ours.tuple_insert);
+	check_heap_callback("multi_insert", heap->multi_insert, heap_ours.multi_insert);
+	check_heap_callback("tuple_insert_speculative", heap->tuple_insert_speculative,
+						heap_ours.tuple_insert_speculative);
+	check_heap_callback("tuple_complete_speculative", heap->tuple_complete_speculative,
+						heap_ours.tuple_complete_speculative);
+	check_heap_callback("tuple_update", heap->tuple_update, heap_ours.tuple_update);
+	check_heap_callback("tuple_delete", heap->tuple_delete, heap_ours.tuple_delete);
+	check_heap_callback("tuple_lock", heap->tuple_lock, heap_ours.tuple_lock);
 	check_heap_callback("index_build_range_scan", heap->index_build_range_scan,
 						heap_ours.index_build_range_scan);
 

@@ -396,9 +396,8 @@ analyze_again(ParseState *outer, const Query *query)
 	return again;
 }
 
-/* Another node changes what the statement is about to write to: it waits without a lock, and begins anew. */
-static void
-wait_and_analyze(ParseState *pstate, Query *query, Targets *found)
+void
+mgrepl_reserved_wait_unlocked(ParseState *pstate, Query *query, void (*wait) (void *arg), void *arg)
 {
 	Targets		release = {.release = true};
 	Query	   *again;
@@ -407,7 +406,7 @@ wait_and_analyze(ParseState *pstate, Query *query, Targets *found)
 		table_close(pstate->p_target_relation, NoLock);
 	pstate->p_target_relation = NULL;
 	(void) walk_tables((Node *) query, &release);
-	(void) wait_until_free(found->keys, 2, 0);
+	wait(arg);
 	again = analyze_again(pstate, query);
 	if (again == NULL)
 		elog(ERROR, "mgrepl: could not find a statement in its query string");
@@ -416,22 +415,28 @@ wait_and_analyze(ParseState *pstate, Query *query, Targets *found)
 }
 
 /* Not from inside a function or another statement: its caller has locks anyway.  A deferred trigger runs in no portal. */
-static bool
-is_of_client(const ParseState *pstate)
+bool
+mgrepl_reserved_may_analyze_again(const ParseState *pstate, const Query *query)
 {
-	return ActivePortal == NULL && debug_query_string != NULL && pstate->p_sourcetext != NULL && strcmp(debug_query_string, pstate->p_sourcetext) == 0;
+	return query->commandType != CMD_UTILITY && ActivePortal == NULL && debug_query_string != NULL && pstate->p_sourcetext != NULL && strcmp(debug_query_string, pstate->p_sourcetext) == 0;
+}
+
+static void
+wait_for_target(void *found)
+{
+	(void) wait_until_free(((Targets *) found)->keys, 2, 0);
 }
 
 void
 mgrepl_reserved_after_analysis(ParseState *pstate, Query *query)
 {
-	while (unlikely(anything_reserved()) && query->commandType != CMD_UTILITY && is_of_client(pstate) && is_concerned())
+	while (unlikely(anything_reserved()) && mgrepl_reserved_may_analyze_again(pstate, query) && is_concerned())
 	{
 		Targets		found = {0};
 
 		(void) walk_tables((Node *) query, &found);
 		if (!found.in_the_way)
 			break;
-		wait_and_analyze(pstate, query, &found);
+		mgrepl_reserved_wait_unlocked(pstate, query, wait_for_target, &found);
 	}
 }

@@ -47,4 +47,11 @@ extern void mgrepl_reserved_wait_table(Oid relid);
 /* From the post_parse_analyze hook: a client's statement waits before it has locked anything. */
 extern void mgrepl_reserved_after_analysis(ParseState *pstate, Query *query);
 
+/*
+ * In that hook, if the first function allows it: releases the statement's table locks, calls
+ * wait(), and replaces *query by a new analysis of the statement.
+ */
+extern bool mgrepl_reserved_may_analyze_again(const ParseState *pstate, const Query *query);
+extern void mgrepl_reserved_wait_unlocked(ParseState *pstate, Query *query, void (*wait) (void *arg), void *arg);
+
 #endif							/* MGREPL_RESERVED_H */

@@ -41,6 +41,7 @@ static const MgSetting limits[] = {
 	{"idle_in_transaction_session_timeout", "0"},
 	{"idle_session_timeout", "0"},
 	{"transaction_timeout", "0"},
+	{"mgrepl.mode", "optimistic"},	/* waits for no cluster-wide lock */
 };
 
 static const MgSetting own[] = {

@@ -16,6 +16,7 @@ static const char *const names[MG_WAIT_COUNT] = {
 	[MG_WAIT_CATCH_UP] = "MgreplCatchUp",
 	[MG_WAIT_COMMIT] = "MgreplCommit",
 	[MG_WAIT_DURABILITY] = "MgreplDurability",
+	[MG_WAIT_LOCK] = "MgreplLock",
 	[MG_WAIT_MAIN] = "MgreplMain",
 	[MG_WAIT_PROVIDER] = "MgreplProvider",
 	[MG_WAIT_RESERVED] = "MgreplReserved",

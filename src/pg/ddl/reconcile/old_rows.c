@@ -31,7 +31,7 @@
 #include "pg/writeset/ready.h"
 #include "pg/writeset/value_compression.h"
 
-static MgHeapCallbacks heap;	/* as PostgreSQL has it */
+static TableAmRoutine heap;	/* as PostgreSQL has it */
 
 typedef struct Taker
 {
@@ -108,7 +108,9 @@ mgrepl_ddl_is_without_old_rows(void)
 void
 mgrepl_ddl_old_rows_install(void)
 {
-	MgHeapCallbacks ours = {.tuple_insert = insert_row,.index_build_range_scan = give_rows};
+	TableAmRoutine ours = heap = *GetHeapamTableAmRoutine();
 
-	heap = mgrepl_heap_callbacks_replace(ours);
+	ours.tuple_insert = insert_row;
+	ours.index_build_range_scan = give_rows;
+	mgrepl_heap_callbacks_replace(&ours);
 }

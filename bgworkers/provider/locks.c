@@ -1,0 +1,248 @@
+/*
+ * bgworkers/provider/locks.c - see locks.h.
+ *
+ * A session checks a table lease while it holds its slot's mutex.  After a lease has been removed,
+ * one pass over the slots therefore finds every lock that was taken under it.
+ */
+#include "postgres.h"
+
+#include "miscadmin.h"
+#include "port/pg_bitutils.h"
+
+#include "bgworkers/provider/locks.h"
+#include "bgworkers/provider/provider_int.h"
+#include "core/lock/locks.h"
+#include "host/os/clock.h"
+#include "pg/node/lock_slots.h"
+#include "pg/node/order.h"
+
+static mg_buf input;
+static mg_lock_ops replies;		/* to the core, after the next pass over all slots */
+
+static void
+take_slot(int procno)
+{
+	MgLockSlot *slot = &mgrepl_lock_slots[procno];
+	mg_lock_op	ops[MG_LOCK_SLOT_OPS];
+	uint32		n;
+
+	SpinLockAcquire(&slot->mutex);
+	n = slot->n;
+	memcpy(ops, slot->ops, n * sizeof(mg_lock_op));
+	slot->n = 0;
+	slot->taken_tag = slot->last_tag;
+	SpinLockRelease(&slot->mutex);
+	for (uint32 i = 0; i < n; i++)
+		mg_lock_op_encode(&input, &ops[i]);
+	if (n >= MG_LOCK_SLOT_OPS / 8)
+		mgrepl_wake(procno);	/* it may be waiting for room */
+}
+
+static void
+end_table_leases(void)
+{
+	for (int i = 0; i < MG_TABLE_LEASES; i++)
+		pg_atomic_write_u64(&mgrepl_lock_shared->leases[i].table, 0);
+}
+
+static void
+lose_list(void)
+{
+	MgLockShared *shared = mgrepl_lock_shared;
+
+	SpinLockAcquire(&shared->list_mutex);
+	if (!shared->list_complete)
+		shared->list_tag = 0;
+	SpinLockRelease(&shared->list_mutex);
+}
+
+/* Sessions cannot commit on a node that applies nothing, so they must not keep others waiting. */
+static void
+release_if_stalled(void)
+{
+	static bool stalled = false;
+	bool		was_stalled = stalled;
+
+	stalled = mgrepl_node_stands_still();
+	if (!stalled || was_stalled)
+		return;
+	for (int procno = 0; procno < MaxBackends; procno++)
+	{
+		take_slot(procno);
+		if (mgrepl_lock_slots[procno].taken_tag != 0)
+			mg_lock_op_encode(&input, &(mg_lock_op) {
+				.type = MG_LOCK_RELEASE,.flags = MG_LOCK_UNFENCED,.slot = (uint32) procno
+			});
+	}
+	(void) pg_atomic_fetch_add_u32(&mgrepl_lock_shared->restarts, 1);
+}
+
+void
+mgrepl_provider_take_locks(void)
+{
+	MgLockShared *shared = mgrepl_lock_shared;
+	mg_input	in;
+
+	if (pg_atomic_read_u32(&shared->used) == 0 && replies.n == 0)
+		return;
+	mg_buf_reset(&input);
+	release_if_stalled();
+	for (int word = 0; word < mgrepl_lock_due_words(MaxBackends); word++)
+	{
+		uint32		due = pg_atomic_read_u32(&shared->due[word]) == 0 ? 0 :
+			pg_atomic_exchange_u32(&shared->due[word], 0);
+
+		for (; due != 0; due &= due - 1)
+			take_slot(32 * word + pg_rightmost_one_pos32(due));
+	}
+	for (int procno = 0; replies.n > 0 && procno < MaxBackends; procno++)
+		take_slot(procno);
+	for (uint32 i = 0; i < replies.n; i++)
+		mg_lock_op_encode(&input, &replies.at[i]);
+	mg_lock_ops_clear(&replies);
+	if (input.len == 0)
+		return;
+	in = mgrepl_provider_input(MG_IN_LOCKS);
+	in.bytes = input.data;
+	in.len = input.len;
+	mgrepl_provider_step(&in);
+}
+
+static void
+expire_fenced(void)
+{
+	(void) pg_atomic_fetch_add_u64(&mgrepl_lock_shared->generation, 1);
+	mgrepl_lock_end_expired();
+}
+
+void
+mgrepl_provider_publish_locks(void)
+{
+	MgLockShared *shared = mgrepl_lock_shared;
+	mg_locks_status status = mg_node_locks(mgrepl_me.node);
+	int64		published = (int64) pg_atomic_read_u64(&shared->fenced_until_us);
+	bool		expired;
+
+	if (pg_atomic_read_u32(&shared->unavailable) != status.unavailable)
+		pg_atomic_write_u32(&shared->unavailable, status.unavailable);
+	if (status.fenced_until_us <= published)
+		return;
+
+	/* The second reading of the clock covers a pause of this process between the two steps. */
+	expired = mg_clock_monotonic_us() >= published;
+	if (expired)
+		expire_fenced();
+	(void) pg_atomic_exchange_u64(&shared->fenced_until_us, (uint64) status.fenced_until_us);
+	if (!expired && mg_clock_monotonic_us() >= published)
+		expire_fenced();
+}
+
+void
+mgrepl_provider_forget_locks(void)
+{
+	end_table_leases();
+	lose_list();
+	mg_lock_ops_clear(&replies);
+	pg_atomic_write_u32(&mgrepl_lock_shared->strong, 0);
+	pg_atomic_write_u64(&mgrepl_lock_shared->fenced_until_us, 0);
+	expire_fenced();
+	(void) pg_atomic_fetch_add_u32(&mgrepl_lock_shared->restarts, 1);
+
+	/* The last provider may have ended between clearing a bit and reading that slot. */
+	for (int procno = 0; procno < MaxBackends; procno++)
+		if (mgrepl_lock_slots[procno].n > 0)
+			(void) pg_atomic_fetch_or_u32(&mgrepl_lock_shared->due[procno / 32], 1U << procno % 32);
+}
+
+/* ---- answers ---- */
+
+static void
+answer_session(const mg_lock_op *op)
+{
+	MgLockSlot *slot = &mgrepl_lock_slots[op->slot];
+	uint64		generation = pg_atomic_read_u64(&mgrepl_lock_shared->generation);
+
+	SpinLockAcquire(&slot->mutex);
+	slot->answer = *op;
+	slot->answer_generation = generation;
+	SpinLockRelease(&slot->mutex);
+	mgrepl_wake((int) op->slot);
+}
+
+static void
+add_to_list(const mg_lock_op *op)
+{
+	MgLockShared *shared = mgrepl_lock_shared;
+	int			reader = -1;
+
+	SpinLockAcquire(&shared->list_mutex);
+	if (op->tag == shared->list_tag && !shared->list_complete)
+	{
+		if (op->type == MG_LOCK_LISTED)
+		{
+			shared->list_complete = true;
+			shared->list_omitted = op->value;
+			reader = shared->list_procno;
+		}
+		else if (shared->list_n < MG_LOCK_LIST_MAX)
+			shared->list[shared->list_n++] = *op;
+	}
+	SpinLockRelease(&shared->list_mutex);
+	mgrepl_wake(reader);
+}
+
+static void
+reply(mg_lock_op op, mg_lock_op_type type)
+{
+	op.type = (uint8) type;
+	mg_lock_ops_add(&replies, &op);
+	mgrepl_me.replica.again = true;
+}
+
+static void
+carry_out(const mg_lock_op *op)
+{
+	MgTableLease *lease = &mgrepl_lock_shared->leases[mg_table_lease_index(op->table)];
+
+	switch (op->type)
+	{
+		case MG_LOCK_GRANT:
+		case MG_LOCK_DENY:
+			answer_session(op);
+			break;
+		case MG_LOCK_LEASE:
+			pg_atomic_write_u64(&lease->after, op->value);
+			(void) pg_atomic_exchange_u64(&lease->table, op->table);
+			break;
+		case MG_LOCK_REVOKE:
+			(void) pg_atomic_exchange_u64(&lease->table, 0);
+			reply(*op, MG_LOCK_RETURN);
+			break;
+		case MG_LOCK_RESET:
+			end_table_leases();
+			lose_list();
+			pg_atomic_write_u32(&mgrepl_lock_shared->strong, 0);
+			reply(*op, MG_LOCK_SYNCED);
+			break;
+		case MG_LOCK_PROBE:
+			reply(*op, MG_LOCK_PROBED);
+			break;
+		case MG_LOCK_STRONG:
+			pg_atomic_write_u32(&mgrepl_lock_shared->strong, op->value != 0);
+			break;
+		default:
+			add_to_list(op);
+			break;
+	}
+}
+
+void
+mgrepl_provider_answer_locks(const char *bytes, size_t len)
+{
+	mg_reader	r;
+	mg_lock_op	op;
+
+	mg_reader_init(&r, bytes, len);
+	while (mg_reader_left(&r) > 0 && mg_lock_op_decode(&r, &op))
+		carry_out(&op);
+}

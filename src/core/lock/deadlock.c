@@ -1,0 +1,145 @@
+/*
+ * core/lock/deadlock.c - the graph of waits: who blocks a request, and whether that is a cycle.
+ *
+ * As in PostgreSQL, an edge is hard if it leads to a holder, and soft if it leads to an earlier
+ * request.  A cycle of hard edges is a deadlock.  Any other cycle is resolved by letting its
+ * members pass their queues.  Members report the edges between their own sessions.
+ */
+#include "core/lock/table_int.h"
+
+static bool
+conflicts(const mg_lock *a, const mg_lock *b)
+{
+	return a->locker->member != b->locker->member && mg_lock_modes_conflict(a->op.mode, b->op.mode);
+}
+
+static bool
+passes_queue(const mg_lock *lock)
+{
+	bool		compatible = lock->op.kind == MG_LOCK_ROW;
+
+	if (lock->locker->passes_queue)
+		return true;
+	for (const mg_lock *other = lock->object->first; other != NULL; other = other->next)
+	{
+		if (!other->granted)
+			continue;
+		if (other->locker == lock->locker)
+			return true;
+		if (mg_lock_modes_conflict(other->op.mode, lock->op.mode))
+			compatible = false;
+	}
+	return compatible;
+}
+
+const mg_lock *
+mg_lock_blocker(const mg_lock *lock)
+{
+	const mg_lock *queued = NULL;
+	bool		is_ahead = true;
+
+	for (const mg_lock *other = lock->object->first; other != NULL; other = other->next)
+	{
+		is_ahead = is_ahead && other != lock;
+		if (!conflicts(lock, other))
+			continue;
+		if (other->granted)
+			return other;
+		if (is_ahead && queued == NULL)
+			queued = other;
+	}
+	return queued != NULL && !passes_queue(lock) ? queued : NULL;
+}
+
+/* An edge counts from the CHECK that completes its list until the next one. */
+void
+mg_locker_note_blocked(mg_locker *waiter, mg_locker *blocked)
+{
+	int			at = 0;
+
+	while (at < MG_LOCAL_BLOCKERS - 1 && blocked->blockers[at].locker != waiter)
+		at++;
+	memmove(&blocked->blockers[1], &blocked->blockers[0], at * sizeof(blocked->blockers[0]));
+	blocked->blockers[0].locker = waiter;
+	blocked->blockers[0].report = waiter->report + 1;
+}
+
+/* A breadth-first search; "found" is its queue. */
+typedef struct search
+{
+	uint64_t	number;
+	mg_locker  *start;
+	bool		closed;
+	mg_locker **found;
+	size_t		n;
+	size_t		cap;
+} search;
+
+static void
+visit(search *s, mg_locker *locker)
+{
+	if (locker->visited == s->number)
+	{
+		s->closed = s->closed || locker == s->start;
+		return;
+	}
+	locker->visited = s->number;
+	if (s->n == s->cap)
+	{
+		s->cap = s->cap == 0 ? 16 : 2 * s->cap;
+		s->found = (mg_locker **) mg_realloc((void *) s->found, s->cap * sizeof(mg_locker *));
+	}
+	s->found[s->n++] = locker;
+}
+
+static void
+follow_edges(search *s, const mg_locker *locker, bool soft)
+{
+	const mg_lock *lock = locker->waits ? locker->locks[locker->n_granted] : NULL;
+	bool		in_queue;
+
+	if (lock == NULL)
+	{
+		for (int i = 0; i < MG_LOCAL_BLOCKERS; i++)
+			if (locker->blockers[i].locker != NULL && locker->blockers[i].locker->waits &&
+				locker->blockers[i].locker->report == locker->blockers[i].report)
+				visit(s, locker->blockers[i].locker);
+		return;
+	}
+	if (lock->object == NULL)
+		return;
+	in_queue = soft && !passes_queue(lock);
+	for (const mg_lock *other = lock->object->first; other != NULL; other = other->next)
+	{
+		in_queue = in_queue && other != lock;
+		if ((other->granted || in_queue) && conflicts(lock, other))
+			visit(s, other->locker);
+	}
+}
+
+static bool
+has_cycle(mg_lock_table *t, search *s, bool soft)
+{
+	s->number = ++t->clock;
+	s->n = 0;
+	visit(s, s->start);
+	for (size_t i = 0; i < s->n && !s->closed; i++)
+		follow_edges(s, s->found[i], soft);
+	return s->closed;
+}
+
+bool
+mg_locker_is_deadlocked(mg_lock_table *t, mg_locker *waiter)
+{
+	search		s = {.start = waiter};
+	bool		deadlocked = has_cycle(t, &s, false);
+
+	if (!deadlocked && has_cycle(t, &s, true))
+	{
+		for (size_t i = 0; i < s.n; i++)
+			s.found[i]->passes_queue = true;
+		t->changed = true;
+	}
+	mg_free((void *) s.found);
+	return deadlocked;
+}

@@ -1,0 +1,194 @@
+/*
+ * core/lock/grant.c - answers the requests in the lock table; see mg_lock_table_run() in table.h.
+ *
+ * A member releases locks without waiting for the leader.  So that nobody is refused or shown a
+ * lock whose release has been acknowledged to a client, the holder's member is probed first.
+ */
+#include "core/lock/table_int.h"
+
+#include "core/keytable.h"
+
+/* Has the member passed on all that happened there before this moment of the table's clock? */
+static bool
+is_probed(mg_lock_table *t, int member, uint64_t since)
+{
+	mg_lock_member *m = &t->members[member];
+
+	if (!m->live || m->probed >= since)
+		return true;
+	if (m->probe_sent < since)
+	{
+		m->probe_sent = t->clock;
+		t->send(t->arg, member, &(mg_lock_op) {.type = MG_LOCK_PROBE,.tag = t->clock});
+	}
+	return false;
+}
+
+/* ---- table leases ---- */
+
+static bool
+is_leased_to_another(mg_lock_table *t, const mg_lock *lock)
+{
+	mg_table_lease *lease = &t->leases[mg_table_lease_index(lock->op.table)];
+
+	if (mg_lock_is_fenced(lock->op.kind) || lease->state == MG_LEASE_NONE ||
+		lease->table != lock->op.table || lease->member == lock->locker->member)
+		return false;
+	if (lease->state == MG_LEASE_HELD)
+	{
+		lease->state = MG_LEASE_REVOKED;
+		t->send(t->arg, lease->member,
+				&(mg_lock_op) {.type = MG_LOCK_REVOKE,.table = lease->table});
+	}
+	return true;
+}
+
+static void
+consider_lease(mg_lock_table *t, int member, uint64_t table)
+{
+	mg_table_lease *lease = &t->leases[mg_table_lease_index(table)];
+	const mg_lock_object *object;
+
+	if (lease->state != MG_LEASE_NONE)
+		return;
+	if (lease->table != table || lease->member != member)
+	{
+		lease->table = table;
+		lease->member = member;
+		lease->streak = 0;
+	}
+	if (++lease->streak < MG_LEASE_STREAK)
+		return;
+	lease->streak = 0;
+	object = mg_lock_object_find(t, MG_LOCK_TABLE, table);
+	for (const mg_lock *l = object != NULL ? object->first : NULL; l != NULL; l = l->next)
+		if (l->locker->member != member)
+			return;
+	lease->state = MG_LEASE_HELD;
+	t->send(t->arg, member,
+			&(mg_lock_op) {.type = MG_LOCK_LEASE,.table = table,.value = t->released_any});
+}
+
+/* ---- requests ---- */
+
+static mg_seqno
+released_at(const mg_lock_table *t, const mg_lock_op *op)
+{
+	mg_seqno	seqno = t->released_floor;
+
+	if (mg_lock_is_strong(op))
+		return t->released_any;
+	if (!mg_lock_is_fenced(op->kind))
+		seqno = mg_max_seqno(seqno, t->leases[mg_table_lease_index(op->table)].released);
+	if (op->kind == MG_LOCK_TABLE)
+		return seqno;
+	return mg_max_seqno(seqno, t->released[mg_lock_hash(t, op->kind, op->key) % MG_RELEASED_KEYS]);
+}
+
+static void
+advance(mg_lock_table *t, mg_locker *locker)
+{
+	mg_lock_op	grant = {.type = MG_LOCK_GRANT,.slot = locker->slot};
+
+	for (; locker->n_granted < locker->n; locker->n_granted++)
+	{
+		mg_lock    *lock = locker->locks[locker->n_granted];
+		bool		fenced = mg_lock_is_fenced(lock->op.kind);
+		const mg_lock *blocker;
+
+		if (!(fenced ? t->fenced_open : t->plain_open))
+			return;
+		if (lock->object == NULL)
+			mg_lock_enqueue(t, lock);
+		if (is_leased_to_another(t, lock))
+			return;
+		blocker = mg_lock_blocker(lock);
+		if (blocker != NULL)
+		{
+			if ((lock->op.flags & MG_LOCK_NOWAIT) != 0 &&
+				is_probed(t, blocker->locker->member, locker->since))
+				mg_locker_deny(t, locker, MG_LOCK_BUSY);
+			return;
+		}
+		lock->granted = true;
+		locker->after = mg_max_seqno(locker->after, released_at(t, &lock->op));
+		if (!fenced)
+			consider_lease(t, locker->member, lock->op.table);
+	}
+	grant.tag = locker->locks[locker->n - 1]->op.tag;
+	grant.value = locker->after;
+	mg_locker_stop_waiting(t, locker);
+	t->send(t->arg, locker->member, &grant);
+}
+
+/* ---- lists ---- */
+
+/* Granted row locks come last, because they can be too many. */
+static void
+list_locks(mg_lock_table *t, int to, const mg_locker *locker, bool held_rows, uint64_t *n)
+{
+	for (uint32_t i = 0; i < locker->n && locker->locks[i]->object != NULL; i++)
+	{
+		const mg_lock *lock = locker->locks[i];
+		mg_lock_op	entry = lock->op;
+
+		if ((lock->granted && entry.kind == MG_LOCK_ROW) != held_rows || ++*n > MG_LOCK_LIST_MAX)
+			continue;
+		entry.type = MG_LOCK_ENTRY;
+		entry.tag = t->members[to].list_tag;
+		entry.value = t->members[locker->member].id;
+		entry.flags |= lock->granted ? MG_LOCK_GRANTED : 0;
+		t->send(t->arg, to, &entry);
+	}
+}
+
+static void
+answer_list(mg_lock_table *t, int to)
+{
+	mg_lock_op	end = {.type = MG_LOCK_LISTED,.tag = t->members[to].list_tag};
+	bool		ready = true;
+	uint64_t	n = 0;
+
+	for (int member = 0; member < MG_LOCK_MEMBERS; member++)
+		ready = is_probed(t, member, t->members[to].list_since) && ready;
+	if (!ready)
+		return;
+	for (int pass = 0; pass < 2; pass++)
+		for (const mg_lock_member *m = t->members; m < t->members + MG_LOCK_MEMBERS; m++)
+			for (uint32_t slot = 0; slot < m->n_lockers; slot++)
+				if (m->lockers[slot] != NULL)
+					list_locks(t, to, m->lockers[slot], pass == 1, &n);
+	end.value = n > MG_LOCK_LIST_MAX ? n - MG_LOCK_LIST_MAX : 0;
+	t->members[to].list_since = 0;
+	t->send(t->arg, to, &end);
+}
+
+void
+mg_lock_table_run(mg_lock_table *t, bool plain_open, bool fenced_open)
+{
+	t->changed = t->changed || plain_open != t->plain_open || fenced_open != t->fenced_open;
+	t->plain_open = plain_open;
+	t->fenced_open = fenced_open;
+	while (t->changed)
+	{
+		t->changed = false;
+		for (mg_locker *locker = t->first_waiting, *next; locker != NULL; locker = next)
+		{
+			next = locker->next;
+			advance(t, locker);
+		}
+	}
+	for (int member = 0; member < MG_LOCK_MEMBERS; member++)
+	{
+		mg_lock_member *m = &t->members[member];
+
+		if (m->live && m->knows_strong != (t->n_strong > 0))
+		{
+			m->knows_strong = t->n_strong > 0;
+			t->send(t->arg, member,
+					&(mg_lock_op) {.type = MG_LOCK_STRONG,.value = m->knows_strong});
+		}
+		if (m->list_since != 0 && plain_open)
+			answer_list(t, member);
+	}
+}

@@ -1,0 +1,357 @@
+/*
+ * core/lock/leader.c - see leader.h.
+ *
+ * The leader keeps a session with each data member that it hears.  It grants a fenced lock only if
+ * it knows all others that may still be valid:
+ *
+ *	 - A member's fenced locks are known once it has claimed them in a session.
+ *	 - They are void one inactive timeout after the last heartbeat that this leader accepted, or
+ *	   after the start of its epoch.
+ *	 - An earlier leader's lease counts from a moment at which a quorum still followed that leader.
+ *	   It has therefore ended one inactive timeout after the election.
+ *	 - A former member's lease has ended one inactive timeout after the view without it was seen.
+ *
+ * The owner reads its clock before the frames.  A time that must not precede the arrival of a
+ * message is therefore taken in a later round.
+ */
+#include "core/lock/leader.h"
+
+#include "core/group/group.h"
+#include "core/lock/table.h"
+
+#define HEARTBEAT_MAX_US	100000
+
+typedef struct session
+{
+	mg_member_id id;			/* 0: unused */
+	uint64_t	incarnation;
+	mg_lock_channel channel;
+	bool		known;			/* the table has all its fenced locks */
+	int64_t		awaited_until_us;	/* other locks wait this long for its first claims */
+
+	bool		renews;			/* "ping_us" is not accepted yet ... */
+	int64_t		renews_us;		/* ... and arrived in the round with this time */
+	uint64_t	ping_us;		/* by the member's clock */
+	uint64_t	accepted_us;
+	int64_t		fenced_until_us;
+	int64_t		echoed_us;		/* the member followed this leader at or after this time */
+} session;
+
+struct mg_lock_leader
+{
+	uint64_t	epoch;
+	uint64_t	last_session;
+	int64_t		confirmed_us;	/* no later leader existed then */
+	mg_lock_table *table;		/* NULL: dormant */
+	session		sessions[MG_LOCK_MEMBERS];
+};
+
+static int64_t
+fence_us(const mg_node *node)
+{
+	mg_peer		near = {.segment = node->config.segment};
+
+	return mg_inactive_us(node, &near);
+}
+
+int64_t
+mg_lock_lease_us(const mg_node *node)
+{
+	return fence_us(node) / 4 * 3;
+}
+
+int64_t
+mg_lock_heartbeat_us(const mg_node *node)
+{
+	return fence_us(node) / 20 < HEARTBEAT_MAX_US ? fence_us(node) / 20 : HEARTBEAT_MAX_US;
+}
+
+/* ---- sessions ---- */
+
+static session *
+find_session(struct mg_lock_leader *leader, mg_member_id id)
+{
+	for (session *s = leader->sessions; s < leader->sessions + MG_LOCK_MEMBERS; s++)
+		if (s->id == id)
+			return s;
+	return NULL;
+}
+
+static int
+number_of(const mg_node *node, const session *s)
+{
+	return (int) (s - node->locks.leader->sessions);
+}
+
+static void
+add_sessions(mg_node *node, bool is_election)
+{
+	for (uint32_t m = 0; m < node->latest.n; m++)
+	{
+		const mg_member *member = &node->latest.members[m];
+		session    *s;
+
+		if (member->role == MG_ROLE_DATA && find_session(node->locks.leader, member->id) == NULL &&
+			(s = find_session(node->locks.leader, 0)) != NULL)
+			*s = (session) {.id = member->id,.renews = is_election,.renews_us = node->now_us};
+	}
+}
+
+/* The process that can take a session, or 0 */
+static uint64_t
+process_of(const mg_node *node, const session *s)
+{
+	int			i = mg_peer_of_member(node, s->id);
+
+	if (mg_view_find(&node->latest, s->id) < 0)
+		return 0;
+	if (s->id == node->self)
+		return node->config.incarnation;
+	return i >= 0 && node->peers[i].takes_locks && mg_member_is_heard(node, s->id) ?
+		node->peers[i].incarnation : 0;
+}
+
+static bool
+may_hold_fenced(const mg_node *node, const session *s)
+{
+	return s->renews || node->now_us < s->fenced_until_us;
+}
+
+static void
+close_session(mg_node *node, session *s, bool keep_fenced)
+{
+	mg_lock_table_drop(node->locks.leader->table, number_of(node, s), keep_fenced, node->delivered);
+	mg_lock_channel_reset(&s->channel, 0);
+	s->known = s->known && keep_fenced;
+}
+
+static void
+open_session(mg_node *node, session *s, uint64_t incarnation)
+{
+	struct mg_lock_leader *leader = node->locks.leader;
+
+	close_session(node, s, false);
+	if (s->incarnation == 0)
+		s->awaited_until_us = node->now_us + node->config.suspect_us;
+	s->incarnation = incarnation;
+	s->ping_us = s->accepted_us = 0;
+	mg_lock_channel_reset(&s->channel, ++leader->last_session);
+	mg_lock_table_admit(leader->table, number_of(node, s), s->id);
+}
+
+static void
+tend_session(mg_node *node, session *s)
+{
+	uint64_t	process = process_of(node, s);
+
+	if (s->renews && node->now_us > s->renews_us)
+	{
+		s->renews = false;
+		s->fenced_until_us = node->now_us + fence_us(node);
+		s->channel.due = s->channel.due || s->accepted_us == 0;
+		s->accepted_us = s->ping_us;
+	}
+	if (node->locks.leader->table != NULL)
+	{
+		bool		is_open = s->channel.session != 0;
+
+		if (s->known && !may_hold_fenced(node, s))
+			close_session(node, s, false);
+		else if (is_open && (process != s->incarnation || s->channel.overflown))
+			close_session(node, s, true);
+		if (s->channel.session == 0 && process != 0)
+			open_session(node, s, process);
+	}
+	if (mg_view_find(&node->latest, s->id) < 0 && !may_hold_fenced(node, s))
+	{
+		if (node->locks.leader->table != NULL)
+			close_session(node, s, false);
+		s->id = 0;
+	}
+}
+
+/* ---- the role ---- */
+
+void
+mg_lock_leader_free(mg_node *node)
+{
+	struct mg_lock_leader *leader = node->locks.leader;
+
+	if (leader == NULL)
+		return;
+	if (leader->table != NULL)
+		mg_lock_table_free(leader->table);
+	for (int i = 0; i < MG_LOCK_MEMBERS; i++)
+		mg_lock_channel_reset(&leader->sessions[i].channel, 0);
+	mg_free(leader);
+	node->locks.leader = NULL;
+}
+
+void
+mg_lock_leader_follow(mg_node *node)
+{
+	mg_locks   *locks = &node->locks;
+	bool		leads = node->leading && mg_active(node);
+	bool		is_election;
+
+	if (locks->members_id != node->latest.members_id && locks->leader == NULL &&
+		(locks->members_id != 0 || node->latest.n > 1))
+		locks->members_changed_us = node->now_us;
+	locks->members_id = node->latest.members_id;
+
+	if (locks->leader != NULL && (!leads || locks->leader->epoch != node->epoch))
+	{
+		for (int i = 0; i < MG_LOCK_MEMBERS; i++)
+			if (locks->leader->sessions[i].id != 0 &&
+				mg_view_find(&node->latest, locks->leader->sessions[i].id) < 0)
+				locks->members_changed_us = node->now_us;
+		mg_lock_leader_free(node);
+	}
+	if (!leads)
+		return;
+	is_election = locks->leader == NULL;
+	if (is_election)
+	{
+		locks->leader = mg_alloc(sizeof(struct mg_lock_leader));
+		locks->leader->epoch = node->epoch;
+	}
+	add_sessions(node, is_election);
+}
+
+static void
+send_op(void *arg, int member, const mg_lock_op *op)
+{
+	struct mg_lock_leader *leader = arg;
+
+	mg_lock_channel_put(&leader->sessions[member].channel, op);
+}
+
+void
+mg_lock_leader_receive(mg_node *node, mg_member_id from, mg_reader *r)
+{
+	struct mg_lock_leader *leader = node->locks.leader;
+	session    *s = leader != NULL && leader->epoch == node->epoch ?
+		find_session(leader, from) : NULL;
+	mg_lock_header h;
+	mg_lock_op	op;
+
+	if (s == NULL || !mg_lock_header_read(r, &h))
+		return;
+	if (leader->table == NULL)
+		leader->table = mg_lock_table_new(mg_mix64(node->config.incarnation), send_op, leader);
+	if (h.session == 0 || h.session != s->channel.session || h.incarnation != s->incarnation)
+		return;
+	if ((int64_t) h.echo_us > s->echoed_us && (int64_t) h.echo_us <= node->now_us)
+		s->echoed_us = (int64_t) h.echo_us;
+	mg_lock_channel_open(&s->channel, r, node->now_us);
+	while (mg_lock_channel_next(&s->channel, r, &op))
+	{
+		r->bad = !mg_lock_table_take(leader->table, number_of(node, s), &op);
+		s->known = s->known || op.type == MG_LOCK_SYNCED;
+	}
+	s->channel.overflown = s->channel.overflown || r->bad || h.overflown != 0;
+	if (s->known && h.time_us > s->ping_us)
+	{
+		s->renews = true;
+		s->renews_us = node->now_us;
+		s->ping_us = h.time_us;
+	}
+}
+
+/* ---- a round ---- */
+
+static int64_t
+echo_of(const mg_node *node, uint32_t m)
+{
+	mg_member_id id = node->view.members[m].id;
+	const session *s = find_session(node->locks.leader, id);
+
+	if (id == node->self)
+		return node->now_us;
+	return s != NULL ? s->echoed_us : 0;
+}
+
+/* Members that could deliver an entry together intersect every election. */
+static void
+confirm_leadership(mg_node *node)
+{
+	struct mg_lock_leader *leader = node->locks.leader;
+	int64_t		echoes[MG_MEMBERS_MAX];
+
+	if (node->view.id != node->latest.id || node->view.epoch != node->epoch)
+		return;
+	for (uint32_t m = 0; m < node->view.n; m++)
+		echoes[m] = echo_of(node, m);
+	for (uint32_t m = 0; m < node->view.n; m++)
+	{
+		uint32_t	members = 0;
+
+		if (echoes[m] <= leader->confirmed_us)
+			continue;
+		for (uint32_t o = 0; o < node->view.n; o++)
+			members |= (uint32_t) (echoes[o] >= echoes[m]) << o;
+		if (mg_quorum_delivers(node, members))
+			leader->confirmed_us = echoes[m];
+	}
+}
+
+static void
+send_message(mg_node *node, session *s, mg_buf *to_self)
+{
+	int64_t		confirmed_us = node->locks.leader->confirmed_us;
+	int64_t		left_us = mg_lock_lease_us(node) - (node->now_us - confirmed_us);
+	mg_lock_header h = {s->incarnation, s->channel.session, (uint64_t) node->now_us,
+	s->accepted_us, confirmed_us != 0 && left_us > 0 ? (uint64_t) left_us : 0, 0};
+
+	if (s->id == node->self)
+		mg_lock_channel_write(&s->channel, &h, to_self);
+	else
+	{
+		int			i = mg_peer_of_member(node, s->id);
+		size_t		mark = mg_msg_peer(node, i, MG_MSG_LOCKS);
+
+		mg_lock_channel_write(&s->channel, &h, &node->peers[i].out);
+		mg_msg_end(&node->peers[i].out, mark);
+	}
+}
+
+void
+mg_lock_leader_round(mg_node *node, mg_buf *to_self)
+{
+	struct mg_lock_leader *leader = node->locks.leader;
+	int64_t		changed_us = node->locks.members_changed_us;
+	bool		plain_open = true;
+	bool		fenced_open = changed_us == 0 || node->now_us - changed_us >= fence_us(node);
+
+	for (session *s = leader->sessions; s < leader->sessions + MG_LOCK_MEMBERS; s++)
+	{
+		if (s->id != 0)
+			tend_session(node, s);
+		if (s->id == 0 || s->known)
+			continue;
+		if (s->channel.session != 0 && node->now_us < s->awaited_until_us)
+			plain_open = false;
+		if (may_hold_fenced(node, s))
+			fenced_open = false;
+	}
+	if (leader->table == NULL)
+		return;
+	confirm_leadership(node);
+	mg_lock_table_run(leader->table, plain_open, fenced_open);
+	for (session *s = leader->sessions; s < leader->sessions + MG_LOCK_MEMBERS; s++)
+		if (s->channel.session != 0 &&
+			mg_lock_channel_is_due(&s->channel, node->now_us, mg_lock_heartbeat_us(node)))
+			send_message(node, s, to_self);
+}
+
+/* A new session should get its first lease without delay. */
+bool
+mg_lock_leader_wants_tick(const mg_node *node)
+{
+	const struct mg_lock_leader *leader = node->locks.leader;
+
+	for (int i = 0; leader != NULL && leader->table != NULL && i < MG_LOCK_MEMBERS; i++)
+		if (leader->sessions[i].renews && leader->sessions[i].accepted_us == 0)
+			return true;
+	return false;
+}

@@ -1,0 +1,66 @@
+/*
+ * core/lock/locks.h - cluster-wide locks, granted by the leader outside the log.
+ *
+ * The owner passes operations (op.h) in MG_IN_LOCKS and gets answers in MG_FX_LOCKS.  It must
+ * answer REVOKE, RESET and PROBE in order.  The service is dormant until its first use.
+ *
+ * Each member remembers its own locks, and claims them from a new leader.  Row and table locks
+ * only prevent failures of certification, so the leader drops those of a member that it does not
+ * hear.  Two nodes can then hold such a lock.
+ *
+ * Fenced locks are valid only until mg_locks_status.fenced_until_us.  If that time passes before
+ * the owner has published a later one, the owner must end their holders, and it must not accept a
+ * grant meanwhile.  It must also end them before it replaces the node.  The leader gives such a
+ * lock away after the inactive timeout, of which the lease is three quarters.  This assumes equal
+ * timeouts on all members, and clock rates that differ by less than a quarter.
+ */
+#ifndef MG_CORE_LOCK_LOCKS_H
+#define MG_CORE_LOCK_LOCKS_H
+
+#include "core/lock/channel.h"
+#include "core/node.h"
+
+typedef struct mg_locks_status
+{
+	bool		unavailable;	/* a member runs a release without this service */
+	int64_t		fenced_until_us;
+} mg_locks_status;
+
+extern mg_locks_status mg_node_locks(const mg_node *node);
+
+/* ---- private to the core ---- */
+
+/* The locks of one slot: the granted ones, then its open request */
+typedef struct mg_own_locks
+{
+	mg_lock_ops ops;
+	uint32_t	n_granted;
+} mg_own_locks;
+
+typedef struct mg_locks
+{
+	/* as a member */
+	bool		awake;
+	uint64_t	epoch;			/* of the channel */
+	mg_lock_channel channel;
+	bool		synced;			/* the owner has answered this session's RESET */
+	uint64_t	leader_time_us;
+	int64_t		fenced_until_us;
+	mg_own_locks *own;			/* by slot */
+	uint32_t	n_own;
+	uint32_t	n_locks;
+	mg_buf		to_owner;
+
+	/* as the leader */
+	struct mg_lock_leader *leader;
+	uint64_t	members_id;
+	int64_t		members_changed_us; /* last seen while this node did not lead; 0: never */
+} mg_locks;
+
+/* ---- member.c ---- */
+extern void mg_locks_input(mg_node *node, const void *bytes, size_t len);
+extern void mg_locks_receive(mg_node *node, int i, mg_reader *r);
+extern void mg_locks_round(mg_node *node);
+extern void mg_locks_free(mg_node *node);
+
+#endif							/* MG_CORE_LOCK_LOCKS_H */

@@ -1,0 +1,315 @@
+/*
+ * core/lock/member.c - a member's side of the lock service; see locks.h.
+ *
+ * The leader's own sessions use the same channel as any other member's, without the network.
+ */
+#include "core/group/group.h"
+#include "core/lock/leader.h"
+
+/* ---- from the owner ---- */
+
+static mg_own_locks *
+own_locks(mg_locks *locks, uint32_t slot)
+{
+	if (slot >= locks->n_own)
+	{
+		uint32_t	n = 2 * slot + 1;
+
+		locks->own = mg_realloc(locks->own, n * sizeof(mg_own_locks));
+		memset(locks->own + locks->n_own, 0, (n - locks->n_own) * sizeof(mg_own_locks));
+		locks->n_own = n;
+	}
+	return &locks->own[slot];
+}
+
+static void
+drop_request(mg_locks *locks, mg_own_locks *own)
+{
+	locks->n_locks -= own->ops.n - own->n_granted;
+	own->ops.n = own->n_granted;
+}
+
+static void
+send_locks(mg_locks *locks, const mg_own_locks *own, uint32_t from)
+{
+	for (uint32_t i = from; i < own->ops.n; i++)
+	{
+		mg_lock_op	op = own->ops.at[i];
+
+		op.type = i < own->n_granted ? MG_LOCK_CLAIM : MG_LOCK_ACQUIRE;
+		mg_lock_channel_put(&locks->channel, &op);
+	}
+}
+
+static void
+acquire(mg_locks *locks, mg_own_locks *own, const mg_lock_op *op)
+{
+	mg_lock_op	denial = {.type = MG_LOCK_DENY,.slot = op->slot,.tag = op->tag,
+	.value = MG_LOCK_FULL};
+
+	mg_lock_ops_add(&own->ops, op);
+	locks->n_locks++;
+	if ((op->flags & MG_LOCK_LAST) == 0)
+		return;
+	if (locks->n_locks <= MG_LOCKS_MAX)
+		send_locks(locks, own, own->n_granted);
+	else
+	{
+		drop_request(locks, own);
+		mg_lock_op_encode(&locks->to_owner, &denial);
+	}
+}
+
+/* A claim that does not fit leaves its row to certification. */
+static void
+claim(mg_locks *locks, mg_own_locks *own, const mg_lock_op *op)
+{
+	if (locks->n_locks >= MG_LOCKS_MAX || own->ops.n > own->n_granted)
+		return;
+	mg_lock_ops_add(&own->ops, op);
+	locks->n_locks++;
+	send_locks(locks, own, own->n_granted++);
+}
+
+static void
+release(mg_locks *locks, mg_own_locks *own, const mg_lock_op *op)
+{
+	uint32_t	kept = 0;
+
+	drop_request(locks, own);
+	for (uint32_t i = 0; i < own->ops.n; i++)
+		if (!mg_lock_op_ends(op, &own->ops.at[i]))
+			own->ops.at[kept++] = own->ops.at[i];
+	locks->n_locks -= own->ops.n - kept;
+	own->ops.n = own->n_granted = kept;
+	if (kept == 0)
+		mg_lock_ops_clear(&own->ops);
+	mg_lock_channel_put(&locks->channel, op);
+}
+
+static void
+take_own(mg_node *node, mg_lock_op *op)
+{
+	mg_locks   *locks = &node->locks;
+
+	switch (op->type)
+	{
+		case MG_LOCK_ACQUIRE:
+			acquire(locks, own_locks(locks, op->slot), op);
+			break;
+		case MG_LOCK_CLAIM:
+			claim(locks, own_locks(locks, op->slot), op);
+			break;
+		case MG_LOCK_RELEASE:
+		case MG_LOCK_UNLOCK:
+			op->value = node->delivered;
+			release(locks, own_locks(locks, op->slot), op);
+			break;
+		case MG_LOCK_SYNCED:
+			if (locks->synced || op->tag != mg_mix64(locks->epoch) + locks->channel.session)
+				break;
+			locks->synced = true;
+			op->value = node->delivered;
+			mg_lock_channel_put(&locks->channel, op);
+			break;
+		case MG_LOCK_RETURN:
+		case MG_LOCK_PROBED:
+			op->value = node->delivered;
+			if (locks->synced)	/* otherwise it answers an earlier session */
+				mg_lock_channel_put(&locks->channel, op);
+			break;
+		default:
+			mg_lock_channel_put(&locks->channel, op);
+			break;
+	}
+}
+
+void
+mg_locks_input(mg_node *node, const void *bytes, size_t len)
+{
+	mg_reader	r;
+	mg_lock_op	op;
+
+	node->locks.awake = true;
+	mg_reader_init(&r, bytes, len);
+	while (mg_reader_left(&r) > 0 && mg_lock_op_decode(&r, &op))
+		take_own(node, &op);
+	MG_ASSERT(mg_reader_done(&r));
+}
+
+/* ---- from the leader ---- */
+
+static void
+follow_epoch(mg_node *node)
+{
+	mg_locks   *locks = &node->locks;
+
+	if (locks->epoch == node->epoch)
+		return;
+	locks->epoch = node->epoch;
+	mg_lock_channel_reset(&locks->channel, 0);
+	locks->synced = false;
+	locks->leader_time_us = 0;
+}
+
+static void
+begin_session(mg_locks *locks, uint64_t session)
+{
+	mg_lock_op	reset = {.type = MG_LOCK_RESET,.tag = mg_mix64(locks->epoch) + session};
+
+	locks->awake = true;
+	locks->synced = false;
+	mg_lock_channel_reset(&locks->channel, session);
+	for (uint32_t slot = 0; slot < locks->n_own; slot++)
+		send_locks(locks, &locks->own[slot], 0);
+	mg_lock_op_encode(&locks->to_owner, &reset);
+}
+
+/* Returns false if the request has been canceled. */
+static bool
+take_answer(mg_locks *locks, const mg_lock_op *op)
+{
+	mg_own_locks *own = op->slot < locks->n_own ? &locks->own[op->slot] : NULL;
+
+	if (own == NULL || own->ops.n == own->n_granted || own->ops.at[own->ops.n - 1].tag != op->tag)
+		return false;
+	if (op->type == MG_LOCK_GRANT)
+		own->n_granted = own->ops.n;
+	drop_request(locks, own);
+	return true;
+}
+
+static void
+receive_from_leader(mg_node *node, mg_reader *r)
+{
+	mg_locks   *locks = &node->locks;
+	int64_t		lease_us = mg_lock_lease_us(node);
+	mg_lock_header h;
+	mg_lock_op	op;
+
+	follow_epoch(node);
+	if (!mg_lock_header_read(r, &h) || h.incarnation != node->config.incarnation ||
+		h.session == 0 || h.session < locks->channel.session)
+		return;
+	if (h.session > locks->channel.session)
+		begin_session(locks, h.session);
+	if (h.time_us > locks->leader_time_us)
+		locks->leader_time_us = h.time_us;
+	if ((int64_t) h.lease_us < lease_us)
+		lease_us = (int64_t) h.lease_us;
+	if (h.echo_us != 0 && (int64_t) h.echo_us <= node->now_us &&
+		(int64_t) h.echo_us + lease_us > locks->fenced_until_us)
+		locks->fenced_until_us = (int64_t) h.echo_us + lease_us;
+
+	mg_lock_channel_open(&locks->channel, r, node->now_us);
+	while (mg_lock_channel_next(&locks->channel, r, &op))
+	{
+		if (op.type < MG_LOCK_GRANT || op.type == MG_LOCK_RESET)
+			r->bad = true;
+		else if ((op.type != MG_LOCK_GRANT && op.type != MG_LOCK_DENY) || take_answer(locks, &op))
+			mg_lock_op_encode(&locks->to_owner, &op);
+	}
+	locks->channel.overflown = locks->channel.overflown || r->bad;
+}
+
+void
+mg_locks_receive(mg_node *node, int i, mg_reader *r)
+{
+	const mg_peer *p = &node->peers[i];
+
+	if (p->kind != MG_PEER_MEMBER || p->role != MG_ROLE_DATA || node->self == 0 ||
+		mg_is_arbitrator(node))
+		return;
+	if (node->leading)
+		mg_lock_leader_receive(node, p->member, r);
+	else if (p->member == node->leader)
+		receive_from_leader(node, r);
+}
+
+/* ---- a round ---- */
+
+static void
+send_to_leader(mg_node *node)
+{
+	mg_locks   *locks = &node->locks;
+	mg_lock_channel *c = &locks->channel;
+	mg_lock_header h = {node->config.incarnation, c->session, (uint64_t) node->now_us,
+	locks->leader_time_us, 0, c->overflown};
+	int			i = mg_peer_of_member(node, node->leader);
+	mg_reader	r;
+
+	if ((!node->leading && (i < 0 || !node->peers[i].takes_locks)) ||
+		!mg_lock_channel_is_due(c, node->now_us, mg_lock_heartbeat_us(node)))
+		return;
+	if (node->leading)
+	{
+		mg_buf_reset(&node->scratch);
+		mg_lock_channel_write(c, &h, &node->scratch);
+		mg_reader_init(&r, node->scratch.data, node->scratch.len);
+		mg_lock_leader_receive(node, node->self, &r);
+	}
+	else
+	{
+		size_t		mark = mg_msg_peer(node, i, MG_MSG_LOCKS);
+
+		mg_lock_channel_write(c, &h, &node->peers[i].out);
+		mg_msg_end(&node->peers[i].out, mark);
+	}
+}
+
+void
+mg_locks_round(mg_node *node)
+{
+	mg_locks   *locks = &node->locks;
+	mg_reader	r;
+
+	if (mg_is_arbitrator(node))
+		return;
+	mg_lock_leader_follow(node);
+	follow_epoch(node);
+	if (locks->awake && mg_active(node))
+		send_to_leader(node);
+	if (locks->leader != NULL)
+	{
+		mg_buf_reset(&node->scratch);
+		mg_lock_leader_round(node, &node->scratch);
+		mg_reader_init(&r, node->scratch.data, node->scratch.len);
+		if (node->scratch.len > 0)
+			receive_from_leader(node, &r);
+	}
+	if (locks->to_owner.len > 0)
+	{
+		size_t		at = node->fx->bytes.len;
+		mg_effect  *fx;
+
+		mg_buf_put(&node->fx->bytes, locks->to_owner.data, locks->to_owner.len);
+		fx = mg_fx_add(node, MG_FX_LOCKS);
+		fx->at = at;
+		fx->len = locks->to_owner.len;
+		mg_buf_reset(&locks->to_owner);
+	}
+}
+
+mg_locks_status
+mg_node_locks(const mg_node *node)
+{
+	mg_locks_status status = {.fenced_until_us = node->locks.fenced_until_us};
+
+	for (const mg_peer *p = node->peers; p < node->peers + MG_PEERS_MAX; p++)
+		if (p->kind == MG_PEER_MEMBER && p->role == MG_ROLE_DATA && p->spoke && !p->takes_locks)
+			status.unavailable = true;
+	return status;
+}
+
+void
+mg_locks_free(mg_node *node)
+{
+	mg_locks   *locks = &node->locks;
+
+	mg_lock_leader_free(node);
+	mg_lock_channel_reset(&locks->channel, 0);
+	for (uint32_t slot = 0; slot < locks->n_own; slot++)
+		mg_lock_ops_free(&locks->own[slot].ops);
+	mg_free(locks->own);
+	mg_buf_free(&locks->to_owner);
+}

@@ -1,0 +1,100 @@
+/*
+ * core/lock/op.c - see op.h.
+ */
+#include "core/lock/op.h"
+
+#define OPS_KEPT	1024
+
+void
+mg_lock_ops_add(mg_lock_ops *ops, const mg_lock_op *op)
+{
+	if (ops->n == ops->cap)
+	{
+		ops->cap = ops->cap == 0 ? 8 : 2 * ops->cap;
+		ops->at = mg_realloc(ops->at, ops->cap * sizeof(mg_lock_op));
+	}
+	ops->at[ops->n++] = *op;
+}
+
+void
+mg_lock_ops_clear(mg_lock_ops *ops)
+{
+	ops->n = 0;
+	if (ops->cap > OPS_KEPT)
+		mg_lock_ops_free(ops);
+}
+
+void
+mg_lock_ops_free(mg_lock_ops *ops)
+{
+	mg_free(ops->at);
+	*ops = (mg_lock_ops) {0};
+}
+
+void
+mg_lock_op_encode(mg_buf *to, const mg_lock_op *op)
+{
+	uint8_t		bytes[MG_LOCK_OP_BYTES] = {op->type, op->kind, op->mode, op->flags};
+
+	mg_store_u32(bytes + 4, op->slot);
+	mg_store_u32(bytes + 8, op->pid);
+	mg_store_u64(bytes + 12, op->tag);
+	mg_store_u64(bytes + 20, op->key);
+	mg_store_u64(bytes + 28, op->table);
+	mg_store_u64(bytes + 36, op->value);
+	mg_buf_put(to, bytes, sizeof(bytes));
+}
+
+bool
+mg_lock_op_decode(mg_reader *r, mg_lock_op *op)
+{
+	const uint8_t *bytes = mg_read_bytes(r, MG_LOCK_OP_BYTES);
+
+	if (bytes == NULL)
+		return false;
+	op->type = bytes[0];
+	op->kind = bytes[1];
+	op->mode = bytes[2];
+	op->flags = bytes[3];
+	op->slot = mg_load_u32(bytes + 4);
+	op->pid = mg_load_u32(bytes + 8);
+	op->tag = mg_load_u64(bytes + 12);
+	op->key = mg_load_u64(bytes + 20);
+	op->table = mg_load_u64(bytes + 28);
+	op->value = mg_load_u64(bytes + 36);
+	if (op->type == 0 || op->type >= MG_LOCK_OP_COUNT || op->kind > MG_LOCK_ADVISORY_PAIR ||
+		op->mode > MG_LOCK_ACCESS_EXCLUSIVE || op->slot >= MG_LOCK_SLOTS_MAX)
+		r->bad = true;
+	return !r->bad;
+}
+
+bool
+mg_lock_modes_conflict(uint8_t a, uint8_t b)
+{
+	/* One bit for each conflicting mode, by its number */
+	static const uint16_t conflicts[] = {
+		[MG_LOCK_ACCESS_SHARE] = 0x100,
+		[MG_LOCK_ROW_SHARE] = 0x180,
+		[MG_LOCK_ROW_EXCLUSIVE] = 0x1e0,
+		[MG_LOCK_SHARE_UPDATE_EXCLUSIVE] = 0x1f0,
+		[MG_LOCK_SHARE] = 0x1d8,
+		[MG_LOCK_SHARE_ROW_EXCLUSIVE] = 0x1f8,
+		[MG_LOCK_EXCLUSIVE] = 0x1fc,
+		[MG_LOCK_ACCESS_EXCLUSIVE] = 0x1fe,
+	};
+
+	return (conflicts[a] >> b & 1) != 0;
+}
+
+bool
+mg_lock_op_ends(const mg_lock_op *op, const mg_lock_op *lock)
+{
+	bool		of_session = (lock->flags & MG_LOCK_SESSION) != 0;
+
+	if (op->type == MG_LOCK_UNLOCK)
+		return of_session && lock->kind == op->kind && lock->key == op->key &&
+			lock->mode == op->mode;
+	if ((op->flags & MG_LOCK_UNFENCED) != 0 && mg_lock_is_fenced(lock->kind))
+		return false;
+	return lock->tag >= op->tag && (!of_session || (op->flags & MG_LOCK_SESSION) != 0);
+}

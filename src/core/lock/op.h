@@ -1,0 +1,132 @@
+/*
+ * core/lock/op.h - the operations of the lock service.
+ *
+ * The same records pass from a node's owner to its core, from there to the leader, and back.  On
+ * the wire, an operation has MG_LOCK_OP_BYTES: the fields below in their order, little-endian.
+ */
+#ifndef MG_CORE_LOCK_OP_H
+#define MG_CORE_LOCK_OP_H
+
+#include "core/buf.h"
+
+#define MG_LOCK_OP_BYTES	44
+#define MG_LOCK_SLOTS_MAX	(1u << 18)	/* PostgreSQL's limit for backends */
+#define MG_LOCKS_MAX		(1u << 18)	/* held or awaited by one member */
+#define MG_LOCK_LIST_MAX	10000
+#define MG_TABLE_LEASES		1024
+
+/* PostgreSQL's table lock modes, with its numbers and conflicts */
+typedef enum mg_lock_mode
+{
+	MG_LOCK_ACCESS_SHARE = 1,	/* also FOR KEY SHARE */
+	MG_LOCK_ROW_SHARE,			/* also FOR SHARE */
+	MG_LOCK_ROW_EXCLUSIVE,
+	MG_LOCK_SHARE_UPDATE_EXCLUSIVE,
+	MG_LOCK_SHARE,
+	MG_LOCK_SHARE_ROW_EXCLUSIVE,
+	MG_LOCK_EXCLUSIVE,			/* also FOR NO KEY UPDATE */
+	MG_LOCK_ACCESS_EXCLUSIVE	/* also FOR UPDATE */
+} mg_lock_mode;
+
+/* A lock is identified by its kind and key.  A row lock requires an earlier lock on its table. */
+typedef enum mg_lock_kind
+{
+	MG_LOCK_ROW = 0,
+	MG_LOCK_TABLE,				/* the key is the table */
+	MG_LOCK_ADVISORY,			/* one 64-bit key */
+	MG_LOCK_ADVISORY_PAIR		/* two 32-bit keys */
+} mg_lock_kind;
+
+#define MG_LOCK_LAST		0x01	/* completes a request */
+#define MG_LOCK_NOWAIT		0x02
+#define MG_LOCK_SESSION		0x04	/* ended only by UNLOCK, or by a RELEASE with this flag */
+#define MG_LOCK_UNFENCED	0x08	/* a RELEASE that spares fenced locks */
+#define MG_LOCK_GRANTED		0x10	/* in an ENTRY */
+
+typedef enum mg_lock_denial
+{
+	MG_LOCK_BUSY = 1,
+	MG_LOCK_DEADLOCK,
+	MG_LOCK_FULL
+} mg_lock_denial;
+
+typedef enum mg_lock_op_type
+{
+	/* Toward the leader.  The core sets "value" of RELEASE, UNLOCK, RETURN and SYNCED. */
+	MG_LOCK_ACQUIRE = 1,		/* part of a request, which is granted in order */
+	MG_LOCK_CLAIM,				/* a lock that the slot already holds */
+	MG_LOCK_RELEASE,			/* the slot's locks from "tag" on, and its open request */
+	MG_LOCK_UNLOCK,				/* one session lock, by kind, key and mode */
+	MG_LOCK_BLOCKS,				/* slot "value" waits for this slot through local locks */
+	MG_LOCK_CHECK,				/* looks for a deadlock; follows the slot's BLOCKS */
+	MG_LOCK_RETURN,				/* answers REVOKE, after the claims for "table" */
+	MG_LOCK_SYNCED,				/* answers RESET with its "tag", after all claims */
+	MG_LOCK_PROBED,				/* answers PROBE with its "tag", after all earlier operations */
+	MG_LOCK_LIST,				/* asks for ENTRY operations */
+
+	/* From the leader.  A "value" in GRANT or LEASE is a seqno that must be committed first. */
+	MG_LOCK_GRANT,				/* the request whose last tag is "tag" */
+	MG_LOCK_DENY,				/* the same; "value" is an mg_lock_denial.  RELEASE must follow */
+	MG_LOCK_LEASE,				/* locks on "table" and its rows need no request */
+	MG_LOCK_REVOKE,
+	MG_LOCK_RESET,				/* all table leases have ended, and an open LIST is void */
+	MG_LOCK_PROBE,
+	MG_LOCK_STRONG,				/* "value": is any table lock that blocks writers held or awaited? */
+	MG_LOCK_ENTRY,				/* a lock of member "value", for the LIST with this "tag" */
+	MG_LOCK_LISTED,				/* ends that list; "value" is the number of omitted locks */
+	MG_LOCK_OP_COUNT
+} mg_lock_op_type;
+
+typedef struct mg_lock_op
+{
+	uint8_t		type;			/* mg_lock_op_type */
+	uint8_t		kind;			/* mg_lock_kind */
+	uint8_t		mode;			/* mg_lock_mode */
+	uint8_t		flags;
+	uint32_t	slot;			/* the session, within its node */
+	uint32_t	pid;			/* for display */
+	uint64_t	tag;			/* grows with each lock of the slot */
+	uint64_t	key;
+	uint64_t	table;
+	uint64_t	value;
+} mg_lock_op;
+
+/* A growing array; all zeros is an empty one. */
+typedef struct mg_lock_ops
+{
+	mg_lock_op *at;
+	uint32_t	n;
+	uint32_t	cap;
+} mg_lock_ops;
+
+extern void mg_lock_ops_add(mg_lock_ops *ops, const mg_lock_op *op);
+
+/* Removes all operations.  The memory of a large array is freed. */
+extern void mg_lock_ops_clear(mg_lock_ops *ops);
+extern void mg_lock_ops_free(mg_lock_ops *ops);
+
+extern void mg_lock_op_encode(mg_buf *to, const mg_lock_op *op);
+
+/* Returns false, and marks the reader as bad, unless it holds a valid operation. */
+extern bool mg_lock_op_decode(mg_reader *r, mg_lock_op *op) MG_MUST_USE;
+
+extern bool mg_lock_modes_conflict(uint8_t a, uint8_t b);
+
+/* Does this RELEASE or UNLOCK end the granted lock? */
+extern bool mg_lock_op_ends(const mg_lock_op *op, const mg_lock_op *lock);
+
+/* Certification does not protect a fenced lock, so it never has two holders (locks.h). */
+static inline bool
+mg_lock_is_fenced(uint8_t kind)
+{
+	return kind == MG_LOCK_ADVISORY || kind == MG_LOCK_ADVISORY_PAIR;
+}
+
+/* Tables with the same index cannot be leased at the same time. */
+static inline uint32_t
+mg_table_lease_index(uint64_t table)
+{
+	return (uint32_t) (mg_mix64(table) % MG_TABLE_LEASES);
+}
+
+#endif							/* MG_CORE_LOCK_OP_H */

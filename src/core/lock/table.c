@@ -1,0 +1,362 @@
+/*
+ * core/lock/table.c - see table.h.  This file records what members say; grant.c answers them.
+ */
+#include "core/lock/table_int.h"
+
+#include "core/keytable.h"
+
+#define BUCKETS_MIN		1024
+#define LOCKS_KEPT		256		/* room that an idle locker keeps */
+
+/* ---- objects ---- */
+
+static mg_lock_object **
+link_to(const mg_lock_table *t, uint8_t kind, uint64_t key)
+{
+	mg_lock_object **link = &t->buckets[mg_lock_hash(t, kind, key) & (t->n_buckets - 1)];
+
+	while (*link != NULL && ((*link)->key != key || (*link)->kind != kind))
+		link = &(*link)->chain;
+	return link;
+}
+
+mg_lock_object *
+mg_lock_object_find(const mg_lock_table *t, uint8_t kind, uint64_t key)
+{
+	return *link_to(t, kind, key);
+}
+
+static void
+grow_buckets(mg_lock_table *t)
+{
+	mg_lock_object **old = t->buckets;
+	size_t		n_old = t->n_buckets;
+
+	t->n_buckets = n_old == 0 ? BUCKETS_MIN : 2 * n_old;
+	t->buckets = (mg_lock_object **) mg_alloc(t->n_buckets * sizeof(mg_lock_object *));
+	for (size_t i = 0; i < n_old; i++)
+		while (old[i] != NULL)
+		{
+			mg_lock_object *object = old[i];
+
+			old[i] = object->chain;
+			object->chain = NULL;
+			*link_to(t, object->kind, object->key) = object;
+		}
+	mg_free((void *) old);
+}
+
+void
+mg_lock_enqueue(mg_lock_table *t, mg_lock *lock)
+{
+	mg_lock_object **link;
+	mg_lock_object *object;
+
+	if (t->n_objects >= t->n_buckets)
+		grow_buckets(t);
+	link = link_to(t, lock->op.kind, lock->op.key);
+	if (*link == NULL)
+	{
+		*link = mg_alloc(sizeof(mg_lock_object));
+		(*link)->kind = lock->op.kind;
+		(*link)->key = lock->op.key;
+		t->n_objects++;
+	}
+	object = lock->object = *link;
+	lock->prev = object->last;
+	*(object->last != NULL ? &object->last->next : &object->first) = lock;
+	object->last = lock;
+	t->n_strong += mg_lock_is_strong(&lock->op);
+}
+
+static void
+free_lock(mg_lock_table *t, mg_lock *lock)
+{
+	mg_lock_object *object = lock->object;
+
+	t->members[lock->locker->member].n_locks--;
+	if (object != NULL)
+	{
+		*(lock->prev != NULL ? &lock->prev->next : &object->first) = lock->next;
+		*(lock->next != NULL ? &lock->next->prev : &object->last) = lock->prev;
+		t->n_strong -= mg_lock_is_strong(&lock->op);
+		t->changed = true;
+		if (object->first == NULL)
+		{
+			*link_to(t, object->kind, object->key) = object->chain;
+			t->n_objects--;
+			mg_free(object);
+		}
+	}
+	mg_free(lock);
+}
+
+/* ---- lockers ---- */
+
+static mg_locker *
+get_locker(mg_lock_table *t, int member, uint32_t slot)
+{
+	mg_lock_member *m = &t->members[member];
+
+	if (slot >= m->n_lockers)
+	{
+		uint32_t	n = 2 * slot + 1;
+
+		m->lockers = (mg_locker **) mg_realloc((void *) m->lockers, n * sizeof(mg_locker *));
+		while (m->n_lockers < n)
+			m->lockers[m->n_lockers++] = NULL;
+	}
+	if (m->lockers[slot] == NULL)
+	{
+		m->lockers[slot] = mg_alloc(sizeof(mg_locker));
+		m->lockers[slot]->member = member;
+		m->lockers[slot]->slot = slot;
+	}
+	return m->lockers[slot];
+}
+
+static void
+start_waiting(mg_lock_table *t, mg_locker *locker)
+{
+	locker->waits = true;
+	locker->since = ++t->clock;
+	locker->after = 0;
+	locker->passes_queue = false;
+	locker->prev = t->last_waiting;
+	locker->next = NULL;
+	*(t->last_waiting != NULL ? &t->last_waiting->next : &t->first_waiting) = locker;
+	t->last_waiting = locker;
+	t->changed = true;
+}
+
+/* Also discards what is left of its request. */
+void
+mg_locker_stop_waiting(mg_lock_table *t, mg_locker *locker)
+{
+	while (locker->n > locker->n_granted)
+		free_lock(t, locker->locks[--locker->n]);
+	if (!locker->waits)
+		return;
+	locker->waits = false;
+	locker->report += 2;		/* voids its BLOCKS, including an incomplete list */
+	*(locker->prev != NULL ? &locker->prev->next : &t->first_waiting) = locker->next;
+	*(locker->next != NULL ? &locker->next->prev : &t->last_waiting) = locker->prev;
+}
+
+void
+mg_locker_deny(mg_lock_table *t, mg_locker *locker, mg_lock_denial why)
+{
+	mg_lock_op	op = {.type = MG_LOCK_DENY,.slot = locker->slot,.value = why};
+
+	op.tag = locker->locks[locker->n - 1]->op.tag;
+	mg_locker_stop_waiting(t, locker);
+	t->send(t->arg, locker->member, &op);
+}
+
+/* Members enforce MG_LOCKS_MAX themselves.  This table can lag behind them by denied requests. */
+static bool
+add_lock(mg_lock_table *t, mg_locker *locker, const mg_lock_op *op)
+{
+	mg_lock    *lock;
+
+	if (op->mode == 0 || locker->waits || t->members[locker->member].n_locks >= 2 * MG_LOCKS_MAX ||
+		(op->type == MG_LOCK_CLAIM && locker->n > locker->n_granted))
+		return false;
+	if (locker->n == locker->cap)
+	{
+		locker->cap = locker->cap == 0 ? 8 : 2 * locker->cap;
+		locker->locks = (mg_lock **) mg_realloc((void *) locker->locks,
+												locker->cap * sizeof(mg_lock *));
+	}
+	lock = locker->locks[locker->n++] = mg_alloc(sizeof(mg_lock));
+	lock->op = *op;
+	lock->locker = locker;
+	t->members[locker->member].n_locks++;
+	if (op->type == MG_LOCK_CLAIM)
+	{
+		mg_lock_enqueue(t, lock);
+		lock->granted = true;
+		locker->n_granted++;
+	}
+	else if ((op->flags & MG_LOCK_LAST) != 0)
+		start_waiting(t, locker);
+	return true;
+}
+
+static void
+raise_to(mg_seqno *seqno, mg_seqno at_least)
+{
+	*seqno = mg_max_seqno(*seqno, at_least);
+}
+
+/* A holder of FOR KEY SHARE is included: whoever deletes the row must see its new references. */
+static void
+note_release(mg_lock_table *t, const mg_lock_op *lock, mg_seqno seqno)
+{
+	raise_to(&t->released_any, seqno);
+	if (mg_lock_is_strong(lock))
+		raise_to(&t->leases[mg_table_lease_index(lock->table)].released, seqno);
+	else if (lock->kind != MG_LOCK_TABLE)
+		raise_to(&t->released[mg_lock_hash(t, lock->kind, lock->key) % MG_RELEASED_KEYS], seqno);
+}
+
+/* Without "op", this ends all locks except those that "keep_fenced" spares. */
+static void
+release(mg_lock_table *t, mg_locker *locker, const mg_lock_op *op, bool keep_fenced)
+{
+	uint32_t	kept = 0;
+
+	mg_locker_stop_waiting(t, locker);
+	for (uint32_t i = 0; i < locker->n; i++)
+	{
+		mg_lock    *lock = locker->locks[i];
+
+		if (op != NULL ? !mg_lock_op_ends(op, &lock->op) :
+			keep_fenced && mg_lock_is_fenced(lock->op.kind))
+		{
+			locker->locks[kept++] = lock;
+			continue;
+		}
+		if (op != NULL)
+			note_release(t, &lock->op, op->value);
+		free_lock(t, lock);
+	}
+	locker->n = locker->n_granted = kept;
+	if (kept == 0 && locker->cap > LOCKS_KEPT)
+	{
+		mg_free((void *) locker->locks);
+		locker->locks = NULL;
+		locker->cap = 0;
+	}
+}
+
+/* ---- members ---- */
+
+static void
+raise_floor(mg_lock_table *t, mg_seqno seqno)
+{
+	raise_to(&t->released_floor, seqno);
+	raise_to(&t->released_any, seqno);
+}
+
+static void
+take_return(mg_lock_table *t, int member, const mg_lock_op *op)
+{
+	mg_table_lease *lease = &t->leases[mg_table_lease_index(op->table)];
+
+	if (lease->state != MG_LEASE_REVOKED || lease->member != member || lease->table != op->table)
+		return;
+	lease->state = MG_LEASE_NONE;
+	lease->streak = 0;
+	raise_to(&lease->released, op->value);
+	raise_to(&t->released_any, op->value);
+	t->changed = true;
+}
+
+bool
+mg_lock_table_take(mg_lock_table *t, int member, const mg_lock_op *op)
+{
+	mg_lock_member *m = &t->members[member];
+	mg_locker  *locker = get_locker(t, member, op->slot);
+
+	switch (op->type)
+	{
+		case MG_LOCK_ACQUIRE:
+		case MG_LOCK_CLAIM:
+			return add_lock(t, locker, op);
+		case MG_LOCK_RELEASE:
+		case MG_LOCK_UNLOCK:
+			release(t, locker, op, false);
+			return true;
+		case MG_LOCK_BLOCKS:
+			if (locker->waits && op->value < m->n_lockers && m->lockers[op->value] != NULL)
+				mg_locker_note_blocked(locker, m->lockers[op->value]);
+			return true;
+		case MG_LOCK_CHECK:
+			locker->report++;
+			if (locker->waits && mg_locker_is_deadlocked(t, locker))
+				mg_locker_deny(t, locker, MG_LOCK_DEADLOCK);
+			return true;
+		case MG_LOCK_RETURN:
+			take_return(t, member, op);
+			return true;
+		case MG_LOCK_SYNCED:
+			raise_floor(t, op->value);
+			return true;
+		case MG_LOCK_PROBED:
+			m->probed = op->tag;
+			t->changed = true;
+			return true;
+		case MG_LOCK_LIST:
+			m->list_since = ++t->clock;
+			m->list_tag = op->tag;
+			return true;
+		default:
+			return false;
+	}
+}
+
+void
+mg_lock_table_drop(mg_lock_table *t, int member, bool keep_fenced, mg_seqno seqno)
+{
+	mg_lock_member *m = &t->members[member];
+
+	for (uint32_t slot = 0; slot < m->n_lockers; slot++)
+		if (m->lockers[slot] != NULL)
+			release(t, m->lockers[slot], NULL, keep_fenced);
+	for (int i = 0; i < MG_TABLE_LEASES; i++)
+		if (t->leases[i].member == member)
+		{
+			t->leases[i].state = MG_LEASE_NONE;
+			t->leases[i].streak = 0;
+		}
+	m->live = false;
+	m->list_since = 0;
+	raise_floor(t, seqno);
+	t->changed = true;
+}
+
+void
+mg_lock_table_admit(mg_lock_table *t, int member, mg_member_id id)
+{
+	mg_lock_member *m = &t->members[member];
+
+	MG_ASSERT(m->n_locks == 0);
+	m->id = id;
+	m->live = true;
+	m->probe_sent = m->probed = 0;
+	m->knows_strong = false;
+}
+
+mg_lock_table *
+mg_lock_table_new(uint64_t seed, mg_lock_send send, void *arg)
+{
+	mg_lock_table *t = mg_alloc(sizeof(mg_lock_table));
+
+	t->seed = seed;
+	t->send = send;
+	t->arg = arg;
+	grow_buckets(t);
+	return t;
+}
+
+void
+mg_lock_table_free(mg_lock_table *t)
+{
+	for (int member = 0; member < MG_LOCK_MEMBERS; member++)
+	{
+		mg_lock_member *m = &t->members[member];
+
+		mg_lock_table_drop(t, member, false, 0);
+		for (uint32_t slot = 0; slot < m->n_lockers; slot++)
+			if (m->lockers[slot] != NULL)
+			{
+				mg_free((void *) m->lockers[slot]->locks);
+				mg_free(m->lockers[slot]);
+			}
+		mg_free((void *) m->lockers);
+	}
+	MG_ASSERT(t->n_objects == 0 && t->n_strong == 0 && t->first_waiting == NULL);
+	mg_free((void *) t->buckets);
+	mg_free(t);
+}

@@ -1,0 +1,44 @@
+/*
+ * core/lock/table.h - the leader's lock table: who holds what, who waits, and who is next.
+ *
+ * Sessions of one member never conflict here, because that member's local locks separate them.
+ * Requests are granted in order of arrival.  As in PostgreSQL, a row lock that is compatible with
+ * all holders passes the queue, and so does a session that already holds the key.
+ *
+ * A member that alone uses a table gets a lease on it.  It then takes locks without asking, and
+ * claims them when another member wants the table.
+ *
+ * Members are numbered from 0 to MG_LOCK_MEMBERS - 1.  The table knows neither time nor network.
+ */
+#ifndef MG_CORE_LOCK_TABLE_H
+#define MG_CORE_LOCK_TABLE_H
+
+#include "core/lock/op.h"
+
+#define MG_LOCK_MEMBERS		(2 * MG_MEMBERS_MAX)	/* former members stay for a while */
+#define MG_LEASE_STREAK		16	/* consecutive locks of one member that earn it a lease */
+
+typedef struct mg_lock_table mg_lock_table;
+
+/* Takes an operation for a member.  It must not call the table. */
+typedef void (*mg_lock_send) (void *arg, int member, const mg_lock_op *op);
+
+extern mg_lock_table *mg_lock_table_new(uint64_t seed, mg_lock_send send, void *arg);
+extern void mg_lock_table_free(mg_lock_table *t);
+
+/* The member starts a session, and has no locks until it claims them. */
+extern void mg_lock_table_admit(mg_lock_table *t, int member, mg_member_id id);
+
+/*
+ * Ends the member's session with its requests, leases and locks, except its granted fenced locks
+ * if "keep_fenced".  Later grants wait for "seqno", which should cover the member's commits.
+ */
+extern void mg_lock_table_drop(mg_lock_table *t, int member, bool keep_fenced, mg_seqno seqno);
+
+/* Returns false if the operation is not one that a member may send. */
+extern bool mg_lock_table_take(mg_lock_table *t, int member, const mg_lock_op *op);
+
+/* Answers all requests that can be answered.  A class of locks that is not open has to wait. */
+extern void mg_lock_table_run(mg_lock_table *t, bool plain_open, bool fenced_open);
+
+#endif							/* MG_CORE_LOCK_TABLE_H */

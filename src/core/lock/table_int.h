@@ -1,0 +1,145 @@
+/*
+ * core/lock/table_int.h - the structures of the lock table, for table.c, grant.c and deadlock.c.
+ */
+#ifndef MG_CORE_LOCK_TABLE_INT_H
+#define MG_CORE_LOCK_TABLE_INT_H
+
+#include "core/lock/table.h"
+
+#define MG_RELEASED_KEYS	65536
+#define MG_LOCAL_BLOCKERS	4
+
+typedef struct mg_lock mg_lock;
+typedef struct mg_locker mg_locker;
+
+/* A key that is held or awaited */
+typedef struct mg_lock_object
+{
+	struct mg_lock_object *chain;
+	uint64_t	key;
+	uint8_t		kind;
+	mg_lock    *first;			/* holders and waiters, in order of arrival */
+	mg_lock    *last;
+} mg_lock_object;
+
+struct mg_lock
+{
+	mg_lock_op	op;
+	mg_locker  *locker;
+	mg_lock_object *object;		/* NULL: an earlier lock of the request is not granted yet */
+	mg_lock    *prev;
+	mg_lock    *next;
+	bool		granted;
+};
+
+/* A slot of a member */
+struct mg_locker
+{
+	int			member;
+	uint32_t	slot;
+	mg_lock   **locks;			/* the granted ones, then the open request */
+	uint32_t	n;
+	uint32_t	n_granted;
+	uint32_t	cap;
+
+	/* Its open request */
+	bool		waits;			/* the request is complete, and is in the table's list */
+	mg_locker  *prev;
+	mg_locker  *next;
+	uint64_t	since;			/* the table's clock at its arrival */
+	mg_seqno	after;
+	bool		passes_queue;	/* to resolve a deadlock */
+	uint64_t	report;			/* number of its last complete list of BLOCKS */
+
+	/* Waiting lockers for which this one waits through local locks, each with its "report" */
+	struct
+	{
+		mg_locker  *locker;
+		uint64_t	report;
+	}			blockers[MG_LOCAL_BLOCKERS];
+	uint64_t	visited;
+};
+
+typedef struct mg_lock_member
+{
+	mg_member_id id;
+	bool		live;			/* has a session */
+	mg_locker **lockers;		/* by slot */
+	uint32_t	n_lockers;
+	uint32_t	n_locks;
+	uint64_t	probe_sent;		/* the table's clock in the last PROBE ... */
+	uint64_t	probed;			/* ... and in the last answer */
+	bool		knows_strong;
+	uint64_t	list_since;		/* the table's clock at its open LIST; 0: none */
+	uint64_t	list_tag;
+} mg_lock_member;
+
+typedef enum mg_lease_state
+{
+	MG_LEASE_NONE = 0,
+	MG_LEASE_HELD,
+	MG_LEASE_REVOKED
+} mg_lease_state;
+
+typedef struct mg_table_lease
+{
+	uint64_t	table;
+	int			member;
+	uint32_t	streak;
+	mg_lease_state state;
+	mg_seqno	released;		/* covers lessees and strong table locks with this index */
+} mg_table_lease;
+
+struct mg_lock_table
+{
+	uint64_t	seed;
+	mg_lock_send send;
+	void	   *arg;
+	uint64_t	clock;			/* counts events */
+	bool		changed;		/* a waiting request may have become answerable */
+	bool		plain_open;
+	bool		fenced_open;
+
+	mg_lock_object **buckets;
+	size_t		n_buckets;		/* a power of two */
+	size_t		n_objects;
+	uint32_t	n_strong;
+	mg_locker  *first_waiting;
+	mg_locker  *last_waiting;
+	mg_lock_member members[MG_LOCK_MEMBERS];
+	mg_table_lease leases[MG_TABLE_LEASES];
+
+	/* Seqnos that cover the commits of earlier holders */
+	mg_seqno	released_floor; /* of unknown keys */
+	mg_seqno	released_any;
+	mg_seqno	released[MG_RELEASED_KEYS]; /* by hash of the key */
+};
+
+static inline bool
+mg_lock_is_strong(const mg_lock_op *op)
+{
+	return op->kind == MG_LOCK_TABLE && mg_lock_modes_conflict(op->mode, MG_LOCK_ROW_EXCLUSIVE);
+}
+
+static inline uint64_t
+mg_lock_hash(const mg_lock_table *t, uint8_t kind, uint64_t key)
+{
+	return mg_mix64(key ^ t->seed) + kind;
+}
+
+/* ---- table.c ---- */
+extern mg_lock_object *mg_lock_object_find(const mg_lock_table *t, uint8_t kind, uint64_t key);
+extern void mg_lock_enqueue(mg_lock_table *t, mg_lock *lock);
+extern void mg_locker_stop_waiting(mg_lock_table *t, mg_locker *locker);
+extern void mg_locker_deny(mg_lock_table *t, mg_locker *locker, mg_lock_denial why);
+
+/* ---- deadlock.c ---- */
+
+/* A lock that keeps this one waiting, as a holder or ahead in the queue; or NULL */
+extern const mg_lock *mg_lock_blocker(const mg_lock *lock);
+extern void mg_locker_note_blocked(mg_locker *waiter, mg_locker *blocked);
+
+/* Returns true if the waiter is in a deadlock.  Reorders the queues if that is enough. */
+extern bool mg_locker_is_deadlocked(mg_lock_table *t, mg_locker *waiter);
+
+#endif							/* MG_CORE_LOCK_TABLE_INT_H */

@@ -1,0 +1,140 @@
+/*
+ * pg/admin/lock_view.c - the rows of the view mgrepl.locks.
+ */
+#include "postgres.h"
+
+#include "fmgr.h"
+#include "funcapi.h"
+#include "catalog/pg_class.h"
+#include "access/heapam.h"
+#include "access/table.h"
+#include "access/tableam.h"
+#include "access/transam.h"
+#include "storage/lock.h"
+#include "utils/builtins.h"
+#include "utils/hsearch.h"
+
+#include "pg/node/error.h"
+#include "pg/node/shmem.h"
+#include "pg/submit/lock_request.h"
+#include "pg/util/compat.h"
+#include "pg/writeset/key_hash.h"
+
+enum
+{
+	COLUMN_NODE, COLUMN_PID, COLUMN_LOCKTYPE, COLUMN_RELATION, COLUMN_KEY, COLUMN_KEY2,
+	COLUMN_MODE, COLUMN_GRANTED, COLUMN_COUNT
+};
+
+typedef struct TableName
+{
+	uint64		hash;
+	Oid			relid;
+} TableName;
+
+/* Locks name a table by a hash, so all tables are hashed to find it. */
+static HTAB *
+hash_tables(void)
+{
+	HASHCTL		ctl = {.keysize = sizeof(uint64),.entrysize = sizeof(TableName),
+	.hcxt = CurrentMemoryContext};
+	HTAB	   *names = hash_create("mgrepl tables", 256, &ctl,
+									HASH_ELEM | HASH_BLOBS | HASH_CONTEXT);
+	Relation	classes = table_open(RelationRelationId, AccessShareLock);
+	TableScanDesc scan = table_beginscan_catalog(classes, 0, NULL);
+	HeapTuple	tuple;
+
+	while ((tuple = heap_getnext(scan, ForwardScanDirection)) != NULL)
+	{
+		const FormData_pg_class *class = (Form_pg_class) GETSTRUCT(tuple);
+		uint64		hash;
+
+		if (class->oid < FirstNormalObjectId ||
+			(class->relkind != RELKIND_RELATION && class->relkind != RELKIND_PARTITIONED_TABLE))
+			continue;
+		hash = mg_key_get_hash(mgrepl_ddl_table_key(class->oid));
+		((TableName *) hash_search(names, &hash, HASH_ENTER, NULL))->relid = class->oid;
+	}
+	table_endscan(scan);
+	table_close(classes, AccessShareLock);
+	return names;
+}
+
+/* Returns NULL for a former member. */
+static char *
+node_name(uint64 id)
+{
+	char		name[MG_NAME_BYTES_MAX] = "";
+
+	LWLockAcquire(mgrepl_shared->status_lock, LW_SHARED);
+	for (uint32 i = 0; i < mgrepl_shared->n_members; i++)
+		if (mgrepl_shared->members[i].id == id)
+			strlcpy(name, mgrepl_shared->members[i].name, sizeof(name));
+	LWLockRelease(mgrepl_shared->status_lock);
+	return name[0] != '\0' ? pstrdup(name) : NULL;
+}
+
+static const char *
+mode_name(const mg_lock_op *lock)
+{
+	if (lock->kind != MG_LOCK_ROW)
+		return GetLockmodeName(DEFAULT_LOCKMETHOD, lock->mode);
+	return lock->mode == MG_LOCK_ACCESS_SHARE ? "For Key Share" :
+		lock->mode == MG_LOCK_ROW_SHARE ? "For Share" :
+		lock->mode == MG_LOCK_EXCLUSIVE ? "For No Key Update" : "For Update";
+}
+
+static void
+put_lock(const ReturnSetInfo *result, const mg_lock_op *lock, const TableName *table)
+{
+	Datum		values[COLUMN_COUNT] = {0};
+	bool		nulls[COLUMN_COUNT] = {0};
+	const char *node = node_name(lock->value);
+	bool		is_pair = lock->kind == MG_LOCK_ADVISORY_PAIR;
+
+	nulls[COLUMN_NODE] = node == NULL;
+	values[COLUMN_NODE] = node != NULL ? CStringGetTextDatum(node) : 0;
+	values[COLUMN_PID] = Int32GetDatum((int32) lock->pid);
+	values[COLUMN_LOCKTYPE] = CStringGetTextDatum(lock->kind == MG_LOCK_ROW ? "tuple" :
+												  lock->kind == MG_LOCK_TABLE ? "relation" :
+												  "advisory");
+	nulls[COLUMN_RELATION] = table == NULL;
+	values[COLUMN_RELATION] = ObjectIdGetDatum(table != NULL ? table->relid : InvalidOid);
+	nulls[COLUMN_KEY] = lock->kind == MG_LOCK_TABLE;
+	values[COLUMN_KEY] = Int64GetDatum(is_pair ? (int32) (lock->key >> 32) : (int64) lock->key);
+	nulls[COLUMN_KEY2] = !is_pair;
+	values[COLUMN_KEY2] = Int32GetDatum((int32) lock->key);
+	values[COLUMN_MODE] = CStringGetTextDatum(mode_name(lock));
+	values[COLUMN_GRANTED] = BoolGetDatum((lock->flags & MG_LOCK_GRANTED) != 0);
+	tuplestore_putvalues(result->setResult, result->setDesc, values, nulls);
+}
+
+PG_FUNCTION_INFO_V1(mgrepl_lock_rows);
+
+Datum
+mgrepl_lock_rows(PG_FUNCTION_ARGS)
+{
+	HTAB	   *tables = NULL;
+	const mg_lock_op *locks;
+	uint32		n;
+	uint64		omitted;
+
+	mgrepl_require_loaded();
+	InitMaterializedSRF(fcinfo, 0);
+	if (RecoveryInProgress() || !mgrepl_in_database() || !mgrepl_clustered())
+		return (Datum) 0;
+	locks = mgrepl_lock_list(&n, &omitted);
+	for (const mg_lock_op *lock = locks; lock < locks + n; lock++)
+	{
+		bool		has_table = !mg_lock_is_fenced(lock->kind);
+
+		if (has_table && tables == NULL)
+			tables = hash_tables();
+		put_lock((ReturnSetInfo *) fcinfo->resultinfo, lock,
+				 has_table ? hash_search(tables, &lock->table, HASH_FIND, NULL) : NULL);
+	}
+	if (omitted > 0)
+		ereport(NOTICE,
+				(errmsg("%llu further locks are not shown", (unsigned long long) omitted)));
+	return (Datum) 0;
+}

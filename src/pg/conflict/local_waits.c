@@ -1,0 +1,87 @@
+/*
+ * pg/conflict/local_waits.c - see local_waits.h.
+ */
+#include "postgres.h"
+
+#include "miscadmin.h"
+#include "storage/lock.h"
+#include "storage/proc.h"
+#include "storage/procarray.h"
+#include "utils/memutils.h"
+
+#include "pg/conflict/local_waits.h"
+#include "pg/node/shmem.h"
+
+static bool
+blocks(const LockInstanceData *other, const LockInstanceData *waiter)
+{
+	LOCKMASK	modes = other->holdMask;
+
+	if (memcmp(&other->locktag, &waiter->locktag, sizeof(LOCKTAG)) != 0)
+		return false;
+	if (other->waitLockMode != NoLock && waiter->holdMask == 0 && other->waitStart != 0 &&
+		other->waitStart < waiter->waitStart)
+		modes |= LOCKBIT_ON(other->waitLockMode);
+	return (modes & GetLockTagsMethodTable(&waiter->locktag)->conflictTab[waiter->waitLockMode]) != 0;
+}
+
+/* The PIDs, beginning with this session's.  A parallel query counts as its leader. */
+static List *
+find_waiters(void)
+{
+	const LockData *all = GetLockStatusData();
+	const LockInstanceData *end = all->locks + all->nelements;
+	List	   *waiting = NIL;
+	List	   *pids = list_make1_int(MyProcPid);
+	ListCell   *cell;
+
+	for (const LockInstanceData *lock = all->locks; lock < end; lock++)
+		if (lock->waitLockMode != NoLock)
+			waiting = lappend(waiting, unconstify(LockInstanceData *, lock));
+	for (int i = 0; i < list_length(pids); i++)
+		for (const LockInstanceData *lock = all->locks; lock < end; lock++)
+		{
+			if (lock->leaderPid != list_nth_int(pids, i))
+				continue;
+			foreach(cell, waiting)
+				if (blocks(lock, lfirst(cell)))
+					pids = list_append_unique_int(pids,
+												  ((LockInstanceData *) lfirst(cell))->leaderPid);
+		}
+	return pids;
+}
+
+/* The status of all locks stops the lock manager, so it is not taken without need. */
+static bool
+anybody_waits(void)
+{
+	for (int procno = 0; procno < MaxBackends; procno++)
+		if (mgrepl_proc(procno)->waitLock != NULL)
+			return true;
+	return false;
+}
+
+List *
+mgrepl_local_waiters(void)
+{
+	MemoryContext scratch;
+	MemoryContext caller;
+	List	   *pids;
+	List	   *procnos = NIL;
+
+	if (!anybody_waits())
+		return NIL;
+	scratch = AllocSetContextCreate(CurrentMemoryContext, "mgrepl waits", ALLOCSET_DEFAULT_SIZES);
+	caller = MemoryContextSwitchTo(scratch);
+	pids = find_waiters();
+	MemoryContextSwitchTo(caller);
+	for (int i = 1; i < list_length(pids); i++)
+	{
+		const PGPROC *proc = BackendPidGetProc(list_nth_int(pids, i));
+
+		if (proc != NULL)
+			procnos = lappend_int(procnos, (int) (proc - ProcGlobal->allProcs));
+	}
+	MemoryContextDelete(scratch);
+	return procnos;
+}

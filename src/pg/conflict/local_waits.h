@@ -1,0 +1,17 @@
+/*
+ * pg/conflict/local_waits.h - this node's part of a deadlock that leads through other nodes.
+ */
+#ifndef MGREPL_CONFLICT_LOCAL_WAITS_H
+#define MGREPL_CONFLICT_LOCAL_WAITS_H
+
+#include "postgres.h"
+
+#include "nodes/pg_list.h"
+
+/*
+ * The proc numbers of the sessions that wait for a heavyweight lock of this session, directly or
+ * through others.  A place behind a conflicting request counts as a wait for that request.
+ */
+extern List *mgrepl_local_waiters(void);
+
+#endif							/* MGREPL_CONFLICT_LOCAL_WAITS_H */

@@ -1,0 +1,247 @@
+/*
+ * pg/lock/advisory_locks.c - see advisory_locks.h.
+ *
+ * The local lock comes first, because no applier needs it.  A session that waits for another one
+ * on its own node then holds nothing in the cluster.
+ */
+#include "postgres.h"
+
+#include "access/htup_details.h"
+#include "access/transam.h"
+#include "catalog/pg_proc.h"
+#include "common/hashfn.h"
+#include "miscadmin.h"
+#include "storage/lock.h"
+#include "utils/builtins.h"
+#include "utils/fmgroids.h"
+#include "utils/syscache.h"
+
+#include "pg/lock/advisory_locks.h"
+#include "pg/lock/cluster_locks.h"
+#include "pg/patch/builtins.h"
+#include "pg/submit/held_locks.h"
+#include "pg/submit/reservation.h"
+#include "pg/submit/retry.h"
+
+#define ADVISORY_SEED	UINT64CONST(0x6d677265706c7033)
+
+typedef struct Advisory
+{
+	Oid			function;
+	PGFunction	own;			/* PostgreSQL's */
+	uint8		n_args;
+	bool		shared;
+	bool		tries;
+	bool		of_session;
+	bool		releases;
+} Advisory;
+
+static const Advisory advisory[] = {
+	{F_PG_ADVISORY_XACT_LOCK_INT8, pg_advisory_xact_lock_int8, 1, false, false, false},
+	{F_PG_ADVISORY_XACT_LOCK_SHARED_INT8, pg_advisory_xact_lock_shared_int8, 1, true, false, false},
+	{F_PG_TRY_ADVISORY_XACT_LOCK_INT8, pg_try_advisory_xact_lock_int8, 1, false, true, false},
+	{F_PG_TRY_ADVISORY_XACT_LOCK_SHARED_INT8,
+	pg_try_advisory_xact_lock_shared_int8, 1, true, true, false},
+	{F_PG_ADVISORY_XACT_LOCK_INT4_INT4, pg_advisory_xact_lock_int4, 2, false, false, false},
+	{F_PG_ADVISORY_XACT_LOCK_SHARED_INT4_INT4,
+	pg_advisory_xact_lock_shared_int4, 2, true, false, false},
+	{F_PG_TRY_ADVISORY_XACT_LOCK_INT4_INT4, pg_try_advisory_xact_lock_int4, 2, false, true, false},
+	{F_PG_TRY_ADVISORY_XACT_LOCK_SHARED_INT4_INT4,
+	pg_try_advisory_xact_lock_shared_int4, 2, true, true, false},
+	{F_PG_ADVISORY_LOCK_INT8, pg_advisory_lock_int8, 1, false, false, true},
+	{F_PG_ADVISORY_LOCK_SHARED_INT8, pg_advisory_lock_shared_int8, 1, true, false, true},
+	{F_PG_TRY_ADVISORY_LOCK_INT8, pg_try_advisory_lock_int8, 1, false, true, true},
+	{F_PG_TRY_ADVISORY_LOCK_SHARED_INT8, pg_try_advisory_lock_shared_int8, 1, true, true, true},
+	{F_PG_ADVISORY_LOCK_INT4_INT4, pg_advisory_lock_int4, 2, false, false, true},
+	{F_PG_ADVISORY_LOCK_SHARED_INT4_INT4, pg_advisory_lock_shared_int4, 2, true, false, true},
+	{F_PG_TRY_ADVISORY_LOCK_INT4_INT4, pg_try_advisory_lock_int4, 2, false, true, true},
+	{F_PG_TRY_ADVISORY_LOCK_SHARED_INT4_INT4,
+	pg_try_advisory_lock_shared_int4, 2, true, true, true},
+	{F_PG_ADVISORY_UNLOCK_INT8, pg_advisory_unlock_int8, 1, false, false, true, true},
+	{F_PG_ADVISORY_UNLOCK_SHARED_INT8, pg_advisory_unlock_shared_int8, 1, true, false, true, true},
+	{F_PG_ADVISORY_UNLOCK_INT4_INT4, pg_advisory_unlock_int4, 2, false, false, true, true},
+	{F_PG_ADVISORY_UNLOCK_SHARED_INT4_INT4,
+	pg_advisory_unlock_shared_int4, 2, true, false, true, true},
+	{F_PG_ADVISORY_UNLOCK_ALL, pg_advisory_unlock_all, 0, false, false, true, true},
+};
+
+static const Advisory *
+find_advisory(Oid function)
+{
+	HeapTuple	tuple;
+	Datum		source;
+	bool		isnull;
+
+	for (int i = 0; i < (int) lengthof(advisory); i++)
+		if (advisory[i].function == function)
+			return &advisory[i];
+
+	/* It has been given another name with CREATE FUNCTION ... LANGUAGE internal. */
+	tuple = SearchSysCache1(PROCOID, ObjectIdGetDatum(function));
+	if (!HeapTupleIsValid(tuple) || function < FirstNormalObjectId)
+		elog(ERROR, "mgrepl: function %u takes no advisory lock", function);
+	source = SysCacheGetAttr(PROCOID, tuple, Anum_pg_proc_prosrc, &isnull);
+	function = fmgr_internal_function(TextDatumGetCString(source));
+	ReleaseSysCache(tuple);
+	return find_advisory(function);
+}
+
+/* The same tag as in PostgreSQL's functions */
+static void
+set_advisory_tag(LOCKTAG *tag, const Advisory *which, FunctionCallInfo fcinfo)
+{
+	if (which->n_args == 1)
+	{
+		uint64		key = (uint64) PG_GETARG_INT64(0);
+
+		SET_LOCKTAG_ADVISORY(*tag, MyDatabaseId, (uint32) (key >> 32), (uint32) key, 1);
+	}
+	else
+		SET_LOCKTAG_ADVISORY(*tag, MyDatabaseId, PG_GETARG_INT32(0), PG_GETARG_INT32(1), 2);
+}
+
+static LOCKMODE
+mode_of(const Advisory *which)
+{
+	return which->shared ? ShareLock : ExclusiveLock;
+}
+
+/* ---- mgrepl.cluster_locks ---- */
+
+/* The same on every node: the database's OID is not. */
+static mg_key
+advisory_key(const LOCKTAG *tag, bool shared)
+{
+	uint64		hash = ADVISORY_SEED;
+
+	hash = DatumGetUInt64(hash_uint32_extended(tag->locktag_field2, hash));
+	hash = DatumGetUInt64(hash_uint32_extended(tag->locktag_field3, hash));
+	hash = DatumGetUInt64(hash_uint32_extended(tag->locktag_field4, hash));
+	return mg_key_make(hash, shared ? MG_KEY_KEY_SHARE : MG_KEY_UPDATE);
+}
+
+static void
+warn_of_session_lock(void)
+{
+	static bool warned = false;
+
+	if (warned)
+		return;
+	warned = true;
+	ereport(WARNING,
+			(errmsg("session-level advisory locks apply only to this node"),
+			 errdetail("mgrepl.cluster_locks applies only to transaction-level locks."),
+			 errhint("Use pg_advisory_xact_lock() or a related function, "
+					 "or set mgrepl.mode to transparent.")));
+}
+
+static Datum
+reserve_advisory(const Advisory *which, FunctionCallInfo fcinfo)
+{
+	LOCKMODE	mode = mode_of(which);
+	LOCKTAG		tag;
+	mg_key		key;
+
+	if (which->of_session)
+	{
+		warn_of_session_lock();
+		return which->own(fcinfo);
+	}
+	set_advisory_tag(&tag, which, fcinfo);
+	if (LockAcquire(&tag, mode, false, which->tries) == LOCKACQUIRE_NOT_AVAIL)
+		PG_RETURN_BOOL(false);
+	key = advisory_key(&tag, which->shared);
+	if (!mgrepl_reservation_lock(&key, 1, !which->tries))
+	{
+		(void) LockRelease(&tag, mode, false);
+		PG_RETURN_BOOL(false);
+	}
+	PG_RETURN_BOOL(true);
+}
+
+/* ---- transparent mode ---- */
+
+static mg_lock_kind
+kind_of(const Advisory *which)
+{
+	return which->n_args == 1 ? MG_LOCK_ADVISORY : MG_LOCK_ADVISORY_PAIR;
+}
+
+static uint64
+key_of(const LOCKTAG *tag)
+{
+	return (uint64) tag->locktag_field2 << 32 | tag->locktag_field3;
+}
+
+static bool
+hold_in_cluster(const Advisory *which, const LOCKTAG *tag)
+{
+	mg_lock_mode mode = (mg_lock_mode) mode_of(which);
+
+	return which->of_session ?
+		mgrepl_hold_session_lock(kind_of(which), key_of(tag), mode, !which->tries) :
+		mgrepl_hold_lock(kind_of(which), key_of(tag), mode, !which->tries);
+}
+
+static bool
+hold_advisory(const Advisory *which, FunctionCallInfo fcinfo)
+{
+	volatile bool held = false;
+	LOCKTAG		tag;
+
+	set_advisory_tag(&tag, which, fcinfo);
+	if (LockAcquire(&tag, mode_of(which), which->of_session, which->tries) == LOCKACQUIRE_NOT_AVAIL)
+		return false;
+	PG_TRY();
+	{
+		held = hold_in_cluster(which, &tag);
+	}
+	PG_FINALLY();
+	{
+		if (!held)
+			(void) LockRelease(&tag, mode_of(which), which->of_session);
+	}
+	PG_END_TRY();
+	return held;
+}
+
+/* The mode may have changed since the lock was taken. */
+static Datum
+release_advisory(const Advisory *which, FunctionCallInfo fcinfo)
+{
+	LOCKTAG		tag;
+
+	if (which->n_args == 0)
+		mgrepl_drop_session_locks();
+	else
+	{
+		set_advisory_tag(&tag, which, fcinfo);
+		mgrepl_drop_session_lock(kind_of(which), key_of(&tag), (mg_lock_mode) mode_of(which));
+	}
+	return which->own(fcinfo);
+}
+
+/* A function that returns void ignores the Boolean result. */
+static Datum
+take_advisory(PG_FUNCTION_ARGS)
+{
+	const Advisory *which = find_advisory(fcinfo->flinfo->fn_oid);
+
+	if (which->of_session)
+		mgrepl_retry_outlives();
+	if (which->releases)
+		return release_advisory(which, fcinfo);
+	if (mgrepl_held_locks_apply())
+		PG_RETURN_BOOL(hold_advisory(which, fcinfo));
+	return mgrepl_cluster_locks_apply() ? reserve_advisory(which, fcinfo) : which->own(fcinfo);
+}
+
+void
+mgrepl_advisory_locks_install(void)
+{
+	MgReplacement replacements[lengthof(advisory)];
+
+	for (int i = 0; i < (int) lengthof(advisory); i++)
+		replacements[i] = (MgReplacement) {advisory[i].function, take_advisory};
+	mgrepl_builtins_replace(replacements, lengthof(replacements));
+}

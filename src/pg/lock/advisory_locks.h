@@ -1,0 +1,16 @@
+/*
+ * pg/lock/advisory_locks.h - extends advisory locks to the cluster.
+ *
+ * In transparent mode, all of them come from the lock service (pg/submit/held_locks.h).  With
+ * mgrepl.cluster_locks in optimistic mode, those of a transaction are reserved in the order
+ * (pg/lock/cluster_locks.h).  Otherwise they stay on their node.
+ */
+#ifndef MGREPL_ADVISORY_LOCKS_H
+#define MGREPL_ADVISORY_LOCKS_H
+
+#include "postgres.h"
+
+/* From _PG_init: replaces the functions that take and release advisory locks. */
+extern void mgrepl_advisory_locks_install(void);
+
+#endif							/* MGREPL_ADVISORY_LOCKS_H */

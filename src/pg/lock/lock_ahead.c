@@ -1,0 +1,237 @@
+/*
+ * pg/lock/lock_ahead.c - see lock_ahead.h.
+ *
+ * The node below ModifyTable gets a wrapper.  Its rows depend only on the statement's snapshot, so
+ * reading them early does not change them.
+ */
+#include "postgres.h"
+
+#include "access/tableam.h"
+#include "executor/executor.h"
+#include "lib/ilist.h"
+#include "miscadmin.h"
+#include "nodes/nodeFuncs.h"
+#include "optimizer/optimizer.h"
+#include "utils/memutils.h"
+#include "utils/rel.h"
+#include "utils/snapmgr.h"
+
+#include "pg/lock/lock_ahead.h"
+#include "pg/lock/row_locks.h"
+#include "pg/submit/lock_request.h"
+
+#define BATCH_ROWS		(MG_LOCK_REQUEST_MAX - 1)
+#define ROUND_TRIPS_MIN	2		/* of a statement, before it reads ahead */
+
+typedef enum Stage
+{
+	AHEAD_UNDECIDED = 0,
+	AHEAD_ALLOWED,
+	AHEAD_FORBIDDEN,
+	AHEAD_AT_END
+} Stage;
+
+typedef struct Ahead
+{
+	dlist_node	link;
+	MemoryContextCallback end;
+	ModifyTableState *modify;
+	ExecProcNodeMtd next_row;	/* the wrapped function */
+	Stage		stage;
+	uint64		round_trips;	/* of the session, before the last batch */
+
+	MemoryContext context;		/* of the batch */
+	int			n;
+	int			next;
+	TupleTableSlot *rows[BATCH_ROWS];
+} Ahead;
+
+static dlist_head statements = DLIST_STATIC_INIT(statements);
+
+/* ---- when it is safe ---- */
+
+static bool
+is_volatile(const void *expression)
+{
+	return contain_volatile_functions_not_nextval(unconstify(Node *, (const Node *) expression));
+}
+
+/* Index, hash and merge conditions are never volatile. */
+static bool
+depends_on_order(PlanState *state, void *context)
+{
+	Plan	   *plan = state->plan;
+	const void *more = NULL;
+
+	if (IsA(plan, ValuesScan))
+		more = ((ValuesScan *) plan)->values_lists;
+	else if (IsA(plan, FunctionScan))
+		more = ((FunctionScan *) plan)->functions;
+	else if (IsA(plan, NestLoop) || IsA(plan, HashJoin) || IsA(plan, MergeJoin))
+		more = ((Join *) plan)->joinqual;
+	else if (IsA(plan, Result))
+		more = ((Result *) plan)->resconstantqual;
+	else if (!IsA(plan, SeqScan) && !IsA(plan, IndexScan) && !IsA(plan, IndexOnlyScan) &&
+			 !IsA(plan, BitmapHeapScan) && !IsA(plan, BitmapIndexScan) && !IsA(plan, BitmapOr) &&
+			 !IsA(plan, BitmapAnd) && !IsA(plan, ProjectSet) && !IsA(plan, SubqueryScan) &&
+			 !IsA(plan, Hash) && !IsA(plan, Sort) && !IsA(plan, Material) && !IsA(plan, Memoize) &&
+			 !IsA(plan, Append) && !IsA(plan, Agg) && !IsA(plan, Unique) && !IsA(plan, Limit))
+		return true;
+	return is_volatile(plan->targetlist) || is_volatile(plan->qual) || is_volatile(more) ||
+		planstate_tree_walker(state, depends_on_order, context);
+}
+
+static bool
+may_read_ahead(const ModifyTableState *modify)
+{
+	const ModifyTable *plan = (const ModifyTable *) modify->ps.plan;
+	Relation	rel = modify->resultRelInfo->ri_RelationDesc;
+	const TriggerDesc *triggers = rel->trigdesc;
+	TupleDesc	desc = RelationGetDescr(rel);
+
+	if (modify->mt_nrels != 1 || !mgrepl_row_locks_apply(rel) ||
+		triggers->trig_insert_before_row || triggers->trig_update_before_row ||
+		triggers->trig_delete_before_row || is_volatile(plan->returningLists) ||
+		is_volatile(plan->withCheckOptionLists))
+		return false;
+	if (modify->operation == CMD_INSERT &&
+		(plan->onConflictAction != ONCONFLICT_NONE ||
+		 (desc->constr != NULL && desc->constr->has_generated_stored) ||
+		 list_length(outerPlan(plan)->targetlist) != desc->natts))
+		return false;
+	return modify->operation != CMD_MERGE && !depends_on_order(outerPlanState(modify), NULL);
+}
+
+/* ---- batches ---- */
+
+/* The caller's memory context must be the batch's. */
+static void
+lock_existing_rows(const Ahead *ahead)
+{
+	const ResultRelInfo *target = ahead->modify->resultRelInfo;
+	Relation	rel = target->ri_RelationDesc;
+	TupleTableSlot *rows[BATCH_ROWS];
+	int			n = 0;
+
+	for (int i = 0; i < ahead->n; i++)
+	{
+		bool		isnull;
+		Datum		tid = ExecGetJunkAttribute(ahead->rows[i], target->ri_RowIdAttNo, &isnull);
+
+		rows[n] = table_slot_create(rel, NULL);
+		if (!isnull && table_tuple_fetch_row_version(rel, (ItemPointer) DatumGetPointer(tid),
+													 SnapshotAny, rows[n]))
+			ExecMaterializeSlot(rows[n++]); /* releases the buffer */
+		else
+			ExecDropSingleTupleTableSlot(rows[n]);
+	}
+	mgrepl_row_locks_prefetch(rel, ahead->modify->operation, rows, n);
+	while (n > 0)
+		ExecDropSingleTupleTableSlot(rows[--n]);
+}
+
+/* The copy owns no buffer and no descriptor, so it ends with its memory. */
+static TupleTableSlot *
+copy_row(TupleTableSlot *row, TupleDesc desc)
+{
+	TupleTableSlot *copy = ExecCopySlot(MakeSingleTupleTableSlot(desc, row->tts_ops), row);
+
+	ExecMaterializeSlot(copy);
+	return copy;
+}
+
+static void
+read_batch(Ahead *ahead, PlanState *source)
+{
+	TupleDesc	desc = NULL;
+	MemoryContext caller = CurrentMemoryContext;
+
+	if (ahead->context == NULL)
+		ahead->context = AllocSetContextCreate(source->state->es_query_cxt, "mgrepl lock ahead",
+											   ALLOCSET_DEFAULT_SIZES);
+	MemoryContextReset(ahead->context);
+	ahead->n = ahead->next = 0;
+	while (ahead->n < BATCH_ROWS &&
+		   MemoryContextMemAllocated(ahead->context, false) < (Size) work_mem * 1024)
+	{
+		TupleTableSlot *row = ahead->next_row(source);
+
+		if (TupIsNull(row))
+		{
+			ahead->stage = AHEAD_AT_END;
+			break;
+		}
+		MemoryContextSwitchTo(ahead->context);
+		if (desc == NULL)
+			desc = CreateTupleDescCopyConstr(row->tts_tupleDescriptor);
+		ahead->rows[ahead->n++] = copy_row(row, desc);
+		MemoryContextSwitchTo(caller);
+	}
+
+	/* The batch's own request keeps the statement reading ahead, until it has a table lease. */
+	ahead->round_trips = mgrepl_lock_round_trips;
+	MemoryContextSwitchTo(ahead->context);
+	if (ahead->modify->operation == CMD_INSERT)
+		mgrepl_row_locks_prefetch(ahead->modify->resultRelInfo->ri_RelationDesc, CMD_INSERT,
+								  ahead->rows, ahead->n);
+	else
+		lock_existing_rows(ahead);
+	MemoryContextSwitchTo(caller);
+}
+
+static Ahead *
+find_statement(const PlanState *source)
+{
+	dlist_iter	iter;
+
+	dlist_foreach(iter, &statements)
+	{
+		Ahead	   *ahead = dlist_container(Ahead, link, iter.cur);
+
+		if (outerPlanState(ahead->modify) == source)
+			return ahead;
+	}
+	elog(ERROR, "mgrepl: plan node does not belong to a running statement");
+	pg_unreachable();
+}
+
+static TupleTableSlot *
+next_row(PlanState *source)
+{
+	Ahead	   *ahead = find_statement(source);
+	uint64		round_trips = mgrepl_lock_round_trips - ahead->round_trips;
+
+	if (ahead->stage == AHEAD_UNDECIDED && round_trips >= ROUND_TRIPS_MIN)
+		ahead->stage = may_read_ahead(ahead->modify) ? AHEAD_ALLOWED : AHEAD_FORBIDDEN;
+	if (ahead->stage == AHEAD_ALLOWED && ahead->next == ahead->n && round_trips > 0)
+		read_batch(ahead, source);
+	if (ahead->next < ahead->n)
+		return ahead->rows[ahead->next++];
+	return ahead->stage == AHEAD_AT_END ? NULL : ahead->next_row(source);
+}
+
+static void
+statement_ends(void *arg)
+{
+	dlist_delete(&((Ahead *) arg)->link);
+}
+
+void
+mgrepl_lock_ahead_watch(QueryDesc *query)
+{
+	PlanState  *source;
+	Ahead	   *ahead;
+
+	if (!IsA(query->planstate, ModifyTableState))
+		return;
+	source = outerPlanState(query->planstate);
+	ahead = MemoryContextAlloc(query->estate->es_query_cxt, sizeof(Ahead));
+	memset(ahead, 0, offsetof(Ahead, rows));
+	ahead->end = (MemoryContextCallback) {.func = statement_ends,.arg = ahead};
+	ahead->modify = (ModifyTableState *) query->planstate;
+	ahead->next_row = source->ExecProcNodeReal;
+	ahead->round_trips = mgrepl_lock_round_trips;
+	MemoryContextRegisterResetCallback(query->estate->es_query_cxt, &ahead->end);
+	dlist_push_head(&statements, &ahead->link);
+	source->ExecProcNodeReal = next_row;
+}

@@ -1,0 +1,298 @@
+/*
+ * pg/lock/row_locks.c - see row_locks.h.
+ *
+ * The cluster's lock comes before the local one.  Otherwise the applier of the holder's writeset
+ * would meet the local lock and abort the waiter.
+ */
+#include "postgres.h"
+
+#include "access/heapam.h"
+#include "access/tableam.h"
+#include "utils/memutils.h"
+#include "utils/rel.h"
+#include "utils/snapmgr.h"
+
+#include "pg/capture/install.h"
+#include "pg/capture/keys.h"
+#include "pg/capture/relation.h"
+#include "pg/lock/locks.h"
+#include "pg/lock/row_locks.h"
+#include "pg/patch/heap_callbacks.h"
+#include "pg/submit/held_locks.h"
+#include "pg/util/compat.h"
+
+static TableAmRoutine heap;		/* the callbacks that were replaced */
+
+/* The locks before the last speculative insertion; an index function may insert, too. */
+static const TupleTableSlot *speculative_row = NULL;
+static uint32 speculative_mark;
+
+/* The keys of one call, in a memory context of their own */
+typedef struct Work
+{
+	Relation	rel;
+	MgRelKeys  *keys;
+	MgKeyList	list;
+	MemoryContext context;
+	MemoryContext caller;
+} Work;
+
+bool
+mgrepl_row_locks_apply(Relation rel)
+{
+	return mgrepl_held_locks_apply() && mgrepl_locks_may_travel(rel) &&
+		rel->rd_createSubid == InvalidSubTransactionId && mgrepl_capture_is_installed(rel);
+}
+
+static bool
+begin_work(Work *work, Relation rel)
+{
+	if (!mgrepl_row_locks_apply(rel))
+		return false;
+	*work = (Work) {.rel = rel,.keys = mgrepl_relation_get(rel)->keys};
+	if (mgrepl_holds_all_rows(mgrepl_keys_table(work->keys)))
+		return false;
+	work->context = AllocSetContextCreate(CurrentMemoryContext, "mgrepl row locks",
+										  ALLOCSET_DEFAULT_SIZES);
+	work->caller = MemoryContextSwitchTo(work->context);
+	return true;
+}
+
+static bool
+hold(Work *work, mg_lock_mode table_mode, bool wait)
+{
+	return mgrepl_hold_rows(mgrepl_keys_table(work->keys), table_mode, work->list.keys,
+							work->list.n, wait);
+}
+
+static void
+end_work(Work *work)
+{
+	MemoryContextSwitchTo(work->caller);
+	MemoryContextDelete(work->context);
+}
+
+static void
+hold_and_end(Work *work)
+{
+	(void) hold(work, MG_LOCK_ROW_EXCLUSIVE, true);
+	end_work(work);
+}
+
+/* ---- writing ---- */
+
+static void
+lock_new_rows(Relation rel, TupleTableSlot **rows, int n)
+{
+	Work		work;
+
+	if (!begin_work(&work, rel))
+		return;
+	for (int i = 0; i < n; i++)
+		mgrepl_keys_to_lock(work.keys, rel, NULL, rows[i], true, &work.list);
+	hold_and_end(&work);
+}
+
+/* "new_row" is NULL for a deletion. */
+static void
+lock_change(Relation rel, ItemPointer tid, TupleTableSlot *new_row)
+{
+	Work		work;
+	TupleTableSlot *old_row;
+
+	if (!begin_work(&work, rel))
+		return;
+	old_row = table_slot_create(rel, NULL);
+	if (table_tuple_fetch_row_version(rel, tid, SnapshotAny, old_row))
+		mgrepl_keys_to_lock(work.keys, rel, old_row, new_row, true, &work.list);
+	ExecDropSingleTupleTableSlot(old_row);
+	hold_and_end(&work);
+}
+
+void
+mgrepl_row_locks_prefetch(Relation rel, CmdType command, TupleTableSlot **rows, int n)
+{
+	Work		work;
+
+	if (!begin_work(&work, rel))
+		return;
+	for (int i = 0; i < n; i++)
+		mgrepl_keys_to_lock(work.keys, rel, command == CMD_INSERT ? NULL : rows[i],
+							command == CMD_DELETE ? NULL : rows[i], false, &work.list);
+	hold_and_end(&work);
+}
+
+static void
+insert_row(Relation rel, TupleTableSlot *row, CommandId command, int options,
+		   struct BulkInsertStateData *bulk)
+{
+	lock_new_rows(rel, &row, 1);
+	heap.tuple_insert(rel, row, command, options, bulk);
+}
+
+static void
+insert_rows(Relation rel, TupleTableSlot **rows, int n, CommandId command, int options,
+			struct BulkInsertStateData *bulk)
+{
+	lock_new_rows(rel, rows, n);
+	heap.multi_insert(rel, rows, n, command, options, bulk);
+}
+
+static void
+insert_speculative(Relation rel, TupleTableSlot *row, CommandId command, int options,
+				   struct BulkInsertStateData *bulk, uint32 token)
+{
+	uint32		mark = mgrepl_held_locks_mark();
+
+	lock_new_rows(rel, &row, 1);
+	speculative_row = row;
+	speculative_mark = mark;
+	heap.tuple_insert_speculative(rel, row, command, options, bulk, token);
+}
+
+/* As on one server, an insertion that finds a conflicting row keeps no lock. */
+static void
+complete_speculative(Relation rel, TupleTableSlot *row, uint32 token, bool succeeded)
+{
+	heap.tuple_complete_speculative(rel, row, token, succeeded);
+	if (!succeeded && row == speculative_row)
+		mgrepl_held_rows_release(speculative_mark);
+}
+
+/* A row that is gone is not locked on one server either. */
+static TM_Result
+release_if_gone(TM_Result result, uint32 mark)
+{
+	if (result == TM_Deleted || result == TM_WouldBlock)
+		mgrepl_held_rows_release(mark);
+	return result;
+}
+
+static TM_Result
+update_row(Relation rel, ItemPointer tid, TupleTableSlot *row, CommandId command, Snapshot snapshot,
+		   Snapshot crosscheck, bool wait, TM_FailureData *failure, LockTupleMode *mode,
+		   MgUpdateIndexes *indexes)
+{
+	uint32		mark = mgrepl_held_locks_mark();
+
+	lock_change(rel, tid, row);
+	return release_if_gone(heap.tuple_update(rel, tid, row, command, snapshot, crosscheck, wait,
+											 failure, mode, indexes), mark);
+}
+
+static TM_Result
+delete_row(Relation rel, ItemPointer tid, CommandId command, Snapshot snapshot, Snapshot crosscheck,
+		   bool wait, TM_FailureData *failure, bool changes_partition)
+{
+	uint32		mark = mgrepl_held_locks_mark();
+
+	lock_change(rel, tid, NULL);
+	return release_if_gone(heap.tuple_delete(rel, tid, command, snapshot, crosscheck, wait, failure,
+											 changes_partition), mark);
+}
+
+/* ---- locking ---- */
+
+static mg_key_strength
+strength_of(LockTupleMode mode)
+{
+	switch (mode)
+	{
+		case LockTupleKeyShare:
+			return MG_KEY_KEY_SHARE;
+		case LockTupleShare:
+			return MG_KEY_SHARE;
+		case LockTupleNoKeyExclusive:
+			return MG_KEY_NO_KEY_UPDATE;
+		case LockTupleExclusive:
+			break;
+	}
+	return MG_KEY_UPDATE;
+}
+
+/* Returns 0 if the row has been deleted, or if no other node can find it. */
+static mg_key
+key_of_newest(const Work *work, ItemPointerData tid, mg_key_strength strength)
+{
+	TupleTableSlot *row = table_slot_create(work->rel, NULL);
+	bool		found = table_tuple_fetch_row_version(work->rel, &tid, SnapshotSelf, row);
+	mg_key		key;
+
+	if (!found)
+	{
+		TableScanDesc scan = table_beginscan_tid(work->rel, SnapshotSelf);
+
+		table_tuple_get_latest_tid(scan, &tid);
+		table_endscan(scan);
+		found = table_tuple_fetch_row_version(work->rel, &tid, SnapshotSelf, row);
+	}
+	key = found ? mgrepl_keys_row(work->keys, row, strength) : 0;
+	ExecDropSingleTupleTableSlot(row);
+	return key;
+}
+
+/* The last holder may have changed the key, so the row is looked up again after each request. */
+static bool
+lock_newest(Work *work, ItemPointerData tid, mg_key_strength strength, bool wait)
+{
+	mg_key		held = 0;
+
+	for (mg_key key; (key = key_of_newest(work, tid, strength)) != 0 && key != held; held = key)
+	{
+		uint32		mark = mgrepl_held_locks_mark();
+
+		work->list = (MgKeyList) {&key, 1, 1};
+		if (!hold(work, MG_LOCK_ROW_SHARE, wait))
+			return false;
+		if (mgrepl_held_locks_mark() == mark)
+			break;
+	}
+	return true;
+}
+
+static TM_Result
+lock_row(Relation rel, ItemPointer tid, Snapshot snapshot, TupleTableSlot *row, CommandId command,
+		 LockTupleMode mode, LockWaitPolicy policy, uint8 flags, TM_FailureData *failure)
+{
+	uint32		mark = mgrepl_held_locks_mark();
+	TM_Result	result;
+	Work		work;
+
+	if (begin_work(&work, rel))
+	{
+		bool		granted = lock_newest(&work, *tid, strength_of(mode), policy == LockWaitBlock);
+
+		end_work(&work);
+		if (!granted && policy == LockWaitError)
+			ereport(ERROR,
+					(errcode(ERRCODE_LOCK_NOT_AVAILABLE),
+					 errmsg("could not obtain lock on row in relation \"%s\"",
+							RelationGetRelationName(rel))));
+		if (!granted)
+			return release_if_gone(TM_WouldBlock, mark);
+	}
+	result = heap.tuple_lock(rel, tid, snapshot, row, command, mode, policy, flags, failure);
+
+	/* A transaction of this node may have changed the key while the heap waited for it. */
+	if (result == TM_Ok && failure->traversed && policy == LockWaitBlock && begin_work(&work, rel))
+	{
+		(void) lock_newest(&work, row->tts_tid, strength_of(mode), true);
+		end_work(&work);
+	}
+	return release_if_gone(result, mark);
+}
+
+void
+mgrepl_row_locks_install(void)
+{
+	TableAmRoutine ours = heap = *GetHeapamTableAmRoutine();
+
+	ours.tuple_insert = insert_row;
+	ours.multi_insert = insert_rows;
+	ours.tuple_insert_speculative = insert_speculative;
+	ours.tuple_complete_speculative = complete_speculative;
+	ours.tuple_update = update_row;
+	ours.tuple_delete = delete_row;
+	ours.tuple_lock = lock_row;
+	mgrepl_heap_callbacks_replace(&ours);
+}

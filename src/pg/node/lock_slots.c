@@ -1,0 +1,91 @@
+/*
+ * pg/node/lock_slots.c - see lock_slots.h.
+ */
+#include "postgres.h"
+
+#include <signal.h>
+
+#include "miscadmin.h"
+#include "storage/shmem.h"
+
+#include "host/os/clock.h"
+#include "pg/node/lock_slots.h"
+
+MgLockShared *mgrepl_lock_shared = NULL;
+MgLockSlot *mgrepl_lock_slots = NULL;
+
+static Size
+header_size(void)
+{
+	return CACHELINEALIGN(offsetof(MgLockShared, due) +
+						  mgrepl_lock_due_words(MaxBackends) * sizeof(pg_atomic_uint32));
+}
+
+Size
+mgrepl_lock_slots_shmem_size(void)
+{
+	return add_size(header_size(), mul_size(MaxBackends, sizeof(MgLockSlot)));
+}
+
+/* The arrays of operations are left alone, so that they take no memory until they are used. */
+void
+mgrepl_lock_slots_shmem_init(void)
+{
+	bool		found;
+	MgLockShared *s = ShmemInitStruct("mgrepl locks", mgrepl_lock_slots_shmem_size(), &found);
+
+	mgrepl_lock_shared = s;
+	mgrepl_lock_slots = (MgLockSlot *) ((char *) s + header_size());
+	if (found)
+		return;
+	memset(s, 0, offsetof(MgLockShared, list));
+	pg_atomic_init_u32(&s->used, 0);
+	pg_atomic_init_u32(&s->restarts, 0);
+	pg_atomic_init_u32(&s->unavailable, 0);
+	pg_atomic_init_u32(&s->strong, 0);
+	pg_atomic_init_u64(&s->fenced_until_us, 0);
+	pg_atomic_init_u64(&s->generation, 0);
+	for (int i = 0; i < MG_TABLE_LEASES; i++)
+	{
+		pg_atomic_init_u64(&s->leases[i].table, 0);
+		pg_atomic_init_u64(&s->leases[i].after, 0);
+	}
+	SpinLockInit(&s->list_mutex);
+	for (int i = 0; i < mgrepl_lock_due_words(MaxBackends); i++)
+		pg_atomic_init_u32(&s->due[i], 0);
+	for (int i = 0; i < MaxBackends; i++)
+	{
+		memset(&mgrepl_lock_slots[i], 0, offsetof(MgLockSlot, ops));
+		SpinLockInit(&mgrepl_lock_slots[i].mutex);
+	}
+}
+
+/* The clock comes first: a process that is paused after reading the lease must not see it end. */
+bool
+mgrepl_lock_fence_holds(uint64 generation)
+{
+	uint64		now_us = (uint64) mg_clock_monotonic_us();
+	bool		holds = now_us < pg_atomic_read_u64(&mgrepl_lock_shared->fenced_until_us);
+
+	pg_read_barrier();
+	return holds && generation == pg_atomic_read_u64(&mgrepl_lock_shared->generation);
+}
+
+void
+mgrepl_lock_end_expired(void)
+{
+	if (pg_atomic_read_u32(&mgrepl_lock_shared->used) == 0)
+		return;
+	for (MgLockSlot *slot = mgrepl_lock_slots; slot < mgrepl_lock_slots + MaxBackends; slot++)
+	{
+		int			pid;
+		uint64		generation;
+
+		SpinLockAcquire(&slot->mutex);
+		pid = slot->fenced_pid;
+		generation = slot->fenced_generation;
+		SpinLockRelease(&slot->mutex);
+		if (pid != 0 && !mgrepl_lock_fence_holds(generation))
+			(void) kill(pid, SIGTERM);
+	}
+}

@@ -1,0 +1,85 @@
+/*
+ * pg/node/lock_slots.h - the shared memory between sessions and the provider's lock service
+ * (core/lock/locks.h).
+ *
+ * Each session appends operations to its slot, and the provider takes them in order.  A lock on a
+ * leased table stays there as a claim, without waking the provider.  If the transaction ends before
+ * the provider has taken the claim, no other process ever sees it.
+ */
+#ifndef MGREPL_LOCK_SLOTS_H
+#define MGREPL_LOCK_SLOTS_H
+
+#include "postgres.h"
+
+#include "port/atomics.h"
+#include "storage/spin.h"
+
+#include "core/lock/op.h"
+
+#define MG_LOCK_SLOT_OPS		160
+#define MG_LOCK_SLOT_RESERVE	4	/* for RELEASE, which cannot wait */
+
+typedef struct MgLockSlot
+{
+	slock_t		mutex;			/* protects all fields */
+	uint64		last_tag;		/* outlives the session */
+	uint64		taken_tag;		/* the provider has taken no lock with a higher tag */
+
+	mg_lock_op	answer;			/* the last GRANT or DENY ... */
+	uint64		answer_generation;	/* ... and the generation in which it came */
+
+	int			fenced_pid;		/* this process holds fenced locks; 0: none does ... */
+	uint64		fenced_generation;	/* ... since this generation */
+
+	uint32		n;
+	mg_lock_op	ops[MG_LOCK_SLOT_OPS];
+} MgLockSlot;
+
+typedef struct MgTableLease
+{
+	pg_atomic_uint64 table;		/* 0: none */
+	pg_atomic_uint64 after;		/* usable when this seqno is committed; written first */
+} MgTableLease;
+
+/* Only the provider writes the atomic fields, except "used" and "due". */
+typedef struct MgLockShared
+{
+	pg_atomic_uint32 used;		/* a session has used its slot */
+	pg_atomic_uint32 restarts;	/* when it changes, open requests are lost */
+	pg_atomic_uint32 unavailable;	/* as in mg_locks_status */
+	pg_atomic_uint32 strong;	/* as in MG_LOCK_STRONG */
+	pg_atomic_uint64 fenced_until_us;
+	pg_atomic_uint64 generation;	/* grows whenever fenced locks have expired */
+	MgTableLease leases[MG_TABLE_LEASES];
+
+	/* The answer to one LIST at a time */
+	slock_t		list_mutex;
+	uint64		list_tag;		/* set by the session; 0: the request is lost */
+	int			list_procno;
+	bool		list_complete;
+	uint64		list_omitted;
+	uint32		list_n;
+	mg_lock_op	list[MG_LOCK_LIST_MAX];
+
+	pg_atomic_uint32 due[FLEXIBLE_ARRAY_MEMBER];	/* one bit for each slot that must be read */
+} MgLockShared;
+
+extern MgLockShared *mgrepl_lock_shared;
+extern MgLockSlot *mgrepl_lock_slots;	/* by proc number */
+
+static inline int
+mgrepl_lock_due_words(int n_slots)
+{
+	return (n_slots + 31) / 32;
+}
+
+extern Size mgrepl_lock_slots_shmem_size(void);
+extern void mgrepl_lock_slots_shmem_init(void);
+
+/* Do fenced locks that were granted in this generation still hold? */
+extern bool mgrepl_lock_fence_holds(uint64 generation);
+
+/* Terminates the sessions whose fenced locks have expired. */
+extern void mgrepl_lock_end_expired(void);
+
+#endif							/* MGREPL_LOCK_SLOTS_H */

@@ -1,0 +1,396 @@
+/*
+ * pg/submit/held_locks.c - see held_locks.h.
+ *
+ * The transaction's locks form a stack, and a hash table tells the modes held on each key.  Memory
+ * for both is reserved before a request, so that a granted lock is always recorded.
+ */
+#include "postgres.h"
+
+#include "access/parallel.h"
+#include "access/xact.h"
+#include "utils/hsearch.h"
+#include "utils/memutils.h"
+
+#include "pg/node/order.h"
+#include "pg/submit/held_locks.h"
+#include "pg/util/guc.h"
+#include "pg/writeset/ready.h"
+
+#define LOCKS_KEPT			1024	/* a larger transaction frees the memory */
+#define TRANSACTION_LOCKS	50000	/* beyond so many locks in all tables ... */
+#define ROW_LOCKS_LOW		100		/* ... this replaces MG_ROW_LOCKS_MAX */
+
+typedef struct LockName
+{
+	uint64		key;
+	uint32		kind;
+	uint32		mode;			/* only for session locks */
+} LockName;
+
+typedef struct HeldKey
+{
+	LockName	name;
+	uint16		modes;			/* one bit for each mg_lock_mode; can be 0 */
+	bool		unguarded;		/* of a table: its further rows are not locked */
+	uint32		count;			/* of a table: its locked rows; of a session lock: its depth */
+	uint64		committed;		/* on this node when the last mode was granted */
+} HeldKey;
+
+typedef struct HeldLock
+{
+	HeldKey    *key;
+	HeldKey    *table;			/* for a row */
+	uint64		tag;
+	SubTransactionId by;
+	uint8		mode;
+} HeldLock;
+
+static HTAB *keys = NULL;
+static HeldLock *stack = NULL;
+static uint32 n_held = 0;
+static uint32 cap_held = 0;
+static uint32 n_fenced = 0;		/* advisory locks on the stack */
+static HTAB *session_keys = NULL;
+
+bool
+mgrepl_held_locks_apply(void)
+{
+	return mgrepl_is_transparent() && !IsParallelWorker() && mgrepl_ddl_is_replicated_here();
+}
+
+/* ---- bookkeeping ---- */
+
+static HeldKey *
+find(HTAB *table, LockName name)
+{
+	return table != NULL ? hash_search(table, &name, HASH_FIND, NULL) : NULL;
+}
+
+static HeldKey *
+enter(HTAB **table, LockName name)
+{
+	HeldKey    *key;
+	bool		found;
+
+	if (*table == NULL)
+	{
+		HASHCTL		ctl = {.keysize = sizeof(LockName),.entrysize = sizeof(HeldKey)};
+
+		*table = hash_create("mgrepl held locks", 64, &ctl, HASH_ELEM | HASH_BLOBS);
+	}
+	key = hash_search(*table, &name, HASH_ENTER, &found);
+	if (!found)
+		*key = (HeldKey) {.name = name};
+	return key;
+}
+
+static bool
+holds_at_least(const HeldKey *key, mg_lock_mode mode)
+{
+	return key != NULL && key->modes >> mode != 0;
+}
+
+/* SHARE is the one mode that does not include all modes with lower numbers. */
+static bool
+covers(const HeldKey *key, mg_lock_mode mode)
+{
+	uint16		modes = key->modes;
+
+	if (mode == MG_LOCK_ROW_EXCLUSIVE || mode == MG_LOCK_SHARE_UPDATE_EXCLUSIVE)
+		modes &= ~(1 << MG_LOCK_SHARE);
+	return modes >> mode != 0;
+}
+
+static void
+forget_fence_if_free(void)
+{
+	if (n_fenced == 0 && (session_keys == NULL || hash_get_num_entries(session_keys) == 0))
+		mgrepl_lock_fence_forget();
+}
+
+static void
+pop_to(uint32 mark)
+{
+	if (mark >= n_held)
+		return;
+	mgrepl_lock_release_from(stack[mark].tag);
+	while (n_held > mark)
+	{
+		const HeldLock *lock = &stack[--n_held];
+
+		lock->key->modes &= ~(1 << lock->mode);
+		if (lock->table != NULL)
+			lock->table->count--;
+		n_fenced -= mg_lock_is_fenced(lock->key->name.kind);
+	}
+	forget_fence_if_free();
+}
+
+typedef struct Batch
+{
+	int			n;
+	mg_lock_op	locks[MG_LOCK_REQUEST_MAX];
+	HeldKey    *keys[MG_LOCK_REQUEST_MAX];
+	HeldKey    *table;
+} Batch;
+
+static void
+add_to_batch(Batch *batch, HeldKey *key, mg_lock_mode mode, bool wait)
+{
+	batch->keys[batch->n] = key;
+	batch->locks[batch->n++] = (mg_lock_op) {
+		.kind = key->name.kind,.mode = mode,.flags = wait ? 0 : MG_LOCK_NOWAIT,
+		.key = key->name.key,.table = batch->table != NULL ? batch->table->name.key : 0
+	};
+}
+
+static MgLockResult
+request_batch(Batch *batch)
+{
+	MgLockResult result;
+	int			n = batch->n;
+
+	if (n == 0)
+		return MG_LOCK_RESULT_GRANTED;
+	if (n_held + n > cap_held)
+	{
+		uint32		cap = Max(LOCKS_KEPT, 2 * cap_held);
+
+		stack = stack == NULL ? MemoryContextAlloc(TopMemoryContext, cap * sizeof(HeldLock)) :
+			repalloc(stack, cap * sizeof(HeldLock));
+		cap_held = cap;
+	}
+	batch->n = 0;
+	result = mgrepl_lock_request(batch->locks, n);
+	for (int i = 0; i < n && result == MG_LOCK_RESULT_GRANTED; i++)
+	{
+		const mg_lock_op *lock = &batch->locks[i];
+		HeldKey    *table = lock->kind == MG_LOCK_ROW ? batch->table : NULL;
+
+		stack[n_held++] = (HeldLock) {
+			batch->keys[i], table, lock->tag, GetCurrentSubTransactionId(), lock->mode
+		};
+		batch->keys[i]->modes |= 1 << lock->mode;
+		batch->keys[i]->committed = mgrepl_order_committed();
+		if (table != NULL)
+			table->count++;
+		n_fenced += mg_lock_is_fenced(lock->kind);
+	}
+	return result;
+}
+
+/* Returns false if the lock is busy. */
+static bool
+check_result(MgLockResult result, mg_lock_kind kind)
+{
+	if (result == MG_LOCK_RESULT_DEADLOCK)
+		ereport(ERROR,
+				(errcode(ERRCODE_T_R_DEADLOCK_DETECTED),
+				 errmsg("deadlock detected"),
+				 errdetail("The deadlock involves transactions on other nodes.")));
+	if (result == MG_LOCK_RESULT_UNAVAILABLE && mg_lock_is_fenced(kind))
+		ereport(ERROR,
+				(errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),
+				 errmsg("cluster-wide advisory locks require mgrepl 1.3 or later on all nodes"),
+				 errhint("Finish the upgrade, or set mgrepl.mode to optimistic.")));
+	return result != MG_LOCK_RESULT_BUSY;
+}
+
+/* ---- rows and tables ---- */
+
+static bool
+needs_no_row_locks(const HeldKey *table)
+{
+	return table != NULL && (table->unguarded || holds_at_least(table, MG_LOCK_EXCLUSIVE));
+}
+
+static void
+escalate(Batch *batch)
+{
+	add_to_batch(batch, batch->table, MG_LOCK_EXCLUSIVE, true);
+	batch->table->unguarded = request_batch(batch) != MG_LOCK_RESULT_GRANTED;
+}
+
+bool
+mgrepl_hold_rows(uint64 table, mg_lock_mode mode, const mg_key *row_keys, int n, bool wait)
+{
+	static const mg_lock_mode modes[] = {
+		[MG_KEY_KEY_SHARE] = MG_LOCK_ACCESS_SHARE,
+		[MG_KEY_SHARE] = MG_LOCK_ROW_SHARE,
+		[MG_KEY_NO_KEY_UPDATE] = MG_LOCK_EXCLUSIVE,
+		[MG_KEY_UPDATE] = MG_LOCK_ACCESS_EXCLUSIVE,
+	};
+	Batch		batch;
+
+	batch.n = 0;
+	batch.table = enter(&keys, (LockName) {table, MG_LOCK_TABLE, 0});
+	if (!needs_no_row_locks(batch.table) &&
+		batch.table->count >= (n_held < TRANSACTION_LOCKS ? MG_ROW_LOCKS_MAX : ROW_LOCKS_LOW))
+		escalate(&batch);
+	if (needs_no_row_locks(batch.table))
+		return true;
+	if (!covers(batch.table, mode))
+		add_to_batch(&batch, batch.table, mode, true);
+	for (int i = 0; i < n; i++)
+	{
+		HeldKey    *row = enter(&keys, (LockName) {mg_key_get_hash(row_keys[i]), MG_LOCK_ROW, 0});
+		mg_lock_mode row_mode = modes[mg_key_get_strength(row_keys[i])];
+
+		if (!holds_at_least(row, row_mode))
+			add_to_batch(&batch, row, row_mode, wait);
+		if (batch.n == MG_LOCK_REQUEST_MAX && !check_result(request_batch(&batch), MG_LOCK_ROW))
+			return false;
+	}
+	return check_result(request_batch(&batch), MG_LOCK_ROW);
+}
+
+bool
+mgrepl_hold_lock(mg_lock_kind kind, uint64 key, mg_lock_mode mode, bool wait)
+{
+	HeldKey    *held = enter(&keys, (LockName) {key, kind, 0});
+	Batch		batch;
+
+	mgrepl_lock_fence_check();
+	if (covers(held, mode))
+		return true;
+	batch.n = 0;
+	batch.table = kind == MG_LOCK_TABLE ? held : NULL;
+	add_to_batch(&batch, held, mode, wait);
+	return check_result(request_batch(&batch), kind);
+}
+
+bool
+mgrepl_holds_all_rows(uint64 table)
+{
+	return needs_no_row_locks(find(keys, (LockName) {table, MG_LOCK_TABLE, 0}));
+}
+
+bool
+mgrepl_locked_after(uint64 table, uint64 hash, uint64 seqno)
+{
+	const HeldKey *key = find(keys, (LockName) {mg_key_get_hash(hash), MG_LOCK_ROW, 0});
+
+	if (!holds_at_least(key, MG_LOCK_EXCLUSIVE))
+		key = find(keys, (LockName) {mg_key_get_hash(table), MG_LOCK_TABLE, 0});
+	return holds_at_least(key, MG_LOCK_EXCLUSIVE) && key->committed >= seqno;
+}
+
+/* ---- releasing ---- */
+
+uint32
+mgrepl_held_locks_mark(void)
+{
+	return n_held;
+}
+
+void
+mgrepl_held_rows_release(uint32 mark)
+{
+	uint32		first = n_held;
+
+	while (first > mark && stack[first - 1].table != NULL)
+		first--;
+	pop_to(first);
+}
+
+/* Subtransactions with higher numbers lie inside this one, and their locks are the last. */
+void
+mgrepl_held_locks_roll_back(SubTransactionId from)
+{
+	uint32		first = n_held;
+
+	while (first > 0 && stack[first - 1].by >= from)
+		first--;
+	pop_to(first);
+}
+
+void
+mgrepl_held_locks_release(void)
+{
+	uint32		n = n_held;
+
+	if (keys == NULL || hash_get_num_entries(keys) == 0)
+		return;
+	pop_to(0);
+
+	/* Removing a few entries is cheaper than a new table, but only the stack can name them. */
+	for (uint32 i = 0; i < n && n <= LOCKS_KEPT; i++)
+		(void) hash_search(keys, &stack[i].key->name, HASH_REMOVE, NULL);
+	if (hash_get_num_entries(keys) > 0)
+	{
+		hash_destroy(keys);
+		keys = NULL;
+	}
+	if (cap_held > LOCKS_KEPT)
+	{
+		pfree(stack);
+		stack = NULL;
+		cap_held = 0;
+	}
+}
+
+/* ---- session locks ---- */
+
+static void
+remove_session_key(const HeldKey *held)
+{
+	(void) hash_search(session_keys, &held->name, HASH_REMOVE, NULL);
+	forget_fence_if_free();
+}
+
+bool
+mgrepl_hold_session_lock(mg_lock_kind kind, uint64 key, mg_lock_mode mode, bool wait)
+{
+	mg_lock_op	lock = {.kind = kind,.mode = mode,.key = key};
+	HeldKey    *held = enter(&session_keys, (LockName) {key, kind, mode});
+	volatile bool granted = held->count > 0;
+
+	lock.flags = MG_LOCK_SESSION | (wait ? 0 : MG_LOCK_NOWAIT);
+	mgrepl_lock_fence_check();
+	PG_TRY();
+	{
+		granted = granted || check_result(mgrepl_lock_request(&lock, 1), kind);
+	}
+	PG_FINALLY();
+	{
+		if (granted)
+			held->count++;
+		else
+			remove_session_key(held);
+	}
+	PG_END_TRY();
+	return granted;
+}
+
+static void
+release_session_key(const HeldKey *held)
+{
+	mgrepl_lock_release_session(&(mg_lock_op) {
+		.kind = held->name.kind,.mode = held->name.mode,.key = held->name.key
+	});
+	remove_session_key(held);
+}
+
+void
+mgrepl_drop_session_lock(mg_lock_kind kind, uint64 key, mg_lock_mode mode)
+{
+	HeldKey    *held = find(session_keys, (LockName) {key, kind, mode});
+
+	if (held != NULL && held->count > 1)
+		held->count--;
+	else if (held != NULL)
+		release_session_key(held);
+}
+
+void
+mgrepl_drop_session_locks(void)
+{
+	HASH_SEQ_STATUS status;
+	const HeldKey *held;
+
+	if (session_keys == NULL)
+		return;
+	hash_seq_init(&status, session_keys);
+	while ((held = hash_seq_search(&status)) != NULL)
+		release_session_key(held);
+}

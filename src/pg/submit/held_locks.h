@@ -1,0 +1,53 @@
+/*
+ * pg/submit/held_locks.h - the cluster-wide locks of this transaction, in transparent mode.
+ *
+ * A lock that the transaction holds already is not requested again.  Locks end with their
+ * transaction or subtransaction.  A deadlock is ERROR 40P01.
+ *
+ * Beyond MG_ROW_LOCKS_MAX rows of a table, the table is locked in EXCLUSIVE mode instead.  If that
+ * would deadlock, its further rows are left to certification.  So are all rows and tables while a
+ * member runs a release without the lock service.
+ */
+#ifndef MGREPL_HELD_LOCKS_H
+#define MGREPL_HELD_LOCKS_H
+
+#include "postgres.h"
+
+#include "core/lock/op.h"
+#include "core/writeset.h"
+#include "pg/submit/lock_request.h"
+
+#define MG_ROW_LOCKS_MAX	10000
+
+/* Does this process take cluster-wide locks now? */
+extern bool mgrepl_held_locks_apply(void);
+
+/*
+ * Locks the table in "mode", then these rows with the strengths in their keys.  Unless "wait", it
+ * returns false if another node holds one of the rows.  It always waits for the table.
+ */
+extern bool mgrepl_hold_rows(uint64 table, mg_lock_mode mode, const mg_key *keys, int n, bool wait);
+
+/* Locks a table or an advisory key.  Unless "wait", returns false if another node holds it. */
+extern bool mgrepl_hold_lock(mg_lock_kind kind, uint64 key, mg_lock_mode mode, bool wait);
+
+/* Advisory locks of the session are counted, as in PostgreSQL. */
+extern bool mgrepl_hold_session_lock(mg_lock_kind kind, uint64 key, mg_lock_mode mode, bool wait);
+extern void mgrepl_drop_session_lock(mg_lock_kind kind, uint64 key, mg_lock_mode mode);
+extern void mgrepl_drop_session_locks(void);
+
+/* Would a lock on any further row of this table need no request? */
+extern bool mgrepl_holds_all_rows(uint64 table);
+
+/* Did this transaction lock the value only when "seqno" was committed here? */
+extern bool mgrepl_locked_after(uint64 table, uint64 hash, uint64 seqno);
+
+/* A position in the transaction's locks, and the release of the row locks taken since then */
+extern uint32 mgrepl_held_locks_mark(void);
+extern void mgrepl_held_rows_release(uint32 mark);
+
+/* At the end of a subtransaction that is rolled back, and of a transaction.  Neither fails. */
+extern void mgrepl_held_locks_roll_back(SubTransactionId from);
+extern void mgrepl_held_locks_release(void);
+
+#endif							/* MGREPL_HELD_LOCKS_H */

@@ -1,0 +1,437 @@
+/*
+ * pg/submit/lock_request.c - see lock_request.h.
+ */
+#include "postgres.h"
+
+#include "catalog/pg_database.h"
+#include "miscadmin.h"
+#include "storage/ipc.h"
+#include "storage/latch.h"
+#include "storage/lmgr.h"
+
+#include "host/os/clock.h"
+#include "pg/conflict/bfabort.h"
+#include "pg/conflict/local_waits.h"
+#include "pg/conflict/readers.h"
+#include "pg/node/lock_slots.h"
+#include "pg/node/order.h"
+#include "pg/submit/handover.h"
+#include "pg/submit/lock_request.h"
+#include "pg/submit/reservation.h"
+#include "pg/util/compat.h"
+#include "pg/util/waits.h"
+#include "pg/writeset/ready.h"
+
+#define CHECK_MS		100		/* nobody wakes a session for a change of the node's state */
+#define LEASE_CHECK_MS	2
+#define LIST_SUBID		3		/* in the tag of a local lock; pg/writeset/ready.c uses 1 and 2 */
+
+uint64		mgrepl_lock_round_trips = 0;
+
+static MgLockSlot *slot = NULL;
+static bool is_fenced = false;
+
+/* ---- the slot ---- */
+
+static void
+notify_provider(void)
+{
+	int			procno = MgMyProcno();
+
+	(void) pg_atomic_fetch_or_u32(&mgrepl_lock_shared->due[procno / 32], 1U << procno % 32);
+	mgrepl_handover_wake_provider();
+}
+
+static bool
+is_lock(const mg_lock_op *op)
+{
+	return op->type == MG_LOCK_ACQUIRE || op->type == MG_LOCK_CLAIM;
+}
+
+/* What the provider has not taken is simply withdrawn. */
+static void
+release(uint64 tag, uint8 flags)
+{
+	mg_lock_op	op = {.type = MG_LOCK_RELEASE,.flags = flags,.slot = MgMyProcno(),.tag = tag};
+	mg_lock_op *last;
+	bool		tells;
+
+	SpinLockAcquire(&slot->mutex);
+	while (slot->n > 0 && is_lock(&slot->ops[slot->n - 1]) &&
+		   mg_lock_op_ends(&op, &slot->ops[slot->n - 1]))
+		slot->n--;
+	last = slot->n > 0 ? &slot->ops[slot->n - 1] : NULL;
+	tells = slot->taken_tag >= tag || (last != NULL && (!is_lock(last) || last->tag >= tag));
+	if (tells && last != NULL && last->type == MG_LOCK_RELEASE &&
+		(last->flags == flags || (last->tag <= 1 && last->flags == MG_LOCK_SESSION)))
+		last->tag = Min(last->tag, tag);
+	else if (tells)
+		slot->ops[slot->n++] = op;
+	SpinLockRelease(&slot->mutex);
+	if (tells)
+		notify_provider();
+}
+
+static void
+release_at_exit(int code, Datum arg)
+{
+	release(1, MG_LOCK_SESSION);
+	mgrepl_lock_fence_forget();
+}
+
+static void
+attach(void)
+{
+	if (slot != NULL)
+		return;
+	on_shmem_exit(release_at_exit, 0);
+	slot = &mgrepl_lock_slots[MgMyProcno()];
+	pg_atomic_write_u32(&mgrepl_lock_shared->used, 1);
+}
+
+/* One step of any wait in this file.  "since_us" is the start of a wait for a lock, or 0. */
+static void
+sleep_for(long timeout_ms, int64 since_us)
+{
+	int			limit_ms = since_us != 0 ? mgrepl_reservation_lock_timeout() : 0;
+	int64		left_ms = limit_ms - (mg_clock_monotonic_us() - since_us) / 1000;
+
+	if (limit_ms > 0 && left_ms <= 0)
+		ereport(ERROR,
+				(errcode(ERRCODE_LOCK_NOT_AVAILABLE),
+				 errmsg("canceling statement due to lock timeout")));
+	(void) WaitLatch(MyLatch, WL_LATCH_SET | WL_TIMEOUT | WL_EXIT_ON_PM_DEATH,
+					 limit_ms > 0 ? Min(timeout_ms, (long) left_ms) : timeout_ms,
+					 MgWaitEvent(LOCK));
+	ResetLatch(MyLatch);
+	CHECK_FOR_INTERRUPTS();
+	mgrepl_bfabort_check();
+	mgrepl_commit_require_ready();
+	if (mgrepl_node_stands_still())
+		mgrepl_raise_behind();
+}
+
+/* Returns with the slot's mutex held. */
+static void
+make_room(int n)
+{
+	for (;;)
+	{
+		SpinLockAcquire(&slot->mutex);
+		if (slot->n + n <= MG_LOCK_SLOT_OPS - MG_LOCK_SLOT_RESERVE)
+			return;
+		SpinLockRelease(&slot->mutex);
+		notify_provider();
+		sleep_for(CHECK_MS, 0);
+	}
+}
+
+static void
+send_op(mg_lock_op op)
+{
+	op.slot = MgMyProcno();
+	make_room(1);
+	slot->ops[slot->n++] = op;
+	SpinLockRelease(&slot->mutex);
+	notify_provider();
+}
+
+/* ---- requests ---- */
+
+/* The leader announces strong table locks to all members, so it must see them. */
+static bool
+is_leased(const mg_lock_op *lock, uint64 *after)
+{
+	MgTableLease *lease = &mgrepl_lock_shared->leases[mg_table_lease_index(lock->table)];
+
+	if (mg_lock_is_fenced(lock->kind) || pg_atomic_read_u64(&lease->table) != lock->table ||
+		(lock->kind == MG_LOCK_TABLE && lock->mode > MG_LOCK_ROW_EXCLUSIVE))
+		return false;
+	pg_read_barrier();
+	*after = pg_atomic_read_u64(&lease->after);
+	return true;
+}
+
+/* Returns true if a table lease has granted the locks. */
+static bool
+post(mg_lock_op *locks, int n, uint64 *after)
+{
+	bool		leased;
+
+	make_room(n);
+	leased = is_leased(&locks[0], after);
+	for (int i = 0; i < n; i++)
+	{
+		locks[i].type = leased ? MG_LOCK_CLAIM : MG_LOCK_ACQUIRE;
+		locks[i].slot = MgMyProcno();
+		locks[i].pid = MyProcPid;
+		locks[i].tag = ++slot->last_tag;
+		slot->ops[slot->n++] = locks[i];
+	}
+	slot->ops[slot->n - 1].flags |= MG_LOCK_LAST;
+	SpinLockRelease(&slot->mutex);
+	if (leased)
+		return true;
+	mgrepl_lock_round_trips++;
+	notify_provider();
+	return false;
+}
+
+static void
+ask_for_deadlock_check(void)
+{
+	List	   *blocked = mgrepl_local_waiters();
+	ListCell   *cell;
+
+	foreach(cell, blocked)
+		send_op((mg_lock_op) {.type = MG_LOCK_BLOCKS,.value = lfirst_int(cell)});
+	send_op((mg_lock_op) {.type = MG_LOCK_CHECK});
+	list_free(blocked);
+}
+
+typedef struct Request
+{
+	mg_lock_op *locks;
+	int			n;
+	int64		since_us;		/* for lock_timeout; 0 if the request waits for nobody */
+	uint32		restarts;
+	uint64		after;
+	uint64		generation;
+	MgLockResult result;
+} Request;
+
+/* Returns false if the request has been lost. */
+static bool
+wait_for_answer(Request *request)
+{
+	int64		check_us = mg_clock_monotonic_us() + DeadlockTimeout * INT64CONST(1000);
+	mg_lock_op	answer;
+
+	for (;;)
+	{
+		int64		now_us = mg_clock_monotonic_us();
+
+		SpinLockAcquire(&slot->mutex);
+		answer = slot->answer;
+		request->generation = slot->answer_generation;
+		SpinLockRelease(&slot->mutex);
+		if (answer.tag == request->locks[request->n - 1].tag)
+			break;
+		if (pg_atomic_read_u32(&mgrepl_lock_shared->restarts) != request->restarts ||
+			pg_atomic_read_u32(&mgrepl_lock_shared->unavailable) != 0)
+			return false;
+		if (now_us >= check_us)
+		{
+			ask_for_deadlock_check();
+			check_us = now_us + Max(DeadlockTimeout, CHECK_MS) * INT64CONST(1000);
+		}
+		else
+			sleep_for(Min(CHECK_MS, (long) (check_us - now_us) / 1000 + 1), request->since_us);
+	}
+	if (answer.type == MG_LOCK_GRANT)
+		request->after = answer.value;
+	else if (answer.value == MG_LOCK_FULL)
+		ereport(ERROR,
+				(errcode(ERRCODE_OUT_OF_MEMORY),
+				 errmsg("too many cluster-wide locks on this node"),
+				 errdetail("The sessions of a node can hold %u locks together.", MG_LOCKS_MAX),
+				 errhint("See mgrepl.locks for the holders, or retry later.")));
+	else
+		request->result = answer.value == MG_LOCK_BUSY ?
+			MG_LOCK_RESULT_BUSY : MG_LOCK_RESULT_DEADLOCK;
+	return true;
+}
+
+static void
+wait_for_commits(const Request *request)
+{
+	while (!mgrepl_order_wait_reached(MG_REACHED_COMMITTED_HERE, request->after))
+		sleep_for(CHECK_MS, request->since_us);
+	mgrepl_order_stop_wait_reached(MG_REACHED_COMMITTED_HERE);
+}
+
+static void
+abandon(const Request *request)
+{
+	release(request->locks[0].tag, request->locks[0].flags & MG_LOCK_SESSION);
+}
+
+/* Separate from its caller, so that no variable is modified inside PG_TRY. */
+static bool
+complete(Request *request, bool leased)
+{
+	if (!leased && !wait_for_answer(request))
+		return false;
+	if (request->result == MG_LOCK_RESULT_GRANTED && mgrepl_order_committed() < request->after)
+		wait_for_commits(request);
+	return true;
+}
+
+static bool
+complete_or_abandon(Request *request, bool leased)
+{
+	volatile bool answered = false;
+
+	mgrepl_readers_wait_begin();
+	PG_TRY();
+	{
+		answered = complete(request, leased);
+	}
+	PG_CATCH();
+	{
+		mgrepl_order_stop_wait_reached(MG_REACHED_COMMITTED_HERE);
+		mgrepl_readers_wait_end();
+		abandon(request);
+		PG_RE_THROW();
+	}
+	PG_END_TRY();
+	mgrepl_readers_wait_end();
+	return answered;
+}
+
+/* A grant is void if the lease has expired since it arrived, or had not begun. */
+static bool
+accept_fenced(const Request *request)
+{
+	mgrepl_lock_fence_check();
+	if (!mgrepl_lock_fence_holds(request->generation))
+		return false;
+	if (!is_fenced)
+	{
+		SpinLockAcquire(&slot->mutex);
+		slot->fenced_pid = MyProcPid;
+		slot->fenced_generation = request->generation;
+		SpinLockRelease(&slot->mutex);
+		is_fenced = true;
+	}
+	return true;
+}
+
+MgLockResult
+mgrepl_lock_request(mg_lock_op *locks, int n)
+{
+	Request		request = {.locks = locks,.n = n};
+
+	MG_ASSERT(n > 0 && n <= MG_LOCK_REQUEST_MAX);
+	attach();
+	for (;;)
+	{
+		bool		leased;
+		bool		answered;
+
+		if (pg_atomic_read_u32(&mgrepl_lock_shared->unavailable) != 0)
+			return MG_LOCK_RESULT_UNAVAILABLE;
+		request.restarts = pg_atomic_read_u32(&mgrepl_lock_shared->restarts);
+		leased = post(locks, n, &request.after);
+		if (leased && mgrepl_order_committed() >= request.after)
+			return MG_LOCK_RESULT_GRANTED;
+		if (request.since_us == 0 && (locks[0].flags & MG_LOCK_NOWAIT) == 0)
+			request.since_us = mg_clock_monotonic_us();
+		answered = complete_or_abandon(&request, leased);
+		if (answered && request.result == MG_LOCK_RESULT_GRANTED &&
+			(!mg_lock_is_fenced(locks[0].kind) || accept_fenced(&request)))
+			return MG_LOCK_RESULT_GRANTED;
+		abandon(&request);
+		if (request.result != MG_LOCK_RESULT_GRANTED)
+			return request.result;
+		sleep_for(LEASE_CHECK_MS, request.since_us);
+	}
+}
+
+void
+mgrepl_lock_release_from(uint64 tag)
+{
+	release(tag, 0);
+}
+
+void
+mgrepl_lock_release_session(const mg_lock_op *lock)
+{
+	send_op((mg_lock_op) {
+		.type = MG_LOCK_UNLOCK,.kind = lock->kind,.mode = lock->mode,.key = lock->key
+	});
+}
+
+/* ---- fenced locks ---- */
+
+void
+mgrepl_lock_fence_forget(void)
+{
+	if (!is_fenced)
+		return;
+	is_fenced = false;
+	SpinLockAcquire(&slot->mutex);
+	slot->fenced_pid = 0;
+	SpinLockRelease(&slot->mutex);
+}
+
+static bool
+has_expired(void)
+{
+	return is_fenced && !mgrepl_lock_fence_holds(slot->fenced_generation);
+}
+
+void
+mgrepl_lock_fence_check(void)
+{
+	if (has_expired())
+		ereport(FATAL,
+				(errcode(ERRCODE_ADMIN_SHUTDOWN),
+				 errmsg("terminating connection because its advisory locks have expired")));
+}
+
+void
+mgrepl_lock_fence_on_message(ErrorData *edata)
+{
+	if (edata->elevel != FATAL || edata->sqlerrcode != ERRCODE_ADMIN_SHUTDOWN || !has_expired())
+		return;
+	edata->message = pstrdup("terminating connection because its advisory locks have expired");
+	edata->detail = pstrdup("This node lost contact with the cluster, "
+							"which can now grant the locks to other sessions.");
+	edata->hint = pstrdup("Reconnect and acquire the locks again.");
+}
+
+/* ---- the list ---- */
+
+static void
+ask_for_list(void)
+{
+	MgLockShared *shared = mgrepl_lock_shared;
+	uint64		tag = (uint64) mg_clock_monotonic_us();
+
+	SpinLockAcquire(&shared->list_mutex);
+	tag = shared->list_tag = Max(tag, shared->list_tag + 1);
+	shared->list_procno = MgMyProcno();
+	shared->list_complete = false;
+	shared->list_n = 0;
+	SpinLockRelease(&shared->list_mutex);
+	send_op((mg_lock_op) {.type = MG_LOCK_LIST,.tag = tag});
+}
+
+mg_lock_op *
+mgrepl_lock_list(uint32 *n, uint64 *omitted)
+{
+	MgLockShared *shared = mgrepl_lock_shared;
+	mg_lock_op *list;
+	bool		is_lost = true;
+	bool		is_complete = false;
+
+	attach();
+	LockSharedObject(DatabaseRelationId, InvalidOid, LIST_SUBID, ExclusiveLock);
+	while (!is_complete && pg_atomic_read_u32(&shared->unavailable) == 0)
+	{
+		if (is_lost)
+			ask_for_list();
+		sleep_for(CHECK_MS, 0);
+		SpinLockAcquire(&shared->list_mutex);
+		is_lost = shared->list_tag == 0;
+		is_complete = shared->list_complete;
+		SpinLockRelease(&shared->list_mutex);
+	}
+	*n = is_complete ? shared->list_n : 0;
+	*omitted = is_complete ? shared->list_omitted : 0;
+	list = palloc(*n * sizeof(mg_lock_op));
+	memcpy(list, shared->list, *n * sizeof(mg_lock_op));
+	UnlockSharedObject(DatabaseRelationId, InvalidOid, LIST_SUBID, ExclusiveLock);
+	return list;
+}

@@ -1,0 +1,56 @@
+/*
+ * pg/submit/lock_request.h - a session's requests to the lock service (core/lock/locks.h).
+ *
+ * A wait ends with a cancel, lock_timeout (55P03), or an error if this node stops accepting writes.
+ * After deadlock_timeout, and again after each such period, the leader looks for a deadlock.
+ */
+#ifndef MGREPL_LOCK_REQUEST_H
+#define MGREPL_LOCK_REQUEST_H
+
+#include "postgres.h"
+
+#include "core/lock/op.h"
+
+#define MG_LOCK_REQUEST_MAX		129		/* a table and 128 rows */
+
+typedef enum MgLockResult
+{
+	MG_LOCK_RESULT_GRANTED = 0,
+	MG_LOCK_RESULT_BUSY,		/* only with MG_LOCK_NOWAIT */
+	MG_LOCK_RESULT_DEADLOCK,
+	MG_LOCK_RESULT_UNAVAILABLE	/* a member runs a release without the service */
+} MgLockResult;
+
+/*
+ * Takes all of these locks, in order, or none.  The caller sets kind, mode, key, table and flags;
+ * the tags are set here.  The locks are either one fenced lock or belong to one table.  When they
+ * are granted, the commits of their earlier holders are visible.  ERROR 53200 if this node has too
+ * many locks.
+ */
+extern MgLockResult mgrepl_lock_request(mg_lock_op *locks, int n);
+
+/* Counts this session's requests that no table lease has granted. */
+extern uint64 mgrepl_lock_round_trips;
+
+/* Ends the transaction's locks from this tag on.  Neither waits nor fails. */
+extern void mgrepl_lock_release_from(uint64 tag);
+
+/* Ends a lock that has the flag MG_LOCK_SESSION. */
+extern void mgrepl_lock_release_session(const mg_lock_op *lock);
+
+/* The session holds no fenced lock any longer.  Neither waits nor fails. */
+extern void mgrepl_lock_fence_forget(void);
+
+/* FATAL if the session's fenced locks have expired.  Costs nothing if it has none. */
+extern void mgrepl_lock_fence_check(void);
+
+/* From the emit_log hook: explains why a session with expired locks is terminated. */
+extern void mgrepl_lock_fence_on_message(ErrorData *edata);
+
+/*
+ * The locks of all nodes as MG_LOCK_ENTRY operations, in the current memory context.  *omitted
+ * counts those beyond MG_LOCK_LIST_MAX.
+ */
+extern mg_lock_op *mgrepl_lock_list(uint32 *n, uint64 *omitted);
+
+#endif							/* MGREPL_LOCK_REQUEST_H */
