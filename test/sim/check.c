@@ -985,6 +985,7 @@ check_end(world *w)
 	}
 	apply_check_end(w);
 	reads_check_end(w);
+	locks_check_end(w);
 	if (w->n_reserved != 0)
 		sim_fail(w, "the reservation of trx %llu of member %u is never given back", (unsigned long long) w->reserved[0].trx_id,
 				 w->reserved[0].origin);

@@ -200,6 +200,7 @@ node_make(world *w, sim_host *h)
 	if (!mg_replica_make(&h->replica, &c, &position, host_time(w, h)))
 		sim_fail(w, "%s has no node: %s", h->name, h->replica.trouble);
 	h->node = h->replica.node;
+	locks_forget(w, h);
 	h->state_seen = MG_STATE_OPEN;
 	h->led_epoch = 0;
 	h->desync_due = true;
@@ -611,6 +612,9 @@ on_effect(void *arg, const mg_effect *e, const char *text, const char *hint)
 		case MG_FX_ANSWER:
 			answer(w, h, e->ok, text);
 			break;
+		case MG_FX_LOCKS:
+			locks_answer(w, h, text, e->len);
+			break;
 		case MG_FX_LOG:
 			TRACE(w, h->index, "%s", text);
 			w->sum.doubts += strstr(text, "reports that this disk is an old copy") != NULL;
@@ -746,8 +750,10 @@ host_round(world *w, sim_host *h)
 	if (mg_replica_tick(&h->replica) && mg_replica_searches(&h->replica))
 		search_members(w, h);
 	reads_take_tickets(w, h);
+	locks_take(w, h);
 	mg_replica_end(&h->replica);
 	reads_publish(w, h);
+	locks_publish(w, h);
 	if (h->desync_due)
 		tell_desync(w, h);
 	carry_out_all(w, h);

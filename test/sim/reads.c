@@ -147,6 +147,7 @@ reads_begin(world *w)
 	if (choice % 4 != 0)
 		return;
 	w->reads = mg_alloc(sizeof(struct sim_reads));
+	locks_begin(w);				/* transparent mode uses both */
 	w->reads->leases = !w->clocks_lie;
 	w->reads->think_us = between(w, 10 * MS, 80 * MS);
 	if (percent(w, 15))

@@ -404,6 +404,10 @@ on_message(world *w, sim_host *h, const mg_frame_header *fh, mg_msg_type type, m
 		case MG_MSG_NOT_MEMBER:
 			branch_not_member(w, h, body, to);
 			break;
+		case MG_MSG_LOCKS:
+			if (w->locks == NULL || (to >= 0 && w->hosts[to].role != MG_ROLE_DATA))
+				sim_fail(w, "%s sends a message about locks without a reason", h->name);
+			break;
 		case MG_MSG_READS:
 			reads_sent(w, h, to);
 			break;

@@ -46,6 +46,7 @@
 	X(bootstraps_refused) X(bootstraps_forced) X(minority_failed) X(came_back_without) X(arbitrator_runs) \
 	X(strays) X(stray_frames) X(consents) X(companions) \
 	X(reads_by_ticket) X(reads_by_lease) X(reads_by_entry) X(announcements_awaited) X(announcements_timed_out) \
+	X(locks_granted) X(locks_by_lease) X(locks_fenced) X(locks_busy) X(locks_expired) X(leases_revoked) X(deadlocks) \
 	X(apply_failures) X(outcomes) X(set_aside) X(differ) \
 	X(trials) X(trials_refused) X(trials_too_slow) X(trials_unanswered) X(trials_yielded) X(trials_lost) \
 	X(holds_released) X(holds_failed) X(holds_lapsed) X(doubts_ended) X(stood_after_change) \
@@ -566,6 +567,7 @@ typedef struct world
 	struct sim_rules *rules;	/* rules.c */
 	struct sim_branches *branches;	/* branch.c */
 	struct sim_reads *reads;	/* reads.c */
+	struct sim_locks *locks;	/* locks.c */
 
 	sim_totals	sum;
 } world;
@@ -726,6 +728,15 @@ extern void confirm_refused(world *w, sim_host *h, const mg_effect *e);
 extern void confirm_history(world *w, sim_history *x);
 extern bool confirm_holds(world *w, sim_host *h);	/* the next commit waits */
 extern void confirm_committed(world *w, sim_host *h, const sim_delivery *d, bool acknowledged);
+
+/* ---- locks.c ---- */
+extern void locks_begin(world *w);
+extern void locks_end(world *w);
+extern void locks_forget(world *w, const sim_host *h);	/* its node is replaced */
+extern void locks_take(world *w, sim_host *h);
+extern void locks_publish(world *w, const sim_host *h);
+extern void locks_answer(world *w, sim_host *h, const void *bytes, size_t len);
+extern void locks_check_end(world *w);
 
 /* ---- reads.c ---- */
 extern void reads_begin(world *w);

@@ -228,6 +228,7 @@ world_free(world *w)
 		entry_free(&w->history[s].e);
 	rules_end(w);
 	reads_end(w);
+	locks_end(w);
 	free(w->heap);
 	free(w->history);
 	free(w->lost);

@@ -1,0 +1,476 @@
+/*
+ * sim/locks.c - sessions that take cluster-wide locks, and the checks of core/lock/locks.h.
+ *
+ * Half of the seeds with readers have such sessions.  They act as pg/submit/lock_request.c does,
+ * and go on while their provider is paused.  A session avoids keys that its own host uses.
+ *
+ * A fenced lock never has two valid holders, unless clocks fail or the history forks.  Any other
+ * lock may have two only if the session of one of their hosts with the leader has ended.  The same
+ * holds for a grant that misses the commits of the last holder.  A host can learn of that end much
+ * later, so such a case is a suspicion, which fails the seed if it is still open at the end.
+ */
+#include "sim/sim.h"
+
+#include "core/lock/locks.h"
+
+#define SESSIONS		3
+#define HELD_MAX		8
+#define ROWS			3
+#define TABLES			(HOSTS_MAX + 1)		/* table 0 is shared, and each host prefers its own */
+#define KEYS			(TABLES * (ROWS + 1) + 2)	/* 0 is unused, and the last is advisory */
+#define SUSPICIONS_MAX	256
+#define CHECK_US		(100 * MS)
+
+typedef struct session
+{
+	mg_lock_op	locks[HELD_MAX];
+	uint64_t	resets[HELD_MAX];	/* of the host when the lock was requested */
+	int			n;
+	int			n_granted;
+	uint64_t	tag;
+	uint64_t	generation;		/* of its fenced locks */
+	int64_t		since_us;
+	mg_lock_ops unsent;
+} session;
+
+typedef struct lock_host
+{
+	session		sessions[SESSIONS];
+	uint64_t	resets;			/* counts the ends of its sessions with the leader */
+	uint64_t	generation;
+	int64_t		fenced_until_us;
+	bool		leased[TABLES];
+	mg_seqno	leased_after[TABLES];
+	bool		is_due;
+	mg_lock_ops replies;
+} lock_host;
+
+/* A host, and its resets at some moment */
+typedef struct witness
+{
+	int			host;
+	uint64_t	resets;
+} witness;
+
+struct sim_locks
+{
+	lock_host	hosts[HOSTS_MAX];
+	struct
+	{
+		witness		by;
+		uint8_t		mode;
+		mg_seqno	seqno;
+	}			released[KEYS];
+	int			n_suspicions;
+	struct
+	{
+		witness		a;
+		witness		b;
+		const char *what;
+	}			suspicions[SUSPICIONS_MAX];
+	int64_t		reset_us;
+};
+
+static uint64_t
+table_key(int table)
+{
+	return 1 + (uint64_t) table * (ROWS + 1);
+}
+
+static int
+table_of(const mg_lock_op *op)
+{
+	return (int) (op->table / (ROWS + 1));
+}
+
+/* ---- checks ---- */
+
+static bool
+is_excused(const world *w, witness x)
+{
+	return w->locks->hosts[x.host].resets != x.resets;
+}
+
+static void
+suspect(world *w, witness a, witness b, const char *what)
+{
+	struct sim_locks *l = w->locks;
+	int			kept = 0;
+
+	for (int i = 0; i < l->n_suspicions; i++)
+		if (!is_excused(w, l->suspicions[i].a) && !is_excused(w, l->suspicions[i].b))
+			l->suspicions[kept++] = l->suspicions[i];
+	l->n_suspicions = kept;
+	if (kept == SUSPICIONS_MAX)
+		return;
+	l->suspicions[kept].a = a;
+	l->suspicions[kept].b = b;
+	l->suspicions[l->n_suspicions++].what = what;
+}
+
+static bool
+fence_holds(const world *w, int host, uint64_t generation)
+{
+	const lock_host *x = &w->locks->hosts[host];
+
+	return generation == x->generation && host_time(w, &w->hosts[host]) < x->fenced_until_us;
+}
+
+static void
+check_holder(world *w, witness taker, const mg_lock_op *lock, int host, const session *s)
+{
+	for (int k = 0; k < s->n_granted; k++)
+	{
+		if (s->locks[k].key != lock->key || !mg_lock_modes_conflict(s->locks[k].mode, lock->mode))
+			continue;
+		if (!mg_lock_is_fenced(lock->kind))
+			suspect(w, taker, (witness) {host, s->resets[k]}, "hold one lock");
+		else if (fence_holds(w, host, s->generation) && !w->clocks_lie && w->sum.forks == 0 &&
+				 w->sum.bootstraps_forced == 0)
+			sim_fail(w, "%s and %s hold one fenced lock", w->hosts[taker.host].name,
+					 w->hosts[host].name);
+	}
+}
+
+static void
+take_grant(world *w, int host, session *s, mg_seqno after)
+{
+	for (; s->n_granted < s->n; s->n_granted++)
+	{
+		const mg_lock_op *lock = &s->locks[s->n_granted];
+		witness		taker = {host, s->resets[s->n_granted]};
+		witness		last = w->locks->released[lock->key].by;
+
+		for (int other = 0; other < w->n; other++)
+			for (int k = 0; other != host && k < SESSIONS; k++)
+				check_holder(w, taker, lock, other, &w->locks->hosts[other].sessions[k]);
+		if (last.host != host && after < w->locks->released[lock->key].seqno &&
+			mg_lock_modes_conflict(w->locks->released[lock->key].mode, lock->mode))
+			suspect(w, taker, last, "pass a lock on without the commits under it");
+	}
+}
+
+/* ---- sessions ---- */
+
+static void
+send_op(world *w, int host, session *s, mg_lock_op op)
+{
+	lock_host  *x = &w->locks->hosts[host];
+
+	op.slot = (uint32_t) (s - x->sessions);
+	mg_lock_ops_add(&s->unsent, &op);
+	if (op.type == MG_LOCK_CLAIM)
+		return;
+	x->is_due = true;
+	host_wake(w, &w->hosts[host], between(w, 1, 100));
+}
+
+static void
+release_from(world *w, int host, session *s, int first)
+{
+	const sim_host *h = &w->hosts[host];
+
+	if (first == s->n)
+		return;
+	for (int k = first; k < s->n_granted && h->running && h->node != NULL; k++)
+	{
+		w->locks->released[s->locks[k].key].by = (witness) {host, s->resets[k]};
+		w->locks->released[s->locks[k].key].mode = s->locks[k].mode;
+		w->locks->released[s->locks[k].key].seqno = mg_node_delivered(h->node);
+	}
+	send_op(w, host, s, (mg_lock_op) {.type = MG_LOCK_RELEASE,.tag = s->locks[first].tag});
+	s->n = first;
+	if (s->n_granted > first)
+		s->n_granted = first;
+}
+
+static bool
+is_used_here(const lock_host *x, const mg_lock_op *lock)
+{
+	for (const session *s = x->sessions; s < x->sessions + SESSIONS; s++)
+		for (int k = 0; k < s->n; k++)
+			if (s->locks[k].key == lock->key && mg_lock_modes_conflict(s->locks[k].mode, lock->mode))
+				return true;
+	return false;
+}
+
+/* Returns the number of locks. */
+static int
+choose_locks(world *w, int host, mg_lock_op *locks)
+{
+	static const uint8_t row_modes[] = {MG_LOCK_ACCESS_SHARE, MG_LOCK_EXCLUSIVE, MG_LOCK_EXCLUSIVE,
+	MG_LOCK_ACCESS_EXCLUSIVE};
+	uint64_t	table = table_key(percent(w, 40) ? 0 : percent(w, 92) ? host + 1 :
+								  1 + (int) rnd(w, (uint64_t) w->n));
+	uint8_t		nowait = percent(w, 15) ? MG_LOCK_NOWAIT : 0;
+
+	if (percent(w, 25))
+	{
+		locks[0] = (mg_lock_op) {.kind = MG_LOCK_ADVISORY,.flags = nowait,
+		.mode = percent(w, 20) ? MG_LOCK_SHARE : MG_LOCK_EXCLUSIVE};
+		locks[0].key = KEYS - 1;
+		return 1;
+	}
+	locks[0] = (mg_lock_op) {.kind = MG_LOCK_TABLE,.mode = MG_LOCK_ROW_EXCLUSIVE,.key = table,
+	.table = table};
+	if (percent(w, 4))
+	{
+		locks[0].mode = MG_LOCK_EXCLUSIVE;
+		return 1;
+	}
+	locks[1] = (mg_lock_op) {.kind = MG_LOCK_ROW,.mode = row_modes[rnd(w, 4)],.flags = nowait,
+	.table = table};
+	locks[1].key = table + 1 + rnd(w, ROWS);
+	return 2;
+}
+
+static void
+request(world *w, int host, session *s)
+{
+	lock_host  *x = &w->locks->hosts[host];
+	mg_lock_op	locks[2];
+	int			n = choose_locks(w, host, locks);
+	bool		leased = n == 2 && x->leased[table_of(&locks[0])];
+
+	if (is_used_here(x, &locks[0]) || is_used_here(x, &locks[n - 1]))
+		return;
+	locks[n - 1].flags |= MG_LOCK_LAST;
+	for (int k = 0; k < n; k++)
+	{
+		locks[k].type = leased ? MG_LOCK_CLAIM : MG_LOCK_ACQUIRE;
+		locks[k].tag = ++s->tag;
+		s->resets[s->n] = x->resets;
+		s->locks[s->n++] = locks[k];
+		send_op(w, host, s, locks[k]);
+	}
+	s->since_us = w->now;
+	if (leased)
+		take_grant(w, host, s, x->leased_after[table_of(&locks[0])]);
+	w->sum.locks_by_lease += leased;
+}
+
+static bool
+holds_fenced(const session *s)
+{
+	for (int k = 0; k < s->n_granted; k++)
+		if (mg_lock_is_fenced(s->locks[k].kind))
+			return true;
+	return false;
+}
+
+static void
+session_acts(world *w, int host, int k)
+{
+	session    *s = &w->locks->hosts[host].sessions[k];
+	int64_t		pause_us = between(w, 1 * MS, 30 * MS);
+
+	if (holds_fenced(s) && !fence_holds(w, host, s->generation))
+	{
+		w->sum.locks_expired++;
+		release_from(w, host, s, 0);
+	}
+	else if (s->n > s->n_granted && (!host_works(&w->hosts[host]) || (k == 0 && percent(w, 10))))
+		release_from(w, host, s, s->n_granted);
+	else if (s->n > s->n_granted)
+	{
+		send_op(w, host, s, (mg_lock_op) {.type = MG_LOCK_CHECK});
+		pause_us = CHECK_US;
+	}
+	else if (holds_fenced(s) && !host_works(&w->hosts[host]))
+		pause_us = CHECK_US;	/* keeps the lock as long as it may */
+	else if (s->n > HELD_MAX - 2 || (s->n > 0 && percent(w, 45)))
+		release_from(w, host, s, percent(w, 80) || s->locks[s->n - 1].kind == MG_LOCK_TABLE ? 0 : s->n - 1);
+	else if (host_works(&w->hosts[host]))
+		request(w, host, s);
+	world_call(w, pause_us, session_acts, host, k);
+}
+
+/* ---- the provider ---- */
+
+static void
+end_leases(world *w, lock_host *x)
+{
+	memset(x->leased, 0, sizeof(x->leased));
+	x->resets++;
+	w->locks->reset_us = w->now;
+}
+
+void
+locks_forget(world *w, const sim_host *h)
+{
+	lock_host  *x = w->locks != NULL ? &w->locks->hosts[h->index] : NULL;
+
+	if (x == NULL)
+		return;
+	end_leases(w, x);
+	x->generation++;
+	x->fenced_until_us = 0;
+	mg_lock_ops_clear(&x->replies);
+	for (session *s = x->sessions; s < x->sessions + SESSIONS; s++)
+	{
+		s->n = s->n_granted = 0;
+		mg_lock_ops_clear(&s->unsent);
+	}
+}
+
+static void
+encode_all(mg_buf *to, mg_lock_ops *ops)
+{
+	for (uint32_t i = 0; i < ops->n; i++)
+		mg_lock_op_encode(to, &ops->at[i]);
+	mg_lock_ops_clear(ops);
+}
+
+void
+locks_take(world *w, sim_host *h)
+{
+	lock_host  *x = w->locks != NULL ? &w->locks->hosts[h->index] : NULL;
+	mg_input	in = {.type = MG_IN_LOCKS,.peer = -1,.slot = -1};
+	mg_buf		bytes = {0};
+
+	if (x == NULL || !x->is_due)
+		return;
+	x->is_due = false;
+	for (session *s = x->sessions; s < x->sessions + SESSIONS; s++)
+		if (x->replies.n > 0 || (s->unsent.n > 0 && s->unsent.at[s->unsent.n - 1].type != MG_LOCK_CLAIM))
+			encode_all(&bytes, &s->unsent);
+	encode_all(&bytes, &x->replies);
+	in.bytes = bytes.data;
+	in.len = bytes.len;
+	host_feed(w, h, &in);
+	mg_buf_free(&bytes);
+}
+
+void
+locks_publish(world *w, const sim_host *h)
+{
+	lock_host  *x = w->locks != NULL ? &w->locks->hosts[h->index] : NULL;
+
+	if (x == NULL || mg_node_locks(h->node).fenced_until_us <= x->fenced_until_us)
+		return;
+	if (host_time(w, h) >= x->fenced_until_us)
+		x->generation++;
+	x->fenced_until_us = mg_node_locks(h->node).fenced_until_us;
+}
+
+static void
+take_answer(world *w, int host, const mg_lock_op *op)
+{
+	lock_host  *x = &w->locks->hosts[host];
+	session    *s = &x->sessions[op->slot];
+
+	if (s->n == s->n_granted || s->locks[s->n - 1].tag != op->tag)
+		return;
+	if (op->type == MG_LOCK_DENY)
+	{
+		w->sum.deadlocks += op->value == MG_LOCK_DEADLOCK;
+		w->sum.locks_busy += op->value == MG_LOCK_BUSY;
+		release_from(w, host, s, op->value == MG_LOCK_DEADLOCK ? 0 : s->n_granted);
+		return;
+	}
+	if (mg_lock_is_fenced(s->locks[s->n - 1].kind))
+	{
+		if (!holds_fenced(s))
+			s->generation = x->generation;
+		if (!fence_holds(w, host, s->generation))
+		{
+			release_from(w, host, s, 0);
+			return;
+		}
+		w->sum.locks_fenced++;
+	}
+	w->sum.locks_granted++;
+	take_grant(w, host, s, op->value);
+}
+
+static void
+reply(world *w, sim_host *h, mg_lock_op op, mg_lock_op_type type)
+{
+	op.type = (uint8_t) type;
+	mg_lock_ops_add(&w->locks->hosts[h->index].replies, &op);
+	w->locks->hosts[h->index].is_due = true;
+	host_wake(w, h, between(w, 1, 100));
+}
+
+void
+locks_answer(world *w, sim_host *h, const void *bytes, size_t len)
+{
+	lock_host  *x;
+	mg_reader	r;
+	mg_lock_op	op;
+
+	if (w->locks == NULL)
+		sim_fail(w, "the lock service of %s is not dormant", h->name);
+	x = &w->locks->hosts[h->index];
+	mg_reader_init(&r, bytes, len);
+	while (mg_reader_left(&r) > 0 && mg_lock_op_decode(&r, &op))
+		if (op.type == MG_LOCK_GRANT || op.type == MG_LOCK_DENY)
+			take_answer(w, h->index, &op);
+		else if (op.type == MG_LOCK_LEASE)
+		{
+			x->leased[table_of(&op)] = true;
+			x->leased_after[table_of(&op)] = op.value;
+		}
+		else if (op.type == MG_LOCK_REVOKE)
+		{
+			x->leased[table_of(&op)] = false;
+			w->sum.leases_revoked++;
+			reply(w, h, op, MG_LOCK_RETURN);
+		}
+		else if (op.type == MG_LOCK_RESET)
+		{
+			end_leases(w, x);
+			reply(w, h, op, MG_LOCK_SYNCED);
+		}
+		else if (op.type == MG_LOCK_PROBE)
+			reply(w, h, op, MG_LOCK_PROBED);
+}
+
+/* ---- the run ---- */
+
+void
+locks_begin(world *w)
+{
+	if (mg_mix64(w->seed ^ UINT64_C(0x6c6f636b73)) % 2 != 0)
+		return;
+	w->locks = mg_alloc(sizeof(struct sim_locks));
+	for (int i = 0; i < w->n; i++)
+		for (int k = 0; k < SESSIONS && w->hosts[i].role == MG_ROLE_DATA; k++)
+			world_call(w, 1, session_acts, i, k);
+}
+
+void
+locks_end(world *w)
+{
+	for (int i = 0; w->locks != NULL && i < HOSTS_MAX; i++)
+	{
+		mg_lock_ops_free(&w->locks->hosts[i].replies);
+		for (int k = 0; k < SESSIONS; k++)
+			mg_lock_ops_free(&w->locks->hosts[i].sessions[k].unsent);
+	}
+	mg_free(w->locks);
+	w->locks = NULL;
+}
+
+/* The faults are over, so each suspicion must be excused, and no request may wait for long. */
+void
+locks_check_end(world *w)
+{
+	const struct sim_locks *l = w->locks;
+
+	for (int i = 0; l != NULL && i < l->n_suspicions; i++)
+	{
+		witness		a = l->suspicions[i].a;
+		witness		b = l->suspicions[i].b;
+
+		if (!is_excused(w, a) && !is_excused(w, b) && host_works(&w->hosts[a.host]) &&
+			host_works(&w->hosts[b.host]))
+			sim_fail(w, "%s and %s %s", w->hosts[a.host].name, w->hosts[b.host].name,
+					 l->suspicions[i].what);
+	}
+	for (int i = 0; l != NULL && w->now - l->reset_us > w->inactive_us + SECOND && i < w->n; i++)
+		for (const session *s = l->hosts[i].sessions; s < l->hosts[i].sessions + SESSIONS; s++)
+			if (s->n > s->n_granted && host_works(&w->hosts[i]) &&
+				w->now - s->since_us > w->inactive_us + 3 * SECOND)
+				sim_fail(w, "a lock request on %s gets no answer", w->hosts[i].name);
+}
