@@ -1,8 +1,8 @@
 /*
  * bgworkers/provider/locks.c - see locks.h.
  *
- * A session checks a table lease while it holds its slot's mutex.  After a lease has been removed,
- * one pass over the slots therefore finds every lock that was taken under it.
+ * A session checks table leases and strong modes while it holds its slot's mutex.  After they have
+ * changed, one pass over the slots therefore finds every lock that was taken without a request.
  */
 #include "postgres.h"
 
@@ -39,10 +39,31 @@ take_slot(int procno)
 }
 
 static void
-end_table_leases(void)
+reset_tables(void)
 {
-	for (int i = 0; i < MG_TABLE_LEASES; i++)
-		pg_atomic_write_u64(&mgrepl_lock_shared->leases[i].table, 0);
+	MgLockShared *shared = mgrepl_lock_shared;
+
+	for (MgTableLease *lease = shared->leases; lease < shared->leases + MG_TABLE_LEASES; lease++)
+	{
+		pg_atomic_write_u64(&lease->table, 0);
+		pg_atomic_write_u32(&lease->strong_modes, 0);
+		pg_atomic_write_u64(&lease->strong_after, 0);
+	}
+	pg_atomic_write_u32(&shared->n_strong, 0);
+	pg_atomic_write_u64(&shared->strong_after, 0);
+}
+
+static void
+note_strong(MgTableLease *lease, uint32 modes, uint64 after)
+{
+	MgLockShared *shared = mgrepl_lock_shared;
+	uint32		before;
+
+	pg_atomic_write_u64(&lease->strong_after, after);
+	if (after > pg_atomic_read_u64(&shared->strong_after))
+		pg_atomic_write_u64(&shared->strong_after, after);
+	before = pg_atomic_exchange_u32(&lease->strong_modes, modes);
+	(void) pg_atomic_fetch_add_u32(&shared->n_strong, (modes != 0) - (before != 0));
 }
 
 static void
@@ -140,10 +161,9 @@ mgrepl_provider_publish_locks(void)
 void
 mgrepl_provider_forget_locks(void)
 {
-	end_table_leases();
+	reset_tables();
 	lose_list();
 	mg_lock_ops_clear(&replies);
-	pg_atomic_write_u32(&mgrepl_lock_shared->strong, 0);
 	pg_atomic_write_u64(&mgrepl_lock_shared->fenced_until_us, 0);
 	expire_fenced();
 	(void) pg_atomic_fetch_add_u32(&mgrepl_lock_shared->restarts, 1);
@@ -219,16 +239,15 @@ carry_out(const mg_lock_op *op)
 			reply(*op, MG_LOCK_RETURN);
 			break;
 		case MG_LOCK_RESET:
-			end_table_leases();
+			reset_tables();
 			lose_list();
-			pg_atomic_write_u32(&mgrepl_lock_shared->strong, 0);
 			reply(*op, MG_LOCK_SYNCED);
 			break;
 		case MG_LOCK_PROBE:
 			reply(*op, MG_LOCK_PROBED);
 			break;
 		case MG_LOCK_STRONG:
-			pg_atomic_write_u32(&mgrepl_lock_shared->strong, op->value != 0);
+			note_strong(lease, (uint32) op->value, op->tag);
 			break;
 		default:
 			add_to_list(op);

@@ -11,6 +11,7 @@
  */
 #include "sim/sim.h"
 
+#include "core/keytable.h"
 #include "core/lock/locks.h"
 
 #define SESSIONS		3
@@ -41,6 +42,8 @@ typedef struct lock_host
 	int64_t		fenced_until_us;
 	bool		leased[TABLES];
 	mg_seqno	leased_after[TABLES];
+	uint64_t	strong_modes[MG_TABLE_LEASES];
+	mg_seqno	strong_after[MG_TABLE_LEASES];
 	bool		is_due;
 	mg_lock_ops replies;
 } lock_host;
@@ -230,7 +233,8 @@ request(world *w, int host, session *s)
 	lock_host  *x = &w->locks->hosts[host];
 	mg_lock_op	locks[2];
 	int			n = choose_locks(w, host, locks);
-	bool		leased = n == 2 && x->leased[table_of(&locks[0])];
+	uint32_t	at = mg_table_lease_index(locks[0].table);
+	bool		leased = n == 2 && x->leased[table_of(&locks[0])] && x->strong_modes[at] == 0;
 
 	if (is_used_here(x, &locks[0]) || is_used_here(x, &locks[n - 1]))
 		return;
@@ -245,7 +249,8 @@ request(world *w, int host, session *s)
 	}
 	s->since_us = w->now;
 	if (leased)
-		take_grant(w, host, s, x->leased_after[table_of(&locks[0])]);
+		take_grant(w, host, s,
+				   mg_max_seqno(x->leased_after[table_of(&locks[0])], x->strong_after[at]));
 	w->sum.locks_by_lease += leased;
 }
 
@@ -291,6 +296,7 @@ static void
 end_leases(world *w, lock_host *x)
 {
 	memset(x->leased, 0, sizeof(x->leased));
+	memset(x->strong_modes, 0, sizeof(x->strong_modes));
 	x->resets++;
 	w->locks->reset_us = w->now;
 }
@@ -421,6 +427,11 @@ locks_answer(world *w, sim_host *h, const void *bytes, size_t len)
 		{
 			end_leases(w, x);
 			reply(w, h, op, MG_LOCK_SYNCED);
+		}
+		else if (op.type == MG_LOCK_STRONG)
+		{
+			x->strong_modes[mg_table_lease_index(op.table)] = op.value;
+			x->strong_after[mg_table_lease_index(op.table)] = op.tag;
 		}
 		else if (op.type == MG_LOCK_PROBE)
 			reply(w, h, op, MG_LOCK_PROBED);

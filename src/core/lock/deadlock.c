@@ -2,15 +2,19 @@
  * core/lock/deadlock.c - the graph of waits: who blocks a request, and whether that is a cycle.
  *
  * As in PostgreSQL, an edge is hard if it leads to a holder, and soft if it leads to an earlier
- * request.  A cycle of hard edges is a deadlock.  Any other cycle is resolved by letting its
- * members pass their queues.  Members report the edges between their own sessions.
+ * request.  A cycle of hard edges is a deadlock.  Any other cycle is resolved by letting a
+ * request pass its queue.  Members report the edges between their own sessions.
  */
 #include "core/lock/table_int.h"
 
+/* A request for a table has no local lock yet, so its own member must queue behind it here. */
 static bool
-conflicts(const mg_lock *a, const mg_lock *b)
+conflicts(const mg_lock *lock, const mg_lock *other)
 {
-	return a->locker->member != b->locker->member && mg_lock_modes_conflict(a->op.mode, b->op.mode);
+	return lock != other &&
+		(lock->locker->member != other->locker->member ||
+		 (lock->op.kind == MG_LOCK_TABLE && !other->granted)) &&
+		mg_lock_modes_conflict(lock->op.mode, other->op.mode);
 }
 
 static bool
@@ -32,23 +36,44 @@ passes_queue(const mg_lock *lock)
 	return compatible;
 }
 
+static const mg_lock *
+first_ahead(const mg_lock *lock)
+{
+	for (const mg_lock *other = lock->object->first; other != lock; other = other->next)
+		if (!other->granted && conflicts(lock, other))
+			return passes_queue(lock) ? NULL : other;
+	return NULL;
+}
+
 const mg_lock *
 mg_lock_blocker(const mg_lock *lock)
 {
-	const mg_lock *queued = NULL;
-	bool		is_ahead = true;
-
 	for (const mg_lock *other = lock->object->first; other != NULL; other = other->next)
-	{
-		is_ahead = is_ahead && other != lock;
-		if (!conflicts(lock, other))
-			continue;
-		if (other->granted)
+		if (other->granted && conflicts(lock, other))
 			return other;
-		if (is_ahead && queued == NULL)
-			queued = other;
-	}
-	return queued != NULL && !passes_queue(lock) ? queued : NULL;
+	return first_ahead(lock);
+}
+
+static bool
+is_kept_out_by(const mg_lock *lock, const mg_locker *holder)
+{
+	for (const mg_lock *held = lock->object->first; held != NULL; held = held->next)
+		if (held->granted && held->locker == holder && conflicts(lock, held))
+			return true;
+	return false;
+}
+
+/* PostgreSQL reports this at once to the later request, except for rows. */
+bool
+mg_lock_is_mutual_upgrade(const mg_lock *lock)
+{
+	if (lock->op.kind == MG_LOCK_ROW || !passes_queue(lock))
+		return false;
+	for (const mg_lock *other = lock->object->first; other != lock; other = other->next)
+		if (!other->granted && (other->op.flags & MG_LOCK_NOWAIT) == 0 &&
+			is_kept_out_by(other, lock->locker) && is_kept_out_by(lock, other->locker))
+			return true;
+	return false;
 }
 
 /* An edge counts from the CHECK that completes its list until the next one. */
@@ -128,18 +153,32 @@ has_cycle(mg_lock_table *t, search *s, bool soft)
 	return s->closed;
 }
 
+/* Chooses the last request found that has a soft edge. */
+static bool
+let_one_pass(const search *s)
+{
+	for (size_t i = s->n; i-- > 0;)
+	{
+		mg_locker  *locker = s->found[i];
+		const mg_lock *lock = locker->waits ? locker->locks[locker->n_granted] : NULL;
+
+		if (lock != NULL && lock->object != NULL && first_ahead(lock) != NULL)
+		{
+			locker->passes_queue = true;
+			return true;
+		}
+	}
+	return false;
+}
+
 bool
 mg_locker_is_deadlocked(mg_lock_table *t, mg_locker *waiter)
 {
 	search		s = {.start = waiter};
 	bool		deadlocked = has_cycle(t, &s, false);
 
-	if (!deadlocked && has_cycle(t, &s, true))
-	{
-		for (size_t i = 0; i < s.n; i++)
-			s.found[i]->passes_queue = true;
+	while (!deadlocked && has_cycle(t, &s, true) && let_one_pass(&s))
 		t->changed = true;
-	}
 	mg_free((void *) s.found);
 	return deadlocked;
 }

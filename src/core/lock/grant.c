@@ -24,6 +24,16 @@ is_probed(mg_lock_table *t, int member, uint64_t since)
 	return false;
 }
 
+static bool
+are_all_probed(mg_lock_table *t, uint64_t since)
+{
+	bool		all = true;
+
+	for (int member = 0; member < MG_LOCK_MEMBERS; member++)
+		all = is_probed(t, member, since) && all;
+	return all;
+}
+
 /* ---- table leases ---- */
 
 static bool
@@ -31,7 +41,7 @@ is_leased_to_another(mg_lock_table *t, const mg_lock *lock)
 {
 	mg_table_lease *lease = &t->leases[mg_table_lease_index(lock->op.table)];
 
-	if (mg_lock_is_fenced(lock->op.kind) || lease->state == MG_LEASE_NONE ||
+	if (lock->op.kind != MG_LOCK_ROW || lease->state == MG_LEASE_NONE ||
 		lease->table != lock->op.table || lease->member == lock->locker->member)
 		return false;
 	if (lease->state == MG_LEASE_HELD)
@@ -62,7 +72,7 @@ consider_lease(mg_lock_table *t, int member, uint64_t table)
 	lease->streak = 0;
 	object = mg_lock_object_find(t, MG_LOCK_TABLE, table);
 	for (const mg_lock *l = object != NULL ? object->first : NULL; l != NULL; l = l->next)
-		if (l->locker->member != member)
+		if (l->locker->member != member && l->op.mode != MG_LOCK_ACCESS_SHARE)
 			return;
 	lease->state = MG_LEASE_HELD;
 	t->send(t->arg, member,
@@ -100,19 +110,23 @@ advance(mg_lock_table *t, mg_locker *locker)
 			return;
 		if (lock->object == NULL)
 			mg_lock_enqueue(t, lock);
-		if (is_leased_to_another(t, lock))
+		if (is_leased_to_another(t, lock) ||
+			(mg_lock_is_strong(&lock->op) && !are_all_probed(t, lock->since)))
 			return;
 		blocker = mg_lock_blocker(lock);
 		if (blocker != NULL)
 		{
-			if ((lock->op.flags & MG_LOCK_NOWAIT) != 0 &&
-				is_probed(t, blocker->locker->member, locker->since))
+			bool		nowait = (lock->op.flags & MG_LOCK_NOWAIT) != 0;
+
+			if (nowait && is_probed(t, blocker->locker->member, locker->since))
 				mg_locker_deny(t, locker, MG_LOCK_BUSY);
+			else if (!nowait && mg_lock_is_mutual_upgrade(lock))
+				mg_locker_deny(t, locker, MG_LOCK_DEADLOCK);
 			return;
 		}
 		lock->granted = true;
 		locker->after = mg_max_seqno(locker->after, released_at(t, &lock->op));
-		if (!fenced)
+		if (lock->op.kind == MG_LOCK_ROW)
 			consider_lease(t, locker->member, lock->op.table);
 	}
 	grant.tag = locker->locks[locker->n - 1]->op.tag;
@@ -146,12 +160,9 @@ static void
 answer_list(mg_lock_table *t, int to)
 {
 	mg_lock_op	end = {.type = MG_LOCK_LISTED,.tag = t->members[to].list_tag};
-	bool		ready = true;
 	uint64_t	n = 0;
 
-	for (int member = 0; member < MG_LOCK_MEMBERS; member++)
-		ready = is_probed(t, member, t->members[to].list_since) && ready;
-	if (!ready)
+	if (!are_all_probed(t, t->members[to].list_since))
 		return;
 	for (int pass = 0; pass < 2; pass++)
 		for (const mg_lock_member *m = t->members; m < t->members + MG_LOCK_MEMBERS; m++)
@@ -178,17 +189,7 @@ mg_lock_table_run(mg_lock_table *t, bool plain_open, bool fenced_open)
 			advance(t, locker);
 		}
 	}
-	for (int member = 0; member < MG_LOCK_MEMBERS; member++)
-	{
-		mg_lock_member *m = &t->members[member];
-
-		if (m->live && m->knows_strong != (t->n_strong > 0))
-		{
-			m->knows_strong = t->n_strong > 0;
-			t->send(t->arg, member,
-					&(mg_lock_op) {.type = MG_LOCK_STRONG,.value = m->knows_strong});
-		}
-		if (m->list_since != 0 && plain_open)
+	for (int member = 0; member < MG_LOCK_MEMBERS && plain_open; member++)
+		if (t->members[member].list_since != 0)
 			answer_list(t, member);
-	}
 }

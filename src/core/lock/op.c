@@ -68,10 +68,9 @@ mg_lock_op_decode(mg_reader *r, mg_lock_op *op)
 	return !r->bad;
 }
 
-bool
-mg_lock_modes_conflict(uint8_t a, uint8_t b)
+uint16_t
+mg_lock_conflicts(uint8_t mode)
 {
-	/* One bit for each conflicting mode, by its number */
 	static const uint16_t conflicts[] = {
 		[MG_LOCK_ACCESS_SHARE] = 0x100,
 		[MG_LOCK_ROW_SHARE] = 0x180,
@@ -83,7 +82,7 @@ mg_lock_modes_conflict(uint8_t a, uint8_t b)
 		[MG_LOCK_ACCESS_EXCLUSIVE] = 0x1fe,
 	};
 
-	return (conflicts[a] >> b & 1) != 0;
+	return conflicts[mode];
 }
 
 bool

@@ -52,7 +52,7 @@ typedef enum mg_lock_denial
 
 typedef enum mg_lock_op_type
 {
-	/* Toward the leader.  The core sets "value" of RELEASE, UNLOCK, RETURN and SYNCED. */
+	/* Toward the leader.  The core sets "value" in releases and in answers. */
 	MG_LOCK_ACQUIRE = 1,		/* part of a request, which is granted in order */
 	MG_LOCK_CLAIM,				/* a lock that the slot already holds */
 	MG_LOCK_RELEASE,			/* the slot's locks from "tag" on, and its open request */
@@ -67,11 +67,12 @@ typedef enum mg_lock_op_type
 	/* From the leader.  A "value" in GRANT or LEASE is a seqno that must be committed first. */
 	MG_LOCK_GRANT,				/* the request whose last tag is "tag" */
 	MG_LOCK_DENY,				/* the same; "value" is an mg_lock_denial.  RELEASE must follow */
-	MG_LOCK_LEASE,				/* locks on "table" and its rows need no request */
+	MG_LOCK_LEASE,				/* locks on rows of "table" need no request */
 	MG_LOCK_REVOKE,
-	MG_LOCK_RESET,				/* all table leases have ended, and an open LIST is void */
+	MG_LOCK_RESET,				/* voids all LEASE and STRONG operations, and an open LIST */
 	MG_LOCK_PROBE,
-	MG_LOCK_STRONG,				/* "value": is any table lock that blocks writers held or awaited? */
+	MG_LOCK_STRONG,				/* "value": the strong modes held or awaited on tables with the
+								 * index of "table", one bit each; "tag": a seqno as in GRANT */
 	MG_LOCK_ENTRY,				/* a lock of member "value", for the LIST with this "tag" */
 	MG_LOCK_LISTED,				/* ends that list; "value" is the number of omitted locks */
 	MG_LOCK_OP_COUNT
@@ -110,7 +111,21 @@ extern void mg_lock_op_encode(mg_buf *to, const mg_lock_op *op);
 /* Returns false, and marks the reader as bad, unless it holds a valid operation. */
 extern bool mg_lock_op_decode(mg_reader *r, mg_lock_op *op) MG_MUST_USE;
 
-extern bool mg_lock_modes_conflict(uint8_t a, uint8_t b);
+/* The modes that conflict with this one, one bit each */
+extern uint16_t mg_lock_conflicts(uint8_t mode);
+
+static inline bool
+mg_lock_modes_conflict(uint8_t a, uint8_t b)
+{
+	return (mg_lock_conflicts(a) >> b & 1) != 0;
+}
+
+/* Readers and writers take the other table locks, which do not conflict with each other. */
+static inline bool
+mg_lock_is_strong(const mg_lock_op *op)
+{
+	return op->kind == MG_LOCK_TABLE && op->mode > MG_LOCK_ROW_EXCLUSIVE;
+}
 
 /* Does this RELEASE or UNLOCK end the granted lock? */
 extern bool mg_lock_op_ends(const mg_lock_op *op, const mg_lock_op *lock);

@@ -8,6 +8,43 @@
 #define BUCKETS_MIN		1024
 #define LOCKS_KEPT		256		/* room that an idle locker keeps */
 
+/* ---- strong table locks ---- */
+
+static uint64_t
+strong_modes(const mg_table_lease *lease)
+{
+	uint64_t	modes = 0;
+
+	for (int mode = 0; mode <= MG_LOCK_ACCESS_EXCLUSIVE; mode++)
+		modes |= (uint64_t) (lease->n_strong[mode] > 0) << mode;
+	return modes;
+}
+
+static void
+announce_strong(mg_lock_table *t, int member, const mg_table_lease *lease)
+{
+	mg_lock_op	op = {.type = MG_LOCK_STRONG,.table = lease->strong_table};
+
+	op.value = strong_modes(lease);
+	op.tag = mg_max_seqno(lease->released, t->released_floor);
+	t->send(t->arg, member, &op);
+}
+
+static void
+count_strong(mg_lock_table *t, const mg_lock_op *op, bool is_added)
+{
+	mg_table_lease *lease = &t->leases[mg_table_lease_index(op->table)];
+
+	if (!mg_lock_is_strong(op))
+		return;
+	lease->strong_table = op->table;
+	if (is_added ? ++lease->n_strong[op->mode] > 1 : --lease->n_strong[op->mode] > 0)
+		return;
+	for (int member = 0; member < MG_LOCK_MEMBERS; member++)
+		if (t->members[member].live)
+			announce_strong(t, member, lease);
+}
+
 /* ---- objects ---- */
 
 static mg_lock_object **
@@ -66,7 +103,8 @@ mg_lock_enqueue(mg_lock_table *t, mg_lock *lock)
 	lock->prev = object->last;
 	*(object->last != NULL ? &object->last->next : &object->first) = lock;
 	object->last = lock;
-	t->n_strong += mg_lock_is_strong(&lock->op);
+	lock->since = ++t->clock;
+	count_strong(t, &lock->op, true);
 }
 
 static void
@@ -79,7 +117,7 @@ free_lock(mg_lock_table *t, mg_lock *lock)
 	{
 		*(lock->prev != NULL ? &lock->prev->next : &object->first) = lock->next;
 		*(lock->next != NULL ? &lock->next->prev : &object->last) = lock->prev;
-		t->n_strong -= mg_lock_is_strong(&lock->op);
+		count_strong(t, &lock->op, false);
 		t->changed = true;
 		if (object->first == NULL)
 		{
@@ -285,6 +323,7 @@ mg_lock_table_take(mg_lock_table *t, int member, const mg_lock_op *op)
 			return true;
 		case MG_LOCK_PROBED:
 			m->probed = op->tag;
+			raise_to(&t->released_any, op->value);	/* for weak locks that were never claimed */
 			t->changed = true;
 			return true;
 		case MG_LOCK_LIST:
@@ -301,6 +340,9 @@ mg_lock_table_drop(mg_lock_table *t, int member, bool keep_fenced, mg_seqno seqn
 {
 	mg_lock_member *m = &t->members[member];
 
+	m->live = false;
+	m->list_since = 0;
+	raise_floor(t, seqno);
 	for (uint32_t slot = 0; slot < m->n_lockers; slot++)
 		if (m->lockers[slot] != NULL)
 			release(t, m->lockers[slot], NULL, keep_fenced);
@@ -310,9 +352,6 @@ mg_lock_table_drop(mg_lock_table *t, int member, bool keep_fenced, mg_seqno seqn
 			t->leases[i].state = MG_LEASE_NONE;
 			t->leases[i].streak = 0;
 		}
-	m->live = false;
-	m->list_since = 0;
-	raise_floor(t, seqno);
 	t->changed = true;
 }
 
@@ -325,7 +364,9 @@ mg_lock_table_admit(mg_lock_table *t, int member, mg_member_id id)
 	m->id = id;
 	m->live = true;
 	m->probe_sent = m->probed = 0;
-	m->knows_strong = false;
+	for (const mg_table_lease *lease = t->leases; lease < t->leases + MG_TABLE_LEASES; lease++)
+		if (strong_modes(lease) != 0)
+			announce_strong(t, member, lease);
 }
 
 mg_lock_table *
@@ -356,7 +397,7 @@ mg_lock_table_free(mg_lock_table *t)
 			}
 		mg_free((void *) m->lockers);
 	}
-	MG_ASSERT(t->n_objects == 0 && t->n_strong == 0 && t->first_waiting == NULL);
+	MG_ASSERT(t->n_objects == 0 && t->first_waiting == NULL);
 	mg_free((void *) t->buckets);
 	mg_free(t);
 }

@@ -5,8 +5,12 @@
  * Requests are granted in order of arrival.  As in PostgreSQL, a row lock that is compatible with
  * all holders passes the queue, and so does a session that already holds the key.
  *
- * A member that alone uses a table gets a lease on it.  It then takes locks without asking, and
- * claims them when another member wants the table.
+ * A member that alone locks rows of a table gets a lease on it.  It then locks them without asking,
+ * and claims them when another member wants a row.
+ *
+ * Weak table locks need no request either, unless a strong one is held or awaited.  A strong lock
+ * is announced to all members, and is granted only when they have claimed their weak ones.  This
+ * follows PostgreSQL's fast-path locking.
  *
  * Members are numbered from 0 to MG_LOCK_MEMBERS - 1.  The table knows neither time nor network.
  */

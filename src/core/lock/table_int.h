@@ -30,6 +30,7 @@ struct mg_lock
 	mg_lock    *prev;
 	mg_lock    *next;
 	bool		granted;
+	uint64_t	since;			/* the table's clock when it entered the queue */
 };
 
 /* A slot of a member */
@@ -69,7 +70,6 @@ typedef struct mg_lock_member
 	uint32_t	n_locks;
 	uint64_t	probe_sent;		/* the table's clock in the last PROBE ... */
 	uint64_t	probed;			/* ... and in the last answer */
-	bool		knows_strong;
 	uint64_t	list_since;		/* the table's clock at its open LIST; 0: none */
 	uint64_t	list_tag;
 } mg_lock_member;
@@ -88,6 +88,8 @@ typedef struct mg_table_lease
 	uint32_t	streak;
 	mg_lease_state state;
 	mg_seqno	released;		/* covers lessees and strong table locks with this index */
+	uint32_t	n_strong[MG_LOCK_ACCESS_EXCLUSIVE + 1]; /* held or awaited, by mode */
+	uint64_t	strong_table;	/* any table with this index */
 } mg_table_lease;
 
 struct mg_lock_table
@@ -103,7 +105,6 @@ struct mg_lock_table
 	mg_lock_object **buckets;
 	size_t		n_buckets;		/* a power of two */
 	size_t		n_objects;
-	uint32_t	n_strong;
 	mg_locker  *first_waiting;
 	mg_locker  *last_waiting;
 	mg_lock_member members[MG_LOCK_MEMBERS];
@@ -114,12 +115,6 @@ struct mg_lock_table
 	mg_seqno	released_any;
 	mg_seqno	released[MG_RELEASED_KEYS]; /* by hash of the key */
 };
-
-static inline bool
-mg_lock_is_strong(const mg_lock_op *op)
-{
-	return op->kind == MG_LOCK_TABLE && mg_lock_modes_conflict(op->mode, MG_LOCK_ROW_EXCLUSIVE);
-}
 
 static inline uint64_t
 mg_lock_hash(const mg_lock_table *t, uint8_t kind, uint64_t key)
@@ -137,6 +132,9 @@ extern void mg_locker_deny(mg_lock_table *t, mg_locker *locker, mg_lock_denial w
 
 /* A lock that keeps this one waiting, as a holder or ahead in the queue; or NULL */
 extern const mg_lock *mg_lock_blocker(const mg_lock *lock);
+
+/* Do this lock and another waiter each want what the other holds on the same key? */
+extern bool mg_lock_is_mutual_upgrade(const mg_lock *lock);
 extern void mg_locker_note_blocked(mg_locker *waiter, mg_locker *blocked);
 
 /* Returns true if the waiter is in a deadlock.  Reorders the queues if that is enough. */

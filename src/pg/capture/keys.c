@@ -1003,6 +1003,21 @@ list_index_key(MgKeyList *list, MgIndexKey *key, TupleTableSlot *row, bool evalu
 		list_key(list, mg_key_make(hash, MG_KEY_UPDATE));
 }
 
+mg_key
+mgrepl_keys_row_to_lock(const MgRelKeys *keys, TupleTableSlot *row, mg_key_strength strength)
+{
+	uint64		hash;
+
+	if (keys->identity >= 0)
+		return mgrepl_keys_row(keys, row, strength);
+	slot_getsomeattrs(row, keys->attnum_max);
+	for (const MgIndexKey *key = keys->indexes; key < keys->indexes + keys->n_indexes; key++)
+		if (key->plain && !key->whole &&
+			columns_hash(key->columns, key->n_columns, key->seed, key->nulls_equal, row, &hash))
+			return mg_key_make(hash, strength);
+	return mg_key_make(mgrepl_keys_row(keys, row, strength), strength);
+}
+
 void
 mgrepl_keys_to_lock(MgRelKeys *keys, Relation rel, TupleTableSlot *old, TupleTableSlot *new,
 					bool evaluate, MgKeyList *list)
@@ -1017,7 +1032,8 @@ mgrepl_keys_to_lock(MgRelKeys *keys, Relation rel, TupleTableSlot *old, TupleTab
 		slot_getsomeattrs(old, keys->attnum_max);
 		for (int i = 0; i < keys->n_indexes && keeps_keys; i++)
 			keeps_keys = !keys->indexes[i].plain || !index_changed(&keys->indexes[i], rel, old, new);
-		list_key(list, mgrepl_keys_row(keys, old, keeps_keys ? MG_KEY_NO_KEY_UPDATE : MG_KEY_UPDATE));
+		list_key(list, mgrepl_keys_row_to_lock(keys, old,
+											   keeps_keys ? MG_KEY_NO_KEY_UPDATE : MG_KEY_UPDATE));
 	}
 	for (int i = 0; i < keys->n_indexes; i++)
 	{

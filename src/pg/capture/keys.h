@@ -86,6 +86,13 @@ typedef struct MgKeyList
 } MgKeyList;
 
 /*
+ * As mgrepl_keys_row().  A row without an identity is named by a unique value if it has one, which
+ * outlasts updates of other columns, and otherwise by its content.
+ */
+extern mg_key mgrepl_keys_row_to_lock(const MgRelKeys *keys, TupleTableSlot *row,
+									  mg_key_strength strength);
+
+/*
  * Adds the keys that must be locked before a row is changed (pg/lock/row_locks.h).  "old" is NULL
  * for an INSERT, and "new" for a DELETE.  Index expressions and predicates count only if
  * "evaluate", and only for the new row.  Foreign key checks lock the referenced rows themselves.

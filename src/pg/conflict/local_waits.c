@@ -3,6 +3,7 @@
  */
 #include "postgres.h"
 
+#include "access/parallel.h"
 #include "miscadmin.h"
 #include "storage/lock.h"
 #include "storage/proc.h"
@@ -32,7 +33,7 @@ find_waiters(void)
 	const LockData *all = GetLockStatusData();
 	const LockInstanceData *end = all->locks + all->nelements;
 	List	   *waiting = NIL;
-	List	   *pids = list_make1_int(MyProcPid);
+	List	   *pids = list_make1_int(IsParallelWorker() ? MyProc->lockGroupLeader->pid : MyProcPid);
 	ListCell   *cell;
 
 	for (const LockInstanceData *lock = all->locks; lock < end; lock++)
@@ -69,17 +70,17 @@ mgrepl_local_waiters(void)
 	List	   *pids;
 	List	   *procnos = NIL;
 
-	if (!anybody_waits())
+	if (!anybody_waits() && !IsParallelWorker())
 		return NIL;
 	scratch = AllocSetContextCreate(CurrentMemoryContext, "mgrepl waits", ALLOCSET_DEFAULT_SIZES);
 	caller = MemoryContextSwitchTo(scratch);
 	pids = find_waiters();
 	MemoryContextSwitchTo(caller);
-	for (int i = 1; i < list_length(pids); i++)
+	for (int i = 0; i < list_length(pids); i++)
 	{
 		const PGPROC *proc = BackendPidGetProc(list_nth_int(pids, i));
 
-		if (proc != NULL)
+		if (proc != NULL && proc != MyProc)
 			procnos = lappend_int(procnos, (int) (proc - ProcGlobal->allProcs));
 	}
 	MemoryContextDelete(scratch);

@@ -11,6 +11,7 @@
 /*
  * The proc numbers of the sessions that wait for a heavyweight lock of this session, directly or
  * through others.  A place behind a conflicting request counts as a wait for that request.
+ * The leader of a parallel query waits for its workers.
  */
 extern List *mgrepl_local_waiters(void);
 

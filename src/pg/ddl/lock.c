@@ -25,6 +25,7 @@
 #include "catalog/index.h"
 #include "catalog/namespace.h"
 #include "catalog/pg_class.h"
+#include "catalog/partition.h"
 #include "catalog/pg_inherits.h"
 #include "commands/tablecmds.h"
 #include "miscadmin.h"
@@ -48,6 +49,7 @@
 #include "pg/ddl/reconcile/reindex.h"
 #include "pg/lock/table_locks.h"
 #include "pg/util/compat.h"
+#include "pg/util/guc.h"
 #include "pg/writeset/key_hash.h"
 #include "pg/writeset/names.h"
 
@@ -149,8 +151,7 @@ wait_for_relid(Oid relid, LOCKMODE mode, bool line)
 	{
 		LOCKTAG		tag;
 
-		if (mode >= ShareLock)
-			(void) mgrepl_table_lock(lfirst_oid(lc), mode, true);
+		mgrepl_table_lock_for_ddl(lfirst_oid(lc), mode);
 		SET_LOCKTAG_RELATION(tag, MyDatabaseId, lfirst_oid(lc));
 		WaitForLockers(tag, mode, false);
 	}
@@ -206,6 +207,21 @@ wait_for_detach(PartitionCmd *cmd, bool finalize)
 			wait_for_relid(lfirst_oid(lc), ShareLock, false);
 }
 
+/* The partition gets the foreign keys of its parent, and the default partition gets a narrower bound. */
+static void
+wait_for_attach(RangeVar *parent, PartitionCmd *cmd)
+{
+	Oid			relid = RangeVarGetRelid(parent, NoLock, true);
+	ListCell   *lc;
+
+	wait_for(cmd->name, AccessExclusiveLock);
+	if (!mgrepl_is_transparent() || !OidIsValid(relid) || !MgIsOwner(relid, GetUserId()))
+		return;
+	wait_for_relid(get_default_partition_oid(relid), AccessExclusiveLock, true);
+	foreach(lc, mgrepl_ddl_partners(relid))
+		wait_for_relid(lfirst_oid(lc), ShareRowExclusiveLock, true);
+}
+
 static void
 wait_for_alter_table(AlterTableStmt *stmt)
 {
@@ -221,7 +237,7 @@ wait_for_alter_table(AlterTableStmt *stmt)
 		else if (cmd->subtype == AT_AddColumn)
 			wait_for_references(castNode(ColumnDef, cmd->def)->constraints);
 		else if (cmd->subtype == AT_AttachPartition)
-			wait_for(castNode(PartitionCmd, cmd->def)->name, AccessExclusiveLock);
+			wait_for_attach(stmt->relation, castNode(PartitionCmd, cmd->def));
 		else if (cmd->subtype == AT_DetachPartition || cmd->subtype == AT_DetachPartitionFinalize)
 			wait_for_detach(castNode(PartitionCmd, cmd->def), cmd->subtype == AT_DetachPartitionFinalize);
 	}

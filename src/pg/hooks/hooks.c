@@ -158,7 +158,10 @@ on_executor_start(QueryDesc *query, int flags)
 	if (query->plannedstmt->rowMarks != NIL)
 		mgrepl_locks_watch(query);
 	if (mgrepl_is_transparent() && (flags & EXEC_FLAG_EXPLAIN_ONLY) == 0)
+	{
+		mgrepl_table_locks_note(query->plannedstmt);
 		mgrepl_lock_ahead_watch(query);
+	}
 }
 
 /* Separate from its caller, so that no variable is modified inside PG_TRY. */

@@ -52,6 +52,7 @@
 #include "pg/hooks/utility.h"
 #include "pg/lock/cluster_locks.h"
 #include "pg/lock/locks.h"
+#include "pg/lock/maintenance_wait.h"
 #include "pg/lock/serializable.h"
 #include "pg/node/error.h"
 #include "pg/node/position.h"
@@ -303,6 +304,7 @@ mgrepl_ddl_process_utility(PlannedStmt *pstmt, const char *query_string, bool re
 		return;
 	}
 
+	call.pstmt = mgrepl_maintenance_wait(call.pstmt);
 	if (IsA(parsetree, ReindexStmt) && !mgrepl_ddl_later_step && mgrepl_in_database() &&
 		mgrepl_index_rebuild((ReindexStmt *) parsetree, IsInTransactionBlock(context == PROCESS_UTILITY_TOPLEVEL)))
 		return;

@@ -22,6 +22,8 @@
 #include "pg/submit/held_locks.h"
 #include "pg/submit/reservation.h"
 #include "pg/submit/retry.h"
+#include "pg/util/guc.h"
+#include "pg/writeset/ready.h"
 
 #define ADVISORY_SEED	UINT64CONST(0x6d677265706c7033)
 
@@ -231,7 +233,9 @@ take_advisory(PG_FUNCTION_ARGS)
 		mgrepl_retry_outlives();
 	if (which->releases)
 		return release_advisory(which, fcinfo);
-	if (mgrepl_held_locks_apply())
+
+	/* A parallel worker is a holder of its own, whose locks end with it. */
+	if (mgrepl_is_transparent() && mgrepl_ddl_is_replicated_here())
 		PG_RETURN_BOOL(hold_advisory(which, fcinfo));
 	return mgrepl_cluster_locks_apply() ? reserve_advisory(which, fcinfo) : which->own(fcinfo);
 }

@@ -226,7 +226,7 @@ key_of_newest(const Work *work, ItemPointerData tid, mg_key_strength strength)
 		table_endscan(scan);
 		found = table_tuple_fetch_row_version(work->rel, &tid, SnapshotSelf, row);
 	}
-	key = found ? mgrepl_keys_row(work->keys, row, strength) : 0;
+	key = found ? mgrepl_keys_row_to_lock(work->keys, row, strength) : 0;
 	ExecDropSingleTupleTableSlot(row);
 	return key;
 }

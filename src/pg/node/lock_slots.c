@@ -42,13 +42,16 @@ mgrepl_lock_slots_shmem_init(void)
 	pg_atomic_init_u32(&s->used, 0);
 	pg_atomic_init_u32(&s->restarts, 0);
 	pg_atomic_init_u32(&s->unavailable, 0);
-	pg_atomic_init_u32(&s->strong, 0);
+	pg_atomic_init_u32(&s->n_strong, 0);
+	pg_atomic_init_u64(&s->strong_after, 0);
 	pg_atomic_init_u64(&s->fenced_until_us, 0);
 	pg_atomic_init_u64(&s->generation, 0);
 	for (int i = 0; i < MG_TABLE_LEASES; i++)
 	{
 		pg_atomic_init_u64(&s->leases[i].table, 0);
 		pg_atomic_init_u64(&s->leases[i].after, 0);
+		pg_atomic_init_u32(&s->leases[i].strong_modes, 0);
+		pg_atomic_init_u64(&s->leases[i].strong_after, 0);
 	}
 	SpinLockInit(&s->list_mutex);
 	for (int i = 0; i < mgrepl_lock_due_words(MaxBackends); i++)

@@ -2,9 +2,9 @@
  * pg/node/lock_slots.h - the shared memory between sessions and the provider's lock service
  * (core/lock/locks.h).
  *
- * Each session appends operations to its slot, and the provider takes them in order.  A lock on a
- * leased table stays there as a claim, without waking the provider.  If the transaction ends before
- * the provider has taken the claim, no other process ever sees it.
+ * Each session appends operations to its slot, and the provider takes them in order.  A lock that
+ * needs no request (core/lock/table.h) stays there as a claim, without waking the provider.  If the
+ * transaction ends before the provider has taken the claim, no other process ever sees it.
  */
 #ifndef MGREPL_LOCK_SLOTS_H
 #define MGREPL_LOCK_SLOTS_H
@@ -39,6 +39,10 @@ typedef struct MgTableLease
 {
 	pg_atomic_uint64 table;		/* 0: none */
 	pg_atomic_uint64 after;		/* usable when this seqno is committed; written first */
+
+	/* From MG_LOCK_STRONG, for all tables with this index */
+	pg_atomic_uint32 strong_modes;
+	pg_atomic_uint64 strong_after;	/* written first */
 } MgTableLease;
 
 /* Only the provider writes the atomic fields, except "used" and "due". */
@@ -47,7 +51,8 @@ typedef struct MgLockShared
 	pg_atomic_uint32 used;		/* a session has used its slot */
 	pg_atomic_uint32 restarts;	/* when it changes, open requests are lost */
 	pg_atomic_uint32 unavailable;	/* as in mg_locks_status */
-	pg_atomic_uint32 strong;	/* as in MG_LOCK_STRONG */
+	pg_atomic_uint32 n_strong;	/* entries of "leases" with strong modes */
+	pg_atomic_uint64 strong_after;	/* the highest in "leases" */
 	pg_atomic_uint64 fenced_until_us;
 	pg_atomic_uint64 generation;	/* grows whenever fenced locks have expired */
 	MgTableLease leases[MG_TABLE_LEASES];

@@ -259,6 +259,37 @@ mgrepl_hold_lock(mg_lock_kind kind, uint64 key, mg_lock_mode mode, bool wait)
 	return check_result(request_batch(&batch), kind);
 }
 
+void
+mgrepl_hold_table_if_free(uint64 table, mg_lock_mode mode)
+{
+	Batch		batch;
+
+	batch.n = 0;
+	batch.table = enter(&keys, (LockName) {table, MG_LOCK_TABLE, 0});
+	if (covers(batch.table, mode))
+		return;
+	add_to_batch(&batch, batch.table, mode, false);
+	batch.locks[0].flags = MG_LOCK_IF_FREE;
+	(void) request_batch(&batch);
+}
+
+bool
+mgrepl_holds_table(uint64 table, mg_lock_mode mode)
+{
+	const HeldKey *held = find(keys, (LockName) {table, MG_LOCK_TABLE, 0});
+
+	return held != NULL && covers(held, mode);
+}
+
+void
+mgrepl_await_table(uint64 table, mg_lock_mode mode)
+{
+	uint32		mark = n_held;
+
+	(void) mgrepl_hold_lock(MG_LOCK_TABLE, table, mode, true);
+	pop_to(mark);
+}
+
 bool
 mgrepl_holds_all_rows(uint64 table)
 {

@@ -31,6 +31,13 @@ extern bool mgrepl_hold_rows(uint64 table, mg_lock_mode mode, const mg_key *keys
 /* Locks a table or an advisory key.  Unless "wait", returns false if another node holds it. */
 extern bool mgrepl_hold_lock(mg_lock_kind kind, uint64 key, mg_lock_mode mode, bool wait);
 
+/* Takes a weak table lock if that needs no request.  Never waits. */
+extern void mgrepl_hold_table_if_free(uint64 table, mg_lock_mode mode);
+extern bool mgrepl_holds_table(uint64 table, mg_lock_mode mode);
+
+/* Waits until the table lock is granted, and releases it at once. */
+extern void mgrepl_await_table(uint64 table, mg_lock_mode mode);
+
 /* Advisory locks of the session are counted, as in PostgreSQL. */
 extern bool mgrepl_hold_session_lock(mg_lock_kind kind, uint64 key, mg_lock_mode mode, bool wait);
 extern void mgrepl_drop_session_lock(mg_lock_kind kind, uint64 key, mg_lock_mode mode);

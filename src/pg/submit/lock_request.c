@@ -26,6 +26,7 @@
 #define LEASE_CHECK_MS	2
 #define LIST_SUBID		3		/* in the tag of a local lock; pg/writeset/ready.c uses 1 and 2 */
 
+int			mgrepl_lock_wait_limit_ms = 0;
 uint64		mgrepl_lock_round_trips = 0;
 
 static MgLockSlot *slot = NULL;
@@ -94,8 +95,15 @@ static void
 sleep_for(long timeout_ms, int64 since_us)
 {
 	int			limit_ms = since_us != 0 ? mgrepl_reservation_lock_timeout() : 0;
-	int64		left_ms = limit_ms - (mg_clock_monotonic_us() - since_us) / 1000;
+	int64		waited_ms = (mg_clock_monotonic_us() - since_us) / 1000;
+	int64		left_ms = limit_ms - waited_ms;
 
+	if (since_us != 0 && mgrepl_lock_wait_limit_ms > 0 && waited_ms >= mgrepl_lock_wait_limit_ms)
+		ereport(ERROR,
+				(errcode(ERRCODE_LOCK_NOT_AVAILABLE),
+				 errmsg("canceling statement because a table is in use on another node"),
+				 errdetail("The statement has waited for mgrepl.ddl_wait_timeout."),
+				 errhint("mgrepl.locks shows the sessions that hold the table.")));
 	if (limit_ms > 0 && left_ms <= 0)
 		ereport(ERROR,
 				(errcode(ERRCODE_LOCK_NOT_AVAILABLE),
@@ -138,36 +146,84 @@ send_op(mg_lock_op op)
 
 /* ---- requests ---- */
 
-/* The leader announces strong table locks to all members, so it must see them. */
-static bool
-is_leased(const mg_lock_op *lock, uint64 *after)
+static MgTableLease *
+lease_of(uint64 table)
 {
-	MgTableLease *lease = &mgrepl_lock_shared->leases[mg_table_lease_index(lock->table)];
+	return &mgrepl_lock_shared->leases[mg_table_lease_index(table)];
+}
 
-	if (mg_lock_is_fenced(lock->kind) || pg_atomic_read_u64(&lease->table) != lock->table ||
-		(lock->kind == MG_LOCK_TABLE && lock->mode > MG_LOCK_ROW_EXCLUSIVE))
+bool
+mgrepl_lock_any_strong(void)
+{
+	bool		any = pg_atomic_read_u32(&mgrepl_lock_shared->n_strong) != 0;
+
+	pg_read_barrier();
+	return any || mgrepl_order_committed() < pg_atomic_read_u64(&mgrepl_lock_shared->strong_after);
+}
+
+bool
+mgrepl_lock_meets_strong(uint64 table, mg_lock_mode mode)
+{
+	MgTableLease *lease = lease_of(table);
+	bool		meets = (pg_atomic_read_u32(&lease->strong_modes) & mg_lock_conflicts(mode)) != 0;
+
+	pg_read_barrier();
+	return meets || mgrepl_order_committed() < pg_atomic_read_u64(&lease->strong_after);
+}
+
+/* Can these locks be claimed without a request?  A table lock can only be the first. */
+static bool
+is_leased(const mg_lock_op *locks, int n, uint64 *after)
+{
+	MgTableLease *lease = lease_of(locks[0].table);
+	bool		has_rows = locks[n - 1].kind == MG_LOCK_ROW;
+
+	if (mg_lock_is_fenced(locks[0].kind) || mg_lock_is_strong(&locks[0]) ||
+		(locks[0].kind == MG_LOCK_TABLE &&
+		 (pg_atomic_read_u32(&lease->strong_modes) & mg_lock_conflicts(locks[0].mode)) != 0) ||
+		(has_rows && pg_atomic_read_u64(&lease->table) != locks[0].table))
 		return false;
 	pg_read_barrier();
-	*after = pg_atomic_read_u64(&lease->after);
+	*after = has_rows ? pg_atomic_read_u64(&lease->after) : 0;
+	if (locks[0].kind == MG_LOCK_TABLE)
+		*after = Max(*after, pg_atomic_read_u64(&lease->strong_after));
 	return true;
 }
 
-/* Returns true if a table lease has granted the locks. */
+static void
+append(mg_lock_op *lock, mg_lock_op_type type)
+{
+	lock->type = type;
+	lock->slot = MgMyProcno();
+	lock->pid = MyProc->lockGroupLeader != NULL ? MyProc->lockGroupLeader->pid : MyProcPid;
+	lock->tag = ++slot->last_tag;
+	slot->ops[slot->n++] = *lock;
+}
+
+static bool
+claim_if_free(mg_lock_op *lock)
+{
+	bool		is_free;
+
+	SpinLockAcquire(&slot->mutex);
+	is_free = slot->n < MG_LOCK_SLOT_OPS - MG_LOCK_SLOT_RESERVE &&
+		!mgrepl_lock_meets_strong(lock->table, lock->mode);
+	if (is_free)
+		append(lock, MG_LOCK_CLAIM);
+	SpinLockRelease(&slot->mutex);
+	return is_free;
+}
+
+/* Returns true if the locks needed no request. */
 static bool
 post(mg_lock_op *locks, int n, uint64 *after)
 {
 	bool		leased;
 
 	make_room(n);
-	leased = is_leased(&locks[0], after);
+	leased = is_leased(locks, n, after);
 	for (int i = 0; i < n; i++)
-	{
-		locks[i].type = leased ? MG_LOCK_CLAIM : MG_LOCK_ACQUIRE;
-		locks[i].slot = MgMyProcno();
-		locks[i].pid = MyProcPid;
-		locks[i].tag = ++slot->last_tag;
-		slot->ops[slot->n++] = locks[i];
-	}
+		append(&locks[i], leased ? MG_LOCK_CLAIM : MG_LOCK_ACQUIRE);
 	slot->ops[slot->n - 1].flags |= MG_LOCK_LAST;
 	SpinLockRelease(&slot->mutex);
 	if (leased)
@@ -314,6 +370,8 @@ mgrepl_lock_request(mg_lock_op *locks, int n)
 
 	MG_ASSERT(n > 0 && n <= MG_LOCK_REQUEST_MAX);
 	attach();
+	if ((locks[0].flags & MG_LOCK_IF_FREE) != 0)
+		return claim_if_free(locks) ? MG_LOCK_RESULT_GRANTED : MG_LOCK_RESULT_BUSY;
 	for (;;)
 	{
 		bool		leased;

@@ -13,10 +13,13 @@
 
 #define MG_LOCK_REQUEST_MAX		129		/* a table and 128 rows */
 
+/* A flag for a weak table lock: it is taken only if that needs no request and no wait. */
+#define MG_LOCK_IF_FREE			0x80
+
 typedef enum MgLockResult
 {
 	MG_LOCK_RESULT_GRANTED = 0,
-	MG_LOCK_RESULT_BUSY,		/* only with MG_LOCK_NOWAIT */
+	MG_LOCK_RESULT_BUSY,		/* only with MG_LOCK_NOWAIT or MG_LOCK_IF_FREE */
 	MG_LOCK_RESULT_DEADLOCK,
 	MG_LOCK_RESULT_UNAVAILABLE	/* a member runs a release without the service */
 } MgLockResult;
@@ -29,7 +32,17 @@ typedef enum MgLockResult
  */
 extern MgLockResult mgrepl_lock_request(mg_lock_op *locks, int n);
 
-/* Counts this session's requests that no table lease has granted. */
+/* If not 0, a limit for the wait that applies beside lock_timeout, in milliseconds */
+extern int	mgrepl_lock_wait_limit_ms;
+
+/*
+ * Could this table lock have to wait for a strong one, or for the commit of its last holder?  The
+ * first function says whether that is so for any table.
+ */
+extern bool mgrepl_lock_any_strong(void);
+extern bool mgrepl_lock_meets_strong(uint64 table, mg_lock_mode mode);
+
+/* Counts the requests that this session has sent to the leader. */
 extern uint64 mgrepl_lock_round_trips;
 
 /* Ends the transaction's locks from this tag on.  Neither waits nor fails. */

@@ -1,0 +1,17 @@
+/*
+ * pg/lock/maintenance_wait.h - VACUUM, ANALYZE, CLUSTER and REINDEX in transparent mode.
+ *
+ * These commands work on one node, and keep no cluster-wide lock.  They first wait for LOCK TABLE
+ * and DDL on other nodes, whose commit would cancel them.
+ */
+#ifndef MGREPL_MAINTENANCE_WAIT_H
+#define MGREPL_MAINTENANCE_WAIT_H
+
+#include "postgres.h"
+
+#include "nodes/plannodes.h"
+
+/* Call this before any utility statement.  Returns the statement to run in its place. */
+extern PlannedStmt *mgrepl_maintenance_wait(PlannedStmt *statement);
+
+#endif							/* MGREPL_MAINTENANCE_WAIT_H */
