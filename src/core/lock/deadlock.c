@@ -147,6 +147,7 @@ has_cycle(mg_lock_table *t, search *s, bool soft)
 {
 	s->number = ++t->clock;
 	s->n = 0;
+	s->closed = false;
 	visit(s, s->start);
 	for (size_t i = 0; i < s->n && !s->closed; i++)
 		follow_edges(s, s->found[i], soft);
