@@ -306,12 +306,22 @@ is_utility(Portal portal)
 	return linitial_node(PlannedStmt, portal->stmts)->utilityStmt != NULL;
 }
 
-/* DDL has timeouts of its own, and a loss at a higher isolation level is the client's business. */
+/*
+ * DDL has timeouts of its own, and a loss at a higher isolation level is the client's business.
+ * REINDEX or CLUSTER would block the appliers again in each attempt (pg/conflict/maintain.h).
+ */
 static bool
 is_ordinary(void)
 {
 	return !IsolationUsesXactSnapshot() && !mgrepl_capture_has_statements() &&
-		!mgrepl_reservation_for_statement();
+		!mgrepl_reservation_for_statement() && mgrepl_my_slot()->maintains != MyProcPid;
+}
+
+/* mgrepl_clustered() would wait for a provider or raise an error, even if nothing is written. */
+static bool
+is_known_member(void)
+{
+	return pg_atomic_read_u32(&mgrepl_shared->clustered) == MG_CLUSTERED_YES;
 }
 
 /* Other statements have a complete result before they send any of it. */
@@ -382,7 +392,7 @@ note_if_it_can_lose(Portal portal)
 		return;					/* a procedure has committed */
 	if (!is_utility(portal) && mgrepl_capture_pending())
 		note(portal);
-	else if (TransactionIdIsValid(GetTopTransactionIdIfAny()) && is_ordinary() && mgrepl_clustered())
+	else if (TransactionIdIsValid(GetTopTransactionIdIfAny()) && is_ordinary() && is_known_member())
 		note(portal);
 }
 
@@ -624,7 +634,7 @@ attempt_query(void *arg, bool again)
 
 	if (again)
 		restart_query(portal, call->query);
-	if (portal->queryDesc != NULL && call->query->plannedstmt->rowMarks != NIL && is_ordinary() && mgrepl_clustered())
+	if (portal->queryDesc != NULL && call->query->plannedstmt->rowMarks != NIL && is_ordinary() && is_known_member())
 		note(portal);
 	call->run(call->query, call->arg, portal->queryDesc == NULL);
 }
