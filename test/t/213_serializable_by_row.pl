@@ -19,9 +19,10 @@ my $other = 'UPDATE t SET v = v + 1 WHERE id = 9';
 my $first = 'UPDATE t SET v = v + 1 WHERE id = 1';
 
 # The result of COMMIT for a transaction that ran $read while another node committed $write.
+# That node then runs $open, and rolls it back after the COMMIT.
 sub outcome
 {
-	my ($read, $write) = @_;
+	my ($read, $write, $open) = @_;
 
 	$c->settle;
 	for ([ $reader, "$begin; $read" ], [ $writer, "$begin; $write; COMMIT" ])
@@ -29,7 +30,13 @@ sub outcome
 		my $r = $_->[0]->run($_->[1]);
 		$r->{ok} or BAIL_OUT("$_->[1]: $r->{err}");
 	}
+	if ($open)
+	{
+		$writer->run("BEGIN; $open");
+		$c->settle;
+	}
 	my $r = $reader->run('COMMIT');
+	$writer->run('ROLLBACK') if $open;
 	return $r->{ok} ? 'committed' : $r->{sqlstate};
 }
 
@@ -50,6 +57,8 @@ for (
 	[ 'SELECT v FROM t WHERE id = 2 OR id = 1', $first ],
 	[ 'SELECT (SELECT v FROM t WHERE id = i) FROM generate_series(3, 1, -1) i', $first ],
 	[ 'INSERT INTO t VALUES (22) ON CONFLICT DO NOTHING', 'DELETE FROM t WHERE id = 22' ],
+	[ 'INSERT INTO t SELECT * FROM t WHERE id = 2 FOR KEY SHARE ON CONFLICT DO NOTHING',
+		'UPDATE t SET v = v + 1 WHERE id = 2' ],
 	[ 'SELECT v FROM p WHERE id = 1', 'UPDATE p SET v = 1 WHERE id = 1',
 		'UPDATE p SET v = 1 WHERE id = 2' ])
 {
@@ -62,6 +71,26 @@ is(outcome('UPDATE t SET v = 1 WHERE id = 2', $other), 'committed', 'writers of 
 is(outcome($_, $other), '40001', "by table: $_")
   for 'SELECT sum(v) FROM t', 'SELECT v FROM t WHERE id = 1.0',
   'SELECT (SELECT v FROM t WHERE id = i) FROM generate_series(100, 5000) i LIMIT 5000 OFFSET 0';
+
+# Rows are compared only if both nodes are certain to have the same unique keys.
+my $by_code = q{SELECT v FROM t WHERE code = 'c1'};
+is(outcome("SAVEPOINT a; $by_code; ROLLBACK TO a", $other), '40001',
+	'by table: the lock was released, so this node could drop the key');
+is(outcome($by_code, $other, 'CREATE INDEX ON t (v)'), '40001',
+	'by table: another node has reserved the table, and could drop the key');
+
+$c->sql(1, 'CREATE TABLE l (id int PRIMARY KEY, a int, b int, v int); CREATE UNIQUE INDEX by_b ON l (b);
+	INSERT INTO l VALUES (1, 1, 1, 0)');
+$c->settle;
+my $local = 'SET mgrepl.replicate = off';
+$c->sql(1, "$local; CREATE UNIQUE INDEX by_a ON l (a)");
+is(outcome('SELECT v FROM l WHERE a = 1', 'UPDATE l SET v = 1'), '40001',
+	'a key that only the reader has');
+$c->sql(1, "$local; DROP INDEX by_a; SELECT mgrepl.forget_local_changes('l')");
+$c->sql(2, "$local; DROP INDEX by_b");
+is(outcome('SELECT v FROM l WHERE b = 1', 'UPDATE l SET v = 2'), '40001',
+	'a key that the writer has dropped');
+$c->sql(2, "$local; CREATE UNIQUE INDEX by_b ON l (b)");
 $_->quit for $reader, $writer;
 
 done_testing();

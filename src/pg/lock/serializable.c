@@ -43,6 +43,7 @@
 #include "access/xact.h"
 #include "catalog/pg_extension.h"
 #include "miscadmin.h"
+#include "storage/lmgr.h"
 #include "storage/lwlock.h"
 #include "utils/builtins.h"
 #include "utils/fmgroids.h"
@@ -54,6 +55,7 @@
 #include "core/wire.h"
 #include "pg/capture/capture.h"
 #include "pg/catalog/ddl_reach.h"
+#include "pg/catalog/local_objects.h"
 #include "pg/lock/locks.h"
 #include "pg/lock/read_set.h"
 #include "pg/lock/read_watch.h"
@@ -350,6 +352,28 @@ writer_key(uint64 table, int number, mg_key_strength strength)
 	return mg_key_make(mg_mix64(mg_key_get_hash(table) + 1 + number), strength);
 }
 
+/* A table that was changed on this node only may lack a unique key that readers use elsewhere. */
+static bool
+has_written_local_table(void)
+{
+	for (uint32 i = 0; i < mgrepl_open.at.n_tables; i++)
+		if (mgrepl_local_is_incompatible(mgrepl_open.tables[i].info.relid))
+			return true;
+	return false;
+}
+
+/*
+ * Do all writers know the unique keys by which the table was read, until this transaction is
+ * ordered?  DDL of another node conflicts with the table's own key, if that is sent.  DDL of this
+ * node waits for the table's lock, unless a rollback to a savepoint has released that.
+ */
+static bool
+unique_keys_are_stable(const MgReadTable *table, bool sends_own_key)
+{
+	return sends_own_key && CheckRelationOidLockedByMe(table->relid, AccessShareLock, true) &&
+		!mgrepl_local_is_incompatible(table->relid);
+}
+
 /* All keys but those of written rows, which the writeset has already.  In the current memory context. */
 static uint32
 collect_keys(mg_key **result, bool definitions)
@@ -357,7 +381,8 @@ collect_keys(mg_key **result, bool definitions)
 	List	   *tables = mgrepl_read_set_tables();
 	bool		by_row = may_use_row_keys();
 	uint32		n_written = mgrepl_capture_serializable(NULL);
-	int			writer = by_row && n_written > 0 ? own_writer_number() : -1;
+	int			writer = by_row && n_written > 0 && !has_written_local_table() ?
+		own_writer_number() : -1;
 	Size		max = 2 * (Size) n_written + (2 + MG_MEMBERS_MAX) * (Size) list_length(tables) +
 		mgrepl_read_set_keys(NULL);
 	mg_key	   *keys = MemoryContextAllocHuge(CurrentMemoryContext, max * sizeof(mg_key));
@@ -373,11 +398,13 @@ collect_keys(mg_key **result, bool definitions)
 	{
 		const MgReadTable *table = lfirst(cell);
 		mg_key		own = mg_key_make(table->own_hash, MG_KEY_KEY_SHARE);
+		bool		sends_own_key = definitions && !mgrepl_reserved_by_others(&own, 1);
 
 		keys[n++] = mg_key_make(table->hash, table->truncated ? MG_KEY_NO_KEY_UPDATE : MG_KEY_SHARE);
-		if (definitions && !mgrepl_reserved_by_others(&own, 1))
+		if (sends_own_key)
 			keys[n++] = own;
-		if (!by_row || mgrepl_read_set_is_whole(table))
+		if (!by_row || mgrepl_read_set_is_whole(table) ||
+			!unique_keys_are_stable(table, sends_own_key))
 			for (int i = 0; i < MG_MEMBERS_MAX; i++)
 				keys[n++] = writer_key(table->hash, i, MG_KEY_SHARE);
 	}
