@@ -3,6 +3,9 @@
 # order of names in the lists at the end, say who came before whom: there is no circle.  The
 # same judge finds one at REPEATABLE READ.
 #
+# A second workload reads by either of two unique keys.  Its lists are absent until their first
+# append, and it moves on to new lists as the cluster commits, so that many reads find no row.
+#
 #   MG_SEED=4711    these transactions once more, as far as time allows
 #   MGREPL_LONG=1   more of them
 
@@ -22,36 +25,64 @@ note("MG_SEED=$seed");
 my $c = MgCluster->new(nodes => 3, calm => 1, conf => "mgrepl.gcache_size = '64MB'\nmgrepl.ddl_idle_timeout = 0\nmgrepl.ddl_wait_timeout = 0\n", setup => join '', map { qq{
 CREATE TABLE l$_ (id int PRIMARY KEY, names text NOT NULL DEFAULT '');
 INSERT INTO l$_ SELECT generate_series(1, 3);
+CREATE TABLE k$_ (id int PRIMARY KEY, code text UNIQUE, names text NOT NULL);
 } } 1 .. 5);
 my $dir = PostgreSQL::Test::Utils::tempdir();
 
+sub any_of { my (@choices) = @_; return $choices[ rand @choices ]; }
+
+# A workload has the keys of its lists, a statement before each transaction, and the SQL to read and to append.
+my %present = (
+	keys   => \@keys,
+	before => '',
+	read   => sub { my ($t, $id) = @_; "$id || ' ' || names FROM $t WHERE id = $id" },
+	append => sub { my ($t, $id, $name) = @_; "UPDATE $t SET names = names || '$name,' WHERE id = $id" });
+my %absent = (
+	keys   => [ map { my $t = $_; map { "k$t.(:base + $_)" } 0 .. 4 } 1, 2 ],
+	before => q{SELECT value::int / 3 AS base FROM mgrepl.status WHERE name = 'committed_seqno' \gset},
+	read   => sub {
+		my ($t, $id) = @_;
+		my $where = any_of("id = $id", "id = ${id}::bigint", "code = 'c' || ${id}::text", "id IN (-1, $id)",
+			"id = -1 OR code = 'c' || ${id}::text", "id = (SELECT $id)", "id + 0 = $id");
+
+		"$id || ' ' || coalesce((SELECT names FROM $t WHERE $where), '')";
+	},
+	append => sub {
+		my ($t, $id, $name) = @_;
+		my $row = "($id, 'c' || $id, '$name,')";
+		my $append = "UPDATE SET names = $t.names || '$name,'";
+
+		any_of("INSERT INTO $t VALUES $row ON CONFLICT (id) DO $append",
+			"MERGE INTO $t USING (SELECT) s ON id = $id WHEN MATCHED THEN $append WHEN NOT MATCHED THEN INSERT VALUES $row");
+	});
+
 sub transaction
 {
-	my ($name, $level) = @_;
+	my ($workload, $name, $level) = @_;
 	my ($reads, $writes) = (1 + int rand 2, int rand 3);
-	my @some = (List::Util::shuffle(@keys))[ 0 .. $reads + $writes - 1 ];
+	my @some = map { [ split /\./ ] } (List::Util::shuffle(@{ $workload->{keys} }))[ 0 .. $reads + $writes - 1 ];
 	my @does = (
-		(map { my ($t, $id) = split /\./; "SELECT '$name read $_ ' || names FROM $t WHERE id = $id;" } splice(@some, 0, $reads)),
-		map { my ($t, $id) = split /\./; "UPDATE $t SET names = names || '$name,' WHERE id = $id;" } @some);
+		(map { "SELECT '$name read $_->[0].' || " . $workload->{read}->(@$_) . ';' } splice(@some, 0, $reads)),
+		map { $workload->{append}->(@$_, $name) . ';' } @some);
 
-	return join "\n", "BEGIN ISOLATION LEVEL $level;", List::Util::shuffle(@does), 'SELECT;', '\set before :ERROR', 'COMMIT;',
-		"\\echo $name ended :before :ERROR", '';
+	return join "\n", $workload->{before}, "BEGIN ISOLATION LEVEL $level;", List::Util::shuffle(@does), 'SELECT;',
+		'\set before :ERROR', 'COMMIT;', "\\echo $name ended :before :ERROR", '';
 }
 
 # Six clients do this many transactions each, some of which give up on their way.  Returns the output of all.
 sub work
 {
-	my ($level, $n, $gives_up) = @_;
+	my ($workload, $level, $n, $gives_up) = @_;
 	my @clients;
 
-	$c->sql(1, join ';', map { "UPDATE l$_ SET names = ''" } 1 .. 5);
+	$c->sql(1, join ';', map { "UPDATE l$_ SET names = ''; DELETE FROM k$_" } 1 .. 5);
 	$c->settle;
 	for my $number (1 .. 6)
 	{
 		my $node = $c->node(1 + $number % 3);
 
 		open my $f, '>', "$dir/$number.sql" or die $!;
-		print $f map { transaction("$number-$_", $level) } 1 .. $n;
+		print $f map { transaction($workload, "$number-$_", $level) } 1 .. $n;
 		close $f;
 		push @clients, fork // die $!;
 		next if $clients[-1];
@@ -73,7 +104,8 @@ sub work
 sub orders
 {
 	my (@lines) = @_;
-	my %list = map { my ($t, $id) = split /\./; $_ => [ split /,/, $c->sql(1, "SELECT names FROM $t WHERE id = $id") ] } @keys;
+	my $all = join ' UNION ALL ', map { "SELECT '$_.' || id, names FROM $_" } map { ("l$_", "k$_") } 1 .. 5;
+	my %list = map { my ($key, $names) = split /\|/; $key => [ split /,/, $names ] } split /\n/, $c->sql(1, $all);
 	my %committed = map { $_ => 1 } map { @$_ } values %list;
 	my %before;
 
@@ -89,7 +121,7 @@ sub orders
 
 		next unless $committed{$name};
 		$before{ $read[-1] }{$name} = 1 if @read;
-		$before{$name}{ $list{$key}[@read] } = 1 if @read < @{ $list{$key} };
+		$before{$name}{ $list{$key}[@read] } = 1 if @read < @{ $list{$key} // [] };
 	}
 	return (scalar keys %committed, \%before);
 }
@@ -123,12 +155,24 @@ sub sent
 for my $round (1 .. $rounds)
 {
 	srand($seed + $round);
-	my ($committed, $before) = orders(work('SERIALIZABLE', 150, $round % 2 == 0));
+	my ($committed, $before) = orders(work(\%present, 'SERIALIZABLE', 150, $round % 2 == 0));
 
 	cmp_ok($committed, '>', 100, "round $round: transactions are committed ($committed of 900)");
 	is(in_circles($before), '', 'and have run as if one by one');
+
+	my @lines = work(\%absent, 'SERIALIZABLE', 150, $round % 2 == 0);
+	my %ended = map { /^(\S+) ended false false$/ ? ($1 => 1) : () } @lines;
+	my $misses = grep { /^(\S+) read \S+ $/ && $ended{$1} } @lines;
+
+	($committed, $before) = orders(@lines);
+	cmp_ok($committed, '>', 100, "with absent keys: transactions are committed ($committed of 900)");
+	cmp_ok($misses, '>', 30, "their reads have found no row ($misses times)");
+	is(in_circles($before), '', 'and they have run as if one by one');
 }
-MgCluster::wait_for('a circle at REPEATABLE READ', sub { in_circles((orders(work('REPEATABLE READ', 150)))[1]) });
+for my $workload (\%present, \%absent)
+{
+	MgCluster::wait_for('a circle at REPEATABLE READ', sub { in_circles((orders(work($workload, 'REPEATABLE READ', 150)))[1]) });
+}
 pass('at REPEATABLE READ they have not');
 
 # ---- what else is said about it ----
