@@ -25,6 +25,9 @@
 #define NEAR_US			2000	/* a lease adds a round trip to commits, so it must be short ... */
 #define NEAR_FOR_US		2000000 /* ... at least once in this time */
 
+_Static_assert(MG_LEASE_US < MG_GRANT_US, "a lease ends before its grants");
+_Static_assert(MG_PEERS_MAX <= 32 && MG_MEMBERS_MAX <= 32, "sets of peers and members are words");
+
 typedef enum read_message
 {
 	READ_ASK = 1,				/* ticket, time, view id, lease index, u8 wants a lease */
@@ -47,6 +50,7 @@ put_message(mg_node *node, int i, read_message kind, const uint64_t *words, size
 	size_t		mark = mg_msg_peer(node, i, MG_MSG_READS);
 	mg_buf	   *b = &node->peers[i].out;
 
+	MG_ASSERT(node->peers[i].takes_reads);	/* an earlier release could not read it */
 	mg_buf_put_u8(b, (uint8_t) kind);
 	for (size_t k = 0; k < n; k++)
 		mg_buf_put_u64(b, words[k]);
@@ -84,6 +88,7 @@ grant(mg_node *node, uint64_t incarnation, mg_seqno known)
 	{
 		if (incarnation != 0 && reads->n_grants >= MG_PEERS_MAX)
 			return false;
+		MG_ASSERT(reads->n_grants <= MG_PEERS_MAX); /* the last place is for the unknown holder */
 		g = &reads->grants[reads->n_grants++];
 		*g = (mg_read_grant) {.incarnation = incarnation,.told = known,.heard = known};
 	}
@@ -201,7 +206,10 @@ follow_view(mg_node *node)
 static uint32_t
 member_bit(const mg_node *node, mg_member_id id)
 {
-	return UINT32_C(1) << mg_view_find(&node->view, id);
+	int			position = mg_view_find(&node->view, id);
+
+	MG_ASSERT(position >= 0);
+	return UINT32_C(1) << position;
 }
 
 /* "members" has one bit for each position in the view. */
@@ -245,8 +253,12 @@ static void
 take_answer(mg_node *node, mg_member_id from, uint64_t ticket, int64_t asked_us, mg_seqno ordered,
 			read_offer offer)
 {
-	mg_read_answer *a = &node->reads.answers[mg_view_find(&node->view, from)];
+	int			position = mg_view_find(&node->view, from);
+	mg_read_answer *a;
 
+	MG_ASSERT(position >= 0 && node->reads.view_id == node->view.id);
+	MG_ASSERT(ticket <= node->reads.status.wanted);
+	a = &node->reads.answers[position];
 	if (ticket > a->ticket && from == node->leader)
 		node->reads.leader_index = ordered;
 	if (ticket > a->ticket)
@@ -358,6 +370,7 @@ tend_tickets(mg_node *node)
 
 	if (reads->status.answered == reads->status.wanted || !view_is_settled(node))
 		return;
+	MG_ASSERT(reads->status.answered < reads->status.wanted);
 	follow_view(node);
 	reads->status.needs_entry = needs_old_member(node);
 	if (!reads->status.needs_entry &&
