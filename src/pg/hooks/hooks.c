@@ -268,7 +268,8 @@ on_process_utility(PlannedStmt *pstmt, const char *text, bool read_only_tree,
 
 	PG_TRY();
 	{
-		mgrepl_retry_run_utility(pstmt, context == PROCESS_UTILITY_TOPLEVEL, attempt_utility, &call);
+		mgrepl_retry_run_utility(pstmt, context == PROCESS_UTILITY_TOPLEVEL, attempt_utility,
+								 &call);
 	}
 	PG_FINALLY();
 	{
