@@ -239,7 +239,8 @@ find_probes_of_arms(const MgProbes *probes, const BoolExpr *clause, const List *
 	foreach(cell, clause->args)
 	{
 		List	   *arm = make_ands_implicit(lfirst(cell));
-		Probe	   *probe = find_probe(probes, with_equalities(equalities, probes->scan, arm, true));
+		List	   *of_arm = with_equalities(equalities, probes->scan, arm, true);
+		Probe	   *probe = find_probe(probes, of_arm);
 
 		if (probe == NULL)
 			return NIL;

@@ -118,7 +118,8 @@ record_skipped(const Watch *watch)
 static TupleTableSlot *
 execute_watched(PlanState *node)
 {
-	Watch	   *watch = ((WatchEntry *) hash_search(watches, (void *) &node, HASH_FIND, NULL))->watch;
+	WatchEntry *entry = hash_search(watches, (void *) &node, HASH_FIND, NULL);
+	Watch	   *watch = entry->watch;
 	TupleTableSlot *row;
 
 	/* An INSERT in a WITH clause does not count its rows, so they all count as skipped. */
@@ -294,7 +295,9 @@ mgrepl_read_watch(QueryDesc *query, MgReadWhen when, bool by_key)
 		const RangeTblEntry *rte = lfirst_node(RangeTblEntry, cell);
 		MgReadTable *table;
 
-		table = rte->rtekind == RTE_RELATION ? mgrepl_read_set_table(rte->relid, rte->relkind) : NULL;
+		if (rte->rtekind != RTE_RELATION)
+			continue;
+		table = mgrepl_read_set_table(rte->relid, rte->relkind);
 		if (table == NULL)
 			continue;
 		mgrepl_read_set_use(table, when);
