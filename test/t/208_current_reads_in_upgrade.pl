@@ -58,6 +58,12 @@ my @settings = ('mgrepl.mode = transparent', 'mgrepl.sync_wait = on');
 upgrade(3);
 cmp_ok(read_behind($_), '>', 0, '... by a writeset, beside two old members') for @settings;
 
+my $mode = 'SET mgrepl.mode = transparent';
+$c->refuses(3, "$mode; SELECT pg_advisory_lock(1)", '55000', qr/1\.3 or later on all nodes/,
+	'an advisory lock is refused while it could not hold');
+is($c->sql(3, "$mode; BEGIN; LOCK t; UPDATE t SET id = id WHERE id = 1 RETURNING id; COMMIT"),
+	1, 'rows and tables are left to certification');
+
 # The leader hands over when it stops, possibly to the other old member.
 upgrade(1);
 if ($c->leader(3) == 2)

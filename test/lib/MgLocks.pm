@@ -1,0 +1,43 @@
+# MgLocks - sessions that wait for cluster-wide locks, for tests of transparent mode.
+
+package MgLocks;
+
+use strict;
+use warnings;
+
+use Exporter 'import';
+use MgCluster;
+use Test::More;
+
+our @EXPORT_OK = qw(must outcome start_waiting);
+
+# Runs SQL that has to work in a session, and returns its output.
+sub must
+{
+	my ($session, $sql) = @_;
+	my $r = $session->run($sql);
+	BAIL_OUT("$sql: $r->{err}") unless $r->{ok};
+	return $r->{out};
+}
+
+# The output of a statement, or its SQLSTATE.
+sub outcome
+{
+	my ($r) = @_;
+	return $r->{ok} ? $r->{out} : $r->{sqlstate};
+}
+
+# Starts SQL in a session.  Returns true when it waits in mgrepl.locks, or false if it ends first.
+sub start_waiting
+{
+	my ($watcher, $session, $sql) = @_;
+	my $query = 'SELECT count(*) FROM mgrepl.locks WHERE NOT granted AND pid = ' . $session->pid;
+	my $waits = 0;
+
+	$session->start($sql);
+	MgCluster::wait_for("$sql to wait or end",
+		sub { $session->finished || ($waits = must($watcher, $query)) });
+	return $waits;
+}
+
+1;

@@ -1,0 +1,93 @@
+# In transparent mode, advisory locks hold across the cluster.
+
+use strict;
+use warnings;
+
+use MgCluster;
+use MgLocks qw(must outcome start_waiting);
+use Test::More;
+
+my $c = MgCluster->new(
+	nodes => 3,
+	calm  => 1,
+	conf  => "mgrepl.mode = transparent\n",
+	setup => 'CREATE TABLE t (id int PRIMARY KEY); CREATE ROLE someone');
+my ($watcher, $two, $three) = map { $c->session($_) } 1, 2, 3;
+
+sub is_free { return must($three, "SELECT pg_try_advisory_xact_lock($_[0])") eq 't'; }
+
+must($two, 'SELECT pg_advisory_lock(-7), pg_advisory_lock(-7), pg_advisory_lock_shared(1, -2)');
+ok(!is_free(-7), 'a session lock holds on another node');
+ok(is_free('-1, -7'), '... but not for a pair with the same bits');
+is(must($three, 'SELECT pg_try_advisory_xact_lock_shared(1, -2)'), 't', 'a shared lock is shared');
+ok(!is_free('1, -2'), '... and excludes an exclusive one');
+
+ok(start_waiting($watcher, $three, 'SELECT pg_advisory_lock(-7)'), 'a session waits');
+my ($n2, $n3) = map { $c->node($_)->name } 2, 3;
+is( must($watcher, q{SELECT node, locktype, key, key2, mode, granted FROM mgrepl.locks
+		ORDER BY node, key}),
+	join("\n", "$n2|advisory|-7||ExclusiveLock|t", "$n2|advisory|1|-2|ShareLock|t",
+		"$n3|advisory|-7||ExclusiveLock|f"),
+	'the view shows holders and waiters of all nodes');
+$c->refuses(1, 'SET ROLE someone; TABLE mgrepl.locks', '42501', qr/permission denied/,
+	'... to privileged roles only', no_hint => 1);
+
+must($two, 'BEGIN; SELECT pg_advisory_unlock(-7); ROLLBACK');
+is(must($watcher, 'SELECT count(*) FROM mgrepl.locks WHERE NOT granted'), 1, 'locks are counted');
+
+# A snapshot that is taken with the lock must see the holder's work without a wait of its own.
+$c->pause_appliers(3);
+must($two, 'INSERT INTO t VALUES (1); SELECT pg_advisory_unlock(-7)');
+$c->wait_sql(1, 'SELECT granted FROM mgrepl.locks WHERE key = -7');
+ok(!$three->finished, 'the next holder waits for the commits of the last');
+$c->resume(3);
+$three->finish;
+is(must($three, 'SET mgrepl.mode = optimistic; TABLE t; SELECT pg_advisory_unlock(-7); RESET ALL'),
+	"1\nt", '... sees them, and can unlock in either mode');
+
+# ---- each way in which a lock ends, seen at once by another node ----
+my @ends = (
+	[ 'SELECT pg_advisory_lock(5)',                          'SELECT pg_advisory_unlock(5)' ],
+	[ 'SELECT pg_advisory_lock(5), pg_advisory_lock(5)',     'SELECT pg_advisory_unlock_all()' ],
+	[ 'SELECT pg_try_advisory_lock(5)',                      'DISCARD ALL' ],
+	[ 'BEGIN; SELECT pg_advisory_xact_lock(5)',              'COMMIT' ],
+	[ 'BEGIN; SELECT pg_advisory_xact_lock(5)',              'ROLLBACK' ],
+	[ 'BEGIN; SAVEPOINT s; SELECT pg_advisory_xact_lock(5)', 'ROLLBACK TO s' ]);
+for (@ends)
+{
+	my ($take, $end) = @$_;
+	must($two, $take);
+	ok(!is_free(5), "$take holds");
+	must($two, $end);
+	ok(is_free(5), "... until $end");
+}
+must($two, 'SELECT pg_advisory_lock(5); ROLLBACK');
+ok(!is_free(5), 'a session lock outlasts a rollback');
+$two->quit;
+ok(is_free(5), '... and ends with its session');
+$two = $c->session(2);
+
+# ---- failures ----
+must($two, "SET deadlock_timeout = '1h'; SELECT pg_advisory_lock(1)");
+is(outcome($three->run('SET lock_timeout = 50; SELECT pg_advisory_lock(1)')), '55P03', 'a timeout');
+is(must($three, q{RESET ALL; SELECT count(*) FROM pg_locks WHERE locktype = 'advisory'}),
+	0, '... leaves no local lock');
+must($three, "SET deadlock_timeout = '20ms'; SELECT pg_advisory_lock(2)");
+ok(start_waiting($watcher, $two, 'SELECT pg_advisory_lock(2)'), 'a deadlock ...');
+is(outcome($three->run('SELECT pg_advisory_lock(1)')), '40P01', '... has one victim');
+must($three, 'SELECT pg_advisory_unlock_all()');
+ok($two->finish->{ok}, '... and one survivor');
+must($two, 'SELECT pg_advisory_unlock_all()');
+
+# ---- a full lock table: 28 transactions want 9,700 rows each ----
+must($two, 'INSERT INTO t SELECT generate_series(2, 9700)');
+my @holders = map { $c->session(2) } 1 .. 28;
+my $all = 'BEGIN; SELECT count(*) FROM (SELECT FROM t FOR KEY SHARE) s';
+must($_, $all) for @holders;
+is(outcome($two->run('SELECT pg_advisory_lock(3)')), '53200', 'a full lock table is a clear error');
+ok(is_free(3), '... on that node alone');
+is(must($watcher, 'SELECT count(*) FROM mgrepl.locks'), 10000, 'the view has a limit');
+must($_, 'ROLLBACK') for @holders;
+is(must($two, 'SELECT pg_try_advisory_xact_lock(3)'), 't', '... and the node recovers');
+
+done_testing();
