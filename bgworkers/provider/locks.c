@@ -15,10 +15,21 @@
 #include "host/os/clock.h"
 #include "pg/node/lock_slots.h"
 #include "pg/node/order.h"
+#include "pg/node/slot.h"
 
 static mg_buf input;
 static mg_lock_ops replies;		/* to the core, after the next pass over all slots */
 
+static void
+mark_due(int procno)
+{
+	(void) pg_atomic_fetch_or_u32(&mgrepl_lock_shared->due[procno / 32], 1U << procno % 32);
+}
+
+/*
+ * A session can abandon a commit that still succeeds.  Its releases wait for the verdict, so that
+ * their seqno covers that commit.  The state is read under the mutex, and thus after the releases.
+ */
 static void
 take_slot(int procno)
 {
@@ -28,6 +39,12 @@ take_slot(int procno)
 
 	SpinLockAcquire(&slot->mutex);
 	n = slot->n;
+	if (n > 0 && mgrepl_slot_state(mgrepl_slot(procno)) == MG_TRX_ABANDONED)
+	{
+		SpinLockRelease(&slot->mutex);
+		mark_due(procno);
+		return;
+	}
 	memcpy(ops, slot->ops, n * sizeof(mg_lock_op));
 	slot->n = 0;
 	slot->taken_tag = slot->last_tag;
@@ -77,7 +94,28 @@ lose_list(void)
 	SpinLockRelease(&shared->list_mutex);
 }
 
-/* Sessions cannot commit on a node that applies nothing, so they must not keep others waiting. */
+static void
+release_transaction(int procno, uint8 flags)
+{
+	take_slot(procno);
+	if (mgrepl_lock_slots[procno].taken_tag != 0)
+		mg_lock_op_encode(&input, &(mg_lock_op) {
+			.type = MG_LOCK_RELEASE,.flags = flags,.slot = (uint32) procno
+		});
+}
+
+/* Reservations and empty writesets pass in the middle of a transaction. */
+static bool
+waits_for_turn(MgSlot *slot)
+{
+	return mgrepl_slot_state(slot) == MG_TRX_PASSED && (slot->ws_flags & MG_WS_RESERVE) == 0 &&
+		slot->len > MG_WRITESET_HEADER_BYTES;
+}
+
+/*
+ * Sessions cannot commit on a node that applies nothing, so they must not keep others waiting.
+ * Advisory locks of a transaction end only if the cluster has committed it.
+ */
 static void
 release_if_stalled(void)
 {
@@ -85,17 +123,20 @@ release_if_stalled(void)
 	bool		was_stalled = stalled;
 
 	stalled = mgrepl_node_stands_still();
-	if (!stalled || was_stalled)
-		return;
-	for (int procno = 0; procno < MaxBackends; procno++)
+	for (int procno = 0; stalled && procno < MaxBackends; procno++)
 	{
-		take_slot(procno);
-		if (mgrepl_lock_slots[procno].taken_tag != 0)
-			mg_lock_op_encode(&input, &(mg_lock_op) {
-				.type = MG_LOCK_RELEASE,.flags = MG_LOCK_UNFENCED,.slot = (uint32) procno
-			});
+		MgSlot	   *slot = mgrepl_slot(procno);
+
+		if (waits_for_turn(slot) && mgrepl_lock_slots[procno].released_seqno != slot->seqno)
+		{
+			mgrepl_lock_slots[procno].released_seqno = slot->seqno;
+			release_transaction(procno, 0);
+		}
+		else if (!was_stalled)
+			release_transaction(procno, MG_LOCK_UNFENCED);
 	}
-	(void) pg_atomic_fetch_add_u32(&mgrepl_lock_shared->restarts, 1);
+	if (stalled && !was_stalled)
+		(void) pg_atomic_fetch_add_u32(&mgrepl_lock_shared->restarts, 1);
 }
 
 void
@@ -171,7 +212,7 @@ mgrepl_provider_forget_locks(void)
 	/* The last provider may have ended between clearing a bit and reading that slot. */
 	for (int procno = 0; procno < MaxBackends; procno++)
 		if (mgrepl_lock_slots[procno].n > 0)
-			(void) pg_atomic_fetch_or_u32(&mgrepl_lock_shared->due[procno / 32], 1U << procno % 32);
+			mark_due(procno);
 }
 
 /* ---- answers ---- */

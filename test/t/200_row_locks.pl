@@ -22,6 +22,7 @@ CREATE TABLE part (id int PRIMARY KEY, v int) PARTITION BY RANGE (id);
 CREATE TABLE part1 PARTITION OF part FOR VALUES FROM (0) TO (10);
 CREATE TABLE own (id int PRIMARY KEY, v int);
 CREATE TABLE big (id int PRIMARY KEY, v int);
+CREATE TABLE big_child (id int PRIMARY KEY, big int REFERENCES big);
 INSERT INTO t SELECT generate_series(1, 9);
 INSERT INTO keyless VALUES (1);
 INSERT INTO part VALUES (1, 0);
@@ -125,6 +126,13 @@ must($neighbor, 'ROLLBACK');
 $two->finish;
 must($two, 'ROLLBACK');
 
+must($two, "SET deadlock_timeout = '20ms'; BEGIN; " . bump(1));
+ok(start_waiting($watcher, $three, 'BEGIN; ALTER TABLE t ALTER v SET STATISTICS 5; ' . bump(1)),
+	'a cycle through the reservation of DDL ...');
+is(outcome($two->run("COMMIT; SET deadlock_timeout = '1h'")), '', '... lets the writer commit');
+is(outcome($three->finish), '40P01', '... and has one victim');
+must($three, 'ROLLBACK');
+
 # ---- table leases ----
 # The leader cannot answer while its provider is paused, and this reader does not ask it either.
 my $leader = $c->leader(2);
@@ -155,6 +163,11 @@ ok(start_waiting($watcher, $three, 'UPDATE big SET v = 7 WHERE id = 12000 RETURN
 	'beyond 10,000 rows, the table is locked');
 must($two, 'COMMIT');
 is(outcome($three->finish), 7, '... until the end of the transaction');
+
+must($two, 'BEGIN; INSERT INTO big_child SELECT g, g FROM generate_series(1, 10300) g');
+is(must($three, 'UPDATE big SET v = 7 WHERE id = 12000; INSERT INTO big_child VALUES (0, 1)'),
+	'', 'insertions and their foreign key checks lock no table');
+must($two, 'ROLLBACK');
 
 must($one, 'BEGIN; UPDATE big SET v = 8 WHERE id = 12000');
 must($two, "SET deadlock_timeout = '20ms'; BEGIN; " . bump(1));

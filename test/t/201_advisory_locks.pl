@@ -10,8 +10,8 @@ use Test::More;
 my $c = MgCluster->new(
 	nodes => 3,
 	calm  => 1,
-	conf  => "mgrepl.mode = transparent\n",
-	setup => 'CREATE TABLE t (id int PRIMARY KEY); CREATE ROLE someone');
+	conf  => "mgrepl.mode = transparent\nmax_locks_per_transaction = 200\nmgrepl.stall_timeout = 1s\n",
+	setup => 'CREATE TABLE t (id int PRIMARY KEY); CREATE TABLE u (v int); CREATE ROLE someone');
 my ($watcher, $two, $three) = map { $c->session($_) } 1, 2, 3;
 
 sub is_free { return must($three, "SELECT pg_try_advisory_xact_lock($_[0])") eq 't'; }
@@ -79,12 +79,48 @@ must($three, 'SELECT pg_advisory_unlock_all()');
 ok($two->finish->{ok}, '... and one survivor');
 must($two, 'SELECT pg_advisory_unlock_all()');
 
+must($two, 'SELECT pg_advisory_lock(9)');
+ok(start_waiting($watcher, $three, 'SELECT pg_advisory_lock(9)'), 'a second migration waits ...');
+must($two, "SET deadlock_timeout = '20ms'; CREATE INDEX CONCURRENTLY ON u (v)");
+is(outcome($three->finish), '40P01', '... and is the victim if an index build waits for it');
+must($two, 'SELECT pg_advisory_unlock_all()');
+
+# ---- a commit that its session has abandoned ----
+my $leader = $c->leader(1);
+my ($near, $far) = grep { $_ != $leader } $c->all;
+for my $node ($near, $far)
+{
+	my ($holder, $next) = map { $c->session($_) } $near, $node;
+	must($holder, 'BEGIN; SELECT pg_advisory_xact_lock(4); INSERT INTO u VALUES (1)');
+	must($next,   "BEGIN; SET mgrepl.dirty_reads = on");
+	$next->start("SELECT pg_advisory_xact_lock(4); SELECT count(*) FROM u; DELETE FROM u; COMMIT");
+	$c->pause($leader, 'provider');
+	is(outcome($holder->run('SET mgrepl.commit_timeout = 50; COMMIT')), '08007', 'a commit is open');
+	$c->resume($leader);
+	is(outcome($next->finish), "\n1", '... and the next holder sees it');
+	$_->quit for $holder, $next;
+}
+
+# ---- a commit on a node that applies nothing ----
+must($three, 'BEGIN; SELECT pg_advisory_xact_lock(6); INSERT INTO u VALUES (6)');
+$c->pause_appliers(3);
+must($two, 'INSERT INTO u VALUES (2)');
+$three->start('COMMIT');
+is(must($two, 'SELECT pg_advisory_xact_lock(6); SELECT sum(v) FROM u'), "\n8",
+	'a stalled node does not keep the lock of a committed transaction');
+$c->resume(3);
+ok($three->finish->{ok}, '... which succeeds there later');
+
 # ---- a full lock table: 28 transactions want 9,700 rows each ----
 must($two, 'INSERT INTO t SELECT generate_series(2, 9700)');
-my @holders = map { $c->session(2) } 1 .. 28;
+$two = $c->session($leader);
+$three = $c->session($near);
+my @holders = map { $c->session($leader) } 1 .. 28;
 my $all = 'BEGIN; SELECT count(*) FROM (SELECT FROM t FOR KEY SHARE) s';
 must($_, $all) for @holders;
-is(outcome($two->run('SELECT pg_advisory_lock(3)')), '53200', 'a full lock table is a clear error');
+is(must($two, 'UPDATE u SET v = 3 WHERE v = 2 RETURNING v'), 3, 'further rows need no lock');
+is(outcome($two->run('SELECT count(pg_advisory_xact_lock(g)) FROM generate_series(11, 8300) g')),
+	'53200', 'for advisory locks, a full lock table is a clear error');
 ok(is_free(3), '... on that node alone');
 is(must($watcher, 'SELECT count(*) FROM mgrepl.locks'), 10000, 'the view has a limit');
 must($_, 'ROLLBACK') for @holders;

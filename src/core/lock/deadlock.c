@@ -4,6 +4,9 @@
  * As in PostgreSQL, an edge is hard if it leads to a holder, and soft if it leads to an earlier
  * request.  A cycle of hard edges is a deadlock.  Any other cycle is resolved by letting a
  * request pass its queue.  Members report the edges between their own sessions.
+ *
+ * Waits for DDL are outside this table.  Any of them is assumed to lead to any request that delays
+ * DDL.
  */
 #include "core/lock/table_int.h"
 
@@ -182,4 +185,19 @@ mg_locker_is_deadlocked(mg_lock_table *t, mg_locker *waiter)
 		t->changed = true;
 	mg_free((void *) s.found);
 	return deadlocked;
+}
+
+void
+mg_locker_awaits_ddl(mg_lock_table *t, const mg_locker *locker)
+{
+	search		s = {0};
+
+	for (s.start = t->first_waiting; s.start != NULL; s.start = s.start->next)
+		if (s.start->delays_ddl && s.start != locker && !has_cycle(t, &s, true) &&
+			locker->visited == s.number)
+		{
+			mg_locker_deny(t, s.start, MG_LOCK_DEADLOCK);
+			break;
+		}
+	mg_free((void *) s.found);
 }

@@ -41,6 +41,12 @@ send_locks(mg_locks *locks, const mg_own_locks *own, uint32_t from)
 	}
 }
 
+static uint32_t
+limit_for(const mg_lock_op *op)
+{
+	return op->kind == MG_LOCK_ROW ? MG_LOCKS_MAX - MG_LOCKS_RESERVE : MG_LOCKS_MAX;
+}
+
 static void
 acquire(mg_locks *locks, mg_own_locks *own, const mg_lock_op *op)
 {
@@ -51,7 +57,7 @@ acquire(mg_locks *locks, mg_own_locks *own, const mg_lock_op *op)
 	locks->n_locks++;
 	if ((op->flags & MG_LOCK_LAST) == 0)
 		return;
-	if (locks->n_locks <= MG_LOCKS_MAX)
+	if (locks->n_locks <= limit_for(op))
 		send_locks(locks, own, own->n_granted);
 	else
 	{
@@ -64,7 +70,7 @@ acquire(mg_locks *locks, mg_own_locks *own, const mg_lock_op *op)
 static void
 claim(mg_locks *locks, mg_own_locks *own, const mg_lock_op *op)
 {
-	if (locks->n_locks >= MG_LOCKS_MAX || own->ops.n > own->n_granted)
+	if (locks->n_locks >= limit_for(op) || own->ops.n > own->n_granted)
 		return;
 	mg_lock_ops_add(&own->ops, op);
 	locks->n_locks++;

@@ -12,6 +12,7 @@
 #define MG_LOCK_OP_BYTES	44
 #define MG_LOCK_SLOTS_MAX	(1u << 18)	/* PostgreSQL's limit for backends */
 #define MG_LOCKS_MAX		(1u << 18)	/* held or awaited by one member */
+#define MG_LOCKS_RESERVE	(1u << 13)	/* of these, not available for rows */
 #define MG_LOCK_LIST_MAX	10000
 #define MG_TABLE_LEASES		1024
 
@@ -58,7 +59,10 @@ typedef enum mg_lock_op_type
 	MG_LOCK_RELEASE,			/* the slot's locks from "tag" on, and its open request */
 	MG_LOCK_UNLOCK,				/* one session lock, by kind, key and mode */
 	MG_LOCK_BLOCKS,				/* slot "value" waits for this slot through local locks */
-	MG_LOCK_CHECK,				/* looks for a deadlock; follows the slot's BLOCKS */
+	MG_LOCK_CHECK,				/* looks for a deadlock; follows the slot's BLOCKS.
+								 * "value" is 1 if the slot keeps some DDL from finishing */
+	MG_LOCK_AWAITS_DDL,			/* this slot waits, possibly through local locks, for DDL or its
+								 * steps on other nodes */
 	MG_LOCK_RETURN,				/* answers REVOKE, after the claims for "table" */
 	MG_LOCK_SYNCED,				/* answers RESET with its "tag", after all claims */
 	MG_LOCK_PROBED,				/* answers PROBE with its "tag", after all earlier operations */

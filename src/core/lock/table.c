@@ -159,7 +159,7 @@ start_waiting(mg_lock_table *t, mg_locker *locker)
 	locker->waits = true;
 	locker->since = ++t->clock;
 	locker->after = 0;
-	locker->passes_queue = false;
+	locker->passes_queue = locker->delays_ddl = false;
 	locker->prev = t->last_waiting;
 	locker->next = NULL;
 	*(t->last_waiting != NULL ? &t->last_waiting->next : &t->first_waiting) = locker;
@@ -312,8 +312,12 @@ mg_lock_table_take(mg_lock_table *t, int member, const mg_lock_op *op)
 			return true;
 		case MG_LOCK_CHECK:
 			locker->report++;
+			locker->delays_ddl = op->value != 0;
 			if (locker->waits && mg_locker_is_deadlocked(t, locker))
 				mg_locker_deny(t, locker, MG_LOCK_DEADLOCK);
+			return true;
+		case MG_LOCK_AWAITS_DDL:
+			mg_locker_awaits_ddl(t, locker);
 			return true;
 		case MG_LOCK_RETURN:
 			take_return(t, member, op);

@@ -50,6 +50,7 @@ struct mg_locker
 	uint64_t	since;			/* the table's clock at its arrival */
 	mg_seqno	after;
 	bool		passes_queue;	/* to resolve a deadlock */
+	bool		delays_ddl;		/* as its last CHECK has said */
 	uint64_t	report;			/* number of its last complete list of BLOCKS */
 
 	/* Waiting lockers for which this one waits through local locks, each with its "report" */
@@ -139,5 +140,8 @@ extern void mg_locker_note_blocked(mg_locker *waiter, mg_locker *blocked);
 
 /* Returns true if the waiter is in a deadlock.  Reorders the queues if that is enough. */
 extern bool mg_locker_is_deadlocked(mg_lock_table *t, mg_locker *waiter);
+
+/* Denies a request that waits for this locker and delays DDL, if there is one. */
+extern void mg_locker_awaits_ddl(mg_lock_table *t, const mg_locker *locker);
 
 #endif							/* MG_CORE_LOCK_TABLE_INT_H */

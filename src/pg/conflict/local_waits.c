@@ -9,9 +9,14 @@
 #include "storage/proc.h"
 #include "storage/procarray.h"
 #include "utils/memutils.h"
+#include "utils/timestamp.h"
 
 #include "pg/conflict/local_waits.h"
+#include "pg/node/lock_slots.h"
 #include "pg/node/shmem.h"
+#include "pg/util/compat.h"
+
+#define REPORT_MIN_MS	100
 
 static bool
 blocks(const LockInstanceData *other, const LockInstanceData *waiter)
@@ -85,4 +90,28 @@ mgrepl_local_waiters(void)
 	}
 	MemoryContextDelete(scratch);
 	return procnos;
+}
+
+/* What does not fit into the slot is left to the next report. */
+void
+mgrepl_local_waits_for_ddl(TimestampTz since)
+{
+	static TimestampTz reported = 0;
+	MgLockSlot *slot = &mgrepl_lock_slots[MgMyProcno()];
+	TimestampTz now = GetCurrentTimestamp();
+	List	   *procnos;
+	ListCell   *cell;
+
+	if (pg_atomic_read_u32(&mgrepl_lock_shared->used) == 0 ||
+		!TimestampDifferenceExceeds(Max(since, reported), now, Max(DeadlockTimeout, REPORT_MIN_MS)))
+		return;
+	reported = now;
+	procnos = lcons_int(MgMyProcno(), mgrepl_local_waiters());
+	SpinLockAcquire(&slot->mutex);
+	foreach(cell, procnos)
+		if (slot->n < MG_LOCK_SLOT_OPS - MG_LOCK_SLOT_RESERVE)
+			slot->ops[slot->n++] = (mg_lock_op) {.type = MG_LOCK_AWAITS_DDL,.slot = lfirst_int(cell)};
+	SpinLockRelease(&slot->mutex);
+	mgrepl_lock_slot_notify();
+	list_free(procnos);
 }

@@ -6,6 +6,7 @@
 
 #include "postgres.h"
 
+#include "datatype/timestamp.h"
 #include "nodes/pg_list.h"
 
 /*
@@ -14,5 +15,11 @@
  * The leader of a parallel query waits for its workers.
  */
 extern List *mgrepl_local_waiters(void);
+
+/*
+ * Call this repeatedly while the session waits for DDL of another node, or for a step of its own
+ * DDL there.  It tells the lock service once in each deadlock_timeout.  Never waits.
+ */
+extern void mgrepl_local_waits_for_ddl(TimestampTz since);
 
 #endif							/* MGREPL_CONFLICT_LOCAL_WAITS_H */

@@ -29,6 +29,7 @@
 #include "core/wire.h"
 #include "pg/conflict/bfabort.h"
 #include "pg/conflict/standstill.h"
+#include "pg/node/lock_slots.h"
 #include "pg/node/order.h"
 #include "pg/node/shmem.h"
 #include "pg/util/clock.h"
@@ -232,6 +233,8 @@ reason_to_end(int procno, bool stalls)
 	if (stalls && pg_atomic_read_u64(&slot->waited_in_vain) == mgrepl_order_committed() + 1)
 		return MG_NODE_STOOD_STILL;
 	since = waits_for_lock ? (TimestampTz) pg_atomic_read_u64(&waiter->waitStart) : idle_since(procno, &in_transfer);
+	if (since == 0)
+		since = *(volatile TimestampTz *) &mgrepl_lock_slots[procno].waits_since;
 	timeout = slot->defines ? mgrepl_ddl_idle_timeout_ms : mgrepl_lock_idle_timeout_ms;
 	if (in_transfer && timeout != 0)	/* the longer one; 0 is no limit */
 		timeout = mgrepl_lock_idle_timeout_ms == 0 ? 0 : Max(timeout, mgrepl_lock_idle_timeout_ms);

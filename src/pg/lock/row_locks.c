@@ -8,6 +8,8 @@
 
 #include "access/heapam.h"
 #include "access/tableam.h"
+#include "miscadmin.h"
+#include "utils/acl.h"
 #include "utils/memutils.h"
 #include "utils/rel.h"
 #include "utils/snapmgr.h"
@@ -44,14 +46,36 @@ mgrepl_row_locks_apply(Relation rel)
 		rel->rd_createSubid == InvalidSubTransactionId && mgrepl_capture_is_installed(rel);
 }
 
+/* As LOCK TABLE requires.  The queries of foreign keys run with the privileges of the owner. */
 static bool
-begin_work(Work *work, Relation rel)
+may_lock_table(Relation rel)
 {
+	return !InNoForceRLSOperation() &&
+		pg_class_aclcheck(RelationGetRelid(rel), GetUserId(),
+						  ACL_UPDATE | ACL_DELETE | ACL_TRUNCATE) == ACLCHECK_OK;
+}
+
+/*
+ * Returns false if the rows get no locks.  Plain insertions never lock a whole table: parallel
+ * loads would wait for each other, and a duplicate fails one of two transactions in any case.
+ */
+static bool
+begin_work(Work *work, Relation rel, bool only_inserts)
+{
+	uint64		table;
+
 	if (!mgrepl_row_locks_apply(rel))
 		return false;
 	*work = (Work) {.rel = rel,.keys = mgrepl_relation_get(rel)->keys};
-	if (mgrepl_holds_all_rows(mgrepl_keys_table(work->keys)))
+	table = mgrepl_keys_table(work->keys);
+	if (mgrepl_holds_all_rows(table))
 		return false;
+	if (mgrepl_holds_many_rows(table))
+	{
+		if (!only_inserts && may_lock_table(rel))
+			mgrepl_hold_all_rows(table);
+		return false;
+	}
 	work->context = AllocSetContextCreate(CurrentMemoryContext, "mgrepl row locks",
 										  ALLOCSET_DEFAULT_SIZES);
 	work->caller = MemoryContextSwitchTo(work->context);
@@ -82,11 +106,11 @@ hold_and_end(Work *work)
 /* ---- writing ---- */
 
 static void
-lock_new_rows(Relation rel, TupleTableSlot **rows, int n)
+lock_new_rows(Relation rel, TupleTableSlot **rows, int n, bool is_speculative)
 {
 	Work		work;
 
-	if (!begin_work(&work, rel))
+	if (!begin_work(&work, rel, !is_speculative))
 		return;
 	for (int i = 0; i < n; i++)
 		mgrepl_keys_to_lock(work.keys, rel, NULL, rows[i], true, &work.list);
@@ -100,7 +124,7 @@ lock_change(Relation rel, ItemPointer tid, TupleTableSlot *new_row)
 	Work		work;
 	TupleTableSlot *old_row;
 
-	if (!begin_work(&work, rel))
+	if (!begin_work(&work, rel, false))
 		return;
 	old_row = table_slot_create(rel, NULL);
 	if (table_tuple_fetch_row_version(rel, tid, SnapshotAny, old_row))
@@ -114,7 +138,7 @@ mgrepl_row_locks_prefetch(Relation rel, CmdType command, TupleTableSlot **rows, 
 {
 	Work		work;
 
-	if (!begin_work(&work, rel))
+	if (!begin_work(&work, rel, command == CMD_INSERT))
 		return;
 	for (int i = 0; i < n; i++)
 		mgrepl_keys_to_lock(work.keys, rel, command == CMD_INSERT ? NULL : rows[i],
@@ -126,7 +150,7 @@ static void
 insert_row(Relation rel, TupleTableSlot *row, CommandId command, int options,
 		   struct BulkInsertStateData *bulk)
 {
-	lock_new_rows(rel, &row, 1);
+	lock_new_rows(rel, &row, 1, false);
 	heap.tuple_insert(rel, row, command, options, bulk);
 }
 
@@ -134,7 +158,7 @@ static void
 insert_rows(Relation rel, TupleTableSlot **rows, int n, CommandId command, int options,
 			struct BulkInsertStateData *bulk)
 {
-	lock_new_rows(rel, rows, n);
+	lock_new_rows(rel, rows, n, false);
 	heap.multi_insert(rel, rows, n, command, options, bulk);
 }
 
@@ -144,7 +168,7 @@ insert_speculative(Relation rel, TupleTableSlot *row, CommandId command, int opt
 {
 	uint32		mark = mgrepl_held_locks_mark();
 
-	lock_new_rows(rel, &row, 1);
+	lock_new_rows(rel, &row, 1, true);
 	speculative_row = row;
 	speculative_mark = mark;
 	heap.tuple_insert_speculative(rel, row, command, options, bulk, token);
@@ -258,7 +282,7 @@ lock_row(Relation rel, ItemPointer tid, Snapshot snapshot, TupleTableSlot *row, 
 	TM_Result	result;
 	Work		work;
 
-	if (begin_work(&work, rel))
+	if (begin_work(&work, rel, false))
 	{
 		bool		granted = lock_newest(&work, *tid, strength_of(mode), policy == LockWaitBlock);
 
@@ -274,7 +298,8 @@ lock_row(Relation rel, ItemPointer tid, Snapshot snapshot, TupleTableSlot *row, 
 	result = heap.tuple_lock(rel, tid, snapshot, row, command, mode, policy, flags, failure);
 
 	/* A transaction of this node may have changed the key while the heap waited for it. */
-	if (result == TM_Ok && failure->traversed && policy == LockWaitBlock && begin_work(&work, rel))
+	if (result == TM_Ok && failure->traversed && policy == LockWaitBlock &&
+		begin_work(&work, rel, false))
 	{
 		(void) lock_newest(&work, row->tts_tid, strength_of(mode), true);
 		end_work(&work);

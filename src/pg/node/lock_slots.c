@@ -10,6 +10,8 @@
 
 #include "host/os/clock.h"
 #include "pg/node/lock_slots.h"
+#include "pg/node/shmem.h"
+#include "pg/util/compat.h"
 
 MgLockShared *mgrepl_lock_shared = NULL;
 MgLockSlot *mgrepl_lock_slots = NULL;
@@ -61,6 +63,15 @@ mgrepl_lock_slots_shmem_init(void)
 		memset(&mgrepl_lock_slots[i], 0, offsetof(MgLockSlot, ops));
 		SpinLockInit(&mgrepl_lock_slots[i].mutex);
 	}
+}
+
+void
+mgrepl_lock_slot_notify(void)
+{
+	int			procno = MgMyProcno();
+
+	(void) pg_atomic_fetch_or_u32(&mgrepl_lock_shared->due[procno / 32], 1U << procno % 32);
+	mgrepl_wake(*(volatile int *) &mgrepl_shared->provider_procno);
 }
 
 /* The clock comes first: a process that is paused after reading the lease must not see it end. */

@@ -11,6 +11,7 @@
 
 #include "postgres.h"
 
+#include "datatype/timestamp.h"
 #include "port/atomics.h"
 #include "storage/spin.h"
 
@@ -21,7 +22,10 @@
 
 typedef struct MgLockSlot
 {
-	slock_t		mutex;			/* protects all fields */
+	TimestampTz waits_since;	/* for a lock, with a reservation; or 0.  Written by the session */
+	uint64		released_seqno; /* the provider's: the last commit whose locks it has ended */
+
+	slock_t		mutex;			/* protects the remaining fields */
 	uint64		last_tag;		/* outlives the session */
 	uint64		taken_tag;		/* the provider has taken no lock with a higher tag */
 
@@ -80,6 +84,9 @@ mgrepl_lock_due_words(int n_slots)
 
 extern Size mgrepl_lock_slots_shmem_size(void);
 extern void mgrepl_lock_slots_shmem_init(void);
+
+/* Lets the provider read this process's slot. */
+extern void mgrepl_lock_slot_notify(void);
 
 /* Do fenced locks that were granted in this generation still hold? */
 extern bool mgrepl_lock_fence_holds(uint64 generation);

@@ -188,6 +188,12 @@ check_result(MgLockResult result, mg_lock_kind kind)
 				(errcode(ERRCODE_T_R_DEADLOCK_DETECTED),
 				 errmsg("deadlock detected"),
 				 errdetail("The deadlock involves transactions on other nodes.")));
+	if (result == MG_LOCK_RESULT_FULL && kind != MG_LOCK_ROW)
+		ereport(ERROR,
+				(errcode(ERRCODE_OUT_OF_MEMORY),
+				 errmsg("too many cluster-wide locks on this node"),
+				 errdetail("The sessions of a node can hold %u locks together.", MG_LOCKS_MAX),
+				 errhint("See mgrepl.locks for the holders, or retry later.")));
 	if (result == MG_LOCK_RESULT_UNAVAILABLE && mg_lock_is_fenced(kind))
 		ereport(ERROR,
 				(errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),
@@ -204,11 +210,33 @@ needs_no_row_locks(const HeldKey *table)
 	return table != NULL && (table->unguarded || holds_at_least(table, MG_LOCK_EXCLUSIVE));
 }
 
-static void
-escalate(Batch *batch)
+bool
+mgrepl_holds_many_rows(uint64 table)
 {
-	add_to_batch(batch, batch->table, MG_LOCK_EXCLUSIVE, true);
-	batch->table->unguarded = request_batch(batch) != MG_LOCK_RESULT_GRANTED;
+	const HeldKey *held = find(keys, (LockName) {table, MG_LOCK_TABLE, 0});
+
+	return held != NULL &&
+		held->count >= (n_held < TRANSACTION_LOCKS ? MG_ROW_LOCKS_MAX : ROW_LOCKS_LOW);
+}
+
+void
+mgrepl_hold_all_rows(uint64 table)
+{
+	Batch		batch;
+
+	batch.n = 0;
+	batch.table = enter(&keys, (LockName) {table, MG_LOCK_TABLE, 0});
+	add_to_batch(&batch, batch.table, MG_LOCK_EXCLUSIVE, true);
+	batch.table->unguarded = request_batch(&batch) != MG_LOCK_RESULT_GRANTED;
+}
+
+static bool
+request_rows(Batch *batch)
+{
+	MgLockResult result = request_batch(batch);
+
+	batch->table->unguarded = batch->table->unguarded || result == MG_LOCK_RESULT_FULL;
+	return check_result(result, MG_LOCK_ROW);
 }
 
 bool
@@ -224,9 +252,6 @@ mgrepl_hold_rows(uint64 table, mg_lock_mode mode, const mg_key *row_keys, int n,
 
 	batch.n = 0;
 	batch.table = enter(&keys, (LockName) {table, MG_LOCK_TABLE, 0});
-	if (!needs_no_row_locks(batch.table) &&
-		batch.table->count >= (n_held < TRANSACTION_LOCKS ? MG_ROW_LOCKS_MAX : ROW_LOCKS_LOW))
-		escalate(&batch);
 	if (needs_no_row_locks(batch.table))
 		return true;
 	if (!covers(batch.table, mode))
@@ -238,10 +263,10 @@ mgrepl_hold_rows(uint64 table, mg_lock_mode mode, const mg_key *row_keys, int n,
 
 		if (!holds_at_least(row, row_mode))
 			add_to_batch(&batch, row, row_mode, wait);
-		if (batch.n == MG_LOCK_REQUEST_MAX && !check_result(request_batch(&batch), MG_LOCK_ROW))
+		if (batch.n == MG_LOCK_REQUEST_MAX && !request_rows(&batch))
 			return false;
 	}
-	return check_result(request_batch(&batch), MG_LOCK_ROW);
+	return request_rows(&batch);
 }
 
 bool

@@ -4,9 +4,8 @@
  * A lock that the transaction holds already is not requested again.  Locks end with their
  * transaction or subtransaction.  A deadlock is ERROR 40P01.
  *
- * Beyond MG_ROW_LOCKS_MAX rows of a table, the table is locked in EXCLUSIVE mode instead.  If that
- * would deadlock, its further rows are left to certification.  So are all rows and tables while a
- * member runs a release without the lock service.
+ * Rows are left to certification if this node has too many locks, and rows and tables are while a
+ * member runs a release without the lock service.  For other locks, these cases are errors.
  */
 #ifndef MGREPL_HELD_LOCKS_H
 #define MGREPL_HELD_LOCKS_H
@@ -42,6 +41,13 @@ extern void mgrepl_await_table(uint64 table, mg_lock_mode mode);
 extern bool mgrepl_hold_session_lock(mg_lock_kind kind, uint64 key, mg_lock_mode mode, bool wait);
 extern void mgrepl_drop_session_lock(mg_lock_kind kind, uint64 key, mg_lock_mode mode);
 extern void mgrepl_drop_session_locks(void);
+
+/*
+ * Has the transaction locked as many rows of this table as it should?  It may then lock the table
+ * in EXCLUSIVE mode.  If that would deadlock, the further rows are left to certification.
+ */
+extern bool mgrepl_holds_many_rows(uint64 table);
+extern void mgrepl_hold_all_rows(uint64 table);
 
 /* Would a lock on any further row of this table need no request? */
 extern bool mgrepl_holds_all_rows(uint64 table);

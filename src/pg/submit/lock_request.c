@@ -5,9 +5,11 @@
 
 #include "catalog/pg_database.h"
 #include "miscadmin.h"
+#include "postmaster/bgworker.h"
 #include "storage/ipc.h"
 #include "storage/latch.h"
 #include "storage/lmgr.h"
+#include "utils/timestamp.h"
 
 #include "host/os/clock.h"
 #include "pg/conflict/bfabort.h"
@@ -15,7 +17,7 @@
 #include "pg/conflict/readers.h"
 #include "pg/node/lock_slots.h"
 #include "pg/node/order.h"
-#include "pg/submit/handover.h"
+#include "pg/node/slot.h"
 #include "pg/submit/lock_request.h"
 #include "pg/submit/reservation.h"
 #include "pg/util/compat.h"
@@ -24,6 +26,7 @@
 
 #define CHECK_MS		100		/* nobody wakes a session for a change of the node's state */
 #define LEASE_CHECK_MS	2
+#define WORKER_PREFIX	"mgrepl "
 #define LIST_SUBID		3		/* in the tag of a local lock; pg/writeset/ready.c uses 1 and 2 */
 
 int			mgrepl_lock_wait_limit_ms = 0;
@@ -33,15 +36,6 @@ static MgLockSlot *slot = NULL;
 static bool is_fenced = false;
 
 /* ---- the slot ---- */
-
-static void
-notify_provider(void)
-{
-	int			procno = MgMyProcno();
-
-	(void) pg_atomic_fetch_or_u32(&mgrepl_lock_shared->due[procno / 32], 1U << procno % 32);
-	mgrepl_handover_wake_provider();
-}
 
 static bool
 is_lock(const mg_lock_op *op)
@@ -70,12 +64,13 @@ release(uint64 tag, uint8 flags)
 		slot->ops[slot->n++] = op;
 	SpinLockRelease(&slot->mutex);
 	if (tells)
-		notify_provider();
+		mgrepl_lock_slot_notify();
 }
 
 static void
 release_at_exit(int code, Datum arg)
 {
+	slot->waits_since = 0;
 	release(1, MG_LOCK_SESSION);
 	mgrepl_lock_fence_forget();
 }
@@ -129,7 +124,7 @@ make_room(int n)
 		if (slot->n + n <= MG_LOCK_SLOT_OPS - MG_LOCK_SLOT_RESERVE)
 			return;
 		SpinLockRelease(&slot->mutex);
-		notify_provider();
+		mgrepl_lock_slot_notify();
 		sleep_for(CHECK_MS, 0);
 	}
 }
@@ -141,7 +136,7 @@ send_op(mg_lock_op op)
 	make_room(1);
 	slot->ops[slot->n++] = op;
 	SpinLockRelease(&slot->mutex);
-	notify_provider();
+	mgrepl_lock_slot_notify();
 }
 
 /* ---- requests ---- */
@@ -229,19 +224,33 @@ post(mg_lock_op *locks, int n, uint64 *after)
 	if (leased)
 		return true;
 	mgrepl_lock_round_trips++;
-	notify_provider();
+	mgrepl_lock_slot_notify();
 	return false;
+}
+
+/* mgrepl's workers carry out the steps of other nodes' DDL. */
+static bool
+runs_ddl(int procno)
+{
+	const char *type = GetBackgroundWorkerTypeByPid(mgrepl_proc(procno)->pid);
+
+	return pg_atomic_read_u64(&mgrepl_slot(procno)->reserved_at) != 0 ||
+		(type != NULL && strncmp(type, WORKER_PREFIX, strlen(WORKER_PREFIX)) == 0);
 }
 
 static void
 ask_for_deadlock_check(void)
 {
 	List	   *blocked = mgrepl_local_waiters();
+	bool		delays_ddl = mgrepl_reservation_exists();
 	ListCell   *cell;
 
 	foreach(cell, blocked)
+	{
 		send_op((mg_lock_op) {.type = MG_LOCK_BLOCKS,.value = lfirst_int(cell)});
-	send_op((mg_lock_op) {.type = MG_LOCK_CHECK});
+		delays_ddl = delays_ddl || runs_ddl(lfirst_int(cell));
+	}
+	send_op((mg_lock_op) {.type = MG_LOCK_CHECK,.value = delays_ddl});
 	list_free(blocked);
 }
 
@@ -287,11 +296,7 @@ wait_for_answer(Request *request)
 	if (answer.type == MG_LOCK_GRANT)
 		request->after = answer.value;
 	else if (answer.value == MG_LOCK_FULL)
-		ereport(ERROR,
-				(errcode(ERRCODE_OUT_OF_MEMORY),
-				 errmsg("too many cluster-wide locks on this node"),
-				 errdetail("The sessions of a node can hold %u locks together.", MG_LOCKS_MAX),
-				 errhint("See mgrepl.locks for the holders, or retry later.")));
+		request->result = MG_LOCK_RESULT_FULL;
 	else
 		request->result = answer.value == MG_LOCK_BUSY ?
 			MG_LOCK_RESULT_BUSY : MG_LOCK_RESULT_DEADLOCK;
@@ -312,13 +317,27 @@ abandon(const Request *request)
 	release(request->locks[0].tag, request->locks[0].flags & MG_LOCK_SESSION);
 }
 
+/* The last holder may have been on this node, and have abandoned a commit (core/trx.h). */
+static void
+wait_for_orphans(Request *request)
+{
+	while (pg_atomic_read_u32(&mgrepl_shared->orphans_in_flight) != 0)
+		sleep_for(LEASE_CHECK_MS, request->since_us);
+	pg_read_barrier();
+	request->after = Max(request->after, pg_atomic_read_u64(&mgrepl_shared->orphans_upto));
+}
+
 /* Separate from its caller, so that no variable is modified inside PG_TRY. */
 static bool
 complete(Request *request, bool leased)
 {
 	if (!leased && !wait_for_answer(request))
 		return false;
-	if (request->result == MG_LOCK_RESULT_GRANTED && mgrepl_order_committed() < request->after)
+	if (request->result != MG_LOCK_RESULT_GRANTED)
+		return true;
+	if (mg_lock_is_fenced(request->locks[0].kind))
+		wait_for_orphans(request);
+	if (mgrepl_order_committed() < request->after)
 		wait_for_commits(request);
 	return true;
 }
@@ -329,6 +348,7 @@ complete_or_abandon(Request *request, bool leased)
 	volatile bool answered = false;
 
 	mgrepl_readers_wait_begin();
+	slot->waits_since = mgrepl_reservation_exists() ? GetCurrentTimestamp() : 0;
 	PG_TRY();
 	{
 		answered = complete(request, leased);
@@ -337,11 +357,13 @@ complete_or_abandon(Request *request, bool leased)
 	{
 		mgrepl_order_stop_wait_reached(MG_REACHED_COMMITTED_HERE);
 		mgrepl_readers_wait_end();
+		slot->waits_since = 0;
 		abandon(request);
 		PG_RE_THROW();
 	}
 	PG_END_TRY();
 	mgrepl_readers_wait_end();
+	slot->waits_since = 0;
 	return answered;
 }
 

@@ -21,14 +21,14 @@ typedef enum MgLockResult
 	MG_LOCK_RESULT_GRANTED = 0,
 	MG_LOCK_RESULT_BUSY,		/* only with MG_LOCK_NOWAIT or MG_LOCK_IF_FREE */
 	MG_LOCK_RESULT_DEADLOCK,
+	MG_LOCK_RESULT_FULL,		/* this node has too many locks */
 	MG_LOCK_RESULT_UNAVAILABLE	/* a member runs a release without the service */
 } MgLockResult;
 
 /*
  * Takes all of these locks, in order, or none.  The caller sets kind, mode, key, table and flags;
  * the tags are set here.  The locks are either one fenced lock or belong to one table.  When they
- * are granted, the commits of their earlier holders are visible.  ERROR 53200 if this node has too
- * many locks.
+ * are granted, the commits of their earlier holders are visible.
  */
 extern MgLockResult mgrepl_lock_request(mg_lock_op *locks, int n);
 

@@ -37,6 +37,7 @@
 
 #include "core/writeset.h"
 #include "pg/conflict/bfabort.h"
+#include "pg/conflict/local_waits.h"
 #include "pg/conflict/readers.h"
 #include "pg/node/order.h"
 #include "pg/node/shmem.h"
@@ -181,6 +182,7 @@ wait_while_reserved(const mg_key *keys, uint32 n, uint64 seqno, bool are_places)
 
 			pg_atomic_write_u64(&mgrepl_my_slot()->waits_reserved, by.seqno);
 			check_limits(waited_ms);
+			mgrepl_local_waits_for_ddl(start);
 			if (waited_ms >= DeadlockTimeout && may_be_in_circle(&by, are_places))
 			{
 				if (!are_places)

@@ -24,6 +24,7 @@
 #include "utils/timestamp.h"
 
 #include "core/buf.h"
+#include "pg/conflict/local_waits.h"
 #include "pg/ddl/concurrent/errand.h"
 #include "pg/node/shmem.h"
 #include "pg/submit/ask.h"
@@ -83,6 +84,7 @@ mgrepl_errand_wait(void)
 {
 	long		pause = LOOK_MIN_MS;
 	MgObjection no = {0};
+	TimestampTz start = GetCurrentTimestamp();
 
 	while (mgrepl_ask_silent(&question, &no) > 0 && no.what[0] == '\0')
 	{
@@ -94,6 +96,7 @@ mgrepl_errand_wait(void)
 		(void) WaitLatch(MyLatch, WL_LATCH_SET | WL_TIMEOUT | WL_EXIT_ON_PM_DEATH, pause, MgWaitEvent(ANSWER));
 		ResetLatch(MyLatch);
 		CHECK_FOR_INTERRUPTS();
+		mgrepl_local_waits_for_ddl(start);
 		pause = Min(pause + 1, LOOK_MAX_MS);
 	}
 	if (no.what[0] != '\0')
