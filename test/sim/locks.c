@@ -192,7 +192,8 @@ is_used_here(const lock_host *x, const mg_lock_op *lock)
 {
 	for (const session *s = x->sessions; s < x->sessions + SESSIONS; s++)
 		for (int k = 0; k < s->n; k++)
-			if (s->locks[k].key == lock->key && mg_lock_modes_conflict(s->locks[k].mode, lock->mode))
+			if (s->locks[k].key == lock->key &&
+				mg_lock_modes_conflict(s->locks[k].mode, lock->mode))
 				return true;
 	return false;
 }
@@ -284,7 +285,8 @@ session_acts(world *w, int host, int k)
 	else if (holds_fenced(s) && !host_works(&w->hosts[host]))
 		pause_us = CHECK_US;	/* keeps the lock as long as it may */
 	else if (s->n > HELD_MAX - 2 || (s->n > 0 && percent(w, 45)))
-		release_from(w, host, s, percent(w, 80) || s->locks[s->n - 1].kind == MG_LOCK_TABLE ? 0 : s->n - 1);
+		release_from(w, host, s,
+					 percent(w, 80) || s->locks[s->n - 1].kind == MG_LOCK_TABLE ? 0 : s->n - 1);
 	else if (host_works(&w->hosts[host]))
 		request(w, host, s);
 	world_call(w, pause_us, session_acts, host, k);
@@ -338,7 +340,8 @@ locks_take(world *w, sim_host *h)
 		return;
 	x->is_due = false;
 	for (session *s = x->sessions; s < x->sessions + SESSIONS; s++)
-		if (x->replies.n > 0 || (s->unsent.n > 0 && s->unsent.at[s->unsent.n - 1].type != MG_LOCK_CLAIM))
+		if (x->replies.n > 0 ||
+			(s->unsent.n > 0 && s->unsent.at[s->unsent.n - 1].type != MG_LOCK_CLAIM))
 			encode_all(&bytes, &s->unsent);
 	encode_all(&bytes, &x->replies);
 	in.bytes = bytes.data;

@@ -11,6 +11,7 @@
 static uint64_t
 queued(const mg_lock_channel *c)
 {
+	MG_ASSERT(c->head <= c->out.n);
 	return c->acked + (c->out.n - c->head);
 }
 
@@ -51,6 +52,7 @@ mg_lock_channel_write(mg_lock_channel *c, const mg_lock_header *h, mg_buf *to)
 	const uint64_t words[] = {h->incarnation, h->session, h->time_us, h->echo_us, h->lease_us,
 	h->overflown, c->received, c->sent};
 
+	MG_ASSERT(c->acked <= c->sent && c->sent <= window_end(c));
 	for (size_t i = 0; i < sizeof(words) / sizeof(words[0]); i++)
 		mg_buf_put_u64(to, words[i]);
 	c->due = false;
@@ -79,6 +81,7 @@ mg_lock_header_read(mg_reader *r, mg_lock_header *h)
 static void
 take_ack(mg_lock_channel *c, uint64_t acked, int64_t now_us)
 {
+	MG_ASSERT(acked > c->acked && acked <= queued(c));
 	c->head += (uint32_t) (acked - c->acked);
 	c->acked = acked;
 	c->moved_us = now_us;

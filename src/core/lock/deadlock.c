@@ -51,6 +51,7 @@ first_ahead(const mg_lock *lock)
 const mg_lock *
 mg_lock_blocker(const mg_lock *lock)
 {
+	MG_ASSERT(lock->object != NULL && !lock->granted);
 	for (const mg_lock *other = lock->object->first; other != NULL; other = other->next)
 		if (other->granted && conflicts(lock, other))
 			return other;
@@ -148,6 +149,7 @@ follow_edges(search *s, const mg_locker *locker, bool soft)
 static bool
 has_cycle(mg_lock_table *t, search *s, bool soft)
 {
+	MG_ASSERT(s->start->waits);
 	s->number = ++t->clock;
 	s->n = 0;
 	s->closed = false;
@@ -168,6 +170,7 @@ let_one_pass(const search *s)
 
 		if (lock != NULL && lock->object != NULL && first_ahead(lock) != NULL)
 		{
+			MG_ASSERT(!locker->passes_queue);
 			locker->passes_queue = true;
 			return true;
 		}

@@ -14,6 +14,7 @@ is_probed(mg_lock_table *t, int member, uint64_t since)
 {
 	mg_lock_member *m = &t->members[member];
 
+	MG_ASSERT(since != 0 && since <= t->clock);
 	if (!m->live || m->probed >= since)
 		return true;
 	if (m->probe_sent < since)
@@ -74,6 +75,7 @@ consider_lease(mg_lock_table *t, int member, uint64_t table)
 	for (const mg_lock *l = object != NULL ? object->first : NULL; l != NULL; l = l->next)
 		if (l->locker->member != member && l->op.mode != MG_LOCK_ACCESS_SHARE)
 			return;
+	MG_ASSERT(t->members[member].live && lease->member == member);
 	lease->state = MG_LEASE_HELD;
 	t->send(t->arg, member,
 			&(mg_lock_op) {.type = MG_LOCK_LEASE,.table = table,.value = t->released_any});
@@ -106,6 +108,7 @@ advance(mg_lock_table *t, mg_locker *locker)
 		bool		fenced = mg_lock_is_fenced(lock->op.kind);
 		const mg_lock *blocker;
 
+		MG_ASSERT(!lock->granted && locker->waits);
 		if (!(fenced ? t->fenced_open : t->plain_open))
 			return;
 		if (lock->object == NULL)

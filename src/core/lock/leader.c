@@ -80,6 +80,7 @@ find_session(struct mg_lock_leader *leader, mg_member_id id)
 static int
 number_of(const mg_node *node, const session *s)
 {
+	MG_ASSERT(s->id != 0);
 	return (int) (s - node->locks.leader->sessions);
 }
 
@@ -130,6 +131,7 @@ open_session(mg_node *node, session *s, uint64_t incarnation)
 {
 	struct mg_lock_leader *leader = node->locks.leader;
 
+	MG_ASSERT(s->channel.session == 0 && incarnation != 0);
 	close_session(node, s, false);
 	if (s->incarnation == 0)
 		s->awaited_until_us = node->now_us + node->config.suspect_us;
@@ -146,6 +148,7 @@ tend_session(mg_node *node, session *s)
 
 	if (s->renews && node->now_us > s->renews_us)
 	{
+		MG_ASSERT(s->ping_us >= s->accepted_us);
 		s->renews = false;
 		s->fenced_until_us = node->now_us + fence_us(node);
 		s->channel.due = s->channel.due || s->accepted_us == 0;
@@ -303,6 +306,7 @@ send_message(mg_node *node, session *s, mg_buf *to_self)
 	mg_lock_header h = {s->incarnation, s->channel.session, (uint64_t) node->now_us,
 	s->accepted_us, confirmed_us != 0 && left_us > 0 ? (uint64_t) left_us : 0, 0};
 
+	MG_ASSERT(confirmed_us <= node->now_us && s->incarnation == process_of(node, s));
 	if (s->id == node->self)
 		mg_lock_channel_write(&s->channel, &h, to_self);
 	else
@@ -323,6 +327,7 @@ mg_lock_leader_round(mg_node *node, mg_buf *to_self)
 	bool		plain_open = true;
 	bool		fenced_open = changed_us == 0 || node->now_us - changed_us >= fence_us(node);
 
+	MG_ASSERT(node->leading && leader->epoch == node->epoch);
 	for (session *s = leader->sessions; s < leader->sessions + MG_LOCK_MEMBERS; s++)
 	{
 		if (s->id != 0)

@@ -25,6 +25,7 @@ own_locks(mg_locks *locks, uint32_t slot)
 static void
 drop_request(mg_locks *locks, mg_own_locks *own)
 {
+	MG_ASSERT(own->n_granted <= own->ops.n && own->ops.n <= locks->n_locks);
 	locks->n_locks -= own->ops.n - own->n_granted;
 	own->ops.n = own->n_granted;
 }
@@ -152,6 +153,7 @@ follow_epoch(mg_node *node)
 
 	if (locks->epoch == node->epoch)
 		return;
+	MG_ASSERT(node->self != 0);
 	locks->epoch = node->epoch;
 	mg_lock_channel_reset(&locks->channel, 0);
 	locks->synced = false;
@@ -163,6 +165,7 @@ begin_session(mg_locks *locks, uint64_t session)
 {
 	mg_lock_op	reset = {.type = MG_LOCK_RESET,.tag = mg_mix64(locks->epoch) + session};
 
+	MG_ASSERT(session > locks->channel.session);
 	locks->awake = true;
 	locks->synced = false;
 	mg_lock_channel_reset(&locks->channel, session);

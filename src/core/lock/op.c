@@ -36,6 +36,7 @@ mg_lock_op_encode(mg_buf *to, const mg_lock_op *op)
 {
 	uint8_t		bytes[MG_LOCK_OP_BYTES] = {op->type, op->kind, op->mode, op->flags};
 
+	MG_ASSERT(op->type != 0 && op->type < MG_LOCK_OP_COUNT && op->slot < MG_LOCK_SLOTS_MAX);
 	mg_store_u32(bytes + 4, op->slot);
 	mg_store_u32(bytes + 8, op->pid);
 	mg_store_u64(bytes + 12, op->tag);
@@ -82,6 +83,7 @@ mg_lock_conflicts(uint8_t mode)
 		[MG_LOCK_ACCESS_EXCLUSIVE] = 0x1fe,
 	};
 
+	MG_ASSERT(mode <= MG_LOCK_ACCESS_EXCLUSIVE);
 	return conflicts[mode];
 }
 
@@ -90,6 +92,7 @@ mg_lock_op_ends(const mg_lock_op *op, const mg_lock_op *lock)
 {
 	bool		of_session = (lock->flags & MG_LOCK_SESSION) != 0;
 
+	MG_ASSERT(op->type == MG_LOCK_UNLOCK || op->type == MG_LOCK_RELEASE);
 	if (op->type == MG_LOCK_UNLOCK)
 		return of_session && lock->kind == op->kind && lock->key == op->key &&
 			lock->mode == op->mode;

@@ -25,6 +25,7 @@ announce_strong(mg_lock_table *t, int member, const mg_table_lease *lease)
 {
 	mg_lock_op	op = {.type = MG_LOCK_STRONG,.table = lease->strong_table};
 
+	MG_ASSERT(&t->leases[mg_table_lease_index(op.table)] == lease);
 	op.value = strong_modes(lease);
 	op.tag = mg_max_seqno(lease->released, t->released_floor);
 	t->send(t->arg, member, &op);
@@ -37,6 +38,7 @@ count_strong(mg_lock_table *t, const mg_lock_op *op, bool is_added)
 
 	if (!mg_lock_is_strong(op))
 		return;
+	MG_ASSERT(is_added || lease->n_strong[op->mode] > 0);
 	lease->strong_table = op->table;
 	if (is_added ? ++lease->n_strong[op->mode] > 1 : --lease->n_strong[op->mode] > 0)
 		return;
@@ -89,6 +91,7 @@ mg_lock_enqueue(mg_lock_table *t, mg_lock *lock)
 	mg_lock_object **link;
 	mg_lock_object *object;
 
+	MG_ASSERT(lock->object == NULL && !lock->granted);
 	if (t->n_objects >= t->n_buckets)
 		grow_buckets(t);
 	link = link_to(t, lock->op.kind, lock->op.key);
@@ -112,6 +115,7 @@ free_lock(mg_lock_table *t, mg_lock *lock)
 {
 	mg_lock_object *object = lock->object;
 
+	MG_ASSERT(t->members[lock->locker->member].n_locks > 0);
 	t->members[lock->locker->member].n_locks--;
 	if (object != NULL)
 	{
@@ -121,6 +125,7 @@ free_lock(mg_lock_table *t, mg_lock *lock)
 		t->changed = true;
 		if (object->first == NULL)
 		{
+			MG_ASSERT(object->last == NULL && t->n_objects > 0);
 			*link_to(t, object->kind, object->key) = object->chain;
 			t->n_objects--;
 			mg_free(object);
@@ -136,6 +141,7 @@ get_locker(mg_lock_table *t, int member, uint32_t slot)
 {
 	mg_lock_member *m = &t->members[member];
 
+	MG_ASSERT(m->live && slot < MG_LOCK_SLOTS_MAX);
 	if (slot >= m->n_lockers)
 	{
 		uint32_t	n = 2 * slot + 1;
@@ -156,6 +162,7 @@ get_locker(mg_lock_table *t, int member, uint32_t slot)
 static void
 start_waiting(mg_lock_table *t, mg_locker *locker)
 {
+	MG_ASSERT(!locker->waits && locker->n_granted < locker->n);
 	locker->waits = true;
 	locker->since = ++t->clock;
 	locker->after = 0;
@@ -186,6 +193,7 @@ mg_locker_deny(mg_lock_table *t, mg_locker *locker, mg_lock_denial why)
 {
 	mg_lock_op	op = {.type = MG_LOCK_DENY,.slot = locker->slot,.value = why};
 
+	MG_ASSERT(locker->waits && locker->n_granted < locker->n);
 	op.tag = locker->locks[locker->n - 1]->op.tag;
 	mg_locker_stop_waiting(t, locker);
 	t->send(t->arg, locker->member, &op);
@@ -249,6 +257,7 @@ release(mg_lock_table *t, mg_locker *locker, const mg_lock_op *op, bool keep_fen
 	{
 		mg_lock    *lock = locker->locks[i];
 
+		MG_ASSERT(lock->granted && lock->locker == locker);
 		if (op != NULL ? !mg_lock_op_ends(op, &lock->op) :
 			keep_fenced && mg_lock_is_fenced(lock->op.kind))
 		{

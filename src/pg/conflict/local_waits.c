@@ -28,7 +28,8 @@ blocks(const LockInstanceData *other, const LockInstanceData *waiter)
 	if (other->waitLockMode != NoLock && waiter->holdMask == 0 && other->waitStart != 0 &&
 		other->waitStart < waiter->waitStart)
 		modes |= LOCKBIT_ON(other->waitLockMode);
-	return (modes & GetLockTagsMethodTable(&waiter->locktag)->conflictTab[waiter->waitLockMode]) != 0;
+	modes &= GetLockTagsMethodTable(&waiter->locktag)->conflictTab[waiter->waitLockMode];
+	return modes != 0;
 }
 
 /* The PIDs, beginning with this session's.  A parallel query counts as its leader. */
@@ -38,7 +39,8 @@ find_waiters(void)
 	const LockData *all = GetLockStatusData();
 	const LockInstanceData *end = all->locks + all->nelements;
 	List	   *waiting = NIL;
-	List	   *pids = list_make1_int(IsParallelWorker() ? MyProc->lockGroupLeader->pid : MyProcPid);
+	int			own = IsParallelWorker() ? MyProc->lockGroupLeader->pid : MyProcPid;
+	List	   *pids = list_make1_int(own);
 	ListCell   *cell;
 
 	for (const LockInstanceData *lock = all->locks; lock < end; lock++)
@@ -110,7 +112,9 @@ mgrepl_local_waits_for_ddl(TimestampTz since)
 	SpinLockAcquire(&slot->mutex);
 	foreach(cell, procnos)
 		if (slot->n < MG_LOCK_SLOT_OPS - MG_LOCK_SLOT_RESERVE)
-			slot->ops[slot->n++] = (mg_lock_op) {.type = MG_LOCK_AWAITS_DDL,.slot = lfirst_int(cell)};
+			slot->ops[slot->n++] = (mg_lock_op) {
+				.type = MG_LOCK_AWAITS_DDL,.slot = lfirst_int(cell)
+			};
 	SpinLockRelease(&slot->mutex);
 	mgrepl_lock_slot_notify();
 	list_free(procnos);
