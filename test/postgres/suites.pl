@@ -139,6 +139,9 @@ sub result_of
 	my ($suite, $test, $side) = @_;
 	my $file = "$work/$side/$suite/results/$test.out";
 	my $text = -e $file ? slurp_file($file) : "no result\n";
+
+	# This warning is intended.  An entry in "differences" would leave the rest of its file unchecked.
+	$text =~ s/^WARNING:  changes to unlogged table "\w+" are not replicated\nDETAIL:  .*\nHINT:  .*\n//mg;
 	return $text =~ s/\Q$work\E\/$side\//WORK\//gr;
 }
 
