@@ -782,6 +782,15 @@ converge(world *w)
 	}
 }
 
+/* A node that has left without consent stays in the view until it is evicted. */
+static bool
+is_present(const world *w, const mg_member *member)
+{
+	int			i = world_host_of(w, member->address);
+
+	return i >= 0 && host_works(&w->hosts[i]) && mg_node_self(w->hosts[i].node) == member->id;
+}
+
 /* Some go for good; those who stay are a quorum of the view and have the data. */
 static void
 minority_fails(world *w)
@@ -793,14 +802,16 @@ minority_fails(world *w)
 	int			n_fail = 0;
 
 	for (uint32_t m = 0; m < view->n; m++)
+	{
 		all += view->members[m].weight;
-	stays = all;
+		stays += is_present(w, &view->members[m]) ? view->members[m].weight : 0;
+	}
 	for (int tries = 0; tries < 4; tries++)
 	{
 		uint32_t	m = (uint32_t) rnd(w, view->n);
 		int			i = world_host_of(w, view->members[m].address);
 
-		if (i < 0 || w->hosts[i].gone || (stays - view->members[m].weight) * 2 <= all)
+		if (!is_present(w, &view->members[m]) || w->hosts[i].gone || (stays - view->members[m].weight) * 2 <= all)
 			continue;
 		w->hosts[i].gone = true;
 		data_stays = false;
