@@ -15,7 +15,10 @@ my $c = MgCluster->new(
 	net   => $net,
 	conf  => sprintf("mgrepl.mode = transparent\nmgrepl.suspect_timeout = %dms\n"
 		  . "mgrepl.inactive_timeout = %dms\n", MgCluster::limit_s(600), MgCluster::limit_s(2000)),
-	setup => 'CREATE TABLE t (id int PRIMARY KEY, v int); INSERT INTO t VALUES (1, 0), (2, 0)');
+	setup => q{
+CREATE TABLE t (id int PRIMARY KEY, v int);
+CREATE TABLE u ();
+INSERT INTO t VALUES (1, 0), (2, 0)});
 my $bump = 'UPDATE t SET v = v + 1 WHERE id = 1 RETURNING v';
 
 sub roles
@@ -63,6 +66,10 @@ $holder = holder_on($leader);
 my $optimist = $c->session($leader);
 must($optimist, 'SET mgrepl.mode = optimistic; SET mgrepl.cluster_locks = on');
 must($optimist, 'BEGIN; SELECT pg_advisory_xact_lock(8)');
+my ($row_holder, $table_holder, $reader) = map { $c->session($leader) } 1 .. 3;
+must($row_holder,   'BEGIN; SELECT FROM t WHERE id = 2 FOR UPDATE');
+must($table_holder, 'BEGIN; LOCK u');
+must($reader,       'BEGIN; TABLE t');
 $waiter = $c->session($first);
 $net->isolate($leader);
 $c->wait_sql($first, $bump, 3);
@@ -70,8 +77,11 @@ pass('the row of a node that is cut off becomes free');
 must($waiter, 'SELECT pg_advisory_lock(7)');
 ok(was_told($leader, $holder), 'its advisory lock does when the holder has been disconnected');
 is(outcome($optimist->run('SELECT true')), '57P03', 'a holder in optimistic mode gets an error');
+is(outcome($row_holder->run('SELECT true')),   '57P03', '... as does the holder of a row');
+is(outcome($table_holder->run('SELECT true')), '57P03', '... and of a table');
+is(outcome($reader->run('SELECT true')),       't',     '... but not a reader');
 $net->heal;
-$_->quit for $optimist, $waiter;
+$_->quit for $optimist, $row_holder, $table_holder, $reader, $waiter;
 
 # ---- the provider of the holder's node is paused ----
 (undef, $first, $second) = roles();

@@ -270,7 +270,7 @@ pre_commit(void)
 		pre_commit_applier();
 		return;
 	}
-	mgrepl_lock_fence_check();
+	mgrepl_held_locks_check();
 	mgrepl_commit_check_outside();
 	mgrepl_catalog_guard_capture();
 	mgrepl_catalog_guard_check();

@@ -63,7 +63,7 @@ mgrepl_cluster_locks_apply(void)
 void
 mgrepl_cluster_locks_check(void)
 {
-	mgrepl_lock_fence_check();
+	mgrepl_held_locks_check();
 	if (!mgrepl_reservation_has_locks())
 		return;
 	mgrepl_reservation_require();

@@ -11,9 +11,11 @@
 #include "utils/hsearch.h"
 #include "utils/memutils.h"
 
+#include "pg/node/lock_slots.h"
 #include "pg/node/order.h"
 #include "pg/submit/held_locks.h"
 #include "pg/util/guc.h"
+#include "pg/writeset/open_writeset.h"
 #include "pg/writeset/ready.h"
 
 #define LOCKS_KEPT			1024	/* a larger transaction frees the memory */
@@ -50,6 +52,8 @@ static HeldLock *stack = NULL;
 static uint32 n_held = 0;
 static uint32 cap_held = 0;
 static uint32 n_fenced = 0;		/* advisory locks on the stack */
+static uint32 n_explicit = 0;	/* rows and strong table locks on it ... */
+static uint32 restarts;			/* ... and MgLockShared.restarts before the first */
 static HTAB *session_keys = NULL;
 
 bool
@@ -108,6 +112,13 @@ forget_fence_if_free(void)
 		mgrepl_lock_fence_forget();
 }
 
+static bool
+is_explicit(const HeldLock *lock)
+{
+	return lock->table != NULL ||
+		(lock->key->name.kind == MG_LOCK_TABLE && lock->mode > MG_LOCK_ROW_EXCLUSIVE);
+}
+
 static void
 pop_to(uint32 mark)
 {
@@ -121,6 +132,7 @@ pop_to(uint32 mark)
 		lock->key->modes &= ~(1 << lock->mode);
 		if (lock->table != NULL)
 			lock->table->count--;
+		n_explicit -= is_explicit(lock);
 		n_fenced -= mg_lock_is_fenced(lock->key->name.kind);
 	}
 	forget_fence_if_free();
@@ -162,6 +174,8 @@ request_batch(Batch *batch)
 	}
 	batch->n = 0;
 	result = mgrepl_lock_request(batch->locks, n);
+	if (n_explicit == 0)
+		restarts = pg_atomic_read_u32(&mgrepl_lock_shared->restarts);
 	for (int i = 0; i < n && result == MG_LOCK_RESULT_GRANTED; i++)
 	{
 		const mg_lock_op *lock = &batch->locks[i];
@@ -174,6 +188,7 @@ request_batch(Batch *batch)
 		batch->keys[i]->committed = mgrepl_order_committed();
 		if (table != NULL)
 			table->count++;
+		n_explicit += is_explicit(&stack[n_held - 1]);
 		n_fenced += mg_lock_is_fenced(lock->kind);
 	}
 	return result;
@@ -329,6 +344,26 @@ mgrepl_locked_after(uint64 table, uint64 hash, uint64 seqno)
 	if (!holds_at_least(key, MG_LOCK_EXCLUSIVE))
 		key = find(keys, (LockName) {mg_key_get_hash(table), MG_LOCK_TABLE, 0});
 	return holds_at_least(key, MG_LOCK_EXCLUSIVE) && key->committed >= seqno;
+}
+
+/* Certification judges a transaction that has written. */
+void
+mgrepl_held_locks_check(void)
+{
+	MgNodeState state;
+
+	mgrepl_lock_fence_check();
+	if (n_explicit == 0)
+		return;
+	state = mgrepl_node_state_for_clients();
+	if (state != MG_NODE_SYNCED && state != MG_NODE_DONOR)
+		mgrepl_commit_require_ready();
+	if (restarts != pg_atomic_read_u32(&mgrepl_lock_shared->restarts) && !mgrepl_capture_pending())
+		ereport(ERROR,
+				(errcode(ERRCODE_T_R_SERIALIZATION_FAILURE),
+				 errmsg("could not serialize access: the transaction has lost its locks"),
+				 errdetail("This node has rejoined the cluster or has stalled."),
+				 errhint("Retry the transaction.")));
 }
 
 /* ---- releasing ---- */

@@ -55,6 +55,9 @@ extern bool mgrepl_holds_all_rows(uint64 table);
 /* Did this transaction lock the value only when "seqno" was committed here? */
 extern bool mgrepl_locked_after(uint64 table, uint64 hash, uint64 seqno);
 
+/* Before each query and commit: an error if other nodes may have been granted its locks. */
+extern void mgrepl_held_locks_check(void);
+
 /* A position in the transaction's locks, and the release of the row locks taken since then */
 extern uint32 mgrepl_held_locks_mark(void);
 extern void mgrepl_held_rows_release(uint32 mark);
