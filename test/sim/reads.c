@@ -134,6 +134,8 @@ reader_acts(world *w, int host, int k)
 	bool		lease = k == 0 && w->reads->leases;
 
 	forget_lost(w);
+	if (!host_works(h) || h->paused)
+		r->since_us = w->now;	/* no answer is due meanwhile */
 	if (r->ticket == 0 && !h->out)
 		begin_read(w, h, r, lease);
 	world_call(w, between(w, 1, lease ? w->reads->think_us : 300 * MS), reader_acts, host, k);
