@@ -190,17 +190,16 @@ mg_locker_is_deadlocked(mg_lock_table *t, mg_locker *waiter)
 	return deadlocked;
 }
 
-void
-mg_locker_awaits_ddl(mg_lock_table *t, const mg_locker *locker)
+mg_locker *
+mg_locker_ddl_victim(mg_lock_table *t, const mg_locker *locker)
 {
 	search		s = {0};
 
 	for (s.start = t->first_waiting; s.start != NULL; s.start = s.start->next)
 		if (s.start->delays_ddl && s.start != locker && !has_cycle(t, &s, true) &&
 			locker->visited == s.number)
-		{
-			mg_locker_deny(t, s.start, MG_LOCK_DEADLOCK);
 			break;
-		}
 	mg_free((void *) s.found);
+	MG_ASSERT(s.start == NULL || s.start->waits);
+	return s.start;
 }

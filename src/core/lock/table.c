@@ -326,7 +326,9 @@ mg_lock_table_take(mg_lock_table *t, int member, const mg_lock_op *op)
 				mg_locker_deny(t, locker, MG_LOCK_DEADLOCK);
 			return true;
 		case MG_LOCK_AWAITS_DDL:
-			mg_locker_awaits_ddl(t, locker);
+			locker = mg_locker_ddl_victim(t, locker);
+			if (locker != NULL)
+				mg_locker_deny(t, locker, MG_LOCK_DEADLOCK);
 			return true;
 		case MG_LOCK_RETURN:
 			take_return(t, member, op);

@@ -141,7 +141,7 @@ extern void mg_locker_note_blocked(mg_locker *waiter, mg_locker *blocked);
 /* Returns true if the waiter is in a deadlock.  Reorders the queues if that is enough. */
 extern bool mg_locker_is_deadlocked(mg_lock_table *t, mg_locker *waiter);
 
-/* Denies a request that waits for this locker and delays DDL, if there is one. */
-extern void mg_locker_awaits_ddl(mg_lock_table *t, const mg_locker *locker);
+/* A locker that delays DDL and waits for this one, which waits for DDL; or NULL */
+extern mg_locker *mg_locker_ddl_victim(mg_lock_table *t, const mg_locker *locker);
 
 #endif							/* MG_CORE_LOCK_TABLE_INT_H */
