@@ -141,6 +141,25 @@ a_strong_lock_waits_for_all_claims(void **state)
 }
 
 static void
+a_barrier_waits_only_for_earlier_holders(void **state)
+{
+	fixture    *f = *state;
+
+	ask(f, 0, 0, MG_LOCK_TABLE, TABLE, MG_LOCK_ACCESS_EXCLUSIVE, MG_LOCK_BARRIER);
+	answer_probe(f, 0);
+	answer_probe(f, 1);
+	say(f, 2, (mg_lock_op) {
+		MG_LOCK_CLAIM, MG_LOCK_TABLE, MG_LOCK_ACCESS_SHARE, 0, 0, 0, 1, TABLE, TABLE, 0
+	});
+	answer_probe(f, 2);
+	ask(f, 1, 0, MG_LOCK_TABLE, TABLE, MG_LOCK_ROW_EXCLUSIVE, 0);
+	assert_int_equal(f->answers[1][0].type, MG_LOCK_GRANT);
+	assert_int_equal(f->answers[0][0].type, 0);
+	release(f, 2, 0, 0);
+	assert_int_equal(f->answers[0][0].type, MG_LOCK_GRANT);
+}
+
+static void
 a_local_wait_counts_until_the_next_report(void **state)
 {
 	fixture    *f = *state;
@@ -159,6 +178,26 @@ a_local_wait_counts_until_the_next_report(void **state)
 	say(f, 0, (mg_lock_op) {.type = MG_LOCK_BLOCKS,.value = 1});
 	say(f, 0, check);
 	assert_int_equal(f->answers[0][0].value, MG_LOCK_DEADLOCK);
+	assert_int_equal(f->answers[1][0].type, 0);
+}
+
+static void
+a_soft_local_wait_makes_its_blocker_yield(void **state)
+{
+	fixture    *f = *state;
+	mg_lock_op	check = {.type = MG_LOCK_CHECK};
+
+	ask_row(f, 0, 1, 1);
+	ask(f, 1, 0, MG_LOCK_ADVISORY, 2, MG_LOCK_SHARE, 0);
+	ask(f, 0, 0, MG_LOCK_ADVISORY, 2, MG_LOCK_EXCLUSIVE, 0);
+	say(f, 0, (mg_lock_op) {.type = MG_LOCK_BLOCKS,.flags = MG_LOCK_SOFT,.value = 1});
+	say(f, 0, check);
+	assert_int_equal(f->answers[0][0].type, 0);
+
+	ask_row(f, 1, 0, 1);
+	say(f, 1, check);
+	assert_int_equal(f->answers[0][0].type, MG_LOCK_DENY);
+	assert_int_equal(f->answers[0][0].value, MG_LOCK_YIELD);
 	assert_int_equal(f->answers[1][0].type, 0);
 }
 
@@ -243,7 +282,9 @@ main(void)
 		WITH_TABLE(a_busy_member_does_not_starve_another),
 		WITH_TABLE(a_release_on_its_way_prevents_a_denial),
 		WITH_TABLE(a_strong_lock_waits_for_all_claims),
+		WITH_TABLE(a_barrier_waits_only_for_earlier_holders),
 		WITH_TABLE(a_local_wait_counts_until_the_next_report),
+		WITH_TABLE(a_soft_local_wait_makes_its_blocker_yield),
 		WITH_TABLE(any_operations_leave_the_table_consistent),
 		cmocka_unit_test(a_lossy_channel_delivers_once_and_in_order),
 	};

@@ -3,7 +3,8 @@
  *
  * As in PostgreSQL, an edge is hard if it leads to a holder, and soft if it leads to an earlier
  * request.  A cycle of hard edges is a deadlock.  Any other cycle is resolved by letting a
- * request pass its queue.  Members report the edges between their own sessions.
+ * request pass its queue.  Members report the edges between their own sessions.  Such an edge is
+ * soft if it leads to a local lock that was taken only for the open request.
  *
  * Waits for DDL are outside this table.  Any of them is assumed to lead to any request that delays
  * DDL.
@@ -14,6 +15,11 @@
 static bool
 conflicts(const mg_lock *lock, const mg_lock *other)
 {
+	bool		is_earlier_holder = other->granted && other->since < lock->since;
+
+	if ((other->op.flags & MG_LOCK_BARRIER) != 0 ||
+		((lock->op.flags & MG_LOCK_BARRIER) != 0 && !is_earlier_holder))
+		return false;
 	return lock != other &&
 		(lock->locker->member != other->locker->member ||
 		 (lock->op.kind == MG_LOCK_TABLE && !other->granted)) &&
@@ -82,7 +88,7 @@ mg_lock_is_mutual_upgrade(const mg_lock *lock)
 
 /* An edge counts from the CHECK that completes its list until the next one. */
 void
-mg_locker_note_blocked(mg_locker *waiter, mg_locker *blocked)
+mg_locker_note_blocked(mg_locker *waiter, mg_locker *blocked, bool soft)
 {
 	int			at = 0;
 
@@ -91,6 +97,18 @@ mg_locker_note_blocked(mg_locker *waiter, mg_locker *blocked)
 	memmove(&blocked->blockers[1], &blocked->blockers[0], at * sizeof(blocked->blockers[0]));
 	blocked->blockers[0].locker = waiter;
 	blocked->blockers[0].report = waiter->report + 1;
+	blocked->blockers[0].soft = soft;
+}
+
+/* The end of a local edge, or NULL if that entry is unused or obsolete */
+static mg_locker *
+local_blocker(const mg_locker *locker, int i)
+{
+	mg_locker  *blocker = locker->blockers[i].locker;
+
+	MG_ASSERT(!locker->waits && (blocker == NULL || blocker->member == locker->member));
+	return blocker != NULL && blocker->waits && blocker->report == locker->blockers[i].report ?
+		blocker : NULL;
 }
 
 /* A breadth-first search; "found" is its queue. */
@@ -130,8 +148,7 @@ follow_edges(search *s, const mg_locker *locker, bool soft)
 	if (lock == NULL)
 	{
 		for (int i = 0; i < MG_LOCAL_BLOCKERS; i++)
-			if (locker->blockers[i].locker != NULL && locker->blockers[i].locker->waits &&
-				locker->blockers[i].locker->report == locker->blockers[i].report)
+			if (local_blocker(locker, i) != NULL && (soft || !locker->blockers[i].soft))
 				visit(s, locker->blockers[i].locker);
 		return;
 	}
@@ -188,6 +205,22 @@ mg_locker_is_deadlocked(mg_lock_table *t, mg_locker *waiter)
 		t->changed = true;
 	mg_free((void *) s.found);
 	return deadlocked;
+}
+
+mg_locker *
+mg_locker_to_yield(mg_lock_table *t, mg_locker *waiter)
+{
+	search		s = {.start = waiter};
+	mg_locker  *chosen = NULL;
+	size_t		n = has_cycle(t, &s, true) ? s.n : 0;
+
+	for (size_t at = 0; at < n; at++)
+		for (int i = 0; i < MG_LOCAL_BLOCKERS && !s.found[at]->waits; i++)
+			if (s.found[at]->blockers[i].soft && local_blocker(s.found[at], i) != NULL)
+				chosen = s.found[at]->blockers[i].locker;
+	mg_free((void *) s.found);
+	MG_ASSERT(chosen == NULL || chosen->waits);
+	return chosen;
 }
 
 mg_locker *

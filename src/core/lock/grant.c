@@ -111,6 +111,10 @@ advance(mg_lock_table *t, mg_locker *locker)
 		MG_ASSERT(!lock->granted && locker->waits);
 		if (!(fenced ? t->fenced_open : t->plain_open))
 			return;
+
+		/* The probes put all claims of weak locks ahead of it. */
+		if ((lock->op.flags & MG_LOCK_BARRIER) != 0 && !are_all_probed(t, locker->since))
+			return;
 		if (lock->object == NULL)
 			mg_lock_enqueue(t, lock);
 		if (is_leased_to_another(t, lock) ||

@@ -19,14 +19,14 @@
 /* PostgreSQL's table lock modes, with its numbers and conflicts */
 typedef enum mg_lock_mode
 {
-	MG_LOCK_ACCESS_SHARE = 1,	/* also FOR KEY SHARE */
-	MG_LOCK_ROW_SHARE,			/* also FOR SHARE */
+	MG_LOCK_ACCESS_SHARE = 1,	/* of a row: waits only for its deletion */
+	MG_LOCK_ROW_SHARE,			/* of a row: FOR KEY SHARE */
 	MG_LOCK_ROW_EXCLUSIVE,
 	MG_LOCK_SHARE_UPDATE_EXCLUSIVE,
-	MG_LOCK_SHARE,
-	MG_LOCK_SHARE_ROW_EXCLUSIVE,
-	MG_LOCK_EXCLUSIVE,			/* also FOR NO KEY UPDATE */
-	MG_LOCK_ACCESS_EXCLUSIVE	/* also FOR UPDATE */
+	MG_LOCK_SHARE,				/* of a row: FOR SHARE */
+	MG_LOCK_SHARE_ROW_EXCLUSIVE,	/* of a row: FOR NO KEY UPDATE */
+	MG_LOCK_EXCLUSIVE,			/* of a row: FOR UPDATE */
+	MG_LOCK_ACCESS_EXCLUSIVE	/* of a row: its key is inserted or deleted */
 } mg_lock_mode;
 
 /* A lock is identified by its kind and key.  A row lock requires an earlier lock on its table. */
@@ -43,12 +43,15 @@ typedef enum mg_lock_kind
 #define MG_LOCK_SESSION		0x04	/* ended only by UNLOCK, or by a RELEASE with this flag */
 #define MG_LOCK_UNFENCED	0x08	/* a RELEASE that spares fenced locks */
 #define MG_LOCK_GRANTED		0x10	/* in an ENTRY */
+#define MG_LOCK_SOFT		0x20	/* in BLOCKS: the wait ends if this slot yields */
+#define MG_LOCK_BARRIER		0x40	/* waits only for the present holders, and blocks nobody */
 
 typedef enum mg_lock_denial
 {
 	MG_LOCK_BUSY = 1,
 	MG_LOCK_DEADLOCK,
-	MG_LOCK_FULL
+	MG_LOCK_FULL,
+	MG_LOCK_YIELD				/* let the local sessions go first, then ask again */
 } mg_lock_denial;
 
 typedef enum mg_lock_op_type
@@ -128,7 +131,8 @@ mg_lock_modes_conflict(uint8_t a, uint8_t b)
 static inline bool
 mg_lock_is_strong(const mg_lock_op *op)
 {
-	return op->kind == MG_LOCK_TABLE && op->mode > MG_LOCK_ROW_EXCLUSIVE;
+	return op->kind == MG_LOCK_TABLE && op->mode > MG_LOCK_ROW_EXCLUSIVE &&
+		(op->flags & MG_LOCK_BARRIER) == 0;
 }
 
 /* Does this RELEASE or UNLOCK end the granted lock? */

@@ -317,13 +317,16 @@ mg_lock_table_take(mg_lock_table *t, int member, const mg_lock_op *op)
 			return true;
 		case MG_LOCK_BLOCKS:
 			if (locker->waits && op->value < m->n_lockers && m->lockers[op->value] != NULL)
-				mg_locker_note_blocked(locker, m->lockers[op->value]);
+				mg_locker_note_blocked(locker, m->lockers[op->value],
+									   (op->flags & MG_LOCK_SOFT) != 0);
 			return true;
 		case MG_LOCK_CHECK:
 			locker->report++;
 			locker->delays_ddl = op->value != 0;
 			if (locker->waits && mg_locker_is_deadlocked(t, locker))
 				mg_locker_deny(t, locker, MG_LOCK_DEADLOCK);
+			else if (locker->waits && (locker = mg_locker_to_yield(t, locker)) != NULL)
+				mg_locker_deny(t, locker, MG_LOCK_YIELD);
 			return true;
 		case MG_LOCK_AWAITS_DDL:
 			locker = mg_locker_ddl_victim(t, locker);

@@ -58,6 +58,7 @@ struct mg_locker
 	{
 		mg_locker  *locker;
 		uint64_t	report;
+		bool		soft;
 	}			blockers[MG_LOCAL_BLOCKERS];
 	uint64_t	visited;
 };
@@ -136,10 +137,13 @@ extern const mg_lock *mg_lock_blocker(const mg_lock *lock);
 
 /* Do this lock and another waiter each want what the other holds on the same key? */
 extern bool mg_lock_is_mutual_upgrade(const mg_lock *lock);
-extern void mg_locker_note_blocked(mg_locker *waiter, mg_locker *blocked);
+extern void mg_locker_note_blocked(mg_locker *waiter, mg_locker *blocked, bool soft);
 
 /* Returns true if the waiter is in a deadlock.  Reorders the queues if that is enough. */
 extern bool mg_locker_is_deadlocked(mg_lock_table *t, mg_locker *waiter);
+
+/* If a cycle remains after that, a locker that can end it by yielding; otherwise NULL */
+extern mg_locker *mg_locker_to_yield(mg_lock_table *t, mg_locker *waiter);
 
 /* A locker that delays DDL and waits for this one, which waits for DDL; or NULL */
 extern mg_locker *mg_locker_ddl_victim(mg_lock_table *t, const mg_locker *locker);
