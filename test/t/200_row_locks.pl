@@ -20,6 +20,8 @@ CREATE TABLE child (id int PRIMARY KEY, t int REFERENCES t);
 CREATE TABLE keyless (v int);
 CREATE TABLE part (id int PRIMARY KEY, v int) PARTITION BY RANGE (id);
 CREATE TABLE part1 PARTITION OF part FOR VALUES FROM (0) TO (10);
+CREATE TABLE part2 PARTITION OF part DEFAULT;
+CREATE SEQUENCE numbers;
 CREATE TABLE own (id int PRIMARY KEY, v int);
 CREATE TABLE big (id int PRIMARY KEY, v int);
 CREATE TABLE big_child (id int PRIMARY KEY, big int REFERENCES big);
@@ -73,13 +75,43 @@ my @cases = (
 	[ map({ "UPDATE $_ SET v = v + 1 RETURNING v" } 'part', 'part1'), 2, 'a partition' ],
 	[ 'LOCK t IN SHARE MODE; ' . bump(6), bump(5), 3, 'a writer waits for LOCK TABLE' ],
 	[ bump(5), 'LOCK t; SELECT v FROM t WHERE id = 5', 4, 'LOCK TABLE waits for a writer' ],
+	[   'DELETE FROM t WHERE id = 13', 'INSERT INTO t VALUES (13) ON CONFLICT DO NOTHING RETURNING id',
+		13, 'DO NOTHING waits for a deletion'
+	],
+	[   'LOCK part1; INSERT INTO part1 VALUES (2)', 'INSERT INTO part VALUES (3) RETURNING id',
+		3, 'an INSERT waits for its partition'
+	],
+	[ "SELECT nextval('numbers')", 'ALTER SEQUENCE numbers RESTART 70', '', 'ALTER SEQUENCE waits' ],
 	[ 'TABLE keyless', 'LOCK keyless', '', '... and for a reader' ],
 	[ 'INSERT INTO keyless VALUES (-1)', 'ALTER TABLE keyless ADD CHECK (v > 0)', '23514', 'DDL' ],
 	[ 'ALTER TABLE keyless ADD w int DEFAULT 5', 'SELECT * FROM keyless WHERE v = 3', '3|5',
 		'a reader waits for DDL' ]);
 after_commit(@$_) for @cases;
 
+must($two, 'BEGIN; SELECT FROM keyless WHERE v = 3 FOR KEY SHARE');
+must($one, 'UPDATE keyless SET v = 4 WHERE v = 3');
+ok(start_waiting($watcher, $three, 'DELETE FROM keyless WHERE v = 4 RETURNING v'),
+	'FOR KEY SHARE outlasts an update in a table without a key');
+must($two, 'COMMIT');
+is(outcome($three->finish), 4, '... until its transaction ends');
+
+must($two, 'BEGIN; TABLE own');
+ok(start_waiting($watcher, $three, 'REINDEX TABLE CONCURRENTLY own'), 'REINDEX CONCURRENTLY waits');
+must($one, 'UPDATE own SET v = 0 WHERE id = 100');
+must($two, 'COMMIT');
+is(outcome($three->finish), '', '... for earlier users, and keeps no writer waiting');
+
 # ---- what does not wait ----
+must($two, 'BEGIN; LOCK part1; SELECT FROM t WHERE id = 13 FOR UPDATE');
+is(must($three, 'INSERT INTO part VALUES (20) RETURNING id'), 20, 'a row for another partition');
+is(must($three, 'INSERT INTO t VALUES (13) ON CONFLICT DO NOTHING RETURNING id'),
+	'', 'DO NOTHING beside FOR UPDATE');
+like($c->try(3, 'VACUUM (SKIP_LOCKED) part1')->{err}, qr/skipping vacuum of "part1"/, 'SKIP_LOCKED');
+$c->sql(3, 'VACUUM (SKIP_LOCKED) part');
+is( $c->sql(3, q{SELECT string_agg(relname, ',') FROM pg_stat_user_tables WHERE vacuum_count > 0}),
+	'part2', '... vacuums only the free partitions');
+must($two, 'ROLLBACK');
+
 must($two, 'BEGIN; ' . bump(5));
 is(outcome($three->run('INSERT INTO child VALUES (2, 5) RETURNING id')), 2, 'FOR KEY SHARE passes');
 is(outcome($three->run('SELECT FROM t WHERE id = 5 FOR UPDATE NOWAIT')), '55P03', 'NOWAIT');

@@ -101,6 +101,25 @@ for my $node ($near, $far)
 	$_->quit for $holder, $next;
 }
 
+# ---- a cycle that one server resolves by reordering a queue ----
+{
+	my ($reader, $queued, $remote) = map { $c->session($_) } 2, 2, 3;
+
+	must($_, "SET deadlock_timeout = '20ms'; BEGIN") for $reader, $queued, $remote;
+	must($reader, 'SELECT pg_advisory_xact_lock(61)');
+	must($remote, 'SELECT pg_advisory_xact_lock_shared(62)');
+	ok(start_waiting($watcher, $queued, 'SELECT pg_advisory_xact_lock(62)'), 'an exclusive request');
+	ok(start_waiting($watcher, $remote, 'SELECT pg_advisory_xact_lock(61)'), '... in a cycle');
+	is(outcome($reader->run('SELECT pg_advisory_xact_lock_shared(62); COMMIT')),
+		'', '... lets a shared one of its own node pass');
+	for my $session ($remote, $queued)
+	{
+		is(outcome($session->finish), '', '... and nobody is a victim');
+		must($session, 'COMMIT');
+	}
+	$_->quit for $reader, $queued, $remote;
+}
+
 # ---- a commit on a node that applies nothing ----
 must($three, 'BEGIN; SELECT pg_advisory_xact_lock(6); INSERT INTO u VALUES (6)');
 $c->pause_appliers(3);

@@ -50,7 +50,8 @@ hash_tables(void)
 		uint64		hash;
 
 		if (class->oid < FirstNormalObjectId ||
-			(class->relkind != RELKIND_RELATION && class->relkind != RELKIND_PARTITIONED_TABLE))
+			(class->relkind != RELKIND_RELATION && class->relkind != RELKIND_PARTITIONED_TABLE &&
+			 class->relkind != RELKIND_SEQUENCE))
 			continue;
 		hash = mg_key_get_hash(mgrepl_ddl_table_key(class->oid));
 		((TableName *) hash_search(names, &hash, HASH_ENTER, NULL))->relid = class->oid;
@@ -79,9 +80,11 @@ mode_name(const mg_lock_op *lock)
 {
 	if (lock->kind != MG_LOCK_ROW)
 		return GetLockmodeName(DEFAULT_LOCKMETHOD, lock->mode);
-	return lock->mode == MG_LOCK_ACCESS_SHARE ? "For Key Share" :
-		lock->mode == MG_LOCK_ROW_SHARE ? "For Share" :
-		lock->mode == MG_LOCK_EXCLUSIVE ? "For No Key Update" : "For Update";
+	if (lock->mode <= MG_LOCK_ROW_EXCLUSIVE)
+		return "For Key Share";
+	if (lock->mode == MG_LOCK_SHARE && lock->key != lock->table)	/* see lock_keyless_rows() */
+		return "For Share";
+	return lock->mode == MG_LOCK_SHARE_ROW_EXCLUSIVE ? "For No Key Update" : "For Update";
 }
 
 static void

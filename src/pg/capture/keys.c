@@ -1018,6 +1018,13 @@ mgrepl_keys_row_to_lock(const MgRelKeys *keys, TupleTableSlot *row, mg_key_stren
 	return mg_key_make(mgrepl_keys_row(keys, row, strength), strength);
 }
 
+bool
+mgrepl_keys_locked_by_content(const MgRelKeys *keys, TupleTableSlot *row)
+{
+	return keys->identity < 0 && mgrepl_keys_row_to_lock(keys, row, MG_KEY_UPDATE) ==
+		mgrepl_keys_row(keys, row, MG_KEY_UPDATE);
+}
+
 void
 mgrepl_keys_to_lock(MgRelKeys *keys, Relation rel, TupleTableSlot *old, TupleTableSlot *new,
 					bool evaluate, MgKeyList *list)

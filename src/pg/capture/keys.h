@@ -91,6 +91,7 @@ typedef struct MgKeyList
  */
 extern mg_key mgrepl_keys_row_to_lock(const MgRelKeys *keys, TupleTableSlot *row,
 									  mg_key_strength strength);
+extern bool mgrepl_keys_locked_by_content(const MgRelKeys *keys, TupleTableSlot *row);
 
 /*
  * Adds the keys that must be locked before a row is changed (pg/lock/row_locks.h).  "old" is NULL

@@ -19,12 +19,15 @@
 #define REPORT_MIN_MS	100
 
 static bool
-blocks(const LockInstanceData *other, const LockInstanceData *waiter)
+blocks(const LockInstanceData *other, const LockInstanceData *waiter, const LOCALLOCKTAG *ignored)
 {
 	LOCKMASK	modes = other->holdMask;
 
 	if (memcmp(&other->locktag, &waiter->locktag, sizeof(LOCKTAG)) != 0)
 		return false;
+	if (ignored != NULL && other->pid == MyProcPid &&
+		memcmp(&other->locktag, &ignored->lock, sizeof(LOCKTAG)) == 0)
+		modes &= ~LOCKBIT_ON(ignored->mode);
 	if (other->waitLockMode != NoLock && waiter->holdMask == 0 && other->waitStart != 0 &&
 		other->waitStart < waiter->waitStart)
 		modes |= LOCKBIT_ON(other->waitLockMode);
@@ -34,7 +37,7 @@ blocks(const LockInstanceData *other, const LockInstanceData *waiter)
 
 /* The PIDs, beginning with this session's.  A parallel query counts as its leader. */
 static List *
-find_waiters(void)
+find_waiters(const LOCALLOCKTAG *ignored)
 {
 	const LockData *all = GetLockStatusData();
 	const LockInstanceData *end = all->locks + all->nelements;
@@ -52,7 +55,7 @@ find_waiters(void)
 			if (lock->leaderPid != list_nth_int(pids, i))
 				continue;
 			foreach(cell, waiting)
-				if (blocks(lock, lfirst(cell)))
+				if (blocks(lock, lfirst(cell), ignored))
 					pids = list_append_unique_int(pids,
 												  ((LockInstanceData *) lfirst(cell))->leaderPid);
 		}
@@ -70,7 +73,7 @@ anybody_waits(void)
 }
 
 List *
-mgrepl_local_waiters(void)
+mgrepl_local_waiters(const LOCALLOCKTAG *ignored)
 {
 	MemoryContext scratch;
 	MemoryContext caller;
@@ -81,7 +84,7 @@ mgrepl_local_waiters(void)
 		return NIL;
 	scratch = AllocSetContextCreate(CurrentMemoryContext, "mgrepl waits", ALLOCSET_DEFAULT_SIZES);
 	caller = MemoryContextSwitchTo(scratch);
-	pids = find_waiters();
+	pids = find_waiters(ignored);
 	MemoryContextSwitchTo(caller);
 	for (int i = 0; i < list_length(pids); i++)
 	{
@@ -108,7 +111,7 @@ mgrepl_local_waits_for_ddl(TimestampTz since)
 		!TimestampDifferenceExceeds(Max(since, reported), now, Max(DeadlockTimeout, REPORT_MIN_MS)))
 		return;
 	reported = now;
-	procnos = lcons_int(MgMyProcno(), mgrepl_local_waiters());
+	procnos = lcons_int(MgMyProcno(), mgrepl_local_waiters(NULL));
 	SpinLockAcquire(&slot->mutex);
 	foreach(cell, procnos)
 		if (slot->n < MG_LOCK_SLOT_OPS - MG_LOCK_SLOT_RESERVE)

@@ -8,13 +8,15 @@
 
 #include "datatype/timestamp.h"
 #include "nodes/pg_list.h"
+#include "storage/lock.h"
 
 /*
  * The proc numbers of the sessions that wait for a heavyweight lock of this session, directly or
  * through others.  A place behind a conflicting request counts as a wait for that request.
- * The leader of a parallel query waits for its workers.
+ * The leader of a parallel query waits for its workers.  This process counts as not holding the
+ * lock "ignored", which can be NULL.
  */
-extern List *mgrepl_local_waiters(void);
+extern List *mgrepl_local_waiters(const LOCALLOCKTAG *ignored);
 
 /*
  * Call this repeatedly while the session waits for DDL of another node, or for a step of its own

@@ -413,6 +413,13 @@ mgrepl_ddl_wait_reindex(Node *parsetree)
 }
 
 void
+mgrepl_ddl_wait_alter_sequence(Node *parsetree)
+{
+	if (mgrepl_is_transparent())
+		wait_for(castNode(AlterSeqStmt, parsetree)->sequence, ShareRowExclusiveLock);
+}
+
+void
 mgrepl_ddl_wait_refresh(Node *parsetree)
 {
 	RefreshMatViewStmt *stmt = castNode(RefreshMatViewStmt, parsetree);

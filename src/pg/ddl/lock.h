@@ -46,6 +46,7 @@ extern void mgrepl_ddl_wait_drop(Node *parsetree);
 extern void mgrepl_ddl_wait_truncate(Node *parsetree);
 extern void mgrepl_ddl_wait_create_index(Node *parsetree);
 extern void mgrepl_ddl_wait_reindex(Node *parsetree);
+extern void mgrepl_ddl_wait_alter_sequence(Node *parsetree);
 extern void mgrepl_ddl_wait_refresh(Node *parsetree);
 
 /*

@@ -246,6 +246,7 @@ static const DdlStatementType statement_types[] = {
 	[T_AlterSeqStmt] = {
 		.what = DDL_REPLICATED,
 		.plan = mgrepl_ddl_plan_alter_sequence,
+		.wait = mgrepl_ddl_wait_alter_sequence,
 	},
 
 	/* Any kind of object */

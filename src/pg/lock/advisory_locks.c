@@ -185,26 +185,44 @@ hold_in_cluster(const Advisory *which, const LOCKTAG *tag)
 		mgrepl_hold_lock(kind_of(which), key_of(tag), mode, !which->tries);
 }
 
+/* Releases the local lock unless it gets the cluster's. */
 static bool
-hold_advisory(const Advisory *which, FunctionCallInfo fcinfo)
+extend_to_cluster(const Advisory *which, const LOCALLOCKTAG *local, bool is_new)
 {
 	volatile bool held = false;
-	LOCKTAG		tag;
 
-	set_advisory_tag(&tag, which, fcinfo);
-	if (LockAcquire(&tag, mode_of(which), which->of_session, which->tries) == LOCKACQUIRE_NOT_AVAIL)
-		return false;
+	mgrepl_lock_provisional = is_new ? local : NULL;
 	PG_TRY();
 	{
-		held = hold_in_cluster(which, &tag);
+		held = hold_in_cluster(which, &local->lock);
 	}
 	PG_FINALLY();
 	{
+		mgrepl_lock_provisional = NULL;
 		if (!held)
-			(void) LockRelease(&tag, mode_of(which), which->of_session);
+			(void) LockRelease(&local->lock, local->mode, which->of_session);
 	}
 	PG_END_TRY();
 	return held;
+}
+
+/* A request that has yielded goes to the end of the local queue. */
+static bool
+hold_advisory(const Advisory *which, FunctionCallInfo fcinfo)
+{
+	LOCALLOCKTAG local = {.mode = mode_of(which)};
+
+	set_advisory_tag(&local.lock, which, fcinfo);
+	do
+	{
+		LockAcquireResult result = LockAcquire(&local.lock, local.mode, which->of_session,
+											   which->tries);
+
+		if (result != LOCKACQUIRE_NOT_AVAIL &&
+			extend_to_cluster(which, &local, result == LOCKACQUIRE_OK))
+			return true;
+	} while (!which->tries);
+	return false;
 }
 
 /* The mode may have changed since the lock was taken. */

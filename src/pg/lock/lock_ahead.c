@@ -17,6 +17,7 @@
 #include "utils/snapmgr.h"
 
 #include "pg/lock/lock_ahead.h"
+#include "pg/lock/partition_wait.h"
 #include "pg/lock/row_locks.h"
 #include "pg/submit/lock_request.h"
 
@@ -39,6 +40,7 @@ typedef struct Ahead
 	ExecProcNodeMtd next_row;	/* the wrapped function */
 	Stage		stage;
 	uint64		round_trips;	/* of the session, before the last batch */
+	MgLockedPartitions partitions;
 
 	MemoryContext context;		/* of the batch */
 	int			n;
@@ -196,9 +198,8 @@ find_statement(const PlanState *source)
 }
 
 static TupleTableSlot *
-next_row(PlanState *source)
+next_of_batch(Ahead *ahead, PlanState *source)
 {
-	Ahead	   *ahead = find_statement(source);
 	uint64		round_trips = mgrepl_lock_round_trips - ahead->round_trips;
 
 	if (ahead->stage == AHEAD_UNDECIDED && round_trips >= ROUND_TRIPS_MIN)
@@ -210,9 +211,23 @@ next_row(PlanState *source)
 	return ahead->stage == AHEAD_AT_END ? NULL : ahead->next_row(source);
 }
 
+static TupleTableSlot *
+next_row(PlanState *source)
+{
+	Ahead	   *ahead = find_statement(source);
+	TupleTableSlot *row = next_of_batch(ahead, source);
+
+	if (ahead->modify->operation == CMD_INSERT && !TupIsNull(row))
+		mgrepl_partition_wait(&ahead->partitions, ahead->modify, row);
+	mgrepl_row_locks_skips_conflicts =
+		((ModifyTable *) ahead->modify->ps.plan)->onConflictAction == ONCONFLICT_NOTHING;
+	return row;
+}
+
 static void
 statement_ends(void *arg)
 {
+	mgrepl_row_locks_skips_conflicts = false;
 	dlist_delete(&((Ahead *) arg)->link);
 }
 

@@ -12,6 +12,7 @@
 #include "catalog/pg_inherits.h"
 #include "commands/defrem.h"
 #include "miscadmin.h"
+#include "nodes/makefuncs.h"
 #include "utils/acl.h"
 #include "utils/inval.h"
 #include "utils/lsyscache.h"
@@ -21,24 +22,30 @@
 #include "pg/submit/held_locks.h"
 #include "pg/util/compat.h"
 
-/* A role must not wait in the queue of a table that PostgreSQL would refuse or skip for it. */
+/* No relation has this OID, so PostgreSQL skips it. */
+#define NO_RELATION		1
+
+/*
+ * Unless "wait", returns false if another node holds a conflicting lock.  A role must not wait in
+ * the queue of a table that PostgreSQL would refuse or skip for it.
+ */
 static bool
-is_contested(Oid relid, uint64 *key)
+await_table(Oid relid, mg_lock_mode mode, bool wait)
 {
-	*key = mgrepl_table_lock_key(relid);
-	return *key != 0 && mgrepl_lock_meets_strong(*key, MG_LOCK_SHARE_UPDATE_EXCLUSIVE) &&
-		MgMayMaintain(relid, GetUserId());
+	uint64		key = mgrepl_table_lock_key(relid);
+	bool		is_free;
+
+	if (key == 0 || !mgrepl_lock_meets_strong(key, mode) || !MgMayMaintain(relid, GetUserId()))
+		return true;
+	is_free = mgrepl_await_table(key, mode, wait);
+	AcceptInvalidationMessages();
+	return is_free;
 }
 
 static void
 wait_for_table(Oid relid)
 {
-	uint64		key;
-
-	if (!is_contested(relid, &key))
-		return;
-	mgrepl_await_table(key, MG_LOCK_SHARE_UPDATE_EXCLUSIVE);
-	AcceptInvalidationMessages();
+	(void) await_table(relid, MG_LOCK_SHARE_UPDATE_EXCLUSIVE, true);
 }
 
 static List *
@@ -73,29 +80,106 @@ tables_of_schema(Oid schema)
 	return relids;
 }
 
-static void
-wait_for_reindex(const ReindexStmt *stmt)
+static List *
+reindexed_tables(const ReindexStmt *stmt)
 {
 	Oid			relid = stmt->relation != NULL ?
 		RangeVarGetRelid(stmt->relation, NoLock, true) : InvalidOid;
-	ListCell   *cell;
 
 	if (OidIsValid(relid))
-		wait_for_tree(stmt->kind == REINDEX_OBJECT_INDEX ? IndexGetRelation(relid, true) : relid);
-	else if (stmt->kind == REINDEX_OBJECT_SCHEMA)
-		foreach(cell, tables_of_schema(get_namespace_oid(stmt->name, true)))
-			wait_for_table(lfirst_oid(cell));
+		return with_partitions(stmt->kind == REINDEX_OBJECT_INDEX ?
+							   IndexGetRelation(relid, true) : relid);
+	return stmt->kind == REINDEX_OBJECT_SCHEMA ?
+		tables_of_schema(get_namespace_oid(stmt->name, true)) : NIL;
+}
+
+static void
+wait_for_reindex(const ReindexStmt *stmt)
+{
+	ListCell   *cell;
+
+	foreach(cell, reindexed_tables(stmt))
+		wait_for_table(lfirst_oid(cell));
+}
+
+void
+mgrepl_maintenance_wait_for_users(const ReindexStmt *stmt)
+{
+	ListCell   *cell;
+
+	if (!mgrepl_held_locks_apply())
+		return;
+	foreach(cell, reindexed_tables(stmt))
+	{
+		uint64		key = mgrepl_table_lock_key(lfirst_oid(cell));
+
+		if (key != 0 && MgMayMaintain(lfirst_oid(cell), GetUserId()))
+			mgrepl_await_lockers(key);
+	}
 }
 
 static bool
-skips_locked(const VacuumStmt *stmt)
+has_option(const VacuumStmt *stmt, const char *name)
 {
 	ListCell   *cell;
 
 	foreach(cell, stmt->options)
-		if (strcmp(lfirst_node(DefElem, cell)->defname, "skip_locked") == 0)
+		if (strcmp(lfirst_node(DefElem, cell)->defname, name) == 0)
 			return defGetBoolean(lfirst(cell));
 	return false;
+}
+
+static bool
+is_locked(Oid relid)
+{
+	return !await_table(relid, MG_LOCK_SHARE_UPDATE_EXCLUSIVE, false);
+}
+
+/*
+ * Returns the entries that replace "named".  PostgreSQL does not expand an entry that has an OID.
+ * As on one server, only a named table is skipped with a warning, and ANALYZE of a parent waits
+ * until it can read all children.
+ */
+static List *
+without_locked(const VacuumStmt *stmt, VacuumRelation *named)
+{
+	Oid			relid = OidIsValid(named->oid) ? InvalidOid :
+		RangeVarGetRelid(named->relation, NoLock, true);
+	List	   *entries = NIL;
+	ListCell   *cell;
+
+	if (!OidIsValid(relid))
+		return list_make1(named);
+	if (is_locked(relid))
+	{
+		ereport(WARNING,
+				(errcode(ERRCODE_LOCK_NOT_AVAILABLE),
+				 errmsg("skipping %s of \"%s\" --- lock not available",
+						stmt->is_vacuumcmd ? "vacuum" : "analyze", named->relation->relname)));
+		return list_make1(makeVacuumRelation(NULL, NO_RELATION, NIL));
+	}
+	if (!stmt->is_vacuumcmd || has_option(stmt, "analyze"))
+		foreach(cell, find_all_inheritors(relid, NoLock, NULL))
+			(void) await_table(lfirst_oid(cell), MG_LOCK_ACCESS_SHARE, true);
+	if (get_rel_relkind(relid) != RELKIND_PARTITIONED_TABLE || !named->relation->inh)
+		return list_make1(named);
+	foreach(cell, with_partitions(relid))
+		if (lfirst_oid(cell) == relid || !is_locked(lfirst_oid(cell)))
+			entries = lappend(entries,
+							  makeVacuumRelation(lfirst_oid(cell) == relid ? named->relation : NULL,
+												 lfirst_oid(cell), named->va_cols));
+	return entries;
+}
+
+static void
+skip_locked(VacuumStmt *stmt)
+{
+	List	   *entries = NIL;
+	ListCell   *cell;
+
+	foreach(cell, stmt->rels)
+		entries = list_concat(entries, without_locked(stmt, lfirst_node(VacuumRelation, cell)));
+	stmt->rels = entries;
 }
 
 /* A table that is dropped during the wait keeps its OID in the list, so PostgreSQL skips it. */
@@ -127,10 +211,13 @@ mgrepl_maintenance_wait(PlannedStmt *statement)
 
 	if (!mgrepl_held_locks_apply() || !mgrepl_lock_any_strong())
 		return statement;
-	if (IsA(command, VacuumStmt) && !skips_locked((VacuumStmt *) command))
+	if (IsA(command, VacuumStmt))
 	{
 		statement = copyObject(statement);
-		wait_for_vacuum((VacuumStmt *) statement->utilityStmt);
+		if (has_option((VacuumStmt *) command, "skip_locked"))
+			skip_locked((VacuumStmt *) statement->utilityStmt);
+		else
+			wait_for_vacuum((VacuumStmt *) statement->utilityStmt);
 	}
 	else if (IsA(command, ReindexStmt))
 		wait_for_reindex((ReindexStmt *) command);

@@ -23,6 +23,8 @@
 #include "pg/submit/held_locks.h"
 #include "pg/util/compat.h"
 
+bool		mgrepl_row_locks_skips_conflicts = false;
+
 static TableAmRoutine heap;		/* the callbacks that were replaced */
 
 /* The locks before the last speculative insertion; an index function may insert, too. */
@@ -35,6 +37,7 @@ typedef struct Work
 	Relation	rel;
 	MgRelKeys  *keys;
 	MgKeyList	list;
+	bool		by_content;		/* the first key names an existing row by its content */
 	MemoryContext context;
 	MemoryContext caller;
 } Work;
@@ -82,11 +85,27 @@ begin_work(Work *work, Relation rel, bool only_inserts)
 	return true;
 }
 
+/*
+ * FOR KEY SHARE permits updates, and a name made from the content changes with them.  So it also
+ * locks all such rows of the table against FOR UPDATE and deletion.  These two modes conflict with
+ * each other, but neither conflicts with itself.
+ */
+static bool
+lock_keyless_rows(uint64 table, mg_key_strength strength, bool wait)
+{
+	if (strength == MG_KEY_KEY_SHARE)
+		return mgrepl_hold_row_key(table, table, MG_LOCK_ROW_EXCLUSIVE, wait);
+	return strength != MG_KEY_UPDATE || mgrepl_hold_row_key(table, table, MG_LOCK_SHARE, wait);
+}
+
 static bool
 hold(Work *work, mg_lock_mode table_mode, bool wait)
 {
-	return mgrepl_hold_rows(mgrepl_keys_table(work->keys), table_mode, work->list.keys,
-							work->list.n, wait);
+	uint64		table = mgrepl_keys_table(work->keys);
+
+	return mgrepl_hold_rows(table, table_mode, work->list.keys, work->list.n, wait) &&
+		(!work->by_content ||
+		 lock_keyless_rows(table, mg_key_get_strength(work->list.keys[0]), wait));
 }
 
 static void
@@ -128,7 +147,10 @@ lock_change(Relation rel, ItemPointer tid, TupleTableSlot *new_row)
 		return;
 	old_row = table_slot_create(rel, NULL);
 	if (table_tuple_fetch_row_version(rel, tid, SnapshotAny, old_row))
+	{
 		mgrepl_keys_to_lock(work.keys, rel, old_row, new_row, true, &work.list);
+		work.by_content = work.list.n > 0 && mgrepl_keys_locked_by_content(work.keys, old_row);
+	}
 	ExecDropSingleTupleTableSlot(old_row);
 	hold_and_end(&work);
 }
@@ -215,6 +237,49 @@ delete_row(Relation rel, ItemPointer tid, CommandId command, Snapshot snapshot, 
 											 changes_partition), mark);
 }
 
+/* Returns false if the row needs no lock. */
+static bool
+wait_for_deletion(Relation rel, TupleTableSlot *row)
+{
+	uint32		mark = mgrepl_held_locks_mark();
+	Work		work;
+	mg_key		key;
+
+	if (!begin_work(&work, rel, true))
+		return false;
+	key = mgrepl_keys_row_to_lock(work.keys, row, MG_KEY_KEY_SHARE);
+	if (key != 0)
+		(void) mgrepl_hold_row_key(mgrepl_keys_table(work.keys), mg_key_get_hash(key),
+								   MG_LOCK_ACCESS_SHARE, true);
+	end_work(&work);
+	mgrepl_held_rows_release(mark);
+	return true;
+}
+
+/*
+ * ON CONFLICT looks for the existing row with a dirty snapshot.  So does the uniqueness check of a
+ * B-tree, but that holds a buffer lock, which holds off interrupts.  After a wait, the chain of row
+ * versions is read again from its start.
+ */
+static bool
+fetch_by_index(struct IndexFetchTableData *scan, ItemPointer tid, Snapshot snapshot,
+			   TupleTableSlot *row, bool *call_again, bool *all_dead)
+{
+	ItemPointerData start;
+
+	if (likely(!mgrepl_row_locks_skips_conflicts) || snapshot->snapshot_type != SNAPSHOT_DIRTY ||
+		*call_again || !INTERRUPTS_CAN_BE_PROCESSED())
+		return heap.index_fetch_tuple(scan, tid, snapshot, row, call_again, all_dead);
+	start = *tid;
+	if (!heap.index_fetch_tuple(scan, tid, snapshot, row, call_again, all_dead))
+		return false;
+	if (!wait_for_deletion(scan->rel, row))
+		return true;
+	*tid = start;
+	*call_again = false;
+	return heap.index_fetch_tuple(scan, tid, snapshot, row, call_again, all_dead);
+}
+
 /* ---- locking ---- */
 
 static mg_key_strength
@@ -236,7 +301,7 @@ strength_of(LockTupleMode mode)
 
 /* Returns 0 if the row has been deleted, or if no other node can find it. */
 static mg_key
-key_of_newest(const Work *work, ItemPointerData tid, mg_key_strength strength)
+key_of_newest(Work *work, ItemPointerData tid, mg_key_strength strength)
 {
 	TupleTableSlot *row = table_slot_create(work->rel, NULL);
 	bool		found = table_tuple_fetch_row_version(work->rel, &tid, SnapshotSelf, row);
@@ -251,6 +316,7 @@ key_of_newest(const Work *work, ItemPointerData tid, mg_key_strength strength)
 		found = table_tuple_fetch_row_version(work->rel, &tid, SnapshotSelf, row);
 	}
 	key = found ? mgrepl_keys_row_to_lock(work->keys, row, strength) : 0;
+	work->by_content = key != 0 && mgrepl_keys_locked_by_content(work->keys, row);
 	ExecDropSingleTupleTableSlot(row);
 	return key;
 }
@@ -319,5 +385,6 @@ mgrepl_row_locks_install(void)
 	ours.tuple_update = update_row;
 	ours.tuple_delete = delete_row;
 	ours.tuple_lock = lock_row;
+	ours.index_fetch_tuple = fetch_by_index;
 	mgrepl_heap_callbacks_replace(&ours);
 }

@@ -18,6 +18,12 @@
 /* From _PG_init */
 extern void mgrepl_row_locks_install(void);
 
+/*
+ * True while ON CONFLICT DO NOTHING processes a row.  It then waits for another node's deletion of
+ * the existing row.  A wrong value costs only that wait, or a round trip.
+ */
+extern bool mgrepl_row_locks_skips_conflicts;
+
 /* Are the rows of this table locked in the cluster now? */
 extern bool mgrepl_row_locks_apply(Relation rel);
 

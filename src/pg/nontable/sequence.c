@@ -50,11 +50,13 @@
 #include "pg/nontable/sequence_unlogged.h"
 #include "pg/patch/builtins.h"
 #include "pg/submit/durability.h"
+#include "pg/submit/held_locks.h"
 #include "pg/submit/retry.h"
 #include "pg/util/compat.h"
 #include "pg/util/guc.h"
 #include "pg/writeset/capture_event.h"
 #include "pg/writeset/ddl_inside.h"
+#include "pg/writeset/key_hash.h"
 #include "pg/writeset/ready.h"
 
 /* What this session knows of a sequence that it has used. */
@@ -144,6 +146,9 @@ open_sequence(Drawn *seq)
 	{
 		ResourceOwner owner = CurrentResourceOwner;
 
+		if (mgrepl_held_locks_apply() && get_rel_relkind(seq->relid) == RELKIND_SEQUENCE &&
+			get_rel_persistence(seq->relid) == RELPERSISTENCE_PERMANENT)
+			(void) mgrepl_hold_lock(MG_LOCK_TABLE, mg_key_get_hash(mgrepl_ddl_table_key(seq->relid)), MG_LOCK_ROW_EXCLUSIVE, true);
 		CurrentResourceOwner = TopTransactionResourceOwner;
 		LockRelationOid(seq->relid, RowExclusiveLock);
 		CurrentResourceOwner = owner;

@@ -254,15 +254,23 @@ request_rows(Batch *batch)
 	return check_result(result, MG_LOCK_ROW);
 }
 
+static mg_lock_mode
+mode_of_row(mg_key key)
+{
+	static const mg_lock_mode modes[] = {
+		[MG_KEY_KEY_SHARE] = MG_LOCK_ROW_SHARE,
+		[MG_KEY_SHARE] = MG_LOCK_SHARE,
+		[MG_KEY_NO_KEY_UPDATE] = MG_LOCK_SHARE_ROW_EXCLUSIVE,
+		[MG_KEY_UPDATE] = MG_LOCK_EXCLUSIVE,
+	};
+
+	return modes[mg_key_get_strength(key)];
+}
+
+/* A row that is locked FOR UPDATE is deleted without a second request. */
 bool
 mgrepl_hold_rows(uint64 table, mg_lock_mode mode, const mg_key *row_keys, int n, bool wait)
 {
-	static const mg_lock_mode modes[] = {
-		[MG_KEY_KEY_SHARE] = MG_LOCK_ACCESS_SHARE,
-		[MG_KEY_SHARE] = MG_LOCK_ROW_SHARE,
-		[MG_KEY_NO_KEY_UPDATE] = MG_LOCK_EXCLUSIVE,
-		[MG_KEY_UPDATE] = MG_LOCK_ACCESS_EXCLUSIVE,
-	};
 	Batch		batch;
 
 	batch.n = 0;
@@ -274,13 +282,30 @@ mgrepl_hold_rows(uint64 table, mg_lock_mode mode, const mg_key *row_keys, int n,
 	for (int i = 0; i < n; i++)
 	{
 		HeldKey    *row = enter(&keys, (LockName) {mg_key_get_hash(row_keys[i]), MG_LOCK_ROW, 0});
-		mg_lock_mode row_mode = modes[mg_key_get_strength(row_keys[i])];
+		mg_lock_mode row_mode = mode_of_row(row_keys[i]);
+		bool		writes_key = row_mode == MG_LOCK_EXCLUSIVE && mode == MG_LOCK_ROW_EXCLUSIVE;
 
 		if (!holds_at_least(row, row_mode))
-			add_to_batch(&batch, row, row_mode, wait);
+			add_to_batch(&batch, row, writes_key ? MG_LOCK_ACCESS_EXCLUSIVE : row_mode, wait);
 		if (batch.n == MG_LOCK_REQUEST_MAX && !request_rows(&batch))
 			return false;
 	}
+	return request_rows(&batch);
+}
+
+bool
+mgrepl_hold_row_key(uint64 table, uint64 key, mg_lock_mode mode, bool wait)
+{
+	HeldKey    *row = enter(&keys, (LockName) {key, MG_LOCK_ROW, 0});
+	Batch		batch;
+
+	batch.n = 0;
+	batch.table = enter(&keys, (LockName) {table, MG_LOCK_TABLE, 0});
+	if (needs_no_row_locks(batch.table) || covers(row, mode))
+		return true;
+	if (!covers(batch.table, MG_LOCK_ROW_SHARE))
+		add_to_batch(&batch, batch.table, MG_LOCK_ROW_SHARE, true);
+	add_to_batch(&batch, row, mode, wait);
 	return request_rows(&batch);
 }
 
@@ -321,13 +346,26 @@ mgrepl_holds_table(uint64 table, mg_lock_mode mode)
 	return held != NULL && covers(held, mode);
 }
 
-void
-mgrepl_await_table(uint64 table, mg_lock_mode mode)
+bool
+mgrepl_await_table(uint64 table, mg_lock_mode mode, bool wait)
 {
 	uint32		mark = n_held;
+	bool		granted = mgrepl_hold_lock(MG_LOCK_TABLE, table, mode, wait);
 
-	(void) mgrepl_hold_lock(MG_LOCK_TABLE, table, mode, true);
 	pop_to(mark);
+	return granted;
+}
+
+void
+mgrepl_await_lockers(uint64 table)
+{
+	mg_lock_op	barrier = {.kind = MG_LOCK_TABLE,.mode = MG_LOCK_ACCESS_EXCLUSIVE,
+	.flags = MG_LOCK_BARRIER,.key = table,.table = table};
+	MgLockResult result = mgrepl_lock_request(&barrier, 1);
+
+	if (result == MG_LOCK_RESULT_GRANTED)
+		mgrepl_lock_release_from(barrier.tag);
+	(void) check_result(result, MG_LOCK_TABLE);
 }
 
 bool
@@ -341,8 +379,9 @@ mgrepl_locked_after(uint64 table, uint64 hash, uint64 seqno)
 {
 	const HeldKey *key = find(keys, (LockName) {mg_key_get_hash(hash), MG_LOCK_ROW, 0});
 
-	if (!holds_at_least(key, MG_LOCK_EXCLUSIVE))
-		key = find(keys, (LockName) {mg_key_get_hash(table), MG_LOCK_TABLE, 0});
+	if (holds_at_least(key, MG_LOCK_SHARE_ROW_EXCLUSIVE))
+		return key->committed >= seqno;
+	key = find(keys, (LockName) {mg_key_get_hash(table), MG_LOCK_TABLE, 0});
 	return holds_at_least(key, MG_LOCK_EXCLUSIVE) && key->committed >= seqno;
 }
 

@@ -27,6 +27,9 @@ extern bool mgrepl_held_locks_apply(void);
  */
 extern bool mgrepl_hold_rows(uint64 table, mg_lock_mode mode, const mg_key *keys, int n, bool wait);
 
+/* The same for one key in the name space of rows, in any mode */
+extern bool mgrepl_hold_row_key(uint64 table, uint64 key, mg_lock_mode mode, bool wait);
+
 /* Locks a table or an advisory key.  Unless "wait", returns false if another node holds it. */
 extern bool mgrepl_hold_lock(mg_lock_kind kind, uint64 key, mg_lock_mode mode, bool wait);
 
@@ -34,8 +37,11 @@ extern bool mgrepl_hold_lock(mg_lock_kind kind, uint64 key, mg_lock_mode mode, b
 extern void mgrepl_hold_table_if_free(uint64 table, mg_lock_mode mode);
 extern bool mgrepl_holds_table(uint64 table, mg_lock_mode mode);
 
-/* Waits until the table lock is granted, and releases it at once. */
-extern void mgrepl_await_table(uint64 table, mg_lock_mode mode);
+/* As mgrepl_hold_lock(), but releases the lock at once. */
+extern bool mgrepl_await_table(uint64 table, mg_lock_mode mode, bool wait);
+
+/* Waits for the transactions that use the table on other nodes now.  Keeps nobody waiting. */
+extern void mgrepl_await_lockers(uint64 table);
 
 /* Advisory locks of the session are counted, as in PostgreSQL. */
 extern bool mgrepl_hold_session_lock(mg_lock_kind kind, uint64 key, mg_lock_mode mode, bool wait);

@@ -31,6 +31,7 @@
 
 int			mgrepl_lock_wait_limit_ms = 0;
 uint64		mgrepl_lock_round_trips = 0;
+const LOCALLOCKTAG *mgrepl_lock_provisional = NULL;
 
 static MgLockSlot *slot = NULL;
 static bool is_fenced = false;
@@ -174,6 +175,7 @@ is_leased(const mg_lock_op *locks, int n, uint64 *after)
 	bool		has_rows = locks[n - 1].kind == MG_LOCK_ROW;
 
 	if (mg_lock_is_fenced(locks[0].kind) || mg_lock_is_strong(&locks[0]) ||
+		(locks[0].flags & MG_LOCK_BARRIER) != 0 ||
 		(locks[0].kind == MG_LOCK_TABLE &&
 		 (pg_atomic_read_u32(&lease->strong_modes) & mg_lock_conflicts(locks[0].mode)) != 0) ||
 		(has_rows && pg_atomic_read_u64(&lease->table) != locks[0].table))
@@ -241,16 +243,21 @@ runs_ddl(int procno)
 static void
 ask_for_deadlock_check(void)
 {
-	List	   *blocked = mgrepl_local_waiters();
+	List	   *blocked = mgrepl_local_waiters(NULL);
+	List	   *hard = blocked != NIL && mgrepl_lock_provisional != NULL ?
+		mgrepl_local_waiters(mgrepl_lock_provisional) : list_copy(blocked);
 	bool		delays_ddl = mgrepl_reservation_exists();
 	ListCell   *cell;
 
 	foreach(cell, blocked)
 	{
-		send_op((mg_lock_op) {.type = MG_LOCK_BLOCKS,.value = lfirst_int(cell)});
+		uint8		flags = list_member_int(hard, lfirst_int(cell)) ? 0 : MG_LOCK_SOFT;
+
+		send_op((mg_lock_op) {.type = MG_LOCK_BLOCKS,.flags = flags,.value = lfirst_int(cell)});
 		delays_ddl = delays_ddl || runs_ddl(lfirst_int(cell));
 	}
 	send_op((mg_lock_op) {.type = MG_LOCK_CHECK,.value = delays_ddl});
+	list_free(hard);
 	list_free(blocked);
 }
 
@@ -297,6 +304,8 @@ wait_for_answer(Request *request)
 		request->after = answer.value;
 	else if (answer.value == MG_LOCK_FULL)
 		request->result = MG_LOCK_RESULT_FULL;
+	else if (answer.value == MG_LOCK_YIELD)
+		request->result = MG_LOCK_RESULT_BUSY;
 	else
 		request->result = answer.value == MG_LOCK_BUSY ?
 			MG_LOCK_RESULT_BUSY : MG_LOCK_RESULT_DEADLOCK;

@@ -9,6 +9,8 @@
 
 #include "postgres.h"
 
+#include "storage/lock.h"
+
 #include "core/lock/op.h"
 
 #define MG_LOCK_REQUEST_MAX		129		/* a table and 128 rows */
@@ -19,7 +21,7 @@
 typedef enum MgLockResult
 {
 	MG_LOCK_RESULT_GRANTED = 0,
-	MG_LOCK_RESULT_BUSY,		/* only with MG_LOCK_NOWAIT or MG_LOCK_IF_FREE */
+	MG_LOCK_RESULT_BUSY,		/* with MG_LOCK_NOWAIT, MG_LOCK_IF_FREE or a provisional lock */
 	MG_LOCK_RESULT_DEADLOCK,
 	MG_LOCK_RESULT_FULL,		/* this node has too many locks */
 	MG_LOCK_RESULT_UNAVAILABLE	/* a member runs a release without the service */
@@ -31,6 +33,12 @@ typedef enum MgLockResult
  * are granted, the commits of their earlier holders are visible.
  */
 extern MgLockResult mgrepl_lock_request(mg_lock_op *locks, int n);
+
+/*
+ * If not NULL, a local lock that was taken only for the request.  If giving it up resolves a
+ * deadlock, the request ends as busy; the caller must then release that lock and start again.
+ */
+extern const LOCALLOCKTAG *mgrepl_lock_provisional;
 
 /* If not 0, a limit for the wait that applies beside lock_timeout, in milliseconds */
 extern int	mgrepl_lock_wait_limit_ms;
