@@ -185,7 +185,14 @@ hold_in_cluster(const Advisory *which, const LOCKTAG *tag)
 		mgrepl_hold_lock(kind_of(which), key_of(tag), mode, !which->tries);
 }
 
-/* Releases the local lock unless it gets the cluster's. */
+static void
+end_request(const Advisory *which, const LOCALLOCKTAG *local, bool held)
+{
+	mgrepl_lock_provisional = NULL;
+	if (!held)
+		(void) LockRelease(&local->lock, local->mode, which->of_session);
+}
+
 static bool
 extend_to_cluster(const Advisory *which, const LOCALLOCKTAG *local, bool is_new)
 {
@@ -196,13 +203,13 @@ extend_to_cluster(const Advisory *which, const LOCALLOCKTAG *local, bool is_new)
 	{
 		held = hold_in_cluster(which, &local->lock);
 	}
-	PG_FINALLY();
+	PG_CATCH();
 	{
-		mgrepl_lock_provisional = NULL;
-		if (!held)
-			(void) LockRelease(&local->lock, local->mode, which->of_session);
+		end_request(which, local, false);
+		PG_RE_THROW();
 	}
 	PG_END_TRY();
+	end_request(which, local, held);
 	return held;
 }
 
