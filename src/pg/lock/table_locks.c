@@ -31,7 +31,8 @@ mgrepl_table_lock_key(Oid relid)
 	if (relid < FirstNormalObjectId || !mgrepl_held_locks_apply())
 		return 0;
 	kind = get_rel_relkind(relid);
-	if ((kind != RELKIND_RELATION && kind != RELKIND_PARTITIONED_TABLE && kind != RELKIND_SEQUENCE) ||
+	if ((kind != RELKIND_RELATION && kind != RELKIND_PARTITIONED_TABLE &&
+		 kind != RELKIND_SEQUENCE) ||
 		get_rel_persistence(relid) != RELPERSISTENCE_PERMANENT)
 		return 0;
 	return mg_key_get_hash(mgrepl_ddl_table_key(relid));
