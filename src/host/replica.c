@@ -454,7 +454,9 @@ on_link(void *arg, int peer, bool up)
 {
 	mg_replica *r = arg;
 	mg_input	in = mg_replica_input(r, MG_IN_LINK);
+	const mg_known_peer *answerer = mg_transport_answerer(r->transport, peer);
 
+	in.text = answerer != NULL ? answerer->name : NULL;
 	in.peer = peer;
 	in.up = up;
 	mg_replica_step(r, &in);
@@ -505,6 +507,15 @@ connect_peer(mg_replica *r, int peer, const char *address)
 	mg_transport_disconnect(r->transport, peer);
 	snprintf(text, sizeof(text), "could not connect to \"%s\"", address);
 	return tell(r, text);
+}
+
+/* Any known key can answer at an address, so the role is checked for each frame. */
+static void
+send_frame(mg_replica *r, const mg_effect *e, const char *bytes)
+{
+	uint32_t	barred = e->ok ? mg_transport_arbitrators(r->transport) : 0;
+
+	(void) mg_transport_send_many(r->transport, e->peers & ~barred, bytes, e->len);
 }
 
 static bool
@@ -652,12 +663,15 @@ carry_out(mg_replica *r, const mg_effect *e)
 	switch (e->type)
 	{
 		case MG_FX_CONNECT:
-			return connect_peer(r, e->peer, at);
+			if (!e->ok)
+				return connect_peer(r, e->peer, at);
+			mg_transport_redial(r->transport, e->peer);
+			return true;
 		case MG_FX_DISCONNECT:
 			mg_transport_disconnect(r->transport, e->peer);
 			return true;
 		case MG_FX_SEND:
-			(void) mg_transport_send_many(r->transport, e->peers, at, e->len);
+			send_frame(r, e, at);
 			return true;
 		case MG_FX_SAVE:
 			return r->state_path == NULL || mg_statefile_write(r->state_path, at, e->len) == MG_OK ||

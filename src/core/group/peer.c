@@ -10,6 +10,8 @@
 
 #include <stdio.h>
 
+#define ALL_DATA	(-1)
+
 /* One that cannot be right counts as not told. */
 void
 mg_read_sql_address(mg_reader *r, char *to, size_t cap)
@@ -64,6 +66,7 @@ peer_connect(mg_node *node, int i, const char *address)
 
 	snprintf(node->peers[i].address, sizeof(node->peers[i].address), "%s", address);
 	node->peers[i].link_lost = false;
+	node->peers[i].link.up = node->peers[i].link.wrong_key = false;
 	at = mg_fx_text(node, address);
 	e = mg_fx_add(node, MG_FX_CONNECT);
 	e->peer = i;
@@ -229,6 +232,7 @@ mg_peer_is_member(mg_node *node, int i, const mg_member *member)
 	if (p->kind != MG_PEER_MEMBER || p->member != member->id)
 	{
 		p->heard_us = p->progress_us = p->commit_us = node->now_us;
+		p->link.unanswered_us = 0;
 		p->pinned = 0;
 		p->desynced = false;
 		p->joined_at = 0;
@@ -331,9 +335,12 @@ log_reach(const mg_node *node)
 	return n < UINT32_MAX ? (uint32_t) n : UINT32_MAX;
 }
 
+/* For peer i, or with ALL_DATA for all data members. */
 static void
-frame_open(mg_node *node, mg_buf *frame)
+frame_open(mg_node *node, int i)
 {
+	mg_buf	   *frame = i == ALL_DATA ? &node->out_all : &node->peers[i].out;
+
 	if (frame->len == 0)
 	{
 		mg_frame_header h = {
@@ -348,6 +355,7 @@ frame_open(mg_node *node, mg_buf *frame)
 			.was = node->was
 		};
 
+		h.flags |= i == ALL_DATA ? MG_FRAME_TO_DATA : mg_link_begin_frame(node, i);
 		mg_frame_begin(frame, &h);
 	}
 }
@@ -355,7 +363,7 @@ frame_open(mg_node *node, mg_buf *frame)
 size_t
 mg_msg_all(mg_node *node, mg_msg_type type)
 {
-	frame_open(node, &node->out_all);
+	frame_open(node, ALL_DATA);
 	return mg_msg_begin(&node->out_all, type);
 }
 
@@ -363,12 +371,21 @@ size_t
 mg_msg_peer(mg_node *node, int i, mg_msg_type type)
 {
 	MG_ASSERT(i >= 0 && i < MG_PEERS_MAX && node->peers[i].kind != MG_PEER_NONE);
-	frame_open(node, &node->peers[i].out);
+	frame_open(node, i);
+	mg_link_note_message(node, i, type);
 	return mg_msg_begin(&node->peers[i].out, type);
 }
 
+/* Even an empty frame carries a receipt. */
+void
+mg_peers_tick(mg_node *node)
+{
+	for (uint32_t due = mg_links_tick(node); due != 0; due &= due - 1)
+		frame_open(node, __builtin_ctz(due));
+}
+
 static void
-frame_send(mg_node *node, mg_buf *frame, uint32_t mask)
+frame_send(mg_node *node, mg_buf *frame, uint32_t mask, bool has_data)
 {
 	if (frame->len == 0)
 		return;
@@ -382,6 +399,7 @@ frame_send(mg_node *node, mg_buf *frame, uint32_t mask)
 		mg_buf_put(&node->fx->bytes, frame->data, frame->len);
 		e = mg_fx_add(node, MG_FX_SEND);
 		e->peers = mask;
+		e->ok = has_data;
 		e->at = at;
 		e->len = frame->len;
 	}
@@ -400,10 +418,10 @@ mg_send_frames(mg_node *node)
 			mask |= UINT32_C(1) << i;
 
 	/* Payloads and orders first: answers to single peers may refer to them. */
-	frame_send(node, &node->out_all, mask);
+	frame_send(node, &node->out_all, mask, true);
 	for (int i = 0; i < MG_PEERS_MAX; i++)
 		if (node->peers[i].kind != MG_PEER_NONE)
-			frame_send(node, &node->peers[i].out, UINT32_C(1) << i);
+			frame_send(node, &node->peers[i].out, UINT32_C(1) << i, node->peers[i].link.out_has_data);
 }
 
 void
@@ -496,7 +514,7 @@ mg_put_ack(mg_node *node)
 					mg_msg_end(&node->peers[i].out, mark);
 				}
 				else if (node->peers[i].kind == MG_PEER_MEMBER && node->peers[i].role == MG_ROLE_DATA)
-					frame_open(node, &node->peers[i].out);
+					frame_open(node, i);
 		}
 		else
 		{

@@ -44,6 +44,7 @@ struct mg_keyring
 	void		(*log) (const char *line);
 	bool		(*say) (void *arg, const char *line);
 	void	   *arg;
+	uint32_t	arbitrators;	/* slots whose last handshake was with an arbitrator's key */
 	attempt		peers[MG_TRANSPORT_PEERS_MAX];
 	remembered	remembered[MG_TRANSPORT_PEERS_MAX];
 	complaint	complaints[MG_TRANSPORT_PEERS_MAX];
@@ -56,6 +57,32 @@ static const char *
 key_of(const mg_keyring *k, int peer)
 {
 	return k->peers[peer].key < k->credentials.n ? k->credentials.known[k->peers[peer].key].key : "";
+}
+
+const mg_known_peer *
+mg_keyring_answerer(const mg_keyring *k, int peer)
+{
+	const attempt *slot = &k->peers[peer];
+
+	return slot->key < k->credentials.n && !slot->cut ? &k->credentials.known[slot->key] : NULL;
+}
+
+uint32_t
+mg_keyring_arbitrators(const mg_keyring *k)
+{
+	return k->arbitrators;
+}
+
+/* A key that was revoked during the handshake gets no data either. */
+static void
+note_role(mg_keyring *k, int peer)
+{
+	const mg_known_peer *known = mg_keyring_answerer(k, peer);
+
+	if (k->in_use && (known == NULL || known->role == MG_ROLE_ARBITRATOR))
+		k->arbitrators |= UINT32_C(1) << peer;
+	else
+		k->arbitrators &= ~(UINT32_C(1) << peer);
 }
 
 void
@@ -86,6 +113,8 @@ mg_keyring_know(mg_keyring *k, const mg_credentials *credentials)
 
 		slot->key = known != NULL ? (int) (known - k->credentials.known) : 0;
 		slot->cut = slot->endpoint[0] != '\0' && (slot->cut || known == NULL);	/* perhaps since the list before */
+		if (known != NULL && !slot->cut)
+			note_role(k, i);
 	}
 }
 
@@ -231,6 +260,7 @@ mg_keyring_linked(mg_keyring *k, int peer)
 	attempt    *slot = &k->peers[peer];
 	remembered *r = find_remembered(k, slot->endpoint);
 
+	note_role(k, peer);
 	k->complaints[peer].why = NULL;
 	slot->wrong_keys = slot->broken = 0;
 	if (r == NULL)

@@ -63,6 +63,10 @@ extern void mg_keyring_server(const mg_keyring *k, int peer, uint8_t key[MG_KEY_
 /* The handshake has succeeded. */
 extern void mg_keyring_linked(mg_keyring *k, int peer);
 
+/* As mg_transport_answerer and mg_transport_arbitrators; of use only for links that are up. */
+extern const mg_known_peer *mg_keyring_answerer(const mg_keyring *k, int peer);
+extern uint32_t mg_keyring_arbitrators(const mg_keyring *k);
+
 typedef enum mg_mishap
 {
 	MG_MISHAP_BROKEN = 0,		/* the connection has ended, and the key that was named is not the reason */

@@ -47,6 +47,7 @@ typedef struct peer_slot
 	int64_t		ask_at_us;		/* when the name is looked up anew */
 	int64_t		ask_pause_us;
 	bool		told;			/* the log says that the name cannot be looked up */
+	bool		doubted;		/* the next answer about the name also moves a link that is up */
 	bool		dialed;			/* false: not open, or no address is known yet */
 	bool		up;				/* as far as mg_transport_links has told */
 } peer_slot;
@@ -319,6 +320,22 @@ mg_transport_disconnect(mg_transport *t, int peer)
 	t->peers[peer] = (peer_slot) {0};
 }
 
+void
+mg_transport_redial(mg_transport *t, int peer)
+{
+	peer_slot  *slot = &t->peers[peer];
+
+	MG_ASSERT(peer >= 0 && peer < MG_TRANSPORT_PEERS_MAX);
+	if (slot->name[0] != '\0')
+	{
+		slot->doubted = true;
+		slot->ask_pause_us = 0;
+		ask(t, peer, mg_clock_monotonic_us());
+	}
+	if (slot->addresses.n > 0 && !dial(t, peer, (slot->current + 1) % slot->addresses.n))
+		run_timer(t, true);
+}
+
 static int
 find_address(const mg_host_addresses *list, const mg_host_address *address)
 {
@@ -328,7 +345,7 @@ find_address(const mg_host_addresses *list, const mg_host_address *address)
 	return -1;
 }
 
-/* What a name has become.  The link is touched only when it is down, and leads to where the name no longer is. */
+/* What a name has become.  The link is touched only when it is down or doubted, and leads to where the name no longer is. */
 static void
 take_addresses(mg_transport *t, int peer, const mg_host_addresses *found, int64_t now)
 {
@@ -337,8 +354,9 @@ take_addresses(mg_transport *t, int peer, const mg_host_addresses *found, int64_
 	bool		had = slot->dialed;
 	int			same = had ? find_address(found, &old) : -1;
 
-	if (same < 0 && slot->up)
+	if (same < 0 && slot->up && !slot->doubted)
 		return;					/* asked for again when it is lost */
+	slot->doubted = false;
 	slot->told = false;
 	slot->addresses = *found;
 	if (same >= 0)
@@ -352,7 +370,7 @@ take_addresses(mg_transport *t, int peer, const mg_host_addresses *found, int64_
 }
 
 static void
-take_answers(mg_transport *t, int64_t now)
+take_answers(mg_transport *t, int64_t now, mg_transport_link_cb cb, void *arg)
 {
 	mg_host_addresses found;
 	char		reason[MG_REASON_BYTES_MAX];
@@ -363,7 +381,13 @@ take_answers(mg_transport *t, int64_t now)
 		peer_slot  *slot = &t->peers[peer];
 
 		if (found.n > 0)
+		{
+			bool		was_up = slot->up;
+
 			take_addresses(t, peer, &found, now);
+			if (was_up && !slot->up)
+				cb(arg, peer, false);
+		}
 		else if (!slot->told)
 		{
 			slot->told = true;
@@ -465,7 +489,7 @@ mg_transport_links(mg_transport *t, mg_transport_link_cb cb, void *arg)
 		int64_t		now = mg_clock_monotonic_us();
 
 		t->names_due = false;
-		take_answers(t, now);
+		take_answers(t, now, cb, arg);
 		tend_names(t, now);
 	}
 }
@@ -521,6 +545,18 @@ const mg_known_peer *
 mg_transport_sender(const mg_transport *t)
 {
 	return t->plain != NULL ? mg_plain_sender(t->plain) : mg_zeromq_sender(t->zeromq);
+}
+
+const mg_known_peer *
+mg_transport_answerer(const mg_transport *t, int peer)
+{
+	return t->peers[peer].up ? mg_keyring_answerer(t->keyring, peer) : NULL;
+}
+
+uint32_t
+mg_transport_arbitrators(const mg_transport *t)
+{
+	return mg_keyring_arbitrators(t->keyring);
 }
 
 static bool

@@ -69,10 +69,22 @@ extern int	mg_transport_port(const mg_transport *transport);
  * pauses that grow from 1 to 30 s as long as it is down.  An address that is new
  * takes the old one's place; several are tried in turn, 1.5 s each, IPv4 first.  A
  * name that cannot be looked up keeps the address that it had.  A link that is up
- * is never touched.
+ * is touched only by mg_transport_redial.
  */
 extern mg_status mg_transport_connect(mg_transport *transport, int peer, const char *address) MG_MUST_USE;
 extern void mg_transport_disconnect(mg_transport *transport, int peer);
+
+/*
+ * The link does not reach its peer.  Replaces the connection, using the next address if the host
+ * has several, and looks the name up again.  The slot is down afterwards, which is not reported.
+ */
+extern void mg_transport_redial(mg_transport *transport, int peer);
+
+/* The key that has answered on a link that is up; NULL without keys.  Valid as mg_transport_sender. */
+extern const mg_known_peer *mg_transport_answerer(const mg_transport *transport, int peer);
+
+/* The links that are answered by an arbitrator's key, one bit for each.  Bits of links that are down mean nothing. */
+extern uint32_t mg_transport_arbitrators(const mg_transport *transport);
 
 /*
  * Sends a copy of the bytes.  MG_E_FULL, MG_E_NOT_FOUND (slot not open, or

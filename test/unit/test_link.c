@@ -1,0 +1,189 @@
+/*
+ * test_link.c - links that are up, but do not reach the intended node (core/link.h).
+ */
+#include "cluster.h"
+#include "seed.h"
+
+#define SECOND_US	1000000
+
+static void
+run_for(world *w, int64_t us, int load_percent)
+{
+	for (int64_t until = w->now + us; w->now < until;)
+		world_step(w, 1000, load_percent);
+}
+
+static int
+slot_of(world *w, int from, int to)
+{
+	return mg_peer_of_member(w->h[from].node, mg_node_self(w->h[to].node));
+}
+
+static void
+report_up(world *w, int from, int to, const char *key)
+{
+	feed(w, from, &(mg_input) {.type = MG_IN_LINK,.peer = slot_of(w, from, to),
+		 .up = true,.text = key});
+}
+
+/* Three nodes, of which node 0 leads. */
+static int
+begin(void **state)
+{
+	world	   *w = world_new(3, test_random());
+
+	bootstrap(w, 0);
+	join_and_wait(w, 1, 10, 0);
+	join_and_wait(w, 2, 10, 0);
+	run_for(w, SECOND_US / 10, 0);
+	for (int i = 0; i < w->n; i++)
+	{
+		w->h[i].dialed = 0;
+		report_up(w, i, (i + 1) % w->n, NULL);
+		report_up(w, i, (i + 2) % w->n, NULL);
+	}
+	*state = w;
+	return 0;
+}
+
+static int
+end(void **state)
+{
+	world_free(*state);
+	return 0;
+}
+
+static void
+healthy_links_are_left_alone(void **state)
+{
+	world	   *w = *state;
+
+	run_for(w, 8 * SECOND_US, 0);
+	assert_int_equal(w->h[0].dialed + w->h[1].dialed + w->h[2].dialed, 0);
+}
+
+static void
+a_dead_link_is_replaced_before_an_eviction(void **state)
+{
+	world	   *w = *state;
+	uint64_t	view = mg_node_view(w->h[0].node)->id;
+
+	w->h[2].connected[slot_of(w, 2, 0)] = -1;
+	run_for(w, 8 * SECOND_US, 0);
+	assert_int_equal(w->h[2].connected[slot_of(w, 2, 0)], 0);
+	assert_int_equal(w->h[2].dialed, 1);
+	assert_int_equal(mg_node_view(w->h[0].node)->id, view);
+}
+
+/* Both peers still get every frame that is for all members. */
+static void
+crossed_links_are_replaced(void **state)
+{
+	world	   *w = *state;
+
+	w->h[1].connected[slot_of(w, 1, 0)] = 2;
+	w->h[1].connected[slot_of(w, 1, 2)] = 0;
+	run_for(w, 4 * SECOND_US, 0);
+	assert_int_equal(w->h[1].connected[slot_of(w, 1, 0)], 0);
+	assert_int_equal(w->h[1].connected[slot_of(w, 1, 2)], 2);
+}
+
+static void
+a_wrong_key_shortens_the_wait(void **state)
+{
+	world	   *w = *state;
+
+	report_up(w, 1, 0, "n0");
+	report_up(w, 1, 2, "n0");
+	run_for(w, 3 * SECOND_US / 2, 0);
+	assert_int_equal(w->h[1].dialed, 1);
+}
+
+/* The leader asks node 1 to take over, on a link that reaches the given node. */
+static void
+hand_over(world *w, int reaches)
+{
+	mg_node    *leader = w->h[0].node;
+	int			i = slot_of(w, 0, 1);
+
+	w->h[0].connected[i] = reaches;
+	mg_msg_end(&leader->peers[i].out, mg_msg_peer(leader, i, MG_MSG_HANDOVER));
+	world_step(w, 10, 0);
+	w->h[0].connected[i] = 1;
+	run_for(w, SECOND_US / 2, 0);
+}
+
+static void
+a_message_for_another_node_is_ignored(void **state)
+{
+	world	   *w = *state;
+
+	hand_over(w, 2);
+	assert_int_equal(mg_node_leader(w->h[2].node), mg_node_self(w->h[0].node));
+	hand_over(w, 1);
+	assert_int_equal(mg_node_leader(w->h[2].node), mg_node_self(w->h[1].node));
+}
+
+/* Rewrites the frames of node 2 as release 1.2 would send them. */
+static void
+strip_new_flags(world *w)
+{
+	for (flying *f = w->frames; f < w->frames + w->n_frames; f++)
+		if (f->from == 2)
+		{
+			uint32_t	flags = mg_load_u32(f->bytes + 44);
+
+			mg_store_u32(f->bytes + 44, flags & (MG_FRAME_RECEIPT - 1) & ~MG_FRAME_BRANCH);
+			mg_store_u32(f->bytes + 12, mg_crc32c(0, f->bytes + 16, f->len - 16));
+		}
+}
+
+static void
+an_earlier_release_needs_no_receipts(void **state)
+{
+	world	   *w = *state;
+
+	for (int64_t until = w->now + 8 * SECOND_US; w->now < until;)
+	{
+		strip_new_flags(w);
+		world_step(w, 10, 0);
+	}
+	assert_int_equal(w->h[0].dialed + w->h[1].dialed, 0);
+	w->h[2].muted = true;
+	run_for(w, 4 * SECOND_US, 0);
+	assert_int_equal(w->h[0].dialed, 1);
+}
+
+/* The evicted node does not hear of its eviction, and its writesets are still on their way. */
+static void
+an_eviction_damages_no_frame(void **state)
+{
+	world	   *w = *state;
+
+	w->h[2].deaf = true;
+	submit(w, 2, 0, 1000);
+	for (int k = 0; k < 40000 && mg_node_view(w->h[1].node)->n == 3; k++)
+		world_step(w, 1000, k % 100 == 0 ? 10 : 0);
+	assert_int_equal(mg_node_view(w->h[1].node)->n, 2);
+	mg_put_payload(w->h[2].node, &(mg_pending) {.msgno = w->h[2].node->next_msgno,
+				   .bytes = (uint8_t *) "x",.len = 1,.got = 1});
+	run_for(w, SECOND_US / 2, 0);
+	assert_int_equal(mg_node_damaged(w->h[0].node) + mg_node_damaged(w->h[1].node), 0);
+}
+
+int
+main(void)
+{
+	const struct CMUnitTest tests[] = {
+		cmocka_unit_test_setup_teardown(healthy_links_are_left_alone, begin, end),
+		cmocka_unit_test_setup_teardown(a_dead_link_is_replaced_before_an_eviction, begin, end),
+		cmocka_unit_test_setup_teardown(crossed_links_are_replaced, begin, end),
+		cmocka_unit_test_setup_teardown(a_wrong_key_shortens_the_wait, begin, end),
+		cmocka_unit_test_setup_teardown(a_message_for_another_node_is_ignored, begin, end),
+		cmocka_unit_test_setup_teardown(an_earlier_release_needs_no_receipts, begin, end),
+		cmocka_unit_test_setup_teardown(an_eviction_damages_no_frame, begin, end),
+	};
+
+	test_seed("test_link");
+	return cmocka_run_group_tests(tests, NULL, NULL);
+}
