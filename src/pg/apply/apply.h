@@ -41,6 +41,9 @@ extern void mgrepl_apply_writeset(const mg_writeset *ws, mg_seqno seqno);
  */
 extern void mgrepl_apply_transaction_end(bool is_commit);
 
+/* Between transactions: empties this process's caches if they exceed mgrepl.applier_cache_tables. */
+extern void mgrepl_apply_trim_caches(void);
+
 /* The writeset has failed for a reason of its own: an index that only this node has is given up where it cannot hold a row. */
 extern bool mgrepl_index_may_give_up;
 

@@ -1,6 +1,6 @@
 /*
- * pg/apply/table.c - tables to apply to: what this process knows about one, for
- * its whole life until an invalidation says that it may have changed (MgTable),
+ * pg/apply/table.c - tables to apply to: what this process knows about one, until
+ * an invalidation says that it may have changed or the cache is full (MgTable),
  * and one in use by the present transaction (MgOpenTable).
  *
  * Opening serves every row of every writeset of the transaction.  An applier
@@ -52,8 +52,10 @@
 #include "pg/conflict/beside_prepared.h"
 #include "pg/ddl/reconcile/reindex.h"
 #include "pg/node/ahead.h"
+#include "pg/node/counters.h"
 #include "pg/node/order.h"
 #include "pg/util/compat.h"
+#include "pg/util/guc.h"
 #include "pg/writeset/in_trial.h"
 #include "pg/writeset/ready.h"
 #include "pg/writeset/value.h"
@@ -118,6 +120,31 @@ mgrepl_table_by_name(const MgTableName *name)
 		table->name = *name;
 	}
 	return table;
+}
+
+/*
+ * Most of a table's cost is in PostgreSQL's caches, which have no limit and can be emptied only as
+ * a whole.  So this cache is emptied as a whole too.  That also removes the entries of tables that
+ * were dropped or renamed.
+ */
+void
+mgrepl_apply_trim_caches(void)
+{
+	HASH_SEQ_STATUS status;
+	MgTable    *table;
+
+	if (hash_get_num_entries(tables) <= mgrepl_applier_cache_tables)
+		return;
+	MG_ASSERT(!IsTransactionState() && mgrepl_trx.open == NULL);
+	hash_seq_init(&status, tables);
+	while ((table = hash_seq_search(&status)) != NULL)
+	{
+		if (table->context != NULL)
+			MemoryContextDelete(table->context);
+		(void) hash_search(tables, &table->name, HASH_REMOVE, NULL);
+	}
+	InvalidateSystemCaches();
+	mgrepl_count(MG_COUNTER_APPLY_CACHE_RESETS, 1);
 }
 
 static bool
@@ -349,7 +376,7 @@ learn_table(MgTable *table, Relation rel, const MgIdentity *identity)
 	if (table->context != NULL)
 		MemoryContextDelete(table->context);
 	table->context = AllocSetContextCreate(CacheMemoryContext, "mgrepl table",
-										   ALLOCSET_SMALL_SIZES);
+										   0, ALLOCSET_SMALL_INITSIZE, ALLOCSET_SMALL_INITSIZE);	/* no slack: there are many */
 	old = MemoryContextSwitchTo(table->context);
 
 	table->fingerprint = mgrepl_relation_fingerprint(rel);

@@ -500,7 +500,8 @@ may_be_torn(const MgRelInfo *info)
 static void
 build(MgRelInfo *info, Relation rel)
 {
-	MemoryContext cxt = AllocSetContextCreate(CurrentMemoryContext, "mgrepl relation", ALLOCSET_SMALL_SIZES);
+	MemoryContext cxt = AllocSetContextCreate(CurrentMemoryContext, "mgrepl relation",
+											  0, ALLOCSET_SMALL_INITSIZE, ALLOCSET_SMALL_INITSIZE);	/* no slack: there are many */
 	MemoryContext caller = MemoryContextSwitchTo(cxt);
 	uint64		before;
 	int			builds = 0;
