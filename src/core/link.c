@@ -137,6 +137,22 @@ mg_link_receive(mg_node *node, int i, const mg_frame_header *fh)
 
 /* ---- health ---- */
 
+int64_t
+mg_suspect_us(const mg_node *node, const mg_peer *p)
+{
+	return p->segment != node->config.segment && node->config.wan_suspect_us > 0 ?
+		node->config.wan_suspect_us : node->config.suspect_us;
+}
+
+int64_t
+mg_inactive_us(const mg_node *node, const mg_peer *p)
+{
+	int64_t		us = p->segment != node->config.segment && node->config.wan_inactive_us > 0 ?
+		node->config.wan_inactive_us : node->config.inactive_us;
+
+	return us > 0 ? us : 5 * mg_suspect_us(node, p);
+}
+
 static bool
 is_fellow_member(const mg_node *node, const mg_peer *p)
 {

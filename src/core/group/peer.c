@@ -297,22 +297,6 @@ mg_peers_follow(mg_node *node, const mg_view *view, bool drop_others)
 	}
 }
 
-int64_t
-mg_suspect_us(const mg_node *node, const mg_peer *p)
-{
-	return p->segment != node->config.segment && node->config.wan_suspect_us > 0 ?
-		node->config.wan_suspect_us : node->config.suspect_us;
-}
-
-int64_t
-mg_inactive_us(const mg_node *node, const mg_peer *p)
-{
-	int64_t		us = p->segment != node->config.segment && node->config.wan_inactive_us > 0 ?
-		node->config.wan_inactive_us : node->config.inactive_us;
-
-	return us > 0 ? us : 5 * mg_suspect_us(node, p);
-}
-
 bool
 mg_member_is_heard(const mg_node *node, mg_member_id id)
 {
