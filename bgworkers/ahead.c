@@ -370,6 +370,9 @@ mgrepl_ahead_main(Datum arg)
 	draft_context = AllocSetContextCreate(TopMemoryContext, "mgrepl draft", ALLOCSET_SMALL_SIZES);
 
 	while (wait_for_draft())
+	{
 		take_draft();
+		mgrepl_apply_trim_caches();
+	}
 	proc_exit(0);
 }

@@ -629,6 +629,7 @@ mgrepl_applier_main(Datum arg)
 			mgrepl_order_done(number);
 		else
 			mgrepl_order_unclaim(number, group[done].seqno, group_last);
+		mgrepl_apply_trim_caches();
 		(void) pgstat_report_stat(false);	/* each second, under load */
 	}
 }

@@ -321,6 +321,7 @@ on_tick(mg_node *node)
 			(node->peers[i].kind == MG_PEER_GONE && node->now_us - node->peers[i].gone_us > MG_GONE_US) ||
 			(node->peers[i].kind == MG_PEER_SEED && node->self != 0 && mg_leader_is_there(node)))
 			mg_peer_remove(node, i);
+	mg_peers_tick(node);
 	if (node->self == 0)
 		return;
 
@@ -456,7 +457,7 @@ round_end(mg_node *node)
 }
 
 static void
-on_link(mg_node *node, int i, bool up)
+on_link(mg_node *node, int i, bool up, const char *name)
 {
 	mg_peer    *p;
 
@@ -464,6 +465,7 @@ on_link(mg_node *node, int i, bool up)
 		return;
 	p = &node->peers[i];
 	p->link_lost = !up;
+	mg_link_changed(node, i, up, name);
 	if (!up)
 		return;
 	p->lead_us = 0;
@@ -511,7 +513,7 @@ mg_node_step(mg_node *node, const mg_input *in, mg_effects *out)
 			mg_on_receive(node, in);
 			break;
 		case MG_IN_LINK:
-			on_link(node, in->peer, in->up);
+			on_link(node, in->peer, in->up, in->text);
 			break;
 		case MG_IN_SUBMIT:
 			on_submit(node, in);

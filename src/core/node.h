@@ -149,7 +149,7 @@ typedef enum mg_input_type
 	MG_IN_ROUND_END,
 	MG_IN_RECEIVE,				/* bytes: a frame; text: the name that goes with the key of its sender, NULL: no
 								 * keys are in use; up: the key is an arbitrator's */
-	MG_IN_LINK,					/* peer, up: its connection was made or lost */
+	MG_IN_LINK,					/* peer, up: its connection was made or lost; text: the name of the key that answered, or NULL */
 	MG_IN_SUBMIT,				/* slot, flags (MG_ENTRY_*), last_seen, bytes: a writeset; or, with offset and
 								 * total, a piece of one, in order: it is sent when the last is there.
 								 * With trial_ms, only after a trial, and SHOWN is said first */
@@ -214,9 +214,9 @@ typedef struct mg_input
 typedef enum mg_effect_type
 {
 	MG_FX_NONE = 0,
-	MG_FX_CONNECT,				/* peer, text: address */
+	MG_FX_CONNECT,				/* peer, text: address; ok: the same as before, but it did not reach the peer (core/link.h) */
 	MG_FX_DISCONNECT,			/* peer */
-	MG_FX_SEND,					/* peers (mask), at, len: a frame */
+	MG_FX_SEND,					/* peers (mask), at, len: a frame; ok: it must not reach an arbitrator's key */
 	MG_FX_SAVE,					/* at, len: the node's state; durable before what follows */
 	MG_FX_APPEND,				/* seqno, offset, total, at, len: to the log; a large record comes in
 								 * pieces, in order; one at offset 0 begins (anew), what was unfinished is void.

@@ -6,7 +6,7 @@
  *	 0 u32 magic "MGFR"   4 u16 protocol version   6 u16 0
  *	 8 u32 total_len     12 u32 crc32c of [16, total_len)
  *	16 u64 sender's incarnation   24 u64 hash of the cluster's name, with its uuid from members
- *	32 u64 epoch  40 u32 sender's life  44 u32 flags (MG_FRAME_*)
+ *	32 u64 epoch  40 u32 sender's life  44 u32 flags (MG_FRAME_*; bits 15 to 31: core/link.h)
  *	48 u32 sender's member id  52 u32 of a member: how far its log reaches back; of who is
  *		none: which member it was; 0: not told
  *	56 messages: { u8 type, u32 len, body } until total_len

@@ -670,6 +670,7 @@ check_host(world *w, sim_host *h)
 		sim_fail(w, "%s has delivered seqno %llu and holds seqno %llu", h->name,
 				 (unsigned long long) mg_node_delivered(h->node), (unsigned long long) mg_node_held(h->node));
 	check_alone(w, h);
+	links_check_host(w, h);
 	rules_host(w, h);
 }
 

@@ -20,7 +20,7 @@
 #define OPERATOR_US		(8 * SECOND)
 
 #define FAULT_KINDS(X) \
-	X(kill) X(provider) X(power) X(pause) X(partition) X(oneway) X(cut) X(loss) X(clock) X(full) X(slow) \
+	X(kill) X(provider) X(power) X(pause) X(partition) X(oneway) X(cut) X(swap) X(hole) X(loss) X(clock) X(full) X(slow) \
 	X(flip) X(wipe) X(identity) X(leave) X(join) X(all) X(bootstrap) X(plot) X(desync) X(restore) X(branch) X(apply)
 
 enum
@@ -476,6 +476,12 @@ fault_one(world *w, int kind)
 			break;
 		case FAULT_cut:
 			cut_links(w);
+			break;
+		case FAULT_swap:
+			links_swap(w, away_us(w));
+			break;
+		case FAULT_hole:
+			links_hole(w, h);
 			break;
 		case FAULT_loss:
 			w->loss = percent(w, 30) ? 0 : 1 + (int) rnd(w, 200);

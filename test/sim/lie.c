@@ -141,6 +141,7 @@ lie_behind(world *w, sim_host *h, const void *said, size_t len)
 		fh.incarnation = other->node->config.incarnation;
 		fh.epoch = to->node->epoch;
 	}
+	fh.flags &= MG_FRAME_RECEIPT - 1;	/* for whoever gets it */
 	mg_frame_begin(&b, &fh);
 	switch (kind)
 	{

@@ -421,7 +421,7 @@ mg_transport_send_many(mg_transport *transport, uint32_t peers, const void *byte
 		if ((peers & (UINT32_C(1) << p)) != 0 && h->conn[p].to >= 0 && h->conn[p].up)
 		{
 			sent |= UINT32_C(1) << p;
-			world_send(w, h->index, h->conn[p].to, f);
+			links_send(w, h, &h->conn[p], f);
 		}
 	frame_release(f);
 	lie_behind(w, h, bytes, len);
@@ -474,9 +474,16 @@ mg_transport_sender(const mg_transport *transport)
 static bool
 has_changed(sim_host *h, sim_conn *c)
 {
-	const sim_host *to = &w->hosts[c->to];
-	bool		through = world_reaches(w, h->index, c->to) && world_reaches(w, c->to, h->index);
+	const sim_host *to = &w->hosts[c->up ? c->reaches : links_resolve(w, h->index, c->to)];
+	bool		through = world_reaches(w, h->index, to->index) && world_reaches(w, to->index, h->index);
 
+	if (c->reset)
+	{
+		c->reset = c->swallows = false;
+		return true;
+	}
+	if (c->swallows)
+		return false;
 	if (!c->up)
 	{
 		if (w->now < c->retry_us)
@@ -484,6 +491,7 @@ has_changed(sim_host *h, sim_conn *c)
 		c->retry_us = w->now + between(w, 10 * MS, 60 * MS);
 		if (!to->running || to->paused || !through || c->moved)
 			return false;
+		c->reaches = to->index;
 		c->life = to->life;
 		c->broken_us = 0;
 		return true;

@@ -44,6 +44,7 @@
 	X(frames) X(frames_lost) X(frames_doubled) X(frames_damaged) X(joins) X(leaves) X(left_alone) \
 	X(snapshots) X(snapshots_failed) X(desyncs) X(restored_copies) X(unnoticed_copies) X(lies) X(doubts) X(ended) X(join_refusals) X(asked_again) X(recycled) X(dropped_though_needed) X(log_reads) \
 	X(bootstraps_refused) X(bootstraps_forced) X(minority_failed) X(came_back_without) X(arbitrator_runs) \
+	X(redials) X(links_holed) X(frames_astray) \
 	X(strays) X(stray_frames) X(consents) X(companions) \
 	X(reads_by_ticket) X(reads_by_lease) X(reads_by_entry) X(announcements_awaited) X(announcements_timed_out) \
 	X(locks_granted) X(locks_by_lease) X(locks_fenced) X(locks_busy) X(locks_expired) X(leases_revoked) X(deadlocks) \
@@ -164,6 +165,9 @@ typedef struct sim_frame
 typedef struct sim_conn
 {
 	int			to;				/* host, or -1 */
+	int			reaches;		/* the host that has accepted it; another one if the name was wrong */
+	bool		swallows;		/* it stays up, and nothing arrives */
+	bool		reset;			/* it has been closed, which is not reported yet */
 	bool		moved;			/* it listens at another port by now */
 	bool		up;
 	uint32_t	life;			/* of the process at the other end */
@@ -503,6 +507,8 @@ typedef struct world
 	bool		cut[HOSTS_MAX][HOSTS_MAX];	/* from, to */
 	int64_t		last_arrival[HOSTS_MAX][HOSTS_MAX];
 	int64_t		latency[HOSTS_MAX][HOSTS_MAX];
+	int			misled_by[HOSTS_MAX][HOSTS_MAX];	/* from, to: the name leads so many hosts further ... */
+	int64_t		misled_until;	/* ... until then */
 	int64_t		jitter_us;
 	int			loss;			/* in 1000 */
 	int			doubling;
@@ -651,6 +657,13 @@ extern void machine_of(world *w);	/* whose hosts the functions of src/host mean 
 extern struct world *machine_world(void);
 extern void machine_attach(sim_host *h);	/* disk and network to its replica */
 extern void machine_close(sim_host *h);	/* the process has ended */
+
+/* ---- links.c ---- */
+extern int	links_resolve(const world *w, int from, int to);	/* where a new connection leads */
+extern void links_swap(world *w, int64_t for_us);
+extern void links_hole(world *w, const sim_host *h);
+extern void links_send(world *w, const sim_host *h, const sim_conn *c, sim_frame *frame);
+extern void links_check_host(world *w, const sim_host *h);
 
 /* ---- log.c ---- */
 extern sim_record *log_at(sim_log *log, mg_seqno seqno);

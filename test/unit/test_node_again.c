@@ -558,6 +558,10 @@ the_leader_dies_and_the_other_waits_for_an_election(void **state)
 	(void) state;
 	assert_true(w->h[0].node->leading);
 	w->h[0].cut = true;
+
+	/* The arbitrator votes a second after the leader's last frame, and node 1 waits for only a second. */
+	for (int k = 0; k < 800; k++)
+		world_step(w, 50, 0);
 	for (int p = 0; p < MG_PEERS_MAX; p++)
 		if (w->h[1].connected[p] == 0)
 			feed(w, 1, &(mg_input) {.type = MG_IN_LINK,.peer = p,.up = false});

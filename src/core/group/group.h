@@ -16,6 +16,7 @@
 #define MG_CORE_GROUP_GROUP_H
 
 #include "core/address.h"
+#include "core/link.h"
 #include "core/lock/locks.h"
 #include "core/node.h"
 #include "core/reads.h"
@@ -259,6 +260,7 @@ typedef struct mg_peer
 	uint32_t	told_life;		/* it has told its address itself in this life: only a view of a later one knows better */
 	uint32_t	sql_told_life;	/* the same for sql_address, which only its requests for votes tell */
 	bool		link_lost;		/* its connection broke and was not made again */
+	mg_link		link;
 	mg_vouched	vouched;
 
 	/* what it has acknowledged in this epoch */
@@ -559,6 +561,7 @@ struct mg_node
 	int64_t		ack_idle_us;	/* ... or need not hurry: by then */
 	bool		awaits_applied; /* a client here waits until all members have committed its transaction */
 	int64_t		last_ack_us;
+	int64_t		links_us;		/* when the links were last checked */
 	int64_t		last_join_us;
 	int64_t		join_since_us;
 	bool		doubts_refusal;	/* since then one has come from a leader that may be of the past */
@@ -725,6 +728,10 @@ extern void mg_origin_in_life(mg_node *node, mg_origin *o, uint32_t life);
 extern void mg_origin_begins_life(mg_node *node, mg_origin *o, uint32_t life);
 extern void mg_pending_free(mg_node *node, mg_pending *p);
 
+/* ---- core/link.c, beside core/link.h ---- */
+extern int64_t mg_suspect_us(const mg_node *node, const mg_peer *p);
+extern int64_t mg_inactive_us(const mg_node *node, const mg_peer *p);
+
 /* ---- peer.c ---- */
 extern void mg_read_sql_address(mg_reader *r, char *to, size_t cap);
 extern int	mg_peer_of_incarnation(const mg_node *node, uint64_t incarnation);
@@ -740,12 +747,11 @@ extern void mg_peer_is_member(mg_node *node, int i, const mg_member *member);
 extern void mg_peer_forget_acks(mg_peer *p);
 extern void mg_peers_follow(mg_node *node, const mg_view *view, bool drop_others);
 extern bool mg_member_is_heard(const mg_node *node, mg_member_id id);
-extern int64_t mg_suspect_us(const mg_node *node, const mg_peer *p);
-extern int64_t mg_inactive_us(const mg_node *node, const mg_peer *p);
 
 extern size_t mg_msg_all(mg_node *node, mg_msg_type type);
 extern size_t mg_msg_peer(mg_node *node, int i, mg_msg_type type);
 extern void mg_send_frames(mg_node *node);
+extern void mg_peers_tick(mg_node *node);
 extern void mg_put_payload(mg_node *node, const mg_pending *p);
 extern bool mg_message_is_whole(mg_node *node, const mg_reader *r);
 extern void mg_put_ack(mg_node *node);

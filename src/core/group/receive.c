@@ -601,6 +601,11 @@ on_message(mg_node *node, const mg_frame_header *fh, int i, mg_msg_type type, mg
 	}
 	if (i < 0 || fh->epoch != node->epoch || !mg_active(node))
 		return;
+
+	/* An evicted member goes on sending writesets until it learns of the eviction. */
+	if (node->peers[i].kind != MG_PEER_MEMBER &&
+		(type == MG_MSG_PAYLOAD || type == MG_MSG_CHUNK || type == MG_MSG_DRAFT || type == MG_MSG_NAMED))
+		return;
 	switch (type)
 	{
 		case MG_MSG_PAYLOAD:
@@ -770,6 +775,7 @@ mg_on_receive(mg_node *node, const mg_input *in)
 	mg_msg_type bad_type = MG_MSG_NONE;
 	uint16_t	version;
 	mg_status	status = mg_frame_open(in->bytes, in->len, &fh, &r, &version);
+	bool		is_mine;
 	int			i;
 
 	if (status == MG_E_VERSION)
@@ -808,6 +814,7 @@ mg_on_receive(mg_node *node, const mg_input *in)
 				mg_on_earlier_life(node, &fh, &body);
 		return;
 	}
+	is_mine = mg_link_receive(node, i, &fh);
 	if (i >= 0)
 	{
 		/* Away for a while: its log could not move. */
@@ -853,6 +860,10 @@ mg_on_receive(mg_node *node, const mg_input *in)
 			continue;
 		}
 		if (mg_branch_takes(node, &fh, type, body))
+			continue;
+
+		/* Another node's vote or acknowledgement must not count here.  Any node may answer a search. */
+		if (!is_mine && type != MG_MSG_VOTE_REQUEST && type != MG_MSG_JOIN_REQUEST && type != MG_MSG_JOIN_REPLY && type != MG_MSG_REFUSE)
 			continue;
 		if (type == MG_MSG_JOIN_REQUEST || type == MG_MSG_JOIN_REPLY || type == MG_MSG_REFUSE)
 			i = on_admission(node, &fh, i, type, &body);

@@ -20,6 +20,7 @@
 	X(APPLIED_AHEAD, "applied_ahead", "large or confirmed writesets that were pre-applied before they had a seqno") \
 	X(APPLY_GROUPS, "apply_groups", "local transactions in which writesets of other nodes were applied") \
 	X(APPLY_RETRIES, "apply_retries", "groups of writesets that were rolled back and applied again") \
+	X(APPLY_CACHE_RESETS, "apply_cache_resets", "times that an applier emptied its caches (mgrepl.applier_cache_tables)") \
 	X(APPLY_HINDERED, "apply_hindered", "times that an applier waited after a transient error, such as a full disk, a full lock table or a held lock") \
 	X(SET_ASIDE, "set_aside", "writesets skipped because a majority could not apply them; saved in mgrepl.gcache_dir/set-aside") \
 	X(SET_ASIDE_LAST, "set_aside_last", "seqno of the last skipped writeset; 0 if none") \

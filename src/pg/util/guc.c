@@ -52,6 +52,7 @@ int			mgrepl_gcache_size_mb = 1024;
 int			mgrepl_gcache_keep_pages_size_mb = 4096;
 int			mgrepl_gcache_mem_size_kb = 4 * 1024;
 int			mgrepl_appliers = 0;
+int			mgrepl_applier_cache_tables = 1000;
 int			mgrepl_retry_autocommit = 0;
 int			mgrepl_max_ws_size_kb = 0;
 int			mgrepl_capture_mem_kb = 4 * 1024;
@@ -503,6 +504,11 @@ define_resources(void)
 							"0 starts one for each processor core. At most 28 are started.",
 							&mgrepl_appliers, 0, 0, MG_MONITOR_WORKERS,
 							PGC_POSTMASTER, 0, NULL, NULL, NULL);
+	DefineCustomIntVariable("mgrepl.applier_cache_tables",
+							"Number of tables that each applier keeps in its caches.",
+							"An applier that has changed more tables empties its caches.",
+							&mgrepl_applier_cache_tables, 1000, 1, INT_MAX,
+							PGC_SIGHUP, 0, NULL, NULL, NULL);
 	DefineCustomIntVariable("mgrepl.max_ws_size",
 							"Maximum writeset size of a transaction; a larger one fails with SQLSTATE 54000.",
 							"0 means a quarter of the free space on the disk of mgrepl.gcache_dir, up to 15 GB.",

@@ -32,6 +32,7 @@ extern int	mgrepl_gcache_size_mb;		/* mgrepl.gcache_size */
 extern int	mgrepl_gcache_keep_pages_size_mb;	/* mgrepl.gcache_keep_pages_size: beyond it, for others only */
 extern int	mgrepl_gcache_mem_size_kb;	/* mgrepl.gcache_mem_size: newest records in shared memory, 0 none */
 extern int	mgrepl_appliers;			/* mgrepl.appliers */
+extern int	mgrepl_applier_cache_tables;	/* mgrepl.applier_cache_tables */
 extern int	mgrepl_max_ws_size_kb;		/* mgrepl.max_ws_size: larger writesets are refused */
 extern int	mgrepl_capture_mem_kb;		/* mgrepl.capture_mem: more is spilled to a temporary file */
 extern int	mgrepl_fc_limit;			/* mgrepl.fc_limit: seqnos a member may lag before ordering slows */
