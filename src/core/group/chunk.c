@@ -5,10 +5,10 @@
  * nothing that is done for it in one round depends on its size:
  *	 from the owner		uploads: MG_IN_SUBMIT in pieces; a message, with a number, when whole
  *	 to the others		CHUNK from the origin to each peer by itself, CHUNK_ACK back: how
- *						much is there.  No more than window_bytes are on their way to a
- *						peer, so that what is small finds its way past them.  What got lost
- *						is sent again from where the peer says that it stands.
- *	 from the log		FETCH_PART and ENTRY_PART: one piece for each question
+ *						much is there.  The link's window (core/line/line.h) limits what is
+ *						in flight, so that small writesets can pass.  After a loss, sending
+ *						resumes at the peer's offset.
+ *	 from the log		FETCH_PART and ENTRY_PART (core/line/fetch.h)
  * Only what is whole is ordered: by the leader when it has it; its own when a
  * majority of the data members has it, else the order of all would wait for its
  * transport.  Whoever hears of the place first goes on with the pieces in the
@@ -117,23 +117,37 @@ next_for_peer(mg_node *node, mg_peer *p, uint8_t *flags)
 	return NULL;
 }
 
-/* What comes next of `bytes`, as far as the window and this round allow. */
+/* Is a reply to what was sent at this time missing, and no longer in flight? */
+static bool
+is_overdue(mg_node *node, int i, int64_t sent_us)
+{
+	return node->now_us - sent_us >= node->config.resend_us && mg_line_has_passed(node, i, sent_us);
+}
+
+/*
+ * What comes next of `bytes`, as far as the window and this round allow.  One piece may always be
+ * in flight, so that the transfers on a link cannot starve each other.
+ */
 void
 mg_put_pieces(mg_node *node, int i, mg_sending *s, mg_msg_type type, uint8_t flags, const uint8_t *bytes)
 {
 	mg_peer    *p = &node->peers[i];
+	uint32_t	piece = mg_line_piece_bytes(node, i);
 
 	MG_ASSERT(bytes != NULL && s->acked <= s->sent && s->sent <= s->len);
-	if (s->acked == s->len && node->now_us - s->moved_us >= node->config.resend_us)
+	if (piece == 0 || piece > node->config.chunk_bytes || !mg_is_large(node, s->len))
+		piece = node->config.chunk_bytes;
+	if (s->acked == s->len && is_overdue(node, i, s->moved_us))
 		s->sent = s->acked = 0;	/* it should have got it as a draft, and does not say so */
-	if (s->sent > s->acked && node->now_us - s->moved_us >= node->config.resend_us)
+	if (s->sent > s->acked && is_overdue(node, i, s->moved_us))
 	{
 		s->sent = s->acked;
 		s->moved_us = node->now_us;
 	}
-	while (s->sent < s->len && s->sent - s->acked < node->config.window_bytes && node->work.send > 0)
+	while (s->sent < s->len && s->sent - s->acked < node->config.window_bytes && node->work.send > 0 &&
+		   (s->sent == s->acked || mg_line_has_room(node, i)))
 	{
-		uint32_t	n = s->len - s->sent < node->config.chunk_bytes ? (uint32_t) (s->len - s->sent) : node->config.chunk_bytes;
+		uint32_t	n = s->len - s->sent < piece ? (uint32_t) (s->len - s->sent) : piece;
 		size_t		mark = mg_msg_peer(node, i, type);
 
 		mg_buf_put_u64(&p->out, s->msgno);
@@ -146,6 +160,9 @@ mg_put_pieces(mg_node *node, int i, mg_sending *s, mg_msg_type type, uint8_t fla
 			s->moved_us = node->now_us;	/* from here on an answer is due */
 		s->sent += n;
 		node->work.send -= n < node->work.send ? n : node->work.send;
+		mg_line_count(node, i, n);
+		if (s->sent < s->len)
+			mg_line_flush(node, i); /* the peer acknowledges only whole frames */
 	}
 }
 
@@ -216,8 +233,10 @@ mg_large_is_spread(const mg_node *node, uint64_t msgno)
 
 /* So much is there; or (`gap`) something behind it came before what lies between. */
 void
-mg_sending_acked(mg_node *node, mg_peer *p, mg_sending *s, uint64_t upto, bool gap)
+mg_sending_acked(mg_node *node, int i, mg_sending *s, uint64_t upto, bool gap)
 {
+	mg_peer    *p = &node->peers[i];
+
 	MG_ASSERT(upto <= s->len);
 	if (upto > s->acked)
 	{
@@ -226,7 +245,7 @@ mg_sending_acked(mg_node *node, mg_peer *p, mg_sending *s, uint64_t upto, bool g
 			s->sent = upto;
 		s->moved_us = s->acked_us = p->progress_us = node->now_us;
 	}
-	else if (gap && (upto != s->again_at || node->now_us - s->again_us >= node->config.resend_us))
+	else if (gap && (upto != s->again_at || s->again_us == 0 || is_overdue(node, i, s->again_us)))
 	{
 		/* It lacks something before what it got, or began anew: once for each such place. */
 		s->acked = s->sent = s->again_at = upto;
@@ -251,7 +270,7 @@ mg_on_chunk_ack(mg_node *node, int i, mg_reader *r)
 		p->progress_us = node->now_us;
 		return;
 	}
-	mg_sending_acked(node, p, s, upto, gap);
+	mg_sending_acked(node, i, s, upto, gap);
 }
 
 /* ------------------------------------------------------------ from the origin */
@@ -333,7 +352,7 @@ chunk_of_ordered(mg_node *node, int i, const mg_origin *o, const chunk *c)
 		node->frames_damaged++;
 		return;
 	}
-	put_chunk_ack(node, i, c->msgno, e->have ? UINT64_MAX : e->got, gap || e->got == 0);
+	put_chunk_ack(node, i, c->msgno, e->have || e->fetched ? UINT64_MAX : e->got, gap || e->got == 0);
 	if (e->have)
 		mg_append_ready(node);
 }
@@ -457,5 +476,6 @@ mg_take_entry_part(mg_node *node, int i, mg_seqno seqno, const mg_entry_header *
 		node->frames_damaged++;
 		return NULL;
 	}
+	e->fetched = e->payload != NULL;
 	return e->payload != NULL ? e : NULL;	/* without room for it there is no hurry to ask on */
 }

@@ -7,7 +7,8 @@
  * its origin first shows it, as a draft: the others take in its bytes, look them
  * through, and their owners apply them ahead, in a transaction that stays open.
  * Only when all are ready does it get its place; what is left to do at that place
- * does not depend on its size.
+ * does not depend on its size.  The exception is a member behind a slow link: once a
+ * majority is ready, it keeps what it has received and gets the rest as a message.
  *
  * How: each lane of a member carries one draft at a time, in the order of their numbers.
  * Lane 0 is for drafts without a trial; the votes in the others are counted in trial.c.
@@ -92,16 +93,18 @@ mg_put_named(mg_node *node, uint64_t msgno, const mg_upload *u)
 	size_t		mark = mg_msg_all(node, MG_MSG_NAMED);
 
 	MG_ASSERT(u->lane >= 0 && u->draft >> MG_LIFE_SHIFT == node->life);
-	/* Who has the draft need not be sent the message, unless this is lost. */
+	/* What a member has of the draft is not sent again, unless this is lost. */
 	for (int i = 0; i < MG_PEERS_MAX && node->n_large == 0 && mg_is_large(node, u->a.len); i++)
 	{
 		mg_sending *s = &node->peers[i].sending;
 		const mg_sending *showing = &node->peers[i].showing[u->lane];
 
-		if (node->peers[i].kind != MG_PEER_MEMBER || showing->msgno != u->draft || showing->acked < showing->len)
+		if (node->peers[i].kind != MG_PEER_MEMBER || showing->msgno != u->draft ||
+			(showing->done >= u->draft && showing->acked < showing->len))
 			continue;
 		mg_sending_begin(node, s, msgno, showing->len);
-		s->sent = s->acked = s->len;
+		s->sent = showing->sent;
+		s->acked = showing->acked;
 	}
 
 	mg_buf_put_u64(&node->out_all, msgno);
@@ -184,6 +187,38 @@ is_patience_over(const mg_node *node, const mg_peer *p, const mg_upload *u)
 		(int64_t) (u->a.len / DRAFT_BYTES_PER_US);
 }
 
+/* Has more than half of the data weight received the draft and finished with it? */
+static bool
+majority_is_ready(const mg_node *node, const mg_upload *u)
+{
+	uint64_t	all = 0;
+	uint64_t	ready = 0;
+
+	for (uint32_t m = 0; m < node->view.n; m++)
+	{
+		const mg_member *member = &node->view.members[m];
+		int			i = mg_peer_of_member(node, member->id);
+		const mg_sending *s = i >= 0 ? &node->peers[i].showing[0] : NULL;
+
+		if (member->role != MG_ROLE_DATA)
+			continue;
+		all += member->weight;
+		if (member->id == node->self || (s != NULL && s->done == u->draft && s->acked == s->len))
+			ready += member->weight;
+	}
+	return ready * 2 > all;
+}
+
+/* Is the draft still in transit to this peer, over a link between segments or a congested one? */
+static bool
+is_behind_slow_link(const mg_node *node, const mg_peer *p, const mg_upload *u)
+{
+	uint64_t	acked = p->showing[0].msgno == u->draft ? p->showing[0].acked : 0;
+
+	return acked < u->a.len &&
+		(p->segment != node->config.segment || (acked > 0 && p->line.rtt_us >= MG_LINE_QUEUE_US));
+}
+
 /*
  * Would others have to wait for this peer, if it began to apply only when the draft is
  * ordered?  One that is silent for a moment is heard again.
@@ -192,7 +227,7 @@ static bool
 is_awaited(const mg_node *node, const mg_peer *p, const mg_upload *u)
 {
 	return p->showing[0].done < u->draft && !p->desynced && !p->differs && p->stuck == 0 && !is_gone(node, p) &&
-		!is_patience_over(node, p, u);
+		!is_patience_over(node, p, u) && !(is_behind_slow_link(node, p, u) && majority_is_ready(node, u));
 }
 
 static void
@@ -334,10 +369,12 @@ mg_on_draft_ack(mg_node *node, int i, mg_reader *r)
 	s->vote = how <= MG_DRAFT_STALLED ? votes[how] : MG_TRIAL_BUSY;
 	if (s->vote < MG_TRIAL_YES)
 	{
-		mg_sending_acked(node, p, s, upto, how == MG_DRAFT_GAP);
+		mg_sending_acked(node, i, s, upto, how == MG_DRAFT_GAP);
 		return;
 	}
 	s->done = draft;
+	if (upto == s->len)
+		s->sent = s->acked = upto;
 	p->progress_us = node->now_us;
 	if (s->vote == MG_TRIAL_NO && u->refused_by == 0)
 	{
@@ -547,9 +584,57 @@ mg_on_body(mg_node *node, uint64_t number, bool taken)
 }
 
 /*
- * The draft has become a message.  Who does not have it whole gets that, or
- * fetches it when it is ordered.
+ * An incomplete draft has become a message.  It is not applied ahead, but its bytes become the
+ * beginning of that message.  The rest comes in chunks, or is fetched when the message is ordered.
  */
+static void
+keep_beginning(mg_node *node, int i, int lane, mg_origin *o, uint64_t msgno, uint8_t flags)
+{
+	mg_assembly a = node->peers[i].shown[lane].a;
+	mg_pending *p = &o->ring[msgno & MG_PENDING_MASK];
+	mg_entry   *e = msgno < o->next_msgno ? mg_entry_that_waits(node, o, o->id, msgno) : NULL;
+	bool		unordered = o->next_msgno == 0 || msgno - o->next_msgno < MG_PENDING_MAX;
+
+	node->peers[i].shown[lane].a.bytes = NULL;
+	mg_shown_drop_lane(node, i, lane);
+	mg_body_end(node, a.bytes);
+	if (mg_is_large(node, a.len) && e != NULL && e->got < a.got)
+	{
+		mg_payload_free(node, e->payload, e->len);
+		e->payload = a.bytes;
+		e->len = a.len;
+		e->got = a.got;
+		e->crc = a.crc;
+		e->since_us = node->now_us;
+	}
+	else if (mg_is_large(node, a.len) && unordered && p->msgno < msgno)
+	{
+		mg_pending_renew(node, p);
+		p->msgno = msgno;
+		p->bytes = a.bytes;
+		p->len = a.len;
+		p->got = a.got;
+		p->crc = a.crc;
+		p->flags = flags;
+		p->slot = -1;
+	}
+	else
+	{
+		mg_assembly_free(node, &a);
+		return;
+	}
+	mg_put_pieces_ack(node, i, MG_MSG_CHUNK_ACK, msgno, a.got, false);
+}
+
+/* Without this, an origin whose large message is not delivered soon starts to send it again. */
+static void
+confirm_whole(mg_node *node, int i, uint64_t msgno, uint64_t len)
+{
+	if (mg_is_large(node, len))
+		mg_put_pieces_ack(node, i, MG_MSG_CHUNK_ACK, msgno, len, false);
+}
+
+/* The draft has become a message. */
 void
 mg_on_named(mg_node *node, int i, mg_reader *r)
 {
@@ -570,12 +655,17 @@ mg_on_named(mg_node *node, int i, mg_reader *r)
 	}
 	if (s == NULL || s->a.bytes == NULL)
 		return;
-	if (node->entries == NULL || s->a.got < s->a.len || (o = mg_origin_get(node, from->member)) == NULL)
+	if (node->entries == NULL || (o = mg_origin_get(node, from->member)) == NULL)
 	{
 		mg_shown_drop_lane(node, i, lane);
 		return;
 	}
 	mg_origin_in_life(node, o, from->life);
+	if (s->a.got < s->a.len)
+	{
+		keep_beginning(node, i, lane, o, msgno, flags);
+		return;
+	}
 	p = &o->ring[msgno & MG_PENDING_MASK];
 	if (msgno < o->next_msgno)
 	{
@@ -596,6 +686,7 @@ mg_on_named(mg_node *node, int i, mg_reader *r)
 		s->looking.run = NULL;
 		e->draft = draft;
 		s->a.bytes = NULL;
+		confirm_whole(node, i, msgno, e->len);
 		mg_append_ready(node);
 		return;
 	}
@@ -618,4 +709,5 @@ mg_on_named(mg_node *node, int i, mg_reader *r)
 	p->flags = flags;
 	p->slot = -1;
 	s->a.bytes = NULL;
+	confirm_whole(node, i, msgno, p->len);
 }

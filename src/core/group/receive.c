@@ -227,7 +227,7 @@ on_fetch(mg_node *node, const mg_frame_header *fh, int i, mg_reader *r, bool par
 {
 	mg_seqno	from = mg_read_u64(r);
 	uint64_t	offset = part ? mg_read_size(r) : 0;
-	mg_effect  *fx;
+	mg_seqno	last = mg_reader_left(r) > 0 ? mg_read_u64(r) : 0;
 
 	if (!mg_message_is_whole(node, r) || node->entries == NULL || node->self == 0)
 		return;
@@ -283,11 +283,7 @@ on_fetch(mg_node *node, const mg_frame_header *fh, int i, mg_reader *r, bool par
 		node->peers[i].part_at = offset;
 		node->peers[i].progress_us = node->now_us;
 	}
-	fx = mg_fx_add(node, MG_FX_READ_LOG);
-	fx->peer = i;
-	fx->seqno = from;
-	fx->offset = offset;
-	fx->len = (size_t) node->config.chunk_bytes * 4;
+	mg_fetch_answer(node, i, (mg_log_point) {from, offset}, last);
 }
 
 /* The host has read an entry of the log for a peer. */
@@ -301,6 +297,7 @@ mg_on_log_read(mg_node *node, const mg_input *in)
 		in->generation != node->generation || in->seqno > node->appended || !mg_active(node))
 		return;
 	p = &node->peers[in->peer];
+	mg_fetch_sent(node, in);
 	if (in->total != 0 && in->total != in->len)
 	{
 		mg_put_entry_part(node, in);
@@ -639,6 +636,9 @@ on_message(mg_node *node, const mg_frame_header *fh, int i, mg_msg_type type, mg
 		case MG_MSG_NAMED:
 			mg_on_named(node, i, body);
 			break;
+		case MG_MSG_MARK:
+			mg_line_receive(node, i, body);
+			break;
 		case MG_MSG_READS:
 			mg_reads_receive(node, i, body);
 			break;
@@ -821,6 +821,8 @@ mg_on_receive(mg_node *node, const mg_input *in)
 		node->peers[i].takes_locks = (fh.flags & MG_FRAME_LOCKS) != 0;
 		node->peers[i].takes_history = (fh.flags & MG_FRAME_HISTORY) != 0;
 		node->peers[i].takes_trials = (fh.flags & MG_FRAME_TRIALS) != 0;
+		node->peers[i].line.takes_marks = (fh.flags & MG_FRAME_MARKS) != 0;
+		node->peers[i].line.takes_compressed = (fh.flags & MG_FRAME_COMPRESSED) != 0;
 		node->peers[i].reach = fh.reach;
 		node->peers[i].life_since_1_3 = (fh.flags & MG_FRAME_BRANCH) != 0 ? fh.life : 0;
 		if (fh.member != 0)
