@@ -209,13 +209,16 @@ majority_is_ready(const mg_node *node, const mg_upload *u)
 	return ready * 2 > all;
 }
 
-/* Is the draft still in transit to this peer, over a link between segments or a congested one? */
+/*
+ * Is the draft still in transit to this peer, over a link between segments or a congested one?
+ * The leader is no such case: it orders only what it has.
+ */
 static bool
 is_behind_slow_link(const mg_node *node, const mg_peer *p, const mg_upload *u)
 {
 	uint64_t	acked = p->showing[0].msgno == u->draft ? p->showing[0].acked : 0;
 
-	return acked < u->a.len &&
+	return acked < u->a.len && p->member != node->leader &&
 		(p->segment != node->config.segment || (acked > 0 && p->line.rtt_us >= MG_LINE_QUEUE_US));
 }
 
