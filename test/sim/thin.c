@@ -1,0 +1,270 @@
+/*
+ * A link with limited bandwidth between one host and all others (mgsim --thin).
+ *
+ * These runs use the real size limits and the default timeouts.  Clients commit small transactions
+ * throughout, and bursts of large ones.  Each burst is checked for the bytes that cross the link,
+ * and for how long the near hosts wait.  The members must never change.
+ *
+ * In ordinary runs, this file makes some hosts look like an earlier release, and checks that they
+ * are sent no marks and no compressed frames.
+ */
+#include "sim/sim.h"
+
+#define BURSTS				4
+#define BURST_MAX			6
+#define CARRIED_PERCENT		120
+#define NEAR_COMMIT_US		SECOND
+#define BURST_US			(120 * SECOND)
+#define FRAME_CRC_AT		12
+#define FRAME_FLAGS_AT		44
+
+typedef struct sim_thin
+{
+	int			far;
+	int64_t		bytes_per_s;	/* in each direction, for all connections together */
+	int64_t		free_us[2];		/* when the link has sent its queue; 1: toward the far host */
+	uint64_t	carried;
+	mg_seqno	repaired_at;	/* the first entry after frames were lost */
+
+	/* the current burst */
+	int			origin;
+	uint32_t	size;
+	uint32_t	n_wanted;
+	uint32_t	n;
+	uint64_t	trx[BURST_MAX];
+	uint64_t	payload;		/* of all writesets, once for each time that it must cross */
+	int64_t		submitted_us;	/* of the last large one */
+	int64_t		answered_us;	/* 0: a client still waits */
+} sim_thin;
+
+/* ------------------------------------------------------------ earlier releases */
+
+static bool
+is_old(const world *w, int host)
+{
+	uint64_t	choice = mg_mix64(w->seed ^ UINT64_C(0x7468696e));
+
+	return w->thin == NULL && choice % 4 == 0 && (choice >> (8 + host) & 1) != 0;
+}
+
+void
+thin_heard(const world *w, sim_frame *frame)
+{
+	uint8_t    *bytes = frame->bytes;
+
+	if (!is_old(w, frame->from) || frame->len < MG_FRAME_HEADER_BYTES ||
+		mg_load_u32(bytes + FRAME_CRC_AT) != mg_crc32c(0, bytes + 16, frame->len - 16))
+		return;
+	mg_store_u32(bytes + FRAME_FLAGS_AT, mg_load_u32(bytes + FRAME_FLAGS_AT) &
+				 ~(uint32_t) (MG_FRAME_MARKS | MG_FRAME_COMPRESSED));
+	mg_store_u32(bytes + FRAME_CRC_AT, mg_crc32c(0, bytes + 16, frame->len - 16));
+}
+
+/* An old host runs the current core and sends marks itself, so it may get echoes. */
+void
+thin_mark_sent(world *w, const sim_host *h, mg_reader *body, int to)
+{
+	if (mg_read_u8(body) == 0 && to >= 0 &&
+		(is_old(w, to) || w->hosts[to].role != MG_ROLE_DATA))
+		sim_fail(w, "%s sends a mark to %s, which takes none", h->name, w->hosts[to].name);
+}
+
+void
+thin_frame_sent(world *w, const sim_host *h, const mg_effect *e)
+{
+	for (int p = 0; p < MG_PEERS_MAX && e->compress >> p != 0; p++)
+	{
+		int			to = h->conn[p].to;
+
+		if ((e->compress >> p & 1) == 0 || to < 0)
+			continue;
+		w->sum.frames_compressible++;
+		if (is_old(w, to) || (e->peers >> p & 1) == 0)
+			sim_fail(w, "%s compresses a frame for %s", h->name, w->hosts[to].name);
+	}
+}
+
+/* The checks read frames, so they stay as they are: host/compress.h for data without redundancy. */
+bool
+mg_compress_frame(mg_compressor *c, const void **bytes, size_t *len) /* NOLINT: its prototype */
+{
+	(void) c;
+	(void) bytes;
+	(void) len;
+	return false;
+}
+
+void
+mg_expand_frame(mg_compressor *c, const void **bytes, size_t *len) /* NOLINT: its prototype */
+{
+	(void) c;
+	(void) bytes;
+	(void) len;
+}
+
+void
+mg_compressor_free(mg_compressor *c)
+{
+	(void) c;
+}
+
+/* -------------------------------------------------------------------- the link */
+
+int64_t
+thin_departure(world *w, int from, int to, uint32_t len)
+{
+	sim_thin   *t = w->thin;
+	int64_t    *free_us;
+
+	if (t == NULL || (from != t->far && to != t->far))
+		return w->now;
+	free_us = &t->free_us[to == t->far];
+	*free_us = (*free_us > w->now ? *free_us : w->now) + len * SECOND / t->bytes_per_s;
+	t->carried += len;
+	return *free_us;
+}
+
+/* A trial waits for all members by design, so confirmed transactions stay small. */
+uint32_t
+thin_padding(world *w, const sim_host *h, uint64_t trx, uint32_t padding)
+{
+	sim_thin   *t = w->thin;
+
+	if (t == NULL)
+		return padding;
+	if (h->index == t->origin && t->n < t->n_wanted && !w->trx[trx].trial.on)
+	{
+		padding = t->size;
+		t->trx[t->n++] = trx;
+		t->submitted_us = w->now;
+	}
+	t->payload += (uint64_t) padding * (uint64_t) (h->index == t->far ? w->n - 1 : 1);
+	return padding;
+}
+
+void
+thin_scenario(world *w)
+{
+	static const int64_t rates[] = {500000, 2000000, 2000000, 8000000};
+	sim_thin   *t = w->thin = mg_alloc(sizeof(sim_thin));
+	int64_t		way_us = percent(w, 75) ? 40 * MS : between(w, MS, 100 * MS);
+	bool		segments = percent(w, 75);
+
+	rules_begin(w);
+	w->now = SECOND;
+	w->n = percent(w, 75) ? 3 : 4;
+	t->far = percent(w, 85) ? w->n - 1 : 0;	/* host 0 leads */
+	t->bytes_per_s = rates[rnd(w, 4)];
+	memset(w->uuid.bytes, 7, sizeof(w->uuid.bytes));
+	w->n_rows = ROWS_MAX;
+	w->n_clients = 3;
+	w->think_us = SECOND * w->n * w->n_clients / 30;
+	w->work_us = MS;
+	w->apply_us = 200;
+	w->flush_us = 2 * MS;
+	w->tick_us = MS << w->seed % 3;
+	w->suspect_us = SECOND;
+	w->inactive_us = 5 * SECOND;
+	w->jitter_us = 200;
+	w->fc_limit = 4096;
+	for (int i = 0; i < w->n; i++)
+	{
+		host_init(w, i);
+		w->hosts[i].segment = segments && i == t->far;
+		w->hosts[i].replica.fetch_bytes = 0;
+		for (int j = 0; j < w->n; j++)
+			w->latency[i][j] = i == t->far || j == t->far ? way_us : 200;
+	}
+	TRACE(w, t->far, "is behind a link of %lld bytes/s and %lld ms each way%s",
+		  (long long) t->bytes_per_s, (long long) (way_us / MS),
+		  segments ? "" : ", in one segment");
+}
+
+/* Have all clients of the burst got their answers, and all hosts the writesets? */
+static bool
+burst_is_over(world *w)
+{
+	sim_thin   *t = w->thin;
+	mg_seqno	last = 0;
+
+	if (t->n < t->n_wanted)
+		return false;
+	for (uint32_t k = 0; k < t->n; k++)
+	{
+		const sim_trx *trx = &w->trx[t->trx[k]];
+
+		if (trx->state == TRX_SENT)
+			return false;
+		last = trx->found > last ? trx->found : last;
+	}
+	if (t->answered_us == 0)
+		t->answered_us = w->now;
+	for (int i = 0; i < w->n; i++)
+		if (w->hosts[i].delivered < last)
+			return false;
+	return t->free_us[0] <= w->now + MS && t->free_us[1] <= w->now + MS;
+}
+
+static bool
+losses_are_repaired(world *w)
+{
+	for (int i = 0; i < w->n; i++)
+		if (w->hosts[i].delivered < w->thin->repaired_at)
+			return false;
+	return true;
+}
+
+static void
+run_burst(world *w)
+{
+	sim_thin   *t = w->thin;
+	int64_t		start_us = w->now;
+	bool		lossy = percent(w, 15);
+
+	t->origin = (int) rnd(w, (uint64_t) w->n);
+	t->size = (uint32_t) (percent(w, 50) ? between(w, 2500000, THIN_PADDING_MAX) :
+						  between(w, 20000, 1500000));
+	t->n_wanted = t->size > 1500000 ? 1 + (uint32_t) rnd(w, 2) : BURST_MAX;
+	t->n = 0;
+	t->carried = t->payload = 0;
+	t->answered_us = 0;
+	w->loss = lossy ? 10 : 0;
+	if (!fault_run_until(w, BURST_US, burst_is_over))
+		sim_stuck(w, "%u writesets of %u bytes do not reach all hosts", t->n_wanted, t->size);
+	w->loss = 0;
+	TRACE(w, t->origin, "burst of %u x %u bytes%s: answered after %lld ms, over after %lld ms, "
+		  "payload %llu, carried %llu", t->n, t->size, lossy ? " with loss" : "",
+		  (long long) ((t->answered_us - t->submitted_us) / MS),
+		  (long long) ((w->now - start_us) / MS), (unsigned long long) t->payload,
+		  (unsigned long long) t->carried);
+	t->repaired_at = w->n_history + 1;
+	if (lossy && !fault_run_until(w, BURST_US, losses_are_repaired))
+		sim_stuck(w, "a host does not catch up after frames were lost");
+
+	/* A draft that loses a conflict is not sent to its end, which would flatter the ratio. */
+	for (uint32_t k = 0; k < t->n; k++)
+		if (lossy || w->trx[t->trx[k]].found == 0)
+			return;
+	w->sum.thin_payload += t->payload;
+	w->sum.thin_carried += t->carried;
+	if (t->payload >= 1000000 && t->carried * 100 > t->payload * CARRIED_PERCENT)
+		sim_fail(w, "the thin link carried %llu bytes for a payload of %llu",
+				 (unsigned long long) t->carried, (unsigned long long) t->payload);
+	if (t->far != 0 && t->origin != t->far && t->answered_us - t->submitted_us > NEAR_COMMIT_US)
+		sim_fail(w, "a commit on n%d waited %lld ms, although a majority is near", t->origin,
+				 (long long) ((t->answered_us - t->submitted_us) / MS));
+}
+
+void
+thin_run(world *w)
+{
+	mg_seqno	view = w->last_view;
+
+	for (int k = 0; k < BURSTS; k++)
+	{
+		run_burst(w);
+		if (w->last_view != view)
+			sim_fail(w, "the thin link caused a new view, at seqno %llu",
+					 (unsigned long long) w->last_view);
+	}
+}
