@@ -94,13 +94,14 @@ mg_put_named(mg_node *node, uint64_t msgno, const mg_upload *u)
 
 	MG_ASSERT(u->lane >= 0 && u->draft >> MG_LIFE_SHIFT == node->life);
 	/* What a member has of the draft is not sent again, unless this is lost. */
-	for (int i = 0; i < MG_PEERS_MAX && node->n_large == 0 && mg_is_large(node, u->a.len); i++)
+	for (int i = 0; i < MG_PEERS_MAX && mg_is_large(node, u->a.len); i++)
 	{
 		mg_sending *s = &node->peers[i].sending;
 		const mg_sending *showing = &node->peers[i].showing[u->lane];
 
 		if (node->peers[i].kind != MG_PEER_MEMBER || showing->msgno != u->draft ||
-			(showing->done >= u->draft && showing->acked < showing->len))
+			(showing->done >= u->draft && showing->acked < showing->len) ||
+			(node->n_large > 0 && s->done < node->large[node->n_large - 1]))
 			continue;
 		mg_sending_begin(node, s, msgno, showing->len);
 		s->sent = showing->sent;
