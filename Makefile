@@ -69,7 +69,7 @@ VERSION_FLAGS = -DMGREPL_VERSION='"$(OWN_VERSION)"'
 
 PG_CPPFLAGS = $(DEPFLAGS) $(VERSION_FLAGS) -Isrc -I. -I$(PG_INCLUDE)
 PG_CFLAGS = -std=gnu11 -Wall -Wextra -Wshadow=compatible-local $(WERROR_FLAG) -Wno-unused-parameter -Wno-sign-compare -Wno-missing-field-initializers -Wno-declaration-after-statement -Wno-cast-function-type
-SHLIB_LINK = $(BUILD_ID) $(SST_LIB) $(HOST_LIB) $(CORE_LIB) -lzmq -lsodium -lpq -lpthread $(HTTP_LIBS)
+SHLIB_LINK = $(BUILD_ID) $(SST_LIB) $(HOST_LIB) $(CORE_LIB) -lzmq -lsodium -lzstd -lpq -lpthread $(HTTP_LIBS)
 
 # Programs: the arbitrator needs no PostgreSQL, the command-line tool its client library.
 ARBITRATOR = build/mgrepl-arbitrator
@@ -197,10 +197,10 @@ build/cli/%.o: src/cli/%.c build/flags/COMPILE build/flags/SERVER
 	$(CC) $(PROGRAM_CFLAGS) -I$(PG_INCLUDE) $(BUILD_CFLAGS) $(DEPFLAGS) -c -o $@ $<
 
 $(ARBITRATOR): $(ARBITRATOR_OBJS) $(BUILD_ID) $(HOST_LIB) $(CORE_LIB) build/flags/LINK
-	$(CC) $(BUILD_LDFLAGS) -o $@ $(filter %.o %.a,$^) -lzmq -lsodium -lpthread
+	$(CC) $(BUILD_LDFLAGS) -o $@ $(filter %.o %.a,$^) -lzmq -lsodium -lzstd -lpthread
 
 $(MGREPLCTL): $(MGREPLCTL_OBJS) $(BUILD_ID) $(SST_LIB) $(HOST_LIB) $(CORE_LIB) build/flags/LINK
-	$(CC) $(BUILD_LDFLAGS) -o $@ $(filter %.o %.a,$^) -lpq -lzmq -lsodium -lpthread
+	$(CC) $(BUILD_LDFLAGS) -o $@ $(filter %.o %.a,$^) -lpq -lzmq -lsodium -lzstd -lpthread
 
 # PGXS would look for the installed programs in $(bindir)/build.
 .PHONY: uninstall-programs

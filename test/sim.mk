@@ -11,6 +11,7 @@
 
 SEEDS ?= 500
 FIRST ?= 1
+THIN_SEEDS ?= 20
 
 SIM_CORE := $(wildcard src/core/*.c src/core/*/*.c)
 SIM_SRC := $(wildcard test/sim/*.c)
@@ -53,6 +54,7 @@ mgsim: $(SIM_PROGRAM)
 
 sim: $(SIM_PROGRAM)
 	$(SIM_PROGRAM) --list test/sim/once-failed.txt --seeds $(SEEDS) --first $(FIRST)
+	$(SIM_PROGRAM) --thin --seeds $(THIN_SEEDS) --quiet
 
 sim-canaries:
 	@MAKE="$(MAKE)" perl test/sim/mutations canaries

@@ -13,7 +13,7 @@ UNIT_CC ?= gcc
 # A report names files and lines with -g1 too.  For a debugger: make unit UNIT_DEBUG=-g
 UNIT_DEBUG ?= -g1
 UNIT_CFLAGS = $(filter-out -g,$(HOST_CFLAGS)) -Og $(UNIT_DEBUG) -pipe $(SAN_FLAGS)
-UNIT_LIBS = -lcmocka -lzmq -lsodium -lpthread
+UNIT_LIBS = -lcmocka -lzmq -lsodium -lzstd -lpthread
 
 PURE_HEADERS = $(wildcard src/core/*.h src/core/*/*.h src/host/*.h src/host/*/*.h)
 UNIT_DIRS = test/unit test/unit/host
@@ -82,7 +82,7 @@ build/fuzz/libmg.a: $(FUZZ_OBJECTS)
 
 build/fuzz/%: test/fuzz/%.c build/fuzz/libmg.a $(FUZZ_HEADERS)
 	@mkdir -p $(@D)
-	$(FUZZ_CC) $(FUZZ_CFLAGS) -fsanitize=fuzzer -o $@ $< build/fuzz/libmg.a -lzmq -lsodium -lpthread
+	$(FUZZ_CC) $(FUZZ_CFLAGS) -fsanitize=fuzzer -o $@ $< build/fuzz/libmg.a -lzmq -lsodium -lzstd -lpthread
 
 # New inputs go to build/fuzz/corpus; test/fuzz/corpus is read only.
 fuzz: $(FUZZ_PROGRAMS)

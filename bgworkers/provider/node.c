@@ -463,6 +463,7 @@ mgrepl_provider_node_make(void)
 	config.inactive_us = mgrepl_inactive_timeout_ms * INT64CONST(1000);
 	config.wan_suspect_us = mgrepl_wan_suspect_timeout_ms * INT64CONST(1000);
 	config.wan_inactive_us = mgrepl_wan_inactive_timeout_ms * INT64CONST(1000);
+	config.compress = mgrepl_wan_compression;
 	config.resend_us = RESEND_US;
 	config.fetch_us = FETCH_US;
 	config.join_timeout_us = JOIN_TIMEOUT_US;

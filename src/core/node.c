@@ -229,32 +229,6 @@ on_submit(mg_node *node, const mg_input *in)
 		refuse(node, in->slot, NO_ROOM);
 }
 
-/* Orders or payloads that should be here by now. */
-static void
-look_for_missing(mg_node *node)
-{
-	if (node->leading || node->entries == NULL || !mg_active(node))
-		return;
-	if (node->appended < node->ordered)
-	{
-		const mg_entry *e = mg_entry_at(node, node->appended + 1);
-
-		/* While pieces of it come, by themselves or by asking, there is nothing to be asked for. */
-		if (!e->have && node->now_us - e->since_us >= node->config.fetch_us * (e->got > 0 ? MG_PIECE_PATIENCE : 1))
-			mg_fetch_missing(node);
-		return;
-	}
-	if (node->appended < node->lead_start)
-		mg_fetch_missing(node);
-	for (int i = 0; i < MG_PEERS_MAX; i++)
-		if (node->peers[i].kind == MG_PEER_MEMBER && node->peers[i].role == MG_ROLE_DATA &&
-			node->peers[i].held > node->appended)
-		{
-			mg_fetch_missing(node);
-			break;
-		}
-}
-
 /* The others may go on without this node: it is in the primary component again when it hears so from them. */
 static void
 leave_primary(mg_node *node, const char *why)
@@ -334,7 +308,7 @@ on_tick(mg_node *node)
 		(node->ack_lazy_us != 0 && node->now_us >= node->ack_lazy_us) ||
 		(node->ack_idle_us != 0 && node->now_us >= node->ack_idle_us))
 		node->ack_due = true;
-	look_for_missing(node);
+	mg_fetch_tick(node);
 	mg_resend_own(node, false);	/* they may have been lost on the way to the leader */
 }
 
@@ -426,16 +400,7 @@ round_work(mg_node *node)
 	join_is_done(node);
 	watch_primary(node);
 
-	/* Catching up: ask on as long as there is more. */
-	if (node->next_fetch_us != 0)
-	{
-		int			best = mg_peer_of_member(node, node->leader);
-
-		node->next_fetch_us = 0;
-		if (best >= 0 && mg_active(node) && !node->leading && node->ordered - node->delivered < MG_ENTRIES_MAX / 2 &&
-			(node->peers[best].held > node->appended || node->self == 0))
-			mg_put_fetch(node, best);
-	}
+	mg_fetch_round(node);
 	if (node->self != 0)
 	{
 		mg_show_drafts(node);
@@ -444,6 +409,7 @@ round_work(mg_node *node)
 		mg_locks_round(node);
 		mg_put_acks(node);
 	}
+	mg_lines_round(node);
 	mg_send_frames(node);
 }
 

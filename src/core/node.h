@@ -132,6 +132,7 @@ typedef struct mg_node_config
 	uint64_t	long_bytes;		/* larger payloads are in mg_long blocks, which the owner may keep in files */
 	uint32_t	recover_bytes;	/* of the own log that a node which starts again holds back until it hears the others */
 	bool		ahead;			/* the owner applies others' drafts ahead: effect AHEAD, input AHEAD */
+	bool		compress;		/* frames between network segments may be compressed */
 } mg_node_config;
 
 #define MG_LIMITS_CHUNK_BYTES	(256u * 1024u)
@@ -216,7 +217,7 @@ typedef enum mg_effect_type
 	MG_FX_NONE = 0,
 	MG_FX_CONNECT,				/* peer, text: address */
 	MG_FX_DISCONNECT,			/* peer */
-	MG_FX_SEND,					/* peers (mask), at, len: a frame */
+	MG_FX_SEND,					/* peers (mask), at, len: a frame; it may be compressed for those in `compress` */
 	MG_FX_SAVE,					/* at, len: the node's state; durable before what follows */
 	MG_FX_APPEND,				/* seqno, offset, total, at, len: to the log; a large record comes in
 								 * pieces, in order; one at offset 0 begins (anew), what was unfinished is void.
@@ -228,7 +229,8 @@ typedef enum mg_effect_type
 								 * what it has up to there for others, if that is durable; 0: it is emptied */
 	MG_FX_READ_LOG,				/* peer, seqno, offset, len: answer with LOG_READ inputs, up to MG_FETCH_BYTES.  A
 								 * writeset's record of more than `len` bytes, or one that is asked for from
-								 * an offset on: one piece of at most so many, and no further entry */
+								 * an offset on: one piece of at most so many, and no further entry.  Unless
+								 * they are 0, `total` limits the answer and a piece, and `about` is the last seqno */
 	MG_FX_DELIVER,				/* seqno, epoch, kind, slot, depends, member (origin), verdict, against;
 								 * OUTCOME: about, aside, lost, why */
 	MG_FX_VERDICT,				/* slot, verdict, seqno, against: a reservation or a loser of this node */
@@ -267,6 +269,7 @@ typedef struct mg_effect
 	bool		ok;
 	int			peer;
 	uint32_t	peers;
+	uint32_t	compress;
 	uint32_t	generation;
 	int32_t		slot;
 	mg_member_id member;

@@ -66,6 +66,7 @@ typedef enum mg_msg_type
 	MG_MSG_PROBE,				/* u64 number, u8 this is the answer */
 	MG_MSG_READS,				/* u8 kind, then as in core/reads.c; only to senders of MG_FRAME_READS */
 	MG_MSG_LOCKS,				/* as in core/lock/channel.h; only to senders of MG_FRAME_LOCKS */
+	MG_MSG_MARK,				/* u8 this is the echo, u64 time, u64 bytes; only to senders of MG_FRAME_MARKS */
 	MG_MSG_TYPE_COUNT
 } mg_msg_type;
 
@@ -77,6 +78,8 @@ typedef enum mg_msg_type
 #define MG_FRAME_BRANCH		0x20	/* the sender knows branches (core/branch.h) */
 #define MG_FRAME_LOCKS		0x40	/* the sender takes MG_MSG_LOCKS */
 #define MG_FRAME_READS		0x80	/* the sender takes MG_MSG_READS */
+#define MG_FRAME_MARKS		0x100	/* the sender takes MG_MSG_MARK, and a u64 last seqno (0: none) at the end of FETCH and FETCH_PART */
+#define MG_FRAME_COMPRESSED	0x200	/* the sender's host takes compressed frames (host/compress.h) */
 
 typedef struct mg_frame_header
 {

@@ -14,7 +14,7 @@
 #include <unistd.h>
 
 #define JOURNAL_MAGIC		0x4e4a474du		/* "MGJN" */
-#define JOURNAL_VERSION		4
+#define JOURNAL_VERSION		5
 #define ITEM_HEAD_BYTES		5
 #define ITEM_BYTES_MAX		(1024u * 1024u * 1024u)
 
@@ -37,7 +37,7 @@ mg_journal_checksum(const mg_effects *fx, size_t n, size_t bytes)
 		const uint64_t fields[] = {
 			e->type, e->kind, e->verdict, e->ok, (uint64_t) e->peer, e->peers, e->generation, (uint64_t) e->slot,
 			e->member, e->seqno, e->depends, e->against, e->about, e->aside, e->lost, e->why, e->epoch, e->draft,
-			e->len, e->offset, e->total, e->body, e->unsent
+			e->len, e->offset, e->total, e->body, e->unsent, e->compress
 		};
 
 		crc = mg_crc32c(crc, fields, sizeof(fields));

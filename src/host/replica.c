@@ -122,6 +122,7 @@ mg_replica_free(mg_replica *r)
 	mg_replica_drop(r);
 	mg_effects_free(&r->fx);
 	mg_effects_free(&r->doing);
+	mg_compressor_free(&r->compressor);
 	drop_room(r);
 }
 
@@ -386,6 +387,8 @@ mg_replica_take_frames(mg_replica *r)
 		const mg_known_peer *from = mg_transport_sender(r->transport);
 		mg_input	in = mg_replica_input(r, MG_IN_RECEIVE);
 
+		if (r->log != NULL && (from == NULL || from->role == MG_ROLE_DATA))
+			mg_expand_frame(&r->compressor, &bytes, &len);
 		in.bytes = bytes;
 		in.len = len;
 		in.text = from != NULL ? from->name : NULL;
@@ -507,6 +510,22 @@ connect_peer(mg_replica *r, int peer, const char *address)
 	return tell(r, text);
 }
 
+static void
+send_frame(mg_replica *r, const mg_effect *e, const char *bytes)
+{
+	uint32_t	plain = e->peers;
+	const void *compressed = bytes;
+	size_t		len = e->len;
+
+	if (e->compress != 0 && mg_compress_frame(&r->compressor, &compressed, &len))
+	{
+		(void) mg_transport_send_many(r->transport, e->compress, compressed, len);
+		plain &= ~e->compress;
+	}
+	if (plain != 0)
+		(void) mg_transport_send_many(r->transport, plain, bytes, e->len);
+}
+
 static bool
 append(mg_replica *r, const mg_effect *e, const char *bytes)
 {
@@ -563,6 +582,8 @@ read_piece(mg_replica *r, const mg_log_place *place, const mg_effect *e, mg_inpu
 	in->offset = in->seqno != e->seqno ? 0 : e->offset < place->len ? e->offset : place->len;
 	in->total = place->len;
 	in->len = place->len - in->offset < e->len ? place->len - in->offset : e->len;
+	if (e->total != 0 && in->len > e->total)
+		in->len = e->total;
 	in->bytes = room_for(r, in->len);
 	if (in->len == 0)
 		return MG_OK;
@@ -604,7 +625,7 @@ read_log(mg_replica *r, const mg_effect *e)
 {
 	mg_input	in = mg_replica_input(r, MG_IN_LOG_READ);
 	size_t		sent = 0;
-	size_t		most = r->fetch_bytes != 0 ? r->fetch_bytes : MG_FETCH_BYTES;
+	size_t		most = e->total != 0 ? e->total : r->fetch_bytes != 0 ? r->fetch_bytes : MG_FETCH_BYTES;
 	mg_log_place place;
 
 	in.peer = e->peer;
@@ -626,7 +647,7 @@ read_log(mg_replica *r, const mg_effect *e)
 			return cannot_read(r, in.seqno, status);
 		if (in.len > 0)
 			mg_replica_step(r, &in);
-		if (!whole)
+		if (!whole || in.seqno == e->about)
 			break;
 		sent += in.len;
 	}
@@ -657,7 +678,7 @@ carry_out(mg_replica *r, const mg_effect *e)
 			mg_transport_disconnect(r->transport, e->peer);
 			return true;
 		case MG_FX_SEND:
-			(void) mg_transport_send_many(r->transport, e->peers, at, e->len);
+			send_frame(r, e, at);
 			return true;
 		case MG_FX_SAVE:
 			return r->state_path == NULL || mg_statefile_write(r->state_path, at, e->len) == MG_OK ||

@@ -34,6 +34,7 @@
 #define MG_HOST_REPLICA_H
 
 #include "core/node.h"
+#include "host/compress.h"
 #include "host/journal.h"
 #include "host/log/log.h"
 #include "host/net/transport.h"
@@ -89,6 +90,7 @@ typedef struct mg_replica
 	int64_t		searched_us;
 	void	   *buf;			/* a record that is read */
 	size_t		buf_cap;
+	mg_compressor compressor;
 } mg_replica;
 
 /* ---- its life ---- */

@@ -633,6 +633,12 @@ run_until(world *w, int64_t us, bool (*so) (world *w))
 	return true;
 }
 
+bool
+fault_run_until(world *w, int64_t us, bool (*so) (world *w))
+{
+	return run_until(w, us, so);
+}
+
 static bool
 all_synced(world *w)
 {
@@ -945,7 +951,7 @@ all_moved_on(world *w)
 void
 fault_run(world *w)
 {
-	int			spares = w->n > 3 ? (int) rnd(w, 2) : 0;
+	int			spares = w->n > 3 && w->thin == NULL ? (int) rnd(w, 2) : 0;
 	int64_t		seconds = w->opt.seconds > 0 ? w->opt.seconds : between(w, 4, 20);
 
 	TRACE(w, -1, "%d hosts, %d clients each, think %lld us, apply %lld us, flush %lld us, ring %d limit %d, volatile %d%%", w->n,
@@ -968,6 +974,13 @@ fault_run(world *w)
 	{
 		say_where_they_stand(w);
 		sim_stuck(w, "the cluster does not form");
+	}
+	if (w->thin != NULL)
+	{
+		thin_run(w);
+		converge(w);
+		check_end(w);
+		return;
 	}
 	w->faults = true;
 	fault_next(w, 0, 0);

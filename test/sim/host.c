@@ -143,7 +143,9 @@ limits(const world *w, mg_node_config *c)
 {
 	uint64_t	r = mg_mix64(w->seed ^ UINT64_C(0x6c61726765));
 
-	if (r % 4 == 0)
+	if (w->thin != NULL)
+		c->ahead = true;
+	if (r % 4 == 0 || w->thin != NULL)
 		return;
 	c->chunk_bytes = 48 + (uint32_t) (r >> 8) % 400;
 	if (c->chunk_bytes < chunk_at_least(w))
@@ -179,6 +181,7 @@ node_make(world *w, sim_host *h)
 	c.inactive_us = w->inactive_us;
 	c.resend_us = 300 * MS;
 	c.fetch_us = 10 * MS;
+	c.compress = h->role == MG_ROLE_DATA;
 	c.join_timeout_us = 10 * SECOND;
 	c.fc_limit = w->fc_limit;
 	c.fc_bytes = w->fc_bytes;
@@ -552,9 +555,11 @@ on_effect(void *arg, const mg_effect *e, const char *text, const char *hint)
 		case MG_FX_NONE:
 		case MG_FX_CONNECT:
 		case MG_FX_DISCONNECT:
-		case MG_FX_SEND:
 		case MG_FX_SAVE:
 		case MG_FX_BODY:
+			break;
+		case MG_FX_SEND:
+			thin_frame_sent(w, h, e);
 			break;
 		case MG_FX_TRUNCATE:
 			h->cuts_for = e->epoch;

@@ -126,7 +126,10 @@ run_seed(uint64_t seed, const sim_options *opt, sim_totals *totals)
 	how = sigsetjmp(failed, 1);
 	if (how == 0)
 	{
-		fault_scenario(w);
+		if (opt->thin)
+			thin_scenario(w);
+		else
+			fault_scenario(w);
 		fault_run(w);
 	}
 	set_alarm(0);
@@ -188,6 +191,7 @@ usage(void)
 			"  --keep-going                 do not stop at the first seed that fails\n"
 			"  --until-unsafe               do not stop at one that only does not come to an end\n"
 			"  --only KINDS, --without KINDS   which faults, with commas between\n"
+			"  --thin                       instead of faults, one host is behind a link with limited bandwidth\n"
 			"  --hosts N, --seconds N       instead of what the seed says\n"
 			"  --tail N                     lines of the trace of a failure (60)\n"
 			"  --quiet                      no totals\n"
@@ -295,6 +299,8 @@ main(int argc, char **argv)
 			r.keep_going = true;
 		else if (strcmp(argv[i], "--until-unsafe") == 0)
 			r.until_unsafe = true;
+		else if (strcmp(argv[i], "--thin") == 0)
+			r.opt.thin = true;
 		else if (strcmp(argv[i], "--quiet") == 0)
 			r.quiet = true;
 		else if (value == NULL)

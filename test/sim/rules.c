@@ -135,6 +135,7 @@ rules_heard(world *w, sim_host *h, sim_frame *frame)
 
 	branch_heard(w, frame);
 	reads_heard(w, frame);
+	thin_heard(w, frame);
 	if (frame->len < MG_FRAME_HEADER_BYTES || w->damaging > 0)
 		return;
 	member = mg_load_u32(frame->bytes + 48);
@@ -410,6 +411,9 @@ on_message(world *w, sim_host *h, const mg_frame_header *fh, mg_msg_type type, m
 			break;
 		case MG_MSG_READS:
 			reads_sent(w, h, to);
+			break;
+		case MG_MSG_MARK:
+			thin_mark_sent(w, h, body, to);
 			break;
 		case MG_MSG_FETCH:
 		case MG_MSG_FETCH_PART:

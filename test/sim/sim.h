@@ -27,6 +27,7 @@
 #define RESERVATIONS_MAX	4	/* of a transaction */
 #define SENDS_MAX		20		/* of its writesets; then it fails */
 #define EPOCHS_MAX		65536
+#define THIN_PADDING_MAX	6000000	/* bytes of a writeset in thin.c */
 #define INBOX_MAX		4000	/* frames that wait for a host; more are dropped */
 
 #define MS				INT64_C(1000)
@@ -44,6 +45,7 @@
 	X(frames) X(frames_lost) X(frames_doubled) X(frames_damaged) X(joins) X(leaves) X(left_alone) \
 	X(snapshots) X(snapshots_failed) X(desyncs) X(restored_copies) X(unnoticed_copies) X(lies) X(doubts) X(ended) X(join_refusals) X(asked_again) X(recycled) X(dropped_though_needed) X(log_reads) \
 	X(bootstraps_refused) X(bootstraps_forced) X(minority_failed) X(came_back_without) X(arbitrator_runs) \
+	X(thin_payload) X(thin_carried) X(frames_compressible) \
 	X(strays) X(stray_frames) X(consents) X(companions) \
 	X(reads_by_ticket) X(reads_by_lease) X(reads_by_entry) X(announcements_awaited) X(announcements_timed_out) \
 	X(locks_granted) X(locks_by_lease) X(locks_fenced) X(locks_busy) X(locks_expired) X(leases_revoked) X(deadlocks) \
@@ -477,6 +479,7 @@ typedef struct sim_options
 	bool		remember;		/* keep the last lines of the trace */
 	uint32_t	only;			/* mask of fault kinds, 0: as the seed says */
 	uint32_t	without;
+	bool		thin;			/* the scenario of thin.c instead of faults */
 	int			hosts;			/* 0: as the seed says */
 	int			seconds;		/* 0: as the seed says */
 	const char *journals;		/* each host writes what its nodes are told into a file here; NULL: none */
@@ -566,6 +569,7 @@ typedef struct world
 	int8_t		epoch_leader[EPOCHS_MAX];	/* host + 1 */
 	struct sim_rules *rules;	/* rules.c */
 	struct sim_branches *branches;	/* branch.c */
+	struct sim_thin *thin;		/* thin.c; NULL in an ordinary run */
 	struct sim_reads *reads;	/* reads.c */
 	struct sim_locks *locks;	/* locks.c */
 
@@ -749,6 +753,15 @@ extern void reads_heard(const world *w, sim_frame *frame);
 extern void reads_sent(world *w, const sim_host *h, int to);
 extern void reads_check_end(world *w);
 
+/* ---- thin.c ---- */
+extern void thin_scenario(world *w);
+extern void thin_run(world *w);
+extern int64_t thin_departure(world *w, int from, int to, uint32_t len);	/* when the frame has left */
+extern uint32_t thin_padding(world *w, const sim_host *h, uint64_t trx, uint32_t padding);
+extern void thin_heard(const world *w, sim_frame *frame);
+extern void thin_mark_sent(world *w, const sim_host *h, mg_reader *body, int to);
+extern void thin_frame_sent(world *w, const sim_host *h, const mg_effect *e);
+
 /* ---- lie.c ---- */
 extern void lie_scenario(world *w, int arbitrators);
 extern void lie_behind(world *w, sim_host *h, const void *said, size_t len);
@@ -828,6 +841,7 @@ extern void rules_host(world *w, sim_host *h);
 /* ---- fault.c ---- */
 extern void fault_scenario(world *w);
 extern void fault_run(world *w);
+extern bool fault_run_until(world *w, int64_t us, bool (*so) (world *w));
 extern uint32_t fault_kind(const char *name);	/* 0: no such kind */
 extern void fault_list(FILE *to);
 extern void fault_pause(world *w, sim_host *h, int64_t for_us);	/* 0: until it is resumed */

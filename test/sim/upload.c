@@ -99,7 +99,7 @@ put_u64(uint8_t **p, uint64_t v)
 void
 upload_writeset(world *w, sim_host *h, int slot, uint64_t trx, uint16_t flags, mg_seqno last_seen)
 {
-	uint8_t		bytes[MG_WRITESET_HEADER_BYTES + OPS_MAX * 8 + OPS_MAX * 32 + LARGE_MAX + 8];
+	static uint8_t bytes[MG_WRITESET_HEADER_BYTES + OPS_MAX * 8 + OPS_MAX * 32 + THIN_PADDING_MAX + 8];
 	uint8_t    *p = bytes + MG_WRITESET_HEADER_BYTES;
 	sim_trx    *t = &w->trx[trx];
 	mg_key		keys[OPS_MAX];
@@ -134,6 +134,7 @@ upload_writeset(world *w, sim_host *h, int slot, uint64_t trx, uint16_t flags, m
 			more = (uint32_t) rnd(w, LARGE_MAX);
 			w->sum.large++;
 		}
+		more = thin_padding(w, h, trx, more);
 
 		for (int i = 0; i < t->n; i++)
 		{

@@ -129,7 +129,7 @@ world_send(world *w, int from, int to, sim_frame *frame)
 		w->sum.frames_lost++;
 		return;
 	}
-	at = w->now + w->latency[from][to] + (int64_t) rnd(w, (uint64_t) w->jitter_us);
+	at = thin_departure(w, from, to, frame->len) + w->latency[from][to] + (int64_t) rnd(w, (uint64_t) w->jitter_us);
 	if (w->loss > 0 && rnd(w, 500) == 0)
 		at += spread(w, 5 * MS, 500 * MS);
 	if (at <= w->last_arrival[from][to])
@@ -229,6 +229,7 @@ world_free(world *w)
 	rules_end(w);
 	reads_end(w);
 	locks_end(w);
+	mg_free(w->thin);
 	free(w->heap);
 	free(w->history);
 	free(w->lost);

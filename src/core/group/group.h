@@ -16,6 +16,8 @@
 #define MG_CORE_GROUP_GROUP_H
 
 #include "core/address.h"
+#include "core/line/fetch.h"
+#include "core/line/line.h"
 #include "core/lock/locks.h"
 #include "core/node.h"
 #include "core/reads.h"
@@ -39,7 +41,6 @@
 #define MG_BODIES_MAX		16
 #define MG_SPREAD_PATIENCE	4			/* times resend_us: then an own message that no peer takes in is ordered all the same */
 #define MG_FRAME_KEPT_BYTES	(256 * 1024)	/* of the memory of a frame that has gone */
-#define MG_PIECE_PATIENCE	5			/* times fetch_us: pieces of an entry come, or are asked for */
 #define MG_YIELD_US		200000		/* a member has so long to take the lead over */
 #define MG_LEAD_REPEAT_US	50000		/* LEAD again to who has not answered */
 #define MG_ELECT_STEP_US	15000		/* candidates begin so far apart */
@@ -96,6 +97,7 @@ typedef struct mg_entry
 	uint64_t	got;			/* of the payload, while it comes in pieces ... */
 	uint32_t	crc;			/* ... and their checksum */
 	bool		have;
+	bool		fetched;		/* a piece came from a log, so the origin need not send the rest */
 	bool		checked;		/* the checksum of the writeset is known to be right */
 	bool		opened;			/* it holds what it says: need not be looked through again */
 	uint64_t	draft;			/* as which it came, 0: as none */
@@ -301,6 +303,8 @@ typedef struct mg_peer
 	bool		claimed;		/* a node has asked to join under its name since it last spoke; that proves nothing */
 	mg_seqno	joined_at;		/* flow control waits for it only once it has committed this */
 	int64_t		gone_us;		/* MG_PEER_GONE: since when */
+	mg_line		line;
+	mg_serving	serving;
 	mg_sending	sending;
 	uint32_t	lanes;			/* one bit for each lane of `shown` that may hold bytes */
 	mg_seqno	part_seqno;		/* the piece of an entry that it asked for last ... */
@@ -564,6 +568,7 @@ struct mg_node
 	bool		doubts_refusal;	/* since then one has come from a leader that may be of the past */
 	int64_t		last_fetch_us;
 	int64_t		next_fetch_us;
+	mg_missing	missing;
 	int64_t		handover_us;
 	mg_member_id yields_to;		/* leader: this member is to lead in its place ... */
 	int64_t		yields_us;		/* ... and nothing is ordered until then */
@@ -753,8 +758,6 @@ extern void mg_put_acks(mg_node *node);
 extern void mg_ack_all(mg_node *node, bool awaited);
 extern void mg_ack_wanted(mg_node *node, mg_seqno seqno);
 extern void mg_ack_committed(mg_node *node);
-extern void mg_put_fetch(mg_node *node, int i);
-extern void mg_fetch_missing(mg_node *node);
 extern mg_seqno mg_min_seen(mg_node *node);
 
 /* ---- upload.c ---- */
@@ -800,7 +803,7 @@ extern mg_entry *mg_take_entry_part(mg_node *node, int i, mg_seqno seqno, const 
 extern void mg_put_pieces(mg_node *node, int i, mg_sending *s, mg_msg_type type, uint8_t flags, const uint8_t *bytes);
 extern void mg_put_pieces_ack(mg_node *node, int i, mg_msg_type type, uint64_t number, uint64_t upto, uint8_t how);
 extern void mg_sending_begin(mg_node *node, mg_sending *s, uint64_t number, uint64_t len);
-extern void mg_sending_acked(mg_node *node, mg_peer *p, mg_sending *s, uint64_t upto, bool gap);
+extern void mg_sending_acked(mg_node *node, int i, mg_sending *s, uint64_t upto, bool gap);
 extern mg_entry *mg_entry_that_waits(mg_node *node, const mg_origin *o, mg_member_id member, uint64_t msgno);
 
 /* ---- draft.c ---- */

@@ -215,6 +215,7 @@ mg_peer_begins_life(mg_node *node, int i, uint64_t incarnation, uint32_t life)
 	p->delivered = p->committed = p->stored = p->stuck = p->settled = 0;
 	p->failed_at = p->stored_known = p->stored_next = p->stored_next_at = 0;
 	p->vote_epoch = 0;
+	p->line.takes_marks = p->line.takes_compressed = false;
 	p->leaving = p->replaced = p->claimed = p->differs = false;
 	p->replaced_probe = 0;
 }
@@ -342,6 +343,7 @@ frame_open(mg_node *node, mg_buf *frame)
 			.epoch = node->epoch,
 			.life = node->life,
 			.flags = MG_FRAME_LIVES | MG_FRAME_LONG | MG_FRAME_HISTORY | MG_FRAME_BRANCH | MG_FRAME_READS | MG_FRAME_LOCKS |
+			MG_FRAME_MARKS | (node->config.compress ? MG_FRAME_COMPRESSED : 0) |
 			(node->leading ? MG_FRAME_LEADING : 0) | (node->config.ahead ? MG_FRAME_TRIALS : 0),
 			.member = node->self,
 			.reach = log_reach(node),
@@ -382,6 +384,9 @@ frame_send(mg_node *node, mg_buf *frame, uint32_t mask)
 		mg_buf_put(&node->fx->bytes, frame->data, frame->len);
 		e = mg_fx_add(node, MG_FX_SEND);
 		e->peers = mask;
+		for (int i = 0; i < MG_PEERS_MAX && node->config.compress && frame->len >= MG_COMPRESS_BYTES_MIN; i++)
+			if (node->peers[i].line.takes_compressed && node->peers[i].segment != node->config.segment)
+				e->compress |= mask & UINT32_C(1) << i;
 		e->at = at;
 		e->len = frame->len;
 	}
@@ -580,49 +585,4 @@ mg_ack_committed(mg_node *node)
 	for (int i = 0; i < MG_PEERS_MAX; i++)
 		awaited = awaited || (node->peers[i].kind == MG_PEER_MEMBER && node->peers[i].awaits_applied);
 	mg_ack_all(node, awaited);
-}
-
-/* How much of the log record of this entry is here already: the place from which to ask. */
-static uint64_t
-entry_part_at(const mg_node *node, mg_seqno seqno)
-{
-	const mg_entry *e;
-
-	if (seqno > node->ordered)
-		return 0;
-	e = mg_entry_at(node, seqno);
-	return e->payload != NULL && !e->have && e->got > 0 ? mg_entry_header_bytes(&e->h) + e->got : 0;
-}
-
-void
-mg_put_fetch(mg_node *node, int i)
-{
-	uint64_t	part_at = entry_part_at(node, node->appended + 1);
-	size_t		mark = mg_msg_peer(node, i, part_at > 0 ? MG_MSG_FETCH_PART : MG_MSG_FETCH);
-
-	mg_buf_put_u64(&node->peers[i].out, node->appended + 1);
-	if (part_at > 0)
-		mg_buf_put_size(&node->peers[i].out, part_at);
-	mg_msg_end(&node->peers[i].out, mark);
-	node->last_fetch_us = node->now_us;
-}
-
-/* Asks for what is missing, from the leader or else from whoever holds most. */
-void
-mg_fetch_missing(mg_node *node)
-{
-	int			best = mg_peer_of_member(node, node->leader);
-
-	if (node->now_us - node->last_fetch_us < node->config.fetch_us || node->leading)
-		return;
-	if (best >= 0 && node->self != 0 && !mg_member_is_heard(node, node->leader))
-		best = -1;
-	if (best < 0 || (node->peers[best].acked && node->peers[best].held <= node->appended))
-		for (int i = 0; i < MG_PEERS_MAX; i++)
-			if (node->peers[i].kind == MG_PEER_MEMBER && node->peers[i].role == MG_ROLE_DATA &&
-				node->peers[i].held > node->appended &&
-				(best < 0 || node->peers[i].held > node->peers[best].held))
-				best = i;
-	if (best >= 0)
-		mg_put_fetch(node, best);
 }

@@ -118,6 +118,11 @@ mg_resend_own(mg_node *node, bool all)
 
 		if (p->msgno != n || mg_is_large(node, p->len) || (!all && node->now_us - p->sent_us < node->config.resend_us))
 			continue;
+		if (!all)
+		{
+			mg_line_resend(node, p);
+			continue;
+		}
 		if (node->out_all.len + p->len > 8 * MG_FETCH_BYTES && node->out_all.len > 0)
 			break;				/* the rest a little later */
 		p->sent_us = node->now_us;

@@ -63,6 +63,7 @@ int			mgrepl_suspect_timeout_ms = SUSPECT_MS;
 int			mgrepl_inactive_timeout_ms = INACTIVE_MS;
 int			mgrepl_wan_suspect_timeout_ms = 0;
 int			mgrepl_wan_inactive_timeout_ms = 0;
+bool		mgrepl_wan_compression = true;
 int			mgrepl_segment = 0;
 int			mgrepl_weight = 1;
 int			mgrepl_commit_timeout_ms = 0;
@@ -704,6 +705,11 @@ define_membership(void)
 							NULL,
 							&mgrepl_wan_suspect_timeout_ms, 0, 0, 600 * 1000,
 							PGC_POSTMASTER, GUC_UNIT_MS, NULL, NULL, NULL);
+	DefineCustomBoolVariable("mgrepl.wan_compression",
+							 "Compresses replication traffic between network segments.",
+							 "Traffic between two nodes is compressed only if this is on for both.",
+							 &mgrepl_wan_compression, true,
+							 PGC_POSTMASTER, 0, NULL, NULL, NULL);
 	DefineCustomIntVariable("mgrepl.wan_inactive_timeout",
 							"mgrepl.inactive_timeout for members of other segments; 0 uses the same value.",
 							NULL,
