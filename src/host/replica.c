@@ -122,6 +122,7 @@ mg_replica_free(mg_replica *r)
 	mg_replica_drop(r);
 	mg_effects_free(&r->fx);
 	mg_effects_free(&r->doing);
+	mg_compressor_free(&r->compressor);
 	drop_room(r);
 }
 
@@ -386,6 +387,8 @@ mg_replica_take_frames(mg_replica *r)
 		const mg_known_peer *from = mg_transport_sender(r->transport);
 		mg_input	in = mg_replica_input(r, MG_IN_RECEIVE);
 
+		if (r->log != NULL && (from == NULL || from->role == MG_ROLE_DATA))
+			mg_expand_frame(&r->compressor, &bytes, &len);
 		in.bytes = bytes;
 		in.len = len;
 		in.text = from != NULL ? from->name : NULL;
@@ -514,8 +517,18 @@ static void
 send_frame(mg_replica *r, const mg_effect *e, const char *bytes)
 {
 	uint32_t	barred = e->ok ? mg_transport_arbitrators(r->transport) : 0;
+	uint32_t	plain = e->peers & ~barred;
+	uint32_t	compress = e->compress & plain;
+	const void *compressed = bytes;
+	size_t		len = e->len;
 
-	(void) mg_transport_send_many(r->transport, e->peers & ~barred, bytes, e->len);
+	if (compress != 0 && mg_compress_frame(&r->compressor, &compressed, &len))
+	{
+		(void) mg_transport_send_many(r->transport, compress, compressed, len);
+		plain &= ~compress;
+	}
+	if (plain != 0)
+		(void) mg_transport_send_many(r->transport, plain, bytes, e->len);
 }
 
 static bool
@@ -574,6 +587,8 @@ read_piece(mg_replica *r, const mg_log_place *place, const mg_effect *e, mg_inpu
 	in->offset = in->seqno != e->seqno ? 0 : e->offset < place->len ? e->offset : place->len;
 	in->total = place->len;
 	in->len = place->len - in->offset < e->len ? place->len - in->offset : e->len;
+	if (e->total != 0 && in->len > e->total)
+		in->len = e->total;
 	in->bytes = room_for(r, in->len);
 	if (in->len == 0)
 		return MG_OK;
@@ -615,7 +630,7 @@ read_log(mg_replica *r, const mg_effect *e)
 {
 	mg_input	in = mg_replica_input(r, MG_IN_LOG_READ);
 	size_t		sent = 0;
-	size_t		most = r->fetch_bytes != 0 ? r->fetch_bytes : MG_FETCH_BYTES;
+	size_t		most = e->total != 0 ? e->total : r->fetch_bytes != 0 ? r->fetch_bytes : MG_FETCH_BYTES;
 	mg_log_place place;
 
 	in.peer = e->peer;
@@ -637,7 +652,7 @@ read_log(mg_replica *r, const mg_effect *e)
 			return cannot_read(r, in.seqno, status);
 		if (in.len > 0)
 			mg_replica_step(r, &in);
-		if (!whole)
+		if (!whole || in.seqno == e->about)
 			break;
 		sent += in.len;
 	}
