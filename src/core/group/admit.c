@@ -166,6 +166,21 @@ yields(mg_node *node, int i, mg_seqno needed)
 }
 
 /*
+ * Starts a leadership transfer to a member that has asked for it, if that is possible now.
+ * Nothing is ordered for up to for_us, so failed attempts must be far apart.
+ */
+bool
+mg_yield_to(mg_node *node, const mg_peer *p, int64_t for_us)
+{
+	if (!node->leading || node->yields_to != 0 || node->leave_asked || !could_take_over(node, p) ||
+		node->now_us < node->yields_us + 10 * MG_YIELD_US)
+		return false;
+	node->yields_to = p->member;
+	node->yields_us = node->now_us + for_us;
+	return true;
+}
+
+/*
  * A leader delivers only so far beyond what it has committed, and orders only so far beyond that.
  * If its appliers stand still, it would stop all members.  So one that is far ahead is to lead.
  * Each try holds the order up for a moment, so they are far apart.
@@ -434,6 +449,8 @@ mg_on_join_request(mg_node *node, const mg_frame_header *fh, mg_reader *r)
 		node->frames_damaged++;
 		return;
 	}
+	if (mg_uuid_equal(&q.uuid, &node->uuid))
+		mg_awaited_note_joiner(node, q.name);
 	if (node->self == 0 || node->state == MG_STATE_INCONSISTENT || fh->incarnation == node->config.incarnation)
 		return;					/* nobody to admit anyone: silence, the asker times out */
 	if (strcmp(q.cluster, node->config.cluster_name) == 0 && mg_branch_turns_away(node, fh, &q.uuid, q.address))

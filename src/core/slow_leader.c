@@ -1,0 +1,222 @@
+/*
+ * core/slow_leader.c - see slow_leader.h.
+ *
+ * Every commit waits for the leader, but only for the fastest of the other members.  Each follower
+ * therefore measures its round-trip time to the leader.  While that is long, it sends the same
+ * request to the other members, and notes when a quorum without the leader has answered.  That is
+ * the time that a commit would take if this follower led.
+ *
+ * Only the difference counts, so nothing happens if all members are equally slow.  The leader is
+ * charged only up to the last tick before its answer, because the follower may have been stalled
+ * since.  A sample adds at most SAMPLE_MAX_US, so a single pause is never enough.  When the sum
+ * reaches the threshold, the follower asks for the leadership.
+ *
+ * If the role itself overloads each node in turn, transfers do not help.  Every member counts
+ * them and raises its threshold.
+ */
+#include "core/slow_leader.h"
+
+#include "core/group/group.h"
+
+#define IDLE_US			2000000		/* without a new entry; then nothing is measured */
+#define PAUSE_US		100000		/* mean time between samples ... */
+#define SHORT_PAUSE_US	25000		/* ... and the same while the leader appears slow */
+#define LOST_US			2000000		/* a sample without an answer is discarded */
+#define SAMPLE_MAX_US	500000
+#define HARMLESS_US		10000		/* a delay that is always tolerated */
+#define SLOWER_FACTOR	3			/* the leader may take this multiple of the others' time */
+#define DRAIN_DIVISOR	4			/* and may cause delays for a quarter of the time */
+#define THRESHOLD_US	INT64_C(1500000)
+#define DOUBLINGS_MAX	7
+#define FORGET_US		INT64_C(600000000)	/* then earlier transfers no longer count */
+#define TRANSFER_US		1000000		/* the leader stops ordering for at most this long */
+
+/* The first byte of a TIMING message.  A u64 follows. */
+enum
+{
+	TIMING_REQUEST = 1,			/* the sender's time */
+	TIMING_REPLY,				/* the time in the request */
+	TIMING_TAKE_OVER			/* to the leader: the sender's last measurement of it */
+};
+
+static void
+put_timing(mg_node *node, int i, uint8_t kind, uint64_t value)
+{
+	size_t		mark = mg_msg_peer(node, i, MG_MSG_TIMING);
+
+	mg_buf_put_u8(&node->peers[i].out, kind);
+	mg_buf_put_u64(&node->peers[i].out, value);
+	mg_msg_end(&node->peers[i].out, mark);
+}
+
+static bool
+takes_timing(const mg_peer *p)
+{
+	return p->kind == MG_PEER_MEMBER && p->role == MG_ROLE_DATA && p->takes_timing;
+}
+
+/* Returns this node's position in the delivered view if it would be a good leader, else -1. */
+static int
+candidate_position(const mg_node *node)
+{
+	int			m = mg_view_find(&node->view, node->self);
+
+	if (m < 0 || node->leading || !mg_active(node) || node->state != MG_STATE_SYNCED ||
+		node->leave_asked || node->stop_us != 0 || node->stuck != 0 ||
+		node->ordered - node->committed >= MG_UNCOMMITTED_MAX / 2)
+		return -1;
+	return mg_may_lead(&node->view.members[m]) ? m : -1;
+}
+
+/* Measurements are void in a new epoch.  It counts as a transfer if this node expected one. */
+static void
+follow_epoch(mg_node *node)
+{
+	mg_slow_leader *s = &node->slow_leader;
+
+	if (s->transfers > 0 && node->now_us - s->transfer_us >= FORGET_US)
+		s->transfers = 0;
+	if (s->epoch == node->epoch)
+		return;
+	if (s->yielded || s->lost_us >= THRESHOLD_US / 4)
+	{
+		s->transfers += s->transfers <= DOUBLINGS_MAX;
+		s->transfer_us = node->now_us;
+	}
+	*s = (mg_slow_leader) {
+		.epoch = node->epoch,.transfers = s->transfers,.transfer_us = s->transfer_us
+	};
+}
+
+static int64_t
+threshold_us(const mg_slow_leader *s)
+{
+	return THRESHOLD_US << (s->transfers > 0 ? s->transfers - 1 : 0);
+}
+
+/* The pause is random, so that samples do not fall in step with a periodic CPU quota. */
+static void
+sample_end(mg_node *node)
+{
+	mg_slow_leader *s = &node->slow_leader;
+	uint64_t	mean = s->compares ? SHORT_PAUSE_US : PAUSE_US;
+	uint64_t	random = mg_mix64(node->config.incarnation ^ (uint64_t) node->now_us);
+
+	s->sent_us = 0;
+	s->pause_us = (int64_t) (mean / 2 + random % mean);
+	s->next_us = node->now_us + s->pause_us;
+}
+
+void
+mg_slow_leader_tick(mg_node *node)
+{
+	mg_slow_leader *s = &node->slow_leader;
+	int			self;
+	int			leader;
+
+	follow_epoch(node);
+	if (s->ordered != node->ordered)
+	{
+		s->ordered = node->ordered;
+		s->ordered_us = node->now_us;
+	}
+	if (s->sent_us != 0 && s->leader_us == 0)
+		s->silent_us = node->now_us - s->sent_us;
+	if (s->sent_us != 0 && node->now_us - s->sent_us >= LOST_US)
+	{
+		s->lost_us /= 2;
+		sample_end(node);
+	}
+	if (s->sent_us != 0 || node->now_us < s->next_us)
+		return;
+
+	self = candidate_position(node);
+	leader = mg_peer_of_member(node, node->leader);
+	if (self < 0 || leader < 0 || !takes_timing(&node->peers[leader]) ||
+		node->now_us - s->ordered_us >= IDLE_US)
+	{
+		s->lost_us = 0;
+		s->compares = false;
+		sample_end(node);
+		return;
+	}
+	s->sent_us = node->now_us;
+	s->answered = UINT32_C(1) << self;
+	s->leader_us = s->silent_us = 0;
+	s->others_us = mg_quorum_delivers(node, s->answered) ? 1 : 0;
+	for (int i = 0; i < MG_PEERS_MAX; i++)
+		if (i == leader || (s->compares && takes_timing(&node->peers[i])))
+			put_timing(node, i, TIMING_REQUEST, (uint64_t) s->sent_us);
+}
+
+bool
+mg_slow_leader_wants_tick(const mg_node *node)
+{
+	const mg_slow_leader *s = &node->slow_leader;
+
+	return node->self != 0 && !node->over && s->compares && s->sent_us != 0 && s->leader_us == 0;
+}
+
+static void
+compare_times(mg_node *node)
+{
+	mg_slow_leader *s = &node->slow_leader;
+	int64_t		waited = s->silent_us < SAMPLE_MAX_US ? s->silent_us : SAMPLE_MAX_US;
+	int			leader = mg_peer_of_member(node, node->leader);
+
+	s->lost_us += waited - HARMLESS_US - SLOWER_FACTOR * s->others_us -
+		(s->pause_us + waited) / DRAIN_DIVISOR;
+	if (s->lost_us < 0)
+		s->lost_us = 0;
+	if (s->lost_us < threshold_us(s) || leader < 0 || candidate_position(node) < 0)
+		return;
+	s->lost_us /= 2;			/* if the transfer fails, ask again later */
+	put_timing(node, leader, TIMING_TAKE_OVER, (uint64_t) s->leader_us);
+}
+
+static void
+on_reply(mg_node *node, const mg_peer *p)
+{
+	mg_slow_leader *s = &node->slow_leader;
+	int64_t		took = node->now_us - s->sent_us + 1;
+	int			m = mg_view_find(&node->view, p->member);
+
+	if (p->member == node->leader && s->leader_us == 0)
+		s->leader_us = took;
+	else if (p->member != node->leader && m >= 0 && s->others_us == 0)
+	{
+		s->answered |= UINT32_C(1) << m;
+		if (mg_quorum_delivers(node, s->answered))
+			s->others_us = took;
+	}
+	if (s->leader_us == 0 || (s->compares && s->others_us == 0))
+		return;
+	if (s->compares)
+		compare_times(node);
+	s->compares = s->lost_us > 0 || s->leader_us > HARMLESS_US;
+	sample_end(node);
+}
+
+void
+mg_slow_leader_receive(mg_node *node, int i, mg_reader *r)
+{
+	mg_slow_leader *s = &node->slow_leader;
+	const mg_peer *p = &node->peers[i];
+	uint8_t		kind = mg_read_u8(r);
+	uint64_t	value = mg_read_u64(r);
+
+	if (!mg_message_is_whole(node, r) || node->self == 0 || !takes_timing(p))
+		return;
+	follow_epoch(node);
+	if (kind == TIMING_REQUEST)
+		put_timing(node, i, TIMING_REPLY, value);
+	else if (kind == TIMING_REPLY && s->sent_us != 0 && value == (uint64_t) s->sent_us)
+		on_reply(node, p);
+	else if (kind == TIMING_TAKE_OVER && mg_yield_to(node, p, TRANSFER_US))
+	{
+		s->yielded = true;
+		mg_fx_log(node, "group: this node answers much more slowly than the other members "
+				  "(%llu ms), transferring leadership to node \"%s\"",
+				  (unsigned long long) (value / 1000), p->name);
+	}
+}

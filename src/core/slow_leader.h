@@ -1,0 +1,39 @@
+/*
+ * core/slow_leader.h - replaces a leader that answers much more slowly than the other members.
+ *
+ * Private to the core.  This module only chooses when to start an ordinary leadership transfer,
+ * so no safety property depends on it.  It sends TIMING messages while entries are being ordered,
+ * and only to members that set MG_FRAME_TIMING.
+ */
+#ifndef MG_CORE_SLOW_LEADER_H
+#define MG_CORE_SLOW_LEADER_H
+
+#include "core/node.h"
+
+typedef struct mg_slow_leader
+{
+	uint64_t	epoch;			/* to which the measurements belong */
+	mg_seqno	ordered;		/* the last value of mg_node.ordered ... */
+	int64_t		ordered_us;		/* ... and when it changed */
+
+	/* the current sample */
+	int64_t		sent_us;		/* also identifies it; 0: none is in progress */
+	int64_t		next_us;		/* start of the next one */
+	int64_t		pause_us;		/* that preceded it */
+	bool		compares;		/* the other members are asked, too */
+	uint32_t	answered;		/* one bit for each position in the delivered view */
+	int64_t		leader_us;		/* time until the leader answered; 0: not yet */
+	int64_t		others_us;		/* the same for a quorum without the leader */
+	int64_t		silent_us;		/* the leader had not answered after this time */
+
+	int64_t		lost_us;		/* accumulated excess delay of the leader */
+	bool		yielded;		/* this node led the epoch and accepted a request */
+	uint32_t	transfers;		/* recent ones; each after the first doubles the threshold */
+	int64_t		transfer_us;	/* time of the last one */
+} mg_slow_leader;
+
+extern void mg_slow_leader_tick(mg_node *node);
+extern bool mg_slow_leader_wants_tick(const mg_node *node);
+extern void mg_slow_leader_receive(mg_node *node, int i, mg_reader *r);
+
+#endif							/* MG_CORE_SLOW_LEADER_H */
