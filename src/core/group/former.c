@@ -95,7 +95,7 @@ mg_doubt_ends(mg_node *node, const char *why)
 	node->doubted_by = 0;
 	mg_fx_log(node, "group: this node resumes voting: %s", why);
 	if (node->state == MG_STATE_NON_PRIMARY)
-		mg_node_shift(node, node->state, "started, searching for the other members");
+		mg_node_shift(node, node->state, MG_REASON_SEARCHING);
 }
 
 /*

@@ -6,7 +6,8 @@
  * data stands (or from the floor, whichever is lower: certification needs what
  * lies above the floor), counts for nothing, and is taken into the view when it
  * is near the tip.  Leaving is a view without the member; a leader that wants
- * to leave hands the epoch over first.
+ * to leave hands the epoch over first.  Members that all shut down at once do not
+ * leave.
  */
 #include "core/group/group.h"
 
@@ -682,12 +683,14 @@ mg_on_join(mg_node *node, const char *addresses, bool with_snapshot, bool ordere
 		node->was = was;
 		mg_state_save(node);	/* with the view that tells who it was: asked once more, it knows no view */
 	}
+	mg_awaited_begin_join(node);
 	memset(&node->view, 0, sizeof(node->view));
 	memset(&node->latest, 0, sizeof(node->latest));
 	memset(&node->old, 0, sizeof(node->old));
 	if (node->delivered > node->position)
 		node->position = node->delivered;
 	node->leave_asked = false;
+	node->stop_us = 0;
 	node->wants_snapshot = with_snapshot;
 	node->again = false;
 	node->leader = 0;
@@ -697,7 +700,6 @@ mg_on_join(mg_node *node, const char *addresses, bool with_snapshot, bool ordere
 	node->doubts_refusal = false;
 	node->join_since_us = node->now_us;
 	node->last_join_us = node->now_us - MG_JOIN_RETRY_US;
-	mg_node_shift(node, MG_STATE_PRIMARY, "waiting for admission to the primary component (if all nodes were stopped, start the node that stopped last)");
 }
 
 static bool
@@ -745,11 +747,79 @@ mg_on_leave(mg_node *node)
 		node->leave_asked = true;
 }
 
+/*
+ * If members leave one by one, only the last one can restart the cluster: the others cannot know
+ * what it has committed alone.  A member that shuts down therefore announces that, and works
+ * on for delay_ms to learn whether the others are shutting down, too.
+ */
+void
+mg_on_shutdown(mg_node *node, uint64_t delay_ms)
+{
+	if (!mg_state_is_synced(node->state) || node->differs || node->over || !has_company(node))
+		mg_on_leave(node);
+	else if (node->stop_us == 0)
+	{
+		node->stop_us = node->now_us + 1000 * (int64_t) (delay_ms < MG_LEAVE_DELAY_MAX_MS ? delay_ms : MG_LEAVE_DELAY_MAX_MS);
+		node->ack_due = true;
+	}
+}
+
+/* Is another data member shutting down, and does none remain that could profit from a leave? */
+static bool
+others_are_stopping(const mg_node *node)
+{
+	bool		any = false;
+
+	for (uint32_t m = 0; m < node->latest.n; m++)
+	{
+		const mg_member *member = &node->latest.members[m];
+		int			i = mg_peer_of_member(node, member->id);
+
+		if (i < 0 || member->role != MG_ROLE_DATA)
+			continue;
+		if (node->peers[i].stopping_life == node->peers[i].life)
+			any = true;
+		else if (mg_member_is_heard(node, member->id))
+			return false;
+	}
+	return any;
+}
+
+/*
+ * To stop without leaving is as safe as a crash: the saved state still names this member, and any
+ * quorum of the view can elect a leader.  The links stay open for the last acknowledgement.
+ */
+static void
+shutdown_tick(mg_node *node)
+{
+	if (mg_is_stopping(node) && !node->differs && others_are_stopping(node))
+	{
+		mg_put_ack(node);
+		mg_own_submissions_unknown(node);
+		mg_send_frames(node);
+		node->self = node->leader = 0;
+		node->leading = false;
+		node->electing = MG_VOTE_NONE;
+		node->stop_us = 0;
+		mg_node_shift(node, MG_STATE_OPEN, "stopped together with the other members, and remains a member");
+		mg_fx_answer(node, false, "the server is shutting down", "");
+	}
+	else if (node->now_us >= node->stop_us)
+	{
+		node->stop_us = INT64_MAX;	/* still stopping, but asks only once */
+		mg_on_leave(node);
+	}
+}
+
 void
 mg_leave_tick(mg_node *node)
 {
 	int			best = -1;
 
+	if (node->stop_us != 0)
+		shutdown_tick(node);
+	if (node->self == 0)
+		return;
 	if (node->leave_asked && !node->differs && node->no_leader_us != 0 && node->now_us - node->no_leader_us >= node->config.suspect_us)
 	{
 		/* They may never come back.  To go without them can cost them their majority: that has to be said. */

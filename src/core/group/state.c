@@ -234,7 +234,7 @@ mg_state_start(mg_node *node, bool intact)
 	node->elect_at = node->now_us + MG_ELECT_RETRY_US;
 	node->sync_at = UINT64_MAX;
 	mg_want_answer(node);
-	mg_node_shift(node, MG_STATE_NON_PRIMARY, "started, searching for the other members");
+	mg_node_shift(node, MG_STATE_NON_PRIMARY, MG_REASON_SEARCHING);
 	mg_peers_follow(node, &node->latest, false);
 	if (mg_is_joint(node))
 		mg_peers_follow(node, &node->old, false);

@@ -1,0 +1,82 @@
+/*
+ * pg/hooks/missing_objects.c - see missing_objects.h.
+ */
+#include "postgres.h"
+
+#include "access/xlog.h"
+#include "libpq/libpq-be.h"
+#include "miscadmin.h"
+
+#include "pg/hooks/missing_objects.h"
+#include "pg/node/shmem.h"
+#include "pg/util/guc.h"
+
+static bool
+reports_missing_object(const ErrorData *edata)
+{
+	switch (edata->sqlerrcode)
+	{
+		case ERRCODE_UNDEFINED_TABLE:
+		case ERRCODE_UNDEFINED_COLUMN:
+		case ERRCODE_UNDEFINED_FUNCTION:
+		case ERRCODE_UNDEFINED_OBJECT:
+		case ERRCODE_UNDEFINED_SCHEMA:
+			/* The extension's own objects are used to repair the node, and exist on each one. */
+			return edata->message != NULL && strstr(edata->message, "mgrepl") == NULL;
+		default:
+			return false;
+	}
+}
+
+static bool
+is_client_of_replicated_database(void)
+{
+	return MyBackendType == B_BACKEND && MyProcPort != NULL && MyProcPort->database_name != NULL &&
+		strcmp(MyProcPort->database_name, mgrepl_database) == 0 && !RecoveryInProgress();
+}
+
+/* The SQLSTATE with which the node refuses reads in its present state, or 0. */
+static int
+refusal_code(void)
+{
+	if (pg_atomic_read_u32(&mgrepl_shared->clustered) == MG_CLUSTERED_UNKNOWN)
+		return ERRCODE_CANNOT_CONNECT_NOW;
+
+	switch (mgrepl_node_state_for_clients())
+	{
+		case MG_NODE_SYNCED:
+		case MG_NODE_DONOR:
+			return 0;
+		case MG_NODE_OPEN:
+		case MG_NODE_INCONSISTENT:
+			return pg_atomic_read_u32(&mgrepl_shared->clustered) == MG_CLUSTERED_YES ?
+				ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE : 0;
+		case MG_NODE_PRIMARY:
+		case MG_NODE_JOINER:
+		case MG_NODE_JOINED:
+		case MG_NODE_NON_PRIMARY:
+			break;
+	}
+	return ERRCODE_CANNOT_CONNECT_NOW;
+}
+
+void
+mgrepl_missing_objects_on_message(ErrorData *edata)
+{
+	int			code;
+
+	if (edata->elevel != ERROR || mgrepl_shared == NULL || mgrepl_dirty_reads ||
+		!reports_missing_object(edata) || !is_client_of_replicated_database())
+		return;
+	code = refusal_code();
+	if (code == 0)
+		return;
+
+	/* The caller has made edata's own memory context the current one. */
+	edata->sqlerrcode = code;
+	edata->detail = psprintf("On this node, the statement failed with: %s.", edata->message);
+	edata->message = pstrdup("this node is not in the primary component of the cluster "
+							 "and may lack objects that the statement uses");
+	edata->hint = pstrdup("Use a node of the primary component. "
+						  "mgrepl.status shows why this node is not in it.");
+}
