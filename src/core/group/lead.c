@@ -2,11 +2,34 @@
  * core/group/lead.c - the leader changes the view.
  *
  * How: one view at most is on its way at any time; a member that is dead, gone,
- * or new is taken out or in, one after the other.
+ * or new is taken out or in, one after the other.  A member whose appliers are far
+ * behind only loses its weight until it has caught up.
  */
 #include "core/group/group.h"
 
 #include <stdio.h>
+
+/*
+ * A member that commits nothing holds the floor, and with it the log and the certification index
+ * of every node.  It is evicted beyond these limits.
+ */
+#define BEHIND_ENTRIES_MAX	((mg_seqno) MG_ENTRIES_MAX * 16)
+#define BEHIND_BYTES_MAX	(UINT64_C(1) << 30)
+
+static uint64_t
+ordered_bytes(const mg_node *node)
+{
+	return node->flow[node->ordered & MG_ENTRY_MASK].bytes;
+}
+
+/* Does its log stand still only because its appliers are behind, within the limits? */
+static bool
+may_catch_up(const mg_node *node, const mg_peer *p)
+{
+	return mg_peer_is_far_behind(p) && p->flushed == p->held && mg_member_is_heard(node, p->member) &&
+		node->ordered < p->committed + BEHIND_ENTRIES_MAX &&
+		ordered_bytes(node) < p->behind_from + BEHIND_BYTES_MAX;
+}
 
 static bool
 is_dead(const mg_node *node, const mg_peer *p)
@@ -33,6 +56,27 @@ take_out(mg_node *node, uint32_t m, mg_left_how how)
 	view.members_id = 0;
 	if (!mg_quorum_heard(node, &view))
 		return false;			/* nobody could agree to it */
+	mg_order_view(node, &view);
+	return true;
+}
+
+/*
+ * A member that cannot acknowledge must not count in quorums, so its weight becomes 0.  The quorums
+ * are then those that an eviction would leave.  False if it has to be evicted after all.
+ */
+static bool
+suspend_weight(mg_node *node, uint32_t m, bool calm)
+{
+	mg_view		view = node->latest;
+
+	view.members[m].weight = 0;
+	view.joined = view.left = 0;
+	view.left_how = MG_LEFT_NOBODY;
+	view.members_id = 0;
+	if (!calm || !mg_quorum_heard(node, &view))
+		return false;
+	mg_fx_log(node, "group: node \"%s\" is too far behind to accept more writesets and has weight 0 until it has caught up",
+			  view.members[m].name);
 	mg_order_view(node, &view);
 	return true;
 }
@@ -106,6 +150,11 @@ adjust_weights(mg_node *node)
 
 		/* A new member that loses its view in a power failure never speaks again, and must not count. */
 		if (member->weight == 0 && member->role == MG_ROLE_DATA && i >= 0 && node->peers[i].flushed < node->latest.members_id)
+			continue;
+
+		/* After suspend_weight(), wait until the member can acknowledge new entries again. */
+		if (member->weight == 0 && member->role == MG_ROLE_DATA && i >= 0 &&
+			node->peers[i].flushed + MG_UNCOMMITTED_MAX / 2 < node->delivered)
 			continue;
 		view = node->latest;
 		view.members[m].weight = weight;
@@ -185,6 +234,15 @@ mg_lead_membership(mg_node *node)
 			return;
 		if (node->peers[i].replaced && !mg_member_is_heard(node, member->id) && take_out(node, m, MG_LEFT_RESTARTED))
 			return;
+		if (!mg_peer_is_far_behind(&node->peers[i]))
+			node->peers[i].behind_from = ordered_bytes(node);
+		else if (evicts && is_dead(node, &node->peers[i]) && may_catch_up(node, &node->peers[i]))
+		{
+			if (member->weight == 0)
+				continue;
+			if (suspend_weight(node, m, calm))
+				return;
+		}
 		if ((evicts || node->peers[i].claimed) && is_dead(node, &node->peers[i]) && take_out(node, m, MG_LEFT_SUSPECTED))
 			return;
 		if (calm && has_told_otherwise(&node->peers[i], member))
