@@ -21,12 +21,13 @@
 #define IDLE_US			2000000		/* without a new entry; then nothing is measured */
 #define PAUSE_US		100000		/* mean time between samples ... */
 #define SHORT_PAUSE_US	25000		/* ... and the same while the leader appears slow */
+#define COMPARE_US		500000		/* after a late answer, the others are asked for this long */
 #define LOST_US			2000000		/* a sample without an answer is discarded */
 #define SAMPLE_MAX_US	500000
 #define HARMLESS_US		10000		/* a delay that is always tolerated */
 #define SLOWER_FACTOR	3			/* the leader may take this multiple of the others' time */
 #define DRAIN_DIVISOR	4			/* and may cause delays for a quarter of the time */
-#define THRESHOLD_US	INT64_C(1500000)
+#define THRESHOLD_US	INT64_C(1200000)
 #define DOUBLINGS_MAX	7
 #define FORGET_US		INT64_C(600000000)	/* then earlier transfers no longer count */
 #define TRANSFER_US		1000000		/* the leader stops ordering for at most this long */
@@ -162,10 +163,15 @@ compare_times(mg_node *node)
 {
 	mg_slow_leader *s = &node->slow_leader;
 	int64_t		waited = s->silent_us < SAMPLE_MAX_US ? s->silent_us : SAMPLE_MAX_US;
+	int64_t		excess = waited - HARMLESS_US - SLOWER_FACTOR * s->others_us;
 	int			leader = mg_peer_of_member(node, node->leader);
 
-	s->lost_us += waited - HARMLESS_US - SLOWER_FACTOR * s->others_us -
-		(s->pause_us + waited) / DRAIN_DIVISOR;
+	/* Among equally slow members, the second case outweighs the first. */
+	if (excess > 0)
+		s->lost_us += excess;
+	else if (s->others_us > s->leader_us)
+		s->lost_us -= SLOWER_FACTOR * (s->others_us - s->leader_us);
+	s->lost_us -= (s->pause_us + waited) / DRAIN_DIVISOR;
 	if (s->lost_us < 0)
 		s->lost_us = 0;
 	if (s->lost_us < threshold_us(s) || leader < 0 || candidate_position(node) < 0)
@@ -193,7 +199,11 @@ on_reply(mg_node *node, const mg_peer *p)
 		return;
 	if (s->compares)
 		compare_times(node);
-	s->compares = s->lost_us > 0 || s->leader_us > HARMLESS_US;
+	if (s->leader_us > HARMLESS_US)
+		s->late_us = node->now_us;
+
+	/* One fast answer proves nothing: a starved leader is fast while it runs. */
+	s->compares = s->lost_us > 0 || node->now_us - s->late_us < COMPARE_US;
 	sample_end(node);
 }
 

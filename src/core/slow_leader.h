@@ -26,6 +26,7 @@ typedef struct mg_slow_leader
 	int64_t		others_us;		/* the same for a quorum without the leader */
 	int64_t		silent_us;		/* the leader had not answered after this time */
 
+	int64_t		late_us;		/* time of the leader's last late answer */
 	int64_t		lost_us;		/* accumulated excess delay of the leader */
 	bool		yielded;		/* this node led the epoch and accepted a request */
 	uint32_t	transfers;		/* recent ones; each after the first doubles the threshold */

@@ -6,6 +6,7 @@
 #include "access/xlog.h"
 #include "libpq/libpq-be.h"
 #include "miscadmin.h"
+#include "tcop/tcopprot.h"
 
 #include "pg/hooks/missing_objects.h"
 #include "pg/node/shmem.h"
@@ -21,8 +22,9 @@ reports_missing_object(const ErrorData *edata)
 		case ERRCODE_UNDEFINED_FUNCTION:
 		case ERRCODE_UNDEFINED_OBJECT:
 		case ERRCODE_UNDEFINED_SCHEMA:
-			/* The extension's own objects are used to repair the node, and exist on each one. */
-			return edata->message != NULL && strstr(edata->message, "mgrepl") == NULL;
+			/* An operator who repairs the node with mgrepl's functions needs the real error. */
+			return edata->message != NULL &&
+				(debug_query_string == NULL || strstr(debug_query_string, "mgrepl.") == NULL);
 		default:
 			return false;
 	}

@@ -9,6 +9,8 @@
 #ifndef MGREPL_MISSING_OBJECTS_H
 #define MGREPL_MISSING_OBJECTS_H
 
+#include "postgres.h"
+
 /* For emit_log_hook.  May modify the error; does not wait or read catalogs. */
 extern void mgrepl_missing_objects_on_message(ErrorData *edata);
 

@@ -1,0 +1,173 @@
+/*
+ * Scenes in a healthy cluster that check how soon it recovers: a starved leader, and a shutdown
+ * of all nodes at once.  Starvation is also an ordinary fault, which meets all others.
+ */
+#include "sim/sim.h"
+
+#define HANDOVER_US		(5 * SECOND)
+#define SLICE_US		(5 * MS)	/* a starved host runs for at least this long */
+#define DELAY_US		(MG_LEAVE_DELAY_MS * MS)
+
+/* One period of a starved host.  It runs for a tenth of the time, which is less than a pause. */
+static void
+starve_call(world *w, int a, int period_us)
+{
+	sim_host   *h = &w->hosts[a];
+	int64_t		runs_us = period_us / 10 + SLICE_US;
+
+	if (w->now >= h->starved_until)
+		return;
+	fault_pause(w, h, period_us - runs_us);
+	world_call(w, period_us + between(w, 0, SLICE_US), starve_call, a, period_us);
+}
+
+void
+availability_starve(world *w, sim_host *h, int64_t for_us)
+{
+	if (w->now < h->starved_until)
+		return;
+	TRACE(w, h->index, "is starved for %lld ms", (long long) (for_us / MS));
+	w->sum.starved++;
+	h->starved_until = w->now + for_us;
+	starve_call(w, h->index, (int) between(w, w->suspect_us / 4, w->suspect_us * 2 / 5));
+}
+
+static sim_host *
+leader_of(world *w)
+{
+	for (int i = 0; i < w->n; i++)
+		if (host_leads(&w->hosts[i]))
+			return &w->hosts[i];
+	return NULL;
+}
+
+static const mg_view *
+last_view(const world *w)
+{
+	return w->history[w->last_view].e.view;
+}
+
+/* Could the other data members deliver entries without this host? */
+static bool
+is_dispensable(const world *w, const sim_host *h)
+{
+	const mg_view *view = last_view(w);
+	uint64_t	all = 0;
+	uint64_t	others = 0;
+
+	for (uint32_t m = 0; m < view->n; m++)
+	{
+		all += view->members[m].weight;
+		if (view->members[m].role == MG_ROLE_DATA && view->members[m].id != h->identity)
+			others += view->members[m].weight;
+	}
+	return others * 2 > all;
+}
+
+static bool
+is_nearby(const world *w)
+{
+	for (int i = 0; i < w->n; i++)
+		for (int j = 0; j < w->n; j++)
+			if (w->latency[i][j] + w->jitter_us > 5 * MS)
+				return false;
+	return true;
+}
+
+static void
+end_starvation(world *w)
+{
+	for (int i = 0; i < w->n; i++)
+		w->hosts[i].starved_until = 0;
+	fault_run_for(w, w->suspect_us);
+}
+
+/* The leader stays if every host is starved alike, and is replaced once if it alone is. */
+void
+availability_slow_leader(world *w)
+{
+	sim_host   *old = leader_of(w);
+	uint64_t	epoch;
+
+	if (old == NULL || w->suspect_us < SECOND || !is_nearby(w) || !is_dispensable(w, old))
+		return;
+	epoch = mg_node_epoch(old->node);
+	w->load = true;
+	if (percent(w, 30))
+	{
+		int			period_us = (int) between(w, 50 * MS, 300 * MS);
+
+		w->sum.all_starved++;
+		for (int i = 0; i < w->n; i++)
+		{
+			w->hosts[i].starved_until = w->now + 2 * HANDOVER_US;
+			world_call(w, between(w, 1, period_us), starve_call, i, period_us);
+		}
+		fault_run_for(w, 2 * HANDOVER_US);
+		if (!host_leads(old) || mg_node_epoch(old->node) != epoch)
+			sim_fail(w, "%s is replaced, although all hosts are equally slow", old->name);
+	}
+	else if (w->sum.starved == 0)	/* earlier transfers raise the threshold */
+	{
+		availability_starve(w, old, 2 * HANDOVER_US);
+		fault_run_for(w, HANDOVER_US);
+		if (leader_of(w) == NULL || leader_of(w) == old)
+			sim_stuck(w, "%s is starved, and no other member has taken over", old->name);
+		w->sum.leaders_relieved++;
+		epoch = mg_node_epoch(leader_of(w)->node);
+		fault_run_for(w, HANDOVER_US / 2);
+		if (leader_of(w) == NULL || mg_node_epoch(leader_of(w)->node) != epoch)
+			sim_fail(w, "the successor of %s has lost the leadership", old->name);
+	}
+	end_starvation(w);
+}
+
+static void
+shutdown_call(world *w, int a, int b)
+{
+	sim_host   *h = &w->hosts[a];
+	mg_input	in = {.type = MG_IN_LEAVE,.peer = -1,.slot = -1,.seqno = MG_LEAVE_DELAY_MS};
+
+	(void) b;
+	TRACE(w, a, "shuts down");
+	h->shuts_down = true;
+	host_feed(w, h, &in);
+	host_wake(w, h, 1);
+}
+
+/*
+ * All members shut down at about the same time, and none may leave.  All are down afterwards.
+ * False if the cluster has too few data members for that.
+ */
+bool
+availability_stop_all(world *w)
+{
+	const mg_view *view = last_view(w);
+	mg_seqno	members_id = view->members_id;
+	int			leaders = 0;
+
+	for (uint32_t m = 0; m < view->n; m++)
+		leaders += view->members[m].role == MG_ROLE_DATA && view->members[m].weight > 0;
+	if (leaders < 2 || !is_nearby(w))
+		return false;
+	w->sum.all_shut_down++;
+	w->load = true;
+	fault_run_for(w, between(w, 0, 300 * MS));
+	w->load = false;
+	for (int i = 0; i < w->n; i++)
+		if (!w->hosts[i].out)
+			world_call(w, between(w, 1, DELAY_US / 2), shutdown_call, i, 0);
+	fault_run_for(w, 2 * DELAY_US);
+	for (int i = 0; i < w->n; i++)
+	{
+		sim_host   *h = &w->hosts[i];
+
+		if (h->out)
+			continue;
+		if (!host_is(h, MG_STATE_OPEN) || last_view(w)->members_id != members_id)
+			sim_fail(w, "%s has not stopped together with the others", h->name);
+		h->shuts_down = false;
+		host_crash(w, h, percent(w, 50) ? CRASH_KILL : CRASH_POWER, -1);
+	}
+	return true;
+}
