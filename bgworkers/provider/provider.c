@@ -654,11 +654,12 @@ mgrepl_provider_main(Datum arg)
 		{
 			if (mgrepl_me.leave_until == 0)
 			{
-				mgrepl_me.leave_until = mgrepl_me.now + LEAVE_PATIENCE_US;
+				mgrepl_me.leave_until = mgrepl_me.now + LEAVE_PATIENCE_US + mgrepl_leave_delay_ms * INT64CONST(1000);
 				if (mg_state_is_synced(state) || mg_state_is_joining(state))
 				{
 					mg_input	in = mgrepl_provider_input(MG_IN_LEAVE);
 
+					in.seqno = (mg_seqno) mgrepl_leave_delay_ms;
 					mgrepl_provider_step(&in);
 					mgrepl_me.replica.again = true;
 				}

@@ -617,6 +617,7 @@ take_signals(mg_daemon_reload_cb reload, void *arg)
 			{
 				me.leave_asked = true;
 				in = mg_replica_input(&me.replica, MG_IN_LEAVE);
+				in.seqno = MG_LEAVE_DELAY_MS;
 				mg_replica_step(&me.replica, &in);
 				me.replica.again = true;
 			}

@@ -315,6 +315,7 @@ static void
 on_tick(mg_node *node)
 {
 	mg_join_tick(node);
+	mg_awaited_tick(node);
 	for (int i = 0; i < MG_PEERS_MAX; i++)
 		if ((node->peers[i].kind == MG_PEER_LEARNER &&
 			 node->now_us - node->peers[i].heard_us > 4 * node->config.suspect_us) ||
@@ -327,6 +328,7 @@ on_tick(mg_node *node)
 	mg_elect_tick(node);
 	mg_probe_tick(node);
 	mg_leave_tick(node);
+	mg_slow_leader_tick(node);
 	mg_yield_tick(node);
 	if (node->self == 0)
 		return;
@@ -367,7 +369,7 @@ watch_primary(mg_node *node)
 		if (!node->leading && mg_quorum_heard(node, NULL) &&
 			(node->no_leader_us == 0 || node->now_us - node->no_leader_us < node->config.suspect_us))
 			return;
-		leave_primary(node, mg_quorum_heard(node, NULL) ? "no leader could be elected" : "a majority of the members is not reachable");
+		leave_primary(node, mg_quorum_heard(node, NULL) ? "no leader could be elected" : MG_REASON_NO_MAJORITY);
 	}
 	else if (node->state == MG_STATE_NON_PRIMARY && there && !node->differs &&
 			 (mg_is_arbitrator(node) ? node->told_epoch == node->epoch :
@@ -598,7 +600,10 @@ mg_node_step(mg_node *node, const mg_input *in, mg_effects *out)
 			mg_on_addresses(node, in->text);
 			break;
 		case MG_IN_LEAVE:
-			mg_on_leave(node);
+			if (in->seqno != 0)
+				mg_on_shutdown(node, in->seqno);
+			else
+				mg_on_leave(node);
 			break;
 		case MG_IN_STUCK:
 			mg_on_stuck(node, in->seqno, in->flags);
@@ -713,6 +718,7 @@ mg_node_wants_tick(const mg_node *node)
 {
 	return (mg_state_is_joining(node->state) && !node->over) || node->ack_lazy_us != 0 || node->appended < node->ordered ||
 		node->no_leader_us != 0 || node->leave_asked || node->more_to_deliver || node->n_large > 0 || node->n_uploads > 0 ||
+		mg_slow_leader_wants_tick(node) ||
 		(node->probe != 0 && mg_active(node)) || mg_reads_wants_tick(node) || mg_lock_leader_wants_tick(node);
 }
 
@@ -927,6 +933,7 @@ mg_node_flushed_everywhere(const mg_node *node)
 		int			i = mg_peer_of_member(node, node->view.members[m].id);
 
 		if (i >= 0 && node->peers[i].role == MG_ROLE_DATA && node->peers[i].flushed < low &&
+			(node->view.members[m].weight > 0 || !mg_peer_is_far_behind(&node->peers[i])) &&
 			mg_member_is_heard(node, node->view.members[m].id))
 			low = node->peers[i].flushed;
 	}

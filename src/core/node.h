@@ -179,7 +179,8 @@ typedef enum mg_input_type
 								 * flags 1: the operator has ordered it, so the node may change its branch */
 	MG_IN_ADDRESSES,			/* text as for JOIN: where members may be, too.  A member that hears no leader
 								 * asks there as well: the others may have moved, or the cluster may have others */
-	MG_IN_LEAVE,
+	MG_IN_LEAVE,				/* seqno, if not 0: the process shuts down, and waits so many milliseconds first.
+								 * If all data members do so meanwhile, the node stops but remains a member */
 	MG_IN_STUCK,				/* seqno, flags (mg_failure): the owner could not apply it at its turn, for a
 								 * reason that does not pass, and waits for what is decided; 0: no more */
 	MG_IN_SETTLED,				/* seqno: the outcomes in the order up to it are carried out here */

@@ -36,6 +36,8 @@
 #define MG_FRAME_BYTES_MAX		(32u * 1024u * 1024u)	/* what is large travels in pieces */
 #define MG_ENTRY_FAILED_MAX		16
 #define MG_WEIGHT_MAX			255
+#define MG_LEAVE_DELAY_MS		500	/* default time from announcing a shutdown to leaving */
+#define MG_LEAVE_DELAY_MAX_MS	60000
 
 typedef enum mg_msg_type
 {
@@ -66,6 +68,7 @@ typedef enum mg_msg_type
 	MG_MSG_PROBE,				/* u64 number, u8 this is the answer */
 	MG_MSG_READS,				/* u8 kind, then as in core/reads.c; only to senders of MG_FRAME_READS */
 	MG_MSG_LOCKS,				/* as in core/lock/channel.h; only to senders of MG_FRAME_LOCKS */
+	MG_MSG_TIMING,				/* as in core/slow_leader.c; only to senders of MG_FRAME_TIMING */
 	MG_MSG_TYPE_COUNT
 } mg_msg_type;
 
@@ -77,6 +80,7 @@ typedef enum mg_msg_type
 #define MG_FRAME_BRANCH		0x20	/* the sender knows branches (core/branch.h) */
 #define MG_FRAME_LOCKS		0x40	/* the sender takes MG_MSG_LOCKS */
 #define MG_FRAME_READS		0x80	/* the sender takes MG_MSG_READS */
+#define MG_FRAME_TIMING		0x400	/* the sender takes MG_MSG_TIMING */
 
 typedef struct mg_frame_header
 {

@@ -51,6 +51,7 @@ shared_preload_libraries = 'mgrepl'
 mgrepl.auto_rebuild = off
 mgrepl.cluster_name = 'test'
 mgrepl.database = 'postgres'
+mgrepl.leave_delay = 10ms
 mgrepl.verify_interval = 0
 wal_level = replica
 max_wal_senders = 10

@@ -466,7 +466,10 @@ fault_one(world *w, int kind)
 			crash(w, h, CRASH_POWER);
 			break;
 		case FAULT_pause:
-			fault_pause(w, h, away_us(w));
+			if (percent(w, 25))
+				availability_starve(w, h, between(w, 2 * SECOND, 8 * SECOND));
+			else
+				fault_pause(w, h, away_us(w));
 			break;
 		case FAULT_partition:
 			cut_groups(w, false);
@@ -586,6 +589,12 @@ run_for(world *w, int64_t us)
 	while (w->n_heap > 0 && w->heap[0].at <= until)
 		(void) world_step(w);
 	w->now = until;
+}
+
+void
+fault_run_for(world *w, int64_t us)
+{
+	run_for(w, us);
 }
 
 /*
@@ -745,6 +754,7 @@ heal(world *w, int missing)
 		h->crash_after = -1;
 		h->disk_full = false;
 		h->slow_flush_us = 0;
+		h->starved_until = 0;
 		h->flushing = false;	/* one that hangs still is over, too */
 		if (h->running)
 			log_flush(w, h);
@@ -982,6 +992,10 @@ fault_run(world *w)
 		majority_is_given_up(w);
 	else if (percent(w, 50))
 		minority_fails(w);
+	else if (percent(w, 50))
+		availability_slow_leader(w);
+	else if (availability_stop_all(w))
+		majority_comes_back(w);
 	converge(w);
 	w->load = true;
 	if (!run_until(w, QUIET_US, all_moved_on))

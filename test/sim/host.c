@@ -662,7 +662,7 @@ maybe_join(world *w, sim_host *h)
 		h->wants_snapshot = true;
 		h->join_us = w->now + between(w, 0, 2 * SECOND);	/* its operator has it rebuilt */
 	}
-	if (h->out || h->wait_bootstrap || h->store.n_pending > 0 || w->now < h->join_us || h->transfer != 0)
+	if (h->out || h->shuts_down || h->wait_bootstrap || h->store.n_pending > 0 || w->now < h->join_us || h->transfer != 0)
 		return;
 	if (h->needs_snapshot)
 		transfer_begin(w, h);

@@ -44,6 +44,7 @@
 	X(frames) X(frames_lost) X(frames_doubled) X(frames_damaged) X(joins) X(leaves) X(left_alone) \
 	X(snapshots) X(snapshots_failed) X(desyncs) X(restored_copies) X(unnoticed_copies) X(lies) X(doubts) X(ended) X(join_refusals) X(asked_again) X(recycled) X(dropped_though_needed) X(log_reads) \
 	X(bootstraps_refused) X(bootstraps_forced) X(minority_failed) X(came_back_without) X(arbitrator_runs) \
+	X(starved) X(all_starved) X(leaders_relieved) X(all_shut_down) \
 	X(strays) X(stray_frames) X(consents) X(companions) \
 	X(reads_by_ticket) X(reads_by_lease) X(reads_by_entry) X(announcements_awaited) X(announcements_timed_out) \
 	X(locks_granted) X(locks_by_lease) X(locks_fenced) X(locks_busy) X(locks_expired) X(leases_revoked) X(deadlocks) \
@@ -356,6 +357,8 @@ typedef struct sim_host
 	bool		running;
 	int64_t		started_us;
 	bool		paused;
+	int64_t		starved_until;	/* it is paused again and again until then */
+	bool		shuts_down;		/* it does not ask to join */
 	bool		quiet;			/* its end was not told to anybody */
 	uint32_t	life;
 	sim_conn	conn[MG_PEERS_MAX];
@@ -828,12 +831,18 @@ extern void rules_host(world *w, sim_host *h);
 /* ---- fault.c ---- */
 extern void fault_scenario(world *w);
 extern void fault_run(world *w);
+extern void fault_run_for(world *w, int64_t us);
 extern uint32_t fault_kind(const char *name);	/* 0: no such kind */
 extern void fault_list(FILE *to);
 extern void fault_pause(world *w, sim_host *h, int64_t for_us);	/* 0: until it is resumed */
 extern void fault_resume(world *w, int host, int b);
 extern void fault_mend_network(world *w, int partition, int b);	/* if that is the last one */
 extern void fault_spoil(world *w, sim_host *h, mg_seqno seqno);
+
+/* ---- availability.c ---- */
+extern void availability_starve(world *w, sim_host *h, int64_t for_us);
+extern void availability_slow_leader(world *w);
+extern bool availability_stop_all(world *w);
 
 /* ---- plot.c ---- */
 extern void plot_begin(world *w);

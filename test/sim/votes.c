@@ -141,7 +141,7 @@ check_votes_in(world *w, const sim_host *h, const mg_view *view, uint64_t epoch,
 		sim_fail(w, "%s leads epoch %llu with votes of %llu of %llu (data %llu of %llu) of view %llu", h->name,
 				 (unsigned long long) epoch, (unsigned long long) yes, (unsigned long long) all,
 				 (unsigned long long) data_yes, (unsigned long long) data, (unsigned long long) view->id);
-	if (mg_view_find(view, self) < 0 && data_yes * 2 < data)
+	if ((mg_view_find(view, self) < 0 || view->members[mg_view_find(view, self)].weight == 0) && data_yes * 2 < data)
 		sim_fail(w, "%s leads epoch %llu, whom view %llu takes out, with votes of %llu of %llu data", h->name,
 				 (unsigned long long) epoch, (unsigned long long) view->id, (unsigned long long) data_yes,
 				 (unsigned long long) data);

@@ -24,7 +24,9 @@
 #include "core/writeset.h"
 
 #define NODES		5
+#ifndef SEQNOS_MAX
 #define SEQNOS_MAX	20000
+#endif
 #define SLOTS		8
 #define FRAMES_MAX	4096
 

@@ -16,9 +16,11 @@
 #define MG_CORE_GROUP_GROUP_H
 
 #include "core/address.h"
+#include "core/awaited.h"
 #include "core/lock/locks.h"
 #include "core/node.h"
 #include "core/reads.h"
+#include "core/slow_leader.h"
 #include "core/writeset.h"
 
 #define MG_ENTRY_MASK		(MG_ENTRIES_MAX - 1)
@@ -251,6 +253,7 @@ typedef struct mg_peer
 	bool		takes_long;		/* ... and MG_FRAME_LONG */
 	bool		takes_history;	/* ... and MG_FRAME_HISTORY */
 	bool		takes_reads;	/* ... and MG_FRAME_READS */
+	bool		takes_timing;	/* ... and MG_FRAME_TIMING */
 	bool		takes_locks;	/* ... and MG_FRAME_LOCKS */
 	bool		takes_trials;	/* ... and MG_FRAME_TRIALS */
 	uint32_t	life_since_1_3;	/* the life in its last frame, if that came from release 1.3 or later; else 0 */
@@ -296,6 +299,8 @@ typedef struct mg_peer
 	int64_t		asked_us;		/* ... and last asked for entries then, 0: not yet */
 	int64_t		passed_on_us;	/* learner: another member's log reaches back to it; that one is to lead since then, 0: no */
 	bool		leaving;		/* asked to leave */
+	uint32_t	stopping_life;	/* the life in which it last sent MG_ACK_STOPPING, else 0 */
+	uint64_t	behind_from;	/* leader: mg_flow.bytes when it last kept up, or when this node began to lead */
 	bool		replaced;		/* its node asks to join anew: it has lost its identity */
 	uint64_t	replaced_probe; /* who asks in its place has to answer this before that is believed, 0: nobody does */
 	bool		claimed;		/* a node has asked to join under its name since it last spoke; that proves nothing */
@@ -381,6 +386,7 @@ typedef enum mg_vote_kind
 #define MG_ACK_DIFFERS		0x02	/* its sender's data differs: it is about to leave */
 #define MG_ACK_LATE			0x04	/* what it cannot apply was there before it came in */
 #define MG_ACK_AWAITS		0x08	/* a client of its sender waits for what others commit; an earlier version does not say so */
+#define MG_ACK_STOPPING		0x10	/* its sender is shutting down; earlier releases ignore this */
 
 /* Why somebody is no member any more. */
 typedef enum mg_no_member
@@ -496,6 +502,8 @@ struct mg_node
 	mg_branches branches;
 	mg_reads	reads;
 	mg_locks	locks;
+	mg_slow_leader slow_leader;
+	mg_awaited	awaited;
 
 	/* stamps: see take_stamps in deliver.c */
 	mg_seqno	known_upto;		/* verdicts up to here come from stamps */
@@ -579,6 +587,7 @@ struct mg_node
 	bool		answer_due;		/* a command waits for its answer */
 	char		loss[MG_REASON_BYTES_MAX];	/* what a forced bootstrap may lose: a part of its answer */
 	bool		leave_asked;
+	int64_t		stop_us;		/* the process shuts down, and asks to leave at this time; else 0 */
 	bool		more_to_deliver;	/* the last round did not get to the end */
 	bool		desynced;
 	mg_seqno	pinned;
@@ -646,6 +655,20 @@ static inline mg_seqno
 mg_settled(const mg_node *node)
 {
 	return node->unsettled != 0 ? node->unsettled - 1 : node->delivered;
+}
+
+/* Is this process shutting down, with no transaction of its own in progress? */
+static inline bool
+mg_is_stopping(const mg_node *node)
+{
+	return node->stop_us != 0 && node->own_undelivered == node->next_msgno;
+}
+
+/* Has this member stopped delivering because its appliers are far behind? */
+static inline bool
+mg_peer_is_far_behind(const mg_peer *p)
+{
+	return p->acked && p->stuck == 0 && !p->differs && p->delivered >= p->committed + MG_UNCOMMITTED_MAX;
 }
 
 static inline bool
@@ -944,6 +967,7 @@ extern void mg_on_lead(mg_node *node, const mg_frame_header *fh, int i, mg_reade
 extern void mg_on_earlier_life(mg_node *node, const mg_frame_header *fh, mg_reader *r);
 
 /* ---- admit.c ---- */
+extern bool mg_yield_to(mg_node *node, const mg_peer *p, int64_t for_us);
 extern void mg_yield_tick(mg_node *node);
 extern void mg_put_refuse(mg_node *node, int i, mg_refusal kind, const char *text, const char *hint);
 extern void mg_refuse_name(mg_node *node, int i, const mg_member *has_it);
@@ -962,6 +986,7 @@ extern void mg_on_bootstrap(mg_node *node, const mg_uuid *uuid, bool force, bool
 extern void mg_on_join(mg_node *node, const char *addresses, bool with_snapshot, bool ordered);
 extern void mg_on_addresses(mg_node *node, const char *addresses);
 extern void mg_on_leave(mg_node *node);
+extern void mg_on_shutdown(mg_node *node, uint64_t delay_ms);
 extern void mg_leave_tick(mg_node *node);
 
 /* ---- receive.c ---- */

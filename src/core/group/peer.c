@@ -342,6 +342,7 @@ frame_open(mg_node *node, mg_buf *frame)
 			.epoch = node->epoch,
 			.life = node->life,
 			.flags = MG_FRAME_LIVES | MG_FRAME_LONG | MG_FRAME_HISTORY | MG_FRAME_BRANCH | MG_FRAME_READS | MG_FRAME_LOCKS |
+			MG_FRAME_TIMING |
 			(node->leading ? MG_FRAME_LEADING : 0) | (node->config.ahead ? MG_FRAME_TRIALS : 0),
 			.member = node->self,
 			.reach = log_reach(node),
@@ -467,6 +468,7 @@ put_ack_body(mg_node *node, mg_buf *frame)
 	mg_buf_put_u64(frame, own != NULL ? own->next_msgno : 0);
 	mg_buf_put_u8(frame, (uint8_t) ((node->desynced ? MG_ACK_DESYNCED : 0) | (node->differs ? MG_ACK_DIFFERS : 0) |
 									(node->stuck < node->member_since ? MG_ACK_LATE : 0) |
+									(mg_is_stopping(node) ? MG_ACK_STOPPING | MG_ACK_DESYNCED : 0) |
 									(node->awaits_applied ? MG_ACK_AWAITS : 0)));
 	mg_buf_put_u64(frame, node->pinned);
 	mg_buf_put_u32(frame, node->config.weight);
@@ -607,6 +609,15 @@ mg_put_fetch(mg_node *node, int i)
 	node->last_fetch_us = node->now_us;
 }
 
+/* Would a member discard whatever it fetches, until its appliers have committed more? */
+static bool
+waits_for_appliers(const mg_node *node)
+{
+	return node->self != 0 && node->stuck == 0 && !node->differs && node->appended == node->ordered &&
+		node->delivered < node->ordered && node->delivered >= node->committed + MG_UNCOMMITTED_MAX &&
+		(node->ordered >= node->committed + MG_LOG_BEHIND_DATA_MAX || node->payload_bytes > MG_PAYLOAD_BYTES_MAX);
+}
+
 /* Asks for what is missing, from the leader or else from whoever holds most. */
 void
 mg_fetch_missing(mg_node *node)
@@ -614,6 +625,8 @@ mg_fetch_missing(mg_node *node)
 	int			best = mg_peer_of_member(node, node->leader);
 
 	if (node->now_us - node->last_fetch_us < node->config.fetch_us || node->leading)
+		return;
+	if (waits_for_appliers(node))
 		return;
 	if (best >= 0 && node->self != 0 && !mg_member_is_heard(node, node->leader))
 		best = -1;

@@ -141,6 +141,8 @@ static bool
 view_votes(const mg_node *node, const mg_view *view, const mg_view *next)
 {
 	weights		w = {0};
+	int			self = mg_view_find(view, node->self);
+	bool		weightless = self >= 0 && view->members[self].weight == 0;
 
 	for (uint32_t m = 0; m < view->n; m++)
 	{
@@ -163,6 +165,10 @@ view_votes(const mg_node *node, const mg_view *view, const mg_view *next)
 	 * only with half of the data, which any data majority has a member in.
 	 */
 	if (view == &node->latest && mg_view_find(view, node->self) < 0 && w.yes_data * 2 < w.data)
+		return false;
+
+	/* The same holds for one whose weight that view sets to 0. */
+	if (view == &node->latest && weightless && w.yes_data * 2 < w.data)
 		return false;
 	return is_majority(&w);
 }

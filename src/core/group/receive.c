@@ -175,6 +175,7 @@ on_ack(mg_node *node, int i, mg_reader *r)
 	p->acked = true;
 	p->desynced = (ack_flags & MG_ACK_DESYNCED) != 0;
 	p->differs = (ack_flags & MG_ACK_DIFFERS) != 0;
+	p->stopping_life = (ack_flags & MG_ACK_STOPPING) != 0 ? p->life : 0;
 	if ((ack_flags & MG_ACK_AWAITS) != 0 && !p->awaits_applied && node->ack_idle_us != 0)
 		node->ack_due = true;	/* it may wait for just what is to be told */
 	p->awaits_applied = (ack_flags & MG_ACK_AWAITS) != 0;
@@ -645,6 +646,9 @@ on_message(mg_node *node, const mg_frame_header *fh, int i, mg_msg_type type, mg
 		case MG_MSG_LOCKS:
 			mg_locks_receive(node, i, body);
 			break;
+		case MG_MSG_TIMING:
+			mg_slow_leader_receive(node, i, body);
+			break;
 		case MG_MSG_LEAVE_REQUEST:
 			if (node->leading && node->peers[i].kind == MG_PEER_MEMBER)
 				node->peers[i].leaving = true;
@@ -818,6 +822,7 @@ mg_on_receive(mg_node *node, const mg_input *in)
 		node->peers[i].takes_lives = (fh.flags & MG_FRAME_LIVES) != 0;
 		node->peers[i].takes_long = (fh.flags & MG_FRAME_LONG) != 0;
 		node->peers[i].takes_reads = (fh.flags & MG_FRAME_READS) != 0;
+		node->peers[i].takes_timing = (fh.flags & MG_FRAME_TIMING) != 0;
 		node->peers[i].takes_locks = (fh.flags & MG_FRAME_LOCKS) != 0;
 		node->peers[i].takes_history = (fh.flags & MG_FRAME_HISTORY) != 0;
 		node->peers[i].takes_trials = (fh.flags & MG_FRAME_TRIALS) != 0;

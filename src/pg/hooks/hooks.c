@@ -29,6 +29,7 @@
 #include "pg/hooks/hooks.h"
 #include "pg/hooks/index_switch.h"
 #include "pg/hooks/libraries.h"
+#include "pg/hooks/missing_objects.h"
 #include "pg/hooks/reads.h"
 #include "pg/hooks/shmem_init.h"
 #include "pg/hooks/utility.h"
@@ -323,6 +324,7 @@ on_emit_log(ErrorData *edata)
 		/* This comes first because it must also see the messages that are not logged. */
 		mgrepl_timeline_on_message();
 		mgrepl_lock_fence_on_message(edata);
+		mgrepl_missing_objects_on_message(edata);
 		if (!mgrepl_bfabort_on_message(edata))
 		{
 			edata->output_to_server = false;

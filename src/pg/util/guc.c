@@ -61,6 +61,7 @@ int			mgrepl_fc_limit_age_s = 0;
 int			mgrepl_keepalive_period_ms = KEEPALIVE_MS;
 int			mgrepl_suspect_timeout_ms = SUSPECT_MS;
 int			mgrepl_inactive_timeout_ms = INACTIVE_MS;
+int			mgrepl_leave_delay_ms = MG_LEAVE_DELAY_MS;
 int			mgrepl_wan_suspect_timeout_ms = 0;
 int			mgrepl_wan_inactive_timeout_ms = 0;
 int			mgrepl_segment = 0;
@@ -699,6 +700,11 @@ define_membership(void)
 							"Must not be less than mgrepl.suspect_timeout.",
 							&mgrepl_inactive_timeout_ms, INACTIVE_MS, SUSPECT_MIN_MS, 3600 * 1000,
 							PGC_POSTMASTER, GUC_UNIT_MS, NULL, NULL, NULL);
+	DefineCustomIntVariable("mgrepl.leave_delay",
+							"Time that a server waits at shutdown before it leaves the cluster.",
+							"If all data nodes shut down within this time, none leaves, and any majority of them can restart the cluster.",
+							&mgrepl_leave_delay_ms, MG_LEAVE_DELAY_MS, 0, MG_LEAVE_DELAY_MAX_MS,
+							PGC_SIGHUP, GUC_UNIT_MS, NULL, NULL, NULL);
 	DefineCustomIntVariable("mgrepl.wan_suspect_timeout",
 							"mgrepl.suspect_timeout for members of other segments; 0 uses the same value.",
 							NULL,

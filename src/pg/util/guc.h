@@ -40,6 +40,7 @@ extern int	mgrepl_fc_limit_age_s;		/* mgrepl.fc_limit_age: the same in seconds, 
 extern int	mgrepl_keepalive_period_ms;		/* mgrepl.keepalive_period */
 extern int	mgrepl_suspect_timeout_ms;		/* mgrepl.suspect_timeout */
 extern int	mgrepl_inactive_timeout_ms;		/* mgrepl.inactive_timeout */
+extern int	mgrepl_leave_delay_ms;		/* mgrepl.leave_delay */
 extern int	mgrepl_wan_suspect_timeout_ms;	/* mgrepl.wan_suspect_timeout: toward other segments, 0 the same */
 extern int	mgrepl_wan_inactive_timeout_ms; /* mgrepl.wan_inactive_timeout: toward other segments, 0 the same */
 extern int	mgrepl_segment;				/* mgrepl.segment: 0 to 255 */
