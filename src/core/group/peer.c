@@ -334,7 +334,7 @@ frame_open(mg_node *node, int i)
 			.epoch = node->epoch,
 			.life = node->life,
 			.flags = MG_FRAME_LIVES | MG_FRAME_LONG | MG_FRAME_HISTORY | MG_FRAME_BRANCH | MG_FRAME_READS | MG_FRAME_LOCKS |
-			MG_FRAME_MARKS | (node->config.compress ? MG_FRAME_COMPRESSED : 0) |
+			MG_FRAME_MARKS | MG_FRAME_TIMING | (node->config.compress ? MG_FRAME_COMPRESSED : 0) |
 			(node->leading ? MG_FRAME_LEADING : 0) | (node->config.ahead ? MG_FRAME_TRIALS : 0),
 			.member = node->self,
 			.reach = log_reach(node),
@@ -474,6 +474,7 @@ put_ack_body(mg_node *node, mg_buf *frame)
 	mg_buf_put_u64(frame, own != NULL ? own->next_msgno : 0);
 	mg_buf_put_u8(frame, (uint8_t) ((node->desynced ? MG_ACK_DESYNCED : 0) | (node->differs ? MG_ACK_DIFFERS : 0) |
 									(node->stuck < node->member_since ? MG_ACK_LATE : 0) |
+									(mg_is_stopping(node) ? MG_ACK_STOPPING | MG_ACK_DESYNCED : 0) |
 									(node->awaits_applied ? MG_ACK_AWAITS : 0)));
 	mg_buf_put_u64(frame, node->pinned);
 	mg_buf_put_u32(frame, node->config.weight);

@@ -81,6 +81,17 @@ mg_put_fetch(mg_node *node, int i)
 	node->last_fetch_us = node->now_us;
 }
 
+/* Would a member discard whatever it fetches, until its appliers have committed more? */
+static bool
+waits_for_appliers(const mg_node *node)
+{
+	return node->self != 0 && node->stuck == 0 && !node->differs &&
+		node->appended == node->ordered && node->delivered < node->ordered &&
+		node->delivered >= node->committed + MG_UNCOMMITTED_MAX &&
+		(node->ordered >= node->committed + MG_LOG_BEHIND_DATA_MAX ||
+		 node->payload_bytes > MG_PAYLOAD_BYTES_MAX);
+}
+
 /* Asks the leader if it has the entry, otherwise the member with the longest log. */
 void
 mg_fetch_missing(mg_node *node)
@@ -89,6 +100,8 @@ mg_fetch_missing(mg_node *node)
 	mg_seqno	from;
 
 	if (node->now_us - node->last_fetch_us < node->config.fetch_us || node->leading)
+		return;
+	if (waits_for_appliers(node))
 		return;
 	from = first_missing(node);
 	if (best >= 0 && node->self != 0 && !mg_member_is_heard(node, node->leader))
