@@ -3,7 +3,8 @@
  * connection to a server, programs that are run, progress.
  *
  * Nothing here goes through a shell, and no password passes through an argument:
- * libpq's own means (password file, environment, service) are the only ones.
+ * libpq's own means (password file, environment, service) are the only ones, apart from
+ * the temporary login in an invitation token.
  */
 #ifndef MG_CLI_CLI_H
 #define MG_CLI_CLI_H
@@ -58,6 +59,7 @@ typedef struct cli_target
 	const char *host;			/* NULL: libpq's default; each wins over conninfo */
 	const char *port;
 	const char *user;
+	const char *password;		/* NULL: libpq finds it */
 	const char *database;		/* where nobody has named one: asked for the replicated one, which is then taken */
 	const char *application;
 	bool		quiet;			/* another try follows */
@@ -66,8 +68,14 @@ typedef struct cli_target
 /* NULL: it has said why, unless the target is quiet.  The caller ends it with PQfinish. */
 extern PGconn *cli_connect(const cli_target *target);
 
+/* Why the last connection to a quiet target has failed. */
+extern char cli_connect_failure[1024];
+
 /* Rows, or NULL: it has said why, with the server's hint. */
 extern PGresult *cli_query(PGconn *conn, const char *sql, int n, const char *const *values);
+
+/* Runs one statement; false: the error has been reported. */
+extern bool cli_execute(PGconn *conn, const char *sql);
 
 /* One value, copied; false: no row, NULL, or the query failed (said). */
 extern bool cli_value(PGconn *conn, const char *sql, const char *parameter, char *to, size_t cap);
@@ -76,6 +84,9 @@ extern bool cli_value(PGconn *conn, const char *sql, const char *parameter, char
 
 /* Adds these, up to a NULL.  Ends this program if they are more than there is room for. */
 extern void cli_program_add(mg_program *program, const char *const *args);
+
+/* Runs the program with the user's locale, not with "C". */
+extern void cli_program_keep_locale(mg_program *program);
 
 /* The path of PostgreSQL's program `name`: in `bindir` if given, beside this program, by PATH, or where Debian has it. */
 extern void cli_find_program(const char *bindir, const char *name, char to[CLI_PATH_MAX]);
@@ -115,6 +126,10 @@ extern bool cli_directory_is_free(const char *path, bool *exists);
 /* Removes what is below it, and it too unless `keep`; says what it cannot remove. */
 extern bool cli_directory_clear(const char *path, bool keep);
 
+/* A text file, to be freed; empty if it does not exist.  NULL: the error has been reported. */
+#define CLI_FILE_MAX	(1024 * 1024)
+extern char *cli_read_file(const char *path);
+
 /* A file that is whole and durable, or not there: false with errno. */
 extern bool cli_write_file(const char *path, const char *text, size_t len, mode_t mode);
 
@@ -122,6 +137,8 @@ extern bool cli_write_file(const char *path, const char *text, size_t len, mode_
 extern int	cli_status(int argc, char **argv);
 extern int	cli_progress_command(int argc, char **argv);
 extern int	cli_backup(int argc, char **argv);
+extern int	cli_restore(int argc, char **argv);
+extern int	cli_init(int argc, char **argv);
 extern int	cli_join(int argc, char **argv);
 extern int	cli_keygen(int argc, char **argv);
 extern int	cli_invite(int argc, char **argv);

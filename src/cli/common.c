@@ -15,6 +15,7 @@
 
 bool		cli_quiet = false;
 volatile sig_atomic_t cli_interrupted = 0;
+char		cli_connect_failure[1024];
 
 /* ---- words ---- */
 
@@ -212,13 +213,13 @@ connect_to(const cli_target *target, const char *database)
 	const char *string = target->conninfo;
 
 	/* libpq takes the first "dbname" for a connection string if it looks like one, and a second for a name. */
-	const char *keywords[] = {"connect_timeout", "fallback_application_name", "dbname", "dbname", "host", "port", "user", NULL};
+	const char *keywords[] = {"connect_timeout", "fallback_application_name", "dbname", "dbname", "host", "port", "user", "password", NULL};
 	const char *values[] = {
 		getenv("PGCONNECT_TIMEOUT") == NULL ? CONNECT_TIMEOUT_S : NULL,
 		target->application,
 		string != NULL ? string : database,
 		string != NULL ? database : NULL,
-		target->host, target->port, target->user, NULL
+		target->host, target->port, target->user, target->password, NULL
 	};
 
 	return PQconnectdbParams(keywords, values, 1);
@@ -260,7 +261,10 @@ cli_connect(const cli_target *target)
 	}
 	if (PQstatus(conn) == CONNECTION_OK)
 		return conn;
-	if (!target->quiet)
+	if (target->quiet)
+		snprintf(cli_connect_failure, sizeof(cli_connect_failure), "%.*s",
+				 (int) strcspn(PQerrorMessage(conn), "\n"), PQerrorMessage(conn));
+	else
 	{
 		say_libpq("", PQerrorMessage(conn));
 		if (PQconnectionNeedsPassword(conn))
@@ -300,7 +304,7 @@ cli_query(PGconn *conn, const char *sql, int n, const char *const *values)
 	PGresult   *result = PQexecParams(conn, sql, n, NULL, values, NULL, NULL, 0);
 	const char *hint;
 
-	if (PQresultStatus(result) == PGRES_TUPLES_OK)
+	if (PQresultStatus(result) == PGRES_TUPLES_OK || PQresultStatus(result) == PGRES_COMMAND_OK)
 		return result;
 	if (PQresultErrorField(result, PG_DIAG_MESSAGE_PRIMARY) != NULL)
 	{
@@ -318,6 +322,16 @@ cli_query(PGconn *conn, const char *sql, int n, const char *const *values)
 		say_libpq("", PQerrorMessage(conn));
 	PQclear(result);
 	return NULL;
+}
+
+bool
+cli_execute(PGconn *conn, const char *sql)
+{
+	PGresult   *result = cli_query(conn, sql, 0, NULL);
+	bool		good = result != NULL;
+
+	PQclear(result);
+	return good;
 }
 
 bool

@@ -15,10 +15,7 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
-#include "cli/cli.h"
-
-#define AUTO_CONF		"postgresql.auto.conf"
-#define AUTO_CONF_MAX	(1024 * 1024)
+#include "cli/server.h"
 
 /* Of the donor alone. */
 static const char *const personal[] = {
@@ -119,42 +116,12 @@ path_in(char to[CLI_PATH_MAX], const char *directory, const char *name)
 	return false;
 }
 
-/* The whole file, ended by a 0; an empty text if there is none; NULL: it has said why. */
-static char *
-read_file(const char *path)
-{
-	FILE	   *file = fopen(path, "re");
-	char	   *text = malloc(AUTO_CONF_MAX);
-	size_t		n = 0;
-
-	if (text == NULL || (file == NULL && errno != ENOENT))
-	{
-		cli_error("could not read file \"%s\": %s", path, strerror(errno));
-		free(text);
-		return NULL;
-	}
-	if (file != NULL)
-	{
-		n = fread(text, 1, AUTO_CONF_MAX, file);
-		if (ferror(file) || n == AUTO_CONF_MAX)
-		{
-			cli_error("could not read file \"%s\", or it is too large", path);
-			fclose(file);
-			free(text);
-			return NULL;
-		}
-		fclose(file);
-	}
-	text[n] = '\0';
-	return text;
-}
-
 /*
  * Does this line set what the donor alone may have, or what is set anew?  No settings: it is a line of the
  * operator's own file.  That stays, unless it would start the new server on the donor's data.
  */
 static bool
-is_dropped(const char *line, const conf *settings)
+is_dropped(const char *line, const conf *settings, bool is_copy)
 {
 	char		name[128];
 	size_t		len;
@@ -167,7 +134,7 @@ is_dropped(const char *line, const conf *settings)
 	name[len] = '\0';
 	if (settings == NULL)
 		return strcasecmp(name, "data_directory") == 0;
-	for (size_t i = 0; i < sizeof(personal) / sizeof(personal[0]); i++)
+	for (size_t i = 0; is_copy && i < sizeof(personal) / sizeof(personal[0]); i++)
 		if (strcasecmp(name, personal[i]) == 0)
 			return true;
 	return conf_get(settings, name) != NULL;
@@ -189,15 +156,15 @@ put_settings(char *to, size_t cap, const conf *settings)
 }
 
 static bool
-rewrite(const char *directory, const char *name, const conf *settings)
+rewrite(const char *directory, const char *name, const conf *settings, bool is_copy)
 {
 	char		path[CLI_PATH_MAX];
 	char	   *old;
-	char	   *fresh = malloc(2 * AUTO_CONF_MAX);
+	char	   *fresh = malloc(2 * CLI_FILE_MAX);
 	size_t		len = 0;
 	bool		good;
 
-	if (!path_in(path, directory, name) || fresh == NULL || (old = read_file(path)) == NULL)
+	if (!path_in(path, directory, name) || fresh == NULL || (old = cli_read_file(path)) == NULL)
 	{
 		free(fresh);
 		return false;
@@ -208,7 +175,7 @@ rewrite(const char *directory, const char *name, const conf *settings)
 		char		stop = line[n];
 
 		line[n] = '\0';
-		if (!is_dropped(line, settings))
+		if (!is_dropped(line, settings, is_copy))
 		{
 			memcpy(fresh + len, line, n);
 			fresh[len + n] = '\n';
@@ -217,7 +184,7 @@ rewrite(const char *directory, const char *name, const conf *settings)
 		line += n + (stop != '\0');
 	}
 	fresh[len] = '\0';
-	good = settings == NULL || put_settings(fresh, 2 * AUTO_CONF_MAX, settings);
+	good = settings == NULL || put_settings(fresh, 2 * CLI_FILE_MAX, settings);
 	if (!good)
 		cli_error("the settings do not fit into \"%s\"", path);
 	else if (!cli_write_file(path, fresh, strlen(fresh), 0600))
@@ -228,6 +195,12 @@ rewrite(const char *directory, const char *name, const conf *settings)
 	free(old);
 	free(fresh);
 	return good;
+}
+
+bool
+conf_write(const char *directory, const conf *settings)
+{
+	return rewrite(directory, CONF_AUTO_FILE, settings, false);
 }
 
 /* ---- the other files ---- */
@@ -249,7 +222,7 @@ write_missing(const char *directory)
 		const char *name;
 		const char *text;
 	}			files[] = {
-		{"postgresql.conf", "# The settings of this node are in postgresql.auto.conf, where mgreplctl join wrote them.\n"},
+		{"postgresql.conf", "# The settings of this node are in postgresql.auto.conf, where mgreplctl wrote them.\n"},
 		{"pg_hba.conf", "# TYPE  DATABASE     USER  ADDRESS       METHOD\n"
 			"local   all          all                 peer\n"
 			"host    all          all   127.0.0.1/32  scram-sha-256\n"
@@ -271,7 +244,7 @@ write_missing(const char *directory)
 			return false;
 		}
 		if (strcmp(files[i].name, "pg_hba.conf") == 0)
-			cli_say("the donor's pg_hba.conf is outside its data directory and was not copied: review \"%s\"", path);
+			cli_say("the original pg_hba.conf is outside the data directory and was not copied: review \"%s\"", path);
 	}
 	return true;
 }
@@ -279,7 +252,7 @@ write_missing(const char *directory)
 static bool
 remove_inherited(const char *directory, const char *log_directory)
 {
-	static const char *const files[] = {"standby.signal", "recovery.signal", "postmaster.pid", "postmaster.opts"};
+	static const char *const files[] = {"standby.signal", "recovery.signal", "postmaster.pid", "postmaster.opts", CLI_SERVER_LOG};
 	char		path[CLI_PATH_MAX];
 
 	for (size_t i = 0; i < sizeof(files) / sizeof(files[0]); i++)
@@ -298,8 +271,9 @@ remove_inherited(const char *directory, const char *log_directory)
 }
 
 bool
-conf_make_own(const char *directory, const conf *settings, const char *log_directory)
+conf_make_own(const char *directory, const conf *settings, const char *log_directory, bool files_elsewhere)
 {
-	return remove_inherited(directory, log_directory) && write_missing(directory) &&
-		rewrite(directory, "postgresql.conf", NULL) && rewrite(directory, AUTO_CONF, settings);
+	return remove_inherited(directory, log_directory) &&
+		(files_elsewhere || (write_missing(directory) && rewrite(directory, "postgresql.conf", NULL, true))) &&
+		rewrite(directory, CONF_AUTO_FILE, settings, true);
 }

@@ -9,6 +9,7 @@
 #include <stddef.h>
 
 #define CONF_MAX 128
+#define CONF_AUTO_FILE "postgresql.auto.conf"
 
 typedef struct conf_setting
 {
@@ -33,12 +34,15 @@ extern void conf_free(conf *c);
 /* Does the directory hold its own postgresql.conf?  Debian keeps it elsewhere. */
 extern bool conf_has_main_file(const char *directory);
 
+/* Puts the settings into postgresql.auto.conf, and keeps its other lines.  False: it has said why. */
+extern bool conf_write(const char *directory, const conf *settings);
+
 /*
  * Puts the settings into postgresql.auto.conf, which wins over every other file,
  * takes out those that only the donor may have, writes the files without which a
- * server does not start, and removes slots, signals and `log_directory` (the
+ * server does not start (unless it has its `files_elsewhere`), and removes slots, signals and `log_directory` (the
  * donor's writeset log, relative; NULL: not in the copy).  False: it has said why.
  */
-extern bool conf_make_own(const char *directory, const conf *settings, const char *log_directory);
+extern bool conf_make_own(const char *directory, const conf *settings, const char *log_directory, bool files_elsewhere);
 
 #endif							/* MG_CLI_CONF_H */

@@ -7,13 +7,17 @@
 
 #include <errno.h>
 #include <getopt.h>
+#include <netdb.h>
 #include <stdlib.h>
 #include <string.h>
 
+#include "cli/access.h"
 #include "core/address.h"
+#include "core/text.h"
 #include "host/net/curve.h"
 
 #define EXPIRES_MAX_MINUTES	(30 * 24 * 60)
+#define TOKEN_LINES_MAX		16
 
 long
 cli_minutes(const char *text, long max)
@@ -56,53 +60,90 @@ cli_secret_of(const char *path, uint8_t secret[MG_KEY_BYTES], uint8_t key[MG_KEY
 	return CLI_FAILED;
 }
 
-static bool
-read_token(const char *path, mg_token *to)
+bool
+cli_token_read(const char *path, mg_token *to)
 {
-	char		text[MG_TOKEN_BYTES_MAX];
+	char		text[MG_TOKEN_BYTES_MAX] = "";
 	FILE	   *file = strcmp(path, "-") == 0 ? stdin : fopen(path, "re");
+	bool		utf16 = false;
 	bool		good;
 
 	if (file == NULL)
 	{
 		cli_error("could not read the token from \"%s\": %s", path, strerror(errno));
-		if (mg_token_is_meant(path))
-			cli_hint("Put the token in a file, or pass it on standard input with --token=-. Other users can see command lines.");
 		return false;
 	}
-	good = fgets(text, sizeof(text), file) != NULL;
+
+	/* psql prints a header before the token. */
+	for (int i = 0; i < TOKEN_LINES_MAX && !utf16 && !mg_token_is_meant(text) && fgets(text, sizeof(text), file) != NULL; i++)
+		utf16 = mg_text_is_utf16(text);
 	if (file != stdin)
 		fclose(file);
-	good = good && mg_token_parse(text, to);
+	good = mg_token_parse(text, to);
 	explicit_bzero(text, sizeof(text));
 	if (!good)
 	{
-		cli_error("\"%s\" does not contain a valid token", path);
+		cli_error("\"%s\" does not contain a valid token%s", path, utf16 ? ": " MG_TEXT_UTF16_TROUBLE : "");
 		cli_hint("Create a token with mgreplctl invite NAME on any member.");
 	}
 	return good;
 }
 
+/* A token of mgrepl.invite(), or of a cluster that was set up by hand, has no login. */
+static PGconn *
+connect_as_invited(const cli_target *target, cli_arrival *arrival)
+{
+	cli_target	invited = *target;
+	PGconn	   *conn;
+
+	if (arrival == NULL || target->user != NULL)
+		return cli_connect(target);
+	invited.user = arrival->login.role;
+	invited.password = arrival->login.password;
+	invited.quiet = true;
+	conn = cli_connect(&invited);
+	arrival->used_login = conn != NULL;
+	if (conn != NULL)
+		return conn;
+	cli_say("could not log in with the token: %s", cli_connect_failure);
+	conn = cli_connect(target);
+	if (conn == NULL)
+		cli_hint("A token of mgreplctl invite logs in until it is used or expires, from the networks that "
+				 "pg_hba.conf admits. For other tokens, specify a replication role with --username.");
+	return conn;
+}
+
 /* Each address of the token, until one answers. */
 static PGconn *
-connect_to_any(const cli_target *target, char *addresses)
+connect_to_any(const cli_target *target, char *addresses, cli_arrival *arrival)
 {
 	cli_target	one = *target;
 	PGconn	   *conn = NULL;
 	char	   *address;
 
 	if (target->host != NULL)
-		return cli_connect(target);
+		return connect_as_invited(target, arrival);
 	while (conn == NULL && !cli_interrupted && (address = strsep(&addresses, ",")) != NULL)
 		if (mg_address_split(address, &one.host, &one.port))
-			conn = cli_connect(&one);
+			conn = connect_as_invited(&one, arrival);
 	return conn;
 }
 
-int
-cli_be_admitted(const cli_target *target, const char *token_file, const char *key_file, mg_admission *out)
+static void
+find_own_host(PGconn *conn, cli_arrival *arrival)
 {
-	mg_token	t;
+	struct sockaddr_storage address = {0};
+	socklen_t	len = sizeof(address);
+	char		host[64];
+
+	if (getsockname(PQsocket(conn), (struct sockaddr *) &address, &len) == 0 && address.ss_family != AF_UNIX &&
+		getnameinfo((struct sockaddr *) &address, len, host, sizeof(host), NULL, 0, NI_NUMERICHOST) == 0)
+		snprintf(arrival->host, sizeof(arrival->host), address.ss_family == AF_INET6 ? "[%s]" : "%s", host);
+}
+
+int
+cli_be_admitted(const cli_target *target, mg_token *token, const char *key_file, mg_admission *out, cli_arrival *arrival)
+{
 	mg_trouble	trouble;
 	cli_target	member = *target;
 	uint8_t		secret[MG_KEY_BYTES];
@@ -110,17 +151,19 @@ cli_be_admitted(const cli_target *target, const char *token_file, const char *ke
 	PGconn	   *conn;
 	int			code;
 
-	if (!read_token(token_file, &t))
-		return CLI_USAGE;
-	if (t.database[0] != '\0')
-		member.database = t.database;
+	if (token->database[0] != '\0')
+		member.database = token->database;
+	if (arrival != NULL)
+		mg_token_login(token, &arrival->login);
 	code = cli_secret_of(key_file, secret, key);
 	explicit_bzero(secret, sizeof(secret));
-	if (code == CLI_DONE && (conn = connect_to_any(&member, t.addresses)) == NULL)
+	if (code == CLI_DONE && (conn = connect_to_any(&member, token->addresses, arrival)) == NULL)
 		code = CLI_NO_SERVER;
 	else if (code == CLI_DONE)
 	{
-		if (!mg_invitation_accept(conn, &t, key, out, &trouble))
+		if (arrival != NULL)
+			find_own_host(conn, arrival);
+		if (!mg_invitation_accept(conn, token, key, out, &trouble))
 		{
 			cli_error("%s", trouble.error);
 			cli_hint("%s", trouble.hint);
@@ -128,28 +171,25 @@ cli_be_admitted(const cli_target *target, const char *token_file, const char *ke
 		}
 		PQfinish(conn);
 	}
-	explicit_bzero(&t, sizeof(t));
+	explicit_bzero(token, sizeof(*token));
 	return code;
+}
+
+/* An arbitrator gets no login, which would let it copy the data. */
+bool
+cli_invite_node(PGconn *conn, const char *name, const char *minutes, bool arbitrator, char token[MG_TOKEN_BYTES_MAX])
+{
+	PGresult   *result = cli_query(conn, "SELECT mgrepl.invite($1, pg_catalog.make_interval(mins => $2::integer), $3::boolean)", 3,
+								   (const char *const[]) {name, minutes, arbitrator ? "true" : "false"});
+
+	if (result == NULL)
+		return false;
+	snprintf(token, MG_TOKEN_BYTES_MAX, "%s", PQgetvalue(result, 0, 0));
+	PQclear(result);
+	return arbitrator ? cli_access_clean(conn) : cli_access_invite(conn, token);
 }
 
 /* ---- commands ---- */
-
-static int
-run(const cli_target *target, const char *sql, int n, const char *const *values, bool print)
-{
-	PGconn	   *conn = cli_connect(target);
-	PGresult   *result;
-	int			code = CLI_FAILED;
-
-	if (conn == NULL)
-		return CLI_NO_SERVER;
-	result = cli_query(conn, sql, n, values);
-	if (result != NULL && (!print || puts(PQgetvalue(result, 0, 0)) >= 0) && fflush(stdout) == 0)
-		code = CLI_DONE;
-	PQclear(result);
-	PQfinish(conn);
-	return code;
-}
 
 int
 cli_invite(int argc, char **argv)
@@ -161,18 +201,22 @@ cli_invite(int argc, char **argv)
 		{NULL, 0, NULL, 0}
 	};
 	cli_target	target = {.database = "postgres",.application = "mgreplctl invite"};
-	const char *values[] = {NULL, "60", "false"};
+	const char *minutes = CLI_INVITE_MINUTES;
+	bool		arbitrator = false;
+	char		token[MG_TOKEN_BYTES_MAX];
+	PGconn	   *conn;
+	bool		good;
 	int			option;
 
 	while ((option = getopt_long(argc, argv, CLI_COMMON_SHORT "ae:", options, NULL)) != -1)
 	{
 		if (option == 'a')
-			values[2] = "true";
+			arbitrator = true;
 		else if (option == 'e')
 		{
 			if (cli_minutes(optarg, EXPIRES_MAX_MINUTES) == 0)
 				return CLI_USAGE;
-			values[1] = optarg;
+			minutes = optarg;
 		}
 		else if (!cli_common_option(&target, option, optarg))
 			return cli_usage("invite");
@@ -182,8 +226,16 @@ cli_invite(int argc, char **argv)
 		cli_error("invite needs the name of the new node");
 		return cli_usage("invite");
 	}
-	values[0] = argv[optind];
-	return run(&target, "SELECT mgrepl.invite($1, pg_catalog.make_interval(mins => $2::integer), $3::boolean)", 3, values, true);
+	if (!mg_text_is_utf8(argv[optind]))
+	{
+		cli_error("the name of the new node is not valid UTF-8");
+		return CLI_USAGE;
+	}
+	if ((conn = cli_connect(&target)) == NULL)
+		return CLI_NO_SERVER;
+	good = cli_invite_node(conn, argv[optind], minutes, arbitrator, token) && puts(token) >= 0 && fflush(stdout) == 0;
+	PQfinish(conn);
+	return good ? CLI_DONE : CLI_FAILED;
 }
 
 int
@@ -193,7 +245,9 @@ cli_expel(int argc, char **argv)
 	cli_target	target = {.database = "postgres",.application = "mgreplctl expel"};
 	const char *name;
 	int			option;
-	int			code;
+	PGconn	   *conn;
+	PGresult   *result;
+	bool		good;
 
 	while ((option = getopt_long(argc, argv, CLI_COMMON_SHORT, options, NULL)) != -1)
 		if (!cli_common_option(&target, option, optarg))
@@ -204,8 +258,13 @@ cli_expel(int argc, char **argv)
 		return cli_usage("expel");
 	}
 	name = argv[optind];
-	code = run(&target, "SELECT mgrepl.expel($1)", 1, &name, false);
-	if (code == CLI_DONE)
+	if ((conn = cli_connect(&target)) == NULL)
+		return CLI_NO_SERVER;
+	result = cli_query(conn, "SELECT mgrepl.expel($1)", 1, &name);
+	if (result != NULL)
 		cli_say("node \"%s\" was expelled from the cluster", name);
-	return code;
+	good = result != NULL && cli_access_clean(conn);
+	PQclear(result);
+	PQfinish(conn);
+	return good ? CLI_DONE : CLI_FAILED;
 }

@@ -7,13 +7,32 @@
 #include "cli/cli.h"
 #include "sst/invitation.h"
 
+#define CLI_INVITE_MINUTES "60"
+
+/* Reads the token in a file, or with "-" on standard input.  False: it has said why. */
+extern bool cli_token_read(const char *path, mg_token *to);
+
+/* How a new node has reached the cluster. */
+typedef struct cli_arrival
+{
+	mg_login	login;			/* of the token */
+	bool		used_login;
+	char		host[MG_ADDRESS_BYTES_MAX - 8];	/* this machine's end of the connection, or "" */
+} cli_arrival;
+
 /*
  * Makes a secret key in `key_file`, or takes the one that is there, and has the cluster
- * let in who has it.  The token's own secret is not sent.  `token_file`: "-" for standard
- * input.  Without a host in `target` one of the token's addresses is asked.  An exit code;
- * if it is not CLI_DONE it has said why, and the token is as good as before.
+ * let in who has it.  The token's own secret is not sent, and `token` is wiped.  Without a
+ * host in `target` one of the token's addresses is asked.  With `arrival` and without a user
+ * in `target`, the token's login is tried first.  An exit code; if it is not CLI_DONE it has
+ * said why, and the invitation is as good as before.
  */
-extern int	cli_be_admitted(const cli_target *target, const char *token_file, const char *key_file, mg_admission *out);
+extern int	cli_be_admitted(const cli_target *target, mg_token *token, const char *key_file, mg_admission *out,
+							cli_arrival *arrival);
+
+/* Creates an invitation, with a login if the cluster supports that.  False: it has said why. */
+extern bool cli_invite_node(PGconn *conn, const char *name, const char *minutes, bool arbitrator,
+							char token[MG_TOKEN_BYTES_MAX]);
 
 /* The value of --expires; 0: it is none from 1 to `max`, and this has said so. */
 extern long cli_minutes(const char *text, long max);

@@ -8,10 +8,12 @@
  * compared before a byte is copied.  pg_basebackup makes the copy, conf.c makes it
  * another node's.  Whoever cannot be reached, or fails, is followed by the next;
  * what does not fit would not fit with the next one either.
+ *
+ * Debian's package creates and starts an empty server.  With a token, the new node takes its
+ * place, so that it has the usual port and starts at boot.
  */
 #include "cli/cli.h"
 
-#include <ctype.h>
 #include <errno.h>
 #include <getopt.h>
 #include <limits.h>
@@ -20,22 +22,19 @@
 #include <stdlib.h>
 #include <string.h>
 #include <sys/stat.h>
-#include <time.h>
 #include <unistd.h>
 
-#include "cli/conf.h"
+#include "cli/access.h"
 #include "cli/invite.h"
 #include "cli/offer.h"
 #include "cli/place.h"
+#include "cli/setup.h"
 #include "core/address.h"
 #include "host/log/home.h"
 #include "host/os/statefile.h"
 
 #define DONORS_MAX		MG_MEMBERS_MAX
-#define LOOK_MS			100
 #define KNOWN_MS		1500		/* the members look once a second at who is let in */
-#define SYNCED_WAIT_S	300
-#define LIST_BYTES		(MG_MEMBERS_MAX * (MG_ADDRESS_BYTES_MAX + 1))
 
 typedef struct donor
 {
@@ -46,25 +45,20 @@ typedef struct donor
 typedef struct plan
 {
 	cli_target	target;
-	char	   *pgdata;			/* absolute, as in `place` */
+	cli_setup	node;
 	cli_place	place;
 	const char *cluster;
-	const char *token;			/* in its place: of mgreplctl invite */
-	bool		named;
-	char		addresses[LIST_BYTES];
+	const char *token_file;
+	bool		invited;		/* `token` replaces `cluster` */
+	mg_token	token;
+	cli_arrival arrival;
+	char		addresses[MG_ADDRESS_LIST_BYTES];
 	const char *cluster_name;
 	const char *donor;
-	char		node_name[MG_NAME_BYTES_MAX];
-	const char *listen_address;
-	const char *node_address;
-	const char *sql_address;
-	const char *log;
-	int			segment;
-	int			timeout_s;
 	bool		start;
+	char		aside[CLI_PATH_MAX];	/* where an unused Debian cluster is moved, or "" */
 	int			n_donors;
 	donor		donors[DONORS_MAX];
-	conf		settings;
 	const char *const *more;	/* arguments of pg_basebackup, up to a NULL */
 } plan;
 
@@ -86,66 +80,14 @@ stop(int with)
 
 /* ------------------------------------------------------------------- options */
 
-static bool
-check_address(const char *option, const char *value, mg_address_use use)
-{
-	const char *trouble = mg_address_trouble(value, strlen(value), use);
-
-	if (trouble == NULL)
-		return true;
-	cli_error("--%s: address \"%s\" is not valid: %s", option, value, trouble);
-	cli_hint("An address is host:port, for example 10.0.0.4:5701.");
-	return false;
-}
-
-static bool
-check_number(const char *option, const char *value, int lowest, int highest, int *to)
-{
-	char	   *end;
-	long		n;
-
-	errno = 0;
-	n = strtol(value, &end, 10);
-	if (errno != 0 || end == value || *end != '\0' || n < lowest || n > highest)
-	{
-		cli_error("--%s: \"%s\" is not a number from %d to %d", option, value, lowest, highest);
-		return false;
-	}
-	*to = (int) n;
-	return true;
-}
-
 enum
 {
-	OPT_LISTEN = 1000,
-	OPT_CLUSTER,
+	OPT_CLUSTER = SETUP_END,
 	OPT_TOKEN,
 	OPT_CLUSTER_NAME,
 	OPT_DONOR,
-	OPT_NODE_NAME,
-	OPT_NODE_ADDRESS,
-	OPT_SQL_ADDRESS,
-	OPT_SERVER_PORT,
-	OPT_SEGMENT,
-	OPT_WEIGHT,
-	OPT_SET,
-	OPT_BINDIR,
-	OPT_START,
-	OPT_LOG,
-	OPT_TIMEOUT
+	OPT_START
 };
-
-static bool
-take_number(plan *p, const char *option, const char *value, int lowest, int highest, const char *setting)
-{
-	int			n;
-
-	if (!check_number(option, value, lowest, highest, &n))
-		return false;
-	if (strcmp(option, "segment") == 0)
-		p->segment = n;
-	return conf_set(&p->settings, setting, value);
-}
 
 static bool
 take_mapping(plan *p, const char *value)
@@ -167,68 +109,46 @@ take_mapping(plan *p, const char *value)
 }
 
 static bool
-take_option(plan *p, int option, char *value)
+take_option(plan *p, int option, const char *value)
 {
 	switch (option)
 	{
-		case 'D':
-			p->pgdata = value;
-			return true;
 		case 'T':
 			return take_mapping(p, value);
-		case OPT_LISTEN:
-			p->listen_address = value;
-			return check_address("listen-address", value, MG_ADDRESS_LISTEN);
 		case OPT_CLUSTER:
 			p->cluster = value;
 			return true;
 		case OPT_TOKEN:
-			p->token = value;
-			return true;
+			p->token_file = value;
+			return p->invited = true;
 		case OPT_CLUSTER_NAME:
 			p->cluster_name = value;
 			return true;
 		case OPT_DONOR:
 			p->donor = value;
 			return true;
-		case OPT_NODE_NAME:
-			if (value[0] == '\0' || strlen(value) >= sizeof(p->node_name))
-			{
-				cli_error("--node-name must be 1 to %zu bytes long", sizeof(p->node_name) - 1);
-				return false;
-			}
-			strcpy(p->node_name, value);
-			return p->named = true;
-		case OPT_NODE_ADDRESS:
-			p->node_address = value;
-			return check_address("node-address", value, MG_ADDRESS_CONNECT);
-		case OPT_SQL_ADDRESS:
-			p->sql_address = value;
-			return check_address("sql-address", value, MG_ADDRESS_CONNECT);
-		case OPT_SERVER_PORT:
-			return take_number(p, "server-port", value, 1, 65535, "port");
-		case OPT_SEGMENT:
-			return take_number(p, "segment", value, 0, 255, "mgrepl.segment");
-		case OPT_WEIGHT:
-			return take_number(p, "weight", value, 0, 255, "mgrepl.weight");
-		case OPT_SET:
-			if (conf_set_pair(&p->settings, value))
-				return true;
-			cli_error("--set: \"%s\" is not NAME=VALUE", value);
-			return false;
-		case OPT_BINDIR:
-			p->place.bindir = value;
-			return true;
 		case OPT_START:
 			return p->start = true;
-		case OPT_LOG:
-			p->log = value;
-			return true;
-		case OPT_TIMEOUT:
-			return check_number("timeout", value, 1, 86400, &p->timeout_s);
 		default:
-			return cli_common_option(&p->target, option, value);
+			return cli_setup_option(&p->node, &p->target, option, value);
 	}
+}
+
+/* Other users can see the command line, so the token is erased from it at once. */
+static bool
+take_token(plan *p, char *argument)
+{
+	size_t		len = strlen(argument);
+	bool		good = mg_token_parse(argument, &p->token);
+
+	memset(argument, 'x', len);
+	if (!good)
+	{
+		cli_error("invalid invitation token");
+		cli_hint("The token is incomplete, was altered, or was created by a later version of mgrepl.");
+	}
+	p->invited = p->start = true;
+	return good;
 }
 
 static bool
@@ -241,16 +161,16 @@ is_conninfo(const char *donor_option)
 static bool
 check_options(plan *p)
 {
-	const char *members = p->token != NULL ? "token" : p->cluster != NULL ? "cluster" : NULL;	/* who tells them */
+	const char *members = p->invited ? "token" : p->cluster != NULL ? "cluster" : NULL;	/* who tells them */
 
-	if (p->pgdata == NULL || p->pgdata[0] == '\0')
-		cli_error("join needs --pgdata=DIR, a new or empty directory");
-	else if (p->listen_address == NULL)
+	if (!cli_setup_check_address(&p->node))
+		return false;
+	if (p->node.pgdata == NULL ? !p->invited : p->node.pgdata[0] == '\0')
+		cli_error("join needs --pgdata=DIR, a new or empty directory, or a token");
+	else if (p->node.listen_address[0] == '\0' && !p->invited)
 		cli_error("join needs --listen-address=HOST:PORT, the address on which the new node listens for other nodes");
-	else if (p->listen_address[0] == '*' && p->node_address == NULL)
-		cli_error("--listen-address=%s is not an address that other members can connect to; also specify --node-address", p->listen_address);
-	else if (p->token != NULL && (p->cluster != NULL || p->named))
-		cli_error("--token cannot be used with --%s: the token specifies the members and the node name", p->named ? "node-name" : "cluster");
+	else if (p->invited && (p->cluster != NULL || p->node.named))
+		cli_error("--token cannot be used with --%s: the token specifies the members and the node name", p->node.named ? "node-name" : "cluster");
 	else if (members == NULL && p->donor == NULL)
 		cli_error("join needs --token=FILE, --cluster=HOST:PORT,... or --donor=CONNINFO");
 	else if (members == NULL && !is_conninfo(p->donor))
@@ -272,9 +192,16 @@ check_cluster(plan *p)
 	const char *at;
 	size_t		len;
 	const char *trouble;
+	char		advice[1024];
 
 	if (p->cluster == NULL)
 		return true;
+	if (mg_address_options(p->cluster, true, advice, sizeof(advice)))
+	{
+		cli_error("--cluster: a cluster address cannot have options");
+		cli_hint("%s Specify settings with --set=NAME=VALUE.", advice);
+		return false;
+	}
 	trouble = mg_address_list(p->cluster, p->addresses, sizeof(p->addresses), &at, &len);
 	if (trouble == NULL)
 		return true;
@@ -288,30 +215,24 @@ read_options(plan *p, int argc, char **argv)
 {
 	static const struct option options[] = {
 		CLI_COMMON_LONG,
-		{"pgdata", required_argument, NULL, 'D'},
+		SETUP_SERVER_LONG,
+		SETUP_MEMBER_LONG,
 		{"tablespace-mapping", required_argument, NULL, 'T'},
-		{"listen-address", required_argument, NULL, OPT_LISTEN},
 		{"cluster", required_argument, NULL, OPT_CLUSTER},
 		{"token", required_argument, NULL, OPT_TOKEN},
 		{"cluster-name", required_argument, NULL, OPT_CLUSTER_NAME},
 		{"donor", required_argument, NULL, OPT_DONOR},
-		{"node-name", required_argument, NULL, OPT_NODE_NAME},
-		{"node-address", required_argument, NULL, OPT_NODE_ADDRESS},
-		{"sql-address", required_argument, NULL, OPT_SQL_ADDRESS},
-		{"server-port", required_argument, NULL, OPT_SERVER_PORT},
-		{"segment", required_argument, NULL, OPT_SEGMENT},
-		{"weight", required_argument, NULL, OPT_WEIGHT},
-		{"set", required_argument, NULL, OPT_SET},
-		{"bindir", required_argument, NULL, OPT_BINDIR},
 		{"start", no_argument, NULL, OPT_START},
-		{"log", required_argument, NULL, OPT_LOG},
-		{"timeout", required_argument, NULL, OPT_TIMEOUT},
 		{NULL, 0, NULL, 0}
 	};
 	int			option;
 
-	if (gethostname(p->node_name, sizeof(p->node_name) - 1) != 0 || p->node_name[0] == '\0')
-		strcpy(p->node_name, "node");
+	if (argc > 1 && argv[1][0] != '-' && mg_token_is_meant(argv[1]))
+	{
+		if (!take_token(p, argv[1]))
+			return false;
+		optind = 2;
+	}
 	while ((option = getopt_long(argc, argv, "+" CLI_COMMON_SHORT "D:T:", options, NULL)) != -1)
 		if (!take_option(p, option, optarg))
 			return false;
@@ -320,29 +241,13 @@ read_options(plan *p, int argc, char **argv)
 		cli_error("join: unexpected argument \"%s\"; put options for pg_basebackup after --", argv[optind]);
 		return false;
 	}
-	p->more = (const char *const *) argv + optind;
-	return check_options(p) && check_cluster(p);
-}
-
-/* The directory of the future; pg_ctl and the links of tablespaces want absolute paths. */
-static bool
-make_absolute(plan *p)
-{
-	static char path[CLI_PATH_MAX];
-	char		here[CLI_PATH_MAX];
-	size_t		len = strlen(p->pgdata);
-
-	while (len > 1 && p->pgdata[len - 1] == '/')
-		p->pgdata[--len] = '\0';
-	if (p->pgdata[0] == '/')
-		return true;
-	if (getcwd(here, sizeof(here)) == NULL || snprintf(path, sizeof(path), "%s/%s", here, p->pgdata) >= (int) sizeof(path))
+	if (p->token_file != NULL && p->token.format != 0)
 	{
-		cli_error("could not convert \"%s\" to an absolute path", p->pgdata);
+		cli_error("--token cannot be used when the token is an argument");
 		return false;
 	}
-	p->pgdata = path;
-	return true;
+	p->more = (const char *const *) argv + optind;
+	return check_options(p) && check_cluster(p);
 }
 
 /* -------------------------------------------------------------------- donors */
@@ -380,12 +285,12 @@ choose_donors(plan *p, const mg_view *offer)
 		donor	   *d = &p->donors[p->n_donors];
 		PGconn	   *conn;
 
-		if (m->role != MG_ROLE_DATA || m->sql_address[0] == '\0' || strcmp(m->name, p->node_name) == 0)
+		if (m->role != MG_ROLE_DATA || m->sql_address[0] == '\0' || strcmp(m->name, p->node.name) == 0)
 			continue;
 		memcpy(d->address, m->sql_address, sizeof(d->address));
 		if ((conn = connect_to(p, d)) == NULL)
 			continue;
-		if (mg_choice_look(conn, m->name, p->donor, m->segment != p->segment, &d->choice, &trouble))
+		if (mg_choice_look(conn, m->name, p->donor, m->segment != p->node.segment, &d->choice, &trouble))
 			p->n_donors++;
 		else
 			cli_trouble(conn, &trouble);
@@ -401,12 +306,12 @@ choose_donors(plan *p, const mg_view *offer)
 static bool
 check_name(const plan *p, const mg_view *offer)
 {
-	const char *own = p->node_address != NULL ? p->node_address : p->listen_address;
+	const char *own = cli_setup_address(&p->node);
 
 	for (uint32_t i = 0; i < offer->n; i++)
-		if (strcmp(offer->members[i].name, p->node_name) == 0 && strcmp(offer->members[i].address, own) != 0)
+		if (strcmp(offer->members[i].name, p->node.name) == 0 && strcmp(offer->members[i].address, own) != 0)
 		{
-			cli_error("a member named \"%s\" is in the cluster already, at %s", p->node_name, offer->members[i].address);
+			cli_error("a member named \"%s\" is in the cluster already, at %s", p->node.name, offer->members[i].address);
 			cli_hint("Choose another name with --node-name.");
 			return false;
 		}
@@ -416,7 +321,7 @@ check_name(const plan *p, const mg_view *offer)
 static const char *
 setting_of(const plan *p, const char *name)
 {
-	const char *value = conf_get(&p->settings, name);
+	const char *value = conf_get(&p->node.settings, name);
 
 	return value != NULL ? value : "";
 }
@@ -424,8 +329,8 @@ setting_of(const plan *p, const char *name)
 static bool
 find_donors(plan *p)
 {
-	cli_asker	asker = {.cluster_name = p->cluster_name,.node_name = p->node_name,.listen_address = p->listen_address,
-		.node_address = p->node_address != NULL ? p->node_address : p->listen_address,
+	cli_asker	asker = {.cluster_name = p->cluster_name,.node_name = p->node.name,.listen_address = p->node.listen_address,
+		.node_address = cli_setup_address(&p->node),
 		.key_file = setting_of(p, "mgrepl.key_file"),.peers_file = setting_of(p, "mgrepl.peers_file"),
 	.addresses = p->addresses};
 	mg_view		offer;
@@ -476,8 +381,8 @@ inherit_settings(PGconn *conn, plan *p)
 	if (rows == NULL)
 		return false;
 	for (int r = 0; r < PQntuples(rows); r++)
-		if (conf_get(&p->settings, PQgetvalue(rows, r, 0)) == NULL)
-			(void) conf_set(&p->settings, PQgetvalue(rows, r, 0), PQgetvalue(rows, r, 1));
+		if (conf_get(&p->node.settings, PQgetvalue(rows, r, 0)) == NULL)
+			(void) conf_set(&p->node.settings, PQgetvalue(rows, r, 0), PQgetvalue(rows, r, 1));
 	PQclear(rows);
 	return true;
 }
@@ -488,41 +393,53 @@ leave_archive(PGconn *conn, plan *p)
 {
 	char		mode[CLI_TEXT_MAX];
 
-	if (conf_get(&p->settings, "archive_mode") != NULL || conf_get(&p->settings, "archive_command") != NULL ||
-		conf_get(&p->settings, "archive_library") != NULL)
+	if (conf_get(&p->node.settings, "archive_mode") != NULL || conf_get(&p->node.settings, "archive_command") != NULL ||
+		conf_get(&p->node.settings, "archive_library") != NULL)
 		return true;
 	if (!cli_value(conn, "SELECT pg_catalog.current_setting('archive_mode')", NULL, mode, sizeof(mode)))
 		return false;
 	if (strcmp(mode, "off") == 0)
 		return true;
 	cli_say("archive_mode is off here: configure an archive for this node that is separate from the donor's");
-	return conf_set(&p->settings, "archive_mode", "off");
+	return conf_set(&p->node.settings, "archive_mode", "off");
+}
+
+/* Where the donor listens on an address of its own, the new node listens on its own. */
+static bool
+replace_addresses(PGconn *conn, plan *p)
+{
+	const char *sql = "SELECT pg_catalog.current_setting($1)";
+	char		value[CLI_TEXT_MAX];
+	char		host[MG_ADDRESS_BYTES_MAX];
+
+	return cli_value(conn, sql, "listen_addresses", value, sizeof(value)) && cli_setup_listen(&p->node, value, true) &&
+		cli_value(conn, sql, "mgrepl.http_address", value, sizeof(value)) &&
+		(cli_setup_is_generic_host(value) || cli_setup_default(&p->node, "mgrepl.http_address", cli_setup_host(&p->node, host)));
 }
 
 static bool
 collect_settings(PGconn *conn, plan *p)
 {
-	char		members[LIST_BYTES] = "";
+	char		members[MG_ADDRESS_LIST_BYTES] = "";
 	char		name[MG_NAME_BYTES_MAX] = "";
-	char		url[LIST_BYTES + 16];
+	char		url[MG_ADDRESS_LIST_BYTES + 16];
+	bool		debian = cli_server_is_debian(&p->node.server);
 
-	if ((!conf_has_main_file(p->pgdata) && !inherit_settings(conn, p)) || !leave_archive(conn, p))
+	if (!replace_addresses(conn, p) || (debian && !cli_setup_default(&p->node, "port", p->node.server.debian.port)) ||
+		((debian || !conf_has_main_file(p->place.pgdata)) && !inherit_settings(conn, p)) || !leave_archive(conn, p))
 		return false;
 	if (!cli_value(conn, "SELECT pg_catalog.string_agg(address, ',' ORDER BY id) FROM mgrepl.members WHERE role = 'data' AND address <> $1",
-				   p->node_address != NULL ? p->node_address : p->listen_address, members, sizeof(members)) ||
+				   cli_setup_address(&p->node), members, sizeof(members)) ||
 		!cli_value(conn, "SELECT pg_catalog.current_setting('mgrepl.cluster_name')", NULL, name, sizeof(name)))
 	{
 		cli_error("the donor did not report the cluster's members");
 		return false;
 	}
 	snprintf(url, sizeof(url), MG_GCOMM_SCHEME "%s", members);
-	return conf_set(&p->settings, "mgrepl.cluster_address", url) &&
-		conf_set(&p->settings, "mgrepl.cluster_name", name) &&
-		conf_set(&p->settings, "mgrepl.database", PQdb(conn)) &&
-		conf_set(&p->settings, "mgrepl.node_name", p->node_name) &&
-		conf_set(&p->settings, "mgrepl.listen_address", p->listen_address) &&
-		conf_set(&p->settings, "mgrepl.node_address", p->node_address != NULL ? p->node_address : "") &&
-		conf_set(&p->settings, "mgrepl.sql_address", p->sql_address != NULL ? p->sql_address : "");
+	return conf_set(&p->node.settings, "mgrepl.cluster_address", url) &&
+		conf_set(&p->node.settings, "mgrepl.cluster_name", name) &&
+		conf_set(&p->node.settings, "mgrepl.database", PQdb(conn)) &&
+		cli_setup_identity(&p->node);
 }
 
 /* The donor's writeset log, if it is where the copy takes it along. */
@@ -534,18 +451,34 @@ copied_log(PGconn *conn, char to[CLI_PATH_MAX])
 	return to;
 }
 
-/* A server that listens only at the donor's addresses would not start elsewhere. */
-static void
-warn_of_addresses(PGconn *conn, const plan *p)
+static bool
+keep_line(void *arg, char *line)
 {
-	char		list[CLI_TEXT_MAX];
+	if (line[0] == '/')
+		snprintf(arg, CLI_PATH_MAX, "%s", line);
+	return line[0] == '/';
+}
 
-	if (conf_get(&p->settings, "listen_addresses") != NULL ||
-		!cli_value(conn, "SELECT pg_catalog.current_setting('listen_addresses')", NULL, list, sizeof(list)) ||
-		list[0] == '\0' || strcmp(list, "*") == 0 || strcmp(list, "localhost") == 0 || strncmp(list, "127.", 4) == 0 ||
-		strcmp(list, "0.0.0.0") == 0)
-		return;
-	cli_say("listen_addresses is '%s', as on the donor; use --set=listen_addresses=... to change it", list);
+/* The new node must admit the others as the donor does, even if it has its own pg_hba.conf. */
+static bool
+allow_transfers(const plan *p)
+{
+	const cli_server *server = &p->node.server;
+	const char *given = conf_get(&p->node.settings, "hba_file");
+	char		path[CLI_PATH_MAX];
+	mg_program	program = {.path = "pg_conftool",.on_line = keep_line,.arg = path};
+
+	cli_server_path(server, "pg_hba.conf", path);
+	if (cli_server_is_debian(server))
+	{
+		cli_program_add(&program, (const char *const[]) {"-s", server->debian.version, server->debian.name, "show", "hba_file", NULL});
+		if (mg_program_run(&program) != 0)
+		{
+			cli_error("could not find pg_hba.conf: %s", mg_program_last_line(&program));
+			return false;
+		}
+	}
+	return cli_access_install(server, given != NULL ? given : path);
 }
 
 /* ---------------------------------------------------------------------- copy */
@@ -555,7 +488,7 @@ mark_as_joined(const plan *p)
 {
 	char		path[CLI_PATH_MAX + sizeof(MG_JOINED_FILE) + 1];
 
-	snprintf(path, sizeof(path), "%s/" MG_JOINED_FILE, p->pgdata);
+	snprintf(path, sizeof(path), "%s/" MG_JOINED_FILE, p->place.pgdata);
 	if (mg_statefile_write(path, "", 0) == MG_OK)
 		return true;
 	cli_error("could not write %s: %s", path, strerror(errno));
@@ -568,13 +501,13 @@ copy_data(PGconn *conn, const plan *p)
 	char		application[MG_NAME_BYTES_MAX + 16];
 	mg_program	program = {0};
 
-	snprintf(application, sizeof(application), "mgrepl sst %s", p->node_name);
+	snprintf(application, sizeof(application), "mgrepl sst %s", p->node.name);
 	mg_program_add(&program, "--checkpoint=fast");
 	for (int i = 0; i < p->place.n_mappings; i++)
 		mg_program_add(&program, "--tablespace-mapping=%s", p->place.mappings[i]);
 	cli_program_add(&program, p->more);
 	mg_program_add(&program, "--format=plain");
-	return cli_copy_run(conn, &program, p->pgdata, p->place.bindir, application, true) && mark_as_joined(p);
+	return cli_copy_run(conn, &program, p->place.pgdata, p->place.bindir, application, true) && mark_as_joined(p);
 }
 
 /* PostgreSQL leaves out what a role may not see: the copy would lack shared_preload_libraries, and run alone. */
@@ -597,7 +530,7 @@ prepare(PGconn *conn, plan *p, mg_donation *d)
 {
 	mg_trouble	trouble;
 
-	if (!mg_donor_ask(conn, p->node_name, "See the donor's server log.", d, &trouble))
+	if (!mg_donor_ask(conn, p->node.name, "See the donor's server log.", d, &trouble))
 	{
 		cli_trouble(conn, &trouble);
 		return NEXT;
@@ -612,14 +545,16 @@ fetch(PGconn *conn, plan *p, const mg_donation *d)
 	char		size[CLI_SIZE_BYTES];
 	mg_trouble	trouble;
 
-	cli_say("copying %s from %s:%s, at %s, into \"%s\"", cli_size(d->all_bytes, size), PQhost(conn), PQport(conn), d->gtid, p->pgdata);
+	cli_say("copying %s from %s:%s, at %s, into \"%s\"", cli_size(d->all_bytes, size), PQhost(conn), PQport(conn), d->gtid, p->place.pgdata);
 	if (copy_data(conn, p))
 	{
 		if (!mg_donor_is_good(conn, &trouble))
 			cli_trouble(conn, &trouble);
-		else if (collect_settings(conn, p) && conf_make_own(p->pgdata, &p->settings, copied_log(conn, log)))
+		else if (collect_settings(conn, p) &&
+				 conf_make_own(p->place.pgdata, &p->node.settings, copied_log(conn, log), cli_server_is_debian(&p->node.server)) &&
+				 allow_transfers(p))
 		{
-			warn_of_addresses(conn, p);
+			cli_access_end(conn);
 			return WELL;
 		}
 		else
@@ -635,73 +570,22 @@ fetch(PGconn *conn, plan *p, const mg_donation *d)
 
 /* --------------------------------------------------------------------- start */
 
-/* Line `wanted` of postmaster.pid: 4 is the port, 5 the directory of the socket, 6 an address. */
-static bool
-read_pid_file(const char *pgdata, int wanted, char *to, size_t cap)
-{
-	char		path[CLI_PATH_MAX];
-	char		line[2 * CLI_PATH_MAX];
-	FILE	   *file;
-	bool		good = false;
-
-	if (snprintf(path, sizeof(path), "%s/postmaster.pid", pgdata) >= (int) sizeof(path) || (file = fopen(path, "re")) == NULL)
-		return false;
-	for (int i = 1; i <= wanted; i++)
-		good = fgets(line, sizeof(line), file) != NULL;
-	fclose(file);
-	if (!good)
-		return false;
-	line[strcspn(line, "\n")] = '\0';
-	return line[0] != '\0' && snprintf(to, cap, "%s", line) < (int) cap;
-}
-
-static bool
-start_server(const plan *p, PGconn *donor_conn, cli_target *own, char host[CLI_PATH_MAX], char port[16])
-{
-	char		path[CLI_PATH_MAX];
-	char		log[CLI_PATH_MAX];
-	char		seconds[16];
-	mg_program	program = {.path = path};
-
-	cli_find_program(p->place.bindir, "pg_ctl", path);
-	snprintf(log, sizeof(log), "%.*s/server.log", CLI_PATH_MAX - 16, p->pgdata);
-	snprintf(seconds, sizeof(seconds), "%d", p->timeout_s);
-	cli_program_add(&program, (const char *const[]) {"-D", p->pgdata, "-l", p->log != NULL ? p->log : log, "-w", "-t", seconds, "start", NULL});
-	cli_say("starting the server");
-	if (mg_program_run(&program) != 0)
-	{
-		cli_error("could not start the server: %s", program.said);
-		cli_hint("See \"%s\" for the cause. The data was copied completely.", p->log != NULL ? p->log : log);
-		return false;
-	}
-	if (!read_pid_file(p->pgdata, 4, port, 16) || (!read_pid_file(p->pgdata, 5, host, CLI_PATH_MAX) &&
-												   !read_pid_file(p->pgdata, 6, host, CLI_PATH_MAX)))
-	{
-		cli_error("the server is running, but \"%s/postmaster.pid\" does not contain its address", p->pgdata);
-		return false;
-	}
-	own->host = host;
-	own->port = port;
-	own->user = PQuser(donor_conn);
-	own->conninfo = PQdb(donor_conn);
-	own->application = "mgreplctl join";
-	return true;
-}
-
 /* Its pg_hba.conf says who may come in: the role that the donor knows, or, by peer, the user who runs this. */
 static PGconn *
-connect_own(cli_target *own)
+connect_own(const plan *p, PGconn *donor_conn)
 {
 	const struct passwd *me = getpwuid(geteuid());
-	PGconn	   *conn;
+	const char *users[] = {PQuser(donor_conn), me != NULL ? me->pw_name : PQuser(donor_conn)};
+	int			first = p->arrival.used_login ? 1 : 0;
+	cli_target	own = {.conninfo = PQdb(donor_conn),.application = "mgreplctl join",.user = users[first],
+	.quiet = strcmp(users[0], users[1]) != 0};
+	PGconn	   *conn = cli_server_connect(&p->node.server, &own);
 
-	own->quiet = me != NULL && strcmp(me->pw_name, own->user) != 0;
-	conn = cli_connect(own);
-	if (conn == NULL && own->quiet)
+	if (conn == NULL && own.quiet)
 	{
-		own->quiet = false;
-		own->user = me->pw_name;
-		conn = cli_connect(own);
+		own.quiet = false;
+		own.user = users[1 - first];
+		conn = cli_server_connect(&p->node.server, &own);
 	}
 	if (conn == NULL)
 		cli_hint("The server is running and joins automatically. Follow it with mgreplctl status.");
@@ -709,36 +593,78 @@ connect_own(cli_target *own)
 }
 
 static bool
-wait_synced(const plan *p, PGconn *donor_conn)
+start_node(const plan *p, PGconn *donor_conn)
 {
-	char		host[CLI_PATH_MAX];
-	char		port[16];
-	char		state[64] = "";
-	char		reason[1024] = "";
-	cli_target	own = {0};
-	time_t		until = time(NULL) + p->timeout_s;
 	PGconn	   *conn;
+	bool		good;
 
-	if (!start_server(p, donor_conn, &own, host, port) || (conn = connect_own(&own)) == NULL)
+	if (!cli_server_start(&p->node.server))
+	{
+		cli_hint("The data was copied completely. Correct the cause and start the server.");
 		return false;
-	while (!cli_interrupted && time(NULL) < until)
-	{
-		if (!cli_value(conn, "SELECT value FROM mgrepl.status WHERE name = 'node_state'", NULL, state, sizeof(state)))
-			break;
-		if (strcmp(state, "SYNCED") == 0 || strcmp(state, "DONOR") == 0 || strcmp(state, "INCONSISTENT") == 0)
-			break;
-		(void) poll(NULL, 0, LOOK_MS);
 	}
-	(void) cli_value(conn, "SELECT coalesce(value, '') FROM mgrepl.status WHERE name = 'node_state_reason'", NULL, reason, sizeof(reason));
+	conn = connect_own(p, donor_conn);
+	good = conn != NULL && cli_server_wait_synced(&p->node.server, conn, p->node.name);
 	PQfinish(conn);
-	if (strcmp(state, "SYNCED") == 0 || strcmp(state, "DONOR") == 0)
-	{
-		cli_say("node \"%s\" is %s", p->node_name, state);
+	return good;
+}
+
+/* ---------------------------------------------------- an unused Debian cluster */
+
+/* Objects that initdb has not created have an OID of at least 16384. */
+static bool
+is_unused(const cli_server *server)
+{
+	cli_target	own = {.conninfo = "postgres",.application = "mgreplctl join"};
+	PGconn	   *conn = cli_server_connect(server, &own);
+	char		used[8] = "t";
+
+	if (conn != NULL && cli_execute(conn, "SET search_path = pg_catalog"))
+		(void) cli_value(conn, "SELECT pg_is_in_recovery() OR EXISTS (SELECT FROM pg_largeobject_metadata) OR"
+						 " (SELECT max(oid) >= 16384 FROM (SELECT oid FROM pg_database UNION ALL SELECT oid FROM pg_roles"
+						 " UNION ALL SELECT oid FROM pg_class UNION ALL SELECT oid FROM pg_proc) objects)", NULL, used, sizeof(used));
+	PQfinish(conn);
+	return strcmp(used, "f") == 0;
+}
+
+/* Can the data go there?  A stopped server is never started just to find out. */
+static bool
+check_directory(plan *p)
+{
+	const cli_server *server = &p->node.server;
+	struct stat st;
+
+	if (!p->invited || !cli_server_is_debian(server) || !cli_server_is_running(server) ||
+		lstat(server->pgdata, &st) != 0 || !S_ISDIR(st.st_mode) || !is_unused(server))
+		return cli_directory_is_free(server->pgdata, &p->place.existed);
+	snprintf(p->aside, sizeof(p->aside), "%s.unused", server->pgdata);
+	return cli_directory_is_free(p->aside, &p->place.existed);
+}
+
+static bool
+move_aside(plan *p)
+{
+	if (!cli_server_stop(&p->node.server))
+		return false;
+	p->place.existed = false;
+	if (rename(p->place.pgdata, p->aside) == 0)
 		return true;
-	}
-	cli_error("node \"%s\" is %s: %s", p->node_name, state[0] != '\0' ? state : "away", reason);
-	cli_hint("The server is running with the copied data. See its log for details.");
+	cli_error("could not rename \"%s\" to \"%s\": %s", p->place.pgdata, p->aside, strerror(errno));
+	(void) cli_server_start(&p->node.server);
 	return false;
+}
+
+/* After a failed copy, the server runs as it did before. */
+static void
+finish_aside(const plan *p)
+{
+	cli_interrupted = 0;
+	if (cli_server_exists(&p->node.server))
+		cli_say("the previous data directory had no tables, and is now \"%s\"", p->aside);
+	else if (rename(p->aside, p->place.pgdata) == 0)
+		(void) cli_server_start(&p->node.server);
+	else
+		cli_error("could not rename \"%s\" to \"%s\": %s", p->aside, p->place.pgdata, strerror(errno));
 }
 
 /* ----------------------------------------------------------------- invitation */
@@ -749,13 +675,28 @@ key_path(plan *p, const char *setting, const char *ending, bool *said)
 {
 	char		path[CLI_PATH_MAX];
 
-	*said = conf_get(&p->settings, setting) != NULL;
+	*said = conf_get(&p->node.settings, setting) != NULL;
 	if (*said)
-		return conf_get(&p->settings, setting);
-	if (snprintf(path, sizeof(path), "%s%s", p->pgdata, ending) < (int) sizeof(path) && conf_set(&p->settings, setting, path))
-		return conf_get(&p->settings, setting);
-	cli_error("invalid path \"%s%s\"", p->pgdata, ending);
+		return conf_get(&p->node.settings, setting);
+	if (snprintf(path, sizeof(path), "%s%s", p->place.pgdata, ending) < (int) sizeof(path) && conf_set(&p->node.settings, setting, path))
+		return conf_get(&p->node.settings, setting);
+	cli_error("invalid path \"%s%s\"", p->place.pgdata, ending);
 	return NULL;
+}
+
+/* By default the node listens where it has reached the cluster from, on the first member's port. */
+static bool
+choose_address(plan *p, const char *members)
+{
+	const char *port = memrchr(members, ':', strcspn(members, ","));
+
+	if (port != NULL &&
+		cli_append(p->node.listen_address, sizeof(p->node.listen_address), "%s%.*s", p->arrival.host, (int) strcspn(port, ","), port) &&
+		mg_address_is_valid(p->node.listen_address))
+		return true;
+	cli_error("could not determine the address of this machine");
+	cli_hint("Specify it with --listen-address=HOST:PORT.");
+	return false;
 }
 
 /* The cluster gets to know the new node's key, and the node the cluster. */
@@ -765,8 +706,11 @@ come_in(plan *p)
 	static mg_admission admission;
 	bool		said;
 	const char *path = key_path(p, "mgrepl.key_file", ".key", &said);
-	int			result = path == NULL ? CLI_REFUSED : cli_be_admitted(&p->target, p->token, path, &admission);
+	int			result;
 
+	if (p->token_file != NULL && !cli_token_read(p->token_file, &p->token))
+		return CLI_USAGE;
+	result = path == NULL ? CLI_REFUSED : cli_be_admitted(&p->target, &p->token, path, &admission, &p->arrival);
 	if (result != CLI_DONE)
 		return result;
 	if (admission.arbitrator)
@@ -783,13 +727,20 @@ come_in(plan *p)
 		cli_error("could not write file \"%s\": %s", path, strerror(errno));
 		return CLI_FAILED;
 	}
-	strcpy(p->node_name, admission.name);
+	if (p->node.listen_address[0] == '\0' && !choose_address(p, admission.addresses))
+		return CLI_USAGE;
+	if (p->arrival.used_login)
+	{
+		p->target.user = p->arrival.login.role;
+		p->target.password = p->arrival.login.password;
+	}
+	strcpy(p->node.name, admission.name);
 	strcpy(p->addresses, admission.addresses);
 	p->cluster_name = admission.cluster_name;
 	if (admission.database[0] != '\0')
 		p->target.database = admission.database;
 	p->cluster = p->addresses;
-	cli_say("node \"%s\" was admitted to cluster \"%s\"", p->node_name, p->cluster_name);
+	cli_say("node \"%s\" was admitted to cluster \"%s\"", p->node.name, p->cluster_name);
 
 	/* Who comes sooner is let in as well, but some members complain of a stranger first. */
 	(void) poll(NULL, 0, KNOWN_MS);
@@ -821,10 +772,10 @@ with_donor(plan *p, const donor *d, mg_donation *data)
 	if (o == WELL)
 	{
 		code = CLI_DONE;
-		if (p->start && !wait_synced(p, conn))
+		if (p->start && !start_node(p, conn))
 			code = CLI_FAILED;
 		else if (!p->start)
-			cli_say("node \"%s\" is ready in \"%s\": start it soon, and it joins automatically", p->node_name, p->pgdata);
+			cli_say("node \"%s\" is ready in \"%s\": start it soon, and it joins automatically", p->node.name, p->place.pgdata);
 	}
 	PQfinish(conn);
 	return o;
@@ -833,30 +784,32 @@ with_donor(plan *p, const donor *d, mg_donation *data)
 int
 cli_join(int argc, char **argv)
 {
-	static plan p = {.cluster_name = "mgrepl",.timeout_s = SYNCED_WAIT_S};
+	static plan p = {.cluster_name = "mgrepl"};
 	static mg_donation data;
 	outcome		o = NEXT;
 
 	p.target.database = "postgres";
 	p.target.application = "mgreplctl join";
+	cli_setup_init(&p.node);
 	if (!read_options(&p, argc, argv))
 		return cli_usage("join");
-	if (geteuid() == 0)
-	{
-		cli_error("join cannot run as root: the server cannot use files owned by root");
-		cli_hint("Run it as the user that will run the server: runuser -u postgres -- mgreplctl join ...");
+	if (!cli_setup_check_user("join") || !cli_server_locate(&p.node.server, p.node.pgdata))
 		return CLI_USAGE;
-	}
-	if (!make_absolute(&p) || !cli_directory_is_free(p.pgdata, &p.place.existed))
+	p.place.pgdata = p.node.server.pgdata;
+	p.place.bindir = p.node.server.bindir;
+	if (!check_directory(&p))
 		return CLI_REFUSED;
-	p.place.pgdata = p.pgdata;
 	cli_catch_signals();
-	if ((p.token != NULL && (code = come_in(&p)) != CLI_DONE) || !find_donors(&p))
-		o = STOP;
+	if ((p.invited && (code = come_in(&p)) != CLI_DONE) || !find_donors(&p))
+		return code;
+	if (p.aside[0] != '\0' && !move_aside(&p))
+		return CLI_FAILED;
 	for (int i = 0; i < p.n_donors && o == NEXT && !cli_interrupted; i++)
 		o = with_donor(&p, &p.donors[i], &data);
 	if (o == NEXT && p.n_donors > 1)
 		cli_error("could not copy the data from any member");
-	conf_free(&p.settings);
+	if (p.aside[0] != '\0')
+		finish_aside(&p);
+	conf_free(&p.node.settings);
 	return code;
 }

@@ -3,6 +3,7 @@
  * token it tells them itself, and says whom the node needs to know.
  */
 #include "cli/invite.h"
+#include "cli/setup.h"
 
 #include <errno.h>
 #include <getopt.h>
@@ -35,10 +36,11 @@ print_line(const uint8_t key[MG_KEY_BYTES], const char *name, bool arbitrator, l
 
 /* The lines of all that the new one has to know, for its mgrepl.peers_file or peers_file. */
 static int
-print_peers(const cli_target *target, const char *token, const char *path)
+print_peers(const cli_target *target, const char *token_file, const char *path)
 {
 	static mg_admission admission;
-	int			code = cli_be_admitted(target, token, path, &admission);
+	mg_token	token;
+	int			code = cli_token_read(token_file, &token) ? cli_be_admitted(target, &token, path, &admission, NULL) : CLI_USAGE;
 
 	if (code != CLI_DONE)
 		return code;
@@ -86,11 +88,8 @@ cli_keygen(int argc, char **argv)
 			if (!cli_common_option(&target, option, optarg))
 				return cli_usage("keygen");
 		}
-		else if (optarg[0] == '\0' || strlen(optarg) >= sizeof(name) || strpbrk(optarg, "\r\n") != NULL)
-		{
-			cli_error("--name must be a single line of 1 to %zu bytes", sizeof(name) - 1);
+		else if (!cli_setup_check_name("name", optarg))
 			return CLI_USAGE;
-		}
 		else
 			strcpy(name, optarg);
 	}

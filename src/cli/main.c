@@ -21,6 +21,22 @@
 	"unreachable; 4 not in the primary component; 5 precondition failed, nothing changed;\n" \
 	"6 nodes differ; 7 doctor found problems.\n"
 
+#define NODE_HELP \
+	"      --node-address=H:P       address for other nodes (default: listen-address)\n" \
+	"      --sql-address=H:P        address of its PostgreSQL server (default: automatic)\n" \
+	"      --segment=N --weight=N   network segment and quorum weight of the new node\n"
+
+#define SERVER_HELP \
+	"      --server-port=PORT       port of the new server\n" \
+	"      --set=NAME=VALUE         any other setting of the new server\n" \
+	"      --bindir=DIR             directory of the PostgreSQL programs\n" \
+	"      --log=FILE               server log file (default: DIR/server.log)\n" \
+	"      --timeout=SECONDS        maximum wait for the start and for SYNCED (default: 300)\n"
+
+#define LOCAL_HELP \
+	"  -U, --username=USER          superuser of the server (default: operating system user)\n" \
+	"  -q, --quiet                  print only results and errors\n"
+
 typedef struct command
 {
 	const char *name;
@@ -45,36 +61,45 @@ static const command commands[] = {
 		"  -j, --json       print the full contents of the views as JSON\n"
 		"  -w, --watch[=S]  repeat every S seconds (default: 1) until interrupted\n"
 	CONNECTION_HELP EXIT_HELP},
+	{"init", cli_init, "creates the first node, or converts a server into it",
+		"Usage: mgreplctl init --listen-address=HOST[:PORT] [OPTIONS] [-- OPTIONS OF initdb]\n\n"
+		"Configures the server, adds a role and pg_hba.conf entries for state transfers, restarts\n"
+		"the server and bootstraps a cluster. Then prints the command for each invited node.\n\n"
+		"  -D, --pgdata=DIR             a server's data directory, or an absent or empty one\n"
+		"                               (default: PGDATA, else that of the only Debian cluster)\n"
+		"      --listen-address=H:P     address for replication traffic (default port: 5701)\n"
+		"      --database=NAME          database to replicate, created if necessary\n"
+		"                               (default: the only one, else postgres)\n"
+		"      --invite=NAME,...        names of the other nodes (default: node2,node3)\n"
+		"      --network=CIDR,...       networks of the other nodes (default: samenet)\n"
+		"      --cluster-name=NAME      name of the cluster (default: mgrepl)\n"
+		"      --node-name=NAME         name of this node (default: host name)\n"
+	NODE_HELP SERVER_HELP LOCAL_HELP EXIT_HELP},
 	{"join", cli_join, "creates a new node from a member's data",
-		"Usage: mgreplctl join --pgdata=DIR --listen-address=HOST:PORT\n"
-		"           {--token=FILE | --cluster=HOST:PORT,...} [--donor=NAME,...] [OPTIONS]\n"
-		"           [-- OPTIONS OF pg_basebackup]\n\n"
-		"  -D, --pgdata=DIR             the new data directory: absent or empty\n"
-		"      --listen-address=H:P     mgrepl.listen_address of the new node\n"
-		"      --token=FILE             token from mgreplctl invite (\"-\": standard input), which\n"
-		"                               specifies the members and the node name. The node's keys\n"
-		"                               are written to DIR.key and DIR.peers\n"
+		"Usage: mgreplctl join TOKEN [OPTIONS] [-- OPTIONS OF pg_basebackup]\n"
+		"       mgreplctl join --token=FILE [OPTIONS]\n"
+		"       mgreplctl join --cluster=HOST:PORT,... --pgdata=DIR --listen-address=H:P [OPTIONS]\n\n"
+		"TOKEN comes from mgreplctl init or invite, and specifies the members and the node name.\n"
+		"The first form also starts the server. The node's keys are written to DIR.key and\n"
+		"DIR.peers.\n\n"
+		"  -D, --pgdata=DIR             the new data directory: absent or empty (default: PGDATA,\n"
+		"                               else that of the only Debian cluster, if it is unused)\n"
+		"      --listen-address=H:P     address for replication traffic (default: the one from\n"
+		"                               which this machine reaches the cluster)\n"
+		"      --token=FILE             read the token from FILE (\"-\": standard input)\n"
+		"      --start                  start the server and wait until it is SYNCED\n"
 		"      --cluster=H:P,...        addresses of members (gcomm://... is allowed); one of\n"
 		"                               them names the donors\n"
 		"      --cluster-name=NAME      name of the cluster (default: mgrepl)\n"
 		"      --donor=NAME,...         members to try first, in this order\n"
 		"      --donor=CONNINFO         connection string of a single donor, without --cluster\n"
 		"      --node-name=NAME         mgrepl.node_name of the new node (default: host name)\n"
-		"      --node-address=H:P       address for other nodes (default: listen-address)\n"
-		"      --sql-address=H:P        address of its PostgreSQL server (default: automatic)\n"
-		"      --server-port=PORT       port of the new server\n"
-		"      --segment=N --weight=N   network segment and quorum weight of the new node\n"
-		"      --set=NAME=VALUE         any other setting of the new server\n"
 		"  -T, --tablespace-mapping=OLD=NEW\n"
-		"      --bindir=DIR             directory of the PostgreSQL programs\n"
-		"      --start                  start the server and wait until it is SYNCED\n"
-		"      --log=FILE               server log file (default: DIR/server.log)\n"
-		"      --timeout=SECONDS        maximum wait for SYNCED (default: 300)\n"
-	CONNECTION_HELP EXIT_HELP},
+	NODE_HELP SERVER_HELP CONNECTION_HELP EXIT_HELP},
 	{"invite", cli_invite, "creates a token that admits one new node to the cluster",
 		"Usage: mgreplctl invite [--arbitrator] [--expires=MINUTES] [CONNECTION] NAME\n\n"
 		"Run it once, on any member. It prints a token that admits a new node named NAME. Use\n"
-		"SELECT mgrepl.join('TOKEN') on an existing server, or mgreplctl join --token to create\n"
+		"SELECT mgrepl.join('TOKEN') on an existing server, or mgreplctl join TOKEN to create\n"
 		"one. Anyone who has the token is admitted, so keep it secret until it has been used.\n"
 		"Requires membership in mgrepl_admin.\n\n"
 		"  -a, --arbitrator invite an arbitrator, which uses mgreplctl keygen --token\n"
@@ -110,6 +135,22 @@ static const command commands[] = {
 		"                   recorded there in mgrepl_backup_label\n"
 		"      --bindir=DIR directory of the PostgreSQL programs\n"
 	CONNECTION_HELP EXIT_HELP},
+	{"restore", cli_restore, "recovers a backup to a point in time, outside the cluster",
+		"Usage: mgreplctl restore --backup=DIR --pgdata=DIR\n"
+		"           {--archive=DIR | --restore-command=COMMAND} [--mark=NAME | --time=TIME]\n"
+		"           [OPTIONS]\n\n"
+		"Copies the backup, recovers the copy, and prints its position. The new server runs on\n"
+		"port 5499. It neither writes to the archive nor contacts the cluster.\n\n"
+		"      --backup=DIR             a base backup in plain format; it is not modified\n"
+		"  -D, --pgdata=DIR             the new data directory: absent or empty\n"
+		"      --archive=DIR            WAL archive of the node that was backed up\n"
+		"      --restore-command=CMD    restore_command for any other kind of archive\n"
+		"      --mark=NAME              stop at this mgrepl.mark() (default: end of the archive)\n"
+		"      --time=TIME              stop at this time\n"
+		"      --listen-address=H:P     mgrepl.listen_address (default: 127.0.0.1:5799)\n"
+		"  -T, --tablespace-mapping=OLD=NEW\n"
+		"                               where to copy each tablespace of the backup\n"
+	SERVER_HELP LOCAL_HELP EXIT_HELP},
 	{"keygen", cli_keygen, "generates the secret key of a node and prints its public key",
 		"Usage: mgreplctl keygen [--name=NAME] [--arbitrator] [--expires=MINUTES] FILE\n"
 		"       mgreplctl keygen --token=TOKENFILE [CONNECTION] FILE\n\n"
@@ -187,10 +228,12 @@ main(int argc, char **argv)
 {
 	/* getopt_long() and child programs would repeat a token in their messages. */
 	for (int i = 1; i < argc; i++)
-		if (mg_redact_needed(argv[i]) && !has_connection_uri(argv[i]))
+		if (mg_redact_needed(argv[i]) && !has_connection_uri(argv[i]) &&
+			!(i == 2 && strcmp(argv[1], "join") == 0 && argv[i][0] != '-'))
 		{
 			cli_error("command-line argument %d contains an invitation token", i);
-			cli_hint("Other users can see command lines. Use --token=FILE, or --token=- for standard input.");
+			cli_hint("Other users can see command lines. Use --token=FILE, --token=- for standard input, "
+					 "or mgreplctl join TOKEN with the token before any option.");
 			return CLI_USAGE;
 		}
 	if (argc < 2)

@@ -32,6 +32,14 @@ cli_program_add(mg_program *program, const char *const *args)
 	}
 }
 
+void
+cli_program_keep_locale(mg_program *program)
+{
+	const char *all = getenv("LC_ALL");
+
+	mg_program_env(program, "LC_ALL=%s", all != NULL ? all : "");
+}
+
 static bool
 is_in_path(const char *name)
 {
@@ -152,6 +160,37 @@ cli_directory_clear(const char *path, bool keep)
 		return false;
 	}
 	return n_left == 0;
+}
+
+char *
+cli_read_file(const char *path)
+{
+	FILE	   *file = fopen(path, "re");
+	char	   *text = malloc(CLI_FILE_MAX);
+	size_t		n = 0;
+
+	if (text == NULL || (file == NULL && errno != ENOENT))
+	{
+		cli_error("could not read file \"%s\": %s", path, strerror(errno));
+		if (file != NULL)
+			fclose(file);
+		free(text);
+		return NULL;
+	}
+	if (file != NULL)
+	{
+		n = fread(text, 1, CLI_FILE_MAX, file);
+		if (ferror(file) || n == CLI_FILE_MAX)
+		{
+			cli_error("could not read file \"%s\", or it is too large", path);
+			fclose(file);
+			free(text);
+			return NULL;
+		}
+		fclose(file);
+	}
+	text[n] = '\0';
+	return text;
 }
 
 static bool

@@ -8,11 +8,11 @@
 #include <strings.h>
 
 #include "core/address.h"
+#include "core/text.h"
 #include "host/os/redact.h"
 
 #define TOKEN_PADDING	" \t\r\n\"'`"
 #define TOKEN_REJECTED	"28000"		/* SQLSTATE */
-#define UTF8_BOM		"\xEF\xBB\xBF"
 
 /* ---- the token ---- */
 
@@ -20,9 +20,9 @@
 static size_t
 leading_padding(const char *text)
 {
-	size_t		bom = strncmp(text, UTF8_BOM, strlen(UTF8_BOM)) == 0 ? strlen(UTF8_BOM) : 0;
+	size_t		indent = mg_text_indent(text);
 
-	return bom + strspn(text + bom, TOKEN_PADDING);
+	return indent + strspn(text + indent, TOKEN_PADDING);
 }
 
 /* The format number in the prefix, or 0 if the text does not begin with a prefix. */
@@ -63,7 +63,22 @@ mg_token_parse(char *text, mg_token *to)
 	(void) strsep(&database, "/");
 	return snprintf(to->database, sizeof(to->database), "%s", database != NULL ? database : "") < (int) sizeof(to->database) &&
 		mg_key_parse(strchr(text, ':') + 1, to->secret) &&
-		mg_address_list(at, to->addresses, sizeof(to->addresses), &wrong, &len) == NULL;
+		mg_address_list(at, to->addresses, sizeof(to->addresses), &wrong, &len) == NULL &&
+		strcmp(at, to->addresses) == 0;	/* else it was truncated, and a port was added */
+}
+
+void
+mg_token_login(const mg_token *token, mg_login *login)
+{
+	uint8_t		hash[MG_BOX_HASH_BYTES];
+	char		id[MG_KEY_TEXT_BYTES];
+
+	mg_box_hmac(token->secret, "invitation", "", 0, hash);
+	mg_key_format(hash, id);
+	snprintf(login->role, sizeof(login->role), MG_LOGIN_PREFIX "%.16s", id);
+	mg_box_hmac(token->secret, "password", "", 0, hash);
+	mg_key_format(hash, login->password);
+	explicit_bzero(hash, sizeof(hash));
 }
 
 /* ---- proof and seal ---- */

@@ -72,6 +72,21 @@ extern bool mg_token_is_meant(const char *text);
 extern bool mg_token_parse(char *text, mg_token *to);
 
 /*
+ * The temporary role with which the holder of a token connects to the members, if mgreplctl has
+ * created the token.  Its name ends with the first 8 bytes of the id, and its password is
+ * HMAC(S, "password").
+ */
+#define MG_LOGIN_PREFIX "mgrepl_join_"
+
+typedef struct mg_login
+{
+	char		role[MG_NAME_BYTES_MAX];
+	char		password[MG_KEY_TEXT_BYTES];
+} mg_login;
+
+extern void mg_token_login(const mg_token *token, mg_login *login);
+
+/*
  * Has the cluster let in who has the secret half of this key, by a session at one of its
  * members.  False: `trouble` says why, and the token is as good as before.
  */

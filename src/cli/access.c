@@ -1,0 +1,280 @@
+/*
+ * cli/access.c - see access.h.
+ *
+ * Passwords reach the server only as SCRAM verifiers, so they cannot appear in its log.
+ */
+#include "cli/access.h"
+
+#include <arpa/inet.h>
+#include <errno.h>
+#include <stdlib.h>
+#include <sys/stat.h>
+#include <unistd.h>
+
+#include "host/os/clock.h"
+#include "sst/invitation.h"
+
+#define HBA_LINES_FILE	"mgrepl.hba"
+#define HBA_MARK		" # state transfers of mgrepl\n"
+#define NETWORK_SEPARATORS ", \t"
+
+/* The condition that a role `r` belongs to the row `n` of mgrepl_admission.nodes. */
+#define ROLE_OF_ROW \
+	"r.rolname = '" MG_LOGIN_PREFIX "' || left(encode(n.invitation, 'hex'), 16)"
+
+/* ---- pg_hba.conf ---- */
+
+static bool
+is_network(char *network)
+{
+	char	   *slash = strchr(network, '/');
+	bool		ipv6 = strchr(network, ':') != NULL;
+	struct in6_addr address;
+	char	   *end;
+	long		bits;
+	bool		valid;
+
+	if (slash == NULL)
+		return strcmp(network, "samenet") == 0 || strcmp(network, "all") == 0;
+	bits = strtol(slash + 1, &end, 10);
+	*slash = '\0';
+	valid = inet_pton(ipv6 ? AF_INET6 : AF_INET, network, &address) == 1;
+	*slash = '/';
+	return valid && end > slash + 1 && *end == '\0' && bits >= 0 && bits <= (ipv6 ? 128 : 32);
+}
+
+static bool
+hba_lines(const char *networks, char to[CLI_TEXT_MAX])
+{
+	char		list[CLI_TEXT_MAX];
+	char	   *rest = NULL;
+
+	to[0] = '\0';
+	snprintf(list, sizeof(list), "%s", networks);
+	for (char *network = strtok_r(list, NETWORK_SEPARATORS, &rest); network != NULL;
+		 network = strtok_r(NULL, NETWORK_SEPARATORS, &rest))
+		if (!is_network(network) ||
+			!cli_append(to, CLI_TEXT_MAX,
+						"host all,replication +" ACCESS_ROLE " %s scram-sha-256" HBA_MARK, network))
+			return false;
+	return to[0] != '\0';
+}
+
+bool
+cli_access_check_networks(const char *networks)
+{
+	char		lines[CLI_TEXT_MAX];
+
+	if (hba_lines(networks, lines))
+		return true;
+	cli_error("--network: \"%s\" is not a list of networks", networks);
+	cli_hint("A network has a prefix length, as in 10.0.0.0/24, or is \"samenet\" or \"all\".");
+	return false;
+}
+
+static bool
+write_file(const char *path, const char *text, mode_t mode)
+{
+	if (cli_write_file(path, text, strlen(text), mode))
+		return true;
+	cli_error("could not write file \"%s\": %s", path, strerror(errno));
+	return false;
+}
+
+/* Remove the lines that an earlier run has added. */
+static void
+remove_marked_lines(char *text)
+{
+	char	   *mark;
+
+	while ((mark = strstr(text, HBA_MARK)) != NULL)
+	{
+		const char *next = mark + strlen(HBA_MARK);
+
+		while (mark > text && mark[-1] != '\n')
+			mark--;
+		memmove(mark, next, strlen(next) + 1);
+	}
+}
+
+static bool
+prepend(const char *path, const char *lines)
+{
+	char	   *real = realpath(path, NULL);
+	char	   *old = NULL;
+	char	   *text = NULL;
+	struct stat st;
+	bool		good = false;
+
+	if (real == NULL || stat(real, &st) != 0)
+		cli_error("could not open file \"%s\": %s", path, strerror(errno));
+	else
+		old = cli_read_file(real);
+	if (old != NULL)
+	{
+		remove_marked_lines(old);
+		if (asprintf(&text, "%s%s", lines, old) < 0)
+			cli_error("out of memory");
+		else
+		{
+			good = write_file(real, text, st.st_mode & 0777);
+			free(text);
+		}
+	}
+	free(old);
+	free(real);
+	return good;
+}
+
+bool
+cli_access_install(const cli_server *server, const char *hba_file)
+{
+	char		path[CLI_PATH_MAX];
+	char	   *lines = cli_read_file(cli_server_path(server, HBA_LINES_FILE, path));
+	bool		good = lines != NULL && (lines[0] == '\0' || prepend(hba_file, lines));
+
+	/* pg_basebackup can give the group access, and libpq ignores such a password file. */
+	(void) chmod(cli_server_path(server, ACCESS_PASSFILE, path), 0600);
+	free(lines);
+	return good;
+}
+
+/* ---- roles ---- */
+
+/* Execute the statements that a query returns. */
+static bool
+execute_rows(PGconn *conn, const char *sql, int n, const char *const *values)
+{
+	PGresult   *rows = cli_query(conn, sql, n, values);
+	bool		good = rows != NULL;
+
+	for (int i = 0; good && i < PQntuples(rows); i++)
+		good = cli_execute(conn, PQgetvalue(rows, i, 0));
+	PQclear(rows);
+	return good;
+}
+
+/* The same, with the role as $1 and the verifier of its password as $2. */
+static bool
+execute_for_login(PGconn *conn, const char *sql, const mg_login *login)
+{
+	char	   *verifier = PQencryptPasswordConn(conn, login->password, login->role,
+												 "scram-sha-256");
+	bool		good = verifier != NULL &&
+		execute_rows(conn, sql, 2, (const char *const[]) {login->role, verifier});
+
+	if (verifier == NULL)
+		cli_error("could not encrypt a password: %s", PQerrorMessage(conn));
+	PQfreemem(verifier);
+	return good;
+}
+
+bool
+cli_access_create(const cli_server *server, PGconn *conn, const char *networks)
+{
+	uint8_t		bytes[MG_KEY_BYTES];
+	mg_login	login = {.role = ACCESS_ROLE};
+	char		entry[sizeof(login) + 16];
+	char		lines[CLI_TEXT_MAX];
+	char		path[CLI_PATH_MAX];
+
+	if (mg_random_bytes(bytes, sizeof(bytes)) != MG_OK)
+	{
+		cli_error("could not generate a password: %s", strerror(errno));
+		return false;
+	}
+	mg_key_format(bytes, login.password);
+	snprintf(entry, sizeof(entry), "*:*:*:%s:%s\n", login.role, login.password);
+	return hba_lines(networks, lines) &&
+		execute_for_login(conn,
+						  "SELECT format('%s ROLE %I LOGIN REPLICATION PASSWORD %L',"
+						  " CASE WHEN to_regrole($1) IS NULL THEN 'CREATE' ELSE 'ALTER' END,"
+						  " $1::text, $2::text)", &login) &&
+		execute_rows(conn,
+					 "SELECT format('GRANT CONNECT ON DATABASE %I TO " ACCESS_ROLE "',"
+					 " current_database()) UNION ALL"
+					 " SELECT 'GRANT pg_read_all_settings TO " ACCESS_ROLE "'"
+					 " WHERE NOT pg_has_role('" ACCESS_ROLE "', 'pg_read_all_settings', 'USAGE')",
+					 0, NULL) &&
+		write_file(cli_server_path(server, ACCESS_PASSFILE, path), entry, 0600) &&
+		write_file(cli_server_path(server, HBA_LINES_FILE, path), lines, 0600);
+}
+
+typedef enum authority
+{
+	AUTHORITY_UNKNOWN = 0,		/* the query has failed */
+	AUTHORITY_NO_ROLE,
+	AUTHORITY_NO_SUPERUSER,
+	AUTHORITY_FULL
+} authority;
+
+static authority
+check_authority(PGconn *conn)
+{
+	char		answer[8];
+
+	if (!cli_execute(conn, "SET search_path = pg_catalog") ||
+		!cli_value(conn, "SELECT CASE WHEN to_regrole('" ACCESS_ROLE "') IS NULL THEN ''"
+				   " ELSE current_setting('is_superuser') END", NULL, answer, sizeof(answer)))
+		return AUTHORITY_UNKNOWN;
+	if (answer[0] == '\0')
+		return AUTHORITY_NO_ROLE;
+	return strcmp(answer, "on") == 0 ? AUTHORITY_FULL : AUTHORITY_NO_SUPERUSER;
+}
+
+static bool
+drop_old_roles(PGconn *conn)
+{
+	return execute_rows(conn,
+						"SELECT format('DROP ROLE IF EXISTS %I', r.rolname) FROM pg_authid r"
+						" WHERE r.rolname ~ '^" MG_LOGIN_PREFIX "[0-9a-f]{16}$'"
+						" AND (r.rolpassword IS NULL OR NOT EXISTS"
+						" (SELECT FROM mgrepl_admission.nodes n"
+						" WHERE " ROLE_OF_ROW " AND n.until > now()))", 0, NULL);
+}
+
+bool
+cli_access_clean(PGconn *conn)
+{
+	authority	a = check_authority(conn);
+
+	return a == AUTHORITY_FULL ? drop_old_roles(conn) : a != AUTHORITY_UNKNOWN;
+}
+
+bool
+cli_access_invite(PGconn *conn, const char *token)
+{
+	authority	a = check_authority(conn);
+	char		text[MG_TOKEN_BYTES_MAX];
+	mg_token	parsed;
+	mg_login	login;
+
+	if (a == AUTHORITY_NO_SUPERUSER)
+		cli_hint("Only a superuser's token includes a login. With this one, also specify "
+				 "--username on the new node.");
+	if (a != AUTHORITY_FULL)
+		return a != AUTHORITY_UNKNOWN;
+	snprintf(text, sizeof(text), "%s", token);
+	if (!mg_token_parse(text, &parsed))
+	{
+		cli_error("the server returned a token that this version cannot read");
+		return false;
+	}
+	mg_token_login(&parsed, &login);
+	return drop_old_roles(conn) &&
+		execute_for_login(conn,
+						  "SELECT format('CREATE ROLE %I LOGIN REPLICATION PASSWORD %L"
+						  " VALID UNTIL %L IN ROLE " ACCESS_ROLE "', r.rolname, $2::text,"
+						  " to_json(n.until) #>> '{}')"
+						  " FROM (SELECT $1::text) r (rolname), mgrepl_admission.nodes n"
+						  " WHERE " ROLE_OF_ROW, &login);
+}
+
+void
+cli_access_end(PGconn *conn)
+{
+	if (strncmp(PQuser(conn), MG_LOGIN_PREFIX, strlen(MG_LOGIN_PREFIX)) == 0 &&
+		!cli_execute(conn, "ALTER ROLE CURRENT_USER PASSWORD NULL"))
+		cli_hint("Until the token expires, it permits copying the data. Drop role \"%s\".",
+				 PQuser(conn));
+}

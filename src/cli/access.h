@@ -1,0 +1,37 @@
+/*
+ * cli/access.h - how the nodes of a cluster made by "mgreplctl init" log in to each other.
+ *
+ * Members use the role ACCESS_ROLE for state transfers.  Its password and its lines for pg_hba.conf
+ * are files in the data directory, so a new node receives them with the data.  To get that data,
+ * the new node logs in with the temporary role of its token (see mg_token_login()).
+ *
+ * Functions that return false have reported why.
+ */
+#ifndef MG_CLI_ACCESS_H
+#define MG_CLI_ACCESS_H
+
+#include "cli/server.h"
+
+#define ACCESS_ROLE		"mgrepl_transfer"
+#define ACCESS_PASSFILE "mgrepl.pgpass"
+#define ACCESS_CONNINFO "user=" ACCESS_ROLE " passfile=" ACCESS_PASSFILE
+
+/* Check a list of networks such as "10.0.0.0/24, samenet". */
+extern bool cli_access_check_networks(const char *networks);
+
+/* Create the role, or give it a new password, and write both files. */
+extern bool cli_access_create(const cli_server *server, PGconn *conn, const char *networks);
+
+/* Put the role's lines at the top of `hba_file`.  Does nothing if the data has no such lines. */
+extern bool cli_access_install(const cli_server *server, const char *hba_file);
+
+/* Create the temporary role of a new token.  Does nothing in a cluster without ACCESS_ROLE. */
+extern bool cli_access_invite(PGconn *conn, const char *token);
+
+/* Drop the temporary roles whose tokens were used, have expired or were replaced. */
+extern bool cli_access_clean(PGconn *conn);
+
+/* If this session has a temporary role, prevent further logins with it. */
+extern void cli_access_end(PGconn *conn);
+
+#endif							/* MG_CLI_ACCESS_H */

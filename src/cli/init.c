@@ -1,0 +1,457 @@
+/*
+ * cli/init.c - creates the first node of a cluster, or converts an existing server into it.
+ *
+ * A new server is created and started first, so that both cases take the same path: inspect the
+ * running server, add the role, restart with the new settings, and bootstrap.  Every step can be
+ * repeated, so the command can be run again after a failure.
+ */
+#include <errno.h>
+#include <getopt.h>
+#include <stdlib.h>
+#include <unistd.h>
+
+#include "cli/access.h"
+#include "cli/invite.h"
+#include "cli/setup.h"
+#include "core/address.h"
+#include "core/text.h"
+
+#define OWN_KEY_FILE "pgsql_tmp.mgrepl_key"	/* MGREPL_OWN_KEY_FILE of the server */
+
+typedef struct plan
+{
+	cli_setup	node;
+	cli_target	target;
+	const char *cluster_name;
+	char		database[MG_NAME_BYTES_MAX];
+	const char *networks;
+	char		invite[CLI_TEXT_MAX];	/* names, separated by commas */
+	const char *const *more;	/* arguments of initdb, up to a NULL */
+} plan;
+
+enum
+{
+	OPT_CLUSTER_NAME = SETUP_END,
+	OPT_DATABASE,
+	OPT_NETWORK,
+	OPT_INVITE
+};
+
+/* ---- options ---- */
+
+/* Cut the next name off a list; NULL at its end. */
+static char *
+next_name(char **list)
+{
+	char	   *name;
+
+	while ((name = strsep(list, ",")) != NULL)
+	{
+		name += mg_text_indent(name);
+		name[mg_text_trimmed_length(name)] = '\0';
+		if (name[0] != '\0')
+			break;
+	}
+	return name;
+}
+
+static bool
+check_invited(const plan *p)
+{
+	char		copy[sizeof(p->invite)];
+	char	   *list = memcpy(copy, p->invite, sizeof(copy));
+
+	for (const char *name; (name = next_name(&list)) != NULL;)
+	{
+		if (!cli_setup_check_name("invite", name))
+			return false;
+		if (strcmp(name, p->node.name) == 0)
+		{
+			cli_error("--invite: \"%s\" is the name of this node", name);
+			return false;
+		}
+	}
+	return true;
+}
+
+static bool
+take_option(plan *p, int option, const char *value)
+{
+	switch (option)
+	{
+		case OPT_CLUSTER_NAME:
+			p->cluster_name = value;
+			return cli_setup_check_name("cluster-name", value);
+		case OPT_DATABASE:
+			snprintf(p->database, sizeof(p->database), "%s", value);
+			return cli_setup_check_name("database", value);
+		case OPT_NETWORK:
+			p->networks = value;
+			return cli_access_check_networks(value);
+		case OPT_INVITE:
+			snprintf(p->invite, sizeof(p->invite), "%s", value);
+			return true;
+		default:
+			return cli_setup_option(&p->node, &p->target, option, value);
+	}
+}
+
+static bool
+read_options(plan *p, int argc, char **argv)
+{
+	static const struct option options[] = {
+		SETUP_SERVER_LONG,
+		SETUP_MEMBER_LONG,
+		{"cluster-name", required_argument, NULL, OPT_CLUSTER_NAME},
+		{"database", required_argument, NULL, OPT_DATABASE},
+		{"network", required_argument, NULL, OPT_NETWORK},
+		{"invite", required_argument, NULL, OPT_INVITE},
+		{"username", required_argument, NULL, 'U'},
+		{"quiet", no_argument, NULL, 'q'},
+		{NULL, 0, NULL, 0}
+	};
+	int			option;
+
+	while ((option = getopt_long(argc, argv, "+D:U:q", options, NULL)) != -1)
+		if (!take_option(p, option, optarg))
+			return false;
+	if (optind < argc && strcmp(argv[optind - 1], "--") != 0)
+	{
+		cli_error("init: unexpected argument \"%s\"; put options for initdb after --",
+				  argv[optind]);
+		return false;
+	}
+	p->more = (const char *const *) argv + optind;
+	if (p->node.listen_address[0] == '\0')
+	{
+		cli_error("init needs --listen-address=HOST[:PORT], the address on which this node "
+				  "listens for other nodes");
+		return false;
+	}
+	return cli_setup_check_address(&p->node) && check_invited(p);
+}
+
+/* ---- before the restart ---- */
+
+static bool
+create_server(plan *p)
+{
+	const cli_server *server = &p->node.server;
+	char		path[CLI_PATH_MAX];
+	mg_program	program = {.path = path};
+
+	cli_say("creating a server in \"%s\"", server->pgdata);
+	cli_find_program(server->bindir, "initdb", path);
+	cli_program_add(&program, (const char *const[]) {"--encoding=UTF8", "--auth-local=peer",
+					"--auth-host=scram-sha-256", "--no-instructions", NULL});
+	if (p->target.user != NULL)
+		mg_program_add(&program, "--username=%s", p->target.user);
+	cli_program_add(&program, p->more);
+	mg_program_add(&program, "--pgdata=%s", server->pgdata);
+	cli_program_keep_locale(&program);
+	if (mg_program_run(&program) == 0)
+		return true;
+	(void) mg_program_last_line(&program);
+	cli_error("initdb failed: %s", program.said);
+	return false;
+}
+
+/* A server that is not running may need the new port or socket directory to start at all. */
+static bool
+start_first(plan *p)
+{
+	static const char *const names[] = {"port", "unix_socket_directories", "listen_addresses"};
+	conf		first = {.n = 0};
+	bool		good = true;
+
+	for (size_t i = 0; good && i < sizeof(names) / sizeof(names[0]); i++)
+		if (conf_get(&p->node.settings, names[i]) != NULL)
+			good = conf_set(&first, names[i], conf_get(&p->node.settings, names[i]));
+	good = good && conf_write(p->node.server.pgdata, &first) && cli_server_start(&p->node.server);
+	conf_free(&first);
+	return good;
+}
+
+static PGconn *
+connect_to(const plan *p, const char *database)
+{
+	cli_target	target = p->target;
+	char	   *conninfo = mg_conninfo((const char *const[]) {"dbname", database, NULL});
+	PGconn	   *conn;
+
+	target.conninfo = conninfo;
+	conn = cli_server_connect(&p->node.server, &target);
+	free(conninfo);
+	if (conn == NULL || cli_execute(conn, "SET search_path = pg_catalog"))
+		return conn;
+	PQfinish(conn);
+	return NULL;
+}
+
+static bool
+show(PGconn *conn, const char *name, char to[CLI_TEXT_MAX])
+{
+	return cli_value(conn, "SELECT coalesce(current_setting($1, true), '')", name, to,
+					 CLI_TEXT_MAX);
+}
+
+/* Report why this server cannot become the first node, if the query returns a reason. */
+static bool
+check(PGconn *conn, const char *sql)
+{
+	PGresult   *rows = cli_query(conn, sql, 0, NULL);
+	bool		good = rows != NULL && PQntuples(rows) == 0;
+
+	if (rows != NULL && !good)
+	{
+		cli_error("%s", PQgetvalue(rows, 0, 0));
+		cli_hint("%s", PQgetvalue(rows, 0, 1));
+	}
+	PQclear(rows);
+	return good;
+}
+
+static bool
+check_server(PGconn *conn)
+{
+	return check(conn,
+				 "SELECT problem, hint FROM (VALUES"
+				 " (current_setting('is_superuser') = 'off', 'init requires a superuser',"
+				 "  'Specify one with --username.'),"
+				 " (pg_is_in_recovery(), 'the server is a standby', 'Run init on the primary.'),"
+				 " (NOT EXISTS (SELECT FROM pg_available_extensions WHERE name = 'mgrepl'),"
+				 "  'mgrepl is not installed for this server',"
+				 "  'Install the extension for this version of PostgreSQL.')"
+				 ") v (applies, problem, hint) WHERE applies");
+}
+
+/* Ask in the database that the server replicates now, which can differ from --database. */
+static bool
+check_not_member(const plan *p, PGconn *conn)
+{
+	char		database[MG_NAME_BYTES_MAX];
+	char		installed[8];
+	PGconn	   *there;
+	bool		good;
+
+	if (!cli_value(conn, "SELECT coalesce(min(d.datname::text), '')"
+				   " FROM pg_settings s JOIN pg_database d ON d.datname = s.setting"
+				   " WHERE s.name = 'mgrepl.database'", NULL, database, sizeof(database)))
+		return false;
+	if (database[0] == '\0')
+		return true;
+	there = connect_to(p, database);
+	good = there != NULL &&
+		cli_value(there, "SELECT EXISTS (SELECT FROM pg_extension WHERE extname = 'mgrepl')", NULL,
+				  installed, sizeof(installed)) &&
+		(installed[0] == 'f' ||
+		 check(there, "SELECT 'this server already belongs to a cluster',"
+			   " 'To add a node, run mgreplctl invite NAME.' WHERE mgrepl.gtid() IS NOT NULL"));
+	PQfinish(there);
+	return good;
+}
+
+/* By default, the configured database, else the only one that users have created. */
+static bool
+choose_database(plan *p, PGconn *conn)
+{
+	PGresult   *rows;
+	bool		good;
+
+	if (p->database[0] != '\0')
+		return true;
+	rows = cli_query(conn,
+					 "SELECT DISTINCT coalesce(s.setting, d.datname, 'postgres') FROM (SELECT) one"
+					 " LEFT JOIN pg_settings s"
+					 " ON s.name = 'mgrepl.database' AND s.source <> 'default'"
+					 " LEFT JOIN pg_database d ON NOT d.datistemplate AND d.datname <> 'postgres'",
+					 0, NULL);
+	good = rows != NULL && PQntuples(rows) == 1;
+	if (good)
+		snprintf(p->database, sizeof(p->database), "%s", PQgetvalue(rows, 0, 0));
+	else if (rows != NULL)
+	{
+		cli_error("the server has several databases, and only one can be replicated");
+		cli_hint("Choose it with --database=NAME.");
+	}
+	PQclear(rows);
+	return good;
+}
+
+static bool
+create_database(const plan *p, PGconn *conn)
+{
+	char		sql[CLI_TEXT_MAX];
+
+	return cli_value(conn, "SELECT CASE WHEN EXISTS (SELECT FROM pg_database WHERE datname = $1)"
+					 " THEN '' ELSE format('CREATE DATABASE %I', $1) END", p->database, sql,
+					 sizeof(sql)) &&
+		(sql[0] == '\0' || cli_execute(conn, sql));
+}
+
+/* mgrepl comes first in the list, because pgaudit must be loaded after it. */
+static bool
+preload_library(cli_setup *node, PGconn *conn)
+{
+	const char *given = conf_get(&node->settings, "shared_preload_libraries");
+	char		list[CLI_TEXT_MAX];
+
+	return cli_value(conn, "SELECT CASE WHEN l ~ '\\mmgrepl\\M' THEN l"
+					 " ELSE concat_ws(', ', 'mgrepl', nullif(trim(l), '')) END"
+					 " FROM coalesce(nullif($1, ','),"
+					 " current_setting('shared_preload_libraries')) l",
+					 given != NULL ? given : ",", list, sizeof(list)) &&
+		conf_set(&node->settings, "shared_preload_libraries", list);
+}
+
+static bool
+collect_settings(plan *p, PGconn *conn)
+{
+	cli_setup  *node = &p->node;
+	char		value[CLI_TEXT_MAX];
+
+	snprintf(value, sizeof(value), MG_GCOMM_SCHEME "%s", cli_setup_address(node));
+	return cli_setup_default(node, "mgrepl.cluster_address", value) &&
+		preload_library(node, conn) && cli_setup_identity(node) &&
+		conf_set(&node->settings, "mgrepl.database", p->database) &&
+		(p->cluster_name == NULL ||
+		 conf_set(&node->settings, "mgrepl.cluster_name", p->cluster_name)) &&
+		cli_setup_default(node, "mgrepl.mode", "transparent") &&
+		cli_setup_default(node, "mgrepl.sst_conninfo", ACCESS_CONNINFO) &&
+		show(conn, "listen_addresses", value) && cli_setup_listen(node, value, false) &&
+		show(conn, "wal_level", value) &&
+		(strcmp(value, "minimal") != 0 || cli_setup_default(node, "wal_level", "replica")) &&
+		show(conn, "max_wal_senders", value) &&
+		(strtol(value, NULL, 10) >= 2 || cli_setup_default(node, "max_wal_senders", "10"));
+}
+
+/* The server generates a key by itself, but not on a loopback address.  Invitations need one. */
+static bool
+create_key(const cli_server *server)
+{
+	char		path[CLI_PATH_MAX];
+	uint8_t		secret[MG_KEY_BYTES];
+	uint8_t		key[MG_KEY_BYTES];
+	int			code = cli_secret_of(cli_server_path(server, OWN_KEY_FILE, path), secret, key);
+
+	explicit_bzero(secret, sizeof(secret));
+	return code == CLI_DONE;
+}
+
+static int
+prepare(plan *p)
+{
+	const cli_server *server = &p->node.server;
+	char		hba_file[CLI_TEXT_MAX];
+	PGconn	   *conn = connect_to(p, "postgres");
+	bool		good;
+
+	if (conn == NULL)
+		return CLI_NO_SERVER;
+	if (!check_server(conn) || !check_not_member(p, conn) || !choose_database(p, conn) ||
+		!collect_settings(p, conn))
+	{
+		PQfinish(conn);
+		return CLI_REFUSED;
+	}
+	good = create_database(p, conn);
+	PQfinish(conn);
+	conn = good ? connect_to(p, p->database) : NULL;
+	good = conn != NULL && cli_access_create(server, conn, p->networks) &&
+		show(conn, "hba_file", hba_file) && cli_access_install(server, hba_file) &&
+		create_key(server);
+	PQfinish(conn);
+	return good ? CLI_DONE : CLI_FAILED;
+}
+
+/* If the server does not start with the new settings, start it with its previous ones. */
+static bool
+restart(cli_setup *node)
+{
+	char		path[CLI_PATH_MAX];
+	char	   *previous = cli_read_file(cli_server_path(&node->server, CONF_AUTO_FILE, path));
+	bool		stopped = previous != NULL && cli_server_stop(&node->server);
+	bool		good = stopped && conf_write(node->server.pgdata, &node->settings) &&
+		cli_server_start(&node->server);
+
+	if (stopped && !good && !cli_server_is_running(&node->server))
+	{
+		cli_interrupted = 0;
+		if (!cli_write_file(path, previous, strlen(previous), 0600))
+			cli_error("could not restore file \"%s\": %s", path, strerror(errno));
+		else if (cli_server_start(&node->server))
+			cli_hint("The server is running with its previous settings.");
+	}
+	free(previous);
+	return good;
+}
+
+/* ---- after the restart ---- */
+
+static bool
+print_join_commands(plan *p, PGconn *conn)
+{
+	char		token[MG_TOKEN_BYTES_MAX];
+	char	   *list = p->invite;
+
+	for (const char *name; (name = next_name(&list)) != NULL;)
+	{
+		if (!cli_invite_node(conn, name, CLI_INVITE_MINUTES, false, token))
+			return false;
+		cli_say("\nTo add node \"%s\", run this on its machine within %s minutes:", name,
+				CLI_INVITE_MINUTES);
+
+		/* A shell would expand the brackets of an IPv6 address. */
+		printf(strchr(token, '[') != NULL ? "%smgreplctl join '%s'\n" : "%smgreplctl join %s\n",
+			   cli_quiet ? "" : "  ", token);
+	}
+	return fflush(stdout) == 0;
+}
+
+static int
+bootstrap(plan *p)
+{
+	PGconn	   *conn = connect_to(p, p->database);
+	bool		good = conn != NULL &&
+		cli_execute(conn, "CREATE EXTENSION IF NOT EXISTS mgrepl") &&
+		cli_execute(conn, "SELECT mgrepl.bootstrap()");
+
+	if (good)
+		cli_say("database \"%s\" is replicated", p->database);
+	else
+		cli_hint("The server is running, but not in a cluster. Correct the cause and repeat "
+				 "this command.");
+	good = good && cli_server_wait_synced(&p->node.server, conn, p->node.name) &&
+		print_join_commands(p, conn);
+	PQfinish(conn);
+	return good ? CLI_DONE : CLI_FAILED;
+}
+
+int
+cli_init(int argc, char **argv)
+{
+	static plan p = {.networks = "samenet",.invite = "node2,node3",
+		.target = {.application = "mgreplctl init"}};
+	cli_server *server = &p.node.server;
+	bool		existed;
+	int			code;
+
+	cli_setup_init(&p.node);
+	if (!read_options(&p, argc, argv))
+		return cli_usage("init");
+	if (!cli_setup_check_user("init") || !cli_server_locate(server, p.node.pgdata))
+		return CLI_USAGE;
+	cli_catch_signals();
+	if (cli_server_exists(server))
+		cli_say("converting the server in \"%s\"", server->pgdata);
+	else if (!cli_directory_is_free(server->pgdata, &existed))
+		return CLI_REFUSED;
+	else if (!create_server(&p))
+		return CLI_FAILED;
+	if (!cli_server_is_running(server) && !start_first(&p))
+		return CLI_FAILED;
+	code = prepare(&p);
+	if (code != CLI_DONE)
+		return code;
+	return restart(&p.node) ? bootstrap(&p) : CLI_FAILED;
+}

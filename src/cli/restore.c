@@ -1,0 +1,410 @@
+/*
+ * cli/restore.c - point-in-time recovery into a new server that is isolated from the cluster.
+ *
+ * The backup is copied, so it can be used again.  It contains the configuration of a live node.
+ * Each setting through which the copy could change that node's archive, files, replication slots or
+ * cluster is overridden before the first start.
+ */
+#include <dirent.h>
+#include <errno.h>
+#include <getopt.h>
+#include <poll.h>
+#include <stdlib.h>
+#include <sys/stat.h>
+#include <unistd.h>
+
+#include "cli/setup.h"
+#include "sst/donor.h"
+
+#define POLL_MS 50
+
+typedef struct plan
+{
+	cli_setup	node;
+	cli_target	target;
+	const char *backup;
+	const char *archive;
+	const char *command;
+	const char *mark;
+	const char *time;
+	int			n_mappings;
+	const char *mappings[MG_TABLESPACES_MAX];	/* OLDDIR=NEWDIR */
+	int			n_spaces;
+	struct
+	{
+		char		link[64];	/* relative to the data directory */
+		const char *place;
+		bool		existed;
+	}			spaces[MG_TABLESPACES_MAX];
+} plan;
+
+/* --set can override these. */
+static const char *const isolation[][2] = {
+	{"archive_mode", "off"},
+	{"archive_command", ""},
+	{"archive_library", ""},
+	{"archive_cleanup_command", ""},
+	{"recovery_end_command", ""},
+	{"recovery_target_action", "promote"},
+	{"recovery_target_timeline", "current"},
+	{"hot_standby", "off"},
+	{"synchronous_standby_names", ""},
+	{"max_logical_replication_workers", "0"},
+	{"cron.launch_active_jobs", "off"},
+	{"external_pid_file", ""},
+	{"log_directory", "log"},
+	{"listen_addresses", "localhost"},
+	{"port", "5499"},
+	{"mgrepl.cluster_address", ""},
+	{"mgrepl.gcache_dir", "pgsql_tmp.mgrepl"},
+	{"mgrepl.key_file", ""},
+	{"mgrepl.peers_file", ""},
+	{"mgrepl.notify_command", ""},
+	{"mgrepl.http_port", "0"},
+	{"mgrepl.node_address", ""},
+	{"mgrepl.sql_address", ""},
+};
+
+enum
+{
+	OPT_BACKUP = SETUP_END,
+	OPT_ARCHIVE,
+	OPT_COMMAND,
+	OPT_MARK,
+	OPT_TIME
+};
+
+/* ---- options ---- */
+
+static bool
+take_option(plan *p, int option, const char *value)
+{
+	switch (option)
+	{
+		case OPT_BACKUP:
+			p->backup = value;
+			return true;
+		case OPT_ARCHIVE:
+			p->archive = value;
+			return true;
+		case OPT_COMMAND:
+			p->command = value;
+			return true;
+		case OPT_MARK:
+			p->mark = value;
+			return true;
+		case OPT_TIME:
+			p->time = value;
+			return true;
+		case 'T':
+			if (p->n_mappings < MG_TABLESPACES_MAX && value[0] == '/' &&
+				strstr(value, "=/") != NULL)
+			{
+				p->mappings[p->n_mappings++] = value;
+				return true;
+			}
+			cli_error("--tablespace-mapping: \"%s\" is not OLDDIR=NEWDIR with absolute paths",
+					  value);
+			return false;
+		default:
+			return cli_setup_option(&p->node, &p->target, option, value);
+	}
+}
+
+static bool
+read_options(plan *p, int argc, char **argv)
+{
+	static const struct option options[] = {
+		SETUP_SERVER_LONG,
+		{"backup", required_argument, NULL, OPT_BACKUP},
+		{"archive", required_argument, NULL, OPT_ARCHIVE},
+		{"restore-command", required_argument, NULL, OPT_COMMAND},
+		{"mark", required_argument, NULL, OPT_MARK},
+		{"time", required_argument, NULL, OPT_TIME},
+		{"tablespace-mapping", required_argument, NULL, 'T'},
+		{"username", required_argument, NULL, 'U'},
+		{"quiet", no_argument, NULL, 'q'},
+		{NULL, 0, NULL, 0}
+	};
+	int			option;
+
+	while ((option = getopt_long(argc, argv, "D:T:U:q", options, NULL)) != -1)
+		if (!take_option(p, option, optarg))
+			return false;
+	if (optind < argc)
+		cli_error("restore: unexpected argument \"%s\"", argv[optind]);
+	else if (p->backup == NULL || p->node.pgdata == NULL || p->node.pgdata[0] == '\0')
+		cli_error("restore needs --backup=DIR and --pgdata=DIR, a new or empty directory");
+	else if ((p->archive == NULL) == (p->command == NULL))
+		cli_error("restore needs either --archive=DIR or --restore-command=COMMAND");
+	else if (p->mark != NULL && p->time != NULL)
+		cli_error("--mark cannot be used with --time");
+	else if ((p->mark != NULL && p->mark[0] == '\0') || (p->time != NULL && p->time[0] == '\0'))
+		cli_error("--%s is empty", p->mark != NULL ? "mark" : "time");
+	else
+		return true;
+	return false;
+}
+
+/* ---- checks ---- */
+
+static const char *
+in_backup(const plan *p, const char *name, char to[CLI_PATH_MAX])
+{
+	snprintf(to, CLI_PATH_MAX, "%s/%s", p->backup, name);
+	return to;
+}
+
+static bool
+check_backup(const plan *p)
+{
+	char		path[CLI_PATH_MAX];
+	struct stat st;
+
+	if (access(in_backup(p, "backup_label", path), R_OK) != 0)
+	{
+		cli_error("could not read file \"%s\": %s", path, strerror(errno));
+		cli_hint("--backup must be a base backup in plain format, as mgreplctl backup creates it.");
+		return false;
+	}
+	if (stat(in_backup(p, "tablespace_map", path), &st) == 0 && st.st_size > 0)
+	{
+		cli_error("\"%s\" would make the server use the tablespaces of the live node", path);
+		cli_hint("Replace the file by links in pg_tblspc to the backup's tablespaces.");
+		return false;
+	}
+	return true;
+}
+
+static bool
+add_tablespace(plan *p, const char *oid)
+{
+	char		path[CLI_PATH_MAX];
+	char		old[CLI_PATH_MAX];
+	char	   *link = p->spaces[p->n_spaces].link;
+	ssize_t		len;
+
+	snprintf(link, sizeof(p->spaces[0].link), "pg_tblspc/%.32s", oid);
+	len = readlink(in_backup(p, link, path), old, sizeof(old) - 1);
+	if (len < 0)
+		return true;			/* a directory, which is copied with the rest */
+	old[len] = '\0';
+	for (int i = 0; i < p->n_mappings; i++)
+		if (strncmp(p->mappings[i], old, (size_t) len) == 0 && p->mappings[i][len] == '=')
+		{
+			int			n = p->n_spaces++;
+
+			p->spaces[n].place = p->mappings[i] + len + 1;
+			return cli_directory_is_free(p->spaces[n].place, &p->spaces[n].existed);
+		}
+	cli_error("the backup has a tablespace in \"%s\", which recovery would modify", old);
+	cli_hint("Specify a directory for a copy with --tablespace-mapping=%s=NEWDIR.", old);
+	return false;
+}
+
+static bool
+find_tablespaces(plan *p)
+{
+	char		path[CLI_PATH_MAX];
+	DIR		   *dir = opendir(in_backup(p, "pg_tblspc", path));
+	const struct dirent *entry;
+	bool		good = true;
+
+	if (dir == NULL)
+	{
+		cli_error("could not open directory \"%s\": %s", path, strerror(errno));
+		return false;
+	}
+	while (good && (entry = readdir(dir)) != NULL)
+	{
+		if (p->n_spaces == MG_TABLESPACES_MAX)
+			cli_error("too many tablespaces");
+		good = p->n_spaces < MG_TABLESPACES_MAX && add_tablespace(p, entry->d_name);
+	}
+	closedir(dir);
+	return good;
+}
+
+/* The server expands "%" in the command and passes it to a shell, in the data directory. */
+static bool
+set_restore_command(plan *p)
+{
+	char		command[CLI_TEXT_MAX] = "cp '";
+	char	   *archive;
+
+	if (p->command != NULL)
+		return cli_setup_default(&p->node, "restore_command", p->command);
+	archive = realpath(p->archive, NULL);
+	if (archive == NULL || access(archive, R_OK | X_OK) != 0)
+	{
+		cli_error("could not open archive \"%s\": %s", p->archive, strerror(errno));
+		free(archive);
+		return false;
+	}
+	for (const char *c = archive; *c != '\0'; c++)
+		if (*c == '\'' || *c == '%')
+			(void) cli_append(command, sizeof(command), "%s", *c == '%' ? "%%" : "'\\''");
+		else
+			(void) cli_append(command, sizeof(command), "%c", *c);
+	free(archive);
+	return cli_append(command, sizeof(command), "'/%%f %%p") &&
+		cli_setup_default(&p->node, "restore_command", command);
+}
+
+/* The server rejects any recovery target, even an empty one, after one has been set. */
+static bool
+set_target(plan *p)
+{
+	static const char *const targets[] = {"recovery_target", "recovery_target_lsn",
+		"recovery_target_name", "recovery_target_time", "recovery_target_xid"};
+	conf	   *settings = &p->node.settings;
+	conf		ordered = {.n = 0};
+	bool		good = (p->mark == NULL || conf_set(settings, "recovery_target_name", p->mark)) &&
+		(p->time == NULL || conf_set(settings, "recovery_target_time", p->time));
+
+	for (size_t i = 0; good && i < sizeof(targets) / sizeof(targets[0]); i++)
+		if (conf_get(settings, targets[i]) == NULL)
+			good = conf_set(&ordered, targets[i], "");
+	for (int i = 0; good && i < settings->n; i++)
+		good = conf_set(&ordered, settings->list[i].name, settings->list[i].value);
+	conf_free(settings);
+	*settings = ordered;
+	if (!good)
+		cli_error("the recovery target has several lines, or there are too many settings");
+	return good;
+}
+
+static bool
+collect_settings(plan *p)
+{
+	cli_setup  *node = &p->node;
+
+	for (size_t i = 0; i < sizeof(isolation) / sizeof(isolation[0]); i++)
+		if (!cli_setup_default(node, isolation[i][0], isolation[i][1]))
+			return false;
+	return cli_setup_default(node, "mgrepl.listen_address", node->listen_address) &&
+		set_restore_command(p) && set_target(p);
+}
+
+/* ---- the copy ---- */
+
+static bool
+copy_directory(const char *from, const char *to)
+{
+	mg_program	program = {.path = "cp"};
+
+	cli_program_add(&program, (const char *const[]) {"-R", "-P", "--reflink=auto", "--", NULL});
+	mg_program_add(&program, "%s/.", from);
+	mg_program_add(&program, "%s", to);
+	if (mg_program_run(&program) == 0 && chmod(to, 0700) == 0)
+		return true;
+	cli_error("could not copy \"%s\" to \"%s\": %s", from, to,
+			  program.said[0] != '\0' ? mg_program_last_line(&program) : strerror(errno));
+	return false;
+}
+
+/* Replace a symbolic link by a copy of its target, in `place` or, if that is NULL, in its stead. */
+static bool
+copy_link(const plan *p, const char *name, const char *place)
+{
+	char		from[CLI_PATH_MAX];
+	char		link[CLI_PATH_MAX];
+	struct stat st;
+
+	if (lstat(cli_server_path(&p->node.server, name, link), &st) != 0 || !S_ISLNK(st.st_mode))
+		return true;
+	if (unlink(link) == 0 && (place == NULL || symlink(place, link) == 0))
+		return copy_directory(in_backup(p, name, from), place != NULL ? place : link);
+	cli_error("could not replace link \"%s\": %s", link, strerror(errno));
+	return false;
+}
+
+static bool
+copy_backup(const plan *p)
+{
+	const cli_server *server = &p->node.server;
+	char		path[CLI_PATH_MAX];
+	bool		good = copy_directory(p->backup, server->pgdata) && copy_link(p, "pg_wal", NULL);
+
+	for (int i = 0; good && i < p->n_spaces; i++)
+		good = copy_link(p, p->spaces[i].link, p->spaces[i].place);
+	if (!good || !conf_make_own(server->pgdata, &p->node.settings, "pgsql_tmp.mgrepl",
+								cli_server_is_debian(server)))
+		return false;
+	if (cli_write_file(cli_server_path(server, "recovery.signal", path), "", 0, 0600))
+		return true;
+	cli_error("could not write file \"%s\": %s", path, strerror(errno));
+	return false;
+}
+
+/* ---- recovery ---- */
+
+/* This wait has no deadline, because recovery takes as long as the archive is. */
+static bool
+recover(const cli_server *server)
+{
+	if (!cli_server_start(server))
+		return false;
+	while (!cli_interrupted && cli_server_is_running(server) && !cli_server_is_ready(server))
+		(void) poll(NULL, 0, POLL_MS);
+	if (cli_interrupted)
+	{
+		cli_error("interrupted; the server continues its recovery");
+		return false;
+	}
+	if (cli_server_is_running(server))
+		return true;
+	cli_error("recovery failed");
+	cli_server_show_errors(server);
+	return false;
+}
+
+static bool
+report(const plan *p)
+{
+	PGconn	   *conn = cli_server_connect(&p->node.server, &p->target);
+	char		gtid[128];
+	bool		good = conn != NULL &&
+		cli_value(conn, "SELECT mgrepl.gtid()", NULL, gtid, sizeof(gtid));
+
+	if (good)
+	{
+		printf("GTID: %s\n", gtid);
+		cli_say("The server is running on port %s, outside the cluster. To read its tables, set "
+				"mgrepl.dirty_reads = on.", PQport(conn));
+	}
+	else
+	{
+		cli_error("recovery has ended, but the server did not report its position");
+		cli_hint("The server is running. Check that it loads mgrepl, with the right "
+				 "mgrepl.database.");
+	}
+	PQfinish(conn);
+	return good;
+}
+
+int
+cli_restore(int argc, char **argv)
+{
+	static plan p = {.node = {.listen_address = "127.0.0.1:5799"},
+		.target = {.database = "postgres",.application = "mgreplctl restore"}};
+	cli_server *server = &p.node.server;
+	bool		existed;
+
+	cli_setup_init(&p.node);
+	if (!read_options(&p, argc, argv))
+		return cli_usage("restore");
+	if (!cli_setup_check_user("restore") || !cli_server_locate(server, p.node.pgdata))
+		return CLI_USAGE;
+	if (!cli_directory_is_free(server->pgdata, &existed) || !check_backup(&p) ||
+		!find_tablespaces(&p) || !collect_settings(&p))
+		return CLI_REFUSED;
+	cli_catch_signals();
+	cli_say("copying \"%s\" into \"%s\"", p.backup, server->pgdata);
+	if (copy_backup(&p))
+		return recover(server) && report(&p) ? CLI_DONE : CLI_FAILED;
+	for (int i = 0; i < p.n_spaces; i++)
+		(void) cli_directory_clear(p.spaces[i].place, p.spaces[i].existed);
+	(void) cli_directory_clear(server->pgdata, existed);
+	return CLI_FAILED;
+}

@@ -1,0 +1,285 @@
+/*
+ * cli/server.c - see server.h.
+ *
+ * The state of the server is read from postmaster.pid, as pg_ctl does.
+ */
+#include "cli/server.h"
+
+#include <errno.h>
+#include <poll.h>
+#include <stdlib.h>
+#include <string.h>
+#include <unistd.h>
+
+#include "host/os/clock.h"
+
+#define POLL_MS			50
+#define LOG_TAIL_BYTES	8192
+
+enum
+{
+	PID_LINE_PID = 1,
+	PID_LINE_PORT = 4,
+	PID_LINE_SOCKET = 5,
+	PID_LINE_ADDRESS = 6,
+	PID_LINE_STATUS = 8
+};
+
+/* ---- location ---- */
+
+typedef struct search
+{
+	cli_server *server;
+	bool		any;			/* no directory was specified */
+	int			found;
+} search;
+
+static bool
+is_same_directory(const char *a, const char *b)
+{
+	char	   *real_a = realpath(a, NULL);
+	char	   *real_b = realpath(b, NULL);
+	bool		same = strcmp(real_a != NULL ? real_a : a, real_b != NULL ? real_b : b) == 0;
+
+	free(real_a);
+	free(real_b);
+	return same;
+}
+
+/* A line of pg_lsclusters has the version, name, port, status, owner, data directory and log. */
+static bool
+on_cluster(void *arg, char *line)
+{
+	search	   *s = arg;
+	cli_server *server = s->server;
+	char	   *field[6];
+	char	   *rest = NULL;
+
+	for (int i = 0; i < 6; i++)
+	{
+		field[i] = strtok_r(i == 0 ? line : NULL, " ", &rest);
+		if (field[i] == NULL)
+			return true;
+	}
+	if (field[5][0] != '/' || strlen(field[5]) >= sizeof(server->pgdata) ||
+		(!s->any && !is_same_directory(field[5], server->pgdata)))
+		return true;
+	s->found++;
+	snprintf(server->pgdata, sizeof(server->pgdata), "%s", field[5]);
+	snprintf(server->debian.version, sizeof(server->debian.version), "%s", field[0]);
+	snprintf(server->debian.name, sizeof(server->debian.name), "%s", field[1]);
+	snprintf(server->debian.port, sizeof(server->debian.port), "%s", field[2]);
+	return true;
+}
+
+static bool
+set_directory(cli_server *server, const char *pgdata)
+{
+	char		here[CLI_PATH_MAX] = "";
+	size_t		len = strlen(pgdata);
+
+	while (len > 1 && pgdata[len - 1] == '/')
+		len--;
+	if ((pgdata[0] == '/' || getcwd(here, sizeof(here)) != NULL) &&
+		cli_append(server->pgdata, sizeof(server->pgdata), "%s%s%.*s", here,
+				   pgdata[0] == '/' ? "" : "/", (int) len, pgdata))
+		return true;
+	cli_error("could not convert \"%s\" to an absolute path", pgdata);
+	return false;
+}
+
+bool
+cli_server_locate(cli_server *server, const char *pgdata)
+{
+	search		s = {.server = server};
+	mg_program	program = {.path = "pg_lsclusters",.on_line = on_cluster,.arg = &s};
+
+	if (pgdata == NULL)
+		pgdata = getenv("PGDATA");
+	s.any = pgdata == NULL || pgdata[0] == '\0';
+	if (!s.any && !set_directory(server, pgdata))
+		return false;
+	mg_program_add(&program, "--no-header");
+	(void) mg_program_run(&program);	/* absent on other distributions */
+	if (s.any && s.found != 1)
+	{
+		cli_error(s.found == 0 ? "no data directory was specified" :
+				  "this machine has several PostgreSQL clusters");
+		cli_hint("Specify the data directory with --pgdata=DIR.");
+		return false;
+	}
+	if (s.found > 0 && server->bindir == NULL)
+	{
+		snprintf(server->debian.bindir, sizeof(server->debian.bindir),
+				 "/usr/lib/postgresql/%s/bin", server->debian.version);
+		server->bindir = server->debian.bindir;
+	}
+	return true;
+}
+
+const char *
+cli_server_path(const cli_server *server, const char *name, char to[CLI_PATH_MAX])
+{
+	snprintf(to, CLI_PATH_MAX, "%s/%s", server->pgdata, name);
+	return to;
+}
+
+/* ---- state ---- */
+
+static bool
+read_pid_file(const cli_server *server, int wanted, char to[CLI_PATH_MAX])
+{
+	FILE	   *file = fopen(cli_server_path(server, "postmaster.pid", to), "re");
+	bool		good = file != NULL;
+
+	for (int i = 1; good && i <= wanted; i++)
+		good = fgets(to, CLI_PATH_MAX, file) != NULL;
+	if (file != NULL)
+		fclose(file);
+	to[good ? strcspn(to, "\n") : 0] = '\0';
+	return to[0] != '\0';
+}
+
+bool
+cli_server_exists(const cli_server *server)
+{
+	char		path[CLI_PATH_MAX];
+
+	return access(cli_server_path(server, "PG_VERSION", path), F_OK) == 0;
+}
+
+bool
+cli_server_is_running(const cli_server *server)
+{
+	char		line[CLI_PATH_MAX];
+	long		pid = read_pid_file(server, PID_LINE_PID, line) ? strtol(line, NULL, 10) : 0;
+
+	return pid > 0 && pid != getpid() && kill((pid_t) pid, 0) == 0;
+}
+
+bool
+cli_server_is_ready(const cli_server *server)
+{
+	char		line[CLI_PATH_MAX];
+
+	return read_pid_file(server, PID_LINE_STATUS, line) && strncmp(line, "ready", 5) == 0;
+}
+
+/* ---- start and stop ---- */
+
+static const char *
+log_path(const cli_server *server, char to[CLI_PATH_MAX])
+{
+	return server->log != NULL ? server->log : cli_server_path(server, CLI_SERVER_LOG, to);
+}
+
+void
+cli_server_show_errors(const cli_server *server)
+{
+	char		buffer[CLI_PATH_MAX];
+	char		line[CLI_PATH_MAX];
+	const char *path = log_path(server, buffer);
+	FILE	   *file = fopen(path, "re");
+
+	if (file == NULL)
+		return;
+	if (fseek(file, -LOG_TAIL_BYTES, SEEK_END) != 0)
+		rewind(file);
+	while (fgets(line, sizeof(line), file) != NULL)
+		if (strstr(line, "FATAL:") != NULL || strstr(line, "PANIC:") != NULL)
+			cli_error("%.*s", (int) strcspn(line, "\n"), line);
+	fclose(file);
+	cli_hint("See \"%s\" for details.", path);
+}
+
+static bool
+control(const cli_server *server, const char *action)
+{
+	char		path[CLI_PATH_MAX] = "pg_ctlcluster";
+	char		log[CLI_PATH_MAX];
+	mg_program	program = {.path = path};
+	bool		stop = strcmp(action, "stop") == 0;
+
+	if (cli_server_is_debian(server))
+		cli_program_add(&program, (const char *const[]) {server->debian.version,
+						server->debian.name, action, NULL});
+	else
+	{
+		/* Unlike "start", "restart" repeats the options that the server had. */
+		cli_find_program(server->bindir, "pg_ctl", path);
+		cli_program_add(&program, (const char *const[]) {"-D", server->pgdata, "-w", "-l",
+						log_path(server, log), !stop && server->was_stopped ? "restart" : action,
+						NULL});
+	}
+	mg_program_env(&program, "PGCTLTIMEOUT=%d", server->timeout_s);
+	cli_program_keep_locale(&program);
+	cli_say("%s the server", stop ? "stopping" : "starting");
+	if (mg_program_run(&program) == 0)
+		return true;
+	(void) mg_program_last_line(&program);
+	cli_error("could not %s the server: %s", action, program.said);
+	if (!cli_server_is_debian(server))
+		cli_server_show_errors(server);
+	return false;
+}
+
+bool
+cli_server_start(const cli_server *server)
+{
+	return control(server, "start");
+}
+
+bool
+cli_server_stop(cli_server *server)
+{
+	if (!control(server, "stop"))
+		return false;
+	server->was_stopped = true;
+	return true;
+}
+
+/* ---- sessions ---- */
+
+PGconn *
+cli_server_connect(const cli_server *server, const cli_target *target)
+{
+	char		host[CLI_PATH_MAX];
+	char		port[CLI_PATH_MAX];
+	cli_target	own = *target;
+
+	if (!read_pid_file(server, PID_LINE_PORT, port) ||
+		(!read_pid_file(server, PID_LINE_SOCKET, host) &&
+		 !read_pid_file(server, PID_LINE_ADDRESS, host)))
+	{
+		cli_error("\"%s/postmaster.pid\" does not contain the server's address", server->pgdata);
+		return NULL;
+	}
+	own.host = strcmp(host, "*") == 0 ? "localhost" : host;
+	own.port = port;
+	return cli_connect(&own);
+}
+
+bool
+cli_server_wait_synced(const cli_server *server, PGconn *conn, const char *name)
+{
+	const char *sql = "SELECT coalesce(value, '') FROM mgrepl.status WHERE name = $1";
+	int64_t		end = mg_clock_monotonic_us() + (int64_t) server->timeout_s * 1000000;
+	char		state[64] = "";
+	char		reason[1024] = "";
+
+	while (cli_value(conn, sql, "node_state", state, sizeof(state)))
+	{
+		if (strcmp(state, "SYNCED") == 0 || strcmp(state, "DONOR") == 0)
+		{
+			cli_say("node \"%s\" is %s", name, state);
+			return true;
+		}
+		if (strcmp(state, "INCONSISTENT") == 0 || cli_interrupted || mg_clock_monotonic_us() > end)
+			break;
+		(void) poll(NULL, 0, POLL_MS);
+	}
+	(void) cli_value(conn, sql, "node_state_reason", reason, sizeof(reason));
+	cli_error("node \"%s\" is %s: %s", name, state[0] != '\0' ? state : "not responding", reason);
+	cli_hint("The server is running. See its log for details.");
+	return false;
+}

@@ -1,0 +1,60 @@
+/*
+ * cli/server.h - the PostgreSQL server on this machine that init, join and restore set up.
+ *
+ * A server that Debian's postgresql-common manages is started and stopped with pg_ctlcluster, any
+ * other with pg_ctl.  Functions that return false or NULL have reported why, unless noted.
+ */
+#ifndef MG_CLI_SERVER_H
+#define MG_CLI_SERVER_H
+
+#include "cli/cli.h"
+
+#define CLI_SERVER_LOG "server.log"
+
+typedef struct cli_server
+{
+	char		pgdata[CLI_PATH_MAX - 64];	/* absolute, with room for the names of its files */
+	const char *bindir;			/* NULL: search for the programs */
+	const char *log;			/* NULL: CLI_SERVER_LOG in pgdata */
+	int			timeout_s;
+	bool		was_stopped;	/* by cli_server_stop() */
+	struct
+	{
+		char		version[16];	/* "": not a Debian cluster */
+		char		name[64];
+		char		port[16];
+		char		bindir[64];
+	}			debian;
+} cli_server;
+
+/* Set the data directory: `pgdata`, else $PGDATA, else that of the only Debian cluster. */
+extern bool cli_server_locate(cli_server *server, const char *pgdata);
+
+static inline bool
+cli_server_is_debian(const cli_server *server)
+{
+	return server->debian.version[0] != '\0';
+}
+
+/* The path of a file in the data directory. */
+extern const char *cli_server_path(const cli_server *server, const char *name,
+								   char to[CLI_PATH_MAX]);
+
+/* These three report nothing. */
+extern bool cli_server_exists(const cli_server *server);
+extern bool cli_server_is_running(const cli_server *server);
+extern bool cli_server_is_ready(const cli_server *server);	/* accepts connections */
+
+extern bool cli_server_start(const cli_server *server);
+extern bool cli_server_stop(cli_server *server);
+
+/* Print the errors at the end of the server's log, and where that log is. */
+extern void cli_server_show_errors(const cli_server *server);
+
+/* Connect by the socket or address in postmaster.pid.  `target` supplies everything else. */
+extern PGconn *cli_server_connect(const cli_server *server, const cli_target *target);
+
+/* Wait until the node is SYNCED or DONOR, and print that. */
+extern bool cli_server_wait_synced(const cli_server *server, PGconn *conn, const char *name);
+
+#endif							/* MG_CLI_SERVER_H */

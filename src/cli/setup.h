@@ -1,0 +1,92 @@
+/*
+ * cli/setup.h - the options that describe a new node, shared by init, join and restore.
+ *
+ * Functions that return false have reported why.
+ */
+#ifndef MG_CLI_SETUP_H
+#define MG_CLI_SETUP_H
+
+#include "cli/conf.h"
+#include "cli/server.h"
+#include "core/base.h"
+
+typedef struct cli_setup
+{
+	const char *pgdata;			/* as specified, or NULL */
+	cli_server	server;
+	char		name[MG_NAME_BYTES_MAX];	/* by default the host name */
+	bool		named;
+	char		listen_address[MG_ADDRESS_BYTES_MAX];	/* "": not specified */
+	char		node_address[MG_ADDRESS_BYTES_MAX];
+	char		sql_address[MG_ADDRESS_BYTES_MAX];
+	int			segment;
+	conf		settings;
+} cli_setup;
+
+enum
+{
+	SETUP_LISTEN = 1000,
+	SETUP_SERVER_PORT,
+	SETUP_SET,
+	SETUP_BINDIR,
+	SETUP_LOG,
+	SETUP_TIMEOUT,
+	SETUP_NODE_NAME,
+	SETUP_NODE_ADDRESS,
+	SETUP_SQL_ADDRESS,
+	SETUP_SEGMENT,
+	SETUP_WEIGHT,
+	SETUP_END					/* the options of a command start here */
+};
+
+#define SETUP_SERVER_LONG \
+	{"pgdata", required_argument, NULL, 'D'}, \
+	{"listen-address", required_argument, NULL, SETUP_LISTEN}, \
+	{"server-port", required_argument, NULL, SETUP_SERVER_PORT}, \
+	{"set", required_argument, NULL, SETUP_SET}, \
+	{"bindir", required_argument, NULL, SETUP_BINDIR}, \
+	{"log", required_argument, NULL, SETUP_LOG}, \
+	{"timeout", required_argument, NULL, SETUP_TIMEOUT}
+
+#define SETUP_MEMBER_LONG \
+	{"node-name", required_argument, NULL, SETUP_NODE_NAME}, \
+	{"node-address", required_argument, NULL, SETUP_NODE_ADDRESS}, \
+	{"sql-address", required_argument, NULL, SETUP_SQL_ADDRESS}, \
+	{"segment", required_argument, NULL, SETUP_SEGMENT}, \
+	{"weight", required_argument, NULL, SETUP_WEIGHT}
+
+extern void cli_setup_init(cli_setup *setup);
+
+/* Take one of the options above, or one of cli_common_option(). */
+extern bool cli_setup_option(cli_setup *setup, cli_target *target, int option, const char *value);
+
+/* Check the value of an option that is the name of a node or a cluster. */
+extern bool cli_setup_check_name(const char *option, const char *name);
+
+/* Can other members connect to the address that this node will advertise? */
+extern bool cli_setup_check_address(const cli_setup *setup);
+
+extern bool cli_setup_check_user(const char *command);
+
+/* The address that this node advertises. */
+extern const char *cli_setup_address(const cli_setup *setup);
+
+/* The host of the listen address, without brackets. */
+extern const char *cli_setup_host(const cli_setup *setup, char to[MG_ADDRESS_BYTES_MAX]);
+
+/* Add a setting unless --set has specified it. */
+extern bool cli_setup_default(cli_setup *setup, const char *name, const char *value);
+
+/* Add the node's name and addresses to the settings. */
+extern bool cli_setup_identity(cli_setup *setup);
+
+/*
+ * Set listen_addresses to `list` and this node's host.  If the list is `inherited` from another
+ * server, only the entries that mean the same on every machine are kept.
+ */
+extern bool cli_setup_listen(cli_setup *setup, const char *list, bool inherited);
+
+/* Does this host mean the same on every machine, as "*" and "localhost" do? */
+extern bool cli_setup_is_generic_host(const char *host);
+
+#endif							/* MG_CLI_SETUP_H */
