@@ -222,23 +222,24 @@ check_authority(PGconn *conn)
 	return strcmp(answer, "on") == 0 ? AUTHORITY_FULL : AUTHORITY_NO_SUPERUSER;
 }
 
-static bool
+static void
 drop_old_roles(PGconn *conn)
 {
-	return execute_rows(conn,
-						"SELECT format('DROP ROLE IF EXISTS %I', r.rolname) FROM pg_authid r"
-						" WHERE r.rolname ~ '^" MG_LOGIN_PREFIX "[0-9a-f]{16}$'"
-						" AND (r.rolpassword IS NULL OR NOT EXISTS"
-						" (SELECT FROM mgrepl_admission.nodes n"
-						" WHERE " ROLE_OF_ROW " AND n.until > now()))", 0, NULL);
+	if (!execute_rows(conn,
+					  "SELECT format('DROP ROLE IF EXISTS %I', r.rolname) FROM pg_roles r"
+					  " WHERE r.rolname ~ '^" MG_LOGIN_PREFIX "[0-9a-f]{16}$' AND NOT EXISTS"
+					  " (SELECT FROM mgrepl_admission.nodes n WHERE " ROLE_OF_ROW
+					  " AND n.until > now() AND n.name NOT IN (SELECT name FROM mgrepl.members))",
+					  0, NULL))
+		cli_hint("Until it expires, an earlier token still permits copying the data. Drop its "
+				 "role, whose name begins with " MG_LOGIN_PREFIX ".");
 }
 
-bool
+void
 cli_access_clean(PGconn *conn)
 {
-	authority	a = check_authority(conn);
-
-	return a == AUTHORITY_FULL ? drop_old_roles(conn) : a != AUTHORITY_UNKNOWN;
+	if (check_authority(conn) == AUTHORITY_FULL)
+		drop_old_roles(conn);
 }
 
 bool
@@ -261,20 +262,11 @@ cli_access_invite(PGconn *conn, const char *token)
 		return false;
 	}
 	mg_token_login(&parsed, &login);
-	return drop_old_roles(conn) &&
-		execute_for_login(conn,
-						  "SELECT format('CREATE ROLE %I LOGIN REPLICATION PASSWORD %L"
-						  " VALID UNTIL %L IN ROLE " ACCESS_ROLE "', r.rolname, $2::text,"
-						  " to_json(n.until) #>> '{}')"
-						  " FROM (SELECT $1::text) r (rolname), mgrepl_admission.nodes n"
-						  " WHERE " ROLE_OF_ROW, &login);
-}
-
-void
-cli_access_end(PGconn *conn)
-{
-	if (strncmp(PQuser(conn), MG_LOGIN_PREFIX, strlen(MG_LOGIN_PREFIX)) == 0 &&
-		!cli_execute(conn, "ALTER ROLE CURRENT_USER PASSWORD NULL"))
-		cli_hint("Until the token expires, it permits copying the data. Drop role \"%s\".",
-				 PQuser(conn));
+	drop_old_roles(conn);
+	return execute_for_login(conn,
+							 "SELECT format('CREATE ROLE %I LOGIN REPLICATION PASSWORD %L"
+							 " VALID UNTIL %L IN ROLE " ACCESS_ROLE "', r.rolname, $2::text,"
+							 " to_json(n.until) #>> '{}')"
+							 " FROM (SELECT $1::text) r (rolname), mgrepl_admission.nodes n"
+							 " WHERE " ROLE_OF_ROW, &login);
 }

@@ -28,10 +28,10 @@ extern bool cli_access_install(const cli_server *server, const char *hba_file);
 /* Create the temporary role of a new token.  Does nothing in a cluster without ACCESS_ROLE. */
 extern bool cli_access_invite(PGconn *conn, const char *token);
 
-/* Drop the temporary roles whose tokens were used, have expired or were replaced. */
-extern bool cli_access_clean(PGconn *conn);
-
-/* If this session has a temporary role, prevent further logins with it. */
-extern void cli_access_end(PGconn *conn);
+/*
+ * Drop the temporary roles whose nodes have joined, or whose tokens have expired or were replaced.
+ * Does nothing unless the session is a superuser's.  A failure is only reported.
+ */
+extern void cli_access_clean(PGconn *conn);
 
 #endif							/* MG_CLI_ACCESS_H */

@@ -186,7 +186,9 @@ cli_invite_node(PGconn *conn, const char *name, const char *minutes, bool arbitr
 		return false;
 	snprintf(token, MG_TOKEN_BYTES_MAX, "%s", PQgetvalue(result, 0, 0));
 	PQclear(result);
-	return arbitrator ? cli_access_clean(conn) : cli_access_invite(conn, token);
+	if (arbitrator)
+		cli_access_clean(conn);
+	return arbitrator || cli_access_invite(conn, token);
 }
 
 /* ---- commands ---- */
@@ -261,9 +263,12 @@ cli_expel(int argc, char **argv)
 	if ((conn = cli_connect(&target)) == NULL)
 		return CLI_NO_SERVER;
 	result = cli_query(conn, "SELECT mgrepl.expel($1)", 1, &name);
-	if (result != NULL)
+	good = result != NULL;
+	if (good)
+	{
 		cli_say("node \"%s\" was expelled from the cluster", name);
-	good = result != NULL && cli_access_clean(conn);
+		cli_access_clean(conn);
+	}
 	PQclear(result);
 	PQfinish(conn);
 	return good ? CLI_DONE : CLI_FAILED;

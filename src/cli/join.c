@@ -553,10 +553,7 @@ fetch(PGconn *conn, plan *p, const mg_donation *d)
 		else if (collect_settings(conn, p) &&
 				 conf_make_own(p->place.pgdata, &p->node.settings, copied_log(conn, log), cli_server_is_debian(&p->node.server)) &&
 				 allow_transfers(p))
-		{
-			cli_access_end(conn);
 			return WELL;
-		}
 		else
 		{
 			cli_place_clear(&p->place, d);
@@ -605,6 +602,8 @@ start_node(const plan *p, PGconn *donor_conn)
 	}
 	conn = connect_own(p, donor_conn);
 	good = conn != NULL && cli_server_wait_synced(&p->node.server, conn, p->node.name);
+	if (good && p->arrival.used_login)
+		cli_access_clean(conn);
 	PQfinish(conn);
 	return good;
 }
