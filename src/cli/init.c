@@ -195,59 +195,37 @@ show(PGconn *conn, const char *name, char to[CLI_TEXT_MAX])
 					 CLI_TEXT_MAX);
 }
 
-/* Report why this server cannot become the first node, if the query returns a reason. */
+/*
+ * A node's position is a replication origin named after its cluster.  Unlike mgrepl.gtid(), that is
+ * visible as soon as the server has started, in any database, and without the library.
+ */
 static bool
-check(PGconn *conn, const char *sql)
+check_server(PGconn *conn)
 {
-	PGresult   *rows = cli_query(conn, sql, 0, NULL);
-	bool		good = rows != NULL && PQntuples(rows) == 0;
+	PGresult   *rows;
+	bool		good;
 
+	rows = cli_query(conn,
+					 "SELECT problem, hint FROM (VALUES"
+					 " (current_setting('is_superuser') = 'off', 'init requires a superuser',"
+					 "  'Specify one with --username.'),"
+					 " (pg_is_in_recovery(), 'the server is a standby',"
+					 "  'Run init on the primary.'),"
+					 " (EXISTS (SELECT FROM pg_replication_origin"
+					 "          WHERE roname ~ '^mgrepl_[0-9a-f-]{36}$'),"
+					 "  'this server already belongs to a cluster',"
+					 "  'To add a node, run mgreplctl invite NAME.'),"
+					 " (NOT EXISTS (SELECT FROM pg_available_extensions WHERE name = 'mgrepl'),"
+					 "  'mgrepl is not installed for this server',"
+					 "  'Install the extension for this version of PostgreSQL.')"
+					 ") v (applies, problem, hint) WHERE applies", 0, NULL);
+	good = rows != NULL && PQntuples(rows) == 0;
 	if (rows != NULL && !good)
 	{
 		cli_error("%s", PQgetvalue(rows, 0, 0));
 		cli_hint("%s", PQgetvalue(rows, 0, 1));
 	}
 	PQclear(rows);
-	return good;
-}
-
-static bool
-check_server(PGconn *conn)
-{
-	return check(conn,
-				 "SELECT problem, hint FROM (VALUES"
-				 " (current_setting('is_superuser') = 'off', 'init requires a superuser',"
-				 "  'Specify one with --username.'),"
-				 " (pg_is_in_recovery(), 'the server is a standby', 'Run init on the primary.'),"
-				 " (NOT EXISTS (SELECT FROM pg_available_extensions WHERE name = 'mgrepl'),"
-				 "  'mgrepl is not installed for this server',"
-				 "  'Install the extension for this version of PostgreSQL.')"
-				 ") v (applies, problem, hint) WHERE applies");
-}
-
-/* Ask in the database that the server replicates now, which can differ from --database. */
-static bool
-check_not_member(const plan *p, PGconn *conn)
-{
-	char		database[MG_NAME_BYTES_MAX];
-	char		installed[8];
-	PGconn	   *there;
-	bool		good;
-
-	if (!cli_value(conn, "SELECT coalesce(min(d.datname::text), '')"
-				   " FROM pg_settings s JOIN pg_database d ON d.datname = s.setting"
-				   " WHERE s.name = 'mgrepl.database'", NULL, database, sizeof(database)))
-		return false;
-	if (database[0] == '\0')
-		return true;
-	there = connect_to(p, database);
-	good = there != NULL &&
-		cli_value(there, "SELECT EXISTS (SELECT FROM pg_extension WHERE extname = 'mgrepl')", NULL,
-				  installed, sizeof(installed)) &&
-		(installed[0] == 'f' ||
-		 check(there, "SELECT 'this server already belongs to a cluster',"
-			   " 'To add a node, run mgreplctl invite NAME.' WHERE mgrepl.gtid() IS NOT NULL"));
-	PQfinish(there);
 	return good;
 }
 
@@ -348,8 +326,7 @@ prepare(plan *p)
 
 	if (conn == NULL)
 		return CLI_NO_SERVER;
-	if (!check_server(conn) || !check_not_member(p, conn) || !choose_database(p, conn) ||
-		!collect_settings(p, conn))
+	if (!check_server(conn) || !choose_database(p, conn) || !collect_settings(p, conn))
 	{
 		PQfinish(conn);
 		return CLI_REFUSED;

@@ -65,7 +65,7 @@ cli_token_read(const char *path, mg_token *to)
 {
 	char		text[MG_TOKEN_BYTES_MAX] = "";
 	FILE	   *file = strcmp(path, "-") == 0 ? stdin : fopen(path, "re");
-	bool		utf16 = false;
+	const char *trouble = NULL;
 	bool		good;
 
 	if (file == NULL)
@@ -75,15 +75,15 @@ cli_token_read(const char *path, mg_token *to)
 	}
 
 	/* psql prints a header before the token. */
-	for (int i = 0; i < TOKEN_LINES_MAX && !utf16 && !mg_token_is_meant(text) && fgets(text, sizeof(text), file) != NULL; i++)
-		utf16 = mg_text_is_utf16(text);
+	for (int i = 0; i < TOKEN_LINES_MAX && trouble == NULL && !mg_token_is_meant(text) && fgets(text, sizeof(text), file) != NULL; i++)
+		trouble = mg_text_line_trouble(text);
 	if (file != stdin)
 		fclose(file);
 	good = mg_token_parse(text, to);
 	explicit_bzero(text, sizeof(text));
 	if (!good)
 	{
-		cli_error("\"%s\" does not contain a valid token%s", path, utf16 ? ": " MG_TEXT_UTF16_TROUBLE : "");
+		cli_error("\"%s\" does not contain a valid token%s%s", path, trouble != NULL ? ": " : "", trouble != NULL ? trouble : "");
 		cli_hint("Create a token with mgreplctl invite NAME on any member.");
 	}
 	return good;

@@ -14,6 +14,7 @@
 #include <unistd.h>
 
 #include "cli/setup.h"
+#include "host/os/clock.h"
 #include "sst/donor.h"
 
 #define POLL_MS 50
@@ -359,13 +360,29 @@ recover(const cli_server *server)
 	return false;
 }
 
+/* The provider reads the position shortly after the server has become ready. */
+static bool
+wait_for_position(const cli_server *server, PGconn *conn, char *gtid, size_t cap)
+{
+	int64_t		end = mg_clock_monotonic_us() + (int64_t) server->timeout_s * 1000000;
+
+	while (cli_value(conn, "SELECT coalesce(mgrepl.gtid(), '')", NULL, gtid, cap))
+	{
+		if (gtid[0] != '\0')
+			return true;
+		if (cli_interrupted || mg_clock_monotonic_us() > end)
+			break;
+		(void) poll(NULL, 0, POLL_MS);
+	}
+	return false;
+}
+
 static bool
 report(const plan *p)
 {
 	PGconn	   *conn = cli_server_connect(&p->node.server, &p->target);
 	char		gtid[128];
-	bool		good = conn != NULL &&
-		cli_value(conn, "SELECT mgrepl.gtid()", NULL, gtid, sizeof(gtid));
+	bool		good = conn != NULL && wait_for_position(&p->node.server, conn, gtid, sizeof(gtid));
 
 	if (good)
 	{

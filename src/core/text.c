@@ -5,19 +5,24 @@
 
 #include <string.h>
 
-#define UTF8_BOM "\xEF\xBB\xBF"
+#define UTF8_BOM	"\xEF\xBB\xBF"
+#define UTF8_NBSP	"\xC2\xA0"		/* text copied from a web page has these */
 
 size_t
 mg_text_indent(const char *text)
 {
-	size_t		n = strspn(text, MG_TEXT_SPACE);
+	size_t		n = 0;
 
-	while (strncmp(text + n, UTF8_BOM, strlen(UTF8_BOM)) == 0)
+	for (;;)
 	{
-		n += strlen(UTF8_BOM);
 		n += strspn(text + n, MG_TEXT_SPACE);
+		if (mg_text_begins_with(text + n, UTF8_BOM))
+			n += strlen(UTF8_BOM);
+		else if (mg_text_begins_with(text + n, UTF8_NBSP))
+			n += strlen(UTF8_NBSP);
+		else
+			return n;
 	}
-	return n;
 }
 
 size_t
@@ -25,15 +30,26 @@ mg_text_trimmed_length(const char *text)
 {
 	size_t		len = strlen(text);
 
-	while (len > 0 && strchr(MG_TEXT_SPACE, text[len - 1]) != NULL)
-		len--;
-	return len;
+	for (;;)
+	{
+		if (len > 0 && strchr(MG_TEXT_SPACE, text[len - 1]) != NULL)
+			len--;
+		else if (len >= 2 && mg_text_begins_with(text + len - 2, UTF8_NBSP))
+			len -= 2;
+		else
+			return len;
+	}
 }
 
-bool
-mg_text_is_utf16(const char *text)
+const char *
+mg_text_line_trouble(const char *line)
 {
-	return strncmp(text, "\xFF\xFE", 2) == 0 || strncmp(text, "\xFE\xFF", 2) == 0;
+	if (mg_text_begins_with(line, "\xFF\xFE") || mg_text_begins_with(line, "\xFE\xFF"))
+		return "the file is encoded in UTF-16; save it as UTF-8";
+	line += mg_text_indent(line);
+	if (memchr(line, '\r', mg_text_trimmed_length(line)) != NULL)
+		return "the lines end with a carriage return only; save the file with LF or CRLF";
+	return NULL;
 }
 
 /* Length of the first character by RFC 3629, or 0 if it is malformed. */

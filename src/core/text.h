@@ -11,17 +11,14 @@
 
 #define MG_TEXT_SPACE " \t\r\n"
 
-/* Completes a message about a file for which mg_text_is_utf16() is true. */
-#define MG_TEXT_UTF16_TROUBLE "the file is encoded in UTF-16; save it as UTF-8"
-
-/* Number of leading bytes that are white space or UTF-8 byte order marks. */
+/* Number of leading bytes that are white space, no-break spaces or UTF-8 byte order marks. */
 extern size_t mg_text_indent(const char *text);
 
-/* Length of the text without trailing white space. */
+/* Length of the text without trailing white space and no-break spaces. */
 extern size_t mg_text_trimmed_length(const char *text);
 
-/* Does the text begin with a UTF-16 byte order mark? */
-extern bool mg_text_is_utf16(const char *text);
+/* Returns NULL, or why the file that this line of fgets() comes from cannot be read. */
+extern const char *mg_text_line_trouble(const char *line);
 
 extern bool mg_text_is_utf8(const char *text);
 
