@@ -22,6 +22,7 @@
 #include "arbitrator/control.h"
 #include "arbitrator/daemon.h"
 #include "arbitrator/report.h"
+#include "core/address.h"
 #include "host/os/build_id.h"
 #include "host/os/redact.h"
 
@@ -367,6 +368,10 @@ run(mg_options *options)
 		say(&trouble);
 		return 1;
 	}
+	if (options->address_advice[0] != '\0')
+		mg_report(MG_LOG_WARNING, "options in cluster_address have no effect. %s", options->address_advice);
+	if (mg_address_is_wildcard(options->node_address))
+		mg_report(MG_LOG_WARNING, "members on other hosts cannot connect to %s. Set node_address.", options->node_address);
 	if (cl.daemonize)
 	{
 		leave_terminal(options->log_file);

@@ -6,13 +6,16 @@
  */
 #include "arbitrator/options.h"
 
+#include <ctype.h>
 #include <errno.h>
 #include <stdarg.h>
 #include <stdio.h>
 #include <stdlib.h>
+#include <strings.h>
 #include <unistd.h>
 
 #include "core/address.h"
+#include "core/text.h"
 #include "core/wire.h"
 #include "host/os/redact.h"
 
@@ -104,7 +107,7 @@ find_def(const char *name)
 		const char *a = defs[i].name;
 		const char *b = name;
 
-		while (*a != '\0' && (*a == *b || (*a == '_' && *b == '-')))
+		while (*a != '\0' && (*a == tolower((unsigned char) *b) || (*a == '_' && *b == '-')))
 			a++, b++;
 		if (*a == '\0' && *b == '\0')
 			return &defs[i];
@@ -124,15 +127,28 @@ set_text(mg_options *options, const option_def *def, const char *value, mg_optio
 	return true;
 }
 
+/* A cluster name is kept as it is, because it must match the one that the members have. */
+static bool
+set_name(mg_options *options, const option_def *def, const char *value, mg_options_trouble *trouble)
+{
+	if (!set_text(options, def, value, trouble))
+		return false;
+	if (def->at == offsetof(mg_options, node_name))
+		mg_text_to_utf8(value, options->node_name, sizeof(options->node_name));
+	return true;
+}
+
 static bool
 set_address(mg_options *options, const option_def *def, const char *value, mg_options_trouble *trouble)
 {
-	const char *wrong = mg_address_trouble(value, strlen(value), def->kind == KIND_LISTEN ? MG_ADDRESS_LISTEN : MG_ADDRESS_CONNECT);
+	char		address[MG_ADDRESS_BYTES_MAX];
+	const char *wrong = mg_address_read(value, def->kind == KIND_LISTEN ? MG_ADDRESS_LISTEN : MG_ADDRESS_CONNECT,
+										MG_DEFAULT_PORT, address);
 
 	if (wrong != NULL)
 		return refuse(trouble, "An address is host:port, for example 10.0.0.3:5701 or [2001:db8::1]:5701.",
 					  "%s: address \"%s\" is not valid: %s", def->name, value, wrong);
-	return set_text(options, def, value, trouble);
+	return set_text(options, def, address, trouble);
 }
 
 static bool
@@ -146,6 +162,7 @@ set_list(mg_options *options, const option_def *def, const char *value, mg_optio
 	if (wrong != NULL)
 		return refuse(trouble, "For example, specify gcomm://10.0.0.1:5701,10.0.0.2:5701.",
 					  "%s: \"%.*s\" is not valid: %s", def->name, (int) len, at, wrong);
+	(void) mg_address_options(value, false, options->address_advice, sizeof(options->address_advice));
 	return set_text(options, def, list, trouble);
 }
 
@@ -167,7 +184,7 @@ set_number(mg_options *options, const option_def *def, const char *value, bool t
 	while (*end == ' ')
 		end++;
 	for (size_t i = 0; i < (time ? sizeof(units) / sizeof(units[0]) : 1); i++)
-		if (strcmp(end, units[i].unit) == 0)
+		if (strcasecmp(end, units[i].unit) == 0)
 			factor = units[i].ms;
 	if (end == value || factor == 0)
 		return refuse(trouble, time ? "A time is a number with ms, s, min or h; without a unit it is milliseconds." : "",
@@ -184,7 +201,7 @@ static bool
 set_level(mg_options *options, const option_def *def, const char *value, mg_options_trouble *trouble)
 {
 	for (mg_log_level l = MG_LOG_ERROR; l <= MG_LOG_DEBUG; l++)
-		if (strcmp(value, level_names[l]) == 0)
+		if (strcasecmp(value, level_names[l]) == 0)
 		{
 			options->log_level = l;
 			return true;
@@ -207,6 +224,7 @@ mg_options_set(mg_options *options, const char *name, const char *value, mg_opti
 	switch (def->kind)
 	{
 		case KIND_NAME:
+			return set_name(options, def, value, trouble);
 		case KIND_PATH:
 			return set_text(options, def, value, trouble);
 		case KIND_LIST:
@@ -255,12 +273,8 @@ mg_options_describe(int i, const char **name, const char **what, const char **st
 static char *
 trim(char *text)
 {
-	size_t		len;
-
-	text += strspn(text, " \t\r\n");
-	len = strlen(text);
-	while (len > 0 && strchr(" \t\r\n", text[len - 1]) != NULL)
-		text[--len] = '\0';
+	text += mg_text_indent(text);
+	text[mg_text_trimmed_length(text)] = '\0';
 	return text;
 }
 
@@ -318,8 +332,12 @@ mg_options_read_file(mg_options *options, const char *path, mg_options_trouble *
 					  "could not read configuration file \"%s\": %s", path, strerror(errno));
 	while (good && fgets(line, sizeof(line), file) != NULL)
 	{
+		const char *wrong = mg_text_line_trouble(line);
+
 		number++;
-		if (strchr(line, '\n') == NULL && !feof(file))
+		if (wrong != NULL)
+			good = refuse(trouble, "", "%s", wrong);
+		else if (strchr(line, '\n') == NULL && !feof(file))
 			good = refuse(trouble, "", "the line is too long");
 		else
 			good = take_line(options, line, trouble);

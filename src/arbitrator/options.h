@@ -29,6 +29,7 @@ typedef struct mg_options
 	char		node_name[MG_NAME_BYTES_MAX];
 	char		cluster_name[MG_NAME_BYTES_MAX];
 	char		cluster_address[MG_OPTIONS_LIST_MAX];	/* checked, without scheme: "host:port,host:port" */
+	char		address_advice[MG_OPTIONS_TEXT_MAX];	/* about options in cluster_address, or "" */
 	char		listen_address[MG_ADDRESS_BYTES_MAX];
 	char		node_address[MG_ADDRESS_BYTES_MAX];		/* told to the others: never empty once checked */
 	char		data_dir[MG_OPTIONS_PATH_MAX];

@@ -7,14 +7,16 @@
 #include <fcntl.h>
 #include <stdarg.h>
 #include <stdio.h>
+#include <strings.h>
 #include <sys/stat.h>
 #include <time.h>
 #include <unistd.h>
 
+#include "core/text.h"
 #include "host/os/clock.h"
 
 #define LINE_BYTES_MAX	512
-#define SECRET_WORD		"secret "
+#define SECRET_WORD		"secret"
 #define UNTIL_WORD		"until="
 #define EXPELLED_WORD	"expelled "
 #define UNTIL_FORMAT	UNTIL_WORD "%Y-%m-%dT%H:%M:%SZ"
@@ -129,6 +131,8 @@ next_line(file *f, mg_status *status)
 	while (fgets(f->text, sizeof(f->text), f->stream) != NULL)
 	{
 		size_t		len = strlen(f->text);
+		const char *trouble = mg_text_line_trouble(f->text);
+		const char *start;
 
 		f->line++;
 		if (len == sizeof(f->text) - 1 && f->text[len - 1] != '\n')
@@ -136,12 +140,30 @@ next_line(file *f, mg_status *status)
 			*status = complain(f, MG_E_FORMAT, "the line is too long");
 			return false;
 		}
-		while (len > 0 && strchr("\r\n\t ", f->text[len - 1]) != NULL)
-			f->text[--len] = '\0';
-		if (len > 0 && f->text[0] != '#')
+		if (trouble != NULL)
+		{
+			*status = complain(f, MG_E_FORMAT, "%s", trouble);
+			return false;
+		}
+		f->text[mg_text_trimmed_length(f->text)] = '\0';
+		start = f->text + mg_text_indent(f->text);
+		memmove(f->text, start, strlen(start) + 1);
+		if (f->text[0] != '\0' && f->text[0] != '#')
 			return true;
 	}
 	return false;
+}
+
+/* Cuts off the first word of *text, and advances *text to the next one. */
+static char *
+next_word(char **text)
+{
+	char	   *word = *text;
+	char	   *end = word + strcspn(word, MG_TEXT_SPACE);
+
+	*text = end + strspn(end, MG_TEXT_SPACE);
+	*end = '\0';
+	return word;
 }
 
 mg_status
@@ -161,7 +183,9 @@ mg_credentials_read_secret(mg_credentials *to, const char *path, char reason[MG_
 		status = complain(&f, MG_E_STATE, "the secret key is accessible to group or others (use chmod 600)");
 	else if (next_line(&f, &status))
 	{
-		if (strncmp(f.text, SECRET_WORD, strlen(SECRET_WORD)) != 0 || !mg_key_parse(f.text + strlen(SECRET_WORD), to->secret))
+		char	   *rest = f.text;
+
+		if (strcasecmp(next_word(&rest), SECRET_WORD) != 0 || !mg_key_parse(rest, to->secret))
 			status = complain(&f, MG_E_FORMAT, "expected \"secret\" followed by 64 hex digits");
 	}
 	else if (status == MG_OK)
@@ -180,29 +204,23 @@ read_peer(file *f, mg_known_peer *out)
 	{
 		const char *word;
 		mg_role		role;
-	}			roles[] = {{"node ", MG_ROLE_DATA}, {"arbitrator ", MG_ROLE_ARBITRATOR}};
+	}			roles[] = {{"node", MG_ROLE_DATA}, {"arbitrator", MG_ROLE_ARBITRATOR}};
 	uint8_t		key[MG_KEY_BYTES];
-	char	   *rest = strchr(f->text, ' ');
+	char	   *name = f->text;
+	const char *word = next_word(&name);
 
-	if (rest != NULL)
-		*rest++ = '\0';
-	if (rest == NULL || !mg_key_parse(f->text, key))
+	if (*name == '\0' || !mg_key_parse(word, key))
 		return complain(f, MG_E_FORMAT, "the line does not begin with 64 hex digits and a space");
-	if (strncmp(rest, UNTIL_WORD, strlen(UNTIL_WORD)) == 0)
+	word = next_word(&name);
+	if (strncmp(word, UNTIL_WORD, strlen(UNTIL_WORD)) == 0)
 	{
-		const char *until = rest;
-
-		rest += strcspn(rest, " ");
-		if (*rest != '\0')
-			*rest++ = '\0';
-		if (!parse_until(until, &out->until_us))
+		if (!parse_until(word, &out->until_us))
 			return complain(f, MG_E_FORMAT, "the time is not in the format until=2026-12-31T23:59:59Z");
+		word = next_word(&name);
 	}
 	for (size_t i = 0; i < sizeof(roles) / sizeof(roles[0]); i++)
 	{
-		const char *name = rest + strlen(roles[i].word);
-
-		if (strncmp(rest, roles[i].word, strlen(roles[i].word)) != 0 || *name == '\0')
+		if (strcasecmp(word, roles[i].word) != 0 || *name == '\0')
 			continue;
 		if (strlen(name) >= sizeof(out->name))
 			return complain(f, MG_E_TOO_BIG, "the name is longer than %zu bytes", sizeof(out->name) - 1);
@@ -339,7 +357,7 @@ mg_credentials_make_secret(uint8_t secret[MG_KEY_BYTES], const char *path)
 	if (fd < 0)
 		return MG_E_IO;
 	mg_key_format(secret, text);
-	written = dprintf(fd, "# The secret key of one node of an mgrepl cluster. It stays on its machine.\n" SECRET_WORD "%s\n", text) > 0 &&
+	written = dprintf(fd, "# The secret key of one node of an mgrepl cluster. It stays on its machine.\n" SECRET_WORD " %s\n", text) > 0 &&
 		fsync(fd) == 0;
 	explicit_bzero(text, sizeof(text));
 	return close(fd) == 0 && written ? MG_OK : MG_E_IO;

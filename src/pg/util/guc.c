@@ -4,7 +4,8 @@
  * What the provider or the layout of shared memory is built on can change only
  * with a restart (PGC_POSTMASTER), so that SHOW never tells anything but what
  * is in force.  Addresses are checked when they are set: a typing error is
- * told with its place, not found by a node that cannot reach anybody.  Times
+ * told with its place, not found by a node that cannot reach anybody.  The check
+ * hooks store the canonical form, so other code never sees the typed one.  Times
  * that must fit each other are compared when all of them are known, at the start
  * of the server, which then uses values that fit, and says so: a hook sees one
  * setting at a time, and a node that does not start helps nobody.
@@ -23,7 +24,9 @@
 #include "core/address.h"
 #include "core/base.h"
 #include "core/monitor.h"
+#include "core/text.h"
 #include "core/wire.h"
+#include "host/net/resolve.h"
 #include "host/os/redact.h"
 #include "pg/util/compat.h"
 #include "pg/util/guc.h"
@@ -155,15 +158,35 @@ check_trusted_extensions(char **value, void **extra, GucSource source)
  * does not start, as with a wrong value of its own.
  */
 static bool
-is_usable(bool valid, const char *value)
+is_usable(bool valid, const char *name, const char *value)
 {
 	if (!valid && process_shared_preload_libraries_in_progress)
 		ereport(FATAL,
 				(errcode(ERRCODE_INVALID_PARAMETER_VALUE),
-				 errmsg("invalid value for an mgrepl parameter: \"%s\"", value),
+				 errmsg("invalid value for parameter \"%s\": \"%s\"", name, value),
 				 GUC_check_errdetail_string ? errdetail_internal("%s", GUC_check_errdetail_string) : 0,
 				 GUC_check_errhint_string ? errhint("%s", GUC_check_errhint_string) : 0));
 	return valid;
+}
+
+static bool
+replace_value(char **newval, const char *canonical)
+{
+	char	   *copy = MgGucStrdup(canonical);
+
+	if (copy == NULL)
+		return false;
+	MgGucFree(*newval);
+	*newval = copy;
+	return true;
+}
+
+/* Is the value this keyword, apart from case and surrounding white space? */
+static bool
+is_keyword(const char *value, const char *keyword)
+{
+	value += mg_text_indent(value);
+	return mg_text_trimmed_length(value) == strlen(keyword) && mg_text_begins_with(value, keyword);
 }
 
 static bool
@@ -174,105 +197,104 @@ refuse_address(const char *text, size_t len, const char *trouble)
 	return false;
 }
 
-/*
- * gcomm://[address[,address]...][?option=value[&option=value]...]
- *
- * The whole may be empty too.  Sets *n to the number of addresses.
- */
 bool
-mgrepl_guc_check_cluster_address(const char *text, int *n)
+mgrepl_guc_check_cluster_address(const char *text, char *list)
 {
-	const char *p;
-	const char *list_end;
+	char		advice[1024];
+	const char *at;
+	size_t		len;
+	const char *trouble;
 
-	*n = 0;
-	if (text == NULL || text[0] == '\0')
-		return true;
 	if (mg_redact_needed(text))
 	{
 		GUC_check_errdetail("An invitation token is not a cluster address.");
 		GUC_check_errhint("Pass the token to mgrepl.join() instead.");
 		return false;
 	}
-	if (strncmp(text, MG_GCOMM_SCHEME, strlen(MG_GCOMM_SCHEME)) != 0)
-	{
-		GUC_check_errdetail("A cluster address must begin with \"%s\".", MG_GCOMM_SCHEME);
-		GUC_check_errhint("An example is \"gcomm://10.0.0.1:5701,10.0.0.2:5701\".");
-		return false;
-	}
-
-	p = text + strlen(MG_GCOMM_SCHEME);
-	list_end = p + strcspn(p, "?");
-	while (p < list_end)
-	{
-		size_t		len = strcspn(p, ",?");
-		const char *trouble;
-
-		trouble = len == 0 ? "it is empty" : mg_address_trouble(p, len, MG_ADDRESS_CONNECT);
-		if (trouble == NULL && p[len] == ',' && p + len + 1 == list_end)
-		{
-			GUC_check_errdetail("The list of addresses ends with a comma.");
-			return false;
-		}
-		if (trouble != NULL)
-			return refuse_address(p, len, trouble);
-		(*n)++;
-		p += len;
-		if (*p == ',')
-			p++;
-	}
-	if (*n > MG_MEMBERS_MAX)
-	{
-		GUC_check_errdetail("The list has %d addresses, but at most %d are allowed.", *n, MG_MEMBERS_MAX);
-		return false;
-	}
-
-	if (*list_end == '\0')
+	trouble = mg_address_read_list(text, list, MG_ADDRESS_LIST_BYTES, &at, &len);
+	if (trouble != NULL)
+		return refuse_address(at, len, trouble);
+	if (!mg_address_options(text, true, advice, sizeof(advice)))
 		return true;
-	p = list_end + 1;
-	for (;;)
-	{
-		size_t		len = strcspn(p, "&");
-		size_t		name_len = strcspn(p, "=&");
 
-		if (name_len == 0 || name_len == len ||
-			strspn(p, "abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ0123456789._-") < name_len)
-		{
-			GUC_check_errdetail("\"%.*s\" is not of the form option=value.", (int) len, p);
-			GUC_check_errhint("Options follow the addresses: \"gcomm://host:port?option=value&option=value\".");
-			return false;
-		}
-		if (p[len] == '\0')
-			return true;
-		p += len + 1;
+	/* Releases up to 1.2 ignored options, and their configurations must still start. */
+	if (process_shared_preload_libraries_in_progress)
+	{
+		ereport(WARNING, (errmsg("options in mgrepl.cluster_address have no effect"), errhint("%s", advice)));
+		return true;
 	}
+	GUC_check_errdetail("A cluster address cannot have options.");
+	GUC_check_errhint("%s", advice);
+	return false;
 }
 
 static bool
 check_cluster_address(char **newval, void **extra, GucSource source)
 {
-	int			n;
+	char		url[sizeof(MG_GCOMM_SCHEME) + MG_ADDRESS_LIST_BYTES] = MG_GCOMM_SCHEME;
 
-	return is_usable(mgrepl_guc_check_cluster_address(*newval, &n), *newval);
+	if (is_keyword(*newval, ""))
+		return replace_value(newval, "");
+	return is_usable(mgrepl_guc_check_cluster_address(*newval, url + strlen(url)), "mgrepl.cluster_address", *newval) &&
+		replace_value(newval, url);
+}
+
+static bool
+check_address(char **newval, const char *name, mg_address_use use, const char *default_port)
+{
+	char		address[MG_ADDRESS_BYTES_MAX];
+	const char *trouble;
+
+	if (use == MG_ADDRESS_CONNECT && is_keyword(*newval, ""))
+		return replace_value(newval, "");
+	trouble = mg_address_read(*newval, use, default_port, address);
+	return is_usable(trouble == NULL || refuse_address(*newval, strlen(*newval), trouble), name, *newval) &&
+		replace_value(newval, address);
 }
 
 static bool
 check_listen_address(char **newval, void **extra, GucSource source)
 {
-	const char *trouble = mg_address_trouble(*newval, strlen(*newval), MG_ADDRESS_LISTEN);
-
-	return is_usable(trouble == NULL || refuse_address(*newval, strlen(*newval), trouble), *newval);
+	return check_address(newval, "mgrepl.listen_address", MG_ADDRESS_LISTEN, MG_DEFAULT_PORT);
 }
 
 static bool
 check_node_address(char **newval, void **extra, GucSource source)
 {
-	const char *trouble;
+	return check_address(newval, "mgrepl.node_address", MG_ADDRESS_CONNECT, MG_DEFAULT_PORT);
+}
 
-	if ((*newval)[0] == '\0')
-		return true;
-	trouble = mg_address_trouble(*newval, strlen(*newval), MG_ADDRESS_CONNECT);
-	return is_usable(trouble == NULL || refuse_address(*newval, strlen(*newval), trouble), *newval);
+static bool
+check_sql_address(char **newval, void **extra, GucSource source)
+{
+	return check_address(newval, "mgrepl.sql_address", MG_ADDRESS_CONNECT, NULL);
+}
+
+/* The provider never waits for a name server, so it cannot tell why an address did not answer. */
+void
+mgrepl_guc_check_hosts(const char *list)
+{
+	char	   *rest = pstrdup(list);
+	char	   *address;
+	bool		any = false;
+
+	while ((address = strsep(&rest, ",")) != NULL)
+	{
+		mg_host_addresses found;
+		char		reason[MG_REASON_BYTES_MAX];
+		const char *host;
+		const char *port;
+
+		CHECK_FOR_INTERRUPTS();
+		if (!mg_address_split(address, &host, &port) || mg_resolve_is_numeric(host, &found.list[0]) ||
+			mg_resolve_by_system(host, &found, reason))
+			any = true;
+		else
+			ereport(any || rest != NULL ? WARNING : ERROR,
+					(errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),
+					 errmsg("could not resolve host name \"%s\" in the cluster address: %s", host, reason),
+					 errhint("Check mgrepl.cluster_address or the argument of mgrepl.join().")));
+	}
 }
 
 /* Names go into messages and views of all nodes: printable, and not too long. */
@@ -303,10 +325,61 @@ is_name(const char *name)
 	return true;
 }
 
+/* Releases up to 1.2 accepted any encoding, and their configurations must still start. */
 static bool
-check_name(char **newval, void **extra, GucSource source)
+check_name(const char *setting, const char *name)
 {
-	return is_usable(is_name(*newval), *newval);
+	if (!is_usable(is_name(name), setting, name))
+		return false;
+	if (mg_text_is_utf8(name) || process_shared_preload_libraries_in_progress)
+		return true;
+	GUC_check_errdetail("The name is not valid UTF-8.");
+	return false;
+}
+
+static bool
+check_node_name(char **newval, void **extra, GucSource source)
+{
+	char		name[MG_NAME_BYTES_MAX];
+
+	if (!check_name("mgrepl.node_name", *newval))
+		return false;
+	if (mg_text_is_utf8(*newval))
+		return true;
+	mg_text_to_utf8(*newval, name, sizeof(name));
+	ereport(WARNING,
+			(errmsg("mgrepl.node_name is not valid UTF-8, reading it as Latin-1: \"%s\"", name),
+			 errhint("Save the configuration file as UTF-8.")));
+	return replace_value(newval, name);
+}
+
+/* Unlike a node name, it is not converted: it must match the name that older members have. */
+static bool
+check_cluster_name(char **newval, void **extra, GucSource source)
+{
+	if (!check_name("mgrepl.cluster_name", *newval))
+		return false;
+	if (!mg_text_is_utf8(*newval))
+		ereport(WARNING,
+				(errmsg("mgrepl.cluster_name is not valid UTF-8"),
+				 errhint("Stop all nodes and save their configuration files as UTF-8.")));
+	return true;
+}
+
+void
+mgrepl_guc_require_cluster_name(void)
+{
+	if (!mg_text_is_utf8(mgrepl_cluster_name))
+		ereport(ERROR,
+				(errcode(ERRCODE_INVALID_PARAMETER_VALUE),
+				 errmsg("mgrepl.cluster_name is not valid UTF-8"),
+				 errhint("Save the configuration file as UTF-8 and restart the server.")));
+}
+
+static bool
+check_key_file(char **newval, void **extra, GucSource source)
+{
+	return !is_keyword(*newval, "none") || replace_value(newval, "none");
 }
 
 static bool
@@ -315,7 +388,7 @@ check_database(char **newval, void **extra, GucSource source)
 	if ((*newval)[0] == '\0' || strlen(*newval) >= NAMEDATALEN)
 	{
 		GUC_check_errdetail("A database name must have 1 to %d bytes.", NAMEDATALEN - 1);
-		return is_usable(false, *newval);
+		return is_usable(false, "mgrepl.database", *newval);
 	}
 	return true;
 }
@@ -385,14 +458,14 @@ define_identity(void)
 							   "Name of this node, as shown in messages and in mgrepl.members.",
 							   "Each node of a cluster should have a unique name. The default is the host name.",
 							   &mgrepl_node_name, default_node_name(),
-							   PGC_POSTMASTER, 0, check_name, NULL, NULL);
+							   PGC_POSTMASTER, 0, check_node_name, NULL, NULL);
 	DefineCustomStringVariable("mgrepl.cluster_name",
 							   "Name of the cluster; nodes with a different cluster name are rejected.",
 							   NULL,
 							   &mgrepl_cluster_name, "mgrepl",
-							   PGC_POSTMASTER, 0, check_name, NULL, NULL);
+							   PGC_POSTMASTER, 0, check_cluster_name, NULL, NULL);
 	DefineCustomStringVariable("mgrepl.cluster_address",
-							   "Members to join through: gcomm://host:port,host:port?option=value.",
+							   "Members to join through: gcomm://host:port,host:port.",
 							   "If the list is empty, the node waits for mgrepl.bootstrap() or mgrepl.join(address).",
 							   &mgrepl_cluster_address, "",
 							   PGC_SIGHUP, 0, check_cluster_address, NULL, NULL);
@@ -410,7 +483,7 @@ define_identity(void)
 							   "Address at which other nodes reach this node's PostgreSQL server: host:port.",
 							   "If empty, the host of mgrepl.node_address and the server's port are used. Joiners connect to this address for a state transfer.",
 							   &mgrepl_sql_address, "",
-							   PGC_POSTMASTER, 0, check_node_address, NULL, NULL);
+							   PGC_POSTMASTER, 0, check_sql_address, NULL, NULL);
 	DefineCustomEnumVariable("mgrepl.transport",
 							 "Network transport used between this node and the others.",
 							 "zeromq uses ZeroMQ sockets and their I/O thread; plain uses ordinary sockets in the provider process. Both use the same wire format, with or without keys, so nodes can use different transports.",
@@ -420,7 +493,7 @@ define_identity(void)
 							   "File containing this node's secret key, created by mgreplctl keygen, or none.",
 							   "With a key, all connections between nodes are encrypted and only known nodes are accepted. If empty, a node that is reachable from other hosts generates a key when it bootstraps a cluster or joins with a token.",
 							   &mgrepl_key_file, "",
-							   PGC_POSTMASTER, GUC_SUPERUSER_ONLY, NULL, NULL, NULL);
+							   PGC_POSTMASTER, GUC_SUPERUSER_ONLY, check_key_file, NULL, NULL);
 	DefineCustomStringVariable("mgrepl.peers_file",
 							   "File containing the public keys of all nodes, identical on every node.",
 							   "The file is read again when the configuration is reloaded. Nodes admitted by mgrepl.invite() need not be listed.",
@@ -437,8 +510,12 @@ define_identity(void)
 static bool
 check_sst_method(char **newval, void **extra, GucSource source)
 {
-	if (strcmp(*newval, "basebackup") == 0 || strcmp(*newval, "rsync") == 0 || strcmp(*newval, "dump") == 0 || strcmp(*newval, "none") == 0 ||
-		is_absolute_path(*newval))
+	static const char *const methods[] = {"basebackup", "rsync", "dump", "none"};
+
+	for (size_t i = 0; i < lengthof(methods); i++)
+		if (is_keyword(*newval, methods[i]))
+			return replace_value(newval, methods[i]);
+	if (is_absolute_path(*newval))
 		return true;
 	GUC_check_errdetail("State transfer method \"%s\" does not exist.", *newval);
 	GUC_check_errhint("Valid methods are \"basebackup\", \"rsync\", \"dump\", \"none\", and the absolute path of a program.");
@@ -751,15 +828,18 @@ fit_timeouts(MgGucOverride override)
 					"It must not be less than mgrepl.wan_suspect_timeout.");
 }
 
-/* A hook sees one setting at a time; and there is no value that would do instead. */
-static void
-check_own_address(void)
+void
+mgrepl_guc_check_own_address(int elevel)
 {
-	if (process_shared_preload_libraries_in_progress && mgrepl_listen_address[0] == '*' && mgrepl_node_address[0] == '\0')
-		ereport(FATAL,
+	bool		is_set = mgrepl_node_address[0] != '\0';
+	const char *address = is_set ? mgrepl_node_address : mgrepl_listen_address;
+
+	if (mg_address_is_wildcard(address))
+		ereport(elevel,
 				(errcode(ERRCODE_INVALID_PARAMETER_VALUE),
-				 errmsg("mgrepl.listen_address is \"%s\", and mgrepl.node_address is not set", mgrepl_listen_address),
-				 errdetail("The other members would be told to reach this node at \"%s\".", mgrepl_listen_address),
+				 is_set ? errmsg("mgrepl.node_address is \"%s\"", address) :
+				 errmsg("mgrepl.listen_address is \"%s\", and mgrepl.node_address is not set", address),
+				 errdetail("The other members would be told to reach this node at \"%s\".", address),
 				 errhint("Set mgrepl.node_address to the host and port at which the other members can reach this node.")));
 }
 
@@ -773,6 +853,9 @@ mgrepl_guc_define(MgGucOverride override)
 	define_state();
 	define_membership();
 	MarkGUCPrefixReserved("mgrepl");
-	check_own_address();
+
+	/* Releases up to 1.2 started with 0.0.0.0 and [::], but not with "*". */
+	if (process_shared_preload_libraries_in_progress)
+		mgrepl_guc_check_own_address(mgrepl_listen_address[0] == '*' && mgrepl_node_address[0] == '\0' ? FATAL : WARNING);
 	fit_timeouts(override);
 }
