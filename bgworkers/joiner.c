@@ -223,6 +223,7 @@ script_program(mg_program *p, MgSst *sst)
 	mg_program_env(p, "PGDATABASE=%s", mgrepl_database);
 	mg_program_env(p, "PGPASSFILE=%s", mgrepl_sst_option(sst, "passfile"));
 	mg_program_env(p, "PGSSLMODE=%s", mgrepl_sst_option(sst, "sslmode"));
+	mg_program_env(p, "MGREPL_SST_SSLPASSWORD=%s", mgrepl_sst_option(sst, "sslpassword"));
 	if (mgrepl_sst_option(sst, "password")[0] != '\0')
 		mg_program_env(p, "PGPASSWORD=%s", mgrepl_sst_option(sst, "password"));
 }

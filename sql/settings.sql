@@ -82,10 +82,10 @@ ALTER SYSTEM SET mgrepl.cluster_address = 'gcomm://10.0.0.1:5701,,10.0.0.2:5701'
 ALTER SYSTEM SET mgrepl.cluster_address = 'gcomm://10.0.0.1:5701,*:5701';
 ALTER SYSTEM SET mgrepl.cluster_address = 'gcomm://10.0.0.1:5701?';
 ALTER SYSTEM SET mgrepl.cluster_address = 'gcomm://10.0.0.1:5701?weight';
-ALTER SYSTEM SET mgrepl.cluster_address = 'gcomm://10.0.0.1:5701?weight=1&=2';
+ALTER SYSTEM SET mgrepl.cluster_address = 'gcomm://10.0.0.1:5701?weight=1&name=a,b';
 ALTER SYSTEM SET mgrepl.cluster_address = '';
 ALTER SYSTEM SET mgrepl.cluster_address = 'gcomm://';
-ALTER SYSTEM SET mgrepl.cluster_address = 'gcomm://10.0.0.1:5701,node-2.example.org:5701,[2001:db8::3]:5701?weight=1&name=a,b';
+ALTER SYSTEM SET mgrepl.cluster_address = 'gcomm://10.0.0.1:5701,node-2.example.org:5701,[2001:db8::3]:5701';
 ALTER SYSTEM RESET mgrepl.cluster_address;
 
 -- names and places

@@ -288,7 +288,7 @@ refused([ @join, "--cluster=$members", '--cluster-name=other' ], 3, qr/this is c
 refused([ @join, "--cluster=$members", '--cluster-name=test', '--node-name=n1' ], 3, qr/a member named "n1" is in the cluster already/, 'a name that is taken');
 refused([ 'join', '-D', "$tmp/new", '--listen-address=' . $c->address(1), "--cluster=$members", '--cluster-name=test' ], 3, qr/could not bind/,
 	'an address that is taken');
-refused([ @join, "--cluster=nowhere" ], 2, qr/"nowhere" is not valid: the port is missing/, 'no address');
+refused([ @join, "--cluster=nowhere:" ], 2, qr/"nowhere:" is not valid: the port is missing/, 'no address');
 refused([ @join, @from1, '--bindir=/nowhere' ], 5, qr/could not execute the PostgreSQL server/, 'no server here');
 refused([ 'join', '-D', '/proc/new', "--listen-address=127.0.0.1:$repl6", '-U', $me, @from1 ], 5, qr/room|writable/, 'a place that cannot be written');
 refused([ 'join', "--listen-address=127.0.0.1:$repl6", @from1 ], 2, qr/needs --pgdata/, 'no directory');

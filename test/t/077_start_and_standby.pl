@@ -75,7 +75,7 @@ $c->wait_synced(1);
 pass('with an address for the others it starts');
 
 # ---- settings that say who and where it is: a default would be somebody else, elsewhere ----
-for my $wrong ("listen_address = '10.0.0.1'", "cluster_address = '10.0.0.1:5701'", "node_name = ''", "database = ''")
+for my $wrong ("listen_address = '127.0.0.1:'", "cluster_address = '::1:5701'", "node_name = ''", "database = ''")
 {
 	my $conf = $node->data_dir . '/postgresql.conf';
 	my $right = PostgreSQL::Test::Utils::slurp_file($conf);
@@ -83,7 +83,7 @@ for my $wrong ("listen_address = '10.0.0.1'", "cluster_address = '10.0.0.1:5701'
 	$node->stop if $node->{_pid};
 	$at = -s $node->logfile;
 	isnt($node->start(fail_ok => 1), 1, "mgrepl.$wrong is refused at the start");
-	like(PostgreSQL::Test::Utils::slurp_file($node->logfile, $at), qr/FATAL:.*invalid value for an mgrepl parameter: "/, '... and the log says so');
+	like(PostgreSQL::Test::Utils::slurp_file($node->logfile, $at), qr/FATAL:.*invalid value for parameter "mgrepl\.\w+": "/, '... and the log says so');
 	open my $f, '>', $conf or die $!;
 	print $f $right;
 	close $f or die $!;

@@ -11,6 +11,7 @@
 #include <cmocka.h>
 
 #include "core/address.h"
+#include "core/text.h"
 
 static void
 expect(const char *text, mg_address_use use, const char *trouble)
@@ -83,6 +84,43 @@ lists_are_taken_apart(void **state)
 	assert_string_equal(list, "a:1,b:2");
 	assert_null(mg_address_list("a:1", list, sizeof(list), &at, &len));
 	assert_string_equal(list, "a:1");
+	assert_null(mg_address_list("\xEF\xBB\xBF GCOMM://a, b:2;gcomm://[::1],,\r\n", list, sizeof(list), &at, &len));
+	assert_string_equal(list, "a:5701,b:2,[::1]:5701");
+}
+
+static void
+options_name_their_settings(void **state)
+{
+	char		advice[128];
+
+	(void) state;
+	assert_false(mg_address_options("gcomm://a:1?", true, advice, sizeof(advice)));
+	assert_true(mg_address_options("a?PC.Weight=2&mgrepl.segment=1", true, advice, sizeof(advice)));
+	assert_string_equal(advice, "Set mgrepl.weight instead of \"PC.Weight\". Set mgrepl.segment instead of \"mgrepl.segment\".");
+	assert_true(mg_address_options("a?gcache.size=1G", false, advice, sizeof(advice)));
+	assert_string_equal(advice, "Remove \"gcache.size\", which has no matching setting.");
+	assert_true(mg_address_options("a?x=1&y=2", true, advice, 8));
+	assert_string_equal(advice, "Remove ");
+}
+
+static void
+names_become_utf8(void **state)
+{
+	static const char *const malformed[] = {"\xF6", "\x80", "\xC0\xAF", "\xE0\x80\xAF", "\xED\xA0\x80", "\xF4\x90\x80\x80", "\xE2\x82"};
+	char		name[16];
+
+	(void) state;
+	assert_true(mg_text_is_utf8("k\xC3\xB6ln \xE2\x82\xAC \xF0\x9F\x90\x98"));
+	for (size_t i = 0; i < sizeof(malformed) / sizeof(malformed[0]); i++)
+	{
+		assert_false(mg_text_is_utf8(malformed[i]));
+		mg_text_to_utf8(malformed[i], name, sizeof(name));
+		assert_true(mg_text_is_utf8(name));
+	}
+	mg_text_to_utf8("k\xF6ln", name, sizeof(name));
+	assert_string_equal(name, "k\xC3\xB6ln");
+	mg_text_to_utf8("k\xF6ln", name, 3);
+	assert_string_equal(name, "k");
 }
 
 static void
@@ -96,11 +134,11 @@ wrong_lists_are_refused_at_their_place(void **state)
 	}			cases[] = {
 		{"gcomm://", "contains no address", ""},
 		{"gcomm://?x=y", "contains no address", ""},
-		{"a:1,,b:2", "it is empty", ""},
-		{"a:1,", "it is empty", ""},
-		{"a:1,b", "the port is missing", "b"},
+		{" , ", "contains no address", ""},
+		{"a:1,5701", "the host is missing", "5701"},
+		{"a:1,b:", "the port is missing", "b:"},
 		{"gcomm://a:1,*:2", "others can connect to", "*:2"},
-		{"http://a:1", "in brackets", "http://a:1"},
+		{"http://a:1", "can begin only with", "http://a:1"},
 	};
 	char		list[64];
 	char		many[MG_MEMBERS_MAX * 4 + 8] = "a:1";
@@ -118,7 +156,7 @@ wrong_lists_are_refused_at_their_place(void **state)
 	}
 	for (int i = 0; i < MG_MEMBERS_MAX; i++)
 		strcat(many, ",a:1");
-	assert_string_equal(mg_address_list(many, many, 8, &at, &len), "the list is too long");
+	assert_string_equal(mg_address_list(many, list, 8, &at, &len), "the list is too long");
 	{
 		char		to[sizeof(many)];
 
@@ -156,6 +194,8 @@ main(void)
 		cmocka_unit_test(what_is_wrong_is_said),
 		cmocka_unit_test(only_the_given_bytes_count),
 		cmocka_unit_test(lists_are_taken_apart),
+		cmocka_unit_test(options_name_their_settings),
+		cmocka_unit_test(names_become_utf8),
 		cmocka_unit_test(wrong_lists_are_refused_at_their_place),
 		cmocka_unit_test(host_and_port_are_cut_apart),
 	};

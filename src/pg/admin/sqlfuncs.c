@@ -32,6 +32,7 @@
 #include "utils/guc.h"
 #include "utils/timestamp.h"
 
+#include "core/address.h"
 #include "core/wire.h"
 #include "host/os/build_id.h"
 #include "pg/admin/own_key.h"
@@ -258,6 +259,7 @@ mgrepl_bootstrap(PG_FUNCTION_ARGS)
 	command_prepare("mgrepl.bootstrap()");
 	if (!mgrepl_clustered())
 	{
+		mgrepl_guc_require_cluster_name();
 		refuse_old_prepared();
 		mgrepl_commit_wait_for_outsiders();
 		mgrepl_ddl_require_none_on_temporary();
@@ -268,37 +270,26 @@ mgrepl_bootstrap(PG_FUNCTION_ARGS)
 	return gtid_datum(fcinfo);
 }
 
-/* "gcomm://a,b?option" or "a,b" -> "a,b"; ERROR if it is not a list of addresses. */
+/* "gcomm://a, b:2" -> "a:5701,b:2"; ERROR if it is not a list of addresses. */
 static char *
 address_list(char *address)
 {
-	char	   *list;
-	int			n;
-
-	if (address[0] != '\0' && strstr(address, "://") == NULL)
-		address = psprintf("gcomm://%s", address);
+	char	   *list = palloc(MG_ADDRESS_LIST_BYTES);
 
 	GUC_check_errmsg_string = NULL;
 	GUC_check_errdetail_string = NULL;
 	GUC_check_errhint_string = NULL;
-	if (!mgrepl_guc_check_cluster_address(address, &n))
+	if (!mgrepl_guc_check_cluster_address(address, list))
 		ereport(ERROR,
 				(errcode(ERRCODE_INVALID_PARAMETER_VALUE),
 				 errmsg("invalid cluster address \"%s\"", address),
 				 GUC_check_errdetail_string ? errdetail_internal("%s", GUC_check_errdetail_string) : 0,
 				 GUC_check_errhint_string ? errhint("%s", GUC_check_errhint_string) : 0));
-	if (n == 0)
+	if (list[0] == '\0')
 		ereport(ERROR,
 				(errcode(ERRCODE_INVALID_PARAMETER_VALUE),
 				 errmsg("there is no address to join"),
 				 errhint("Set mgrepl.cluster_address, or specify a member's address: SELECT mgrepl.join('host:port').")));
-
-	/* What follows the scheme, up to the options: that is what the provider takes. */
-	list = strstr(address, "://") + 3;
-	if (list[strcspn(list, "?")] != '\0')
-		ereport(WARNING,
-				(errmsg("options in the cluster address are ignored in this version")));
-	list[strcspn(list, "?")] = '\0';
 	return list;
 }
 
@@ -346,9 +337,12 @@ join(PG_FUNCTION_ARGS)
 	char	   *list;
 
 	command_prepare("mgrepl.join()");
+	if (!mgrepl_clustered())
+		mgrepl_guc_check_own_address(ERROR);
 	list = where_to(PG_ARGISNULL(0) ? pstrdup(mgrepl_cluster_address) : text_to_cstring(PG_GETARG_TEXT_PP(0)));
 	if (mgrepl_clustered())
 		require_capture();
+	mgrepl_guc_check_hosts(list);
 	command_run(MG_COMMAND_JOIN, list);
 	if (!mgrepl_node_takes_work())
 		PG_RETURN_NULL();		/* a copy is on its way: the position is that of the data which it replaces */

@@ -427,6 +427,15 @@ MgCopyDefault(CopyFromState copy, int column)
 #endif
 }
 
+/* The allocator of the values that a check hook replaces. */
+#if PG_VERSION_NUM >= 160000
+#define MgGucStrdup(value)	guc_strdup(LOG, value)
+#define MgGucFree(value)	guc_free(value)
+#else
+#define MgGucStrdup(value)	strdup(value)
+#define MgGucFree(value)	free(value)
+#endif
+
 /* The setting that says how many replication origins can have a position. */
 #if PG_VERSION_NUM >= 180000
 #define MG_ORIGINS_SETTING "max_active_replication_origins"

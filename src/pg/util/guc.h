@@ -114,9 +114,18 @@ typedef void (*MgGucOverride) (const char *name, int value);
 extern void mgrepl_guc_define(MgGucOverride override);
 
 /*
- * Checks the syntax of a cluster address and counts its addresses; false
+ * Converts a cluster address to "host:port,host:port", in MG_ADDRESS_LIST_BYTES; false
  * leaves the reason in GUC_check_errdetail and GUC_check_errhint.
  */
-extern bool mgrepl_guc_check_cluster_address(const char *text, int *n);
+extern bool mgrepl_guc_check_cluster_address(const char *text, char *list);
+
+/* Warns of each host in such a list that does not resolve; ERROR if none does.  Blocks like libpq. */
+extern void mgrepl_guc_check_hosts(const char *list);
+
+/* Reports at this level if the node would advertise a wildcard address. */
+extern void mgrepl_guc_check_own_address(int elevel);
+
+/* ERROR if mgrepl.cluster_name cannot be the name of a new cluster. */
+extern void mgrepl_guc_require_cluster_name(void);
 
 #endif							/* MGREPL_GUC_H */
