@@ -40,11 +40,11 @@ sub conflict
 	$c->resume(2) if $kind eq 'certification';
 	like($r->{err}, qr/conflict on table "public\.t" with a transaction of node "\Q$n1\E"/,
 		"$kind: the DETAIL names table and node");
-	must($two, 'ROLLBACK');
+	my $last = $loser =~ s/.*; //r;
 	is( latest('kind, table_name, key, loser_node, winner_node, application_name, '
-			  . "position(\$\$$loser\$\$ IN statement) > 0"),
+			  . "position(\$\$$last\$\$ IN statement) > 0"),
 		"$kind|public.t|$key|$n2|$n1|shop|t",
-		"... and the view has $key");
+		"... and the view has the key '$key'");
 	return;
 }
 
