@@ -58,6 +58,7 @@
 #include "pg/commit/commit.h"
 #include "pg/commit/mark.h"
 #include "pg/conflict/beside_prepared.h"
+#include "pg/conflict/conflict_log.h"
 #include "pg/node/counters.h"
 #include "pg/node/order.h"
 #include "pg/node/shmem.h"
@@ -181,6 +182,7 @@ apply_group(const MgOrderEntry *group, int n)
 			wait_for_dependency(group[i].depends);
 		if (group[i].empty)
 			continue;
+		mgrepl_conflict_note_applying(group[i].seqno);
 		open_entry(&group[i], &ws);
 		prepares = (ws.header.flags & MG_WS_PREPARE) != 0;
 		alone = mgrepl_mark_is(&ws) || prepares || (ws.header.flags & MG_WS_STATEMENT) != 0;

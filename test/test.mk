@@ -23,7 +23,7 @@
 #   make bench-transfer              nodes that come and go: catching up, copying
 #   make bench-sql                   what statements hold up, what numbers and row locks cost
 
-.PHONY: deps demo demo-stop test test-long test-slow-nodes soak test-versions test-upgrade test-asserts check-postgres check-apps check-random deb dist test-packages test-bare bench bench-group bench-transfer bench-sql lint
+.PHONY: deps demo demo-stop test test-long test-slow-nodes soak test-versions test-upgrade test-asserts check-postgres check-apps check-random deb dist test-packages test-container test-bare bench bench-group bench-transfer bench-sql lint
 
 deps:
 	@bash test/deps test
@@ -76,6 +76,9 @@ dist:
 
 test-packages:
 	@bash test/packages
+
+test-container:
+	@PG_CONFIG=$(PG_CONFIG) bash test/container
 
 test-bare:
 	@bash test/bare

@@ -16,6 +16,7 @@
 #include "host/log/aside.h"
 #include "host/log/home.h"
 #include "host/os/statefile.h"
+#include "pg/conflict/conflict_log.h"
 #include "pg/node/counters.h"
 #include "pg/node/order.h"
 #include "pg/node/position.h"
@@ -77,6 +78,7 @@ add_pending(const mg_effect *e)
 	entry->depends = e->depends;
 	entry->epoch = e->epoch;
 	entry->origin = e->member;
+	mgrepl_conflict_note_origin(e->seqno, e->member);
 	entry->owner = -1;
 	entry->kind = e->kind == MG_DELIVER_LOCAL ? MG_ORDER_LOCAL :
 		e->kind == MG_DELIVER_REMOTE ? MG_ORDER_REMOTE : MG_ORDER_SKIP;
@@ -467,6 +469,7 @@ mgrepl_provider_on_effect(void *arg, const mg_effect *e, const char *text, const
 			slot->verdict = e->verdict;
 			slot->seqno = e->seqno;
 			slot->against = e->against;
+			mgrepl_conflict_note_key(e->slot, e->about);
 			slot->verdict_us = mgrepl_me.now;
 			mgrepl_provider_slot_finish(e->slot, e->verdict == MG_VERDICT_PASS ? MG_TRX_PASS : MG_TRX_FAIL);
 			break;

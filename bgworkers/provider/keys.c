@@ -12,6 +12,8 @@
  */
 #include "postgres.h"
 
+#include <sys/stat.h>
+
 #include "utils/memutils.h"
 
 #include "bgworkers/provider/provider_int.h"
@@ -55,10 +57,15 @@ mgrepl_provider_read_keys(mg_credentials *credentials)
 	char		reason[MG_REASON_BYTES_MAX];
 	uint8_t		key[MG_KEY_BYTES];
 	mg_status	status;
+	struct stat st;
 
 	while (!mgrepl_own_key_provide())
 		mgrepl_provider_wait_for_remedy("could not generate a node key: ", strerror(errno),
 										"The node does not accept connections without a key. Free space on the disk that holds the data directory, or set mgrepl.key_file.");
+
+	/* Kubernetes (fsGroup) gives the group access to all files each time it mounts a volume. */
+	if (stat(MGREPL_OWN_KEY_FILE, &st) == 0 && (st.st_mode & S_IRWXG) != 0 && (st.st_mode & S_IRWXO) == 0)
+		(void) chmod(MGREPL_OWN_KEY_FILE, S_IRUSR | S_IWUSR);	/* a failure is reported below */
 	while (strcmp(mgrepl_key_file, MGREPL_NO_KEYS) == 0 && mgrepl_peers_file[0] != '\0')
 		mgrepl_provider_wait_for_remedy("mgrepl.key_file is \"" MGREPL_NO_KEYS "\", ", "and mgrepl.peers_file requires the nodes to have keys",
 										"Set mgrepl.key_file to this node's secret key and restart the server. To run without keys, remove the mgrepl.peers_file setting.");

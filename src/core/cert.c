@@ -39,6 +39,7 @@
 
 #include <string.h>
 
+#include "core/cert_key.h"
 #include "core/keytable.h"
 
 #define CHUNK_WORDS			8192	/* 64 KiB */
@@ -531,6 +532,22 @@ probe(const mg_cert *cert, mg_member_id origin, mg_key key, mg_seqno *any, mg_se
 			if (run->origin != origin)
 				*foreign = run->seqno;
 		}
+}
+
+mg_key
+mg_cert_conflicting_key(const mg_cert *cert, mg_member_id origin, const mg_writeset *ws, mg_seqno against)
+{
+	for (uint32_t i = 0; against != 0 && i < ws->header.n_keys && i < MG_CERT_EXPLAINED_KEYS_MAX; i++)
+	{
+		mg_key		key = mg_writeset_key(ws, i);
+		mg_seqno	any = 0;
+		mg_seqno	foreign = 0;
+
+		probe(cert, origin, key, &any, &foreign);
+		if (any == against || foreign == against || reserved_against(cert, origin, key) == against)
+			return key;
+	}
+	return 0;
 }
 
 bool

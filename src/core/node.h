@@ -231,7 +231,8 @@ typedef enum mg_effect_type
 								 * an offset on: one piece of at most so many, and no further entry */
 	MG_FX_DELIVER,				/* seqno, epoch, kind, slot, depends, member (origin), verdict, against;
 								 * OUTCOME: about, aside, lost, why */
-	MG_FX_VERDICT,				/* slot, verdict, seqno, against: a reservation or a loser of this node */
+	MG_FX_VERDICT,				/* slot, verdict, seqno, against, about (the conflicting key, or 0): a
+								 * reservation or a loser of this node */
 	MG_FX_UNKNOWN,				/* slot: the outcome will not be known here */
 	MG_FX_REFUSED,				/* slot, unsent, text, member (the cause, or 0): not sent, nothing happened */
 	MG_FX_SHOWN,				/* slot: the others are ready for this draft.  Answer with SUBMIT_GO, or

@@ -16,6 +16,7 @@
  * else goes on.  That it is agreed was decided when the first step began.  Where
  * the steps end decides nothing.
  */
+#include "core/cert_key.h"
 #include "core/group/group.h"
 
 #include <stdio.h>
@@ -355,6 +356,7 @@ deliver_writeset(mg_node *node, mg_entry *e, mg_work *work)
 			fx->verdict = result.verdict;
 			fx->seqno = e->seqno;
 			fx->against = result.against;
+			fx->about = mg_cert_conflicting_key(node->cert, e->h.origin, ws, result.against);
 		}
 		fx = mg_fx_add(node, MG_FX_DELIVER);
 		fx->kind = MG_DELIVER_SKIP;

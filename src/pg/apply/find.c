@@ -39,6 +39,7 @@
 #include "pg/commit/prepared.h"
 #include "pg/conflict/beside_prepared.h"
 #include "pg/conflict/bfabort.h"
+#include "pg/conflict/conflict_log.h"
 #include "pg/node/order.h"
 #include "pg/writeset/in_trial.h"
 
@@ -228,6 +229,7 @@ mgrepl_lock_row(Relation rel, ItemPointerData tid, TupleTableSlot *scratch,
 
 		if (result != TM_WouldBlock)
 			return mgrepl_lock_result(result);
+		mgrepl_conflict_describe_row(&mgrepl_conflict_obstacle, rel, tid, InvalidOid);
 		switch (clear_row_holders(rel, &tid, mode, seqno))
 		{
 			case HOLDERS_NONE:

@@ -46,6 +46,7 @@
 #include "pg/catalog/index_state.h"
 #include "pg/commit/prepared.h"
 #include "pg/conflict/bfabort.h"
+#include "pg/conflict/conflict_log.h"
 #include "pg/ddl/concurrent/index.h"
 #include "pg/node/error.h"
 #include "pg/util/compat.h"
@@ -251,6 +252,7 @@ clear_holders(MgOpenTable *t, MgOpenIndex *index, const ItemPointerData *tid,
 			CHECK_FOR_INTERRUPTS();
 			if (!TransactionIdIsValid(xid) || ItemPointerEquals(&own, &t->lock_slot->tts_tid) || mgrepl_prepared_is(xid))
 				continue;
+			mgrepl_conflict_describe_row(&mgrepl_conflict_obstacle, t->rel, t->lock_slot->tts_tid, RelationGetRelid(index->rel));
 			(void) mgrepl_bfabort_xid(xid, seqno);
 			wait_for = xid;
 			wait_tid = t->lock_slot->tts_tid;

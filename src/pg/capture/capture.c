@@ -53,6 +53,7 @@
 #include "pg/capture/taken_back.h"
 #include "pg/catalog/ddl_text.h"
 #include "pg/catalog/local_objects.h"
+#include "pg/conflict/conflict_log.h"
 #include "pg/node/error.h"
 #include "pg/node/shmem.h"
 #include "pg/nontable/large_object.h"
@@ -635,6 +636,7 @@ mgrepl_capture_row(PG_FUNCTION_ARGS)
 		mgrepl_ddl_script_trigger_writes(RelationGetRelid(rel));
 
 	info = announced(rel);
+	mgrepl_conflict_note_write(info->relid, info->schema, info->name);
 	if (!TRIGGER_FIRED_BY_DELETE(data->tg_event))
 		check_pending(info, rel, TRIGGER_FIRED_BY_INSERT(data->tg_event) ? data->tg_trigslot : data->tg_newslot);
 	if (TRIGGER_FIRED_BY_INSERT(data->tg_event))

@@ -212,6 +212,19 @@ is_row(mg_event_type type)
 	return type == MG_EVENT_INSERT || type == MG_EVENT_UPDATE || type == MG_EVENT_DELETE;
 }
 
+void
+mgrepl_capture_visit_rows(MgVisitRow visit, void *arg)
+{
+	MgWindow	window = {0};
+	MgRecord	record;
+
+	for (uint64 offset = 0; next_record(&window, &offset, &record);)
+		if (is_row(record.type) &&
+			((record.type != MG_EVENT_INSERT && !visit(arg, record.table - 1, &record.old)) ||
+			 (record.type != MG_EVENT_DELETE && !visit(arg, record.table - 1, &record.new))))
+			return;
+}
+
 /* In which segment the row goes out that has arrived in this one. */
 static inline uint32
 segment_of(const MgRecord *record, uint32 arrived)

@@ -19,6 +19,11 @@ extern uint64 mgrepl_capture_close(void);
  */
 extern void mgrepl_capture_wait_reserved(void);
 
+/* Calls visit() for each changed row version, until it returns false.  "table" counts from 0. */
+struct ItemPointerData;
+typedef bool (*MgVisitRow) (void *arg, uint32 table, struct ItemPointerData *tid);
+extern void mgrepl_capture_visit_rows(MgVisitRow visit, void *arg);
+
 /*
  * Writes the closed writeset with these header fields: into `to` (total_len
  * bytes), or with to == NULL into the file `path` (created, not synced).

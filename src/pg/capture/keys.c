@@ -966,6 +966,44 @@ mgrepl_keys_row(const MgRelKeys *keys, TupleTableSlot *row, mg_key_strength stre
 		mg_key_make(hash, strength) : 0;
 }
 
+static int
+match_columns(const MgKeyColumn *columns, int n, uint64 seed, TupleTableSlot *row, uint64 wanted, AttrNumber *attnums)
+{
+	uint64		hash;
+
+	(void) columns_hash(columns, n, seed, true, row, &hash);
+	if (mg_key_get_hash(hash) != wanted)
+		return -1;
+	for (int i = 0; i < n && attnums != NULL; i++)
+		attnums[i] = columns[i].attnum;
+	return attnums != NULL ? n : 0;
+}
+
+int
+mgrepl_keys_find(const MgRelKeys *keys, TupleTableSlot *row, uint64 hash, AttrNumber *attnums, bool *unsure)
+{
+	int			n = -1;
+
+	*unsure |= keys->calls_users;
+	if (keys->calls_users)
+		return -1;
+	slot_getsomeattrs(row, keys->attnum_max);
+	for (const MgIndexKey *key = keys->indexes; key < keys->indexes + keys->n_indexes && n < 0; key++)
+	{
+		if (mg_key_get_hash(whole_hash(key->seed)) == hash)
+			return 0;
+		*unsure |= key->evaluated != NULL;
+		if (!key->whole && key->evaluated == NULL)
+			n = match_columns(key->columns, key->n_columns, key->seed, row, hash, attnums);
+	}
+	for (const MgForeignKey *key = keys->foreign; key < keys->foreign + keys->n_foreign && n < 0; key++)
+		if (!key->whole)
+			n = match_columns(key->columns, key->n_columns, key->seed, row, hash, attnums);
+	if (n < 0 && keys->identity < 0)
+		n = match_columns(keys->row_columns, keys->n_row_columns, keys->row_seed, row, hash, NULL);
+	return n;
+}
+
 /* ---- keys to lock ---- */
 
 uint64

@@ -75,6 +75,12 @@ extern bool mgrepl_keys_lock(MgRelKeys *keys, TupleTableSlot *row, uint64 number
  */
 extern mg_key mgrepl_keys_row(const MgRelKeys *keys, TupleTableSlot *row, mg_key_strength strength);
 
+/*
+ * Finds the key of this row that has the hash.  Returns the number of its columns, which may be 0,
+ * or -1 if there is none.  Sets *unsure if it left out a key that needs a user's function.
+ */
+extern int	mgrepl_keys_find(const MgRelKeys *keys, TupleTableSlot *row, uint64 hash, AttrNumber *attnums, bool *unsure);
+
 /* The hash of the table's own key */
 extern uint64 mgrepl_keys_table(const MgRelKeys *keys);
 

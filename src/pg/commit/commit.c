@@ -42,6 +42,7 @@
 #include "core/writeset.h"
 #include "pg/capture/capture.h"
 #include "pg/capture/emit.h"
+#include "pg/capture/explain.h"
 #include "pg/capture/plain.h"
 #include "pg/capture/taken_back.h"
 #include "pg/commit/commit.h"
@@ -98,8 +99,8 @@ static uint64 applier_last = 0;
 static bool applier_statements = false;
 static XLogRecPtr own_end = InvalidXLogRecPtr;	/* committed here, with something that no log has; its client waits for the flush */
 
-static const MgFate commits = {"committed", "The transaction was rolled back in this session; the cluster may still commit it."};
-static const MgFate prepares = {"prepared", "The transaction was rolled back in this session; the cluster may still prepare it."};
+static const MgFate commits = {"committed", "The transaction was rolled back in this session; the cluster may still commit it.", mgrepl_capture_explain};
+static const MgFate prepares = {"prepared", "The transaction was rolled back in this session; the cluster may still prepare it.", mgrepl_capture_explain};
 static bool interrupts_held = false;
 static int	saved_synchronous_commit;
 static int64 turn_us;

@@ -63,6 +63,7 @@
 
 #include "pg/conflict/bfabort.h"
 #include "pg/conflict/block_end.h"
+#include "pg/conflict/conflict_log.h"
 #include "pg/conflict/maintain.h"
 #include "pg/conflict/make_way.h"
 #include "pg/conflict/readers.h"
@@ -362,6 +363,7 @@ doom(int procno, LocalTransactionId lxid, mg_seqno seqno)
 		return;
 	if (!ask_now(procno, mark, &asked_us))
 		return;
+	mgrepl_conflict_blame(procno, lxid, seqno, asker_pid, &mgrepl_conflict_obstacle);
 	signo = signal_for(proc, asked_us, doomed_for_us(slot, mark));
 
 	/* Nothing between these two may sleep or fail: the victim may be waiting. */
@@ -586,6 +588,9 @@ clear_lock(const BlockedProcsData *data, const BlockedProcData *blocked, mg_seqn
 	}
 	if (own == NULL || is_short_lock(&own->locktag))
 		return 0;
+	memset(&mgrepl_conflict_obstacle, 0, sizeof(mgrepl_conflict_obstacle));
+	if (own->locktag.locktag_type == LOCKTAG_RELATION || own->locktag.locktag_type == LOCKTAG_TUPLE)
+		mgrepl_conflict_obstacle.relid = own->locktag.locktag_field2;
 	conflicts = GetLockTagsMethodTable(&own->locktag)->conflictTab[own->waitLockMode];
 
 	for (int i = 0; i < blocked->num_locks; i++)
@@ -626,6 +631,7 @@ mgrepl_bfabort_resolve(int applier_pid, mg_seqno seqno)
 		n += clear_lock(data, &data->procs[i], seqno);
 	}
 	asker_pid = outer;
+	memset(&mgrepl_conflict_obstacle, 0, sizeof(mgrepl_conflict_obstacle));
 	return n;
 }
 
@@ -679,9 +685,7 @@ lost_detail(uint64 to)
 		return pstrdup("mgrepl.activity shows what this node is waiting for. The transaction can be run on another node in the meantime.");
 	if (to == MG_BEHIND_PREPARED)
 		return pstrdup("This transaction was waiting, directly or indirectly, for a lock held by the prepared transaction. That transaction has executed DDL and cannot finish concurrently with TRUNCATE or other DDL.");
-	if (to == MG_AHEAD_SEQNO || to == MG_STOOD_STILL)
-		return NULL;
-	return psprintf("The conflicting transaction has seqno %llu.", (unsigned long long) to);
+	return to == MG_STOOD_STILL ? NULL : mgrepl_conflict_abort_detail();
 }
 
 static void
@@ -788,6 +792,7 @@ mgrepl_bfabort_xact_end(bool is_commit)
 	if (word != 0 && !is_commit && own_fate && MyBackendType != B_AUTOVAC_WORKER)
 	{
 		mgrepl_count(MG_COUNTER_LOCAL_BF_ABORTS, 1);
+		mgrepl_conflict_record_abort((LocalTransactionId) word);
 		block_lost = IsTransactionBlock();
 		block_lost_to = pg_atomic_read_u64(&slot->doomed_by);
 		if (!told && SPI_inside_nonatomic_context())

@@ -25,6 +25,7 @@
 
 #include "core/wire.h"
 #include "pg/conflict/bfabort.h"
+#include "pg/conflict/conflict_log.h"
 #include "pg/conflict/make_way.h"
 #include "pg/conflict/trials.h"
 #include "pg/node/ahead.h"
@@ -329,19 +330,25 @@ lost_certification(MgSlot *slot)
 {
 	mg_verdict	verdict = slot->verdict;
 	uint64		against = slot->against;
+	MgConflictSubject subject = {0};
+	const char *detail = "The transaction is older than the certification index (too old).";
 
+	if (verdict != MG_VERDICT_TOO_OLD && fate != NULL && fate->explain != NULL)
+		fate->explain(mgrepl_conflict_key(), &subject);
+	if (verdict != MG_VERDICT_TOO_OLD)
+		detail = mgrepl_conflict_record_failure(against, &subject);
 	(void) mgrepl_slot_shift(slot, MG_TRX_END);
 	mgrepl_count(MG_COUNTER_LOCAL_CERT_FAILURES, 1);
 	if (verdict == MG_VERDICT_RESERVED)
 		ereport(ERROR,
 				(errcode(ERRCODE_T_R_SERIALIZATION_FAILURE),
 				 errmsg("could not serialize access: another node is changing the definition of an object that this transaction used"),
+				 errdetail("%s", detail),
 				 errhint("Retry the transaction.")));
 	ereport(ERROR,
 			(errcode(ERRCODE_T_R_SERIALIZATION_FAILURE),
 			 errmsg("could not serialize access due to a concurrent transaction on another node"),
-			 errdetail("Certification found a conflict with seqno %llu (%s).",
-					   (unsigned long long) against, mg_verdict_name(verdict)),
+			 errdetail("%s", detail),
 			 errhint("Retry the transaction.")));
 }
 

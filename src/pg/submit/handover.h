@@ -14,11 +14,14 @@
 #include "core/writeset.h"
 #include "pg/node/shmem.h"
 
+struct MgConflictSubject;
+
 /* What the cluster does with it, for a client that does not wait for that. */
 typedef struct MgFate
 {
 	const char *done;
 	const char *open;
+	void		(*explain) (uint64 key, struct MgConflictSubject *subject); /* of a failure; may be NULL */
 } MgFate;
 
 /* What becomes of a session whose writeset certification has decided against. */
