@@ -1,8 +1,9 @@
 /*
  * cli/doctor.c - finds what is set up so that it will hurt one day.
  *
- * The nodes tell most of it themselves (the view mgrepl.advice).  What only somebody
- * outside of them can see is tried here: whether their addresses are reached.
+ * The nodes report most of it themselves, in mgrepl.member_health and mgrepl.advice.  This
+ * program also tests whether their addresses are reachable, and has each node test the
+ * credentials that it would use for a state transfer.
  */
 #include "cli/cli.h"
 
@@ -155,7 +156,9 @@ tell_setting(const char *node, const char *state, const char *reason)
 		{"mgrepl.key_file is ", "nodes with keys and nodes without keys cannot communicate",
 			"Set mgrepl.key_file to its previous value, or remove the setting if the node generated its own key, and restart the server."},
 		{"mgrepl.node_address is ", "members connect to a node at the address that it advertises",
-			"If the members cannot reach that address, correct mgrepl.node_address and restart the server. Otherwise start the missing members."}
+			"If the members cannot reach that address, correct mgrepl.node_address and restart the server. Otherwise start the missing members."},
+		{"; last state transfer: ", "the node cannot join without a copy of a member's data",
+			"Correct the cause. A former member tries again by itself; on a new node, call mgrepl.join() again."}
 	};
 	char		finding[CLI_TEXT_MAX];
 
@@ -310,9 +313,11 @@ tell_unless_joined(PGconn *conn)
 
 /* What the nodes tell of themselves, asked through the one that is reached. */
 static bool
-take_advice(PGconn *conn)
+take_advice(PGconn *conn, bool has_health)
 {
-	static const char sql[] = "SELECT node, finding, why, remedy FROM mgrepl.advice ORDER BY node, finding";
+	const char *sql = !has_health ? "SELECT node, finding, why, remedy FROM mgrepl.advice ORDER BY node, finding" :
+		"SELECT node, finding, why, remedy FROM mgrepl.advice WHERE finding <> 'it is admitted but is not a member'"
+		" OR node NOT IN (SELECT name FROM mgrepl.member_health) ORDER BY node, finding";	/* tell_sick_members() has those */
 	PGresult   *advice = PQexec(conn, sql);
 	bool		good = PQresultStatus(advice) == PGRES_TUPLES_OK;
 
@@ -330,6 +335,77 @@ take_advice(PGconn *conn)
 	return good;
 }
 
+/* Members that are absent or lag.  mgrepl.advice reports the silent ones. */
+static bool
+tell_sick_members(PGconn *conn)
+{
+	PGresult   *rows = cli_query(conn,
+								 "SELECT name, absent_since IS NULL, CASE condition"
+								 " WHEN 'lagging' THEN pg_catalog.format('it lags by %s writesets, %s s', behind, behind_seconds::bigint)"
+								 " WHEN 'evicted' THEN 'it was evicted at ' WHEN 'left' THEN 'it left the cluster at '"
+								 " ELSE 'it has been missing since ' END || coalesce(pg_catalog.date_trunc('second', absent_since)::text, '')"
+								 " FROM mgrepl.member_health WHERE condition = 'lagging' OR absent_since IS NOT NULL ORDER BY name", 0, NULL);
+
+	for (int i = 0; rows != NULL && i < PQntuples(rows); i++)
+		if (PQgetvalue(rows, i, 1)[0] == 't')
+			tell(PQgetvalue(rows, i, 0), PQgetvalue(rows, i, 2), "its clients read old data, and flow control can slow the commits of all nodes",
+				 "Check node_state_reason in mgrepl.status and mgrepl.activity on that node, and its disk and CPU load.");
+		else
+			tell(PQgetvalue(rows, i, 0), PQgetvalue(rows, i, 2), "the cluster tolerates fewer failures without it",
+				 "Start that node, or run mgreplctl status on it to see why it does not join. If it is permanently gone, run mgreplctl expel; "
+				 "if the nodes have no keys, run SELECT mgrepl.forget_member('NAME') on each member.");
+	PQclear(rows);
+	return rows != NULL;
+}
+
+/* Has one node connect to its possible donors.  Reports why that could not be tested, too. */
+static void
+try_donors_of(const char *node, PGconn *conn)
+{
+	PGresult   *rows = PQexec(conn, "SELECT donor, error, hint FROM mgrepl.check_donors() WHERE error IS NOT NULL ORDER BY donor");
+	char		finding[CLI_TEXT_MAX];
+
+	if (PQresultStatus(rows) != PGRES_TUPLES_OK)
+		cli_say("the state transfer credentials of %s were not tested; run mgreplctl doctor on that node", node);
+	for (int i = 0; i < PQntuples(rows); i++)
+	{
+		snprintf(finding, sizeof(finding), "a state transfer from %s would fail: %s", PQgetvalue(rows, i, 0), PQgetvalue(rows, i, 1));
+		tell(node, finding, "after a long absence or a divergence, the node needs a copy of another member's data", PQgetvalue(rows, i, 2));
+	}
+	PQclear(rows);
+}
+
+/* Returns NULL if the address is of no use from this machine. */
+static PGconn *
+connect_to_member(PGconn *conn, char *address)
+{
+	const char *host;
+	const char *port;
+
+	if (!mg_address_split(address, &host, &port) || (is_local(host) && !is_local(PQhost(conn))))
+		return NULL;
+	return cli_connect_alike(conn, host, port);
+}
+
+/* Each node has its own mgrepl.sst_conninfo and password file. */
+static bool
+try_donors(PGconn *conn)
+{
+	PGresult   *members = cli_query(conn, "SELECT name, sql_address, is_self FROM mgrepl.members WHERE role = 'data' ORDER BY id", 0, NULL);
+
+	for (int i = 0; members != NULL && i < PQntuples(members); i++)
+	{
+		bool		self = PQgetvalue(members, i, 2)[0] == 't';
+		PGconn	   *session = self ? conn : connect_to_member(conn, PQgetvalue(members, i, 1));
+
+		try_donors_of(PQgetvalue(members, i, 0), session);
+		if (!self)
+			PQfinish(session);
+	}
+	PQclear(members);
+	return members != NULL;
+}
+
 int
 cli_doctor(int argc, char **argv)
 {
@@ -339,6 +415,7 @@ cli_doctor(int argc, char **argv)
 	char		n_nodes[16] = "";
 	bool		good;
 	bool		out;
+	bool		has_health;
 	int			option;
 
 	while ((option = getopt_long(argc, argv, CLI_COMMON_SHORT, options, NULL)) != -1)
@@ -352,7 +429,9 @@ cli_doctor(int argc, char **argv)
 	conn = cli_connect(&target);
 	if (conn == NULL)
 		return CLI_NO_SERVER;
-	good = is_it_out(conn, &out) && compare_branches(conn, out) && (out || take_advice(conn)) &&
+	has_health = cli_has_health(conn);
+	good = is_it_out(conn, &out) && compare_branches(conn, out) && (!has_health || tell_sick_members(conn)) &&
+		(out || take_advice(conn, has_health)) && (out || !has_health || try_donors(conn)) &&
 		try_members(conn) && try_node_address(conn) && try_cluster_address(conn) &&
 		cli_value(conn, "SELECT greatest(count(*), 1) FROM mgrepl.members", NULL, n_nodes, sizeof(n_nodes));
 	PQfinish(conn);

@@ -1,7 +1,7 @@
 /*
  * cli/status.c - the state of a node and the members that it sees; and a running
  * transfer until it ends.  All of it is what the views mgrepl.status,
- * mgrepl.members and mgrepl.transfer_progress show.
+ * mgrepl.members, mgrepl.member_health and mgrepl.transfer_progress show.
  */
 #include "cli/cli.h"
 
@@ -39,15 +39,38 @@ print_table(PGresult *rows)
 	}
 }
 
+/* A query that has "h" for mgrepl.member_health.  The SQL objects of 1.2 and earlier lack that view. */
+static PGresult *
+query_with_health(PGconn *conn, const char *sql)
+{
+	char		whole[CLI_TEXT_MAX] = "";
+
+	(void) cli_append(whole, sizeof(whole), "WITH h AS (%s) %s",
+					  cli_has_health(conn) ? "TABLE mgrepl.member_health" :
+					  "SELECT name, address, role, NULL::text AS condition, NULL::bigint AS behind, NULL::float8 AS behind_seconds,"
+					  " NULL::timestamptz AS absent_since FROM mgrepl.members", sql);
+	return cli_query(conn, whole, 0, NULL);
+}
+
+bool
+cli_has_health(PGconn *conn)
+{
+	PGresult   *view = PQexec(conn, "SELECT WHERE pg_catalog.to_regclass('mgrepl.member_health') IS NOT NULL");
+	bool		found = PQntuples(view) == 1;
+
+	PQclear(view);
+	return found;
+}
+
 static bool
 print_json(PGconn *conn)
 {
-	PGresult   *rows = cli_query(conn,
+	PGresult   *rows = query_with_health(conn,
 								 "SELECT pg_catalog.jsonb_pretty(pg_catalog.jsonb_build_object("
 								 "'status', (SELECT pg_catalog.jsonb_object_agg(s.name, s.value) FROM mgrepl.status s),"
 								 "'members', (SELECT coalesce(pg_catalog.jsonb_agg(pg_catalog.to_jsonb(m) ORDER BY m.id), '[]') FROM mgrepl.members m),"
-								 "'transfers', (SELECT coalesce(pg_catalog.jsonb_agg(pg_catalog.to_jsonb(t)), '[]') FROM mgrepl.transfer_progress t)))",
-								 0, NULL);
+								 "'health', (SELECT coalesce(pg_catalog.jsonb_agg(pg_catalog.to_jsonb(h) ORDER BY h.name), '[]') FROM h),"
+								 "'transfers', (SELECT coalesce(pg_catalog.jsonb_agg(pg_catalog.to_jsonb(t)), '[]') FROM mgrepl.transfer_progress t)))");
 
 	if (rows != NULL)
 		puts(PQgetvalue(rows, 0, 0));
@@ -65,13 +88,17 @@ print_text(PGconn *conn)
 								   " (7, 'leader', 'leader'), (8, 'epoch', 'epoch'), (9, 'branch', 'branch')) AS v (n, label, name) ON s.name = v.name"
 								   " WHERE s.value IS NOT NULL ORDER BY v.n", 0, NULL);
 	PGresult   *members = status == NULL ? NULL :
-		cli_query(conn,
-				  "SELECT m.name || CASE WHEN m.is_self THEN ' *' ELSE '' END AS name, m.address,"
-				  " CASE WHEN m.is_leader THEN 'leader' WHEN m.role = 'data' THEN 'follower' ELSE m.role END AS role,"
-				  " CASE WHEN m.synced THEN 'yes' ELSE 'no' END AS synced, m.weight, m.segment,"
-				  " CASE WHEN m.role = 'data' THEN m.committed::text ELSE '' END AS committed,"
-				  " CASE WHEN m.is_self THEN '' ELSE m.silent_ms::text || ' ms' END AS silent"
-				  " FROM mgrepl.members m ORDER BY m.id", 0, NULL);
+		query_with_health(conn,
+						  "SELECT coalesce(m.name, h.name) || CASE WHEN m.is_self THEN ' *' ELSE '' END AS name,"
+						  " coalesce(m.address, h.address) AS address,"
+						  " CASE WHEN m.is_leader THEN 'leader' WHEN m.role = 'data' THEN 'follower' ELSE coalesce(m.role, h.role) END AS role,"
+						  " CASE WHEN m.synced THEN 'yes' ELSE 'no' END AS synced, m.weight, m.segment,"
+						  " CASE WHEN m.role = 'data' THEN m.committed::text ELSE '' END AS committed,"
+						  " CASE WHEN m.is_self THEN '' ELSE m.silent_ms::text || ' ms' END AS silent,"
+						  " CASE WHEN h.condition = 'ok' THEN 'ok' ELSE pg_catalog.upper(h.condition) END || CASE"
+						  "  WHEN h.condition = 'lagging' THEN pg_catalog.format(' by %s writesets, %s s', h.behind, h.behind_seconds::bigint)"
+						  "  ELSE coalesce(' since ' || pg_catalog.date_trunc('second', h.absent_since), '') END AS condition"
+						  " FROM mgrepl.members m FULL JOIN h ON h.name = m.name AND h.address = m.address ORDER BY m.id, h.name");
 
 	for (int r = 0; status != NULL && r < PQntuples(status); r++)
 		printf("%-8s %s\n", PQgetvalue(status, r, 0), PQgetvalue(status, r, 1));

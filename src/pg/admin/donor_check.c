@@ -1,0 +1,105 @@
+/*
+ * pg/admin/donor_check.c - mgrepl.check_donors(): tests whether this node could start a state
+ * transfer from each other member.
+ *
+ * It connects exactly as the joiner does, but does not call mgrepl.donate(), so no member changes
+ * its state.  Each connection attempt and query has the joiner's time limit.
+ */
+#include "postgres.h"
+
+#include <poll.h>
+
+#include "fmgr.h"
+#include "funcapi.h"
+#include "miscadmin.h"
+#include "storage/latch.h"
+#include "utils/builtins.h"
+
+#include "host/os/program.h"
+#include "pg/admin/health.h"
+#include "pg/node/error.h"
+#include "pg/sst/sst.h"
+#include "pg/util/compat.h"
+#include "pg/util/guc.h"
+#include "pg/util/waits.h"
+
+PG_FUNCTION_INFO_V1(mgrepl_check_donors);
+
+/* Returns false instead of raising an error, so that the caller closes its connection. */
+static bool
+wait_unless_canceled(int fd, short events, int ms)
+{
+	int			wanted = (events & POLLIN ? WL_SOCKET_READABLE : 0) |
+		(events & POLLOUT ? WL_SOCKET_WRITEABLE : 0);
+
+	if (!QueryCancelPending && !ProcDiePending)
+		(void) WaitLatchOrSocket(MyLatch, WL_LATCH_SET | WL_EXIT_ON_PM_DEATH | WL_TIMEOUT | wanted,
+								 fd, ms, MgWaitEvent(TRANSFER));
+	ResetLatch(MyLatch);
+	return !QueryCancelPending && !ProcDiePending;
+}
+
+static bool
+may_donate(PGconn *conn, mg_trouble *trouble)
+{
+	PGresult   *result = mg_donor_query(conn,
+										"SELECT rolsuper OR rolreplication FROM pg_catalog.pg_roles"
+										" WHERE rolname OPERATOR(pg_catalog.=) current_user",
+										NULL, "See the donor's server log.", trouble);
+	bool		good = result != NULL && PQgetvalue(result, 0, 0)[0] == 't';
+
+	if (result != NULL && !good)
+		(void) mg_trouble_is(trouble, "Grant it, or name another role in mgrepl.sst_conninfo.",
+							 "role \"%s\" lacks the REPLICATION attribute", PQuser(conn));
+	PQclear(result);
+	return good;
+}
+
+static bool
+check_donor(const char *sql_address, mg_trouble *trouble)
+{
+	PGconn	   *conn = mgrepl_sst_connect(sql_address, false, trouble);
+	bool		good = conn != NULL && may_donate(conn, trouble);
+
+	PQfinish(conn);
+	if (!good || strcmp(mgrepl_sst_method, MGREPL_SST_METHOD_BASEBACKUP) != 0)
+		return good;
+	conn = mgrepl_sst_connect(sql_address, true, trouble);
+	good = conn != NULL;
+	PQfinish(conn);
+	return good;
+}
+
+Datum
+mgrepl_check_donors(PG_FUNCTION_ARGS)
+{
+	ReturnSetInfo *rsinfo = (ReturnSetInfo *) fcinfo->resultinfo;
+	MgMemberHealth *rows;
+	int			n;
+
+	mgrepl_require_loaded();
+	InitMaterializedSRF(fcinfo, 0);
+	if (strcmp(mgrepl_sst_method, MGREPL_SST_METHOD_NONE) == 0)
+		return (Datum) 0;
+	rows = mgrepl_health_members(&n);
+	for (const MgMemberHealth *row = rows; row < rows + n; row++)
+	{
+		mg_wait_function previous = mg_wait;
+		mg_trouble	trouble = {0};
+		Datum		values[3];
+		bool		nulls[3] = {false};
+
+		if (row->member.self || row->member.role != MG_ROLE_DATA ||
+			(row->condition != MG_CONDITION_OK && row->condition != MG_CONDITION_LAGGING))
+			continue;
+		mg_wait = wait_unless_canceled;
+		nulls[1] = nulls[2] = check_donor(row->member.sql_address, &trouble);
+		mg_wait = previous;
+		CHECK_FOR_INTERRUPTS();
+		values[0] = CStringGetTextDatum(row->member.name);
+		values[1] = CStringGetTextDatum(trouble.error);
+		values[2] = CStringGetTextDatum(trouble.hint);
+		tuplestore_putvalues(rsinfo->setResult, rsinfo->setDesc, values, nulls);
+	}
+	return (Datum) 0;
+}

@@ -1,0 +1,45 @@
+
+-- The condition of members -----------------------------------------------------
+
+CREATE FUNCTION mgrepl.member_health_rows(OUT name text, OUT address text, OUT role text,
+    OUT condition text, OUT behind bigint, OUT behind_seconds double precision,
+    OUT absent_since timestamptz)
+RETURNS SETOF record
+LANGUAGE C VOLATILE PARALLEL UNSAFE
+AS 'MODULE_PATHNAME', 'mgrepl_member_health_rows';
+COMMENT ON FUNCTION mgrepl.member_health_rows() IS
+'internal: the rows of mgrepl.member_health';
+
+CREATE VIEW mgrepl.member_health AS
+    SELECT h.name, h.address, h.role, h.condition, h.behind, h.behind_seconds, h.absent_since
+    FROM mgrepl.member_health_rows() AS h;
+COMMENT ON VIEW mgrepl.member_health IS
+'condition of the members, and of former members that have not returned, as this node sees them';
+COMMENT ON COLUMN mgrepl.member_health.name IS 'name of the node';
+COMMENT ON COLUMN mgrepl.member_health.address IS 'its last known replication address';
+COMMENT ON COLUMN mgrepl.member_health.role IS 'data or arbitrator';
+COMMENT ON COLUMN mgrepl.member_health.condition IS
+'ok, joining, lagging or silent for a member; evicted, left or missing for a former member';
+COMMENT ON COLUMN mgrepl.member_health.behind IS
+'writesets that some member has and this one has not committed';
+COMMENT ON COLUMN mgrepl.member_health.behind_seconds IS 'age of the oldest of these writesets';
+COMMENT ON COLUMN mgrepl.member_health.absent_since IS
+'when this node noticed that the former member was gone';
+GRANT SELECT ON mgrepl.member_health TO PUBLIC;
+
+CREATE FUNCTION mgrepl.forget_member(name text) RETURNS boolean
+LANGUAGE C VOLATILE STRICT PARALLEL UNSAFE
+AS 'MODULE_PATHNAME', 'mgrepl_forget_member';
+REVOKE ALL ON FUNCTION mgrepl.forget_member(text) FROM PUBLIC;
+GRANT EXECUTE ON FUNCTION mgrepl.forget_member(text) TO mgrepl_admin;
+COMMENT ON FUNCTION mgrepl.forget_member(text) IS
+'removes a former member from mgrepl.member_health on this node; returns false if there is none of that name';
+
+CREATE FUNCTION mgrepl.check_donors(OUT donor text, OUT error text, OUT hint text)
+RETURNS SETOF record
+LANGUAGE C VOLATILE PARALLEL UNSAFE
+AS 'MODULE_PATHNAME', 'mgrepl_check_donors';
+REVOKE ALL ON FUNCTION mgrepl.check_donors() FROM PUBLIC;
+GRANT EXECUTE ON FUNCTION mgrepl.check_donors() TO pg_monitor, mgrepl_admin;
+COMMENT ON FUNCTION mgrepl.check_donors() IS
+'connects to each other member with mgrepl.sst_conninfo, as a state transfer would; error is null on success';
