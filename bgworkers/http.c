@@ -4,19 +4,24 @@
  * A process of its own: a client can hold up nothing of the cluster, and it answers
  * whatever state the node is in, since it connects to no database.  libmicrohttpd
  * runs without threads, in this process's loop, and waits in its latch.
+ *
+ * A load balancer's check must never wait for a free connection.  So when there are too many,
+ * the one that has gone longest without a complete request is closed.
  */
 #include "postgres.h"
 
 #include <netdb.h>
 #include <sys/socket.h>
 
-#include "access/xact.h"
+#include "lib/ilist.h"
 #include "miscadmin.h"
 #include "storage/ipc.h"
 #include "storage/latch.h"
+#include "utils/builtins.h"
 #include "utils/memutils.h"
 
 #include "bgworkers/http.h"
+#include "bgworkers/status_page.h"
 #include "bgworkers/worker.h"
 #include "pg/admin/metrics.h"
 #include "pg/node/shmem.h"
@@ -36,15 +41,66 @@ mgrepl_http_register(void)
 
 #include <microhttpd.h>
 
-/* bgworkers/page.html, which asks for /metrics each second. */
+/* bgworkers/page.html, which asks for /status.json. */
 static const char page[] =
 #include "build/page.h"
 ;
 
-#define CONNECTIONS_MAX		64
+#define CONNECTIONS_MAX		256
+#define CLOSING_MAX			64		/* shut down, but not yet released by libmicrohttpd */
 #define CONNECTION_BYTES	16384
 #define IDLE_S				10
-#define LOOK_MS				1000
+
+typedef struct Client
+{
+	dlist_node	link;
+	int			socket;			/* -1: shut down, and not in the list */
+} Client;
+
+static dlist_head clients = DLIST_STATIC_INIT(clients);	/* most recently used first */
+static int	n_clients = 0;
+
+static void
+unlist_client(Client *client)
+{
+	dlist_delete(&client->link);
+	client->socket = -1;
+	n_clients--;
+}
+
+static void
+on_connection(void *arg, struct MHD_Connection *connection, void **context, enum MHD_ConnectionNotificationCode what)
+{
+	Client	   *client = *context;
+
+	if (what != MHD_CONNECTION_NOTIFY_STARTED)
+	{
+		if (client->socket >= 0)
+			unlist_client(client);
+		pfree(client);
+		return;
+	}
+	if (n_clients == CONNECTIONS_MAX)
+	{
+		Client	   *oldest = dlist_tail_element(Client, link, &clients);
+
+		(void) shutdown(oldest->socket, SHUT_RDWR);
+		unlist_client(oldest);
+	}
+	*context = client = MemoryContextAlloc(TopMemoryContext, sizeof(Client));
+	client->socket = MHD_get_connection_info(connection, MHD_CONNECTION_INFO_CONNECTION_FD)->connect_fd;
+	dlist_push_head(&clients, &client->link);
+	n_clients++;
+}
+
+static void
+note_request(struct MHD_Connection *connection)
+{
+	Client	   *client = MHD_get_connection_info(connection, MHD_CONNECTION_INFO_SOCKET_CONTEXT)->socket_context;
+
+	if (client->socket >= 0)
+		dlist_move_head(&clients, &client->link);
+}
 
 static enum MHD_Result
 reply(struct MHD_Connection *connection, unsigned int status, const char *type, const char *text, size_t len)
@@ -56,6 +112,8 @@ reply(struct MHD_Connection *connection, unsigned int status, const char *type, 
 		return MHD_NO;
 	(void) MHD_add_response_header(response, MHD_HTTP_HEADER_CONTENT_TYPE, type);
 	(void) MHD_add_response_header(response, MHD_HTTP_HEADER_CACHE_CONTROL, "no-store");
+	if (status == MHD_HTTP_METHOD_NOT_ALLOWED)
+		(void) MHD_add_response_header(response, MHD_HTTP_HEADER_ALLOW, "GET, HEAD");
 	done = MHD_queue_response(connection, status, response);
 	MHD_destroy_response(response);
 	return done;
@@ -70,13 +128,22 @@ reply_text(struct MHD_Connection *connection, unsigned int status, const char *t
 static enum MHD_Result
 reply_health(struct MHD_Connection *connection, bool writes)
 {
-	bool		ok = mgrepl_metrics_serves(writes);
-	const char *why = ok ? "" : mgrepl_server_is_stopping() ? ": the server is shutting down" :
-		!mgrepl_metrics_serves(false) ? "" :
-		DefaultXactReadOnly ? ": default_transaction_read_only is on" : ": it cannot apply what other nodes have committed";
+	return reply_text(connection, mgrepl_metrics_serves(writes) ? MHD_HTTP_OK : MHD_HTTP_SERVICE_UNAVAILABLE,
+					  psprintf("%s\n", mgrepl_metrics_health_text(writes)));
+}
 
-	return reply_text(connection, ok ? MHD_HTTP_OK : MHD_HTTP_SERVICE_UNAVAILABLE,
-					  psprintf("%s%s\n", mgrepl_node_state_name(mgrepl_node_state_for_clients()), why));
+static enum MHD_Result
+reply_metrics(struct MHD_Connection *connection)
+{
+	const char *legacy = MHD_lookup_connection_value(connection, MHD_GET_ARGUMENT_KIND, "legacy");
+	bool		with_legacy = true;
+	StringInfoData text;
+
+	if (legacy != NULL && !parse_bool(legacy, &with_legacy))
+		return reply_text(connection, MHD_HTTP_BAD_REQUEST, "parameter \"legacy\" must be on or off\n");
+	initStringInfo(&text);
+	mgrepl_metrics_write(&text, with_legacy);
+	return reply(connection, MHD_HTTP_OK, "text/plain; version=0.0.4; charset=utf-8", text.data, (size_t) text.len);
 }
 
 static enum MHD_Result
@@ -95,17 +162,20 @@ answer(void *arg, struct MHD_Connection *connection, const char *path, const cha
 		*request = &seen;
 		return MHD_YES;
 	}
+	note_request(connection);
 	if (strcmp(path, "/health") == 0)
 		return reply_health(connection, true);
 	if (strcmp(path, "/health/read") == 0)
 		return reply_health(connection, false);
 	if (strcmp(path, "/") == 0)
 		return reply(connection, MHD_HTTP_OK, "text/html; charset=utf-8", page, strlen(page));
-	if (strcmp(path, "/metrics") != 0)
+	if (strcmp(path, "/metrics") == 0)
+		return reply_metrics(connection);
+	if (strcmp(path, "/status.json") != 0)
 		return reply_text(connection, MHD_HTTP_NOT_FOUND, "not found; available paths are /, /health, /health/read and /metrics\n");
 	initStringInfo(&text);
-	mgrepl_metrics_write(&text);
-	return reply(connection, MHD_HTTP_OK, "text/plain; version=0.0.4; charset=utf-8", text.data, (size_t) text.len);
+	mgrepl_status_page_write(&text);
+	return reply(connection, MHD_HTTP_OK, "application/json", text.data, (size_t) text.len);
 }
 
 static struct MHD_Daemon *
@@ -127,7 +197,8 @@ start(void)
 	daemon = MHD_start_daemon(MHD_USE_EPOLL | (found->ai_family == AF_INET6 ? MHD_USE_IPv6 : 0), (uint16) mgrepl_http_port,
 							  NULL, NULL, answer, NULL,
 							  MHD_OPTION_SOCK_ADDR, found->ai_addr,
-							  MHD_OPTION_CONNECTION_LIMIT, (unsigned int) CONNECTIONS_MAX,
+							  MHD_OPTION_CONNECTION_LIMIT, (unsigned int) (CONNECTIONS_MAX + CLOSING_MAX),
+							  MHD_OPTION_NOTIFY_CONNECTION, on_connection, NULL,
 							  MHD_OPTION_CONNECTION_MEMORY_LIMIT, (size_t) CONNECTION_BYTES,
 							  MHD_OPTION_CONNECTION_TIMEOUT, (unsigned int) IDLE_S,
 							  MHD_OPTION_END);
@@ -153,14 +224,15 @@ mgrepl_http_main(Datum arg)
 	events = MHD_get_daemon_info(daemon, MHD_DAEMON_INFO_EPOLL_FD)->epoll_fd;
 	for (;;)
 	{
-		MHD_UNSIGNED_LONG_LONG pause_ms = LOOK_MS;
+		long		sample_ms = mgrepl_status_page_sample();
+		MHD_UNSIGNED_LONG_LONG pause_ms;
 
 		(void) MHD_run(daemon);
 		MemoryContextReset(scratch);
 		if (MHD_get_timeout(daemon, &pause_ms) != MHD_YES)
-			pause_ms = LOOK_MS;
+			pause_ms = sample_ms;
 		(void) WaitLatchOrSocket(MyLatch, WL_LATCH_SET | WL_SOCKET_READABLE | WL_TIMEOUT | WL_EXIT_ON_PM_DEATH,
-								 events, (long) Min(pause_ms, LOOK_MS), MgWaitEvent(MAIN));
+								 events, (long) Min(pause_ms, sample_ms), MgWaitEvent(MAIN));
 		ResetLatch(MyLatch);
 		mgrepl_worker_interrupts();
 	}

@@ -2,7 +2,7 @@
  * pg/admin/metrics.c - see metrics.h.
  *
  * Names are those of mgrepl.status with "mgrepl_" before them; what only grows ends
- * with "_total", as Prometheus wants it.
+ * with "_total", and times are in seconds, as Prometheus wants it.
  */
 #include "postgres.h"
 
@@ -12,6 +12,7 @@
 
 #include "core/wire.h"
 #include "host/os/build_id.h"
+#include "pg/admin/health.h"
 #include "pg/admin/metrics.h"
 #include "pg/admin/verify_report.h"
 #include "pg/node/counters.h"
@@ -46,6 +47,16 @@ mgrepl_metrics_serves(bool writes)
 	return !writes || (mgrepl_node_serves() && !mgrepl_node_stands_still() && !DefaultXactReadOnly);
 }
 
+const char *
+mgrepl_metrics_health_text(bool writes)
+{
+	const char *why = mgrepl_metrics_serves(writes) ? "" : mgrepl_server_is_stopping() ? ": the server is shutting down" :
+		!mgrepl_metrics_serves(false) ? "" :
+		DefaultXactReadOnly ? ": default_transaction_read_only is on" : ": it cannot apply what other nodes have committed";
+
+	return psprintf("%s%s", mgrepl_node_state_name(mgrepl_node_state_for_clients()), why);
+}
+
 static void
 begin_metric(StringInfo to, const char *name, const char *kind, const char *description)
 {
@@ -59,8 +70,32 @@ put_gauge(StringInfo to, const char *name, uint64 value, const char *description
 	appendStringInfo(to, "%s " UINT64_FORMAT "\n", name, value);
 }
 
+static char *
+seconds_text(uint64 us)
+{
+	return psprintf(UINT64_FORMAT ".%06u", us / 1000000, (unsigned) (us % 1000000));
+}
+
 static void
-put_counters(StringInfo to)
+put_counter(StringInfo to, const char *stem, bool gauge, const char *value, const char *description)
+{
+	char	   *name = psprintf("mgrepl_%s%s", stem, gauge ? "" : "_total");
+
+	begin_metric(to, name, gauge ? "gauge" : "counter", description);
+	appendStringInfo(to, "%s %s\n", name, value);
+}
+
+/* Returns the description with "microseconds" changed to "seconds". */
+static const char *
+in_seconds(const char *description)
+{
+	const char *unit = strstr(description, "microseconds");
+
+	return unit == NULL ? description : psprintf("%.*s%s", (int) (unit - description), description, unit + strlen("micro"));
+}
+
+static void
+put_counters(StringInfo to, bool legacy)
 {
 	static const struct
 	{
@@ -75,10 +110,15 @@ put_counters(StringInfo to)
 	for (int i = 0; i < MG_COUNTER_COUNT; i++)
 	{
 		bool		gauge = mgrepl_counter_is_gauge((MgCounter) i);
-		char	   *name = psprintf("mgrepl_%s%s", counters[i].name, gauge ? "" : "_total");
+		const char *name = counters[i].name;
+		int			stem = (int) strlen(name) - (int) strlen("_us");
+		bool		is_time = stem > 0 && strcmp(name + stem, "_us") == 0;
+		uint64		value = pg_atomic_read_u64(&mgrepl_shared->counters[i]);
 
-		begin_metric(to, name, gauge ? "gauge" : "counter", counters[i].description);
-		appendStringInfo(to, "%s " UINT64_FORMAT "\n", name, pg_atomic_read_u64(&mgrepl_shared->counters[i]));
+		if (is_time)
+			put_counter(to, psprintf("%.*s_seconds", stem, name), gauge, seconds_text(value), in_seconds(counters[i].description));
+		if (!is_time || legacy)
+			put_counter(to, name, gauge, psprintf(UINT64_FORMAT, value), counters[i].description);
 	}
 }
 
@@ -104,55 +144,104 @@ put_label(StringInfo to, const char *value)
 }
 
 static void
-put_member(StringInfo to, const char *metric, const MgMemberInfo *m, uint64 value)
+begin_member(StringInfo to, const char *metric, const MgMemberInfo *m)
 {
 	appendStringInfo(to, "%s{member=\"", metric);
 	put_label(to, m->name);
-	appendStringInfo(to, "\"} " UINT64_FORMAT "\n", value);
+	appendStringInfoChar(to, '"');
 }
 
 static void
-put_members(StringInfo to)
+put_member(StringInfo to, const char *metric, const MgMemberInfo *m, uint64 value)
 {
-	MgMemberInfo members[MG_MEMBERS_MAX];
-	uint64		held = 0;
-	uint32		n;
+	begin_member(to, metric, m);
+	appendStringInfo(to, "} " UINT64_FORMAT "\n", value);
+}
 
-	LWLockAcquire(mgrepl_shared->status_lock, LW_SHARED);
-	n = Min(mgrepl_shared->n_members, MG_MEMBERS_MAX);
-	memcpy(members, mgrepl_shared->members, n * sizeof(MgMemberInfo));
-	LWLockRelease(mgrepl_shared->status_lock);
+static void
+put_member_time(StringInfo to, const char *metric, const MgMemberInfo *m, int64 ms, bool seconds)
+{
+	begin_member(to, metric, m);
+	if (seconds)
+		appendStringInfo(to, "} %s\n", seconds_text((uint64) Max(ms, 0) * 1000));
+	else
+		appendStringInfo(to, "} " INT64_FORMAT "\n", Max(ms, 0));
+}
 
+static void
+put_member_times(StringInfo to, const MgMemberHealth *rows, int n, bool seconds)
+{
+	const char *unit = seconds ? "seconds" : "milliseconds";
+	const char *behind = seconds ? "mgrepl_member_behind_seconds" : "mgrepl_member_behind_ms";
+	const char *silent = seconds ? "mgrepl_member_silent_seconds" : "mgrepl_member_silent_ms";
+
+	begin_metric(to, behind, "gauge", psprintf("%s since the first writeset that the member has not committed was ordered", unit));
+	for (int i = 0; i < n; i++)
+		if (rows[i].member.role != MG_ROLE_ARBITRATOR)
+			put_member_time(to, behind, &rows[i].member, rows[i].member.lag_ms, seconds);
+	begin_metric(to, silent, "gauge", psprintf("%s since the last message from the member", unit));
+	for (int i = 0; i < n; i++)
+		put_member_time(to, silent, &rows[i].member, rows[i].member.silent_ms, seconds);
+}
+
+static void
+put_conditions(StringInfo to, const MgMemberHealth *rows, int n)
+{
+	begin_metric(to, "mgrepl_member_condition", "gauge", "1 for the current condition of a member or former member, 0 for all others");
+	for (int i = 0; i < n; i++)
+		for (int condition = 0; condition < MG_CONDITION_COUNT; condition++)
+		{
+			begin_member(to, "mgrepl_member_condition", &rows[i].member);
+			appendStringInfo(to, ",condition=\"%s\"} %d\n", mgrepl_health_condition_name((MgCondition) condition),
+							 rows[i].condition == (MgCondition) condition);
+		}
+}
+
+static void
+put_members(StringInfo to, bool legacy)
+{
+	int			n_known;
+	MgMemberHealth *rows = mgrepl_health_members(&n_known);
+	int			n = 0;
+
+	while (n < n_known && rows[n].absent_since == 0)
+		n++;
 	put_gauge(to, "mgrepl_cluster_size", n, "number of members in the current view");
-	for (uint32 i = 0; i < n; i++)
-		held = Max(held, members[i].held);
+	put_conditions(to, rows, n_known);
 	begin_metric(to, "mgrepl_member_behind", "gauge", "writesets that some member has and this one has not committed");
-	for (uint32 i = 0; i < n; i++)
-		if (members[i].role != MG_ROLE_ARBITRATOR)
-			put_member(to, "mgrepl_member_behind", &members[i], held - Min(held, members[i].committed));
+	for (int i = 0; i < n; i++)
+		if (rows[i].member.role != MG_ROLE_ARBITRATOR)
+			put_member(to, "mgrepl_member_behind", &rows[i].member, rows[i].behind);
 	begin_metric(to, "mgrepl_member_behind_bytes", "gauge", "bytes of the writesets that this node has and the member has not committed");
-	for (uint32 i = 0; i < n; i++)
-		if (members[i].role != MG_ROLE_ARBITRATOR)
-			put_member(to, "mgrepl_member_behind_bytes", &members[i], members[i].lag_bytes);
-	begin_metric(to, "mgrepl_member_behind_ms", "gauge", "milliseconds since the first writeset that the member has not committed was ordered");
-	for (uint32 i = 0; i < n; i++)
-		if (members[i].role != MG_ROLE_ARBITRATOR)
-			put_member(to, "mgrepl_member_behind_ms", &members[i], (uint64) Max(members[i].lag_ms, 0));
-	begin_metric(to, "mgrepl_member_silent_ms", "gauge", "milliseconds since the last message from the member");
-	for (uint32 i = 0; i < n; i++)
-		put_member(to, "mgrepl_member_silent_ms", &members[i], (uint64) Max(members[i].silent_ms, 0));
+	for (int i = 0; i < n; i++)
+		if (rows[i].member.role != MG_ROLE_ARBITRATOR)
+			put_member(to, "mgrepl_member_behind_bytes", &rows[i].member, rows[i].member.lag_bytes);
+	put_member_times(to, rows, n, true);
+	if (legacy)
+		put_member_times(to, rows, n, false);
 	begin_metric(to, "mgrepl_member_is_leader", "gauge", "1 for the member that orders the writesets");
-	for (uint32 i = 0; i < n; i++)
-		put_member(to, "mgrepl_member_is_leader", &members[i], members[i].leader);
+	for (int i = 0; i < n; i++)
+		put_member(to, "mgrepl_member_is_leader", &rows[i].member, rows[i].member.leader);
 	begin_metric(to, "mgrepl_member_is_self", "gauge", "1 for the node that reports these metrics");
-	for (uint32 i = 0; i < n; i++)
-		put_member(to, "mgrepl_member_is_self", &members[i], members[i].self);
+	for (int i = 0; i < n; i++)
+		put_member(to, "mgrepl_member_is_self", &rows[i].member, rows[i].member.self);
 	begin_metric(to, "mgrepl_member_synced", "gauge", "1 for a member that has caught up, so that it counts in the quorum");
-	for (uint32 i = 0; i < n; i++)
-		put_member(to, "mgrepl_member_synced", &members[i], members[i].synced);
+	for (int i = 0; i < n; i++)
+		put_member(to, "mgrepl_member_synced", &rows[i].member, rows[i].member.synced);
 	begin_metric(to, "mgrepl_member_desynced", "gauge", "1 for a member that flow control does not wait for");
-	for (uint32 i = 0; i < n; i++)
-		put_member(to, "mgrepl_member_desynced", &members[i], members[i].desynced);
+	for (int i = 0; i < n; i++)
+		put_member(to, "mgrepl_member_desynced", &rows[i].member, rows[i].member.desynced);
+}
+
+static void
+put_transfer(StringInfo to)
+{
+	MgTransferCause cause = mgrepl_health_transfer_cause();
+
+	begin_metric(to, "mgrepl_transfer_failed", "gauge", "1 for the reason why the last state transfer to this node failed, until the node has joined");
+	for (int i = MG_CAUSE_NONE + 1; i < MG_CAUSE_COUNT; i++)
+		appendStringInfo(to, "mgrepl_transfer_failed{cause=\"%s\"} %d\n",
+						 mgrepl_health_cause_name((MgTransferCause) i), cause == (MgTransferCause) i);
 }
 
 static void
@@ -174,7 +263,7 @@ put_verification(StringInfo to)
 }
 
 void
-mgrepl_metrics_write(StringInfo to)
+mgrepl_metrics_write(StringInfo to, bool legacy)
 {
 	uint64		committed = mgrepl_order_committed();
 	uint64		delivered = mgrepl_order_published();
@@ -186,7 +275,8 @@ mgrepl_metrics_write(StringInfo to)
 	put_states(to);
 	put_gauge(to, "mgrepl_committed_seqno", committed, "seqno up to which all writesets are committed on this node");
 	put_gauge(to, "mgrepl_queue", delivered - Min(delivered, committed), "writesets that are ordered but not yet committed on this node");
-	put_members(to);
+	put_members(to, legacy);
+	put_transfer(to);
 	put_verification(to);
-	put_counters(to);
+	put_counters(to, legacy);
 }

@@ -15,7 +15,13 @@ extern bool mgrepl_server_is_stopping(void);
 /* Does this node serve reads of replicated tables; with `writes`: and take writes? */
 extern bool mgrepl_metrics_serves(bool writes);
 
-/* All that mgrepl.status counts, and the members, in Prometheus's text format. */
-extern void mgrepl_metrics_write(StringInfo to);
+/* The node's state, followed by a fixed text if the state does not explain a refusal. */
+extern const char *mgrepl_metrics_health_text(bool writes);
+
+/*
+ * The counters of mgrepl.status and the members, in Prometheus's text format.  With "legacy",
+ * times also appear in milliseconds or microseconds, under the names of release 1.2.
+ */
+extern void mgrepl_metrics_write(StringInfo to, bool legacy);
 
 #endif							/* MGREPL_METRICS_H */

@@ -1,0 +1,88 @@
+# Prometheus alert rules for mgrepl.  Scrape /metrics of every node in a job named "mgrepl", and
+# list this file under rule_files.  With several clusters, give each target a "cluster" label.
+groups:
+  - name: mgrepl
+    rules:
+      - alert: MgreplNodeDown
+        expr: up{job="mgrepl"} == 0
+        for: 1m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.instance }} does not answer"
+
+      - alert: MgreplNoWritableNode
+        expr: max by (cluster) (mgrepl_writable or up{job="mgrepl"} * 0) == 0
+        for: 30s
+        labels: {severity: critical}
+        annotations:
+          summary: "No node accepts writes"
+
+      - alert: MgreplNodeNotWritable
+        expr: mgrepl_writable == 0
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.instance }} refuses writes; run mgreplctl doctor on it"
+
+      - alert: MgreplNodeInconsistent
+        expr: mgrepl_node_state{state="INCONSISTENT"} == 1
+        labels: {severity: critical}
+        annotations:
+          summary: "The data of {{ $labels.instance }} has diverged from the cluster"
+
+      - alert: MgreplMemberAbsent
+        expr: >
+          max by (cluster, member)
+          (mgrepl_member_condition{condition=~"silent|evicted|left|missing"}) == 1
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: "Member {{ $labels.member }} is absent"
+
+      - alert: MgreplMemberLagging
+        expr: max by (cluster, member) (mgrepl_member_behind_seconds) > 30
+        for: 2m
+        labels: {severity: warning}
+        annotations:
+          summary: "Member {{ $labels.member }} lags by {{ $value | humanizeDuration }}"
+
+      - alert: MgreplFlowControl
+        expr: rate(mgrepl_time_held_back_seconds_total[5m]) > 0.1
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: "Flow control pauses commits for {{ $value | humanizePercentage }} of the time"
+
+      - alert: MgreplStateTransferFailed
+        expr: mgrepl_transfer_failed == 1
+        for: 1m
+        labels: {severity: warning}
+        annotations:
+          summary: "The state transfer to {{ $labels.instance }} fails ({{ $labels.cause }})"
+
+      - alert: MgreplWritesetSkipped
+        expr: mgrepl_set_aside_total > 0
+        labels: {severity: critical}
+        annotations:
+          summary: "{{ $labels.instance }} skipped a transaction; see mgrepl.skipped_writesets"
+
+      - alert: MgreplSchemaDiffers
+        expr: mgrepl_definitions_differ_total > 0
+        labels: {severity: warning}
+        annotations:
+          summary: "DDL had a different result on {{ $labels.instance }}; see its server log"
+
+      - alert: MgreplRowsDiffer
+        expr: max by (cluster) (mgrepl_verify_diverged_tables) > 0
+        labels: {severity: critical}
+        annotations:
+          summary: "Rows differ between members; see mgrepl.verify_findings"
+
+      - alert: MgreplManyConflicts
+        expr: >
+          rate(mgrepl_local_cert_failures_total[5m]) + rate(mgrepl_local_bf_aborts_total[5m])
+          > 1 + 0.1 * rate(mgrepl_local_commits_total[5m])
+        for: 10m
+        labels: {severity: warning}
+        annotations:
+          summary: "Many transactions on {{ $labels.instance }} lose conflicts with other nodes"
