@@ -84,11 +84,12 @@ my @flags = (
 	  --disable-component-update --disable-sync --no-proxy-server --hide-scrollbars),
 	'--host-resolver-rules=MAP * ~NOTFOUND, EXCLUDE 127.0.0.1',
 	'--window-size=1000,900', "--user-data-dir=$dir/profile");
-my $wanted = { 'goog:chromeOptions' => { args => \@flags } };
+my $wanted = { 'goog:chromeOptions' => { args => \@flags },
+	'goog:loggingPrefs' => { browser => 'ALL' } };
 $base .= '/session/' . browser('session', { capabilities => { alwaysMatch => $wanted } })->{sessionId};
 
 # ---- what happened before the page was opened ----
-my $rounds = $ENV{MG_SCREENSHOT} ? 100 : 3;
+my $rounds = $ENV{MG_SCREENSHOT} ? 60 : 3;
 for my $round (1 .. $rounds)
 {
 	my $taken = @{ decode_json(MgHttp::get(1, '/status.json')->{content})->{samples} };
@@ -106,6 +107,7 @@ shows('p', qr/^Cluster shop .* mgrepl \Q$version\E /, 'it names the cluster and 
 shows('figure:first-child text', qr/^[1-9]\d*\n[\d.]+\n0\n10 min ago\n5 min ago\nnow$/,
 	'a plot has two labeled axes');
 shows('#members tbody', qr/^n1\tok\t.*\nn2\tok\t.*\nn3\tok\t/, 'all members are listed');
+unlike(MgHttp::get(1, '/status.json')->{content}, qr/secret|UPDATE/, 'no key or statement is sent');
 shows('#transfer', qr/^$/, 'no transfer has failed');
 
 # ---- sick members ----
@@ -124,6 +126,9 @@ if ($ENV{MG_SCREENSHOT})
 }
 $c->resume(2);
 shows('#members tbody', qr/^n2\tok\t/m, 'the page follows when the member recovers');
+shows('figcaption b', qr/\A(?:[\d.K\x{2013}]+(?:\n|\z)){6}\z/, 'each plot has a current value');
+is(run_script(q{return document.querySelectorAll('.line[d*=L]').length}) >= 5, 1, '... and a curve');
+is_deeply(browser('se/log', { type => 'browser' }), [], 'the console has no errors');
 
 # ---- a failed transfer, and a server that stops ----
 my $new = $c->add_lone(conf => "mgrepl.sst_conninfo = 'user=unknown'\n");

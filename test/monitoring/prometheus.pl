@@ -18,7 +18,8 @@ my $rules = slurp_file("$examples/prometheus-alerts.yml");
 sub promtool_ok
 {
 	my ($name, $input, @args) = @_;
-	ok(IPC::Run::run([ 'promtool', @args ], '<', \$input, '>&', \my $said), $name) or diag($said);
+	my $said;
+	ok(IPC::Run::run([ 'promtool', @args ], '<', \$input, '>&', \$said), $name) or diag($said);
 	return;
 }
 
