@@ -13,6 +13,7 @@
 #include "host/os/clock.h"
 #include "pg/admin/health.h"
 #include "pg/admin/metrics.h"
+#include "pg/conflict/conflict_log.h"
 #include "pg/node/counters.h"
 #include "pg/node/order.h"
 #include "pg/util/guc.h"
@@ -20,6 +21,7 @@
 #define SAMPLE_MS		2000
 #define SAMPLES_MAX		301		/* ten minutes */
 #define EVENTS_MAX		8
+#define TABLES_MAX		5
 
 typedef struct Sample
 {
@@ -182,6 +184,23 @@ put_members(StringInfo to)
 	appendStringInfoChar(to, ']');
 }
 
+static void
+put_conflicts(StringInfo to)
+{
+	MgConflictCount counts[TABLES_MAX];
+	int			n = mgrepl_conflict_counts(counts, TABLES_MAX);
+
+	begin(to, "\"conflicts\":[");
+	for (int i = 0; i < n; i++)
+	{
+		begin(to, "{");
+		put_text(to, "table", counts[i].name);
+		put_number(to, "count", (int64) (counts[i].cert_failures + counts[i].bf_aborts));
+		appendStringInfoChar(to, '}');
+	}
+	appendStringInfoChar(to, ']');
+}
+
 /* Times are ages, so the browser's clock does not matter. */
 static void
 put_history(StringInfo to)
@@ -228,6 +247,7 @@ mgrepl_status_page_write(StringInfo to)
 	put_number(to, "writable", mgrepl_metrics_serves(true));
 	put_text(to, "transfer_failure", mgrepl_health_cause_name(mgrepl_health_transfer_cause()));
 	put_members(to);
+	put_conflicts(to);
 	put_history(to);
 	appendStringInfoString(to, "}\n");
 }

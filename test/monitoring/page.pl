@@ -1,6 +1,6 @@
 # make test-page: the status page in headless Chromium, driven by ChromeDriver.
 #
-# MG_SCREENSHOT=FILE also saves the picture for the manual, after some minutes of load.  The
+# MG_SCREENSHOT=FILE also saves the picture for the manual, after a minute of load.  The
 # user that runs the servers must be able to write that file.
 
 use strict;
@@ -89,7 +89,7 @@ my $wanted = { 'goog:chromeOptions' => { args => \@flags },
 $base .= '/session/' . browser('session', { capabilities => { alwaysMatch => $wanted } })->{sessionId};
 
 # ---- what happened before the page was opened ----
-my $rounds = $ENV{MG_SCREENSHOT} ? 60 : 3;
+my $rounds = $ENV{MG_SCREENSHOT} ? 25 : 3;
 for my $round (1 .. $rounds)
 {
 	my $taken = @{ decode_json(MgHttp::get(1, '/status.json')->{content})->{samples} };
@@ -107,6 +107,7 @@ shows('p', qr/^Cluster shop .* mgrepl \Q$version\E /, 'it names the cluster and 
 shows('figure:first-child text', qr/^[1-9]\d*\n[\d.]+\n0\n10 min ago\n5 min ago\nnow$/,
 	'a plot has two labeled axes');
 shows('#members tbody', qr/^n1\tok\t.*\nn2\tok\t.*\nn3\tok\t/, 'all members are listed');
+shows('#conflicts tbody', qr/^public\.orders\t[1-9]/, 'the table with conflicts is listed');
 unlike(MgHttp::get(1, '/status.json')->{content}, qr/secret|UPDATE/, 'no key or statement is sent');
 shows('#transfer', qr/^$/, 'no transfer has failed');
 
