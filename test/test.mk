@@ -7,6 +7,8 @@
 #   make test TESTS=test/t/002*.pl   these TAP tests only
 #   make test-long                   the same, with more rounds where a test has rounds, and the fuzzers and canaries
 #   make test-slow-nodes             the TAP tests with background workers that come late: finds tests that do not wait
+#   make test-prometheus             the metrics, alert rules and dashboard, with promtool and Prometheus
+#   make test-page                   the status page in Chromium
 #   make soak                        20 minutes of light load: nothing grows
 #   make test-versions               other versions of PostgreSQL, each in a clean root of the Debian release that has it
 #   make test-upgrade                only the tests of upgrades from earlier releases
@@ -43,6 +45,16 @@ test-long:
 
 test-slow-nodes:
 	@MG_LAG_MS=$${MG_LAG_MS:-80} TIER=tap bash test/run
+
+.PHONY: test-prometheus test-page
+
+test-prometheus:
+	@bash test/deps test prometheus
+	@TESTS=test/monitoring/prometheus.pl bash test/run
+
+test-page:
+	@bash test/deps test chromium chromium-driver
+	@TESTS=test/monitoring/page.pl bash test/run
 
 soak:
 	@TESTS=test/soak.pl bash test/run

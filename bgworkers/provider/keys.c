@@ -48,6 +48,15 @@ note_listed(const mg_credentials *credentials)
 	memcpy(listed.known, credentials->known, sizeof(listed.known));
 }
 
+bool
+mgrepl_provider_has_key(const char *name)
+{
+	for (int i = 0; i < listed.n; i++)
+		if (strcmp(listed.known[i].name, name) == 0)
+			return true;
+	return false;
+}
+
 /* Whom this node knows; false: no keys are in use. */
 bool
 mgrepl_provider_read_keys(mg_credentials *credentials)

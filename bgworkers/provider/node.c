@@ -20,6 +20,7 @@
 #include "host/os/memory.h"
 #include "host/os/statefile.h"
 #include "pg/admin/admission.h"
+#include "pg/admin/health.h"
 #include "pg/admin/own_key.h"
 #include "pg/node/branch.h"
 #include "pg/node/counters.h"
@@ -345,6 +346,7 @@ mgrepl_provider_publish_status(void)
 				 mgrepl_me.stuck_told ? mgrepl_me.stuck_reason : mg_node_reason(mgrepl_me.node),
 				 mgrepl_me.key_unlisted && !mg_state_is_synced(state) ? "; its key is not listed under this name: it may have been expelled or renamed" : "");
 	LWLockRelease(s->status_lock);
+	mgrepl_health_update(view, mg_state_is_synced(state), mgrepl_provider_has_key);
 	/* Who listens may not read the table whose row that names. */
 	mgrepl_provider_show_state(shown, pg_atomic_read_u64(&s->apply_failed) != 0 ? "this node's data differs from the cluster's: see mgrepl.status" :
 			   s->state_reason);

@@ -228,6 +228,7 @@ extern bool mgrepl_provider_ring_is_drained(void);
 /* ---- bgworkers/provider/keys.c ---- */
 extern bool mgrepl_provider_read_keys(mg_credentials *credentials);
 extern void mgrepl_provider_reload_keys(void);
+extern bool mgrepl_provider_has_key(const char *name);
 extern void mgrepl_provider_on_keys(void *arg, const mg_known_peer *from, const char *list, size_t len);
 extern void mgrepl_provider_tend_keys(void);
 

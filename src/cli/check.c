@@ -564,8 +564,8 @@ repair_table(const char *table)
 }
 
 /* As the first connection, to another server. */
-static PGconn *
-connect_alike(PGconn *first, const char *host, const char *port)
+PGconn *
+cli_connect_alike(PGconn *first, const char *host, const char *port)
 {
 	PQconninfoOption *options = PQconninfo(first);
 	const char *keywords[OPTIONS_MAX] = {"host", "port"};
@@ -591,7 +591,7 @@ connect_to(PGconn *first, char *address)
 	const char *host;
 	const char *port;
 
-	return mg_address_split(address, &host, &port) ? connect_alike(first, host, port) : NULL;
+	return mg_address_split(address, &host, &port) ? cli_connect_alike(first, host, port) : NULL;
 }
 
 /* All that hold data; the first one is the node that was asked.  CLI_DONE, or the exit code: it has said why. */

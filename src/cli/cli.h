@@ -66,11 +66,17 @@ typedef struct cli_target
 /* NULL: it has said why, unless the target is quiet.  The caller ends it with PQfinish. */
 extern PGconn *cli_connect(const cli_target *target);
 
+/* Connects to another server with the options of "first".  The caller checks PQstatus. */
+extern PGconn *cli_connect_alike(PGconn *first, const char *host, const char *port);
+
 /* Rows, or NULL: it has said why, with the server's hint. */
 extern PGresult *cli_query(PGconn *conn, const char *sql, int n, const char *const *values);
 
 /* One value, copied; false: no row, NULL, or the query failed (said). */
 extern bool cli_value(PGconn *conn, const char *sql, const char *parameter, char *to, size_t cap);
+
+/* Do the server's SQL objects include mgrepl.member_health and mgrepl.check_donors()? */
+extern bool cli_has_health(PGconn *conn);
 
 /* ---- programs ---- */
 

@@ -218,7 +218,7 @@ CREATE VIEW mgrepl.advice AS
     UNION ALL
     SELECT string_agg(m.name, ', ' ORDER BY m.name), 'two nodes and no arbitrator', 'if one node is lost, the other cannot distinguish a crash from a network partition, and stops',
         'Add a node or an arbitrator. mgrepl-arbitrator holds no data and needs few resources.'
-    FROM mgrepl.members m HAVING count(*) = 2;
+    FROM mgrepl.members m HAVING count(*) = 2 AND NOT EXISTS (SELECT FROM mgrepl.member_health h WHERE h.absent_since IS NOT NULL);
 COMMENT ON VIEW mgrepl.advice IS
 'configuration problems on any member, with their consequences and remedies';
 COMMENT ON COLUMN mgrepl.advice.node IS 'affected node or nodes';

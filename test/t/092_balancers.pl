@@ -38,7 +38,7 @@ is(get(1, '/health', 'POST')->{status}, 405, 'nothing can be sent');
 is(get(1, '/nothing')->{status}, 404, 'there is nothing else');
 
 my $metrics = get(1, '/metrics')->{content};
-my @wrong = grep { !/^(# (HELP mgrepl_\w+ .+|TYPE mgrepl_\w+ (gauge|counter))|mgrepl_\w+(\{\w+="[^"]*"(,\w+="[^"]*")*\})? \d+)$/ } split /\n/, $metrics;
+my @wrong = grep { !/^(# (HELP mgrepl_\w+ .+|TYPE mgrepl_\w+ (gauge|counter))|mgrepl_\w+(\{\w+="[^"]*"(,\w+="[^"]*")*\})? \d+(\.\d+)?)$/ } split /\n/, $metrics;
 is("@wrong", '', 'every line of /metrics is in the format of Prometheus');
 my %seen;
 is(join(' ', grep { $seen{$_}++ } $metrics =~ /^# TYPE (\w+)/mg), '', 'no metric comes twice');

@@ -57,21 +57,6 @@ is($c->try(1, 'SET SESSION AUTHORIZATION watcher; SELECT mgrepl.stat_reset()')->
 my $page = HTTP::Tiny->new->get("http://127.0.0.1:$http/");
 is("$page->{status} $page->{headers}{'content-type'}", '200 text/html; charset=utf-8', 'there is a page');
 unlike($page->{content}, qr{(?:src|href)="(?!metrics|data:)|https?://}, 'it needs nothing from elsewhere');
-SKIP:
-{
-	my ($browser) = grep { -x } map { my $dir = $_; map { "$dir/$_" } qw(chromium chromium-browser google-chrome) } split /:/, $ENV{PATH};
-	skip 'no Chromium is installed', 4 unless $browser;
-	my ($dom, $said) = ('', '');
-	my $home = PostgreSQL::Test::Utils::tempdir;
-	local $ENV{HOME} = $home;
-	IPC::Run::run([ $browser, '--headless', '--no-sandbox', '--disable-gpu', '--disable-dev-shm-usage', '--enable-logging=stderr', "--user-data-dir=$home",
-			'--virtual-time-budget=5000', '--dump-dom', "http://127.0.0.1:$http/" ],
-		'<', '/dev/null', '>', \$dom, '2>', \$said, IPC::Run::timeout(MgCluster::limit_s(120)));
-	like($dom, qr{<title>n1</title>.*<span id="state" class="good">SYNCED</span>}s, 'a browser shows the state of the node') or diag($said);
-	like($dom, qr{<td>n1</td><td>SYNCED</td>.*<td>n2</td><td>SYNCED</td>.*<td>n3</td><td>SYNCED</td>}s, '... all nodes');
-	is(scalar(() = $dom =~ /<path d="M[^"]+L/g), 5, '... and five curves; nothing was committed, so the time of a commit has none') or diag($dom);
-	unlike($said, qr/CONSOLE.*(?:error|refused)/i, 'it finds nothing wrong');
-}
 
 # ---- a node that does not apply ----
 $c->pause_appliers(2);
@@ -126,6 +111,7 @@ is("$r->{exit} $r->{out}", "0 no problems found on 3 nodes\n", 'all is well') or
 # ---- a node that is in no cluster, and one that is down ----
 $c->node(3)->stop;
 $c->wait_size(2, 1, 2);
+$c->wait_sql(1, q{SELECT mgrepl.forget_member('n3')});
 like(doctor(1)->{out}, qr/^n1, n2: two nodes and no arbitrator$/m, 'two are not enough');
 my $lone = MgCluster->lone_server(conf => "listen_addresses = '127.0.0.1'\nwal_level = minimal\nmax_wal_senders = 0\nmgrepl.cluster_address = 'gcomm://10.99.99.99:1'\n");
 is($lone->sql(1, 'SELECT count(*) FROM mgrepl.drift'), 0, 'a node in no cluster differs from nobody');

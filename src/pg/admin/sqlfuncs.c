@@ -34,6 +34,7 @@
 
 #include "core/wire.h"
 #include "host/os/build_id.h"
+#include "pg/admin/health.h"
 #include "pg/admin/own_key.h"
 #include "pg/capture/install.h"
 #include "pg/catalog/ddl_local.h"
@@ -563,7 +564,7 @@ put_node_rows(ReturnSetInfo *rsinfo, const StatusCopy *status)
 	put_row(rsinfo, "node_state", mgrepl_node_state_name(state), "state of this node");
 	put_row(rsinfo, "node_state_reason", !may_see_reason() ? "<insufficient privilege>" :
 			mgrepl_node_state_is_stale() ? "the provider process is stalled; this node's state might be out of date" :
-			status->state_reason[0] ? mgrepl_transfer_add_rebuild_status(status->state_reason) :
+			status->state_reason[0] ? mgrepl_health_add_transfer_error(mgrepl_transfer_add_rebuild_status(status->state_reason)) :
 			RecoveryInProgress() ? "a standby of a node is not a cluster member" : NULL, "reason for the node's state");
 	put_row(rsinfo, "desynced", mgrepl_donor_why(),
 			"why this node is exempt from flow control: state transfers to joiners, or mgrepl.desync()");

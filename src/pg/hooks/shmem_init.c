@@ -12,6 +12,7 @@
 #include "storage/lwlock.h"
 #include "storage/shmem.h"
 
+#include "pg/admin/health.h"
 #include "pg/capture/taken_back.h"
 #include "pg/commit/token.h"
 #include "pg/commit/verify_shared.h"
@@ -61,6 +62,7 @@ mgrepl_shmem_request(void)
 {
 	RequestAddinShmemSpace(add_size(add_size(shared_size(), recent_size()), add_size(mgrepl_sequence_shmem_size(), mgrepl_taken_back_shmem_size())));
 	RequestAddinShmemSpace(mgrepl_token_shmem_size());
+	RequestAddinShmemSpace(mgrepl_health_shmem_size());
 	RequestAddinShmemSpace(mgrepl_cron_shmem_size());
 	RequestAddinShmemSpace(mgrepl_lock_slots_shmem_size());
 	RequestNamedLWLockTranche(TRANCHE, 1);
@@ -195,6 +197,7 @@ mgrepl_shmem_startup(void)
 	mgrepl_sequence_shmem_init();
 	mgrepl_taken_back_shmem_init();
 	mgrepl_token_shmem_init();
+	mgrepl_health_shmem_init();
 	mgrepl_cron_shmem_init();
 	mgrepl_lock_slots_shmem_init();
 	if (recent_size() > 0)

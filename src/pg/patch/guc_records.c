@@ -3,6 +3,7 @@
  */
 #include "postgres.h"
 
+#include "access/xact.h"
 #include "utils/guc.h"
 #include "utils/guc_tables.h"
 
@@ -123,6 +124,7 @@ mgrepl_log_level_install(void)
 
 static bool (*reports_standby) (void) = NULL;
 static GucShowHook next_show_standby = NULL;
+static struct config_generic *default_read_only = NULL;
 
 static const char *
 show_standby(void)
@@ -130,6 +132,28 @@ show_standby(void)
 	if (reports_standby())
 		return "on";
 	return next_show_standby != NULL ? next_show_standby() : "off";
+}
+
+static const char *
+show_read_only(void)
+{
+	return XactReadOnly || reports_standby() ? "on" : "off";
+}
+
+/*
+ * PgBouncer repeats the parameters of its first server connection to all later clients, so an
+ * in_hot_standby of "on" would outlast the outage.  But if default_transaction_read_only is not
+ * reported, libpq decides on target_session_attrs=read-write by SHOW transaction_read_only, which
+ * reaches the server.  So mark the first value as already reported.  Changes are still reported.
+ */
+static const char *
+show_default_read_only(void)
+{
+	const char *value = DefaultXactReadOnly ? "on" : "off";
+
+	if (default_read_only->last_reported == NULL && reports_standby())
+		default_read_only->last_reported = MgGucStrdup(value);
+	return value;
 }
 
 void
@@ -142,6 +166,9 @@ mgrepl_guc_report_standby(bool (*when) (void))
 		reports_standby = when;
 		next_show_standby = ((struct config_bool *) standby)->show_hook;
 		((struct config_bool *) standby)->show_hook = show_standby;
+		default_read_only = MgFindSetting("default_transaction_read_only");
+		((struct config_bool *) default_read_only)->show_hook = show_default_read_only;
+		((struct config_bool *) MgFindSetting("transaction_read_only"))->show_hook = show_read_only;
 	}
 }
 

@@ -23,7 +23,7 @@ extern void mgrepl_log_level_install(void);
 /* For that hook: returns true if log_min_messages admits a message of this level to the log. */
 extern bool mgrepl_log_level_includes(int elevel);
 
-/* From _PG_init.  Makes in_hot_standby show "on" whenever when() returns true. */
+/* From _PG_init.  Makes in_hot_standby and transaction_read_only show "on" while when() is true. */
 extern void mgrepl_guc_report_standby(bool (*when) (void));
 
 /* Disables old_snapshot_threshold in this process.  Every applier must call it. */

@@ -164,6 +164,8 @@ check_settings(void)
 	require_layout(prepared->variable == &max_prepared_xacts,
 				   "record of parameter \"max_prepared_transactions\"");
 	(void) require_setting("in_hot_standby", PGC_BOOL);
+	(void) require_setting("transaction_read_only", PGC_BOOL);
+	(void) require_setting("default_transaction_read_only", PGC_BOOL);
 	(void) require_setting(MG_ORIGINS_SETTING, PGC_INT);
 	if (MgFindSetting("old_snapshot_threshold") != NULL)	/* removed in PostgreSQL 17 */
 		(void) require_setting("old_snapshot_threshold", PGC_INT);

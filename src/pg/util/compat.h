@@ -71,6 +71,13 @@ MgFindSetting(const char *name)
 #endif
 }
 
+/* Copies a string that guc.c will free; NULL if out of memory. */
+#if PG_VERSION_NUM >= 160000
+#define MgGucStrdup(text)	guc_strdup(LOG, (text))
+#else
+#define MgGucStrdup(text)	strdup(text)
+#endif
+
 /* ---- used by pg/hooks/hooks.c ---- */
 #if PG_VERSION_NUM >= 180000
 #define MG_RUN_PARAMETERS	QueryDesc *query, ScanDirection direction, uint64 count
