@@ -71,6 +71,9 @@ extern PGconn *cli_connect(const cli_target *target);
 /* Why the last connection to a quiet target has failed. */
 extern char cli_connect_failure[1024];
 
+/* Connects to another server with the options of "first".  The caller checks PQstatus. */
+extern PGconn *cli_connect_alike(PGconn *first, const char *host, const char *port);
+
 /* Rows, or NULL: it has said why, with the server's hint. */
 extern PGresult *cli_query(PGconn *conn, const char *sql, int n, const char *const *values);
 
@@ -79,6 +82,9 @@ extern bool cli_execute(PGconn *conn, const char *sql);
 
 /* One value, copied; false: no row, NULL, or the query failed (said). */
 extern bool cli_value(PGconn *conn, const char *sql, const char *parameter, char *to, size_t cap);
+
+/* Do the server's SQL objects include mgrepl.member_health and mgrepl.check_donors()? */
+extern bool cli_has_health(PGconn *conn);
 
 /* ---- programs ---- */
 
