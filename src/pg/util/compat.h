@@ -71,13 +71,6 @@ MgFindSetting(const char *name)
 #endif
 }
 
-/* Copies a string that guc.c will free; NULL if out of memory. */
-#if PG_VERSION_NUM >= 160000
-#define MgGucStrdup(text)	guc_strdup(LOG, (text))
-#else
-#define MgGucStrdup(text)	strdup(text)
-#endif
-
 /* ---- used by pg/hooks/hooks.c ---- */
 #if PG_VERSION_NUM >= 180000
 #define MG_RUN_PARAMETERS	QueryDesc *query, ScanDirection direction, uint64 count
@@ -434,7 +427,7 @@ MgCopyDefault(CopyFromState copy, int column)
 #endif
 }
 
-/* The allocator of the values that a check hook replaces. */
+/* The allocator of the strings that the server's guc.c owns.  A copy is NULL if out of memory. */
 #if PG_VERSION_NUM >= 160000
 #define MgGucStrdup(value)	guc_strdup(LOG, value)
 #define MgGucFree(value)	guc_free(value)
