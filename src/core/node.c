@@ -47,6 +47,8 @@ why_not_send(mg_node *node)
 		return "this node is not in a primary component";
 	if (node->leave_asked)
 		return "this node is leaving the cluster";
+	if (node->stop_us != 0)
+		return "this node is shutting down";	/* the others may stop as soon as it is idle */
 	if (node->next_msgno - node->own_undelivered >= MG_PENDING_MAX - 1)
 		return "too many transactions are waiting for a seqno";
 	return NULL;

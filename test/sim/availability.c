@@ -64,14 +64,15 @@ is_dispensable(const world *w, const sim_host *h)
 	return others * 2 > all;
 }
 
+/* Does each host reach the others quickly?  A dead link between followers outlasts the faults. */
 static bool
-is_nearby(const world *w)
+is_well_connected(const world *w)
 {
 	for (int i = 0; i < w->n; i++)
 		for (int j = 0; j < w->n; j++)
 			if (w->latency[i][j] + w->jitter_us > 5 * MS)
 				return false;
-	return true;
+	return links_are_right(w);
 }
 
 static void
@@ -89,7 +90,8 @@ availability_slow_leader(world *w)
 	sim_host   *old = leader_of(w);
 	uint64_t	epoch;
 
-	if (old == NULL || w->suspect_us < SECOND || !is_nearby(w) || !is_dispensable(w, old))
+	if (old == NULL || w->suspect_us < SECOND || !is_well_connected(w) ||
+		!is_dispensable(w, old))
 		return;
 	epoch = mg_node_epoch(old->node);
 	w->load = true;
@@ -148,7 +150,7 @@ availability_stop_all(world *w)
 
 	for (uint32_t m = 0; m < view->n; m++)
 		leaders += view->members[m].role == MG_ROLE_DATA && view->members[m].weight > 0;
-	if (leaders < 2 || !is_nearby(w))
+	if (leaders < 2 || !is_well_connected(w))
 		return false;
 	w->sum.all_shut_down++;
 	w->load = true;

@@ -77,6 +77,17 @@ links_hole(world *w, const sim_host *h)
 
 /* ---- checks ---- */
 
+/* Has every connection that these faults broke been replaced? */
+bool
+links_are_right(const world *w)
+{
+	for (int i = 0; i < w->n; i++)
+		for (const sim_conn *c = w->hosts[i].conn; c < w->hosts[i].conn + MG_PEERS_MAX; c++)
+			if (w->hosts[i].running && c->to >= 0 && c->up && (c->swallows || c->reaches != c->to))
+				return false;
+	return true;
+}
+
 static bool
 holds_data(const sim_frame *frame)
 {

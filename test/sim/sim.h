@@ -669,6 +669,7 @@ extern void machine_close(sim_host *h);	/* the process has ended */
 extern int	links_resolve(const world *w, int from, int to);	/* where a new connection leads */
 extern void links_swap(world *w, int64_t for_us);
 extern void links_hole(world *w, const sim_host *h);
+extern bool links_are_right(const world *w);
 extern void links_send(world *w, const sim_host *h, const sim_conn *c, sim_frame *frame);
 extern void links_check_host(world *w, const sim_host *h);
 

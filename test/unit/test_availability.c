@@ -197,13 +197,12 @@ a_member_that_is_far_behind_only_loses_its_weight(void **state)
 }
 
 /* It may lack commits that node 0 made alone, even if its log has the view that took its weight. */
-static void
-a_member_without_weight_does_not_lead_with_arbitrators_alone(void **state)
+/* Hosts 0 and 1 have data, and hosts 2 and 3 are arbitrators. */
+static world *
+world_with_two_arbitrators(void)
 {
 	world	   *w = world_new(4, seed_of_run());
-	mg_node    *node;
 
-	(void) state;
 	bootstrap(w, 0);
 	join_and_wait(w, 1, 50, 0);
 	for (int i = 2; i < 4; i++)
@@ -212,7 +211,16 @@ a_member_without_weight_does_not_lead_with_arbitrators_alone(void **state)
 		node_start(w, i, 0, false);
 		join_and_wait(w, i, 50, 0);
 	}
-	node = w->h[1].node;
+	return w;
+}
+
+static void
+a_member_without_weight_does_not_lead_with_arbitrators_alone(void **state)
+{
+	world	   *w = world_with_two_arbitrators();
+	mg_node    *node = w->h[1].node;
+
+	(void) state;
 	node->config.weight = 0;
 	while (mg_may_lead(&node->latest.members[1]))
 		world_step(w, 50, 0);
@@ -236,6 +244,27 @@ a_member_without_weight_does_not_lead_with_arbitrators_alone(void **state)
 	world_free(w);
 }
 
+/* The old leader can lose that view in a power failure, be elected again, and commit alone. */
+static void
+a_member_that_is_gaining_weight_does_not_lead_with_arbitrators_alone(void **state)
+{
+	world	   *w = world_with_two_arbitrators();
+	mg_node    *node = w->h[1].node;
+
+	(void) state;
+	node->config.weight = 0;
+	run(w, 1000, 0);
+	assert_false(mg_may_lead(&node->view.members[1]));
+	node->config.weight = 1;
+	while (!mg_may_lead(&node->latest.members[1]))
+		world_step(w, 50, 0);
+	w->h[0].cut = true;
+	run(w, 4000, 0);
+	assert_true(mg_is_joint(node));
+	assert_int_equal(mg_node_epoch(node), mg_node_epoch(w->h[0].node));
+	world_free(w);
+}
+
 int
 main(void)
 {
@@ -247,6 +276,7 @@ main(void)
 		cmocka_unit_test(members_leave_if_one_stays_and_then_name_it),
 		cmocka_unit_test(a_member_that_is_far_behind_only_loses_its_weight),
 		cmocka_unit_test(a_member_without_weight_does_not_lead_with_arbitrators_alone),
+		cmocka_unit_test(a_member_that_is_gaining_weight_does_not_lead_with_arbitrators_alone),
 	};
 
 	cmocka_set_test_filter(getenv("MG_TEST"));

@@ -167,8 +167,11 @@ view_votes(const mg_node *node, const mg_view *view, const mg_view *next)
 	if (view == &node->latest && mg_view_find(view, node->self) < 0 && w.yes_data * 2 < w.data)
 		return false;
 
-	/* The same holds for one whose weight that view sets to 0. */
-	if (view == &node->latest && weightless && w.yes_data * 2 < w.data)
+	/*
+	 * The same holds for one that has weight 0 in either view.  A later leader
+	 * may have discarded the change, and delivered entries by the older view.
+	 */
+	if (weightless && w.yes_data * 2 < w.data)
 		return false;
 	return is_majority(&w);
 }
