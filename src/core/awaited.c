@@ -22,6 +22,8 @@ typedef struct name_list
 	uint32_t	omitted;
 } name_list;
 
+_Static_assert(MG_NAME_BYTES_MAX + sizeof(", \"\"") <= MG_REASON_BYTES_MAX / 2, "a name fits");
+
 static void
 list_add(name_list *list, const char *name)
 {
@@ -40,6 +42,7 @@ set_reason(mg_node *node, mg_node_state state, const char *start, const name_lis
 	char		more[32] = "";
 	char		reason[MG_REASON_BYTES_MAX];
 
+	MG_ASSERT(list->omitted < list->n);
 	if (list->omitted > 0)
 		snprintf(more, sizeof(more), " and %u more", list->omitted);
 	snprintf(reason, sizeof(reason), "%.88s node%s %s%s", start, list->n > 1 ? "s" : "",
@@ -77,6 +80,7 @@ mg_awaited_begin_join(mg_node *node)
 
 		if (!mg_may_lead(member) || strcmp(member->name, node->config.name) == 0)
 			continue;
+		MG_ASSERT(a->n < MG_MEMBERS_MAX);
 		memcpy(a->members[a->n].name, member->name, sizeof(member->name));
 		a->members[a->n++].joining_us = 0;
 	}

@@ -17,6 +17,10 @@
 #define BACKOFF_US		INT64_C(60000000)	/* after a redial, the patience is doubled so long */
 #define TAG_PRIME		65521u
 
+_Static_assert(TAG_PRIME < MG_FRAME_TO_DATA >> MG_FRAME_TO_SHIFT, "no tag means all data nodes");
+_Static_assert(MG_FRAME_TIMING < MG_FRAME_RECEIPT, "the flags of wire.h stay below those of links");
+_Static_assert(MG_PEERS_MAX <= 32, "a set of peers is a uint32_t");
+
 /* ---- addressees ---- */
 
 /* Names that differ in a single byte, as numbered names do, never get the same tag. */
@@ -72,6 +76,8 @@ mg_link_begin_frame(mg_node *node, int i)
 	mg_peer    *p = &node->peers[i];
 	uint32_t	receipt = p->link.owes_receipt ? MG_FRAME_RECEIPT : 0;
 
+	/* The receipt would be lost if a frame were open already. */
+	MG_ASSERT(p->kind != MG_PEER_NONE && p->out.len == 0);
 	p->link.owes_receipt = false;
 	p->link.out_has_data = false;
 	return tag_of_peer(p) << MG_FRAME_TO_SHIFT | receipt;
@@ -80,6 +86,7 @@ mg_link_begin_frame(mg_node *node, int i)
 void
 mg_link_note_message(mg_node *node, int i, mg_msg_type type)
 {
+	MG_ASSERT(type > MG_MSG_NONE && type < MG_MSG_TYPE_COUNT);
 	switch (type)
 	{
 		case MG_MSG_JOIN_REQUEST:
@@ -118,6 +125,7 @@ mg_link_receive(mg_node *node, int i, const mg_frame_header *fh)
 
 	if (i < 0)
 		return is_mine;
+	MG_ASSERT(i < MG_PEERS_MAX);
 	link = &node->peers[i].link;
 	if (tag == 0)
 	{
@@ -164,6 +172,7 @@ mg_link_changed(mg_node *node, int i, bool up, const char *name)
 {
 	mg_peer    *p = &node->peers[i];
 
+	MG_ASSERT(p->kind != MG_PEER_NONE);
 	p->link.up = up;
 	p->link.unanswered_us = 0;
 	p->link.wrong_key = up && name != NULL && p->name[0] != '\0' && strcmp(name, p->name) != 0;
@@ -219,6 +228,8 @@ redial(mg_node *node, int i)
 	mg_peer    *p = &node->peers[i];
 	size_t		at;
 	mg_effect  *e;
+
+	MG_ASSERT(p->kind != MG_PEER_NONE);
 
 	/* Other peers need not send receipts, so their redial is only a precaution. */
 	if (is_fellow_member(node, p))

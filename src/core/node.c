@@ -77,6 +77,7 @@ send_own(mg_node *node, const mg_input *in, uint8_t *bytes, uint64_t len, mg_seq
 	mg_origin  *own = mg_origin_find(node, node->self);
 	mg_pending *p = &own->ring[node->next_msgno & MG_PENDING_MASK];
 
+	MG_ASSERT(node->stop_us == 0);
 	MG_ASSERT(bytes != NULL && node->next_msgno - node->own_undelivered < MG_PENDING_MAX - 1);
 	mg_pending_renew(node, p);
 	p->msgno = node->next_msgno++;

@@ -32,6 +32,9 @@
 #define FORGET_US		INT64_C(600000000)	/* then earlier transfers no longer count */
 #define TRANSFER_US		1000000		/* the leader stops ordering for at most this long */
 
+_Static_assert(SAMPLE_MAX_US < THRESHOLD_US, "a single pause causes no transfer");
+_Static_assert((THRESHOLD_US << DOUBLINGS_MAX) < FORGET_US, "the highest threshold can be reached");
+
 /* The first byte of a TIMING message.  A u64 follows. */
 enum
 {
@@ -92,6 +95,7 @@ follow_epoch(mg_node *node)
 static int64_t
 threshold_us(const mg_slow_leader *s)
 {
+	MG_ASSERT(s->transfers <= DOUBLINGS_MAX + 1);
 	return THRESHOLD_US << (s->transfers > 0 ? s->transfers - 1 : 0);
 }
 
@@ -166,6 +170,8 @@ compare_times(mg_node *node)
 	int64_t		excess = waited - HARMLESS_US - SLOWER_FACTOR * s->others_us;
 	int			leader = mg_peer_of_member(node, node->leader);
 
+	MG_ASSERT(s->leader_us > 0 && s->others_us > 0);
+
 	/* Among equally slow members, the second case outweighs the first. */
 	if (excess > 0)
 		s->lost_us += excess;
@@ -187,6 +193,7 @@ on_reply(mg_node *node, const mg_peer *p)
 	int64_t		took = node->now_us - s->sent_us + 1;
 	int			m = mg_view_find(&node->view, p->member);
 
+	MG_ASSERT(s->epoch == node->epoch && took > 0);
 	if (p->member == node->leader && s->leader_us == 0)
 		s->leader_us = took;
 	else if (p->member != node->leader && m >= 0 && s->others_us == 0)

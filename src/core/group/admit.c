@@ -175,6 +175,7 @@ mg_yield_to(mg_node *node, const mg_peer *p, int64_t for_us)
 	if (!node->leading || node->yields_to != 0 || node->leave_asked || !could_take_over(node, p) ||
 		node->now_us < node->yields_us + 10 * MG_YIELD_US)
 		return false;
+	MG_ASSERT(p->member != node->self && for_us > 0);
 	node->yields_to = p->member;
 	node->yields_us = node->now_us + for_us;
 	return true;

@@ -175,6 +175,19 @@ check_origins(const mg_node *node)
 }
 
 static void
+check_line(const mg_node *node, const mg_peer *p)
+{
+	const mg_line *line = &p->line;
+
+	MG_ASSERT(line->passed <= line->marked && line->marked <= line->sent);
+	MG_ASSERT(line->passed_us <= line->marked_us && line->marked_us <= node->now_us);
+	MG_ASSERT(line->window <= node->config.window_bytes);
+	MG_ASSERT(line->base_us >= 0 && line->base_us <= line->rtt_us);
+	MG_ASSERT(p->serving.check_at <= p->serving.next_at && p->serving.next_at <= line->sent);
+	MG_ASSERT(p->link.unanswered_us >= 0 && p->link.redialed_us <= node->now_us);
+}
+
+static void
 check_peers(const mg_node *node)
 {
 	for (int i = 0; i < MG_PEERS_MAX; i++)
@@ -187,6 +200,7 @@ check_peers(const mg_node *node)
 		MG_ASSERT(!p->acked || p->flushed <= p->held);
 		MG_ASSERT(p->address[0] != '\0');
 		check_sending(&p->sending);
+		check_line(node, p);
 		for (int lane = 0; lane < MG_LANES; lane++)
 		{
 			MG_ASSERT(p->shown[lane].a.got <= p->shown[lane].a.len);
@@ -209,6 +223,8 @@ mg_node_check_all(const mg_node *node)
 		check_queue(node);
 	check_origins(node);
 	check_peers(node);
+	MG_ASSERT(node->slow_leader.lost_us >= 0);
+	MG_ASSERT(node->slow_leader.sent_us <= node->now_us);
 	for (uint32_t i = 1; i < node->n_epochs; i++)
 		MG_ASSERT(node->epochs[i].epoch > node->epochs[i - 1].epoch && node->epochs[i].first > node->epochs[i - 1].first);
 }

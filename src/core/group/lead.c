@@ -69,6 +69,7 @@ suspend_weight(mg_node *node, uint32_t m, bool calm)
 {
 	mg_view		view = node->latest;
 
+	MG_ASSERT(node->leading && view.members[m].id != node->self && view.members[m].weight > 0);
 	view.members[m].weight = 0;
 	view.joined = view.left = 0;
 	view.left_how = MG_LEFT_NOBODY;

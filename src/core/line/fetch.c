@@ -34,6 +34,7 @@ sender_of(const mg_node *node, const mg_entry *e)
 {
 	int			i = mg_peer_of_member(node, e->h.origin);
 
+	MG_ASSERT(!e->have);
 	if (i < 0 || e->fetched || node->self == 0 || node->peers[i].delivered >= e->seqno ||
 		!mg_member_is_heard(node, e->h.origin))
 		return -1;
@@ -53,6 +54,7 @@ patience_us(const mg_node *node, int i)
 static mg_seqno
 last_wanted(const mg_node *node, const mg_peer *p, mg_seqno from)
 {
+	MG_ASSERT(from > node->appended);
 	for (mg_seqno s = from + 1; s <= node->ordered; s++)
 	{
 		const mg_entry *e = mg_entry_at(node, s);
@@ -143,6 +145,7 @@ order_is_overdue(mg_node *node)
 {
 	int			leader = mg_peer_of_member(node, node->leader);
 
+	MG_ASSERT(node->appended == node->ordered);
 	if (node->appended < node->lead_start ||
 		(leader >= 0 && node->peers[leader].held > node->appended))
 		return true;
@@ -219,11 +222,13 @@ mg_fetch_answer(mg_node *node, int i, mg_log_point wanted, mg_seqno last)
 	size_t		small = (size_t) node->config.chunk_bytes + ENTRY_HEADER_BYTES_MAX;
 	mg_effect  *fx;
 
+	MG_ASSERT(wanted.seqno >= node->log_first && wanted.seqno <= node->appended);
 	if (!is_in_flight(s, &node->peers[i].line, wanted))
 		*s = (mg_serving) {.passed = wanted,.check = wanted,.next = wanted};
 	else if (!mg_line_has_room(node, i) || s->next.seqno > node->appended ||
 			 (last != 0 && s->next.seqno > last))
 		return;
+	MG_ASSERT(!is_before(s->next, wanted));	/* nothing is sent that the peer has */
 	fx = mg_fx_add(node, MG_FX_READ_LOG);
 	fx->peer = i;
 	fx->seqno = s->next.seqno;

@@ -19,6 +19,8 @@
 #define WINDOW_LEAST_PART	8
 #define BASE_SAMPLES		8	/* the base time rises by this part of the difference */
 
+_Static_assert(WINDOW_FIRST_PART <= WINDOW_LEAST_PART, "the first window is not below the least");
+
 static bool
 is_measured(const mg_node *node, const mg_peer *p)
 {
@@ -49,6 +51,7 @@ put_mark(mg_node *node, int i)
 {
 	mg_line    *line = &node->peers[i].line;
 
+	MG_ASSERT(line->takes_marks);	/* an earlier release would count the frame as damaged */
 	put_message(node, i, false, node->now_us, line->sent);
 	line->marked = line->sent;
 	line->marked_us = node->now_us;
@@ -66,6 +69,9 @@ adjust_window(const mg_node *node, mg_line *line, uint64_t bytes)
 	int64_t		window = window_of(node, line);
 	int64_t		n = bytes < (uint64_t) window ? (int64_t) bytes : window;
 	int64_t		spare_us = line->base_us + MG_LINE_QUEUE_US - line->rtt_us;
+
+	MG_ASSERT(line->rtt_us > 0 && line->base_us <= line->rtt_us);
+	MG_ASSERT(bytes <= line->sent - line->passed);
 
 	/* A window that was hardly used says nothing about a larger one. */
 	if (spare_us > 0 && (line->sent - line->passed + 1) * PIECES_PER_WINDOW < (uint64_t) window)
@@ -185,6 +191,7 @@ mg_line_resend(mg_node *node, mg_pending *p)
 	mg_buf	   *out;
 	size_t		start;
 
+	MG_ASSERT(!node->leading && !mg_is_large(node, p->len));
 	if (i < 0 || !mg_line_has_passed(node, i, p->sent_us))
 		return;
 	out = &node->peers[i].out;
