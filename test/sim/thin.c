@@ -3,7 +3,8 @@
  *
  * These runs use the real size limits and the default timeouts.  Clients commit small transactions
  * throughout, and bursts of large ones.  Each burst is checked for the bytes that cross the link,
- * and for how long the near hosts wait.  The members must never change.
+ * and for how long the near hosts wait.  The members must never change, and the leader
+ * only once, from the far host to a near one.
  *
  * In ordinary runs, this file makes some hosts look like an earlier release, and checks that they
  * are sent no marks and no compressed frames.
@@ -205,6 +206,18 @@ burst_is_over(world *w)
 	return t->free_us[0] <= w->now + MS && t->free_us[1] <= w->now + MS;
 }
 
+/* Is this the far host, and does it still lack a writeset of the burst? */
+bool
+thin_is_receiving(const world *w, const sim_host *h)
+{
+	const sim_thin *t = w->thin;
+
+	for (uint32_t k = 0; t != NULL && h->index == t->far && k < t->n; k++)
+		if (h->delivered < w->trx[t->trx[k]].found)
+			return true;
+	return false;
+}
+
 static bool
 losses_are_repaired(world *w)
 {
@@ -220,6 +233,8 @@ run_burst(world *w)
 	sim_thin   *t = w->thin;
 	int64_t		start_us = w->now;
 	bool		lossy = percent(w, 15);
+	mg_seqno	view = w->last_view;
+	uint64_t	limit;
 
 	t->origin = (int) rnd(w, (uint64_t) w->n);
 	t->size = (uint32_t) (percent(w, 50) ? between(w, 2500000, THIN_PADDING_MAX) :
@@ -247,7 +262,10 @@ run_burst(world *w)
 			return;
 	w->sum.thin_payload += t->payload;
 	w->sum.thin_carried += t->carried;
-	if (t->payload >= 1000000 && t->carried * 100 > t->payload * CARRIED_PERCENT)
+
+	/* For a new leader, an origin repeats what was not ordered. */
+	limit = t->payload * CARRIED_PERCENT / 100 + (w->last_view != view ? t->payload : 0);
+	if (t->payload >= 1000000 && t->carried > limit)
 		sim_fail(w, "the thin link carried %llu bytes for a payload of %llu",
 				 (unsigned long long) t->carried, (unsigned long long) t->payload);
 	if (t->far != 0 && t->origin != t->far && t->answered_us - t->submitted_us > NEAR_COMMIT_US)
@@ -258,12 +276,18 @@ run_burst(world *w)
 void
 thin_run(world *w)
 {
-	mg_seqno	view = w->last_view;
+	const sim_host *far = &w->hosts[w->thin->far];
+	const mg_view *view = w->history[w->last_view].e.view;
+	mg_seqno	members_id = view->members_id;
 
 	for (int k = 0; k < BURSTS; k++)
 	{
+		mg_seqno	id = w->last_view;
+		bool		far_led = host_leads(far);
+
 		run_burst(w);
-		if (w->last_view != view)
+		view = w->history[w->last_view].e.view;
+		if (w->last_view != id && (view->members_id != members_id || !far_led || host_leads(far)))
 			sim_fail(w, "the thin link caused a new view, at seqno %llu",
 					 (unsigned long long) w->last_view);
 	}

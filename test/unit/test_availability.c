@@ -255,6 +255,7 @@ a_member_that_is_gaining_weight_does_not_lead_with_arbitrators_alone(void **stat
 	node->config.weight = 0;
 	run(w, 1000, 0);
 	assert_false(mg_may_lead(&node->view.members[1]));
+	w->h[0].unflushed = true;
 	node->config.weight = 1;
 	while (!mg_may_lead(&node->latest.members[1]))
 		world_step(w, 50, 0);
