@@ -23,6 +23,7 @@
 #include "pg/admin/own_key.h"
 #include "pg/node/shmem.h"
 #include "pg/util/guc.h"
+#include "sst/invitation.h"
 
 #define SAY_US	500000			/* from one question to the next, and from one answer to the next */
 
@@ -59,6 +60,19 @@ mgrepl_provider_has_key(const char *name)
 	return false;
 }
 
+/*
+ * Kubernetes (fsGroup) gives the group access to all files each time it mounts a volume.  Neither a
+ * key nor a password file is then accepted; that is reported when the file is used.
+ */
+static void
+revoke_group_access(const char *path)
+{
+	struct stat st;
+
+	if (stat(path, &st) == 0 && (st.st_mode & S_IRWXG) != 0 && (st.st_mode & S_IRWXO) == 0)
+		(void) chmod(path, S_IRUSR | S_IWUSR);
+}
+
 /* Whom this node knows; false: no keys are in use. */
 bool
 mgrepl_provider_read_keys(mg_credentials *credentials)
@@ -66,15 +80,12 @@ mgrepl_provider_read_keys(mg_credentials *credentials)
 	char		reason[MG_REASON_BYTES_MAX];
 	uint8_t		key[MG_KEY_BYTES];
 	mg_status	status;
-	struct stat st;
 
 	while (!mgrepl_own_key_provide())
 		mgrepl_provider_wait_for_remedy("could not generate a node key: ", strerror(errno),
 										"The node does not accept connections without a key. Free space on the disk that holds the data directory, or set mgrepl.key_file.");
-
-	/* Kubernetes (fsGroup) gives the group access to all files each time it mounts a volume. */
-	if (stat(MGREPL_OWN_KEY_FILE, &st) == 0 && (st.st_mode & S_IRWXG) != 0 && (st.st_mode & S_IRWXO) == 0)
-		(void) chmod(MGREPL_OWN_KEY_FILE, S_IRUSR | S_IWUSR);	/* a failure is reported below */
+	revoke_group_access(MGREPL_OWN_KEY_FILE);
+	revoke_group_access(MG_TRANSFER_PASSFILE);
 	while (strcmp(mgrepl_key_file, MGREPL_NO_KEYS) == 0 && mgrepl_peers_file[0] != '\0')
 		mgrepl_provider_wait_for_remedy("mgrepl.key_file is \"" MGREPL_NO_KEYS "\", ", "and mgrepl.peers_file requires the nodes to have keys",
 										"Set mgrepl.key_file to this node's secret key and restart the server. To run without keys, remove the mgrepl.peers_file setting.");

@@ -134,7 +134,7 @@ cli_access_install(const cli_server *server, const char *hba_file)
 	bool		good = lines != NULL && (lines[0] == '\0' || prepend(hba_file, lines));
 
 	/* pg_basebackup can give the group access, and libpq ignores such a password file. */
-	(void) chmod(cli_server_path(server, ACCESS_PASSFILE, path), 0600);
+	(void) chmod(cli_server_path(server, MG_TRANSFER_PASSFILE, path), 0600);
 	free(lines);
 	return good;
 }
@@ -196,7 +196,7 @@ cli_access_create(const cli_server *server, PGconn *conn, const char *networks)
 					 " SELECT 'GRANT pg_read_all_settings TO " ACCESS_ROLE "'"
 					 " WHERE NOT pg_has_role('" ACCESS_ROLE "', 'pg_read_all_settings', 'USAGE')",
 					 0, NULL) &&
-		write_file(cli_server_path(server, ACCESS_PASSFILE, path), entry, 0600) &&
+		write_file(cli_server_path(server, MG_TRANSFER_PASSFILE, path), entry, 0600) &&
 		write_file(cli_server_path(server, HBA_LINES_FILE, path), lines, 0600);
 }
 

@@ -11,10 +11,10 @@
 #define MG_CLI_ACCESS_H
 
 #include "cli/server.h"
+#include "sst/invitation.h"
 
 #define ACCESS_ROLE		"mgrepl_transfer"
-#define ACCESS_PASSFILE "mgrepl.pgpass"
-#define ACCESS_CONNINFO "user=" ACCESS_ROLE " passfile=" ACCESS_PASSFILE
+#define ACCESS_CONNINFO "user=" ACCESS_ROLE " passfile=" MG_TRANSFER_PASSFILE
 
 /* Check a list of networks such as "10.0.0.0/24, samenet". */
 extern bool cli_access_check_networks(const char *networks);

@@ -34,6 +34,9 @@
 #include "host/net/credentials.h"
 #include "sst/donor.h"
 
+/* In the data directory: the password for state transfers, if "mgreplctl init" made the cluster. */
+#define MG_TRANSFER_PASSFILE	"mgrepl.pgpass"
+
 #define MG_TOKEN_PREFIX			"mgrepl"	/* followed by the format number and a colon */
 #define MG_TOKEN_FORMAT			2	/* of new tokens */
 #define MG_ADDRESSES_BYTES_MAX	(MG_MEMBERS_MAX * (MG_ADDRESS_BYTES_MAX + 1))

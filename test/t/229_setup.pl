@@ -158,4 +158,11 @@ is(system('pg_verifybackup', '-q', '-i', 'mgrepl_backup_label', "$dir/backup"), 
 is(sql('b', 'SELECT count(*) FROM t', 'SELECT count(*) FROM mgrepl.members WHERE synced'),
 	"0\n2", '... and so is the cluster');
 
+# ---- a volume whose files were made group-writable ----
+my $passfile = "$dir/b/mgrepl.pgpass";
+chmod 0660, $passfile or BAIL_OUT("$passfile: $!");
+run_on('b', 'pg_ctl', '-D', "$dir/b", '-m', 'immediate', '-l', "$dir/b.restart.log", 'restart');
+MgCluster::wait_for('node b', sub { sql('b', 'SELECT node_state FROM mgrepl.stat_node') eq 'SYNCED' });
+is(sprintf('%o', (stat $passfile)[2] & oct 777), '600', 'a node makes its password file private again');
+
 done_testing();
