@@ -99,7 +99,8 @@ long
 mgrepl_status_page_sample(void)
 {
 	int64		now = now_ms();
-	int64		due = n_samples == 0 ? now : samples[(n_samples - 1) % SAMPLES_MAX].at_ms + SAMPLE_MS;
+	int64		due = n_samples == 0 ? now :
+		samples[(n_samples - 1) % SAMPLES_MAX].at_ms + SAMPLE_MS;
 	uint64		committed;
 	uint64		delivered;
 
