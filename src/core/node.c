@@ -47,6 +47,8 @@ why_not_send(mg_node *node)
 		return "this node is not in a primary component";
 	if (node->leave_asked)
 		return "this node is leaving the cluster";
+	if (node->stop_us != 0)
+		return "this node is shutting down";	/* the others may stop as soon as it is idle */
 	if (node->next_msgno - node->own_undelivered >= MG_PENDING_MAX - 1)
 		return "too many transactions are waiting for a seqno";
 	return NULL;
@@ -75,6 +77,7 @@ send_own(mg_node *node, const mg_input *in, uint8_t *bytes, uint64_t len, mg_seq
 	mg_origin  *own = mg_origin_find(node, node->self);
 	mg_pending *p = &own->ring[node->next_msgno & MG_PENDING_MASK];
 
+	MG_ASSERT(node->stop_us == 0);
 	MG_ASSERT(bytes != NULL && node->next_msgno - node->own_undelivered < MG_PENDING_MAX - 1);
 	mg_pending_renew(node, p);
 	p->msgno = node->next_msgno++;
@@ -229,32 +232,6 @@ on_submit(mg_node *node, const mg_input *in)
 		refuse(node, in->slot, NO_ROOM);
 }
 
-/* Orders or payloads that should be here by now. */
-static void
-look_for_missing(mg_node *node)
-{
-	if (node->leading || node->entries == NULL || !mg_active(node))
-		return;
-	if (node->appended < node->ordered)
-	{
-		const mg_entry *e = mg_entry_at(node, node->appended + 1);
-
-		/* While pieces of it come, by themselves or by asking, there is nothing to be asked for. */
-		if (!e->have && node->now_us - e->since_us >= node->config.fetch_us * (e->got > 0 ? MG_PIECE_PATIENCE : 1))
-			mg_fetch_missing(node);
-		return;
-	}
-	if (node->appended < node->lead_start)
-		mg_fetch_missing(node);
-	for (int i = 0; i < MG_PEERS_MAX; i++)
-		if (node->peers[i].kind == MG_PEER_MEMBER && node->peers[i].role == MG_ROLE_DATA &&
-			node->peers[i].held > node->appended)
-		{
-			mg_fetch_missing(node);
-			break;
-		}
-}
-
 /* The others may go on without this node: it is in the primary component again when it hears so from them. */
 static void
 leave_primary(mg_node *node, const char *why)
@@ -315,18 +292,21 @@ static void
 on_tick(mg_node *node)
 {
 	mg_join_tick(node);
+	mg_awaited_tick(node);
 	for (int i = 0; i < MG_PEERS_MAX; i++)
 		if ((node->peers[i].kind == MG_PEER_LEARNER &&
 			 node->now_us - node->peers[i].heard_us > 4 * node->config.suspect_us) ||
 			(node->peers[i].kind == MG_PEER_GONE && node->now_us - node->peers[i].gone_us > MG_GONE_US) ||
 			(node->peers[i].kind == MG_PEER_SEED && node->self != 0 && mg_leader_is_there(node)))
 			mg_peer_remove(node, i);
+	mg_peers_tick(node);
 	if (node->self == 0)
 		return;
 
 	mg_elect_tick(node);
 	mg_probe_tick(node);
 	mg_leave_tick(node);
+	mg_slow_leader_tick(node);
 	mg_yield_tick(node);
 	if (node->self == 0)
 		return;
@@ -334,7 +314,7 @@ on_tick(mg_node *node)
 		(node->ack_lazy_us != 0 && node->now_us >= node->ack_lazy_us) ||
 		(node->ack_idle_us != 0 && node->now_us >= node->ack_idle_us))
 		node->ack_due = true;
-	look_for_missing(node);
+	mg_fetch_tick(node);
 	mg_resend_own(node, false);	/* they may have been lost on the way to the leader */
 }
 
@@ -367,7 +347,7 @@ watch_primary(mg_node *node)
 		if (!node->leading && mg_quorum_heard(node, NULL) &&
 			(node->no_leader_us == 0 || node->now_us - node->no_leader_us < node->config.suspect_us))
 			return;
-		leave_primary(node, mg_quorum_heard(node, NULL) ? "no leader could be elected" : "a majority of the members is not reachable");
+		leave_primary(node, mg_quorum_heard(node, NULL) ? "no leader could be elected" : MG_REASON_NO_MAJORITY);
 	}
 	else if (node->state == MG_STATE_NON_PRIMARY && there && !node->differs &&
 			 (mg_is_arbitrator(node) ? node->told_epoch == node->epoch :
@@ -426,16 +406,7 @@ round_work(mg_node *node)
 	join_is_done(node);
 	watch_primary(node);
 
-	/* Catching up: ask on as long as there is more. */
-	if (node->next_fetch_us != 0)
-	{
-		int			best = mg_peer_of_member(node, node->leader);
-
-		node->next_fetch_us = 0;
-		if (best >= 0 && mg_active(node) && !node->leading && node->ordered - node->delivered < MG_ENTRIES_MAX / 2 &&
-			(node->peers[best].held > node->appended || node->self == 0))
-			mg_put_fetch(node, best);
-	}
+	mg_fetch_round(node);
 	if (node->self != 0)
 	{
 		mg_show_drafts(node);
@@ -444,6 +415,7 @@ round_work(mg_node *node)
 		mg_locks_round(node);
 		mg_put_acks(node);
 	}
+	mg_lines_round(node);
 	mg_send_frames(node);
 }
 
@@ -456,7 +428,7 @@ round_end(mg_node *node)
 }
 
 static void
-on_link(mg_node *node, int i, bool up)
+on_link(mg_node *node, int i, bool up, const char *name)
 {
 	mg_peer    *p;
 
@@ -464,6 +436,7 @@ on_link(mg_node *node, int i, bool up)
 		return;
 	p = &node->peers[i];
 	p->link_lost = !up;
+	mg_link_changed(node, i, up, name);
 	if (!up)
 		return;
 	p->lead_us = 0;
@@ -511,7 +484,7 @@ mg_node_step(mg_node *node, const mg_input *in, mg_effects *out)
 			mg_on_receive(node, in);
 			break;
 		case MG_IN_LINK:
-			on_link(node, in->peer, in->up);
+			on_link(node, in->peer, in->up, in->text);
 			break;
 		case MG_IN_SUBMIT:
 			on_submit(node, in);
@@ -598,7 +571,10 @@ mg_node_step(mg_node *node, const mg_input *in, mg_effects *out)
 			mg_on_addresses(node, in->text);
 			break;
 		case MG_IN_LEAVE:
-			mg_on_leave(node);
+			if (in->seqno != 0)
+				mg_on_shutdown(node, in->seqno);
+			else
+				mg_on_leave(node);
 			break;
 		case MG_IN_STUCK:
 			mg_on_stuck(node, in->seqno, in->flags);
@@ -713,6 +689,7 @@ mg_node_wants_tick(const mg_node *node)
 {
 	return (mg_state_is_joining(node->state) && !node->over) || node->ack_lazy_us != 0 || node->appended < node->ordered ||
 		node->no_leader_us != 0 || node->leave_asked || node->more_to_deliver || node->n_large > 0 || node->n_uploads > 0 ||
+		mg_slow_leader_wants_tick(node) ||
 		(node->probe != 0 && mg_active(node)) || mg_reads_wants_tick(node) || mg_lock_leader_wants_tick(node);
 }
 
@@ -927,6 +904,7 @@ mg_node_flushed_everywhere(const mg_node *node)
 		int			i = mg_peer_of_member(node, node->view.members[m].id);
 
 		if (i >= 0 && node->peers[i].role == MG_ROLE_DATA && node->peers[i].flushed < low &&
+			(node->view.members[m].weight > 0 || !mg_peer_is_far_behind(&node->peers[i])) &&
 			mg_member_is_heard(node, node->view.members[m].id))
 			low = node->peers[i].flushed;
 	}

@@ -132,6 +132,7 @@ typedef struct mg_node_config
 	uint64_t	long_bytes;		/* larger payloads are in mg_long blocks, which the owner may keep in files */
 	uint32_t	recover_bytes;	/* of the own log that a node which starts again holds back until it hears the others */
 	bool		ahead;			/* the owner applies others' drafts ahead: effect AHEAD, input AHEAD */
+	bool		compress;		/* frames between network segments may be compressed */
 } mg_node_config;
 
 #define MG_LIMITS_CHUNK_BYTES	(256u * 1024u)
@@ -149,7 +150,7 @@ typedef enum mg_input_type
 	MG_IN_ROUND_END,
 	MG_IN_RECEIVE,				/* bytes: a frame; text: the name that goes with the key of its sender, NULL: no
 								 * keys are in use; up: the key is an arbitrator's */
-	MG_IN_LINK,					/* peer, up: its connection was made or lost */
+	MG_IN_LINK,					/* peer, up: its connection was made or lost; text: the name of the key that answered, or NULL */
 	MG_IN_SUBMIT,				/* slot, flags (MG_ENTRY_*), last_seen, bytes: a writeset; or, with offset and
 								 * total, a piece of one, in order: it is sent when the last is there.
 								 * With trial_ms, only after a trial, and SHOWN is said first */
@@ -179,7 +180,8 @@ typedef enum mg_input_type
 								 * flags 1: the operator has ordered it, so the node may change its branch */
 	MG_IN_ADDRESSES,			/* text as for JOIN: where members may be, too.  A member that hears no leader
 								 * asks there as well: the others may have moved, or the cluster may have others */
-	MG_IN_LEAVE,
+	MG_IN_LEAVE,				/* seqno, if not 0: the process shuts down, and waits so many milliseconds first.
+								 * If all data members do so meanwhile, the node stops but remains a member */
 	MG_IN_STUCK,				/* seqno, flags (mg_failure): the owner could not apply it at its turn, for a
 								 * reason that does not pass, and waits for what is decided; 0: no more */
 	MG_IN_SETTLED,				/* seqno: the outcomes in the order up to it are carried out here */
@@ -214,9 +216,10 @@ typedef struct mg_input
 typedef enum mg_effect_type
 {
 	MG_FX_NONE = 0,
-	MG_FX_CONNECT,				/* peer, text: address */
+	MG_FX_CONNECT,				/* peer, text: address; ok: the same as before, but it did not reach the peer (core/link.h) */
 	MG_FX_DISCONNECT,			/* peer */
-	MG_FX_SEND,					/* peers (mask), at, len: a frame */
+	MG_FX_SEND,					/* peers (mask), at, len: a frame; it may be compressed for those in `compress`;
+								 * ok: it must not reach an arbitrator's key */
 	MG_FX_SAVE,					/* at, len: the node's state; durable before what follows */
 	MG_FX_APPEND,				/* seqno, offset, total, at, len: to the log; a large record comes in
 								 * pieces, in order; one at offset 0 begins (anew), what was unfinished is void.
@@ -228,10 +231,12 @@ typedef enum mg_effect_type
 								 * what it has up to there for others, if that is durable; 0: it is emptied */
 	MG_FX_READ_LOG,				/* peer, seqno, offset, len: answer with LOG_READ inputs, up to MG_FETCH_BYTES.  A
 								 * writeset's record of more than `len` bytes, or one that is asked for from
-								 * an offset on: one piece of at most so many, and no further entry */
+								 * an offset on: one piece of at most so many, and no further entry.  Unless
+								 * they are 0, `total` limits the answer and a piece, and `about` is the last seqno */
 	MG_FX_DELIVER,				/* seqno, epoch, kind, slot, depends, member (origin), verdict, against;
 								 * OUTCOME: about, aside, lost, why */
-	MG_FX_VERDICT,				/* slot, verdict, seqno, against: a reservation or a loser of this node */
+	MG_FX_VERDICT,				/* slot, verdict, seqno, against, about (the conflicting key, or 0): a
+								 * reservation or a loser of this node */
 	MG_FX_UNKNOWN,				/* slot: the outcome will not be known here */
 	MG_FX_REFUSED,				/* slot, unsent, text, member (the cause, or 0): not sent, nothing happened */
 	MG_FX_SHOWN,				/* slot: the others are ready for this draft.  Answer with SUBMIT_GO, or
@@ -267,6 +272,7 @@ typedef struct mg_effect
 	bool		ok;
 	int			peer;
 	uint32_t	peers;
+	uint32_t	compress;
 	uint32_t	generation;
 	int32_t		slot;
 	mg_member_id member;

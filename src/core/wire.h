@@ -6,7 +6,7 @@
  *	 0 u32 magic "MGFR"   4 u16 protocol version   6 u16 0
  *	 8 u32 total_len     12 u32 crc32c of [16, total_len)
  *	16 u64 sender's incarnation   24 u64 hash of the cluster's name, with its uuid from members
- *	32 u64 epoch  40 u32 sender's life  44 u32 flags (MG_FRAME_*)
+ *	32 u64 epoch  40 u32 sender's life  44 u32 flags (MG_FRAME_*; bits 15 to 31: core/link.h)
  *	48 u32 sender's member id  52 u32 of a member: how far its log reaches back; of who is
  *		none: which member it was; 0: not told
  *	56 messages: { u8 type, u32 len, body } until total_len
@@ -36,6 +36,8 @@
 #define MG_FRAME_BYTES_MAX		(32u * 1024u * 1024u)	/* what is large travels in pieces */
 #define MG_ENTRY_FAILED_MAX		16
 #define MG_WEIGHT_MAX			255
+#define MG_LEAVE_DELAY_MS		500	/* default time from announcing a shutdown to leaving */
+#define MG_LEAVE_DELAY_MAX_MS	60000
 
 typedef enum mg_msg_type
 {
@@ -66,6 +68,8 @@ typedef enum mg_msg_type
 	MG_MSG_PROBE,				/* u64 number, u8 this is the answer */
 	MG_MSG_READS,				/* u8 kind, then as in core/reads.c; only to senders of MG_FRAME_READS */
 	MG_MSG_LOCKS,				/* as in core/lock/channel.h; only to senders of MG_FRAME_LOCKS */
+	MG_MSG_MARK,				/* u8 this is the echo, u64 time, u64 bytes; only to senders of MG_FRAME_MARKS */
+	MG_MSG_TIMING,				/* as in core/slow_leader.c; only to senders of MG_FRAME_TIMING */
 	MG_MSG_TYPE_COUNT
 } mg_msg_type;
 
@@ -77,6 +81,9 @@ typedef enum mg_msg_type
 #define MG_FRAME_BRANCH		0x20	/* the sender knows branches (core/branch.h) */
 #define MG_FRAME_LOCKS		0x40	/* the sender takes MG_MSG_LOCKS */
 #define MG_FRAME_READS		0x80	/* the sender takes MG_MSG_READS */
+#define MG_FRAME_MARKS		0x100	/* the sender takes MG_MSG_MARK, and a u64 last seqno (0: none) at the end of FETCH and FETCH_PART */
+#define MG_FRAME_COMPRESSED	0x200	/* the sender's host takes compressed frames (host/compress.h) */
+#define MG_FRAME_TIMING		0x400	/* the sender takes MG_MSG_TIMING */
 
 typedef struct mg_frame_header
 {

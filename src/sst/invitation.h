@@ -34,6 +34,9 @@
 #include "host/net/credentials.h"
 #include "sst/donor.h"
 
+/* In the data directory: the password for state transfers, if "mgreplctl init" made the cluster. */
+#define MG_TRANSFER_PASSFILE	"mgrepl.pgpass"
+
 #define MG_TOKEN_PREFIX			"mgrepl"	/* followed by the format number and a colon */
 #define MG_TOKEN_FORMAT			2	/* of new tokens */
 #define MG_ADDRESSES_BYTES_MAX	(MG_MEMBERS_MAX * (MG_ADDRESS_BYTES_MAX + 1))
@@ -70,6 +73,21 @@ extern bool mg_token_is_meant(const char *text);
 
 /* Modifies the text.  Surrounding white space and quotes are ignored.  False if it is invalid. */
 extern bool mg_token_parse(char *text, mg_token *to);
+
+/*
+ * The temporary role with which the holder of a token connects to the members, if mgreplctl has
+ * created the token.  Its name ends with the first 8 bytes of the id, and its password is
+ * HMAC(S, "password").
+ */
+#define MG_LOGIN_PREFIX "mgrepl_join_"
+
+typedef struct mg_login
+{
+	char		role[MG_NAME_BYTES_MAX];
+	char		password[MG_KEY_TEXT_BYTES];
+} mg_login;
+
+extern void mg_token_login(const mg_token *token, mg_login *login);
 
 /*
  * Has the cluster let in who has the secret half of this key, by a session at one of its

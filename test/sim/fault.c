@@ -20,7 +20,7 @@
 #define OPERATOR_US		(8 * SECOND)
 
 #define FAULT_KINDS(X) \
-	X(kill) X(provider) X(power) X(pause) X(partition) X(oneway) X(cut) X(loss) X(clock) X(full) X(slow) \
+	X(kill) X(provider) X(power) X(pause) X(partition) X(oneway) X(cut) X(swap) X(hole) X(loss) X(clock) X(full) X(slow) \
 	X(flip) X(wipe) X(identity) X(leave) X(join) X(all) X(bootstrap) X(plot) X(desync) X(restore) X(branch) X(apply)
 
 enum
@@ -466,7 +466,10 @@ fault_one(world *w, int kind)
 			crash(w, h, CRASH_POWER);
 			break;
 		case FAULT_pause:
-			fault_pause(w, h, away_us(w));
+			if (percent(w, 25))
+				availability_starve(w, h, between(w, 2 * SECOND, 8 * SECOND));
+			else
+				fault_pause(w, h, away_us(w));
 			break;
 		case FAULT_partition:
 			cut_groups(w, false);
@@ -476,6 +479,12 @@ fault_one(world *w, int kind)
 			break;
 		case FAULT_cut:
 			cut_links(w);
+			break;
+		case FAULT_swap:
+			links_swap(w, away_us(w));
+			break;
+		case FAULT_hole:
+			links_hole(w, h);
 			break;
 		case FAULT_loss:
 			w->loss = percent(w, 30) ? 0 : 1 + (int) rnd(w, 200);
@@ -588,6 +597,12 @@ run_for(world *w, int64_t us)
 	w->now = until;
 }
 
+void
+fault_run_for(world *w, int64_t us)
+{
+	run_for(w, us);
+}
+
 /*
  * The faults are over, everybody runs, and still nobody takes writes: where the
  * promise ends the operator decides, with the node that has most.
@@ -631,6 +646,12 @@ run_until(world *w, int64_t us, bool (*so) (world *w))
 		operator_looks(w);
 	}
 	return true;
+}
+
+bool
+fault_run_until(world *w, int64_t us, bool (*so) (world *w))
+{
+	return run_until(w, us, so);
 }
 
 static bool
@@ -745,6 +766,7 @@ heal(world *w, int missing)
 		h->crash_after = -1;
 		h->disk_full = false;
 		h->slow_flush_us = 0;
+		h->starved_until = 0;
 		h->flushing = false;	/* one that hangs still is over, too */
 		if (h->running)
 			log_flush(w, h);
@@ -956,7 +978,7 @@ all_moved_on(world *w)
 void
 fault_run(world *w)
 {
-	int			spares = w->n > 3 ? (int) rnd(w, 2) : 0;
+	int			spares = w->n > 3 && w->thin == NULL ? (int) rnd(w, 2) : 0;
 	int64_t		seconds = w->opt.seconds > 0 ? w->opt.seconds : between(w, 4, 20);
 
 	TRACE(w, -1, "%d hosts, %d clients each, think %lld us, apply %lld us, flush %lld us, ring %d limit %d, volatile %d%%", w->n,
@@ -980,6 +1002,13 @@ fault_run(world *w)
 		say_where_they_stand(w);
 		sim_stuck(w, "the cluster does not form");
 	}
+	if (w->thin != NULL)
+	{
+		thin_run(w);
+		converge(w);
+		check_end(w);
+		return;
+	}
 	w->faults = true;
 	fault_next(w, 0, 0);
 	run_for(w, seconds * SECOND);
@@ -993,6 +1022,10 @@ fault_run(world *w)
 		majority_is_given_up(w);
 	else if (percent(w, 50))
 		minority_fails(w);
+	else if (percent(w, 50))
+		availability_slow_leader(w);
+	else if (availability_stop_all(w))
+		majority_comes_back(w);
 	converge(w);
 	w->load = true;
 	if (!run_until(w, QUIET_US, all_moved_on))

@@ -27,6 +27,7 @@
 #define RESERVATIONS_MAX	4	/* of a transaction */
 #define SENDS_MAX		20		/* of its writesets; then it fails */
 #define EPOCHS_MAX		65536
+#define THIN_PADDING_MAX	6000000	/* bytes of a writeset in thin.c */
 #define INBOX_MAX		4000	/* frames that wait for a host; more are dropped */
 
 #define MS				INT64_C(1000)
@@ -44,6 +45,9 @@
 	X(frames) X(frames_lost) X(frames_doubled) X(frames_damaged) X(joins) X(leaves) X(left_alone) \
 	X(snapshots) X(snapshots_failed) X(desyncs) X(restored_copies) X(unnoticed_copies) X(lies) X(doubts) X(ended) X(join_refusals) X(asked_again) X(recycled) X(dropped_though_needed) X(log_reads) \
 	X(bootstraps_refused) X(bootstraps_forced) X(minority_failed) X(came_back_without) X(arbitrator_runs) \
+	X(redials) X(links_holed) X(frames_astray) \
+	X(thin_payload) X(thin_carried) X(frames_compressible) \
+	X(starved) X(all_starved) X(leaders_relieved) X(all_shut_down) \
 	X(strays) X(stray_frames) X(consents) X(companions) \
 	X(reads_by_ticket) X(reads_by_lease) X(reads_by_entry) X(announcements_awaited) X(announcements_timed_out) \
 	X(locks_granted) X(locks_by_lease) X(locks_fenced) X(locks_busy) X(locks_expired) X(leases_revoked) X(deadlocks) \
@@ -164,6 +168,9 @@ typedef struct sim_frame
 typedef struct sim_conn
 {
 	int			to;				/* host, or -1 */
+	int			reaches;		/* the host that has accepted it; another one if the name was wrong */
+	bool		swallows;		/* it stays up, and nothing arrives */
+	bool		reset;			/* it has been closed, which is not reported yet */
 	bool		moved;			/* it listens at another port by now */
 	bool		up;
 	uint32_t	life;			/* of the process at the other end */
@@ -356,6 +363,8 @@ typedef struct sim_host
 	bool		running;
 	int64_t		started_us;
 	bool		paused;
+	int64_t		starved_until;	/* it is paused again and again until then */
+	bool		shuts_down;		/* it does not ask to join */
 	bool		quiet;			/* its end was not told to anybody */
 	uint32_t	life;
 	sim_conn	conn[MG_PEERS_MAX];
@@ -477,6 +486,7 @@ typedef struct sim_options
 	bool		remember;		/* keep the last lines of the trace */
 	uint32_t	only;			/* mask of fault kinds, 0: as the seed says */
 	uint32_t	without;
+	bool		thin;			/* the scenario of thin.c instead of faults */
 	int			hosts;			/* 0: as the seed says */
 	int			seconds;		/* 0: as the seed says */
 	const char *journals;		/* each host writes what its nodes are told into a file here; NULL: none */
@@ -503,6 +513,8 @@ typedef struct world
 	bool		cut[HOSTS_MAX][HOSTS_MAX];	/* from, to */
 	int64_t		last_arrival[HOSTS_MAX][HOSTS_MAX];
 	int64_t		latency[HOSTS_MAX][HOSTS_MAX];
+	int			misled_by[HOSTS_MAX][HOSTS_MAX];	/* from, to: the name leads so many hosts further ... */
+	int64_t		misled_until;	/* ... until then */
 	int64_t		jitter_us;
 	int			loss;			/* in 1000 */
 	int			doubling;
@@ -566,6 +578,7 @@ typedef struct world
 	int8_t		epoch_leader[EPOCHS_MAX];	/* host + 1 */
 	struct sim_rules *rules;	/* rules.c */
 	struct sim_branches *branches;	/* branch.c */
+	struct sim_thin *thin;		/* thin.c; NULL in an ordinary run */
 	struct sim_reads *reads;	/* reads.c */
 	struct sim_locks *locks;	/* locks.c */
 
@@ -651,6 +664,14 @@ extern void machine_of(world *w);	/* whose hosts the functions of src/host mean 
 extern struct world *machine_world(void);
 extern void machine_attach(sim_host *h);	/* disk and network to its replica */
 extern void machine_close(sim_host *h);	/* the process has ended */
+
+/* ---- links.c ---- */
+extern int	links_resolve(const world *w, int from, int to);	/* where a new connection leads */
+extern void links_swap(world *w, int64_t for_us);
+extern void links_hole(world *w, const sim_host *h);
+extern bool links_are_right(const world *w);
+extern void links_send(world *w, const sim_host *h, const sim_conn *c, sim_frame *frame);
+extern void links_check_host(world *w, const sim_host *h);
 
 /* ---- log.c ---- */
 extern sim_record *log_at(sim_log *log, mg_seqno seqno);
@@ -749,6 +770,16 @@ extern void reads_heard(const world *w, sim_frame *frame);
 extern void reads_sent(world *w, const sim_host *h, int to);
 extern void reads_check_end(world *w);
 
+/* ---- thin.c ---- */
+extern void thin_scenario(world *w);
+extern void thin_run(world *w);
+extern int64_t thin_departure(world *w, int from, int to, uint32_t len);	/* when the frame has left */
+extern uint32_t thin_padding(world *w, const sim_host *h, uint64_t trx, uint32_t padding);
+extern bool thin_is_receiving(const world *w, const sim_host *h);
+extern void thin_heard(const world *w, sim_frame *frame);
+extern void thin_mark_sent(world *w, const sim_host *h, mg_reader *body, int to);
+extern void thin_frame_sent(world *w, const sim_host *h, const mg_effect *e);
+
 /* ---- lie.c ---- */
 extern void lie_scenario(world *w, int arbitrators);
 extern void lie_behind(world *w, sim_host *h, const void *said, size_t len);
@@ -828,12 +859,19 @@ extern void rules_host(world *w, sim_host *h);
 /* ---- fault.c ---- */
 extern void fault_scenario(world *w);
 extern void fault_run(world *w);
+extern bool fault_run_until(world *w, int64_t us, bool (*so) (world *w));
+extern void fault_run_for(world *w, int64_t us);
 extern uint32_t fault_kind(const char *name);	/* 0: no such kind */
 extern void fault_list(FILE *to);
 extern void fault_pause(world *w, sim_host *h, int64_t for_us);	/* 0: until it is resumed */
 extern void fault_resume(world *w, int host, int b);
 extern void fault_mend_network(world *w, int partition, int b);	/* if that is the last one */
 extern void fault_spoil(world *w, sim_host *h, mg_seqno seqno);
+
+/* ---- availability.c ---- */
+extern void availability_starve(world *w, sim_host *h, int64_t for_us);
+extern void availability_slow_leader(world *w);
+extern bool availability_stop_all(world *w);
 
 /* ---- plot.c ---- */
 extern void plot_begin(world *w);

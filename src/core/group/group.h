@@ -16,9 +16,14 @@
 #define MG_CORE_GROUP_GROUP_H
 
 #include "core/address.h"
+#include "core/awaited.h"
+#include "core/line/fetch.h"
+#include "core/line/line.h"
+#include "core/link.h"
 #include "core/lock/locks.h"
 #include "core/node.h"
 #include "core/reads.h"
+#include "core/slow_leader.h"
 #include "core/writeset.h"
 
 #define MG_ENTRY_MASK		(MG_ENTRIES_MAX - 1)
@@ -39,7 +44,6 @@
 #define MG_BODIES_MAX		16
 #define MG_SPREAD_PATIENCE	4			/* times resend_us: then an own message that no peer takes in is ordered all the same */
 #define MG_FRAME_KEPT_BYTES	(256 * 1024)	/* of the memory of a frame that has gone */
-#define MG_PIECE_PATIENCE	5			/* times fetch_us: pieces of an entry come, or are asked for */
 #define MG_YIELD_US		200000		/* a member has so long to take the lead over */
 #define MG_LEAD_REPEAT_US	50000		/* LEAD again to who has not answered */
 #define MG_ELECT_STEP_US	15000		/* candidates begin so far apart */
@@ -96,6 +100,7 @@ typedef struct mg_entry
 	uint64_t	got;			/* of the payload, while it comes in pieces ... */
 	uint32_t	crc;			/* ... and their checksum */
 	bool		have;
+	bool		fetched;		/* a piece came from a log, so the origin need not send the rest */
 	bool		checked;		/* the checksum of the writeset is known to be right */
 	bool		opened;			/* it holds what it says: need not be looked through again */
 	uint64_t	draft;			/* as which it came, 0: as none */
@@ -251,6 +256,7 @@ typedef struct mg_peer
 	bool		takes_long;		/* ... and MG_FRAME_LONG */
 	bool		takes_history;	/* ... and MG_FRAME_HISTORY */
 	bool		takes_reads;	/* ... and MG_FRAME_READS */
+	bool		takes_timing;	/* ... and MG_FRAME_TIMING */
 	bool		takes_locks;	/* ... and MG_FRAME_LOCKS */
 	bool		takes_trials;	/* ... and MG_FRAME_TRIALS */
 	uint32_t	life_since_1_3;	/* the life in its last frame, if that came from release 1.3 or later; else 0 */
@@ -259,6 +265,7 @@ typedef struct mg_peer
 	uint32_t	told_life;		/* it has told its address itself in this life: only a view of a later one knows better */
 	uint32_t	sql_told_life;	/* the same for sql_address, which only its requests for votes tell */
 	bool		link_lost;		/* its connection broke and was not made again */
+	mg_link		link;
 	mg_vouched	vouched;
 
 	/* what it has acknowledged in this epoch */
@@ -296,11 +303,15 @@ typedef struct mg_peer
 	int64_t		asked_us;		/* ... and last asked for entries then, 0: not yet */
 	int64_t		passed_on_us;	/* learner: another member's log reaches back to it; that one is to lead since then, 0: no */
 	bool		leaving;		/* asked to leave */
+	uint32_t	stopping_life;	/* the life in which it last sent MG_ACK_STOPPING, else 0 */
+	uint64_t	behind_from;	/* leader: mg_flow.bytes when it last kept up, or when this node began to lead */
 	bool		replaced;		/* its node asks to join anew: it has lost its identity */
 	uint64_t	replaced_probe; /* who asks in its place has to answer this before that is believed, 0: nobody does */
 	bool		claimed;		/* a node has asked to join under its name since it last spoke; that proves nothing */
 	mg_seqno	joined_at;		/* flow control waits for it only once it has committed this */
 	int64_t		gone_us;		/* MG_PEER_GONE: since when */
+	mg_line		line;
+	mg_serving	serving;
 	mg_sending	sending;
 	uint32_t	lanes;			/* one bit for each lane of `shown` that may hold bytes */
 	mg_seqno	part_seqno;		/* the piece of an entry that it asked for last ... */
@@ -381,6 +392,7 @@ typedef enum mg_vote_kind
 #define MG_ACK_DIFFERS		0x02	/* its sender's data differs: it is about to leave */
 #define MG_ACK_LATE			0x04	/* what it cannot apply was there before it came in */
 #define MG_ACK_AWAITS		0x08	/* a client of its sender waits for what others commit; an earlier version does not say so */
+#define MG_ACK_STOPPING		0x10	/* its sender is shutting down; earlier releases ignore this */
 
 /* Why somebody is no member any more. */
 typedef enum mg_no_member
@@ -496,6 +508,8 @@ struct mg_node
 	mg_branches branches;
 	mg_reads	reads;
 	mg_locks	locks;
+	mg_slow_leader slow_leader;
+	mg_awaited	awaited;
 
 	/* stamps: see take_stamps in deliver.c */
 	mg_seqno	known_upto;		/* verdicts up to here come from stamps */
@@ -559,11 +573,13 @@ struct mg_node
 	int64_t		ack_idle_us;	/* ... or need not hurry: by then */
 	bool		awaits_applied; /* a client here waits until all members have committed its transaction */
 	int64_t		last_ack_us;
+	int64_t		links_us;		/* when the links were last checked */
 	int64_t		last_join_us;
 	int64_t		join_since_us;
 	bool		doubts_refusal;	/* since then one has come from a leader that may be of the past */
 	int64_t		last_fetch_us;
 	int64_t		next_fetch_us;
+	mg_missing	missing;
 	int64_t		handover_us;
 	mg_member_id yields_to;		/* leader: this member is to lead in its place ... */
 	int64_t		yields_us;		/* ... and nothing is ordered until then */
@@ -579,6 +595,7 @@ struct mg_node
 	bool		answer_due;		/* a command waits for its answer */
 	char		loss[MG_REASON_BYTES_MAX];	/* what a forced bootstrap may lose: a part of its answer */
 	bool		leave_asked;
+	int64_t		stop_us;		/* the process shuts down, and asks to leave at this time; else 0 */
 	bool		more_to_deliver;	/* the last round did not get to the end */
 	bool		desynced;
 	mg_seqno	pinned;
@@ -646,6 +663,20 @@ static inline mg_seqno
 mg_settled(const mg_node *node)
 {
 	return node->unsettled != 0 ? node->unsettled - 1 : node->delivered;
+}
+
+/* Is this process shutting down, with no transaction of its own in progress? */
+static inline bool
+mg_is_stopping(const mg_node *node)
+{
+	return node->stop_us != 0 && node->own_undelivered == node->next_msgno;
+}
+
+/* Has this member stopped delivering because its appliers are far behind? */
+static inline bool
+mg_peer_is_far_behind(const mg_peer *p)
+{
+	return p->acked && p->stuck == 0 && !p->differs && p->delivered >= p->committed + MG_UNCOMMITTED_MAX;
 }
 
 static inline bool
@@ -725,6 +756,10 @@ extern void mg_origin_in_life(mg_node *node, mg_origin *o, uint32_t life);
 extern void mg_origin_begins_life(mg_node *node, mg_origin *o, uint32_t life);
 extern void mg_pending_free(mg_node *node, mg_pending *p);
 
+/* ---- core/link.c, beside core/link.h ---- */
+extern int64_t mg_suspect_us(const mg_node *node, const mg_peer *p);
+extern int64_t mg_inactive_us(const mg_node *node, const mg_peer *p);
+
 /* ---- peer.c ---- */
 extern void mg_read_sql_address(mg_reader *r, char *to, size_t cap);
 extern int	mg_peer_of_incarnation(const mg_node *node, uint64_t incarnation);
@@ -740,12 +775,11 @@ extern void mg_peer_is_member(mg_node *node, int i, const mg_member *member);
 extern void mg_peer_forget_acks(mg_peer *p);
 extern void mg_peers_follow(mg_node *node, const mg_view *view, bool drop_others);
 extern bool mg_member_is_heard(const mg_node *node, mg_member_id id);
-extern int64_t mg_suspect_us(const mg_node *node, const mg_peer *p);
-extern int64_t mg_inactive_us(const mg_node *node, const mg_peer *p);
 
 extern size_t mg_msg_all(mg_node *node, mg_msg_type type);
 extern size_t mg_msg_peer(mg_node *node, int i, mg_msg_type type);
 extern void mg_send_frames(mg_node *node);
+extern void mg_peers_tick(mg_node *node);
 extern void mg_put_payload(mg_node *node, const mg_pending *p);
 extern bool mg_message_is_whole(mg_node *node, const mg_reader *r);
 extern void mg_put_ack(mg_node *node);
@@ -753,8 +787,6 @@ extern void mg_put_acks(mg_node *node);
 extern void mg_ack_all(mg_node *node, bool awaited);
 extern void mg_ack_wanted(mg_node *node, mg_seqno seqno);
 extern void mg_ack_committed(mg_node *node);
-extern void mg_put_fetch(mg_node *node, int i);
-extern void mg_fetch_missing(mg_node *node);
 extern mg_seqno mg_min_seen(mg_node *node);
 
 /* ---- upload.c ---- */
@@ -800,7 +832,7 @@ extern mg_entry *mg_take_entry_part(mg_node *node, int i, mg_seqno seqno, const 
 extern void mg_put_pieces(mg_node *node, int i, mg_sending *s, mg_msg_type type, uint8_t flags, const uint8_t *bytes);
 extern void mg_put_pieces_ack(mg_node *node, int i, mg_msg_type type, uint64_t number, uint64_t upto, uint8_t how);
 extern void mg_sending_begin(mg_node *node, mg_sending *s, uint64_t number, uint64_t len);
-extern void mg_sending_acked(mg_node *node, mg_peer *p, mg_sending *s, uint64_t upto, bool gap);
+extern void mg_sending_acked(mg_node *node, int i, mg_sending *s, uint64_t upto, bool gap);
 extern mg_entry *mg_entry_that_waits(mg_node *node, const mg_origin *o, mg_member_id member, uint64_t msgno);
 
 /* ---- draft.c ---- */
@@ -944,6 +976,7 @@ extern void mg_on_lead(mg_node *node, const mg_frame_header *fh, int i, mg_reade
 extern void mg_on_earlier_life(mg_node *node, const mg_frame_header *fh, mg_reader *r);
 
 /* ---- admit.c ---- */
+extern bool mg_yield_to(mg_node *node, const mg_peer *p, int64_t for_us);
 extern void mg_yield_tick(mg_node *node);
 extern void mg_put_refuse(mg_node *node, int i, mg_refusal kind, const char *text, const char *hint);
 extern void mg_refuse_name(mg_node *node, int i, const mg_member *has_it);
@@ -962,6 +995,7 @@ extern void mg_on_bootstrap(mg_node *node, const mg_uuid *uuid, bool force, bool
 extern void mg_on_join(mg_node *node, const char *addresses, bool with_snapshot, bool ordered);
 extern void mg_on_addresses(mg_node *node, const char *addresses);
 extern void mg_on_leave(mg_node *node);
+extern void mg_on_shutdown(mg_node *node, uint64_t delay_ms);
 extern void mg_leave_tick(mg_node *node);
 
 /* ---- receive.c ---- */

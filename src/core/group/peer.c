@@ -10,6 +10,8 @@
 
 #include <stdio.h>
 
+#define ALL_DATA	(-1)
+
 /* One that cannot be right counts as not told. */
 void
 mg_read_sql_address(mg_reader *r, char *to, size_t cap)
@@ -64,6 +66,7 @@ peer_connect(mg_node *node, int i, const char *address)
 
 	snprintf(node->peers[i].address, sizeof(node->peers[i].address), "%s", address);
 	node->peers[i].link_lost = false;
+	node->peers[i].link.up = node->peers[i].link.wrong_key = false;
 	at = mg_fx_text(node, address);
 	e = mg_fx_add(node, MG_FX_CONNECT);
 	e->peer = i;
@@ -215,6 +218,7 @@ mg_peer_begins_life(mg_node *node, int i, uint64_t incarnation, uint32_t life)
 	p->delivered = p->committed = p->stored = p->stuck = p->settled = 0;
 	p->failed_at = p->stored_known = p->stored_next = p->stored_next_at = 0;
 	p->vote_epoch = 0;
+	p->line.takes_marks = p->line.takes_compressed = false;
 	p->leaving = p->replaced = p->claimed = p->differs = false;
 	p->replaced_probe = 0;
 }
@@ -229,6 +233,7 @@ mg_peer_is_member(mg_node *node, int i, const mg_member *member)
 	if (p->kind != MG_PEER_MEMBER || p->member != member->id)
 	{
 		p->heard_us = p->progress_us = p->commit_us = node->now_us;
+		p->link.unanswered_us = 0;
 		p->pinned = 0;
 		p->desynced = false;
 		p->joined_at = 0;
@@ -293,22 +298,6 @@ mg_peers_follow(mg_node *node, const mg_view *view, bool drop_others)
 	}
 }
 
-int64_t
-mg_suspect_us(const mg_node *node, const mg_peer *p)
-{
-	return p->segment != node->config.segment && node->config.wan_suspect_us > 0 ?
-		node->config.wan_suspect_us : node->config.suspect_us;
-}
-
-int64_t
-mg_inactive_us(const mg_node *node, const mg_peer *p)
-{
-	int64_t		us = p->segment != node->config.segment && node->config.wan_inactive_us > 0 ?
-		node->config.wan_inactive_us : node->config.inactive_us;
-
-	return us > 0 ? us : 5 * mg_suspect_us(node, p);
-}
-
 bool
 mg_member_is_heard(const mg_node *node, mg_member_id id)
 {
@@ -331,9 +320,12 @@ log_reach(const mg_node *node)
 	return n < UINT32_MAX ? (uint32_t) n : UINT32_MAX;
 }
 
+/* For peer i, or with ALL_DATA for all data members. */
 static void
-frame_open(mg_node *node, mg_buf *frame)
+frame_open(mg_node *node, int i)
 {
+	mg_buf	   *frame = i == ALL_DATA ? &node->out_all : &node->peers[i].out;
+
 	if (frame->len == 0)
 	{
 		mg_frame_header h = {
@@ -342,12 +334,14 @@ frame_open(mg_node *node, mg_buf *frame)
 			.epoch = node->epoch,
 			.life = node->life,
 			.flags = MG_FRAME_LIVES | MG_FRAME_LONG | MG_FRAME_HISTORY | MG_FRAME_BRANCH | MG_FRAME_READS | MG_FRAME_LOCKS |
+			MG_FRAME_MARKS | MG_FRAME_TIMING | (node->config.compress ? MG_FRAME_COMPRESSED : 0) |
 			(node->leading ? MG_FRAME_LEADING : 0) | (node->config.ahead ? MG_FRAME_TRIALS : 0),
 			.member = node->self,
 			.reach = log_reach(node),
 			.was = node->was
 		};
 
+		h.flags |= i == ALL_DATA ? MG_FRAME_TO_DATA : mg_link_begin_frame(node, i);
 		mg_frame_begin(frame, &h);
 	}
 }
@@ -355,7 +349,7 @@ frame_open(mg_node *node, mg_buf *frame)
 size_t
 mg_msg_all(mg_node *node, mg_msg_type type)
 {
-	frame_open(node, &node->out_all);
+	frame_open(node, ALL_DATA);
 	return mg_msg_begin(&node->out_all, type);
 }
 
@@ -363,12 +357,21 @@ size_t
 mg_msg_peer(mg_node *node, int i, mg_msg_type type)
 {
 	MG_ASSERT(i >= 0 && i < MG_PEERS_MAX && node->peers[i].kind != MG_PEER_NONE);
-	frame_open(node, &node->peers[i].out);
+	frame_open(node, i);
+	mg_link_note_message(node, i, type);
 	return mg_msg_begin(&node->peers[i].out, type);
 }
 
+/* Even an empty frame carries a receipt. */
+void
+mg_peers_tick(mg_node *node)
+{
+	for (uint32_t due = mg_links_tick(node); due != 0; due &= due - 1)
+		frame_open(node, __builtin_ctz(due));
+}
+
 static void
-frame_send(mg_node *node, mg_buf *frame, uint32_t mask)
+frame_send(mg_node *node, mg_buf *frame, uint32_t mask, bool has_data)
 {
 	if (frame->len == 0)
 		return;
@@ -382,6 +385,10 @@ frame_send(mg_node *node, mg_buf *frame, uint32_t mask)
 		mg_buf_put(&node->fx->bytes, frame->data, frame->len);
 		e = mg_fx_add(node, MG_FX_SEND);
 		e->peers = mask;
+		e->ok = has_data;
+		for (int i = 0; i < MG_PEERS_MAX && node->config.compress && frame->len >= MG_COMPRESS_BYTES_MIN; i++)
+			if (node->peers[i].line.takes_compressed && node->peers[i].segment != node->config.segment)
+				e->compress |= mask & UINT32_C(1) << i;
 		e->at = at;
 		e->len = frame->len;
 	}
@@ -400,10 +407,10 @@ mg_send_frames(mg_node *node)
 			mask |= UINT32_C(1) << i;
 
 	/* Payloads and orders first: answers to single peers may refer to them. */
-	frame_send(node, &node->out_all, mask);
+	frame_send(node, &node->out_all, mask, true);
 	for (int i = 0; i < MG_PEERS_MAX; i++)
 		if (node->peers[i].kind != MG_PEER_NONE)
-			frame_send(node, &node->peers[i].out, UINT32_C(1) << i);
+			frame_send(node, &node->peers[i].out, UINT32_C(1) << i, node->peers[i].link.out_has_data);
 }
 
 void
@@ -467,6 +474,7 @@ put_ack_body(mg_node *node, mg_buf *frame)
 	mg_buf_put_u64(frame, own != NULL ? own->next_msgno : 0);
 	mg_buf_put_u8(frame, (uint8_t) ((node->desynced ? MG_ACK_DESYNCED : 0) | (node->differs ? MG_ACK_DIFFERS : 0) |
 									(node->stuck < node->member_since ? MG_ACK_LATE : 0) |
+									(mg_is_stopping(node) ? MG_ACK_STOPPING | MG_ACK_DESYNCED : 0) |
 									(node->awaits_applied ? MG_ACK_AWAITS : 0)));
 	mg_buf_put_u64(frame, node->pinned);
 	mg_buf_put_u32(frame, node->config.weight);
@@ -496,7 +504,7 @@ mg_put_ack(mg_node *node)
 					mg_msg_end(&node->peers[i].out, mark);
 				}
 				else if (node->peers[i].kind == MG_PEER_MEMBER && node->peers[i].role == MG_ROLE_DATA)
-					frame_open(node, &node->peers[i].out);
+					frame_open(node, i);
 		}
 		else
 		{
@@ -580,49 +588,4 @@ mg_ack_committed(mg_node *node)
 	for (int i = 0; i < MG_PEERS_MAX; i++)
 		awaited = awaited || (node->peers[i].kind == MG_PEER_MEMBER && node->peers[i].awaits_applied);
 	mg_ack_all(node, awaited);
-}
-
-/* How much of the log record of this entry is here already: the place from which to ask. */
-static uint64_t
-entry_part_at(const mg_node *node, mg_seqno seqno)
-{
-	const mg_entry *e;
-
-	if (seqno > node->ordered)
-		return 0;
-	e = mg_entry_at(node, seqno);
-	return e->payload != NULL && !e->have && e->got > 0 ? mg_entry_header_bytes(&e->h) + e->got : 0;
-}
-
-void
-mg_put_fetch(mg_node *node, int i)
-{
-	uint64_t	part_at = entry_part_at(node, node->appended + 1);
-	size_t		mark = mg_msg_peer(node, i, part_at > 0 ? MG_MSG_FETCH_PART : MG_MSG_FETCH);
-
-	mg_buf_put_u64(&node->peers[i].out, node->appended + 1);
-	if (part_at > 0)
-		mg_buf_put_size(&node->peers[i].out, part_at);
-	mg_msg_end(&node->peers[i].out, mark);
-	node->last_fetch_us = node->now_us;
-}
-
-/* Asks for what is missing, from the leader or else from whoever holds most. */
-void
-mg_fetch_missing(mg_node *node)
-{
-	int			best = mg_peer_of_member(node, node->leader);
-
-	if (node->now_us - node->last_fetch_us < node->config.fetch_us || node->leading)
-		return;
-	if (best >= 0 && node->self != 0 && !mg_member_is_heard(node, node->leader))
-		best = -1;
-	if (best < 0 || (node->peers[best].acked && node->peers[best].held <= node->appended))
-		for (int i = 0; i < MG_PEERS_MAX; i++)
-			if (node->peers[i].kind == MG_PEER_MEMBER && node->peers[i].role == MG_ROLE_DATA &&
-				node->peers[i].held > node->appended &&
-				(best < 0 || node->peers[i].held > node->peers[best].held))
-				best = i;
-	if (best >= 0)
-		mg_put_fetch(node, best);
 }

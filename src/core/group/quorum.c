@@ -141,6 +141,8 @@ static bool
 view_votes(const mg_node *node, const mg_view *view, const mg_view *next)
 {
 	weights		w = {0};
+	int			self = mg_view_find(view, node->self);
+	bool		weightless = self >= 0 && view->members[self].weight == 0;
 
 	for (uint32_t m = 0; m < view->n; m++)
 	{
@@ -163,6 +165,13 @@ view_votes(const mg_node *node, const mg_view *view, const mg_view *next)
 	 * only with half of the data, which any data majority has a member in.
 	 */
 	if (view == &node->latest && mg_view_find(view, node->self) < 0 && w.yes_data * 2 < w.data)
+		return false;
+
+	/*
+	 * The same holds for one that has weight 0 in either view.  A later leader
+	 * may have discarded the change, and delivered entries by the older view.
+	 */
+	if (weightless && w.yes_data * 2 < w.data)
 		return false;
 	return is_majority(&w);
 }

@@ -175,6 +175,7 @@ on_ack(mg_node *node, int i, mg_reader *r)
 	p->acked = true;
 	p->desynced = (ack_flags & MG_ACK_DESYNCED) != 0;
 	p->differs = (ack_flags & MG_ACK_DIFFERS) != 0;
+	p->stopping_life = (ack_flags & MG_ACK_STOPPING) != 0 ? p->life : 0;
 	if ((ack_flags & MG_ACK_AWAITS) != 0 && !p->awaits_applied && node->ack_idle_us != 0)
 		node->ack_due = true;	/* it may wait for just what is to be told */
 	p->awaits_applied = (ack_flags & MG_ACK_AWAITS) != 0;
@@ -227,7 +228,7 @@ on_fetch(mg_node *node, const mg_frame_header *fh, int i, mg_reader *r, bool par
 {
 	mg_seqno	from = mg_read_u64(r);
 	uint64_t	offset = part ? mg_read_size(r) : 0;
-	mg_effect  *fx;
+	mg_seqno	last = mg_reader_left(r) > 0 ? mg_read_u64(r) : 0;
 
 	if (!mg_message_is_whole(node, r) || node->entries == NULL || node->self == 0)
 		return;
@@ -283,11 +284,7 @@ on_fetch(mg_node *node, const mg_frame_header *fh, int i, mg_reader *r, bool par
 		node->peers[i].part_at = offset;
 		node->peers[i].progress_us = node->now_us;
 	}
-	fx = mg_fx_add(node, MG_FX_READ_LOG);
-	fx->peer = i;
-	fx->seqno = from;
-	fx->offset = offset;
-	fx->len = (size_t) node->config.chunk_bytes * 4;
+	mg_fetch_answer(node, i, (mg_log_point) {from, offset}, last);
 }
 
 /* The host has read an entry of the log for a peer. */
@@ -301,6 +298,7 @@ mg_on_log_read(mg_node *node, const mg_input *in)
 		in->generation != node->generation || in->seqno > node->appended || !mg_active(node))
 		return;
 	p = &node->peers[in->peer];
+	mg_fetch_sent(node, in);
 	if (in->total != 0 && in->total != in->len)
 	{
 		mg_put_entry_part(node, in);
@@ -601,6 +599,11 @@ on_message(mg_node *node, const mg_frame_header *fh, int i, mg_msg_type type, mg
 	}
 	if (i < 0 || fh->epoch != node->epoch || !mg_active(node))
 		return;
+
+	/* An evicted member goes on sending writesets until it learns of the eviction. */
+	if (node->peers[i].kind != MG_PEER_MEMBER &&
+		(type == MG_MSG_PAYLOAD || type == MG_MSG_CHUNK || type == MG_MSG_DRAFT || type == MG_MSG_NAMED))
+		return;
 	switch (type)
 	{
 		case MG_MSG_PAYLOAD:
@@ -639,11 +642,17 @@ on_message(mg_node *node, const mg_frame_header *fh, int i, mg_msg_type type, mg
 		case MG_MSG_NAMED:
 			mg_on_named(node, i, body);
 			break;
+		case MG_MSG_MARK:
+			mg_line_receive(node, i, body);
+			break;
 		case MG_MSG_READS:
 			mg_reads_receive(node, i, body);
 			break;
 		case MG_MSG_LOCKS:
 			mg_locks_receive(node, i, body);
+			break;
+		case MG_MSG_TIMING:
+			mg_slow_leader_receive(node, i, body);
 			break;
 		case MG_MSG_LEAVE_REQUEST:
 			if (node->leading && node->peers[i].kind == MG_PEER_MEMBER)
@@ -770,6 +779,7 @@ mg_on_receive(mg_node *node, const mg_input *in)
 	mg_msg_type bad_type = MG_MSG_NONE;
 	uint16_t	version;
 	mg_status	status = mg_frame_open(in->bytes, in->len, &fh, &r, &version);
+	bool		is_mine;
 	int			i;
 
 	if (status == MG_E_VERSION)
@@ -808,6 +818,7 @@ mg_on_receive(mg_node *node, const mg_input *in)
 				mg_on_earlier_life(node, &fh, &body);
 		return;
 	}
+	is_mine = mg_link_receive(node, i, &fh);
 	if (i >= 0)
 	{
 		/* Away for a while: its log could not move. */
@@ -818,9 +829,12 @@ mg_on_receive(mg_node *node, const mg_input *in)
 		node->peers[i].takes_lives = (fh.flags & MG_FRAME_LIVES) != 0;
 		node->peers[i].takes_long = (fh.flags & MG_FRAME_LONG) != 0;
 		node->peers[i].takes_reads = (fh.flags & MG_FRAME_READS) != 0;
+		node->peers[i].takes_timing = (fh.flags & MG_FRAME_TIMING) != 0;
 		node->peers[i].takes_locks = (fh.flags & MG_FRAME_LOCKS) != 0;
 		node->peers[i].takes_history = (fh.flags & MG_FRAME_HISTORY) != 0;
 		node->peers[i].takes_trials = (fh.flags & MG_FRAME_TRIALS) != 0;
+		node->peers[i].line.takes_marks = (fh.flags & MG_FRAME_MARKS) != 0;
+		node->peers[i].line.takes_compressed = (fh.flags & MG_FRAME_COMPRESSED) != 0;
 		node->peers[i].reach = fh.reach;
 		node->peers[i].life_since_1_3 = (fh.flags & MG_FRAME_BRANCH) != 0 ? fh.life : 0;
 		if (fh.member != 0)
@@ -853,6 +867,10 @@ mg_on_receive(mg_node *node, const mg_input *in)
 			continue;
 		}
 		if (mg_branch_takes(node, &fh, type, body))
+			continue;
+
+		/* Another node's vote or acknowledgement must not count here.  Any node may answer a search. */
+		if (!is_mine && type != MG_MSG_VOTE_REQUEST && type != MG_MSG_JOIN_REQUEST && type != MG_MSG_JOIN_REPLY && type != MG_MSG_REFUSE)
 			continue;
 		if (type == MG_MSG_JOIN_REQUEST || type == MG_MSG_JOIN_REPLY || type == MG_MSG_REFUSE)
 			i = on_admission(node, &fh, i, type, &body);

@@ -32,6 +32,7 @@ extern int	mgrepl_gcache_size_mb;		/* mgrepl.gcache_size */
 extern int	mgrepl_gcache_keep_pages_size_mb;	/* mgrepl.gcache_keep_pages_size: beyond it, for others only */
 extern int	mgrepl_gcache_mem_size_kb;	/* mgrepl.gcache_mem_size: newest records in shared memory, 0 none */
 extern int	mgrepl_appliers;			/* mgrepl.appliers */
+extern int	mgrepl_applier_cache_tables;	/* mgrepl.applier_cache_tables */
 extern int	mgrepl_max_ws_size_kb;		/* mgrepl.max_ws_size: larger writesets are refused */
 extern int	mgrepl_capture_mem_kb;		/* mgrepl.capture_mem: more is spilled to a temporary file */
 extern int	mgrepl_fc_limit;			/* mgrepl.fc_limit: seqnos a member may lag before ordering slows */
@@ -40,8 +41,10 @@ extern int	mgrepl_fc_limit_age_s;		/* mgrepl.fc_limit_age: the same in seconds, 
 extern int	mgrepl_keepalive_period_ms;		/* mgrepl.keepalive_period */
 extern int	mgrepl_suspect_timeout_ms;		/* mgrepl.suspect_timeout */
 extern int	mgrepl_inactive_timeout_ms;		/* mgrepl.inactive_timeout */
+extern int	mgrepl_leave_delay_ms;		/* mgrepl.leave_delay */
 extern int	mgrepl_wan_suspect_timeout_ms;	/* mgrepl.wan_suspect_timeout: toward other segments, 0 the same */
 extern int	mgrepl_wan_inactive_timeout_ms; /* mgrepl.wan_inactive_timeout: toward other segments, 0 the same */
+extern bool mgrepl_wan_compression; /* mgrepl.wan_compression */
 extern int	mgrepl_segment;				/* mgrepl.segment: 0 to 255 */
 extern int	mgrepl_weight;				/* mgrepl.weight: 0 to 255 */
 extern int	mgrepl_ddl_wait_timeout_ms; /* mgrepl.ddl_wait_timeout: longest wait for another node's statement, 0 none */
@@ -114,9 +117,18 @@ typedef void (*MgGucOverride) (const char *name, int value);
 extern void mgrepl_guc_define(MgGucOverride override);
 
 /*
- * Checks the syntax of a cluster address and counts its addresses; false
+ * Converts a cluster address to "host:port,host:port", in MG_ADDRESS_LIST_BYTES; false
  * leaves the reason in GUC_check_errdetail and GUC_check_errhint.
  */
-extern bool mgrepl_guc_check_cluster_address(const char *text, int *n);
+extern bool mgrepl_guc_check_cluster_address(const char *text, char *list);
+
+/* Warns of each host in such a list that does not resolve; ERROR if none does.  Blocks like libpq. */
+extern void mgrepl_guc_check_hosts(const char *list);
+
+/* Reports at this level if the node would advertise a wildcard address. */
+extern void mgrepl_guc_check_own_address(int elevel);
+
+/* ERROR if mgrepl.cluster_name cannot be the name of a new cluster. */
+extern void mgrepl_guc_require_cluster_name(void);
 
 #endif							/* MGREPL_GUC_H */
