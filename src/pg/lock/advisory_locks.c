@@ -185,26 +185,51 @@ hold_in_cluster(const Advisory *which, const LOCKTAG *tag)
 		mgrepl_hold_lock(kind_of(which), key_of(tag), mode, !which->tries);
 }
 
+static void
+end_request(const Advisory *which, const LOCALLOCKTAG *local, bool held)
+{
+	mgrepl_lock_provisional = NULL;
+	if (!held)
+		(void) LockRelease(&local->lock, local->mode, which->of_session);
+}
+
+static bool
+extend_to_cluster(const Advisory *which, const LOCALLOCKTAG *local, bool is_new)
+{
+	volatile bool held = false;
+
+	mgrepl_lock_provisional = is_new ? local : NULL;
+	PG_TRY();
+	{
+		held = hold_in_cluster(which, &local->lock);
+	}
+	PG_CATCH();
+	{
+		end_request(which, local, false);
+		PG_RE_THROW();
+	}
+	PG_END_TRY();
+	end_request(which, local, held);
+	return held;
+}
+
+/* A request that has yielded goes to the end of the local queue. */
 static bool
 hold_advisory(const Advisory *which, FunctionCallInfo fcinfo)
 {
-	volatile bool held = false;
-	LOCKTAG		tag;
+	LOCALLOCKTAG local = {.mode = mode_of(which)};
 
-	set_advisory_tag(&tag, which, fcinfo);
-	if (LockAcquire(&tag, mode_of(which), which->of_session, which->tries) == LOCKACQUIRE_NOT_AVAIL)
-		return false;
-	PG_TRY();
+	set_advisory_tag(&local.lock, which, fcinfo);
+	do
 	{
-		held = hold_in_cluster(which, &tag);
-	}
-	PG_FINALLY();
-	{
-		if (!held)
-			(void) LockRelease(&tag, mode_of(which), which->of_session);
-	}
-	PG_END_TRY();
-	return held;
+		LockAcquireResult result = LockAcquire(&local.lock, local.mode, which->of_session,
+											   which->tries);
+
+		if (result != LOCKACQUIRE_NOT_AVAIL &&
+			extend_to_cluster(which, &local, result == LOCKACQUIRE_OK))
+			return true;
+	} while (!which->tries);
+	return false;
 }
 
 /* The mode may have changed since the lock was taken. */
