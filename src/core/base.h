@@ -51,7 +51,7 @@ typedef struct mg_gtid
  * node halts at a number that it does not know.  docs/admin/upgrade.md lists all formats.
  */
 #define MG_PROTOCOL_VERSION		3
-#define MG_WRITESET_VERSION		1
+#define MG_WRITESET_VERSION		2		/* 1 is written wherever it suffices */
 #define MG_LOG_VERSION			1
 
 /* A record's place.  Valid until the log recycles or cuts the segment. */

@@ -7,7 +7,7 @@
  * lock.  An entry that needs an applier and has none is counted in n_unclaimed;
  * whatever adds to that calls an idle applier, or (if all are ahead of it, so
  * that they may wait for it) the one that is furthest ahead, which gives its
- * group back.
+ * group back.  That is for database 0; core/pool.c finds appliers for the others.
  */
 #include "core/monitor.h"
 
@@ -17,6 +17,32 @@ static inline mg_order_entry *
 entry_at(mg_monitor *m, mg_seqno seqno)
 {
 	return &m->entries[seqno & (MG_MONITOR_ENTRIES - 1)];
+}
+
+static inline bool
+needs_applier(const mg_order_entry *e)
+{
+	return e->kind == MG_ORDER_REMOTE && !e->taken;
+}
+
+static inline uint32_t *
+unclaimed_of(mg_monitor *m, uint32_t database)
+{
+	return database == 0 ? &m->n_unclaimed : &m->pool_unclaimed;
+}
+
+/* The entry needs an applier again. */
+static void
+put_back(mg_monitor *m, mg_order_entry *e)
+{
+	mg_seqno   *claimed = e->database == 0 ? &m->claimed : &m->pool_claimed;
+
+	MG_ASSERT(e->kind == MG_ORDER_REMOTE && e->seqno > m->committed);
+	e->taken = false;
+	e->owner = -1;
+	++*unclaimed_of(m, e->database);
+	if (*claimed >= e->seqno)
+		*claimed = e->seqno - 1;
 }
 
 static void
@@ -56,7 +82,7 @@ advance(mg_monitor *m, mg_wakes *wakes)
 static bool
 call_idle(mg_monitor *m, mg_wakes *wakes)
 {
-	for (int i = 0; i < MG_MONITOR_WORKERS; i++)
+	for (int i = 0; i < MG_MONITOR_POOL; i++)
 		if (m->workers[i].idle)
 		{
 			m->workers[i].idle = false;
@@ -85,8 +111,8 @@ call_taker(mg_monitor *m, mg_seqno seqno, mg_wakes *wakes)
 
 	if (call_idle(m, wakes))
 		return;
-	for (int i = 0; i < MG_MONITOR_WORKERS; i++)
-		if (m->workers[i].busy > most && i < MG_MONITOR_AHEAD)
+	for (int i = 0; i < MG_MONITOR_POOL; i++)
+		if (m->workers[i].busy > most)
 		{
 			ahead = &m->workers[i];
 			most = ahead->busy;
@@ -110,9 +136,9 @@ mg_monitor_init(mg_monitor *m)
 void
 mg_monitor_reset(mg_monitor *m, mg_seqno seqno)
 {
-	m->committed = m->published = m->claimed = seqno;
+	m->committed = m->published = m->claimed = m->pool_claimed = seqno;
 	m->committing = 0;
-	m->n_unclaimed = 0;
+	m->n_unclaimed = m->pool_unclaimed = 0;
 }
 
 bool
@@ -125,7 +151,7 @@ mg_monitor_publish(mg_monitor *m, const mg_order_entry *entry)
 	*entry_at(m, entry->seqno) = *entry;
 	m->published = entry->seqno;
 	if (entry->kind == MG_ORDER_REMOTE)
-		m->n_unclaimed++;
+		++*unclaimed_of(m, entry->database);
 	return true;
 }
 
@@ -140,7 +166,7 @@ mg_monitor_publish_ahead(mg_monitor *m, const mg_order_entry *entry, int worker,
 	{
 		MG_ASSERT(entry->kind == MG_ORDER_REMOTE && w->busy == 0);
 		entry_at(m, entry->seqno)->taken = true;
-		m->n_unclaimed--;
+		--*unclaimed_of(m, entry->database);
 		w->busy = entry->seqno;
 		wake(wakes, w->id);
 	}
@@ -163,6 +189,51 @@ mg_monitor_enlist(mg_monitor *m, int worker, int id)
 	w->idle = false;
 	w->step_back = false;
 	w->waits_for = 0;
+	w->retires = false;
+	if (id < 0)
+		w->database = 0;
+}
+
+/* Moves *claimed past what others have, what needs nobody, and what is not of its kind. */
+static mg_seqno
+first_unclaimed(mg_monitor *m, mg_seqno *claimed, bool of_pool)
+{
+	if (*claimed < m->committed)
+		*claimed = m->committed;
+	while (*claimed < m->published)
+	{
+		const mg_order_entry *e = entry_at(m, *claimed + 1);
+
+		if (needs_applier(e) && (e->database != 0) == of_pool)
+			break;
+		++*claimed;
+	}
+	return *claimed + 1;
+}
+
+mg_seqno
+mg_monitor_first_pooled(mg_monitor *m)
+{
+	if (m->pool_unclaimed == 0)
+		m->pool_claimed = m->published;
+	return first_unclaimed(m, &m->pool_claimed, true);
+}
+
+/* What this applier would take next; published + 1 if nothing */
+static mg_seqno
+first_for(mg_monitor *m, int worker)
+{
+	const mg_monitor_worker *w = &m->workers[worker];
+	mg_seqno	first;
+
+	if (worker < MG_MONITOR_POOL)
+		return first_unclaimed(m, &m->claimed, false);
+	MG_ASSERT(w->database != 0);
+	first = mg_monitor_first_pooled(m);
+	for (mg_seqno s = first; s <= m->published && s - first < MG_POOL_WINDOW && !w->retires; s++)
+		if (needs_applier(entry_at(m, s)) && entry_at(m, s)->database == w->database)
+			return s;
+	return m->published + 1;
 }
 
 int
@@ -173,23 +244,14 @@ mg_monitor_claim(mg_monitor *m, int worker, mg_order_entry *out, int max, uint64
 	int			n = 0;
 
 	MG_ASSERT(worker >= 0 && worker < MG_MONITOR_AHEAD && w->busy == 0);
-
-	/* Past what others have, or what needs nobody. */
-	while (m->claimed < m->published)
-	{
-		const mg_order_entry *e = entry_at(m, m->claimed + 1);
-
-		if (e->kind == MG_ORDER_REMOTE && !e->taken)
-			break;
-		m->claimed++;
-	}
-	for (mg_seqno s = m->claimed + 1; s <= m->published && n < max; s++)
+	for (mg_seqno s = first_for(m, worker); s <= m->published && n < max; s++)
 	{
 		mg_order_entry *e = entry_at(m, s);
 
 		if (e->kind == MG_ORDER_SKIP)
 			continue;
-		if (e->kind != MG_ORDER_REMOTE || e->taken || (n > 0 && (bytes + e->place.len > bytes_max || e->hold == MG_ORDER_HELD)))
+		if (!needs_applier(e) || e->database != w->database ||
+			(n > 0 && (bytes + e->place.len > bytes_max || e->hold == MG_ORDER_HELD)))
 			break;
 		e->taken = true;
 		bytes += e->place.len;
@@ -197,12 +259,13 @@ mg_monitor_claim(mg_monitor *m, int worker, mg_order_entry *out, int max, uint64
 	}
 	if (n > 0)
 	{
-		m->claimed = out[n - 1].seqno;
-		m->n_unclaimed -= (uint32_t) n;
-		m->n_busy++;
+		if (worker < MG_MONITOR_POOL)
+			m->claimed = out[n - 1].seqno;
+		*unclaimed_of(m, w->database) -= (uint32_t) n;
+		m->n_busy += worker < MG_MONITOR_POOL;
 		w->idle = false;
 		w->step_back = false;
-		w->busy = out[0].seqno;
+		w->busy = w->used = out[0].seqno;
 	}
 	call_more(m, wakes);
 	return n;
@@ -220,7 +283,7 @@ work_ends(mg_monitor *m, int worker)
 {
 	mg_monitor_worker *w = &m->workers[worker];
 
-	if (w->busy != 0 && m->n_busy > 0 && worker < MG_MONITOR_AHEAD)
+	if (w->busy != 0 && m->n_busy > 0 && worker < MG_MONITOR_POOL)
 		m->n_busy--;
 	w->busy = 0;
 	w->step_back = false;
@@ -244,14 +307,8 @@ mg_monitor_unclaim(mg_monitor *m, int worker, mg_seqno first, mg_seqno last, mg_
 		mg_order_entry *e = entry_at(m, s);
 
 		if (e->seqno == s && e->kind == MG_ORDER_REMOTE && e->taken)
-		{
-			e->taken = false;
-			e->owner = -1;
-			m->n_unclaimed++;
-		}
+			put_back(m, e);
 	}
-	if (m->claimed >= first)
-		m->claimed = first - 1;
 	if (m->n_unclaimed > 0)
 		call_taker(m, first, wakes);
 }
@@ -259,7 +316,7 @@ mg_monitor_unclaim(mg_monitor *m, int worker, mg_seqno first, mg_seqno last, mg_
 bool
 mg_monitor_idle(mg_monitor *m, int worker)
 {
-	bool		work = m->n_unclaimed > 0;
+	bool		work = first_for(m, worker) <= m->published;
 
 	m->workers[worker].idle = !work;
 	return work;
@@ -377,12 +434,9 @@ mg_monitor_replay(mg_monitor *m, mg_seqno seqno, mg_wakes *wakes)
 	if (m->committing == seqno)
 		m->committing = 0;		/* here, since an applier may enter at once */
 	e->kind = MG_ORDER_REMOTE;
-	e->taken = false;
-	e->owner = -1;
-	m->n_unclaimed++;
-	if (m->claimed >= seqno)
-		m->claimed = seqno - 1;
-	call_taker(m, seqno, wakes);
+	put_back(m, e);
+	if (e->database == 0)
+		call_taker(m, seqno, wakes);
 }
 
 const mg_order_entry *
@@ -408,6 +462,7 @@ void
 mg_monitor_check(const mg_monitor *m)
 {
 	uint32_t	n_unclaimed = 0;
+	uint32_t	pool_unclaimed = 0;
 	uint32_t	n_busy = 0;
 
 	MG_ASSERT(m->committed <= m->claimed && m->claimed <= m->published);
@@ -416,17 +471,18 @@ mg_monitor_check(const mg_monitor *m)
 		const mg_order_entry *e = &m->entries[s & (MG_MONITOR_ENTRIES - 1)];
 
 		MG_ASSERT(e->seqno == s && e->kind != MG_ORDER_NONE);
-		if (e->kind == MG_ORDER_REMOTE && !e->taken)
+		if (needs_applier(e))
 		{
-			n_unclaimed++;
-			MG_ASSERT(m->claimed < s);
+			++*(e->database == 0 ? &n_unclaimed : &pool_unclaimed);
+			MG_ASSERT((e->database == 0 ? m->claimed : m->pool_claimed) < s);
 		}
 	}
 	for (int i = 0; i < MG_MONITOR_WORKERS; i++)
 	{
-		n_busy += m->workers[i].busy != 0 && i < MG_MONITOR_AHEAD;
+		n_busy += m->workers[i].busy != 0 && i < MG_MONITOR_POOL;
 		MG_ASSERT(!m->workers[i].idle || m->workers[i].busy == 0);
 		MG_ASSERT(m->workers[i].waits_for == 0 || m->workers[i].busy != 0 || i >= MG_MONITOR_AHEAD);
 	}
 	MG_ASSERT(n_unclaimed == m->n_unclaimed && n_busy == m->n_busy);
+	MG_ASSERT(pool_unclaimed == m->pool_unclaimed);
 }

@@ -19,7 +19,8 @@
 #include "core/base.h"
 
 #define MG_MONITOR_ENTRIES	16384	/* delivered and not yet committed; a power of two */
-#define MG_MONITOR_WORKERS	32
+#define MG_MONITOR_WORKERS	64
+#define MG_MONITOR_POOL		28		/* appliers below serve database 0; from here on, see core/pool.h */
 #define MG_MONITOR_AHEAD	(MG_MONITOR_WORKERS - 4)	/* appliers from here on take no groups: they are given what they have applied ahead */
 
 /* An applier more is called for each so many writesets that wait. */
@@ -51,6 +52,7 @@ typedef struct mg_order_entry
 	uint32_t	slot;			/* for LOCAL */
 	int			owner;			/* the process that waits for this turn, -1 none */
 	mg_member_id origin;		/* for messages */
+	uint32_t	database;		/* as in the writeset's header */
 	bool		taken;			/* an applier has it */
 	bool		aside;			/* not to be applied: an applier keeps it in a file and steps over it */
 	bool		empty;			/* REMOTE, but there is nothing to apply: its commit tells where the data stands */
@@ -65,6 +67,11 @@ typedef struct mg_monitor_worker
 	bool		step_back;		/* give back what you have: a lower seqno has nobody */
 	mg_seqno	busy;			/* first seqno of the group it works on, 0: idle */
 	mg_seqno	waits_for;		/* sleeps until this seqno is committed, 0: no */
+
+	/* In the pool */
+	uint32_t	database;		/* 0: the place is free */
+	bool		retires;		/* it must take nothing more, and end */
+	mg_seqno	used;			/* the last seqno that it has taken */
 } mg_monitor_worker;
 
 typedef struct mg_monitor
@@ -72,12 +79,22 @@ typedef struct mg_monitor
 	mg_seqno	committed;		/* all up to here are committed here (or skipped) */
 	mg_seqno	published;		/* entries up to here are in the ring */
 	mg_seqno	committing;		/* up to here a transaction commits at this moment, 0: none */
+
+	/* Of database 0 */
 	mg_seqno	claimed;		/* entries up to here were taken by appliers or need none */
 	uint32_t	n_unclaimed;	/* REMOTE entries that no applier has taken */
 	uint32_t	n_busy;			/* appliers at work that go on to other entries after that */
+
+	/* The same of all other databases */
+	mg_seqno	pool_claimed;
+	uint32_t	pool_unclaimed;
+
 	mg_order_entry entries[MG_MONITOR_ENTRIES];
 	mg_monitor_worker workers[MG_MONITOR_WORKERS];
 } mg_monitor;
+
+/* How far appliers of the pool look beyond the first entry that waits for one of them */
+#define MG_POOL_WINDOW		128
 
 /* Processes to wake; each function adds to it. */
 typedef struct mg_wakes
@@ -103,15 +120,18 @@ extern bool mg_monitor_publish_ahead(mg_monitor *m, const mg_order_entry *entry,
 /* After publishing: appliers and owners that can go on. */
 extern void mg_monitor_wake(mg_monitor *m, mg_wakes *wakes);
 
-/* A process is an applier now, or has ended being one (id -1). */
+/* A process is an applier now, or has ended being one (id -1), which frees a place in the pool. */
 extern void mg_monitor_enlist(mg_monitor *m, int worker, int id);
 
 /*
  * The applier takes the next group: up to `max` entries of kind REMOTE whose
  * seqnos follow one another, and which have `bytes_max` together (one may have
- * more).  Copies them to `out`; 0 if there is nothing to do.
+ * more), all of its own database.  Copies them to `out`; 0 if there is nothing to do.
  */
 extern int	mg_monitor_claim(mg_monitor *m, int worker, mg_order_entry *out, int max, uint64_t bytes_max, mg_wakes *wakes);
+
+/* The first entry of a database other than 0 that waits for an applier; published + 1 if none */
+extern mg_seqno mg_monitor_first_pooled(mg_monitor *m);
 
 /* The applier has committed the first part of its group: it is at `seqno` now. */
 extern void mg_monitor_go_on(mg_monitor *m, int worker, mg_seqno seqno);

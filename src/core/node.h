@@ -278,6 +278,7 @@ typedef struct mg_effect
 	mg_member_id member;
 	mg_seqno	seqno;
 	mg_seqno	depends;
+	uint32_t	database;		/* DELIVER: as in the writeset's header */
 	mg_seqno	against;
 	mg_seqno	about;			/* OUTCOME: of the writeset that is decided */
 	bool		aside;			/* OUTCOME: it is set aside: who has applied it differs */

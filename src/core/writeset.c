@@ -26,7 +26,7 @@ enum
 	AT_EVENTS_LEN = 48,
 	AT_EVENTS_LEN_HIGH = 52,
 	AT_TOTAL_LEN_HIGH = 56,
-	AT_ZERO = 60
+	AT_DATABASE = 60
 };
 
 /* What is on disk and on the wire stays where it is: each field begins where the one before ends. */
@@ -34,8 +34,8 @@ _Static_assert(AT_VERSION == AT_MAGIC + 4 && AT_FLAGS == AT_VERSION + 2 && AT_TO
 _Static_assert(AT_CRC == AT_TOTAL_LEN + 4 && AT_LAST_SEEN == AT_CRC + 4 && AT_TRX_ID == AT_LAST_SEEN + 8, "layout");
 _Static_assert(AT_TIME_US == AT_TRX_ID + 8 && AT_N_KEYS == AT_TIME_US + 8 && AT_N_EVENTS == AT_N_KEYS + 4, "layout");
 _Static_assert(AT_EVENTS_LEN == AT_N_EVENTS + 4 && AT_EVENTS_LEN_HIGH == AT_EVENTS_LEN + 4 && AT_TOTAL_LEN_HIGH == AT_EVENTS_LEN_HIGH + 4, "layout");
-_Static_assert(AT_ZERO == AT_TOTAL_LEN_HIGH + 4 && AT_ZERO + 4 == MG_WRITESET_HEADER_BYTES && MG_EVENT_HEADER_BYTES == 1 + 4, "layout");
-_Static_assert(MG_WS_FLAGS_ALL == (MG_WS_RESERVE | MG_WS_RELEASE | MG_WS_STATEMENT | MG_WS_STRICT | MG_WS_PREPARE), "every flag is known");
+_Static_assert(AT_DATABASE == AT_TOTAL_LEN_HIGH + 4 && AT_DATABASE + 4 == MG_WRITESET_HEADER_BYTES && MG_EVENT_HEADER_BYTES == 1 + 4, "layout");
+_Static_assert(MG_WS_FLAGS_ALL == (MG_WS_RESERVE | MG_WS_RELEASE | MG_WS_STATEMENT | MG_WS_STRICT | MG_WS_PREPARE | MG_WS_DATABASES), "every flag is known");
 _Static_assert(MG_EVENT_RELATION == 1 && MG_EVENT_MESSAGE == 8 && MG_EVENT_LOCK_TABLE == 10, "numbers of events are part of the format");
 
 #define KEYS_INSERTION_SORT_MAX	32
@@ -136,11 +136,17 @@ mg_keys_normalize(mg_key *keys, uint32_t *n)
 
 /* ---- encoding ---- */
 
+static uint16_t
+version_for(const mg_writeset_header *header)
+{
+	return header->database != 0 || (header->flags & MG_WS_DATABASES) != 0 ? 2 : 1;
+}
+
 static void
 encode(const mg_writeset_header *header, uint32_t crc, uint8_t *to)
 {
 	mg_store_u32(to + AT_MAGIC, MG_WRITESET_MAGIC);
-	mg_store_u16(to + AT_VERSION, MG_WRITESET_VERSION);
+	mg_store_u16(to + AT_VERSION, version_for(header));
 	mg_store_u16(to + AT_FLAGS, header->flags);
 	mg_store_u32(to + AT_TOTAL_LEN, (uint32_t) header->total_len);
 	mg_store_u32(to + AT_CRC, crc);
@@ -152,7 +158,13 @@ encode(const mg_writeset_header *header, uint32_t crc, uint8_t *to)
 	mg_store_u32(to + AT_EVENTS_LEN, (uint32_t) header->events_len);
 	mg_store_u32(to + AT_EVENTS_LEN_HIGH, (uint32_t) (header->events_len >> 32));
 	mg_store_u32(to + AT_TOTAL_LEN_HIGH, (uint32_t) (header->total_len >> 32));
-	memset(to + AT_ZERO, 0, MG_WRITESET_HEADER_BYTES - AT_ZERO);
+	mg_store_u32(to + AT_DATABASE, header->database);
+}
+
+uint32_t
+mg_writeset_peek_database(const uint8_t header[MG_WRITESET_HEADER_BYTES])
+{
+	return mg_load_u32(header + AT_DATABASE);
 }
 
 /* The checksum of an encoded header without its own field. */
@@ -195,13 +207,11 @@ mg_writeset_header_encode(const mg_writeset_header *header, uint32_t crc,
 static mg_status
 open_header(const uint8_t *p, size_t len, mg_writeset_header *header)
 {
-	static const uint8_t zero[MG_WRITESET_HEADER_BYTES - AT_ZERO];
-
 	if (len < MG_WRITESET_HEADER_BYTES)
 		return MG_E_TRUNCATED;
 	if (mg_load_u32(p + AT_MAGIC) != MG_WRITESET_MAGIC)
 		return MG_E_FORMAT;
-	if (mg_load_u16(p + AT_VERSION) != MG_WRITESET_VERSION)
+	if (mg_load_u16(p + AT_VERSION) == 0 || mg_load_u16(p + AT_VERSION) > MG_WRITESET_VERSION)
 		return MG_E_VERSION;
 
 	header->flags = mg_load_u16(p + AT_FLAGS);
@@ -212,6 +222,7 @@ open_header(const uint8_t *p, size_t len, mg_writeset_header *header)
 	header->n_keys = mg_load_u32(p + AT_N_KEYS);
 	header->n_events = mg_load_u32(p + AT_N_EVENTS);
 	header->events_len = mg_load_u32(p + AT_EVENTS_LEN) | (uint64_t) mg_load_u32(p + AT_EVENTS_LEN_HIGH) << 32;
+	header->database = mg_writeset_peek_database(p);
 
 	if (header->total_len > MG_WRITESET_BYTES_MAX)
 		return MG_E_TOO_BIG;
@@ -220,7 +231,7 @@ open_header(const uint8_t *p, size_t len, mg_writeset_header *header)
 	if (header->total_len < len || total_len(header) != len)
 		return MG_E_FORMAT;
 	if ((header->flags & ~MG_WS_FLAGS_ALL) != 0 ||
-		memcmp(p + AT_ZERO, zero, sizeof(zero)) != 0)
+		mg_load_u16(p + AT_VERSION) < version_for(header))
 		return MG_E_FORMAT;
 	if ((header->flags & MG_WS_RESERVE) != 0 &&
 		((header->flags & MG_WS_RELEASE) != 0 || header->n_events > 0))

@@ -7,7 +7,7 @@
  *	 8 u32 total_len        12 u32 crc32c of [0, 12), [16, total_len)
  *	16 u64 last_seen        24 u64 trx_id        32 u64 time_us
  *	40 u32 n_keys           44 u32 n_events      48 u32 events_len
- *	52 u32 events_len, the upper half            56 u32 total_len, the upper half   60 4 bytes of 0
+ *	52 u32 events_len, the upper half            56 u32 total_len, the upper half   60 u32 database
  *	64 keys: n_keys * u64, ascending, each hash once
  *	   events: n_events * { u8 type, u32 len, body }
  *
@@ -19,6 +19,8 @@
  * was submitted.  trx_id: the origin's own number for the transaction, unique
  * per member; it also names a reservation.  time_us: microseconds since the
  * Unix epoch, by the origin's clock; for people, nothing is decided by it.
+ * database: the cluster's number for the database of the events; 0 is mgrepl.database.
+ * The version is 2 if that is not 0 or MG_WS_DATABASES is set, and otherwise 1.
  */
 #ifndef MG_CORE_WRITESET_H
 #define MG_CORE_WRITESET_H
@@ -36,7 +38,8 @@
 #define MG_WS_STATEMENT	0x0004	/* holds at least one statement event */
 #define MG_WS_STRICT	0x0008	/* writesets of its own member above last_seen are in its way, too (core/trx.h: orphans) */
 #define MG_WS_PREPARE	0x0010	/* is prepared at its place, and ended by a later one */
-#define MG_WS_FLAGS_ALL	0x001f
+#define MG_WS_DATABASES	0x0020	/* creates, drops or renames a replicated database */
+#define MG_WS_FLAGS_ALL	0x003f
 
 /*
  * A certification key: 62 bits of hash, 2 bits of strength in the low bits.
@@ -105,7 +108,11 @@ typedef struct mg_writeset_header
 	uint32_t	n_keys;
 	uint32_t	n_events;
 	uint64_t	events_len;
+	uint32_t	database;
 } mg_writeset_header;
+
+/* Reads that field from an encoded header, without any check. */
+extern uint32_t mg_writeset_peek_database(const uint8_t header[MG_WRITESET_HEADER_BYTES]);
 
 /*
  * Encodes the header.  The checksum covers all bytes but itself, the header

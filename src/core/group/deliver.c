@@ -371,6 +371,7 @@ deliver_writeset(mg_node *node, mg_entry *e, mg_work *work)
 		node->reads.own_last = e->seqno;
 	fx = mg_fx_add(node, MG_FX_DELIVER);
 	fx->kind = e->slot >= 0 ? MG_DELIVER_LOCAL : MG_DELIVER_REMOTE;
+	fx->database = ws->header.database;
 	fx->slot = e->slot;
 	fx->seqno = e->seqno;
 	fx->epoch = e->h.epoch;

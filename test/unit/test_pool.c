@@ -1,0 +1,192 @@
+/*
+ * test/unit/test_pool.c - the pool of appliers with random actors and more databases than places.
+ *
+ * A process acts only when it was woken.  If nobody can act while an entry is uncommitted, the
+ * commit order is deadlocked.
+ */
+#include <setjmp.h>
+#include <stdarg.h>
+#include <stddef.h>
+#include <stdint.h>
+#include <stdlib.h>
+#include <cmocka.h>
+
+#include "core/pool.h"
+#include "seed.h"
+
+#define GROUP		4
+#define ENTRIES		1500
+#define SESSION		100			/* the process of all local entries */
+#define PATIENCE	200000		/* steps without a commit */
+
+typedef struct applier
+{
+	bool		awake;
+	mg_order_entry group[GROUP];
+	int			n;
+} applier;
+
+typedef struct plant
+{
+	mg_monitor *m;
+	applier		appliers[MG_MONITOR_AHEAD];
+	int			size;
+	uint32_t	databases;
+	int			starts;
+	mg_wakes	wakes;
+} plant;
+
+static void
+deliver_wakes(plant *p)
+{
+	while (p->wakes.n > 0)
+		if (p->wakes.ids[--p->wakes.n] != SESSION)
+			p->appliers[p->wakes.ids[p->wakes.n]].awake = true;
+}
+
+static void
+publish(plant *p)
+{
+	mg_order_entry e = {.seqno = p->m->published + 1,.owner = -1,.kind = MG_ORDER_REMOTE};
+
+	e.database = (uint32_t) test_random_below(p->databases);
+	if (test_random_chance(20))
+		e.kind = test_random_chance(50) ? MG_ORDER_LOCAL : MG_ORDER_SKIP;
+	assert_true(mg_monitor_publish(p->m, &e));
+	mg_monitor_wake(p->m, &p->wakes);
+}
+
+/* Sessions do nothing until their turn, and then half of them leave the entry to an applier. */
+static void
+run_session(plant *p)
+{
+	int			worker;
+	const mg_order_entry *next = mg_monitor_next(p->m, &worker);
+
+	if (next != NULL && next->kind == MG_ORDER_LOCAL && test_random_chance(50))
+		mg_monitor_replay(p->m, next->seqno, &p->wakes);
+	else if (next != NULL && next->kind == MG_ORDER_LOCAL)
+		mg_monitor_leave(p->m, next->seqno, &p->wakes);
+}
+
+static void
+give_back(plant *p, int i)
+{
+	applier    *a = &p->appliers[i];
+
+	if (a->n > 0)
+		mg_monitor_unclaim(p->m, i, a->group[0].seqno, a->group[a->n - 1].seqno, &p->wakes);
+	a->n = 0;
+}
+
+static void
+run_applier(plant *p, int i)
+{
+	applier    *a = &p->appliers[i];
+	const mg_monitor_worker *w = &p->m->workers[i];
+
+	if (a->n > 0 && w->step_back)
+		give_back(p, i);
+	else if (i >= MG_MONITOR_POOL && ((a->n == 0 && w->retires) || test_random_below(500) == 0))
+	{
+		give_back(p, i);
+		mg_monitor_enlist(p->m, i, -1);
+	}
+	else if (a->n == 0)
+	{
+		a->n = mg_monitor_claim(p->m, i, a->group, GROUP, UINT64_MAX, &p->wakes);
+		for (int k = 0; k < a->n; k++)
+			assert_int_equal(a->group[k].database, w->database);
+		a->awake = a->n > 0 || mg_monitor_idle(p->m, i);
+	}
+	else if (mg_monitor_is_turn(p->m, a->group[0].seqno, i))
+	{
+		mg_monitor_leave(p->m, a->group[a->n - 1].seqno, &p->wakes);
+		mg_monitor_done(p->m, i);
+		a->n = 0;
+	}
+	else
+		a->awake = false;
+}
+
+static void
+step(plant *p)
+{
+	int			i = MG_MONITOR_POOL - 1 + (int) test_random_below((uint64_t) p->size + 1);
+
+	if (p->m->published < ENTRIES && test_random_chance(10))
+		publish(p);
+	else if (test_random_chance(10))
+		run_session(p);
+	else if (test_random_chance(10))
+		mg_pool_dispatch(p->m, p->size, 2, &p->wakes);
+	else if (i >= MG_MONITOR_POOL && mg_pool_is_starting(p->m, i) && test_random_chance(5))
+		assert_in_range(mg_pool_cancel(p->m, i), 0, p->size - 1);
+	else if (i >= MG_MONITOR_POOL && mg_pool_join(p->m, i, i) != 0)
+	{
+		p->appliers[i].awake = true;
+		p->starts++;
+	}
+	else if (p->m->workers[i].id >= 0 && p->appliers[i].awake)
+		run_applier(p, i);
+	deliver_wakes(p);
+}
+
+/* Returns the number of processes that were started. */
+static int
+run(int size, uint32_t databases)
+{
+	plant		p = {.m = mg_alloc(sizeof(mg_monitor)),.size = size,.databases = databases};
+	int			waited = 0;
+
+	mg_monitor_init(p.m);
+	mg_monitor_enlist(p.m, MG_MONITOR_POOL - 1, MG_MONITOR_POOL - 1);
+	p.appliers[MG_MONITOR_POOL - 1].awake = true;
+	while (p.m->committed < ENTRIES)
+	{
+		mg_seqno	before = p.m->committed;
+
+		step(&p);
+		waited = p.m->committed == before ? waited + 1 : 0;
+		assert_in_range(waited, 0, PATIENCE);
+		if (waited == 0)
+			mg_monitor_check(p.m);
+	}
+	for (int i = MG_MONITOR_POOL + size; i < MG_MONITOR_AHEAD; i++)
+		assert_int_equal(p.m->workers[i].database, 0);
+	mg_free(p.m);
+	return p.starts;
+}
+
+static void
+any_pool_serves_many_databases(void **state)
+{
+	static const int sizes[] = {1, 2, 5, MG_POOL_SIZE};
+
+	(void) state;
+	for (size_t i = 0; i < sizeof(sizes) / sizeof(sizes[0]); i++)
+	{
+		assert_true(run(sizes[i], 4) > 0);
+		assert_true(run(sizes[i], 100) > 0);
+	}
+}
+
+static void
+appliers_stay_while_there_is_room(void **state)
+{
+	(void) state;
+	assert_in_range(run(MG_POOL_SIZE, 5), 4, ENTRIES / 10);
+	assert_int_equal(run(MG_POOL_SIZE, 1), 0);
+}
+
+int
+main(void)
+{
+	const struct CMUnitTest tests[] = {
+		cmocka_unit_test(any_pool_serves_many_databases),
+		cmocka_unit_test(appliers_stay_while_there_is_room),
+	};
+
+	test_seed("test_pool");
+	return cmocka_run_group_tests(tests, NULL, NULL);
+}
