@@ -32,6 +32,7 @@
 #include "pg/conflict/readers.h"
 #include "pg/node/ahead.h"
 #include "pg/node/counters.h"
+#include "pg/node/error.h"
 #include "pg/node/order.h"
 #include "pg/nontable/table_counts.h"
 #include "pg/submit/confirm.h"
@@ -103,6 +104,8 @@ open_draft(mg_writeset *ws)
 	if (block->bytes == NULL || mg_writeset_open(block->bytes, block->len, ws) != MG_OK)
 		ereport(ERROR,
 				(errcode(ERRCODE_IO_ERROR), errmsg("could not read the file of the writeset")));
+	if (ws->header.database != mgrepl_database_number())
+		proc_exit(0);			/* the provider has just replaced the draft */
 	ahead->rank.reserved = (ws->header.flags & MG_WS_RELEASE) != 0;
 	ahead->rank.last_seen = ws->header.last_seen;
 }
@@ -341,7 +344,8 @@ wait_for_draft(void)
 		int64		idle_ms = (mgrepl_now_us() - since) / 1000;
 
 		mgrepl_applying_interrupts();
-		if (mgrepl_ahead_stage(which) == MG_AHEAD_WANTED && ahead->fresh && n_drafts > 0)
+		if (mgrepl_ahead_stage(which) == MG_AHEAD_WANTED &&
+			((ahead->fresh && n_drafts > 0) || ahead->database != mgrepl_database_number()))
 			return false;
 		if (mgrepl_ahead_shift(which, MG_AHEAD_WANTED, MG_AHEAD_APPLYING))
 			return true;
@@ -363,7 +367,9 @@ mgrepl_ahead_main(Datum arg)
 	if (!pg_atomic_compare_exchange_u32(&ahead->pid, &none, (uint32) MyProcPid))
 		proc_exit(0);			/* the provider has asked twice */
 	before_shmem_exit(leave_pool, 0);
-	mgrepl_applying_init(number, NULL);
+	mgrepl_worker_init(NULL);
+	if (!mgrepl_applying_init(number, ahead->database))
+		proc_exit(0);
 	ahead->procno = MgMyProcno();	/* the provider takes this as a successful start */
 	pg_memory_barrier();
 	before_shmem_exit(abandon_draft, 0);

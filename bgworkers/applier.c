@@ -60,6 +60,8 @@
 #include "pg/conflict/beside_prepared.h"
 #include "pg/conflict/conflict_log.h"
 #include "pg/node/counters.h"
+#include "pg/node/database_map.h"
+#include "pg/node/error.h"
 #include "pg/node/order.h"
 #include "pg/node/shmem.h"
 #include "pg/nontable/notify.h"
@@ -82,6 +84,8 @@
 #define CONFLICTS_AT_ONCE	20		/* then these pause, too */
 #define TELL_AFTER_MS		1000	/* what passes so soon is not told */
 #define NEW_FOR_MS			60000	/* see leave_to_new_process */
+#define POOL_IDLE_MS		10000	/* then an applier of the pool ends */
+#define CONNECT_AGAIN_MS	200
 #define COUNTS_MS			1000	/* an idle applier keeps what it has counted for no longer */
 
 static int	number;
@@ -184,6 +188,10 @@ apply_group(const MgOrderEntry *group, int n)
 			continue;
 		mgrepl_conflict_note_applying(group[i].seqno);
 		open_entry(&group[i], &ws);
+		if (ws.header.database != mgrepl_database_number())
+			ereport(ERROR,
+					(errcode(ERRCODE_DATA_CORRUPTED),
+					 errmsg("the replicated database with number %u does not exist on this node", ws.header.database)));
 		prepares = (ws.header.flags & MG_WS_PREPARE) != 0;
 		alone = mgrepl_mark_is(&ws) || prepares || (ws.header.flags & MG_WS_STATEMENT) != 0;
 		legacy = mg_writeset_event_format(&ws) == MG_EVENT_FORMAT_1_0;
@@ -589,49 +597,131 @@ report_counts(void)
 	return pgstat_report_stat(force) > 0 ? COUNTS_MS : 0;
 }
 
-void
-mgrepl_applier_main(Datum arg)
+static MgOrderEntry claimed[MGREPL_GROUP_MAX];
+
+static int
+claim(void)
 {
-	static MgOrderEntry group[MGREPL_GROUP_MAX];
+	int			n = mgrepl_apply_is_over() ? 0 : mgrepl_order_claim(claimed, MGREPL_GROUP_MAX, number);
+
+	if (n > 0)
+		group_last = claimed[n - 1].seqno;
+	return n;
+}
+
+static void
+apply_claimed(int n)
+{
+	int			done;
+
+	if (first_tried == 0)
+		first_tried = claimed[0].seqno;
+	done = apply_with_retry(claimed, n);
+	if (done == n)
+		mgrepl_order_done(number);
+	else
+		mgrepl_order_unclaim(number, claimed[done].seqno, group_last);
+	mgrepl_apply_trim_caches();
+	(void) pgstat_report_stat(false);	/* each second, under load */
+}
+
+/* Returns when the applier retires, or has been idle for "idle_ms" unless that is 0. */
+static void
+serve(long idle_ms)
+{
+	TimestampTz idle_since = 0;
+
+	while (!mgrepl_order_pool_retires(number))
+	{
+		int			n;
+		long		counts_due;
+
+		mgrepl_applying_interrupts();
+		if ((n = claim()) > 0)
+		{
+			apply_claimed(n);
+			idle_since = 0;
+			continue;
+		}
+		if (idle_ms != 0 && idle_since == 0)
+			idle_since = GetCurrentTimestamp();
+		else if (idle_ms != 0 && TimestampDifferenceExceeds(idle_since, GetCurrentTimestamp(), (int) idle_ms))
+			return;
+		counts_due = report_counts();
+		if (mgrepl_apply_is_over() || !mgrepl_order_idle(number))
+		{
+			mgrepl_applying_wait(counts_due != 0 ? counts_due : idle_ms);
+			MG_COME_LATE(1);
+		}
+	}
+}
+
+static bool
+connect_to(uint32 database)
+{
+	bool		has_database;
 
 	began_behind = mgrepl_order_committed();
-	number = DatumGetInt32(arg);
-	mgrepl_applying_init(number, "mgrepl applier");
+	has_database = mgrepl_applying_init(number, database);
 	group_context = AllocSetContextCreate(TopMemoryContext, "mgrepl apply group", ALLOCSET_DEFAULT_SIZES);
 	if (mg_segment_reader_init(&reader, mgrepl_gcache_dir) != MG_OK)
 		ereport(FATAL, (errmsg("mgrepl: the path of mgrepl.gcache_dir is too long")));
 	reader.recent = mgrepl_recent;
+	return has_database;
+}
+
+void
+mgrepl_applier_main(Datum arg)
+{
+	number = DatumGetInt32(arg);
+	mgrepl_worker_init("mgrepl applier");
+	(void) connect_to(0);
 	mgrepl_order_enlist(number, MgMyProcno(), MyProcPid);
 	before_shmem_exit(leave_ring, 0);
+	serve(0);
+}
 
-	for (;;)
-	{
-		int			n;
-		int			done;
+/* ------------------------------------------------------------------- in the pool */
 
-		mgrepl_applying_interrupts();
-		n = mgrepl_apply_is_over() ? 0 :
-			mgrepl_order_claim(group, MGREPL_GROUP_MAX, number);
-		if (n == 0)
-		{
-			long		counts_due = report_counts();
+static bool is_connected = false;
 
-			if (mgrepl_apply_is_over() || !mgrepl_order_idle(number))
-			{
-				mgrepl_applying_wait(counts_due);
-				MG_COME_LATE(1);
-			}
-			continue;
-		}
-		group_last = group[n - 1].seqno;
-		if (first_tried == 0)
-			first_tried = group[0].seqno;
-		done = apply_with_retry(group, n);
-		if (done == n)
-			mgrepl_order_done(number);
-		else
-			mgrepl_order_unclaim(number, group[done].seqno, group_last);
-		mgrepl_apply_trim_caches();
-		(void) pgstat_report_stat(false);	/* each second, under load */
-	}
+/* The next process starts at once, and would probably fail in the same way. */
+static void
+leave_unconnected(int code, Datum arg)
+{
+	if (is_connected)
+		return;
+	if (code != 0 && !mgrepl_order_must_step_back(number))
+		pg_usleep(CONNECT_AGAIN_MS * 1000L);
+	leave_ring(code, arg);
+}
+
+/*
+ * The group is claimed before the connection, so that the resolver sees a wait for the lock of the
+ * database.  An earlier writeset may still have to create it.  If it is missing at the turn, the
+ * group fails in the main database, like any other that cannot be applied.
+ */
+void
+mgrepl_pool_applier_main(Datum arg)
+{
+	uint32		database;
+	bool		has_database;
+	int			n;
+
+	number = DatumGetInt32(arg);
+	mgrepl_worker_init(NULL);
+	database = mgrepl_order_pool_join(number, MgMyProcno(), MyProcPid);
+	if (database == 0)
+		proc_exit(0);			/* the provider has asked twice */
+	before_shmem_exit(leave_unconnected, 0);
+	n = claim();
+	if (n == 0 || (!OidIsValid(mgrepl_database_oid_of(database)) && !wait_for_turn(claimed[0].seqno)))
+		proc_exit(0);
+	has_database = connect_to(database);
+	before_shmem_exit(leave_ring, 0);
+	is_connected = true;
+	apply_claimed(n);
+	if (has_database)
+		serve(POOL_IDLE_MS);
+	proc_exit(0);
 }

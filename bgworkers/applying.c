@@ -218,13 +218,14 @@ mgrepl_applying_roll_back(void)
 	return error;
 }
 
-void
-mgrepl_applying_init(int number, const char *name)
+bool
+mgrepl_applying_init(int number, uint32 database)
 {
+	bool		has_database;
+
 	mgrepl_is_applier = true;
 	mgrepl_applier = number;
-	mgrepl_worker_init(name);
-	mgrepl_worker_connect();
+	has_database = mgrepl_worker_connect_number(database);
 	mgrepl_session_make_applier();
 	mgrepl_guc_keep_old_snapshots();
 	error_context_stack = &any_error;	/* the outermost, for as long as this process lives */
@@ -232,4 +233,5 @@ mgrepl_applying_init(int number, const char *name)
 	mg_memory_in_files(mgrepl_gcache_dir);
 	blocked_timeout = RegisterTimeout(USER_TIMEOUT, on_blocked_timeout);
 	mgrepl_apply_init();
+	return has_database;
 }

@@ -11,7 +11,7 @@
 #include "core/writeset.h"
 
 /* Connects this worker as applier "number" of the order ring.  "name" is logged unless NULL. */
-extern void mgrepl_applying_init(int number, const char *name);
+extern bool mgrepl_applying_init(int number, uint32 database);	/* result: as mgrepl_worker_connect_number() */
 
 /* Handles interrupts.  Outside a transaction, a cancel request is late and is dropped. */
 extern void mgrepl_applying_interrupts(void);

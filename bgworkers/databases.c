@@ -58,6 +58,7 @@
 #include "bgworkers/databases.h"
 #include "bgworkers/worker.h"
 #include "pg/ddl/plan/databases.h"
+#include "pg/ddl/plan/replicated_database.h"
 #include "pg/node/shmem.h"
 #include "pg/util/compat.h"
 #include "pg/util/guc.h"
@@ -412,6 +413,18 @@ mgrepl_database_look_main(Datum database)
 	proc_exit(0);
 }
 
+/* ---- what was rolled back ---- */
+
+static void
+finish_begun(Oid database)
+{
+	strlcpy(trouble, "could not remove the files of a database that was not created", sizeof(trouble));
+	mgrepl_database_await_begun(database);
+	if (!SearchSysCacheExists1(DATABASEOID, ObjectIdGetDatum(database)))
+		remove_left_over_files(database);
+	mgrepl_database_forget_begun(database);
+}
+
 /* ---- what waits ---- */
 
 typedef struct Task
@@ -460,6 +473,7 @@ tasks(MemoryContext context, bool has_left)
 	SysScanDesc scan = systable_beginscan(catalog, InvalidOid, false, NULL, 0, NULL);
 	HeapTuple	row;
 	List	   *found = NIL;
+	ListCell   *lc;
 
 	while (HeapTupleIsValid(row = systable_getnext(scan)))
 	{
@@ -473,6 +487,8 @@ tasks(MemoryContext context, bool has_left)
 	}
 	systable_endscan(scan);
 	table_close(catalog, AccessShareLock);
+	foreach(lc, mgrepl_database_list_begun())
+		found = add_task(found, context, lfirst_oid(lc), finish_begun);
 	return found;
 }
 

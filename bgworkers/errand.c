@@ -102,7 +102,8 @@ mgrepl_errand_main(Datum arg)
 
 	memcpy(&errand, MyBgworkerEntry->bgw_extra, sizeof(errand));
 	mgrepl_worker_init("mgrepl errand");
-	mgrepl_worker_connect();
+	if (!mgrepl_worker_connect_number(errand.database))
+		proc_exit(0);
 	MG_COME_LATE(5);
 	mgrepl_errand_do(&errand);
 	proc_exit(0);

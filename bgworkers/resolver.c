@@ -80,7 +80,7 @@ mgrepl_resolver_call_for_blocked(void)
 {
 	static bool waited[MG_MONITOR_AHEAD];	/* at the last look */
 
-	for (int i = 0; i < mgrepl_appliers; i++)
+	for (int i = 0; i < MG_MONITOR_AHEAD; i++)
 	{
 		int			procno = *(volatile int *) &mgrepl_shared->monitor.ring.workers[i].id;
 		bool		waits = procno >= 0 &&

@@ -18,10 +18,12 @@
 #include "pg/node/shmem.h"
 #include "pg/nontable/sequence.h"
 #include "pg/nontable/sequence_upgrade.h"
+#include "pg/nontable/sequencers.h"
 #include "pg/util/compat.h"
 #include "pg/util/waits.h"
 
 #define PAUSE_MAX_MS	100L
+#define IDLE_MS			10000L	/* then a sequencer of another database ends */
 #define UPGRADE_POLL_MS 10L
 
 static void
@@ -30,13 +32,13 @@ unpublish_at_exit(int code, Datum arg)
 	mgrepl_sequence_serve_from(-1);
 }
 
-void
-mgrepl_sequencer_main(Datum arg)
+/* Returns only if "may_end", when there is nothing to do. */
+static void
+serve(bool may_end)
 {
 	long		pause_ms = 0;
+	int			events = 0;
 
-	mgrepl_worker_init("mgrepl sequencer");
-	mgrepl_worker_connect();
 	before_shmem_exit(unpublish_at_exit, (Datum) 0);
 	mgrepl_sequence_serve_from(MgMyProcno());
 	for (;;)
@@ -55,14 +57,47 @@ mgrepl_sequencer_main(Datum arg)
 		if (served && !conflict)
 		{
 			pause_ms = 0;
+			events = 0;
 			continue;
 		}
+		if (!served && may_end && ((events & WL_TIMEOUT) != 0 || mgrepl_sequencers_must_make_room()))
+			return;
 		if (conflict)
 			pause_ms = Min(Max(1, 2 * pause_ms), PAUSE_MAX_MS);
-		(void) WaitLatch(MyLatch, WL_LATCH_SET | WL_EXIT_ON_PM_DEATH | (conflict ? WL_TIMEOUT : 0), pause_ms, MgWaitEvent(MAIN));
+		events = WaitLatch(MyLatch, WL_LATCH_SET | WL_EXIT_ON_PM_DEATH | (conflict || may_end ? WL_TIMEOUT : 0),
+						   conflict ? pause_ms : IDLE_MS, MgWaitEvent(MAIN));
 		ResetLatch(MyLatch);
 		MG_COME_LATE(1);
 	}
+}
+
+void
+mgrepl_sequencer_main(Datum arg)
+{
+	mgrepl_worker_init("mgrepl sequencer");
+	(void) mgrepl_worker_connect_number(0);
+	serve(false);
+}
+
+static void
+leave_at_exit(int code, Datum place)
+{
+	mgrepl_sequencers_leave(DatumGetInt32(place));
+}
+
+void
+mgrepl_sequencer_other_main(Datum place)
+{
+	uint32		database;
+
+	mgrepl_worker_init(NULL);
+	database = mgrepl_sequencers_join(DatumGetInt32(place));
+	if (database == 0)
+		proc_exit(0);
+	before_shmem_exit(leave_at_exit, place);
+	if (mgrepl_worker_connect_number(database))
+		serve(true);
+	proc_exit(0);
 }
 
 void

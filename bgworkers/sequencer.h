@@ -8,6 +8,7 @@
 #include "postgres.h"
 
 extern PGDLLEXPORT void mgrepl_sequencer_main(Datum arg);
+extern PGDLLEXPORT void mgrepl_sequencer_other_main(Datum place);	/* pg/nontable/sequencers.h */
 
 /* From _PG_init. */
 extern void mgrepl_sequencer_register(void);

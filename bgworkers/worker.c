@@ -31,6 +31,8 @@
 #include "utils/guc.h"
 
 #include "bgworkers/worker.h"
+#include "pg/node/database_map.h"
+#include "pg/node/error.h"
 #include "pg/node/position.h"
 #include "pg/node/shmem.h"
 #include "pg/util/guc.h"
@@ -86,6 +88,22 @@ mgrepl_worker_connect_to(Oid database)
 {
 	BackgroundWorkerInitializeConnectionByOid(database, InvalidOid, BGWORKER_BYPASS_ALLOWCONN);
 	mgrepl_session_make_own();
+}
+
+bool
+mgrepl_worker_connect_number(uint32 number)
+{
+	Oid			database = number != 0 ? mgrepl_database_oid_of(number) : InvalidOid;
+	bool		is_right;
+
+	if (OidIsValid(database))
+		mgrepl_worker_connect_to(database);
+	else
+		mgrepl_worker_connect();
+	StartTransactionCommand();
+	is_right = mgrepl_database_number() == number;
+	CommitTransactionCommand();
+	return is_right;
 }
 
 void

@@ -32,6 +32,9 @@ extern void mgrepl_worker_connect_provider(void);
 /* To another one, also if it is closed. */
 extern void mgrepl_worker_connect_to(Oid database);
 
+/* To a replicated database (pg/node/database_map.h).  If this node lacks it: false, and to the main one. */
+extern bool mgrepl_worker_connect_number(uint32 number);
+
 /* Ends the process if asked to; reads the configuration again if asked to. */
 extern bool mgrepl_worker_interrupts(void);	/* true: the configuration has been read again */
 

@@ -22,6 +22,8 @@ extern void mgrepl_workers_register(void);	/* from _PG_init */
 
 extern PGDLLEXPORT void mgrepl_provider_main(Datum arg);
 extern PGDLLEXPORT void mgrepl_applier_main(Datum arg);
+extern PGDLLEXPORT void mgrepl_pool_applier_main(Datum arg);
+extern PGDLLEXPORT void mgrepl_visitor_main(Datum arg);
 extern PGDLLEXPORT void mgrepl_ahead_main(Datum arg);	/* started on demand (provider/ahead.h) */
 
 #endif							/* MGREPL_WORKERS_H */

@@ -18,13 +18,14 @@
 #include <signal.h>
 #include <unistd.h>
 
-#include "postmaster/bgworker.h"
-
 #include "bgworkers/provider/ahead.h"
 #include "bgworkers/provider/provider_int.h"
+#include "core/writeset.h"
 #include "host/os/removal.h"
 #include "pg/node/ahead.h"
+#include "pg/node/database_map.h"
 #include "pg/node/order.h"
+#include "pg/util/start_worker.h"
 
 /* One for each lane of each member, and those that have left their lane but have no seqno. */
 #define DRAFTS_MAX		(MG_MEMBERS_MAX * (1 + MG_TRIALS_MAX) + MGREPL_AHEAD_MAX)
@@ -46,6 +47,7 @@ typedef struct Draft
 	int			peer;
 	bool		trial;
 	uint32		file;
+	uint32		database;
 	int			fd;				/* -1: the file is complete */
 	mg_trial_vote told;			/* to the core */
 	uint64		len;
@@ -230,6 +232,10 @@ mgrepl_ahead_take(const MgDraftPiece *p)
 		give_up(d, MG_TRIAL_ABSTAIN, NULL);
 	else if (p->offset + p->len == p->total)
 	{
+		uint8		header[MG_WRITESET_HEADER_BYTES];
+
+		if (pread(d->fd, header, sizeof(header), 0) == sizeof(header))
+			d->database = mg_writeset_peek_database(header);
 		close(d->fd);
 		d->fd = -1;
 		d->since_us = mgrepl_me.now;
@@ -242,21 +248,15 @@ mgrepl_ahead_take(const MgDraftPiece *p)
 static void
 start_process(int i)
 {
-	BackgroundWorker worker;
+	uint32		database = pool[i].draft->database;
 
-	if (mgrepl_me.now < pool[i].start_at_us)
+	/* This node may not have applied CREATE DATABASE yet. */
+	if (mgrepl_me.now < pool[i].start_at_us ||
+		(database != 0 && !OidIsValid(mgrepl_database_oid_of(database))))
 		return;
-	memset(&worker, 0, sizeof(worker));
-	worker.bgw_flags = BGWORKER_SHMEM_ACCESS | BGWORKER_BACKEND_DATABASE_CONNECTION;
-	worker.bgw_start_time = BgWorkerStart_RecoveryFinished;
-	worker.bgw_restart_time = BGW_NEVER_RESTART;
-	worker.bgw_main_arg = Int32GetDatum(i);
-	strlcpy(worker.bgw_name, "mgrepl applier ahead", sizeof(worker.bgw_name));
-	strlcpy(worker.bgw_type, "mgrepl applier ahead", sizeof(worker.bgw_type));
-	strlcpy(worker.bgw_library_name, "mgrepl", sizeof(worker.bgw_library_name));
-	strlcpy(worker.bgw_function_name, "mgrepl_ahead_main", sizeof(worker.bgw_function_name));
 	pool[i].start_at_us = mgrepl_me.now +
-		(RegisterDynamicBackgroundWorker(&worker, NULL) ? START_AGAIN_US : NO_SLOT_US);
+		(mgrepl_start_worker("mgrepl applier ahead", "mgrepl_ahead_main", Int32GetDatum(i), NULL) ?
+		 START_AGAIN_US : NO_SLOT_US);
 }
 
 static MgReaderWait *
@@ -280,6 +280,7 @@ assign(Draft *d, int i)
 	pool[i] = (Process) {.draft = d};
 	ahead->file = d->file;
 	ahead->len = d->len;
+	ahead->database = d->database;
 	ahead->trial = d->trial;
 	ahead->fresh = d->deaths > 0;
 	ahead->rank.origin = d->member;
@@ -378,15 +379,24 @@ watch_process(int i)
 	some_wait |= stage == MG_AHEAD_WANTED;
 }
 
-/* A free place in the pool, preferably one whose process is still there; -1: none. */
+/* A process in the draft's database is best.  One in another database must end first. */
 static int
-free_process(void)
+fitness(int i, const Draft *d)
+{
+	if (pg_atomic_read_u32(&mgrepl_shared->ahead[i].pid) == 0)
+		return 1;
+	return mgrepl_shared->ahead[i].database == d->database ? 2 : 0;
+}
+
+/* The fittest free place in the pool; -1: none. */
+static int
+free_process(const Draft *d)
 {
 	int			found = -1;
 
-	for (int i = MGREPL_AHEAD_MAX - 1; i >= 0; i--)
+	for (int i = 0; i < MGREPL_AHEAD_MAX; i++)
 		if (pool[i].draft == NULL && mgrepl_ahead_stage(i) == MG_AHEAD_NONE &&
-			(found < 0 || pg_atomic_read_u32(&mgrepl_shared->ahead[i].pid) != 0))
+			(found < 0 || fitness(i, d) > fitness(found, d)))
 			found = i;
 	return found;
 }
@@ -469,7 +479,7 @@ mgrepl_ahead_advance(void)
 	watch_appliers();
 	for (i = 0; i < MGREPL_AHEAD_MAX; i++)
 		watch_process(i);
-	while ((d = oldest_waiting()) != NULL && (i = free_process()) >= 0)
+	while ((d = oldest_waiting()) != NULL && (i = free_process(d)) >= 0)
 		assign(d, i);
 	if (d == NULL)
 		return;

@@ -76,6 +76,7 @@ add_pending(const mg_effect *e)
 	memset(entry, 0, sizeof(*entry));
 	entry->seqno = e->seqno;
 	entry->depends = e->depends;
+	entry->database = e->database;
 	entry->epoch = e->epoch;
 	entry->origin = e->member;
 	mgrepl_conflict_note_origin(e->seqno, e->member);

@@ -39,6 +39,7 @@
 #include "bgworkers/provider/ahead.h"
 #include "bgworkers/provider/hold.h"
 #include "bgworkers/provider/locks.h"
+#include "bgworkers/provider/pool.h"
 #include "bgworkers/provider/provider_int.h"
 #include "bgworkers/provider/reads.h"
 #include "bgworkers/resolver.h"
@@ -46,6 +47,7 @@
 #include "bgworkers/verifier.h"
 #include "bgworkers/worker.h"
 #include "bgworkers/workers.h"
+#include "core/pool.h"
 #include "host/log/aside.h"
 #include "host/log/home.h"
 #include "host/os/clock.h"
@@ -53,6 +55,7 @@
 #include "host/os/statefile.h"
 #include "pg/ddl/reconcile/reindex.h"
 #include "pg/node/counters.h"
+#include "pg/node/database_map.h"
 #include "pg/node/donor.h"
 #include "pg/node/format.h"
 #include "pg/node/order.h"
@@ -194,6 +197,7 @@ static void
 forget_dropped_extension(void)
 {
 	bool		dropped;
+	ListCell   *cell;
 
 	if (pg_atomic_read_u32(&mgrepl_shared->initialized) != 0)
 		return;
@@ -205,6 +209,8 @@ forget_dropped_extension(void)
 	mgrepl_provider_remove_obsolete();
 	StartTransactionCommand();
 	mgrepl_position_forget();
+	foreach(cell, mgrepl_database_list())
+		mgrepl_database_map_remove(((const MgDatabase *) lfirst(cell))->oid);
 	CommitTransactionCommand();
 	ereport(LOG, (errmsg("mgrepl: the extension was dropped, so this server no longer belongs to a cluster")));
 }
@@ -225,6 +231,8 @@ read_position(void)
 		mgrepl_position_set_data_format(MG_DATA_FORMAT_1_0);	/* until the sequencer has converted it */
 	if (clustered && !OidIsValid(mgrepl_position_database()))
 		mgrepl_position_note_database();	/* earlier versions did not */
+	if (pg_atomic_read_u32(&mgrepl_shared->initialized) == 0)
+		mgrepl_database_map_load();
 	CommitTransactionCommand();
 	mgrepl_wake(*(volatile int *) &mgrepl_sequences->sequencer);
 
@@ -624,6 +632,7 @@ mgrepl_provider_main(Datum arg)
 		mgrepl_provider_settle_outcomes();
 		mgrepl_provider_publish_pending();
 		mgrepl_hold_advance();
+		mgrepl_pool_advance();
 		mgrepl_wal_writer_pace(mgrepl_me.now);
 		mgrepl_provider_take_command();
 		mgrepl_provider_watch_snapshot();
@@ -699,17 +708,19 @@ mgrepl_provider_main(Datum arg)
  * standby needs as much as the server that it follows.
  */
 #define WORKERS_OF_OTHERS	8
-#define WORKERS_MIN			(WORKERS_OF_OTHERS + 5 + MG_MONITOR_AHEAD + MGREPL_AHEAD_MAX + 2)	/* a joiner, and one that removes what the last one has left */
+#define WORKERS_MIN			(WORKERS_OF_OTHERS + 5 + MG_MONITOR_POOL + MGREPL_AHEAD_MAX + 2)	/* a joiner, and one that removes what the last one has left */
 
 void
 mgrepl_workers_register(void)
 {
-	if (max_worker_processes < WORKERS_MIN)
-		mgrepl_guc_override("max_worker_processes", WORKERS_MIN);
+	int			workers = WORKERS_MIN + (mgrepl_databases[0] != '\0' ? MG_POOL_SIZE + MG_SEQUENCERS_MAX : 0);
+
+	if (max_worker_processes < workers)
+		mgrepl_guc_override("max_worker_processes", workers);
 	if (mgrepl_appliers == 0)
-		mgrepl_guc_override("mgrepl.appliers", (int) Max(1, Min(sysconf(_SC_NPROCESSORS_ONLN), MG_MONITOR_AHEAD)));
-	else if (mgrepl_appliers > MG_MONITOR_AHEAD)	/* release 1.0 started up to MG_MONITOR_WORKERS */
-		mgrepl_guc_override("mgrepl.appliers", MG_MONITOR_AHEAD);
+		mgrepl_guc_override("mgrepl.appliers", (int) Max(1, Min(sysconf(_SC_NPROCESSORS_ONLN), MG_MONITOR_POOL)));
+	else if (mgrepl_appliers > MG_MONITOR_POOL)	/* release 1.0 started up to 32 */
+		mgrepl_guc_override("mgrepl.appliers", MG_MONITOR_POOL);
 	mgrepl_worker_register("mgrepl provider", "mgrepl provider", "mgrepl_provider_main", true, 1, (Datum) 0);
 	mgrepl_resolver_register();
 	mgrepl_notifier_register();

@@ -12,6 +12,7 @@
 #include "pg/ddl/concurrent/errand.h"
 #include "pg/ddl/errand_do.h"
 #include "pg/ddl/extension.h"
+#include "pg/ddl/plan/replicated_database.h"
 #include "pg/ddl/roles.h"
 #include "pg/node/shmem.h"
 #include "pg/submit/ask.h"
@@ -60,6 +61,8 @@ answer(const MgQuestion *question, MgErrand *errand)
 		mgrepl_ddl_find_missing_files(&r, objection);
 	else if (kind == MG_QUESTION_ROLES)
 		mgrepl_ddl_find_needed_role(&r, objection);
+	else if (kind == MG_QUESTION_CLIENTS)
+		strlcpy(objection, mgrepl_database_has_clients(mg_read_u32(&r)) ? "in use" : "", sizeof(objection));
 	else if (kind != MG_QUESTION_STEPS && mgrepl_errand_take(&r, kind, number, errand))
 		return true;
 	if (!r.bad && kind != MG_QUESTION_OVER)

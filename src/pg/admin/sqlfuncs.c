@@ -35,6 +35,7 @@
 #include "core/address.h"
 #include "core/wire.h"
 #include "host/os/build_id.h"
+#include "pg/admin/adopt.h"
 #include "pg/admin/health.h"
 #include "pg/admin/own_key.h"
 #include "pg/capture/install.h"
@@ -262,6 +263,7 @@ mgrepl_bootstrap(PG_FUNCTION_ARGS)
 	{
 		mgrepl_guc_require_cluster_name();
 		refuse_old_prepared();
+		mgrepl_adopt_databases();
 		mgrepl_commit_wait_for_outsiders();
 		mgrepl_ddl_require_none_on_temporary();
 		mgrepl_ddl_check_installed_extensions();

@@ -106,7 +106,7 @@ dropped_objects(PG_FUNCTION_ARGS)
 
 /* ---- pg_trigger ---- */
 
-/* tgfoid <> capture_row */
+/* tgfoid <> capture OR NOT tgisinternal */
 static Expr *
 is_another_trigger(Index rti, Oid capture)
 {
@@ -116,7 +116,7 @@ is_another_trigger(Index rti, Oid capture)
 	Expr	   *differs = make_opclause(get_negator(equal), BOOLOID, false, (Expr *) function, (Expr *) ours, InvalidOid, InvalidOid);
 
 	set_opfuncid((OpExpr *) differs);
-	return differs;
+	return make_orclause(list_make2(differs, make_notclause((Expr *) makeVar(rti, Anum_pg_trigger_tgisinternal, BOOLOID, -1, InvalidOid, 0))));
 }
 
 static bool

@@ -39,16 +39,37 @@
 
 #include "pg/capture/install.h"
 #include "pg/catalog/ddl_tree.h"
+#include "pg/node/error.h"
+#include "pg/patch/builtins.h"
 #include "pg/util/compat.h"
 #include "pg/util/extension.h"
 
 #define CAPTURE_SCHEMA			"mgrepl"
 #define CAPTURE_FUNCTION		"capture_row"
 
-/* Whatever right the role has to the schema. */
+/* A database without the extension has no function of mgrepl's, so a built-in one stands in. */
+#define STAND_IN				F_SUPPRESS_REDUNDANT_UPDATES_TRIGGER
+
+static Datum
+call_stand_in(PG_FUNCTION_ARGS)
+{
+	if (CALLED_AS_TRIGGER(fcinfo) && ((TriggerData *) fcinfo->context)->tg_trigger->tgisinternal)
+		return mgrepl_capture_row(fcinfo);
+	return suppress_redundant_updates_trigger(fcinfo);
+}
+
+void
+mgrepl_capture_install_stand_in(void)
+{
+	mgrepl_builtins_replace(&(MgReplacement) {STAND_IN, call_stand_in}, 1);
+}
+
+/* Whatever right the role has to the schema.  Outside the main database, a user can have made a function of that name. */
 Oid
 mgrepl_capture_function(void)
 {
+	if (mgrepl_database_number() != 0)
+		return STAND_IN;
 	return GetSysCacheOid3(PROCNAMEARGSNSP, Anum_pg_proc_oid, CStringGetDatum(CAPTURE_FUNCTION),
 						   PointerGetDatum(buildoidvector(NULL, 0)), ObjectIdGetDatum(get_namespace_oid(CAPTURE_SCHEMA, true)));
 }
@@ -365,7 +386,7 @@ mgrepl_ddl_install_triggers(Node *parsetree)
 	ListCell   *lc;
 
 	parsetree = mgrepl_ddl_explained(parsetree);
-	if (!makes_tables(parsetree) || !OidIsValid(get_extension_oid(OWN_EXTENSION, true)))
+	if (!makes_tables(parsetree) || (mgrepl_database_number() == 0 && !OidIsValid(get_extension_oid(OWN_EXTENSION, true))))
 		return;
 	CommandCounterIncrement();
 	switch (nodeTag(parsetree))

@@ -27,7 +27,11 @@ extern bool mgrepl_capture_install(Oid relid);
  */
 extern void mgrepl_capture_keep_firing(Oid trigger);
 
-/* What that trigger calls; InvalidOid without the extension. */
+/* From _PG_init.  Outside the main database, capture triggers name a built-in function (decision 0041). */
+extern void mgrepl_capture_install_stand_in(void);
+extern PGDLLEXPORT Datum mgrepl_capture_row(PG_FUNCTION_ARGS);
+
+/* What that trigger calls; InvalidOid in the main database without the extension. */
 extern Oid	mgrepl_capture_function(void);
 
 /* Does this open table have it? */

@@ -55,10 +55,12 @@
 #include "pg/ddl/access.h"
 #include "pg/ddl/call.h"
 #include "pg/ddl/catalog_guard.h"
+#include "pg/ddl/plan/replicated_database.h"
 #include "pg/lock/locks.h"
 #include "pg/lock/serializable.h"
 #include "pg/node/counters.h"
 #include "pg/node/debug_point.h"
+#include "pg/node/error.h"
 #include "pg/node/order.h"
 #include "pg/node/position.h"
 #include "pg/node/shmem.h"
@@ -204,6 +206,8 @@ send_writeset(MgSlot *slot, uint64 len, bool is_prepared, uint32 trial_ms)
 
 	if (is_prepared)
 		flags |= MG_WS_PREPARE | MG_WS_STRICT;	/* no lock keeps two of this node from one name */
+	if (mgrepl_database_statement_is_pending())
+		flags |= MG_WS_DATABASES;
 	strict = mgrepl_orphans_strict(UINT64_MAX) || mgrepl_names_held();
 	seen = mgrepl_serializable_seen(UINT64_MAX, &strict);
 	if (strict)
@@ -302,6 +306,8 @@ pre_commit(void)
 				 errmsg("cannot write to a cluster from a session that has a replication origin set up"),
 				 errhint("Create the subscription on a server outside the cluster, or use the cluster as the publisher.")));
 
+	if (mgrepl_database_number() != 0)	/* even a notification must not follow DROP DATABASE */
+		mgrepl_capture_key(mg_key_make(mgrepl_key_hash_database(), MG_KEY_KEY_SHARE));
 	mgrepl_serializable_capture();
 	mgrepl_token_capture();
 	mgrepl_locks_capture(is_prepared);

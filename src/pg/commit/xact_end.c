@@ -15,8 +15,10 @@
 #include "pg/conflict/bfabort.h"
 #include "pg/ddl/concurrent/errand.h"
 #include "pg/ddl/plan/databases.h"
+#include "pg/ddl/plan/replicated_database.h"
 #include "pg/lock/locks.h"
 #include "pg/lock/serializable.h"
+#include "pg/node/database_map.h"
 #include "pg/sst/dump.h"
 #include "pg/submit/held_locks.h"
 #include "pg/submit/reservation.h"
@@ -42,6 +44,8 @@ static const XactEndCallback callbacks[] = {
 	{MG_XACT_ABORT,.reset = mgrepl_errand_forget},
 	{COMMIT_OR_ABORT,.end = mgrepl_dump_xact_end},
 	{COMMIT_OR_ABORT,.end = mgrepl_database_xact_end},
+	{ANY_END,.end = mgrepl_database_map_xact_end},
+	{ANY_END,.reset = mgrepl_database_statement_end},
 	{COMMIT_OR_ABORT,.end = mgrepl_retry_xact_end},
 	{ANY_END,.reset = mgrepl_locks_forget},
 	{COMMIT_OR_ABORT,.reset = mgrepl_taken_back_forget},

@@ -60,6 +60,7 @@
 #include "pg/ddl/events.h"
 #include "pg/ddl/plan/databases.h"
 #include "pg/ddl/plan/plan.h"
+#include "pg/ddl/plan/replicated_database.h"
 #include "pg/ddl/plan/shared.h"
 #include "pg/ddl/plan/statement_type.h"
 #include "pg/ddl/reconcile/attach.h"
@@ -552,6 +553,25 @@ call_for_rows(const DdlCall *call, const DdlPlan *plan, const char *sql)
 	PG_END_TRY();
 }
 
+/* CREATE DATABASE */
+static void
+call_for_create(const DdlCall *call, const DdlPlan *plan)
+{
+	DdlCall		replicated = *call;
+
+	PreventInTransactionBlock(call->context == PROCESS_UTILITY_TOPLEVEL, "CREATE DATABASE");
+	replicated.pstmt = mgrepl_database_begin_create(call->pstmt);
+	if (replicated.pstmt != NULL)
+	{
+		mgrepl_ddl_call_planned(&replicated, plan);
+		mgrepl_capture_statement(mgrepl_database_finish_create(replicated.pstmt));
+		return;
+	}
+	mgrepl_make_way_note_local();	/* files, which no writeset holds */
+	mgrepl_ddl_call_planned(call, plan);
+	mgrepl_capture_statement(mgrepl_database_created((CreatedbStmt *) call->pstmt->utilityStmt));
+}
+
 /*
  * DROP DATABASE.  PostgreSQL would remove the files before the cluster has decided.  So it is
  * asked when the name is free already: it looks at the options, and other hooks hear of it.
@@ -831,11 +851,7 @@ mgrepl_ddl_call_and_capture(const DdlCall *call, const DdlPlan *planned, const c
 			capture_said(call, mgrepl_ddl_with_verifier(parsetree, sql, call->pstmt->stmt_location, call->strings));
 		}
 		else if (IsA(parsetree, CreatedbStmt))
-		{
-			mgrepl_make_way_note_local();	/* files, which no writeset holds */
-			mgrepl_ddl_call_planned(&part, plan);
-			mgrepl_capture_statement(mgrepl_database_created((CreatedbStmt *) parsetree));
-		}
+			call_for_create(&part, plan);
 		else if (IsA(parsetree, DropdbStmt))
 			call_for_drop(&part, plan, sql);
 		else if (plan->contents != DDL_CONTENTS_NONE && plan->contents != DDL_CONTENTS_ALTERED)

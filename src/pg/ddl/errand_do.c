@@ -8,6 +8,7 @@
 #include "catalog/namespace.h"
 #include "miscadmin.h"
 #include "utils/lsyscache.h"
+#include "utils/snapmgr.h"
 
 #include "core/buf.h"
 #include "pg/conflict/bfabort.h"
@@ -15,6 +16,7 @@
 #include "pg/ddl/concurrent/errand.h"
 #include "pg/ddl/concurrent/index.h"
 #include "pg/ddl/errand_do.h"
+#include "pg/node/database_map.h"
 #include "pg/node/shmem.h"
 #include "pg/submit/ask.h"
 
@@ -35,6 +37,12 @@ mgrepl_errand_take(mg_reader *asked, MgQuestionKind kind, uint64 number, MgErran
 	*errand = (MgErrand) {.kind = kind,.number = number};
 	if (kind == MG_QUESTION_OVER)
 		return true;
+	if (kind == MG_QUESTION_IN_DATABASE)
+	{
+		errand->database = mg_read_u32(asked);
+		errand->kind = (MgQuestionKind) mg_read_u8(asked);
+		return OidIsValid(mgrepl_database_oid_of(errand->database));
+	}
 	errand->relid = read_relation(asked);
 	return OidIsValid(errand->relid) &&
 		(kind == MG_QUESTION_BUILD ? mgrepl_index_is_to_be_built(errand->relid) : !mgrepl_errand_finds_no_users(errand->relid));
@@ -63,13 +71,35 @@ has_made_way(int code)
 	return mgrepl_bfabort_doomed() || ERRCODE_TO_CATEGORY(code) == ERRCODE_TRANSACTION_ROLLBACK || code == ERRCODE_LOCK_NOT_AVAILABLE;
 }
 
+/* What the notifier does for the main database.  False: nothing is left to do. */
+static bool
+look_up(MgErrand *errand)
+{
+	MgQuestion	asked;
+	mg_reader	r;
+	bool		has_work;
+
+	if (!mgrepl_ask_content(errand->number, &asked, &r))
+		return false;			/* it is asked for again */
+	StartTransactionCommand();
+	PushActiveSnapshot(GetTransactionSnapshot());
+	has_work = mgrepl_errand_take(&r, errand->kind, errand->number, errand);
+	PopActiveSnapshot();
+	if (!has_work)
+		mgrepl_ask_answer(errand->number, "");
+	CommitTransactionCommand();
+	return has_work;
+}
+
 void
-mgrepl_errand_do(const MgErrand *errand)
+mgrepl_errand_do(MgErrand *errand)
 {
 	MemoryContext context = CurrentMemoryContext;
 	char		failure[6] = "";
 	volatile bool again = false;
 
+	if (errand->database != 0 && !look_up(errand))
+		return;
 	if (errand->kind == MG_QUESTION_BUILD && !take_settings(errand->number))
 		return;					/* it is asked for again */
 	StartTransactionCommand();

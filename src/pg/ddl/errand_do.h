@@ -16,6 +16,6 @@ extern bool mgrepl_errand_take(mg_reader *asked, MgQuestionKind kind, uint64 num
 							   MgErrand *errand);
 
 /* In a process of its own, and not for MG_QUESTION_OVER: does it, and answers. */
-extern void mgrepl_errand_do(const MgErrand *errand);
+extern void mgrepl_errand_do(MgErrand *errand);
 
 #endif							/* MGREPL_DDL_ERRAND_DO_H */

@@ -52,6 +52,7 @@
 #include "pg/ddl/plan/databases.h"
 #include "pg/ddl/plan/objects.h"
 #include "pg/ddl/plan/plan.h"
+#include "pg/ddl/plan/replicated_database.h"
 #include "pg/ddl/plan/shared.h"
 #include "pg/ddl/plan/statement_type.h"
 #include "pg/ddl/plan/triggers.h"
@@ -732,6 +733,7 @@ run_replicated(const DdlCall *given, DdlPlan *plan)
 	mgrepl_commit_require_ready();
 	sql = mgrepl_ddl_require_files(parsetree, sql);
 	mgrepl_ddl_require_free_roles(parsetree);
+	mgrepl_database_require_unused(parsetree);
 
 	/* A commit record carries the position, also if the statement finds nothing to do. */
 	(void) GetTopTransactionId();
@@ -760,11 +762,10 @@ run_replicated(const DdlCall *given, DdlPlan *plan)
 	}
 
 	cover_locked_tables(plan);
-	if (mgrepl_in_database())
-	{
+	if (mgrepl_in_main_database())
 		mgrepl_ddl_require_extension(CreateCommandName(parsetree));
+	if (mgrepl_in_database())
 		mgrepl_ddl_require_no_temporary(CreateCommandName(parsetree));
-	}
 	if (one.step)
 		mgrepl_ddl_finish_steps(parsetree);
 	if (IsA(parsetree, CreatedbStmt))

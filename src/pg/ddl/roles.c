@@ -27,14 +27,15 @@
 #include "core/buf.h"
 #include "pg/ddl/reconcile/repair.h"
 #include "pg/ddl/roles.h"
+#include "pg/node/database_map.h"
 #include "pg/submit/ask.h"
 
-/* In another database of this server, or an object of the server that no other node has; databases are the same everywhere. */
+/* In a database that is not replicated, or an object of the server that no other node has; databases are the same everywhere. */
 static bool
 is_own(Form_pg_shdepend form)
 {
 	if (OidIsValid(form->dbid))
-		return form->dbid != MyDatabaseId;
+		return !mgrepl_database_is_replicated(form->dbid);
 	return form->classid == TableSpaceRelationId || form->classid == SubscriptionRelationId;
 }
 

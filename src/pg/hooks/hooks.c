@@ -8,6 +8,7 @@
 #include "postgres.h"
 
 #include "catalog/objectaccess.h"
+#include "catalog/pg_database.h"
 #include "executor/executor.h"
 #include "fmgr.h"
 #include "miscadmin.h"
@@ -38,6 +39,7 @@
 #include "pg/lock/locks.h"
 #include "pg/lock/serializable.h"
 #include "pg/lock/table_locks.h"
+#include "pg/node/database_map.h"
 #include "pg/nontable/sequence.h"
 #include "pg/patch/builtins.h"
 #include "pg/patch/guc_records.h"
@@ -294,6 +296,8 @@ on_process_utility(PlannedStmt *pstmt, const char *text, bool read_only_tree,
 static void
 on_object_access(ObjectAccessType access, Oid class, Oid object, int subid, void *arg)
 {
+	if (access == OAT_DROP && class == DatabaseRelationId)	/* on this node alone */
+		mgrepl_database_map_remove(object);
 	mgrepl_ddl_object_access(access, class, object, subid, arg);
 	if (prev_object_access != NULL)
 		prev_object_access(access, class, object, subid, arg);

@@ -9,6 +9,7 @@
 #include "tcop/tcopprot.h"
 
 #include "pg/hooks/missing_objects.h"
+#include "pg/node/database_map.h"
 #include "pg/node/shmem.h"
 #include "pg/util/guc.h"
 
@@ -34,7 +35,8 @@ static bool
 is_client_of_replicated_database(void)
 {
 	return MyBackendType == B_BACKEND && MyProcPort != NULL && MyProcPort->database_name != NULL &&
-		strcmp(MyProcPort->database_name, mgrepl_database) == 0 && !RecoveryInProgress();
+		(strcmp(MyProcPort->database_name, mgrepl_database) == 0 ||
+		 mgrepl_database_is_listed(MyDatabaseId)) && !RecoveryInProgress();
 }
 
 /* The SQLSTATE with which the node refuses reads in its present state, or 0. */

@@ -46,6 +46,7 @@
 #include "pg/ddl/reconcile/refilled.h"
 #include "pg/hooks/reads.h"
 #include "pg/lock/serializable.h"
+#include "pg/node/database_map.h"
 #include "pg/node/error.h"
 #include "pg/node/order.h"
 #include "pg/nontable/sequence.h"
@@ -246,6 +247,6 @@ bool
 mgrepl_reads_reports_standby(void)
 {
 	return MyProcPort != NULL && OidIsValid(MyDatabaseId) && MyProcPort->database_name != NULL &&
-		strcmp(MyProcPort->database_name, mgrepl_database) == 0 &&
+		(strcmp(MyProcPort->database_name, mgrepl_database) == 0 || mgrepl_database_is_listed(MyDatabaseId)) &&
 		(!mgrepl_node_is_open() || mgrepl_node_stands_still());
 }

@@ -20,6 +20,7 @@
 #include "pg/cron/claim.h"
 #include "pg/hooks/shmem_init.h"
 #include "pg/node/ahead.h"
+#include "pg/node/database_map.h"
 #include "pg/node/donor.h"
 #include "pg/node/lock_slots.h"
 #include "pg/node/shmem.h"
@@ -66,6 +67,7 @@ mgrepl_shmem_request(void)
 	mgrepl_conflict_shmem_request();
 	RequestAddinShmemSpace(mgrepl_health_shmem_size());
 	RequestAddinShmemSpace(mgrepl_cron_shmem_size());
+	RequestAddinShmemSpace(mgrepl_database_map_shmem_size());
 	RequestAddinShmemSpace(mgrepl_lock_slots_shmem_size());
 	RequestNamedLWLockTranche(TRANCHE, 1);
 	RequestAddinShmemSpace(mgrepl_verify_shmem_size());
@@ -196,6 +198,7 @@ mgrepl_shmem_startup(void)
 		}
 	}
 	mgrepl_verify_shmem_init();
+	mgrepl_database_map_shmem_init();
 	mgrepl_sequence_shmem_init();
 	mgrepl_taken_back_shmem_init();
 	mgrepl_token_shmem_init();

@@ -299,7 +299,7 @@ mgrepl_ddl_process_utility(PlannedStmt *pstmt, const char *query_string, bool re
 		mgrepl_local_call(&call, false);
 		if (in_steps)
 			mgrepl_commit_steps_outside(false);
-		if (IsA(parsetree, DropStmt) && mgrepl_in_database() && mgrepl_clustered())
+		if (IsA(parsetree, DropStmt) && mgrepl_in_main_database() && mgrepl_clustered())
 			mgrepl_ddl_require_extension(CreateCommandName(parsetree));
 		return;
 	}

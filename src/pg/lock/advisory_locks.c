@@ -23,6 +23,7 @@
 #include "pg/submit/reservation.h"
 #include "pg/submit/retry.h"
 #include "pg/util/guc.h"
+#include "pg/writeset/key_hash.h"
 #include "pg/writeset/ready.h"
 
 #define ADVISORY_SEED	UINT64CONST(0x6d677265706c7033)
@@ -114,7 +115,7 @@ mode_of(const Advisory *which)
 static mg_key
 advisory_key(const LOCKTAG *tag, bool shared)
 {
-	uint64		hash = ADVISORY_SEED;
+	uint64		hash = mgrepl_key_hash_in_database(ADVISORY_SEED);
 
 	hash = DatumGetUInt64(hash_uint32_extended(tag->locktag_field2, hash));
 	hash = DatumGetUInt64(hash_uint32_extended(tag->locktag_field3, hash));
@@ -172,7 +173,7 @@ kind_of(const Advisory *which)
 static uint64
 key_of(const LOCKTAG *tag)
 {
-	return (uint64) tag->locktag_field2 << 32 | tag->locktag_field3;
+	return mgrepl_key_hash_in_database((uint64) tag->locktag_field2 << 32 | tag->locktag_field3);
 }
 
 static bool

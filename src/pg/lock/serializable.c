@@ -303,7 +303,7 @@ upgrade_is_final(void)
 	ScanKeyData key;
 	HeapTuple	tuple;
 
-	if (final)
+	if (final || mgrepl_database_number() != 0)
 		return true;
 	extensions = table_open(ExtensionRelationId, AccessShareLock);
 	ScanKeyInit(&key, Anum_pg_extension_extname, BTEqualStrategyNumber, F_NAMEEQ,

@@ -8,6 +8,7 @@
 #include "miscadmin.h"
 #include "utils/resowner.h"
 
+#include "pg/node/database_map.h"
 #include "pg/node/error.h"
 #include "pg/node/position.h"
 #include "pg/node/shmem.h"
@@ -32,34 +33,56 @@ mgrepl_replicated_database(void)
 	return OidIsValid(noted) ? noted : get_database_oid(mgrepl_database, true);
 }
 
+static struct
+{
+	Oid			oid;
+	bool		is_main;
+	uint32		number;
+	uint32		map_version;
+}			here;
+
 /*
- * By OID, so that it costs nothing in the hook: a session cannot change its
- * database, and a database in use can be neither renamed nor dropped.
+ * By OID, so that it costs nothing in the hook: a session cannot change its database, and a
+ * database in use cannot be dropped.  bootstrap() can make it a replicated one.
  */
 bool
 mgrepl_in_database(void)
 {
-	static Oid	known = InvalidOid;
-	static bool answer = false;
-
 	if (mgrepl_shared == NULL || !OidIsValid(MyDatabaseId))
 		return false;
-	if (known != MyDatabaseId)
+	if (here.oid == MyDatabaseId && (here.is_main || here.number != 0))
+		return true;
+
+	/* No catalog can be read in a transaction that has failed; what is left to do there is PostgreSQL's alone. */
+	if ((here.oid != MyDatabaseId || here.map_version != mgrepl_database_map_version()) && IsTransactionState())
 	{
-		/* No catalog can be read in a transaction that has failed; what is left to do there is PostgreSQL's alone. */
-		if (!IsTransactionState())
-			return false;
-		answer = MyDatabaseId == mgrepl_replicated_database();
-		known = MyDatabaseId;
+		uint32		version = mgrepl_database_map_version();
+
+		here.is_main = MyDatabaseId == mgrepl_replicated_database();
+		here.number = here.is_main ? 0 : mgrepl_database_number_of(MyDatabaseId);
+		here.map_version = version;
+		here.oid = MyDatabaseId;
 	}
-	return answer;
+	return here.is_main || here.number != 0;
+}
+
+bool
+mgrepl_in_main_database(void)
+{
+	return mgrepl_in_database() && here.is_main;
+}
+
+uint32
+mgrepl_database_number(void)
+{
+	return mgrepl_in_database() ? here.number : 0;
 }
 
 void
 mgrepl_require_database(void)
 {
 	mgrepl_require_loaded();
-	if (!mgrepl_in_database())
+	if (!mgrepl_in_main_database())
 		ereport(ERROR,
 				(errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),
 				 errmsg("current database is not the replicated database"),

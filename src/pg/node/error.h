@@ -18,8 +18,12 @@ extern void mgrepl_require_database(void);
  */
 extern Oid	mgrepl_replicated_database(void);
 
-/* True if this session is in the replicated database, whatever mgrepl.database says now. */
+/* Is this session in a replicated database, or in the main one?  Neither depends on the present settings. */
 extern bool mgrepl_in_database(void);
+extern bool mgrepl_in_main_database(void);
+
+/* Its number in the cluster (pg/node/database_map.h).  The first of these calls needs a transaction. */
+extern uint32 mgrepl_database_number(void);
 
 /*
  * ERROR 55000 if this data's cluster replicates another database than the setting

@@ -14,6 +14,7 @@
 /* Formats of what mgrepl keeps in the database. */
 #define MG_DATA_FORMAT_1_0		1	/* each node has its own sequence positions */
 #define MG_DATA_FORMAT			2	/* sequence positions are the same on all nodes */
+#define MG_DATA_FORMAT_DATABASES 3	/* several databases are replicated (database_map.h) */
 
 /*
  * Halts this node.  "what" names the object and its format, as in "writeset 7 has format 2".

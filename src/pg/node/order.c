@@ -7,6 +7,7 @@
  */
 #include "postgres.h"
 
+#include "core/pool.h"
 #include "pg/node/ahead.h"
 #include "pg/node/order.h"
 #include "pg/node/shmem.h"
@@ -90,6 +91,67 @@ mgrepl_order_enlist(int applier, int procno, int pid)
 	mg_monitor_enlist(m, applier, procno);
 	mgrepl_shared->monitor.appliers[applier].pid = pid;
 	unlock_ring(NULL);
+}
+
+bool
+mgrepl_order_pool_has_work(void)
+{
+	return *(volatile uint32 *) &mgrepl_shared->monitor.ring.pool_unclaimed != 0;
+}
+
+uint64
+mgrepl_order_pool_dispatch(int size, int per_database)
+{
+	mg_wakes	wakes = {0};
+	mg_monitor *m = lock_ring();
+	uint64		starting = 0;
+
+	mg_pool_dispatch(m, size, per_database, &wakes);
+	for (int i = 0; i < MG_POOL_SIZE; i++)
+		starting |= (uint64) mg_pool_is_starting(m, MG_MONITOR_POOL + i) << i;
+	unlock_ring(&wakes);
+	return starting;
+}
+
+int
+mgrepl_order_pool_cancel(int applier)
+{
+	int			n = mg_pool_cancel(lock_ring(), applier);
+
+	unlock_ring(NULL);
+	return n;
+}
+
+uint32
+mgrepl_order_pool_join(int applier, int procno, int pid)
+{
+	uint32		database = mg_pool_join(lock_ring(), applier, procno);
+
+	if (database != 0)
+	{
+		mgrepl_shared->monitor.appliers[applier].pid = pid;
+		mgrepl_shared->monitor.appliers[applier].has_joined = true;
+	}
+	unlock_ring(NULL);
+	return database;
+}
+
+bool
+mgrepl_order_pool_has_joined(int applier)
+{
+	bool		has_joined;
+
+	(void) lock_ring();
+	has_joined = mgrepl_shared->monitor.appliers[applier].has_joined;
+	mgrepl_shared->monitor.appliers[applier].has_joined = false;
+	unlock_ring(NULL);
+	return has_joined;
+}
+
+bool
+mgrepl_order_pool_retires(int applier)
+{
+	return *(volatile bool *) &mgrepl_shared->monitor.ring.workers[applier].retires;
 }
 
 int

@@ -131,6 +131,7 @@ typedef struct MgReaderWait
 typedef struct MgApplier
 {
 	int			pid;			/* 0: none [lock] */
+	bool		has_joined;		/* see mgrepl_order_pool_has_joined [lock] */
 	pg_atomic_uint32 blocked;	/* it was found waiting for a lock, and the resolver has not looked yet [atomic] */
 	pg_atomic_uint64 meets_prepared;	/* it is cancelled at this seqno for a prepared transaction's lock; 0: not [atomic] */
 	MgReaderWait readers;
@@ -186,6 +187,7 @@ typedef struct MgAhead
 	int			procno;			/* of that process [owner: that process; read alone] */
 	uint32		file;			/* see mgrepl_ahead_path [owner: provider, before WANTED] */
 	uint64		len;			/* of the writeset [owner: provider, before WANTED] */
+	uint32		database;		/* as in its header [owner: provider, before WANTED] */
 	bool		trial;			/* [owner: provider, before WANTED] */
 	bool		fresh;			/* only a process that has applied nothing may take it [owner: provider, before WANTED] */
 	mg_trial_rank rank;			/* [owner: provider for the origin, process for the rest, before it locks anything] */

@@ -80,7 +80,7 @@ typedef enum Listed
 uint64
 mgrepl_key_hash_large_object(Oid oid)
 {
-	return hash_bytes_extended((const unsigned char *) &oid, sizeof(oid), 0x6c61726765);
+	return mgrepl_key_hash_in_database(hash_bytes_extended((const unsigned char *) &oid, sizeof(oid), 0x6c61726765));
 }
 
 /* ---- the catalogs ---- */

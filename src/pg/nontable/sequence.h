@@ -41,6 +41,7 @@
 #define MG_BLOCK_MAX		65536
 #define MG_SEQUENCE_PART	256
 #define MG_SEQUENCE_CYCLE_PART	8
+#define MG_SEQUENCERS_MAX	16		/* beside that of the main database */
 
 /* ---- what the processes of a node share ---- */
 
@@ -77,6 +78,7 @@ typedef struct MgNumbers
 typedef struct MgSequence
 {
 	Oid			relid;			/* 0: free */
+	uint32		database;		/* its number (pg/node/database_map.h) */
 	Oid			file;			/* an ALTER or a restart gives it another one: the blocks end */
 	int64		increment;
 	MgNumbers	block;
@@ -104,8 +106,19 @@ typedef struct MgSequenceSet
 	MgSequence	of[MG_SEQUENCE_WAYS];
 } MgSequenceSet;
 
+/* A place for the sequencer of another database (pg/nontable/sequencers.h) */
+typedef struct MgSequencer
+{
+	uint32		database;		/* 0: free */
+	bool		runs;
+	int			procno;
+	int64		called_us;		/* when its process was requested */
+} MgSequencer;
+
 typedef struct MgSequences
 {
+	MgSequencer others[MG_SEQUENCERS_MAX];	/* [lock: mutex] */
+	bool		is_crowded;		/* a database has found no place [lock: mutex] */
 	int			sequencer;		/* proc number, -1: not running [lock: mutex; read alone without it] */
 	ConditionVariable answered;
 	slock_t		mutex;
@@ -204,7 +217,7 @@ extern void mgrepl_sequence_at_turn(void);
 /* In the sequencer: sets the sequence on all nodes to this node's position.  False: try again. */
 extern bool mgrepl_sequence_publish(Oid relid);
 
-/* The sequencer begins (with its proc number) or ends (-1). */
+/* The sequencer of the current database begins (with its proc number) or ends (-1). */
 extern void mgrepl_sequence_serve_from(int procno);
 
 /* In the sequencer: serves one that waits; false if none does.  *conflict: it has to be tried again, later. */

@@ -48,9 +48,11 @@
 
 #include "core/buf.h"
 #include "pg/conflict/bfabort.h"
+#include "pg/node/error.h"
 #include "pg/node/order.h"
 #include "pg/node/shmem.h"
 #include "pg/nontable/sequence.h"
+#include "pg/nontable/sequencers.h"
 #include "pg/submit/handover.h"
 #include "pg/submit/message.h"
 #include "pg/submit/reservation.h"
@@ -115,15 +117,15 @@ mgrepl_sequence_now(void)
 static inline MgSequenceSet *
 set_of(Oid relid)
 {
-	return &mgrepl_sequences->sets[murmurhash32(relid) % MG_SEQUENCE_SETS];
+	return &mgrepl_sequences->sets[murmurhash32(relid + mgrepl_database_number()) % MG_SEQUENCE_SETS];
 }
 
-/* With the set's mutex. */
+/* With the set's mutex; set_of() has looked up the number of the database. */
 static inline MgSequence *
 find(MgSequenceSet *set, Oid relid)
 {
 	for (int i = 0; i < MG_SEQUENCE_WAYS; i++)
-		if (set->of[i].relid == relid)
+		if (set->of[i].relid == relid && set->of[i].database == mgrepl_database_number())
 			return &set->of[i];
 	return NULL;
 }
@@ -135,11 +137,11 @@ find_or_make(MgSequenceSet *set, Oid relid)
 	MgSequence *s = find(set, relid);
 	uint32		answers;
 
+	if (s != NULL)
+		return s;
 	for (int i = 0; s == NULL && i < MG_SEQUENCE_WAYS; i++)
 		if (set->of[i].relid == InvalidOid)
 			s = &set->of[i];
-	if (s != NULL && s->relid == relid)
-		return s;
 	for (int i = 0; s == NULL && i < MG_SEQUENCE_WAYS; i++)
 	{
 		MgSequence *other = &set->of[i];
@@ -152,6 +154,7 @@ find_or_make(MgSequenceSet *set, Oid relid)
 	answers = s->answers;		/* who looks for an answer to the one before sees that there is none */
 	memset(s, 0, sizeof(*s));
 	s->relid = relid;
+	s->database = mgrepl_database_number();
 	s->answers = answers + lengthof(s->answer);
 	return s;
 }
@@ -176,7 +179,12 @@ enqueue(const MgSequenceSet *set, const MgSequence *s)
 static void
 call_sequencer(const MgSequenceSet *set, const MgSequence *s)
 {
-	mgrepl_wake(enqueue(set, s));
+	int			procno = enqueue(set, s);
+
+	if (mgrepl_database_number() == 0)
+		mgrepl_wake(procno);
+	else
+		mgrepl_sequencers_call();
 }
 
 bool
@@ -374,6 +382,8 @@ wait_for_answer(Oid relid, uint32 ticket, TimestampTz start, MgSequenceAnswer *w
 		if (ConditionVariableTimedSleep(&mgrepl_sequences->answered, LOOK_MS, MgWaitEvent(SEQUENCE)))
 			mgrepl_commit_require_ready();
 		check_patience(start);
+		if (mgrepl_database_number() != 0)
+			mgrepl_sequencers_call();	/* it may have ended, or have found no room */
 	}
 }
 
@@ -689,7 +699,8 @@ mgrepl_sequence_serve_from(int procno)
 		answer(now.set, now.of, MG_ANSWER_UNKNOWN);
 
 	SpinLockAcquire(&all->mutex);
-	all->sequencer = procno;
+	if (mgrepl_database_number() == 0)
+		all->sequencer = procno;
 	SpinLockRelease(&all->mutex);
 
 	/* What the one before had taken up and not answered. */
@@ -996,6 +1007,29 @@ leave_for_later(void)
 	return is_wanted;
 }
 
+/*
+ * With the mutex of the ring.  Removes the first sequence of this database; -1: none.  The place of a
+ * sequence passes to another only while it asks nothing, and the next question enqueues it again.
+ */
+static int
+dequeue(uint32 database)
+{
+	MgSequences *all = mgrepl_sequences;
+
+	for (uint32 i = all->head; i != all->tail; i++)
+	{
+		int			at = all->asked[i % lengthof(all->asked)];
+
+		if (*(volatile uint32 *) &all->sets[at / MG_SEQUENCE_WAYS].of[at % MG_SEQUENCE_WAYS].database != database)
+			continue;
+		all->asked[i % lengthof(all->asked)] = all->asked[all->head % lengthof(all->asked)];
+		all->head++;
+		all->is_asked[at] = false;
+		return at;
+	}
+	return -1;
+}
+
 bool
 mgrepl_sequence_serve(bool *conflict)
 {
@@ -1003,14 +1037,11 @@ mgrepl_sequence_serve(bool *conflict)
 	MgSequence *s;
 	MgSequenceAnswer what = MG_ANSWER_FAILED;
 	bool		decided;
-	int			at = -1;
+	uint32		database = mgrepl_database_number();
+	int			at;
 
 	SpinLockAcquire(&all->mutex);
-	if (all->head != all->tail)
-	{
-		at = all->asked[all->head++ % lengthof(all->asked)];
-		all->is_asked[at] = false;
-	}
+	at = dequeue(database);
 	SpinLockRelease(&all->mutex);
 	if (at < 0)
 		return false;
@@ -1018,10 +1049,11 @@ mgrepl_sequence_serve(bool *conflict)
 	now.set = &all->sets[at / MG_SEQUENCE_WAYS];
 	s = &now.set->of[at % MG_SEQUENCE_WAYS];
 	SpinLockAcquire(&now.set->mutex);
-	s->is_on_its_way = s->ask != MG_ASK_NOTHING;
+	if (s->database == database)
+		s->is_on_its_way = s->ask != MG_ASK_NOTHING;
 	now.asked = *s;
 	SpinLockRelease(&now.set->mutex);
-	if (now.asked.ask == MG_ASK_NOTHING)
+	if (now.asked.ask == MG_ASK_NOTHING || now.asked.database != database)
 		return true;
 	now.of = s;
 	decided = try_to_order(&what);

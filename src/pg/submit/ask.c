@@ -14,6 +14,7 @@
 #include "utils/timestamp.h"
 
 #include "core/wire.h"
+#include "pg/node/error.h"
 #include "pg/node/shmem.h"
 #include "pg/submit/ask.h"
 #include "pg/submit/message.h"
@@ -35,7 +36,7 @@ StaticAssertDecl(MG_ASK_OVER_BYTES == KIND_AT + 2, "the kind, and one byte behin
 bool
 mgrepl_errand_is_one(int kind)
 {
-	return kind == MG_QUESTION_BUILD || kind == MG_QUESTION_WAIT || kind == MG_QUESTION_OVER;
+	return kind == MG_QUESTION_BUILD || kind == MG_QUESTION_WAIT || kind == MG_QUESTION_OVER || kind == MG_QUESTION_IN_DATABASE;
 }
 
 uint64
@@ -49,6 +50,11 @@ mgrepl_ask_begin(mg_buf *question, MgQuestionKind kind)
 	mg_buf_reset(question);
 	mg_buf_put_u8(question, MG_MESSAGE_QUESTION);
 	mg_buf_put_u64(question, number);
+	if ((kind == MG_QUESTION_BUILD || kind == MG_QUESTION_WAIT) && mgrepl_database_number() != 0)
+	{
+		mg_buf_put_u8(question, MG_QUESTION_IN_DATABASE);
+		mg_buf_put_u32(question, mgrepl_database_number());
+	}
 	mg_buf_put_u8(question, kind);
 	return number;
 }
@@ -293,7 +299,8 @@ mgrepl_ask_content(uint64 number, MgQuestion *question, mg_reader *content)
 	mg_reader_init(content, question->body, question->len);
 	(void) mg_read_u8(content);
 	(void) mg_read_u64(content);
-	(void) mg_read_u8(content);
+	if (mg_read_u8(content) == MG_QUESTION_IN_DATABASE)
+		(void) mg_read_bytes(content, sizeof(uint32) + sizeof(uint8));
 	return true;
 }
 

@@ -47,6 +47,8 @@ mgrepl_durability_use(MgSlot *slot)
 {
 	confirmed = slot->trial_ms != 0;
 	level = &levels[confirmed ? Max(mgrepl_durability, MG_DURABILITY_MAJORITY) : mgrepl_durability];
+	if ((slot->ws_flags & MG_WS_DATABASES) != 0)	/* the client may connect to any node next */
+		level = &levels[MG_DURABILITY_APPLIED];
 	slot->durability = level->entry;
 }
 

@@ -5,7 +5,6 @@
 
 #include "catalog/pg_database.h"
 #include "miscadmin.h"
-#include "postmaster/bgworker.h"
 #include "storage/ipc.h"
 #include "storage/latch.h"
 #include "storage/lmgr.h"
@@ -21,12 +20,12 @@
 #include "pg/submit/lock_request.h"
 #include "pg/submit/reservation.h"
 #include "pg/util/compat.h"
+#include "pg/util/start_worker.h"
 #include "pg/util/waits.h"
 #include "pg/writeset/ready.h"
 
 #define CHECK_MS		100		/* nobody wakes a session for a change of the node's state */
 #define LEASE_CHECK_MS	2
-#define WORKER_PREFIX	"mgrepl "
 #define LIST_SUBID		3		/* in the tag of a local lock; pg/writeset/ready.c uses 1 and 2 */
 
 int			mgrepl_lock_wait_limit_ms = 0;
@@ -234,10 +233,8 @@ post(mg_lock_op *locks, int n, uint64 *after)
 static bool
 runs_ddl(int procno)
 {
-	const char *type = GetBackgroundWorkerTypeByPid(mgrepl_proc(procno)->pid);
-
 	return pg_atomic_read_u64(&mgrepl_slot(procno)->reserved_at) != 0 ||
-		(type != NULL && strncmp(type, WORKER_PREFIX, strlen(WORKER_PREFIX)) == 0);
+		mgrepl_is_own_worker(mgrepl_proc(procno)->pid);
 }
 
 static void

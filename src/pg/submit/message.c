@@ -7,6 +7,7 @@
 
 #include "core/wire.h"
 #include "pg/conflict/bfabort.h"
+#include "pg/node/error.h"
 #include "pg/node/order.h"
 #include "pg/node/position.h"
 #include "pg/node/shmem.h"
@@ -45,6 +46,7 @@ message_writeset(MgSlot *slot, MgMessage *message)
 	h.time_us = (uint64) (GetCurrentTimestamp() + (POSTGRES_EPOCH_JDATE - UNIX_EPOCH_JDATE) * USECS_PER_DAY);
 	h.n_keys = message->n_keys;
 	h.n_events = 1;
+	h.database = message->n_keys > 0 ? mgrepl_database_number() : 0;	/* without a key, it could follow DROP DATABASE */
 	h.events_len = MG_EVENT_HEADER_BYTES + message->len;
 	for (uint32 i = 0; i < h.n_keys; i++, p += 8)
 		mg_store_u64(p, message->keys[i]);

@@ -50,6 +50,7 @@ char	   *mgrepl_sst_conninfo = NULL;
 bool		mgrepl_auto_rebuild = true;
 bool		mgrepl_sst_keep_old = false;
 char	   *mgrepl_database = NULL;
+char	   *mgrepl_databases = NULL;
 char	   *mgrepl_gcache_dir = NULL;
 int			mgrepl_gcache_size_mb = 1024;
 int			mgrepl_gcache_keep_pages_size_mb = 4096;
@@ -385,6 +386,40 @@ check_key_file(char **newval, void **extra, GucSource source)
 	return !is_keyword(*newval, "none") || replace_value(newval, "none");
 }
 
+/* Names are taken as they are typed, as in mgrepl.database. */
+static bool
+check_databases(char **newval, void **extra, GucSource source)
+{
+	List	   *names;
+	ListCell   *cell;
+
+	if (!SplitGUCList(pstrdup(*newval), ',', &names))
+	{
+		GUC_check_errdetail("Give * or database names separated by commas. Put a name in double quotes if it contains a space or a comma.");
+		return false;
+	}
+	foreach(cell, names)
+		if (strlen(lfirst(cell)) >= NAMEDATALEN)
+		{
+			GUC_check_errdetail("A database name must have 1 to %d bytes.", NAMEDATALEN - 1);
+			return false;
+		}
+	return true;
+}
+
+bool
+mgrepl_guc_lists_database(const char *name)
+{
+	List	   *names;
+	ListCell   *cell;
+
+	(void) SplitGUCList(pstrdup(mgrepl_databases), ',', &names);
+	foreach(cell, names)
+		if (strcmp(lfirst(cell), "*") == 0 || strcmp(lfirst(cell), name) == 0)
+			return true;
+	return false;
+}
+
 static bool
 check_database(char **newval, void **extra, GucSource source)
 {
@@ -503,10 +538,15 @@ define_identity(void)
 							   &mgrepl_peers_file, "",
 							   PGC_SIGHUP, GUC_SUPERUSER_ONLY, NULL, NULL, NULL);
 	DefineCustomStringVariable("mgrepl.database",
-							   "The database that is replicated.",
-							   "Other databases of the server are not replicated.",
+							   "The main database, which is replicated and holds the extension.",
+							   "Other databases are replicated as mgrepl.databases says.",
 							   &mgrepl_database, "postgres",
 							   PGC_POSTMASTER, 0, check_database, NULL, NULL);
+	DefineCustomStringVariable("mgrepl.databases",
+							   "The further databases that are replicated: * or a list of names.",
+							   "It applies when the cluster is created, and to each CREATE DATABASE.",
+							   &mgrepl_databases, "",
+							   PGC_SIGHUP, 0, check_databases, NULL, NULL);
 }
 
 /* A known method, or a program by its path. */
@@ -581,7 +621,7 @@ define_resources(void)
 	DefineCustomIntVariable("mgrepl.appliers",
 							"Number of processes that apply the writesets of other nodes.",
 							"0 starts one for each processor core. At most 28 are started.",
-							&mgrepl_appliers, 0, 0, MG_MONITOR_WORKERS,
+							&mgrepl_appliers, 0, 0, 32,
 							PGC_POSTMASTER, 0, NULL, NULL, NULL);
 	DefineCustomIntVariable("mgrepl.applier_cache_tables",
 							"Number of tables that each applier keeps in its caches.",

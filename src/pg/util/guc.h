@@ -26,6 +26,8 @@ extern char *mgrepl_sst_donor;			/* mgrepl.sst_donor: names of members, the firs
 extern char *mgrepl_sst_conninfo;		/* mgrepl.sst_conninfo: libpq options for connections to donors */
 extern bool mgrepl_auto_rebuild;		/* mgrepl.auto_rebuild: a diverged node replaces its data by itself */
 extern bool mgrepl_sst_keep_old;		/* mgrepl.sst_keep_old: replaced data is not removed */
+extern char *mgrepl_databases;			/* mgrepl.databases: which further ones are to be replicated */
+extern bool mgrepl_guc_lists_database(const char *name);
 extern char *mgrepl_database;			/* mgrepl.database: the replicated database */
 extern char *mgrepl_gcache_dir;			/* mgrepl.gcache_dir, relative to the data directory */
 extern int	mgrepl_gcache_size_mb;		/* mgrepl.gcache_size */

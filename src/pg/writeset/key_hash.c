@@ -8,6 +8,7 @@
 #include "utils/lsyscache.h"
 
 #include "core/writeset.h"
+#include "pg/node/error.h"
 #include "pg/writeset/key_hash.h"
 
 #define KEY_SEED		UINT64CONST(0x6d677265706c6b31)
@@ -18,17 +19,47 @@ mgrepl_hash_text(const char *text, uint64 seed)
 	return hash_bytes_extended((const unsigned char *) text, strlen(text), seed);
 }
 
+/* The main database has the keys of the releases that replicate no other. */
+static uint64
+seed_of(uint32 database)
+{
+	return KEY_SEED + database * UINT64CONST(0x9e3779b97f4a7c15);
+}
+
+uint64
+mgrepl_key_hash_in_database(uint64 hash)
+{
+	return hash ^ seed_of(mgrepl_database_number()) ^ KEY_SEED;
+}
+
+uint64
+mgrepl_key_hash_database_of(uint32 database)
+{
+	return mgrepl_hash_text("database", seed_of(database));
+}
+
 uint64
 mgrepl_key_hash_database(void)
 {
-	/* A cluster replicates one database, whatever its name is today. */
-	return mgrepl_hash_text("database", KEY_SEED);
+	return mgrepl_key_hash_database_of(mgrepl_database_number());
+}
+
+uint64
+mgrepl_key_hash_main_definitions(void)
+{
+	return mgrepl_hash_text("definitions", KEY_SEED);
+}
+
+uint64
+mgrepl_key_hash_shared_objects(void)
+{
+	return mgrepl_hash_text("shared objects", KEY_SEED);
 }
 
 uint64
 mgrepl_key_hash_definitions(void)
 {
-	return mgrepl_hash_text("definitions", KEY_SEED);
+	return mgrepl_hash_text("definitions", seed_of(mgrepl_database_number()));
 }
 
 uint64
@@ -46,13 +77,13 @@ mgrepl_key_hash_other_database(const char *name)
 uint64
 mgrepl_key_hash_table(const char *schema, const char *table)
 {
-	return mgrepl_hash_text(table, mgrepl_hash_text(schema, mgrepl_hash_text("table", KEY_SEED)));
+	return mgrepl_hash_text(table, mgrepl_hash_text(schema, mgrepl_hash_text("table", seed_of(mgrepl_database_number()))));
 }
 
 uint64
 mgrepl_key_hash_serializable(const char *schema, const char *table)
 {
-	return mgrepl_hash_text(table, mgrepl_hash_text(schema, mgrepl_hash_text("serializable", KEY_SEED)));
+	return mgrepl_hash_text(table, mgrepl_hash_text(schema, mgrepl_hash_text("serializable", seed_of(mgrepl_database_number()))));
 }
 
 mg_key

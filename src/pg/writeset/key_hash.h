@@ -17,6 +17,18 @@
 extern uint64 mgrepl_key_hash_database(void);
 extern uint64 mgrepl_key_hash_definitions(void);
 extern uint64 mgrepl_key_hash_roles(void);
+
+/*
+ * The keys of a database, its definitions and its tables are those of the current database.  DDL
+ * outside the main database shares the key of the shared objects, which statements about roles
+ * and databases take for themselves, as they do the definitions of the main database.
+ */
+extern uint64 mgrepl_key_hash_database_of(uint32 database);
+extern uint64 mgrepl_key_hash_main_definitions(void);
+extern uint64 mgrepl_key_hash_shared_objects(void);
+
+/* Makes any hash specific to the current database.  Applied twice, it gives the original. */
+extern uint64 mgrepl_key_hash_in_database(uint64 hash);
 extern uint64 mgrepl_key_hash_other_database(const char *name);
 extern uint64 mgrepl_key_hash_table(const char *schema, const char *table);
 

@@ -54,6 +54,8 @@ void
 mgrepl_names_hold(void)
 {
 	hold(mgrepl_key_hash_definitions());
+	if (mgrepl_database_number() != 0)
+		hold(mgrepl_key_hash_roles());	/* a statement about roles does not take this database's definitions */
 	held.any = true;
 }
 

@@ -46,7 +46,8 @@ extern bool mgrepl_errand_has_waited(TransactionId behind);
 typedef struct MgErrand
 {
 	MgQuestionKind kind;
-	Oid			relid;
+	uint32		database;		/* its number (pg/node/database_map.h) */
+	Oid			relid;			/* outside the main database: not looked up yet */
 	uint64		number;
 } MgErrand;
 

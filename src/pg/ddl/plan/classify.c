@@ -15,8 +15,11 @@
 #include "pg/ddl/plan/objects.h"
 #include "pg/ddl/plan/plan.h"
 #include "pg/ddl/plan/plan_int.h"
+#include "pg/ddl/plan/replicated_database.h"
 #include "pg/ddl/plan/shared.h"
 #include "pg/ddl/plan/statement_type.h"
+#include "pg/node/database_map.h"
+#include "pg/node/error.h"
 #include "pg/writeset/key_hash.h"
 
 #define KEYS_MAX 400			/* a statement with more keys locks the whole database */
@@ -46,6 +49,26 @@ changes_names_of_roles(Node *parsetree)
 {
 	return IsA(parsetree, DropRoleStmt) ||
 		(IsA(parsetree, RenameStmt) && ((RenameStmt *) parsetree)->renameType == OBJECT_ROLE);
+}
+
+/* See mgrepl_key_hash_shared_objects(). */
+static void
+add_keys_across_databases(DdlPlan *plan, const DdlStatementType *type, Node *parsetree)
+{
+	Oid			database = mgrepl_database_used_by(parsetree);
+	uint32		used = OidIsValid(database) ? mgrepl_database_number_of(database) : 0;
+
+	if (!plan->apart && (mgrepl_ddl_is_shared(type, parsetree) || IsA(parsetree, DropOwnedStmt) ||
+						 IsA(parsetree, ReassignOwnedStmt)))
+	{
+		mgrepl_ddl_add_key(plan, mgrepl_key_hash_shared_objects(), MG_KEY_UPDATE);
+		if (mgrepl_database_number() != 0)
+			mgrepl_ddl_add_key(plan, mgrepl_key_hash_main_definitions(), MG_KEY_UPDATE);
+	}
+	else if (mgrepl_database_number() != 0 || used != 0)
+		mgrepl_ddl_add_key(plan, mgrepl_key_hash_shared_objects(), MG_KEY_KEY_SHARE);
+	if (used != 0)
+		mgrepl_ddl_add_key(plan, mgrepl_key_hash_database_of(used), MG_KEY_UPDATE);
 }
 
 static void
@@ -108,6 +131,7 @@ classify(DdlPlan *plan, Node *parsetree)
 							   plan->wide || plan->everything ? MG_KEY_UPDATE : MG_KEY_KEY_SHARE);
 		if (changes_names_of_roles(parsetree))
 			mgrepl_ddl_add_key(plan, mgrepl_key_hash_roles(), MG_KEY_UPDATE);
+		add_keys_across_databases(plan, type, parsetree);
 		mg_keys_normalize(plan->keys, &plan->n_keys);
 		mgrepl_ddl_choose_reserved(plan);
 	}

@@ -53,6 +53,8 @@
 #include "pg/ddl/plan/objects.h"
 #include "pg/ddl/plan/plan.h"
 #include "pg/ddl/plan/plan_int.h"
+#include "pg/ddl/plan/replicated_database.h"
+#include "pg/node/database_map.h"
 #include "pg/node/error.h"
 #include "pg/node/shmem.h"
 #include "pg/util/compat.h"
@@ -159,6 +161,12 @@ note_own(char **name, void *arg)
 	*(bool *) arg |= mgrepl_ddl_is_own_database(*name);
 }
 
+static void
+note_replicated(char **name, void *arg)
+{
+	*(bool *) arg |= mgrepl_database_is_replicated(get_database_oid(*name, true));
+}
+
 bool
 mgrepl_database_is_other(Node *parsetree)
 {
@@ -218,8 +226,8 @@ hold(char **name, void *arg)
 /* ---- the origin ---- */
 
 /* NULL: the statement does not say it, or says DEFAULT. */
-static char *
-option(const CreatedbStmt *stmt, const char *name)
+char *
+mgrepl_database_option(const CreatedbStmt *stmt, const char *name)
 {
 	ListCell   *lc;
 
@@ -258,12 +266,13 @@ mgrepl_database_hold(Node *parsetree)
 
 	if (IsA(parsetree, CreatedbStmt))
 	{
-		const char *template = option((CreatedbStmt *) parsetree, "template");
+		const char *template = mgrepl_database_option((CreatedbStmt *) parsetree, "template");
 
 		require_files(template != NULL ? template : MG_DEFAULT_TEMPLATE);
 	}
 	if (!IsA(parsetree, CreatedbStmt) && !IsA(parsetree, DropdbStmt))
 		mgrepl_database_visit_names(parsetree, hold, &missing);
+	mgrepl_database_vacate(parsetree);
 }
 
 static void
@@ -424,10 +433,10 @@ mgrepl_database_tell(const CreatedbStmt *stmt)
 				(errmsg("database \"%s\" is created on this node only", stmt->dbname),
 				 errdetail("Its name has the form reserved for databases that a node retains after another node drops them."),
 				 errhint("Choose another name to create the database on all nodes.")));
-	else
+	else if (!mgrepl_database_statement_is_pending())
 		ereport(NOTICE,
 				(errmsg("contents of database \"%s\" will not be replicated", stmt->dbname),
-				 errdetail("A server replicates only one database, and mgrepl.database is set to \"%s\".", mgrepl_database)));
+				 errdetail("It is not listed in mgrepl.databases.")));
 }
 
 /* ---- an applier: rows of pg_database ---- */
@@ -513,14 +522,16 @@ text_change(int column, const char *value)
 }
 
 /* Files of a database that was being made when the server crashed may have a number that no row has. */
-static Oid
-free_number(Relation catalog)
+Oid
+mgrepl_database_free_oid(void)
 {
+	Relation	catalog = table_open(DatabaseRelationId, AccessShareLock);
 	Oid			number;
 
 	do
 		number = GetNewOidWithIndex(catalog, DatabaseOidIndexId, Anum_pg_database_oid);
 	while (access(GetDatabasePath(number, DEFAULTTABLESPACE_OID), F_OK) == 0);
+	table_close(catalog, AccessShareLock);
 	return number;
 }
 
@@ -534,7 +545,7 @@ insert_row(const char *name, Oid owner)
 	bool		nulls[Natts_pg_database] = {false};
 	bool		replaces[Natts_pg_database] = {false};
 	NameData	datname;
-	Oid			database = free_number(catalog);
+	Oid			database = mgrepl_database_free_oid();
 
 	if (!HeapTupleIsValid(lent))
 		elog(ERROR, "cache lookup failed for database %u", MyDatabaseId);
@@ -567,15 +578,15 @@ keeps_roles_out(Oid database)
 static void
 make(const CreatedbStmt *stmt)
 {
-	const char *provider = option(stmt, "locale_provider");
-	Oid			owner = get_role_oid(option(stmt, "owner"), false);
+	const char *provider = mgrepl_database_option(stmt, "locale_provider");
+	Oid			owner = get_role_oid(mgrepl_database_option(stmt, "owner"), false);
 	Oid			database = get_database_oid(stmt->dbname, true);
 	MgDatabaseChange rights[] = {
 		{Anum_pg_database_datdba, ObjectIdGetDatum(owner)},
 		{Anum_pg_database_datacl, (Datum) 0, true},
-		{Anum_pg_database_datistemplate, BoolGetDatum(strcmp(option(stmt, "is_template"), "true") == 0)},
-		{Anum_pg_database_datallowconn, BoolGetDatum(strcmp(option(stmt, "allow_connections"), "true") == 0)},
-		{Anum_pg_database_datconnlimit, Int32GetDatum(atoi(option(stmt, "connection_limit")))},
+		{Anum_pg_database_datistemplate, BoolGetDatum(strcmp(mgrepl_database_option(stmt, "is_template"), "true") == 0)},
+		{Anum_pg_database_datallowconn, BoolGetDatum(strcmp(mgrepl_database_option(stmt, "allow_connections"), "true") == 0)},
+		{Anum_pg_database_datconnlimit, Int32GetDatum(atoi(mgrepl_database_option(stmt, "connection_limit")))},
 	};
 
 	if (OidIsValid(database) && is_of_another(database, stmt->dbname))
@@ -595,12 +606,12 @@ make(const CreatedbStmt *stmt)
 	else
 	{
 		MgDatabaseChange locale[] = {
-			{Anum_pg_database_encoding, Int32GetDatum(pg_char_to_encoding(option(stmt, "encoding")))},
+			{Anum_pg_database_encoding, Int32GetDatum(pg_char_to_encoding(mgrepl_database_option(stmt, "encoding")))},
 			{Anum_pg_database_datlocprovider, CharGetDatum(provider[0] == 'l' ? COLLPROVIDER_LIBC : provider[0])},
-			text_change(Anum_pg_database_datcollate, option(stmt, "lc_collate")),
-			text_change(Anum_pg_database_datctype, option(stmt, "lc_ctype")),
-			text_change(MG_DATABASE_LOCALE, option(stmt, provider[0] == 'i' ? "icu_locale" : "builtin_locale")),
-			text_change(MG_DATABASE_ICU_RULES, option(stmt, "icu_rules")),
+			text_change(Anum_pg_database_datcollate, mgrepl_database_option(stmt, "lc_collate")),
+			text_change(Anum_pg_database_datctype, mgrepl_database_option(stmt, "lc_ctype")),
+			text_change(MG_DATABASE_LOCALE, mgrepl_database_option(stmt, provider[0] == 'i' ? "icu_locale" : "builtin_locale")),
+			text_change(MG_DATABASE_ICU_RULES, mgrepl_database_option(stmt, "icu_rules")),
 		};
 
 		database = insert_row(stmt->dbname, owner);
@@ -632,7 +643,7 @@ mgrepl_make_database(PG_FUNCTION_ARGS)
 				 errhint("This function is intended for use by mgrepl-sst-dump.")));
 	stmt = (CreatedbStmt *) linitial_node(RawStmt, statements)->stmt;
 	for (size_t i = 0; i < lengthof(needed); i++)
-		if (option(stmt, needed[i]) == NULL)
+		if (mgrepl_database_option(stmt, needed[i]) == NULL)
 			ereport(ERROR,
 					(errcode(ERRCODE_INVALID_PARAMETER_VALUE),
 					 errmsg("CREATE DATABASE statement lacks the option \"%s\"", needed[i]),
@@ -675,8 +686,8 @@ close_for_good(const char *name, Oid database, int limit)
 	leaves_work = true;
 }
 
-static bool
-is_forced(const DropdbStmt *stmt)
+bool
+mgrepl_database_is_forced(const DropdbStmt *stmt)
 {
 	ListCell   *lc;
 
@@ -710,7 +721,14 @@ drop(const char *name, Oid database, bool whole)
 {
 	HeapTuple	row;
 
-	if (is_of_another(database, name))
+	if (mgrepl_database_number_of(database) != 0)
+	{
+		mgrepl_database_evict_all(database);
+		mgrepl_database_map_remove(database);
+		dropDatabaseDependencies(database); /* its roles can be dropped at once */
+		whole = true;
+	}
+	else if (is_of_another(database, name))
 		return;
 	LockSharedObject(DatabaseRelationId, database, 0, AccessExclusiveLock);	/* its files may just be made */
 	row = SearchSysCacheCopy1(DATABASEOID, ObjectIdGetDatum(database));
@@ -730,6 +748,15 @@ drop(const char *name, Oid database, bool whole)
 	}
 	else						/* 0: nobody looks into it; less than unlimited: its files are gone in part */
 		close_for_good(name, database, whole ? 0 : Min(((Form_pg_database) GETSTRUCT(row))->datconnlimit, DATCONNLIMIT_UNLIMITED));
+}
+
+void
+mgrepl_database_put_aside(const char *name)
+{
+	Oid			database = get_database_oid(name, true);
+
+	if (OidIsValid(database) && !mgrepl_database_is_replicated(database))
+		drop(name, database, false);
 }
 
 /* ---- dropped by this node ---- */
@@ -762,7 +789,7 @@ mgrepl_database_close(const DropdbStmt *stmt)
 	LockSharedObject(DatabaseRelationId, database, 0, AccessExclusiveLock);
 	if (get_database_oid(stmt->dbname, true) != database || must_stay(database))
 		return false;
-	if (is_forced(stmt))
+	if (mgrepl_database_is_forced(stmt))
 		TerminateOtherDBBackends(database);
 	if (CountOtherDBBackends(database, &sessions, &prepared))
 		ereport(ERROR,
@@ -770,7 +797,8 @@ mgrepl_database_close(const DropdbStmt *stmt)
 				 errmsg("database \"%s\" is being accessed by other users", stmt->dbname),
 				 errdetail("There are %d other session(s) and %d prepared transaction(s) using the database.", sessions, prepared),
 				 errhint("End the sessions and prepared transactions. DROP DATABASE ... WITH (FORCE) disconnects the sessions.")));
-	mgrepl_make_way_note_local();	/* an applier in its place would keep what the database holds */
+	if (mgrepl_database_number_of(database) == 0)
+		mgrepl_make_way_note_local();	/* an applier in its place would keep what the database holds */
 	drop(stmt->dbname, database, true);
 	dropped_name(closed, database, stmt->dbname);
 	return true;
@@ -864,6 +892,8 @@ rename_to(const char *name, Oid database, const char *newname)
 	if (is_of_another(database, name))
 		return;
 	namestrcpy(&datname, newname);
+	if (mgrepl_database_number_of(database) != 0)
+		mgrepl_database_put_aside(newname);
 	if (OidIsValid(get_database_oid(newname, true)))
 		ereport(LOG,
 				(errmsg("mgrepl: skipping replicated rename of database \"%s\" because database \"%s\" already exists on this node",
@@ -887,7 +917,7 @@ static void
 put_own(char **name, void *arg)
 {
 	if (origin_database[0] == '\0' || strcmp(*name, origin_database) == 0)
-		*name = get_database_name(MyDatabaseId);
+		*name = get_database_name(mgrepl_replicated_database());
 }
 
 static void
@@ -922,7 +952,8 @@ mgrepl_database_carry_out(Node *stmt)
 	mgrepl_database_visit_names(stmt, put_own, NULL);
 	if (IsA(stmt, CreatedbStmt))
 	{
-		make((CreatedbStmt *) stmt);
+		if (!mgrepl_database_apply_create((CreatedbStmt *) stmt))
+			make((CreatedbStmt *) stmt);
 		return true;
 	}
 	mgrepl_database_visit_names(stmt, hold, &missing);
@@ -948,7 +979,7 @@ mgrepl_database_carry_out(Node *stmt)
 	{
 		const char *name = ((DropdbStmt *) stmt)->dbname;
 		Oid			database = get_database_oid(name, false);
-		bool		forced = is_forced((DropdbStmt *) stmt) && MgOwnsDatabase(database, GetUserId());
+		bool		forced = mgrepl_database_is_forced((DropdbStmt *) stmt) && MgOwnsDatabase(database, GetUserId());
 
 		drop(name, database, false);
 		if (forced)
@@ -969,7 +1000,10 @@ mgrepl_database_carry_out(Node *stmt)
 bool
 mgrepl_database_pass_over(const ErrorData *error, Node *stmt)
 {
-	if (IsA(stmt, CreatedbStmt) || !mgrepl_database_is_other(stmt))
+	bool		replicated = false;
+
+	mgrepl_database_visit_names(stmt, note_replicated, &replicated);
+	if (IsA(stmt, CreatedbStmt) || replicated || !mgrepl_database_is_other(stmt))
 		return false;
 	ereport(LOG,
 			(errmsg("mgrepl: skipping replicated statement that failed for a non-replicated database: %s",

@@ -120,13 +120,13 @@ static void
 refuse_second_extension(Node *parsetree)
 {
 	if (!IsA(parsetree, CreateExtensionStmt) || strcmp(((CreateExtensionStmt *) parsetree)->extname, OWN_EXTENSION) != 0 ||
-		mgrepl_in_database() || !mgrepl_ddl_server_is_clustered())
+		mgrepl_in_main_database() || !mgrepl_ddl_server_is_clustered())
 		return;
 	ereport(ERROR,
 			(errcode(ERRCODE_FEATURE_NOT_SUPPORTED),
 			 errmsg("cannot create extension \"%s\" in database \"%s\"", OWN_EXTENSION, get_database_name(MyDatabaseId)),
-			 errdetail("A server replicates only one database, and mgrepl.database is set to \"%s\".", mgrepl_database),
-			 errhint("Create the extension in that database, or set mgrepl.database to this database in postgresql.conf and restart the server.")));
+			 errdetail("The extension belongs in the main database, and mgrepl.database is set to \"%s\".", mgrepl_database),
+			 errhint("Call mgrepl's functions in that database. Other databases are replicated without the extension; see mgrepl.databases.")));
 }
 
 void
@@ -136,7 +136,7 @@ mgrepl_ddl_refuse_elsewhere(Node *parsetree)
 	if (!IsA(parsetree, DropdbStmt) && !IsA(parsetree, DropOwnedStmt) && !IsA(parsetree, ReassignOwnedStmt))
 		return;
 
-	if (mgrepl_in_database() || !mgrepl_ddl_server_is_clustered())
+	if ((IsA(parsetree, DropdbStmt) ? mgrepl_in_main_database() : mgrepl_in_database()) || !mgrepl_ddl_server_is_clustered())
 		return;
 	if (IsA(parsetree, DropdbStmt))
 		refuse_drop_of_database((DropdbStmt *) parsetree);
