@@ -103,7 +103,7 @@ $c->sql(2, 'CREATE DATABASE own');
 everywhere('own', q{SELECT to_regclass('mine') IS NULL}, 't', 'the name is free again');
 
 # ---- a node that was down ----
-$c->kill_node(3);
+$c->node(3)->stop;
 $c->sql(1, 'CREATE DATABASE late TEMPLATE renamed');
 in(2, $_, q{INSERT INTO t (v) VALUES ('more')}) for qw(late renamed);
 $c->sql(1, 'DROP DATABASE renamed');

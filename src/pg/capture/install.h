@@ -27,7 +27,7 @@ extern bool mgrepl_capture_install(Oid relid);
  */
 extern void mgrepl_capture_keep_firing(Oid trigger);
 
-/* From _PG_init.  Outside the main database, capture triggers name a built-in function (decision 0041). */
+/* From _PG_init.  Outside the main database, capture triggers name a built-in function (decision 0042). */
 extern void mgrepl_capture_install_stand_in(void);
 extern PGDLLEXPORT Datum mgrepl_capture_row(PG_FUNCTION_ARGS);
 

@@ -1,6 +1,6 @@
 /*
  * pg/ddl/plan/replicated_database.h - CREATE, DROP and RENAME of a database whose contents are
- * replicated (decision 0041).
+ * replicated (decision 0042).
  *
  * Each node copies the template at the statement's place in the order.  A statement that needs a
  * database to itself takes that database's key, so no writeset of it is concurrent.
