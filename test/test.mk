@@ -9,6 +9,7 @@
 #   make test-slow-nodes             the TAP tests with background workers that come late: finds tests that do not wait
 #   make test-prometheus             the metrics, alert rules and dashboard, with promtool and Prometheus
 #   make test-page                   the status page in Chromium
+#   make test-databases              load in five databases while others come and go and nodes are killed
 #   make soak                        20 minutes of light load: nothing grows
 #   make test-versions               other versions of PostgreSQL, each in a clean root of the Debian release that has it
 #   make test-upgrade                only the tests of upgrades from earlier releases
@@ -55,6 +56,11 @@ test-prometheus:
 test-page:
 	@bash test/deps test chromium chromium-driver
 	@TESTS=test/monitoring/page.pl bash test/run
+
+.PHONY: test-databases
+
+test-databases:
+	@TESTS=test/databases.pl bash test/run
 
 soak:
 	@TESTS=test/soak.pl bash test/run

@@ -24,7 +24,7 @@
 # switches and system calls of each kind of process and thread.  It is apart
 # because counting costs time.  With BENCH_PROFILE a third one tells the functions
 # (profile.pl).  Large transactions and idle systems: large.pl.  Transparent against
-# optimistic mode: modes.pl.
+# optimistic mode: modes.pl.  Several databases: databases.pl.
 
 use strict;
 use warnings;
@@ -33,6 +33,7 @@ use FindBin;
 use List::Util qw(shuffle sum0);
 use Time::HiRes qw(time);
 
+require "$FindBin::RealBin/databases.pl";
 require "$FindBin::RealBin/large.pl";
 require "$FindBin::RealBin/modes.pl";
 require "$FindBin::RealBin/profile.pl";
@@ -155,7 +156,7 @@ sub stop
 sub query
 {
 	my ($s, $sql) = @_;
-	open my $psql, '-|', "$bin/psql", '-XAtq', '-v', 'ON_ERROR_STOP=1', '-h', $work, '-p', $s->{port}, '-U', 'postgres', '-d', 'postgres', '-c', $sql
+	open my $psql, '-|', "$bin/psql", '-XAtq', '-v', 'ON_ERROR_STOP=1', '-h', $work, '-p', $s->{port}, '-U', 'postgres', '-d', $s->{database} // 'postgres', '-c', $sql
 	  or die $!;
 	my $out = join '', <$psql>;
 	close $psql or die "failed on $s->{name}: $sql\n";
@@ -179,7 +180,7 @@ sub wait_for
 sub fill
 {
 	my ($s, $own_scale) = @_;
-	run("$bin/pgbench", '-h', $work, '-p', $s->{port}, '-U', 'postgres', '-i', '-q', '-s', $own_scale // $scale, 'postgres');
+	run("$bin/pgbench", '-h', $work, '-p', $s->{port}, '-U', 'postgres', '-i', '-q', '-s', $own_scale // $scale, $s->{database} // 'postgres');
 	return;
 }
 
@@ -244,7 +245,7 @@ sub load_begin
 	{
 		my $pid = open my $p, '-|', "exec $bin/pgbench -h '$work' -p $from->[$k]{port} -U postgres -n -T $for"
 		  . " -c $share[$k] -j " . ($share[$k] < 4 ? $share[$k] : 4)
-		  . " -D server=$k $options" . ($log ? " -l --log-prefix=$log.$k" : '') . " postgres 2>&1" or die $!;
+		  . " -D server=$k $options" . ($log ? " -l --log-prefix=$log.$k" : '') . ' ' . ($from->[$k]{database} // 'postgres') . ' 2>&1' or die $!;
 		push @pgbench, { pipe => $p, pid => $pid };
 		$running{$pid} = 1;
 	}
@@ -542,3 +543,4 @@ for my $script (@scripts)
 measure_large(@systems);
 stop(reverse @{ $_->{servers} }) for @systems;
 measure_modes($work, $perf ? $counted : 0);
+measure_databases($work);
