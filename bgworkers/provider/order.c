@@ -6,13 +6,12 @@
  */
 #include "postgres.h"
 
-#include "access/transam.h"
-#include "common/relpath.h"
-#include "miscadmin.h"
-#include "storage/fd.h"
+#include "access/xact.h"
+#include "mb/pg_wchar.h"
 
 #include "bgworkers/joiner.h"
 #include "bgworkers/provider/provider_int.h"
+#include "pg/admin/database_view.h"
 #include "pg/node/shmem.h"
 #include "pg/node/transfer.h"
 #include "pg/sst/sst.h"
@@ -22,48 +21,32 @@
 #define SNAPSHOT_PAUSE_MAX_US	300000000
 #define LEAP_EPOCHS				512			/* half of the least that a forced bootstrap leaps (core/group/join.c) */
 
-/* Is there a file of a user's relation in the directory of a database that is not replicated? */
+/*
+ * Records the databases that the donor cannot replace, and returns true if there are any.  A dump
+ * is loaded into the running server, which keeps them.
+ */
 static bool
-has_own_tables(const char *tablespace)
+note_local_databases(const mg_view *offer)
 {
-	DIR		   *databases = AllocateDir(tablespace);
-	struct dirent *database;
-	bool		found = false;
+	MgTransfer *t = &mgrepl_shared->transfer;
+	MemoryContext caller = CurrentMemoryContext;
+	const char *names;
+	int			room = (int) sizeof(t->local_databases) - (int) sizeof("...");
 
-	while (!found && databases != NULL && (database = ReadDirExtended(databases, tablespace, LOG)) != NULL)
-	{
-		Oid			oid = atooid(database->d_name);
-		char		path[2 * MAXPGPATH];
-		DIR		   *files;
-		struct dirent *file;
-
-		snprintf(path, sizeof(path), "%s/%s", tablespace, database->d_name);
-		files = OidIsValid(oid) && oid != MyDatabaseId ? AllocateDir(path) : NULL;
-		while (!found && files != NULL && (file = ReadDirExtended(files, path, LOG)) != NULL)
-			found = atooid(file->d_name) >= FirstNormalObjectId;
-		FreeDir(files);
-	}
-	FreeDir(databases);
-	return found;
-}
-
-/* What they hold is on this node alone, and a snapshot replaces it. */
-static bool
-other_databases_hold_tables(void)
-{
-	DIR		   *links = AllocateDir("pg_tblspc");
-	struct dirent *link;
-	bool		found = has_own_tables("base");
-
-	while (!found && links != NULL && (link = ReadDirExtended(links, "pg_tblspc", LOG)) != NULL)
-	{
-		char		path[MAXPGPATH];
-
-		snprintf(path, sizeof(path), "pg_tblspc/%s/" TABLESPACE_VERSION_DIRECTORY, link->d_name);
-		found = link->d_name[0] != '.' && has_own_tables(path);
-	}
-	FreeDir(links);
-	return found;
+	t->local_databases[0] = '\0';
+	if (mgrepl_sst_is_logical())
+		return false;
+	StartTransactionCommand();
+	names = mgrepl_local_databases(mg_uuid_equal(&mgrepl_me.position.uuid, &offer->uuid));
+	if (names[0] != '\0')
+		ereport(LOG,
+				(errmsg("mgrepl: snapshot: the old data will be kept, because the cluster does not have the contents of these databases: %s", names),
+				 errhint("After the state transfer, look in the directory pgsql_tmp.mgrepl_kept.* within the data directory.")));
+	snprintf(t->local_databases, sizeof(t->local_databases), "%.*s%s",
+			 pg_mbcliplen(names, (int) strlen(names), room), names, (int) strlen(names) > room ? "..." : "");
+	CommitTransactionCommand();
+	MemoryContextSwitchTo(caller);
+	return t->local_databases[0] != '\0';
 }
 
 /* The members that the refuser knows, as far as they can give data. */
@@ -103,8 +86,8 @@ fill_order(bool nothing_lost)
 	 * What the cluster lost in a forced bootstrap may be nowhere else: nobody has said to throw it away.
 	 * A member whose log begins later cannot tell that, but the leap of the epochs does.
 	 */
-	t->keep_old = !mgrepl_me.asked &&
-		(!nothing_lost || offer->epoch > mgrepl_me.data_epoch + LEAP_EPOCHS || other_databases_hold_tables());
+	t->keep_old = note_local_databases(offer) ||
+		(!mgrepl_me.asked && (!nothing_lost || offer->epoch > mgrepl_me.data_epoch + LEAP_EPOCHS));
 
 	/* The operator has consented to another branch, but may not know what this one holds. */
 	t->branch = *mg_node_offer_branch(mgrepl_me.node);

@@ -74,11 +74,21 @@ extern char cli_connect_failure[1024];
 /* Connects to another server with the options of "first".  The caller checks PQstatus. */
 extern PGconn *cli_connect_alike(PGconn *first, const char *host, const char *port);
 
+/* Connects to another database of the same server.  NULL: the error has been reported. */
+extern PGconn *cli_connect_database(PGconn *first, const char *database, const char *application);
+
 /* Rows, or NULL: it has said why, with the server's hint. */
 extern PGresult *cli_query(PGconn *conn, const char *sql, int n, const char *const *values);
 
 /* Runs one statement; false: the error has been reported. */
 extern bool cli_execute(PGconn *conn, const char *sql);
+
+/*
+ * These take the result of cli_query(), which may be NULL, and free it.  The first runs each row as
+ * a statement, unless interrupted.  The second reports the first row as an error and its hint.
+ */
+extern bool cli_execute_rows(PGconn *conn, PGresult *statements);
+extern bool cli_no_problem(PGresult *problems);
 
 /* One value, copied; false: no row, NULL, or the query failed (said). */
 extern bool cli_value(PGconn *conn, const char *sql, const char *parameter, char *to, size_t cap);
@@ -146,6 +156,8 @@ extern int	cli_backup(int argc, char **argv);
 extern int	cli_restore(int argc, char **argv);
 extern int	cli_init(int argc, char **argv);
 extern int	cli_join(int argc, char **argv);
+extern int	cli_add_database(int argc, char **argv);
+extern int	cli_uninstall(int argc, char **argv);
 extern int	cli_keygen(int argc, char **argv);
 extern int	cli_invite(int argc, char **argv);
 extern int	cli_expel(int argc, char **argv);

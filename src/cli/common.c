@@ -9,6 +9,7 @@
 #include <string.h>
 
 #include "host/os/redact.h"
+#include "sst/donor.h"
 
 #define CONNECT_TIMEOUT_S "10"
 #define NAME_BYTES		64			/* of a database, as PostgreSQL has them */
@@ -279,6 +280,21 @@ cli_connect(const cli_target *target)
 	return NULL;
 }
 
+PGconn *
+cli_connect_database(PGconn *first, const char *database, const char *application)
+{
+	char	   *server = mg_donor_conninfo(first, application);
+	cli_target	target = {.conninfo = server,.password = PQpass(first)};
+	PGconn	   *conn = connect_to(&target, database);
+
+	free(server);
+	if (PQstatus(conn) == CONNECTION_OK)
+		return conn;
+	say_libpq("", PQerrorMessage(conn));
+	PQfinish(conn);
+	return NULL;
+}
+
 /* For an error that the server has no hint for: rights, and objects of mgrepl that are not in this database. */
 static void
 hint_by_state(PGconn *conn, const char *state)
@@ -331,6 +347,31 @@ cli_execute(PGconn *conn, const char *sql)
 	bool		good = result != NULL;
 
 	PQclear(result);
+	return good;
+}
+
+bool
+cli_execute_rows(PGconn *conn, PGresult *statements)
+{
+	bool		good = statements != NULL;
+
+	for (int i = 0; good && i < PQntuples(statements); i++)
+		good = !cli_interrupted && cli_execute(conn, PQgetvalue(statements, i, 0));
+	PQclear(statements);
+	return good;
+}
+
+bool
+cli_no_problem(PGresult *problems)
+{
+	bool		good = problems != NULL && PQntuples(problems) == 0;
+
+	if (problems != NULL && !good)
+	{
+		cli_error("%s", PQgetvalue(problems, 0, 0));
+		cli_hint("%s", PQgetvalue(problems, 0, 1));
+	}
+	PQclear(problems);
 	return good;
 }
 

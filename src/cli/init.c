@@ -33,6 +33,7 @@ enum
 {
 	OPT_CLUSTER_NAME = SETUP_END,
 	OPT_DATABASE,
+	OPT_DATABASES,
 	OPT_NETWORK,
 	OPT_INVITE
 };
@@ -85,6 +86,8 @@ take_option(plan *p, int option, const char *value)
 		case OPT_DATABASE:
 			snprintf(p->database, sizeof(p->database), "%s", value);
 			return cli_setup_check_name("database", value);
+		case OPT_DATABASES:
+			return conf_set(&p->node.settings, "mgrepl.databases", value);
 		case OPT_NETWORK:
 			p->networks = value;
 			return cli_access_check_networks(value);
@@ -104,6 +107,7 @@ read_options(plan *p, int argc, char **argv)
 		SETUP_MEMBER_LONG,
 		{"cluster-name", required_argument, NULL, OPT_CLUSTER_NAME},
 		{"database", required_argument, NULL, OPT_DATABASE},
+		{"databases", required_argument, NULL, OPT_DATABASES},
 		{"network", required_argument, NULL, OPT_NETWORK},
 		{"invite", required_argument, NULL, OPT_INVITE},
 		{"username", required_argument, NULL, 'U'},
@@ -203,7 +207,6 @@ static bool
 check_server(PGconn *conn)
 {
 	PGresult   *rows;
-	bool		good;
 
 	rows = cli_query(conn,
 					 "SELECT problem, hint FROM (VALUES"
@@ -219,41 +222,39 @@ check_server(PGconn *conn)
 					 "  'mgrepl is not installed for this server',"
 					 "  'Install the extension for this version of PostgreSQL.')"
 					 ") v (applies, problem, hint) WHERE applies", 0, NULL);
-	good = rows != NULL && PQntuples(rows) == 0;
-	if (rows != NULL && !good)
-	{
-		cli_error("%s", PQgetvalue(rows, 0, 0));
-		cli_hint("%s", PQgetvalue(rows, 0, 1));
-	}
-	PQclear(rows);
-	return good;
+	return cli_no_problem(rows);
 }
 
 /* By default, the configured database, else the only one that users have created. */
 static bool
 choose_database(plan *p, PGconn *conn)
 {
-	PGresult   *rows;
-	bool		good;
+	const char *further = conf_get(&p->node.settings, "mgrepl.databases");
 
 	if (p->database[0] != '\0')
 		return true;
-	rows = cli_query(conn,
-					 "SELECT DISTINCT coalesce(s.setting, d.datname, 'postgres') FROM (SELECT) one"
-					 " LEFT JOIN pg_settings s"
-					 " ON s.name = 'mgrepl.database' AND s.source <> 'default'"
-					 " LEFT JOIN pg_database d ON NOT d.datistemplate AND d.datname <> 'postgres'",
-					 0, NULL);
-	good = rows != NULL && PQntuples(rows) == 1;
-	if (good)
-		snprintf(p->database, sizeof(p->database), "%s", PQgetvalue(rows, 0, 0));
-	else if (rows != NULL)
-	{
-		cli_error("the server has several databases, and only one can be replicated");
-		cli_hint("Choose it with --database=NAME.");
-	}
-	PQclear(rows);
-	return good;
+	if (cli_value(conn,
+				  "SELECT CASE WHEN count(DISTINCT chosen) = 1 THEN min(chosen)"
+				  " WHEN $1 = '*' THEN 'postgres' END FROM (SELECT) one"
+				  " LEFT JOIN pg_settings s"
+				  " ON s.name = 'mgrepl.database' AND s.source <> 'default'"
+				  " LEFT JOIN pg_database d ON NOT d.datistemplate AND d.datname <> 'postgres',"
+				  " coalesce(s.setting, d.datname, 'postgres') chosen",
+				  further, p->database, sizeof(p->database)))
+		return true;
+	cli_error("the server has several databases, and not all of them are to be replicated");
+	cli_hint("Choose the main database with --database=NAME.");
+	return false;
+}
+
+/* By default, the configured ones, else all. */
+static bool
+choose_further_databases(plan *p, PGconn *conn)
+{
+	char		value[CLI_TEXT_MAX];
+
+	return show(conn, "mgrepl.databases", value) &&
+		cli_setup_default(&p->node, "mgrepl.databases", value[0] != '\0' ? value : "*");
 }
 
 static bool
@@ -326,7 +327,8 @@ prepare(plan *p)
 
 	if (conn == NULL)
 		return CLI_NO_SERVER;
-	if (!check_server(conn) || !choose_database(p, conn) || !collect_settings(p, conn))
+	if (!check_server(conn) || !choose_further_databases(p, conn) || !choose_database(p, conn) ||
+		!collect_settings(p, conn))
 	{
 		PQfinish(conn);
 		return CLI_REFUSED;
@@ -389,12 +391,15 @@ static int
 bootstrap(plan *p)
 {
 	PGconn	   *conn = connect_to(p, p->database);
+	char		further[CLI_TEXT_MAX];
 	bool		good = conn != NULL &&
 		cli_execute(conn, "CREATE EXTENSION IF NOT EXISTS mgrepl") &&
-		cli_execute(conn, "SELECT mgrepl.bootstrap()");
+		cli_execute(conn, "SELECT mgrepl.bootstrap()") && show(conn, "mgrepl.databases", further);
 
 	if (good)
-		cli_say("database \"%s\" is replicated", p->database);
+		cli_say("database \"%s\" is replicated%s%s", p->database,
+				further[0] != '\0' ? ", and so are further databases: " : "",
+				strcmp(further, "*") == 0 ? "all" : further);
 	else
 		cli_hint("The server is running, but not in a cluster. Correct the cause and repeat "
 				 "this command.");

@@ -417,6 +417,16 @@ replace_addresses(PGconn *conn, plan *p)
 		(cli_setup_is_generic_host(value) || cli_setup_default(&p->node, "mgrepl.http_address", cli_setup_host(&p->node, host)));
 }
 
+/* Wherever the donor has it from.  Releases before 1.3 do not have this setting. */
+static bool
+inherit_databases(PGconn *conn, plan *p)
+{
+	char		value[CLI_TEXT_MAX];
+
+	return cli_value(conn, "SELECT coalesce(pg_catalog.current_setting('mgrepl.databases', true), '')", NULL, value, sizeof(value)) &&
+		(value[0] == '\0' || cli_setup_default(&p->node, "mgrepl.databases", value));
+}
+
 static bool
 collect_settings(PGconn *conn, plan *p)
 {
@@ -426,7 +436,8 @@ collect_settings(PGconn *conn, plan *p)
 	bool		debian = cli_server_is_debian(&p->node.server);
 
 	if (!replace_addresses(conn, p) || (debian && !cli_setup_default(&p->node, "port", p->node.server.debian.port)) ||
-		((debian || !conf_has_main_file(p->place.pgdata)) && !inherit_settings(conn, p)) || !leave_archive(conn, p))
+		((debian || !conf_has_main_file(p->place.pgdata)) && !inherit_settings(conn, p)) || !leave_archive(conn, p) ||
+		!inherit_databases(conn, p))
 		return false;
 	if (!cli_value(conn, "SELECT pg_catalog.string_agg(address, ',' ORDER BY id) FROM mgrepl.members WHERE role = 'data' AND address <> $1",
 				   cli_setup_address(&p->node), members, sizeof(members)) ||

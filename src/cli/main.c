@@ -68,8 +68,9 @@ static const command commands[] = {
 		"  -D, --pgdata=DIR             a server's data directory, or an absent or empty one\n"
 		"                               (default: PGDATA, else that of the only Debian cluster)\n"
 		"      --listen-address=H:P     address for replication traffic (default port: 5701)\n"
-		"      --database=NAME          database to replicate, created if necessary\n"
-		"                               (default: the only one, else postgres)\n"
+		"      --database=NAME          main database, which holds the extension; created if\n"
+		"                               necessary (default: the only one, else postgres)\n"
+		"      --databases=NAME,...     further databases to replicate (default: *, all of them)\n"
 		"      --invite=NAME,...        names of the other nodes (default: node2,node3)\n"
 		"      --network=CIDR,...       networks of the other nodes (default: samenet)\n"
 		"      --cluster-name=NAME      name of the cluster (default: mgrepl)\n"
@@ -96,6 +97,14 @@ static const command commands[] = {
 		"      --node-name=NAME         mgrepl.node_name of the new node (default: host name)\n"
 		"  -T, --tablespace-mapping=OLD=NEW\n"
 	NODE_HELP SERVER_HELP CONNECTION_HELP EXIT_HELP},
+	{"add-database", cli_add_database, "replicates an existing database, with one node's contents",
+		"Usage: mgreplctl add-database [CONNECTION] NAME\n\n"
+		"Connect as a superuser to the node whose contents all nodes should get. mgrepl.databases\n"
+		"must match NAME. The database must have no sessions, and is unavailable until the command\n"
+		"ends. Each node keeps its previous contents in the database NAME_unreplicated. If the\n"
+		"command is interrupted, repeat it.\n\n"
+		"      --bindir=DIR directory of pg_dump and pg_restore\n"
+	CONNECTION_HELP EXIT_HELP},
 	{"invite", cli_invite, "creates a token that admits one new node to the cluster",
 		"Usage: mgreplctl invite [--arbitrator] [--expires=MINUTES] [CONNECTION] NAME\n\n"
 		"Run it once, on any member. It prints a token that admits a new node named NAME. Use\n"
@@ -122,6 +131,12 @@ static const command commands[] = {
 	{"leave", cli_leave, "takes a node out of its cluster; its server keeps running",
 		"Usage: mgreplctl leave [CONNECTION]\n\n"
 		"The node no longer counts toward the quorum. To rejoin, run SELECT mgrepl.join().\n\n"
+	CONNECTION_HELP EXIT_HELP},
+	{"uninstall", cli_uninstall, "removes mgrepl's objects from a former node",
+		"Usage: mgreplctl uninstall [CONNECTION]\n\n"
+		"Run it as a superuser, after the server has been restarted without mgrepl in\n"
+		"shared_preload_libraries. It removes the extension, the capture triggers of all\n"
+		"databases and the node's position. The server can rejoin only by state transfer.\n\n"
 	CONNECTION_HELP EXIT_HELP},
 	{"desync", cli_desync, "exempts a node from flow control, for maintenance",
 		"Usage: mgreplctl desync [CONNECTION] {on | off}\n\n"
@@ -203,7 +218,7 @@ help(void)
 {
 	printf("mgreplctl manages the nodes of an mgrepl cluster.\n\nUsage: mgreplctl COMMAND [OPTIONS]\n\n");
 	for (int i = 0; i < N_COMMANDS; i++)
-		printf("  %-10s %s\n", commands[i].name, commands[i].what);
+		printf("  %-12s %s\n", commands[i].name, commands[i].what);
 	printf("\nTry \"mgreplctl COMMAND --help\" for more information.\n" EXIT_HELP);
 }
 

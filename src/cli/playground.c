@@ -112,6 +112,7 @@ append_settings(const place *p)
 			"mgrepl.cluster_name = 'playground'\n"
 			"mgrepl.listen_address = '127.0.0.1:%d'\n"
 			"mgrepl.cluster_address = 'gcomm://%s'\n"
+			"mgrepl.databases = '*'\n"
 			"mgrepl.mode = transparent\n"
 			"mgrepl.gcache_size = '128MB'\n"
 			"port = %d\n"

@@ -83,6 +83,20 @@ AS $$
     SELECT 'own', 'databases kept', string_agg(quote_ident(d.datname), ', ' ORDER BY d.datname) FROM pg_database d
     WHERE d.datname ~ '^dropped_[0-9]+_' AND d.datname <> current_database() HAVING count(*) > 0
     UNION ALL
+    SELECT 'own', c.fact, left(string_agg(quote_ident(d.name), ', ' ORDER BY d.name), 200)
+    FROM mgrepl.database_rows() d, LATERAL (SELECT CASE
+        WHEN starts_with(d.name, 'mgrepl_adding_') THEN 'database being added'
+        WHEN d.replicated OR d.name = 'template0' OR d.name ~ '^dropped_[0-9]+_' THEN NULL
+        WHEN d.name ~ '_unreplicated$' THEN 'database replaced'
+        WHEN mgrepl.database_is_listed(d.name) AND (d.name <> 'template1' OR d.has_local_data) THEN 'database to add'
+        WHEN d.has_local_data THEN 'database not replicated' END) AS c (fact)
+    WHERE c.fact IS NOT NULL AND mgrepl.gtid() IS NOT NULL GROUP BY c.fact
+    UNION ALL
+    -- For mgreplctl add-database
+    (SELECT 'own', 'in use: ' || d.name, 'yes' FROM mgrepl.databases d
+    WHERE NOT d.replicated AND d.name IN (SELECT a.datname FROM pg_stat_activity a WHERE a.backend_type <> 'autovacuum worker'
+        UNION ALL SELECT x.database FROM pg_prepared_xacts x) LIMIT 200)
+    UNION ALL
     SELECT 'own', 'old data kept', string_agg(d, ', ' ORDER BY d) FROM pg_ls_dir('.') d
     WHERE starts_with(d, 'pgsql_tmp.mgrepl_kept') HAVING count(*) > 0
     UNION ALL
@@ -151,6 +165,7 @@ CREATE VIEW mgrepl.advice AS
         ('locale', NULL, 'indexes copied from another node can miss rows', 'Install the same operating system version on all nodes, then run REINDEX.'),
         ('extension', NULL, 'the next CREATE or ALTER EXTENSION is refused, or waits on the node that lacks the files', 'Install the same packages on all nodes.'),
         ('setting', 'mgrepl.database', 'that node does not replicate the same database as the others', 'Correct the setting on that node and restart it.'),
+        ('setting', 'mgrepl.databases', 'whether a new database is replicated depends on the node that creates it', 'Use the same value on all nodes, and reload their configuration.'),
         ('setting', 'mgrepl.suspect_timeout', 'nodes disagree about which members have failed', 'Use the same value on all nodes.'),
         ('setting', 'mgrepl.inactive_timeout', 'nodes disagree about which members have failed', 'Use the same value on all nodes.'),
         ('setting', 'max_connections', 'a transaction that fits into one node''s lock table can stall a node with a smaller one', 'Use the same value on all nodes.'),
@@ -173,6 +188,14 @@ CREATE VIEW mgrepl.advice AS
         (o.f ? 'does not run', 'mgrepl processes are not running: ' || (o.f ->> 'does not run'), 'their work is not done', 'Check the server log, and increase max_worker_processes.'),
         (o.f ? 'databases kept', 'databases that other nodes have dropped are still there: ' || (o.f ->> 'databases kept'), 'they contain objects that only this node has, or sessions are connected to them',
             'Drop or rename them on that node.'),
+        (o.f ? 'database not replicated', 'databases that are not replicated contain data: ' || (o.f ->> 'database not replicated'), 'their contents differ between nodes, and are lost with a node',
+            'Add them to mgrepl.databases, then run mgreplctl add-database on the node whose contents you want to keep.'),
+        (o.f ? 'database to add', 'mgrepl.databases names databases that are not replicated: ' || (o.f ->> 'database to add'), 'the setting does not affect existing databases',
+            'Run mgreplctl add-database on the node whose contents you want to keep.'),
+        (o.f ? 'database being added', 'mgreplctl add-database has not finished: ' || (o.f ->> 'database being added'), 'the database is unavailable meanwhile',
+            'If the command is no longer running, repeat it.'),
+        (o.f ? 'database replaced', 'databases that mgreplctl add-database has replaced are still there: ' || (o.f ->> 'database replaced'), 'they still occupy disk space',
+            'Drop them when their contents are no longer needed.'),
         (o.f ? 'old data kept', 'data that a state transfer has replaced is still there: ' || (o.f ->> 'old data kept'), 'it still occupies disk space',
             'Remove these directories from the data directory when their contents are no longer needed.'),
         (o.f ? 'not archived', 'its WAL is not archived, from ' || (o.f ->> 'not archived') || ' on', 'pg_wal grows until its disk is full, and point-in-time recovery is not possible',

@@ -33,6 +33,7 @@
 #include "pg/hooks/missing_objects.h"
 #include "pg/hooks/reads.h"
 #include "pg/hooks/shmem_init.h"
+#include "pg/hooks/unreplicated_writes.h"
 #include "pg/hooks/utility.h"
 #include "pg/lock/cluster_locks.h"
 #include "pg/lock/lock_ahead.h"
@@ -142,7 +143,10 @@ on_executor_start(QueryDesc *query, int flags)
 		mgrepl_sync_wait_begin_reading();
 		mgrepl_serializable_begin();
 		if (query->plannedstmt->resultRelations != NIL)
+		{
 			mgrepl_reads_check_results(query->plannedstmt);
+			mgrepl_unreplicated_before_plan(query->plannedstmt);
+		}
 		mgrepl_reads_check_refilled(query);
 		mgrepl_reads_settle_sequences(query->plannedstmt);
 		query->plannedstmt = mgrepl_serializable_plan(query->plannedstmt);
@@ -256,6 +260,8 @@ run_utility(PlannedStmt *pstmt, const char *text, bool read_only_tree,
 	mgrepl_lock_fence_check();
 	if (context == PROCESS_UTILITY_TOPLEVEL)
 		pstmt = mgrepl_dump_before_utility(pstmt, text, &loans);
+	if (context != PROCESS_UTILITY_SUBCOMMAND)
+		mgrepl_unreplicated_before_utility(pstmt, text);
 	mgrepl_unlogged_before_utility(pstmt->utilityStmt);
 	mgrepl_ddl_process_utility(pstmt, text, read_only_tree, context, params, env, dest, qc);
 	mgrepl_unlogged_after_utility(pstmt->utilityStmt);

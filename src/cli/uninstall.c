@@ -1,0 +1,110 @@
+/*
+ * cli/uninstall.c - removes mgrepl's objects from a server that no longer loads the library.
+ *
+ * Every step can be repeated.  The replication origins go last, because they tell which of the
+ * databases that accept no connections have capture triggers.
+ */
+#include "cli/cli.h"
+
+#include <getopt.h>
+
+#define APPLICATION	"mgreplctl uninstall"
+
+static const char session_sql[] =
+"SELECT pg_catalog.set_config('search_path', 'pg_catalog', false),"
+" pg_catalog.set_config('client_min_messages', 'warning', false)";
+
+/* pg_settings omits a setting that no loaded library defines. */
+static const char checks_sql[] =
+"SELECT problem, hint FROM (VALUES"
+" (current_setting('is_superuser') = 'off', 'uninstall requires a superuser',"
+"  'Specify one with --username.'),"
+" (EXISTS (SELECT FROM pg_settings WHERE name = 'mgrepl.database'), 'this server has loaded mgrepl',"
+"  'Run mgreplctl leave, remove mgrepl from shared_preload_libraries, and restart the server.')"
+") v (applies, problem, hint) WHERE applies"
+" UNION ALL"
+" SELECT format('replicated database \"%s\" does not accept connections', datname),"
+"  'Use ALTER DATABASE ... ALLOW_CONNECTIONS true until mgrepl is removed.'"
+" FROM pg_database d, pg_replication_origin"
+" WHERE NOT datallowconn AND roname ~ ('^mgrepl_db_[0-9]+_' || d.oid || '$')";
+
+static const char databases_sql[] =
+"SELECT datname FROM pg_database WHERE datallowconn AND datconnlimit >= -1 AND dattablespace <> 0";
+
+/*
+ * Outside the main database, a capture trigger names a built-in function, and its dependency on
+ * the table forbids DROP TRIGGER (pg/capture/install.c).  Each table gets its own transaction, to
+ * stay within max_locks_per_transaction.
+ */
+static const char triggers_sql[] =
+"SELECT unnest(ARRAY['BEGIN',"
+" format('DELETE FROM pg_depend WHERE classid = %s AND objid = %s', tableoid, oid),"
+" format('DROP TRIGGER %I ON %s', tgname, tgrelid::regclass), 'COMMIT'])"
+" FROM pg_trigger WHERE tgisinternal AND starts_with(tgname, '00_mgrepl_capture')"
+" AND tgfoid = 'suppress_redundant_updates_trigger'::regproc";
+
+static const char extension_sql[] =
+"SELECT unnest(ARRAY['BEGIN', 'DROP EXTENSION mgrepl',"
+" 'DROP SCHEMA IF EXISTS mgrepl_admission, mgrepl_tokens CASCADE', 'COMMIT'])"
+" FROM pg_extension WHERE extname = 'mgrepl'";
+
+static bool
+clean_database(PGconn *first, const char *database)
+{
+	PGconn	   *conn = cli_connect_database(first, database, APPLICATION);
+	bool		good = conn != NULL && cli_execute(conn, session_sql) &&
+		cli_execute_rows(conn, cli_query(conn, triggers_sql, 0, NULL)) &&
+		cli_execute_rows(conn, cli_query(conn, extension_sql, 0, NULL));
+
+	if (!good)
+		cli_error("could not remove mgrepl from database \"%s\"", database);
+	PQfinish(conn);
+	return good;
+}
+
+static int
+uninstall(PGconn *conn)
+{
+	PGresult   *databases;
+	bool		good;
+
+	if (!cli_execute(conn, session_sql) || !cli_no_problem(cli_query(conn, checks_sql, 0, NULL)))
+		return CLI_REFUSED;
+	databases = cli_query(conn, databases_sql, 0, NULL);
+	good = databases != NULL;
+	for (int i = 0; good && i < PQntuples(databases); i++)
+		good = clean_database(conn, PQgetvalue(databases, i, 0));
+	PQclear(databases);
+	if (!good ||
+		!cli_execute(conn, "SELECT pg_replication_origin_drop(roname) FROM pg_replication_origin"
+					 " WHERE starts_with(roname, 'mgrepl_')") ||
+		!cli_execute(conn, "DROP ROLE IF EXISTS mgrepl_admin"))
+		return CLI_FAILED;
+	cli_say("mgrepl is removed from all databases");
+	return CLI_DONE;
+}
+
+int
+cli_uninstall(int argc, char **argv)
+{
+	static const struct option options[] = {CLI_COMMON_LONG, {NULL, 0, NULL, 0}};
+	cli_target	target = {.database = "postgres",.application = APPLICATION};
+	PGconn	   *conn;
+	int			option;
+	int			code;
+
+	while ((option = getopt_long(argc, argv, CLI_COMMON_SHORT, options, NULL)) != -1)
+		if (!cli_common_option(&target, option, optarg))
+			return cli_usage("uninstall");
+	if (optind < argc)
+	{
+		cli_error("uninstall: unexpected argument \"%s\"", argv[optind]);
+		return cli_usage("uninstall");
+	}
+	conn = cli_connect(&target);
+	if (conn == NULL)
+		return CLI_NO_SERVER;
+	code = uninstall(conn);
+	PQfinish(conn);
+	return code;
+}

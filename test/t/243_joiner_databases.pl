@@ -1,0 +1,39 @@
+# A state transfer keeps the old data if it has a database that the cluster cannot replace.
+
+use strict;
+use warnings;
+
+use MgCluster;
+use PostgreSQL::Test::Utils;
+use Test::More;
+
+my $c = MgCluster->new(
+	nodes => 1,
+	calm  => 1,
+	conf  => "$MgCluster::transfer_conf\nmgrepl.databases = '*'\n",
+	setup => "CREATE DATABASE shop;\n\\c shop\nCREATE TABLE t AS SELECT 1 AS id");
+my $joiner = $c->add_lone;
+
+sub kept { return glob $c->node($joiner)->data_dir . '/pgsql_tmp.mgrepl_kept*'; }
+
+my $file = $c->sql($joiner, <<'END');
+CREATE DATABASE mine;
+CREATE DATABASE code;
+\c mine
+CREATE TABLE t AS SELECT 1 AS id;
+SELECT pg_relation_filepath('t')
+END
+like($c->join_by_snapshot($joiner)->{err}, qr/DETAIL: .*old data is kept.*databases: mine, code\./,
+	'join() names the databases that only the joiner has');
+like(slurp_file($c->node($joiner)->logfile), qr/old data will be kept.*databases: mine, code$/m, '... also in the log');
+my @kept = kept();
+is(scalar(grep { -s "$_/$file" } @kept), 1, '... and keeps their files');
+
+$c->sql($joiner, 'SELECT mgrepl.leave()');
+my $r = $c->try($joiner, "SELECT mgrepl.rebuild('gcomm://" . $c->address(1) . "')");
+like($r->{err}, qr/being replaced by a state transfer/, 'another state transfer');
+unlike($r->{err}, qr/old data is kept/, '... does not count replicated databases');
+$c->wait_synced($joiner);
+is_deeply([ kept() ], \@kept, '... and keeps nothing more');
+
+done_testing();
