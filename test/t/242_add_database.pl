@@ -104,11 +104,20 @@ for (['pg_dump', 'exec pg_dump "$@"'], ['pg_restore', qq{pg_restore -s "\$@" && 
 	append_to_file("$bin/$_->[0]", "#!/bin/sh\n$_->[1]\n");
 	chmod 0755, "$bin/$_->[0]";
 }
-my $output;
-my $run = IPC::Run::start([ 'mgreplctl', add_command(1, "--bindir=$bin", $name) ], '>&', \$output);
-MgCluster::wait_for('the schema to be loaded', sub { -e "$bin/loaded" });
-$run->signal('KILL');
-$run->finish;
+
+sub interrupt
+{
+	my ($signal) = @_;
+	my $run = IPC::Run::start([ 'mgreplctl', add_command(1, "--bindir=$bin", $name) ], '>&', \my $output);
+	MgCluster::wait_for('the schema to be loaded', sub { unlink "$bin/loaded" });
+	$run->signal($signal);
+	$run->finish;
+	return;
+}
+
+interrupt('INT');
+is(databases(1), "$name|f", 'so is an interrupted run');
+interrupt('KILL');
 ok(!$c->try(1, connect_to($name) . 'SELECT')->{ok}, 'clients cannot reach an incomplete copy');
 like(advice(), qr/add-database has not finished/, '... and the advice shows it');
 
