@@ -52,7 +52,7 @@ sub _options
 sub _programs
 {
 	my ($node) = @_;
-	my @commands = _output('mgreplctl', '--help') =~ /^\ \ ([a-z]+)\ /gmx;
+	my @commands = _output('mgreplctl', '--help') =~ /^\ \ ([a-z][a-z-]*)\ /gmx;
 	my $json = _output('mgreplctl', 'status', '--json', '-d', $node->connstr('postgres'));
 
 	return (map { "command $_" } @commands), (map { _options('mgreplctl', $_) } @commands),

@@ -157,7 +157,7 @@ sub log_first
 # ---- away for longer than any log reaches: it takes a snapshot by itself, in the same process ----
 $c->sql($new, 'ALTER SYSTEM RESET mgrepl.sst_keep_old');
 $c->sql($new, 'ALTER SYSTEM RESET mgrepl.sst_method');
-$c->node($new)->safe_psql('template1', 'CREATE TABLE only_here (id int)');
+$c->node($new)->safe_psql('template1', 'SET mgrepl.replicate = off; CREATE TABLE only_here (id int)');
 $c->node($new)->stop;
 $c->wait_size(2, 1, 2);
 my $away = $c->settle(1, 2) + 1;	# the first that it lacks

@@ -48,6 +48,7 @@ like($r->{out}, qr/PGPASSFILE='\Q$dir\E'\/pgpass\n.* --stop '\Q$dir\E'$/, 'the o
 is(tool('playground', "$dir/a${_}b")->{exit}, 2, "a directory with $_ is refused") for qw(' " $), ',';
 is(tool('playground', $dir)->{exit}, 5, 'its directory is not used again');
 
+is(sql(2, 'SHOW mgrepl.databases'), '*', 'all databases are replicated');
 is(sql(1, 'CREATE TABLE t (id int PRIMARY KEY, v text)'), '', 'a table is made on one');
 is(sql(1, "INSERT INTO t SELECT g, 'x' FROM generate_series(1, 10) g"), '', 'and filled');
 my $seqno = sql(1, "SELECT value FROM mgrepl.status WHERE name = 'committed_seqno'");

@@ -92,7 +92,8 @@ ends(
 	1, qr/could not start the server.*running with its previous settings/s,
 	'init creates a server, which survives a wrong setting');
 is(sql('a', 'CREATE TABLE t AS SELECT 1 AS id', 'CREATE DATABASE crm'), '', '... and takes data');
-ends(run_on('a', @init), 5, qr/several databases.*--database/s, 'init does not guess a database');
+ends(run_on('a', @init, '--databases=crm'), 5, qr/several databases.*--database/s,
+	'init does not guess a database if some are left out');
 sql('a', 'DROP DATABASE crm');
 my $r = ends(run_on('a', @init), 0, qr/database "shop" is replicated/, 'init converts the server');
 my ($join_b, $join_c) = map { [split] } $r->{out} =~ /^  (mgreplctl join \S+)$/mg;
@@ -111,6 +112,8 @@ is( sql('b', 'SELECT count(*) FROM t', map { "SHOW $_" } qw(mgrepl.mode archive_
 		listen_addresses mgrepl.listen_address mgrepl.http_address)),
 	"1\ntransparent\noff\nlocalhost,$host_b\n$host_b:5701\n$host_b",
 	"... with the data and the mode, but not the donor's addresses or archive");
+is(sql('b', q{SELECT current_setting('mgrepl.databases'), replicated FROM mgrepl.databases WHERE name = 'postgres'}),
+	'*|t', '... and all databases are replicated');
 is(sql('a', $logins), 1, 'a used token no longer logs in');
 {
 	local $ENV{PGPASSFILE} = "$dir/a/mgrepl.pgpass";

@@ -183,7 +183,12 @@ command_run(MgCommandKind kind, const char *argument)
 				 errmsg("%s", message[0] ? message : "the provider refused the command"),
 				 hint[0] ? errhint("%s", hint) : 0));
 	if (hint[0] && (kind == MG_COMMAND_JOIN || kind == MG_COMMAND_REBUILD))
-		ereport(NOTICE, (errmsg("%s", message), errhint("%s", hint)));	/* what happens now */
+		ereport(NOTICE,
+				(errmsg("%s", message),	/* what happens now */
+				 mgrepl_transfer_stage_runs(mgrepl_transfer_stage()) && mgrepl_shared->transfer.local_databases[0] != '\0' ?
+				 errdetail("The old data is kept in the directory pgsql_tmp.mgrepl_kept.*, because the cluster does not have the contents of these databases: %s.",
+						   mgrepl_shared->transfer.local_databases) : 0,
+				 errhint("%s", hint)));
 	else if (hint[0])
 		ereport(WARNING, (errmsg("%s", hint)));	/* what it has cost */
 }

@@ -66,6 +66,7 @@ typedef struct MgTransfer
 	MgDonor		donors[MG_MEMBERS_MAX];
 	bool		automatic;		/* the node comes back by itself: if it fails, it is tried again */
 	bool		keep_old;		/* the old data may hold what the cluster does not have */
+	char		local_databases[MG_REASON_BYTES_MAX];	/* names, if they are a reason for keep_old */
 	bool		auto_rebuild;	/* a diverged node repairs itself (pg/sst/rebuild.h) */
 	char		seeds[1024];	/* where to join with the new data */
 

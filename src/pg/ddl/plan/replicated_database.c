@@ -41,6 +41,7 @@
 #define NUMBER_OPTION	"mgrepl_number"
 #define TEMPLATE_OPTION	"mgrepl_template"
 #define BEGUN_PREFIX	"mgrepl_new_database."
+#define ADDED_PREFIX	"mgrepl_adding_"	/* the temporary name in cli/add_database.c */
 #define BEGUN_SUBID		4		/* in the tag of a lock on a database */
 #define PATIENCE_MS		5000	/* for sessions to end, as in PostgreSQL */
 #define ASK_AGAIN_MS	50
@@ -332,7 +333,9 @@ mgrepl_database_begin_create(const PlannedStmt *statement)
 	PlannedStmt *copy = copyObject(unconstify(PlannedStmt *, statement));
 	CreatedbStmt *stmt = castNode(CreatedbStmt, copy->utilityStmt);
 
-	if (!mgrepl_guc_lists_database(stmt->dbname) || !may_create_databases())
+	if (!(mgrepl_guc_lists_database(stmt->dbname) ||
+		  (strncmp(stmt->dbname, ADDED_PREFIX, strlen(ADDED_PREFIX)) == 0 && superuser())) ||
+		!may_create_databases())
 		return NULL;
 	require_new_release();
 	choose_template(stmt);
