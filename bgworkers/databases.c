@@ -57,8 +57,8 @@
 
 #include "bgworkers/databases.h"
 #include "bgworkers/worker.h"
+#include "pg/ddl/plan/create_database.h"
 #include "pg/ddl/plan/databases.h"
-#include "pg/ddl/plan/replicated_database.h"
 #include "pg/node/shmem.h"
 #include "pg/util/compat.h"
 #include "pg/util/guc.h"

@@ -83,6 +83,7 @@ static void
 leave_at_exit(int code, Datum place)
 {
 	mgrepl_sequencers_leave(DatumGetInt32(place));
+	ConditionVariableBroadcast(&mgrepl_sequences->answered);	/* waiting sessions call again */
 }
 
 void

@@ -49,7 +49,7 @@ SQL
 	return;
 }
 
-sub measure_idle
+sub measure_idle_databases
 {
 	my (@servers) = @_;
 
@@ -98,7 +98,7 @@ sub measure_databases
 	query(in_database($servers[0], 'template1'), 'CREATE TABLE t (id int PRIMARY KEY)');
 	query($servers[0], "CREATE DATABASE idle$_") for 1 .. $idle_count;
 	query($_, 'CHECKPOINT') for @servers;
-	measure_idle(@servers);
+	measure_idle_databases(@servers);
 	measure_cold($servers[1]);
 	stop(reverse @servers);
 	return;

@@ -27,6 +27,7 @@
 #include "pg/catalog/ddl_local.h"
 #include "pg/catalog/ddl_reach.h"
 #include "pg/ddl/contents.h"
+#include "pg/ddl/plan/create_database.h"
 #include "pg/ddl/plan/databases.h"
 #include "pg/ddl/plan/statement_type.h"
 #include "pg/ddl/prepare.h"
@@ -46,7 +47,8 @@
 static bool
 prepare(const DdlStatementType *type, Node *stmt, DdlApplying *applying)
 {
-	if (mgrepl_database_carry_out(stmt))
+	if ((IsA(stmt, CreatedbStmt) && mgrepl_database_apply_create((CreatedbStmt *) stmt)) ||
+		mgrepl_database_carry_out(stmt))
 		return false;
 
 	/*

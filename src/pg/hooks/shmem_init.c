@@ -26,6 +26,7 @@
 #include "pg/node/shmem.h"
 #include "pg/node/transfer.h"
 #include "pg/nontable/sequence.h"
+#include "pg/nontable/sequencers.h"
 #include "pg/patch/process.h"
 #include "pg/util/guc.h"
 #include "pg/util/waits.h"
@@ -68,6 +69,7 @@ mgrepl_shmem_request(void)
 	RequestAddinShmemSpace(mgrepl_health_shmem_size());
 	RequestAddinShmemSpace(mgrepl_cron_shmem_size());
 	RequestAddinShmemSpace(mgrepl_database_map_shmem_size());
+	RequestAddinShmemSpace(mgrepl_sequencers_shmem_size());
 	RequestAddinShmemSpace(mgrepl_lock_slots_shmem_size());
 	RequestNamedLWLockTranche(TRANCHE, 1);
 	RequestAddinShmemSpace(mgrepl_verify_shmem_size());
@@ -200,6 +202,7 @@ mgrepl_shmem_startup(void)
 	mgrepl_verify_shmem_init();
 	mgrepl_database_map_shmem_init();
 	mgrepl_sequence_shmem_init();
+	mgrepl_sequencers_shmem_init();
 	mgrepl_taken_back_shmem_init();
 	mgrepl_token_shmem_init();
 	mgrepl_conflict_shmem_init();

@@ -86,7 +86,7 @@ mgrepl_require_database(void)
 		ereport(ERROR,
 				(errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),
 				 errmsg("current database is not the replicated database"),
-				 errhint("Connect to database \"%s\". To replicate another database, set mgrepl.database and restart the server.", mgrepl_database)));
+				 errhint("Connect to database \"%s\", which mgrepl.database names.", mgrepl_database)));
 }
 
 void

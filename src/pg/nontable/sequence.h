@@ -41,7 +41,6 @@
 #define MG_BLOCK_MAX		65536
 #define MG_SEQUENCE_PART	256
 #define MG_SEQUENCE_CYCLE_PART	8
-#define MG_SEQUENCERS_MAX	16		/* beside that of the main database */
 
 /* ---- what the processes of a node share ---- */
 
@@ -106,19 +105,8 @@ typedef struct MgSequenceSet
 	MgSequence	of[MG_SEQUENCE_WAYS];
 } MgSequenceSet;
 
-/* A place for the sequencer of another database (pg/nontable/sequencers.h) */
-typedef struct MgSequencer
-{
-	uint32		database;		/* 0: free */
-	bool		runs;
-	int			procno;
-	int64		called_us;		/* when its process was requested */
-} MgSequencer;
-
 typedef struct MgSequences
 {
-	MgSequencer others[MG_SEQUENCERS_MAX];	/* [lock: mutex] */
-	bool		is_crowded;		/* a database has found no place [lock: mutex] */
 	int			sequencer;		/* proc number, -1: not running [lock: mutex; read alone without it] */
 	ConditionVariable answered;
 	slock_t		mutex;

@@ -3,14 +3,52 @@
  */
 #include "postgres.h"
 
+#include "storage/shmem.h"
+
 #include "pg/node/error.h"
 #include "pg/node/shmem.h"
-#include "pg/nontable/sequence.h"
 #include "pg/nontable/sequencers.h"
+#include "pg/util/clock.h"
 #include "pg/util/compat.h"
 #include "pg/util/start_worker.h"
 
 #define START_AGAIN_US	INT64CONST(1000000) /* for a process that has not appeared */
+
+/* A place for the sequencer of another database */
+typedef struct MgSequencer
+{
+	uint32		database;		/* 0: free */
+	bool		runs;
+	int			procno;
+	int64		called_us;		/* when its process was requested */
+} MgSequencer;
+
+typedef struct Sequencers
+{
+	slock_t		mutex;
+	bool		is_crowded;		/* a database has found no place */
+	MgSequencer others[MG_SEQUENCERS_MAX];
+} Sequencers;
+
+static Sequencers *shared = NULL;
+
+Size
+mgrepl_sequencers_shmem_size(void)
+{
+	return MAXALIGN(sizeof(Sequencers));
+}
+
+void
+mgrepl_sequencers_shmem_init(void)
+{
+	bool		found;
+
+	shared = ShmemInitStruct("mgrepl sequencers", sizeof(Sequencers), &found);
+	if (found)
+		return;
+	memset(shared, 0, sizeof(Sequencers));
+	SpinLockInit(&shared->mutex);
+}
 
 static bool
 is_free(const MgSequencer *sequencer, int64 now_us)
@@ -27,9 +65,9 @@ find_place(uint32 database, int64 now_us)
 
 	for (int i = 0; i < MG_SEQUENCERS_MAX; i++)
 	{
-		if (mgrepl_sequences->others[i].database == database)
+		if (shared->others[i].database == database)
 			return i;
-		if (is_free(&mgrepl_sequences->others[i], now_us))
+		if (is_free(&shared->others[i], now_us))
 			place = i;
 	}
 	return place;
@@ -40,10 +78,10 @@ ask_for_room(void)
 {
 	MgSequencer others[MG_SEQUENCERS_MAX];
 
-	SpinLockAcquire(&mgrepl_sequences->mutex);
-	mgrepl_sequences->is_crowded = true;
-	memcpy(others, mgrepl_sequences->others, sizeof(others));
-	SpinLockRelease(&mgrepl_sequences->mutex);
+	SpinLockAcquire(&shared->mutex);
+	shared->is_crowded = true;
+	memcpy(others, shared->others, sizeof(others));
+	SpinLockRelease(&shared->mutex);
 	for (int i = 0; i < MG_SEQUENCERS_MAX; i++)
 		if (others[i].runs)
 			mgrepl_wake(others[i].procno);
@@ -53,16 +91,16 @@ void
 mgrepl_sequencers_call(void)
 {
 	uint32		database = mgrepl_database_number();
-	int64		now_us = mgrepl_sequence_now();
+	int64		now_us = mgrepl_now_us();
 	int			procno = -1;
 	bool		starts = false;
 	int			place;
 
-	SpinLockAcquire(&mgrepl_sequences->mutex);
+	SpinLockAcquire(&shared->mutex);
 	place = find_place(database, now_us);
 	if (place >= 0)
 	{
-		MgSequencer *sequencer = &mgrepl_sequences->others[place];
+		MgSequencer *sequencer = &shared->others[place];
 
 		starts = is_free(sequencer, now_us);
 		if (starts)
@@ -70,7 +108,7 @@ mgrepl_sequencers_call(void)
 		else if (sequencer->runs)
 			procno = sequencer->procno;
 	}
-	SpinLockRelease(&mgrepl_sequences->mutex);
+	SpinLockRelease(&shared->mutex);
 	mgrepl_wake(procno);
 	if (place < 0 || (starts && !mgrepl_start_worker("mgrepl sequencer", "mgrepl_sequencer_other_main",
 													 Int32GetDatum(place), NULL)))
@@ -80,28 +118,26 @@ mgrepl_sequencers_call(void)
 uint32
 mgrepl_sequencers_join(int place)
 {
-	MgSequencer *sequencer = &mgrepl_sequences->others[place];
+	MgSequencer *sequencer = &shared->others[place];
 	uint32		database;
 
-	SpinLockAcquire(&mgrepl_sequences->mutex);
+	SpinLockAcquire(&shared->mutex);
 	database = sequencer->runs ? 0 : sequencer->database;
 	if (database != 0)
 	{
 		sequencer->runs = true;
 		sequencer->procno = MgMyProcno();
 	}
-	SpinLockRelease(&mgrepl_sequences->mutex);
+	SpinLockRelease(&shared->mutex);
 	return database;
 }
 
-/* Waiting sessions then call again. */
 void
 mgrepl_sequencers_leave(int place)
 {
-	SpinLockAcquire(&mgrepl_sequences->mutex);
-	mgrepl_sequences->others[place] = (MgSequencer) {0};
-	SpinLockRelease(&mgrepl_sequences->mutex);
-	ConditionVariableBroadcast(&mgrepl_sequences->answered);
+	SpinLockAcquire(&shared->mutex);
+	shared->others[place] = (MgSequencer) {0};
+	SpinLockRelease(&shared->mutex);
 }
 
 bool
@@ -109,9 +145,9 @@ mgrepl_sequencers_must_make_room(void)
 {
 	bool		is_crowded;
 
-	SpinLockAcquire(&mgrepl_sequences->mutex);
-	is_crowded = mgrepl_sequences->is_crowded;
-	mgrepl_sequences->is_crowded = false;
-	SpinLockRelease(&mgrepl_sequences->mutex);
+	SpinLockAcquire(&shared->mutex);
+	is_crowded = shared->is_crowded;
+	shared->is_crowded = false;
+	SpinLockRelease(&shared->mutex);
 	return is_crowded;
 }

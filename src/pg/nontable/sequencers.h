@@ -9,6 +9,11 @@
 
 #include "postgres.h"
 
+#define MG_SEQUENCERS_MAX	16
+
+extern Size mgrepl_sequencers_shmem_size(void);
+extern void mgrepl_sequencers_shmem_init(void);
+
 /* Wakes or starts that of the current database.  A session repeats this while it waits. */
 extern void mgrepl_sequencers_call(void);
 

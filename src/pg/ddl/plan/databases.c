@@ -225,18 +225,6 @@ hold(char **name, void *arg)
 
 /* ---- the origin ---- */
 
-/* NULL: the statement does not say it, or says DEFAULT. */
-char *
-mgrepl_database_option(const CreatedbStmt *stmt, const char *name)
-{
-	ListCell   *lc;
-
-	foreach(lc, stmt->options)
-		if (strcmp(lfirst_node(DefElem, lc)->defname, name) == 0 && lfirst_node(DefElem, lc)->arg != NULL)
-			return defGetString(lfirst_node(DefElem, lc));
-	return NULL;
-}
-
 /* Its files come when somebody connects to it. */
 static void
 require_files(const char *template)
@@ -686,17 +674,6 @@ close_for_good(const char *name, Oid database, int limit)
 	leaves_work = true;
 }
 
-bool
-mgrepl_database_is_forced(const DropdbStmt *stmt)
-{
-	ListCell   *lc;
-
-	foreach(lc, stmt->options)
-		if (strcmp(lfirst_node(DefElem, lc)->defname, "force") == 0)
-			return true;
-	return false;
-}
-
 static void
 terminate(void *database)
 {
@@ -952,8 +929,7 @@ mgrepl_database_carry_out(Node *stmt)
 	mgrepl_database_visit_names(stmt, put_own, NULL);
 	if (IsA(stmt, CreatedbStmt))
 	{
-		if (!mgrepl_database_apply_create((CreatedbStmt *) stmt))
-			make((CreatedbStmt *) stmt);
+		make((CreatedbStmt *) stmt);
 		return true;
 	}
 	mgrepl_database_visit_names(stmt, hold, &missing);

@@ -35,9 +35,7 @@ typedef enum MgDatabaseWork
 /* What is left to be done with it on this node? */
 extern MgDatabaseWork mgrepl_database_work(const FormData_pg_database *database);
 
-/* For replicated_database.c.  A namesake that is not replicated is put aside as if another node had dropped it. */
-extern char *mgrepl_database_option(const CreatedbStmt *stmt, const char *name);
-extern bool mgrepl_database_is_forced(const DropdbStmt *stmt);
+/* For create_database.c.  A namesake that is not replicated is put aside as if another node had dropped it. */
 extern Oid	mgrepl_database_free_oid(void);
 extern void mgrepl_database_put_aside(const char *name);
 

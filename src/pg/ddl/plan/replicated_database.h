@@ -1,9 +1,8 @@
 /*
- * pg/ddl/plan/replicated_database.h - CREATE, DROP and RENAME of a database whose contents are
- * replicated (decision 0042).
+ * pg/ddl/plan/replicated_database.h - gives a statement a replicated database to itself.
  *
- * Each node copies the template at the statement's place in the order.  A statement that needs a
- * database to itself takes that database's key, so no writeset of it is concurrent.
+ * DROP DATABASE, RENAME and a copy of a template take that database's key, so none of its writesets
+ * is concurrent (decision 0042).  Its processes must end, too.
  */
 #ifndef MGREPL_DDL_REPLICATED_DATABASE_H
 #define MGREPL_DDL_REPLICATED_DATABASE_H
@@ -11,7 +10,17 @@
 #include "postgres.h"
 
 #include "nodes/parsenodes.h"
-#include "nodes/plannodes.h"
+
+/* NULL if the statement does not give the option, or says DEFAULT */
+extern char *mgrepl_database_option(const CreatedbStmt *stmt, const char *name);
+extern const char *mgrepl_database_template_of(const CreatedbStmt *stmt);
+extern bool mgrepl_database_is_forced(const DropdbStmt *stmt);
+
+/* Has the current role the privilege CREATEDB? */
+extern bool mgrepl_database_may_create(void);
+
+/* InvalidOid for the main database and for those that are not replicated */
+extern Oid	mgrepl_database_further(const char *name);
 
 /* ---- the origin ---- */
 
@@ -27,37 +36,17 @@ extern void mgrepl_database_require_unused(Node *parsetree);
 /* With the keys reserved: locks it, and ends mgrepl's workers in it. */
 extern void mgrepl_database_vacate(Node *parsetree);
 
-/*
- * Returns the statement to run if the new database is to be replicated, and otherwise NULL.  After
- * it has run, the second function records the database and returns the text for other nodes.
- */
-extern PlannedStmt *mgrepl_database_begin_create(const PlannedStmt *statement);
-extern char *mgrepl_database_finish_create(const PlannedStmt *statement);
-
-/* Has the current transaction run any of these statements? */
+/* Has the current transaction created, dropped or renamed a replicated database? */
 extern bool mgrepl_database_statement_is_pending(void);
+extern void mgrepl_database_statement_set_pending(bool pending);
 
 /* ---- other nodes ---- */
 
 /* Answers MG_QUESTION_CLIENTS. */
 extern bool mgrepl_database_has_clients(uint32 number);
 
-/* Applies CREATE DATABASE.  Returns false if the database is not a replicated one. */
-extern bool mgrepl_database_apply_create(const CreatedbStmt *stmt);
-
-/* Locks a database that is being dropped, and ends all processes in it. */
+/* These lock a database that is being dropped or copied, and end all processes in it. */
 extern void mgrepl_database_evict_all(Oid database);
-
-/* ---- files of a CREATE DATABASE that did not commit ---- */
-
-/* The OIDs that may have such files */
-extern List *mgrepl_database_list_begun(void);
-
-/* Waits for the end of that CREATE DATABASE. */
-extern void mgrepl_database_await_begun(Oid database);
-extern void mgrepl_database_forget_begun(Oid database);
-
-/* At the end of each transaction.  Cannot fail. */
-extern void mgrepl_database_statement_end(void);
+extern void mgrepl_database_evict_from_template(Oid database);
 
 #endif							/* MGREPL_DDL_REPLICATED_DATABASE_H */
