@@ -6,7 +6,7 @@
  * node can coordinate a pass.  A BEGIN ends the pass before it, so only one is ever running.
  *
  *	 BEGIN
- *	 for each piece of each table, one round:
+ *	 for each piece of each table of each replicated database, one round:
  *		 PIECE	 names the piece; each verifier arms (pg/commit/verify_shared.h) ...
  *		 READY	 ... and says so
  *		 TAKE	 each node takes a snapshot in the turn of this message, and hashes the piece
@@ -21,6 +21,7 @@
 #include "postgres.h"
 
 #include "access/htup_details.h"
+#include "commands/dbcommands.h"
 #include "common/pg_prng.h"
 #include "miscadmin.h"
 #include "storage/ipc.h"
@@ -29,7 +30,9 @@
 
 #include "bgworkers/verifier.h"
 #include "bgworkers/verify_member.h"
+#include "bgworkers/verify_visit.h"
 #include "bgworkers/worker.h"
+#include "pg/node/database_map.h"
 #include "pg/node/order.h"
 #include "pg/util/clock.h"
 #include "pg/util/compat.h"
@@ -43,6 +46,7 @@
 #define PIECE_ROWS_MAX		1000000
 #define ROUND_COST_US		(5 * MS)	/* charged for the messages of a round ... */
 #define TIMEOUT_COST_US		(500 * MS)	/* ... and for holding snapshots while a member is late */
+#define VISIT_COST_US		(25 * MS)	/* charged for starting a process in another database */
 #define HASHES_WAIT_US		((MG_VERIFY_WHOLE_MS + MG_VERIFY_READY_MS) * MS)
 #define ROUNDS_MAX			6	/* for one piece */
 #define RETRY_US			(20 * MS)
@@ -220,7 +224,7 @@ run_round(const MgVerifyPiece *piece)
 	wait_for(all_have_hashed, HASHES_WAIT_US);
 	for (int i = 0; i < state->n_answers; i++)
 		slowest = Max(slowest, (int64) Min(state->answers[i].hashes.elapsed_us, HASHES_WAIT_US));
-	pass.cost_us += slowest;
+	pass.cost_us += slowest + (piece->name.database != 0 ? VISIT_COST_US : 0);
 	return slowest;
 }
 
@@ -324,8 +328,8 @@ compare_piece(MgVerifyPiece *piece, const Comparison *known, int64 *elapsed_us)
 		/* Only a local change, such as a repair, explains this. */
 		if (before.result >= MG_VERIFY_ROWS_MAY_DIFFER && c.result == MG_VERIFY_EQUAL)
 			ereport(LOG,
-					(errmsg("mgrepl: verification of table \"%s.%s\": a difference at seqno %llu "
-							"was not confirmed", piece->name.schema, piece->name.table,
+					(errmsg("mgrepl: verification of %s: a difference at seqno %llu "
+							"was not confirmed", mgrepl_verify_describe(&piece->name),
 							(unsigned long long) before.seqno)));
 		if (c.result == MG_VERIFY_EQUAL || (c.result == before.result && c.nodes == before.nodes))
 			return c;
@@ -355,6 +359,7 @@ announce(const MgVerifyName *name, const Comparison *worst)
 	mg_buf_put_u8(message, view.id == pass.view.id && pass.fewest == (uint32) view.n);
 	mg_buf_put_u64(message, worst->seqno);
 	mg_buf_put_text(message, names);
+	mgrepl_verify_put_database(message, name);
 	(void) broadcast(message);
 }
 
@@ -372,6 +377,12 @@ note_evidence(const MgVerifyPiece *piece, const Comparison *c)
 	for (int i = 0; i < pass.n_nodes; i++)
 		if ((c->nodes >> i & 1) != 0)
 			pass.nodes[i].evidence = *piece;
+}
+
+static bool
+is_dropped(const MgVerifyName *name)
+{
+	return name->database != 0 && !OidIsValid(mgrepl_database_oid_of(name->database));
 }
 
 static void
@@ -394,7 +405,7 @@ verify_table(const MgVerifyName *name)
 
 		/* A table can grow faster than it is read. */
 		c = pass.rows > rows_max ? not_compared : compare_piece(&piece, &c, &elapsed_us);
-		if (!pass_continues())
+		if (!pass_continues() || is_dropped(name))
 			return;
 		if (piece.after.len == 0)
 			rows_max = pass.rows + c.capacity;
@@ -465,22 +476,97 @@ choose_leaver(void)
 }
 
 static MemoryContext pass_context;
+static MemoryContext database_context;
+
+/* Lists an MgVerifyName without a table for each replicated database. */
+static void
+list_databases(void *arg)
+{
+	List	   *others = mgrepl_database_list();
+	List	  **names = arg;
+	ListCell   *cell;
+
+	MemoryContextSwitchTo(pass_context);
+	*names = list_make1(palloc0(sizeof(MgVerifyName)));
+	foreach(cell, others)
+	{
+		const MgDatabase *database = lfirst(cell);
+		const char *text = get_database_name(database->oid);
+		MgVerifyName *name = palloc0(sizeof(MgVerifyName));
+
+		name->database = database->number;
+		strlcpy(name->database_name, text != NULL ? text : "", NAMEDATALEN);
+		*names = lappend(*names, name);
+	}
+}
+
+typedef struct Listing
+{
+	uint32		database;
+	List	   *tables;
+} Listing;
 
 static void
 list_tables(void *arg)
 {
-	MemoryContextSwitchTo(pass_context);
-	*(List **) arg = mgrepl_verify_tables(NULL);
+	Listing    *listing = arg;
+
+	MemoryContextSwitchTo(database_context);
+	listing->tables = listing->database == 0 ? mgrepl_verify_tables(NULL) :
+		mgrepl_verify_visit_tables(mgrepl_database_oid_of(listing->database));
+}
+
+/* A random start lets passes that are often interrupted reach every table. */
+static int
+random_start(void)
+{
+	return (int) (pg_prng_uint32(&pg_global_prng_state) >> 2);
+}
+
+static bool
+has_more_to_do(const MgVerifyName *name)
+{
+	return pass_continues() && pass.fewest >= 2 && !is_dropped(name);
+}
+
+/* A database whose tables cannot be listed is reported, and does not stop the pass. */
+static void
+verify_database(const MgVerifyName *database)
+{
+	Listing		listing = {.database = database->database};
+	int			first = random_start();
+	int			tries = 0;
+
+	if (has_more_to_do(database))
+		verify_table(database);
+	while (has_more_to_do(database) && !mgrepl_verify_try(list_tables, &listing))
+	{
+		if (++tries == ROUNDS_MAX)
+		{
+			announce(database, &not_compared);
+			break;
+		}
+		wait_for(never, RETRY_US << tries);
+	}
+	pass.cost_us += database->database != 0 ? VISIT_COST_US : 0;
+	for (int i = 0; i < list_length(listing.tables) && has_more_to_do(database); i++)
+	{
+		MgVerifyName *name = list_nth(listing.tables, (first + i) % list_length(listing.tables));
+
+		name->database = database->database;
+		strlcpy(name->database_name, database->database_name, NAMEDATALEN);
+		verify_table(name);
+	}
+	MemoryContextReset(database_context);
 }
 
 static void
 run_pass(void)
 {
-	static const MgVerifyName list_of_tables;
-	List	   *tables = NIL;
+	List	   *databases = NIL;
 	mg_buf	   *message = mgrepl_verify_message(MG_VERIFY_BEGIN);
 	uint64		requests = pg_atomic_read_u64(&mgrepl_verify_shared->requested);
-	uint32		first = pg_prng_uint32(&pg_global_prng_state) >> 1;
+	int			first = random_start();
 	uint32		leaver;
 
 	memset(&pass, 0, sizeof(pass));
@@ -493,12 +579,9 @@ run_pass(void)
 	if (pass.id == 0)
 		return;
 	state->serves = requests;
-	pass.failed |= !mgrepl_verify_try(list_tables, &tables);
-
-	/* A random start lets passes that are often interrupted reach every table. */
-	verify_table(&list_of_tables);
-	for (int i = 0; i < list_length(tables) && pass_continues() && pass.fewest >= 2; i++)
-		verify_table(list_nth(tables, (int) ((first + i) % list_length(tables))));
+	pass.failed |= !mgrepl_verify_try(list_databases, &databases);
+	for (int i = 0; i < list_length(databases); i++)
+		verify_database(list_nth(databases, (first + i) % list_length(databases)));
 	MemoryContextReset(pass_context);
 	leaver = pass_continues() ? choose_leaver() : 0;
 	if (state->pass != pass.id)
@@ -569,9 +652,11 @@ mgrepl_verifier_main(Datum arg)
 
 	/* This process holds a snapshot while it waits. */
 	SetConfigOption("mgrepl.commit_timeout", "5s", PGC_SUSET, PGC_S_OVERRIDE);
-	SetConfigOption("lock_timeout", "10ms", PGC_SUSET, PGC_S_OVERRIDE);
+	SetConfigOption("lock_timeout", MG_VERIFY_LOCK_TIMEOUT, PGC_SUSET, PGC_S_OVERRIDE);
 
 	pass_context = AllocSetContextCreate(TopMemoryContext, "mgrepl verify", ALLOCSET_DEFAULT_SIZES);
+	database_context = AllocSetContextCreate(TopMemoryContext, "mgrepl verify database",
+											 ALLOCSET_DEFAULT_SIZES);
 	state->heard_us = mgrepl_now_us();
 	for (;;)
 	{

@@ -2,7 +2,7 @@
  * bgworkers/verify_member.c - see verify_member.h.
  *
  * Between PIECE and TAKE this process is armed: it keeps a transaction open, with a snapshot but
- * without locks (pg/commit/verify_shared.h).
+ * without locks (pg/commit/verify_shared.h).  For another database, a visitor holds the snapshot.
  *
  * Hashing reads the current catalogs, not those of the snapshot.  Some DDL changes a hash without
  * locking the table, such as renaming an enum label.  So a result is void if any statement has
@@ -23,11 +23,13 @@
 #include "utils/timestamp.h"
 
 #include "bgworkers/verify_member.h"
+#include "bgworkers/verify_visit.h"
 #include "bgworkers/worker.h"
 #include "core/wire.h"
 #include "host/os/statefile.h"
 #include "pg/admin/verify_report.h"
 #include "pg/catalog/local_objects.h"
+#include "pg/node/database_map.h"
 #include "pg/node/order.h"
 #include "pg/sst/rebuild.h"
 #include "pg/submit/message.h"
@@ -52,6 +54,8 @@ static struct
 	int64		until_us;		/* 0: not armed */
 	uint64		committed;		/* seqno before the transaction started */
 	Oid			storage;
+	MgVisit    *visit;			/* for another database; NULL if that has failed */
+	bool		lacks_database;
 }			armed;
 
 /*
@@ -105,6 +109,7 @@ end_transaction(void)
 {
 	pg_atomic_write_u64(&mgrepl_verify_shared->armed, 0);
 	armed.until_us = 0;
+	armed.visit = NULL;
 	AbortCurrentTransaction();
 	MemoryContextSwitchTo(TopMemoryContext);
 }
@@ -119,8 +124,8 @@ log_error(void)
 	FlushErrorState();
 	if (category == ERRCODE_INTERNAL_ERROR && error->sqlerrcode != ERRCODE_INTERNAL_ERROR)
 		ereport(WARNING,
-				(errmsg("mgrepl: could not verify table \"%s.%s\": %s", state->piece.name.schema,
-						state->piece.name.table, error->message)));
+				(errmsg("mgrepl: could not verify %s: %s",
+						mgrepl_verify_describe(&state->piece.name), error->message)));
 	else
 		ereport(DEBUG1, (errmsg("mgrepl: verification was interrupted: %s", error->message)));
 	FreeErrorData(error);
@@ -281,9 +286,8 @@ ask_to_leave(uint64 view_id)
 	MgVerifyShared *v = mgrepl_verify_shared;
 
 	snprintf(v->leave_reason, sizeof(v->leave_reason),
-			 "verification found that the rows of table \"%s.%s\" differ from the majority's "
-			 "at seqno %llu", state->piece.name.schema, state->piece.name.table,
-			 (unsigned long long) state->taken_at);
+			 "verification found that the rows of %s differ from the majority's at seqno %llu",
+			 mgrepl_verify_describe(&state->piece.name), (unsigned long long) state->taken_at);
 	pg_write_barrier();
 	pg_atomic_write_u64(&v->leave_in_view, view_id);
 	mgrepl_wake(*(volatile int *) &mgrepl_shared->provider_procno);
@@ -317,14 +321,33 @@ note_earlier_writes(void)
 }
 
 static void
-arm(void *arg)
+arm_here(void)
 {
-	MgVerifyShared *v = mgrepl_verify_shared;
-
 	PushActiveSnapshot(GetTransactionSnapshot());
 	if (state->piece.after.len == 0)
 		note_earlier_writes();
 	armed.storage = mgrepl_verify_storage(&state->piece);
+}
+
+static void
+arm_visitor(void)
+{
+	Oid			database = mgrepl_database_oid_of(state->piece.name.database);
+
+	armed.lacks_database = !OidIsValid(database);
+	if (!armed.lacks_database)
+		armed.visit = mgrepl_verify_visit_arm(database, &state->piece);
+}
+
+static void
+arm(void *arg)
+{
+	MgVerifyShared *v = mgrepl_verify_shared;
+
+	if (state->piece.name.database == 0)
+		arm_here();
+	else
+		arm_visitor();
 	armed.until_us = mgrepl_now_us() + ARMED_MAX_US;
 	pg_atomic_write_u64(&v->taken, 0);
 	pg_memory_barrier();
@@ -363,14 +386,15 @@ static void
 hash_piece(void *arg)
 {
 	MgVerifyHashes *result = arg;
-	Snapshot	snapshot;
 
 	pg_read_barrier();
-	snapshot = RestoreSnapshot((char *) mgrepl_verify_shared->snapshot);
-	if (TransactionIdPrecedes(snapshot->xmin, TransactionXmin))
-		return;
-	PushActiveSnapshot(snapshot);
-	mgrepl_verify_hash_piece(&state->piece, armed.storage, GetActiveSnapshot(), result);
+	if (state->piece.name.database == 0)
+		mgrepl_verify_hash_piece(&state->piece, armed.storage,
+								 (char *) mgrepl_verify_shared->snapshot, result);
+	else if (armed.visit != NULL)
+		mgrepl_verify_visit_hash(armed.visit, result);
+	else if (armed.lacks_database)
+		result->status = MG_VERIFY_HASHED;	/* as for a missing table */
 	pg_memory_barrier();
 	if (pg_atomic_read_u64(&mgrepl_shared->statement_at) > armed.committed)
 		result->status = MG_VERIFY_BUSY;
@@ -447,11 +471,13 @@ on_table(mg_reader *reader)
 	finding.everywhere = mg_read_u8(reader) != 0;
 	finding.seqno = mg_read_u64(reader);
 	mg_read_text(reader, finding.nodes, sizeof(finding.nodes));
+	mgrepl_verify_read_database(reader, &finding.name);
 	if (!mg_reader_done(reader) || finding.result >= MG_VERIFY_RESULT_COUNT)
 		return;
 	mgrepl_verify_report_table(&finding);
 	end_transaction();
-	if (finding.result == MG_VERIFY_EQUAL && finding.everywhere && finding.name.table[0] != '\0')
+	if (finding.result == MG_VERIFY_EQUAL && finding.everywhere && finding.name.table[0] != '\0' &&
+		finding.name.database == 0)
 		(void) mgrepl_verify_try(forget_earlier_writes, &finding.name);
 }
 

@@ -130,7 +130,7 @@ BEGIN
     IF EXISTS (SELECT FROM pg_class WHERE oid = relation AND relpersistence <> 'p') THEN
         RAISE 'table % is unlogged, so its rows are not replicated', relation;
     END IF;
-    IF EXISTS (SELECT FROM pg_trigger WHERE tgrelid = relation AND tgenabled IN ('A', 'R') AND tgfoid <> 'mgrepl.capture_row()'::regprocedure
+    IF EXISTS (SELECT FROM pg_trigger WHERE tgrelid = relation AND tgenabled IN ('A', 'R') AND NOT (tgisinternal AND starts_with(tgname, '00_mgrepl_capture'))
             AND tgfoid IS DISTINCT FROM to_regprocedure('mgrepl_admission.refuse()'))
         OR EXISTS (SELECT FROM pg_rewrite WHERE ev_class = relation AND ev_enabled IN ('A', 'R')) THEN
         RAISE 'table % has triggers or rules enabled as ALWAYS or REPLICA, which a repair would fire', relation;

@@ -222,16 +222,16 @@ BEGIN
 END
 $$;
 
-CREATE FUNCTION mgrepl.activity_rows(
-    OUT pid integer, OUT kind text, OUT stage text, OUT seqno bigint, OUT since timestamptz, OUT waits_for text)
+CREATE FUNCTION mgrepl.activity_list(
+    OUT pid integer, OUT kind text, OUT stage text, OUT seqno bigint, OUT since timestamptz, OUT waits_for text, OUT database text)
 RETURNS SETOF record
 LANGUAGE C VOLATILE PARALLEL RESTRICTED
 AS 'MODULE_PATHNAME', 'mgrepl_activity_rows';
-COMMENT ON FUNCTION mgrepl.activity_rows() IS
+COMMENT ON FUNCTION mgrepl.activity_list() IS
 'internal: rows of the view mgrepl.activity';
 
 CREATE VIEW mgrepl.activity AS
-    SELECT a.pid, a.kind, a.stage, a.seqno, a.since, a.waits_for FROM mgrepl.activity_rows() AS a;
+    SELECT a.pid, a.kind, a.stage, a.seqno, a.since, a.waits_for, a.database FROM mgrepl.activity_list() AS a;
 COMMENT ON VIEW mgrepl.activity IS
 'processes of this node that are committing, applying or waiting to write, and what they wait for; see also pg_stat_activity';
 COMMENT ON COLUMN mgrepl.activity.pid IS 'process ID, as in pg_stat_activity';
@@ -240,6 +240,7 @@ COMMENT ON COLUMN mgrepl.activity.stage IS 'current stage';
 COMMENT ON COLUMN mgrepl.activity.seqno IS 'seqno of its writeset; null if it is not ordered yet';
 COMMENT ON COLUMN mgrepl.activity.since IS 'start time of this stage; null if unknown';
 COMMENT ON COLUMN mgrepl.activity.waits_for IS 'what the process waits for; null if it is not waiting';
+COMMENT ON COLUMN mgrepl.activity.database IS 'database that the process is connected to';
 
 -- Giving data to a joiner, and backups ---------------------------------------
 
@@ -765,7 +766,7 @@ COMMENT ON FUNCTION mgrepl.large_objects_hash() IS
 -- hashes, one for the content of large objects, and with "positions" one for
 -- how far the numbers of sequences are handed out.  A node may be taking more at any
 -- time: compare these when nobody draws.
-CREATE FUNCTION mgrepl.database_hash(positions boolean DEFAULT false) RETURNS TABLE (table_name text, hash text)
+CREATE FUNCTION mgrepl.own_database_hash(positions boolean) RETURNS TABLE (table_name text, hash text)
 LANGUAGE sql STABLE PARALLEL UNSAFE
 SET search_path = pg_catalog, pg_temp
 SET standard_conforming_strings = on
@@ -787,8 +788,57 @@ AS $$
     FROM pg_class c JOIN pg_namespace n ON n.oid = c.relnamespace
     WHERE c.relkind = 'S' AND c.relpersistence = 'p' AND n.nspname <> 'mgrepl' AND left(n.nspname, 3) <> 'pg_' HAVING positions
 $$;
+COMMENT ON FUNCTION mgrepl.own_database_hash(boolean) IS
+'internal: the rows of mgrepl.database_hash() for the current database';
+
+-- The other replicated databases have no extension, so a session that compares one of them creates
+-- its own copies of these functions.  Only a superuser can create those for a repair.
+CREATE FUNCTION mgrepl.temporary_functions(for_repair boolean) RETURNS text
+LANGUAGE sql STABLE STRICT PARALLEL SAFE
+SET search_path = pg_catalog, pg_temp
+SET standard_conforming_strings = on
+SET quote_all_identifiers = off
+AS $$
+    SELECT string_agg(regexp_replace(pg_get_functiondef(p.oid), 'mgrepl\.(\w+\()', 'pg_temp.\1', 'g'), ';' ORDER BY f.place)
+    FROM unnest('{path_of,table_hash,acl_text,definitions,large_objects_hash,own_database_hash,check_source,check_rows,check_difference}'::name[]
+            || CASE WHEN for_repair THEN '{run_as_owner,repair_read,repair_remove,repair_add,repair_end}'::name[] END)
+        WITH ORDINALITY AS f (name, place)
+    JOIN pg_proc p ON p.proname = f.name AND p.pronamespace = 'mgrepl'::regnamespace
+    JOIN pg_depend d ON d.classid = 'pg_proc'::regclass AND d.objid = p.oid AND d.deptype = 'e'
+    JOIN pg_extension e ON e.oid = d.refobjid AND e.extname = 'mgrepl'
+$$;
+COMMENT ON FUNCTION mgrepl.temporary_functions(boolean) IS
+'internal: statements that create temporary copies of the functions that compare nodes';
+
+CREATE FUNCTION mgrepl.other_databases(OUT oid oid, OUT name text) RETURNS SETOF record
+LANGUAGE C STABLE PARALLEL UNSAFE ROWS 10
+AS 'MODULE_PATHNAME', 'mgrepl_other_databases';
+COMMENT ON FUNCTION mgrepl.other_databases() IS
+'internal: the replicated databases other than the main one';
+
+-- No REVOKE: it checks the caller's privileges itself.
+CREATE FUNCTION mgrepl.other_database_hash(database oid, positions boolean) RETURNS TABLE (table_name text, hash text)
+LANGUAGE C STABLE STRICT PARALLEL UNSAFE ROWS 100
+SET search_path = pg_catalog, pg_temp
+AS 'MODULE_PATHNAME', 'mgrepl_other_database_hash';
+COMMENT ON FUNCTION mgrepl.other_database_hash(oid, boolean) IS
+'internal: the rows of mgrepl.database_hash() for another replicated database';
+
+-- The rows of the main database come first.  Each other database is read with a snapshot of its own.
+CREATE FUNCTION mgrepl.database_hash(positions boolean DEFAULT false) RETURNS TABLE (table_name text, hash text)
+LANGUAGE sql STABLE PARALLEL UNSAFE
+SET search_path = pg_catalog, pg_temp
+SET standard_conforming_strings = on
+SET quote_all_identifiers = off
+AS $$
+    SELECT h.table_name, h.hash FROM mgrepl.own_database_hash(positions) h
+    UNION ALL
+    (SELECT h.table_name || ' in ' || quote_ident(d.name), h.hash
+    FROM mgrepl.other_databases() d, mgrepl.other_database_hash(d.oid, coalesce(positions, false)) WITH ORDINALITY h
+    ORDER BY d.name COLLATE "C", h.ordinality)
+$$;
 COMMENT ON FUNCTION mgrepl.database_hash(boolean) IS
-'hashes of every replicated table and materialized view, of the definitions by class, of large objects, and optionally of sequence positions; equal on consistent nodes';
+'for all replicated databases, hashes of every replicated table and materialized view, of the definitions by class, of large objects, and optionally of sequence positions; equal on consistent nodes';
 
 -- Rights --------------------------------------------------------------------
 
@@ -807,8 +857,8 @@ GRANT EXECUTE ON FUNCTION mgrepl.bootstrap(boolean), mgrepl.join(text), mgrepl.l
 -- Everybody may know where the cluster is and how it is; what sessions do is for those who watch over the server.
 GRANT USAGE ON SCHEMA mgrepl TO PUBLIC;
 GRANT SELECT ON mgrepl.status, mgrepl.members, mgrepl.transfer_progress TO PUBLIC;
-REVOKE ALL ON FUNCTION mgrepl.activity_rows() FROM PUBLIC;
-GRANT EXECUTE ON FUNCTION mgrepl.activity_rows() TO pg_monitor, mgrepl_admin;
+REVOKE ALL ON FUNCTION mgrepl.activity_list() FROM PUBLIC;
+GRANT EXECUTE ON FUNCTION mgrepl.activity_list() TO pg_monitor, mgrepl_admin;
 GRANT SELECT ON mgrepl.stat_node, mgrepl.stat_members, mgrepl.stat_commit, mgrepl.stat_apply, mgrepl.activity TO pg_monitor, mgrepl_admin;
 
 -- Tables that are here already are captured from now on.

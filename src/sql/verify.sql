@@ -8,17 +8,19 @@ REVOKE ALL ON FUNCTION mgrepl.verify(boolean) FROM PUBLIC;
 COMMENT ON FUNCTION mgrepl.verify(boolean) IS
 'compares the tables of all members now, at full speed; see mgrepl.verify_findings for the result';
 
-CREATE FUNCTION mgrepl.verify_finding_rows(
-    OUT table_name text, OUT result text, OUT nodes text, OUT seqno bigint, OUT found_at timestamptz)
+CREATE FUNCTION mgrepl.verify_finding_list(
+    OUT table_name text, OUT result text, OUT nodes text, OUT seqno bigint, OUT found_at timestamptz,
+    OUT database text)
 RETURNS SETOF record
 LANGUAGE C VOLATILE PARALLEL RESTRICTED
 AS 'MODULE_PATHNAME', 'mgrepl_verify_finding_rows';
-REVOKE ALL ON FUNCTION mgrepl.verify_finding_rows() FROM PUBLIC;
-COMMENT ON FUNCTION mgrepl.verify_finding_rows() IS
+REVOKE ALL ON FUNCTION mgrepl.verify_finding_list() FROM PUBLIC;
+COMMENT ON FUNCTION mgrepl.verify_finding_list() IS
 'internal: rows of the view mgrepl.verify_findings';
 
 CREATE VIEW mgrepl.verify_findings AS
-    SELECT f.table_name, f.result, f.nodes, f.seqno, f.found_at FROM mgrepl.verify_finding_rows() AS f;
+    SELECT f.table_name, f.result, f.nodes, f.seqno, f.found_at, f.database
+    FROM mgrepl.verify_finding_list() AS f;
 COMMENT ON VIEW mgrepl.verify_findings IS
 'tables that verification found to differ between members, or could not compare';
 COMMENT ON COLUMN mgrepl.verify_findings.table_name IS 'qualified name of the table; null for the list of tables';
@@ -26,6 +28,7 @@ COMMENT ON COLUMN mgrepl.verify_findings.result IS 'rows differ, rows may differ
 COMMENT ON COLUMN mgrepl.verify_findings.nodes IS 'members that differ from the majority; all members if there is no majority';
 COMMENT ON COLUMN mgrepl.verify_findings.seqno IS 'seqno at which the difference was confirmed';
 COMMENT ON COLUMN mgrepl.verify_findings.found_at IS 'time of the finding';
+COMMENT ON COLUMN mgrepl.verify_findings.database IS 'database of the table';
 
 CREATE FUNCTION mgrepl.verify_total_rows(
     OUT passes bigint, OUT running_since timestamptz, OUT finished_at timestamptz,
@@ -49,5 +52,5 @@ COMMENT ON COLUMN mgrepl.stat_verify.tables IS 'tables that the pass compared co
 COMMENT ON COLUMN mgrepl.stat_verify.rows IS 'rows that the pass compared';
 
 GRANT EXECUTE ON FUNCTION mgrepl.verify(boolean) TO mgrepl_admin;
-GRANT EXECUTE ON FUNCTION mgrepl.verify_finding_rows(), mgrepl.verify_total_rows() TO pg_monitor, mgrepl_admin;
+GRANT EXECUTE ON FUNCTION mgrepl.verify_finding_list(), mgrepl.verify_total_rows() TO pg_monitor, mgrepl_admin;
 GRANT SELECT ON mgrepl.verify_findings, mgrepl.stat_verify TO pg_monitor, mgrepl_admin;

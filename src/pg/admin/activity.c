@@ -20,12 +20,14 @@
 #include "pg/node/order.h"
 #include "pg/node/shmem.h"
 #include "pg/node/slot.h"
+#include "pg/util/recode.h"
 
 PG_FUNCTION_INFO_V1(mgrepl_activity_rows);
 
 typedef struct Activity
 {
 	int			pid;
+	Oid			database;
 	const char *kind;
 	const char *stage;
 	uint64		seqno;			/* 0: it has none yet */
@@ -36,8 +38,9 @@ typedef struct Activity
 static void
 put_activity(ReturnSetInfo *rsinfo, const Activity *a)
 {
-	Datum		values[6];
-	bool		nulls[6] = {false, false, false, a->seqno == 0, a->since_us == 0, a->waits_for == NULL};
+	const char *database = mgrepl_recode_database_name(a->database);
+	Datum		values[7];
+	bool		nulls[7] = {false, false, false, a->seqno == 0, a->since_us == 0, a->waits_for == NULL, database == NULL};
 	instr_time	now;
 
 	INSTR_TIME_SET_CURRENT(now);
@@ -47,6 +50,7 @@ put_activity(ReturnSetInfo *rsinfo, const Activity *a)
 	values[3] = Int64GetDatum((int64) a->seqno);
 	values[4] = TimestampTzGetDatum(GetCurrentTimestamp() - ((int64) INSTR_TIME_GET_MICROSEC(now) - a->since_us));
 	values[5] = a->waits_for ? CStringGetTextDatum(a->waits_for) : (Datum) 0;
+	values[6] = database ? CStringGetTextDatum(database) : (Datum) 0;
 	tuplestore_putvalues(rsinfo->setResult, rsinfo->setDesc, values, nulls);
 }
 
@@ -104,7 +108,7 @@ session_activity(uint32 i, Activity *a)
 	uint64		behind = pg_atomic_read_u64(&slot->waits_reserved);
 	uint64		until = pg_atomic_read_u64(&slot->waits_until);
 
-	*a = (Activity) {.pid = mgrepl_proc((int) i)->pid,.kind = "session"};
+	*a = (Activity) {.pid = mgrepl_proc((int) i)->pid,.database = mgrepl_proc((int) i)->databaseId,.kind = "session"};
 	if (a->pid == 0)
 		return false;
 	if (behind != 0)
@@ -159,6 +163,7 @@ applier_activity(int i, Activity *a)
 	*a = (Activity) {.pid = pid,.kind = "applier",.stage = "applying",.seqno = worker.busy};
 	if (pid == 0 || worker.busy == 0)
 		return false;
+	a->database = mgrepl_proc(worker.id)->databaseId;
 	if (mgrepl_proc(worker.id)->waitStatus == PROC_WAIT_STATUS_WAITING)
 		a->waits_for = psprintf("a lock: see pg_blocking_pids(%d)", pid);
 	else if (worker.waits_for != 0)

@@ -3,6 +3,9 @@
  *
  * Keys follow the rules of PostgreSQL's own error details, and statements those of
  * pg_stat_activity.  Privileges are checked when the view is read.
+ *
+ * The catalogs of other databases are out of reach.  Their rows have no OID and no key, and the
+ * stored name of the table is treated like a statement.
  */
 #include "postgres.h"
 
@@ -26,6 +29,9 @@
 #include "pg/conflict/conflict_log.h"
 #include "pg/node/error.h"
 #include "pg/util/compat.h"
+#include "pg/util/recode.h"
+
+#define HIDDEN	"<insufficient privilege>"
 
 PG_FUNCTION_INFO_V1(mgrepl_conflict_rows);
 PG_FUNCTION_INFO_V1(mgrepl_conflict_count_rows);
@@ -33,7 +39,7 @@ PG_FUNCTION_INFO_V1(mgrepl_conflict_count_rows);
 enum
 {
 	COL_AT, COL_KIND, COL_RELID, COL_TABLE, COL_KEY, COL_WINNER, COL_SEQNO, COL_PID, COL_ROLE,
-	COL_APPLICATION, COL_STATEMENT, COL_COUNT
+	COL_APPLICATION, COL_STATEMENT, COL_DATABASE, COL_COUNT
 };
 
 typedef struct Key
@@ -151,11 +157,15 @@ set_text(Datum *values, bool *nulls, int column, const char *text)
 }
 
 static const char *
-table_name(Oid relid, const char *stored)
+table_name(Oid database, Oid relid, const char *stored, bool visible)
 {
-	char	   *name = get_rel_name(relid);
-	char	   *schema = get_namespace_name(get_rel_namespace(relid));
+	char	   *name;
+	char	   *schema;
 
+	if (database != MyDatabaseId)
+		return visible ? mgrepl_recode(stored, database) : HIDDEN;
+	name = get_rel_name(relid);
+	schema = get_namespace_name(get_rel_namespace(relid));
 	return name != NULL && schema != NULL ? quote_qualified_identifier(schema, name) : stored;
 }
 
@@ -175,13 +185,15 @@ mgrepl_conflict_rows(PG_FUNCTION_ARGS)
 		bool		nulls[COL_COUNT] = {0};
 		bool		visible = has_privs_of_role(GetUserId(), ROLE_PG_READ_ALL_STATS) ||
 			has_privs_of_role(GetUserId(), entry->role);
+		bool		is_here = entry->database == MyDatabaseId;
 
 		values[COL_AT] = TimestampTzGetDatum(entry->at);
 		set_text(values, nulls, COL_KIND, entry->at_certification ? "certification" : "abort");
 		values[COL_RELID] = ObjectIdGetDatum(entry->subject.relid);
-		nulls[COL_RELID] = !OidIsValid(entry->subject.relid);
-		set_text(values, nulls, COL_TABLE, table_name(entry->subject.relid, entry->subject.name));
-		set_text(values, nulls, COL_KEY, key_text(&entry->subject));
+		nulls[COL_RELID] = !is_here || !OidIsValid(entry->subject.relid);
+		set_text(values, nulls, COL_TABLE,
+				 table_name(entry->database, entry->subject.relid, entry->subject.name, visible));
+		set_text(values, nulls, COL_KEY, is_here ? key_text(&entry->subject) : NULL);
 		set_text(values, nulls, COL_WINNER, entry->winner);
 		values[COL_SEQNO] = Int64GetDatum((int64) entry->seqno);
 		nulls[COL_SEQNO] = entry->seqno == 0;
@@ -189,7 +201,8 @@ mgrepl_conflict_rows(PG_FUNCTION_ARGS)
 		set_text(values, nulls, COL_ROLE, GetUserNameFromId(entry->role, true));
 		set_text(values, nulls, COL_APPLICATION, entry->application);
 		set_text(values, nulls, COL_STATEMENT,
-				 visible ? entry->statement : "<insufficient privilege>");
+				 visible ? mgrepl_recode(entry->statement, entry->database) : HIDDEN);
+		set_text(values, nulls, COL_DATABASE, mgrepl_recode_database_name(entry->database));
 		tuplestore_putvalues(result->setResult, result->setDesc, values, nulls);
 	}
 	return (Datum) 0;
@@ -200,6 +213,7 @@ mgrepl_conflict_count_rows(PG_FUNCTION_ARGS)
 {
 	const ReturnSetInfo *result = (ReturnSetInfo *) fcinfo->resultinfo;
 	MgConflictCount *all = palloc(MGREPL_CONFLICT_TABLES_MAX * sizeof(MgConflictCount));
+	bool		visible = has_privs_of_role(GetUserId(), ROLE_PG_READ_ALL_STATS);
 	int			n;
 
 	mgrepl_require_loaded();
@@ -209,11 +223,14 @@ mgrepl_conflict_count_rows(PG_FUNCTION_ARGS)
 	{
 		Datum		values[] = {
 			ObjectIdGetDatum(count->relid), 0, Int64GetDatum((int64) count->cert_failures),
-			Int64GetDatum((int64) count->bf_aborts), TimestampTzGetDatum(count->last_at)
+			Int64GetDatum((int64) count->bf_aborts), TimestampTzGetDatum(count->last_at), 0
 		};
-		bool		nulls[lengthof(values)] = {!OidIsValid(count->relid)};
+		bool		nulls[lengthof(values)] = {
+			count->database != MyDatabaseId || !OidIsValid(count->relid)
+		};
 
-		set_text(values, nulls, 1, table_name(count->relid, count->name));
+		set_text(values, nulls, 1, table_name(count->database, count->relid, count->name, visible));
+		set_text(values, nulls, 5, mgrepl_recode_database_name(count->database));
 		tuplestore_putvalues(result->setResult, result->setDesc, values, nulls);
 	}
 	return (Datum) 0;

@@ -5,6 +5,7 @@
 
 #include "fmgr.h"
 #include "funcapi.h"
+#include "miscadmin.h"
 #include "catalog/pg_class.h"
 #include "access/heapam.h"
 #include "access/table.h"
@@ -14,16 +15,18 @@
 #include "utils/builtins.h"
 #include "utils/hsearch.h"
 
+#include "pg/node/database_map.h"
 #include "pg/node/error.h"
 #include "pg/node/shmem.h"
 #include "pg/submit/lock_request.h"
 #include "pg/util/compat.h"
+#include "pg/util/recode.h"
 #include "pg/writeset/key_hash.h"
 
 enum
 {
 	COLUMN_NODE, COLUMN_PID, COLUMN_LOCKTYPE, COLUMN_RELATION, COLUMN_KEY, COLUMN_KEY2,
-	COLUMN_MODE, COLUMN_GRANTED, COLUMN_COUNT
+	COLUMN_MODE, COLUMN_GRANTED, COLUMN_DATABASE, COLUMN_COUNT
 };
 
 typedef struct TableName
@@ -87,12 +90,23 @@ mode_name(const mg_lock_op *lock)
 	return lock->mode == MG_LOCK_SHARE_ROW_EXCLUSIVE ? "For No Key Update" : "For Update";
 }
 
+static uint32
+database_of(const mg_lock_op *lock)
+{
+	return (uint32) (lock->value >> 32);
+}
+
 static void
 put_lock(const ReturnSetInfo *result, const mg_lock_op *lock, const TableName *table)
 {
 	Datum		values[COLUMN_COUNT] = {0};
 	bool		nulls[COLUMN_COUNT] = {0};
-	const char *node = node_name(lock->value);
+	const char *node = node_name((uint32) lock->value);
+	uint32		number = database_of(lock);
+	const char *database = mgrepl_recode_database_name(number == 0 ? MyDatabaseId :
+													   mgrepl_database_oid_of(number));
+	uint64		key = mg_lock_is_fenced(lock->kind) ? mgrepl_key_hash_in(number, lock->key) :
+		lock->key;
 	bool		is_pair = lock->kind == MG_LOCK_ADVISORY_PAIR;
 
 	nulls[COLUMN_NODE] = node == NULL;
@@ -104,11 +118,13 @@ put_lock(const ReturnSetInfo *result, const mg_lock_op *lock, const TableName *t
 	nulls[COLUMN_RELATION] = table == NULL;
 	values[COLUMN_RELATION] = ObjectIdGetDatum(table != NULL ? table->relid : InvalidOid);
 	nulls[COLUMN_KEY] = lock->kind == MG_LOCK_TABLE;
-	values[COLUMN_KEY] = Int64GetDatum(is_pair ? (int32) (lock->key >> 32) : (int64) lock->key);
+	values[COLUMN_KEY] = Int64GetDatum(is_pair ? (int32) (key >> 32) : (int64) key);
 	nulls[COLUMN_KEY2] = !is_pair;
-	values[COLUMN_KEY2] = Int32GetDatum((int32) lock->key);
+	values[COLUMN_KEY2] = Int32GetDatum((int32) key);
 	values[COLUMN_MODE] = CStringGetTextDatum(mode_name(lock));
 	values[COLUMN_GRANTED] = BoolGetDatum((lock->flags & MG_LOCK_GRANTED) != 0);
+	nulls[COLUMN_DATABASE] = database == NULL;
+	values[COLUMN_DATABASE] = database != NULL ? CStringGetTextDatum(database) : 0;
 	tuplestore_putvalues(result->setResult, result->setDesc, values, nulls);
 }
 
@@ -124,12 +140,12 @@ mgrepl_lock_rows(PG_FUNCTION_ARGS)
 
 	mgrepl_require_loaded();
 	InitMaterializedSRF(fcinfo, 0);
-	if (RecoveryInProgress() || !mgrepl_in_database() || !mgrepl_clustered())
+	if (RecoveryInProgress() || !mgrepl_in_main_database() || !mgrepl_clustered())
 		return (Datum) 0;
 	locks = mgrepl_lock_list(&n, &omitted);
 	for (const mg_lock_op *lock = locks; lock < locks + n; lock++)
 	{
-		bool		has_table = !mg_lock_is_fenced(lock->kind);
+		bool		has_table = !mg_lock_is_fenced(lock->kind) && database_of(lock) == 0;
 
 		if (has_table && tables == NULL)
 			tables = hash_tables();

@@ -112,11 +112,13 @@ mgrepl_verify_storage(const MgVerifyPiece *piece)
 }
 
 static void
-hash_table_list(Snapshot snapshot, MgVerifyHashes *result)
+hash_table_list(uint32 database, Snapshot snapshot, MgVerifyHashes *result)
 {
 	List	   *tables = mgrepl_verify_tables(snapshot);
 	ListCell   *cell;
 
+	/* A missing database has the shape 0, and must differ from an empty one. */
+	result->hashes[MG_HASH_SHAPE] = database;
 	foreach(cell, tables)
 	{
 		MgVerifyName *name = lfirst(cell);
@@ -307,6 +309,7 @@ blocks_another_process(const Source *scan)
 
 		if (lock != NULL && proc->waitLockMode == AccessExclusiveLock &&
 			lock->tag.locktag_type == LOCKTAG_RELATION &&
+			lock->tag.locktag_field1 == MyDatabaseId &&
 			(lock->tag.locktag_field2 == RelationGetRelid(scan->table) ||
 			 (scan->index != NULL && lock->tag.locktag_field2 == RelationGetRelid(scan->index))))
 			return true;
@@ -492,15 +495,20 @@ hash_table(Relation table, const MgVerifyPiece *piece, Snapshot snapshot, MgVeri
 }
 
 void
-mgrepl_verify_hash_piece(const MgVerifyPiece *piece, Oid storage, Snapshot snapshot,
+mgrepl_verify_hash_piece(const MgVerifyPiece *piece, Oid storage, char *serialized,
 						 MgVerifyHashes *result)
 {
+	Snapshot	snapshot = RestoreSnapshot(serialized);
 	Oid			relid;
 	Oid			current;
 
+	if (TransactionIdPrecedes(snapshot->xmin, TransactionXmin))
+		return;
+	PushActiveSnapshot(snapshot);
+	snapshot = GetActiveSnapshot();
 	if (piece->name.table[0] == '\0')
 	{
-		hash_table_list(snapshot, result);
+		hash_table_list(piece->name.database, snapshot, result);
 		return;
 	}
 	relid = find_table(&piece->name, &current);
@@ -515,6 +523,45 @@ mgrepl_verify_hash_piece(const MgVerifyPiece *piece, Oid storage, Snapshot snaps
 }
 
 /* ---- messages ---- */
+
+const char *
+mgrepl_verify_describe(const MgVerifyName *name)
+{
+	static char text[4 * NAMEDATALEN];
+	int			len = name->table[0] == '\0' ? snprintf(text, sizeof(text), "the list of tables") :
+		snprintf(text, sizeof(text), "table \"%s.%s\"", name->schema, name->table);
+
+	if (name->database == 0)
+		return text;
+	snprintf(text + len, sizeof(text) - len, " in database \"%s\"", name->database_name);
+
+	/* The other database can have another encoding. */
+	if (!pg_verifymbstr(text, (int) strlen(text), true))
+		for (char *c = text; *c != '\0'; c++)
+			if (IS_HIGHBIT_SET(*c))
+				*c = '?';
+	return text;
+}
+
+void
+mgrepl_verify_put_database(mg_buf *buf, const MgVerifyName *name)
+{
+	if (name->database == 0)
+		return;
+	mg_buf_put_u32(buf, name->database);
+	mg_buf_put_text(buf, name->database_name);
+}
+
+void
+mgrepl_verify_read_database(mg_reader *reader, MgVerifyName *name)
+{
+	name->database = 0;
+	name->database_name[0] = '\0';
+	if (mg_reader_left(reader) == 0)
+		return;
+	name->database = mg_read_u32(reader);
+	mg_read_text(reader, name->database_name, NAMEDATALEN);
+}
 
 static void
 put_key(mg_buf *buf, const MgVerifyKey *key)
@@ -543,6 +590,7 @@ mgrepl_verify_put_piece(mg_buf *buf, const MgVerifyPiece *piece)
 	mg_buf_put_u32(buf, piece->rows);
 	mg_buf_put_u64(buf, piece->shape);
 	put_key(buf, &piece->after);
+	mgrepl_verify_put_database(buf, &piece->name);
 }
 
 void
@@ -553,6 +601,7 @@ mgrepl_verify_read_piece(mg_reader *reader, MgVerifyPiece *piece)
 	piece->rows = mg_read_u32(reader);
 	piece->shape = mg_read_u64(reader);
 	read_key(reader, &piece->after);
+	mgrepl_verify_read_database(reader, &piece->name);
 }
 
 void

@@ -5,8 +5,8 @@
  * suitable index is one piece.  Rows are read without the planner and the executor, so no
  * expression, policy or rule is evaluated.
  *
- * The caller is the verifier, in a transaction that it aborts afterwards.  Hashing does not wait
- * for a lock on the table, and stops as soon as another process waits for its own.
+ * The caller is the verifier or its visitor, in a transaction that it aborts afterwards.  Hashing
+ * does not wait for a lock on the table, and stops as soon as another process waits for its own.
  */
 #ifndef MGREPL_ADMIN_VERIFY_PIECE_H
 #define MGREPL_ADMIN_VERIFY_PIECE_H
@@ -19,6 +19,7 @@
 #include "core/buf.h"
 #include "pg/commit/verify_shared.h"
 
+#define MG_VERIFY_LOCK_TIMEOUT		"10ms"	/* a snapshot is held meanwhile */
 #define MG_VERIFY_KEY_BYTES			1024	/* a piece does not end at a longer key */
 #define MG_VERIFY_PIECE_MS			2000	/* time limit for a piece by key */
 #define MG_VERIFY_WHOLE_MS			10000	/* time limit for a table without a key ... */
@@ -81,9 +82,19 @@ extern List *mgrepl_verify_tables(Snapshot snapshot);
  */
 extern Oid	mgrepl_verify_storage(const MgVerifyPiece *piece);
 
-/* Fills *result, which the caller has zeroed.  Can raise an error. */
-extern void mgrepl_verify_hash_piece(const MgVerifyPiece *piece, Oid storage, Snapshot snapshot,
+/*
+ * Fills *result, which the caller has zeroed.  The serialized snapshot must be newer than the
+ * transaction's first one.  Can raise an error.
+ */
+extern void mgrepl_verify_hash_piece(const MgVerifyPiece *piece, Oid storage, char *serialized,
 									 MgVerifyHashes *result);
+
+/* Names the table in a message of any database.  The result is valid until the next call. */
+extern const char *mgrepl_verify_describe(const MgVerifyName *name);
+
+/* The last part of a message.  It is empty for the main database, as in earlier releases. */
+extern void mgrepl_verify_put_database(mg_buf *buf, const MgVerifyName *name);
+extern void mgrepl_verify_read_database(mg_reader *reader, MgVerifyName *name);
 
 /* Message contents.  Reading marks the reader bad if the bytes are invalid. */
 extern void mgrepl_verify_put_piece(mg_buf *buf, const MgVerifyPiece *piece);

@@ -10,9 +10,12 @@
 #include "utils/timestamp.h"
 
 #include "core/wire.h"
+#include "pg/admin/verify_piece.h"
 #include "pg/admin/verify_report.h"
+#include "pg/node/database_map.h"
 #include "pg/node/error.h"
 #include "pg/node/shmem.h"
+#include "pg/util/recode.h"
 #include "pg/util/waits.h"
 #include "pg/writeset/ready.h"
 
@@ -30,11 +33,8 @@ static const char *const result_names[MG_VERIFY_RESULT_COUNT] = {
 static void
 log_change(const MgVerifyFinding *before, const MgVerifyFinding *now)
 {
-	const MgVerifyName *name = &now->name;
-	char		subject[2 * NAMEDATALEN + 16] = "the list of tables";
+	const char *subject = mgrepl_verify_describe(&now->name);
 
-	if (name->table[0] != '\0')
-		snprintf(subject, sizeof(subject), "table \"%s.%s\"", name->schema, name->table);
 	if (now->result == MG_VERIFY_EQUAL && before->result > MG_VERIFY_NOT_COMPARED)
 		ereport(LOG, (errmsg("mgrepl: verification of %s: no longer differs", subject)));
 	else if (now->result > MG_VERIFY_NOT_COMPARED &&
@@ -43,6 +43,15 @@ log_change(const MgVerifyFinding *before, const MgVerifyFinding *now)
 				(errmsg("mgrepl: verification of %s at seqno %llu: %s on %s", subject,
 						(unsigned long long) now->seqno, result_names[now->result], now->nodes),
 				 errhint("Run mgreplctl check for details.")));
+}
+
+/* Without its list of tables, a pass cannot tell which tables of a database are gone. */
+static void
+keep_findings_of(uint32 database, uint64 pass)
+{
+	for (int i = 0; i < MG_VERIFY_FINDINGS_MAX; i++)
+		if (mgrepl_verify_shared->findings[i].name.database == database)
+			mgrepl_verify_shared->findings[i].pass = pass;
 }
 
 void
@@ -57,6 +66,7 @@ mgrepl_verify_report_table(const MgVerifyFinding *finding)
 	for (int i = 0; i < MG_VERIFY_FINDINGS_MAX && before.result == MG_VERIFY_EQUAL; i++)
 	{
 		if (findings[i].result != MG_VERIFY_EQUAL &&
+			findings[i].name.database == finding->name.database &&
 			strcmp(findings[i].name.table, finding->name.table) == 0 &&
 			strcmp(findings[i].name.schema, finding->name.schema) == 0)
 		{
@@ -68,6 +78,8 @@ mgrepl_verify_report_table(const MgVerifyFinding *finding)
 	}
 
 	/* A known difference stays until the table has been compared again. */
+	if (finding->result == MG_VERIFY_NOT_COMPARED && finding->name.table[0] == '\0')
+		keep_findings_of(finding->name.database, finding->pass);
 	if (finding->result == MG_VERIFY_NOT_COMPARED && before.result > MG_VERIFY_NOT_COMPARED)
 	{
 		entry->pass = finding->pass;
@@ -197,6 +209,28 @@ mgrepl_verify(PG_FUNCTION_ARGS)
 	PG_RETURN_VOID();
 }
 
+/* The findings of a dropped database are hidden until the next pass removes them. */
+static void
+put_finding(ReturnSetInfo *set, const MgVerifyFinding *f)
+{
+	Oid			oid = f->name.database != 0 ? mgrepl_database_oid_of(f->name.database) :
+		MyDatabaseId;
+	const char *database = mgrepl_recode_database_name(oid);
+	const char *table = quote_qualified_identifier(f->name.schema, f->name.table);
+	Datum		values[] = {
+		CStringGetTextDatum(mgrepl_recode(table, oid)),
+		CStringGetTextDatum(result_names[f->result]), CStringGetTextDatum(f->nodes),
+		Int64GetDatum(f->seqno), TimestampTzGetDatum(f->found_at),
+		CStringGetTextDatum(database != NULL ? database : "")
+	};
+	bool		nulls[lengthof(values)] = {
+		f->name.table[0] == '\0', false, f->nodes[0] == '\0', f->seqno == 0
+	};
+
+	if (database != NULL)
+		tuplestore_putvalues(set->setResult, set->setDesc, values, nulls);
+}
+
 Datum
 mgrepl_verify_finding_rows(PG_FUNCTION_ARGS)
 {
@@ -209,19 +243,8 @@ mgrepl_verify_finding_rows(PG_FUNCTION_ARGS)
 	memcpy(findings, mgrepl_verify_shared->findings, sizeof(mgrepl_verify_shared->findings));
 	LWLockRelease(mgrepl_shared->status_lock);
 	for (const MgVerifyFinding *f = findings; f < findings + MG_VERIFY_FINDINGS_MAX; f++)
-	{
-		Datum		values[] = {
-			CStringGetTextDatum(quote_qualified_identifier(f->name.schema, f->name.table)),
-			CStringGetTextDatum(result_names[f->result]), CStringGetTextDatum(f->nodes),
-			Int64GetDatum(f->seqno), TimestampTzGetDatum(f->found_at)
-		};
-		bool		nulls[] = {
-			f->name.table[0] == '\0', false, f->nodes[0] == '\0', f->seqno == 0, false
-		};
-
 		if (f->result != MG_VERIFY_EQUAL)
-			tuplestore_putvalues(set->setResult, set->setDesc, values, nulls);
-	}
+			put_finding(set, f);
 	return (Datum) 0;
 }
 

@@ -296,14 +296,14 @@ count_of(Oid relid)
 
 	for (int i = 0; i < shared->n_tables; i++)
 	{
-		if (shared->tables[i].relid == relid)
+		if (shared->tables[i].database == MyDatabaseId && shared->tables[i].relid == relid)
 			return &shared->tables[i];
 		if (shared->tables[i].last_at < oldest->last_at)
 			oldest = &shared->tables[i];
 	}
 	if (shared->n_tables < MGREPL_CONFLICT_TABLES_MAX)
 		oldest = &shared->tables[shared->n_tables++];
-	*oldest = (MgConflictCount) {.relid = relid};
+	*oldest = (MgConflictCount) {.database = MyDatabaseId,.relid = relid};
 	return oldest;
 }
 
@@ -312,7 +312,7 @@ record(const Cause *cause, bool at_certification)
 {
 	const Written *table = find_written(cause->lxid, cause->subject.relid);
 	MgConflict	entry = {.at = GetCurrentTimestamp(),.at_certification = at_certification,
-	.seqno = cause->seqno,.subject = cause->subject,.pid = MyProcPid};
+	.seqno = cause->seqno,.subject = cause->subject,.pid = MyProcPid,.database = MyDatabaseId};
 	MgConflictCount *count;
 
 	strlcpy(entry.winner, cause->winner, sizeof(entry.winner));

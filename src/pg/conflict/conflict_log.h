@@ -42,6 +42,7 @@ typedef struct MgConflictSubject
 typedef struct MgConflict
 {
 	TimestampTz at;
+	Oid			database;
 	bool		at_certification;	/* otherwise an applier aborted the transaction */
 	uint64		seqno;			/* of the winner; 0: unknown, or not ordered yet */
 	char		winner[MG_NAME_BYTES_MAX];	/* empty: unknown */
@@ -54,6 +55,7 @@ typedef struct MgConflict
 
 typedef struct MgConflictCount
 {
+	Oid			database;
 	Oid			relid;			/* InvalidOid: the conflicts whose table is unknown */
 	char		name[MGREPL_CONFLICT_NAME_BYTES];	/* as in MgConflictSubject */
 	uint64		cert_failures;
