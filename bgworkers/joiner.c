@@ -37,6 +37,7 @@
 #include "bgworkers/joiner.h"
 #include "bgworkers/worker.h"
 #include "host/os/program.h"
+#include "pg/admin/verify_piece.h"
 #include "pg/admin/verify_report.h"
 #include "pg/node/shmem.h"
 #include "pg/node/transfer.h"
@@ -368,8 +369,8 @@ is_trusted(const char *donor, mg_trouble *trouble)
 
 	return !mgrepl_verify_rows_differ_on(donor, &table) ||
 		mg_trouble_is(trouble, "If the members have the right data, call mgrepl.rebuild().",
-					  "verification found that its rows of table \"%s.%s\" differ",
-					  table.schema, table.table);
+					  "verification found that its rows of %s differ",
+					  mgrepl_verify_describe(&table));
 }
 
 static void

@@ -16,6 +16,9 @@
  * when the node that has it leaves.  So each node has a lock of its own as well, taken before
  * all have committed what any has heard of: an applier that needs the table later rolls the
  * repair back.  Each node's COMMIT stands alone, and makes rows there what most nodes hold.
+ *
+ * Other replicated databases have no extension.  Each is checked through a second connection to
+ * each node, which creates temporary copies of the functions.
  */
 #include "cli/cli.h"
 
@@ -37,7 +40,8 @@
 typedef struct Node
 {
 	char		name[128];
-	PGconn	   *conn;
+	PGconn	   *conn;			/* to the database that is being checked */
+	PGconn	   *main_conn;
 	PGresult   *answer;
 	int			repaired;		/* rows, in the transaction that is open */
 } Node;
@@ -46,6 +50,33 @@ static Node nodes[NODES_MAX];
 static int	n_nodes;
 static bool stands_still;		/* a node does not commit what the others have */
 static bool unreadable;			/* this role may not read some table */
+
+static const char *other_database;	/* quoted; NULL while the main database is checked */
+
+/* Names an object in a message.  The result is valid until the next call. */
+static const char *
+label(const char *name)
+{
+	static char text[CLI_TEXT_MAX];
+
+	if (other_database == NULL)
+		return name;
+	snprintf(text, sizeof(text), "%s in %s", name, other_database);
+	return text;
+}
+
+/* Replaces each @ with the schema of mgrepl's functions.  The result is valid until the next call. */
+static const char *
+own(const char *sql)
+{
+	static char text[CLI_TEXT_MAX];
+
+	text[0] = '\0';
+	for (const char *at; (at = strchr(sql, '@')) != NULL; sql = at + 1)
+		(void) cli_append(text, sizeof(text), "%.*s%s.", (int) (at - sql), sql, other_database != NULL ? "pg_temp" : "mgrepl");
+	(void) cli_append(text, sizeof(text), "%s", sql);
+	return text;
+}
 
 /* For the last line: among a hundred tables one that differs is easily missed. */
 typedef struct Names
@@ -61,7 +92,7 @@ static Names not_compared;
 static void
 add_name(Names *names, const char *name)
 {
-	(void) cli_append(names->text, sizeof(names->text), "%s%s", names->n++ > 0 ? ", " : "", name);
+	(void) cli_append(names->text, sizeof(names->text), "%s%s", names->n++ > 0 ? ", " : "", label(name));
 }
 
 /* What libpq says of a node, which ends with a newline. */
@@ -142,9 +173,8 @@ answer_of(int i)
 	return PQgetvalue(nodes[i].answer, 0, 0);
 }
 
-/* All have committed what any of them has heard of. */
 static bool
-settle(void)
+settle_in_main_database(void)
 {
 	char		highest[32] = "0";
 	const char *values[] = {highest};
@@ -165,6 +195,30 @@ settle(void)
 			return false;
 		}
 	return true;
+}
+
+static void
+swap_connections(void)
+{
+	for (int i = 0; i < n_nodes; i++)
+	{
+		PGconn	   *conn = nodes[i].conn;
+
+		nodes[i].conn = nodes[i].main_conn;
+		nodes[i].main_conn = conn;
+	}
+}
+
+/* All have committed what any of them has heard of. */
+static bool
+settle(void)
+{
+	bool		good;
+
+	swap_connections();
+	good = settle_in_main_database();
+	swap_connections();
+	return good;
 }
 
 /* A query over the answers of all nodes, by the first one; NULL: it has said why. */
@@ -192,7 +246,7 @@ static bool was_cut;
 static char *
 difference(void)
 {
-	PGresult   *result = compare("SELECT d, pg_catalog.jsonb_array_length(d) >= 1000 FROM mgrepl.check_difference(ARRAY[", "]) d", NULL);
+	PGresult   *result = compare(own("SELECT d, pg_catalog.jsonb_array_length(d) >= 1000 FROM @check_difference(ARRAY["), "]) d", NULL);
 	char	   *list = result != NULL ? strdup(PQgetvalue(result, 0, 0)) : NULL;
 
 	was_cut |= list != NULL && PQgetvalue(result, 0, 1)[0] == 't';
@@ -205,7 +259,7 @@ static bool
 look_again(const char *table, const char *buckets, char **keys)
 {
 	const char *values[] = {table, buckets, *keys};
-	bool		good = settle() && ask_all("SELECT mgrepl.check_rows($1, $2, keys => $3)", 3, values);
+	bool		good = settle() && ask_all(own("SELECT @check_rows($1, $2, keys => $3)"), 3, values);
 
 	free(*keys);
 	*keys = good ? difference() : NULL;
@@ -266,7 +320,7 @@ contents(const char *keys)
 static void
 show(const char *table, const char *what, const PGresult *rows)
 {
-	printf("%s: %d %s differ; content on", table, PQntuples(rows), what);
+	printf("%s: %d %s differ; content on", label(table), PQntuples(rows), what);
 	for (int i = 0; i < n_nodes; i++)
 		printf(" %s", nodes[i].name);
 	printf("\n");
@@ -286,7 +340,7 @@ same_columns(const char *table)
 	for (int i = 1; i < n_nodes; i++)
 		if (strcmp(answer_of(i), answer_of(0)) != 0)
 		{
-			cli_error("%s has different columns on %s (%s) and on %s (%s)", table, nodes[i].name, answer_of(i), nodes[0].name, answer_of(0));
+			cli_error("%s has different columns on %s (%s) and on %s (%s)", label(table), nodes[i].name, answer_of(i), nodes[0].name, answer_of(0));
 			cli_hint(WRONG_NODE);
 			return false;
 		}
@@ -334,11 +388,11 @@ static bool
 copy_rows(const char *table, Node *from, Node *to, const char *keys)
 {
 	const char *values[] = {table, keys};
-	PGresult   *rows = cli_query(from->conn, "SELECT mgrepl.repair_read($1, $2)", 2, values);
+	PGresult   *rows = cli_query(from->conn, own("SELECT @repair_read($1, $2)"), 2, values);
 	bool		good = rows != NULL;
 
 	for (int i = 0; good && i < PQntuples(rows); i++)
-		good = tell(to, "SELECT mgrepl.repair_add($1, $2)", table, PQgetvalue(rows, i, 0));
+		good = tell(to, own("SELECT @repair_add($1, $2)"), table, PQgetvalue(rows, i, 0));
 	PQclear(rows);
 	return good;
 }
@@ -352,14 +406,14 @@ carry_out(const char *table, const PGresult *plan)
 	for (int i = 0; good && i < PQntuples(plan); i++)
 	{
 		node_of(plan, i, 0)->repaired += atoi(PQgetvalue(plan, i, 3));
-		good = tell(node_of(plan, i, 0), "SELECT mgrepl.repair_remove($1, $2)", table, PQgetvalue(plan, i, 2));
+		good = tell(node_of(plan, i, 0), own("SELECT @repair_remove($1, $2)"), table, PQgetvalue(plan, i, 2));
 	}
 	for (int i = 0; good && i < PQntuples(plan); i++)
 		if (!PQgetisnull(plan, i, 1))
 			good = copy_rows(table, node_of(plan, i, 1), node_of(plan, i, 0), PQgetvalue(plan, i, 2));
 	for (int i = 0; good && i < n_nodes; i++)
 		if (nodes[i].repaired > 0)
-			good = tell(&nodes[i], "SELECT mgrepl.repair_end($1)", table, NULL);
+			good = tell(&nodes[i], own("SELECT @repair_end($1)"), table, NULL);
 	return good;
 }
 
@@ -395,7 +449,7 @@ commit_everywhere(const char *table)
 		if (nodes[i].repaired > 0 && strcmp(PQcmdStatus(result), "COMMIT") != 0)
 		{
 			say_trouble(nodes[i].name, nodes[i].conn);
-			cli_hint("Rows of %s may not have been repaired on that node. Repeat the check.", table);
+			cli_hint("Rows of %s may not have been repaired on that node. Repeat the check.", label(table));
 			nodes[i].repaired = 0;
 			good = false;
 		}
@@ -422,11 +476,11 @@ repair(const char *table, const char *buckets, char **keys, bool *repaired)
 	if (*repaired)
 	{
 		values[2] = *keys;
-		good = carry_out(table, plan) && ask_all("SELECT mgrepl.check_rows($1, $2, keys => $3)", 3, values) &&
+		good = carry_out(table, plan) && ask_all(own("SELECT @check_rows($1, $2, keys => $3)"), 3, values) &&
 			(rest = plan_repair(*keys)) != NULL;
 		if (good && PQntuples(rest) > 0)
 		{
-			cli_error("%s: rows still differ after they were copied", table);
+			cli_error("%s: rows still differ after they were copied", label(table));
 			good = false;
 		}
 	}
@@ -437,14 +491,14 @@ repair(const char *table, const char *buckets, char **keys, bool *repaired)
 		show(table, "rows", before);
 		for (int i = 0; i < n_nodes; i++)
 			if (nodes[i].repaired > 0)
-				cli_say("%s: %d rows repaired on %s", table, nodes[i].repaired, nodes[i].name);
+				cli_say("%s: %d rows repaired on %s", label(table), nodes[i].repaired, nodes[i].name);
 	}
 	else
 	{
 		for (int i = 0; i < n_nodes; i++)
 			PQclear(PQexec(nodes[i].conn, "ROLLBACK"));
 		if (!good)
-			cli_hint("Nothing was changed in %s.", table);
+			cli_hint("Nothing was changed in %s.", label(table));
 	}
 	PQclear(before);
 	PQclear(plan);
@@ -485,12 +539,12 @@ static bool
 find_rows(const char *table, const char *buckets, char **found, bool *repaired)
 {
 	const char *values[] = {table, buckets, NULL};
-	bool		good = settle() && ask_all("SELECT mgrepl.check_rows($1, $2)", 2, values) && (*found = difference()) != NULL;
+	bool		good = settle() && ask_all(own("SELECT @check_rows($1, $2)"), 2, values) && (*found = difference()) != NULL;
 
 	if (good && strcmp(*found, "[]") != 0)
 	{
 		values[2] = *found;
-		good = ask_all("SELECT mgrepl.check_rows($1, $2, among => $3)", 3, values);
+		good = ask_all(own("SELECT @check_rows($1, $2, among => $3)"), 3, values);
 		free(*found);
 		*found = good ? difference() : NULL;
 		good = *found != NULL;
@@ -526,13 +580,13 @@ check_table(const char *table, bool *repaired)
 	}
 	if (good && open)
 	{
-		cli_error("%s: too many of its rows are being written to complete the comparison", table);
+		cli_error("%s: too many of its rows are being written to complete the comparison", label(table));
 		cli_hint("Repeat the check when the table receives fewer writes.");
 		good = false;
 	}
 	same = good && strcmp(found, "[]") == 0;
 	if (same)
-		cli_say("%s: the same", table);
+		cli_say("%s: the same", label(table));
 	else if (good && (repaired == NULL || !*repaired))
 	{
 		PGresult   *rows = contents(found);
@@ -563,19 +617,18 @@ repair_table(const char *table)
 	return code;
 }
 
-/* As the first connection, to another server. */
-PGconn *
-cli_connect_alike(PGconn *first, const char *host, const char *port)
+static PGconn *
+connect_alike(PGconn *first, const char *host, const char *port, const char *database)
 {
 	PQconninfoOption *options = PQconninfo(first);
-	const char *keywords[OPTIONS_MAX] = {"host", "port"};
-	const char *values[OPTIONS_MAX] = {host, port};
-	int			n = 2;
+	const char *keywords[OPTIONS_MAX] = {"host", "port", "dbname"};
+	const char *values[OPTIONS_MAX] = {host, port, database};
+	int			n = 3;
 	PGconn	   *conn;
 
 	for (PQconninfoOption *o = options; o != NULL && o->keyword != NULL && n < OPTIONS_MAX - 1; o++)
 	{
-		if (o->val == NULL || strncmp(o->keyword, "host", 4) == 0 || strcmp(o->keyword, "port") == 0)
+		if (o->val == NULL || strncmp(o->keyword, "host", 4) == 0 || strcmp(o->keyword, "port") == 0 || strcmp(o->keyword, "dbname") == 0)
 			continue;
 		keywords[n] = o->keyword;
 		values[n++] = o->val;
@@ -583,6 +636,13 @@ cli_connect_alike(PGconn *first, const char *host, const char *port)
 	conn = PQconnectdbParams(keywords, values, 0);
 	PQconninfoFree(options);
 	return conn;
+}
+
+/* As the first connection, to another server. */
+PGconn *
+cli_connect_alike(PGconn *first, const char *host, const char *port)
+{
+	return connect_alike(first, host, port, PQdb(first));
 }
 
 static PGconn *
@@ -611,6 +671,7 @@ connect_all(PGconn *first)
 	{
 		snprintf(nodes[i].name, sizeof(nodes[i].name), "%s", PQgetvalue(members, i, 0));
 		nodes[i].conn = i == 0 ? first : connect_to(first, PQgetvalue(members, i, 1));
+		nodes[i].main_conn = nodes[i].conn;
 		n_nodes = i + 1;
 		if (PQstatus(nodes[i].conn) != CONNECTION_OK)
 		{
@@ -701,7 +762,7 @@ check(const char *name, PGresult *tables, bool repairs, int code)
 			code = note(table, repairs ? repair_table(table) : check_table(table, NULL), code);
 		else if (n > 0 && n < n_nodes)
 		{
-			cli_error("%s exists on %d of %d nodes only", table, n, n_nodes);
+			cli_error("%s exists on %d of %d nodes only", label(table), n, n_nodes);
 			cli_hint(WRONG_NODE);
 			code = note(table, CLI_DIFFERENT, code);
 		}
@@ -720,8 +781,9 @@ static int
 check_definitions(int code)
 {
 	const char *const sql = "SELECT coalesce(jsonb_object_agg(name, hash), '{}') FROM ("
-		"SELECT class || ' ' || name AS name, md5(string_agg(coalesce(definition, ''), ' ' ORDER BY definition COLLATE \"C\")) AS hash FROM mgrepl.definitions() GROUP BY 1"
-		" UNION ALL SELECT 'content of large objects', mgrepl.large_objects_hash()) d WHERE $1::jsonb IS NULL OR $1::jsonb ? name";
+		"SELECT class || ' ' || name AS name, md5(string_agg(coalesce(definition, ''), ' ' ORDER BY definition COLLATE \"C\")) AS hash FROM @definitions()"
+		" WHERE $2 OR class NOT IN ('role', 'membership', 'role setting', 'database') GROUP BY 1"
+		" UNION ALL SELECT 'content of large objects', @large_objects_hash()) d WHERE $1::jsonb IS NULL OR $1::jsonb ? name";
 	char	   *found = NULL;
 	PGresult   *objects = NULL;
 	bool		good = true;
@@ -729,21 +791,21 @@ check_definitions(int code)
 	was_cut = false;
 	for (int round = 0; good && (found == NULL || strcmp(found, "[]") != 0) && round < ROUNDS; round++)
 	{
-		const char *values[] = {found};
+		const char *values[] = {found, other_database == NULL ? "true" : "false"};
 
-		good = settle() && ask_all(sql, 1, values);
+		good = settle() && ask_all(own(sql), 2, values);
 		free(found);
 		found = good ? difference() : NULL;
 		good = found != NULL;
 	}
 	if (good && was_cut && strcmp(found, "[]") == 0)
 	{
-		cli_error("definitions: too many are being changed to complete the comparison");
+		cli_error("%s: too many are being changed to complete the comparison", label("definitions"));
 		cli_hint("Repeat the check when no migration is running.");
 		good = false;
 	}
 	else if (good && strcmp(found, "[]") == 0)
-		cli_say("definitions: the same");
+		cli_say("%s: the same", label("definitions"));
 	else if (good && (objects = contents(found)) != NULL)
 	{
 		show("definitions", "objects", objects);
@@ -752,6 +814,75 @@ check_definitions(int code)
 	code = note("definitions", !good ? CLI_FAILED : objects != NULL ? CLI_DIFFERENT : CLI_DONE, code);
 	PQclear(objects);
 	free(found);
+	return code;
+}
+
+/* The database's owner can have set any search_path for it. */
+static bool
+enter_database(Node *node, const char *database, bool repairs)
+{
+	const char *parameter = repairs ? "true" : "false";
+	PGresult   *functions = cli_query(node->main_conn, "SELECT mgrepl.temporary_functions($1)", 1, &parameter);
+	PGresult   *result = NULL;
+	bool		good = functions != NULL;
+
+	node->conn = connect_alike(node->main_conn, PQhost(node->main_conn), PQport(node->main_conn), database);
+	good = good && PQstatus(node->conn) == CONNECTION_OK && cli_execute(node->conn, "SET search_path = pg_catalog, pg_temp") &&
+		cli_execute(node->conn, BEGIN) &&
+		cli_execute(node->conn, "SELECT set_config('session_replication_role', 'replica', true) WHERE current_setting('is_superuser')::boolean") &&
+		PQresultStatus(result = PQexec(node->conn, PQgetvalue(functions, 0, 0))) == PGRES_COMMAND_OK &&
+		cli_execute(node->conn, "COMMIT");
+	if (!good && functions != NULL)
+		say_trouble(label(node->name), node->conn);
+	PQclear(result);
+	PQclear(functions);
+	return good;
+}
+
+/* A database that is dropped meanwhile does not count.  Returns `code`, or what is worse. */
+static int
+check_database(const char *oid, const char *database, bool repairs, int code)
+{
+	char		exists[2] = "t";
+	bool		good = true;
+
+	for (int i = 0; good && i < n_nodes; i++)
+		good = enter_database(&nodes[i], database, repairs);
+	if (good)
+		code = check(NULL, all_tables(), repairs, check_definitions(code));
+	for (int i = 0; i < n_nodes; i++)
+	{
+		if (nodes[i].conn != nodes[i].main_conn)
+			PQfinish(nodes[i].conn);
+		nodes[i].conn = nodes[i].main_conn;
+	}
+	if (!good && settle())
+		(void) cli_value(nodes[0].conn, "SELECT $1 IN (SELECT oid FROM mgrepl.other_databases())", oid, exists, sizeof(exists));
+	return good || exists[0] == 'f' ? code : note("everything", CLI_FAILED, code);
+}
+
+static int
+check_other_databases(bool repairs, int code)
+{
+	PGresult   *databases = NULL;
+	char		is_known[2];
+
+	/* Older SQL objects lack the functions. */
+	if (cli_value(nodes[0].conn, "SELECT pg_catalog.to_regproc('mgrepl.other_databases') IS NOT NULL", NULL, is_known, sizeof(is_known)) &&
+		is_known[0] == 'f')
+		return code;
+	if (goes_on())
+		databases = cli_query(nodes[0].conn, "SELECT oid, name, pg_catalog.quote_ident(name) FROM mgrepl.other_databases() ORDER BY name COLLATE \"C\"", 0, NULL);
+	if (databases == NULL)
+		return note("other databases", CLI_FAILED, code);
+	for (int i = 0; i < PQntuples(databases); i++)
+	{
+		other_database = PQgetvalue(databases, i, 2);
+		code = goes_on() && settle() ? check_database(PQgetvalue(databases, i, 0), PQgetvalue(databases, i, 1), repairs, code) :
+			note("everything", CLI_FAILED, code);
+	}
+	other_database = NULL;
+	PQclear(databases);
 	return code;
 }
 
@@ -805,7 +936,7 @@ cli_check(int argc, char **argv)
 	{
 		say_nodes();
 		if (optind == argc)
-			code = check(NULL, all_tables(), repairs, check_definitions(code));
+			code = check_other_databases(repairs, check(NULL, all_tables(), repairs, check_definitions(code)));
 		for (int i = optind; i < argc; i++)
 			code = check(argv[i], tables_of(argv[i]), repairs, code);
 		say_result();

@@ -13,12 +13,12 @@ BEGIN
               UNION ALL
               SELECT 'f', p.proowner, pg_catalog.format('ALL ON FUNCTION %s', p.oid::pg_catalog.regprocedure)
               FROM pg_catalog.pg_proc p WHERE p.pronamespace = 'mgrepl'::pg_catalog.regnamespace AND p.proname IN (
-                  'lock_rows', 'verify', 'verify_finding_rows', 'verify_total_rows',
-                  'activity_rows', 'admission_cluster', 'admission_list', 'adopt_position', 'bootstrap', 'capture_row', 'desync', 'expel',
+                  'lock_list', 'verify', 'verify_finding_list', 'verify_total_rows',
+                  'activity_list', 'admission_cluster', 'admission_list', 'adopt_position', 'bootstrap', 'capture_row', 'desync', 'expel',
                   'enable_commit_tokens', 'forget_local_changes', 'check_donors', 'forget_member',
                   'fact_rows', 'facts', 'gcache_freeze', 'gcache_unfreeze', 'install_capture', 'invite', 'join', 'known_keys', 'leave',
                   'invitation_create', 'invitation_seal', 'make_database', 'mark', 'rebuild', 'run_as_owner', 'stat_reset',
-                  'replay_skipped_part', 'skipped_writeset_rows', 'skipped_writeset_sql')
+                  'replay_skipped_part', 'skipped_writeset_list', 'skipped_writeset_sql')
         ) AS o (kind, owner, what)
         JOIN pg_catalog.pg_default_acl d ON d.defaclobjtype::text = o.kind AND d.defaclrole = o.owner AND d.defaclnamespace = 0,
         pg_catalog.aclexplode(d.defaclacl) a

@@ -1,21 +1,21 @@
 
 -- Skipped writesets -----------------------------------------------------------
 
-CREATE FUNCTION mgrepl.skipped_writeset_rows(
+CREATE FUNCTION mgrepl.skipped_writeset_list(
     OUT seqno bigint, OUT origin_id bigint, OUT submitted_at timestamptz, OUT bytes bigint,
     OUT inserts bigint, OUT updates bigint, OUT deletes bigint, OUT statements bigint,
-    OUT tables text[], OUT error text)
+    OUT tables text[], OUT error text, OUT database text)
 RETURNS SETOF record
 LANGUAGE C VOLATILE PARALLEL UNSAFE
 AS 'MODULE_PATHNAME', 'mgrepl_skipped_writeset_rows';
-REVOKE ALL ON FUNCTION mgrepl.skipped_writeset_rows() FROM PUBLIC;
-COMMENT ON FUNCTION mgrepl.skipped_writeset_rows() IS
+REVOKE ALL ON FUNCTION mgrepl.skipped_writeset_list() FROM PUBLIC;
+COMMENT ON FUNCTION mgrepl.skipped_writeset_list() IS
 'internal: the rows of mgrepl.skipped_writesets';
 
 CREATE VIEW mgrepl.skipped_writesets AS
     SELECT s.seqno, s.origin_id, s.submitted_at, s.bytes, s.inserts, s.updates, s.deletes, s.statements,
-           (SELECT pg_catalog.array_agg(DISTINCT t) FROM pg_catalog.unnest(s.tables) AS t) AS tables, s.error
-    FROM mgrepl.skipped_writeset_rows() AS s
+           (SELECT pg_catalog.array_agg(DISTINCT t) FROM pg_catalog.unnest(s.tables) AS t) AS tables, s.error, s.database
+    FROM mgrepl.skipped_writeset_list() AS s
     ORDER BY s.seqno;
 COMMENT ON VIEW mgrepl.skipped_writesets IS
 'writesets that were skipped by majority vote and are stored on this node';
@@ -29,7 +29,8 @@ COMMENT ON COLUMN mgrepl.skipped_writesets.deletes IS 'number of deleted rows';
 COMMENT ON COLUMN mgrepl.skipped_writesets.statements IS 'number of replicated statements, such as DDL and TRUNCATE';
 COMMENT ON COLUMN mgrepl.skipped_writesets.tables IS 'tables whose rows it changes or locks; null if there are none';
 COMMENT ON COLUMN mgrepl.skipped_writesets.error IS 'reason why the file cannot be read; null if it can';
-GRANT EXECUTE ON FUNCTION mgrepl.skipped_writeset_rows() TO pg_monitor, mgrepl_admin;
+COMMENT ON COLUMN mgrepl.skipped_writesets.database IS 'database of the writeset; null if it was dropped';
+GRANT EXECUTE ON FUNCTION mgrepl.skipped_writeset_list() TO pg_monitor, mgrepl_admin;
 GRANT SELECT ON mgrepl.skipped_writesets TO pg_monitor, mgrepl_admin;
 
 CREATE FUNCTION mgrepl.skipped_writeset_sql(seqno bigint) RETURNS SETOF text

@@ -52,9 +52,9 @@ sub wait_query
 		SELECT pid FROM pg_stat_get_activity(NULL) WHERE backend_type <> 'autovacuum worker'))};
 
 	push @locks, q{EXISTS (SELECT FROM mgrepl.locks WHERE pid = $1 AND NOT granted)}
-	  if $has->('mgrepl.lock_rows');
+	  if $has->('mgrepl.lock_list');
 	push @locks, q{EXISTS (SELECT FROM mgrepl.activity WHERE pid = $1 AND stage = 'before writing')}
-	  if $has->('mgrepl.activity_rows');
+	  if $has->('mgrepl.activity_list');
 	return 'SELECT CASE WHEN ' . join(' OR ', @locks) . q{ THEN 'lock'
 		WHEN (SELECT wait_event_type FROM pg_stat_get_activity($1)) = 'Extension' THEN 'other'
 		ELSE 'none' END};

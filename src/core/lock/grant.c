@@ -157,7 +157,7 @@ list_locks(mg_lock_table *t, int to, const mg_locker *locker, bool held_rows, ui
 			continue;
 		entry.type = MG_LOCK_ENTRY;
 		entry.tag = t->members[to].list_tag;
-		entry.value = t->members[locker->member].id;
+		entry.value = lock->op.value << 32 | t->members[locker->member].id;
 		entry.flags |= lock->granted ? MG_LOCK_GRANTED : 0;
 		t->send(t->arg, to, &entry);
 	}

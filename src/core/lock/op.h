@@ -57,7 +57,8 @@ typedef enum mg_lock_denial
 typedef enum mg_lock_op_type
 {
 	/* Toward the leader.  The core sets "value" in releases and in answers. */
-	MG_LOCK_ACQUIRE = 1,		/* part of a request, which is granted in order */
+	MG_LOCK_ACQUIRE = 1,		/* part of a request, which is granted in order; "value" is the
+								 * number of the database, for display */
 	MG_LOCK_CLAIM,				/* a lock that the slot already holds */
 	MG_LOCK_RELEASE,			/* the slot's locks from "tag" on, and its open request */
 	MG_LOCK_UNLOCK,				/* one session lock, by kind, key and mode */
@@ -80,7 +81,8 @@ typedef enum mg_lock_op_type
 	MG_LOCK_PROBE,
 	MG_LOCK_STRONG,				/* "value": the strong modes held or awaited on tables with the
 								 * index of "table", one bit each; "tag": a seqno as in GRANT */
-	MG_LOCK_ENTRY,				/* a lock of member "value", for the LIST with this "tag" */
+	MG_LOCK_ENTRY,				/* for the LIST with this "tag": a lock of the member in the low
+								 * half of "value"; the high half is the lock's own "value" */
 	MG_LOCK_LISTED,				/* ends that list; "value" is the number of omitted locks */
 	MG_LOCK_OP_COUNT
 } mg_lock_op_type;

@@ -21,9 +21,11 @@
 #include "core/wire.h"
 #include "host/log/aside.h"
 #include "pg/admin/skipped_script.h"
+#include "pg/node/database_map.h"
 #include "pg/node/error.h"
 #include "pg/util/compat.h"
 #include "pg/util/guc.h"
+#include "pg/util/recode.h"
 
 PG_FUNCTION_INFO_V1(mgrepl_skipped_writeset_rows);
 PG_FUNCTION_INFO_V1(mgrepl_skipped_writeset_sql);
@@ -32,7 +34,7 @@ PG_FUNCTION_INFO_V1(mgrepl_replay_skipped_part);
 enum
 {
 	COL_SEQNO, COL_ORIGIN, COL_SUBMITTED_AT, COL_BYTES, COL_INSERTS, COL_UPDATES, COL_DELETES,
-	COL_STATEMENTS, COL_TABLES, COL_ERROR, COL_COUNT
+	COL_STATEMENTS, COL_TABLES, COL_ERROR, COL_DATABASE, COL_COUNT
 };
 
 typedef struct Skipped
@@ -97,6 +99,15 @@ open_skipped(Skipped *skipped)
 				 errhint("Use mgreplctl log.")));
 }
 
+/* InvalidOid if it has been dropped */
+static Oid
+database_of(const Skipped *skipped)
+{
+	uint32		number = skipped->ws.header.database;
+
+	return number == 0 ? mgrepl_replicated_database() : mgrepl_database_oid_of(number);
+}
+
 /* ---- the view ---- */
 
 static void
@@ -117,8 +128,8 @@ describe(void *arg)
 			MgSkippedTable *table = mgrepl_skipped_read_table(&event);
 			char	   *name = quote_qualified_identifier(table->schema, table->name);
 
-			accumArrayResult(tables, CStringGetTextDatum(name), false, TEXTOID,
-							 CurrentMemoryContext);
+			accumArrayResult(tables, CStringGetTextDatum(mgrepl_recode(name, database_of(skipped))),
+							 false, TEXTOID, CurrentMemoryContext);
 		}
 	}
 	skipped->values[COL_ORIGIN] = Int64GetDatum(skipped->entry.origin);
@@ -138,6 +149,8 @@ put_description(ReturnSetInfo *rsinfo, int64 seqno)
 {
 	Skipped		skipped = {.seqno = seqno};
 	ErrorData  *error = mgrepl_try_to_look(describe, &skipped);
+	const char *database = error != NULL ? NULL :
+		mgrepl_recode_database_name(database_of(&skipped));
 	bool		nulls[COL_COUNT];
 
 	if (error != NULL && ERRCODE_TO_CATEGORY(error->sqlerrcode) == ERRCODE_OPERATOR_INTERVENTION)
@@ -145,6 +158,8 @@ put_description(ReturnSetInfo *rsinfo, int64 seqno)
 	memset(nulls, error != NULL, sizeof(nulls));
 	nulls[COL_SEQNO] = false;
 	nulls[COL_ERROR] = error == NULL;
+	nulls[COL_DATABASE] = database == NULL;
+	skipped.values[COL_DATABASE] = database != NULL ? CStringGetTextDatum(database) : 0;
 	skipped.values[COL_SEQNO] = Int64GetDatum(seqno);
 	if (error != NULL)
 		skipped.values[COL_ERROR] = CStringGetTextDatum(error->message);
@@ -195,6 +210,19 @@ open_as_superuser(Skipped *skipped)
 				 errmsg("must be superuser to read a skipped writeset"),
 				 errhint("Connect as a superuser.")));
 	open_skipped(skipped);
+
+	/* Rows are decoded with the catalogs of the current database. */
+	if (skipped->ws.header.database != 0)
+	{
+		const char *name = mgrepl_recode_database_name(database_of(skipped));
+
+		ereport(ERROR,
+				(errcode(ERRCODE_FEATURE_NOT_SUPPORTED),
+				 errmsg("cannot show a skipped writeset of another database as SQL"),
+				 name != NULL ? errdetail("The writeset belongs to database \"%s\".", name) :
+				 errdetail("The writeset belongs to a database that has been dropped."),
+				 errhint("Use mgreplctl log.")));
+	}
 }
 
 static void

@@ -37,7 +37,7 @@ typedef enum MgVerifyType
 	MG_VERIFY_TAKE,
 	MG_VERIFY_HASHES,			/* MgVerifyHashes */
 	MG_VERIFY_TABLE,			/* text schema, text table, u8 result, u8 everywhere, u64 seqno,
-								 * text nodes */
+								 * text nodes, database as in MgVerifyPiece */
 	MG_VERIFY_END				/* u8 complete, u32 nodes, u32 tables, u64 rows, u64 view,
 								 * u32 member that leaves or 0 */
 } MgVerifyType;
@@ -62,6 +62,8 @@ typedef struct MgVerifyMessage
 
 typedef struct MgVerifyName
 {
+	uint32		database;		/* its number (pg/node/database_map.h) */
+	char		database_name[NAMEDATALEN];	/* for messages; empty for the main database */
 	char		schema[NAMEDATALEN];
 	char		table[NAMEDATALEN];	/* empty: the list of tables */
 } MgVerifyName;

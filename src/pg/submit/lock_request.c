@@ -14,6 +14,7 @@
 #include "pg/conflict/bfabort.h"
 #include "pg/conflict/local_waits.h"
 #include "pg/conflict/readers.h"
+#include "pg/node/error.h"
 #include "pg/node/lock_slots.h"
 #include "pg/node/order.h"
 #include "pg/node/slot.h"
@@ -33,6 +34,7 @@ uint64		mgrepl_lock_round_trips = 0;
 const LOCALLOCKTAG *mgrepl_lock_provisional = NULL;
 
 static MgLockSlot *slot = NULL;
+static uint32 database = 0;		/* its number, for mgrepl.locks */
 static bool is_fenced = false;
 
 /* ---- the slot ---- */
@@ -81,6 +83,7 @@ attach(void)
 	if (slot != NULL)
 		return;
 	on_shmem_exit(release_at_exit, 0);
+	database = mgrepl_database_number();
 	slot = &mgrepl_lock_slots[MgMyProcno()];
 	pg_atomic_write_u32(&mgrepl_lock_shared->used, 1);
 }
@@ -192,6 +195,7 @@ append(mg_lock_op *lock, mg_lock_op_type type)
 	lock->type = type;
 	lock->slot = MgMyProcno();
 	lock->pid = MyProc->lockGroupLeader != NULL ? MyProc->lockGroupLeader->pid : MyProcPid;
+	lock->value = database;
 	lock->tag = ++slot->last_tag;
 	slot->ops[slot->n++] = *lock;
 }

@@ -27,9 +27,15 @@ seed_of(uint32 database)
 }
 
 uint64
+mgrepl_key_hash_in(uint32 database, uint64 hash)
+{
+	return hash ^ seed_of(database) ^ KEY_SEED;
+}
+
+uint64
 mgrepl_key_hash_in_database(uint64 hash)
 {
-	return hash ^ seed_of(mgrepl_database_number()) ^ KEY_SEED;
+	return mgrepl_key_hash_in(mgrepl_database_number(), hash);
 }
 
 uint64

@@ -29,6 +29,9 @@ extern uint64 mgrepl_key_hash_shared_objects(void);
 
 /* Makes any hash specific to the current database.  Applied twice, it gives the original. */
 extern uint64 mgrepl_key_hash_in_database(uint64 hash);
+
+/* The same for the database with this number.  A second call undoes the first. */
+extern uint64 mgrepl_key_hash_in(uint32 database, uint64 hash);
 extern uint64 mgrepl_key_hash_other_database(const char *name);
 extern uint64 mgrepl_key_hash_table(const char *schema, const char *table);
 
