@@ -95,6 +95,7 @@ typedef struct host
 	const char *name;			/* NULL: its own */
 	const char *stolen_key;		/* it speaks with this node's key, not with its own ... */
 	bool		votes_only;		/* ... or with an arbitrator's */
+	bool		before_1_3;		/* its frames lack the flags of release 1.3 */
 } host;
 
 typedef struct world
@@ -136,6 +137,15 @@ feed(world *w, int i, mg_input *in)
 }
 
 static inline void
+strip_flags_of_1_3(flying *f)
+{
+	uint32_t	flags = mg_load_u32(f->bytes + 44);
+
+	mg_store_u32(f->bytes + 44, flags & (MG_FRAME_RECEIPT - 1) & ~MG_FRAME_BRANCH);
+	mg_store_u32(f->bytes + 12, mg_crc32c(0, f->bytes + 16, f->len - 16));
+}
+
+static inline void
 world_send(world *w, int from, uint32_t mask, const uint8_t *bytes, size_t len)
 {
 	for (int p = 0; p < MG_PEERS_MAX; p++)
@@ -156,6 +166,8 @@ world_send(world *w, int from, uint32_t mask, const uint8_t *bytes, size_t len)
 		f->bytes = malloc(len);
 		memcpy(f->bytes, bytes, len);
 		f->len = len;
+		if (w->h[from].before_1_3)
+			strip_flags_of_1_3(f);
 		/* A link keeps its order. */
 		for (int k = 0; k < w->n_frames - 1; k++)
 			if (w->frames[k].from == from && w->frames[k].to == to && w->frames[k].at_us >= f->at_us)

@@ -154,7 +154,7 @@ weight_of(const world *w, int i)
 
 /* Node 1 commits nothing until its log has been full for twice the inactive timeout. */
 static void
-fall_behind(world *w)
+stall(world *w)
 {
 	host	   *h = &w->h[1];
 
@@ -167,6 +167,20 @@ fall_behind(world *w)
 		world_step(w, 1000000, 0);
 	}
 	run(w, 10000, 0);
+}
+
+static bool
+is_member(const world *w, mg_member_id id)
+{
+	return mg_view_find(mg_node_view(w->h[0].node), id) >= 0;
+}
+
+static void
+fall_behind(world *w)
+{
+	const host *h = &w->h[1];
+
+	stall(w);
 	assert_int_equal(weight_of(w, 1), 0);
 	assert_int_equal(w->h[0].delivered, mg_node_ordered(w->h[0].node));
 	assert_true(w->now - h->node->last_fetch_us > w->fetch_us * 100);
@@ -196,7 +210,24 @@ a_member_that_is_far_behind_only_loses_its_weight(void **state)
 	world_free(w);
 }
 
-/* It may lack commits that node 0 made alone, even if its log has the view that took its weight. */
+/* The earlier release runs on the member that is behind, and then on another one. */
+static void
+no_weight_is_suspended_while_a_member_runs_an_earlier_release(void **state)
+{
+	(void) state;
+	for (int old = 1; old <= 2; old++)
+	{
+		world	   *w = three_members(seed_of_run());
+		mg_member_id id = mg_node_self(w->h[1].node);
+
+		w->h[old].before_1_3 = true;
+		stall(w);
+		assert_false(is_member(w, id));
+		assert_int_equal(mg_node_view(w->h[0].node)->n, 2);
+		world_free(w);
+	}
+}
+
 /* Hosts 0 and 1 have data, and hosts 2 and 3 are arbitrators. */
 static world *
 world_with_two_arbitrators(void)
@@ -214,6 +245,7 @@ world_with_two_arbitrators(void)
 	return w;
 }
 
+/* It may lack commits that node 0 made alone, even if its log has the view that took its weight. */
 static void
 a_member_without_weight_does_not_lead_with_arbitrators_alone(void **state)
 {
@@ -276,6 +308,7 @@ main(void)
 		cmocka_unit_test(any_majority_restarts_after_a_shutdown_of_all),
 		cmocka_unit_test(members_leave_if_one_stays_and_then_name_it),
 		cmocka_unit_test(a_member_that_is_far_behind_only_loses_its_weight),
+		cmocka_unit_test(no_weight_is_suspended_while_a_member_runs_an_earlier_release),
 		cmocka_unit_test(a_member_without_weight_does_not_lead_with_arbitrators_alone),
 		cmocka_unit_test(a_member_that_is_gaining_weight_does_not_lead_with_arbitrators_alone),
 	};

@@ -130,12 +130,7 @@ strip_new_flags(world *w)
 {
 	for (flying *f = w->frames; f < w->frames + w->n_frames; f++)
 		if (f->from == 2)
-		{
-			uint32_t	flags = mg_load_u32(f->bytes + 44);
-
-			mg_store_u32(f->bytes + 44, flags & (MG_FRAME_RECEIPT - 1) & ~MG_FRAME_BRANCH);
-			mg_store_u32(f->bytes + 12, mg_crc32c(0, f->bytes + 16, f->len - 16));
-		}
+			strip_flags_of_1_3(f);
 }
 
 static void
