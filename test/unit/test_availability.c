@@ -210,6 +210,26 @@ a_member_that_is_far_behind_only_loses_its_weight(void **state)
 	world_free(w);
 }
 
+static void
+a_member_that_is_far_behind_stays_through_a_restart(void **state)
+{
+	world	   *w = three_members(seed_of_run());
+	mg_member_id id = mg_node_self(w->h[1].node);
+
+	(void) state;
+	fall_behind(w);
+	restart(w, 1);
+	run(w, 10000, 0);
+	assert_true(is_member(w, id));
+
+	w->h[1].hangs = false;
+	run(w, 2000, 0);
+	settle(w, 3);
+	assert_int_equal(mg_node_self(w->h[1].node), id);
+	assert_int_equal(weight_of(w, 1), 1);
+	world_free(w);
+}
+
 /* The earlier release runs on the member that is behind, and then on another one. */
 static void
 no_weight_is_suspended_while_a_member_runs_an_earlier_release(void **state)
@@ -308,6 +328,7 @@ main(void)
 		cmocka_unit_test(any_majority_restarts_after_a_shutdown_of_all),
 		cmocka_unit_test(members_leave_if_one_stays_and_then_name_it),
 		cmocka_unit_test(a_member_that_is_far_behind_only_loses_its_weight),
+		cmocka_unit_test(a_member_that_is_far_behind_stays_through_a_restart),
 		cmocka_unit_test(no_weight_is_suspended_while_a_member_runs_an_earlier_release),
 		cmocka_unit_test(a_member_without_weight_does_not_lead_with_arbitrators_alone),
 		cmocka_unit_test(a_member_that_is_gaining_weight_does_not_lead_with_arbitrators_alone),

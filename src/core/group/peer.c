@@ -211,6 +211,7 @@ mg_peer_begins_life(mg_node *node, int i, uint64_t incarnation, uint32_t life)
 
 	p->incarnation = incarnation;
 	p->life = life;
+	p->progress_us = node->now_us;	/* a stall of the earlier life does not count against this one */
 	if (o != NULL && o->ring != NULL)
 		mg_origin_begins_life(node, o, life);
 	mg_peer_forget_acks(p);
