@@ -74,6 +74,7 @@ typedef struct host
 	bool		nothing_lost;	/* ... and that nothing of the cluster is lost by that */
 	bool		slow;			/* commits one seqno in a while ... */
 	bool		hangs;			/* ... or none */
+	bool		awaits;			/* a client waits until all members have committed */
 	bool		refuses;		/* cannot apply the first writeset of another node ... */
 	mg_seqno	stuck;			/* ... which is this one */
 	mg_seqno	aside;			/* the last that was set aside ... */
@@ -492,7 +493,7 @@ world_step(world *w, uint64_t keys, int load_percent)
 			h->committed += h->slow ? 1 : 1 + chance(w, h->delivered - h->committed);
 		if (h->stuck != 0 && h->committed >= h->stuck)
 			h->committed = h->stuck - 1;
-		feed(w, i, &(mg_input) {.type = MG_IN_COMMITTED,.seqno = h->committed});
+		feed(w, i, &(mg_input) {.type = MG_IN_COMMITTED,.seqno = h->committed,.up = h->awaits});
 		if (!h->unstored)
 			feed(w, i, &(mg_input) {.type = MG_IN_STORED,.seqno = h->committed});
 		if (h->stuck != 0 && h->committed == h->stuck - 1)

@@ -169,6 +169,14 @@ stall(world *w)
 	run(w, 10000, 0);
 }
 
+static void
+desync(world *w)
+{
+	feed(w, 1, &(mg_input) {.type = MG_IN_DESYNC,.up = true});
+	run(w, 10, 0);
+	assert_int_equal(mg_node_get_state(w->h[1].node), MG_STATE_DONOR);
+}
+
 static bool
 is_member(const world *w, mg_member_id id)
 {
@@ -180,6 +188,7 @@ fall_behind(world *w)
 {
 	const host *h = &w->h[1];
 
+	desync(w);
 	stall(w);
 	assert_int_equal(weight_of(w, 1), 0);
 	assert_int_equal(w->h[0].delivered, mg_node_ordered(w->h[0].node));
@@ -202,6 +211,7 @@ a_member_that_is_far_behind_only_loses_its_weight(void **state)
 	assert_int_equal(mg_node_flushed_everywhere(w->h[0].node), w->h[0].flushed);
 
 	w->h[1].hangs = false;
+	feed(w, 1, &(mg_input) {.type = MG_IN_DESYNC,.up = false});
 	run(w, 2000, 0);
 	settle(w, 2);
 	assert_false(w->h[1].evicted);
@@ -230,6 +240,39 @@ a_member_that_is_far_behind_stays_through_a_restart(void **state)
 	world_free(w);
 }
 
+static void
+a_synced_member_with_stalled_appliers_is_evicted(void **state)
+{
+	world	   *w = three_members(seed_of_run());
+	mg_member_id id = mg_node_self(w->h[1].node);
+
+	(void) state;
+	stall(w);
+	assert_false(is_member(w, id));
+	assert_int_equal(mg_node_applied(w->h[0].node), w->h[0].delivered);
+	world_free(w);
+}
+
+/* The client is on the leader, and then on a follower. */
+static void
+a_stalled_member_is_evicted_when_a_client_waits_for_it(void **state)
+{
+	(void) state;
+	for (int i = 0; i <= 2; i += 2)
+	{
+		world	   *w = three_members(seed_of_run());
+		mg_member_id id = mg_node_self(w->h[1].node);
+
+		fall_behind(w);
+		assert_int_equal(mg_node_applied(w->h[i].node), w->h[1].committed);
+		w->h[i].awaits = true;
+		run(w, 10000, 0);
+		assert_false(is_member(w, id));
+		assert_int_equal(mg_node_applied(w->h[i].node), w->h[i].delivered);
+		world_free(w);
+	}
+}
+
 /* The earlier release runs on the member that is behind, and then on another one. */
 static void
 no_weight_is_suspended_while_a_member_runs_an_earlier_release(void **state)
@@ -241,6 +284,7 @@ no_weight_is_suspended_while_a_member_runs_an_earlier_release(void **state)
 		mg_member_id id = mg_node_self(w->h[1].node);
 
 		w->h[old].before_1_3 = true;
+		desync(w);
 		stall(w);
 		assert_false(is_member(w, id));
 		assert_int_equal(mg_node_view(w->h[0].node)->n, 2);
@@ -329,6 +373,8 @@ main(void)
 		cmocka_unit_test(members_leave_if_one_stays_and_then_name_it),
 		cmocka_unit_test(a_member_that_is_far_behind_only_loses_its_weight),
 		cmocka_unit_test(a_member_that_is_far_behind_stays_through_a_restart),
+		cmocka_unit_test(a_synced_member_with_stalled_appliers_is_evicted),
+		cmocka_unit_test(a_stalled_member_is_evicted_when_a_client_waits_for_it),
 		cmocka_unit_test(no_weight_is_suspended_while_a_member_runs_an_earlier_release),
 		cmocka_unit_test(a_member_without_weight_does_not_lead_with_arbitrators_alone),
 		cmocka_unit_test(a_member_that_is_gaining_weight_does_not_lead_with_arbitrators_alone),

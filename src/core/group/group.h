@@ -276,6 +276,7 @@ typedef struct mg_peer
 	mg_seqno	committed;
 	mg_seqno	min_seen;
 	bool		desynced;
+	bool		catching_up;	/* it serves no clients yet */
 	mg_seqno	pinned;			/* all keep the log behind it, for somebody that it gives its data; 0: no */
 	mg_seqno	stored;			/* committed, and on its disk, as its last word says */
 	mg_seqno	stuck;			/* it cannot apply this and waits for what is decided, 0: no */
@@ -393,6 +394,7 @@ typedef enum mg_vote_kind
 #define MG_ACK_LATE			0x04	/* what it cannot apply was there before it came in */
 #define MG_ACK_AWAITS		0x08	/* a client of its sender waits for what others commit; an earlier version does not say so */
 #define MG_ACK_STOPPING		0x10	/* its sender is shutting down; earlier releases ignore this */
+#define MG_ACK_CATCHING_UP	0x20	/* its sender serves no clients yet; earlier releases ignore this */
 
 /* Why somebody is no member any more. */
 typedef enum mg_no_member

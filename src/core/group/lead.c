@@ -3,7 +3,7 @@
  *
  * How: one view at most is on its way at any time; a member that is dead, gone,
  * or new is taken out or in, one after the other.  A member whose appliers are far
- * behind only loses its weight until it has caught up.
+ * behind only loses its weight until it has caught up, unless it claims to be SYNCED.
  */
 #include "core/group/group.h"
 
@@ -43,12 +43,28 @@ data_members_run_1_3(const mg_node *node)
 	return true;
 }
 
-/* Does its log stand still only because its appliers are behind, within the limits? */
+/* Does a client of another member than this one wait until all members have committed? */
+static bool
+is_awaited(const mg_node *node, const mg_peer *behind)
+{
+	MG_ASSERT(behind->kind == MG_PEER_MEMBER);
+	for (const mg_peer *p = node->peers; p < node->peers + MG_PEERS_MAX; p++)
+		if (p != behind && p->kind == MG_PEER_MEMBER && p->awaits_applied &&
+			mg_member_is_heard(node, p->member))
+			return true;
+	return node->awaits_applied;
+}
+
+/*
+ * Does its log stand still only because its appliers are behind, within the limits?  That is
+ * expected of a member that is catching up or desynced, but not of a SYNCED one.  Durability
+ * "applied" waits for every member, whatever its weight, so only an eviction ends such a wait.
+ */
 static bool
 may_catch_up(const mg_node *node, const mg_peer *p)
 {
 	return mg_peer_is_far_behind(p) && p->flushed == p->held && mg_member_is_heard(node, p->member) &&
-		data_members_run_1_3(node) &&
+		(p->catching_up || p->desynced) && !is_awaited(node, p) && data_members_run_1_3(node) &&
 		node->ordered < p->committed + BEHIND_ENTRIES_MAX &&
 		ordered_bytes(node) < p->behind_from + BEHIND_BYTES_MAX;
 }
@@ -259,11 +275,12 @@ mg_lead_membership(mg_node *node)
 			return;
 		if (!mg_peer_is_far_behind(&node->peers[i]))
 			node->peers[i].behind_from = ordered_bytes(node);
-		else if (evicts && is_dead(node, &node->peers[i]) && may_catch_up(node, &node->peers[i]))
+		else if (evicts && may_catch_up(node, &node->peers[i]))
 		{
+			/* When its appliers resume, it needs time to move its log again. */
 			if (member->weight == 0)
-				continue;
-			if (suspend_weight(node, m, calm))
+				node->peers[i].progress_us = node->now_us;
+			else if (is_dead(node, &node->peers[i]) && suspend_weight(node, m, calm))
 				return;
 		}
 		if ((evicts || node->peers[i].claimed) && is_dead(node, &node->peers[i]) && take_out(node, m, MG_LEFT_SUSPECTED))

@@ -476,6 +476,7 @@ put_ack_body(mg_node *node, mg_buf *frame)
 	mg_buf_put_u8(frame, (uint8_t) ((node->desynced ? MG_ACK_DESYNCED : 0) | (node->differs ? MG_ACK_DIFFERS : 0) |
 									(node->stuck < node->member_since ? MG_ACK_LATE : 0) |
 									(mg_is_stopping(node) ? MG_ACK_STOPPING | MG_ACK_DESYNCED : 0) |
+									(mg_state_is_synced(node->state) ? 0 : MG_ACK_CATCHING_UP) |
 									(node->awaits_applied ? MG_ACK_AWAITS : 0)));
 	mg_buf_put_u64(frame, node->pinned);
 	mg_buf_put_u32(frame, node->config.weight);
