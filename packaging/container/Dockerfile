@@ -16,7 +16,7 @@ RUN make clean && make -j"$(nproc)" HTTP=yes && make install DESTDIR=/out
 FROM postgres:${POSTGRES_TAG}
 # hadolint ignore=DL3008
 RUN apt-get update && apt-get install -y --no-install-recommends \
-        libmicrohttpd12 libsodium23 libzmq5 libzstd1 \
+        libmicrohttpd12 libsodium23 libzmq5 libzstd1 tini \
     && rm -rf /var/lib/apt/lists/*
 COPY --from=build /out/ /
 COPY packaging/container/entrypoint /usr/local/bin/mgrepl-entrypoint
