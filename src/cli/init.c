@@ -4,7 +4,12 @@
  * A new server is created and started first, so that both cases take the same path: inspect the
  * running server, add the role, restart with the new settings, and bootstrap.  Every step can be
  * repeated, so the command can be run again after a failure.
+ *
+ * A stopped server is first checked by its files, because to start a copy of a live server can
+ * damage that server's archive or cluster.  After a later refusal, the start is undone.
  */
+#include <ctype.h>
+#include <dirent.h>
 #include <errno.h>
 #include <getopt.h>
 #include <stdlib.h>
@@ -129,6 +134,81 @@ read_options(plan *p, int argc, char **argv)
 		return false;
 	}
 	return cli_setup_check_address(&p->node) && check_invited(p);
+}
+
+/* ---- a stopped server ---- */
+
+static bool
+has_file(const cli_server *server, const char *name)
+{
+	char		path[CLI_PATH_MAX];
+
+	return access(cli_server_path(server, name, path), F_OK) == 0;
+}
+
+/* Does the file contain the name of a node's replication origin?  See check_server(). */
+static bool
+names_origin(const char *path)
+{
+	static const char pattern[] = "mgrepl_########-####-####-####-############";
+	FILE	   *file = fopen(path, "re");
+	size_t		n = 0;
+	int			c;
+
+	if (file == NULL)
+		return false;
+	while (pattern[n] != '\0' && (c = getc(file)) != EOF)
+	{
+		if (pattern[n] == '#' ? isxdigit(c) != 0 : c == pattern[n])
+			n++;
+		else
+			n = c == pattern[0] ? 1 : 0;
+	}
+	fclose(file);
+	return pattern[n] == '\0';
+}
+
+/* pg_replication_origin is one of the shared catalogs, whose files are named by numbers. */
+static bool
+has_origin(const cli_server *server)
+{
+	char		path[CLI_PATH_MAX];
+	DIR		   *dir = opendir(cli_server_path(server, "global", path));
+	bool		found = false;
+
+	if (dir == NULL)
+		return false;			/* the server will not start */
+	for (const struct dirent *entry; !found && (entry = readdir(dir)) != NULL;)
+		found = isdigit((unsigned char) entry->d_name[0]) &&
+			snprintf(path, sizeof(path), "%s/global/%s", server->pgdata,
+					 entry->d_name) < (int) sizeof(path) && names_origin(path);
+	closedir(dir);
+	return found;
+}
+
+static bool
+check_files(const cli_server *server)
+{
+	if (has_origin(server))
+	{
+		cli_error("this server already belongs to a cluster");
+		cli_hint("To add a node, run mgreplctl invite NAME on a member. If mgrepl was removed from "
+				 "this server, start it and repeat this command.");
+	}
+	else if (has_file(server, "standby.signal"))
+	{
+		cli_error("the server is a standby");
+		cli_hint("Run init on the primary.");
+	}
+	else if (has_file(server, "backup_label") || has_file(server, "recovery.signal"))
+	{
+		cli_error("\"%s\" is a base backup that has not been recovered", server->pgdata);
+		cli_hint("Make sure that it does not write to the original's WAL archive. Then start it "
+				 "and repeat this command.");
+	}
+	else
+		return true;
+	return false;
 }
 
 /* ---- before the restart ---- */
@@ -341,6 +421,66 @@ prepare(plan *p)
 	return good ? CLI_DONE : CLI_FAILED;
 }
 
+static bool
+restore_settings(const cli_server *server, const char *previous)
+{
+	char		path[CLI_PATH_MAX];
+
+	cli_server_path(server, CONF_AUTO_FILE, path);
+	if (cli_write_file(path, previous, strlen(previous), 0600))
+		return true;
+	cli_error("could not restore file \"%s\": %s", path, strerror(errno));
+	return false;
+}
+
+/* If that fails, the server is stopped again, and has its previous settings. */
+static int
+start_and_prepare(plan *p)
+{
+	cli_server *server = &p->node.server;
+	char		path[CLI_PATH_MAX];
+	char	   *previous = cli_read_file(cli_server_path(server, CONF_AUTO_FILE, path));
+	int			code;
+
+	if (previous == NULL)
+		return CLI_FAILED;
+	code = start_first(p) ? prepare(p) : CLI_FAILED;
+	if (code != CLI_DONE)
+	{
+		cli_interrupted = 0;
+		if (cli_server_is_running(server) && !cli_server_stop(server))
+			code = CLI_FAILED;
+		if (!restore_settings(server, previous))
+			code = CLI_FAILED;
+	}
+	free(previous);
+	return code;
+}
+
+static int
+convert_server(plan *p)
+{
+	const cli_server *server = &p->node.server;
+
+	cli_say("converting the server in \"%s\"", server->pgdata);
+	if (cli_server_is_running(server))
+		return prepare(p);
+	return check_files(server) ? start_and_prepare(p) : CLI_REFUSED;
+}
+
+static int
+create_and_prepare(plan *p)
+{
+	const char *pgdata = p->node.server.pgdata;
+	bool		existed;
+	int			code;
+
+	if (!cli_directory_is_free(pgdata, &existed))
+		return CLI_REFUSED;
+	code = create_server(p) ? start_and_prepare(p) : CLI_FAILED;
+	return code == CLI_REFUSED && !cli_directory_clear(pgdata, existed) ? CLI_FAILED : code;
+}
+
 /* If the server does not start with the new settings, start it with its previous ones. */
 static bool
 restart(cli_setup *node)
@@ -354,9 +494,7 @@ restart(cli_setup *node)
 	if (stopped && !good && !cli_server_is_running(&node->server))
 	{
 		cli_interrupted = 0;
-		if (!cli_write_file(path, previous, strlen(previous), 0600))
-			cli_error("could not restore file \"%s\": %s", path, strerror(errno));
-		else if (cli_server_start(&node->server))
+		if (restore_settings(&node->server, previous) && cli_server_start(&node->server))
 			cli_hint("The server is running with its previous settings.");
 	}
 	free(previous);
@@ -410,7 +548,6 @@ cli_init(int argc, char **argv)
 	static plan p = {.networks = "samenet",.invite = "node2,node3",
 		.target = {.application = "mgreplctl init"}};
 	cli_server *server = &p.node.server;
-	bool		existed;
 	int			code;
 
 	cli_setup_init(&p.node);
@@ -419,15 +556,7 @@ cli_init(int argc, char **argv)
 	if (!cli_setup_check_user("init") || !cli_server_locate(server, p.node.pgdata))
 		return CLI_USAGE;
 	cli_catch_signals();
-	if (cli_server_exists(server))
-		cli_say("converting the server in \"%s\"", server->pgdata);
-	else if (!cli_directory_is_free(server->pgdata, &existed))
-		return CLI_REFUSED;
-	else if (!create_server(&p))
-		return CLI_FAILED;
-	if (!cli_server_is_running(server) && !start_first(&p))
-		return CLI_FAILED;
-	code = prepare(&p);
+	code = cli_server_exists(server) ? convert_server(&p) : create_and_prepare(&p);
 	if (code != CLI_DONE)
 		return code;
 	return restart(&p.node) ? bootstrap(&p) : CLI_FAILED;
