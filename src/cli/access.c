@@ -16,6 +16,7 @@
 
 #define HBA_LINES_FILE	"mgrepl.hba"
 #define HBA_MARK		" # state transfers of mgrepl\n"
+#define HBA_BLANKS		" \t\r\""
 #define NETWORK_SEPARATORS ", \t"
 
 /* The condition that a role `r` belongs to the row `n` of mgrepl_admission.nodes. */
@@ -97,6 +98,64 @@ remove_marked_lines(char *text)
 	}
 }
 
+/* Is there a "hostssl" record, or a "hostnossl" record that rejects?  Overwrites the text. */
+static bool
+requires_tls(char *text)
+{
+	for (char *at = text; (at = strstr(at, "\\\n")) != NULL;)
+		at[0] = at[1] = ' ';
+	for (char *line; (line = strsep(&text, "\n")) != NULL;)
+	{
+		char	   *rest = NULL;
+		const char *word;
+
+		line[strcspn(line, "#")] = '\0';
+		word = strtok_r(line, HBA_BLANKS, &rest);
+		if (word != NULL && strcmp(word, "hostssl") == 0)
+			return true;
+		if (word != NULL && strcmp(word, "hostnossl") == 0)
+			while ((word = strtok_r(NULL, HBA_BLANKS, &rest)) != NULL)
+				if (strcmp(word, "reject") == 0)
+					return true;
+	}
+	return false;
+}
+
+/*
+ * Returns the new file, or NULL if memory is short.  Our lines come first, where no other record
+ * can hide them.  So they must require TLS themselves if the file does.
+ */
+static char *
+merge_lines(const char *lines, const char *old)
+{
+	char	   *copy = strdup(old);
+	char	   *text = malloc(2 * strlen(lines) + strlen(old) + 1);
+	char	   *to = text;
+	bool		tls;
+
+	if (copy == NULL || text == NULL)
+	{
+		free(copy);
+		free(text);
+		return NULL;
+	}
+	tls = requires_tls(copy);
+	free(copy);
+	if (tls)
+		cli_say("pg_hba.conf has rules for TLS, so state transfers from this node require TLS");
+	for (const char *at = lines; *at != '\0';)
+	{
+		if (tls && (at == lines || at[-1] == '\n') && strncmp(at, "host ", strlen("host ")) == 0)
+		{
+			to = stpcpy(to, "hostssl");
+			at += strlen("host");
+		}
+		*to++ = *at++;
+	}
+	memcpy(to, old, strlen(old) + 1);
+	return text;
+}
+
 static bool
 prepend(const char *path, const char *lines)
 {
@@ -113,7 +172,8 @@ prepend(const char *path, const char *lines)
 	if (old != NULL)
 	{
 		remove_marked_lines(old);
-		if (asprintf(&text, "%s%s", lines, old) < 0)
+		text = merge_lines(lines, old);
+		if (text == NULL)
 			cli_error("out of memory");
 		else
 		{

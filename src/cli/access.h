@@ -22,7 +22,10 @@ extern bool cli_access_check_networks(const char *networks);
 /* Create the role, or give it a new password, and write both files. */
 extern bool cli_access_create(const cli_server *server, PGconn *conn, const char *networks);
 
-/* Put the role's lines at the top of `hba_file`.  Does nothing if the data has no such lines. */
+/*
+ * Put the role's lines at the top of `hba_file`, as "hostssl" if that file has rules for TLS.
+ * Does nothing if the data has no such lines.
+ */
 extern bool cli_access_install(const cli_server *server, const char *hba_file);
 
 /* Create the temporary role of a new token.  Does nothing in a cluster without ACCESS_ROLE. */

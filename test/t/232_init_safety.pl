@@ -1,4 +1,4 @@
-# mgreplctl init changes nothing when it refuses a stopped server.
+# mgreplctl init changes nothing when it refuses a stopped server, and respects a TLS-only policy.
 
 use strict;
 use warnings;
@@ -87,7 +87,34 @@ append_to_file("$dir/a/standby.signal", '');
 refuses('a', 'a standby', 'standby', @never_started);
 unlink "$dir/a/standby.signal";
 
-like(init('a', '--database=shop'), qr/^0: /, 'init converts the server');
+# ---- pg_hba.conf ----
+my $hba = "$dir/a/pg_hba.conf";
+
+# Each attempt but the last ends at the restart, after it has edited the file.
+for my $case (
+	[ host => "# hostssl all all all md5\nhostnossl all all 10.0.0.0/8 md5 # not reject\n" ],
+	[ hostssl => "  hostssl all all all scram-sha-256\n" ],
+	[ hostssl => "hostnossl all all \\\n\tall reject\n" ])
+{
+	my ($type, $policy) = @$case;
+	unlink $hba;
+	append_to_file($hba, "local all all trust\n$policy");
+	init('a', '--database=shop', '--set=work_mem=plenty');
+	like(slurp_file($hba), qr/\A$type all,replication \+mgrepl_transfer /,
+		"a $type line for " . $policy =~ s/\s+/ /gr);
+}
+unlink $hba;
+append_to_file($hba, "local all all trust\nhostnossl all,replication all all reject\n");
+like(init('a', '--database=shop'), qr/^0: /, 'init converts a server that requires TLS');
+{
+	local $ENV{PGPASSFILE} = "$dir/a/mgrepl.pgpass";
+	my @identify = qw(psql -XAtw -c IDENTIFY_SYSTEM -d);
+	my $donor = 'host=127.0.0.1 user=mgrepl_transfer replication=true';
+	like(run(@identify, $donor), qr/^0: \d+\|/, 'the transfer role can log in');
+	like(run(@identify, "$donor sslmode=disable"), qr/^2: .*pg_hba.conf rejects/s,
+		'... but not without TLS');
+}
+
 control('a', 'stop');
 refuses('a', 'a stopped member', 'already belongs to a cluster', @never_started);
 
