@@ -414,6 +414,7 @@ round_work(mg_node *node)
 		mg_reads_round(node);
 		mg_locks_round(node);
 		mg_put_acks(node);
+		mg_relay_round(node);
 	}
 	mg_lines_round(node);
 	mg_send_frames(node);
@@ -665,6 +666,7 @@ mg_node_free(mg_node *node)
 	mg_locks_free(node);
 	mg_cert_free(node->cert);
 	mg_buf_free(&node->out_all);
+	mg_buf_free(&node->out_clients);
 	mg_buf_free(&node->scratch);
 	mg_free(node->entries);
 	mg_free(node->flow);

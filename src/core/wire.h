@@ -70,6 +70,10 @@ typedef enum mg_msg_type
 	MG_MSG_LOCKS,				/* as in core/lock/channel.h; only to senders of MG_FRAME_LOCKS */
 	MG_MSG_MARK,				/* u8 this is the echo, u64 time, u64 bytes; only to senders of MG_FRAME_MARKS */
 	MG_MSG_TIMING,				/* as in core/slow_leader.c; only to senders of MG_FRAME_TIMING */
+	MG_MSG_ROUTE,				/* u32 the sender's relay (0: none), u64 its next seqno, size: bytes that it has of that
+								 * log record; only to senders of MG_FRAME_RELAYS */
+	MG_MSG_RELAYED,				/* u32 member, u64 incarnation and u64 epoch of the first sender, u8 type and the body
+								 * of its message; only to senders of MG_MSG_ROUTE */
 	MG_MSG_TYPE_COUNT
 } mg_msg_type;
 
@@ -84,6 +88,7 @@ typedef enum mg_msg_type
 #define MG_FRAME_MARKS		0x100	/* the sender takes MG_MSG_MARK, and a u64 last seqno (0: none) at the end of FETCH and FETCH_PART */
 #define MG_FRAME_COMPRESSED	0x200	/* the sender's host takes compressed frames (host/compress.h) */
 #define MG_FRAME_TIMING		0x400	/* the sender takes MG_MSG_TIMING */
+#define MG_FRAME_RELAYS		0x800	/* the sender takes MG_MSG_ROUTE, and forwards payloads (core/line/relay.h) */
 
 typedef struct mg_frame_header
 {

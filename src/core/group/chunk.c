@@ -172,7 +172,7 @@ put_chunks(mg_node *node, int i)
 	uint8_t		flags;
 	const uint8_t *bytes = next_for_peer(node, &node->peers[i], &flags);
 
-	if (bytes != NULL)
+	if (bytes != NULL && !mg_relay_carries(node, i, &node->peers[i].sending))
 		mg_put_pieces(node, i, &node->peers[i].sending, MG_MSG_CHUNK, flags, bytes);
 }
 
@@ -238,6 +238,10 @@ mg_sending_acked(mg_node *node, int i, mg_sending *s, uint64_t upto, bool gap)
 	mg_peer    *p = &node->peers[i];
 
 	MG_ASSERT(upto <= s->len);
+
+	/* What a relay forwards can be ahead of what goes directly, which shows no loss. */
+	if (upto == s->acked && p->route.via != 0 && s->direct && p->segment != node->config.segment)
+		return;
 	if (upto > s->acked)
 	{
 		s->acked = upto;
@@ -266,8 +270,14 @@ mg_on_chunk_ack(mg_node *node, int i, mg_reader *r)
 		return;
 	if (upto >= s->len)
 	{
+		uint8_t		flags;
+
 		s->done = msgno;
 		p->progress_us = node->now_us;
+
+		/* Its relay may have the next message already, and this frame the acknowledgement. */
+		if (!s->direct && p->route.via != 0)
+			(void) next_for_peer(node, p, &flags);
 		return;
 	}
 	mg_sending_acked(node, i, s, upto, gap);

@@ -93,6 +93,9 @@ mg_put_named(mg_node *node, uint64_t msgno, const mg_upload *u)
 	size_t		mark = mg_msg_all(node, MG_MSG_NAMED);
 
 	MG_ASSERT(u->lane >= 0 && u->draft >> MG_LIFE_SHIFT == node->life);
+	node->relay.named = u->draft;
+	node->relay.named_us = node->now_us;
+
 	/* What a member has of the draft is not sent again, unless this is lost. */
 	for (int i = 0; i < MG_PEERS_MAX && mg_is_large(node, u->a.len); i++)
 	{
@@ -244,7 +247,10 @@ show_to(mg_node *node, int i, const mg_upload *u)
 		return;
 	mg_sending_begin(node, s, u->draft, u->a.len);
 	if (s->acked < s->len)
-		mg_put_pieces(node, i, s, MG_MSG_DRAFT, flags, u->a.bytes);
+	{
+		if (u->lane > 0 || !mg_relay_carries(node, i, s))
+			mg_put_pieces(node, i, s, MG_MSG_DRAFT, flags, u->a.bytes);
+	}
 	else if (node->now_us - s->moved_us >= node->config.resend_us)
 	{
 		/* It has everything, and applies it: a piece of nothing asks for news. */
@@ -362,7 +368,9 @@ mg_on_draft_ack(mg_node *node, int i, mg_reader *r)
 		return;					/* of an earlier life: whoever asks drops it when it hears of this one */
 	if (u == NULL)
 	{
-		mg_put_void(node, i, draft);
+		/* This would overtake NAMED and discard the draft.  The peer asks again. */
+		if (!mg_relay_is_naming(node, i, draft))
+			mg_put_void(node, i, draft);
 		return;
 	}
 	s = &p->showing[u->lane];

@@ -19,6 +19,7 @@
 #include "core/awaited.h"
 #include "core/line/fetch.h"
 #include "core/line/line.h"
+#include "core/line/relay.h"
 #include "core/link.h"
 #include "core/lock/locks.h"
 #include "core/node.h"
@@ -217,6 +218,7 @@ typedef struct mg_sending
 	int64_t		moved_us;		/* when `acked` last moved, or something was sent with nothing on its way */
 	int64_t		acked_us;		/* when `acked` last moved, or the message was begun */
 	uint8_t		vote;			/* in a trial: the peer's mg_trial_vote on `msgno` */
+	bool		direct;			/* the peer's relay is not used for `msgno` */
 } mg_sending;
 
 /* The furthest acknowledgement of a member, by which a rollback of its disk shows (former.c). */
@@ -311,6 +313,7 @@ typedef struct mg_peer
 	mg_seqno	joined_at;		/* flow control waits for it only once it has committed this */
 	int64_t		gone_us;		/* MG_PEER_GONE: since when */
 	mg_line		line;
+	mg_route	route;
 	mg_serving	serving;
 	mg_sending	sending;
 	uint32_t	lanes;			/* one bit for each lane of `shown` that may hold bytes */
@@ -510,6 +513,7 @@ struct mg_node
 	mg_locks	locks;
 	mg_slow_leader slow_leader;
 	mg_awaited	awaited;
+	mg_relay	relay;
 
 	/* stamps: see take_stamps in deliver.c */
 	mg_seqno	known_upto;		/* verdicts up to here come from stamps */
@@ -566,6 +570,7 @@ struct mg_node
 	uint32_t	order_turn;		/* round robin over origins */
 
 	mg_buf		out_all;		/* frame being built for all data members */
+	mg_buf		out_clients;	/* its copy for those that get the payloads from a relay */
 	mg_buf		scratch;
 	bool		ack_due;		/* to all, at the end of this round */
 	uint32_t	ack_urgent;		/* peers that wait for an acknowledgement */

@@ -197,6 +197,7 @@ mg_peer_forget_acks(mg_peer *p)
 	memset(&p->sending, 0, sizeof(p->sending));
 	memset(p->showing, 0, sizeof(p->showing));
 	p->part_seqno = 0;
+	p->route.via = 0;
 }
 
 /*
@@ -218,7 +219,7 @@ mg_peer_begins_life(mg_node *node, int i, uint64_t incarnation, uint32_t life)
 	p->delivered = p->committed = p->stored = p->stuck = p->settled = 0;
 	p->failed_at = p->stored_known = p->stored_next = p->stored_next_at = 0;
 	p->vote_epoch = 0;
-	p->line.takes_marks = p->line.takes_compressed = false;
+	p->line.takes_marks = p->line.takes_compressed = p->route.takes_relays = false;
 	p->leaving = p->replaced = p->claimed = p->differs = false;
 	p->replaced_probe = 0;
 }
@@ -334,7 +335,7 @@ frame_open(mg_node *node, int i)
 			.epoch = node->epoch,
 			.life = node->life,
 			.flags = MG_FRAME_LIVES | MG_FRAME_LONG | MG_FRAME_HISTORY | MG_FRAME_BRANCH | MG_FRAME_READS | MG_FRAME_LOCKS |
-			MG_FRAME_MARKS | MG_FRAME_TIMING | (node->config.compress ? MG_FRAME_COMPRESSED : 0) |
+			MG_FRAME_MARKS | MG_FRAME_TIMING | MG_FRAME_RELAYS | (node->config.compress ? MG_FRAME_COMPRESSED : 0) |
 			(node->leading ? MG_FRAME_LEADING : 0) | (node->config.ahead ? MG_FRAME_TRIALS : 0),
 			.member = node->self,
 			.reach = log_reach(node),
@@ -401,13 +402,21 @@ void
 mg_send_frames(mg_node *node)
 {
 	uint32_t	mask = 0;
+	uint32_t	clients = node->out_all.len > 0 ? mg_relay_clients(node) : 0;
 
 	for (int i = 0; i < MG_PEERS_MAX; i++)
 		if (node->peers[i].kind == MG_PEER_MEMBER && node->peers[i].role == MG_ROLE_DATA)
 			mask |= UINT32_C(1) << i;
 
+	MG_ASSERT((clients & ~mask) == 0);
+	if (clients != 0)
+		mg_relay_strip(&node->out_all, &node->out_clients);
+
 	/* Payloads and orders first: answers to single peers may refer to them. */
-	frame_send(node, &node->out_all, mask, true);
+	frame_send(node, &node->out_all, mask & ~clients, true);
+	if (node->out_clients.len == MG_FRAME_HEADER_BYTES)
+		clients = 0;			/* nothing is left for them */
+	frame_send(node, &node->out_clients, clients, true);
 	for (int i = 0; i < MG_PEERS_MAX; i++)
 		if (node->peers[i].kind != MG_PEER_NONE)
 			frame_send(node, &node->peers[i].out, UINT32_C(1) << i, node->peers[i].link.out_has_data);

@@ -277,13 +277,7 @@ on_fetch(mg_node *node, const mg_frame_header *fh, int i, mg_reader *r, bool par
 	if ((node->work.answered >> i & 1) != 0)
 		return;
 	node->work.answered |= UINT32_C(1) << i;
-	if (from > node->peers[i].part_seqno || (from == node->peers[i].part_seqno && offset > node->peers[i].part_at))
-	{
-		/* Its log does not move while it takes in something large, but it gets on. */
-		node->peers[i].part_seqno = from;
-		node->peers[i].part_at = offset;
-		node->peers[i].progress_us = node->now_us;
-	}
+	mg_fetch_note_progress(node, i, (mg_log_point) {from, offset});
 	mg_fetch_answer(node, i, (mg_log_point) {from, offset}, last);
 }
 
@@ -600,6 +594,11 @@ on_message(mg_node *node, const mg_frame_header *fh, int i, mg_msg_type type, mg
 	if (i < 0 || fh->epoch != node->epoch || !mg_active(node))
 		return;
 
+	if (type != MG_MSG_RELAYED)
+		mg_relay_forward(node, i, type, *body);
+	else if ((i = mg_relay_unwrap(node, i, body, &type)) < 0)
+		return;
+
 	/* An evicted member goes on sending writesets until it learns of the eviction. */
 	if (node->peers[i].kind != MG_PEER_MEMBER &&
 		(type == MG_MSG_PAYLOAD || type == MG_MSG_CHUNK || type == MG_MSG_DRAFT || type == MG_MSG_NAMED))
@@ -644,6 +643,9 @@ on_message(mg_node *node, const mg_frame_header *fh, int i, mg_msg_type type, mg
 			break;
 		case MG_MSG_MARK:
 			mg_line_receive(node, i, body);
+			break;
+		case MG_MSG_ROUTE:
+			mg_relay_on_route(node, i, body);
 			break;
 		case MG_MSG_READS:
 			mg_reads_receive(node, i, body);
@@ -835,6 +837,7 @@ mg_on_receive(mg_node *node, const mg_input *in)
 		node->peers[i].takes_trials = (fh.flags & MG_FRAME_TRIALS) != 0;
 		node->peers[i].line.takes_marks = (fh.flags & MG_FRAME_MARKS) != 0;
 		node->peers[i].line.takes_compressed = (fh.flags & MG_FRAME_COMPRESSED) != 0;
+		node->peers[i].route.takes_relays = (fh.flags & MG_FRAME_RELAYS) != 0;
 		node->peers[i].reach = fh.reach;
 		node->peers[i].life_since_1_3 = (fh.flags & MG_FRAME_BRANCH) != 0 ? fh.life : 0;
 		if (fh.member != 0)

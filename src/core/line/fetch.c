@@ -94,7 +94,14 @@ waits_for_appliers(const mg_node *node)
 		 node->payload_bytes > MG_PAYLOAD_BYTES_MAX);
 }
 
-/* Asks the leader if it has the entry, otherwise the member with the longest log. */
+/* The relay's slot if it is to supply this entry.  It forwards the entry if it still lacks it. */
+static int
+relay_for(const mg_node *node, mg_seqno seqno)
+{
+	return seqno <= node->ordered ? mg_relay_for_fetch(node) : -1;
+}
+
+/* Asks the relay, or the leader if it has the entry, or the member with the longest log. */
 void
 mg_fetch_missing(mg_node *node)
 {
@@ -108,8 +115,10 @@ mg_fetch_missing(mg_node *node)
 	from = first_missing(node);
 	if (best >= 0 && node->self != 0 && !mg_member_is_heard(node, node->leader))
 		best = -1;
-	if (best < 0 ||
-		(from > node->ordered && node->peers[best].acked && node->peers[best].held < from))
+	if (relay_for(node, from) >= 0)
+		best = relay_for(node, from);
+	else if (best < 0 ||
+			 (from > node->ordered && node->peers[best].acked && node->peers[best].held < from))
 		for (int i = 0; i < MG_PEERS_MAX; i++)
 		{
 			const mg_peer *p = &node->peers[i];
@@ -136,8 +145,11 @@ payload_is_overdue(mg_node *node, const mg_entry *e)
 {
 	int64_t		patience = patience_us(node, sender_of(node, e));
 	int64_t		least = node->config.fetch_us * (e->got > 0 ? PIECE_PATIENCE : 1);
+	int64_t		waited = waited_us(node);
+	int64_t		idle = node->now_us - e->since_us;
 
-	return waited_us(node) >= patience && node->now_us - e->since_us >= least + patience;
+	mg_relay_note_wait(node, waited < idle ? waited : idle);
+	return waited >= patience && idle >= least + patience;
 }
 
 static bool
@@ -189,7 +201,7 @@ mg_fetch_round(mg_node *node)
 	if (node->self == 0 ||
 		(node->peers[leader].held >= from &&
 		 (from > node->ordered || sender_of(node, mg_entry_at(node, from)) < 0)))
-		mg_put_fetch(node, leader);
+		mg_put_fetch(node, relay_for(node, from) >= 0 ? relay_for(node, from) : leader);
 }
 
 /* ---------------------------------------------------------- the node that answers */
@@ -212,6 +224,18 @@ is_in_flight(mg_serving *s, const mg_line *line, mg_log_point wanted)
 		s->check_at = s->next_at;
 	}
 	return line->takes_marks && !is_before(wanted, s->passed) && is_before(wanted, s->next);
+}
+
+void
+mg_fetch_note_progress(mg_node *node, int i, mg_log_point wanted)
+{
+	mg_peer    *p = &node->peers[i];
+
+	if (!is_before((mg_log_point) {p->part_seqno, p->part_at}, wanted))
+		return;
+	p->part_seqno = wanted.seqno;
+	p->part_at = wanted.offset;
+	p->progress_us = node->now_us;
 }
 
 void

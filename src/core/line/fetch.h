@@ -45,6 +45,9 @@ extern void mg_fetch_tick(mg_node *node);
 /* At the end of a round in which an answer came, requests what follows. */
 extern void mg_fetch_round(mg_node *node);
 
+/* A peer lacks the log from here on.  If it has advanced within an entry, that is progress. */
+extern void mg_fetch_note_progress(mg_node *node, int i, mg_log_point wanted);
+
 /* Has the owner read the log for a request.  The peer needs no entry after `last`; 0: no limit. */
 extern void mg_fetch_answer(mg_node *node, int i, mg_log_point wanted, mg_seqno last);
 
