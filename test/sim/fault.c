@@ -68,6 +68,7 @@ fault_scenario(world *w)
 	bool		odd_weights = percent(w, 15);
 	bool		no_weights = percent(w, 10);
 	bool		segments = percent(w, 15);
+	uint64_t	sites = mg_mix64(w->seed ^ UINT64_C(0x7369746573));
 	int64_t		near_us = spread(w, 40, 2 * MS);
 
 	rules_begin(w);
@@ -109,6 +110,8 @@ fault_scenario(world *w)
 
 		host_init(w, i);
 		h->segment = segments ? (uint8_t) rnd(w, 2) : 0;
+		if (sites % 8 == 0)
+			h->segment = (uint8_t) ((sites >> (8 + 6 * i)) % 3);
 		h->role = i > 0 && i <= arbitrators ? MG_ROLE_ARBITRATOR : MG_ROLE_DATA;
 		h->weight = odd_weights && h->role == MG_ROLE_DATA ? 1 + (uint32_t) rnd(w, 3) : 1;
 		if (no_weights && i > 0 && i > arbitrators && percent(w, 50))

@@ -415,6 +415,10 @@ on_message(world *w, sim_host *h, const mg_frame_header *fh, mg_msg_type type, m
 		case MG_MSG_MARK:
 			thin_mark_sent(w, h, body, to);
 			break;
+		case MG_MSG_ROUTE:
+		case MG_MSG_RELAYED:
+			thin_relay_sent(w, h, type, to);
+			break;
 		case MG_MSG_FETCH:
 		case MG_MSG_FETCH_PART:
 			of(w, h)->fetched_us = w->now;

@@ -46,7 +46,7 @@
 	X(snapshots) X(snapshots_failed) X(desyncs) X(restored_copies) X(unnoticed_copies) X(lies) X(doubts) X(ended) X(join_refusals) X(asked_again) X(recycled) X(dropped_though_needed) X(log_reads) \
 	X(bootstraps_refused) X(bootstraps_forced) X(minority_failed) X(came_back_without) X(arbitrator_runs) \
 	X(redials) X(links_holed) X(frames_astray) \
-	X(thin_payload) X(thin_carried) X(frames_compressible) \
+	X(thin_payload) X(thin_carried) X(frames_compressible) X(relayed) X(sick_relays) \
 	X(starved) X(all_starved) X(leaders_relieved) X(all_shut_down) \
 	X(strays) X(stray_frames) X(consents) X(companions) \
 	X(reads_by_ticket) X(reads_by_lease) X(reads_by_entry) X(announcements_awaited) X(announcements_timed_out) \
@@ -778,6 +778,7 @@ extern uint32_t thin_padding(world *w, const sim_host *h, uint64_t trx, uint32_t
 extern bool thin_is_receiving(const world *w, const sim_host *h);
 extern void thin_heard(const world *w, sim_frame *frame);
 extern void thin_mark_sent(world *w, const sim_host *h, mg_reader *body, int to);
+extern void thin_relay_sent(world *w, const sim_host *h, mg_msg_type type, int to);
 extern void thin_frame_sent(world *w, const sim_host *h, const mg_effect *e);
 
 /* ---- lie.c ---- */
