@@ -67,7 +67,9 @@ $old->run(sub { $c->node(2)->start });
 wait_member(2);
 is($c->sql(2, 'SELECT count(*) FROM t'), $rows, 'an old member fetches from a new one');
 
+# Within a segment, a relay would forward an uncompressed copy, which this test would count.
 $c->node(2)->stop('smart');
+$c->node(2)->append_conf('postgresql.conf', "mgrepl.segment = 2\n");
 MgRelease::upgrade($c, 2);
 wait_member(2);
 cmp_ok(copies(), '<', 1, 'frames for new members are compressed');
