@@ -399,6 +399,8 @@ frame_send(mg_node *node, mg_buf *frame, uint32_t mask, bool has_data)
 		mg_buf_free(frame);		/* a peak must not keep its memory for ever */
 }
 
+/* Calls up to mg_relay_clients: the routes decide who gets a frame with payloads. */
+/* Calls up to mg_relay_strip: the others get the same frame without them. */
 void
 mg_send_frames(mg_node *node)
 {

@@ -311,6 +311,8 @@ mg_relay_on_route(mg_node *node, int i, mg_reader *r)
 		return;
 	p->route.via = via;
 	p->route.via_us = node->now_us;
+
+	/* Calls up to mg_fetch_note_progress: this replaces the request that a relay answers. */
 	if (wanted.offset > 0)
 		mg_fetch_note_progress(node, i, wanted);
 }
