@@ -685,12 +685,50 @@ mgrepl_applier_main(Datum arg)
 
 static bool is_connected = false;
 
+/* A failure to connect ends the process, so the hindrance is kept in shared memory. */
+static void
+tell_cannot_connect(uint64 seqno)
+{
+	MgShared   *s = mgrepl_shared;
+	TimestampTz now = GetCurrentTimestamp();
+
+	if (s->cannot_connect_since == 0)
+		s->cannot_connect_since = now;
+	if (!TimestampDifferenceExceeds(s->cannot_connect_since, now, TELL_AFTER_MS))
+		return;
+	snprintf(s->apply_trouble, MG_REASON_BYTES_MAX, "waiting until writeset %llu can be applied: %s",
+			 (unsigned long long) seqno, "appliers cannot connect to its database; see the server log");
+	pg_write_barrier();
+	pg_atomic_write_u64(&s->apply_hindered, seqno);
+	pg_atomic_write_u32(&s->apply_stalled, mgrepl_stall_timeout_ms > 0 &&
+						TimestampDifferenceExceeds(s->cannot_connect_since, now, mgrepl_stall_timeout_ms));
+	wake_provider();
+}
+
+static void
+tell_connected(void)
+{
+	if (mgrepl_shared->cannot_connect_since == 0)
+		return;
+	mgrepl_shared->cannot_connect_since = 0;
+	pg_atomic_write_u64(&mgrepl_shared->apply_hindered, 0);
+	pg_atomic_write_u32(&mgrepl_shared->apply_stalled, 0);
+}
+
+static bool
+has_turn(void)
+{
+	return mgrepl_order_busy(number) == mgrepl_order_committed() + 1;
+}
+
 /* The next process starts at once, and would probably fail in the same way. */
 static void
 leave_unconnected(int code, Datum arg)
 {
 	if (is_connected)
 		return;
+	if (code != 0 && has_turn())
+		tell_cannot_connect(claimed[0].seqno);
 	if (code != 0 && !mgrepl_order_must_step_back(number))
 		pg_usleep(CONNECT_AGAIN_MS * 1000L);
 	leave_ring(code, arg);
@@ -720,6 +758,8 @@ mgrepl_pool_applier_main(Datum arg)
 	has_database = connect_to(database);
 	before_shmem_exit(leave_ring, 0);
 	is_connected = true;
+	if (has_turn())
+		tell_connected();
 	apply_claimed(n);
 	if (has_database)
 		serve(POOL_IDLE_MS);

@@ -45,13 +45,15 @@ typedef struct plan
 
 /*
  * The queries below can use "n", the three names, and "s", the row of the old database under
- * either name.  The server always replicates a database with the prefix of the temporary name
+ * either name.  A client can take the free name during the copy; "s" is never its database.
+ * The server always replicates a database with the prefix of the temporary name
  * (pg/ddl/plan/replicated_database.c), and mgrepl.facts() recognizes both derived names.
  */
 #define WITH_NAMES \
 	"WITH n AS (SELECT $1::text AS name, $2::text AS old, $3::text AS temporary)," \
 	" s AS (SELECT d.*, to_jsonb(d) AS j FROM pg_database d, n WHERE d.datname IN (n.name, n.old)" \
-	"       ORDER BY d.datname = n.old LIMIT 1) "
+	"       ORDER BY d.datname IN (SELECT name FROM mgrepl.databases WHERE replicated)," \
+	"                d.datname = n.old LIMIT 1) "
 
 static const char old_name_sql[] =
 "SELECT CASE WHEN octet_length($1) <= 50 THEN $1 ELSE left($1, 10) || '_' || left(md5($1), 8) END"
@@ -80,9 +82,10 @@ static const char database_checks_sql[] = WITH_NAMES
 " (mgrepl.gtid() IS NULL, 'this server does not belong to a cluster',"
 "  'mgrepl.bootstrap() replicates the databases that mgrepl.databases names.'),"
 " (s.oid IS NULL, 'database \"%s\" does not exist', 'Use CREATE DATABASE for a new database.'),"
-" (EXISTS (SELECT FROM mgrepl.databases d WHERE d.name = s.datname AND d.replicated),"
+" (EXISTS (SELECT FROM mgrepl.databases d WHERE d.name IN (n.name, s.datname) AND d.replicated),"
 "  'a replicated database is already named \"%s\" or \"%s\"',"
-"  'Rename it, or drop the leftover database whose name begins with mgrepl_adding.'),"
+"  'If it was created during an earlier attempt, drop or rename it: the old contents are still"
+" under the second name. Otherwise drop the database whose name begins with mgrepl_adding.'),"
 " (NOT mgrepl.database_is_listed(n.name), 'mgrepl.databases does not name database \"%s\"',"
 "  'Set it to * or add the name on all nodes, and reload their configuration.'),"
 " (s.datname = n.name AND EXISTS (SELECT FROM pg_database WHERE datname = n.old),"

@@ -102,6 +102,31 @@ is($c->sql(2, 'SELECT count(*) FROM pg_stat_activity WHERE query LIKE $$%lo$$ ||
 $c->sql(2, 'CREATE DATABASE own');
 everywhere('own', q{SELECT to_regclass('mine') IS NULL}, 't', 'the name is free again');
 
+# ---- what an ordinary role can try ----
+$c->sql(1, 'CREATE ROLE maker CREATEDB; CREATE ROLE other');
+$c->sql(2, 'SET mgrepl.replicate = off; CREATE DATABASE private OWNER other TEMPLATE template0');
+$c->sql(1, q{SET ROLE maker; CREATE DATABASE latin TEMPLATE template0 ENCODING 'LATIN1' LOCALE 'C'});
+for my $sql ('CREATE DATABASE private', 'ALTER DATABASE latin RENAME TO private')
+{
+	like($c->try(1, "SET ROLE maker; $sql")->{err}, qr/ERROR.*"private" already exists/s,
+		"$sql does not displace another role's database on one node");
+}
+$c->sql(2, 'SET mgrepl.replicate = off; DROP DATABASE private');
+
+my $writer = session_in(1, 'latin');
+$c->sql(1, q{SET client_encoding = 'UTF8'; SET ROLE maker; ALTER DATABASE latin SET client_encoding = 'EUC_JP'});
+$c->sql($_, q{SELECT pg_terminate_backend(pid, 10000) FROM pg_stat_activity
+	WHERE datname = 'latin' AND backend_type LIKE 'mgrepl%'}) for $c->all;
+is(outcome($writer->run('SET mgrepl.durability = applied; CREATE TABLE t AS SELECT 1 v')), '',
+	'a setting that keeps clients out does not keep appliers out');
+$writer->quit;
+$c->sql(1, 'DROP DATABASE latin');
+
+is($c->sql(3, q{SET max_parallel_workers = 1024; SET parallel_setup_cost = 0; SET parallel_tuple_cost = 0;
+	SET min_parallel_table_scan_size = 0; SELECT count(*) FROM t;
+	SELECT current_setting('max_parallel_workers')::int < current_setting('max_worker_processes')::int - 16}),
+	"1\nt", 'parallel queries leave worker slots to appliers');
+
 # ---- a node that was down ----
 $c->node(3)->stop;
 $c->sql(1, 'CREATE DATABASE late TEMPLATE renamed');

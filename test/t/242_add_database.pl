@@ -107,9 +107,10 @@ for (['pg_dump', 'exec pg_dump "$@"'], ['pg_restore', qq{pg_restore -s "\$@" && 
 
 sub interrupt
 {
-	my ($signal) = @_;
+	my ($signal, $meanwhile) = @_;
 	my $run = IPC::Run::start([ 'mgreplctl', add_command(1, "--bindir=$bin", $name) ], '>&', \my $output);
 	MgCluster::wait_for('the schema to be loaded', sub { unlink "$bin/loaded" });
+	$c->sql(2, $meanwhile) if $meanwhile;
 	$run->signal($signal);
 	$run->finish;
 	return;
@@ -117,6 +118,9 @@ sub interrupt
 
 interrupt('INT');
 is(databases(1), "$name|f", 'so is an interrupted run');
+interrupt('INT', qq{CREATE DATABASE "$name"});
+add_ends([ 1, $name ], 2, qr/replicated database is already named/, 'a database that took the free name is not the copy');
+$c->sql(1, qq{DROP DATABASE "$name"});
 interrupt('KILL');
 ok(!$c->try(1, connect_to($name) . 'SELECT')->{ok}, 'clients cannot reach an incomplete copy');
 like(advice(), qr/add-database has not finished/, '... and the advice shows it');

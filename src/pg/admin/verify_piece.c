@@ -33,6 +33,7 @@
 #include "pg/admin/verify_value.h"
 #include "pg/capture/install.h"
 #include "pg/catalog/local_objects.h"
+#include "pg/node/error.h"
 #include "pg/node/shmem.h"
 #include "pg/util/clock.h"
 #include "pg/util/compat.h"
@@ -71,7 +72,8 @@ mgrepl_verify_tables(Snapshot snapshot)
 		Form_pg_class form = (Form_pg_class) GETSTRUCT(tuple);
 		char	   *schema = is_verified(form) ? get_namespace_name(form->relnamespace) : NULL;
 
-		if (schema == NULL || IsReservedName(schema) || strcmp(schema, "mgrepl") == 0 ||
+		if (schema == NULL || IsReservedName(schema) ||
+			(strcmp(schema, "mgrepl") == 0 && mgrepl_database_number() == 0) ||
 			strcmp(schema, "information_schema") == 0)
 			continue;
 		tables = lappend(tables, palloc0(sizeof(MgVerifyName)));

@@ -261,15 +261,18 @@ take_turns(MgMessage *message)
 {
 	mg_key		keys[] = {
 		mg_key_make(mgrepl_key_hash_definitions(), MG_KEY_UPDATE),
-		mg_key_make(mgrepl_key_hash_roles(), MG_KEY_UPDATE)
+		mg_key_make(mgrepl_key_hash_roles(), MG_KEY_UPDATE),
+		mg_key_make(mgrepl_key_hash_shared_objects(), MG_KEY_UPDATE),
+		mg_key_make(mgrepl_key_hash_main_definitions(), MG_KEY_UPDATE)
 	};
 	DdlPlan		plan = {.keys = keys,.n_keys = lengthof(keys)};
 
+	mg_keys_normalize(keys, &plan.n_keys);
 	require_mine(wanted);
 	mgrepl_ddl_lock_keys(&plan, false);
-	mgrepl_reservation_make(keys, lengthof(keys), true);	/* until the message is ordered, whatever comes of it */
+	mgrepl_reservation_make(keys, plan.n_keys, true);	/* until the message is ordered, whatever comes of it */
 	message->defines = true;
-	for (int i = 0; i < lengthof(keys); i++)
+	for (uint32 i = 0; i < plan.n_keys; i++)
 		message->keys[message->n_keys++] = keys[i];
 }
 

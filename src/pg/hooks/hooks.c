@@ -175,6 +175,8 @@ on_executor_start(QueryDesc *query, int flags)
 static void
 run_plan(MG_RUN_PARAMETERS)
 {
+	if (query->plannedstmt->parallelModeNeeded)
+		mgrepl_database_keep_worker_slots();
 	if (mgrepl_across_repeats_check(query))
 		direction = NoMovementScanDirection;
 	if (prev_executor_run != NULL)

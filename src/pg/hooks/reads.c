@@ -74,7 +74,7 @@ is_replicated(Oid relid, char relkind)
 		return false;
 	return relid >= FirstNormalObjectId &&
 		get_rel_persistence(relid) == RELPERSISTENCE_PERMANENT &&
-		get_rel_namespace(relid) != get_namespace_oid(OWN_SCHEMA, true);
+		(mgrepl_database_number() != 0 || get_rel_namespace(relid) != get_namespace_oid(OWN_SCHEMA, true));
 }
 
 /* Before it waits for anybody's lock. */

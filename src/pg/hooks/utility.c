@@ -54,6 +54,7 @@
 #include "pg/lock/locks.h"
 #include "pg/lock/maintenance_wait.h"
 #include "pg/lock/serializable.h"
+#include "pg/node/database_map.h"
 #include "pg/node/error.h"
 #include "pg/node/position.h"
 #include "pg/node/shmem.h"
@@ -267,6 +268,7 @@ mgrepl_ddl_process_utility(PlannedStmt *pstmt, const char *query_string, bool re
 	if (mgrepl_ddl_inside.import && context == PROCESS_UTILITY_SUBCOMMAND && IsA(parsetree, CreateForeignTableStmt))
 		mgrepl_capture_statement(mgrepl_ddl_imported_table((CreateForeignTableStmt *) parsetree, query_string,
 														   pstmt->stmt_location, pstmt->stmt_len));
+	mgrepl_database_keep_worker_slots();
 	if (mgrepl_ddl_inside.script && !mgrepl_is_applier && context != PROCESS_UTILITY_SUBCOMMAND && mgrepl_ddl_fires_event_triggers(parsetree))
 	{
 		mgrepl_ddl_call_in_script(&call);

@@ -14,6 +14,7 @@
 #include "utils/memutils.h"
 
 #include "pg/lock/read_set.h"
+#include "pg/node/error.h"
 #include "pg/writeset/key_hash.h"
 
 typedef struct ReadKey
@@ -77,7 +78,8 @@ mgrepl_read_set_table(Oid relid, char relkind)
 	if (table != NULL)
 		return table;
 	if (get_rel_persistence(relid) != RELPERSISTENCE_PERMANENT ||
-		get_rel_namespace(relid) == get_namespace_oid("mgrepl", true))
+		(mgrepl_database_number() == 0 &&
+		 get_rel_namespace(relid) == get_namespace_oid("mgrepl", true)))
 		return NULL;
 
 	schema = get_namespace_name(get_rel_namespace(relid));

@@ -10,6 +10,7 @@
 #include "access/xact.h"
 #include "catalog/indexing.h"
 #include "catalog/pg_replication_origin.h"
+#include "miscadmin.h"
 #include "replication/origin.h"
 #include "storage/shmem.h"
 #include "storage/spin.h"
@@ -21,8 +22,12 @@
 #include "pg/node/database_map.h"
 #include "pg/node/format.h"
 #include "pg/node/position.h"
+#include "pg/util/guc.h"
 
 #define PREFIX	"mgrepl_db_"
+
+#define SLOTS_KEPT				32	/* for the permanent workers, and some on demand */
+#define PARALLEL_WORKERS_MIN	8	/* PostgreSQL's default */
 
 typedef struct Mirror
 {
@@ -242,6 +247,15 @@ bool
 mgrepl_database_is_listed(Oid database)
 {
 	return mirror != NULL && find_in_mirror(0, database).number != 0;
+}
+
+void
+mgrepl_database_keep_worker_slots(void)
+{
+	int			most = Max(PARALLEL_WORKERS_MIN, max_worker_processes - mgrepl_appliers - SLOTS_KEPT);
+
+	if (max_parallel_workers > most && mirror != NULL && *(volatile int *) &mirror->n > 0)
+		max_parallel_workers = most;
 }
 
 uint32

@@ -51,6 +51,12 @@ extern void mgrepl_database_map_load(void);
 extern Oid	mgrepl_database_oid_of(uint32 number);
 extern bool mgrepl_database_is_listed(Oid database);
 
+/*
+ * Call this before a statement can start parallel workers.  Any role may raise
+ * max_parallel_workers, and could leave no worker slot for the applier of a further database.
+ */
+extern void mgrepl_database_keep_worker_slots(void);
+
 /* Grows with each committed change of the list. */
 extern uint32 mgrepl_database_map_version(void);
 

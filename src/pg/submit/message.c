@@ -17,6 +17,7 @@
 #include "pg/submit/message.h"
 #include "pg/submit/reservation.h"
 #include "pg/util/compat.h"
+#include "pg/writeset/key_hash.h"
 #include "pg/writeset/ready.h"
 
 static const MgFate ends = {"ended", "The transaction is prepared; the cluster may still finish it."};
@@ -36,7 +37,10 @@ message_writeset(MgSlot *slot, MgMessage *message)
 		mgrepl_seen_forget(MgMyProcno());
 		return false;
 	}
-	MG_ASSERT(message->n_keys <= MG_MESSAGE_KEYS_MAX);
+	h.database = message->n_keys > 0 ? mgrepl_database_number() : 0;	/* without keys, it needs no database */
+	MG_ASSERT(message->n_keys + (h.database != 0) <= MG_MESSAGE_KEYS_MAX);
+	if (h.database != 0)		/* it must not follow DROP DATABASE */
+		message->keys[message->n_keys++] = mg_key_make(mgrepl_key_hash_database(), MG_KEY_KEY_SHARE);
 	mg_keys_normalize(message->keys, &message->n_keys);
 	MG_ASSERT(MG_WRITESET_HEADER_BYTES + message->n_keys * 8 + MG_EVENT_HEADER_BYTES + message->len <= MGREPL_SLOT_BYTES);
 	h.flags = message->n_keys > 0 ? MG_WS_STRICT : 0;	/* no lock has decided between those of this node */
@@ -46,7 +50,6 @@ message_writeset(MgSlot *slot, MgMessage *message)
 	h.time_us = (uint64) (GetCurrentTimestamp() + (POSTGRES_EPOCH_JDATE - UNIX_EPOCH_JDATE) * USECS_PER_DAY);
 	h.n_keys = message->n_keys;
 	h.n_events = 1;
-	h.database = message->n_keys > 0 ? mgrepl_database_number() : 0;	/* without a key, it could follow DROP DATABASE */
 	h.events_len = MG_EVENT_HEADER_BYTES + message->len;
 	for (uint32 i = 0; i < h.n_keys; i++, p += 8)
 		mg_store_u64(p, message->keys[i]);

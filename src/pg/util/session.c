@@ -42,6 +42,7 @@ static const MgSetting limits[] = {
 	{"idle_session_timeout", "0"},
 	{"transaction_timeout", "0"},
 	{"mgrepl.mode", "optimistic"},	/* waits for no cluster-wide lock */
+	{"client_encoding", "SQL_ASCII"},	/* an impossible conversion would end the connection */
 };
 
 static const MgSetting own[] = {

@@ -167,13 +167,13 @@ mgrepl_database_apply_create(const CreatedbStmt *given)
 
 	if (number == NULL || template == NULL)
 		return false;
+	mgrepl_database_put_aside(given->dbname);	/* with the privileges of the statement's role */
 	GetUserIdAndSecContext(&user, &sec_context);
 	SetUserIdAndSecContext(BOOTSTRAP_SUPERUSERID, sec_context | SECURITY_LOCAL_USERID_CHANGE);
 	stmt = copyObject(unconstify(CreatedbStmt *, given));
 	remove_option(stmt, NUMBER_OPTION);
 	remove_option(stmt, TEMPLATE_OPTION);
 	set_option(stmt, "template", (Node *) makeString(template));
-	mgrepl_database_put_aside(stmt->dbname);
 	lock_template(template);
 	choose_oid(stmt);
 	(void) mgrepl_database_map_add(createdb(make_parsestate(NULL), stmt),

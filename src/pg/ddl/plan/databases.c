@@ -734,6 +734,11 @@ mgrepl_database_put_aside(const char *name)
 
 	if (OidIsValid(database) && !mgrepl_database_is_replicated(database))
 		drop(name, database, false);
+	if (OidIsValid(get_database_oid(name, true)))
+		ereport(ERROR,
+				(errcode(ERRCODE_DUPLICATE_DATABASE),
+				 errmsg("database \"%s\" already exists", name),
+				 errhint("Drop or rename it on this node, with mgrepl.replicate set to off.")));
 }
 
 /* ---- dropped by this node ---- */
@@ -866,11 +871,11 @@ rename_to(const char *name, Oid database, const char *newname)
 	NameData	datname;
 	MgDatabaseChange change = {Anum_pg_database_datname, NameGetDatum(&datname)};
 
-	if (is_of_another(database, name))
-		return;
-	namestrcpy(&datname, newname);
 	if (mgrepl_database_number_of(database) != 0)
 		mgrepl_database_put_aside(newname);
+	else if (is_of_another(database, name))
+		return;
+	namestrcpy(&datname, newname);
 	if (OidIsValid(get_database_oid(newname, true)))
 		ereport(LOG,
 				(errmsg("mgrepl: skipping replicated rename of database \"%s\" because database \"%s\" already exists on this node",

@@ -35,7 +35,8 @@ typedef enum MgDatabaseWork
 /* What is left to be done with it on this node? */
 extern MgDatabaseWork mgrepl_database_work(const FormData_pg_database *database);
 
-/* For create_database.c.  A namesake that is not replicated is put aside as if another node had dropped it. */
+/* For create_database.c.  A namesake that is not replicated is put aside as if another node had
+ * dropped it.  ERROR if the name stays taken, for example by another role's database. */
 extern Oid	mgrepl_database_free_oid(void);
 extern void mgrepl_database_put_aside(const char *name);
 

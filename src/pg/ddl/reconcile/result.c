@@ -316,7 +316,7 @@ look_up(void *arg)
 	}
 	if (strcmp(name->type, "database") == 0)
 	{
-		ObjectAddressSet(lookup->object, DatabaseRelationId, MyDatabaseId);
+		ObjectAddressSet(lookup->object, DatabaseRelationId, mgrepl_replicated_database());
 		return;
 	}
 	row = DatumGetHeapTupleHeader(
