@@ -118,9 +118,9 @@ sub interrupt
 
 interrupt('INT');
 is(databases(1), "$name|f", 'so is an interrupted run');
-interrupt('INT', qq{CREATE DATABASE "$name"});
-add_ends([ 1, $name ], 2, qr/replicated database is already named/, 'a database that took the free name is not the copy');
-$c->sql(1, qq{DROP DATABASE "$name"});
+interrupt('INT', "CREATE DATABASE $quoted");
+add_ends([ 1, $name ], 5, qr/replicated database is already named/, 'a database that took the free name is not the copy');
+$c->sql(1, "DROP DATABASE $quoted");
 interrupt('KILL');
 ok(!$c->try(1, connect_to($name) . 'SELECT')->{ok}, 'clients cannot reach an incomplete copy');
 like(advice(), qr/add-database has not finished/, '... and the advice shows it');
