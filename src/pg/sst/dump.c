@@ -47,6 +47,7 @@
 
 #include "pg/catalog/ddl_differ.h"
 #include "pg/node/branch.h"
+#include "pg/node/database_map.h"
 #include "pg/node/donor.h"
 #include "pg/node/error.h"
 #include "pg/node/position.h"
@@ -240,6 +241,11 @@ mgrepl_export_snapshot(PG_FUNCTION_ARGS)
 				(errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),
 				 errmsg("cannot transfer a dump while prepared transactions exist"),
 				 errhint("Finish the transactions shown in pg_prepared_xacts, or join the node with mgrepl.sst_method = 'basebackup'.")));
+	if (mgrepl_database_list() != NIL)
+		ereport(ERROR,
+				(errcode(ERRCODE_FEATURE_NOT_SUPPORTED),
+				 errmsg("cannot transfer a dump of a cluster that replicates several databases"),
+				 errhint("Join the node with mgrepl.sst_method = 'basebackup'.")));
 	tables = tables_of(taken);
 	lock_tables(tables);
 	refuse_numbered_partitions(tables);
