@@ -46,6 +46,7 @@
 #include "utils/timestamp.h"
 
 #include "pg/catalog/ddl_differ.h"
+#include "pg/ddl/plan/replicated_database.h"
 #include "pg/node/branch.h"
 #include "pg/node/database_map.h"
 #include "pg/node/donor.h"
@@ -54,6 +55,7 @@
 #include "pg/node/prepared_list.h"
 #include "pg/node/shmem.h"
 #include "pg/node/transfer.h"
+#include "pg/patch/wide_snapshot.h"
 #include "pg/sst/dump.h"
 #include "pg/sst/sst.h"
 #include "pg/submit/message.h"
@@ -198,6 +200,37 @@ refuse_numbered_partitions(List *tables)
 	}
 }
 
+void
+mgrepl_dump_hold_tables(Snapshot snapshot)
+{
+	List	   *tables = tables_of(snapshot);
+
+	lock_tables(tables);
+	refuse_numbered_partitions(tables);
+	refuse_misplaced_columns();
+}
+
+/*
+ * A joiner has the version of the donor's extension.  Before 1.3 it would copy only the main
+ * database.
+ */
+static void
+require_new_joiner(void)
+{
+	if (mgrepl_database_list() == NIL)
+		return;
+	SPI_connect();
+	if (SPI_execute("SELECT FROM pg_catalog.pg_extension WHERE extname = 'mgrepl' "
+					"AND extversion IN ('1.0', '1.1', '1.2')", true, 1) != SPI_OK_SELECT)
+		elog(ERROR, "mgrepl: could not read the version of the extension");
+	if (SPI_processed > 0)
+		ereport(ERROR,
+				(errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),
+				 errmsg("a dump of several replicated databases requires mgrepl 1.3 or later"),
+				 errhint("Run ALTER EXTENSION mgrepl UPDATE on the donor, and upgrade the joiner.")));
+	SPI_finish();
+}
+
 /* export_snapshot(OUT snapshot text, OUT gtid text, OUT epoch bigint): for pg_dump --snapshot, as long as this transaction lives */
 Datum
 mgrepl_export_snapshot(PG_FUNCTION_ARGS)
@@ -209,7 +242,6 @@ mgrepl_export_snapshot(PG_FUNCTION_ARGS)
 	bool		nulls[3] = {false, false, false};
 	mg_gtid		position;
 	uint64		seqno = 0;
-	List	   *tables;
 
 	mgrepl_require_database();
 	if (get_call_result_type(fcinfo, NULL, &tupdesc) != TYPEFUNC_COMPOSITE || tupdesc->natts != 3)
@@ -233,6 +265,8 @@ mgrepl_export_snapshot(PG_FUNCTION_ARGS)
 	left_out = mgrepl_prepared_any();
 	if (!left_out)
 	{
+		if (mgrepl_database_list() != NIL)
+			mgrepl_wide_snapshot_enable();
 		mgrepl_names_keep_all();
 		seqno = mgrepl_commit_message(&message);
 	}
@@ -241,15 +275,8 @@ mgrepl_export_snapshot(PG_FUNCTION_ARGS)
 				(errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),
 				 errmsg("cannot transfer a dump while prepared transactions exist"),
 				 errhint("Finish the transactions shown in pg_prepared_xacts, or join the node with mgrepl.sst_method = 'basebackup'.")));
-	if (mgrepl_database_list() != NIL)
-		ereport(ERROR,
-				(errcode(ERRCODE_FEATURE_NOT_SUPPORTED),
-				 errmsg("cannot transfer a dump of a cluster that replicates several databases"),
-				 errhint("Join the node with mgrepl.sst_method = 'basebackup'.")));
-	tables = tables_of(taken);
-	lock_tables(tables);
-	refuse_numbered_partitions(tables);
-	refuse_misplaced_columns();
+	require_new_joiner();
+	mgrepl_dump_hold_tables(taken);
 	values[0] = CStringGetTextDatum(ExportSnapshot(taken));
 	values[1] = CStringGetTextDatum(mgrepl_position_text(seqno - 1));
 	values[2] = Int64GetDatum((int64) mgrepl_position_epoch(&position.uuid));
@@ -318,6 +345,27 @@ static const char here_sql[] =
 	" (SELECT rolname FROM pg_catalog.pg_authid WHERE oid = 10)"
 	" FROM pg_catalog.pg_database WHERE datname = pg_catalog.current_database()";
 
+/* An interrupted bootstrap or transfer can have recorded databases as replicated. */
+static void
+forget_databases(void)
+{
+	MemoryContext caller = CurrentMemoryContext;
+	ListCell   *cell;
+
+	StartTransactionCommand();
+	PushActiveSnapshot(GetTransactionSnapshot());
+	foreach(cell, mgrepl_database_list())
+	{
+		Oid			database = ((const MgDatabase *) lfirst(cell))->oid;
+
+		mgrepl_database_evict_all(database);	/* a session remembers the number */
+		mgrepl_database_map_remove(database);
+	}
+	PopActiveSnapshot();
+	CommitTransactionCommand();
+	MemoryContextSwitchTo(caller);
+}
+
 bool
 mgrepl_dump_prepare(mg_trouble *trouble)
 {
@@ -356,6 +404,7 @@ mgrepl_dump_prepare(mg_trouble *trouble)
 		strlcpy(trouble->hint, "Drop the objects in the database, or use mgrepl.sst_method = 'basebackup', which replaces it.", sizeof(trouble->hint));
 		return false;
 	}
+	forget_databases();
 	row = one_row(here_sql, 5);
 	if (row == NULL)
 		elog(ERROR, "mgrepl: could not read the database's properties");

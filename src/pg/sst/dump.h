@@ -11,13 +11,23 @@
  * position are committed together, by one commit record, or not at all.  The
  * provider sees that (MgAdopting) and goes on from it, also when the program, or
  * the process that has run it, was killed just behind the commit.
+ *
+ * For further replicated databases, see dump_databases.h.
  */
 #ifndef MGREPL_DUMP_H
 #define MGREPL_DUMP_H
 
 #include "postgres.h"
 
+#include "utils/snapshot.h"
+
 #include "sst/donor.h"
+
+/*
+ * On the donor: locks the tables that the snapshot shows in this database.  ERROR if one has been
+ * rewritten since, or cannot be dumped faithfully.
+ */
+extern void mgrepl_dump_hold_tables(Snapshot snapshot);
 
 /*
  * In the joiner worker, connected to the database: waits until nobody writes any
