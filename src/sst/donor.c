@@ -201,7 +201,7 @@ static const char donate_sql[] =
 	"WITH d AS MATERIALIZED (SELECT * FROM mgrepl.donate($1))"
 	" SELECT d.gtid, d.server_version_num, d.catalog_version, d.block_size, d.wal_segment_size, d.data_checksums,"
 	" d.\"collate\", d.ctype, d.locale_provider, d.data_bytes, d.extension_version,"
-	" (SELECT count(*) FROM pg_catalog.pg_replication_origin WHERE roname !~ '^mgrepl_(branch|db)_'),"
+	" (SELECT count(*) FROM pg_catalog.pg_replication_origin WHERE roname !~ '^mgrepl_(branch|db|format)_'),"
 	" pg_catalog.current_setting('max_prepared_transactions'),"
 	" (SELECT pg_catalog.pg_encoding_to_char(encoding) FROM pg_catalog.pg_database WHERE datname = pg_catalog.current_database()),"
 	" t.oid, t.location, t.bytes"

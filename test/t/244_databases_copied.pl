@@ -67,7 +67,8 @@ like(imported('brief', 'TABLE t'), qr/"brief" were changed/, 'a changed definiti
 in(1, 'brief', 'TRUNCATE t');
 like(imported('brief', 'TABLE t'), qr/"t" was changed/, '... and so is TRUNCATE');
 $c->sql(1, 'DROP DATABASE gone; CREATE DATABASE gone');
-like(imported('gone', 'SELECT'), qr/"gone" were changed/, '... and a new database of the same name');
+like(imported('gone', 'SELECT'), qr/"gone" were changed/,
+	'... and a new database of the same name');
 $donor->quit;
 $c->sql(1, 'DROP DATABASE brief');
 
@@ -83,7 +84,8 @@ $c->wait_sql($new, "SELECT phase $progress", 'failed');
 like($c->sql($new, "SELECT error $progress"), qr/"gone", because it has a schema named mgrepl/,
 	'a database that cannot be dumped fails the transfer');
 is($c->sql($new, $names), 'postgres,template0,template1', '... which leaves no database');
-is($c->sql($new, q{SELECT rolcanlogin FROM pg_roles WHERE rolname = 'app'}), 'f', '... and no login');
+is($c->sql($new, q{SELECT rolcanlogin FROM pg_roles WHERE rolname = 'app'}), 'f',
+	'... and no login');
 $c->wait_sql($new, q{SELECT node_state FROM mgrepl.stat_node}, 'OPEN');
 $c->sql(1, 'DROP DATABASE gone');
 
@@ -101,7 +103,8 @@ sub during_transfer
 	my ($what, $condition) = @_;
 	my $error;
 	my $result = MgCluster::wait_for($what, sub {
-		$condition->() || ($error = $c->sql($new, "SELECT error $progress AND phase = 'failed'")) });
+		$condition->() ||
+		  ($error = $c->sql($new, "SELECT error $progress AND phase = 'failed'")) });
 	BAIL_OUT("waiting for $what: $error") if $error;
 	return $result;
 }
@@ -109,7 +112,8 @@ sub during_transfer
 # The dump of template1 waits for this lock.
 my $holder = $c->session(1);
 must($holder, "\\c template1\nSET mgrepl.replicate = off; BEGIN; LOCK inherited");
-my $waiter = q{SELECT pid FROM pg_stat_activity WHERE datname = 'template1' AND wait_event = 'relation'};
+my $waiter = q{SELECT pid FROM pg_stat_activity
+	WHERE datname = 'template1' AND wait_event = 'relation'};
 $c->sql($new, $join);
 my $first = during_transfer('the dump to wait', sub { $c->sql(1, $waiter) });
 $c->kill_node($new);
@@ -135,7 +139,8 @@ is(in($_, 'child', q{SELECT id, to_regclass('own') FROM inherited}), '1|', "temp
   for $c->all;
 
 my $kept = MgCluster::wait_for('the former template1', sub {
-	$c->sql($new, q{SELECT datname FROM pg_database WHERE datname ~ '^dropped_' AND datallowconn}) });
+	$c->sql($new, q{SELECT datname FROM pg_database
+		WHERE datname ~ '^dropped_' AND datallowconn}) });
 is(in($new, $kept, 'SELECT count(*) FROM own'), 0, "the joiner's own template1 is kept");
 $c->sql($new, "SET mgrepl.replicate = off; DROP DATABASE $kept");
 is($c->sql($new, $names), $c->sql(1, $names), 'nothing is left of the first attempt');

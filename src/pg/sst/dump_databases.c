@@ -113,7 +113,8 @@ static bool
 is_temporary_schema(TupleTableSlot *row)
 {
 	bool		isnull;
-	const char *name = NameStr(*DatumGetName(slot_getattr(row, Anum_pg_namespace_nspname, &isnull)));
+	Datum		value = slot_getattr(row, Anum_pg_namespace_nspname, &isnull);
+	const char *name = NameStr(*DatumGetName(value));
 
 	return strncmp(name, "pg_temp_", strlen("pg_temp_")) == 0 ||
 		strncmp(name, "pg_toast_temp_", strlen("pg_toast_temp_")) == 0;

@@ -1,0 +1,102 @@
+# A cluster of release 1.1 is upgraded under load and then replicates further databases.  No such
+# database can be created before that, and release 1.2 does not run with such data.
+
+use strict;
+use warnings;
+
+use MgNetns;
+use MgCluster;
+use MgRelease;
+use MgRoaming;
+use PostgreSQL::Test::Utils;
+use Test::More;
+
+my $previous = MgRelease->new('1.2');
+my $c = MgRelease->new('1.1')->cluster(nodes => 3, conf => $MgCluster::transfer_conf,
+	setup => $MgRoaming::tables
+	  . "CREATE DATABASE crm;\n\\c crm\nCREATE TABLE t (v text PRIMARY KEY)");
+
+sub in { my ($node, $database, $sql) = @_; return $c->sql($node, "\\c $database\n$sql"); }
+
+sub upgrade
+{
+	my ($i) = @_;
+	$c->node($i)->stop('smart');
+	$c->node($i)->append_conf('postgresql.conf', "mgrepl.databases = '*'\n");
+	MgRelease::upgrade($c, $i);
+	$c->wait_synced($i);
+	$c->wait_size(3);
+	$c->sql($i, 'ALTER EXTENSION mgrepl UPDATE');
+	return;
+}
+
+sub add_database
+{
+	my ($i) = @_;
+	return MgCluster::tool('', 'add-database', '-d', $c->node($i)->connstr('postgres'), 'crm');
+}
+
+# The formats of the writesets in the log of node 1
+sub formats
+{
+	my @segments = glob $c->node(1)->data_dir . '/pgsql_tmp.mgrepl/*.seg';
+	my %found = map { ord($_) => 1 } map { slurp_file($_) =~ /MGWS(.)\0/gsx } @segments;
+	return join ',', sort keys %found;
+}
+
+sub all_write
+{
+	my ($database, $expected, $name) = @_;
+	in($_, $database, "INSERT INTO t VALUES ('n$_')") for $c->all;
+	$c->settle;
+	is(in($_, $database, q{SELECT string_agg(v, ',' ORDER BY v) FROM t}), $expected,
+		"$name: node $_") for $c->all;
+	return;
+}
+
+in($_, 'crm', "INSERT INTO t VALUES ('from $_')") for $c->all;
+my $clients = MgRoaming->start($c, clients => 2);
+
+# ---- one member is old ----
+upgrade($_) for 2, 3;
+$c->refuses(2, 'CREATE DATABASE second', '55000', qr/require mgrepl 1.3 or later on all nodes/,
+	'CREATE DATABASE is refused beside an old member');
+like(add_database(2)->{err}, qr/1\.3 or later/, '... and so is add-database');
+in(2, 'crm', q{INSERT INTO t VALUES ('late')});
+$clients->goes_on('beside an old member');
+$c->settle;
+is(formats(), '1', 'the old member has received only its own format');
+
+# ---- all are new ----
+upgrade(1);
+$c->sql(1, 'CREATE DATABASE second');
+$c->settle;
+in(2, 'second', 'CREATE TABLE t (v text PRIMARY KEY)');
+$c->settle;
+all_write('second', 'n1,n2,n3', 'a new database');
+is(formats(), '1,2', '... uses the new format');
+
+my $added = add_database(2);
+is($added->{exit}, 0, 'the existing database is added') or diag($added->{err});
+$c->settle;
+all_write('crm', 'from 2,late,n1,n2,n3', 'the contents of node 2 win');
+$clients->goes_on('afterwards');
+$clients->stop($c->all);
+
+# ---- the previous release finds data format 3 ----
+$c->node(3)->stop;
+$previous->start($c, 3);
+$c->wait_sql(3, q{SELECT value ~ '^this node is halted' FROM mgrepl.status
+	WHERE name = 'node_state_reason'}, 't');
+like($c->status(3, 'node_state_reason'), qr/the database has format 3/, 'release 1.2 halts');
+is($c->try(3, 'INSERT INTO roamed VALUES (0, 0)')->{sqlstate}, '57P03', '... and rejects writes');
+like($c->try(3, "\\c second\nINSERT INTO t VALUES ('old')")->{err}, qr/ERROR/,
+	'... also of rows in another database');
+in(1, 'second', 'DELETE FROM t');
+$c->node(3)->stop;
+MgRelease::upgrade($c, 3);
+$c->wait_synced(3);
+$c->settle;
+all_write('second', 'n1,n2,n3', 'the node returns with the current release');
+
+done_testing();
