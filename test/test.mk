@@ -60,7 +60,7 @@ test-page:
 .PHONY: test-databases
 
 test-databases:
-	@TESTS=test/databases.pl bash test/run
+	@TESTS="test/databases.pl test/t/245*.pl" bash test/run
 
 soak:
 	@TESTS=test/soak.pl bash test/run
@@ -69,7 +69,7 @@ test-versions:
 	@bash test/versions
 
 test-upgrade:
-	@TESTS="test/t/13[3-7]*.pl" bash test/run
+	@TESTS="test/t/13[3-7]*.pl test/t/246*.pl" bash test/run
 
 test-asserts:
 	@SOURCE="$(SOURCE)" bash test/asserts

@@ -486,6 +486,7 @@ BEGIN
         -- What nodes have kept when others dropped it is their own.
         SELECT d.*, CASE WHEN d.datname <> current_database() THEN quote_ident(d.datname) END AS other
         FROM pg_database d WHERE d.datname = current_database() OR d.oid >= 16384 AND d.datname !~ '^dropped_[0-9]+_'
+            AND d.datname NOT IN ('postgres', 'template1')  -- a join by dump re-creates them
     )
 
     SELECT 'schema', quote_ident(nspname),

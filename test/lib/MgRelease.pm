@@ -63,6 +63,14 @@ sub cluster
 	return $self->run(sub { MgCluster->new(%p) });
 }
 
+# Starts a stopped node with this release.
+sub start
+{
+	my ($self, $c, $i) = @_;
+	$c->node($i)->append_conf('postgresql.conf', "dynamic_library_path = '$self->{dir}:\$libdir'\n");
+	return $self->run(sub { $c->node($i)->start });
+}
+
 # Starts stopped nodes with the current build.
 sub upgrade
 {

@@ -11,7 +11,7 @@ use Test::More;
 my $earlier = $ENV{MG_EARLIER_POSTGRESQL};
 plan skip_all => 'needs two major versions: MG_EARLIER_POSTGRESQL' if !$earlier;
 
-my $c = MgCluster->new(nodes => 2, postgresql => $earlier, conf => $MgCluster::transfer_conf, setup => q{
+my $c = MgCluster->new(nodes => 2, postgresql => $earlier, conf => $MgCluster::transfer_conf . "mgrepl.databases = '*'\n", setup => q{
 CREATE ROLE owner LOGIN PASSWORD 'secret';
 CREATE ROLE readers;
 GRANT readers TO owner;
@@ -35,6 +35,13 @@ CREATE VIEW mails_joined AS SELECT NULLIF(a, 'a') AS n, CASE a WHEN 'a' THEN 1 E
 	FROM mails JOIN mails AS m USING (id, a, p) GROUP BY 1, 2, 3, 4;
 CREATE VIEW view AS SELECT id, upper(v) AS v FROM t;
 CREATE MATERIALIZED VIEW sums AS SELECT m, count(*) FROM t GROUP BY m;
+CREATE DATABASE second OWNER owner;
+\c second
+CREATE EXTENSION citext;
+SET ROLE owner;
+CREATE TABLE t (id serial PRIMARY KEY, a citext NOT NULL CHECK (a IS DISTINCT FROM 'root'));
+GRANT ALL ON t TO readers;
+INSERT INTO t (a) VALUES ('before');
 });
 my $was = $c->major;
 my @load = map { $c->pgbench_start($_, '-f', do {
@@ -93,6 +100,9 @@ my $rows = q{SELECT string_agg(x, ' ') FROM (VALUES ((SELECT sum(hashtextextende
 	((SELECT sum(hashtextextended(l::text, 0)) || ' ' || count(*) FROM log l)), ((SELECT sum(hashtextextended(p::text, 0)) || ' ' || count(*) FROM part p)),
 	((SELECT sum(hashtextextended(m::text, 0)) FROM made1 m)::text), ((SELECT sum(hashtextextended(m::text, 0)) FROM made2 m)::text), ((SELECT string_agg(s::text, ',' ORDER BY m) FROM sums s))) AS v (x)};
 is($c->sql($_, $rows), $c->sql(1, $rows), "node $_ has the rows of node 1") for 2, @later;
+$c->sql($_, "\\c second\nINSERT INTO t (a) VALUES ('n$_')") for 1, @later;
+$c->settle;
+is($c->sql($_, "\\c second\nSELECT string_agg(a, ',' ORDER BY a) FROM t"), 'before,n1,n3,n4', "node $_ has the second database") for 2, @later;
 for my $old (1, 2)
 {
 	$c->command($old, 'SELECT mgrepl.leave()');

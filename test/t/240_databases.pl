@@ -140,7 +140,7 @@ for my $node ($c->all)
 {
 	$c->wait_sql($node, q{SELECT string_agg(datname, ',' ORDER BY datname) FROM pg_database},
 		'late,old,own,postgres,template0,template1');
-	$c->wait_sql($node, q{SELECT count(*) FROM pg_ls_dir('.') f WHERE f LIKE 'mgrepl\_new%'}, 0);
+	$c->wait_sql($node, q{SELECT count(*) FROM pg_ls_dir('base') f WHERE f LIKE 'mgrepl\_new%'}, 0);
 	is($c->sql($node, q{SELECT count(*) FROM pg_ls_dir('base') f WHERE f ~ '^\d+$'}), 6, "node $node keeps no leftovers");
 }
 

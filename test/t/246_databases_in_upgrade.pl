@@ -11,6 +11,8 @@ use MgRoaming;
 use PostgreSQL::Test::Utils;
 use Test::More;
 
+plan skip_all => 'for MGREPL_LONG=1, or make test-upgrade' if !$ENV{MGREPL_LONG} && !$ENV{TESTS};
+
 my $previous = MgRelease->new('1.2');
 my $c = MgRelease->new('1.1')->cluster(nodes => 3, conf => $MgCluster::transfer_conf,
 	setup => $MgRoaming::tables

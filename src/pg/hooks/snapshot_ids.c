@@ -10,6 +10,7 @@
 #include "pg/hooks/snapshot_ids.h"
 #include "pg/node/shmem.h"
 #include "pg/patch/builtins.h"
+#include "pg/sst/dump_databases.h"
 #include "pg/util/guc.h"
 
 /* PostgreSQL's identifiers have three fields, separated by hyphens. */
@@ -115,6 +116,8 @@ mgrepl_snapshot_ids_import(const DdlCall *call)
 	}
 	local.pstmt = copyObject(call->pstmt);
 	stmt = castNode(VariableSetStmt, local.pstmt->utilityStmt);
+	if (mgrepl_dump_import_snapshot(strVal(&linitial_node(A_Const, stmt->args)->val)))
+		return;
 	suffix = find_suffix(strVal(&linitial_node(A_Const, stmt->args)->val));
 	if (suffix != NULL && strcmp(suffix, own_suffix()) == 0)
 		*suffix = '\0';

@@ -30,6 +30,7 @@
 #define NUMBER_OPTION	"mgrepl_number"
 #define TEMPLATE_OPTION	"mgrepl_template"
 #define ADDED_PREFIX	"mgrepl_adding_"	/* the temporary name in cli/add_database.c */
+#define BEGUN_DIR		"base"	/* a state transfer copies it */
 #define BEGUN_PREFIX	"mgrepl_new_database."
 #define BEGUN_SUBID		4		/* in the tag of a lock on a database */
 
@@ -38,7 +39,7 @@ static bool has_begun = false;
 static char *
 begun_path(Oid database)
 {
-	return psprintf(BEGUN_PREFIX "%u", database);
+	return psprintf(BEGUN_DIR "/" BEGUN_PREFIX "%u", database);
 }
 
 static void
@@ -187,11 +188,11 @@ mgrepl_database_apply_create(const CreatedbStmt *given)
 List *
 mgrepl_database_list_begun(void)
 {
-	DIR		   *dir = AllocateDir(".");
+	DIR		   *dir = AllocateDir(BEGUN_DIR);
 	const struct dirent *entry;
 	List	   *oids = NIL;
 
-	while ((entry = ReadDir(dir, ".")) != NULL)
+	while ((entry = ReadDir(dir, BEGUN_DIR)) != NULL)
 		if (strncmp(entry->d_name, BEGUN_PREFIX, strlen(BEGUN_PREFIX)) == 0)
 			oids = lappend_oid(oids, atooid(entry->d_name + strlen(BEGUN_PREFIX)));
 	FreeDir(dir);
