@@ -10,8 +10,8 @@
 
 #include "core/writeset.h"
 
-/* Connects this worker as applier "number" of the order ring.  "name" is logged unless NULL. */
-extern bool mgrepl_applying_init(int number, uint32 database);	/* result: as mgrepl_worker_connect_number() */
+/* Connects as applier "number" of the order ring.  Returns as mgrepl_worker_connect_number(). */
+extern bool mgrepl_applying_init(int number, uint32 database);
 
 /* Handles interrupts.  Outside a transaction, a cancel request is late and is dropped. */
 extern void mgrepl_applying_interrupts(void);

@@ -6,8 +6,8 @@
 /* The entries of one database that wait in the window */
 typedef struct demand
 {
-	uint32_t	database;
 	mg_seqno	first;
+	uint32_t	database;
 	int			n;
 } demand;
 
@@ -53,7 +53,7 @@ find_demands(mg_monitor *m, demand demands[MG_POOL_SIZE])
 		if (i == MG_POOL_SIZE)
 			break;
 		if (i == n)
-			demands[n++] = (demand) {e->database, s, 0};
+			demands[n++] = (demand) {s, e->database, 0};
 		demands[i].n++;
 	}
 	return n;

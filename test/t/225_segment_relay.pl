@@ -45,13 +45,8 @@ sub copies
 for my $case ([ 200, 'a single message' ], [ 1000, 'a chunked writeset' ], [ 2500, 'a draft' ])
 {
 	my ($rows, $what) = @{$case};
-	my $copies = copies($rows);
-	for (1 .. 30)
-	{
-		last if $copies < 1.2;
-		sleep 2;
-		$copies = copies($rows);
-	}
+	my $copies;
+	eval { MgCluster::wait_for('a relayed payload', sub { ($copies = copies($rows)) < 1.2 }) } or diag($@);
 	cmp_ok($copies, '>', 1, "$what is not compressed");
 	cmp_ok($copies, '<', 1.2, "$what crosses the link once");
 }

@@ -98,8 +98,8 @@ my $bin = PostgreSQL::Test::Utils::tempdir;
 add_ends([ 2, "--bindir=$bin", $name ], 1, qr/pg_dump failed/, 'a failure');
 is(databases(2), "$name|f", '... is undone');
 
-# This pg_restore loads the schema, and then hangs.
-for (['pg_dump', 'exec pg_dump "$@"'], ['pg_restore', qq{pg_restore -s "\$@" && touch '$bin/loaded' && exec sleep 3600}])
+# This pg_restore loads the schema, and then hangs until its caller ends.
+for (['pg_dump', 'exec pg_dump "$@"'], ['pg_restore', qq{pg_restore -s "\$@" && touch '$bin/loaded' && exec tail --pid=\$PPID -f /dev/null}])
 {
 	append_to_file("$bin/$_->[0]", "#!/bin/sh\n$_->[1]\n");
 	chmod 0755, "$bin/$_->[0]";

@@ -6,6 +6,7 @@
 
 #include "postgres.h"
 
+#include "fmgr.h"
 #include "nodes/parsenodes.h"
 #include "utils/relcache.h"
 
@@ -27,7 +28,10 @@ extern bool mgrepl_capture_install(Oid relid);
  */
 extern void mgrepl_capture_keep_firing(Oid trigger);
 
-/* From _PG_init.  Outside the main database, capture triggers name a built-in function (decision 0042). */
+/*
+ * From _PG_init.  Outside the main database, capture triggers name a built-in function
+ * (decision 0042).
+ */
 extern void mgrepl_capture_install_stand_in(void);
 extern PGDLLEXPORT Datum mgrepl_capture_row(PG_FUNCTION_ARGS);
 

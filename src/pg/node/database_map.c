@@ -172,7 +172,7 @@ new_number(void)
 uint32
 mgrepl_database_map_add(Oid database, uint32 number)
 {
-	/* Half of the mirror is the margin for concurrent statements, which an applier cannot refuse. */
+	/* The rest of the mirror is for concurrent statements, which an applier cannot refuse. */
 	if (number == 0 && list_length(mgrepl_database_list()) >= MG_DATABASES_MAX / 2)
 		ereport(ERROR,
 				(errcode(ERRCODE_PROGRAM_LIMIT_EXCEEDED),
@@ -252,7 +252,8 @@ mgrepl_database_is_listed(Oid database)
 void
 mgrepl_database_keep_worker_slots(void)
 {
-	int			most = Max(PARALLEL_WORKERS_MIN, max_worker_processes - mgrepl_appliers - SLOTS_KEPT);
+	int			most = Max(PARALLEL_WORKERS_MIN,
+						   max_worker_processes - mgrepl_appliers - SLOTS_KEPT);
 
 	if (max_parallel_workers > most && mirror != NULL && *(volatile int *) &mirror->n > 0)
 		max_parallel_workers = most;

@@ -110,8 +110,9 @@ mgrepl_sequencers_call(void)
 	}
 	SpinLockRelease(&shared->mutex);
 	mgrepl_wake(procno);
-	if (place < 0 || (starts && !mgrepl_start_worker("mgrepl sequencer", "mgrepl_sequencer_other_main",
-													 Int32GetDatum(place), NULL)))
+	if (place < 0 ||
+		(starts && !mgrepl_start_worker("mgrepl sequencer", "mgrepl_sequencer_other_main",
+										Int32GetDatum(place), NULL)))
 		ask_for_room();
 }
 

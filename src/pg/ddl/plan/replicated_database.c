@@ -127,7 +127,8 @@ mgrepl_database_option(const CreatedbStmt *stmt, const char *name)
 	ListCell   *lc;
 
 	foreach(lc, stmt->options)
-		if (strcmp(lfirst_node(DefElem, lc)->defname, name) == 0 && lfirst_node(DefElem, lc)->arg != NULL)
+		if (strcmp(lfirst_node(DefElem, lc)->defname, name) == 0 &&
+			lfirst_node(DefElem, lc)->arg != NULL)
 			return defGetString(lfirst_node(DefElem, lc));
 	return NULL;
 }
