@@ -199,6 +199,7 @@ DROP ROLE seq_user;
 		$out{$db} =~ s/^LOCATION:.*\n//mg;		# where in the source
 	}
 	ok($out{postgres} =~ s/^.*unlogged table "u" are not replicated\nDETAIL:.*\nHINT:.*\n//m, 'the cluster warns about the unlogged table');
+	ok($out{plain} =~ s/^.*database "plain" are not replicated\nDETAIL:.*\nHINT:.*\n//m, '... and about the other database');
 	my @shared = split /\n/, $out{postgres};
 	my @plain = split /\n/, $out{plain};
 	is($plain[-1], 'DROP ROLE', 'the script has run');

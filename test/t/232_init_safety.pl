@@ -54,7 +54,7 @@ sub refuses
 	local $Test::Builder::Level = $Test::Builder::Level + 1;
 	my $read = sub { [ map { -e "$dir/$name/$_" ? slurp_file("$dir/$name/$_") : undef } @files ] };
 	my $before = $read->();
-	like(init($name), qr/^5: .*$message/s, "init refuses $what");
+	like(init($name, '--databases='), qr/^5: .*$message/s, "init refuses $what");
 	ok(!-e "$dir/$name/postmaster.pid", '... which is not running afterwards')
 	  or control($name, 'stop');
 	return is_deeply($read->(), $before, '... and is unchanged');
