@@ -33,8 +33,16 @@ END
 sub connect_to { my ($database) = @_; return qq{\\c -reuse-previous=on "dbname='} . $database =~ s/"/""/gr . qq{'"\n}; }
 sub in { my ($node, $database, $sql) = @_; return $c->sql($node, connect_to($database) . $sql); }
 sub add_command { my ($node, @more) = @_; return ('add-database', '-d', $c->node($node)->connstr('postgres'), @more); }
-sub advice { return $c->sql(1, q{SELECT node, finding FROM mgrepl.advice WHERE finding ~ 'database' ORDER BY 1, 2}); }
-sub databases { my ($node) = @_; return $c->sql($node, q{SELECT name, replicated FROM mgrepl.databases WHERE name !~ '^(template|postgres)'}); }
+# Other nodes remove a dropped database a moment later.
+sub after_drops
+{
+	my ($node, $sql) = @_;
+	$c->wait_sql($_, q{SELECT count(*) FROM pg_database WHERE datname ~ '^dropped_'}, 0) for $c->all;
+	return $c->sql($node, $sql);
+}
+
+sub advice { return after_drops(1, q{SELECT node, finding FROM mgrepl.advice WHERE finding ~ 'database' ORDER BY 1, 2}); }
+sub databases { my ($node) = @_; return after_drops($node, q{SELECT name, replicated FROM mgrepl.databases WHERE name !~ '^(template|postgres)'}); }
 
 sub add_ends
 {
