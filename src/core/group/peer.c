@@ -197,6 +197,7 @@ mg_peer_forget_acks(mg_peer *p)
 	memset(&p->sending, 0, sizeof(p->sending));
 	memset(p->showing, 0, sizeof(p->showing));
 	p->part_seqno = 0;
+	p->route.via = 0;
 }
 
 /*
@@ -211,6 +212,7 @@ mg_peer_begins_life(mg_node *node, int i, uint64_t incarnation, uint32_t life)
 
 	p->incarnation = incarnation;
 	p->life = life;
+	p->progress_us = node->now_us;	/* a stall of the earlier life does not count against this one */
 	if (o != NULL && o->ring != NULL)
 		mg_origin_begins_life(node, o, life);
 	mg_peer_forget_acks(p);
@@ -218,7 +220,7 @@ mg_peer_begins_life(mg_node *node, int i, uint64_t incarnation, uint32_t life)
 	p->delivered = p->committed = p->stored = p->stuck = p->settled = 0;
 	p->failed_at = p->stored_known = p->stored_next = p->stored_next_at = 0;
 	p->vote_epoch = 0;
-	p->line.takes_marks = p->line.takes_compressed = false;
+	p->line.takes_marks = p->line.takes_compressed = p->route.takes_relays = false;
 	p->leaving = p->replaced = p->claimed = p->differs = false;
 	p->replaced_probe = 0;
 }
@@ -334,7 +336,7 @@ frame_open(mg_node *node, int i)
 			.epoch = node->epoch,
 			.life = node->life,
 			.flags = MG_FRAME_LIVES | MG_FRAME_LONG | MG_FRAME_HISTORY | MG_FRAME_BRANCH | MG_FRAME_READS | MG_FRAME_LOCKS |
-			MG_FRAME_MARKS | MG_FRAME_TIMING | (node->config.compress ? MG_FRAME_COMPRESSED : 0) |
+			MG_FRAME_MARKS | MG_FRAME_TIMING | MG_FRAME_RELAYS | (node->config.compress ? MG_FRAME_COMPRESSED : 0) |
 			(node->leading ? MG_FRAME_LEADING : 0) | (node->config.ahead ? MG_FRAME_TRIALS : 0),
 			.member = node->self,
 			.reach = log_reach(node),
@@ -397,17 +399,27 @@ frame_send(mg_node *node, mg_buf *frame, uint32_t mask, bool has_data)
 		mg_buf_free(frame);		/* a peak must not keep its memory for ever */
 }
 
+/* Calls up to mg_relay_clients: the routes decide who gets a frame with payloads. */
+/* Calls up to mg_relay_strip: the others get the same frame without them. */
 void
 mg_send_frames(mg_node *node)
 {
 	uint32_t	mask = 0;
+	uint32_t	clients = node->out_all.len > 0 ? mg_relay_clients(node) : 0;
 
 	for (int i = 0; i < MG_PEERS_MAX; i++)
 		if (node->peers[i].kind == MG_PEER_MEMBER && node->peers[i].role == MG_ROLE_DATA)
 			mask |= UINT32_C(1) << i;
 
+	MG_ASSERT((clients & ~mask) == 0);
+	if (clients != 0)
+		mg_relay_strip(&node->out_all, &node->out_clients);
+
 	/* Payloads and orders first: answers to single peers may refer to them. */
-	frame_send(node, &node->out_all, mask, true);
+	frame_send(node, &node->out_all, mask & ~clients, true);
+	if (node->out_clients.len == MG_FRAME_HEADER_BYTES)
+		clients = 0;			/* nothing is left for them */
+	frame_send(node, &node->out_clients, clients, true);
 	for (int i = 0; i < MG_PEERS_MAX; i++)
 		if (node->peers[i].kind != MG_PEER_NONE)
 			frame_send(node, &node->peers[i].out, UINT32_C(1) << i, node->peers[i].link.out_has_data);
@@ -475,6 +487,7 @@ put_ack_body(mg_node *node, mg_buf *frame)
 	mg_buf_put_u8(frame, (uint8_t) ((node->desynced ? MG_ACK_DESYNCED : 0) | (node->differs ? MG_ACK_DIFFERS : 0) |
 									(node->stuck < node->member_since ? MG_ACK_LATE : 0) |
 									(mg_is_stopping(node) ? MG_ACK_STOPPING | MG_ACK_DESYNCED : 0) |
+									(mg_state_is_synced(node->state) ? 0 : MG_ACK_CATCHING_UP) |
 									(node->awaits_applied ? MG_ACK_AWAITS : 0)));
 	mg_buf_put_u64(frame, node->pinned);
 	mg_buf_put_u32(frame, node->config.weight);

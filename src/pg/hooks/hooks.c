@@ -8,6 +8,7 @@
 #include "postgres.h"
 
 #include "catalog/objectaccess.h"
+#include "catalog/pg_database.h"
 #include "executor/executor.h"
 #include "fmgr.h"
 #include "miscadmin.h"
@@ -32,12 +33,14 @@
 #include "pg/hooks/missing_objects.h"
 #include "pg/hooks/reads.h"
 #include "pg/hooks/shmem_init.h"
+#include "pg/hooks/unreplicated_writes.h"
 #include "pg/hooks/utility.h"
 #include "pg/lock/cluster_locks.h"
 #include "pg/lock/lock_ahead.h"
 #include "pg/lock/locks.h"
 #include "pg/lock/serializable.h"
 #include "pg/lock/table_locks.h"
+#include "pg/node/database_map.h"
 #include "pg/nontable/sequence.h"
 #include "pg/patch/builtins.h"
 #include "pg/patch/guc_records.h"
@@ -140,7 +143,10 @@ on_executor_start(QueryDesc *query, int flags)
 		mgrepl_sync_wait_begin_reading();
 		mgrepl_serializable_begin();
 		if (query->plannedstmt->resultRelations != NIL)
+		{
 			mgrepl_reads_check_results(query->plannedstmt);
+			mgrepl_unreplicated_before_plan(query->plannedstmt);
+		}
 		mgrepl_reads_check_refilled(query);
 		mgrepl_reads_settle_sequences(query->plannedstmt);
 		query->plannedstmt = mgrepl_serializable_plan(query->plannedstmt);
@@ -169,6 +175,8 @@ on_executor_start(QueryDesc *query, int flags)
 static void
 run_plan(MG_RUN_PARAMETERS)
 {
+	if (query->plannedstmt->parallelModeNeeded)
+		mgrepl_database_keep_worker_slots();
 	if (mgrepl_across_repeats_check(query))
 		direction = NoMovementScanDirection;
 	if (prev_executor_run != NULL)
@@ -254,6 +262,8 @@ run_utility(PlannedStmt *pstmt, const char *text, bool read_only_tree,
 	mgrepl_lock_fence_check();
 	if (context == PROCESS_UTILITY_TOPLEVEL)
 		pstmt = mgrepl_dump_before_utility(pstmt, text, &loans);
+	if (context != PROCESS_UTILITY_SUBCOMMAND)
+		mgrepl_unreplicated_before_utility(pstmt, text);
 	mgrepl_unlogged_before_utility(pstmt->utilityStmt);
 	mgrepl_ddl_process_utility(pstmt, text, read_only_tree, context, params, env, dest, qc);
 	mgrepl_unlogged_after_utility(pstmt->utilityStmt);
@@ -294,6 +304,8 @@ on_process_utility(PlannedStmt *pstmt, const char *text, bool read_only_tree,
 static void
 on_object_access(ObjectAccessType access, Oid class, Oid object, int subid, void *arg)
 {
+	if (access == OAT_DROP && class == DatabaseRelationId)	/* on this node alone */
+		mgrepl_database_map_remove(object);
 	mgrepl_ddl_object_access(access, class, object, subid, arg);
 	if (prev_object_access != NULL)
 		prev_object_access(access, class, object, subid, arg);

@@ -20,11 +20,13 @@
 #include "pg/cron/claim.h"
 #include "pg/hooks/shmem_init.h"
 #include "pg/node/ahead.h"
+#include "pg/node/database_map.h"
 #include "pg/node/donor.h"
 #include "pg/node/lock_slots.h"
 #include "pg/node/shmem.h"
 #include "pg/node/transfer.h"
 #include "pg/nontable/sequence.h"
+#include "pg/nontable/sequencers.h"
 #include "pg/patch/process.h"
 #include "pg/util/guc.h"
 #include "pg/util/waits.h"
@@ -66,6 +68,8 @@ mgrepl_shmem_request(void)
 	mgrepl_conflict_shmem_request();
 	RequestAddinShmemSpace(mgrepl_health_shmem_size());
 	RequestAddinShmemSpace(mgrepl_cron_shmem_size());
+	RequestAddinShmemSpace(mgrepl_database_map_shmem_size());
+	RequestAddinShmemSpace(mgrepl_sequencers_shmem_size());
 	RequestAddinShmemSpace(mgrepl_lock_slots_shmem_size());
 	RequestNamedLWLockTranche(TRANCHE, 1);
 	RequestAddinShmemSpace(mgrepl_verify_shmem_size());
@@ -196,7 +200,9 @@ mgrepl_shmem_startup(void)
 		}
 	}
 	mgrepl_verify_shmem_init();
+	mgrepl_database_map_shmem_init();
 	mgrepl_sequence_shmem_init();
+	mgrepl_sequencers_shmem_init();
 	mgrepl_taken_back_shmem_init();
 	mgrepl_token_shmem_init();
 	mgrepl_conflict_shmem_init();

@@ -131,6 +131,7 @@ typedef struct MgReaderWait
 typedef struct MgApplier
 {
 	int			pid;			/* 0: none [lock] */
+	bool		has_joined;		/* see mgrepl_order_pool_has_joined [lock] */
 	pg_atomic_uint32 blocked;	/* it was found waiting for a lock, and the resolver has not looked yet [atomic] */
 	pg_atomic_uint64 meets_prepared;	/* it is cancelled at this seqno for a prepared transaction's lock; 0: not [atomic] */
 	MgReaderWait readers;
@@ -186,6 +187,7 @@ typedef struct MgAhead
 	int			procno;			/* of that process [owner: that process; read alone] */
 	uint32		file;			/* see mgrepl_ahead_path [owner: provider, before WANTED] */
 	uint64		len;			/* of the writeset [owner: provider, before WANTED] */
+	uint32		database;		/* as in its header [owner: provider, before WANTED] */
 	bool		trial;			/* [owner: provider, before WANTED] */
 	bool		fresh;			/* only a process that has applied nothing may take it [owner: provider, before WANTED] */
 	mg_trial_rank rank;			/* [owner: provider for the origin, process for the rest, before it locks anything] */
@@ -423,6 +425,7 @@ typedef struct MgShared
 	pg_atomic_uint32 apply_stalled; /* 1: an applier has been hindered for mgrepl.stall_timeout [atomic] */
 	pg_atomic_uint64 state_holds_until; /* node_state, by mg_clock_monotonic_us(); 0: for good [atomic] */
 	pg_atomic_uint64 apply_hindered;	/* seqno that it will apply when what hinders it has passed; 0: none [atomic] */
+	TimestampTz cannot_connect_since;	/* to the database of that seqno; 0: that is not the hindrance [owner: that applier] */
 	char		apply_trouble[MG_REASON_BYTES_MAX];	/* of either [owner: that applier, before them] */
 	pg_atomic_uint32 apply_worked;	/* 1: any applier was found at work since the resolver has looked (pg/conflict/standstill.h) [atomic] */
 	pg_atomic_uint32 apply_samples; /* how often that was so [atomic] */

@@ -77,6 +77,7 @@ typedef struct MgNumbers
 typedef struct MgSequence
 {
 	Oid			relid;			/* 0: free */
+	uint32		database;		/* its number (pg/node/database_map.h) */
 	Oid			file;			/* an ALTER or a restart gives it another one: the blocks end */
 	int64		increment;
 	MgNumbers	block;
@@ -204,7 +205,7 @@ extern void mgrepl_sequence_at_turn(void);
 /* In the sequencer: sets the sequence on all nodes to this node's position.  False: try again. */
 extern bool mgrepl_sequence_publish(Oid relid);
 
-/* The sequencer begins (with its proc number) or ends (-1). */
+/* The sequencer of the current database begins (with its proc number) or ends (-1). */
 extern void mgrepl_sequence_serve_from(int procno);
 
 /* In the sequencer: serves one that waits; false if none does.  *conflict: it has to be tried again, later. */

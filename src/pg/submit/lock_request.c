@@ -5,7 +5,6 @@
 
 #include "catalog/pg_database.h"
 #include "miscadmin.h"
-#include "postmaster/bgworker.h"
 #include "storage/ipc.h"
 #include "storage/latch.h"
 #include "storage/lmgr.h"
@@ -15,18 +14,19 @@
 #include "pg/conflict/bfabort.h"
 #include "pg/conflict/local_waits.h"
 #include "pg/conflict/readers.h"
+#include "pg/node/error.h"
 #include "pg/node/lock_slots.h"
 #include "pg/node/order.h"
 #include "pg/node/slot.h"
 #include "pg/submit/lock_request.h"
 #include "pg/submit/reservation.h"
 #include "pg/util/compat.h"
+#include "pg/util/start_worker.h"
 #include "pg/util/waits.h"
 #include "pg/writeset/ready.h"
 
 #define CHECK_MS		100		/* nobody wakes a session for a change of the node's state */
 #define LEASE_CHECK_MS	2
-#define WORKER_PREFIX	"mgrepl "
 #define LIST_SUBID		3		/* in the tag of a local lock; pg/writeset/ready.c uses 1 and 2 */
 
 int			mgrepl_lock_wait_limit_ms = 0;
@@ -34,6 +34,7 @@ uint64		mgrepl_lock_round_trips = 0;
 const LOCALLOCKTAG *mgrepl_lock_provisional = NULL;
 
 static MgLockSlot *slot = NULL;
+static uint32 database = 0;		/* its number, for mgrepl.locks */
 static bool is_fenced = false;
 
 /* ---- the slot ---- */
@@ -82,6 +83,7 @@ attach(void)
 	if (slot != NULL)
 		return;
 	on_shmem_exit(release_at_exit, 0);
+	database = mgrepl_database_number();
 	slot = &mgrepl_lock_slots[MgMyProcno()];
 	pg_atomic_write_u32(&mgrepl_lock_shared->used, 1);
 }
@@ -193,6 +195,7 @@ append(mg_lock_op *lock, mg_lock_op_type type)
 	lock->type = type;
 	lock->slot = MgMyProcno();
 	lock->pid = MyProc->lockGroupLeader != NULL ? MyProc->lockGroupLeader->pid : MyProcPid;
+	lock->value = database;
 	lock->tag = ++slot->last_tag;
 	slot->ops[slot->n++] = *lock;
 }
@@ -234,10 +237,8 @@ post(mg_lock_op *locks, int n, uint64 *after)
 static bool
 runs_ddl(int procno)
 {
-	const char *type = GetBackgroundWorkerTypeByPid(mgrepl_proc(procno)->pid);
-
 	return pg_atomic_read_u64(&mgrepl_slot(procno)->reserved_at) != 0 ||
-		(type != NULL && strncmp(type, WORKER_PREFIX, strlen(WORKER_PREFIX)) == 0);
+		mgrepl_is_own_worker(mgrepl_proc(procno)->pid);
 }
 
 static void
