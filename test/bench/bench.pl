@@ -24,19 +24,18 @@
 # switches and system calls of each kind of process and thread.  It is apart
 # because counting costs time.  With BENCH_PROFILE a third one tells the functions
 # (profile.pl).  Large transactions and idle systems: large.pl.  Transparent against
-# optimistic mode: modes.pl.  Several databases: databases.pl.
+# optimistic mode: modes.pl.  Several databases: databases.pl.  Galera, and more nodes:
+# compare.pl.  Many tables: tables.pl.
 
 use strict;
 use warnings;
 
 use FindBin;
 use List::Util qw(shuffle sum0);
+use POSIX qw(WNOHANG);
 use Time::HiRes qw(time);
 
-require "$FindBin::RealBin/databases.pl";
-require "$FindBin::RealBin/large.pl";
-require "$FindBin::RealBin/modes.pl";
-require "$FindBin::RealBin/profile.pl";
+require "$FindBin::RealBin/$_.pl" for qw(compare databases galera large modes profile sysbench tables);
 
 my $work    = $ENV{BENCH_WORK} or die "called by test/bench/run\n";
 my $bin     = $ENV{MG_BIN};
@@ -52,7 +51,8 @@ my $hz      = 100;               # USER_HZ: a constant of Linux's user interface
 my $next_port = 16480;
 my $turn    = 0.25;              # seconds
 my %running;                     # pgbench's processes; stopped ones would stay for ever
-$SIG{__DIE__} = sub { kill 'KILL', keys %running };
+my @spawned;                     # those that waitpid does not know have ended already
+$SIG{__DIE__} = sub { kill 'KILL', keys %running, grep { waitpid($_, WNOHANG) == 0 } @spawned };
 $SIG{$_} = sub { die "ended by a signal\n" } for 'INT', 'TERM';
 $| = 1;
 chdir $work or die "$work: $!";
@@ -78,7 +78,8 @@ CONF
 
 # ---- servers ----
 
-sub run
+# Starts a command in the background, as the user of the servers.
+sub spawn
 {
 	my (@cmd) = @_;
 	my $pid = fork // die $!;
@@ -89,7 +90,14 @@ sub run
 		($(, $)) = ($user[1], "$user[1] $user[1]"), ($<, $>) = ($user[0], $user[0]) if @user;	# servers refuse root
 		exec @cmd or die "$cmd[0]: $!";
 	}
-	waitpid $pid, 0;
+	push @spawned, $pid;
+	return $pid;
+}
+
+sub run
+{
+	my (@cmd) = @_;
+	waitpid spawn(@cmd), 0;
 	return if $? == 0;
 	open my $log, '<', "$work/commands.log";
 	my @lines = <$log>;
@@ -180,6 +188,7 @@ sub wait_for
 sub fill
 {
 	my ($s, $own_scale) = @_;
+	return if defined $own_scale && $own_scale == 0;
 	run("$bin/pgbench", '-h', $work, '-p', $s->{port}, '-U', 'postgres', '-i', '-q', '-s', $own_scale // $scale, $s->{database} // 'postgres');
 	return;
 }
@@ -473,8 +482,9 @@ sub make_plain
 
 sub make_standbys
 {
+	my (%p) = @_;
 	my $primary = new_server('primary');
-	fill($primary);
+	fill($primary, $p{scale});
 	my @standbys = map { new_server($_, from => $primary, standby => 1) } 's1', 's2';
 	for my $s (@standbys)
 	{
@@ -491,8 +501,9 @@ sub make_standbys
 
 sub make_cluster
 {
-	my ($name, $settings, $keys, $own_scale) = @_;
-	my @address = map { '127.0.0.1:' . free_port() } 1 .. 3;
+	my ($name, $settings, $keys, $own_scale, $size) = @_;
+	$size //= 3;
+	my @address = map { '127.0.0.1:' . free_port() } 1 .. $size;
 	my $node_conf = sub {
 		my ($i) = @_;
 		my $key = $keys ? "mgrepl.key_file = '$work/$name-$i.key'\nmgrepl.peers_file = '$work/$name.peers'\n" : '';
@@ -500,26 +511,26 @@ sub make_cluster
 		  . "mgrepl.listen_address = '$address[$i - 1]'\nmgrepl.cluster_address = 'gcomm://$address[0]'\n"
 		  . "$key$settings\n" . ($ENV{BENCH_CONF} // '') . "\n";
 	};
-	run('sh', '-c', "'$bin/mgreplctl' keygen --name=node$_ '$work/$name-$_.key' >>'$work/$name.peers'") for $keys ? 1 .. 3 : ();
+	run('sh', '-c', "'$bin/mgreplctl' keygen --name=node$_ '$work/$name-$_.key' >>'$work/$name.peers'") for $keys ? 1 .. $size : ();
 	my @nodes = new_server("$name-1", conf => $node_conf->(1));
 	fill($nodes[0], $own_scale);
 	query($nodes[0], 'CREATE EXTENSION mgrepl');
 	wait_for($nodes[0], "SELECT count(*) FROM pg_stat_activity WHERE backend_type = 'mgrepl provider'", 1);
 	query($nodes[0], 'SELECT mgrepl.bootstrap()');
-	for my $i (2, 3)
+	for my $i (2 .. $size)
 	{
 		my $s = new_server("$name-$i", from => $nodes[0], conf => $node_conf->($i));
 		wait_for($s, "SELECT value FROM mgrepl.status WHERE name = 'node_state'", 'SYNCED');
 		push @nodes, $s;
 	}
-	wait_for($_, "SELECT value FROM mgrepl.status WHERE name = 'cluster_size'", 3) for @nodes;
+	wait_for($_, "SELECT value FROM mgrepl.status WHERE name = 'cluster_size'", $size) for @nodes;
 	wait_for($nodes[0], "SELECT value FROM mgrepl.status WHERE name = 'leader'", 'node1');
 	return @nodes;
 }
 
 my @systems = grep { wanted($_->{name}) } (
 	{ name => 'plain',         make => \&make_plain },
-	{ name => 'standbys',      make => \&make_standbys },
+	{ name => 'standbys',      make => sub { make_standbys() } },
 	{ name => 'mgrepl-one',    make => \&make_cluster, settings => '' },
 	{ name => 'mgrepl-spread', make => \&make_cluster, settings => '', spread => 1 },
 	{ name => 'mgrepl-plain',  make => \&make_cluster, settings => "mgrepl.transport = 'plain'" },
@@ -541,6 +552,9 @@ for my $script (@scripts)
 	measure($script, $_, @systems) for @clients;
 }
 measure_large(@systems);
+measure_tables(@systems);
 stop(reverse @{ $_->{servers} }) for @systems;
 measure_modes($work, $perf ? $counted : 0);
 measure_databases($work);
+measure_compare($work);
+measure_nodes();

@@ -4,9 +4,9 @@
 # BENCH_FILTER is held against "system idle" and "system large-insert" (large-copy,
 # large-update).
 #
-# A large transaction changes BENCH_ROWS rows of a table with a key.  Meanwhile one small
-# writer on each server that takes writes commits every 10 ms.  The systems take turns,
-# BENCH_ROUNDS times.  Times, and their ratios within a round, are the median; waits,
+# A large transaction adds BENCH_ROWS rows to a table with a key, or updates a fifth as many.
+# Meanwhile one small writer on each server that takes writes commits every 10 ms.  The systems
+# take turns, BENCH_ROUNDS times.  Times, and their ratios within a round, are the median; waits,
 # provider's rounds and memory are the worst.
 #
 #	statement_s, commit_s       from BEGIN to the end of the statement, and of COMMIT
@@ -31,6 +31,8 @@ my $idle_s  = $ENV{BENCH_SECONDS} || 10;
 my $look_s  = 0.02;    # at the memory, while a statement runs
 my @changes = ('insert', 'copy', 'update');
 
+sub large_rows { return $_[0] eq 'update' ? int($rows / 5) : $rows; }
+
 sub large_is_chosen
 {
 	my ($system, $what) = @_;
@@ -40,7 +42,7 @@ sub large_is_chosen
 sub large_wanted
 {
 	my ($system) = @_;
-	return scalar grep { large_is_chosen($system, $_) } 'idle', map { "large-$_" } @changes;
+	return scalar grep { large_is_chosen($system, $_) } 'idle', 'tables', map { "large-$_" } @changes;
 }
 
 sub large_median { return @_ ? (sort { $a <=> $b } @_)[ $#_ / 2 ] : undef; }
@@ -157,7 +159,7 @@ sub changes_so_far
 # $servers: the origin first.  $v is what the last row holds afterwards.
 sub large_once
 {
-	my ($is_cluster, $servers, $sql, $v) = @_;
+	my ($is_cluster, $servers, $sql, $last, $v) = @_;
 	my ($origin, @others) = @$servers;
 	my (%got, %peak);
 
@@ -178,7 +180,7 @@ sub large_once
 	$got{backend_cpu} = running_seconds($backend) - $backend_cpu;
 	for my $session (@sessions)
 	{
-		until (session_ask($session, "SELECT v FROM bench_large WHERE id = $rows") eq $v)
+		until (session_ask($session, "SELECT v FROM bench_large WHERE id = $last") eq $v)
 		{
 			die "$session->{server}{name} does not get the rows\n" if time - $began > 10 * $got{commit} + 120;
 			select undef, undef, undef, 0.005;
@@ -201,10 +203,13 @@ sub large_once
 		round_ms => max(map { status_of($_, 'provider_longest_round_cpu_us') / 1000 } @$servers) };
 }
 
-# $plain: the runs of the plain server in the same rounds, if there are any.
+# $all: the runs of each system, by round.
 sub large_report
 {
-	my ($system, $change, $plain, @runs) = @_;
+	my ($system, $change, $all) = @_;
+	my ($plain, $standbys) = @$all{ 'plain', 'standbys' };
+	my @runs   = @{ $all->{$system} };
+	my $count  = large_rows($change);
 	my $worst  = sub { my ($key) = @_; max(map { $_->{$key} // () } @runs) };
 	my $figure = sub { my ($name, $format, $value) = @_; defined $value ? ($name => sprintf $format, $value) : () };
 	my %is     = map { my $key = $_; $key => large_median(map { $_->{$key} // () } @runs) } 'statement', 'commit', 'visible', 'backend_cpu', 'others_cpu';
@@ -212,16 +217,17 @@ sub large_report
 	my $more   = large_median(map { $runs[$_]{backend_cpu} - $plain->[$_]{backend_cpu} } $system =~ /^mgrepl/ ? @rounds : ());
 
 	print json(
-		system => $system, script => "large-$change", rows => $rows,
+		system => $system, script => "large-$change", rows => $count,
 		(map { $figure->("${_}_s", '%.2f', $is{$_}) } 'statement', 'commit', 'visible'),
 		$figure->('ratio_to_plain', '%.2f', large_median(map { $runs[$_]{commit} / $plain->[$_]{commit} } @rounds)),
+		$standbys ? with_spread('ratio_to_standbys', '%.2f', map { $runs[$_]{commit} / $standbys->[$_]{commit} } 0 .. $#runs) : (),
 		visible_to_commit => sprintf('%.2f', large_median(map { $_->{visible} / $_->{commit} } @runs)),
 		(map { my $i = $_; $figure->('longest_without_commit_s_' . ($i + 1), '%.3f', max map { $_->{waits}[$i] } @runs) } 0 .. $#{ $runs[0]{waits} }),
 		$figure->('state_changes', '%d', defined $runs[0]{changes} ? sum0(map { $_->{changes} } @runs) : undef),
 		$figure->('provider_longest_round_cpu_ms', '%.1f', $worst->('round_ms')),
-		$figure->('backend_us_per_row', '%.2f', $is{backend_cpu} / $rows * 1e6),
-		$figure->('capture_us_per_row', '%.2f', $more && $more / $rows * 1e6),
-		$figure->('others_us_per_row', '%.2f', $is{others_cpu} && $is{others_cpu} / $rows * 1e6),
+		$figure->('backend_us_per_row', '%.2f', $is{backend_cpu} / $count * 1e6),
+		$figure->('capture_us_per_row', '%.2f', $more && $more / $count * 1e6),
+		$figure->('others_us_per_row', '%.2f', $is{others_cpu} && $is{others_cpu} / $count * 1e6),
 		map { $figure->("${_}_mb", '%.0f', $worst->($_)) } 'backend', 'provider', 'applier');
 	return;
 }
@@ -252,8 +258,9 @@ sub large_turn
 	my ($system, $change) = @_;
 	my $servers = $system->{servers};
 	my $file    = "$ENV{BENCH_WORK}/large.copy";
+	my $count   = large_rows($change);
 	my %sql     = (
-		insert => "INSERT INTO bench_large SELECT g, 'row ' || g FROM generate_series(1, $rows) g",
+		insert => "INSERT INTO bench_large SELECT g, 'row ' || g FROM generate_series(1, $count) g",
 		copy   => "COPY bench_large FROM '$file'",
 		update => 'UPDATE bench_large SET v = upper(v)');
 
@@ -263,10 +270,10 @@ CREATE TABLE bench_small (id int PRIMARY KEY, n int); INSERT INTO bench_small SE
 	wait_for($_, "SELECT to_regclass('bench_large') IS NOT NULL", 't') for @$servers;
 	if ($change eq 'update')
 	{
-		query($servers->[0], $sql{copy});
-		wait_for($_, 'SELECT count(*) FROM bench_large', $rows) for @$servers;
+		query($servers->[0], $sql{insert});
+		wait_for($_, 'SELECT count(*) FROM bench_large', $count) for @$servers;
 	}
-	my $run = large_once(scalar($system->{name} =~ /^mgrepl/), $servers, $sql{$change}, ($change eq 'update' ? 'ROW' : 'row') . " $rows");
+	my $run = large_once(scalar($system->{name} =~ /^mgrepl/), $servers, $sql{$change}, $count, ($change eq 'update' ? 'ROW' : 'row') . " $count");
 	query($servers->[0], 'DROP TABLE bench_large, bench_small');
 	wait_for($_, "SELECT to_regclass('bench_large') IS NULL", 't') for @$servers;
 	return $run;
@@ -279,7 +286,7 @@ sub measure_large
 		my @systems = grep { large_is_chosen($_->{name}, "large-$change") } @_;
 		my %runs;
 		push @{ $runs{ $_->{name} } }, large_turn($_, $change) for map { shuffle @systems } 1 .. $rounds;
-		large_report($_->{name}, $change, $runs{plain}, @{ $runs{ $_->{name} } }) for @systems;
+		large_report($_->{name}, $change, \%runs) for @systems;
 	}
 	return;
 }

@@ -1,0 +1,90 @@
+# test/bench/galera.pl - a MariaDB Galera cluster on loopback, for compare.pl.
+#
+# Each node flushes its redo log at commit, and has as much buffer memory and as many appliers as a
+# node of mgrepl.
+
+use strict;
+use warnings;
+
+use Time::HiRes qw(sleep time);
+
+my $provider   = '/usr/lib/galera/libgalera_smm.so';
+my $start_s    = 60;
+my $poll_s     = 0.1;
+my $processors = `nproc` + 0;
+
+sub galera_client
+{
+	my ($node) = @_;
+	return ('--no-defaults', "--socket=$node->{socket}", '--user=root');
+}
+
+# Returns undef if the node does not answer.
+sub galera_query
+{
+	my ($node, $sql) = @_;
+	open my $client, '-|', 'sh', '-c', 'exec "$@" 2>/dev/null', 'sh',
+	  'mariadb', galera_client($node), '-NBe', $sql
+	  or die "mariadb: $!";
+	my $out = join '', <$client>;
+	chomp $out;
+	return close $client ? $out : undef;
+}
+
+sub galera_start
+{
+	my ($node, $first) = @_;
+	my $address = $first ? "127.0.0.1:$first->{group_port}" : '';
+	my $options = join ';', "gmcast.listen_addr=tcp://127.0.0.1:$node->{group_port}",
+	  'ist.recv_addr=127.0.0.1:' . free_port();
+	my $end = time() + $start_s;
+
+	$node->{pid} = spawn(
+		'/usr/sbin/mariadbd', '--no-defaults', "--datadir=$node->{dir}", '--skip-networking',
+		"--socket=$node->{socket}", "--pid-file=$node->{dir}/mariadb.pid",
+		"--log-error=$node->{dir}.log", '--binlog-format=ROW', '--innodb-autoinc-lock-mode=2',
+		'--innodb-flush-log-at-trx-commit=1', '--innodb-buffer-pool-size=256M',
+		'--innodb-log-file-size=512M', '--wsrep-on=ON', "--wsrep-provider=$provider",
+		"--wsrep-provider-options=$options", "--wsrep-cluster-address=gcomm://$address",
+		"--wsrep-node-address=127.0.0.1:$node->{group_port}", "--wsrep-slave-threads=$processors",
+		'--wsrep-sst-method=rsync', '--wsrep-sst-receive-address=127.0.0.1:' . free_port());
+	until ((galera_query($node, "SHOW STATUS LIKE 'wsrep_local_state_comment'") // '') =~ /Synced/)
+	{
+		die "$node->{name} did not start:\n" . `tail -n 20 '$node->{dir}.log'` if time() > $end;
+		sleep $poll_s;
+	}
+	return;
+}
+
+sub galera_stop
+{
+	my (@nodes) = @_;
+	for my $node (@nodes)
+	{
+		kill 'TERM', $node->{pid};
+		waitpid $node->{pid}, 0;
+	}
+	return;
+}
+
+sub make_galera
+{
+	my ($work) = @_;
+	my @nodes = map {
+		+{  name       => "galera-$_",
+			dir        => "$work/galera-$_",
+			socket     => "$work/galera-$_.sock",
+			group_port => free_port() }
+	} 1 .. 3;
+	my ($first, @others) = @nodes;
+
+	run('mariadb-install-db', '--no-defaults', "--datadir=$first->{dir}", '--skip-test-db',
+		'--auth-root-authentication-method=normal');
+	galera_start($first);
+	galera_query($first, 'CREATE DATABASE sbtest') // die "could not create Galera's database\n";
+	run('mkdir', map { $_->{dir} } @others);
+	galera_start($_, $first) for @others;
+	return @nodes;
+}
+
+1;
