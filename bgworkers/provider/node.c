@@ -40,8 +40,6 @@
 #define PROVEN_US			30000000	/* a node that is a member for so long has the right settings */
 #define SETTINGS_FILE		"settings"
 #define REACHED_BYTES		(sizeof(mg_uuid) + 8 + 4)	/* a seqno and a checksum */
-#define LONG_PART		16			/* of the memory: what is longer is kept in a file on its way */
-#define LONG_BYTES_MAX	(1024 * 1024 * 1024)
 #define LOG_ROOM_BYTES		(INT64CONST(4) * SEGMENT_BYTES)	/* that others' needs leave on the log's disk */
 
 static mg_branch data_branch;	/* as the data records it */
@@ -473,7 +471,6 @@ mgrepl_provider_node_make(void)
 	config.fc_bytes = mgrepl_fc_limit_size_mb * UINT64CONST(1024) * 1024;
 	config.fc_age_us = mgrepl_fc_limit_age_s * INT64CONST(1000000);
 	config.body_bytes = SEGMENT_BYTES;	/* which get a segment of their own */
-	config.long_bytes = Max(MG_LONG_BYTES, Min(mg_memory_machine_bytes() / LONG_PART, LONG_BYTES_MAX));
 	config.ahead = true;
 	if (!mg_replica_make(&mgrepl_me.replica, &config, &mgrepl_me.position, mgrepl_me.now))
 		mgrepl_provider_disk_is_broken(mgrepl_me.replica.trouble);

@@ -46,6 +46,7 @@
 #define RECORD_HEADER_WORDS	2
 #define RESERVED_BUCKETS	1024
 #define RUNS_MAX			16
+#define RUN_HEAP_BYTES_MAX	(2u * 1024u * 1024u)	/* larger runs are mg_long blocks */
 #define COPIED_PER_UNIT		16		/* keys of a run: they are copied as bytes */
 
 _Static_assert((RESERVED_BUCKETS & (RESERVED_BUCKETS - 1)) == 0, "places are found by masks");
@@ -229,7 +230,7 @@ run_bytes(uint32_t n_keys)
 static void
 run_free(mg_cert_run *run)
 {
-	if (run != NULL && run_bytes(run->n) > MG_LONG_BYTES)
+	if (run != NULL && run_bytes(run->n) > RUN_HEAP_BYTES_MAX)
 		(void) mg_long.cut(run, run_bytes(run->n), 0);
 	else
 		mg_free(run);
@@ -239,7 +240,7 @@ mg_cert_run *
 mg_cert_expect(mg_cert *cert, mg_member_id origin, uint32_t n_keys)
 {
 	uint64_t	bytes = run_bytes(n_keys);
-	mg_cert_run *run = bytes > MG_LONG_BYTES ? mg_long.alloc(bytes, true) : mg_realloc(NULL, bytes);
+	mg_cert_run *run = bytes > RUN_HEAP_BYTES_MAX ? mg_long.alloc(bytes, true) : mg_realloc(NULL, bytes);
 
 	memset(run, 0, sizeof(*run));	/* the pages of the keys are touched as these come */
 	run->origin = origin;

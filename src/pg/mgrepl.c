@@ -12,7 +12,6 @@
 
 #include "bgworkers/databases.h"
 #include "bgworkers/workers.h"
-#include "host/os/memory.h"
 #include "pg/capture/hide.h"
 #include "pg/capture/install.h"
 #include "pg/commit/commit.h"
@@ -89,7 +88,6 @@ _PG_init(void)
 	mgrepl_ddl_constants_install();
 	mgrepl_ddl_old_rows_install();
 	mgrepl_ddl_inlined_install();
-	(void) mg_memory_machine_bytes();	/* sessions inherit it, and need not ask */
 	mgrepl_capture_install_stand_in();
 	mgrepl_hide_install();
 	mgrepl_snapshot_ids_install();

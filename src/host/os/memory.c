@@ -165,27 +165,6 @@ read_text(const char *path, char *text, size_t size)
 }
 
 uint64_t
-mg_memory_machine_bytes(void)
-{
-	static const char *const limits[] = {"/sys/fs/cgroup/memory.max", "/sys/fs/cgroup/memory/memory.limit_in_bytes"};
-	static uint64_t bytes = 0;
-	char		text[64];
-
-	if (bytes > 0)
-		return bytes;
-	bytes = (uint64_t) sysconf(_SC_PHYS_PAGES) * (uint64_t) sysconf(_SC_PAGESIZE);
-	for (size_t i = 0; i < sizeof(limits) / sizeof(limits[0]); i++)
-	{
-		unsigned long long limit;
-
-		/* "max" is no number. */
-		if (read_text(limits[i], text, sizeof(text)) && sscanf(text, "%llu", &limit) == 1 && limit > 0 && limit < bytes)
-			bytes = limit;
-	}
-	return bytes;
-}
-
-uint64_t
 mg_memory_own_bytes(void)
 {
 	char		text[256];

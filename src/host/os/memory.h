@@ -1,6 +1,6 @@
 /*
- * host/os/memory.h - how much memory there is, how much of it this process has for
- * itself, and that it gives back what it does not need.
+ * host/os/memory.h - how much memory this process has for itself,
+ * and that it gives back what it does not need.
  */
 #ifndef MG_HOST_MEMORY_H
 #define MG_HOST_MEMORY_H
@@ -26,12 +26,6 @@ extern void mg_memory_in_files(const char *dir);
 /* The first `bytes` of an open file, to be read only; NULL with errno.  No mg_long block. */
 extern void *mg_memory_of_file(int fd, uint64_t bytes);
 extern void mg_memory_of_file_end(void *block, uint64_t bytes);
-
-/*
- * Bytes that this machine has, or less if its control group may use less.  No system
- * call after the first time.
- */
-extern uint64_t mg_memory_machine_bytes(void);
 
 /* Bytes in memory that no other process shares; 0 if the system does not tell. */
 extern uint64_t mg_memory_own_bytes(void);
