@@ -373,13 +373,13 @@ round_inputs(void)
 	if (pg_atomic_read_u32(&mgrepl_shared->some_yield) != 0)
 		mgrepl_provider_withdraw_drafts();
 	mgrepl_provider_spool_advance();
+	if (!mg_replica_take_flush(&mgrepl_me.replica))
+		mgrepl_provider_disk_is_broken(mgrepl_me.replica.trouble);
 	if (!mg_replica_gathers(&mgrepl_me.replica))
 		mgrepl_provider_take_submissions();
 	if (mgrepl_me.n_releases > 0)
 		mgrepl_provider_send_releases();
 
-	if (!mg_replica_take_flush(&mgrepl_me.replica))
-		mgrepl_provider_disk_is_broken(mgrepl_me.replica.trouble);
 	if (mg_replica_tick(&mgrepl_me.replica))
 	{
 		mgrepl_provider_search_members();

@@ -15,6 +15,9 @@ _Static_assert(MG_MSG_TYPE_COUNT <= UINT8_MAX, "one byte");
 _Static_assert(MG_ENTRY_WRITESET == 1 && MG_ENTRY_VIEW == 2 && MG_ENTRY_OUTCOME == 3, "logs hold these");
 _Static_assert(MG_ROLE_DATA == 0 && MG_ROLE_ARBITRATOR == 1, "views hold these");
 
+#define FLAGS_AT	44			/* offsets in the header */
+#define MEMBER_AT	48
+
 void
 mg_frame_begin(mg_buf *frame, const mg_frame_header *header)
 {
@@ -31,6 +34,26 @@ mg_frame_begin(mg_buf *frame, const mg_frame_header *header)
 	mg_buf_put_u32(frame, header->flags);
 	mg_buf_put_u32(frame, header->member);
 	mg_buf_put_u32(frame, header->member != 0 ? header->reach : header->was);
+}
+
+bool
+mg_frame_prepend(mg_buf *frame, const mg_buf *first, uint32_t ignored)
+{
+	size_t		own = frame->len - MG_FRAME_HEADER_BYTES;
+	size_t		added = first->len - MG_FRAME_HEADER_BYTES;
+	uint8_t    *body;
+
+	MG_ASSERT(frame->len >= MG_FRAME_HEADER_BYTES && first->len >= MG_FRAME_HEADER_BYTES);
+	if (memcmp(frame->data, first->data, FLAGS_AT) != 0 ||
+		((mg_load_u32(frame->data + FLAGS_AT) ^ mg_load_u32(first->data + FLAGS_AT)) & ~ignored) != 0 ||
+		mg_load_u32(frame->data + MEMBER_AT) != mg_load_u32(first->data + MEMBER_AT))
+		return false;
+	mg_buf_reserve(frame, added);
+	body = frame->data + MG_FRAME_HEADER_BYTES;
+	memmove(body + added, body, own);
+	memcpy(body, first->data + MG_FRAME_HEADER_BYTES, added);
+	frame->len += added;
+	return true;
 }
 
 void

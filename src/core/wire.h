@@ -108,6 +108,12 @@ extern void mg_frame_begin(mg_buf *frame, const mg_frame_header *header);
 extern void mg_frame_end(mg_buf *frame);
 
 /*
+ * Puts the messages of "first" before those of "frame"; neither has been ended.  Returns false and
+ * does nothing if their headers differ in more than "reach" and the flags in "ignored".
+ */
+extern bool mg_frame_prepend(mg_buf *frame, const mg_buf *first, uint32_t ignored);
+
+/*
  * Checks magic, version, length and checksum and leaves `r` at the first
  * message.  On MG_E_VERSION *version is the sender's, and the frame is whole:
  * header and `r` are set all the same.

@@ -371,7 +371,8 @@ mg_replica_begin(mg_replica *r, int64_t now_us)
 bool
 mg_replica_gathers(const mg_replica *r)
 {
-	return mg_node_undelivered(r->node) > 1 && r->now_us - r->submitted_us < MG_GATHER_US;
+	return (mg_node_undelivered(r->node) > 1 || mg_node_awaits_flush(r->node)) &&
+		r->now_us - r->submitted_us < MG_GATHER_US;
 }
 
 int

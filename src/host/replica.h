@@ -149,12 +149,11 @@ extern void mg_replica_step(mg_replica *r, const mg_input *in);
 /*
  * Is the owner to let its submissions wait?  A round trip costs each member frames, a
  * flush and wake-ups, for one writeset as for thirty.  So while a batch of this node is on
- * its way, the next one gathers, and leaves when that one has its verdicts.  A single
- * writeset holds nothing back.  Nor does a batch that takes longer than MG_GATHER_US, on a
- * slow disk or a long way: an owner that is told to wait looks again by then (decision 0022).
+ * its way, the next one gathers, and leaves when that one has its verdicts.  It also gathers
+ * while mg_node_awaits_flush(), and then shares a frame with the acknowledgement of that flush.
+ * A batch that takes longer than MG_GATHER_US, on a slow disk or a long way, holds nothing
+ * back: an owner that is told to wait looks again by then (decision 0022).
  */
-#define MG_GATHER_US	2000
-
 extern bool mg_replica_gathers(const mg_replica *r);
 
 extern int	mg_replica_take_frames(mg_replica *r);	/* how many came */

@@ -35,6 +35,7 @@
 #define MG_JOIN_RETRY_US	100000
 #define MG_JOIN_NEAR		256			/* a learner this close to the tip becomes a member */
 #define MG_ORDER_BATCH_MAX	1024
+#define MG_ORDER_RUN_MAX	8	/* consecutive seqnos of one origin, while others wait */
 #define MG_DELIVER_BATCH_MAX	1024	/* in one go: a round stays short */
 #define MG_ELECT_ROOM		64			/* entries kept free for the views of elections */
 #define MG_GONE_US			2000000
@@ -570,6 +571,9 @@ struct mg_node
 	uint32_t	n_reservations;
 	mg_seqno	seen_to_come;	/* no submission that is still to come has a lower last_seen */
 	uint32_t	order_turn;		/* round robin over origins */
+	uint32_t	order_run;		/* seqnos that this origin has got in its turn */
+	int64_t		ordered_us;		/* when a message was last ordered */
+	bool		order_gathers;	/* a message waits for the leader's flush */
 
 	mg_buf		out_all;		/* frame being built for all data members */
 	mg_buf		out_clients;	/* its copy for those that get the payloads from a relay */

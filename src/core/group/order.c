@@ -3,7 +3,9 @@
  * how many), views and outcomes.
  *
  * How: at the end of a round every waiting message gets the next seqno, round robin
- * over the origins, and all orders of the round travel in one message.
+ * over the origins, and all orders of the round travel in one message.  An origin gets
+ * several seqnos in its turn, because an applier's group ends at each local writeset.
+ * Messages that arrive during the leader's flush wait for its end (decision 0022).
  */
 #include "core/group/group.h"
 
@@ -77,6 +79,13 @@ may_speak(const mg_node *node, const mg_origin *o)
 	return m >= 0 && o->next_msgno >> MG_LIFE_SHIFT == node->latest.members[m].life;
 }
 
+static void
+next_origin(mg_node *node)
+{
+	node->order_turn++;
+	node->order_run = 0;
+}
+
 /* Gives the waiting messages their places, round robin over the origins. */
 void
 mg_order_pending(mg_node *node)
@@ -88,13 +97,15 @@ mg_order_pending(mg_node *node)
 	mg_seqno	floor = 0;
 	uint32_t	idle = 0;
 	bool		held_back = false;
+	bool		gathers = mg_node_awaits_flush(node) && node->now_us - node->ordered_us < MG_GATHER_US;
 	mg_flow_limit limit = {0};
 
+	node->order_gathers = false;
 	if (node->leading)
 		limit = mg_flow_judge(node);
 	while (limit.seqno != 0 && idle <= MG_MEMBERS_MAX && n < MG_ORDER_BATCH_MAX)
 	{
-		mg_origin  *o = &node->origins[node->order_turn++ % (MG_MEMBERS_MAX + 1)];
+		mg_origin  *o = &node->origins[node->order_turn % (MG_MEMBERS_MAX + 1)];
 		mg_pending *p;
 		mg_entry_header h;
 
@@ -103,12 +114,17 @@ mg_order_pending(mg_node *node)
 			(o->id == node->self && mg_is_large(node, p->len) && !mg_large_is_spread(node, p->msgno)))
 		{
 			idle++;
+			next_origin(node);
 			continue;
 		}
 		if (!mg_flow_has_room(node, &limit))
 		{
 			held_back = true;
-			node->order_turn--;	/* it is the first in the next round */
+			break;				/* it is the first in the next round */
+		}
+		if (gathers)
+		{
+			node->order_gathers = true;
 			break;
 		}
 		MG_ASSERT(p->bytes != NULL);
@@ -131,6 +147,9 @@ mg_order_pending(mg_node *node)
 		put_order_record(node, &h, NULL, 0);
 		mg_entry_add(node, &h, NULL, 0);
 		n++;
+		node->ordered_us = node->now_us;
+		if (++node->order_run == MG_ORDER_RUN_MAX)
+			next_origin(node);
 	}
 	mg_flow_count(node, held_back);
 	if (any)

@@ -11,6 +11,7 @@
 #include <stdio.h>
 
 #define ALL_DATA	(-1)
+#define MERGED_BYTES_MAX	16384	/* above it, a copy costs more than a second frame */
 
 /* One that cannot be right counts as not told. */
 void
@@ -399,6 +400,29 @@ frame_send(mg_node *node, mg_buf *frame, uint32_t mask, bool has_data)
 		mg_buf_free(frame);		/* a peak must not keep its memory for ever */
 }
 
+/*
+ * Those of "mask" that get a frame of their own in this round get the messages for all in it, too.
+ * Returns the others.
+ */
+static uint32_t
+merge_frames(mg_node *node, uint32_t mask)
+{
+	const mg_buf *all = &node->out_all;
+
+	for (uint32_t left = all->len > 0 ? mask : 0; left != 0; left &= left - 1)
+	{
+		int			i = __builtin_ctz(left);
+		mg_peer    *p = &node->peers[i];
+
+		if (p->out.len == 0 || all->len + p->out.len > MERGED_BYTES_MAX ||
+			!mg_frame_prepend(&p->out, all, MG_FRAME_TO_DATA | MG_FRAME_RECEIPT))
+			continue;
+		p->link.out_has_data = true;
+		mask &= ~(UINT32_C(1) << i);
+	}
+	return mask;
+}
+
 /* Calls up to mg_relay_clients: the routes decide who gets a frame with payloads. */
 /* Calls up to mg_relay_strip: the others get the same frame without them. */
 void
@@ -416,7 +440,7 @@ mg_send_frames(mg_node *node)
 		mg_relay_strip(&node->out_all, &node->out_clients);
 
 	/* Payloads and orders first: answers to single peers may refer to them. */
-	frame_send(node, &node->out_all, mask & ~clients, true);
+	frame_send(node, &node->out_all, merge_frames(node, mask & ~clients), true);
 	if (node->out_clients.len == MG_FRAME_HEADER_BYTES)
 		clients = 0;			/* nothing is left for them */
 	frame_send(node, &node->out_clients, clients, true);

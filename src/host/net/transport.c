@@ -569,12 +569,10 @@ take_frame(mg_transport *t, const void **bytes, size_t *len)
 	return true;
 }
 
-/* What ZeroMQ's sockets have to say may be told only once, and to a call that sends. */
 void
 mg_transport_is_quiet(mg_transport *t)
 {
-	if (t->plain != NULL)
-		t->looked = true;
+	t->looked = true;
 }
 
 /* The descriptor goes on telling of what comes later: one look is enough for all that is there. */

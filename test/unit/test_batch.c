@@ -1,0 +1,177 @@
+/*
+ * test_batch.c - how the core batches orders and frames (decision 0022).
+ */
+#include "cluster.h"
+#include "seed.h"
+
+/* Three idle nodes, of which node 0 leads.  Time passes only where a test says so. */
+static int
+begin(void **state)
+{
+	world	   *w = three_members(test_random());
+
+	settle(w, 3);
+	for (int k = 0; k < 20; k++)
+		world_step(w, 10, 0);
+	*state = w;
+	return 0;
+}
+
+static int
+end(void **state)
+{
+	settle(*state, 3);
+	world_free(*state);
+	return 0;
+}
+
+static void
+end_round(world *w, int i)
+{
+	feed(w, i, &(mg_input) {.type = MG_IN_ROUND_END});
+	run_effects(w, i);
+}
+
+static void
+flush_log(world *w, int i)
+{
+	host	   *h = &w->h[i];
+
+	h->flushed = h->log_last;
+	feed(w, i, &(mg_input) {.type = MG_IN_FLUSHED,.seqno = h->flushed,.generation = h->generation});
+}
+
+/* The node gets all frames that are in flight to it, in order, and does not end its round. */
+static void
+receive_all(world *w, int to)
+{
+	for (;;)
+	{
+		int			first = -1;
+		flying		f;
+
+		for (int k = 0; k < w->n_frames; k++)
+			if (w->frames[k].to == to && (first < 0 || w->frames[k].order < w->frames[first].order))
+				first = k;
+		if (first < 0)
+			return;
+		f = w->frames[first];
+		w->frames[first] = w->frames[--w->n_frames];
+		feed(w, to, &(mg_input) {.type = MG_IN_RECEIVE,.bytes = f.bytes,.len = f.len});
+		free(f.bytes);
+	}
+}
+
+/* The leader orders one writeset, and gets two more before its log is flushed. */
+static mg_seqno
+submit_during_flush(world *w)
+{
+	mg_seqno	before = mg_node_ordered(w->h[0].node);
+
+	for (int slot = 0; slot < 3; slot++)
+	{
+		submit(w, 0, slot, 5000);
+		end_round(w, 0);
+		assert_int_equal(mg_node_ordered(w->h[0].node), before + 1);
+	}
+	return before;
+}
+
+static void
+orders_wait_for_the_flush_of_the_leader(void **state)
+{
+	world	   *w = *state;
+	mg_seqno	before = submit_during_flush(w);
+
+	flush_log(w, 0);
+	end_round(w, 0);
+	assert_int_equal(mg_node_ordered(w->h[0].node), before + 3);
+}
+
+static void
+a_slow_flush_delays_orders_for_a_limited_time(void **state)
+{
+	world	   *w = *state;
+	mg_seqno	before = submit_during_flush(w);
+
+	assert_true(mg_node_wants_tick(w->h[0].node));
+	w->now += MG_GATHER_US;
+	end_round(w, 0);
+	assert_int_equal(mg_node_ordered(w->h[0].node), before + 3);
+}
+
+static void
+a_flush_that_the_majority_has_overtaken_delays_nothing(void **state)
+{
+	world	   *w = *state;
+	mg_seqno	before = submit_during_flush(w);
+
+	for (int i = 1; i < 3; i++)
+	{
+		receive_all(w, i);
+		end_round(w, i);
+		flush_log(w, i);
+		end_round(w, i);
+	}
+	receive_all(w, 0);
+	end_round(w, 0);
+	assert_int_equal(mg_node_ordered(w->h[0].node), before + 3);
+}
+
+static void
+the_writesets_of_an_origin_stay_together(void **state)
+{
+	world	   *w = *state;
+	mg_node    *leader = w->h[0].node;
+	mg_seqno	before = mg_node_ordered(leader);
+	int			changes = 0;
+
+	for (int i = 1; i < 3; i++)
+	{
+		for (int slot = 0; slot < 4; slot++)
+			submit(w, i, slot, 5000);
+		end_round(w, i);
+	}
+	receive_all(w, 0);
+	end_round(w, 0);
+	assert_int_equal(mg_node_ordered(leader), before + 8);
+	for (mg_seqno s = before + 1; s < before + 8; s++)
+		changes += mg_entry_at(leader, s)->h.origin != mg_entry_at(leader, s + 1)->h.origin;
+	assert_int_equal(changes, 1);
+}
+
+static void
+a_peer_gets_one_frame_in_a_round(void **state)
+{
+	world	   *w = *state;
+	mg_node    *node = w->h[1].node;
+	int			frames = w->n_frames;
+	int			passed = w->h[1].passed + w->h[1].failed;
+
+	/* A payload for all, and a mark for the leader alone. */
+	node->peers[mg_peer_of_member(node, mg_node_leader(node))].line.wants_mark = true;
+	submit_now(w, 1);
+	assert_int_equal(w->n_frames, frames + 2);
+	receive_all(w, 0);
+	end_round(w, 0);
+	assert_int_equal(mg_node_ordered(w->h[0].node), mg_node_delivered(w->h[0].node) + 1);
+	settle(w, 3);
+	assert_int_equal(w->h[1].passed + w->h[1].failed, passed + 1);
+	assert_int_equal(mg_node_damaged(w->h[0].node), 0);
+}
+
+int
+main(void)
+{
+	const struct CMUnitTest tests[] = {
+		cmocka_unit_test_setup_teardown(orders_wait_for_the_flush_of_the_leader, begin, end),
+		cmocka_unit_test_setup_teardown(a_slow_flush_delays_orders_for_a_limited_time, begin, end),
+		cmocka_unit_test_setup_teardown(a_flush_that_the_majority_has_overtaken_delays_nothing,
+										begin, end),
+		cmocka_unit_test_setup_teardown(the_writesets_of_an_origin_stay_together, begin, end),
+		cmocka_unit_test_setup_teardown(a_peer_gets_one_frame_in_a_round, begin, end),
+	};
+
+	test_seed("test_batch");
+	return cmocka_run_group_tests(tests, NULL, NULL);
+}
