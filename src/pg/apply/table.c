@@ -68,7 +68,27 @@ static HTAB *tables = NULL;
 /* Grows when any name may stand for another table than before. */
 static uint64 names_changed = 1;
 
+/* OIDs of the relations that cached tables were built from.  It is emptied with the cache. */
+static HTAB *sources = NULL;
+
 /* ---- invalidation ---- */
+
+static void
+create_sources(void)
+{
+	HASHCTL		ctl = {.keysize = sizeof(Oid),.entrysize = sizeof(Oid)};
+	HTAB	   *old = sources;
+
+	sources = hash_create("mgrepl sources of tables", 128, &ctl, HASH_ELEM | HASH_BLOBS);
+	if (old != NULL)
+		hash_destroy(old);
+}
+
+static void
+note_source(Oid relid)
+{
+	(void) hash_search(sources, &relid, HASH_ENTER, NULL);
+}
 
 static void
 on_relcache_change(Datum arg, Oid relid)
@@ -78,6 +98,8 @@ on_relcache_change(Datum arg, Oid relid)
 
 	if (!OidIsValid(relid))
 		names_changed++;
+	else if (hash_search(sources, &relid, HASH_FIND, NULL) == NULL)
+		return;					/* DDL on another table must not visit all of them */
 
 	hash_seq_init(&status, tables);
 	while ((table = hash_seq_search(&status)) != NULL)
@@ -103,6 +125,7 @@ mgrepl_tables_init(void)
 	ctl.keysize = sizeof(MgTableName);
 	ctl.entrysize = sizeof(MgTable);
 	tables = hash_create("mgrepl tables to apply to", 128, &ctl, HASH_ELEM | HASH_BLOBS);
+	create_sources();
 
 	CacheRegisterRelcacheCallback(on_relcache_change, (Datum) 0);
 	CacheRegisterSyscacheCallback(NAMESPACEOID, on_schema_change, (Datum) 0);
@@ -143,6 +166,7 @@ mgrepl_apply_trim_caches(void)
 			MemoryContextDelete(table->context);
 		(void) hash_search(tables, &table->name, HASH_REMOVE, NULL);
 	}
+	create_sources();
 	InvalidateSystemCaches();
 	mgrepl_count(MG_COUNTER_APPLY_CACHE_RESETS, 1);
 }
@@ -369,10 +393,12 @@ static void
 learn_table(MgTable *table, Relation rel, const MgIdentity *identity)
 {
 	MemoryContext old;
+	ListCell   *cell;
 
 	table->built = false;
 	table->stale = false;
 	table->relid = RelationGetRelid(rel);
+	note_source(table->relid);
 	if (table->context != NULL)
 		MemoryContextDelete(table->context);
 	table->context = AllocSetContextCreate(CacheMemoryContext, "mgrepl table",
@@ -386,6 +412,8 @@ learn_table(MgTable *table, Relation rel, const MgIdentity *identity)
 	learn_identity(table, rel, identity);
 	learn_evaluated(table, rel);
 	mgrepl_learn_foreign_keys(table, rel);
+	foreach(cell, table->watched)
+		note_source(lfirst_oid(cell));
 
 	MemoryContextSwitchTo(old);
 	table->built = true;

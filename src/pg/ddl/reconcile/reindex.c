@@ -27,6 +27,7 @@
 #include "catalog/objectaddress.h"
 #include "catalog/pg_class.h"
 #include "catalog/pg_index.h"
+#include "catalog/storage.h"
 #include "miscadmin.h"
 #include "pgstat.h"
 #include "storage/latch.h"
@@ -176,11 +177,22 @@ mgrepl_ddl_refuse_swap_of_invalid(void)
 				 errhint("Retry the statement.")));
 }
 
+/* Has this subtransaction created the file of a relation?  Rebuilding an index does. */
+static bool
+has_new_files(void)
+{
+	void	   *files;			/* their type depends on the server's version */
+
+	return smgrGetPendingDeletes(false, (void *) &files) > 0;
+}
+
 void
 mgrepl_ddl_restore_invalid(CommandId since)
 {
 	ListCell   *lc;
 
+	if (!has_new_files())
+		return;					/* the search reads all of pg_index */
 	foreach(lc, replaced_invalid(since))
 	{
 		Form_pg_index before = (Form_pg_index) GETSTRUCT((HeapTuple) lfirst(lc));
