@@ -739,6 +739,8 @@ work_once(mg_cert *cert, uint64_t *budget)
 			work_probe(cert, j, budget);
 			break;
 		case STAGE_GROW:
+			if (cert->n_runs == RUNS_MAX)
+				runs_purge(cert);	/* a node that recovers its log has no rounds yet */
 			if ((j->ws.header.flags & MG_WS_RESERVE) != 0)
 				enter(j, STAGE_CONCLUDE);
 			else if (j->run != NULL && cert->n_runs < RUNS_MAX)

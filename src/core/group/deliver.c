@@ -227,9 +227,25 @@ judge_begin(mg_node *node, const mg_entry *e)
 		mg_queue_front(&node->stamped_failed) == e->seqno;
 }
 
+/*
+ * A large writeset that was not seen as a draft, as after a restart, gets its run here.  In the
+ * table its keys would take many times the memory.  Returns false if the next round must go on.
+ */
+static bool
+make_run(mg_node *node, mg_entry *e, uint64_t *keys)
+{
+	const mg_judging *j = &node->judging;
+
+	if (e->len <= node->config.draft_bytes || j->stamped_fail)
+		return true;
+	if (e->run == NULL)
+		e->run = mg_cert_expect(node->cert, e->h.origin, j->opening.ws.header.n_keys);
+	return mg_cert_prepare(node->cert, e->run, &j->opening.ws, keys);
+}
+
 /* MG_OK, and *done says if it is opened; else it is no writeset. */
 static mg_status
-judge_open(mg_node *node, mg_entry *e, uint64_t *bytes, bool *done)
+judge_open(mg_node *node, mg_entry *e, mg_work *work, bool *done)
 {
 	mg_judging *j = &node->judging;
 	mg_status	status = MG_OK;
@@ -242,9 +258,13 @@ judge_open(mg_node *node, mg_entry *e, uint64_t *bytes, bool *done)
 	if (status == MG_OK && e->opened)
 		*done = true;
 	else if (status == MG_OK)
-		status = mg_writeset_open_more(&j->opening, bytes, done);
+		status = mg_writeset_open_more(&j->opening, &work->bytes, done);
 	if (status != MG_OK || !*done)
 		return status;
+	e->opened = true;
+	*done = make_run(node, e, &work->keys);
+	if (!*done)
+		return MG_OK;
 	j->opened = true;
 	mg_cert_begin(node->cert, e->seqno, origin_of(e), &j->opening.ws,
 				  !j->known ? MG_CERT_JUDGE : j->stamped_fail ? MG_CERT_KNOWN_FAILED : MG_CERT_KNOWN_PASSED);
@@ -264,7 +284,7 @@ judge(mg_node *node, mg_entry *e, mg_work *work, mg_cert_result *result, mg_stat
 	bool		done;
 
 	*result = (mg_cert_result) {MG_VERDICT_NONE, e->seqno - 1, 0};
-	*status = judge_open(node, e, &work->bytes, &done);
+	*status = judge_open(node, e, work, &done);
 	if (*status == MG_E_VERSION)
 	{
 		/* A later release may certify it, so this node must not guess the result. */
