@@ -12,7 +12,8 @@ use MgRoaming;
 use PostgreSQL::Test::Utils;
 use Test::More;
 
-my $c = MgRelease->new('1.1')->cluster(nodes => 3, conf => $MgCluster::transfer_conf, setup => $MgRoaming::tables);
+my $c = MgRelease->new('1.1')->cluster(nodes => 3, conf => $MgCluster::transfer_conf, setup => $MgRoaming::tables
+	  . '; CREATE ROLE watcher; GRANT EXECUTE ON FUNCTION mgrepl.activity_rows() TO watcher');
 is($c->status(1, 'version'), '1.1', 'a cluster of the version before');
 my $clients = MgRoaming->start($c, clients => 3);
 
@@ -71,6 +72,10 @@ is($c->sql($_, q{SELECT extversion FROM pg_extension WHERE extname = 'mgrepl'}),
 $clients->goes_on('afterwards');
 $clients->stop($c->all);
 is($c->sql(1, 'SELECT count(*) FROM mgrepl.drift'), 0, 'what is new works');
+
+is($c->sql(1, q{SELECT has_function_privilege('watcher', 'mgrepl.activity_list()', 'EXECUTE')}), 't',
+	'a privilege passes to the successor of a function');
+$c->sql(1, 'SET mgrepl.replicate = off; REVOKE ALL ON FUNCTION mgrepl.activity_list() FROM watcher');
 
 # ---- and there is nothing else than on a new server ----
 MgRelease::same_objects_as_new($c, 1);
