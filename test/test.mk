@@ -22,6 +22,7 @@
 #   make test-bare                   make demo in a minimal Debian 12; with TARGETS="demo test", the tests too
 #   make bench BENCH_FILTER=update   systems, scripts, clients that match
 #   make bench BENCH_FILTER=large    one transaction of 1,000,000 rows beside small ones
+#   make bench BENCH_FILTER=compare  against Galera and synchronous standbys, with sysbench
 #   make bench-group                 ordering alone; how long a fault is felt
 #   make bench-transfer              nodes that come and go: catching up, copying
 #   make bench-sql                   what statements hold up, what numbers and row locks cost

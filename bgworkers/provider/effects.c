@@ -488,6 +488,9 @@ mgrepl_provider_on_effect(void *arg, const mg_effect *e, const char *text, const
 		case MG_FX_AHEAD:
 			take_draft(e, text);
 			break;
+		case MG_FX_STREAM:
+			mgrepl_ahead_take_stream(e->member, text, e->len);
+			break;
 		case MG_FX_STATE:
 			mgrepl_me.status_due = true;
 			mgrepl_provider_remember_seeds();

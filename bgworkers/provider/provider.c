@@ -42,6 +42,7 @@
 #include "bgworkers/provider/pool.h"
 #include "bgworkers/provider/provider_int.h"
 #include "bgworkers/provider/reads.h"
+#include "bgworkers/provider/stream.h"
 #include "bgworkers/resolver.h"
 #include "bgworkers/sequencer.h"
 #include "bgworkers/verifier.h"
@@ -372,6 +373,7 @@ round_inputs(void)
 	mgrepl_provider_take_locks();
 	if (pg_atomic_read_u32(&mgrepl_shared->some_yield) != 0)
 		mgrepl_provider_withdraw_drafts();
+	mgrepl_provider_send_stream();
 	mgrepl_provider_spool_advance();
 	if (!mg_replica_take_flush(&mgrepl_me.replica))
 		mgrepl_provider_disk_is_broken(mgrepl_me.replica.trouble);

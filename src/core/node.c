@@ -527,6 +527,9 @@ mg_node_step(mg_node *node, const mg_input *in, mg_effects *out)
 		case MG_IN_LOCKS:
 			mg_locks_input(node, in->bytes, in->len);
 			break;
+		case MG_IN_STREAM:
+			mg_stream_input(node, in->bytes, in->len);
+			break;
 		case MG_IN_SEEN:
 			node->seen_to_come = in->last_seen;
 			break;

@@ -74,6 +74,7 @@ typedef enum mg_msg_type
 								 * log record; only to senders of MG_FRAME_RELAYS */
 	MG_MSG_RELAYED,				/* u32 member, u64 incarnation and u64 epoch of the first sender, u8 type and the body
 								 * of its message; only to senders of MG_MSG_ROUTE */
+	MG_MSG_STREAM,				/* an mg_stream_piece; only to senders of MG_FRAME_STREAMS */
 	MG_MSG_TYPE_COUNT
 } mg_msg_type;
 
@@ -89,6 +90,7 @@ typedef enum mg_msg_type
 #define MG_FRAME_COMPRESSED	0x200	/* the sender's host takes compressed frames (host/compress.h) */
 #define MG_FRAME_TIMING		0x400	/* the sender takes MG_MSG_TIMING */
 #define MG_FRAME_RELAYS		0x800	/* the sender takes MG_MSG_ROUTE, and forwards payloads (core/line/relay.h) */
+#define MG_FRAME_STREAMS	0x1000	/* the sender takes MG_MSG_STREAM (core/line/stream.h) */
 
 typedef struct mg_frame_header
 {

@@ -14,6 +14,7 @@
 #include "bgworkers/workers.h"
 #include "pg/capture/hide.h"
 #include "pg/capture/install.h"
+#include "pg/capture/stream.h"
 #include "pg/commit/commit.h"
 #include "pg/commit/prepared.h"
 #include "pg/conflict/bfabort.h"
@@ -94,6 +95,7 @@ _PG_init(void)
 	mgrepl_sequence_install();
 	mgrepl_advisory_locks_install();
 	mgrepl_row_locks_install();
+	mgrepl_stream_install();
 	mgrepl_notify_install();
 	mgrepl_logical_message_install();
 	mgrepl_large_object_install();

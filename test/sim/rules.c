@@ -409,6 +409,9 @@ on_message(world *w, sim_host *h, const mg_frame_header *fh, mg_msg_type type, m
 			if (w->locks == NULL || (to >= 0 && w->hosts[to].role != MG_ROLE_DATA))
 				sim_fail(w, "%s sends a message about locks without a reason", h->name);
 			break;
+		case MG_MSG_STREAM:
+			thin_stream_sent(w, h, to);
+			break;
 		case MG_MSG_READS:
 			reads_sent(w, h, to);
 			break;

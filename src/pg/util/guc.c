@@ -89,6 +89,7 @@ char	   *mgrepl_ordered_sequences = "";
 int			mgrepl_durability = MG_DURABILITY_MAJORITY;
 int			mgrepl_transport = MG_TRANSPORT_ZEROMQ;
 bool		mgrepl_log_conflicts = false;
+bool		mgrepl_streaming = true;
 int			mgrepl_osu_method = MG_OSU_TOI;
 bool		mgrepl_replicate = true;
 LocalTransactionId mgrepl_replicate_changed_in = InvalidLocalTransactionId;
@@ -759,6 +760,11 @@ define_cluster(void)
 							 "If off, conflicts are only reported to the client (SQLSTATE 40001) and counted in mgrepl.status.",
 							 &mgrepl_log_conflicts, false,
 							 PGC_SUSET, 0, NULL, NULL, NULL);
+	DefineCustomBoolVariable("mgrepl.streaming",
+							 "Lets other nodes apply the rows of a large transaction while it runs.",
+							 NULL,
+							 &mgrepl_streaming, true,
+							 PGC_USERSET, 0, NULL, NULL, NULL);
 	DefineCustomBoolVariable("mgrepl.dirty_reads",
 							 "Allows reading tables while this node is not in the primary component.",
 							 "Such reads can return stale data.",

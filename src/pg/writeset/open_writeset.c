@@ -65,7 +65,7 @@ mgrepl_writeset_bytes_max(void)
 
 	if (mgrepl_max_ws_size_kb > 0)
 		return Min((uint64) mgrepl_max_ws_size_kb * 1024, MG_WRITESET_BYTES_MAX);
-	if (number != mgrepl_writeset_number)
+	if (number != mgrepl_writeset_number || most == 0)
 	{
 		number = mgrepl_writeset_number;
 		most = MG_WRITESET_BYTES_MAX;

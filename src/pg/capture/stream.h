@@ -1,0 +1,27 @@
+/*
+ * pg/capture/stream.h - predicts the first events of a large writeset while its statement runs.
+ *
+ * The capture trigger fires when a statement ends.  The heap's callbacks see each row at once, so
+ * they write the events that the trigger will probably produce to a file, from which the provider
+ * sends them (core/line/stream.h).  The writeset itself does not depend on this module, and a wrong
+ * prediction only wastes work on the other nodes.
+ *
+ * A stream covers the transaction's first changes, as long as they are of one kind and in one
+ * table.  One session of a node streams at a time.
+ */
+#ifndef MGREPL_CAPTURE_STREAM_H
+#define MGREPL_CAPTURE_STREAM_H
+
+#include "postgres.h"
+
+/* Only for _PG_init(). */
+extern void mgrepl_stream_install(void);
+
+/* The closed writeset is about to be sent with this ID.  "len" is 0 for a trial or a PREPARE. */
+extern void mgrepl_stream_close(uint64 trx_id, uint64 len);
+
+/* These neither fail nor allocate. */
+extern void mgrepl_stream_subxact_abort(void);
+extern void mgrepl_stream_xact_end(void);
+
+#endif							/* MGREPL_CAPTURE_STREAM_H */
