@@ -29,7 +29,7 @@ sub crash_after
 	my $result = $do->();
 	$c->kill_node(2);
 	$c->start_node(2);
-	$c->wait_synced(2);
+	$c->wait_synced($_) for 2, 1;
 	$c->wait_size(2);
 	return $result;
 }

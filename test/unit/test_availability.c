@@ -318,8 +318,10 @@ a_member_without_weight_does_not_lead_with_arbitrators_alone(void **state)
 
 	(void) state;
 	node->config.weight = 0;
+	w->h[0].unflushed = w->h[1].unflushed = true;	/* so that the view is not delivered yet */
 	while (mg_may_lead(&node->latest.members[1]))
 		world_step(w, 50, 0);
+	w->h[0].unflushed = false;
 	w->h[1].deaf = true;
 	for (int f = w->n_frames; f-- > 0;)
 		if (w->frames[f].to == 1)
@@ -334,7 +336,7 @@ a_member_without_weight_does_not_lead_with_arbitrators_alone(void **state)
 	assert_true(mg_is_joint(node));
 
 	w->h[0].cut = true;
-	w->h[1].deaf = false;
+	w->h[1].deaf = w->h[1].unflushed = false;
 	run(w, 4000, 0);
 	assert_int_equal(mg_node_epoch(node), mg_node_epoch(w->h[0].node));
 	world_free(w);

@@ -363,6 +363,17 @@ epoch_in_log(const host *h, mg_seqno seqno)
 	return mg_load_u64(h->log[seqno].bytes + 16);
 }
 
+static mg_seqno
+floor_in_log(const host *h, mg_seqno seqno)
+{
+	mg_reader	reader;
+	mg_entry_header header;
+
+	mg_reader_init(&reader, h->log[seqno].bytes, h->log[seqno].len);
+	assert_int_equal(mg_entry_decode(&reader, &header), MG_OK);
+	return header.floor;
+}
+
 /* It takes in the end of its log, of the rest it only hears where epochs begin. */
 static void
 a_node_that_starts_again_gives_all_of_its_log(void **state)
@@ -370,6 +381,7 @@ a_node_that_starts_again_gives_all_of_its_log(void **state)
 	world	   *w = world_new(2, seed_of_run() + 13800);
 	host	   *h = &w->h[0];
 	mg_seqno	from,
+				first,
 				end;
 	uint64_t	epoch;
 
@@ -390,12 +402,15 @@ a_node_that_starts_again_gives_all_of_its_log(void **state)
 		settle(w, 1);
 	}
 
+	/* Like mg_replica_recover(): the last entries are certified again, against all above their floor. */
 	end = h->log_last;
+	first = floor_in_log(h, end - 10);
+	assert_true(epoch_in_log(h, first) > epoch);
 	node_start(w, 0, h->committed, true);
 	feed(w, 0, &(mg_input) {.type = MG_IN_RESTORE,.bytes = h->saved,.len = h->saved_len});
-	for (mg_seqno s = end - 10; s <= end; s++)
+	for (mg_seqno s = first; s <= end; s++)
 		feed(w, 0, &(mg_input) {.type = MG_IN_RECOVER,.seqno = s,.bytes = h->log[s].bytes,.len = h->log[s].len});
-	for (mg_seqno s = end - 11; s >= h->log_first; s--)
+	for (mg_seqno s = first - 1; s >= h->log_first; s--)
 		if (s == h->log_first || epoch_in_log(h, s - 1) != epoch_in_log(h, s))
 			feed(w, 0, &(mg_input) {.type = MG_IN_RECOVER,.seqno = s,.bytes = h->log[s].bytes,.len = h->log[s].len});
 	feed(w, 0, &(mg_input) {.type = MG_IN_START,.up = true});
