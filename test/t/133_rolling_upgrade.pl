@@ -75,7 +75,10 @@ is($c->sql(1, 'SELECT count(*) FROM mgrepl.drift'), 0, 'what is new works');
 
 is($c->sql(1, q{SELECT has_function_privilege('watcher', 'mgrepl.activity_list()', 'EXECUTE')}), 't',
 	'a privilege passes to the successor of a function');
-$c->sql(1, 'SET mgrepl.replicate = off; REVOKE ALL ON FUNCTION mgrepl.activity_list() FROM watcher');
+is($c->sql(1, q{SELECT count(*) FROM pg_init_privs WHERE initprivs::text ~ 'watcher'}), 0,
+	'and pg_dump does not take it for a default');
+$c->sql($_, 'SET mgrepl.replicate = off; REVOKE ALL ON FUNCTION mgrepl.activity_list() FROM watcher')
+  for $c->all;
 
 # ---- and there is nothing else than on a new server ----
 MgRelease::same_objects_as_new($c, 1);

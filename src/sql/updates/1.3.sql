@@ -3,6 +3,8 @@
 DO $$
 DECLARE
     item record;
+    successor oid := 'mgrepl.activity_list()'::pg_catalog.regprocedure;
+    initial aclitem[] := (SELECT proacl FROM pg_catalog.pg_proc WHERE oid = successor);
 BEGIN
     FOR item IN
         SELECT a.grantee, a.is_grantable
@@ -15,6 +17,11 @@ BEGIN
                 ELSE item.grantee::pg_catalog.regrole::pg_catalog.text END,
             CASE WHEN item.is_grantable THEN ' WITH GRANT OPTION' END);
     END LOOP;
+
+    -- GRANT has recorded these as the extension's own privileges, which pg_dump would omit.
+    UPDATE pg_catalog.pg_init_privs SET initprivs = initial
+    WHERE classoid = 'pg_catalog.pg_proc'::pg_catalog.regclass AND objoid = successor
+      AND initprivs::pg_catalog.text <> initial::pg_catalog.text;
 END
 $$;
 
