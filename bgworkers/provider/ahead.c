@@ -19,6 +19,7 @@
 
 #include <fcntl.h>
 #include <signal.h>
+#include <sys/statvfs.h>
 #include <unistd.h>
 
 #include "bgworkers/provider/ahead.h"
@@ -43,6 +44,7 @@
 #define NO_START_US		INT64CONST(3000000)	/* for a process, before the node counts as stalled */
 #define SUSPEND_US		INT64CONST(1000000)	/* a suspended draft lets newer ones go first */
 #define STREAM_SILENT_US INT64CONST(2000000)
+#define STREAM_RESERVE_BYTES (UINT64CONST(256) * 1024 * 1024)
 #define DEATHS_MAX		3
 
 typedef struct Draft
@@ -577,6 +579,16 @@ begin_stream(mg_member_id member, const mg_stream_piece *piece)
 	return d;
 }
 
+/* The draft, its block and the log need room for the same bytes.  A full disk stops the node. */
+static bool
+has_room_for_stream(const Draft *d)
+{
+	struct statvfs fs;
+
+	return fstatvfs(d->fd, &fs) == 0 &&
+		(uint64) fs.f_bavail * fs.f_frsize > 3 * d->len + STREAM_RESERVE_BYTES;
+}
+
 void
 mgrepl_ahead_take_stream(mg_member_id member, const char *bytes, size_t len)
 {
@@ -595,7 +607,8 @@ mgrepl_ahead_take_stream(mg_member_id member, const char *bytes, size_t len)
 		d = begin_stream(member, &piece);
 	if (d == NULL)
 		return;
-	if (!write_all(d->fd, (const char *) piece.bytes, piece.len, (off_t) piece.offset))
+	if (!has_room_for_stream(d) ||
+		!write_all(d->fd, (const char *) piece.bytes, piece.len, (off_t) piece.offset))
 	{
 		make_void(d);
 		return;

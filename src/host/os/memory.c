@@ -21,6 +21,7 @@
  */
 #define LARGE_BYTES		(2 * 1024 * 1024)
 #define KEPT_BYTES		(4 * 1024 * 1024)	/* at the top of the heap */
+#define SPARE_BYTES		(UINT64_C(64) * 1024 * 1024)	/* may be in memory if the disk is full */
 #define LONG_PATH_MAX	1024
 
 void
@@ -88,7 +89,7 @@ file_alloc(uint64_t bytes, bool must)
 		head = mmap(NULL, all, PROT_READ | PROT_WRITE, MAP_SHARED, fd, 0);
 	else
 	{
-		bool		can = must || errno == EOPNOTSUPP || errno == ENOSYS;
+		bool		can = must || bytes <= SPARE_BYTES || errno == EOPNOTSUPP || errno == ENOSYS;
 
 		if (fd >= 0)
 			close(fd);
