@@ -318,7 +318,8 @@ static bool
 try_stream(void)
 {
 	ErrorData  *error = attempt(0);
-	bool		has_draft_file = pg_atomic_exchange_u32(&ahead->stream, MG_STREAM_NONE) != MG_STREAM_OPEN;
+	bool		has_draft_file =
+		pg_atomic_exchange_u32(&ahead->stream, MG_STREAM_NONE) != MG_STREAM_OPEN;
 
 	if (error == NULL)
 		return false;

@@ -57,7 +57,7 @@ begin_stream(uint64 number, uint32 database)
 
 	mgrepl_stream_path(path, sizeof(path), number);
 	sent = (mg_stream_piece) {.number = number,.database = database};
-	fd = open(path, O_RDONLY | O_CLOEXEC | PG_BINARY);
+	fd = open(path, O_RDONLY | O_CLOEXEC);
 }
 
 /* Returns false if the stream cannot go on. */

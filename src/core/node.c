@@ -778,7 +778,7 @@ mg_node_undelivered(const mg_node *node)
 bool
 mg_node_awaits_flush(const mg_node *node)
 {
-	return node->flushed < node->appended && node->delivered < node->appended;
+	return mg_awaits_flush(node);
 }
 
 uint64_t

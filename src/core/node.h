@@ -139,7 +139,6 @@ typedef struct mg_node_config
 #define MG_LIMITS_WINDOW_BYTES	(1024u * 1024u)
 #define MG_LIMITS_ROUND_BYTES	(1024u * 1024u)
 #define MG_LIMITS_ROUND_KEYS	5000u
-#define MG_LIMITS_DRAFT_BYTES	(2u * 1024u * 1024u)
 #define MG_LIMITS_RECOVER_BYTES	(256u * 1024u * 1024u)
 
 /* ---- inputs ---- */

@@ -66,11 +66,9 @@ sub sysbench_begin
 		append($counts, "\0" x (8 * $threads));
 		chmod 0666, $counts;
 		local @ENV{ 'BENCH_WORKLOAD', 'BENCH_COUNTS' } = ($workload, $counts);
-		open my $file, '<:raw', $counts or die "$counts: $!";
 		push @processes, {
-			counts => $file,
-			path   => $counts,
-			pid    => spawn(
+			path => $counts,
+			pid  => spawn(
 				'sysbench', "$FindBin::RealBin/counted.lua", sysbench_options($servers[$k]),
 				"--threads=$threads", '--time=0', 'run') };
 	}
@@ -86,8 +84,9 @@ sub sysbench_committed
 	{
 		die "sysbench has failed:\n" . `tail -n 20 '$ENV{BENCH_WORK}/commands.log'`
 		  if waitpid($process->{pid}, WNOHANG) != 0;
-		sysseek $process->{counts}, 0, 0;
-		sysread $process->{counts}, my $bytes, 4096;
+		open my $file, '<:raw', $process->{path} or die "$process->{path}: $!";
+		sysread $file, my $bytes, 4096;
+		close $file;
 		$sum += sum0 unpack 'Q*', $bytes;
 	}
 	return $sum;

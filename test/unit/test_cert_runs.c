@@ -21,10 +21,12 @@ encode(uint8_t bytes[WRITESET_BYTES], uint64_t trx_id, mg_seqno last_seen)
 	uint32_t	crc = mg_writeset_crc_begin(&header);
 
 	for (uint64_t i = 0; i < KEYS; i++)
-		mg_store_u64(body + i * sizeof(mg_key), mg_key_make((trx_id * KEYS + i) << 2, MG_KEY_UPDATE));
+		mg_store_u64(body + i * sizeof(mg_key),
+					 mg_key_make((trx_id * KEYS + i) << 2, MG_KEY_UPDATE));
 	body[KEY_BYTES] = MG_EVENT_MESSAGE;
 	mg_store_u32(body + KEY_BYTES + 1, 0);
-	mg_writeset_header_encode(&header, mg_crc32c(crc, body, KEY_BYTES + MG_EVENT_HEADER_BYTES), bytes);
+	mg_writeset_header_encode(&header, mg_crc32c(crc, body, KEY_BYTES + MG_EVENT_HEADER_BYTES),
+							  bytes);
 }
 
 static void
@@ -33,7 +35,9 @@ a_restart_makes_runs_from_the_log(void **state)
 	world	   *w = world_new(1, test_random());
 	host	   *h = &w->h[0];
 	uint8_t		bytes[WRITESET_BYTES];
-	mg_input	in = {.type = MG_IN_SUBMIT,.bytes = bytes,.len = sizeof(bytes),.total = sizeof(bytes)};
+	mg_input	in = {
+		.type = MG_IN_SUBMIT,.bytes = bytes,.len = sizeof(bytes),.total = sizeof(bytes)
+	};
 
 	(void) state;
 	w->draft_bytes = 500;

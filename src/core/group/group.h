@@ -692,6 +692,13 @@ mg_peer_is_far_behind(const mg_peer *p)
 	return p->acked && p->stuck == 0 && !p->differs && p->delivered >= p->committed + MG_UNCOMMITTED_MAX;
 }
 
+/* See mg_node_awaits_flush(). */
+static inline bool
+mg_awaits_flush(const mg_node *node)
+{
+	return node->flushed < node->appended && node->delivered < node->appended;
+}
+
 static inline bool
 mg_is_large(const mg_node *node, size_t len)
 {

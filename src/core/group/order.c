@@ -97,7 +97,7 @@ mg_order_pending(mg_node *node)
 	mg_seqno	floor = 0;
 	uint32_t	idle = 0;
 	bool		held_back = false;
-	bool		gathers = mg_node_awaits_flush(node) && node->now_us - node->ordered_us < MG_GATHER_US;
+	bool		gathers = mg_awaits_flush(node) && node->now_us - node->ordered_us < MG_GATHER_US;
 	mg_flow_limit limit = {0};
 
 	node->order_gathers = false;

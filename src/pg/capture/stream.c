@@ -18,7 +18,7 @@
 #include "utils/rel.h"
 #include "utils/snapmgr.h"
 
-#include "core/node.h"
+#include "core/base.h"
 #include "pg/capture/capture.h"
 #include "pg/capture/install.h"
 #include "pg/capture/stream.h"
