@@ -19,7 +19,8 @@ extern void mg_memory_give_back(void);
  * From here on mg_long blocks of this process (core/base.h) are files without a name in
  * `dir`, mapped into its memory: what is not in use can leave that.  Their room on the disk
  * is taken when they are made.  Where the file system cannot do that they are ordinary
- * memory: a full disk would be a signal in the middle of nowhere.
+ * memory: a full disk would be a signal in the middle of nowhere.  So is a block of up
+ * to 64 MB for which the disk has no room.
  */
 extern void mg_memory_in_files(const char *dir);
 

@@ -13,6 +13,7 @@
 #include "host/os/memory.h"
 
 #define BYTES	(5 * 1000 * 1000 + 7)
+#define MANY_BYTES	(64 * 1024 * 1024 + 1)
 
 static uint8_t
 byte_at(size_t i)
@@ -65,9 +66,15 @@ without_room_there_is_no_long_block_unless_there_must_be_one(void **state)
 
 	(void) state;
 	mg_memory_in_files("/tmp/mgrepl-unit.there-is-none");
-	assert_null(mg_long.alloc(BYTES, false));
+	assert_null(mg_long.alloc(MANY_BYTES, false));
 	assert_int_equal(errno, ENOENT);
-	block = mg_long.alloc(BYTES, true);
+	block = mg_long.alloc(MANY_BYTES, true);
+	assert_non_null(block);
+	block[MANY_BYTES - 1] = 1;
+	assert_null(mg_long.cut(block, MANY_BYTES, 0));
+
+	/* A smaller block may always be in memory. */
+	block = mg_long.alloc(BYTES, false);
 	assert_non_null(block);
 	block[BYTES - 1] = 1;
 	assert_null(mg_long.cut(block, BYTES, 0));
