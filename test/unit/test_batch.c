@@ -160,6 +160,40 @@ a_peer_gets_one_frame_in_a_round(void **state)
 	assert_int_equal(mg_node_damaged(w->h[0].node), 0);
 }
 
+/* The leader's writeset is flushed everywhere.  Returns how many followers have delivered it. */
+static int
+delivered_without_delay(world *w, uint16_t flags)
+{
+	mg_seqno	seqno = mg_node_ordered(w->h[0].node) + 1;
+	int			delivered = 0;
+
+	submit_bare(w, 0, flags, ++w->h[0].next_trx, 1);
+	for (int pass = 0; pass < 2; pass++)
+		for (int i = 0; i < 3; i++)
+		{
+			receive_all(w, i);
+			end_round(w, i);
+			flush_log(w, i);
+			end_round(w, i);
+		}
+	assert_int_equal(mg_node_delivered(w->h[0].node), seqno);
+	for (int i = 1; i < 3; i++)
+		delivered += mg_node_delivered(w->h[i].node) == seqno;
+	return delivered;
+}
+
+static void
+followers_learn_of_rows_with_a_later_frame(void **state)
+{
+	assert_int_equal(delivered_without_delay(*state, 0), 0);
+}
+
+static void
+followers_learn_of_ddl_at_once(void **state)
+{
+	assert_int_equal(delivered_without_delay(*state, MG_WS_STATEMENT), 2);
+}
+
 int
 main(void)
 {
@@ -170,6 +204,8 @@ main(void)
 										begin, end),
 		cmocka_unit_test_setup_teardown(the_writesets_of_an_origin_stay_together, begin, end),
 		cmocka_unit_test_setup_teardown(a_peer_gets_one_frame_in_a_round, begin, end),
+		cmocka_unit_test_setup_teardown(followers_learn_of_rows_with_a_later_frame, begin, end),
+		cmocka_unit_test_setup_teardown(followers_learn_of_ddl_at_once, begin, end),
 	};
 
 	test_seed("test_batch");

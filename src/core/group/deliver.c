@@ -350,6 +350,8 @@ deliver_writeset(mg_node *node, mg_entry *e, mg_work *work)
 		node->own_undelivered = e->h.msgno + 1;
 	if (own)
 		mg_ack_all(node, true);	/* who has not heard all the others can deliver it now */
+	if (own && status == MG_OK && (ws->header.flags & MG_WS_STATEMENT) != 0)
+		node->ack_due = true;	/* the client waits until the others have committed DDL */
 	if (result.verdict == MG_VERDICT_PASS)
 	{
 		/*
