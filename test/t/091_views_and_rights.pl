@@ -68,10 +68,17 @@ ok($c->wait_sql($_, q{SELECT (behind > 0) || ' ' || (behind_bytes BETWEEN 50 AND
 $writes->start('UPDATE t SET v = 0 WHERE id = 2');
 ok($c->wait_sql(2, "SELECT stage || ': ' || (waits_for ~ '^seqno [0-9]+: .*applier') FROM mgrepl.activity WHERE pid = $pid", 'waiting for its turn: true'),
 	'one on that node waits for the applier before it');
+my $reads = $c->session(2);
+my $reader = $reads->pid;
+$reads->run('SET mgrepl.sync_wait = on');
+$reads->start('SELECT count(*) FROM t');
+$c->wait_sql(2, "SELECT state FROM pg_stat_activity WHERE pid = $reader AND wait_event_type = 'Extension'", 'active');
+is($c->sql(2, "SELECT stage FROM mgrepl.activity WHERE pid = $reader"), '', 'a waiting reader is not shown as committed');
 $c->resume(2);
+ok($reads->finish->{ok}, 'the reader continues');
 ok($writes->finish->{ok}, 'it is committed');
 ok($changes->finish->{ok}, 'the other one is confirmed');
-$_->quit for $changes, $writes;
+$_->quit for $changes, $writes, $reads;
 $c->wait_sql($_, 'SELECT count(*) FROM mgrepl.activity', 0) for 1, 2;
 
 # ---- whom all wait for ----

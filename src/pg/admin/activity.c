@@ -116,7 +116,8 @@ session_activity(uint32 i, Activity *a)
 		a->stage = "before writing";
 		a->waits_for = psprintf("another node that has reserved the same object at seqno " UINT64_FORMAT, behind);
 	}
-	else if (until != 0)
+	else if (until != 0 && slot->waits_for != MG_REACHED_COMMITTED_HERE &&
+			 slot->waits_for != MG_REACHED_TICKET)
 	{
 		a->stage = "committed, to be confirmed";
 		a->seqno = until;

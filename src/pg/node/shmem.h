@@ -357,7 +357,7 @@ typedef enum MgReached
 	MG_REACHED_FLUSHED_EVERYWHERE,	/* in the log of every data member that is not suspected */
 	MG_REACHED_APPLIED_EVERYWHERE,	/* committed by every data member that is not suspected */
 	MG_REACHED_ANNOUNCED,		/* known to every holder of a read lease */
-	MG_REACHED_COMMITTED_HERE,	/* for readers; the value is in the monitor, not in "reached" */
+	MG_REACHED_COMMITTED_HERE,	/* the value is in the monitor, not in "reached" */
 	MG_REACHED_TICKET,			/* for readers: not a seqno, but the last ticket that is answered */
 	MG_REACHED_COUNT			/* as what to wait for: nothing */
 } MgReached;

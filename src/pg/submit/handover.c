@@ -549,6 +549,18 @@ mgrepl_handover_wait_for_rollbacks(void)
 }
 
 void
+mgrepl_handover_sleep(MgReached what, uint64 value, long timeout_ms, uint32 event)
+{
+	if (!mgrepl_order_wait_reached(what, value))
+	{
+		(void) WaitLatch(MyLatch, WL_LATCH_SET | WL_TIMEOUT | WL_EXIT_ON_PM_DEATH, timeout_ms,
+						 event);
+		ResetLatch(MyLatch);
+	}
+	mgrepl_order_stop_wait_reached(what);
+}
+
+void
 mgrepl_handover_wait_for_applier(uint64 seqno)
 {
 	int64		deadline = mgrepl_commit_timeout_ms > 0 ? now_us() + mgrepl_commit_timeout_ms * INT64CONST(1000) : 0;
@@ -562,8 +574,12 @@ mgrepl_handover_wait_for_applier(uint64 seqno)
 			QueryCancelPending = false;
 			outcome_replayed(session_ends() ? FATAL : ERROR, seqno);
 		}
-		(void) WaitLatch(MyLatch, WL_LATCH_SET | WL_TIMEOUT | WL_EXIT_ON_PM_DEATH, REPLAY_LOOK_MS, MgWaitEvent(CATCH_UP));
-		ResetLatch(MyLatch);
+
+		/* Nothing signals the end of a doubt, so that wait lasts until the timeout. */
+		mgrepl_handover_sleep(MG_REACHED_COMMITTED_HERE,
+							  mgrepl_order_committed() < seqno || !mgrepl_order_is_in_doubt(seqno) ?
+							  seqno : PG_UINT64_MAX,
+							  REPLAY_LOOK_MS, MgWaitEvent(CATCH_UP));
 	}
 	if (mgrepl_order_is_aside(seqno))
 		raise_set_aside(seqno);

@@ -69,6 +69,9 @@ extern uint64 mgrepl_handover_wait(MgSlot *slot, MgUntil until, MgOnLoss on_loss
  */
 extern const mg_trx_edge *mgrepl_handover_give_up(MgSlot *slot);
 
+/* Sleeps until "what" reaches the value, the latch is set, or the timeout expires. */
+extern void mgrepl_handover_sleep(MgReached what, uint64 value, long timeout_ms, uint32 event);
+
 /* It has passed, and this session has given it up: its client is told nothing before that is visible here. */
 extern void mgrepl_handover_wait_for_applier(uint64 seqno);
 

@@ -6,7 +6,6 @@
 #include "postgres.h"
 
 #include "miscadmin.h"
-#include "storage/latch.h"
 
 #include "core/reads.h"
 #include "host/os/clock.h"
@@ -58,18 +57,6 @@ mgrepl_read_index_is_current(void)
 	uint64		index = leased_index();
 
 	return mgrepl_order_committed() >= index;
-}
-
-static void
-sleep_until(MgReached what, uint64 value, long timeout_ms, uint32 event)
-{
-	if (!mgrepl_order_wait_reached(what, value))
-	{
-		(void) WaitLatch(MyLatch, WL_LATCH_SET | WL_TIMEOUT | WL_EXIT_ON_PM_DEATH, timeout_ms,
-						 event);
-		ResetLatch(MyLatch);
-	}
-	mgrepl_order_stop_wait_reached(what);
 }
 
 static bool
@@ -136,9 +123,9 @@ mgrepl_read_index_wait(bool may_lease, int limit_ms)
 			asked_us = now_us;
 		}
 		if (index == NO_INDEX)
-			sleep_until(MG_REACHED_TICKET, ticket, CHECK_MS, MgWaitEvent(CATCH_UP));
+			mgrepl_handover_sleep(MG_REACHED_TICKET, ticket, CHECK_MS, MgWaitEvent(CATCH_UP));
 		else
-			sleep_until(MG_REACHED_COMMITTED_HERE, index, CHECK_MS, MgWaitEvent(CATCH_UP));
+			mgrepl_handover_sleep(MG_REACHED_COMMITTED_HERE, index, CHECK_MS, MgWaitEvent(CATCH_UP));
 	}
 }
 
@@ -157,7 +144,7 @@ mgrepl_read_index_announce(uint64 seqno)
 
 		if (left_us <= 0)
 			break;
-		sleep_until(MG_REACHED_ANNOUNCED, seqno, (long) (left_us / 1000 + 1),
-					MgWaitEvent(DURABILITY));
+		mgrepl_handover_sleep(MG_REACHED_ANNOUNCED, seqno, (long) (left_us / 1000 + 1),
+							  MgWaitEvent(DURABILITY));
 	}
 }

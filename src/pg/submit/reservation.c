@@ -109,8 +109,7 @@ wait_committed(uint64 seqno, int timeout_ms)
 					 errdetail("This node has not yet committed all transactions that the cluster ordered before the statement."),
 					 errhint("Retry later or on another node. mgrepl.activity shows what this node is waiting for.")));
 		}
-		(void) WaitLatch(MyLatch, WL_LATCH_SET | WL_TIMEOUT | WL_EXIT_ON_PM_DEATH, 2, MgWaitEvent(CATCH_UP));
-		ResetLatch(MyLatch);
+		mgrepl_handover_sleep(MG_REACHED_COMMITTED_HERE, seqno, 2, MgWaitEvent(CATCH_UP));
 		CHECK_FOR_INTERRUPTS();
 		mgrepl_commit_require_ready();	/* one that cannot apply them will never get there */
 	}
