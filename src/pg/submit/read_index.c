@@ -125,7 +125,8 @@ mgrepl_read_index_wait(bool may_lease, int limit_ms)
 		if (index == NO_INDEX)
 			mgrepl_handover_sleep(MG_REACHED_TICKET, ticket, CHECK_MS, MgWaitEvent(CATCH_UP));
 		else
-			mgrepl_handover_sleep(MG_REACHED_COMMITTED_HERE, index, CHECK_MS, MgWaitEvent(CATCH_UP));
+			mgrepl_handover_sleep(MG_REACHED_COMMITTED_HERE, index, CHECK_MS,
+								  MgWaitEvent(CATCH_UP));
 	}
 }
 
