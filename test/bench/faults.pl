@@ -38,7 +38,9 @@ my @faults = (
 	[ 'sigstop3_leader',  2,     'leader',   sub { $_[0]->pause($_[1]) },               3 ],
 );
 
-my $c = MgCluster->new(nodes => 3, conf => "fsync = on\n", setup => $MgLoad::tables);
+# MgCluster lengthens the timeouts for tests; these are the defaults.
+my $conf = "fsync = on\nmgrepl.suspect_timeout = 1s\nmgrepl.inactive_timeout = 5s\n";
+my $c = MgCluster->new(nodes => 3, conf => $conf, setup => $MgLoad::tables);
 my %gaps;
 
 for my $run (1 .. $runs)
