@@ -55,7 +55,7 @@ spec:
                 matchLabels: {app.kubernetes.io/name: mgrepl}
       containers:
         - name: postgres
-          image: mgrepl:1.3
+          image: mgrepl:1.4
           securityContext:
             allowPrivilegeEscalation: false
             capabilities: {drop: [ALL]}

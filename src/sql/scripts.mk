@@ -1,7 +1,7 @@
 # The extension's SQL scripts; included by the Makefile.  docs/admin/upgrade.md describes a release.
 
 SQL_PARTS = $(addprefix src/sql/,mgrepl.sql check.sql local.sql admission.sql token.sql health.sql databases.sql advice.sql skipped.sql verify.sql locks.sql conflicts.sql rights.sql)
-SQL_SCRIPTS = $(patsubst %,build/mgrepl--%.sql,1.1 1.2 1.3 1.0--1.1 1.1--1.2 1.2--1.3)
+SQL_SCRIPTS = $(patsubst %,build/mgrepl--%.sql,1.1 1.2 1.3 1.4 1.0--1.1 1.1--1.2 1.2--1.3 1.3--1.4)
 
 build/mgrepl--$(OWN_VERSION).sql: $(SQL_PARTS)
 	@mkdir -p $(@D)
@@ -22,3 +22,4 @@ endef
 $(eval $(call update_script,1.0,1.1))
 $(eval $(call update_script,1.1,1.2))
 $(eval $(call update_script,1.2,1.3))
+$(eval $(call update_script,1.3,1.4))
