@@ -4,7 +4,7 @@
 # installs the missing packages first and calls make again for the build.
 #
 #   make test TIER=unit              one tier: lint unit sim build regress pgtap tap
-#   make test TESTS=test/t/002*.pl   these TAP tests only
+#   make test TESTS=test/t/replication/002*.pl   these TAP tests only
 #   make test-long                   the same, with more rounds where a test has rounds, and the fuzzers and canaries
 #   make test-slow-nodes             the TAP tests with background workers that come late: finds tests that do not wait
 #   make test-prometheus             the metrics, alert rules and dashboard, with promtool and Prometheus
@@ -61,7 +61,7 @@ test-page:
 .PHONY: test-databases
 
 test-databases:
-	@TESTS="test/databases.pl test/t/245*.pl" bash test/run
+	@TESTS="test/databases.pl test/t/databases/245*.pl" bash test/run
 
 soak:
 	@TESTS=test/soak.pl bash test/run
@@ -70,7 +70,7 @@ test-versions:
 	@bash test/versions
 
 test-upgrade:
-	@TESTS="test/t/13[3-7]*.pl test/t/246*.pl" bash test/run
+	@TESTS="test/t/*/13[3-7]*.pl test/t/upgrade/246*.pl" bash test/run
 
 test-asserts:
 	@SOURCE="$(SOURCE)" bash test/asserts

@@ -8,7 +8,7 @@
  * rights see the function itself.  Calls from SQL and by the fast-path protocol come
  * here; C code that calls PostgreSQL's function by its name does not (but see library_calls.h).
  *
- * Tests: test/t/078_sequences.pl (including JIT), test/t/160_startup_checks.pl.
+ * Tests: test/t/replication/078_sequences.pl (including JIT), test/t/setup/160_startup_checks.pl.
  */
 #ifndef MGREPL_BUILTINS_H
 #define MGREPL_BUILTINS_H

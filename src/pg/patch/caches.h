@@ -5,7 +5,7 @@
  * affect no other process.  caches.c states the assumption behind each one; the callers in
  * pg/ddl/ decide when a change is needed.  Relations must be open.
  *
- * Tests: test/t/178_caches.pl.
+ * Tests: test/t/replication/178_caches.pl.
  */
 #ifndef MGREPL_PATCH_CACHES_H
 #define MGREPL_PATCH_CACHES_H

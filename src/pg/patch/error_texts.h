@@ -4,7 +4,7 @@
  * Use the SQLSTATE where it suffices.  Any code that depends on the message, detail, context,
  * function name or file name of an error, or on the text of an internal query, belongs in this
  * module.  internals.c searches the server executable for the texts at start-up, and
- * test/t/176_error_texts.pl provokes each error.
+ * test/t/ddl/176_error_texts.pl provokes each error.
  *
  * The predicates do not allocate memory or raise errors, so error context callbacks can use them.
  */

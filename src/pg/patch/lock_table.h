@@ -5,7 +5,7 @@
  * tolerates conflicting holders: the processes of a parallel query are such, and prepared
  * transactions get their locks back without a check when the server starts.
  *
- * Test: test/t/094_beside_prepared.pl.
+ * Test: test/t/transactions/094_beside_prepared.pl.
  */
 #ifndef MGREPL_PATCH_LOCK_TABLE_H
 #define MGREPL_PATCH_LOCK_TABLE_H

@@ -8,7 +8,7 @@ use FindBin;
 use MgCluster;
 use Test::More;
 
-my $root = "$FindBin::Bin/../..";
+my $root = "$FindBin::Bin/../../..";
 my $page = PostgreSQL::Test::Utils::slurp_file("$root/docs/reference/sql-compatibility.md");
 
 my $c = MgCluster->new(nodes => 2, calm => 1, conf => "wal_level = logical\n");
@@ -53,7 +53,7 @@ for my $line ($page =~ /^\| (.*) \|$/mg)
 	}
 	for my $number (($tests // '') =~ /\d+/g)
 	{
-		my @found = glob "$root/test/t/${number}_*.pl";
+		my @found = glob "$root/test/t/*/${number}_*.pl";
 		is(@found, 1, "there is a test $number");
 	}
 }

@@ -20,7 +20,7 @@ MgCluster::wait_for('the HTTP endpoint', sub {
 	%exists = map { $_ => 1 } MgInterface::names($c, $port);
 	return $exists{'route /health'};
 });
-for my $file (glob "$FindBin::Bin/../upgrade/interface-*.txt")
+for my $file (glob "$FindBin::Bin/../../upgrade/interface-*.txt")
 {
 	my ($version) = $file =~ /interface-(.*)\.txt$/x;
 	my @names = split /\n/x, slurp_file($file);

@@ -15,7 +15,7 @@ use Test::More;
 # An invalidation caused by autovacuum would refresh the caches.
 my $c = MgCluster->lone_server(without_library => 1, conf => "autovacuum = off\n");
 my $tmp = abs_path($PostgreSQL::Test::Utils::tmp_check);
-my $src = "$FindBin::RealBin/../../src";
+my $src = "$FindBin::RealBin/../../../src";
 
 append_to_file("$tmp/change.c", <<'C');
 #include "postgres.h"

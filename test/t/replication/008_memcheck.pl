@@ -34,7 +34,7 @@ END
 # ---- the cluster; valgrind makes everything some twenty times slower ----
 $MgCluster::deadline_s = 120;
 $ENV{PGCTLTIMEOUT} = MgCluster::limit_s();
-my $memcheck = MgMemcheck->new(suppressions => "$FindBin::RealBin/../memcheck.supp");
+my $memcheck = MgMemcheck->new(suppressions => "$FindBin::RealBin/../../memcheck.supp");
 my $c = MgCluster->new(nodes => 2, conf => q{
 mgrepl.suspect_timeout = 30s
 mgrepl.inactive_timeout = 60s

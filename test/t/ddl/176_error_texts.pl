@@ -13,7 +13,7 @@ use Test::More;
 
 my $c = MgCluster->lone_server(without_library => 1);
 my $tmp = abs_path($PostgreSQL::Test::Utils::tmp_check);
-my $src = "$FindBin::RealBin/../../src";
+my $src = "$FindBin::RealBin/../../../src";
 
 append_to_file("$tmp/recognize.c", <<'C');
 #include "postgres.h"

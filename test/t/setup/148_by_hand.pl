@@ -20,7 +20,7 @@ append_to_file("$dir/copier.pgpass", "*:*:*:copier:...\n");
 chmod 0600, "$dir/copier.pgpass";
 
 # ---- the steps, with the addresses and files of this test ----
-my ($section) = slurp_file("$FindBin::Bin/../../docs/start/install.md") =~ /^## A cluster by hand\n(.*?)^## /ms or BAIL_OUT('install.md has no such steps');
+my ($section) = slurp_file("$FindBin::Bin/../../../docs/start/install.md") =~ /^## A cluster by hand\n(.*?)^## /ms or BAIL_OUT('install.md has no such steps');
 $section =~ s{10\.0\.0\.0/24}{10.99.0.0/16}g;
 $section =~ s{10\.0\.0\.(\d)}{$net->host($1)}ge;
 $section =~ s{/etc/postgresql}{$dir}g;

@@ -66,7 +66,7 @@ close $_ for @slow;
 sub example
 {
 	my ($name, %replace) = @_;
-	my $text = PostgreSQL::Test::Utils::slurp_file("$FindBin::Bin/../../docs/examples/$name");
+	my $text = PostgreSQL::Test::Utils::slurp_file("$FindBin::Bin/../../../docs/examples/$name");
 	for my $from (sort { length $b <=> length $a } keys %replace)
 	{
 		$text =~ s/\Q$from\E/$replace{$from}/g or die "$name has no $from";
