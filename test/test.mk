@@ -4,8 +4,10 @@
 # installs the missing packages first and calls make again for the build.
 #
 #   make test TIER=unit              one tier: lint unit sim build regress pgtap tap
-#   make test TESTS=test/t/replication/002*.pl   these TAP tests only
-#   make test-long                   the same, with more rounds where a test has rounds, and the fuzzers and canaries
+#   make test TESTS="ddl 002"        these TAP tests only: by folder, number or path
+#   make test MG_MODE=optimistic     in optimistic mode, where a test does not choose one
+#   make test-quick                  the main paths, in about three minutes
+#   make test-long                   all tests, with more rounds where a test has rounds, and the fuzzers and canaries
 #   make test-slow-nodes             the TAP tests with background workers that come late: finds tests that do not wait
 #   make test-prometheus             the metrics, alert rules and dashboard, with promtool and Prometheus
 #   make test-page                   the status page in Chromium
@@ -27,7 +29,7 @@
 #   make bench-transfer              nodes that come and go: catching up, copying
 #   make bench-sql                   what statements hold up, what numbers and row locks cost
 
-.PHONY: deps demo demo-stop test test-long test-slow-nodes soak test-versions test-upgrade test-asserts check-postgres check-apps check-random deb dist test-packages test-container test-bare bench bench-group bench-transfer bench-sql lint
+.PHONY: deps demo demo-stop test test-quick test-long test-slow-nodes soak test-versions test-upgrade test-asserts check-postgres check-apps check-random deb dist test-packages test-container test-bare bench bench-group bench-transfer bench-sql lint
 
 deps:
 	@bash test/deps test
@@ -40,6 +42,10 @@ demo-stop:
 
 test:
 	@bash test/run
+
+test-quick:
+	@TIER="regress pgtap tap" MG_PGBENCH_SECONDS=5 \
+		TESTS="001 002 003 004 005 007 010 030 078 083 137 180 192 198 200 201 207 229 240" bash test/run
 
 test-long:
 	@MGREPL_LONG=1 bash test/run
@@ -61,7 +67,7 @@ test-page:
 .PHONY: test-databases
 
 test-databases:
-	@TESTS="test/databases.pl test/t/databases/245*.pl" bash test/run
+	@TESTS="test/databases.pl 245" bash test/run
 
 soak:
 	@TESTS=test/soak.pl bash test/run
@@ -70,7 +76,7 @@ test-versions:
 	@bash test/versions
 
 test-upgrade:
-	@TESTS="test/t/*/13[3-7]*.pl test/t/upgrade/246*.pl" bash test/run
+	@TESTS=upgrade bash test/run
 
 test-asserts:
 	@SOURCE="$(SOURCE)" bash test/asserts
