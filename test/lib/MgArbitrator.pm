@@ -10,6 +10,7 @@ use IPC::Run;
 use JSON::PP qw(decode_json);
 
 use MgCluster;
+use MgKeys;
 use PostgreSQL::Test::Cluster;
 use PostgreSQL::Test::Utils;
 
@@ -36,6 +37,7 @@ sub new
 		address => ($net ? $net->host($in) : '127.0.0.1') . ':' . PostgreSQL::Test::Cluster::get_free_port(),
 	}, $class;
 
+	%options = (key_file => MgKeys::key_file($name, '--arbitrator'), peers_file => MgKeys::peers_file(), %options) if MgKeys::in_use();
 	$self->{options} = { node_name => $name, data_dir => $self->{dir}, listen_address => $self->{address},
 		suspect_timeout => MgCluster::limit_s(1) . 's', inactive_timeout => MgCluster::limit_s(5) . 's', %options };	# as nodes have them
 	$self->_write;

@@ -11,6 +11,7 @@
 #                     something may take (limit_s), times this.  The default, 3, is
 #                     for machines that have other work; with 1 the limits are those
 #                     of a quiet one.
+#   MG_MODE=optimistic  the mode of each cluster for which the test does not choose one
 
 package MgCluster;
 
@@ -23,6 +24,7 @@ use Time::HiRes qw(time);
 use Test::More;
 
 use MgCompare;
+use MgKeys;
 use MgQuery;
 use PostgreSQL::Test::Cluster;
 use PostgreSQL::Test::Utils;
@@ -30,6 +32,12 @@ use PostgreSQL::Test::Utils;
 our $deadline_s = 60;
 my $longest_s = 3600;	# for SQL that has to work: test/run ends the file before
 our $patience = $ENV{MG_PATIENCE} || 3;
+
+our $mode = $ENV{MG_MODE} || 'transparent';
+
+# For a part of a test that needs one mode: local $ENV{PGOPTIONS} = $MgCluster::optimistic;
+our $optimistic  = '-c mgrepl.mode=optimistic';
+our $transparent = '-c mgrepl.mode=transparent';
 
 # So long pg_ctl waits for a server.
 $ENV{PGCTLTIMEOUT} //= limit_s();
@@ -50,7 +58,6 @@ my $base_conf = 'mgrepl.suspect_timeout = ' . limit_s(1) . "s\nmgrepl.inactive_t
 shared_preload_libraries = 'mgrepl'
 mgrepl.auto_rebuild = off
 mgrepl.cluster_name = 'test'
-mgrepl.database = 'postgres'
 mgrepl.leave_delay = 10ms
 mgrepl.verify_interval = 0
 wal_level = replica
@@ -74,6 +81,14 @@ it bootstraps (its result travels in the base backups).  With C<net> each node
 is in its network there; with C<postgresql> nodes are of that installation.
 With C<calm> no node is suspected while the test runs.
 
+The configuration is that of C<mgreplctl init>.  The test's SQL runs in the database "postgres",
+which has the extension but is not the main database.  A test that needs something else passes:
+
+  mode => 'optimistic'   or 'transparent', if MG_MODE must not change it; '' leaves it unset
+  main => 'postgres'     the test's SQL runs in the main database
+  databases => ''        only the main database is replicated, which then is "postgres"
+  keys => 0              no node keys, except those that the test configures
+
 =cut
 
 sub new
@@ -86,15 +101,16 @@ sub new
 		node_conf => $p{node_conf} // {},
 		postgresql => $p{postgresql},
 		nodes => [], addresses => [], log_offsets => [],
+		_configuration(%p),
 	}, $class;
 
 	my $first = $self->_make_node;
 	$self->_init(1);
 	$self->_configure(1);
 	$self->start_node(1);
-	$self->sql(1, 'CREATE EXTENSION mgrepl');
+	$self->create_extension(1);
 	$self->sql(1, $p{setup}) if defined $p{setup};
-	$self->command(1, 'SELECT mgrepl.bootstrap()');
+	$self->main->command(1, 'SELECT mgrepl.bootstrap()');
 	$self->wait_synced(1);
 	$self->{founded} = 1;
 	push @clusters, $self;
@@ -109,6 +125,37 @@ sub new
 	return $self;
 }
 
+sub _configuration
+{
+	my (%p) = @_;
+	my $databases = $p{databases} // '*';
+	return (
+		mode      => $p{mode} // $mode,
+		databases => $databases,
+		main      => $p{main} // ($databases eq '' ? 'postgres' : 'main'),
+		keys      => $p{keys} // 1,
+		database  => 'postgres');
+}
+
+# The same cluster, with sql, try, refuses, command, wait_sql, session and pgbench in that database.
+sub in
+{
+	my ($self, $database) = @_;
+	return bless { %$self, database => $database }, ref $self;
+}
+
+sub main { my ($self) = @_; return $self->in($self->{main}); }
+
+sub is_transparent { my ($self) = @_; return $self->{mode} eq 'transparent'; }
+
+sub create_extension
+{
+	my ($self, $i) = @_;
+	$self->main->sql($i, 'CREATE EXTENSION mgrepl');
+	$self->sql($i, 'CREATE EXTENSION mgrepl') if $self->{main} ne $self->{database};
+	return;
+}
+
 # A server that has the library and the extension, and belongs to no cluster.
 sub lone_server
 {
@@ -117,13 +164,14 @@ sub lone_server
 		name  => $p{name} // 'lone',
 		conf  => $p{conf} // '',
 		nodes => [], addresses => [], log_offsets => [],
+		_configuration(%p),
 	}, $class;
 
 	my $node = $self->_make_node;
 	$self->_init(1);
 	$self->_configure(1, without_library => $p{without_library});
 	$node->start;
-	$self->sql(1, 'CREATE EXTENSION mgrepl') unless $p{without_library} or $p{without_extension};
+	$self->create_extension(1) unless $p{without_library} or $p{without_extension};
 	return $self;
 }
 
@@ -141,6 +189,12 @@ sub _init
 	local *PostgreSQL::Test::Utils::system_or_bail = sub {
 		return $run->($template && $_[0] eq 'initdb' ? ('cp', '-a', $template, $self->node($i)->data_dir) : @_) };
 	$self->node($i)->init(allows_streaming => 1, extra => [ '--encoding=UTF8', '--locale=C', @options ]);
+	return if $self->{main} eq 'postgres';
+
+	my $node = $self->node($i);
+	my $output;
+	IPC::Run::run([ $node->installed_command('postgres'), '--single', '-D', $node->data_dir, '-c', 'exit_on_error=on', 'postgres' ],
+		'<', \"CREATE DATABASE $self->{main} STRATEGY file_copy\n", '>&', \$output) or croak $output;
 	return;
 }
 
@@ -159,8 +213,20 @@ sub _make_node
 sub _configure
 {
 	my ($self, $i, %p) = @_;
-	# Other machines reach it there: it would make itself a key.
-	my $conf = $base_conf . ($self->{net} ? "mgrepl.key_file = 'none'\n" : '') . $self->{conf} . ($self->{node_conf}{$i} // '') . ($p{conf} // '');
+	my $conf = $base_conf . "mgrepl.database = '$self->{main}'\n";
+	$conf .= "mgrepl.$_ = '$self->{$_}'\n" for grep { $self->{$_} ne '' } qw(mode databases);
+	if ($self->{keys})
+	{
+		# Keys that are listed from the start need no reload in the middle of a test.
+		MgKeys::key_file("$self->{name}$_") for 1 .. 5;
+		$conf .= MgKeys::conf($self->node($i));
+	}
+	elsif ($self->{net})
+	{
+		# Other machines reach it there: it would make itself a key.
+		$conf .= "mgrepl.key_file = 'none'\n";
+	}
+	$conf .= $self->{conf} . ($self->{node_conf}{$i} // '') . ($p{conf} // '');
 	$conf =~ s/^shared_preload_libraries.*$//m if $p{without_library};
 	$conf .= "mgrepl.transport = '$ENV{MG_TRANSPORT}'\n" if $ENV{MG_TRANSPORT};
 	$self->node($i)->append_conf('postgresql.conf',
@@ -233,7 +299,7 @@ sub add_lone
 	$self->_init($i, @{ $p{initdb} // [] });
 	$self->_configure($i, conf => $p{conf});
 	$self->start_node($i);
-	$self->sql($i, 'CREATE EXTENSION mgrepl');
+	$self->create_extension($i);
 	return $i;
 }
 
@@ -257,7 +323,7 @@ mgrepl.sst_conninfo = 'user=postgres'
 sub join_by_snapshot
 {
 	my ($self, $i, $through, $seconds) = @_;
-	my $r = $self->try($i, "SELECT mgrepl.join('gcomm://" . $self->address($through // 1) . "')");
+	my $r = $self->main->try($i, "SELECT mgrepl.join('gcomm://" . $self->address($through // 1) . "')");
 	croak "node $i: join: $r->{err}" unless $r->{ok};
 	$self->wait_synced($i, $seconds);
 	return $r;
@@ -419,6 +485,7 @@ sub pause_workers
 sub pause_appliers
 {
 	my ($self, $i) = @_;
+	croak "appliers of a further database start on demand; pass main => 'postgres'" if $self->{main} ne $self->{database};
 	return $self->pause_workers($i, 'mgrepl applier', q{current_setting('mgrepl.appliers')::int});
 }
 
@@ -521,7 +588,7 @@ sub major { my ($self) = @_; return $self->{major} //= int($self->sql(1, 'SHOW s
 sub sql
 {
 	my ($self, $i, $sql) = @_;
-	return _worked($i, $sql, MgQuery::script($self->node($i), $sql, limit_s($longest_s)));
+	return _worked($i, $sql, MgQuery::script($self->node($i), $sql, limit_s($longest_s), $self->{database}));
 }
 
 # The same without a trial, so that the other nodes first apply it at its seqno.  That happens to a
@@ -551,7 +618,7 @@ sub _worked
 sub try
 {
 	my ($self, $i, $sql, %p) = @_;
-	my ($rc, $out, $err) = MgQuery::script($self->node($i), $sql, limit_s($p{timeout}));
+	my ($rc, $out, $err) = MgQuery::script($self->node($i), $sql, limit_s($p{timeout}), $self->{database});
 	return _outcome($rc == 0, $out, $err);
 }
 
@@ -586,7 +653,7 @@ sub refuses
 sub session
 {
 	my ($self, $i) = @_;
-	return MgSession->new($self->node($i));
+	return MgSession->new($self->node($i), $self->{database});
 }
 
 # ---- waiting ----
@@ -624,7 +691,7 @@ sub wait_sql
 		wait_for($sql,
 			sub {
 				# psql dies when there is no connection, as to a server that starts.
-				my ($rc, $out, $err) = eval { MgQuery::ask($self->node($i), $sql, limit_s($seconds)) };
+				my ($rc, $out, $err) = eval { MgQuery::ask($self->node($i), $sql, limit_s($seconds), $self->{database}) };
 				$last = !defined $rc ? $@ : $rc == 0 ? $out : $err;
 				return defined $rc && $rc == 0 && $out eq ($expected // 't');
 			}, $seconds);
@@ -741,11 +808,12 @@ sub _same
 	return !@differences;
 }
 
-# Node 2 has a change open, node 1 commits one that does not go with it; the query counts rows that break the rule.
+# In optimistic mode, node 2 has a change open, node 1 commits one that does not go with it; the query counts rows that break the rule.
 sub one_gives_way
 {
 	my ($self, $name, $open, $other, $broken) = @_;
 	local $Test::Builder::Level = $Test::Builder::Level + 1;
+	local $ENV{PGOPTIONS} = $optimistic;
 	my $s = $self->session(2);
 	$s->run('BEGIN');
 	ok($s->run($open)->{ok}, "$name: a change is open on node 2");
@@ -880,7 +948,7 @@ sub pgbench_start
 	my ($self, $i, @args) = @_;
 	my $node = $self->node($i);
 	my %h = (node => $i, out => '', err => '');
-	my @cmd = ('pgbench', '-h', $node->host, '-p', $node->port, '-n', '--failures-detailed', @args, 'postgres');
+	my @cmd = ('pgbench', '-h', $node->host, '-p', $node->port, '-n', '--failures-detailed', @args, $self->{database});
 	note("node $i: @cmd");
 	$h{run} = IPC::Run::start(\@cmd, '<', '/dev/null', '>', \$h{out}, '2>', \$h{err});
 	return \%h;
@@ -922,8 +990,8 @@ use PostgreSQL::Test::Utils qw(pump_until);
 
 sub new
 {
-	my ($class, $node) = @_;
-	my $psql = $node->background_psql('postgres', on_error_stop => 0, timeout => MgCluster::limit_s());
+	my ($class, $node, $database) = @_;
+	my $psql = $node->background_psql($database, on_error_stop => 0, timeout => MgCluster::limit_s());
 	my $self = bless { psql => $psql, n => 0 }, $class;
 	$self->{pid} = $self->run("\\set VERBOSITY verbose\nSELECT pg_backend_pid()")->{out};
 	return $self;

@@ -68,8 +68,8 @@ sub _statements
 
 sub _connect
 {
-	my ($node, $timeout, $options) = @_;
-	my $connection = PQconnectdb($node->connstr('postgres') . ' connect_timeout=' . int($timeout) . " $options");
+	my ($node, $timeout, $database, $options) = @_;
+	my $connection = PQconnectdb($node->connstr($database) . ' connect_timeout=' . int($timeout) . " $options");
 
 	PQsetErrorVerbosity($connection, VERBOSE);
 	PQsetNoticeProcessor($connection, $on_notice, undef);
@@ -138,11 +138,12 @@ sub _disconnect
 # A script in a session of its own.  Returns (0 if all has worked, the rows, the messages); dies after $timeout seconds.
 sub script
 {
-	my ($node, $script, $timeout) = @_;
+	my ($node, $script, $timeout, $database) = @_;
+	$database //= 'postgres';
 	my @statements = _statements($script)
-	  or return $node->psql('postgres', $script, timeout => $timeout, extra_params => [ '-v', 'VERBOSITY=verbose' ]);
+	  or return $node->psql($database, $script, timeout => $timeout, extra_params => [ '-v', 'VERBOSITY=verbose' ]);
 
-	my $connection = _connect($node, $timeout, '');
+	my $connection = _connect($node, $timeout, $database, '');
 	my @answer = eval { _run($connection, $timeout, @statements) };
 	if (!@answer)
 	{
@@ -155,6 +156,7 @@ sub script
 
 # The sessions that ask() keeps, by process and port.  The logs know them by this name.
 my %observers;
+my %options_of;	# PGOPTIONS when it connected, by port
 our $observer = 'observer';
 
 # Ends that session, for which a server would wait.
@@ -168,11 +170,16 @@ sub look_away
 # As script(), for a question that any session may answer: a single SELECT, also behind SET LOCAL, goes to one that stays open.
 sub ask
 {
-	my ($node, $sql, $timeout) = @_;
+	my ($node, $sql, $timeout, $database) = @_;
+	return script(@_) if ($database // 'postgres') ne 'postgres';
 	return script(@_) if $sql !~ /\A\s*(?:SET LOCAL [^;]*;\s*)*SELECT\b[^;\\]*\z/;
 
+	my $options = $ENV{PGOPTIONS} // '';
+	look_away($node) if ($options_of{ $node->port } // '') ne $options;
+	$options_of{ $node->port } = $options;
+
 	my $is_old = exists $observers{$$}{ $node->port };
-	my $connection = $observers{$$}{ $node->port } //= _connect($node, $timeout, "application_name=$observer");
+	my $connection = $observers{$$}{ $node->port } //= _connect($node, $timeout, 'postgres', "application_name=$observer");
 	my @answer = eval { _run($connection, $timeout, $sql) };
 	return @answer if @answer && $answer[0] == 0;
 

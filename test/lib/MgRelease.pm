@@ -44,7 +44,7 @@ exec unshare --mount sh -c 'mount --bind "$tmp/extension" "$share" && exec "\$0"
 	$bin/pg_ctl "\$@"
 S
 	chmod oct 755, "$tmp/pg_ctl";
-	return bless { dir => $dir, bin => $tmp }, $class;
+	return bless { version => $version, dir => $dir, bin => $tmp }, $class;
 }
 
 # Runs $code so that the servers which it starts see this release's SQL scripts.
@@ -55,12 +55,15 @@ sub run
 	return $code->();
 }
 
-# A running cluster of this release; the parameters are those of MgCluster->new.
+# A running cluster of this release; the parameters are those of MgCluster->new.  It has as much
+# of the default configuration as the release supports.
 sub cluster
 {
 	my ($self, %p) = @_;
 	$p{conf} .= "dynamic_library_path = '$self->{dir}:\$libdir'\n";
-	return $self->run(sub { MgCluster->new(%p) });
+	%p = (keys => 0, %p) if $self->{version} < 1.1;
+	%p = (mode => '', databases => '', %p) if $self->{version} < 1.3;
+	return $self->run(sub { MgCluster->new(main => 'postgres', %p) });
 }
 
 # Starts a stopped node with this release.

@@ -13,11 +13,15 @@ case $1 in
 	start)
 		mkdir -p "$(dirname "$dir")"
 		mg_initdb "$dir"
+		"$MG_BIN/mgreplctl" keygen --name=one "$dir.key" >/dev/null
 		cat >>"$dir/postgresql.conf" <<-CONF
 			shared_preload_libraries = 'mgrepl'
 			mgrepl.node_name = 'one'
 			mgrepl.cluster_name = 'one'
 			mgrepl.listen_address = '127.0.0.1:$(mg_free_port 17401)'
+			mgrepl.mode = ${MG_MODE:-transparent}
+			mgrepl.databases = '*'
+			mgrepl.key_file = '$dir.key'
 			listen_addresses = ''
 			unix_socket_directories = '$(dirname "$dir")'
 			fsync = off
