@@ -1,5 +1,5 @@
-# The steps of docs/start/install.md make a cluster of three machines, as they stand there:
-# their connections are encrypted, and nobody gets in who was not invited.
+# Runs the commands of the manual on separate networks: "mgreplctl init" from docs/start/install.md,
+# then "Add a running server" from docs/admin/cluster.md.  Only invited nodes can join.
 
 use strict;
 use warnings;
@@ -16,17 +16,23 @@ plan skip_all => MgNetns::reason() if MgNetns::reason();
 
 my $net = MgNetns->new(nodes => 4);
 my $dir = PostgreSQL::Test::Utils::tempdir;
-append_to_file("$dir/copier.pgpass", "*:*:*:copier:...\n");
-chmod 0600, "$dir/copier.pgpass";
 
-# ---- the steps, with the addresses and files of this test ----
-my ($section) = slurp_file("$FindBin::Bin/../../../docs/start/install.md") =~ /^## A cluster by hand\n(.*?)^## /ms or BAIL_OUT('install.md has no such steps');
-$section =~ s{10\.0\.0\.0/24}{10.99.0.0/16}g;
-$section =~ s{10\.0\.0\.(\d)}{$net->host($1)}ge;
-$section =~ s{/etc/postgresql}{$dir}g;
-my @steps = map { { kind => $_->[0], text => $_->[1] } } map { [ /^(\w*)\n(.*)/s ] } $section =~ /^```(.*?)^```$/msg;
-is(join(' ', map { $_->{kind} } @steps), 'ini  sql sql sh sql', 'install.md has its steps');
-my ($conf, $hba, $begin, $invite, $come, $look) = map { $_->{text} } @steps;
+# Returns the code blocks of a section, with the addresses of this test.
+sub blocks
+{
+	my ($page, $heading) = @_;
+	my ($section) = slurp_file("$FindBin::Bin/../../../docs/$page") =~ /^#+ $heading\n(.*?)(?:^#|\z)/ms
+	  or BAIL_OUT("$page has no section \"$heading\"");
+	$section =~ s/^ +//mg;
+	$section =~ s{10\.0\.0\.0/24}{10.99.0.0/16}g;
+	$section =~ s{10\.0\.0\.(\d)}{$net->host($1)}ge;
+	return $section =~ /^```\w*\n(.*?)^```$/msg;
+}
+
+chomp(my ($init) = blocks('start/install.md', 'Create a cluster'));
+my @steps = blocks('admin/cluster.md', 'Add a running server');
+is(@steps, 4, 'cluster.md has its steps');
+my ($conf, $hba, $invite, $come) = @steps;
 
 my %node;
 
@@ -38,16 +44,25 @@ sub started
 	return $node{$name};
 }
 
-# A new server with these settings, in a network of its own.
+sub standalone
+{
+	my ($name) = @_;
+	my $node = $node{$name} = PostgreSQL::Test::Cluster->new($name);
+	$node->init(extra => [ '--encoding=UTF8', '--locale=C' ]);
+	$node->append_conf('postgresql.conf', "max_wal_senders = 10\nwal_level = replica\nmgrepl.suspect_timeout = 3s\n");
+	$node->append_conf('postgresql.conf', "mgrepl.transport = '$ENV{MG_TRANSPORT}'\n") if $ENV{MG_TRANSPORT};
+	return $node;
+}
+
+# A new server with the manual's settings, in a network of its own.
 sub server
 {
 	my ($name, $i) = @_;
 	my $own = $conf =~ s/node_name = '\w+'/node_name = '$name'/r;
 	$own =~ s/^(mgrepl\.listen_address = ')[\d.]+/$1 . $net->host($i)/me;
-	$own .= "mgrepl.transport = '$ENV{MG_TRANSPORT}'\n" if $ENV{MG_TRANSPORT};
-	my $node = $node{$name} = PostgreSQL::Test::Cluster->new($name);
-	$node->init(extra => [ '--encoding=UTF8', '--locale=C' ]);
-	$node->append_conf('postgresql.conf', "max_wal_senders = 10\nwal_level = replica\nmgrepl.suspect_timeout = 3s\n$own");
+	my $node = standalone($name);
+	$node->append_conf('postgresql.conf', $own);
+	system_or_bail('cp', '-p', $node{a}->data_dir . '/mgrepl.pgpass', $node->data_dir);
 	my $file = $node->data_dir . '/pg_hba.conf';
 	my $rest = slurp_file($file);
 	unlink $file;
@@ -87,8 +102,13 @@ sub joins
 }
 
 # ---- the first node ----
-server('a', 1);
-$node{a}->safe_psql('postgres', $begin);
+{
+	my $data = standalone('a')->data_dir;
+	started('a', 1);
+	my $r = typed('a', "$init --pgdata=$data --node-name=a --network=10.99.0.0/16 --bindir=" . $net->path(1));
+	$node{a}->_update_pid(-1);
+	ok($r->{ok}, 'init converts a server') or BAIL_OUT($r->{err});
+}
 becomes('a', q{SELECT value FROM mgrepl.status WHERE name = 'node_state'}, 'SYNCED', 'the first node begins a cluster');
 $node{a}->safe_psql('shop', 'CREATE TABLE t (id int PRIMARY KEY); INSERT INTO t VALUES (1)');
 
@@ -119,14 +139,14 @@ comes_in('b', 2, 'a');
 	for my $server (@node{qw(a b)})
 	{
 		my $file = $server->data_dir . '/pg_hba.conf';
-		my $rules = slurp_file($file) =~ s/^host (?=shop)/hostssl /mr;
+		my $rules = slurp_file($file) =~ s/^host (?=all,replication)/hostssl /mr;
 		unlink $file;
 		append_to_file($file, $rules);
 		$server->append_conf('postgresql.conf', $tls);
 		$server->reload;
 	}
-	$hba =~ s/^host (?=shop)/hostssl /m;
-	$conf =~ s/user=copier/user=copier sslmode=verify-full sslrootcert=$dir\/server.crt/;
+	$hba =~ s/^host (?=all,replication)/hostssl /m;
+	$conf =~ s/user=mgrepl_transfer/user=mgrepl_transfer sslmode=verify-full sslrootcert=$dir\/server.crt/;
 	$conf .= $tls;
 	becomes('b', 'SHOW ssl', 'on', 'the servers have a certificate');
 }
@@ -137,7 +157,7 @@ for my $name (qw(a b c))
 	is($node{$name}->safe_psql('shop', q{SELECT value FROM mgrepl.status WHERE name = 'encrypted'}), 'on', "... and its connections are encrypted");
 	is(MgCluster::transport_of($node{$name}->safe_psql('shop', q{SELECT pid FROM pg_stat_activity WHERE backend_type = 'mgrepl provider'})),
 		$ENV{MG_TRANSPORT} || 'zeromq', '... by the transport that it was told');
-	ok(typed($name, "psql -d shop <<'X'\n${look}X")->{ok}, '... and answers what install.md asks');
+	ok(typed($name, 'mgreplctl status')->{ok}, '... and reports its status');
 }
 
 # ---- who was not invited ----
@@ -177,7 +197,7 @@ $node{b}->safe_psql('shop', 'INSERT INTO t VALUES (100)');
 $node{$_}->stop for qw(d c b a);
 rename $node{a}->data_dir, "$dir/lost" or die "rename: $!";
 rename "$dir/backup", $node{a}->data_dir or die "rename: $!";
-$node{a}->append_conf('postgresql.conf', "mgrepl.cluster_address = ''\n");
+$node{a}->append_conf('postgresql.auto.conf', "mgrepl.cluster_address = ''\n");
 started('a', 1);
 ok(eval { MgCluster::wait_for('a cluster that begins anew', sub { $r = typed('a', 'psql -d shop -c "SELECT mgrepl.bootstrap(force => true)"'); $r->{ok} }) }, 'one node goes on from it') or diag($r->{err});
 my $again = $node{a}->safe_psql('shop', $invite);
