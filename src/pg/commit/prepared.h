@@ -6,7 +6,7 @@
  * order an applier of each node, the origin's too, prepares what it holds: rows, and
  * locks with them, wait in PostgreSQL's own prepared transaction.  COMMIT PREPARED and
  * ROLLBACK PREPARED take a place in the order as well, and each node ends its own.
- * (docs/decisions/0013)
+ * (docs/decisions/0014)
  */
 #ifndef MGREPL_PREPARED_H
 #define MGREPL_PREPARED_H
