@@ -6,7 +6,9 @@
 #	mgrepl-spread three mgrepl nodes, clients spread over them (a single
 #	              client is on a node that does not lead)
 #	mgrepl-plain  as mgrepl-one, frames over plain sockets (mgrepl.transport)
-#	mgrepl-keys, mgrepl-plain-keys   as mgrepl-one and mgrepl-plain, encrypted
+#	mgrepl-optimistic   as mgrepl-one, in optimistic mode
+#
+# A cluster has the configuration of "mgreplctl init": transparent mode, all databases, node keys.
 #
 # Scripts: one-row-update (of a random account), simple-update and tpcb-like
 # (pgbench's own).  fsync is on; commits are durable on the node (plain), on
@@ -501,17 +503,17 @@ sub make_standbys
 
 sub make_cluster
 {
-	my ($name, $settings, $keys, $own_scale, $size) = @_;
+	my ($name, $settings, $own_scale, $size) = @_;
 	$size //= 3;
 	my @address = map { '127.0.0.1:' . free_port() } 1 .. $size;
 	my $node_conf = sub {
 		my ($i) = @_;
-		my $key = $keys ? "mgrepl.key_file = '$work/$name-$i.key'\nmgrepl.peers_file = '$work/$name.peers'\n" : '';
+		my $key = "mgrepl.key_file = '$work/$name-$i.key'\nmgrepl.peers_file = '$work/$name.peers'\n";
 		return "shared_preload_libraries = 'mgrepl'\nmgrepl.cluster_name = '$name'\nmgrepl.node_name = 'node$i'\n"
 		  . "mgrepl.listen_address = '$address[$i - 1]'\nmgrepl.cluster_address = 'gcomm://$address[0]'\n"
-		  . "$key$settings\n" . ($ENV{BENCH_CONF} // '') . "\n";
+		  . "mgrepl.mode = transparent\nmgrepl.databases = '*'\n$key$settings\n" . ($ENV{BENCH_CONF} // '') . "\n";
 	};
-	run('sh', '-c', "'$bin/mgreplctl' keygen --name=node$_ '$work/$name-$_.key' >>'$work/$name.peers'") for $keys ? 1 .. $size : ();
+	run('sh', '-c', "'$bin/mgreplctl' keygen --name=node$_ '$work/$name-$_.key' >>'$work/$name.peers'") for 1 .. $size;
 	my @nodes = new_server("$name-1", conf => $node_conf->(1));
 	fill($nodes[0], $own_scale);
 	query($nodes[0], 'CREATE EXTENSION mgrepl');
@@ -534,12 +536,11 @@ my @systems = grep { wanted($_->{name}) } (
 	{ name => 'mgrepl-one',    make => \&make_cluster, settings => '' },
 	{ name => 'mgrepl-spread', make => \&make_cluster, settings => '', spread => 1 },
 	{ name => 'mgrepl-plain',  make => \&make_cluster, settings => "mgrepl.transport = 'plain'" },
-	{ name => 'mgrepl-keys',   make => \&make_cluster, settings => '', keys => 1 },
-	{ name => 'mgrepl-plain-keys', make => \&make_cluster, settings => "mgrepl.transport = 'plain'", keys => 1 });
+	{ name => 'mgrepl-optimistic', make => \&make_cluster, settings => 'mgrepl.mode = optimistic' });
 
 for my $system (@systems)
 {
-	my @servers = $system->{make}->(@$system{ 'name', 'settings', 'keys' });
+	my @servers = $system->{make}->(@$system{ 'name', 'settings' });
 	$system->{servers} = \@servers;
 	$system->{targets} = $system->{spread} ? \@servers : [ $servers[0] ];
 	query($_, 'CHECKPOINT') for @servers;

@@ -72,8 +72,9 @@ sub measure_compare
 	my %systems = (
 		galera          => [ make_galera($work) ],
 		standbys        => [ make_standbys(scale => 0) ],
-		'mgrepl-zeromq' => [ make_cluster('zeromq', '', 0, 0) ],
-		'mgrepl-plain'  => [ make_cluster('sockets', "mgrepl.transport = 'plain'", 0, 0) ]);
+		'mgrepl-zeromq' => [ make_cluster('zeromq', '', 0) ],
+		'mgrepl-plain'  => [ make_cluster('sockets', "mgrepl.transport = 'plain'", 0) ],
+		'mgrepl-optimistic' => [ make_cluster('optimistic', 'mgrepl.mode = optimistic', 0) ]);
 
 	sysbench_prepare(@$_) for values %systems;
 	system 'sync';
@@ -93,7 +94,7 @@ sub frames_sent
 sub measure_nodes
 {
 	return if !compare_is_chosen('nodes');
-	my @runs = map { +{ name => $_, servers => [ make_cluster("of$_", '', 0, 0, $_) ] } } 3, 5, 9;
+	my @runs = map { +{ name => $_, servers => [ make_cluster("of$_", '', 0, $_) ] } } 3, 5, 9;
 
 	for my $run (@runs)
 	{

@@ -88,7 +88,7 @@ sub measure_databases
 	my ($work) = @_;
 
 	return if 'databases' !~ /@{[ $ENV{BENCH_FILTER} || '.' ]}/;
-	my @servers = make_cluster('databases', "mgrepl.databases = '*'", 0, 1);
+	my @servers = make_cluster('databases', '', 1);
 	query($servers[0], 'CREATE DATABASE load0');
 	fill(in_database($servers[0], 'load0'), 1);
 	query($servers[0], "CREATE DATABASE load$_ TEMPLATE load0") for 1 .. $clients - 1;

@@ -16,8 +16,9 @@ my ($width, $bars_at, $bars_width, $row_height) = (720, 150, 420, 20);
 my @systems = (
 	[ 'galera',        'Galera',              '#8c8c8c' ],
 	[ 'standbys',      'synchronous standbys', '#b8860b' ],
-	[ 'mgrepl-zeromq', 'mgrepl, ZeroMQ',      '#336791' ],
-	[ 'mgrepl-plain',  'mgrepl, plain',       '#6fa8d6' ]);
+	[ 'mgrepl-zeromq', 'mgrepl',              '#336791' ],
+	[ 'mgrepl-plain',  'mgrepl, plain sockets', '#6fa8d6' ],
+	[ 'mgrepl-optimistic', 'mgrepl, optimistic', '#5b9a68' ]);
 
 sub title_of
 {
