@@ -42,6 +42,8 @@
 #define SECOND				(1000 * MS)
 
 #define PIECE_TARGET_US		(25 * MS)	/* the size of pieces adapts to this duration */
+#define SMALL_TARGET_US		(250 * MS)	/* ... or to this one, up to SMALL_ROWS */
+#define SMALL_ROWS			250
 #define PIECE_ROWS_FIRST	1000
 #define PIECE_ROWS_MAX		1000000
 #define ROUND_COST_US		(5 * MS)	/* charged for the messages of a round ... */
@@ -224,7 +226,7 @@ run_round(const MgVerifyPiece *piece)
 	wait_for(all_have_hashed, HASHES_WAIT_US);
 	for (int i = 0; i < state->n_answers; i++)
 		slowest = Max(slowest, (int64) Min(state->answers[i].hashes.elapsed_us, HASHES_WAIT_US));
-	pass.cost_us += slowest + (piece->name.database != 0 ? VISIT_COST_US : 0);
+	pass.cost_us += slowest;
 	return slowest;
 }
 
@@ -385,6 +387,17 @@ is_dropped(const MgVerifyName *name)
 	return name->database != 0 && !OidIsValid(mgrepl_database_oid_of(name->database));
 }
 
+/* On a busy node, even one row can take longer than the target, and smaller pieces do not help. */
+static uint32
+next_piece_rows(int64 rows, int64 elapsed_us)
+{
+	int64		usual = rows * PIECE_TARGET_US / Max(elapsed_us, PIECE_TARGET_US / 4);
+	int64		small = rows * SMALL_TARGET_US / Max(elapsed_us, SMALL_TARGET_US / 4);
+
+	rows = Max(usual, Min(small, SMALL_ROWS));
+	return (uint32) Max(1, Min(rows, PIECE_ROWS_MAX));
+}
+
 static void
 verify_table(const MgVerifyName *name)
 {
@@ -396,7 +409,6 @@ verify_table(const MgVerifyName *name)
 	while (!c.is_final)
 	{
 		int64		elapsed_us = 0;
-		int64		rows;
 		bool		is_worse;
 
 		/* A definition that differs need not be confirmed for each piece. */
@@ -419,8 +431,7 @@ verify_table(const MgVerifyName *name)
 		if (c.is_final || (is_worse && c.result == MG_VERIFY_ROWS_DIFFER))
 			announce(name, &worst);
 
-		rows = piece.rows * PIECE_TARGET_US / Max(elapsed_us, PIECE_TARGET_US / 4);
-		piece.rows = (uint32) Max(1, Min(rows, PIECE_ROWS_MAX));
+		piece.rows = next_piece_rows(piece.rows, elapsed_us);
 		piece.after = c.last;
 		piece.shape = c.shape;
 	}

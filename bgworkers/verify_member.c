@@ -13,13 +13,10 @@
 #include <unistd.h>
 
 #include "access/xact.h"
-#include "catalog/namespace.h"
 #include "miscadmin.h"
 #include "pgstat.h"
 #include "storage/lwlock.h"
-#include "utils/lsyscache.h"
 #include "utils/memutils.h"
-#include "utils/snapmgr.h"
 #include "utils/timestamp.h"
 
 #include "bgworkers/verify_member.h"
@@ -28,7 +25,6 @@
 #include "core/wire.h"
 #include "host/os/statefile.h"
 #include "pg/admin/verify_report.h"
-#include "pg/catalog/local_objects.h"
 #include "pg/node/database_map.h"
 #include "pg/node/order.h"
 #include "pg/sst/rebuild.h"
@@ -40,7 +36,6 @@
 
 #define ARMED_MAX_US	(INT64CONST(2000) * MG_VERIFY_READY_MS)
 #define SLEEP_MAX_MS	60000
-#define WRITES_MAX		64
 
 /* In mgrepl.gcache_dir: the number of data members before verification made one leave. */
 #define AWAITED_FILE	"verify-awaited"
@@ -57,17 +52,6 @@ static struct
 	MgVisit    *visit;			/* for another database; NULL if that has failed */
 	bool		lacks_database;
 }			armed;
-
-/*
- * The entries for local writes that existed before the first piece of the current table.  Only
- * these writes are certain to be compared.  Entries beyond the limit wait for the next pass.
- */
-static struct
-{
-	int			n;
-	ItemPointerData tids[WRITES_MAX];
-	TransactionId xmins[WRITES_MAX];
-}			earlier_writes;
 
 void
 mgrepl_verify_view(MgVerifyView *view)
@@ -295,40 +279,6 @@ ask_to_leave(uint64 view_id)
 
 /* ---- rounds ---- */
 
-static List *
-local_entries(const MgVerifyName *name)
-{
-	Oid			relid = get_relname_relid(name->table, get_namespace_oid(name->schema, true));
-
-	return OidIsValid(relid) ? mgrepl_local_entries_of_table(relid) : NIL;
-}
-
-static void
-note_earlier_writes(void)
-{
-	ListCell   *cell;
-
-	earlier_writes.n = 0;
-	foreach(cell, local_entries(&state->piece.name))
-	{
-		const MgLocalEntry *entry = lfirst(cell);
-
-		if (entry->change != MG_LOCAL_WRITTEN || earlier_writes.n == WRITES_MAX)
-			continue;
-		earlier_writes.tids[earlier_writes.n] = entry->tid;
-		earlier_writes.xmins[earlier_writes.n++] = entry->xmin;
-	}
-}
-
-static void
-arm_here(void)
-{
-	PushActiveSnapshot(GetTransactionSnapshot());
-	if (state->piece.after.len == 0)
-		note_earlier_writes();
-	armed.storage = mgrepl_verify_storage(&state->piece);
-}
-
 static void
 arm_visitor(void)
 {
@@ -345,7 +295,7 @@ arm(void *arg)
 	MgVerifyShared *v = mgrepl_verify_shared;
 
 	if (state->piece.name.database == 0)
-		arm_here();
+		armed.storage = mgrepl_verify_arm_here(&state->piece);
 	else
 		arm_visitor();
 	armed.until_us = mgrepl_now_us() + ARMED_MAX_US;
@@ -417,7 +367,8 @@ on_take(uint64 seqno)
 		!mgrepl_verify_try(hash_piece, &result))
 		result.status = MG_VERIFY_BUSY;
 	end_transaction();
-	result.elapsed_us = mgrepl_now_us() - started;
+	if (result.elapsed_us == 0) /* a visitor reports its own time */
+		result.elapsed_us = mgrepl_now_us() - started;
 	result.flags |= own_objections();
 	message = mgrepl_verify_message(MG_VERIFY_HASHES);
 	mgrepl_verify_put_hashes(message, &result);
@@ -444,23 +395,6 @@ on_hashes(mg_reader *reader, uint32 sender)
 }
 
 static void
-forget_earlier_writes(void *arg)
-{
-	ListCell   *cell;
-
-	foreach(cell, local_entries(arg))
-	{
-		MgLocalEntry *entry = lfirst(cell);
-
-		for (int i = 0; i < earlier_writes.n; i++)
-			if (ItemPointerEquals(&entry->tid, &earlier_writes.tids[i]) &&
-				entry->xmin == earlier_writes.xmins[i])
-				mgrepl_local_remove(entry);
-	}
-	CommitTransactionCommand();
-}
-
-static void
 on_table(mg_reader *reader)
 {
 	MgVerifyFinding finding = {.pass = state->pass,.found_at = GetCurrentTimestamp()};
@@ -476,9 +410,9 @@ on_table(mg_reader *reader)
 		return;
 	mgrepl_verify_report_table(&finding);
 	end_transaction();
-	if (finding.result == MG_VERIFY_EQUAL && finding.everywhere && finding.name.table[0] != '\0' &&
-		finding.name.database == 0)
-		(void) mgrepl_verify_try(forget_earlier_writes, &finding.name);
+	if (finding.result == MG_VERIFY_EQUAL && finding.everywhere && finding.name.table[0] != '\0')
+		(void) mgrepl_verify_try(finding.name.database == 0 ? mgrepl_verify_forget_here :
+								 mgrepl_verify_visit_forget, &finding.name);
 }
 
 static void
@@ -493,6 +427,7 @@ on_end(mg_reader *reader, uint64 seqno, uint64 round)
 	uint32		self = mgrepl_shared->self_id;
 
 	end_transaction();
+	(void) mgrepl_verify_try(mgrepl_verify_visit_end, NULL);
 	state->open = false;
 	(void) pgstat_report_stat(true);
 	if (!complete || !mg_reader_done(reader))

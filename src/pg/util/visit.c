@@ -97,8 +97,8 @@ mgrepl_visit_receive(MgVisit *visit, Size *len, long timeout_ms)
 
 /* ---- the caller ---- */
 
-static bool
-has_exited(const MgVisit *visit)
+bool
+mgrepl_visit_has_exited(const MgVisit *visit)
 {
 	pid_t		pid;
 
@@ -110,7 +110,7 @@ forget_at_detach(dsm_segment *segment, Datum arg)
 {
 	MgVisit    *visit = (MgVisit *) DatumGetPointer(arg);
 
-	if (visit->worker != NULL && !has_exited(visit))
+	if (visit->worker != NULL && !mgrepl_visit_has_exited(visit))
 		TerminateBackgroundWorker(visit->worker);
 	MemoryContextDelete(visit->context);
 }
@@ -154,6 +154,18 @@ mgrepl_visit_begin(Oid database, const char *function, const void *arg, Size len
 	return visit;
 }
 
+void
+mgrepl_visit_keep(MgVisit *visit)
+{
+	dsm_pin_mapping(visit->segment);
+}
+
+void
+mgrepl_visit_resume(MgVisit *visit)
+{
+	dsm_unpin_mapping(visit->segment);
+}
+
 ErrorData *
 mgrepl_visit_end(MgVisit *visit, long timeout_ms)
 {
@@ -163,11 +175,11 @@ mgrepl_visit_end(MgVisit *visit, long timeout_ms)
 
 	shm_mq_detach(visit->in);
 	shm_mq_detach(visit->out);
-	while (!has_exited(visit) && sleep_within(start_us, timeout_ms))
+	while (!mgrepl_visit_has_exited(visit) && sleep_within(start_us, timeout_ms))
 		;
 	if (!shared->is_done)
 	{
-		bool		is_known = has_exited(visit) && shared->sqlerrcode != 0;
+		bool		is_known = mgrepl_visit_has_exited(visit) && shared->sqlerrcode != 0;
 
 		error = palloc0(sizeof(ErrorData));
 		error->sqlerrcode = is_known ? shared->sqlerrcode : ERRCODE_ADMIN_SHUTDOWN;

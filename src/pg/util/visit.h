@@ -31,6 +31,12 @@ extern void mgrepl_visit(Oid database, const char *function);
 /* Starts such a function, and copies its argument.  ERROR 53400 if no worker is available. */
 extern MgVisit *mgrepl_visit_begin(Oid database, const char *function, const void *arg, Size len);
 
+/* The first lets a visit outlast its resource owner.  The second gives it to the current one. */
+extern void mgrepl_visit_keep(MgVisit *visit);
+extern void mgrepl_visit_resume(MgVisit *visit);
+
+extern bool mgrepl_visit_has_exited(const MgVisit *visit);
+
 /*
  * Stops the exchange of messages, waits for the worker to exit, and frees the visit.  Returns NULL
  * if the function has returned, and otherwise its error.  That is 57P01 if the worker could not
