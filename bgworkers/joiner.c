@@ -49,6 +49,7 @@
 #include "pg/sst/timeline.h"
 #include "pg/util/guc.h"
 #include "pg/util/waits.h"
+#include "sst/session.h"
 
 #define POLL_MS			100
 
@@ -212,6 +213,7 @@ script_program(mg_program *p, MgSst *sst)
 	mg_program_env(p, "MGREPL_SST_GTID=%s", sst->data.gtid);
 	mg_program_env(p, "MGREPL_SST_BYTES=%llu", (unsigned long long) pg_atomic_read_u64(&mgrepl_shared->transfer.bytes_total));
 	mg_program_env(p, "MGREPL_SST_CONNINFO=%s", mg_donor_conninfo(sst->conn, "mgrepl sst"));
+	mg_program_env(p, "MGREPL_SST_SESSION_SQL=%s", mg_session_sql(MG_SESSION_ANY_BACKEND));
 	mg_program_env(p, "MGREPL_SST_BINDIR=%s", bin);
 	initStringInfo(&map);
 	for (int i = 0; i < sst->data.n_tablespaces; i++)

@@ -18,6 +18,7 @@
 
 #include "host/os/clock.h"
 #include "host/os/program.h"
+#include "sst/session.h"
 
 #define QUERY_MS		20000
 #define PING_EVERY_US	2000000
@@ -94,7 +95,7 @@ mg_donor_query(PGconn *conn, const char *sql, const char *parameter, const char 
 	const char *primary;
 	const char *its_hint;
 
-	if (PQsendQueryParams(conn, sql, parameter != NULL ? 1 : 0, NULL, &parameter, NULL, NULL, 0))
+	if (parameter != NULL ? PQsendQueryParams(conn, sql, 1, NULL, &parameter, NULL, NULL, 0) : PQsendQuery(conn, sql))
 		result = collect(conn, QUERY_MS);
 	if (result != NULL && ((PQresultStatus(result) == PGRES_TUPLES_OK && PQntuples(result) > 0) ||
 						   PQresultStatus(result) == PGRES_COMMAND_OK))
@@ -115,14 +116,26 @@ mg_donor_query(PGconn *conn, const char *sql, const char *parameter, const char 
 	return NULL;
 }
 
-bool
-mg_donor_as_user(PGconn *conn, mg_trouble *trouble)
+static bool
+execute(PGconn *conn, const char *sql, mg_trouble *trouble)
 {
-	PGresult   *result = mg_donor_query(conn, "SET role = none", NULL, "See the donor's server log.", trouble);
+	PGresult   *result = mg_donor_query(conn, sql, NULL, "See the donor's server log.", trouble);
 	bool		good = result != NULL;
 
 	PQclear(result);
 	return good;
+}
+
+bool
+mg_donor_set_session(PGconn *conn, int backend_pid, mg_trouble *trouble)
+{
+	return execute(conn, mg_session_sql(backend_pid), trouble);
+}
+
+bool
+mg_donor_as_user(PGconn *conn, mg_trouble *trouble)
+{
+	return execute(conn, "SET role = none", trouble);
 }
 
 /* ---- the choice ---- */

@@ -35,6 +35,9 @@ extern const char *mg_donor_said(PGconn *conn);
 /* Rows, or what a command gives; NULL: `trouble` says why, with this hint if the server has none. */
 extern PGresult *mg_donor_query(PGconn *conn, const char *sql, const char *parameter, const char *hint, mg_trouble *trouble);
 
+/* Runs mg_session_sql(); see sst/session.h. */
+extern bool mg_donor_set_session(PGconn *conn, int backend_pid, mg_trouble *trouble);
+
 /* The session acts as its user from now on, whatever role the settings of its database name. */
 extern bool mg_donor_as_user(PGconn *conn, mg_trouble *trouble);
 

@@ -46,6 +46,7 @@
 #include "pg/node/transfer.h"
 #include "pg/util/guc.h"
 #include "pg/util/waits.h"
+#include "sst/session.h"
 
 #define TOLD_POLL_MS	20
 #define TOLD_WAIT_MS	10000
@@ -586,10 +587,7 @@ static void
 set_session(void)
 {
 	static const char *const settings[][2] = {
-		{"idle_session_timeout", "0"},
-		{"statement_timeout", "0"},
-		{"idle_in_transaction_session_timeout", "0"},
-		{"transaction_timeout", "0"},	/* from PostgreSQL 17 on */
+		MG_SESSION_WAITS,
 		{"tcp_keepalives_idle", "10"},
 		{"tcp_keepalives_interval", "5"},
 		{"tcp_keepalives_count", "4"},

@@ -20,6 +20,7 @@
 #include "pg/sst/rebuild.h"
 #include "pg/sst/swap.h"
 #include "pg/util/guc.h"
+#include "sst/session.h"
 
 #define RECORD_FILE		"rebuild"
 #define RECORD_VERSION	1
@@ -44,7 +45,6 @@ static const char member_sql[] =
 /* The session must outlast the copy, but not this machine.  The manual names the lock's key. */
 static const char lock_sql[] =
 	"SELECT pg_catalog.pg_try_advisory_lock(1835496037, 1),"
-	" pg_catalog.set_config('idle_session_timeout', '0', false),"
 	" pg_catalog.set_config('tcp_keepalives_idle', '10', false),"
 	" pg_catalog.set_config('tcp_keepalives_interval', '5', false),"
 	" pg_catalog.set_config('tcp_keepalives_count', '4', false)";
@@ -195,7 +195,9 @@ ask_member(const MgDonor *member, mg_trouble *trouble)
 	PGresult   *row = NULL;
 	Consent		consent = CONSENT_UNAVAILABLE;
 
-	if (conn != NULL && mgrepl_rebuild_check_member(conn, member->name, trouble))
+	/* In transparent mode, the lock on the first member would exclude that on the second. */
+	if (conn != NULL && mgrepl_rebuild_check_member(conn, member->name, trouble) &&
+		mg_donor_set_session(conn, MG_SESSION_ANY_BACKEND, trouble))
 		row = mg_donor_query(conn, lock_sql, NULL, "See its server log.", trouble);
 	if (row != NULL)
 		consent = PQgetvalue(row, 0, 0)[0] == 't' ? CONSENT_GIVEN : CONSENT_TAKEN;

@@ -177,7 +177,7 @@ mgrepl_sst_connect(const char *sql_address, bool replication, mg_trouble *troubl
 		return NULL;
 	}
 	(void) PQsetnonblocking(conn, 1);
-	if (!replication && !mg_donor_as_user(conn, trouble))
+	if (!replication && !(mg_donor_set_session(conn, PQbackendPID(conn), trouble) && mg_donor_as_user(conn, trouble)))
 	{
 		PQfinish(conn);
 		return NULL;

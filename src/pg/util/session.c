@@ -21,6 +21,7 @@
 
 #include "pg/util/compat.h"
 #include "pg/util/session.h"
+#include "sst/session.h"
 
 #define STACK_BYTES_MAX	(64L * 1024 * 1024)	/* where the system sets no limit */
 
@@ -36,21 +37,14 @@ typedef struct MgSetting
  */
 static const MgSetting limits[] = {
 	/* may the transaction go on?  These, from before the connection is there */
-	{"statement_timeout", "0"},
-	{"lock_timeout", "0"},
-	{"idle_in_transaction_session_timeout", "0"},
-	{"idle_session_timeout", "0"},
-	{"transaction_timeout", "0"},
-	{"mgrepl.mode", "optimistic"},	/* waits for no cluster-wide lock */
+	MG_SESSION_WAITS,
 	{"client_encoding", "SQL_ASCII"},	/* an impossible conversion would end the connection */
 };
 
 static const MgSetting own[] = {
 	/* ... and these */
 	{"synchronous_commit", "local"},
-	{"default_transaction_isolation", "read committed"},
-	{"default_transaction_read_only", "off"},
-	{"default_transaction_deferrable", "off"},
+	MG_SESSION_TRANSACTIONS,
 	{"exit_on_error", "off"},
 	{"temp_file_limit", "-1"},
 
