@@ -21,16 +21,16 @@
 #include <unistd.h>
 
 #include "sst/donor.h"
+#include "sst/session.h"
 
 #define APPLICATION	"mgreplctl add-database"
 
-/* The settings of a role or database must not keep a statement on one node, or cut it short. */
+/* The settings of a role or database must not keep a statement on one node. */
 #define LOAD_OPTIONS "-c mgrepl.replicate=on -c mgrepl.osu_method=TOI"
 #define SESSION_SQL \
 	"SELECT pg_catalog.set_config(n, v, false) FROM (VALUES ('search_path', 'pg_catalog')," \
 	" ('mgrepl.replicate', 'on'), ('mgrepl.osu_method', 'TOI'), ('mgrepl.sync_wait', 'on')," \
-	" ('statement_timeout', '0'), ('idle_in_transaction_session_timeout', '0')," \
-	" ('idle_session_timeout', '0'), ('client_min_messages', 'warning')) s (n, v)"
+	" ('client_min_messages', 'warning')) s (n, v)"
 
 typedef struct plan
 {
@@ -38,6 +38,7 @@ typedef struct plan
 	const char *bindir;
 	const char *name;
 	PGconn	   *conn;			/* to the main database */
+	char		options[CLI_PATH_MAX];	/* for the sessions of pg_dump and pg_restore */
 	char		node[MG_NAME_BYTES_MAX];
 	char		old[MG_NAME_BYTES_MAX];
 	char		temporary[MG_NAME_BYTES_MAX];
@@ -73,8 +74,8 @@ static const char server_checks_sql[] =
 "SELECT problem, hint FROM (VALUES"
 " (current_setting('is_superuser') = 'off', 'add-database requires a superuser',"
 "  'Specify one with --username.'),"
-" (to_regclass('mgrepl.databases') IS NULL, 'this database does not have mgrepl 1.3 or later',"
-"  'Connect to the main database. After an upgrade, run ALTER EXTENSION mgrepl UPDATE there.')"
+" (to_regclass('mgrepl.databases') IS NULL, 'the main database lacks mgrepl 1.3 or later',"
+"  'After an upgrade, run ALTER EXTENSION mgrepl UPDATE there.')"
 ") v (applies, problem, hint) WHERE applies";
 
 static const char database_checks_sql[] = WITH_NAMES
@@ -190,7 +191,7 @@ run_program(const plan *p, const char *name, const char *database, mg_program *p
 	char		path[CLI_PATH_MAX];
 	char	   *server = mg_donor_conninfo(p->conn, APPLICATION);
 	char	   *rest = mg_conninfo((const char *const[]) {"dbname", database,
-								   "options", LOAD_OPTIONS, NULL});
+								   "options", p->options, NULL});
 	int			code;
 
 	cli_find_program(p->bindir, name, path);
@@ -211,7 +212,10 @@ run_program(const plan *p, const char *name, const char *database, mg_program *p
 	return code == 0;
 }
 
-/* The snapshot ties pg_dump to the chosen node, in case the address is a load balancer's. */
+/*
+ * The snapshot ties pg_dump to the chosen node, in case the address is a load balancer's.  Only in
+ * transparent mode does its identifier name the node.
+ */
 static bool
 dump(const plan *p, const char *file)
 {
@@ -221,6 +225,7 @@ dump(const plan *p, const char *file)
 	char		snapshot[CLI_PATH_MAX];
 	bool		good = conn != NULL && cli_execute(conn, SESSION_SQL) &&
 		cli_execute(conn, "BEGIN ISOLATION LEVEL REPEATABLE READ") &&
+		cli_execute(conn, "SET LOCAL mgrepl.mode = transparent") &&
 		cli_value(conn, "SELECT current_setting('mgrepl.node_name')", NULL, node, sizeof(node)) &&
 		cli_value(conn, "SELECT pg_export_snapshot()", NULL, snapshot, sizeof(snapshot));
 
@@ -312,12 +317,23 @@ is_done(const plan *p)
 	return done;
 }
 
+static bool
+prepare_session(plan *p)
+{
+	PGresult   *result = PQexec(p->conn, mg_session_sql(MG_SESSION_ANY_BACKEND));
+
+	snprintf(p->options, sizeof(p->options), "%s " LOAD_OPTIONS,
+			 PQntuples(result) == 1 ? PQgetvalue(result, 0, 0) : "");
+	PQclear(result);
+	return cli_execute(p->conn, SESSION_SQL);
+}
+
 static int
 add(plan *p)
 {
 	if (!cli_execute(p->conn, "SET search_path = pg_catalog") ||
 		!cli_no_problem(cli_query(p->conn, server_checks_sql, 0, NULL)) ||
-		!cli_execute(p->conn, SESSION_SQL) ||
+		!prepare_session(p) ||
 		!cli_value(p->conn, "SHOW mgrepl.node_name", NULL, p->node, sizeof(p->node)) ||
 		!cli_value(p->conn, old_name_sql, p->name, p->old, sizeof(p->old)) ||
 		!cli_value(p->conn, temporary_name_sql, p->name, p->temporary, sizeof(p->temporary)))
@@ -365,6 +381,7 @@ cli_add_database(int argc, char **argv)
 	}
 	p.name = argv[optind];
 	cli_catch_signals();
+	p.target.scope = CLI_MAIN_ONLY;
 	p.conn = cli_connect(&p.target);
 	if (p.conn == NULL)
 		return CLI_NO_SERVER;

@@ -60,7 +60,6 @@ backup(PGconn *conn, const char *directory, const char *bindir, const char *cons
 
 	if (!cli_directory_is_free(directory, &existed) || !read_label(conn, label, sizeof(label)))
 		return CLI_REFUSED;
-	PQclear(PQexec(conn, "SET idle_session_timeout = 0"));	/* it waits for the end of the copy */
 	cli_say("backup of %s:%s into \"%s\"", PQhost(conn), PQport(conn), directory);
 	mg_program_add(&program, "--checkpoint=fast");
 	cli_program_add(&program, more);

@@ -17,7 +17,7 @@
  * all have committed what any has heard of: an applier that needs the table later rolls the
  * repair back.  Each node's COMMIT stands alone, and makes rows there what most nodes hold.
  *
- * Other replicated databases have no extension.  Each is checked through a second connection to
+ * Other replicated databases need no extension.  Each is checked through a second connection to
  * each node, which creates temporary copies of the functions.
  */
 #include "cli/cli.h"
@@ -29,7 +29,6 @@
 #include "core/address.h"
 
 #define NODES_MAX		64
-#define OPTIONS_MAX		64
 #define PASSES		10			/* of a table of which too many rows seem to differ */
 #define ROUNDS			5
 #define TRIES			100			/* while definitions change */
@@ -51,7 +50,16 @@ static int	n_nodes;
 static bool stands_still;		/* a node does not commit what the others have */
 static bool unreadable;			/* this role may not read some table */
 
-static const char *other_database;	/* quoted; NULL while the main database is checked */
+/* The replicated databases.  The first row is the main one. */
+static PGresult *databases;
+enum
+{
+	DB_OID, DB_NAME, DB_QUOTED
+};
+#define MAIN_DATABASE	0
+
+static int	database = MAIN_DATABASE;	/* the row of the one that is being checked */
+static bool names_database;		/* there are several, and one of them is being checked */
 
 /* Names an object in a message.  The result is valid until the next call. */
 static const char *
@@ -59,9 +67,9 @@ label(const char *name)
 {
 	static char text[CLI_TEXT_MAX];
 
-	if (other_database == NULL)
+	if (!names_database)
 		return name;
-	snprintf(text, sizeof(text), "%s in %s", name, other_database);
+	snprintf(text, sizeof(text), "%s in %s", name, PQgetvalue(databases, database, DB_QUOTED));
 	return text;
 }
 
@@ -73,7 +81,7 @@ own(const char *sql)
 
 	text[0] = '\0';
 	for (const char *at; (at = strchr(sql, '@')) != NULL; sql = at + 1)
-		(void) cli_append(text, sizeof(text), "%.*s%s.", (int) (at - sql), sql, other_database != NULL ? "pg_temp" : "mgrepl");
+		(void) cli_append(text, sizeof(text), "%.*s%s.", (int) (at - sql), sql, database != MAIN_DATABASE ? "pg_temp" : "mgrepl");
 	(void) cli_append(text, sizeof(text), "%s", sql);
 	return text;
 }
@@ -618,40 +626,28 @@ repair_table(const char *table)
 }
 
 static PGconn *
-connect_alike(PGconn *first, const char *host, const char *port, const char *database)
-{
-	PQconninfoOption *options = PQconninfo(first);
-	const char *keywords[OPTIONS_MAX] = {"host", "port", "dbname"};
-	const char *values[OPTIONS_MAX] = {host, port, database};
-	int			n = 3;
-	PGconn	   *conn;
-
-	for (PQconninfoOption *o = options; o != NULL && o->keyword != NULL && n < OPTIONS_MAX - 1; o++)
-	{
-		if (o->val == NULL || strncmp(o->keyword, "host", 4) == 0 || strcmp(o->keyword, "port") == 0 || strcmp(o->keyword, "dbname") == 0)
-			continue;
-		keywords[n] = o->keyword;
-		values[n++] = o->val;
-	}
-	conn = PQconnectdbParams(keywords, values, 0);
-	PQconninfoFree(options);
-	return conn;
-}
-
-/* As the first connection, to another server. */
-PGconn *
-cli_connect_alike(PGconn *first, const char *host, const char *port)
-{
-	return connect_alike(first, host, port, PQdb(first));
-}
-
-static PGconn *
 connect_to(PGconn *first, char *address)
 {
 	const char *host;
 	const char *port;
 
 	return mg_address_split(address, &host, &port) ? cli_connect_alike(first, host, port) : NULL;
+}
+
+/* A pooler can give each statement another session, so bypass it if possible. */
+static PGconn *
+without_pooler(PGconn *first, char *address)
+{
+	char		pid[16];
+	PGconn	   *direct;
+
+	if (!cli_value(first, "SELECT pg_catalog.pg_backend_pid()", NULL, pid, sizeof(pid)) || atoi(pid) == PQbackendPID(first))
+		return first;
+	direct = connect_to(first, address);
+	if (PQstatus(direct) == CONNECTION_OK)
+		return direct;
+	PQfinish(direct);
+	return first;
 }
 
 /* All that hold data; the first one is the node that was asked.  CLI_DONE, or the exit code: it has said why. */
@@ -670,7 +666,7 @@ connect_all(PGconn *first)
 	for (int i = 0; code == CLI_DONE && i < PQntuples(members) && i < NODES_MAX; i++)
 	{
 		snprintf(nodes[i].name, sizeof(nodes[i].name), "%s", PQgetvalue(members, i, 0));
-		nodes[i].conn = i == 0 ? first : connect_to(first, PQgetvalue(members, i, 1));
+		nodes[i].conn = i == 0 ? without_pooler(first, PQgetvalue(members, i, 1)) : connect_to(first, PQgetvalue(members, i, 1));
 		nodes[i].main_conn = nodes[i].conn;
 		n_nodes = i + 1;
 		if (PQstatus(nodes[i].conn) != CONNECTION_OK)
@@ -704,12 +700,24 @@ may_repair(void)
 	return true;
 }
 
+/* Finds a relation by the user's search_path, which no other query of a further database may use.  0: there is none. */
+static bool
+find_relation(const char *name, char *oid, size_t cap)
+{
+	PGconn	   *conn = nodes[0].conn;
+	bool		good = cli_execute(conn, "BEGIN") && cli_execute(conn, "SET LOCAL search_path TO DEFAULT") &&
+		cli_value(conn, "SELECT coalesce(pg_catalog.to_regclass($1)::pg_catalog.oid, '0')", name, oid, cap);
+
+	PQclear(PQexec(conn, "ROLLBACK"));
+	return good;
+}
+
 /* The tables that hold the rows of this one: its partitions, or itself. */
 static PGresult *
-tables_of(const char *table)
+tables_of(const char *oid)
 {
-	return cli_query(nodes[0].conn, NAMES_OF_TABLES " WHERE c.oid = pg_catalog.to_regclass($1) AND c.relkind <> 'p' OR " IS_CHECKED
-					 " AND c.oid IN (SELECT relid FROM pg_catalog.pg_partition_tree(pg_catalog.to_regclass($1))) " IN_ORDER, 1, &table);
+	return cli_query(nodes[0].conn, NAMES_OF_TABLES " WHERE c.oid = $1 AND c.relkind <> 'p' OR " IS_CHECKED
+					 " AND c.oid IN (SELECT relid FROM pg_catalog.pg_partition_tree($1)) " IN_ORDER, 1, &oid);
 }
 
 static PGresult *
@@ -746,7 +754,7 @@ check(const char *name, PGresult *tables, bool repairs, int code)
 {
 	if (tables != NULL && PQntuples(tables) == 0 && name != NULL)
 	{
-		cli_error("table \"%s\" does not exist or has no partitions", name);
+		cli_error("table \"%s\" does not exist or has no partitions", label(name));
 		code = note(name, CLI_FAILED, code);
 	}
 	if (tables == NULL)
@@ -791,7 +799,7 @@ check_definitions(int code)
 	was_cut = false;
 	for (int round = 0; good && (found == NULL || strcmp(found, "[]") != 0) && round < ROUNDS; round++)
 	{
-		const char *values[] = {found, other_database == NULL ? "true" : "false"};
+		const char *values[] = {found, database == MAIN_DATABASE ? "true" : "false"};
 
 		good = settle() && ask_all(own(sql), 2, values);
 		free(found);
@@ -819,14 +827,14 @@ check_definitions(int code)
 
 /* The database's owner can have set any search_path for it. */
 static bool
-enter_database(Node *node, const char *database, bool repairs)
+enter_database(Node *node, bool repairs)
 {
 	const char *parameter = repairs ? "true" : "false";
 	PGresult   *functions = cli_query(node->main_conn, "SELECT mgrepl.temporary_functions($1)", 1, &parameter);
 	PGresult   *result = NULL;
 	bool		good = functions != NULL;
 
-	node->conn = connect_alike(node->main_conn, PQhost(node->main_conn), PQport(node->main_conn), database);
+	node->conn = cli_connect_alike_to(node->main_conn, PQhost(node->main_conn), PQport(node->main_conn), PQgetvalue(databases, database, DB_NAME));
 	good = good && PQstatus(node->conn) == CONNECTION_OK && cli_execute(node->conn, "SET search_path = pg_catalog, pg_temp") &&
 		cli_execute(node->conn, BEGIN) &&
 		cli_execute(node->conn, "SELECT set_config('session_replication_role', 'replica', true) WHERE current_setting('is_superuser')::boolean") &&
@@ -839,51 +847,95 @@ enter_database(Node *node, const char *database, bool repairs)
 	return good;
 }
 
-/* A database that is dropped meanwhile does not count.  Returns `code`, or what is worse. */
+/* Accepts every name that the result can list; a table of that name has precedence.  NULL is "everything". */
 static int
-check_database(const char *oid, const char *database, bool repairs, int code)
+check_object(const char *name, bool repairs, int code)
+{
+	char		oid[16] = "0";
+
+	if (name != NULL && !find_relation(name, oid, sizeof(oid)))
+		return note(name, CLI_FAILED, code);
+	if (strcmp(oid, "0") == 0)
+	{
+		if (name == NULL || strcmp(name, "everything") == 0)
+			return check(NULL, all_tables(), repairs, check_definitions(code));
+		if (strcmp(name, "definitions") == 0)
+			return check_definitions(code);
+	}
+	return check(name, tables_of(oid), repairs, code);
+}
+
+/* A database that is dropped meanwhile counts only if it was asked for.  Returns `code`, or what is worse. */
+static int
+check_database(int row, const char *name, bool repairs, int code)
 {
 	char		exists[2] = "t";
-	bool		good = true;
+	bool		good = goes_on() && settle();
 
-	for (int i = 0; good && i < n_nodes; i++)
-		good = enter_database(&nodes[i], database, repairs);
+	database = row;
+	names_database = PQntuples(databases) > 1;
+	for (int i = 0; good && row != MAIN_DATABASE && i < n_nodes; i++)
+		good = enter_database(&nodes[i], repairs);
 	if (good)
-		code = check(NULL, all_tables(), repairs, check_definitions(code));
+		code = check_object(name, repairs, code);
 	for (int i = 0; i < n_nodes; i++)
 	{
 		if (nodes[i].conn != nodes[i].main_conn)
 			PQfinish(nodes[i].conn);
 		nodes[i].conn = nodes[i].main_conn;
 	}
-	if (!good && settle())
-		(void) cli_value(nodes[0].conn, "SELECT $1 IN (SELECT oid FROM mgrepl.other_databases())", oid, exists, sizeof(exists));
-	return good || exists[0] == 'f' ? code : note("everything", CLI_FAILED, code);
+	if (!good && name == NULL && row != MAIN_DATABASE && goes_on() && settle())
+		(void) cli_value(nodes[0].conn, "SELECT $1 IN (SELECT oid FROM mgrepl.other_databases())", PQgetvalue(databases, row, DB_OID), exists, sizeof(exists));
+	if (!good && exists[0] == 't')
+		code = note(name != NULL ? name : "everything", CLI_FAILED, code);
+	names_database = false;
+	return code;
 }
 
+/* The row that has this name in the column, or -1. */
 static int
-check_other_databases(bool repairs, int code)
+find_database(const char *name, int column)
 {
-	PGresult   *databases = NULL;
-	char		is_known[2];
-
-	/* Older SQL objects lack the functions. */
-	if (cli_value(nodes[0].conn, "SELECT pg_catalog.to_regproc('mgrepl.other_databases') IS NOT NULL", NULL, is_known, sizeof(is_known)) &&
-		is_known[0] == 'f')
-		return code;
-	if (goes_on())
-		databases = cli_query(nodes[0].conn, "SELECT oid, name, pg_catalog.quote_ident(name) FROM mgrepl.other_databases() ORDER BY name COLLATE \"C\"", 0, NULL);
-	if (databases == NULL)
-		return note("other databases", CLI_FAILED, code);
 	for (int i = 0; i < PQntuples(databases); i++)
-	{
-		other_database = PQgetvalue(databases, i, 2);
-		code = goes_on() && settle() ? check_database(PQgetvalue(databases, i, 0), PQgetvalue(databases, i, 1), repairs, code) :
-			note("everything", CLI_FAILED, code);
-	}
-	other_database = NULL;
-	PQclear(databases);
-	return code;
+		if (strcmp(PQgetvalue(databases, i, column), name) == 0)
+			return i;
+	return -1;
+}
+
+/* "NAME in DATABASE", or a name in the database of the connection options. */
+static int
+check_argument(const char *argument, bool repairs, int code)
+{
+	char		name[CLI_TEXT_MAX];
+	const char *in;
+	int			row;
+
+	snprintf(name, sizeof(name), "%s", argument);
+	in = cli_cut_database(name);
+	if (in != NULL)
+		row = find_database(in, in[0] == '"' ? DB_QUOTED : DB_NAME);
+	else
+		row = cli_named_database[0] != '\0' ? find_database(cli_named_database, DB_NAME) : MAIN_DATABASE;
+	if (row >= 0)
+		return check_database(row, name, repairs, code);
+	cli_error("there is no replicated database \"%s\"", in != NULL ? in : cli_named_database);
+	cli_hint("The view mgrepl.databases lists the replicated databases.");
+	return note(argument, CLI_FAILED, code);
+}
+
+#define MAIN_DATABASE_ROW "SELECT 0::pg_catalog.oid, d::text, pg_catalog.quote_ident(d) FROM pg_catalog.current_database() d"
+
+/* SQL objects before 1.3 know only the main database. */
+static bool
+list_databases(void)
+{
+	char		has_others[2];
+
+	if (cli_value(nodes[0].conn, "SELECT pg_catalog.to_regproc('mgrepl.other_databases') IS NOT NULL", NULL, has_others, sizeof(has_others)))
+		databases = cli_query(nodes[0].conn, has_others[0] == 'f' ? MAIN_DATABASE_ROW :
+							  "SELECT * FROM (" MAIN_DATABASE_ROW " UNION ALL SELECT oid, name, pg_catalog.quote_ident(name) FROM mgrepl.other_databases())"
+							  " d (oid, name) ORDER BY oid <> 0, name COLLATE \"C\"", 0, NULL);
+	return databases != NULL;
 }
 
 static void
@@ -914,7 +966,7 @@ int
 cli_check(int argc, char **argv)
 {
 	static const struct option options[] = {{"repair", no_argument, NULL, 'R'}, CLI_COMMON_LONG, {NULL, 0, NULL, 0}};
-	cli_target	target = {.database = "postgres",.application = "mgreplctl check"};
+	cli_target	target = {.database = "postgres",.application = "mgreplctl check",.scope = CLI_MAIN_ONLY};
 	bool		repairs = false;
 	PGconn	   *conn;
 	int			code;
@@ -932,13 +984,15 @@ cli_check(int argc, char **argv)
 	code = connect_all(conn);
 	if (code == CLI_DONE && repairs && !may_repair())
 		code = CLI_REFUSED;
+	if (code == CLI_DONE && !list_databases())
+		code = CLI_FAILED;
 	if (code == CLI_DONE)
 	{
 		say_nodes();
-		if (optind == argc)
-			code = check_other_databases(repairs, check(NULL, all_tables(), repairs, check_definitions(code)));
+		for (int i = 0; optind == argc && i < PQntuples(databases); i++)
+			code = check_database(i, NULL, repairs, code);
 		for (int i = optind; i < argc; i++)
-			code = check(argv[i], tables_of(argv[i]), repairs, code);
+			code = check_argument(argv[i], repairs, code);
 		say_result();
 	}
 	for (int i = 0; i < n_nodes; i++)
@@ -947,6 +1001,7 @@ cli_check(int argc, char **argv)
 		if (nodes[i].conn != conn)
 			PQfinish(nodes[i].conn);
 	}
+	PQclear(databases);
 	PQfinish(conn);
 	return code;
 }

@@ -44,6 +44,9 @@ extern void cli_hint(const char *format,...) __attribute__((format(printf, 1, 2)
 /* Appends to a text of `cap` bytes that already ends with a 0; false: no room. */
 extern bool cli_append(char *to, size_t cap, const char *format,...) __attribute__((format(printf, 3, 4)));
 
+/* Cuts "NAME in DATABASE" after NAME, and returns DATABASE; NULL if the text has no such part. */
+extern const char *cli_cut_database(char *text);
+
 /* "1.2 GB", in powers of 1024. */
 #define CLI_SIZE_BYTES	32
 extern const char *cli_size(uint64_t bytes, char text[CLI_SIZE_BYTES]);
@@ -53,6 +56,15 @@ extern volatile sig_atomic_t cli_interrupted;
 extern void cli_catch_signals(void);
 
 /* ---- the server ---- */
+
+/* Where cli_connect() leads if a database is named.  Otherwise it leads to the main database. */
+typedef enum cli_scope
+{
+	CLI_MAIN_PREFERRED = 0,		/* the main one, unless only the named one offers the extension */
+	CLI_MAIN_ONLY,
+	CLI_AS_NAMED
+} cli_scope;
+
 typedef struct cli_target
 {
 	const char *conninfo;		/* -d: a database or a connection string, NULL */
@@ -63,16 +75,25 @@ typedef struct cli_target
 	const char *database;		/* where nobody has named one: asked for the replicated one, which is then taken */
 	const char *application;
 	bool		quiet;			/* another try follows */
+	cli_scope	scope;
 } cli_target;
 
-/* NULL: it has said why, unless the target is quiet.  The caller ends it with PQfinish. */
+/*
+ * NULL: the error has been reported, unless the target is quiet.  The caller ends it with PQfinish.
+ * All connections have the settings of sst/session.h; the server's own are in pg_settings.reset_val.
+ */
 extern PGconn *cli_connect(const cli_target *target);
+
+/* The server's name for the database that the last target has named; empty if it named none. */
+#define CLI_NAME_BYTES	64
+extern char cli_named_database[CLI_NAME_BYTES];
 
 /* Why the last connection to a quiet target has failed. */
 extern char cli_connect_failure[1024];
 
 /* Connects to another server with the options of "first".  The caller checks PQstatus. */
 extern PGconn *cli_connect_alike(PGconn *first, const char *host, const char *port);
+extern PGconn *cli_connect_alike_to(PGconn *first, const char *host, const char *port, const char *database);
 
 /* Connects to another database of the same server.  NULL: the error has been reported. */
 extern PGconn *cli_connect_database(PGconn *first, const char *database, const char *application);

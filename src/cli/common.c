@@ -10,13 +10,15 @@
 
 #include "host/os/redact.h"
 #include "sst/donor.h"
+#include "sst/session.h"
 
 #define CONNECT_TIMEOUT_S "10"
-#define NAME_BYTES		64			/* of a database, as PostgreSQL has them */
+#define OPTIONS_MAX		64			/* of libpq */
 
 bool		cli_quiet = false;
 volatile sig_atomic_t cli_interrupted = 0;
 char		cli_connect_failure[1024];
+char		cli_named_database[CLI_NAME_BYTES];
 
 /* ---- words ---- */
 
@@ -89,6 +91,24 @@ cli_append(char *to, size_t cap, const char *format,...)
 		return true;
 	to[len] = '\0';
 	return false;
+}
+
+const char *
+cli_cut_database(char *text)
+{
+	static const char separator[] = " in ";
+	bool		quoted = false;
+
+	for (; *text != '\0'; text++)
+	{
+		quoted ^= *text == '"';
+		if (!quoted && strncmp(text, separator, strlen(separator)) == 0)
+		{
+			*text = '\0';
+			return text + strlen(separator);
+		}
+	}
+	return NULL;
 }
 
 const char *
@@ -208,6 +228,49 @@ is_database_named(const cli_target *target)
 	return getenv("PGDATABASE") != NULL || (string != NULL && (!is_connection_string(string) || names_database(string)));
 }
 
+/* Opens every connection of this program.  Most commands can still work with the server's settings. */
+static PGconn *
+open_session(const char *const *keywords, const char *const *values, int expand_dbname)
+{
+	PGconn	   *conn = PQconnectdbParams(keywords, values, expand_dbname);
+	PGresult   *result;
+
+	if (PQstatus(conn) != CONNECTION_OK)
+		return conn;
+	result = PQexec(conn, mg_session_sql(PQbackendPID(conn)));
+	if (PQresultStatus(result) != PGRES_TUPLES_OK && PQstatus(conn) == CONNECTION_OK)
+		say_libpq("warning: could not set the session's mode and timeouts: ", PQerrorMessage(conn));
+	PQclear(result);
+	return conn;
+}
+
+PGconn *
+cli_connect_alike_to(PGconn *first, const char *host, const char *port, const char *database)
+{
+	PQconninfoOption *options = PQconninfo(first);
+	const char *keywords[OPTIONS_MAX] = {"host", "port", "dbname"};
+	const char *values[OPTIONS_MAX] = {host, port, database};
+	int			n = 3;
+	PGconn	   *conn;
+
+	for (PQconninfoOption *o = options; o != NULL && o->keyword != NULL && n < OPTIONS_MAX - 1; o++)
+	{
+		if (o->val == NULL || strncmp(o->keyword, "host", 4) == 0 || strcmp(o->keyword, "port") == 0 || strcmp(o->keyword, "dbname") == 0)
+			continue;
+		keywords[n] = o->keyword;
+		values[n++] = o->val;
+	}
+	conn = open_session(keywords, values, 0);
+	PQconninfoFree(options);
+	return conn;
+}
+
+PGconn *
+cli_connect_alike(PGconn *first, const char *host, const char *port)
+{
+	return cli_connect_alike_to(first, host, port, PQdb(first));
+}
+
 static PGconn *
 connect_to(const cli_target *target, const char *database)
 {
@@ -223,20 +286,35 @@ connect_to(const cli_target *target, const char *database)
 		target->host, target->port, target->user, target->password, NULL
 	};
 
-	return PQconnectdbParams(keywords, values, 1);
+	return open_session(keywords, values, 1);
 }
 
-/* What mgrepl.database says on that server; false: it does not load mgrepl. */
-static bool
-replicated_database(PGconn *conn, char *to, size_t cap)
+typedef struct location
 {
-	PGresult   *result = PQexec(conn, "SELECT current_setting('mgrepl.database', true)");
-	bool		known = PQresultStatus(result) == PGRES_TUPLES_OK && !PQgetisnull(result, 0, 0);
+	char		current[CLI_NAME_BYTES];	/* PQdb() can be a pooler's alias */
+	char		main[CLI_NAME_BYTES];	/* empty if the server has no mgrepl.database */
+	bool		has_extension;
+} location;
 
-	if (known)
-		snprintf(to, cap, "%s", PQgetvalue(result, 0, 0));
+/* Reports no error; all fields are empty then. */
+static location
+locate(PGconn *conn)
+{
+	location	at = {0};
+	PGresult   *result;
+
+	if (PQstatus(conn) != CONNECTION_OK)
+		return at;
+	result = PQexec(conn, "SELECT pg_catalog.current_database(), pg_catalog.current_setting('mgrepl.database', true),"
+					" EXISTS (SELECT FROM pg_catalog.pg_extension WHERE extname OPERATOR(pg_catalog.=) 'mgrepl')");
+	if (PQntuples(result) == 1)
+	{
+		snprintf(at.current, sizeof(at.current), "%s", PQgetvalue(result, 0, 0));
+		snprintf(at.main, sizeof(at.main), "%s", PQgetvalue(result, 0, 1));
+		at.has_extension = PQgetvalue(result, 0, 2)[0] == 't';
+	}
 	PQclear(result);
-	return known;
+	return at;
 }
 
 PGconn *
@@ -244,16 +322,24 @@ cli_connect(const cli_target *target)
 {
 	bool		named = is_database_named(target);
 	bool		by_setting = false;
-	char		replicated[NAME_BYTES];
-	char		refused[NAME_BYTES + 16];
+	char		refused[CLI_NAME_BYTES + 16];
 	PGconn	   *conn = connect_to(target, named ? NULL : target->database);
+	location	at = locate(conn);
 
-	if (!named && PQstatus(conn) == CONNECTION_OK && replicated_database(conn, replicated, sizeof(replicated)) &&
-		strcmp(replicated, PQdb(conn)) != 0)
+	snprintf(cli_named_database, sizeof(cli_named_database), "%s", named ? at.current : "");
+	if (at.main[0] != '\0' && strcmp(at.main, at.current) != 0 && !(named && target->scope == CLI_AS_NAMED))
 	{
 		PQfinish(conn);
-		conn = connect_to(target, replicated);
+		conn = connect_to(target, at.main);
 		by_setting = true;
+
+		/* The role or the pooler may have no access to it, or mgrepl.database may be wrong. */
+		if (named && target->scope == CLI_MAIN_PREFERRED && at.has_extension && !locate(conn).has_extension)
+		{
+			PQfinish(conn);
+			conn = connect_to(target, NULL);
+			by_setting = false;
+		}
 	}
 	if (conn == NULL)
 	{
@@ -272,9 +358,9 @@ cli_connect(const cli_target *target)
 			cli_hint("Put the password in a password file (~/.pgpass or PGPASSFILE), or in PGPASSWORD.");
 		snprintf(refused, sizeof(refused), "database \"%s\"", PQdb(conn) != NULL ? PQdb(conn) : "");
 		if (by_setting && strstr(PQerrorMessage(conn), refused) != NULL)
-			cli_hint("mgrepl.database names that database on the server. If the setting is wrong, correct it and restart the server.");
+			cli_hint("mgrepl.database names that database on the server, and this command needs access to it. If the setting is wrong, correct it and restart the server.");
 		else if (!named && strstr(PQerrorMessage(conn), refused) != NULL)
-			cli_hint("Specify the replicated database with --dbname. This role may have access to that database only.");
+			cli_hint("Specify a replicated database to which this role has access with --dbname.");
 	}
 	PQfinish(conn);
 	return NULL;
@@ -299,19 +385,22 @@ cli_connect_database(PGconn *first, const char *database, const char *applicatio
 static void
 hint_by_state(PGconn *conn, const char *state)
 {
-	char		replicated[NAME_BYTES];
+	location	at;
 
 	if (strcmp(state, "42501") == 0)
 		cli_hint("Monitoring a node requires membership in pg_monitor. Controlling it requires membership in mgrepl_admin.");
-	else if (strncmp(state, "3F", 2) != 0 && strncmp(state, "42", 2) != 0)
+
+	/* An undefined schema, relation, function, column or object */
+	if (strstr("3F000 42P01 42883 42703 42704", state) == NULL)
 		return;
-	else if (!replicated_database(conn, replicated, sizeof(replicated)))
+	at = locate(conn);
+	if (at.current[0] == '\0')
+		return;
+	if (at.main[0] == '\0')
 		cli_hint("This server has not loaded mgrepl. Check shared_preload_libraries.");
-	else if (strcmp(replicated, PQdb(conn)) != 0)
-		cli_hint("The replicated database is \"%s\" on that server. Specify it with --dbname.", replicated);
 	else
 		cli_hint("In database \"%s\", run CREATE EXTENSION mgrepl, or ALTER EXTENSION mgrepl UPDATE if it is installed. "
-				 "To replicate another database, correct mgrepl.database and restart the server.", replicated);
+				 "To replicate another database, correct mgrepl.database and restart the server.", at.current);
 }
 
 PGresult *

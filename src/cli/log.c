@@ -4,6 +4,8 @@
  * Reads the segment files as they are, also of a server that is running or will not
  * start: nothing is locked and nothing changed.  What the server is just writing, or
  * throws away meanwhile, does not verify and ends the list.
+ *
+ * The log has only the numbers of databases.  Their names come from a server, if one is reachable.
  */
 #include "cli/cli.h"
 
@@ -17,6 +19,7 @@
 #include <time.h>
 #include <unistd.h>
 
+#include "cli/server.h"
 #include "core/buf.h"
 #include "core/wire.h"
 #include "core/writeset.h"
@@ -39,6 +42,8 @@ typedef struct listing
 	mg_seqno	from;
 	mg_seqno	to;
 	const char *table;			/* NULL: all */
+	const char *database;		/* of that table; NULL: any */
+	PGresult   *databases;		/* number, name and quoted name; NULL: not known */
 	mg_view		view;			/* names the members */
 	uint64_t	shown;
 	mg_seqno	last;			/* seen */
@@ -52,7 +57,50 @@ typedef struct touched
 	uint64_t	rows[MG_EVENT_TYPE_COUNT];
 } touched;
 
+/* ---- databases ---- */
+
+static const char databases_sql[] =
+"SET LOCAL search_path = pg_catalog, pg_temp;"
+" SELECT coalesce(split_part(roname, '_', 3), '0'), datname, quote_ident(datname) FROM pg_database d"
+" LEFT JOIN pg_replication_origin ON starts_with(roname, 'mgrepl_db_') AND split_part(roname, '_', 4) = d.oid::text"
+" WHERE roname IS NOT NULL OR datname = current_setting('mgrepl.database', true)";
+
+/* Asks the directory's own server, unless the options specify another one. */
+static PGresult *
+list_databases(cli_target *target, const char *directory)
+{
+	cli_server	server = {0};
+	PGconn	   *conn = NULL;
+	PGresult   *rows;
+
+	snprintf(server.pgdata, sizeof(server.pgdata), "%s", directory);
+	target->quiet = target->host == NULL && target->port == NULL && target->user == NULL && target->conninfo == NULL;
+	if (target->host == NULL && target->port == NULL && cli_server_is_ready(&server))
+		conn = cli_server_connect(&server, target);
+	else if (!target->quiet)
+		conn = cli_connect(target);
+	rows = PQexec(conn, databases_sql);
+	PQfinish(conn);
+	return rows;
+}
+
+/* The name, or "database NUMBER" for one that is unknown or dropped.  Valid until the next call. */
+static const char *
+database_name(const listing *l, uint32_t number, bool quoted)
+{
+	static char text[32];
+
+	for (int i = 0; i < PQntuples(l->databases); i++)
+		if (strtoul(PQgetvalue(l->databases, i, 0), NULL, 10) == number)
+			return PQgetvalue(l->databases, i, quoted ? 2 : 1);
+	snprintf(text, sizeof(text), "database %" PRIu32, number);
+	return text;
+}
+
 /* ---- one writeset ---- */
+
+/* " in DATABASE" for the current writeset.  Empty for the main database, unless others are known. */
+static char in_database[3 * CLI_NAME_BYTES];
 
 static const char *
 member_name(const mg_view *view, mg_member_id id, char text[MG_NAME_BYTES_MAX])
@@ -115,9 +163,9 @@ print_rows(touched *t)
 		if (t->rows[type] == 0)
 			continue;
 		if (type == MG_EVENT_TRUNCATE || type == MG_EVENT_LOCK_TABLE)
-			printf("    %s: %s\n", t->name, names[type]);
+			printf("    %s%s: %s\n", t->name, in_database, names[type]);
 		else
-			printf("    %s: %s %" PRIu64 "\n", t->name, names[type], t->rows[type]);
+			printf("    %s%s: %s %" PRIu64 "\n", t->name, in_database, names[type], t->rows[type]);
 		t->rows[type] = 0;
 	}
 }
@@ -146,7 +194,7 @@ print_statement(mg_reader *r)
 	sql = mg_read_bytes(r, len);
 	if (sql == NULL)
 		return;
-	printf("    %s: ", user);
+	printf("    %s%s: ", user, in_database);
 	for (uint32_t i = 0; i < len; i++)
 	{
 		putchar(sql[i]);
@@ -182,7 +230,7 @@ print_other(const mg_event *event, mg_reader *r)
 			(void) mg_read_u8(r);
 			take_text(r, first, sizeof(first));
 			take_text(r, second, sizeof(second));
-			printf("    %s.%s: %" PRId64 "\n", first, second, (int64_t) mg_read_u64(r));
+			printf("    %s.%s%s: %" PRId64 "\n", first, second, in_database, (int64_t) mg_read_u64(r));
 			break;
 		case MG_EVENT_NOTIFY:
 			take_text(r, first, sizeof(first));
@@ -200,7 +248,7 @@ print_other(const mg_event *event, mg_reader *r)
 				print_logical_message(r);
 			break;
 		case MG_EVENT_LARGE_OBJECT:
-			printf("    large object %" PRIu32 "\n", mg_read_u32(r));
+			printf("    large object %" PRIu32 "%s\n", mg_read_u32(r), in_database);
 			break;
 		case MG_EVENT_PREPARED:
 			kind = mg_read_u8(r);
@@ -273,6 +321,11 @@ print_writeset(listing *l, mg_seqno seqno, const mg_entry_header *entry, const m
 
 	if (l->table != NULL && !names_table(ws, l->table))
 		return;
+	if (l->database != NULL && strcmp(l->database, database_name(l, ws->header.database, l->database[0] == '"')) != 0)
+		return;
+	in_database[0] = '\0';
+	if (ws->header.database != 0 || PQntuples(l->databases) > 1)
+		(void) cli_append(in_database, sizeof(in_database), " in %s", database_name(l, ws->header.database, true));
 	print_head(l, seqno, entry, ws);
 	l->shown++;
 	for (uint64_t at = 0; mg_writeset_next_event(ws, &at, &event);)
@@ -471,16 +524,17 @@ cli_log(int argc, char **argv)
 		{"from", required_argument, NULL, 'f'},
 		{"to", required_argument, NULL, 't'},
 		{"table", required_argument, NULL, 'T'},
-		{"help", no_argument, NULL, '?'},
+		CLI_COMMON_LONG,
 		{NULL, 0, NULL, 0}
 	};
 	static listing l = {.to = UINT64_MAX};
+	cli_target	target = {.database = "postgres",.application = "mgreplctl log",.scope = CLI_AS_NAMED};
 	char		dir[CLI_PATH_MAX] = "";
 	segment    *segments = NULL;
 	int			n;
 	int			option;
 
-	while ((option = getopt_long(argc, argv, "T:", options, NULL)) != -1)
+	while ((option = getopt_long(argc, argv, CLI_COMMON_SHORT "T:", options, NULL)) != -1)
 	{
 		if (option == 'f' || option == 't')
 		{
@@ -488,8 +542,11 @@ cli_log(int argc, char **argv)
 				return CLI_USAGE;
 		}
 		else if (option == 'T')
+		{
 			l.table = optarg;
-		else
+			l.database = cli_cut_database(optarg);
+		}
+		else if (!cli_common_option(&target, option, optarg))
 			return cli_usage("log");
 	}
 	if (optind != argc - 1)
@@ -499,6 +556,17 @@ cli_log(int argc, char **argv)
 	}
 	if (!cli_append(dir, sizeof(dir), "%s/" DEFAULT_DIR, argv[optind]) || access(dir, F_OK) != 0)
 		snprintf(dir, sizeof(dir), "%s", argv[optind]);
+	l.databases = list_databases(&target, argv[optind]);
+	if (l.databases == NULL && !target.quiet)
+		return CLI_NO_SERVER;
+	if (l.databases == NULL && l.database != NULL && strncmp(l.database, "database ", strlen("database ")) != 0)
+	{
+		cli_error("could not look up database \"%s\", because no server is reachable", l.database);
+		cli_hint("Specify any member with --host and --port, or omit the database.");
+		return CLI_NO_SERVER;
+	}
+	if (l.table != NULL && l.database == NULL && target.conninfo != NULL && cli_named_database[0] != '\0')
+		l.database = cli_named_database;
 	cli_catch_signals();
 	n = find_segments(dir, &segments);
 	if (n == 0)
@@ -510,6 +578,7 @@ cli_log(int argc, char **argv)
 		if (i + 1 >= n || segments[i + 1].first > l.from)
 			read_segment(&l, dir, &segments[i]);
 	free(segments);
+	PQclear(l.databases);
 	if (n <= 0)
 		return CLI_FAILED;
 	if (l.shown == 0)

@@ -12,7 +12,7 @@
 
 #define CONNECTION_HELP \
 	"  -h, --host=HOST  -p, --port=PORT  -U, --username=USER\n" \
-	"  -d, --dbname=DB  connection string or database name (default: the replicated one)\n" \
+	"  -d, --dbname=DB  connection string, or the name of any replicated database\n" \
 	"  -q, --quiet      print only results and errors\n" \
 	"Passwords are read by libpq from the password file, PGPASSWORD or the service file.\n"
 
@@ -187,7 +187,7 @@ static const command commands[] = {
 		"Compares the tables on all nodes (default: all replicated tables and all definitions)\n"
 		"while writes continue, and lists the rows that differ. The last line names the tables.\n"
 		"Every node must be reachable at its mgrepl.sql_address, as the same user, who must be\n"
-		"able to read the tables.\n\n"
+		"able to read the tables. TABLE is a table in the database of -d, or 'TABLE in DATABASE'.\n\n"
 		"      --repair     replace differing rows with those that a majority of the nodes holds,\n"
 		"                   then check again; requires a superuser\n"
 	CONNECTION_HELP EXIT_HELP},
@@ -198,13 +198,14 @@ static const command commands[] = {
 		"Requires membership in pg_monitor or mgrepl_admin.\n\n"
 	CONNECTION_HELP EXIT_HELP},
 	{"log", cli_log, "shows the contents of a node's writeset log",
-		"Usage: mgreplctl log [--from=SEQNO] [--to=SEQNO] [--table=NAME] DIR\n\n"
+		"Usage: mgreplctl log [--from=SEQNO] [--to=SEQNO] [--table=NAME] [CONNECTION] DIR\n\n"
 		"Reads the log files, whether or not the server is running. Prints the seqno, time, node,\n"
 		"statements and row counts of each writeset. DIR is the server's data directory or\n"
-		"mgrepl.gcache_dir. Run it as the user that runs the server.\n\n"
+		"mgrepl.gcache_dir. Run it as the user that runs the server. The names of databases come\n"
+		"from the server of DIR or of CONNECTION; without one, their numbers are shown.\n\n"
 		"      --from=SEQNO --to=SEQNO  show only this range, inclusive\n"
 		"  -T, --table=NAME             show only writesets that change rows of this table\n"
-	EXIT_HELP},
+	CONNECTION_HELP EXIT_HELP},
 	{"progress", cli_progress_command, "watches the state transfers of a node until they end",
 		"Usage: mgreplctl progress [--once] [CONNECTION]\n\n"
 		"      --once       print the current state and exit\n"

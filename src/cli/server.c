@@ -256,6 +256,7 @@ cli_server_connect(const cli_server *server, const cli_target *target)
 	}
 	own.host = strcmp(host, "*") == 0 ? "localhost" : host;
 	own.port = port;
+	own.scope = CLI_AS_NAMED;
 	return cli_connect(&own);
 }
 

@@ -89,7 +89,7 @@ int
 cli_uninstall(int argc, char **argv)
 {
 	static const struct option options[] = {CLI_COMMON_LONG, {NULL, 0, NULL, 0}};
-	cli_target	target = {.database = "postgres",.application = APPLICATION};
+	cli_target	target = {.database = "postgres",.application = APPLICATION,.scope = CLI_AS_NAMED};
 	PGconn	   *conn;
 	int			option;
 	int			code;
