@@ -198,9 +198,8 @@ check_cluster(plan *p)
 		return true;
 	if (mg_address_options(p->cluster, true, advice, sizeof(advice)))
 	{
-		cli_error("--cluster: a cluster address cannot have options");
+		cli_error("warning: options in --cluster have no effect");
 		cli_hint("%s Specify settings with --set=NAME=VALUE.", advice);
-		return false;
 	}
 	trouble = mg_address_list(p->cluster, p->addresses, sizeof(p->addresses), &at, &len);
 	if (trouble == NULL)
@@ -376,7 +375,9 @@ inherit_settings(PGconn *conn, plan *p)
 								 " 'TimeZone', 'log_timezone', 'DateStyle', 'IntervalStyle', 'default_text_search_config')"
 								 " OR (name IN ('lc_messages', 'lc_monetary', 'lc_numeric', 'lc_time') AND setting IN"
 								 " (SELECT datcollate FROM pg_catalog.pg_database WHERE datname = pg_catalog.current_database()))"
-								 " OR (name LIKE 'mgrepl.%' AND source IN ('configuration file', 'command line')))", 0, NULL);
+								 " OR (name LIKE 'mgrepl.%' AND source IN ('configuration file', 'command line')))"
+								 " UNION ALL SELECT name, reset_val FROM pg_catalog.pg_settings"	/* see sst/session.h */
+								 " WHERE name LIKE 'mgrepl.%' AND source = 'session' AND reset_val <> boot_val", 0, NULL);
 
 	if (rows == NULL)
 		return false;
@@ -799,6 +800,7 @@ cli_join(int argc, char **argv)
 	outcome		o = NEXT;
 
 	p.target.database = "postgres";
+	p.target.scope = CLI_MAIN_ONLY;
 	p.target.application = "mgreplctl join";
 	cli_setup_init(&p.node);
 	if (!read_options(&p, argc, argv))

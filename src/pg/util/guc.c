@@ -18,6 +18,7 @@
 #include "fmgr.h"
 #include "miscadmin.h"
 #include "storage/proc.h"
+#include "tcop/tcopprot.h"
 #include "utils/guc.h"
 #include "utils/varlena.h"
 
@@ -219,18 +220,11 @@ mgrepl_guc_check_cluster_address(const char *text, char *list)
 	trouble = mg_address_read_list(text, list, MG_ADDRESS_LIST_BYTES, &at, &len);
 	if (trouble != NULL)
 		return refuse_address(at, len, trouble);
-	if (!mg_address_options(text, true, advice, sizeof(advice)))
-		return true;
 
-	/* Releases up to 1.2 ignored options, and their configurations must still start. */
-	if (process_shared_preload_libraries_in_progress)
-	{
-		ereport(WARNING, (errmsg("options in mgrepl.cluster_address have no effect"), errhint("%s", advice)));
-		return true;
-	}
-	GUC_check_errdetail("A cluster address cannot have options.");
-	GUC_check_errhint("%s", advice);
-	return false;
+	/* At a reload, every process checks the value.  One warning is enough. */
+	if ((!IsUnderPostmaster || debug_query_string != NULL) && mg_address_options(text, true, advice, sizeof(advice)))
+		ereport(WARNING, (errmsg("options in a cluster address have no effect"), errhint("%s", advice)));
+	return true;
 }
 
 static bool

@@ -16,7 +16,9 @@ plan skip_all => MgNetns::reason() if MgNetns::reason();
 
 my $bom = "\xEF\xBB\xBF";
 my $dir = PostgreSQL::Test::Utils::tempdir;
-my $c = MgCluster->lone_server(conf => $MgCluster::transfer_conf);
+
+# The test writes the key files itself.
+my $c = MgCluster->lone_server(keys => 0, conf => $MgCluster::transfer_conf);
 my $node = $c->node(1);
 my $clean = slurp_file($node->data_dir . '/postgresql.conf');
 
@@ -46,7 +48,7 @@ my $ab = 'gcomm://a:5701,b:5701';
 for my $case (
 	(   map { [ cluster_address => $_, $ab ] } 'gcomm://a:5701, b:5701', 'gcomm://a:5701;b:5701',
 		'gcomm://a:5701 b:5701', 'gcomm://a:5701,gcomm://b:5701', 'GCOMM://a:5701,b:5701',
-		" $ab ", 'gcomm://a,b', "$ab,", 'a:5701,b:5701'),
+		" $ab ", 'gcomm://a,b', "$ab,", 'a:5701,b:5701', "$ab?pc.wait_prim=no"),
 	[ cluster_address => 'localhost, [::1]:5702, [::1]', 'gcomm://localhost:5701,[::1]:5702,[::1]:5701' ],
 	[ sst_method => 'RSYNC', 'rsync' ])
 {
@@ -66,8 +68,6 @@ for my $case (
 	[ cluster_address => 'gcomm://::1:5701', qr/IPv6 address must be in brackets/ ],
 	[ cluster_address => 'http://a:5701', qr{can begin only with "gcomm://"} ],
 	[ cluster_address => 'gcomm://a: 5701', qr/the port is missing/ ],
-	[   cluster_address => "$ab?pc.weight=2&x=1",
-		qr/Set mgrepl\.weight instead of "pc\.weight"\. Remove "x"/ ],
 	[ listen_address => '5701', qr/the host is missing/ ],
 	[ sql_address => 'a', qr/the port is missing/ ])
 {
@@ -75,12 +75,16 @@ for my $case (
 	like($c->try(1, "ALTER SYSTEM SET mgrepl.$name = '$typed'")->{err},
 		qr/"mgrepl\.$name".*$cause/s, "$name = '$typed'");
 }
-like($c->try(1, "SELECT mgrepl.join('$ab?gcache.size=1G')")->{err},
-	qr/ERROR.*Set mgrepl\.gcache_size instead/s, 'mgrepl.join() refuses options');
-like(MgCluster::tool('', 'join', "--pgdata=$dir/new", '--listen-address=127.0.0.1', "--cluster=$ab?segment=1")->{err},
-	qr/--cluster: .*Set mgrepl\.segment instead/s, '... and so does mgreplctl');
 like(MgCluster::tool('', 'keygen', "--name=k\xF6ln", "$dir/key")->{err},
 	qr/--name is not valid UTF-8/, 'mgreplctl refuses a name in Latin-1');
+
+# ---- Galera's options are ignored, with a warning ----
+is(scalar(() = slurp_file($node->logfile) =~ /WARNING.*have no effect/g), 2,
+	'ALTER SYSTEM and the reload have each logged one warning');
+like($c->try(1, "ALTER SYSTEM SET mgrepl.cluster_address = '$ab?pc.weight=2&x=1'; ALTER SYSTEM RESET ALL")->{err},
+	qr/WARNING.*Set mgrepl\.weight instead of "pc\.weight"\. Remove "x"/s, 'it names the matching settings');
+like($c->try(1, "SELECT mgrepl.join('$ab?gcache.size=1G')")->{err},
+	qr/WARNING.*Set mgrepl\.gcache_size instead.*ERROR.*could not resolve/s, 'mgrepl.join() goes on to the addresses');
 
 # ---- at server start ----
 like(restart_with(node_address => '::1:5701'),
@@ -95,7 +99,7 @@ my $log = restart_with(
 is( $c->sql(1, join ';', map { "SHOW mgrepl.$_" } qw(cluster_address listen_address key_file node_name)),
 	"$ab\n0.0.0.0:5701\nnone\nk\xC3\xB6ln", 'what started with earlier releases still starts');
 like($log, qr/WARNING.*$_/, "... with a warning: $_")
-  for 'options in mgrepl.cluster_address.*\n.*Set mgrepl.suspect_timeout instead',
+  for 'options in a cluster address.*\n.*Set mgrepl.suspect_timeout instead',
   'mgrepl.node_name is not valid UTF-8', 'mgrepl.cluster_name is not valid UTF-8',
   'mgrepl.listen_address is "0.0.0.0:5701", and mgrepl.node_address is not set';
 like($c->try(1, 'SELECT mgrepl.join()')->{err},
@@ -119,12 +123,12 @@ restart_with(
 	node_name => 'first',
 	key_file => "$dir/key",
 	peers_file => file("$dir/peers", "$bom$line $other" =~ s/\n/\r\n/gr =~ s/ node /\tnode  /r));
-$c->command(1, 'SELECT mgrepl.bootstrap()');
+$c->main->command(1, 'SELECT mgrepl.bootstrap()');
 $c->wait_synced(1);
 is($c->sql(1, 'SELECT line FROM mgrepl.keys ORDER BY name') . "\n", $line . $other, 'a peers file');
 
 # ---- tokens ----
-my $token = $c->sql(1, q{SELECT mgrepl.invite('second')});
+my $token = $c->main->sql(1, q{SELECT mgrepl.invite('second')});
 my @keygen = ('keygen', '--token=-', "$dir/second");
 my %forms = (
 	'a byte order mark and CRLF' => "$bom$token\r\n",
@@ -135,12 +139,12 @@ like(MgCluster::tool($forms{$_}, @keygen)->{out}, qr/ node first$/m, "a token wi
 like(MgCluster::tool(encode('UTF-16', $token), @keygen)->{err}, qr/UTF-16/, 'a token in UTF-16');
 
 # ---- a second server ----
-my $new = MgCluster->lone_server(name => 'New', conf => $MgCluster::transfer_conf);
+my $new = MgCluster->lone_server(name => 'New', keys => 0, conf => $MgCluster::transfer_conf);
 like($new->try(1, q{SELECT mgrepl.join('no-such-host.invalid')})->{err},
 	qr/could not resolve host name "no-such-host\.invalid"/, 'a host name that does not resolve');
-$token = $c->sql(1, q{SELECT mgrepl.invite('new1')});
-like($new->try(1, "SELECT mgrepl.join('$token')" =~ s{/postgres}{/Postgres}r)->{err},
-	qr/database "Postgres", but mgrepl\.database is "postgres"/, 'the case of a database name');
+$token = $c->main->sql(1, q{SELECT mgrepl.invite('new1')});
+like($new->try(1, "SELECT mgrepl.join('$token')" =~ s{/main}{/Main}r)->{err},
+	qr/database "Main", but mgrepl\.database is "main"/, 'the case of a database name');
 like($new->try(1, "SELECT mgrepl.join(' $token\r\n')")->{err},
 	qr/named "new1", but this node is named "New1".*mgrepl\.node_name/s,
 	'a token with white space is accepted, and the case of the node name is reported');
@@ -149,7 +153,7 @@ like($new->try(1, "SELECT mgrepl.join(' $token\r\n')")->{err},
 my $arbitrator = MgArbitrator->new('voter');
 my @files = ("$dir/voter.key", "$dir/voter.peers");
 file($files[1],
-	MgCluster::tool($c->sql(1, q{SELECT mgrepl.invite('voter', arbitrator => true)}),
+	MgCluster::tool($c->main->sql(1, q{SELECT mgrepl.invite('voter', arbitrator => true)}),
 		'keygen', '--token=-', $files[0])->{out});
 my $options = slurp_file($arbitrator->config) =~ s/^#.*\n//r
   . "key_file = $files[0]\npeers_file = $files[1]\nLOG_LEVEL = INFO\n"
