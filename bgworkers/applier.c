@@ -254,6 +254,8 @@ describe(const ErrorData *error)
 		why = psprintf("%s: %s", why, error->detail);
 	if (error->table_name != NULL)
 		why = psprintf("%s (table \"%s.%s\")", why, error->schema_name != NULL ? error->schema_name : "", error->table_name);
+	if (!mgrepl_in_main_database())
+		why = psprintf("%s (database \"%s\")", why, mgrepl_database_name());
 	return why;
 }
 

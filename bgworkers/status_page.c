@@ -195,6 +195,7 @@ put_conflicts(StringInfo to)
 	for (int i = 0; i < n; i++)
 	{
 		begin(to, "{");
+		put_text(to, "database", counts[i].database_name);
 		put_text(to, "table", counts[i].name);
 		put_number(to, "count", (int64) (counts[i].cert_failures + counts[i].bf_aborts));
 		appendStringInfoChar(to, '}');

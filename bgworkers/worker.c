@@ -83,11 +83,29 @@ connect_to_database(void)
 	mgrepl_session_make_own();
 }
 
+/* log_line_prefix cannot show the database of a background worker. */
+static void
+name_database(void *arg)
+{
+	errcontext("in database \"%s\"", mgrepl_database_name());
+}
+
 void
 mgrepl_worker_connect_to(Oid database)
 {
+	static ErrorContextCallback context = {.callback = name_database};
+	MemoryContext caller = CurrentMemoryContext;
+
 	BackgroundWorkerInitializeConnectionByOid(database, InvalidOid, BGWORKER_BYPASS_ALLOWCONN);
 	mgrepl_session_make_own();
+	StartTransactionCommand();
+	if (!mgrepl_in_main_database())
+	{
+		context.previous = error_context_stack;
+		error_context_stack = &context;
+	}
+	CommitTransactionCommand();
+	MemoryContextSwitchTo(caller);
 }
 
 bool
@@ -187,7 +205,7 @@ require_noted_database(void)
 		LWLockRelease(mgrepl_shared->status_lock);
 		ereport(LOG,
 				(errmsg("mgrepl cannot start: %s", mgrepl_shared->state_reason),
-				 errhint("Correct mgrepl.database in postgresql.conf and restart the server. Until then, the replicated database takes no writes on this node.")));
+				 errhint("Correct mgrepl.database in postgresql.conf and restart the server. Until then, the replicated databases take no writes on this node.")));
 		proc_exit(0);
 	}
 	CommitTransactionCommand();

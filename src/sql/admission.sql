@@ -37,6 +37,7 @@ DECLARE
     file text := pg_read_file('pg_stat/mgrepl.peers', 0, 16777216, true);    -- MGREPL_ADMISSION_FILE
     cluster_uuid text := substring(file FROM '^# mgrepl_admission.nodes of cluster ([0-9a-f-]+)');
 BEGIN
+    PERFORM mgrepl.admission_cluster();     -- raises an error outside the main database
     IF to_regnamespace('mgrepl_admission') IS NULL THEN
         CREATE SCHEMA mgrepl_admission;
         CREATE TABLE mgrepl_admission.nodes (
@@ -121,6 +122,10 @@ BEGIN
     IF cluster IS NULL THEN
         RAISE 'this node is not in a cluster' USING ERRCODE = 'object_not_in_prerequisite_state',
             HINT = 'Run the command on a member.';
+    END IF;
+    IF current_database() <> current_setting('mgrepl.database') THEN
+        RAISE 'nodes can be invited and expelled only in the main database' USING ERRCODE = 'object_not_in_prerequisite_state',
+            HINT = format('Connect to database "%s".', current_setting('mgrepl.database'));
     END IF;
     IF NOT (SELECT r.rolsuper FROM pg_roles r WHERE r.rolname = current_user) THEN
         RAISE 'role "%" owns the functions of mgrepl but is not a superuser', current_user USING ERRCODE = 'insufficient_privilege',

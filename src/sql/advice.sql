@@ -1,5 +1,17 @@
 -- Differences between nodes ---------------------------------------------------
 
+CREATE FUNCTION mgrepl.database_facts() RETURNS TABLE (kind text, name text, value text)
+LANGUAGE sql STABLE PARALLEL UNSAFE
+SET search_path = pg_catalog, pg_temp
+AS $$
+    SELECT 'extension', quote_ident(e.extname), format('%s, files of %s', e.extversion, coalesce(a.default_version, 'none'))
+    FROM pg_extension e LEFT JOIN pg_available_extensions() a ON a.name = e.extname
+    UNION ALL
+    SELECT 'schema', l.fact, l.value FROM mgrepl.local_facts() l
+$$;
+COMMENT ON FUNCTION mgrepl.database_facts() IS
+'internal: the properties of the current database that this node reports to the other members';
+
 -- What the notifier of each node tells of it (pg/facts.c).  Kind "own" is for mgrepl.advice,
 -- everything else is meant to be the same on all nodes.  Settings that are a node's own by
 -- nature are left out, and so is whatever may hold a password; those at their default, too.
@@ -32,8 +44,6 @@ AS $$
     UNION ALL SELECT 'version', 'mgrepl', s.value FROM mgrepl.status_rows() s WHERE s.name = 'version'
     UNION ALL SELECT 'version', 'processor', (regexp_match(version(), ' on ([^- ,]+)'))[1]
     UNION ALL SELECT 'version', 'ICU, which sorts texts', pg_collation_actual_version(c.oid) FROM pg_collation c WHERE c.collname = 'und-x-icu'
-    UNION ALL SELECT 'extension', quote_ident(e.extname), format('%s, files of %s', e.extversion, coalesce(a.default_version, 'none'))
-    FROM pg_extension e LEFT JOIN pg_available_extensions() a ON a.name = e.extname
     UNION ALL SELECT 'locale', k.key, k.value FROM db, jsonb_each_text(db.row) k
     WHERE k.key IN ('encoding', 'datlocprovider', 'datcollate', 'datctype', 'daticulocale', 'datlocale') AND k.value IS NOT NULL
     UNION ALL SELECT 'locale', 'version of its collation', pg_database_collation_actual_version(db.oid) FROM db
@@ -61,7 +71,7 @@ AS $$
             (SELECT string_agg(concat_ws(' ', s.setrole::regrole, s.setconfig), ',' ORDER BY s.setrole::regrole::text COLLATE "C") FROM pg_db_role_setting s WHERE s.setdatabase = d.oid))), 8))
     FROM pg_database d WHERE d.datname <> current_database() ORDER BY d.datname LIMIT 200)
     UNION ALL
-    SELECT 'schema', l.fact, l.value FROM mgrepl.local_facts() l
+    SELECT d.kind, d.name, d.value FROM mgrepl.database_facts() d
     UNION ALL
     (SELECT 'tablespace', quote_ident(t.spcname), 'there' FROM pg_tablespace t WHERE t.spcname !~ '^pg_' ORDER BY t.spcname LIMIT 200)
     UNION ALL
@@ -164,7 +174,7 @@ CREATE VIEW mgrepl.advice AS
         ('version', 'glibc, which sorts texts', 'indexes copied from another node can miss rows unless their collation is C', 'Install the same operating system version on all nodes, then run REINDEX.'),
         ('locale', NULL, 'indexes copied from another node can miss rows', 'Install the same operating system version on all nodes, then run REINDEX.'),
         ('extension', NULL, 'the next CREATE or ALTER EXTENSION is refused, or waits on the node that lacks the files', 'Install the same packages on all nodes.'),
-        ('setting', 'mgrepl.database', 'that node does not replicate the same database as the others', 'Correct the setting on that node and restart it.'),
+        ('setting', 'mgrepl.database', 'that node does not have the same main database as the others', 'Correct the setting on that node and restart it.'),
         ('setting', 'mgrepl.databases', 'whether a new database is replicated depends on the node that creates it', 'Use the same value on all nodes, and reload their configuration.'),
         ('setting', 'mgrepl.suspect_timeout', 'nodes disagree about which members have failed', 'Use the same value on all nodes.'),
         ('setting', 'mgrepl.inactive_timeout', 'nodes disagree about which members have failed', 'Use the same value on all nodes.'),
@@ -222,7 +232,7 @@ CREATE VIEW mgrepl.advice AS
         ((o.f ->> 'max_locks_per_transaction')::bigint * ((o.f ->> 'max_connections')::bigint + (o.f ->> 'max_prepared_transactions')::bigint) < (o.f ->> 'relations')::bigint,
             'its lock table is too small for the number of tables and indexes', 'pg_dump fails, and replicated transactions that touch many tables stall on this node',
             'Increase max_locks_per_transaction on all nodes, and restart them one at a time.'),
-        (o.f ? 'collation was made by', 'the database''s indexes were built with another collation version: ' || (o.f ->> 'collation was made by'),
+        (o.f ? 'collation was made by', 'the main database''s indexes were built with another collation version: ' || (o.f ->> 'collation was made by'),
             'indexes on text can miss rows', 'Run REINDEX DATABASE, then ALTER DATABASE ... REFRESH COLLATION VERSION.')
     ) AS r (is_so, finding, why, remedy) WHERE r.is_so
     UNION ALL
@@ -231,6 +241,13 @@ CREATE VIEW mgrepl.advice AS
         CASE WHEN m.role = 'arbitrator' THEN 'the arbitrator is down, a firewall blocks it, or its peers_file lacks this node''s key' ELSE 'that node is down, or a firewall blocks it' END,
         CASE WHEN m.role = 'arbitrator' THEN 'Check its log. SELECT line FROM mgrepl.keys produces a new peers_file, which it reloads on SIGHUP.' ELSE 'Test the connection between the two nodes in both directions.' END
     ) AS r (why, remedy) WHERE f.kind = 'deaf'
+    UNION ALL
+    SELECT string_agg(f.node, ', ' ORDER BY f.node),
+        pg_catalog.format('extension mgrepl is outdated in %s: %s', coalesce(substring(f.name FROM '^mgrepl in (.*)'), quote_ident(current_database())), f.value),
+        'its newer functions and views are missing',
+        'When all nodes are upgraded, run ALTER EXTENSION mgrepl UPDATE: on each node in the main database, and once in any other.'
+    FROM fact f WHERE f.kind = 'extension' AND f.name ~ '^mgrepl( in |$)' AND split_part(f.value, ', files of ', 1) <> split_part(f.value, ', files of ', 2)
+    GROUP BY f.name, f.value
     UNION ALL
     SELECT k.name, 'it is admitted but is not a member', 'it is down or has left, so the cluster tolerates fewer failures', 'Check mgrepl.status and the server log on that node. If it is permanently gone, run mgreplctl expel on a member.'
     FROM mgrepl.keys k WHERE NOT EXISTS (SELECT FROM mgrepl.members m WHERE m.name = k.name) AND EXISTS (SELECT FROM mgrepl.members m WHERE m.is_self)

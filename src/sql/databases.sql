@@ -21,5 +21,5 @@ COMMENT ON VIEW mgrepl.databases IS
 'databases of this server, and whether their contents are replicated';
 COMMENT ON COLUMN mgrepl.databases.name IS 'name of the database';
 COMMENT ON COLUMN mgrepl.databases.replicated IS 'false if each node has its own contents';
-COMMENT ON COLUMN mgrepl.databases.main IS 'true for the database that holds the extension';
+COMMENT ON COLUMN mgrepl.databases.main IS 'true for the database that mgrepl.database names';
 GRANT SELECT ON mgrepl.databases TO PUBLIC;

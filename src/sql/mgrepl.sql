@@ -815,7 +815,7 @@ CREATE FUNCTION mgrepl.other_databases(OUT oid oid, OUT name text) RETURNS SETOF
 LANGUAGE C STABLE PARALLEL UNSAFE ROWS 10
 AS 'MODULE_PATHNAME', 'mgrepl_other_databases';
 COMMENT ON FUNCTION mgrepl.other_databases() IS
-'internal: the replicated databases other than the main one';
+'internal: the replicated databases other than the current one';
 
 -- No REVOKE: it checks the caller's privileges itself.
 CREATE FUNCTION mgrepl.other_database_hash(database oid, positions boolean) RETURNS TABLE (table_name text, hash text)

@@ -100,4 +100,4 @@ $$;
 REVOKE ALL ON FUNCTION mgrepl.enable_commit_tokens(bigint) FROM PUBLIC;
 GRANT EXECUTE ON FUNCTION mgrepl.enable_commit_tokens(bigint) TO mgrepl_admin;
 COMMENT ON FUNCTION mgrepl.enable_commit_tokens(bigint) IS
-'enables commit tokens on all members, and sets the number of seqnos for which outcomes are kept';
+'enables commit tokens in this database on all members, and sets the number of seqnos for which outcomes are kept';

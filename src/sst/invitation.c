@@ -286,7 +286,7 @@ mg_invitation_accept(PGconn *conn, const mg_token *token, const uint8_t key[MG_K
 	mg_key_format(proof, texts[2]);
 	(void) snprintf(sql, sizeof(sql), "SELECT a.answer, a.seal FROM mgrepl.accept_invitation("
 					"pg_catalog.decode('%s', 'hex'), pg_catalog.decode('%s', 'hex'), pg_catalog.decode('%s', 'hex')) a", texts[0], texts[1], texts[2]);
-	result = mg_donor_query(conn, sql, NULL, "Check that this is the replicated database of a member.", trouble);
+	result = mg_donor_query(conn, sql, NULL, "Check that this is the main database of a member.", trouble);
 	if (result == NULL)
 	{
 		if (token->format > 1 && strcmp(trouble->state, TOKEN_REJECTED) == 0)

@@ -8,9 +8,13 @@
 #include "access/table.h"
 #include "access/xact.h"
 #include "catalog/pg_database.h"
+#include "commands/extension.h"
 #include "executor/spi.h"
 #include "miscadmin.h"
+#include "storage/proc.h"
 #include "storage/procarray.h"
+#include "utils/inval.h"
+#include "utils/lsyscache.h"
 #include "utils/snapmgr.h"
 
 #include "pg/admin/adopt.h"
@@ -21,19 +25,22 @@
 #include "pg/node/database_map.h"
 #include "pg/node/error.h"
 #include "pg/node/shmem.h"
+#include "pg/util/extension.h"
 #include "pg/util/guc.h"
 #include "pg/util/visit.h"
 
-/* Such a transaction may create tables that get no trigger. */
+/* Such a transaction may create tables that get no trigger.  The caller's own waits for us. */
 static void
 wait_for_older_transactions(void)
 {
+	const VirtualTransactionId *caller = mgrepl_visit_argument();
 	int			n;
 	const VirtualTransactionId *older = GetCurrentVirtualXIDs(InvalidTransactionId, false, false,
 															  PROC_IS_AUTOVACUUM, &n);
 
 	for (int i = 0; i < n; i++)
-		(void) VirtualXactLock(older[i], true);
+		if (!VirtualTransactionIdEquals(older[i], *caller))
+			(void) VirtualXactLock(older[i], true);
 }
 
 static void
@@ -94,12 +101,46 @@ is_wanted(const FormData_pg_database *database)
 {
 	const char *name = NameStr(database->datname);
 
-	if (database->oid == MyDatabaseId || strcmp(name, "template0") == 0 ||
+	if (database->oid == mgrepl_replicated_database() || strcmp(name, "template0") == 0 ||
 		mgrepl_database_work(database) != MG_DATABASE_NO_WORK ||
 		database->datconnlimit < DATCONNLIMIT_UNLIMITED)
 		return false;
 	return mgrepl_guc_lists_database(name) || mgrepl_database_number_of(database->oid) != 0 ||
 		(mgrepl_databases[0] != '\0' && strcmp(name, MG_DEFAULT_TEMPLATE) == 0);
+}
+
+/* The visitor would miss the caller's new tables, or wait for its locks forever. */
+static void
+require_unused_transaction(void)
+{
+	const LockData *all = GetLockStatusData();
+	bool		is_used = TransactionIdIsValid(GetTopTransactionIdIfAny());
+
+	for (const LockInstanceData *lock = all->locks; lock < all->locks + all->nelements; lock++)
+		is_used |= lock->pid == MyProcPid && lock->locktag.locktag_type == LOCKTAG_RELATION &&
+			lock->locktag.locktag_field2 >= FirstNormalObjectId &&
+			get_rel_relkind(lock->locktag.locktag_field2) == RELKIND_RELATION;
+	if (is_used)
+		ereport(ERROR,
+				(errcode(ERRCODE_ACTIVE_SQL_TRANSACTION),
+				 errmsg("mgrepl.bootstrap() cannot run in a transaction that has used tables"),
+				 errhint("Call the function in a statement of its own.")));
+}
+
+static void
+adopt(Oid database)
+{
+	VirtualTransactionId self;
+	MgVisit    *visit;
+	const ErrorData *error;
+
+	if (database == MyDatabaseId)
+		require_unused_transaction();
+	GET_VXID_FROM_PGPROC(self, *MyProc);
+	visit = mgrepl_visit_begin(database, "mgrepl_adopt_this_database", &self, sizeof(self));
+	error = mgrepl_visit_end(visit, MG_VISIT_NO_TIMEOUT);
+	if (error != NULL)
+		mgrepl_visit_raise(database, error);
 }
 
 void
@@ -117,5 +158,50 @@ mgrepl_adopt_databases(void)
 	systable_endscan(scan);
 	table_close(catalog, AccessShareLock);
 	foreach(cell, oids)
-		mgrepl_visit(lfirst_oid(cell), "mgrepl_adopt_this_database");
+		adopt(lfirst_oid(cell));
+	AcceptInvalidationMessages();
+}
+
+/* What is missing must be made and committed before: the appliers will want these tables. */
+void
+mgrepl_adopt_require_capture(void)
+{
+	int			n = mgrepl_capture_missing();
+
+	if (n > 0)
+		ereport(ERROR,
+				(errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),
+				 errmsg_plural("%d table has no capture trigger yet",
+							   "%d tables have no capture trigger yet", n, n),
+				 errdetail("A trigger that is disabled or not set to ENABLE ALWAYS "
+						   "counts as missing."),
+				 errhint("Run SELECT mgrepl.install_capture(), then try again.")));
+}
+
+static void
+check_main(void)
+{
+	if (!OidIsValid(get_extension_oid(OWN_EXTENSION, true)))
+		ereport(ERROR,
+				(errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),
+				 errmsg("the main database does not have the extension"),
+				 errhint("Run CREATE EXTENSION mgrepl there, then try again.")));
+	mgrepl_ddl_require_none_on_temporary();
+	mgrepl_ddl_check_installed_extensions();
+	mgrepl_adopt_require_capture();
+}
+
+void
+mgrepl_adopt_check_this_database(void)
+{
+	in_transaction(check_main);
+}
+
+void
+mgrepl_adopt_check_main(void)
+{
+	if (mgrepl_in_main_database())
+		check_main();
+	else
+		mgrepl_visit(mgrepl_replicated_database(), "mgrepl_adopt_check_this_database");
 }

@@ -12,7 +12,14 @@
 /* For those that mgrepl.databases names, and for template1 if it names any */
 extern void mgrepl_adopt_databases(void);
 
-/* The MgVisitor for one of them */
+/* From any database: raises an error unless the main database is ready for a new cluster. */
+extern void mgrepl_adopt_check_main(void);
+
+/* Raises an error if a table of the current database lacks its capture trigger. */
+extern void mgrepl_adopt_require_capture(void);
+
+/* MgVisitors (pg/util/visit.h) */
 extern PGDLLEXPORT void mgrepl_adopt_this_database(void);
+extern PGDLLEXPORT void mgrepl_adopt_check_this_database(void);
 
 #endif							/* MGREPL_ADMIN_ADOPT_H */

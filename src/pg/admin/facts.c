@@ -14,6 +14,9 @@
  * An answer is one of pg/submit/ask.c, which objects to nothing, with more behind that: i64 the
  * member's clock, u8 last part, then for each fact text kind, text name, text value.  Nodes of
  * the version before take neither question nor answer amiss.
+ *
+ * A question from outside the main database ends with u32 the number of that database.  A visitor
+ * then adds its extensions and local schema changes, in its encoding and with HERE before the kind.
  */
 #include "postgres.h"
 
@@ -22,7 +25,9 @@
 #endif
 #include <sys/statvfs.h>
 
+#include "access/xact.h"
 #include "access/xlog.h"
+#include "commands/extension.h"
 #include "executor/spi.h"
 #include "fmgr.h"
 #include "funcapi.h"
@@ -30,27 +35,36 @@
 #include "storage/latch.h"
 #include "storage/lwlock.h"
 #include "utils/builtins.h"
+#include "utils/snapmgr.h"
 #include "utils/timestamp.h"
 
 #include "core/wire.h"
 #include "pg/admin/facts.h"
+#include "pg/node/database_map.h"
 #include "pg/node/error.h"
 #include "pg/node/shmem.h"
 #include "pg/submit/ask.h"
 #include "pg/submit/reservation.h"
 #include "pg/util/compat.h"
+#include "pg/util/extension.h"
 #include "pg/util/guc.h"
+#include "pg/util/recode.h"
+#include "pg/util/visit.h"
 #include "pg/util/waits.h"
 #include "pg/writeset/message_kinds.h"
 #include "pg/writeset/open_writeset.h"
 #include "pg/writeset/ready.h"
 
 #define WAIT_MS			5000	/* for all members together */
+#define EXIT_MS			500		/* for a visitor to exit */
 #define LOOK_MS			5L
 #define PART_BYTES		6000	/* a message has room for this and one fact more */
 #define LAST_AT			23		/* byte of an answer that says so */
 #define CLOCK_MS		1000	/* a difference below this is none */
 #define FACT_BYTES		1024
+#define UNREAD_MS		(WAIT_MS + 500) /* unread answers are kept from other databases this long */
+#define TURN_MS			(6 * WAIT_MS)	/* limit of the wait for questions about other databases */
+#define HERE			"."
 
 PG_FUNCTION_INFO_V1(mgrepl_fact_rows);
 
@@ -111,37 +125,85 @@ put_own_facts(mg_buf *body)
 	LWLockRelease(s->status_lock);
 }
 
-static void
-tell(mg_buf *body, uint64 number, uint32 asker)
+/* Returns the kind, name and value of each fact, as a flat list of strings. */
+static List *
+query_facts(const char *sql)
 {
-	uint64		n;
+	MemoryContext caller = CurrentMemoryContext;
+	List	   *texts = NIL;
 
-	if (SPI_connect() != SPI_OK_CONNECT ||
-		SPI_execute("SELECT kind, name, value FROM mgrepl.facts()", false, 0) != SPI_OK_SELECT)
+	if (SPI_connect() != SPI_OK_CONNECT || SPI_execute(sql, false, 0) != SPI_OK_SELECT)
 		elog(ERROR, "could not read the facts of this node");
-	n = SPI_processed;
+	MemoryContextSwitchTo(caller);
+	for (uint64 i = 0; i < SPI_processed; i++)
+		for (int column = 1; column <= 3; column++)
+		{
+			char	   *text = SPI_getvalue(SPI_tuptable->vals[i], SPI_tuptable->tupdesc, column);
+
+			texts = lappend(texts, text != NULL ? text : "");
+		}
+	SPI_finish();
+	return texts;
+}
+
+void
+mgrepl_facts_of_this_database(void)
+{
+	ListCell   *cell;
+
+	SetCurrentStatementStartTimestamp();
+	StartTransactionCommand();
+	PushActiveSnapshot(GetTransactionSnapshot());
+
+	/* Without the extension, any user could have created a function of that name. */
+	if (OidIsValid(get_extension_oid(OWN_EXTENSION, true)))
+		foreach(cell, query_facts("SELECT '" HERE "' || kind, name, value FROM mgrepl.database_facts()"))
+			mgrepl_visit_send(mgrepl_visit_caller(), lfirst(cell), strlen(lfirst(cell)) + 1);
+	AbortCurrentTransaction();
+}
+
+static List *
+visit_for_facts(Oid database)
+{
+	MgVisit    *visit = mgrepl_visit_begin(database, "mgrepl_facts_of_this_database", "", 0);
+	List	   *texts = NIL;
+	const char *text;
+	const ErrorData *error;
+
+	while ((text = mgrepl_visit_receive(visit, NULL, WAIT_MS)) != NULL)
+		texts = lappend(texts, pstrdup(text));
+	error = mgrepl_visit_end(visit, EXIT_MS);
+	if (error != NULL)
+		mgrepl_visit_raise(database, error);
+	return texts;
+}
+
+static void
+tell(mg_buf *body, uint64 number, uint32 asker, Oid database)
+{
+	List	   *texts = query_facts("SELECT kind, name, value FROM mgrepl.facts()");
+
+	if (OidIsValid(database))
+		texts = list_concat(texts, visit_for_facts(database));
 	begin_part(body, number);
 	put_own_facts(body);
-	for (uint64 i = 0; i < n; i++)
+	for (int i = 0; i + 2 < list_length(texts); i += 3)
 	{
-		HeapTuple	row = SPI_tuptable->vals[i];
-
 		if (body->len > PART_BYTES)
 		{
 			end_part(body, asker, false);
 			begin_part(body, number);
 		}
-		put_fact(body, SPI_getvalue(row, SPI_tuptable->tupdesc, 1), SPI_getvalue(row, SPI_tuptable->tupdesc, 2),
-				 SPI_getvalue(row, SPI_tuptable->tupdesc, 3));
+		put_fact(body, list_nth(texts, i), list_nth(texts, i + 1), list_nth(texts, i + 2));
 	}
 	end_part(body, asker, true);
-	SPI_finish();
 }
 
 void
 mgrepl_facts_answer(mg_reader *question, uint64 number)
 {
 	uint32		asker = mg_read_u32(question);
+	Oid			database = mg_reader_done(question) ? InvalidOid : mgrepl_database_oid_of(mg_read_u32(question));
 	mg_buf		body = {0};
 
 	/* A joiner comes by questions of long ago, and cannot answer either. */
@@ -149,7 +211,7 @@ mgrepl_facts_answer(mg_reader *question, uint64 number)
 		return;
 	PG_TRY();
 	{
-		tell(&body, number, asker);
+		tell(&body, number, asker, database);
 	}
 	PG_FINALLY();
 	{
@@ -181,18 +243,27 @@ count_missing(void)
 
 /* Makes the next question, unless one is under way; false then. */
 static bool
-begin_question(mg_buf *question)
+begin_question(mg_buf *question, uint32 database)
 {
 	MgFacts    *q = facts();
 	uint64		number = mgrepl_ask_begin(question, MG_QUESTION_FACTS);
 	bool		mine;
 
 	mg_buf_put_u32(question, mgrepl_shared->self_id);
+	if (database != 0)
+		mg_buf_put_u32(question, database);
 	LWLockAcquire(mgrepl_shared->status_lock, LW_EXCLUSIVE);
-	mine = q->number == 0 || count_missing() == 0 || TimestampDifferenceExceeds(q->asked_at, GetCurrentTimestamp(), WAIT_MS);
+	if (q->number == 0)
+		mine = true;
+	else if (q->database == database)
+		mine = count_missing() == 0 || TimestampDifferenceExceeds(q->asked_at, GetCurrentTimestamp(), WAIT_MS);
+	else
+		mine = q->is_read || TimestampDifferenceExceeds(q->asked_at, GetCurrentTimestamp(), UNREAD_MS);
 	if (mine)
 	{
 		q->number = number;
+		q->database = database;
+		q->is_read = false;
 		q->asked_at = GetCurrentTimestamp();
 		q->n_answered = 0;
 		q->len = 0;
@@ -231,6 +302,7 @@ copy_answers(Answers *a)
 	MgShared   *s = mgrepl_shared;
 	MgFacts    *q = facts();
 
+	q->is_read = true;
 	a->asked_at = q->asked_at;
 	a->len = q->len;
 	memcpy(a->bytes, q->bytes, q->len);
@@ -246,27 +318,61 @@ copy_answers(Answers *a)
 		a->complete[i] = mgrepl_facts_has_answered(q, a->members[i].id);
 }
 
-/* Copied as soon as all are there: the next session's question may throw them away. */
-static Answers *
-wait_for_answers(void)
+static void
+pause_briefly(void)
+{
+	(void) WaitLatch(MyLatch, WL_LATCH_SET | WL_TIMEOUT | WL_EXIT_ON_PM_DEATH, LOOK_MS, MgWaitEvent(ANSWER));
+	ResetLatch(MyLatch);
+	CHECK_FOR_INTERRUPTS();
+}
+
+/*
+ * Copied as soon as all are there: the next session's question may throw them away.  Returns false
+ * if the current question is about another database.
+ */
+static bool
+wait_for_answers(Answers *a, uint32 database)
 {
 	TimestampTz until = TimestampTzPlusMilliseconds(GetCurrentTimestamp(), WAIT_MS);
+
+	for (;;)
+	{
+		bool		is_other;
+		bool		done;
+
+		LWLockAcquire(mgrepl_shared->status_lock, LW_EXCLUSIVE);
+		is_other = facts()->database != database;
+		done = !is_other && (count_missing() == 0 || GetCurrentTimestamp() >= until);
+		if (done)
+			copy_answers(a);
+		LWLockRelease(mgrepl_shared->status_lock);
+		if (done || is_other)
+			return done;
+		pause_briefly();
+	}
+}
+
+static Answers *
+collect_answers(void)
+{
+	static mg_buf question;
+	TimestampTz start = GetCurrentTimestamp();
+	uint32		database = mgrepl_database_number();
 	Answers    *a = palloc0(sizeof(Answers));
-	bool		done;
 
 	a->bytes = palloc(MGREPL_FACTS_BYTES);
 	for (;;)
 	{
-		LWLockAcquire(mgrepl_shared->status_lock, LW_SHARED);
-		done = count_missing() == 0 || GetCurrentTimestamp() >= until;
-		if (done)
-			copy_answers(a);
-		LWLockRelease(mgrepl_shared->status_lock);
-		if (done)
+		if (begin_question(&question, database))
+			ask(&question);
+		if (wait_for_answers(a, database))
 			return a;
-		(void) WaitLatch(MyLatch, WL_LATCH_SET | WL_TIMEOUT | WL_EXIT_ON_PM_DEATH, LOOK_MS, MgWaitEvent(ANSWER));
-		ResetLatch(MyLatch);
-		CHECK_FOR_INTERRUPTS();
+		if (TimestampDifferenceExceeds(start, GetCurrentTimestamp(), TURN_MS))
+			ereport(ERROR,
+					(errcode(ERRCODE_OBJECT_IN_USE),
+					 errmsg("sessions in other databases are querying the members"),
+					 errhint("Try again.")));
+		pause_briefly();
 	}
 }
 
@@ -277,6 +383,23 @@ put_row(ReturnSetInfo *rsinfo, const char *node, const char *kind, const char *n
 	bool		nulls[4] = {false};
 
 	tuplestore_putvalues(rsinfo->setResult, rsinfo->setDesc, values, nulls);
+}
+
+static void
+put_fact_row(ReturnSetInfo *rsinfo, const char *node, const char *kind, const char *name, const char *value)
+{
+	if (kind[0] == HERE[0])
+		kind++;
+	else if (!mgrepl_in_main_database())
+	{
+		Oid			source = mgrepl_replicated_database();
+
+		name = mgrepl_recode(name, source);
+		value = mgrepl_recode(value, source);
+		if (strcmp(kind, "schema") == 0 || strcmp(kind, "extension") == 0)
+			name = psprintf("%s in %s", name, quote_identifier(mgrepl_recode(mgrepl_database, source)));
+	}
+	put_row(rsinfo, node, kind, name, value);
 }
 
 /* The answer was written between the question and its arrival; a clock that says otherwise is another one. */
@@ -324,7 +447,7 @@ put_answer(ReturnSetInfo *rsinfo, const Answers *a, const uint8 *body, uint32 le
 		mg_read_text(&r, name, sizeof(name));
 		mg_read_text(&r, value, sizeof(value));
 		if (!r.bad)
-			put_row(rsinfo, node, kind, name, value);
+			put_fact_row(rsinfo, node, kind, name, value);
 	}
 }
 
@@ -333,7 +456,6 @@ Datum
 mgrepl_fact_rows(PG_FUNCTION_ARGS)
 {
 	ReturnSetInfo *rsinfo = (ReturnSetInfo *) fcinfo->resultinfo;
-	static mg_buf question;
 	Answers    *a;
 	int64		received_at;
 	uint32		len;
@@ -347,9 +469,7 @@ mgrepl_fact_rows(PG_FUNCTION_ARGS)
 	InitMaterializedSRF(fcinfo, 0);
 	if (mgrepl_clustered())
 		mgrepl_commit_require_ready();	/* else others would wait for the answers to what is never asked */
-	if (begin_question(&question))
-		ask(&question);
-	a = wait_for_answers();
+	a = collect_answers();
 	for (uint32 at = 0; at < a->len; at += sizeof(len) + sizeof(received_at) + len)
 	{
 		memcpy(&len, a->bytes + at, sizeof(len));

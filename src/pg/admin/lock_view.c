@@ -15,7 +15,6 @@
 #include "utils/builtins.h"
 #include "utils/hsearch.h"
 
-#include "pg/node/database_map.h"
 #include "pg/node/error.h"
 #include "pg/node/shmem.h"
 #include "pg/submit/lock_request.h"
@@ -103,8 +102,7 @@ put_lock(const ReturnSetInfo *result, const mg_lock_op *lock, const TableName *t
 	bool		nulls[COLUMN_COUNT] = {0};
 	const char *node = node_name((uint32) lock->value);
 	uint32		number = database_of(lock);
-	const char *database = mgrepl_recode_database_name(number == 0 ? MyDatabaseId :
-													   mgrepl_database_oid_of(number));
+	const char *database = mgrepl_recode_database_name(mgrepl_database_by_number(number));
 	uint64		key = mg_lock_is_fenced(lock->kind) ? mgrepl_key_hash_in(number, lock->key) :
 		lock->key;
 	bool		is_pair = lock->kind == MG_LOCK_ADVISORY_PAIR;
@@ -140,12 +138,13 @@ mgrepl_lock_rows(PG_FUNCTION_ARGS)
 
 	mgrepl_require_loaded();
 	InitMaterializedSRF(fcinfo, 0);
-	if (RecoveryInProgress() || !mgrepl_in_main_database() || !mgrepl_clustered())
+	if (RecoveryInProgress() || !mgrepl_in_database() || !mgrepl_clustered())
 		return (Datum) 0;
 	locks = mgrepl_lock_list(&n, &omitted);
 	for (const mg_lock_op *lock = locks; lock < locks + n; lock++)
 	{
-		bool		has_table = !mg_lock_is_fenced(lock->kind) && database_of(lock) == 0;
+		bool		has_table = !mg_lock_is_fenced(lock->kind) &&
+			database_of(lock) == mgrepl_database_number();
 
 		if (has_table && tables == NULL)
 			tables = hash_tables();

@@ -27,7 +27,7 @@
 
 #define VISITS_MAX	10			/* of a database whose visitor is interrupted */
 
-/* The main database's rows cover what all databases share. */
+/* The current database's rows cover what all databases share. */
 #define HASH_QUERY \
 	"SELECT table_name, hash FROM pg_temp.own_database_hash(%s) " \
 	"WHERE table_name NOT IN ('[role]', '[membership]', '[role setting]', '[database]')"
@@ -124,13 +124,15 @@ Datum
 mgrepl_other_databases(PG_FUNCTION_ARGS)
 {
 	const ReturnSetInfo *result = (ReturnSetInfo *) fcinfo->resultinfo;
-	List	   *databases = mgrepl_in_main_database() ? mgrepl_database_list() : NIL;
+	List	   *databases = mgrepl_in_database() ? mgrepl_database_list() : NIL;
 	ListCell   *cell;
 
 	InitMaterializedSRF(fcinfo, 0);
 	foreach(cell, databases)
 	{
-		Oid			database = ((const MgDatabase *) lfirst(cell))->oid;
+		/* The list lacks the main database, which takes the place of the current one. */
+		Oid			listed = ((const MgDatabase *) lfirst(cell))->oid;
+		Oid			database = listed != MyDatabaseId ? listed : mgrepl_replicated_database();
 		const char *name = mgrepl_recode_database_name(database);
 		Datum		values[] = {ObjectIdGetDatum(database), 0};
 		bool		nulls[lengthof(values)] = {0};
@@ -147,7 +149,7 @@ static bool
 still_exists(Oid database)
 {
 	AcceptInvalidationMessages();
-	return mgrepl_database_number_of(database) != 0 &&
+	return mgrepl_database_is_replicated(database) &&
 		mgrepl_recode_database_name(database) != NULL;
 }
 

@@ -1,8 +1,8 @@
 /*
  * pg/admin/other_databases.h - extends mgrepl.database_hash() to the other replicated databases.
  *
- * Those have no extension.  A visitor creates temporary copies of the functions that it needs, runs
- * them with the caller's privileges, and rolls its transaction back.
+ * Those may lack the extension.  A visitor creates temporary copies of the functions that it needs,
+ * runs them with the caller's privileges, and rolls its transaction back.
  */
 #ifndef MGREPL_ADMIN_OTHER_DATABASES_H
 #define MGREPL_ADMIN_OTHER_DATABASES_H

@@ -21,7 +21,6 @@
 #include "core/wire.h"
 #include "host/log/aside.h"
 #include "pg/admin/skipped_script.h"
-#include "pg/node/database_map.h"
 #include "pg/node/error.h"
 #include "pg/util/compat.h"
 #include "pg/util/guc.h"
@@ -103,9 +102,7 @@ open_skipped(Skipped *skipped)
 static Oid
 database_of(const Skipped *skipped)
 {
-	uint32		number = skipped->ws.header.database;
-
-	return number == 0 ? mgrepl_replicated_database() : mgrepl_database_oid_of(number);
+	return mgrepl_database_by_number(skipped->ws.header.database);
 }
 
 /* ---- the view ---- */
@@ -212,7 +209,7 @@ open_as_superuser(Skipped *skipped)
 	open_skipped(skipped);
 
 	/* Rows are decoded with the catalogs of the current database. */
-	if (skipped->ws.header.database != 0)
+	if (database_of(skipped) != MyDatabaseId)
 	{
 		const char *name = mgrepl_recode_database_name(database_of(skipped));
 
@@ -221,7 +218,7 @@ open_as_superuser(Skipped *skipped)
 				 errmsg("cannot show a skipped writeset of another database as SQL"),
 				 name != NULL ? errdetail("The writeset belongs to database \"%s\".", name) :
 				 errdetail("The writeset belongs to a database that has been dropped."),
-				 errhint("Use mgreplctl log.")));
+				 errhint("Call the function in that database, or use mgreplctl log.")));
 	}
 }
 

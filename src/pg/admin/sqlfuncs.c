@@ -39,8 +39,6 @@
 #include "pg/admin/health.h"
 #include "pg/admin/own_key.h"
 #include "pg/capture/install.h"
-#include "pg/catalog/ddl_local.h"
-#include "pg/ddl/extension.h"
 #include "pg/ddl/plan/databases.h"
 #include "pg/node/counters.h"
 #include "pg/node/donor.h"
@@ -222,21 +220,6 @@ gtid_datum(FunctionCallInfo fcinfo)
 	PG_RETURN_TEXT_P(cstring_to_text(text));
 }
 
-/* What is missing must be made and committed before: the appliers will want these tables. */
-static void
-require_capture(void)
-{
-	int			n = mgrepl_capture_missing();
-
-	if (n > 0)
-		ereport(ERROR,
-				(errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),
-				 errmsg_plural("%d table has no capture trigger yet",
-							   "%d tables have no capture trigger yet", n, n),
-				 errdetail("A trigger that is disabled or not set to ENABLE ALWAYS counts as missing."),
-				 errhint("Run SELECT mgrepl.install_capture(), then try again.")));
-}
-
 /* The library may not have seen such a transaction.  Its tables would have no capture, and its roles would be on one node. */
 static void
 refuse_old_prepared(void)
@@ -270,10 +253,9 @@ mgrepl_bootstrap(PG_FUNCTION_ARGS)
 		refuse_old_prepared();
 		mgrepl_adopt_databases();
 		mgrepl_commit_wait_for_outsiders();
-		mgrepl_ddl_require_none_on_temporary();
-		mgrepl_ddl_check_installed_extensions();
+		mgrepl_adopt_check_main();
 	}
-	require_capture();
+	mgrepl_adopt_require_capture();
 	command_run(MG_COMMAND_BOOTSTRAP, force ? "force" : "");
 	return gtid_datum(fcinfo);
 }
@@ -349,7 +331,7 @@ join(PG_FUNCTION_ARGS)
 		mgrepl_guc_check_own_address(ERROR);
 	list = where_to(PG_ARGISNULL(0) ? pstrdup(mgrepl_cluster_address) : text_to_cstring(PG_GETARG_TEXT_PP(0)));
 	if (mgrepl_clustered())
-		require_capture();
+		mgrepl_adopt_require_capture();
 	mgrepl_guc_check_hosts(list);
 	command_run(MG_COMMAND_JOIN, list);
 	if (!mgrepl_node_takes_work())

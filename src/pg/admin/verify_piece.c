@@ -18,6 +18,7 @@
 #include "catalog/namespace.h"
 #include "catalog/pg_am.h"
 #include "catalog/pg_collation.h"
+#include "commands/extension.h"
 #include "mb/pg_wchar.h"
 #include "miscadmin.h"
 #include "storage/bufmgr.h"
@@ -73,7 +74,7 @@ mgrepl_verify_tables(Snapshot snapshot)
 		char	   *schema = is_verified(form) ? get_namespace_name(form->relnamespace) : NULL;
 
 		if (schema == NULL || IsReservedName(schema) ||
-			(strcmp(schema, "mgrepl") == 0 && mgrepl_database_number() == 0) ||
+			(strcmp(schema, "mgrepl") == 0 && OidIsValid(get_extension_oid("mgrepl", true))) ||
 			strcmp(schema, "information_schema") == 0)
 			continue;
 		tables = lappend(tables, palloc0(sizeof(MgVerifyName)));

@@ -213,8 +213,7 @@ mgrepl_verify(PG_FUNCTION_ARGS)
 static void
 put_finding(ReturnSetInfo *set, const MgVerifyFinding *f)
 {
-	Oid			oid = f->name.database != 0 ? mgrepl_database_oid_of(f->name.database) :
-		MyDatabaseId;
+	Oid			oid = mgrepl_database_by_number(f->name.database);
 	const char *database = mgrepl_recode_database_name(oid);
 	const char *table = quote_qualified_identifier(f->name.schema, f->name.table);
 	Datum		values[] = {

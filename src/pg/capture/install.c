@@ -47,7 +47,7 @@
 #define CAPTURE_SCHEMA			"mgrepl"
 #define CAPTURE_FUNCTION		"capture_row"
 
-/* A database without the extension has no function of mgrepl's, so a built-in one stands in. */
+/* Outside the main database the extension is optional, so a built-in function stands in. */
 #define STAND_IN				F_SUPPRESS_REDUNDANT_UPDATES_TRIGGER
 
 static Datum
@@ -64,14 +64,18 @@ mgrepl_capture_install_stand_in(void)
 	mgrepl_builtins_replace(&(MgReplacement) {STAND_IN, call_stand_in}, 1);
 }
 
-/* Whatever right the role has to the schema.  Outside the main database, a user can have made a function of that name. */
+/* Whatever right the role has to the schema. */
+static Oid
+extension_function(void)
+{
+	return GetSysCacheOid3(PROCNAMEARGSNSP, Anum_pg_proc_oid, CStringGetDatum(CAPTURE_FUNCTION),
+						   PointerGetDatum(buildoidvector(NULL, 0)), ObjectIdGetDatum(get_namespace_oid(CAPTURE_SCHEMA, true)));
+}
+
 Oid
 mgrepl_capture_function(void)
 {
-	if (mgrepl_database_number() != 0)
-		return STAND_IN;
-	return GetSysCacheOid3(PROCNAMEARGSNSP, Anum_pg_proc_oid, CStringGetDatum(CAPTURE_FUNCTION),
-						   PointerGetDatum(buildoidvector(NULL, 0)), ObjectIdGetDatum(get_namespace_oid(CAPTURE_SCHEMA, true)));
+	return mgrepl_database_number() != 0 ? STAND_IN : extension_function();
 }
 
 static bool
@@ -227,10 +231,10 @@ clear_marks(Oid relid)
 }
 
 static void
-remove_capture_trigger(Oid relid)
+remove_capture_trigger(Oid relid, Oid function)
 {
 	Relation	rel = table_open(relid, AccessExclusiveLock);
-	Trigger    *capture = find_capture_trigger(rel, mgrepl_capture_function());
+	Trigger    *capture = find_capture_trigger(rel, function);
 	Oid			trigger = capture != NULL ? capture->tgoid : InvalidOid;
 	bool		last = capture != NULL && rel->trigdesc->numtriggers == 1;
 
@@ -250,7 +254,7 @@ mgrepl_capture_free_for_view(const RuleStmt *stmt)
 	Oid			relid = stmt->event == CMD_SELECT ? RangeVarGetRelid(stmt->relation, NoLock, true) : InvalidOid;
 
 	if (OidIsValid(relid) && get_rel_relkind(relid) == RELKIND_RELATION && MgIsOwner(relid, GetUserId()))
-		remove_capture_trigger(relid);
+		remove_capture_trigger(relid, mgrepl_capture_function());
 }
 
 /* Every table that may need a trigger. */
@@ -280,7 +284,7 @@ candidate_tables(void)
 
 /* As committed, without a lock on the table.  Outside of a cluster a superuser can have switched it off. */
 static bool
-has_capture_trigger(Oid relid, Oid function)
+has_capture_trigger(Oid relid, Oid function, bool must_fire)
 {
 	Relation	triggers = table_open(TriggerRelationId, AccessShareLock);
 	ScanKeyData key;
@@ -294,7 +298,7 @@ has_capture_trigger(Oid relid, Oid function)
 	{
 		Form_pg_trigger form = (Form_pg_trigger) GETSTRUCT(tuple);
 
-		found = form->tgfoid == function && form->tgisinternal && form->tgenabled == TRIGGER_FIRES_ALWAYS;
+		found = form->tgfoid == function && form->tgisinternal && (!must_fire || form->tgenabled == TRIGGER_FIRES_ALWAYS);
 	}
 	systable_endscan(scan);
 	table_close(triggers, AccessShareLock);
@@ -321,7 +325,7 @@ mgrepl_capture_missing(void)
 		tuple = SearchSysCache1(RELOID, ObjectIdGetDatum(lfirst_oid(cell)));
 		if (!HeapTupleIsValid(tuple))
 			continue;			/* dropped meanwhile */
-		if (should_capture((Form_pg_class) GETSTRUCT(tuple)) && !has_capture_trigger(lfirst_oid(cell), function))
+		if (should_capture((Form_pg_class) GETSTRUCT(tuple)) && !has_capture_trigger(lfirst_oid(cell), function, true))
 			n++;
 		ReleaseSysCache(tuple);
 	}
@@ -333,6 +337,7 @@ int
 mgrepl_capture_install_all(void)
 {
 	Oid			function = mgrepl_capture_function();
+	Oid			former = function == STAND_IN ? extension_function() : InvalidOid;
 	List	   *tables;
 	ListCell   *cell;
 	int			n = 0;
@@ -345,6 +350,10 @@ mgrepl_capture_install_all(void)
 		CHECK_FOR_INTERRUPTS();
 		if (install(lfirst_oid(cell), function))
 			n++;
+
+		/* The extension was created before the database became a replicated one. */
+		if (OidIsValid(former) && has_capture_trigger(lfirst_oid(cell), former, false))
+			remove_capture_trigger(lfirst_oid(cell), former);
 	}
 	list_free(tables);
 	return n;

@@ -17,6 +17,7 @@
 #include "catalog/namespace.h"
 #include "catalog/partition.h"
 #include "catalog/pg_class.h"
+#include "commands/trigger.h"
 #include "mb/pg_wchar.h"
 #include "miscadmin.h"
 #include "optimizer/optimizer.h"
@@ -93,6 +94,28 @@ mgrepl_local_record(void)
 	ReleaseSysCache(tuple);
 	return is_ours && OidIsValid(own_relation(BY_TABLE)) && OidIsValid(own_relation(BY_OBJECT)) ?
 		record : InvalidOid;
+}
+
+bool
+mgrepl_local_can_record(void)
+{
+	static bool has_warned = false;
+
+	if (OidIsValid(mgrepl_local_record()))
+		return true;
+
+	/* mgreplctl check --repair writes as a replica, and removes differences. */
+	if (!has_warned && MyBackendType == B_BACKEND && !mgrepl_in_main_database() &&
+		SessionReplicationRole != SESSION_REPLICATION_ROLE_REPLICA)
+		ereport(WARNING,
+				(errmsg("local changes are not recorded in database \"%s\"",
+						mgrepl_database_name()),
+				 errdetail("A later transaction that depends on them may be skipped by the other "
+						   "nodes after it has committed."),
+				 errhint("Run CREATE EXTENSION mgrepl with mgrepl.replicate = on before making "
+						 "local changes.")));
+	has_warned = true;
+	return false;
 }
 
 static MgLocalEntry *
@@ -396,7 +419,7 @@ mgrepl_local_note_rows(Oid relid)
 		return;
 	noted[place] = relid;
 	noted_by[place] = GetCurrentTransactionId();
-	if (!OidIsValid(mgrepl_local_record()))
+	if (!mgrepl_local_can_record())
 		return;
 	ObjectAddressSet(entry.object, RelationRelationId, relid);
 	entry.since = GetCurrentTimestamp();

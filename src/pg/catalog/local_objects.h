@@ -2,8 +2,8 @@
  * pg/catalog/local_objects.h - the record of what was changed on this node only.
  *
  * The record is the relation mgrepl.local_record.  It is written in the transaction that makes the
- * change, and is neither captured nor dumped.  While the SQL objects of 1.1 or 1.2 are installed it
- * does not exist: nothing is recorded, and all questions are answered with false.
+ * change, and is neither captured nor dumped.  Each database with version 1.3 or later of the
+ * extension has one.  Without it nothing is recorded, and all questions are answered with false.
  *
  * Any process may call these functions inside a transaction.  They see the latest committed state
  * and the transaction's own changes, and never wait for another writer of the record.  Each change
@@ -93,6 +93,9 @@ typedef struct MgLocalEntry
 
 /* The OID of mgrepl.local_record, or InvalidOid. */
 extern Oid	mgrepl_local_record(void);
+
+/* Call it for a local change.  Without a record it returns false, and warns once in a session. */
+extern bool mgrepl_local_can_record(void);
 
 /* Lists of MgLocalEntry in the current memory context.  The snapshot may be NULL. */
 extern List *mgrepl_local_entries(Snapshot snapshot);

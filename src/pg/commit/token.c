@@ -32,6 +32,7 @@
 #include "core/wire.h"
 #include "pg/commit/token.h"
 #include "pg/commit/token_table.h"
+#include "pg/node/database_map.h"
 #include "pg/node/error.h"
 #include "pg/node/order.h"
 #include "pg/node/shmem.h"
@@ -42,6 +43,8 @@
 #include "pg/submit/retry.h"
 #include "pg/util/clock.h"
 #include "pg/util/compat.h"
+#include "pg/util/recode.h"
+#include "pg/util/visit.h"
 #include "pg/util/waits.h"
 #include "pg/writeset/capture_event.h"
 #include "pg/writeset/message_kinds.h"
@@ -50,7 +53,7 @@
 PG_FUNCTION_INFO_V1(mgrepl_commit_token);
 PG_FUNCTION_INFO_V1(mgrepl_commit_status);
 
-/* A token is this prefix and, in hexadecimal: cluster, u64 seqno, id, u32 CRC of these. */
+/* A token is this prefix and, in hexadecimal: issuer_of(), u64 seqno, id, u32 CRC of these. */
 #define TOKEN_PREFIX	"mgc1:"
 #define AT_SEQNO		sizeof(mg_uuid)
 #define AT_ID			(AT_SEQNO + sizeof(uint64))
@@ -67,6 +70,10 @@ PG_FUNCTION_INFO_V1(mgrepl_commit_status);
 
 #define CONFIRM_POLL_MS	10
 #define PRUNE_PAUSE_MS	1000
+#define PRUNE_VISIT_MS	5000L
+
+/* A database that finds no free place asks again with its next token. */
+#define PRUNE_PLACES	64
 
 typedef enum Stage
 {
@@ -85,7 +92,8 @@ typedef struct Entry
 
 typedef struct Shared
 {
-	pg_atomic_uint32 prune_due; /* 1: this node has recorded a token since it pruned [atomic] */
+	/* The databases in which this node has recorded a token since it pruned, or 0 [atomic] */
+	pg_atomic_uint32 prune_due[PRUNE_PLACES];
 	Entry		entries[FLEXIBLE_ARRAY_MEMBER]; /* by slot number */
 } Shared;
 
@@ -115,20 +123,34 @@ mgrepl_token_shmem_init(void)
 	if (found)
 		return;
 	memset(shared, 0, mgrepl_token_shmem_size());
-	pg_atomic_init_u32(&shared->prune_due, 0);
+	for (int i = 0; i < PRUNE_PLACES; i++)
+		pg_atomic_init_u32(&shared->prune_due[i], InvalidOid);
 	for (int i = 0; i < MaxBackends; i++)
 		SpinLockInit(&shared->entries[i].mutex);
 }
 
 /* ---- tokens ---- */
 
+/*
+ * Each database has its own table, so a token must be valid in one database only.  The number of
+ * the current database is folded into the first bytes of the cluster's UUID.  A second call undoes
+ * the first.
+ */
+static mg_uuid
+issuer_of(mg_uuid cluster)
+{
+	mg_store_u32((uint8 *) &cluster, mg_load_u32((uint8 *) &cluster) ^ mgrepl_database_number());
+	return cluster;
+}
+
 static text *
 format_token(const MgToken *token)
 {
 	uint8		bytes[TOKEN_BYTES];
 	char		chars[TOKEN_CHARS + 1] = TOKEN_PREFIX;
+	mg_uuid		issuer = issuer_of(token->cluster);
 
-	memcpy(bytes, &token->cluster, sizeof(mg_uuid));
+	memcpy(bytes, &issuer, sizeof(mg_uuid));
 	mg_store_u64(bytes + AT_SEQNO, token->seqno);
 	memcpy(bytes + AT_ID, &token->id, sizeof(mg_uuid));
 	mg_store_u32(bytes + AT_CRC, mg_crc32c(0, bytes, AT_CRC));
@@ -147,6 +169,7 @@ parse_token(const char *chars, MgToken *token)
 		return false;
 	(void) hex_decode(chars + PREFIX_CHARS, 2 * TOKEN_BYTES, (char *) bytes);
 	memcpy(&token->cluster, bytes, sizeof(mg_uuid));
+	token->cluster = issuer_of(token->cluster);
 	token->seqno = mg_load_u64(bytes + AT_SEQNO);
 	memcpy(&token->id, bytes + AT_ID, sizeof(mg_uuid));
 	return mg_load_u32(bytes + AT_CRC) == mg_crc32c(0, bytes, AT_CRC) &&
@@ -234,6 +257,21 @@ mgrepl_commit_token(PG_FUNCTION_ARGS)
 	PG_RETURN_TEXT_P(format_token(&mine.token));
 }
 
+static void
+request_pruning(void)
+{
+	for (uint32 i = 0; i < PRUNE_PLACES; i++)
+	{
+		pg_atomic_uint32 *place = &shared->prune_due[(MyDatabaseId + i) % PRUNE_PLACES];
+		uint32		found = InvalidOid;
+
+		if (pg_atomic_compare_exchange_u32(place, &found, MyDatabaseId))
+			mgrepl_wake(*(volatile int *) &mgrepl_shared->notices.procno);
+		if (found == InvalidOid || found == MyDatabaseId)
+			return;
+	}
+}
+
 void
 mgrepl_token_capture(void)
 {
@@ -241,8 +279,7 @@ mgrepl_token_capture(void)
 		return;
 	mgrepl_token_table_insert(&mine.token);
 	mgrepl_capture_key(key_of(&mine.token, MG_KEY_UPDATE));
-	if (pg_atomic_exchange_u32(&shared->prune_due, 1) == 0)
-		mgrepl_wake(*(volatile int *) &mgrepl_shared->notices.procno);
+	request_pruning();
 }
 
 void
@@ -432,12 +469,35 @@ status_of(const MgToken *token)
 	return confirm_visible() ? "committed" : "in progress";
 }
 
+static void
+require_issued_here(const MgToken *token)
+{
+	mg_uuid		cluster = this_cluster();
+	const uint8 *own = (const uint8 *) &cluster;
+	const uint8 *its = (const uint8 *) &token->cluster;
+	uint32		number = mg_load_u32(own) ^ mg_load_u32(its) ^ mgrepl_database_number();
+	const char *name;
+
+	if (memcmp(own + sizeof(number), its + sizeof(number), sizeof(mg_uuid) - sizeof(number)) != 0)
+		ereport(ERROR,
+				(errcode(ERRCODE_INVALID_PARAMETER_VALUE),
+				 errmsg("commit token belongs to another cluster"),
+				 errhint("Connect to a member of the cluster that issued the token.")));
+	if (number == mgrepl_database_number())
+		return;
+	name = mgrepl_recode_database_name(mgrepl_database_by_number(number));
+	ereport(ERROR,
+			(errcode(ERRCODE_INVALID_PARAMETER_VALUE),
+			 errmsg("commit token belongs to another database"),
+			 name != NULL ? errhint("Connect to database \"%s\".", name) :
+			 errhint("The database that issued the token may have been dropped.")));
+}
+
 /* commit_status(token text) returns text */
 Datum
 mgrepl_commit_status(PG_FUNCTION_ARGS)
 {
 	MgToken		token;
-	mg_uuid		cluster;
 
 	if (!parse_token(text_to_cstring(PG_GETARG_TEXT_PP(0)), &token))
 		ereport(ERROR,
@@ -445,32 +505,50 @@ mgrepl_commit_status(PG_FUNCTION_ARGS)
 				 errmsg("malformed commit token"),
 				 errhint("Pass the unchanged result of mgrepl.commit_token().")));
 	require_member();
-	cluster = this_cluster();
-	if (memcmp(&cluster, &token.cluster, sizeof(cluster)) != 0)
-		ereport(ERROR,
-				(errcode(ERRCODE_INVALID_PARAMETER_VALUE),
-				 errmsg("commit token belongs to another cluster"),
-				 errhint("Connect to a member of the cluster that issued the token.")));
+	require_issued_here(&token);
 	PG_RETURN_TEXT_P(cstring_to_text(status_of(&token)));
 }
 
 /* ---- retention ---- */
 
+/* In a transaction.  Returns true if more rows may have expired. */
+static bool
+prune_here(void)
+{
+	mg_uuid		cluster = this_cluster();
+
+	(void) set_config_option("lock_timeout", "1s", PGC_SUSET, PGC_S_SESSION,
+							 GUC_ACTION_LOCAL, true, ERROR, false);
+	return mgrepl_token_table_prune(&cluster);
+}
+
+/* The visitor logs its own errors, and sends a message if more rows may have expired. */
+static bool
+prune_elsewhere(Oid database)
+{
+	MgVisit    *visit;
+	bool		more;
+
+	if (!mgrepl_database_is_listed(database))
+		return false;
+	visit = mgrepl_visit_begin(database, "mgrepl_token_prune_this_database", "", 0);
+	more = mgrepl_visit_receive(visit, NULL, PRUNE_VISIT_MS) != NULL;
+	(void) mgrepl_visit_end(visit, PRUNE_PAUSE_MS);
+	return more;
+}
+
 /* Returns true if it should be repeated at once.  Nodes that prune at the same time conflict. */
 static bool
-prune(void)
+prune(Oid database)
 {
 	MemoryContext caller = CurrentMemoryContext;
-	mg_uuid		cluster = this_cluster();
 	volatile bool more = false;
 
 	PG_TRY();
 	{
 		SetCurrentStatementStartTimestamp();
 		StartTransactionCommand();
-		(void) set_config_option("lock_timeout", "1s", PGC_SUSET, PGC_S_SESSION,
-								 GUC_ACTION_LOCAL, true, ERROR, false);
-		more = mgrepl_token_table_prune(&cluster);
+		more = database == MyDatabaseId ? prune_here() : prune_elsewhere(database);
 		CommitTransactionCommand();
 	}
 	PG_CATCH();
@@ -491,21 +569,35 @@ prune(void)
 	return more;
 }
 
+void
+mgrepl_token_prune_this_database(void)
+{
+	if (prune(MyDatabaseId))
+		mgrepl_visit_send(mgrepl_visit_caller(), "", 1);
+}
+
+/* The databases take turns, with a pause after each one. */
 long
 mgrepl_token_watch(long pause_ms)
 {
 	static int64 not_before_us = 0;
+	static int	place = 0;
+	static Oid	database = InvalidOid;
 
-	if (pg_atomic_read_u32(&shared->prune_due) == 0 || !mgrepl_node_takes_work())
+	for (int i = 0; i < PRUNE_PLACES && !OidIsValid(database); i++)
+	{
+		place = (place + 1) % PRUNE_PLACES;
+		database = pg_atomic_read_u32(&shared->prune_due[place]);
+	}
+	if (!OidIsValid(database) || !mgrepl_node_takes_work())
 		return pause_ms;
 	if (mgrepl_now_us() < not_before_us)
 		return Min(pause_ms, PRUNE_PAUSE_MS);
-	pg_atomic_write_u32(&shared->prune_due, 0);
-	if (prune())
-	{
-		pg_atomic_write_u32(&shared->prune_due, 1);
+	(void) pg_atomic_compare_exchange_u32(&shared->prune_due[place], &(uint32) {database},
+										  InvalidOid);
+	if (prune(database))
 		return 0;
-	}
+	database = InvalidOid;
 	not_before_us = mgrepl_now_us() + PRUNE_PAUSE_MS * INT64CONST(1000);
 	return Min(pause_ms, PRUNE_PAUSE_MS);
 }

@@ -44,4 +44,7 @@ extern void mgrepl_token_apply_fence(mg_reader *body);
  */
 extern long mgrepl_token_watch(long pause_ms);
 
+/* Its MgVisitor (pg/util/visit.h) */
+extern PGDLLEXPORT void mgrepl_token_prune_this_database(void);
+
 #endif							/* MGREPL_COMMIT_TOKEN_H */

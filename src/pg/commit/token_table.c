@@ -63,7 +63,7 @@ raise_disabled(void)
 {
 	ereport(ERROR,
 			(errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),
-			 errmsg("commit tokens are not enabled in this cluster"),
+			 errmsg("commit tokens are not enabled in this database"),
 			 errhint("An administrator can call mgrepl.enable_commit_tokens().")));
 }
 

@@ -3,7 +3,7 @@
  *
  * pg_cron's scheduler runs on every node, and starts one process for each run: a client backend or
  * a background worker.  That process receives only the command, so the job is found in cron.job by
- * its command, role and database.
+ * its command, role and database.  If that table is in another database, a visitor reads it.
  *
  * The decision is made at the first statement that is not SET or transaction control.  A command
  * can therefore begin with SET mgrepl.mode.
@@ -12,6 +12,7 @@
 
 #include "access/table.h"
 #include "access/tableam.h"
+#include "access/xact.h"
 #include "catalog/dependency.h"
 #include "catalog/namespace.h"
 #include "catalog/pg_class.h"
@@ -25,6 +26,7 @@
 #include "postmaster/bgworker.h"
 #include "storage/ipc.h"
 #include "tcop/tcopprot.h"
+#include "utils/guc.h"
 #include "utils/lsyscache.h"
 #include "utils/rel.h"
 #include "utils/snapmgr.h"
@@ -33,17 +35,32 @@
 #include "pg/cron/claim.h"
 #include "pg/cron/job.h"
 #include "pg/cron/schedule.h"
+#include "pg/node/database_map.h"
 #include "pg/util/guc.h"
+#include "pg/util/recode.h"
+#include "pg/util/visit.h"
 #include "pg/writeset/ready.h"
 
 /* The name of the extension, of its connections and of its workers' type. */
 #define PG_CRON		"pg_cron"
 
+#define VISIT_MS	30000L
+#define EXIT_MS		500L
+
+/* What a job's process knows about itself */
+typedef struct Process
+{
+	Oid			database;
+	Oid			role;
+	pg_time_t	started;
+	char		command[FLEXIBLE_ARRAY_MEMBER];
+} Process;
+
 typedef struct Job
 {
 	int64		id;
-	char	   *schedule;
 	pg_time_t	scheduled;
+	char		schedule[FLEXIBLE_ARRAY_MEMBER];
 } Job;
 
 /* True if this process runs no job, or may run its job. */
@@ -86,7 +103,7 @@ only_maintains_node(const char *command)
 	return true;
 }
 
-/* Returns InvalidOid if pg_cron keeps its jobs in another database. */
+/* Returns InvalidOid if this database does not have pg_cron. */
 static Oid
 job_table(void)
 {
@@ -108,13 +125,16 @@ column_text(TupleTableSlot *row, const char *name)
 	return text != NULL ? text : "";
 }
 
-/* Returns the active jobs that this process could have been started for. */
+/*
+ * Returns the active jobs that the process could have been started for.  pg_cron converts the
+ * command to the encoding of the job's database only if it uses a connection.
+ */
 static List *
-matching_jobs(Oid relid, const char *command)
+matching_jobs(Oid relid, const Process *process)
 {
-	pg_time_t	now = timestamptz_to_time_t(GetCurrentTimestamp());
-	const char *role = GetUserNameFromId(GetAuthenticatedUserId(), false);
-	const char *database = get_database_name(MyDatabaseId);
+	const char *converted = mgrepl_recode(process->command, process->database);
+	const char *role = GetUserNameFromId(process->role, false);
+	const char *database = get_database_name(process->database);
 	Relation	table = table_open(relid, AccessShareLock);
 	Snapshot	snapshot = RegisterSnapshot(GetLatestSnapshot());
 	TableScanDesc scan = table_beginscan(table, snapshot, 0, NULL);
@@ -123,17 +143,19 @@ matching_jobs(Oid relid, const char *command)
 
 	while (table_scan_getnextslot(scan, ForwardScanDirection, row))
 	{
+		const char *command = column_text(row, "command");
+		const char *schedule = column_text(row, "schedule");
 		Job		   *job;
 
-		if (strcmp(column_text(row, "command"), command) != 0 ||
+		if ((strcmp(command, process->command) != 0 && strcmp(command, converted) != 0) ||
 			strcmp(column_text(row, "username"), role) != 0 ||
 			strcmp(column_text(row, "database"), database) != 0 ||
 			strcmp(column_text(row, "active"), "f") == 0)
 			continue;
-		job = palloc(sizeof(Job));
+		job = palloc(sizeof(Job) + strlen(schedule) + 1);
 		job->id = strtoi64(column_text(row, "jobid"), NULL, 10);
-		job->schedule = column_text(row, "schedule");
-		job->scheduled = mgrepl_cron_scheduled_time(job->schedule, now);
+		memcpy(job->schedule, schedule, strlen(schedule) + 1);
+		job->scheduled = mgrepl_cron_scheduled_time(job->schedule, process->started);
 		jobs = lappend(jobs, job);
 	}
 	ExecDropSingleTupleTableSlot(row);
@@ -141,6 +163,69 @@ matching_jobs(Oid relid, const char *command)
 	UnregisterSnapshot(snapshot);
 	table_close(table, AccessShareLock);
 	return jobs;
+}
+
+/* Sends nothing if there is no job table.  Otherwise it sends an empty message, and each Job. */
+void
+mgrepl_cron_find_jobs(void)
+{
+	Oid			relid;
+	ListCell   *lc;
+
+	StartTransactionCommand();
+	relid = job_table();
+	if (OidIsValid(relid))
+	{
+		PushActiveSnapshot(GetTransactionSnapshot());
+		mgrepl_visit_send(mgrepl_visit_caller(), "", 1);
+		foreach(lc, matching_jobs(relid, mgrepl_visit_argument()))
+		{
+			const Job  *job = lfirst(lc);
+
+			mgrepl_visit_send(mgrepl_visit_caller(), job, sizeof(Job) + strlen(job->schedule) + 1);
+		}
+	}
+	AbortCurrentTransaction();
+}
+
+static bool
+visit_for_jobs(Oid database, const Process *process, Size size, List **jobs)
+{
+	MgVisit    *visit = mgrepl_visit_begin(database, "mgrepl_cron_find_jobs", process, size);
+	bool		has_table = mgrepl_visit_receive(visit, NULL, VISIT_MS) != NULL;
+	const ErrorData *error;
+	const Job  *job;
+	Size		len;
+
+	while (has_table && (job = mgrepl_visit_receive(visit, &len, VISIT_MS)) != NULL)
+		*jobs = lappend(*jobs, memcpy(palloc(len), job, len));
+	error = mgrepl_visit_end(visit, EXIT_MS);
+	if (error != NULL)
+		mgrepl_visit_raise(database, error);
+	return has_table;
+}
+
+/* Returns false if there is no replicated job table, so that each node has its own jobs. */
+static bool
+find_jobs(const char *command, List **jobs)
+{
+	const char *name = GetConfigOption("cron.database_name", true, false);
+	Oid			database = name != NULL ? get_database_oid(name, true) : MyDatabaseId;
+	Size		size = sizeof(Process) + strlen(command) + 1;
+	Process    *process = palloc0(size);
+	Oid			relid;
+
+	process->database = MyDatabaseId;
+	process->role = GetAuthenticatedUserId();
+	process->started = timestamptz_to_time_t(GetCurrentTimestamp());
+	memcpy(process->command, command, strlen(command) + 1);
+	if (database != MyDatabaseId)
+		return mgrepl_database_is_replicated(database) &&
+			visit_for_jobs(database, process, size, jobs);
+	relid = job_table();
+	if (OidIsValid(relid))
+		*jobs = matching_jobs(relid, process);
+	return OidIsValid(relid);
 }
 
 static int
@@ -193,13 +278,11 @@ skip_run(const char *tag)
 static void
 claim_or_skip(const char *command)
 {
-	Oid			relid = job_table();
-	List	   *jobs;
+	List	   *jobs = NIL;
 	MgClaimResult result;
 
-	if (!OidIsValid(relid))
+	if (!find_jobs(command, &jobs))
 		return;
-	jobs = matching_jobs(relid, command);
 
 	/* A job that unschedules itself may have run on another node already. */
 	if (jobs == NIL)

@@ -14,4 +14,7 @@
  */
 extern void mgrepl_cron_before_statement(const ParseState *pstate, const Query *query);
 
+/* An MgVisitor (pg/util/visit.h) for the database that holds cron.job */
+extern PGDLLEXPORT void mgrepl_cron_find_jobs(void);
+
 #endif							/* MGREPL_CRON_JOB_H */

@@ -32,6 +32,13 @@
 #include "pg/ddl/extension.h"
 #include "pg/node/shmem.h"
 #include "pg/submit/ask.h"
+#include "pg/util/extension.h"
+
+/*
+ * The name under which a question asks for mgrepl itself.  Release 1.3 cannot apply the statement
+ * even if newer files are installed, and reports this name as missing.
+ */
+#define OWN_LIBRARY		"mgrepl/library"
 
 /* What the statement needs: the extension, and with CASCADE what that needs and is not here yet; each before what needs it. */
 static const char *const needed_sql =
@@ -144,7 +151,7 @@ find_needed(const char *name, const char *version, const char *schema, mg_buf *q
 		char	   *needed = SPI_getvalue(SPI_tuptable->vals[i], SPI_tuptable->tupdesc, 1);
 		char	   *needed_version = SPI_getvalue(SPI_tuptable->vals[i], SPI_tuptable->tupdesc, 2);
 
-		mg_buf_put_text(question, needed);
+		mg_buf_put_text(question, strcmp(needed, OWN_EXTENSION) == 0 ? OWN_LIBRARY : needed);
 		mg_buf_put_text(question, needed_version);
 		if (strcmp(needed, name) == 0)
 			own = MemoryContextStrdup(caller, needed_version);
@@ -155,6 +162,32 @@ find_needed(const char *name, const char *version, const char *schema, mg_buf *q
 	SPI_finish();
 	PopActiveSnapshot();
 	return own;
+}
+
+/* The SQL objects of these versions assume that they are in the main database. */
+static void
+refuse_old_version(const char *version)
+{
+	if (strlen(version) == strlen("1.3") && strcmp(version, "1.3") <= 0)
+		ereport(ERROR,
+				(errcode(ERRCODE_FEATURE_NOT_SUPPORTED),
+				 errmsg("version %s of extension \"%s\" works only in the main database", version, OWN_EXTENSION),
+				 errhint("Omit the VERSION clause.")));
+}
+
+static void
+report_objection(const MgObjection *no)
+{
+	if (strcmp(no->what, OWN_LIBRARY) == 0)
+		ereport(ERROR,
+				(errcode(ERRCODE_FEATURE_NOT_SUPPORTED),
+				 errmsg("this version of extension \"%s\" is not available on node \"%s\"", OWN_EXTENSION, no->member),
+				 errhint("Upgrade mgrepl on every node and restart it, then try again.")));
+	ereport(ERROR,
+			(errcode(ERRCODE_FEATURE_NOT_SUPPORTED),
+			 errmsg("extension \"%s\" is not available on node \"%s\"", no->what, no->member),
+			 errdetail("The extension's files are missing on that node, or are for a different version than on this node."),
+			 errhint("Install the same package on every node, then try again.")));
 }
 
 char *
@@ -180,12 +213,10 @@ mgrepl_ddl_require_files(Node *parsetree, char *sql)
 	mgrepl_ask_begin(&question, MG_QUESTION_FILES);
 	version = find_needed(creates ? ((CreateExtensionStmt *) parsetree)->extname : ((AlterExtensionStmt *) parsetree)->extname,
 						  said, option_said(parsetree, "schema"), &question, &before);
+	if (creates && version != NULL && strcmp(((CreateExtensionStmt *) parsetree)->extname, OWN_EXTENSION) == 0)
+		refuse_old_version(version);
 	if (version != NULL && mgrepl_ask(&question, &no))
-		ereport(ERROR,
-				(errcode(ERRCODE_FEATURE_NOT_SUPPORTED),
-				 errmsg("extension \"%s\" is not available on node \"%s\"", no.what, no.member),
-				 errdetail("The extension's files are missing on that node, or are for a different version than on this node."),
-				 errhint("Install the same package on every node, then try again.")));
+		report_objection(&no);
 
 	if (creates && before.len > 0)
 		sql = psprintf("%s%s", before.data, sql);	/* without CASCADE it fails here, and nothing travels */
@@ -244,7 +275,7 @@ mgrepl_ddl_find_missing_files(mg_reader *asked, char missing[NAMEDATALEN])
 	{
 		mg_read_text(asked, name, sizeof(name));
 		mg_read_text(asked, version, sizeof(version));
-		if (!asked->bad && !is_here(name, version))
+		if (!asked->bad && !is_here(strcmp(name, OWN_LIBRARY) == 0 ? OWN_EXTENSION : name, version))
 			strlcpy(missing, name, NAMEDATALEN);
 	}
 }

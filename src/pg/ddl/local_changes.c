@@ -36,6 +36,7 @@
 
 #include "pg/catalog/local_objects.h"
 #include "pg/ddl/local_changes.h"
+#include "pg/ddl/reconcile/pending.h"
 #include "pg/node/error.h"
 #include "pg/util/compat.h"
 
@@ -259,13 +260,15 @@ record_notes(Recording *from)
 	if (notes == NIL)
 		return;
 	CommandCounterIncrement();
-	foreach(lc, OidIsValid(mgrepl_local_record()) ? notes : NIL)
+	foreach(lc, notes)
 	{
 		MgLocalEntry *note = lfirst(lc);
 
+		if ((note->change != MG_LOCAL_DROPPED && !describe(note)) || !mgrepl_local_can_record())
+			continue;
 		if (note->change == MG_LOCAL_DROPPED)
 			record_drop(note);
-		else if (describe(note))
+		else
 			record_change(note);
 	}
 	CommandCounterIncrement();
@@ -354,7 +357,7 @@ mgrepl_local_call(const DdlCall *call, bool rolling)
 	Recording	this = {.rolling = rolling,.is_drop = IsA(parsetree, DropStmt)};
 
 	if (GetCommandLogLevel(parsetree) != LOGSTMT_DDL || IsA(parsetree, ClusterStmt) ||
-		!mgrepl_local_is_session() || !OidIsValid(mgrepl_local_record()))
+		!mgrepl_local_is_session())
 	{
 		mgrepl_ddl_call_with_triggers(call);
 		return;
@@ -452,6 +455,8 @@ mgrepl_local_object_access(ObjectAccessType access, Oid class, Oid object, int s
 			mgrepl_local_note_rows(object);
 		return;
 	}
+	if (access == OAT_DROP && class == RelationRelationId && !internal)
+		mgrepl_pending_check_drop(object);
 	if (access == OAT_POST_ALTER && is_index(&address))
 		follow_rename(object);
 

@@ -12,6 +12,7 @@
 #include "catalog/pg_authid.h"
 #include "catalog/pg_inherits.h"
 #include "catalog/pg_type.h"
+#include "commands/extension.h"
 #include "commands/tablecmds.h"
 #include "commands/trigger.h"
 #include "executor/spi.h"
@@ -33,6 +34,7 @@
 #include "pg/node/error.h"
 #include "pg/submit/reservation.h"
 #include "pg/util/acting.h"
+#include "pg/util/extension.h"
 #include "pg/util/guc.h"
 #include "pg/writeset/ddl_inside.h"
 #include "pg/writeset/ready.h"
@@ -301,6 +303,11 @@ mgrepl_rolling_run(const DdlCall *call)
 	PreventInTransactionBlock(call->context == PROCESS_UTILITY_TOPLEVEL,
 							  "DDL with mgrepl.osu_method = 'RSU'");
 	PreventCommandIfReadOnly(CreateCommandName(call->pstmt->utilityStmt));
+	if (!OidIsValid(get_extension_oid(OWN_EXTENSION, true)))
+		ereport(ERROR,
+				(errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),
+				 errmsg("a rolling schema upgrade needs the extension in this database"),
+				 errhint("Run CREATE EXTENSION mgrepl with mgrepl.osu_method = 'TOI'.")));
 	if (!OidIsValid(mgrepl_local_record()))
 		ereport(ERROR,
 				(errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),

@@ -1,7 +1,7 @@
 /*
  * pg/node/database_map.h - which databases are replicated, and their numbers in the cluster.
  *
- * The main database, mgrepl.database, has the number 0 and holds the extension.  Every other
+ * The main database, mgrepl.database, has the number 0 and needs the extension.  Every other
  * replicated database has a random number that is the same on all nodes, while its OID is not.  A
  * replication origin named "mgrepl_db_<number>_<OID>" records it, so the list commits with the
  * statement that changes it and is part of every physical copy.

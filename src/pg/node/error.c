@@ -14,6 +14,7 @@
 #include "pg/node/shmem.h"
 #include "pg/patch/error_texts.h"
 #include "pg/util/guc.h"
+#include "pg/util/recode.h"
 
 void
 mgrepl_require_loaded(void)
@@ -39,6 +40,7 @@ static struct
 	bool		is_main;
 	uint32		number;
 	uint32		map_version;
+	char		name[NAMEDATALEN];
 }			here;
 
 /*
@@ -57,7 +59,9 @@ mgrepl_in_database(void)
 	if ((here.oid != MyDatabaseId || here.map_version != mgrepl_database_map_version()) && IsTransactionState())
 	{
 		uint32		version = mgrepl_database_map_version();
+		const char *name = mgrepl_recode_database_name(MyDatabaseId);
 
+		strlcpy(here.name, name != NULL ? name : "", sizeof(here.name));
 		here.is_main = MyDatabaseId == mgrepl_replicated_database();
 		here.number = here.is_main ? 0 : mgrepl_database_number_of(MyDatabaseId);
 		here.map_version = version;
@@ -78,14 +82,40 @@ mgrepl_database_number(void)
 	return mgrepl_in_database() ? here.number : 0;
 }
 
+const char *
+mgrepl_database_name(void)
+{
+	return here.name;
+}
+
+Oid
+mgrepl_database_by_number(uint32 number)
+{
+	return number == 0 ? mgrepl_replicated_database() : mgrepl_database_oid_of(number);
+}
+
 void
 mgrepl_require_database(void)
+{
+	mgrepl_require_loaded();
+	if (mgrepl_in_database() ||
+		(pg_atomic_read_u32(&mgrepl_shared->clustered) != MG_CLUSTERED_YES &&
+		 mgrepl_guc_lists_database(get_database_name(MyDatabaseId))))
+		return;
+	ereport(ERROR,
+			(errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),
+			 errmsg("current database is not replicated"),
+			 errhint("Connect to database \"%s\", which mgrepl.database names, or to another replicated database.", mgrepl_database)));
+}
+
+void
+mgrepl_require_main_database(void)
 {
 	mgrepl_require_loaded();
 	if (!mgrepl_in_main_database())
 		ereport(ERROR,
 				(errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),
-				 errmsg("current database is not the replicated database"),
+				 errmsg("current database is not the main database"),
 				 errhint("Connect to database \"%s\", which mgrepl.database names.", mgrepl_database)));
 }
 

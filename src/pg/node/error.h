@@ -9,11 +9,15 @@
 /* ERROR 55000 unless the library was preloaded: without shared memory nothing works. */
 extern void mgrepl_require_loaded(void);
 
-/* The same, and ERROR 55000 unless the session is in the replicated database. */
+/*
+ * The same, and ERROR 55000 unless the session is in a replicated database.  Outside a cluster,
+ * it is enough that mgrepl.databases names the database.
+ */
 extern void mgrepl_require_database(void);
+extern void mgrepl_require_main_database(void);
 
 /*
- * What the data says, if it belongs to a cluster, and mgrepl.database otherwise;
+ * The main database: what the data says, if it belongs to a cluster, and mgrepl.database otherwise;
  * InvalidOid if there is no such database.  Needs a transaction.
  */
 extern Oid	mgrepl_replicated_database(void);
@@ -24,6 +28,15 @@ extern bool mgrepl_in_main_database(void);
 
 /* Its number in the cluster (pg/node/database_map.h).  The first of these calls needs a transaction. */
 extern uint32 mgrepl_database_number(void);
+
+/*
+ * Its name, without catalog access; empty before the first of the calls above.  A database in use
+ * cannot be renamed.
+ */
+extern const char *mgrepl_database_name(void);
+
+/* The database with this number, which may be 0; InvalidOid if it was dropped.  Needs a transaction. */
+extern Oid	mgrepl_database_by_number(uint32 number);
 
 /*
  * ERROR 55000 if this data's cluster replicates another database than the setting

@@ -398,6 +398,8 @@ typedef struct MgFacts
 {
 	uint64		number;			/* of the question, 0: nobody has asked [lock: status_lock] */
 	TimestampTz asked_at;		/* [lock: status_lock] */
+	uint32		database;		/* number of the database that it is about [lock: status_lock] */
+	bool		is_read;		/* a session has copied the answers [lock: status_lock] */
 	uint32		n_answered;		/* [lock: status_lock] */
 	uint32		answered[MG_MEMBERS_MAX];	/* ids of members that have said all [lock: status_lock] */
 	uint32		len;			/* [lock: status_lock] */

@@ -243,7 +243,7 @@ mgrepl_export_snapshot(PG_FUNCTION_ARGS)
 	mg_gtid		position;
 	uint64		seqno = 0;
 
-	mgrepl_require_database();
+	mgrepl_require_main_database();
 	if (get_call_result_type(fcinfo, NULL, &tupdesc) != TYPEFUNC_COMPOSITE || tupdesc->natts != 3)
 		elog(ERROR, "mgrepl: unexpected result type of mgrepl.export_snapshot()");
 	if (!mgrepl_donor_is_me())
@@ -450,7 +450,7 @@ mgrepl_adopt_position(PG_FUNCTION_ARGS)
 	mg_gtid		gtid;
 	mg_gtid		found;
 
-	mgrepl_require_database();
+	mgrepl_require_main_database();
 	if (pg_atomic_read_u32(&mgrepl_shared->clustered) != MG_CLUSTERED_NO || mgrepl_position_read(&found))
 		ereport(ERROR,
 				(errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),

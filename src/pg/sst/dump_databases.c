@@ -184,7 +184,7 @@ mgrepl_dump_import_snapshot(const char *name)
 static void
 require_load(void)
 {
-	mgrepl_require_database();
+	mgrepl_require_main_database();
 	if (!superuser() || pg_atomic_read_u32(&mgrepl_shared->clustered) != MG_CLUSTERED_NO ||
 		mgrepl_transfer_stage() != MG_TRANSFER_COPYING || !mgrepl_sst_is_logical())
 		ereport(ERROR,

@@ -1,5 +1,5 @@
 # A member whose mgrepl.database names another database, or none, changes nothing in
-# the one that is replicated: it would be on this node alone.
+# those that are replicated: it would be on this node alone.
 
 use strict;
 use warnings;
@@ -9,7 +9,7 @@ use MgCluster;
 use PostgreSQL::Test::Utils qw(slurp_file);
 use Test::More;
 
-my $c = MgCluster->new(nodes => 2, setup => 'CREATE TABLE t (id int PRIMARY KEY); INSERT INTO t VALUES (0)');
+my $c = MgCluster->new(nodes => 2, databases => 'postgres', setup => 'CREATE TABLE t (id int PRIMARY KEY); INSERT INTO t VALUES (0)');
 $c->sql(2, 'CREATE DATABASE other');
 
 sub restart_with
@@ -39,14 +39,14 @@ for my $database ('nope', 'other')
 		ok($said =~ /correct mgrepl.database|mgrepl.database names that database/i && $said !~ /bootstrap/, "doctor @$named names the setting") or diag($said);
 	}
 }
-MgCluster::wait_for('the log', sub { slurp_file($c->node(2)->logfile) =~ /replicates database "postgres", not "other"/ });
+MgCluster::wait_for('the log', sub { slurp_file($c->node(2)->logfile) =~ /replicates database "main", not "other"/ });
 pass('the log says why');
-like($c->status(2, 'node_state') . ' ' . $c->status(2, 'node_state_reason'), qr/^NON_PRIMARY .* replicates database "postgres", not "other"/, 'so does the status');
-is($c->node(2)->psql('other', 'DROP DATABASE postgres WITH (FORCE)'), 3, 'the replicated database cannot be dropped from another one');
+like($c->status(2, 'node_state') . ' ' . $c->status(2, 'node_state_reason'), qr/^NON_PRIMARY .* replicates database "main", not "other"/, 'so does the status');
+is($c->node(2)->psql('other', "DROP DATABASE $_ WITH (FORCE)"), 3, "database $_ cannot be dropped from another one") for qw(main postgres);
 is($c->node(2)->psql('other', 'CREATE ROLE mine'), 3, 'nor can a role be made there');
 ok($c->node(2)->psql('other', 'CREATE TABLE own (id int)') == 0, 'what is not replicated is changed as ever');
 
-restart_with('postgres');
+restart_with('main');
 $c->wait_synced(2);
 ok($c->try(2, 'INSERT INTO t VALUES (2)')->{ok}, 'with the right name it is taken');
 $c->settle;

@@ -72,10 +72,10 @@ sub set_clock
 
 set_clock(0, 5, 1 .. 3);
 my $workers = "cron.use_background_workers = on\n";
-my $c = MgCluster->new(node_conf => { 2 => $workers, 3 => $workers }, conf => <<'CONF');
+my $c = MgCluster->new(mode => 'transparent',
+	node_conf => { 2 => $workers, 3 => $workers }, conf => <<'CONF');
 shared_preload_libraries = 'mgrepl, pg_cron'
 max_worker_processes = 24
-mgrepl.mode = transparent
 CONF
 
 $c->sql(1, <<'SQL');
@@ -157,6 +157,21 @@ like(results(6), qr/^a:n\d\ a:n\d;\ ran\ ran(\ skipped){4}$/x, 'two equal jobs g
 	local $ENV{PGAPPNAME} = 'pg_cron';
 	my (undef, undef, $err) = $c->node(1)->psql('postgres', "SELECT run('gone')");
 	like($err, qr/no\ active\ job/x, 'a job that was unscheduled meanwhile does not run');
+}
+
+# ---- jobs for other databases, with and without the extension ----
+
+$c->sql(1, q{CREATE DATABASE shop TEMPLATE template0 ENCODING 'LATIN1'});
+for ([ 'shop', 40 ], [ 'main', 50 ])
+{
+	my ($database, $at) = @$_;
+	$c->in($database)->sql(1, 'CREATE TABLE bills (v text); GRANT ALL ON bills TO app');
+	schedule([ "$at 2 * * *", "INSERT INTO bills VALUES ('x')" ]);
+	$c->sql(1, "UPDATE cron.job SET database = '$database', command = command || ' --' || chr(228)");
+	$c->settle;
+	set_clock(2, $at, 1 .. 3);
+	is(results(3), '; ran skipped skipped', "a job for database $database runs once");
+	is($c->in($database)->sql(1, 'SELECT count(*) FROM bills'), 1, '... and writes one row');
 }
 
 # ---- jobs for every node ----

@@ -10,7 +10,8 @@ use Test::More;
 my $c = MgCluster->new(
 	nodes => 3,
 	calm  => 1,
-	conf  => "mgrepl.databases = '*'\nmgrepl.mode = transparent\nmax_prepared_transactions = 5\n",
+	mode  => 'transparent',
+	conf  => "max_prepared_transactions = 5\n",
 	setup => q{
 CREATE TABLE t (id serial PRIMARY KEY, v text);
 CREATE ROLE app LOGIN CREATEDB;
@@ -139,9 +140,9 @@ everywhere('late', $values, 'more,only', 'a node catches up across CREATE and DR
 for my $node ($c->all)
 {
 	$c->wait_sql($node, q{SELECT string_agg(datname, ',' ORDER BY datname) FROM pg_database},
-		'late,old,own,postgres,template0,template1');
+		'late,main,old,own,postgres,template0,template1');
 	$c->wait_sql($node, q{SELECT count(*) FROM pg_ls_dir('base') f WHERE f LIKE 'mgrepl\_new%'}, 0);
-	is($c->sql($node, q{SELECT count(*) FROM pg_ls_dir('base') f WHERE f ~ '^\d+$'}), 6, "node $node keeps no leftovers");
+	is($c->sql($node, q{SELECT count(*) FROM pg_ls_dir('base') f WHERE f ~ '^\d+$'}), 7, "node $node keeps no leftovers");
 }
 
 done_testing();

@@ -11,7 +11,8 @@ use Test::More;
 my $odd = q{o'dd "=\\};
 my $c = MgCluster->new(
 	nodes => 1,
-	conf  => $MgCluster::transfer_conf . "mgrepl.databases = '*'\nmgrepl.mode = transparent\n",
+	conf  => $MgCluster::transfer_conf,
+	mode  => 'transparent',
 	setup => q{
 CREATE ROLE app LOGIN PASSWORD 'secret';
 CREATE ROLE copier LOGIN REPLICATION IN ROLE pg_read_all_data;
@@ -42,7 +43,7 @@ CREATE MATERIALIZED VIEW m AS SELECT random();
 SELECT lo_from_bytea(4711, 'large')});
 
 # ---- the snapshot on the donor ----
-my $donor = $c->session(1);
+my $donor = $c->main->session(1);
 must($donor, q{SELECT FROM mgrepl.donate('nobody')});
 $c->sql(1, 'CREATE DATABASE brief; CREATE DATABASE gone');
 in(1, 'brief', 'CREATE TABLE t AS SELECT 1 AS a; CREATE INDEX i ON t (a)');
@@ -74,19 +75,21 @@ $c->sql(1, 'DROP DATABASE brief');
 
 # ---- a transfer that fails ----
 my $new = $c->add_lone(conf => "mgrepl.sst_method = 'dump'\nmgrepl.sst_conninfo = 'user=copier'\n");
+$c->sql($new, 'DROP EXTENSION mgrepl');    # else its database "postgres" would be kept, too
+my $main = $c->main;
 my $join = "SELECT mgrepl.join('gcomm://" . $c->address(1) . "')";
 my $progress = q{FROM mgrepl.transfer_progress WHERE role = 'joiner'};
 my $names = q{SELECT string_agg(datname, ',' ORDER BY datname) FROM pg_database};
 
 in(1, 'gone', 'CREATE SCHEMA mgrepl');
-$c->sql($new, $join);
-$c->wait_sql($new, "SELECT phase $progress", 'failed');
-like($c->sql($new, "SELECT error $progress"), qr/"gone", because it has a schema named mgrepl/,
+$main->sql($new, $join);
+$main->wait_sql($new, "SELECT phase $progress", 'failed');
+like($main->sql($new, "SELECT error $progress"), qr/"gone", because it has a schema named mgrepl/,
 	'a database that cannot be dumped fails the transfer');
-is($c->sql($new, $names), 'postgres,template0,template1', '... which leaves no database');
+is($c->sql($new, $names), 'main,postgres,template0,template1', '... which leaves no database');
 is($c->sql($new, q{SELECT rolcanlogin FROM pg_roles WHERE rolname = 'app'}), 'f',
 	'... and no login');
-$c->wait_sql($new, q{SELECT node_state FROM mgrepl.stat_node}, 'OPEN');
+$main->wait_sql($new, q{SELECT node_state FROM mgrepl.stat_node}, 'OPEN');
 $c->sql(1, 'DROP DATABASE gone');
 
 # ---- a crash when the first database is loaded, and the second attempt ----
@@ -104,7 +107,7 @@ sub during_transfer
 	my $error;
 	my $result = MgCluster::wait_for($what, sub {
 		$condition->() ||
-		  ($error = $c->sql($new, "SELECT error $progress AND phase = 'failed'")) });
+		  ($error = $main->sql($new, "SELECT error $progress AND phase = 'failed'")) });
 	BAIL_OUT("waiting for $what: $error") if $error;
 	return $result;
 }
@@ -114,7 +117,7 @@ my $holder = $c->session(1);
 must($holder, "\\c template1\nSET mgrepl.replicate = off; BEGIN; LOCK inherited");
 my $waiter = q{SELECT pid FROM pg_stat_activity
 	WHERE datname = 'template1' AND wait_event = 'relation'};
-$c->sql($new, $join);
+$main->sql($new, $join);
 my $first = during_transfer('the dump to wait', sub { $c->sql(1, $waiter) });
 $c->kill_node($new);
 $c->sql(1, "SELECT pg_terminate_backend($first)");
@@ -123,7 +126,7 @@ during_transfer('the next dump to wait', sub { $c->sql(1, "$waiter AND pid <> $f
 $c->sql(1, 'INSERT INTO log DEFAULT VALUES; CREATE DATABASE meanwhile TEMPLATE template0');
 in(1, 'meanwhile', 'CREATE TABLE t AS SELECT 7');
 $holder->quit;
-during_transfer('the joiner', sub { $c->status($new, 'node_state') eq 'SYNCED' });
+during_transfer('the joiner', sub { $main->status($new, 'node_state') eq 'SYNCED' });
 $load->signal('ALRM');
 ok($load->finish, 'clients of the donor see no error') or diag($report);
 
@@ -144,6 +147,6 @@ my $kept = MgCluster::wait_for('the former template1', sub {
 is(in($new, $kept, 'SELECT count(*) FROM own'), 0, "the joiner's own template1 is kept");
 $c->sql($new, "SET mgrepl.replicate = off; DROP DATABASE $kept");
 is($c->sql($new, $names), $c->sql(1, $names), 'nothing is left of the first attempt');
-$c->same_content('the main database, roles and the properties of databases');
+$c->same_content('a database with the extension, roles and the properties of databases');
 
 done_testing();

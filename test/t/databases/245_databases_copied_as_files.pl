@@ -13,9 +13,8 @@ plan skip_all => 'for MGREPL_LONG=1, or make test-databases' if !$ENV{MGREPL_LON
 # The origins that record databases have no position, so max_replication_slots does not limit them.
 my $c = MgCluster->new(
 	nodes => 1,
+	mode  => 'transparent',
 	conf  => $MgCluster::transfer_conf . q{
-mgrepl.databases = '*'
-mgrepl.mode = transparent
 max_replication_slots = 4
 },
 	setup => "\\c template1\nCREATE TABLE t (v text PRIMARY KEY)");

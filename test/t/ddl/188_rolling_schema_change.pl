@@ -90,7 +90,8 @@ $holder->quit;
 is(n_changes(), '0 / 0 / 0', 'without a record');
 
 # The build goes on until the sequence, which needs no lock, says so.
-$c->sql(1, q{CREATE UNLOGGED SEQUENCE go;
+# Transparent mode would ignore UNLOGGED.
+$c->sql(1, q{SET mgrepl.mode = optimistic; CREATE UNLOGGED SEQUENCE go;
 	CREATE OR REPLACE FUNCTION gate(int) RETURNS int IMMUTABLE LANGUAGE plpgsql AS $$
 	BEGIN
 	    WHILE current_setting('test.gate', true) = 'on'
@@ -100,6 +101,8 @@ $c->sql(1, q{CREATE UNLOGGED SEQUENCE go;
 	    RETURN $1;
 	END$$});
 {
+	my $stale = $c->session(1);
+	$stale->run('SET mgrepl.mode = optimistic');    # reads without waiting for the appliers
 	my $session = $c->session(1);
 	$session->run("$rsu SET test.gate = on");
 	$session->start('CREATE INDEX slow ON t (gate(a))');
@@ -107,8 +110,9 @@ $c->sql(1, q{CREATE UNLOGGED SEQUENCE go;
 	$c->sql(2, join ';', map { "INSERT INTO t VALUES ($_, 1)" } 100 .. 399);
 	$c->wait_sql(1, q{SELECT count(*) > 0 FROM pg_locks WHERE relation = 't'::regclass
 		AND NOT granted AND waitstart < clock_timestamp() - interval '0.3 s'});
-	is($c->sql(1, 'SELECT count(*) FROM t'), 1, 'other nodes commit while the appliers wait');
-	$c->sql(1, q{SELECT nextval('go')});
+	is($stale->run('SELECT count(*) FROM t')->{out}, 1, 'other nodes commit while the appliers wait');
+	$stale->run(q{SELECT nextval('go')});
+	$stale->quit;
 	is($session->finish->{err}, '', 'the statement is not aborted');
 	is($c->sql(1, 'SELECT count(*) FROM t'), 301, 'and returns when the node has caught up');
 	$session->quit;
@@ -155,6 +159,7 @@ roll('ALTER TABLE t DROP y', 3);
 
 # A transaction that began before the last node must not commit rows of the old form.
 my $writer = $c->session(2);
+$writer->run('SET mgrepl.mode = optimistic');    # else the last step would wait for it
 $writer->run('BEGIN; INSERT INTO t (id) VALUES (8)');
 roll(q{ALTER TABLE t ADD y varchar(9) NOT NULL DEFAULT 'it''s'}, 3);
 is($writer->run('COMMIT')->{sqlstate}, '40001', 'an open writer conflicts with the last step');
@@ -182,7 +187,7 @@ roll('CREATE INDEX by_w ON t (w, gate(a))', 2);
 	$c->wait_sql(3, q{SELECT count(*) FROM pg_stat_activity WHERE wait_event = 'PgSleep'}, 1);
 	ok($c->try(2, 'INSERT INTO t (id) VALUES (10)')->{ok},
 		'of two members, the upgraded one commits while the other holds the table');
-	$c->sql(3, q{SELECT nextval('go')});
+	$c->sql(3, q{SET mgrepl.mode = optimistic; SELECT nextval('go')});
 	is($session->finish->{err}, '', 'and the other one finishes');
 	$session->quit;
 	$c->wait_synced(3);

@@ -3,12 +3,14 @@
 use strict;
 use warnings;
 
+use MgAppliers;
 use MgCluster;
 use MgLocks qw(must);
 use Test::More;
 
 my $c = MgCluster->new(
 	nodes => 2,
+	mode  => 'optimistic',    # transparent mode waits instead of conflicting
 	calm  => 1,
 	conf  => "mgrepl.retry_autocommit = 0\n",
 	setup => q{CREATE TABLE other (id int PRIMARY KEY); CREATE ROLE reader;
@@ -31,7 +33,7 @@ sub conflict
 	my ($kind, $loser, $winner, $key) = @_;
 	my $n = must($watcher, 'SELECT count(*) + 1 FROM mgrepl.conflicts');
 	$c->settle;
-	$c->pause_appliers(2) if $kind eq 'certification';
+	MgAppliers::pause($c, 2) if $kind eq 'certification';
 	must($two, 'BEGIN; INSERT INTO other VALUES (1)');
 	must($two, $loser);
 	must($one, $winner);

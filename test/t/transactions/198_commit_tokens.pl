@@ -3,6 +3,7 @@
 use strict;
 use warnings;
 
+use MgAppliers;
 use MgCluster;
 use MgCrc qw(crc32c);
 use Test::More;
@@ -135,7 +136,7 @@ for my $node (1, 2)
 	decided(3, $token, 'fenced', 'aborted');
 }
 $token = begin($s);
-$c->pause_appliers(1);
+MgAppliers::pause($c, 1);
 is(status(2, $token), 'aborted', 'a fence that the origin has not applied');
 like($s->run('COMMIT')->{err}, qr/40001.*Certification/s, 'makes certification fail');
 $c->resume(1);
@@ -156,8 +157,9 @@ all_synced();
 # ---- an automatic retry ----
 $c->sql(1, q{CREATE FUNCTION show_token() RETURNS int LANGUAGE plpgsql
 	AS $$BEGIN RAISE NOTICE '%', mgrepl.commit_token(); RETURN 1; END$$});
+$s->run('SET mgrepl.mode = optimistic');    # a row lock would prevent the conflict
 $c->settle;
-$c->pause_appliers(1);
+MgAppliers::pause($c, 1);
 $c->sql(2, 'UPDATE t SET n = 10 WHERE id = 1');
 my $retries = $c->status(1, 'local_retries');
 $s->start('UPDATE t SET n = n + show_token() WHERE id = 1');
@@ -167,6 +169,7 @@ my @shown = $s->finish->{err} =~ /(mgc1:\w+)/g;
 cmp_ok(scalar @shown, '>', 1, 'a statement is retried');
 is(status(3, $shown[0]), 'committed', 'and the token of its first attempt reports the commit');
 is($c->sql(3, 'SELECT n FROM t WHERE id = 1'), 11, 'which happened once');
+$s->run('RESET mgrepl.mode');
 
 # ---- prepared transactions ----
 for ([ 'COMMIT', 'committed' ], [ 'ROLLBACK', 'aborted' ])
@@ -238,7 +241,7 @@ decided($late, (grep { $outcome_of{$_} eq 'aborted' } sort keys %outcome_of)[0],
 $c->sql($_, 'SET mgrepl.replicate = off; DELETE FROM u') for 1 .. 3;
 $s = $c->session($late);
 $token = begin($s);
-$c->pause_appliers($_) for 1 .. 3;
+MgAppliers::pause($c, $_) for 1 .. 3;
 my $xid = $s->run('UPDATE u SET id = 2; SELECT pg_current_xact_id(); COMMIT')->{out};
 $s->start(ask($token));
 MgCluster::wait_for('the question', sub {

@@ -618,7 +618,7 @@ mgrepl_make_database(PG_FUNCTION_ARGS)
 	List	   *statements = pg_parse_query(text_to_cstring(PG_GETARG_TEXT_PP(0)));
 	const CreatedbStmt *stmt;
 
-	mgrepl_require_database();
+	mgrepl_require_main_database();
 	if (!superuser())
 		ereport(ERROR,
 				(errcode(ERRCODE_INSUFFICIENT_PRIVILEGE),

@@ -20,6 +20,7 @@
 #include "pg/ddl/plan/plan.h"
 #include "pg/ddl/plan/plan_int.h"
 #include "pg/ddl/plan/statement_type.h"
+#include "pg/node/error.h"
 #include "pg/nontable/large_object.h"
 #include "pg/util/extension.h"
 
@@ -79,7 +80,7 @@ mgrepl_ddl_plan_drop(DdlPlan *plan, Node *parsetree)
 				break;
 			case OBJECT_EXTENSION:
 				mgrepl_ddl_on_object(plan, stmt->removeType, object);
-				if (strcmp(strVal(object), OWN_EXTENSION) == 0)
+				if (strcmp(strVal(object), OWN_EXTENSION) == 0 && mgrepl_in_main_database())
 				{
 					mgrepl_ddl_refuse(plan, "would remove mgrepl from a cluster node", OWN_EXTENSION_HINT);
 					return;

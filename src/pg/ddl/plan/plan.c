@@ -47,6 +47,7 @@
 #include "pg/ddl/plan/plan_int.h"
 #include "pg/ddl/plan/redefined.h"
 #include "pg/ddl/plan/statement_type.h"
+#include "pg/node/error.h"
 #include "pg/util/compat.h"
 #include "pg/util/extension.h"
 #include "pg/writeset/ddl_inside.h"
@@ -477,7 +478,9 @@ plan_extension(DdlPlan *plan, const char *name)
 	plan->wide = true;
 	plan->script = true;
 	plan->mute = true;
-	if (strcmp(name, OWN_EXTENSION) == 0)
+
+	/* In the main database, each node installs and updates it separately, as part of a rolling upgrade. */
+	if (strcmp(name, OWN_EXTENSION) == 0 && mgrepl_in_main_database())
 		plan->what = DDL_LOCAL;
 }
 

@@ -112,27 +112,24 @@ mgrepl_ddl_server_is_clustered(void)
 	return OidIsValid(MyDatabaseId) && OidIsValid(mgrepl_replicated_database()) && mgrepl_clustered();
 }
 
-/*
- * Its functions are about the server's one replicated database, wherever they are
- * called; and a table of another one would have a trigger that captures nothing.
- */
+/* In a database that is not replicated, its triggers would capture nothing. */
 static void
-refuse_second_extension(Node *parsetree)
+refuse_unreplicated_extension(Node *parsetree)
 {
 	if (!IsA(parsetree, CreateExtensionStmt) || strcmp(((CreateExtensionStmt *) parsetree)->extname, OWN_EXTENSION) != 0 ||
-		mgrepl_in_main_database() || !mgrepl_ddl_server_is_clustered())
+		mgrepl_in_database() || !mgrepl_ddl_server_is_clustered())
 		return;
 	ereport(ERROR,
 			(errcode(ERRCODE_FEATURE_NOT_SUPPORTED),
 			 errmsg("cannot create extension \"%s\" in database \"%s\"", OWN_EXTENSION, get_database_name(MyDatabaseId)),
-			 errdetail("The extension belongs in the main database, and mgrepl.database is set to \"%s\".", mgrepl_database),
-			 errhint("Call mgrepl's functions in that database. Other databases are replicated without the extension; see mgrepl.databases.")));
+			 errdetail("The database is not replicated."),
+			 errhint("Call mgrepl's functions in database \"%s\", or run mgreplctl add-database.", mgrepl_database)));
 }
 
 void
 mgrepl_ddl_refuse_elsewhere(Node *parsetree)
 {
-	refuse_second_extension(parsetree);
+	refuse_unreplicated_extension(parsetree);
 	if (!IsA(parsetree, DropdbStmt) && !IsA(parsetree, DropOwnedStmt) && !IsA(parsetree, ReassignOwnedStmt))
 		return;
 
@@ -170,7 +167,7 @@ mgrepl_ddl_require_same_bytes(Node *parsetree, const char *sql)
 					(errcode(ERRCODE_FEATURE_NOT_SUPPORTED),
 					 errmsg("%s cannot be replicated", CreateCommandName(parsetree)),
 					 errdetail("The statement contains an escape sequence or a non-ASCII character, and other nodes would parse it in a database with another encoding."),
-					 errhint("Run the statement in the replicated database.")));
+					 errhint("Run the statement in the main database, \"%s\".", mgrepl_database)));
 }
 
 /* ---- pg_database_owner ---- */
@@ -240,7 +237,7 @@ mgrepl_ddl_require_same_rights(Node *parsetree)
 				(errcode(ERRCODE_FEATURE_NOT_SUPPORTED),
 				 errmsg("%s cannot be replicated", CreateCommandName(parsetree)),
 				 errdetail("The statement might depend on the privileges of pg_database_owner, and other nodes would run it in a database with a different owner."),
-				 errhint("Run the statement in the replicated database, or as a superuser.")));
+				 errhint("Run the statement in the main database, \"%s\", or as a superuser.", mgrepl_database)));
 }
 
 /* ---- roles that other nodes have dropped ---- */

@@ -122,6 +122,23 @@ mgrepl_pending_refuse(void)
 					 "with mgrepl.osu_method = 'RSU'.")));
 }
 
+/* The record's indexes are dropped first, and it cannot be read without them. */
+void
+mgrepl_pending_check_drop(Oid relid)
+{
+	Oid			indexed = IndexGetRelation(relid, true);
+	ListCell   *lc;
+
+	if (!OidIsValid(indexed) || indexed != mgrepl_local_record())
+		return;
+	foreach(lc, mgrepl_local_entries(NULL))
+		if (mgrepl_local_entry_is_pending(lfirst(lc)))
+		{
+			used_table = ((MgLocalEntry *) lfirst(lc))->relid;
+			mgrepl_pending_refuse();
+		}
+}
+
 static bool
 drop_pending_columns(Oid relid)
 {

@@ -28,6 +28,9 @@ extern bool mgrepl_pending_is_used(const List *tables);
 /* Raises the error for the table that the last call has found. */
 extern void mgrepl_pending_refuse(void);
 
+/* Before a relation is dropped: raises that error if a pending column would lose its record. */
+extern void mgrepl_pending_check_drop(Oid relid);
+
 /* Remedy: drops the pending columns of that table.  In a trial it raises that error instead. */
 extern bool mgrepl_pending_drop(MgFailure *failure);
 

@@ -1,0 +1,47 @@
+# The extension cannot be created outside the main database while a member runs release 1.3.
+
+use strict;
+use warnings;
+
+use MgNetns;
+use MgCluster;
+use MgRelease;
+use Test::More;
+
+my $c = MgRelease->new('1.3')->cluster(nodes => 2, mode => 'transparent');
+my $app = $c->in('app');
+
+sub all_synced
+{
+	$c->wait_sql($_, 'SELECT count(*) FROM mgrepl.members WHERE weight > 0 AND synced', 2) for 1, 2;
+	$c->wait_synced($_) for 1, 2;
+	return;
+}
+
+sub upgrade
+{
+	my ($i) = @_;
+	$c->node($i)->stop;
+	MgRelease::upgrade($c, $i);
+	return all_synced();
+}
+
+$c->sql(1, 'CREATE DATABASE app');
+upgrade(1);
+
+# Node 2 now sees the new scripts but runs the old library, as after the upgrade of a package.
+$c->node(2)->stop;
+$c->node(2)->start;
+all_synced();
+is($c->status(2, 'version'), '1.3', 'node 2 runs release 1.3');
+$app->refuses(1, 'CREATE EXTENSION mgrepl', '0A000', qr/not available on node "n2"/,
+	'CREATE EXTENSION is refused');
+
+upgrade(2);
+$app->sql(1, 'CREATE EXTENSION mgrepl');
+my $outdated = q{SELECT node FROM mgrepl.advice WHERE finding ~ 'outdated in postgres'};
+is($app->sql(2, $outdated), 'n1, n2', 'then it works, and reports the outdated main database');
+$c->sql(1, 'ALTER EXTENSION mgrepl UPDATE');
+is($app->sql(2, $outdated), 'n2', 'where each node is updated separately');
+
+done_testing();
