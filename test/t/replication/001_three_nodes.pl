@@ -86,6 +86,7 @@ for my $round (1 .. 10)
 # ---- two open transactions, two nodes, one row: exactly one 40001 ----
 for my $isolation ('READ COMMITTED', 'REPEATABLE READ')
 {
+	local $ENV{PGOPTIONS} = $MgCluster::optimistic;	# a transparent session would wait
 	my ($one, $two) = ($c->session(1), $c->session(2));
 	$_->run("BEGIN ISOLATION LEVEL $isolation") for $one, $two;
 	ok($one->run("UPDATE t SET v = 'from one' WHERE id = 102")->{ok}, "$isolation: node 1 changes the row");

@@ -2,7 +2,7 @@
 #
 # Nothing may be lost, doubled or different: the same rows everywhere, the
 # TPC-B sums equal, and as many rows in the history as pgbench counted
-# transactions.  No error but serialization failures, which pgbench retries.
+# transactions.  No error, except serialization failures in optimistic mode, which pgbench retries.
 #
 #   MG_PGBENCH_SECONDS   how long (60)
 #   MG_PGBENCH_SCALE     how many branches (10)
@@ -56,6 +56,7 @@ for my $run (@runs)
 	$done    += $run->{done};
 	$retried += $run->{retried};
 }
+is($retried, 0, 'transparent mode needs no retry') if $c->is_transparent;
 
 # ---- what it left ----
 $c->settle;

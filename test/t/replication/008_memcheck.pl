@@ -136,7 +136,8 @@ works('a large transaction, most of it in a temporary file',
 	2, q{SAVEPOINT a; UPDATE t SET n = 1 WHERE id > 1000; ROLLBACK TO a; UPDATE t SET n = 2 WHERE id > 1900; COMMIT},
 	2, q{RESET mgrepl.capture_mem; TRUNCATE nokey});
 
-# ---- conflicts ----
+# ---- conflicts of optimistic sessions ----
+run($_, 'SET mgrepl.mode = optimistic') for $c->all;
 run(2, 'BEGIN; UPDATE t SET n = n + 1 WHERE id = 20');
 run(1, 'UPDATE t SET n = 10 WHERE id = 20');
 $c->wait_sql(2, 'SELECT n = 10 FROM t WHERE id = 20');
@@ -159,6 +160,7 @@ run(1, 'BEGIN; DELETE FROM parent WHERE id = 10');
 run(2, 'BEGIN; INSERT INTO child (parent_id) VALUES (10)');
 @outcome = map { $_->run('COMMIT') } @s;
 is(scalar(grep { $_->{ok} } @outcome), 1, 'a parent deleted under a new child: one commits');
+run($_, 'RESET mgrepl.mode') for $c->all;
 
 # Both nodes at once on few rows: certification fails, applies wait for each other.
 {
@@ -170,7 +172,7 @@ is(scalar(grep { $_->{ok} } @outcome), 1, 'a parent deleted under a new child: o
 	is(MgCluster::pgbench_finish($_)->{rc}, 0, "load on node $_->{node}") or diag($_->{err}) for @runs;
 }
 
-$c->refuses(1, 'DROP EXTENSION mgrepl CASCADE', '0A000', qr/cannot be replicated/, 'a definition that cannot be replicated', no_hint => 1);
+$c->main->refuses(1, 'DROP EXTENSION mgrepl CASCADE', '0A000', qr/cannot be replicated/, 'a definition that cannot be replicated', no_hint => 1);
 works('what SQL shows of the cluster',
 	$_, 'SELECT * FROM mgrepl.status; SELECT * FROM mgrepl.members; SELECT mgrepl.gtid()')
   for $c->all;

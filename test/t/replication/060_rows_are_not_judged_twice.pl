@@ -456,7 +456,8 @@ define(q{CREATE TABLE wishes AS SELECT 'SELECT' AS wish}, 'CREATE MATERIALIZED V
 	q{UPDATE wishes SET wish = 'CREATE MATERIALIZED VIEW app.granted AS SELECT 1 AS one'});
 everywhere(1, 'SET search_path = app, public; REFRESH MATERIALIZED VIEW granted', 'the query of REFRESH hides its view behind another one');
 
-define('CREATE UNLOGGED TABLE astray (v int)', 'INSERT INTO astray VALUES (1)',
+# Transparent mode would ignore UNLOGGED.
+define('SET mgrepl.mode = optimistic; CREATE UNLOGGED TABLE astray (v int)', 'INSERT INTO astray VALUES (1)',
 	q{CREATE FUNCTION leads_astray(int) RETURNS int LANGUAGE plpgsql AS 'BEGIN SET LOCAL search_path = pg_catalog; RETURN $1; END'});
 $c->refuses(1, 'ALTER TABLE astray ALTER v TYPE bigint USING leads_astray(v), SET LOGGED', '0A000', qr/changed search_path/, 'a function changes what the name of the table means');
 define(q{CREATE FUNCTION shadows(int) RETURNS int LANGUAGE plpgsql AS 'BEGIN CREATE TEMP TABLE astray (); RETURN $1; END'});

@@ -9,7 +9,9 @@ use MgCluster;
 use Test::More;
 
 # Who loses is to say so, and not to begin anew.
-my $c = MgCluster->new(nodes => 2, calm => 1, conf => "mgrepl.retry_autocommit = 0\nmgrepl.ddl_idle_timeout = 0\n", setup => q{
+# The subject is certification, which the test reaches by pausing appliers.
+my $c = MgCluster->new(mode => 'optimistic', main => 'postgres',
+	nodes => 2, calm => 1, conf => "mgrepl.retry_autocommit = 0\nmgrepl.ddl_idle_timeout = 0\n", setup => q{
 CREATE TABLE t (id int PRIMARY KEY, v int);
 INSERT INTO t SELECT g, 0 FROM generate_series(1, 9) g;
 CREATE INDEX plain ON t (v);

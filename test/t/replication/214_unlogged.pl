@@ -7,7 +7,8 @@ use warnings;
 use MgCluster;
 use Test::More;
 
-my $c = MgCluster->new(nodes => 2, calm => 1);
+# Sessions choose transparent mode themselves.
+my $c = MgCluster->new(mode => 'optimistic', nodes => 2, calm => 1);
 my $transparent = 'SET mgrepl.mode = transparent;';
 
 sub unlogged

@@ -9,6 +9,7 @@ use Test::More;
 
 my $tenants = 60;
 my $c = MgCluster->new(
+	main => 'postgres',	# other databases have no fixed applier to measure
 	nodes => 2,
 	calm => 1,
 	conf => "mgrepl.appliers = 1\n",

@@ -141,6 +141,8 @@ all_have('another order', ($rows + 1) . '|' . ($sum + 7));
 
 # ---- a stream holds nobody up ----
 
+# Transparent sessions would wait for the origin's locks and never meet its stream.
+local $ENV{PGOPTIONS} = $MgCluster::optimistic;
 $c->sql(1, $fill);
 $s = begin_streamed($update);
 my $local = $c->session(2);
@@ -187,6 +189,7 @@ is($s->run('COMMIT')->{sqlstate}, '40001', 'the deletion of a referenced row win
 $s->quit;
 all_have('a foreign key', '0|0');
 $c->sql(1, 'INSERT INTO parent VALUES (1)');
+delete $ENV{PGOPTIONS};
 
 $s = $c->session(1);
 $s->run("BEGIN; SET LOCAL mgrepl.streaming = off; $insert");

@@ -8,7 +8,9 @@ use MgCluster;
 use PostgreSQL::Test::Utils qw(append_to_file);
 use Test::More;
 
-my $c = MgCluster->new(nodes => 3, calm => 1, setup => q{
+# The subject is how optimistic transactions conflict.
+my $c = MgCluster->new(mode => 'optimistic',
+	nodes => 3, calm => 1, setup => q{
 CREATE TABLE t (id int PRIMARY KEY, n int NOT NULL DEFAULT 0, u int UNIQUE);
 INSERT INTO t SELECT g, 0, g FROM generate_series(1, 20) g;
 CREATE TABLE parent (id int PRIMARY KEY, note text);
@@ -107,9 +109,13 @@ for my $case ([ 'COMMIT', 0 ], [ 'COMMIT', 1 ], [ q{PREPARE TRANSACTION 'lost'},
 	$s->quit;
 }
 
+$c->main->sql(1, 'CREATE TABLE t (id int PRIMARY KEY, n int); INSERT INTO t VALUES (2, 0)');
+$c->settle;
+
 # The cancel meets the end of a block while that is parsed: millions of empty statements make that moment long.
 for my $end ('COMMIT WORK', '/* c */ ROLLBACK', q{PREPARE TRANSACTION 'lost'})
 {
+	my $c = $c->main;	# to pause its appliers
 	my $dir = PostgreSQL::Test::Utils::tempdir();
 	append_to_file("$dir/end", $end . ' \\;' x 3_000_000 . ";\n");
 	my $s = $c->session(2);

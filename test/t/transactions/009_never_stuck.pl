@@ -8,7 +8,9 @@ use warnings;
 use MgCluster;
 use Test::More;
 
-my $c = MgCluster->new(nodes => 2, conf => "mgrepl.appliers = 1\nmgrepl.suspect_timeout = 20s\n", setup => q{
+# The first case needs a fixed number of appliers.
+my $c = MgCluster->new(main => 'postgres',
+	nodes => 2, conf => "mgrepl.appliers = 1\nmgrepl.suspect_timeout = 20s\n", setup => q{
 CREATE TABLE t (id int PRIMARY KEY, n int NOT NULL DEFAULT 0);
 INSERT INTO t SELECT g FROM generate_series(1, 100) g;
 });
@@ -22,6 +24,7 @@ sub wait_for_commit_of
 
 # ---- a replay while the only applier is ahead ----
 {
+	local $ENV{PGOPTIONS} = $MgCluster::optimistic;	# statements must reach their COMMIT while the provider is stopped
 	my $slow = $c->session(1);
 	my $ended = $c->session(1);
 	my ($slow_pid, $ended_pid) = ($slow->pid, $ended->pid);
@@ -77,6 +80,7 @@ pass('DROP DATABASE does not wait for the provider');
 
 # ---- bootstrap while sessions wait ----
 {
+	local $ENV{PGOPTIONS} = $MgCluster::optimistic;	# statements must reach their COMMIT without a majority
 	my @waiting = map { $c->session(1) } 1 .. 3;
 	my @pids = map { $_->pid } @waiting;
 	my $r;

@@ -10,7 +10,9 @@ use PostgreSQL::Test::Utils qw(slurp_file);
 use Test::More;
 
 # A member is not evicted while the test holds it still; it is suspected soon.
-my $c = MgCluster->new(nodes => 3, conf => "mgrepl.inactive_timeout = 120s\n", setup => q{
+# Appliers are paused, and other databases must not be replicated.
+my $c = MgCluster->new(databases => '',
+	nodes => 3, conf => "mgrepl.inactive_timeout = 120s\n", setup => q{
 CREATE TABLE t (id int PRIMARY KEY, v text);
 INSERT INTO t SELECT g, 'v' || g FROM generate_series(1, 100) g;
 CREATE TABLE parts (id int PRIMARY KEY, v text) PARTITION BY RANGE (id);
@@ -150,6 +152,7 @@ is($c->sql($_, 'SELECT count(*) FROM t WHERE id > 1000'), $n - 1000, "node $_ ha
 
 # The same from the reader's side: its appliers are kept behind, so that it would read too early each time.
 {
+	local $ENV{PGOPTIONS} = $MgCluster::optimistic;	# the subject is mgrepl.sync_wait
 	my $writer = $c->session(1);
 	my %reads = (
 		'a query' => 'SELECT count(*) FROM t WHERE id = %d',

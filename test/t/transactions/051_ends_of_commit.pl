@@ -8,7 +8,9 @@ use warnings;
 use MgCluster;
 use Test::More;
 
-my $c = MgCluster->new(nodes => 2, calm => 1, setup => q{
+# Appliers are paused, and other databases must not be replicated.
+my $c = MgCluster->new(databases => '',
+	nodes => 2, calm => 1, setup => q{
 CREATE TABLE t (id int PRIMARY KEY, v int);
 CREATE SEQUENCE s;
 });
@@ -39,8 +41,9 @@ sub waits_in_commit
 	my $s = $c->session(1);
 	my $pid = $s->pid;
 	$s->run("SET application_name = 'victim'");
+	$s->run('BEGIN; INSERT INTO t VALUES (1)');
 	$c->pause(2, 1);
-	$s->start('INSERT INTO t VALUES (1)');
+	$s->start('COMMIT');
 	waits_in_commit($pid);
 	$c->sql(1, "SELECT pg_terminate_backend($pid)");
 	my $psql = $s->{psql};
@@ -56,8 +59,9 @@ sub waits_in_commit
 if ($c->major >= 17)
 {
 	my $s = $c->session(1);
+	$s->run('BEGIN; INSERT INTO t VALUES (4)');
 	$c->pause(2, 1);
-	$s->start("BEGIN; INSERT INTO t VALUES (4); SET LOCAL transaction_timeout = '5s'; COMMIT;");
+	$s->start("SET LOCAL transaction_timeout = '5s'; COMMIT;");
 	my $psql = $s->{psql};
 	MgCluster::wait_for('the end of the connection', sub { $psql->{run}->pump_nb; $psql->{stderr} =~ /FATAL/ });
 	like($psql->{stderr}, qr/FATAL:  08007.*transaction_timeout/, 'transaction_timeout ends a COMMIT without a majority: 08007');
@@ -71,7 +75,7 @@ if ($c->major >= 17)
 	my $s = $c->session(1);
 	my $pid = $s->pid;
 	my $xid = $s->run('BEGIN; INSERT INTO t VALUES (2); SELECT pg_current_xact_id()')->{out};
-	my $status = sub { return $c->sql(1, "SELECT coalesce(pg_xact_status('$_[0]'), 'not known')") };
+	my $status = sub { return $c->sql(1, "SET mgrepl.dirty_reads = on; SELECT coalesce(pg_xact_status('$_[0]'), 'not known')") };
 	$c->pause(2, 1);
 	$s->start('COMMIT');
 	waits_in_commit($pid);
@@ -94,6 +98,7 @@ if ($c->major >= 17)
 
 # ---- what has a place in the order, and is no transaction ----
 {
+	local $ENV{PGOPTIONS} = $MgCluster::optimistic;	# statements run without a majority
 	my $sequencer = q{SELECT pid FROM pg_stat_activity WHERE backend_type = 'mgrepl sequencer'};
 	my $before = $c->sql(1, $sequencer);
 	my $s = $c->session(1);
@@ -114,6 +119,7 @@ if ($c->major >= 17)
 
 # ---- certification decides against it ----
 {
+	local $ENV{PGOPTIONS} = $MgCluster::optimistic;
 	my ($host, $port) = ($c->node(1)->host, $c->node(1)->port);
 	my $s = $c->session(1);
 	$c->sql(1, 'CREATE DATABASE far');
@@ -191,6 +197,7 @@ for my $level (qw(warning panic log))
 
 # ---- rolled back for the cluster, with nothing logged ----
 {
+	local $ENV{PGOPTIONS} = $MgCluster::optimistic;
 	my $s = $c->session(1);
 	$s->run('SET log_min_messages = panic');
 	$s->run('BEGIN');

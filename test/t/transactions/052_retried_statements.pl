@@ -8,7 +8,9 @@ use IO::Socket::UNIX;
 use MgCluster;
 use Test::More;
 
-my $c = MgCluster->new(nodes => 3, calm => 1, setup => q{
+# Statements must lose certification, for which their appliers are paused.
+my $c = MgCluster->new(mode => 'optimistic', main => 'postgres',
+	nodes => 3, calm => 1, setup => q{
 CREATE TABLE counters (id int PRIMARY KEY, n int NOT NULL, u int UNIQUE);
 CREATE TABLE told (n int PRIMARY KEY);
 CREATE TABLE deferred (id int PRIMARY KEY, counter int REFERENCES counters DEFERRABLE INITIALLY DEFERRED);

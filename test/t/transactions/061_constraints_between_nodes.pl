@@ -7,7 +7,9 @@ use warnings;
 use MgCluster;
 use Test::More;
 
-my $c = MgCluster->new(nodes => 3, calm => 1);
+# The subject is certification, which the test reaches by pausing appliers.
+my $c = MgCluster->new(mode => 'optimistic', main => 'postgres',
+	nodes => 3, calm => 1);
 
 sub define
 {

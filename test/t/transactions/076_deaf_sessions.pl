@@ -9,7 +9,9 @@ use warnings;
 use MgCluster;
 use Test::More;
 
-my $c = MgCluster->new(nodes => 2, conf => "log_timezone = 'GMT'\n", setup => q{
+# Appliers end only optimistic sessions for a row; writers wait for transparent ones.
+my $c = MgCluster->new(mode => 'optimistic',
+	nodes => 2, conf => "log_timezone = 'GMT'\n", setup => q{
 CREATE TABLE t (id int PRIMARY KEY, n int NOT NULL DEFAULT 0);
 CREATE TABLE sink (id int PRIMARY KEY);
 INSERT INTO t VALUES (1), (2), (3), (4);

@@ -7,16 +7,21 @@ use warnings;
 use MgCluster;
 use Test::More;
 
-my $c = MgCluster->new(nodes => 3, conf => "mgrepl.appliers = 4\n", setup => q{
+my $tables = q{
 CREATE TABLE account (id int PRIMARY KEY, owner text UNIQUE, money int NOT NULL);
 INSERT INTO account SELECT i, 'owner ' || i, 100 FROM generate_series(1, 100) AS i;
 CREATE TABLE payment (id int PRIMARY KEY, account int REFERENCES account, amount int);
+};
+my $c = MgCluster->new(nodes => 3, conf => "mgrepl.appliers = 4\n", setup => $tables . q{
 CREATE TABLE seen (a int);
 CREATE TABLE keyless (a int, b text);
 INSERT INTO keyless SELECT 1, 'same' FROM generate_series(1, 6);
 CREATE ROLE clerk LOGIN;
 GRANT ALL ON account TO clerk;
 });
+
+# Cases that pause appliers run in the main database.
+$c->main->sql(1, $tables);
 
 my $names = q{SELECT string_agg(gid || ' ' || owner, ',' ORDER BY gid) FROM pg_prepared_xacts};
 
@@ -57,6 +62,8 @@ sub everywhere
 
 # ---- a node that is behind ----
 {
+	my $c = $c->main;
+	local $ENV{PGOPTIONS} = $MgCluster::optimistic;	# sessions run while their node's appliers are paused
 	my $s = $c->session(2);
 	my $asks = sub {
 		my ($sql, $name) = @_;
@@ -85,6 +92,8 @@ sub everywhere
 
 # ---- a cancel that comes while the session rolls back for the applier that prepares ----
 {
+	my $c = $c->main;
+	local $ENV{PGOPTIONS} = $MgCluster::optimistic;	# sessions run while their node's appliers are paused
 	my $s = $c->session(1);
 	my $pid = $s->pid;
 	my $limit = MgCluster::limit_s(5);
@@ -143,6 +152,7 @@ sub everywhere
 
 # Rows without a key are locked by way of their table, on other nodes.
 {
+	local $ENV{PGOPTIONS} = $MgCluster::optimistic;	# a writer is to be aborted
 	my ($s, $writer) = map { $c->session($_) } 2, 3;
 	$c->sql(1, q{UPDATE keyless SET a = 2 WHERE ctid = (SELECT min(ctid) FROM keyless); BEGIN; UPDATE keyless SET b = 'other' WHERE a = 2; PREPARE TRANSACTION 'keyless'});
 	$c->settle;
@@ -251,7 +261,7 @@ sub everywhere
 
 # A statement that has waited for its turn comes to a table that has been prepared meanwhile.
 $c->sql(1, 'CREATE TABLE wanted (a int)');
-for my $case ([ 1, 'a statement', '' ], [ 2, 'a statement behind a cluster lock', 'SET LOCAL mgrepl.cluster_locks = on; SELECT pg_advisory_xact_lock(1);' ])
+for my $case ([ 1, 'a statement', '' ], [ 2, 'a statement behind a cluster lock', 'SET LOCAL mgrepl.mode = optimistic; SET LOCAL mgrepl.cluster_locks = on; SELECT pg_advisory_xact_lock(1);' ])
 {
 	my ($i, $what, $lock) = @$case;
 	my ($first, $second) = map { $c->session(1) } 1, 2;
@@ -328,6 +338,9 @@ sub behind_its_end
 }
 
 {
+	local $ENV{PGOPTIONS} = $MgCluster::optimistic;	# sessions run while their node's appliers are paused
+	my $further = $c;
+	$c = $c->main;
 	my $s = $c->session(2);
 	behind_its_end('CREATE TABLE numbered (id serial PRIMARY KEY)', 'INSERT INTO numbered DEFAULT VALUES');
 	ok($c->try(2, 'INSERT INTO numbered DEFAULT VALUES')->{ok}, 'no number of a sequence that was prepared comes twice');
@@ -344,6 +357,8 @@ sub behind_its_end
 	$c->one_behind_the_other(2, 'CREATE ROLE newcomer; GRANT ALL ON account TO newcomer', q{SET ROLE newcomer; BEGIN; UPDATE account SET money = 1 WHERE id = 50; PREPARE TRANSACTION 'hers'});
 	everywhere($names, 'hers newcomer', 'a role that is new has prepared it');
 	$c->sql(2, q{SET ROLE newcomer; ROLLBACK PREPARED 'hers'});
+	$c->same_content('the main database');
+	$c = $further;
 }
 
 # ---- what autovacuum goes by ----

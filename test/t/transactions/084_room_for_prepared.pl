@@ -7,7 +7,9 @@ use warnings;
 use MgCluster;
 use Test::More;
 
-my $c = MgCluster->new(nodes => 2, calm => 1, conf => "max_connections = 12\nmax_prepared_transactions = 2\n", setup => 'CREATE TABLE t (id int PRIMARY KEY)');
+# Appliers are paused.
+my $c = MgCluster->new(main => 'postgres',
+	nodes => 2, calm => 1, conf => "max_connections = 12\nmax_prepared_transactions = 2\n", setup => 'CREATE TABLE t (id int PRIMARY KEY)');
 my $count = 'SELECT count(*) FROM pg_prepared_xacts';
 
 sub prepare { my ($id) = @_; return "BEGIN; INSERT INTO t VALUES ($id); PREPARE TRANSACTION '$id'"; }
@@ -20,8 +22,9 @@ $c->settle;
 
 # All see that there are two places, and none is prepared before all have asked.
 my @s = map { $c->session($_) } (1) x 9, (2) x 9;
+$s[$_]->run("BEGIN; INSERT INTO t VALUES (100 + $_)") for 0 .. $#s;
 $c->pause_appliers($_) for $c->all;
-$s[$_]->start(prepare(100 + $_)) for 0 .. $#s;
+$s[$_]->start("PREPARE TRANSACTION 'late $_'") for 0 .. $#s;
 $c->wait_sql($_, q{SELECT count(*) FROM pg_stat_activity WHERE query LIKE 'PREPARE%' AND state = 'active' AND wait_event_type = 'Extension'}, 9) for $c->all;
 $c->resume($_) for $c->all;
 my @told = map { $_->finish } @s;

@@ -13,7 +13,9 @@ use Test::More;
 my $locks = $ENV{MGREPL_LONG} ? 75_000 : 6_000;
 my $at_once = 900;
 my $clients = 4;
-my $c = MgCluster->new(nodes => 3, conf => "mgrepl.cluster_locks = on\nmgrepl.lock_idle_timeout = 0\n");
+# Transparent sessions ignore mgrepl.cluster_locks.
+my $c = MgCluster->new(mode => 'optimistic',
+	nodes => 3, conf => "mgrepl.cluster_locks = on\nmgrepl.lock_idle_timeout = 0\n");
 my $dir = PostgreSQL::Test::Utils::tempdir();
 
 my $holder = $c->session(1);
@@ -45,6 +47,7 @@ pass('all come back by themselves');
 # Two of three hear the order and commit nothing, as with full disks, for as long as they take in more.
 if ($ENV{MGREPL_LONG})
 {
+	my $c = $c->main;	# to pause its appliers
 	$c->sql(1, 'CREATE TABLE t (id int)');
 	my $before = $c->settle;
 	my ($now, $since) = (0, 0);

@@ -85,6 +85,11 @@ is_applied('a row is changed that refers to a table which is being written anew'
 
 # The two have no key in common, and neither has seen the other.
 {
+	local $ENV{PGOPTIONS} = $MgCluster::optimistic;	# a transparent reader would wait for the TRUNCATE
+	my $further = $c;
+	$c = $c->main;	# to pause its appliers
+	$c->sql(1, 'CREATE TABLE emptied AS SELECT 1 AS a');
+	$c->settle;
 	my $s = $c->session(1);
 	my $pid = $s->pid;
 	$s->run('BEGIN; TRUNCATE emptied');
@@ -97,6 +102,7 @@ is_applied('a row is changed that refers to a table which is being written anew'
 	ok($s->finish->{ok}, 'a table is emptied that a transaction has read which is prepared before');
 	$s->quit;
 	is_applied('on all nodes', 'SELECT count(*) FROM emptied', 0);
+	$c = $further;
 }
 
 $c->log_clean('nothing of that is worth a word');

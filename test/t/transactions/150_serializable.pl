@@ -217,6 +217,8 @@ is($s->run('COMMIT')->{sqlstate}, '40001', 'what was written since its snapshot 
 
 # ---- who comes beside one that was lost has to begin again, savepoint or not ----
 {
+	local $ENV{PGOPTIONS} = $MgCluster::optimistic;	# statements run while providers are paused
+	my $s = $c->session(1);
 	my @some = map { $c->session(1) } 1 .. 2;
 
 	$c->settle;
@@ -235,11 +237,12 @@ is($s->run('COMMIT')->{sqlstate}, '40001', 'what was written since its snapshot 
 	is($s->run('SELECT count(*) FROM l4')->{sqlstate}, '40001', 'a savepoint does not change that');
 	$s->run('ROLLBACK');
 	ok($s->run('SELECT count(*) FROM l4')->{ok}, 'the next transaction does');
-	$_->quit for @some;
+	$_->quit for @some, $s;
 }
 
 # ---- one that has to wait for a statement of another node is in nobody's way ----
 {
+	local $ENV{PGOPTIONS} = $MgCluster::optimistic;	# statements run while providers are paused
 	my ($i) = grep { $_ != $c->leader(1) } 2, 3;
 	my @others = grep { $_ != $i } $c->all;
 	my ($waiting, $lost, $next) = map { $c->session($i) } 1 .. 3;
@@ -317,6 +320,7 @@ is($s->run('COMMIT')->{sqlstate}, '40001', 'what was written since its snapshot 
 
 # ---- who only reads, and waits for what others were told (mgrepl.sync_wait) ----
 {
+	local $ENV{PGOPTIONS} = $MgCluster::optimistic;	# statements run while providers are paused
 	my ($early, $late, $reader) = map { $c->session(1) } 1 .. 3;
 	my @pids = map { $_->pid } $late, $reader;
 
@@ -361,6 +365,7 @@ is($s->run('COMMIT')->{sqlstate}, '40001', 'what was written since its snapshot 
 
 # ---- a transaction whose node was killed when the others had it ----
 {
+	local $ENV{PGOPTIONS} = $MgCluster::optimistic;	# the snapshot must be stale
 	my ($i) = grep { $_ != $c->leader(1) } 2, 3;
 	my @others = grep { $_ != $i } $c->all;
 	my $lost = $c->session($i);

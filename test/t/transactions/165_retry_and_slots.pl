@@ -7,7 +7,9 @@ use warnings;
 use MgCluster;
 use Test::More;
 
-my $c = MgCluster->new(nodes => 2, calm => 1, conf => "wal_level = logical\n", setup => q{
+# Statements must lose certification, for which their appliers are paused.
+my $c = MgCluster->new(mode => 'optimistic', main => 'postgres',
+	nodes => 2, calm => 1, conf => "wal_level = logical\n", setup => q{
 	CREATE TABLE counter (id int PRIMARY KEY, n int);
 	CREATE TABLE outbox (id int PRIMARY KEY);
 	CREATE PUBLICATION outbox FOR TABLE outbox;

@@ -24,7 +24,8 @@ sub abandon
 	my ($sql) = @_;
 	my $s = $c->session(1);
 
-	$s->run(q{SET mgrepl.commit_timeout = '300ms'});
+	# A transparent statement would not start without a majority.
+	$s->run(q{SET mgrepl.mode = optimistic; SET mgrepl.commit_timeout = '300ms'});
 	$c->pause(2, 1);
 	my $r = MgCluster::wait_for('the writeset to be sent', sub {
 		my $try = $s->run("DO \$\$BEGIN RAISE NOTICE 'xid %', pg_current_xact_id(); $sql; END\$\$");
@@ -66,7 +67,7 @@ for my $mode (qw(fast immediate))
 my $early = $c->sql(1, 'SELECT pg_current_xact_id()');
 is(status(1, $early + 100), 'null', 'an XID that a crash may have lost is not an error');
 $c->node(1)->stop;
-$c->node(1)->append_conf('postgresql.conf', q{mgrepl.database = 'postgres'});
+$c->node(1)->append_conf('postgresql.conf', q{mgrepl.database = 'main'});
 $c->start_node(1);
 $c->wait_synced($_) for $c->all;
 is(status(1, $replayed), 'null', 'nor is it called aborted after the provider has started');

@@ -10,7 +10,9 @@ use MgCluster;
 use PostgreSQL::Test::Utils qw(append_to_file);
 use Test::More;
 
-my $c = MgCluster->new(nodes => 3, calm => 1, setup => q{
+# Only the readers are transparent, so that the test can watch a node whose appliers are paused.
+my $c = MgCluster->new(mode => 'optimistic', main => 'postgres',
+	nodes => 3, calm => 1, setup => q{
 CREATE TABLE t (id int PRIMARY KEY);
 CREATE TABLE wide (id int PRIMARY KEY);
 INSERT INTO wide VALUES (1);

@@ -7,7 +7,9 @@ use MgCluster;
 use PostgreSQL::Test::Utils;
 use Test::More;
 
-my $c = MgCluster->new(nodes => 2, calm => 1, setup => 'CREATE TABLE t (id int PRIMARY KEY)');
+# Sessions choose transparent mode themselves.
+my $c = MgCluster->new(mode => 'optimistic',
+	nodes => 2, calm => 1, setup => 'CREATE TABLE t (id int PRIMARY KEY)');
 my $begin = 'BEGIN ISOLATION LEVEL REPEATABLE READ';
 
 sub importing

@@ -7,7 +7,9 @@ use warnings;
 use MgCluster;
 use Test::More;
 
-my $c = MgCluster->new(nodes => 2, calm => 1, setup => <<'SQL');
+# Transparent statements wait instead of losing.
+my $c = MgCluster->new(mode => 'optimistic',
+	nodes => 2, calm => 1, setup => <<'SQL');
 CREATE TABLE t (id int PRIMARY KEY, n int);
 INSERT INTO t SELECT g, 0 FROM generate_series(1, 3) g;
 CREATE TABLE told (n int);
