@@ -23,6 +23,7 @@
 #include "bgworkers/http.h"
 #include "bgworkers/status_page.h"
 #include "bgworkers/worker.h"
+#include "host/net/tcp.h"
 #include "pg/admin/metrics.h"
 #include "pg/node/shmem.h"
 #include "pg/util/guc.h"
@@ -181,6 +182,8 @@ answer(void *arg, struct MHD_Connection *connection, const char *path, const cha
 static struct MHD_Daemon *
 start(void)
 {
+	bool		any = strcmp(mgrepl_http_address, "*") == 0;
+	unsigned int ipv6 = any ? MHD_USE_DUAL_STACK : MHD_USE_IPv6;
 	struct addrinfo hints = {.ai_family = AF_UNSPEC,.ai_socktype = SOCK_STREAM,.ai_flags = AI_PASSIVE};
 	struct addrinfo *found;
 	struct MHD_Daemon *daemon;
@@ -188,13 +191,15 @@ start(void)
 	int			rc;
 
 	snprintf(port, sizeof(port), "%d", mgrepl_http_port);
-	rc = getaddrinfo(strcmp(mgrepl_http_address, "*") == 0 ? NULL : mgrepl_http_address, port, &hints, &found);
+	if (any)
+		hints.ai_family = mg_tcp_has_ipv6() ? AF_INET6 : AF_INET;
+	rc = getaddrinfo(any ? NULL : mgrepl_http_address, port, &hints, &found);
 	if (rc != 0)
 		ereport(ERROR,
 				(errmsg("could not resolve mgrepl.http_address \"%s\": %s", mgrepl_http_address, gai_strerror(rc)),
 				 errhint("Specify a host name or address of this machine, or * for all addresses.")));
 	errno = 0;
-	daemon = MHD_start_daemon(MHD_USE_EPOLL | (found->ai_family == AF_INET6 ? MHD_USE_IPv6 : 0), (uint16) mgrepl_http_port,
+	daemon = MHD_start_daemon(MHD_USE_EPOLL | (found->ai_family == AF_INET6 ? ipv6 : 0), (uint16) mgrepl_http_port,
 							  NULL, NULL, answer, NULL,
 							  MHD_OPTION_SOCK_ADDR, found->ai_addr,
 							  MHD_OPTION_CONNECTION_LIMIT, (unsigned int) (CONNECTIONS_MAX + CLOSING_MAX),

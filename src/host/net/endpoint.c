@@ -34,7 +34,13 @@ mg_endpoint_resolve(mg_host_port *at)
 	if (at->ipv6 || strcmp(at->host, "*") == 0)
 		return true;
 	if (getaddrinfo(at->host, NULL, &hints, &found) != 0)
-		return false;
+	{
+		/* IPv4 comes first, as it does for the nodes that connect to this name. */
+		hints.ai_family = AF_INET6;
+		if (getaddrinfo(at->host, NULL, &hints, &found) != 0)
+			return false;
+		at->ipv6 = true;
+	}
 	ok = getnameinfo(found->ai_addr, found->ai_addrlen, at->host, sizeof(at->host),
 					 NULL, 0, NI_NUMERICHOST) == 0;
 	freeaddrinfo(found);

@@ -25,8 +25,8 @@ set(int fd, int level, int option, int value)
 	return setsockopt(fd, level, option, &value, sizeof(value)) == 0;
 }
 
-static bool
-has_ipv6(void)
+bool
+mg_tcp_has_ipv6(void)
 {
 	int			fd = socket(AF_INET6, SOCK_STREAM | SOCK_CLOEXEC, 0);
 
@@ -39,7 +39,7 @@ int
 mg_tcp_listen(const mg_host_port *at, int *port)
 {
 	bool		any = strcmp(at->host, "*") == 0;	/* all addresses of both kinds, if this machine has both */
-	struct addrinfo hints = {.ai_family = at->ipv6 || (any && has_ipv6()) ? AF_INET6 : AF_INET, .ai_socktype = SOCK_STREAM,
+	struct addrinfo hints = {.ai_family = at->ipv6 || (any && mg_tcp_has_ipv6()) ? AF_INET6 : AF_INET, .ai_socktype = SOCK_STREAM,
 	.ai_flags = AI_PASSIVE | AI_NUMERICHOST | AI_NUMERICSERV};
 	struct sockaddr_storage bound;
 	socklen_t	bound_len = sizeof(bound);

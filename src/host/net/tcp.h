@@ -12,6 +12,9 @@
 /* The kernel ends a connection whose peer has taken nothing for so long, also if that one only does not read.  Only tests change it. */
 extern int	mg_tcp_unacknowledged_ms;
 
+/* Does the kernel support IPv6?  If so, one socket can listen on all addresses of both families. */
+extern bool mg_tcp_has_ipv6(void);
+
 /* A socket that listens, and the port really bound.  -1: errno says why. */
 extern int	mg_tcp_listen(const mg_host_port *at, int *port);
 
