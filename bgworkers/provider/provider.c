@@ -52,6 +52,7 @@
 #include "host/log/aside.h"
 #include "host/log/home.h"
 #include "host/os/clock.h"
+#include "host/os/cpus.h"
 #include "host/os/memory.h"
 #include "host/os/statefile.h"
 #include "pg/ddl/reconcile/reindex.h"
@@ -721,7 +722,7 @@ mgrepl_workers_register(void)
 	if (max_worker_processes < workers)
 		mgrepl_guc_override("max_worker_processes", workers);
 	if (mgrepl_appliers == 0)
-		mgrepl_guc_override("mgrepl.appliers", (int) Max(1, Min(sysconf(_SC_NPROCESSORS_ONLN), MG_MONITOR_POOL)));
+		mgrepl_guc_override("mgrepl.appliers", Min(mg_cpus_available(), MG_MONITOR_POOL));
 	else if (mgrepl_appliers > MG_MONITOR_POOL)	/* release 1.0 started up to 32 */
 		mgrepl_guc_override("mgrepl.appliers", MG_MONITOR_POOL);
 	mgrepl_worker_register("mgrepl provider", "mgrepl provider", "mgrepl_provider_main", true, 1, (Datum) 0);
