@@ -228,7 +228,8 @@ mgrepl_applying_init(int number, uint32 database)
 	has_database = mgrepl_worker_connect_number(database);
 	mgrepl_session_make_applier();
 	mgrepl_guc_keep_old_snapshots();
-	error_context_stack = &any_error;	/* the outermost, for as long as this process lives */
+	any_error.previous = error_context_stack;
+	error_context_stack = &any_error;	/* for as long as this process lives */
 
 	mg_memory_in_files(mgrepl_gcache_dir);
 	blocked_timeout = RegisterTimeout(USER_TIMEOUT, on_blocked_timeout);
