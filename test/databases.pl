@@ -19,7 +19,7 @@ srand $seed;
 
 my $c = MgCluster->new(
 	nodes => 3,
-	conf  => "mgrepl.databases = '*'\nlog_statement = none\nmax_connections = 100\n"
+	conf  => "log_statement = none\nmax_connections = 100\n"
 	  . "shared_buffers = 32MB\n");
 
 sub try_in { my ($node, $database, $sql) = @_; return $c->try($node, "\\c $database\n$sql"); }

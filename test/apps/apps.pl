@@ -154,8 +154,8 @@ for my $app (@ARGV)
 	my $balanced = slurp_file($app) =~ /^# behind the balancer$/m;
 	my $run = $balanced ? \&run_balanced : \&run_on_nodes;
 	my $cluster = $balanced
-	  ? ($transparent //= MgCluster->new(nodes => 3, name => 't', calm => 1, conf => $conf . "mgrepl.mode = transparent\nmgrepl.databases = '*'\nmgrepl.log_conflicts = on\n" . ($ENV{MG_CONF} // '') . "\n"))
-	  : ($optimistic //= MgCluster->new(nodes => 3, conf => $conf));
+	  ? ($transparent //= MgCluster->new(nodes => 3, name => 't', calm => 1, mode => 'transparent', main => 'postgres', conf => $conf . "mgrepl.log_conflicts = on\n" . ($ENV{MG_CONF} // '') . "\n"))
+	  : ($optimistic //= MgCluster->new(nodes => 3, mode => 'optimistic', databases => '', conf => $conf));
 	my $one = $run->($app, $plain, $plain, $plain);
 	my %differed = map { ($_ => $cluster->status($_, 'definitions_differ')) } $cluster->all;
 	my $all = $run->($app, map { $cluster->node($_) } $cluster->all);

@@ -1,6 +1,6 @@
 # How long do the survivors stand still when a node is killed or stopped?
 #
-# Three real servers with default settings; clients write 500 transactions a
+# Three real servers in the README's configuration; clients write 500 transactions a
 # second on each of the two nodes that stay, each transaction one row inserted
 # and one changed.  The figure is the longest time in which one of the two
 # nodes acknowledged nothing, as its clients saw it, from the fault on until a
@@ -40,7 +40,7 @@ my @faults = (
 
 # MgCluster lengthens the timeouts for tests; these are the defaults.
 my $conf = "fsync = on\nmgrepl.suspect_timeout = 1s\nmgrepl.inactive_timeout = 5s\n";
-my $c = MgCluster->new(nodes => 3, conf => $conf, setup => $MgLoad::tables);
+my $c = MgCluster->new(nodes => 3, main => 'postgres', conf => $conf, setup => $MgLoad::tables);
 my %gaps;
 
 for my $run (1 .. $runs)

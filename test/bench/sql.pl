@@ -38,7 +38,7 @@ my $rate = $ENV{BENCH_RATE} || 500;
 my $rows = $ENV{BENCH_ROWS} || 1000000;
 my %part = map { $_ => 1 } split ' ', $ENV{BENCH_PART} ||
 	'add_column rewrite trial verify nextval row_lock migration';
-my $c = MgCluster->new(nodes => 3, conf => measured_conf(), setup => $MgLoad::tables . $MgFaulty::setup . q{
+my $c = MgCluster->new(nodes => 3, main => 'postgres', conf => measured_conf(), setup => $MgLoad::tables . $MgFaulty::setup . q{
 CREATE TABLE aside (id int PRIMARY KEY, v int);
 CREATE SEQUENCE numbers;
 CREATE TABLE locked (id int PRIMARY KEY);

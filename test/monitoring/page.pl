@@ -14,7 +14,7 @@ use MgHttp;
 use PostgreSQL::Test::Utils;
 use Test::More;
 
-my $c = MgHttp::cluster(nodes => 3,
+my $c = MgHttp::cluster(main => 'postgres', nodes => 3,
 	conf => "mgrepl.cluster_name = 'shop'\nmgrepl.inactive_timeout = "
 	  . (MgCluster::limit_s(1) + 1) . "s\n",
 	setup => q{CREATE TABLE orders (id text PRIMARY KEY, n int); CREATE TABLE log (n int);

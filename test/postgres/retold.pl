@@ -20,7 +20,7 @@ my %only = map { ($_ => 1) } split ' ', $ENV{ONLY};
 
 diag("MG_SEED=$seed");
 
-my $c = MgCluster->new(nodes => 4, conf => q{
+my $c = MgCluster->new(nodes => 4, mode => 'optimistic', databases => '', conf => q{
 log_min_messages = warning
 max_prepared_transactions = 10
 max_worker_processes = 32

@@ -38,7 +38,7 @@ max_worker_processes = 32
 datestyle = 'Postgres, MDY'
 timezone = 'America/Los_Angeles'
 };
-my $cluster_conf = $conf . "mgrepl.mode = transparent\n" . ($ENV{MG_CONF} // '') . "\n";
+my $cluster_conf = $conf . ($ENV{MG_CONF} // '') . "\n";
 
 # ---- running ----
 
@@ -106,7 +106,7 @@ my $clusters = 0;
 
 sub new_cluster
 {
-	return MgCluster->new(nodes => 3, calm => 1, conf => $cluster_conf, name => 'c' . ++$clusters . 'n');
+	return MgCluster->new(nodes => 3, mode => 'transparent', main => 'postgres', calm => 1, conf => $cluster_conf, name => 'c' . ++$clusters . 'n');
 }
 
 # Removes what a spec has left if it did not reach its teardown.  Dies if the cluster does not work.

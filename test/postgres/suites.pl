@@ -226,7 +226,8 @@ if (!-d "$work/plain")
 	$plain->stop;
 }
 
-my $cluster = MgCluster->new(nodes => 3, conf => $cluster_conf);
+# The list of differences is that of this configuration.
+my $cluster = MgCluster->new(nodes => 3, mode => 'optimistic', databases => '', conf => $cluster_conf);
 run_suites($cluster->node(1), 'cluster', sub { $cluster->same_content("$_[0] leaves the same on all nodes") });
 
 my %why = explained();

@@ -8,7 +8,7 @@ use warnings;
 use MgCluster;
 use Test::More;
 
-my $c = MgCluster->new(nodes => 2, conf => "mgrepl.fc_limit = 16\n", setup => 'CREATE TABLE t (id int PRIMARY KEY, v int)');
+my $c = MgCluster->new(nodes => 2, main => 'postgres', conf => "mgrepl.fc_limit = 16\n", setup => 'CREATE TABLE t (id int PRIMARY KEY, v int)');
 $c->sql(1, 'CREATE ROLE operator LOGIN; GRANT mgrepl_admin TO operator; CREATE ROLE watcher LOGIN; GRANT pg_monitor TO watcher; CREATE ROLE nobody_special LOGIN');
 $c->settle;
 
@@ -43,6 +43,8 @@ ok($c->wait_sql(1, q{SELECT string_agg(behind_bytes || ' ' || behind_seconds, ',
 is($c->sql(1, 'SELECT mean_ms > 0 FROM mgrepl.stat_commit'), 't', 'the mean time of a commit');
 
 # ---- who waits for whom ----
+# Only optimistic sessions reach these stages on a node that lags.
+local $ENV{PGOPTIONS} = $MgCluster::optimistic;
 is($c->sql(1, 'SELECT count(*) FROM mgrepl.activity'), 0, 'where nothing is committed nobody waits');
 
 my $changes = $c->session(1);

@@ -20,6 +20,7 @@ $c->sql(1, 'CREATE TABLE t (id int PRIMARY KEY, v int); INSERT INTO t VALUES (1,
 $c->settle;
 for my $setting ('off', 'on')
 {
+	local $ENV{PGOPTIONS} = $MgCluster::optimistic;
 	my $from = -s $node->logfile;
 	my $loser = $c->session(2);
 	$loser->run("SET mgrepl.log_conflicts = $setting; BEGIN; UPDATE t SET v = 1");

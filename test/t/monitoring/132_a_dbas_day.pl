@@ -47,7 +47,7 @@ $clients->goes_on('a fourth node');
 	$node->stop('smart');
 	remove_tree($node->data_dir);
 	rename $backup, $node->data_dir or die "$backup: $!";
-	$node->append_conf('postgresql.conf', 'port = ' . $node->port . "\nmgrepl.node_name = '" . $node->name . "'\n"
+	$node->append_conf('postgresql.conf', MgKeys::conf($node) . 'port = ' . $node->port . "\nmgrepl.node_name = '" . $node->name . "'\n"
 		  . "mgrepl.listen_address = '" . $c->address(3) . "'\nmgrepl.cluster_address = 'gcomm://" . $c->address(1) . "'\n");
 	my $from = -s $node->logfile;
 	$node->start;

@@ -9,7 +9,10 @@ use MgCluster;
 use MgCrc qw(crc32c);
 use Test::More;
 
+# Without keys, wrong names and damaged frames get past the handshake.
 my $c = MgCluster->new(
+	keys  => 0,
+	main  => 'postgres',
 	nodes => 3,
 	conf  => "mgrepl.max_ws_size = '1MB'\n",
 	setup => q{
@@ -77,7 +80,7 @@ cluster_works('wrong names');
 
 # ---- other servers ----
 {
-	my $lone = MgCluster->lone_server(name => 'unrelated', conf => "max_prepared_transactions = 2\n");
+	my $lone = MgCluster->lone_server(keys => 0, main => 'postgres', name => 'unrelated', conf => "max_prepared_transactions = 2\n");
 	$lone->refuses(1, "SELECT mgrepl.join('gcomm://$leader')", '\w{5}', qr/cluster/, 'join: a server whose data belongs to no cluster');
 	my ($early, $founder) = map { $lone->session(1) } 1, 2;
 	$lone->sql(1, q{BEGIN; CREATE TABLE prepared (id int PRIMARY KEY); PREPARE TRANSACTION 'p'});
@@ -95,12 +98,12 @@ cluster_works('wrong names');
 	$lone->node(1)->stop;
 }
 {
-	my $bare = MgCluster->lone_server(name => 'bare', without_library => 1);
+	my $bare = MgCluster->lone_server(keys => 0, main => 'postgres', name => 'bare', without_library => 1);
 	$bare->refuses(1, 'CREATE EXTENSION mgrepl', '55000|\w{5}', qr/shared_preload_libraries/, 'CREATE EXTENSION without the library preloaded');
 	$bare->node(1)->stop;
 }
 {
-	my $r = MgCluster->lone_server(name => 'empty', without_extension => 1);
+	my $r = MgCluster->lone_server(keys => 0, main => 'postgres', name => 'empty', without_extension => 1);
 	ok($r->try(1, 'CREATE TABLE t (id int PRIMARY KEY); INSERT INTO t VALUES (1)')->{ok}, 'the library without the extension changes nothing');
 	is($r->try(1, "SELECT mgrepl.join('gcomm://$leader')")->{sqlstate}, '3F000', 'and cannot join');
 	ok($r->try(1, 'CREATE EXTENSION mgrepl')->{ok}, 'the extension can be made');

@@ -8,7 +8,8 @@ use warnings;
 use MgCluster;
 use Test::More;
 
-my $c = MgCluster->lone_server(name => 'n', without_extension => 1);
+# In the main database, CREATE EXTENSION installs the capture triggers.
+my $c = MgCluster->lone_server(name => 'n', main => 'postgres', without_extension => 1);
 
 $c->node(1)->append_conf('postgresql.conf', "shared_preload_libraries = ''\nmax_prepared_transactions = 1\n");
 $c->node(1)->restart;

@@ -10,7 +10,7 @@ use PostgreSQL::Test::Utils;
 use Test::More;
 
 # ---- a primary with a standby, in use ----
-my $c = MgCluster->lone_server(name => 'shop', without_library => 1, conf => $MgCluster::transfer_conf);
+my $c = MgCluster->lone_server(name => 'shop', main => 'postgres', without_library => 1, conf => $MgCluster::transfer_conf);
 my $primary = $c->node(1);
 $c->sql(1, q{
 CREATE ROLE clerk LOGIN;

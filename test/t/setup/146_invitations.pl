@@ -15,7 +15,7 @@ my $dir = PostgreSQL::Test::Utils::tempdir;
 my %token;
 
 is(MgCluster::tool('', 'keygen', '--name=n1', "$dir/n1.key")->{exit}, 0, 'the first node has a key');
-my $c = MgCluster->new(nodes => 1, conf => "listen_addresses = '127.0.0.1'\nlog_statement = all\nmgrepl.inactive_timeout = 3s\n",
+my $c = MgCluster->new(nodes => 1, keys => 0, main => 'postgres', conf => "listen_addresses = '127.0.0.1'\nlog_statement = all\nmgrepl.inactive_timeout = 3s\n",
 	node_conf => { 1 => "mgrepl.key_file = '$dir/n1.key'\n" },
 	setup => q{CREATE TABLE t (id int PRIMARY KEY, v text);
 		CREATE ROLE copier LOGIN REPLICATION IN ROLE pg_read_all_settings;
@@ -189,7 +189,7 @@ $c->same_content('all who were invited');
 
 # ---- the role that has made the extension is a superuser no longer ----
 {
-	my $lone = MgCluster->lone_server(without_extension => 1, conf => "mgrepl.key_file = '$dir/n1.key'\nlisten_addresses = '127.0.0.1'\n");
+	my $lone = MgCluster->lone_server(keys => 0, main => 'postgres', without_extension => 1, conf => "mgrepl.key_file = '$dir/n1.key'\nlisten_addresses = '127.0.0.1'\n");
 
 	$lone->sql(1, 'CREATE ROLE app; ALTER DEFAULT PRIVILEGES GRANT ALL ON FUNCTIONS TO app; ALTER DEFAULT PRIVILEGES GRANT ALL ON SCHEMAS TO app');
 	$lone->sql(1, 'CREATE ROLE installer SUPERUSER; SET ROLE installer; CREATE EXTENSION mgrepl; RESET ROLE; ALTER ROLE installer NOSUPERUSER');

@@ -11,7 +11,7 @@ use MgCluster;
 use PostgreSQL::Test::Utils;
 use Test::More;
 
-my $c = MgCluster->lone_server(without_extension => 1);
+my $c = MgCluster->lone_server(main => 'postgres', without_extension => 1);
 my $node = $c->node(1);
 my $tmp = Cwd::abs_path($PostgreSQL::Test::Utils::tmp_check);
 $node->stop;

@@ -32,7 +32,7 @@ make_extension($_) for @unsupported, 'timescaledb_toolkit';
 make_extension('direct', 'timescaledb_toolkit, timescaledb');
 make_extension('indirect', 'direct');
 
-my $c = MgCluster->new(nodes => 2, calm => 1);
+my $c = MgCluster->new(nodes => 2, calm => 1, databases => 'postgres');
 my $extensions = q{SELECT string_agg(extname, ' ' ORDER BY extname) FROM pg_extension};
 
 sub is_refused

@@ -11,7 +11,7 @@ use PostgreSQL::Test::Utils;
 use Test::More;
 
 my $dir = PostgreSQL::Test::Utils::tempdir;
-my $c = MgCluster->lone_server(conf => q{
+my $c = MgCluster->lone_server(keys => 0, main => 'postgres', conf => q{
 logging_collector = on
 log_destination = 'stderr,csvlog,jsonlog'
 log_filename = 'server.log'

@@ -13,7 +13,7 @@ my $dir = PostgreSQL::Test::Utils::tempdir;
 my $peers = join '',
   map { MgCluster::tool('', 'keygen', "--name=n$_", "$dir/n$_.key")->{out} } 1, 2;
 append_to_file("$dir/peers", $peers);
-my $c = MgCluster->new(nodes => 2, calm => 1,
+my $c = MgCluster->new(nodes => 2, keys => 0, main => 'postgres', calm => 1,
 	conf => "listen_addresses = '127.0.0.1'\nmgrepl.peers_file = '$dir/peers'\n",
 	node_conf => { map { $_ => "mgrepl.key_file = '$dir/n$_.key'\n" } 1, 2 },
 	setup => q{DROP EXTENSION mgrepl; CREATE EXTENSION mgrepl VERSION '1.1';

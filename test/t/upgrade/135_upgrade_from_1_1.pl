@@ -16,6 +16,7 @@ my $dir = PostgreSQL::Test::Utils::tempdir;
 MgCluster::tool('', 'keygen', '--name=n1', "$dir/n1.key")->{exit} == 0 or BAIL_OUT('keygen failed');
 my $c = $release->cluster(
 	nodes => 1,
+	keys => 0,
 	conf => $MgCluster::transfer_conf . "max_prepared_transactions = 5\n",
 	node_conf => { 1 => "mgrepl.key_file = '$dir/n1.key'\n" },
 	setup => 'CREATE TABLE t (id serial PRIMARY KEY, v text)');

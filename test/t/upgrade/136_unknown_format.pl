@@ -13,7 +13,7 @@ use PostgreSQL::Test::Utils;
 use Test::More;
 
 # A node that was evicted would replace the changed end of its log, so nobody is suspected.
-my $c = MgCluster->new(nodes => 3, calm => 1, setup => 'CREATE TABLE t (id int PRIMARY KEY)');
+my $c = MgCluster->new(nodes => 3, calm => 1, main => 'postgres', setup => 'CREATE TABLE t (id int PRIMARY KEY)');
 my $dir = $c->node(3)->data_dir . '/pgsql_tmp.mgrepl';
 my $rows = 0;
 

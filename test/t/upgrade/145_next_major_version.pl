@@ -11,7 +11,7 @@ use Test::More;
 my $earlier = $ENV{MG_EARLIER_POSTGRESQL};
 plan skip_all => 'needs two major versions: MG_EARLIER_POSTGRESQL' if !$earlier;
 
-my $c = MgCluster->new(nodes => 2, postgresql => $earlier, conf => $MgCluster::transfer_conf . "mgrepl.databases = '*'\n", setup => q{
+my $c = MgCluster->new(nodes => 2, postgresql => $earlier, conf => $MgCluster::transfer_conf, setup => q{
 CREATE ROLE owner LOGIN PASSWORD 'secret';
 CREATE ROLE readers;
 GRANT readers TO owner;

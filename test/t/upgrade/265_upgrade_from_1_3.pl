@@ -1,0 +1,50 @@
+# A cluster of release 1.3 in the README's configuration is upgraded node by node, under load.
+# One of its nodes crashes instead of stopping.
+
+use strict;
+use warnings;
+
+use MgNetns;
+use MgCluster;
+use MgRelease;
+use MgRoaming;
+use Test::More;
+
+my $c = MgRelease->new('1.3')->cluster(nodes => 3, setup => $MgRoaming::tables . q{
+CREATE DATABASE shop;
+\c shop
+CREATE TABLE orders (id serial PRIMARY KEY)});
+my $shop = $c->in('shop');
+is($c->status(1, 'version'), '1.3', 'the cluster runs release 1.3');
+
+$shop->sql($_, 'INSERT INTO orders DEFAULT VALUES') for $c->all;
+$c->node(2)->stop('immediate');
+my $clients = MgRoaming->start($c, clients => 2);
+my $orders = 3;
+
+for my $i (2, 3, 1)
+{
+	$c->node($i)->stop('smart') if $i != 2;
+	MgRelease::upgrade($c, $i);
+	$c->wait_synced($i);
+	$c->wait_sql($_, 'SELECT count(*) FROM mgrepl.members WHERE weight > 0 AND synced', 3) for $c->all;
+	for my $writer ($c->all)
+	{
+		$shop->sql($writer, "ALTER TABLE orders ADD c$orders int; INSERT INTO orders DEFAULT VALUES");
+		$orders++;
+		$c->settle;
+	}
+	is($shop->sql($_, 'SELECT count(*) FROM orders'), $orders, "node $i is upgraded: rows of node $_")
+	  for $c->all;
+	$clients->goes_on("node $i is upgraded");
+}
+$c->sql($_, 'ALTER EXTENSION mgrepl UPDATE') for $c->all;
+$clients->stop($c->all);
+
+$shop->sql(1, 'CREATE EXTENSION mgrepl');
+$c->settle;
+is($shop->sql(2, 'SELECT count(*) FROM mgrepl.members'), 3, 'the views work in a further database');
+is($c->sql(1, 'SELECT count(*) FROM mgrepl.drift'), 0, 'the nodes agree');
+MgRelease::same_objects_as_new($c, 1);
+
+done_testing();
