@@ -24,7 +24,8 @@ my $user = $c->sql(1, 'SELECT current_user');
 
 sub check
 {
-	return ended(begun(@_));
+	my (@args) = @_;
+	return ended(begun(@args ? @args : 'everything'));
 }
 
 sub begun
@@ -42,6 +43,9 @@ sub ended
 	my ($r) = @_;
 	$r->{run}->finish;
 	$r->{exit} = $? >> 8;
+
+	# Test 260 covers the full names.
+	s/(?:public\.)?(\S+) in postgres\b/$1/g for @$r{qw(out err)};
 	$r->{nodes} = $r->{out} =~ s/^compares (.*)\n// ? $1 : '';
 	$r->{result} = $r->{out} =~ s/^(\d+ compared.*)\z//ms ? $1 : '';
 	return $r;
@@ -84,12 +88,12 @@ is("$r->{exit} " . $c->sql(2, 'SELECT count(*) FROM hot'), '0 2000', 'more rows 
 
 # A stand-in plays rows that are being written: those below 2000 are the same at a closer look.  The last one is not in the list.
 alone(2, 'UPDATE hot SET n = n + 1 WHERE id BETWEEN 1000 AND 2000');
-alone($_, q{ALTER FUNCTION mgrepl.check_rows RENAME TO real_rows;
-	CREATE FUNCTION mgrepl.check_rows(relation regclass, buckets integer, among jsonb DEFAULT NULL, keys jsonb DEFAULT NULL) RETURNS jsonb LANGUAGE sql
-	RETURN CASE WHEN keys IS NULL OR keys::text ~ '2000' THEN mgrepl.real_rows(relation, buckets, among, keys) ELSE '{}' END}) for $c->all;
+my $real = $c->main->sql(1, q{SELECT pg_get_functiondef('mgrepl.check_rows'::regproc)});
+my $stand_in = $real =~ s/^BEGIN$/BEGIN IF keys::text !~ '2000' THEN RETURN '{}'; END IF;/mr;
+$c->main->sql($_, "SET mgrepl.replicate = off; $stand_in") for $c->all;
 $r = check('hot');
 like("$r->{exit} $r->{out}$r->{err}", qr/^1 .*too many of its rows are being written/, 'a list that was cut short says nothing of the rows behind it');
-alone($_, 'DROP FUNCTION mgrepl.check_rows; ALTER FUNCTION mgrepl.real_rows RENAME TO check_rows') for $c->all;
+$c->main->sql($_, "SET mgrepl.replicate = off; $real") for $c->all;
 alone(2, 'UPDATE hot SET n = n - 1 WHERE id BETWEEN 1000 AND 2000');
 
 alone(3, q{UPDATE odd SET v = 'y' WHERE "a name" = 'it''s "5'});
@@ -254,7 +258,8 @@ like($r->{err}, qr/^HINT:  This role may not read all tables/, '... and is told 
 
 # ---- sessions that are in the way, connections that break ----
 my $holder = $c->session(3);
-my $locks = q{FROM pg_stat_activity WHERE query LIKE 'LOCK TABLE ONLY hard%'};
+$holder->run('SET mgrepl.mode = optimistic');	# its row locks stay on node 3
+my $locks = q{FROM pg_stat_activity WHERE query LIKE 'LOCK TABLE ONLY public.hard%'};
 my $waits = "SELECT count(*) $locks AND wait_event_type = 'Lock'";
 $holder->run('BEGIN; UPDATE hard SET u = 100 WHERE id = 2');
 my $run = begun('--repair', 'hard');

@@ -13,7 +13,8 @@ use Test::More;
 my $c = MgCluster->new(
 	nodes => 3,
 	calm  => 1,
-	conf  => "mgrepl.databases = '*'\nmgrepl.auto_rebuild = off\nlisten_addresses = '127.0.0.1'\n",
+	main  => 'postgres',	# the further database is "shop", which has no extension
+	conf  => "mgrepl.auto_rebuild = off\nlisten_addresses = '127.0.0.1'\n",
 	setup => <<'SQL');
 CREATE TABLE t (id int PRIMARY KEY, v text);
 CREATE ROLE reader IN ROLE pg_read_all_data;
@@ -120,7 +121,7 @@ my $blocker = session_in(1, 'brief');
 my $caller  = $c->session(1);
 my $waiting = q{FROM pg_stat_activity WHERE backend_type = 'mgrepl visitor'
 	AND wait_event = 'relation'};
-must($blocker, 'BEGIN; LOCK t');
+must($blocker, 'SET mgrepl.mode = optimistic; BEGIN; LOCK t');
 $caller->start(q{SELECT string_agg(table_name, ',') FROM mgrepl.database_hash()
 	WHERE table_name LIKE 'public.t in %'});
 my $pid = MgCluster::wait_for('a visitor', sub { $c->sql(1, "SELECT pid $waiting") });
