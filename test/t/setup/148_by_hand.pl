@@ -61,6 +61,9 @@ sub server
 	my $own = $conf =~ s/node_name = '\w+'/node_name = '$name'/r;
 	$own =~ s/^(mgrepl\.listen_address = ')[\d.]+/$1 . $net->host($i)/me;
 	my $node = standalone($name);
+	$node->start;
+	$node->safe_psql('postgres', 'CREATE DATABASE shop');
+	$node->stop;
 	$node->append_conf('postgresql.conf', $own);
 	system_or_bail('cp', '-p', $node{a}->data_dir . '/mgrepl.pgpass', $node->data_dir);
 	my $file = $node->data_dir . '/pg_hba.conf';
@@ -95,7 +98,7 @@ sub joins
 	my ($name, $token) = @_;
 	my $r;
 	MgCluster::wait_for("$name to join", sub {
-		$r = typed($name, $come =~ s/mgrepl2:\.\.\./$token/r =~ s/^createdb shop$/createdb shop 2>&1 || true/mr =~ s/CREATE EXTENSION/$& IF NOT EXISTS/r);
+		$r = typed($name, $come =~ s/mgrepl2:\.\.\./$token/r =~ s/CREATE EXTENSION/$& IF NOT EXISTS/r);
 		return $r->{ok} || $r->{err} !~ /no member of a primary component answered/;
 	});
 	return $r;
