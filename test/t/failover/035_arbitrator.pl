@@ -7,6 +7,7 @@ use warnings;
 
 use MgArbitrator;
 use MgCluster;
+use MgKeys;
 use MgLoad;
 use PostgreSQL::Test::Utils;
 use Test::More;
@@ -148,7 +149,8 @@ pass('another cluster name: refused with words');
 my $refused = $wrong->status;
 ok($refused->{exit} == 4 && $refused->{reason} =~ /this is cluster "test"/, '--status tells them too: exit code 4');
 is($wrong->stop, 0, 'one that never joined ends well');
-my $twin = MgArbitrator->new('twin', node_name => 'arb', cluster_name => 'test', cluster_address => 'gcomm://' . $c->address(1));
+my $twin = MgArbitrator->new('twin', node_name => 'arb', key_file => MgKeys::key_file('arb'),
+	cluster_name => 'test', cluster_address => 'gcomm://' . $c->address(1));
 $twin->start;
 MgCluster::wait_for('the refusal', sub { $twin->log =~ /could not join: a member named "arb" is in the cluster already/ });
 pass('a name that is taken: refused with words');

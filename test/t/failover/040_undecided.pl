@@ -21,8 +21,9 @@ my $c = MgCluster->new(
 	my $open = $c->session(1);
 	my $pid  = $open->pid;
 
+	$open->run('BEGIN; UPDATE t SET n = n + 1 WHERE id = 1');
 	$c->pause($_) for 2, 3;
-	$open->start('UPDATE t SET n = n + 1 WHERE id = 1;');
+	$open->start('COMMIT');
 	$c->wait_sql(1, "SELECT wait_event_type = 'Extension' FROM pg_stat_activity WHERE pid = $pid", 't');
 	$c->wait_sql(1, q{SELECT value FROM mgrepl.status WHERE name = 'node_state'}, 'NON_PRIMARY');
 	ok(!$open->finished, 'a COMMIT without a majority waits');
@@ -66,6 +67,7 @@ my $c = MgCluster->new(
 	my $deaf_pid = $deaf->pid;
 
 	is($c->status(3, 'next_commit'), '', 'nothing waits to be committed');
+	$deaf->run('SET mgrepl.mode = optimistic');	# otherwise the other writer waits, not the applier
 	$deaf->run('BEGIN; UPDATE t SET n = n + 1 WHERE id = 3');
 	kill 'STOP', $deaf_pid;
 	$c->sql(1, 'UPDATE t SET n = n + 1 WHERE id = 3');

@@ -58,7 +58,9 @@ $c->node($newer)->stop;
 $c->sql($restored, q{INSERT INTO t VALUES (200, 'of all')});
 $c->settle($restored, 2);
 $c->kill_node(2);
-my $r = $c->try($restored, q{SET mgrepl.commit_timeout = '2s'; INSERT INTO t VALUES (201, 'of nobody')});
+
+# In transparent mode, the statement would fail before its writeset reaches the log.
+my $r = $c->try($restored, q{SET mgrepl.mode = optimistic; SET mgrepl.commit_timeout = '2s'; INSERT INTO t VALUES (201, 'of nobody')});
 isnt($r->{ok}, 1, 'without a majority nothing is committed');
 $c->kill_node($restored);
 $c->start_node(2);

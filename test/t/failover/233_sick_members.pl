@@ -12,8 +12,7 @@ use Test::More;
 
 my $c = MgHttp::cluster(nodes => 3,
 	conf  => 'mgrepl.inactive_timeout = ' . (MgCluster::limit_s(1) + 1) . "s\n",
-	setup => 'CREATE TABLE t (id int PRIMARY KEY); CREATE ROLE plain LOGIN;'
-	  . 'CREATE ROLE copier LOGIN REPLICATION');
+	setup => 'CREATE ROLE plain LOGIN; CREATE ROLE copier LOGIN REPLICATION');
 my $conditions =
   q{SELECT string_agg(name || ' ' || condition, ', ' ORDER BY name) FROM mgrepl.member_health};
 
@@ -66,8 +65,10 @@ unlike($page, qr/unknown/, '... but not the error message');
 $c->node($new)->stop('immediate');
 
 # ---- one member lags, another is evicted ----
-$c->pause_appliers(2);
-$c->sql(1, 'INSERT INTO t VALUES (1)');
+$c->main->sql(1, 'CREATE TABLE t (id int PRIMARY KEY)');
+$c->settle(1 .. 3);
+$c->main->pause_appliers(2);
+$c->main->sql(1, 'INSERT INTO t VALUES (1)');
 $c->kill_node(3);
 $c->wait_sql(1, $conditions, 'n1 ok, n2 lagging, n3 evicted');
 like(tool(1, 'status'), qr/^n1 .* ok\nn2 .* LAGGING by \d+ writesets.*\nn3 .* EVICTED since \d/m,

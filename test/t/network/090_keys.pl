@@ -110,7 +110,7 @@ known(qw(n1 n2 n3 arb));
 
 # One node has plain sockets among ZeroMQ's, unless MG_TRANSPORT says the same for all.
 my %transport = map { $_ => $ENV{MG_TRANSPORT} || ($_ == 2 ? 'plain' : 'zeromq') } 1 .. 3;
-$c = MgCluster->new(nodes => 3, setup => "$MgLoad::tables; CREATE TABLE t (id int PRIMARY KEY, v text)",
+$c = MgCluster->new(nodes => 3, keys => 0, setup => "$MgLoad::tables; CREATE TABLE t (id int PRIMARY KEY, v text)",
 	conf => "mgrepl.inactive_timeout = 3s\n", node_conf => { map { $_ => conf("n$_") . "mgrepl.transport = '$transport{$_}'\n" } 1 .. 3 });
 is(MgCluster::transport_of($c->provider_pid($_)), $transport{$_}, "node $_ has keys, and $transport{$_} carries its frames") for 1 .. 3;
 $c->sql($_, "INSERT INTO t VALUES ($_, 'of node $_')") for 1 .. 3;

@@ -12,7 +12,10 @@ use Test::More;
 my $dir = PostgreSQL::Test::Utils::tempdir;
 
 MgCluster::tool('', 'keygen', '--name=n1', "$dir/n1.key")->{exit} == 0 or die 'no key was made';
-my $c = MgCluster->new(nodes => 1, conf => $MgCluster::transfer_conf, node_conf => { 1 => "mgrepl.key_file = '$dir/n1.key'\n" },
+
+# The admission table is in the main database.
+my $c = MgCluster->new(nodes => 1, keys => 0, main => 'postgres',
+	conf => $MgCluster::transfer_conf, node_conf => { 1 => "mgrepl.key_file = '$dir/n1.key'\n" },
 	setup => 'CREATE TABLE t (id serial PRIMARY KEY)');
 
 sub add_invited

@@ -63,16 +63,19 @@ sub archives
 	is($c->sql($new, 'SELECT failed_count FROM pg_stat_archiver'), 0, "$name: its archive goes on");
 	return hex substr $segment, 0, 8;
 }
-$c->sql($new, "CREATE TABLE mine (id int); INSERT INTO mine VALUES (1); ALTER SYSTEM SET maintenance_work_mem = '77MB'");
+
+# A table outside the main database would make the joiner keep its old data.
+$c->sql($new, 'DROP EXTENSION mgrepl; CHECKPOINT');
+$c->main->sql($new, "CREATE TABLE mine (id int); INSERT INTO mine VALUES (1); ALTER SYSTEM SET maintenance_work_mem = '77MB'");
 PostgreSQL::Test::Utils::append_to_file($c->node($new)->data_dir . '/pg_hba.conf', "# the joiner's\n");
 PostgreSQL::Test::Utils::append_to_file($c->node($new)->data_dir . '/my_own_file', "mine\n");
 my $pid = pid_of($new);
 my $gcache = $c->node($new)->data_dir . '/pgsql_tmp.mgrepl';
 
 my @load = map { $c->pgbench_start($_, '-f', $script, '-T', 600, '-c', 2, '--max-tries', 100000) } 1, 2;
-my $r = $c->try($new, "SELECT mgrepl.join('gcomm://" . $c->address(1) . "')");
+my $r = $c->main->try($new, "SELECT mgrepl.join('gcomm://" . $c->address(1) . "')");
 ok($r->{ok}, 'told to join, the server copies') or diag($r->{err});
-my $refused = eval { $c->try($new, 'INSERT INTO mine VALUES (2)') };
+my $refused = eval { $c->main->try($new, 'INSERT INTO mine VALUES (2)') };
 ok(!$refused || $refused->{err} =~ /57P03: .*(?:joining|starting up|shutting down|not yet accepting connections)|57P01: |server closed the connection|could not connect|connection to server .* failed/,
 	'a write meanwhile would be lost: it is refused, or the server restarts already') or diag($refused->{err});
 $c->wait_synced($new);
@@ -108,7 +111,7 @@ ok(!-e $c->node($new)->data_dir . '/recovery.signal', 'no signal of it is left')
 	$node->set_recovery_mode;
 	$node->start;
 	$node->poll_query_until('postgres', 'SELECT NOT pg_is_in_recovery()') or die 'no recovery';
-	is($node->safe_psql('postgres', 'SELECT count(*) FROM mine'), 1, 'an earlier backup and the same archive give all that was there before the copy');
+	is($node->safe_psql('main', 'SELECT count(*) FROM mine'), 1, 'an earlier backup and the same archive give all that was there before the copy');
 	$node->stop;
 }
 ok($c->try($new, 'UPDATE t SET n = n + 1 WHERE id = 1')->{ok}, 'the new node takes writes');
@@ -157,7 +160,8 @@ sub log_first
 # ---- away for longer than any log reaches: it takes a snapshot by itself, in the same process ----
 $c->sql($new, 'ALTER SYSTEM RESET mgrepl.sst_keep_old');
 $c->sql($new, 'ALTER SYSTEM RESET mgrepl.sst_method');
-$c->node($new)->safe_psql('template1', 'SET mgrepl.replicate = off; CREATE TABLE only_here (id int)');
+$c->sql($new, 'SET mgrepl.replicate = off; CREATE DATABASE only_here TEMPLATE template0');
+$c->in('only_here')->sql($new, 'CREATE TABLE only_here (id int)');
 $c->node($new)->stop;
 $c->wait_size(2, 1, 2);
 my $away = $c->settle(1, 2) + 1;	# the first that it lacks

@@ -18,7 +18,9 @@ INSERT INTO t SELECT g, repeat('x', 100) FROM generate_series(1, 10000) g;
 my $new = $c->add_lone(conf => "logging_collector = on\n");
 my $data = $c->node($new)->data_dir;
 my $join = "SELECT mgrepl.join('gcomm://" . $c->address(1) . "')";
-$c->sql($new, q{CREATE TABLE mine (id int PRIMARY KEY); INSERT INTO mine VALUES (42)});
+
+# A table outside the main database would make the joiner keep its old data.
+$c->main->sql($new, q{CREATE TABLE mine (id int PRIMARY KEY); INSERT INTO mine VALUES (42)});
 my $uuid = $c->status(1, 'cluster_uuid');
 
 sub set
@@ -37,8 +39,8 @@ sub intact
 	local $Test::Builder::Level = $Test::Builder::Level + 1;
 	my @left = glob("$data/pgsql_tmp.mgrepl_*");
 	is("@left", '', "$name: nothing is left");
-	is($c->sql($new, 'SELECT id FROM mine'), 42, "$name: the data is as it was");
-	ok($c->try($new, 'UPDATE mine SET id = 42')->{ok}, "$name: it takes writes as before");
+	is($c->main->sql($new, 'SELECT id FROM mine'), 42, "$name: the data is as it was");
+	ok($c->main->try($new, 'UPDATE mine SET id = 42')->{ok}, "$name: it takes writes as before");
 	is($c->status($new, 'node_state'), 'OPEN', "$name: it is in no cluster");
 	$c->wait_sql($_, q{SELECT value FROM mgrepl.status WHERE name = 'node_state'}, 'SYNCED') for 1, 2;
 	return;
@@ -89,14 +91,14 @@ intact('donors that cannot be reached');
 set($new, 'mgrepl.sst_conninfo', 'user=postgres');
 
 # ---- data that does not fit: the donors tell something else about themselves ----
-$c->sql($_, q{SET mgrepl.replicate = off; ALTER FUNCTION mgrepl.donate(text) RENAME TO donate_truly}) for 1, 2;
+$c->main->sql($_, q{SET mgrepl.replicate = off; ALTER FUNCTION mgrepl.donate(text) RENAME TO donate_truly}) for 1, 2;
 my $columns = 'gtid, server_version_num, catalog_version, block_size, wal_segment_size, data_checksums, "collate", ctype, locale_provider, collation_version, data_bytes, tablespaces, extension_version';
 
 sub donors_tell
 {
 	my ($column, $value) = @_;
 	(my $select = $columns) =~ s/\Q$column\E/$value/ or die $column;
-	$c->sql($_, qq{SET mgrepl.replicate = off; DROP FUNCTION IF EXISTS mgrepl.donate(text);
+	$c->main->sql($_, qq{SET mgrepl.replicate = off; DROP FUNCTION IF EXISTS mgrepl.donate(text);
 CREATE FUNCTION mgrepl.donate(joiner text, OUT gtid text, OUT server_version_num int, OUT catalog_version int, OUT block_size int, OUT wal_segment_size bigint, OUT data_checksums bool,
 	OUT "collate" text, OUT ctype text, OUT locale_provider text, OUT collation_version text, OUT data_bytes bigint, OUT tablespaces jsonb, OUT extension_version text)
 RETURNS record LANGUAGE sql VOLATILE AS 'SELECT $select FROM mgrepl.donate_truly(joiner)'}) for 1, 2;
@@ -120,7 +122,7 @@ for (
 	donors_tell($column, $value);
 	$c->refuses($new, $join, '55000', $message, "another $column");
 }
-$c->sql($_, q{SET mgrepl.replicate = off; DROP FUNCTION mgrepl.donate(text); ALTER FUNCTION mgrepl.donate_truly(text) RENAME TO donate}) for 1, 2;
+$c->main->sql($_, q{SET mgrepl.replicate = off; DROP FUNCTION mgrepl.donate(text); ALTER FUNCTION mgrepl.donate_truly(text) RENAME TO donate}) for 1, 2;
 ok(!glob("$dir/made/*"), 'a directory that was made for nothing is removed');
 intact('data that does not fit');
 
@@ -182,6 +184,7 @@ $c->node($new)->start;
 MgCluster::wait_for('the program to run again', sub { -s "$dir/pid" });
 like($c->try($new, $join)->{err}, qr/NOTICE: .* is being replaced by a state transfer/, 'who tells it to join while it comes by itself hears that it does');
 like($c->try($new, $_)->{err}, qr/NOTICE: .* is being replaced by a state transfer/, "so does $_") for $join =~ s/\bjoin\(/rebuild(/r, 'SELECT mgrepl.rebuild()';
+$c->sql($new, 'DROP EXTENSION mgrepl; CHECKPOINT');	# its tables would make the joiner keep its old data
 chomp($pid = PostgreSQL::Test::Utils::slurp_file("$dir/pid"));
 $c->kill_node($new);
 MgCluster::wait_for('the program to end with the server', sub { !kill 0, $pid });

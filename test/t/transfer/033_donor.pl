@@ -45,7 +45,7 @@ sub donations { my ($where) = @_; return $c->sql(1, "SELECT count(*) FROM mgrepl
 
 # ---- the operator's switch, and who is told ----
 {
-	my $listener = $c->session(1);
+	my $listener = $c->main->session(1);
 	$listener->run('LISTEN mgrepl_state');
 	$c->sql(1, 'SELECT mgrepl.desync(true)');
 	is(state(1), 'DONOR', 'desync: the node is DONOR when the call returns');
@@ -75,8 +75,9 @@ sub donations { my ($where) = @_; return $c->sql(1, "SELECT count(*) FROM mgrepl
 	like(slurp_file($told), qr/^--status DONOR --uuid $uuid --primary yes --members \d+\/n1\/[\w.:]+,\d+\/n2\/[\w.:]+ --index 0$/m,
 		'mgrepl.notify_command gets state, cluster, members and its place among them');
 
+	# Without dirty_reads, a transparent session would time out before it calls the function.
 	$c->pause(1, 1);
-	is($c->try(1, "SET statement_timeout = '200ms';\nSELECT mgrepl.desync(true)")->{sqlstate}, '57014', 'desync: cancelled');
+	is($c->try(1, "SET mgrepl.dirty_reads = on; SET statement_timeout = '200ms';\nSELECT mgrepl.desync(true)")->{sqlstate}, '57014', 'desync: cancelled');
 	$c->resume(1);
 	$c->wait_synced(1);
 	pass('... and so not in force');
@@ -240,7 +241,7 @@ is(state(1), 'SYNCED', 'and nothing else');
 	chmod 0755, $hangs;
 	$c->sql(1, "ALTER SYSTEM SET mgrepl.notify_command = '$hangs'");
 	$c->sql(1, q{SELECT pg_reload_conf()});
-	my $listener = $c->session(1);
+	my $listener = $c->main->session(1);
 	$listener->run('LISTEN mgrepl_state');
 	$c->sql(1, 'SELECT mgrepl.desync(true)');
 	MgCluster::wait_for('the command', sub { -e "$hangs.pid" });

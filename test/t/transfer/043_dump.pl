@@ -9,7 +9,8 @@ use warnings;
 use MgCluster;
 use Test::More;
 
-my $c = MgCluster->new(nodes => 2, conf => $MgCluster::transfer_conf, setup => q{
+# Only the load of a single database is one transaction that leaves nothing behind.
+my $c = MgCluster->new(nodes => 2, databases => '', conf => $MgCluster::transfer_conf, setup => q{
 CREATE ROLE keeper LOGIN PASSWORD 'secret';
 ALTER ROLE keeper SET search_path = public, pg_catalog;
 CREATE ROLE readers;

@@ -7,6 +7,7 @@ use warnings;
 
 use IPC::Run;
 use MgCluster;
+use MgKeys;
 use PostgreSQL::Test::Cluster;
 use Test::More;
 
@@ -46,6 +47,7 @@ $c->same_content('the copy of another member', 1, 3, $new);
 # ---- a name that a member has: told before the data is given up, not after ----
 my $twin = $c->add_lone;
 $c->sql($twin, q{CREATE TABLE mine (id int); ALTER SYSTEM SET mgrepl.node_name = 'n3'});
+$c->node($twin)->append_conf('postgresql.conf', MgKeys::conf($c->node($twin), 'n3'));
 $c->node($twin)->restart;
 MgCluster::wait_for('the provider', sub {
 	$r = $c->try($twin, "SELECT mgrepl.join('gcomm://" . $c->address(1) . "')");
@@ -71,6 +73,7 @@ $c->sql(3, q{SET mgrepl.replicate = off; DELETE FROM t WHERE id = 473});
 my ($port, $repl) = map { PostgreSQL::Test::Cluster::get_free_port() } 1, 2;
 my $out = '';
 my $tool = IPC::Run::start([ 'mgreplctl', 'join', "--pgdata=$dir/made", '--cluster=' . $c->address(1), '--cluster-name=test', '--node-name=made', '--donor=n3',
+		'--set=mgrepl.key_file=' . MgKeys::key_file('made'), '--set=mgrepl.peers_file=' . MgKeys::peers_file(),
 		"--listen-address=127.0.0.1:$repl", "--server-port=$port", "--bindir=$dir/bin", '-U', $c->sql(1, 'SELECT current_user') ],
 	'<', '/dev/null', '>', \$out, '2>&1');
 MgCluster::wait_for('the copy', sub { $tool->pump_nb; -e "$dir/copied" || !$tool->pumpable });

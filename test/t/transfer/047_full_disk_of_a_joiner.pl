@@ -28,7 +28,9 @@ my $dir = $PostgreSQL::Test::Utils::tmp_check;
 # ---- a server with a disk of its own: its data directory is where that is mounted ----
 my $new = $c->add_lone;
 my $data = $c->node($new)->data_dir;
-$c->sql($new, q{CREATE TABLE mine (id int PRIMARY KEY); INSERT INTO mine SELECT generate_series(1, 1000)});
+
+# A table outside the main database would make the joiner keep its old data.
+$c->main->sql($new, q{CREATE TABLE mine (id int PRIMARY KEY); INSERT INTO mine SELECT generate_series(1, 1000)});
 $c->node($new)->stop;
 move($data, "$data.moved") or die $!;
 mkdir $data, 0700 or die $!;
@@ -51,7 +53,7 @@ sub intact
 	local $Test::Builder::Level = $Test::Builder::Level + 1;
 	MgCluster::wait_for('what was copied to be removed', sub { !-e "$data/pgsql_tmp.mgrepl_staging" });
 	ok(!-e "$data/pgsql_tmp.mgrepl_journal", "$name: no journal is left");
-	is($c->sql($new, 'INSERT INTO mine VALUES (0); DELETE FROM mine WHERE id = 0; SELECT count(*) FROM mine'), 1000, "$name: the old data is there and can be written");
+	is($c->main->sql($new, 'INSERT INTO mine VALUES (0); DELETE FROM mine WHERE id = 0; SELECT count(*) FROM mine'), 1000, "$name: the old data is there and can be written");
 	return;
 }
 
@@ -93,6 +95,7 @@ intact('full before the exchange');
 
 # ---- full at steps of the exchange ----
 $c->sql($new, 'ALTER SYSTEM RESET mgrepl.sst_method');
+$c->sql($new, 'DROP EXTENSION mgrepl; CHECKPOINT');	# its tables would make the joiner keep its old data
 for my $step ($ENV{MGREPL_LONG} ? 1 .. STEPS : (1, 2, 10, 20, 21))
 {
 	my $name = "killed at step $step of the exchange, then full";
@@ -100,14 +103,14 @@ for my $step ($ENV{MGREPL_LONG} ? 1 .. STEPS : (1, 2, 10, 20, 21))
 		local $ENV{MGREPL_TEST_STOP_AT} = $step;
 		$c->node($new)->restart;
 	}
-	$c->wait_synced($new) if $c->status($new, 'cluster_uuid');
+	$c->wait_synced($new) if $c->main->sql($new, q{SELECT value FROM mgrepl.status WHERE name = 'cluster_uuid'});
 	my $pid = $c->node($new)->{_pid};
-	if ($c->sql($new, q{SELECT to_regclass('mine') IS NULL}) eq 't')
+	if ($c->main->sql($new, q{SELECT to_regclass('mine') IS NULL}) eq 't')
 	{
 		MgCluster::wait_for('the node to know its cluster, and to leave it', sub { $c->try($new, 'SELECT mgrepl.leave()')->{ok} });
 		$c->wait_sql($new, q{SELECT value FROM mgrepl.status WHERE name = 'node_state'}, 'OPEN');
 	}
-	$c->try($new, $join =~ s/join/rebuild/r);
+	$c->main->try($new, $join =~ s/join/rebuild/r);
 	MgCluster::wait_for("the postmaster $pid to kill itself", sub { !kill 0, $pid });
 	$c->node($new)->{_pid} = undef;
 	MgNetns::fill_disk($data);

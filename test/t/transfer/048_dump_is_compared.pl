@@ -8,7 +8,8 @@ use MgCluster;
 use PostgreSQL::Test::Utils qw(slurp_file);
 use Test::More;
 
-my $c = MgCluster->new(nodes => 1, conf => $MgCluster::transfer_conf, setup => q{
+# The database "Own" must not be replicated.
+my $c = MgCluster->new(nodes => 1, databases => 'postgres', conf => $MgCluster::transfer_conf, setup => q{
 CREATE ROLE app;
 CREATE ROLE admin SUPERUSER;
 CREATE ROLE readers;
@@ -182,14 +183,13 @@ sub is_refused
 }
 
 # ---- what the joiner had before ----
-$c->sql($new, 'CREATE ROLE monitor; CREATE ROLE app IN ROLE pg_read_all_data; ALTER ROLE monitor SET work_mem = 1000; CREATE EXTENSION tcn; CREATE DATABASE mine');
+$c->main->sql($new, 'CREATE ROLE monitor; CREATE ROLE app IN ROLE pg_read_all_data; ALTER ROLE monitor SET work_mem = 1000; CREATE EXTENSION tcn; CREATE DATABASE mine');
 is_refused('what only the joiner has is named', 'this server has objects that the cluster lacks',
 	map { "$_ (only here)" } 'database mine', 'extension tcn', 'membership app IN pg_read_all_data', 'role monitor', 'role setting monitor');
-$c->sql($new, 'DROP ROLE monitor; REVOKE pg_read_all_data FROM app; DROP EXTENSION tcn; DROP DATABASE mine');
+$c->main->sql($new, 'DROP ROLE monitor; REVOKE pg_read_all_data FROM app; DROP EXTENSION tcn; DROP DATABASE mine');
 
 # ---- what no dump holds ----
 my $view = $c->sql(1, q{SELECT pg_get_viewdef('pg_buffercache')}) =~ s/;$//r;
-$c->sql($new, 'ALTER ROLE app SET work_mem = 1000');
 $c->sql(1, qq{
 CREATE OR REPLACE VIEW pg_buffercache AS $view WHERE false;
 ALTER FUNCTION citext_hash(citext) COST 7;
@@ -209,13 +209,17 @@ CREATE VIEW joined AS SELECT a FROM noted JOIN noting USING (a)});
 is_refused('what the copy has otherwise is named', 'the copy differs from the donor',
 	'function information_schema.mine() (missing here)', 'function pg_catalog.mine() (missing here)',
 	'function s.citext_hash(s.citext) (differs)',
-	'operators of rule "_RETURN" on s.joined (missing here)', 'role setting app (differs)', 'table s.added (missing here)',
+	'operators of rule "_RETURN" on s.joined (missing here)', 'table s.added (missing here)',
 	'table s.pg_buffercache (differs)', 'table s.slim (differs)', 'column s.added.a (missing here)', 'rows of s.noted (differs)');
 like(slurp_file($c->node($new)->logfile), qr/table s.slim \(differs\): ".*autovacuum_enabled=off.*" at the donor/, 'the log says in what');
-$c->sql($new, 'ALTER ROLE app RESET ALL');
 $c->sql(1, qq{CREATE OR REPLACE VIEW pg_buffercache AS $view; ALTER FUNCTION citext_hash(citext) COST 1;
 	ALTER EXTENSION citext DROP VIEW added; DROP FUNCTION pg_catalog.mine(), information_schema.mine(); DROP VIEW joined; DROP TABLE noting;
 	DROP OPERATOR s.= (int, int); ALTER TABLE slim RESET (toast.autovacuum_enabled)});
+
+# Roles are compared with the main database, which is loaded last.
+$c->sql($new, 'ALTER ROLE app SET work_mem = 1000');
+is_refused('so is a setting of a role', 'the copy differs from the donor', 'role setting app (differs)');
+$c->sql($new, 'ALTER ROLE app RESET ALL');
 
 # ---- all else is carried ----
 $c->sql(1, $_) for 'ALTER DATABASE template1 OWNER TO admin', 'REVOKE CONNECT ON DATABASE template1 FROM PUBLIC', 'ALTER DATABASE template1 SET work_mem = 1000';
