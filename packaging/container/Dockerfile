@@ -6,8 +6,8 @@ FROM postgres:${POSTGRES_TAG} AS build
 # The headers must be those of the image's server.
 # hadolint ignore=DL3008
 RUN apt-get update && apt-get install -y --no-install-recommends \
-        gcc libc6-dev libmicrohttpd-dev libpq-dev libsodium-dev libzmq3-dev libzstd-dev make \
-        "postgresql-server-dev-$PG_MAJOR=$PG_VERSION" \
+        gcc libc6-dev libicu-dev libkrb5-dev libmicrohttpd-dev libpq-dev libsodium-dev libssl-dev \
+        libzmq3-dev libzstd-dev make "postgresql-server-dev-$PG_MAJOR=$PG_VERSION" \
     && rm -rf /var/lib/apt/lists/*
 WORKDIR /src
 COPY . .
@@ -21,6 +21,7 @@ RUN apt-get update && apt-get install -y --no-install-recommends \
 COPY --from=build /out/ /
 COPY packaging/container/entrypoint /usr/local/bin/mgrepl-entrypoint
 # The node's keys are stored beside the data directory, so that is a subdirectory of the volume.
+# The volume is /var/lib/postgresql/data up to PostgreSQL 17, and /var/lib/postgresql from 18 on.
 ENV PGDATA=/var/lib/postgresql/data/node
 EXPOSE 5432 5701 5702 5780
 HEALTHCHECK --interval=5s --timeout=3s --start-period=5m CMD ["bash", "-c", \
