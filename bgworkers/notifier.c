@@ -41,6 +41,7 @@
 #include "pg/admin/admission.h"
 #include "pg/admin/answer.h"
 #include "pg/commit/token.h"
+#include "pg/config/follow.h"
 #include "pg/cron/claim.h"
 #include "pg/node/shmem.h"
 #include "pg/util/compat.h"
@@ -354,9 +355,10 @@ mgrepl_notifier_main(Datum arg)
 		QueryCancelPending = false;
 		mgrepl_worker_interrupts();
 		notify_all();
+		mgrepl_config_watch();
 		mgrepl_ask_answer_all(mgrepl_errand_start);
 		pause = Min(mgrepl_databases_watch(), mgrepl_admission_watch());
-		pause = mgrepl_token_watch(pause);
+		pause = mgrepl_token_watch(Min(pause, MG_CONFIG_LOOK_MS));
 		pause = mgrepl_cron_watch(pause);
 		MemoryContextReset(scratch);
 		MemoryContextSwitchTo(scratch);

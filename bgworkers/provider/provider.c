@@ -55,6 +55,7 @@
 #include "host/os/cpus.h"
 #include "host/os/memory.h"
 #include "host/os/statefile.h"
+#include "pg/config/follow.h"
 #include "pg/ddl/reconcile/reindex.h"
 #include "pg/node/counters.h"
 #include "pg/node/database_map.h"
@@ -717,8 +718,10 @@ mgrepl_provider_main(Datum arg)
 void
 mgrepl_workers_register(void)
 {
-	int			workers = WORKERS_MIN + (mgrepl_databases[0] != '\0' ? MG_POOL_SIZE + MG_SEQUENCERS_MAX : 0);
+	int			for_databases = WORKERS_MIN + MG_POOL_SIZE + MG_SEQUENCERS_MAX;
+	int			workers = mgrepl_databases[0] != '\0' ? for_databases : WORKERS_MIN;
 
+	mgrepl_config_need_workers(for_databases);
 	if (max_worker_processes < workers)
 		mgrepl_guc_override("max_worker_processes", workers);
 	if (mgrepl_appliers == 0)

@@ -23,15 +23,28 @@ static const char *const personal[] = {
 	"mgrepl.sst_donor", "data_directory", "hba_file", "ident_file", "external_pid_file", "primary_conninfo",
 	"primary_slot_name", "promote_trigger_file", "restore_command", "archive_cleanup_command", "recovery_end_command",
 	"recovery_target", "recovery_target_action", "recovery_target_inclusive", "recovery_target_lsn", "recovery_target_name",
-	"recovery_target_time", "recovery_target_timeline", "recovery_target_xid"
+	"recovery_target_time", "recovery_target_timeline", "recovery_target_xid", "synchronous_standby_names",
+	"synchronized_standby_slots", "mgrepl.weight",
+
+	/* set during maintenance */
+	"default_transaction_read_only", "mgrepl.dirty_reads", "mgrepl.osu_method", "mgrepl.replicate"
 };
+
+bool
+conf_is_personal(const char *name)
+{
+	for (size_t i = 0; i < sizeof(personal) / sizeof(personal[0]); i++)
+		if (strcasecmp(name, personal[i]) == 0)
+			return true;
+	return false;
+}
 
 static char *
 copy_text(const char *text)
 {
-	char	   *copy = strdup(text);
+	char	   *copy = text != NULL ? strdup(text) : NULL;
 
-	if (copy == NULL)
+	if (text != NULL && copy == NULL)
 	{
 		cli_error("out of memory");
 		exit(CLI_FAILED);
@@ -53,7 +66,7 @@ is_setting_name(const char *name)
 bool
 conf_set(conf *c, const char *name, const char *value)
 {
-	if (!is_setting_name(name) || strpbrk(value, "\r\n") != NULL)
+	if (!is_setting_name(name) || (value != NULL && strpbrk(value, "\r\n") != NULL))
 		return false;
 	for (int i = 0; i < c->n; i++)
 		if (strcasecmp(c->list[i].name, name) == 0)
@@ -134,10 +147,10 @@ is_dropped(const char *line, const conf *settings, bool is_copy)
 	name[len] = '\0';
 	if (settings == NULL)
 		return strcasecmp(name, "data_directory") == 0;
-	for (size_t i = 0; is_copy && i < sizeof(personal) / sizeof(personal[0]); i++)
-		if (strcasecmp(name, personal[i]) == 0)
+	for (int i = 0; i < settings->n; i++)
+		if (strcasecmp(name, settings->list[i].name) == 0)
 			return true;
-	return conf_get(settings, name) != NULL;
+	return is_copy && conf_is_personal(name);
 }
 
 static bool
@@ -147,6 +160,8 @@ put_settings(char *to, size_t cap, const conf *settings)
 
 	for (int i = 0; good && i < settings->n; i++)
 	{
+		if (settings->list[i].value == NULL)
+			continue;
 		good = cli_append(to, cap, "%s = '", settings->list[i].name);
 		for (const char *p = settings->list[i].value; good && *p != '\0'; p++)
 			good = cli_append(to, cap, *p == '\'' || *p == '\\' ? "%c%c" : "%c", *p, *p);
@@ -204,6 +219,28 @@ conf_write(const char *directory, const conf *settings)
 }
 
 /* ---- the other files ---- */
+
+bool
+conf_prepend(const char *path, const conf *settings)
+{
+	struct stat st = {.st_mode = 0600};
+	bool		exists = lstat(path, &st) == 0;
+	char	   *old = cli_read_file(path);
+	char	   *fresh = calloc(2, CLI_FILE_MAX);
+
+	/* A link, or a read-only or another user's file, is managed by other means. */
+	bool		good = (!exists || (S_ISREG(st.st_mode) && st.st_uid == geteuid() && access(path, W_OK) == 0)) &&
+		old != NULL && fresh != NULL &&
+		cli_append(fresh, CLI_FILE_MAX, "# Copied from the donor by mgreplctl join.  Later lines override these.\n") &&
+		put_settings(fresh, CLI_FILE_MAX, settings) && cli_append(fresh, 2 * CLI_FILE_MAX, "\n%s", old) &&
+		cli_write_file(path, fresh, strlen(fresh), 0600);
+
+	if (good)
+		(void) chmod(path, st.st_mode & 0777);
+	free(old);
+	free(fresh);
+	return good;
+}
 
 bool
 conf_has_main_file(const char *directory)

@@ -23,13 +23,22 @@ typedef struct conf
 	conf_setting list[CONF_MAX];
 } conf;
 
-/* The later one of a name wins.  False: it is no name of a setting, or there are too many. */
+/*
+ * The later one of a name wins.  A NULL value removes the setting from the file.
+ * False: it is no name of a setting, or there are too many.
+ */
 extern bool conf_set(conf *c, const char *name, const char *value);
 
 /* "name=value"; false: it is none. */
 extern bool conf_set_pair(conf *c, const char *pair);
 extern const char *conf_get(const conf *c, const char *name);	/* NULL: not set */
 extern void conf_free(conf *c);
+
+/* Is it the identity or a temporary state of one node, which a copy must not have? */
+extern bool conf_is_personal(const char *name);
+
+/* Puts the settings at the top of a file, which need not exist.  False: it is unchanged. */
+extern bool conf_prepend(const char *path, const conf *settings);
 
 /* Does the directory hold its own postgresql.conf?  Debian keeps it elsewhere. */
 extern bool conf_has_main_file(const char *directory);

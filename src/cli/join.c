@@ -25,6 +25,7 @@
 #include <unistd.h>
 
 #include "cli/access.h"
+#include "cli/inherit.h"
 #include "cli/invite.h"
 #include "cli/offer.h"
 #include "cli/place.h"
@@ -361,33 +362,6 @@ find_donors(plan *p)
 
 /* ------------------------------------------------------------------ settings */
 
-/*
- * What the new node must have as the donor has it, where the donor's file is not in its data directory:
- * also what clients see of time and language.  (That the database's locale is here has been looked at.)
- */
-static bool
-inherit_settings(PGconn *conn, plan *p)
-{
-	PGresult   *rows = cli_query(conn,
-								 "SELECT name, pg_catalog.current_setting(name) FROM pg_catalog.pg_settings WHERE setting <> '' AND"
-								 " (name IN ('shared_preload_libraries', 'max_connections', 'max_worker_processes', 'max_wal_senders',"
-								 " 'max_prepared_transactions', 'max_locks_per_transaction', 'max_replication_slots', 'wal_level',"
-								 " 'TimeZone', 'log_timezone', 'DateStyle', 'IntervalStyle', 'default_text_search_config')"
-								 " OR (name IN ('lc_messages', 'lc_monetary', 'lc_numeric', 'lc_time') AND setting IN"
-								 " (SELECT datcollate FROM pg_catalog.pg_database WHERE datname = pg_catalog.current_database()))"
-								 " OR (name LIKE 'mgrepl.%' AND source IN ('configuration file', 'command line')))"
-								 " UNION ALL SELECT name, reset_val FROM pg_catalog.pg_settings"	/* see sst/session.h */
-								 " WHERE name LIKE 'mgrepl.%' AND source = 'session' AND reset_val <> boot_val", 0, NULL);
-
-	if (rows == NULL)
-		return false;
-	for (int r = 0; r < PQntuples(rows); r++)
-		if (conf_get(&p->node.settings, PQgetvalue(rows, r, 0)) == NULL)
-			(void) conf_set(&p->node.settings, PQgetvalue(rows, r, 0), PQgetvalue(rows, r, 1));
-	PQclear(rows);
-	return true;
-}
-
 /* The new node's WAL goes on from the donor's, under the same names: in the donor's archive it would replace it. */
 static bool
 leave_archive(PGconn *conn, plan *p)
@@ -418,16 +392,6 @@ replace_addresses(PGconn *conn, plan *p)
 		(cli_setup_is_generic_host(value) || cli_setup_default(&p->node, "mgrepl.http_address", cli_setup_host(&p->node, host)));
 }
 
-/* Wherever the donor has it from.  Releases before 1.3 do not have this setting. */
-static bool
-inherit_databases(PGconn *conn, plan *p)
-{
-	char		value[CLI_TEXT_MAX];
-
-	return cli_value(conn, "SELECT coalesce(pg_catalog.current_setting('mgrepl.databases', true), '')", NULL, value, sizeof(value)) &&
-		(value[0] == '\0' || cli_setup_default(&p->node, "mgrepl.databases", value));
-}
-
 static bool
 collect_settings(PGconn *conn, plan *p)
 {
@@ -437,8 +401,7 @@ collect_settings(PGconn *conn, plan *p)
 	bool		debian = cli_server_is_debian(&p->node.server);
 
 	if (!replace_addresses(conn, p) || (debian && !cli_setup_default(&p->node, "port", p->node.server.debian.port)) ||
-		((debian || !conf_has_main_file(p->place.pgdata)) && !inherit_settings(conn, p)) || !leave_archive(conn, p) ||
-		!inherit_databases(conn, p))
+		!leave_archive(conn, p))
 		return false;
 	if (!cli_value(conn, "SELECT pg_catalog.string_agg(address, ',' ORDER BY id) FROM mgrepl.members WHERE role = 'data' AND address <> $1",
 				   cli_setup_address(&p->node), members, sizeof(members)) ||
@@ -451,7 +414,7 @@ collect_settings(PGconn *conn, plan *p)
 	return conf_set(&p->node.settings, "mgrepl.cluster_address", url) &&
 		conf_set(&p->node.settings, "mgrepl.cluster_name", name) &&
 		conf_set(&p->node.settings, "mgrepl.database", PQdb(conn)) &&
-		cli_setup_identity(&p->node);
+		cli_setup_identity(&p->node) && cli_inherit_settings(conn, &p->node);
 }
 
 /* The donor's writeset log, if it is where the copy takes it along. */
@@ -490,6 +453,8 @@ allow_transfers(const plan *p)
 			return false;
 		}
 	}
+	if (cli_server_is_debian(server) || given != NULL)
+		cli_say("the donor's pg_hba.conf is not copied: admit your clients in \"%s\"", given != NULL ? given : path);
 	return cli_access_install(server, given != NULL ? given : path);
 }
 

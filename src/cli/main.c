@@ -138,6 +138,14 @@ static const command commands[] = {
 		"shared_preload_libraries. It removes the extension, the capture triggers of all\n"
 		"databases and the node's position. The server can rejoin only by state transfer.\n\n"
 	CONNECTION_HELP EXIT_HELP},
+	{"config", cli_config, "shows or changes the settings of all members",
+		"Usage: mgreplctl config [CONNECTION] [show [NAME]]\n"
+		"       mgreplctl config [CONNECTION] set NAME VALUE\n"
+		"       mgreplctl config [CONNECTION] reset NAME\n\n"
+		"Changes postgresql.auto.conf on all members, including those that are down or join later.\n"
+		"Prints where the setting is applied, waits for a restart, is overridden or was rejected.\n"
+		"Put -- before a negative value.\n\n"
+	CONNECTION_HELP EXIT_HELP},
 	{"desync", cli_desync, "exempts a node from flow control, for maintenance",
 		"Usage: mgreplctl desync [CONNECTION] {on | off}\n\n"
 		"on: the other nodes do not wait for this node when it lags, so VACUUM FULL, REINDEX and\n"

@@ -17,6 +17,8 @@
 #include "pg/capture/stream.h"
 #include "pg/commit/commit.h"
 #include "pg/commit/prepared.h"
+#include "pg/config/files.h"
+#include "pg/config/follow.h"
 #include "pg/conflict/bfabort.h"
 #include "pg/ddl/constants.h"
 #include "pg/ddl/reconcile/inlined.h"
@@ -69,7 +71,9 @@ _PG_init(void)
 		mgrepl_internals_check();
 	warn_behind_pgaudit();
 	mgrepl_hooks_install_log();
+	mgrepl_config_save_command_line();
 	mgrepl_guc_define(mgrepl_guc_override);
+	mgrepl_config_inherit_at_start();
 	mgrepl_position_make_room();
 
 	/* pg_upgrade has read pg_control before it starts the server: nothing may be applied now. */

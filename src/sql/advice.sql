@@ -20,13 +20,12 @@ LANGUAGE sql VOLATILE PARALLEL UNSAFE
 SET search_path = pg_catalog, pg_temp
 AS $$
     WITH file AS MATERIALIZED (
-        SELECT DISTINCT ON (lower(f.name)) lower(f.name) AS name, f.setting FROM pg_file_settings f
-        WHERE f.name IS NOT NULL AND f.error IS NULL ORDER BY lower(f.name), f.seqno DESC
+        SELECT * FROM mgrepl.configured()
     ), setting AS MATERIALIZED (
         -- mgrepl's processes have values of their own for what a session can set.
         SELECT s.name, s.category, s.boot_val, s.source, s.unit, s.pending_restart,
-            CASE WHEN s.source = 'override' AND s.context <> 'postmaster' THEN coalesce(f.setting, s.boot_val) ELSE s.reset_val END AS value
-        FROM pg_settings s LEFT JOIN file f ON f.name = lower(s.name)
+            CASE WHEN s.source = 'override' AND s.context <> 'postmaster' THEN coalesce(f.canonical, s.boot_val) ELSE s.reset_val END AS value
+        FROM pg_settings s LEFT JOIN file f ON f.name = s.name
     ), role AS (
         SELECT quote_ident(r.rolname) AS name, count(*) OVER () AS n,
             concat_ws(' ', CASE WHEN r.rolsuper THEN 'SUPERUSER' END, CASE WHEN r.rolcanlogin THEN 'LOGIN' ELSE 'NOLOGIN' END,
@@ -79,6 +78,9 @@ AS $$
     WHERE s.name IN ('data_directory', 'fsync', 'full_page_writes', 'listen_addresses', 'max_connections', 'max_locks_per_transaction',
         'max_prepared_transactions', 'max_wal_senders', 'wal_level', 'mgrepl.gcache_keep_pages_size', 'mgrepl.gcache_size',
         'mgrepl.cluster_address', 'mgrepl.key_file', 'mgrepl.listen_address', 'mgrepl.node_address', 'mgrepl.sql_address')
+    UNION ALL
+    SELECT 'own', 'source of ' || f.name, right(f.source, 200) FROM file f
+    WHERE f.name ~ '^(max_|shared_preload_libraries$|mgrepl[.](mode|databases?|suspect_timeout|inactive_timeout)$)'
     UNION ALL
     SELECT 'own', 'waits for a restart', string_agg(s.name, ', ' ORDER BY s.name) FROM setting s WHERE s.pending_restart HAVING count(*) > 0
     UNION ALL
@@ -158,6 +160,35 @@ COMMENT ON COLUMN mgrepl.versions.node IS 'name of the member';
 COMMENT ON COLUMN mgrepl.versions.name IS 'name of the component';
 COMMENT ON COLUMN mgrepl.versions.version IS 'version of the component';
 
+-- src/sst/settings.h describes the entries, and src/pg/config/follow.c reports their states.
+CREATE VIEW mgrepl.settings AS
+    WITH fact AS MATERIALIZED (
+        SELECT DISTINCT f.node, f.name, f.value FROM mgrepl.fact_rows() f WHERE f.kind IN ('own', 'node')
+    ), node AS (
+        SELECT f.node, pg_catalog.bool_or(f.name = 'lacks workers') AS follows,
+            pg_catalog.bool_or(f.name = 'answer' AND f.value = 'complete') AS complete
+        FROM fact f GROUP BY f.node
+        UNION ALL
+        SELECT h.name, false, false FROM mgrepl.member_health h
+        WHERE h.role = 'data' AND h.name NOT IN (SELECT f.node FROM fact f)
+    )
+    SELECT e[1] AS name, e[3] AS value, n.node,
+        coalesce(pg_catalog.split_part(f.value, '|', 1), CASE WHEN n.follows THEN 'pending' ELSE 'deferred' END) AS state,
+        CASE WHEN n.follows THEN (pg_catalog.regexp_match(f.value, '[|](.*)'))[1]
+            WHEN n.complete THEN 'the node needs mgrepl 1.4' ELSE 'the node is absent or did not respond' END AS detail
+    FROM pg_catalog.pg_roles r, pg_catalog.unnest(r.rolconfig) item,
+        pg_catalog.regexp_match(item, '^mgrepl_set[.]([^=]+)=([0-9]+)(?: (.*))?$') e
+        CROSS JOIN node n LEFT JOIN fact f ON f.node = n.node AND f.name = pg_catalog.concat_ws(' ', 'entry', e[1], e[2])
+    WHERE r.rolname = 'mgrepl_admin' AND e IS NOT NULL AND (e[3] IS NOT NULL OR f.value IS DISTINCT FROM 'applied')
+    ORDER BY 1, 3;
+COMMENT ON VIEW mgrepl.settings IS
+'the settings made with mgrepl.set(), and their state on each data node';
+COMMENT ON COLUMN mgrepl.settings.name IS 'name of the setting, in lower case';
+COMMENT ON COLUMN mgrepl.settings.value IS 'the cluster''s value; null for a reset that is not in effect yet';
+COMMENT ON COLUMN mgrepl.settings.node IS 'name of the node';
+COMMENT ON COLUMN mgrepl.settings.state IS 'applied, pending, pending restart, deferred, overridden or rejected';
+COMMENT ON COLUMN mgrepl.settings.detail IS 'the reason, or the node''s own value and its source';
+
 -- Each row of the list is a question that an operator would ask too late.
 CREATE VIEW mgrepl.advice AS
     WITH fact AS MATERIALIZED (
@@ -175,12 +206,13 @@ CREATE VIEW mgrepl.advice AS
         ('locale', NULL, 'indexes copied from another node can miss rows', 'Install the same operating system version on all nodes, then run REINDEX.'),
         ('extension', NULL, 'the next CREATE or ALTER EXTENSION is refused, or waits on the node that lacks the files', 'Install the same packages on all nodes.'),
         ('setting', 'mgrepl.database', 'that node does not have the same main database as the others', 'Correct the setting on that node and restart it.'),
-        ('setting', 'mgrepl.databases', 'whether a new database is replicated depends on the node that creates it', 'Use the same value on all nodes, and reload their configuration.'),
-        ('setting', 'mgrepl.suspect_timeout', 'nodes disagree about which members have failed', 'Use the same value on all nodes.'),
-        ('setting', 'mgrepl.inactive_timeout', 'nodes disagree about which members have failed', 'Use the same value on all nodes.'),
-        ('setting', 'max_connections', 'a transaction that fits into one node''s lock table can stall a node with a smaller one', 'Use the same value on all nodes.'),
-        ('setting', 'max_locks_per_transaction', 'a transaction that fits into one node''s lock table can stall a node with a smaller one', 'Use the same value on all nodes.'),
-        ('setting', 'max_prepared_transactions', 'a transaction that one node could prepare is refused because of the lower limit on another', 'Use the same value on all nodes.'),
+        ('setting', 'mgrepl.mode', 'sessions in optimistic mode ignore the locks of other nodes, and can read stale data', 'Give all nodes one value with mgreplctl config set.'),
+        ('setting', 'mgrepl.databases', 'whether a new database is replicated depends on the node that creates it', 'Give all nodes one value with mgreplctl config set.'),
+        ('setting', 'mgrepl.suspect_timeout', 'nodes disagree about which members have failed', 'Give all nodes one value with mgreplctl config set.'),
+        ('setting', 'mgrepl.inactive_timeout', 'nodes disagree about which members have failed', 'Give all nodes one value with mgreplctl config set.'),
+        ('setting', 'max_connections', 'a transaction that fits into one node''s lock table can stall a node with a smaller one', 'Give all nodes one value with mgreplctl config set.'),
+        ('setting', 'max_locks_per_transaction', 'a transaction that fits into one node''s lock table can stall a node with a smaller one', 'Give all nodes one value with mgreplctl config set.'),
+        ('setting', 'max_prepared_transactions', 'a transaction that one node could prepare is refused because of the lower limit on another', 'Give all nodes one value with mgreplctl config set.'),
         ('setting', 'shared_preload_libraries', 'the effects of a library are missing on nodes that do not load it', 'Use the same value on all nodes.'),
         ('role', NULL, 'privileges depend on the node, and a statement can fail on some nodes', 'Compare mgrepl.definitions(), and correct the node that is wrong with SET mgrepl.replicate = off.'),
         ('database', NULL, 'statements on the database are skipped on nodes that lack it', 'Run CREATE DATABASE on a node that lacks it. Nodes that already have the database keep its contents.'),
@@ -213,6 +245,8 @@ CREATE VIEW mgrepl.advice AS
         (o.f ? 'waits for', 'commits of all nodes have waited for ' || (o.f ->> 'waits for'), 'it commits more slowly than the others write',
             'Check its disk, its CPU load and sessions that hold locks. Meanwhile, run SELECT mgrepl.desync(true) on that node.'),
         (o.f ? 'waits for a restart', 'settings wait for a restart: ' || (o.f ->> 'waits for a restart'), 'the values in the configuration file are not in effect', 'Restart the server. The other nodes keep running.'),
+        (o.f ->> 'lacks workers' = 'yes', 'mgrepl.databases was set after the server started', 'max_worker_processes has no room for many further databases',
+            'Restart the server, which then raises max_worker_processes.'),
         (o.f ->> 'wal_level' = 'minimal', 'wal_level is minimal', 'this node cannot be a donor, and its WAL contains no restore points of mgrepl.mark()', 'Set wal_level = replica, and restart.'),
         ((o.f ->> 'max_wal_senders')::integer < 2, 'max_wal_senders is ' || (o.f ->> 'max_wal_senders'), 'a state transfer from this node needs two WAL senders', 'Set max_wal_senders = 10, and restart.'),
         (o.f ->> 'fsync' = 'off' OR o.f ->> 'full_page_writes' = 'off', 'fsync or full_page_writes is off', 'an operating system crash can corrupt its data',
@@ -249,11 +283,18 @@ CREATE VIEW mgrepl.advice AS
     FROM fact f WHERE f.kind = 'extension' AND f.name ~ '^mgrepl( in |$)' AND split_part(f.value, ', files of ', 1) <> split_part(f.value, ', files of ', 2)
     GROUP BY f.name, f.value
     UNION ALL
+    SELECT f.node, pg_catalog.format('cluster setting %s is %s: %s', pg_catalog.split_part(f.name, ' ', 2), s[1], s[2]), 'the node does not have the cluster''s value',
+        CASE s[1] WHEN 'rejected' THEN 'Correct the cause and reload that node''s configuration, or choose another value with mgreplctl config.'
+            ELSE 'Run ALTER SYSTEM RESET on that node and reload its configuration, or remove the setting from its command line.' END
+    FROM fact f, pg_catalog.regexp_match(f.value, '^(rejected|overridden)[|](.*)') s WHERE f.kind = 'own' AND starts_with(f.name, 'entry ') AND s IS NOT NULL
+    UNION ALL
     SELECT k.name, 'it is admitted but is not a member', 'it is down or has left, so the cluster tolerates fewer failures', 'Check mgrepl.status and the server log on that node. If it is permanently gone, run mgreplctl expel on a member.'
     FROM mgrepl.keys k WHERE NOT EXISTS (SELECT FROM mgrepl.members m WHERE m.name = k.name) AND EXISTS (SELECT FROM mgrepl.members m WHERE m.is_self)
     UNION ALL
     SELECT (SELECT string_agg(n.key, ', ' ORDER BY n.key) FROM pg_catalog.jsonb_each_text(d.nodes) n),
-        pg_catalog.concat_ws(' ', d.kind, d.name, 'differs:', (SELECT string_agg(n.value, ', ' ORDER BY n.key) FROM pg_catalog.jsonb_each_text(d.nodes) n)), m.why, m.remedy
+        pg_catalog.concat_ws(' ', d.kind, d.name, 'differs:', (SELECT string_agg(n.value, ', ' ORDER BY n.key) FROM pg_catalog.jsonb_each_text(d.nodes) n)), m.why,
+        m.remedy || coalesce((SELECT ' It is set by: ' || string_agg(f.value || ' on ' || f.node, ', ' ORDER BY f.node) || '.'
+            FROM fact f WHERE d.kind = 'setting' AND f.kind = 'own' AND f.name = 'source of ' || d.name), '')
     FROM mgrepl.drift d JOIN must m ON m.kind = d.kind AND d.name = coalesce(m.name, d.name)
     UNION ALL
     SELECT string_agg(m.name, ', ' ORDER BY m.name), 'two nodes and no arbitrator', 'if one node is lost, the other cannot distinguish a crash from a network partition, and stops',
@@ -267,4 +308,4 @@ COMMENT ON COLUMN mgrepl.advice.why IS 'why it matters';
 COMMENT ON COLUMN mgrepl.advice.remedy IS 'recommended action';
 
 GRANT EXECUTE ON FUNCTION mgrepl.fact_rows() TO pg_monitor, mgrepl_admin;
-GRANT SELECT ON mgrepl.drift, mgrepl.versions, mgrepl.advice TO pg_monitor, mgrepl_admin;
+GRANT SELECT ON mgrepl.drift, mgrepl.settings, mgrepl.versions, mgrepl.advice TO pg_monitor, mgrepl_admin;

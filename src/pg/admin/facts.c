@@ -40,6 +40,8 @@
 
 #include "core/wire.h"
 #include "pg/admin/facts.h"
+#include "pg/config/files.h"
+#include "pg/config/follow.h"
 #include "pg/node/database_map.h"
 #include "pg/node/error.h"
 #include "pg/node/shmem.h"
@@ -182,7 +184,14 @@ static void
 tell(mg_buf *body, uint64 number, uint32 asker, Oid database)
 {
 	List	   *texts = query_facts("SELECT kind, name, value FROM mgrepl.facts()");
+	ListCell   *cell;
 
+	foreach(cell, mgrepl_config_facts())
+	{
+		ConfigVariable *fact = lfirst(cell);
+
+		texts = list_concat(texts, list_make3("own", fact->name, fact->value));
+	}
 	if (OidIsValid(database))
 		texts = list_concat(texts, visit_for_facts(database));
 	begin_part(body, number);

@@ -66,9 +66,6 @@
 
 #define NAME_SEED		UINT64CONST(0x6d677265706c7032)
 
-/* At least: any node can be asked to prepare what another one does. */
-#define ROOM_MIN		64
-
 #define RETRY_MS		10
 
 typedef enum Kind
@@ -405,6 +402,6 @@ mgrepl_prepared_forget(void)
 void
 mgrepl_prepared_install(void)
 {
-	if (max_prepared_xacts < ROOM_MIN + MaxConnections)
-		mgrepl_guc_override("max_prepared_transactions", ROOM_MIN + MaxConnections);
+	if (max_prepared_xacts < MG_PREPARED_SPARE + MaxConnections)
+		mgrepl_guc_override("max_prepared_transactions", MG_PREPARED_SPARE + MaxConnections);
 }

@@ -13,6 +13,7 @@
 #include "pg/commit/prepared.h"
 #include "pg/commit/token.h"
 #include "pg/commit/xact_end.h"
+#include "pg/config/entries.h"
 #include "pg/conflict/bfabort.h"
 #include "pg/ddl/concurrent/errand.h"
 #include "pg/ddl/plan/create_database.h"
@@ -47,6 +48,7 @@ static const XactEndCallback callbacks[] = {
 	{COMMIT_OR_ABORT,.end = mgrepl_database_xact_end},
 	{ANY_END,.end = mgrepl_database_map_xact_end},
 	{ANY_END,.reset = mgrepl_database_statement_end},
+	{ANY_END,.reset = mgrepl_config_xact_end},
 	{COMMIT_OR_ABORT,.end = mgrepl_retry_xact_end},
 	{ANY_END,.reset = mgrepl_locks_forget},
 	{COMMIT_OR_ABORT,.reset = mgrepl_taken_back_forget},

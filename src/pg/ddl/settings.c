@@ -37,6 +37,7 @@
 #include "utils/syscache.h"
 
 #include "pg/catalog/ddl_text.h"
+#include "pg/config/entries.h"
 #include "pg/ddl/prepare.h"
 #include "pg/ddl/settings.h"
 
@@ -316,6 +317,7 @@ mgrepl_ddl_before_role_set(Node *parsetree, DdlApplying *applying)
 {
 	AlterRoleSetStmt *stmt = castNode(AlterRoleSetStmt, parsetree);
 
+	mgrepl_config_note_change();
 	if (is_stored(stmt->setstmt))
 		store_for_owner(parsetree, stmt->setstmt);
 	return false;

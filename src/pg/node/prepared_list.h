@@ -21,4 +21,7 @@ extern bool mgrepl_prepared_find(const char *name, MgPreparedXact *found);
 /* Is there any in this database? */
 extern bool mgrepl_prepared_any(void);
 
+/* Room beyond max_connections: any node can be asked to prepare what another one does. */
+#define MG_PREPARED_SPARE	64
+
 #endif							/* MGREPL_NODE_PREPARED_LIST_H */

@@ -35,6 +35,9 @@
 
 #include "core/address.h"
 #include "host/os/program.h"
+#include "pg/config/files.h"
+#include "pg/config/follow.h"
+#include "pg/node/prepared_list.h"
 #include "pg/node/shmem.h"
 #include "pg/sst/sst.h"
 #include "pg/sst/swap.h"
@@ -226,8 +229,16 @@ files_fit(MgSst *sst, mg_trouble *trouble)
 	bool		checksums = DataChecksumsEnabled();
 	mg_here		here = {.major = MG_PG_MAJOR,.block_size = BLCKSZ,.catalog_version = CATALOG_VERSION_NO,
 		.wal_segment_size = wal_segment_size,.checksums = &checksums,.origins_max = MG_MAX_ORIGINS,
-	.prepared_max = &max_prepared_xacts,.locale_version = locale_version};
+	.locale_version = locale_version};
+	int			prepared_max;
 
+	if (!mg_donor_fits(sst->conn, &sst->data, &here, trouble) || !mgrepl_config_take_from_donor(sst->conn, trouble))
+		return false;
+
+	/* The copy starts with the settings that were just taken. */
+	prepared_max = Max(mgrepl_config_next_integer("max_prepared_transactions"),
+					   mgrepl_config_next_integer("max_connections") + MG_PREPARED_SPARE);
+	here.prepared_max = &prepared_max;
 	return mg_donor_fits(sst->conn, &sst->data, &here, trouble);
 }
 
@@ -312,7 +323,9 @@ mgrepl_sst_donate(MgSst *sst, mg_trouble *trouble)
 		return false;
 	if (!mgrepl_sst_is_on_branch(sst, trouble))
 		return false;
-	return mgrepl_sst_is_logical() ? rows_fit(&sst->data, trouble) && export_snapshot(sst, trouble) : files_fit(sst, trouble);
+	if (!mgrepl_sst_is_logical())
+		return files_fit(sst, trouble);
+	return rows_fit(&sst->data, trouble) && mgrepl_config_take_from_donor(sst->conn, trouble) && export_snapshot(sst, trouble);
 }
 
 /* ------------------------------------------------------------ where it goes */

@@ -1,0 +1,112 @@
+/*
+ * cli/config.c - shows and changes the cluster's settings.
+ */
+#include "cli/cli.h"
+
+#include <getopt.h>
+#include <poll.h>
+#include <string.h>
+
+#include "host/os/clock.h"
+
+#define LOOK_MS		100
+#define WAIT_US		INT64_C(30000000)
+
+/* One row for each setting and state */
+static const char states_sql[] =
+"SELECT name || coalesce(' = ' || value, ' is reset'), state,"
+" pg_catalog.string_agg(node, ', ' ORDER BY node) || coalesce(': ' || detail, '')"
+" FROM mgrepl.settings WHERE pg_catalog.lower($1::text COLLATE \"C\") IN ('', name)"
+" GROUP BY name, value, state, detail ORDER BY name, state, 3";
+
+static bool
+has_state(const PGresult *rows, const char *state)
+{
+	for (int i = 0; i < PQntuples(rows); i++)
+		if (strcmp(PQgetvalue(rows, i, 1), state) == 0)
+			return true;
+	return false;
+}
+
+/* After a change, waits until the members that respond have dealt with it. */
+static int
+show(PGconn *conn, const char *name, bool changed)
+{
+	int64_t		end = mg_clock_monotonic_us() + (changed ? WAIT_US : 0);
+	PGresult   *rows;
+	bool		is_sound;
+
+	while ((rows = cli_query(conn, states_sql, 1, &name)) != NULL && has_state(rows, "pending") &&
+		   mg_clock_monotonic_us() < end)
+	{
+		PQclear(rows);
+		(void) poll(NULL, 0, LOOK_MS);
+	}
+	if (rows == NULL && changed)
+		cli_hint("The change itself is committed.");
+	if (rows == NULL)
+		return CLI_FAILED;
+	is_sound = !has_state(rows, "rejected") && !has_state(rows, "overridden");
+	if (PQntuples(rows) == 0 && name[0] == '\0')
+		cli_say("the cluster has no settings");
+	else if (PQntuples(rows) == 0)
+		cli_say("%s is %s", name, changed ? "reset" : "not a cluster setting");
+	for (int i = 0; i < PQntuples(rows) && !(cli_quiet && changed && is_sound); i++)
+	{
+		if (i == 0 || strcmp(PQgetvalue(rows, i, 0), PQgetvalue(rows, i - 1, 0)) != 0)
+			printf("%s\n", PQgetvalue(rows, i, 0));
+		printf("  %s on %s\n", PQgetvalue(rows, i, 1), PQgetvalue(rows, i, 2));
+	}
+	PQclear(rows);
+	return is_sound ? CLI_DONE : CLI_DIFFERENT;
+}
+
+/* The arguments are a name and a value, or only a name for a reset. */
+static int
+change(PGconn *conn, int n, const char *const *arguments)
+{
+	char		may_see[8];
+	PGresult   *result;
+
+	if (!cli_value(conn, "SELECT pg_catalog.has_table_privilege('mgrepl.settings', 'SELECT')", NULL,
+				   may_see, sizeof(may_see)) ||
+		(may_see[0] == 't' && !cli_execute(conn, "SET client_min_messages = warning")))
+		return CLI_FAILED;
+	result = cli_query(conn, n == 2 ? "SELECT mgrepl.set($1, $2)" : "SELECT mgrepl.reset($1)", n,
+					   arguments);
+	if (result == NULL)
+		return CLI_FAILED;
+	PQclear(result);
+	return may_see[0] == 't' ? show(conn, arguments[0], true) : CLI_DONE;
+}
+
+int
+cli_config(int argc, char **argv)
+{
+	static const struct option options[] = {CLI_COMMON_LONG, {NULL, 0, NULL, 0}};
+	cli_target	target = {.database = "postgres",.application = "mgreplctl config"};
+	const char *action;
+	PGconn	   *conn;
+	int			option;
+	int			n;
+	int			code;
+
+	while ((option = getopt_long(argc, argv, CLI_COMMON_SHORT, options, NULL)) != -1)
+		if (!cli_common_option(&target, option, optarg))
+			return cli_usage("config");
+	action = optind < argc ? argv[optind++] : "show";
+	n = argc - optind;
+	if (!(strcmp(action, "show") == 0 && n <= 1) && !(strcmp(action, "set") == 0 && n == 2) &&
+		!(strcmp(action, "reset") == 0 && n == 1))
+	{
+		cli_error("config needs \"show [NAME]\", \"set NAME VALUE\" or \"reset NAME\"");
+		return cli_usage("config");
+	}
+	conn = cli_connect(&target);
+	if (conn == NULL)
+		return CLI_NO_SERVER;
+	code = strcmp(action, "show") == 0 ? show(conn, n == 1 ? argv[optind] : "", false) :
+		change(conn, n, (const char *const *) argv + optind);
+	PQfinish(conn);
+	return code;
+}

@@ -1,0 +1,16 @@
+/*
+ * cli/inherit.h - which of the donor's settings a new node gets, and in which file.
+ */
+#ifndef MG_CLI_INHERIT_H
+#define MG_CLI_INHERIT_H
+
+#include "cli/setup.h"
+
+/*
+ * Call this on the copy, before conf_make_own().  If the copy lacks the donor's postgresql.conf,
+ * the settings that should agree are added to the node's own, unless it has them.  Adds to
+ * node->settings what must change in postgresql.auto.conf.  False: the error has been reported.
+ */
+extern bool cli_inherit_settings(PGconn *donor, cli_setup *node);
+
+#endif							/* MG_CLI_INHERIT_H */

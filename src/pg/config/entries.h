@@ -1,0 +1,20 @@
+/*
+ * pg/config/entries.h - the cluster's settings, as mgrepl.set() and mgrepl.reset() record them.
+ *
+ * sst/settings.h describes an entry and where it is stored.
+ */
+#ifndef MGREPL_CONFIG_ENTRIES_H
+#define MGREPL_CONFIG_ENTRIES_H
+
+#include "postgres.h"
+
+#include "nodes/pg_list.h"
+
+/* A configuration (files.h) whose values are entries.  Needs a transaction. */
+extern List *mgrepl_config_entries(void);
+
+/* The current transaction may have changed an entry, so its end wakes the notifier. */
+extern void mgrepl_config_note_change(void);
+extern void mgrepl_config_xact_end(void);
+
+#endif							/* MGREPL_CONFIG_ENTRIES_H */

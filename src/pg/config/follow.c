@@ -1,0 +1,342 @@
+/*
+ * pg/config/follow.c - see follow.h.
+ *
+ * STATE_FILE has the entries that were applied, this node's name, and its values of the inherited
+ * settings.  It lies beside postgresql.auto.conf, so a base backup copies both, and a state
+ * transfer replaces neither.  It is written last: after a crash, a change is applied again.
+ *
+ * Appliers only store entries.  So nothing that fails here can make a node inconsistent.
+ */
+#include "postgres.h"
+
+#include <signal.h>
+
+#include "access/xact.h"
+#include "mb/pg_wchar.h"
+#include "miscadmin.h"
+#include "storage/fd.h"
+#include "storage/lwlock.h"
+#include "utils/memutils.h"
+#include "utils/snapmgr.h"
+#include "utils/timestamp.h"
+
+#include "pg/config/entries.h"
+#include "pg/config/files.h"
+#include "pg/config/follow.h"
+#include "pg/config/validate.h"
+#include "pg/node/shmem.h"
+#include "pg/util/guc.h"
+
+#define STATE_FILE		"mgrepl.settings"
+#define NODE_KEY		"node"
+#define RETRY_MS		60000	/* after a failure */
+#define FACT_BYTES_MAX	600
+
+static const struct
+{
+	const char *name;
+	const char *key;			/* in STATE_FILE */
+}			inherited[] = {{"mgrepl.mode", "mode"}, {"mgrepl.databases", "databases"}};
+
+typedef struct Pass
+{
+	MemoryContext context;
+	List	   *entries;
+	List	   *state;
+	List	   *errors;			/* the message for each rejected setting */
+	bool		state_changed;
+	bool		needs_reload;
+	TimestampTz reload_time;
+	TimestampTz time;
+} Pass;
+
+static Pass latest;				/* of the notifier */
+static int	workers_needed = 0;
+
+static bool
+is_same(const char *a, const char *b)
+{
+	return a == NULL || b == NULL ? a == b : strcmp(a, b) == 0;
+}
+
+/* ---- one pass ---- */
+
+/* An error is recorded under that name, and logged unless the previous pass had it too. */
+static bool
+attempt(Pass *pass, void (*step) (Pass *, const char *, const char *), const char *name,
+		const char *value)
+{
+	MemoryContext context = CurrentMemoryContext;
+	const char *volatile error = NULL;
+
+	PG_TRY();
+	{
+		step(pass, name, value);
+	}
+	PG_CATCH();
+	{
+		MemoryContextSwitchTo(context);
+		error = CopyErrorData()->message;
+		FlushErrorState();
+		LWLockReleaseAll();
+		AtEOXact_Files(false);
+	}
+	PG_END_TRY();
+	if (error != NULL && !is_same(error, mgrepl_config_value(latest.errors, name)))
+		ereport(WARNING, (errmsg("mgrepl: could not update \"%s\" on this node: %s", name, error)));
+	pass->errors = mgrepl_config_put(pass->errors, name, error);
+	return error == NULL;
+}
+
+static void
+change_setting(Pass *pass, const char *name, const char *value)
+{
+	const ConfigVariable *old = mgrepl_config_find(mgrepl_config_read_all(), name);
+
+	mgrepl_config_validate(name, value);
+	mgrepl_config_alter(name, value);
+	pass->needs_reload = true;
+	ereport(LOG,
+			(value != NULL ? errmsg("mgrepl: the cluster sets \"%s\" to \"%s\"", name, value) :
+			 errmsg("mgrepl: the cluster resets \"%s\"", name),
+			 old != NULL ? errdetail("This node had \"%s\" (%s).", old->value, old->filename) : 0));
+}
+
+static void
+write_state(Pass *pass, const char *path, const char *heading)
+{
+	mgrepl_config_write(path, heading, pass->state);
+}
+
+static void
+remember(Pass *pass, const char *key, const char *value)
+{
+	if (is_same(mgrepl_config_value(pass->state, key), value))
+		return;
+	pass->state = mgrepl_config_put(pass->state, key, value);
+	pass->state_changed = true;
+}
+
+static bool
+inherit(Pass *pass, const char *name, const char *value)
+{
+	return value == NULL || mgrepl_config_find(mgrepl_config_read_all(), name) != NULL ||
+		attempt(pass, change_setting, name, value);
+}
+
+static bool
+is_copy(const List *state)
+{
+	return !is_same(mgrepl_config_value(state, NODE_KEY), mgrepl_node_name);
+}
+
+static void
+claim_state(Pass *pass)
+{
+	List	   *config;
+
+	for (size_t i = 0; is_copy(pass->state) && i < lengthof(inherited); i++)
+		if (!inherit(pass, inherited[i].name, mgrepl_config_value(pass->state, inherited[i].key)))
+			return;
+	config = mgrepl_config_read_all();
+	for (size_t i = 0; i < lengthof(inherited); i++)
+		remember(pass, inherited[i].key, mgrepl_config_value(config, inherited[i].name));
+	remember(pass, NODE_KEY, mgrepl_node_name);
+}
+
+static void
+run_pass(Pass *pass)
+{
+	List	   *auto_conf;
+	ListCell   *cell;
+
+	claim_state(pass);
+	auto_conf = mgrepl_config_read(PG_AUTOCONF_FILENAME, DEBUG3);
+	foreach(cell, pass->entries)
+	{
+		const ConfigVariable *entry = lfirst(cell);
+		const char *wanted = mg_entry_value(entry->value);
+		const char *present = mgrepl_config_value(auto_conf, entry->name);
+
+		if ((present != NULL || wanted == NULL) &&
+			is_same(mgrepl_config_value(pass->state, entry->name), entry->value))
+			continue;
+		if (is_same(present, wanted) || attempt(pass, change_setting, entry->name, wanted))
+		{
+			/* The file may have been changed without a reload. */
+			pass->needs_reload |= !is_same(mgrepl_config_value(latest.state, entry->name),
+										   entry->value);
+			remember(pass, entry->name, entry->value);
+		}
+	}
+	if (pass->needs_reload)
+		(void) kill(PostmasterPid, SIGHUP);
+	if (pass->state_changed)
+		(void) attempt(pass, write_state, STATE_FILE,
+					   "# The cluster settings that this node has applied.  Do not edit.\n");
+}
+
+/* ---- new nodes ---- */
+
+/* The notifier would be too late for the first clients, and for max_worker_processes. */
+void
+mgrepl_config_inherit_at_start(void)
+{
+	List	   *state = mgrepl_config_read(STATE_FILE, LOG);
+
+	for (size_t i = 0; is_copy(state) && i < lengthof(inherited); i++)
+	{
+		const char *value = mgrepl_config_value(state, inherited[i].key);
+
+		if (value != NULL)
+			(void) set_config_option(inherited[i].name, value, PGC_POSTMASTER,
+									 PGC_S_DYNAMIC_DEFAULT, GUC_ACTION_SET, true, LOG, false);
+	}
+}
+
+bool
+mgrepl_config_take_from_donor(PGconn *donor, mg_trouble *trouble)
+{
+	PGresult   *rows = mg_donor_settings(donor, trouble);
+	Pass		pass = {.state = mgrepl_config_read(STATE_FILE, LOG)};
+	bool		is_new = pass.state == NIL;
+	List	   *config = NIL;
+
+	if (rows == NULL)
+		return false;
+	for (int i = 0; i < PQntuples(rows); i++)
+	{
+		mg_donor_setting row = mg_donor_setting_at(rows, i);
+		char	   *name = pstrdup(row.name);
+
+		if (row.value != NULL)
+			config = mgrepl_config_put(config, name, pstrdup(row.value));
+		if (row.entry == NULL)
+			continue;
+		pass.entries = mgrepl_config_put(pass.entries, name, pstrdup(row.entry));
+
+		/* A reset from before this node's time does not remove the node's own value. */
+		if (is_new && mg_entry_value(row.entry) == NULL)
+			remember(&pass, name, pstrdup(row.entry));
+	}
+	PQclear(rows);
+	for (size_t i = 0; i < lengthof(inherited); i++)
+	{
+		const char *name = inherited[i].name;
+
+		if (!inherit(&pass, name, mgrepl_config_value(config, name)))
+			return mg_trouble_is(trouble, "Set it in this node's configuration.",
+								 "could not take %s from the donor: %s", name,
+								 mgrepl_config_value(pass.errors, name));
+	}
+	run_pass(&pass);
+	return true;
+}
+
+/* ---- the notifier ---- */
+
+static bool
+is_due(const Pass *pass)
+{
+	ListCell   *cell;
+
+	foreach(cell, pass->entries)
+	{
+		const ConfigVariable *entry = lfirst(cell);
+
+		if (!is_same(mgrepl_config_value(latest.entries, entry->name), entry->value))
+			return true;
+	}
+	return latest.context == NULL || latest.reload_time != pass->reload_time ||
+		(latest.errors != NIL && TimestampDifferenceExceeds(latest.time, pass->time, RETRY_MS));
+}
+
+void
+mgrepl_config_watch(void)
+{
+	MemoryContext caller = CurrentMemoryContext;
+	MgNodeState state = mgrepl_node_state();
+	Pass		pass = {.reload_time = PgReloadTime,.time = GetCurrentTimestamp()};
+
+	/*
+	 * A restored backup must keep the settings that isolate it.  During a transfer, the joiner has
+	 * applied newer entries than this node's data has.
+	 */
+	if ((state != MG_NODE_JOINER && state != MG_NODE_JOINED && !mgrepl_node_takes_work()) ||
+		mgrepl_transfer_stage_runs(mgrepl_transfer_stage()))
+		return;
+	pass.context = AllocSetContextCreate(TopMemoryContext, "mgrepl settings", ALLOCSET_SMALL_SIZES);
+	SetCurrentStatementStartTimestamp();
+	StartTransactionCommand();
+	PushActiveSnapshot(GetTransactionSnapshot());
+	MemoryContextSwitchTo(pass.context);
+	pass.entries = mgrepl_config_entries();
+	PopActiveSnapshot();
+	CommitTransactionCommand();
+	MemoryContextSwitchTo(pass.context);
+	if (is_due(&pass))
+	{
+		MemoryContext previous = latest.context;
+
+		pass.state = mgrepl_config_read(STATE_FILE, LOG);
+		run_pass(&pass);
+		if (pass.needs_reload)
+			ProcessConfigFile(PGC_SIGHUP);	/* the next answer must know the pending restarts */
+		latest = pass;
+		pass.context = previous;
+	}
+	MemoryContextSwitchTo(caller);
+	if (pass.context != NULL)
+		MemoryContextDelete(pass.context);
+}
+
+/* ---- reporting ---- */
+
+void
+mgrepl_config_need_workers(int n)
+{
+	workers_needed = n;
+}
+
+static bool
+lacks_workers(void)
+{
+	return mgrepl_databases[0] != '\0' && max_worker_processes < workers_needed;
+}
+
+/* "state" or "state|detail" */
+static const char *
+state_of(const char *name, const char *wanted, const List *config)
+{
+	const struct config_generic *setting = mgrepl_config_definition(name);
+	const ConfigVariable *own = mgrepl_config_find(config, name);
+	const char *error = mgrepl_config_value(latest.errors, name);
+
+	if (error != NULL)
+		return psprintf("rejected|%s", error);
+	if (wanted != NULL && own != NULL && !mgrepl_config_is_equal(name, own->value, wanted))
+		return psprintf("overridden|%s (%s)", own->value, own->filename);
+	if ((setting != NULL && (setting->status & GUC_PENDING_RESTART) != 0) ||
+		(strcmp(name, "mgrepl.databases") == 0 && lacks_workers()))
+		return "pending restart";
+	return "applied";
+}
+
+List *
+mgrepl_config_facts(void)
+{
+	List	   *config = mgrepl_config_read_all();
+	List	   *facts = mgrepl_config_put(NIL, "lacks workers", lacks_workers() ? "yes" : "no");
+	ListCell   *cell;
+
+	foreach(cell, latest.entries)
+	{
+		const ConfigVariable *entry = lfirst(cell);
+		char	   *state = pstrdup(state_of(entry->name, mg_entry_value(entry->value), config));
+
+		state[pg_mbcliplen(state, (int) strlen(state), FACT_BYTES_MAX)] = '\0';
+		facts = mgrepl_config_put(facts, psprintf("entry %.63s %lld", entry->name,
+												  strtoll(entry->value, NULL, 10)), state);
+	}
+	return facts;
+}

@@ -1,0 +1,36 @@
+/*
+ * pg/config/follow.h - applies the cluster's settings to this node's postgresql.auto.conf.
+ *
+ * Each entry is applied once, so a later ALTER SYSTEM SET overrides it on this node.  A value is
+ * written again if its line disappears.  A change that this server rejects is logged, and is tried
+ * again after each reload.  A new node also takes mgrepl.mode and mgrepl.databases from the node
+ * whose data it has, unless it sets them itself.
+ */
+#ifndef MGREPL_CONFIG_FOLLOW_H
+#define MGREPL_CONFIG_FOLLOW_H
+
+#include "postgres.h"
+
+#include "nodes/pg_list.h"
+#include "sst/settings.h"
+
+/* From _PG_init, once the settings are defined.  Acts if the data directory is another node's. */
+extern void mgrepl_config_inherit_at_start(void);
+
+/* From _PG_init.  Further databases need this value of max_worker_processes. */
+extern void mgrepl_config_need_workers(int n);
+
+/* In the joiner, before a state transfer and outside a transaction. */
+extern bool mgrepl_config_take_from_donor(PGconn *donor, mg_trouble *trouble);
+
+/*
+ * In the notifier, outside a transaction.  Call it after each wake-up, and at this interval for
+ * changes that wake nobody, such as COMMIT PREPARED.
+ */
+#define MG_CONFIG_LOOK_MS	10000L
+extern void mgrepl_config_watch(void);
+
+/* In the notifier.  A configuration (files.h) with the facts behind the view mgrepl.settings. */
+extern List *mgrepl_config_facts(void);
+
+#endif							/* MGREPL_CONFIG_FOLLOW_H */

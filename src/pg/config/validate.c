@@ -1,0 +1,259 @@
+/*
+ * pg/config/validate.c - see validate.h.
+ *
+ * ALTER SYSTEM checks one value at a time, and accepts values with which the server cannot start.
+ * On all nodes at once, that would be an outage.  So "postgres -C shared_memory_size" is run on a
+ * stub of the data directory.  It compares the settings with each other, and loads the libraries.
+ */
+#include "postgres.h"
+
+#include <sys/stat.h>
+#include <unistd.h>
+
+#include "access/xlog.h"
+#include "access/xlog_internal.h"
+#include "common/file_utils.h"
+#include "miscadmin.h"
+#include "replication/slot.h"
+#include "storage/copydir.h"
+#include "storage/fd.h"
+#include "storage/latch.h"
+#include "storage/pg_shmem.h"
+#include "utils/timestamp.h"
+
+#include "host/os/program.h"
+#include "pg/config/files.h"
+#include "pg/config/validate.h"
+#include "pg/util/waits.h"
+
+#define TRIAL_MS	30000
+
+static const enum config_group per_node_groups[] = {
+	FILE_LOCATIONS, CONN_AUTH_SSL, WAL_ARCHIVING, WAL_ARCHIVE_RECOVERY, WAL_RECOVERY_TARGET,
+	LOGGING_WHERE, CLIENT_CONN_PRELOAD, DEVELOPER_OPTIONS
+};
+
+static const char *const per_node_names[] = {
+	/* identity */
+	"bonjour", "bonjour_name", "cluster_name", "listen_addresses", "port", "primary_slot_name",
+	"promote_trigger_file", "synchronized_standby_slots", "synchronous_standby_names",
+	"unix_socket_group", "unix_socket_permissions", "mgrepl.cluster_address", "mgrepl.cluster_name",
+	"mgrepl.database", "mgrepl.http_address", "mgrepl.http_port", "mgrepl.listen_address",
+	"mgrepl.node_address", "mgrepl.node_name", "mgrepl.segment", "mgrepl.sql_address",
+	"mgrepl.sst_donor", "mgrepl.weight",
+
+	/* features of the operating system, which the trial does not test */
+	"dynamic_shared_memory_type", "huge_page_size", "huge_pages", "io_method",
+	"max_files_per_process", "shared_memory_type",
+
+	/* maintenance of one node; these would also prevent mgrepl.reset() */
+	"default_transaction_read_only", "mgrepl.osu_method", "mgrepl.replicate"
+};
+
+static bool
+is_per_node(const struct config_generic *setting)
+{
+	for (size_t i = 0; i < lengthof(per_node_groups); i++)
+		if (setting->group == per_node_groups[i])
+			return true;
+	for (size_t i = 0; i < lengthof(per_node_names); i++)
+		if (strcmp(setting->name, per_node_names[i]) == 0)
+			return true;
+
+	/* These name files or hold secrets, and every role can read the cluster's settings. */
+	return (setting->flags & (GUC_SUPERUSER_ONLY | GUC_NO_SHOW_ALL)) != 0;
+}
+
+/* ---- would the server start? ---- */
+
+typedef struct Trial
+{
+	TimestampTz until;
+	long		memory_mb;
+} Trial;
+
+static void
+refuse_start(const char *name, const char *reason)
+{
+	ereport(ERROR,
+			(errcode(ERRCODE_INVALID_PARAMETER_VALUE),
+			 errmsg("the server would not start after this change of \"%s\": %s", name, reason),
+			 errhint("Choose another value, or first change what it conflicts with.")));
+}
+
+static bool
+wait_for_output(int fd, short events, int ms)
+{
+	int			wanted = WL_LATCH_SET | WL_TIMEOUT | WL_EXIT_ON_PM_DEATH;
+
+	(void) WaitLatchOrSocket(MyLatch, wanted | (events != 0 ? WL_SOCKET_READABLE : 0), fd, ms,
+							 MgWaitEvent(ANSWER));
+	ResetLatch(MyLatch);
+	CHECK_FOR_INTERRUPTS();
+	return true;
+}
+
+static bool
+has_time(void *arg)
+{
+	return GetCurrentTimestamp() < ((Trial *) arg)->until;
+}
+
+static bool
+take_line(void *arg, char *line)
+{
+	if (line[0] != '\0' && line[strspn(line, "0123456789")] == '\0')
+		((Trial *) arg)->memory_mb = strtol(line, NULL, 10);
+	return false;
+}
+
+static void
+make_stub(const char *stub, const List *auto_conf)
+{
+	(void) pg_mkdir_p(psprintf("%s/global", stub), S_IRWXU);
+	copy_file("PG_VERSION", psprintf("%s/PG_VERSION", stub));
+	LWLockAcquire(ControlFileLock, LW_SHARED);
+	copy_file(XLOG_CONTROL_FILE, psprintf("%s/" XLOG_CONTROL_FILE, stub));
+	LWLockRelease(ControlFileLock);
+	mgrepl_config_write(psprintf("%s/" PG_AUTOCONF_FILENAME, stub), "", auto_conf);
+}
+
+static void
+run_trial(const char *name, const char *stub)
+{
+	Trial		trial = {.until = TimestampTzPlusMilliseconds(GetCurrentTimestamp(), TRIAL_MS)};
+	mg_program	program = {.path = my_exec_path,.goes_on = has_time,.on_line = take_line,
+	.arg = &trial};
+	long		machine_mb = sysconf(_SC_PHYS_PAGES) / (1024L * 1024 / sysconf(_SC_PAGESIZE));
+	ListCell   *cell;
+	int			result;
+
+	mg_program_add(&program, "-Cshared_memory_size");
+	foreach(cell, mgrepl_config_command_line())
+	{
+		const ConfigVariable *item = lfirst(cell);
+
+		/* The value must also work once the argument that hides it is removed. */
+		if (pg_strcasecmp(item->name, name) != 0 && program.n_args < MG_PROGRAM_ARGS_MAX / 2)
+			mg_program_add(&program, "--%s=%s", item->name, item->value);
+	}
+	mg_program_add(&program, "-D%s", stub);
+	mg_program_add(&program, "--data_directory=%s", stub);
+	mg_program_add(&program, "--config_file=%s", ConfigFileName);
+	mg_program_add(&program, "--mgrepl.gcache_dir=unused");
+	mg_program_add(&program, "--log_destination=stderr");
+	mg_program_add(&program, "--log_line_prefix=");
+	mg_program_add(&program, "--log_error_verbosity=terse");
+	result = mg_program_run(&program);
+	if (result == MG_PROGRAM_CALLED_OFF)
+		refuse_start(name, "the test has timed out");
+	if (result != 0)
+	{
+		const char *line = mg_program_last_line(&program);
+		const char *after_level = strstr(line, ":  ");
+
+		refuse_start(name, after_level != NULL ? after_level + strlen(":  ") : line);
+	}
+	if (trial.memory_mb > machine_mb)
+		refuse_start(name, psprintf("it needs %ld MB of shared memory, and the machine has %ld MB",
+									trial.memory_mb, machine_mb));
+}
+
+static void
+check_start(const char *name, const char *value)
+{
+	/* The server removes what a crash leaves there. */
+	char	   *stub = psprintf("%s/base/" PG_TEMP_FILES_DIR "/" PG_TEMP_FILE_PREFIX "%d.trial",
+								DataDir, MyProcPid);
+	List	   *auto_conf = mgrepl_config_read(PG_AUTOCONF_FILENAME, ERROR);
+	mg_wait_function usual_wait = mg_wait;
+
+	mg_wait = wait_for_output;
+	mg_program_at_fork = PGSharedMemoryDetach;
+	PG_TRY();
+	{
+		make_stub(stub, mgrepl_config_put(auto_conf, name, value));
+		run_trial(name, stub);
+	}
+	PG_FINALLY();
+	{
+		mg_wait = usual_wait;
+		mg_program_stop();
+		(void) rmtree(stub, true);
+		SetLatch(MyLatch);		/* the wait may have consumed a wake-up */
+	}
+	PG_END_TRY();
+}
+
+/* The stub has no replication slots, but a server does not start unless it can restore its own. */
+static void
+check_slots(const struct config_generic *setting, const char *value)
+{
+	int			n_slots = 0;
+	bool		has_logical = false;
+	int			room;
+
+	LWLockAcquire(ReplicationSlotControlLock, LW_SHARED);
+	for (int i = 0; i < max_replication_slots; i++)
+	{
+		const ReplicationSlot *slot = &ReplicationSlotCtl->replication_slots[i];
+
+		n_slots += slot->in_use;
+		has_logical = has_logical || (slot->in_use && SlotIsLogical(slot));
+	}
+	LWLockRelease(ReplicationSlotControlLock);
+	if (value == NULL)
+		value = mgrepl_config_value(mgrepl_config_read(ConfigFileName, DEBUG3), setting->name);
+	if (strcmp(setting->name, "wal_level") == 0)
+	{
+		value = value != NULL ? value : "replica";
+		if (has_logical ? pg_strcasecmp(value, "logical") != 0 :
+			n_slots > 0 && pg_strcasecmp(value, "minimal") == 0)
+			refuse_start(setting->name, "a replication slot needs a higher level");
+	}
+	else if (strcmp(setting->name, "max_replication_slots") == 0)
+	{
+		if (value == NULL || !parse_int(value, &room, 0, NULL))
+			room = ((const struct config_int *) setting)->boot_val;
+		if (room < n_slots)
+			refuse_start(setting->name, psprintf("it has %d replication slots", n_slots));
+	}
+}
+
+void
+mgrepl_config_validate(const char *name, const char *value)
+{
+	const struct config_generic *setting = mgrepl_config_definition(name);
+
+	if (setting == NULL && value == NULL)
+		return;
+	if (setting == NULL)
+		ereport(ERROR,
+				(errcode(ERRCODE_UNDEFINED_OBJECT),
+				 errmsg("unrecognized configuration parameter \"%s\"", name),
+				 errhint("The library of an extension's parameter must be preloaded.")));
+
+	/* A configuration file cannot have a name with two dots. */
+	if (setting->context == PGC_INTERNAL || strchr(name, '.') != strrchr(name, '.') ||
+		(setting->flags & (GUC_DISALLOW_IN_FILE | GUC_DISALLOW_IN_AUTO_FILE)) != 0)
+		ereport(ERROR,
+				(errcode(ERRCODE_CANT_CHANGE_RUNTIME_PARAM),
+				 errmsg("parameter \"%s\" cannot be changed", name)));
+	if (is_per_node(setting))
+		ereport(ERROR,
+				(errcode(ERRCODE_CANT_CHANGE_RUNTIME_PARAM),
+				 errmsg("parameter \"%s\" is a per-node setting", name),
+				 errhint("Change it on each node, with ALTER SYSTEM or in postgresql.conf.")));
+	if (value != NULL && strpbrk(value, "\r\n") != NULL)
+		ereport(ERROR,
+				(errcode(ERRCODE_INVALID_PARAMETER_VALUE),
+				 errmsg("the value of a cluster setting must not contain a newline")));
+	if (value != NULL)
+		(void) set_config_option(name, value, PGC_POSTMASTER, PGC_S_FILE, GUC_ACTION_SET, false,
+								 ERROR, false);
+	if (setting->context == PGC_POSTMASTER)
+		check_slots(setting, value);
+	if (setting->context == PGC_POSTMASTER ||
+		(setting->context == PGC_SIGHUP && setting->group != CUSTOM_OPTIONS))
+		check_start(name, value);
+}

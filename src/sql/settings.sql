@@ -1,0 +1,24 @@
+
+-- Cluster settings ------------------------------------------------------------
+
+-- Both functions check the caller's ALTER SYSTEM privilege on the setting.
+CREATE FUNCTION mgrepl.set(name text, value text) RETURNS boolean
+LANGUAGE C VOLATILE PARALLEL UNSAFE
+SET search_path = pg_catalog, pg_temp
+AS 'MODULE_PATHNAME', 'mgrepl_set';
+COMMENT ON FUNCTION mgrepl.set(text, text) IS
+'changes a setting on all present and future members; true if it takes effect only at a restart';
+
+CREATE FUNCTION mgrepl.reset(name text) RETURNS boolean
+LANGUAGE C VOLATILE PARALLEL UNSAFE
+SET search_path = pg_catalog, pg_temp
+AS 'MODULE_PATHNAME', 'mgrepl_reset';
+COMMENT ON FUNCTION mgrepl.reset(text) IS
+'removes a setting from postgresql.auto.conf on all members; true if it takes effect only at a restart';
+
+CREATE FUNCTION mgrepl.configured(OUT name text, OUT value text, OUT canonical text, OUT source text)
+RETURNS SETOF record
+LANGUAGE C VOLATILE PARALLEL UNSAFE
+AS 'MODULE_PATHNAME', 'mgrepl_configured';
+COMMENT ON FUNCTION mgrepl.configured() IS
+'internal: the settings in this server''s configuration files and command line';

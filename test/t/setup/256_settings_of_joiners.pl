@@ -1,0 +1,87 @@
+# A joiner gets the cluster's settings by every method, and the mode unless it sets one.
+
+use strict;
+use warnings;
+
+use MgCluster;
+use PostgreSQL::Test::Utils;
+use Test::More;
+
+# Only the first node has these, in a file that no copy has.
+my $etc = PostgreSQL::Test::Utils::tempdir;
+append_to_file("$etc/first.conf", "mgrepl.mode = transparent\nmgrepl.databases = '*'\n");
+
+# Without keys, mgreplctl join needs no token.
+my $c = MgCluster->new(nodes => 1, calm => 1, mode => '', databases => '', keys => 0,
+	conf      => $MgCluster::transfer_conf,
+	node_conf => { 1 => "include '$etc/first.conf'\n" });
+$c->sql(1, q{SELECT mgrepl.set('max_connections', '123'), mgrepl.set('search_path', '"a''b", public'), mgrepl.reset('work_mem')});
+$c->wait_sql(1, q{SELECT state FROM mgrepl.settings WHERE name = 'max_connections'}, 'pending restart');
+$c->node(1)->restart;
+$c->wait_synced(1);
+
+my $show = 'SELECT ' . join ', ', map { "current_setting('$_')" } qw(mgrepl.mode mgrepl.databases search_path);
+my $same = q{transparent|*|"a'b", public};
+my $limits = q{SELECT current_setting('max_connections'), current_setting('max_worker_processes')};
+
+# ---- a base backup made by hand ----
+my $copy = $c->add_place;
+$c->node(1)->backup('copy');
+$c->node($copy)->init_from_backup($c->node(1), 'copy');
+my $file = $c->node($copy)->data_dir . '/postgresql.conf';
+my $text = slurp_file($file) =~ s/^include .*//mr;
+unlink $file;
+append_to_file($file, "${text}mgrepl.node_name = 'n$copy'\nmgrepl.listen_address = '" . $c->address($copy) . "'\n");
+$c->start_node($copy);
+is($c->sql($copy, $show), $same, 'a base backup has the mode from its start');
+is($c->sql($copy, $limits), $c->sql(1, $limits), '... and the limits');
+$c->join_node($copy);
+$c->node($copy)->restart;
+$c->wait_synced($copy);
+is($c->sql($copy, $show), $same, '... and keeps the mode');
+
+# ---- state transfers ----
+my $files = $c->add_lone(conf => "mgrepl.mode = optimistic\n");
+$c->sql($files, q{ALTER SYSTEM SET work_mem = '6MB'});
+$c->join_by_snapshot($files);
+is($c->sql($files, $show), $same =~ s/transparent/optimistic/r, "a transfer keeps the joiner's own mode");
+is($c->sql($files, $limits), $c->sql(1, $limits), '... raises its limits');
+is($c->sql($files, 'SHOW work_mem'), '6MB', '... and ignores an earlier reset');
+
+my $dump = $c->add_lone(conf => "mgrepl.sst_method = dump\nmgrepl.sst_donor = n1\n");
+$c->join_by_snapshot($dump);
+is($c->sql($dump, $show), $same, 'a dump brings the mode');
+like($c->sql($dump, "SELECT finding FROM mgrepl.advice WHERE node = 'n$dump' ORDER BY 1"),
+	qr/mgrepl.databases was set after.*wait for a restart: max_connections/s, '... and reports what needs a restart');
+
+# ---- mgreplctl join, into a cluster of Debian's ----
+SKIP:
+{
+	skip 'postgresql-common is not installed', 5 if !-x '/usr/bin/pg_conftool';
+	$c->sql(1, "ALTER SYSTEM SET $_")
+	  for 'default_transaction_read_only = on', 'search_path = own', 'mgrepl.mode = transparent', 'mgrepl.weight = 2';
+	append_to_file("$etc/first.conf", "timezone = 'Asia/Tokyo'\nmax_locks_per_transaction = 80\n");
+	my $data = "$etc/data";
+	my ($port, $group_port) = map { PostgreSQL::Test::Cluster::get_free_port() } 1, 2;
+	my $own = "$etc/" . $c->major . '/main';
+	mkdir $_ or BAIL_OUT("$_: $!") for "$etc/" . $c->major, $own, $data;
+	append_to_file("$own/pg_hba.conf", '');
+	append_to_file("$own/postgresql.conf", "data_directory = '$data'\nhba_file = '$own/pg_hba.conf'\n"
+		  . "port = $port\nmgrepl.mode = optimistic\nmax_locks_per_transaction = 90\n");
+	local $ENV{PG_CLUSTER_CONF_ROOT} = $etc;
+	my $r = MgCluster::tool('', 'join', '-D', $data, '--bindir', $c->node(1)->config_data('--bindir'),
+		'--donor', $c->node(1)->connstr('postgres'), "--listen-address=127.0.0.1:$group_port", '--', '--no-sync');
+	is($r->{exit}, 0, 'mgreplctl join') or diag($r->{err});
+	like($r->{out}, qr/mgrepl.mode = 'optimistic' .* is kept, but the donor has 'transparent'.*admit your clients/s,
+		'... reports a difference');
+	my $value = sub { (run_command([ 'postgres', '-C', $_[0], '-D', $own ]))[0] };
+	is(join('|', map { $value->($_) } qw(mgrepl.mode max_locks_per_transaction mgrepl.databases timezone max_connections)),
+		'optimistic|90|*|Asia/Tokyo|123', "... keeps the operator's values, and adds the others");
+	unlike(slurp_file("$data/postgresql.auto.conf"), qr/read_only|search_path|weight|max_prepared/,
+		"... without the donor's own state");
+	append_to_file("$own/postgresql.conf", "timezone = 'Europe/Rome'\n");
+	is($value->('timezone'), 'Europe/Rome', 'a later edit of postgresql.conf counts');
+	$c->sql(1, 'ALTER SYSTEM RESET ALL');
+}
+
+done_testing();
