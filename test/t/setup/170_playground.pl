@@ -76,11 +76,12 @@ is(sql(2, 'SELECT count(*) FROM t'), 10, 'a node can be rebuilt');
 # ---- the log ----
 for my $how ('of a server that runs', 'of one that does not')
 {
+	my $in = $how =~ /runs/ ? ' in postgres' : '';
 	$r = tool('log', "$dir/n1");
 	like($r->{out}, qr/^\d+  members: n1 \(leader\), n2$/m, "$how: members");
-	like($r->{out}, qr/^    postgres: CREATE TABLE t /m, "$how: a statement");
-	like($r->{out}, qr/^$seqno  \d{4}-\d\d-\d\d [\d:]+  n1, \d+ bytes\n    public\.t: INSERT 10$/m, "$how: rows");
-	like($r->{out}, qr/  n2, \d+ bytes\n    public\.t: UPDATE 3$/m, "$how: those of another node");
+	like($r->{out}, qr/^    postgres${in}: CREATE TABLE t /m, "$how: a statement");
+	like($r->{out}, qr/^$seqno  \d{4}-\d\d-\d\d [\d:]+  n1, \d+ bytes\n    public\.t${in}: INSERT 10$/m, "$how: rows");
+	like($r->{out}, qr/  n2, \d+ bytes\n    public\.t${in}: UPDATE 3$/m, "$how: those of another node");
 	$r = tool('log', "--from=$seqno", "--to=$seqno", "$dir/n1");
 	is(scalar(() = $r->{out} =~ /^\d/mg), 1, "$how: one seqno");
 	$r = tool('log', '--table=t', "$dir/n1");
