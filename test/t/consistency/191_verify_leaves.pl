@@ -89,7 +89,7 @@ rmdir for @kept;
 
 $c->sql(2, 'SELECT mgrepl.verify()');
 wait_left(4, 1, 2, 3);
-like($c->status(4, 'node_state_reason'), qr/rows\ of\ table\ "public\.a"\ differ/x,
+like($c->status(4, 'node_state_reason'), qr/rows\ of\ table\ "public\.a"\ in\ database\ "postgres"\ differ/x,
 	'the diverged node leaves, and names the table');
 $c->node(4)->restart;
 wait_left(4, 1, 2, 3);

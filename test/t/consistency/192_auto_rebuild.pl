@@ -15,7 +15,7 @@ SQL
 my $data = $c->node(3)->data_dir;
 my $dir = PostgreSQL::Test::Utils::tempdir();
 my $reason = q{SELECT value FROM mgrepl.status WHERE name = 'node_state_reason'};
-my $try_lock = 'SELECT pg_try_advisory_xact_lock(1835496037, 1)';
+my $is_free = q{SELECT count(*) = 0 FROM pg_locks WHERE (locktype, classid, objid) = ('advisory', 1835496037, 1)};
 
 append_to_file("$dir/held", <<"SH");
 #!/bin/bash
@@ -82,7 +82,8 @@ $c->wait_synced(2);
 configure(sst_conninfo => 'user=nobody');
 reports('"nobody" does not exist.*Set mgrepl.sst_conninfo', 'wrong credentials');
 
-my $other = $c->session(2);
+my $other = $c->main->session(2);
+$other->run('SET mgrepl.mode = optimistic');
 ok($other->run('SELECT pg_advisory_lock(1835496037, 1)')->{ok}, 'a member\'s consent is taken');
 configure(sst_conninfo => 'user=postgres');
 reports('another node is being rebuilt', 'one node at a time');
@@ -109,9 +110,9 @@ is(attempts(), '', 'no attempt was used up');
 rmdir $old[1];
 MgCluster::wait_for('the copy to start', sub { -e "$dir/started" });
 reports('copying', 'the status shows the copy');
-is($c->sql($_, $try_lock), 'f', "member $_ gives its consent to no other node") for 1, 2;
+is($c->sql($_, $is_free), 'f', "member $_ gives its consent to no other node") for 1, 2;
 $c->kill_node(3);
-$c->wait_sql($_, $try_lock) for 1, 2;
+$c->wait_sql($_, $is_free) for 1, 2;
 
 # As if the node had also crashed before it learned that it has left.
 truncate $state_file, 0 or BAIL_OUT("truncate: $!");

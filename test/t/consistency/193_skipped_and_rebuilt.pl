@@ -8,8 +8,10 @@ use MgCluster;
 use PostgreSQL::Test::Utils qw(slurp_file);
 use Test::More;
 
+# Appliers can be paused only in the main database.
 my $c = MgCluster->new(
 	nodes => 3,
+	main => 'postgres',
 	conf => $MgCluster::transfer_conf . "mgrepl.auto_rebuild = on\n",
 	setup => <<'SQL');
 CREATE TABLE t (id int PRIMARY KEY, v text);
@@ -49,7 +51,7 @@ sub set_auto_rebuild
 is($c->sql(2, 'SELECT count(*) FROM mgrepl.skipped_writesets'), 0, 'nothing is skipped yet');
 remove_row(1, 2, 3);
 $c->pause_appliers($_) for 2, 3;
-$c->sql(1, q{UPDATE t SET v = 'it''s lost' WHERE id = 1});
+$c->sql(1, q{SET mgrepl.mode = optimistic; UPDATE t SET v = 'it''s lost' WHERE id = 1});
 $c->resume($_) for 2, 3;
 wait_rebuilt(1);
 $c->same_content('the origin has rebuilt itself');

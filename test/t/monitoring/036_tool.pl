@@ -16,7 +16,9 @@ use Test::More;
 
 my $tmp = $PostgreSQL::Test::Utils::tmp_check;
 my $space = PostgreSQL::Test::Utils::tempdir('space');
-my $c = MgCluster->new(nodes => 2, conf => "listen_addresses = '127.0.0.1'\narchive_mode = on\narchive_command = 'true'\n", setup => $MgLoad::tables);
+
+# Joining by address, without a token, is the procedure for nodes without keys.
+my $c = MgCluster->new(nodes => 2, keys => 0, conf => "listen_addresses = '127.0.0.1'\narchive_mode = on\narchive_command = 'true'\n", setup => $MgLoad::tables);
 my $me = $c->sql(1, 'SELECT current_user');
 
 sub tool
@@ -128,11 +130,13 @@ for my $node (map { $c->node($_) } 1, 2)
 	$node->reload;
 }
 $c->sql(2, q{SET log_min_messages = error; CREATE SUBSCRIPTION of_the_donor CONNECTION 'host=/nowhere' PUBLICATION p WITH (connect = false)});
-my $joined = tool('join', '--pgdata', $dir3, "--cluster=gcomm://$members", '--cluster-name=test', '--node-name=made3',
+my $joined = tool('join', '--pgdata', $dir3, "--cluster=gcomm://$members?gmcast.segment=1", '-d', 'postgres', '--cluster-name=test', '--node-name=made3',
 	"--listen-address=127.0.0.1:$repl3", "--server-port=$port3", '-U', 'copier',
 	"--tablespace-mapping=$space/1=$space/3", "--tablespace-mapping=$space/2=$space/3", '--segment=3',
 	'--set=log_min_messages=info', '--start');
 is($joined->{exit}, 0, 'join: a new node is there') or diag("$joined->{out}$joined->{err}");
+like($joined->{err}, qr/warning: options in --cluster have no effect\n.*Set mgrepl\.segment instead/, 'options in the address are ignored');
+is(sql_at($port3, 'SHOW mgrepl.database'), 'main', '-d does not choose the main database');
 like($joined->{out}, qr/^donor n2 at /m, 'it asks the cluster for a donor, and takes one that does not lead');
 like($joined->{out}, qr/^base backup: .* in [\d.]+ s$/m, 'it tells how far it is');
 like($joined->{out}, qr/^node "made3" is SYNCED$/m, 'and waits until it is SYNCED');
@@ -180,13 +184,14 @@ is($ready->{out}, '', 'quietly');
 my $auto = slurp_file("$dir4/postgresql.auto.conf");
 unlike($auto, qr/primary_conninfo/, 'no settings of a standby');
 like($auto, qr/^shared_preload_libraries = 'mgrepl'$/m, 'what it must have as the donor does is there');
-like($auto, qr/^TimeZone = 'Asia.Tokyo'$/m, 'and what clients see of time');
+like(slurp_file("$dir4/postgresql.conf"), qr/^TimeZone = 'Asia.Tokyo'$/m, 'and what clients see of time');
 is(() = $auto =~ /mgrepl\.node_name/g, 1, 'and its name, once');
 ok(!-e "$dir4/standby.signal", 'and no signal');
 system_or_bail('pg_ctl', '-D', $dir4, '-l', "$dir4/server.log", '-w', '-s', 'start');
 sub sql4 { my ($sql) = @_; local $ENV{PGHOST} = $socket; return `psql -X -A -t -q -p $port4 -U $me -d postgres -c "$sql"` =~ s/\n\z//r; }
 ok(eval { MgCluster::wait_for('SYNCED', sub { sql4($state_sql) eq 'SYNCED' }) }, 'started by hand it joins by itself') or diag(sql4($state_sql));
 is(sql4('SHOW mgrepl.node_name'), "it's four", 'a name with a quote');
+is(sql4('SHOW mgrepl.mode'), $MgCluster::mode, "it has the donor's mode, not that of the tool's session");
 my $seqno4 = $c->status(1, 'committed_seqno');
 is(sql4("SELECT mgrepl.wait_for_seqno($seqno4, 60000)"), 't', 'it has caught up');
 is(sql4($hash_sql), $c->sql(1, $hash_sql), 'the same rows');
