@@ -86,6 +86,7 @@ $c->sql(1, 'VACUUM FULL big');
 
 # Node 3 has parsed all values from text.
 $c->add_lone(conf => "mgrepl.sst_method = 'dump'\nmgrepl.http_port = $port\n");
+$c->sql(3, 'DROP EXTENSION mgrepl');	# the joiner would keep a database that is not empty
 $c->join_by_snapshot(3);
 $c->wait_sql($_, 'SELECT count(*) FROM mgrepl.members WHERE synced AND weight > 0', 3) for $c->all;
 $c->mark_logs;
@@ -93,8 +94,10 @@ $c->sql(1, q{BEGIN; INSERT INTO keyless VALUES (9); PREPARE TRANSACTION 'open'})
 
 my $traps = log_lines(1, 'trap ran');
 is(verify(), '', 'equal tables give no finding');
+
+# Transparent mode also replicates the rows of the unlogged table.
 is($c->sql(1, 'SELECT passes, nodes, tables, rows, running_since FROM mgrepl.stat_verify'),
-	'1|3|6|10005|', 'the pass has read each row once, on all nodes');
+	$c->is_transparent ? '1|3|7|10006|' : '1|3|6|10005|', 'the pass has read each row once, on all nodes');
 is(log_lines(1, 'trap ran'), $traps, 'no function of a user ran');
 $c->sql(1, q{COMMIT PREPARED 'open'});
 $c->refuses(1, 'SET ROLE app; SELECT mgrepl.verify()', '42501', qr/permission/x,
@@ -181,7 +184,7 @@ SKIP:
 }
 locally(1, 'DROP TABLE only_here');
 verify(1) for 1, 2;
-is(log_lines(1, 'verification of table "public.big" at seqno'), 1, 'a difference is logged once');
+is(log_lines(1, 'verification of table "public.big" in database "postgres" at seqno'), 1, 'a difference is logged once');
 is($c->sql(1, 'SELECT nodes FROM mgrepl.stat_verify') . $c->status(2, 'node_state'),
 	'3SYNCED', 'with mgrepl.auto_rebuild off, the node stays');
 
@@ -194,7 +197,7 @@ $c->sql(1, 'INSERT INTO keyless VALUES (2)');	# an idle cluster would wait much 
 $c->sql(1, q{ALTER SYSTEM SET mgrepl.verify_interval = 1; ALTER SYSTEM SET mgrepl.verify_rate = 50;
 	SELECT pg_reload_conf()});
 $c->wait_sql(2, $findings, '');
-is(log_lines(2, 'verification of table "public.big": no longer differs'), 1,
+is(log_lines(2, 'verification of table "public.big" in database "postgres": no longer differs'), 1,
 	'a background pass notices the repair');
 
 locally(1, 'ALTER TABLE keyless ADD COLUMN own int');

@@ -11,7 +11,7 @@ use Test::More;
 
 my $name = q{Crm "1"=x};
 my $quoted = q{"Crm ""1""=x"};
-my $c = MgCluster->new(nodes => 2, calm => 1, setup => <<"END");
+my $c = MgCluster->new(nodes => 2, calm => 1, databases => '', setup => <<"END");
 CREATE ROLE app LOGIN;
 CREATE ROLE lead;
 CREATE ROLE clerk;
@@ -28,6 +28,7 @@ ALTER ROLE app IN DATABASE crm SET application_name = 'a=b, ''c';
 CREATE TABLE t (id serial PRIMARY KEY, v text);
 CREATE MATERIALIZED VIEW m AS SELECT count(*) FROM t;
 SELECT lo_from_bytea(4711, 'large');
+CREATE EXTENSION mgrepl;
 END
 
 sub connect_to { my ($database) = @_; return qq{\\c -reuse-previous=on "dbname='} . $database =~ s/"/""/gr . qq{'"\n}; }
@@ -148,12 +149,13 @@ SELECT count(*), count(DISTINCT (datdba, encoding, datcollate, datctype, datconn
     ARRAY(SELECT (setrole, setconfig)::text FROM pg_db_role_setting WHERE setdatabase = d.oid ORDER BY 1))::text)
 FROM pg_database d WHERE datname ~ '^Crm'
 END
-add_ends([ 1, $name ], 0, qr/already replicated.*_unreplicated/s, 'a further run changes nothing');
+is(in(1, $name, 'SELECT count(*) FROM mgrepl.members'), 2, 'the extension is copied, too');
+add_ends([ 1, '-d', $c->node(1)->connstr($name), $name ], 0, qr/already replicated.*_unreplicated/s, 'a further run changes nothing');
 like(advice(), qr/\A(?:n\d\|databases that mgreplctl add-database has replaced are still there.*\n?){2}\z/,
 	'the advice names only the old database');
 
 # ---- back to standalone PostgreSQL ----
-my @uninstall = ('', 'uninstall', '-d', $c->node(2)->connstr('postgres'));
+my @uninstall = ('', 'uninstall', '-d', $c->node(2)->connstr($name));
 is(MgCluster::tool(@uninstall)->{exit}, 5, 'uninstall refuses a server that has loaded mgrepl');
 $c->sql(2, 'SELECT mgrepl.leave()');
 $c->node(2)->append_conf('postgresql.conf', "shared_preload_libraries = ''\n");
@@ -164,6 +166,7 @@ is_deeply([ @{ MgCluster::tool(@uninstall) }{qw(exit err)} ], [ 0, '' ], "uninst
 ok($c->try(2, $insert)->{ok}, '... makes it accept them');
 is($c->sql(2, q{SELECT count(*), to_regnamespace('mgrepl'), to_regrole('mgrepl_admin') FROM pg_replication_origin}),
 	'0||', '... and removes the rest');
+is(in(2, $name, q{SELECT count(*) FROM pg_namespace WHERE nspname ~ '^mgrepl'}), 0, '... in each database');
 $c->node(2)->stop;
 
 done_testing();
