@@ -33,9 +33,9 @@ $node->append_conf('postgresql.conf', "max_worker_processes = 8\nmax_prepared_tr
 $node->stop('immediate');
 $node->start;
 $c->wait_synced(1);
-$c->sql(1, q{SELECT mgrepl.make_database($$CREATE DATABASE unused OWNER '$$ || current_user || $$' ENCODING 'UTF8' LOCALE_PROVIDER libc
+$c->main->sql(1, q{SELECT mgrepl.make_database($$CREATE DATABASE unused OWNER '$$ || current_user || $$' ENCODING 'UTF8' LOCALE_PROVIDER libc
 	LC_COLLATE 'C' LC_CTYPE 'C' IS_TEMPLATE false ALLOW_CONNECTIONS true CONNECTION LIMIT -1$$)});
-$c->refuses(1, q{SELECT mgrepl.make_database('CREATE DATABASE bare')}, '22023', qr/lacks the option/, 'make_database() without its options is refused');
+$c->main->refuses(1, q{SELECT mgrepl.make_database('CREATE DATABASE bare')}, '22023', qr/lacks the option/, 'make_database() without its options is refused');
 $c->sql(1, 'INSERT INTO t VALUES (101)');
 MgCluster::wait_for('the standby to follow', sub { ($standby->psql('postgres', 'SELECT count(*) FROM t'))[1] == 101 });
 pass('it follows its node across a crash');
@@ -117,6 +117,6 @@ tool(1, qr/^HINT: .*In database "shop", run CREATE EXTENSION mgrepl/m, 'it says 
 $new->node(1)->safe_psql('shop', 'CREATE EXTENSION mgrepl; CREATE ROLE plain LOGIN');
 tool(4, qr/^state    OPEN$/m, 'it shows the node, and that it is in no cluster', 'status');
 tool(4, qr/this node is not in a cluster/, 'where there is nothing to compare it says so', 'check');
-tool(1, qr/^HINT: .*replicated database is "shop"/m, 'who names another database is told the right one', 'status', '-d', 'postgres');
+tool(4, qr/^state    OPEN$/m, 'it finds the main database from another one', 'status', '-d', 'postgres');
 tool(1, qr/permission denied.*\nHINT: .*mgrepl_admin/, 'who lacks a right is told which', 'leave', '-U', 'plain');
 done_testing();
