@@ -126,7 +126,8 @@ during_transfer('the next dump to wait', sub { $c->sql(1, "$waiter AND pid <> $f
 $c->sql(1, 'INSERT INTO log DEFAULT VALUES; CREATE DATABASE meanwhile TEMPLATE template0');
 in(1, 'meanwhile', 'CREATE TABLE t AS SELECT 7');
 $holder->quit;
-during_transfer('the joiner', sub { $main->status($new, 'node_state') eq 'SYNCED' });
+during_transfer('the joiner',
+	sub { $main->sql($new, 'SELECT node_state FROM mgrepl.stat_node') eq 'SYNCED' });
 $load->signal('ALRM');
 ok($load->finish, 'clients of the donor see no error') or diag($report);
 

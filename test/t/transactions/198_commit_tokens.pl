@@ -61,6 +61,7 @@ sub decided
 sub wait_in_cluster
 {
 	my ($node, $s) = @_;
+	local $ENV{PGOPTIONS} = $MgCluster::optimistic;    # does not wait for paused providers
 	$c->wait_sql($node, q{SELECT wait_event_type FROM pg_stat_activity WHERE pid = } . $s->pid,
 		'Extension');
 	return;
@@ -143,13 +144,18 @@ $c->resume(1);
 
 # ---- a replayed transaction ----
 $token = begin($s);
-$c->pause($_, 1) for 2, 3;
-$s->start('COMMIT');
-wait_in_cluster(1, $s);
-is(status(1, $token), 'in progress', 'a writeset that waits for a majority');
-$c->sql(1, 'SELECT pg_cancel_backend(' . $s->pid . ')');
-like($s->finish->{err}, qr/08007.*HINT.*mgrepl\.commit_status/s, '08007 refers to the token');
-is(status(1, $token), 'in progress', 'also after its session has abandoned it');
+{
+	# In transparent mode, each query would wait for the paused majority.
+	local $ENV{PGOPTIONS} = $MgCluster::optimistic;
+	my $pid = $s->pid;
+	$c->pause($_, 1) for 2, 3;
+	$s->start('COMMIT');
+	wait_in_cluster(1, $s);
+	is(status(1, $token), 'in progress', 'a writeset that waits for a majority');
+	$c->sql(1, "SELECT pg_cancel_backend($pid)");
+	like($s->finish->{err}, qr/08007.*HINT.*mgrepl\.commit_status/s, '08007 refers to the token');
+	is(status(1, $token), 'in progress', 'also after its session has abandoned it');
+}
 $c->resume($_) for 2, 3;
 decided($_, $token, 'replayed', 'committed') for $c->all;
 all_synced();
