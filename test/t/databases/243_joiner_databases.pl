@@ -10,9 +10,9 @@ use Test::More;
 my $c = MgCluster->new(
 	nodes => 1,
 	calm  => 1,
-	conf  => "$MgCluster::transfer_conf\nmgrepl.databases = '*'\n",
+	conf  => $MgCluster::transfer_conf,
 	setup => "CREATE DATABASE shop;\n\\c shop\nCREATE TABLE t AS SELECT 1 AS id");
-my $joiner = $c->add_lone;
+my $joiner = $c->add_lone;    # with the tables of the extension in "postgres"
 
 sub kept { return glob $c->node($joiner)->data_dir . '/pgsql_tmp.mgrepl_kept*'; }
 
@@ -23,9 +23,9 @@ CREATE DATABASE code;
 CREATE TABLE t AS SELECT 1 AS id;
 SELECT pg_relation_filepath('t')
 END
-like($c->join_by_snapshot($joiner)->{err}, qr/DETAIL: .*old data is kept.*databases: mine, code\./,
+like($c->join_by_snapshot($joiner)->{err}, qr/DETAIL: .*old data is kept.*databases: postgres, mine, code\./,
 	'join() names the databases that only the joiner has');
-like(slurp_file($c->node($joiner)->logfile), qr/old data will be kept.*databases: mine, code$/m, '... also in the log');
+like(slurp_file($c->node($joiner)->logfile), qr/old data will be kept.*databases: postgres, mine, code$/m, '... also in the log');
 my @kept = kept();
 is(scalar(grep { -s "$_/$file" } @kept), 1, '... and keeps their files');
 

@@ -9,12 +9,19 @@ use HTTP::Tiny;
 use IPC::Run;
 use JSON::PP qw(decode_json);
 use MgCluster;
+use MgKeys;
+use PostgreSQL::Test::Utils;
 use Test::More;
 
 my $http = PostgreSQL::Test::Cluster::get_free_port();
 my $c = MgCluster->new(nodes => 3, conf => "listen_addresses = '127.0.0.1'\nfsync = on\n",
 	node_conf => { 1 => "mgrepl.http_port = $http\n", 2 => "mgrepl.http_port = 0\narchive_mode = on\narchive_command = 'true'\n", 3 => "mgrepl.http_port = 0\nwork_mem = 64MB\nmax_locks_per_transaction = 32\n" },
 	setup => 'CREATE ROLE watcher LOGIN IN ROLE pg_monitor; CREATE TABLE t (id int PRIMARY KEY)');
+
+# The doctor would report the spare keys as absent nodes.
+my $peers = slurp_file(MgKeys::peers_file()) =~ s/^.* n[45]\n//mgr;
+unlink MgKeys::peers_file();
+append_to_file(MgKeys::peers_file(), $peers);
 
 my $drift = q{SELECT string_agg(concat_ws(' ', kind, name, nodes), E'\n') FROM mgrepl.drift};
 
@@ -59,7 +66,7 @@ is("$page->{status} $page->{headers}{'content-type'}", '200 text/html; charset=u
 unlike($page->{content}, qr{(?:src|href)="(?!metrics|data:)|https?://}, 'it needs nothing from elsewhere');
 
 # ---- a node that does not apply ----
-$c->pause_appliers(2);
+$c->main->pause_appliers(2);
 like($c->sql(1, $drift), qr/^node answer \{"n1": "complete", "n2": "none within 5 s", "n3": "complete"\}$/m, 'a node that does not answer is told, and holds up nobody for long');
 $c->resume(2);
 $c->settle;

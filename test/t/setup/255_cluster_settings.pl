@@ -108,4 +108,9 @@ $c->wait_synced(3);
 shows('max_locks_per_transaction', 70, 'the restart applies the value', 3);
 is(config(1, 'reset', $_), "0: $_ is reset\n", "the rejected $_ can be reset") for 'auto_explain.log_analyze', 'max_connections';
 
+# ---- the command line ----
+system_or_bail('pg_ctl', '-D', $c->node(3)->data_dir, '-l', $c->node(3)->logfile, '-o', '-c max_locks_per_transaction=75', 'restart');
+$c->wait_synced(3);
+like(config(3, qw(set max_locks_per_transaction 80)), qr/^6: .*overridden on n3: 75 \(command line\)/s, 'the command line wins, visibly');
+
 done_testing();
