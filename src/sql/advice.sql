@@ -277,7 +277,7 @@ CREATE VIEW mgrepl.advice AS
     ) AS r (why, remedy) WHERE f.kind = 'deaf'
     UNION ALL
     SELECT string_agg(f.node, ', ' ORDER BY f.node),
-        pg_catalog.format('extension mgrepl is outdated in %s: %s', coalesce(substring(f.name FROM '^mgrepl in (.*)'), quote_ident(current_database())), f.value),
+        pg_catalog.format('extension mgrepl is outdated in %s: %s', coalesce(substring(f.name FROM '^mgrepl in (.*)'), quote_ident(current_database()) COLLATE "default"), f.value),
         'its newer functions and views are missing',
         'When all nodes are upgraded, run ALTER EXTENSION mgrepl UPDATE: on each node in the main database, and once in any other.'
     FROM fact f WHERE f.kind = 'extension' AND f.name ~ '^mgrepl( in |$)' AND split_part(f.value, ', files of ', 1) <> split_part(f.value, ', files of ', 2)
