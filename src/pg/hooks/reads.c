@@ -240,13 +240,24 @@ mgrepl_reads_check_copy(const CopyStmt *stmt)
 }
 
 /*
- * The value of in_hot_standby.  It is first asked for outside of any transaction,
- * so the session's database is known by the name that its client gave.
+ * This is first called outside of any transaction, so the session's database is known by the name
+ * that its client gave.  Until the provider has read the list of databases, the setting must do.
  */
+static bool
+is_client_of_replicated_database(void)
+{
+	if (mgrepl_shared == NULL || MyProcPort == NULL || MyProcPort->database_name == NULL || !OidIsValid(MyDatabaseId))
+		return false;
+	if (strcmp(MyProcPort->database_name, mgrepl_database) == 0)
+		return true;
+	if (pg_atomic_read_u32(&mgrepl_shared->clustered) == MG_CLUSTERED_UNKNOWN)
+		return mgrepl_guc_lists_database(MyProcPort->database_name);
+	return mgrepl_database_is_listed(MyDatabaseId);
+}
+
+/* The value of in_hot_standby */
 bool
 mgrepl_reads_reports_standby(void)
 {
-	return MyProcPort != NULL && OidIsValid(MyDatabaseId) && MyProcPort->database_name != NULL &&
-		(strcmp(MyProcPort->database_name, mgrepl_database) == 0 || mgrepl_database_is_listed(MyDatabaseId)) &&
-		(!mgrepl_node_is_open() || mgrepl_node_stands_still());
+	return is_client_of_replicated_database() && (!mgrepl_node_is_open() || mgrepl_node_stands_still());
 }

@@ -39,6 +39,7 @@ my $offset = -s $node->logfile;
 $node->start;
 like($c->sql(2, q{SET mgrepl.dirty_reads = on; SELECT pg_stat_clear_snapshot()}), qr/^$/, 'the server itself runs');
 $c->wait_sql(2, q{SELECT value ~ '^could not start network communication' FROM mgrepl.status WHERE name = 'node_state_reason'});
+is($c->sql(2, 'SHOW in_hot_standby'), 'on', 'host lists skip it, also for a further database');
 my $provider = $c->provider_pid(2);
 my $doctor = '';
 IPC::Run::run([ 'mgreplctl', 'doctor', '-h', $node->host, '-p', $node->port, '-d', 'postgres' ], '<', '/dev/null', '>&', \$doctor);
