@@ -110,6 +110,7 @@ is(config(1, 'reset', $_), "0: $_ is reset\n", "the rejected $_ can be reset") f
 
 # ---- the command line ----
 system_or_bail('pg_ctl', '-D', $c->node(3)->data_dir, '-l', $c->node(3)->logfile, '-o', '-c max_locks_per_transaction=75', 'restart');
+$c->node(3)->restart;    # keeps the argument, and lets the harness learn the process ID
 $c->wait_synced(3);
 like(config(3, qw(set max_locks_per_transaction 80)), qr/^6: .*overridden on n3: 75 \(command line\)/s, 'the command line wins, visibly');
 
