@@ -78,7 +78,7 @@ ok($r->{ok}, 'told to join, the server copies') or diag($r->{err});
 my $refused = eval { $c->main->try($new, 'INSERT INTO mine VALUES (2)') };
 ok(!$refused || $refused->{err} =~ /57P03: .*(?:joining|starting up|shutting down|not yet accepting connections)|57P01: |server closed the connection|could not connect|connection to server .* failed/,
 	'a write meanwhile would be lost: it is refused, or the server restarts already') or diag($refused->{err});
-$c->wait_synced($new);
+$c->main->wait_synced($new);
 like($r->{err}, qr/NOTICE:.*data is being replaced.*HINT:.*restarts automatically/s, 'join() says what will happen');
 is(pid_of($new), $pid, 'the server came back with the same process id');
 is($c->sql($new, 'SHOW work_mem'), '7MB', 'postgresql.conf is the joiner\'s');
@@ -161,7 +161,7 @@ sub log_first
 $c->sql($new, 'ALTER SYSTEM RESET mgrepl.sst_keep_old');
 $c->sql($new, 'ALTER SYSTEM RESET mgrepl.sst_method');
 $c->sql($new, 'SET mgrepl.replicate = off; CREATE DATABASE only_here TEMPLATE template0');
-$c->in('only_here')->sql($new, 'CREATE TABLE only_here (id int)');
+$c->in('only_here')->sql($new, 'SET mgrepl.replicate = off; CREATE TABLE only_here (id int)');
 $c->node($new)->stop;
 $c->wait_size(2, 1, 2);
 my $away = $c->settle(1, 2) + 1;	# the first that it lacks

@@ -178,7 +178,11 @@ sub is_refused
 	is($error =~ s/^.*\Q$reason\E: //r, join(', ', @objects), $name);
 	$c->wait_sql($new, q{SELECT value FROM mgrepl.status WHERE name = 'node_state'}, 'OPEN');
 	like(slurp_file($log, $from), qr/HINT: .*sst_method = basebackup/, 'the log has a hint');
-	is($c->sql($new, q{SELECT count(*) + (SELECT count(*) FROM pg_replication_origin) FROM pg_namespace WHERE nspname = 's'}), 0, 'neither data nor a position is left');
+
+	# The data format is raised when a further database is created, and stays.
+	is($c->sql($new, q{SELECT nspname::text FROM pg_namespace WHERE nspname = 's'
+		UNION ALL SELECT datname FROM pg_database WHERE datname ^@ 'mgrepl_incoming_'
+		UNION ALL SELECT roname FROM pg_replication_origin WHERE NOT roname ^@ 'mgrepl_format_'}), '', 'neither data nor a position is left');
 	return;
 }
 
