@@ -68,6 +68,10 @@ mgrepl_table_locks_note(const PlannedStmt *plan)
 	int			n = 0;
 	ListCell   *cell;
 
+	/* Views and dirty reads must work while the provider cannot start. */
+	if (mgrepl_shared == NULL ||
+		pg_atomic_read_u32(&mgrepl_shared->clustered) == MG_CLUSTERED_UNKNOWN)
+		return;
 	foreach(cell, plan->rtable)
 	{
 		const RangeTblEntry *rte = lfirst_node(RangeTblEntry, cell);

@@ -177,6 +177,13 @@ catch_up(void)
 	return true;
 }
 
+/* A server stays open during its first state transfer, but has no leader to ask. */
+static bool
+can_be_current(void)
+{
+	return mgrepl_node_is_open() && (!mgrepl_clustered() || mgrepl_node_serves());
+}
+
 /* Returns true if the node has caught up.  The caller must then renew its snapshots. */
 static bool
 wait_for_cluster(bool is_late)
@@ -187,7 +194,7 @@ wait_for_cluster(bool is_late)
 	 * This node reads no tables now; what says why, and what helps, has nothing to wait for.
 	 * The transaction's next statement asks again.
 	 */
-	if (is_wanted() && !mgrepl_node_is_open())
+	if (is_wanted() && !can_be_current())
 	{
 		if (IsolationUsesXactSnapshot() && (FirstSnapshotSet || !mgrepl_is_transparent()))
 			too_early = lxid;

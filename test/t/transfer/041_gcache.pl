@@ -155,6 +155,7 @@ $offset = log_size(2);
 $c->start_node(2);
 log_says(2, $offset, qr/LOG: .*could not open the writeset log: segment \d+ in .* belongs to a different log/, 'files of two logs are refused');
 isnt($c->status(2, 'node_state'), 'SYNCED', 'the node waits');
+is($c->sql(2, 'SET mgrepl.dirty_reads = on; SELECT count(*) FROM big'), 3, 'and allows dirty reads');
 unlink $alien or die $!;
 ok(eval { $c->wait_synced(2); 1 }, 'without them it comes back by itself') or diag($@);
 $c->same_content('the same rows as before', 1, 2);
