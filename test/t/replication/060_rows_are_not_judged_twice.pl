@@ -175,6 +175,7 @@ $c->settle;
 is($c->sql($_, q{SELECT c || ' ' || p FROM names WHERE id = 2}), '4000000000 4000000000', "node $_ has the row that names nothing") for $c->all;
 define(q{DELETE FROM names WHERE id = 2}, q{CREATE TABLE named ()});
 {
+	local $ENV{PGOPTIONS} = $MgCluster::optimistic;	# transparent DDL would wait for the writer
 	my $s = $c->session(1);
 	ok($s->run(q{BEGIN; INSERT INTO names VALUES (3, 'named')})->{ok}, 'a name is written');
 	$c->sql(2, 'ALTER TABLE named RENAME TO renamed');
@@ -318,6 +319,7 @@ everywhere(1, q{SET ROLE weigher; REVOKE ALL ON SCHEMA scales FROM weigher; SET 
 # A schema is renamed under open writers that have both names in their path.
 define('CREATE SCHEMA old_name; GRANT USAGE ON SCHEMA old_name TO weigher; ALTER FUNCTION app.weight(text) SET SCHEMA old_name');
 {
+	local $ENV{PGOPTIONS} = $MgCluster::optimistic;	# this key has no hash function, so transparent writers share one lock
 	my ($owner, $other) = map { $c->session($_) } 1, 3;
 	my $begin = 'SET search_path = app, new_name, old_name, pg_temp; BEGIN';
 	$owner->run("$begin; INSERT INTO weighed VALUES (repeat('o', 20), 20)");

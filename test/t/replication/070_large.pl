@@ -173,6 +173,7 @@ SELECT sum(total_bytes) FROM pg_backend_memory_contexts WHERE name = 'mgrepl wri
 
 # ---- two at once, from two nodes, that change the same rows: one of them, and nobody waits for ever ----
 {
+	local $ENV{PGOPTIONS} = $MgCluster::optimistic;	# in transparent mode, lock escalation can end in a deadlock
 	$c->sql($leader, $insert);
 	$c->settle;
 	my @s = map { $c->session($_) } $follower, $other;

@@ -94,8 +94,10 @@ $right{'plpgsql.extra_errors'} = 'none';
 # search_path is a list of names, not one.
 sub put { my ($of, $name, $value) = @_; return "ALTER $of SET $name TO " . ($name eq 'search_path' ? $value : literal($value)) . ';'; }
 
+# The role's settings also reach autovacuum in the other databases.
+$c->in($_)->sql($wrong, 'SET mgrepl.replicate = off; CREATE ACCESS METHOD other_heap TYPE TABLE HANDLER heap_tableam_handler')
+  for qw(postgres main template1);
 $c->sql($wrong, join "\n", 'SET mgrepl.replicate = off;',
-	'CREATE ACCESS METHOD other_heap TYPE TABLE HANDLER heap_tableam_handler;',
 	map { (put('ROLE tester', $_, $right{$_}), put(qq{ROLE "$owner"}, $_, $wrong_setting{$_}), put('DATABASE postgres', $_, $wrong_setting{$_})) }
 	sort keys %wrong_setting);
 $c->node($wrong)->append_conf('postgresql.conf', join '', "max_locks_per_transaction = 10\n", "max_pred_locks_per_transaction = 10\n",

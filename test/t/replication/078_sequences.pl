@@ -342,6 +342,7 @@ cmp_ok($c->sql($_, q{SELECT nextval('s')}), '>', 1000001, "so does node $_") for
 
 # ---- while a transaction of another node changes it, no node takes numbers ----
 {
+	local $ENV{PGOPTIONS} = $MgCluster::optimistic;	# a transparent nextval() would wait for the transaction
 	$c->sql(1, 'CREATE SCHEMA sc; CREATE SEQUENCE sc.free');
 	$c->settle;
 	$c->sql(2, q{SELECT nextval('sc.free')});
