@@ -503,7 +503,7 @@ is($c->sql($_, q{SELECT string_agg(conindid::regclass::text, ' ') FROM pg_constr
 # ---- the trigger that captures ----
 for my $sql (q{DROP TRIGGER "%s" ON net}, q{DROP FUNCTION mgrepl.capture_row() CASCADE})
 {
-	my $name = $c->sql(1, q{SET mgrepl.replicate = off; SELECT tgname FROM pg_trigger WHERE tgrelid = 'net'::regclass AND tgisinternal AND tgfoid = 'mgrepl.capture_row'::regproc});
+	my $name = $c->sql(1, q{SET mgrepl.replicate = off; SELECT tgname FROM pg_trigger WHERE tgrelid = 'net'::regclass AND tgisinternal AND tgname LIKE '00_mgrepl%'});
 	ok(!$c->try(1, $sql =~ s/%s/$name/r)->{ok}, "refused: $sql");
 }
 define(q{CREATE TABLE short (id int PRIMARY KEY)}, q{DROP TABLE short});

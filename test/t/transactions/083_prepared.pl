@@ -479,9 +479,10 @@ END
 	$c->settle;
 	$c->command(3, 'SELECT mgrepl.leave()');
 	my $trigger = q{tgrelid = 'account'::regclass AND tgname LIKE '00_mgrepl%'};
-	$c->sql(3, qq{SET mgrepl.replicate = off; SET allow_system_table_mods = on; UPDATE pg_trigger SET tgfoid = 'suppress_redundant_updates_trigger'::regproc WHERE $trigger});
+	my $function = $c->sql(3, "SET mgrepl.replicate = off; SELECT tgfoid FROM pg_trigger WHERE $trigger");
+	$c->sql(3, qq{SET mgrepl.replicate = off; SET allow_system_table_mods = on; UPDATE pg_trigger SET tgfoid = 'unique_key_recheck'::regproc WHERE $trigger});
 	$c->refuses(3, qq{SELECT mgrepl.join('} . $c->address(1) . q{')}, '55000', qr/1 table has no capture trigger/, 'a locked table without its trigger is seen');
-	$c->sql(3, qq{SET mgrepl.replicate = off; SET allow_system_table_mods = on; UPDATE pg_trigger SET tgfoid = 'mgrepl.capture_row'::regproc WHERE $trigger});
+	$c->sql(3, qq{SET mgrepl.replicate = off; SET allow_system_table_mods = on; UPDATE pg_trigger SET tgfoid = $function WHERE $trigger});
 	$c->join_node(3);
 	$c->sql(3, q{ROLLBACK PREPARED 'alters'});
 	everywhere(q{SELECT count(*) FROM pg_prepared_xacts}, 0, 'a node on which a table is locked by what is prepared can join');
