@@ -47,6 +47,18 @@ sub change_removed_row
 	die 'the origin is never first';
 }
 
+# These nodes commit nothing until they are resumed.  Only appliers of the main database can be paused.
+$c->main->sql(1, 'CREATE TABLE ahead ()');
+
+sub stall
+{
+	my @nodes = @_;
+	$c->settle;
+	$c->main->pause_appliers($_) for @nodes;
+	$c->main->sql(1, 'INSERT INTO ahead DEFAULT VALUES');
+	return;
+}
+
 sub rebuild
 {
 	my ($i, $from) = @_;
@@ -121,7 +133,7 @@ for ([ 'ALTER INDEX t_pkey RENAME TO own', 'UPDATE t SET n = 1 WHERE id = 21' ],
 	my $before = $c->status(2, 'set_aside');
 
 	remove_row($id, 2, 3);
-	$c->pause_appliers($_) for 2, 3;
+	stall(2, 3);
 	my $r = $c->try(1, "UPDATE t SET n = n + 1 WHERE id = $id;\n" x $many);
 	$c->resume($_) for 2, 3;
 	ok($r->{ok}, 'the origin commits many changes of a row that the others lack') or diag($r->{err});
@@ -136,6 +148,7 @@ for ([ 'ALTER INDEX t_pkey RENAME TO own', 'UPDATE t SET n = 1 WHERE id = 21' ],
 
 # ---- the same, when something else had kept the two from their turn before ----
 {
+	local $ENV{PGOPTIONS} = $MgCluster::optimistic;	# writes on nodes that are behind
 	my $id = $next_row++;
 	my $origin = 'mgrepl_' . $c->status(1, 'cluster_uuid');
 	my @holders = map { $c->session($_) } 2, 3;
@@ -157,11 +170,11 @@ for ([ 'ALTER INDEX t_pkey RENAME TO own', 'UPDATE t SET n = 1 WHERE id = 21' ],
 
 # ---- a node holds still, and nobody is left to say what becomes of it ----
 {
+	local $ENV{PGOPTIONS} = $MgCluster::optimistic;	# writes on a node that is behind
 	my $id = $next_row++;
 
 	remove_row($id, 3);
-	$c->settle;
-	$c->pause_appliers(3);
+	stall(3);
 	ok($c->try(1, "UPDATE t SET n = $id WHERE id = $id")->{ok}, 'committed, while a node is behind that cannot apply it');
 	my $at = $c->status(1, 'committed_seqno');
 	$c->wait_sql(3, "SELECT value::int >= $at FROM mgrepl.status WHERE name = 'delivered'");
@@ -220,8 +233,7 @@ sub leave_it_alone
 	my $id = $next_row++;
 
 	remove_row($id, 3);
-	$c->settle;
-	$c->pause_appliers(3);
+	stall(3);
 	ok($c->try(1, "UPDATE t SET n = $id WHERE id = $id")->{ok}, 'committed, while a node is behind that cannot apply it');
 	my $at = $c->status(1, 'committed_seqno');
 	$c->wait_sql(3, "SELECT value::int >= $at FROM mgrepl.status WHERE name = 'delivered'");
@@ -255,7 +267,7 @@ sub leave_it_alone
 	rebuild($_, 3) for 1, 2;
 	my $at = leave_it_alone();
 	my $s = $c->session(3);
-	$c->pause_appliers(3);
+	$c->main->pause_appliers(3);
 	$s->run(q{SET statement_timeout = '300ms'});
 	is($s->run('SELECT mgrepl.bootstrap(force => true)')->{sqlstate}, '57014', 'bootstrap(force => true) is cancelled while an applier is at work');
 	$s->quit;

@@ -38,10 +38,10 @@ INSERT INTO t SELECT g, 0 FROM generate_series(1, 20) g;
 # Node 1 commits; node 2, which is hindered, says so and is a member still.
 sub is_hindered
 {
-	my ($name, $sql, $reason, $watch) = @_;
+	my ($name, $sql, $reason, $database) = @_;
 	my $offset = -s $c->node(2)->logfile;
 
-	ok($c->try(1, $sql)->{ok}, "$name: the others commit");
+	ok($c->in($database // 'postgres')->try(1, $sql)->{ok}, "$name: the others commit");
 	MgCluster::wait_for("$name: node 2 says so",
 		sub { slurp_file($c->node(2)->logfile, $offset) =~ /could not apply writeset \d+, retrying until it succeeds: .*$reason/ });
 	ok(1, "$name: node 2 says so");
@@ -59,10 +59,14 @@ sub goes_on
 	return;
 }
 
+# Only the main database has running appliers.  Those of another one cannot even connect meanwhile.
 {
+	$c->main->sql(1, 'CREATE TABLE t (id int PRIMARY KEY, n int); INSERT INTO t VALUES (1, 0)');
+	$c->settle;
 	my $s = $c->session(2);
+	$s->run('SET mgrepl.mode = optimistic');	# only the local lock table is to be filled
 	$s->run(q{DO $$ BEGIN FOR g IN 1 .. 1000000 LOOP PERFORM pg_advisory_lock(g); END LOOP; EXCEPTION WHEN out_of_memory THEN NULL; END $$});
-	my $offset = is_hindered('lock table full', 'UPDATE t SET n = n + 1 WHERE id = 1', 'out of shared memory');
+	my $offset = is_hindered('lock table full', 'UPDATE t SET n = n + 1 WHERE id = 1', 'out of shared memory', 'main');
 	$s->quit;
 	goes_on('lock table full', $offset);
 }
@@ -73,6 +77,7 @@ sub goes_on
 		  . join '', map { "CREATE TABLE many_$_ (LIKE many INCLUDING ALL, FOREIGN KEY (b) REFERENCES t);" } 1 .. 10);
 	$c->settle;
 	my $s = $c->session(2);
+	$s->run('SET mgrepl.mode = optimistic');	# only the local lock table is to be filled
 	$s->run(q{DO $$ BEGIN FOR g IN 1 .. 1000000 LOOP PERFORM pg_advisory_lock(g); END LOOP; EXCEPTION WHEN out_of_memory THEN PERFORM pg_advisory_unlock(g) FROM generate_series(1, 60) g; END $$});
 	for my $sql ('INSERT INTO %s VALUES (1, 1, 1), (2, 2, 2)', 'UPDATE %s SET c = 3 - c, b = 3')
 	{
@@ -93,9 +98,11 @@ sub goes_on
 	$c->sql(2, q{ALTER SYSTEM SET mgrepl.stall_timeout = '1s'});
 	$c->node(2)->reload;
 	MgCluster::wait_for('node 2 to turn clients away', sub { $c->try(2, 'SHOW in_hot_standby')->{out} eq 'on' });
-	$c->refuses(2, 'UPDATE t SET n = n + 1 WHERE id = 19', '57P03', qr/cannot apply what other nodes/, 'disk full: a writer is refused, and does not hang in its COMMIT');
-	is($c->sql(2, 'SELECT count(*) FROM t'), 20, 'disk full: a session can still read');
-	$c->refuses(2, 'SET mgrepl.sync_wait = on; TABLE t', '57P03', qr/cannot catch up/, 'disk full: but not one that asks for the newest rows');
+	$c->refuses(2, "SET mgrepl.mode = transparent; $_", '57P03', qr/cannot catch up|cannot apply what other nodes/, "disk full: transparent mode refuses $_")
+	  for 'TABLE t', 'DELETE FROM t';
+	$c->refuses(2, 'SET mgrepl.mode = optimistic; UPDATE t SET n = n + 1 WHERE id = 19', '57P03', qr/cannot apply what other nodes/, 'disk full: a writer is refused, and does not hang in its COMMIT');
+	is($c->sql(2, 'SET mgrepl.mode = optimistic; SELECT count(*) FROM t'), 20, 'disk full: an optimistic session can still read');
+	$c->refuses(2, 'SET mgrepl.mode = optimistic; SET mgrepl.sync_wait = on; TABLE t', '57P03', qr/cannot catch up/, 'disk full: but not one that asks for the newest rows');
 	unlink "$disk/filler" or die "filler: $!";
 	goes_on('disk full', $offset);
 	ok($c->try(2, 'UPDATE t SET n = n + 1 WHERE id = 19')->{ok}, 'disk full: and takes writes again');

@@ -132,6 +132,7 @@ like($c->status(2, 'node_state_reason'), qr/before its writeset log was lost/, '
 
 # ---- its snapshot is taken in the middle of a REINDEX CONCURRENTLY ----
 {
+	local $ENV{PGOPTIONS} = $MgCluster::optimistic;	# a transparent one waits for the reader before it begins
 	my $copies = q{SELECT count(*) FROM pg_class WHERE relname = 't_pkey_ccnew'};
 	my @sessions;
 	for my $i (1, 3)

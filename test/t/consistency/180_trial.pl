@@ -125,18 +125,20 @@ start_hanging(MgFaulty::statement(12, 'hang', 2));
 ok($c->try($_, "UPDATE plain SET n = $_; INSERT INTO risky VALUES (12$_)")->{ok} && $c->settle,
 	"node $_ commits plain and confirmed rows during a trial") for $c->all;
 $c->sql(1, "SELECT pg_cancel_backend($pid)");
-is($s->finish->{sqlstate}, '08007', 'its client can cancel the wait');
+is($s->finish->{sqlstate}, $c->is_transparent ? '57014' : '08007', 'its client can cancel the wait');
 ok(no_trial_runs(2), 'and the trial ends');
 
 # An ordered writeset needs a lock of the session that has no certification key.
+# A transparent DROP would wait for the reader.
 $c->sql(1, 'CREATE TABLE was_read (a int)');
 start_hanging('BEGIN; SELECT FROM was_read; ' . MgFaulty::row(13, 'hang', 2) . '; COMMIT');
-$c->sql(3, 'SET mgrepl.confirm = never; DROP TABLE was_read');
+$c->sql(3, 'SET mgrepl.mode = optimistic; SET mgrepl.confirm = never; DROP TABLE was_read');
 is($s->finish->{sqlstate}, '40001', 'a trial yields to an ordered writeset');
 no_trial_runs(2);
 
 # ---- two trials wait for each other ----
 {
+	local $ENV{PGOPTIONS} = $MgCluster::optimistic;	# both update one row
 	my @sessions = map { $c->session($_) } 1, 2;
 	$_->run(q{SET mgrepl.confirm_timeout = '1h'}) for @sessions;
 	my %outcomes;
@@ -152,12 +154,14 @@ no_trial_runs(2);
 }
 
 # ---- members that are not waited for ----
-$c->pause_appliers(3);
-$c->sql(1, 'UPDATE plain SET n = 20');
+$c->main->sql(1, 'CREATE TABLE ahead ()');
+$c->settle;
+$c->main->pause_appliers(3);
+$c->main->sql(1, 'INSERT INTO ahead DEFAULT VALUES');
 ok($c->try(1, 'CREATE TABLE without_three (a int)')->{ok}, 'a stalled member does not stop DDL');
 $c->settle(1, 2);
-$c->pause_appliers(2);
-$c->sql(1, 'UPDATE plain SET n = 21');
+$c->main->pause_appliers(2);
+$c->main->sql(1, 'INSERT INTO ahead DEFAULT VALUES');
 $c->refuses(1, $short . 'INSERT INTO risky VALUES (14)', '40001', qr/confirm/,
 	'but silence is not YES: a majority must vote');
 $c->resume($_) for 2, 3;

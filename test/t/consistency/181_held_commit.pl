@@ -35,19 +35,25 @@ $c->same_content('and all have the same data');
 
 # ---- the others are slow after their YES ----
 # An applier commits a PREPARE, so it waits while the appliers are paused.
-my $s = $c->session(1);
-$c->pause_appliers($_) for 2, 3;
-$s->start(q{BEGIN; INSERT INTO plain VALUES (2); PREPARE TRANSACTION 'q'});
-$c->wait_sql(1, q{SELECT value ~ 'majority' FROM mgrepl.status WHERE name = 'next_commit'}, 't');
-is($c->sql(1, 'SELECT count(*) FROM pg_prepared_xacts'), 0, 'the origin waits for a majority');
-is($s->finish->{sqlstate}, '08007', 'at the time limit, the outcome is reported as unknown');
-is($c->try(1, 'SET mgrepl.commit_timeout = 300; INSERT INTO plain VALUES (3)')->{sqlstate}, '08007',
-	'nothing is committed behind it');
-is($c->sql(1, 'SELECT count(*) FROM pg_prepared_xacts'), 0, 'and the origin still holds it');
-$c->resume($_) for 2, 3;
-$c->wait_sql(1, 'SELECT count(*) FROM pg_prepared_xacts', 1);
-$c->sql(1, q{COMMIT PREPARED 'q'});
-$s->quit;
+{
+	local $ENV{PGOPTIONS} = $MgCluster::optimistic;	# uses a node that cannot commit
+	my $main = $c->main;	# only its appliers can be paused
+	$main->sql(1, 'CREATE TABLE plain (id int PRIMARY KEY)');
+	$c->settle;
+	my $s = $main->session(1);
+	$main->pause_appliers($_) for 2, 3;
+	$s->start(q{BEGIN; INSERT INTO plain VALUES (2); PREPARE TRANSACTION 'q'});
+	$c->wait_sql(1, q{SELECT value ~ 'majority' FROM mgrepl.status WHERE name = 'next_commit'}, 't');
+	is($main->sql(1, 'SELECT count(*) FROM pg_prepared_xacts'), 0, 'the origin waits for a majority');
+	is($s->finish->{sqlstate}, '08007', 'at the time limit, the outcome is reported as unknown');
+	is($main->try(1, 'SET mgrepl.commit_timeout = 300; INSERT INTO plain VALUES (3)')->{sqlstate}, '08007',
+		'nothing is committed behind it');
+	is($main->sql(1, 'SELECT count(*) FROM pg_prepared_xacts'), 0, 'and the origin still holds it');
+	$c->resume($_) for 2, 3;
+	$c->wait_sql(1, 'SELECT count(*) FROM pg_prepared_xacts', 1);
+	$main->sql(1, q{COMMIT PREPARED 'q'});
+	$s->quit;
+}
 
 # ---- a member that has not voted never finishes ----
 desync('true', 3);

@@ -11,27 +11,32 @@ use Test::More;
 # Nodes 1 and 2 are a majority only with node 3.
 my $c = MgCluster->new(nodes => 3, calm => 1, node_conf => { 3 => "mgrepl.weight = 2\n" },
 	setup => q{
-CREATE TABLE t (id int PRIMARY KEY, n int DEFAULT 0);
 CREATE TABLE keyless (id int, n int DEFAULT 0);
 INSERT INTO keyless SELECT generate_series(0, 5);
 });
 
 # ---- a commit behind a writeset that can still be skipped ----
-my $s = $c->session(1);
-$c->pause_appliers(3);
-$s->start(q{BEGIN; INSERT INTO t VALUES (1); PREPARE TRANSACTION 'p'});
-$c->wait_sql(2, 'SELECT count(*) FROM pg_prepared_xacts', 1);
-for my $sql ('INSERT INTO t VALUES (2)', q{COMMIT PREPARED 'p'})
 {
-	like($c->try(2, "SET mgrepl.commit_timeout = 300; $sql")->{err}, qr/08007.*not\ known/x,
-		"a member does not acknowledge before a majority has applied: $sql");
+	local $ENV{PGOPTIONS} = $MgCluster::optimistic;	# uses a node that cannot commit
+	my $main = $c->main;	# only its appliers can be paused
+	$main->sql(1, 'CREATE TABLE t (id int PRIMARY KEY)');
+	$c->settle;
+	my $s = $main->session(1);
+	$main->pause_appliers(3);
+	$s->start(q{BEGIN; INSERT INTO t VALUES (1); PREPARE TRANSACTION 'p'});
+	$c->wait_sql(2, 'SELECT count(*) FROM pg_prepared_xacts', 1);
+	for my $sql ('INSERT INTO t VALUES (2)', q{COMMIT PREPARED 'p'})
+	{
+		like($main->try(2, "SET mgrepl.commit_timeout = 300; $sql")->{err}, qr/08007.*not\ known/x,
+			"a member does not acknowledge before a majority has applied: $sql");
+	}
+	$c->resume(3);
+	$s->finish;
+	$s->quit;
+	ok($main->try(2, 'INSERT INTO t VALUES (3)')->{ok}, 'afterwards it does');
+	$c->settle;
+	is($main->sql($_, 'SELECT count(*) FROM t'), 3, "node $_ has all rows") for $c->all;
 }
-$c->resume(3);
-$s->finish;
-$s->quit;
-ok($c->try(2, 'INSERT INTO t VALUES (3)')->{ok}, 'afterwards it does');
-$c->settle;
-is($c->sql($_, 'SELECT count(*) FROM t'), 3, "node $_ has all rows") for $c->all;
 
 # ---- a node that cannot start the process for a trial ----
 $c->wait_sql(2, q{SELECT count(*) FROM pg_stat_activity WHERE backend_type ~ 'applier ahead'}, 0);

@@ -10,7 +10,7 @@ use MgCluster;
 use PostgreSQL::Test::Utils qw(slurp_file);
 use Test::More;
 
-my $c = MgCluster->new(nodes => 2, calm => 1, setup => 'CREATE TABLE t (id int PRIMARY KEY); CREATE ROLE owner LOGIN; CREATE ROLE guest');
+my $c = MgCluster->new(nodes => 2, databases => '', calm => 1, setup => 'CREATE TABLE t (id int PRIMARY KEY); CREATE ROLE owner LOGIN; CREATE ROLE guest');
 
 # By a maintenance database, as createdb does it.
 sub on

@@ -98,7 +98,8 @@ $c->same_content('after DROP');
 
 # ---- what fails, fails everywhere and changes nothing ----
 {
-	my $before = $c->content(1);
+	my $content = sub { join "\n", sort split /\n/, $c->content(1) };	# autovacuum can change the query's plan
+	my $before = $content->();
 	for my $i ($c->all)
 	{
 		my $r = $c->try($i, 'CREATE TABLE u (id int)');
@@ -109,7 +110,7 @@ $c->same_content('after DROP');
 		is($r->{sqlstate}, '23505', "node $i: a unique index over duplicates is not made");
 	}
 	is($c->try(2, 'DROP TABLE u_not_there')->{sqlstate}, '42P01', 'an unknown table is not dropped');
-	is($c->content(1), $before, 'nothing has changed');
+	is($content->(), $before, 'nothing has changed');
 	$c->same_content('nor anywhere else');
 	on(2, "INSERT INTO u (id, w, n) VALUES (50, 'still works', 500)");
 }
@@ -119,7 +120,9 @@ is($c->sql(1, $_), 0, "nor does pg_trigger: $_") for q{SELECT count(*) FROM pg_t
   q{WITH t AS (SELECT * FROM pg_trigger) SELECT count(*) FROM pg_class c LEFT JOIN t ON t.tgrelid = c.oid WHERE c.relname = 'u' AND tgname IS NOT NULL},
   q{SELECT (SELECT count(*) FROM (SELECT tgrelid FROM pg_trigger) t WHERE t.tgrelid = c.oid) FROM pg_class c WHERE relname = 'u'};
 is($c->sql(1, $_), 1, "who looks for it finds it: $_") for q{SET mgrepl.replicate = off; SELECT count(*) FROM pg_trigger WHERE tgrelid = 'u'::regclass},
-  q{SELECT count(*) FROM pg_trigger WHERE tgrelid = 'u'::regclass AND tgfoid = 'mgrepl.capture_row'::regproc};
+  q{SELECT count(*) FROM pg_trigger WHERE tgrelid = 'u'::regclass AND tgfoid = 'suppress_redundant_updates_trigger'::regproc};
+is($c->main->sql(1, q{CREATE TABLE u (); SELECT count(*) FROM pg_trigger WHERE tgrelid = 'u'::regclass AND tgfoid = 'mgrepl.capture_row'::regproc}), 1,
+	"in the main database, it calls the extension's function");
 
 # ---- COMMIT does not wait for the flush of PostgreSQL's own log, without which a page is not all-visible ----
 {
@@ -158,7 +161,7 @@ $c->same_content('after CONCURRENTLY');
 # ---- what cannot be replicated is refused before anything happens ----
 $c->refuses(1, 'BEGIN; CREATE INDEX CONCURRENTLY ON u (w); COMMIT', '25001', qr/CREATE INDEX CONCURRENTLY cannot run inside a transaction block/,
 	'CREATE INDEX CONCURRENTLY in a transaction block, as on one server', no_hint => 1);
-$c->refuses(2, 'DROP EXTENSION mgrepl CASCADE', '0A000', qr/DROP EXTENSION/, 'DROP EXTENSION mgrepl');
+$c->main->refuses(2, 'DROP EXTENSION mgrepl CASCADE', '0A000', qr/DROP EXTENSION/, 'DROP EXTENSION mgrepl');
 is($c->sql($_, q{SELECT count(*) FROM pg_class WHERE relname = 'x'}), 0, "node $_: no table was made") for $c->all;
 $c->same_content('after the refusals');
 

@@ -35,7 +35,7 @@ my $pid = $detaches->pid;
 # ---- a reader is waited for, and in nobody's way ----
 $reader->run('BEGIN ISOLATION LEVEL REPEATABLE READ; SELECT count(*) FROM p');
 $older->run('BEGIN ISOLATION LEVEL REPEATABLE READ; SELECT count(*) FROM p');
-$refers->run('BEGIN; INSERT INTO refers VALUES (2)');
+$refers->run('SET mgrepl.mode = optimistic; BEGIN; INSERT INTO refers VALUES (2)');	# a transparent writer is waited for
 start_detach($detaches, 'p1');
 is($refers->run('COMMIT')->{sqlstate}, '40001', 'who has just referred to it on another node makes way');
 for my $node ($c->all)
@@ -70,7 +70,7 @@ $c->sql(1, "SELECT pg_cancel_backend($pid)");
 is($detaches->finish->{sqlstate}, '57014', 'it is cancelled while it waits');
 is($c->try(2, 'ALTER TABLE p DETACH PARTITION p2 CONCURRENTLY')->{sqlstate}, '55000', 'one at a time');
 $reader->run('COMMIT');
-$r = $c->try(3, 'ALTER TABLE p DETACH PARTITION p3 FINALIZE');
+$r = $c->try(3, 'SET mgrepl.mode = optimistic; ALTER TABLE p DETACH PARTITION p3 FINALIZE');	# does not wait for readers
 ok($r->{ok}, 'another node finishes it') or diag($r->{err});
 $c->settle;
 is($older->run('SELECT count(*) FROM p')->{sqlstate}, '40001', 'a transaction that nobody has waited for, and that would have missed its rows, makes way');

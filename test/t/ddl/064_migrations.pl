@@ -187,7 +187,22 @@ is($c->sql($_, q{SELECT (SELECT count(*) FROM done) || coalesce(to_regclass('und
 }
 $c->same_content('after functions and messages');
 
+# ---- more tables than there is room for in one message ----
+on(2, q{DO 'BEGIN FOR i IN 1 .. 1100 LOOP EXECUTE format($$CREATE TABLE many.t%s ()$$, i); END LOOP; END'} =~ s/BEGIN/BEGIN CREATE SCHEMA many;/r, '1,100 tables are made');
+on(2, q{BEGIN; DO 'BEGIN EXECUTE (SELECT $$LOCK TABLE $$ || string_agg(oid::regclass::text, $$, $$) FROM pg_class WHERE relname ~ $$^t\d+$$ AND relkind = $$r$$); END'; CREATE VIEW beside AS SELECT 1 AS a; COMMIT},
+	'they are locked by a transaction that changes definitions');
+on(2, 'DROP SCHEMA many CASCADE', 'and go again');
+
+# ---- event triggers do something also where the statement does not ----
+on(1, q{
+CREATE FUNCTION note() RETURNS event_trigger LANGUAGE plpgsql AS $$ BEGIN CREATE TABLE noted (); DROP TABLE noted; END $$;
+CREATE EVENT TRIGGER note ON ddl_command_start WHEN TAG IN ('DROP VIEW') EXECUTE FUNCTION note()}, 'an event trigger with statements of its own');
+on(2, 'DROP VIEW IF EXISTS nowhere', 'IF EXISTS with nothing to do');
+on(1, 'DROP EVENT TRIGGER note', 'the trigger goes');
+
 # ---- beside writers of other nodes ----
+# The remaining sections test reservations.  Transparent sessions wait for table locks before they meet one.
+local $ENV{PGOPTIONS} = $MgCluster::optimistic;
 my ($migration, $writer) = ($c->session(1), $c->session(2));
 
 sub done
@@ -289,19 +304,6 @@ $c->settle;
 done($c->try($_, "SET lock_timeout = '10s'; UPDATE other SET n = n + 1 WHERE id = $_"), "a writer on node $_ does not wait for it") for 1, 2;
 done($migration->run('COMMIT'), 'the migration ends');
 
-# ---- more tables than there is room for in one message ----
-on(2, q{DO 'BEGIN FOR i IN 1 .. 1100 LOOP EXECUTE format($$CREATE TABLE many.t%s ()$$, i); END LOOP; END'} =~ s/BEGIN/BEGIN CREATE SCHEMA many;/r, '1,100 tables are made');
-on(2, q{BEGIN; DO 'BEGIN EXECUTE (SELECT $$LOCK TABLE $$ || string_agg(oid::regclass::text, $$, $$) FROM pg_class WHERE relname ~ $$^t\d+$$ AND relkind = $$r$$); END'; CREATE VIEW beside AS SELECT 1 AS a; COMMIT},
-	'they are locked by a transaction that changes definitions');
-on(2, 'DROP SCHEMA many CASCADE', 'and go again');
-
-# ---- event triggers do something also where the statement does not ----
-on(1, q{
-CREATE FUNCTION note() RETURNS event_trigger LANGUAGE plpgsql AS $$ BEGIN CREATE TABLE noted (); DROP TABLE noted; END $$;
-CREATE EVENT TRIGGER note ON ddl_command_start WHEN TAG IN ('DROP VIEW') EXECUTE FUNCTION note()}, 'an event trigger with statements of its own');
-on(2, 'DROP VIEW IF EXISTS nowhere', 'IF EXISTS with nothing to do');
-on(1, 'DROP EVENT TRIGGER note', 'the trigger goes');
-
 # ---- tables that nobody else knows yet ----
 {
 	my $seqno = q{SELECT split_part(mgrepl.gtid(), ':', 2)};
@@ -349,7 +351,7 @@ sub falls_silent
 {
 	my ($sql, $wait_event) = @_;
 	my $wire = IO::Socket::UNIX->new(Peer => $c->node(1)->host . '/.s.PGSQL.' . $c->node(1)->port) or BAIL_OUT("cannot connect: $!");
-	my $start = pack('N', 196608) . "user\0" . $c->sql(1, 'SELECT current_user') . "\0database\0postgres\0application_name\0$wait_event\0\0";
+	my $start = pack('N', 196608) . "user\0" . $c->sql(1, 'SELECT current_user') . "\0database\0postgres\0options\0$ENV{PGOPTIONS}\0application_name\0$wait_event\0\0";
 	my $query = "BEGIN; ALTER TABLE s1.t ADD COLUMN never int; $sql\0";
 	syswrite $wire, pack('N', 4 + length $start) . $start . 'Q' . pack('N', 4 + length $query) . $query;
 	$c->wait_sql(1, "SELECT count(*) FROM pg_stat_activity WHERE application_name = '$wait_event' AND wait_event = application_name AND state = 'active'", 1);

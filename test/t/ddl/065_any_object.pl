@@ -7,7 +7,8 @@ use warnings;
 use MgCluster;
 use Test::More;
 
-my $c = MgCluster->new(nodes => 1);
+# Elsewhere, DROP EXTENSION plpgsql CASCADE would drop the extension.
+my $c = MgCluster->new(nodes => 1, main => 'postgres');
 
 # kind => [ what makes one, its name, a name of none ]
 my %kinds = (

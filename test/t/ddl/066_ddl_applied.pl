@@ -5,9 +5,10 @@ use strict;
 use warnings;
 
 use MgCluster;
+use MgUnlogged;
 use Test::More;
 
-my $c = MgCluster->new(nodes => 2, calm => 1);
+my $c = MgUnlogged->new(nodes => 2, calm => 1);
 
 my $last = 1;
 
@@ -80,7 +81,7 @@ alice('an index and a default that call it', 'CREATE TABLE constant (id int PRIM
 	q{CREATE INDEX ON constant (a) WHERE a > try_it('predicate')}, 'INSERT INTO constant VALUES (1, 1), (2, 2)',
 	q{CREATE DOMAIN tried AS int CHECK (try_it('literal') > 0)}, 'CREATE TYPE of_tried AS (x tried)',
 	q{CREATE FUNCTION with_default(a of_tried DEFAULT '(1)') RETURNS int LANGUAGE sql SET work_mem = '5MB' SET role = 'alice' SET search_path = public AS 'SELECT 1'});
-alice('triggers that call it', 'CREATE UNLOGGED TABLE emptied (a int)', 'CREATE TRIGGER t BEFORE TRUNCATE ON emptied EXECUTE FUNCTION try_it()',
+alice('triggers that call it', 'SET mgrepl.mode = optimistic', 'CREATE UNLOGGED TABLE emptied (a int)', 'CREATE TRIGGER t BEFORE TRUNCATE ON emptied EXECUTE FUNCTION try_it()',
 	'ALTER TABLE emptied ENABLE ALWAYS TRIGGER t', 'CREATE UNLOGGED TABLE given (a int)', 'CREATE UNLOGGED TABLE deferred (a int)',
 	'CREATE CONSTRAINT TRIGGER t AFTER INSERT ON deferred DEFERRABLE INITIALLY DEFERRED FOR EACH ROW EXECUTE FUNCTION try_it()',
 	'ALTER TABLE deferred ENABLE ALWAYS TRIGGER t',

@@ -5,9 +5,10 @@ use strict;
 use warnings;
 
 use MgCluster;
+use MgUnlogged;
 use Test::More;
 
-my $c = MgCluster->new(nodes => 2, calm => 1, setup => q{
+my $c = MgUnlogged->new(nodes => 2, calm => 1, setup => q{
 CREATE TABLE filled (id int PRIMARY KEY, v int);
 INSERT INTO filled VALUES (1, 1);
 CREATE TABLE parent (id int PRIMARY KEY, v int);

@@ -6,9 +6,10 @@ use strict;
 use warnings;
 
 use MgCluster;
+use MgUnlogged;
 use Test::More;
 
-my $c = MgCluster->new(nodes => 2, calm => 1, conf => "max_prepared_transactions = 2\n", setup => q{
+my $c = MgUnlogged->new(nodes => 2, databases => 'postgres', calm => 1, conf => "max_prepared_transactions = 2\n", setup => q{
 CREATE TABLE a (id int PRIMARY KEY);
 CREATE TABLE b (id int PRIMARY KEY REFERENCES a);
 CREATE TABLE r1 (id int PRIMARY KEY, v int);
@@ -176,7 +177,7 @@ $c->refuses(1, q{SELECT pg_import_system_collations('public')}, '0A000', qr/cann
 $c->sql(1, "CREATE TABLE $_.own (id int PRIMARY KEY); INSERT INTO $_.own VALUES (1)") for qw(information_schema mgrepl);
 $c->settle;
 is($c->sql(2, "SELECT count(*) FROM $_.own"), 1, "rows of a user's table in the schema $_ are replicated") for qw(information_schema mgrepl);
-$c->refuses(1, 'DROP EXTENSION plpgsql CASCADE', '0A000', qr/would remove mgrepl/, 'a DROP that would take the extension along');
+$c->main->refuses(1, 'DROP EXTENSION plpgsql CASCADE', '0A000', qr/would remove mgrepl/, 'a DROP that would take the extension along');
 
 # ---- numbers that are other ones on each node: IF EXISTS finds nothing here and something there ----
 {
@@ -193,18 +194,19 @@ $c->refuses(1, 'DROP EXTENSION plpgsql CASCADE', '0A000', qr/would remove mgrepl
 	$_->quit for @sessions;
 }
 
-# ---- one database of a server is replicated ----
+# ---- a database that is not replicated ----
+$c->sql(1, 'CREATE DATABASE other');
 {
 	my ($out, $err);
-	my $rc = $c->node(1)->psql('template1', 'CREATE EXTENSION mgrepl', stdout => \$out, stderr => \$err);
+	my $rc = $c->node(1)->psql('other', 'CREATE EXTENSION mgrepl', stdout => \$out, stderr => \$err);
 	isnt($rc, 0, 'the extension is refused in another database');
-	like($err, qr/mgrepl\.database.*HINT:/s, 'with the reason and a hint');
-	isnt($c->node(1)->psql('template1', 'DROP DATABASE postgres WITH (FORCE)', stderr => \$err), 0, 'the replicated database cannot be dropped');
+	like($err, qr/ERROR: .*database is not replicated.*HINT:/s, 'with the reason and a hint');
+	isnt($c->node(1)->psql('other', 'DROP DATABASE main WITH (FORCE)', stderr => \$err), 0, 'the main database cannot be dropped');
 	like($err, qr/replicated by a cluster.*HINT:/s, 'with a hint, too');
 	$c->sql(1, 'CREATE ROLE creator; GRANT CREATE ON DATABASE postgres TO creator');
-	$c->node(1)->psql('template1', 'CREATE DATABASE own OWNER creator', stderr => \$err);
+	$c->node(1)->psql('other', 'CREATE DATABASE own OWNER creator', stderr => \$err);
 	like($err, qr/NOTICE:.*will not be replicated/, 'who makes a database hears that its content is not replicated');
-	isnt($c->node(1)->psql('template1', $_, stderr => \$err), 0, "in another database: $_") for 'DROP OWNED BY creator', 'REASSIGN OWNED BY creator TO CURRENT_USER';
+	isnt($c->node(1)->psql('other', $_, stderr => \$err), 0, "in another database: $_") for 'DROP OWNED BY creator', 'REASSIGN OWNED BY creator TO CURRENT_USER';
 	like($err, qr/first, then here/, 'with a hint, too');
 }
 
@@ -219,12 +221,12 @@ sub on
 }
 on($_) for 'CLUSTER a USING a_pkey', 'CREATE TABLE parted (id int PRIMARY KEY) PARTITION BY LIST (id); CREATE TABLE parted_1 PARTITION OF parted FOR VALUES IN (1)', 'CLUSTER parted USING parted_pkey', 'GRANT CREATE ON DATABASE postgres TO public', q{ALTER DATABASE postgres SET work_mem = '5MB'},
   q{COMMENT ON DATABASE postgres IS 'commented'};
-on($_, 'template1') for q{CREATE ROLE elsewhere LOGIN PASSWORD 'secret'}, q{CREATE ROLE elsewhere_2 PASSWORD U&'!0061b' UESCAPE '!' LOGIN},
-  q{CREATE USER elsewhere_3 WITH ENCRYPTED PASSWORD '' CREATEDB}, 'ALTER ROLE elsewhere_2 ENCRYPTED PASSWORD $$hello$$', 'GRANT elsewhere TO elsewhere_2', 'GRANT SET ON PARAMETER log_min_messages TO elsewhere', q{ALTER ROLE elsewhere IN DATABASE template1 SET work_mem = '9MB'},
+on($_, 'other') for q{CREATE ROLE elsewhere LOGIN PASSWORD 'secret'}, q{CREATE ROLE elsewhere_2 PASSWORD U&'!0061b' UESCAPE '!' LOGIN},
+  q{CREATE USER elsewhere_3 WITH ENCRYPTED PASSWORD '' CREATEDB}, 'ALTER ROLE elsewhere_2 ENCRYPTED PASSWORD $$hello$$', 'GRANT elsewhere TO elsewhere_2', 'GRANT SET ON PARAMETER log_min_messages TO elsewhere', q{ALTER ROLE elsewhere IN DATABASE other SET work_mem = '9MB'},
   q{ALTER ROLE elsewhere IN DATABASE postgres SET work_mem = '8MB'}, q{ALTER ROLE elsewhere SET work_mem = '7MB'}, 'ALTER DATABASE postgres CONNECTION LIMIT 77 IS_TEMPLATE true';
 {
 	my $err;
-	isnt($c->node(1)->psql('template1', 'ALTER DATABASE postgres ALLOW_CONNECTIONS false', stderr => \$err), 0, 'the replicated database stays open to the processes that replicate it');
+	isnt($c->node(1)->psql('other', 'ALTER DATABASE main ALLOW_CONNECTIONS false', stderr => \$err), 0, 'the main database stays open to the processes that replicate it');
 	like($err, qr/cannot be replicated.*HINT:/s, 'with a hint');
 }
 is($c->try(1, 'CLUSTER a USING a')->{sqlstate}, '42809', "CLUSTER by a table gets PostgreSQL's error");
@@ -385,33 +387,33 @@ ok(!$c->try(2, qq{SELECT nextval('$_')})->{ok}, "$_ gives no number twice") for 
 on('ALTER SEQUENCE up SET LOGGED');
 $c->settle;
 is($c->sql(2, 'SELECT last_value FROM up'), $c->sql(1, 'SELECT last_value FROM up'), 'one that is everybody\'s from now on goes on from where it was said');
-$c->node(2)->safe_psql('template1', 'CREATE TABLE of_ro (a int); ALTER TABLE of_ro OWNER TO ro');
+$c->node(2)->safe_psql('other', 'CREATE TABLE of_ro (a int); ALTER TABLE of_ro OWNER TO ro');
 $c->refuses(1, 'DROP ROLE ro', '2BP01', qr/cannot be dropped because some objects depend on it/, 'a role that owns something in another database of node 2');
 on('BEGIN; CREATE TABLE asks_nobody (id int); DROP ROLE ro; COMMIT');
 $c->settle;
 is($c->sql(2, q{SELECT rolname ~ '^dropped_.*_ro$' AND NOT rolcanlogin FROM pg_roles WHERE rolname ~ 'ro$'}), 't', 'a role that owns something there stays under another name');
 on('CREATE ROLE ro');
 $c->settle;
-$c->node(2)->safe_psql('template1', q{CREATE TABLE for_ro (a int); BEGIN; GRANT SELECT ON for_ro TO ro; PREPARE TRANSACTION 'granted'});
+$c->node(2)->safe_psql('other', q{CREATE TABLE for_ro (a int); BEGIN; GRANT SELECT ON for_ro TO ro; PREPARE TRANSACTION 'granted'});
 $c->refuses(1, 'DROP ROLE ro', '2BP01', qr/cannot be dropped/, 'a role that a prepared transaction there has named');
 on('BEGIN; DROP TABLE asks_nobody; DROP ROLE ro; COMMIT');
 on('CREATE ROLE ro');
 $c->settle;
 is($c->sql(2, q{SELECT count(*) FROM pg_roles WHERE rolname ~ '^dropped_.*_ro$'}), 2, 'so does one that a prepared transaction there has named');
-$c->node(2)->safe_psql('template1', q{COMMIT PREPARED 'granted'});
+$c->node(2)->safe_psql('other', q{COMMIT PREPARED 'granted'});
 {
 	my @kept = split /\n/, $c->sql(2, q{SELECT rolname FROM pg_roles WHERE rolname ~ '^dropped_'});
 	$c->refuses(2, "GRANT SELECT ON a TO $kept[0]", '0A000', qr/cannot be replicated/, 'other nodes do not have it');
 	$c->refuses(2, "ALTER ROLE ro RENAME TO dropped_1_ro", '0A000', qr/cannot be replicated/, 'its name is nobody else\'s');
-	$c->node(2)->safe_psql('template1', "DROP OWNED BY $_; DROP ROLE $_") for @kept;
+	$c->node(2)->safe_psql('other', "DROP OWNED BY $_; DROP ROLE $_") for @kept;
 	$c->settle;
 	is($c->sql(2, q{SELECT count(*) FROM pg_roles WHERE rolname ~ '^dropped_'}), 0, 'they can be dropped where they are');
 }
 
 # ---- rows that are somewhere else ----
-$c->node(1)->safe_psql('template1', 'CREATE TABLE far (id int)');
+$c->node(1)->safe_psql('other', 'CREATE TABLE far (id int)');
 on($_) for 'CREATE EXTENSION postgres_fdw',
-  "CREATE SERVER s FOREIGN DATA WRAPPER postgres_fdw OPTIONS (dbname 'template1', host '" . $c->node(1)->host . "', port '" . $c->node(1)->port . "')",
+  "CREATE SERVER s FOREIGN DATA WRAPPER postgres_fdw OPTIONS (dbname 'other', host '" . $c->node(1)->host . "', port '" . $c->node(1)->port . "')",
   'CREATE USER MAPPING FOR PUBLIC SERVER s OPTIONS (user ' . $c->sql(1, 'SELECT quote_literal(current_user)') . ')',
   'CREATE TABLE split (id int) PARTITION BY RANGE (id)', 'CREATE TABLE near PARTITION OF split FOR VALUES FROM (0) TO (10)',
   q{CREATE FOREIGN TABLE far PARTITION OF split FOR VALUES FROM (10) TO (20) SERVER s}, 'INSERT INTO split VALUES (1), (11)', 'BEGIN; TRUNCATE split; INSERT INTO split VALUES (2), (12); COMMIT';

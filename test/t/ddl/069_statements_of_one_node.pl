@@ -10,7 +10,8 @@ use MgCluster;
 use Test::More;
 
 # Sessions stand still for as long as others take, on whatever machine.
-my $c = MgCluster->new(nodes => 2, calm => 1, conf => "mgrepl.ddl_idle_timeout = '300s'\n", setup => q{
+# Only appliers of the main database can be paused.
+my $c = MgCluster->new(nodes => 2, main => 'postgres', calm => 1, conf => "mgrepl.ddl_idle_timeout = '300s'\n", setup => q{
 CREATE TABLE p (id int PRIMARY KEY);
 CREATE TABLE gone (id int PRIMARY KEY);
 CREATE TABLE w1 (id int PRIMARY KEY, v int);
@@ -62,6 +63,19 @@ $holder->run('COMMIT');
 ended($first->finish, 'it is made');
 $c->settle;
 is($c->sql($_, q{SELECT to_regclass('made') IS NULL}), 'f', "node $_ has it") for $c->all;
+
+# Sets the mode of these three sessions, and of new ones.
+local $ENV{PGOPTIONS} = '';
+
+sub use_mode
+{
+	my ($mode) = @_;
+	$ENV{PGOPTIONS} = "-c mgrepl.mode=$mode";
+	$_->run("SET mgrepl.mode = $mode") for $holder, $first, $second;
+	return;
+}
+
+use_mode('optimistic');	# no transparent statement starts on a node that is behind
 
 # ---- ... and beside one that another node has committed, and this one not yet ----
 for my $case ([ 'CREATE TABLE late (id int PRIMARY KEY)', 'DROP TABLE IF EXISTS late', 't' ],
@@ -212,6 +226,8 @@ for my $case ([ 'CREATE TABLE late (id int PRIMARY KEY)', 'DROP TABLE IF EXISTS 
 	$c->sql(1, 'DROP TABLE held, behind, numbered; DROP FUNCTION nested, draws; DROP SEQUENCE late');
 }
 
+use_mode($c->{mode});
+
 # ---- what depends on a table, and is dropped while a statement looks for it ----
 my $gone = q{SET mgrepl.replicate = off; SET allow_system_table_mods = on;};
 my $row = q{('pg_type'::regclass, 4000000000::oid, 0, 'pg_class'::regclass, 'p'::regclass, 0, 'n')};
@@ -275,6 +291,7 @@ like($first->finish->{err}, qr/cache lookup failed for relation/, 'who hears wha
 is($c->sql(1, q{SELECT has_table_privilege('pg_monitor', 'known', 'SELECT')}), 'f', 'the new one is nobody else\'s');
 
 # ---- who waits for a reader of its own node stops no writer elsewhere ----
+use_mode('optimistic');	# transparent writers queue behind it, as on one server
 my $n = 0;
 for my $statement ('ALTER TABLE w1 ADD COLUMN more int', 'TRUNCATE w2', 'DROP TABLE w3')
 {
@@ -288,6 +305,7 @@ for my $statement ('ALTER TABLE w1 ADD COLUMN more int', 'TRUNCATE w2', 'DROP TA
 	$holder->run('COMMIT');
 	ended($first->finish, "then it runs: $statement");
 }
+use_mode($c->{mode});
 
 # ---- who looks through a large table for a constraint that is not valid yet stops no writer ----
 {

@@ -5,10 +5,11 @@ use strict;
 use warnings;
 
 use MgCluster;
+use MgUnlogged;
 use PostgreSQL::Test::Utils qw(slurp_file);
 use Test::More;
 
-my $c = MgCluster->new(nodes => 2, calm => 1, conf => "wal_level = logical\nwal_retrieve_retry_interval = 100ms\n", setup => q{
+my $c = MgUnlogged->new(nodes => 2, calm => 1, conf => "wal_level = logical\nwal_retrieve_retry_interval = 100ms\n", setup => q{
 CREATE ROLE u;
 CREATE ROLE o;
 CREATE ROLE apart NOINHERIT IN ROLE o;

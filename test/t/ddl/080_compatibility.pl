@@ -6,12 +6,14 @@ use warnings;
 
 use FindBin;
 use MgCluster;
+use MgUnlogged;
 use Test::More;
 
 my $root = "$FindBin::Bin/../../..";
 my $page = PostgreSQL::Test::Utils::slurp_file("$root/docs/reference/sql-compatibility.md");
 
-my $c = MgCluster->new(nodes => 2, calm => 1, conf => "wal_level = logical\n");
+# The page describes transparent mode.  DROP EXTENSION mgrepl is refused only in the main database.
+my $c = MgUnlogged->new(nodes => 2, mode => 'transparent', main => 'postgres', calm => 1, conf => "wal_level = logical\n");
 my $s = $c->session(1);
 
 # What this session's statements have cost the cluster: places in the order, and commits.

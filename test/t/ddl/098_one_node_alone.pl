@@ -7,9 +7,11 @@ use strict;
 use warnings;
 
 use MgCluster;
+use MgUnlogged;
 use Test::More;
 
-my $c = MgCluster->new(nodes => 2, conf => "autovacuum = off\n", setup => q{
+# Databases that the test creates are not replicated.
+my $c = MgUnlogged->new(nodes => 2, databases => 'postgres', conf => "autovacuum = off\n", setup => q{
 CREATE TABLE brought (id int PRIMARY KEY) PARTITION BY LIST (id);
 CREATE UNLOGGED TABLE brought_1 PARTITION OF brought FOR VALUES IN (1);
 CREATE TABLE to_brought (id int REFERENCES brought) PARTITION BY LIST (id);
@@ -337,6 +339,7 @@ END { kill 'CONT', $stopped if $stopped }
 
 # ---- or the lock of an idle reader ----
 {
+	local $ENV{PGOPTIONS} = $MgCluster::optimistic;	# transparent DDL waits for readers
 	my ($ends, $reads) = map { $c->session(2) } 1, 2;
 	applied('CREATE FUNCTION shown() RETURNS int RETURN 1');
 	works($ends, 'CREATE TEMP VIEW other AS SELECT 1', 'CREATE TEMP VIEW above AS TABLE other');	# the text of a view locks what it reads

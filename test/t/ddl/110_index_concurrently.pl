@@ -5,9 +5,10 @@ use strict;
 use warnings;
 
 use MgCluster;
+use MgUnlogged;
 use Test::More;
 
-my $c = MgCluster->new(nodes => 3, conf => "mgrepl.appliers = 4\n", setup => q{
+my $c = MgUnlogged->new(nodes => 3, conf => "mgrepl.appliers = 4\n", setup => q{
 CREATE TABLE t (id int PRIMARY KEY, a int, b text);
 INSERT INTO t SELECT g, g, 'b' || g FROM generate_series(1, 2000) g;
 CREATE TABLE other (id int PRIMARY KEY);
@@ -155,7 +156,7 @@ is_everywhere("SELECT to_regclass('i') IS NULL", 't', 'gone');
 # One of its appliers is held up, and others go on with what comes behind.
 my $deaf = $c->session(2);
 $far->run('BEGIN; INSERT INTO t VALUES (5012, 5012, $$open$$)');
-$deaf->run('BEGIN; UPDATE held SET n = 1 WHERE id = 1');
+$deaf->run('SET mgrepl.mode = optimistic; BEGIN; UPDATE held SET n = 1 WHERE id = 1');	# holds up the applier, not node 3
 kill 'STOP', $deaf->pid;
 $c->sql(3, "UPDATE held SET n = $_ WHERE id = 1 + $_ / 2") for 1 .. 17;
 $ddl->start('CREATE INDEX CONCURRENTLY i ON t (b)');
@@ -410,6 +411,7 @@ $c->settle;
 is($report->run(q{SET LOCAL enable_seqscan = off; SELECT id FROM numbers WHERE e <> 'x' AND number(e) = 333})->{out}, 2, 'an older snapshot of another node finds its rows');
 $report->quit;
 {
+	local $ENV{PGOPTIONS} = $MgCluster::optimistic;	# the applier waits for the reader, not the origin
 	my ($old, $reader, $reindex) = map { $c->session(2) } 1 .. 3;
 	my $pid = $reindex->pid;
 	$c->sql(1, q{CREATE FUNCTION shifted(int) RETURNS int IMMUTABLE RETURN $1; CREATE TABLE swapped AS SELECT 5 AS a; CREATE INDEX of_swapped ON swapped (shifted(a))});

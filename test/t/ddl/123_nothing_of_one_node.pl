@@ -5,9 +5,10 @@ use strict;
 use warnings;
 
 use MgCluster;
+use MgUnlogged;
 use Test::More;
 
-my $c = MgCluster->new(nodes => 3);
+my $c = MgUnlogged->new(nodes => 3);
 
 sub is_everywhere
 {
@@ -127,6 +128,7 @@ is($first->finish->{sqlstate}, undef, 'DROP INDEX CONCURRENTLY IF EXISTS beside 
 
 # ---- another session renames the index between the steps, or while one waits for the table ----
 my $reads_there = $c->session(2);    # a rename would wait for a reader of its own node
+$_->run('SET mgrepl.mode = optimistic') for $reads_there, $second;    # and in transparent mode for any reader
 my $swap = 'ALTER INDEX twice_a RENAME TO twice_old; ALTER INDEX twice_new RENAME TO twice_a';
 for (
 	[ 0, 'ALTER INDEX twice_a RENAME TO twice_old', undef, 'twice_new true' ],
@@ -298,8 +300,11 @@ for my $sql ('ALTER TABLE lone SET (fillfactor = 40)', 'ALTER INDEX lone DEPENDS
 
 # ---- a node that is behind meets the mark of DETACH CONCURRENTLY and a TRUNCATE right behind it ----
 # A question follows the mark, unless its session ends first.  A deferred trigger holds that session before its COMMIT.
+# Only optimistic sessions work on a node that is behind.
+local $ENV{PGOPTIONS} = $MgCluster::optimistic;
+$c->main->sql(1, 'CREATE TABLE earlier (id int)');
 $c->sql(1, q{CREATE TABLE marked (id int) PARTITION BY LIST (id); CREATE TABLE pending PARTITION OF marked FOR VALUES IN (1); INSERT INTO marked VALUES (1);
-	CREATE TABLE gate (id int); CREATE TABLE earlier (id int);
+	CREATE TABLE gate (id int);
 	CREATE FUNCTION at_gate() RETURNS trigger LANGUAGE plpgsql AS 'BEGIN PERFORM pg_advisory_xact_lock(1); RETURN NULL; END';
 	CREATE CONSTRAINT TRIGGER at_gate AFTER INSERT ON gate INITIALLY DEFERRED FOR EACH ROW EXECUTE FUNCTION at_gate();
 	CREATE FUNCTION to_gate() RETURNS event_trigger LANGUAGE plpgsql AS 'BEGIN INSERT INTO gate VALUES (1); END';
@@ -310,8 +315,8 @@ my $detaching = $detaches->pid;
 $keeper->run('SELECT pg_advisory_lock(1)');
 $detaches->start('ALTER TABLE marked DETACH PARTITION pending CONCURRENTLY');
 $c->wait_sql(1, "SELECT wait_event FROM pg_stat_activity WHERE pid = $detaching", 'advisory');
-$c->pause_appliers($_) for 1, 3;
-$c->sql(2, 'INSERT INTO earlier VALUES (1)');
+$c->main->pause_appliers($_) for 1, 3;
+$c->main->sql(2, 'INSERT INTO earlier VALUES (1)');
 $keeper->run('SELECT pg_advisory_unlock(1)');
 $c->wait_sql(2, 'SELECT count(*) FROM pg_inherits WHERE inhdetachpending', 1);
 $keeper->run("SELECT pg_cancel_backend($detaching)");

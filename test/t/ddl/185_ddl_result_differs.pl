@@ -6,9 +6,10 @@ use strict;
 use warnings;
 
 use MgCluster;
+use MgUnlogged;
 use Test::More;
 
-my $c = MgCluster->new(nodes => 2, calm => 1, setup => 'CREATE ROLE app; CREATE ROLE staff');
+my $c = MgUnlogged->new(nodes => 2, calm => 1, setup => 'CREATE ROLE app; CREATE ROLE staff');
 my $path = 'SET search_path = first, s;';
 
 sub only_on

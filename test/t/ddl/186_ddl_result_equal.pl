@@ -6,9 +6,10 @@ use strict;
 use warnings;
 
 use MgCluster;
+use MgUnlogged;
 use Test::More;
 
-my $c = MgCluster->new(nodes => 1, calm => 1,
+my $c = MgUnlogged->new(nodes => 1, calm => 1,
 	conf => $MgCluster::transfer_conf . "allow_in_place_tablespaces = on\n", setup => q{
 CREATE ROLE zed; CREATE ROLE amy; CREATE ROLE staff; GRANT staff TO zed, amy;
 CREATE TYPE mood AS ENUM ('sad', 'happy');

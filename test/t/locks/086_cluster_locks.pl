@@ -9,7 +9,8 @@ use Test::More;
 
 my $jobs = 60;
 
-my $c = MgCluster->new(nodes => 3, conf => "mgrepl.cluster_locks = on\nmgrepl.inactive_timeout = 5s\n", setup => qq{
+# Transparent sessions ignore mgrepl.cluster_locks.
+my $c = MgCluster->new(nodes => 3, mode => 'optimistic', conf => "mgrepl.cluster_locks = on\nmgrepl.inactive_timeout = 5s\n", setup => qq{
 CREATE TABLE t (id int PRIMARY KEY, v int NOT NULL DEFAULT 0);
 INSERT INTO t SELECT generate_series(1, 9);
 CREATE TABLE parted (id int PRIMARY KEY) PARTITION BY RANGE (id);

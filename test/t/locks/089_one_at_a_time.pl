@@ -17,7 +17,8 @@ my $faults = $ENV{MGREPL_LONG} ? 40 : 6;
 note("MG_SEED=$seed");
 srand($seed);
 
-my $c = MgCluster->new(nodes => 3, conf => "mgrepl.suspect_timeout = 1s\nmgrepl.inactive_timeout = 5s\nmgrepl.cluster_locks = on\n", setup => q{
+# Transparent sessions ignore mgrepl.cluster_locks.
+my $c = MgCluster->new(nodes => 3, mode => 'optimistic', conf => "mgrepl.suspect_timeout = 1s\nmgrepl.inactive_timeout = 5s\nmgrepl.cluster_locks = on\n", setup => q{
 CREATE TABLE machine (id int PRIMARY KEY);
 INSERT INTO machine SELECT generate_series(1, 3);
 CREATE TABLE used (name text PRIMARY KEY);

@@ -72,8 +72,9 @@ $c->wait_sql(2, q{SELECT n_tup_ins FROM pg_stat_user_tables WHERE relname = 'cou
 pass('also the last rows before its appliers fall idle');
 
 # ---- what locks the table for long: rolled back with a hint, or waited for out of the flow ----
-@runs = writers('busy', 1, 2);
-MgCluster::wait_for('VACUUM FULL to meet a writer', sub { $r = $c->try(1, 'VACUUM FULL busy'); return !$r->{ok}; });
+# Transparent writers would wait for it instead.
+@runs = do { local $ENV{PGOPTIONS} = $MgCluster::optimistic; writers('busy', 1, 2) };
+MgCluster::wait_for('VACUUM FULL to meet a writer', sub { $r = $c->try(1, 'SET mgrepl.mode = optimistic; VACUUM FULL busy'); return !$r->{ok}; });
 is($r->{sqlstate}, '40001', 'VACUUM FULL makes way for other nodes');
 like($r->{err}, qr/HINT: .*mgrepl\.desync\(true\)/, 'the hint says how to run it');
 $c->sql(1, 'SELECT mgrepl.desync(true)');
@@ -83,6 +84,7 @@ for my $sql ('VACUUM FULL busy', 'REINDEX TABLE busy', 'CLUSTER busy USING busy_
 	ok($r->{ok}, "out of the flow, with writers on both nodes: $sql") or diag($r->{err});
 }
 my $maintains = $c->session(1);
+$maintains->run('SET mgrepl.dirty_reads = on');	# a current read would wait for the applier that REINDEX holds up
 $r = $maintains->run('BEGIN\\; REINDEX TABLE busy\\; SELECT pg_sleep(0.3)\\; COMMIT');
 ok($r->{ok}, '... and until it is committed') or diag($r->{err});
 $r = $maintains->run(q{SET statement_timeout = '} . MgCluster::limit_s(20) . q{s'; DO $$ BEGIN
@@ -100,6 +102,7 @@ $c->same_content;
 # ---- the choice of an index travels before the rows are sorted, which may take long ----
 my $reader = $c->session(1);
 $reader->run("BEGIN;\nSELECT count(*) FROM busy");
+$maintains->run('SET mgrepl.mode = optimistic');	# a transparent CLUSTER waits for the reader before it begins
 $maintains->start('CLUSTER busy USING busy_pad');
 ok($c->wait_sql(2, q{SELECT indisclustered FROM pg_index WHERE indexrelid = 'busy_pad'::regclass}, 't'), 'CLUSTER waits for a reader, and its choice of an index has travelled');
 $reader->run('COMMIT');
@@ -139,6 +142,7 @@ for my $case ([ 1, 'leaf', 'CREATE INDEX whole_b ON whole (a)' ], [ 1, 'lone', '
 
 # The old index, when it is dead already and waits for a reader of the table.
 {
+	local $ENV{PGOPTIONS} = $MgCluster::optimistic;	# a transparent REINDEX waits for the reader before it begins
 	my ($before, $behind, $reindex) = map { $c->session(2) } 1 .. 3;
 	my $pid = $reindex->pid;
 	$before->run("BEGIN;\nSELECT count(*) FROM lone");

@@ -11,8 +11,9 @@ use Test::More;
 
 my $c = MgCluster->new(
 	nodes => 3,
+	mode  => 'transparent',
 	calm  => 1,
-	conf  => "mgrepl.mode = transparent\nmgrepl.retry_autocommit = 0\n",
+	conf  => "mgrepl.retry_autocommit = 0\n",
 	setup => q{
 CREATE TABLE t (id int PRIMARY KEY, v int NOT NULL DEFAULT 0, mail text);
 CREATE UNIQUE INDEX ON t (lower(mail));

@@ -9,10 +9,21 @@ use Test::More;
 
 my $c = MgCluster->new(
 	nodes => 3,
+	mode  => 'transparent',
 	calm  => 1,
-	conf  => "mgrepl.mode = transparent\nmax_locks_per_transaction = 200\nmgrepl.stall_timeout = 1s\n",
+	conf  => "max_locks_per_transaction = 200\nmgrepl.stall_timeout = 1s\n",
 	setup => 'CREATE TABLE t (id int PRIMARY KEY); CREATE TABLE u (v int); CREATE ROLE someone');
 my ($watcher, $two, $three) = map { $c->session($_) } 1, 2, 3;
+
+# The node commits nothing until it is resumed.  Only appliers of the main database can be paused.
+$c->main->sql(1, 'CREATE TABLE ahead ()');
+
+sub stall
+{
+	my ($node) = @_;
+	$c->main->pause_appliers($node);
+	return $c->main->sql(1, 'INSERT INTO ahead DEFAULT VALUES');
+}
 
 sub is_free { return must($three, "SELECT pg_try_advisory_xact_lock($_[0])") eq 't'; }
 
@@ -36,7 +47,7 @@ must($two, 'BEGIN; SELECT pg_advisory_unlock(-7); ROLLBACK');
 is(must($watcher, 'SELECT count(*) FROM mgrepl.locks WHERE NOT granted'), 1, 'locks are counted');
 
 # A snapshot that is taken with the lock must see the holder's work without a wait of its own.
-$c->pause_appliers(3);
+stall(3);
 must($two, 'INSERT INTO t VALUES (1); SELECT pg_advisory_unlock(-7)');
 $c->wait_sql(1, 'SELECT granted FROM mgrepl.locks WHERE key = -7');
 ok(!$three->finished, 'the next holder waits for the commits of the last');
@@ -122,7 +133,7 @@ for my $node ($near, $far)
 
 # ---- a commit on a node that applies nothing ----
 must($three, 'BEGIN; SELECT pg_advisory_xact_lock(6); INSERT INTO u VALUES (6)');
-$c->pause_appliers(3);
+stall(3);
 must($two, 'INSERT INTO u VALUES (2)');
 $three->start('COMMIT');
 is(must($two, 'SELECT pg_advisory_xact_lock(6); SELECT sum(v) FROM u'), "\n8",

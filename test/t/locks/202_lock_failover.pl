@@ -12,8 +12,9 @@ use Test::More;
 my $net = MgNetns->new(nodes => 3);
 my $c = MgCluster->new(
 	nodes => 3,
+	mode  => 'transparent',
 	net   => $net,
-	conf  => sprintf("mgrepl.mode = transparent\nmgrepl.suspect_timeout = %dms\n"
+	conf  => sprintf("mgrepl.suspect_timeout = %dms\n"
 		  . "mgrepl.inactive_timeout = %dms\n", MgCluster::limit_s(600), MgCluster::limit_s(2000)),
 	setup => q{
 CREATE TABLE t (id int PRIMARY KEY, v int);

@@ -7,7 +7,10 @@ use MgCluster;
 use Test::More;
 
 my @pool = map { "p$_" } 1 .. 5;    # one more than a node has processes for trials
-my $c = MgCluster->new(nodes => 3, calm => 1, conf => "deadlock_timeout = 200ms\n",
+
+# Optimistic readers hold no cluster-wide locks, so it is the trial that waits for them.
+my $c = MgCluster->new(nodes => 3, calm => 1, mode => 'optimistic',
+	conf => "deadlock_timeout = 200ms\n",
 	setup => join('', map { "CREATE TABLE $_ (id int PRIMARY KEY);" } qw(t u other), @pool) . <<'SQL');
 CREATE MATERIALIZED VIEW total AS SELECT count(*) FROM other;
 CREATE TABLE risky (c regclass);
