@@ -169,6 +169,13 @@ change(const char *name, const char *value)
 				 errmsg("unrecognized configuration parameter \"%s\"", name)));
 	mgrepl_config_validate(name, value);
 	store(name, value);
+	if (value == NULL &&
+		(pg_strcasecmp(name, "mgrepl.mode") == 0 || pg_strcasecmp(name, "mgrepl.databases") == 0))
+		ereport(WARNING,
+				(errmsg("resetting \"%s\" also removes the value that mgreplctl init has set", name),
+				 errdetail("By default, a node runs in optimistic mode and does not replicate new "
+						   "databases."),
+				 errhint("Use mgrepl.set() to choose a value.")));
 	if (setting == NULL || setting->context != PGC_POSTMASTER)
 		return false;
 	ereport(NOTICE,

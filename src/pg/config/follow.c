@@ -24,6 +24,7 @@
 #include "pg/config/files.h"
 #include "pg/config/follow.h"
 #include "pg/config/validate.h"
+#include "pg/node/prepared_list.h"
 #include "pg/node/shmem.h"
 #include "pg/util/guc.h"
 
@@ -231,6 +232,23 @@ mgrepl_config_take_from_donor(PGconn *donor, mg_trouble *trouble)
 	}
 	run_pass(&pass);
 	return true;
+}
+
+static int
+next_prepared_max(void)
+{
+	return Max(mgrepl_config_next_integer("max_prepared_transactions"),
+			   mgrepl_config_next_integer("max_connections") + MG_PREPARED_SPARE);
+}
+
+int
+mgrepl_config_raise_prepared_max(int needed)
+{
+	Pass		pass = {0};
+
+	if (next_prepared_max() < needed)
+		(void) attempt(&pass, change_setting, "max_prepared_transactions", psprintf("%d", needed));
+	return next_prepared_max();
 }
 
 /* ---- the notifier ---- */

@@ -24,6 +24,12 @@ extern void mgrepl_config_need_workers(int n);
 extern bool mgrepl_config_take_from_donor(PGconn *donor, mg_trouble *trouble);
 
 /*
+ * A copy of a donor's files may need the donor's max_prepared_transactions.  This raises the
+ * setting if it can, and returns its value at the next start.
+ */
+extern int	mgrepl_config_raise_prepared_max(int needed);
+
+/*
  * In the notifier, outside a transaction.  Call it after each wake-up, and at this interval for
  * changes that wake nobody, such as COMMIT PREPARED.
  */

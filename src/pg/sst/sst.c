@@ -35,9 +35,7 @@
 
 #include "core/address.h"
 #include "host/os/program.h"
-#include "pg/config/files.h"
 #include "pg/config/follow.h"
-#include "pg/node/prepared_list.h"
 #include "pg/node/shmem.h"
 #include "pg/sst/sst.h"
 #include "pg/sst/swap.h"
@@ -235,9 +233,7 @@ files_fit(MgSst *sst, mg_trouble *trouble)
 	if (!mg_donor_fits(sst->conn, &sst->data, &here, trouble) || !mgrepl_config_take_from_donor(sst->conn, trouble))
 		return false;
 
-	/* The copy starts with the settings that were just taken. */
-	prepared_max = Max(mgrepl_config_next_integer("max_prepared_transactions"),
-					   mgrepl_config_next_integer("max_connections") + MG_PREPARED_SPARE);
+	prepared_max = mgrepl_config_raise_prepared_max(sst->data.prepared_max);
 	here.prepared_max = &prepared_max;
 	return mg_donor_fits(sst->conn, &sst->data, &here, trouble);
 }

@@ -9,7 +9,7 @@ use Test::More;
 
 # Only the first node has these, in a file that no copy has.
 my $etc = PostgreSQL::Test::Utils::tempdir;
-append_to_file("$etc/first.conf", "mgrepl.mode = transparent\nmgrepl.databases = '*'\n");
+append_to_file("$etc/first.conf", "max_prepared_transactions = 300\nmgrepl.mode = transparent\nmgrepl.databases = '*'\n");
 
 # Without keys, mgreplctl join needs no token.
 my $c = MgCluster->new(nodes => 1, calm => 1, mode => '', databases => '', keys => 0,
@@ -41,11 +41,12 @@ $c->wait_synced($copy);
 is($c->sql($copy, $show), $same, '... and keeps the mode');
 
 # ---- state transfers ----
-my $files = $c->add_lone(conf => "mgrepl.mode = optimistic\n");
+my $files = $c->add_lone(conf => "mgrepl.mode = optimistic\nmgrepl.sst_donor = n1\n");
 $c->sql($files, q{ALTER SYSTEM SET work_mem = '6MB'});
 $c->join_by_snapshot($files);
 is($c->sql($files, $show), $same =~ s/transparent/optimistic/r, "a transfer keeps the joiner's own mode");
 is($c->sql($files, $limits), $c->sql(1, $limits), '... raises its limits');
+is($c->sql($files, 'SHOW max_prepared_transactions'), 300, '... also one that only the donor has');
 is($c->sql($files, 'SHOW work_mem'), '6MB', '... and ignores an earlier reset');
 
 my $dump = $c->add_lone(conf => "mgrepl.sst_method = dump\nmgrepl.sst_donor = n1\n");
@@ -83,5 +84,8 @@ SKIP:
 	is($value->('timezone'), 'Europe/Rome', 'a later edit of postgresql.conf counts');
 	$c->sql(1, 'ALTER SYSTEM RESET ALL');
 }
+
+like($c->try(1, q{BEGIN READ WRITE; SELECT mgrepl.reset('mgrepl.mode'); ROLLBACK})->{err},
+	qr/WARNING: .*value that mgreplctl init has set/, 'a reset of the mode gives a warning');
 
 done_testing();
