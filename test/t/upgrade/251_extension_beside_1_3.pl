@@ -43,5 +43,7 @@ my $outdated = q{SELECT node FROM mgrepl.advice WHERE finding ~ 'outdated in pos
 is($app->sql(2, $outdated), 'n1, n2', 'then it works, and reports the outdated main database');
 $c->sql(1, 'ALTER EXTENSION mgrepl UPDATE');
 is($app->sql(2, $outdated), 'n2', 'where each node is updated separately');
+$c->sql(2, 'ALTER EXTENSION mgrepl UPDATE');
+is($app->sql(2, $outdated), '', 'until none is left');
 
 done_testing();
