@@ -18,6 +18,9 @@ my $replaced = "(SELECT value NOT IN ('', '$name') FROM mgrepl.status WHERE name
 my $delayed = q{EXISTS (SELECT FROM pg_stat_activity
 	WHERE query LIKE 'INSERT%' AND state = 'active' AND now() - query_start > '400 ms')};
 
+# The queries below must not wait for the stopped leader, which would prolong each pause.
+local $ENV{PGOPTIONS} = '-c mgrepl.dirty_reads=on';
+
 # The provider is stopped again and again, each time until it has delayed a commit noticeably.
 MgCluster::wait_for(
 	'another node to lead',
