@@ -112,8 +112,8 @@ wait_reached(uint64 seqno)
 		if (level->then == MG_REACHED_APPLIED_EVERYWHERE && !told)
 			mgrepl_handover_wake_provider();
 		told = true;
-		(void) WaitLatch(MyLatch, WL_LATCH_SET | WL_TIMEOUT | WL_EXIT_ON_PM_DEATH, timeout, MgWaitEvent(DURABILITY));
-		ResetLatch(MyLatch);
+		if (!mgrepl_handover_sleep_committed(timeout))
+			break;
 	}
 	mgrepl_order_stop_wait_reached(level->then);
 	if (ended == NULL)

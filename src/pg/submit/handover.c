@@ -21,6 +21,7 @@
 #include "storage/latch.h"
 #include "storage/lmgr.h"
 #include "storage/procarray.h"
+#include "tcop/tcopprot.h"
 #include "utils/memutils.h"
 
 #include "core/wire.h"
@@ -558,6 +559,21 @@ mgrepl_handover_sleep(MgReached what, uint64 value, long timeout_ms, uint32 even
 		ResetLatch(MyLatch);
 	}
 	mgrepl_order_stop_wait_reached(what);
+}
+
+bool
+mgrepl_handover_sleep_committed(long timeout_ms)
+{
+	int			events = WaitLatch(MyLatch, WL_LATCH_SET | WL_TIMEOUT | WL_POSTMASTER_DEATH,
+								   timeout_ms, MgWaitEvent(DURABILITY));
+
+	ResetLatch(MyLatch);
+	if ((events & WL_POSTMASTER_DEATH) == 0)
+		return true;
+	InterruptPending = true;
+	ProcDiePending = true;
+	whereToSendOutput = DestNone;
+	return false;
 }
 
 void

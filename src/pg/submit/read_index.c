@@ -139,13 +139,12 @@ mgrepl_read_index_announce(uint64 seqno)
 	if (has_reached(MG_REACHED_ANNOUNCED, seqno))
 		return;
 	deadline_us = mg_clock_monotonic_us() + MG_GRANT_US;
-	while (!has_reached(MG_REACHED_ANNOUNCED, seqno))
+	while (!mgrepl_order_wait_reached(MG_REACHED_ANNOUNCED, seqno))
 	{
 		int64		left_us = deadline_us - mg_clock_monotonic_us();
 
-		if (left_us <= 0)
+		if (left_us <= 0 || !mgrepl_handover_sleep_committed((long) (left_us / 1000 + 1)))
 			break;
-		mgrepl_handover_sleep(MG_REACHED_ANNOUNCED, seqno, (long) (left_us / 1000 + 1),
-							  MgWaitEvent(DURABILITY));
 	}
+	mgrepl_order_stop_wait_reached(MG_REACHED_ANNOUNCED);
 }

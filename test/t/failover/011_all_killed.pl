@@ -50,6 +50,22 @@ for my $i ($c->all)
 	is($n, 0, "node $i: nothing is lost of any round");
 }
 
+# Only the postmaster dies, while a session waits after its local commit.
+{
+	my $main = $c->main;
+	$main->sql(1, 'CREATE TABLE waits (id int PRIMARY KEY)');
+	$c->settle;
+	$main->pause_appliers(2);
+	my $session = $main->session(1);
+	$session->start('SET mgrepl.durability = applied; INSERT INTO waits VALUES (1)');
+	$main->wait_sql(1, 'SELECT count(*) FROM waits', 1);
+	my @pids = $c->processes(1);
+	$c->node(1)->kill9;
+	ok(!grep({ !MgCluster::has_ended($_) } @pids), 'all processes follow their postmaster');
+	$session->{psql}{run}->kill_kill;
+	$c->resume(2);
+}
+
 is(join('', grep { /PANIC|TRAP|inconsistent/i } $c->unexpected_log), '', 'no process crashed by itself, no node became inconsistent');
 
 done_testing();
