@@ -3,8 +3,9 @@
  *
  * internals.c verifies the types and the layout of PostgreSQL's records at start-up.
  *
- * Tests: test/t/setup/077_start_and_standby.pl (overridden values), test/t/transactions/051_ends_of_commit.pl
- * (log_min_messages), test/t/monitoring/092_balancers.pl (in_hot_standby).
+ * Tests: test/t/setup/077_start_and_standby.pl (overridden values),
+ * test/t/transactions/051_ends_of_commit.pl (log_min_messages), test/t/monitoring/092_balancers.pl
+ * (in_hot_standby).
  */
 #ifndef MGREPL_PATCH_GUC_RECORDS_H
 #define MGREPL_PATCH_GUC_RECORDS_H

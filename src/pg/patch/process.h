@@ -1,8 +1,9 @@
 /*
  * pg/patch/process.h - replaces per-process state for which PostgreSQL has no hook.
  *
- * Tests: test/t/transactions/052_retried_statements.pl (client output), test/t/transactions/004_conflicts.pl (cancel
- * requests), test/t/failover/120_what_a_crash_takes_back.pl (WAL writer), test/t/consistency/180_trial.pl
+ * Tests: test/t/transactions/052_retried_statements.pl (client output),
+ * test/t/transactions/004_conflicts.pl (cancel requests),
+ * test/t/failover/120_what_a_crash_takes_back.pl (WAL writer), test/t/consistency/180_trial.pl
  * (forced termination).
  */
 #ifndef MGREPL_PATCH_PROCESS_H
