@@ -172,7 +172,8 @@ change(const char *name, const char *value)
 	if (value == NULL &&
 		(pg_strcasecmp(name, "mgrepl.mode") == 0 || pg_strcasecmp(name, "mgrepl.databases") == 0))
 		ereport(WARNING,
-				(errmsg("resetting \"%s\" also removes the value that mgreplctl init has set", name),
+				(errmsg("resetting \"%s\" also removes the value that mgreplctl init has set",
+						name),
 				 errdetail("By default, a node runs in optimistic mode and does not replicate new "
 						   "databases."),
 				 errhint("Use mgrepl.set() to choose a value.")));
