@@ -79,6 +79,7 @@ is($c->sql(1, q{SELECT count(*) FROM pg_init_privs WHERE initprivs::text ~ 'watc
 	'and pg_dump does not take it for a default');
 $c->sql($_, 'SET mgrepl.replicate = off; REVOKE ALL ON FUNCTION mgrepl.activity_list() FROM watcher')
   for $c->all;
+ok($c->try(1, 'DROP ROLE watcher')->{ok}, 'nothing else refers to the role');
 
 # ---- and there is nothing else than on a new server ----
 MgRelease::same_objects_as_new($c, 1);
