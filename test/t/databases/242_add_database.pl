@@ -42,7 +42,8 @@ sub after_drops
 	return $c->sql($node, $sql);
 }
 
-sub advice { return after_drops(1, q{SELECT node, finding FROM mgrepl.advice WHERE finding ~ 'database' ORDER BY 1, 2}); }
+# Test 256 covers the advice to restart.
+sub advice { return after_drops(1, q{SELECT node, finding FROM mgrepl.advice WHERE finding ~ 'database' AND finding !~ 'after the server started' ORDER BY 1, 2}); }
 sub databases { my ($node) = @_; return after_drops($node, q{SELECT name, replicated FROM mgrepl.databases WHERE name !~ '^(template|postgres)'}); }
 
 sub add_ends

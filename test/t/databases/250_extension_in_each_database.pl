@@ -109,8 +109,10 @@ is($app->sql(2, q{SELECT *, to_regnamespace('mgrepl') IS NULL FROM t}), '0|3|t',
 	'a node that was absent drops the column, and rows are replicated without the extension');
 $c->main->refuses(1, 'DROP EXTENSION mgrepl', '0A000', qr/cannot be/, 'the main database');
 
-is($c->sql(1, 'SELECT FROM mgrepl.verify(); SELECT count(*) FROM mgrepl.verify_findings') =~ s/\s//r,
-	0, 'verification finds no difference');
+# A pass does not wait for a member that it does not know to be synced.
+$c->wait_sql($_, 'SELECT count(*) FROM mgrepl.members WHERE weight > 0 AND synced', 2) for 1, 2;
+$c->sql(1, 'SELECT mgrepl.verify()');
+is($c->sql(1, 'TABLE mgrepl.verify_findings'), '', 'verification finds no difference');
 is($c->status($_, 'definitions_differ'), 0, "nor does node $_") for 1, 2;
 
 done_testing();
