@@ -1,7 +1,7 @@
 /*
  * sim/locks.c - sessions that take cluster-wide locks, and the checks of core/lock/locks.h.
  *
- * Half of the seeds with readers have such sessions.  They act as pg/submit/lock_request.c does,
+ * Half of the seeds with readers have such sessions.  They act as pg/lock/lock_request.c does,
  * and go on while their provider is paused.  A session avoids keys that its own host uses.
  *
  * A fenced lock never has two valid holders, unless clocks fail or the history forks.  Any other

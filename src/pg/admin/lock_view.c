@@ -15,9 +15,9 @@
 #include "utils/builtins.h"
 #include "utils/hsearch.h"
 
+#include "pg/lock/lock_request.h"
 #include "pg/node/error.h"
 #include "pg/node/shmem.h"
-#include "pg/submit/lock_request.h"
 #include "pg/util/compat.h"
 #include "pg/util/recode.h"
 #include "pg/writeset/key_hash.h"

@@ -10,7 +10,7 @@
  * transaction that holds such a value.  The writeset lists the values' keys instead.  A node
  * remembers them when it commits the writeset.  A local transaction fails at its COMMIT
  * with 40001 if it has one of these keys, and had begun to write to that table by then,
- * unless it has waited for the value's cluster-wide lock (pg/submit/held_locks.h).
+ * unless it has waited for the value's cluster-wide lock (pg/lock/held_locks.h).
  *
  * A node remembers the last MG_TAKEN_BACK_MAX keys.  A transaction that has outlasted
  * them fails if some were of a table that it has written to.

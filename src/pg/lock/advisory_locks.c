@@ -18,8 +18,8 @@
 
 #include "pg/lock/advisory_locks.h"
 #include "pg/lock/cluster_locks.h"
+#include "pg/lock/held_locks.h"
 #include "pg/patch/builtins.h"
-#include "pg/submit/held_locks.h"
 #include "pg/submit/reservation.h"
 #include "pg/submit/retry.h"
 #include "pg/util/guc.h"

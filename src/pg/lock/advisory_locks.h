@@ -1,7 +1,7 @@
 /*
  * pg/lock/advisory_locks.h - extends advisory locks to the cluster.
  *
- * In transparent mode, all of them come from the lock service (pg/submit/held_locks.h).  With
+ * In transparent mode, all of them come from the lock service (pg/lock/held_locks.h).  With
  * mgrepl.cluster_locks in optimistic mode, those of a transaction are reserved in the order
  * (pg/lock/cluster_locks.h).  Otherwise they stay on their node.
  */

@@ -17,9 +17,9 @@
 #include "utils/snapmgr.h"
 
 #include "pg/lock/lock_ahead.h"
+#include "pg/lock/lock_request.h"
 #include "pg/lock/partition_wait.h"
 #include "pg/lock/row_locks.h"
-#include "pg/submit/lock_request.h"
 
 #define BATCH_ROWS		(MG_LOCK_REQUEST_MAX - 1)
 #define ROUND_TRIPS_MIN	2		/* of a statement, before it reads ahead */

@@ -17,9 +17,9 @@
 #include "utils/inval.h"
 #include "utils/lsyscache.h"
 
+#include "pg/lock/held_locks.h"
 #include "pg/lock/maintenance_wait.h"
 #include "pg/lock/table_locks.h"
-#include "pg/submit/held_locks.h"
 #include "pg/util/compat.h"
 
 /* No relation has this OID, so PostgreSQL skips it. */

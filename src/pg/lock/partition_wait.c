@@ -11,9 +11,9 @@
 #include "utils/rel.h"
 #include "utils/resowner.h"
 
+#include "pg/lock/held_locks.h"
 #include "pg/lock/partition_wait.h"
 #include "pg/lock/table_locks.h"
-#include "pg/submit/held_locks.h"
 
 typedef struct Partition
 {

@@ -17,10 +17,10 @@
 #include "pg/capture/install.h"
 #include "pg/capture/keys.h"
 #include "pg/capture/relation.h"
+#include "pg/lock/held_locks.h"
 #include "pg/lock/locks.h"
 #include "pg/lock/row_locks.h"
 #include "pg/patch/heap_callbacks.h"
-#include "pg/submit/held_locks.h"
 #include "pg/util/compat.h"
 
 bool		mgrepl_row_locks_skips_conflicts = false;

@@ -10,9 +10,9 @@
 #include "utils/lsyscache.h"
 
 #include "pg/catalog/ddl_reach.h"
+#include "pg/lock/held_locks.h"
 #include "pg/lock/table_locks.h"
 #include "pg/node/shmem.h"
-#include "pg/submit/held_locks.h"
 #include "pg/submit/reserved.h"
 #include "pg/util/guc.h"
 #include "pg/writeset/key_hash.h"

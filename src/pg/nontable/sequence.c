@@ -45,12 +45,12 @@
 #include "utils/varlena.h"
 
 #include "core/buf.h"
+#include "pg/lock/held_locks.h"
 #include "pg/node/error.h"
 #include "pg/nontable/sequence.h"
 #include "pg/nontable/sequence_unlogged.h"
 #include "pg/patch/builtins.h"
 #include "pg/submit/durability.h"
-#include "pg/submit/held_locks.h"
 #include "pg/submit/retry.h"
 #include "pg/util/compat.h"
 #include "pg/util/guc.h"

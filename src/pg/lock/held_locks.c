@@ -1,5 +1,5 @@
 /*
- * pg/submit/held_locks.c - see held_locks.h.
+ * pg/lock/held_locks.c - see held_locks.h.
  *
  * The transaction's locks form a stack, and a hash table tells the modes held on each key.  Memory
  * for both is reserved before a request, so that a granted lock is always recorded.
@@ -11,9 +11,9 @@
 #include "utils/hsearch.h"
 #include "utils/memutils.h"
 
+#include "pg/lock/held_locks.h"
 #include "pg/node/lock_slots.h"
 #include "pg/node/order.h"
-#include "pg/submit/held_locks.h"
 #include "pg/util/guc.h"
 #include "pg/writeset/open_writeset.h"
 #include "pg/writeset/ready.h"

@@ -1,5 +1,5 @@
 /*
- * pg/submit/lock_request.h - a session's requests to the lock service (core/lock/locks.h).
+ * pg/lock/lock_request.h - a session's requests to the lock service (core/lock/locks.h).
  *
  * A wait ends with a cancel, lock_timeout (55P03), or an error if this node stops accepting writes.
  * After deadlock_timeout, and again after each such period, the leader looks for a deadlock.

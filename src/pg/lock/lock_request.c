@@ -1,5 +1,5 @@
 /*
- * pg/submit/lock_request.c - see lock_request.h.
+ * pg/lock/lock_request.c - see lock_request.h.
  */
 #include "postgres.h"
 
@@ -14,11 +14,11 @@
 #include "pg/conflict/bfabort.h"
 #include "pg/conflict/local_waits.h"
 #include "pg/conflict/readers.h"
+#include "pg/lock/lock_request.h"
 #include "pg/node/error.h"
 #include "pg/node/lock_slots.h"
 #include "pg/node/order.h"
 #include "pg/node/slot.h"
-#include "pg/submit/lock_request.h"
 #include "pg/submit/reservation.h"
 #include "pg/util/compat.h"
 #include "pg/util/start_worker.h"

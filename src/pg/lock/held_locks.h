@@ -1,5 +1,5 @@
 /*
- * pg/submit/held_locks.h - the cluster-wide locks of this transaction, in transparent mode.
+ * pg/lock/held_locks.h - the cluster-wide locks of this transaction, in transparent mode.
  *
  * A lock that the transaction holds already is not requested again.  Locks end with their
  * transaction or subtransaction.  A deadlock is ERROR 40P01.
@@ -14,7 +14,7 @@
 
 #include "core/lock/op.h"
 #include "core/writeset.h"
-#include "pg/submit/lock_request.h"
+#include "pg/lock/lock_request.h"
 
 #define MG_ROW_LOCKS_MAX	10000
 
