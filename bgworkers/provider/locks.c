@@ -185,8 +185,6 @@ mgrepl_provider_publish_locks(void)
 	int64		published = (int64) pg_atomic_read_u64(&shared->fenced_until_us);
 	bool		expired;
 
-	if (pg_atomic_read_u32(&shared->unavailable) != status.unavailable)
-		pg_atomic_write_u32(&shared->unavailable, status.unavailable);
 	if (status.fenced_until_us <= published)
 		return;
 

@@ -246,6 +246,7 @@ mgrepl_provider_publish_status(void)
 	uint64		next;
 	char		who[MG_REASON_BYTES_MAX / 2];
 
+	pg_atomic_write_u32(&s->all_run_1_4, mg_node_all_run_1_4(mgrepl_me.node));
 	switch (state)
 	{
 		case MG_STATE_OPEN:
@@ -322,7 +323,6 @@ mgrepl_provider_publish_status(void)
 			info->lag_bytes = peer.lag_bytes;
 			info->lag_ms = peer.lag_us / 1000;
 			info->desynced = peer.desynced;
-			info->since_1_3 = peer.life_since_1_3 != 0 && peer.life_since_1_3 == m->life;
 			if (held_back_by(m->id) != NULL)
 				info->held_back_us = held_back_by(m->id)->us;
 			info->synced = info->self ? mg_state_is_synced(state) :

@@ -43,7 +43,6 @@ mgrepl_provider_publish_reads(void)
 	if (status.lease_until_us != 0)
 		publish(&shared->lease_index, status.lease_index);
 	publish(&shared->lease_until, (uint64) status.lease_until_us);
-	publish(&shared->needs_entry, status.needs_entry);
 	if (status.answered > pg_atomic_read_u64(&mgrepl_shared->reached[MG_REACHED_TICKET]))
 	{
 		publish(&shared->index, status.index);

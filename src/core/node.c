@@ -855,7 +855,6 @@ mg_node_peer_info(const mg_node *node, mg_member_id member, mg_peer_info *info)
 		info->joined_at = 0;
 		info->heard_us = node->now_us;
 		info->desynced = node->desynced;
-		info->life_since_1_3 = node->life;
 		info->stuck = node->stuck;
 		info->pinned = node->pinned;
 		mg_flow_lag(node, info->committed, &info->lag_bytes, &info->lag_us);
@@ -870,7 +869,6 @@ mg_node_peer_info(const mg_node *node, mg_member_id member, mg_peer_info *info)
 	info->joined_at = node->peers[i].joined_at;
 	info->heard_us = node->peers[i].heard_us;
 	info->desynced = node->peers[i].desynced;
-	info->life_since_1_3 = node->peers[i].life_since_1_3;
 	info->stuck = node->peers[i].stuck;
 	info->pinned = node->peers[i].pinned;
 	mg_flow_lag(node, info->committed, &info->lag_bytes, &info->lag_us);

@@ -439,6 +439,9 @@ extern bool mg_state_format_is_unknown(const void *bytes, size_t len);
 /* Of which cluster a saved state (MG_FX_SAVE) is; false if it cannot be told. */
 extern bool mg_state_cluster(const void *bytes, size_t len, mg_uuid *uuid);
 
+/* Is this a member, and are all data members known to run release 1.4 or later? */
+extern bool mg_node_all_run_1_4(const mg_node *node);
+
 typedef struct mg_peer_info
 {
 	mg_seqno	held;
@@ -447,7 +450,6 @@ typedef struct mg_peer_info
 	mg_seqno	joined_at;		/* the view that took it in, 0 if that was before this node's time */
 	int64_t		heard_us;		/* time of its last word */
 	bool		desynced;		/* flow control does not wait for it */
-	uint32_t	life_since_1_3;	/* a life in which it runs release 1.3 or later, 0: none is known */
 	mg_seqno	stuck;			/* it holds still at this seqno, which it cannot apply; 0: no */
 	mg_seqno	pinned;			/* all keep what is behind it, 0: nothing */
 	uint64_t	lag_bytes;		/* of writesets that this node has and the member has not committed; at least, if they are very many */

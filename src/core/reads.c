@@ -316,26 +316,6 @@ lease_is_promising(const mg_node *node)
 	return true;
 }
 
-static bool
-needs_old_member(const mg_node *node)
-{
-	uint32_t	members = member_bit(node, node->self);
-	bool		any_old = false;
-
-	for (uint32_t m = 0; m < node->view.n; m++)
-	{
-		int			i = mg_peer_of_member(node, node->view.members[m].id);
-
-		if (i < 0 || node->peers[i].role != MG_ROLE_DATA)
-			continue;
-		if (!node->peers[i].takes_reads)
-			any_old = any_old || node->peers[i].spoke;
-		else if (mg_member_is_heard(node, node->view.members[m].id))
-			members |= UINT32_C(1) << m;
-	}
-	return any_old && !can_answer(node, members);
-}
-
 static void
 ask(mg_node *node)
 {
@@ -372,9 +352,7 @@ tend_tickets(mg_node *node)
 		return;
 	MG_ASSERT(reads->status.answered < reads->status.wanted);
 	follow_view(node);
-	reads->status.needs_entry = needs_old_member(node);
-	if (!reads->status.needs_entry &&
-		(reads->status.answered >= reads->asked ||
+	if ((reads->status.answered >= reads->asked ||
 		 since_us >= (reads->status.wanted > reads->asked ? ASK_OVERLAP_US : ASK_AGAIN_US)))
 		ask(node);
 }
@@ -441,7 +419,7 @@ mg_reads_wants_tick(const mg_node *node)
 {
 	const mg_reads_status *status = &node->reads.status;
 
-	return status->answered < status->wanted && !status->needs_entry && view_is_settled(node);
+	return status->answered < status->wanted && view_is_settled(node);
 }
 
 mg_reads_status

@@ -30,7 +30,6 @@ typedef struct mg_reads_status
 	uint64_t	wanted;			/* the highest ticket that this node was given */
 	uint64_t	answered;		/* "index" holds for all tickets up to this one */
 	mg_seqno	index;
-	bool		needs_entry;	/* members of an earlier release prevent an answer */
 	int64_t		lease_until_us; /* 0: no lease */
 	mg_seqno	lease_index;
 	mg_seqno	announced;		/* delivered commits up to here may be acknowledged */

@@ -78,6 +78,7 @@ typedef enum mg_msg_type
 	MG_MSG_TYPE_COUNT
 } mg_msg_type;
 
+/* Release 1.3 tests each flag up to MG_FRAME_STREAMS, so they are sent even if unused here. */
 #define MG_FRAME_LEADING	0x01	/* the sender leads its epoch and hears a quorum */
 #define MG_FRAME_LIVES		0x02	/* the sender takes votes that name its life: earlier versions refuse them */
 #define MG_FRAME_LONG		0x04	/* the sender takes writesets of more than MG_WRITESET_BYTES_EARLIER */
@@ -91,6 +92,8 @@ typedef enum mg_msg_type
 #define MG_FRAME_TIMING		0x400	/* the sender takes MG_MSG_TIMING */
 #define MG_FRAME_RELAYS		0x800	/* the sender takes MG_MSG_ROUTE, and forwards payloads (core/line/relay.h) */
 #define MG_FRAME_STREAMS	0x1000	/* the sender takes MG_MSG_STREAM (core/line/stream.h) */
+#define MG_FRAME_1_4		0x2000	/* the sender runs release 1.4 or later */
+#define MG_FRAME_ALL_1_4	0x4000	/* so do all data nodes that it knows (core/group/release.c) */
 
 typedef struct mg_frame_header
 {

@@ -197,7 +197,7 @@ reads_publish(world *w, sim_host *h)
 	acknowledge(w, h);
 	for (reader *r = x->readers; r < x->readers + READERS; r++)
 	{
-		if (r->ticket == 0 || (r->ticket > x->shared.answered && !x->shared.needs_entry))
+		if (r->ticket == 0 || r->ticket > x->shared.answered)
 			continue;
 		if (r->ticket <= x->shared.answered)
 		{

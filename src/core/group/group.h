@@ -263,7 +263,7 @@ typedef struct mg_peer
 	bool		takes_timing;	/* ... and MG_FRAME_TIMING */
 	bool		takes_locks;	/* ... and MG_FRAME_LOCKS */
 	bool		takes_trials;	/* ... and MG_FRAME_TRIALS */
-	uint32_t	life_since_1_3;	/* the life in its last frame, if that came from release 1.3 or later; else 0 */
+	bool		runs_1_4;		/* ... and MG_FRAME_1_4; see mg_peer_runs_1_4() */
 	bool		knows_self;		/* it has data, and its newest view holds this node in a life that was its own */
 	uint32_t	reach;			/* so many entries are in its log, 0: not told */
 	uint32_t	told_life;		/* it has told its address itself in this life: only a view of a later one knows better */
@@ -598,6 +598,7 @@ struct mg_node
 	int64_t		yields_us;		/* ... and nothing is ordered until then */
 	int64_t		commit_us;		/* when `committed` last moved */
 	mg_pace		pace;
+	bool		unheard_run_1_4;	/* another member has said MG_FRAME_ALL_1_4 (release.c) */
 	uint64_t	frames_damaged;
 	uint64_t	held_back_us;	/* leader: so long commits have waited for a member that lags ... */
 	int64_t		held_back_since;	/* ... and wait now, 0: they do not */
@@ -800,6 +801,11 @@ extern size_t mg_msg_all(mg_node *node, mg_msg_type type);
 extern size_t mg_msg_peer(mg_node *node, int i, mg_msg_type type);
 extern void mg_send_frames(mg_node *node);
 extern void mg_peers_tick(mg_node *node);
+
+/* release.c */
+extern bool mg_peer_runs_1_4(const mg_node *node, const mg_peer *p);
+extern uint32_t mg_release_flags(const mg_node *node);
+extern void mg_release_note(mg_node *node, mg_peer *p, const mg_frame_header *fh);
 extern void mg_put_payload(mg_node *node, const mg_pending *p);
 extern bool mg_message_is_whole(mg_node *node, const mg_reader *r);
 extern void mg_put_ack(mg_node *node);

@@ -22,27 +22,6 @@ ordered_bytes(const mg_node *node)
 	return node->flow[node->ordered & MG_ENTRY_MASK].bytes;
 }
 
-/*
- * Before release 1.3, a member that is losing its weight can be elected by arbitrators alone,
- * without the commits that were made since (see view_votes).  On the other data members, such a
- * release would wait for it at durability "all".  Arbitrators vote alike in all releases.
- */
-static bool
-data_members_run_1_3(const mg_node *node)
-{
-	MG_ASSERT(node->leading);
-	for (uint32_t m = 0; m < node->latest.n; m++)
-	{
-		const mg_member *member = &node->latest.members[m];
-		int			i = mg_peer_of_member(node, member->id);
-
-		if (member->id != node->self && member->role == MG_ROLE_DATA &&
-			(i < 0 || node->peers[i].life_since_1_3 != node->peers[i].life))
-			return false;
-	}
-	return true;
-}
-
 /* Does a client of another member than this one wait until all members have committed? */
 static bool
 is_awaited(const mg_node *node, const mg_peer *behind)
@@ -64,7 +43,7 @@ static bool
 may_catch_up(const mg_node *node, const mg_peer *p)
 {
 	return mg_peer_is_far_behind(p) && p->flushed == p->held && mg_member_is_heard(node, p->member) &&
-		(p->catching_up || p->desynced) && !is_awaited(node, p) && data_members_run_1_3(node) &&
+		(p->catching_up || p->desynced) && !is_awaited(node, p) &&
 		node->ordered < p->committed + BEHIND_ENTRIES_MAX &&
 		ordered_bytes(node) < p->behind_from + BEHIND_BYTES_MAX;
 }

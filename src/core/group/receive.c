@@ -844,7 +844,7 @@ mg_on_receive(mg_node *node, const mg_input *in)
 		node->peers[i].route.takes_relays = (fh.flags & MG_FRAME_RELAYS) != 0;
 		node->peers[i].stream.takes_streams = (fh.flags & MG_FRAME_STREAMS) != 0;
 		node->peers[i].reach = fh.reach;
-		node->peers[i].life_since_1_3 = (fh.flags & MG_FRAME_BRANCH) != 0 ? fh.life : 0;
+		mg_release_note(node, &node->peers[i], &fh);
 		if (fh.member != 0)
 		{
 			node->peers[i].replaced = false;	/* it does speak as a member */

@@ -22,7 +22,6 @@
 
 typedef struct mg_locks_status
 {
-	bool		unavailable;	/* a member runs a release without this service */
 	int64_t		fenced_until_us;
 } mg_locks_status;
 

@@ -302,12 +302,7 @@ mg_locks_round(mg_node *node)
 mg_locks_status
 mg_node_locks(const mg_node *node)
 {
-	mg_locks_status status = {.fenced_until_us = node->locks.fenced_until_us};
-
-	for (const mg_peer *p = node->peers; p < node->peers + MG_PEERS_MAX; p++)
-		if (p->kind == MG_PEER_MEMBER && p->role == MG_ROLE_DATA && p->spoke && !p->takes_locks)
-			status.unavailable = true;
-	return status;
+	return (mg_locks_status) {.fenced_until_us = node->locks.fenced_until_us};
 }
 
 void

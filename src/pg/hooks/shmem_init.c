@@ -111,6 +111,7 @@ mgrepl_shmem_startup(void)
 		pg_atomic_init_u32(&s->initialized, 0);
 		pg_atomic_init_u64(&s->apply_failed, 0);
 		pg_atomic_init_u32(&s->halted, 0);
+		pg_atomic_init_u32(&s->all_run_1_4, 0);
 		pg_atomic_init_u32(&s->own_sequences, 0);
 		pg_atomic_init_u32(&s->apply_given_up, 0);
 		pg_atomic_init_u64(&s->apply_stuck, 0);
@@ -142,7 +143,6 @@ mgrepl_shmem_startup(void)
 		pg_atomic_init_u64(&s->reads.index, 0);
 		pg_atomic_init_u64(&s->reads.lease_index, 0);
 		pg_atomic_init_u64(&s->reads.lease_until, 0);
-		pg_atomic_init_u64(&s->reads.needs_entry, 0);
 		pg_atomic_init_u32(&s->command.stage, 0);
 		for (int i = 0; i < MGREPL_AHEAD_MAX; i++)
 		{

@@ -209,11 +209,6 @@ check_result(MgLockResult result, mg_lock_kind kind)
 				 errmsg("too many cluster-wide locks on this node"),
 				 errdetail("The sessions of a node can hold %u locks together.", MG_LOCKS_MAX),
 				 errhint("See mgrepl.locks for the holders, or retry later.")));
-	if (result == MG_LOCK_RESULT_UNAVAILABLE && mg_lock_is_fenced(kind))
-		ereport(ERROR,
-				(errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),
-				 errmsg("cluster-wide advisory locks require mgrepl 1.3 or later on all nodes"),
-				 errhint("Finish the upgrade, or set mgrepl.mode to optimistic.")));
 	return result != MG_LOCK_RESULT_BUSY;
 }
 

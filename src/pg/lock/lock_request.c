@@ -290,8 +290,7 @@ wait_for_answer(Request *request)
 		SpinLockRelease(&slot->mutex);
 		if (answer.tag == request->locks[request->n - 1].tag)
 			break;
-		if (pg_atomic_read_u32(&mgrepl_lock_shared->restarts) != request->restarts ||
-			pg_atomic_read_u32(&mgrepl_lock_shared->unavailable) != 0)
+		if (pg_atomic_read_u32(&mgrepl_lock_shared->restarts) != request->restarts)
 			return false;
 		if (now_us >= check_us)
 		{
@@ -409,8 +408,6 @@ mgrepl_lock_request(mg_lock_op *locks, int n)
 		bool		leased;
 		bool		answered;
 
-		if (pg_atomic_read_u32(&mgrepl_lock_shared->unavailable) != 0)
-			return MG_LOCK_RESULT_UNAVAILABLE;
 		request.restarts = pg_atomic_read_u32(&mgrepl_lock_shared->restarts);
 		leased = post(locks, n, &request.after);
 		if (leased && mgrepl_order_committed() >= request.after)
@@ -508,7 +505,7 @@ mgrepl_lock_list(uint32 *n, uint64 *omitted)
 
 	attach();
 	LockSharedObject(DatabaseRelationId, InvalidOid, LIST_SUBID, ExclusiveLock);
-	while (!is_complete && pg_atomic_read_u32(&shared->unavailable) == 0)
+	while (!is_complete)
 	{
 		if (is_lost)
 			ask_for_list();

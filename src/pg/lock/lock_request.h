@@ -23,8 +23,7 @@ typedef enum MgLockResult
 	MG_LOCK_RESULT_GRANTED = 0,
 	MG_LOCK_RESULT_BUSY,		/* with MG_LOCK_NOWAIT, MG_LOCK_IF_FREE or a provisional lock */
 	MG_LOCK_RESULT_DEADLOCK,
-	MG_LOCK_RESULT_FULL,		/* this node has too many locks */
-	MG_LOCK_RESULT_UNAVAILABLE	/* a member runs a release without the service */
+	MG_LOCK_RESULT_FULL			/* this node has too many locks */
 } MgLockResult;
 
 /*

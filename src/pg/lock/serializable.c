@@ -337,11 +337,8 @@ own_writer_number(void)
 	LWLockAcquire(s->status_lock, LW_SHARED);
 	by_row = s->view_id <= seen;
 	for (uint32 i = 0; i < s->n_members; i++)
-	{
-		by_row &= s->members[i].since_1_3 || s->members[i].role == MG_ROLE_ARBITRATOR;
 		if (s->members[i].self)
 			number = (int) i;
-	}
 	LWLockRelease(s->status_lock);
 	return by_row && upgrade_is_final() ? number : -1;
 }

@@ -43,7 +43,6 @@ mgrepl_lock_slots_shmem_init(void)
 	memset(s, 0, offsetof(MgLockShared, list));
 	pg_atomic_init_u32(&s->used, 0);
 	pg_atomic_init_u32(&s->restarts, 0);
-	pg_atomic_init_u32(&s->unavailable, 0);
 	pg_atomic_init_u32(&s->n_strong, 0);
 	pg_atomic_init_u64(&s->strong_after, 0);
 	pg_atomic_init_u64(&s->fenced_until_us, 0);

@@ -54,7 +54,6 @@ typedef struct MgLockShared
 {
 	pg_atomic_uint32 used;		/* a session has used its slot */
 	pg_atomic_uint32 restarts;	/* when it changes, open requests are lost */
-	pg_atomic_uint32 unavailable;	/* as in mg_locks_status */
 	pg_atomic_uint32 n_strong;	/* entries of "leases" with strong modes */
 	pg_atomic_uint64 strong_after;	/* the highest in "leases" */
 	pg_atomic_uint64 fenced_until_us;

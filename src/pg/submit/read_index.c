@@ -80,7 +80,6 @@ MgReadResult
 mgrepl_read_index_wait(bool may_lease, int limit_ms)
 {
 	MgReads    *shared = &mgrepl_shared->reads;
-	MgReadResult result = MG_READ_CURRENT;
 	uint64		index = may_lease ? leased_index() : NO_INDEX;
 	uint64		ticket = index == NO_INDEX ? take_ticket(may_lease) : 0;
 	int64		start_us = mg_clock_monotonic_us();
@@ -99,15 +98,8 @@ mgrepl_read_index_wait(bool may_lease, int limit_ms)
 			index = Min(index, answer);
 			ticket = 0;
 		}
-		else if (ticket != 0 && pg_atomic_read_u64(&shared->needs_entry) != 0)
-		{
-			/* The caller's writeset would wait for these anyway, but without a limit. */
-			index = mgrepl_order_published();
-			result = MG_READ_NEEDS_ENTRY;
-			ticket = 0;
-		}
 		if (mgrepl_order_committed() >= index)
-			return result;
+			return MG_READ_CURRENT;
 
 		CHECK_FOR_INTERRUPTS();
 		mgrepl_bfabort_check();

@@ -12,7 +12,6 @@ typedef enum MgReadResult
 {
 	MG_READ_CLOSED = 0,			/* the node no longer serves clients */
 	MG_READ_BEHIND,				/* the wait has reached its limit */
-	MG_READ_NEEDS_ENTRY,		/* members of an earlier release require an ordered writeset */
 	MG_READ_CURRENT
 } MgReadResult;
 

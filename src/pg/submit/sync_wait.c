@@ -167,9 +167,6 @@ catch_up(void)
 			if (limit_ms != BRIEF_WAIT_MS)
 				mgrepl_raise_behind();
 			return false;
-		case MG_READ_NEEDS_ENTRY:
-			mgrepl_reservation_catch_up(0);
-			break;
 		case MG_READ_CURRENT:
 			break;
 	}

@@ -79,17 +79,10 @@ choose_oid(CreatedbStmt *stmt)
 static void
 require_new_release(void)
 {
-	const MgShared *s = mgrepl_shared;
-	bool		all = pg_atomic_read_u32(&mgrepl_shared->own_sequences) == 0;
-
-	LWLockAcquire(s->status_lock, LW_SHARED);
-	for (uint32 i = 0; i < s->n_members; i++)
-		all = all && (s->members[i].since_1_3 || s->members[i].role == MG_ROLE_ARBITRATOR);
-	LWLockRelease(s->status_lock);
-	if (!all)
+	if (pg_atomic_read_u32(&mgrepl_shared->own_sequences) != 0)
 		ereport(ERROR,
 				(errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),
-				 errmsg("further replicated databases require mgrepl 1.3 or later on all nodes"),
+				 errmsg("cannot create a replicated database during the upgrade from mgrepl 1.0"),
 				 errhint("Finish the upgrade, or remove the name from mgrepl.databases.")));
 }
 
