@@ -19,6 +19,7 @@
 #   make check-postgres SOURCE=dir   PostgreSQL's own regression and isolation suites on a cluster
 #   make check-apps                  real applications on a cluster: ORMs, their migrations, queues, poolers; ONLY="django knex"
 #   make check-random SEEDS=20 FIRST=1   statements at random, on a cluster as on one server
+#   make check-differential SEEDS=200 FIRST=1   concurrent workloads: no error that one server does not return
 #   make deb                         Debian packages, in build/deb
 #   make test-packages               they install on a clean Debian, and the README's steps work there
 #   make test-bare                   make demo in a minimal Debian 12; with TARGETS="demo test", the tests too
@@ -89,6 +90,11 @@ check-apps:
 
 check-random:
 	@ONLY=random bash test/apps/run
+
+.PHONY: check-differential
+
+check-differential:
+	@SEEDS=$(SEEDS) FIRST=$(FIRST) MG_FILE_SECONDS=$$((300 + 30 * $(SEEDS))) TESTS=310 bash test/run
 
 deb:
 	@bash packaging/build-deb
