@@ -32,7 +32,6 @@
 #include "fmgr.h"
 #include "funcapi.h"
 #include "miscadmin.h"
-#include "storage/latch.h"
 #include "storage/lwlock.h"
 #include "utils/builtins.h"
 #include "utils/snapmgr.h"
@@ -327,14 +326,6 @@ copy_answers(Answers *a)
 		a->complete[i] = mgrepl_facts_has_answered(q, a->members[i].id);
 }
 
-static void
-pause_briefly(void)
-{
-	(void) WaitLatch(MyLatch, WL_LATCH_SET | WL_TIMEOUT | WL_EXIT_ON_PM_DEATH, LOOK_MS, MgWaitEvent(ANSWER));
-	ResetLatch(MyLatch);
-	CHECK_FOR_INTERRUPTS();
-}
-
 /*
  * Copied as soon as all are there: the next session's question may throw them away.  Returns false
  * if the current question is about another database.
@@ -357,7 +348,7 @@ wait_for_answers(Answers *a, uint32 database)
 		LWLockRelease(mgrepl_shared->status_lock);
 		if (done || is_other)
 			return done;
-		pause_briefly();
+		mgrepl_sleep(LOOK_MS, MG_WAIT_ANSWER);
 	}
 }
 
@@ -381,7 +372,7 @@ collect_answers(void)
 					(errcode(ERRCODE_OBJECT_IN_USE),
 					 errmsg("sessions in other databases are querying the members"),
 					 errhint("Try again.")));
-		pause_briefly();
+		mgrepl_sleep(LOOK_MS, MG_WAIT_ANSWER);
 	}
 }
 

@@ -292,9 +292,7 @@ wait_for_provider(void)
 					(errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),
 					 errmsg("the provider did not load its new keys within %d s", TAKEN_MS / 1000),
 					 errhint("Check the server log, then try again.")));
-		(void) WaitLatch(MyLatch, WL_LATCH_SET | WL_TIMEOUT | WL_EXIT_ON_PM_DEATH, LOOK_MS, MgWaitEvent(PROVIDER));
-		ResetLatch(MyLatch);
-		CHECK_FOR_INTERRUPTS();
+		mgrepl_sleep(LOOK_MS, MG_WAIT_PROVIDER);
 	}
 }
 

@@ -46,6 +46,7 @@
 #include "pg/node/order.h"
 #include "pg/node/position.h"
 #include "pg/node/shmem.h"
+#include "pg/submit/wait.h"
 #include "pg/util/compat.h"
 #include "pg/util/guc.h"
 #include "pg/util/waits.h"
@@ -54,7 +55,6 @@
 /* A lost wake-up costs this much at most. */
 #define COMMAND_POLL_MS 100
 #define PROVIDER_WAIT_MS	5000
-#define SEQNO_POLL_MS 5
 
 typedef enum CommandStage
 {
@@ -109,12 +109,7 @@ command_wait(void)
 	MgCommand  *command = &mgrepl_shared->command;
 
 	while (pg_atomic_read_u32(&command->stage) != STAGE_ANSWERED)
-	{
-		(void) WaitLatch(MyLatch, WL_LATCH_SET | WL_TIMEOUT | WL_EXIT_ON_PM_DEATH,
-						 COMMAND_POLL_MS, MgWaitEvent(PROVIDER));
-		ResetLatch(MyLatch);
-		CHECK_FOR_INTERRUPTS();
-	}
+		mgrepl_sleep(COMMAND_POLL_MS, MG_WAIT_PROVIDER);
 	pg_read_barrier();
 }
 
@@ -132,10 +127,7 @@ command_run(MgCommandKind kind, const char *argument)
 	/* Just after the start of the server it may still be on its way. */
 	for (int ms = 0; provider < 0 && ms < PROVIDER_WAIT_MS; ms += COMMAND_POLL_MS)
 	{
-		(void) WaitLatch(MyLatch, WL_LATCH_SET | WL_TIMEOUT | WL_EXIT_ON_PM_DEATH,
-						 COMMAND_POLL_MS, MgWaitEvent(PROVIDER));
-		ResetLatch(MyLatch);
-		CHECK_FOR_INTERRUPTS();
+		mgrepl_sleep(COMMAND_POLL_MS, MG_WAIT_PROVIDER);
 		provider = provider_procno();
 	}
 	if (provider < 0)
@@ -430,7 +422,6 @@ mgrepl_wait_for_seqno(PG_FUNCTION_ARGS)
 {
 	int64		seqno = PG_GETARG_INT64(0);
 	int32		timeout_ms = PG_GETARG_INT32(1);
-	TimestampTz end;
 
 	mgrepl_require_loaded();
 	if (timeout_ms < 0)
@@ -449,17 +440,9 @@ mgrepl_wait_for_seqno(PG_FUNCTION_ARGS)
 				(errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),
 				 errmsg("this node is not in a cluster")));
 
-	end = TimestampTzPlusMilliseconds(GetCurrentTimestamp(), timeout_ms);
-	while (mgrepl_order_committed() < (uint64) seqno)
-	{
-		if (GetCurrentTimestamp() >= end)
-			PG_RETURN_BOOL(false);
-		(void) WaitLatch(MyLatch, WL_LATCH_SET | WL_TIMEOUT | WL_EXIT_ON_PM_DEATH,
-						 SEQNO_POLL_MS, MgWaitEvent(CATCH_UP));
-		ResetLatch(MyLatch);
-		CHECK_FOR_INTERRUPTS();
-	}
-	PG_RETURN_BOOL(true);
+	if (timeout_ms <= 0)
+		PG_RETURN_BOOL(mgrepl_order_committed() >= (uint64) seqno);
+	PG_RETURN_BOOL(mgrepl_wait(MG_REACHED_COMMITTED_HERE, (uint64) seqno, mgrepl_deadline(timeout_ms), MG_WAIT_CATCH_UP, 0));
 }
 
 /* ---- views ---- */

@@ -201,10 +201,7 @@ mgrepl_verify(PG_FUNCTION_ARGS)
 					(errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),
 					 errmsg("the mgrepl verifier is not running"),
 					 errhint("Check the server log, and increase max_worker_processes.")));
-		(void) WaitLatch(MyLatch, WL_LATCH_SET | WL_TIMEOUT | WL_EXIT_ON_PM_DEATH, POLL_MS,
-						 MgWaitEvent(ANSWER));
-		ResetLatch(MyLatch);
-		CHECK_FOR_INTERRUPTS();
+		mgrepl_sleep(POLL_MS, MG_WAIT_ANSWER);
 	}
 	PG_RETURN_VOID();
 }

@@ -35,7 +35,6 @@
 #include "fmgr.h"
 #include "funcapi.h"
 #include "miscadmin.h"
-#include "storage/latch.h"
 #include "storage/procarray.h"
 #include "utils/acl.h"
 #include "utils/builtins.h"
@@ -118,7 +117,7 @@ catch_up(const char *name, bool expected)
 	MgPreparedXact found;
 
 	if (mgrepl_prepared_find(name, &found) != expected)
-		mgrepl_reservation_catch_up(0);
+		mgrepl_reservation_barrier(0);
 }
 
 static void
@@ -298,9 +297,7 @@ finish(const char *name, Kind kind)
 			return;
 
 		/* Another session ends it, which will be visible here in a moment. */
-		(void) WaitLatch(MyLatch, WL_LATCH_SET | WL_TIMEOUT | WL_EXIT_ON_PM_DEATH, RETRY_MS, MgWaitEvent(SESSION));
-		ResetLatch(MyLatch);
-		CHECK_FOR_INTERRUPTS();
+		mgrepl_sleep(RETRY_MS, MG_WAIT_SESSION);
 	}
 }
 

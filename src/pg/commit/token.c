@@ -41,6 +41,7 @@
 #include "pg/submit/message.h"
 #include "pg/submit/reservation.h"
 #include "pg/submit/retry.h"
+#include "pg/submit/wait.h"
 #include "pg/util/clock.h"
 #include "pg/util/compat.h"
 #include "pg/util/recode.h"
@@ -430,13 +431,10 @@ confirm_visible(void)
 	{
 		if (mgrepl_now_us() >= deadline_us)
 			return false;
-		(void) WaitLatch(MyLatch, WL_LATCH_SET | WL_TIMEOUT | WL_EXIT_ON_PM_DEATH, CONFIRM_POLL_MS,
-						 MgWaitEvent(DURABILITY));
-		ResetLatch(MyLatch);
-		CHECK_FOR_INTERRUPTS();
-		mgrepl_commit_require_ready();
+		mgrepl_wait_latch(mgrepl_deadline(CONFIRM_POLL_MS), MG_WAIT_DURABILITY,
+						  MG_WAIT_NEEDS_WRITES);
 	}
-	mgrepl_reservation_catch_up(0);
+	mgrepl_reservation_barrier(0);
 	mgrepl_commit_require_ready();
 	return pg_atomic_read_u64(&mgrepl_shared->apply_failed) == 0;
 }

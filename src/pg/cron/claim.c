@@ -15,7 +15,6 @@
 #include "common/hashfn.h"
 #include "miscadmin.h"
 #include "storage/ipc.h"
-#include "storage/latch.h"
 #include "storage/shmem.h"
 #include "utils/timestamp.h"
 #include "utils/wait_event.h"
@@ -264,12 +263,7 @@ mgrepl_cron_claim(int64 job, pg_time_t scheduled)
 		before_shmem_exit(end_run_at_exit, (Datum) 0);
 	registered = true;
 	for (int i = 0; i < EXIT_POLLS && earlier_run_is_here(job, scheduled); i++)
-	{
-		(void) WaitLatch(MyLatch, WL_LATCH_SET | WL_TIMEOUT | WL_EXIT_ON_PM_DEATH, EXIT_POLL_MS,
-						 MgWaitEvent(SESSION));
-		ResetLatch(MyLatch);
-		CHECK_FOR_INTERRUPTS();
-	}
+		mgrepl_sleep(EXIT_POLL_MS, MG_WAIT_SESSION);
 	for (int tries = 0; tries < CLAIM_TRIES; tries++)
 	{
 		sending = (Claim) {.job = job, .scheduled = scheduled, .pid = MyProcPid};

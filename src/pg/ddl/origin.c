@@ -25,7 +25,6 @@
 #include "commands/extension.h"
 #include "executor/spi.h"
 #include "miscadmin.h"
-#include "storage/latch.h"
 #include "storage/lmgr.h"
 #include "storage/proc.h"
 #include "tcop/utility.h"
@@ -95,15 +94,6 @@ statement_text(const DdlCall *call)
 	return len > 0 ? pnstrdup(start, len) : pstrdup(start);
 }
 
-static void
-pause_for(long ms)
-{
-	(void) WaitLatch(MyLatch, WL_LATCH_SET | WL_TIMEOUT | WL_EXIT_ON_PM_DEATH, ms,
-					 MgWaitEvent(SESSION));
-	ResetLatch(MyLatch);
-	CHECK_FOR_INTERRUPTS();
-}
-
 /* What PostgreSQL says when an object is gone whose number the caller has. */
 static bool
 has_vanished(const ErrorData *error)
@@ -127,7 +117,7 @@ look_without_locks(void (*look) (void *arg), void *arg)
 		if (!has_vanished(error) || pause > LOOK_PAUSE_MAX_MS)
 			ReThrowError(error);
 		FreeErrorData(error);
-		pause_for(pause);
+		mgrepl_sleep(pause, MG_WAIT_SESSION);
 		AcceptInvalidationMessages();
 	}
 }
@@ -678,7 +668,7 @@ pause_between_tries(TimestampTz start, long pause)
 		ereport(ERROR,
 				(errcode(ERRCODE_LOCK_NOT_AVAILABLE),
 				 errmsg("canceling statement due to lock timeout")));
-	pause_for(pause);
+	mgrepl_sleep(pause, MG_WAIT_SESSION);
 }
 
 /*

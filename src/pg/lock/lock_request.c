@@ -6,12 +6,10 @@
 #include "catalog/pg_database.h"
 #include "miscadmin.h"
 #include "storage/ipc.h"
-#include "storage/latch.h"
 #include "storage/lmgr.h"
 #include "utils/timestamp.h"
 
 #include "host/os/clock.h"
-#include "pg/conflict/bfabort.h"
 #include "pg/conflict/local_waits.h"
 #include "pg/conflict/readers.h"
 #include "pg/lock/lock_request.h"
@@ -20,13 +18,14 @@
 #include "pg/node/order.h"
 #include "pg/node/slot.h"
 #include "pg/submit/reservation.h"
+#include "pg/submit/wait.h"
 #include "pg/util/compat.h"
 #include "pg/util/start_worker.h"
-#include "pg/util/waits.h"
 #include "pg/writeset/ready.h"
 
 #define CHECK_MS		100		/* nobody wakes a session for a change of the node's state */
 #define LEASE_CHECK_MS	2
+#define WAIT_FLAGS		(MG_WAIT_YIELDS | MG_WAIT_NEEDS_WRITES | MG_WAIT_NEEDS_PROGRESS)
 #define LIST_SUBID		3		/* in the tag of a local lock; pg/writeset/ready.c uses 1 and 2 */
 
 int			mgrepl_lock_wait_limit_ms = 0;
@@ -88,33 +87,41 @@ attach(void)
 	pg_atomic_write_u32(&mgrepl_lock_shared->used, 1);
 }
 
-/* One step of any wait in this file.  "since_us" is the start of a wait for a lock, or 0. */
-static void
-sleep_for(long timeout_ms, int64 since_us)
+/*
+ * Returns the deadline of a wait for a lock that began at "since_us", which is 0 for other waits.
+ * Raises an error if it has passed.
+ */
+static int64
+check_deadline(int64 since_us)
 {
-	int			limit_ms = since_us != 0 ? mgrepl_reservation_lock_timeout() : 0;
-	int64		waited_ms = (mg_clock_monotonic_us() - since_us) / 1000;
-	int64		left_ms = limit_ms - waited_ms;
+	int			limit_ms = mgrepl_reservation_lock_timeout();
+	bool		is_ddl_limit = mgrepl_lock_wait_limit_ms > 0 &&
+		(limit_ms == 0 || mgrepl_lock_wait_limit_ms <= limit_ms);
+	int64		limit_us = (is_ddl_limit ? mgrepl_lock_wait_limit_ms : limit_ms) * INT64CONST(1000);
 
-	if (since_us != 0 && mgrepl_lock_wait_limit_ms > 0 && waited_ms >= mgrepl_lock_wait_limit_ms)
+	if (since_us == 0 || limit_us == 0)
+		return MG_NO_DEADLINE;
+	if (!mgrepl_deadline_passed(since_us + limit_us))
+		return since_us + limit_us;
+	if (is_ddl_limit)
 		ereport(ERROR,
 				(errcode(ERRCODE_LOCK_NOT_AVAILABLE),
 				 errmsg("canceling statement because a table is in use on another node"),
 				 errdetail("The statement has waited for mgrepl.ddl_wait_timeout."),
 				 errhint("mgrepl.locks shows the sessions that hold the table.")));
-	if (limit_ms > 0 && left_ms <= 0)
-		ereport(ERROR,
-				(errcode(ERRCODE_LOCK_NOT_AVAILABLE),
-				 errmsg("canceling statement due to lock timeout")));
-	(void) WaitLatch(MyLatch, WL_LATCH_SET | WL_TIMEOUT | WL_EXIT_ON_PM_DEATH,
-					 limit_ms > 0 ? Min(timeout_ms, (long) left_ms) : timeout_ms,
-					 MgWaitEvent(LOCK));
-	ResetLatch(MyLatch);
-	CHECK_FOR_INTERRUPTS();
-	mgrepl_bfabort_check();
-	mgrepl_commit_require_ready();
-	if (mgrepl_node_stands_still())
-		mgrepl_raise_behind();
+	ereport(ERROR,
+			(errcode(ERRCODE_LOCK_NOT_AVAILABLE),
+			 errmsg("canceling statement due to lock timeout")));
+	pg_unreachable();
+}
+
+static void
+sleep_for(long timeout_ms, int64 since_us)
+{
+	int64		deadline_us = check_deadline(since_us);
+	int64		wake_us = mgrepl_deadline(timeout_ms);
+
+	mgrepl_wait_latch(Min(deadline_us, wake_us), MG_WAIT_LOCK, WAIT_FLAGS);
 }
 
 /* Returns with the slot's mutex held. */
@@ -315,9 +322,9 @@ wait_for_answer(Request *request)
 static void
 wait_for_commits(const Request *request)
 {
-	while (!mgrepl_order_wait_reached(MG_REACHED_COMMITTED_HERE, request->after))
-		sleep_for(CHECK_MS, request->since_us);
-	mgrepl_order_stop_wait_reached(MG_REACHED_COMMITTED_HERE);
+	while (mgrepl_order_committed() < request->after)
+		(void) mgrepl_wait(MG_REACHED_COMMITTED_HERE, request->after,
+						   check_deadline(request->since_us), MG_WAIT_LOCK, WAIT_FLAGS);
 }
 
 static void
@@ -346,8 +353,7 @@ complete(Request *request, bool leased)
 		return true;
 	if (mg_lock_is_fenced(request->locks[0].kind))
 		wait_for_orphans(request);
-	if (mgrepl_order_committed() < request->after)
-		wait_for_commits(request);
+	wait_for_commits(request);
 	return true;
 }
 
@@ -364,7 +370,6 @@ complete_or_abandon(Request *request, bool leased)
 	}
 	PG_CATCH();
 	{
-		mgrepl_order_stop_wait_reached(MG_REACHED_COMMITTED_HERE);
 		mgrepl_readers_wait_end();
 		slot->waits_since = 0;
 		abandon(request);

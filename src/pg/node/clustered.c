@@ -29,9 +29,7 @@ mgrepl_clustered_wait(void)
 			return known == MG_CLUSTERED_YES;
 		if (mgrepl_format_halted() != NULL)
 			break;
-		(void) WaitLatch(MyLatch, WL_LATCH_SET | WL_TIMEOUT | WL_EXIT_ON_PM_DEATH, 10, MgWaitEvent(PROVIDER));
-		ResetLatch(MyLatch);
-		CHECK_FOR_INTERRUPTS();
+		mgrepl_sleep(10, MG_WAIT_PROVIDER);
 	}
 	ereport(ERROR,
 			(errcode(ERRCODE_CANNOT_CONNECT_NOW),

@@ -29,7 +29,6 @@
 #include "replication/walsender.h"
 #include "storage/fd.h"
 #include "storage/ipc.h"
-#include "storage/latch.h"
 #include "storage/lwlock.h"
 #include "utils/acl.h"
 #include "utils/builtins.h"
@@ -385,10 +384,7 @@ wait_told(const char *what, bool want_donor)
 					(errcode(ERRCODE_CANNOT_CONNECT_NOW),
 					 errmsg("the mgrepl provider is not responding"),
 					 errhint("See the server log for the cause, then try again.")));
-		(void) WaitLatch(MyLatch, WL_LATCH_SET | WL_TIMEOUT | WL_EXIT_ON_PM_DEATH,
-						 TOLD_POLL_MS, MgWaitEvent(PROVIDER));
-		ResetLatch(MyLatch);
-		CHECK_FOR_INTERRUPTS();
+		mgrepl_sleep(TOLD_POLL_MS, MG_WAIT_PROVIDER);
 	}
 }
 

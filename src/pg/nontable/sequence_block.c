@@ -490,9 +490,7 @@ mgrepl_sequence_ask(Oid relid, MgSequenceAsk ask, int64 value, uint8 how)
 		if (answer == MG_ANSWER_FAILED)
 		{
 			/* The sequencer has said why, if it is more than a moment. */
-			(void) WaitLatch(MyLatch, WL_LATCH_SET | WL_TIMEOUT | WL_EXIT_ON_PM_DEATH, 1, MgWaitEvent(SEQUENCE));
-			ResetLatch(MyLatch);
-			CHECK_FOR_INTERRUPTS();
+			mgrepl_sleep(1, MG_WAIT_SEQUENCE);
 		}
 	}
 	return answer;

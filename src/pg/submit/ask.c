@@ -9,7 +9,6 @@
 #include "fmgr.h"
 #include "miscadmin.h"
 #include "pgstat.h"
-#include "storage/latch.h"
 #include "storage/lwlock.h"
 #include "utils/timestamp.h"
 
@@ -124,11 +123,7 @@ mgrepl_ask(const mg_buf *question, MgObjection *objection)
 		return false;
 	mgrepl_ask_say(question);
 	while (mgrepl_ask_silent(question, objection) > 0 && objection->what[0] == '\0' && GetCurrentTimestamp() < until)
-	{
-		(void) WaitLatch(MyLatch, WL_LATCH_SET | WL_TIMEOUT | WL_EXIT_ON_PM_DEATH, LOOK_MS, MgWaitEvent(ANSWER));
-		ResetLatch(MyLatch);
-		CHECK_FOR_INTERRUPTS();
-	}
+		mgrepl_sleep(LOOK_MS, MG_WAIT_ANSWER);
 	return objection->what[0] != '\0';
 }
 

@@ -5,6 +5,7 @@
 
 #include "access/xlog.h"
 #include "miscadmin.h"
+#include "storage/pmsignal.h"
 #include "tcop/tcopprot.h"
 
 #include "core/wire.h"
@@ -14,12 +15,8 @@
 #include "pg/submit/durability.h"
 #include "pg/submit/handover.h"
 #include "pg/submit/read_index.h"
-#include "pg/util/clock.h"
+#include "pg/submit/wait.h"
 #include "pg/util/guc.h"
-#include "pg/util/waits.h"
-
-/* A lost wake-up costs this much at most. */
-#define REACHED_LOOK_MS	200
 
 /* Of each MgDurability. */
 static const struct Level
@@ -81,10 +78,10 @@ static const char *
 wait_ended(int64 deadline)
 {
 	if (ProcDiePending)
-		return "terminating the connection due to administrator command";
+		return PostmasterIsAlive() ? "terminating the connection due to administrator command" : "the postmaster has exited";
 	if (QueryCancelPending)
 		return "canceling the wait due to user request";
-	if (deadline != 0 && mgrepl_now_us() >= deadline)
+	if (mgrepl_deadline_passed(deadline))
 		return "mgrepl.commit_timeout has expired";
 	if (!mgrepl_node_takes_work())
 		return "this node is no longer in the primary component";
@@ -99,23 +96,11 @@ wait_ended(int64 deadline)
 static void
 wait_reached(uint64 seqno)
 {
-	int64		deadline = mgrepl_commit_timeout_ms > 0 ? mgrepl_now_us() + mgrepl_commit_timeout_ms * INT64CONST(1000) : 0;
-	long		timeout = REACHED_LOOK_MS;
+	int64		deadline = mgrepl_deadline(mgrepl_commit_timeout_ms);
 	const char *ended = NULL;
-	bool		told = false;
 
-	if (deadline != 0)
-		timeout = Max(1, Min(timeout, mgrepl_commit_timeout_ms));
-	while (!mgrepl_order_wait_reached(level->then, seqno) && (ended = wait_ended(deadline)) == NULL)
-	{
-		/* Behind the announcement: the provider tells the others to hurry if it sees somebody wait. */
-		if (level->then == MG_REACHED_APPLIED_EVERYWHERE && !told)
-			mgrepl_handover_wake_provider();
-		told = true;
-		if (!mgrepl_handover_sleep_committed(timeout))
-			break;
-	}
-	mgrepl_order_stop_wait_reached(level->then);
+	while (ended == NULL && !mgrepl_wait(level->then, seqno, deadline, MG_WAIT_DURABILITY, MG_WAIT_ONCE | MG_WAIT_COMMITTED))
+		ended = wait_ended(deadline);
 	if (ended == NULL)
 		return;
 

@@ -16,9 +16,7 @@
 #include "access/transam.h"
 #include "access/xact.h"
 #include "miscadmin.h"
-#include "portability/instr_time.h"
 #include "storage/ipc.h"
-#include "storage/latch.h"
 #include "storage/lmgr.h"
 #include "storage/procarray.h"
 #include "tcop/tcopprot.h"
@@ -37,14 +35,16 @@
 #include "pg/submit/confirm.h"
 #include "pg/submit/handover.h"
 #include "pg/submit/reserved.h"
+#include "pg/submit/wait.h"
+#include "pg/util/clock.h"
 #include "pg/util/compat.h"
 #include "pg/util/guc.h"
 #include "pg/util/waits.h"
 #include "pg/writeset/open_writeset.h"
 #include "pg/writeset/ready.h"
 
-/* An applier at work does not know who waits for it. */
-#define REPLAY_LOOK_MS	2
+/* Nothing signals the end of a doubt. */
+#define DOUBT_POLL_MS	2
 
 /* A rollback takes less, unless its session has to wait for its client to read. */
 #define ROLLBACK_WAIT_MS	1000
@@ -57,15 +57,6 @@ static void on_error_in_flight(void *arg);
 static ErrorContextCallback in_flight = {.callback = on_error_in_flight};
 
 static uint32 hold_limit_ms;	/* of the writeset that was submitted last */
-
-static int64
-now_us(void)
-{
-	instr_time	t;
-
-	INSTR_TIME_SET_CURRENT(t);
-	return (int64) INSTR_TIME_GET_MICROSEC(t);
-}
 
 #define REPLAYED_MESSAGE	"the transaction is %s by the cluster as seqno %llu, but this session could not finish it"
 #define REPLAYED_HINT		"Do not repeat the transaction. It will become visible on this node in commit order."
@@ -102,8 +93,8 @@ is_held_too_long(uint64 seqno, int64 *since)
 	if (mgrepl_order_hold(seqno) != MG_ORDER_HELD || mgrepl_order_committed() != seqno - 1)
 		return false;
 	if (*since == 0)
-		*since = now_us();
-	return now_us() - *since >= hold_limit_ms * INT64CONST(1000);
+		*since = mgrepl_now_us();
+	return mgrepl_now_us() - *since >= hold_limit_ms * INT64CONST(1000);
 }
 
 static const char unconfirmed[] = "a majority of the members has not confirmed it yet";
@@ -265,12 +256,7 @@ void
 mgrepl_handover_wait_for_slot(MgSlot *slot)
 {
 	while (mgrepl_slot_state(slot) != MG_TRX_EXECUTING)
-	{
-		(void) WaitLatch(MyLatch, WL_LATCH_SET | WL_TIMEOUT | WL_EXIT_ON_PM_DEATH, 10, MgWaitEvent(SESSION));
-		ResetLatch(MyLatch);
-		CHECK_FOR_INTERRUPTS();
-		mgrepl_commit_require_ready();
-	}
+		mgrepl_wait_latch(mgrepl_deadline(10), MG_WAIT_SESSION, MG_WAIT_NEEDS_WRITES);
 }
 
 void
@@ -314,7 +300,7 @@ mgrepl_handover_submit(MgSlot *slot, const MgFate *decides)
 {
 	fate = decides;
 	hold_limit_ms = slot->trial_ms;
-	slot->submitted_us = now_us();
+	slot->submitted_us = mgrepl_now_us();
 	slot->picked = false;
 	slot->unsent = MG_UNSENT_NOT_READY;
 	slot->seqno = 0;
@@ -381,8 +367,8 @@ is_cut_off(int64 *since)
 	if (mgrepl_node_takes_work())
 		*since = 0;
 	else if (*since == 0)
-		*since = now_us();
-	return fate == NULL && *since != 0 && now_us() - *since > mgrepl_inactive_timeout_ms * INT64CONST(1000);
+		*since = mgrepl_now_us();
+	return fate == NULL && *since != 0 && mgrepl_now_us() - *since > mgrepl_inactive_timeout_ms * INT64CONST(1000);
 }
 
 /* NULL, or why the session does not wait for its outcome or its turn any longer. */
@@ -395,7 +381,7 @@ wait_is_over(MgSlot *slot, mg_trx_state state, int64 deadline)
 		return "transaction_timeout has expired";
 	if (QueryCancelPending && !mgrepl_confirm_withdraws(slot))
 		return "the wait was canceled";
-	if (deadline != 0 && now_us() >= deadline)
+	if (mgrepl_deadline_passed(deadline))
 		return "mgrepl.commit_timeout has expired";
 	if (state == MG_TRX_SUBMITTED && *(volatile int *) &mgrepl_shared->provider_procno < 0)
 		return "the provider process has ended";
@@ -429,14 +415,14 @@ mgrepl_handover_was_set_aside(MgSlot *slot)
 uint64
 mgrepl_handover_wait(MgSlot *slot, MgUntil until, MgOnLoss on_loss)
 {
-	int64		deadline = mgrepl_commit_timeout_ms > 0 ? now_us() + mgrepl_commit_timeout_ms * INT64CONST(1000) : 0;
+	int64		deadline = mgrepl_deadline(mgrepl_commit_timeout_ms);
 	int64		cut_off_since = 0;
 	int64		held_since = 0;
 
 	for (;;)
 	{
 		mg_trx_state state = mgrepl_slot_state(slot);
-		long		timeout = 1000;
+		int64		wake_at = deadline;
 		const char *why;
 
 		switch (state)
@@ -454,7 +440,7 @@ mgrepl_handover_wait(MgSlot *slot, MgUntil until, MgOnLoss on_loss)
 					stop_waiting(slot, unconfirmed);
 				if (mgrepl_order_is_in_doubt(slot->seqno))
 				{
-					timeout = 1;	/* nobody wakes this process for that */
+					wake_at = mgrepl_deadline(1);	/* nobody wakes this process for that */
 					break;
 				}
 				(void) mgrepl_slot_shift(slot, MG_TRX_ENTER);
@@ -502,10 +488,7 @@ mgrepl_handover_wait(MgSlot *slot, MgUntil until, MgOnLoss on_loss)
 			stop_waiting(slot, why);
 			continue;
 		}
-		if (deadline != 0)
-			timeout = Max(1, Min(timeout, (deadline - now_us()) / 1000));
-		(void) WaitLatch(MyLatch, WL_LATCH_SET | WL_TIMEOUT | WL_EXIT_ON_PM_DEATH, timeout, MgWaitEvent(COMMIT));
-		ResetLatch(MyLatch);
+		mgrepl_wait_latch(wake_at, MG_WAIT_COMMIT, MG_WAIT_IN_FLIGHT);
 	}
 }
 
@@ -521,14 +504,6 @@ rolled_back_now(MgSlot *slot)
 	return xid;
 }
 
-static void
-wait_a_moment(void)
-{
-	(void) WaitLatch(MyLatch, WL_LATCH_SET | WL_TIMEOUT | WL_EXIT_ON_PM_DEATH, 1, MgWaitEvent(SESSION));
-	ResetLatch(MyLatch);
-	CHECK_FOR_INTERRUPTS();
-}
-
 void
 mgrepl_handover_wait_for_rollbacks(void)
 {
@@ -538,7 +513,7 @@ mgrepl_handover_wait_for_rollbacks(void)
 
 		for (int waited_ms = 0; (xid = rolled_back_now(mgrepl_slot(i))) != InvalidTransactionId; waited_ms++)
 			if (waited_ms < ROLLBACK_WAIT_MS)
-				wait_a_moment();
+				mgrepl_sleep(1, MG_WAIT_SESSION);
 			else
 				XactLockTableWait(xid, NULL, NULL, XLTW_None);	/* whoever holds up an applier by a lock is ended */
 	}
@@ -546,56 +521,26 @@ mgrepl_handover_wait_for_rollbacks(void)
 	/* Its process has been cancelled. */
 	for (int i = 0; i < MGREPL_AHEAD_MAX; i++)
 		while (MG_MONITOR_AHEAD + i != mgrepl_applier && mgrepl_ahead_stage(i) == MG_AHEAD_VOID)
-			wait_a_moment();
-}
-
-void
-mgrepl_handover_sleep(MgReached what, uint64 value, long timeout_ms, uint32 event)
-{
-	if (!mgrepl_order_wait_reached(what, value))
-	{
-		(void) WaitLatch(MyLatch, WL_LATCH_SET | WL_TIMEOUT | WL_EXIT_ON_PM_DEATH, timeout_ms,
-						 event);
-		ResetLatch(MyLatch);
-	}
-	mgrepl_order_stop_wait_reached(what);
-}
-
-bool
-mgrepl_handover_sleep_committed(long timeout_ms)
-{
-	int			events = WaitLatch(MyLatch, WL_LATCH_SET | WL_TIMEOUT | WL_POSTMASTER_DEATH,
-								   timeout_ms, MgWaitEvent(DURABILITY));
-
-	ResetLatch(MyLatch);
-	if ((events & WL_POSTMASTER_DEATH) == 0)
-		return true;
-	InterruptPending = true;
-	ProcDiePending = true;
-	whereToSendOutput = DestNone;
-	return false;
+			mgrepl_sleep(1, MG_WAIT_SESSION);
 }
 
 void
 mgrepl_handover_wait_for_applier(uint64 seqno)
 {
-	int64		deadline = mgrepl_commit_timeout_ms > 0 ? now_us() + mgrepl_commit_timeout_ms * INT64CONST(1000) : 0;
+	int64		deadline = mgrepl_deadline(mgrepl_commit_timeout_ms);
 	int64		held_since = 0;
 
 	while (mgrepl_order_committed() < seqno || mgrepl_order_is_in_doubt(seqno))
 	{
 		if (is_held_too_long(seqno, &held_since) || session_ends() || QueryCancelPending ||
-			(deadline != 0 && now_us() >= deadline) || mgrepl_apply_is_over() || !mgrepl_node_takes_work())
+			mgrepl_deadline_passed(deadline) || mgrepl_apply_is_over() || !mgrepl_node_takes_work())
 		{
 			QueryCancelPending = false;
 			outcome_replayed(session_ends() ? FATAL : ERROR, seqno);
 		}
-
-		/* Nothing signals the end of a doubt, so that wait lasts until the timeout. */
-		mgrepl_handover_sleep(MG_REACHED_COMMITTED_HERE,
-							  mgrepl_order_committed() < seqno || !mgrepl_order_is_in_doubt(seqno) ?
-							  seqno : PG_UINT64_MAX,
-							  REPLAY_LOOK_MS, MgWaitEvent(CATCH_UP));
+		if (mgrepl_wait(MG_REACHED_COMMITTED_HERE, seqno, deadline, MG_WAIT_CATCH_UP, MG_WAIT_ONCE | MG_WAIT_IN_FLIGHT) &&
+			mgrepl_order_is_in_doubt(seqno))
+			mgrepl_wait_latch(mgrepl_deadline(DOUBT_POLL_MS), MG_WAIT_CATCH_UP, MG_WAIT_IN_FLIGHT);
 	}
 	if (mgrepl_order_is_aside(seqno))
 		raise_set_aside(seqno);

@@ -69,15 +69,6 @@ extern uint64 mgrepl_handover_wait(MgSlot *slot, MgUntil until, MgOnLoss on_loss
  */
 extern const mg_trx_edge *mgrepl_handover_give_up(MgSlot *slot);
 
-/* Sleeps until "what" reaches the value, the latch is set, or the timeout expires. */
-extern void mgrepl_handover_sleep(MgReached what, uint64 value, long timeout_ms, uint32 event);
-
-/*
- * Sleeps on the latch after the commit record is written, when an exit would cause a PANIC.
- * Returns false if the postmaster has died.  The session then ends without a reply.
- */
-extern bool mgrepl_handover_sleep_committed(long timeout_ms);
-
 /* It has passed, and this session has given it up: its client is told nothing before that is visible here. */
 extern void mgrepl_handover_wait_for_applier(uint64 seqno);
 

@@ -5,17 +5,14 @@
  */
 #include "postgres.h"
 
-#include "miscadmin.h"
-
 #include "core/reads.h"
 #include "host/os/clock.h"
-#include "pg/conflict/bfabort.h"
 #include "pg/node/order.h"
 #include "pg/node/shmem.h"
 #include "pg/submit/handover.h"
 #include "pg/submit/read_index.h"
+#include "pg/submit/wait.h"
 #include "pg/util/guc.h"
-#include "pg/util/waits.h"
 #include "pg/writeset/ready.h"
 
 #define NO_INDEX		PG_UINT64_MAX
@@ -100,9 +97,6 @@ mgrepl_read_index_wait(bool may_lease, int limit_ms)
 		}
 		if (mgrepl_order_committed() >= index)
 			return MG_READ_CURRENT;
-
-		CHECK_FOR_INTERRUPTS();
-		mgrepl_bfabort_check();
 		if (!mgrepl_node_is_open())
 			return MG_READ_CLOSED;
 		if (is_over(limit_ms, now_us - start_us, index != NO_INDEX))
@@ -114,11 +108,9 @@ mgrepl_read_index_wait(bool may_lease, int limit_ms)
 			ticket = take_ticket(false);
 			asked_us = now_us;
 		}
-		if (index == NO_INDEX)
-			mgrepl_handover_sleep(MG_REACHED_TICKET, ticket, CHECK_MS, MgWaitEvent(CATCH_UP));
-		else
-			mgrepl_handover_sleep(MG_REACHED_COMMITTED_HERE, index, CHECK_MS,
-								  MgWaitEvent(CATCH_UP));
+		(void) mgrepl_wait(index == NO_INDEX ? MG_REACHED_TICKET : MG_REACHED_COMMITTED_HERE,
+						   index == NO_INDEX ? ticket : index, mgrepl_deadline(CHECK_MS),
+						   MG_WAIT_CATCH_UP, MG_WAIT_ONCE | MG_WAIT_YIELDS);
 	}
 }
 
@@ -126,17 +118,7 @@ mgrepl_read_index_wait(bool may_lease, int limit_ms)
 void
 mgrepl_read_index_announce(uint64 seqno)
 {
-	int64		deadline_us;
-
-	if (has_reached(MG_REACHED_ANNOUNCED, seqno))
-		return;
-	deadline_us = mg_clock_monotonic_us() + MG_GRANT_US;
-	while (!mgrepl_order_wait_reached(MG_REACHED_ANNOUNCED, seqno))
-	{
-		int64		left_us = deadline_us - mg_clock_monotonic_us();
-
-		if (left_us <= 0 || !mgrepl_handover_sleep_committed((long) (left_us / 1000 + 1)))
-			break;
-	}
-	mgrepl_order_stop_wait_reached(MG_REACHED_ANNOUNCED);
+	if (!has_reached(MG_REACHED_ANNOUNCED, seqno))
+		(void) mgrepl_wait(MG_REACHED_ANNOUNCED, seqno, mg_clock_monotonic_us() + MG_GRANT_US,
+						   MG_WAIT_DURABILITY, MG_WAIT_COMMITTED);
 }

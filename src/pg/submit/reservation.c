@@ -6,7 +6,6 @@
 #include "access/xact.h"
 #include "common/hashfn.h"
 #include "miscadmin.h"
-#include "storage/latch.h"
 #include "storage/proc.h"
 #include "utils/inval.h"
 #include "utils/memutils.h"
@@ -17,11 +16,11 @@
 #include "pg/node/shmem.h"
 #include "pg/node/slot.h"
 #include "pg/submit/handover.h"
+#include "pg/submit/read_index.h"
 #include "pg/submit/reservation.h"
 #include "pg/submit/reserved.h"
-#include "pg/util/clock.h"
+#include "pg/submit/wait.h"
 #include "pg/util/compat.h"
-#include "pg/util/waits.h"
 #include "pg/writeset/ready.h"
 
 static mg_key *reserved_keys = NULL;	/* under mgrepl_reserved_trx, ascending; in TopMemoryContext, kept */
@@ -96,22 +95,14 @@ mgrepl_reservation_lock_timeout(void)
 static void
 wait_committed(uint64 seqno, int timeout_ms)
 {
-	int64		start_us = timeout_ms > 0 ? mgrepl_now_us() : 0;
-
-	while (mgrepl_order_committed() < seqno)
+	if (!mgrepl_wait(MG_REACHED_COMMITTED_HERE, seqno, mgrepl_deadline(timeout_ms), MG_WAIT_CATCH_UP, MG_WAIT_NEEDS_WRITES))
 	{
-		if (timeout_ms > 0 && mgrepl_now_us() - start_us >= timeout_ms * INT64CONST(1000))
-		{
-			pg_atomic_write_u64(&mgrepl_my_slot()->waited_in_vain, mgrepl_order_committed() + 1);
-			ereport(ERROR,
-					(errcode(ERRCODE_LOCK_NOT_AVAILABLE),
-					 errmsg("canceling statement due to lock timeout"),
-					 errdetail("This node has not yet committed all transactions that the cluster ordered before the statement."),
-					 errhint("Retry later or on another node. mgrepl.activity shows what this node is waiting for.")));
-		}
-		mgrepl_handover_sleep(MG_REACHED_COMMITTED_HERE, seqno, 2, MgWaitEvent(CATCH_UP));
-		CHECK_FOR_INTERRUPTS();
-		mgrepl_commit_require_ready();	/* one that cannot apply them will never get there */
+		pg_atomic_write_u64(&mgrepl_my_slot()->waited_in_vain, mgrepl_order_committed() + 1);
+		ereport(ERROR,
+				(errcode(ERRCODE_LOCK_NOT_AVAILABLE),
+				 errmsg("canceling statement due to lock timeout"),
+				 errdetail("This node has not yet committed all transactions that the cluster ordered before the statement."),
+				 errhint("Retry later or on another node. mgrepl.activity shows what this node is waiting for.")));
 	}
 	AcceptInvalidationMessages();	/* of the statements among them, before a catalog is looked at */
 }
@@ -379,7 +370,7 @@ mgrepl_reservation_confirm(void)
  * end here, tells the provider what is to be released.
  */
 void
-mgrepl_reservation_catch_up(int timeout_ms)
+mgrepl_reservation_barrier(int timeout_ms)
 {
 	MgSlot	   *slot = mgrepl_my_slot();
 	uint64		trx_id = pg_atomic_fetch_add_u64(&mgrepl_shared->next_trx_id, 1);
@@ -399,4 +390,15 @@ mgrepl_reservation_catch_up(int timeout_ms)
 	seqno = mgrepl_handover_wait(slot, MG_UNTIL_VERDICT, MG_LOSS_RAISES);
 	(void) mgrepl_slot_shift(slot, MG_TRX_END);
 	wait_committed(seqno, timeout_ms);
+}
+
+/* If the read index fails, the barrier reports the reason, or succeeds after all. */
+void
+mgrepl_reservation_catch_up(int timeout_ms)
+{
+	mgrepl_commit_require_ready();
+	wait_committed(mgrepl_order_published(), timeout_ms);
+	if (mgrepl_read_index_wait(false, timeout_ms > 0 ? timeout_ms : MG_READ_UNTIL_STALLED) != MG_READ_CURRENT)
+		mgrepl_reservation_barrier(timeout_ms);
+	AcceptInvalidationMessages();
 }

@@ -36,11 +36,13 @@ extern bool mgrepl_reservation_has_locks(void);
 #define MG_CLUSTER_LOCKS_MAX	1000	/* of a transaction; all nodes keep them in memory */
 
 /*
- * Returns when all that the cluster has ordered until now is committed here: whoever is
- * about to say that something does not exist can be believed then.  ERROR 55P03 after
- * `timeout_ms`, which is lock_timeout or 0 for none.
+ * Waits until this node has committed all that it has received, and all that is visible on any
+ * node.  ERROR 55P03 after `timeout_ms`, which is lock_timeout or 0 for none.
  */
 extern void mgrepl_reservation_catch_up(int timeout_ms);
+
+/* The same for all that is ordered, including votes and abandoned commits.  Uses up a seqno. */
+extern void mgrepl_reservation_barrier(int timeout_ms);
 
 /*
  * lock_timeout for a wait for this node.  A statement that tries briefly for its tables lowers

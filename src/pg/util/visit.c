@@ -6,7 +6,6 @@
 #include "commands/dbcommands.h"
 #include "fmgr.h"
 #include "miscadmin.h"
-#include "storage/latch.h"
 #include "storage/shm_mq.h"
 #include "utils/memutils.h"
 
@@ -67,10 +66,7 @@ sleep_within(int64 start_us, long timeout_ms)
 
 	if (left_ms <= 0)
 		return false;
-	(void) WaitLatch(MyLatch, WL_LATCH_SET | WL_TIMEOUT | WL_EXIT_ON_PM_DEATH,
-					 Min(left_ms, SLEEP_MAX_MS), MgWaitEvent(ANSWER));
-	ResetLatch(MyLatch);
-	CHECK_FOR_INTERRUPTS();
+	mgrepl_sleep(Min(left_ms, SLEEP_MAX_MS), MG_WAIT_ANSWER);
 	return true;
 }
 

@@ -6,6 +6,9 @@
  */
 #include "postgres.h"
 
+#include "miscadmin.h"
+#include "storage/latch.h"
+
 #include "pg/util/compat.h"
 #include "pg/util/waits.h"
 
@@ -31,4 +34,13 @@ mgrepl_waits_init(void)
 {
 	for (int i = 0; i < MG_WAIT_COUNT; i++)
 		mgrepl_wait_events[i] = MgNewWaitEvent(names[i]);
+}
+
+void
+mgrepl_sleep(long timeout_ms, MgWait event)
+{
+	(void) WaitLatch(MyLatch, WL_LATCH_SET | WL_TIMEOUT | WL_EXIT_ON_PM_DEATH, timeout_ms,
+					 mgrepl_wait_events[event]);
+	ResetLatch(MyLatch);
+	CHECK_FOR_INTERRUPTS();
 }

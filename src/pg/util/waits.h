@@ -36,6 +36,12 @@ extern uint32 mgrepl_wait_events[MG_WAIT_COUNT];
 /* At the start of the server, when there is shared memory. */
 extern void mgrepl_waits_init(void);
 
+/*
+ * One step of a polling loop: sleeps on the latch, then accepts interrupts.  Waits that depend on
+ * the node's position or state use pg/submit/wait.h.
+ */
+extern void mgrepl_sleep(long timeout_ms, MgWait event);
+
 /* Of what the process waits for now: PG_WAIT_EXTENSION and its kin, 0 for nothing. */
 static inline uint32
 mgrepl_wait_class(const PGPROC *proc)

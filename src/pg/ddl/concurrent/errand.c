@@ -14,7 +14,6 @@
 #include "catalog/pg_index.h"
 #include "miscadmin.h"
 #include "pgstat.h"
-#include "storage/latch.h"
 #include "storage/lmgr.h"
 #include "storage/lock.h"
 #include "utils/fmgroids.h"
@@ -93,9 +92,7 @@ mgrepl_errand_wait(void)
 			mgrepl_ask_say(&question);
 			asked_at = GetCurrentTimestamp();
 		}
-		(void) WaitLatch(MyLatch, WL_LATCH_SET | WL_TIMEOUT | WL_EXIT_ON_PM_DEATH, pause, MgWaitEvent(ANSWER));
-		ResetLatch(MyLatch);
-		CHECK_FOR_INTERRUPTS();
+		mgrepl_sleep(pause, MG_WAIT_ANSWER);
 		mgrepl_local_waits_for_ddl(start);
 		pause = Min(pause + 1, LOOK_MAX_MS);
 	}

@@ -34,7 +34,6 @@
 #include "mb/pg_wchar.h"
 #include "miscadmin.h"
 #include "replication/slot.h"
-#include "storage/latch.h"
 #include "storage/lmgr.h"
 #include "storage/procarray.h"
 #include "tcop/tcopprot.h"
@@ -852,9 +851,7 @@ mgrepl_database_await_files(bool are_coming)
 	for (int looks = 0; (n = count_without_files(&names)) > 0 && are_coming && looks < FILES_LOOKS; before = n)
 	{
 		looks = n < before ? 0 : looks + 1;
-		(void) WaitLatch(MyLatch, WL_LATCH_SET | WL_TIMEOUT | WL_EXIT_ON_PM_DEATH, FILES_LOOK_MS, MgWaitEvent(SESSION));
-		ResetLatch(MyLatch);
-		CHECK_FOR_INTERRUPTS();
+		mgrepl_sleep(FILES_LOOK_MS, MG_WAIT_SESSION);
 	}
 	if (n > 0)
 		ereport(WARNING,

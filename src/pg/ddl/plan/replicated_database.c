@@ -11,7 +11,6 @@
 #include "commands/dbcommands.h"
 #include "commands/defrem.h"
 #include "miscadmin.h"
-#include "storage/latch.h"
 #include "storage/lmgr.h"
 #include "storage/procarray.h"
 #include "utils/acl.h"
@@ -65,15 +64,6 @@ signal_occupants(Oid database, int which, int signo)
 	return n;
 }
 
-static void
-sleep_for(long ms)
-{
-	(void) WaitLatch(MyLatch, WL_LATCH_SET | WL_TIMEOUT | WL_EXIT_ON_PM_DEATH, ms,
-					 MgWaitEvent(SESSION));
-	ResetLatch(MyLatch);
-	CHECK_FOR_INTERRUPTS();
-}
-
 static bool
 is_out_of_patience(TimestampTz start)
 {
@@ -95,7 +85,7 @@ evict(Oid database, LOCKMODE mode, int which)
 					 errmsg("a process in database \"%s\" does not terminate",
 							get_database_name(database)),
 					 errhint("Find it in pg_stat_activity.")));
-		sleep_for(LOOK_MS);
+		mgrepl_sleep(LOOK_MS, MG_WAIT_SESSION);
 	}
 }
 
@@ -238,7 +228,7 @@ mgrepl_database_require_unused(Node *parsetree)
 							get_database_name(database)),
 					 errdetail("Other sessions are using the database on node \"%s\".", node),
 					 errhint("End those sessions and try again.")));
-		sleep_for(ASK_AGAIN_MS);
+		mgrepl_sleep(ASK_AGAIN_MS, MG_WAIT_SESSION);
 	}
 }
 

@@ -30,7 +30,6 @@
 #include "catalog/storage.h"
 #include "miscadmin.h"
 #include "pgstat.h"
-#include "storage/latch.h"
 #include "storage/lmgr.h"
 #include "storage/lock.h"
 #include "storage/proc.h"
@@ -363,11 +362,7 @@ clean_up(void)
 	TimestampTz end = TimestampTzPlusMilliseconds(GetCurrentTimestamp(), DROP_WAIT_MS);
 
 	while (!drop_left_over() && GetCurrentTimestamp() < end)
-	{
-		(void) WaitLatch(MyLatch, WL_LATCH_SET | WL_TIMEOUT | WL_EXIT_ON_PM_DEATH, 20, MgWaitEvent(SESSION));
-		ResetLatch(MyLatch);
-		CHECK_FOR_INTERRUPTS();
-	}
+		mgrepl_sleep(20, MG_WAIT_SESSION);
 }
 
 /* Not by way of the relation cache: an old index that was about to be dropped is not in its list, but still in the way. */

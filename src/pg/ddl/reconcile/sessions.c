@@ -19,7 +19,6 @@
 #include "catalog/pg_shdepend.h"
 #include "catalog/pg_statistic_ext.h"
 #include "miscadmin.h"
-#include "storage/latch.h"
 #include "storage/lmgr.h"
 #include "storage/proc.h"
 #include "storage/procarray.h"
@@ -84,14 +83,6 @@ hold_off_temporary(void)
 	pg_atomic_write_u64(&mgrepl_shared->clears_for, mgrepl_order_committed() + 1);
 }
 
-static void
-wait_a_moment(void)
-{
-	(void) WaitLatch(MyLatch, WL_LATCH_SET | WL_TIMEOUT | WL_EXIT_ON_PM_DEATH, LOOK_MS, MgWaitEvent(SESSION));
-	ResetLatch(MyLatch);
-	CHECK_FOR_INTERRUPTS();
-}
-
 void
 mgrepl_ddl_wait_to_make_temporary(void)
 {
@@ -103,7 +94,7 @@ mgrepl_ddl_wait_to_make_temporary(void)
 					(errcode(ERRCODE_LOCK_NOT_AVAILABLE),
 					 errmsg("canceling statement due to lock timeout"),
 					 errdetail("This node is removing temporary objects that block a replicated statement.")));
-		wait_a_moment();
+		mgrepl_sleep(LOOK_MS, MG_WAIT_SESSION);
 		AcceptInvalidationMessages();
 	}
 }
@@ -162,7 +153,7 @@ wait_for_sessions(List *pids)
 				(void) mgrepl_bfabort_resolve(lfirst_int(lc), mgrepl_order_committed() + 1);	/* what keeps it is in the applier's way */
 		if (pids == NIL)
 			return;
-		wait_a_moment();
+		mgrepl_sleep(LOOK_MS, MG_WAIT_SESSION);
 	}
 	if (waits_for(linitial_int(pids), 0))
 		ereport(ERROR,
