@@ -129,12 +129,7 @@ mg_link_receive(mg_node *node, int i, const mg_frame_header *fh)
 	MG_ASSERT(i < MG_PEERS_MAX);
 	link = &node->peers[i].link;
 	if (tag == 0)
-	{
-		/* An earlier release sends no receipts, so only its silence shows a failure. */
-		if ((fh->flags & MG_FRAME_BRANCH) == 0)
-			note_answer(link);
 		return true;
-	}
 	if (!to_all)
 		link->astray = !is_mine;
 	if (is_mine && !link->astray)

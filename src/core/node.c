@@ -135,15 +135,6 @@ on_submit_go(mg_node *node, const mg_input *in)
 		upload_send(node, in, u);
 }
 
-static bool
-all_take_long(const mg_node *node)
-{
-	for (int i = 0; i < MG_PEERS_MAX; i++)
-		if (node->peers[i].kind == MG_PEER_MEMBER && node->peers[i].role == MG_ROLE_DATA && node->peers[i].spoke && !node->peers[i].takes_long)
-			return false;
-	return true;
-}
-
 /* A large one comes in pieces.  From the first on its last_seen counts. */
 static void
 on_submit_piece(mg_node *node, const mg_input *in)
@@ -161,8 +152,6 @@ on_submit_piece(mg_node *node, const mg_input *in)
 	if (u == NULL)
 	{
 		why = in->total > MG_WRITESET_BYTES_MAX ? "the writeset is larger than the protocol allows" :
-			in->total > MG_WRITESET_BYTES_EARLIER && !all_take_long(node) ?
-			"a member runs an earlier version of mgrepl, which accepts writesets of at most 1 GB" :
 			node->payload_bytes > 0 && node->payload_bytes + mg_in_memory(node, in->total) > MG_PAYLOAD_BYTES_MAX ?
 			"too many large transactions are being replicated" : why_not_take(node);
 		if (why == NULL)
@@ -707,6 +696,8 @@ mg_node_get_state(const mg_node *node)
 const char *
 mg_node_reason(const mg_node *node)
 {
+	if ((node->state == MG_STATE_NON_PRIMARY || node->state == MG_STATE_PRIMARY) && mg_hears_old_member(node))
+		return "a member " MG_OLD_RELEASE ". " MG_OLD_RELEASE_HINT;
 	return node->reason;
 }
 

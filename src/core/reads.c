@@ -50,7 +50,6 @@ put_message(mg_node *node, int i, read_message kind, const uint64_t *words, size
 	size_t		mark = mg_msg_peer(node, i, MG_MSG_READS);
 	mg_buf	   *b = &node->peers[i].out;
 
-	MG_ASSERT(node->peers[i].takes_reads);	/* an earlier release could not read it */
 	mg_buf_put_u8(b, (uint8_t) kind);
 	for (size_t k = 0; k < n; k++)
 		mg_buf_put_u64(b, words[k]);
@@ -63,7 +62,7 @@ static bool
 takes_reads(const mg_node *node, int i)
 {
 	return i >= 0 && node->peers[i].kind == MG_PEER_MEMBER &&
-		node->peers[i].role == MG_ROLE_DATA && node->peers[i].takes_reads;
+		node->peers[i].role == MG_ROLE_DATA && node->peers[i].spoke;
 }
 
 /* ---- as an origin ---- */
@@ -352,8 +351,8 @@ tend_tickets(mg_node *node)
 		return;
 	MG_ASSERT(reads->status.answered < reads->status.wanted);
 	follow_view(node);
-	if ((reads->status.answered >= reads->asked ||
-		 since_us >= (reads->status.wanted > reads->asked ? ASK_OVERLAP_US : ASK_AGAIN_US)))
+	if (reads->status.answered >= reads->asked ||
+		since_us >= (reads->status.wanted > reads->asked ? ASK_OVERLAP_US : ASK_AGAIN_US))
 		ask(node);
 }
 

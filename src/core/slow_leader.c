@@ -56,7 +56,7 @@ put_timing(mg_node *node, int i, uint8_t kind, uint64_t value)
 static bool
 takes_timing(const mg_peer *p)
 {
-	return p->kind == MG_PEER_MEMBER && p->role == MG_ROLE_DATA && p->takes_timing;
+	return p->kind == MG_PEER_MEMBER && p->role == MG_ROLE_DATA && p->spoke;
 }
 
 /* Returns this node's position in the delivered view if it would be a good leader, else -1. */

@@ -11,15 +11,12 @@
  *	- No host changes its branch without the operator's consent.
  *	- A host delivers and votes only among hosts of its own branch.
  *	- The stray stays a primary component of its own, and nobody reads its log.
- *	- A host of an earlier release is never offered or admitted to a forced branch.
  *	- No host is told that its disk was rolled back unless that is true.
  */
 #include "sim/rules.h"
 
 #define OPERATOR_LOOKS_US	(100 * MS)
 #define STRAY_ROUND_US		(20 * MS)
-#define FRAME_CRC_AT		12
-#define FRAME_FLAGS_AT		44
 
 typedef struct host_branch
 {
@@ -28,7 +25,6 @@ typedef struct host_branch
 	bool		consents;		/* it may change to the main branch */
 	bool		copy_consents;	/* the node saves the consent, so a copy of its disk has it too */
 	bool		ordered;		/* ... because the operator tells it to join */
-	bool		is_old;			/* its release does not know branches */
 } host_branch;
 
 struct sim_branches
@@ -106,8 +102,6 @@ operator_looks(world *w, int a, int b)
 		sim_host   *h = &w->hosts[i];
 		host_branch *x = at(w, h);
 
-		if (x->is_old && s->main.id != 0 && percent(w, 5))
-			x->is_old = false;	/* upgraded */
 		if (x->on.id != s->main.id && !x->ordered && h->running && !h->paused && !h->out &&
 			!h->leaving && !h->wait_bootstrap && h != s->stray_host && is_told_how(h) &&
 			percent(w, w->faults ? 5 : 50))
@@ -116,19 +110,9 @@ operator_looks(world *w, int a, int b)
 }
 
 void
-branch_upgrade_all(world *w)
-{
-	for (int i = 0; i < w->n; i++)
-		w->branches->hosts[i].is_old = false;
-}
-
-void
 branch_begin(world *w)
 {
 	w->branches = mg_alloc(sizeof(*w->branches));
-	if (mg_mix64(w->seed ^ UINT64_C(0x6f6c64)) % 3 == 0)
-		for (int i = 0; i < HOSTS_MAX; i++)
-			w->branches->hosts[i].is_old = mg_mix64(w->seed * HOSTS_MAX + (uint64_t) i) % 2 == 0;
 	world_call(w, SECOND, operator_looks, 0, 0);	/* the world begins then */
 }
 
@@ -154,8 +138,6 @@ change(world *w, const sim_host *h, const mg_branch *to, bool is_unbound)
 	if (!is_unbound && (!x->consents || to->id != w->branches->main.id))
 		sim_fail(w, "%s changes from branch %s to branch %s without the operator's consent",
 				 h->name, mg_branch_name_of(x->on.id).text, mg_branch_name_of(to->id).text);
-	if (x->is_old && to->id != 0)
-		sim_fail(w, "%s, of an earlier release, gets onto a forced branch", h->name);
 	w->sum.companions += !is_unbound && !x->ordered && !h->wait_bootstrap;
 	x->on = *to;
 	x->consents = x->ordered = false;
@@ -179,7 +161,6 @@ main_branch_begins(world *w, sim_host *h, const mg_branch *branch)
 			at(w, o)->consents = true;
 	}
 	at(w, h)->consents = true;
-	at(w, h)->is_old = false;
 }
 
 /* The owner records the core's branch before it saves the state. */
@@ -228,20 +209,6 @@ branch_disk(world *w, const sim_host *h, branch_disk_event event)
 }
 
 /* ---- what hosts say and do ---- */
-
-/* The frame is shared by its receivers, and may have been changed or damaged already. */
-void
-branch_heard(const world *w, sim_frame *frame)
-{
-	uint8_t    *bytes = frame->bytes;
-
-	if (!w->branches->any || !w->branches->hosts[frame->from].is_old ||
-		frame->len < MG_FRAME_HEADER_BYTES || (bytes[FRAME_FLAGS_AT] & MG_FRAME_BRANCH) == 0 ||
-		mg_load_u32(bytes + FRAME_CRC_AT) != mg_crc32c(0, bytes + 16, frame->len - 16))
-		return;
-	bytes[FRAME_FLAGS_AT] &= (uint8_t) ~MG_FRAME_BRANCH;
-	mg_store_u32(bytes + FRAME_CRC_AT, mg_crc32c(0, bytes + 16, frame->len - 16));
-}
 
 void
 branch_not_member(world *w, const sim_host *h, mg_reader *r, int to)
@@ -411,7 +378,7 @@ branch_force(world *w, sim_host *h)
 	mg_gtid		position = {.uuid = w->uuid};
 
 	if (s->stray != NULL || !h->running || h->role != MG_ROLE_DATA || h->out || h->destroyed ||
-		h->store.empty || h->store.differs || h->store.durable == 0 || at(w, h)->is_old ||
+		h->store.empty || h->store.differs || h->store.durable == 0 ||
 		!check_may_miss(w, h))
 		return;
 	host_crash(w, h, CRASH_KILL, -1);

@@ -40,17 +40,11 @@ confirm_percent(const world *w)
 	return percents[choice(w, 0) % (sizeof(percents) / sizeof(percents[0]))];
 }
 
-static bool
-is_old(const world *w, int host)
-{
-	return choice(w, 1) % 4 == 0 && choice(w, 2 + (uint64_t) host) % 3 == 0;
-}
-
 void
 confirm_configure(const world *w, const sim_host *h, mg_node_config *c)
 {
 	if (confirm_percent(w) > 0)
-		c->ahead = h->role == MG_ROLE_DATA && !is_old(w, h->index);
+		c->ahead = h->role == MG_ROLE_DATA;
 }
 
 void
@@ -59,7 +53,7 @@ confirm_choose(world *w, uint64_t trx)
 	sim_trx    *t = &w->trx[trx];
 	uint8_t		hosts;
 
-	if (confirm_percent(w) == 0 || is_old(w, t->host) || !percent(w, confirm_percent(w)))
+	if (confirm_percent(w) == 0 || !percent(w, confirm_percent(w)))
 		return;
 	t->trial.on = true;
 	t->flags = MG_ENTRY_MAJORITY;
@@ -161,14 +155,12 @@ trial_of_draft(world *w, const sim_host *origin, uint64_t draft)
 }
 
 static void
-on_draft(world *w, const sim_host *h, mg_reader body, int to)
+on_draft(world *w, mg_reader body)
 {
 	uint64_t	draft = mg_read_u64(&body);
 	bool		is_trial = mg_read_u8(&body) > MG_ENTRY_FLAGS_ALL;
 	uint64_t	total = mg_read_size(&body);
 
-	if (is_trial && is_old(w, to))
-		sim_fail(w, "%s sends a trial to %s, which cannot read it", h->name, w->hosts[to].name);
 	if (is_trial && total > 0 && mg_read_size(&body) == 0)
 		w->trx[mg_load_u64(body.p + TRX_ID_AT)].trial.draft = draft;
 }
@@ -180,7 +172,7 @@ confirm_message(world *w, sim_host *h, uint32_t life, mg_msg_type type, mg_reade
 	uint8_t		reply;
 
 	if (to >= 0 && type == MG_MSG_DRAFT)
-		on_draft(w, h, body, to);
+		on_draft(w, body);
 	if (to < 0 || type != MG_MSG_DRAFT_ACK || confirm_percent(w) == 0)
 		return;
 	trial = trial_of_draft(w, &w->hosts[to], mg_read_u64(&body));
@@ -223,7 +215,7 @@ confirm_shown(world *w, sim_host *h, int slot)
 		const mg_member *member = &view->members[m];
 		int			host = (int) (member->name[1] - '0');
 		bool		has_yes = host == h->index || trial->yes_life[host] >= member->life;
-		bool		abstains = is_old(w, host) || (trial->abstained >> host & 1) != 0;
+		bool		abstains = (trial->abstained >> host & 1) != 0;
 
 		if (member->role != MG_ROLE_DATA)
 			continue;
@@ -345,7 +337,7 @@ confirm_holds(world *w, sim_host *h)
 void
 confirm_committed(world *w, sim_host *h, const sim_delivery *d, bool acknowledged)
 {
-	if (!d->passed || !w->trx[d->trx_id].trial.on || is_old(w, h->index))
+	if (!d->passed || !w->trx[d->trx_id].trial.on)
 		return;
 	if (acknowledged && d->seqno <= w->n_history && w->history[d->seqno].aside)
 		sim_fail(w, "%s acknowledges seqno %llu, which is set aside", h->name,

@@ -937,7 +937,6 @@ majority_is_given_up(world *w)
 	}
 	w->load = false;
 	run_for(w, 4 * SECOND);		/* a late frame of the old branch would pass for the forced node's answer */
-	branch_upgrade_all(w);		/* an earlier release cannot hear of the new branch */
 	heal(w, -1);
 }
 

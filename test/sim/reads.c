@@ -14,8 +14,6 @@
 #include "core/keytable.h"
 #include "core/reads.h"
 
-#define FRAME_CRC_AT	12
-#define FRAME_FLAGS_AT	44
 #define WAITING_MAX		64		/* a further commit is never acknowledged */
 #define READERS			2		/* per host */
 
@@ -28,7 +26,6 @@ typedef struct reader
 
 typedef struct read_host
 {
-	bool		is_old;			/* its release takes no MG_MSG_READS */
 	mg_reads_status shared;
 	uint64_t	tickets;
 	bool		wants_lease;
@@ -152,13 +149,11 @@ reads_begin(world *w)
 	locks_begin(w);				/* transparent mode uses both */
 	w->reads->leases = !w->clocks_lie;
 	w->reads->think_us = between(w, 10 * MS, 80 * MS);
-	if (percent(w, 15))
-		w->reads->hosts[rnd(w, (uint64_t) w->n)].is_old = true;
 	for (int i = 0; i < w->n; i++)
 	{
 		if (w->reads->leases)
 			w->hosts[i].clock_rate = between(w, 920, 1080);
-		if (w->hosts[i].role == MG_ROLE_DATA && !w->reads->hosts[i].is_old)
+		if (w->hosts[i].role == MG_ROLE_DATA)
 			for (int k = 0; k < READERS; k++)
 				world_call(w, 1, reader_acts, i, k);
 	}
@@ -199,13 +194,8 @@ reads_publish(world *w, sim_host *h)
 	{
 		if (r->ticket == 0 || r->ticket > x->shared.answered)
 			continue;
-		if (r->ticket <= x->shared.answered)
-		{
-			check_read(w, h, x->shared.index, r->needs, "ticket");
-			w->sum.reads_by_ticket++;
-		}
-		else
-			w->sum.reads_by_entry++;
+		check_read(w, h, x->shared.index, r->needs, "ticket");
+		w->sum.reads_by_ticket++;
 		r->ticket = 0;
 	}
 }
@@ -232,20 +222,7 @@ reads_crash(world *w, sim_host *h, crash_kind how)
 	read_host  *x = w->reads != NULL ? &w->reads->hosts[h->index] : NULL;
 
 	if (x != NULL && how != CRASH_PROVIDER)
-		*x = (read_host) {.is_old = x->is_old};
-}
-
-void
-reads_heard(const world *w, sim_frame *frame)
-{
-	uint8_t    *bytes = frame->bytes;
-
-	if (w->reads == NULL || !w->reads->hosts[frame->from].is_old ||
-		frame->len < MG_FRAME_HEADER_BYTES ||
-		mg_load_u32(bytes + FRAME_CRC_AT) != mg_crc32c(0, bytes + 16, frame->len - 16))
-		return;
-	bytes[FRAME_FLAGS_AT] &= (uint8_t) ~MG_FRAME_READS;
-	mg_store_u32(bytes + FRAME_CRC_AT, mg_crc32c(0, bytes + 16, frame->len - 16));
+		*x = (read_host) {0};
 }
 
 void
@@ -253,7 +230,7 @@ reads_sent(world *w, const sim_host *h, int to)
 {
 	if (w->reads == NULL)
 		sim_fail(w, "%s sends a message about reads, but there are no readers", h->name);
-	if (to >= 0 && (w->reads->hosts[to].is_old || w->hosts[to].role != MG_ROLE_DATA))
+	if (to >= 0 && w->hosts[to].role != MG_ROLE_DATA)
 		sim_fail(w, "%s sends a message about reads to %s", h->name, w->hosts[to].name);
 }
 

@@ -133,8 +133,6 @@ rules_heard(world *w, sim_host *h, sim_frame *frame)
 	mg_member_id member;
 	uint32_t	k = 0;
 
-	branch_heard(w, frame);
-	reads_heard(w, frame);
 	thin_heard(w, frame);
 	if (frame->len < MG_FRAME_HEADER_BYTES || w->damaging > 0)
 		return;

@@ -49,7 +49,7 @@
 	X(thin_payload) X(thin_carried) X(frames_compressible) X(relayed) X(sick_relays) \
 	X(starved) X(all_starved) X(leaders_relieved) X(all_shut_down) \
 	X(strays) X(stray_frames) X(consents) X(companions) \
-	X(reads_by_ticket) X(reads_by_lease) X(reads_by_entry) X(announcements_awaited) X(announcements_timed_out) \
+	X(reads_by_ticket) X(reads_by_lease) X(announcements_awaited) X(announcements_timed_out) \
 	X(locks_granted) X(locks_by_lease) X(locks_fenced) X(locks_busy) X(locks_expired) X(leases_revoked) X(deadlocks) \
 	X(streams) X(stream_pieces) X(streams_cut_off) \
 	X(apply_failures) X(outcomes) X(set_aside) X(differ) \
@@ -777,7 +777,6 @@ extern void reads_take_tickets(world *w, sim_host *h);
 extern void reads_publish(world *w, sim_host *h);
 extern void reads_committed(world *w, sim_host *h, mg_seqno seqno);	/* for a client of this host */
 extern void reads_crash(world *w, sim_host *h, crash_kind how);
-extern void reads_heard(const world *w, sim_frame *frame);
 extern void reads_sent(world *w, const sim_host *h, int to);
 extern void reads_check_end(world *w);
 
@@ -812,12 +811,10 @@ extern void branch_end(world *w);
 extern mg_branch branch_of(const world *w, const sim_host *h);	/* as its data says */
 extern bool branch_is_main(const world *w, const sim_host *h);
 extern bool branch_is_ordered(const world *w, const sim_host *h);	/* the operator tells it to join */
-extern void branch_upgrade_all(world *w);
 extern void branch_saves(world *w, sim_host *h);
 extern bool branch_may_donate(const world *w, const sim_host *h, const sim_host *donor);
 extern void branch_transferred(world *w, const sim_host *h, const sim_host *donor);
 extern void branch_disk(world *w, const sim_host *h, branch_disk_event event);
-extern void branch_heard(const world *w, sim_frame *frame);
 extern void branch_not_member(world *w, const sim_host *h, mg_reader *r, int to);
 extern void branch_delivers(world *w, const sim_host *h, mg_seqno seqno);
 extern void branch_check_host(world *w, const sim_host *h);

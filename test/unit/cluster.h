@@ -97,6 +97,7 @@ typedef struct host
 	const char *stolen_key;		/* it speaks with this node's key, not with its own ... */
 	bool		votes_only;		/* ... or with an arbitrator's */
 	bool		before_1_3;		/* its frames lack the flags of release 1.3 */
+	bool		before_1_4;		/* ... or of release 1.4 */
 } host;
 
 typedef struct world
@@ -138,11 +139,11 @@ feed(world *w, int i, mg_input *in)
 }
 
 static inline void
-strip_flags_of_1_3(flying *f)
+strip_flags(flying *f, uint32_t stripped)
 {
 	uint32_t	flags = mg_load_u32(f->bytes + 44);
 
-	mg_store_u32(f->bytes + 44, flags & (MG_FRAME_RECEIPT - 1) & ~MG_FRAME_BRANCH);
+	mg_store_u32(f->bytes + 44, flags & ~stripped);
 	mg_store_u32(f->bytes + 12, mg_crc32c(0, f->bytes + 16, f->len - 16));
 }
 
@@ -168,7 +169,9 @@ world_send(world *w, int from, uint32_t mask, const uint8_t *bytes, size_t len)
 		memcpy(f->bytes, bytes, len);
 		f->len = len;
 		if (w->h[from].before_1_3)
-			strip_flags_of_1_3(f);
+			strip_flags(f, ~(uint32_t) (MG_FRAME_TRIALS - 1));
+		if (w->h[from].before_1_4)
+			strip_flags(f, MG_FRAME_1_4 | MG_FRAME_ALL_1_4);
 		/* A link keeps its order. */
 		for (int k = 0; k < w->n_frames - 1; k++)
 			if (w->frames[k].from == from && w->frames[k].to == to && w->frames[k].at_us >= f->at_us)

@@ -273,25 +273,6 @@ a_stalled_member_is_evicted_when_a_client_waits_for_it(void **state)
 	}
 }
 
-/* The earlier release runs on the member that is behind, and then on another one. */
-static void
-no_weight_is_suspended_while_a_member_runs_an_earlier_release(void **state)
-{
-	(void) state;
-	for (int old = 1; old <= 2; old++)
-	{
-		world	   *w = three_members(seed_of_run());
-		mg_member_id id = mg_node_self(w->h[1].node);
-
-		w->h[old].before_1_3 = true;
-		desync(w);
-		stall(w);
-		assert_false(is_member(w, id));
-		assert_int_equal(mg_node_view(w->h[0].node)->n, 2);
-		world_free(w);
-	}
-}
-
 /* Hosts 0 and 1 have data, and hosts 2 and 3 are arbitrators. */
 static world *
 world_with_two_arbitrators(void)
@@ -377,7 +358,6 @@ main(void)
 		cmocka_unit_test(a_member_that_is_far_behind_stays_through_a_restart),
 		cmocka_unit_test(a_synced_member_with_stalled_appliers_is_evicted),
 		cmocka_unit_test(a_stalled_member_is_evicted_when_a_client_waits_for_it),
-		cmocka_unit_test(no_weight_is_suspended_while_a_member_runs_an_earlier_release),
 		cmocka_unit_test(a_member_without_weight_does_not_lead_with_arbitrators_alone),
 		cmocka_unit_test(a_member_that_is_gaining_weight_does_not_lead_with_arbitrators_alone),
 	};

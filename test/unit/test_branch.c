@@ -5,8 +5,6 @@
 #include "cluster.h"
 
 #define SECONDS(n)		((n) * 2000)	/* steps */
-#define FRAME_CRC_AT	12
-#define FRAME_FLAGS_AT	44
 
 static void
 run(world *w, int steps)
@@ -227,30 +225,6 @@ a_member_with_a_longer_log_does_not_follow(void **state)
 	world_free(w);
 }
 
-static void
-an_earlier_release_is_refused_by_a_forced_branch(void **state)
-{
-	world	   *w = world_new(2, seed_of_run() + 15070);
-
-	(void) state;
-	force(w, 0);
-	node_start(w, 1, 0, false);
-	join(w, 1, "host:100");
-	for (int k = 0; k < SECONDS(1); k++)
-	{
-		for (flying *f = w->frames; f < w->frames + w->n_frames; f++)
-			if (f->from == 1)
-			{
-				f->bytes[FRAME_FLAGS_AT] &= (uint8_t) ~MG_FRAME_BRANCH;
-				mg_store_u32(f->bytes + FRAME_CRC_AT, mg_crc32c(0, f->bytes + 16, f->len - 16));
-			}
-		run(w, 1);
-	}
-	assert_int_equal(w->h[1].snapshots, 0);
-	assert_non_null(strstr(w->h[1].answer, "knows only the initial branch"));
-	world_free(w);
-}
-
 /* Node 2 goes back to a moment of its last life, which its count of lives does not show. */
 static void
 a_member_that_lost_its_acknowledgements_gives_up_its_identity(void **state)
@@ -305,7 +279,6 @@ main(void)
 		cmocka_unit_test(only_the_operator_moves_a_node),
 		cmocka_unit_test(members_in_contact_follow_and_a_returning_majority_waits),
 		cmocka_unit_test(a_member_with_a_longer_log_does_not_follow),
-		cmocka_unit_test(an_earlier_release_is_refused_by_a_forced_branch),
 		cmocka_unit_test(a_member_that_lost_its_acknowledgements_gives_up_its_identity),
 		cmocka_unit_test(a_saved_state_that_does_not_fit_the_data_gives_no_identity),
 	};

@@ -124,29 +124,41 @@ a_message_for_another_node_is_ignored(void **state)
 	assert_int_equal(mg_node_leader(w->h[2].node), mg_node_self(w->h[1].node));
 }
 
-/* Rewrites the frames of node 2 as release 1.2 would send them. */
 static void
-strip_new_flags(world *w)
-{
-	for (flying *f = w->frames; f < w->frames + w->n_frames; f++)
-		if (f->from == 2)
-			strip_flags_of_1_3(f);
-}
-
-static void
-an_earlier_release_needs_no_receipts(void **state)
+a_release_before_1_3_is_refused(void **state)
 {
 	world	   *w = *state;
 
-	for (int64_t until = w->now + 8 * SECOND_US; w->now < until;)
+	w->h[2].before_1_3 = true;
+	run_for(w, 8 * SECOND_US, 0);
+	assert_int_equal(mg_node_view(w->h[0].node)->n, 2);
+	node_start(w, 2, 0, false);
+	join(w, 2, w->h[0].address);
+	run_for(w, SECOND_US, 0);
+	assert_non_null(strstr(w->h[2].answer, "the joining node " MG_OLD_RELEASE));
+	assert_int_equal(w->h[2].snapshots, 0);
+}
+
+/* Whether it has led or not, a restarted node learns the release of a member that is silent. */
+static void
+the_release_of_an_unheard_member_is_known(void **state)
+{
+	(void) state;
+	for (int run = 0; run < 4; run++)
 	{
-		strip_new_flags(w);
-		world_step(w, 10, 0);
+		world	   *w = three_members(test_random());
+		int			restarted = run % 2;
+
+		w->h[2].before_1_4 = run >= 2;
+		run_for(w, SECOND_US, 0);
+		w->h[2].muted = true;
+		run_for(w, SECOND_US / 10, 0);
+		restart(w, restarted);
+		run_for(w, 3 * SECOND_US, 0);
+		assert_int_equal(mg_node_view(w->h[restarted].node)->n, 3);
+		assert_int_equal(mg_node_all_run_1_4(w->h[restarted].node), run < 2);
+		world_free(w);
 	}
-	assert_int_equal(w->h[0].dialed + w->h[1].dialed, 0);
-	w->h[2].muted = true;
-	run_for(w, 4 * SECOND_US, 0);
-	assert_int_equal(w->h[0].dialed, 1);
 }
 
 /* The evicted node does not hear of its eviction, and its writesets are still on their way. */
@@ -175,7 +187,8 @@ main(void)
 		cmocka_unit_test_setup_teardown(crossed_links_are_replaced, begin, end),
 		cmocka_unit_test_setup_teardown(a_wrong_key_shortens_the_wait, begin, end),
 		cmocka_unit_test_setup_teardown(a_message_for_another_node_is_ignored, begin, end),
-		cmocka_unit_test_setup_teardown(an_earlier_release_needs_no_receipts, begin, end),
+		cmocka_unit_test_setup_teardown(a_release_before_1_3_is_refused, begin, end),
+		cmocka_unit_test(the_release_of_an_unheard_member_is_known),
 		cmocka_unit_test_setup_teardown(an_eviction_damages_no_frame, begin, end),
 	};
 

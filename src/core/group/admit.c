@@ -59,7 +59,6 @@ typedef struct request
 	uint64_t	limit;			/* ... not above this */
 	uint64_t	led_by;			/* the process that has led `epoch`, 0: not known */
 	uint64_t	seen;			/* an epoch whose entries have come out there, 0: not known */
-	bool		takes_history;
 	uint8_t		role;
 	uint8_t		segment;
 	uint32_t	weight;
@@ -303,7 +302,6 @@ admit(mg_node *node, int i, const request *q)
 	p->wait_delivered = node->ordered;
 	p->near = !data;			/* an arbitrator has nothing to fetch */
 	p->admitted = true;
-	p->takes_history = q->takes_history;
 	p->asked_us = 0;
 	if (!again)
 	{
@@ -324,8 +322,7 @@ admit(mg_node *node, int i, const request *q)
 	mg_buf_put_u64(&p->out, node->lead_start);
 	mg_put_epochs(node, &p->out);
 	mg_view_encode(&p->out, &node->view);
-	if (q->takes_history)
-		mg_history_encode(&p->out, &node->history);
+	mg_history_encode(&p->out, &node->history);
 	put_branch(node, &p->out);
 	mg_msg_end(&p->out, mark);
 }
@@ -443,8 +440,7 @@ mg_on_join_request(mg_node *node, const mg_frame_header *fh, mg_reader *r)
 	read_request(r, &q);
 	q.was = fh->was;
 	q.life = fh->life;
-	q.takes_history = (fh->flags & MG_FRAME_HISTORY) != 0;
-	q.led_by = q.epoch != 0 && q.takes_history ? q.limit : 0;	/* a known epoch needs no limit */
+	q.led_by = q.epoch != 0 ? q.limit : 0;	/* a known epoch needs no limit */
 	if (!mg_reader_done(r) || fh->incarnation == 0 || !mg_address_is_valid(q.address) || q.role > MG_ROLE_ARBITRATOR)
 	{
 		node->frames_damaged++;

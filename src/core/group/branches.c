@@ -24,8 +24,6 @@
 #define INVITATION_US		INT64_C(10000000)
 #define OWN_BRANCH_FIRST_US	INT64_C(500000) /* the own branch gets this long to answer, too */
 
-#define UPGRADE_HINT "Upgrade the node to mgrepl 1.3 or later, then call mgrepl.join() on it."
-
 #define NOTICE_PRIMARY		0x01	/* the sender has a leader */
 #define NOTICE_INVITES		0x02	/* the forced bootstrap includes the receiver */
 #define NOTICE_UNASKED		0x04	/* the receiver is to answer with its own notice */
@@ -178,28 +176,17 @@ bool
 mg_branch_turns_away(mg_node *node, const mg_frame_header *fh, const mg_uuid *uuid,
 					 const char *address)
 {
-	bool		knows_branches = (fh->flags & MG_FRAME_BRANCH) != 0;
-	char		text[MG_REASON_BYTES_MAX];
 	int			i;
 
-	if ((knows_branches || node->branches.own.id == 0) &&
-		(!mg_uuid_equal(uuid, &node->uuid) || fh->cluster_hash == node->cluster_hash))
+	if (!mg_uuid_equal(uuid, &node->uuid) || fh->cluster_hash == node->cluster_hash)
 		return false;
 	i = link_to(node, fh->incarnation, address);
 	if (i < 0)
 		return true;
 	if (mg_is_arbitrator(node))
 		mg_put_redirect(node, i);
-	else if (knows_branches)
+	else
 		put_notice(node, i, fh->incarnation, 0);
-	else if (mg_leader_is_there(node))
-	{
-		snprintf(text, sizeof(text),
-				 "the cluster is on branch %s, and the joining node knows only the initial branch",
-				 mg_branch_name_of(node->branches.own.id).text);
-		mg_msg_end(&node->peers[i].out,
-				   begin_refusal(node, i, MG_REFUSED, fh->incarnation, text, UPGRADE_HINT));
-	}
 	return true;
 }
 
@@ -231,7 +218,7 @@ on_foreign_vote_request(mg_node *node, const mg_frame_header *fh, mg_reader *r)
 	last_epoch = mg_read_u64(r);
 	last_seqno = mg_read_u64(r);
 	mg_read_text(r, address, sizeof(address));
-	if (r->bad || !mg_address_is_valid(address) || (fh->flags & MG_FRAME_BRANCH) == 0 ||
+	if (r->bad || !mg_address_is_valid(address) ||
 		node->self == 0 || node->state == MG_STATE_OPEN || mg_is_arbitrator(node))
 		return;
 	put_notice(node, link_to(node, fh->incarnation, address), fh->incarnation,
@@ -409,21 +396,6 @@ take_notice(mg_node *node, const mg_frame_header *fh, mg_reader r)
 	return true;
 }
 
-/* An earlier release would admit a node of any branch.  Its answer counts as a notice. */
-static bool
-take_answer_of_earlier_release(mg_node *node, const mg_frame_header *fh, mg_reader r)
-{
-	notice		n = {.whom = node->config.incarnation,.flags = NOTICE_PRIMARY};
-
-	if ((fh->flags & MG_FRAME_BRANCH) != 0 || node->branches.sought == 0 ||
-		fh->cluster_hash != mg_state_hash(node, 0))
-		return false;
-	mg_read_text(&r, n.address, sizeof(n.address));
-	if (!r.bad && !fh->votes_only)
-		on_notice(node, fh, &n);
-	return true;
-}
-
 /* Sees each message first.  True if the message concerns branches and needs no other handler. */
 bool
 mg_branch_takes(mg_node *node, const mg_frame_header *fh, mg_msg_type type, mg_reader body)
@@ -433,10 +405,7 @@ mg_branch_takes(mg_node *node, const mg_frame_header *fh, mg_msg_type type, mg_r
 		on_foreign_vote_request(node, fh, &body);
 		return true;
 	}
-	if (type == MG_MSG_REFUSE && take_notice(node, fh, body))
-		return true;
-	return (type == MG_MSG_REFUSE || type == MG_MSG_JOIN_REPLY) &&
-		take_answer_of_earlier_release(node, fh, body);
+	return type == MG_MSG_REFUSE && take_notice(node, fh, body);
 }
 
 /* ---- for the owner ---- */

@@ -115,15 +115,8 @@ mg_read_addresses(mg_node *node, mg_reader *r, bool believe)
 	}
 }
 
-/* An earlier version refuses a LEAD with a history.  If it has not spoken yet, it gets another LEAD when it has. */
-static bool
-refuses_history(const mg_peer *p)
-{
-	return p->kind != MG_PEER_NONE && (p->spoke || p->admitted) && !p->takes_history;
-}
-
 static void
-put_lead_body(mg_node *node, mg_buf *b, bool with_history)
+put_lead_body(mg_node *node, mg_buf *b)
 {
 	MG_ASSERT(node->leading && node->lead_start != 0);
 	mg_buf_put(b, node->uuid.bytes, sizeof(node->uuid.bytes));
@@ -135,8 +128,7 @@ put_lead_body(mg_node *node, mg_buf *b, bool with_history)
 	mg_view_encode(b, &node->latest);
 	mg_put_epochs(node, b);
 	put_addresses(node, b);
-	if (with_history)
-		mg_history_encode(b, &node->history);
+	mg_history_encode(b, &node->history);
 }
 
 void
@@ -144,7 +136,7 @@ mg_put_lead(mg_node *node, int i)
 {
 	size_t		mark = mg_msg_peer(node, i, MG_MSG_LEAD);
 
-	put_lead_body(node, &node->peers[i].out, !refuses_history(&node->peers[i]));
+	put_lead_body(node, &node->peers[i].out);
 	mg_msg_end(&node->peers[i].out, mark);
 	node->peers[i].lead_us = node->now_us;
 }
@@ -208,7 +200,6 @@ mg_become_leader(mg_node *node)
 	mg_view		view;
 	size_t		mark;
 	uint64_t	epoch = node->elect_epoch;
-	bool		with_history = true;
 
 	MG_ASSERT(node->promised == epoch && node->voted == node->self);	/* its own vote is on its disk */
 	mg_unorder(node, node->appended);
@@ -252,12 +243,9 @@ mg_become_leader(mg_node *node)
 
 	/* Where the epoch begins, then its first entry, in one frame. */
 	for (int i = 0; i < MG_PEERS_MAX; i++)
-	{
 		node->peers[i].lead_us = node->now_us;
-		with_history = with_history && !refuses_history(&node->peers[i]);
-	}
 	mark = mg_msg_all(node, MG_MSG_LEAD);
-	put_lead_body(node, &node->out_all, with_history);
+	put_lead_body(node, &node->out_all);
 	mg_msg_end(&node->out_all, mark);
 	mg_order_view(node, &view);
 	mg_fx_add(node, MG_FX_STATE);
@@ -286,14 +274,14 @@ typedef struct known_life
 
 /*
  * In which life the peer is a member of the newest view, so that an old copy of its disk
- * knows itself.  Earlier versions take no such word, and say none.
+ * knows itself.  It is said only to a peer that has been heard.
  */
 static void
 put_known_life(const mg_node *node, int i, mg_buf *b)
 {
 	int			m = node->peers[i].kind == MG_PEER_MEMBER ? mg_view_find(&node->latest, node->peers[i].member) : -1;
 
-	if (!node->peers[i].takes_lives)
+	if (!node->peers[i].spoke)
 		return;
 	mg_buf_put_u32(b, m >= 0 ? node->latest.members[m].id : 0);
 	mg_buf_put_u32(b, m >= 0 ? node->latest.members[m].life : 0);

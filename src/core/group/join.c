@@ -362,6 +362,8 @@ mg_join_tick(mg_node *node)
 		}
 		else if (join_is_overdue(node) && mg_branch_explain(node, text, sizeof(text)))
 			mg_join_failed(node, text, "A forced bootstrap has started a new branch of the cluster's history.");
+		else if (join_is_overdue(node) && mg_hears_old_member(node))
+			mg_join_failed(node, "a member " MG_OLD_RELEASE, MG_OLD_RELEASE_HINT);
 		else if (join_is_overdue(node))
 			mg_join_failed(node, "no member of a primary component answered at the given addresses",
 						   "Check the addresses (use the port of mgrepl.listen_address, not PostgreSQL's), that the nodes are SYNCED and use this protocol version, that all or none have keys, and that they can reach this node's mgrepl.node_address.");

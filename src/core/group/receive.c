@@ -437,24 +437,13 @@ seed_that_answers(const mg_node *node, const char *from)
  * request's first three texts and a refusal keep their layout for ever.
  */
 static void
-on_other_version(mg_node *node, const mg_frame_header *fh, mg_reader *r, uint16_t version)
+refuse_joiner(mg_node *node, const mg_frame_header *fh, mg_reader body, const char *text)
 {
-	mg_reader	body;
-	mg_msg_type type;
 	char		skip[MG_REASON_BYTES_MAX];
 	char		address[MG_ADDRESS_BYTES_MAX];
-	char		text[MG_REASON_BYTES_MAX];
 	int			i;
 
-	if (!mg_msg_next(r, &type, &body))
-		return;
-	if (type == MG_MSG_REFUSE)
-	{
-		mg_read_text(&body, skip, sizeof(skip));
-		if (!body.bad)
-			mg_on_refuse(node, fh, &body, false);
-	}
-	if (type != MG_MSG_JOIN_REQUEST || node->self == 0)
+	if (node->self == 0)
 		return;
 	mg_read_text(&body, skip, sizeof(skip));
 	mg_read_text(&body, skip, sizeof(skip));
@@ -470,9 +459,51 @@ on_other_version(mg_node *node, const mg_frame_header *fh, mg_reader *r, uint16_
 		return;
 	node->peers[i].incarnation = fh->incarnation;
 	node->peers[i].gone_us = node->now_us;
-	snprintf(text, sizeof(text), "the cluster speaks protocol version %d, the joining node version %u",
-			 MG_PROTOCOL_VERSION, version);
 	mg_put_refuse(node, i, MG_REFUSED, text, "Install the same version of mgrepl on every node.");
+}
+
+static void
+on_other_version(mg_node *node, const mg_frame_header *fh, mg_reader *r, uint16_t version)
+{
+	mg_reader	body;
+	mg_msg_type type;
+	char		text[MG_REASON_BYTES_MAX];
+
+	if (!mg_msg_next(r, &type, &body))
+		return;
+	if (type == MG_MSG_REFUSE)
+	{
+		mg_read_text(&body, text, sizeof(text));
+		if (!body.bad)
+			mg_on_refuse(node, fh, &body, false);
+	}
+	else if (type == MG_MSG_JOIN_REQUEST)
+	{
+		snprintf(text, sizeof(text), "the cluster speaks protocol version %d, the joining node version %u",
+				 MG_PROTOCOL_VERSION, version);
+		refuse_joiner(node, fh, body, text);
+	}
+}
+
+/*
+ * Releases 1.1 and 1.2 have this protocol version, and would admit this node.  Only their leader
+ * ends a join: any other member may be one that the upgraded cluster has left behind.
+ */
+static void
+on_old_release(mg_node *node, const mg_frame_header *fh, mg_reader *r)
+{
+	mg_reader	body;
+	mg_msg_type type;
+
+	if (fh->member != 0 && (node->self == 0 || fh->cluster_hash == node->cluster_hash))
+		node->old_member_us = node->now_us;
+	if (!mg_msg_next(r, &type, &body))
+		return;
+	if (type == MG_MSG_JOIN_REQUEST)
+		refuse_joiner(node, fh, body, "the joining node " MG_OLD_RELEASE);
+	else if ((type == MG_MSG_JOIN_REPLY || type == MG_MSG_REFUSE) && (fh->flags & MG_FRAME_LEADING) != 0 &&
+			 node->state == MG_STATE_PRIMARY && node->self == 0)
+		mg_join_failed(node, "a member " MG_OLD_RELEASE, MG_OLD_RELEASE_HINT);
 }
 
 #define STRANGER	-1
@@ -812,6 +843,14 @@ mg_on_receive(mg_node *node, const mg_input *in)
 					mg_member_label(node, NULL, fh.member).text, in->text);
 		return;
 	}
+	if ((fh.flags & MG_FRAME_BRANCH) == 0)	/* new in release 1.3 */
+	{
+		node->frames_damaged++;
+		log_refused(node, "frame from %s refused: it " MG_OLD_RELEASE ". " MG_OLD_RELEASE_HINT,
+					fh.member != 0 ? mg_member_label(node, NULL, fh.member).text : "a joining node");
+		on_old_release(node, &fh, &r);
+		return;
+	}
 	i = sender(node, &fh);
 	fh.votes_only = in->text != NULL ? in->up :
 		i >= 0 && node->peers[i].kind == MG_PEER_MEMBER && node->peers[i].role == MG_ROLE_ARBITRATOR;
@@ -832,13 +871,7 @@ mg_on_receive(mg_node *node, const mg_input *in)
 			node->peers[i].progress_us = node->now_us;
 		node->peers[i].heard_us = node->now_us;
 		node->peers[i].spoke = true;
-		node->peers[i].takes_lives = (fh.flags & MG_FRAME_LIVES) != 0;
-		node->peers[i].takes_long = (fh.flags & MG_FRAME_LONG) != 0;
-		node->peers[i].takes_reads = (fh.flags & MG_FRAME_READS) != 0;
-		node->peers[i].takes_timing = (fh.flags & MG_FRAME_TIMING) != 0;
 		node->peers[i].takes_locks = (fh.flags & MG_FRAME_LOCKS) != 0;
-		node->peers[i].takes_history = (fh.flags & MG_FRAME_HISTORY) != 0;
-		node->peers[i].takes_trials = (fh.flags & MG_FRAME_TRIALS) != 0;
 		node->peers[i].line.takes_marks = (fh.flags & MG_FRAME_MARKS) != 0;
 		node->peers[i].line.takes_compressed = (fh.flags & MG_FRAME_COMPRESSED) != 0;
 		node->peers[i].route.takes_relays = (fh.flags & MG_FRAME_RELAYS) != 0;

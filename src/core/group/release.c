@@ -4,8 +4,18 @@
  * A node's release is known from its last frame.  For a member that this process has never heard,
  * the leader's word counts: the leader hears a joiner before any view contains it.  So neither a
  * join nor a restart beside an unreachable member turns off the features of this release.
+ *
+ * Frames of releases before 1.3 are refused (receive.c), so such a member counts as unreachable.
  */
 #include "core/group/group.h"
+
+#define OLD_MEMBER_US	INT64_C(10000000)
+
+bool
+mg_hears_old_member(const mg_node *node)
+{
+	return node->old_member_us != 0 && node->now_us - node->old_member_us < OLD_MEMBER_US;
+}
 
 bool
 mg_peer_runs_1_4(const mg_node *node, const mg_peer *p)

@@ -7,7 +7,7 @@
  * - One NO refuses the writeset.  It is better to refuse a transaction than to lose a node.
  * - The origin waits for each member, unless it is silent, desynced or stalled.
  * - Members with more than half of the data weight, the origin included, must vote YES.  This does
- *	 not apply if too few can vote, because they abstain or run an earlier release.
+ *	 not apply if too few can vote, because they abstain.
  * - The origin keeps the time limit, so it needs nothing from a member that hangs.
  *
  * A YES is not binding: the member can lose its trial and fail at the writeset's seqno.  The held
@@ -25,11 +25,11 @@ mg_trial_outranks(const mg_trial_rank *a, const mg_trial_rank *b)
 	return a->origin < b->origin;
 }
 
-/* Does this peer understand a trial? */
+/* Is this peer asked for its vote? */
 bool
 mg_trial_asks(const mg_peer *p)
 {
-	return p->kind == MG_PEER_MEMBER && p->role == MG_ROLE_DATA && p->takes_trials;
+	return p->kind == MG_PEER_MEMBER && p->role == MG_ROLE_DATA && p->spoke;
 }
 
 static mg_trial_vote
@@ -38,8 +38,6 @@ vote_of(const mg_peer *p, const mg_upload *u)
 	const mg_sending *s = &p->showing[u->lane];
 
 	MG_ASSERT(u->lane > 0 && u->lane < MG_LANES);
-	if (p->spoke && !p->takes_trials)
-		return MG_TRIAL_ABSTAIN;
 	return s->msgno == u->draft ? (mg_trial_vote) s->vote : MG_TRIAL_BUSY;
 }
 

@@ -689,8 +689,6 @@ choose_statement(DdlCall *one, const DdlCall *given)
 		one->pstmt = copyObject(one->pstmt);
 		mgrepl_ddl_spare_capture((AlterTableStmt *) one->pstmt->utilityStmt);
 	}
-	if (one->step || mgrepl_database_is_other(parsetree))
-		mgrepl_ddl_require_steps(parsetree);
 }
 
 static void

@@ -1,5 +1,5 @@
 # All nodes of release 1.1 crash and are started with the current build.  Rows, sequences,
-# prepared transactions, keys and membership survive.  Test 133 covers the rolling upgrade.
+# prepared transactions, keys and membership survive.
 
 use strict;
 use warnings;

@@ -1,5 +1,5 @@
-# SERIALIZABLE finds all dependencies in a cluster with a member of release 1.1, whose readers
-# know only the keys of tables.  Writers go by row when the upgrade is complete.
+# SERIALIZABLE finds all dependencies after an upgrade from release 1.1.  A node writes by table
+# until its extension is updated, and then by row.
 
 use strict;
 use warnings;
@@ -16,18 +16,6 @@ INSERT INTO t VALUES (1, 0), (2, 0);
 CREATE TABLE u (id int PRIMARY KEY, v int);
 INSERT INTO u VALUES (1, 0);
 SQL
-
-sub upgrade
-{
-	my ($node) = @_;
-	$c->node($node)->stop('smart');
-	MgRelease::upgrade($c, $node);
-	$c->wait_synced($node);
-	$c->wait_size(2);
-	$c->wait_sql($_, 'SELECT count(*) FROM mgrepl.members WHERE weight = 0 OR NOT synced', 0)
-	  for $c->all;
-	return;
-}
 
 # Runs one transaction on each node at the same time, once for each order of their commits.
 # Returns the outcomes of the commits.
@@ -70,14 +58,12 @@ sub finds_dependencies
 
 my @disjoint = map { "UPDATE t SET v = v + 1 WHERE id = $_" } 1, 2;
 
-upgrade(2);
-finds_dependencies('beside an old member');
+$c->kill_node($c->all);
+MgRelease::upgrade($c, $c->all);
+$c->wait_synced($_) for $c->all;
+$c->wait_sql($_, 'SELECT count(*) FROM mgrepl.members WHERE weight > 0 AND synced', 2) for $c->all;
 
-# This step is premature.  Node 2 must go on writing by table, because node 1 is old.
 $c->sql(2, 'ALTER EXTENSION mgrepl UPDATE');
-finds_dependencies('with an updated extension beside an old member');
-
-upgrade(1);
 finds_dependencies('with one extension left to update');
 is(outcomes(@disjoint), 'ok 40001 ok 40001', 'that node still writes by table');
 

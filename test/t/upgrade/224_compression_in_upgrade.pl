@@ -1,4 +1,4 @@
-# Frames between network segments are compressed, but not for members of release 1.1.  Old and new
+# Frames between network segments are compressed, also for members of release 1.3.  Old and new
 # members fetch large writesets from each other.
 
 use strict;
@@ -10,11 +10,11 @@ use MgRelease;
 use PostgreSQL::Test::Utils qw(slurp_file);
 use Test::More;
 
-my $old = MgRelease->new('1.1');
+my $old = MgRelease->new('1.3');
 my $c = $old->cluster(
 	nodes => 3,
 	calm => 1,
-	node_conf => { map { $_ => "mgrepl.segment = 1\n" } 2, 3 },
+	node_conf => { map { $_ => "mgrepl.segment = $_\n" } 2, 3 },
 	setup => 'CREATE TABLE t (id int PRIMARY KEY, v text)');
 my $rows = 0;
 
@@ -54,7 +54,7 @@ insert(2);
 MgRelease::upgrade($c, 1);
 wait_member(1);
 is($c->sql(1, 'SELECT count(*) FROM t'), $rows, 'a new member fetches from an old one');
-cmp_ok(copies(), '>=', 2, 'nothing is compressed for old members');
+cmp_ok(copies(), '<', 1, 'frames for old members are compressed');
 
 $c->node(3)->stop('smart');
 MgRelease::upgrade($c, 3);
@@ -67,12 +67,6 @@ $old->run(sub { $c->node(2)->start });
 wait_member(2);
 is($c->sql(2, 'SELECT count(*) FROM t'), $rows, 'an old member fetches from a new one');
 
-# Within a segment, a relay would forward an uncompressed copy, which this test would count.
-$c->node(2)->stop('smart');
-$c->node(2)->append_conf('postgresql.conf', "mgrepl.segment = 2\n");
-MgRelease::upgrade($c, 2);
-wait_member(2);
-cmp_ok(copies(), '<', 1, 'frames for new members are compressed');
 is($c->status($_, 'frames_damaged'), 0, "node $_ could read all frames") for $c->all;
 
 done_testing();

@@ -1,5 +1,5 @@
-# A cluster of release 1.1 is upgraded under load and then replicates further databases.  No such
-# database can be created before that, and release 1.2 does not run with such data.
+# A cluster of release 1.2 is upgraded with a full stop and then replicates further databases.
+# Release 1.2 does not run with such data.
 
 use strict;
 use warnings;
@@ -14,23 +14,11 @@ use Test::More;
 plan skip_all => 'for MGREPL_LONG=1, or make test-upgrade' if !$ENV{MGREPL_LONG} && !$ENV{TESTS};
 
 my $previous = MgRelease->new('1.2');
-my $c = MgRelease->new('1.1')->cluster(nodes => 3, conf => $MgCluster::transfer_conf,
+my $c = $previous->cluster(nodes => 3, conf => $MgCluster::transfer_conf,
 	setup => $MgRoaming::tables
 	  . "CREATE DATABASE crm;\n\\c crm\nCREATE TABLE t (v text PRIMARY KEY)");
 
 sub in { my ($node, $database, $sql) = @_; return $c->sql($node, "\\c $database\n$sql"); }
-
-sub upgrade
-{
-	my ($i) = @_;
-	$c->node($i)->stop('smart');
-	$c->node($i)->append_conf('postgresql.conf', "mgrepl.databases = '*'\n");
-	MgRelease::upgrade($c, $i);
-	$c->wait_synced($i);
-	$c->wait_size(3);
-	$c->sql($i, 'ALTER EXTENSION mgrepl UPDATE');
-	return;
-}
 
 sub add_database
 {
@@ -57,20 +45,15 @@ sub all_write
 }
 
 in($_, 'crm', "INSERT INTO t VALUES ('from $_')") for $c->all;
+$c->kill_node($c->all);
+$c->node($_)->append_conf('postgresql.conf', "mgrepl.databases = '*'\n") for $c->all;
+MgRelease::upgrade($c, $c->all);
+$c->wait_synced($_) for $c->all;
+$c->sql($_, 'ALTER EXTENSION mgrepl UPDATE') for $c->all;
 my $clients = MgRoaming->start($c, clients => 2);
-
-# ---- one member is old ----
-upgrade($_) for 2, 3;
-$c->refuses(2, 'CREATE DATABASE second', '55000', qr/require mgrepl 1.3 or later on all nodes/,
-	'CREATE DATABASE is refused beside an old member');
-like(add_database(2)->{err}, qr/1\.3 or later/, '... and so is add-database');
 in(2, 'crm', q{INSERT INTO t VALUES ('late')});
-$clients->goes_on('beside an old member');
-$c->settle;
-is(formats(), '1', 'the old member has received only its own format');
+is(formats(), '1', 'the main database keeps its format');
 
-# ---- all are new ----
-upgrade(1);
 $c->sql(1, 'CREATE DATABASE second');
 $c->settle;
 in(2, 'second', 'CREATE TABLE t (v text PRIMARY KEY)');

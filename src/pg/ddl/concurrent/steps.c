@@ -22,12 +22,10 @@
 #include "tcop/cmdtag.h"
 #include "tcop/utility.h"
 
-#include "core/buf.h"
 #include "pg/ddl/concurrent/detach.h"
 #include "pg/ddl/concurrent/index.h"
 #include "pg/ddl/concurrent/index_drop.h"
 #include "pg/ddl/concurrent/steps.h"
-#include "pg/submit/ask.h"
 #include "pg/writeset/ddl_inside.h"
 #include "pg/writeset/ready.h"
 
@@ -70,31 +68,6 @@ mgrepl_ddl_refuse_concurrency_in_block(Node *parsetree, bool top_level)
 	PreventInTransactionBlock(top_level,
 							  psprintf("%s CONCURRENTLY", IsA(parsetree, AlterTableStmt) ? "ALTER TABLE ... DETACH" :
 									   CreateCommandName(parsetree)));
-}
-
-/*
- * Version 1.0 does.  It answers questions about extensions only, and reads this one as such:
- * there is no extension of this name, so it objects.
- */
-void
-mgrepl_ddl_require_steps(Node *parsetree)
-{
-	static mg_buf question;
-	MgObjection no;
-
-	if (mgrepl_ddl_later_step)
-		return;
-	mgrepl_ask_begin(&question, MG_QUESTION_STEPS);
-	mg_buf_put_u8(&question, 0);
-	mg_buf_put_text(&question, "steps of CONCURRENTLY");
-	mg_buf_put_text(&question, "1");
-	if (mgrepl_ask(&question, &no))
-		ereport(ERROR,
-				(errcode(ERRCODE_FEATURE_NOT_SUPPORTED),
-				 errmsg("cannot run %s%s while node \"%s\" runs an earlier version of mgrepl",
-						CreateCommandName(parsetree), mgrepl_ddl_is_concurrent(parsetree) ? " CONCURRENTLY" : "", no.member),
-				 mgrepl_ddl_is_concurrent(parsetree) ? errhint("Upgrade that node, or omit CONCURRENTLY.") :
-				 errhint("Upgrade that node, or use SET mgrepl.replicate = off to run the statement on this node only.")));
 }
 
 bool

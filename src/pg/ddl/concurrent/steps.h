@@ -18,12 +18,6 @@ extern PlannedStmt *mgrepl_ddl_without_concurrency(PlannedStmt *pstmt);
 /* ERROR 25001, as on one server. */
 extern void mgrepl_ddl_refuse_concurrency_in_block(Node *parsetree, bool top_level);
 
-/*
- * Before the first step, and before statements about databases that are not replicated.
- * ERROR if a member runs a version that would take them for something else.
- */
-extern void mgrepl_ddl_require_steps(Node *parsetree);
-
 /* Is this a step?  False of one that says CONCURRENTLY: it is run without.  ERROR where one server refuses the word. */
 extern bool mgrepl_ddl_takes_steps(Node *parsetree);
 
