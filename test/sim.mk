@@ -12,6 +12,7 @@
 SEEDS ?= 500
 FIRST ?= 1
 THIN_SEEDS ?= 20
+LOCK_SEEDS ?= 32
 
 SIM_CORE := $(wildcard src/core/*.c src/core/*/*.c)
 SIM_SRC := $(wildcard test/sim/*.c)
@@ -55,6 +56,7 @@ mgsim: $(SIM_PROGRAM)
 sim: $(SIM_PROGRAM)
 	$(SIM_PROGRAM) --list test/sim/once-failed.txt --seeds $(SEEDS) --first $(FIRST)
 	$(SIM_PROGRAM) --thin --seeds $(THIN_SEEDS) --quiet
+	$(SIM_PROGRAM) --locks --seeds $(LOCK_SEEDS) --quiet
 
 sim-canaries:
 	@MAKE="$(MAKE)" perl test/sim/mutations canaries

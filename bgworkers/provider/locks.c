@@ -185,6 +185,11 @@ mgrepl_provider_publish_locks(void)
 	int64		published = (int64) pg_atomic_read_u64(&shared->fenced_until_us);
 	bool		expired;
 
+	if (status.fenced_until_us == 0 && published != 0)
+	{
+		pg_atomic_write_u64(&shared->fenced_until_us, 0);
+		expire_fenced();
+	}
 	if (status.fenced_until_us <= published)
 		return;
 

@@ -332,9 +332,9 @@ watch_primary(mg_node *node)
 	there = mg_leader_is_there(node);
 	if (mg_state_is_synced(node->state) && !there)
 	{
-		/* Electing takes a moment; until then writes wait. */
+		/* Electing takes a moment; until then writes wait.  Voters in other segments miss the leader later. */
 		if (!node->leading && mg_quorum_heard(node, NULL) &&
-			(node->no_leader_us == 0 || node->now_us - node->no_leader_us < node->config.suspect_us))
+			(node->no_leader_us == 0 || node->now_us - node->no_leader_us < node->config.suspect_us + node->config.wan_suspect_us))
 			return;
 		leave_primary(node, mg_quorum_heard(node, NULL) ? "no leader could be elected" : MG_REASON_NO_MAJORITY);
 	}

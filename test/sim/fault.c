@@ -339,8 +339,8 @@ anything_destroyed(const world *w)
 	return false;
 }
 
-static void
-leave(world *w, sim_host *h)
+void
+fault_leave(world *w, sim_host *h)
 {
 	mg_input	in = {.type = MG_IN_LEAVE,.peer = -1,.slot = -1};
 	const mg_view *view = w->last_view != 0 ? w->history[w->last_view].e.view : NULL;
@@ -548,7 +548,7 @@ fault_one(world *w, int kind)
 			if (host_is(h, MG_STATE_NON_PRIMARY))
 				leave_and_join(w, h);
 			else
-				leave(w, h);
+				fault_leave(w, h);
 			break;
 		case FAULT_join:
 			come_in(w, &w->hosts[rnd(w, (uint64_t) w->n)]);
@@ -1009,6 +1009,13 @@ fault_run(world *w)
 		thin_run(w);
 		converge(w);
 		check_end(w);
+		return;
+	}
+	if (fence_is_scene(w))
+	{
+		heal(w, -1);
+		converge(w);
+		fence_run(w);
 		return;
 	}
 	w->faults = true;

@@ -18,7 +18,7 @@
 #define HELD_MAX		8
 #define ROWS			3
 #define TABLES			(HOSTS_MAX + 1)		/* table 0 is shared, and each host prefers its own */
-#define KEYS			(TABLES * (ROWS + 1) + 2)	/* 0 is unused, and the last is advisory */
+#define KEYS			(TABLES * (ROWS + 1) + 3)	/* 0 is unused; the last two are advisory */
 #define SUSPICIONS_MAX	256
 #define CHECK_US		(100 * MS)
 
@@ -31,6 +31,7 @@ typedef struct session
 	uint64_t	tag;
 	uint64_t	generation;		/* of its fenced locks */
 	int64_t		since_us;
+	int64_t		wants_us;		/* in a scene: since then it tries to get its lock; or 0 */
 	mg_lock_ops unsent;
 } session;
 
@@ -292,6 +293,46 @@ session_acts(world *w, int host, int k)
 	world_call(w, pause_us, session_acts, host, k);
 }
 
+/* In a scene of fence.c, session 0 keeps a shared lock, and session 1 competes for another. */
+static void
+scene_session_acts(world *w, int host, int k)
+{
+	const sim_host *h = &w->hosts[host];
+	session    *s = &w->locks->hosts[host].sessions[k];
+	bool		stays = host_works(h) && !h->leaving && !h->gone;
+	bool		expired = holds_fenced(s) && !fence_holds(w, host, s->generation);
+
+	if (expired && stays)
+		sim_fail(w, "%s loses a fenced lock, although it has not failed", h->name);
+	if (!stays || holds_fenced(s))
+		s->wants_us = 0;
+	else if (s->wants_us == 0)
+		s->wants_us = w->now;
+	if (expired || (k == 1 && holds_fenced(s)))
+		release_from(w, host, s, 0);
+	else if (s->n == 0 && host_works(h))
+	{
+		s->locks[s->n++] = (mg_lock_op) {.type = MG_LOCK_ACQUIRE,.kind = MG_LOCK_ADVISORY,
+			.mode = k == 0 ? MG_LOCK_SHARE : MG_LOCK_EXCLUSIVE,.flags = MG_LOCK_LAST,
+		.key = KEYS - 1 - (uint64_t) k,.tag = ++s->tag};
+		send_op(w, host, s, s->locks[0]);
+	}
+	world_call(w, between(w, 1 * MS, 20 * MS), scene_session_acts, host, k);
+}
+
+void
+locks_check_waits(world *w, int64_t limit_us)
+{
+	for (int i = 0; i < w->n; i++)
+		for (int k = 0; k < SESSIONS; k++)
+		{
+			int64_t		since_us = w->locks->hosts[i].sessions[k].wants_us;
+
+			if (since_us != 0 && w->now - since_us > limit_us)
+				sim_fail(w, "fenced locks stall on %s", w->hosts[i].name);
+		}
+}
+
 /* ---- the provider ---- */
 
 static void
@@ -355,7 +396,7 @@ locks_publish(world *w, const sim_host *h)
 {
 	lock_host  *x = w->locks != NULL ? &w->locks->hosts[h->index] : NULL;
 
-	if (x == NULL || mg_node_locks(h->node).fenced_until_us <= x->fenced_until_us)
+	if (x == NULL || mg_node_locks(h->node).fenced_until_us == x->fenced_until_us)
 		return;
 	if (host_time(w, h) >= x->fenced_until_us)
 		x->generation++;
@@ -443,14 +484,23 @@ locks_answer(world *w, sim_host *h, const void *bytes, size_t len)
 /* ---- the run ---- */
 
 void
+locks_start(world *w)
+{
+	bool		is_scene = fence_is_scene(w);
+
+	for (int i = 0; i < w->n; i++)
+		for (int k = 0; k < (is_scene ? 2 : SESSIONS) && w->hosts[i].role == MG_ROLE_DATA; k++)
+			world_call(w, 1, is_scene ? scene_session_acts : session_acts, i, k);
+}
+
+void
 locks_begin(world *w)
 {
-	if (mg_mix64(w->seed ^ UINT64_C(0x6c6f636b73)) % 2 != 0)
+	if (mg_mix64(w->seed ^ UINT64_C(0x6c6f636b73)) % 2 != 0 && !w->opt.locks)
 		return;
 	w->locks = mg_alloc(sizeof(struct sim_locks));
-	for (int i = 0; i < w->n; i++)
-		for (int k = 0; k < SESSIONS && w->hosts[i].role == MG_ROLE_DATA; k++)
-			world_call(w, 1, session_acts, i, k);
+	if (!fence_is_scene(w))
+		locks_start(w);
 }
 
 void
@@ -471,6 +521,7 @@ void
 locks_check_end(world *w)
 {
 	const struct sim_locks *l = w->locks;
+	int64_t		fence_us = w->inactive_us;
 
 	for (int i = 0; l != NULL && i < l->n_suspicions; i++)
 	{
@@ -482,9 +533,12 @@ locks_check_end(world *w)
 			sim_fail(w, "%s and %s %s", w->hosts[a.host].name, w->hosts[b.host].name,
 					 l->suspicions[i].what);
 	}
-	for (int i = 0; l != NULL && w->now - l->reset_us > w->inactive_us + SECOND && i < w->n; i++)
+	for (int i = 0; i < w->n; i++)
+		if (w->hosts[i].role == MG_ROLE_ARBITRATOR)
+			fence_us = 2 * w->inactive_us;
+	for (int i = 0; l != NULL && w->now - l->reset_us > fence_us + SECOND && i < w->n; i++)
 		for (const session *s = l->hosts[i].sessions; s < l->hosts[i].sessions + SESSIONS; s++)
 			if (s->n > s->n_granted && host_works(&w->hosts[i]) &&
-				w->now - s->since_us > w->inactive_us + 3 * SECOND)
+				w->now - s->since_us > fence_us + 3 * SECOND)
 				sim_fail(w, "a lock request on %s gets no answer", w->hosts[i].name);
 }

@@ -192,6 +192,7 @@ usage(void)
 			"  --until-unsafe               do not stop at one that only does not come to an end\n"
 			"  --only KINDS, --without KINDS   which faults, with commas between\n"
 			"  --thin                       instead of faults, one host is behind a link with limited bandwidth\n"
+			"  --locks                      all seeds take locks; every fourth checks their availability\n"
 			"  --hosts N, --seconds N       instead of what the seed says\n"
 			"  --tail N                     lines of the trace of a failure (60)\n"
 			"  --quiet                      no totals\n"
@@ -301,6 +302,8 @@ main(int argc, char **argv)
 			r.until_unsafe = true;
 		else if (strcmp(argv[i], "--thin") == 0)
 			r.opt.thin = true;
+		else if (strcmp(argv[i], "--locks") == 0)
+			r.opt.locks = true;
 		else if (strcmp(argv[i], "--quiet") == 0)
 			r.quiet = true;
 		else if (value == NULL)

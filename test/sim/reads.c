@@ -143,7 +143,7 @@ reads_begin(world *w)
 {
 	uint64_t	choice = mg_mix64(w->seed ^ UINT64_C(0x7265616473));
 
-	if (choice % 4 != 0)
+	if (choice % 4 != 0 && !w->opt.locks)
 		return;
 	w->reads = mg_alloc(sizeof(struct sim_reads));
 	locks_begin(w);				/* transparent mode uses both */

@@ -51,6 +51,7 @@
 	X(strays) X(stray_frames) X(consents) X(companions) \
 	X(reads_by_ticket) X(reads_by_lease) X(announcements_awaited) X(announcements_timed_out) \
 	X(locks_granted) X(locks_by_lease) X(locks_fenced) X(locks_busy) X(locks_expired) X(leases_revoked) X(deadlocks) \
+	X(clean_changes) X(silences_survived) \
 	X(streams) X(stream_pieces) X(streams_cut_off) \
 	X(apply_failures) X(outcomes) X(set_aside) X(differ) \
 	X(trials) X(trials_refused) X(trials_too_slow) X(trials_unanswered) X(trials_yielded) X(trials_lost) \
@@ -494,6 +495,7 @@ typedef struct sim_options
 	uint32_t	only;			/* mask of fault kinds, 0: as the seed says */
 	uint32_t	without;
 	bool		thin;			/* the scenario of thin.c instead of faults */
+	bool		locks;			/* every seed has sessions that take locks */
 	int			hosts;			/* 0: as the seed says */
 	int			seconds;		/* 0: as the seed says */
 	const char *journals;		/* each host writes what its nodes are told into a file here; NULL: none */
@@ -769,6 +771,13 @@ extern void locks_take(world *w, sim_host *h);
 extern void locks_publish(world *w, const sim_host *h);
 extern void locks_answer(world *w, sim_host *h, const void *bytes, size_t len);
 extern void locks_check_end(world *w);
+extern void locks_start(world *w);	/* starts the sessions */
+extern void locks_check_waits(world *w, int64_t limit_us);	/* in a scene of fence.c */
+
+/* ---- fence.c ---- */
+extern bool fence_is_scene(const world *w);
+extern void fence_configure(const world *w, mg_node_config *c);
+extern void fence_run(world *w);
 
 /* ---- reads.c ---- */
 extern void reads_begin(world *w);
@@ -874,6 +883,7 @@ extern void fault_run_for(world *w, int64_t us);
 extern uint32_t fault_kind(const char *name);	/* 0: no such kind */
 extern void fault_list(FILE *to);
 extern void fault_pause(world *w, sim_host *h, int64_t for_us);	/* 0: until it is resumed */
+extern void fault_leave(world *w, sim_host *h);	/* if enough members remain */
 extern void fault_resume(world *w, int host, int b);
 extern void fault_mend_network(world *w, int partition, int b);	/* if that is the last one */
 extern void fault_spoil(world *w, sim_host *h, mg_seqno seqno);

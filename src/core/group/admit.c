@@ -222,7 +222,7 @@ mg_yield_tick(mg_node *node)
 	else if (node->peers[i].held >= node->ordered && node->now_us - node->handover_us >= MG_LEAD_REPEAT_US / 2)
 	{
 		node->handover_us = node->now_us;
-		mg_msg_end(&node->peers[i].out, mg_msg_peer(node, i, MG_MSG_HANDOVER));
+		mg_locks_put_handover(node, i);
 	}
 }
 

@@ -839,7 +839,7 @@ mg_leave_tick(mg_node *node)
 		int			l = mg_peer_of_member(node, node->leader);
 
 		if (l >= 0)
-			mg_msg_end(&node->peers[l].out, mg_msg_peer(node, l, MG_MSG_LEAVE_REQUEST));
+			mg_locks_put_leave_request(node, l);
 		return;
 	}
 	if (!has_company(node))
@@ -866,5 +866,5 @@ mg_leave_tick(mg_node *node)
 			best = i;
 	}
 	if (best >= 0)
-		mg_msg_end(&node->peers[best].out, mg_msg_peer(node, best, MG_MSG_HANDOVER));
+		mg_locks_put_handover(node, best);
 }

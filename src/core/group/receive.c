@@ -694,8 +694,10 @@ on_message(mg_node *node, const mg_frame_header *fh, int i, mg_msg_type type, mg
 		case MG_MSG_LEAVE_REQUEST:
 			if (node->leading && node->peers[i].kind == MG_PEER_MEMBER)
 				node->peers[i].leaving = true;
+			mg_locks_on_leave_request(node, i, body);
 			break;
 		case MG_MSG_HANDOVER:
+			mg_locks_on_handover(node, i, body);
 			mg_on_handover(node, i);
 			break;
 		case MG_MSG_PROBE:

@@ -5,11 +5,12 @@
  * it knows all others that may still be valid:
  *
  *	 - A member's fenced locks are known once it has claimed them in a session.
- *	 - They are void one inactive timeout after the last heartbeat that this leader accepted, or
- *	   after the start of its epoch.
+ *	 - They are void one fence (fence.h) after the last heartbeat that this leader accepted, or
+ *	   after the start of its epoch.  They are void at once if the member resigns its lease.
  *	 - An earlier leader's lease counts from a moment at which a quorum still followed that leader.
- *	   It has therefore ended one inactive timeout after the election.
- *	 - A former member's lease has ended one inactive timeout after the view without it was seen.
+ *	   It has therefore ended one fence after the election.
+ *	 - A former member's lease has ended one fence after the view without it was seen.  A leader
+ *	   that hands over can say that no former member holds a lock.
  *
  * The owner reads its clock before the frames.  A time that must not precede the arrival of a
  * message is therefore taken in a later round.
@@ -17,9 +18,8 @@
 #include "core/lock/leader.h"
 
 #include "core/group/group.h"
+#include "core/lock/fence.h"
 #include "core/lock/table.h"
-
-#define HEARTBEAT_MAX_US	100000
 
 typedef struct session
 {
@@ -33,7 +33,9 @@ typedef struct session
 	int64_t		renews_us;		/* ... and arrived in the round with this time */
 	uint64_t	ping_us;		/* by the member's clock */
 	uint64_t	accepted_us;
-	int64_t		fenced_until_us;
+	int64_t		renewed_us;		/* its fence began then; 0: it has no lease */
+	uint64_t	last_ping_us;	/* of this process, in any session */
+	uint64_t	resigned_until_us;	/* it is leaving, so earlier pings renew nothing; or 0 */
 	int64_t		echoed_us;		/* the member followed this leader at or after this time */
 } session;
 
@@ -42,28 +44,15 @@ struct mg_lock_leader
 	uint64_t	epoch;
 	uint64_t	last_session;
 	int64_t		confirmed_us;	/* no later leader existed then */
+	int64_t		fence_us;		/* the longest of any member */
 	mg_lock_table *table;		/* NULL: dormant */
 	session		sessions[MG_LOCK_MEMBERS];
 };
 
-static int64_t
-fence_us(const mg_node *node)
+static bool
+is_in_fence(const mg_node *node, int64_t since_us)
 {
-	mg_peer		near = {.segment = node->config.segment};
-
-	return mg_inactive_us(node, &near);
-}
-
-int64_t
-mg_lock_lease_us(const mg_node *node)
-{
-	return fence_us(node) / 4 * 3;
-}
-
-int64_t
-mg_lock_heartbeat_us(const mg_node *node)
-{
-	return fence_us(node) / 20 < HEARTBEAT_MAX_US ? fence_us(node) / 20 : HEARTBEAT_MAX_US;
+	return since_us != 0 && node->now_us - since_us < node->locks.leader->fence_us;
 }
 
 /* ---- sessions ---- */
@@ -115,7 +104,19 @@ process_of(const mg_node *node, const session *s)
 static bool
 may_hold_fenced(const mg_node *node, const session *s)
 {
-	return s->renews || node->now_us < s->fenced_until_us;
+	return s->renews || is_in_fence(node, s->renewed_us);
+}
+
+/* The session of a former member remains only while it may hold fenced locks. */
+static bool
+has_former_holder(const mg_node *node)
+{
+	const session *sessions = node->locks.leader->sessions;
+
+	for (const session *s = sessions; s < sessions + MG_LOCK_MEMBERS; s++)
+		if (s->id != 0 && mg_view_find(&node->latest, s->id) < 0)
+			return true;
+	return false;
 }
 
 static void
@@ -135,6 +136,9 @@ open_session(mg_node *node, session *s, uint64_t incarnation)
 	close_session(node, s, false);
 	if (s->incarnation == 0)
 		s->awaited_until_us = node->now_us + node->config.suspect_us;
+	else if (s->incarnation != incarnation)
+		s->last_ping_us = 0;
+	s->resigned_until_us = 0;
 	s->incarnation = incarnation;
 	s->ping_us = s->accepted_us = 0;
 	mg_lock_channel_reset(&s->channel, ++leader->last_session);
@@ -150,7 +154,7 @@ tend_session(mg_node *node, session *s)
 	{
 		MG_ASSERT(s->ping_us >= s->accepted_us);
 		s->renews = false;
-		s->fenced_until_us = node->now_us + fence_us(node);
+		s->renewed_us = node->now_us;
 		s->channel.due = s->channel.due || s->accepted_us == 0;
 		s->accepted_us = s->ping_us;
 	}
@@ -158,14 +162,16 @@ tend_session(mg_node *node, session *s)
 	{
 		bool		is_open = s->channel.session != 0;
 
-		if (s->known && !may_hold_fenced(node, s))
+		if (s->known && !may_hold_fenced(node, s) && !(is_open && s->resigned_until_us != 0))
 			close_session(node, s, false);
 		else if (is_open && (process != s->incarnation || s->channel.overflown))
 			close_session(node, s, true);
 		if (s->channel.session == 0 && process != 0)
 			open_session(node, s, process);
 	}
-	if (mg_view_find(&node->latest, s->id) < 0 && !may_hold_fenced(node, s))
+	if (mg_view_find(&node->latest, s->id) < 0 &&
+		(!may_hold_fenced(node, s) ||
+		 (s->known && !mg_lock_table_has_locks(node->locks.leader->table, number_of(node, s)))))
 	{
 		if (node->locks.leader->table != NULL)
 			close_session(node, s, false);
@@ -197,19 +203,13 @@ mg_lock_leader_follow(mg_node *node)
 	bool		leads = node->leading && mg_active(node);
 	bool		is_election;
 
-	if (locks->members_id != node->latest.members_id && locks->leader == NULL &&
-		(locks->members_id != 0 || node->latest.n > 1))
-		locks->members_changed_us = node->now_us;
-	locks->members_id = node->latest.members_id;
-
 	if (locks->leader != NULL && (!leads || locks->leader->epoch != node->epoch))
 	{
-		for (int i = 0; i < MG_LOCK_MEMBERS; i++)
-			if (locks->leader->sessions[i].id != 0 &&
-				mg_view_find(&node->latest, locks->leader->sessions[i].id) < 0)
-				locks->members_changed_us = node->now_us;
+		if (has_former_holder(node))
+			locks->members_changed_us = node->now_us;
 		mg_lock_leader_free(node);
 	}
+	mg_fence_follow(node);
 	if (!leads)
 		return;
 	is_election = locks->leader == NULL;
@@ -218,7 +218,51 @@ mg_lock_leader_follow(mg_node *node)
 		locks->leader = mg_alloc(sizeof(struct mg_lock_leader));
 		locks->leader->epoch = node->epoch;
 	}
+	if (locks->fence_us > locks->leader->fence_us)
+		locks->leader->fence_us = locks->fence_us;
 	add_sessions(node, is_election);
+}
+
+/* The role follows the node's only at the end of a round. */
+static bool
+is_current(const mg_node *node)
+{
+	return node->leading && node->locks.leader != NULL && node->locks.leader->epoch == node->epoch;
+}
+
+void
+mg_locks_put_handover(mg_node *node, int i)
+{
+	size_t		mark = mg_msg_peer(node, i, MG_MSG_HANDOVER);
+
+	if (is_current(node) && !has_former_holder(node) &&
+		!is_in_fence(node, node->locks.members_changed_us))
+		mg_buf_put_u64(&node->peers[i].out, node->locks.members);
+	mg_msg_end(&node->peers[i].out, mark);
+}
+
+void
+mg_locks_on_handover(mg_node *node, int i, mg_reader *r)
+{
+	if (node->peers[i].member == node->leader && mg_reader_left(r) >= sizeof(uint64_t))
+		node->locks.members_cleared = mg_read_u64(r);
+}
+
+/* A leave can be called off, so a delayed request must not end a later lease. */
+void
+mg_locks_on_leave_request(mg_node *node, int i, mg_reader *r)
+{
+	const mg_peer *p = &node->peers[i];
+	session    *s = is_current(node) && p->kind == MG_PEER_MEMBER ?
+		find_session(node->locks.leader, p->member) : NULL;
+	uint64_t	time_us = mg_reader_left(r) >= sizeof(uint64_t) ? mg_read_u64(r) : 0;
+
+	if (s == NULL || time_us == 0 || time_us < s->last_ping_us ||
+		(s->incarnation != 0 && s->incarnation != p->incarnation))
+		return;
+	s->renews = false;
+	s->renewed_us = 0;
+	s->resigned_until_us = time_us + (uint64_t) node->config.suspect_us;
 }
 
 static void
@@ -233,8 +277,7 @@ void
 mg_lock_leader_receive(mg_node *node, mg_member_id from, mg_reader *r)
 {
 	struct mg_lock_leader *leader = node->locks.leader;
-	session    *s = leader != NULL && leader->epoch == node->epoch ?
-		find_session(leader, from) : NULL;
+	session    *s = is_current(node) ? find_session(leader, from) : NULL;
 	mg_lock_header h;
 	mg_lock_op	op;
 
@@ -246,6 +289,8 @@ mg_lock_leader_receive(mg_node *node, mg_member_id from, mg_reader *r)
 		return;
 	if ((int64_t) h.echo_us > s->echoed_us && (int64_t) h.echo_us <= node->now_us)
 		s->echoed_us = (int64_t) h.echo_us;
+	if ((int64_t) h.lease_us > leader->fence_us)
+		leader->fence_us = (int64_t) h.lease_us;
 	mg_lock_channel_open(&s->channel, r, node->now_us);
 	while (mg_lock_channel_next(&s->channel, r, &op))
 	{
@@ -253,11 +298,12 @@ mg_lock_leader_receive(mg_node *node, mg_member_id from, mg_reader *r)
 		s->known = s->known || op.type == MG_LOCK_SYNCED;
 	}
 	s->channel.overflown = s->channel.overflown || r->bad || h.overflown != 0;
-	if (s->known && h.time_us > s->ping_us)
+	if (s->known && h.time_us > s->ping_us && h.time_us > s->resigned_until_us)
 	{
 		s->renews = true;
 		s->renews_us = node->now_us;
-		s->ping_us = h.time_us;
+		s->ping_us = s->last_ping_us = h.time_us;
+		s->resigned_until_us = 0;
 	}
 }
 
@@ -302,7 +348,7 @@ static void
 send_message(mg_node *node, session *s, mg_buf *to_self)
 {
 	int64_t		confirmed_us = node->locks.leader->confirmed_us;
-	int64_t		left_us = mg_lock_lease_us(node) - (node->now_us - confirmed_us);
+	int64_t		left_us = mg_fence_lease_us(node) - (node->now_us - confirmed_us);
 	mg_lock_header h = {s->incarnation, s->channel.session, (uint64_t) node->now_us,
 	s->accepted_us, confirmed_us != 0 && left_us > 0 ? (uint64_t) left_us : 0, 0};
 
@@ -323,9 +369,9 @@ void
 mg_lock_leader_round(mg_node *node, mg_buf *to_self)
 {
 	struct mg_lock_leader *leader = node->locks.leader;
-	int64_t		changed_us = node->locks.members_changed_us;
 	bool		plain_open = true;
-	bool		fenced_open = changed_us == 0 || node->now_us - changed_us >= fence_us(node);
+	bool		fenced_open = !is_in_fence(node, node->locks.members_changed_us);
+	bool		opens_soon = fenced_open;	/* only claims of live members are missing */
 
 	MG_ASSERT(node->leading && leader->epoch == node->epoch);
 	for (session *s = leader->sessions; s < leader->sessions + MG_LOCK_MEMBERS; s++)
@@ -337,15 +383,20 @@ mg_lock_leader_round(mg_node *node, mg_buf *to_self)
 		if (s->channel.session != 0 && node->now_us < s->awaited_until_us)
 			plain_open = false;
 		if (may_hold_fenced(node, s))
+		{
 			fenced_open = false;
+			opens_soon = opens_soon && mg_member_is_heard(node, s->id);
+		}
 	}
 	if (leader->table == NULL)
 		return;
 	confirm_leadership(node);
+	if (!opens_soon)
+		mg_lock_table_deny_fenced(leader->table);
 	mg_lock_table_run(leader->table, plain_open, fenced_open);
 	for (session *s = leader->sessions; s < leader->sessions + MG_LOCK_MEMBERS; s++)
 		if (s->channel.session != 0 &&
-			mg_lock_channel_is_due(&s->channel, node->now_us, mg_lock_heartbeat_us(node)))
+			mg_lock_channel_is_due(&s->channel, node->now_us, mg_fence_heartbeat_us(node)))
 			send_message(node, s, to_self);
 }
 

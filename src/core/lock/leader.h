@@ -16,8 +16,4 @@ extern void mg_lock_leader_receive(mg_node *node, mg_member_id from, mg_reader *
 extern void mg_lock_leader_round(mg_node *node, mg_buf *to_self);
 extern bool mg_lock_leader_wants_tick(const mg_node *node);
 
-/* How long a fenced lock holds without renewal, and the interval between renewals */
-extern int64_t mg_lock_lease_us(const mg_node *node);
-extern int64_t mg_lock_heartbeat_us(const mg_node *node);
-
 #endif							/* MG_CORE_LOCK_LEADER_H */

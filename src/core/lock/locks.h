@@ -10,9 +10,9 @@
  *
  * Fenced locks are valid only until mg_locks_status.fenced_until_us.  If that time passes before
  * the owner has published a later one, the owner must end their holders, and it must not accept a
- * grant meanwhile.  It must also end them before it replaces the node.  The leader gives such a
- * lock away after the inactive timeout, of which the lease is three quarters.  This assumes equal
- * timeouts on all members, and clock rates that differ by less than a quarter.
+ * grant meanwhile.  It must also end them before it replaces the node, and when that time goes back
+ * to 0 because the node is leaving.  The leader gives such a lock away after the fence (fence.h).
+ * This assumes clock rates that differ by less than a quarter.
  */
 #ifndef MG_CORE_LOCK_LOCKS_H
 #define MG_CORE_LOCK_LOCKS_H
@@ -45,6 +45,8 @@ typedef struct mg_locks
 	bool		synced;			/* the owner has answered this session's RESET */
 	uint64_t	leader_time_us;
 	int64_t		fenced_until_us;
+	int64_t		leaving_us;		/* since then it wants to leave; 0: it does not */
+	int64_t		resigned_us;	/* heartbeats up to this time earn no lease */
 	mg_own_locks *own;			/* by slot */
 	uint32_t	n_own;
 	uint32_t	n_locks;
@@ -52,8 +54,11 @@ typedef struct mg_locks
 
 	/* as the leader */
 	struct mg_lock_leader *leader;
-	uint64_t	members_id;
-	int64_t		members_changed_us; /* last seen while this node did not lead; 0: never */
+	int64_t		fence_us;		/* the longest that any view has needed */
+	int64_t		long_lease_us;	/* until then, leases could be too long for release 1.3 */
+	uint64_t	members;		/* a hash of the newest view's members */
+	uint64_t	members_cleared;	/* a leader said that only these can hold fenced locks */
+	int64_t		members_changed_us; /* a holder may have left the view then; 0: none has */
 } mg_locks;
 
 /* ---- member.c ---- */
@@ -61,5 +66,15 @@ extern void mg_locks_input(mg_node *node, const void *bytes, size_t len);
 extern void mg_locks_receive(mg_node *node, int i, mg_reader *r);
 extern void mg_locks_round(mg_node *node);
 extern void mg_locks_free(mg_node *node);
+
+/* Sends LEAVE_REQUEST to peer i, unless the holders of fenced locks should get time to end. */
+extern void mg_locks_put_leave_request(mg_node *node, int i);
+
+/* ---- leader.c ---- */
+
+/* The bodies of both messages are optional, and release 1.3 ignores them. */
+extern void mg_locks_on_leave_request(mg_node *node, int i, mg_reader *r);
+extern void mg_locks_put_handover(mg_node *node, int i);
+extern void mg_locks_on_handover(mg_node *node, int i, mg_reader *r);
 
 #endif							/* MG_CORE_LOCK_LOCKS_H */

@@ -4,6 +4,7 @@
  * The leader's own sessions use the same channel as any other member's, without the network.
  */
 #include "core/group/group.h"
+#include "core/lock/fence.h"
 #include "core/lock/leader.h"
 
 /* ---- from the owner ---- */
@@ -176,12 +177,17 @@ begin_session(mg_locks *locks, uint64_t session)
 
 /* Returns false if the request has been canceled. */
 static bool
-take_answer(mg_locks *locks, const mg_lock_op *op)
+take_answer(mg_locks *locks, mg_lock_op *op)
 {
 	mg_own_locks *own = op->slot < locks->n_own ? &locks->own[op->slot] : NULL;
 
 	if (own == NULL || own->ops.n == own->n_granted || own->ops.at[own->ops.n - 1].tag != op->tag)
 		return false;
+	if (locks->leaving_us != 0 && mg_lock_is_fenced(own->ops.at[own->ops.n - 1].kind))
+	{
+		op->type = MG_LOCK_DENY;
+		op->value = MG_LOCK_BUSY;
+	}
 	if (op->type == MG_LOCK_GRANT)
 		own->n_granted = own->ops.n;
 	drop_request(locks, own);
@@ -192,7 +198,7 @@ static void
 receive_from_leader(mg_node *node, mg_reader *r)
 {
 	mg_locks   *locks = &node->locks;
-	int64_t		lease_us = mg_lock_lease_us(node);
+	int64_t		lease_us = mg_fence_lease_us(node);
 	mg_lock_header h;
 	mg_lock_op	op;
 
@@ -206,7 +212,7 @@ receive_from_leader(mg_node *node, mg_reader *r)
 		locks->leader_time_us = h.time_us;
 	if ((int64_t) h.lease_us < lease_us)
 		lease_us = (int64_t) h.lease_us;
-	if (h.echo_us != 0 && (int64_t) h.echo_us <= node->now_us &&
+	if ((int64_t) h.echo_us > locks->resigned_us && (int64_t) h.echo_us <= node->now_us &&
 		(int64_t) h.echo_us + lease_us > locks->fenced_until_us)
 		locks->fenced_until_us = (int64_t) h.echo_us + lease_us;
 
@@ -235,6 +241,51 @@ mg_locks_receive(mg_node *node, int i, mg_reader *r)
 		receive_from_leader(node, r);
 }
 
+/* ---- leaving ---- */
+
+/* A leaving member gives up its lease, so that the owner ends the holders at once. */
+static void
+follow_leave(mg_node *node)
+{
+	mg_locks   *locks = &node->locks;
+
+	if (!node->leave_asked)
+	{
+		locks->leaving_us = 0;
+		return;
+	}
+	if (locks->leaving_us == 0)
+		locks->leaving_us = node->now_us;
+	locks->resigned_us = node->now_us;
+	locks->fenced_until_us = 0;
+}
+
+static bool
+holds_fenced(const mg_locks *locks)
+{
+	for (uint32_t slot = 0; slot < locks->n_own; slot++)
+		for (uint32_t i = 0; i < locks->own[slot].n_granted; i++)
+			if (mg_lock_is_fenced(locks->own[slot].ops.at[i].kind))
+				return true;
+	return false;
+}
+
+void
+mg_locks_put_leave_request(mg_node *node, int i)
+{
+	bool		holds = holds_fenced(&node->locks);
+	size_t		mark;
+
+	MG_ASSERT(node->leave_asked);
+	follow_leave(node);
+	if (holds && !node->differs && node->now_us - node->locks.leaving_us < node->config.suspect_us)
+		return;
+	mark = mg_msg_peer(node, i, MG_MSG_LEAVE_REQUEST);
+	if (!holds)
+		mg_buf_put_u64(&node->peers[i].out, (uint64_t) node->locks.resigned_us);
+	mg_msg_end(&node->peers[i].out, mark);
+}
+
 /* ---- a round ---- */
 
 static void
@@ -243,12 +294,12 @@ send_to_leader(mg_node *node)
 	mg_locks   *locks = &node->locks;
 	mg_lock_channel *c = &locks->channel;
 	mg_lock_header h = {node->config.incarnation, c->session, (uint64_t) node->now_us,
-	locks->leader_time_us, 0, c->overflown};
+	locks->leader_time_us, (uint64_t) locks->fence_us, c->overflown};
 	int			i = mg_peer_of_member(node, node->leader);
 	mg_reader	r;
 
 	if ((!node->leading && (i < 0 || !node->peers[i].takes_locks)) ||
-		!mg_lock_channel_is_due(c, node->now_us, mg_lock_heartbeat_us(node)))
+		!mg_lock_channel_is_due(c, node->now_us, mg_fence_heartbeat_us(node)))
 		return;
 	if (node->leading)
 	{
@@ -275,6 +326,7 @@ mg_locks_round(mg_node *node)
 	if (mg_is_arbitrator(node))
 		return;
 	mg_lock_leader_follow(node);
+	follow_leave(node);
 	follow_epoch(node);
 	if (locks->awake && mg_active(node))
 		send_to_leader(node);

@@ -373,6 +373,25 @@ mg_lock_table_drop(mg_lock_table *t, int member, bool keep_fenced, mg_seqno seqn
 	t->changed = true;
 }
 
+bool
+mg_lock_table_has_locks(const mg_lock_table *t, int member)
+{
+	return t->members[member].n_locks > 0;
+}
+
+void
+mg_lock_table_deny_fenced(mg_lock_table *t)
+{
+	for (mg_locker *locker = t->first_waiting, *next; locker != NULL; locker = next)
+	{
+		const mg_lock_op *op = &locker->locks[locker->n_granted]->op;
+
+		next = locker->next;
+		if (mg_lock_is_fenced(op->kind) && (op->flags & MG_LOCK_NOWAIT) != 0)
+			mg_locker_deny(t, locker, MG_LOCK_BUSY);
+	}
+}
+
 void
 mg_lock_table_admit(mg_lock_table *t, int member, mg_member_id id)
 {

@@ -39,6 +39,11 @@ extern void mg_lock_table_admit(mg_lock_table *t, int member, mg_member_id id);
  */
 extern void mg_lock_table_drop(mg_lock_table *t, int member, bool keep_fenced, mg_seqno seqno);
 
+extern bool mg_lock_table_has_locks(const mg_lock_table *t, int member);
+
+/* Denies all waiting requests for fenced locks that have MG_LOCK_NOWAIT. */
+extern void mg_lock_table_deny_fenced(mg_lock_table *t);
+
 /* Returns false if the operation is not one that a member may send. */
 extern bool mg_lock_table_take(mg_lock_table *t, int member, const mg_lock_op *op);
 

@@ -20,11 +20,13 @@
 #include "pg/submit/reservation.h"
 #include "pg/submit/wait.h"
 #include "pg/util/compat.h"
+#include "pg/util/guc.h"
 #include "pg/util/start_worker.h"
 #include "pg/writeset/ready.h"
 
 #define CHECK_MS		100		/* nobody wakes a session for a change of the node's state */
 #define LEASE_CHECK_MS	2
+#define TRY_MIN_MS		1000
 #define WAIT_FLAGS		(MG_WAIT_YIELDS | MG_WAIT_NEEDS_WRITES | MG_WAIT_NEEDS_PROGRESS)
 #define LIST_SUBID		3		/* in the tag of a local lock; pg/writeset/ready.c uses 1 and 2 */
 
@@ -274,11 +276,29 @@ typedef struct Request
 	mg_lock_op *locks;
 	int			n;
 	int64		since_us;		/* for lock_timeout; 0 if the request waits for nobody */
+	int64		busy_us;		/* a deadline after which the result is "busy" */
 	uint32		restarts;
 	uint64		after;
 	uint64		generation;
 	MgLockResult result;
 } Request;
+
+/* The "try" functions must return even if no leader answers, or this node lags. */
+static int64
+busy_deadline(const mg_lock_op *lock)
+{
+	return mg_lock_is_fenced(lock->kind) && (lock->flags & MG_LOCK_NOWAIT) != 0 ?
+		mgrepl_deadline(Max(mgrepl_suspect_timeout_ms, TRY_MIN_MS)) : MG_NO_DEADLINE;
+}
+
+static bool
+gives_up(Request *request)
+{
+	if (!mgrepl_deadline_passed(request->busy_us))
+		return false;
+	request->result = MG_LOCK_RESULT_BUSY;
+	return true;
+}
 
 /* Returns false if the request has been lost. */
 static bool
@@ -297,7 +317,8 @@ wait_for_answer(Request *request)
 		SpinLockRelease(&slot->mutex);
 		if (answer.tag == request->locks[request->n - 1].tag)
 			break;
-		if (pg_atomic_read_u32(&mgrepl_lock_shared->restarts) != request->restarts)
+		if (pg_atomic_read_u32(&mgrepl_lock_shared->restarts) != request->restarts ||
+			gives_up(request))
 			return false;
 		if (now_us >= check_us)
 		{
@@ -320,11 +341,15 @@ wait_for_answer(Request *request)
 }
 
 static void
-wait_for_commits(const Request *request)
+wait_for_commits(Request *request)
 {
-	while (mgrepl_order_committed() < request->after)
+	while (mgrepl_order_committed() < request->after && !gives_up(request))
+	{
+		int64		deadline_us = check_deadline(request->since_us);
+
 		(void) mgrepl_wait(MG_REACHED_COMMITTED_HERE, request->after,
-						   check_deadline(request->since_us), MG_WAIT_LOCK, WAIT_FLAGS);
+						   Min(deadline_us, request->busy_us), MG_WAIT_LOCK, WAIT_FLAGS);
+	}
 }
 
 static void
@@ -337,7 +362,7 @@ abandon(const Request *request)
 static void
 wait_for_orphans(Request *request)
 {
-	while (pg_atomic_read_u32(&mgrepl_shared->orphans_in_flight) != 0)
+	while (pg_atomic_read_u32(&mgrepl_shared->orphans_in_flight) != 0 && !gives_up(request))
 		sleep_for(LEASE_CHECK_MS, request->since_us);
 	pg_read_barrier();
 	request->after = Max(request->after, pg_atomic_read_u64(&mgrepl_shared->orphans_upto));
@@ -402,7 +427,7 @@ accept_fenced(const Request *request)
 MgLockResult
 mgrepl_lock_request(mg_lock_op *locks, int n)
 {
-	Request		request = {.locks = locks,.n = n};
+	Request		request = {.locks = locks,.n = n,.busy_us = busy_deadline(locks)};
 
 	MG_ASSERT(n > 0 && n <= MG_LOCK_REQUEST_MAX);
 	attach();
@@ -424,7 +449,7 @@ mgrepl_lock_request(mg_lock_op *locks, int n)
 			(!mg_lock_is_fenced(locks[0].kind) || accept_fenced(&request)))
 			return MG_LOCK_RESULT_GRANTED;
 		abandon(&request);
-		if (request.result != MG_LOCK_RESULT_GRANTED)
+		if (request.result != MG_LOCK_RESULT_GRANTED || gives_up(&request))
 			return request.result;
 		sleep_for(LEASE_CHECK_MS, request.since_us);
 	}
@@ -478,7 +503,7 @@ mgrepl_lock_fence_on_message(ErrorData *edata)
 	if (edata->elevel != FATAL || edata->sqlerrcode != ERRCODE_ADMIN_SHUTDOWN || !has_expired())
 		return;
 	edata->message = pstrdup("terminating connection because its advisory locks have expired");
-	edata->detail = pstrdup("This node lost contact with the cluster, "
+	edata->detail = pstrdup("This node is leaving or has lost contact with the cluster, "
 							"which can now grant the locks to other sessions.");
 	edata->hint = pstrdup("Reconnect and acquire the locks again.");
 }

@@ -62,6 +62,14 @@ has_reached(MgReached what, uint64 value)
 	return pg_atomic_read_u64(&mgrepl_shared->reached[what]) >= value;
 }
 
+/* The failure of another node delays an answer until its eviction at most, and an election. */
+static int
+failover_ms(void)
+{
+	return Max(mgrepl_inactive_timeout_ms, mgrepl_wan_inactive_timeout_ms) +
+		Max(mgrepl_suspect_timeout_ms, mgrepl_wan_suspect_timeout_ms);
+}
+
 static bool
 is_over(int limit_ms, int64 waited_us, bool has_index)
 {
@@ -70,7 +78,7 @@ is_over(int limit_ms, int64 waited_us, bool has_index)
 	if (limit_ms > 0 && waited_us >= limit_ms * INT64CONST(1000))
 		return true;
 	return has_index ? mgrepl_node_stands_still() :
-		waited_us >= mgrepl_inactive_timeout_ms * INT64CONST(1000);
+		waited_us >= failover_ms() * INT64CONST(1000);
 }
 
 MgReadResult

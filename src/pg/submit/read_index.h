@@ -30,7 +30,7 @@ extern bool mgrepl_read_index_is_current(void);
  * Without "may_lease", this includes all that were visible on any node, and no clock is trusted.
  *
  * Except with MG_READ_NO_LIMIT, the wait ends when the node stalls (mgrepl.stall_timeout) or gets
- * no answer (mgrepl.inactive_timeout).  Raises an error if the statement is canceled, or if an
+ * no answer in the time of a failover.  Raises an error if the statement is canceled, or if an
  * applier needs one of this transaction's locks.
  */
 extern MgReadResult mgrepl_read_index_wait(bool may_lease, int limit_ms);

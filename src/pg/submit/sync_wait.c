@@ -33,6 +33,7 @@
 
 /* Logins and monitoring statements wait this long, so that a node that lags can be inspected. */
 #define BRIEF_WAIT_MS	1000
+#define LOCK_WAIT_MS	100		/* for a statement that only takes an advisory lock */
 
 /*
  * PostgreSQL takes a statement's snapshot before any hook.  Nothing has been read by it
@@ -148,6 +149,41 @@ may_be_monitoring(void)
 	return false;
 }
 
+static bool
+skip_prefix(const char **text, const char *prefix)
+{
+	*text += strspn(*text, " \t\r\n");
+	if (pg_strncasecmp(*text, prefix, strlen(prefix)) != 0)
+		return false;
+	*text += strlen(prefix);
+	return true;
+}
+
+/*
+ * Is the statement a single call that asks for an advisory lock with a bounded wait?  It reads no
+ * table, so it need not wait for a leader here.  Its snapshot must not serve later statements, and
+ * no deferred trigger may be pending.
+ */
+static bool
+only_asks_for_lock(void)
+{
+	const char *text = debug_query_string;
+
+	if (text == NULL || !skip_prefix(&text, "select") || IsolationUsesXactSnapshot() ||
+		TransactionIdIsValid(GetTopTransactionIdIfAny()))
+		return false;
+	(void) skip_prefix(&text, "pg_catalog.");
+	if (!skip_prefix(&text, "pg_try_advisory_") &&
+		(LockTimeout == 0 || !skip_prefix(&text, "pg_advisory_")))
+		return false;
+	text += strcspn(text, "(");
+	if (!skip_prefix(&text, "(") || strcasestr(text, "from") != NULL)
+		return false;
+	(void) skip_prefix(&text, "hashtext(");
+	text += strcspn(text, "(;");
+	return text[strspn(text, "; \t\r\n")] == '\0';
+}
+
 /* Returns false if the statement must go on without reading replicated tables. */
 static bool
 catch_up(void)
@@ -158,13 +194,14 @@ catch_up(void)
 	if (may_lease && mgrepl_read_index_is_current())
 		return true;
 	limit_ms = !mgrepl_is_transparent() ? MG_READ_NO_LIMIT :
+		only_asks_for_lock() ? LOCK_WAIT_MS :
 		may_be_monitoring() ? BRIEF_WAIT_MS : MG_READ_UNTIL_STALLED;
 	switch (mgrepl_read_index_wait(may_lease, limit_ms))
 	{
 		case MG_READ_CLOSED:
 			return false;
 		case MG_READ_BEHIND:
-			if (limit_ms != BRIEF_WAIT_MS)
+			if (limit_ms == MG_READ_UNTIL_STALLED)
 				mgrepl_raise_behind();
 			return false;
 		case MG_READ_CURRENT:

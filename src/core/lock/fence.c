@@ -1,0 +1,99 @@
+/*
+ * core/lock/fence.c - see fence.h.
+ *
+ * A lease is three quarters of the fence.  It must outlast the time for which the failure of
+ * another node can prevent its renewal.  A leader of release 1.3 always waits for the inactive
+ * timeout of its own segment, so leases are longer than that only while no such node can lead.
+ */
+#include "core/lock/fence.h"
+
+#include "core/group/group.h"
+
+#define HEARTBEAT_MAX_US	100000
+#define RENEWAL_US			500000	/* from an election to the first lease */
+
+static int64_t
+longer(int64_t a_us, int64_t b_us)
+{
+	return a_us > b_us ? a_us : b_us;
+}
+
+static int64_t
+short_fence_us(const mg_node *node)
+{
+	return node->config.inactive_us > 0 ? node->config.inactive_us : 5 * node->config.suspect_us;
+}
+
+static int64_t
+needed_fence_us(const mg_node *node)
+{
+	int64_t		suspect_us = longer(node->config.suspect_us, node->config.wan_suspect_us);
+	int64_t		inactive_us = longer(short_fence_us(node), node->config.wan_inactive_us);
+	int64_t		detection_us = suspect_us;
+
+	/* Arbitrators confirm no lease, so a renewal may have to wait for an eviction. */
+	for (uint32_t m = 0; m < node->latest.n; m++)
+		if (node->latest.members[m].role == MG_ROLE_ARBITRATOR)
+			detection_us = inactive_us;
+
+	/* The election gets another suspect timeout. */
+	return longer(inactive_us, (detection_us + suspect_us + RENEWAL_US) / 3 * 4);
+}
+
+/* The seqno alone is not enough, because a later leader can put another view there. */
+static uint64_t
+hash_members(const mg_view *view)
+{
+	uint64_t	hash = view->members_id;
+
+	for (uint32_t m = 0; m < view->n; m++)
+		hash = mg_mix64(hash) + view->members[m].id;
+	return hash;
+}
+
+void
+mg_fence_follow(mg_node *node)
+{
+	mg_locks   *locks = &node->locks;
+	uint64_t	members = hash_members(&node->latest);
+
+	if (locks->members == 0 ||
+		(locks->fence_us > short_fence_us(node) && mg_node_all_run_1_4(node)))
+		locks->long_lease_us = node->now_us;
+	if (members != locks->members)
+	{
+		if (locks->leader == NULL && (locks->members != 0 || node->latest.n > 1))
+			locks->members_changed_us = node->now_us;
+		locks->members = members;
+		locks->fence_us = longer(locks->fence_us, needed_fence_us(node));
+	}
+	if (members == locks->members_cleared)
+		locks->members_changed_us = 0;
+}
+
+int64_t
+mg_fence_lease_us(const mg_node *node)
+{
+	int64_t		fence_us = needed_fence_us(node);
+
+	if (fence_us > short_fence_us(node) && !mg_node_all_run_1_4(node))
+		fence_us = short_fence_us(node);
+	return fence_us / 4 * 3;
+}
+
+int64_t
+mg_fence_heartbeat_us(const mg_node *node)
+{
+	int64_t		us = short_fence_us(node) / 20;
+
+	return us < HEARTBEAT_MAX_US ? us : HEARTBEAT_MAX_US;
+}
+
+bool
+mg_fence_bars_leader(const mg_node *node, int peer)
+{
+	const mg_locks *locks = &node->locks;
+
+	return locks->awake && !mg_peer_runs_1_4(node, &node->peers[peer]) &&
+		node->now_us - locks->long_lease_us < locks->fence_us - short_fence_us(node);
+}
