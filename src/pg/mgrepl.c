@@ -36,6 +36,7 @@
 #include "pg/nontable/sequence.h"
 #include "pg/patch/guc_records.h"
 #include "pg/patch/internals.h"
+#include "pg/patch/new_type.h"
 #include "pg/sst/swap.h"
 #include "pg/sst/timeline.h"
 #include "pg/submit/retry_effects.h"
@@ -95,6 +96,7 @@ _PG_init(void)
 	mgrepl_ddl_inlined_install();
 	mgrepl_capture_install_stand_in();
 	mgrepl_hide_install();
+	mgrepl_new_type_install();
 	mgrepl_snapshot_ids_install();
 	mgrepl_sequence_install();
 	mgrepl_advisory_locks_install();

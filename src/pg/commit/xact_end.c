@@ -22,6 +22,7 @@
 #include "pg/lock/locks.h"
 #include "pg/lock/serializable.h"
 #include "pg/node/database_map.h"
+#include "pg/patch/new_type.h"
 #include "pg/sst/dump.h"
 #include "pg/submit/reservation.h"
 #include "pg/submit/retry.h"
@@ -49,6 +50,7 @@ static const XactEndCallback callbacks[] = {
 	{ANY_END,.end = mgrepl_database_map_xact_end},
 	{ANY_END,.reset = mgrepl_database_statement_end},
 	{ANY_END,.reset = mgrepl_config_xact_end},
+	{ANY_END,.end = mgrepl_new_type_end_transaction},
 	{COMMIT_OR_ABORT,.end = mgrepl_retry_xact_end},
 	{ANY_END,.reset = mgrepl_locks_forget},
 	{COMMIT_OR_ABORT,.reset = mgrepl_taken_back_forget},

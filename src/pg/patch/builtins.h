@@ -16,7 +16,7 @@
 #include "postgres.h"
 #include "fmgr.h"
 
-#define MG_REPLACEMENTS_MAX	96		/* of all callers */
+#define MG_REPLACEMENTS_MAX	144		/* of all callers */
 
 typedef struct MgReplacement
 {

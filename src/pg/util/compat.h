@@ -449,6 +449,12 @@ MgCopyDefault(CopyFromState copy, int column)
 #define MgTransamVariables ShmemVariableCache
 #endif
 
+#if PG_VERSION_NUM >= 160000
+#define MgNextHeapFileNumber binary_upgrade_next_heap_pg_class_relfilenumber
+#else
+#define MgNextHeapFileNumber binary_upgrade_next_heap_pg_class_relfilenode
+#endif
+
 /* A column that is not stored is computed where an expression names it. */
 #if PG_VERSION_NUM >= 180000
 #include "rewrite/rewriteHandler.h"
