@@ -51,9 +51,7 @@ hash_tables(void)
 		const FormData_pg_class *class = (Form_pg_class) GETSTRUCT(tuple);
 		uint64		hash;
 
-		if (class->oid < FirstNormalObjectId ||
-			(class->relkind != RELKIND_RELATION && class->relkind != RELKIND_PARTITIONED_TABLE &&
-			 class->relkind != RELKIND_SEQUENCE))
+		if (class->oid < FirstNormalObjectId || class->relkind == RELKIND_INDEX)
 			continue;
 		hash = mg_key_get_hash(mgrepl_ddl_table_key(class->oid));
 		((TableName *) hash_search(names, &hash, HASH_ENTER, NULL))->relid = class->oid;

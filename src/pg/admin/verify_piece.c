@@ -36,6 +36,7 @@
 #include "pg/catalog/local_objects.h"
 #include "pg/node/error.h"
 #include "pg/node/shmem.h"
+#include "pg/patch/relation_locks.h"
 #include "pg/util/clock.h"
 #include "pg/util/compat.h"
 #include "pg/writeset/value.h"
@@ -214,7 +215,7 @@ inspect_indexes(Source *scan, MgVerifyHashes *result)
 	{
 		Relation	index;
 
-		if (!ConditionalLockRelationOid(lfirst_oid(cell), AccessShareLock))
+		if (!mgrepl_try_lock_relation(lfirst_oid(cell), AccessShareLock))
 			return false;
 		index = index_open(lfirst_oid(cell), NoLock);
 
@@ -515,7 +516,7 @@ mgrepl_verify_hash_piece(const MgVerifyPiece *piece, Oid storage, char *serializ
 		return;
 	}
 	relid = find_table(&piece->name, &current);
-	if (OidIsValid(relid) && !ConditionalLockRelationOid(relid, AccessShareLock))
+	if (OidIsValid(relid) && !mgrepl_try_lock_relation(relid, AccessShareLock))
 		return;
 	if (find_table(&piece->name, &current) != relid || current != storage)
 		return;

@@ -38,6 +38,7 @@
 #include "pg/node/error.h"
 #include "pg/node/shmem.h"
 #include "pg/node/transfer.h"
+#include "pg/patch/relation_locks.h"
 #include "pg/util/compat.h"
 #include "pg/util/extension.h"
 #include "pg/util/guc.h"
@@ -357,7 +358,7 @@ mgrepl_local_entry_definition(const MgLocalEntry *entry)
 
 	/* The notifier calls this, and must not wait for a long statement. */
 	if (!CheckRelationOidLockedByMe(entry->relid, AccessShareLock, true) &&
-		!ConditionalLockRelationOid(entry->relid, AccessShareLock))
+		!mgrepl_try_lock_relation(entry->relid, AccessShareLock))
 		return NULL;
 	object = mgrepl_local_entry_object(entry);
 	if (!OidIsValid(object.objectId))

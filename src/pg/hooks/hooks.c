@@ -49,7 +49,6 @@
 #include "pg/sst/dump_expressions.h"
 #include "pg/sst/dump_operators.h"
 #include "pg/sst/timeline.h"
-#include "pg/submit/reserved.h"
 #include "pg/submit/retry.h"
 #include "pg/submit/sync_wait.h"
 #include "pg/util/compat.h"
@@ -103,6 +102,7 @@ on_client_authentication(Port *port, int status)
 	if (status == STATUS_OK)
 		mgrepl_sync_wait_login(port->user_name);
 	mgrepl_retry_start_session();
+	mgrepl_table_locks_start_session();
 	prepare_client_database(port, status);
 }
 
@@ -110,8 +110,6 @@ static void
 on_post_parse_analyze(ParseState *pstate, Query *query, JumbleState *jstate)
 {
 	mgrepl_cron_before_statement(pstate, query);
-	mgrepl_table_locks_after_analysis(pstate, query);
-	mgrepl_reserved_after_analysis(pstate, query);
 	if (prev_post_parse_analyze != NULL)
 		prev_post_parse_analyze(pstate, query, jstate);
 }
@@ -165,10 +163,7 @@ on_executor_start(QueryDesc *query, int flags)
 	if (query->plannedstmt->rowMarks != NIL)
 		mgrepl_locks_watch(query);
 	if (mgrepl_is_transparent() && (flags & EXEC_FLAG_EXPLAIN_ONLY) == 0)
-	{
-		mgrepl_table_locks_note(query->plannedstmt);
 		mgrepl_lock_ahead_watch(query);
-	}
 }
 
 /* Separate from its caller, so that no variable is modified inside PG_TRY. */
@@ -285,6 +280,7 @@ on_process_utility(PlannedStmt *pstmt, const char *text, bool read_only_tree,
 				   DestReceiver *dest, QueryCompletion *qc)
 {
 	DdlCall		call = {pstmt, text, read_only_tree, context, params, env, dest, qc};
+	MgTableLocking locking = mgrepl_table_locking;
 
 	/* This is outermost so that it covers all steps into which a statement is divided. */
 	bool		outer = mgrepl_sync_wait_enter_utility(pstmt->utilityStmt, context);
@@ -296,6 +292,7 @@ on_process_utility(PlannedStmt *pstmt, const char *text, bool read_only_tree,
 	}
 	PG_FINALLY();
 	{
+		mgrepl_table_locking = locking;
 		mgrepl_sync_wait_leave_utility(outer);
 	}
 	PG_END_TRY();
@@ -304,6 +301,7 @@ on_process_utility(PlannedStmt *pstmt, const char *text, bool read_only_tree,
 static void
 on_object_access(ObjectAccessType access, Oid class, Oid object, int subid, void *arg)
 {
+	mgrepl_table_locks_start_session(); /* in a background worker, at its first name lookup */
 	if (access == OAT_DROP && class == DatabaseRelationId)	/* on this node alone */
 		mgrepl_database_map_remove(object);
 	mgrepl_ddl_object_access(access, class, object, subid, arg);

@@ -101,7 +101,7 @@ mgrepl_reads_check_results(const PlannedStmt *plan)
 		if (rte->relid < FirstNormalObjectId)
 			mgrepl_catalog_guard_note_plan(plan, rte);
 		else
-			mgrepl_reserved_wait_table(rte->relid);
+			mgrepl_reserved_wait_table(rte->relid, RowExclusiveLock);
 	}
 }
 
@@ -214,10 +214,7 @@ mgrepl_reads_check_copy(const CopyStmt *stmt)
 	{
 		relid = RangeVarGetRelid(stmt->relation, NoLock, true);
 		if (OidIsValid(relid))
-		{
 			mgrepl_catalog_guard_note(relid);
-			mgrepl_reserved_wait_table(relid);
-		}
 		mgrepl_taken_back_statement(CurrentMemoryContext);
 	}
 	if (stmt->relation != NULL && !stmt->is_from)

@@ -385,7 +385,8 @@ mgrepl_cluster_locks_before(const LockStmt *stmt)
 	List	   *relids = NIL;
 	ListCell   *cell;
 
-	if (!concerns_cluster(stmt) && !mgrepl_held_locks_apply())
+	mgrepl_table_locking = stmt->nowait ? MG_TABLES_NOWAIT : MG_TABLES_EXPLICIT;
+	if (!concerns_cluster(stmt))
 		return;
 	foreach(cell, stmt->relations)
 	{
@@ -396,8 +397,6 @@ mgrepl_cluster_locks_before(const LockStmt *stmt)
 			relids = list_concat(relids, rv->inh ? find_all_inheritors(relid, NoLock, NULL) : list_make1_oid(relid));
 	}
 	hold_tables(relids, stmt);
-	if (!concerns_cluster(stmt))
-		return;
 
 	/* Nobody of this node is waited for while others wait for the reservation. */
 	if (!stmt->nowait)
@@ -414,8 +413,6 @@ mgrepl_cluster_locks_before(const LockStmt *stmt)
 void
 mgrepl_cluster_locks_after(const LockStmt *stmt)
 {
-	if (mgrepl_held_locks_apply() && stmt->mode >= ShareUpdateExclusiveLock)
-		hold_tables(mgrepl_ddl_locked_tables(stmt->mode), stmt);
 	if (concerns_cluster(stmt))
 		reserve_tables(mgrepl_ddl_locked_tables(stmt->mode), stmt);
 }

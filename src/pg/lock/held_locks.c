@@ -8,6 +8,7 @@
 
 #include "access/parallel.h"
 #include "access/xact.h"
+#include "storage/lmgr.h"
 #include "utils/hsearch.h"
 #include "utils/memutils.h"
 
@@ -45,6 +46,7 @@ typedef struct HeldLock
 	uint64		tag;
 	SubTransactionId by;
 	uint8		mode;
+	Oid			follows;		/* see mgrepl_held_table_follows() */
 } HeldLock;
 
 static HTAB *keys = NULL;
@@ -414,6 +416,31 @@ mgrepl_held_rows_release(uint32 mark)
 	uint32		first = n_held;
 
 	while (first > mark && stack[first - 1].table != NULL)
+		first--;
+	pop_to(first);
+}
+
+void
+mgrepl_held_locks_release_to(uint32 mark)
+{
+	pop_to(mark);
+}
+
+void
+mgrepl_held_table_follows(Oid relid)
+{
+	stack[n_held - 1].follows = relid;
+}
+
+void
+mgrepl_held_table_unlocked(Oid relid)
+{
+	uint32		first = n_held;
+
+	if (first == 0 || stack[first - 1].follows != relid)
+		return;
+	while (first > 0 && OidIsValid(stack[first - 1].follows) &&
+		   !CheckRelationOidLockedByMe(stack[first - 1].follows, AccessShareLock, true))
 		first--;
 	pop_to(first);
 }

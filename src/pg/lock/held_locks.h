@@ -68,6 +68,16 @@ extern void mgrepl_held_locks_check(void);
 extern uint32 mgrepl_held_locks_mark(void);
 extern void mgrepl_held_rows_release(uint32 mark);
 
+/* The same for locks of all kinds */
+extern void mgrepl_held_locks_release_to(uint32 mark);
+
+/*
+ * PostgreSQL keeps some table locks only briefly.  The first function ties the latest lock to the
+ * local locks on the relation.  The second ends it when those are gone, unless later locks remain.
+ */
+extern void mgrepl_held_table_follows(Oid relid);
+extern void mgrepl_held_table_unlocked(Oid relid);
+
 /* At the end of a subtransaction that is rolled back, and of a transaction.  Neither fails. */
 extern void mgrepl_held_locks_roll_back(SubTransactionId from);
 extern void mgrepl_held_locks_release(void);

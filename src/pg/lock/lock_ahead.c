@@ -18,7 +18,6 @@
 
 #include "pg/lock/lock_ahead.h"
 #include "pg/lock/lock_request.h"
-#include "pg/lock/partition_wait.h"
 #include "pg/lock/row_locks.h"
 
 #define BATCH_ROWS		(MG_LOCK_REQUEST_MAX - 1)
@@ -40,7 +39,6 @@ typedef struct Ahead
 	ExecProcNodeMtd next_row;	/* the wrapped function */
 	Stage		stage;
 	uint64		round_trips;	/* of the session, before the last batch */
-	MgLockedPartitions partitions;
 
 	MemoryContext context;		/* of the batch */
 	int			n;
@@ -217,8 +215,6 @@ next_row(PlanState *source)
 	Ahead	   *ahead = find_statement(source);
 	TupleTableSlot *row = next_of_batch(ahead, source);
 
-	if (ahead->modify->operation == CMD_INSERT && !TupIsNull(row))
-		mgrepl_partition_wait(&ahead->partitions, ahead->modify, row);
 	mgrepl_row_locks_skips_conflicts =
 		((ModifyTable *) ahead->modify->ps.plan)->onConflictAction == ONCONFLICT_NOTHING;
 	return row;

@@ -4,8 +4,6 @@
  * A statement that needs a round trip for each row reads ahead in its source, and requests the
  * locks of those rows together.  This is done only if the order of evaluation cannot matter.
  * Otherwise pg/lock/row_locks.h locks each row by itself.
- *
- * Each source row of an INSERT is also shown to pg/lock/partition_wait.h.
  */
 #ifndef MGREPL_LOCK_AHEAD_H
 #define MGREPL_LOCK_AHEAD_H

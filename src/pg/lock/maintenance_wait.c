@@ -42,26 +42,11 @@ await_table(Oid relid, mg_lock_mode mode, bool wait)
 	return is_free;
 }
 
-static void
-wait_for_table(Oid relid)
-{
-	(void) await_table(relid, MG_LOCK_SHARE_UPDATE_EXCLUSIVE, true);
-}
-
 static List *
 with_partitions(Oid relid)
 {
 	return get_rel_relkind(relid) == RELKIND_PARTITIONED_TABLE ?
 		find_all_inheritors(relid, NoLock, NULL) : list_make1_oid(relid);
-}
-
-static void
-wait_for_tree(Oid relid)
-{
-	ListCell   *cell;
-
-	foreach(cell, with_partitions(relid))
-		wait_for_table(lfirst_oid(cell));
 }
 
 static List *
@@ -91,15 +76,6 @@ reindexed_tables(const ReindexStmt *stmt)
 							   IndexGetRelation(relid, true) : relid);
 	return stmt->kind == REINDEX_OBJECT_SCHEMA ?
 		tables_of_schema(get_namespace_oid(stmt->name, true)) : NIL;
-}
-
-static void
-wait_for_reindex(const ReindexStmt *stmt)
-{
-	ListCell   *cell;
-
-	foreach(cell, reindexed_tables(stmt))
-		wait_for_table(lfirst_oid(cell));
 }
 
 void
@@ -182,46 +158,20 @@ skip_locked(VacuumStmt *stmt)
 	stmt->rels = entries;
 }
 
-/* A table that is dropped during the wait keeps its OID in the list, so PostgreSQL skips it. */
-static void
-wait_for_vacuum(VacuumStmt *stmt)
-{
-	List	   *relids = NIL;
-	ListCell   *cell;
-
-	foreach(cell, stmt->rels)
-	{
-		const VacuumRelation *named = lfirst_node(VacuumRelation, cell);
-
-		relids = lappend_oid(relids, OidIsValid(named->oid) ? named->oid :
-							 RangeVarGetRelid(named->relation, NoLock, true));
-	}
-	foreach(cell, relids)
-		wait_for_tree(lfirst_oid(cell));
-	foreach(cell, relids)
-		if (get_rel_relkind(lfirst_oid(cell)) == '\0')
-			list_nth_node(VacuumRelation, stmt->rels, foreach_current_index(cell))->oid =
-				lfirst_oid(cell);
-}
-
 PlannedStmt *
 mgrepl_maintenance_wait(PlannedStmt *statement)
 {
 	Node	   *command = statement->utilityStmt;
 
-	if (!mgrepl_held_locks_apply() || !mgrepl_lock_any_strong())
-		return statement;
-	if (IsA(command, VacuumStmt))
+	if (IsA(command, VacuumStmt) && has_option((VacuumStmt *) command, "skip_locked"))
 	{
+		mgrepl_table_locking = MG_TABLES_IGNORED;
+		if (!mgrepl_held_locks_apply() || !mgrepl_lock_any_strong())
+			return statement;
 		statement = copyObject(statement);
-		if (has_option((VacuumStmt *) command, "skip_locked"))
-			skip_locked((VacuumStmt *) statement->utilityStmt);
-		else
-			wait_for_vacuum((VacuumStmt *) statement->utilityStmt);
+		skip_locked((VacuumStmt *) statement->utilityStmt);
 	}
-	else if (IsA(command, ReindexStmt))
-		wait_for_reindex((ReindexStmt *) command);
-	else if (IsA(command, ClusterStmt) && ((ClusterStmt *) command)->relation != NULL)
-		wait_for_tree(RangeVarGetRelid(((ClusterStmt *) command)->relation, NoLock, true));
+	else if (IsA(command, VacuumStmt) || IsA(command, ReindexStmt) || IsA(command, ClusterStmt))
+		mgrepl_table_locking = MG_TABLES_MAINTENANCE;
 	return statement;
 }

@@ -3,39 +3,82 @@
  */
 #include "postgres.h"
 
+#include "access/htup_details.h"
+#include "access/parallel.h"
 #include "access/transam.h"
+#include "access/xact.h"
 #include "catalog/pg_class.h"
-#include "catalog/pg_inherits.h"
-#include "nodes/nodeFuncs.h"
+#include "catalog/pg_namespace.h"
+#include "miscadmin.h"
+#include "storage/lmgr.h"
+#include "storage/sinval.h"
+#include "utils/inval.h"
 #include "utils/lsyscache.h"
+#include "utils/snapmgr.h"
+#include "utils/syscache.h"
 
 #include "pg/catalog/ddl_reach.h"
 #include "pg/lock/held_locks.h"
 #include "pg/lock/table_locks.h"
 #include "pg/node/shmem.h"
+#include "pg/patch/relation_locks.h"
+#include "pg/submit/reservation.h"
 #include "pg/submit/reserved.h"
 #include "pg/util/guc.h"
+#include "pg/util/start_worker.h"
 #include "pg/writeset/key_hash.h"
-
-#define NOTED_MAX	64			/* of a query's tables; partitions come last */
+#include "pg/writeset/ready.h"
 
 StaticAssertDecl(MG_LOCK_ACCESS_SHARE == AccessShareLock && MG_LOCK_SHARE == ShareLock &&
 				 MG_LOCK_ACCESS_EXCLUSIVE == AccessExclusiveLock,
 				 "the core numbers lock modes as PostgreSQL does");
 
+MgTableLocking mgrepl_table_locking = MG_TABLES_ORDINARY;
+
+/* Only a relation that this transaction has changed can be opened safely without a lock. */
+static bool
+is_known_to_others(HeapTuple tuple)
+{
+	const FormData_pg_class *class = (Form_pg_class) GETSTRUCT(tuple);
+
+	return class->relpersistence == RELPERSISTENCE_PERMANENT && class->relkind != RELKIND_INDEX &&
+		class->relkind != RELKIND_PARTITIONED_INDEX && class->relkind != RELKIND_TOASTVALUE &&
+		class->relkind != RELKIND_COMPOSITE_TYPE &&
+		!(TransactionIdIsCurrentTransactionId(HeapTupleHeaderGetXmin(tuple->t_data)) &&
+		  mgrepl_ddl_is_new(class->oid));
+}
+
+/* mgrepl's own views must never wait for the cluster. */
+static uint64
+key_of_class(const FormData_pg_class *class)
+{
+	HeapTuple	tuple = SearchSysCache1(NAMESPACEOID, ObjectIdGetDatum(class->relnamespace));
+	const char *schema;
+	uint64		hash = 0;
+
+	if (!HeapTupleIsValid(tuple))
+		return 0;
+	schema = NameStr(((Form_pg_namespace) GETSTRUCT(tuple))->nspname);
+	if (strcmp(schema, "mgrepl") != 0)
+		hash = mgrepl_key_hash_table(schema, NameStr(class->relname));
+	ReleaseSysCache(tuple);
+	return hash != 0 ? mg_key_get_hash(mg_key_make(hash, MG_KEY_UPDATE)) : 0;
+}
+
 uint64
 mgrepl_table_lock_key(Oid relid)
 {
-	char		kind;
+	HeapTuple	tuple;
+	uint64		key;
 
 	if (relid < FirstNormalObjectId || !mgrepl_held_locks_apply())
 		return 0;
-	kind = get_rel_relkind(relid);
-	if ((kind != RELKIND_RELATION && kind != RELKIND_PARTITIONED_TABLE &&
-		 kind != RELKIND_SEQUENCE) ||
-		get_rel_persistence(relid) != RELPERSISTENCE_PERMANENT)
+	tuple = SearchSysCache1(RELOID, ObjectIdGetDatum(relid));
+	if (!HeapTupleIsValid(tuple))
 		return 0;
-	return mg_key_get_hash(mgrepl_ddl_table_key(relid));
+	key = is_known_to_others(tuple) ? key_of_class((Form_pg_class) GETSTRUCT(tuple)) : 0;
+	ReleaseSysCache(tuple);
+	return key;
 }
 
 bool
@@ -43,8 +86,7 @@ mgrepl_table_lock(Oid relid, LOCKMODE mode, bool wait)
 {
 	uint64		key = mgrepl_table_lock_key(relid);
 
-	return key == 0 || mgrepl_ddl_is_new(relid) ||
-		mgrepl_hold_lock(MG_LOCK_TABLE, key, (mg_lock_mode) mode, wait);
+	return key == 0 || mgrepl_hold_lock(MG_LOCK_TABLE, key, (mg_lock_mode) mode, wait);
 }
 
 void
@@ -62,95 +104,99 @@ mgrepl_table_lock_for_ddl(Oid relid, LOCKMODE mode)
 	PG_END_TRY();
 }
 
-void
-mgrepl_table_locks_note(const PlannedStmt *plan)
+/* ---- before each local lock ---- */
+
+/* On a node that serves no clients, the statement is either a dirty read or about to be refused. */
+static void
+request(Oid relid, uint64 key, LOCKMODE mode)
 {
-	int			n = 0;
-	ListCell   *cell;
+	if (mode <= RowExclusiveLock &&
+		(!mgrepl_node_takes_work() || (mode == AccessShareLock && mgrepl_dirty_reads)))
+		mgrepl_hold_table_if_free(key, (mg_lock_mode) mode);
+	else if (!mgrepl_hold_lock(MG_LOCK_TABLE, key, (mg_lock_mode) mode,
+							   mgrepl_table_locking != MG_TABLES_NOWAIT))
+		ereport(ERROR,
+				(errcode(ERRCODE_LOCK_NOT_AVAILABLE),
+				 errmsg("could not obtain lock on relation \"%s\"", get_rel_name(relid))));
+}
 
-	/* Views and dirty reads must work while the provider cannot start. */
-	if (mgrepl_shared == NULL ||
-		pg_atomic_read_u32(&mgrepl_shared->clustered) == MG_CLUSTERED_UNKNOWN)
-		return;
-	foreach(cell, plan->rtable)
+/* The key is made of the table's name, which an earlier holder may have changed. */
+static void
+hold(Oid relid, LOCKMODE mode)
+{
+	uint32		mark = mgrepl_held_locks_mark();
+
+	for (;;)
 	{
-		const RangeTblEntry *rte = lfirst_node(RangeTblEntry, cell);
-		uint64		key = rte->rtekind == RTE_RELATION && rte->rellockmode <= RowExclusiveLock ?
-			mgrepl_table_lock_key(rte->relid) : 0;
+		uint64		invalidations = SharedInvalidMessageCounter;
+		uint64		key = mgrepl_table_lock_key(relid);
 
-		if (key != 0)
-			mgrepl_hold_table_if_free(key, (mg_lock_mode) rte->rellockmode);
-		if (key != 0 && ++n == NOTED_MAX)
-			break;
+		if (key == 0 || mgrepl_holds_table(key, (mg_lock_mode) mode))
+			return;
+		request(relid, key, mode);
+		AcceptInvalidationMessages();
+		if (invalidations == SharedInvalidMessageCounter || key == mgrepl_table_lock_key(relid))
+			return;
+		mgrepl_held_locks_release_to(mark);
 	}
 }
 
-/* ---- waiting after parse analysis ---- */
-
-typedef struct Wanted
+/* The holder of a reservation may still lock the table, so nothing is held during that wait. */
+static void
+before_weak_lock(Oid relid, LOCKMODE mode)
 {
-	uint64		key;
-	mg_lock_mode mode;
-	bool		unavailable;	/* the lock service has not granted it */
-} Wanted;
+	uint32		mark = mgrepl_held_locks_mark();
 
-static bool
-must_wait(Oid relid, LOCKMODE mode, Wanted *wanted)
-{
-	wanted->key = mgrepl_table_lock_key(relid);
-	wanted->mode = (mg_lock_mode) mode;
-	return wanted->key != 0 && mgrepl_lock_meets_strong(wanted->key, wanted->mode) &&
-		!mgrepl_holds_table(wanted->key, wanted->mode);
+	hold(relid, mode);
+	while (mgrepl_table_locking != MG_TABLES_NOWAIT && mgrepl_reserved_blocks_table(relid, mode))
+	{
+		mgrepl_held_locks_release_to(mark);
+		mgrepl_reserved_wait_table(relid, mode);
+		AcceptInvalidationMessages();
+		hold(relid, mode);
+	}
+	if (mgrepl_held_locks_mark() > mark)
+		mgrepl_held_table_follows(relid);
 }
 
-/* The planner will lock all inheritance children, but only the partitions that it needs. */
-static bool
-must_wait_for_entry(const RangeTblEntry *rte, Wanted *wanted)
+/* Only the first lock waits.  A later one can be conditional, as when VACUUM truncates. */
+static void
+before_maintenance(Oid relid)
 {
-	ListCell   *cell;
+	uint64		key = mgrepl_table_lock_key(relid);
 
-	if (rte->rtekind != RTE_RELATION || (rte->rellockmode == AccessShareLock && mgrepl_dirty_reads))
-		return false;
-	if (!rte->inh || rte->relkind != RELKIND_RELATION)
-		return must_wait(rte->relid, rte->rellockmode, wanted);
-	foreach(cell, find_all_inheritors(rte->relid, NoLock, NULL))
-		if (must_wait(lfirst_oid(cell), rte->rellockmode, wanted))
-			return true;
-	return false;
-}
-
-static bool
-find_wanted(Node *node, void *context)
-{
-	ListCell   *cell;
-
-	if (node == NULL)
-		return false;
-	if (!IsA(node, Query))
-		return expression_tree_walker(node, find_wanted, context);
-	foreach(cell, ((Query *) node)->rtable)
-		if (must_wait_for_entry(lfirst_node(RangeTblEntry, cell), context))
-			return true;
-	return query_tree_walker((Query *) node, find_wanted, context, 0);
+	if (key != 0 && mgrepl_lock_meets_strong(key, MG_LOCK_SHARE_UPDATE_EXCLUSIVE) &&
+		mgrepl_node_takes_work() &&
+		!CheckRelationOidLockedByMe(relid, ShareUpdateExclusiveLock, true))
+		(void) mgrepl_await_table(key, MG_LOCK_SHARE_UPDATE_EXCLUSIVE, true);
 }
 
 static void
-wait_for_table(void *arg)
+before_lock(Oid relid, LOCKMODE mode)
 {
-	Wanted	   *wanted = arg;
-
-	(void) mgrepl_hold_lock(MG_LOCK_TABLE, wanted->key, wanted->mode, true);
-	wanted->unavailable = !mgrepl_holds_table(wanted->key, wanted->mode);
+	/* Views and dirty reads must work while the provider cannot start. */
+	if (pg_atomic_read_u32(&mgrepl_shared->clustered) != MG_CLUSTERED_YES ||
+		mgrepl_table_locking == MG_TABLES_IGNORED || HistoricSnapshotActive())
+		return;
+	if (mode <= RowExclusiveLock)
+		before_weak_lock(relid, mode);
+	else if (mgrepl_table_locking == MG_TABLES_MAINTENANCE)
+		before_maintenance(relid);
+	else if (mgrepl_table_locking != MG_TABLES_ORDINARY ||
+			 (mode >= ShareLock && mgrepl_reservation_for_statement()))
+		hold(relid, mode);
 }
 
+/* Parallel workers and mgrepl's own act for a session that may hold the lock. */
 void
-mgrepl_table_locks_after_analysis(ParseState *pstate, Query *query)
+mgrepl_table_locks_start_session(void)
 {
-	Wanted		wanted = {0};
+	static bool started = false;
 
-	if (!mgrepl_is_transparent() || likely(!mgrepl_lock_any_strong()) ||
-		!mgrepl_node_takes_work() || !mgrepl_reserved_may_analyze_again(pstate, query))
+	if (likely(started) || mgrepl_shared == NULL)
 		return;
-	while (!wanted.unavailable && find_wanted((Node *) query, &wanted))
-		mgrepl_reserved_wait_unlocked(pstate, query, wait_for_table, &wanted);
+	started = true;
+	if (MyBackendType == B_BACKEND ||
+		(MyBackendType == B_BG_WORKER && !IsParallelWorker() && !mgrepl_is_own_worker(MyProcPid)))
+		mgrepl_relation_locks_watch(before_lock, mgrepl_held_table_unlocked);
 }

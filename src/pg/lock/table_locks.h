@@ -2,17 +2,15 @@
  * pg/lock/table_locks.h - cluster-wide table locks in transparent mode.
  *
  * LOCK TABLE and DDL wait for the readers and writers of other nodes, and these wait for them.
- * The applier of the holder's writeset needs the local lock, so a statement should not hold that
- * while it waits.  A client's statement can give it up after parse analysis.  Any other statement
- * reads without waiting, and waits with its local lock before it writes a row.
+ * The applier of the holder's writeset needs the local lock, so the cluster-wide lock is always
+ * taken first (pg/patch/relation_locks.h).  PostgreSQL then revalidates names and plans as after
+ * any wait for a lock.  In either mode, writers wait for other nodes' reservations at that point.
  */
 #ifndef MGREPL_TABLE_LOCKS_H
 #define MGREPL_TABLE_LOCKS_H
 
 #include "postgres.h"
 
-#include "nodes/plannodes.h"
-#include "parser/parse_node.h"
 #include "storage/lockdefs.h"
 
 /* The key of the table's lock, or 0 in optimistic mode or if other nodes do not have the table */
@@ -25,10 +23,20 @@ extern uint64 mgrepl_table_lock_key(Oid relid);
 extern bool mgrepl_table_lock(Oid relid, LOCKMODE mode, bool wait);
 extern void mgrepl_table_lock_for_ddl(Oid relid, LOCKMODE mode);
 
-/* From the post_parse_analyze hook */
-extern void mgrepl_table_locks_after_analysis(ParseState *pstate, Query *query);
+/* What the running utility statement does about other nodes' table locks */
+typedef enum MgTableLocking
+{
+	MG_TABLES_ORDINARY = 0,		/* holds weak locks, and strong ones if it is replicated DDL */
+	MG_TABLES_EXPLICIT,			/* LOCK TABLE: holds all locks */
+	MG_TABLES_NOWAIT,			/* the same, with ERROR 55P03 in place of a wait */
+	MG_TABLES_MAINTENANCE,		/* waits before a strong lock, but holds it only on this node */
+	MG_TABLES_IGNORED			/* has already left out the locked tables */
+} MgTableLocking;
 
-/* At the start of a query: takes those of its locks that need no request. */
-extern void mgrepl_table_locks_note(const PlannedStmt *plan);
+/* The ProcessUtility hook restores this at the end of each statement. */
+extern MgTableLocking mgrepl_table_locking;
+
+/* Call this before a session's first lock on a table.  Further calls do nothing. */
+extern void mgrepl_table_locks_start_session(void);
 
 #endif							/* MGREPL_TABLE_LOCKS_H */

@@ -45,7 +45,6 @@
 #include "utils/varlena.h"
 
 #include "core/buf.h"
-#include "pg/lock/held_locks.h"
 #include "pg/node/error.h"
 #include "pg/nontable/sequence.h"
 #include "pg/nontable/sequence_unlogged.h"
@@ -146,9 +145,6 @@ open_sequence(Drawn *seq)
 	{
 		ResourceOwner owner = CurrentResourceOwner;
 
-		if (mgrepl_held_locks_apply() && get_rel_relkind(seq->relid) == RELKIND_SEQUENCE &&
-			get_rel_persistence(seq->relid) == RELPERSISTENCE_PERMANENT)
-			(void) mgrepl_hold_lock(MG_LOCK_TABLE, mg_key_get_hash(mgrepl_ddl_table_key(seq->relid)), MG_LOCK_ROW_EXCLUSIVE, true);
 		CurrentResourceOwner = TopTransactionResourceOwner;
 		LockRelationOid(seq->relid, RowExclusiveLock);
 		CurrentResourceOwner = owner;

@@ -1,12 +1,9 @@
 /*
  * pg/submit/reserved.c - see reserved.h.
  *
- * Who writes waits as early as possible.  A client's statement waits when it has
- * been parsed: it gives the locks of its tables back, and is parsed again when the
- * other node's statement is there, with the tables as they are then.  One that was
- * prepared before waits when it is run, and a transaction that has written already
- * at its COMMIT; both hold locks, and if the other node's statement needs these,
- * they make way for it (40001).
+ * A writer waits before it locks a table (pg/lock/table_locks.c).  If the table is
+ * reserved later, it waits at its next write or its COMMIT.  It then holds the lock,
+ * and is aborted (40001) if the other node's statement needs that.
  *
  * Deadlocks.  Locks are known to one node, reservations to all, so nobody sees a
  * whole circle.  But each one that is closed by way of another node has a
@@ -18,20 +15,14 @@
 #include "postgres.h"
 
 #include "access/xact.h"
-#include "access/table.h"
+#include "catalog/pg_class.h"
 #include "common/hashfn.h"
 #include "miscadmin.h"
-#include "nodes/nodeFuncs.h"
-#include "parser/analyze.h"
-#include "parser/parse_node.h"
 #include "storage/condition_variable.h"
 #include "storage/ipc.h"
 #include "storage/lmgr.h"
 #include "storage/proc.h"
-#include "tcop/pquery.h"
-#include "tcop/tcopprot.h"
 #include "utils/guc.h"
-#include "utils/inval.h"
 #include "utils/lsyscache.h"
 #include "utils/timestamp.h"
 
@@ -245,18 +236,6 @@ mgrepl_reserved_wait_end(uint64 seqno)
 		raise_reserved("The other transaction changes too many objects for this one to wait for it.");
 }
 
-/* What each writeset with rows of this table has; ascending. */
-static void
-keys_of_table(Oid relid, mg_key keys[2])
-{
-	mg_key		table = mgrepl_ddl_table_key(relid);
-	uint32		n = 2;
-
-	keys[0] = mg_key_make(mgrepl_key_hash_database(), MG_KEY_KEY_SHARE);
-	keys[1] = mg_key_make(mg_key_get_hash(table), MG_KEY_KEY_SHARE);
-	mg_keys_normalize(keys, &n);
-}
-
 #define ROW_LOCKS_SEED	UINT64CONST(0x6d677265706c726c)
 
 mg_key
@@ -265,180 +244,45 @@ mgrepl_reserved_key_of_row_locks(Oid relid, mg_key_strength strength)
 	return mg_key_make(hash_combine64(mg_key_get_hash(mgrepl_ddl_table_key(relid)), ROW_LOCKS_SEED), strength);
 }
 
-static bool
-is_concerned(void)
+/* The keys that a user of the lock mode will need, in ascending order.  Returns their number. */
+static uint32
+keys_of_table(Oid relid, LOCKMODE mode, mg_key keys[2])
 {
-	return anything_reserved() && mgrepl_ddl_is_replicated_here();
+	uint32		n = 0;
+	char		kind;
+
+	if (!anything_reserved() || !mgrepl_ddl_is_replicated_here())
+		return 0;
+	kind = get_rel_relkind(relid);
+	if (kind == '\0' || kind == RELKIND_INDEX || kind == RELKIND_TOASTVALUE || kind == RELKIND_SEQUENCE ||
+		get_rel_persistence(relid) != RELPERSISTENCE_PERMANENT)
+		return 0;
+	if (mode == RowExclusiveLock)
+	{
+		keys[n++] = mg_key_make(mgrepl_key_hash_database(), MG_KEY_KEY_SHARE);
+		keys[n++] = mg_key_make(mg_key_get_hash(mgrepl_ddl_table_key(relid)), MG_KEY_KEY_SHARE);
+		mg_keys_normalize(keys, &n);
+	}
+	else if (mode == RowShareLock && mgrepl_cluster_locks)
+		keys[n++] = mgrepl_reserved_key_of_row_locks(relid, MG_KEY_KEY_SHARE);
+	return n;
 }
 
-void
-mgrepl_reserved_wait_table(Oid relid)
+bool
+mgrepl_reserved_blocks_table(Oid relid, LOCKMODE mode)
 {
 	mg_key		keys[2];
+	uint32		n = keys_of_table(relid, mode, keys);
 
-	if (!is_concerned() || get_rel_persistence(relid) != RELPERSISTENCE_PERMANENT)
-		return;
-	keys_of_table(relid, keys);
-	(void) wait_until_free(keys, 2, 0);
-}
-
-/* ---- before a statement has locked anything ---- */
-
-typedef struct Targets
-{
-	bool		release;		/* the locks, instead of looking */
-	List	   *released;		/* then: where in the text its sublinks stand */
-	bool		in_the_way;
-	mg_key		keys[2];		/* then: of the table that is reserved */
-} Targets;
-
-/* ON CONFLICT names the table once more for what was excluded, under another kind. */
-static bool
-is_locked_table(const RangeTblEntry *rte)
-{
-	return rte->rtekind == RTE_RELATION && rte->relkind != RELKIND_COMPOSITE_TYPE;
-}
-
-/* As PostgreSQL's plan cache walks over the locks of a query that is not rewritten yet. */
-static bool
-walk_tables(Node *node, void *context)
-{
-	Targets    *targets = context;
-
-	if (node == NULL)
-		return false;
-
-	/* The parser has locked once for a sublink that it has copied, as for each item of IN. */
-	if (IsA(node, SubLink) && targets->release)
-	{
-		if (list_member_int(targets->released, ((SubLink *) node)->location))
-			return false;
-		targets->released = lappend_int(targets->released, ((SubLink *) node)->location);
-	}
-	if (IsA(node, Query))
-	{
-		Query	   *query = (Query *) node;
-		ListCell   *lc;
-
-		foreach(lc, query->rtable)
-		{
-			RangeTblEntry *rte = lfirst_node(RangeTblEntry, lc);
-			mg_cert_reserved by;
-
-			if (!is_locked_table(rte) || targets->in_the_way)
-				continue;
-			if (targets->release)
-				UnlockRelationOid(rte->relid, rte->rellockmode);
-			else if (rte->rellockmode == RowExclusiveLock && get_rel_persistence(rte->relid) == RELPERSISTENCE_PERMANENT)
-			{
-				keys_of_table(rte->relid, targets->keys);
-				targets->in_the_way = find_in_the_way(targets->keys, 2, 0, &by);
-			}
-			else if (rte->rellockmode == RowShareLock && mgrepl_cluster_locks)
-			{
-				targets->keys[0] = targets->keys[1] = mgrepl_reserved_key_of_row_locks(rte->relid, MG_KEY_KEY_SHARE);
-				targets->in_the_way = find_in_the_way(targets->keys, 2, 0, &by);
-			}
-		}
-		return query_tree_walker(query, walk_tables, context, 0);
-	}
-	return expression_tree_walker(node, walk_tables, context);
-}
-
-/* The first analysis has given parameters without a type those of the columns as they were.  Which ones, it does not tell. */
-static void
-blame_parameters(void *arg)
-{
-	if (geterrcode() != ERRCODE_DATATYPE_MISMATCH && geterrcode() != ERRCODE_UNDEFINED_FUNCTION)
-		return;
-	errcode(ERRCODE_T_R_SERIALIZATION_FAILURE);
-	errhint("Another node has changed a table while the statement waited. Retry the transaction.");
-}
-
-/* The same statement, parsed anew.  What there is to say about it has been said. */
-static Query *
-analyze_again(ParseState *outer, const Query *query)
-{
-	ParseState *pstate = make_parsestate(NULL);
-	int			messages = client_min_messages;
-	ErrorContextCallback watch = {.previous = error_context_stack,.callback = blame_parameters};
-	Query	   *volatile again = NULL;
-
-	pstate->p_sourcetext = outer->p_sourcetext;
-	pstate->p_queryEnv = outer->p_queryEnv;
-	pstate->p_pre_columnref_hook = outer->p_pre_columnref_hook;
-	pstate->p_post_columnref_hook = outer->p_post_columnref_hook;
-	pstate->p_paramref_hook = outer->p_paramref_hook;
-	pstate->p_coerce_param_hook = outer->p_coerce_param_hook;
-	pstate->p_ref_hook_state = outer->p_ref_hook_state;
-	if (outer->p_coerce_param_hook != NULL)
-		error_context_stack = &watch;
-	client_min_messages = ERROR;
-	PG_TRY();
-	{
-		ListCell   *lc;
-
-		foreach(lc, pg_parse_query(outer->p_sourcetext))
-		{
-			RawStmt    *raw = lfirst_node(RawStmt, lc);
-
-			if (IsA(raw->stmt, PrepareStmt))
-				raw->stmt = ((PrepareStmt *) raw->stmt)->query;	/* the protocol binds what SQL has prepared */
-			if (raw->stmt_location == query->stmt_location)
-				again = transformTopLevelStmt(pstate, raw);
-		}
-	}
-	PG_FINALLY();
-	{
-		client_min_messages = messages;
-	}
-	PG_END_TRY();
-	error_context_stack = watch.previous;
-	free_parsestate(pstate);
-	return again;
+	return n > 0 && mgrepl_reserved_by_others(keys, n);
 }
 
 void
-mgrepl_reserved_wait_unlocked(ParseState *pstate, Query *query, void (*wait) (void *arg), void *arg)
+mgrepl_reserved_wait_table(Oid relid, LOCKMODE mode)
 {
-	Targets		release = {.release = true};
-	Query	   *again;
+	mg_key		keys[2];
+	uint32		n = keys_of_table(relid, mode, keys);
 
-	if (pstate->p_target_relation != NULL)
-		table_close(pstate->p_target_relation, NoLock);
-	pstate->p_target_relation = NULL;
-	(void) walk_tables((Node *) query, &release);
-	wait(arg);
-	again = analyze_again(pstate, query);
-	if (again == NULL)
-		elog(ERROR, "mgrepl: could not find a statement in its query string");
-	again->queryId = query->queryId;
-	*query = *again;
-}
-
-/* Not from inside a function or another statement: its caller has locks anyway.  A deferred trigger runs in no portal. */
-bool
-mgrepl_reserved_may_analyze_again(const ParseState *pstate, const Query *query)
-{
-	return query->commandType != CMD_UTILITY && ActivePortal == NULL && debug_query_string != NULL && pstate->p_sourcetext != NULL && strcmp(debug_query_string, pstate->p_sourcetext) == 0;
-}
-
-static void
-wait_for_target(void *found)
-{
-	(void) wait_until_free(((Targets *) found)->keys, 2, 0);
-}
-
-void
-mgrepl_reserved_after_analysis(ParseState *pstate, Query *query)
-{
-	while (unlikely(anything_reserved()) && mgrepl_reserved_may_analyze_again(pstate, query) && is_concerned())
-	{
-		Targets		found = {0};
-
-		(void) walk_tables((Node *) query, &found);
-		if (!found.in_the_way)
-			break;
-		mgrepl_reserved_wait_unlocked(pstate, query, wait_for_target, &found);
-	}
+	if (n > 0)
+		mgrepl_reserved_wait_keys(keys, n);
 }

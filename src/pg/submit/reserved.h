@@ -12,10 +12,9 @@
 
 #include "postgres.h"
 
-#include "parser/parse_node.h"
+#include "storage/lockdefs.h"
 
 #include "core/writeset.h"
-#include "nodes/parsenodes.h"
 
 /* Waits as long as another node reserves one of these keys, which ascend.  One load if there is nothing reserved. */
 extern void mgrepl_reserved_wait_keys(const mg_key *keys, uint32 n);
@@ -41,17 +40,8 @@ extern void mgrepl_reserved_wait_end(uint64 seqno);
  */
 extern mg_key mgrepl_reserved_key_of_row_locks(Oid relid, mg_key_strength strength);
 
-/* Before rows of this table are written. */
-extern void mgrepl_reserved_wait_table(Oid relid);
-
-/* From the post_parse_analyze hook: a client's statement waits before it has locked anything. */
-extern void mgrepl_reserved_after_analysis(ParseState *pstate, Query *query);
-
-/*
- * In that hook, if the first function allows it: releases the statement's table locks, calls
- * wait(), and replaces *query by a new analysis of the statement.
- */
-extern bool mgrepl_reserved_may_analyze_again(const ParseState *pstate, const Query *query);
-extern void mgrepl_reserved_wait_unlocked(ParseState *pstate, Query *query, void (*wait) (void *arg), void *arg);
+/* Does a reservation keep out the users of this lock mode?  The second function waits for it. */
+extern bool mgrepl_reserved_blocks_table(Oid relid, LOCKMODE mode);
+extern void mgrepl_reserved_wait_table(Oid relid, LOCKMODE mode);
 
 #endif							/* MGREPL_RESERVED_H */

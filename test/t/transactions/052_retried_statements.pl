@@ -274,14 +274,14 @@ is(behind(sprintf($plus_one, 25), sub {
 	$c->settle;
 }
 
-# ---- a statement that is parsed again behind another node's ALTER TABLE ----
+# ---- a statement that waits for another node's ALTER TABLE ----
 $c->sql(1, 'CREATE TABLE retyped (u text)');
 $c->settle;
 syswrite $wire, message(Q => "PREPARE of_retyped AS DELETE FROM retyped\0");
 heard();
 $c->sql(1, 'ALTER TABLE retyped ADD a int');
 for ([ 'ADD b int', message(B => "\0of_retyped\0" . "\0" x 6) . execute(''), '2 C Z', 'is not the PREPARE that has made it' ],
-	[ 'ALTER u TYPE uuid USING u::uuid', parse('', 'UPDATE retyped SET u = $1'), 'E40001 Z', 'is to be retried if its parameter has got the old type' ])
+	[ 'ALTER u TYPE uuid USING u::uuid', parse('', 'UPDATE retyped SET u = $1'), '1 Z', 'gives its parameter the new type' ])
 {
 	my ($command, $messages, $expected, $name) = @$_;
 	my $alters = $c->session(1);

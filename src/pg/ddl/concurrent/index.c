@@ -77,6 +77,7 @@
 #include "pg/ddl/reconcile/inlined.h"
 #include "pg/ddl/reconcile/old_rows.h"
 #include "pg/ddl/reconcile/reindex.h"
+#include "pg/patch/relation_locks.h"
 #include "pg/submit/ask.h"
 #include "pg/util/compat.h"
 #include "pg/writeset/ddl_inside.h"
@@ -230,7 +231,7 @@ mgrepl_index_make(IndexStmt *stmt, const char *sql)
 	 * before takes the mark away when it ends.  An applier does not wait for that one.  The build
 	 * does, and sets the mark again; nobody needs it earlier.
 	 */
-	(void) ConditionalLockRelationOid(relid, ShareUpdateExclusiveLock);
+	(void) mgrepl_try_lock_relation(relid, ShareUpdateExclusiveLock);
 	plain->concurrent = false;
 	plain->if_not_exists = false;
 	plain->idxname = NULL;

@@ -50,6 +50,7 @@
 #include "pg/conflict/bfabort.h"
 #include "pg/ddl/reconcile/reindex.h"
 #include "pg/node/database_map.h"
+#include "pg/patch/relation_locks.h"
 #include "pg/util/clock.h"
 #include "pg/util/compat.h"
 #include "pg/util/visit.h"
@@ -408,7 +409,7 @@ mgrepl_ddl_is_vacuumed(Oid table)
 bool
 mgrepl_ddl_keep_reindex_off(Oid table)
 {
-	if (ConditionalLockRelationOid(table, ShareUpdateExclusiveLock))
+	if (mgrepl_try_lock_relation(table, ShareUpdateExclusiveLock))
 		return true;
 	if (mgrepl_ddl_is_vacuumed(table))
 		return false;

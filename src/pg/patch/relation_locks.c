@@ -1,0 +1,172 @@
+/*
+ * pg/patch/relation_locks.c - see relation_locks.h.
+ *
+ * Copying the key is the last step of an insertion, and entries never move.  The table can
+ * therefore be used and changed while before() runs.
+ */
+#include "postgres.h"
+
+#include "access/transam.h"
+#include "access/xact.h"
+#include "miscadmin.h"
+#include "storage/lmgr.h"
+#include "storage/lock.h"
+#include "utils/hsearch.h"
+#include "utils/memutils.h"
+
+#include "pg/patch/relation_locks.h"
+
+/* The first fields of HTAB, which is private to dynahash.c */
+typedef struct HashHead
+{
+	void	   *control;
+	void	   *directory;
+	HashValueFunc hash;
+	HashCompareFunc match;
+	HashCopyFunc keycopy;
+	HashAllocFunc alloc;
+	MemoryContext context;
+	char	   *name;			/* follows the HTAB, and identifies its memory context */
+} HashHead;
+
+static void (*on_lock) (Oid relid, LOCKMODE mode);
+static void (*on_release) (Oid relid);
+
+static HTAB *local_locks;
+static LOCALLOCKTAG last_request;
+static bool suspended = false;
+
+static bool
+is_watched(const LOCKTAG *tag)
+{
+	return tag->locktag_type == LOCKTAG_RELATION && tag->locktag_field2 >= FirstNormalObjectId &&
+		tag->locktag_field1 == MyDatabaseId && !suspended && IsTransactionState();
+}
+
+/* PostgreSQL would keep the entry of a failed request, and the next one would go unnoticed. */
+static void
+forget_failed_request(void)
+{
+	LOCALLOCK  *lock = hash_search(local_locks, &last_request, HASH_FIND, NULL);
+
+	if (lock == NULL || lock->nLocks != 0 || lock->holdsStrongLockCount)
+		return;
+	if (lock->lockOwners != NULL)
+		pfree(lock->lockOwners);
+	(void) hash_search(local_locks, &last_request, HASH_REMOVE, NULL);
+}
+
+static void
+on_subtransaction(SubXactEvent event, SubTransactionId id, SubTransactionId parent, void *arg)
+{
+	if (event == SUBXACT_EVENT_ABORT_SUB)
+		forget_failed_request();
+}
+
+static void
+announce(LOCALLOCK *lock)
+{
+	/* The entry is not initialized yet, but the callback or a FATAL error can read it. */
+	last_request = lock->tag;
+	*lock = (LOCALLOCK) {.tag = last_request};
+	suspended = true;
+	PG_TRY();
+	{
+		on_lock(last_request.lock.locktag_field2, last_request.mode);
+	}
+	PG_CATCH();
+	{
+		suspended = false;
+		forget_failed_request();
+		PG_RE_THROW();
+	}
+	PG_END_TRY();
+	suspended = false;
+}
+
+static void *
+copy_key(void *entry, const void *key, Size size)
+{
+	LOCALLOCK  *lock = entry;
+
+	lock->tag = *(const LOCALLOCKTAG *) key;
+	if (is_watched(&lock->tag.lock) && INTERRUPTS_CAN_BE_PROCESSED())
+		announce(lock);
+	return entry;
+}
+
+/* Only RemoveLocalLock() searches with the key that is inside the entry. */
+static int
+compare_keys(const void *entry, const void *key, Size size)
+{
+	const LOCKTAG *tag = &((const LOCALLOCKTAG *) key)->lock;
+
+	if (entry != key)
+		return memcmp(entry, key, sizeof(LOCALLOCKTAG));
+	if (is_watched(tag))
+		on_release(tag->locktag_field2);
+	return 0;
+}
+
+static MemoryContext
+find_context(const char *name)
+{
+	MemoryContext context = TopMemoryContext->firstchild;
+
+	while (context != NULL && (context->ident == NULL || strcmp(context->ident, name) != 0))
+		context = context->nextchild;
+	return context;
+}
+
+/* A new table of the same kind shows the size of an HTAB and its standard functions. */
+static HashHead *
+find_local_locks(void)
+{
+	HASHCTL		ctl = {.keysize = sizeof(LOCALLOCKTAG),.entrysize = sizeof(LOCALLOCK)};
+	HashHead   *sample = (HashHead *) hash_create("mgrepl sample", 1, &ctl, HASH_ELEM | HASH_BLOBS);
+	MemoryContext own = find_context("mgrepl sample");
+	MemoryContext context = find_context("LOCALLOCK hash");
+	HashHead   *table = NULL;
+
+	if (own != NULL && context != NULL && sample->context == own && sample->name == own->ident)
+		table = (HashHead *) (context->ident - (sample->name - (char *) sample));
+	if (table == NULL || table->context != context || table->name != context->ident ||
+		table->match != sample->match || table->keycopy != sample->keycopy)
+		ereport(FATAL,
+				(errcode(ERRCODE_FEATURE_NOT_SUPPORTED),
+				 errmsg("mgrepl does not support this build of PostgreSQL"),
+				 errdetail("The server's table of local locks is not as mgrepl expects.")));
+	hash_destroy((HTAB *) sample);
+	return table;
+}
+
+void
+mgrepl_relation_locks_watch(void (*before) (Oid relid, LOCKMODE mode), void (*released) (Oid relid))
+{
+	HashHead   *table = find_local_locks();
+
+	RegisterSubXactCallback(on_subtransaction, NULL);
+	on_lock = before;
+	on_release = released;
+	local_locks = (HTAB *) table;
+	table->keycopy = copy_key;
+	table->match = compare_keys;
+}
+
+bool
+mgrepl_try_lock_relation(Oid relid, LOCKMODE mode)
+{
+	volatile bool locked = false;
+
+	suspended = true;
+	PG_TRY();
+	{
+		locked = ConditionalLockRelationOid(relid, mode);
+	}
+	PG_FINALLY();
+	{
+		suspended = false;
+	}
+	PG_END_TRY();
+	return locked;
+}
