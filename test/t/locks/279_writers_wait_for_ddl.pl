@@ -61,7 +61,10 @@ waits_for(alter('t'), $_)
   for 'SELECT in_sql()', 'INSERT INTO fires VALUES (1)', 'UPDATE shown SET v = v + 1',
   'DELETE FROM parent WHERE id = 2', q{COPY t (v) FROM PROGRAM 'echo 0'};
 waits_for(alter('parent'), 'INSERT INTO t (parent) VALUES (1)');
-waits_for('TRUNCATE part1', $_)
+waits_for('TRUNCATE part1', 'INSERT INTO part1 VALUES (1)');
+
+# DDL on a partition would also reserve its parent, and the writer would wait there.
+waits_for('LOCK part1; DELETE FROM part1', $_)
   for 'INSERT INTO part VALUES (1)', 'DELETE FROM part WHERE id = 1',
   q{COPY part FROM PROGRAM 'echo 1'}, 'UPDATE part SET id = 2 WHERE id = 11';
 waits_for('ALTER SEQUENCE t_id_seq RESTART 50', 'INSERT INTO t DEFAULT VALUES RETURNING id', 50);
