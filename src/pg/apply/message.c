@@ -15,6 +15,7 @@
 #include "pg/ddl/reconcile/digest.h"
 #include "pg/ddl/reconcile/pending.h"
 #include "pg/ddl/reconcile/references.h"
+#include "pg/ddl/reconcile/type_oids.h"
 #include "pg/node/format.h"
 #include "pg/nontable/table_counts.h"
 #include "pg/submit/ask.h"
@@ -54,6 +55,8 @@ mgrepl_apply_message(const mg_event *event, mg_seqno seqno)
 		mgrepl_ddl_forget_emptied();
 	if (!r.bad && kind == MG_MESSAGE_RESULT)
 		mgrepl_digest_note_result(&r);
+	if (!r.bad && kind == MG_MESSAGE_TYPE_OIDS)
+		mgrepl_type_oids_compare(&r);
 	if (!r.bad && kind == MG_MESSAGE_REFERENCES)
 		mgrepl_ddl_take_references(&r);
 	if (!r.bad && kind == MG_MESSAGE_TAKEN_BACK)

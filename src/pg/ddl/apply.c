@@ -47,6 +47,7 @@
 #include "pg/ddl/prepare.h"
 #include "pg/ddl/reconcile/changes.h"
 #include "pg/ddl/reconcile/digest.h"
+#include "pg/ddl/reconcile/type_oids.h"
 #include "pg/ddl/retry.h"
 #include "pg/ddl/run.h"
 #include "pg/util/session.h"
@@ -163,6 +164,7 @@ static void
 end_statement(const Surroundings *own)
 {
 	mgrepl_ddl_travelling = NULL;
+	mgrepl_statement_type_seed = InvalidOid;
 	mgrepl_ddl_end_run();
 	set_times(own->xact_start, own->statement_start);
 	SetUserIdAndSecContext(own->role, 0);
@@ -206,6 +208,7 @@ mgrepl_ddl_apply(const mg_event *event)
 	take_on(st, &own);
 	mgrepl_digest_begin_applied();
 	mgrepl_ddl_travelling = st->sql;
+	mgrepl_type_oids_restore((MgTypeOids) {.seed = st->type_seed});
 	PG_TRY();
 	{
 		if (st->from_1_0)

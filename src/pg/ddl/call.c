@@ -70,6 +70,7 @@
 #include "pg/ddl/reconcile/indexes.h"
 #include "pg/ddl/reconcile/references.h"
 #include "pg/ddl/reconcile/reindex.h"
+#include "pg/ddl/reconcile/type_oids.h"
 #include "pg/ddl/reconcile/unlogged.h"
 #include "pg/ddl/settings.h"
 #include "pg/ddl/statements.h"
@@ -90,7 +91,7 @@
 ProcessUtility_hook_type mgrepl_ddl_next_hook = NULL;
 
 static void
-call_hook_now(void *arg)
+call_next_hook(void *arg)
 {
 	const DdlCall *call = arg;
 
@@ -100,6 +101,12 @@ call_hook_now(void *arg)
 	else
 		standard_ProcessUtility(call->pstmt, call->query_string, call->read_only_tree, call->context,
 								call->params, call->query_env, call->dest, call->qc);
+}
+
+static void
+call_hook_now(void *arg)
+{
+	mgrepl_type_oids_call(((const DdlCall *) arg)->pstmt->utilityStmt, call_next_hook, arg);
 }
 
 static void
@@ -825,6 +832,7 @@ mgrepl_ddl_call_and_capture(const DdlCall *call, const DdlPlan *planned, const c
 	bool		cleanup = fires && EventTriggerBeginCompleteQuery();
 	DdlCall		part = *call;
 	MgTouched  *touched = palloc(sizeof(MgTouched));
+	MgTypeOids	outer_oids = mgrepl_type_oids_save();
 	List	   *altered = NIL;
 	List	   *emptied = IsA(parsetree, TruncateStmt) ? mgrepl_ddl_truncated((TruncateStmt *) parsetree) : NIL;
 
@@ -843,6 +851,7 @@ mgrepl_ddl_call_and_capture(const DdlCall *call, const DdlPlan *planned, const c
 		part = with_present_meaning(&part, sql);
 		mgrepl_sequence_settle_for(parsetree, mgrepl_ddl_inside.restarted);
 		mgrepl_database_hold(parsetree);
+		mgrepl_type_oids_begin();
 		mgrepl_digest_begin(touched);
 		if (mgrepl_ddl_sets_password(parsetree))
 		{
@@ -898,6 +907,7 @@ mgrepl_ddl_call_and_capture(const DdlCall *call, const DdlPlan *planned, const c
 			mgrepl_ddl_lock_reached(parsetree, plan->held);
 		}
 		mgrepl_digest_capture(touched);
+		mgrepl_type_oids_capture();
 		for (uint32 i = 0; i < plan->n_keys; i++)
 			mgrepl_capture_key(plan->keys[i]);
 		if (fires && ends)
@@ -908,6 +918,7 @@ mgrepl_ddl_call_and_capture(const DdlCall *call, const DdlPlan *planned, const c
 	}
 	PG_FINALLY();
 	{
+		mgrepl_type_oids_restore(outer_oids);
 		mgrepl_digest_end(touched);
 		if (cleanup)
 			EventTriggerEndCompleteQuery();

@@ -37,6 +37,7 @@
 #include "pg/ddl/reconcile/indexes.h"
 #include "pg/ddl/reconcile/reindex.h"
 #include "pg/ddl/reconcile/repair.h"
+#include "pg/ddl/reconcile/type_oids.h"
 #include "pg/ddl/reconcile/unlogged.h"
 #include "pg/ddl/run.h"
 #include "pg/ddl/statements.h"
@@ -88,6 +89,7 @@ run_one(RawStmt *raw, const char *sql)
 		CommandCounterIncrement();
 		PushActiveSnapshot(GetTransactionSnapshot());
 		locked = mgrepl_ddl_order_indexes(pstmt->utilityStmt);
+		mgrepl_type_oids_begin_attempt();
 		ProcessUtility(pstmt, sql, false, PROCESS_UTILITY_SUBCOMMAND, NULL, NULL, None_Receiver,
 					   NULL);
 		PopActiveSnapshot();

@@ -9,6 +9,7 @@
 
 #include "catalog/objectaccess.h"
 #include "catalog/pg_database.h"
+#include "catalog/pg_type.h"
 #include "executor/executor.h"
 #include "fmgr.h"
 #include "miscadmin.h"
@@ -46,6 +47,7 @@
 #include "pg/patch/builtins.h"
 #include "pg/patch/guc_records.h"
 #include "pg/patch/internals.h"
+#include "pg/patch/new_type.h"
 #include "pg/sst/dump_expressions.h"
 #include "pg/sst/dump_operators.h"
 #include "pg/sst/timeline.h"
@@ -284,6 +286,7 @@ on_process_utility(PlannedStmt *pstmt, const char *text, bool read_only_tree,
 
 	/* This is outermost so that it covers all steps into which a statement is divided. */
 	bool		outer = mgrepl_sync_wait_enter_utility(pstmt->utilityStmt, context);
+	bool		suspended = mgrepl_new_type_suspend();
 
 	PG_TRY();
 	{
@@ -293,6 +296,7 @@ on_process_utility(PlannedStmt *pstmt, const char *text, bool read_only_tree,
 	PG_FINALLY();
 	{
 		mgrepl_table_locking = locking;
+		mgrepl_new_type_resume(suspended);
 		mgrepl_sync_wait_leave_utility(outer);
 	}
 	PG_END_TRY();
@@ -302,6 +306,8 @@ static void
 on_object_access(ObjectAccessType access, Oid class, Oid object, int subid, void *arg)
 {
 	mgrepl_table_locks_start_session(); /* in a background worker, at its first name lookup */
+	if (access == OAT_POST_CREATE && class == TypeRelationId)
+		mgrepl_new_type_created();
 	if (access == OAT_DROP && class == DatabaseRelationId)	/* on this node alone */
 		mgrepl_database_map_remove(object);
 	mgrepl_ddl_object_access(access, class, object, subid, arg);

@@ -44,6 +44,9 @@
 /* directly before MG_MESSAGE_DEFINITIONS: all that has changed (pg/ddl/reconcile/result.c) */
 #define MG_MESSAGE_RESULT	140
 
+/* after a statement: the OIDs of its new types (pg/ddl/reconcile/type_oids.c) */
+#define MG_MESSAGE_TYPE_OIDS 146
+
 /* before a statement: it alters an index that decides nothing (pg/ddl/reconcile/built_on.c) */
 #define MG_MESSAGE_ABOUT_INDEX 132
 

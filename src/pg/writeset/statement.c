@@ -17,6 +17,9 @@
 #define STATEMENT_VERSION 2
 #define SETTING_NAME_BYTES_MAX 256
 #define SETTING_BYTES_MAX 32768
+#define TYPE_SEED "mgrepl.type_seed"
+
+Oid			mgrepl_statement_type_seed = InvalidOid;
 
 /* What changes the meaning of a statement travels with it. */
 static const char *const carried_settings[] = {
@@ -93,6 +96,11 @@ mgrepl_ddl_encode(mg_buf *body, const char *sql)
 
 	for (int i = 0; i < lengthof(carried_settings); i++)
 		carry(settings, carried_settings[i]);
+	if (OidIsValid(mgrepl_statement_type_seed))
+	{
+		settings->names[settings->n] = TYPE_SEED;
+		settings->values[settings->n++] = psprintf("%u", mgrepl_statement_type_seed);
+	}
 	carry_own(settings);
 
 	mg_buf_put_u8(body, STATEMENT_VERSION);
@@ -117,6 +125,7 @@ mgrepl_statement_decode(const mg_event *event, MgStatement *st)
 	char	   *value = palloc(SETTING_BYTES_MAX);
 	mg_reader	r;
 	int			version;
+	int			n;
 	uint32		len;
 	const uint8_t *sql;
 
@@ -137,19 +146,23 @@ mgrepl_statement_decode(const mg_event *event, MgStatement *st)
 		st->xact_start = (TimestampTz) mg_read_u64(&r);
 		st->statement_start = (TimestampTz) mg_read_u64(&r);
 	}
-	st->n_settings = mg_read_u16(&r);
-	if (!r.bad && st->n_settings > SETTINGS_MAX)
+	n = mg_read_u16(&r);
+	if (!r.bad && n > SETTINGS_MAX)
 		ereport(ERROR,
 				(errcode(ERRCODE_DATA_CORRUPTED),
-				 errmsg("a replicated statement has %d settings, but at most %d are allowed", st->n_settings, SETTINGS_MAX)));
-	for (int i = 0; i < st->n_settings && !r.bad; i++)
+				 errmsg("a replicated statement has %d settings, but at most %d are allowed", n, SETTINGS_MAX)));
+	st->n_settings = 0;
+	st->type_seed = InvalidOid;
+	for (int i = 0; i < n && !r.bad; i++)
 	{
 		mg_read_text(&r, name, SETTING_NAME_BYTES_MAX);
 		mg_read_text(&r, value, SETTING_BYTES_MAX);
-		if (!r.bad)
+		if (!r.bad && strcmp(name, TYPE_SEED) == 0)
+			st->type_seed = atooid(value);
+		else if (!r.bad)
 		{
-			st->names[i] = pstrdup(name);
-			st->values[i] = pstrdup(value);
+			st->names[st->n_settings] = pstrdup(name);
+			st->values[st->n_settings++] = pstrdup(value);
 		}
 	}
 	len = mg_read_u32(&r);

@@ -25,11 +25,18 @@ typedef struct MgStatement
 	char		role[NAMEDATALEN];
 	TimestampTz xact_start;
 	TimestampTz statement_start;
+	Oid			type_seed;		/* invalid before release 1.4 */
 	int			n_settings;
 	char	   *names[SETTINGS_MAX];
 	char	   *values[SETTINGS_MAX];
 	char	   *sql;
 } MgStatement;
+
+/*
+ * Determines the OIDs of the current statement's new types (pg/ddl/reconcile/type_oids.h), or is
+ * invalid.  It is encoded as a setting, which release 1.3 ignores.
+ */
+extern Oid	mgrepl_statement_type_seed;
 
 /* Encodes the body of a STATEMENT event: the SQL text with the present environment. */
 extern void mgrepl_ddl_encode(mg_buf *body, const char *sql);

@@ -79,8 +79,8 @@ ALTER TABLE guarded ENABLE ROW LEVEL SECURITY, FORCE ROW LEVEL SECURITY;
 CREATE POLICY hides ON guarded USING (trap() = 0);
 SQL
 $c->settle;
-isnt($c->sql(2, q{SELECT 'mood'::regtype::oid}), $c->sql(1, q{SELECT 'mood'::regtype::oid}),
-	'OIDs differ between the nodes');
+my $label = q{SELECT min(oid) FROM pg_enum WHERE enumtypid = 'mood'::regtype};
+isnt($c->sql(2, $label), $c->sql(1, $label), 'the OIDs of enum labels differ between the nodes');
 locally(2, q{UPDATE kinds SET f = -f WHERE id = 5});
 $c->sql(1, 'VACUUM FULL big');
 
