@@ -53,6 +53,7 @@
 #include "pg/catalog/ddl_local.h"
 #include "pg/node/shmem.h"
 #include "pg/util/compat.h"
+#include "pg/util/xact_state.h"
 #include "pg/writeset/ready.h"
 
 typedef struct Search
@@ -564,10 +565,6 @@ mgrepl_ddl_require_common_references(const char *command, const List *made)
 	}
 }
 
-/* What replicated statements have made or altered since the last look, in the memory of that transaction. */
-static List *defined = NIL;
-static LocalTransactionId defined_in = InvalidLocalTransactionId;
-
 void
 mgrepl_ddl_note_defined(Oid class, Oid object, int subid)
 {
@@ -575,8 +572,7 @@ mgrepl_ddl_note_defined(Oid class, Oid object, int subid)
 	ObjectAddress *address = palloc(sizeof(ObjectAddress));
 
 	ObjectAddressSubSet(*address, class, object, subid);
-	defined = lappend(defined_in == MgProcLxid(MyProc) ? defined : NIL, address);
-	defined_in = MgProcLxid(MyProc);
+	mgrepl_xact()->defined = lappend(mgrepl_xact()->defined, address);
 	MemoryContextSwitchTo(caller);
 }
 
@@ -641,7 +637,7 @@ require_common_name(const char *command, const ObjectAddress *object)
 static void
 require_common_grounds(const char *command)
 {
-	List	   *objects = defined_in == MgProcLxid(MyProc) ? defined : NIL;
+	List	   *objects = mgrepl_xact()->defined;
 	Relation	depend = table_open(DependRelationId, AccessShareLock);
 	ListCell   *lc;
 
@@ -660,7 +656,7 @@ require_common_grounds(const char *command)
 	table_close(depend, AccessShareLock);
 
 	/* Not before: this can be the statement of an event trigger that catches the error. */
-	defined = NIL;
+	mgrepl_xact()->defined = NIL;
 	list_free_deep(objects);
 }
 

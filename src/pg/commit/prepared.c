@@ -59,6 +59,7 @@
 #include "pg/submit/reservation.h"
 #include "pg/util/compat.h"
 #include "pg/util/waits.h"
+#include "pg/util/xact_state.h"
 #include "pg/writeset/capture_event.h"
 #include "pg/writeset/key_hash.h"
 #include "pg/writeset/value.h"
@@ -76,7 +77,6 @@ typedef enum Kind
 } Kind;
 
 /* Of the session's transaction. */
-static LocalTransactionId preparing = InvalidLocalTransactionId;
 static char wanted[GIDSIZE];
 
 /* Of the applier's. */
@@ -180,7 +180,7 @@ prepare(const char *name, QueryCompletion *qc)
 					 errmsg("transaction identifier \"%s\" is too long", name)));
 		require_possible();		/* at the COMMIT postgres_fdw commits elsewhere before it is asked again */
 		strlcpy(wanted, name, sizeof(wanted));
-		preparing = MgProcLxid(MyProc);
+		mgrepl_xact()->preparing = true;
 	}
 	else if (qc != NULL)
 		SetQueryCompletion(qc, CMDTAG_ROLLBACK, 0);
@@ -191,9 +191,9 @@ mgrepl_prepared_capture(void)
 {
 	static mg_buf body;			/* kept, so that an error leaks nothing */
 
-	if (preparing != MgProcLxid(MyProc))
+	if (!mgrepl_xact()->preparing)
 		return false;
-	preparing = InvalidLocalTransactionId;
+	mgrepl_xact()->preparing = false;
 	require_possible();
 	catch_up(wanted, false);
 	mgrepl_table_counts_capture();

@@ -36,30 +36,29 @@
 #include "pg/node/error.h"
 #include "pg/util/compat.h"
 #include "pg/util/guc.h"
+#include "pg/util/xact_state.h"
 
 static bool did_more = false;	/* than its rows and statements */
 static bool left_more = false;	/* ... and that is to outlive the session */
-static LocalTransactionId noted = InvalidLocalTransactionId;	/* the last transaction that did */
-static LocalTransactionId wrote_foreign = InvalidLocalTransactionId;	/* the last transaction that has written to a foreign table */
-static TimestampTz wrote_foreign_in = 0;	/* when the client's message began that has done so last */
+static TimestampTz wrote_foreign_in = 0;	/* when the client's message began that last wrote to a foreign table */
 
 void
 mgrepl_make_way_note_local(void)
 {
-	noted = MgProcLxid(MyProc);
+	mgrepl_xact()->changed_locally = true;
 }
 
 void
 mgrepl_make_way_note_foreign(void)
 {
-	wrote_foreign = MgProcLxid(MyProc);
+	mgrepl_xact()->wrote_foreign = true;
 	wrote_foreign_in = GetCurrentStatementStartTimestamp();
 }
 
 bool
 mgrepl_make_way_wrote_foreign(void)
 {
-	return LocalTransactionIdIsValid(wrote_foreign) && MyProc != NULL && wrote_foreign == MgProcLxid(MyProc);
+	return mgrepl_xact()->wrote_foreign;
 }
 
 /* The error of a procedure's COMMIT is told when the next transaction has begun. */
@@ -77,7 +76,7 @@ mgrepl_make_way_hint(const char *hint)
 void
 mgrepl_make_way_prepare(bool listens)
 {
-	left_more = !mgrepl_in_database() || noted == MgProcLxid(MyProc) || !mgrepl_replicate ||
+	left_more = !mgrepl_in_database() || mgrepl_xact()->changed_locally || !mgrepl_replicate ||
 		mgrepl_replicate_changed_in == MgProcLxid(MyProc);
 	did_more = left_more || listens;
 }

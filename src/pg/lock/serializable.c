@@ -70,6 +70,7 @@
 #include "pg/util/compat.h"
 #include "pg/util/extension.h"
 #include "pg/util/guc.h"
+#include "pg/util/xact_state.h"
 #include "pg/writeset/capture_event.h"
 #include "pg/writeset/open_writeset.h"
 #include "pg/writeset/ready.h"
@@ -148,20 +149,19 @@ static void
 refuse_beside_lost(void)
 {
 	static uint64 clear = 0;	/* no such one was there when so many had been lost */
-	static LocalTransactionId refused = InvalidLocalTransactionId;	/* for good, also if a savepoint has taken the error */
 	uint64		lost = pg_atomic_read_u64(&mgrepl_shared->serializable_lost);
 
 	if (lost == clear)
 		return;
 	pg_memory_barrier();
-	for (uint32 i = 0; i < mgrepl_shared->n_slots && refused != MgProcLxid(MyProc); i++)
+	for (uint32 i = 0; i < mgrepl_shared->n_slots && !mgrepl_xact()->serializable_refused; i++)
 	{
 		uint64		since = pg_atomic_read_u64(&mgrepl_slot(i)->serializable);
 
 		if (since != 0 && since <= lost)
-			refused = MgProcLxid(MyProc);
+			mgrepl_xact()->serializable_refused = true;
 	}
-	if (refused == MgProcLxid(MyProc))
+	if (mgrepl_xact()->serializable_refused)
 		ereport(ERROR,
 				(errcode(ERRCODE_T_R_SERIALIZATION_FAILURE),
 				 errmsg("could not serialize access: a concurrent transaction of this node is being replayed by an applier"),

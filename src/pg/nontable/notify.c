@@ -40,6 +40,7 @@
 #include "pg/patch/builtins.h"
 #include "pg/util/compat.h"
 #include "pg/util/waits.h"
+#include "pg/util/xact_state.h"
 #include "pg/writeset/capture_event.h"
 #include "pg/writeset/open_writeset.h"
 #include "pg/writeset/ready.h"
@@ -51,10 +52,6 @@
 
 /* Of the queue; a little is left for those who are in their turn already. */
 #define QUEUE_FULL			0.99
-
-/* The transaction that did it last. */
-static LocalTransactionId applied = InvalidLocalTransactionId;
-static LocalTransactionId listens = InvalidLocalTransactionId;
 
 /* ---- what sessions say ---- */
 
@@ -90,13 +87,13 @@ mgrepl_notify_said(const Node *stmt)
 	if (IsA(stmt, NotifyStmt))
 		capture(notify->conditionname, notify->payload != NULL ? notify->payload : "");
 	else
-		listens = MgProcLxid(MyProc);
+		mgrepl_xact()->listens = true;
 }
 
 bool
 mgrepl_notify_travels(void)
 {
-	return mgrepl_capture_notifies() && listens != MgProcLxid(MyProc);
+	return mgrepl_capture_notifies() && !mgrepl_xact()->listens;
 }
 
 void
@@ -210,13 +207,13 @@ mgrepl_notify_apply(const mg_event *event)
 	if (!mg_reader_done(&r) || channel[0] == '\0')
 		mgrepl_value_damaged("a notification");
 	Async_Notify(channel, payload);
-	applied = MgProcLxid(MyProc);
+	mgrepl_xact()->applied_notify = true;
 }
 
 bool
 mgrepl_notify_applied(void)
 {
-	return applied == MgProcLxid(MyProc);
+	return mgrepl_xact()->applied_notify;
 }
 
 bool

@@ -7,34 +7,28 @@
 #include "catalog/dependency.h"
 #include "catalog/partition.h"
 #include "catalog/pg_class.h"
-#include "storage/proc.h"
 #include "utils/builtins.h"
 #include "utils/lsyscache.h"
 #include "utils/memutils.h"
 
 #include "pg/catalog/ddl_local.h"
 #include "pg/nontable/sequence_unlogged.h"
-#include "pg/util/compat.h"
+#include "pg/util/xact_state.h"
 
-static LocalTransactionId drawn_in = InvalidLocalTransactionId;
-static List *sequences = NIL;
-static List *cleared = NIL;		/* tables that draw from none of them */
 static List *warned = NIL;		/* sequences, for the life of the session */
 
 void
 mgrepl_sequence_note_unlogged(Oid sequence)
 {
+	MgXactState *xact = mgrepl_xact();
 	MemoryContext caller;
 
-	if (drawn_in != MgProcLxid(MyProc))
-		sequences = NIL;
-	if (list_member_oid(sequences, sequence) || list_member_oid(warned, sequence))
+	if (list_member_oid(xact->unlogged_sequences, sequence) || list_member_oid(warned, sequence))
 		return;
 	caller = MemoryContextSwitchTo(TopTransactionContext);
-	sequences = lappend_oid(sequences, sequence);
+	xact->unlogged_sequences = lappend_oid(xact->unlogged_sequences, sequence);
 	MemoryContextSwitchTo(caller);
-	cleared = NIL;
-	drawn_in = MgProcLxid(MyProc);
+	xact->checked_tables = NIL;
 }
 
 /* The way can lead through a domain's default, or a function. */
@@ -73,12 +67,13 @@ draws_from(Oid relid, Oid sequence)
 void
 mgrepl_sequence_warn_unlogged(Oid relid)
 {
+	MgXactState *xact = mgrepl_xact();
 	MemoryContext caller;
 	ListCell   *lc;
 
-	if (likely(drawn_in != MgProcLxid(MyProc)) || list_member_oid(cleared, relid))
+	if (likely(xact->unlogged_sequences == NIL) || list_member_oid(xact->checked_tables, relid))
 		return;
-	foreach(lc, sequences)
+	foreach(lc, xact->unlogged_sequences)
 	{
 		Oid			sequence = lfirst_oid(lc);
 
@@ -96,6 +91,6 @@ mgrepl_sequence_warn_unlogged(Oid relid)
 		MemoryContextSwitchTo(caller);
 	}
 	caller = MemoryContextSwitchTo(TopTransactionContext);
-	cleared = lappend_oid(cleared, relid);
+	xact->checked_tables = lappend_oid(xact->checked_tables, relid);
 	MemoryContextSwitchTo(caller);
 }

@@ -20,6 +20,7 @@
 #include "pg/util/clock.h"
 #include "pg/util/compat.h"
 #include "pg/util/guc.h"
+#include "pg/util/xact_state.h"
 #include "pg/writeset/capture_event.h"
 #include "pg/writeset/message_kinds.h"
 
@@ -36,7 +37,6 @@
 #define READERS_BYTES	4
 #define SQLSTATE_BYTES	5
 
-static LocalTransactionId timed_out = InvalidLocalTransactionId;
 static uint64 applying = 0;	/* the last confirmed writeset in this transaction */
 
 /* Of the last confirmed writeset of this session */
@@ -172,7 +172,7 @@ mgrepl_confirm_raise_unsent(mg_unsent kind, const char *node, const char *reason
 							 "mgrepl.confirm_timeout.")));
 			break;
 		case MG_UNSENT_NO_ANSWER:
-			timed_out = MgProcLxid(MyProc);
+			mgrepl_xact()->confirm_timed_out = true;
 			ereport(ERROR,
 					(errcode(ERRCODE_T_R_SERIALIZATION_FAILURE),
 					 node[0] != '\0' ?
@@ -196,7 +196,7 @@ mgrepl_confirm_raise_unsent(mg_unsent kind, const char *node, const char *reason
 bool
 mgrepl_confirm_timed_out(void)
 {
-	return LocalTransactionIdIsValid(timed_out) && timed_out == MgProcLxid(MyProc);
+	return mgrepl_xact()->confirm_timed_out;
 }
 
 /* The body of the message if it has at least this length, or NULL. */

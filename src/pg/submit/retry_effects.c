@@ -17,6 +17,7 @@
 #include "pg/patch/builtins.h"
 #include "pg/submit/retry_effects.h"
 #include "pg/util/compat.h"
+#include "pg/util/xact_state.h"
 
 /* Cursors WITH HOLD of a session whose places are kept; and what stands for a place. */
 #define CURSORS_MAX		32
@@ -26,39 +27,26 @@
 /* Statements that one try has prepared, and whose names are kept. */
 #define PREPARED_MAX	32
 
-/* The last transaction that had an effect which a rollback does not undo */
-static LocalTransactionId outlived = InvalidLocalTransactionId;
-
 void
 mgrepl_retry_outlives(void)
 {
-	outlived = MgProcLxid(MyProc);
+	mgrepl_xact()->outlives_rollback = true;
 }
 
 /* ---- PREPARE in a function ---- */
 
 /* No rollback takes it back, and the next try would find the name taken. */
-static List *prepared = NIL;	/* names (String); in TopTransactionContext */
-static LocalTransactionId prepared_by = InvalidLocalTransactionId;
-
-static List *
-prepared_now(void)
-{
-	return prepared_by == MgProcLxid(MyProc) ? prepared : NIL;
-}
-
 static void
 note_prepared(const char *name)
 {
+	MgXactState *xact = mgrepl_xact();
 	MemoryContext caller;
 
 	if (FetchPreparedStatement(name, false) != NULL)
 		return;					/* it fails */
 	caller = MemoryContextSwitchTo(TopTransactionContext);
-	prepared = prepared_now();
-	prepared_by = MgProcLxid(MyProc);
-	if (list_length(prepared) < PREPARED_MAX)
-		prepared = list_append_unique(prepared, makeString(pstrdup(name)));
+	if (list_length(xact->prepared_names) < PREPARED_MAX)
+		xact->prepared_names = list_append_unique(xact->prepared_names, makeString(pstrdup(name)));
 	else
 		mgrepl_retry_outlives();
 	MemoryContextSwitchTo(caller);
@@ -82,7 +70,7 @@ mgrepl_retry_effects_note_utility(const Node *parsetree)
 	{
 		char	   *name = ((const DeallocateStmt *) parsetree)->name;	/* NULL: all */
 
-		if (name == NULL || !list_member(prepared_now(), makeString(name)))
+		if (name == NULL || !list_member(mgrepl_xact()->prepared_names, makeString(name)))
 			mgrepl_retry_outlives();
 	}
 }
@@ -92,7 +80,7 @@ mgrepl_retry_effects_undo(void)
 {
 	ListCell   *lc;
 
-	foreach(lc, prepared_now())
+	foreach(lc, mgrepl_xact()->prepared_names)
 		DropPreparedStatement(strVal(lfirst(lc)), false);
 }
 
@@ -181,7 +169,7 @@ bool
 mgrepl_retry_effects_remain(void)
 {
 	/* A function that was canceled while it read a slot leaves that to the top level. */
-	return (LocalTransactionIdIsValid(outlived) && outlived == MgProcLxid(MyProc)) ||
+	return mgrepl_xact()->outlives_rollback ||
 		mgrepl_make_way_wrote_foreign() || has_moved_cursor() || MyReplicationSlot != NULL;
 }
 

@@ -29,6 +29,7 @@
 #include "pg/submit/sync_wait.h"
 #include "pg/util/compat.h"
 #include "pg/util/guc.h"
+#include "pg/util/xact_state.h"
 #include "pg/writeset/ready.h"
 
 /* Logins and monitoring statements wait this long, so that a node that lags can be inspected. */
@@ -56,15 +57,6 @@ renew_snapshot(Snapshot snapshot, Snapshot latest)
 	snapshot->subxcnt = latest->subxcnt;
 	snapshot->suboverflowed = latest->suboverflowed;
 }
-
-/* the last transaction that has read, or waited to */
-static LocalTransactionId begun = InvalidLocalTransactionId;
-
-/* the last one that has waited, or has given up waiting */
-static LocalTransactionId waited = InvalidLocalTransactionId;
-
-/* the last one that keeps a snapshot for which it could not wait */
-static LocalTransactionId too_early = InvalidLocalTransactionId;
 
 /*
  * Once for a session.  It is no error: the setting comes with the files and the roles of the node
@@ -102,14 +94,12 @@ has_statement_come(void)
 static bool
 can_wait_late(void)
 {
-	static LocalTransactionId warned = InvalidLocalTransactionId;
-
 	if (!IsolationUsesXactSnapshot() && !IsInParallelMode() &&
 		(!ActiveSnapshotSet() || GetActiveSnapshot()->regd_count <= 1))
 		return true;
-	if (warned == begun || !mgrepl_sync_wait)
+	if (mgrepl_xact()->warned_too_late || !mgrepl_sync_wait)
 		return false;
-	warned = begun;
+	mgrepl_xact()->warned_too_late = true;
 	ereport(WARNING,
 			(errmsg("mgrepl.sync_wait was enabled too late for this transaction"),
 			 errdetail("The query uses an existing snapshot and might not see transactions "
@@ -222,8 +212,6 @@ can_be_current(void)
 static bool
 wait_for_cluster(bool is_late)
 {
-	LocalTransactionId lxid = MgProcLxid(MyProc);
-
 	/*
 	 * This node reads no tables now; what says why, and what helps, has nothing to wait for.
 	 * The transaction's next statement asks again.
@@ -231,7 +219,7 @@ wait_for_cluster(bool is_late)
 	if (is_wanted() && !can_be_current())
 	{
 		if (IsolationUsesXactSnapshot() && (FirstSnapshotSet || !mgrepl_is_transparent()))
-			too_early = lxid;
+			mgrepl_xact()->snapshot_too_early = true;
 		mgrepl_note_sync_wait_skipped(true);
 		return false;
 	}
@@ -239,15 +227,15 @@ wait_for_cluster(bool is_late)
 
 	/* LOCK TABLE takes no snapshot, so the statement that takes one has to wait again. */
 	if (FirstSnapshotSet || !mgrepl_is_transparent())
-		begun = lxid;
+		mgrepl_xact()->has_read = true;
 	if (!is_wanted() || mgrepl_dirty_reads || MyBackendType != B_BACKEND ||
 		!mgrepl_in_database() || !mgrepl_clustered() || (is_late && !can_wait_late()))
 		return false;
-	waited = lxid;
+	mgrepl_xact()->has_waited = true;
 
 	/* This remains set if a savepoint catches an error that ends the wait. */
 	mgrepl_note_sync_wait_skipped(true);
-	if (too_early == lxid)
+	if (mgrepl_xact()->snapshot_too_early)
 		ereport(ERROR,
 				(errcode(ERRCODE_T_R_SERIALIZATION_FAILURE),
 				 errmsg("transaction began while the node was outside the primary component"),
@@ -281,7 +269,7 @@ renew_snapshots(void)
 static void
 begin_statement(void)
 {
-	if (!mgrepl_is_transparent() || (IsolationUsesXactSnapshot() && begun == MgProcLxid(MyProc)) ||
+	if (!mgrepl_is_transparent() || (IsolationUsesXactSnapshot() && mgrepl_xact()->has_read) ||
 		!wait_for_cluster(false) || !FirstSnapshotSet)
 		return;
 	if (ActiveSnapshotSet() || IsolationUsesXactSnapshot())
@@ -300,11 +288,12 @@ mgrepl_sync_wait_follow_mode(void)
 void
 mgrepl_sync_wait_begin_reading(void)
 {
-	bool		is_late = begun == MgProcLxid(MyProc);
+	bool		is_late = mgrepl_xact()->has_read;
 
 	if (in_command)
-		begun = MgProcLxid(MyProc);
-	if (in_command || (is_late && (!is_wanted() || waited == begun || ActivePortal == NULL)))
+		mgrepl_xact()->has_read = true;
+	if (in_command ||
+		(is_late && (!is_wanted() || mgrepl_xact()->has_waited || ActivePortal == NULL)))
 		return;
 	if (mgrepl_sync_wait)
 		warn_on_standby();
@@ -385,7 +374,7 @@ mgrepl_sync_wait_runs_queries(const Node *parsetree)
 void
 mgrepl_sync_wait_snapshot_imported(void)
 {
-	begun = MgProcLxid(MyProc);
+	mgrepl_xact()->has_read = true;
 }
 
 bool

@@ -14,6 +14,7 @@
 #include "pg/node/shmem.h"
 #include "pg/util/compat.h"
 #include "pg/util/guc.h"
+#include "pg/util/xact_state.h"
 #include "pg/writeset/open_writeset.h"
 #include "pg/writeset/ready.h"
 
@@ -23,8 +24,6 @@
 
 bool		mgrepl_is_applier = false;
 int			mgrepl_applier = -1;
-
-static LocalTransactionId outside = InvalidLocalTransactionId;	/* has changed something while the node was in no cluster */
 
 void
 mgrepl_commit_require_ready(void)
@@ -107,7 +106,7 @@ lock_founding(LOCKMODE mode)
 void
 mgrepl_commit_outside(void)
 {
-	outside = MgProcLxid(MyProc);
+	mgrepl_xact()->wrote_outside = true;
 }
 
 void
@@ -140,7 +139,7 @@ mgrepl_commit_wait_for_outsiders(void)
 void
 mgrepl_commit_check_outside(void)
 {
-	if (outside != MgProcLxid(MyProc) || !TransactionIdIsValid(GetTopTransactionIdIfAny()))
+	if (!mgrepl_xact()->wrote_outside || !TransactionIdIsValid(GetTopTransactionIdIfAny()))
 		return;
 	lock_founding(ShareLock);
 
@@ -152,18 +151,16 @@ mgrepl_commit_check_outside(void)
 				 errhint("Retry the transaction.")));
 }
 
-static LocalTransactionId unsynced = InvalidLocalTransactionId;
-
 void
 mgrepl_note_sync_wait_skipped(bool skipped)
 {
-	unsynced = skipped ? MgProcLxid(MyProc) : InvalidLocalTransactionId;
+	mgrepl_xact()->sync_wait_skipped = skipped;
 }
 
 bool
 mgrepl_lacks_sync_wait(void)
 {
-	return (mgrepl_sync_wait || mgrepl_is_transparent()) && unsynced == MgProcLxid(MyProc) && MyBackendType == B_BACKEND;
+	return (mgrepl_sync_wait || mgrepl_is_transparent()) && mgrepl_xact()->sync_wait_skipped && MyBackendType == B_BACKEND;
 }
 
 void

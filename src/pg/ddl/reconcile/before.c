@@ -62,18 +62,15 @@
 #include "pg/ddl/reconcile/reindex.h"
 #include "pg/patch/caches.h"
 #include "pg/util/compat.h"
+#include "pg/util/xact_state.h"
 #include "pg/writeset/value.h"
 
 /* ---- the parts of ALTER TABLE ---- */
 
-/* Tables that were emptied for the statement that comes next, in the memory of that transaction. */
-static List *emptied_tables = NIL;
-static LocalTransactionId emptied_in = InvalidLocalTransactionId;
-
 void
 mgrepl_ddl_forget_emptied(void)
 {
-	emptied_tables = NIL;
+	mgrepl_xact()->emptied_tables = NIL;
 }
 
 static void
@@ -81,8 +78,7 @@ note_emptied(Oid relid)
 {
 	MemoryContext caller = MemoryContextSwitchTo(TopTransactionContext);
 
-	emptied_tables = lappend_oid(emptied_in == MgProcLxid(MyProc) ? emptied_tables : NIL, relid);
-	emptied_in = MgProcLxid(MyProc);
+	mgrepl_xact()->emptied_tables = lappend_oid(mgrepl_xact()->emptied_tables, relid);
 	MemoryContextSwitchTo(caller);
 }
 
@@ -98,7 +94,7 @@ mgrepl_ddl_is_emptied(Oid relid)
 		Relation	rel = relation_open(lfirst_oid(lc), NoLock);
 
 		if (rel->rd_rel->relkind == RELKIND_RELATION)
-			emptied &= emptied_in == MgProcLxid(MyProc) && list_member_oid(emptied_tables, lfirst_oid(lc)) && RelationGetNumberOfBlocks(rel) == 0;
+			emptied &= list_member_oid(mgrepl_xact()->emptied_tables, lfirst_oid(lc)) && RelationGetNumberOfBlocks(rel) == 0;
 		relation_close(rel, NoLock);
 	}
 	return emptied;
@@ -111,7 +107,7 @@ awaits_rows(Oid relid)
 	Relation	rel;
 	bool		awaits;
 
-	if (emptied_in != MgProcLxid(MyProc) || !list_member_oid(emptied_tables, relid))
+	if (!list_member_oid(mgrepl_xact()->emptied_tables, relid))
 		return false;
 	rel = relation_open(relid, NoLock);
 	awaits = rel->rd_rel->relpersistence == RELPERSISTENCE_PERMANENT && RelationGetNumberOfBlocks(rel) == 0;
@@ -160,13 +156,13 @@ mgrepl_ddl_alters_emptied(Node *stmt)
 	Oid			relid;
 	ListCell   *lc;
 
-	if (!IsA(stmt, AlterTableStmt) || emptied_in != MgProcLxid(MyProc) || emptied_tables == NIL)
+	if (!IsA(stmt, AlterTableStmt) || mgrepl_xact()->emptied_tables == NIL)
 		return false;
 	relid = mgrepl_ddl_relid_with_all_rights(((AlterTableStmt *) stmt)->relation, NoLock, true);
 
 	/* No lock for a table that nobody has emptied. */
 	foreach(lc, OidIsValid(relid) ? find_all_inheritors(relid, NoLock, NULL) : NIL)
-		if (list_member_oid(emptied_tables, lfirst_oid(lc)))
+		if (list_member_oid(mgrepl_xact()->emptied_tables, lfirst_oid(lc)))
 			return mgrepl_ddl_is_emptied(relid);
 	return false;
 }

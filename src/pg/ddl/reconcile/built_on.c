@@ -38,6 +38,7 @@
 #include "pg/ddl/reconcile/built_on.h"
 #include "pg/ddl/reconcile/own_index.h"
 #include "pg/util/compat.h"
+#include "pg/util/xact_state.h"
 #include "pg/writeset/capture_event.h"
 #include "pg/writeset/message_kinds.h"
 #include "pg/writeset/value.h"
@@ -190,23 +191,16 @@ mgrepl_ddl_capture_built_on(Node *parsetree)
 
 /* ---- the applier ---- */
 
-/* Definitions that have come for the next statement, in the memory of this transaction. */
-static List *noted = NIL;
-static LocalTransactionId noted_in = InvalidLocalTransactionId;
-
-/* The transaction whose next statement alters such an index. */
-static LocalTransactionId about_index_in = InvalidLocalTransactionId;
-
 void
 mgrepl_ddl_note_about_index(void)
 {
-	about_index_in = MgProcLxid(MyProc);
+	mgrepl_xact()->alters_index = true;
 }
 
 bool
 mgrepl_ddl_is_about_index(void)
 {
-	return about_index_in == MgProcLxid(MyProc);
+	return mgrepl_xact()->alters_index;
 }
 
 /* All nodes will have the index, so it is no longer local. */
@@ -231,10 +225,7 @@ mgrepl_ddl_note_built_on(mg_reader *r)
 		ereport(ERROR,
 				(errcode(ERRCODE_DATA_CORRUPTED),
 				 errmsg("could not decode index definition")));
-	if (noted_in != MgProcLxid(MyProc))
-		noted = NIL;
-	noted_in = MgProcLxid(MyProc);
-	noted = lappend(noted, pstrdup(definition));
+	mgrepl_xact()->index_definitions = lappend(mgrepl_xact()->index_definitions, pstrdup(definition));
 	forget_local(definition);
 	pfree(definition);
 	MemoryContextSwitchTo(caller);
@@ -243,8 +234,8 @@ mgrepl_ddl_note_built_on(mg_reader *r)
 void
 mgrepl_ddl_forget_built_on(void)
 {
-	noted = NIL;
-	about_index_in = InvalidLocalTransactionId;
+	mgrepl_xact()->index_definitions = NIL;
+	mgrepl_xact()->alters_index = false;
 }
 
 /* Its expressions are read under the settings that they were written under.  Its functions are called under the statement's. */
@@ -275,7 +266,7 @@ mgrepl_ddl_make_built_on(MgFailure *failure)
 	bool		made = false;
 	ListCell   *lc;
 
-	foreach(lc, noted_in == MgProcLxid(MyProc) ? noted : NIL)
+	foreach(lc, mgrepl_xact()->index_definitions)
 	{
 		IndexStmt  *stmt = castNode(IndexStmt, linitial_node(RawStmt, pg_parse_query(lfirst(lc)))->stmt);
 		Oid			table = RangeVarGetRelid(stmt->relation, NoLock, true);

@@ -1,0 +1,67 @@
+/*
+ * pg/util/xact_state.h - what modules remember about this process's current transaction.
+ *
+ * All fields are zero in a new top-level transaction.  A rollback to a savepoint changes nothing.
+ * Lists live in TopTransactionContext.  Each field belongs to the file that is named above it.
+ *
+ * State that needs more than zeroing has a callback in pg/commit/xact_end.c instead.
+ */
+#ifndef MGREPL_XACT_STATE_H
+#define MGREPL_XACT_STATE_H
+
+#include "postgres.h"
+
+#include "nodes/pg_list.h"
+
+typedef struct MgXactState
+{
+	/* catalog/ddl_local.c */
+	List	   *defined;		/* objects created or altered since the last check */
+
+	/* commit/prepared.c */
+	bool		preparing;
+
+	/* conflict/make_way.c */
+	bool		changed_locally;	/* beyond its rows and statements */
+	bool		wrote_foreign;
+
+	/* ddl/reconcile/before.c */
+	List	   *emptied_tables; /* for the next statement */
+
+	/* ddl/reconcile/built_on.c */
+	List	   *index_definitions;	/* received for the next statement ... */
+	bool		alters_index;	/* ... which alters such an index */
+
+	/* lock/serializable.c */
+	bool		serializable_refused;	/* for good, even if a savepoint caught the error */
+
+	/* nontable/notify.c */
+	bool		applied_notify;
+	bool		listens;
+
+	/* nontable/sequence_unlogged.c */
+	List	   *unlogged_sequences; /* that it has used */
+	List	   *checked_tables; /* that use none of them */
+
+	/* submit/confirm.c */
+	bool		confirm_timed_out;
+
+	/* submit/retry_effects.c */
+	bool		outlives_rollback;	/* it had an effect that a rollback does not undo */
+	List	   *prepared_names; /* of the statements that it has prepared, as String nodes */
+
+	/* submit/sync_wait.c */
+	bool		has_read;		/* or has waited in order to read */
+	bool		has_waited;		/* or has given up waiting */
+	bool		snapshot_too_early; /* it keeps a snapshot for which it could not wait */
+	bool		warned_too_late;
+
+	/* writeset/ready.c */
+	bool		wrote_outside;	/* while the node was in no cluster */
+	bool		sync_wait_skipped;
+} MgXactState;
+
+/* Never fails, and is safe in a signal handler.  Do not keep the result beyond the transaction. */
+extern MgXactState *mgrepl_xact(void);
+
+#endif							/* MGREPL_XACT_STATE_H */
