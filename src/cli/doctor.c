@@ -3,7 +3,8 @@
  *
  * The nodes report most of it themselves, in mgrepl.member_health and mgrepl.advice.  This
  * program also tests whether their addresses are reachable, and has each node test the
- * credentials that it would use for a state transfer.
+ * credentials that it would use for a state transfer.  It compares type OIDs itself, so that this
+ * works with the SQL objects of release 1.3 too.
  */
 #include "cli/cli.h"
 
@@ -387,9 +388,82 @@ connect_to_member(PGconn *conn, char *address)
 	return cli_connect_alike(conn, host, port);
 }
 
-/* Each node has its own mgrepl.sst_conninfo and password file. */
+/* An array is compared with its element type. */
+#define USER_TYPES \
+	"(SELECT nspname::text, typname::text, ARRAY[t.oid, typarray] AS oids," \
+	" coalesce(relkind <> 'c', false) AS of_table" \
+	" FROM pg_type t JOIN pg_namespace n ON n.oid = typnamespace" \
+	" LEFT JOIN pg_class c ON c.oid = typrelid" \
+	" WHERE t.oid >= 16384 AND typarray <> 0 AND nspname !~ '^(pg_temp_|mgrepl$)') t"
+
+/* Runs a query of one row in a database of that server.  Any failure gives no rows. */
+static PGresult *
+ask_database(PGconn *server, const char *database, const char *sql, const char *parameter)
+{
+	PGconn	   *conn = cli_connect_alike_to(server, PQhost(server), PQport(server), database);
+	PGresult   *result;
+
+	/* The owner of a database chooses its search_path. */
+	PQclear(PQexec(conn, "BEGIN; SET LOCAL search_path = pg_catalog"));
+	result = PQexecParams(conn, sql, parameter != NULL, NULL, &parameter, NULL, NULL, 0);
+	PQclear(PQexec(conn, "ROLLBACK"));
+	PQfinish(conn);
+	return result;
+}
+
+/* Drivers rarely cache the row types of tables, so these alone are not worth a rebuild. */
+static void
+compare_types_in(const PGresult *databases, int row, PGconn *conn, const char *node, PGconn *other)
+{
+	const char *database = PQgetvalue(databases, row, 0);
+	const char *self = PQgetvalue(databases, row, 1);
+	const char *address = PQgetvalue(databases, row, 2);
+	PGresult   *own = ask_database(conn, database, "SELECT coalesce(json_agg(t), '[]') FROM " USER_TYPES, NULL);
+	PGresult   *found = PQntuples(own) != 1 ? NULL :
+		ask_database(other, database,
+					 "SELECT count(*), bool_and(of_table), array_to_string((array_agg(format('%I.%I', nspname, typname)"
+					 " ORDER BY of_table, nspname, typname))[:5], ', ') || CASE WHEN count(*) > 5 THEN ', ...' ELSE '' END"
+					 " FROM " USER_TYPES " JOIN json_to_recordset($1) o (nspname text, typname text, oids oid[])"
+					 " USING (nspname, typname) WHERE t.oids <> o.oids", PQgetvalue(own, 0, 0));
+	char		finding[CLI_TEXT_MAX];
+	char		remedy[CLI_TEXT_MAX];
+
+	if (PQntuples(found) != 1)
+		cli_say("the type OIDs of %s in database \"%s\" were not compared; check that this role can connect to it on all nodes", node, database);
+	else if (!PQgetisnull(found, 0, 1))
+	{
+		snprintf(finding, sizeof(finding), "type OIDs in database \"%s\" differ from those on %s: %s (%s in all)",
+				 database, self, PQgetvalue(found, 0, 2), PQgetvalue(found, 0, 0));
+		snprintf(remedy, sizeof(remedy),
+				 "Once all members run mgrepl 1.4 or later, repair one node at a time: set mgrepl.sst_donor to %s there, reload, "
+				 "run SELECT mgrepl.leave(), then SELECT mgrepl.rebuild('gcomm://%s'), and wait until it is SYNCED. "
+				 "Then reset mgrepl.sst_donor and restart the applications.", self, address);
+		if (PQgetvalue(found, 0, 1)[0] == 't')
+			cli_say("note on %s: %s; these are row types of tables or views, which few drivers cache", node, finding);
+		else
+			tell(node, finding, "a driver that caches type OIDs returns wrong values, without an error, when it uses several nodes", remedy);
+	}
+	PQclear(found);
+	PQclear(own);
+}
+
+static void
+compare_types(PGconn *conn, const char *node, PGconn *other)
+{
+	PGresult   *databases = PQstatus(other) != CONNECTION_OK ? NULL :
+		PQexec(conn, "SELECT datname, m.name, m.address FROM mgrepl.members m, mgrepl.databases d"
+			   " JOIN pg_catalog.pg_database ON datname = d.name WHERE is_self AND replicated AND datallowconn ORDER BY 1");
+
+	if (PQresultStatus(databases) != PGRES_TUPLES_OK)
+		cli_say("the type OIDs of %s were not compared; run mgreplctl doctor with a role that can connect to all nodes", node);
+	for (int i = 0; i < PQntuples(databases); i++)
+		compare_types_in(databases, i, conn, node, other);
+	PQclear(databases);
+}
+
+/* Each node has its own mgrepl.sst_conninfo, password file and catalogs. */
 static bool
-try_donors(PGconn *conn)
+visit_members(PGconn *conn)
 {
 	PGresult   *members = cli_query(conn, "SELECT name, sql_address, is_self FROM mgrepl.members WHERE role = 'data' ORDER BY id", 0, NULL);
 
@@ -399,8 +473,10 @@ try_donors(PGconn *conn)
 		PGconn	   *session = self ? conn : connect_to_member(conn, PQgetvalue(members, i, 1));
 
 		try_donors_of(PQgetvalue(members, i, 0), session);
-		if (!self)
-			PQfinish(session);
+		if (self)
+			continue;
+		compare_types(conn, PQgetvalue(members, i, 0), session);
+		PQfinish(session);
 	}
 	PQclear(members);
 	return members != NULL;
@@ -431,7 +507,7 @@ cli_doctor(int argc, char **argv)
 		return CLI_NO_SERVER;
 	has_health = cli_has_health(conn);
 	good = is_it_out(conn, &out) && compare_branches(conn, out) && (!has_health || tell_sick_members(conn)) &&
-		(out || take_advice(conn, has_health)) && (out || !has_health || try_donors(conn)) &&
+		(out || take_advice(conn, has_health)) && (out || !has_health || visit_members(conn)) &&
 		try_members(conn) && try_node_address(conn) && try_cluster_address(conn) &&
 		cli_value(conn, "SELECT greatest(count(*), 1) FROM mgrepl.members", NULL, n_nodes, sizeof(n_nodes));
 	PQfinish(conn);
