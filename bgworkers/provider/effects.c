@@ -10,6 +10,7 @@
 #include "utils/memutils.h"
 
 #include "bgworkers/provider/ahead.h"
+#include "bgworkers/provider/direct.h"
 #include "bgworkers/provider/hold.h"
 #include "bgworkers/provider/locks.h"
 #include "bgworkers/provider/provider_int.h"
@@ -490,6 +491,9 @@ mgrepl_provider_on_effect(void *arg, const mg_effect *e, const char *text, const
 			break;
 		case MG_FX_STREAM:
 			mgrepl_ahead_take_stream(e->member, text, e->len);
+			break;
+		case MG_FX_DIRECT:
+			mgrepl_provider_take_direct(e->member, text, e->len);
 			break;
 		case MG_FX_STATE:
 			mgrepl_me.status_due = true;

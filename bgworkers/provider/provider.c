@@ -37,6 +37,7 @@
 #include "bgworkers/http.h"
 #include "bgworkers/notifier.h"
 #include "bgworkers/provider/ahead.h"
+#include "bgworkers/provider/direct.h"
 #include "bgworkers/provider/hold.h"
 #include "bgworkers/provider/locks.h"
 #include "bgworkers/provider/pool.h"
@@ -376,6 +377,7 @@ round_inputs(void)
 	if (pg_atomic_read_u32(&mgrepl_shared->some_yield) != 0)
 		mgrepl_provider_withdraw_drafts();
 	mgrepl_provider_send_stream();
+	mgrepl_provider_serve_mailboxes();
 	mgrepl_provider_spool_advance();
 	if (!mg_replica_take_flush(&mgrepl_me.replica))
 		mgrepl_provider_disk_is_broken(mgrepl_me.replica.trouble);

@@ -14,6 +14,7 @@
 
 #include <stdio.h>
 
+#include "core/line/direct.h"
 #include "core/lock/leader.h"
 #include "core/writeset.h"
 
@@ -518,6 +519,9 @@ mg_node_step(mg_node *node, const mg_input *in, mg_effects *out)
 			break;
 		case MG_IN_STREAM:
 			mg_stream_input(node, in->bytes, in->len);
+			break;
+		case MG_IN_DIRECT:
+			mg_direct_input(node, (mg_member_id) in->seqno, in->bytes, in->len);
 			break;
 		case MG_IN_SEEN:
 			node->seen_to_come = in->last_seen;

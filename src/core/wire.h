@@ -75,6 +75,7 @@ typedef enum mg_msg_type
 	MG_MSG_RELAYED,				/* u32 member, u64 incarnation and u64 epoch of the first sender, u8 type and the body
 								 * of its message; only to senders of MG_MSG_ROUTE */
 	MG_MSG_STREAM,				/* an mg_stream_piece; only to senders of MG_FRAME_STREAMS */
+	MG_MSG_DIRECT,				/* as in core/line/direct.h; only to senders of MG_FRAME_1_4 */
 	MG_MSG_TYPE_COUNT
 } mg_msg_type;
 

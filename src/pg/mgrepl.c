@@ -34,6 +34,7 @@
 #include "pg/nontable/logical_message.h"
 #include "pg/nontable/notify.h"
 #include "pg/nontable/sequence.h"
+#include "pg/patch/cancel_packet.h"
 #include "pg/patch/guc_records.h"
 #include "pg/patch/internals.h"
 #include "pg/patch/new_type.h"
@@ -90,6 +91,7 @@ _PG_init(void)
 	mgrepl_commit_install();
 	mgrepl_bfabort_install();
 	mgrepl_timeline_install();
+	mgrepl_cancel_packet_install();
 	mgrepl_acting_install();
 	mgrepl_ddl_constants_install();
 	mgrepl_ddl_old_rows_install();

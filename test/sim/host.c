@@ -621,6 +621,8 @@ on_effect(void *arg, const mg_effect *e, const char *text, const char *hint)
 		case MG_FX_LOCKS:
 			locks_answer(w, h, text, e->len);
 			break;
+		case MG_FX_DIRECT:
+			break;
 		case MG_FX_STREAM:
 			streams_receive(w, h, e, text);
 			break;

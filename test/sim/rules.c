@@ -435,6 +435,7 @@ on_message(world *w, sim_host *h, const mg_frame_header *fh, mg_msg_type type, m
 		case MG_MSG_HANDOVER:
 		case MG_MSG_PROBE:
 		case MG_MSG_TIMING:
+		case MG_MSG_DIRECT:
 		case MG_MSG_TYPE_COUNT:
 			break;
 	}

@@ -331,6 +331,7 @@ run_effects(world *w, int i)
 					break;
 				case MG_FX_LOCKS:
 				case MG_FX_STREAM:
+				case MG_FX_DIRECT:
 				case MG_FX_STATE:
 				case MG_FX_NONE:
 					break;

@@ -12,6 +12,8 @@
 #include <stdarg.h>
 #include <stdio.h>
 
+#include "core/line/direct.h"
+
 #define REFUSED_LINE_US	INT64_C(1000000)
 
 static void
@@ -616,6 +618,9 @@ on_message(mg_node *node, const mg_frame_header *fh, int i, mg_msg_type type, mg
 		case MG_MSG_VOTE_REPLY:
 			if (i >= 0)
 				mg_on_vote_reply(node, fh, i, body);
+			return;
+		case MG_MSG_DIRECT:
+			mg_direct_receive(node, i, body);
 			return;
 		case MG_MSG_NOT_MEMBER:
 			mg_on_not_member(node, fh, body);	/* whoever led when this node was away may be new to it */

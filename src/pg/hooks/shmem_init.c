@@ -12,6 +12,7 @@
 #include "storage/lwlock.h"
 #include "storage/shmem.h"
 
+#include "pg/admin/cancel.h"
 #include "pg/admin/health.h"
 #include "pg/capture/taken_back.h"
 #include "pg/commit/token.h"
@@ -28,6 +29,7 @@
 #include "pg/nontable/sequence.h"
 #include "pg/nontable/sequencers.h"
 #include "pg/patch/process.h"
+#include "pg/submit/direct.h"
 #include "pg/util/guc.h"
 #include "pg/util/waits.h"
 
@@ -67,6 +69,8 @@ mgrepl_shmem_request(void)
 	RequestAddinShmemSpace(mgrepl_token_shmem_size());
 	mgrepl_conflict_shmem_request();
 	RequestAddinShmemSpace(mgrepl_health_shmem_size());
+	RequestAddinShmemSpace(mgrepl_direct_shmem_size());
+	RequestAddinShmemSpace(mgrepl_cancel_shmem_size());
 	RequestAddinShmemSpace(mgrepl_cron_shmem_size());
 	RequestAddinShmemSpace(mgrepl_database_map_shmem_size());
 	RequestAddinShmemSpace(mgrepl_sequencers_shmem_size());
@@ -215,6 +219,8 @@ mgrepl_shmem_startup(void)
 	mgrepl_token_shmem_init();
 	mgrepl_conflict_shmem_init();
 	mgrepl_health_shmem_init();
+	mgrepl_direct_shmem_init();
+	mgrepl_cancel_shmem_init();
 	mgrepl_cron_shmem_init();
 	mgrepl_lock_slots_shmem_init();
 	if (recent_size() > 0)

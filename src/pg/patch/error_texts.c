@@ -8,6 +8,8 @@
 #include "pg/patch/error_texts.h"
 
 /* Untranslated error messages (ErrorData.message_id) */
+#define MG_TEXT_CANCEL_KEY			"wrong key in cancel request for process %d"
+#define MG_TEXT_CANCEL_PID			"PID %d in cancel request did not match any process"
 #define MG_TEXT_DEADLOCK			"deadlock detected"
 #define MG_TEXT_LOCK_TIMEOUT		"canceling statement due to lock timeout"
 #define MG_TEXT_TABLESPACE_DENIED	"permission denied for tablespace %s"
@@ -54,6 +56,8 @@ const MgServerText mgrepl_server_texts[] = {
 	PART(MG_TEXT_CHECK_DIFFERS),
 	WHOLE(MG_TEXT_CLUSTER_ON),
 	PART(MG_TEXT_INLINING),
+	WHOLE(MG_TEXT_CANCEL_KEY),
+	WHOLE(MG_TEXT_CANCEL_PID),
 	WHOLE(MG_TEXT_DEADLOCK),
 	WHOLE(MG_TEXT_LOCK_TIMEOUT),
 	WHOLE(MG_TEXT_GENFILE),
@@ -116,6 +120,13 @@ mgrepl_error_is_cluster_on(const ErrorData *error)
 {
 	return equals(error->funcname, MG_TEXT_CLUSTER_ON) ||
 		equals(error->funcname, MG_TEXT_CLUSTERABLE);
+}
+
+bool
+mgrepl_error_is_unmatched_cancel(const ErrorData *error)
+{
+	return equals(error->message_id, MG_TEXT_CANCEL_KEY) ||
+		equals(error->message_id, MG_TEXT_CANCEL_PID);
 }
 
 bool

@@ -101,6 +101,26 @@ typedef struct MgRunArguments
 #endif
 } MgRunArguments;
 
+/* ---- used by pg/admin/cancel.c: copies the secret as the client has it, and returns its length ---- */
+#include "port/pg_bswap.h"
+#define MG_CANCEL_SECRET_BYTES_MAX	32
+
+static inline size_t
+MgCopyCancelSecret(char *to)
+{
+#if PG_VERSION_NUM >= 180000
+	size_t		len = MyCancelKeyLength <= MG_CANCEL_SECRET_BYTES_MAX ? MyCancelKeyLength : 0;
+
+	memcpy(to, MyCancelKey, len);
+	return len;
+#else
+	uint32		secret = pg_hton32(MyCancelKey);
+
+	memcpy(to, &secret, sizeof(secret));
+	return sizeof(secret);
+#endif
+}
+
 /* ---- used by pg/submit/retry.c ---- */
 #include "access/tupdesc.h"
 #if PG_VERSION_NUM >= 180000

@@ -37,6 +37,12 @@ is($c->status(2, 'version'), '1.3', 'node 2 runs release 1.3');
 $app->refuses(1, 'CREATE EXTENSION mgrepl', '0A000', qr/not available on node "n2"/,
 	'CREATE EXTENSION is refused');
 
+my $listed = $c->try(1, q{BEGIN; ALTER EXTENSION mgrepl UPDATE;
+	SELECT DISTINCT node FROM mgrepl.sessions; SELECT mgrepl.cancel_backend('n2', 0); ROLLBACK});
+like($listed->{err}, qr/WARNING: .*list sessions on node "n2": the node runs release 1\.3/,
+	'mgrepl.sessions omits the older member');
+like($listed->{err}, qr/ERROR: +0A000: could not signal/, 'its sessions cannot be signaled');
+
 upgrade(2);
 $app->sql(1, 'CREATE EXTENSION mgrepl');
 my $outdated = q{SELECT node FROM mgrepl.advice WHERE finding ~ 'outdated in postgres'};

@@ -1,0 +1,164 @@
+/*
+ * bgworkers/provider/direct.c - see direct.h.
+ *
+ * A message is u8 kind, u32 box, u64 call, u32 offset, u64 expires_us, and the body.  It waits in
+ * a queue until its mailbox has room.  A message that expires there, or finds the queues full, is
+ * dropped, and its caller times out.
+ */
+#include "postgres.h"
+
+#include "lib/ilist.h"
+#include "miscadmin.h"
+#include "utils/memutils.h"
+
+#include "bgworkers/provider/direct.h"
+#include "bgworkers/provider/provider_int.h"
+#include "bgworkers/sessions.h"
+#include "core/line/direct.h"
+#include "pg/admin/cancel.h"
+#include "pg/submit/direct.h"
+#include "pg/submit/wait.h"
+
+#define QUEUED_MAX	4096		/* for all mailboxes together */
+
+typedef struct Queued
+{
+	dlist_node	link;
+	int64		expires_us;
+	MgDirectMessage message;
+} Queued;
+
+static dlist_head *queues = NULL;	/* one for each mailbox */
+static int	n_queued = 0;
+static int64 worker_needed_until_us = 0;
+
+static void
+deliver(uint32 box)
+{
+	while (n_queued > 0 && !dlist_is_empty(&queues[box]))
+	{
+		Queued	   *first = dlist_head_element(Queued, link, &queues[box]);
+
+		if (mgrepl_me.now < first->expires_us)
+		{
+			if (!mgrepl_direct_put(&mgrepl_direct->boxes[box].in, &first->message))
+				return;
+			mgrepl_wake(mgrepl_direct->boxes[box].procno);
+		}
+		(void) dlist_pop_head_node(&queues[box]);
+		pfree(first);
+		n_queued--;
+	}
+}
+
+static void
+enqueue(uint32 box, const MgDirectMessage *message)
+{
+	Queued	   *entry;
+
+	/* The next round then removes the expired messages of all mailboxes. */
+	pg_atomic_write_u32(&mgrepl_direct->changed, 1);
+	if (box >= (uint32) MG_BOX_COUNT || n_queued == QUEUED_MAX)
+		return;
+	if (queues == NULL)
+		queues = MemoryContextAllocZero(TopMemoryContext, MG_BOX_COUNT * sizeof(dlist_head));
+	entry = MemoryContextAlloc(TopMemoryContext, sizeof(Queued));
+	entry->expires_us = mgrepl_deadline(MG_DIRECT_TIMEOUT_MS);
+	entry->message = *message;
+	dlist_push_tail(&queues[box], &entry->link);
+	n_queued++;
+	deliver(box);
+}
+
+static void
+send_message(MgDirectMessage *message)
+{
+	static mg_buf bytes;
+	mg_input	in = mgrepl_provider_input(MG_IN_DIRECT);
+	mg_direct_reach reach = mg_node_direct_reach(mgrepl_me.node, message->member);
+
+	if (message->kind < MG_REQUEST_CLOCK)
+		message->expires_us = mgrepl_deadline(MG_DIRECT_TIMEOUT_MS);
+	else if (reach != MG_DIRECT_REACHABLE)
+	{
+		message->kind = reach == MG_DIRECT_OLDER ? MG_REPLY_OLDER : MG_REPLY_UNREACHABLE;
+		message->len = 0;
+		enqueue(message->box, message);
+		return;
+	}
+	mg_buf_reset(&bytes);
+	mg_buf_put_u8(&bytes, (uint8) message->kind);
+	mg_buf_put_u32(&bytes, message->box);
+	mg_buf_put_u64(&bytes, message->call);
+	mg_buf_put_u32(&bytes, message->offset);
+	mg_buf_put_u64(&bytes, (uint64) message->expires_us);
+	mg_buf_put(&bytes, message->body, message->len);
+	in.seqno = message->member;
+	in.bytes = bytes.data;
+	in.len = bytes.len;
+	mgrepl_provider_step(&in);
+}
+
+void
+mgrepl_provider_serve_mailboxes(void)
+{
+	MgDirectMessage message;
+
+	if (mgrepl_me.now < worker_needed_until_us &&
+		pg_atomic_read_u32(&mgrepl_direct->boxes[MG_BOX_WORKER].in.is_full) != 0)
+		mgrepl_sessions_worker_start();
+	if (pg_atomic_read_u32(&mgrepl_direct->changed) == 0)
+		return;
+	(void) pg_atomic_exchange_u32(&mgrepl_direct->changed, 0);
+	for (int box = 0; box < MG_BOX_COUNT; box++)
+	{
+		if (mgrepl_direct_take(&mgrepl_direct->boxes[box].out, &message))
+		{
+			mgrepl_wake(mgrepl_direct->boxes[box].procno);
+			send_message(&message);
+		}
+		deliver(box);
+	}
+}
+
+static void
+take_request(MgDirectMessage *request)
+{
+	if (request->expires_us == 0)
+		request->expires_us = mgrepl_deadline(MG_DIRECT_TIMEOUT_MS);
+	if (request->kind >= MG_REQUEST_SESSIONS)
+	{
+		worker_needed_until_us = mgrepl_deadline(MG_DIRECT_TIMEOUT_MS);
+		enqueue(MG_BOX_WORKER, request);
+	}
+	else
+	{
+		request->kind = request->kind == MG_REQUEST_CLOCK || mgrepl_cancel_serve(request) ?
+			MG_REPLY_DONE : MG_REPLY_FAILED;
+		request->len = 0;
+		send_message(request);
+	}
+	mgrepl_me.replica.again = true;
+}
+
+void
+mgrepl_provider_take_direct(uint32 member, const char *bytes, size_t len)
+{
+	MgDirectMessage message = {.member = member};
+	mg_reader	r;
+
+	mg_reader_init(&r, bytes, len);
+	message.kind = mg_read_u8(&r);
+	message.box = mg_read_u32(&r);
+	message.call = mg_read_u64(&r);
+	message.offset = mg_read_u32(&r);
+	message.expires_us = (int64) mg_read_u64(&r);
+	message.len = (uint32) Min(mg_reader_left(&r), sizeof(message.body));
+	mg_read_copy(&r, message.body, message.len);
+	if (!mg_reader_done(&r) || message.kind > MG_REQUEST_TERMINATE)
+		return;
+	if (message.kind >= MG_REQUEST_CLOCK)
+		take_request(&message);
+	else if (message.box != MG_BOX_WORKER)
+		enqueue(message.box, &message);
+}

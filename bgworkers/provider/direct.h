@@ -1,0 +1,15 @@
+/*
+ * bgworkers/provider/direct.h - connects the mailboxes of pg/submit/direct.h to the network.
+ */
+#ifndef MGREPL_PROVIDER_DIRECT_H
+#define MGREPL_PROVIDER_DIRECT_H
+
+#include "postgres.h"
+
+/* Call once in each round, among its inputs. */
+extern void mgrepl_provider_serve_mailboxes(void);
+
+/* For MG_FX_DIRECT */
+extern void mgrepl_provider_take_direct(uint32 member, const char *bytes, size_t len);
+
+#endif							/* MGREPL_PROVIDER_DIRECT_H */
