@@ -24,7 +24,7 @@ my $bump = 'UPDATE t SET v = v + 1 WHERE id = 1 RETURNING v';
 
 sub roles
 {
-	$c->wait_synced($c->all);
+	$c->wait_synced($_) for $c->all;
 	$c->wait_size(3);
 	my $leader = $c->leader(1);
 	return ($leader, grep { $_ != $leader } $c->all);
@@ -57,6 +57,7 @@ is(outcome($holder->run('COMMIT')), '', 'under a new leader, the holder keeps it
 is(outcome($waiter->finish), 2, '... and the waiter its place');
 must($waiter, 'COMMIT');
 $c->start_node($leader);
+$c->wait_sql($second, 'SELECT pg_try_advisory_xact_lock(9)', 't');
 is(must($waiter, 'SELECT pg_try_advisory_lock(7)'), 'f', 'the advisory lock still holds');
 is(must($holder, 'SELECT pg_advisory_unlock(7)'),   't', '... for its holder');
 $_->quit for $holder, $waiter, $watcher;

@@ -6,6 +6,7 @@ use warnings;
 
 use MgNetns;
 use MgCluster;
+use MgLocks qw(must);
 use MgRelease;
 use MgRoaming;
 use Test::More;
@@ -24,10 +25,15 @@ my $orders = 3;
 
 for my $i (2, 3, 1)
 {
+	my $holder = $c->session($i == 1 ? 2 : 1);
+	must($holder, 'SELECT pg_advisory_lock(1)');
 	$c->node($i)->stop('smart') if $i != 2;
 	MgRelease::upgrade($c, $i);
 	$c->wait_synced($i);
 	$c->wait_sql($_, 'SELECT count(*) FROM mgrepl.members WHERE weight > 0 AND synced', 3) for $c->all;
+	$c->wait_sql($i, 'SELECT pg_try_advisory_xact_lock(2)', 't');
+	is($c->sql($i, 'SELECT pg_try_advisory_lock(1)'), 'f', "node $i is upgraded: a lock still holds");
+	$holder->quit;
 	for my $writer ($c->all)
 	{
 		$shop->sql($writer, "ALTER TABLE orders ADD c$orders int; INSERT INTO orders DEFAULT VALUES");
