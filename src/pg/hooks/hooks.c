@@ -18,6 +18,7 @@
 #include "storage/ipc.h"
 #include "tcop/utility.h"
 
+#include "pg/admin/cancel.h"
 #include "pg/capture/hide.h"
 #include "pg/capture/taken_back.h"
 #include "pg/capture/unlogged_writes.h"
@@ -101,6 +102,7 @@ on_client_authentication(Port *port, int status)
 	if (prev_client_authentication != NULL)
 		prev_client_authentication(port, status);
 	mgrepl_block_end_start_session();
+	mgrepl_cancel_start_session();
 	if (status == STATUS_OK)
 		mgrepl_sync_wait_login(port->user_name);
 	mgrepl_retry_start_session();
@@ -341,7 +343,7 @@ on_emit_log(ErrorData *edata)
 		mgrepl_timeline_on_message();
 		mgrepl_lock_fence_on_message(edata);
 		mgrepl_missing_objects_on_message(edata);
-		if (!mgrepl_bfabort_on_message(edata))
+		if (mgrepl_cancel_forward(edata) || !mgrepl_bfabort_on_message(edata))
 		{
 			edata->output_to_server = false;
 			return;
