@@ -27,6 +27,7 @@
 #include "pg/patch/guc_records.h"
 #include "pg/patch/process.h"
 #include "pg/submit/confirm.h"
+#include "pg/submit/takeover.h"
 #include "pg/util/guc.h"
 #include "pg/util/session.h"
 #include "pg/util/waits.h"
@@ -76,6 +77,7 @@ on_blocked_timeout(void)
 void
 mgrepl_applying_writeset(const mg_writeset *ws, uint64 seqno)
 {
+	mgrepl_takeover_wait_for_rollback(seqno);
 	if (pg_atomic_read_u64(&mgrepl_shared->confirmed_overdue) == seqno)
 		ereport(ERROR,
 				(errcode(ERRCODE_PROGRAM_LIMIT_EXCEEDED),

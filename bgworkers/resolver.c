@@ -35,6 +35,7 @@
 #include "pg/node/order.h"
 #include "pg/node/shmem.h"
 #include "pg/submit/retry_reserve.h"
+#include "pg/submit/takeover.h"
 #include "pg/util/compat.h"
 #include "pg/util/guc.h"
 #include "pg/util/waits.h"
@@ -142,7 +143,7 @@ look_after(int i, bool *fresh)
 	if (works_in_vain(i))
 		(void) kill(pid, SIGINT);
 	else if (mgrepl_proc(procno)->waitStatus == PROC_WAIT_STATUS_WAITING && !mgrepl_readers_just_checked(i) &&
-			 mgrepl_bfabort_resolve(pid, busy) == 0)
+			 !mgrepl_takeover_resolve(pid, busy) && mgrepl_bfabort_resolve(pid, busy) == 0)
 		mgrepl_beside_prepared_resolve(i, pid, busy);
 	return true;
 }

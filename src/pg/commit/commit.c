@@ -80,6 +80,8 @@
 #include "pg/submit/reservation.h"
 #include "pg/submit/reserved.h"
 #include "pg/submit/retry.h"
+#include "pg/submit/takeover.h"
+#include "pg/submit/wait.h"
 #include "pg/util/clock.h"
 #include "pg/util/compat.h"
 #include "pg/util/waits.h"
@@ -88,6 +90,8 @@
 #include "pg/writeset/names.h"
 #include "pg/writeset/open_writeset.h"
 #include "pg/writeset/ready.h"
+
+#define VISIBLE_WAIT_MS	1000
 
 /* Of the present transaction of this process. */
 static uint64 turn_last = 0;	/* the turn is held; passed on up to here */
@@ -189,6 +193,17 @@ fail_early(void)
 	return notifies;
 }
 
+/*
+ * A commit is visible a moment before it counts as committed.  A strict writeset that builds on it
+ * would conflict with it.  The wait has a limit because that commit can still fail.
+ */
+static void
+wait_for_visible(void)
+{
+	(void) mgrepl_wait(MG_REACHED_COMMITTED_HERE, mgrepl_order_visible(), mgrepl_deadline(VISIBLE_WAIT_MS),
+					   MG_WAIT_CATCH_UP, MG_WAIT_YIELDS);
+}
+
 /* Hands the closed writeset over, and waits.  As mgrepl_handover_wait. */
 static uint64
 send_writeset(MgSlot *slot, uint64 len, bool is_prepared, uint32 trial_ms)
@@ -210,6 +225,8 @@ send_writeset(MgSlot *slot, uint64 len, bool is_prepared, uint32 trial_ms)
 	if (mgrepl_database_statement_is_pending())
 		flags |= MG_WS_DATABASES;
 	strict = mgrepl_orphans_strict(UINT64_MAX) || mgrepl_names_held();
+	if (strict || is_prepared)
+		wait_for_visible();
 	seen = mgrepl_serializable_seen(UINT64_MAX, &strict);
 	if (strict)
 		flags |= MG_WS_STRICT;
@@ -336,7 +353,10 @@ pre_commit(void)
 		mgrepl_reserved_wait_end(slot->against);
 	}
 	if (is_prepared)
+	{
 		mgrepl_table_counts_hand_over();
+		mgrepl_takeover_begin(seqno);
+	}
 	if (seqno == MG_MAKES_WAY || is_prepared)
 	{
 		commit_by_applier(slot);
@@ -503,6 +523,7 @@ xact_callback(XactEvent event, void *arg)
 			mgrepl_unguarded_pre_commit();
 			if (applier_first != 0)
 			{
+				mgrepl_takeover_end(applier_first);
 				mgrepl_table_counts_take();
 				mgrepl_prepared_enter();
 				pre_commit_applier();

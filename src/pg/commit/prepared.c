@@ -4,7 +4,8 @@
  * PREPARE TRANSACTION runs as a COMMIT up to the verdict.  Then the session rolls its
  * work back, as one that makes way does (pg/conflict/make_way.h), and waits for an applier.  So
  * the locks that stay are the same on all nodes: those that applying takes, for which
- * there are keys.  A table that the session has only read is free.
+ * there are keys.  A table that the session has only read is free.  Its waiters keep waiting
+ * meanwhile (pg/submit/takeover.h).
  *
  * What another node commits while a transaction is prepared was run beside the same
  * one, and got its locks beside those.  So no applier waits for a prepared transaction,
@@ -57,6 +58,7 @@
 #include "pg/patch/guc_records.h"
 #include "pg/submit/message.h"
 #include "pg/submit/reservation.h"
+#include "pg/submit/takeover.h"
 #include "pg/util/compat.h"
 #include "pg/util/waits.h"
 #include "pg/util/xact_state.h"
@@ -399,6 +401,7 @@ mgrepl_prepared_forget(void)
 void
 mgrepl_prepared_install(void)
 {
+	mgrepl_takeover_install();
 	if (max_prepared_xacts < MG_PREPARED_SPARE + MaxConnections)
 		mgrepl_guc_override("max_prepared_transactions", MG_PREPARED_SPARE + MaxConnections);
 }

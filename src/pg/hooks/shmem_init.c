@@ -30,6 +30,7 @@
 #include "pg/nontable/sequencers.h"
 #include "pg/patch/process.h"
 #include "pg/submit/direct.h"
+#include "pg/submit/takeover.h"
 #include "pg/util/guc.h"
 #include "pg/util/waits.h"
 
@@ -75,6 +76,7 @@ mgrepl_shmem_request(void)
 	RequestAddinShmemSpace(mgrepl_database_map_shmem_size());
 	RequestAddinShmemSpace(mgrepl_sequencers_shmem_size());
 	RequestAddinShmemSpace(mgrepl_lock_slots_shmem_size());
+	RequestAddinShmemSpace(mgrepl_takeover_shmem_size());
 	RequestNamedLWLockTranche(TRANCHE, 1);
 	RequestAddinShmemSpace(mgrepl_verify_shmem_size());
 }
@@ -223,6 +225,7 @@ mgrepl_shmem_startup(void)
 	mgrepl_cancel_shmem_init();
 	mgrepl_cron_shmem_init();
 	mgrepl_lock_slots_shmem_init();
+	mgrepl_takeover_shmem_init();
 	if (recent_size() > 0)
 	{
 		mgrepl_recent = ShmemInitStruct("mgrepl recent", recent_size(), &found);
