@@ -101,7 +101,7 @@ silence(world *w, sim_host *h)
 void
 fence_run(world *w)
 {
-	int			first_use = percent(w, 30) ? CHANGES - 1 : 0;	/* a dormant service must cope too */
+	int			first_use = percent(w, 30) ? CHANGES - 1 : 0;	/* dormant until then */
 
 	w->lies = false;
 	w->load = true;
