@@ -70,9 +70,13 @@
 #define TOO_SOON_US		INT64CONST(1000000)
 #define LATE			5
 #define GROWTH_MAX		16		/* of a block against the one before */
+#define GROWTH_FAST		4		/* the same if allocations take less than PAUSE_US: less is left unused */
 
 /* Who draws seldom gives up what is older when others go on: numbers are to be in the order of time, roughly. */
 #define STALE_US		INT64CONST(10000000)
+
+/* A pause that ends a burst, unless SELDOM_ROUNDS take longer */
+#define PAUSE_US		INT64CONST(50000)
 
 #define LOOK_MS			100L
 
@@ -187,11 +191,25 @@ call_sequencer(const MgSequenceSet *set, const MgSequence *s)
 		mgrepl_sequencers_call();
 }
 
+/*
+ * With the set's mutex.  Quiet nodes take single numbers, which are in time order.  A node whose
+ * burst is over rejoins them.  If it draws alone or beside busy nodes, it keeps its blocks.
+ */
+static void
+note_draw(MgSequence *s, int64 now_us)
+{
+	if (s->overtaken && s->size > 1 && now_us - s->used_us > Max(PAUSE_US, SELDOM_ROUNDS * s->round_us))
+		s->block.left = s->ahead.left = s->size = 0;
+	s->overtaken = false;
+	s->used_us = now_us;
+}
+
 bool
 mgrepl_sequence_take(Oid relid, Oid file, int64 start, int64 *value)
 {
 	MgSequenceSet *set = set_of(relid);
 	MgSequence *s;
+	int64		now_us = mgrepl_sequence_now();
 	bool		taken = false;
 	bool		ask = false;
 
@@ -199,6 +217,7 @@ mgrepl_sequence_take(Oid relid, Oid file, int64 start, int64 *value)
 	s = find(set, relid);
 	if (s != NULL && s->file == file && s->wanted_us >= start)
 	{
+		note_draw(s, now_us);
 		if (s->block.left == 0)
 		{
 			s->block = s->ahead;
@@ -216,7 +235,7 @@ mgrepl_sequence_take(Oid relid, Oid file, int64 start, int64 *value)
 		if (ask)
 		{
 			s->ask = MG_ASK_BLOCK;
-			s->asked_us = mgrepl_sequence_now();
+			s->asked_us = now_us;
 		}
 	}
 	SpinLockRelease(&set->mutex);
@@ -259,8 +278,9 @@ mgrepl_sequence_forget_all(void)
 	}
 }
 
+/* Another node has moved the sequence by this distance. */
 static void
-forget_if_stale(Oid relid)
+note_other_node(Oid relid, uint64 distance)
 {
 	MgSequenceSet *set = set_of(relid);
 	MgSequence *s;
@@ -268,6 +288,8 @@ forget_if_stale(Oid relid)
 
 	SpinLockAcquire(&set->mutex);
 	s = find(set, relid);
+	if (s != NULL)
+		s->overtaken = distance == (uint64) s->increment;
 	if (s != NULL && now - s->since_us > STALE_US)
 		s->block.left = s->ahead.left = 0;
 	SpinLockRelease(&set->mutex);
@@ -618,12 +640,16 @@ is_further_here(void)
 static void
 write_noted(void)
 {
+	int64		before;
+	bool		called;
+
+	read_row(noted.buffer, &before, &called);
 	if (!noted.keeps_own)
 		write_row(noted.rel, noted.buffer, noted.last, (noted.flags & IS_CALLED) != 0);
 	if (noted.flags & ENDS_BLOCKS)
 		mgrepl_sequence_forget(RelationGetRelid(noted.rel));
 	else
-		forget_if_stale(RelationGetRelid(noted.rel));
+		note_other_node(RelationGetRelid(noted.rel), (uint64) noted.last - (uint64) before);
 	ReleaseBuffer(noted.buffer);
 	RelationClose(noted.rel);
 	noted.lxid = InvalidLocalTransactionId;
@@ -745,13 +771,14 @@ block_size(const MgSequence *s, const FormData_pg_sequence *def)
 {
 	int64		lasted = s->asked_us - s->since_us;
 	int64		enough = Max(TOO_SOON_US, SELDOM_ROUNDS * s->round_us);
+	int64		growth = s->round_us < PAUSE_US ? GROWTH_FAST : GROWTH_MAX;
 	uint64		size = s->size;
 
 	/* A slow node loses to the others again and again, as they ask in between: it must not have to ask often. */
 	if (size <= 1 && (size == 0 || lasted > SELDOM_ROUNDS * s->round_us))
 		size = 1;
 	else if (lasted < enough)
-		size = Max(size * Min(Max(2, enough / Max(lasted, 1)), GROWTH_MAX), MG_BLOCK_FIRST);
+		size = Max(size * Min(Max(2, enough / Max(lasted, 1)), growth), MG_BLOCK_FIRST);
 	else if (lasted > LATE * enough)
 		size /= 2;
 	return Min(Max(size, (uint64) def->seqcache), MG_BLOCK_MAX);
@@ -907,7 +934,7 @@ install_block(void)
 		s->increment = now.asked.increment;
 		s->ends = false;
 		s->size = now.numbers.left;
-		s->since_us = mgrepl_sequence_now();
+		s->since_us = s->used_us = mgrepl_sequence_now();
 		s->round_us = s->since_us - now.asked.asked_us;
 		s->wanted_us = now.asked.asked_us;
 		if (now.asked.ask == MG_ASK_ONE)

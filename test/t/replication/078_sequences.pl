@@ -7,6 +7,7 @@ use warnings;
 
 use MgCluster;
 use Test::More;
+use Time::HiRes ();
 
 my $tmp = Cwd::abs_path($PostgreSQL::Test::Utils::tmp_check);
 
@@ -275,6 +276,22 @@ DROP ROLE seq_user;
 			$c->sql(1, q{SELECT max(nextval('seldom')) FROM generate_series(1, 100)});
 			return $c->sql(2, q{SELECT nextval('seldom')}) > 98 });
 	cmp_ok($c->sql(2, q{SELECT nextval('seldom')}), '>', 100, 'a node that draws seldom gives up old numbers when others go on');
+}
+
+# ---- after a burst, quiet nodes draw in time order again ----
+{
+	$c->sql(1, q{CREATE SEQUENCE burst});
+	my $start = Time::HiRes::time();
+	$c->sql(1, q{SELECT max(nextval('burst')) FROM generate_series(1, 500)});
+	$c->settle;
+
+	# The pause is the input of this test.  It must exceed four allocations, however slow they were.
+	my $pause = 0.06 + 4 * (Time::HiRes::time() - $start);
+	my $other = $c->sql(2, q{SELECT nextval('burst')});
+	$c->settle;
+	my $own = $c->sql(1, "SELECT nextval('burst') FROM pg_sleep($pause)");
+	cmp_ok($own, '>', $other, 'a node gives up what is left of its burst');
+	is($c->sql(3, q{SELECT nextval('burst')}), $own + 1, '... and takes no new block');
 }
 
 # ---- setval() is for all nodes, at once ----
