@@ -33,6 +33,7 @@
 #include "utils/memutils.h"
 #include "utils/timestamp.h"
 
+#include "bgworkers/analyzer.h"
 #include "bgworkers/databases.h"
 #include "bgworkers/errand.h"
 #include "bgworkers/notifier.h"
@@ -40,6 +41,7 @@
 #include "core/wire.h"
 #include "pg/admin/admission.h"
 #include "pg/admin/answer.h"
+#include "pg/capture/common_extensions.h"
 #include "pg/commit/token.h"
 #include "pg/config/follow.h"
 #include "pg/cron/claim.h"
@@ -360,6 +362,8 @@ mgrepl_notifier_main(Datum arg)
 		pause = Min(mgrepl_databases_watch(), mgrepl_admission_watch());
 		pause = mgrepl_token_watch(Min(pause, MG_CONFIG_LOOK_MS));
 		pause = mgrepl_cron_watch(pause);
+		pause = mgrepl_analyzer_watch(pause);
+		pause = mgrepl_common_extensions_watch(pause);
 		MemoryContextReset(scratch);
 		MemoryContextSwitchTo(scratch);
 		if (command_is_done() && mgrepl_notify_command[0] != '\0')

@@ -5,6 +5,7 @@
 
 #include "core/buf.h"
 #include "pg/apply/message.h"
+#include "pg/capture/common_extensions.h"
 #include "pg/capture/taken_back.h"
 #include "pg/commit/mark.h"
 #include "pg/commit/token.h"
@@ -17,6 +18,7 @@
 #include "pg/ddl/reconcile/references.h"
 #include "pg/ddl/reconcile/type_oids.h"
 #include "pg/node/format.h"
+#include "pg/nontable/analyze.h"
 #include "pg/nontable/table_counts.h"
 #include "pg/submit/ask.h"
 #include "pg/submit/confirm.h"
@@ -47,6 +49,10 @@ mgrepl_apply_message(const mg_event *event, mg_seqno seqno)
 		mgrepl_ddl_note_about_index();
 	if (!r.bad && kind == MG_MESSAGE_FENCE)
 		mgrepl_token_apply_fence(&r);
+	if (!r.bad && kind == MG_MESSAGE_ANALYZE)
+		mgrepl_analyze_apply(&r);
+	if (!r.bad && kind == MG_MESSAGE_EXTENSIONS)
+		mgrepl_common_extensions_apply(&r, seqno);
 	if (!r.bad && kind == MG_MESSAGE_CRON)
 		mgrepl_cron_apply(&r);
 	if (!r.bad && kind == MG_MESSAGE_ADOPT)

@@ -24,12 +24,14 @@
 #include "utils/syscache.h"
 #include "utils/varlena.h"
 
+#include "pg/capture/common_extensions.h"
 #include "pg/capture/evaluate.h"
 #include "pg/capture/foreign_key.h"
 #include "pg/capture/plain.h"
 #include "pg/catalog/local_objects.h"
 #include "pg/util/guc.h"
 #include "pg/writeset/open_writeset.h"
+#include "pg/writeset/value.h"
 
 /* Not listed: reg*, aclitem and others that name objects, xml, and row types. */
 static const Oid plain_types[] = {
@@ -44,13 +46,20 @@ static const Oid plain_types[] = {
 	TSTZMULTIRANGEOID
 };
 
-/* An object that is not built in is acceptable only as part of a trusted extension. */
+/*
+ * An object that is not built in is acceptable only as part of a trusted or common extension.  The
+ * owner of an extension can add objects to it, so for a common one only those count that nobody
+ * but a superuser can create.
+ */
 static void
 require_extension(MgRelInfo *info, Oid catalog, Oid object)
 {
 	Oid			extension = getExtensionOfObject(catalog, object);
 	char	   *name = OidIsValid(extension) ? get_extension_name(extension) : NULL;
 
+	if ((catalog == TypeRelationId && get_typtype(object) != TYPTYPE_BASE) ||
+		(catalog == ProcedureRelationId && mgrepl_differ_is_of_user(object)))
+		info->needs_trust = true;
 	if (name == NULL)
 		info->plain = false;
 	else
@@ -125,6 +134,7 @@ mgrepl_plain_describe(MgRelInfo *info, Relation rel)
 	TupleDesc	desc = RelationGetDescr(rel);
 	ListCell   *cell;
 
+	info->needs_trust = false;
 	info->plain = rel->rd_rel->relam == HEAP_TABLE_AM_OID &&
 		!mgrepl_local_is_incompatible(RelationGetRelid(rel));
 	for (int i = 0; i < desc->natts; i++)
@@ -178,7 +188,8 @@ mgrepl_plain_writeset(void)
 			(!current->valid && mgrepl_local_is_incompatible(info->relid)))
 			return false;
 		foreach(cell, info->extensions)
-			if (!is_trusted(lfirst(cell)))
+			if (!is_trusted(lfirst(cell)) &&
+				(info->needs_trust || !mgrepl_common_extension_is_same(lfirst(cell))))
 				return false;
 	}
 	return true;

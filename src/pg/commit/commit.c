@@ -68,6 +68,7 @@
 #include "pg/node/shmem.h"
 #include "pg/node/slot.h"
 #include "pg/node/unguarded.h"
+#include "pg/nontable/analyze.h"
 #include "pg/nontable/large_object.h"
 #include "pg/nontable/notify.h"
 #include "pg/nontable/sequence.h"
@@ -170,6 +171,7 @@ pre_commit_applier(void)
 	}
 	mgrepl_mark_at_turn(applier_first);
 	mgrepl_sequence_at_turn();
+	mgrepl_analyze_at_turn(applier_last);
 	notifies = mgrepl_notify_at_applier_turn(applier_last, applier_statements);
 	enter_turn(applier_first, applier_last, notifies || applier_statements);
 	if (mgrepl_prepared_at_turn())
@@ -304,6 +306,7 @@ pre_commit(void)
 	/* Also if nothing is left to be sent: a handler may have caught the cancel and lost its block's changes. */
 	mgrepl_bfabort_check();
 	mgrepl_large_object_settle();
+	mgrepl_analyze_capture();
 	is_prepared = mgrepl_prepared_capture();
 	if (!mgrepl_capture_pending() && !mgrepl_token_is_taken())
 	{

@@ -103,6 +103,13 @@ only_maintains_node(const char *command)
 	return true;
 }
 
+bool
+mgrepl_cron_job_is_on_each_node(void)
+{
+	return is_job_process() && debug_query_string != NULL &&
+		only_maintains_node(debug_query_string);
+}
+
 /* Returns InvalidOid if this database does not have pg_cron. */
 static Oid
 job_table(void)

@@ -14,6 +14,9 @@
  */
 extern void mgrepl_cron_before_statement(const ParseState *pstate, const Query *query);
 
+/* Does this process run a maintenance job, which the other nodes start as well? */
+extern bool mgrepl_cron_job_is_on_each_node(void);
+
 /* An MgVisitor (pg/util/visit.h) for the database that holds cron.job */
 extern PGDLLEXPORT void mgrepl_cron_find_jobs(void);
 

@@ -14,6 +14,7 @@
 
 #include "pg/admin/cancel.h"
 #include "pg/admin/health.h"
+#include "pg/capture/common_extensions.h"
 #include "pg/capture/taken_back.h"
 #include "pg/commit/token.h"
 #include "pg/commit/verify_shared.h"
@@ -26,6 +27,7 @@
 #include "pg/node/lock_slots.h"
 #include "pg/node/shmem.h"
 #include "pg/node/transfer.h"
+#include "pg/nontable/analyze.h"
 #include "pg/nontable/sequence.h"
 #include "pg/nontable/sequencers.h"
 #include "pg/patch/process.h"
@@ -77,6 +79,8 @@ mgrepl_shmem_request(void)
 	RequestAddinShmemSpace(mgrepl_sequencers_shmem_size());
 	RequestAddinShmemSpace(mgrepl_lock_slots_shmem_size());
 	RequestAddinShmemSpace(mgrepl_takeover_shmem_size());
+	RequestAddinShmemSpace(mgrepl_analyze_shmem_size());
+	RequestAddinShmemSpace(mgrepl_common_extensions_shmem_size());
 	RequestNamedLWLockTranche(TRANCHE, 1);
 	RequestAddinShmemSpace(mgrepl_verify_shmem_size());
 }
@@ -224,6 +228,8 @@ mgrepl_shmem_startup(void)
 	mgrepl_direct_shmem_init();
 	mgrepl_cancel_shmem_init();
 	mgrepl_cron_shmem_init();
+	mgrepl_analyze_shmem_init();
+	mgrepl_common_extensions_shmem_init();
 	mgrepl_lock_slots_shmem_init();
 	mgrepl_takeover_shmem_init();
 	if (recent_size() > 0)

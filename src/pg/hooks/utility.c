@@ -31,6 +31,7 @@
 #include "pg/commit/token_table.h"
 #include "pg/conflict/bfabort.h"
 #include "pg/conflict/make_way.h"
+#include "pg/cron/job.h"
 #include "pg/ddl/access.h"
 #include "pg/ddl/call.h"
 #include "pg/ddl/concurrent/index.h"
@@ -59,6 +60,7 @@
 #include "pg/node/error.h"
 #include "pg/node/position.h"
 #include "pg/node/shmem.h"
+#include "pg/nontable/analyze.h"
 #include "pg/nontable/notify.h"
 #include "pg/nontable/sequence.h"
 #include "pg/submit/reservation.h"
@@ -334,4 +336,6 @@ mgrepl_ddl_process_utility(PlannedStmt *pstmt, const char *query_string, bool re
 	if (mgrepl_is_transparent())
 		mgrepl_ddl_keep_logged(&call.pstmt, &call.query_string);
 	run_on_origin(&call);
+	if (IsA(parsetree, VacuumStmt) && mgrepl_is_transparent() && !mgrepl_cron_job_is_on_each_node())
+		mgrepl_analyze_note((VacuumStmt *) call.pstmt->utilityStmt);
 }

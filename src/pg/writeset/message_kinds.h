@@ -68,6 +68,12 @@
 /* alone: u64 job, u64 scheduled time, u32 member, u32 its restart generation (pg/cron/claim.c) */
 #define MG_MESSAGE_CRON		174
 
+/* behind all rows: a table that the transaction has analyzed (pg/nontable/analyze.h) */
+#define MG_MESSAGE_ANALYZE	181
+
+/* alone: a member's versions of common extensions (pg/capture/common_extensions.h) */
+#define MG_MESSAGE_EXTENSIONS 182
+
 /* 16 bytes: the transaction with this token must not commit any more (pg/commit/token.h) */
 #define MG_MESSAGE_FENCE	160
 

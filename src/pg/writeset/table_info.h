@@ -64,6 +64,7 @@ typedef struct MgRelInfo
 
 	/* Its rows need no confirmation if it is plain and these are trusted (pg/capture/plain.h). */
 	List	   *extensions;		/* names */
+	bool		needs_trust;	/* a common extension must be in mgrepl.trusted_extensions, too */
 
 	/*
 	 * What names a row (relation.c, describe_identity).  REPLICA IDENTITY is for

@@ -9,7 +9,7 @@ use MgFaulty;
 use Test::More;
 
 my $c = MgCluster->new(nodes => 3, calm => 1, setup => $MgFaulty::setup . <<'SQL');
-CREATE EXTENSION citext;
+CREATE EXTENSION seg;
 CREATE ROLE app;
 CREATE TYPE mood AS ENUM ('ok');
 CREATE DOMAIN moods AS mood[];
@@ -20,7 +20,7 @@ CREATE INDEX ON usual USING gin (j);
 CREATE INDEX ON usual (twice(id));
 CREATE TABLE with_class (c regclass);
 CREATE TABLE with_pair (p pair);
-CREATE TABLE with_citext (t citext PRIMARY KEY);
+CREATE TABLE with_seg (t seg PRIMARY KEY);
 CREATE TYPE span AS RANGE (subtype = int);
 CREATE FUNCTION distance(a int, b int) RETURNS float8 IMMUTABLE LANGUAGE plpgsql
 	AS $$BEGIN RETURN a - b + public.misbehave('hang', 'n2'); END$$;
@@ -60,8 +60,8 @@ for ([ 0, 'UPDATE plain SET n = 1' ],
 	[ 1, q{INSERT INTO with_class VALUES ('plain')} ],
 	[ 1, 'INSERT INTO with_pair VALUES (ROW(1, 2))' ],
 	[ 1, 'INSERT INTO with_span VALUES (span(1, 2))' ],
-	[ 1, q{INSERT INTO with_citext VALUES ('a')} ],
-	[ 0, q{SET mgrepl.trusted_extensions = hstore, citext; INSERT INTO with_citext VALUES ('b')} ],
+	[ 1, q{INSERT INTO with_seg VALUES ('1')} ],
+	[ 0, q{SET mgrepl.trusted_extensions = hstore, seg; INSERT INTO with_seg VALUES ('2')} ],
 	[ 1, 'INSERT INTO risky VALUES (2)' ],
 	[ 1, 'BEGIN; SELECT FROM risky FOR UPDATE; UPDATE plain SET n = 3; COMMIT' ],
 	[ 0, 'BEGIN; SAVEPOINT s; DROP TABLE made; ROLLBACK TO s; UPDATE plain SET n = 4; COMMIT' ],
@@ -76,7 +76,7 @@ for ([ 0, 'UPDATE plain SET n = 1' ],
 }
 $c->refuses(1, "SET ROLE app; SET $_", '42501', qr/permission denied/, "only a superuser can SET $_",
 	no_hint => 1)
-  for 'mgrepl.confirm = never', 'mgrepl.trusted_extensions = citext';
+  for 'mgrepl.confirm = never', 'mgrepl.trusted_extensions = seg';
 cmp_ok($c->status($_, 'applied_ahead'), '>', 0, "node $_ commits what it has tried") for 2, 3;
 
 # ---- one NO refuses ----
