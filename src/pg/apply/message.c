@@ -10,6 +10,7 @@
 #include "pg/commit/mark.h"
 #include "pg/commit/token.h"
 #include "pg/commit/verify_shared.h"
+#include "pg/conflict/prepared_advisory.h"
 #include "pg/cron/claim.h"
 #include "pg/ddl/reconcile/before.h"
 #include "pg/ddl/reconcile/built_on.h"
@@ -67,6 +68,8 @@ mgrepl_apply_message(const mg_event *event, mg_seqno seqno)
 		mgrepl_ddl_take_references(&r);
 	if (!r.bad && kind == MG_MESSAGE_TAKEN_BACK)
 		mgrepl_taken_back_apply(&r);
+	if (!r.bad && kind == MG_MESSAGE_ADVISORY)
+		mgrepl_prepared_advisory_apply(&r);
 	if (!r.bad && kind == MG_MESSAGE_CONFIRM)
 		mgrepl_confirm_note(seqno);
 	if (!r.bad && kind >= MG_MESSAGE_OPTIONAL)

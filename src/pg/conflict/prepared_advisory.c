@@ -7,6 +7,9 @@
 #include "storage/lock.h"
 
 #include "pg/conflict/prepared_advisory.h"
+#include "pg/writeset/capture_event.h"
+#include "pg/writeset/message_kinds.h"
+#include "pg/writeset/value.h"
 
 #define SUBSTITUTE_SUBID	0x100	/* plus the kind; pg/ddl/lock.c uses lower numbers */
 
@@ -19,14 +22,53 @@ substitute_of(const mg_lock_op *lock)
 	};
 }
 
-/* These modes conflict with the right requests, but an applier never waits for another holder. */
 void
-mgrepl_prepared_advisory_hold(const mg_lock_op *lock)
+mgrepl_prepared_advisory_capture(const List *locks)
 {
-	LOCKTAG		tag = substitute_of(lock);
+	static mg_buf body;			/* kept, so that an error leaks nothing */
+	ListCell   *cell;
 
-	(void) LockAcquire(&tag, lock->mode == MG_LOCK_SHARE ? RowShareLock : RowExclusiveLock,
-					   false, false);
+	if (locks == NIL)
+		return;
+	if (list_length(locks) > max_locks_per_xact)
+	{
+		ereport(WARNING,
+				(errmsg("the prepared transaction does not keep its %d advisory locks",
+						list_length(locks)),
+				 errhint("Increase max_locks_per_transaction on all nodes.")));
+		return;
+	}
+	mg_buf_reset(&body);
+	mg_buf_put_u8(&body, MG_MESSAGE_ADVISORY);
+	foreach(cell, locks)
+	{
+		const mg_lock_op *lock = lfirst(cell);
+
+		mg_buf_put_u8(&body, lock->kind);
+		mg_buf_put_u8(&body, lock->mode);
+		mg_buf_put_u64(&body, lock->key);
+	}
+	mgrepl_capture_message(&body);
+}
+
+/* The two modes conflict with the right requests, but not with each other or themselves. */
+void
+mgrepl_prepared_advisory_apply(mg_reader *r)
+{
+	while (mg_reader_left(r) > 0)
+	{
+		mg_lock_op	lock = {0};
+		LOCKTAG		tag;
+
+		lock.kind = mg_read_u8(r);
+		lock.mode = mg_read_u8(r);
+		lock.key = mg_read_u64(r);
+		if (r->bad || !mg_lock_is_fenced(lock.kind))
+			mgrepl_value_damaged("an advisory lock");
+		tag = substitute_of(&lock);
+		(void) LockAcquire(&tag, lock.mode == MG_LOCK_SHARE ? RowShareLock : RowExclusiveLock,
+						   false, false);
+	}
 }
 
 bool

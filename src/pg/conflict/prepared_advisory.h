@@ -10,10 +10,18 @@
 
 #include "postgres.h"
 
+#include "nodes/pg_list.h"
+
 #include "core/lock/op.h"
 
-/* In an applier: holds the substitute for this kind, key and mode until the transaction ends. */
-extern void mgrepl_prepared_advisory_hold(const mg_lock_op *lock);
+/*
+ * Adds these locks (mg_lock_op) to the writeset.  An applier must not run out of locks, so above
+ * max_locks_per_transaction it warns and adds none.
+ */
+extern void mgrepl_prepared_advisory_capture(const List *locks);
+
+/* In an applier: takes the substitutes for the rest of an MG_MESSAGE_ADVISORY. */
+extern void mgrepl_prepared_advisory_apply(mg_reader *r);
 
 /* Waits for prepared holders of a conflicting lock.  With MG_LOCK_NOWAIT, returns false instead. */
 extern bool mgrepl_prepared_advisory_wait(const mg_lock_op *lock);

@@ -65,6 +65,9 @@
 /* behind all rows: the writeset is confirmed (pg/submit/confirm.h) */
 #define MG_MESSAGE_CONFIRM	136
 
+/* the advisory locks of a transaction that is to be prepared (pg/conflict/prepared_advisory.h) */
+#define MG_MESSAGE_ADVISORY	186
+
 /* alone: u64 job, u64 scheduled time, u32 member, u32 its restart generation (pg/cron/claim.c) */
 #define MG_MESSAGE_CRON		174
 
