@@ -93,6 +93,13 @@ must($two, q{ROLLBACK; BEGIN; SELECT pg_relation_size('t')});
 ok(is_free(), 'a brief lock ends at once');
 must($two, 'ROLLBACK');
 
+# These locks exceed the session's slot.
+my @views = map { "v$_" } 1 .. 170;
+must($one, 'DO $$BEGIN ' . join('', map { "CREATE VIEW $_ AS SELECT;" } @views) . ' END$$');
+must($two, 'BEGIN; SELECT FROM ' . join ', ', @views, 't');
+ok(!is_free(), 'a query holds the last of many relations');
+must($two, 'ROLLBACK');
+
 for my $holder ($one, $local)
 {
 	must($holder, 'BEGIN; LOCK t');
