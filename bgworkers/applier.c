@@ -203,6 +203,13 @@ apply_group(const MgOrderEntry *group, int n)
 		}
 		if (legacy)
 			wait_for_dependency(group[i].seqno - 1);
+
+		/*
+		 * DDL, and rows that hold names, can build on DDL with which they share no key.  A commit is
+		 * visible a moment before it counts in last_seen.
+		 */
+		else if ((ws.header.flags & (MG_WS_STATEMENT | MG_WS_STRICT)) != 0)
+			wait_for_dependency(Min(ws.header.last_seen + 1, group[0].seqno - 1));
 		statements = (ws.header.flags & MG_WS_STATEMENT) != 0;
 		if (prepares)
 			mgrepl_table_counts_begin();

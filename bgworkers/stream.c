@@ -15,14 +15,13 @@
 #include "miscadmin.h"
 #include "storage/fd.h"
 #include "storage/proc.h"
-#include "utils/array.h"
-#include "utils/fmgrprotos.h"
 #include "utils/memutils.h"
 
 #include "bgworkers/applying.h"
 #include "bgworkers/stream.h"
 #include "core/buf.h"
 #include "pg/apply/apply.h"
+#include "pg/conflict/local_waits.h"
 #include "pg/node/ahead.h"
 #include "pg/node/order.h"
 #include "pg/util/clock.h"
@@ -53,36 +52,12 @@ give_up(const char *why)
 	ereport(ERROR, (errcode(ERRCODE_LOCK_NOT_AVAILABLE), errmsg_internal("%s", why)));
 }
 
-static bool
-blocks(int pid)
-{
-	ArrayType  *pids = DatumGetArrayTypeP(DirectFunctionCall1(pg_blocking_pids,
-															  Int32GetDatum(pid)));
-	const int32 *blockers = (const int32 *) ARR_DATA_PTR(pids);
-
-	for (int i = 0; i < ArrayGetNItems(ARR_NDIM(pids), ARR_DIMS(pids)); i++)
-		if (blockers[i] == MyProcPid)
-			return true;
-	return false;
-}
-
 /* Relation extension is locked only while a row is applied, so it is never found here. */
 static void
 make_way(void)
 {
-	MemoryContext context = AllocSetContextCreate(CurrentMemoryContext, "mgrepl stream waiters",
-												  ALLOCSET_DEFAULT_SIZES);
-	MemoryContext caller = MemoryContextSwitchTo(context);
-
-	for (uint32 i = 0; i < ProcGlobal->allProcCount; i++)
-	{
-		volatile PGPROC *proc = &ProcGlobal->allProcs[i];
-
-		if (proc->waitStatus == PROC_WAIT_STATUS_WAITING && blocks(proc->pid))
-			give_up("another process is waiting for its locks");
-	}
-	MemoryContextSwitchTo(caller);
-	MemoryContextDelete(context);
+	if (mgrepl_local_waiters(NULL) != NIL)
+		give_up("another process is waiting for its locks");
 }
 
 static void

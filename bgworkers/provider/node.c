@@ -15,6 +15,7 @@
 #include "bgworkers/notifier.h"
 #include "bgworkers/provider/locks.h"
 #include "bgworkers/provider/provider_int.h"
+#include "core/cert.h"
 #include "host/log/home.h"
 #include "host/os/clock.h"
 #include "host/os/memory.h"
@@ -40,6 +41,7 @@
 #define PROVEN_US			30000000	/* a node that is a member for so long has the right settings */
 #define SETTINGS_FILE		"settings"
 #define REACHED_BYTES		(sizeof(mg_uuid) + 8 + 4)	/* a seqno and a checksum */
+#define CERT_COSTLY_BYTES	((size_t) 512 * 1024 * 1024)
 #define LOG_ROOM_BYTES		(INT64CONST(4) * SEGMENT_BYTES)	/* that others' needs leave on the log's disk */
 
 static mg_branch data_branch;	/* as the data records it */
@@ -92,6 +94,7 @@ mgrepl_provider_release_log(void)
 	mg_seqno	pin = mgrepl_donor_pin();
 	mg_seqno	all = Min(Min(mg_node_log_needed(mgrepl_me.node), here), pin);
 	uint64_t	size = (uint64_t) mgrepl_gcache_size_mb * 1024 * 1024;
+	uint64_t	extra = kept_for_others(size);
 	mg_seqno	dropped;
 
 	/* The others are told: the joiner will ask whoever leads then. */
@@ -101,8 +104,12 @@ mgrepl_provider_release_log(void)
 	mgrepl_me.pinned = pin;
 	if (mgrepl_me.frozen_at != 0)
 		all = Min(all, mgrepl_me.frozen_at - 1);
-	mg_log_set_limits(mgrepl_me.log, size, kept_for_others(size));
+	mg_log_set_limits(mgrepl_me.log, size, extra);
 	mg_log_release(mgrepl_me.log, here, all);
+
+	/* A reservation holds back the certification floor, and so the log, without a hard limit. */
+	mgrepl_shared->reservations.are_costly = mg_log_bytes(mgrepl_me.log) > size + extra / 2 + SEGMENT_BYTES ||
+		(mg_node_cert(mgrepl_me.node) != NULL && mg_cert_bytes(mg_node_cert(mgrepl_me.node)) > CERT_COSTLY_BYTES);
 
 	dropped = mg_log_dropped(mgrepl_me.log);
 	if (dropped > mgrepl_me.dropped_told && mgrepl_me.now - mgrepl_me.dropped_at >= DROPPED_TELL_US)

@@ -18,7 +18,7 @@
 #define HELD_MAX		8
 #define ROWS			3
 #define TABLES			(HOSTS_MAX + 1)		/* table 0 is shared, and each host prefers its own */
-#define KEYS			(TABLES * (ROWS + 1) + 3)	/* 0 is unused; the last two are advisory */
+#define KEYS			(TABLES * (ROWS + 1) + 3)	/* 0 is a key of DDL; the last two are advisory */
 #define SUSPICIONS_MAX	256
 #define CHECK_US		(100 * MS)
 
@@ -84,6 +84,7 @@ table_key(int table)
 static int
 table_of(const mg_lock_op *op)
 {
+	MG_ASSERT(op->table != MG_LOCK_DEFINITIONS);
 	return (int) (op->table / (ROWS + 1));
 }
 
@@ -214,6 +215,12 @@ choose_locks(world *w, int host, mg_lock_op *locks)
 		locks[0] = (mg_lock_op) {.kind = MG_LOCK_ADVISORY,.flags = nowait,
 		.mode = percent(w, 20) ? MG_LOCK_SHARE : MG_LOCK_EXCLUSIVE};
 		locks[0].key = KEYS - 1;
+		return 1;
+	}
+	if (percent(w, 10))
+	{
+		locks[0] = (mg_lock_op) {.kind = MG_LOCK_ROW,.flags = nowait,.table = MG_LOCK_DEFINITIONS,
+		.mode = percent(w, 70) ? MG_LOCK_ROW_SHARE : MG_LOCK_EXCLUSIVE};
 		return 1;
 	}
 	locks[0] = (mg_lock_op) {.kind = MG_LOCK_TABLE,.mode = MG_LOCK_ROW_EXCLUSIVE,.key = table,

@@ -60,7 +60,7 @@ consider_lease(mg_lock_table *t, int member, uint64_t table)
 	mg_table_lease *lease = &t->leases[mg_table_lease_index(table)];
 	const mg_lock_object *object;
 
-	if (lease->state != MG_LEASE_NONE)
+	if (lease->state != MG_LEASE_NONE || table == MG_LOCK_DEFINITIONS)
 		return;
 	if (lease->table != table || lease->member != member)
 	{

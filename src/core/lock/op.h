@@ -38,6 +38,9 @@ typedef enum mg_lock_kind
 	MG_LOCK_ADVISORY_PAIR		/* two 32-bit keys */
 } mg_lock_kind;
 
+/* The keys of DDL are locked as rows of this table, which is itself never locked or leased. */
+#define MG_LOCK_DEFINITIONS	UINT64_MAX
+
 #define MG_LOCK_LAST		0x01	/* completes a request */
 #define MG_LOCK_NOWAIT		0x02
 #define MG_LOCK_SESSION		0x04	/* ended only by UNLOCK, or by a RELEASE with this flag */

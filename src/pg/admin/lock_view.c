@@ -108,7 +108,8 @@ put_lock(const ReturnSetInfo *result, const mg_lock_op *lock, const TableName *t
 	nulls[COLUMN_NODE] = node == NULL;
 	values[COLUMN_NODE] = node != NULL ? CStringGetTextDatum(node) : 0;
 	values[COLUMN_PID] = Int32GetDatum((int32) lock->pid);
-	values[COLUMN_LOCKTYPE] = CStringGetTextDatum(lock->kind == MG_LOCK_ROW ? "tuple" :
+	values[COLUMN_LOCKTYPE] = CStringGetTextDatum(lock->table == MG_LOCK_DEFINITIONS ? "object" :
+												  lock->kind == MG_LOCK_ROW ? "tuple" :
 												  lock->kind == MG_LOCK_TABLE ? "relation" :
 												  "advisory");
 	nulls[COLUMN_RELATION] = table == NULL;

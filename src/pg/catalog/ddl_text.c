@@ -24,23 +24,29 @@
 #include "catalog/pg_authid.h"
 #include "catalog/pg_class.h"
 #include "lib/stringinfo.h"
+#include "mb/pg_wchar.h"
 #include "miscadmin.h"
 #include "nodes/makefuncs.h"
 #include "parser/parse_type.h"
 #include "parser/parser.h"
 #include "parser/scanner.h"
+#include "parser/scansup.h"
 #include "tcop/utility.h"
 #include "utils/acl.h"
 #include "utils/builtins.h"
 #include "utils/guc.h"
 #include "utils/lsyscache.h"
 #include "utils/memutils.h"
+#include "utils/varlena.h"
 
 #include "pg/catalog/ddl_local.h"
 #include "pg/catalog/ddl_text.h"
 
 /* Tokens of the scanner, whose numbers parser/scanner.h promises.  Not all versions install the header that names them. */
 #define IDENT_TOKEN		258
+#define UIDENT_TOKEN	259
+#define SCONST_TOKEN	261
+#define USCONST_TOKEN	262
 #define TYPECAST_TOKEN	268
 
 /*
@@ -258,6 +264,71 @@ mgrepl_ddl_names_temporary(const char *sql, bool collations_only)
 	}
 	scanner_finish(scanner);
 	return names;
+}
+
+static void
+add_word(List **words, const char *name, bool follows_dot)
+{
+	MgWord	   *word = palloc(sizeof(MgWord));
+
+	word->qualifier = follows_dot && *words != NIL ? ((MgWord *) llast(*words))->name : NULL;
+	strlcpy(word->name, name, pg_mbcliplen(name, (int) strlen(name), NAMEDATALEN - 1) + 1);
+	*words = lappend(*words, word);
+}
+
+/* A string can be a qualified name, a type, a signature, or an array of these. */
+static void
+add_words_of_string(List **words, const char *string)
+{
+	bool		follows_dot = false;
+	List	   *parts;
+	ListCell   *lc;
+
+	if (SplitIdentifierString(pstrdup(string), '.', &parts))
+		foreach(lc, parts)
+			add_word(words, lfirst(lc), foreach_current_index(lc) > 0);
+	for (const char *at = string; *at != '\0';)
+	{
+		int			len = (int) strcspn(at, " \t\r\n.,;:()[]{}\"\\");
+
+		if (at > string && at[-1] == '"' && *at != '.')
+			add_word(words, pnstrdup(at, strcspn(at, "\"\\")), follows_dot);
+		else if (len > 0)
+			add_word(words, downcase_identifier(at, len, false, false), follows_dot);
+		follows_dot = len == 0 && (*at == '.' || (follows_dot && strchr(" \"\\", *at) != NULL));
+		at += Max(len, 1);
+	}
+}
+
+bool
+mgrepl_ddl_words_of(const char *sql, bool in_strings, List **words)
+{
+	core_yy_extra_type extra;
+	core_yyscan_t scanner = scanner_init(sql, &extra, &ScanKeywords, ScanKeywordTokens);
+	core_YYSTYPE value;
+	YYLTYPE		location;
+	int			messages = client_min_messages;
+	int			token;
+
+	extra.escape_string_warning = false;
+	if (strchr(sql, '\\') != NULL && parse_in_silence(sql, standard_conforming_strings) == NIL)
+		extra.standard_conforming_strings = !standard_conforming_strings;
+
+	/* The client has already been told of truncated names.  The text has been scanned without error. */
+	client_min_messages = ERROR;
+	for (int before = 0; (token = core_yylex(&value, &location, scanner)) != 0 &&
+		 token != UIDENT_TOKEN && token != USCONST_TOKEN; before = token)
+	{
+		if (token == IDENT_TOKEN)
+			add_word(words, value.str, before == '.');
+		else if (token >= ScanKeywordTokens[0])
+			add_word(words, value.keyword, before == '.');
+		else if (token == SCONST_TOKEN && in_strings)
+			add_words_of_string(words, value.str);
+	}
+	client_min_messages = messages;
+	scanner_finish(scanner);
+	return token == 0;
 }
 
 /* A word behind AS is more often an alias than a type, unless it is that of an array. */

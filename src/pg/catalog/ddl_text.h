@@ -36,6 +36,18 @@ extern bool mgrepl_ddl_names_temporary(const char *sql, bool collations_only);
  */
 extern bool mgrepl_ddl_casts_to_temporary(const char *sql);
 
+typedef struct MgWord
+{
+	const char *qualifier;		/* the word before its dot, or NULL */
+	char		name[NAMEDATALEN];
+} MgWord;
+
+/*
+ * Appends each word that could be a name to a list of MgWord, optionally also from strings.  Returns
+ * false if the list is incomplete because of a Unicode escape.
+ */
+extern bool mgrepl_ddl_words_of(const char *sql, bool in_strings, List **words);
+
 /*
  * Before it runs: its text, with the schema of each index that it is about.  `location`: where
  * `sql` begins in what was parsed.

@@ -8,6 +8,8 @@
 #include "storage/lock.h"
 #include "storage/proc.h"
 #include "storage/procarray.h"
+#include "utils/array.h"
+#include "utils/fmgrprotos.h"
 #include "utils/memutils.h"
 #include "utils/timestamp.h"
 
@@ -95,6 +97,33 @@ mgrepl_local_waiters(const LOCALLOCKTAG *ignored)
 	}
 	MemoryContextDelete(scratch);
 	return procnos;
+}
+
+/* Each look stops the lock manager, so a process that does not wait is skipped. */
+static List *
+add_blockers(List *pids, int pid)
+{
+	const PGPROC *proc = BackendPidGetProc(pid);
+	ArrayType  *blockers;
+
+	if (proc == NULL || mgrepl_proc_waiting((int) (proc - ProcGlobal->allProcs)) == NULL)
+		return pids;
+	blockers = DatumGetArrayTypeP(DirectFunctionCall1(pg_blocking_pids, Int32GetDatum(pid)));
+	for (int i = ArrayGetNItems(ARR_NDIM(blockers), ARR_DIMS(blockers)) - 1; i >= 0; i--)
+		pids = list_append_unique_int(pids, ((const int32 *) ARR_DATA_PTR(blockers))[i]);
+	pfree(blockers);
+	return pids;
+}
+
+List *
+mgrepl_local_blockers(int pid, bool (*follows) (int pid, int arg), int arg)
+{
+	List	   *pids = add_blockers(NIL, pid);
+
+	for (int i = 0; follows != NULL && i < list_length(pids); i++)
+		if (follows(list_nth_int(pids, i), arg))
+			pids = add_blockers(pids, list_nth_int(pids, i));
+	return pids;
 }
 
 /* What does not fit into the slot is left to the next report. */

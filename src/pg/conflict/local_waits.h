@@ -19,8 +19,15 @@
 extern List *mgrepl_local_waiters(const LOCALLOCKTAG *ignored);
 
 /*
- * Call this repeatedly while the session waits for DDL of another node, or for a step of its own
- * DDL there.  It tells the lock service once in each deadlock_timeout.  Never waits.
+ * The other direction, as a list of PIDs: the processes that "pid" waits for.  0 stands for a
+ * prepared transaction.  The walk continues through those that follows() accepts; NULL accepts none.
+ */
+extern List *mgrepl_local_blockers(int pid, bool (*follows) (int pid, int arg), int arg);
+
+/*
+ * Call this repeatedly while the session waits outside the lock service, for a reservation or
+ * for a step of its own DDL on another node.
+ * It tells the lock service once in each deadlock_timeout.  Never waits.
  */
 extern void mgrepl_local_waits_for_ddl(TimestampTz since);
 

@@ -15,10 +15,9 @@
 
 #include "miscadmin.h"
 #include "storage/procarray.h"
-#include "utils/array.h"
-#include "utils/fmgrprotos.h"
 #include "utils/timestamp.h"
 
+#include "pg/conflict/local_waits.h"
 #include "pg/conflict/readers.h"
 #include "pg/node/ahead.h"
 #include "pg/node/order.h"
@@ -188,27 +187,10 @@ waits_for_cluster(const PGPROC *proc, mg_seqno seqno, MgReaderWait *wait)
 		mgrepl_now_us() - since >= DeadlockTimeout * US_PER_MS;
 }
 
-/* The PIDs of the reader and of all processes that it waits for, directly or not. */
-static List *
-chain_of(int reader_pid, int applier_pid)
+static bool
+is_other_than(int pid, int applier_pid)
 {
-	List	   *chain = list_make1_int(reader_pid);
-
-	for (int i = 0; i < list_length(chain); i++)
-	{
-		int			pid = list_nth_int(chain, i);
-		int			procno = procno_of(BackendPidGetProc(pid));
-		ArrayType  *blockers;
-		const int32 *pids;
-
-		if (pid == applier_pid || procno < 0 || mgrepl_proc_waiting(procno) == NULL)
-			continue;
-		blockers = DatumGetArrayTypeP(DirectFunctionCall1(pg_blocking_pids, Int32GetDatum(pid)));
-		pids = (const int32 *) ARR_DATA_PTR(blockers);
-		for (int j = ArrayGetNItems(ARR_NDIM(blockers), ARR_DIMS(blockers)) - 1; j >= 0; j--)
-			chain = list_append_unique_int(chain, pids[j]);
-	}
-	return chain;
+	return pid != applier_pid;
 }
 
 static int
@@ -249,7 +231,8 @@ mgrepl_readers_spare(const LockInstanceData *holder, PGPROC *waiter, mg_seqno se
 	if (!desynced && !is_draft && waited_ms(wait) >= Min(wait->limit_ms, ORDERED_LIMIT_MS))
 		return false;
 
-	chain = chain_of(holder->leaderPid, pid);
+	chain = lcons_int(holder->leaderPid,
+					  mgrepl_local_blockers(holder->leaderPid, is_other_than, pid));
 	*victim = find_victim(chain, seqno, wait);
 	cancel = list_member_int(chain, pid) ||
 		(!desynced && is_draft && waited_ms(wait) >= wait->limit_ms);

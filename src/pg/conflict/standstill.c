@@ -19,15 +19,14 @@
 
 #include "storage/proc.h"
 #include "storage/procarray.h"
-#include "utils/array.h"
 #include "utils/backend_status.h"
-#include "utils/fmgrprotos.h"
 #include "utils/memutils.h"
 #include "utils/timestamp.h"
 #include "utils/wait_event.h"
 
 #include "core/wire.h"
 #include "pg/conflict/bfabort.h"
+#include "pg/conflict/local_waits.h"
 #include "pg/conflict/standstill.h"
 #include "pg/node/lock_slots.h"
 #include "pg/node/order.h"
@@ -172,15 +171,24 @@ wants_marked_lock(const LockData *all, int pid)
 	return false;
 }
 
-/* Such a transaction gives its wait up, or is judged by itself.  The transactions behind it can stay. */
+/* A transaction with such keys gives its wait up, or is judged by itself.  The transactions behind it can stay. */
 static bool
-has_keys_of_statement(int pid)
+lacks_keys_of_statement(int pid, int unused)
 {
 	PGPROC	   *proc = BackendPidGetProc(pid);
 	uint32		procno = proc != NULL ? (uint32) (proc - ProcGlobal->allProcs) : PG_UINT32_MAX;
 	MgSlot	   *slot = procno < mgrepl_shared->n_slots ? mgrepl_slot((int) procno) : NULL;
 
-	return slot != NULL && pg_atomic_read_u64(&slot->reserved_at) != 0 && slot->for_statement;
+	return slot == NULL || pg_atomic_read_u64(&slot->reserved_at) == 0 || !slot->for_statement;
+}
+
+static bool
+has_prepared_definitions(const LockData *all)
+{
+	for (int i = 0; i < all->nelements; i++)
+		if (is_mark(&all->locks[i]))
+			return true;
+	return false;
 }
 
 /* For a lock of theirs, or for a chain of other transactions that ends at one. */
@@ -188,26 +196,25 @@ static bool
 waits_for_prepared_definitions(int pid)
 {
 	const LockData *all = GetLockStatusData();
-	List	   *chain = NIL;
+	ListCell   *cell;
 
-	/* Each link stops the lock manager for a moment, and mostly no definitions are prepared. */
-	for (int i = 0; i < all->nelements && chain == NIL; i++)
-		if (is_mark(&all->locks[i]))
-			chain = list_make1_int(pid);
-	for (int i = 0; i < list_length(chain); i++)
-	{
-		ArrayType  *blockers = DatumGetArrayTypeP(DirectFunctionCall1(pg_blocking_pids, Int32GetDatum(list_nth_int(chain, i))));
-		const int32 *pids = (const int32 *) ARR_DATA_PTR(blockers);
+	if (!has_prepared_definitions(all))
+		return false;
+	foreach(cell, mgrepl_local_blockers(pid, lacks_keys_of_statement, 0))
+		if (lacks_keys_of_statement(lfirst_int(cell), 0) && wants_marked_lock(all, lfirst_int(cell)))
+			return true;
+	return wants_marked_lock(all, pid);
+}
 
-		for (int j = ArrayGetNItems(ARR_NDIM(blockers), ARR_DIMS(blockers)) - 1; j >= 0; j--)
-		{
-			if (pids[j] == 0 && wants_marked_lock(all, list_nth_int(chain, i)))
-				return true;
-			if (pids[j] != 0 && !list_member_int(chain, pids[j]) && !has_keys_of_statement(pids[j]))
-				chain = lappend_int(chain, pids[j]);
-		}
-	}
-	return false;
+/* Is this transaction exempt from the timeouts that nobody has set?  See standstill.h. */
+static bool
+may_stand_still(int procno, bool stalls)
+{
+	MgSlot	   *slot = mgrepl_slot(procno);
+
+	return slot->for_statement && slot->queues && !stalls && !mgrepl_shared->reservations.are_costly &&
+		MgFindSetting(slot->defines ? "mgrepl.ddl_idle_timeout" : "mgrepl.lock_idle_timeout")->source == PGC_S_DEFAULT &&
+		(mgrepl_lock_slots[procno].waits_since == 0 || !has_prepared_definitions(GetLockStatusData()));
 }
 
 /* Why the transaction of this process is to be rolled back; 0: it is not. */
@@ -244,7 +251,8 @@ reason_to_end(int procno, bool stalls)
 		TimestampDifferenceExceeds(since, GetCurrentTimestamp(), DeadlockTimeout) && waits_for_prepared_definitions(proc->pid) &&
 		since == (TimestampTz) pg_atomic_read_u64(&waiter->waitStart))
 		return MG_BEHIND_PREPARED;
-	return timeout > 0 && since != 0 && TimestampDifferenceExceeds(since, GetCurrentTimestamp(), timeout) ? MG_STOOD_STILL : 0;
+	return timeout > 0 && since != 0 && TimestampDifferenceExceeds(since, GetCurrentTimestamp(), timeout) &&
+		!may_stand_still(procno, stalls) ? MG_STOOD_STILL : 0;
 }
 
 void

@@ -8,6 +8,10 @@
  *	 it waits, and its node stalls		after mgrepl.stall_timeout
  *	 it waits for prepared definitions	after deadlock_timeout, if it keeps the keys of a statement;
  *										also if it waits for them by way of other transactions
+ *
+ * The wait graph finds the deadlocks of transparent DDL, so the first two limits apply to it only
+ * if they are set explicitly.  The defaults return while its node stalls, while the reservations
+ * retain much memory or log, and for a wait in the lock service while definitions are prepared.
  */
 #ifndef MGREPL_STANDSTILL_H
 #define MGREPL_STANDSTILL_H

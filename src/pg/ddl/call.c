@@ -63,6 +63,7 @@
 #include "pg/ddl/plan/plan.h"
 #include "pg/ddl/plan/shared.h"
 #include "pg/ddl/plan/statement_type.h"
+#include "pg/ddl/queue.h"
 #include "pg/ddl/reconcile/attach.h"
 #include "pg/ddl/reconcile/built_on.h"
 #include "pg/ddl/reconcile/changes.h"
@@ -910,6 +911,7 @@ mgrepl_ddl_call_and_capture(const DdlCall *call, const DdlPlan *planned, const c
 		mgrepl_type_oids_capture();
 		for (uint32 i = 0; i < plan->n_keys; i++)
 			mgrepl_capture_key(plan->keys[i]);
+		mgrepl_ddl_cover_names(planned, parsetree);
 		if (fires && ends)
 		{
 			EventTriggerSQLDrop(parsetree);

@@ -11,7 +11,8 @@
  * the victim of a deadlock over such locks.  All take them in the same order, that
  * of all definitions first.  A transaction with several statements could not keep
  * to an order, so it has all definitions to itself from its first one on: who has
- * any other of these locks while it goes on is nobody.
+ * any other of these locks while it goes on is nobody.  Transparent sessions take
+ * these locks by the rules of queue.c instead.
  *
  * A reservation makes writers of other nodes fail, so nobody waits for a local
  * transaction while it is held.  Those that hold a lock in the way are waited for
@@ -47,6 +48,7 @@
 #include "pg/ddl/plan/plan.h"
 #include "pg/ddl/plan/statement_type.h"
 #include "pg/ddl/reconcile/reindex.h"
+#include "pg/lock/held_locks.h"
 #include "pg/lock/table_locks.h"
 #include "pg/util/compat.h"
 #include "pg/util/guc.h"
@@ -101,8 +103,28 @@ mgrepl_ddl_unlock_keys(const DdlPlan *plan, bool series)
 		LOCKTAG		tag;
 
 		set_tag(&tag, plan->keys[i]);
-		(void) LockRelease(&tag, mode_of(plan->keys[i], series), false);
+		(void) LockRelease(&tag, mode_of(plan->keys[i], series && !plan->queues), false);
 	}
+	if (plan->queues)
+		mgrepl_held_locks_release_to(plan->locks_mark);
+}
+
+bool
+mgrepl_ddl_lock_key(mg_key key, bool wait)
+{
+	LOCKTAG		tag;
+
+	set_tag(&tag, key);
+	return LockAcquire(&tag, mode_of(key, false), false, !wait) != LOCKACQUIRE_NOT_AVAIL;
+}
+
+void
+mgrepl_ddl_unlock_key(mg_key key)
+{
+	LOCKTAG		tag;
+
+	set_tag(&tag, key);
+	(void) LockRelease(&tag, mode_of(key, false), false);
 }
 
 /* ---- what is prepared ---- */
@@ -139,13 +161,12 @@ mgrepl_ddl_has_prepared(TransactionId xid)
 
 /* ---- tables ---- */
 
-/* Only what the role could lock by the statement itself. */
 static void
-wait_for_relid(Oid relid, LOCKMODE mode, bool line)
+wait_for_users(Oid relid, LOCKMODE mode, bool line)
 {
 	ListCell   *lc;
 
-	if (!OidIsValid(relid) || !MgIsOwner(relid, GetUserId()))
+	if (!OidIsValid(relid))
 		return;
 	foreach(lc, line ? find_all_inheritors(relid, NoLock, NULL) : list_make1_oid(relid))
 	{
@@ -157,11 +178,50 @@ wait_for_relid(Oid relid, LOCKMODE mode, bool line)
 	}
 }
 
+static bool
+is_own(Oid relid)
+{
+	return OidIsValid(relid) && MgIsOwner(relid, GetUserId());
+}
+
+/* Only what the role could lock by the statement itself. */
+static void
+wait_for_relid(Oid relid, LOCKMODE mode, bool line)
+{
+	if (is_own(relid))
+		wait_for_users(relid, mode, line);
+}
+
+/*
+ * Transparent DDL must foresee the other tables that PostgreSQL locks, too.  Once their keys are
+ * reserved, their writers cannot commit.
+ */
+static void
+wait_for_related(Oid relid, const List *related, LOCKMODE mode)
+{
+	ListCell   *lc;
+
+	foreach(lc, mgrepl_is_transparent() && is_own(relid) ? related : NIL)
+		wait_for_users(lfirst_oid(lc), mode, get_rel_relkind(lfirst_oid(lc)) == RELKIND_PARTITIONED_TABLE);
+}
+
+static void
+wait_if_permitted(RangeVar *rv, AclMode privilege, LOCKMODE mode)
+{
+	Oid			relid = mgrepl_is_transparent() ? RangeVarGetRelid(rv, NoLock, true) : InvalidOid;
+	bool		is_gone = false;
+
+	if (OidIsValid(relid) && !is_own(relid) && pg_class_aclcheck_ext(relid, GetUserId(), privilege, &is_gone) == ACLCHECK_OK)
+		wait_for_users(relid, mode, rv->inh);
+}
+
 static void
 wait_for(RangeVar *rv, LOCKMODE mode)
 {
 	Oid			relid = rv != NULL ? RangeVarGetRelid(rv, NoLock, true) : InvalidOid;
 
+	if (mgrepl_is_transparent() && get_rel_relkind(relid) == RELKIND_PARTITIONED_INDEX && mode == AccessExclusiveLock)
+		wait_for_relid(IndexGetRelation(relid, true), mode, true);
 	if (OidIsValid(relid) && get_rel_relkind(relid) == RELKIND_INDEX && mode == AccessExclusiveLock)
 		wait_for_relid(IndexGetRelation(relid, true), mode, false);
 	wait_for_relid(relid, mode, rv != NULL && rv->inh);
@@ -174,9 +234,18 @@ wait_for_drop_of(RangeVar *rv)
 	Oid			relid = RangeVarGetRelid(rv, NoLock, true);
 	ListCell   *lc;
 
+	if (mgrepl_is_transparent() && is_own(relid) && get_rel_relispartition(relid))
+	{
+		Oid			parent = get_partition_parent(relid, true);
+
+		wait_for_users(parent, AccessExclusiveLock, false);
+		wait_for_users(get_default_partition_oid(parent), AccessExclusiveLock, false);
+	}
 	wait_for(rv, AccessExclusiveLock);
-	if (OidIsValid(relid) && MgIsOwner(relid, GetUserId()))
-		foreach(lc, mgrepl_ddl_partners(relid))
+	foreach(lc, is_own(relid) ? mgrepl_ddl_partners(relid) : NIL)
+		if (mgrepl_is_transparent())
+			wait_for_related(relid, list_make1_oid(lfirst_oid(lc)), AccessExclusiveLock);
+		else
 			wait_for_relid(lfirst_oid(lc), AccessExclusiveLock, false);
 }
 
@@ -189,8 +258,10 @@ wait_for_references(List *constraints)
 	{
 		Constraint *constraint = lfirst_node(Constraint, lc);
 
-		if (constraint->contype == CONSTR_FOREIGN)
-			wait_for(constraint->pktable, ShareRowExclusiveLock);
+		if (constraint->contype != CONSTR_FOREIGN)
+			continue;
+		wait_for(constraint->pktable, ShareRowExclusiveLock);
+		wait_if_permitted(constraint->pktable, ACL_REFERENCES, ShareRowExclusiveLock);
 	}
 }
 
@@ -209,12 +280,12 @@ wait_for_detach(PartitionCmd *cmd, bool finalize)
 
 /* The partition gets the foreign keys of its parent, and the default partition gets a narrower bound. */
 static void
-wait_for_attach(RangeVar *parent, PartitionCmd *cmd)
+wait_for_attach(RangeVar *parent, RangeVar *partition)
 {
 	Oid			relid = RangeVarGetRelid(parent, NoLock, true);
 	ListCell   *lc;
 
-	wait_for(cmd->name, AccessExclusiveLock);
+	wait_for(partition, AccessExclusiveLock);
 	if (!mgrepl_is_transparent() || !OidIsValid(relid) || !MgIsOwner(relid, GetUserId()))
 		return;
 	wait_for_relid(get_default_partition_oid(relid), AccessExclusiveLock, true);
@@ -237,9 +308,15 @@ wait_for_alter_table(AlterTableStmt *stmt)
 		else if (cmd->subtype == AT_AddColumn)
 			wait_for_references(castNode(ColumnDef, cmd->def)->constraints);
 		else if (cmd->subtype == AT_AttachPartition)
-			wait_for_attach(stmt->relation, castNode(PartitionCmd, cmd->def));
+			wait_for_attach(stmt->relation, castNode(PartitionCmd, cmd->def)->name);
 		else if (cmd->subtype == AT_DetachPartition || cmd->subtype == AT_DetachPartitionFinalize)
 			wait_for_detach(castNode(PartitionCmd, cmd->def), cmd->subtype == AT_DetachPartitionFinalize);
+		else if (cmd->subtype != AT_ValidateConstraint && mgrepl_is_transparent())
+		{
+			Oid			relid = RangeVarGetRelid(stmt->relation, NoLock, true);
+
+			wait_for_related(relid, mgrepl_ddl_partners_touched(relid, cmd), AccessExclusiveLock);
+		}
 	}
 }
 
@@ -266,6 +343,8 @@ wait_for_create_table(CreateStmt *stmt)
 
 	foreach(lc, stmt->inhRelations)
 		wait_for(lfirst_node(RangeVar, lc), stmt->partbound != NULL ? AccessExclusiveLock : ShareUpdateExclusiveLock);
+	if (stmt->partbound != NULL)
+		wait_for_attach(linitial_node(RangeVar, stmt->inhRelations), NULL);
 	foreach(lc, stmt->tableElts)
 	{
 		if (IsA(lfirst(lc), ColumnDef))
@@ -379,8 +458,15 @@ mgrepl_ddl_wait_create_table(Node *parsetree)
 void
 mgrepl_ddl_wait_drop(Node *parsetree)
 {
-	if (!mgrepl_ddl_takes_steps(parsetree))
-		wait_for_drop(castNode(DropStmt, parsetree));
+	List	   *held;
+	ListCell   *lc;
+
+	if (mgrepl_ddl_takes_steps(parsetree))
+		return;
+	wait_for_drop(castNode(DropStmt, parsetree));
+	foreach(lc, mgrepl_is_transparent() ? mgrepl_ddl_reached(parsetree, &held) : NIL)
+		if (!list_member_oid(held, lfirst_oid(lc)))
+			wait_for_relid(lfirst_oid(lc), AccessExclusiveLock, false);
 }
 
 void
@@ -391,7 +477,10 @@ mgrepl_ddl_wait_truncate(Node *parsetree)
 	ListCell   *lc;
 
 	foreach(lc, stmt->relations)
+	{
 		wait_for(lfirst_node(RangeVar, lc), AccessExclusiveLock);
+		wait_if_permitted(lfirst_node(RangeVar, lc), ACL_TRUNCATE, AccessExclusiveLock);
+	}
 	foreach(lc, mgrepl_ddl_reached(parsetree, &held))
 		wait_for_relid(lfirst_oid(lc), AccessExclusiveLock, false);
 }
@@ -425,6 +514,26 @@ mgrepl_ddl_wait_refresh(Node *parsetree)
 	RefreshMatViewStmt *stmt = castNode(RefreshMatViewStmt, parsetree);
 
 	wait_for(stmt->relation, stmt->concurrent ? ExclusiveLock : AccessExclusiveLock);
+}
+
+/* PostgreSQL renames an index beside the users of its table. */
+void
+mgrepl_ddl_wait_rename(Node *parsetree)
+{
+	RenameStmt *stmt = castNode(RenameStmt, parsetree);
+
+	wait_for(stmt->relation, stmt->renameType == OBJECT_INDEX && mgrepl_is_transparent() ?
+			 ShareUpdateExclusiveLock : AccessExclusiveLock);
+}
+
+void
+mgrepl_ddl_wait_create_view(Node *parsetree)
+{
+	ViewStmt   *stmt = castNode(ViewStmt, parsetree);
+
+	if (stmt->replace && mgrepl_is_transparent())
+		wait_for_relid(get_relname_relid(stmt->view->relname, RangeVarGetCreationNamespace(stmt->view)),
+					   AccessExclusiveLock, false);
 }
 
 void

@@ -26,6 +26,10 @@ extern List *mgrepl_ddl_lock_emptied(const TruncateStmt *stmt);
 extern void mgrepl_ddl_lock_keys(const DdlPlan *plan, bool series);
 extern void mgrepl_ddl_unlock_keys(const DdlPlan *plan, bool series);
 
+/* The local lock of one key.  Unless "wait", returns false if it is busy. */
+extern bool mgrepl_ddl_lock_key(mg_key key, bool wait);
+extern void mgrepl_ddl_unlock_key(mg_key key);
+
 /*
  * In an applier: the open transaction is to be prepared with definitions in it.  Is this one, which
  * is prepared, such a one?
@@ -48,6 +52,8 @@ extern void mgrepl_ddl_wait_create_index(Node *parsetree);
 extern void mgrepl_ddl_wait_reindex(Node *parsetree);
 extern void mgrepl_ddl_wait_alter_sequence(Node *parsetree);
 extern void mgrepl_ddl_wait_refresh(Node *parsetree);
+extern void mgrepl_ddl_wait_rename(Node *parsetree);
+extern void mgrepl_ddl_wait_create_view(Node *parsetree);
 
 /*
  * The same for who may still see what it ends, if it does.  Each of them may want a lock on keys:

@@ -3,7 +3,8 @@
  *
  * How a replicated statement goes (run_replicated):
  *	 0. It waits for other replicated statements of this node, and for the locks
- *	    on tables that it will need (pg/ddl/lock.c).
+ *	    on tables that it will need (pg/ddl/lock.c).  A transparent one also waits for
+ *	    those of other nodes (pg/ddl/queue.c).
  *	 1. Its keys are reserved all over the cluster.  From then on no other
  *	    member's writeset with such a key passes, and all earlier ones are
  *	    committed here, so the statement meets here exactly what it will meet
@@ -55,10 +56,12 @@
 #include "pg/ddl/plan/shared.h"
 #include "pg/ddl/plan/statement_type.h"
 #include "pg/ddl/plan/triggers.h"
+#include "pg/ddl/queue.h"
 #include "pg/ddl/reconcile/inlined.h"
 #include "pg/ddl/reconcile/sessions.h"
 #include "pg/ddl/roles.h"
 #include "pg/ddl/statements.h"
+#include "pg/lock/held_locks.h"
 #include "pg/node/error.h"
 #include "pg/node/shmem.h"
 #include "pg/nontable/table_counts.h"
@@ -261,6 +264,8 @@ cover_locked_tables(const DdlPlan *plan)
 		mgrepl_capture_key(key);
 		keys[n++] = key;
 	}
+	if (plan->queues)
+		(void) mgrepl_hold_definitions(keys, n, true);
 	mgrepl_reservation_make(keys, n, defines(plan));
 	pfree(keys);
 }
@@ -540,9 +545,15 @@ plan_and_lock(const DdlCall *call, DdlPlan *plan)
 		bool		planned;
 
 		/* Who writes to them may want to change definitions, too: not with these locks in hand. */
-		wait_for_tables(call->pstmt->utilityStmt);
-		mgrepl_ddl_wait_for_snapshots(call->pstmt->utilityStmt);
-		mgrepl_ddl_lock_keys(plan, call->series);
+		if (plan->queues)
+			mgrepl_ddl_queue(&(DdlQueue) {call->pstmt->utilityStmt, call->series, call->locks_mark,
+			wait_for_tables}, plan);
+		else
+		{
+			wait_for_tables(call->pstmt->utilityStmt);
+			mgrepl_ddl_wait_for_snapshots(call->pstmt->utilityStmt);
+			mgrepl_ddl_lock_keys(plan, call->series);
+		}
 		AcceptInvalidationMessages();
 		require_granted(call);
 		planned = try_to_plan(&again, call, !mgrepl_reservation_for_statement());
@@ -624,6 +635,7 @@ reserve_and_run(const DdlCall *given, const DdlCall *call, DdlPlan *plan, const 
 		mgrepl_ddl_unlock_keys(plan, call->series);
 		return lock_in_the_way(plan);
 	}
+	mgrepl_my_slot()->queues = plan->queues;
 	mgrepl_reservation_make(plan->reserve, plan->n_reserve, defines(plan));
 
 	/* What was committed while we waited must be seen, whatever the isolation level. */
@@ -722,6 +734,9 @@ run_replicated(const DdlCall *given, DdlPlan *plan)
 	sql = mgrepl_ddl_require_files(parsetree, sql);
 	mgrepl_ddl_require_free_roles(parsetree);
 	mgrepl_database_require_unused(parsetree);
+	if (one.series)
+		mgrepl_ddl_await_migrations(plan);
+	one.locks_mark = mgrepl_held_locks_mark();
 
 	/* A commit record carries the position, also if the statement finds nothing to do. */
 	(void) GetTopTransactionId();

@@ -229,6 +229,7 @@ static const DdlStatementType statement_types[] = {
 	[T_ViewStmt] = {
 		.what = DDL_REPLICATED,
 		.plan = mgrepl_ddl_plan_create_view,
+		.wait = mgrepl_ddl_wait_create_view,
 	},
 	[T_RefreshMatViewStmt] = {
 		.what = DDL_REPLICATED,
@@ -264,7 +265,7 @@ static const DdlStatementType statement_types[] = {
 		.relation = offsetof(RenameStmt, relation),
 		.name = offsetof(RenameStmt, object),
 		.object_type = offsetof(RenameStmt, renameType),
-		.lock = AccessExclusiveLock,
+		.wait = mgrepl_ddl_wait_rename,
 	},
 	[T_AlterObjectSchemaStmt] = {
 		.what = DDL_REPLICATED,

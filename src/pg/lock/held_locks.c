@@ -15,6 +15,7 @@
 #include "pg/lock/held_locks.h"
 #include "pg/node/lock_slots.h"
 #include "pg/node/order.h"
+#include "pg/submit/reservation.h"
 #include "pg/util/guc.h"
 #include "pg/writeset/open_writeset.h"
 #include "pg/writeset/ready.h"
@@ -400,6 +401,71 @@ mgrepl_held_locks_check(void)
 				 errmsg("could not serialize access: the transaction has lost its locks"),
 				 errdetail("This node has rejoined the cluster or has stalled."),
 				 errhint("Retry the transaction.")));
+}
+
+/* ---- the keys of DDL ---- */
+
+/* A leader of release 1.3 would lease them. */
+bool
+mgrepl_held_definitions_apply(void)
+{
+	return mgrepl_held_locks_apply() && mgrepl_all_members_run_1_4();
+}
+
+/* No row's key has the lowest bit set. */
+static bool
+request_definitions(const mg_key *wanted, uint32 n, bool wait)
+{
+	Batch		batch;
+
+	batch.n = 0;
+	batch.table = enter(&keys, (LockName) {MG_LOCK_DEFINITIONS, MG_LOCK_TABLE, 0});
+	for (uint32 i = 0; i < n; i++)
+	{
+		HeldKey    *key = enter(&keys, (LockName) {mg_key_get_hash(wanted[i]) | 1, MG_LOCK_ROW, 0});
+
+		if (!holds_at_least(key, mode_of_row(wanted[i])))
+			add_to_batch(&batch, key, mode_of_row(wanted[i]), wait);
+		if ((batch.n == MG_LOCK_REQUEST_MAX || i == n - 1) &&
+			!check_result(request_batch(&batch), MG_LOCK_ROW))
+			return false;
+	}
+	return true;
+}
+
+bool
+mgrepl_hold_definitions(const mg_key *wanted, uint32 n, bool wait)
+{
+	uint32		mark = n_held;
+	volatile bool granted = false;
+
+	mgrepl_lock_wait_limit_ms = mgrepl_ddl_wait_limit_ms();
+	PG_TRY();
+	{
+		granted = request_definitions(wanted, n, wait);
+	}
+	PG_FINALLY();
+	{
+		mgrepl_lock_wait_limit_ms = 0;
+	}
+	PG_END_TRY();
+	if (!granted)
+		pop_to(mark);
+	return granted;
+}
+
+/* A shared key would lead to further holders, for which the caller need not wait. */
+void
+mgrepl_await_reserver(mg_key reserved)
+{
+	mg_key_strength strength = mg_key_get_strength(reserved);
+	mg_key		key = mg_key_make(reserved,
+								  strength == MG_KEY_UPDATE ? MG_KEY_KEY_SHARE : MG_KEY_SHARE);
+	uint32		mark = n_held;
+
+	if (strength >= MG_KEY_NO_KEY_UPDATE && mgrepl_held_definitions_apply() &&
+		mgrepl_hold_definitions(&key, 1, true))
+		pop_to(mark);
 }
 
 /* ---- releasing ---- */

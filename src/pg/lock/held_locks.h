@@ -43,6 +43,16 @@ extern bool mgrepl_await_table(uint64 table, mg_lock_mode mode, bool wait);
 /* Waits for the transactions that use the table on other nodes now.  Keeps nobody waiting. */
 extern void mgrepl_await_lockers(uint64 table);
 
+/*
+ * Locks certification keys of DDL in their strengths, if the first function allows it.  Unless
+ * "wait", returns false and takes none if another node holds one.
+ */
+extern bool mgrepl_held_definitions_apply(void);
+extern bool mgrepl_hold_definitions(const mg_key *keys, uint32 n, bool wait);
+
+/* Waits for the transparent DDL of another node, if any, that has reserved this key. */
+extern void mgrepl_await_reserver(mg_key reserved);
+
 /* Advisory locks of the session are counted, as in PostgreSQL. */
 extern bool mgrepl_hold_session_lock(mg_lock_kind kind, uint64 key, mg_lock_mode mode, bool wait);
 extern void mgrepl_drop_session_lock(mg_lock_kind kind, uint64 key, mg_lock_mode mode);

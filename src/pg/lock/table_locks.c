@@ -92,7 +92,7 @@ mgrepl_table_lock(Oid relid, LOCKMODE mode, bool wait)
 void
 mgrepl_table_lock_for_ddl(Oid relid, LOCKMODE mode)
 {
-	mgrepl_lock_wait_limit_ms = mgrepl_ddl_wait_timeout_ms;
+	mgrepl_lock_wait_limit_ms = mgrepl_ddl_wait_limit_ms();
 	PG_TRY();
 	{
 		(void) mgrepl_table_lock(relid, mode, true);
@@ -198,5 +198,8 @@ mgrepl_table_locks_start_session(void)
 	started = true;
 	if (MyBackendType == B_BACKEND ||
 		(MyBackendType == B_BG_WORKER && !IsParallelWorker() && !mgrepl_is_own_worker(MyProcPid)))
+	{
 		mgrepl_relation_locks_watch(before_lock, mgrepl_held_table_unlocked);
+		mgrepl_reserved_await_holder = mgrepl_await_reserver;
+	}
 }

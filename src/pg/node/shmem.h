@@ -93,6 +93,7 @@ typedef struct MgSlot
 	pg_atomic_uint64 waited_in_vain;	/* one more than was committed when its last wait for this node ran out; 0: none has [atomic] */
 	bool		defines;		/* it has changed definitions, not only locked something [owner: backend, before reserved_at] */
 	bool		for_statement;	/* it has reserved the keys of a statement, also of a TRUNCATE [owner: backend, before reserved_at] */
+	bool		queues;			/* that statement has locked its keys in the lock service [owner: backend] */
 	bool		tries_briefly;	/* its statement soon gives up a wait for a lock, and its keys with it [owner: backend] */
 	int			retry_wait_ms;	/* its keys are reserved for a retry, which may wait this long; 0: no [owner: backend] */
 
@@ -327,6 +328,7 @@ typedef struct MgReservations
 {
 	pg_atomic_uint32 n;			/* [atomic, written with status_lock] */
 	MgReserved	list[MGREPL_RESERVED_MAX];	/* [lock: status_lock] */
+	bool		are_costly;		/* the index and log that they retain are large [owner: provider; read alone] */
 	bool		more;			/* some have no room here [lock: status_lock] */
 	ConditionVariable changed;
 } MgReservations;

@@ -21,6 +21,7 @@
 #include "pg/submit/reserved.h"
 #include "pg/submit/wait.h"
 #include "pg/util/compat.h"
+#include "pg/util/guc.h"
 #include "pg/writeset/ready.h"
 
 static mg_key *reserved_keys = NULL;	/* under mgrepl_reserved_trx, ascending; in TopMemoryContext, kept */
@@ -60,6 +61,12 @@ mgrepl_reservation_exists(void)
 	return mgrepl_reserved_trx != 0 && n_reserved_keys > 0;
 }
 
+uint32
+mgrepl_reservation_size(void)
+{
+	return mgrepl_reserved_trx != 0 ? n_reserved_keys : 0;
+}
+
 bool
 mgrepl_reservation_defines(void)
 {
@@ -84,6 +91,13 @@ mgrepl_reservation_require(void)
 }
 
 int			mgrepl_lock_timeout_of_session = -1;
+
+int
+mgrepl_ddl_wait_limit_ms(void)
+{
+	return mgrepl_all_members_run_1_4() && MgFindSetting("mgrepl.ddl_wait_timeout")->source == PGC_S_DEFAULT ?
+		0 : mgrepl_ddl_wait_timeout_ms;
+}
 
 int
 mgrepl_reservation_lock_timeout(void)

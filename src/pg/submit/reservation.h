@@ -52,6 +52,9 @@ extern void mgrepl_reservation_barrier(int timeout_ms);
 extern int	mgrepl_lock_timeout_of_session;
 extern int	mgrepl_reservation_lock_timeout(void);
 
+/* mgrepl.ddl_wait_timeout for the waits of transparent DDL: 0 unless it is set explicitly */
+extern int	mgrepl_ddl_wait_limit_ms(void);
+
 /* Everything ordered up to there is committed here, and visible to the next statement. */
 extern void mgrepl_reservation_wait_committed(uint64 seqno);
 
@@ -60,6 +63,9 @@ extern void mgrepl_reservation_wait_to_ask(void);
 
 /* Has this transaction reserved anything? */
 extern bool mgrepl_reservation_exists(void);
+
+/* ... how many keys? */
+extern uint32 mgrepl_reservation_size(void);
 
 /* ... and definitions among it? */
 extern bool mgrepl_reservation_defines(void);

@@ -42,6 +42,7 @@
 #define LOOK_MS			100
 
 bool		mgrepl_reserved_only_places = false;
+void		(*mgrepl_reserved_await_holder) (mg_key key) = NULL;
 
 /* ---- looking ---- */
 
@@ -79,14 +80,18 @@ find_in_the_way(const mg_key *keys, uint32 n, uint64 seqno, mg_cert_reserved *fo
 	if (!anything_reserved())
 		return false;
 	LWLockAcquire(mgrepl_shared->status_lock, LW_SHARED);
-	for (uint32 i = 0; i < pg_atomic_read_u32(&r->n) && !in_the_way; i++)
+	for (uint32 i = 0; i < pg_atomic_read_u32(&r->n) && (!in_the_way || n == 0); i++)
 	{
 		const MgReserved *reserved = &r->list[i];
 
-		in_the_way = (reserved->until == 0 || reserved->until > mgrepl_order_committed()) &&
-			(reserved->by.seqno == seqno || has_conflict(keys, n, reserved->by.key));
-		if (in_the_way)
+		/* Of a whole reservation, the strongest key identifies the holder best. */
+		if ((reserved->until == 0 || reserved->until > mgrepl_order_committed()) &&
+			(reserved->by.seqno == seqno || has_conflict(keys, n, reserved->by.key)) &&
+			(!in_the_way || mg_key_get_strength(reserved->by.key) > mg_key_get_strength(found->key)))
+		{
 			*found = reserved->by;
+			in_the_way = true;
+		}
 	}
 	LWLockRelease(mgrepl_shared->status_lock);
 	return in_the_way;
@@ -157,7 +162,8 @@ static Wait
 wait_while_reserved(const mg_key *keys, uint32 n, uint64 seqno, bool are_places)
 {
 	ConditionVariable *changed = &mgrepl_shared->reservations.changed;
-	TimestampTz start = GetCurrentTimestamp();
+	volatile TimestampTz start = GetCurrentTimestamp();
+	volatile uint64 awaited = 0;
 	mg_cert_reserved by;
 	volatile Wait how = WAIT_OVER;
 
@@ -172,6 +178,14 @@ wait_while_reserved(const mg_key *keys, uint32 n, uint64 seqno, bool are_places)
 			int64		waited_ms = (GetCurrentTimestamp() - start) / 1000;
 
 			pg_atomic_write_u64(&mgrepl_my_slot()->waits_reserved, by.seqno);
+			if (!are_places && by.seqno != awaited && mgrepl_is_transparent() && mgrepl_reserved_await_holder != NULL)
+			{
+				awaited = by.seqno;
+				mgrepl_reserved_await_holder(by.key);
+				mgrepl_readers_wait_begin();
+				start = TimestampTzPlusMilliseconds(GetCurrentTimestamp(), -waited_ms);
+				continue;
+			}
 			check_limits(waited_ms);
 			mgrepl_local_waits_for_ddl(start);
 			if (waited_ms >= DeadlockTimeout && may_be_in_circle(&by, are_places))

@@ -25,6 +25,12 @@ extern void mgrepl_reserved_wait_keys(const mg_key *keys, uint32 n);
  */
 extern bool mgrepl_reserved_wait_places(const mg_key *places, uint32 n);
 
+/*
+ * Set by the lock client.  A transparent session first waits there for the holder of a reserved key,
+ * so that the wait graph sees it.  The default limit and the deadlock rules apply only afterwards.
+ */
+extern void (*mgrepl_reserved_await_holder) (mg_key key);
+
 /* This transaction has reserved nothing but such places.  No deadlock leads through these. */
 extern bool mgrepl_reserved_only_places;
 

@@ -12,6 +12,7 @@
 #include "pg/catalog/ddl_tree.h"
 #include "pg/ddl/plan/classify.h"
 #include "pg/ddl/plan/databases.h"
+#include "pg/ddl/plan/name_keys.h"
 #include "pg/ddl/plan/objects.h"
 #include "pg/ddl/plan/plan.h"
 #include "pg/ddl/plan/plan_int.h"
@@ -29,6 +30,7 @@ add_reached_keys(DdlPlan *plan, Node *parsetree)
 {
 	bool		renames_schema = IsA(parsetree, RenameStmt) &&
 		((RenameStmt *) parsetree)->renameType == OBJECT_SCHEMA;
+	bool		lets_write = plan->lets_write;
 	ListCell   *lc;
 
 	plan->reached = mgrepl_ddl_reached(parsetree, &plan->held);
@@ -37,7 +39,12 @@ add_reached_keys(DdlPlan *plan, Node *parsetree)
 	else
 		foreach(lc, plan->reached)
 		{
+			/* A column's CASCADE spares most of these.  The statement's locks will show the others. */
+			plan->lets_write = lets_write || (plan->queues && IsA(parsetree, AlterTableStmt) &&
+											  ((AlterTableStmt *) parsetree)->objtype == OBJECT_TABLE &&
+											  !list_member_oid(plan->held, lfirst_oid(lc)));
 			mgrepl_ddl_add_relation_keys(plan, lfirst_oid(lc));
+			plan->lets_write = lets_write;
 			if (renames_schema)
 				mgrepl_ddl_add_renamed_keys(plan, lfirst_oid(lc), NULL,
 											((RenameStmt *) parsetree)->newname);
@@ -83,6 +90,8 @@ classify(DdlPlan *plan, Node *parsetree)
 		return;
 	}
 	plan->what = type->what;
+	if (type->plan != NULL || type->what == DDL_REPLICATED)
+		mgrepl_ddl_choose_granularity(plan);
 	if (type->what == DDL_REFUSED)
 		mgrepl_ddl_refuse(plan, "is not a statement type that mgrepl recognizes",
 						  "Run the statement on a server that is not part of a cluster.");
@@ -114,12 +123,16 @@ classify(DdlPlan *plan, Node *parsetree)
 	if (plan->what == DDL_REPLICATED)
 	{
 		add_reached_keys(plan, parsetree);
+		plan->everything |= plan->n_keys > KEYS_MAX;
+		mgrepl_ddl_narrow(plan, parsetree);
 		plan->wide |= mgrepl_ddl_changes_used_type(parsetree);
 		if (!plan->wide && !plan->keeps_names && !plan->apart)
+		{
 			mgrepl_ddl_on_schemas_used(plan, plan->text);
+			mgrepl_ddl_share_mentioned(plan, parsetree);
+		}
 
 		/* The database's key conflicts with whatever any other one would. */
-		plan->everything |= plan->n_keys > KEYS_MAX;
 		if (plan->everything)
 			plan->n_keys = 0;
 		mgrepl_ddl_add_key(plan, mgrepl_key_hash_database(),

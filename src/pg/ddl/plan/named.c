@@ -50,7 +50,7 @@ mgrepl_ddl_plan_drop(DdlPlan *plan, Node *parsetree)
 
 	/* Another node may be making what depends on it, in a schema of its own: a column of its rows, a default. */
 	plan->wide |= stmt->behavior == DROP_CASCADE || stmt->removeType != OBJECT_INDEX;
-	plan->partners = true;
+	plan->partners = !plan->queues || stmt->removeType == OBJECT_TABLE || stmt->behavior == DROP_CASCADE;
 	initStringInfo(&names);
 	foreach(lc, stmt->objects)
 	{
@@ -246,6 +246,7 @@ mgrepl_ddl_plan_grant(DdlPlan *plan, Node *parsetree)
 	{
 		StringInfoData names;
 
+		plan->lets_write = plan->queues;
 		initStringInfo(&names);
 		foreach(lc, stmt->objects)
 		{

@@ -11,11 +11,13 @@
 #include "catalog/catalog.h"
 #include "catalog/index.h"
 #include "catalog/namespace.h"
+#include "catalog/pg_constraint.h"
 #include "catalog/pg_inherits.h"
 #include "catalog/pg_namespace.h"
 #include "catalog/pg_opfamily.h"
 #include "catalog/pg_proc.h"
 #include "commands/defrem.h"
+#include "commands/trigger.h"
 #include "nodes/makefuncs.h"
 #include "parser/parse_type.h"
 #include "parser/scansup.h"
@@ -28,6 +30,7 @@
 #include "pg/catalog/ddl_reach.h"
 #include "pg/catalog/ddl_text.h"
 #include "pg/catalog/index_state.h"
+#include "pg/ddl/plan/name_keys.h"
 #include "pg/ddl/plan/objects.h"
 #include "pg/ddl/plan/plan.h"
 #include "pg/ddl/plan/plan_int.h"
@@ -67,7 +70,9 @@ add_table_keys(DdlPlan *plan, const char *schema, const char *table)
 
 	mgrepl_ddl_add_key(plan, hash, plan->lets_write ? MG_KEY_NO_KEY_UPDATE : MG_KEY_UPDATE);
 	if (!plan->keeps_names)
-		mgrepl_ddl_add_key(plan, mgrepl_key_hash_table(schema, ""), MG_KEY_UPDATE);
+		mgrepl_ddl_take_name(plan, schema, table);
+	if (OidIsValid(relid) && !plan->lets_write)
+		plan->stopped = list_append_unique_oid(plan->stopped, relid);
 	if (OidIsValid(relid) && !mgrepl_ddl_is_new(relid))
 		return;
 	plan->unknown = plan->unknown ? repalloc(plan->unknown, (plan->n_unknown + 1) * sizeof(uint64)) : palloc(sizeof(uint64));
@@ -146,6 +151,53 @@ mgrepl_ddl_partners(Oid relid)
 			partners = list_append_unique_oid(partners, trigger->tgconstrrelid);
 	}
 	relation_close(rel, AccessShareLock);
+	return partners;
+}
+
+static bool
+touches_foreign_key(Oid relid, const AlterTableCmd *cmd, Oid constraint)
+{
+	HeapTuple	tuple = SearchSysCacheCopy1(CONSTROID, ObjectIdGetDatum(constraint));
+	Form_pg_constraint form;
+	AttrNumber	column = get_attnum(relid, cmd->name);
+	AttrNumber	from[INDEX_MAX_KEYS];
+	AttrNumber	to[INDEX_MAX_KEYS];
+	int			n;
+
+	if (!HeapTupleIsValid(tuple))
+		return false;
+	form = (Form_pg_constraint) GETSTRUCT(tuple);
+	if (cmd->subtype == AT_DropConstraint || cmd->subtype == AT_ValidateConstraint)
+		return form->conrelid == relid ? strcmp(NameStr(form->conname), cmd->name) == 0 :
+			form->conindid == get_relname_relid(cmd->name, get_rel_namespace(relid));
+	DeconstructFkConstraintRow(tuple, &n, from, to, NULL, NULL, NULL, NULL, NULL);
+	for (int i = 0; i < n; i++)
+		if ((form->conrelid == relid ? from[i] : to[i]) == column)
+			return true;
+	return false;
+}
+
+List *
+mgrepl_ddl_partners_touched(Oid relid, const AlterTableCmd *cmd)
+{
+	List	   *partners = NIL;
+	ListCell   *lc;
+
+	if (!OidIsValid(relid) || (cmd->subtype != AT_DropConstraint && cmd->subtype != AT_ValidateConstraint &&
+							   cmd->subtype != AT_DropColumn && cmd->subtype != AT_AlterColumnType))
+		return NIL;
+	foreach(lc, find_all_inheritors(relid, NoLock, NULL))
+	{
+		Relation	rel = try_relation_open(lfirst_oid(lc), AccessShareLock);
+		TriggerDesc *all = rel != NULL ? CopyTriggerDesc(rel->trigdesc) : NULL;
+
+		for (int i = 0; all != NULL && i < all->numtriggers; i++)
+			if (RI_FKey_trigger_type(all->triggers[i].tgfoid) != RI_TRIGGER_NONE &&
+				touches_foreign_key(lfirst_oid(lc), cmd, all->triggers[i].tgconstraint))
+				partners = list_append_unique_oid(partners, all->triggers[i].tgconstrrelid);
+		if (rel != NULL)
+			relation_close(rel, AccessShareLock);
+	}
 	return partners;
 }
 
@@ -400,7 +452,7 @@ mgrepl_ddl_on_relation(DdlPlan *plan, RangeVar *rv)
 	else
 	{
 		plan->n_everywhere++;
-		plan->wide = true;
+		plan->wide = plan->misses_relation = true;
 	}
 }
 

@@ -23,6 +23,9 @@ extern bool mgrepl_ddl_hold_temporary(const DdlPlan *plan);
 /* The tables at the other ends of this table's foreign keys. */
 extern List *mgrepl_ddl_partners(Oid relid);
 
+/* The other ends of the foreign keys that this command drops, rebuilds or validates */
+extern List *mgrepl_ddl_partners_touched(Oid relid, const AlterTableCmd *cmd);
+
 /* Functions for the "plan" column of the table of statement types. */
 extern void mgrepl_ddl_plan_create_function(DdlPlan *plan, Node *parsetree);
 extern void mgrepl_ddl_plan_define(DdlPlan *plan, Node *parsetree);

@@ -15,6 +15,8 @@
  * writers do not have, and the keys of the tables that it reaches by way of
  * pg_depend (ddl_reach.c).  Only where nobody can tell beforehand what will be
  * touched it is the database's branch key, which every writeset shares.
+ *
+ * Transparent sessions take single names in place of a schema or of all definitions (name_keys.h).
  */
 #include "postgres.h"
 
@@ -28,6 +30,7 @@
 #include "commands/extension.h"
 #include "commands/prepare.h"
 #include "commands/seclabel.h"
+#include "commands/tablecmds.h"
 #include "parser/analyze.h"
 #include "parser/parse_relation.h"
 #include "tcop/utility.h"
@@ -126,7 +129,7 @@ plan_columns(DdlPlan *plan, CreateStmt *stmt)
 
 	if (stmt->partbound != NULL && mgrepl_differ_bound(plan->sql, linitial_node(RangeVar, stmt->inhRelations), stmt->partbound))
 		refuse_bound(plan);
-	plan->partners = true;
+	plan->partners = !plan->queues || stmt->inhRelations != NIL;
 	plan->unlogged = stmt->relation->relpersistence == RELPERSISTENCE_UNLOGGED;
 	foreach(lc, stmt->inhRelations)
 		mgrepl_ddl_on_partner(plan, lfirst_node(RangeVar, lc));
@@ -367,9 +370,9 @@ plan_alter_table_command(DdlPlan *plan, AlterTableStmt *stmt, Relation rel, Alte
 	}
 }
 
-/* Most commands are about the table alone. */
+/* Most commands are about the table alone.  "exactly": the caller adds mgrepl_ddl_partners_touched(). */
 static bool
-may_touch_foreign_keys(AlterTableStmt *stmt)
+may_touch_foreign_keys(AlterTableStmt *stmt, bool exactly)
 {
 	ListCell   *lc;
 
@@ -396,10 +399,50 @@ may_touch_foreign_keys(AlterTableStmt *stmt)
 			case AT_ForceRowSecurity:
 			case AT_NoForceRowSecurity:
 				break;
+			case AT_AddConstraint:
+			case AT_DropConstraint:
+			case AT_ValidateConstraint:
+			case AT_DropColumn:
+			case AT_AlterColumnType:
+			case AT_AddIdentity:
+			case AT_SetIdentity:
+			case AT_DropIdentity:
+			case AT_EnableTrig:
+			case AT_DisableTrig:
+				if (!exactly)
+					return true;
+				break;
 			default:
 				return true;
 		}
 	return false;
+}
+
+/* PostgreSQL changes these parameters beside writers, and no writeset depends on them. */
+static bool
+only_tunes(AlterTableStmt *stmt)
+{
+	ListCell   *lc;
+
+	foreach(lc, stmt->cmds)
+	{
+		AlterTableType type = lfirst_node(AlterTableCmd, lc)->subtype;
+
+		if (type != AT_SetStatistics && type != AT_SetOptions && type != AT_ResetOptions &&
+			type != AT_SetRelOptions && type != AT_ResetRelOptions)
+			return false;
+	}
+	return AlterTableGetLockLevel(stmt->cmds) == ShareUpdateExclusiveLock;
+}
+
+static void
+plan_touched_partners(DdlPlan *plan, const AlterTableCmd *cmd)
+{
+	ListCell   *lc;
+
+	foreach(lc, plan->queues && !plan->partners ? mgrepl_ddl_partners_touched(plan->relid, cmd) : NIL)
+		if (get_rel_persistence(lfirst_oid(lc)) != RELPERSISTENCE_TEMP)
+			mgrepl_ddl_on_relid(plan, lfirst_oid(lc));
 }
 
 void
@@ -409,8 +452,8 @@ mgrepl_ddl_plan_alter_table(DdlPlan *plan, Node *parsetree)
 	Relation	rel;
 	ListCell   *lc;
 
-	plan->partners = may_touch_foreign_keys(stmt);
-	plan->lets_write = mgrepl_ddl_lets_write(stmt);
+	plan->partners = may_touch_foreign_keys(stmt, plan->queues);
+	plan->lets_write = mgrepl_ddl_lets_write(stmt) || (plan->queues && only_tunes(stmt));
 	mgrepl_ddl_on_relation(plan, stmt->relation);
 	if (plan->n_here > 0)
 		return;
@@ -419,6 +462,7 @@ mgrepl_ddl_plan_alter_table(DdlPlan *plan, Node *parsetree)
 	rel = OidIsValid(plan->relid) ? relation_open(plan->relid, NoLock) : NULL;
 	foreach(lc, stmt->cmds)
 	{
+		plan_touched_partners(plan, lfirst_node(AlterTableCmd, lc));
 		plan_alter_table_command(plan, stmt, rel, lfirst_node(AlterTableCmd, lc));
 		if (plan->what == DDL_REFUSED)
 			break;
@@ -441,6 +485,7 @@ mgrepl_ddl_plan_statistics(DdlPlan *plan, Node *parsetree)
 		return;
 	}
 	plan->wide = true;			/* its name may be in any schema */
+	plan->lets_write = plan->queues;
 	foreach(lc, stmt->relations)
 		if (IsA(lfirst(lc), RangeVar))
 			mgrepl_ddl_on_relation(plan, lfirst_node(RangeVar, lc));

@@ -52,6 +52,11 @@ typedef struct DdlPlan
 	bool		wide;			/* no other statement that defines something runs at the same time */
 	bool		apart;			/* it defines nothing in the replicated database, and needs the names of roles only */
 	bool		everything;		/* nor any writer, whatever the table */
+	bool		queues;			/* its keys are locked in the lock service first (pg/ddl/queue.h) ... */
+	uint32		locks_mark;		/* ... from this mgrepl_held_locks_mark() on */
+	bool		by_name;		/* it takes names instead of schemas (name_keys.h) */
+	bool		misses_relation;	/* it names a relation that does not exist */
+	List	   *stopped;		/* OIDs: the relations whose writers its keys stop */
 	List	   *reached;		/* OIDs: mgrepl_ddl_reached */
 	List	   *held;			/* those of them that mgrepl_ddl_lock_reached has to lock */
 	bool		empties_here;	/* TRUNCATE names a table whose rows only this node has */

@@ -24,7 +24,6 @@
 #include "storage/procarray.h"
 #include "storage/sinvaladt.h"
 #include "utils/acl.h"
-#include "utils/array.h"
 #include "utils/builtins.h"
 #include "utils/fmgroids.h"
 #include "utils/inval.h"
@@ -37,6 +36,7 @@
 #include "pg/catalog/ddl_local.h"
 #include "pg/catalog/ddl_reach.h"
 #include "pg/conflict/bfabort.h"
+#include "pg/conflict/local_waits.h"
 #include "pg/ddl/reconcile/sessions.h"
 #include "pg/node/order.h"
 #include "pg/node/shmem.h"
@@ -122,13 +122,7 @@ end_session(Oid temp_schema, const char *what)
 static bool
 waits_for(int pid, int blocker)
 {
-	ArrayType  *blockers = DatumGetArrayTypeP(DirectFunctionCall1(pg_blocking_pids, Int32GetDatum(pid)));
-	bool		found = false;
-
-	for (int i = ArrayGetNItems(ARR_NDIM(blockers), ARR_DIMS(blockers)) - 1; i >= 0; i--)
-		found |= ((const int32 *) ARR_DATA_PTR(blockers))[i] == blocker;
-	pfree(blockers);
-	return found;
+	return list_member_int(mgrepl_local_blockers(pid, NULL, 0), blocker);
 }
 
 /*

@@ -1,0 +1,390 @@
+/*
+ * pg/ddl/plan/name_keys.c - see name_keys.h.
+ *
+ * Mentions are found in the text, because strings name objects too, and PostgreSQL records no
+ * dependency for some uses.  A column that has the name of a table therefore counts as a mention.
+ */
+#include "postgres.h"
+
+#include "access/htup_details.h"
+#include "catalog/catalog.h"
+#include "catalog/dependency.h"
+#include "catalog/index.h"
+#include "catalog/namespace.h"
+#include "catalog/pg_class.h"
+#include "catalog/pg_namespace.h"
+#include "catalog/pg_proc.h"
+#include "catalog/pg_rewrite.h"
+#include "catalog/pg_type.h"
+#include "common/hashfn.h"
+#include "storage/proc.h"
+#include "utils/catcache.h"
+#include "utils/lsyscache.h"
+#include "utils/syscache.h"
+
+#include "pg/catalog/ddl_local.h"
+#include "pg/catalog/ddl_reach.h"
+#include "pg/catalog/ddl_text.h"
+#include "pg/ddl/plan/name_keys.h"
+#include "pg/ddl/plan/plan_int.h"
+#include "pg/lock/held_locks.h"
+#include "pg/node/shmem.h"
+#include "pg/submit/reservation.h"
+#include "pg/util/compat.h"
+#include "pg/writeset/key_hash.h"
+
+/* Each key needs a local lock and a place among MGREPL_RESERVED_MAX. */
+#define TRANSACTION_KEYS	300
+
+/* An array type has its element's name, with leading underscores and a truncated end. */
+#define SIGNIFICANT_BYTES	56
+
+static LocalTransactionId takes_schemas = InvalidLocalTransactionId;
+
+/* A member of release 1.3 does not share the names that it mentions. */
+void
+mgrepl_ddl_choose_granularity(DdlPlan *plan)
+{
+	plan->queues = mgrepl_held_definitions_apply();
+	plan->by_name = plan->queues && takes_schemas != MgProcLxid(MyProc);
+}
+
+void
+mgrepl_ddl_review_granularity(const DdlPlan *plan)
+{
+	if (plan->wide || plan->everything || mgrepl_reservation_size() > TRANSACTION_KEYS)
+		takes_schemas = MgProcLxid(MyProc);
+}
+
+/* ---- keys ---- */
+
+static void
+add_name(DdlPlan *plan, const char *schema, const char *name, mg_key_strength strength)
+{
+	uint64		whole = mgrepl_key_hash_table(schema, "");
+	bool		has_schema = false;
+	mg_key		key;
+
+	name += strspn(name, "_");
+	key = mg_key_make(hash_bytes_extended((const unsigned char *) name,
+										  (int) strnlen(name, SIGNIFICANT_BYTES), whole), strength);
+	for (uint32 i = 0; i < plan->n_keys; i++)
+	{
+		if (plan->keys[i] == key || plan->keys[i] == mg_key_make(key, MG_KEY_UPDATE) ||
+			plan->keys[i] == mg_key_make(whole, MG_KEY_UPDATE))
+			return;
+		has_schema |= plan->keys[i] == mg_key_make(whole, MG_KEY_KEY_SHARE);
+	}
+	if (!has_schema)
+		mgrepl_ddl_add_key(plan, whole, MG_KEY_KEY_SHARE);
+	mgrepl_ddl_add_key(plan, key, strength);
+}
+
+static void
+add_name_in(DdlPlan *plan, Oid namespace, const char *name, mg_key_strength strength)
+{
+	const char *schema = get_namespace_name(namespace);
+
+	if (schema != NULL && name != NULL && !IsToastNamespace(namespace) &&
+		!isAnyTempNamespace(namespace))
+		add_name(plan, schema, name, strength);
+}
+
+void
+mgrepl_ddl_take_name(DdlPlan *plan, const char *schema, const char *name)
+{
+	if (plan->by_name)
+		add_name(plan, schema, name, MG_KEY_UPDATE);
+	else
+		mgrepl_ddl_add_key(plan, mgrepl_key_hash_table(schema, ""), MG_KEY_UPDATE);
+}
+
+void
+mgrepl_ddl_take_name_of(DdlPlan *plan, Oid relid)
+{
+	add_name_in(plan, get_rel_namespace(relid), get_rel_name(relid), MG_KEY_UPDATE);
+}
+
+/* The table of an index or of an owned sequence; otherwise the relation itself */
+static Oid
+whole_of(Oid relid)
+{
+	char		kind = get_rel_relkind(relid);
+	Oid			table;
+	int32		column;
+
+	if (kind == RELKIND_INDEX || kind == RELKIND_PARTITIONED_INDEX)
+		return IndexGetRelation(relid, true);
+	if (kind == RELKIND_SEQUENCE && (sequenceIsOwned(relid, DEPENDENCY_AUTO, &table, &column) ||
+									 sequenceIsOwned(relid, DEPENDENCY_INTERNAL, &table, &column)))
+		return table;
+	return relid;
+}
+
+static bool
+has_function(Oid namespace, const char *name)
+{
+	CatCList   *all = SearchSysCacheList1(PROCNAMEARGSNSP, CStringGetDatum(name));
+	bool		found = false;
+
+	for (int i = 0; i < all->n_members && !found; i++)
+		found = ((Form_pg_proc) GETSTRUCT(&all->members[i]->tuple))->pronamespace == namespace;
+	ReleaseSysCacheList(all);
+	return found;
+}
+
+static bool
+has_type(Oid namespace, const char *name)
+{
+	return SearchSysCacheExists2(TYPENAMENSP, CStringGetDatum(name), ObjectIdGetDatum(namespace));
+}
+
+/* ---- mentions ---- */
+
+/* A new object in an earlier schema would hide the one found, and a new function in any schema. */
+static void
+share_in_path(DdlPlan *plan, const Oid *path, int n, const char *name)
+{
+	int			searched = 0;
+
+	for (int i = 0; i < n; i++)
+	{
+		Oid			relid = get_relname_relid(name, path[i]);
+
+		if (OidIsValid(relid) || has_type(path[i], name))
+			searched = Max(searched, i + 1);
+		if (IsCatalogNamespace(path[i]))
+			continue;
+		if (has_function(path[i], name))
+			searched = n;
+		if (OidIsValid(relid))
+			add_name_in(plan, path[i], get_rel_name(whole_of(relid)), MG_KEY_KEY_SHARE);
+	}
+	for (int i = 0; i < searched; i++)
+		if (!IsCatalogNamespace(path[i]))
+			add_name_in(plan, path[i], name, MG_KEY_KEY_SHARE);
+}
+
+void
+mgrepl_ddl_share_mentioned(DdlPlan *plan, Node *parsetree)
+{
+	int			n = fetch_search_path_array(NULL, 0);
+	Oid		   *path = palloc(n * sizeof(Oid));
+	List	   *words = NIL;
+	ListCell   *cell;
+
+	n = Min(n, fetch_search_path_array(path, n));
+	plan->wide |= !mgrepl_ddl_words_of(plan->text, !IsA(parsetree, CommentStmt), &words);
+	foreach(cell, words)
+	{
+		const MgWord *word = lfirst(cell);
+		Oid			schema = word->qualifier != NULL ?
+			get_namespace_oid(word->qualifier, true) : InvalidOid;
+
+		if (OidIsValid(schema))
+			share_in_path(plan, &schema, 1, word->name);
+		else
+			share_in_path(plan, path, n, word->name);
+	}
+	list_free_deep(words);
+	pfree(path);
+}
+
+/* ---- statements that need not be wide ---- */
+
+typedef struct Dependents
+{
+	DdlPlan    *plan;
+	Oid			relid;
+	bool		cascades;
+	bool		are_named;		/* each is a part of a relation whose name is taken */
+} Dependents;
+
+static bool
+take_dependent(const ObjectAddress *object, Oid schema, void *arg)
+{
+	Dependents *all = arg;
+	Oid			relid = whole_of(mgrepl_ddl_relation_of(object));
+	bool		is_other = relid != all->relid;
+
+	if (object->classId == TypeRelationId && OidIsValid(get_element_type(object->objectId)))
+		return all->are_named;
+	if (!OidIsValid(relid) || (object->classId == RewriteRelationId && is_other && all->cascades) ||
+		(object->classId == RelationRelationId && object->objectId == relid && is_other &&
+		 !get_rel_relispartition(relid) && get_rel_relkind(relid) != RELKIND_TOASTVALUE))
+		all->are_named = false;
+	else
+		mgrepl_ddl_take_name_of(all->plan, relid);
+	return all->are_named;
+}
+
+static bool
+take_relation(DdlPlan *plan, const RangeVar *name)
+{
+	Oid			relid = name != NULL ? RangeVarGetRelid(name, NoLock, true) : InvalidOid;
+
+	if (!OidIsValid(relid) || IsCatalogRelationOid(relid))
+		return false;
+	mgrepl_ddl_take_name_of(plan, whole_of(relid));
+	return true;
+}
+
+/* Rows with regclass values rely on the relation's own key (pg/writeset/names.h). */
+static bool
+take_with_dependents(DdlPlan *plan, const RangeVar *name, bool cascades)
+{
+	Dependents	all = {plan, InvalidOid, cascades, true};
+	ObjectAddress start;
+
+	if (!take_relation(plan, name))
+		return false;
+	ObjectAddressSet(start, RelationRelationId, RangeVarGetRelid(name, NoLock, true));
+	all.relid = whole_of(start.objectId);
+	mgrepl_ddl_add_relation_keys(plan, all.relid);
+	mgrepl_ddl_follow_dependents(list_make1(&start), take_dependent, &all);
+	return all.are_named;
+}
+
+/* A call can mean a function or a cast, so either could change the meaning of an existing name. */
+static bool
+take_new_name(DdlPlan *plan, List *names)
+{
+	char	   *name;
+	Oid			namespace = QualifiedNameGetCreationNamespace(names, &name);
+
+	add_name_in(plan, namespace, name, MG_KEY_UPDATE);
+	return !IsCatalogNamespace(namespace) && !has_function(namespace, name) &&
+		!has_function(PG_CATALOG_NAMESPACE, name) && !has_type(PG_CATALOG_NAMESPACE, name);
+}
+
+/* The relation in the name of an object of this type, or NULL */
+static RangeVar *
+relation_in(ObjectType type, Node *object)
+{
+	List	   *names = (List *) object;
+
+	if (type == OBJECT_TABLE || type == OBJECT_INDEX || type == OBJECT_SEQUENCE ||
+		type == OBJECT_VIEW || type == OBJECT_MATVIEW)
+		return makeRangeVarFromNameList(names);
+	if ((type == OBJECT_COLUMN || type == OBJECT_TABCONSTRAINT || type == OBJECT_TRIGGER ||
+		 type == OBJECT_POLICY) && list_length(names) > 1)
+		return makeRangeVarFromNameList(list_delete_last(list_copy(names)));
+	return NULL;
+}
+
+static bool
+take_dropped(DdlPlan *plan, const DropStmt *stmt)
+{
+	ListCell   *cell;
+
+	foreach(cell, stmt->objects)
+		if (!take_with_dependents(plan, relation_in(stmt->removeType, lfirst(cell)),
+								  stmt->behavior == DROP_CASCADE))
+			return false;
+	return true;
+}
+
+static bool
+take_altered(DdlPlan *plan, const AlterTableStmt *stmt)
+{
+	bool		cascades = false;
+	ListCell   *cell;
+
+	foreach(cell, stmt->cmds)
+	{
+		if (lfirst_node(AlterTableCmd, cell)->subtype == AT_AddOf)
+			return false;
+		cascades |= lfirst_node(AlterTableCmd, cell)->behavior == DROP_CASCADE;
+	}
+	return stmt->objtype == OBJECT_TABLE && cascades &&
+		take_with_dependents(plan, stmt->relation, true);
+}
+
+static bool
+take_granted(DdlPlan *plan, const GrantStmt *stmt)
+{
+	ListCell   *cell;
+
+	if (stmt->targtype != ACL_TARGET_OBJECT ||
+		(stmt->objtype != OBJECT_TABLE && stmt->objtype != OBJECT_SEQUENCE))
+		return false;
+	foreach(cell, stmt->objects)
+		if (!take_relation(plan, lfirst_node(RangeVar, cell)))
+			return false;
+	return true;
+}
+
+/* Without memberships, a new role changes nobody's privileges. */
+static bool
+take_new_role(DdlPlan *plan, const CreateRoleStmt *stmt)
+{
+	ListCell   *cell;
+
+	foreach(cell, stmt->options)
+	{
+		const Node *value = lfirst_node(DefElem, cell)->arg;
+
+		if (value != NULL && IsA(value, List))
+			return false;
+	}
+	mgrepl_ddl_add_key(plan, mgrepl_hash_text(stmt->role, mgrepl_key_hash_roles()), MG_KEY_UPDATE);
+	mgrepl_ddl_add_key(plan, mgrepl_key_hash_shared_objects(), MG_KEY_KEY_SHARE);
+	plan->apart = true;
+	return true;
+}
+
+static bool
+take_names(DdlPlan *plan, Node *stmt)
+{
+	switch (nodeTag(stmt))
+	{
+		case T_CreateStmt:
+		case T_CreateSeqStmt:
+		case T_CompositeTypeStmt:
+		case T_ViewStmt:
+			return true;		/* the plan function has taken the new name */
+		case T_CreateTableAsStmt:
+			return ((CreateTableAsStmt *) stmt)->objtype == OBJECT_MATVIEW;
+		case T_CreateEnumStmt:
+		case T_CreateDomainStmt:
+			return take_new_name(plan, DdlField(List *, stmt, plan->type->name));
+		case T_CreateFunctionStmt:
+			return take_new_name(plan, ((CreateFunctionStmt *) stmt)->funcname);
+		case T_CreatePolicyStmt:
+		case T_AlterPolicyStmt:
+			return take_relation(plan, mgrepl_ddl_relation_field(plan->type, stmt));
+		case T_CommentStmt:
+			return take_relation(plan, relation_in(((CommentStmt *) stmt)->objtype,
+												   ((CommentStmt *) stmt)->object));
+		case T_RenameStmt:
+			return ((RenameStmt *) stmt)->renameType != OBJECT_ATTRIBUTE &&
+				take_with_dependents(plan, ((RenameStmt *) stmt)->relation, false);
+		case T_AlterTableStmt:
+			return take_altered(plan, (AlterTableStmt *) stmt);
+		case T_DropStmt:
+			return take_dropped(plan, (DropStmt *) stmt);
+		case T_GrantStmt:
+			return take_granted(plan, (GrantStmt *) stmt);
+		case T_CreateRoleStmt:
+			return take_new_role(plan, (CreateRoleStmt *) stmt);
+		default:
+			return false;
+	}
+}
+
+void
+mgrepl_ddl_narrow(DdlPlan *plan, Node *parsetree)
+{
+	const IndexStmt *index = IsA(parsetree, IndexStmt) ? (IndexStmt *) parsetree : NULL;
+	uint32		n_keys = plan->n_keys;
+
+	if (!plan->by_name || plan->misses_relation)
+		return;
+	if (index != NULL)
+		add_name_in(plan, get_rel_namespace(RangeVarGetRelid(index->relation, NoLock, true)),
+					index->idxname, MG_KEY_UPDATE);
+	else if (plan->wide && take_names(plan, parsetree))
+		plan->wide = false;
+	else
+		plan->n_keys = n_keys;
+}

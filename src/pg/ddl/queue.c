@@ -1,0 +1,269 @@
+/*
+ * pg/ddl/queue.c - see queue.h.
+ *
+ * One server has neither the keys nor some of the table locks, so they should cause no deadlock.
+ * A statement therefore releases its other new locks before a long wait for one of these.
+ */
+#include "postgres.h"
+
+#include "access/xact.h"
+#include "catalog/pg_class.h"
+#include "catalog/pg_inherits.h"
+#include "miscadmin.h"
+#include "storage/proc.h"
+#include "utils/acl.h"
+#include "utils/lsyscache.h"
+
+#include "pg/catalog/ddl_reach.h"
+#include "pg/ddl/lock.h"
+#include "pg/ddl/plan/name_keys.h"
+#include "pg/ddl/queue.h"
+#include "pg/ddl/reconcile/changes.h"
+#include "pg/lock/held_locks.h"
+#include "pg/lock/table_locks.h"
+#include "pg/node/error.h"
+#include "pg/submit/reservation.h"
+#include "pg/submit/wait.h"
+#include "pg/util/compat.h"
+#include "pg/writeset/capture_event.h"
+#include "pg/writeset/key_hash.h"
+
+#define MIGRATIONS_MS	1000
+#define POLL_MS			10
+#define TABLE_STEP_MS	50		/* the wait for a further table grows by this with each attempt */
+#define RESTARTS_MAX	3		/* then the statement keeps its tables while it waits for keys */
+
+/* ---- keys ---- */
+
+/* Locks all of the keys, here and in the cluster, or none. */
+static bool
+try_keys(const mg_key *keys, uint32 n)
+{
+	uint32		locked = 0;
+
+	while (locked < n && mgrepl_ddl_lock_key(keys[locked], false))
+		locked++;
+	if (locked == n && mgrepl_hold_definitions(keys, n, false))
+		return true;
+	while (locked > 0)
+		mgrepl_ddl_unlock_key(keys[--locked]);
+	return false;
+}
+
+/* The first key that is locked on this node, or 0 */
+static mg_key
+find_busy_here(const DdlPlan *plan)
+{
+	for (uint32 i = 0; i < plan->n_keys; i++)
+	{
+		if (!mgrepl_ddl_lock_key(plan->keys[i], false))
+			return plan->keys[i];
+		mgrepl_ddl_unlock_key(plan->keys[i]);
+	}
+	return 0;
+}
+
+/* The awaited key is kept for the next attempt.  Two waiters would otherwise pass it to and fro. */
+static void
+wait_for_keys(const DdlPlan *plan)
+{
+	for (bool locked = false; !locked;)
+	{
+		mg_key		here = find_busy_here(plan);
+		uint32		i = 0;
+
+		CHECK_FOR_INTERRUPTS();
+		while (here == 0 && i < plan->n_keys && mgrepl_hold_definitions(&plan->keys[i], 1, false))
+			i++;
+		if (i < plan->n_keys)
+			mgrepl_held_locks_release_to(plan->locks_mark);
+		if (here != 0)
+			(void) mgrepl_ddl_lock_key(here, true);
+		else if (i < plan->n_keys)
+			(void) mgrepl_hold_definitions(&plan->keys[i], 1, true);
+		locked = try_keys(plan->keys, plan->n_keys);
+		if (here != 0)
+			mgrepl_ddl_unlock_key(here);
+	}
+}
+
+/*
+ * Two transactions that have run DDL deadlock if both go on to a wide statement.  Most are short,
+ * so they take turns.  Nothing else depends on this key, and it is not reserved.
+ */
+void
+mgrepl_ddl_await_migrations(const DdlPlan *plan)
+{
+	int64		deadline = mgrepl_deadline(StatementTimeout > 0 ?
+										   Min(MIGRATIONS_MS, StatementTimeout / 4 + 1) :
+										   MIGRATIONS_MS);
+	mg_key		turn;
+
+	if (!plan->queues || plan->wide || plan->keeps_names || mgrepl_reservation_defines())
+		return;
+	turn = mg_key_make(mgrepl_hash_text("turn", mgrepl_key_hash_definitions()), MG_KEY_UPDATE);
+	while (!try_keys(&turn, 1) && !mgrepl_deadline_passed(deadline))
+		mgrepl_sleep(POLL_MS, MG_WAIT_SESSION);
+}
+
+/* ---- tables ---- */
+
+typedef struct Tables
+{
+	const DdlQueue *queue;
+	const DdlPlan *plan;
+	Oid			next;			/* invalid: those that PostgreSQL locks */
+} Tables;
+
+static bool
+has_children(Oid relid)
+{
+	return find_inheritance_children(relid, NoLock) != NIL;
+}
+
+/*
+ * Appliers lock the "held" tables.  Writers of the "stopped" ones only wait at COMMIT, which would
+ * be a deadlock if a later statement needed their table.  A parent's writers use other partitions.
+ */
+static List *
+further_tables(const Tables *tables)
+{
+	const DdlPlan *plan = tables->plan;
+	List	   *further = NIL;
+	ListCell   *cell;
+
+	foreach(cell, tables->queue->series ? list_union_oid(plan->held, plan->stopped) : plan->held)
+	{
+		Oid			relid = lfirst_oid(cell);
+		uint64		key = mgrepl_table_lock_key(relid);
+
+		if (key != 0 && !mgrepl_holds_table(key, MG_LOCK_SHARE) && MgIsOwner(relid, GetUserId()) &&
+			(list_member_oid(plan->held, relid) ||
+			 (get_rel_relkind(relid) == RELKIND_RELATION && !has_children(relid))))
+			further = lappend_oid(further, relid);
+	}
+	return further;
+}
+
+static void
+lock_next(void *arg)
+{
+	const Tables *tables = arg;
+
+	if (!OidIsValid(tables->next))
+		tables->queue->lock_named(tables->queue->parsetree);
+	else
+		mgrepl_table_lock_for_ddl(tables->next, ShareRowExclusiveLock);
+}
+
+static bool
+lock_next_within(Tables *tables, int ms)
+{
+	int			timeout = LockTimeout;
+	ErrorData  *error;
+
+	LockTimeout = timeout > 0 ? Min(timeout, ms) : ms;
+	error = mgrepl_try(lock_next, tables);
+	LockTimeout = timeout;
+	if (error == NULL)
+		return true;
+	if (error->sqlerrcode != ERRCODE_LOCK_NOT_AVAILABLE || (timeout > 0 && timeout <= ms))
+		ReThrowError(error);
+	FreeErrorData(error);
+	return false;
+}
+
+/* A busy table comes first in the next attempt, which approaches the application's lock order. */
+static void
+lock_tables(Tables tables)
+{
+	List	   *order;
+	int			ms = 2 * TABLE_STEP_MS;
+	int			at = 1;
+
+	lock_next(&tables);
+	order = lcons_oid(InvalidOid, further_tables(&tables));
+	while (at < list_length(order))
+	{
+		tables.next = list_nth_oid(order, at++);
+		if (lock_next_within(&tables, ms))
+			continue;
+		mgrepl_held_locks_release_to(tables.queue->locks_mark);
+		order = lcons_oid(tables.next, list_delete_oid(order, tables.next));
+		lock_next(&tables);
+		ms += TABLE_STEP_MS;
+		at = 1;
+	}
+	mgrepl_ddl_wait_for_snapshots(tables.queue->parsetree);
+}
+
+void
+mgrepl_ddl_queue(const DdlQueue *queue, DdlPlan *plan)
+{
+	for (int restarts = 0;; restarts++)
+	{
+		bool		has_tables;
+
+		lock_tables((Tables) {queue, plan, InvalidOid});
+		plan->locks_mark = mgrepl_held_locks_mark();
+		if (try_keys(plan->keys, plan->n_keys))
+			return;
+		has_tables = plan->locks_mark > queue->locks_mark;
+		if (restarts < RESTARTS_MAX)
+			plan->locks_mark = queue->locks_mark;
+		mgrepl_held_locks_release_to(plan->locks_mark);
+		wait_for_keys(plan);
+		if (!has_tables || restarts == RESTARTS_MAX)
+			return;
+		mgrepl_ddl_unlock_keys(plan, queue->series);
+	}
+}
+
+/* ---- after the statement ---- */
+
+/* Locks the keys from "first" on, and adds them to the writeset. */
+static void
+lock_late(const DdlPlan *plan, uint32 first)
+{
+	for (uint32 i = first; i < plan->n_keys; i++)
+	{
+		(void) mgrepl_ddl_lock_key(plan->keys[i], true);
+		mgrepl_capture_key(plan->keys[i]);
+	}
+	if (plan->queues)
+		(void) mgrepl_hold_definitions(plan->keys + first, plan->n_keys - first, true);
+}
+
+/*
+ * A generated name needs no reservation.  If another node commits it first, that applier meets
+ * this transaction's entry in pg_class, and aborts it.  A mentioned object can have been created
+ * while the statement waited.
+ */
+void
+mgrepl_ddl_cover_names(const DdlPlan *plan, Node *parsetree)
+{
+	DdlPlan		late = *plan;
+	uint32		n_generated;
+	ListCell   *cell;
+
+	mgrepl_ddl_review_granularity(plan);
+	if (plan->wide || plan->everything || plan->keeps_names || plan->apart)
+		return;
+	CommandCounterIncrement();
+	late.keys = memcpy(palloc(plan->keys_cap * sizeof(mg_key)), plan->keys,
+					   plan->n_keys * sizeof(mg_key));
+	foreach(cell, plan->by_name ? mgrepl_changes() : NIL)
+	{
+		const MgChange *change = lfirst(cell);
+
+		if (change->object.classId == RelationRelationId && change->object.objectSubId == 0 &&
+			(change->is_new || get_rel_relkind(change->object.objectId) == RELKIND_INDEX))
+			mgrepl_ddl_take_name_of(&late, change->object.objectId);
+	}
+	n_generated = late.n_keys;
+	mgrepl_ddl_share_mentioned(&late, parsetree);
+	lock_late(&late, plan->n_keys);
+	if (late.n_keys > n_generated)
+		mgrepl_reservation_make(late.keys + n_generated, late.n_keys - n_generated, true);
+	pfree(late.keys);
+}
