@@ -47,9 +47,11 @@
 #include "core/buf.h"
 #include "pg/commit/prepared.h"
 #include "pg/conflict/make_way.h"
+#include "pg/conflict/prepared_advisory.h"
 #include "pg/ddl/lock.h"
 #include "pg/ddl/plan/plan.h"
 #include "pg/ddl/reconcile/sessions.h"
+#include "pg/lock/held_locks.h"
 #include "pg/node/error.h"
 #include "pg/node/order.h"
 #include "pg/node/prepared_list.h"
@@ -199,6 +201,7 @@ mgrepl_prepared_capture(void)
 	require_possible();
 	catch_up(wanted, false);
 	mgrepl_table_counts_capture();
+	mgrepl_prepared_advisory_capture(mgrepl_held_advisory_locks());
 	encode(&body, KIND_PREPARE, wanted);
 	mgrepl_capture_prepared(&body);
 	mgrepl_capture_key(key_of(wanted));

@@ -468,6 +468,25 @@ mgrepl_await_reserver(mg_key reserved)
 		pop_to(mark);
 }
 
+List *
+mgrepl_held_advisory_locks(void)
+{
+	List	   *locks = NIL;
+
+	for (uint32 i = 0; i < n_held; i++)
+	{
+		const LockName *name = &stack[i].key->name;
+		mg_lock_op *lock;
+
+		if (!mg_lock_is_fenced(name->kind))
+			continue;
+		lock = palloc(sizeof(*lock));
+		*lock = (mg_lock_op) {.kind = name->kind,.mode = stack[i].mode,.key = name->key};
+		locks = lappend(locks, lock);
+	}
+	return locks;
+}
+
 /* ---- releasing ---- */
 
 uint32

@@ -12,6 +12,8 @@
 
 #include "postgres.h"
 
+#include "nodes/pg_list.h"
+
 #include "core/lock/op.h"
 #include "core/writeset.h"
 #include "pg/lock/lock_request.h"
@@ -52,6 +54,9 @@ extern bool mgrepl_hold_definitions(const mg_key *keys, uint32 n, bool wait);
 
 /* Waits for the transparent DDL of another node, if any, that has reserved this key. */
 extern void mgrepl_await_reserver(mg_key reserved);
+
+/* The advisory locks of the transaction, as mg_lock_op with kind, mode and key */
+extern List *mgrepl_held_advisory_locks(void);
 
 /* Advisory locks of the session are counted, as in PostgreSQL. */
 extern bool mgrepl_hold_session_lock(mg_lock_kind kind, uint64 key, mg_lock_mode mode, bool wait);

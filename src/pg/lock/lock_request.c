@@ -11,6 +11,7 @@
 
 #include "host/os/clock.h"
 #include "pg/conflict/local_waits.h"
+#include "pg/conflict/prepared_advisory.h"
 #include "pg/conflict/readers.h"
 #include "pg/lock/lock_request.h"
 #include "pg/node/error.h"
@@ -379,6 +380,8 @@ complete(Request *request, bool leased)
 	if (mg_lock_is_fenced(request->locks[0].kind))
 		wait_for_orphans(request);
 	wait_for_commits(request);
+	if (mg_lock_is_fenced(request->locks[0].kind) && !mgrepl_prepared_advisory_wait(request->locks))
+		request->result = MG_LOCK_RESULT_BUSY;
 	return true;
 }
 
