@@ -539,6 +539,11 @@ try_to_plan(DdlPlan *plan, const DdlCall *call, bool first)
 static bool
 plan_and_lock(const DdlCall *call, DdlPlan *plan)
 {
+	DdlQueue	queue = {
+		call->pstmt->utilityStmt, call->series && !mgrepl_ddl_later_step, call->locks_mark,
+		wait_for_tables
+	};
+
 	for (int i = 0; i < REPLANS_MAX; i++)
 	{
 		DdlPlan		again;
@@ -546,8 +551,7 @@ plan_and_lock(const DdlCall *call, DdlPlan *plan)
 
 		/* Who writes to them may want to change definitions, too: not with these locks in hand. */
 		if (plan->queues)
-			mgrepl_ddl_queue(&(DdlQueue) {call->pstmt->utilityStmt, call->series, call->locks_mark,
-			wait_for_tables}, plan);
+			mgrepl_ddl_queue(&queue, plan);
 		else
 		{
 			wait_for_tables(call->pstmt->utilityStmt);
@@ -734,7 +738,7 @@ run_replicated(const DdlCall *given, DdlPlan *plan)
 	sql = mgrepl_ddl_require_files(parsetree, sql);
 	mgrepl_ddl_require_free_roles(parsetree);
 	mgrepl_database_require_unused(parsetree);
-	if (one.series)
+	if (one.series && !mgrepl_ddl_later_step)
 		mgrepl_ddl_await_migrations(plan);
 	one.locks_mark = mgrepl_held_locks_mark();
 

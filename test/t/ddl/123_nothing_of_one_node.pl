@@ -128,7 +128,6 @@ is($first->finish->{sqlstate}, undef, 'DROP INDEX CONCURRENTLY IF EXISTS beside 
 
 # ---- another session renames the index between the steps, or while one waits for the table ----
 my $reads_there = $c->session(2);    # a rename would wait for a reader of its own node
-$_->run('SET mgrepl.mode = optimistic') for $reads_there, $second;    # and in transparent mode for any reader
 my $swap = 'ALTER INDEX twice_a RENAME TO twice_old; ALTER INDEX twice_new RENAME TO twice_a';
 for (
 	[ 0, 'ALTER INDEX twice_a RENAME TO twice_old', undef, 'twice_new true' ],

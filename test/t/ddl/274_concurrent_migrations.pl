@@ -60,10 +60,10 @@ ALTER TABLE new_N RENAME TO old_N;
 DROP VIEW view_N;
 DROP TABLE old_N CASCADE};
 my $patience = 'SET lock_timeout = ' . 1000 * MgCluster::limit_s(5);
-is($near->run("$patience;" . $unrelated =~ s/_N/_1/gr)->{err}, '', 'unrelated DDL passes a migration');
-is($far->run("$patience; BEGIN;" . $unrelated =~ s/_N/_2/gr . '; COMMIT')->{err}, '',
-	'and so does a migration on another node');
-must($_, 'RESET lock_timeout') for $near, $far;
+is($c->try(1, "$patience; BEGIN;" . $unrelated =~ s/_N/_1/gr . '; COMMIT')->{err}, '',
+	'a migration passes an unrelated one');
+is($c->try(2, "$patience;" . $unrelated =~ s/_N/_2/gr)->{err}, '',
+	'and so do single statements on another node');
 is(state_of($one->run('COMMIT')), 'ok', 'the first migration commits last');
 
 # ---- related statements ----

@@ -15,6 +15,7 @@
 #include "catalog/pg_namespace.h"
 #include "catalog/pg_proc.h"
 #include "catalog/pg_rewrite.h"
+#include "catalog/pg_trigger.h"
 #include "catalog/pg_type.h"
 #include "common/hashfn.h"
 #include "storage/proc.h"
@@ -207,7 +208,9 @@ take_dependent(const ObjectAddress *object, Oid schema, void *arg)
 	Oid			relid = whole_of(mgrepl_ddl_relation_of(object));
 	bool		is_other = relid != all->relid;
 
-	if (object->classId == TypeRelationId && OidIsValid(get_element_type(object->objectId)))
+	/* Array types and internal triggers belong to objects that are visited, too. */
+	if ((object->classId == TypeRelationId && OidIsValid(get_element_type(object->objectId))) ||
+		(object->classId == TriggerRelationId && !OidIsValid(relid)))
 		return all->are_named;
 	if (!OidIsValid(relid) || (object->classId == RewriteRelationId && is_other && all->cascades) ||
 		(object->classId == RelationRelationId && object->objectId == relid && is_other &&
