@@ -14,7 +14,6 @@
 #include "bgworkers/workers.h"
 #include "pg/capture/hide.h"
 #include "pg/capture/install.h"
-#include "pg/capture/stream.h"
 #include "pg/commit/commit.h"
 #include "pg/commit/prepared.h"
 #include "pg/config/files.h"
@@ -22,11 +21,10 @@
 #include "pg/conflict/bfabort.h"
 #include "pg/ddl/constants.h"
 #include "pg/ddl/reconcile/inlined.h"
-#include "pg/ddl/reconcile/old_rows.h"
+#include "pg/hooks/heap.h"
 #include "pg/hooks/hooks.h"
 #include "pg/hooks/snapshot_ids.h"
 #include "pg/lock/advisory_locks.h"
-#include "pg/lock/row_locks.h"
 #include "pg/node/position.h"
 #include "pg/node/unguarded.h"
 #include "pg/node/xact_status.h"
@@ -94,7 +92,6 @@ _PG_init(void)
 	mgrepl_cancel_packet_install();
 	mgrepl_acting_install();
 	mgrepl_ddl_constants_install();
-	mgrepl_ddl_old_rows_install();
 	mgrepl_ddl_inlined_install();
 	mgrepl_capture_install_stand_in();
 	mgrepl_hide_install();
@@ -102,8 +99,7 @@ _PG_init(void)
 	mgrepl_snapshot_ids_install();
 	mgrepl_sequence_install();
 	mgrepl_advisory_locks_install();
-	mgrepl_row_locks_install();
-	mgrepl_stream_install();
+	mgrepl_heap_hooks_install();
 	mgrepl_notify_install();
 	mgrepl_logical_message_install();
 	mgrepl_large_object_install();

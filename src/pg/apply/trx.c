@@ -62,7 +62,7 @@ mgrepl_next_old_row(const MgApplyPoint *at, uint64 *offset, const MgTable *table
 	{
 		mg_reader	reader;
 
-		if (event.type != MG_EVENT_UPDATE && event.type != MG_EVENT_DELETE)
+		if (event.type != MG_EVENT_UPDATE && event.type != MG_EVENT_DELETE && event.type != MG_EVENT_LOCK)
 			continue;
 		mg_reader_init(&reader, event.body, event.len);
 		if (mgrepl_find_ref(mg_read_u32(&reader))->table != table || !(mg_read_u8(&reader) & MG_ROW_HAS_OLD))

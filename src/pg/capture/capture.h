@@ -60,7 +60,7 @@ extern uint32 mgrepl_capture_serializable(mg_key *keys);
 
 /*
  * What is locked and not changed, from pg/lock/locks.c at COMMIT, behind all else.  Rows
- * can be named in tables of which mgrepl_capture_finds_rows says so.  A mode of
+ * are named by key if mgrepl_capture_finds_rows says so, else by content.  A mode of
  * SHARE UPDATE EXCLUSIVE or more keeps other nodes' writers or lockers out.
  */
 extern void mgrepl_capture_locks_begin(void);

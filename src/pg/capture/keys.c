@@ -60,6 +60,7 @@
 #include "core/writeset.h"
 #include "pg/capture/evaluate.h"
 #include "pg/capture/keys.h"
+#include "pg/capture/known_keys.h"
 #include "pg/capture/relation.h"
 #include "pg/catalog/fingerprint.h"
 #include "pg/capture/taken_back.h"
@@ -763,7 +764,7 @@ add_index_keys(MgIndexKey *key, TupleTableSlot *slot, uint64 row, mg_key_strengt
 
 	if (key->whole_too && strength == MG_KEY_UPDATE)
 		add_key(whole_hash(key->seed), strength);
-	if (index_hash(key, slot, row, &hash))
+	if (mgrepl_known_key_get(key->indexoid, key->seed, slot->tts_tid, &hash) || index_hash(key, slot, row, &hash))
 		add_key(hash, strength);
 }
 
@@ -933,14 +934,13 @@ mgrepl_keys_update(MgRelKeys *keys, Relation rel, TupleTableSlot *old, uint64 ol
 bool
 mgrepl_keys_lock(MgRelKeys *keys, TupleTableSlot *row, uint64 number, mg_key_strength strength)
 {
-	MgIndexKey *identity = &keys->indexes[keys->identity];
-	uint64		hash;
+	mg_key		key = mgrepl_keys_row(keys, row, strength);
 
-	MG_ASSERT(keys->identity >= 0);
-	slot_getsomeattrs(row, keys->attnum_max);
-	if (!identity->whole &&
-		columns_hash(identity->columns, identity->n_columns, identity->seed, identity->nulls_equal, row, &hash) &&
-		mgrepl_capture_has_key(mg_key_make(hash, strength)))
+	/* A weaker key than that of a change, so that it lets identical rows be inserted. */
+	if (keys->identity < 0)
+		add_key(key, Min(strength, MG_KEY_NO_KEY_UPDATE));
+	if (key != 0 && (keys->identity < 0 ? keys->n_indexes == 0 : !keys->indexes[keys->identity].whole) &&
+		mgrepl_capture_has_key(key))
 		return false;
 	for (int i = 0; i < keys->n_indexes; i++)
 		if (keys->indexes[i].names_row || (strength == MG_KEY_UPDATE && keys->indexes[i].plain))
@@ -1025,8 +1025,43 @@ list_key(MgKeyList *list, mg_key key)
 		list->keys[list->n++] = key;
 }
 
+typedef struct ComputedKey
+{
+	Oid			index;
+	uint64		seed;
+	uint64		hash;
+	ItemPointerData old_tid;
+	const TupleTableSlot *new;	/* gets its address later; NULL for a key of the old row */
+} ComputedKey;
+
+/* Capture evaluates index expressions in any case, because their values are replicated. */
 static void
-list_index_key(MgKeyList *list, MgIndexKey *key, TupleTableSlot *row, bool evaluate)
+note_computed(MgKeyList *list, const MgIndexKey *key, const TupleTableSlot *row, bool is_new, uint64 hash)
+{
+	ComputedKey *computed;
+
+	if (key->evaluated != NULL || hash == 0)
+		return;
+	computed = palloc(sizeof(ComputedKey));
+	*computed = (ComputedKey) {key->indexoid, key->seed, hash, row->tts_tid, is_new ? row : NULL};
+	list->computed = lappend(list->computed, computed);
+}
+
+void
+mgrepl_keys_keep(const MgKeyList *list)
+{
+	ListCell   *cell;
+
+	foreach(cell, list->computed)
+	{
+		const ComputedKey *key = lfirst(cell);
+
+		mgrepl_known_key_put(key->index, key->seed, key->new != NULL ? key->new->tts_tid : key->old_tid, key->hash);
+	}
+}
+
+static void
+list_index_key(MgKeyList *list, MgIndexKey *key, TupleTableSlot *row, bool is_new, bool evaluate)
 {
 	static uint64 number = PG_UINT64_MAX;	/* capture counts its rows upward */
 	uint64		hash;
@@ -1037,8 +1072,10 @@ list_index_key(MgKeyList *list, MgIndexKey *key, TupleTableSlot *row, bool evalu
 			return;
 		mgrepl_capture_prepare();
 	}
-	if (index_hash(key, row, number--, &hash))
-		list_key(list, mg_key_make(hash, MG_KEY_UPDATE));
+	if (!index_hash(key, row, number--, &hash))
+		return;
+	list_key(list, mg_key_make(hash, MG_KEY_UPDATE));
+	note_computed(list, key, row, is_new, hash);
 }
 
 mg_key
@@ -1074,11 +1111,15 @@ mgrepl_keys_to_lock(MgRelKeys *keys, Relation rel, TupleTableSlot *old, TupleTab
 		slot_getsomeattrs(new, keys->attnum_max);
 	if (old != NULL)
 	{
+		mg_key		name;
+
 		slot_getsomeattrs(old, keys->attnum_max);
 		for (int i = 0; i < keys->n_indexes && keeps_keys; i++)
 			keeps_keys = !keys->indexes[i].plain || !index_changed(&keys->indexes[i], rel, old, new);
-		list_key(list, mgrepl_keys_row_to_lock(keys, old,
-											   keeps_keys ? MG_KEY_NO_KEY_UPDATE : MG_KEY_UPDATE));
+		name = mgrepl_keys_row_to_lock(keys, old, keeps_keys ? MG_KEY_NO_KEY_UPDATE : MG_KEY_UPDATE);
+		list_key(list, name);
+		if (keys->identity >= 0)
+			note_computed(list, &keys->indexes[keys->identity], old, false, name);
 	}
 	for (int i = 0; i < keys->n_indexes; i++)
 	{
@@ -1087,9 +1128,9 @@ mgrepl_keys_to_lock(MgRelKeys *keys, Relation rel, TupleTableSlot *old, TupleTab
 		if (is_update && !index_changed(key, rel, old, new))
 			continue;
 		if (old != NULL && i != keys->identity)
-			list_index_key(list, key, old, false);
+			list_index_key(list, key, old, false, false);
 		if (new != NULL)
-			list_index_key(list, key, new, evaluate);
+			list_index_key(list, key, new, true, evaluate);
 	}
 }
 

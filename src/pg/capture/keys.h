@@ -89,6 +89,7 @@ typedef struct MgKeyList
 	mg_key	   *keys;			/* in the current memory context */
 	int			n;
 	int			cap;
+	List	   *computed;		/* for mgrepl_keys_keep() */
 } MgKeyList;
 
 /*
@@ -106,6 +107,9 @@ extern bool mgrepl_keys_locked_by_content(const MgRelKeys *keys, TupleTableSlot 
  */
 extern void mgrepl_keys_to_lock(MgRelKeys *keys, Relation rel, TupleTableSlot *old,
 								TupleTableSlot *new, bool evaluate, MgKeyList *list);
+
+/* After that change, while "new" still holds the row: capture need not compute these keys again. */
+extern void mgrepl_keys_keep(const MgKeyList *list);
 
 /*
  * Would a transaction of this node that changed the row have met the writeset, which changes it?

@@ -25,7 +25,6 @@
 #include "pg/node/ahead.h"
 #include "pg/node/error.h"
 #include "pg/node/order.h"
-#include "pg/patch/heap_callbacks.h"
 #include "pg/util/compat.h"
 #include "pg/util/guc.h"
 #include "pg/writeset/open_writeset.h"
@@ -35,8 +34,6 @@
 #define BATCH_ROWS			4096
 #define CALL_ROWS_MAX		1024	/* COPY inserts 1,000 at a time */
 #define WRITE_BYTES			65536
-
-static TableAmRoutine heap;		/* the callbacks that were replaced */
 
 static struct
 {
@@ -225,74 +222,30 @@ is_predicted(Relation rel, mg_event_type type, int n)
 
 /* ---- the heap's callbacks ---- */
 
-static void
-insert_row(Relation rel, TupleTableSlot *row, CommandId command, int options,
-		   struct BulkInsertStateData *bulk)
+void
+mgrepl_stream_note_inserts(Relation rel, TupleTableSlot **slots, int n)
 {
-	heap.tuple_insert(rel, row, command, options, bulk);
-	if (is_predicted(rel, MG_EVENT_INSERT, 1))
-		rows[stream.n_rows++].new = row->tts_tid;
-}
-
-static void
-insert_rows(Relation rel, TupleTableSlot **slots, int n, CommandId command, int options,
-			struct BulkInsertStateData *bulk)
-{
-	heap.multi_insert(rel, slots, n, command, options, bulk);
 	if (is_predicted(rel, MG_EVENT_INSERT, n))
 		for (int i = 0; i < n; i++)
 			rows[stream.n_rows++].new = slots[i]->tts_tid;
 }
 
 /* ON CONFLICT mixes insertions with updates and row locks. */
-static void
-complete_speculative(Relation rel, TupleTableSlot *row, uint32 token, bool succeeded)
+void
+mgrepl_stream_note_upsert(Relation rel)
 {
-	heap.tuple_complete_speculative(rel, row, token, succeeded);
 	if (RelationIsPermanent(rel) && !stream.is_over)
 		stop_predicting();
 }
 
-static TM_Result
-update_row(Relation rel, ItemPointer tid, TupleTableSlot *row, CommandId command, Snapshot snapshot,
-		   Snapshot crosscheck, bool wait, TM_FailureData *failure, LockTupleMode *mode,
-		   MgUpdateIndexes *indexes)
-{
-	ItemPointerData old = *tid;
-	TM_Result	result = heap.tuple_update(rel, tid, row, command, snapshot, crosscheck, wait,
-										   failure, mode, indexes);
-
-	if (result == TM_Ok && is_predicted(rel, MG_EVENT_UPDATE, 1))
-	{
-		rows[stream.n_rows].old = old;
-		rows[stream.n_rows++].new = row->tts_tid;
-	}
-	return result;
-}
-
-static TM_Result
-delete_row(Relation rel, ItemPointer tid, CommandId command, Snapshot snapshot, Snapshot crosscheck,
-		   bool wait, TM_FailureData *failure, bool changes_partition)
-{
-	TM_Result	result = heap.tuple_delete(rel, tid, command, snapshot, crosscheck, wait, failure,
-										   changes_partition);
-
-	if (result == TM_Ok && is_predicted(rel, MG_EVENT_DELETE, 1))
-		rows[stream.n_rows++].old = *tid;
-	return result;
-}
-
 void
-mgrepl_stream_install(void)
+mgrepl_stream_note_change(Relation rel, const ItemPointerData *old, const TupleTableSlot *new)
 {
-	TableAmRoutine ours = heap = *GetHeapamTableAmRoutine();
-
-	ours.tuple_insert = insert_row;
-	ours.multi_insert = insert_rows;
-	ours.tuple_complete_speculative = complete_speculative;
-	ours.tuple_update = update_row;
-	ours.tuple_delete = delete_row;
-	mgrepl_heap_callbacks_replace(&ours);
+	if (!is_predicted(rel, new != NULL ? MG_EVENT_UPDATE : MG_EVENT_DELETE, 1))
+		return;
+	if (new != NULL)
+		rows[stream.n_rows].new = new->tts_tid;
+	rows[stream.n_rows++].old = *old;
 }
 
 /* ---- the end ---- */

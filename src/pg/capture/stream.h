@@ -14,8 +14,14 @@
 
 #include "postgres.h"
 
-/* Only for _PG_init(). */
-extern void mgrepl_stream_install(void);
+#include "executor/tuptable.h"
+#include "utils/relcache.h"
+
+/* After the heap has made the change.  "new" is NULL for a deletion. */
+extern void mgrepl_stream_note_inserts(Relation rel, TupleTableSlot **slots, int n);
+extern void mgrepl_stream_note_upsert(Relation rel);
+extern void mgrepl_stream_note_change(Relation rel, const ItemPointerData *old,
+									  const TupleTableSlot *new);
 
 /* The closed writeset is about to be sent with this ID.  "len" is 0 for a trial or a PREPARE. */
 extern void mgrepl_stream_close(uint64 trx_id, uint64 len);

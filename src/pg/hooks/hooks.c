@@ -41,6 +41,7 @@
 #include "pg/lock/lock_ahead.h"
 #include "pg/lock/lock_request.h"
 #include "pg/lock/locks.h"
+#include "pg/lock/row_order.h"
 #include "pg/lock/serializable.h"
 #include "pg/lock/table_locks.h"
 #include "pg/node/database_map.h"
@@ -167,7 +168,10 @@ on_executor_start(QueryDesc *query, int flags)
 	if (query->plannedstmt->rowMarks != NIL)
 		mgrepl_locks_watch(query);
 	if (mgrepl_is_transparent() && (flags & EXEC_FLAG_EXPLAIN_ONLY) == 0)
+	{
+		mgrepl_row_order_watch(query);
 		mgrepl_lock_ahead_watch(query);
+	}
 }
 
 /* Separate from its caller, so that no variable is modified inside PG_TRY. */

@@ -10,14 +10,14 @@
 #include "executor/executor.h"
 #include "lib/ilist.h"
 #include "miscadmin.h"
-#include "nodes/nodeFuncs.h"
-#include "optimizer/optimizer.h"
 #include "utils/memutils.h"
 #include "utils/rel.h"
 #include "utils/snapmgr.h"
 
+#include "pg/lock/held_locks.h"
 #include "pg/lock/lock_ahead.h"
 #include "pg/lock/lock_request.h"
+#include "pg/lock/read_ahead.h"
 #include "pg/lock/row_locks.h"
 
 #define BATCH_ROWS		(MG_LOCK_REQUEST_MAX - 1)
@@ -51,37 +51,6 @@ static dlist_head statements = DLIST_STATIC_INIT(statements);
 /* ---- when it is safe ---- */
 
 static bool
-is_volatile(const void *expression)
-{
-	return contain_volatile_functions_not_nextval(unconstify(Node *, (const Node *) expression));
-}
-
-/* Index, hash and merge conditions are never volatile. */
-static bool
-depends_on_order(PlanState *state, void *context)
-{
-	Plan	   *plan = state->plan;
-	const void *more = NULL;
-
-	if (IsA(plan, ValuesScan))
-		more = ((ValuesScan *) plan)->values_lists;
-	else if (IsA(plan, FunctionScan))
-		more = ((FunctionScan *) plan)->functions;
-	else if (IsA(plan, NestLoop) || IsA(plan, HashJoin) || IsA(plan, MergeJoin))
-		more = ((Join *) plan)->joinqual;
-	else if (IsA(plan, Result))
-		more = ((Result *) plan)->resconstantqual;
-	else if (!IsA(plan, SeqScan) && !IsA(plan, IndexScan) && !IsA(plan, IndexOnlyScan) &&
-			 !IsA(plan, BitmapHeapScan) && !IsA(plan, BitmapIndexScan) && !IsA(plan, BitmapOr) &&
-			 !IsA(plan, BitmapAnd) && !IsA(plan, ProjectSet) && !IsA(plan, SubqueryScan) &&
-			 !IsA(plan, Hash) && !IsA(plan, Sort) && !IsA(plan, Material) && !IsA(plan, Memoize) &&
-			 !IsA(plan, Append) && !IsA(plan, Agg) && !IsA(plan, Unique) && !IsA(plan, Limit))
-		return true;
-	return is_volatile(plan->targetlist) || is_volatile(plan->qual) || is_volatile(more) ||
-		planstate_tree_walker(state, depends_on_order, context);
-}
-
-static bool
 may_read_ahead(const ModifyTableState *modify)
 {
 	const ModifyTable *plan = (const ModifyTable *) modify->ps.plan;
@@ -91,15 +60,16 @@ may_read_ahead(const ModifyTableState *modify)
 
 	if (modify->mt_nrels != 1 || !mgrepl_row_locks_apply(rel) ||
 		triggers->trig_insert_before_row || triggers->trig_update_before_row ||
-		triggers->trig_delete_before_row || is_volatile(plan->returningLists) ||
-		is_volatile(plan->withCheckOptionLists))
+		triggers->trig_delete_before_row ||
+		!mgrepl_may_evaluate_ahead(plan->returningLists, true) ||
+		!mgrepl_may_evaluate_ahead(plan->withCheckOptionLists, true))
 		return false;
 	if (modify->operation == CMD_INSERT &&
 		(plan->onConflictAction != ONCONFLICT_NONE ||
 		 (desc->constr != NULL && desc->constr->has_generated_stored) ||
 		 list_length(outerPlan(plan)->targetlist) != desc->natts))
 		return false;
-	return modify->operation != CMD_MERGE && !depends_on_order(outerPlanState(modify), NULL);
+	return modify->operation != CMD_MERGE && mgrepl_may_read_ahead(outerPlanState(modify), true);
 }
 
 /* ---- batches ---- */

@@ -24,6 +24,7 @@
  */
 #include "postgres.h"
 
+#include "access/heaptoast.h"
 #include "access/htup_details.h"
 #include "access/relation.h"
 #include "access/sysattr.h"
@@ -33,6 +34,7 @@
 #include "miscadmin.h"
 #include "nodes/nodeFuncs.h"
 #include "optimizer/optimizer.h"
+#include "storage/bufmgr.h"
 #include "storage/lmgr.h"
 #include "utils/datum.h"
 #include "utils/hsearch.h"
@@ -47,6 +49,8 @@
 #include "pg/conflict/beside_prepared.h"
 #include "pg/lock/cluster_locks.h"
 #include "pg/lock/locks.h"
+#include "pg/lock/row_locks.h"
+#include "pg/node/shmem.h"
 #include "pg/patch/error_texts.h"
 #include "pg/writeset/ready.h"
 
@@ -83,6 +87,7 @@ typedef struct MgLockedTable
 	SubTransactionId locked_by[MaxLockMode + 1];	/* the first that has locked it in this mode; invalid: none */
 	SubTransactionId too_many_by;	/* the first that has locked rows which are not noted any more */
 	bool		has_copies;
+	bool		has_partial_copies; /* some lack the columns outside unique indexes */
 	Bitmapset  *copied;			/* the columns that the first copy of a key has; later ones have these, or a key has gone */
 	uint32		n;
 	uint32		cap;
@@ -157,6 +162,7 @@ copy_key(MgLockedTable *table, Relation rel, ItemPointerData tid)
 	Bitmapset  *columns = RelationGetIndexAttrBitmap(rel, INDEX_ATTR_BITMAP_KEY);
 	TupleDesc	desc = RelationGetDescr(rel);
 	TupleTableSlot *row = table_slot_create(rel, NULL);
+	bool		by_content = mgrepl_row_locks_apply(rel) && !mgrepl_capture_finds_rows(rel);
 	Size		len = 0;
 	MgKeyCopy  *key;
 	char	   *at;
@@ -164,10 +170,19 @@ copy_key(MgLockedTable *table, Relation rel, ItemPointerData tid)
 
 	if (!table_tuple_fetch_row_version(rel, &tid, SnapshotAny, row))
 		elog(ERROR, "mgrepl: a locked row of table \"%s\" has disappeared", RelationGetRelationName(rel));
+
+	/* Another transaction may update the row, and VACUUM then removes its old TOAST values. */
+	if (by_content)
+	{
+		HeapTuple	flat = toast_flatten_tuple(ExecFetchSlotHeapTuple(row, false, NULL), desc);
+
+		ExecForceStoreHeapTuple(flat, row, true);
+	}
+	table->has_partial_copies |= !by_content;
 	slot_getallattrs(row);
 	for (int i = 0; i < desc->natts; i++)
 	{
-		row->tts_isnull[i] |= !bms_is_member(i + 1 - FirstLowInvalidHeapAttributeNumber, columns);
+		row->tts_isnull[i] |= !by_content && !bms_is_member(i + 1 - FirstLowInvalidHeapAttributeNumber, columns);
 		if (!row->tts_isnull[i])
 			len += sizeof(AttrNumber) + datumEstimateSpace(row->tts_values[i], false, TupleDescAttr(desc, i)->attbyval, TupleDescAttr(desc, i)->attlen);
 	}
@@ -411,6 +426,33 @@ capture_rows(Relation rel, MgLockedTable *table)
 	ExecDropSingleTupleTableSlot(slot);
 }
 
+/* Nobody else can have changed a row under these locks, except under KEY SHARE. */
+static bool
+has_changed_all(Relation rel, MgLockedTable *table)
+{
+	TupleTableSlot *slot = table_slot_create(rel, NULL);
+	BlockNumber blocks = RelationGetNumberOfBlocks(rel);
+	bool		all = table->key.file == rel->rd_rel->relfilenode;
+
+	for (MgLockedRow *row = table->rows; row < table->rows + table->n && all; row++)
+		all = row->key == NULL && ItemPointerGetBlockNumber(&row->tid) < blocks &&
+			!table_tuple_fetch_row_version(rel, &row->tid, SnapshotSelf, slot);
+	ExecDropSingleTupleTableSlot(slot);
+	return all;
+}
+
+/*
+ * For a table without a key.  Appliers of release 1.3 would scan it once for each row.  A prepared
+ * transaction could hold the one of several identical rows that a later writeset chooses.
+ */
+static bool
+may_lock_by_content(Relation rel, MgLockedTable *table, bool is_prepared)
+{
+	return mgrepl_row_locks_apply(rel) && mgrepl_all_members_run_1_4() && !table->has_partial_copies &&
+		(!is_prepared ||
+		 (bms_is_empty(RelationGetIndexAttrBitmap(rel, INDEX_ATTR_BITMAP_KEY)) && has_changed_all(rel, table)));
+}
+
 /* The transaction has a lock of the table, so a request for another one passes those that wait for it. */
 static void
 capture_table(MgLockedTable *table, bool is_prepared)
@@ -428,7 +470,9 @@ capture_table(MgLockedTable *table, bool is_prepared)
 		mgrepl_capture_locked_table(rel, mode);
 	else if (mgrepl_locks_may_travel(rel) && mgrepl_capture_is_installed(rel))
 	{
-		whole |= table->n > 0 && !mgrepl_capture_finds_rows(rel);
+		bool		by_content = table->n > 0 && !mgrepl_capture_finds_rows(rel);
+
+		whole |= by_content && !may_lock_by_content(rel, table, is_prepared);
 
 		/* The rows have other places now.  CLUSTER does that without a word to other nodes. */
 		whole |= table->n > 0 && table->key.file != rel->rd_rel->relfilenode;
@@ -441,7 +485,7 @@ capture_table(MgLockedTable *table, bool is_prepared)
 			LockRelation(rel, RowExclusiveLock);	/* as its applier will (pg/apply/table.c) */
 		if (whole || mode != NoLock)
 			mgrepl_capture_locked_table(rel, whole ? Max(mode, MODE_FOR_ROWS) : mode);
-		if (!whole && table->n > 0)
+		if (!whole && table->n > 0 && !(by_content && is_prepared))	/* else its changes hold the rows */
 			capture_rows(rel, table);
 	}
 	relation_close(rel, NoLock);

@@ -7,8 +7,12 @@
 #include "postgres.h"
 
 #include "access/heapam.h"
+#include "access/multixact.h"
 #include "access/tableam.h"
+#include "access/xact.h"
 #include "miscadmin.h"
+#include "storage/bufmgr.h"
+#include "storage/procarray.h"
 #include "utils/acl.h"
 #include "utils/memutils.h"
 #include "utils/rel.h"
@@ -16,6 +20,7 @@
 
 #include "pg/capture/install.h"
 #include "pg/capture/keys.h"
+#include "pg/capture/known_keys.h"
 #include "pg/capture/relation.h"
 #include "pg/lock/held_locks.h"
 #include "pg/lock/locks.h"
@@ -25,22 +30,17 @@
 
 bool		mgrepl_row_locks_skips_conflicts = false;
 
-static TableAmRoutine heap;		/* the callbacks that were replaced */
-
 /* The locks before the last speculative insertion; an index function may insert, too. */
 static const TupleTableSlot *speculative_row = NULL;
 static uint32 speculative_mark;
 
-/* The keys of one call, in a memory context of their own */
-typedef struct Work
+/* What happens when the transaction has locked many rows of the table */
+typedef enum Excess
 {
-	Relation	rel;
-	MgRelKeys  *keys;
-	MgKeyList	list;
-	bool		by_content;		/* the first key names an existing row by its content */
-	MemoryContext context;
-	MemoryContext caller;
-} Work;
+	EXCESS_UNLOCKED = 0,		/* further rows are left to certification */
+	EXCESS_ESCALATES,
+	EXCESS_ESCALATES_IF_FREE
+} Excess;
 
 bool
 mgrepl_row_locks_apply(Relation rel)
@@ -59,23 +59,25 @@ may_lock_table(Relation rel)
 }
 
 /*
- * Returns false if the rows get no locks.  Plain insertions never lock a whole table: parallel
- * loads would wait for each other, and a duplicate fails one of two transactions in any case.
+ * Returns false if the rows get no locks.  Plain insertions and their foreign key checks never lock
+ * a whole table: parallel loads would wait for each other, and a conflict fails one of the two
+ * transactions in any case.
  */
 static bool
-begin_work(Work *work, Relation rel, bool only_inserts)
+begin_work(MgRowLocks *work, Relation rel, Excess excess)
 {
 	uint64		table;
 
+	*work = (MgRowLocks) {.rel = rel,.mark = mgrepl_held_locks_mark()};
 	if (!mgrepl_row_locks_apply(rel))
 		return false;
-	*work = (Work) {.rel = rel,.keys = mgrepl_relation_get(rel)->keys};
+	work->keys = mgrepl_relation_get(rel)->keys;
 	table = mgrepl_keys_table(work->keys);
 	if (mgrepl_holds_all_rows(table))
 		return false;
 	if (mgrepl_holds_many_rows(table))
 	{
-		if (!only_inserts && may_lock_table(rel))
+		if (excess != EXCESS_UNLOCKED && may_lock_table(rel))
 			mgrepl_hold_all_rows(table);
 		return false;
 	}
@@ -99,7 +101,7 @@ lock_keyless_rows(uint64 table, mg_key_strength strength, bool wait)
 }
 
 static bool
-hold(Work *work, mg_lock_mode table_mode, bool wait)
+hold(MgRowLocks *work, mg_lock_mode table_mode, bool wait)
 {
 	uint64		table = mgrepl_keys_table(work->keys);
 
@@ -109,100 +111,55 @@ hold(Work *work, mg_lock_mode table_mode, bool wait)
 }
 
 static void
-end_work(Work *work)
+end_work(MgRowLocks *work)
 {
 	MemoryContextSwitchTo(work->caller);
 	MemoryContextDelete(work->context);
 }
 
-static void
-hold_and_end(Work *work)
-{
-	(void) hold(work, MG_LOCK_ROW_EXCLUSIVE, true);
-	end_work(work);
-}
-
 /* ---- writing ---- */
 
 static void
-lock_new_rows(Relation rel, TupleTableSlot **rows, int n, bool is_speculative)
+hold_for_write(MgRowLocks *work)
 {
-	Work		work;
-
-	if (!begin_work(&work, rel, !is_speculative))
-		return;
-	for (int i = 0; i < n; i++)
-		mgrepl_keys_to_lock(work.keys, rel, NULL, rows[i], true, &work.list);
-	hold_and_end(&work);
-}
-
-/* "new_row" is NULL for a deletion. */
-static void
-lock_change(Relation rel, ItemPointer tid, TupleTableSlot *new_row)
-{
-	Work		work;
-	TupleTableSlot *old_row;
-
-	if (!begin_work(&work, rel, false))
-		return;
-	old_row = table_slot_create(rel, NULL);
-	if (table_tuple_fetch_row_version(rel, tid, SnapshotAny, old_row))
-	{
-		mgrepl_keys_to_lock(work.keys, rel, old_row, new_row, true, &work.list);
-		work.by_content = work.list.n > 0 && mgrepl_keys_locked_by_content(work.keys, old_row);
-	}
-	ExecDropSingleTupleTableSlot(old_row);
-	hold_and_end(&work);
+	(void) hold(work, MG_LOCK_ROW_EXCLUSIVE, true);
+	MemoryContextSwitchTo(work->caller);
 }
 
 void
-mgrepl_row_locks_prefetch(Relation rel, CmdType command, TupleTableSlot **rows, int n)
+mgrepl_row_locks_before_insert(MgRowLocks *work, Relation rel, TupleTableSlot **rows, int n,
+							   bool is_speculative)
 {
-	Work		work;
+	if (begin_work(work, rel, is_speculative ? EXCESS_ESCALATES : EXCESS_UNLOCKED))
+	{
+		for (int i = 0; i < n; i++)
+			mgrepl_keys_to_lock(work->keys, rel, NULL, rows[i], true, &work->list);
+		hold_for_write(work);
+	}
+	if (is_speculative)
+	{
+		speculative_row = rows[0];
+		speculative_mark = work->mark;
+	}
+}
 
-	if (!begin_work(&work, rel, command == CMD_INSERT))
+void
+mgrepl_row_locks_before_change(MgRowLocks *work, Relation rel, ItemPointer tid,
+							   TupleTableSlot *new_row)
+{
+	TupleTableSlot *old_row;
+
+	if (!begin_work(work, rel, EXCESS_ESCALATES))
 		return;
-	for (int i = 0; i < n; i++)
-		mgrepl_keys_to_lock(work.keys, rel, command == CMD_INSERT ? NULL : rows[i],
-							command == CMD_DELETE ? NULL : rows[i], false, &work.list);
-	hold_and_end(&work);
-}
-
-static void
-insert_row(Relation rel, TupleTableSlot *row, CommandId command, int options,
-		   struct BulkInsertStateData *bulk)
-{
-	lock_new_rows(rel, &row, 1, false);
-	heap.tuple_insert(rel, row, command, options, bulk);
-}
-
-static void
-insert_rows(Relation rel, TupleTableSlot **rows, int n, CommandId command, int options,
-			struct BulkInsertStateData *bulk)
-{
-	lock_new_rows(rel, rows, n, false);
-	heap.multi_insert(rel, rows, n, command, options, bulk);
-}
-
-static void
-insert_speculative(Relation rel, TupleTableSlot *row, CommandId command, int options,
-				   struct BulkInsertStateData *bulk, uint32 token)
-{
-	uint32		mark = mgrepl_held_locks_mark();
-
-	lock_new_rows(rel, &row, 1, true);
-	speculative_row = row;
-	speculative_mark = mark;
-	heap.tuple_insert_speculative(rel, row, command, options, bulk, token);
-}
-
-/* As on one server, an insertion that finds a conflicting row keeps no lock. */
-static void
-complete_speculative(Relation rel, TupleTableSlot *row, uint32 token, bool succeeded)
-{
-	heap.tuple_complete_speculative(rel, row, token, succeeded);
-	if (!succeeded && row == speculative_row)
-		mgrepl_held_rows_release(speculative_mark);
+	old_row = table_slot_create(rel, NULL);
+	if (table_tuple_fetch_row_version(rel, tid, SnapshotAny, old_row))
+		mgrepl_keys_to_lock(work->keys, rel, old_row, new_row, true, &work->list);
+	if (work->list.n > 0)
+	{
+		work->by_content = mgrepl_keys_locked_by_content(work->keys, old_row);
+	}
+	ExecDropSingleTupleTableSlot(old_row);
+	hold_for_write(work);
 }
 
 /* A row that is gone is not locked on one server either. */
@@ -214,27 +171,40 @@ release_if_gone(TM_Result result, uint32 mark)
 	return result;
 }
 
-static TM_Result
-update_row(Relation rel, ItemPointer tid, TupleTableSlot *row, CommandId command, Snapshot snapshot,
-		   Snapshot crosscheck, bool wait, TM_FailureData *failure, LockTupleMode *mode,
-		   MgUpdateIndexes *indexes)
+/* An outdated content may become the name of any row, so its lock is not kept. */
+void
+mgrepl_row_locks_after_write(MgRowLocks *work, TM_Result result)
 {
-	uint32		mark = mgrepl_held_locks_mark();
-
-	lock_change(rel, tid, row);
-	return release_if_gone(heap.tuple_update(rel, tid, row, command, snapshot, crosscheck, wait,
-											 failure, mode, indexes), mark);
+	if (work->context == NULL)
+		return;
+	if (result == TM_Ok)
+		mgrepl_keys_keep(&work->list);
+	else if (result == TM_Deleted || (result == TM_Updated && work->by_content))
+		mgrepl_held_rows_release(work->mark);
+	end_work(work);
 }
 
-static TM_Result
-delete_row(Relation rel, ItemPointer tid, CommandId command, Snapshot snapshot, Snapshot crosscheck,
-		   bool wait, TM_FailureData *failure, bool changes_partition)
+/* As on one server, such an insertion keeps no lock. */
+void
+mgrepl_row_locks_after_conflict(const TupleTableSlot *row)
 {
-	uint32		mark = mgrepl_held_locks_mark();
+	mgrepl_known_keys_forget();
+	if (row == speculative_row)
+		mgrepl_held_rows_release(speculative_mark);
+}
 
-	lock_change(rel, tid, NULL);
-	return release_if_gone(heap.tuple_delete(rel, tid, command, snapshot, crosscheck, wait, failure,
-											 changes_partition), mark);
+void
+mgrepl_row_locks_prefetch(Relation rel, CmdType command, TupleTableSlot **rows, int n)
+{
+	MgRowLocks	work;
+
+	if (!begin_work(&work, rel, command == CMD_INSERT ? EXCESS_UNLOCKED : EXCESS_ESCALATES))
+		return;
+	for (int i = 0; i < n; i++)
+		mgrepl_keys_to_lock(work.keys, rel, command == CMD_INSERT ? NULL : rows[i],
+							command == CMD_DELETE ? NULL : rows[i], false, &work.list);
+	hold_for_write(&work);
+	end_work(&work);
 }
 
 /* Returns false if the row needs no lock. */
@@ -242,10 +212,10 @@ static bool
 wait_for_deletion(Relation rel, TupleTableSlot *row)
 {
 	uint32		mark = mgrepl_held_locks_mark();
-	Work		work;
+	MgRowLocks	work;
 	mg_key		key;
 
-	if (!begin_work(&work, rel, true))
+	if (!begin_work(&work, rel, EXCESS_UNLOCKED))
 		return false;
 	key = mgrepl_keys_row_to_lock(work.keys, row, MG_KEY_KEY_SHARE);
 	if (key != 0)
@@ -261,23 +231,24 @@ wait_for_deletion(Relation rel, TupleTableSlot *row)
  * B-tree, but that holds a buffer lock, which holds off interrupts.  After a wait, the chain of row
  * versions is read again from its start.
  */
-static bool
-fetch_by_index(struct IndexFetchTableData *scan, ItemPointer tid, Snapshot snapshot,
-			   TupleTableSlot *row, bool *call_again, bool *all_dead)
+bool
+mgrepl_row_locks_fetch_by_index(struct IndexFetchTableData *scan, ItemPointer tid,
+								Snapshot snapshot, TupleTableSlot *row, bool *call_again,
+								bool *all_dead)
 {
 	ItemPointerData start;
 
 	if (likely(!mgrepl_row_locks_skips_conflicts) || snapshot->snapshot_type != SNAPSHOT_DIRTY ||
 		*call_again || !INTERRUPTS_CAN_BE_PROCESSED())
-		return heap.index_fetch_tuple(scan, tid, snapshot, row, call_again, all_dead);
+		return mgrepl_heap.index_fetch_tuple(scan, tid, snapshot, row, call_again, all_dead);
 	start = *tid;
-	if (!heap.index_fetch_tuple(scan, tid, snapshot, row, call_again, all_dead))
+	if (!mgrepl_heap.index_fetch_tuple(scan, tid, snapshot, row, call_again, all_dead))
 		return false;
 	if (!wait_for_deletion(scan->rel, row))
 		return true;
 	*tid = start;
 	*call_again = false;
-	return heap.index_fetch_tuple(scan, tid, snapshot, row, call_again, all_dead);
+	return mgrepl_heap.index_fetch_tuple(scan, tid, snapshot, row, call_again, all_dead);
 }
 
 /* ---- locking ---- */
@@ -301,7 +272,7 @@ strength_of(LockTupleMode mode)
 
 /* Returns 0 if the row has been deleted, or if no other node can find it. */
 static mg_key
-key_of_newest(Work *work, ItemPointerData tid, mg_key_strength strength)
+key_of_newest(MgRowLocks *work, ItemPointerData tid, mg_key_strength strength)
 {
 	TupleTableSlot *row = table_slot_create(work->rel, NULL);
 	bool		found = table_tuple_fetch_row_version(work->rel, &tid, SnapshotSelf, row);
@@ -323,15 +294,16 @@ key_of_newest(Work *work, ItemPointerData tid, mg_key_strength strength)
 
 /* The last holder may have changed the key, so the row is looked up again after each request. */
 static bool
-lock_newest(Work *work, ItemPointerData tid, mg_key_strength strength, bool wait)
+lock_newest(MgRowLocks *work, ItemPointerData tid, mg_key_strength strength, bool wait)
 {
 	mg_key		held = 0;
+	uint32		mark = PG_UINT32_MAX;
 
 	for (mg_key key; (key = key_of_newest(work, tid, strength)) != 0 && key != held; held = key)
 	{
-		uint32		mark = mgrepl_held_locks_mark();
-
-		work->list = (MgKeyList) {&key, 1, 1};
+		mgrepl_held_rows_release(mark); /* the outdated key */
+		mark = mgrepl_held_locks_mark();
+		work->list = (MgKeyList) {&key, 1, 1, NIL};
 		if (!hold(work, MG_LOCK_ROW_SHARE, wait))
 			return false;
 		if (mgrepl_held_locks_mark() == mark)
@@ -340,15 +312,19 @@ lock_newest(Work *work, ItemPointerData tid, mg_key_strength strength, bool wait
 	return true;
 }
 
-static TM_Result
-lock_row(Relation rel, ItemPointer tid, Snapshot snapshot, TupleTableSlot *row, CommandId command,
-		 LockTupleMode mode, LockWaitPolicy policy, uint8 flags, TM_FailureData *failure)
+TM_Result
+mgrepl_row_locks_lock(Relation rel, ItemPointer tid, Snapshot snapshot, TupleTableSlot *row,
+					  CommandId command, LockTupleMode mode, LockWaitPolicy policy, uint8 flags,
+					  TM_FailureData *failure)
 {
+	Excess		excess = policy == LockWaitBlock ? EXCESS_ESCALATES : EXCESS_ESCALATES_IF_FREE;
 	uint32		mark = mgrepl_held_locks_mark();
 	TM_Result	result;
-	Work		work;
+	MgRowLocks	work;
 
-	if (begin_work(&work, rel, false))
+	if (mode == LockTupleKeyShare && InNoForceRLSOperation())
+		excess = EXCESS_UNLOCKED;
+	if (begin_work(&work, rel, excess))
 	{
 		bool		granted = lock_newest(&work, *tid, strength_of(mode), policy == LockWaitBlock);
 
@@ -361,30 +337,14 @@ lock_row(Relation rel, ItemPointer tid, Snapshot snapshot, TupleTableSlot *row, 
 		if (!granted)
 			return release_if_gone(TM_WouldBlock, mark);
 	}
-	result = heap.tuple_lock(rel, tid, snapshot, row, command, mode, policy, flags, failure);
+	result = mgrepl_heap.tuple_lock(rel, tid, snapshot, row, command, mode, policy, flags, failure);
 
 	/* A transaction of this node may have changed the key while the heap waited for it. */
 	if (result == TM_Ok && failure->traversed && policy == LockWaitBlock &&
-		begin_work(&work, rel, false))
+		begin_work(&work, rel, excess))
 	{
 		(void) lock_newest(&work, row->tts_tid, strength_of(mode), true);
 		end_work(&work);
 	}
 	return release_if_gone(result, mark);
-}
-
-void
-mgrepl_row_locks_install(void)
-{
-	TableAmRoutine ours = heap = *GetHeapamTableAmRoutine();
-
-	ours.tuple_insert = insert_row;
-	ours.multi_insert = insert_rows;
-	ours.tuple_insert_speculative = insert_speculative;
-	ours.tuple_complete_speculative = complete_speculative;
-	ours.tuple_update = update_row;
-	ours.tuple_delete = delete_row;
-	ours.tuple_lock = lock_row;
-	ours.index_fetch_tuple = fetch_by_index;
-	mgrepl_heap_callbacks_replace(&ours);
 }

@@ -11,12 +11,42 @@
 
 #include "postgres.h"
 
+#include "access/tableam.h"
 #include "executor/tuptable.h"
 #include "nodes/nodes.h"
 #include "utils/relcache.h"
 
-/* From _PG_init */
-extern void mgrepl_row_locks_install(void);
+#include "pg/capture/keys.h"
+
+/* The state of one call of the heap.  Its fields are private. */
+typedef struct MgRowLocks
+{
+	Relation	rel;
+	MgRelKeys  *keys;
+	MgKeyList	list;
+	bool		by_content;		/* the first key names an existing row by its content */
+	uint32		mark;			/* the transaction's locks before the call */
+	MemoryContext context;		/* of the keys; NULL if the rows get no locks */
+	MemoryContext caller;
+} MgRowLocks;
+
+/* Around a write to the heap (pg/hooks/heap.c).  "new_row" is NULL for a deletion. */
+extern void mgrepl_row_locks_before_insert(MgRowLocks *work, Relation rel, TupleTableSlot **rows,
+										   int n, bool is_speculative);
+extern void mgrepl_row_locks_before_change(MgRowLocks *work, Relation rel, ItemPointer tid,
+										   TupleTableSlot *new_row);
+extern void mgrepl_row_locks_after_write(MgRowLocks *work, TM_Result result);
+
+/* The speculative insertion of this row has found a conflicting one. */
+extern void mgrepl_row_locks_after_conflict(const TupleTableSlot *row);
+
+/* These call the heap's tuple_lock and index_fetch_tuple. */
+extern TM_Result mgrepl_row_locks_lock(Relation rel, ItemPointer tid, Snapshot snapshot,
+									   TupleTableSlot *row, CommandId command, LockTupleMode mode,
+									   LockWaitPolicy policy, uint8 flags, TM_FailureData *failure);
+extern bool mgrepl_row_locks_fetch_by_index(struct IndexFetchTableData *scan, ItemPointer tid,
+											Snapshot snapshot, TupleTableSlot *row,
+											bool *call_again, bool *all_dead);
 
 /*
  * True while ON CONFLICT DO NOTHING processes a row.  It then waits for another node's deletion of

@@ -6,8 +6,11 @@
 #include "pg/patch/builtins.h"
 #include "pg/patch/heap_callbacks.h"
 
+TableAmRoutine mgrepl_heap;
+
 void
 mgrepl_heap_callbacks_replace(const TableAmRoutine *replacement)
 {
+	mgrepl_heap = *GetHeapamTableAmRoutine();
 	mgrepl_builtins_overwrite(GetHeapamTableAmRoutine(), replacement, sizeof(*replacement));
 }

@@ -21,9 +21,12 @@
 
 #include "access/tableam.h"
 
+/* The callbacks that were replaced */
+extern TableAmRoutine mgrepl_heap;
+
 /*
  * Installs this changed copy of *GetHeapamTableAmRoutine() for all processes.  Its callbacks must
- * call the ones that they replace.  Only for _PG_init().
+ * call the ones that they replace.  Called once, by pg/hooks/heap.c.
  */
 extern void mgrepl_heap_callbacks_replace(const TableAmRoutine *replacement);
 

@@ -14,7 +14,7 @@
  * in a session's REINDEX or VACUUM FULL: the node that wrote one may hold it in another compression
  * (pg/apply/long.c).  So are those of a table that an applier writes anew.
  *
- * How: the heap's functions that give an index its rows, and that insert a row, are exchanged (pg/patch/heap_callbacks.h).
+ * How: the heap's functions that give an index its rows, and that insert a row, are exchanged (pg/hooks/heap.c).
  */
 #include "postgres.h"
 
@@ -30,8 +30,6 @@
 #include "pg/patch/heap_callbacks.h"
 #include "pg/writeset/ready.h"
 #include "pg/writeset/value_compression.h"
-
-static TableAmRoutine heap;	/* as PostgreSQL has it */
 
 typedef struct Taker
 {
@@ -52,9 +50,9 @@ give_short_row(Relation index, ItemPointer tid, Datum *values, bool *isnull, boo
 	MemoryContextReset(taker->row_context);
 }
 
-static double
-give_rows(Relation table, Relation index, IndexInfo *info, bool allow_sync, bool anyvisible, bool progress,
-		  BlockNumber start, BlockNumber blocks, IndexBuildCallback callback, void *state, TableScanDesc scan)
+double
+mgrepl_ddl_old_rows_scan(Relation table, Relation index, IndexInfo *info, bool allow_sync, bool anyvisible, bool progress,
+						 BlockNumber start, BlockNumber blocks, IndexBuildCallback callback, void *state, TableScanDesc scan)
 {
 	Taker		taker = {callback, state, NULL};
 	bool		as_concurrent = mgrepl_remedy_state.present_only && !info->ii_Concurrent && !anyvisible && scan == NULL;
@@ -62,10 +60,10 @@ give_rows(Relation table, Relation index, IndexInfo *info, bool allow_sync, bool
 
 	mgrepl_remedy_state.has_built = true;
 	if (!as_concurrent && !(mgrepl_entry_may_be_long(index) && mgrepl_in_database() && mgrepl_clustered()))
-		return heap.index_build_range_scan(table, index, info, allow_sync, anyvisible, progress, start, blocks, callback, state, scan);
+		return mgrepl_heap.index_build_range_scan(table, index, info, allow_sync, anyvisible, progress, start, blocks, callback, state, scan);
 	taker.row_context = AllocSetContextCreate(CurrentMemoryContext, "mgrepl index entry", ALLOCSET_DEFAULT_SIZES);
 	info->ii_Concurrent |= as_concurrent;
-	rows = heap.index_build_range_scan(table, index, info, allow_sync, anyvisible, progress, start, blocks, give_short_row, &taker, scan);
+	rows = mgrepl_heap.index_build_range_scan(table, index, info, allow_sync, anyvisible, progress, start, blocks, give_short_row, &taker, scan);
 	if (as_concurrent)
 	{
 		info->ii_Concurrent = false;
@@ -75,12 +73,12 @@ give_rows(Relation table, Relation index, IndexInfo *info, bool allow_sync, bool
 	return rows;
 }
 
-static void
-insert_row(Relation table, TupleTableSlot *row, CommandId command, int options, struct BulkInsertStateData *bulk)
+void
+mgrepl_ddl_old_rows_insert(Relation table, TupleTableSlot *row, CommandId command, int options, struct BulkInsertStateData *bulk)
 {
 	TupleTableSlot *shrunk = unlikely(OidIsValid(table->rd_rel->relrewrite)) && mgrepl_is_applier ? mgrepl_shrink_rewritten(row) : NULL;
 
-	heap.tuple_insert(table, shrunk != NULL ? shrunk : row, command, options, bulk);
+	mgrepl_heap.tuple_insert(table, shrunk != NULL ? shrunk : row, command, options, bulk);
 	if (shrunk == NULL)
 		return;
 	row->tts_tid = shrunk->tts_tid;
@@ -103,14 +101,4 @@ bool
 mgrepl_ddl_is_without_old_rows(void)
 {
 	return mgrepl_remedy_state.present_only;
-}
-
-void
-mgrepl_ddl_old_rows_install(void)
-{
-	TableAmRoutine ours = heap = *GetHeapamTableAmRoutine();
-
-	ours.tuple_insert = insert_row;
-	ours.index_build_range_scan = give_rows;
-	mgrepl_heap_callbacks_replace(&ours);
 }

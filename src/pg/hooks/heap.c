@@ -1,0 +1,116 @@
+/*
+ * pg/hooks/heap.c - see heap.h.
+ *
+ * A change of a row has these steps, in this order:
+ *
+ *	1. lock/row_locks computes the row's keys and locks them in the cluster.
+ *	2. ddl/reconcile/old_rows shortens the row, if an applier rewrites the table.
+ *	3. The heap makes the change.
+ *	4. lock/row_locks keeps the keys for the capture trigger, or releases needless locks.
+ *	5. capture/stream notes the row's address.
+ */
+#include "postgres.h"
+
+#include "access/tableam.h"
+
+#include "pg/capture/stream.h"
+#include "pg/ddl/reconcile/old_rows.h"
+#include "pg/hooks/heap.h"
+#include "pg/lock/row_locks.h"
+#include "pg/patch/heap_callbacks.h"
+#include "pg/util/compat.h"
+
+static void
+insert_row(Relation rel, TupleTableSlot *row, CommandId command, int options,
+		   struct BulkInsertStateData *bulk)
+{
+	MgRowLocks	locks;
+
+	mgrepl_row_locks_before_insert(&locks, rel, &row, 1, false);
+	mgrepl_ddl_old_rows_insert(rel, row, command, options, bulk);
+	mgrepl_row_locks_after_write(&locks, TM_Ok);
+	mgrepl_stream_note_inserts(rel, &row, 1);
+}
+
+static void
+insert_rows(Relation rel, TupleTableSlot **rows, int n, CommandId command, int options,
+			struct BulkInsertStateData *bulk)
+{
+	MgRowLocks	locks;
+
+	mgrepl_row_locks_before_insert(&locks, rel, rows, n, false);
+	mgrepl_heap.multi_insert(rel, rows, n, command, options, bulk);
+	mgrepl_row_locks_after_write(&locks, TM_Ok);
+	mgrepl_stream_note_inserts(rel, rows, n);
+}
+
+static void
+insert_speculative(Relation rel, TupleTableSlot *row, CommandId command, int options,
+				   struct BulkInsertStateData *bulk, uint32 token)
+{
+	MgRowLocks	locks;
+
+	mgrepl_row_locks_before_insert(&locks, rel, &row, 1, true);
+	mgrepl_heap.tuple_insert_speculative(rel, row, command, options, bulk, token);
+	mgrepl_row_locks_after_write(&locks, TM_Ok);
+}
+
+static void
+complete_speculative(Relation rel, TupleTableSlot *row, uint32 token, bool succeeded)
+{
+	mgrepl_heap.tuple_complete_speculative(rel, row, token, succeeded);
+	if (!succeeded)
+		mgrepl_row_locks_after_conflict(row);
+	mgrepl_stream_note_upsert(rel);
+}
+
+static TM_Result
+update_row(Relation rel, ItemPointer tid, TupleTableSlot *row, CommandId command, Snapshot snapshot,
+		   Snapshot crosscheck, bool wait, TM_FailureData *failure, LockTupleMode *mode,
+		   MgUpdateIndexes *indexes)
+{
+	ItemPointerData old = *tid;
+	MgRowLocks	locks;
+	TM_Result	result;
+
+	mgrepl_row_locks_before_change(&locks, rel, tid, row);
+	result = mgrepl_heap.tuple_update(rel, tid, row, command, snapshot, crosscheck, wait, failure,
+									  mode, indexes);
+	mgrepl_row_locks_after_write(&locks, result);
+	if (result == TM_Ok)
+		mgrepl_stream_note_change(rel, &old, row);
+	return result;
+}
+
+static TM_Result
+delete_row(Relation rel, ItemPointer tid, CommandId command, Snapshot snapshot, Snapshot crosscheck,
+		   bool wait, TM_FailureData *failure, bool changes_partition)
+{
+	MgRowLocks	locks;
+	TM_Result	result;
+
+	mgrepl_row_locks_before_change(&locks, rel, tid, NULL);
+	result = mgrepl_heap.tuple_delete(rel, tid, command, snapshot, crosscheck, wait, failure,
+									  changes_partition);
+	mgrepl_row_locks_after_write(&locks, result);
+	if (result == TM_Ok)
+		mgrepl_stream_note_change(rel, tid, NULL);
+	return result;
+}
+
+void
+mgrepl_heap_hooks_install(void)
+{
+	TableAmRoutine ours = *GetHeapamTableAmRoutine();
+
+	ours.tuple_insert = insert_row;
+	ours.multi_insert = insert_rows;
+	ours.tuple_insert_speculative = insert_speculative;
+	ours.tuple_complete_speculative = complete_speculative;
+	ours.tuple_update = update_row;
+	ours.tuple_delete = delete_row;
+	ours.tuple_lock = mgrepl_row_locks_lock;
+	ours.index_fetch_tuple = mgrepl_row_locks_fetch_by_index;
+	ours.index_build_range_scan = mgrepl_ddl_old_rows_scan;
+	mgrepl_heap_callbacks_replace(&ours);
+}

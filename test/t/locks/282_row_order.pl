@@ -1,0 +1,104 @@
+# The cluster adds no deadlocks between rows: statements take them in key order, escalation has no
+# victim, and a lock in a table without a key covers only its row.
+
+use strict;
+use warnings;
+
+use MgCluster;
+use MgLocks qw(must outcome start_waiting);
+use Test::More;
+
+my $c = MgCluster->new(
+	nodes => 2,
+	mode  => 'transparent',
+	calm  => 1,
+	conf  => "mgrepl.retry_autocommit = 0\ndeadlock_timeout = 20ms\n",
+	setup => q{
+CREATE TABLE t (id int PRIMARY KEY, g int, v int DEFAULT 0, place serial UNIQUE);
+CREATE INDEX ON t (g);
+INSERT INTO t SELECT i, i % 2 FROM unnest('{4,3,1,2}'::int[]) i;
+CREATE TABLE child (id text PRIMARY KEY, t int REFERENCES t ON DELETE CASCADE);
+INSERT INTO child VALUES ('d', 4), ('b', 1), ('a', 1), ('c', 4);
+CREATE TABLE log (n serial, id text);
+CREATE FUNCTION log() RETURNS trigger LANGUAGE plpgsql AS
+  'BEGIN INSERT INTO log (id) VALUES (OLD.id); RETURN OLD; END';
+CREATE TRIGGER log BEFORE DELETE ON child FOR EACH ROW EXECUTE FUNCTION log();
+CREATE FUNCTION next_v() RETURNS int LANGUAGE plpgsql AS 'BEGIN RETURN max(v) + 1 FROM t; END';
+CREATE TABLE part (id int PRIMARY KEY, v int) PARTITION BY RANGE (id);
+CREATE TABLE part1 PARTITION OF part FOR VALUES FROM (0) TO (3);
+CREATE TABLE part2 (v int, id int NOT NULL);
+ALTER TABLE part ATTACH PARTITION part2 DEFAULT;
+INSERT INTO part SELECT i, -i FROM generate_series(4, 1, -1) i;
+CREATE TABLE keyless (j json, id int, v int DEFAULT 0);
+INSERT INTO keyless (id) SELECT id FROM t;
+CREATE TABLE pair (id int PRIMARY KEY, v int);
+CREATE TABLE big (id int PRIMARY KEY, v int);
+INSERT INTO big SELECT generate_series(10600, 1, -1), 0});
+my ($watcher, $one, $neighbor, $two) = map { $c->session($_) } 1, 1, 1, 2;
+
+# ---- the order ----
+my $by_index = 'SET LOCAL enable_seqscan = off; SET LOCAL enable_bitmapscan = off;';
+for (
+	[ 'UPDATE t SET v = 1 RETURNING id', '1 2 3 4' ],
+	[ 'UPDATE t SET v = next_v() RETURNING id, v', '1|1 2|2 3|3 4|4' ],
+	[ 'UPDATE t SET (v, g) = (SELECT next_v(), id) RETURNING g, v', '1|1 2|2 3|3 4|4' ],
+	[ 'UPDATE t SET v = random() FROM keyless k WHERE k.id = t.id RETURNING t.id', '1 2 3 4' ],
+	[ 'UPDATE t SET place = place - 1 RETURNING id', '4 3 1 2' ],
+	[ "$by_index UPDATE t SET v = 1 WHERE g = 1 RETURNING id", '1 3' ],
+	[ "$by_index UPDATE t SET v = 1 WHERE place > 0 RETURNING id", '4 3 1 2' ],
+	[ 'WITH d AS (DELETE FROM keyless RETURNING id) TABLE d', '1 2 3 4' ],
+	[ 'DELETE FROM t; SELECT id FROM log ORDER BY n', 'a b c d' ],
+	[   'MERGE INTO child USING keyless k ON k.id = t WHEN MATCHED THEN DELETE '
+		  . 'WHEN NOT MATCHED THEN INSERT VALUES (k.id); SELECT id FROM log ORDER BY n; '
+		  . 'SELECT id FROM child ORDER BY 1', 'a b c d 2 3'
+	],
+	[ 'UPDATE part SET v = 1 RETURNING id', '1 2 3 4' ],
+	[ 'SELECT id FROM part FOR SHARE', '1 2 3 4' ],
+	[ 'SELECT id FROM t ORDER BY id DESC FOR UPDATE', '4 3 2 1' ],
+	[ 'SELECT id FROM t ORDER BY g DESC FOR UPDATE', '1 3 2 4' ],
+	[ "$by_index SELECT * FROM (SELECT id FROM t ORDER BY g LIMIT 9) s FOR UPDATE", '2 4 1 3' ],
+	[ 'SELECT id FROM t LIMIT 2 FOR UPDATE; SELECT id FROM t OFFSET 2 FOR UPDATE', '3 4 1 2' ],
+	[ 'SELECT EXISTS (SELECT FROM t WHERE id + 0 > i FOR UPDATE) FROM unnest(ARRAY[0, 9, 1]) i', 't f t' ],
+	[   'DECLARE c CURSOR FOR SELECT id FROM t FOR UPDATE; FETCH c; '
+		  . 'DELETE FROM t WHERE CURRENT OF c RETURNING id', '1 1'
+	],
+	[ 'SET LOCAL work_mem = 64; DECLARE c CURSOR FOR SELECT id FROM big FOR UPDATE; FETCH 2 c', '1 2' ])
+{
+	my ($sql, $expected) = @$_;
+	is(join(' ', split ' ', outcome($one->run("BEGIN; $sql"))), $expected, $sql);
+	must($one, 'ROLLBACK');
+}
+
+# Each node stores its own row first.
+must($one, 'BEGIN; INSERT INTO pair VALUES (1, 0)');
+must($two, 'INSERT INTO pair VALUES (2, 0)');
+must($one, 'COMMIT');
+is(must($two, 'SELECT id FROM pair LIMIT 1'), 2, 'the physical order differs');
+must($neighbor, 'BEGIN; SELECT FROM pair FOR UPDATE');
+$one->start('UPDATE pair SET v = v + 1');
+ok(start_waiting($watcher, $two, 'UPDATE pair SET v = v + 1'), 'identical statements wait');
+must($neighbor, 'COMMIT');
+is(outcome($_->finish), '', '... and do not deadlock') for $one, $two;
+
+my $late = $c->session(2);
+
+# ---- tables without a key ----
+for my $mode ('UPDATE', 'KEY SHARE')
+{
+	must($two, 'BEGIN; UPDATE keyless SET v = v + 1 WHERE id = 2');
+	must($one, "BEGIN; SELECT FROM keyless WHERE id = 1 FOR $mode; UPDATE pair SET v = 2");
+	ok(start_waiting($watcher, $two, 'SELECT id FROM keyless WHERE id = 1 FOR UPDATE'),
+		"FOR $mode in a table without a key keeps another node waiting");
+	must($one, 'COMMIT');
+	is(outcome($two->finish) . outcome($two->run('COMMIT')), 1, '... which then commits');
+
+	must($late, 'SET mgrepl.mode = optimistic');
+	must($late, 'BEGIN; DELETE FROM keyless WHERE id = 1');
+	must($one, "BEGIN; SELECT FROM keyless WHERE id = 1 FOR $mode; UPDATE pair SET v = 3; COMMIT");
+	$c->settle;
+	is(outcome($late->run('COMMIT')), '40001', '... and still excludes an optimistic writer');
+	$late->run('ROLLBACK');
+}
+$c->same_content('the nodes are equal');
+
+done_testing();
