@@ -15,6 +15,7 @@ use warnings;
 
 use File::Basename qw(dirname);
 use MgCluster;
+use MgTypes;
 use PostgreSQL::Test::Cluster;
 use PostgreSQL::Test::Utils;
 use Test::More;
@@ -134,6 +135,18 @@ sub run_suites
 
 # ---- comparing ----
 
+# PostgreSQL lists dependent objects by OID, and a cluster gives types higher ones (decision 0046).
+sub sort_dependents
+{
+	my ($text) = @_;
+	my $line = qr/(?:drop cascades to |owner of |privileges for |(?![A-Z]+: ).* depends on ).*\n/;
+
+	return $text =~ s{^(?|DETAIL:  \K($line+)|((?:NOTICE:  DROP: .*\n)+))}{
+		my $list = $1;
+		$list =~ /\btype / ? join '', sort split /^/, $list : $list
+	}mger;
+}
+
 sub result_of
 {
 	my ($suite, $test, $side) = @_;
@@ -142,13 +155,13 @@ sub result_of
 
 	# This warning is intended.  An entry in "differences" would leave the rest of its file unchecked.
 	$text =~ s/^WARNING:  changes to unlogged table "\w+" are not replicated\nDETAIL:  .*\nHINT:  .*\n//mg;
-	return $text =~ s/\Q$work\E\/$side\//WORK\//gr;
+	return sort_dependents($text =~ s/\Q$work\E\/$side\//WORK\//gr);
 }
 
 sub is_expected
 {
 	my ($suite, $test, $result) = @_;
-	return grep { slurp_file($_) eq $result } glob "$work/source/$suite/expected/$test.out $work/source/$suite/expected/${test}_[0-9].out";
+	return grep { sort_dependents(slurp_file($_)) eq $result } glob "$work/source/$suite/expected/$test.out $work/source/$suite/expected/${test}_[0-9].out";
 }
 
 # Errors that one server does not raise, each with its detail: what mgrepl refuses, and what follows from it.
@@ -228,7 +241,11 @@ if (!-d "$work/plain")
 
 # The list of differences is that of this configuration.
 my $cluster = MgCluster->new(nodes => 3, mode => 'optimistic', databases => '', conf => $cluster_conf);
-run_suites($cluster->node(1), 'cluster', sub { $cluster->same_content("$_[0] leaves the same on all nodes") });
+run_suites($cluster->node(1), 'cluster', sub {
+	my ($suite) = @_;
+	$cluster->same_content("$suite leaves the same on all nodes");
+	MgTypes::same($cluster, 'types have equal OIDs') if $suite eq 'regress' && tests_of($suite);
+});
 
 my %why = explained();
 judge_suite($_, \%why) for @suites;

@@ -233,6 +233,13 @@ mgrepl_new_type_create(Node *stmt, const Oid oids[MG_NEW_TYPES], void (*run) (vo
 }
 
 void
+mgrepl_new_type_after_sequence(void)
+{
+	if (OidIsValid(binary_upgrade_next_heap_pg_class_oid))
+		binary_upgrade_next_heap_pg_class_oid = MgNextHeapFileNumber = free_relation_oid();
+}
+
+void
 mgrepl_new_type_created(void)
 {
 	IsBinaryUpgrade = false;

@@ -39,6 +39,9 @@ extern RangeVar *mgrepl_new_type_name(Node *stmt);
 extern void mgrepl_new_type_create(Node *stmt, const Oid oids[MG_NEW_TYPES],
 								   void (*run) (void *), void *arg);
 
+/* After CREATE SEQUENCE: a table gets a higher OID than its sequences, as on one server. */
+extern void mgrepl_new_type_after_sequence(void);
+
 /* From object_access_hook, for each new type. */
 extern void mgrepl_new_type_created(void);
 

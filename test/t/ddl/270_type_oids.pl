@@ -14,6 +14,8 @@ $c->sql(1, 'CREATE TEMP TABLE uses_oids (); ' . MgTypes::every_kind('one'));
 $c->settle;
 $c->unconfirmed(2, 'SET mgrepl.mode = optimistic; BEGIN;' . MgTypes::every_kind('two') . 'COMMIT');
 MgTypes::same($c, 'every kind of type, in both modes');
+is($c->sql(1, q{SELECT 'one.part_id_seq'::regclass < 'one.part'::regclass}), 't',
+	'relations keep their usual order');
 
 my $server = sprintf q{host '%s', port '%s', dbname 'postgres'}, $c->node(1)->host, $c->node(1)->port;
 $c->sql(1, qq{

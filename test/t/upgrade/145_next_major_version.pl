@@ -6,6 +6,7 @@ use strict;
 use warnings;
 
 use MgCluster;
+use MgTypes;
 use Test::More;
 
 my $earlier = $ENV{MG_EARLIER_POSTGRESQL};
@@ -103,6 +104,9 @@ is($c->sql($_, $rows), $c->sql(1, $rows), "node $_ has the rows of node 1") for 
 $c->sql($_, "\\c second\nINSERT INTO t (a) VALUES ('n$_')") for 1, @later;
 $c->settle;
 is($c->sql($_, "\\c second\nSELECT string_agg(a, ',' ORDER BY a) FROM t"), 'before,n1,n3,n4', "node $_ has the second database") for 2, @later;
+$c->sql($_, MgTypes::every_kind("kinds$_")) for 1, $later[0];
+$c->sql(1, 'CREATE EXTENSION hstore');
+MgTypes::same($c, 'types have equal OIDs in both versions');
 for my $old (1, 2)
 {
 	$c->command($old, 'SELECT mgrepl.leave()');

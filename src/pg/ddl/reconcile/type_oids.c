@@ -141,6 +141,8 @@ mgrepl_type_oids_call(Node *stmt, void (*run) (void *), void *arg)
 		call_with_seed(run, arg);
 	else
 		run(arg);
+	if (IsA(stmt, CreateSeqStmt))
+		mgrepl_new_type_after_sequence();
 }
 
 /* ---- comparing ---- */
