@@ -246,6 +246,7 @@ $c->settle;
 $c->same_content;
 
 # ---- statements that one server would run side by side wait for each other, and none is the victim of a deadlock ----
+use_mode('optimistic');	# transparent ones do not wait (test 274)
 ended($holder->run('BEGIN; CREATE TYPE mood AS ENUM ()'), 'a migration has made a type');
 start_waiting($first, 'CREATE INDEX w1_v ON w1 (v)');
 start_waiting($second, 'CREATE ROLE waits');
@@ -258,6 +259,7 @@ start_waiting($first, 'BEGIN; CREATE TABLE b.t (id int PRIMARY KEY)');
 ended($holder->run('CREATE TYPE a.e AS ENUM (); COMMIT'), 'it goes on with a type');
 ended($first->finish, 'one in another schema was kept waiting');
 ended($first->run('CREATE TYPE b.e AS ENUM (); COMMIT'), 'and goes on as well');
+use_mode($c->{mode});
 
 $c->sql(1, 'CREATE FUNCTION locks(int) RETURNS int LANGUAGE plpgsql IMMUTABLE AS $$ BEGIN PERFORM pg_advisory_xact_lock(1); RETURN $1; END $$');
 $first->run(q{SET deadlock_timeout = '250ms'});	# it looks whom it waits for while the other one waits for it
@@ -390,7 +392,7 @@ ALTER TABLE large ADD CONSTRAINT looked_at CHECK (is_looked_at(v)) NOT VALID});
 	}
 	ended($first->run("$limit; BEGIN; TRUNCATE stage2"), 'another session of its node has one, too');
 	ended($holder->run('CREATE INDEX ON stage1 (o)'), 'it goes on with an index');
-	start_waiting($first, 'CREATE INDEX ON stage2 (o)');
+	start_waiting($first, 'CREATE INDEX ON stage2 (o); CREATE SCHEMA staged');
 	ended($holder->run('CREATE TYPE staged AS ENUM (); COMMIT'), 'and with a type, while the other one waits to go on');
 	ended($first->finish, 'one behind the other');
 	ended($first->run('COMMIT; RESET statement_timeout'), 'and neither is the victim of a deadlock');
@@ -438,7 +440,7 @@ is($c->status($_, 'node_state'), 'SYNCED', "node $_ is well") for $c->all;
 {
 	my ($migrates, $alters, $reads) = map { $c->session(1) } 1 .. 3;
 	$c->sql(1, 'CREATE TABLE altered (id int PRIMARY KEY)');
-	$migrates->run('BEGIN; CREATE TABLE migrated (id int)');
+	$migrates->run('BEGIN; CREATE SCHEMA migrated');
 	$alters->start('ALTER TABLE altered ADD v int');
 	$c->wait_sql(1, q{SELECT count(*) FROM pg_stat_activity WHERE query LIKE 'ALTER TABLE altered%' AND wait_event = 'userlock'}, 1);
 	$reads->run('BEGIN; SELECT count(*) FROM altered');

@@ -93,6 +93,7 @@ must($one, 'COMMIT');
 
 must($one, 'BEGIN; CREATE INDEX ON a (b_c)');
 start_waiting($far, 'CREATE INDEX ON a_b (c)');
+$c->wait_sql(1, q{SELECT count(*) FROM mgrepl.locks WHERE locktype = 'object' AND NOT granted}, 1);
 must($one, 'COMMIT');
 is(state_of($far->finish), '40001', 'of two equal generated names, the later one fails');
 
