@@ -29,7 +29,6 @@
 #include "pg/writeset/ready.h"
 
 #define DRAIN_MS		200		/* a statement that computes for so long has finished its row */
-#define RELEASE_MS		1000	/* the applier may need a lock of the transaction that is ending */
 #define APPLY_MS		10000	/* for the applier, in addition to the age of the transaction */
 
 typedef union Process
@@ -149,7 +148,7 @@ delay_release(void)
 
 	if (try_enter(own_tables))
 		return;
-	deadline_us = mgrepl_deadline(RELEASE_MS);
+	deadline_us = mgrepl_deadline(APPLY_MS);
 	while (!try_enter(own_tables) && !ProcDiePending && !mgrepl_deadline_passed(deadline_us))
 		wait_for_step(MG_WAIT_COMMITTED);
 }
@@ -269,6 +268,15 @@ mgrepl_takeover_end(uint64 seqno)
 		announce_step();
 }
 
+static bool
+is_delayed(int pid)
+{
+	const PGPROC *proc = BackendPidGetProc(pid);
+	ptrdiff_t	procno = proc != NULL ? proc - ProcGlobal->allProcs : MaxBackends;
+
+	return procno < MaxBackends && pg_atomic_read_u32(&processes[procno].waits) != 0;
+}
+
 /* The applier also passes the lock's queue, as the origin would. */
 static bool
 pass_lock(const LockInstanceData *locks, int n, int pid, uint64 seqno)
@@ -279,6 +287,7 @@ pass_lock(const LockInstanceData *locks, int n, int pid, uint64 seqno)
 	int			ignored[MAX_LOCKMODES] = {0};
 	bool		origin_holds = false;
 	LOCKMASK	others = 0;
+	LOCKMASK	delayed = 0;
 	LOCKMASK	conflicts;
 
 	for (const LockInstanceData *lock = locks; lock < locks + n; lock++)
@@ -288,12 +297,15 @@ pass_lock(const LockInstanceData *locks, int n, int pid, uint64 seqno)
 		waiter = lock->pid == pid ? lock : waiter;
 		origin_holds |= lock->pid == origin_pid;
 		others |= is_ours ? 0 : lock->holdMask;
+		delayed |= !is_ours && is_delayed(lock->pid) ? lock->holdMask : 0;
 		for (LOCKMODE mode = 1; is_ours && mode <= MaxLockMode; mode++)
 			ignored[mode] += (lock->holdMask & LOCKBIT_ON(mode)) != 0;
 	}
-	if (!origin_holds || waiter == NULL || proc == NULL)
+	if (waiter == NULL || proc == NULL)
 		return false;
 	conflicts = GetLockTagsMethodTable(&waiter->locktag)->conflictTab[waiter->waitLockMode];
+	if (!origin_holds && (delayed & conflicts) == 0)
+		return false;
 	if ((others & conflicts) == 0)
 		mgrepl_lock_table_grant(proc, waiter, conflicts, ignored, is_running, seqno);
 	else
