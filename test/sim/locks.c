@@ -63,6 +63,8 @@ struct sim_locks
 	{
 		witness		by;
 		uint8_t		mode;
+		bool		is_escalation;
+		bool		may_have_waited;
 		mg_seqno	seqno;
 	}			released[KEYS];
 	int			n_suspicions;
@@ -128,6 +130,11 @@ check_holder(world *w, witness taker, const mg_lock_op *lock, int host, const se
 	{
 		if (s->locks[k].key != lock->key || !mg_lock_modes_conflict(s->locks[k].mode, lock->mode))
 			continue;
+
+		/* A holder that has made a later request may wait for the taker. */
+		if ((mg_lock_is_escalation(lock) || mg_lock_is_escalation(&s->locks[k])) &&
+			s->tag > s->locks[k].tag)
+			continue;
 		if (!mg_lock_is_fenced(lock->kind))
 			suspect(w, taker, (witness) {host, s->resets[k]}, "hold one lock");
 		else if (fence_holds(w, host, s->generation) && !w->clocks_lie && w->sum.forks == 0 &&
@@ -145,11 +152,13 @@ take_grant(world *w, int host, session *s, mg_seqno after)
 		const mg_lock_op *lock = &s->locks[s->n_granted];
 		witness		taker = {host, s->resets[s->n_granted]};
 		witness		last = w->locks->released[lock->key].by;
+		bool		may_pass = w->locks->released[lock->key].may_have_waited &&
+			(w->locks->released[lock->key].is_escalation || mg_lock_is_escalation(lock));
 
 		for (int other = 0; other < w->n; other++)
 			for (int k = 0; other != host && k < SESSIONS; k++)
 				check_holder(w, taker, lock, other, &w->locks->hosts[other].sessions[k]);
-		if (last.host != host && after < w->locks->released[lock->key].seqno &&
+		if (last.host != host && !may_pass && after < w->locks->released[lock->key].seqno &&
 			mg_lock_modes_conflict(w->locks->released[lock->key].mode, lock->mode))
 			suspect(w, taker, last, "pass a lock on without the commits under it");
 	}
@@ -181,6 +190,8 @@ release_from(world *w, int host, session *s, int first)
 	{
 		w->locks->released[s->locks[k].key].by = (witness) {host, s->resets[k]};
 		w->locks->released[s->locks[k].key].mode = s->locks[k].mode;
+		w->locks->released[s->locks[k].key].is_escalation = mg_lock_is_escalation(&s->locks[k]);
+		w->locks->released[s->locks[k].key].may_have_waited = s->tag > s->locks[k].tag;
 		w->locks->released[s->locks[k].key].seqno = mg_node_delivered(h->node);
 	}
 	send_op(w, host, s, (mg_lock_op) {.type = MG_LOCK_RELEASE,.tag = s->locks[first].tag});
@@ -228,6 +239,7 @@ choose_locks(world *w, int host, mg_lock_op *locks)
 	if (percent(w, 4))
 	{
 		locks[0].mode = MG_LOCK_EXCLUSIVE;
+		locks[0].flags = percent(w, 50) ? MG_LOCK_SOFT | nowait : 0;
 		return 1;
 	}
 	locks[1] = (mg_lock_op) {.kind = MG_LOCK_ROW,.mode = row_modes[rnd(w, 4)],.flags = nowait,
@@ -420,6 +432,8 @@ take_answer(world *w, int host, const mg_lock_op *op)
 		return;
 	if (op->type == MG_LOCK_DENY)
 	{
+		if (op->value == MG_LOCK_DEADLOCK && mg_lock_is_escalation(&s->locks[s->n - 1]))
+			sim_fail(w, "an escalation on %s is the victim of a deadlock", w->hosts[host].name);
 		w->sum.deadlocks += op->value == MG_LOCK_DEADLOCK;
 		w->sum.locks_busy += op->value == MG_LOCK_BUSY;
 		release_from(w, host, s, op->value == MG_LOCK_DEADLOCK ? 0 : s->n_granted);

@@ -124,6 +124,55 @@ a_release_on_its_way_prevents_a_denial(void **state)
 }
 
 static void
+escalate(fixture *f, int member)
+{
+	ask(f, member, 0, MG_LOCK_TABLE, TABLE, MG_LOCK_EXCLUSIVE, MG_LOCK_SOFT);
+	for (int other = 0; other < MEMBERS; other++)
+		answer_probe(f, other);
+}
+
+static void
+an_escalation_has_no_victim(void **state)
+{
+	fixture    *f = *state;
+
+	for (int member = 0; member < MEMBERS; member++)
+		ask(f, member, 0, MG_LOCK_TABLE, TABLE, MG_LOCK_ROW_EXCLUSIVE, 0);
+	ask_row(f, 0, 0, 1);
+	ask_row(f, 1, 0, 1);
+	escalate(f, 0);
+	say(f, 1, (mg_lock_op) {.type = MG_LOCK_CHECK});
+	assert_int_equal(f->answers[0][0].type, 0);
+	release(f, 2, 0, 0);
+	assert_int_equal(f->answers[0][0].type, MG_LOCK_GRANT);
+	assert_int_equal(f->answers[1][0].type, 0);
+
+	ask(f, 2, 0, MG_LOCK_ADVISORY, 1, MG_LOCK_EXCLUSIVE, 0);
+	ask(f, 2, 0, MG_LOCK_TABLE, TABLE, MG_LOCK_ROW_EXCLUSIVE, 0);
+	assert_int_equal(f->answers[2][0].type, 0);
+	ask(f, 0, 0, MG_LOCK_ADVISORY, 1, MG_LOCK_EXCLUSIVE, 0);
+	say(f, 0, (mg_lock_op) {.type = MG_LOCK_CHECK});
+	assert_int_equal(f->answers[2][0].type, MG_LOCK_GRANT);
+	assert_int_equal(f->answers[0][0].type, 0);
+}
+
+static void
+one_of_two_escalations_is_refused(void **state)
+{
+	fixture    *f = *state;
+
+	ask(f, 0, 0, MG_LOCK_TABLE, TABLE, MG_LOCK_ROW_EXCLUSIVE, 0);
+	ask(f, 1, 0, MG_LOCK_TABLE, TABLE, MG_LOCK_ROW_EXCLUSIVE, 0);
+	escalate(f, 0);
+	escalate(f, 1);
+	assert_int_equal(f->answers[0][0].type, MG_LOCK_DENY);
+	assert_int_equal(f->answers[0][0].value, MG_LOCK_BUSY);
+	assert_int_equal(f->answers[1][0].type, 0);
+	release(f, 0, 0, 0);
+	assert_int_equal(f->answers[1][0].type, MG_LOCK_GRANT);
+}
+
+static void
 a_strong_lock_waits_for_all_claims(void **state)
 {
 	fixture    *f = *state;
@@ -281,6 +330,8 @@ main(void)
 	const struct CMUnitTest tests[] = {
 		WITH_TABLE(a_busy_member_does_not_starve_another),
 		WITH_TABLE(a_release_on_its_way_prevents_a_denial),
+		WITH_TABLE(an_escalation_has_no_victim),
+		WITH_TABLE(one_of_two_escalations_is_refused),
 		WITH_TABLE(a_strong_lock_waits_for_all_claims),
 		WITH_TABLE(a_barrier_waits_only_for_earlier_holders),
 		WITH_TABLE(a_local_wait_counts_until_the_next_report),

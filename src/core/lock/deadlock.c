@@ -17,12 +17,26 @@ conflicts(const mg_lock *lock, const mg_lock *other)
 {
 	bool		is_earlier_holder = other->granted && other->since < lock->since;
 
+	if (mg_lock_is_escalation(&lock->op) || mg_lock_is_escalation(&other->op))
+		return false;
 	if ((other->op.flags & MG_LOCK_BARRIER) != 0 ||
 		((lock->op.flags & MG_LOCK_BARRIER) != 0 && !is_earlier_holder))
 		return false;
 	return lock != other &&
 		(lock->locker->member != other->locker->member ||
 		 (lock->op.kind == MG_LOCK_TABLE && !other->granted)) &&
+		mg_lock_modes_conflict(lock->op.mode, other->op.mode);
+}
+
+/* An escalation passes the queue, because its owner already holds the table. */
+bool
+mg_escalation_conflicts(const mg_lock *lock, const mg_lock *other)
+{
+	bool		counts = mg_lock_is_escalation(&lock->op) ? other->granted :
+		mg_lock_is_escalation(&other->op) && (other->granted || other->since < lock->since);
+
+	return counts && lock->locker->member != other->locker->member &&
+		((lock->op.flags | other->op.flags) & MG_LOCK_BARRIER) == 0 &&
 		mg_lock_modes_conflict(lock->op.mode, other->op.mode);
 }
 
@@ -174,6 +188,38 @@ has_cycle(mg_lock_table *t, search *s, bool soft)
 	for (size_t i = 0; i < s->n && !s->closed; i++)
 		follow_edges(s, s->found[i], soft);
 	return s->closed;
+}
+
+static void
+follow_escalations(search *s, const mg_lock *lock, mg_waits waits)
+{
+	for (const mg_lock *other = lock->object->first; other != NULL; other = other->next)
+		if (mg_escalation_conflicts(lock, other) &&
+			waits >= (other->granted && !mg_lock_is_escalation(&lock->op) ?
+					  MG_WAITS_ESCALATED : MG_WAITS_ESCALATING))
+			visit(s, other->locker);
+}
+
+bool
+mg_locker_waits_for(mg_lock_table *t, mg_locker *from, const mg_locker *to, mg_waits waits)
+{
+	search		s = {.number = ++t->clock};
+
+	MG_ASSERT(from != to);
+	visit(&s, from);
+	for (size_t i = 0; i < s.n && to->visited != s.number; i++)
+	{
+		const mg_locker *locker = s.found[i];
+		const mg_lock *lock = locker->waits ? locker->locks[locker->n_granted] : NULL;
+
+		if (lock != NULL && (lock->object == NULL || (lock->op.flags & MG_LOCK_NOWAIT) != 0))
+			continue;
+		follow_edges(&s, locker, waits != MG_WAITS_HARD);
+		if (lock != NULL)
+			follow_escalations(&s, lock, waits);
+	}
+	mg_free((void *) s.found);
+	return to->visited == s.number;
 }
 
 /* Chooses the last request found that has a soft edge. */

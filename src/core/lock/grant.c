@@ -107,6 +107,7 @@ advance(mg_lock_table *t, mg_locker *locker)
 		mg_lock    *lock = locker->locks[locker->n_granted];
 		bool		fenced = mg_lock_is_fenced(lock->op.kind);
 		const mg_lock *blocker;
+		bool		is_refused = false;
 
 		MG_ASSERT(!lock->granted && locker->waits);
 		if (!(fenced ? t->fenced_open : t->plain_open))
@@ -121,11 +122,13 @@ advance(mg_lock_table *t, mg_locker *locker)
 			(mg_lock_is_strong(&lock->op) && !are_all_probed(t, lock->since)))
 			return;
 		blocker = mg_lock_blocker(lock);
+		if (blocker == NULL && lock->op.kind == MG_LOCK_TABLE)
+			blocker = mg_escalation_blocker(t, lock, &is_refused);
 		if (blocker != NULL)
 		{
 			bool		nowait = (lock->op.flags & MG_LOCK_NOWAIT) != 0;
 
-			if (nowait && is_probed(t, blocker->locker->member, locker->since))
+			if (is_refused || (nowait && is_probed(t, blocker->locker->member, locker->since)))
 				mg_locker_deny(t, locker, MG_LOCK_BUSY);
 			else if (!nowait && mg_lock_is_mutual_upgrade(lock))
 				mg_locker_deny(t, locker, MG_LOCK_DEADLOCK);

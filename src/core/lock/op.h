@@ -46,7 +46,8 @@ typedef enum mg_lock_kind
 #define MG_LOCK_SESSION		0x04	/* ended only by UNLOCK, or by a RELEASE with this flag */
 #define MG_LOCK_UNFENCED	0x08	/* a RELEASE that spares fenced locks */
 #define MG_LOCK_GRANTED		0x10	/* in an ENTRY */
-#define MG_LOCK_SOFT		0x20	/* in BLOCKS: the wait ends if this slot yields */
+#define MG_LOCK_SOFT		0x20	/* in BLOCKS: the wait ends if this slot yields;
+									 * in a table lock: an escalation */
 #define MG_LOCK_BARRIER		0x40	/* waits only for the present holders, and blocks nobody */
 
 typedef enum mg_lock_denial
@@ -138,6 +139,13 @@ mg_lock_is_strong(const mg_lock_op *op)
 {
 	return op->kind == MG_LOCK_TABLE && op->mode > MG_LOCK_ROW_EXCLUSIVE &&
 		(op->flags & MG_LOCK_BARRIER) == 0;
+}
+
+/* See escalation.c.  A leader of release 1.3 takes it for an ordinary lock. */
+static inline bool
+mg_lock_is_escalation(const mg_lock_op *op)
+{
+	return mg_lock_is_strong(op) && (op->flags & MG_LOCK_SOFT) != 0;
 }
 
 /* Does this RELEASE or UNLOCK end the granted lock? */

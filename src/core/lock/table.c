@@ -322,6 +322,7 @@ mg_lock_table_take(mg_lock_table *t, int member, const mg_lock_op *op)
 			return true;
 		case MG_LOCK_CHECK:
 			locker->report++;
+			t->changed = true;	/* a new edge may let a request pass an escalation */
 			locker->delays_ddl = op->value != 0;
 			if (locker->waits && mg_locker_is_deadlocked(t, locker))
 				mg_locker_deny(t, locker, MG_LOCK_DEADLOCK);

@@ -148,4 +148,25 @@ extern mg_locker *mg_locker_to_yield(mg_lock_table *t, mg_locker *waiter);
 /* A locker that delays DDL and waits for this one, which waits for DDL; or NULL */
 extern mg_locker *mg_locker_ddl_victim(mg_lock_table *t, const mg_locker *locker);
 
+/* The edges that a search follows; each value includes those before it. */
+typedef enum mg_waits
+{
+	MG_WAITS_HARD = 1,
+	MG_WAITS_ESCALATED,			/* soft edges, and those to a granted escalation */
+	MG_WAITS_ESCALATING			/* edges to and from the request for one */
+} mg_waits;
+
+/* Does "from" wait for "to", directly or through others? */
+extern bool mg_locker_waits_for(mg_lock_table *t, mg_locker *from, const mg_locker *to,
+								mg_waits waits);
+
+/* Is "other" a holder or an earlier request that conflicts, and is either lock an escalation? */
+extern bool mg_escalation_conflicts(const mg_lock *lock, const mg_lock *other);
+
+/* ---- escalation.c ---- */
+
+/* As mg_lock_blocker(), for those conflicts.  Sets *is_refused if the lock must not wait. */
+extern const mg_lock *mg_escalation_blocker(mg_lock_table *t, const mg_lock *lock,
+											bool *is_refused);
+
 #endif							/* MG_CORE_LOCK_TABLE_INT_H */

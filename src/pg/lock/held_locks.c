@@ -9,6 +9,7 @@
 #include "access/parallel.h"
 #include "access/xact.h"
 #include "storage/lmgr.h"
+#include "storage/proc.h"
 #include "utils/hsearch.h"
 #include "utils/memutils.h"
 
@@ -23,6 +24,8 @@
 #define LOCKS_KEPT			1024	/* a larger transaction frees the memory */
 #define TRANSACTION_LOCKS	50000	/* beyond so many locks in all tables ... */
 #define ROW_LOCKS_LOW		100		/* ... this replaces MG_ROW_LOCKS_MAX */
+#define ESCALATION_INTERVAL	2000	/* rows between two attempts */
+#define MODE_ESCALATED		0		/* an escalation replaces no table lock, so it has no mode */
 
 typedef struct LockName
 {
@@ -37,6 +40,7 @@ typedef struct HeldKey
 	uint16		modes;			/* one bit for each mg_lock_mode; can be 0 */
 	bool		unguarded;		/* of a table: its further rows are not locked */
 	uint32		count;			/* of a table: its locked rows; of a session lock: its depth */
+	uint32		escalates_at;	/* of a table: "count" for the next attempt */
 	uint64		committed;		/* on this node when the last mode was granted */
 } HeldKey;
 
@@ -57,6 +61,8 @@ static uint32 cap_held = 0;
 static uint32 n_fenced = 0;		/* advisory locks on the stack */
 static uint32 n_explicit = 0;	/* rows and strong table locks on it ... */
 static uint32 restarts;			/* ... and MgLockShared.restarts before the first */
+static uint32 ahead_at = 0;		/* locks for rows not reached yet follow this one ... */
+static uint32 ahead_end = 0;	/* ... up to here */
 static HTAB *session_keys = NULL;
 
 bool
@@ -128,6 +134,7 @@ pop_to(uint32 mark)
 	if (mark >= n_held)
 		return;
 	mgrepl_lock_release_from(stack[mark].tag);
+	ahead_end = Min(ahead_end, mark);
 	while (n_held > mark)
 	{
 		const HeldLock *lock = &stack[--n_held];
@@ -183,11 +190,12 @@ request_batch(Batch *batch)
 	{
 		const mg_lock_op *lock = &batch->locks[i];
 		HeldKey    *table = lock->kind == MG_LOCK_ROW ? batch->table : NULL;
+		uint8		mode = mg_lock_is_escalation(lock) ? MODE_ESCALATED : lock->mode;
 
 		stack[n_held++] = (HeldLock) {
-			batch->keys[i], table, lock->tag, GetCurrentSubTransactionId(), lock->mode
+			batch->keys[i], table, lock->tag, GetCurrentSubTransactionId(), mode
 		};
-		batch->keys[i]->modes |= 1 << lock->mode;
+		batch->keys[i]->modes |= 1 << mode;
 		batch->keys[i]->committed = mgrepl_order_committed();
 		if (table != NULL)
 			table->count++;
@@ -218,9 +226,16 @@ check_result(MgLockResult result, mg_lock_kind kind)
 /* ---- rows and tables ---- */
 
 static bool
+covers_all_rows(const HeldKey *table)
+{
+	return table != NULL &&
+		((table->modes & 1 << MODE_ESCALATED) != 0 || holds_at_least(table, MG_LOCK_EXCLUSIVE));
+}
+
+static bool
 needs_no_row_locks(const HeldKey *table)
 {
-	return table != NULL && (table->unguarded || holds_at_least(table, MG_LOCK_EXCLUSIVE));
+	return table != NULL && (table->unguarded || covers_all_rows(table));
 }
 
 bool
@@ -232,15 +247,26 @@ mgrepl_holds_many_rows(uint64 table)
 		held->count >= (n_held < TRANSACTION_LOCKS ? MG_ROW_LOCKS_MAX : ROW_LOCKS_LOW);
 }
 
-void
-mgrepl_hold_all_rows(uint64 table)
+/*
+ * One server would not wait here.  So this waits only when the row locks become too many, and not
+ * if lock_timeout could end the wait.
+ */
+bool
+mgrepl_escalate(uint64 table, bool may_wait)
 {
 	Batch		batch;
 
 	batch.n = 0;
 	batch.table = enter(&keys, (LockName) {table, MG_LOCK_TABLE, 0});
-	add_to_batch(&batch, batch.table, MG_LOCK_EXCLUSIVE, true);
-	batch.table->unguarded = request_batch(&batch) != MG_LOCK_RESULT_GRANTED;
+	if (batch.table->count < batch.table->escalates_at)
+		return false;
+	add_to_batch(&batch, batch.table, MG_LOCK_EXCLUSIVE,
+				 may_wait && n_held >= TRANSACTION_LOCKS && LockTimeout == 0);
+	batch.locks[0].flags |= MG_LOCK_SOFT;
+	if (request_batch(&batch) == MG_LOCK_RESULT_GRANTED)
+		return true;
+	batch.table->escalates_at = batch.table->count + ESCALATION_INTERVAL;
+	return false;
 }
 
 static bool
@@ -380,7 +406,7 @@ mgrepl_locked_after(uint64 table, uint64 hash, uint64 seqno)
 	if (holds_at_least(key, MG_LOCK_SHARE_ROW_EXCLUSIVE))
 		return key->committed >= seqno;
 	key = find(keys, (LockName) {mg_key_get_hash(table), MG_LOCK_TABLE, 0});
-	return holds_at_least(key, MG_LOCK_EXCLUSIVE) && key->committed >= seqno;
+	return covers_all_rows(key) && key->committed >= seqno;
 }
 
 /* Certification judges a transaction that has written. */
@@ -528,6 +554,31 @@ mgrepl_held_table_unlocked(Oid relid)
 		   !CheckRelationOidLockedByMe(stack[first - 1].follows, AccessShareLock, true))
 		first--;
 	pop_to(first);
+}
+
+void
+mgrepl_held_ahead_from(uint32 mark)
+{
+	ahead_at = mark;
+	ahead_end = n_held;
+}
+
+bool
+mgrepl_held_ahead_reach(mg_key row)
+{
+	for (uint32 i = ahead_at; i < ahead_end; i++)
+		if (stack[i].table != NULL && stack[i].key->name.key == mg_key_get_hash(row))
+		{
+			ahead_at = i;
+			return n_held == ahead_end && i + 1 < ahead_end;
+		}
+	return false;
+}
+
+void
+mgrepl_held_ahead_release(void)
+{
+	mgrepl_held_rows_release(ahead_at + 1);
 }
 
 /* Subtransactions with higher numbers lie inside this one, and their locks are the last. */

@@ -18,7 +18,8 @@
 #include "core/writeset.h"
 #include "pg/lock/lock_request.h"
 
-#define MG_ROW_LOCKS_MAX	10000
+#define MG_ROW_LOCKS_MAX			10000	/* in one table, before an escalation */
+#define MG_TRANSACTION_LOCKS_MAX	200000	/* of a transaction that cannot escalate */
 
 /* Does this process take cluster-wide locks now? */
 extern bool mgrepl_held_locks_apply(void);
@@ -64,11 +65,20 @@ extern void mgrepl_drop_session_lock(mg_lock_kind kind, uint64 key, mg_lock_mode
 extern void mgrepl_drop_session_locks(void);
 
 /*
- * Has the transaction locked as many rows of this table as it should?  It may then lock the table
- * in EXCLUSIVE mode.  If that would deadlock, the further rows are left to certification.
+ * Has the transaction locked as many rows of this table as it should?  It may then escalate, which
+ * locks all rows (core/lock/escalation.c).  If that returns false, it goes on with row locks, and
+ * may call again for each row.
  */
 extern bool mgrepl_holds_many_rows(uint64 table);
-extern void mgrepl_hold_all_rows(uint64 table);
+extern bool mgrepl_escalate(uint64 table, bool may_wait);
+
+/*
+ * The locks since "mark" are for rows that the statement has not reached yet.  The second function
+ * notes that it has reached this row, and returns true if the third can release the later ones.
+ */
+extern void mgrepl_held_ahead_from(uint32 mark);
+extern bool mgrepl_held_ahead_reach(mg_key row);
+extern void mgrepl_held_ahead_release(void);
 
 /* Would a lock on any further row of this table need no request? */
 extern bool mgrepl_holds_all_rows(uint64 table);

@@ -194,6 +194,7 @@ static void
 statement_ends(void *arg)
 {
 	mgrepl_row_locks_skips_conflicts = false;
+	mgrepl_held_ahead_from(mgrepl_held_locks_mark());
 	dlist_delete(&((Ahead *) arg)->link);
 }
 

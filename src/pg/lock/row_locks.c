@@ -75,12 +75,11 @@ begin_work(MgRowLocks *work, Relation rel, Excess excess)
 	table = mgrepl_keys_table(work->keys);
 	if (mgrepl_holds_all_rows(table))
 		return false;
-	if (mgrepl_holds_many_rows(table))
-	{
-		if (excess != EXCESS_UNLOCKED && may_lock_table(rel))
-			mgrepl_hold_all_rows(table);
+	if (mgrepl_holds_many_rows(table) &&
+		(excess == EXCESS_UNLOCKED ||
+		 (may_lock_table(rel) && mgrepl_escalate(table, excess == EXCESS_ESCALATES)) ||
+		 work->mark >= MG_TRANSACTION_LOCKS_MAX))
 		return false;
-	}
 	work->context = AllocSetContextCreate(CurrentMemoryContext, "mgrepl row locks",
 										  ALLOCSET_DEFAULT_SIZES);
 	work->caller = MemoryContextSwitchTo(work->context);
@@ -115,6 +114,33 @@ end_work(MgRowLocks *work)
 {
 	MemoryContextSwitchTo(work->caller);
 	MemoryContextDelete(work->context);
+}
+
+/* Could the heap have to wait for a transaction of this node? */
+static bool
+is_busy_here(TupleTableSlot *row)
+{
+	BufferHeapTupleTableSlot *slot = (BufferHeapTupleTableSlot *) row;
+	uint16		infomask;
+	TransactionId xmax;
+
+	LockBuffer(slot->buffer, BUFFER_LOCK_SHARE);
+	infomask = slot->base.tuple->t_data->t_infomask;
+	xmax = HeapTupleHeaderGetRawXmax(slot->base.tuple->t_data);
+	LockBuffer(slot->buffer, BUFFER_LOCK_UNLOCK);
+	if ((infomask & HEAP_XMAX_INVALID) != 0 || HEAP_LOCKED_UPGRADED(infomask))
+		return false;
+	if ((infomask & HEAP_XMAX_IS_MULTI) != 0)
+		return MultiXactIdIsRunning(xmax, HEAP_XMAX_IS_LOCKED_ONLY(infomask));
+	return !TransactionIdIsCurrentTransactionId(xmax) && TransactionIdIsInProgress(xmax);
+}
+
+/* To wait for this row while later ones are locked would break the statement's order. */
+static void
+reach_row(mg_key key, TupleTableSlot *row)
+{
+	if (mgrepl_held_ahead_reach(key) && is_busy_here(row))
+		mgrepl_held_ahead_release();
 }
 
 /* ---- writing ---- */
@@ -157,6 +183,7 @@ mgrepl_row_locks_before_change(MgRowLocks *work, Relation rel, ItemPointer tid,
 	if (work->list.n > 0)
 	{
 		work->by_content = mgrepl_keys_locked_by_content(work->keys, old_row);
+		reach_row(work->list.keys[0], old_row);
 	}
 	ExecDropSingleTupleTableSlot(old_row);
 	hold_for_write(work);
@@ -204,6 +231,8 @@ mgrepl_row_locks_prefetch(Relation rel, CmdType command, TupleTableSlot **rows, 
 		mgrepl_keys_to_lock(work.keys, rel, command == CMD_INSERT ? NULL : rows[i],
 							command == CMD_DELETE ? NULL : rows[i], false, &work.list);
 	hold_for_write(&work);
+	if (command != CMD_INSERT)
+		mgrepl_held_ahead_from(work.mark);
 	end_work(&work);
 }
 
@@ -288,6 +317,8 @@ key_of_newest(MgRowLocks *work, ItemPointerData tid, mg_key_strength strength)
 	}
 	key = found ? mgrepl_keys_row_to_lock(work->keys, row, strength) : 0;
 	work->by_content = key != 0 && mgrepl_keys_locked_by_content(work->keys, row);
+	if (key != 0)
+		reach_row(key, row);
 	ExecDropSingleTupleTableSlot(row);
 	return key;
 }

@@ -80,7 +80,38 @@ ok(start_waiting($watcher, $two, 'UPDATE pair SET v = v + 1'), 'identical statem
 must($neighbor, 'COMMIT');
 is(outcome($_->finish), '', '... and do not deadlock') for $one, $two;
 
+sub bump { my ($where) = @_; return "UPDATE big SET v = v + 1 WHERE id $where"; }
+
+# The open transaction of node 2 prevents a table lease.
+must($two, 'BEGIN; ' . bump('= 100'));
+must($neighbor, 'BEGIN; ' . bump('= 10'));
+$one->start(bump('<= 20'));
+my $blocked = 'SELECT cardinality(pg_blocking_pids(' . $one->pid . '))';
+MgCluster::wait_for('a local wait', sub { must($watcher, $blocked) });
+is(outcome($two->run('SELECT id FROM big WHERE id = 11 FOR UPDATE NOWAIT')),
+	11, 'a statement that waits on its own node holds no later rows');
+must($_, 'ROLLBACK') for $two, $neighbor;
+is(outcome($one->finish), '', '... and then continues');
+
+# ---- escalation ----
+must($one, 'BEGIN; ' . bump('= 1'));
+ok(start_waiting($watcher, $two, bump('= 1')), 'a writer waits for the first row of a batch');
+must($one, bump('<= 10300'));
 my $late = $c->session(2);
+must($late, 'BEGIN; UPDATE pair SET v = 0');
+ok(start_waiting($watcher, $late, bump('= 10600')), 'the batch escalates past it');
+$one->start('UPDATE pair SET v = 1; ROLLBACK');
+is(outcome($late->finish), '', 'a writer passes the escalation if the batch waits for it');
+must($late, 'COMMIT');
+is(outcome($_->finish), '', '... and nobody is a victim') for $one, $two;
+
+must($two, 'BEGIN; ' . bump('= 10400'));
+ok(start_waiting($watcher, $one, bump('> 0')), 'beside an open writer, a batch keeps locking rows');
+is(outcome($late->run('SELECT id FROM big WHERE id = 10500 FOR UPDATE NOWAIT')),
+	10500, '... and leaves the others free');
+must($two, 'COMMIT');
+is(outcome($one->finish), '', '... and commits');
+is(must($two, 'SELECT v FROM big WHERE id = 10400'), 2, '... without losing an update');
 
 # ---- tables without a key ----
 for my $mode ('UPDATE', 'KEY SHARE')

@@ -1,0 +1,45 @@
+/*
+ * core/lock/escalation.c - a table lock that stands for many row locks, and never causes a deadlock.
+ *
+ * An escalation conflicts as an EXCLUSIVE lock does, but the deadlock check ignores it.  Instead,
+ * these rules end each cycle that it is part of:
+ *
+ * - Its request passes a holder that waits for the requester anyway.
+ * - Its request is refused if a holder waits for the requester in any other way.  The requester
+ *   then goes on with row locks.
+ * - It does not block a request of a transaction that its owner waits for.
+ *
+ * One of the two transactions thus waits until the other ends.  If both need the same row, they
+ * would deadlock on one server too, and certification rejects one.
+ */
+#include "core/lock/table_int.h"
+
+static bool
+is_passed(mg_lock_table *t, const mg_lock *lock, const mg_lock *other)
+{
+	MG_ASSERT(lock->object == other->object && lock->locker->waits);
+	if (mg_lock_is_escalation(&lock->op))
+		return !mg_lock_is_strong(&other->op) &&
+			mg_locker_waits_for(t, other->locker, lock->locker, MG_WAITS_HARD);
+	return mg_locker_waits_for(t, other->locker, lock->locker,
+							   other->granted ? MG_WAITS_ESCALATED : MG_WAITS_ESCALATING);
+}
+
+const mg_lock *
+mg_escalation_blocker(mg_lock_table *t, const mg_lock *lock, bool *is_refused)
+{
+	const mg_lock *blocker = NULL;
+
+	MG_ASSERT(lock->object != NULL && !lock->granted);
+	*is_refused = false;
+	for (const mg_lock *other = lock->object->first; other != NULL; other = other->next)
+	{
+		if (!mg_escalation_conflicts(lock, other) || is_passed(t, lock, other))
+			continue;
+		blocker = other;
+		if (mg_lock_is_escalation(&lock->op) &&
+			mg_locker_waits_for(t, other->locker, lock->locker, MG_WAITS_ESCALATING))
+			*is_refused = true;
+	}
+	return blocker;
+}
