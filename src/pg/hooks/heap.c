@@ -4,10 +4,11 @@
  * A change of a row has these steps, in this order:
  *
  *	1. lock/row_locks computes the row's keys and locks them in the cluster.
- *	2. ddl/reconcile/old_rows shortens the row, if an applier rewrites the table.
- *	3. The heap makes the change.
- *	4. lock/row_locks keeps the keys for the capture trigger, or releases needless locks.
- *	5. capture/stream notes the row's address.
+ *	2. submit/takeover waits while a prepared transaction passes to its applier.
+ *	3. ddl/reconcile/old_rows shortens the row, if an applier rewrites the table.
+ *	4. The heap makes the change.
+ *	5. lock/row_locks keeps the keys for the capture trigger, or releases needless locks.
+ *	6. capture/stream notes the row's address.
  */
 #include "postgres.h"
 
@@ -18,6 +19,7 @@
 #include "pg/hooks/heap.h"
 #include "pg/lock/row_locks.h"
 #include "pg/patch/heap_callbacks.h"
+#include "pg/submit/takeover.h"
 #include "pg/util/compat.h"
 
 static void
@@ -27,6 +29,7 @@ insert_row(Relation rel, TupleTableSlot *row, CommandId command, int options,
 	MgRowLocks	locks;
 
 	mgrepl_row_locks_before_insert(&locks, rel, &row, 1, false);
+	mgrepl_takeover_enter(rel);
 	mgrepl_ddl_old_rows_insert(rel, row, command, options, bulk);
 	mgrepl_row_locks_after_write(&locks, TM_Ok);
 	mgrepl_stream_note_inserts(rel, &row, 1);
@@ -39,6 +42,7 @@ insert_rows(Relation rel, TupleTableSlot **rows, int n, CommandId command, int o
 	MgRowLocks	locks;
 
 	mgrepl_row_locks_before_insert(&locks, rel, rows, n, false);
+	mgrepl_takeover_enter(rel);
 	mgrepl_heap.multi_insert(rel, rows, n, command, options, bulk);
 	mgrepl_row_locks_after_write(&locks, TM_Ok);
 	mgrepl_stream_note_inserts(rel, rows, n);
@@ -51,6 +55,7 @@ insert_speculative(Relation rel, TupleTableSlot *row, CommandId command, int opt
 	MgRowLocks	locks;
 
 	mgrepl_row_locks_before_insert(&locks, rel, &row, 1, true);
+	mgrepl_takeover_enter(rel);
 	mgrepl_heap.tuple_insert_speculative(rel, row, command, options, bulk, token);
 	mgrepl_row_locks_after_write(&locks, TM_Ok);
 }
@@ -74,6 +79,7 @@ update_row(Relation rel, ItemPointer tid, TupleTableSlot *row, CommandId command
 	TM_Result	result;
 
 	mgrepl_row_locks_before_change(&locks, rel, tid, row);
+	mgrepl_takeover_enter(rel);
 	result = mgrepl_heap.tuple_update(rel, tid, row, command, snapshot, crosscheck, wait, failure,
 									  mode, indexes);
 	mgrepl_row_locks_after_write(&locks, result);
@@ -90,6 +96,7 @@ delete_row(Relation rel, ItemPointer tid, CommandId command, Snapshot snapshot, 
 	TM_Result	result;
 
 	mgrepl_row_locks_before_change(&locks, rel, tid, NULL);
+	mgrepl_takeover_enter(rel);
 	result = mgrepl_heap.tuple_delete(rel, tid, command, snapshot, crosscheck, wait, failure,
 									  changes_partition);
 	mgrepl_row_locks_after_write(&locks, result);

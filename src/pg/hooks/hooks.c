@@ -55,6 +55,7 @@
 #include "pg/sst/timeline.h"
 #include "pg/submit/retry.h"
 #include "pg/submit/sync_wait.h"
+#include "pg/submit/takeover.h"
 #include "pg/util/compat.h"
 #include "pg/util/guc.h"
 #include "pg/util/log_redact.h"
@@ -224,6 +225,7 @@ finish_query(QueryDesc *query)
 	}
 	PG_END_TRY();
 
+	mgrepl_takeover_leave();
 	mgrepl_unlogged_after_finish(query);
 	mgrepl_hide_after_finish(query);
 	mgrepl_retry_after_finish();

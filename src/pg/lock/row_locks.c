@@ -26,6 +26,7 @@
 #include "pg/lock/locks.h"
 #include "pg/lock/row_locks.h"
 #include "pg/patch/heap_callbacks.h"
+#include "pg/submit/takeover.h"
 #include "pg/util/compat.h"
 
 bool		mgrepl_row_locks_skips_conflicts = false;
@@ -368,6 +369,7 @@ mgrepl_row_locks_lock(Relation rel, ItemPointer tid, Snapshot snapshot, TupleTab
 		if (!granted)
 			return release_if_gone(TM_WouldBlock, mark);
 	}
+	mgrepl_takeover_enter(rel);
 	result = mgrepl_heap.tuple_lock(rel, tid, snapshot, row, command, mode, policy, flags, failure);
 
 	/* A transaction of this node may have changed the key while the heap waited for it. */
