@@ -256,8 +256,7 @@ typedef struct mg_peer
 	int64_t		heard_us;
 	char		sql_address[MG_ADDRESS_BYTES_MAX];
 	bool		spoke;			/* this process has heard it ... */
-	bool		takes_locks;	/* ... say MG_FRAME_LOCKS */
-	bool		runs_1_4;		/* ... and MG_FRAME_1_4; see mg_peer_runs_1_4() */
+	bool		runs_1_4;		/* ... say MG_FRAME_1_4; see mg_peer_runs_1_4() */
 	bool		knows_self;		/* it has data, and its newest view holds this node in a life that was its own */
 	uint32_t	reach;			/* so many entries are in its log, 0: not told */
 	uint32_t	told_life;		/* it has told its address itself in this life: only a view of a later one knows better */
@@ -797,7 +796,7 @@ extern size_t mg_msg_peer(mg_node *node, int i, mg_msg_type type);
 extern void mg_send_frames(mg_node *node);
 extern void mg_peers_tick(mg_node *node);
 
-/* release.c */
+/* core/release.c */
 #define MG_OLD_RELEASE		"runs a release of mgrepl before 1.3"
 #define MG_OLD_RELEASE_HINT	"Upgrade all nodes and arbitrators to 1.3 first, or stop them all and upgrade them together."
 extern bool mg_hears_old_member(const mg_node *node);

@@ -878,7 +878,6 @@ mg_on_receive(mg_node *node, const mg_input *in)
 			node->peers[i].progress_us = node->now_us;
 		node->peers[i].heard_us = node->now_us;
 		node->peers[i].spoke = true;
-		node->peers[i].takes_locks = (fh.flags & MG_FRAME_LOCKS) != 0;
 		node->peers[i].line.takes_marks = (fh.flags & MG_FRAME_MARKS) != 0;
 		node->peers[i].line.takes_compressed = (fh.flags & MG_FRAME_COMPRESSED) != 0;
 		node->peers[i].route.takes_relays = (fh.flags & MG_FRAME_RELAYS) != 0;

@@ -97,7 +97,7 @@ process_of(const mg_node *node, const session *s)
 		return 0;
 	if (s->id == node->self)
 		return node->config.incarnation;
-	return i >= 0 && node->peers[i].takes_locks && mg_member_is_heard(node, s->id) ?
+	return i >= 0 && node->peers[i].spoke && mg_member_is_heard(node, s->id) ?
 		node->peers[i].incarnation : 0;
 }
 

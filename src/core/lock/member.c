@@ -298,7 +298,7 @@ send_to_leader(mg_node *node)
 	int			i = mg_peer_of_member(node, node->leader);
 	mg_reader	r;
 
-	if ((!node->leading && (i < 0 || !node->peers[i].takes_locks)) ||
+	if ((!node->leading && (i < 0 || !node->peers[i].spoke)) ||
 		!mg_lock_channel_is_due(c, node->now_us, mg_fence_heartbeat_us(node)))
 		return;
 	if (node->leading)

@@ -36,7 +36,8 @@ for my $i (2, 3, 1)
 	$holder->quit;
 	for my $writer ($c->all)
 	{
-		$shop->sql($writer, "ALTER TABLE orders ADD c$orders int; INSERT INTO orders DEFAULT VALUES");
+		$shop->sql($writer, "ALTER TABLE orders ADD c$orders int;
+			BEGIN; INSERT INTO orders DEFAULT VALUES; ANALYZE orders; COMMIT");
 		$orders++;
 		$c->settle;
 	}

@@ -1,11 +1,11 @@
 /*
- * core/group/release.c - which releases the other nodes run.
+ * core/release.c - which releases the other nodes run.
  *
  * A node's release is known from its last frame.  For a member that this process has never heard,
  * the leader's word counts: the leader hears a joiner before any view contains it.  So neither a
  * join nor a restart beside an unreachable member turns off the features of this release.
  *
- * Frames of releases before 1.3 are refused (receive.c), so such a member counts as unreachable.
+ * Frames of releases before 1.3 are refused (group/receive.c): such a member is unreachable.
  */
 #include "core/group/group.h"
 
