@@ -106,7 +106,7 @@ my %work = (
 	} ],
 	copy => [ 'entry', sub {
 		transaction({ %{ statement('COPY entry (account, amount) FROM STDIN') },
-				data => (number($accounts) . "\t1\n") x number(200) });
+				data => join '', (number($accounts) . "\t1\n") x number(200) });
 	} ],
 	upsert => [ 'counter', sub {
 		transaction(statement('INSERT INTO counter (name, n) VALUES ($1, 1), ($2, 1), ($3, 1) '
