@@ -317,9 +317,9 @@ mgrepl_ddl_process_utility(PlannedStmt *pstmt, const char *query_string, bool re
 		mgrepl_index_go_on_dropping((DropStmt *) parsetree);
 	if (mgrepl_ddl_reindexes_concurrently(parsetree) && !IsInTransactionBlock(context == PROCESS_UTILITY_TOPLEVEL))
 	{
-		mgrepl_maintenance_wait_for_users((ReindexStmt *) parsetree);
+		mgrepl_maintenance_wait_for_users((ReindexStmt *) parsetree, ShareLock);
 		run_reindex(&call);
-		mgrepl_maintenance_wait_for_users((ReindexStmt *) parsetree);
+		mgrepl_maintenance_wait_for_users((ReindexStmt *) parsetree, AccessExclusiveLock);
 		return;
 	}
 

@@ -381,9 +381,9 @@ mgrepl_await_table(uint64 table, mg_lock_mode mode, bool wait)
 }
 
 void
-mgrepl_await_lockers(uint64 table)
+mgrepl_await_lockers(uint64 table, mg_lock_mode mode)
 {
-	mg_lock_op	barrier = {.kind = MG_LOCK_TABLE,.mode = MG_LOCK_ACCESS_EXCLUSIVE,
+	mg_lock_op	barrier = {.kind = MG_LOCK_TABLE,.mode = mode,
 	.flags = MG_LOCK_BARRIER,.key = table,.table = table};
 	MgLockResult result = mgrepl_lock_request(&barrier, 1);
 

@@ -43,8 +43,8 @@ extern bool mgrepl_holds_table(uint64 table, mg_lock_mode mode);
 /* As mgrepl_hold_lock(), but releases the lock at once. */
 extern bool mgrepl_await_table(uint64 table, mg_lock_mode mode, bool wait);
 
-/* Waits for the transactions that use the table on other nodes now.  Keeps nobody waiting. */
-extern void mgrepl_await_lockers(uint64 table);
+/* Waits for the transactions of other nodes that now conflict with this mode.  Blocks nobody. */
+extern void mgrepl_await_lockers(uint64 table, mg_lock_mode mode);
 
 /*
  * Locks certification keys of DDL in their strengths, if the first function allows it.  Unless

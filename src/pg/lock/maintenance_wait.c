@@ -79,7 +79,7 @@ reindexed_tables(const ReindexStmt *stmt)
 }
 
 void
-mgrepl_maintenance_wait_for_users(const ReindexStmt *stmt)
+mgrepl_maintenance_wait_for_users(const ReindexStmt *stmt, LOCKMODE mode)
 {
 	ListCell   *cell;
 
@@ -90,7 +90,7 @@ mgrepl_maintenance_wait_for_users(const ReindexStmt *stmt)
 		uint64		key = mgrepl_table_lock_key(lfirst_oid(cell));
 
 		if (key != 0 && MgMayMaintain(lfirst_oid(cell), GetUserId()))
-			mgrepl_await_lockers(key);
+			mgrepl_await_lockers(key, (mg_lock_mode) mode);
 	}
 }
 

@@ -17,8 +17,8 @@ extern PlannedStmt *mgrepl_maintenance_wait(PlannedStmt *statement);
 
 /*
  * Call this before and after REINDEX CONCURRENTLY.  As PostgreSQL does between its phases, it waits
- * for the transactions that use the tables at that moment, but for those on other nodes.
+ * for the transactions whose table locks conflict with "mode", but for those on other nodes.
  */
-extern void mgrepl_maintenance_wait_for_users(const ReindexStmt *stmt);
+extern void mgrepl_maintenance_wait_for_users(const ReindexStmt *stmt, LOCKMODE mode);
 
 #endif							/* MGREPL_MAINTENANCE_WAIT_H */

@@ -132,7 +132,6 @@ like($c->status(2, 'node_state_reason'), qr/before its writeset log was lost/, '
 
 # ---- its snapshot is taken in the middle of a REINDEX CONCURRENTLY ----
 {
-	local $ENV{PGOPTIONS} = $MgCluster::optimistic;	# a transparent one waits for the reader before it begins
 	my $copies = q{SELECT count(*) FROM pg_class WHERE relname = 't_pkey_ccnew'};
 	my @sessions;
 	for my $i (1, 3)
@@ -147,9 +146,9 @@ like($c->status(2, 'node_state_reason'), qr/before its writeset log was lost/, '
 	$c->wait_synced(2);
 	$c->wait_size(3);
 	is($c->sql(2, $copies), 0, "the joiner does not keep the donor's unfinished index");
+	$_->[0]->run('COMMIT') for @sessions;
 	for (@sessions)
 	{
-		$_->[0]->run('COMMIT');
 		ok($_->[1]->finish->{ok}, 'which is finished there');
 		$_->quit for @$_;
 	}

@@ -142,7 +142,6 @@ for my $case ([ 1, 'leaf', 'CREATE INDEX whole_b ON whole (a)' ], [ 1, 'lone', '
 
 # The old index, when it is dead already and waits for a reader of the table.
 {
-	local $ENV{PGOPTIONS} = $MgCluster::optimistic;	# a transparent REINDEX waits for the reader before it begins
 	my ($before, $behind, $reindex) = map { $c->session(2) } 1 .. 3;
 	my $pid = $reindex->pid;
 	$before->run("BEGIN;\nSELECT count(*) FROM lone");
