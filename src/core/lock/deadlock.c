@@ -276,7 +276,7 @@ mg_locker_ddl_victim(mg_lock_table *t, const mg_locker *locker)
 
 	for (s.start = t->first_waiting; s.start != NULL; s.start = s.start->next)
 		if (s.start->delays_ddl && s.start != locker && !has_cycle(t, &s, true) &&
-			locker->visited == s.number)
+			mg_locker_waits_for(t, s.start, locker, MG_WAITS_ESCALATING))
 			break;
 	mg_free((void *) s.found);
 	MG_ASSERT(s.start == NULL || s.start->waits);
