@@ -173,7 +173,6 @@ SELECT sum(total_bytes) FROM pg_backend_memory_contexts WHERE name = 'mgrepl wri
 
 # ---- two at once, from two nodes, that change the same rows: one of them, and nobody waits for ever ----
 {
-	local $ENV{PGOPTIONS} = $MgCluster::optimistic;	# in transparent mode, lock escalation can end in a deadlock
 	$c->sql($leader, $insert);
 	$c->settle;
 	my @s = map { $c->session($_) } $follower, $other;
@@ -182,7 +181,8 @@ SELECT sum(total_bytes) FROM pg_backend_memory_contexts WHERE name = 'mgrepl wri
 	$_->quit for @s;
 	my @told = map { $_->{ok} ? 'committed' : $_->{sqlstate} } @r;
 	$c->settle;
-	is(scalar(grep { $_ eq 'committed' || $_ eq '40001' } @told), 2, "two at once: their clients heard @told");
+	my $may_lose = !$c->is_transparent;
+	is(scalar(grep { $_ eq 'committed' || ($may_lose && $_ eq '40001') } @told), 2, "two at once: their clients heard @told");
 	my $changed = grep { $_ eq 'committed' } @told;
 	is($c->sql($leader, 'SELECT min(length(v)) || \' \' || max(length(v)) FROM big'), join(' ', ($width + $changed) x 2), 'two at once: each as a whole, or not at all');
 	$c->same_content('two at once: all nodes hold the same');
@@ -197,7 +197,7 @@ SELECT sum(total_bytes) FROM pg_backend_memory_contexts WHERE name = 'mgrepl wri
 	}
 	my $r = $s->finish;
 	$s->quit;
-	ok($r->{ok} || $r->{sqlstate} eq '40001', 'beside small ones on its rows: it commits, or has lost') or diag($r->{err});
+	ok($r->{ok} || ($may_lose && $r->{sqlstate} eq '40001'), 'beside small ones on its rows: it commits, or has lost') or diag($r->{err});
 	$c->settle;
 	is($c->sql($leader, 'SELECT length(v) FROM big WHERE id = 1'), $width + $changed + $small + ($r->{ok} ? 1 : 0),
 		"beside small ones on its rows: no change is lost ($small)");
