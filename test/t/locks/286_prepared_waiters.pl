@@ -1,0 +1,140 @@
+# In transparent mode, the waiters of a transaction keep waiting when it is prepared, and continue
+# when it ends.  No statement is retried here, so a lock that is lost in between shows as 40001.
+
+use strict;
+use warnings;
+
+use MgCluster;
+use MgLocks qw(must outcome);
+use Test::More;
+
+my $c = MgCluster->new(
+	nodes => 2,
+	mode  => 'transparent',
+	main  => 'postgres',
+	calm  => 1,
+	conf  => "mgrepl.retry_autocommit = 0\n",
+	setup => q{
+CREATE TABLE t (id int PRIMARY KEY, v int NOT NULL DEFAULT 0);
+CREATE TABLE child (t int REFERENCES t);
+CREATE TABLE keyless (v int);
+INSERT INTO t SELECT generate_series(1, 9);
+INSERT INTO keyless VALUES (0)});
+my ($holder, $other) = map { $c->session(1) } 1, 2;
+my %waiter  = map { $_ => $c->session($_) } 1, 2;
+my %watcher = map { $_ => $c->session($_) } 1, 2;
+my %pid     = map { $_ => $waiter{$_}->pid } 1, 2;
+must($_, 'SET mgrepl.dirty_reads = on') for values %watcher;
+
+# Returns true when the condition holds, or false if the node's waiter finishes first.
+sub waits_until
+{
+	my ($node, $condition) = @_;
+	my $holds = 0;
+
+	MgCluster::wait_for($condition,
+		sub { $waiter{$node}->finished || ($holds = must($watcher{$node}, "SELECT $condition") eq 't') });
+	return $holds;
+}
+
+sub start_waiter
+{
+	my ($node, $sql) = @_;
+
+	must($waiter{$node}, 'BEGIN');
+	$waiter{$node}->start($sql);
+	return waits_until($node, "pg_blocking_pids($pid{$node}) <> '{}' OR "
+		  . "EXISTS (SELECT FROM mgrepl.locks WHERE NOT granted AND pid = $pid{$node})");
+}
+
+# Ends the prepared transaction once the waiter waits for it.  Returns the waiter's outcome.
+sub end_prepared
+{
+	my ($node, $how) = @_;
+	my $waited = waits_until($node, "0 = ANY (pg_blocking_pids($pid{$node}))");
+
+	must($holder, "$how PREPARED 'p'");
+	my $got    = outcome($waiter{$node}->finish);
+	my $commit = $waiter{$node}->run('COMMIT');
+	return !$waited ? "no wait: $got" : $commit->{ok} ? $got : outcome($commit);
+}
+
+sub bump { my ($id) = @_; return "UPDATE t SET v = v + 1 WHERE id = $id RETURNING v"; }
+
+for my $n (1, 2)
+{
+	my $read    = "SELECT v FROM t WHERE id = $n";
+	my $upsert  = "INSERT INTO t VALUES (3$n) ON CONFLICT (id) DO UPDATE SET v = t.v + 1 RETURNING v";
+	my $keyless = 'UPDATE keyless SET v = v + 1 RETURNING v';
+
+	for my $case (
+		[ 'a row', 'COMMIT', bump($n), bump($n), 2 ],
+		[ 'a row of a savepoint', 'ROLLBACK', 'SAVEPOINT s; ' . bump($n), bump($n), 3 ],
+		[ 'a referenced row', 'COMMIT', "INSERT INTO child VALUES ($n)", "$read FOR UPDATE", 3 ],
+		[ 'a row without a key', 'COMMIT', "SELECT FROM keyless FOR UPDATE; $keyless", $keyless, 2 * $n ],
+		[ 'a duplicate key', 'COMMIT', ("INSERT INTO t VALUES (1$n)") x 2, '23505' ],
+		[ 'a key that becomes free', 'ROLLBACK', ("INSERT INTO t VALUES (2$n) RETURNING v") x 2, 0 ],
+		[ 'an upsert', 'COMMIT', $upsert, $upsert, 1 ],
+		[ 'a locked table', 'COMMIT', 'LOCK t', bump($n), 4 ],
+		[ 'LOCK TABLE', 'COMMIT', bump($n), "LOCK t; $read", 5 ],
+		[ 'DDL', 'COMMIT', bump($n), "CREATE TABLE new$n (); ALTER TABLE t ADD a$n int; $read", 6 ],
+		[ 'an altered table', 'COMMIT', "ALTER TABLE t ADD b$n int", bump($n), 7 ],
+		[ 'DDL after DDL', 'COMMIT', "ALTER TABLE t ADD c$n int", "ALTER TABLE t DROP c$n; $read", 7 ],
+		[ 'an advisory lock', 'COMMIT', ('SELECT 1 FROM pg_advisory_xact_lock(1)') x 2, 1 ])
+	{
+		my ($name, $how, $held, $wanted, $expected) = @$case;
+
+		must($holder, "BEGIN; $held");
+		start_waiter($n, $wanted);
+		must($holder, q{PREPARE TRANSACTION 'p'});
+		is(end_prepared($n, $how), $expected, "node $n: $name");
+	}
+}
+
+# ---- between the origin's rollback and its applier ----
+
+# Prepares with the origin's appliers paused, and meanwhile rolls back $other.
+sub roll_back_other_in_between
+{
+	my $origin  = $holder->pid;
+	my $delayed = "$pid{1}, " . $other->pid;
+
+	$c->settle;
+	$c->pause_appliers(1);
+	$holder->start(q{PREPARE TRANSACTION 'p'});
+	waits_until(1, "backend_xid IS NULL FROM pg_stat_activity WHERE pid = $origin");
+	$other->start('ROLLBACK');
+	waits_until(1, "bool_or(wait_event_type = 'Extension') FROM pg_stat_activity WHERE pid IN ($delayed)");
+	$c->resume(1);
+	$_->finish for $holder, $other;
+	return;
+}
+
+# With a table lease, the lock service does not delay the waiter.
+must($holder, 'INSERT INTO t SELECT generate_series(100, 200)');
+must($holder, 'BEGIN; ' . bump(5));
+must($other, 'BEGIN; UPDATE keyless SET v = 0');
+start_waiter(1, q{DO 'BEGIN UPDATE keyless SET v = 1; UPDATE t SET v = v + 1 WHERE id = 5; END'; } . bump(5));
+roll_back_other_in_between();
+is(end_prepared(1, 'COMMIT'), 3, 'a running statement reaches the row');
+
+must($other, 'BEGIN; ' . bump(6));
+start_waiter(1, 'SELECT v FROM t WHERE id = 6 FOR UPDATE');
+must($holder, 'BEGIN; INSERT INTO child VALUES (6)');
+roll_back_other_in_between();
+is(end_prepared(1, 'COMMIT'), 0, 'another holder of the row ends');
+
+# ---- advisory locks ----
+my $try = 'SELECT pg_try_advisory_xact_lock_shared(1, 2), pg_try_advisory_xact_lock(1, 2)';
+must($holder, q{BEGIN; SELECT pg_advisory_xact_lock_shared(1, 2); PREPARE TRANSACTION 'p'});
+is(must($waiter{2}, $try), 't|f', 'a shared advisory lock stays shared');
+must($holder, q{ROLLBACK PREPARED 'p'});
+is(must($waiter{2}, $try), 't|t', '... and ends with the transaction');
+like(
+	$holder->run(q{BEGIN; SELECT count(pg_advisory_xact_lock(g))
+		FROM generate_series(0, current_setting('max_locks_per_transaction')::int) g;
+		PREPARE TRANSACTION 'p'})->{err},
+	qr/does not keep its \d+ advisory locks/, 'too many advisory locks are reported');
+must($holder, q{ROLLBACK PREPARED 'p'});
+
+done_testing();
