@@ -85,6 +85,7 @@
 #include "pg/submit/wait.h"
 #include "pg/util/clock.h"
 #include "pg/util/compat.h"
+#include "pg/util/guc.h"
 #include "pg/util/waits.h"
 #include "pg/writeset/capture_event.h"
 #include "pg/writeset/key_hash.h"
@@ -92,7 +93,7 @@
 #include "pg/writeset/open_writeset.h"
 #include "pg/writeset/ready.h"
 
-#define VISIBLE_WAIT_MS	1000
+#define STRICT_WAIT_MS	1000
 
 /* Of the present transaction of this process. */
 static uint64 turn_last = 0;	/* the turn is held; passed on up to here */
@@ -202,7 +203,21 @@ fail_early(void)
 static void
 wait_for_visible(void)
 {
-	(void) mgrepl_wait(MG_REACHED_COMMITTED_HERE, mgrepl_order_visible(), mgrepl_deadline(VISIBLE_WAIT_MS),
+	(void) mgrepl_wait(MG_REACHED_COMMITTED_HERE, mgrepl_order_visible(), mgrepl_deadline(STRICT_WAIT_MS),
+					   MG_WAIT_CATCH_UP, MG_WAIT_YIELDS);
+}
+
+/*
+ * DDL has keys that conflict with local writers although its locks do not, so it avoids being
+ * strict.  Only the present orphans matter: the transaction has all its locks (decision 0008).
+ */
+static bool
+outwaits_orphans(void)
+{
+	if (!mgrepl_is_transparent() || !mgrepl_capture_has_statements() || pg_atomic_read_u32(&mgrepl_shared->orphans_in_flight) != 0)
+		return false;
+	pg_read_barrier();
+	return mgrepl_wait(MG_REACHED_COMMITTED_HERE, pg_atomic_read_u64(&mgrepl_shared->orphans_upto), mgrepl_deadline(STRICT_WAIT_MS),
 					   MG_WAIT_CATCH_UP, MG_WAIT_YIELDS);
 }
 
@@ -226,7 +241,7 @@ send_writeset(MgSlot *slot, uint64 len, bool is_prepared, uint32 trial_ms)
 		flags |= MG_WS_PREPARE | MG_WS_STRICT;	/* no lock keeps two of this node from one name */
 	if (mgrepl_database_statement_is_pending())
 		flags |= MG_WS_DATABASES;
-	strict = mgrepl_orphans_strict(UINT64_MAX) || mgrepl_names_held();
+	strict = (mgrepl_orphans_strict(UINT64_MAX) && !outwaits_orphans()) || mgrepl_names_held();
 	if (strict || is_prepared)
 		wait_for_visible();
 	seen = mgrepl_serializable_seen(UINT64_MAX, &strict);
