@@ -17,7 +17,6 @@
 #include "pg/node/position.h"
 #include "pg/node/slot.h"
 #include "pg/submit/confirm.h"
-#include "pg/submit/reservation.h"
 #include "pg/util/clock.h"
 #include "pg/util/compat.h"
 #include "pg/util/guc.h"
@@ -48,7 +47,7 @@ static int64 withdrawn_us = 0;
 static uint32
 reader_limit(void)
 {
-	const int	timeouts[] = {LockTimeout, StatementTimeout, mgrepl_ddl_wait_limit_ms()};
+	const int	timeouts[] = {LockTimeout, StatementTimeout, mgrepl_ddl_wait_timeout_ms};
 	MgSlot	   *slot = mgrepl_my_slot();
 	int			limit = PG_INT32_MAX;
 

@@ -17,7 +17,6 @@
 #include "catalog/pg_rewrite.h"
 #include "catalog/pg_trigger.h"
 #include "catalog/pg_type.h"
-#include "common/hashfn.h"
 #include "storage/proc.h"
 #include "utils/catcache.h"
 #include "utils/lsyscache.h"
@@ -36,9 +35,6 @@
 
 /* Each key needs a local lock and a place among MGREPL_RESERVED_MAX. */
 #define TRANSACTION_KEYS	300
-
-/* An array type has its element's name, with leading underscores and a truncated end. */
-#define SIGNIFICANT_BYTES	56
 
 static LocalTransactionId takes_schemas = InvalidLocalTransactionId;
 
@@ -60,44 +56,13 @@ mgrepl_ddl_review_granularity(const DdlPlan *plan)
 /* ---- keys ---- */
 
 static void
-add_name(DdlPlan *plan, const char *schema, const char *name, mg_key_strength strength)
-{
-	uint64		whole = mgrepl_key_hash_table(schema, "");
-	bool		has_schema = false;
-	mg_key		key;
-
-	name += strspn(name, "_");
-	key = mg_key_make(hash_bytes_extended((const unsigned char *) name,
-										  (int) strnlen(name, SIGNIFICANT_BYTES), whole), strength);
-	for (uint32 i = 0; i < plan->n_keys; i++)
-	{
-		if (plan->keys[i] == key || plan->keys[i] == mg_key_make(key, MG_KEY_UPDATE) ||
-			plan->keys[i] == mg_key_make(whole, MG_KEY_UPDATE))
-			return;
-		has_schema |= plan->keys[i] == mg_key_make(whole, MG_KEY_KEY_SHARE);
-	}
-	if (!has_schema)
-		mgrepl_ddl_add_key(plan, whole, MG_KEY_KEY_SHARE);
-	mgrepl_ddl_add_key(plan, key, strength);
-}
-
-static void
 add_name_in(DdlPlan *plan, Oid namespace, const char *name, mg_key_strength strength)
 {
 	const char *schema = get_namespace_name(namespace);
 
 	if (schema != NULL && name != NULL && !IsToastNamespace(namespace) &&
 		!isAnyTempNamespace(namespace))
-		add_name(plan, schema, name, strength);
-}
-
-void
-mgrepl_ddl_take_name(DdlPlan *plan, const char *schema, const char *name)
-{
-	if (plan->by_name)
-		add_name(plan, schema, name, MG_KEY_UPDATE);
-	else
-		mgrepl_ddl_add_key(plan, mgrepl_key_hash_table(schema, ""), MG_KEY_UPDATE);
+		mgrepl_ddl_add_name(plan, schema, name, strength);
 }
 
 void

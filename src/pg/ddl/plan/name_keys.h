@@ -15,8 +15,7 @@
 /* Sets "queues" and "by_name" in an empty plan. */
 extern void mgrepl_ddl_choose_granularity(DdlPlan *plan);
 
-/* The statement creates, changes or drops an object with this name. */
-extern void mgrepl_ddl_take_name(DdlPlan *plan, const char *schema, const char *name);
+/* The statement creates, changes or drops this relation. */
 extern void mgrepl_ddl_take_name_of(DdlPlan *plan, Oid relid);
 
 /* Shares the names of the existing objects that the statement's text mentions. */

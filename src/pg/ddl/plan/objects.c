@@ -18,6 +18,7 @@
 #include "catalog/pg_proc.h"
 #include "commands/defrem.h"
 #include "commands/trigger.h"
+#include "common/hashfn.h"
 #include "nodes/makefuncs.h"
 #include "parser/parse_type.h"
 #include "parser/scansup.h"
@@ -30,7 +31,6 @@
 #include "pg/catalog/ddl_reach.h"
 #include "pg/catalog/ddl_text.h"
 #include "pg/catalog/index_state.h"
-#include "pg/ddl/plan/name_keys.h"
 #include "pg/ddl/plan/objects.h"
 #include "pg/ddl/plan/plan.h"
 #include "pg/ddl/plan/plan_int.h"
@@ -38,6 +38,9 @@
 #include "pg/util/compat.h"
 #include "pg/util/guc.h"
 #include "pg/writeset/key_hash.h"
+
+/* An array type has its element's name, with leading underscores and a truncated end. */
+#define SIGNIFICANT_BYTES	56
 
 /* ---- plans ---- */
 
@@ -61,6 +64,28 @@ mgrepl_ddl_add_key(DdlPlan *plan, uint64 hash, mg_key_strength strength)
 	plan->keys[plan->n_keys++] = mg_key_make(hash, strength);
 }
 
+void
+mgrepl_ddl_add_name(DdlPlan *plan, const char *schema, const char *name, mg_key_strength strength)
+{
+	uint64		whole = mgrepl_key_hash_table(schema, "");
+	bool		has_schema = false;
+	mg_key		key;
+
+	name += strspn(name, "_");
+	key = mg_key_make(hash_bytes_extended((const unsigned char *) name,
+										  (int) strnlen(name, SIGNIFICANT_BYTES), whole), strength);
+	for (uint32 i = 0; i < plan->n_keys; i++)
+	{
+		if (plan->keys[i] == key || plan->keys[i] == mg_key_make(key, MG_KEY_UPDATE) ||
+			plan->keys[i] == mg_key_make(whole, MG_KEY_UPDATE))
+			return;
+		has_schema |= plan->keys[i] == mg_key_make(whole, MG_KEY_KEY_SHARE);
+	}
+	if (!has_schema)
+		mgrepl_ddl_add_key(plan, whole, MG_KEY_KEY_SHARE);
+	mgrepl_ddl_add_key(plan, key, strength);
+}
+
 static void
 add_table_keys(DdlPlan *plan, const char *schema, const char *table)
 {
@@ -69,8 +94,10 @@ add_table_keys(DdlPlan *plan, const char *schema, const char *table)
 	Oid			relid = OidIsValid(namespace) ? get_relname_relid(table, namespace) : InvalidOid;
 
 	mgrepl_ddl_add_key(plan, hash, plan->lets_write ? MG_KEY_NO_KEY_UPDATE : MG_KEY_UPDATE);
-	if (!plan->keeps_names)
-		mgrepl_ddl_take_name(plan, schema, table);
+	if (!plan->keeps_names && plan->by_name)
+		mgrepl_ddl_add_name(plan, schema, table, MG_KEY_UPDATE);
+	else if (!plan->keeps_names)
+		mgrepl_ddl_add_key(plan, mgrepl_key_hash_table(schema, ""), MG_KEY_UPDATE);
 	if (OidIsValid(relid) && !plan->lets_write)
 		plan->stopped = list_append_unique_oid(plan->stopped, relid);
 	if (OidIsValid(relid) && !mgrepl_ddl_is_new(relid))

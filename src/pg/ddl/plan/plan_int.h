@@ -24,6 +24,7 @@ extern void mgrepl_ddl_plan_named_object(DdlPlan *plan, ObjectType type, RangeVa
 
 /* ---- pg/ddl/plan/objects.c ---- */
 extern void mgrepl_ddl_add_key(DdlPlan *plan, uint64 hash, mg_key_strength strength);
+extern void mgrepl_ddl_add_name(DdlPlan *plan, const char *schema, const char *name, mg_key_strength strength);
 extern void mgrepl_ddl_choose_reserved(DdlPlan *plan);
 extern void mgrepl_ddl_add_relation_keys(DdlPlan *plan, Oid relid);
 extern void mgrepl_ddl_add_renamed_keys(DdlPlan *plan, Oid relid, const char *name, const char *schema);
