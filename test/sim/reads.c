@@ -149,6 +149,10 @@ reads_begin(world *w)
 	locks_begin(w);				/* transparent mode uses both */
 	w->reads->leases = !w->clocks_lie;
 	w->reads->think_us = between(w, 10 * MS, 80 * MS);
+
+	/* These unused draws keep the runs of once-failed.txt and of the canaries. */
+	if (percent(w, 15))
+		(void) rnd(w, (uint64_t) w->n);
 	for (int i = 0; i < w->n; i++)
 	{
 		if (w->reads->leases)
