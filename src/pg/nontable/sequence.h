@@ -88,6 +88,7 @@ typedef struct MgSequence
 	int64		asked_us;		/* when the next one was asked for */
 	int64		wanted_us;		/* when this one was */
 	int64		used_us;		/* when a number was last drawn, or a block came */
+	int64		keeps_until_us; /* until then, the end of a burst discards no block */
 	bool		overtaken;		/* since the last draw, another node has last taken a single number */
 	bool		ends;			/* there is nothing behind these blocks */
 	uint32		forgotten;		/* so many times its blocks were ended */

@@ -194,12 +194,17 @@ call_sequencer(const MgSequenceSet *set, const MgSequence *s)
 /*
  * With the set's mutex.  Quiet nodes take single numbers, which are in time order.  A node whose
  * burst is over rejoins them.  If it draws alone or beside busy nodes, it keeps its blocks.
+ * It also does if bursts recur, because a gap after each would soon exhaust an integer column.
  */
 static void
 note_draw(MgSequence *s, int64 now_us)
 {
-	if (s->overtaken && s->size > 1 && now_us - s->used_us > Max(PAUSE_US, SELDOM_ROUNDS * s->round_us))
+	if (s->overtaken && s->size > 1 && now_us >= s->keeps_until_us &&
+		now_us - s->used_us > Max(PAUSE_US, SELDOM_ROUNDS * s->round_us))
+	{
 		s->block.left = s->ahead.left = s->size = 0;
+		s->keeps_until_us = now_us + STALE_US;
+	}
 	s->overtaken = false;
 	s->used_us = now_us;
 }

@@ -292,6 +292,17 @@ DROP ROLE seq_user;
 	my $own = $c->sql(1, "SELECT nextval('burst') FROM pg_sleep($pause)");
 	cmp_ok($own, '>', $other, 'a node gives up what is left of its burst');
 	is($c->sql(3, q{SELECT nextval('burst')}), $own + 1, '... and takes no new block');
+
+	my $last = $c->sql(1, q{SELECT max(nextval('burst')) FROM generate_series(1, 100)});
+	$c->settle;
+	$c->sql(2, q{SELECT nextval('burst')});
+	$c->settle;
+	$own = $c->sql(1, "SELECT nextval('burst') FROM pg_sleep($pause)");
+  SKIP:
+	{
+		skip 'the block may have expired', 1 if Time::HiRes::time() - $start > 10;
+		is($own, $last + 1, 'a second burst within 10 seconds leaves no gap');
+	}
 }
 
 # ---- setval() is for all nodes, at once ----
