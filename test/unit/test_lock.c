@@ -231,6 +231,29 @@ a_local_wait_counts_until_the_next_report(void **state)
 }
 
 static void
+a_writer_overtakes_a_lock_that_waits_for_it(void **state)
+{
+	fixture    *f = *state;
+
+	ask_row(f, 1, 0, 1);
+	ask_row(f, 2, 0, 2);
+	ask(f, 0, 0, MG_LOCK_TABLE, TABLE, MG_LOCK_ROW_EXCLUSIVE, 0);
+	ask(f, 0, 1, MG_LOCK_TABLE, TABLE, MG_LOCK_SHARE, 0);
+	for (int member = 0; member < MEMBERS; member++)
+		answer_probe(f, member);
+	ask(f, 1, 0, MG_LOCK_TABLE, TABLE, MG_LOCK_ROW_EXCLUSIVE, 0);
+	ask(f, 2, 0, MG_LOCK_TABLE, TABLE, MG_LOCK_ROW_EXCLUSIVE, 0);
+	assert_int_equal(f->answers[1][0].type, 0);
+
+	ask_row(f, 0, 0, 1);
+	say(f, 0, (mg_lock_op) {.type = MG_LOCK_BLOCKS,.value = 1});
+	say(f, 0, (mg_lock_op) {.type = MG_LOCK_CHECK});
+	assert_int_equal(f->answers[1][0].type, MG_LOCK_GRANT);
+	assert_int_equal(f->answers[0][0].type, 0);
+	assert_int_equal(f->answers[2][0].type, 0);
+}
+
+static void
 a_soft_local_wait_makes_its_blocker_yield(void **state)
 {
 	fixture    *f = *state;
@@ -335,6 +358,7 @@ main(void)
 		WITH_TABLE(a_strong_lock_waits_for_all_claims),
 		WITH_TABLE(a_barrier_waits_only_for_earlier_holders),
 		WITH_TABLE(a_local_wait_counts_until_the_next_report),
+		WITH_TABLE(a_writer_overtakes_a_lock_that_waits_for_it),
 		WITH_TABLE(a_soft_local_wait_makes_its_blocker_yield),
 		WITH_TABLE(any_operations_leave_the_table_consistent),
 		cmocka_unit_test(a_lossy_channel_delivers_once_and_in_order),

@@ -222,6 +222,38 @@ mg_locker_waits_for(mg_lock_table *t, mg_locker *from, const mg_locker *to, mg_w
 	return to->visited == s.number;
 }
 
+/* A session that waits in this table has the local locks of its granted weak ones. */
+static bool
+is_behind(mg_lock_table *t, const mg_lock *strong, const mg_locker *requester)
+{
+	for (const mg_lock *weak = strong->object->first; weak != NULL; weak = weak->next)
+		if (weak->granted && weak->op.mode <= MG_LOCK_ROW_EXCLUSIVE && weak->locker->waits &&
+			weak->locker != strong->locker && weak->locker->member == strong->locker->member &&
+			mg_lock_modes_conflict(weak->op.mode, strong->op.mode) &&
+			mg_locker_waits_for(t, weak->locker, requester, MG_WAITS_HARD))
+			return true;
+	return false;
+}
+
+bool
+mg_lock_may_overtake(mg_lock_table *t, const mg_lock *lock)
+{
+	bool		overtakes = false;
+
+	if (lock->op.kind != MG_LOCK_TABLE || lock->op.mode > MG_LOCK_ROW_EXCLUSIVE ||
+		lock->locker->n_granted == 0)
+		return false;
+	for (const mg_lock *other = lock->object->first; other != NULL; other = other->next)
+	{
+		if (!other->granted || !conflicts(lock, other))
+			continue;
+		if (!is_behind(t, other, lock->locker))
+			return false;
+		overtakes = true;
+	}
+	return overtakes;
+}
+
 /* Chooses the last request found that has a soft edge. */
 static bool
 let_one_pass(const search *s)
@@ -247,6 +279,18 @@ mg_locker_is_deadlocked(mg_lock_table *t, mg_locker *waiter)
 	search		s = {.start = waiter};
 	bool		deadlocked = has_cycle(t, &s, false);
 
+	/* The next run grants such a request.  A cycle that remains is found by the next check. */
+	for (size_t i = 0; deadlocked && i < s.n; i++)
+	{
+		const mg_lock *lock = s.found[i]->waits ? s.found[i]->locks[s.found[i]->n_granted] : NULL;
+
+		if (lock != NULL && lock->object != NULL && mg_lock_may_overtake(t, lock))
+		{
+			t->changed = true;
+			mg_free((void *) s.found);
+			return false;
+		}
+	}
 	while (!deadlocked && has_cycle(t, &s, true) && let_one_pass(&s))
 		t->changed = true;
 	mg_free((void *) s.found);

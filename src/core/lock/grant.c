@@ -122,6 +122,8 @@ advance(mg_lock_table *t, mg_locker *locker)
 			(mg_lock_is_strong(&lock->op) && !are_all_probed(t, lock->since)))
 			return;
 		blocker = mg_lock_blocker(lock);
+		if (blocker != NULL && mg_lock_may_overtake(t, lock))
+			blocker = NULL;
 		if (blocker == NULL && lock->op.kind == MG_LOCK_TABLE)
 			blocker = mg_escalation_blocker(t, lock, &is_refused);
 		if (blocker != NULL)

@@ -135,6 +135,12 @@ extern void mg_locker_deny(mg_lock_table *t, mg_locker *locker, mg_lock_denial w
 /* A lock that keeps this one waiting, as a holder or ahead in the queue; or NULL */
 extern const mg_lock *mg_lock_blocker(const mg_lock *lock);
 
+/*
+ * A granted strong lock still waits locally for the weak ones of its own member.  Is this weak
+ * request blocked only by such locks, each behind a session that waits for the requester?
+ */
+extern bool mg_lock_may_overtake(mg_lock_table *t, const mg_lock *lock);
+
 /* Do this lock and another waiter each want what the other holds on the same key? */
 extern bool mg_lock_is_mutual_upgrade(const mg_lock *lock);
 extern void mg_locker_note_blocked(mg_locker *waiter, mg_locker *blocked, bool soft);

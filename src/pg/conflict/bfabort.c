@@ -70,12 +70,15 @@
 #include "pg/conflict/trials.h"
 #include "pg/node/ahead.h"
 #include "pg/node/counters.h"
+#include "pg/node/lock_slots.h"
 #include "pg/node/order.h"
 #include "pg/node/shmem.h"
 #include "pg/node/slot.h"
 #include "pg/patch/guc_records.h"
+#include "pg/patch/lock_table.h"
 #include "pg/util/compat.h"
 #include "pg/util/guc.h"
+#include "pg/util/start_worker.h"
 #include "pg/writeset/in_trial.h"
 
 #define DOOM_SET			(UINT64CONST(1) << 32)
@@ -574,6 +577,28 @@ clear_way_of(int pid, mg_seqno seqno)
 	return n;
 }
 
+static bool
+is_always_due(mg_seqno seqno)
+{
+	return true;
+}
+
+/*
+ * The lock service lets a writer overtake a strong lock that still waits locally
+ * (core/lock/table_int.h).  That writer's applier does the same, and aborts nobody.
+ */
+static bool
+overtakes(PGPROC *waiter, const LockInstanceData *own, const LockInstanceData *other, LOCKMASK conflicts)
+{
+	static const int no_holders[MAX_LOCKMODES] = {0};
+
+	if (own->locktag.locktag_type != LOCKTAG_RELATION || own->waitLockMode > RowExclusiveLock ||
+		pg_atomic_read_u32(&mgrepl_lock_shared->n_strong) == 0 || mgrepl_is_own_worker(other->pid))
+		return false;
+	mgrepl_lock_table_grant(waiter, own, conflicts, no_holders, is_always_due, 0);
+	return true;
+}
+
 /* As pg_blocking_pids: a conflicting lock held, or a conflicting request further ahead. */
 static int
 clear_lock(const BlockedProcsData *data, const BlockedProcData *blocked, mg_seqno seqno)
@@ -608,7 +633,9 @@ clear_lock(const BlockedProcsData *data, const BlockedProcData *blocked, mg_seqn
 			continue;
 		if (!holds && !(wants && is_ahead(data, blocked, other->pid)))
 			continue;
-		if (waiter != NULL && mgrepl_readers_spare(other, waiter, seqno, &victim))
+		if (!holds && waiter != NULL && overtakes(waiter, own, other, conflicts))
+			n++;
+		else if (waiter != NULL && mgrepl_readers_spare(other, waiter, seqno, &victim))
 		{
 			end_deadlock(victim, seqno);
 			n++;

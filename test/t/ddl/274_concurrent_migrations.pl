@@ -117,6 +117,16 @@ for ([ 'parent VALUES (1)', 'ALTER TABLE u DROP CONSTRAINT link' ],
 	is(state_of($far->run('COMMIT')) . state_of($one->finish), 'okok', "$sql waits for a writer");
 }
 
+for my $sql ('CREATE INDEX ON parent (spare)', 'LOCK parent IN SHARE MODE')
+{
+	must($far, 'BEGIN; SELECT FROM parent FOR UPDATE');
+	start_waiting($near, 'UPDATE parent SET spare = 1');
+	$one->start("BEGIN; $sql; COMMIT");
+	$c->wait_sql(1, 'SELECT count(*) FROM pg_locks WHERE NOT granted AND pid = ' . $one->pid, 1);
+	is(join(' ', map { state_of($_) } $far->run('UPDATE parent SET spare = 2; COMMIT'),
+			$near->finish, $one->finish), 'ok ok ok', "a writer overtakes $sql, which waits for it");
+}
+
 # ---- a wait for a reserved table is in the wait graph ----
 must($far, 'BEGIN; INSERT INTO a VALUES (1)');
 must($one, q{BEGIN; SET LOCAL deadlock_timeout = '1h'; CREATE INDEX ON part1 (id)});
