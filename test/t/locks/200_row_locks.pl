@@ -161,9 +161,9 @@ must($two, 'ROLLBACK');
 
 must($two, "SET deadlock_timeout = '20ms'; BEGIN; " . bump(1));
 ok(start_waiting($watcher, $three, 'BEGIN; ALTER TABLE t ALTER v SET STATISTICS 5; ' . bump(1)),
-	'a cycle through the reservation of DDL ...');
+	'DDL with a weak lock that waits for a row ...');
 is(outcome($two->run("COMMIT; SET deadlock_timeout = '1h'")), '', '... lets the writer commit');
-is(outcome($three->finish), '40P01', '... and has one victim');
+is(outcome($three->finish), '', '... and continues, as on one server');
 must($three, 'ROLLBACK');
 
 # ---- table leases ----
