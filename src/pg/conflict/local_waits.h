@@ -20,7 +20,7 @@ extern List *mgrepl_local_waiters(const LOCALLOCKTAG *ignored);
 
 /*
  * The other direction, as a list of PIDs: the processes that "pid" waits for.  0 stands for a
- * prepared transaction.  The walk continues through those that follows() accepts; NULL accepts none.
+ * prepared transaction.  The walk continues through those that follows() accepts, if it is given.
  */
 extern List *mgrepl_local_blockers(int pid, bool (*follows) (int pid, int arg), int arg);
 

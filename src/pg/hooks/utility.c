@@ -319,6 +319,9 @@ mgrepl_ddl_process_utility(PlannedStmt *pstmt, const char *query_string, bool re
 	{
 		mgrepl_maintenance_wait_for_users((ReindexStmt *) parsetree, ShareLock);
 		run_reindex(&call);
+
+		/* PostgreSQL waits before it marks the old index dead, and again before it drops it. */
+		mgrepl_maintenance_wait_for_users((ReindexStmt *) parsetree, AccessExclusiveLock);
 		mgrepl_maintenance_wait_for_users((ReindexStmt *) parsetree, AccessExclusiveLock);
 		return;
 	}

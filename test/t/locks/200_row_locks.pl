@@ -163,7 +163,7 @@ must($two, "SET deadlock_timeout = '20ms'; BEGIN; " . bump(1));
 ok(start_waiting($watcher, $three, 'BEGIN; ALTER TABLE t ALTER v SET STATISTICS 5; ' . bump(1)),
 	'DDL with a weak lock that waits for a row ...');
 is(outcome($two->run("COMMIT; SET deadlock_timeout = '1h'")), '', '... lets the writer commit');
-is(outcome($three->finish), '', '... and continues, as on one server');
+ok($three->finish->{ok}, '... and continues, as on one server');
 must($three, 'ROLLBACK');
 
 # ---- table leases ----
