@@ -1,5 +1,5 @@
 /*
- * core/lock/escalation.c - a table lock that stands for many row locks, and never causes a deadlock.
+ * core/lock/escalation.c - a table lock that stands for many row locks, and causes no deadlock.
  *
  * An escalation conflicts as an EXCLUSIVE lock does, but the deadlock check ignores it.  Instead,
  * these rules end each cycle that it is part of:

@@ -338,7 +338,7 @@ watch_changes(ModifyTableState *modify)
 		postpone_projection(wrap_source(&modify->ps));
 }
 
-/* The planner marks the columns of ORDER BY in the target list, even if an index gives the order. */
+/* The planner marks the ORDER BY columns in the target list, even if an index gives the order. */
 static void
 watch_locks(LockRowsState *locks, const LimitState *limit)
 {
