@@ -308,14 +308,19 @@ key_of_newest(MgRowLocks *work, ItemPointerData tid, mg_key_strength strength)
 	bool		found = table_tuple_fetch_row_version(work->rel, &tid, SnapshotSelf, row);
 	mg_key		key;
 
-	if (!found)
+	/* The latest version can be replaced before it is fetched. */
+	while (!found)
 	{
 		TableScanDesc scan = table_beginscan_tid(work->rel, SnapshotSelf);
+		ItemPointerData before = tid;
 
 		table_tuple_get_latest_tid(scan, &tid);
 		table_endscan(scan);
+		if (ItemPointerEquals(&tid, &before))
+			break;
 		found = table_tuple_fetch_row_version(work->rel, &tid, SnapshotSelf, row);
 	}
+	work->newest = tid;
 	key = found ? mgrepl_keys_row_to_lock(work->keys, row, strength) : 0;
 	work->by_content = key != 0 && mgrepl_keys_locked_by_content(work->keys, row);
 	if (key != 0)
@@ -356,7 +361,7 @@ mgrepl_row_locks_lock(Relation rel, ItemPointer tid, Snapshot snapshot, TupleTab
 
 	if (mode == LockTupleKeyShare && InNoForceRLSOperation())
 		excess = EXCESS_UNLOCKED;
-	if (begin_work(&work, rel, excess))
+	while (begin_work(&work, rel, excess))
 	{
 		bool		granted = lock_newest(&work, *tid, strength_of(mode), policy == LockWaitBlock);
 
@@ -368,6 +373,17 @@ mgrepl_row_locks_lock(Relation rel, ItemPointer tid, Snapshot snapshot, TupleTab
 							RelationGetRelationName(rel))));
 		if (!granted)
 			return release_if_gone(TM_WouldBlock, mark);
+		if (!work.by_content || mode == LockTupleKeyShare ||
+			(flags & TUPLE_LOCK_FLAG_FIND_LAST_VERSION) == 0)
+			break;
+
+		/* Each update renames such a row, so the heap must not lock a later version by itself. */
+		mgrepl_takeover_enter(rel);
+		if (mgrepl_heap.tuple_lock(rel, &work.newest, snapshot, row, command, mode, policy, 0,
+								   failure) != TM_Updated)
+			break;
+		mgrepl_held_rows_release(mark);
+		CHECK_FOR_INTERRUPTS();
 	}
 	mgrepl_takeover_enter(rel);
 	result = mgrepl_heap.tuple_lock(rel, tid, snapshot, row, command, mode, policy, flags, failure);

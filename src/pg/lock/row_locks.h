@@ -25,6 +25,7 @@ typedef struct MgRowLocks
 	MgRelKeys  *keys;
 	MgKeyList	list;
 	bool		by_content;		/* the first key names an existing row by its content */
+	ItemPointerData newest;		/* the version from which a locked row has its name */
 	uint32		mark;			/* the transaction's locks before the call */
 	MemoryContext context;		/* of the keys; NULL if the rows get no locks */
 	MemoryContext caller;

@@ -130,6 +130,20 @@ for my $mode ('UPDATE', 'KEY SHARE')
 	is(outcome($late->run('COMMIT')), '40001', '... and still excludes an optimistic writer');
 	$late->run('ROLLBACK');
 }
+
+# Node 2 holds the name that a local update gives to the row: that of an identical row.
+must($one, 'DELETE FROM keyless; INSERT INTO keyless (id) VALUES (1), (2)');
+must($two, 'BEGIN; SELECT FROM keyless WHERE id = 2 FOR UPDATE');
+my $renamed = must($neighbor, 'BEGIN; UPDATE keyless SET id = 2 WHERE id = 1 RETURNING ctid');
+$one->start('SELECT FROM keyless WHERE id = 1 FOR UPDATE');
+MgCluster::wait_for('a local wait', sub { must($watcher, $blocked) });
+must($neighbor, 'COMMIT');
+MgCluster::wait_for('a wait for the new name',
+	sub { must($watcher, 'SELECT count(*) FROM mgrepl.locks WHERE NOT granted') });
+is(must($watcher, "SELECT xmax FROM keyless WHERE ctid = '$renamed'"),
+	0, 'a waiter for a renamed row holds no local lock on it');
+must($two, 'COMMIT');
+is(outcome($one->finish), '', '... and then continues');
 $c->same_content('the nodes are equal');
 
 done_testing();
