@@ -206,7 +206,7 @@ is($c->sql(1, 'SELECT string_agg(what, $$ $$ ORDER BY what) FROM done'), 'twice 
 {
 	my @s = map { $c->session(1) } 1 .. 3;
 	my @pids = map { $_->pid } @s;
-	$s[2]->run($_) for 'BEGIN', $look, $work;
+	$s[2]->run($_) for 'BEGIN', 'LOCK looked IN ROW EXCLUSIVE MODE', $work;
 	$c->pause($_, 1) for 2, 3;
 	for my $k (0 .. 2)
 	{
@@ -215,7 +215,7 @@ is($c->sql(1, 'SELECT string_agg(what, $$ $$ ORDER BY what) FROM done'), 'twice 
 	}
 	kill 'STOP', $pids[0];		# its turn comes, and lasts
 	$c->resume($_) for 2, 3;
-	$c->unconfirmed(2, 'TRUNCATE looked');
+	$c->unconfirmed(2, 'BEGIN; LOCK looked IN SHARE MODE; INSERT INTO guard VALUES (1000); COMMIT');	# DDL is not applied ahead
 	$c->wait_sql(1, q{SELECT count(*) FROM pg_locks WHERE relation = 'looked'::regclass AND NOT granted}, 1);
 	$c->sql(1, "SELECT pg_cancel_backend($pids[1])");
 	is($s[1]->finish->{sqlstate}, '08007', 'a transaction gives up before its turn');
