@@ -64,6 +64,7 @@
 #include "pg/conflict/bfabort.h"
 #include "pg/conflict/block_end.h"
 #include "pg/conflict/conflict_log.h"
+#include "pg/conflict/local_waits.h"
 #include "pg/conflict/maintain.h"
 #include "pg/conflict/make_way.h"
 #include "pg/conflict/readers.h"
@@ -75,7 +76,6 @@
 #include "pg/node/shmem.h"
 #include "pg/node/slot.h"
 #include "pg/patch/guc_records.h"
-#include "pg/patch/lock_table.h"
 #include "pg/util/compat.h"
 #include "pg/util/guc.h"
 #include "pg/util/start_worker.h"
@@ -577,26 +577,15 @@ clear_way_of(int pid, mg_seqno seqno)
 	return n;
 }
 
-static bool
-is_always_due(mg_seqno seqno)
-{
-	return true;
-}
-
 /*
  * The lock service lets a writer overtake a strong lock that still waits locally
  * (core/lock/table_int.h).  That writer's applier does the same, and aborts nobody.
  */
 static bool
-overtakes(PGPROC *waiter, const LockInstanceData *own, const LockInstanceData *other, LOCKMASK conflicts)
+overtakes(const LockInstanceData *own, const LockInstanceData *other)
 {
-	static const int no_holders[MAX_LOCKMODES] = {0};
-
-	if (own->locktag.locktag_type != LOCKTAG_RELATION || own->waitLockMode > RowExclusiveLock ||
-		pg_atomic_read_u32(&mgrepl_lock_shared->n_strong) == 0 || mgrepl_is_own_worker(other->pid))
-		return false;
-	mgrepl_lock_table_grant(waiter, own, conflicts, no_holders, is_always_due, 0);
-	return true;
+	return pg_atomic_read_u32(&mgrepl_lock_shared->n_strong) != 0 && !mgrepl_is_own_worker(other->pid) &&
+		mgrepl_local_overtake(own);
 }
 
 /* As pg_blocking_pids: a conflicting lock held, or a conflicting request further ahead. */
@@ -633,7 +622,7 @@ clear_lock(const BlockedProcsData *data, const BlockedProcData *blocked, mg_seqn
 			continue;
 		if (!holds && !(wants && is_ahead(data, blocked, other->pid)))
 			continue;
-		if (!holds && waiter != NULL && overtakes(waiter, own, other, conflicts))
+		if (!holds && overtakes(own, other))
 			n++;
 		else if (waiter != NULL && mgrepl_readers_spare(other, waiter, seqno, &victim))
 		{

@@ -5,6 +5,7 @@
 
 #include "access/parallel.h"
 #include "miscadmin.h"
+#include "storage/lmgr.h"
 #include "storage/lock.h"
 #include "storage/proc.h"
 #include "storage/procarray.h"
@@ -16,9 +17,11 @@
 #include "pg/conflict/local_waits.h"
 #include "pg/node/lock_slots.h"
 #include "pg/node/shmem.h"
+#include "pg/patch/lock_table.h"
 #include "pg/util/compat.h"
 
 #define REPORT_MIN_MS	100
+#define BRIEF_TRY_MS	400		/* a little more than the first try in pg/ddl/brief.c */
 
 static bool
 blocks(const LockInstanceData *other, const LockInstanceData *waiter, const LOCALLOCKTAG *ignored)
@@ -37,6 +40,16 @@ blocks(const LockInstanceData *other, const LockInstanceData *waiter, const LOCA
 	return modes != 0;
 }
 
+/* Such a wait ends by itself and frees the statement's keys.  Later tries are longer, and count. */
+static bool
+is_brief_try(const LockInstanceData *waiter)
+{
+	const PGPROC *proc = BackendPidGetProc(waiter->leaderPid);
+
+	return proc != NULL && mgrepl_slot((int) (proc - ProcGlobal->allProcs))->tries_briefly &&
+		!TimestampDifferenceExceeds(waiter->waitStart, GetCurrentTimestamp(), BRIEF_TRY_MS);
+}
+
 /* The PIDs, beginning with this session's.  A parallel query counts as its leader. */
 static List *
 find_waiters(const LOCALLOCKTAG *ignored)
@@ -49,7 +62,7 @@ find_waiters(const LOCALLOCKTAG *ignored)
 	ListCell   *cell;
 
 	for (const LockInstanceData *lock = all->locks; lock < end; lock++)
-		if (lock->waitLockMode != NoLock)
+		if (lock->waitLockMode != NoLock && !is_brief_try(lock))
 			waiting = lappend(waiting, unconstify(LockInstanceData *, lock));
 	for (int i = 0; i < list_length(pids); i++)
 		for (const LockInstanceData *lock = all->locks; lock < end; lock++)
@@ -97,6 +110,43 @@ mgrepl_local_waiters(const LOCALLOCKTAG *ignored)
 	}
 	MemoryContextDelete(scratch);
 	return procnos;
+}
+
+static bool
+is_always_due(mg_seqno seqno)
+{
+	return true;
+}
+
+bool
+mgrepl_local_overtake(const LockInstanceData *waiter)
+{
+	static const int no_holders[MAX_LOCKMODES] = {0};
+	const LOCKMASK *conflicts = GetLockTagsMethodTable(&waiter->locktag)->conflictTab;
+	PGPROC	   *proc = BackendPidGetProc(waiter->pid);
+
+	if (proc == NULL || waiter->locktag.locktag_type != LOCKTAG_RELATION ||
+		waiter->waitLockMode > RowExclusiveLock)
+		return false;
+	mgrepl_lock_table_grant(proc, waiter, conflicts[waiter->waitLockMode], no_holders,
+							is_always_due, 0);
+	return true;
+}
+
+void
+mgrepl_local_admit_upgrades(void)
+{
+	LockData   *all = GetLockStatusData();
+	const LockInstanceData *end = all->locks + all->nelements;
+
+	for (const LockInstanceData *lock = all->locks; lock < end; lock++)
+		if (lock->waitLockMode != NoLock && lock->holdMask != 0 &&
+			lock->locktag.locktag_type == LOCKTAG_RELATION &&
+			lock->locktag.locktag_field1 == MyDatabaseId &&
+			CheckRelationOidLockedByMe(lock->locktag.locktag_field2, lock->waitLockMode, true))
+			(void) mgrepl_local_overtake(lock);
+	pfree(all->locks);
+	pfree(all);
 }
 
 /* Each look stops the lock manager, so a process that does not wait is skipped. */

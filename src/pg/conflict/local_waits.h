@@ -19,6 +19,19 @@
 extern List *mgrepl_local_waiters(const LOCALLOCKTAG *ignored);
 
 /*
+ * If the waiter wants a weak table lock, returns true, and grants the lock unless a holder
+ * conflicts with it.
+ */
+extern bool mgrepl_local_overtake(const LockInstanceData *waiter);
+
+/*
+ * For a session that waits long for another node.  Sessions that hold one of its tables and are
+ * queued for a further weak lock there get it.  The request ahead of them waits for this session,
+ * so they can be part of a cycle that PostgreSQL would resolve by reordering the queue.
+ */
+extern void mgrepl_local_admit_upgrades(void);
+
+/*
  * The other direction, as a list of PIDs: the processes that "pid" waits for.  0 stands for a
  * prepared transaction.  The walk continues through those that follows() accepts, if it is given.
  */

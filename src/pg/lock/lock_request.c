@@ -260,6 +260,8 @@ ask_for_deadlock_check(void)
 	bool		delays_ddl = mgrepl_reservation_exists();
 	ListCell   *cell;
 
+	if (blocked != NIL)
+		mgrepl_local_admit_upgrades();
 	foreach(cell, blocked)
 	{
 		uint8		flags = list_member_int(hard, lfirst_int(cell)) ? 0 : MG_LOCK_SOFT;

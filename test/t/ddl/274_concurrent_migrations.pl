@@ -127,6 +127,15 @@ for my $sql ('CREATE INDEX ON parent (spare)', 'LOCK parent IN SHARE MODE')
 			$near->finish, $one->finish), 'ok ok ok', "a writer overtakes $sql, which waits for it");
 }
 
+my $upgrades = $c->session(1);
+must($upgrades, 'INSERT INTO parent VALUES (2); BEGIN; SELECT FROM parent WHERE id = 2 FOR UPDATE');
+start_waiting($far, 'SELECT FROM parent ORDER BY id FOR UPDATE');
+start_waiting($near, 'UPDATE parent SET spare = 3 WHERE id = 1');
+$one->start('BEGIN; LOCK parent IN SHARE MODE; COMMIT');
+$c->wait_sql(1, 'SELECT count(*) FROM pg_locks WHERE NOT granted AND pid = ' . $one->pid, 1);
+is(join(' ', map { state_of($_) } $upgrades->run('UPDATE parent SET spare = 3 WHERE id = 2; COMMIT'),
+		map { $_->finish } $far, $near, $one), 'ok ok ok ok', 'and so does one on the same node');
+
 # ---- a wait for a reserved table is in the wait graph ----
 must($far, 'BEGIN; INSERT INTO a VALUES (1)');
 must($one, q{BEGIN; SET LOCAL deadlock_timeout = '1h'; CREATE INDEX ON part1 (id)});
