@@ -137,4 +137,14 @@ like(
 	qr/does not keep its \d+ advisory locks/, 'too many advisory locks are reported');
 must($holder, q{ROLLBACK PREPARED 'p'});
 
+# ---- a deadlock through the coordinator: only the default mgrepl.ddl_idle_timeout ends it ----
+must($holder, q{BEGIN; CREATE TABLE prepared (); PREPARE TRANSACTION 'ddl'});
+must($holder, 'BEGIN; ' . bump(7) . q{; PREPARE TRANSACTION 'p'});
+start_waiter(2, 'CREATE TABLE migrated (); ' . bump(7));
+waits_until(2, "0 = ANY (pg_blocking_pids($pid{2}))");
+must($holder, q{SET statement_timeout = '40s'});
+ok($holder->run(q{COMMIT PREPARED 'ddl'})->{ok}, 'a blocked migration lets prepared DDL end');
+must($holder, q{COMMIT PREPARED 'p'});
+is(outcome($waiter{2}->finish), '40001', '... and is rolled back');
+
 done_testing();
