@@ -538,7 +538,7 @@ apply_delete(MgOpenTable *t, const MgRow *key, bool moved, const MgApplyPoint *a
 static void
 apply_lock(MgOpenTable *t, const MgRow *key, LockTupleMode mode, const MgApplyPoint *at)
 {
-	while (mgrepl_seek_row(t, key, at) &&
+	while (mgrepl_seek_row(t, key, true, at) &&
 		   mgrepl_lock_row(t->rel, t->local_slot->tts_tid, t->lock_slot, mode, TUPLE_LOCK_FLAG_LOCK_UPDATE_IN_PROGRESS,
 						   at->seqno) == MG_LOCK_CHANGED)
 		renew_snapshot();

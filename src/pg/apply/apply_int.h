@@ -158,6 +158,7 @@ typedef struct MgContent
 	uint64		looked_at;		/* rows compared */
 	bool		names_objects;	/* some value can */
 	bool		gone_are_one;	/* of these, those that are not there */
+	bool		only_locks;		/* this search leaves the row for a later change */
 	bool		gathered;		/* it was decided whether to gather: */
 	struct HTAB *places;		/* where the rows are that the segment changes; NULL: not gathered */
 	ItemPointerData *tids;
@@ -301,7 +302,7 @@ extern MgLockResult mgrepl_lock_row(Relation rel, ItemPointerData tid, TupleTabl
 									LockTupleMode mode, uint8 flags, mg_seqno seqno);
 
 /* The row that the key finds, as of the active snapshot, in t->local_slot; false, or ERROR, if it is not there. */
-extern bool mgrepl_seek_row(MgOpenTable *t, const MgRow *key, const MgApplyPoint *at);
+extern bool mgrepl_seek_row(MgOpenTable *t, const MgRow *key, bool only_locks, const MgApplyPoint *at);
 extern void mgrepl_find_row(MgOpenTable *t, const MgRow *key, const MgApplyPoint *at);
 
 /* Who holds the table otherwise is cleared away, and kept out until this is committed. */
@@ -317,9 +318,9 @@ extern void mgrepl_wait_out(TransactionId xid, mg_seqno seqno, Relation rel, Ite
 
 /*
  * A row that is identical in the columns of the identity, as of the active
- * snapshot, into t->local_slot.  Each row is found by one event of a segment only.
+ * snapshot, into t->local_slot.  Each row is changed by one event of a segment only.
  */
-extern bool mgrepl_find_by_content(MgOpenTable *t, const MgRow *key, const MgApplyPoint *at);
+extern bool mgrepl_find_by_content(MgOpenTable *t, const MgRow *key, bool only_locks, const MgApplyPoint *at);
 
 /* Once more, where that has not found it: an index is out of order when an attribute of its type has been dropped. */
 extern bool mgrepl_find_past_index(MgOpenTable *t, const MgRow *key);

@@ -316,7 +316,7 @@ search_places(MgOpenTable *t, const MgRow *key, MemoryContext scratch)
 		if (table_tuple_fetch_row_version(t->rel, &t->content.tids[entry->first + i], GetActiveSnapshot(), t->local_slot) &&
 			is_it(t, key, scratch))
 		{
-			entry->used += i == entry->used;
+			entry->used += i == entry->used && !t->content.only_locks;
 			return true;
 		}
 	return false;
@@ -368,15 +368,19 @@ search(MgOpenTable *t, const MgRow *key, MemoryContext scratch, MgSearch first, 
 }
 
 bool
-mgrepl_find_by_content(MgOpenTable *t, const MgRow *key, const MgApplyPoint *at)
+mgrepl_find_by_content(MgOpenTable *t, const MgRow *key, bool only_locks, const MgApplyPoint *at)
 {
 	MemoryContext scratch = AllocSetContextCreate(CurrentMemoryContext, "mgrepl match", ALLOCSET_SMALL_SIZES);
 	bool		found;
 
 	consider_gathering(t, at, scratch);
 	t->content.searches++;
-	found = (t->content.places != NULL && search(t, key, scratch, search_places, search_places)) ||
-		search(t, key, scratch, t->scan != NULL ? search_index : search_table, search_table);
+	t->content.only_locks = only_locks;
+	found = t->content.places != NULL && search(t, key, scratch, search_places, search_places);
+
+	/* A locked row is absent if its own transaction wrote it.  Each would cost a whole pass. */
+	if (!found && !(only_locks && t->content.places != NULL))
+		found = search(t, key, scratch, t->scan != NULL ? search_index : search_table, search_table);
 	MemoryContextDelete(scratch);
 	return found;
 }

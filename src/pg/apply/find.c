@@ -408,14 +408,14 @@ seek_by_identity(MgOpenTable *t, const MgRow *key)
 }
 
 bool
-mgrepl_seek_row(MgOpenTable *t, const MgRow *key, const MgApplyPoint *at)
+mgrepl_seek_row(MgOpenTable *t, const MgRow *key, bool only_locks, const MgApplyPoint *at)
 {
-	return t->table->finds_one ? seek_by_identity(t, key) : mgrepl_find_by_content(t, key, at);
+	return t->table->finds_one ? seek_by_identity(t, key) : mgrepl_find_by_content(t, key, only_locks, at);
 }
 
 void
 mgrepl_find_row(MgOpenTable *t, const MgRow *key, const MgApplyPoint *at)
 {
-	if (!mgrepl_seek_row(t, key, at) && !mgrepl_find_past_index(t, key))
+	if (!mgrepl_seek_row(t, key, false, at) && !mgrepl_find_past_index(t, key))
 		report_missing(t, key, at);
 }

@@ -31,6 +31,7 @@ ALTER TABLE part ATTACH PARTITION part2 DEFAULT;
 INSERT INTO part SELECT i, -i FROM generate_series(4, 1, -1) i;
 CREATE TABLE keyless (j json, id int, v int DEFAULT 0);
 INSERT INTO keyless (id) SELECT id FROM t;
+CREATE TABLE heap AS SELECT generate_series(1, 1000) id, 0 v;
 CREATE TABLE pair (id int PRIMARY KEY, v int);
 CREATE TABLE big (id int PRIMARY KEY, v int);
 INSERT INTO big SELECT generate_series(10600, 1, -1), 0});
@@ -144,6 +145,12 @@ is(must($watcher, "SELECT xmax FROM keyless WHERE ctid = '$renamed'"),
 	0, 'a waiter for a renamed row holds no local lock on it');
 must($two, 'COMMIT');
 is(outcome($one->finish), '', '... and then continues');
+
+my $lock_and_change = 'SELECT FROM heap FOR UPDATE; UPDATE heap SET v = v + 1;';
+must($one, "BEGIN; $lock_and_change $lock_and_change COMMIT");
+my $scans = q{SELECT seq_scan FROM pg_stat_user_tables WHERE relname = 'heap' AND n_tup_upd > 0};
+MgCluster::wait_for('the statistics of the applier', sub { must($two, $scans) });
+cmp_ok(must($two, $scans), '<', 300, 'an applier does not scan the table for each locked row');
 $c->same_content('the nodes are equal');
 
 done_testing();
