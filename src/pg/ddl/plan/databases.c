@@ -865,7 +865,7 @@ mgrepl_database_await_files(bool are_coming)
 static void
 rename_to(const char *name, Oid database, const char *newname)
 {
-	NameData	datname;
+	NameData	datname = {0};
 	MgDatabaseChange change = {Anum_pg_database_datname, NameGetDatum(&datname)};
 
 	if (mgrepl_database_number_of(database) != 0)
