@@ -25,6 +25,10 @@ typedef struct MgXactState
 	bool		changed_locally;	/* beyond its rows and statements */
 	bool		wrote_foreign;
 
+	/* ddl/queue.c */
+	SubTransactionId stops_others_in;	/* of the last statement that stops writers or all DDL */
+	bool		keeps_undone_keys;	/* such a statement was rolled back to a savepoint */
+
 	/* ddl/reconcile/before.c */
 	List	   *emptied_tables; /* for the next statement */
 

@@ -38,6 +38,12 @@ sub start_waiting
 
 sub state_of { my ($r) = @_; return $r->{ok} ? 'ok' : $r->{sqlstate}; }
 
+# This statement's reservation outlasts it.
+$c->sql(1, 'CREATE DATABASE third');
+my $undone = $c->in('third')->session(1);
+must($undone, 'CREATE TABLE t (id int)');
+must($undone, 'BEGIN; SAVEPOINT s; ALTER TABLE t ADD x int; ROLLBACK TO s; CREATE TABLE later ()');
+
 # This migration stays open in another database, beyond the default of mgrepl.ddl_idle_timeout.
 my $paused = $c->main->session(2);
 must($paused, 'BEGIN; CREATE TABLE paused (id int); CREATE SCHEMA wide');
@@ -147,6 +153,8 @@ is(state_of($one->finish), 'ok', 'and has one victim');
 # ---- timeouts ----
 $c->wait_sql(2, q{SELECT now() > state_change + '11.5s' FROM pg_stat_activity WHERE pid = } . $paused->pid, 't');
 is(state_of($paused->run('COMMIT')), 'ok', 'a migration may pause');
+is($c->in('third')->try(2, "$patience; INSERT INTO t VALUES (1)")->{err}, '',
+	'but DDL that was rolled back does not stop writers indefinitely');
 
 must($one, 'BEGIN; CREATE TABLE forgotten ()');
 is($c->try(2, 'SET mgrepl.ddl_wait_timeout = 50; CREATE TABLE forgotten ()')->{sqlstate}, '55P03',
