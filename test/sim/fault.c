@@ -1051,5 +1051,9 @@ fault_run(world *w)
 		say_where_they_stand(w);
 		sim_stuck(w, "not everything has come to an end");
 	}
+
+	/* A host that has only just been heard again may not know yet that it has lost its locks. */
+	if (!locks_are_excused(w))
+		(void) run_until(w, SECOND, locks_are_excused);
 	check_end(w);
 }

@@ -537,23 +537,39 @@ locks_end(world *w)
 	w->locks = NULL;
 }
 
+/* The first suspicion that nothing excuses, or -1 */
+static int
+open_suspicion(const world *w)
+{
+	for (int i = 0; w->locks != NULL && i < w->locks->n_suspicions; i++)
+	{
+		witness		a = w->locks->suspicions[i].a;
+		witness		b = w->locks->suspicions[i].b;
+
+		if (!is_excused(w, a) && !is_excused(w, b) && host_works(&w->hosts[a.host]) &&
+			host_works(&w->hosts[b.host]))
+			return i;
+	}
+	return -1;
+}
+
+bool
+locks_are_excused(world *w)
+{
+	return open_suspicion(w) < 0;
+}
+
 /* The faults are over, so each suspicion must be excused, and no request may wait for long. */
 void
 locks_check_end(world *w)
 {
 	const struct sim_locks *l = w->locks;
 	int64_t		fence_us = w->inactive_us;
+	int			open = open_suspicion(w);
 
-	for (int i = 0; l != NULL && i < l->n_suspicions; i++)
-	{
-		witness		a = l->suspicions[i].a;
-		witness		b = l->suspicions[i].b;
-
-		if (!is_excused(w, a) && !is_excused(w, b) && host_works(&w->hosts[a.host]) &&
-			host_works(&w->hosts[b.host]))
-			sim_fail(w, "%s and %s %s", w->hosts[a.host].name, w->hosts[b.host].name,
-					 l->suspicions[i].what);
-	}
+	if (l != NULL && open >= 0)
+		sim_fail(w, "%s and %s %s", w->hosts[l->suspicions[open].a.host].name,
+				 w->hosts[l->suspicions[open].b.host].name, l->suspicions[open].what);
 	for (int i = 0; i < w->n; i++)
 		if (w->hosts[i].role == MG_ROLE_ARBITRATOR)
 			fence_us = 2 * w->inactive_us;

@@ -770,6 +770,7 @@ extern void locks_forget(world *w, const sim_host *h);	/* its node is replaced *
 extern void locks_take(world *w, sim_host *h);
 extern void locks_publish(world *w, const sim_host *h);
 extern void locks_answer(world *w, sim_host *h, const void *bytes, size_t len);
+extern bool locks_are_excused(world *w);
 extern void locks_check_end(world *w);
 extern void locks_start(world *w);	/* starts the sessions */
 extern void locks_check_waits(world *w, int64_t limit_us);	/* in a scene of fence.c */
