@@ -39,6 +39,7 @@
 #include "utils/guc.h"
 #include "utils/resowner.h"
 
+#include "core/cert.h"
 #include "core/writeset.h"
 #include "pg/capture/capture.h"
 #include "pg/capture/emit.h"
@@ -221,6 +222,16 @@ outwaits_orphans(void)
 					   MG_WAIT_CATCH_UP, MG_WAIT_YIELDS);
 }
 
+/*
+ * A transaction that keeps its locks and submits again is like one that reached COMMIT later.  That
+ * cannot help a serializable one, whose last_seen does not advance.
+ */
+static MgOnLoss
+resubmits_after(void)
+{
+	return mgrepl_is_transparent() && !IsolationIsSerializable() ? MG_OVERTAKEN_RETURNS : MG_RESERVED_RETURNS;
+}
+
 /* Hands the closed writeset over, and waits.  As mgrepl_handover_wait. */
 static uint64
 send_writeset(MgSlot *slot, uint64 len, bool is_prepared, uint32 trial_ms)
@@ -275,7 +286,7 @@ send_writeset(MgSlot *slot, uint64 len, bool is_prepared, uint32 trial_ms)
 
 	/* A reservation is released by the writeset, whatever its verdict: what was done under it cannot be sent again. */
 	if (mgrepl_reserved_trx == 0)
-		return mgrepl_handover_wait(slot, is_prepared ? MG_UNTIL_VERDICT : MG_UNTIL_TURN_OR_WAY, MG_RESERVED_RETURNS);
+		return mgrepl_handover_wait(slot, is_prepared ? MG_UNTIL_VERDICT : MG_UNTIL_TURN_OR_WAY, resubmits_after());
 	mgrepl_reservation_was_sent();
 	return mgrepl_handover_wait(slot, is_prepared ? MG_UNTIL_VERDICT : MG_UNTIL_TURN_OR_WAY, MG_LOSS_RAISES);
 }
@@ -368,7 +379,10 @@ pre_commit(void)
 		mgrepl_serializable_not_sent();
 		mgrepl_handover_unwatch();
 		mgrepl_bfabort_submitted(false);
-		mgrepl_reserved_wait_end(slot->against);
+		if (slot->verdict == MG_VERDICT_RESERVED)
+			mgrepl_reserved_wait_end(slot->against);
+		else
+			mgrepl_reserved_wait_winner(slot->against);
 	}
 	if (is_prepared)
 	{

@@ -312,6 +312,22 @@ mgrepl_handover_submit(MgSlot *slot, const MgFate *decides)
 	mgrepl_bfabort_submitted(decides != NULL);
 }
 
+/*
+ * A writer shares the keys of its tables, which DDL takes even if its locks admit writers.  The key
+ * is unknown for some large or confirmed writesets.
+ */
+static bool
+loss_returns(const MgSlot *slot, MgOnLoss on_loss)
+{
+	mg_key		key = mgrepl_conflict_key();
+
+	if (slot->verdict == MG_VERDICT_RESERVED)
+		return on_loss != MG_LOSS_RAISES;
+	if (slot->verdict == MG_VERDICT_CONFLICT && on_loss == MG_OVERTAKEN_RETURNS)
+		return slot->against != 0 && (key == 0 || mg_key_get_strength(key) == MG_KEY_KEY_SHARE);
+	return on_loss == MG_LOSS_RETURNS;
+}
+
 static void
 lost_certification(MgSlot *slot)
 {
@@ -446,7 +462,7 @@ mgrepl_handover_wait(MgSlot *slot, MgUntil until, MgOnLoss on_loss)
 				(void) mgrepl_slot_shift(slot, MG_TRX_ENTER);
 				return slot->seqno;
 			case MG_TRX_FAILED:
-				if (on_loss == MG_LOSS_RETURNS || (on_loss == MG_RESERVED_RETURNS && slot->verdict == MG_VERDICT_RESERVED))
+				if (loss_returns(slot, on_loss))
 				{
 					(void) mgrepl_slot_shift(slot, MG_TRX_END);
 					return 0;
@@ -465,7 +481,7 @@ mgrepl_handover_wait(MgSlot *slot, MgUntil until, MgOnLoss on_loss)
 			case MG_TRX_SUBMITTED:
 			case MG_TRX_SENT:
 				/* The trial waits for the holder of that reservation, which may wait for our locks. */
-				if (slot->trial_ms != 0 && on_loss == MG_RESERVED_RETURNS &&
+				if (slot->trial_ms != 0 && (on_loss == MG_RESERVED_RETURNS || on_loss == MG_OVERTAKEN_RETURNS) &&
 					mgrepl_reserved_by_others(mgrepl_open.keys, mgrepl_open.at.n_keys))
 					mgrepl_trials_yield(slot, slot->trx_id);
 				break;

@@ -29,7 +29,8 @@ typedef enum MgOnLoss
 {
 	MG_LOSS_RAISES,				/* 40001 */
 	MG_LOSS_RETURNS,
-	MG_RESERVED_RETURNS			/* ... if another member's reservation was in the way: it may be submitted again when that has ended */
+	MG_RESERVED_RETURNS,		/* ... if another member's reservation was in the way: it may be submitted again when that has ended */
+	MG_OVERTAKEN_RETURNS		/* the same, or if the winner may need none of this transaction's locks */
 } MgOnLoss;
 
 typedef enum MgUntil

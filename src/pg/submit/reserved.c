@@ -33,6 +33,7 @@
 #include "pg/node/order.h"
 #include "pg/node/shmem.h"
 #include "pg/submit/reserved.h"
+#include "pg/submit/wait.h"
 #include "pg/util/compat.h"
 #include "pg/util/guc.h"
 #include "pg/util/waits.h"
@@ -248,6 +249,16 @@ mgrepl_reserved_wait_end(uint64 seqno)
 	/* One that is not listed cannot be waited for, and to submit again at once would fail again. */
 	if (!wait_until_free(NULL, 0, seqno) && !lists_all())
 		raise_reserved("The other transaction changes too many objects for this one to wait for it.");
+}
+
+/* No deadlock is possible: the winner is ordered, so its applier aborts whatever blocks it. */
+void
+mgrepl_reserved_wait_winner(uint64 seqno)
+{
+	TimestampTz start = GetCurrentTimestamp();
+
+	while (!mgrepl_wait(MG_REACHED_COMMITTED_HERE, seqno, mgrepl_deadline(LOOK_MS), MG_WAIT_CATCH_UP, MG_WAIT_YIELDS))
+		check_limits((GetCurrentTimestamp() - start) / 1000);
 }
 
 #define ROW_LOCKS_SEED	UINT64CONST(0x6d677265706c726c)

@@ -40,6 +40,9 @@ extern bool mgrepl_reserved_by_others(const mg_key *keys, uint32 n);
 /* This transaction has lost against the reservation at that seqno: waits for its end. */
 extern void mgrepl_reserved_wait_end(uint64 seqno);
 
+/* This transaction has lost against the writeset at that seqno: waits until it is committed here. */
+extern void mgrepl_reserved_wait_winner(uint64 seqno);
+
 /*
  * Stands for PostgreSQL's ROW SHARE lock, which EXCLUSIVE keeps out.  The table's own key would
  * not do: LOCK TABLE IN SHARE MODE and CREATE INDEX take that in its strongest form, too.
