@@ -381,7 +381,7 @@ pre_commit(void)
 		mgrepl_bfabort_submitted(false);
 		if (slot->verdict == MG_VERDICT_RESERVED)
 			mgrepl_reserved_wait_end(slot->against);
-		else
+		else if (slot->verdict == MG_VERDICT_CONFLICT)
 			mgrepl_reserved_wait_winner(slot->against);
 	}
 	if (is_prepared)

@@ -434,6 +434,7 @@ mgrepl_handover_wait(MgSlot *slot, MgUntil until, MgOnLoss on_loss)
 	int64		deadline = mgrepl_deadline(mgrepl_commit_timeout_ms);
 	int64		cut_off_since = 0;
 	int64		held_since = 0;
+	bool		met_reservation = false;
 
 	for (;;)
 	{
@@ -470,6 +471,12 @@ mgrepl_handover_wait(MgSlot *slot, MgUntil until, MgOnLoss on_loss)
 				lost_certification(slot);
 				break;
 			case MG_TRX_REFUSED:
+				if (met_reservation && on_loss == MG_OVERTAKEN_RETURNS && slot->unsent == MG_UNSENT_YIELDED)
+				{
+					(void) mgrepl_slot_shift(slot, MG_TRX_END);
+					slot->verdict = MG_VERDICT_NONE;
+					return 0;
+				}
 				was_refused(slot);
 				break;
 			case MG_TRX_UNKNOWN:
@@ -483,7 +490,10 @@ mgrepl_handover_wait(MgSlot *slot, MgUntil until, MgOnLoss on_loss)
 				/* The trial waits for the holder of that reservation, which may wait for our locks. */
 				if (slot->trial_ms != 0 && (on_loss == MG_RESERVED_RETURNS || on_loss == MG_OVERTAKEN_RETURNS) &&
 					mgrepl_reserved_by_others(mgrepl_open.keys, mgrepl_open.at.n_keys))
+				{
+					met_reservation = true;
 					mgrepl_trials_yield(slot, slot->trx_id);
+				}
 				break;
 			case MG_TRX_EXECUTING:
 			case MG_TRX_TURN:

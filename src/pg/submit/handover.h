@@ -60,7 +60,8 @@ extern void mgrepl_handover_submit(MgSlot *slot, const MgFate *decides);
 /*
  * Returns the seqno; raises for every other outcome, but 0 if certification
  * has decided against it and the caller wants to know that (slot->against says
- * what was in the way).
+ * what was in the way).  With MG_OVERTAKEN_RETURNS, it also returns 0 if the trial was
+ * withdrawn for a reservation; slot->verdict is then MG_VERDICT_NONE.
  */
 extern uint64 mgrepl_handover_wait(MgSlot *slot, MgUntil until, MgOnLoss on_loss);
 

@@ -16,9 +16,9 @@ CREATE TABLE parent (id int PRIMARY KEY, v int);
 CREATE TABLE child (parent int REFERENCES parent, body text);
 INSERT INTO parent VALUES (1), (2)});
 my $leader = $c->leader(1);
-my ($slow) = grep { $_ != $leader } $c->all;
+my ($slow, $third) = grep { $_ != $leader } $c->all;
 my $ddl     = $c->session($leader);
-my %watcher = map { $_ => $c->session($_) } $leader, $slow;
+my %watcher = map { $_ => $c->session($_) } $c->all;
 must($_, 'SET mgrepl.dirty_reads = on') for values %watcher;
 must($ddl, 'SET mgrepl.confirm = never');    # a trial would wait for the paused node
 
@@ -57,6 +57,22 @@ is( overtake(
 	'COMMIT and PREPARE TRANSACTION succeed after compatible DDL');
 $ddl->run(q{COMMIT PREPARED 'p'});
 is($c->sql($_, 'SELECT count(*) FROM child'), 2003, "node $_ has each row once") for $c->all;
+
+# The trial of a confirmed writeset is withdrawn if DDL reserves one of its keys.
+my $writer = $c->session($third);
+my $pid    = $writer->pid;
+must($writer, 'BEGIN; SET LOCAL mgrepl.confirm = always; INSERT INTO child VALUES (1)');
+must($ddl, 'BEGIN; LOCK parent IN SHARE MODE');
+$c->pause($slow, 'provider only');
+$writer->start('COMMIT');
+wait_until($third, "stage = 'being ordered' FROM mgrepl.activity WHERE pid = $pid");
+must($ddl, 'CREATE INDEX j ON parent (v)');
+my $waits = "SELECT count(*) FROM mgrepl.activity WHERE stage = 'before writing' AND pid = $pid";
+MgCluster::wait_for('the end of the trial', sub { $writer->finished || must($watcher{$third}, $waits) });
+$c->resume($slow);
+must($ddl, 'COMMIT');
+is($writer->finish->{sqlstate} // 'ok', 'ok', 'a withdrawn trial is repeated');
+is($c->sql($slow, 'SELECT count(*) FROM child'), 2004, '... and commits once');
 
 # An optimistic session does not wait for the writer's locks.
 must($ddl, 'SET mgrepl.mode = optimistic');
