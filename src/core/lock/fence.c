@@ -51,6 +51,18 @@ hash_members(const mg_view *view)
 	return hash;
 }
 
+/*
+ * For the first view that this process sees.  Even a sole member may have evicted a holder just
+ * before it restarted, unless the members are still those of the cluster's bootstrap.
+ */
+static bool
+may_have_former_members(const mg_node *node)
+{
+	bool		has_bootstrapped = node->leading && node->lead_start == node->latest.members_id;
+
+	return node->latest.n > 1 || (node->latest.members_id > 1 && !has_bootstrapped);
+}
+
 void
 mg_fence_follow(mg_node *node)
 {
@@ -62,7 +74,7 @@ mg_fence_follow(mg_node *node)
 		locks->long_lease_us = node->now_us;
 	if (members != locks->members)
 	{
-		if (locks->leader == NULL && (locks->members != 0 || node->latest.n > 1))
+		if (locks->leader == NULL && (locks->members != 0 || may_have_former_members(node)))
 			locks->members_changed_us = node->now_us;
 		locks->members = members;
 		locks->fence_us = longer(locks->fence_us, needed_fence_us(node));
