@@ -18,7 +18,7 @@
 #define HELD_MAX		8
 #define ROWS			3
 #define TABLES			(HOSTS_MAX + 1)		/* table 0 is shared, and each host prefers its own */
-#define KEYS			(TABLES * (ROWS + 1) + 3)	/* 0 is a key of DDL; the last two are advisory */
+#define KEYS			(TABLES * (ROWS + 1) + 3)	/* 0 is for DDL; the last two are advisory */
 #define SUSPICIONS_MAX	256
 #define CHECK_US		(100 * MS)
 
@@ -31,6 +31,7 @@ typedef struct session
 	uint64_t	tag;
 	uint64_t	generation;		/* of its fenced locks */
 	int64_t		since_us;
+	uint64_t	passed_tag;		/* its last request that a shared row lock has passed */
 	int64_t		wants_us;		/* in a scene: since then it tries to get its lock; or 0 */
 	mg_lock_ops unsent;
 } session;
@@ -75,6 +76,7 @@ struct sim_locks
 		const char *what;
 	}			suspicions[SUSPICIONS_MAX];
 	int64_t		reset_us;
+	const session *starved;		/* nobody else requests the row that it waits for; or NULL */
 };
 
 static uint64_t
@@ -144,6 +146,24 @@ check_holder(world *w, witness taker, const mg_lock_op *lock, int host, const se
 	}
 }
 
+static bool
+awaits(const session *s, const mg_lock_op *lock)
+{
+	return s->n > s->n_granted && s->locks[s->n - 1].key == lock->key;
+}
+
+static void
+note_passing(world *w, const session *taker, const mg_lock_op *lock)
+{
+	if (lock->kind != MG_LOCK_ROW || mg_lock_modes_conflict(lock->mode, lock->mode))
+		return;
+	for (lock_host *x = w->locks->hosts; x < w->locks->hosts + w->n; x++)
+		for (session *s = x->sessions; s < x->sessions + SESSIONS; s++)
+			if (awaits(s, lock) && s->since_us < taker->since_us &&
+				mg_lock_modes_conflict(s->locks[s->n - 1].mode, lock->mode))
+				s->passed_tag = s->tag;
+}
+
 static void
 take_grant(world *w, int host, session *s, mg_seqno after)
 {
@@ -155,6 +175,7 @@ take_grant(world *w, int host, session *s, mg_seqno after)
 		bool		may_pass = w->locks->released[lock->key].may_have_waited &&
 			(w->locks->released[lock->key].is_escalation || mg_lock_is_escalation(lock));
 
+		note_passing(w, s, lock);
 		for (int other = 0; other < w->n; other++)
 			for (int k = 0; other != host && k < SESSIONS; k++)
 				check_holder(w, taker, lock, other, &w->locks->hosts[other].sessions[k]);
@@ -258,6 +279,8 @@ request(world *w, int host, session *s)
 	bool		leased = n == 2 && x->leased[table_of(&locks[0])] && x->strong_modes[at] == 0;
 
 	if (is_used_here(x, &locks[0]) || is_used_here(x, &locks[n - 1]))
+		return;
+	if (w->locks->starved != NULL && awaits(w->locks->starved, &locks[n - 1]))
 		return;
 	locks[n - 1].flags |= MG_LOCK_LAST;
 	for (int k = 0; k < n; k++)
@@ -430,6 +453,8 @@ take_answer(world *w, int host, const mg_lock_op *op)
 
 	if (s->n == s->n_granted || s->locks[s->n - 1].tag != op->tag)
 		return;
+	if (w->locks->starved == s)
+		w->locks->starved = NULL;
 	if (op->type == MG_LOCK_DENY)
 	{
 		if (op->value == MG_LOCK_DEADLOCK && mg_lock_is_escalation(&s->locks[s->n - 1]))
@@ -559,6 +584,25 @@ locks_are_excused(world *w)
 	return open_suspicion(w) < 0;
 }
 
+static bool
+none_starves(world *w)
+{
+	return w->locks->starved == NULL;
+}
+
+/*
+ * Shared row locks may pass a request without limit (core/lock/table.h).  Such a request must get
+ * its answer as soon as they stop.
+ */
+static bool
+was_only_passed(world *w, const session *s)
+{
+	if (s->passed_tag != s->tag)
+		return false;
+	w->locks->starved = s;
+	return fault_run_until(w, SECOND, none_starves);
+}
+
 /* The faults are over, so each suspicion must be excused, and no request may wait for long. */
 void
 locks_check_end(world *w)
@@ -576,6 +620,6 @@ locks_check_end(world *w)
 	for (int i = 0; l != NULL && w->now - l->reset_us > fence_us + SECOND && i < w->n; i++)
 		for (const session *s = l->hosts[i].sessions; s < l->hosts[i].sessions + SESSIONS; s++)
 			if (s->n > s->n_granted && host_works(&w->hosts[i]) &&
-				w->now - s->since_us > fence_us + 3 * SECOND)
+				w->now - s->since_us > fence_us + 3 * SECOND && !was_only_passed(w, s))
 				sim_fail(w, "a lock request on %s gets no answer", w->hosts[i].name);
 }

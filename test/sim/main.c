@@ -187,7 +187,7 @@ usage(void)
 	fprintf(stderr,
 			"mgsim --seed S [--trace]       one seed\n"
 			"mgsim --seeds N [--first S]    many, one after the other\n"
-			"mgsim --list FILE              the seeds in a file, one a line\n"
+			"mgsim --list FILE              the seeds in a file, one a line; --locks may follow a seed\n"
 			"  --keep-going                 do not stop at the first seed that fails\n"
 			"  --until-unsafe               do not stop at one that only does not come to an end\n"
 			"  --only KINDS, --without KINDS   which faults, with commas between\n"
@@ -267,6 +267,7 @@ run_list(run *r, const char *path)
 	FILE	   *f = fopen(path, "r");
 	char		line[200];
 	bool		go_on = true;
+	bool		locks = r->opt.locks;
 
 	if (f == NULL)
 	{
@@ -275,7 +276,15 @@ run_list(run *r, const char *path)
 	}
 	while (go_on && fgets(line, sizeof(line), f) != NULL)
 		if (line[0] >= '0' && line[0] <= '9')
-			go_on = one(r, strtoull(line, NULL, 10));
+		{
+			char	   *rest;
+			uint64_t	seed = strtoull(line, &rest, 10);
+
+			rest += strspn(rest, " \t");
+			r->opt.locks = locks || strncmp(rest, "--locks", strlen("--locks")) == 0;
+			go_on = one(r, seed);
+		}
+	r->opt.locks = locks;
 	fclose(f);
 	return go_on;
 }
