@@ -118,11 +118,12 @@ void
 rules_feed(world *w, sim_host *h)
 {
 	host_rules *x = of(w, h);
+	int64_t		now = host_time(w, h);	/* a node has only its own clock, which may drift */
 
-	if (x->fed_us != 0 && w->now - x->fed_us >= w->suspect_us && !w->clocks_lie && host_leads(h) && host_works(h) &&
+	if (x->fed_us != 0 && now - x->fed_us >= w->suspect_us && !w->clocks_lie && host_leads(h) && host_works(h) &&
 		others_count(mg_node_view(h->node), mg_node_self(h->node)))
 		x->stood_still = mg_node_epoch(h->node);
-	x->fed_us = w->now;
+	x->fed_us = now;
 }
 
 /* A frame is handed to the core. */
