@@ -865,6 +865,11 @@ mg_leave_tick(mg_node *node)
 			(p->held == node->peers[best].held && p->delivered > node->peers[best].delivered))
 			best = i;
 	}
-	if (best >= 0)
+
+	/*
+	 * Even the best successor may still lag.  It would lose the election, and its promise
+	 * would force this node into another epoch before it could catch up, again and again.
+	 */
+	if (best >= 0 && node->peers[best].held >= node->lead_start)
 		mg_locks_put_handover(node, best);
 }
