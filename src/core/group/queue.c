@@ -196,6 +196,11 @@ take_view(mg_node *node, const mg_entry *e)
 	mg_history_note_view(node, &view);
 	if (view.id <= node->latest.id)
 		return;					/* on the way to one that is known already */
+
+	/* A bootstrap view whose entry was lost has no seqno, but supersedes the views before it. */
+	if (node->state == MG_STATE_OPEN && node->latest.members_id == 0 &&
+		mg_view_find(&node->latest, node->self) >= 0 && mg_view_find(&view, node->self) < 0)
+		return;
 	if (view.members_id == view.id)
 	{
 		/* Its leader knew the change before it as agreed, and all up to that. */
