@@ -163,14 +163,15 @@ sub lone_server
 	my $self = bless {
 		name  => $p{name} // 'lone',
 		conf  => $p{conf} // '',
+		net   => $p{net},
 		nodes => [], addresses => [], log_offsets => [],
 		_configuration(%p),
 	}, $class;
 
-	my $node = $self->_make_node;
+	$self->_make_node;
 	$self->_init(1);
 	$self->_configure(1, without_library => $p{without_library});
-	$node->start;
+	$self->start_node(1);
 	$self->create_extension(1) unless $p{without_library} or $p{without_extension};
 	return $self;
 }

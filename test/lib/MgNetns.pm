@@ -83,7 +83,7 @@ sub reason { return $reason; }
 sub new
 {
 	my ($class, %p) = @_;
-	my $self = bless { n => $p{nodes} // 3, holders => [], cut => {}, owner => $$,
+	my $self = bless { n => $p{nodes} // 3, holders => [], cut => {}, owner => $$, offset => 0,
 		dir => "$PostgreSQL::Test::Utils::tmp_check/netns" }, $class;
 
 	PostgreSQL::Test::Utils::append_to_file('/proc/sys/net/ipv4/ip_forward', "1\n");
@@ -120,8 +120,15 @@ END
 	return;
 }
 
-sub path { my ($self, $i) = @_; return "$self->{dir}/$i"; }
-sub host { my ($self, $i) = @_; return "10.99.$i.2"; }
+sub path { my ($self, $i) = @_; return "$self->{dir}/" . ($self->{offset} + $i); }
+sub host { my ($self, $i) = @_; return '10.99.' . ($self->{offset} + $i) . '.2'; }
+
+# For MgCluster->new's "net" only: a further cluster, whose node 1 is in network $offset + 1.
+sub after
+{
+	my ($self, $offset) = @_;
+	return bless { dir => $self->{dir}, offset => $offset }, ref $self;
+}
 
 sub _ip
 {
