@@ -43,10 +43,10 @@
 #include "pg/node/transfer.h"
 #include "pg/node/xact_status.h"
 #include "pg/sst/dump.h"
+#include "pg/sst/identity.h"
 #include "pg/sst/rebuild.h"
 #include "pg/sst/sst.h"
 #include "pg/sst/swap.h"
-#include "pg/sst/timeline.h"
 #include "pg/util/guc.h"
 #include "pg/util/waits.h"
 #include "sst/session.h"
@@ -296,12 +296,12 @@ attempt(MgSst *sst, mg_trouble *trouble)
 	if (!mgrepl_sst_is_on_branch(sst, trouble))
 		return false;
 	copy_log_line(sst);
+	mgrepl_identity_prepare_copy();
 	if (t->auto_rebuild && !mgrepl_rebuild_check_member(sst->conn, sst->donor.name, trouble))
 		return false;			/* a forced bootstrap during the copy */
 	if (!mgrepl_transfer_no_way_back())
 		mgrepl_sst_check();		/* tells why */
-	if (!mgrepl_timeline_prepare(why, sizeof(why)) ||
-		!mgrepl_xact_status_before_replacement(why, sizeof(why)) ||
+	if (!mgrepl_xact_status_before_replacement(why, sizeof(why)) ||
 		!mgrepl_swap_ready(t->seeds, t->keep_old || mgrepl_sst_keep_old, why, sizeof(why)))
 	{
 		strlcpy(trouble->error, why, sizeof(trouble->error));

@@ -461,23 +461,61 @@ compare_types(PGconn *conn, const char *node, PGconn *other)
 	PQclear(databases);
 }
 
+/* The row of the first member before `row` whose identity has the same value in this column, or -1. */
+static int
+first_alike(PGresult *const *identities, int row, int column)
+{
+	for (int i = 0; i < row; i++)
+		if (PQntuples(identities[i]) == 1 &&
+			strcmp(PQgetvalue(identities[i], 0, column), PQgetvalue(identities[row], 0, column)) == 0)
+			return i;
+	return -1;
+}
+
+/* Sets identities[row].  Of the nodes that share an identity, the first can keep it. */
+static void
+compare_identity(const PGresult *members, PGresult **identities, int row, PGconn *session)
+{
+	const char *node = PQgetvalue(members, row, 0);
+	char		finding[CLI_TEXT_MAX];
+	int			other;
+
+	identities[row] = PQexec(session, "SELECT system_identifier, timeline_id"
+							 " FROM pg_catalog.pg_control_system(), pg_catalog.pg_control_checkpoint()");
+	if (PQntuples(identities[row]) != 1)
+		cli_say("the system identifier of %s was not compared; run mgreplctl doctor with a role that can connect to all nodes", node);
+	else if ((other = first_alike(identities, row, 0)) >= 0)
+	{
+		snprintf(finding, sizeof(finding), "it has the same system identifier as %s", PQgetvalue(members, other, 0));
+		tell(node, finding, "a standby, WAL archive or incremental backup of one node accepts the other's data, and is then corrupt",
+			 "On one of the two, stop the server, run mgreplctl new-identity and start it. That node then needs a new full backup and new standbys.");
+	}
+	else if ((other = first_alike(identities, row, 1)) >= 0)
+		cli_say("note on %s: its WAL files have the same names as those of %s; use pg_receivewal only with --slot, or run mgreplctl new-identity",
+				node, PQgetvalue(members, other, 0));
+}
+
 /* Each node has its own mgrepl.sst_conninfo, password file and catalogs. */
 static bool
 visit_members(PGconn *conn)
 {
 	PGresult   *members = cli_query(conn, "SELECT name, sql_address, is_self FROM mgrepl.members WHERE role = 'data' ORDER BY id", 0, NULL);
+	PGresult   *identities[MG_MEMBERS_MAX] = {0};
 
-	for (int i = 0; members != NULL && i < PQntuples(members); i++)
+	for (int i = 0; i < PQntuples(members) && i < MG_MEMBERS_MAX; i++)
 	{
 		bool		self = PQgetvalue(members, i, 2)[0] == 't';
 		PGconn	   *session = self ? conn : connect_to_member(conn, PQgetvalue(members, i, 1));
 
 		try_donors_of(PQgetvalue(members, i, 0), session);
+		compare_identity(members, identities, i, session);
 		if (self)
 			continue;
 		compare_types(conn, PQgetvalue(members, i, 0), session);
 		PQfinish(session);
 	}
+	for (int i = 0; i < MG_MEMBERS_MAX; i++)
+		PQclear(identities[i]);
 	PQclear(members);
 	return members != NULL;
 }

@@ -25,6 +25,7 @@
 #include <unistd.h>
 
 #include "cli/access.h"
+#include "cli/identity.h"
 #include "cli/inherit.h"
 #include "cli/invite.h"
 #include "cli/offer.h"
@@ -35,6 +36,7 @@
 #include "host/os/statefile.h"
 
 #define DONORS_MAX		MG_MEMBERS_MAX
+#define POLL_MS			50
 #define KNOWN_MS		1500		/* the members look once a second at who is let in */
 
 typedef struct donor
@@ -362,7 +364,7 @@ find_donors(plan *p)
 
 /* ------------------------------------------------------------------ settings */
 
-/* The new node's WAL goes on from the donor's, under the same names: in the donor's archive it would replace it. */
+/* The donor's archive belongs to another system identifier. */
 static bool
 leave_archive(PGconn *conn, plan *p)
 {
@@ -484,7 +486,8 @@ copy_data(PGconn *conn, const plan *p)
 		mg_program_add(&program, "--tablespace-mapping=%s", p->place.mappings[i]);
 	cli_program_add(&program, p->more);
 	mg_program_add(&program, "--format=plain");
-	return cli_copy_run(conn, &program, p->place.pgdata, p->place.bindir, application, true) && mark_as_joined(p);
+	return cli_copy_run(conn, &program, p->place.pgdata, p->place.bindir, application, true) &&
+		cli_identity_request(&p->node.server) && mark_as_joined(p);
 }
 
 /* PostgreSQL leaves out what a role may not see: the copy would lack shared_preload_libraries, and run alone. */
@@ -577,6 +580,11 @@ start_node(const plan *p, PGconn *donor_conn)
 		cli_hint("The data was copied completely. Correct the cause and start the server.");
 		return false;
 	}
+
+	/* With hot_standby = off, pg_ctl returns as soon as the recovery begins. */
+	for (int64_t ms = 0; ms < p->node.server.timeout_s * INT64_C(1000) && !cli_interrupted &&
+		 cli_server_is_running(&p->node.server) && !cli_server_is_ready(&p->node.server); ms += POLL_MS)
+		(void) poll(NULL, 0, POLL_MS);
 	conn = connect_own(p, donor_conn);
 	good = conn != NULL && cli_server_wait_synced(&p->node.server, conn, p->node.name);
 	if (good && p->arrival.used_login)

@@ -7,6 +7,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "cli/identity.h"
 #include "host/os/build_id.h"
 #include "host/os/redact.h"
 
@@ -174,6 +175,15 @@ static const command commands[] = {
 		"  -T, --tablespace-mapping=OLD=NEW\n"
 		"                               where to copy each tablespace of the backup\n"
 	SERVER_HELP LOCAL_HELP EXIT_HELP},
+	{"new-identity", cli_new_identity, "gives a node its own system identifier and timeline",
+		"Usage: mgreplctl new-identity [--pgdata=DIR]\n\n"
+		"Run it on a server that was shut down cleanly, or on a base backup before its first start.\n"
+		"The change takes effect at the next start. The node then needs a new full backup and new\n"
+		"standbys. It keeps its data and its membership.\n\n"
+		"  -D, --pgdata=DIR data directory (default: PGDATA, else that of the only Debian cluster)\n"
+		"      --bindir=DIR directory of the PostgreSQL programs\n"
+		"  -q, --quiet      print only errors\n"
+	EXIT_HELP},
 	{"keygen", cli_keygen, "generates the secret key of a node and prints its public key",
 		"Usage: mgreplctl keygen [--name=NAME] [--arbitrator] [--expires=MINUTES] FILE\n"
 		"       mgreplctl keygen --token=TOKENFILE [CONNECTION] FILE\n\n"

@@ -36,6 +36,7 @@
 #include "pg/patch/guc_records.h"
 #include "pg/patch/internals.h"
 #include "pg/patch/new_type.h"
+#include "pg/sst/identity.h"
 #include "pg/sst/swap.h"
 #include "pg/sst/timeline.h"
 #include "pg/submit/retry_effects.h"
@@ -88,6 +89,7 @@ _PG_init(void)
 	mgrepl_hooks_install(mgrepl_databases_prepare_for_client);
 	mgrepl_commit_install();
 	mgrepl_bfabort_install();
+	mgrepl_identity_install();
 	mgrepl_timeline_install();
 	mgrepl_cancel_packet_install();
 	mgrepl_acting_install();

@@ -39,4 +39,11 @@ extern void mg_home_touch(const char *dir);
 /* A file in a data directory that mgreplctl join has made, until its first start: the donor goes on beside it. */
 #define MG_JOINED_FILE "mgrepl.joined"
 
+/*
+ * A state file with which mgreplctl requests a new WAL identity.  It holds the first bytes of
+ * pg_control at the time of the request.  Base backups omit a file of this name.
+ */
+#define MG_IDENTITY_FILE "global/pgsql_tmp.mgrepl_identity"
+#define MG_IDENTITY_BYTES 512
+
 #endif							/* MG_HOST_HOME_H */

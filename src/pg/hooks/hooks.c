@@ -346,7 +346,7 @@ on_emit_log(ErrorData *edata)
 	if (all_installed)
 	{
 		/* This comes first because it must also see the messages that are not logged. */
-		mgrepl_timeline_on_message();
+		mgrepl_timeline_on_message(edata);
 		mgrepl_lock_fence_on_message(edata);
 		mgrepl_missing_objects_on_message(edata);
 		if (mgrepl_cancel_forward(edata) || !mgrepl_bfabort_on_message(edata))

@@ -121,12 +121,8 @@ exchange(const char *a, const char *b)
 #endif
 }
 
-/*
- * For tests: the process kills itself at this step (MGREPL_TEST_STOP_AT in the
- * environment of the postmaster).  Every step of the exchange has a number.
- */
-static void
-step_done(void)
+void
+mgrepl_swap_step_done(void)
 {
 	static int	n = 0;
 	const char *at = getenv("MGREPL_TEST_STOP_AT");
@@ -857,7 +853,7 @@ exchange_entry(const char *entry, char *why, size_t cap)
 		reason(why, cap, "could not install", staged);
 		return false;
 	}
-	step_done();
+	mgrepl_swap_step_done();
 	return true;
 }
 
@@ -870,12 +866,12 @@ finish(const Journal *j, char *why, size_t cap)
 	const char *gcache = get_one(j, 'G');
 	const char *seeds = get_one(j, 'S');
 
-	step_done();
+	mgrepl_swap_step_done();
 	if (exists(MGREPL_STAGING_DIR "/" BACKUP_LABEL))
 	{
 		if (!put_guard(why, cap))
 			return false;
-		step_done();
+		mgrepl_swap_step_done();
 	}
 	for (size_t at = 0; (entry = get(j, 'E', &at)) != NULL;)
 		if (!exchange_entry(entry, why, cap))
@@ -883,23 +879,23 @@ finish(const Journal *j, char *why, size_t cap)
 
 	if (!disown_log(gcache, seeds, why, cap))
 		return false;
-	step_done();
+	mgrepl_swap_step_done();
 	if (exists(MGREPL_STAGING_DIR "/" BACKUP_LABEL) &&
 		(rename(MGREPL_STAGING_DIR "/" BACKUP_LABEL, BACKUP_LABEL) != 0 || !sync_path(".")))
 	{
 		reason(why, cap, "could not install", BACKUP_LABEL);
 		return false;
 	}
-	step_done();
+	mgrepl_swap_step_done();
 	if (!put_old_away(old, why, cap))
 		return false;
-	step_done();
+	mgrepl_swap_step_done();
 	if (unlink(MGREPL_JOURNAL_FILE) != 0 || !sync_path("."))
 	{
 		reason(why, cap, "could not remove", MGREPL_JOURNAL_FILE);
 		return false;
 	}
-	step_done();
+	mgrepl_swap_step_done();
 	return true;
 }
 

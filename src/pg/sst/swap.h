@@ -96,4 +96,10 @@ extern int	mgrepl_swap_count_kept(void);
 /* Removes a directory and all below it; symbolic links are not followed.  False with errno. */
 extern bool mgrepl_remove_tree(const char *path);
 
+/*
+ * For tests: the postmaster kills itself at the call whose number is MGREPL_TEST_STOP_AT in its
+ * environment.  Called after each step of an exchange or of a change of identity.
+ */
+extern void mgrepl_swap_step_done(void);
+
 #endif							/* MGREPL_SWAP_H */

@@ -2,8 +2,8 @@
  * pg/sst/timeline.c - see timeline.h.
  *
  * How: PostgreSQL ends an archive recovery in a new timeline, the first behind the recovered one
- * that has no history file.  So the copy is recovered as from an archive which has nothing but
- * such files, of the numbers that are taken.  What this node's settings say of recoveries is
+ * that has no history file.  So the copy is recovered as from an empty archive, and for that search
+ * recoveryTargetTLI is the last number that is taken.  What this node's settings say of recoveries is
  * meant for others: the process that recovers has its own.  PostgreSQL has no hook there but
  * that for the log, which is asked for all of it (pg/patch/guc_records.h).
  *
@@ -15,32 +15,39 @@
 
 #include <dirent.h>
 #include <fcntl.h>
-#include <sys/stat.h>
 #include <unistd.h>
 
+#include "access/timeline.h"
 #include "access/xlog.h"
 #include "access/xlog_internal.h"
+#include "access/xlogarchive.h"
+#include "access/xlogrecovery.h"
 #include "catalog/pg_control.h"
 #include "common/controldata_utils.h"
 #include "common/file_perm.h"
 #include "miscadmin.h"
+#include "replication/slot.h"
 #include "storage/fd.h"
+#include "storage/ipc.h"
 #include "utils/guc.h"
 
 #include "host/os/statefile.h"
-#include "pg/sst/swap.h"
 #include "pg/sst/timeline.h"
 
 #define NOTE			"global/pgsql_tmp.mgrepl_timeline"	/* a name that base backups leave out */
+#define NOTE_CUT		" cut"	/* follows the number, except in a note of release 1.3 */
 #define RECOVERY_SIGNAL "recovery.signal"
 #define STANDBY_SIGNAL	"standby.signal"
 
 /* True if the server was started on a fresh copy of the data of a donor. */
 static bool recovers_copy = false;
 
+/* In the startup process: the last number that is taken, if it must choose a timeline; else 0. */
+static TimeLineID search_from = 0;
+
 /* The last number that is taken, of the note in the data directory; 0: there is none. */
 static TimeLineID
-read_note(void)
+read_note(bool *cut)
 {
 	char		text[16];
 	size_t		len;
@@ -48,6 +55,7 @@ read_note(void)
 	if (mg_statefile_read(NOTE, text, sizeof(text) - 1, &len) != MG_OK)
 		return 0;
 	text[len] = '\0';
+	*cut = strstr(text, NOTE_CUT) != NULL;
 	return (TimeLineID) strtoul(text, NULL, 10);
 }
 
@@ -62,52 +70,82 @@ timeline_of(const char *data)
 	return timeline;
 }
 
-/* The copy's WAL is the donor's to archive: here it counts as archived. */
-static bool
-count_as_archived(const char *wal)
+void
+mgrepl_timeline_request(const char *data, TimeLineID timeline)
 {
-	char		status[MAXPGPATH];
-	DIR		   *dir = opendir(wal);
-	struct dirent *de;
-	bool		ok = dir != NULL;
+	char	   *path = psprintf("%s/" NOTE, data);
+	char	   *text = psprintf("%u" NOTE_CUT, timeline - 1);
 
-	snprintf(status, sizeof(status), "%s/archive_status", wal);
-	if (mkdir(status, pg_dir_create_mode) != 0 && errno != EEXIST)
-		ok = false;
-	while (ok && (de = readdir(dir)) != NULL)
-	{
-		char		path[MAXPGPATH * 2];
-		struct stat st;
-		int			fd;
-
-		snprintf(path, sizeof(path), "%s/%s", wal, de->d_name);
-		if (lstat(path, &st) != 0 || !S_ISREG(st.st_mode))
-			continue;
-		snprintf(path, sizeof(path), "%s/%s.ready", status, de->d_name);
-		(void) unlink(path);
-		snprintf(path, sizeof(path), "%s/%s.done", status, de->d_name);
-		fd = open(path, O_WRONLY | O_CREAT | O_CLOEXEC, pg_file_create_mode);
-		ok = fd >= 0 && close(fd) == 0;
-	}
-	if (dir != NULL)
-		closedir(dir);
-	if (ok)
-		fsync_fname(status, true);
-	return ok;
+	if (mg_statefile_write(path, text, strlen(text)) != MG_OK)
+		ereport(ERROR,
+				(errcode_for_file_access(),
+				 errmsg("could not write file \"%s\": %m", path),
+				 errhint("Check the disk of the data directory.")));
 }
 
-bool
-mgrepl_timeline_prepare(char *why, size_t cap)
+/* No lock is needed: sessions have not started yet. */
+static bool
+has_logical_slot(void)
 {
-	TimeLineID	own = Max(GetWALInsertionTimeLine(), read_note());
-	char		text[16];
+	for (int i = 0; i < max_replication_slots; i++)
+	{
+		ReplicationSlot *slot = &ReplicationSlotCtl->replication_slots[i];
 
-	snprintf(text, sizeof(text), "%u", Max(own + 1, timeline_of(MGREPL_STAGING_DIR)));
-	if (count_as_archived(MGREPL_STAGING_DIR "/" XLOGDIR) &&
-		mg_statefile_write(MGREPL_STAGING_DIR "/" NOTE, text, strlen(text)) == MG_OK)
-		return true;
-	snprintf(why, cap, "could not write to the copy: %s", strerror(errno));
+		if (slot->in_use && SlotIsLogical(slot))
+			return true;
+	}
 	return false;
+}
+
+/*
+ * pg_receivewal would follow the history from the donor's timeline into this one.  So all earlier
+ * timelines now end before any WAL.  They stay listed, because the page of the last checkpoint can
+ * have their number in its header.  Their segments go first, or the WAL summarizer would start there.
+ */
+static void
+cut_history(TimeLineID own)
+{
+	List	   *history = readTimeLineHistory(own);
+	DIR		   *dir = AllocateDir(XLOGDIR);
+	struct dirent *de;
+	StringInfoData text;
+
+	while ((de = ReadDir(dir, XLOGDIR)) != NULL)
+	{
+		TimeLineID	timeline = own;
+		XLogSegNo	segment;
+
+		if (IsXLogFileName(de->d_name))
+			XLogFromFileName(de->d_name, &timeline, &segment, wal_segment_size);
+		if (timeline == own)
+			continue;
+		(void) durable_unlink(psprintf(XLOGDIR "/%s", de->d_name), FATAL);
+		XLogArchiveCleanup(de->d_name);
+	}
+	FreeDir(dir);
+	initStringInfo(&text);
+	for (int i = list_length(history) - 1; i > 0; i--)
+		appendStringInfo(&text, "%u\t0/1\tanother WAL identity\n",
+						 ((TimeLineHistoryEntry *) list_nth(history, i))->tli);
+	writeTimeLineHistoryFile(own, text.data, text.len);
+}
+
+/* When the startup process exits: the checkpoint is on the new timeline, and no client has connected. */
+static void
+finish(int code, Datum cut)
+{
+	char		history[MAXFNAMELEN];
+
+	if (code != 0 || RecoveryInProgress())
+		return;
+
+	/* A logical slot still has to read the earlier WAL.  A copy has no slots. */
+	if (DatumGetBool(cut) && !has_logical_slot())
+		cut_history(GetWALInsertionTimeLine());
+	TLHistoryFileName(history, GetWALInsertionTimeLine());
+	if (DatumGetBool(cut) && XLogArchivingActive() && !XLogArchiveIsReadyOrDone(history))
+		XLogArchiveNotify(history);
+	(void) durable_unlink(NOTE, LOG);
 }
 
 /* Above what the configuration says, also when that is read again. */
@@ -138,31 +176,26 @@ forget_target(void)
 static void
 ask_for_timeline(void)
 {
-	TimeLineID	taken = read_note();
+	bool		cut = false;
+	TimeLineID	taken = read_note(&cut);
 	TimeLineID	now = timeline_of(DataDir);
 	int			fd;
 
 	if (taken == 0 || access(STANDBY_SIGNAL, F_OK) == 0)
 		return;
+	before_shmem_exit(finish, BoolGetDatum(cut));
 	if (now > taken)
-	{
-		(void) unlink(NOTE);	/* it has one */
-		return;
-	}
+		return;					/* it has one */
 	fd = open(RECOVERY_SIGNAL, O_WRONLY | O_CREAT | O_CLOEXEC, pg_file_create_mode);
 	if (fd < 0 || close(fd) != 0)
-	{
-		ereport(LOG,
+		ereport(FATAL,
 				(errcode_for_file_access(),
 				 errmsg("mgrepl: could not write file \"%s\": %m", RECOVERY_SIGNAL),
-				 errhint("Until the next start, this server might generate WAL file names that already exist in its archive.")));
-		return;
-	}
+				 errhint("Check the disk of the data directory, and start the server again.")));
 	ereport(LOG, (errmsg("mgrepl: recovering the new data into a new timeline")));
 
-	/* Names of history files are of one length, and sort as their numbers. */
-	override("restore_command", psprintf("case %%f in *.history) [ %%f \\> %08X.history ] && [ %%f \\< %08X.history ] && : >\"%%p\";; *) false;; esac",
-										 now, taken + 1));
+	search_from = taken;
+	override("restore_command", "false");
 	override("recovery_target_timeline", "current");
 	forget_target();
 	override("recovery_min_apply_delay", "0");
@@ -170,9 +203,27 @@ ask_for_timeline(void)
 	override("hot_standby", "off"); /* nobody reads before it is a node again, and max_connections may differ from the donor's */
 }
 
+/*
+ * PerformWalRecovery() always logs, and by then the timelines to replay are fixed.  StartupXLOG()
+ * next logs the number that it has selected, before it writes the parent into the history file.
+ */
+static void
+steer_search(const char *function)
+{
+	static TimeLineID parent = 0;
+
+	if (parent == 0 && strcmp(function, "PerformWalRecovery") == 0)
+	{
+		parent = recoveryTargetTLI;
+		recoveryTargetTLI = search_from;
+	}
+	else if (parent != 0 && strcmp(function, "StartupXLOG") == 0)
+		recoveryTargetTLI = parent;
+}
+
 /* The startup process begins by saying how the server was shut down. */
 void
-mgrepl_timeline_on_message(void)
+mgrepl_timeline_on_message(const ErrorData *edata)
 {
 	static bool begun = false;
 
@@ -181,6 +232,8 @@ mgrepl_timeline_on_message(void)
 		begun = true;
 		ask_for_timeline();
 	}
+	if (search_from != 0 && edata->funcname != NULL)
+		steer_search(edata->funcname);
 }
 
 void

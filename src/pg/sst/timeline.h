@@ -5,24 +5,25 @@
  * whose names this node's archive can know from its earlier data, or from an earlier copy.
  * So the recovery of a copy ends in a new timeline, whose number this node has never used,
  * nor the one before it: a recovery of what was here earlier looks for the next number, does
- * not find it, and ends where that data has ended.
+ * not find it, and ends where that data has ended.  identity.c chooses the number.
  */
 #ifndef MGREPL_TIMELINE_H
 #define MGREPL_TIMELINE_H
 
 #include "postgres.h"
 
+#include "access/xlogdefs.h"
+
 /*
- * By the joiner, when the copy is whole and before mgrepl_swap_ready: notes in the copy how
- * far numbers are taken, and keeps the donor's WAL out of this node's archive.  False with a
- * reason.
+ * At its next start, the data directory `data` recovers into this timeline, unless it is there
+ * already.  It then stops offering earlier timelines to its followers.  Durable, or an error.
  */
-extern bool mgrepl_timeline_prepare(char *why, size_t cap);
+extern void mgrepl_timeline_request(const char *data, TimeLineID timeline);
 
 /* From _PG_init: a copy is recovered in this way. */
 extern void mgrepl_timeline_install(void);
 
 /* From the emit_log hook, for every message, including those that are kept out of the log. */
-extern void mgrepl_timeline_on_message(void);
+extern void mgrepl_timeline_on_message(const ErrorData *edata);
 
 #endif							/* MGREPL_TIMELINE_H */

@@ -101,8 +101,14 @@ like($r->{out}, qr/^n3: $_/m, "found from another node: $_") for 'wal_level is m
 unlike($r->{out}, qr/max_locks_per_transaction/, 'what was put right is gone');
 $c->sql(3, 'ALTER SYSTEM RESET ALL');
 $c->sql(3, 'ALTER SYSTEM SET max_locks_per_transaction = 64');
-$c->node(3)->restart;
-$c->wait_synced(3);
+like($r->{out}, qr/^n$_: it has the same system identifier as n1$/m, "n$_ is a plain copy") for 2, 3;
+for my $i (2, 3)
+{
+	$c->node($i)->stop;
+	system_or_bail('mgreplctl', 'new-identity', '-D', $c->node($i)->data_dir);
+	$c->node($i)->start;
+	$c->wait_synced($i);
+}
 
 # The archiver may take one file more before it hears of the command.
 my $archive = q{SELECT string_agg(node, ' ') FROM mgrepl.advice WHERE finding ~ '^its WAL is not archived, from \w+ on$'};

@@ -51,6 +51,7 @@ recovery_end_command = 'touch "$archive/recovered"'
 my $ahead = $c->sql(1, q{SELECT pg_current_wal_lsn() + 100 * 1024 * 1024});
 $c->sql($new, q{SELECT pg_logical_emit_message(false, '', ''), pg_switch_wal()}) while $c->sql($new, "SELECT pg_current_wal_lsn() < '$ahead'") eq 't';
 $c->node($new)->backup('before');
+my $identifier = $c->sql($new, 'SELECT system_identifier FROM pg_control_system()');
 
 # The name under which the node archives now; nothing is in its way.
 sub archives
@@ -61,6 +62,7 @@ sub archives
 	$c->sql($new, 'SELECT pg_switch_wal()');
 	$c->wait_sql($new, "SELECT last_archived_wal >= '$segment' FROM pg_stat_archiver", 't');
 	is($c->sql($new, 'SELECT failed_count FROM pg_stat_archiver'), 0, "$name: its archive goes on");
+	is($c->sql($new, 'SELECT system_identifier FROM pg_control_system()'), $identifier, '... with the same system identifier');
 	return hex substr $segment, 0, 8;
 }
 
@@ -196,7 +198,7 @@ MgCluster::wait_for('an answer of the cluster', sub { ($outcome) = PostgreSQL::T
 is($outcome, 'this node keeps its data', 'a node that starts does not give its data up for that of another cluster');
 $c->join_by_snapshot($other);
 $c->same_content('the data of another cluster');
-is($c->sql($other, 'SELECT timeline_id FROM pg_control_checkpoint()'), $timelines[2] + 1, 'its timeline comes behind the donor\'s');
+cmp_ok($c->sql($other, 'SELECT timeline_id FROM pg_control_checkpoint()'), '>', $timelines[2] + 1, 'its timeline comes behind the donor\'s');
 $c->node($other)->stop('immediate');
 $c->start_node($other);
 $c->wait_synced($other);

@@ -1,0 +1,164 @@
+/*
+ * cli/identity.c - see identity.h.
+ *
+ * One mgreplctl serves all PostgreSQL versions, so it leaves their file formats to the library
+ * (pg/sst/identity.c).
+ */
+#include "cli/identity.h"
+
+#include <dirent.h>
+#include <errno.h>
+#include <fnmatch.h>
+#include <getopt.h>
+#include <string.h>
+#include <unistd.h>
+
+#include "cli/setup.h"
+#include "host/log/home.h"
+#include "host/os/statefile.h"
+
+bool
+cli_identity_request(const cli_server *server)
+{
+	char		path[CLI_PATH_MAX];
+	char		control[MG_IDENTITY_BYTES];
+	FILE	   *file = fopen(cli_server_path(server, "global/pg_control", path), "re");
+	bool		good = file != NULL && fread(control, sizeof(control), 1, file) == 1 &&
+		mg_statefile_write(cli_server_path(server, MG_IDENTITY_FILE, path), control,
+						   sizeof(control)) == MG_OK;
+
+	if (!good)
+		cli_error("could not access file \"%s\": %s", path, strerror(errno));
+	if (file != NULL)
+		fclose(file);
+	return good;
+}
+
+static bool
+has_file(const cli_server *server, const char *name)
+{
+	char		path[CLI_PATH_MAX];
+
+	return access(cli_server_path(server, name, path), F_OK) == 0;
+}
+
+static bool
+refuse(const char *error, const char *hint)
+{
+	cli_error("%s", error);
+	cli_hint("%s", hint);
+	return false;
+}
+
+static bool
+on_control_line(void *arg, char *line)
+{
+	if (fnmatch("Database cluster state:* shut down", line, 0) == 0)
+		*(bool *) arg = true;
+	return false;
+}
+
+static bool
+check_shutdown(const cli_server *server)
+{
+	char		path[CLI_PATH_MAX];
+	bool		is_clean = false;
+	mg_program	program = {.path = path,.on_line = on_control_line,.arg = &is_clean};
+
+	cli_find_program(server->bindir, "pg_controldata", path);
+	mg_program_add(&program, "%s", server->pgdata);
+	if (mg_program_run(&program) != 0)
+	{
+		cli_error("could not run \"%s\": %s", path, mg_program_last_line(&program));
+		return false;
+	}
+	return is_clean || refuse("the server was not shut down cleanly",
+							  "Start it, and stop it in fast mode.");
+}
+
+/* The backups of the old identity need this WAL, which cannot be archived afterwards. */
+static bool
+check_archived(const cli_server *server)
+{
+	char		path[CLI_PATH_MAX];
+	DIR		   *dir = opendir(cli_server_path(server, "pg_wal/archive_status", path));
+	const struct dirent *de;
+	bool		waits = false;
+
+	if (dir == NULL)
+	{
+		cli_error("could not open directory \"%s\": %s", path, strerror(errno));
+		return false;
+	}
+	while (!waits && (de = readdir(dir)) != NULL)
+		waits = fnmatch("*.ready", de->d_name, 0) == 0;
+	closedir(dir);
+	return !waits || refuse("the server has WAL that is not archived yet",
+							"Start it, repair its archiving, and stop it again. If it no longer "
+							"has an archive, remove pg_wal/archive_status/*.ready.");
+}
+
+static bool
+check_server(const cli_server *server)
+{
+	if (!cli_server_exists(server))
+	{
+		cli_error("\"%s\" is not a data directory", server->pgdata);
+		return false;
+	}
+	if (cli_server_is_running(server))
+		return refuse("the server is running", "Stop it first, one node at a time.");
+	if (has_file(server, "standby.signal") || has_file(server, "recovery.signal"))
+		return refuse("the server is a standby or is set up for archive recovery",
+					  "Promote it or let the recovery end, and then stop it.");
+	if (has_file(server, "pgsql_tmp.mgrepl_journal"))
+		return refuse("a state transfer was interrupted",
+					  "Start the server, wait until it is SYNCED, and stop it.");
+	return has_file(server, "backup_label") || (check_shutdown(server) && check_archived(server));
+}
+
+int
+cli_new_identity(int argc, char **argv)
+{
+	static const struct option options[] = {
+		{"pgdata", required_argument, NULL, 'D'},
+		{"bindir", required_argument, NULL, 'b'},
+		{"quiet", no_argument, NULL, 'q'},
+		{NULL, 0, NULL, 0}
+	};
+	cli_server	server = {0};
+	const char *pgdata = NULL;
+	int			option;
+
+	while ((option = getopt_long(argc, argv, "D:q", options, NULL)) != -1)
+	{
+		if (option == 'D')
+			pgdata = optarg;
+		else if (option == 'b')
+			server.bindir = optarg;
+		else if (option == 'q')
+			cli_quiet = true;
+		else
+			return cli_usage("new-identity");
+	}
+	if (optind < argc)
+	{
+		cli_error("new-identity: unexpected argument \"%s\"", argv[optind]);
+		return cli_usage("new-identity");
+	}
+	if (pgdata != NULL && pgdata[0] == '\0')
+	{
+		cli_error("--pgdata must not be empty");
+		return cli_usage("new-identity");
+	}
+	if (!cli_setup_check_user("new-identity") || !cli_server_locate(&server, pgdata))
+		return CLI_USAGE;
+	if (!check_server(&server))
+		return CLI_REFUSED;
+	if (!cli_identity_request(&server))
+		return CLI_FAILED;
+	cli_say("\"%s\" gets a new system identifier and timeline at its next start", server.pgdata);
+	cli_say("then run pgbackrest stanza-upgrade if you use pgBackRest, take a full backup, "
+			"and re-create this node's standbys");
+	return CLI_DONE;
+}

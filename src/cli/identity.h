@@ -1,0 +1,15 @@
+/*
+ * cli/identity.h - requests a new system identifier and timeline for a stopped server.
+ */
+#ifndef MG_CLI_IDENTITY_H
+#define MG_CLI_IDENTITY_H
+
+#include "cli/server.h"
+
+/* The server executes the request at its next start.  False: the error has been reported. */
+extern bool cli_identity_request(const cli_server *server);
+
+/* mgreplctl new-identity.  Returns the exit code. */
+extern int	cli_new_identity(int argc, char **argv);
+
+#endif							/* MG_CLI_IDENTITY_H */
