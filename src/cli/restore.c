@@ -4,6 +4,8 @@
  * The backup is copied, so it can be used again.  It contains the configuration of a live node.
  * Each setting through which the copy could change that node's archive, files, replication slots or
  * cluster is overridden before the first start.
+ *
+ * A failed attempt leaves only its server log, which the next attempt replaces.
  */
 #include <dirent.h>
 #include <errno.h>
@@ -13,6 +15,7 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
+#include "cli/archive.h"
 #include "cli/setup.h"
 #include "host/os/clock.h"
 #include "sst/donor.h"
@@ -28,6 +31,8 @@ typedef struct plan
 	const char *command;
 	const char *mark;
 	const char *time;
+	const char *source;			/* connection string of the node that was backed up */
+	bool		existed;		/* the data directory */
 	int			n_mappings;
 	const char *mappings[MG_TABLESPACES_MAX];	/* OLDDIR=NEWDIR */
 	int			n_spaces;
@@ -53,6 +58,8 @@ static const char *const isolation[][2] = {
 	{"max_logical_replication_workers", "0"},
 	{"cron.launch_active_jobs", "off"},
 	{"external_pid_file", ""},
+	{"logging_collector", "off"},
+	{"log_destination", "stderr"},
 	{"log_directory", "log"},
 	{"listen_addresses", "localhost"},
 	{"port", "5499"},
@@ -72,7 +79,8 @@ enum
 	OPT_ARCHIVE,
 	OPT_COMMAND,
 	OPT_MARK,
-	OPT_TIME
+	OPT_TIME,
+	OPT_SOURCE
 };
 
 /* ---- options ---- */
@@ -96,6 +104,9 @@ take_option(plan *p, int option, const char *value)
 			return true;
 		case OPT_TIME:
 			p->time = value;
+			return true;
+		case OPT_SOURCE:
+			p->source = value;
 			return true;
 		case 'T':
 			if (p->n_mappings < MG_TABLESPACES_MAX && value[0] == '/' &&
@@ -122,6 +133,7 @@ read_options(plan *p, int argc, char **argv)
 		{"restore-command", required_argument, NULL, OPT_COMMAND},
 		{"mark", required_argument, NULL, OPT_MARK},
 		{"time", required_argument, NULL, OPT_TIME},
+		{"source", required_argument, NULL, OPT_SOURCE},
 		{"tablespace-mapping", required_argument, NULL, 'T'},
 		{"username", required_argument, NULL, 'U'},
 		{"quiet", no_argument, NULL, 'q'},
@@ -142,6 +154,8 @@ read_options(plan *p, int argc, char **argv)
 		cli_error("--mark cannot be used with --time");
 	else if ((p->mark != NULL && p->mark[0] == '\0') || (p->time != NULL && p->time[0] == '\0'))
 		cli_error("--%s is empty", p->mark != NULL ? "mark" : "time");
+	else if (p->source != NULL && p->source[0] == '\0')
+		cli_error("--source is empty");
 	else
 		return true;
 	return false;
@@ -338,6 +352,99 @@ copy_backup(const plan *p)
 	return false;
 }
 
+/* ---- failed attempts ---- */
+
+static bool
+is_log(const cli_server *server, const char *path)
+{
+	char		buffer[CLI_PATH_MAX];
+	const char *name = server->log != NULL ? server->log :
+		cli_server_path(server, CLI_SERVER_LOG, buffer);
+	struct stat file;
+	struct stat log;
+
+	return lstat(path, &file) == 0 && S_ISREG(file.st_mode) && stat(name, &log) == 0 &&
+		file.st_dev == log.st_dev && file.st_ino == log.st_ino;
+}
+
+static bool
+next_entry(DIR *dir, const char *directory, char path[CLI_PATH_MAX])
+{
+	const struct dirent *entry;
+
+	while ((entry = readdir(dir)) != NULL)
+		if (strcmp(entry->d_name, ".") != 0 && strcmp(entry->d_name, "..") != 0)
+			return snprintf(path, CLI_PATH_MAX, "%s/%s", directory, entry->d_name) < CLI_PATH_MAX;
+	return false;
+}
+
+static bool
+check_data_directory(plan *p)
+{
+	const cli_server *server = &p->node.server;
+	char		path[CLI_PATH_MAX];
+	char		log[CLI_PATH_MAX];
+	DIR		   *dir = opendir(server->pgdata);
+	bool		only_logs = false;
+
+	p->existed = dir != NULL;
+	(void) cli_server_path(server, CLI_SERVER_LOG, log);
+	while (dir != NULL && next_entry(dir, server->pgdata, path))
+	{
+		only_logs = strcmp(path, log) == 0 || is_log(server, path);
+		if (!only_logs)
+			break;
+	}
+	if (dir != NULL)
+		closedir(dir);
+	return only_logs || cli_directory_is_free(server->pgdata, &p->existed);
+}
+
+static void
+remove_all_but_log(const cli_server *server, const char *directory, bool existed)
+{
+	char		path[CLI_PATH_MAX];
+	DIR		   *dir = opendir(directory);
+
+	if (dir == NULL)
+		return;
+	while (next_entry(dir, directory, path))
+		if (!is_log(server, path))
+			(void) cli_directory_clear(path, false);
+	closedir(dir);
+	if (!existed)
+		(void) rmdir(directory);
+}
+
+static void
+remove_copy(const plan *p)
+{
+	const cli_server *server = &p->node.server;
+
+	cli_say("removing the copy");
+	for (int i = 0; i < p->n_spaces; i++)
+		remove_all_but_log(server, p->spaces[i].place, p->spaces[i].existed);
+	remove_all_but_log(server, server->pgdata, p->existed);
+}
+
+/* The hints are conditional because the server's messages may be in any language. */
+static void
+explain_missed_target(const plan *p)
+{
+	if (p->mark == NULL && p->time == NULL)
+		return;
+	cli_hint("If recovery missed its target, check that the %s, and that the archive belongs to "
+			 "the node that was backed up.",
+			 p->mark != NULL ? "mark was set after the backup" :
+			 "time is between the end of the backup and now");
+	if (p->source == NULL)
+		cli_hint("A recent target may not be archived yet. Repeat this command with "
+				 "--source='host=HOST port=PORT' for that node. Or run psql %s"
+				 "-c 'SELECT pg_walfile_name(pg_switch_wal())' there, wait until that file is "
+				 "archived, and repeat this command.",
+				 p->time != NULL ? "-c 'SELECT pg_current_xact_id()' " : "");
+}
+
 /* ---- recovery ---- */
 
 /* This wait has no deadline, because recovery takes as long as the archive is. */
@@ -406,22 +513,43 @@ cli_restore(int argc, char **argv)
 	static plan p = {.node = {.listen_address = "127.0.0.1:5799"},
 		.target = {.database = "postgres",.application = "mgreplctl restore"}};
 	cli_server *server = &p.node.server;
-	bool		existed;
 
 	cli_setup_init(&p.node);
 	if (!read_options(&p, argc, argv))
 		return cli_usage("restore");
 	if (!cli_setup_check_user("restore") || !cli_server_locate(server, p.node.pgdata))
 		return CLI_USAGE;
-	if (!cli_directory_is_free(server->pgdata, &existed) || !check_backup(&p) ||
-		!find_tablespaces(&p) || !collect_settings(&p))
+	if (!check_data_directory(&p) || !check_backup(&p) || !find_tablespaces(&p) ||
+		!collect_settings(&p))
 		return CLI_REFUSED;
+	if (p.source != NULL)
+	{
+		int			code = cli_archive_current_wal(p.source, p.backup, server->timeout_s);
+
+		if (code != CLI_DONE)
+			return code;
+
+		/* Another command may have filled the directories during the wait. */
+		p.n_spaces = 0;
+		if (!check_data_directory(&p) || !find_tablespaces(&p))
+			return CLI_REFUSED;
+	}
 	cli_catch_signals();
 	cli_say("copying \"%s\" into \"%s\"", p.backup, server->pgdata);
 	if (copy_backup(&p))
-		return recover(server) && report(&p) ? CLI_DONE : CLI_FAILED;
-	for (int i = 0; i < p.n_spaces; i++)
-		(void) cli_directory_clear(p.spaces[i].place, p.spaces[i].existed);
-	(void) cli_directory_clear(server->pgdata, existed);
+	{
+		if (recover(server))
+			return report(&p) ? CLI_DONE : CLI_FAILED;
+
+		/* After an interruption, a server may be starting that has no postmaster.pid yet. */
+		if (cli_interrupted || cli_server_is_running(server))
+		{
+			cli_hint("To start over, stop the server and empty \"%s\"%s.", server->pgdata,
+					 p.n_spaces > 0 ? " and its tablespaces" : "");
+			return CLI_FAILED;
+		}
+		explain_missed_target(&p);
+	}
+	remove_copy(&p);
 	return CLI_FAILED;
 }

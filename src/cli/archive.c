@@ -1,0 +1,149 @@
+/*
+ * cli/archive.c - see archive.h.
+ *
+ * pg_switch_wal() alone is not enough.  The node may not have applied a mark that was set on
+ * another one.  Recovery to a time stops only at a later commit record, which an idle node lacks.
+ */
+#include "cli/archive.h"
+
+#include <inttypes.h>
+#include <poll.h>
+#include <stdlib.h>
+#include <string.h>
+
+#include "cli/cli.h"
+#include "host/os/clock.h"
+
+#define POLL_MS		100
+#define VALUE_BYTES	64
+
+/* Members that were added before 1.4 share an identifier and a timeline, but not a name. */
+static const char *const problems_sql =
+	"SELECT problem, hint FROM (VALUES"
+	" (1, $1::bigint <> (pg_control_system()).system_identifier OR"
+	"  substring($3 FROM '(?n)^NODE: (.*)') <>"
+	"  substring(mgrepl.backup_label() FROM '(?n)^NODE: (.*)'),"
+	"  '--source is not the node that was backed up',"
+	"  'Each node writes its own WAL. Connect directly to that node, or omit --source.'),"
+	" (2, substring($2 FROM '[(]file (.{8})') <> left(pg_walfile_name(pg_current_wal_lsn()), 8),"
+	"  'the node has started a new timeline since the backup',"
+	"  'Use a later backup. For a target before the node was rebuilt or restored, omit --source.'),"
+	" (3, current_setting('archive_mode') = 'off',"
+	"  'the node does not archive its WAL: archive_mode is off',"
+	"  'If pg_receivewal fills the archive, run pg_switch_wal() on the node and omit --source.')"
+	") p (n, found, problem, hint) WHERE found ORDER BY n";
+
+/* In every version, pg_control begins with the identifier.  SQL shows it as a signed number. */
+static bool
+read_identifier(const char *backup, char to[VALUE_BYTES])
+{
+	char		path[CLI_PATH_MAX];
+	int64_t		identifier = 0;
+	FILE	   *file;
+	bool		good;
+
+	snprintf(path, sizeof(path), "%s/global/pg_control", backup);
+	file = fopen(path, "re");
+	good = file != NULL && fread(&identifier, sizeof(identifier), 1, file) == 1;
+	if (file != NULL)
+		fclose(file);
+	if (!good)
+		cli_error("could not read file \"%s\"", path);
+	snprintf(to, VALUE_BYTES, "%" PRId64, identifier);
+	return good;
+}
+
+static char *
+read_label(const char *backup, const char *name)
+{
+	char		path[CLI_PATH_MAX];
+
+	snprintf(path, sizeof(path), "%s/%s", backup, name);
+	return cli_read_file(path);
+}
+
+static bool
+check_node(PGconn *conn, const char *backup)
+{
+	char		identifier[VALUE_BYTES];
+	char	   *label = read_label(backup, "backup_label");
+	char	   *own_label = read_label(backup, "mgrepl_backup_label");
+	const char *values[] = {identifier, label, own_label};
+	bool		good = label != NULL && own_label != NULL && read_identifier(backup, identifier) &&
+		cli_no_problem(cli_query(conn, problems_sql, 3, values));
+
+	free(label);
+	free(own_label);
+	return good;
+}
+
+/* A node that has lost its cluster cannot catch up, but its WAL is needed all the more. */
+static bool
+catch_up(PGconn *conn, int timeout_s)
+{
+	char		state[VALUE_BYTES];
+	char		timeout[VALUE_BYTES];
+
+	if (!cli_value(conn, "SELECT value FROM mgrepl.status WHERE name = 'node_state'", NULL,
+				   state, sizeof(state)))
+		return false;
+	if (strcmp(state, "SYNCED") != 0 && strcmp(state, "DONOR") != 0)
+	{
+		cli_say("the node is %s, so its WAL may lack the cluster's latest commits", state);
+		return true;
+	}
+	snprintf(timeout, sizeof(timeout), "SET LOCAL statement_timeout = '%ds'", timeout_s);
+	if (cli_execute(conn, "BEGIN") && cli_execute(conn, timeout) &&
+		cli_execute(conn, "SET LOCAL mgrepl.sync_wait = on") &&
+		cli_execute(conn, "SELECT FROM pg_class LIMIT 1") && cli_execute(conn, "COMMIT"))
+		return true;
+	cli_error("the node did not catch up with its cluster");
+	cli_hint("Check the node with mgreplctl status, or raise --timeout.");
+	return false;
+}
+
+static bool
+wait_for_archiver(PGconn *conn, const char *last, int timeout_s)
+{
+	const char *sql = "SELECT coalesce(min(left(name, 24)), '') FROM pg_ls_archive_statusdir()"
+		" WHERE name ~ '^[0-9A-F]{24}[.]ready$' AND left(name, 24) COLLATE \"C\" <= $1";
+	int64_t		end = mg_clock_monotonic_us() + (int64_t) timeout_s * 1000000;
+	char		pending[VALUE_BYTES];
+
+	cli_say("waiting for the node to archive WAL file %s", last);
+	while (cli_value(conn, sql, last, pending, sizeof(pending)))
+	{
+		if (pending[0] == '\0')
+			return true;
+		if (mg_clock_monotonic_us() > end)
+		{
+			cli_error("the node did not archive WAL file %s within %d s", pending, timeout_s);
+			cli_hint("Check pg_stat_archiver and the node's server log, or raise --timeout.");
+			break;
+		}
+		(void) poll(NULL, 0, POLL_MS);
+	}
+	return false;
+}
+
+int
+cli_archive_current_wal(const char *conninfo, const char *backup, int timeout_s)
+{
+	cli_target	target = {.conninfo = conninfo,.database = "postgres",
+		.application = "mgreplctl restore"};
+	PGconn	   *conn = cli_connect(&target);
+	char		last[VALUE_BYTES];
+	int			code = CLI_FAILED;
+
+	if (conn == NULL)
+		return CLI_NO_SERVER;
+	if (!check_node(conn, backup))
+		code = CLI_REFUSED;
+	else if (catch_up(conn, timeout_s) && cli_execute(conn, "SELECT pg_current_xact_id()") &&
+			 cli_value(conn, "SELECT pg_walfile_name(pg_switch_wal() - 1)", NULL, last,
+					   sizeof(last)) &&
+			 wait_for_archiver(conn, last, timeout_s))
+		code = CLI_DONE;
+	PQfinish(conn);
+	return code;
+}

@@ -1,0 +1,100 @@
+# mgreplctl restore to a target that is not archived yet, and after a failed attempt.
+
+use strict;
+use warnings;
+
+use IPC::Run;
+use MgCluster;
+use PostgreSQL::Test::Utils;
+use Test::More;
+
+my $dir = PostgreSQL::Test::Utils::tempdir;
+mkdir "$dir/$_" or BAIL_OUT("$_: $!") for qw(archive space);
+local $ENV{PG_CLUSTER_CONF_ROOT} = "$dir/none";
+
+my $c = MgCluster->new(
+	nodes => 2,
+	calm => 1,
+	setup => 'CREATE TABLE t (id int PRIMARY KEY)',
+	node_conf => { 2 => "archive_mode = on\narchive_command = 'cp %p $dir/archive/%f'\n" });
+my $port = PostgreSQL::Test::Cluster::get_free_port();
+my %source = map { $_ => '--source=' . $c->node($_)->connstr('postgres') } $c->all;
+my @restore = (
+	'restore', "--backup=$dir/backup", "--archive=$dir/archive", "--pgdata=$dir/copy",
+	"--tablespace-mapping=$dir/backup.space=$dir/copy.space", "--server-port=$port",
+	'--listen-address=127.0.0.1:' . PostgreSQL::Test::Cluster::get_free_port());
+
+sub stop_copy
+{
+	system(qw(pg_ctl -s -m immediate stop -D), "$dir/copy") if -e "$dir/copy/postmaster.pid";
+	return;
+}
+
+END { local $? = $?; stop_copy() if $dir; }
+
+sub restores
+{
+	my ($options, $exit, $message, $name) = @_;
+	local $Test::Builder::Level = $Test::Builder::Level + 1;
+	my $r = MgCluster::tool('', @restore, @$options);
+	return like("$r->{exit}: $r->{out}$r->{err}", qr/^$exit: .*$message/s, $name);
+}
+
+sub read_and_remove_copy
+{
+	my ($out, $err) = run_command(
+		[
+			qw(psql -XAtq -d postgres -h), $c->node(2)->host, '-p', $port,
+			'-c', 'SET mgrepl.dirty_reads = on', '-c', 'SELECT array_agg(id ORDER BY id) FROM t'
+		]);
+	stop_copy();
+	system_or_bail('rm', '-rf', "$dir/copy", "$dir/copy.space");
+	return "$out$err";
+}
+
+$c->sql(2, "SET mgrepl.replicate = off;\nCREATE TABLESPACE space LOCATION '$dir/space'");
+system_or_bail(qw(mgreplctl backup -d), $c->node(2)->connstr('postgres'), "--target=$dir/backup",
+	qw(-- --no-sync -T), "$dir/space=$dir/backup.space");
+$c->sql(2, "SET mgrepl.replicate = off;\nDROP TABLESPACE space");
+append_to_file("$dir/backup/postgresql.conf", "logging_collector = on\n");
+$c->sql(1, 'INSERT INTO t VALUES (1)');
+
+# ---- a mark that the node has not even applied ----
+$c->settle;
+$c->main->pause_appliers(2);
+my $gtid = $c->main->unconfirmed(1, q{SELECT mgrepl.mark('recent')});
+restores([ '--mark=recent', $source{2}, '--timeout=1' ],
+	1, qr/did not catch up/, '--source waits for the node to catch up');
+$c->resume(2);
+$c->sql(2, 'DELETE FROM t');
+
+restores(['--mark=recent'], 1, qr/recovery ended before.*--source.*pg_switch_wal/s,
+	'without --source, the error explains how to archive the mark');
+is_deeply([ glob "$dir/copy/* $dir/copy.*" ], ["$dir/copy/server.log"], '... and only the log remains');
+
+append_to_file("$dir/copy/notes", 'keep');
+restores([], 5, qr/is not empty/, 'a directory with any other file is refused');
+ok(unlink("$dir/copy/notes"), '... and keeps that file');
+restores(['--source='], 2, qr/--source is empty/, 'an empty source is refused');
+restores(["--source=host=$dir"], 3, qr/socket/, 'an unreachable source is reported');
+restores([ $source{1} ], 5, qr/not the node that was backed up/, 'another member is refused');
+
+restores([ '--mark=recent', $source{2} ], 0, qr/GTID: \Q$gtid\E$/m, 'the next attempt reaches the mark');
+is(read_and_remove_copy(), '{1}', '... with the deleted row');
+
+# ---- a time after the last commit, on a node that has left its cluster ----
+$c->sql(2, 'INSERT INTO t VALUES (2)');
+$c->main->sql(2, 'SELECT mgrepl.leave()');
+$c->wait_size(1, 1);
+my $time = $c->sql(1, 'SELECT now()');
+restores([ "--time=$time", $source{2} ], 0, qr/may lack.*GTID/s, 'a time without a later commit is reached');
+is(read_and_remove_copy(), '{2}', '... with the last commit');
+
+# ---- a failing archiver ----
+rename "$dir/archive", "$dir/moved" or BAIL_OUT("archive: $!");
+restores([ $source{2}, "--archive=$dir/moved", '--timeout=1' ],
+	1, qr/did not archive WAL file \w{24}.*pg_stat_archiver/s, 'a failing archiver is reported');
+ok(!-e "$dir/copy", '... before anything is copied');
+$c->node(2)->stop('immediate');
+
+done_testing();
