@@ -171,6 +171,8 @@ static const command commands[] = {
 		"      --restore-command=CMD    restore_command for any other kind of archive\n"
 		"      --mark=NAME              stop at this mgrepl.mark() (default: end of the archive)\n"
 		"      --time=TIME              stop at this time\n"
+		"      --source=CONNINFO        first make the node that was backed up archive its WAL;\n"
+		"                               needed for a recent mark or time\n"
 		"      --listen-address=H:P     mgrepl.listen_address (default: 127.0.0.1:5799)\n"
 		"  -T, --tablespace-mapping=OLD=NEW\n"
 		"                               where to copy each tablespace of the backup\n"
