@@ -10,6 +10,7 @@
 #   make test-long                   all tests, with more rounds where a test has rounds, and the fuzzers and canaries
 #   make test-slow-nodes             the TAP tests with background workers that come late: finds tests that do not wait
 #   make test-prometheus             the metrics, alert rules and dashboard, with promtool and Prometheus
+#   make test-pgbackrest             backup and restore with pgBackRest
 #   make test-page                   the status page in Chromium
 #   make test-databases              load in five databases while others come and go and nodes are killed
 #   make soak                        20 minutes of light load: nothing grows
@@ -64,6 +65,12 @@ test-prometheus:
 test-page:
 	@bash test/deps test chromium chromium-driver
 	@TESTS=test/monitoring/page.pl bash test/run
+
+.PHONY: test-pgbackrest
+
+test-pgbackrest:
+	@bash test/deps test pgbackrest
+	@TESTS=test/backup/pgbackrest.pl bash test/run
 
 .PHONY: test-databases
 
