@@ -45,6 +45,7 @@
 #include "pg/commit/token.h"
 #include "pg/config/follow.h"
 #include "pg/cron/claim.h"
+#include "pg/followers/home.h"
 #include "pg/node/shmem.h"
 #include "pg/util/compat.h"
 #include "pg/util/guc.h"
@@ -362,6 +363,7 @@ mgrepl_notifier_main(Datum arg)
 		pause = Min(mgrepl_databases_watch(), mgrepl_admission_watch());
 		pause = mgrepl_token_watch(Min(pause, MG_CONFIG_LOOK_MS));
 		pause = mgrepl_cron_watch(pause);
+		pause = mgrepl_home_watch(pause);
 		pause = mgrepl_analyzer_watch(pause);
 		pause = mgrepl_common_extensions_watch(pause);
 		MemoryContextReset(scratch);

@@ -21,6 +21,7 @@
 #include "pg/conflict/bfabort.h"
 #include "pg/ddl/constants.h"
 #include "pg/ddl/reconcile/inlined.h"
+#include "pg/followers/slot_functions.h"
 #include "pg/hooks/heap.h"
 #include "pg/hooks/hooks.h"
 #include "pg/hooks/snapshot_ids.h"
@@ -39,7 +40,6 @@
 #include "pg/sst/identity.h"
 #include "pg/sst/swap.h"
 #include "pg/sst/timeline.h"
-#include "pg/submit/retry_effects.h"
 #include "pg/util/acting.h"
 #include "pg/util/guc.h"
 
@@ -106,7 +106,7 @@ _PG_init(void)
 	mgrepl_logical_message_install();
 	mgrepl_large_object_install();
 	mgrepl_prepared_install();
-	mgrepl_retry_effects_install();
+	mgrepl_slot_functions_install();
 	mgrepl_xact_status_install();
 	mgrepl_workers_register();
 	mgrepl_internals_check_replacements();

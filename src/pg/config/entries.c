@@ -38,7 +38,7 @@ static bool has_changed = false;
 /* ---- reading ---- */
 
 static List *
-parse_entries(ArrayType *array)
+parse_entries(ArrayType *array, const char *prefix)
 {
 	ArrayIterator iterator = array_create_iterator(array, 0, NULL);
 	List	   *entries = NIL;
@@ -50,14 +50,20 @@ parse_entries(ArrayType *array)
 		char	   *entry = isnull ? NULL : TextDatumGetCString(element);
 		const char *name = strsep(&entry, "=");
 
-		if (entry != NULL && strncmp(name, MG_ENTRY_PREFIX, strlen(MG_ENTRY_PREFIX)) == 0)
-			entries = mgrepl_config_put(entries, name + strlen(MG_ENTRY_PREFIX), entry);
+		if (entry != NULL && strncmp(name, prefix, strlen(prefix)) == 0)
+			entries = mgrepl_config_put(entries, name + strlen(prefix), entry);
 	}
 	return entries;
 }
 
 List *
 mgrepl_config_entries(void)
+{
+	return mgrepl_config_entries_under(MG_ENTRY_PREFIX);
+}
+
+List *
+mgrepl_config_entries_under(const char *prefix)
 {
 	Oid			role = get_role_oid(MG_ENTRY_ROLE, true);
 	List	   *entries = NIL;
@@ -82,7 +88,7 @@ mgrepl_config_entries(void)
 										 RelationGetDescr(catalog), &isnull);
 
 		if (!isnull)
-			entries = parse_entries(DatumGetArrayTypeP(array));
+			entries = parse_entries(DatumGetArrayTypeP(array), prefix);
 	}
 	systable_endscan(scan);
 	table_close(catalog, AccessShareLock);

@@ -13,6 +13,9 @@
 /* A configuration (files.h) whose values are entries.  Needs a transaction. */
 extern List *mgrepl_config_entries(void);
 
+/* The same for other records that are stored in this way.  The names lack the prefix. */
+extern List *mgrepl_config_entries_under(const char *prefix);
+
 /* The current transaction may have changed an entry, so its end wakes the notifier. */
 extern void mgrepl_config_note_change(void);
 extern void mgrepl_config_xact_end(void);

@@ -7,14 +7,10 @@
 #include "commands/prepare.h"
 #include "replication/slot.h"
 #include "storage/proc.h"
-#include "utils/fmgroids.h"
-#include "utils/fmgrprotos.h"
 #include "utils/memutils.h"
 #include "utils/portal.h"
 
 #include "pg/conflict/make_way.h"
-#include "pg/node/xact_status.h"
-#include "pg/patch/builtins.h"
 #include "pg/submit/retry_effects.h"
 #include "pg/util/compat.h"
 #include "pg/util/xact_state.h"
@@ -171,61 +167,4 @@ mgrepl_retry_effects_remain(void)
 	/* A function that was canceled while it read a slot leaves that to the top level. */
 	return mgrepl_xact()->outlives_rollback ||
 		mgrepl_make_way_wrote_foreign() || has_moved_cursor() || MyReplicationSlot != NULL;
-}
-
-/* ---- replication slots ---- */
-
-#define OUTLIVING(function) \
-static Datum \
-outliving_##function(PG_FUNCTION_ARGS) \
-{ \
-	mgrepl_retry_outlives(); \
-	return function(fcinfo); \
-}
-
-/* Logical decoding stops at the flush position, so these must also flush recent commits. */
-#define CONSUMING(function) \
-static Datum \
-outliving_##function(PG_FUNCTION_ARGS) \
-{ \
-	mgrepl_retry_outlives(); \
-	mgrepl_xact_status_flush_commits(); \
-	return function(fcinfo); \
-}
-
-CONSUMING(pg_logical_slot_get_changes)
-CONSUMING(pg_logical_slot_get_binary_changes)
-OUTLIVING(pg_replication_slot_advance)
-OUTLIVING(pg_create_physical_replication_slot)
-OUTLIVING(pg_create_logical_replication_slot)
-OUTLIVING(pg_copy_physical_replication_slot_a)
-OUTLIVING(pg_copy_physical_replication_slot_b)
-OUTLIVING(pg_copy_logical_replication_slot_a)
-OUTLIVING(pg_copy_logical_replication_slot_b)
-OUTLIVING(pg_copy_logical_replication_slot_c)
-OUTLIVING(pg_drop_replication_slot)
-
-void
-mgrepl_retry_effects_install(void)
-{
-	static const MgReplacement replacements[] = {
-		{F_PG_LOGICAL_SLOT_GET_CHANGES, outliving_pg_logical_slot_get_changes},
-		{F_PG_LOGICAL_SLOT_GET_BINARY_CHANGES, outliving_pg_logical_slot_get_binary_changes},
-		{F_PG_REPLICATION_SLOT_ADVANCE, outliving_pg_replication_slot_advance},
-		{F_PG_CREATE_PHYSICAL_REPLICATION_SLOT, outliving_pg_create_physical_replication_slot},
-		{F_PG_CREATE_LOGICAL_REPLICATION_SLOT, outliving_pg_create_logical_replication_slot},
-		{F_PG_COPY_PHYSICAL_REPLICATION_SLOT_NAME_NAME_BOOL,
-		outliving_pg_copy_physical_replication_slot_a},
-		{F_PG_COPY_PHYSICAL_REPLICATION_SLOT_NAME_NAME,
-		outliving_pg_copy_physical_replication_slot_b},
-		{F_PG_COPY_LOGICAL_REPLICATION_SLOT_NAME_NAME_BOOL_NAME,
-		outliving_pg_copy_logical_replication_slot_a},
-		{F_PG_COPY_LOGICAL_REPLICATION_SLOT_NAME_NAME_BOOL,
-		outliving_pg_copy_logical_replication_slot_b},
-		{F_PG_COPY_LOGICAL_REPLICATION_SLOT_NAME_NAME,
-		outliving_pg_copy_logical_replication_slot_c},
-		{F_PG_DROP_REPLICATION_SLOT, outliving_pg_drop_replication_slot},
-	};
-
-	mgrepl_builtins_replace(replacements, lengthof(replacements));
 }

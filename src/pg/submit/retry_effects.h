@@ -12,9 +12,6 @@
 
 #include "nodes/nodes.h"
 
-/* From _PG_init: replaces the functions that change replication slots. */
-extern void mgrepl_retry_effects_install(void);
-
 /* Declares that the current transaction has had an effect that must not happen twice. */
 extern void mgrepl_retry_outlives(void);
 

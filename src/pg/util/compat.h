@@ -456,6 +456,27 @@ MgCopyDefault(CopyFromState copy, int column)
 #define MgGucFree(value)	free(value)
 #endif
 
+/* ---- used by pg/followers/subscriber.c and subscription.c ---- */
+#if PG_VERSION_NUM >= 160000
+#define MgStreamingOff(options)	((options)->proto.logical.streaming_str = NULL)
+#define MgSubscribedTables(sub)	GetSubscriptionRelations((sub), false)
+#else
+#define MgStreamingOff(options)	((options)->proto.logical.streaming = false)
+#define MgSubscribedTables(sub)	GetSubscriptionRelations(sub)
+#endif
+#if PG_VERSION_NUM >= 180000
+#define MgSetSubscribedState(sub, table, state)	UpdateSubscriptionRelState((sub), (table), (state), InvalidXLogRecPtr, false)
+#else
+#define MgSetSubscribedState(sub, table, state)	UpdateSubscriptionRelState((sub), (table), (state), InvalidXLogRecPtr)
+#endif
+
+/* Fails if the slot is in use. */
+#if PG_VERSION_NUM >= 180000
+#define MgReplicationSlotAcquire(name)	ReplicationSlotAcquire(name, true, false)
+#else
+#define MgReplicationSlotAcquire(name)	ReplicationSlotAcquire(name, true)
+#endif
+
 /* The setting that says how many replication origins can have a position. */
 #if PG_VERSION_NUM >= 180000
 #define MG_ORIGINS_SETTING "max_active_replication_origins"

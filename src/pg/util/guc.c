@@ -94,6 +94,7 @@ bool		mgrepl_streaming = true;
 int			mgrepl_osu_method = MG_OSU_TOI;
 bool		mgrepl_replicate = true;
 LocalTransactionId mgrepl_replicate_changed_in = InvalidLocalTransactionId;
+bool		mgrepl_slot_home = true;
 bool		mgrepl_dirty_reads = false;
 bool		mgrepl_sync_wait = false;
 bool		mgrepl_donor_rejects_queries = false;
@@ -759,6 +760,11 @@ define_cluster(void)
 							 NULL,
 							 &mgrepl_streaming, true,
 							 PGC_USERSET, 0, NULL, NULL, NULL);
+	DefineCustomBoolVariable("mgrepl.slot_home",
+							 "Keeps the ordinary logical replication slots of a database on one node.",
+							 "Without this, a consumer that changes nodes misses transactions.",
+							 &mgrepl_slot_home, true,
+							 PGC_SUSET, 0, NULL, NULL, NULL);
 	DefineCustomBoolVariable("mgrepl.dirty_reads",
 							 "Allows reading tables while this node is not in the primary component.",
 							 "Such reads can return stale data.",

@@ -1,0 +1,321 @@
+/*
+ * pg/followers/home.c - see home.h.
+ *
+ * A home is stored like a cluster setting, as a setting of the role MG_ENTRY_ROLE.  So all
+ * databases can read it, it is part of every state transfer, and no publication contains it.  The
+ * name ends with the database's number, and the value is "claim/slots/node".
+ */
+#include "postgres.h"
+
+#include "access/xact.h"
+#include "catalog/pg_database.h"
+#include "common/pg_prng.h"
+#include "executor/spi.h"
+#include "miscadmin.h"
+#include "storage/lmgr.h"
+#include "utils/builtins.h"
+#include "utils/inval.h"
+#include "utils/memutils.h"
+#include "utils/snapmgr.h"
+
+#include "pg/config/entries.h"
+#include "pg/config/files.h"
+#include "pg/followers/home.h"
+#include "pg/node/database_map.h"
+#include "pg/node/error.h"
+#include "pg/submit/wait.h"
+#include "pg/util/guc.h"
+#include "pg/util/visit.h"
+#include "sst/settings.h"
+
+#define KEY_PREFIX		"mgrepl_home.database_"
+#define LOCK_SUBID		0x686d
+#define UPDATE_MS		60000L
+#define UPDATE_TRIES	5
+#define WATCH_MS		1000L
+
+typedef struct Request
+{
+	Oid			database;
+	bool		release;
+	NameData	slot;			/* to add, or empty */
+} Request;
+
+/* ---- reading ---- */
+
+MgHome
+mgrepl_home_read(Oid database)
+{
+	const char *number = psprintf("%u", mgrepl_database_number_of(database));
+	const char *value = mgrepl_config_value(mgrepl_config_entries_under(KEY_PREFIX), number);
+	char	   *rest = pstrdup(value != NULL ? value : "");
+	MgHome		home = {.claim = strtou64(strsep(&rest, "/"), NULL, 10)};
+	ListCell   *cell;
+
+	home.slots = strsep(&rest, "/");
+	home.node = rest;
+	if (home.node == NULL)
+		return (MgHome) {.slots = "",.node = ""};
+	if (home.node[0] == '\0')
+		return home;
+
+	/* The labels identify a home that has been renamed. */
+	home.is_here = strcmp(home.node, mgrepl_node_name) == 0;
+	foreach(cell, mgrepl_local_slots(database, MG_SLOT_ORDINARY))
+		home.is_here = home.is_here || mgrepl_local_slot_label(lfirst(cell)).claim == home.claim;
+	home.is_elsewhere = !home.is_here;
+	return home;
+}
+
+bool
+mgrepl_home_is_stale(const MgHome *home, const ReplicationSlot *slot)
+{
+	uint64		claim = mgrepl_local_slot_label(slot).claim;
+
+	return claim != 0 && home->claim != 0 && claim != home->claim;
+}
+
+void
+mgrepl_home_refuse(const MgHome *home, int sqlerrcode)
+{
+	ereport(ERROR,
+			(errcode(sqlerrcode),
+			 errmsg("the logical replication slots of this database are on node \"%s\"",
+					home->node),
+			 errdetail("A consumer that changed nodes would miss transactions."),
+			 errhint("Connect to that node.  If it is lost, run \"mgreplctl slot move\".")));
+}
+
+/* The local slots that belong in the record.  Those still being created have to ask for it. */
+static List *
+valid_slots(Oid database, const MgHome *home, const char *added)
+{
+	List	   *slots = NIL;
+	ListCell   *cell;
+
+	foreach(cell, mgrepl_local_slots(database, MG_SLOT_ORDINARY))
+	{
+		ReplicationSlot *slot = lfirst(cell);
+
+		if (!mgrepl_home_is_stale(home, slot) &&
+			(slot->data.persistency == RS_PERSISTENT || mgrepl_local_slot_label(slot).claim != 0 ||
+			 strcmp(NameStr(slot->data.name), added) == 0))
+			slots = lappend(slots, slot);
+	}
+	return slots;
+}
+
+static char *
+names_of(const List *slots)
+{
+	StringInfo	names = makeStringInfo();
+	ListCell   *cell;
+
+	foreach(cell, slots)
+		appendStringInfo(names, "%s%s", names->len > 0 ? "," : "",
+						 NameStr(((const ReplicationSlot *) lfirst(cell))->data.name));
+	return names->data;
+}
+
+static bool
+is_outdated(Oid database)
+{
+	MgHome		home = mgrepl_home_read(database);
+	const List *slots = valid_slots(database, &home, "");
+	ListCell   *cell;
+
+	if (home.is_elsewhere)
+		return false;
+	foreach(cell, slots)
+		if (mgrepl_local_slot_label(lfirst(cell)).claim == 0)
+			return true;
+	return strcmp(names_of(slots), home.slots) != 0 ||
+		(home.is_here && strcmp(home.node, mgrepl_node_name) != 0);
+}
+
+static Oid
+database_of(const ConfigVariable *record)
+{
+	return mgrepl_database_by_number((uint32) strtoul(record->name, NULL, 10));
+}
+
+/* Returns InvalidOid if there is none. */
+static Oid
+find_outdated(void)
+{
+	List	   *databases = NIL;
+	ListCell   *cell;
+
+	foreach(cell, mgrepl_local_slots(InvalidOid, MG_SLOT_ORDINARY))
+		databases = list_append_unique_oid(databases,
+										   ((ReplicationSlot *) lfirst(cell))->data.database);
+	foreach(cell, mgrepl_config_entries_under(KEY_PREFIX))
+		databases = list_append_unique_oid(databases, database_of(lfirst(cell)));
+	foreach(cell, databases)
+		if (OidIsValid(lfirst_oid(cell)) && mgrepl_database_is_replicated(lfirst_oid(cell)) &&
+			is_outdated(lfirst_oid(cell)))
+			return lfirst_oid(cell);
+	return InvalidOid;
+}
+
+/* ---- writing, in the visitor ---- */
+
+static void
+alter_role(const char *action)
+{
+	if (SPI_connect() != SPI_OK_CONNECT ||
+		SPI_execute(psprintf("ALTER ROLE " MG_ENTRY_ROLE " %s", action), false, 0) < 0)
+		elog(ERROR, "could not record the home of replication slots");
+	SPI_finish();
+}
+
+/* Returns the slots that need the label "claim" once the transaction has committed. */
+static List *
+write_record(const Request *request, uint64 *claim)
+{
+	MgHome		home;
+	List	   *slots = NIL;
+	ListCell   *cell;
+
+	/* This changes nothing, but locks the role's settings in the cluster before they are read. */
+	alter_role("RESET " KEY_PREFIX);
+	home = mgrepl_home_read(request->database);
+	if (!request->release && home.is_elsewhere)
+		return NIL;
+	if (!request->release)
+		slots = valid_slots(request->database, &home, NameStr(request->slot));
+	*claim = home.is_here && slots != NIL ? home.claim : pg_prng_uint64(&pg_global_prng_state) | 1;
+	alter_role(psprintf("SET " KEY_PREFIX "%u TO %s", mgrepl_database_number_of(request->database),
+						quote_literal_cstr(psprintf(UINT64_FORMAT "/%s/%s", *claim, names_of(slots),
+													slots != NIL ? mgrepl_node_name : ""))));
+	foreach(cell, mgrepl_config_entries_under(KEY_PREFIX))
+	{
+		const ConfigVariable *record = lfirst(cell);
+
+		if (!OidIsValid(database_of(record)))
+			alter_role(psprintf("RESET %s",
+								quote_identifier(psprintf(KEY_PREFIX "%s", record->name))));
+	}
+	return slots;
+}
+
+void
+mgrepl_home_update(void)
+{
+	const Request *request = mgrepl_visit_argument();
+	uint64		claim = 0;
+	const List *slots;
+	ListCell   *cell;
+
+	SetCurrentStatementStartTimestamp();
+	StartTransactionCommand();
+	LockSharedObjectForSession(DatabaseRelationId, InvalidOid, LOCK_SUBID, ExclusiveLock);
+	PushActiveSnapshot(GetTransactionSnapshot());
+	MemoryContextSwitchTo(TopMemoryContext);
+	slots = write_record(request, &claim);
+	PopActiveSnapshot();
+	CommitTransactionCommand();
+
+	/* A label without its record would make the slot stale, so the record comes first. */
+	StartTransactionCommand();	/* its abort would release the lock */
+	foreach(cell, slots)
+	{
+		const ReplicationSlot *slot = lfirst(cell);
+		MgSlotLabel label = mgrepl_local_slot_label(slot);
+
+		if (label.claim != claim && SearchNamedReplicationSlot(NameStr(slot->data.name), true))
+			mgrepl_local_slot_set_label(slot, (MgSlotLabel) {claim, label.moved_at});
+	}
+	UnlockSharedObjectForSession(DatabaseRelationId, InvalidOid, LOCK_SUBID, ExclusiveLock);
+	CommitTransactionCommand();
+}
+
+/* ---- requests ---- */
+
+static MgVisit *
+begin_update(const Request *request)
+{
+	return mgrepl_visit_begin(mgrepl_replicated_database(), "mgrepl_home_update", request,
+							  sizeof(Request));
+}
+
+static void
+update(const Request *request)
+{
+	const ErrorData *error;
+	int			tries = 0;
+
+	do
+		error = mgrepl_visit_end(begin_update(request), UPDATE_MS);
+	while (error != NULL && error->sqlerrcode == ERRCODE_T_R_SERIALIZATION_FAILURE &&
+		   ++tries < UPDATE_TRIES);
+	if (error != NULL)
+		ereport(ERROR,
+				(errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),
+				 errmsg("could not record the home of replication slots: %s", error->message),
+				 errhint("%s", error->hint)));
+	AcceptInvalidationMessages();
+}
+
+void
+mgrepl_home_add(const char *slot)
+{
+	Request		request = {.database = MyDatabaseId};
+	MgHome		home;
+
+	namestrcpy(&request.slot, slot);
+	update(&request);
+	home = mgrepl_home_read(MyDatabaseId);
+	if (!home.is_here)
+		mgrepl_home_refuse(&home, ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE);
+	mgrepl_wake(*(volatile int *) &mgrepl_shared->notices.procno);
+}
+
+void
+mgrepl_home_release(void)
+{
+	update(&(Request) {.database = MyDatabaseId,.release = true});
+}
+
+/* The visitor logs its own errors.  It is not awaited, because it may wait for a DDL statement. */
+static void
+start_due_update(void *arg)
+{
+	MgVisit   **visit = arg;
+	Request		request = {.database = find_outdated()};
+
+	if (!OidIsValid(request.database))
+		return;
+	*visit = begin_update(&request);
+	mgrepl_visit_keep(*visit);
+}
+
+long
+mgrepl_home_watch(long pause_ms)
+{
+	static MgVisit *visit = NULL;
+	static int64 due_us = 0;
+	MemoryContext caller = CurrentMemoryContext;
+	const ErrorData *error;
+
+	if (wal_level < WAL_LEVEL_LOGICAL || !mgrepl_slot_home ||
+		mgrepl_node_state_for_clients() != MG_NODE_SYNCED)
+		return pause_ms;
+	if (!mgrepl_deadline_passed(due_us) || (visit != NULL && !mgrepl_visit_has_exited(visit)))
+		return Min(pause_ms, WATCH_MS);
+	due_us = mgrepl_deadline(WATCH_MS);
+	StartTransactionCommand();
+	if (visit != NULL)
+		(void) mgrepl_visit_end(visit, 0);
+	visit = NULL;
+	error = mgrepl_try(start_due_update, (void *) &visit);
+	if (error != NULL)
+		ereport(LOG,
+				(errmsg("mgrepl: could not record the home of replication slots: %s",
+						error->message)));
+	if (visit != NULL || mgrepl_local_slots(InvalidOid, MG_SLOT_ORDINARY) != NIL)
+		pause_ms = Min(pause_ms, WATCH_MS);
+	CommitTransactionCommand();
+	MemoryContextSwitchTo(caller);
+	return pause_ms;
+}

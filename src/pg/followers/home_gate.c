@@ -1,0 +1,239 @@
+/*
+ * pg/followers/home_gate.c - see home_gate.h.
+ *
+ * Replication commands pass no hook, so a walsender is checked when it sends the first message of
+ * a reply.  libpq tries its next host after 57P03 only before AuthenticationOk, when the catalogs
+ * cannot be read yet.  That message is therefore delayed until the first ParameterStatus.
+ */
+#include "postgres.h"
+
+#include "access/xact.h"
+#include "miscadmin.h"
+#include "replication/walsender.h"
+#include "tcop/tcopprot.h"
+#include "utils/inval.h"
+#include "utils/resowner.h"
+
+#include "pg/followers/home.h"
+#include "pg/followers/home_gate.h"
+#include "pg/node/error.h"
+#include "pg/node/shmem.h"
+#include "pg/patch/process.h"
+#include "pg/submit/read_index.h"
+#include "pg/util/compat.h"
+#include "pg/util/guc.h"
+
+static PQcommMethods methods;
+static const PQcommMethods *next = NULL;
+static bool owes_authentication_ok = false;
+static bool has_logged_in = false;
+
+/* A node that lags or is cut off may not know that the home has changed. */
+static MgHome
+current_home(void)
+{
+	if (!mgrepl_node_takes_work() ||
+		mgrepl_read_index_wait(false, MG_READ_UNTIL_STALLED) != MG_READ_CURRENT)
+		ereport(ERROR,
+				(errcode(ERRCODE_CANNOT_CONNECT_NOW),
+				 errmsg("cannot use logical replication slots while this node is not current"),
+				 errhint("Wait until the node is SYNCED, or connect to another one.")));
+	AcceptInvalidationMessages();
+	return mgrepl_home_read(MyDatabaseId);
+}
+
+static bool
+has_usable_slot(const MgHome *home)
+{
+	ListCell   *cell;
+
+	foreach(cell, mgrepl_local_slots(MyDatabaseId, MG_SLOT_ORDINARY))
+		if (!mgrepl_home_is_stale(home, lfirst(cell)))
+			return true;
+	return false;
+}
+
+static bool
+has_cluster_slot(void)
+{
+	return mgrepl_local_slots(MyDatabaseId, MG_SLOT_CLUSTER) != NIL;
+}
+
+static void
+check_login(void)
+{
+	MgHome		home = current_home();
+
+	if (home.is_elsewhere && !has_usable_slot(&home) && !has_cluster_slot())
+		mgrepl_home_refuse(&home, ERRCODE_CANNOT_CONNECT_NOW);
+}
+
+/* A subscriber compares this slot's positions with those of its main slot, which is unknown. */
+static void
+check_table_copy(void)
+{
+	MgHome		home = current_home();
+
+	if (has_cluster_slot() && home.node[0] != '\0')
+		ereport(ERROR,
+				(errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),
+				 errmsg("cannot copy a table from a database with ordinary and cluster slots"),
+				 errhint("Drop the slots of one kind, or subscribe with copy_data = false.")));
+	if (home.is_elsewhere && !has_usable_slot(&home))
+		mgrepl_home_refuse(&home, ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE);
+}
+
+static void
+add_to_home(const char *name)
+{
+	MgHome		home = current_home();
+
+	if (home.is_elsewhere)
+		mgrepl_home_refuse(&home, ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE);
+	mgrepl_home_add(name);
+}
+
+static void
+check_creation(void)
+{
+	ReplicationSlot *slot = MyReplicationSlot;
+	MgSlotKind	kind = mgrepl_local_slot_kind(slot);
+	bool		is_persistent = slot->data.persistency == RS_PERSISTENT;
+
+	if (kind != MG_SLOT_ORDINARY && kind != MG_SLOT_TABLE_COPY)
+		return;
+
+	/* PostgreSQL drops an ephemeral slot after an error or a crash. */
+	if (is_persistent)
+	{
+		SpinLockAcquire(&slot->mutex);
+		slot->data.persistency = RS_EPHEMERAL;
+		SpinLockRelease(&slot->mutex);
+		ReplicationSlotMarkDirty();
+		ReplicationSlotSave();
+	}
+	if (kind == MG_SLOT_ORDINARY)
+		add_to_home(NameStr(slot->data.name));
+	else
+		check_table_copy();
+	if (is_persistent)
+		ReplicationSlotPersist();
+}
+
+/* No slash can precede the LSN in a START_REPLICATION command that has found its slot. */
+static XLogRecPtr
+requested_position(void)
+{
+	const char *slash = strchr(debug_query_string, '/');
+	const char *start = slash;
+
+	while (isxdigit((unsigned char) start[-1]))
+		start--;
+	return (strtou64(start, NULL, 16) << 32) | (uint32) strtou64(slash + 1, NULL, 16);
+}
+
+static void
+check_start(void)
+{
+	const ReplicationSlot *slot = MyReplicationSlot;
+	const char *name = NameStr(slot->data.name);
+	XLogRecPtr	position = requested_position();
+	XLogRecPtr	moved_at = mgrepl_local_slot_label(slot).moved_at;
+	MgHome		home;
+
+	if (mgrepl_local_slot_kind(slot) != MG_SLOT_ORDINARY)
+		return;
+	home = current_home();
+	if (mgrepl_home_is_stale(&home, slot))
+		ereport(ERROR,
+				(errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),
+				 errmsg("replication slot \"%s\" is stale", name),
+				 errdetail("The slots of this database have been moved to another node."),
+				 errhint("Drop the slot on this node.")));
+	if (position > GetXLogInsertRecPtr() ||
+		(slot->data.confirmed_flush == moved_at && position != moved_at && position != 0))
+		ereport(ERROR,
+				(errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),
+				 errmsg("cannot start replication slot \"%s\" at %X/%X", name,
+						LSN_FORMAT_ARGS(position)),
+				 errdetail("The position may belong to the WAL of another node."),
+				 errhint("If the slot was moved, clear the consumer's stored position.")));
+	if (home.is_elsewhere)
+		ereport(WARNING,
+				(errmsg("this database also has logical replication slots on node \"%s\"",
+						home.node),
+				 errdetail("A consumer that changes nodes misses transactions."),
+				 errhint("Connect each consumer to only one node.")));
+}
+
+static void
+run_check(void (*check) (void))
+{
+	MemoryContext caller = CurrentMemoryContext;
+	ResourceOwner owner = CurrentResourceOwner;
+	bool		in_transaction = IsTransactionState();
+
+	if (!mgrepl_slot_home || RecoveryInProgress())
+		return;
+	if (!in_transaction)
+		StartTransactionCommand();
+	if (mgrepl_in_database() && mgrepl_clustered())
+		check();
+	if (!in_transaction)
+		CommitTransactionCommand();
+	CurrentResourceOwner = owner;
+	MemoryContextSwitchTo(caller);
+}
+
+static int
+put_message(char type, const char *body, size_t len)
+{
+	static const char authentication_ok[4] = {0};
+	bool		is_owed = owes_authentication_ok;
+
+	owes_authentication_ok = type == 'R';
+	if (owes_authentication_ok)
+		return 0;
+	if (type == 'S' && !has_logged_in)
+	{
+		int			level = client_min_messages;
+
+		/* libpq accepts no notice yet.  An error ends the process. */
+		has_logged_in = true;
+		client_min_messages = ERROR;
+		run_check(check_login);
+		client_min_messages = level;
+	}
+	if (is_owed && next->putmessage('R', authentication_ok, sizeof(authentication_ok)) != 0)
+		return EOF;
+
+	/* RowDescription of CREATE_REPLICATION_SLOT, or CopyBothResponse of START_REPLICATION */
+	if ((type == 'T' || type == 'W') && MyReplicationSlot != NULL)
+		run_check(type == 'T' ? check_creation : check_start);
+	return next->putmessage(type, body, len);
+}
+
+void
+mgrepl_home_gate_start_session(void)
+{
+	if (!am_db_walsender)
+		return;
+	methods = *PqCommMethods;
+	methods.putmessage = put_message;
+	next = mgrepl_process_divert_output(&methods);
+}
+
+void
+mgrepl_home_gate_created(const char *name)
+{
+	MgReplicationSlotAcquire(name);
+	PG_TRY();
+	{
+		run_check(check_creation);
+	}
+	PG_FINALLY();
+	{
+		ReplicationSlotRelease();
+	}
+	PG_END_TRY();
+}

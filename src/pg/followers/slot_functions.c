@@ -1,0 +1,83 @@
+/*
+ * pg/followers/slot_functions.c - see slot_functions.h.
+ *
+ * A rollback does not undo these functions, so a statement that has called one is not retried.
+ */
+#include "postgres.h"
+
+#include "utils/fmgroids.h"
+#include "utils/fmgrprotos.h"
+
+#include "pg/followers/home_gate.h"
+#include "pg/followers/slot_functions.h"
+#include "pg/node/xact_status.h"
+#include "pg/patch/builtins.h"
+#include "pg/submit/retry_effects.h"
+
+#define OUTLIVING(function) \
+static Datum \
+outliving_##function(PG_FUNCTION_ARGS) \
+{ \
+	mgrepl_retry_outlives(); \
+	return function(fcinfo); \
+}
+
+/* Logical decoding stops at the flush position, so these must also flush recent commits. */
+#define CONSUMING(function) \
+static Datum \
+outliving_##function(PG_FUNCTION_ARGS) \
+{ \
+	mgrepl_retry_outlives(); \
+	mgrepl_xact_status_flush_commits(); \
+	return function(fcinfo); \
+}
+
+/* Argument "name" is the name of a new logical slot. */
+#define CREATING(function, name) \
+static Datum \
+outliving_##function(PG_FUNCTION_ARGS) \
+{ \
+	Datum		result; \
+\
+	mgrepl_retry_outlives(); \
+	result = function(fcinfo); \
+	mgrepl_home_gate_created(NameStr(*PG_GETARG_NAME(name))); \
+	return result; \
+}
+
+CONSUMING(pg_logical_slot_get_changes)
+CONSUMING(pg_logical_slot_get_binary_changes)
+OUTLIVING(pg_replication_slot_advance)
+OUTLIVING(pg_create_physical_replication_slot)
+CREATING(pg_create_logical_replication_slot, 0)
+OUTLIVING(pg_copy_physical_replication_slot_a)
+OUTLIVING(pg_copy_physical_replication_slot_b)
+CREATING(pg_copy_logical_replication_slot_a, 1)
+CREATING(pg_copy_logical_replication_slot_b, 1)
+CREATING(pg_copy_logical_replication_slot_c, 1)
+OUTLIVING(pg_drop_replication_slot)
+
+void
+mgrepl_slot_functions_install(void)
+{
+	static const MgReplacement replacements[] = {
+		{F_PG_LOGICAL_SLOT_GET_CHANGES, outliving_pg_logical_slot_get_changes},
+		{F_PG_LOGICAL_SLOT_GET_BINARY_CHANGES, outliving_pg_logical_slot_get_binary_changes},
+		{F_PG_REPLICATION_SLOT_ADVANCE, outliving_pg_replication_slot_advance},
+		{F_PG_CREATE_PHYSICAL_REPLICATION_SLOT, outliving_pg_create_physical_replication_slot},
+		{F_PG_CREATE_LOGICAL_REPLICATION_SLOT, outliving_pg_create_logical_replication_slot},
+		{F_PG_COPY_PHYSICAL_REPLICATION_SLOT_NAME_NAME_BOOL,
+		outliving_pg_copy_physical_replication_slot_a},
+		{F_PG_COPY_PHYSICAL_REPLICATION_SLOT_NAME_NAME,
+		outliving_pg_copy_physical_replication_slot_b},
+		{F_PG_COPY_LOGICAL_REPLICATION_SLOT_NAME_NAME_BOOL_NAME,
+		outliving_pg_copy_logical_replication_slot_a},
+		{F_PG_COPY_LOGICAL_REPLICATION_SLOT_NAME_NAME_BOOL,
+		outliving_pg_copy_logical_replication_slot_b},
+		{F_PG_COPY_LOGICAL_REPLICATION_SLOT_NAME_NAME,
+		outliving_pg_copy_logical_replication_slot_c},
+		{F_PG_DROP_REPLICATION_SLOT, outliving_pg_drop_replication_slot},
+	};
+
+	mgrepl_builtins_replace(replacements, lengthof(replacements));
+}
