@@ -46,7 +46,7 @@ static const char triggers_sql[] =
 
 static const char extension_sql[] =
 "SELECT unnest(ARRAY['BEGIN', 'DROP EXTENSION mgrepl',"
-" 'DROP SCHEMA IF EXISTS mgrepl_admission, mgrepl_tokens CASCADE', 'COMMIT'])"
+" 'DROP SCHEMA IF EXISTS mgrepl_admission, mgrepl_subscriptions, mgrepl_tokens CASCADE', 'COMMIT'])"
 " FROM pg_extension WHERE extname = 'mgrepl'";
 
 static bool

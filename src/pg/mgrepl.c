@@ -22,6 +22,7 @@
 #include "pg/ddl/constants.h"
 #include "pg/ddl/reconcile/inlined.h"
 #include "pg/followers/slot_functions.h"
+#include "pg/followers/subscriber.h"
 #include "pg/hooks/heap.h"
 #include "pg/hooks/hooks.h"
 #include "pg/hooks/snapshot_ids.h"
@@ -88,6 +89,7 @@ _PG_init(void)
 		return;
 	mgrepl_hooks_install(mgrepl_databases_prepare_for_client);
 	mgrepl_commit_install();
+	mgrepl_subscriber_install();
 	mgrepl_bfabort_install();
 	mgrepl_identity_install();
 	mgrepl_timeline_install();

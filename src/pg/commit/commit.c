@@ -54,7 +54,6 @@
 #include "pg/commit/xact_end.h"
 #include "pg/conflict/bfabort.h"
 #include "pg/conflict/make_way.h"
-#include "pg/ddl/access.h"
 #include "pg/ddl/call.h"
 #include "pg/ddl/catalog_guard.h"
 #include "pg/ddl/plan/replicated_database.h"
@@ -326,7 +325,6 @@ pre_commit(void)
 	mgrepl_commit_check_outside();
 	mgrepl_catalog_guard_capture();
 	mgrepl_catalog_guard_check();
-	mgrepl_ddl_refuse_emptied_by_subscription();
 	mgrepl_dump_pre_commit();
 
 	/* Also if nothing is left to be sent: a handler may have caught the cancel and lost its block's changes. */
@@ -352,7 +350,7 @@ pre_commit(void)
 		ereport(ERROR,
 				(errcode(ERRCODE_FEATURE_NOT_SUPPORTED),
 				 errmsg("cannot write to a cluster from a session that has a replication origin set up"),
-				 errhint("Create the subscription on a server outside the cluster, or use the cluster as the publisher.")));
+				 errhint("Use CREATE SUBSCRIPTION, or call pg_replication_origin_session_reset() first.")));
 
 	if (mgrepl_database_number() != 0)	/* even a notification must not follow DROP DATABASE */
 		mgrepl_capture_key(mg_key_make(mgrepl_key_hash_database(), MG_KEY_KEY_SHARE));

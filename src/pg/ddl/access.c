@@ -25,7 +25,6 @@
 #include "catalog/pg_proc.h"
 #include "catalog/pg_trigger.h"
 #include "miscadmin.h"
-#include "replication/logicalworker.h"
 #include "utils/acl.h"
 #include "utils/fmgroids.h"
 #include "utils/inval.h"
@@ -128,22 +127,6 @@ forget_in_indexes(Oid function)
 	}
 	systable_endscan(scan);
 	table_close(depend, AccessShareLock);
-}
-
-/* Its worker empties a table without a statement, a trigger or a hook: the lock tells. */
-void
-mgrepl_ddl_refuse_emptied_by_subscription(void)
-{
-	ListCell   *lc;
-
-	if (likely(!IsLogicalWorker()) || !mgrepl_ddl_is_replicated_here())
-		return;
-	foreach(lc, mgrepl_ddl_locked_tables(AccessExclusiveLock))
-		if (get_rel_persistence(lfirst_oid(lc)) == RELPERSISTENCE_PERMANENT && get_rel_relkind(lfirst_oid(lc)) == RELKIND_RELATION)
-			ereport(ERROR,
-					(errcode(ERRCODE_FEATURE_NOT_SUPPORTED),
-					 errmsg("a subscription cannot truncate replicated table \"%s\"", get_rel_name(lfirst_oid(lc))),
-					 errhint("Create the subscription on a server outside the cluster, or exclude TRUNCATE from the publication.")));
 }
 
 /* By a function that each node calls for a statement: each would make its own. */

@@ -18,10 +18,4 @@ extern void mgrepl_ddl_object_access(ObjectAccessType access, Oid class, Oid obj
 /* While it is true: ERROR 40001 if any object is made, changed or dropped. */
 extern bool mgrepl_ddl_expects_nothing;
 
-/*
- * Before a commit: ERROR 0A000 if this is the worker of a subscription, and it has emptied a
- * replicated table.
- */
-extern void mgrepl_ddl_refuse_emptied_by_subscription(void);
-
 #endif							/* MGREPL_DDL_ACCESS_H */

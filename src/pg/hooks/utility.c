@@ -48,6 +48,7 @@
 #include "pg/ddl/reconcile/reindex.h"
 #include "pg/ddl/rolling.h"
 #include "pg/ddl/statements.h"
+#include "pg/followers/subscription.h"
 #include "pg/hooks/reads.h"
 #include "pg/hooks/snapshot_ids.h"
 #include "pg/hooks/utility.h"
@@ -308,6 +309,8 @@ mgrepl_ddl_process_utility(PlannedStmt *pstmt, const char *query_string, bool re
 		return;
 	}
 
+	if (mgrepl_in_database() && mgrepl_subscription_run(&call, run_on_origin))
+		return;
 	call.pstmt = mgrepl_maintenance_wait(call.pstmt);
 	if (IsA(parsetree, ReindexStmt) && !mgrepl_ddl_later_step && mgrepl_in_database() &&
 		mgrepl_index_rebuild((ReindexStmt *) parsetree, IsInTransactionBlock(context == PROCESS_UTILITY_TOPLEVEL)))

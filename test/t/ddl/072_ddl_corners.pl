@@ -531,15 +531,4 @@ for ([ 'DROP TABLE IF EXISTS vanishes', undef ], [ 'ALTER TABLE vanishes ADD b i
 	$_->quit for $drops, $plans;
 }
 
-# ---- a subscription ----
-{
-	my $n = $c->node(1);
-	$c->sql(1, 'CREATE DATABASE publisher; TRUNCATE log; INSERT INTO log VALUES (1)');
-	$n->safe_psql('publisher', q{CREATE TABLE log (x int); CREATE PUBLICATION p FOR TABLE log; SELECT pg_create_logical_replication_slot('s', 'pgoutput'); TRUNCATE log});
-	$c->sql(1, sprintf q{CREATE SUBSCRIPTION s CONNECTION $$%s$$ PUBLICATION p WITH (create_slot = false, copy_data = false)}, $n->connstr('publisher'));
-	MgCluster::wait_for('its worker', sub { slurp_file($n->logfile) =~ /a subscription cannot truncate replicated table "log"/ || $c->sql(1, 'SELECT count(*) FROM log') == 0 });
-	is($c->sql(1, 'SELECT count(*) FROM log'), 1, 'empties no table on its node alone');
-	$c->sql(1, 'DROP SUBSCRIPTION s; DROP DATABASE publisher WITH (FORCE)');
-}
-
 done_testing();
