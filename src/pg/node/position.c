@@ -280,7 +280,7 @@ mgrepl_position_enter(mg_seqno seqno)
 		ereport(ERROR,
 				(errcode(ERRCODE_FEATURE_NOT_SUPPORTED),
 				 errmsg("cannot write to a cluster from a session that has a replication origin set up"),
-				 errhint("Create the subscription on a server outside the cluster, or use the cluster as the publisher.")));
+				 errhint("Use CREATE SUBSCRIPTION, or call pg_replication_origin_session_reset() first.")));
 	MgOriginSessionSetup((RepOriginId) pg_atomic_read_u32(&mgrepl_shared->origin_id));
 	entered = true;
 	replorigin_session_origin = (RepOriginId) pg_atomic_read_u32(&mgrepl_shared->origin_id);
