@@ -185,6 +185,10 @@ write_history(TimeLineID from, TimeLineID to, XLogRecPtr lsn)
 	List	   *history = readTimeLineHistory(from);
 	StringInfoData text;
 
+	/* A timeline ends with its last record, not after the next page's header. */
+	if (XLogSegmentOffset(lsn, wal_segment_size) == SizeOfXLogLongPHD ||
+		lsn % XLOG_BLCKSZ == SizeOfXLogShortPHD)
+		lsn -= lsn % XLOG_BLCKSZ;
 	initStringInfo(&text);
 	for (int i = list_length(history) - 1; i >= 0; i--)
 	{

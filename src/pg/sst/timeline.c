@@ -97,32 +97,46 @@ has_logical_slot(void)
 	return false;
 }
 
-/*
- * pg_receivewal would follow the history from the donor's timeline into this one.  So all earlier
- * timelines now end before any WAL.  They stay listed, because the page of the last checkpoint can
- * have their number in its header.  Their segments go first, or the WAL summarizer would start there.
- */
+/* Removes the other timelines' segments that begin at or after `lsn`.  The WAL summarizer would start in them. */
 static void
-cut_history(TimeLineID own)
+remove_segments(TimeLineID own, XLogRecPtr lsn)
 {
-	List	   *history = readTimeLineHistory(own);
 	DIR		   *dir = AllocateDir(XLOGDIR);
 	struct dirent *de;
-	StringInfoData text;
 
 	while ((de = ReadDir(dir, XLOGDIR)) != NULL)
 	{
 		TimeLineID	timeline = own;
-		XLogSegNo	segment;
+		XLogSegNo	segment = 0;
 
 		if (IsXLogFileName(de->d_name))
 			XLogFromFileName(de->d_name, &timeline, &segment, wal_segment_size);
-		if (timeline == own)
+		if (timeline == own || segment * wal_segment_size < lsn)
 			continue;
 		(void) durable_unlink(psprintf(XLOGDIR "/%s", de->d_name), FATAL);
 		XLogArchiveCleanup(de->d_name);
 	}
 	FreeDir(dir);
+}
+
+/*
+ * pg_receivewal would follow the history from the donor's timeline into this one.  So all earlier
+ * timelines now end before any WAL.  They stay listed, because the page of the last checkpoint can
+ * have their number in its header.
+ */
+static void
+cut_history(TimeLineID own)
+{
+	List	   *history = readTimeLineHistory(own);
+	StringInfoData text;
+
+	/* A logical slot still has to read the earlier WAL.  A copy has no slots. */
+	if (has_logical_slot())
+	{
+		remove_segments(own, ((TimeLineHistoryEntry *) linitial(history))->begin);
+		return;
+	}
+	remove_segments(own, InvalidXLogRecPtr);
 	initStringInfo(&text);
 	for (int i = list_length(history) - 1; i > 0; i--)
 		appendStringInfo(&text, "%u\t0/1\tanother WAL identity\n",
@@ -138,9 +152,7 @@ finish(int code, Datum cut)
 
 	if (code != 0 || RecoveryInProgress())
 		return;
-
-	/* A logical slot still has to read the earlier WAL.  A copy has no slots. */
-	if (DatumGetBool(cut) && !has_logical_slot())
+	if (DatumGetBool(cut))
 		cut_history(GetWALInsertionTimeLine());
 	TLHistoryFileName(history, GetWALInsertionTimeLine());
 	if (DatumGetBool(cut) && XLogArchivingActive() && !XLogArchiveIsReadyOrDone(history))
