@@ -59,6 +59,7 @@
 #include "pg/commit/mark.h"
 #include "pg/conflict/beside_prepared.h"
 #include "pg/conflict/conflict_log.h"
+#include "pg/followers/copy.h"
 #include "pg/node/counters.h"
 #include "pg/node/database_map.h"
 #include "pg/node/error.h"
@@ -182,6 +183,11 @@ apply_group(const MgOrderEntry *group, int n)
 		bool		legacy;
 		bool		alone;
 
+		if (i == 1 && !mgrepl_copy_allows_merging())
+		{
+			n = 1;
+			break;
+		}
 		if (mgrepl_order_committed() < group[i].depends && group[i].depends < group[0].seqno)
 			wait_for_dependency(group[i].depends);
 		if (group[i].empty)

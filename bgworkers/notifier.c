@@ -46,6 +46,7 @@
 #include "pg/config/follow.h"
 #include "pg/cron/claim.h"
 #include "pg/followers/home.h"
+#include "pg/followers/keeper.h"
 #include "pg/node/shmem.h"
 #include "pg/util/compat.h"
 #include "pg/util/guc.h"
@@ -364,6 +365,7 @@ mgrepl_notifier_main(Datum arg)
 		pause = mgrepl_token_watch(Min(pause, MG_CONFIG_LOOK_MS));
 		pause = mgrepl_cron_watch(pause);
 		pause = mgrepl_home_watch(pause);
+		pause = mgrepl_keeper_watch(pause);
 		pause = mgrepl_analyzer_watch(pause);
 		pause = mgrepl_common_extensions_watch(pause);
 		MemoryContextReset(scratch);

@@ -18,6 +18,7 @@
 #include "pg/ddl/reconcile/pending.h"
 #include "pg/ddl/reconcile/references.h"
 #include "pg/ddl/reconcile/type_oids.h"
+#include "pg/followers/progress.h"
 #include "pg/node/format.h"
 #include "pg/nontable/analyze.h"
 #include "pg/nontable/table_counts.h"
@@ -56,6 +57,8 @@ mgrepl_apply_message(const mg_event *event, mg_seqno seqno)
 		mgrepl_common_extensions_apply(&r, seqno);
 	if (!r.bad && kind == MG_MESSAGE_CRON)
 		mgrepl_cron_apply(&r);
+	if (!r.bad && kind == MG_MESSAGE_SLOT)
+		mgrepl_progress_apply(&r, seqno);
 	if (!r.bad && kind == MG_MESSAGE_ADOPT)
 		mgrepl_pending_adopt(&r);
 	if (!r.bad && kind == MG_MESSAGE_REFILLED)

@@ -8,11 +8,19 @@
 #include "utils/fmgroids.h"
 #include "utils/fmgrprotos.h"
 
+#include "pg/followers/cluster_slot.h"
 #include "pg/followers/home_gate.h"
 #include "pg/followers/slot_functions.h"
 #include "pg/node/xact_status.h"
 #include "pg/patch/builtins.h"
 #include "pg/submit/retry_effects.h"
+
+static void
+refuse_cluster_slot(FunctionCallInfo fcinfo)
+{
+	if (!PG_ARGISNULL(0))
+		mgrepl_cluster_slot_refuse_sql(NameStr(*PG_GETARG_NAME(0)));
+}
 
 #define OUTLIVING(function) \
 static Datum \
@@ -28,6 +36,7 @@ static Datum \
 outliving_##function(PG_FUNCTION_ARGS) \
 { \
 	mgrepl_retry_outlives(); \
+	refuse_cluster_slot(fcinfo); \
 	mgrepl_xact_status_flush_commits(); \
 	return function(fcinfo); \
 }
@@ -47,15 +56,15 @@ outliving_##function(PG_FUNCTION_ARGS) \
 
 CONSUMING(pg_logical_slot_get_changes)
 CONSUMING(pg_logical_slot_get_binary_changes)
-OUTLIVING(pg_replication_slot_advance)
+CONSUMING(pg_replication_slot_advance)
 OUTLIVING(pg_create_physical_replication_slot)
-CREATING(pg_create_logical_replication_slot, 0)
+CREATING(mgrepl_cluster_slot_sql_create, 0)
 OUTLIVING(pg_copy_physical_replication_slot_a)
 OUTLIVING(pg_copy_physical_replication_slot_b)
 CREATING(pg_copy_logical_replication_slot_a, 1)
 CREATING(pg_copy_logical_replication_slot_b, 1)
 CREATING(pg_copy_logical_replication_slot_c, 1)
-OUTLIVING(pg_drop_replication_slot)
+OUTLIVING(mgrepl_cluster_slot_sql_drop)
 
 void
 mgrepl_slot_functions_install(void)
@@ -65,7 +74,7 @@ mgrepl_slot_functions_install(void)
 		{F_PG_LOGICAL_SLOT_GET_BINARY_CHANGES, outliving_pg_logical_slot_get_binary_changes},
 		{F_PG_REPLICATION_SLOT_ADVANCE, outliving_pg_replication_slot_advance},
 		{F_PG_CREATE_PHYSICAL_REPLICATION_SLOT, outliving_pg_create_physical_replication_slot},
-		{F_PG_CREATE_LOGICAL_REPLICATION_SLOT, outliving_pg_create_logical_replication_slot},
+		{F_PG_CREATE_LOGICAL_REPLICATION_SLOT, outliving_mgrepl_cluster_slot_sql_create},
 		{F_PG_COPY_PHYSICAL_REPLICATION_SLOT_NAME_NAME_BOOL,
 		outliving_pg_copy_physical_replication_slot_a},
 		{F_PG_COPY_PHYSICAL_REPLICATION_SLOT_NAME_NAME,
@@ -76,7 +85,7 @@ mgrepl_slot_functions_install(void)
 		outliving_pg_copy_logical_replication_slot_b},
 		{F_PG_COPY_LOGICAL_REPLICATION_SLOT_NAME_NAME,
 		outliving_pg_copy_logical_replication_slot_c},
-		{F_PG_DROP_REPLICATION_SLOT, outliving_pg_drop_replication_slot},
+		{F_PG_DROP_REPLICATION_SLOT, outliving_mgrepl_cluster_slot_sql_drop},
 	};
 
 	mgrepl_builtins_replace(replacements, lengthof(replacements));

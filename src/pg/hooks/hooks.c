@@ -30,6 +30,7 @@
 #include "pg/ddl/constants.h"
 #include "pg/ddl/reconcile/inlined.h"
 #include "pg/followers/home_gate.h"
+#include "pg/followers/walsender.h"
 #include "pg/hooks/hooks.h"
 #include "pg/hooks/index_switch.h"
 #include "pg/hooks/libraries.h"
@@ -105,7 +106,10 @@ on_client_authentication(Port *port, int status)
 	if (prev_client_authentication != NULL)
 		prev_client_authentication(port, status);
 	if (status == STATUS_OK)
+	{
+		mgrepl_walsender_start_session(port);
 		mgrepl_home_gate_start_session();
+	}
 	mgrepl_block_end_start_session();
 	mgrepl_cancel_start_session();
 	if (status == STATUS_OK)

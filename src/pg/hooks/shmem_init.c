@@ -20,6 +20,8 @@
 #include "pg/commit/verify_shared.h"
 #include "pg/conflict/conflict_log.h"
 #include "pg/cron/claim.h"
+#include "pg/followers/keeper.h"
+#include "pg/followers/progress.h"
 #include "pg/hooks/shmem_init.h"
 #include "pg/node/ahead.h"
 #include "pg/node/database_map.h"
@@ -81,6 +83,8 @@ mgrepl_shmem_request(void)
 	RequestAddinShmemSpace(mgrepl_takeover_shmem_size());
 	RequestAddinShmemSpace(mgrepl_analyze_shmem_size());
 	RequestAddinShmemSpace(mgrepl_common_extensions_shmem_size());
+	RequestAddinShmemSpace(mgrepl_keeper_shmem_size());
+	RequestAddinShmemSpace(mgrepl_progress_shmem_size());
 	RequestNamedLWLockTranche(TRANCHE, 1);
 	RequestAddinShmemSpace(mgrepl_verify_shmem_size());
 }
@@ -232,6 +236,8 @@ mgrepl_shmem_startup(void)
 	mgrepl_common_extensions_shmem_init();
 	mgrepl_lock_slots_shmem_init();
 	mgrepl_takeover_shmem_init();
+	mgrepl_keeper_shmem_init();
+	mgrepl_progress_shmem_init();
 	if (recent_size() > 0)
 	{
 		mgrepl_recent = ShmemInitStruct("mgrepl recent", recent_size(), &found);

@@ -477,6 +477,42 @@ MgCopyDefault(CopyFromState copy, int column)
 #define MgReplicationSlotAcquire(name)	ReplicationSlotAcquire(name, true)
 #endif
 
+/* ---- used by cluster slots ---- */
+#if PG_VERSION_NUM >= 160000
+#define MgSlotIsInvalidated(slot)	((slot)->data.invalidated != RS_INVAL_NONE)
+#else
+#define MgSlotIsInvalidated(slot)	((slot)->data.restart_lsn == InvalidXLogRecPtr)
+#endif
+#if PG_VERSION_NUM >= 170000
+#define MgCreateEphemeralSlot(name)	ReplicationSlotCreate(name, true, RS_EPHEMERAL, false, false, false)
+#define MgClientHasBufferedData()	(pq_buffer_remaining_data() > 0)
+#define MgAllocateSnapshotBuilder(reorder, start) \
+	AllocateSnapshotBuilder(reorder, InvalidTransactionId, start, false, false, InvalidXLogRecPtr)
+#else
+#define MgCreateEphemeralSlot(name)	ReplicationSlotCreate(name, true, RS_EPHEMERAL, false)
+#define MgClientHasBufferedData()	pq_buffer_has_data()
+#define MgAllocateSnapshotBuilder(reorder, start) \
+	AllocateSnapshotBuilder(reorder, InvalidTransactionId, start, false, InvalidXLogRecPtr)
+#endif
+#if PG_VERSION_NUM >= 180000
+#define MgParseReplicationCommand(text, command) \
+	do { \
+		yyscan_t	scanner; \
+		replication_scanner_init(text, &scanner); \
+		if (replication_scanner_is_replication_command(scanner)) \
+			(void) replication_yyparse(&(command), scanner); \
+		replication_scanner_finish(scanner); \
+	} while (0)
+#else
+#define MgParseReplicationCommand(text, command) \
+	do { \
+		replication_scanner_init(text); \
+		if (replication_scanner_is_replication_command() && replication_yyparse() == 0) \
+			(command) = replication_parse_result; \
+		replication_scanner_finish(); \
+	} while (0)
+#endif
+
 /* The setting that says how many replication origins can have a position. */
 #if PG_VERSION_NUM >= 180000
 #define MG_ORIGINS_SETTING "max_active_replication_origins"

@@ -80,4 +80,7 @@
 /* 16 bytes: the transaction with this token must not commit any more (pg/commit/token.h) */
 #define MG_MESSAGE_FENCE	160
 
+/* alone: the progress of a cluster slot (pg/followers/progress.c) */
+#define MG_MESSAGE_SLOT		190
+
 #endif							/* MGREPL_WRITESET_MESSAGE_KINDS_H */
