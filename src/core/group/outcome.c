@@ -348,6 +348,18 @@ judge(const mg_node *node, mg_outcome *o)
 	return true;
 }
 
+/* Has a vote kept a later writeset?  The members that applied it have also applied this one. */
+static bool
+later_writeset_stands(const mg_node *node, mg_seqno seqno)
+{
+	uint32_t	n = node->n_outcomes < MG_OUTCOMES_MAX ? node->n_outcomes : MG_OUTCOMES_MAX;
+
+	for (uint32_t k = 0; k < n; k++)
+		if (!node->outcomes[k].aside && node->outcomes[k].seqno > seqno)
+			return true;
+	return false;
+}
+
 /*
  * Is an outcome on its way by which this node's data differs?  Then those whose
  * data is right must not be taken out, as long as that is not delivered: nobody
@@ -358,6 +370,8 @@ mg_will_differ(const mg_node *node)
 {
 	if (node->unsettled != 0)
 		return true;			/* one is delivered, and the owner has not said yet what it means here */
+	if (node->stuck != 0 && mg_outcome_of(node, node->stuck) == NULL && later_writeset_stands(node, node->stuck))
+		return true;			/* a vote without those members would skip what that writeset depends on */
 	for (mg_seqno s = node->delivered + 1; s <= node->ordered_outcome && s <= node->ordered; s++)
 	{
 		const mg_entry *e = mg_entry_at(node, s);
