@@ -200,7 +200,8 @@ mgrepl_sub_rows_check_options(const MgSubRow *row)
 	char	   *other =
 		mgrepl_sub_rows_query(row, "SELECT format('slot \"%s\" and publications %s', slot,"
 							  " publications) FROM " PROGRESS " WHERE" PROGRESS_ROW
-							  "AND (slot <>" LOCAL_SLOT "OR publications <>" LOCAL_PUBLICATIONS ")");
+							  "AND (slot <>" LOCAL_SLOT
+							  "OR publications <>" LOCAL_PUBLICATIONS ")");
 
 	if (other != NULL)
 		ereport(ERROR,

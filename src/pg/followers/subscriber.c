@@ -126,7 +126,7 @@ advance(XLogRecPtr lsn)
 		stop_fenced();
 }
 
-/* The row is claimed only with the slot in hand, so that waiting nodes do not disturb its holder. */
+/* The row is claimed only with the slot in hand, so waiting nodes do not disturb its holder. */
 static bool
 start_streaming(WalReceiverConn *conn, const WalRcvStreamOptions *requested)
 {

@@ -21,6 +21,7 @@
 #include "utils/snapmgr.h"
 
 #include "pg/conflict/make_way.h"
+#include "pg/followers/copy.h"
 #include "pg/followers/incoming.h"
 #include "pg/followers/sub_rows.h"
 #include "pg/followers/subscriber.h"
@@ -47,7 +48,7 @@ static Statement *current;
 static WalReceiverFunctionsType *libpq;
 
 static DefElem *
-find_option(const List *options, const char *name)
+named_option(const List *options, const char *name)
 {
 	ListCell   *cell;
 
@@ -60,7 +61,7 @@ find_option(const List *options, const char *name)
 static bool
 is_on(const List *options, const char *name, bool by_default)
 {
-	DefElem    *option = find_option(options, name);
+	DefElem    *option = named_option(options, name);
 
 	return option != NULL ? defGetBoolean(option) : by_default;
 }
@@ -93,7 +94,7 @@ identify_publisher(WalReceiverConn *conn, const char *slot)
 	TimeLineID	timeline;
 	char	   *system = NULL;
 
-	if (slot != NULL && strncmp(slot, "cluster_", strlen("cluster_")) == 0)
+	if (slot != NULL && mgrepl_is_cluster_slot_name(slot))
 		system = ask_publisher(conn,
 							   "SELECT pg_catalog.current_setting('mgrepl.cluster_name', true)");
 	if (system == NULL)
@@ -177,8 +178,7 @@ run_watching(Statement *stmt, const DdlCall *call, void (*run) (const DdlCall *)
 
 	if (outer == NULL)
 	{
-		if (WalReceiverFunctions == NULL)
-			load_file("libpqwalreceiver", false);
+		load_file("libpqwalreceiver", false);
 		libpq = WalReceiverFunctions;
 		wrapped = *libpq;
 		wrapped.walrcv_exec = execute_remotely;
@@ -351,7 +351,7 @@ mgrepl_subscription_run(const DdlCall *call, void (*run) (const DdlCall *))
 	else if (IsA(tree, AlterSubscriptionStmt))
 	{
 		const AlterSubscriptionStmt *alter = (AlterSubscriptionStmt *) tree;
-		DefElem    *slot = find_option(alter->options, "slot_name");
+		DefElem    *slot = named_option(alter->options, "slot_name");
 
 		stmt.row.name = alter->subname;
 		stmt.sets_slot = slot != NULL && strcmp(defGetString(slot), "none") != 0;
