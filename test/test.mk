@@ -13,6 +13,7 @@
 #   make test-pgbackrest             backup and restore with pgBackRest
 #   make test-page                   the status page in Chromium
 #   make test-databases              load in five databases while others come and go and nodes are killed
+#   make test-followers              a server feeds a cluster, which feeds a standby cluster, through 30 faults
 #   make soak                        20 minutes of light load: nothing grows
 #   make test-versions               other versions of PostgreSQL, each in a clean root of the Debian release that has it
 #   make test-upgrade                only the tests of upgrades from earlier releases
@@ -76,6 +77,11 @@ test-pgbackrest:
 
 test-databases:
 	@TESTS="test/databases.pl 245" bash test/run
+
+.PHONY: test-followers
+
+test-followers:
+	@MG_FAULTS=$${MG_FAULTS:-30} TESTS=337 bash test/run
 
 soak:
 	@TESTS=test/soak.pl bash test/run
