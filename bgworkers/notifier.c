@@ -47,6 +47,7 @@
 #include "pg/cron/claim.h"
 #include "pg/followers/home.h"
 #include "pg/followers/keeper.h"
+#include "pg/followers/spare.h"
 #include "pg/node/shmem.h"
 #include "pg/util/compat.h"
 #include "pg/util/guc.h"
@@ -365,6 +366,7 @@ mgrepl_notifier_main(Datum arg)
 		pause = mgrepl_token_watch(Min(pause, MG_CONFIG_LOOK_MS));
 		pause = mgrepl_cron_watch(pause);
 		pause = mgrepl_home_watch(pause);
+		mgrepl_spare_watch();
 		pause = mgrepl_keeper_watch(pause);
 		pause = mgrepl_analyzer_watch(pause);
 		pause = mgrepl_common_extensions_watch(pause);

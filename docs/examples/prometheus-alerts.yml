@@ -78,6 +78,20 @@ groups:
         annotations:
           summary: "Rows differ between members; see mgrepl.verify_findings"
 
+      # Keep this threshold well below max_slot_wal_keep_size.
+      - alert: MgreplSlotRetainsWal
+        expr: mgrepl_slot_retained_bytes > 1024 * 1024 * 1024
+        for: 10m
+        labels: {severity: warning}
+        annotations:
+          summary: "Slot {{ $labels.slot }} retains over 1 GB on {{ $labels.instance }}"
+
+      - alert: MgreplSlotLost
+        expr: mgrepl_slot_lost > 0
+        labels: {severity: critical}
+        annotations:
+          summary: "{{ $labels.instance }} has removed WAL that slot {{ $labels.slot }} needs"
+
       - alert: MgreplManyConflicts
         expr: >
           rate(mgrepl_local_cert_failures_total[5m]) + rate(mgrepl_local_bf_aborts_total[5m])

@@ -184,6 +184,7 @@ extern int	cli_invite(int argc, char **argv);
 extern int	cli_expel(int argc, char **argv);
 extern int	cli_check(int argc, char **argv);
 extern int	cli_config(int argc, char **argv);
+extern int	cli_slot(int argc, char **argv);
 extern int	cli_doctor(int argc, char **argv);
 extern int	cli_log(int argc, char **argv);
 extern int	cli_playground(int argc, char **argv);

@@ -147,6 +147,14 @@ static const command commands[] = {
 		"Prints where the setting is applied, waits for a restart, is overridden or was rejected.\n"
 		"Put -- before a negative value.\n\n"
 	CONNECTION_HELP EXIT_HELP},
+	{"slot", cli_slot, "moves the logical replication slots of a database to a node",
+		"Usage: mgreplctl slot [--force] [CONNECTION] move\n\n"
+		"Connect to the database on the node that should get its ordinary slots. The former node\n"
+		"may be down. Each slot NAME needs a spare, which is a slot named cluster_for_NAME. Stop\n"
+		"the consumers first, and clear their stored positions. Transactions can be repeated, but\n"
+		"none is skipped. Requires the REPLICATION attribute.\n\n"
+		"      --force      abandon the slots that cannot be moved\n"
+	CONNECTION_HELP EXIT_HELP},
 	{"desync", cli_desync, "exempts a node from flow control, for maintenance",
 		"Usage: mgreplctl desync [CONNECTION] {on | off}\n\n"
 		"on: the other nodes do not wait for this node when it lags, so VACUUM FULL, REINDEX and\n"

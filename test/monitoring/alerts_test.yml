@@ -151,6 +151,21 @@ tests:
         exp_samples:
           - labels: '{alertname="MgreplManyConflicts",severity="warning",instance="a"}'
             value: 1
+  - interval: 1m
+    input_series:
+      - series: 'mgrepl_slot_retained_bytes{instance="a",slot="s"}'
+        values: 1000000x10 2000000000x30
+      - series: 'mgrepl_slot_lost{instance="b",slot="s"}'
+        values: 0x10 1x30
+    promql_expr_test:
+      - {expr: *firing, eval_time: 10m}
+      - expr: *firing
+        eval_time: 40m
+        exp_samples:
+          - labels: '{alertname="MgreplSlotRetainsWal",severity="warning",instance="a",slot="s"}'
+            value: 1
+          - labels: '{alertname="MgreplSlotLost",severity="critical",instance="b",slot="s"}'
+            value: 1
   # All nodes are down, so mgrepl_writable has no series.
   - interval: 1m
     input_series:

@@ -29,6 +29,7 @@ my %tested = map { $_ => 1 } slurp_file("$FindBin::Bin/alerts_test.yml") =~ /ale
 is_deeply([ grep { !$tested{$_} } $rules =~ /- alert: (\w+)/g ], [], 'each rule has a test');
 
 my $c = MgHttp::cluster(nodes => 3, calm => 1, setup => 'CREATE TABLE t (id int)');
+$c->sql(1, q{SELECT pg_create_physical_replication_slot('standby', true)});
 my $metrics = MgHttp::get(1, '/metrics?legacy=off')->{content};
 promtool_ok('the metrics pass promtool', $metrics, 'check', 'metrics');
 

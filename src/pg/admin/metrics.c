@@ -15,6 +15,7 @@
 #include "pg/admin/health.h"
 #include "pg/admin/metrics.h"
 #include "pg/admin/verify_report.h"
+#include "pg/followers/local_slots.h"
 #include "pg/node/counters.h"
 #include "pg/node/donor.h"
 #include "pg/node/order.h"
@@ -262,6 +263,30 @@ put_verification(StringInfo to)
 			  "tables that verification could not compare");
 }
 
+static uint64
+slot_is_lost(const ReplicationSlot *slot)
+{
+	return mgrepl_local_slot_is_lost(slot);
+}
+
+/* PostgreSQL allows only letters, digits and underscores in the name of a slot. */
+static void
+put_slots(StringInfo to, const char *metric, uint64 (*value) (const ReplicationSlot *),
+		  const char *description)
+{
+	ListCell   *cell;
+
+	begin_metric(to, metric, "gauge", description);
+	foreach(cell, mgrepl_local_slots_all())
+	{
+		const ReplicationSlot *slot = lfirst(cell);
+
+		appendStringInfo(to, "%s{slot=\"%s\",kind=\"%s\"} " UINT64_FORMAT "\n", metric,
+						 NameStr(slot->data.name),
+						 mgrepl_local_slot_kind_name(mgrepl_local_slot_kind(slot)), value(slot));
+	}
+}
+
 void
 mgrepl_metrics_write(StringInfo to, bool legacy)
 {
@@ -278,5 +303,10 @@ mgrepl_metrics_write(StringInfo to, bool legacy)
 	put_members(to, legacy);
 	put_transfer(to);
 	put_verification(to);
+	put_slots(to, "mgrepl_slot_lag_bytes", mgrepl_local_slot_lag_bytes,
+			  "WAL of this node after the slot's confirmed position");
+	put_slots(to, "mgrepl_slot_retained_bytes", mgrepl_local_slot_retained_bytes,
+			  "WAL that this node keeps for the slot");
+	put_slots(to, "mgrepl_slot_lost", slot_is_lost, "1 for a logical slot whose WAL was removed");
 	put_counters(to, legacy);
 }

@@ -3,7 +3,7 @@
  *
  * A home is stored like a cluster setting, as a setting of the role MG_ENTRY_ROLE.  So all
  * databases can read it, it is part of every state transfer, and no publication contains it.  The
- * name ends with the database's number, and the value is "claim/slots/node".
+ * name ends with the database's number, and the value is "claim/slot,.../node".
  */
 #include "postgres.h"
 
@@ -21,8 +21,10 @@
 #include "pg/config/entries.h"
 #include "pg/config/files.h"
 #include "pg/followers/home.h"
+#include "pg/followers/registry.h"
 #include "pg/node/database_map.h"
 #include "pg/node/error.h"
+#include "pg/submit/read_index.h"
 #include "pg/submit/wait.h"
 #include "pg/util/guc.h"
 #include "pg/util/visit.h"
@@ -37,7 +39,7 @@
 typedef struct Request
 {
 	Oid			database;
-	bool		release;
+	uint64		claim;			/* to take the home with, or 0 */
 	NameData	slot;			/* to add, or empty */
 } Request;
 
@@ -65,6 +67,39 @@ mgrepl_home_read(Oid database)
 		home.is_here = home.is_here || mgrepl_local_slot_label(lfirst(cell)).claim == home.claim;
 	home.is_elsewhere = !home.is_here;
 	return home;
+}
+
+/* A node that lags or is cut off may not know that the home has changed. */
+MgHome
+mgrepl_home_current(void)
+{
+	if (!mgrepl_node_takes_work() ||
+		mgrepl_read_index_wait(false, MG_READ_UNTIL_STALLED) != MG_READ_CURRENT)
+		ereport(ERROR,
+				(errcode(ERRCODE_CANNOT_CONNECT_NOW),
+				 errmsg("cannot use logical replication slots while this node is not current"),
+				 errhint("Wait until the node is SYNCED, or connect to another one.")));
+	AcceptInvalidationMessages();
+	return mgrepl_home_read(MyDatabaseId);
+}
+
+List *
+mgrepl_home_slots(const MgHome *home)
+{
+	char	   *rest = pstrdup(home->slots);
+	List	   *slots = NIL;
+
+	while (rest != NULL && rest[0] != '\0')
+		slots = lappend(slots, strsep(&rest, ","));
+	return slots;
+}
+
+uint64
+mgrepl_home_spare_of(Oid database, const char *slot)
+{
+	const MgSlotEntry *entry = mgrepl_registry_find(psprintf(MG_SPARE_SLOT_PREFIX "%s", slot));
+
+	return entry != NULL && mgrepl_registry_database(entry) == database ? entry->id : 0;
 }
 
 bool
@@ -105,16 +140,20 @@ valid_slots(Oid database, const MgHome *home, const char *added)
 	return slots;
 }
 
+/* The value that MgHome.slots should have */
 static char *
-names_of(const List *slots)
+list_slots(Oid database, const MgHome *home, const List *valid)
 {
-	StringInfo	names = makeStringInfo();
+	StringInfo	list = makeStringInfo();
 	ListCell   *cell;
 
-	foreach(cell, slots)
-		appendStringInfo(names, "%s%s", names->len > 0 ? "," : "",
-						 NameStr(((const ReplicationSlot *) lfirst(cell))->data.name));
-	return names->data;
+	foreach(cell, valid)
+		appendStringInfo(list, "%s,", NameStr(((const ReplicationSlot *) lfirst(cell))->data.name));
+	foreach(cell, mgrepl_home_slots(home))
+		if (mgrepl_local_slot_named(valid, lfirst(cell)) == NULL &&
+			mgrepl_home_spare_of(database, lfirst(cell)) != 0)
+			appendStringInfo(list, "%s,", (const char *) lfirst(cell));
+	return list->data;
 }
 
 static bool
@@ -129,7 +168,7 @@ is_outdated(Oid database)
 	foreach(cell, slots)
 		if (mgrepl_local_slot_label(lfirst(cell)).claim == 0)
 			return true;
-	return strcmp(names_of(slots), home.slots) != 0 ||
+	return strcmp(list_slots(database, &home, slots), home.slots) != 0 ||
 		(home.is_here && strcmp(home.node, mgrepl_node_name) != 0);
 }
 
@@ -139,26 +178,41 @@ database_of(const ConfigVariable *record)
 	return mgrepl_database_by_number((uint32) strtoul(record->name, NULL, 10));
 }
 
+List *
+mgrepl_home_databases(void)
+{
+	List	   *databases = NIL;
+	ListCell   *cell;
+
+	foreach(cell, mgrepl_config_entries_under(KEY_PREFIX))
+		if (OidIsValid(database_of(lfirst(cell))))
+			databases = lappend_oid(databases, database_of(lfirst(cell)));
+	return databases;
+}
+
 /* Returns InvalidOid if there is none. */
 static Oid
 find_outdated(void)
 {
-	List	   *databases = NIL;
+	List	   *databases = mgrepl_home_databases();
 	ListCell   *cell;
 
 	foreach(cell, mgrepl_local_slots(InvalidOid, MG_SLOT_ORDINARY))
 		databases = list_append_unique_oid(databases,
 										   ((ReplicationSlot *) lfirst(cell))->data.database);
-	foreach(cell, mgrepl_config_entries_under(KEY_PREFIX))
-		databases = list_append_unique_oid(databases, database_of(lfirst(cell)));
 	foreach(cell, databases)
-		if (OidIsValid(lfirst_oid(cell)) && mgrepl_database_is_replicated(lfirst_oid(cell)) &&
-			is_outdated(lfirst_oid(cell)))
+		if (mgrepl_database_is_replicated(lfirst_oid(cell)) && is_outdated(lfirst_oid(cell)))
 			return lfirst_oid(cell);
 	return InvalidOid;
 }
 
 /* ---- writing, in the visitor ---- */
+
+uint64
+mgrepl_home_new_claim(void)
+{
+	return pg_prng_uint64_range(&pg_global_prng_state, 1, PG_UINT64_MAX);
+}
 
 static void
 alter_role(const char *action)
@@ -174,20 +228,23 @@ static List *
 write_record(const Request *request, uint64 *claim)
 {
 	MgHome		home;
-	List	   *slots = NIL;
+	List	   *slots;
+	const char *list;
 	ListCell   *cell;
 
 	/* This changes nothing, but locks the role's settings in the cluster before they are read. */
 	alter_role("RESET " KEY_PREFIX);
 	home = mgrepl_home_read(request->database);
-	if (!request->release && home.is_elsewhere)
+	if (request->claim != 0)
+		home = (MgHome) {.claim = request->claim,.slots = "",.is_here = true};
+	if (home.is_elsewhere)
 		return NIL;
-	if (!request->release)
-		slots = valid_slots(request->database, &home, NameStr(request->slot));
-	*claim = home.is_here && slots != NIL ? home.claim : pg_prng_uint64(&pg_global_prng_state) | 1;
+	slots = valid_slots(request->database, &home, NameStr(request->slot));
+	list = list_slots(request->database, &home, slots);
+	*claim = home.is_here && list[0] != '\0' ? home.claim : mgrepl_home_new_claim();
 	alter_role(psprintf("SET " KEY_PREFIX "%u TO %s", mgrepl_database_number_of(request->database),
-						quote_literal_cstr(psprintf(UINT64_FORMAT "/%s/%s", *claim, names_of(slots),
-													slots != NIL ? mgrepl_node_name : ""))));
+						quote_literal_cstr(psprintf(UINT64_FORMAT "/%s/%s", *claim, list,
+													list[0] != '\0' ? mgrepl_node_name : ""))));
 	foreach(cell, mgrepl_config_entries_under(KEY_PREFIX))
 	{
 		const ConfigVariable *record = lfirst(cell);
@@ -255,6 +312,7 @@ update(const Request *request)
 				 errmsg("could not record the home of replication slots: %s", error->message),
 				 errhint("%s", error->hint)));
 	AcceptInvalidationMessages();
+	mgrepl_wake(*(volatile int *) &mgrepl_shared->notices.procno);
 }
 
 void
@@ -268,13 +326,12 @@ mgrepl_home_add(const char *slot)
 	home = mgrepl_home_read(MyDatabaseId);
 	if (!home.is_here)
 		mgrepl_home_refuse(&home, ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE);
-	mgrepl_wake(*(volatile int *) &mgrepl_shared->notices.procno);
 }
 
 void
-mgrepl_home_release(void)
+mgrepl_home_take(uint64 claim)
 {
-	update(&(Request) {.database = MyDatabaseId,.release = true});
+	update(&(Request) {.database = MyDatabaseId,.claim = claim});
 }
 
 /* The visitor logs its own errors.  It is not awaited, because it may wait for a DDL statement. */

@@ -19,11 +19,23 @@
 typedef struct MgHome
 {
 	uint64		claim;			/* 0: there is no record */
-	const char *slots;			/* the home's, separated by commas */
+	const char *slots;			/* see mgrepl_home_slots() */
 	const char *node;			/* empty: there is no home */
 	bool		is_here;
 	bool		is_elsewhere;
 } MgHome;
+
+/* The OIDs of the databases that have a record */
+extern List *mgrepl_home_databases(void);
+
+/* The names in a record.  A slot that is gone stays listed while its spare can restore it. */
+extern List *mgrepl_home_slots(const MgHome *home);
+
+/* The ID of a slot's spare (spare.h), or 0 */
+extern uint64 mgrepl_home_spare_of(Oid database, const char *slot);
+
+/* For this database, after the node has caught up.  ERROR 57P03 if it cannot. */
+extern MgHome mgrepl_home_current(void);
 
 /* As committed on this node */
 extern MgHome mgrepl_home_read(Oid database);
@@ -35,10 +47,12 @@ extern void mgrepl_home_refuse(const MgHome *home, int sqlerrcode);
 /*
  * These commit in a background worker, independently of the caller's transaction, and wait for it.
  * The first adds a new slot of the current database, and fails if the home is another node.  The
- * second ends the claim of whichever node has it.
+ * second replaces any record by one of the local slots that are valid under "claim".
  */
 extern void mgrepl_home_add(const char *slot);
-extern void mgrepl_home_release(void);
+extern void mgrepl_home_take(uint64 claim);
+
+extern uint64 mgrepl_home_new_claim(void);
 
 /*
  * In the notifier, outside a transaction: records dropped slots, and those that are older than the

@@ -11,15 +11,15 @@
 #include "miscadmin.h"
 #include "replication/walsender.h"
 #include "tcop/tcopprot.h"
-#include "utils/inval.h"
 #include "utils/resowner.h"
 
+#include "pg/followers/copy.h"
 #include "pg/followers/home.h"
 #include "pg/followers/home_gate.h"
+#include "pg/followers/registry.h"
 #include "pg/node/error.h"
 #include "pg/node/shmem.h"
 #include "pg/patch/process.h"
-#include "pg/submit/read_index.h"
 #include "pg/util/compat.h"
 #include "pg/util/guc.h"
 
@@ -27,20 +27,6 @@ static PQcommMethods methods;
 static const PQcommMethods *next = NULL;
 static bool owes_authentication_ok = false;
 static bool has_logged_in = false;
-
-/* A node that lags or is cut off may not know that the home has changed. */
-static MgHome
-current_home(void)
-{
-	if (!mgrepl_node_takes_work() ||
-		mgrepl_read_index_wait(false, MG_READ_UNTIL_STALLED) != MG_READ_CURRENT)
-		ereport(ERROR,
-				(errcode(ERRCODE_CANNOT_CONNECT_NOW),
-				 errmsg("cannot use logical replication slots while this node is not current"),
-				 errhint("Wait until the node is SYNCED, or connect to another one.")));
-	AcceptInvalidationMessages();
-	return mgrepl_home_read(MyDatabaseId);
-}
 
 static bool
 has_usable_slot(const MgHome *home)
@@ -62,7 +48,7 @@ has_cluster_slot(void)
 static void
 check_login(void)
 {
-	MgHome		home = current_home();
+	MgHome		home = mgrepl_home_current();
 
 	if (home.is_elsewhere && !has_usable_slot(&home) && !has_cluster_slot())
 		mgrepl_home_refuse(&home, ERRCODE_CANNOT_CONNECT_NOW);
@@ -72,9 +58,14 @@ check_login(void)
 static void
 check_table_copy(void)
 {
-	MgHome		home = current_home();
+	MgHome		home = mgrepl_home_current();
 
-	if (has_cluster_slot() && home.node[0] != '\0')
+	if (mgrepl_registry_has_cluster_slot() && MyReplicationSlot->data.persistency == RS_TEMPORARY)
+		ereport(ERROR,
+				(errcode(ERRCODE_FEATURE_NOT_SUPPORTED),
+				 errmsg("cannot copy a table through a temporary slot beside cluster slots"),
+				 errhint("The subscriber needs PostgreSQL 14 or later.")));
+	if (mgrepl_registry_has_cluster_slot() && home.node[0] != '\0')
 		ereport(ERROR,
 				(errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),
 				 errmsg("cannot copy a table from a database with ordinary and cluster slots"),
@@ -86,10 +77,18 @@ check_table_copy(void)
 static void
 add_to_home(const char *name)
 {
-	MgHome		home = current_home();
+	MgHome		home = mgrepl_home_current();
 
 	if (home.is_elsewhere)
 		mgrepl_home_refuse(&home, ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE);
+
+	/* Some consumers create a missing slot by themselves, and would not notice the gap. */
+	if (mgrepl_home_spare_of(MyDatabaseId, name) != 0)
+		ereport(ERROR,
+				(errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),
+				 errmsg("cannot create replication slot \"%s\" while its spare exists", name),
+				 errhint("Restore the slot with \"mgreplctl slot move\", or drop slot \"%s%s\".",
+						 MG_SPARE_SLOT_PREFIX, name)));
 	mgrepl_home_add(name);
 }
 
@@ -141,9 +140,15 @@ check_start(void)
 	XLogRecPtr	moved_at = mgrepl_local_slot_label(slot).moved_at;
 	MgHome		home;
 
+	if (mgrepl_local_slot_kind(slot) == MG_SLOT_SPARE && mgrepl_registry_find(name) != NULL)
+		ereport(ERROR,
+				(errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),
+				 errmsg("cannot stream from spare slot \"%s\"", name),
+				 errhint("Names that begin with \"%s\" are reserved for \"mgreplctl slot move\".",
+						 MG_SPARE_SLOT_PREFIX)));
 	if (mgrepl_local_slot_kind(slot) != MG_SLOT_ORDINARY)
 		return;
-	home = current_home();
+	home = mgrepl_home_current();
 	if (mgrepl_home_is_stale(&home, slot))
 		ereport(ERROR,
 				(errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),
@@ -226,6 +231,8 @@ mgrepl_home_gate_start_session(void)
 void
 mgrepl_home_gate_created(const char *name)
 {
+	if (mgrepl_copy_find(name) != NULL)
+		return;
 	MgReplicationSlotAcquire(name);
 	PG_TRY();
 	{

@@ -5,11 +5,14 @@
 
 #include <fnmatch.h>
 
+#include "access/xlogrecovery.h"
 #include "storage/fd.h"
 
+#include "pg/followers/copy.h"
 #include "pg/followers/local_slots.h"
+#include "pg/followers/registry.h"
 
-#define LABEL_PATH	"pg_replslot/%s/mgrepl_label"
+#define LABEL_PATH	"pg_replslot/%s/mgrepl_home"
 
 MgSlotKind
 mgrepl_local_slot_kind(const ReplicationSlot *slot)
@@ -23,9 +26,57 @@ mgrepl_local_slot_kind(const ReplicationSlot *slot)
 		return MG_SLOT_TABLE_COPY;	/* subscribers before version 14 use temporary ones */
 	if (slot->data.persistency == RS_TEMPORARY)
 		return MG_SLOT_TEMPORARY;
-	if (fnmatch(MG_SPARE_PREFIX "*", name, 0) == 0)
-		return MG_SLOT_SPARE;
-	return fnmatch("cluster_*", name, 0) == 0 ? MG_SLOT_CLUSTER : MG_SLOT_ORDINARY;
+	if (!mgrepl_is_cluster_slot_name(name))
+		return MG_SLOT_ORDINARY;
+
+	/* An older slot can have such a name too.  A new cluster slot is active until it is a copy. */
+	if (mgrepl_copy_find(name) == NULL &&
+		(slot->active_pid == 0 || mgrepl_local_slot_label(slot).claim != 0))
+		return MG_SLOT_ORDINARY;
+	return mgrepl_local_slot_cluster_kind(name);
+}
+
+MgSlotKind
+mgrepl_local_slot_cluster_kind(const char *name)
+{
+	return fnmatch(MG_SPARE_SLOT_PREFIX "*", name, 0) == 0 ? MG_SLOT_SPARE : MG_SLOT_CLUSTER;
+}
+
+const char *
+mgrepl_local_slot_kind_name(MgSlotKind kind)
+{
+	static const char *const names[] = {
+		"physical", "temporary", "table copy", "cluster", "spare", "ordinary"
+	};
+
+	return names[kind];
+}
+
+bool
+mgrepl_local_slot_is_lost(const ReplicationSlot *slot)
+{
+	return XLogRecPtrIsInvalid(slot->data.restart_lsn) &&
+		!XLogRecPtrIsInvalid(slot->data.confirmed_flush);
+}
+
+static uint64
+bytes_since(XLogRecPtr lsn)
+{
+	XLogRecPtr	end = RecoveryInProgress() ? GetXLogReplayRecPtr(NULL) : GetXLogWriteRecPtr();
+
+	return XLogRecPtrIsInvalid(lsn) || lsn > end ? 0 : end - lsn;
+}
+
+uint64
+mgrepl_local_slot_lag_bytes(const ReplicationSlot *slot)
+{
+	return bytes_since(SlotIsLogical(slot) ? slot->data.confirmed_flush : slot->data.restart_lsn);
+}
+
+uint64
+mgrepl_local_slot_retained_bytes(const ReplicationSlot *slot)
+{
+	return bytes_since(slot->data.restart_lsn);
 }
 
 static int

@@ -11,8 +11,6 @@
 #include "nodes/pg_list.h"
 #include "replication/slot.h"
 
-#define MG_SPARE_PREFIX	"cluster_for_"
-
 typedef enum MgSlotKind
 {
 	MG_SLOT_PHYSICAL = 0,
@@ -31,6 +29,15 @@ typedef struct MgSlotLabel
 } MgSlotLabel;
 
 extern MgSlotKind mgrepl_local_slot_kind(const ReplicationSlot *slot);
+extern const char *mgrepl_local_slot_kind_name(MgSlotKind kind);
+
+/* The kind of the cluster slot with this name */
+extern MgSlotKind mgrepl_local_slot_cluster_kind(const char *name);
+
+/* Has PostgreSQL removed WAL that this logical slot needs? */
+extern bool mgrepl_local_slot_is_lost(const ReplicationSlot *slot);
+extern uint64 mgrepl_local_slot_lag_bytes(const ReplicationSlot *slot);
+extern uint64 mgrepl_local_slot_retained_bytes(const ReplicationSlot *slot);
 
 /* Lists of copies of ReplicationSlot.  InvalidOid means all databases. */
 extern List *mgrepl_local_slots_all(void);

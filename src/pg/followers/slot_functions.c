@@ -22,6 +22,17 @@ refuse_cluster_slot(FunctionCallInfo fcinfo)
 		mgrepl_cluster_slot_refuse_sql(NameStr(*PG_GETARG_NAME(0)));
 }
 
+/* The copy would be an ordinary slot that looks like a cluster slot. */
+static void
+refuse_cluster_name(const char *name)
+{
+	if (mgrepl_cluster_slot_is_wanted(name))
+		ereport(ERROR,
+				(errcode(ERRCODE_FEATURE_NOT_SUPPORTED),
+				 errmsg("cannot create cluster slot \"%s\" by copying", name),
+				 errhint("Use pg_create_logical_replication_slot(), or another name.")));
+}
+
 #define OUTLIVING(function) \
 static Datum \
 outliving_##function(PG_FUNCTION_ARGS) \
@@ -49,6 +60,8 @@ outliving_##function(PG_FUNCTION_ARGS) \
 	Datum		result; \
 \
 	mgrepl_retry_outlives(); \
+	if ((name) > 0) \
+		refuse_cluster_name(NameStr(*PG_GETARG_NAME(name))); \
 	result = function(fcinfo); \
 	mgrepl_home_gate_created(NameStr(*PG_GETARG_NAME(name))); \
 	return result; \
