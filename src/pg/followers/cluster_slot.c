@@ -56,7 +56,8 @@ lock_slot(const char *name, int64 limit_us)
 		if (mgrepl_now_us() >= until)
 			ereport(ERROR,
 					(errcode(ERRCODE_OBJECT_IN_USE),
-					 errmsg("replication slot \"%s\" is active on another node", name)));
+					 errmsg("replication slot \"%s\" is active on another node", name),
+					 errhint("If a node has just failed, retry when its locks have expired.")));
 		mgrepl_sleep(POLL_MS, MG_WAIT_LOCK);
 	}
 	locked_key = key;
@@ -244,7 +245,10 @@ mgrepl_cluster_slot_open(XLogRecPtr requested, MgCopyLabel *label)
 	}
 	else
 	{
+		check_entry(copy);
 		lock_slot(name, LOCK_US);
+
+		/* The last holder may have dropped the slot, or confirmed more. */
 		mgrepl_registry_catch_up();
 		check_entry(copy);
 		mgrepl_progress_confirm(label->id, label->confirmed);
@@ -297,7 +301,8 @@ mgrepl_cluster_slot_drop(const char *name, bool wait)
 	if (entry == NULL)
 		return false;
 	refuse_if_streamed_here(name);
-	lock_slot(name, wait ? LOCK_WAIT_US : LOCK_US);
+	if (!mgrepl_registry_is_obsolete(entry))
+		lock_slot(name, wait ? LOCK_WAIT_US : LOCK_US);
 	PG_TRY();
 	{
 		mgrepl_registry_remove(entry);
@@ -368,6 +373,6 @@ mgrepl_cluster_slot_refuse_sql(const char *name)
 	if (mgrepl_copy_find(name) != NULL)
 		ereport(ERROR,
 				(errcode(ERRCODE_FEATURE_NOT_SUPPORTED),
-				 errmsg("cannot read, advance or copy cluster slot \"%s\" with SQL", name),
+				 errmsg("cannot consume or advance cluster slot \"%s\" with SQL", name),
 				 errhint("Use a subscription or pg_recvlogical.")));
 }

@@ -43,7 +43,7 @@ extern bool mgrepl_cluster_slot_drop(const char *name, bool wait);
 extern Datum mgrepl_cluster_slot_sql_create(PG_FUNCTION_ARGS);
 extern Datum mgrepl_cluster_slot_sql_drop(PG_FUNCTION_ARGS);
 
-/* For SQL functions that would read, advance or copy a slot by local LSNs */
+/* For SQL functions that would consume or advance a slot by local LSNs */
 extern void mgrepl_cluster_slot_refuse_sql(const char *name);
 
 #endif							/* MGREPL_FOLLOWERS_CLUSTER_SLOT_H */

@@ -27,7 +27,8 @@
 #include "pg/writeset/key_hash.h"
 #include "sst/settings.h"
 
-#define KEY_PREFIX	"mgrepl_slot."
+#define KEY_PREFIX		"mgrepl_slot."
+#define CHANGE_TRIES	5
 
 typedef struct Change
 {
@@ -223,10 +224,16 @@ run_change(const MgSlotEntry *entry, bool removes)
 {
 	Change		change = {*entry, removes};
 	Oid			database = mgrepl_replicated_database();
-	MgVisit    *visit = mgrepl_visit_begin(database, "mgrepl_registry_change", &change,
-										   sizeof(change));
-	const ErrorData *error = mgrepl_visit_end(visit, MG_VISIT_NO_TIMEOUT);
+	const ErrorData *error;
+	int			tries = 0;
 
+	/* Others update the role's settings, too.  On one node, that conflict is an internal error. */
+	do
+		error = mgrepl_visit_end(mgrepl_visit_begin(database, "mgrepl_registry_change", &change,
+													sizeof(change)), MG_VISIT_NO_TIMEOUT);
+	while (error != NULL && ++tries < CHANGE_TRIES &&
+		   (error->sqlerrcode == ERRCODE_T_R_SERIALIZATION_FAILURE ||
+			error->sqlerrcode == ERRCODE_INTERNAL_ERROR));
 	if (error != NULL)
 		mgrepl_visit_raise(database, error);
 }

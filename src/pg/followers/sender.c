@@ -27,6 +27,7 @@
 #include "pg/followers/progress.h"
 #include "pg/followers/sender.h"
 #include "pg/lock/lock_request.h"
+#include "pg/node/order.h"
 #include "pg/node/shmem.h"
 #include "pg/util/clock.h"
 #include "pg/util/compat.h"
@@ -133,7 +134,7 @@ static void
 require_synced(void)
 {
 	mgrepl_lock_fence_check();
-	if (mgrepl_node_serves())
+	if (mgrepl_node_serves() && !mgrepl_apply_is_over())
 		return;
 	if (pq_is_send_pending())
 		whereToSendOutput = DestNone;
@@ -346,13 +347,14 @@ mgrepl_sender_prepare(LogicalDecodingContext *ctx)
 
 /* ---- the loop ---- */
 
-/* A writeset stands once half of the data members' weight has applied it (decision 0009). */
+/* The seqno that half of the data members' weight has passed, and the end of the longest log */
 static uint64
-find_settled(void)
+find_passed(uint64 *held)
 {
 	const MgMemberInfo *members = mgrepl_shared->members;
-	uint64		settled = 0;
+	uint64		passed = 0;
 
+	*held = 0;
 	LWLockAcquire(mgrepl_shared->status_lock, LW_SHARED);
 	for (uint32 i = 0; i < mgrepl_shared->n_members; i++)
 	{
@@ -364,20 +366,37 @@ find_settled(void)
 
 			balance += members[j].committed >= members[i].committed ? weight : -weight;
 		}
+		*held = Max(*held, members[i].held);
 		if (balance >= 0)
-			settled = Max(settled, members[i].committed);
+			passed = Max(passed, members[i].committed);
 	}
 	LWLockRelease(mgrepl_shared->status_lock);
-	return settled;
+	return passed;
 }
 
-/* The others also get past a writeset by skipping it, but this node then stops serving. */
+/*
+ * A writeset stands once half of the weight has applied it (decision 0009).  Members also pass one
+ * by skipping it.  That result is then in their logs, and stops this node when it is delivered.
+ */
 static void
 wait_until_settled(uint64 seqno)
 {
+	uint64		passed = 0;
+	uint64		needed = 0;
+
 	while (sender.settled < seqno && !sender.is_done)
 	{
-		sender.settled = find_settled();
+		uint64		held;
+		uint64		latest = find_passed(&held);
+
+		/* A new leader can shorten the logs. */
+		if (passed < seqno || held < needed)
+		{
+			passed = latest;
+			needed = held;
+		}
+		if (mgrepl_order_published() >= needed)
+			sender.settled = passed;
 		serve_client();
 		if (sender.settled < seqno)
 			wait_for_client(WAIT_EVENT_WAL_SENDER_MAIN);

@@ -17,8 +17,12 @@
 #include "pg/followers/progress.h"
 #include "pg/followers/sender.h"
 #include "pg/followers/walsender.h"
+#include "pg/node/shmem.h"
 #include "pg/patch/decoding.h"
 #include "pg/patch/process.h"
+#include "pg/submit/read_index.h"
+
+#define CATCH_UP_MS	2000
 
 static const PQcommMethods *client;
 
@@ -144,6 +148,15 @@ find_database(const char *name)
 	return database;
 }
 
+/* The position that makes a new copy usable may just be arriving. */
+static bool
+is_served_elsewhere(Oid database)
+{
+	if (mgrepl_progress_is_served_elsewhere(database) && mgrepl_node_serves())
+		(void) mgrepl_read_index_wait(false, CATCH_UP_MS);
+	return mgrepl_progress_is_served_elsewhere(database);
+}
+
 void
 mgrepl_walsender_start_session(const Port *port)
 {
@@ -153,7 +166,7 @@ mgrepl_walsender_start_session(const Port *port)
 	if (!am_db_walsender)
 		return;
 	database = find_database(port->database_name);
-	if (OidIsValid(database) && mgrepl_progress_is_served_elsewhere(database))
+	if (OidIsValid(database) && is_served_elsewhere(database))
 		ereport(FATAL,
 				(errcode(ERRCODE_CANNOT_CONNECT_NOW),
 				 errmsg("this node cannot serve the cluster slots of database \"%s\" at present",
