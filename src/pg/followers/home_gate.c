@@ -3,14 +3,17 @@
  *
  * Replication commands pass no hook, so a walsender is checked when it sends the first message of
  * a reply.  libpq tries its next host after 57P03 only before AuthenticationOk, when the catalogs
- * cannot be read yet.  That message is therefore delayed until the first ParameterStatus.
+ * cannot be read yet.  All messages but errors are therefore delayed until BackendKeyData.
+ * ParameterStatus is too early: it is sent during a hash table scan, which a commit would end.
  */
 #include "postgres.h"
 
 #include "access/xact.h"
+#include "libpq/pqformat.h"
 #include "miscadmin.h"
 #include "replication/walsender.h"
 #include "tcop/tcopprot.h"
+#include "utils/memutils.h"
 #include "utils/resowner.h"
 
 #include "pg/followers/copy.h"
@@ -25,7 +28,7 @@
 
 static PQcommMethods methods;
 static const PQcommMethods *next = NULL;
-static bool owes_authentication_ok = false;
+static StringInfoData delayed;	/* the type, length and body of each message */
 static bool has_logged_in = false;
 
 static bool
@@ -190,27 +193,38 @@ run_check(void (*check) (void))
 	MemoryContextSwitchTo(caller);
 }
 
+static void
+delay_message(char type, const char *body, size_t len)
+{
+	pq_sendbyte(&delayed, type);
+	pq_sendint32(&delayed, len);
+	appendBinaryStringInfo(&delayed, body, (int) len);
+}
+
+static void
+finish_login(void)
+{
+	run_check(check_login);
+	has_logged_in = true;
+	while (delayed.cursor < delayed.len)
+	{
+		char		type = (char) pq_getmsgbyte(&delayed);
+		int			len = (int) pq_getmsgint(&delayed, 4);
+
+		(void) next->putmessage(type, pq_getmsgbytes(&delayed, len), len);
+	}
+}
+
 static int
 put_message(char type, const char *body, size_t len)
 {
-	static const char authentication_ok[4] = {0};
-	bool		is_owed = owes_authentication_ok;
-
-	owes_authentication_ok = type == 'R';
-	if (owes_authentication_ok)
-		return 0;
-	if (type == 'S' && !has_logged_in)
+	if (!has_logged_in && type == 'K')
+		finish_login();
+	if (!has_logged_in && type != 'E')
 	{
-		int			level = client_min_messages;
-
-		/* libpq accepts no notice yet.  An error ends the process. */
-		has_logged_in = true;
-		client_min_messages = ERROR;
-		run_check(check_login);
-		client_min_messages = level;
+		delay_message(type, body, len);
+		return 0;
 	}
-	if (is_owed && next->putmessage('R', authentication_ok, sizeof(authentication_ok)) != 0)
-		return EOF;
 
 	/* RowDescription of CREATE_REPLICATION_SLOT, or CopyBothResponse of START_REPLICATION */
 	if ((type == 'T' || type == 'W') && MyReplicationSlot != NULL)
@@ -221,8 +235,13 @@ put_message(char type, const char *body, size_t len)
 void
 mgrepl_home_gate_start_session(void)
 {
+	MemoryContext caller;
+
 	if (!am_db_walsender)
 		return;
+	caller = MemoryContextSwitchTo(TopMemoryContext);
+	initStringInfo(&delayed);
+	MemoryContextSwitchTo(caller);
 	methods = *PqCommMethods;
 	methods.putmessage = put_message;
 	next = mgrepl_process_divert_output(&methods);
