@@ -127,8 +127,8 @@ sub ends_of
 	return MgCluster::wait_for("$link->{name} to stream", sub {
 		for my $i ($from->all)
 		{
-			my $client = $from->try($i, 'SELECT host(client_addr) FROM pg_stat_activity JOIN '
-				  . "pg_replication_slots ON pid = active_pid WHERE slot_name = '$link->{name}'")->{out};
+			my $client = $from->try($i, 'SELECT host(client_addr) FROM pg_stat_replication '
+				  . "WHERE application_name = '$link->{name}' AND state = 'streaming'")->{out};
 			my $k = first { $to->{net}->host($_) eq $client } $to->all;
 			return [ $i, $k ] if $k;
 		}
