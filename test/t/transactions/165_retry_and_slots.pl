@@ -8,8 +8,9 @@ use MgCluster;
 use Test::More;
 
 # Statements must lose certification, for which their appliers are paused.
+# Recording the home of a slot would wait for them.
 my $c = MgCluster->new(mode => 'optimistic', main => 'postgres',
-	nodes => 2, calm => 1, conf => "wal_level = logical\n", setup => q{
+	nodes => 2, calm => 1, conf => "wal_level = logical\nmgrepl.slot_home = off\n", setup => q{
 	CREATE TABLE counter (id int PRIMARY KEY, n int);
 	CREATE TABLE outbox (id int PRIMARY KEY);
 	CREATE PUBLICATION outbox FOR TABLE outbox;
