@@ -11,7 +11,7 @@ use Test::More;
 my $http = PostgreSQL::Test::Cluster::get_free_port();
 my $c = MgCluster->new(nodes => 3, calm => 1,
 	conf => "wal_level = logical\nmax_slot_wal_keep_size = 1GB\nlisten_addresses = '127.0.0.1'\n",
-	node_conf => { 1 => "mgrepl.http_port = $http\n" },
+	node_conf => { 1 => "mgrepl.http_port = $http\n", map { $_ => "mgrepl.http_port = 0\n" } 2, 3 },
 	setup => 'CREATE TABLE orders (id int PRIMARY KEY); CREATE ROLE app');
 
 sub create
