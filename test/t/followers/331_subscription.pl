@@ -48,13 +48,17 @@ sub progresses
 }
 
 $c->refuses(1, "CREATE SUBSCRIPTION s $from WITH (two_phase)", '0A000', qr/two_phase/, 'two_phase');
-$c->sql(1, "CREATE SUBSCRIPTION s $from WITH (enabled = false, streaming = on)");
+$c->sql(3, "CREATE SUBSCRIPTION s $from WITH (enabled = false)");
+$c->settle;
 $c->refuses(2, $attach, '55006', qr/not finished copying table public.events/, 'a move before the copy');
 
 my $script = "$PostgreSQL::Test::Utils::tmp_check/events.sql";
 append_to_file($script, "INSERT INTO events (v) VALUES ('a'), ('b');\n");
 my $load = $source->pgbench_start(1, '-f', $script, '-R', 20, '-T', 600);
-$c->sql(1, 'ALTER SUBSCRIPTION s ENABLE');
+
+# Node 1 takes the copy over, as if node 3 were lost.
+$c->sql(1, 'DELETE FROM mgrepl_subscriptions.progress WHERE copier IS NOT NULL');
+$c->sql(1, "CREATE SUBSCRIPTION s $from WITH (create_slot = false, streaming = on)");
 $c->wait_sql(1, $unready, 0);
 progresses(2);
 
@@ -84,6 +88,12 @@ $source->sql(1, q{BEGIN; INSERT INTO mgrepl_subscriptions.progress VALUES (2);
 	INSERT INTO events (v) VALUES ('kept'); COMMIT});
 arrives('events', 'TRUNCATE', $c->all);
 is($c->sql(3, 'SELECT count(*) FROM mgrepl_subscriptions.progress'), 2, "mgrepl's table is spared");
+
+$c->sql(1, 'ALTER SUBSCRIPTION s DISABLE');
+$c->sql(3, 'ALTER SUBSCRIPTION s ENABLE');
+logs(3, qr/another node has finished a table copy/);
+$c->sql(3, 'ALTER SUBSCRIPTION s DISABLE; ALTER SUBSCRIPTION s SET (slot_name = NONE); DROP SUBSCRIPTION s');
+$c->sql(1, 'ALTER SUBSCRIPTION s ENABLE');
 
 $source->sql(1, 'ALTER PUBLICATION p ADD TABLE later');
 $c->sql(1, 'ALTER SUBSCRIPTION s REFRESH PUBLICATION');

@@ -14,7 +14,7 @@ my $conninfo = $source->node(1)->connstr('postgres');
 $source->sql(1, qq{$tables INSERT INTO big (n, v) SELECT 0, repeat('x', 1000) FROM generate_series(1, 2000);
 	CREATE PUBLICATION early FOR TABLE early; CREATE PUBLICATION move FOR TABLE big});
 my $script = "$PostgreSQL::Test::Utils::tmp_check/move.sql";
-append_to_file($script, "\\set id random(1, 2000)\nBEGIN; INSERT INTO early DEFAULT VALUES;\n"
+append_to_file($script, "\\set id random(1, 3)\nBEGIN; INSERT INTO early DEFAULT VALUES;\n"
 	  . "UPDATE big SET n = n + 1 WHERE id = :id; INSERT INTO big (n) VALUES (1); COMMIT;\n");
 my $load = $source->pgbench_start(1, '-f', $script, '-R', 10, '-T', 600);
 
@@ -37,12 +37,16 @@ my ($dump) = run_command(
 	[ 'pg_dump', '--data-only', "--snapshot=$snapshot", '--rows-per-insert=500', '-t', 'big', $conninfo ]);
 $holder->quit;
 $c->node(1)->safe_psql('postgres', "SET session_replication_role = replica;\n$dump");
+
+# Clients write the same rows on both nodes, and must not undo the subscription's updates.
+append_to_file("$script.rival", "\\set id random(1, 3)\nUPDATE big SET n = n WHERE id = :id;\n");
+my @rivals = map { $c->pgbench_start($_, '-f', "$script.rival", '-R', 50, '-T', 600) } $c->all;
 $c->sql($_, "$subscribe WITH (create_slot = false, copy_data = false)") for $c->all;
 my $rows = $source->sql(1, 'SELECT count(*) FROM big');
 $c->wait_sql(2, "SELECT count(*) > $rows FROM big", 't');
 
 # The cut-over
-MgCluster::pgbench_stop($load);
+MgCluster::pgbench_stop($_) for $load, @rivals;
 my $end = $source->sql(1, 'SELECT pg_current_wal_lsn()');
 $source->wait_sql(1, "SELECT bool_and(confirmed_flush_lsn >= '$end') FROM pg_replication_slots", 't');
 $c->sql(1, $source->sql(1, q{SELECT format('SELECT setval(%L, %s);', format('%I.%I', schemaname, sequencename),
