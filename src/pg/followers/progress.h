@@ -22,7 +22,7 @@ extern uint64 mgrepl_progress_confirmed(uint64 id);
 /* Raises that position, from any process.  The notifier tells the others within a second. */
 extern void mgrepl_progress_confirm(uint64 id, uint64 seqno);
 
-/* Notes the bound of this node's copy (copy.h), and the database if the slot can have a consumer. */
+/* Notes the bound of this node's copy (copy.h), and the database unless it has no consumer. */
 #define MG_NO_COPY	PG_UINT64_MAX
 extern void mgrepl_progress_note_copy(uint64 id, Oid database, uint64 bound);
 
