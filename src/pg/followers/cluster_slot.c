@@ -11,6 +11,7 @@
 #include "utils/pg_lsn.h"
 
 #include "pg/followers/cluster_slot.h"
+#include "pg/followers/keeper.h"
 #include "pg/followers/progress.h"
 #include "pg/followers/registry.h"
 #include "pg/lock/held_locks.h"
@@ -45,15 +46,20 @@ refuse(const char *name, const char *detail, const char *hint)
 			 errhint("%s", hint)));
 }
 
+/* "held" is the label of the copy that this process has acquired, or NULL. */
 static void
-lock_slot(const char *name, int64 limit_us)
+lock_slot(const char *name, int64 limit_us, MgCopyLabel *held)
 {
 	uint64		key = mgrepl_registry_hash(name);
 	int64		until = mgrepl_now_us() + limit_us;
 
 	while (!mgrepl_hold_session_lock(MG_LOCK_ADVISORY, key, (mg_lock_mode) ExclusiveLock, false))
 	{
-		if (mgrepl_now_us() >= until)
+		bool		is_late = mgrepl_now_us() >= until;
+
+		if (is_late && held != NULL)
+			mgrepl_keeper_advance_held(held);
+		if (is_late)
 			ereport(ERROR,
 					(errcode(ERRCODE_OBJECT_IN_USE),
 					 errmsg("replication slot \"%s\" is active on another node", name),
@@ -246,7 +252,7 @@ mgrepl_cluster_slot_open(XLogRecPtr requested, MgCopyLabel *label)
 	else
 	{
 		check_entry(copy);
-		lock_slot(name, LOCK_US);
+		lock_slot(name, LOCK_US, label);
 
 		/* The last holder may have dropped the slot, or confirmed more. */
 		mgrepl_registry_catch_up();
@@ -302,7 +308,7 @@ mgrepl_cluster_slot_drop(const char *name, bool wait)
 		return false;
 	refuse_if_streamed_here(name);
 	if (!mgrepl_registry_is_obsolete(entry))
-		lock_slot(name, wait ? LOCK_WAIT_US : LOCK_US);
+		lock_slot(name, wait ? LOCK_WAIT_US : LOCK_US, NULL);
 	PG_TRY();
 	{
 		mgrepl_registry_remove(entry);

@@ -36,6 +36,7 @@ typedef struct Shared
 {
 	pg_atomic_uint64 client_at; /* the last call of mgrepl_keeper_stand_back() [atomic] */
 	pg_atomic_uint32 is_advancing;	/* [atomic, written by the notifier] */
+	pg_atomic_uint64 client_due[MG_CLUSTER_SLOTS_MAX];	/* by slot ID modulo its size [atomic] */
 } Shared;
 
 typedef struct Job
@@ -73,6 +74,8 @@ mgrepl_keeper_shmem_init(void)
 		return;
 	pg_atomic_init_u64(&shared->client_at, 0);
 	pg_atomic_init_u32(&shared->is_advancing, 0);
+	for (int i = 0; i < MG_CLUSTER_SLOTS_MAX; i++)
+		pg_atomic_init_u64(&shared->client_due[i], 0);
 }
 
 void
@@ -125,6 +128,20 @@ skip_confirmed(MgCopyLabel *label)
 	}
 	mgrepl_copy_advance(label, confirmed, done);
 	FreeDecodingContext(ctx);
+}
+
+void
+mgrepl_keeper_advance_held(MgCopyLabel *label)
+{
+	pg_atomic_uint64 *due = &shared->client_due[label->id % MG_CLUSTER_SLOTS_MAX];
+	int64		began = mgrepl_now_us();
+	int64		now;
+
+	if (began < (int64) pg_atomic_read_u64(due))
+		return;
+	skip_confirmed(label);
+	now = mgrepl_now_us();
+	pg_atomic_write_u64(due, now + Min(REST_FACTOR * (now - began), IDLE_US));
 }
 
 static void

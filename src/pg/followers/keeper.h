@@ -9,6 +9,8 @@
 
 #include "postgres.h"
 
+#include "pg/followers/copy.h"
+
 extern Size mgrepl_keeper_shmem_size(void);
 extern void mgrepl_keeper_shmem_init(void);
 
@@ -20,6 +22,12 @@ extern long mgrepl_keeper_watch(long pause_ms);
  * for the worker, and delays the next one.
  */
 extern void mgrepl_keeper_stand_back(void);
+
+/*
+ * In a transaction of a consumer that holds the copy but is refused: does the worker's job.
+ * Consumers that keep retrying would otherwise leave the worker no chance.
+ */
+extern void mgrepl_keeper_advance_held(MgCopyLabel *label);
 
 /* The worker */
 extern PGDLLEXPORT void mgrepl_keeper_work(void);

@@ -60,7 +60,8 @@ my $tables = "$MgLoad::tables ALTER TABLE acked DROP CONSTRAINT acked_pkey;";
 my $feed   = "CREATE SCHEMA feed; SET search_path = feed; $tables CREATE TABLE marks (n int);";
 
 my $primary = MgCluster->new(name => 'a', net => $net, conf => $conf,
-	setup => "CREATE TABLE orders (id serial PRIMARY KEY); $tables $feed TRUNCATE feed.hot");
+	setup => "CREATE TABLE orders (id serial PRIMARY KEY); CREATE TABLE unused (n int);"
+	  . "$tables $feed TRUNCATE feed.hot");
 my $standby = MgCluster->new(name => 'b', net => $net->after(3),
 	conf => $conf . "mgrepl.cluster_name = 'standby'\n");
 my $source = MgCluster->lone_server(name => 'source', net => $net->after(6), without_library => 1,
@@ -245,9 +246,7 @@ sub rebuild_sender
 	add_subscribers($inbound, $i);
 
 	# The node can serve the slot once the consumer has passed the start of its new WAL.
-	$primary->wait_sql($i, q{SELECT count(confirmed_flush_lsn) FROM pg_replication_slots
-		WHERE slot_name = 'cluster_standby'}, 1);
-	flows('after the rebuild', 1);
+	$primary->wait_sql($i, q{SELECT state IN ('idle', 'active') FROM mgrepl.slots WHERE kind = 'cluster'});
 	cut_between(\@others, [ networks($standby, $standby->all), networks($source, 1) ]);
 	flows('through the rebuilt node alone', 1);
 	$net->heal;
@@ -278,6 +277,15 @@ for my $number (1 .. $faults)
 	rebuild_sender() if $number == $rebuild_after;
 }
 
+# The waiting subscribers keep trying their first host, which occupies its copy of the slot.
+cut_between([1], [ networks($standby, $standby->all) ]);
+flows('without its first host', 1);
+$net->heal;
+$primary->wait_sql(1, 'SELECT count(*) > 0 FROM pg_stat_replication');
+my $lsn = $primary->sql(1, 'SELECT pg_current_wal_insert_lsn()');
+$primary->wait_sql(1, "SELECT confirmed_flush_lsn > '$lsn' FROM pg_replication_slots");
+pass('a copy advances while subscribers wait for it');
+
 # ---- schema changes ----
 
 for my $c ($standby, $primary)
@@ -294,6 +302,13 @@ for my $i ($standby->all)
 	wait_for_copy($outbound);
 }
 
+$_->sql(1, 'ALTER TABLE items RENAME TO products; DROP TABLE unused') for $primary, $standby;
+$standby->settle;
+$primary->settle;
+$standby->sql($_, 'ALTER SUBSCRIPTION cluster_standby REFRESH PUBLICATION WITH (copy_data = false)')
+  for $standby->all;
+$primary->sql(1, q{UPDATE products SET name = upper(name)});
+
 # A node that has not copied the new table must be able to continue.
 $standby->sql(1, 'ALTER SUBSCRIPTION cluster_standby DISABLE');
 
@@ -302,8 +317,8 @@ $standby->sql(1, 'ALTER SUBSCRIPTION cluster_standby DISABLE');
 $_->stop for @loads;
 flows('after the schema changes', 1);
 $_->settle for $primary, $standby;
-is($standby->sql(3, 'SELECT count(*) FROM orders JOIN items ON name = item'), 3,
-	'a new column and a new table are replicated');
+is($standby->sql(3, 'SELECT count(*) FROM orders JOIN products ON name = upper(item)'), 3,
+	'a new column and a new, renamed table are replicated');
 is_deeply([ $_->compare(1) ], [ [], [] ], $_->count('a') . ' acknowledged commits are at their origin')
   for @loads;
 arrived_once('feed',   $source,  $_) for $primary, $standby;
