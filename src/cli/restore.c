@@ -335,12 +335,18 @@ copy_link(const plan *p, const char *name, const char *place)
 }
 
 static bool
-copy_backup(const plan *p)
+copy_backup(plan *p)
 {
 	const cli_server *server = &p->node.server;
 	char		path[CLI_PATH_MAX];
 	bool		good = copy_directory(p->backup, server->pgdata) && copy_link(p, "pg_wal", NULL);
 
+	/* A path such as PGDATA/../space resolves only now, and may lead to another server's files. */
+	for (int i = 0; good && i < p->n_spaces; i++)
+		good = p->spaces[i].existed ||
+			cli_directory_is_free(p->spaces[i].place, &p->spaces[i].existed);
+	if (!good)
+		p->n_spaces = 0;		/* remove_copy() must leave them alone */
 	for (int i = 0; good && i < p->n_spaces; i++)
 		good = copy_link(p, p->spaces[i].link, p->spaces[i].place);
 	if (!good || !conf_make_own(server->pgdata, &p->node.settings, "pgsql_tmp.mgrepl",
@@ -546,6 +552,12 @@ cli_restore(int argc, char **argv)
 		{
 			cli_hint("To start over, stop the server and empty \"%s\"%s.", server->pgdata,
 					 p.n_spaces > 0 ? " and its tablespaces" : "");
+			return CLI_FAILED;
+		}
+		if (strcmp(conf_get(&p.node.settings, "recovery_target_action"), "promote") != 0)
+		{
+			cli_hint("The copy is kept, because recovery_target_action may have stopped the "
+					 "server at its target. Check its log.");
 			return CLI_FAILED;
 		}
 		explain_missed_target(&p);

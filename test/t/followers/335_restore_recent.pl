@@ -82,6 +82,18 @@ restores([ $source{1} ], 5, qr/not the node that was backed up/, 'another member
 restores([ '--mark=recent', $source{2} ], 0, qr/GTID: \Q$gtid\E$/m, 'the next attempt reaches the mark');
 is(read_and_remove_copy(), '{1}', '... with the deleted row');
 
+# ---- files that must not be removed ----
+restores([ '--mark=recent', '--set=recovery_target_action=shutdown' ],
+	1, qr/copy is kept/, 'a server that stops at its target is reported');
+ok(-e "$dir/copy/PG_VERSION", '... and keeps its data');
+system_or_bail('rm', '-rf', "$dir/copy", "$dir/copy.space");
+
+append_to_file("$dir/space/notes", 'keep');
+my @indirect = map { s{/copy[.]space$}{/copy/../space}r } @restore;
+like(MgCluster::tool('', @indirect, '--mark=missing')->{err},
+	qr/is not empty/, 'a used directory is refused when its path leads through the copy');
+ok(-e "$dir/space/notes", '... and keeps its files');
+
 # ---- a time after the last commit, on a node that has left its cluster ----
 $c->sql(2, 'INSERT INTO t VALUES (2)');
 $c->main->sql(2, 'SELECT mgrepl.leave()');
