@@ -330,8 +330,9 @@ follow_registry(void)
 	return entries != NIL || copies != NIL;
 }
 
-long
-mgrepl_keeper_watch(long pause_ms)
+/* Returns false if there is no slot to maintain.  An error is only logged. */
+static bool
+run_round(void)
 {
 	MemoryContext caller = CurrentMemoryContext;
 	volatile bool has_slots = true;
@@ -355,5 +356,11 @@ mgrepl_keeper_watch(long pause_ms)
 	}
 	PG_END_TRY();
 	MemoryContextSwitchTo(caller);
-	return has_slots ? Min(pause_ms, ROUND_MS) : pause_ms;
+	return has_slots;
+}
+
+long
+mgrepl_keeper_watch(long pause_ms)
+{
+	return run_round() ? Min(pause_ms, ROUND_MS) : pause_ms;
 }
