@@ -133,15 +133,17 @@ read_replies(void)
 static void
 require_synced(void)
 {
-	mgrepl_lock_fence_check();
-	if (mgrepl_node_serves() && !mgrepl_apply_is_over())
-		return;
+	CommandDest client = whereToSendOutput;
+
 	if (pq_is_send_pending())
 		whereToSendOutput = DestNone;
-	ereport(FATAL,
-			(errcode(ERRCODE_CANNOT_CONNECT_NOW),
-			 errmsg("terminating the stream of a cluster slot because this node is not synced"),
-			 errhint("Connect to another node.")));
+	mgrepl_lock_fence_check();
+	if (!mgrepl_node_serves() || mgrepl_apply_is_over())
+		ereport(FATAL,
+				(errcode(ERRCODE_CANNOT_CONNECT_NOW),
+				 errmsg("terminating the stream of a cluster slot because this node is not synced"),
+				 errhint("Connect to another node.")));
+	whereToSendOutput = client;
 }
 
 /* Clients report every ten seconds by default, and a failover should know more than that. */
@@ -180,6 +182,9 @@ serve_client(void)
 {
 	for (;;)
 	{
+		/* Sending the FATAL message to a client that does not read would block. */
+		if (ProcDiePending && pq_is_send_pending())
+			whereToSendOutput = DestNone;
 		CHECK_FOR_INTERRUPTS();
 		if (ConfigReloadPending)
 		{
