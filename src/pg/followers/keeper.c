@@ -320,13 +320,17 @@ follow_registry(void)
 	uint64		seqno = mgrepl_order_committed();
 	List	   *copies = mgrepl_copy_list();
 	List	   *entries = mgrepl_registry_list();
+	int			n = Min(list_length(entries), MG_CLUSTER_SLOTS_MAX);
+
+	/* The slots take turns, or the first ones could occupy the worker all the time. */
+	int			first = worker_schedule != NULL ? (int) (worker_schedule - schedules) + 1 : 0;
 
 	collect_worker();
 	drop_unneeded(copies, entries);
 	mgrepl_progress_retain(entries, seqno);
 	copies = mgrepl_copy_list();
-	for (int i = 0; i < list_length(entries) && i < MG_CLUSTER_SLOTS_MAX; i++)
-		follow_entry(list_nth(entries, i), copies, &schedules[i]);
+	for (int i = first; i < first + n; i++)
+		follow_entry(list_nth(entries, i % n), copies, &schedules[i % n]);
 	return entries != NIL || copies != NIL;
 }
 
