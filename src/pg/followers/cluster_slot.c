@@ -12,6 +12,7 @@
 
 #include "pg/followers/cluster_slot.h"
 #include "pg/followers/keeper.h"
+#include "pg/followers/local_slots.h"
 #include "pg/followers/progress.h"
 #include "pg/followers/registry.h"
 #include "pg/lock/held_locks.h"
@@ -20,6 +21,7 @@
 #include "pg/node/shmem.h"
 #include "pg/util/clock.h"
 #include "pg/util/compat.h"
+#include "pg/util/guc.h"
 #include "pg/util/start_worker.h"
 #include "pg/util/waits.h"
 
@@ -168,6 +170,10 @@ create_sync_slot(const char *name)
 			mgrepl_registry_hash(name), mgrepl_copy_consistent_seqno(), mgrepl_order_committed()
 		};
 
+		/* The home gate checks this otherwise.  An ordinary subscriber would skip all changes. */
+		if (!mgrepl_slot_home && mgrepl_local_slots(MyDatabaseId, MG_SLOT_ORDINARY) != NIL)
+			refuse(name, "Tables cannot be copied from a database with ordinary and cluster slots.",
+				   "Drop the slots of one kind, or subscribe with copy_data = false.");
 		mgrepl_copy_write_label(&label);
 		mgrepl_progress_confirm(label.id, label.confirmed);
 		mgrepl_progress_announce(label.id);

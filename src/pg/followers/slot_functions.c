@@ -7,13 +7,16 @@
 
 #include "utils/fmgroids.h"
 #include "utils/fmgrprotos.h"
+#include "utils/pg_lsn.h"
 
 #include "pg/followers/cluster_slot.h"
 #include "pg/followers/home_gate.h"
+#include "pg/followers/local_slots.h"
 #include "pg/followers/slot_functions.h"
 #include "pg/node/xact_status.h"
 #include "pg/patch/builtins.h"
 #include "pg/submit/retry_effects.h"
+#include "pg/util/guc.h"
 
 static void
 refuse_cluster_slot(FunctionCallInfo fcinfo)
@@ -31,6 +34,25 @@ refuse_cluster_name(const char *name)
 				(errcode(ERRCODE_FEATURE_NOT_SUPPORTED),
 				 errmsg("cannot create cluster slot \"%s\" by copying", name),
 				 errhint("Use pg_create_logical_replication_slot(), or another name.")));
+}
+
+/* A consumer may seek to its stored position, which belongs to the WAL of the former home. */
+static Datum
+advance_slot(PG_FUNCTION_ARGS)
+{
+	const char *name = NameStr(*PG_GETARG_NAME(0));
+	const ReplicationSlot *slot = mgrepl_local_slot_named(mgrepl_local_slots_all(), name);
+	XLogRecPtr	moved_at = slot != NULL ? mgrepl_local_slot_label(slot).moved_at : 0;
+
+	if (mgrepl_slot_home && moved_at != 0 && slot->data.confirmed_flush == moved_at &&
+		PG_GETARG_LSN(1) > moved_at)
+		ereport(ERROR,
+				(errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),
+				 errmsg("cannot advance replication slot \"%s\" directly after a move", name),
+				 errdetail("The position may belong to the WAL of another node."),
+				 errhint("Clear the consumer's stored position.  If the position is from this "
+						 "node, set mgrepl.slot_home to off for this call.")));
+	return pg_replication_slot_advance(fcinfo);
 }
 
 #define OUTLIVING(function) \
@@ -69,7 +91,7 @@ outliving_##function(PG_FUNCTION_ARGS) \
 
 CONSUMING(pg_logical_slot_get_changes)
 CONSUMING(pg_logical_slot_get_binary_changes)
-CONSUMING(pg_replication_slot_advance)
+CONSUMING(advance_slot)
 OUTLIVING(pg_create_physical_replication_slot)
 CREATING(mgrepl_cluster_slot_sql_create, 0)
 OUTLIVING(pg_copy_physical_replication_slot_a)
@@ -85,7 +107,7 @@ mgrepl_slot_functions_install(void)
 	static const MgReplacement replacements[] = {
 		{F_PG_LOGICAL_SLOT_GET_CHANGES, outliving_pg_logical_slot_get_changes},
 		{F_PG_LOGICAL_SLOT_GET_BINARY_CHANGES, outliving_pg_logical_slot_get_binary_changes},
-		{F_PG_REPLICATION_SLOT_ADVANCE, outliving_pg_replication_slot_advance},
+		{F_PG_REPLICATION_SLOT_ADVANCE, outliving_advance_slot},
 		{F_PG_CREATE_PHYSICAL_REPLICATION_SLOT, outliving_pg_create_physical_replication_slot},
 		{F_PG_CREATE_LOGICAL_REPLICATION_SLOT, outliving_mgrepl_cluster_slot_sql_create},
 		{F_PG_COPY_PHYSICAL_REPLICATION_SLOT_NAME_NAME_BOOL,

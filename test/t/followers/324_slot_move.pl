@@ -76,6 +76,8 @@ my $r = move(2, '--force');
 like("$r->{exit} $r->{out} $r->{err}", qr/^0 moved slot cdc.*WARNING.*"other"/s, 'the slot moves');
 like(stream(2, 'cdc', '-I', $c->sql(2, 'SELECT pg_current_wal_lsn()')), qr/cannot start/,
 	'a stored position is refused');
+$c->refuses(2, q{SELECT pg_replication_slot_advance('cdc', pg_current_wal_lsn())}, '55000',
+	qr/after a move/, 'also if the consumer seeks to it by SQL');
 is(stream(2, 'cdc'), '3,4,5,6', 'the consumer gets all that it had not confirmed');
 
 $c->start_node(1);
@@ -98,6 +100,10 @@ $c->refuses(1, q{SELECT pg_copy_logical_replication_slot('cdc', 'cluster_other')
 $c->sql(1, create('cluster_other'));
 $c->refuses(1, create('pg_1_sync_2_3'), '55000', qr/ordinary and cluster slots/,
 	'a table copy is refused if its main slot could be of either kind');
+my (undef, undef, $error) = $c->node(1)->psql('postgres',
+	'SET mgrepl.slot_home = off; CREATE_REPLICATION_SLOT pg_1_sync_2_3 LOGICAL pgoutput',
+	replication => 'database');
+like($error, qr/ordinary and cluster slots/, 'also without a home');
 $c->refuses(1, q{SELECT pg_create_logical_replication_slot('s_1_sync_2', 'pgoutput', true)},
 	'0A000', qr/temporary slot/, 'so is that of a subscriber before version 14');
 $c->sql(1, q{SELECT pg_drop_replication_slot('cluster_for_cdc')});
