@@ -31,6 +31,7 @@
 #include "host/log/home.h"
 #include "pg/conflict/make_way.h"
 #include "pg/followers/incoming.h"
+#include "pg/followers/publisher.h"
 #include "pg/followers/sub_rows.h"
 #include "pg/followers/subscriber.h"
 #include "pg/node/shmem.h"
@@ -141,6 +142,8 @@ start_streaming(WalReceiverConn *conn, const WalRcvStreamOptions *requested)
 		return (libpq->walrcv_startstreaming) (conn, &options);
 
 	StartTransactionCommand();
+	row.text = MemoryContextStrdup(TopMemoryContext,
+								   mgrepl_publisher_identify(conn, options.slotname));
 	(void) mgrepl_read_index_wait(false, MG_READ_UNTIL_STALLED);
 	AcceptInvalidationMessages();
 	is_registered = mgrepl_sub_rows_read(&row);
@@ -172,6 +175,9 @@ start_streaming(WalReceiverConn *conn, const WalRcvStreamOptions *requested)
 				 errmsg("another node has finished a table copy of subscription \"%s\"", row.name),
 				 errhint("On this node, set slot_name = NONE, drop the subscription, and create it "
 						 "with create_slot = false.")));
+
+	/* The subscription may predate the cluster, or its publisher may have a new identity. */
+	(void) mgrepl_sub_rows_query(&row, "UPDATE " PROGRESS " SET publisher = $6 WHERE" PROGRESS_ROW);
 	advance(options.startpoint);
 	CommitTransactionCommand();
 	phase = WORKER_APPLYING;

@@ -12,17 +12,15 @@
 #include "catalog/pg_inherits.h"
 #include "catalog/pg_subscription.h"
 #include "catalog/pg_subscription_rel.h"
-#include "catalog/pg_type.h"
 #include "commands/defrem.h"
 #include "executor/tuptable.h"
 #include "replication/walreceiver.h"
-#include "utils/builtins.h"
 #include "utils/lsyscache.h"
 #include "utils/snapmgr.h"
 
 #include "pg/conflict/make_way.h"
-#include "pg/followers/copy.h"
 #include "pg/followers/incoming.h"
+#include "pg/followers/publisher.h"
 #include "pg/followers/sub_rows.h"
 #include "pg/followers/subscriber.h"
 #include "pg/followers/subscription.h"
@@ -66,42 +64,6 @@ is_on(const List *options, const char *name, bool by_default)
 	return option != NULL ? defGetBoolean(option) : by_default;
 }
 
-/* Returns the first value, or NULL. */
-static char *
-ask_publisher(WalReceiverConn *conn, const char *sql)
-{
-	Oid			type = TEXTOID;
-	WalRcvExecResult *result = (libpq->walrcv_exec) (conn, sql, 1, &type);
-	TupleTableSlot *slot;
-	char	   *value = NULL;
-
-	if (result->status != WALRCV_OK_TUPLES)
-		ereport(ERROR,
-				(errcode(ERRCODE_CONNECTION_FAILURE),
-				 errmsg("could not query the publisher: %s", result->err)));
-	slot = MakeSingleTupleTableSlot(result->tupledesc, &TTSOpsMinimalTuple);
-	if (tuplestore_gettupleslot(result->tuplestore, true, false, slot) && !slot_attisnull(slot, 1))
-		value = TextDatumGetCString(slot->tts_values[0]);
-	ExecDropSingleTupleTableSlot(slot);
-	walrcv_clear_result(result);
-	return value;
-}
-
-/* The positions of a cluster slot are valid on all members; others only in one server's WAL. */
-static char *
-identify_publisher(WalReceiverConn *conn, const char *slot)
-{
-	TimeLineID	timeline;
-	char	   *system = NULL;
-
-	if (slot != NULL && mgrepl_is_cluster_slot_name(slot))
-		system = ask_publisher(conn,
-							   "SELECT pg_catalog.current_setting('mgrepl.cluster_name', true)");
-	if (system == NULL)
-		system = walrcv_identify_system(conn, &timeline);
-	return psprintf("%s/%s", system, ask_publisher(conn, "SELECT pg_catalog.current_database()"));
-}
-
 /* A position means nothing at another publisher, and a slot must have only one position. */
 static void
 check_publisher(const Statement *stmt)
@@ -116,7 +78,9 @@ check_publisher(const Statement *stmt)
 				(errcode(ERRCODE_DUPLICATE_OBJECT),
 				 errmsg("subscription \"%s\" has another publisher or slot in this cluster",
 						row->name),
-				 errhint("Choose another name. " FORGET_HINT)));
+				 errhint("For an unrelated subscription, choose another name. " FORGET_HINT
+						 " If only the publisher's system identifier has changed, keep the rows "
+						 "and set their column \"publisher\" to NULL.")));
 	if (stmt->creates_slot)
 		return;
 	other = mgrepl_sub_rows_query(row, "SELECT subscription FROM " PROGRESS
@@ -136,11 +100,12 @@ static void
 warn_of_large_tables(WalReceiverConn *conn, const char *tables)
 {
 	char	   *large =
-		ask_publisher(conn, psprintf("SELECT string_agg(c.oid::regclass::text, ', ')"
-									 " FROM (%s) t JOIN pg_namespace n ON n.nspname = t.s"
-									 " JOIN pg_class c ON c.relnamespace = n.oid AND relname = t.r"
-									 " WHERE pg_table_size(c.oid) > " UINT64_FORMAT,
-									 tables, mgrepl_writeset_bytes_max()));
+		mgrepl_publisher_ask(conn,
+							 psprintf("SELECT string_agg(c.oid::regclass::text, ', ')"
+									  " FROM (%s) t JOIN pg_namespace n ON n.nspname = t.s"
+									  " JOIN pg_class c ON c.relnamespace = n.oid AND relname = t.r"
+									  " WHERE pg_table_size(c.oid) > " UINT64_FORMAT,
+									  tables, mgrepl_writeset_bytes_max()));
 
 	if (large != NULL)
 		ereport(WARNING,
@@ -159,7 +124,8 @@ execute_remotely(WalReceiverConn *conn, const char *sql, const int columns, cons
 		mgrepl_commit_require_ready();
 		CommandCounterIncrement();
 		row->subscription = get_subscription_oid(row->name, false);
-		row->text = identify_publisher(conn, GetSubscription(row->subscription, false)->slotname);
+		row->text =
+			mgrepl_publisher_identify(conn, GetSubscription(row->subscription, false)->slotname);
 		if (mgrepl_sub_rows_exists())
 			check_publisher(current);
 		sql = psprintf("SELECT * FROM (%s) t (s, r) WHERE s NOT IN (%s)", sql,
