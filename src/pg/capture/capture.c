@@ -598,6 +598,8 @@ check_pending(const MgRelInfo *info, Relation rel, TupleTableSlot *row)
 	}
 }
 
+void		(*mgrepl_capture_partition_hook) (Oid partition) = NULL;
+
 Datum
 mgrepl_capture_row(PG_FUNCTION_ARGS)
 {
@@ -633,6 +635,8 @@ mgrepl_capture_row(PG_FUNCTION_ARGS)
 	}
 
 	rel = data->tg_relation;
+	if (unlikely(mgrepl_capture_partition_hook != NULL) && rel->rd_rel->relispartition)
+		mgrepl_capture_partition_hook(RelationGetRelid(rel));
 	if (rel->rd_rel->relpersistence != RELPERSISTENCE_PERMANENT)
 		return PointerGetDatum(NULL);	/* ALTER TABLE ... SET UNLOGGED */
 	mgrepl_ddl_refuse_rows();

@@ -26,9 +26,11 @@
 #include "utils/guc.h"
 #include "utils/inval.h"
 #include "utils/memutils.h"
+#include "utils/rel.h"
 #include "utils/resowner.h"
 
 #include "host/log/home.h"
+#include "pg/capture/capture.h"
 #include "pg/conflict/make_way.h"
 #include "pg/followers/incoming.h"
 #include "pg/followers/publisher.h"
@@ -55,6 +57,7 @@ static enum
 }			phase = WORKER_NEW;
 
 static MgSubRow row;
+static List *partitions = NIL;	/* OIDs of those that the last message changed */
 static RepOriginId released = InvalidRepOriginId;
 static WalReceiverFunctionsType *libpq;
 static WalReceiverFunctionsType wrapped;
@@ -203,12 +206,40 @@ recheck(void)
 	MemoryContextSwitchTo(caller);
 }
 
+static void
+note_partition(Oid partition)
+{
+	MemoryContext caller = MemoryContextSwitchTo(TopMemoryContext);
+
+	if (in_remote_transaction)
+		partitions = list_append_unique_oid(partitions, partition);
+	MemoryContextSwitchTo(caller);
+}
+
+/*
+ * Some PostgreSQL releases leave a partition open after a worker has fired an AFTER trigger for a
+ * routed row.  With the capture trigger, each row would log a warning and make TRUNCATE fail.
+ */
+static void
+close_partitions(void)
+{
+	for (; partitions != NIL; partitions = list_delete_last(partitions))
+	{
+		Relation	rel =
+			IsTransactionState() ? RelationIdGetRelation(llast_oid(partitions)) : NULL;
+
+		for (int n = rel != NULL ? rel->rd_refcnt : 0; n > 0; n--)
+			RelationClose(rel);
+	}
+}
+
 static int
 receive(WalReceiverConn *conn, char **buffer, pgsocket *wait_fd)
 {
 	/* A table copy receives its rows here, too. */
 	bool		is_copy = IsTransactionState() && !in_remote_transaction;
 
+	close_partitions();
 	recheck();
 	for (;;)
 	{
@@ -291,6 +322,7 @@ start_worker(void)
 	wrapped.walrcv_receive = receive;
 	WalReceiverFunctions = &wrapped;
 	RegisterResourceReleaseCallback(resume_origin, NULL);
+	mgrepl_capture_partition_hook = note_partition;
 
 	row.name = MemoryContextStrdup(TopMemoryContext, MySubscription->name);
 	row.subscription = MySubscription->oid;

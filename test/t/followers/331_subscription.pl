@@ -10,13 +10,15 @@ use Test::More;
 my $conf = "wal_level = logical\nwal_retrieve_retry_interval = 300ms\nmax_replication_slots = 20\n";
 
 # Without a key, a repeated transaction shows as additional rows.
-my $tables = 'CREATE TABLE events (id serial, v text); CREATE TABLE later (id int PRIMARY KEY);';
+my $tables = 'CREATE TABLE events (id serial, v text) PARTITION BY LIST (v);
+	CREATE TABLE all_events PARTITION OF events DEFAULT; CREATE TABLE later (id int PRIMARY KEY);';
 my $source = MgCluster->lone_server(name => 'source', without_library => 1, conf => $conf);
 my $c = MgCluster->new(conf => $conf, setup => $tables);
 $source->sql(1, qq{$tables INSERT INTO events (v) SELECT repeat('w', 40) FROM generate_series(1, 500);
 	INSERT INTO later VALUES (1);
 	CREATE SCHEMA mgrepl_subscriptions; CREATE TABLE mgrepl_subscriptions.progress AS SELECT 1 AS x;
-	CREATE PUBLICATION p FOR TABLE events, mgrepl_subscriptions.progress; CREATE PUBLICATION q});
+	CREATE PUBLICATION p FOR TABLE events, mgrepl_subscriptions.progress WITH (publish_via_partition_root);
+	CREATE PUBLICATION q});
 my $from = sprintf 'CONNECTION $$%s$$ PUBLICATION p', $source->node(1)->connstr('postgres');
 my $attach = "CREATE SUBSCRIPTION s $from WITH (create_slot = false, copy_data = false)";
 my $unready = q{SELECT count(*) FROM pg_subscription_rel WHERE srsubstate <> 'r'};
@@ -87,6 +89,7 @@ $source->sql(1, q{BEGIN; INSERT INTO mgrepl_subscriptions.progress VALUES (2);
 	INSERT INTO events (v) VALUES ('gone'); TRUNCATE events, mgrepl_subscriptions.progress;
 	INSERT INTO events (v) VALUES ('kept'); COMMIT});
 arrives('events', 'TRUNCATE', $c->all);
+unlike(slurp_file($c->node(1)->logfile), qr/not closed/, 'no partition stays open');
 is($c->sql(3, 'SELECT count(*) FROM mgrepl_subscriptions.progress'), 2, "mgrepl's table is spared");
 
 $c->sql(1, 'ALTER SUBSCRIPTION s DISABLE');
