@@ -288,6 +288,18 @@ pass('a copy advances while subscribers wait for it');
 
 # ---- schema changes ----
 
+# In optimistic mode, a refresh can conflict with the node that applies.
+sub refresh
+{
+	my ($i, $copies) = @_;
+	return MgCluster::wait_for("a refresh on b$i", sub {
+		my $r = $standby->try($i,
+			"ALTER SUBSCRIPTION cluster_standby REFRESH PUBLICATION WITH (copy_data = $copies)");
+		die "$r->{err}\n" if !$r->{ok} && ($standby->is_transparent || $r->{sqlstate} ne '40001');
+		return $r->{ok};
+	});
+}
+
 for my $c ($standby, $primary)
 {
 	$c->sql(2, 'ALTER TABLE orders ADD item text; CREATE TABLE items (name text PRIMARY KEY)');
@@ -297,16 +309,14 @@ $primary->sql($_, "INSERT INTO orders (item) VALUES ('i$_'); INSERT INTO items V
   for $primary->all;
 for my $i ($standby->all)
 {
-	$standby->sql($i, 'ALTER SUBSCRIPTION cluster_standby REFRESH PUBLICATION'
-		  . ($i > 1 ? ' WITH (copy_data = false)' : ''));
+	refresh($i, $i == 1 ? 'true' : 'false');
 	wait_for_copy($outbound);
 }
 
 $_->sql(1, 'ALTER TABLE items RENAME TO products; DROP TABLE unused') for $primary, $standby;
 $standby->settle;
 $primary->settle;
-$standby->sql($_, 'ALTER SUBSCRIPTION cluster_standby REFRESH PUBLICATION WITH (copy_data = false)')
-  for $standby->all;
+refresh($_, 'false') for $standby->all;
 $primary->sql(1, q{UPDATE products SET name = upper(name)});
 
 # A node that has not copied the new table must be able to continue.
