@@ -10,7 +10,6 @@
 #include "postgres.h"
 
 #include <signal.h>
-#include <sodium.h>
 
 #include "libpq/pqsignal.h"
 #include "port/pg_bswap.h"
@@ -76,6 +75,17 @@ mgrepl_cancel_start_session(void)
 	memcpy(key->bytes, &pid, sizeof(pid));
 }
 
+/* Takes constant time.  Older minor releases of PostgreSQL lack timingsafe_bcmp(). */
+static bool
+is_same_secret(const void *a, const void *b, size_t len)
+{
+	volatile uint8 difference = 0;
+
+	for (size_t i = 0; i < len; i++)
+		difference |= ((const uint8 *) a)[i] ^ ((const uint8 *) b)[i];
+	return difference == 0;
+}
+
 bool
 mgrepl_cancel_serve(const MgDirectMessage *request)
 {
@@ -91,7 +101,7 @@ mgrepl_cancel_serve(const MgDirectMessage *request)
 	if (proc == NULL)
 		return false;
 	key = &shared->keys[proc - ProcGlobal->allProcs];
-	if (key->len != request->len || sodium_memcmp(key->bytes, request->body, request->len) != 0 ||
+	if (key->len != request->len || !is_same_secret(key->bytes, request->body, request->len) ||
 		mgrepl_deadline_passed(request->expires_us))
 		return false;
 

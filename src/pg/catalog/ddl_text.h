@@ -43,8 +43,8 @@ typedef struct MgWord
 } MgWord;
 
 /*
- * Appends each word that could be a name to a list of MgWord, optionally also from strings.  Returns
- * false if the list is incomplete because of a Unicode escape.
+ * Appends each word that could be a name to a list of MgWord, optionally also from strings.
+ * Returns false if the list is incomplete because of a Unicode escape.
  */
 extern bool mgrepl_ddl_words_of(const char *sql, bool in_strings, List **words);
 

@@ -11,6 +11,7 @@
 
 #include "nodes/parsenodes.h"
 #include "nodes/plannodes.h"
+#include "storage/lockdefs.h"
 
 /* Call this before any utility statement.  Returns the statement to run in its place. */
 extern PlannedStmt *mgrepl_maintenance_wait(PlannedStmt *statement);

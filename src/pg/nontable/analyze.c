@@ -33,9 +33,6 @@
 
 #define QUEUE_MAX	16384
 
-/* Does ANALYZE of a parent also analyze its inheritance children? */
-#define ANALYZES_CHILDREN	(PG_VERSION_NUM >= 180000)
-
 typedef struct Table
 {
 	Oid			relid;			/* in a session; an applier has the names */
@@ -205,7 +202,7 @@ note_named(const VacuumRelation *named)
 		RangeVarGetRelid(named->relation, NoLock, true);
 	char		kind = get_rel_relkind(relid);
 	bool		recurses = !OidIsValid(named->oid) && named->relation->inh &&
-		(kind == RELKIND_PARTITIONED_TABLE || (kind != '\0' && ANALYZES_CHILDREN));
+		(kind == RELKIND_PARTITIONED_TABLE || (kind != '\0' && MG_ANALYZES_CHILDREN));
 	ListCell   *cell;
 
 	foreach(cell, recurses ? find_all_inheritors(relid, NoLock, NULL) : list_make1_oid(relid))

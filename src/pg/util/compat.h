@@ -540,6 +540,9 @@ MgCopyDefault(CopyFromState copy, int column)
 #define MgWithVirtualColumns(expression, rel)	(expression)
 #endif
 
+/* Does ANALYZE of a parent also analyze its inheritance children? */
+#define MG_ANALYZES_CHILDREN	(PG_VERSION_NUM >= 180000)
+
 /* The contype of NOT NULL, which no table's constraint has before 18. */
 #define MG_CONSTRAINT_NOT_NULL	'n'
 

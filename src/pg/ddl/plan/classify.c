@@ -39,10 +39,11 @@ add_reached_keys(DdlPlan *plan, Node *parsetree)
 	else
 		foreach(lc, plan->reached)
 		{
-			/* A column's CASCADE spares most of these.  The statement's locks will show the others. */
-			plan->lets_write = lets_write || (plan->queues && IsA(parsetree, AlterTableStmt) &&
-											  ((AlterTableStmt *) parsetree)->objtype == OBJECT_TABLE &&
-											  !list_member_oid(plan->held, lfirst_oid(lc)));
+			/* A column's CASCADE spares most of these.  The statement's locks show the others. */
+			plan->lets_write = lets_write ||
+				(plan->queues && IsA(parsetree, AlterTableStmt) &&
+				 ((AlterTableStmt *) parsetree)->objtype == OBJECT_TABLE &&
+				 !list_member_oid(plan->held, lfirst_oid(lc)));
 			mgrepl_ddl_add_relation_keys(plan, lfirst_oid(lc));
 			plan->lets_write = lets_write;
 			if (renames_schema)
