@@ -598,7 +598,13 @@ check_pending(const MgRelInfo *info, Relation rel, TupleTableSlot *row)
 	}
 }
 
-void		(*mgrepl_capture_partition_hook) (Oid partition) = NULL;
+static void (*partition_callback) (Oid partition) = NULL;
+
+void
+mgrepl_capture_watch_partitions(void (*callback) (Oid partition))
+{
+	partition_callback = callback;
+}
 
 Datum
 mgrepl_capture_row(PG_FUNCTION_ARGS)
@@ -635,8 +641,8 @@ mgrepl_capture_row(PG_FUNCTION_ARGS)
 	}
 
 	rel = data->tg_relation;
-	if (unlikely(mgrepl_capture_partition_hook != NULL) && rel->rd_rel->relispartition)
-		mgrepl_capture_partition_hook(RelationGetRelid(rel));
+	if (unlikely(partition_callback != NULL) && rel->rd_rel->relispartition)
+		partition_callback(RelationGetRelid(rel));
 	if (rel->rd_rel->relpersistence != RELPERSISTENCE_PERMANENT)
 		return PointerGetDatum(NULL);	/* ALTER TABLE ... SET UNLOGGED */
 	mgrepl_ddl_refuse_rows();

@@ -68,8 +68,8 @@ extern bool mgrepl_capture_finds_rows(Relation rel);
 extern void mgrepl_capture_locked_row(Relation rel, TupleTableSlot *row, mg_key_strength strength);
 extern void mgrepl_capture_locked_table(Relation rel, LOCKMODE mode);
 
-/* If set, the trigger calls this for each row of a partition. */
-extern void (*mgrepl_capture_partition_hook) (Oid partition);
+/* Makes this process's trigger call "callback" for each row of a partition. */
+extern void mgrepl_capture_watch_partitions(void (*callback) (Oid partition));
 
 /* End of the transaction, either way: forget everything.  Neither fails nor allocates. */
 extern void mgrepl_capture_reset(void);

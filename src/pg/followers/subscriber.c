@@ -322,7 +322,7 @@ start_worker(void)
 	wrapped.walrcv_receive = receive;
 	WalReceiverFunctions = &wrapped;
 	RegisterResourceReleaseCallback(resume_origin, NULL);
-	mgrepl_capture_partition_hook = note_partition;
+	mgrepl_capture_watch_partitions(note_partition);
 
 	row.name = MemoryContextStrdup(TopMemoryContext, MySubscription->name);
 	row.subscription = MySubscription->oid;
