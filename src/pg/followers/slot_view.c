@@ -49,7 +49,9 @@ state_of(const MgHome *home, const ReplicationSlot *slot)
 		return "stale";
 	if (mgrepl_local_slot_is_lost(slot))
 		return "lost";
-	if (entry != NULL && copy != NULL && copy->label.bound > mgrepl_progress_confirmed(entry->id))
+
+	/* A copy has no label while it is being created. */
+	if (entry != NULL && (copy == NULL || copy->label.bound > mgrepl_progress_confirmed(entry->id)))
 		return "incomplete";
 	return slot->active_pid != 0 ? "active" : "idle";
 }
