@@ -11,6 +11,7 @@
 #   make test-slow-nodes             the TAP tests with background workers that come late: finds tests that do not wait
 #   make test-prometheus             the metrics, alert rules and dashboard, with promtool and Prometheus
 #   make test-pgbackrest             backup and restore with pgBackRest
+#   make test-memcheck               two nodes under valgrind
 #   make test-page                   the status page in Chromium
 #   make test-databases              load in five databases while others come and go and nodes are killed
 #   make test-followers              a server feeds a cluster, which feeds a standby cluster, through 30 faults
@@ -67,7 +68,10 @@ test-page:
 	@bash test/deps test chromium chromium-driver
 	@TESTS=test/monitoring/page.pl bash test/run
 
-.PHONY: test-pgbackrest
+.PHONY: test-memcheck test-pgbackrest
+
+test-memcheck:
+	@TESTS=008 bash test/run
 
 test-pgbackrest:
 	@bash test/deps test pgbackrest

@@ -4,7 +4,7 @@
 # TPC-B sums equal, and as many rows in the history as pgbench counted
 # transactions.  No error, except serialization failures in optimistic mode, which pgbench retries.
 #
-#   MG_PGBENCH_SECONDS   how long (60)
+#   MG_PGBENCH_SECONDS   how long (20, or 60 with MGREPL_LONG)
 #   MG_PGBENCH_SCALE     how many branches (10)
 
 use strict;
@@ -13,7 +13,7 @@ use warnings;
 use MgCluster;
 use Test::More;
 
-my $seconds = $ENV{MG_PGBENCH_SECONDS} || 60;
+my $seconds = $ENV{MG_PGBENCH_SECONDS} || ($ENV{MGREPL_LONG} ? 60 : 20);
 my $scale   = $ENV{MG_PGBENCH_SCALE}   || 10;
 
 my $c = MgCluster->new(nodes => 3, conf => "shared_buffers = 256MB\nmax_wal_size = 4GB\n");
