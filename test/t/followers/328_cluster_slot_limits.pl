@@ -87,9 +87,15 @@ $c->node(1)->stop;
 
 $c->sql(3, q{INSERT INTO t VALUES (2, 'second')});
 my $lsn = $c->sql(3, 'SELECT pg_switch_wal()');
+my $open = $c->session(3);
+$open->run('BEGIN; SELECT pg_current_xact_id()');
 set_limit(3, 0);
 $c->sql(3, 'CHECKPOINT');
 set_limit(3, '1GB');
+$c->wait_sql(3, q{SELECT count(*) FROM pg_locks WHERE locktype = 'transactionid' AND NOT granted}, 1);
+is($c->sql(3, q{SELECT state FROM mgrepl.slots WHERE kind = 'cluster'}), 'incomplete',
+	'a copy is incomplete while it is created');
+$open->run('COMMIT');
 ok($c->wait_sql(3, "SELECT confirmed_flush_lsn > '$lsn' FROM pg_replication_slots"), 'a lost copy is replaced');
 like(command(3, $start), qr/starts after/, 'the new copy does not skip a row');
 my $second = consume(2);
