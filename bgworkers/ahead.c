@@ -24,7 +24,6 @@
 #include "utils/snapmgr.h"
 
 #include "bgworkers/applying.h"
-#include "bgworkers/stream.h"
 #include "bgworkers/worker.h"
 #include "bgworkers/workers.h"
 #include "host/os/memory.h"
@@ -39,7 +38,6 @@
 #include "pg/submit/confirm.h"
 #include "pg/util/clock.h"
 #include "pg/util/compat.h"
-#include "pg/writeset/in_trial.h"
 #include "pg/writeset/names.h"
 
 #define BLOCKED_AFTER_MS	2
@@ -148,32 +146,39 @@ commit_at_seqno(const mg_writeset *ws)
 	mgrepl_count(MG_COUNTER_APPLIED_AHEAD, 1);
 }
 
+/* Applies the draft on top of at least "base", votes YES, and commits it if possible. */
 static void
-begin_transaction(void)
+apply_draft(uint64 base)
 {
+	mg_writeset ws;
+	bool		prepares;
+
+	open_draft(&ws);
+	prepares = (ws.header.flags & MG_WS_PREPARE) != 0;
+	if (prepares && !ahead->trial)
+	{
+		vote(MG_TRIAL_ABSTAIN);
+		return;
+	}
+	wait_for_base(Max(base, ahead->trial ? mgrepl_confirm_base(&ws) : ws.header.last_seen));
+	pg_atomic_write_u64(&ahead->base, mgrepl_order_committed());
+
 	SetCurrentStatementStartTimestamp();
 	StartTransactionCommand();
 	if (!mgrepl_ahead_works(which)) /* a cancel request before this transaction was dropped */
 		raise_canceled();
 	PushActiveSnapshot(GetTransactionSnapshot());
 	mgrepl_order_turn_assumed = false;
-}
-
-/* Applies what is left of the draft, votes YES, and commits it.  False: it was rolled back. */
-static bool
-complete_draft(const mg_writeset *ws)
-{
-	bool		prepares = (ws->header.flags & MG_WS_PREPARE) != 0;
 
 	/*
 	 * The holder of a lock may itself wait for this process, through another node.  The resolver
 	 * checks that for a draft that waits for readers, which must keep its place in the queue.
 	 */
-	LockTimeout = mgrepl_confirm_reader_limit(ws) != 0 ? 0 : PATIENCE_MS;
+	LockTimeout = mgrepl_confirm_reader_limit(&ws) != 0 ? 0 : PATIENCE_MS;
 	if (prepares)
 		mgrepl_table_counts_begin();
 	mgrepl_applying_watch(BLOCKED_AFTER_MS);
-	mgrepl_applying_writeset(ws, MG_AHEAD_SEQNO);
+	mgrepl_applying_writeset(&ws, MG_AHEAD_SEQNO);
 	mgrepl_applying_unwatch();
 	mgrepl_apply_transaction_end(true);
 	PopActiveSnapshot();
@@ -184,48 +189,11 @@ complete_draft(const mg_writeset *ws)
 		pg_atomic_write_u64(&ahead->base, 0);
 		AbortCurrentTransaction();
 		vote(MG_TRIAL_YES);
-		return false;
+		return;
 	}
 	(void) mgrepl_ahead_shift(which, MG_AHEAD_APPLYING, MG_AHEAD_APPLIED);
 	vote(MG_TRIAL_YES);
-	commit_at_seqno(ws);
-	return true;
-}
-
-/* "base" is the least that must be committed first. */
-static void
-apply_draft(uint64 base)
-{
-	mg_writeset ws;
-
-	open_draft(&ws);
-	if ((ws.header.flags & MG_WS_PREPARE) != 0 && !ahead->trial)
-	{
-		vote(MG_TRIAL_ABSTAIN);
-		return;
-	}
-	wait_for_base(Max(base, ahead->trial ? mgrepl_confirm_base(&ws) : ws.header.last_seen));
-	pg_atomic_write_u64(&ahead->base, mgrepl_order_committed());
-	begin_transaction();
-	(void) complete_draft(&ws);
-}
-
-static void
-apply_stream(void)
-{
-	uint64		base;
-	mg_writeset ws;
-
-	begin_transaction();
-	mgrepl_stream_follow(ahead);
-	open_draft(&ws);
-	wait_for_base(ws.header.last_seen);
-	base = mgrepl_order_committed();
-	mgrepl_stream_verify(&ws);
-	pg_atomic_write_u32(&ahead->stream, MG_STREAM_NONE);
-	pg_atomic_write_u64(&ahead->base, base);
-	if (complete_draft(&ws))
-		mgrepl_count(MG_COUNTER_APPLIED_STREAMED, 1);
+	commit_at_seqno(&ws);
 }
 
 /* NULL, or the error after which it was rolled back. */
@@ -236,10 +204,7 @@ attempt(uint64 base)
 
 	PG_TRY();
 	{
-		if (mgrepl_in_stream())
-			apply_stream();
-		else
-			apply_draft(base);
+		apply_draft(base);
 	}
 	PG_CATCH();
 	{
@@ -313,24 +278,6 @@ try_again(const ErrorData *error, int attempts, int *failures)
 	return true;
 }
 
-/* Returns true if the stream has failed, and its draft is to be applied from the start. */
-static bool
-try_stream(void)
-{
-	ErrorData  *error = attempt(0);
-	bool		has_draft_file =
-		pg_atomic_exchange_u32(&ahead->stream, MG_STREAM_NONE) != MG_STREAM_OPEN;
-
-	if (error == NULL)
-		return false;
-	if (is_wanted() && !has_voted())
-		ereport(LOG,
-				(errmsg("mgrepl: discarding the streamed rows of a transaction of %s: %s",
-						mgrepl_worker_describe_member(ahead->rank.origin), error->message)));
-	FreeErrorData(error);
-	return has_draft_file && is_wanted() && !has_voted();
-}
-
 /* A seqno that this process was given and has not committed goes to the appliers. */
 static void
 end_draft(void)
@@ -355,12 +302,11 @@ take_draft(void)
 	ErrorData  *error;
 	int			attempts = 0;
 	int			failures = 0;
-	bool		again;
+	bool		again = true;
 
 	has_draft = true;
 	n_drafts++;
 	mgrepl_order_enlist(number, MgMyProcno(), MyProcPid);
-	again = !mgrepl_in_stream() || try_stream();
 	while (again && (error = attempt(failures > 0 ? mgrepl_order_published() : 0)) != NULL)
 	{
 		again = try_again(error, ++attempts, &failures);

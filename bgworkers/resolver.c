@@ -29,7 +29,6 @@
 #include "pg/conflict/bfabort.h"
 #include "pg/conflict/readers.h"
 #include "pg/conflict/standstill.h"
-#include "pg/node/ahead.h"
 #include "pg/node/counters.h"
 #include "pg/node/lock_slots.h"
 #include "pg/node/order.h"
@@ -100,14 +99,6 @@ on_exit_unpublish(int code, Datum arg)
 	publish(-1);
 }
 
-/* A stream has no priority, also if its process was watched for an earlier draft. */
-static bool
-applies_stream(int i)
-{
-	return i >= MG_MONITOR_AHEAD &&
-		pg_atomic_read_u32(&mgrepl_shared->ahead[i - MG_MONITOR_AHEAD].stream) != MG_STREAM_NONE;
-}
-
 /* Looks after one applier; returns true while it must be looked at again.  *fresh: it has just called. */
 static bool
 look_after(int i, bool *fresh)
@@ -124,7 +115,7 @@ look_after(int i, bool *fresh)
 		*fresh = true;
 		watched[i] = busy;
 	}
-	if (watched[i] == 0 || watched[i] != busy || applies_stream(i))
+	if (watched[i] == 0 || watched[i] != busy)
 	{
 		watched[i] = 0;
 		return false;

@@ -11,20 +11,15 @@
  *
  * A draft can wait for readers for a long time (pg/conflict/readers.h).  It gives up its process
  * first, and waits for another one.
- *
- * A stream is kept like a draft whose file is never complete, and of which the core knows nothing.
- * It passes its process on to its draft, and gives it up for any other draft that waits.
  */
 #include "postgres.h"
 
 #include <fcntl.h>
 #include <signal.h>
-#include <sys/statvfs.h>
 #include <unistd.h>
 
 #include "bgworkers/provider/ahead.h"
 #include "bgworkers/provider/provider_int.h"
-#include "core/line/stream.h"
 #include "core/writeset.h"
 #include "host/os/removal.h"
 #include "pg/node/ahead.h"
@@ -43,8 +38,6 @@
 #define STALLED_US		INT64CONST(1000000)	/* without a commit or an applier at work */
 #define NO_START_US		INT64CONST(3000000)	/* for a process, before the node counts as stalled */
 #define SUSPEND_US		INT64CONST(1000000)	/* a suspended draft lets newer ones go first */
-#define STREAM_SILENT_US INT64CONST(2000000)
-#define STREAM_RESERVE_BYTES (UINT64CONST(256) * 1024 * 1024)
 #define DEATHS_MAX		3
 
 typedef struct Draft
@@ -64,9 +57,6 @@ typedef struct Draft
 	int64		waited_us;		/* for readers, when it was suspended; 0: it is not */
 	int64		took_us;		/* until it was applied */
 	uint64		seqno;			/* 0: not known */
-	bool		is_stream;
-	uint64		trx_id;			/* of a stream's writeset; 0: not known */
-	int64		heard_us;		/* when a stream's last piece came */
 } Draft;
 
 typedef struct Process
@@ -86,18 +76,7 @@ static Draft *
 find(mg_member_id member, uint64 number)
 {
 	for (int i = 0; i < n_drafts; i++)
-		if (drafts[i].number != 0 && drafts[i].number == number && drafts[i].member == member &&
-			!drafts[i].is_stream)
-			return &drafts[i];
-	return NULL;
-}
-
-/* Member 0: of any member. */
-static Draft *
-find_stream(mg_member_id member)
-{
-	for (int i = 0; i < n_drafts; i++)
-		if (drafts[i].number != 0 && drafts[i].is_stream && (member == 0 || drafts[i].member == member))
+		if (drafts[i].number != 0 && drafts[i].number == number && drafts[i].member == member)
 			return &drafts[i];
 	return NULL;
 }
@@ -168,7 +147,7 @@ make_void(Draft *d)
 static void
 tell(Draft *d, mg_trial_vote vote, const char *reason)
 {
-	if (d->is_stream || vote == d->told || d->told >= MG_TRIAL_YES || (vote < MG_TRIAL_YES && !d->trial))
+	if (vote == d->told || d->told >= MG_TRIAL_YES || (vote < MG_TRIAL_YES && !d->trial))
 		return;
 	d->told = vote;
 	if (vote >= MG_TRIAL_YES)
@@ -235,32 +214,6 @@ begin(const MgDraftPiece *p)
 	return &drafts[i];
 }
 
-/* The draft is complete.  It takes over the process of its stream, if there is one. */
-static void
-attach_to_stream(Draft *d, uint64 trx_id)
-{
-	Draft	   *stream = find_stream(d->member);
-	uint32		open = MG_STREAM_OPEN;
-	MgAhead    *ahead;
-
-	if (stream == NULL || stream->trx_id != trx_id)
-		return;
-	ahead = &mgrepl_shared->ahead[stream->process];
-	ahead->file = d->file;
-	ahead->len = d->len;
-	if (d->trial || d->database != stream->database ||
-		mgrepl_ahead_stage(stream->process) != MG_AHEAD_APPLYING ||
-		!pg_atomic_compare_exchange_u32(&ahead->stream, &open, MG_STREAM_ATTACHED))
-	{
-		make_void(stream);
-		return;
-	}
-	d->process = stream->process;
-	forget(stream);
-	pool[d->process].draft = d;
-	mgrepl_wake(*(volatile int *) &ahead->procno);
-}
-
 void
 mgrepl_ahead_take(const MgDraftPiece *p)
 {
@@ -282,10 +235,7 @@ mgrepl_ahead_take(const MgDraftPiece *p)
 		uint8		header[MG_WRITESET_HEADER_BYTES];
 
 		if (pread(d->fd, header, sizeof(header), 0) == sizeof(header))
-		{
 			d->database = mg_writeset_peek_database(header);
-			attach_to_stream(d, mg_writeset_peek_trx_id(header));
-		}
 		close(d->fd);
 		d->fd = -1;
 		d->since_us = mgrepl_me.now;
@@ -337,9 +287,6 @@ assign(Draft *d, int i)
 	pg_atomic_write_u64(&ahead->base, 0);
 	pg_atomic_write_u32(&ahead->meets_prepared, 0);
 	pg_atomic_write_u32(&ahead->vote, MG_TRIAL_BUSY);
-	ahead->stream_file = d->file;
-	pg_atomic_write_u64(&ahead->stream_len, 0);
-	pg_atomic_write_u32(&ahead->stream, d->is_stream ? MG_STREAM_OPEN : MG_STREAM_NONE);
 	(void) mgrepl_ahead_shift(i, MG_AHEAD_NONE, MG_AHEAD_WANTED);
 	if (pg_atomic_read_u32(&ahead->pid) != 0)
 		mgrepl_wake(*(volatile int *) &ahead->procno);
@@ -421,7 +368,6 @@ watch_process(int i)
 		tell(d, progress_of(ahead), NULL);
 
 	if ((stage == MG_AHEAD_WANTED && !d->trial && mgrepl_me.now - d->since_us > OPTIONAL_US) ||
-		(d->is_stream && mgrepl_me.now - d->heard_us > STREAM_SILENT_US) ||
 		(stage == MG_AHEAD_NONE && (vote >= MG_TRIAL_YES || d->seqno != 0 || !d->trial)))
 		give_up(d, MG_TRIAL_ABSTAIN, NULL);
 	else if (stage == MG_AHEAD_WANTED && pg_atomic_read_u32(&ahead->pid) == 0)
@@ -516,9 +462,7 @@ evict_for(const Draft *waiting)
 			(blocked == NULL || d->since_us < blocked->since_us))
 			blocked = d;
 	}
-	if (find_stream(0) != NULL)
-		make_void(find_stream(0));
-	else if (blocked != NULL && mgrepl_me.now - waiting->since_us > EVICT_MIN_US)
+	if (blocked != NULL && mgrepl_me.now - waiting->since_us > EVICT_MIN_US)
 		suspend(blocked);
 	else if (cheapest != NULL &&
 			 mgrepl_me.now - waiting->since_us > cheapest->took_us + EVICT_MIN_US)
@@ -553,74 +497,6 @@ bool
 mgrepl_ahead_is_waiting(void)
 {
 	return some_wait;
-}
-
-/* ---- streams ---- */
-
-/* NULL: there is no room, or a draft needs the process. */
-static Draft *
-begin_stream(mg_member_id member, const mg_stream_piece *piece)
-{
-	MgDraftPiece first = {.member = member,.peer = -1,.number = piece->number};
-	Draft	   *d = oldest_waiting() == NULL ? begin(&first) : NULL;
-	int			process;
-
-	if (d == NULL)
-		return NULL;
-	d->is_stream = true;
-	d->database = piece->database;
-	process = free_process(d);
-	if (process < 0)
-	{
-		forget(d);
-		return NULL;
-	}
-	assign(d, process);
-	return d;
-}
-
-/* The draft, its block and the log need room for the same bytes.  A full disk stops the node. */
-static bool
-has_room_for_stream(const Draft *d)
-{
-	struct statvfs fs;
-
-	return fstatvfs(d->fd, &fs) == 0 &&
-		(uint64) fs.f_bavail * fs.f_frsize > 3 * d->len + STREAM_RESERVE_BYTES;
-}
-
-void
-mgrepl_ahead_take_stream(mg_member_id member, const char *bytes, size_t len)
-{
-	Draft	   *d = find_stream(member);
-	mg_stream_piece piece;
-	MgAhead    *ahead;
-
-	if (!mg_stream_decode(bytes, len, &piece))
-		return;
-	if (d != NULL && (piece.is_void || piece.number != d->number || piece.offset != d->len))
-	{
-		make_void(d);
-		d = NULL;
-	}
-	if (d == NULL && piece.offset == 0 && piece.len > 0)
-		d = begin_stream(member, &piece);
-	if (d == NULL)
-		return;
-	if (!has_room_for_stream(d) ||
-		!write_all(d->fd, (const char *) piece.bytes, piece.len, (off_t) piece.offset))
-	{
-		make_void(d);
-		return;
-	}
-	d->len += piece.len;
-	d->trx_id = piece.trx_id;
-	d->heard_us = mgrepl_me.now;
-	ahead = &mgrepl_shared->ahead[d->process];
-	pg_atomic_write_u64(&ahead->stream_base, piece.base);
-	pg_write_barrier();
-	pg_atomic_write_u64(&ahead->stream_len, d->len);
-	mgrepl_wake(*(volatile int *) &ahead->procno);
 }
 
 /* ---- in the order ---- */

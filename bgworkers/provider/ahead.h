@@ -25,9 +25,6 @@ typedef struct MgDraftPiece
 /* The core gets one final answer for each draft, from here or from mgrepl_ahead_advance(). */
 extern void mgrepl_ahead_take(const MgDraftPiece *piece);
 
-/* Carries out MG_FX_STREAM.  A stream gets a process at once or never. */
-extern void mgrepl_ahead_take_stream(mg_member_id member, const char *bytes, size_t len);
-
 /* Once in each round: hands drafts to processes, and tells the core how far they are. */
 extern void mgrepl_ahead_advance(void);
 

@@ -489,9 +489,6 @@ mgrepl_provider_on_effect(void *arg, const mg_effect *e, const char *text, const
 		case MG_FX_AHEAD:
 			take_draft(e, text);
 			break;
-		case MG_FX_STREAM:
-			mgrepl_ahead_take_stream(e->member, text, e->len);
-			break;
 		case MG_FX_DIRECT:
 			mgrepl_provider_take_direct(e->member, text, e->len);
 			break;

@@ -43,7 +43,6 @@
 #include "bgworkers/provider/pool.h"
 #include "bgworkers/provider/provider_int.h"
 #include "bgworkers/provider/reads.h"
-#include "bgworkers/provider/stream.h"
 #include "bgworkers/resolver.h"
 #include "bgworkers/sequencer.h"
 #include "bgworkers/verifier.h"
@@ -376,7 +375,6 @@ round_inputs(void)
 	mgrepl_provider_take_locks();
 	if (pg_atomic_read_u32(&mgrepl_shared->some_yield) != 0)
 		mgrepl_provider_withdraw_drafts();
-	mgrepl_provider_send_stream();
 	mgrepl_provider_serve_mailboxes();
 	mgrepl_provider_spool_advance();
 	if (!mg_replica_take_flush(&mgrepl_me.replica))

@@ -243,7 +243,6 @@ on_effect(void *arg, const mg_effect *e, const char *text, const char *hint)
 		case MG_FX_SHOWN:
 		case MG_FX_AHEAD:
 		case MG_FX_LOCKS:
-		case MG_FX_STREAM:
 		case MG_FX_DIRECT:
 		case MG_FX_BODY:
 		case MG_FX_SNAPSHOT:

@@ -67,7 +67,6 @@ on_effect(void *arg, const mg_effect *e, const char *text, const char *hint)
 		case MG_FX_EVICTED:
 		case MG_FX_LOG:
 		case MG_FX_LOCKS:
-		case MG_FX_STREAM:
 		case MG_FX_DIRECT:
 			break;				/* it has no data, no log and no membership */
 	}

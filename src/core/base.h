@@ -44,7 +44,6 @@ typedef struct mg_gtid
 #define MG_REASON_BYTES_MAX		256		/* texts that explain a refusal, with the 0 */
 #define MG_WRITESET_BYTES_MAX	(UINT64_C(15) * 1024 * 1024 * 1024)
 #define MG_ENTRY_BYTES_MAX		(MG_WRITESET_BYTES_MAX + 1024u * 1024u)	/* with all that the order adds */
-#define MG_WRITESET_BYTES_EARLIER	(1024u * 1024u * 1024u)	/* so much earlier versions take */
 
 /*
  * Format numbers.  Any change that an earlier release cannot read needs a new number, and a

@@ -517,9 +517,6 @@ mg_node_step(mg_node *node, const mg_input *in, mg_effects *out)
 		case MG_IN_LOCKS:
 			mg_locks_input(node, in->bytes, in->len);
 			break;
-		case MG_IN_STREAM:
-			mg_stream_input(node, in->bytes, in->len);
-			break;
 		case MG_IN_DIRECT:
 			mg_direct_input(node, (mg_member_id) in->seqno, in->bytes, in->len);
 			break;

@@ -189,7 +189,6 @@ typedef enum mg_input_type
 								 * members keep what is behind it, for somebody that this node gives its data */
 	MG_IN_READ,					/* seqno: the highest ticket of a reader; up: a lease is wanted (core/reads.h) */
 	MG_IN_LOCKS,				/* bytes: lock operations (core/lock/locks.h) */
-	MG_IN_STREAM,				/* bytes: a piece of this node's stream (core/line/stream.h) */
 	MG_IN_DIRECT				/* seqno: a member; bytes: a message for it (core/line/direct.h) */
 } mg_input_type;
 
@@ -254,7 +253,6 @@ typedef enum mg_effect_type
 	MG_FX_ANSWER,				/* ok, text, hint: the outcome of a command */
 	MG_FX_LOG,					/* text: one line */
 	MG_FX_LOCKS,				/* at, len: lock operations (core/lock/locks.h) */
-	MG_FX_STREAM,				/* member, at, len: a piece of its stream (core/line/stream.h) */
 	MG_FX_DIRECT				/* member, at, len: its message (core/line/direct.h) */
 } mg_effect_type;
 

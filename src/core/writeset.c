@@ -167,12 +167,6 @@ mg_writeset_peek_database(const uint8_t header[MG_WRITESET_HEADER_BYTES])
 	return mg_load_u32(header + AT_DATABASE);
 }
 
-uint64_t
-mg_writeset_peek_trx_id(const uint8_t header[MG_WRITESET_HEADER_BYTES])
-{
-	return mg_load_u64(header + AT_TRX_ID);
-}
-
 /* The checksum of an encoded header without its own field. */
 static uint32_t
 header_crc(const uint8_t *header)

@@ -113,7 +113,6 @@ typedef struct mg_writeset_header
 
 /* Reads that field from an encoded header, without any check. */
 extern uint32_t mg_writeset_peek_database(const uint8_t header[MG_WRITESET_HEADER_BYTES]);
-extern uint64_t mg_writeset_peek_trx_id(const uint8_t header[MG_WRITESET_HEADER_BYTES]);
 
 /*
  * Encodes the header.  The checksum covers all bytes but itself, the header

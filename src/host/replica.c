@@ -716,7 +716,6 @@ carry_out(mg_replica *r, const mg_effect *e)
 		case MG_FX_ANSWER:
 		case MG_FX_LOG:
 		case MG_FX_LOCKS:
-		case MG_FX_STREAM:
 		case MG_FX_DIRECT:
 			break;				/* the owner's */
 	}

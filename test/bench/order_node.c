@@ -145,7 +145,6 @@ on_effect(void *arg, const mg_effect *e, const char *text, const char *hint)
 		case MG_FX_SNAPSHOT:
 			fail("node %d: %s", me.no, text);
 		case MG_FX_LOCKS:
-		case MG_FX_STREAM:
 		case MG_FX_DIRECT:
 			break;
 		case MG_FX_LOG:

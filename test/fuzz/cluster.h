@@ -238,7 +238,6 @@ carry_out(cluster *c, int i, const mg_effect *e)
 			break;
 		case MG_FX_NONE:
 		case MG_FX_LOCKS:
-		case MG_FX_STREAM:
 		case MG_FX_DIRECT:
 		case MG_FX_BODY:
 		case MG_FX_STATE:

@@ -623,9 +623,6 @@ on_effect(void *arg, const mg_effect *e, const char *text, const char *hint)
 			break;
 		case MG_FX_DIRECT:
 			break;
-		case MG_FX_STREAM:
-			streams_receive(w, h, e, text);
-			break;
 		case MG_FX_LOG:
 			TRACE(w, h->index, "%s", text);
 			w->sum.doubts += strstr(text, "reports that this disk is an old copy") != NULL;
@@ -762,7 +759,6 @@ host_round(world *w, sim_host *h)
 		search_members(w, h);
 	reads_take_tickets(w, h);
 	locks_take(w, h);
-	streams_send(w, h);
 	mg_replica_end(&h->replica);
 	reads_publish(w, h);
 	locks_publish(w, h);

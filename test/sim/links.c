@@ -102,7 +102,7 @@ holds_data(const sim_frame *frame)
 	while (mg_msg_next(&r, &type, &body))
 		if (type == MG_MSG_PAYLOAD || type == MG_MSG_ORDER || type == MG_MSG_ENTRIES ||
 			type == MG_MSG_ENTRY_PART || type == MG_MSG_CHUNK || type == MG_MSG_DRAFT ||
-			type == MG_MSG_LOCKS || type == MG_MSG_RELAYED || type == MG_MSG_STREAM)
+			type == MG_MSG_LOCKS || type == MG_MSG_RELAYED)
 			return true;
 	return false;
 }

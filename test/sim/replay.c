@@ -23,7 +23,7 @@ static const char *const inputs[] = {
 	[MG_IN_START] = "START",[MG_IN_LOG_READ] = "LOG_READ",[MG_IN_BOOTSTRAP] = "BOOTSTRAP",[MG_IN_JOIN] = "JOIN",
 	[MG_IN_ADDRESSES] = "ADDRESSES",[MG_IN_LEAVE] = "LEAVE",[MG_IN_STUCK] = "STUCK",[MG_IN_SETTLED] = "SETTLED",
 	[MG_IN_DIFFERS] = "DIFFERS",[MG_IN_DESYNC] = "DESYNC",[MG_IN_READ] = "READ",[MG_IN_LOCKS] = "LOCKS",
-	[MG_IN_STREAM] = "STREAM",[MG_IN_DIRECT] = "DIRECT"
+	[MG_IN_DIRECT] = "DIRECT"
 };
 
 static const char *const effects[] = {
@@ -32,7 +32,7 @@ static const char *const effects[] = {
 	[MG_FX_READ_LOG] = "READ_LOG",[MG_FX_DELIVER] = "DELIVER",[MG_FX_VERDICT] = "VERDICT",[MG_FX_UNKNOWN] = "UNKNOWN",
 	[MG_FX_REFUSED] = "REFUSED",[MG_FX_SHOWN] = "SHOWN",[MG_FX_AHEAD] = "AHEAD",[MG_FX_STATE] = "STATE",
 	[MG_FX_EVICTED] = "EVICTED",[MG_FX_SNAPSHOT] = "SNAPSHOT",[MG_FX_ANSWER] = "ANSWER",[MG_FX_LOG] = "LOG",[MG_FX_LOCKS] = "LOCKS",
-	[MG_FX_STREAM] = "STREAM",[MG_FX_DIRECT] = "DIRECT"
+	[MG_FX_DIRECT] = "DIRECT"
 };
 
 #define NAME_OF(names, type) \

@@ -409,7 +409,7 @@ on_message(world *w, sim_host *h, const mg_frame_header *fh, mg_msg_type type, m
 				sim_fail(w, "%s sends a message about locks without a reason", h->name);
 			break;
 		case MG_MSG_STREAM:
-			thin_stream_sent(w, h, to);
+			sim_fail(w, "%s sends a message that only release 1.3 uses", h->name);
 			break;
 		case MG_MSG_READS:
 			reads_sent(w, h, to);

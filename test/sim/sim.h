@@ -52,7 +52,6 @@
 	X(reads_by_ticket) X(reads_by_lease) X(announcements_awaited) X(announcements_timed_out) \
 	X(locks_granted) X(locks_by_lease) X(locks_fenced) X(locks_busy) X(locks_expired) X(leases_revoked) X(deadlocks) \
 	X(clean_changes) X(silences_survived) \
-	X(streams) X(stream_pieces) X(streams_cut_off) \
 	X(apply_failures) X(outcomes) X(set_aside) X(differ) \
 	X(trials) X(trials_refused) X(trials_too_slow) X(trials_unanswered) X(trials_yielded) X(trials_lost) \
 	X(holds_released) X(holds_failed) X(holds_lapsed) X(doubts_ended) X(stood_after_change) \
@@ -344,12 +343,6 @@ typedef struct sim_host
 		bool		declined;	/* there was no room, or no disk */
 	}			ahead[SIM_HELD_MAX];	/* drafts of the others */
 	uint32_t	n_ahead;
-	struct
-	{
-		uint64_t	number;		/* 0: none */
-		uint64_t	sent;
-		int64_t		next_us;
-	}			stream_out;
 	uint32_t	n_cores;		/* made so far */
 	mg_seqno	in_doubt;		/* a confirmed writeset that an applier has committed; 0: it stands */
 	bool		has_lapsed;		/* one of its own is among those */
@@ -759,10 +752,6 @@ extern void confirm_history(world *w, sim_history *x);
 extern bool confirm_holds(world *w, sim_host *h);	/* the next commit waits */
 extern void confirm_committed(world *w, sim_host *h, const sim_delivery *d, bool acknowledged);
 
-/* ---- streams.c ---- */
-extern void streams_send(world *w, sim_host *h);
-extern void streams_receive(world *w, sim_host *h, const mg_effect *e, const void *bytes);
-
 /* ---- locks.c ---- */
 extern void locks_begin(world *w);
 extern void locks_end(world *w);
@@ -798,7 +787,6 @@ extern uint32_t thin_padding(world *w, const sim_host *h, uint64_t trx, uint32_t
 extern bool thin_is_receiving(const world *w, const sim_host *h);
 extern void thin_heard(const world *w, sim_frame *frame);
 extern void thin_mark_sent(world *w, const sim_host *h, mg_reader *body, int to);
-extern void thin_stream_sent(world *w, const sim_host *h, int to);
 extern void thin_relay_sent(world *w, const sim_host *h, mg_msg_type type, int to);
 extern void thin_frame_sent(world *w, const sim_host *h, const mg_effect *e);
 

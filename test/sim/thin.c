@@ -67,8 +67,7 @@ thin_heard(const world *w, sim_frame *frame)
 		mg_load_u32(bytes + FRAME_CRC_AT) != mg_crc32c(0, bytes + 16, frame->len - 16))
 		return;
 	mg_store_u32(bytes + FRAME_FLAGS_AT, mg_load_u32(bytes + FRAME_FLAGS_AT) &
-				 ~(uint32_t) (MG_FRAME_MARKS | MG_FRAME_COMPRESSED | MG_FRAME_RELAYS |
-							  MG_FRAME_STREAMS));
+				 ~(uint32_t) (MG_FRAME_MARKS | MG_FRAME_COMPRESSED | MG_FRAME_RELAYS));
 	mg_store_u32(bytes + FRAME_CRC_AT, mg_crc32c(0, bytes + 16, frame->len - 16));
 }
 
@@ -79,14 +78,6 @@ thin_mark_sent(world *w, const sim_host *h, mg_reader *body, int to)
 	if (mg_read_u8(body) == 0 && to >= 0 &&
 		(is_old(w, to) || w->hosts[to].role != MG_ROLE_DATA))
 		sim_fail(w, "%s sends a mark to %s, which takes none", h->name, w->hosts[to].name);
-}
-
-void
-thin_stream_sent(world *w, const sim_host *h, int to)
-{
-	if (to >= 0 && (is_old(w, to) || w->hosts[to].role != MG_ROLE_DATA ||
-					w->hosts[to].segment != h->segment))
-		sim_fail(w, "%s sends a stream to %s, which is to get none", h->name, w->hosts[to].name);
 }
 
 void

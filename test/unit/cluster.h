@@ -330,7 +330,6 @@ run_effects(world *w, int i)
 						fprintf(stderr, "%8lld n%d %s\n", (long long) w->now, i, (char *) at);
 					break;
 				case MG_FX_LOCKS:
-				case MG_FX_STREAM:
 				case MG_FX_DIRECT:
 				case MG_FX_STATE:
 				case MG_FX_NONE:

@@ -20,7 +20,6 @@
 #include "core/line/fetch.h"
 #include "core/line/line.h"
 #include "core/line/relay.h"
-#include "core/line/stream.h"
 #include "core/link.h"
 #include "core/lock/locks.h"
 #include "core/node.h"
@@ -310,7 +309,6 @@ typedef struct mg_peer
 	int64_t		gone_us;		/* MG_PEER_GONE: since when */
 	mg_line		line;
 	mg_route	route;
-	mg_stream_peer stream;
 	mg_serving	serving;
 	mg_sending	sending;
 	uint32_t	lanes;			/* one bit for each lane of `shown` that may hold bytes */

@@ -222,7 +222,6 @@ mg_peer_begins_life(mg_node *node, int i, uint64_t incarnation, uint32_t life)
 	p->failed_at = p->stored_known = p->stored_next = p->stored_next_at = 0;
 	p->vote_epoch = 0;
 	p->line.takes_marks = p->line.takes_compressed = p->route.takes_relays = false;
-	p->stream = (mg_stream_peer) {0};
 	p->leaving = p->replaced = p->claimed = p->differs = false;
 	p->replaced_probe = 0;
 }
@@ -339,7 +338,7 @@ frame_open(mg_node *node, int i)
 			.life = node->life,
 			.flags = MG_FRAME_LIVES | MG_FRAME_LONG | MG_FRAME_HISTORY | MG_FRAME_BRANCH | MG_FRAME_READS | MG_FRAME_LOCKS |
 			MG_FRAME_MARKS | MG_FRAME_TIMING | MG_FRAME_RELAYS | (node->config.compress ? MG_FRAME_COMPRESSED : 0) |
-			(node->leading ? MG_FRAME_LEADING : 0) | (node->config.ahead ? MG_FRAME_TRIALS | MG_FRAME_STREAMS : 0) |
+			(node->leading ? MG_FRAME_LEADING : 0) | (node->config.ahead ? MG_FRAME_TRIALS : 0) |
 			mg_release_flags(node),
 			.member = node->self,
 			.reach = log_reach(node),

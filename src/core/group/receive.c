@@ -681,9 +681,6 @@ on_message(mg_node *node, const mg_frame_header *fh, int i, mg_msg_type type, mg
 		case MG_MSG_MARK:
 			mg_line_receive(node, i, body);
 			break;
-		case MG_MSG_STREAM:
-			mg_stream_receive(node, i, body);
-			break;
 		case MG_MSG_ROUTE:
 			mg_relay_on_route(node, i, body);
 			break;
@@ -881,7 +878,6 @@ mg_on_receive(mg_node *node, const mg_input *in)
 		node->peers[i].line.takes_marks = (fh.flags & MG_FRAME_MARKS) != 0;
 		node->peers[i].line.takes_compressed = (fh.flags & MG_FRAME_COMPRESSED) != 0;
 		node->peers[i].route.takes_relays = (fh.flags & MG_FRAME_RELAYS) != 0;
-		node->peers[i].stream.takes_streams = (fh.flags & MG_FRAME_STREAMS) != 0;
 		node->peers[i].reach = fh.reach;
 		mg_release_note(node, &node->peers[i], &fh);
 		if (fh.member != 0)

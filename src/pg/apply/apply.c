@@ -465,7 +465,7 @@ lock_for_change(MgOpenTable *t, LockTupleMode mode, LockTupleMode held, const Mg
 static void
 compare_keys(MgOpenTable *t, const MgApplyPoint *at)
 {
-	if (at->ref->keys_compared || mgrepl_in_stream() || (at->ws->header.flags & MG_WS_STATEMENT) != 0)
+	if (at->ref->keys_compared || (at->ws->header.flags & MG_WS_STATEMENT) != 0)
 		return;
 	at->ref->keys_compared = true;
 	if (!mgrepl_keys_meet(mgrepl_relation_get(t->rel)->keys, t->local_slot, at->ws))
@@ -853,9 +853,8 @@ goes_on(const mg_event *event, uint64 offset, const MgApplyPoint *at)
 		event->len >= 4 && next.len >= 4 && mg_load_u32(next.body) == mg_load_u32(event->body);
 }
 
-/* "follows_stream": rows of a later kind have been applied to the first table already. */
 static void
-apply_kind(mg_event_type kind, bool follows_stream, MgApplyPoint *at)
+apply_kind(mg_event_type kind, MgApplyPoint *at)
 {
 	uint64		offset = at->segment_start;
 	mg_event	event;
@@ -864,11 +863,6 @@ apply_kind(mg_event_type kind, bool follows_stream, MgApplyPoint *at)
 	{
 		if (event.type != kind)
 			continue;
-		if (unlikely(follows_stream) && event.len >= 4 &&
-			mgrepl_find_ref(mg_load_u32(event.body))->table == mgrepl_trx.refs[0].table)
-			ereport(ERROR,
-					(errcode(ERRCODE_FEATURE_NOT_SUPPORTED),
-					 errmsg("the writeset has changes that must precede the streamed rows")));
 		CHECK_FOR_INTERRUPTS();
 		at->type = event.type;
 		at->name = NULL;
@@ -882,22 +876,15 @@ static uint64
 apply_segment(uint64 start, MgApplyPoint *at)
 {
 	static const mg_event_type order[] = {MG_EVENT_LOCK, MG_EVENT_DELETE, MG_EVENT_UPDATE, MG_EVENT_INSERT};
-	bool		follows_stream = mgrepl_trx.streamed > 0;
 	int			kinds;
 
 	PushActiveSnapshot(GetLatestSnapshot());
 	mgrepl_trx.segments++;
 	at->segment_start = start;
 	at->segment_end = survey_segment(at->ws, start, &kinds, at);
-	MG_ASSERT(mgrepl_trx.streamed <= at->segment_end);
-	at->segment_start = Max(start, mgrepl_trx.streamed);
 	for (int i = 0; i < lengthof(order); i++)
-	{
-		follows_stream &= order[i] != mgrepl_trx.streamed_type;
 		if (kinds & (1 << order[i]))
-			apply_kind(order[i], follows_stream, at);
-	}
-	mgrepl_trx.streamed = 0;
+			apply_kind(order[i], at);
 	mgrepl_table_leave();
 	PopActiveSnapshot();
 	if (kinds != 0)
@@ -957,8 +944,6 @@ begin_transaction(void)
 	mgrepl_trx.refs_cap = 16;
 	mgrepl_trx.refs = MemoryContextAlloc(mgrepl_trx.context, sizeof(MgTableRef) * mgrepl_trx.refs_cap);
 	mgrepl_trx.n_refs = 0;
-	mgrepl_trx.streamed = 0;
-	mgrepl_trx.streamed_type = MG_EVENT_NONE;
 	mgrepl_entered.table = NULL;
 	mgrepl_index_forget();
 	if (!mgrepl_open.open)
@@ -1003,54 +988,6 @@ mgrepl_apply_writeset(const mg_writeset *ws, mg_seqno seqno)
 	MemoryContextSwitchTo(old);
 	MemoryContextReset(mgrepl_trx.writeset_context);
 	error_context_stack = callback.previous;
-}
-
-/* Names the table, and checks that rows of one kind follow. */
-static void
-survey_stream(MgApplyPoint *at)
-{
-	mg_event	event;
-
-	for (uint64 offset = 0; mg_writeset_next_event(at->ws, &offset, &event);)
-	{
-		MgNaming	naming;
-
-		if (mgrepl_trx.n_refs == 0 && event.type == MG_EVENT_RELATION)
-		{
-			decode_relation_event(&event, &naming);
-			apply_relation_event(&naming, at);
-			continue;
-		}
-		if (mgrepl_trx.streamed_type == MG_EVENT_NONE && is_row(event.type))
-			mgrepl_trx.streamed_type = event.type;
-		if (!is_row(event.type) || event.type != mgrepl_trx.streamed_type || mgrepl_trx.n_refs == 0)
-			mgrepl_value_damaged("a stream");
-	}
-	if (mgrepl_trx.streamed_type != MG_EVENT_INSERT && !open_ref(&mgrepl_trx.refs[0])->table->finds_one)
-		ereport(ERROR,
-				(errcode(ERRCODE_FEATURE_NOT_SUPPORTED),
-				 errmsg("the table has no unique index that finds the rows")));
-}
-
-/* There is no CommandCounterIncrement(): all these rows belong to the writeset's first segment. */
-void
-mgrepl_apply_stream(const uint8 *events, size_t len)
-{
-	mg_writeset ws = {.header.events_len = len,.events = events};
-	MgApplyPoint at = {.seqno = MG_AHEAD_SEQNO,.ws = &ws,.segment_end = len};
-	MemoryContext old;
-
-	if (mgrepl_trx.lxid != MgProcLxid(MyProc))
-		begin_transaction();
-	old = MemoryContextSwitchTo(mgrepl_trx.row_context);
-	PushActiveSnapshot(GetLatestSnapshot());
-	mgrepl_trx.segments++;
-	survey_stream(&at);
-	apply_kind(mgrepl_trx.streamed_type, false, &at);
-	mgrepl_table_leave();
-	PopActiveSnapshot();
-	MemoryContextSwitchTo(old);
-	mgrepl_trx.streamed += len;
 }
 
 /* After an abort everything is gone already: relations and scans with the resource owner. */

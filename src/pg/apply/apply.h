@@ -33,13 +33,6 @@ extern void mgrepl_apply_init(void);
 extern void mgrepl_apply_writeset(const mg_writeset *ws, mg_seqno seqno);
 
 /*
- * Applies the next complete events of a stream: one RELATION event, then rows of one kind.  The
- * next writeset must begin with all these bytes, and mgrepl_apply_writeset() skips them.  It raises
- * an error if it would have applied other rows of that table first.
- */
-extern void mgrepl_apply_stream(const uint8 *events, size_t len);
-
-/*
  * End of a transaction.  Before a commit (PRE_COMMIT or just before
  * CommitTransactionCommand): closes relations and executor state; locks stay.
  * After an abort: forgets them, touches nothing, and neither fails nor allocates.

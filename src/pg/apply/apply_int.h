@@ -229,8 +229,6 @@ typedef struct MgApplyTransaction
 	MgTableRef *refs;
 	int			n_refs;
 	int			refs_cap;
-	uint64		streamed;		/* so many bytes of the next writeset's events are applied already */
-	mg_event_type streamed_type;	/* of the rows among them */
 } MgApplyTransaction;
 
 extern MgApplyTransaction mgrepl_trx;

@@ -29,7 +29,6 @@
 #include "pg/capture/relation.h"
 #include "pg/node/error.h"
 #include "pg/util/compat.h"
-#include "pg/writeset/in_trial.h"
 
 /* ---- learning ---- */
 
@@ -380,12 +379,6 @@ lock_in_some_leaf(MgOpenTable *t, TupleTableSlot *row, int first, mg_seqno seqno
 			fk->latest = (fk->latest + i) % fk->n_leaves;
 			return;
 		}
-
-	/* The row may be committed before the origin checks the key, and would stay unlocked here. */
-	if (fk->n_leaves > 0 && mgrepl_in_stream())
-		ereport(ERROR,
-				(errcode(ERRCODE_FOREIGN_KEY_VIOLATION),
-				 errmsg("a referenced row does not exist yet")));
 }
 
 void

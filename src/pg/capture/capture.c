@@ -229,31 +229,6 @@ put_identity_columns(mg_buf *body, const MgRelInfo *info)
 			mg_buf_put_u16(body, i);
 }
 
-/* The body of a RELATION event, up to the search_path. */
-static void
-put_relation(mg_buf *body, const MgRelInfo *info, uint32 number, uint8 flags)
-{
-	mg_buf_reset(body);
-	mg_buf_put_u32(body, number);
-	mg_buf_put_u8(body, flags | (default_toast_compression == TOAST_LZ4_COMPRESSION ? MG_RELATION_LZ4 : 0));
-	mg_buf_put_text(body, info->schema);
-	mg_buf_put_text(body, info->name);
-	mg_buf_put_u64(body, info->fingerprint);
-	put_identity_columns(body, info);
-
-	/* Each index has its digest behind it, in the form of a nameless index: earlier builds pass over that. */
-	mg_buf_put_u16(body, 2 * info->n_evaluated);
-	for (int i = 0; i < info->n_evaluated; i++)
-	{
-		mg_buf_put_text(body, info->evaluated[i].name);
-		mg_buf_put_u64(body, info->evaluated[i].signature);
-		mg_buf_put_u16(body, info->evaluated[i].n_expressions);
-		mg_buf_put_text(body, "");
-		mg_buf_put_u64(body, info->evaluated[i].digest);
-		mg_buf_put_u16(body, 0);
-	}
-}
-
 /*
  * The table's first row in this writeset, or the first since its description
  * changed: its RELATION event and branch keys.  If its rows have moved to
@@ -284,10 +259,30 @@ announce(MgRelInfo *info, Relation rel)
 		renamed = !same_identity(other, info);
 	}
 	flags = renamed || (moved && storage == number) ? MG_RELATION_BARRIER : 0;
+	if (default_toast_compression == TOAST_LZ4_COMPRESSION)
+		flags |= MG_RELATION_LZ4;
 	if (info->compared_by_users != NIL)
 		flags |= MG_RELATION_PATH;
 
-	put_relation(&body, info, number, flags);
+	mg_buf_reset(&body);
+	mg_buf_put_u32(&body, number);
+	mg_buf_put_u8(&body, flags);
+	mg_buf_put_text(&body, info->schema);
+	mg_buf_put_text(&body, info->name);
+	mg_buf_put_u64(&body, info->fingerprint);
+	put_identity_columns(&body, info);
+
+	/* Each index has its digest behind it, in the form of a nameless index: earlier builds pass over that. */
+	mg_buf_put_u16(&body, 2 * info->n_evaluated);
+	for (int i = 0; i < info->n_evaluated; i++)
+	{
+		mg_buf_put_text(&body, info->evaluated[i].name);
+		mg_buf_put_u64(&body, info->evaluated[i].signature);
+		mg_buf_put_u16(&body, info->evaluated[i].n_expressions);
+		mg_buf_put_text(&body, "");
+		mg_buf_put_u64(&body, info->evaluated[i].digest);
+		mg_buf_put_u16(&body, 0);
+	}
 	if (info->compared_by_users != NIL)
 	{
 		char	   *path;
@@ -381,8 +376,10 @@ is_kept(const MgSentColumn *column, TupleTableSlot *old, TupleTableSlot *new)
  * row finds it, the old one has been sent.)
  */
 static void
-put_row(StringInfo out, const MgRelInfo *info, TupleTableSlot *row, bool identity_only, TupleTableSlot *unchanged)
+put_row(const MgRelInfo *info, TupleTableSlot *row, bool identity_only, TupleTableSlot *unchanged)
 {
+	StringInfo	out = &mgrepl_open.buf;
+
 	slot_getallattrs(row);
 	enlargeStringInfo(out, 2);
 	mg_store_u16((uint8 *) out->data + out->len, info->n_columns);
@@ -403,17 +400,17 @@ put_row(StringInfo out, const MgRelInfo *info, TupleTableSlot *row, bool identit
 
 /* Of each index that other nodes would have to evaluate: does it hold the row, and under what. */
 static void
-put_evaluated(StringInfo out, const MgRelInfo *info, TupleTableSlot *row, uint64 number)
+put_evaluated(const MgRelInfo *info, TupleTableSlot *row, uint64 number)
 {
 	for (int i = 0; i < info->n_evaluated; i++)
 	{
 		MgEvaluated *e = &info->evaluated[i];
 		bool		holds = mgrepl_evaluate(e, row, number);
 
-		appendStringInfoCharMacro(out, holds);
+		appendStringInfoCharMacro(&mgrepl_open.buf, holds);
 		for (int k = 0; holds && k < e->n_expressions; k++)
-			mgrepl_field_put(e->codecs[k], out, e->values[e->places[k]], e->isnull[e->places[k]]);
-		appendStringInfoCharMacro(out, false);	/* the nameless one holds no row */
+			mgrepl_field_put(e->codecs[k], &mgrepl_open.buf, e->values[e->places[k]], e->isnull[e->places[k]]);
+		appendStringInfoCharMacro(&mgrepl_open.buf, false);	/* the nameless one holds no row */
 	}
 }
 
@@ -430,28 +427,22 @@ typedef struct MgRowChange
 } MgRowChange;
 
 static void
-put_change(StringInfo out, uint32 table, const MgRowChange *change)
+put_change(const MgRowChange *change)
 {
+	StringInfo	out = &mgrepl_open.buf;
+
 	enlargeStringInfo(out, MG_ROW_HEAD_BYTES);
-	mg_store_u32((uint8 *) out->data + out->len, table);
+	mg_store_u32((uint8 *) out->data + out->len, change->info->number);
 	out->data[out->len + 4] = (change->old != NULL ? MG_ROW_HAS_OLD : 0) | (change->new != NULL ? MG_ROW_HAS_NEW : 0) |
 		(change->moved ? MG_ROW_MOVED : 0) | change->lock << MG_ROW_STRENGTH_SHIFT;
 	out->len += MG_ROW_HEAD_BYTES;
 	if (change->old != NULL)
-		put_row(out, change->info, change->old, true, NULL);
+		put_row(change->info, change->old, true, NULL);
 	if (change->new != NULL)
 	{
-		put_row(out, change->info, change->new, false, change->unchanged);
-		put_evaluated(out, change->info, change->new, change->number);
+		put_row(change->info, change->new, false, change->unchanged);
+		put_evaluated(change->info, change->new, change->number);
 	}
-}
-
-static inline bool
-session_is_neutral(const MgRelInfo *info)
-{
-	return info->needs == 0 ||
-		(info->needs == MG_NEEDS_ENCODING &&
-		 (pg_get_client_encoding() == GetDatabaseEncoding() || pg_get_client_encoding() == PG_SQL_ASCII));
 }
 
 /* What the session has set must not show in the writeset. */
@@ -466,7 +457,7 @@ put_change_neutral(const MgRowChange *change)
 	(void) SetClientEncoding(GetDatabaseEncoding());
 	PG_TRY();
 	{
-		put_change(&mgrepl_open.buf, change->info->number, change);
+		put_change(change);
 	}
 	PG_FINALLY();
 	{
@@ -490,8 +481,10 @@ add_row(mg_event_type type, const MgRowChange *change, uint8 flags,
 		(void) mgrepl_evaluate(&info->evaluated[i], change->new, change->number);
 
 	mgrepl_open_begin_event();
-	if (session_is_neutral(info))
-		put_change(&mgrepl_open.buf, change->info->number, change);
+	if (info->needs == 0 ||
+		(info->needs == MG_NEEDS_ENCODING &&
+		 (pg_get_client_encoding() == GetDatabaseEncoding() || pg_get_client_encoding() == PG_SQL_ASCII)))
+		put_change(change);
 	else
 		put_change_neutral(change);
 	mgrepl_open_end_event(type, info->number, flags, old, new);
@@ -669,60 +662,6 @@ mgrepl_capture_row(PG_FUNCTION_ARGS)
 			mgrepl_keys_serializable_write(info->keys, rel, data->tg_newslot);
 	}
 	return PointerGetDatum(NULL);
-}
-
-/* ---- predictions (pg/capture/stream.h) ---- */
-
-/* Encoding its rows runs no function of a user, and leaves the open writeset alone. */
-static bool
-is_predictable(const MgRelInfo *info)
-{
-	return info->plain && info->extensions == NIL && info->n_evaluated == 0 && !info->names_objects &&
-		info->compared_by_users == NIL && session_is_neutral(info);
-}
-
-static void
-put_event_header(StringInfo out, mg_event_type type, uint32 len)
-{
-	uint8		header[MG_EVENT_HEADER_BYTES] = {type};
-
-	mg_store_u32(header + 1, len);
-	appendBinaryStringInfo(out, (const char *) header, sizeof(header));
-}
-
-bool
-mgrepl_capture_predict_table(Relation rel, StringInfo out)
-{
-	static mg_buf body;
-	const MgRelInfo *info = mgrepl_relation_get(rel);
-
-	if (!is_predictable(info))
-		return false;
-	put_relation(&body, info, 1, 0);
-	put_event_header(out, MG_EVENT_RELATION, (uint32) body.len);
-	appendBinaryStringInfo(out, (const char *) body.data, (int) body.len);
-	return true;
-}
-
-bool
-mgrepl_capture_predict_row(Relation rel, TupleTableSlot *old, TupleTableSlot *new, StringInfo out)
-{
-	const MgRelInfo *info = mgrepl_relation_get(rel);
-	HeapTuple	tuple = old != NULL ? ExecFetchSlotHeapTuple(old, false, NULL) : NULL;
-	MgRowChange change = {.info = info,.old = old,.new = new,.unchanged = old};
-	int			start = out->len;
-
-	/* Rows without a key are found by a search that needs all events of the segment. */
-	if (!is_predictable(info) || (old != NULL && (info->n_identity == 0 || is_own_version(old, tuple))))
-		return false;
-	if (new == NULL)
-		change.moved = has_moved(old, tuple);
-	else if (old != NULL && !identity_changed(info, rel, old, new))
-		change.old = NULL;
-	put_event_header(out, old == NULL ? MG_EVENT_INSERT : new == NULL ? MG_EVENT_DELETE : MG_EVENT_UPDATE, 0);
-	put_change(out, 1, &change);
-	mg_store_u32((uint8 *) out->data + start + 1, out->len - start - MG_EVENT_HEADER_BYTES);
-	return true;
 }
 
 /* ---- locks ---- */

@@ -16,7 +16,6 @@
 #include "postgres.h"
 #include "access/xact.h"
 #include "executor/tuptable.h"
-#include "lib/stringinfo.h"
 #include "nodes/parsenodes.h"
 #include "storage/lockdefs.h"
 #include "utils/relcache.h"
@@ -37,14 +36,6 @@ extern void mgrepl_capture_statement(const char *sql);
  */
 extern void mgrepl_capture_truncate_begins(const List *relids);
 extern void mgrepl_capture_truncated(const List *relids);
-
-/*
- * Append the events that the trigger would capture for a writeset's first table, and for a row of
- * it.  "old" or "new" is NULL for an insertion or a deletion, and both are deformed.  They return
- * false, and append nothing, if that cannot be predicted.
- */
-extern bool mgrepl_capture_predict_table(Relation rel, StringInfo out);
-extern bool mgrepl_capture_predict_row(Relation rel, TupleTableSlot *old, TupleTableSlot *new, StringInfo out);
 
 /* One such row: a new one, or one that is gone. */
 extern void mgrepl_capture_untold(Relation rel, TupleTableSlot *row, bool gone);

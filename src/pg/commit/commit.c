@@ -45,7 +45,6 @@
 #include "pg/capture/emit.h"
 #include "pg/capture/explain.h"
 #include "pg/capture/plain.h"
-#include "pg/capture/stream.h"
 #include "pg/capture/taken_back.h"
 #include "pg/commit/commit.h"
 #include "pg/commit/mark.h"
@@ -269,7 +268,6 @@ send_writeset(MgSlot *slot, uint64 len, bool is_prepared, uint32 trial_ms)
 	slot->in_file = len > MGREPL_SLOT_BYTES;
 	slot->trial_ms = trial_ms;
 	mgrepl_durability_use(slot);
-	mgrepl_stream_close(trx_id, trial_ms == 0 && !is_prepared ? len : 0);
 	if (slot->in_file)
 	{
 		char		path[MAXPGPATH];
@@ -591,7 +589,6 @@ subxact_callback(SubXactEvent event, SubTransactionId my, SubTransactionId paren
 	mgrepl_capture_subxact(event, my, parent);
 	if (event == SUBXACT_EVENT_ABORT_SUB)
 	{
-		mgrepl_stream_subxact_abort();
 		mgrepl_locks_roll_back(my);
 		mgrepl_held_locks_roll_back(my);
 	}

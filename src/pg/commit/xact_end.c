@@ -7,7 +7,6 @@
 #include "postgres.h"
 
 #include "pg/capture/capture.h"
-#include "pg/capture/stream.h"
 #include "pg/capture/taken_back.h"
 #include "pg/commit/mark.h"
 #include "pg/commit/prepared.h"
@@ -58,7 +57,6 @@ static const XactEndCallback callbacks[] = {
 	{COMMIT_OR_ABORT,.reset = mgrepl_prepared_forget},
 	{COMMIT_OR_ABORT,.reset = mgrepl_token_xact_end},
 	{MG_XACT_COMMIT,.reset = mgrepl_sync_wait_follow_mode},
-	{ANY_END,.reset = mgrepl_stream_xact_end},
 	{ANY_END,.reset = mgrepl_capture_reset},
 	{ANY_END,.end = mgrepl_bfabort_xact_end},
 };

@@ -79,7 +79,6 @@
 #include "pg/util/compat.h"
 #include "pg/util/guc.h"
 #include "pg/util/start_worker.h"
-#include "pg/writeset/in_trial.h"
 
 #define DOOM_SET			(UINT64CONST(1) << 32)
 #define DOOM_MARK_BITS		(DOOM_SET | PG_UINT32_MAX)
@@ -430,8 +429,6 @@ mgrepl_bfabort_xid(TransactionId xid, mg_seqno seqno)
 	int			procno;
 	LocalTransactionId lxid;
 
-	if (mgrepl_in_stream())
-		return false;
 	if (pid == 0)
 	{
 		/* A prepared transaction, a subtransaction, or over. */

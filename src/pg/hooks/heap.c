@@ -8,13 +8,11 @@
  *	3. ddl/reconcile/old_rows shortens the row, if an applier rewrites the table.
  *	4. The heap makes the change.
  *	5. lock/row_locks keeps the keys for the capture trigger, or releases needless locks.
- *	6. capture/stream notes the row's address.
  */
 #include "postgres.h"
 
 #include "access/tableam.h"
 
-#include "pg/capture/stream.h"
 #include "pg/ddl/reconcile/old_rows.h"
 #include "pg/hooks/heap.h"
 #include "pg/lock/row_locks.h"
@@ -32,7 +30,6 @@ insert_row(Relation rel, TupleTableSlot *row, CommandId command, int options,
 	mgrepl_takeover_enter(rel);
 	mgrepl_ddl_old_rows_insert(rel, row, command, options, bulk);
 	mgrepl_row_locks_after_write(&locks, TM_Ok);
-	mgrepl_stream_note_inserts(rel, &row, 1);
 }
 
 static void
@@ -45,7 +42,6 @@ insert_rows(Relation rel, TupleTableSlot **rows, int n, CommandId command, int o
 	mgrepl_takeover_enter(rel);
 	mgrepl_heap.multi_insert(rel, rows, n, command, options, bulk);
 	mgrepl_row_locks_after_write(&locks, TM_Ok);
-	mgrepl_stream_note_inserts(rel, rows, n);
 }
 
 static void
@@ -66,7 +62,6 @@ complete_speculative(Relation rel, TupleTableSlot *row, uint32 token, bool succe
 	mgrepl_heap.tuple_complete_speculative(rel, row, token, succeeded);
 	if (!succeeded)
 		mgrepl_row_locks_after_conflict(row);
-	mgrepl_stream_note_upsert(rel);
 }
 
 static TM_Result
@@ -74,7 +69,6 @@ update_row(Relation rel, ItemPointer tid, TupleTableSlot *row, CommandId command
 		   Snapshot crosscheck, bool wait, TM_FailureData *failure, LockTupleMode *mode,
 		   MgUpdateIndexes *indexes)
 {
-	ItemPointerData old = *tid;
 	MgRowLocks	locks;
 	TM_Result	result;
 
@@ -83,8 +77,6 @@ update_row(Relation rel, ItemPointer tid, TupleTableSlot *row, CommandId command
 	result = mgrepl_heap.tuple_update(rel, tid, row, command, snapshot, crosscheck, wait, failure,
 									  mode, indexes);
 	mgrepl_row_locks_after_write(&locks, result);
-	if (result == TM_Ok)
-		mgrepl_stream_note_change(rel, &old, row);
 	return result;
 }
 
@@ -100,8 +92,6 @@ delete_row(Relation rel, ItemPointer tid, CommandId command, Snapshot snapshot, 
 	result = mgrepl_heap.tuple_delete(rel, tid, command, snapshot, crosscheck, wait, failure,
 									  changes_partition);
 	mgrepl_row_locks_after_write(&locks, result);
-	if (result == TM_Ok)
-		mgrepl_stream_note_change(rel, tid, NULL);
 	return result;
 }
 

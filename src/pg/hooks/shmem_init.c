@@ -165,16 +165,8 @@ mgrepl_shmem_startup(void)
 			pg_atomic_init_u64(&s->ahead[i].base, 0);
 			pg_atomic_init_u32(&s->ahead[i].meets_prepared, 0);
 			pg_atomic_init_u32(&s->ahead[i].vote, MG_TRIAL_BUSY);
-			pg_atomic_init_u32(&s->ahead[i].stream, MG_STREAM_NONE);
-			pg_atomic_init_u64(&s->ahead[i].stream_len, 0);
-			pg_atomic_init_u64(&s->ahead[i].stream_base, 0);
 			s->ahead[i].procno = -1;
 		}
-		pg_atomic_init_u64(&s->stream.number, 0);
-		pg_atomic_init_u64(&s->stream.len, 0);
-		pg_atomic_init_u64(&s->stream.base, 0);
-		pg_atomic_init_u64(&s->stream.trx_id, 0);
-		pg_atomic_init_u64(&s->stream.unwanted, 0);
 		pg_atomic_init_u32(&s->some_yield, 0);
 		pg_atomic_init_u64(&s->confirmed_overdue, 0);
 		pg_atomic_init_u64(&s->confirmed_last, 0);

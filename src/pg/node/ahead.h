@@ -9,9 +9,6 @@
  * Otherwise it rolls back, and the writeset is applied like any other.  An applier of an ordered
  * writeset that needs its locks also makes it roll back.
  *
- * A process can begin with a stream, and get the draft of the same transaction later
- * (bgworkers/stream.h).
- *
  * The provider sets the stages WANTED and VOID, the process the others.
  */
 #ifndef MGREPL_AHEAD_H
@@ -32,17 +29,6 @@ typedef enum MgAheadStage
 	MG_AHEAD_APPLIED,			/* waits for its place: mgrepl_order_busy of this applier */
 	MG_AHEAD_VOID				/* to be rolled back */
 } MgAheadStage;
-
-/* The provider and the process both try to leave OPEN, and one succeeds. */
-typedef enum MgStreamStage
-{
-	MG_STREAM_NONE = 0,			/* there is no stream, or it has been given up or verified */
-	MG_STREAM_OPEN,
-	MG_STREAM_ATTACHED			/* "file" and "len" are those of its draft */
-} MgStreamStage;
-
-/* No event of a stream is longer. */
-#define MG_STREAM_BATCH_BYTES	(1024 * 1024)
 
 static inline MgAheadStage
 mgrepl_ahead_stage(int i)
@@ -75,13 +61,6 @@ static inline void
 mgrepl_ahead_path(char *to, size_t cap, uint32 file)
 {
 	mgrepl_spool_path(to, cap, file | 0x80000000U); /* no slot has such a number */
-}
-
-/* The file of a stream of this node. */
-static inline void
-mgrepl_stream_path(char *to, size_t cap, uint64 number)
-{
-	mgrepl_spool_path(to, cap, (uint32) (number % 0x40000000U) | 0x40000000U);
 }
 
 #endif							/* MGREPL_AHEAD_H */

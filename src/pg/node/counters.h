@@ -18,7 +18,7 @@
 	X(LOCAL_REFUSED, "local_refused", "local transactions that another member refused, or did not apply in time") \
 	X(APPLIED, "applied", "writesets of other nodes applied on this node") \
 	X(APPLIED_AHEAD, "applied_ahead", "large or confirmed writesets that were pre-applied before they had a seqno") \
-	X(APPLIED_STREAMED, "applied_streamed", "large writesets whose first rows were applied before their COMMIT") \
+	X(APPLIED_STREAMED, "applied_streamed", "always 0; kept for compatibility with release 1.3") \
 	X(APPLY_GROUPS, "apply_groups", "local transactions in which writesets of other nodes were applied") \
 	X(APPLY_RETRIES, "apply_retries", "groups of writesets that were rolled back and applied again") \
 	X(APPLY_CACHE_RESETS, "apply_cache_resets", "times that an applier emptied its caches (mgrepl.applier_cache_tables)") \

@@ -195,22 +195,7 @@ typedef struct MgAhead
 	pg_atomic_uint32 meets_prepared;	/* 1: it waits for a lock that an applier gets in its turn [atomic] */
 	pg_atomic_uint32 vote;		/* mg_trial_vote; BUSY until it is final [atomic] */
 	char		reason[MG_REASON_BYTES_MAX];	/* for NO: SQLSTATE, then the message [owner: process, before vote] */
-	pg_atomic_uint32 stream;	/* MgStreamStage [atomic] */
-	uint32		stream_file;	/* see mgrepl_ahead_path [owner: provider, before WANTED] */
-	pg_atomic_uint64 stream_len;	/* bytes in that file [atomic] */
-	pg_atomic_uint64 stream_base;	/* as in mg_stream_piece; written before stream_len [atomic] */
 } MgAhead;
-
-/* ---- the stream of a session of this node (pg/capture/stream.h) ---- */
-typedef struct MgStream
-{
-	pg_atomic_uint64 number;	/* 0: no session has one [atomic] */
-	uint32		database;		/* [owner: that session, before len] */
-	pg_atomic_uint64 len;		/* bytes in its file that are to be sent [atomic] */
-	pg_atomic_uint64 base;		/* as in mg_stream_piece; written before len [atomic] */
-	pg_atomic_uint64 trx_id;	/* as in mg_stream_piece [atomic] */
-	pg_atomic_uint64 unwanted;	/* the last number that the provider has given up [atomic] */
-} MgStream;
 
 /* ---- donor (pg/node/donor.c) ---- */
 #define MGREPL_DONATIONS_MAX	4	/* sessions at once */
@@ -495,7 +480,6 @@ typedef struct MgShared
 	MgCommand	command;
 	MgTransfer	transfer;		/* of a snapshot to this node */
 	MgAhead		ahead[MGREPL_AHEAD_MAX];
-	MgStream	stream;
 	MgDonations donations;
 	MgNotices	notices;
 	MgReservations reservations;

@@ -90,7 +90,7 @@ char	   *mgrepl_ordered_sequences = "";
 int			mgrepl_durability = MG_DURABILITY_MAJORITY;
 int			mgrepl_transport = MG_TRANSPORT_ZEROMQ;
 bool		mgrepl_log_conflicts = false;
-bool		mgrepl_streaming = true;
+static bool unused_streaming = true;
 int			mgrepl_osu_method = MG_OSU_TOI;
 bool		mgrepl_replicate = true;
 LocalTransactionId mgrepl_replicate_changed_in = InvalidLocalTransactionId;
@@ -756,9 +756,9 @@ define_cluster(void)
 							 &mgrepl_log_conflicts, false,
 							 PGC_SUSET, 0, NULL, NULL, NULL);
 	DefineCustomBoolVariable("mgrepl.streaming",
-							 "Lets other nodes apply the rows of a large transaction while it runs.",
+							 "Has no effect; accepted for compatibility with release 1.3.",
 							 NULL,
-							 &mgrepl_streaming, true,
+							 &unused_streaming, true,
 							 PGC_USERSET, 0, NULL, NULL, NULL);
 	DefineCustomBoolVariable("mgrepl.slot_home",
 							 "Keeps the ordinary logical replication slots of a database on one node.",

@@ -66,7 +66,6 @@ extern int	mgrepl_confirm_timeout_ms;	/* mgrepl.confirm_timeout */
 extern char *mgrepl_trusted_extensions;	/* mgrepl.trusted_extensions */
 extern int	mgrepl_durability;			/* mgrepl.durability: MgDurability */
 extern int	mgrepl_transport;			/* mgrepl.transport: MgTransport */
-extern bool mgrepl_streaming;
 extern bool mgrepl_log_conflicts;		/* mgrepl.log_conflicts: the server log has the 40001 that clients are told */
 extern int	mgrepl_osu_method;			/* mgrepl.osu_method: MgOsuMethod */
 extern bool mgrepl_replicate;			/* mgrepl.replicate: superuser, per session; off: writes stay local */

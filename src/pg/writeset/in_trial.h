@@ -20,15 +20,6 @@ mgrepl_in_trial(void)
 	return mgrepl_applier >= MG_MONITOR_AHEAD;
 }
 
-/* Is it applying rows whose transaction has not even reached COMMIT (bgworkers/stream.h)? */
-static inline bool
-mgrepl_in_stream(void)
-{
-	return mgrepl_in_trial() &&
-		pg_atomic_read_u32(&mgrepl_shared->ahead[mgrepl_applier - MG_MONITOR_AHEAD].stream) !=
-		MG_STREAM_NONE;
-}
-
 /* For messages.  A writeset in a trial has no seqno. */
 static inline const char *
 mgrepl_writeset_name(uint64 seqno)

@@ -14,12 +14,24 @@ use Test::More;
 my $c = MgRelease->new('1.3')->cluster(nodes => 3, setup => $MgRoaming::tables . q{
 CREATE DATABASE shop;
 \c shop
+CREATE TABLE big (id int PRIMARY KEY, n int, filler text);
 CREATE TABLE orders (id serial PRIMARY KEY)});
 my $shop = $c->in('shop');
 is($c->status(1, 'version'), '1.3', 'the cluster runs release 1.3');
 
 $shop->sql($_, 'INSERT INTO orders DEFAULT VALUES') for $c->all;
 $c->node(2)->stop('immediate');
+
+# Release 1.3 streams a transaction of this size.  Node 2 will get it from a gcache.
+my $big_rows = 20_000;
+my $big_sum = 'SELECT count(*), sum(n) FROM big';
+MgCluster::wait_for('a streamed transaction', sub {
+	$shop->sql(1, "TRUNCATE big; BEGIN;
+		INSERT INTO big SELECT g, 0, repeat('x', 130) FROM generate_series(1, $big_rows) g; COMMIT");
+	$shop->wait_sql(3, $big_sum, "$big_rows|0");
+	return $c->status(3, 'applied_streamed') > 0;
+});
+
 my $clients = MgRoaming->start($c, clients => 2);
 my $orders = 3;
 
@@ -34,6 +46,15 @@ for my $i (2, 3, 1)
 	$c->wait_sql($i, 'SELECT pg_try_advisory_xact_lock(2)', 't');
 	is($c->sql($i, 'SELECT pg_try_advisory_lock(1)'), 'f', "node $i is upgraded: a lock still holds");
 	$holder->quit;
+	if ($i == 2)
+	{
+		is($shop->sql(2, $big_sum), "$big_rows|0", 'a streamed transaction is applied from the gcache');
+		$shop->sql($_, "SET mgrepl.streaming = on; UPDATE big SET n = n + 1, filler = repeat('$_', 130)")
+		  for 1, 2;
+		is($shop->sql($_, $big_sum), "$big_rows|" . 2 * $big_rows,
+			"node $_ has the large transactions of both releases") for $c->all;
+		is($c->status(2, $_), 0, "$_ stays 0 beside release 1.3") for qw(applied_streamed frames_damaged);
+	}
 	for my $writer ($c->all)
 	{
 		$shop->sql($writer, "ALTER TABLE orders ADD c$orders int;
