@@ -197,6 +197,14 @@ CREATE VIEW mgrepl.stat_apply AS
 COMMENT ON VIEW mgrepl.stat_apply IS 'writesets of other nodes applied on this node, one row';
 COMMENT ON COLUMN mgrepl.stat_apply.queue IS 'writesets that are ordered and not committed here yet';
 
+CREATE VIEW mgrepl.stat_waits AS
+    SELECT s.*
+    FROM (SELECT pg_catalog.jsonb_object_agg(r.name, r.value) FROM mgrepl.status_rows() AS r) AS j (rows),
+         pg_catalog.jsonb_to_record(j.rows) AS s (
+            sync_waits bigint, time_sync_us bigint, lock_requests bigint, lock_waits bigint, time_lock_us bigint,
+            local_commits bigint, local_retries bigint, since timestamptz);
+COMMENT ON VIEW mgrepl.stat_waits IS 'waits of this node''s statements for current data and cluster-wide locks, one row';
+
 CREATE FUNCTION mgrepl.stat_reset() RETURNS void
 LANGUAGE C VOLATILE PARALLEL SAFE
 AS 'MODULE_PATHNAME', 'mgrepl_stat_reset';
@@ -214,7 +222,8 @@ BEGIN
                                  coalesce(s.description, pg_catalog.col_description(m.attrelid, m.attnum)))
         FROM pg_catalog.pg_attribute a LEFT JOIN mgrepl.status_rows() s ON s.name = a.attname
             LEFT JOIN pg_catalog.pg_attribute m ON m.attrelid = 'mgrepl.members'::regclass AND m.attname = a.attname
-        WHERE a.attrelid IN ('mgrepl.stat_node'::regclass, 'mgrepl.stat_members'::regclass, 'mgrepl.stat_commit'::regclass, 'mgrepl.stat_apply'::regclass)
+        WHERE a.attrelid IN ('mgrepl.stat_node'::regclass, 'mgrepl.stat_members'::regclass, 'mgrepl.stat_commit'::regclass, 'mgrepl.stat_apply'::regclass,
+                             'mgrepl.stat_waits'::regclass)
             AND coalesce(s.description, pg_catalog.col_description(m.attrelid, m.attnum)) IS NOT NULL
     LOOP
         EXECUTE comment;
@@ -860,7 +869,7 @@ GRANT USAGE ON SCHEMA mgrepl TO PUBLIC;
 GRANT SELECT ON mgrepl.status, mgrepl.members, mgrepl.transfer_progress TO PUBLIC;
 REVOKE ALL ON FUNCTION mgrepl.activity_list() FROM PUBLIC;
 GRANT EXECUTE ON FUNCTION mgrepl.activity_list() TO pg_monitor, mgrepl_admin;
-GRANT SELECT ON mgrepl.stat_node, mgrepl.stat_members, mgrepl.stat_commit, mgrepl.stat_apply, mgrepl.activity TO pg_monitor, mgrepl_admin;
+GRANT SELECT ON mgrepl.stat_node, mgrepl.stat_members, mgrepl.stat_commit, mgrepl.stat_apply, mgrepl.stat_waits, mgrepl.activity TO pg_monitor, mgrepl_admin;
 
 -- Tables that are here already are captured from now on.
 SELECT mgrepl.install_capture();

@@ -14,6 +14,7 @@
 #include "pg/conflict/prepared_advisory.h"
 #include "pg/conflict/readers.h"
 #include "pg/lock/lock_request.h"
+#include "pg/node/counters.h"
 #include "pg/node/error.h"
 #include "pg/node/lock_slots.h"
 #include "pg/node/order.h"
@@ -239,6 +240,7 @@ post(mg_lock_op *locks, int n, uint64 *after)
 	if (leased)
 		return true;
 	mgrepl_lock_round_trips++;
+	mgrepl_count(MG_COUNTER_LOCK_REQUESTS, 1);
 	mgrepl_lock_slot_notify();
 	return false;
 }
@@ -387,11 +389,21 @@ complete(Request *request, bool leased)
 	return true;
 }
 
+static void
+end_wait(int64 start_us)
+{
+	mgrepl_readers_wait_end();
+	slot->waits_since = 0;
+	mgrepl_count(MG_COUNTER_TIME_LOCK_US, mg_clock_monotonic_us() - start_us);
+}
+
 static bool
 complete_or_abandon(Request *request, bool leased)
 {
 	volatile bool answered = false;
+	int64		start_us = mg_clock_monotonic_us();
 
+	mgrepl_count(MG_COUNTER_LOCK_WAITS, 1);
 	mgrepl_readers_wait_begin();
 	slot->waits_since = mgrepl_reservation_exists() ? GetCurrentTimestamp() : 0;
 	PG_TRY();
@@ -400,14 +412,12 @@ complete_or_abandon(Request *request, bool leased)
 	}
 	PG_CATCH();
 	{
-		mgrepl_readers_wait_end();
-		slot->waits_since = 0;
+		end_wait(start_us);
 		abandon(request);
 		PG_RE_THROW();
 	}
 	PG_END_TRY();
-	mgrepl_readers_wait_end();
-	slot->waits_since = 0;
+	end_wait(start_us);
 	return answered;
 }
 

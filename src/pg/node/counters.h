@@ -28,6 +28,10 @@
 	X(DEFINITIONS_DIFFER, "definitions_differ", "replicated statements after which the schema differed from the origin's; see the server log") \
 	X(NOTIFICATIONS_LOST, "notifications_lost", "writesets of other nodes whose notifications were not delivered on this node because the queue was full or locked") \
 	X(SYNC_WAITS, "sync_waits", "waits before reading (mgrepl.sync_wait, transparent mode)") \
+	X(TIME_SYNC_US, "time_sync_us", "microseconds spent in waits before reading") \
+	X(LOCK_REQUESTS, "lock_requests", "requests for cluster-wide locks that needed an answer from the leader") \
+	X(LOCK_WAITS, "lock_waits", "waits for cluster-wide locks: for the leader, a holder, or an earlier holder's commit") \
+	X(TIME_LOCK_US, "time_lock_us", "microseconds spent in waits for cluster-wide locks") \
 	X(APPLY_WAITS, "apply_waits", "times that an applier waited for an earlier writeset to be committed") \
 	X(RESOLVER_CALLS, "resolver_calls", "times that a blocked applier invoked conflict resolution") \
 	X(REPLICATED_BYTES, "replicated_bytes", "bytes of writesets sent by this node") \

@@ -19,6 +19,7 @@
 #include "utils/memutils.h"
 #include "utils/snapmgr.h"
 
+#include "host/os/clock.h"
 #include "pg/node/counters.h"
 #include "pg/node/error.h"
 #include "pg/node/order.h"
@@ -180,12 +181,14 @@ catch_up(void)
 {
 	bool		may_lease = !mgrepl_sync_wait;
 	int			limit_ms;
+	int64		start_us;
 
 	if (may_lease && mgrepl_read_index_is_current())
 		return true;
 	limit_ms = !mgrepl_is_transparent() ? MG_READ_NO_LIMIT :
 		only_asks_for_lock() ? LOCK_WAIT_MS :
 		may_be_monitoring() ? BRIEF_WAIT_MS : MG_READ_UNTIL_STALLED;
+	start_us = mg_clock_monotonic_us();
 	switch (mgrepl_read_index_wait(may_lease, limit_ms))
 	{
 		case MG_READ_CLOSED:
@@ -198,6 +201,7 @@ catch_up(void)
 			break;
 	}
 	mgrepl_count(MG_COUNTER_SYNC_WAITS, 1);
+	mgrepl_count(MG_COUNTER_TIME_SYNC_US, mg_clock_monotonic_us() - start_us);
 	return true;
 }
 

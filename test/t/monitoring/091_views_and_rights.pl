@@ -32,7 +32,7 @@ ok(as(1, 'nobody_special', 'SELECT * FROM mgrepl.status')->{ok}, 'the state of t
 # ---- typed views ----
 $c->sql(1, 'INSERT INTO t SELECT g, g FROM generate_series(1, 10) g');
 $c->settle;
-for my $view (qw(stat_node stat_commit stat_apply))
+for my $view (qw(stat_node stat_commit stat_apply stat_waits))
 {
 	is(as(1, 'watcher', "SELECT count(*) FROM mgrepl.$view")->{out}, 1, "mgrepl.$view has one row for pg_monitor");
 	is($c->sql(1, qq{SELECT string_agg(s.name, ' ') FROM mgrepl.$view v, jsonb_each_text(to_jsonb(v)) AS c JOIN mgrepl.status s ON s.name = c.key
