@@ -69,7 +69,7 @@ VERSION_FLAGS = -DMGREPL_VERSION='"$(OWN_VERSION)"'
 
 PG_CPPFLAGS = $(DEPFLAGS) $(VERSION_FLAGS) -Isrc -I. -I$(PG_INCLUDE)
 PG_CFLAGS = -std=gnu11 -Wall -Wextra -Wshadow=compatible-local $(WERROR_FLAG) -Wno-unused-parameter -Wno-sign-compare -Wno-missing-field-initializers -Wno-declaration-after-statement -Wno-cast-function-type
-SHLIB_LINK = $(BUILD_ID) $(SST_LIB) $(HOST_LIB) $(CORE_LIB) -lzmq -lsodium -lzstd -lpq -lpthread $(HTTP_LIBS)
+SHLIB_LINK = -Wl,-Bsymbolic-functions $(BUILD_ID) $(SST_LIB) $(HOST_LIB) $(CORE_LIB) -lzmq -lsodium -lzstd -lpq -lpthread $(HTTP_LIBS)
 
 # Programs: the arbitrator needs no PostgreSQL, the command-line tool its client library.
 ARBITRATOR = build/mgrepl-arbitrator
