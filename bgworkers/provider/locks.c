@@ -1,7 +1,7 @@
 /*
  * bgworkers/provider/locks.c - see locks.h.
  *
- * A session checks table leases and strong modes while it holds its slot's mutex.  After they have
+ * A session checks kept locks and strong modes while it holds its slot's mutex.  After they have
  * changed, one pass over the slots therefore finds every lock that was taken without a request.
  */
 #include "postgres.h"
@@ -62,10 +62,11 @@ reset_tables(void)
 
 	for (MgTableLease *lease = shared->leases; lease < shared->leases + MG_TABLE_LEASES; lease++)
 	{
-		pg_atomic_write_u64(&lease->table, 0);
 		pg_atomic_write_u32(&lease->strong_modes, 0);
 		pg_atomic_write_u64(&lease->strong_after, 0);
 	}
+	for (int i = 0; i < MG_LOCK_CACHE_SIZE; i++)
+		pg_atomic_write_u64(&shared->cache[i].excluded, 0);
 	pg_atomic_write_u32(&shared->n_strong, 0);
 	pg_atomic_write_u64(&shared->strong_after, 0);
 }
@@ -267,6 +268,7 @@ static void
 carry_out(const mg_lock_op *op)
 {
 	MgTableLease *lease = &mgrepl_lock_shared->leases[mg_table_lease_index(op->table)];
+	MgKeptLock *kept = &mgrepl_lock_shared->cache[mg_lock_cache_index(op->key)];
 
 	switch (op->type)
 	{
@@ -274,12 +276,13 @@ carry_out(const mg_lock_op *op)
 		case MG_LOCK_DENY:
 			answer_session(op);
 			break;
-		case MG_LOCK_LEASE:
-			pg_atomic_write_u64(&lease->after, op->value);
-			(void) pg_atomic_exchange_u64(&lease->table, op->table);
+		case MG_LOCK_KEEP:
+			pg_atomic_write_u64(&kept->key, op->key);
+			pg_atomic_write_u64(&kept->after, op->value);
+			(void) pg_atomic_exchange_u64(&kept->excluded, op->tag);
 			break;
-		case MG_LOCK_REVOKE:
-			(void) pg_atomic_exchange_u64(&lease->table, 0);
+		case MG_LOCK_RECALL:
+			(void) pg_atomic_exchange_u64(&kept->excluded, 0);
 			reply(*op, MG_LOCK_RETURN);
 			break;
 		case MG_LOCK_RESET:

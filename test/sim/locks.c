@@ -16,7 +16,8 @@
 
 #define SESSIONS		3
 #define HELD_MAX		8
-#define ROWS			3
+#define ROWS			24
+#define HOT_ROWS		3
 #define TABLES			(HOSTS_MAX + 1)		/* table 0 is shared, and each host prefers its own */
 #define KEYS			(TABLES * (ROWS + 1) + 3)	/* 0 is for DDL; the last two are advisory */
 #define SUSPICIONS_MAX	256
@@ -42,8 +43,7 @@ typedef struct lock_host
 	uint64_t	resets;			/* counts the ends of its sessions with the leader */
 	uint64_t	generation;
 	int64_t		fenced_until_us;
-	bool		leased[TABLES];
-	mg_seqno	leased_after[TABLES];
+	mg_lock_op	kept[KEYS];		/* the last KEEP or RECALL */
 	uint64_t	strong_modes[MG_TABLE_LEASES];
 	mg_seqno	strong_after[MG_TABLE_LEASES];
 	bool		is_due;
@@ -83,13 +83,6 @@ static uint64_t
 table_key(int table)
 {
 	return 1 + (uint64_t) table * (ROWS + 1);
-}
-
-static int
-table_of(const mg_lock_op *op)
-{
-	MG_ASSERT(op->table != MG_LOCK_DEFINITIONS);
-	return (int) (op->table / (ROWS + 1));
 }
 
 /* ---- checks ---- */
@@ -215,7 +208,16 @@ release_from(world *w, int host, session *s, int first)
 		w->locks->released[s->locks[k].key].may_have_waited = s->tag > s->locks[k].tag;
 		w->locks->released[s->locks[k].key].seqno = mg_node_delivered(h->node);
 	}
-	send_op(w, host, s, (mg_lock_op) {.type = MG_LOCK_RELEASE,.tag = s->locks[first].tag});
+
+	/* The leader never learns of claims that the provider has not taken. */
+	while (s->n > first && s->unsent.n > 0 && s->unsent.at[s->unsent.n - 1].type == MG_LOCK_CLAIM &&
+		   s->unsent.at[s->unsent.n - 1].tag == s->locks[s->n - 1].tag)
+	{
+		s->unsent.n--;
+		s->n--;
+	}
+	if (s->n > first)
+		send_op(w, host, s, (mg_lock_op) {.type = MG_LOCK_RELEASE,.tag = s->locks[first].tag});
 	s->n = first;
 	if (s->n_granted > first)
 		s->n_granted = first;
@@ -265,7 +267,7 @@ choose_locks(world *w, int host, mg_lock_op *locks)
 	}
 	locks[1] = (mg_lock_op) {.kind = MG_LOCK_ROW,.mode = row_modes[rnd(w, 4)],.flags = nowait,
 	.table = table};
-	locks[1].key = table + 1 + rnd(w, ROWS);
+	locks[1].key = table + 1 + rnd(w, table != table_key(0) && percent(w, 50) ? ROWS : HOT_ROWS);
 	return 2;
 }
 
@@ -276,7 +278,10 @@ request(world *w, int host, session *s)
 	mg_lock_op	locks[2];
 	int			n = choose_locks(w, host, locks);
 	uint32_t	at = mg_table_lease_index(locks[0].table);
-	bool		leased = n == 2 && x->leased[table_of(&locks[0])] && x->strong_modes[at] == 0;
+	const mg_lock_op *kept = n < 2 ? NULL :
+		&x->kept[x->kept[locks[1].table].tag != 0 ? locks[1].table : locks[1].key];
+	bool		is_kept = kept != NULL && mg_lock_is_covered(locks[1].mode, kept->tag) &&
+		x->strong_modes[at] == 0;
 
 	if (is_used_here(x, &locks[0]) || is_used_here(x, &locks[n - 1]))
 		return;
@@ -285,17 +290,16 @@ request(world *w, int host, session *s)
 	locks[n - 1].flags |= MG_LOCK_LAST;
 	for (int k = 0; k < n; k++)
 	{
-		locks[k].type = leased ? MG_LOCK_CLAIM : MG_LOCK_ACQUIRE;
+		locks[k].type = is_kept ? MG_LOCK_CLAIM : MG_LOCK_ACQUIRE;
 		locks[k].tag = ++s->tag;
 		s->resets[s->n] = x->resets;
 		s->locks[s->n++] = locks[k];
 		send_op(w, host, s, locks[k]);
 	}
 	s->since_us = w->now;
-	if (leased)
-		take_grant(w, host, s,
-				   mg_max_seqno(x->leased_after[table_of(&locks[0])], x->strong_after[at]));
-	w->sum.locks_by_lease += leased;
+	if (is_kept)
+		take_grant(w, host, s, mg_max_seqno(kept->value, x->strong_after[at]));
+	w->sum.locks_by_lease += is_kept;
 }
 
 static bool
@@ -378,9 +382,9 @@ locks_check_waits(world *w, int64_t limit_us)
 /* ---- the provider ---- */
 
 static void
-end_leases(world *w, lock_host *x)
+end_session(world *w, lock_host *x)
 {
-	memset(x->leased, 0, sizeof(x->leased));
+	memset(x->kept, 0, sizeof(x->kept));
 	memset(x->strong_modes, 0, sizeof(x->strong_modes));
 	x->resets++;
 	w->locks->reset_us = w->now;
@@ -393,7 +397,7 @@ locks_forget(world *w, const sim_host *h)
 
 	if (x == NULL)
 		return;
-	end_leases(w, x);
+	end_session(w, x);
 	x->generation++;
 	x->fenced_until_us = 0;
 	mg_lock_ops_clear(&x->replies);
@@ -423,9 +427,9 @@ locks_take(world *w, sim_host *h)
 		return;
 	x->is_due = false;
 	for (session *s = x->sessions; s < x->sessions + SESSIONS; s++)
-		if (x->replies.n > 0 ||
-			(s->unsent.n > 0 && s->unsent.at[s->unsent.n - 1].type != MG_LOCK_CLAIM))
-			encode_all(&bytes, &s->unsent);
+		for (uint32_t i = 0; i < s->unsent.n; i++)
+			if (x->replies.n > 0 || s->unsent.at[i].type != MG_LOCK_CLAIM)
+				encode_all(&bytes, &s->unsent);
 	encode_all(&bytes, &x->replies);
 	in.bytes = bytes.data;
 	in.len = bytes.len;
@@ -502,20 +506,17 @@ locks_answer(world *w, sim_host *h, const void *bytes, size_t len)
 	while (mg_reader_left(&r) > 0 && mg_lock_op_decode(&r, &op))
 		if (op.type == MG_LOCK_GRANT || op.type == MG_LOCK_DENY)
 			take_answer(w, h->index, &op);
-		else if (op.type == MG_LOCK_LEASE)
+		else if (op.type == MG_LOCK_KEEP)
+			x->kept[op.key] = op;
+		else if (op.type == MG_LOCK_RECALL)
 		{
-			x->leased[table_of(&op)] = true;
-			x->leased_after[table_of(&op)] = op.value;
-		}
-		else if (op.type == MG_LOCK_REVOKE)
-		{
-			x->leased[table_of(&op)] = false;
+			x->kept[op.key] = op;
 			w->sum.leases_revoked++;
 			reply(w, h, op, MG_LOCK_RETURN);
 		}
 		else if (op.type == MG_LOCK_RESET)
 		{
-			end_leases(w, x);
+			end_session(w, x);
 			reply(w, h, op, MG_LOCK_SYNCED);
 		}
 		else if (op.type == MG_LOCK_STRONG)

@@ -35,63 +35,28 @@ are_all_probed(mg_lock_table *t, uint64_t since)
 	return all;
 }
 
-/* ---- table leases ---- */
+/* ---- requests ---- */
 
+/* Recalls the rest of the request too, so that it takes one round trip. */
 static bool
-is_leased_to_another(mg_lock_table *t, const mg_lock *lock)
+awaits_recall(mg_lock_table *t, const mg_locker *locker)
 {
-	mg_table_lease *lease = &t->leases[mg_table_lease_index(lock->op.table)];
-
-	if (lock->op.kind != MG_LOCK_ROW || lease->state == MG_LEASE_NONE ||
-		lease->table != lock->op.table || lease->member == lock->locker->member)
+	if (!mg_cache_recall_for(t, locker->locks[locker->n_granted]))
 		return false;
-	if (lease->state == MG_LEASE_HELD)
-	{
-		lease->state = MG_LEASE_REVOKED;
-		t->send(t->arg, lease->member,
-				&(mg_lock_op) {.type = MG_LOCK_REVOKE,.table = lease->table});
-	}
+	for (uint32_t i = locker->n_granted + 1; i < locker->n; i++)
+		(void) mg_cache_recall_for(t, locker->locks[i]);
 	return true;
 }
 
-static void
-consider_lease(mg_lock_table *t, int member, uint64_t table)
-{
-	mg_table_lease *lease = &t->leases[mg_table_lease_index(table)];
-	const mg_lock_object *object;
-
-	if (lease->state != MG_LEASE_NONE || table == MG_LOCK_DEFINITIONS)
-		return;
-	if (lease->table != table || lease->member != member)
-	{
-		lease->table = table;
-		lease->member = member;
-		lease->streak = 0;
-	}
-	if (++lease->streak < MG_LEASE_STREAK)
-		return;
-	lease->streak = 0;
-	object = mg_lock_object_find(t, MG_LOCK_TABLE, table);
-	for (const mg_lock *l = object != NULL ? object->first : NULL; l != NULL; l = l->next)
-		if (l->locker->member != member && l->op.mode != MG_LOCK_ACCESS_SHARE)
-			return;
-	MG_ASSERT(t->members[member].live && lease->member == member);
-	lease->state = MG_LEASE_HELD;
-	t->send(t->arg, member,
-			&(mg_lock_op) {.type = MG_LOCK_LEASE,.table = table,.value = t->released_any});
-}
-
-/* ---- requests ---- */
-
-static mg_seqno
-released_at(const mg_lock_table *t, const mg_lock_op *op)
+mg_seqno
+mg_lock_released_at(mg_lock_table *t, const mg_lock_op *op)
 {
 	mg_seqno	seqno = t->released_floor;
 
 	if (mg_lock_is_strong(op))
 		return t->released_any;
 	if (!mg_lock_is_fenced(op->kind))
-		seqno = mg_max_seqno(seqno, t->leases[mg_table_lease_index(op->table)].released);
+		seqno = mg_max_seqno(seqno, mg_table_state_of(t, op->table)->released);
 	if (op->kind == MG_LOCK_TABLE)
 		return seqno;
 	return mg_max_seqno(seqno, t->released[mg_lock_hash(t, op->kind, op->key) % MG_RELEASED_KEYS]);
@@ -118,7 +83,7 @@ advance(mg_lock_table *t, mg_locker *locker)
 			return;
 		if (lock->object == NULL)
 			mg_lock_enqueue(t, lock);
-		if (is_leased_to_another(t, lock) ||
+		if (awaits_recall(t, locker) ||
 			(mg_lock_is_strong(&lock->op) && !are_all_probed(t, lock->since)))
 			return;
 		blocker = mg_lock_blocker(lock);
@@ -137,9 +102,8 @@ advance(mg_lock_table *t, mg_locker *locker)
 			return;
 		}
 		lock->granted = true;
-		locker->after = mg_max_seqno(locker->after, released_at(t, &lock->op));
-		if (lock->op.kind == MG_LOCK_ROW)
-			consider_lease(t, locker->member, lock->op.table);
+		locker->after = mg_max_seqno(locker->after, mg_lock_released_at(t, &lock->op));
+		mg_cache_note_use(t, lock);
 	}
 	grant.tag = locker->locks[locker->n - 1]->op.tag;
 	grant.value = locker->after;

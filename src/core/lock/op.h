@@ -15,6 +15,7 @@
 #define MG_LOCKS_RESERVE	(1u << 13)	/* of these, not available for rows */
 #define MG_LOCK_LIST_MAX	10000
 #define MG_TABLE_LEASES		1024
+#define MG_LOCK_CACHE_SIZE	32768		/* rows and tables that one member can keep */
 
 /* PostgreSQL's table lock modes, with its numbers and conflicts */
 typedef enum mg_lock_mode
@@ -38,7 +39,7 @@ typedef enum mg_lock_kind
 	MG_LOCK_ADVISORY_PAIR		/* two 32-bit keys */
 } mg_lock_kind;
 
-/* The keys of DDL are locked as rows of this table, which is itself never locked or leased. */
+/* The keys of DDL are locked as rows of this table, which is itself never locked or kept. */
 #define MG_LOCK_DEFINITIONS	UINT64_MAX
 
 #define MG_LOCK_LAST		0x01	/* completes a request */
@@ -71,17 +72,18 @@ typedef enum mg_lock_op_type
 								 * "value" is 1 if the slot keeps some DDL from finishing */
 	MG_LOCK_AWAITS_DDL,			/* this slot waits, possibly through local locks, for DDL or its
 								 * steps on other nodes */
-	MG_LOCK_RETURN,				/* answers REVOKE, after the claims for "table" */
+	MG_LOCK_RETURN,				/* answers RECALL, after the claims under "key" */
 	MG_LOCK_SYNCED,				/* answers RESET with its "tag", after all claims */
 	MG_LOCK_PROBED,				/* answers PROBE with its "tag", after all earlier operations */
 	MG_LOCK_LIST,				/* asks for ENTRY operations */
 
-	/* From the leader.  A "value" in GRANT or LEASE is a seqno that must be committed first. */
+	/* From the leader.  A "value" in GRANT or KEEP is a seqno that must be committed first. */
 	MG_LOCK_GRANT,				/* the request whose last tag is "tag" */
 	MG_LOCK_DENY,				/* the same; "value" is an mg_lock_denial.  RELEASE must follow */
-	MG_LOCK_LEASE,				/* locks on rows of "table" need no request */
-	MG_LOCK_REVOKE,
-	MG_LOCK_RESET,				/* voids all LEASE and STRONG operations, and an open LIST */
+	MG_LOCK_KEEP,				/* the row "key", or any row of that table, needs no request in
+								 * the modes that "tag" covers; from release 1.3, it covers none */
+	MG_LOCK_RECALL,				/* ends that for "key" */
+	MG_LOCK_RESET,				/* voids all KEEP and STRONG operations, and an open LIST */
 	MG_LOCK_PROBE,
 	MG_LOCK_STRONG,				/* "value": the strong modes held or awaited on tables with the
 								 * index of "table", one bit each; "tag": a seqno as in GRANT */
@@ -133,6 +135,13 @@ mg_lock_modes_conflict(uint8_t a, uint8_t b)
 	return (mg_lock_conflicts(a) >> b & 1) != 0;
 }
 
+/* Is this mode safe while no other member has any of the "excluded" ones? */
+static inline bool
+mg_lock_is_covered(uint8_t mode, uint64_t excluded)
+{
+	return (mg_lock_conflicts(mode) & ~excluded) == 0;
+}
+
 /* Readers and writers take the other table locks, which do not conflict with each other. */
 static inline bool
 mg_lock_is_strong(const mg_lock_op *op)
@@ -158,7 +167,14 @@ mg_lock_is_fenced(uint8_t kind)
 	return kind == MG_LOCK_ADVISORY || kind == MG_LOCK_ADVISORY_PAIR;
 }
 
-/* Tables with the same index cannot be leased at the same time. */
+/* A member keeps at most one key with each index. */
+static inline uint32_t
+mg_lock_cache_index(uint64_t key)
+{
+	return (uint32_t) (mg_mix64(key) % MG_LOCK_CACHE_SIZE);
+}
+
+/* Tables with the same index share their strong modes and statistics. */
 static inline uint32_t
 mg_table_lease_index(uint64_t table)
 {

@@ -11,40 +11,40 @@
 /* ---- strong table locks ---- */
 
 static uint64_t
-strong_modes(const mg_table_lease *lease)
+strong_modes(const mg_table_state *state)
 {
 	uint64_t	modes = 0;
 
 	for (int mode = 0; mode <= MG_LOCK_ACCESS_EXCLUSIVE; mode++)
-		modes |= (uint64_t) (lease->n_strong[mode] > 0) << mode;
+		modes |= (uint64_t) (state->n_strong[mode] > 0) << mode;
 	return modes;
 }
 
 static void
-announce_strong(mg_lock_table *t, int member, const mg_table_lease *lease)
+announce_strong(mg_lock_table *t, int member, const mg_table_state *state)
 {
-	mg_lock_op	op = {.type = MG_LOCK_STRONG,.table = lease->strong_table};
+	mg_lock_op	op = {.type = MG_LOCK_STRONG,.table = state->strong_table};
 
-	MG_ASSERT(&t->leases[mg_table_lease_index(op.table)] == lease);
-	op.value = strong_modes(lease);
-	op.tag = mg_max_seqno(lease->released, t->released_floor);
+	MG_ASSERT(mg_table_state_of(t, op.table) == state);
+	op.value = strong_modes(state);
+	op.tag = mg_max_seqno(state->released, t->released_floor);
 	t->send(t->arg, member, &op);
 }
 
 static void
 count_strong(mg_lock_table *t, const mg_lock_op *op, bool is_added)
 {
-	mg_table_lease *lease = &t->leases[mg_table_lease_index(op->table)];
+	mg_table_state *state = mg_table_state_of(t, op->table);
 
 	if (!mg_lock_is_strong(op))
 		return;
-	MG_ASSERT(is_added || lease->n_strong[op->mode] > 0);
-	lease->strong_table = op->table;
-	if (is_added ? ++lease->n_strong[op->mode] > 1 : --lease->n_strong[op->mode] > 0)
+	MG_ASSERT(is_added || state->n_strong[op->mode] > 0);
+	state->strong_table = op->table;
+	if (is_added ? ++state->n_strong[op->mode] > 1 : --state->n_strong[op->mode] > 0)
 		return;
 	for (int member = 0; member < MG_LOCK_MEMBERS; member++)
 		if (t->members[member].live)
-			announce_strong(t, member, lease);
+			announce_strong(t, member, state);
 }
 
 /* ---- objects ---- */
@@ -223,6 +223,8 @@ add_lock(mg_lock_table *t, mg_locker *locker, const mg_lock_op *op)
 		mg_lock_enqueue(t, lock);
 		lock->granted = true;
 		locker->n_granted++;
+		if (!mg_cache_recall_for(t, lock))
+			mg_cache_note_use(t, lock);
 	}
 	else if ((op->flags & MG_LOCK_LAST) != 0)
 		start_waiting(t, locker);
@@ -241,7 +243,7 @@ note_release(mg_lock_table *t, const mg_lock_op *lock, mg_seqno seqno)
 {
 	raise_to(&t->released_any, seqno);
 	if (mg_lock_is_strong(lock))
-		raise_to(&t->leases[mg_table_lease_index(lock->table)].released, seqno);
+		raise_to(&mg_table_state_of(t, lock->table)->released, seqno);
 	else if (lock->kind != MG_LOCK_TABLE)
 		raise_to(&t->released[mg_lock_hash(t, lock->kind, lock->key) % MG_RELEASED_KEYS], seqno);
 }
@@ -286,20 +288,6 @@ raise_floor(mg_lock_table *t, mg_seqno seqno)
 	raise_to(&t->released_any, seqno);
 }
 
-static void
-take_return(mg_lock_table *t, int member, const mg_lock_op *op)
-{
-	mg_table_lease *lease = &t->leases[mg_table_lease_index(op->table)];
-
-	if (lease->state != MG_LEASE_REVOKED || lease->member != member || lease->table != op->table)
-		return;
-	lease->state = MG_LEASE_NONE;
-	lease->streak = 0;
-	raise_to(&lease->released, op->value);
-	raise_to(&t->released_any, op->value);
-	t->changed = true;
-}
-
 bool
 mg_lock_table_take(mg_lock_table *t, int member, const mg_lock_op *op)
 {
@@ -335,7 +323,7 @@ mg_lock_table_take(mg_lock_table *t, int member, const mg_lock_op *op)
 				mg_locker_deny(t, locker, MG_LOCK_DEADLOCK);
 			return true;
 		case MG_LOCK_RETURN:
-			take_return(t, member, op);
+			mg_cache_take_return(t, member, op);
 			return true;
 		case MG_LOCK_SYNCED:
 			raise_floor(t, op->value);
@@ -365,12 +353,7 @@ mg_lock_table_drop(mg_lock_table *t, int member, bool keep_fenced, mg_seqno seqn
 	for (uint32_t slot = 0; slot < m->n_lockers; slot++)
 		if (m->lockers[slot] != NULL)
 			release(t, m->lockers[slot], NULL, keep_fenced);
-	for (int i = 0; i < MG_TABLE_LEASES; i++)
-		if (t->leases[i].member == member)
-		{
-			t->leases[i].state = MG_LEASE_NONE;
-			t->leases[i].streak = 0;
-		}
+	mg_cache_drop(t, member);
 	t->changed = true;
 }
 
@@ -394,17 +377,18 @@ mg_lock_table_deny_fenced(mg_lock_table *t)
 }
 
 void
-mg_lock_table_admit(mg_lock_table *t, int member, mg_member_id id)
+mg_lock_table_admit(mg_lock_table *t, int member, mg_member_id id, bool has_cache)
 {
 	mg_lock_member *m = &t->members[member];
 
 	MG_ASSERT(m->n_locks == 0);
 	m->id = id;
 	m->live = true;
+	m->has_cache = has_cache;
 	m->probe_sent = m->probed = 0;
-	for (const mg_table_lease *lease = t->leases; lease < t->leases + MG_TABLE_LEASES; lease++)
-		if (strong_modes(lease) != 0)
-			announce_strong(t, member, lease);
+	for (const mg_table_state *state = t->tables; state < t->tables + MG_TABLE_LEASES; state++)
+		if (strong_modes(state) != 0)
+			announce_strong(t, member, state);
 }
 
 mg_lock_table *

@@ -5,8 +5,9 @@
  * Requests are granted in order of arrival.  As in PostgreSQL, a row lock that is compatible with
  * all holders passes the queue, and so does a session that already holds the key.
  *
- * A member that alone locks rows of a table gets a lease on it.  It then locks them without asking,
- * and claims them when another member wants a row.
+ * A member keeps a row that it locks repeatedly, and a whole table whose rows it alone locks.  It
+ * then takes those locks without asking.  When another member wants one, the leader recalls it, and
+ * the member claims what its sessions hold.  Only these claims are locks in this table.
  *
  * Weak table locks need no request either, unless a strong one is held or awaited.  A strong lock
  * is announced to all members, and is granted only when they have claimed their weak ones.  This
@@ -20,7 +21,8 @@
 #include "core/lock/op.h"
 
 #define MG_LOCK_MEMBERS		(2 * MG_MEMBERS_MAX)	/* former members stay for a while */
-#define MG_LEASE_STREAK		16	/* consecutive locks of one member that earn it a lease */
+#define MG_STREAK			16	/* consecutive row locks after which a member keeps the table */
+#define MG_LONG_STREAK		256 /* the same if its rows have been moving */
 
 typedef struct mg_lock_table mg_lock_table;
 
@@ -31,10 +33,10 @@ extern mg_lock_table *mg_lock_table_new(uint64_t seed, mg_lock_send send, void *
 extern void mg_lock_table_free(mg_lock_table *t);
 
 /* The member starts a session, and has no locks until it claims them. */
-extern void mg_lock_table_admit(mg_lock_table *t, int member, mg_member_id id);
+extern void mg_lock_table_admit(mg_lock_table *t, int member, mg_member_id id, bool has_cache);
 
 /*
- * Ends the member's session with its requests, leases and locks, except its granted fenced locks
+ * Ends the member's session with its requests, cache and locks, except its granted fenced locks
  * if "keep_fenced".  Later grants wait for "seqno", which should cover the member's commits.
  */
 extern void mg_lock_table_drop(mg_lock_table *t, int member, bool keep_fenced, mg_seqno seqno);

@@ -1,5 +1,5 @@
 /*
- * core/lock/table_int.h - the structures of the lock table, for table.c, grant.c and deadlock.c.
+ * core/lock/table_int.h - the structures of the lock table, for the files that implement it.
  */
 #ifndef MG_CORE_LOCK_TABLE_INT_H
 #define MG_CORE_LOCK_TABLE_INT_H
@@ -11,6 +11,7 @@
 
 typedef struct mg_lock mg_lock;
 typedef struct mg_locker mg_locker;
+typedef struct mg_cache_entry mg_cache_entry;
 
 /* A key that is held or awaited */
 typedef struct mg_lock_object
@@ -67,6 +68,8 @@ typedef struct mg_lock_member
 {
 	mg_member_id id;
 	bool		live;			/* has a session */
+	bool		has_cache;		/* release 1.3 has none */
+	uint32_t	n_entries;		/* in the table's "cache" */
 	mg_locker **lockers;		/* by slot */
 	uint32_t	n_lockers;
 	uint32_t	n_locks;
@@ -76,23 +79,18 @@ typedef struct mg_lock_member
 	uint64_t	list_tag;
 } mg_lock_member;
 
-typedef enum mg_lease_state
+/* Shared by the tables with one index */
+typedef struct mg_table_state
 {
-	MG_LEASE_NONE = 0,
-	MG_LEASE_HELD,
-	MG_LEASE_REVOKED
-} mg_lease_state;
-
-typedef struct mg_table_lease
-{
-	uint64_t	table;
+	uint64_t	table;			/* of the last row lock ... */
 	int			member;
-	uint32_t	streak;
-	mg_lease_state state;
-	mg_seqno	released;		/* covers lessees and strong table locks with this index */
+	uint32_t	streak;			/* ... and how many such locks came in a row */
+	int			credit;			/* positive while rows stay on their members */
+	uint16_t	n_kept[MG_LOCK_MEMBERS];
+	mg_seqno	released;		/* covers kept tables and strong table locks */
 	uint32_t	n_strong[MG_LOCK_ACCESS_EXCLUSIVE + 1]; /* held or awaited, by mode */
 	uint64_t	strong_table;	/* any table with this index */
-} mg_table_lease;
+} mg_table_state;
 
 struct mg_lock_table
 {
@@ -110,7 +108,8 @@ struct mg_lock_table
 	mg_locker  *first_waiting;
 	mg_locker  *last_waiting;
 	mg_lock_member members[MG_LOCK_MEMBERS];
-	mg_table_lease leases[MG_TABLE_LEASES];
+	mg_table_state tables[MG_TABLE_LEASES];
+	mg_cache_entry *cache[MG_LOCK_CACHE_SIZE];
 
 	/* Seqnos that cover the commits of earlier holders */
 	mg_seqno	released_floor; /* of unknown keys */
@@ -124,11 +123,34 @@ mg_lock_hash(const mg_lock_table *t, uint8_t kind, uint64_t key)
 	return mg_mix64(key ^ t->seed) + kind;
 }
 
+static inline mg_table_state *
+mg_table_state_of(mg_lock_table *t, uint64_t table)
+{
+	return &t->tables[mg_table_lease_index(table)];
+}
+
 /* ---- table.c ---- */
 extern mg_lock_object *mg_lock_object_find(const mg_lock_table *t, uint8_t kind, uint64_t key);
 extern void mg_lock_enqueue(mg_lock_table *t, mg_lock *lock);
 extern void mg_locker_stop_waiting(mg_lock_table *t, mg_locker *locker);
 extern void mg_locker_deny(mg_lock_table *t, mg_locker *locker, mg_lock_denial why);
+
+/* ---- grant.c ---- */
+extern mg_seqno mg_lock_released_at(mg_lock_table *t, const mg_lock_op *op);
+
+/* ---- cache.c ---- */
+
+/*
+ * Does another member keep this row in a conflicting mode, or this table?  If so, it is recalled.
+ * The second function checks both for a lock.
+ */
+extern bool mg_cache_recall(mg_lock_table *t, int member, uint64_t key, uint8_t mode);
+extern bool mg_cache_recall_for(mg_lock_table *t, const mg_lock *lock);
+
+/* May let the member keep a granted lock.  mg_cache_recall_for() must have returned false. */
+extern void mg_cache_note_use(mg_lock_table *t, const mg_lock *lock);
+extern void mg_cache_take_return(mg_lock_table *t, int member, const mg_lock_op *op);
+extern void mg_cache_drop(mg_lock_table *t, int member);
 
 /* ---- deadlock.c ---- */
 

@@ -185,18 +185,17 @@ static bool
 is_leased(const mg_lock_op *locks, int n, uint64 *after)
 {
 	MgTableLease *lease = lease_of(locks[0].table);
-	bool		has_rows = locks[n - 1].kind == MG_LOCK_ROW;
 
 	if (mg_lock_is_fenced(locks[0].kind) || mg_lock_is_strong(&locks[0]) ||
 		(locks[0].flags & MG_LOCK_BARRIER) != 0 ||
 		(locks[0].kind == MG_LOCK_TABLE &&
-		 (pg_atomic_read_u32(&lease->strong_modes) & mg_lock_conflicts(locks[0].mode)) != 0) ||
-		(has_rows && pg_atomic_read_u64(&lease->table) != locks[0].table))
+		 (pg_atomic_read_u32(&lease->strong_modes) & mg_lock_conflicts(locks[0].mode)) != 0))
 		return false;
 	pg_read_barrier();
-	*after = has_rows ? pg_atomic_read_u64(&lease->after) : 0;
-	if (locks[0].kind == MG_LOCK_TABLE)
-		*after = Max(*after, pg_atomic_read_u64(&lease->strong_after));
+	*after = pg_atomic_read_u64(&lease->strong_after);
+	for (int i = locks[0].kind == MG_LOCK_TABLE; i < n; i++)
+		if (!mgrepl_lock_is_kept(&locks[i], after))
+			return false;
 	return true;
 }
 

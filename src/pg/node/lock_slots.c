@@ -8,6 +8,7 @@
 #include "miscadmin.h"
 #include "storage/shmem.h"
 
+#include "core/keytable.h"
 #include "host/os/clock.h"
 #include "pg/node/lock_slots.h"
 #include "pg/node/shmem.h"
@@ -49,10 +50,14 @@ mgrepl_lock_slots_shmem_init(void)
 	pg_atomic_init_u64(&s->generation, 0);
 	for (int i = 0; i < MG_TABLE_LEASES; i++)
 	{
-		pg_atomic_init_u64(&s->leases[i].table, 0);
-		pg_atomic_init_u64(&s->leases[i].after, 0);
 		pg_atomic_init_u32(&s->leases[i].strong_modes, 0);
 		pg_atomic_init_u64(&s->leases[i].strong_after, 0);
+	}
+	for (int i = 0; i < MG_LOCK_CACHE_SIZE; i++)
+	{
+		pg_atomic_init_u64(&s->cache[i].key, 0);
+		pg_atomic_init_u64(&s->cache[i].excluded, 0);
+		pg_atomic_init_u64(&s->cache[i].after, 0);
 	}
 	SpinLockInit(&s->list_mutex);
 	for (int i = 0; i < mgrepl_lock_due_words(MaxBackends); i++)
@@ -71,6 +76,25 @@ mgrepl_lock_slot_notify(void)
 
 	(void) pg_atomic_fetch_or_u32(&mgrepl_lock_shared->due[procno / 32], 1U << procno % 32);
 	mgrepl_wake(*(volatile int *) &mgrepl_shared->provider_procno);
+}
+
+static bool
+is_kept(uint64 key, uint8 mode, uint64 *after)
+{
+	MgKeptLock *kept = &mgrepl_lock_shared->cache[mg_lock_cache_index(key)];
+	uint64		excluded = pg_atomic_read_u64(&kept->excluded);
+
+	pg_read_barrier();
+	if (!mg_lock_is_covered(mode, excluded) || pg_atomic_read_u64(&kept->key) != key)
+		return false;
+	*after = mg_max_seqno(*after, pg_atomic_read_u64(&kept->after));
+	return true;
+}
+
+bool
+mgrepl_lock_is_kept(const mg_lock_op *row, uint64 *after)
+{
+	return is_kept(row->table, row->mode, after) || is_kept(row->key, row->mode, after);
 }
 
 /* The clock comes first: a process that is paused after reading the lease must not see it end. */

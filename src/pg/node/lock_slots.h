@@ -39,12 +39,17 @@ typedef struct MgLockSlot
 	mg_lock_op	ops[MG_LOCK_SLOT_OPS];
 } MgLockSlot;
 
+/* From MG_LOCK_KEEP */
+typedef struct MgKeptLock
+{
+	pg_atomic_uint64 key;
+	pg_atomic_uint64 excluded;	/* 0: the entry is unused; written last */
+	pg_atomic_uint64 after;
+} MgKeptLock;
+
+/* From MG_LOCK_STRONG, for all tables with this index */
 typedef struct MgTableLease
 {
-	pg_atomic_uint64 table;		/* 0: none */
-	pg_atomic_uint64 after;		/* usable when this seqno is committed; written first */
-
-	/* From MG_LOCK_STRONG, for all tables with this index */
 	pg_atomic_uint32 strong_modes;
 	pg_atomic_uint64 strong_after;	/* written first */
 } MgTableLease;
@@ -59,6 +64,7 @@ typedef struct MgLockShared
 	pg_atomic_uint64 fenced_until_us;
 	pg_atomic_uint64 generation;	/* grows whenever fenced locks have expired */
 	MgTableLease leases[MG_TABLE_LEASES];
+	MgKeptLock	cache[MG_LOCK_CACHE_SIZE];
 
 	/* The answer to one LIST at a time */
 	slock_t		list_mutex;
@@ -86,6 +92,12 @@ extern void mgrepl_lock_slots_shmem_init(void);
 
 /* Lets the provider read this process's slot. */
 extern void mgrepl_lock_slot_notify(void);
+
+/*
+ * Does this node keep the row lock?  If so, raises *after to the seqno that must be committed
+ * first.  The caller must hold its slot's mutex until it has appended the claim.
+ */
+extern bool mgrepl_lock_is_kept(const mg_lock_op *row, uint64 *after);
 
 /* Do fenced locks that were granted in this generation still hold? */
 extern bool mgrepl_lock_fence_holds(uint64 generation);
