@@ -201,7 +201,11 @@ typedef enum mg_entry_type
  */
 #define MG_ENTRY_MAJORITY	0x00
 #define MG_ENTRY_MEMORY		0x01
-#define MG_ENTRY_FLAGS_ALL	0x01
+
+/* Release 1.3 rejects these flags.  See mg_locks_check_order() in core/lock/locks.h. */
+#define MG_ENTRY_UNLOCKED	0x02	/* set by the origin: it has not locked the rows */
+#define MG_ENTRY_REFUSED	0x04	/* set by the leader: the writeset fails certification */
+#define MG_ENTRY_FLAGS_ALL	0x07
 
 typedef struct mg_entry_header
 {

@@ -92,7 +92,7 @@ keys_conflict(const sim_entry *a, const sim_entry *b)
 static bool
 oracle_passes(world *w, mg_seqno seqno, const sim_entry *e, mg_seqno floor)
 {
-	if (e->last_seen < floor || e->last_seen >= seqno)
+	if (e->last_seen < floor || e->last_seen >= seqno || (e->h.flags & MG_ENTRY_REFUSED) != 0)
 		return false;
 	for (uint32_t i = 0; i < w->n_reserved; i++)
 		if (w->reserved[i].origin != e->h.origin &&
@@ -437,6 +437,8 @@ history_add(world *w, sim_host *h, mg_seqno seqno, const sim_record *record, sim
 					 (unsigned long long) x->e.last_seen, (unsigned long long) x->floor, passed ? "passes" : "fails",
 					 h->name, expected ? "passes" : "fails");
 	}
+	if ((x->e.h.flags & MG_ENTRY_UNLOCKED) != 0)
+		locks_check_unlocked(w, seqno);
 	if (passed && x->e.n_ops > 0)
 		apply_spoil(w, x);
 	if (passed && w->n_aside > 0)

@@ -19,7 +19,8 @@
 #define ROWS			24
 #define HOT_ROWS		3
 #define TABLES			(HOSTS_MAX + 1)		/* table 0 is shared, and each host prefers its own */
-#define KEYS			(TABLES * (ROWS + 1) + 3)	/* 0 is for DDL; the last two are advisory */
+#define KEY_STEP		4		/* a writeset has the strength in the low bits of a key */
+#define KEYS			(KEY_STEP * TABLES * (ROWS + 1) + 3)	/* 0: DDL; the last two: advisory */
 #define SUSPICIONS_MAX	256
 #define CHECK_US		(100 * MS)
 
@@ -27,6 +28,7 @@ typedef struct session
 {
 	mg_lock_op	locks[HELD_MAX];
 	uint64_t	resets[HELD_MAX];	/* of the host when the lock was requested */
+	mg_seqno	after[HELD_MAX];	/* of the grant */
 	int			n;
 	int			n_granted;
 	uint64_t	tag;
@@ -68,6 +70,7 @@ struct sim_locks
 		bool		may_have_waited;
 		mg_seqno	seqno;
 	}			released[KEYS];
+	mg_seqno	written[KEYS];	/* the last unlocked write that has passed */
 	int			n_suspicions;
 	struct
 	{
@@ -82,7 +85,7 @@ struct sim_locks
 static uint64_t
 table_key(int table)
 {
-	return 1 + (uint64_t) table * (ROWS + 1);
+	return KEY_STEP * (1 + (uint64_t) table * (ROWS + 1));
 }
 
 /* ---- checks ---- */
@@ -157,6 +160,43 @@ note_passing(world *w, const session *taker, const mg_lock_op *lock)
 				s->passed_tag = s->tag;
 }
 
+/* A holder whose grant does not cover an unlocked write of another host would fail. */
+static void
+check_written(world *w, int host, const session *s, int k)
+{
+	mg_seqno	seqno = w->locks->written[s->locks[k].key];
+	witness		holder = {host, s->resets[k]};
+
+	if (seqno > s->after[k] && w->sum.forks == 0 && w->sum.bootstraps_forced == 0 &&
+		w->trx[w->history[seqno].e.trx_id].host != host)
+		suspect(w, holder, holder, "hold a row, but miss an unlocked write of it");
+}
+
+void
+locks_choose_unlocked(world *w, const sim_host *h, mg_key keys[2])
+{
+	uint64_t	table = table_key(percent(w, 50) ? 0 : percent(w, 96) ? h->index + 1 : 1);
+
+	keys[0] = mg_key_make(table, MG_KEY_KEY_SHARE);
+	keys[1] = mg_key_make(table + KEY_STEP * (1 + rnd(w, HOT_ROWS)), MG_KEY_UPDATE);
+}
+
+void
+locks_check_unlocked(world *w, mg_seqno seqno)
+{
+	const sim_history *x = &w->history[seqno];
+
+	w->sum.unlocked_refused += (x->e.h.flags & MG_ENTRY_REFUSED) != 0;
+	if (!x->passed)
+		return;
+	w->sum.unlocked_passed++;
+	w->locks->written[mg_key_get_hash(x->e.keys[1])] = seqno;	/* the two sort first */
+	for (int i = 0; i < w->n; i++)
+		for (int n = 0; n < SESSIONS; n++)
+			for (int k = 0; k < w->locks->hosts[i].sessions[n].n_granted; k++)
+				check_written(w, i, &w->locks->hosts[i].sessions[n], k);
+}
+
 static void
 take_grant(world *w, int host, session *s, mg_seqno after)
 {
@@ -168,6 +208,8 @@ take_grant(world *w, int host, session *s, mg_seqno after)
 		bool		may_pass = w->locks->released[lock->key].may_have_waited &&
 			(w->locks->released[lock->key].is_escalation || mg_lock_is_escalation(lock));
 
+		s->after[s->n_granted] = after;
+		check_written(w, host, s, s->n_granted);
 		note_passing(w, s, lock);
 		for (int other = 0; other < w->n; other++)
 			for (int k = 0; other != host && k < SESSIONS; k++)
@@ -267,7 +309,8 @@ choose_locks(world *w, int host, mg_lock_op *locks)
 	}
 	locks[1] = (mg_lock_op) {.kind = MG_LOCK_ROW,.mode = row_modes[rnd(w, 4)],.flags = nowait,
 	.table = table};
-	locks[1].key = table + 1 + rnd(w, table != table_key(0) && percent(w, 50) ? ROWS : HOT_ROWS);
+	locks[1].key = table +
+		KEY_STEP * (1 + rnd(w, table != table_key(0) && percent(w, 50) ? ROWS : HOT_ROWS));
 	return 2;
 }
 

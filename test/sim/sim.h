@@ -48,6 +48,7 @@
 	X(redials) X(links_holed) X(frames_astray) \
 	X(thin_payload) X(thin_carried) X(frames_compressible) X(relayed) X(sick_relays) \
 	X(starved) X(all_starved) X(leaders_relieved) X(all_shut_down) \
+	X(unlocked_passed) X(unlocked_refused) \
 	X(strays) X(stray_frames) X(consents) X(companions) \
 	X(reads_by_ticket) X(reads_by_lease) X(announcements_awaited) X(announcements_timed_out) \
 	X(locks_granted) X(locks_by_lease) X(locks_fenced) X(locks_busy) X(locks_expired) X(leases_revoked) X(deadlocks) \
@@ -759,6 +760,8 @@ extern void locks_forget(world *w, const sim_host *h);	/* its node is replaced *
 extern void locks_take(world *w, sim_host *h);
 extern void locks_publish(world *w, const sim_host *h);
 extern void locks_answer(world *w, sim_host *h, const void *bytes, size_t len);
+extern void locks_choose_unlocked(world *w, const sim_host *h, mg_key keys[2]);	/* a table and a row */
+extern void locks_check_unlocked(world *w, mg_seqno seqno);	/* at its first delivery */
 extern bool locks_are_excused(world *w);
 extern void locks_check_end(world *w);
 extern void locks_start(world *w);	/* starts the sessions */

@@ -120,6 +120,13 @@ upload_writeset(world *w, sim_host *h, int slot, uint64_t trx, uint16_t flags, m
 		n = 1;					/* it will change more than it reserves, or reserve the rest later: either can fail */
 	for (uint32_t i = 0; i < n; i++)
 		keys[i] = mg_key_make(mg_mix64(t->ops[i].row + 1), (flags & MG_WS_RESERVE) != 0 ? MG_KEY_UPDATE : op_strength(t->ops[i].kind));
+	in.flags = t->flags;
+	if (w->locks != NULL && n == 1 && flags == 0 && t->flags == MG_ENTRY_MAJORITY && trx % 4 != 0)
+	{
+		locks_choose_unlocked(w, h, keys + 1);
+		n += 2;
+		in.flags = MG_ENTRY_UNLOCKED;
+	}
 	mg_keys_normalize(keys, &n);
 	for (uint32_t i = 0; i < n; i++)
 		put_u64(&p, keys[i]);
@@ -157,7 +164,6 @@ upload_writeset(world *w, sim_host *h, int slot, uint64_t trx, uint16_t flags, m
 	crc = mg_writeset_crc_begin(&hd);
 	crc = mg_crc32c(crc, bytes + MG_WRITESET_HEADER_BYTES, (size_t) (p - bytes) - MG_WRITESET_HEADER_BYTES);
 	mg_writeset_header_encode(&hd, crc, bytes);
-	in.flags = t->flags;
 	in.trial_ms = bare ? 0 : confirm_submit(w, h, trx, flags, last_seen);
 	in.last_seen = hd.last_seen;
 	in.bytes = bytes;

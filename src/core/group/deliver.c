@@ -225,6 +225,8 @@ judge_begin(mg_node *node, const mg_entry *e)
 	j->known = e->seqno <= node->known_upto;
 	j->stamped_fail = j->known && !mg_queue_empty(&node->stamped_failed) &&
 		mg_queue_front(&node->stamped_failed) == e->seqno;
+	if ((e->h.flags & MG_ENTRY_REFUSED) != 0)
+		j->known = j->stamped_fail = true;
 }
 
 /*

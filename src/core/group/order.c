@@ -140,7 +140,7 @@ mg_order_pending(mg_node *node)
 		}
 		memset(&h, 0, sizeof(h));
 		h.type = MG_ENTRY_WRITESET;
-		h.flags = p->flags;
+		h.flags = mg_locks_check_order(node, o->id, p->flags, p->bytes, p->len);
 		h.origin = o->id;
 		h.msgno = p->msgno;
 		stamp(node, &h, floor);

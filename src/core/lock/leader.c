@@ -18,6 +18,7 @@
 #include "core/lock/leader.h"
 
 #include "core/group/group.h"
+#include "core/keytable.h"
 #include "core/lock/fence.h"
 #include "core/lock/table.h"
 
@@ -45,6 +46,8 @@ struct mg_lock_leader
 	uint64_t	last_session;
 	int64_t		confirmed_us;	/* no later leader existed then */
 	int64_t		fence_us;		/* the longest of any member */
+	mg_seqno	inherited;		/* it has not checked the writesets up to here */
+	mg_seqno	last_ddl;		/* no later writeset has a statement */
 	mg_lock_table *table;		/* NULL: dormant */
 	session		sessions[MG_LOCK_MEMBERS];
 };
@@ -122,7 +125,8 @@ has_former_holder(const mg_node *node)
 static void
 close_session(mg_node *node, session *s, bool keep_fenced)
 {
-	mg_lock_table_drop(node->locks.leader->table, number_of(node, s), keep_fenced, node->delivered);
+	mg_lock_table_drop(node->locks.leader->table, number_of(node, s), keep_fenced,
+					   mg_max_seqno(node->delivered, node->locks.leader->inherited));
 	mg_lock_channel_reset(&s->channel, 0);
 	s->known = s->known && keep_fenced;
 }
@@ -218,6 +222,7 @@ mg_lock_leader_follow(mg_node *node)
 	{
 		locks->leader = mg_alloc(sizeof(struct mg_lock_leader));
 		locks->leader->epoch = node->epoch;
+		locks->leader->inherited = locks->leader->last_ddl = node->ordered;
 	}
 	if (locks->fence_us > locks->leader->fence_us)
 		locks->leader->fence_us = locks->fence_us;
@@ -229,6 +234,28 @@ static bool
 is_current(const mg_node *node)
 {
 	return node->leading && node->locks.leader != NULL && node->locks.leader->epoch == node->epoch;
+}
+
+uint8_t
+mg_locks_check_order(mg_node *node, mg_member_id origin, uint8_t flags, const uint8_t *bytes,
+					 size_t len)
+{
+	struct mg_lock_leader *leader = node->locks.leader;
+	const session *s = is_current(node) ? find_session(leader, origin) : NULL;
+	mg_writeset_opening o;
+	bool		is_valid = mg_writeset_open_begin(&o, bytes, len, true) == MG_OK;
+
+	if (is_current(node) && is_valid && (o.ws.header.flags & MG_WS_STATEMENT) != 0)
+		leader->last_ddl = node->ordered + 1;
+	if ((flags & MG_ENTRY_UNLOCKED) == 0)
+		return flags;
+
+	/* A dormant service does not know the locks that an earlier leader has granted. */
+	if (s != NULL && leader->table != NULL && is_valid &&
+		o.ws.header.last_seen >= leader->last_ddl &&
+		mg_lock_table_pass(leader->table, number_of(node, s), &o.ws, node->ordered + 1))
+		return flags;
+	return flags | MG_ENTRY_REFUSED;
 }
 
 void

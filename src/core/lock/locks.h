@@ -72,6 +72,14 @@ extern void mg_locks_put_leave_request(mg_node *node, int i);
 
 /* ---- leader.c ---- */
 
+/*
+ * Returns the entry flags for the writeset that gets the next seqno.  One with MG_ENTRY_UNLOCKED is
+ * refused if it could make a lock's holder fail, or if its origin may have missed DDL.  If it is
+ * not, later grants name its seqno, although a new leader may still drop that entry.
+ */
+extern uint8_t mg_locks_check_order(mg_node *node, mg_member_id origin, uint8_t flags,
+									const uint8_t *bytes, size_t len);
+
 /* The bodies of both messages are optional, and release 1.3 ignores them. */
 extern void mg_locks_on_leave_request(mg_node *node, int i, mg_reader *r);
 extern void mg_locks_put_handover(mg_node *node, int i);

@@ -8,6 +8,7 @@
 #define MG_CORE_LOCK_OP_H
 
 #include "core/buf.h"
+#include "core/writeset.h"
 
 #define MG_LOCK_OP_BYTES	44
 #define MG_LOCK_SLOTS_MAX	(1u << 18)	/* PostgreSQL's limit for backends */
@@ -140,6 +141,19 @@ static inline bool
 mg_lock_is_covered(uint8_t mode, uint64_t excluded)
 {
 	return (mg_lock_conflicts(mode) & ~excluded) == 0;
+}
+
+static inline mg_lock_mode
+mg_lock_mode_of_row(mg_key key)
+{
+	static const mg_lock_mode modes[] = {
+		[MG_KEY_KEY_SHARE] = MG_LOCK_ROW_SHARE,
+		[MG_KEY_SHARE] = MG_LOCK_SHARE,
+		[MG_KEY_NO_KEY_UPDATE] = MG_LOCK_SHARE_ROW_EXCLUSIVE,
+		[MG_KEY_UPDATE] = MG_LOCK_EXCLUSIVE,
+	};
+
+	return modes[mg_key_get_strength(key)];
 }
 
 /* Readers and writers take the other table locks, which do not conflict with each other. */

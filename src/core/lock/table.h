@@ -49,6 +49,12 @@ extern void mg_lock_table_deny_fenced(mg_lock_table *t);
 /* Returns false if the operation is not one that a member may send. */
 extern bool mg_lock_table_take(mg_lock_table *t, int member, const mg_lock_op *op);
 
+/*
+ * Returns false if another member may hold or await a lock that conflicts with a key of the
+ * writeset.  Otherwise acts as if this member had locked the keys, and released them at "seqno".
+ */
+extern bool mg_lock_table_pass(mg_lock_table *t, int member, const mg_writeset *ws, mg_seqno seqno);
+
 /* Answers all requests that can be answered.  A class of locks that is not open has to wait. */
 extern void mg_lock_table_run(mg_lock_table *t, bool plain_open, bool fenced_open);
 
