@@ -169,8 +169,9 @@ keep(mg_lock_table *t, mg_cache_entry *entry, uint8_t mode, mg_seqno after)
 	mg_table_state_of(t, entry->table)->n_kept[entry->member] += entry->kept == 0;
 	entry->kept |= mg_lock_conflicts(mode);
 	entry->used |= entry->kept;
-	t->send(t->arg, entry->member,
-			&(mg_lock_op) {.type = MG_LOCK_KEEP,.key = entry->key,.tag = entry->kept,.value = after});
+	t->send(t->arg, entry->member, &(mg_lock_op) {
+		.type = MG_LOCK_KEEP,.key = entry->key,.tag = entry->kept,.value = after
+	});
 }
 
 /*
