@@ -47,7 +47,9 @@
 #include "common/hashfn.h"
 #include "executor/executor.h"
 #include "nodes/execnodes.h"
+#include "nodes/nodeFuncs.h"
 #include "optimizer/optimizer.h"
+#include "rewrite/rewriteHandler.h"
 #include "utils/builtins.h"
 #include "utils/datum.h"
 #include "utils/fmgroids.h"
@@ -64,6 +66,7 @@
 #include "pg/capture/relation.h"
 #include "pg/catalog/fingerprint.h"
 #include "pg/capture/taken_back.h"
+#include "pg/nontable/sequence.h"
 #include "pg/util/compat.h"
 #include "pg/writeset/capture_event.h"
 #include "pg/writeset/key_hash.h"
@@ -95,6 +98,7 @@ typedef struct MgIndexKey
 {
 	Oid			indexoid;
 	uint64		seed;			/* stands for table and index name */
+	bool		primary;
 	bool		exclusion;
 	bool		overlaps;		/* an exclusion constraint, or a key WITHOUT OVERLAPS */
 	bool		whole;			/* one key for all rows */
@@ -108,6 +112,9 @@ typedef struct MgIndexKey
 	int			n_uses;
 	AttrNumber *uses;			/* all table columns that the entry depends on */
 
+	AttrNumber	serial;			/* a column that a sequence fills; -1: none; 0: not looked up */
+	Oid			sequence;
+
 	bool		changed;		/* scratch for one UPDATE */
 
 	MgEvaluated *evaluated;		/* expressions and predicate; NULL if it has neither */
@@ -116,6 +123,7 @@ typedef struct MgIndexKey
 typedef struct MgForeignKey
 {
 	uint64		seed;			/* of the referenced index */
+	uint64		table;			/* in which each statement locks that key; or 0 */
 	bool		whole;
 	int			n_columns;
 	MgKeyColumn *columns;		/* in the order of the referenced index */
@@ -384,6 +392,7 @@ describe_index(MgRelInfo *info, Oid indexoid, MgIndexKey *key)
 		if (info->evaluated[i].indexoid == indexoid)
 			key->evaluated = &info->evaluated[i];
 	key->exclusion = index->indisexclusion && !index->indisunique;
+	key->primary = index->indisprimary;
 	key->overlaps = index->indisexclusion;
 	index_uses(key, index, tuple);
 
@@ -487,7 +496,7 @@ add_branch(MgRelKeys *keys, uint64 hash)
 }
 
 static void
-build_foreign_key(MgRelInfo *info, MgRelKeys *keys, HeapTuple constraint)
+build_foreign_key(MgRelInfo *info, MgRelKeys *keys, HeapTuple constraint, const Trigger *check)
 {
 	Form_pg_constraint con = (Form_pg_constraint) GETSTRUCT(constraint);
 	MgForeignKey *key = &keys->foreign[keys->n_foreign];
@@ -512,6 +521,9 @@ build_foreign_key(MgRelInfo *info, MgRelKeys *keys, HeapTuple constraint)
 		for (int i = 0; i < n; i++)
 			key->columns[i] = (MgKeyColumn) {conkey[i], MG_HASH_NONE, InvalidOid, NULL};
 	}
+	else if (referenced.primary && !check->tgdeferrable && check->tgenabled == TRIGGER_FIRES_ON_ORIGIN &&
+			 get_rel_relkind(con->confrelid) == RELKIND_RELATION)
+		key->table = mg_key_get_hash(keys->branches[keys->n_branches - 1]);
 	keys->n_foreign++;
 }
 
@@ -550,7 +562,7 @@ build_foreign_keys(MgRelInfo *info, MgRelKeys *keys, Relation rel)
 			elog(ERROR, "cache lookup failed for constraint %u", trigger->tgconstraint);
 		con = (Form_pg_constraint) GETSTRUCT(tuple);
 		if (side == RI_TRIGGER_FK && con->contype == CONSTRAINT_FOREIGN)
-			build_foreign_key(info, keys, tuple);
+			build_foreign_key(info, keys, tuple, trigger);
 		else if (side == RI_TRIGGER_PK && con->contype == CONSTRAINT_FOREIGN)
 		{
 			MgKeyColumn columns[INDEX_MAX_KEYS];
@@ -1131,6 +1143,62 @@ mgrepl_keys_to_lock(MgRelKeys *keys, Relation rel, TupleTableSlot *old, TupleTab
 			list_index_key(list, key, old, false, false);
 		if (new != NULL)
 			list_index_key(list, key, new, true, evaluate);
+	}
+}
+
+static Oid
+sequence_of_column(Relation rel, AttrNumber attnum)
+{
+	Form_pg_attribute column = TupleDescAttr(RelationGetDescr(rel), attnum - 1);
+	Node	   *value;
+
+	if (column->atttypid != INT4OID && column->atttypid != INT8OID)
+		return InvalidOid;
+	value = strip_implicit_coercions(build_column_default(rel, attnum));
+	if (value != NULL && IsA(value, NextValueExpr))
+		return ((NextValueExpr *) value)->seqid;
+	if (!is_funcclause(value) || ((FuncExpr *) value)->funcid != F_NEXTVAL)
+		return InvalidOid;
+	value = linitial(((FuncExpr *) value)->args);
+	return IsA(value, Const) ? DatumGetObjectId(((Const *) value)->constvalue) : InvalidOid;
+}
+
+void
+mgrepl_keys_drawn(MgRelKeys *keys, Relation rel, TupleTableSlot *new, MgKeyList *list)
+{
+	for (MgIndexKey *key = keys->indexes; key < keys->indexes + keys->n_indexes; key++)
+	{
+		Datum		value;
+		bool		is_int4;
+
+		for (int i = 0; key->serial == 0 && key->plain && !key->whole && i < key->n_columns; i++)
+			if ((key->sequence = sequence_of_column(rel, key->columns[i].attnum)) != InvalidOid)
+				key->serial = key->columns[i].attnum;
+		if (key->serial == 0)
+			key->serial = -1;
+		if (key->serial < 0 || new->tts_isnull[key->serial - 1])
+			continue;
+		value = new->tts_values[key->serial - 1];
+		is_int4 = TupleDescAttr(RelationGetDescr(rel), key->serial - 1)->atttypid == INT4OID;
+		if (mgrepl_sequence_has_drawn(key->sequence, is_int4 ? DatumGetInt32(value) : DatumGetInt64(value)))
+			list_index_key(list, key, new, true, false);
+	}
+}
+
+void
+mgrepl_keys_referenced(const MgRelKeys *keys, Relation rel, TupleTableSlot *old,
+					   TupleTableSlot *new, MgKeyList *pairs)
+{
+	for (int i = 0; i < keys->n_foreign && SessionReplicationRole != SESSION_REPLICATION_ROLE_REPLICA; i++)
+	{
+		const MgForeignKey *key = &keys->foreign[i];
+		uint64		hash;
+
+		if (key->table == 0 || (old != NULL && !foreign_changed(key, rel, old, new)) ||
+			!columns_hash(key->columns, key->n_columns, key->seed, false, new, &hash) || mg_key_get_hash(hash) == 0)
+			continue;
+		list_key(pairs, key->table);
+		list_key(pairs, mg_key_make(hash, MG_KEY_KEY_SHARE));
 	}
 }
 

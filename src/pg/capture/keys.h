@@ -108,6 +108,16 @@ extern bool mgrepl_keys_locked_by_content(const MgRelKeys *keys, TupleTableSlot 
 extern void mgrepl_keys_to_lock(MgRelKeys *keys, Relation rel, TupleTableSlot *old,
 								TupleTableSlot *new, bool evaluate, MgKeyList *list);
 
+/* Adds those keys of a new row that contain a value just drawn from their column's sequence. */
+extern void mgrepl_keys_drawn(MgRelKeys *keys, Relation rel, TupleTableSlot *new, MgKeyList *list);
+
+/*
+ * Adds pairs of a table and a row, which foreign key checks will lock at the end of the statement.
+ * It omits those that only the check can name.  Both functions follow mgrepl_keys_to_lock().
+ */
+extern void mgrepl_keys_referenced(const MgRelKeys *keys, Relation rel, TupleTableSlot *old,
+								   TupleTableSlot *new, MgKeyList *pairs);
+
 /* After that change, while "new" still holds the row: capture need not compute these keys again. */
 extern void mgrepl_keys_keep(const MgKeyList *list);
 

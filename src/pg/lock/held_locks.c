@@ -153,13 +153,15 @@ typedef struct Batch
 	int			n;
 	mg_lock_op	locks[MG_LOCK_REQUEST_MAX];
 	HeldKey    *keys[MG_LOCK_REQUEST_MAX];
-	HeldKey    *table;
+	HeldKey    *tables[MG_LOCK_REQUEST_MAX];
+	HeldKey    *table;			/* of the next lock */
 } Batch;
 
 static void
 add_to_batch(Batch *batch, HeldKey *key, mg_lock_mode mode, bool wait)
 {
 	batch->keys[batch->n] = key;
+	batch->tables[batch->n] = batch->table;
 	batch->locks[batch->n++] = (mg_lock_op) {
 		.kind = key->name.kind,.mode = mode,.flags = wait ? 0 : MG_LOCK_NOWAIT,
 		.key = key->name.key,.table = batch->table != NULL ? batch->table->name.key : 0
@@ -189,7 +191,7 @@ request_batch(Batch *batch)
 	for (int i = 0; i < n && result == MG_LOCK_RESULT_GRANTED; i++)
 	{
 		const mg_lock_op *lock = &batch->locks[i];
-		HeldKey    *table = lock->kind == MG_LOCK_ROW ? batch->table : NULL;
+		HeldKey    *table = lock->kind == MG_LOCK_ROW ? batch->tables[i] : NULL;
 		uint8		mode = mg_lock_is_escalation(lock) ? MODE_ESCALATED : lock->mode;
 
 		stack[n_held++] = (HeldLock) {
@@ -292,6 +294,23 @@ mode_of_row(mg_key key)
 }
 
 /* A row that is locked FOR UPDATE is deleted without a second request. */
+static void
+add_row(Batch *batch, mg_key key, bool writes, uint8 flags)
+{
+	HeldKey    *row = enter(&keys, (LockName) {mg_key_get_hash(key), MG_LOCK_ROW, 0});
+	mg_lock_mode mode = mode_of_row(key);
+
+	if (holds_at_least(row, mode))
+		return;
+	for (int i = 0; i < batch->n && mode == MG_LOCK_ROW_SHARE; i++)
+		if (batch->keys[i] == row)
+			return;
+	if (writes && mode == MG_LOCK_EXCLUSIVE)
+		mode = MG_LOCK_ACCESS_EXCLUSIVE;
+	add_to_batch(batch, row, mode, true);
+	batch->locks[batch->n - 1].flags = flags;
+}
+
 bool
 mgrepl_hold_rows(uint64 table, mg_lock_mode mode, const mg_key *row_keys, int n, bool wait)
 {
@@ -305,16 +324,56 @@ mgrepl_hold_rows(uint64 table, mg_lock_mode mode, const mg_key *row_keys, int n,
 		add_to_batch(&batch, batch.table, mode, true);
 	for (int i = 0; i < n; i++)
 	{
-		HeldKey    *row = enter(&keys, (LockName) {mg_key_get_hash(row_keys[i]), MG_LOCK_ROW, 0});
-		mg_lock_mode row_mode = mode_of_row(row_keys[i]);
-		bool		writes_key = row_mode == MG_LOCK_EXCLUSIVE && mode == MG_LOCK_ROW_EXCLUSIVE;
-
-		if (!holds_at_least(row, row_mode))
-			add_to_batch(&batch, row, writes_key ? MG_LOCK_ACCESS_EXCLUSIVE : row_mode, wait);
+		add_row(&batch, row_keys[i], mode == MG_LOCK_ROW_EXCLUSIVE, wait ? 0 : MG_LOCK_NOWAIT);
 		if (batch.n == MG_LOCK_REQUEST_MAX && !request_rows(&batch))
 			return false;
 	}
 	return request_rows(&batch);
+}
+
+/* Adds rows if the table is held in "mode".  Returns false if a full batch was refused. */
+static bool
+add_early(Batch *batch, uint64 table, mg_lock_mode mode, const mg_key *rows, int n, uint8 flags)
+{
+	batch->table = find(keys, (LockName) {table, MG_LOCK_TABLE, 0});
+	if (batch->table == NULL || !covers(batch->table, mode) || needs_no_row_locks(batch->table))
+		return true;
+	for (int i = 0; i < n; i++)
+	{
+		add_row(batch, rows[i], true, flags);
+		if (batch->n == MG_LOCK_REQUEST_MAX && request_batch(batch) != MG_LOCK_RESULT_GRANTED)
+			return false;
+	}
+	return true;
+}
+
+void
+mgrepl_claim_rows(uint64 table, const mg_key *row_keys, int n)
+{
+	Batch		batch;
+
+	batch.n = 0;
+	(void) add_early(&batch, table, MG_LOCK_ROW_EXCLUSIVE, row_keys, n, MG_LOCK_IF_FREE);
+	(void) request_batch(&batch);
+}
+
+/* This is not PostgreSQL's order of locks, so to wait here could cause a deadlock. */
+void
+mgrepl_try_rows(uint64 table, const mg_key *row_keys, int n, const mg_key *pairs, int len)
+{
+	uint32		mark = n_held;
+	Batch		batch;
+	bool		ok;
+
+	for (int i = 0; i < len; i += 2)
+		mgrepl_hold_table_if_free(pairs[i], MG_LOCK_ROW_SHARE);
+	batch.n = 0;
+	ok = add_early(&batch, table, MG_LOCK_ROW_EXCLUSIVE, row_keys, n, MG_LOCK_NOWAIT);
+	for (int i = 0; i < len && ok; i += 2)
+		ok = mgrepl_holds_many_rows(pairs[i]) ||
+			add_early(&batch, pairs[i], MG_LOCK_ROW_SHARE, &pairs[i + 1], 1, MG_LOCK_NOWAIT);
+	if (!ok || request_batch(&batch) != MG_LOCK_RESULT_GRANTED)
+		pop_to(mark);
 }
 
 bool

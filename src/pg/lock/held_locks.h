@@ -30,7 +30,15 @@ extern bool mgrepl_held_locks_apply(void);
  */
 extern bool mgrepl_hold_rows(uint64 table, mg_lock_mode mode, const mg_key *keys, int n, bool wait);
 
-/* The same for one key in the name space of rows, in any mode */
+/*
+ * These can precede the call above for a write, and save it or later calls a request.  The first
+ * takes keys that no other node should want, without asking.  The second takes the keys together
+ * with the rows in "pairs" (mgrepl_keys_referenced), or nothing if another node holds any of them.
+ */
+extern void mgrepl_claim_rows(uint64 table, const mg_key *keys, int n);
+extern void mgrepl_try_rows(uint64 table, const mg_key *keys, int n, const mg_key *pairs, int len);
+
+/* As mgrepl_hold_rows(), for one key in the name space of rows, in any mode */
 extern bool mgrepl_hold_row_key(uint64 table, uint64 key, mg_lock_mode mode, bool wait);
 
 /* Locks a table or an advisory key.  Unless "wait", returns false if another node holds it. */

@@ -21,7 +21,7 @@
 #include "pg/lock/row_locks.h"
 
 #define BATCH_ROWS		(MG_LOCK_REQUEST_MAX - 1)
-#define ROUND_TRIPS_MIN	2		/* of a statement, before it reads ahead */
+#define ROUND_TRIPS_MIN	2		/* before a statement planned for one row reads ahead */
 
 typedef enum Stage
 {
@@ -140,6 +140,8 @@ read_batch(Ahead *ahead, PlanState *source)
 
 	/* The batch's own request keeps the statement reading ahead, until it has a table lease. */
 	ahead->round_trips = mgrepl_lock_round_trips;
+	if (ahead->n <= 1)
+		return;
 	MemoryContextSwitchTo(ahead->context);
 	if (ahead->modify->operation == CMD_INSERT)
 		mgrepl_row_locks_prefetch(ahead->modify->resultRelInfo->ri_RelationDesc, CMD_INSERT,
@@ -169,10 +171,12 @@ static TupleTableSlot *
 next_of_batch(Ahead *ahead, PlanState *source)
 {
 	uint64		round_trips = mgrepl_lock_round_trips - ahead->round_trips;
+	bool		begins = ahead->stage == AHEAD_UNDECIDED &&
+		(source->plan->plan_rows > 1 || round_trips >= ROUND_TRIPS_MIN);
 
-	if (ahead->stage == AHEAD_UNDECIDED && round_trips >= ROUND_TRIPS_MIN)
+	if (begins)
 		ahead->stage = may_read_ahead(ahead->modify) ? AHEAD_ALLOWED : AHEAD_FORBIDDEN;
-	if (ahead->stage == AHEAD_ALLOWED && ahead->next == ahead->n && round_trips > 0)
+	if (ahead->stage == AHEAD_ALLOWED && ahead->next == ahead->n && (begins || round_trips > 0))
 		read_batch(ahead, source);
 	if (ahead->next < ahead->n)
 		return ahead->rows[ahead->next++];
@@ -187,13 +191,15 @@ next_row(PlanState *source)
 
 	mgrepl_row_locks_skips_conflicts =
 		((ModifyTable *) ahead->modify->ps.plan)->onConflictAction == ONCONFLICT_NOTHING;
+	mgrepl_row_locks_at_last_row = ahead->stage == AHEAD_AT_END ? ahead->next == ahead->n :
+		ahead->stage == AHEAD_UNDECIDED;
 	return row;
 }
 
 static void
 statement_ends(void *arg)
 {
-	mgrepl_row_locks_skips_conflicts = false;
+	mgrepl_row_locks_skips_conflicts = mgrepl_row_locks_at_last_row = false;
 	mgrepl_held_ahead_from(mgrepl_held_locks_mark());
 	dlist_delete(&((Ahead *) arg)->link);
 }

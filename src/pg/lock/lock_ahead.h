@@ -1,7 +1,7 @@
 /*
  * pg/lock/lock_ahead.h - locks the rows of an INSERT, UPDATE or DELETE in batches.
  *
- * A statement that needs a round trip for each row reads ahead in its source, and requests the
+ * A statement that is likely to have several rows reads ahead in its source, and requests the
  * locks of those rows together.  This is done only if the order of evaluation cannot matter.
  * Otherwise pg/lock/row_locks.h locks each row by itself.
  */

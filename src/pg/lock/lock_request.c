@@ -228,15 +228,18 @@ claim_if_free(mg_lock_op *lock)
 static bool
 post(mg_lock_op *locks, int n, uint64 *after)
 {
+	bool		is_free = (locks[0].flags & MG_LOCK_IF_FREE) != 0;
 	bool		leased;
 
 	make_room(n);
 	leased = is_leased(locks, n, after);
 	for (int i = 0; i < n; i++)
-		append(&locks[i], leased ? MG_LOCK_CLAIM : MG_LOCK_ACQUIRE);
+		append(&locks[i], leased || is_free ? MG_LOCK_CLAIM : MG_LOCK_ACQUIRE);
 	slot->ops[slot->n - 1].flags |= MG_LOCK_LAST;
 	SpinLockRelease(&slot->mutex);
-	if (leased)
+	if (is_free && !leased)
+		mgrepl_lock_slot_notify();
+	if (leased || is_free)
 		return true;
 	mgrepl_lock_round_trips++;
 	mgrepl_count(MG_COUNTER_LOCK_REQUESTS, 1);
@@ -445,7 +448,7 @@ mgrepl_lock_request(mg_lock_op *locks, int n)
 
 	MG_ASSERT(n > 0 && n <= MG_LOCK_REQUEST_MAX);
 	attach();
-	if ((locks[0].flags & MG_LOCK_IF_FREE) != 0)
+	if (locks[0].kind == MG_LOCK_TABLE && (locks[0].flags & MG_LOCK_IF_FREE) != 0)
 		return claim_if_free(locks) ? MG_LOCK_RESULT_GRANTED : MG_LOCK_RESULT_BUSY;
 	for (;;)
 	{

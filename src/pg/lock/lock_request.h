@@ -15,7 +15,10 @@
 
 #define MG_LOCK_REQUEST_MAX		129		/* a table and 128 rows */
 
-/* A flag for a weak table lock: it is taken only if that needs no request and no wait. */
+/*
+ * With this flag, a weak table lock is taken only if that needs no request and no wait.  Rows are
+ * assumed to be free: the leader is told, but not asked.
+ */
 #define MG_LOCK_IF_FREE			0x80
 
 typedef enum MgLockResult
@@ -28,8 +31,8 @@ typedef enum MgLockResult
 
 /*
  * Takes all of these locks, in order, or none.  The caller sets kind, mode, key, table and flags;
- * the tags are set here.  The locks are either one fenced lock or belong to one table.  When they
- * are granted, the commits of their earlier holders are visible.
+ * the tags are set here.  Only the first lock can be other than a row lock.  When they are
+ * granted, the commits of their earlier holders are visible.
  */
 extern MgLockResult mgrepl_lock_request(mg_lock_op *locks, int n);
 

@@ -25,11 +25,13 @@
 #include "pg/lock/held_locks.h"
 #include "pg/lock/locks.h"
 #include "pg/lock/row_locks.h"
+#include "pg/node/shmem.h"
 #include "pg/patch/heap_callbacks.h"
 #include "pg/submit/takeover.h"
 #include "pg/util/compat.h"
 
 bool		mgrepl_row_locks_skips_conflicts = false;
+bool		mgrepl_row_locks_at_last_row = false;
 
 /* The locks before the last speculative insertion; an index function may insert, too. */
 static const TupleTableSlot *speculative_row = NULL;
@@ -149,8 +151,28 @@ reach_row(mg_key key, TupleTableSlot *row)
 static void
 hold_for_write(MgRowLocks *work)
 {
+	uint64		table = mgrepl_keys_table(work->keys);
+	const MgKeyList *pairs = &work->referenced;
+
+	if (work->drawn.n > 0)
+		mgrepl_claim_rows(table, work->drawn.keys, work->drawn.n);
+
+	/* A foreign key check must not hold its table while it waits for a reservation. */
+	if (pairs->n > 0 && pg_atomic_read_u32(&mgrepl_shared->reservations.n) == 0)
+		mgrepl_try_rows(table, work->list.keys, work->list.n, pairs->keys, pairs->n);
 	(void) hold(work, MG_LOCK_ROW_EXCLUSIVE, true);
 	MemoryContextSwitchTo(work->caller);
+}
+
+/* ON CONFLICT must find another node's row even if its key comes from this node's block. */
+static void
+list_new_row(MgRowLocks *work, TupleTableSlot *row, bool evaluate, bool is_speculative)
+{
+	mgrepl_keys_to_lock(work->keys, work->rel, NULL, row, evaluate, &work->list);
+	if (!is_speculative)
+		mgrepl_keys_drawn(work->keys, work->rel, row, &work->drawn);
+	if (!is_speculative || mgrepl_row_locks_at_last_row)
+		mgrepl_keys_referenced(work->keys, work->rel, NULL, row, &work->referenced);
 }
 
 void
@@ -160,7 +182,7 @@ mgrepl_row_locks_before_insert(MgRowLocks *work, Relation rel, TupleTableSlot **
 	if (begin_work(work, rel, is_speculative ? EXCESS_ESCALATES : EXCESS_UNLOCKED))
 	{
 		for (int i = 0; i < n; i++)
-			mgrepl_keys_to_lock(work->keys, rel, NULL, rows[i], true, &work->list);
+			list_new_row(work, rows[i], true, is_speculative);
 		hold_for_write(work);
 	}
 	if (is_speculative)
@@ -185,6 +207,10 @@ mgrepl_row_locks_before_change(MgRowLocks *work, Relation rel, ItemPointer tid,
 	{
 		work->by_content = mgrepl_keys_locked_by_content(work->keys, old_row);
 		reach_row(work->list.keys[0], old_row);
+		if (new_row != NULL && mgrepl_row_locks_at_last_row)
+			mgrepl_keys_referenced(work->keys, rel, old_row, new_row, &work->referenced);
+		if (work->referenced.n > 0 && is_busy_here(old_row))
+			work->referenced.n = 0;
 	}
 	ExecDropSingleTupleTableSlot(old_row);
 	hold_for_write(work);
@@ -229,8 +255,11 @@ mgrepl_row_locks_prefetch(Relation rel, CmdType command, TupleTableSlot **rows, 
 	if (!begin_work(&work, rel, command == CMD_INSERT ? EXCESS_UNLOCKED : EXCESS_ESCALATES))
 		return;
 	for (int i = 0; i < n; i++)
-		mgrepl_keys_to_lock(work.keys, rel, command == CMD_INSERT ? NULL : rows[i],
-							command == CMD_DELETE ? NULL : rows[i], false, &work.list);
+		if (command == CMD_INSERT)
+			list_new_row(&work, rows[i], false, false);
+		else
+			mgrepl_keys_to_lock(work.keys, rel, rows[i], command == CMD_DELETE ? NULL : rows[i],
+								false, &work.list);
 	hold_for_write(&work);
 	if (command != CMD_INSERT)
 		mgrepl_held_ahead_from(work.mark);

@@ -24,6 +24,8 @@ typedef struct MgRowLocks
 	Relation	rel;
 	MgRelKeys  *keys;
 	MgKeyList	list;
+	MgKeyList	drawn;			/* those of "list" that come from a sequence */
+	MgKeyList	referenced;		/* see mgrepl_keys_referenced() */
 	bool		by_content;		/* the first key names an existing row by its content */
 	ItemPointerData newest;		/* the version from which a locked row has its name */
 	uint32		mark;			/* the transaction's locks before the call */
@@ -54,6 +56,12 @@ extern bool mgrepl_row_locks_fetch_by_index(struct IndexFetchTableData *scan, It
  * the existing row.  A wrong value costs only that wait, or a round trip.
  */
 extern bool mgrepl_row_locks_skips_conflicts;
+
+/*
+ * True while a statement processes what is probably its last row.  Only then does an UPDATE or
+ * ON CONFLICT lock referenced rows early, so that it does not hold them while it waits for others.
+ */
+extern bool mgrepl_row_locks_at_last_row;
 
 /* Are the rows of this table locked in the cluster now? */
 extern bool mgrepl_row_locks_apply(Relation rel);

@@ -76,7 +76,30 @@ static Drawn *last_drawn = NULL;	/* NULL: PostgreSQL knows */
 static LocalTransactionId any_moved = InvalidLocalTransactionId;	/* as Drawn.moved, of lastval */
 static LocalTransactionId any_new = InvalidLocalTransactionId;
 
+typedef struct RecentValue
+{
+	Oid			relid;
+	LocalTransactionId lxid;
+	int64		value;
+} RecentValue;
+
 /* ---- this session ---- */
+
+static RecentValue *
+recent_value(Oid relid, int64 value)
+{
+	static RecentValue values[1021];	/* a prime number, and enough for a batch of COPY */
+
+	return &values[(mg_mix64(relid) + (uint64) value) % lengthof(values)];
+}
+
+bool
+mgrepl_sequence_has_drawn(Oid relid, int64 value)
+{
+	const RecentValue *recent = recent_value(relid, value);
+
+	return recent->relid == relid && recent->value == value && recent->lxid == MgProcLxid(MyProc);
+}
 
 static Drawn *
 drawn_from(Oid relid)
@@ -283,6 +306,7 @@ draw(Oid relid, bool check_rights)
 	relation_close(rel, NoLock);
 	seq->valid = true;
 	seq->drew = MgProcLxid(MyProc);
+	*recent_value(relid, seq->last) = (RecentValue) {relid, seq->drew, seq->last};
 	last_drawn = seq;
 	return seq->last;
 }

@@ -135,6 +135,9 @@ extern Query *mgrepl_sequence_before_plan(Query *query);
 
 extern Datum mgrepl_sequence_nextval(PG_FUNCTION_ARGS); /* in the place of nextval_oid */
 
+/* Has this transaction drawn the value from this node's block?  It remembers only recent ones. */
+extern bool mgrepl_sequence_has_drawn(Oid relid, int64 value);
+
 /* DISCARD SEQUENCES, DISCARD ALL: currval and lastval are undefined again. */
 extern void mgrepl_sequence_discard_by(const DiscardStmt *stmt);
 
