@@ -61,6 +61,7 @@
 #include "pg/node/database_map.h"
 #include "pg/node/donor.h"
 #include "pg/node/format.h"
+#include "pg/node/lock_slots.h"
 #include "pg/node/order.h"
 #include "pg/node/position.h"
 #include "pg/node/shmem.h"
@@ -696,7 +697,7 @@ mgrepl_provider_main(Datum arg)
 			mgrepl_me.committed < mgrepl_order_published() ||	/* appliers are at work, or the others do not know that they are done */
 			mgrepl_provider_shutdown_asked || mgrepl_me.evicted || mgrepl_ahead_is_waiting() ||
 			pg_atomic_read_u32(&mgrepl_shared->command.stage) == 1;
-		sleep_for(waiting ? BUSY_WAIT_MS : IDLE_WAIT_MS);
+		sleep_for(mgrepl_lock_slots_poll(waiting) ? BUSY_WAIT_MS : IDLE_WAIT_MS);
 	}
 
 	mgrepl_provider_settle_position();

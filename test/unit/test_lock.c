@@ -121,6 +121,34 @@ a_busy_member_does_not_starve_another(void **state)
 }
 
 static void
+a_grant_awaits_only_conflicting_holders(void **state)
+{
+	fixture    *f = *state;
+
+	ask(f, 0, 0, MG_LOCK_ROW, 1, MG_LOCK_ROW_SHARE, 0);
+	release(f, 0, 0, 7);
+	ask(f, 1, 0, MG_LOCK_ROW, 1, MG_LOCK_SHARE_ROW_EXCLUSIVE, 0);
+	assert_int_equal(f->answers[1][0].type, MG_LOCK_GRANT);
+	assert_int_equal(f->answers[1][0].value, 0);
+	ask_row(f, 1, 0, 1);
+	assert_int_equal(f->answers[1][0].value, 7);
+}
+
+static void
+only_releases_wait_for_another_frame(void **state)
+{
+	mg_lock_channel c = {.session = 1};
+
+	(void) state;
+	assert_false(mg_lock_channel_has_only_releases(&c));
+	mg_lock_channel_put(&c, &(mg_lock_op) {.type = MG_LOCK_RELEASE});
+	assert_true(mg_lock_channel_has_only_releases(&c));
+	mg_lock_channel_put(&c, &(mg_lock_op) {.type = MG_LOCK_PROBED});
+	assert_false(mg_lock_channel_has_only_releases(&c));
+	mg_lock_channel_reset(&c, 0);
+}
+
+static void
 a_release_on_its_way_prevents_a_denial(void **state)
 {
 	fixture    *f = *state;
@@ -478,6 +506,8 @@ main(void)
 {
 	const struct CMUnitTest tests[] = {
 		WITH_TABLE(a_busy_member_does_not_starve_another),
+		WITH_TABLE(a_grant_awaits_only_conflicting_holders),
+		WITH_TABLE(only_releases_wait_for_another_frame),
 		WITH_TABLE(a_release_on_its_way_prevents_a_denial),
 		WITH_TABLE(an_escalation_has_no_victim),
 		WITH_TABLE(one_of_two_escalations_is_refused),

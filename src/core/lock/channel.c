@@ -46,6 +46,15 @@ mg_lock_channel_is_due(mg_lock_channel *c, int64_t now_us, int64_t heartbeat_us)
 		now_us - c->sent_us >= heartbeat_us;
 }
 
+bool
+mg_lock_channel_has_only_releases(const mg_lock_channel *c)
+{
+	for (uint64_t i = c->sent; i < queued(c); i++)
+		if (c->out.at[c->head + (i - c->acked)].type != MG_LOCK_RELEASE)
+			return false;
+	return !c->due && c->sent < queued(c);
+}
+
 void
 mg_lock_channel_write(mg_lock_channel *c, const mg_lock_header *h, mg_buf *to)
 {

@@ -52,6 +52,7 @@ mg_seqno
 mg_lock_released_at(mg_lock_table *t, const mg_lock_op *op)
 {
 	mg_seqno	seqno = t->released_floor;
+	uint64_t	hash = mg_lock_hash(t, op->kind, op->key);
 
 	if (mg_lock_is_strong(op))
 		return t->released_any;
@@ -59,7 +60,12 @@ mg_lock_released_at(mg_lock_table *t, const mg_lock_op *op)
 		seqno = mg_max_seqno(seqno, mg_table_state_of(t, op->table)->released);
 	if (op->kind == MG_LOCK_TABLE)
 		return seqno;
-	return mg_max_seqno(seqno, t->released[mg_lock_hash(t, op->kind, op->key) % MG_RELEASED_KEYS]);
+
+	/* A compatible holder could as well be running still, so its commit is not awaited. */
+	for (int mode = 0; mode <= MG_LOCK_ACCESS_EXCLUSIVE; mode++)
+		if (mode == 0 || mg_lock_modes_conflict(op->mode, (uint8_t) mode))
+			seqno = mg_max_seqno(seqno, t->released[(hash + mode) % MG_RELEASED_KEYS]);
+	return seqno;
 }
 
 static void

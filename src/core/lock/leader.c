@@ -429,7 +429,7 @@ mg_lock_leader_round(mg_node *node, mg_buf *to_self)
 			send_message(node, s, to_self);
 }
 
-/* A new session should get its first lease without delay. */
+/* A new session should get its first lease without delay, and the leader a delayed release. */
 bool
 mg_lock_leader_wants_tick(const mg_node *node)
 {
@@ -438,5 +438,5 @@ mg_lock_leader_wants_tick(const mg_node *node)
 	for (int i = 0; leader != NULL && leader->table != NULL && i < MG_LOCK_MEMBERS; i++)
 		if (leader->sessions[i].renews && leader->sessions[i].accepted_us == 0)
 			return true;
-	return false;
+	return node->now_us < node->locks.release_us;
 }

@@ -43,6 +43,7 @@ typedef struct mg_locks
 	uint64_t	epoch;			/* of the channel */
 	mg_lock_channel channel;
 	bool		synced;			/* the owner has answered this session's RESET */
+	int64_t		release_us;		/* until then, releases wait for another frame; or 0 */
 	uint64_t	leader_time_us;
 	int64_t		fenced_until_us;
 	int64_t		leaving_us;		/* since then it wants to leave; 0: it does not */

@@ -288,6 +288,19 @@ mg_locks_put_leave_request(mg_node *node, int i)
 
 /* ---- a round ---- */
 
+/* Releases wait briefly for a frame that goes to the leader, peer i, in any case. */
+static bool
+delays_releases(mg_node *node, int i)
+{
+	if (node->leading || node->out_all.len > 0 || node->peers[i].out.len > 0 || node->ack_due ||
+		(node->ack_urgent >> i & 1) != 0 ||
+		!mg_lock_channel_has_only_releases(&node->locks.channel))
+		return false;
+	if (node->locks.release_us == 0)
+		node->locks.release_us = node->now_us + MG_ACK_LAZY_US;
+	return node->now_us < node->locks.release_us;
+}
+
 static void
 send_to_leader(mg_node *node)
 {
@@ -299,8 +312,10 @@ send_to_leader(mg_node *node)
 	mg_reader	r;
 
 	if ((!node->leading && (i < 0 || !node->peers[i].spoke)) ||
-		!mg_lock_channel_is_due(c, node->now_us, mg_fence_heartbeat_us(node)))
+		!mg_lock_channel_is_due(c, node->now_us, mg_fence_heartbeat_us(node)) ||
+		delays_releases(node, i))
 		return;
+	locks->release_us = 0;
 	if (node->leading)
 	{
 		mg_buf_reset(&node->scratch);

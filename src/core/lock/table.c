@@ -241,11 +241,13 @@ raise_to(mg_seqno *seqno, mg_seqno at_least)
 static void
 note_release(mg_lock_table *t, const mg_lock_op *lock, mg_seqno seqno)
 {
+	uint64_t	hash = mg_lock_hash(t, lock->kind, lock->key);
+
 	raise_to(&t->released_any, seqno);
 	if (mg_lock_is_strong(lock))
 		raise_to(&mg_table_state_of(t, lock->table)->released, seqno);
 	else if (lock->kind != MG_LOCK_TABLE)
-		raise_to(&t->released[mg_lock_hash(t, lock->kind, lock->key) % MG_RELEASED_KEYS], seqno);
+		raise_to(&t->released[(hash + lock->mode) % MG_RELEASED_KEYS], seqno);
 }
 
 /* Without "op", this ends all locks except those that "keep_fenced" spares. */

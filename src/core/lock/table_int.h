@@ -114,7 +114,7 @@ struct mg_lock_table
 	/* Seqnos that cover the commits of earlier holders */
 	mg_seqno	released_floor; /* of unknown keys */
 	mg_seqno	released_any;
-	mg_seqno	released[MG_RELEASED_KEYS]; /* by hash of the key */
+	mg_seqno	released[MG_RELEASED_KEYS]; /* by hash of the key, plus the mode if known */
 };
 
 static inline uint64_t

@@ -43,6 +43,7 @@ mgrepl_lock_slots_shmem_init(void)
 		return;
 	memset(s, 0, offsetof(MgLockShared, list));
 	pg_atomic_init_u32(&s->used, 0);
+	pg_atomic_init_u32(&s->polls, 0);
 	pg_atomic_init_u32(&s->restarts, 0);
 	pg_atomic_init_u32(&s->n_strong, 0);
 	pg_atomic_init_u64(&s->strong_after, 0);
@@ -69,13 +70,36 @@ mgrepl_lock_slots_shmem_init(void)
 	}
 }
 
-void
-mgrepl_lock_slot_notify(void)
+static void
+notify(bool at_once)
 {
 	int			procno = MgMyProcno();
 
 	(void) pg_atomic_fetch_or_u32(&mgrepl_lock_shared->due[procno / 32], 1U << procno % 32);
-	mgrepl_wake(*(volatile int *) &mgrepl_shared->provider_procno);
+	if (at_once || pg_atomic_read_u32(&mgrepl_lock_shared->polls) == 0)
+		mgrepl_wake(*(volatile int *) &mgrepl_shared->provider_procno);
+}
+
+void
+mgrepl_lock_slot_notify(void)
+{
+	notify(true);
+}
+
+void
+mgrepl_lock_slot_notify_soon(void)
+{
+	notify(false);
+}
+
+/* A session that still saw the flag had set its bit before. */
+bool
+mgrepl_lock_slots_poll(bool wants)
+{
+	if (pg_atomic_exchange_u32(&mgrepl_lock_shared->polls, wants) != 0)
+		for (int i = 0; !wants && i < mgrepl_lock_due_words(MaxBackends); i++)
+			wants = pg_atomic_read_u32(&mgrepl_lock_shared->due[i]) != 0;
+	return wants;
 }
 
 static bool

@@ -58,6 +58,7 @@ typedef struct MgTableLease
 typedef struct MgLockShared
 {
 	pg_atomic_uint32 used;		/* a session has used its slot */
+	pg_atomic_uint32 polls;		/* the provider will read "due" within a millisecond */
 	pg_atomic_uint32 restarts;	/* when it changes, open requests are lost */
 	pg_atomic_uint32 n_strong;	/* entries of "leases" with strong modes */
 	pg_atomic_uint64 strong_after;	/* the highest in "leases" */
@@ -90,8 +91,12 @@ mgrepl_lock_due_words(int n_slots)
 extern Size mgrepl_lock_slots_shmem_size(void);
 extern void mgrepl_lock_slots_shmem_init(void);
 
-/* Lets the provider read this process's slot. */
+/* Lets the provider read this process's slot.  The second does not wake it while it polls. */
 extern void mgrepl_lock_slot_notify(void);
+extern void mgrepl_lock_slot_notify_soon(void);
+
+/* Before the provider sleeps.  Returns true if it must poll, which it does if it "wants" to. */
+extern bool mgrepl_lock_slots_poll(bool wants);
 
 /*
  * Does this node keep the row lock?  If so, raises *after to the seqno that must be committed
