@@ -29,6 +29,7 @@ mark_due(int procno)
 /*
  * A session can abandon a commit that still succeeds.  Its releases wait for the verdict, so that
  * their seqno covers that commit.  The state is read under the mutex, and thus after the releases.
+ * Its claims do not wait, because a recall may need them.
  */
 static void
 take_slot(int procno)
@@ -41,12 +42,13 @@ take_slot(int procno)
 	n = slot->n;
 	if (n > 0 && mgrepl_slot_state(mgrepl_slot(procno)) == MG_TRX_ABANDONED)
 	{
-		SpinLockRelease(&slot->mutex);
+		for (n = 0; n < slot->n && slot->ops[n].type == MG_LOCK_CLAIM;)
+			n++;
 		mark_due(procno);
-		return;
 	}
 	memcpy(ops, slot->ops, n * sizeof(mg_lock_op));
-	slot->n = 0;
+	slot->n -= n;
+	memmove(slot->ops, slot->ops + n, slot->n * sizeof(mg_lock_op));
 	slot->taken_tag = slot->last_tag;
 	SpinLockRelease(&slot->mutex);
 	for (uint32 i = 0; i < n; i++)

@@ -48,16 +48,19 @@ is_lock(const mg_lock_op *op)
 	return op->type == MG_LOCK_ACQUIRE || op->type == MG_LOCK_CLAIM;
 }
 
-/* What the provider has not taken is simply withdrawn. */
+/* What the provider has not taken is withdrawn, except claims that protect an abandoned commit. */
 static void
 release(uint64 tag, uint8 flags)
 {
 	mg_lock_op	op = {.type = MG_LOCK_RELEASE,.flags = flags,.slot = MgMyProcno(),.tag = tag};
 	mg_lock_op *last;
+	bool		protects;
 	bool		tells;
 
 	SpinLockAcquire(&slot->mutex);
-	while (slot->n > 0 && is_lock(&slot->ops[slot->n - 1]) &&
+	protects = slot->n > 0 && slot->ops[0].type == MG_LOCK_CLAIM &&
+		mgrepl_slot_state(mgrepl_slot(MgMyProcno())) == MG_TRX_ABANDONED;
+	while (!protects && slot->n > 0 && is_lock(&slot->ops[slot->n - 1]) &&
 		   mg_lock_op_ends(&op, &slot->ops[slot->n - 1]))
 		slot->n--;
 	last = slot->n > 0 ? &slot->ops[slot->n - 1] : NULL;

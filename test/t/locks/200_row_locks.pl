@@ -166,18 +166,19 @@ is(outcome($two->run("COMMIT; SET deadlock_timeout = '1h'")), '', '... lets the 
 ok($three->finish->{ok}, '... and continues, as on one server');
 must($three, 'ROLLBACK');
 
-# ---- table leases ----
+# ---- a kept table ----
 # The leader cannot answer while its provider is paused, and this reader does not ask it either.
 my $leader = $c->leader(2);
-my ($lessee, $rival) = $leader == 2 ? ($three, $two) : ($two, $three);
-must($lessee, "UPDATE own SET v = 1 WHERE id = $_") for 1 .. 20;
-must($lessee, 'BEGIN ISOLATION LEVEL REPEATABLE READ; SELECT FROM own');
+my ($keeper, $rival) = $leader == 2 ? ($three, $two) : ($two, $three);
+must($keeper, "BEGIN; UPDATE own SET v = 1 WHERE id = $_; COMMIT") for 1 .. 20;
+must($keeper, 'BEGIN ISOLATION LEVEL REPEATABLE READ; SELECT FROM own');
 $c->pause($leader, 'provider');
-is(must($lessee, 'UPDATE own SET v = v + 1 WHERE id = 1 RETURNING v'), 2, 'a lease needs no leader');
+is(must($keeper, 'UPDATE own SET v = v + 1 WHERE id = 1 RETURNING v'), 2,
+	'a kept table needs no leader');
 $c->resume($leader);
 ok(start_waiting($watcher, $rival, 'UPDATE own SET v = v + 1 WHERE id = 1 RETURNING v'),
 	'a row that was locked under it keeps another node waiting');
-must($lessee, 'COMMIT');
+must($keeper, 'COMMIT');
 is(outcome($rival->finish), 3, '... which then sees the new version');
 
 # ---- many rows ----

@@ -83,7 +83,7 @@ is(outcome($_->finish), '', '... and do not deadlock') for $one, $two;
 
 sub bump { my ($where) = @_; return "UPDATE big SET v = v + 1 WHERE id $where"; }
 
-# The open transaction of node 2 prevents a table lease.
+# The open transaction of node 2 prevents node 1 from keeping the table.
 must($two, 'BEGIN; ' . bump('= 100'));
 must($neighbor, 'BEGIN; ' . bump('= 10'));
 $one->start(bump('<= 20'));

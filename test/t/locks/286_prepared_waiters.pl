@@ -110,8 +110,8 @@ sub roll_back_other_in_between
 	return;
 }
 
-# With a table lease, the lock service does not delay the waiter.
-must($holder, 'INSERT INTO t SELECT generate_series(100, 200)');
+# With a kept table, the lock service does not delay the waiter.
+must($holder, 'BEGIN; INSERT INTO t SELECT generate_series(100, 700); COMMIT');
 must($holder, 'BEGIN; ' . bump(5));
 must($other, 'BEGIN; UPDATE keyless SET v = 0');
 start_waiter(1, q{DO 'BEGIN UPDATE keyless SET v = 1; UPDATE t SET v = v + 1 WHERE id = 5; END'; } . bump(5));
