@@ -10,6 +10,7 @@
 #include "bgworkers/provider/reads.h"
 #include "core/reads.h"
 #include "pg/node/order.h"
+#include "pg/util/guc.h"
 
 void
 mgrepl_provider_take_tickets(void)
@@ -18,11 +19,13 @@ mgrepl_provider_take_tickets(void)
 	uint64		ticket = pg_atomic_read_u64(&shared->tickets);
 	mg_input	in;
 
-	if (ticket == 0 || ticket == mg_node_reads(mgrepl_me.node).wanted)
+	if (pg_atomic_read_u32(&shared->wants_lease) == 0 &&
+		ticket == mg_node_reads(mgrepl_me.node).wanted)
 		return;
 	in = mgrepl_provider_input(MG_IN_READ);
 	in.seqno = ticket;
 	in.up = pg_atomic_exchange_u32(&shared->wants_lease, 0) != 0;
+	in.flags = mgrepl_wan_local_reads;
 	mgrepl_provider_step(&in);
 }
 

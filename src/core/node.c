@@ -404,6 +404,7 @@ round_work(mg_node *node)
 		mg_reads_round(node);
 		mg_locks_round(node);
 		mg_put_acks(node);
+		mg_reads_confirm(node);
 		mg_relay_round(node);
 	}
 	mg_lines_round(node);
@@ -512,7 +513,7 @@ mg_node_step(mg_node *node, const mg_input *in, mg_effects *out)
 			node->ack_due = node->ack_due || in->up;
 			break;
 		case MG_IN_READ:
-			mg_reads_want(node, in->seqno, in->up);
+			mg_reads_want(node, in);
 			break;
 		case MG_IN_LOCKS:
 			mg_locks_input(node, in->bytes, in->len);

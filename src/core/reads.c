@@ -6,14 +6,11 @@
  * These intersect every election, so no later leader existed when the ticket was taken.  This is
  * Raft's ReadIndex (Ongaro 2014, section 6.4), except that the reader collects the quorum.
  *
- * Lease.  Any data member can be an origin, so a lease needs a grant from each of them.  A grant
- * names the grantor's last commit.  Until the grant expires, the grantor announces each later
- * commit, and the holder confirms it from memory.  The holder's disk and appliers therefore delay
- * nobody.  The holder counts its lease from before its request, and the grantor from after it.
- *
- * A new or restarted member does not know which leases exist.  They were all granted before the
- * view that names it was agreed, because a member grants only for its newest view.  It therefore
- * begins with a grant to an unknown holder, which confirms nothing.
+ * Lease.  The same request asks each data member for a grant (read_grants.c).  The holder counts
+ * its lease from before the request, and the grantor from after it.  The holder confirms a seqno by
+ * raising its lease index to it.  That is safe at any time, but its readers then wait for the
+ * entry, so it confirms as late as the origin can afford.  A lease ends with its view, because a
+ * new leader may have dropped confirmed entries.
  */
 #include "core/reads.h"
 
@@ -22,19 +19,18 @@
 
 #define ASK_OVERLAP_US	2000	/* new tickets wait this long for the request in flight */
 #define ASK_AGAIN_US	20000
-#define NEAR_US			2000	/* a lease adds a round trip to commits, so it must be short ... */
-#define NEAR_FOR_US		2000000 /* ... at least once in this time */
+#define PATIENCE_MIN_US	2000	/* a holder's slow disk delays commits by this much at most */
+#define RENEWALS		3		/* in the time of one lease */
+#define RECENT_LEASES	8		/* readers and answers are recent for so many lease times */
 
-_Static_assert(MG_LEASE_US < MG_GRANT_US, "a lease ends before its grants");
 _Static_assert(MG_PEERS_MAX <= 32 && MG_MEMBERS_MAX <= 32, "sets of peers and members are words");
 
 typedef enum read_message
 {
-	READ_ASK = 1,				/* ticket, time, view id, lease index, u8 wants a lease */
+	READ_ASK = 1,				/* ticket, time, view id, at any distance, u8 wants a lease */
 	READ_ANSWER,				/* the asker's incarnation, ticket and time; view id, ordered,
-								 * own last commit, u8 read_offer */
-	READ_ANNOUNCE,				/* own last commit */
-	READ_CONFIRM				/* lease index */
+								 * floor, u8 read_offer; if granted, the lease's length */
+	READ_CONFIRM = 5			/* view id, lease index.  3 and 4 served release 1.3's leases. */
 } read_message;
 
 typedef enum read_offer
@@ -44,17 +40,21 @@ typedef enum read_offer
 	OFFER_GRANTED
 } read_offer;
 
+/* "i" is a peer, or -1 for all data members.  "last" and "lease_us" depend on the kind. */
 static void
-put_message(mg_node *node, int i, read_message kind, const uint64_t *words, size_t n, uint8_t last)
+put_message(mg_node *node, int i, read_message kind, const uint64_t *words, size_t n, uint8_t last,
+			int64_t lease_us)
 {
-	size_t		mark = mg_msg_peer(node, i, MG_MSG_READS);
-	mg_buf	   *b = &node->peers[i].out;
+	size_t		mark = i < 0 ? mg_msg_all(node, MG_MSG_READS) : mg_msg_peer(node, i, MG_MSG_READS);
+	mg_buf	   *b = i < 0 ? &node->out_all : &node->peers[i].out;
 
 	mg_buf_put_u8(b, (uint8_t) kind);
 	for (size_t k = 0; k < n; k++)
 		mg_buf_put_u64(b, words[k]);
-	if (kind == READ_ASK || kind == READ_ANSWER)
+	if (kind != READ_CONFIRM)
 		mg_buf_put_u8(b, last);
+	if (lease_us != 0)
+		mg_buf_put_u64(b, (uint64_t) lease_us);
 	mg_msg_end(b, mark);
 }
 
@@ -65,46 +65,6 @@ takes_reads(const mg_node *node, int i)
 		node->peers[i].role == MG_ROLE_DATA && node->peers[i].spoke;
 }
 
-/* ---- as an origin ---- */
-
-static mg_read_grant *
-find_grant(mg_reads *reads, uint64_t incarnation)
-{
-	for (uint32_t g = 0; g < reads->n_grants; g++)
-		if (reads->grants[g].incarnation == incarnation)
-			return &reads->grants[g];
-	return NULL;
-}
-
-/* Starts or extends a grant.  "known" is what a new holder learns together with it. */
-static bool
-grant(mg_node *node, uint64_t incarnation, mg_seqno known)
-{
-	mg_reads   *reads = &node->reads;
-	mg_read_grant *g = find_grant(reads, incarnation);
-
-	if (g == NULL)
-	{
-		if (incarnation != 0 && reads->n_grants >= MG_PEERS_MAX)
-			return false;
-		MG_ASSERT(reads->n_grants <= MG_PEERS_MAX); /* the last place is for the unknown holder */
-		g = &reads->grants[reads->n_grants++];
-		*g = (mg_read_grant) {.incarnation = incarnation,.told = known,.heard = known};
-	}
-	g->granted_us = node->now_us;
-	g->until_us = 0;
-	return true;
-}
-
-static void
-holder_has_heard(mg_node *node, int i, mg_seqno seqno)
-{
-	mg_read_grant *g = find_grant(&node->reads, node->peers[i].incarnation);
-
-	if (g != NULL && g->incarnation != 0)
-		g->heard = mg_max_seqno(g->heard, seqno);
-}
-
 static void
 on_ask(mg_node *node, int i, mg_reader *r)
 {
@@ -112,68 +72,18 @@ on_ask(mg_node *node, int i, mg_reader *r)
 	uint64_t	ticket = mg_read_u64(r);
 	uint64_t	asked_us = mg_read_u64(r);
 	mg_seqno	view_id = mg_read_u64(r);
-	mg_seqno	heard = mg_read_u64(r);
+	bool		at_any_distance = mg_read_u64(r) != 0;
 	bool		wants_lease = mg_read_u8(r) != 0;
-	mg_seqno	own_last = node->reads.own_last;
-	uint64_t	words[] = {holder, ticket, asked_us, node->latest.id, node->ordered, own_last};
+	mg_seqno	floor = mg_max_seqno(node->delivered, node->judging.seqno);
+	uint64_t	words[] = {holder, ticket, asked_us, node->latest.id, node->ordered, floor};
 	read_offer	offer = OFFER_NONE;
 
 	if (!mg_message_is_whole(node, r))
 		return;
-	holder_has_heard(node, i, heard);
-
-	/* Once this node is synced, the commits of its earlier generations precede the view. */
-	if (mg_state_is_synced(node->state) && view_id == node->latest.id)
-		offer = wants_lease && grant(node, holder, own_last) ? OFFER_GRANTED : OFFER_WILLING;
-	put_message(node, i, READ_ANSWER, words, sizeof(words) / sizeof(words[0]), (uint8_t) offer);
-}
-
-static void
-tend_grants(mg_node *node)
-{
-	mg_reads   *reads = &node->reads;
-
-	if (reads->member != node->self && mg_state_is_synced(node->state))
-	{
-		reads->member = node->self;
-		(void) grant(node, 0, 0);
-	}
-	for (uint32_t k = reads->n_grants; k-- > 0;)
-	{
-		mg_read_grant *g = &reads->grants[k];
-		int			i;
-
-		/* The owner reads its clock before the frames, so only a later reading is safe. */
-		if (g->until_us == 0 && node->now_us > g->granted_us)
-			g->until_us = node->now_us + MG_GRANT_US;
-		if (g->until_us != 0 && node->now_us >= g->until_us)
-		{
-			*g = reads->grants[--reads->n_grants];
-			continue;
-		}
-		if (g->incarnation == 0 || g->told >= reads->own_last)
-			continue;
-		i = mg_peer_of_incarnation(node, g->incarnation);
-		if (!takes_reads(node, i) || !mg_active(node))
-			continue;
-		g->told = reads->own_last;
-		put_message(node, i, READ_ANNOUNCE, &g->told, 1, 0);
-		node->ack_urgent |= UINT32_C(1) << i;	/* its readers now wait for the delivery */
-	}
-}
-
-static mg_seqno
-announced(const mg_node *node)
-{
-	const mg_reads *reads = &node->reads;
-	mg_seqno	low = UINT64_MAX;
-
-	if (node->self == 0 || reads->member != node->self)
-		return 0;
-	for (uint32_t g = 0; g < reads->n_grants; g++)
-		if (reads->grants[g].heard < reads->own_last && reads->grants[g].heard < low)
-			low = reads->grants[g].heard;
-	return low;
+	if (view_id == node->latest.id && mg_grants_is_willing(node, i, at_any_distance))
+		offer = wants_lease ? OFFER_GRANTED : OFFER_WILLING;
+	put_message(node, i, READ_ANSWER, words, sizeof(words) / sizeof(words[0]), (uint8_t) offer,
+				offer == OFFER_GRANTED ? mg_grants_give(node, i, floor) : 0);
 }
 
 /* ---- as a reader ---- */
@@ -182,7 +92,7 @@ announced(const mg_node *node)
 static bool
 view_is_settled(const mg_node *node)
 {
-	return mg_state_is_synced(node->state) && mg_active(node) && !mg_is_arbitrator(node) &&
+	return mg_state_is_synced(node->state) && mg_active(node) && !mg_grants_are_unknown(node) &&
 		node->view.id == node->latest.id && node->view.epoch == node->epoch &&
 		mg_view_find(&node->view, node->self) >= 0 && mg_view_find(&node->view, node->leader) >= 0;
 }
@@ -191,6 +101,7 @@ static void
 follow_view(mg_node *node)
 {
 	mg_reads   *reads = &node->reads;
+	int			self;
 
 	if (reads->view_id == node->view.id)
 		return;
@@ -199,7 +110,17 @@ follow_view(mg_node *node)
 	reads->asked = 0;
 
 	/* This covers the commits of former members and of earlier generations. */
-	reads->status.lease_index = mg_max_seqno(reads->status.lease_index, node->view.id);
+	reads->status.lease_index = reads->known = node->view.id;
+	reads->status.lease_until_us = 0;
+
+	self = mg_view_find(&node->view, node->self);
+	reads->segment = 0;
+	reads->has_other_segments = false;
+	for (uint32_t m = 0; self >= 0 && m < node->view.n; m++)
+		if (node->view.members[m].segment == node->view.members[self].segment)
+			reads->segment |= UINT32_C(1) << m;
+		else if (node->view.members[m].role == MG_ROLE_DATA)
+			reads->has_other_segments = true;
 }
 
 static uint32_t
@@ -249,8 +170,8 @@ count_answers(mg_node *node)
 }
 
 static void
-take_answer(mg_node *node, mg_member_id from, uint64_t ticket, int64_t asked_us, mg_seqno ordered,
-			read_offer offer)
+take_answer(mg_node *node, mg_member_id from, uint64_t ticket, mg_seqno ordered, bool is_willing,
+			int64_t lease_until_us)
 {
 	int			position = mg_view_find(&node->view, from);
 	mg_read_answer *a;
@@ -262,12 +183,9 @@ take_answer(mg_node *node, mg_member_id from, uint64_t ticket, int64_t asked_us,
 		node->reads.leader_index = ordered;
 	if (ticket > a->ticket)
 		a->ticket = ticket;
-	if (node->now_us - asked_us <= NEAR_US)
-		a->near_us = node->now_us;
-	if (offer != OFFER_NONE && asked_us > a->willing_us)
-		a->willing_us = asked_us;
-	if (offer == OFFER_GRANTED && asked_us + MG_LEASE_US > a->lease_until_us)
-		a->lease_until_us = asked_us + MG_LEASE_US;
+	a->willing_until_us = is_willing ? node->now_us + RECENT_LEASES * node->reads.lease_us : 0;
+	if (lease_until_us > a->lease_until_us)
+		a->lease_until_us = lease_until_us;
 	count_answers(node);
 }
 
@@ -281,10 +199,11 @@ on_answer(mg_node *node, int i, mg_reader *r)
 	uint64_t	asked_us = mg_read_u64(r);
 	mg_seqno	view_id = mg_read_u64(r);
 	mg_seqno	ordered = mg_read_u64(r);
-	mg_seqno	own_last = mg_read_u64(r);
+	mg_seqno	floor = mg_read_u64(r);
 	uint8_t		offer = mg_read_u8(r);
+	uint64_t	lease_us = offer == OFFER_GRANTED ? mg_read_u64(r) : 0;
 
-	if (offer > OFFER_GRANTED)
+	if (offer > OFFER_GRANTED || lease_us > MG_LEASE_MAX_US)
 		r->bad = true;
 	if (!mg_message_is_whole(node, r) || asker != node->config.incarnation ||
 		ticket > status->wanted || asked_us > (uint64_t) node->now_us || !view_is_settled(node) ||
@@ -292,27 +211,21 @@ on_answer(mg_node *node, int i, mg_reader *r)
 		return;
 	follow_view(node);
 	if (offer == OFFER_GRANTED)
-		status->lease_index = mg_max_seqno(status->lease_index, own_last);
-	take_answer(node, from, ticket, (int64_t) asked_us, ordered, (read_offer) offer);
+		status->lease_index = mg_max_seqno(status->lease_index, floor);
+	node->reads.known = mg_max_seqno(node->reads.known, status->lease_index);
+	take_answer(node, from, ticket, ordered, offer != OFFER_NONE,
+				lease_us != 0 ? (int64_t) (asked_us + lease_us) : 0);
 }
 
-/*
- * Grants slow their grantors down.  They are requested only if all members have just answered,
- * and are near.  A single read, a distant node, or one that receives no answers gets no lease.
- */
+/* Grants slow their grantors down, so they are requested only if all are likely to be given. */
 static bool
 lease_is_promising(const mg_node *node)
 {
 	for (uint32_t m = 0; m < node->view.n; m++)
-	{
-		const mg_read_answer *a = &node->reads.answers[m];
-
 		if (node->view.members[m].role == MG_ROLE_DATA &&
-			(a->willing_us == 0 || node->now_us - a->willing_us >= MG_LEASE_US ||
-			 a->near_us == 0 || node->now_us - a->near_us >= NEAR_FOR_US))
+			node->now_us >= node->reads.answers[m].willing_until_us)
 			return false;
-	}
-	return true;
+	return mg_node_all_run_1_4(node) && !node->leave_asked;
 }
 
 static void
@@ -320,105 +233,184 @@ ask(mg_node *node)
 {
 	mg_reads   *reads = &node->reads;
 	uint64_t	ticket = reads->status.wanted;
-	uint64_t	words[] = {ticket, (uint64_t) node->now_us, node->view.id,
-	reads->status.lease_index};
-	bool		lease = reads->wants_lease && lease_is_promising(node);
-	bool		leader_only = !reads->wants_lease &&
+	uint64_t	words[] = {ticket, (uint64_t) node->now_us, node->view.id, reads->at_any_distance};
+	bool		lease = node->now_us < reads->renew_until_us && lease_is_promising(node);
+	bool		leader_only = node->now_us >= reads->read_until_us &&
 		can_answer(node, member_bit(node, node->self) | member_bit(node, node->leader));
 
+	reads->lease_us = MG_LEASE_MAX_US;
 	for (uint32_t m = 0; m < node->view.n; m++)
 	{
 		mg_member_id id = node->view.members[m].id;
 		int			i = mg_peer_of_member(node, id);
 
-		if (takes_reads(node, i) && (!leader_only || id == node->leader))
-			put_message(node, i, READ_ASK, words, sizeof(words) / sizeof(words[0]), lease);
+		if (!takes_reads(node, i))
+			continue;
+		if (mg_grants_lease_us(node, i) < reads->lease_us)
+			reads->lease_us = mg_grants_lease_us(node, i);
+		if (!leader_only || id == node->leader)
+			put_message(node, i, READ_ASK, words, sizeof(words) / sizeof(words[0]), lease, 0);
 	}
-	reads->wants_lease = false;
+	if (lease)
+	{
+		reads->confirm_until_us = node->now_us + 2 * MG_GRANT_MAX_US;
+		reads->patience_us = mg_grants_commit_us(node) / 2;
+		if (reads->patience_us < PATIENCE_MIN_US)
+			reads->patience_us = PATIENCE_MIN_US;
+	}
 	reads->asked = ticket;
 	reads->asked_us = node->now_us;
-	take_answer(node, node->self, ticket, node->now_us, node->ordered,
-				lease ? OFFER_GRANTED : OFFER_WILLING);
+	take_answer(node, node->self, ticket, node->ordered, true,
+				lease ? node->now_us + MG_LEASE_MAX_US : 0);
 }
 
-static void
-tend_tickets(mg_node *node)
+static bool
+is_time_to_ask(const mg_node *node)
 {
-	mg_reads   *reads = &node->reads;
+	const mg_reads *reads = &node->reads;
 	int64_t		since_us = node->now_us - reads->asked_us;
 
-	if (reads->status.answered == reads->status.wanted || !view_is_settled(node))
-		return;
+	if (reads->status.answered == reads->status.wanted)
+		return node->now_us < reads->renew_until_us && since_us >= reads->lease_us / RENEWALS;
 	MG_ASSERT(reads->status.answered < reads->status.wanted);
-	follow_view(node);
-	if (reads->status.answered >= reads->asked ||
-		since_us >= (reads->status.wanted > reads->asked ? ASK_OVERLAP_US : ASK_AGAIN_US))
-		ask(node);
+	return reads->status.answered >= reads->asked ||
+		since_us >= (reads->status.wanted > reads->asked ? ASK_OVERLAP_US : ASK_AGAIN_US);
+}
+
+/* ---- as a holder ---- */
+
+static bool
+confirms(const mg_node *node)
+{
+	return node->now_us < node->reads.confirm_until_us && mg_active(node);
+}
+
+/* The confirmation travels with an acknowledgement.  In one segment, only the origin needs it. */
+static void
+confirm_entry(mg_node *node, mg_seqno seqno)
+{
+	node->reads.known = seqno;
+	mg_ack_wanted(node, seqno);
+	node->ack_due = node->ack_due || node->reads.has_other_segments;
+}
+
+/*
+ * An entry is confirmed when it is agreed.  Another node's entry is confirmed earlier in two cases.
+ * If this segment is a quorum, agreement follows the flush at once, so the flush's acknowledgement
+ * serves.  And after half a round trip, the origin would begin to wait for this node alone.
+ */
+static void
+confirm_entries(mg_node *node)
+{
+	mg_reads   *reads = &node->reads;
+	mg_seqno	flushed = mg_quorum_delivers(node, reads->segment) ? node->flushed : 0;
+
+	reads->known = mg_max_seqno(reads->known, node->delivered);
+	for (mg_seqno s = reads->known + 1; s <= node->ordered && !reads->ages; s++)
+	{
+		const mg_entry *e = mg_entry_at(node, s);
+		bool		is_own = e->h.origin == node->self;
+
+		if ((!is_own && (s <= flushed || node->now_us - e->since_us >= reads->patience_us)) ||
+			(s <= node->appended && mg_quorum_has(node, e)))
+			confirm_entry(node, s);
+		else
+			reads->ages = !is_own;
+	}
 }
 
 /* ---- entry points ---- */
 
 void
-mg_reads_want(mg_node *node, uint64_t ticket, bool lease)
+mg_reads_want(mg_node *node, const mg_input *in)
 {
-	if (ticket > node->reads.status.wanted)
-		node->reads.status.wanted = ticket;
-	node->reads.wants_lease = node->reads.wants_lease || lease;
+	mg_reads   *reads = &node->reads;
+	bool		is_repeated = node->now_us < reads->read_until_us;
+
+	if (in->seqno > reads->status.wanted)
+		reads->status.wanted = in->seqno;
+	reads->at_any_distance = in->flags != 0;
+	if (!in->up)
+		return;
+	reads->read_until_us = node->now_us +
+		(reads->lease_us != 0 ? RECENT_LEASES * reads->lease_us : MG_LEASE_MAX_US);
+	if (is_repeated)			/* an isolated read is not worth a lease */
+		reads->renew_until_us = reads->read_until_us;
 }
 
 void
 mg_reads_receive(mg_node *node, int i, mg_reader *r)
 {
-	mg_reads   *reads = &node->reads;
 	uint8_t		kind = mg_read_u8(r);
-	mg_seqno	seqno;
 
 	if (!takes_reads(node, i) || node->self == 0 || mg_is_arbitrator(node))
 		return;
-	switch (kind)
+	if (kind == READ_ASK)
+		on_ask(node, i, r);
+	else if (kind == READ_ANSWER)
+		on_answer(node, i, r);
+	else if (kind == READ_CONFIRM)
 	{
-		case READ_ASK:
-			on_ask(node, i, r);
-			break;
-		case READ_ANSWER:
-			on_answer(node, i, r);
-			break;
-		case READ_ANNOUNCE:
-			seqno = mg_read_u64(r);
-			if (!mg_message_is_whole(node, r))
-				break;
-			reads->status.lease_index = mg_max_seqno(reads->status.lease_index, seqno);
-			reads->confirm_to |= UINT32_C(1) << i;
-			break;
-		case READ_CONFIRM:
-			seqno = mg_read_u64(r);
-			if (mg_message_is_whole(node, r))
-				holder_has_heard(node, i, seqno);
-			break;
-		default:
-			r->bad = true;
-			break;
+		mg_seqno	view_id = mg_read_u64(r);
+		mg_seqno	index = mg_read_u64(r);
+
+		if (mg_message_is_whole(node, r))
+			mg_grants_on_confirm(node, i, view_id, index);
 	}
+	else
+		r->bad = true;
+}
+
+bool
+mg_reads_may_deliver(mg_node *node, const mg_entry *e)
+{
+	if (e->h.type != MG_ENTRY_WRITESET || e->seqno <= node->position)
+		return true;
+	if (confirms(node) && e->seqno > node->reads.known)
+		confirm_entry(node, e->seqno);
+	return mg_grants_allow(node, e);
 }
 
 void
 mg_reads_round(mg_node *node)
 {
-	mg_reads   *reads = &node->reads;
+	if (mg_is_arbitrator(node))
+		return;
+	follow_view(node);
+	mg_grants_round(node);
+	if (is_time_to_ask(node) && view_is_settled(node))
+		ask(node);
+	node->reads.ages = false;
+	if (confirms(node))
+		confirm_entries(node);
+}
 
-	for (int i = 0; reads->confirm_to != 0; i++, reads->confirm_to >>= 1)
-		if ((reads->confirm_to & 1) != 0 && takes_reads(node, i))
-			put_message(node, i, READ_CONFIRM, &reads->status.lease_index, 1, 0);
-	tend_grants(node);
-	tend_tickets(node);
+void
+mg_reads_confirm(mg_node *node)
+{
+	mg_reads   *reads = &node->reads;
+	uint64_t	words[] = {reads->view_id, reads->known};
+	bool		to_all = node->out_all.len > 0;
+
+	if (!confirms(node) || !mg_node_all_run_1_4(node))
+		return;
+	MG_ASSERT(reads->known >= reads->status.lease_index);
+	for (int i = -1; i < (to_all ? 0 : MG_PEERS_MAX); i++)
+		if (to_all || (takes_reads(node, i) && node->peers[i].out.len > 0))
+		{
+			reads->status.lease_index = reads->known;
+			put_message(node, i, READ_CONFIRM, words, 2, 0, 0);
+		}
 }
 
 bool
 mg_reads_wants_tick(const mg_node *node)
 {
-	const mg_reads_status *status = &node->reads.status;
+	const mg_reads *reads = &node->reads;
 
-	return status->answered < status->wanted && view_is_settled(node);
+	return node->self != 0 &&
+		(reads->ages || reads->delays ||
+		 (reads->status.answered < reads->status.wanted && view_is_settled(node)));
 }
 
 mg_reads_status
@@ -426,9 +418,6 @@ mg_node_reads(const mg_node *node)
 {
 	mg_reads_status status = node->reads.status;
 
-	/* With durability "memory", the cluster may have lost that entry. */
-	if (status.lease_index > node->ordered)
-		status.lease_until_us = 0;
-	status.announced = announced(node);
+	status.announced = mg_grants_announced(node);
 	return status;
 }

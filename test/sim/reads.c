@@ -1,13 +1,13 @@
 /*
- * sim/reads.c - readers, and the check that a read misses no acknowledged commit.
+ * sim/reads.c - readers, and the check that a read misses no commit that it must see.
  *
  * A quarter of the seeds have readers.  They act as pg/submit/read_index.c does, through a copy of
  * shared memory, and go on while their provider is paused or has ended.  They ignore the node's
  * state, so the protocol alone must keep them from stale data.
  *
  * A read by ticket must cover all that any node has delivered.  A read by lease must cover all
- * that was acknowledged.  Leases are used only in seeds without clock faults, and the clocks of
- * those seeds run up to 8 % fast or slow.
+ * that was acknowledged or notified, and all that a reader in its segment could have seen.  Leases
+ * are used only in seeds without clock faults, and their clocks run up to 8 % fast or slow.
  */
 #include "sim/sim.h"
 
@@ -29,7 +29,7 @@ typedef struct read_host
 	mg_reads_status shared;
 	uint64_t	tickets;
 	bool		wants_lease;
-	int64_t		renewed_us;
+	bool		has_read;		/* in this life of its provider; a statement may still be running */
 	reader		readers[READERS];
 	int			n_waiting;
 	struct
@@ -44,6 +44,8 @@ struct sim_reads
 	bool		leases;
 	int64_t		think_us;
 	mg_seqno	acknowledged;
+	mg_seqno	notified;
+	mg_seqno	seen[HOSTS_MAX];	/* by the readers of each host */
 	uint64_t	forks;
 	read_host	hosts[HOSTS_MAX];
 };
@@ -57,7 +59,8 @@ forget_lost(world *w)
 	if (r->forks == w->sum.forks)
 		return;
 	r->forks = w->sum.forks;
-	r->acknowledged = 0;
+	r->acknowledged = r->notified = 0;
+	memset(r->seen, 0, sizeof(r->seen));
 	for (int i = 0; i < w->n; i++)
 	{
 		r->hosts[i].n_waiting = 0;
@@ -115,12 +118,12 @@ begin_read(world *w, sim_host *h, reader *r, bool lease)
 	for (int i = 0; i < w->n; i++)
 		acknowledge(w, &w->hosts[i]);
 	check_read(w, h, x->shared.lease_index, w->reads->acknowledged, "lease");
+	check_read(w, h, x->shared.lease_index, w->reads->notified, "lease, after a notification,");
+	for (int i = 0; i < w->n; i++)
+		if (i != h->index && w->hosts[i].segment == h->segment)
+			check_read(w, h, x->shared.lease_index, w->reads->seen[i], "lease, after another read,");
 	w->sum.reads_by_lease++;
-	if (left_us < MG_LEASE_US / 2 && x->renewed_us != x->shared.lease_until_us)
-	{
-		x->renewed_us = x->shared.lease_until_us;
-		(void) take_ticket(w, h, true);
-	}
+	x->wants_lease = true;
 }
 
 static void
@@ -176,10 +179,11 @@ reads_take_tickets(world *w, sim_host *h)
 	read_host  *x = w->reads != NULL ? &w->reads->hosts[h->index] : NULL;
 	mg_input	in = {.type = MG_IN_READ,.peer = -1,.slot = -1};
 
-	if (x == NULL || x->tickets == mg_node_reads(h->node).wanted)
+	if (x == NULL || (!x->wants_lease && x->tickets == mg_node_reads(h->node).wanted))
 		return;
 	in.seqno = x->tickets;
 	in.up = x->wants_lease;
+	in.flags = mg_mix64(w->seed + h->segment) % 4 != 0;
 	x->wants_lease = false;
 	host_feed(w, h, &in);
 }
@@ -193,6 +197,7 @@ reads_publish(world *w, sim_host *h)
 		return;
 	forget_lost(w);
 	x->shared = mg_node_reads(h->node);
+	x->has_read = x->has_read && x->shared.announced != 0;
 	acknowledge(w, h);
 	for (reader *r = x->readers; r < x->readers + READERS; r++)
 	{
@@ -201,7 +206,25 @@ reads_publish(world *w, sim_host *h)
 		check_read(w, h, x->shared.index, r->needs, "ticket");
 		w->sum.reads_by_ticket++;
 		r->ticket = 0;
+		x->has_read = true;
 	}
+}
+
+bool
+reads_notifies(const world *w, uint64_t trx)
+{
+	return w->reads != NULL && trx % 5 == 0;
+}
+
+void
+reads_visible(world *w, const sim_host *h, mg_seqno seqno)
+{
+	if (w->reads == NULL || h->store.orphan != 0 || !w->reads->hosts[h->index].has_read)
+		return;
+	forget_lost(w);
+	w->reads->seen[h->index] = seqno;
+	if (reads_notifies(w, w->history[seqno].e.trx_id))
+		w->reads->notified = mg_max_seqno(w->reads->notified, seqno);
 }
 
 void
@@ -216,7 +239,7 @@ reads_committed(world *w, sim_host *h, mg_seqno seqno)
 		return;
 	w->sum.announcements_awaited += seqno > x->shared.announced;
 	x->waiting[x->n_waiting].seqno = seqno;
-	x->waiting[x->n_waiting++].deadline_us = host_time(w, h) + MG_GRANT_US;
+	x->waiting[x->n_waiting++].deadline_us = host_time(w, h) + MG_GRANT_MAX_US;
 	acknowledge(w, h);
 }
 

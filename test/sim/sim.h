@@ -778,6 +778,8 @@ extern void reads_end(world *w);
 extern void reads_take_tickets(world *w, sim_host *h);
 extern void reads_publish(world *w, sim_host *h);
 extern void reads_committed(world *w, sim_host *h, mg_seqno seqno);	/* for a client of this host */
+extern void reads_visible(world *w, const sim_host *h, mg_seqno seqno);	/* any commit on this host */
+extern bool reads_notifies(const world *w, uint64_t trx);
 extern void reads_crash(world *w, sim_host *h, crash_kind how);
 extern void reads_sent(world *w, const sim_host *h, int to);
 extern void reads_check_end(world *w);

@@ -349,6 +349,8 @@ commit_one(world *w, sim_host *h)
 						 (unsigned long long) d->ops[i].value, (unsigned long long) d->ops[i].version);
 	}
 	s->committed = d->seqno;
+	if (d->passed && d->n_ops > 0)
+		reads_visible(w, h, d->seqno);
 	confirm_committed(w, h, d, c != NULL);
 	s->head++;
 	s->n_pending--;

@@ -153,7 +153,7 @@ upload_writeset(world *w, sim_host *h, int slot, uint64_t trx, uint16_t flags, m
 			put_u64(&p, t->ops[i].version);
 			hd.n_events++;
 		}
-		*p++ = MG_EVENT_MESSAGE;
+		*p++ = reads_notifies(w, trx) ? MG_EVENT_NOTIFY : MG_EVENT_MESSAGE;
 		put_u32(&p, more);
 		for (uint32_t i = 0; i < more; i++)
 			p[i] = (uint8_t) (trx * 31 + i / 7);	/* a piece in the wrong place is seen */

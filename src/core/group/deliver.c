@@ -507,6 +507,8 @@ mg_deliver_ready(mg_node *node, uint32_t max)
 
 		if (node->judging.seqno != e->seqno && !is_ready(node, e))
 			break;
+		if (node->judging.seqno != e->seqno && work != &all && !mg_reads_may_deliver(node, e))
+			break;				/* recovery and a forced bootstrap wait for nobody */
 		if (max-- == 0 || work->keys == 0 || work->bytes == 0 || !deliver_one(node, e, work))
 		{
 			node->more_to_deliver = true;

@@ -392,6 +392,7 @@ typedef enum mg_vote_kind
 #define MG_ACK_AWAITS		0x08	/* a client of its sender waits for what others commit; an earlier version does not say so */
 #define MG_ACK_STOPPING		0x10	/* its sender is shutting down; earlier releases ignore this */
 #define MG_ACK_CATCHING_UP	0x20	/* its sender serves no clients yet; earlier releases ignore this */
+#define MG_ACK_KNOWS_LEASES	0x40	/* all read leases of views before its sender's have ended (core/read_grants.c) */
 
 /* Why somebody is no member any more. */
 typedef enum mg_no_member

@@ -513,7 +513,7 @@ put_ack_body(mg_node *node, mg_buf *frame)
 									(node->stuck < node->member_since ? MG_ACK_LATE : 0) |
 									(mg_is_stopping(node) ? MG_ACK_STOPPING | MG_ACK_DESYNCED : 0) |
 									(mg_state_is_synced(node->state) ? 0 : MG_ACK_CATCHING_UP) |
-									(node->awaits_applied ? MG_ACK_AWAITS : 0)));
+									(node->awaits_applied ? MG_ACK_AWAITS : 0) | mg_grants_ack_flag(node)));
 	mg_buf_put_u64(frame, node->pinned);
 	mg_buf_put_u32(frame, node->config.weight);
 	mg_buf_put_u64(frame, node->stuck);

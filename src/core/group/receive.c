@@ -206,6 +206,8 @@ on_ack(mg_node *node, int i, mg_reader *r)
 	if (p->role == MG_ROLE_ARBITRATOR)
 		return;
 	mg_hold_note_ack(node, p);
+	if ((ack_flags & MG_ACK_KNOWS_LEASES) != 0)
+		mg_grants_on_ack(node, i, delivered);
 	hear_delivered(node, p, delivered);
 	if (p->member == node->leader && node->sync_at == UINT64_MAX)
 		node->sync_at = delivered > node->lead_start ? delivered : node->lead_start;

@@ -153,7 +153,6 @@ mgrepl_shmem_startup(void)
 		}
 		pg_atomic_init_u64(&s->reads.tickets, 0);
 		pg_atomic_init_u32(&s->reads.wants_lease, 0);
-		pg_atomic_init_u64(&s->reads.lease_renewed, 0);
 		pg_atomic_init_u64(&s->reads.index, 0);
 		pg_atomic_init_u64(&s->reads.lease_index, 0);
 		pg_atomic_init_u64(&s->reads.lease_until, 0);

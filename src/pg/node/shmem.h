@@ -353,7 +353,6 @@ typedef struct MgReads
 {
 	pg_atomic_uint64 tickets;	/* the last one taken [atomic] */
 	pg_atomic_uint32 wants_lease;	/* [atomic, before tickets] */
-	pg_atomic_uint64 lease_renewed; /* the lease_until for which a reader has taken a ticket [atomic] */
 	pg_atomic_uint64 index;		/* [atomic, written by the provider before MG_REACHED_TICKET] */
 	pg_atomic_uint64 lease_index;	/* [atomic, written by the provider before lease_until] */
 	pg_atomic_uint64 lease_until;	/* by mg_clock_monotonic_us() [atomic, written by the provider] */

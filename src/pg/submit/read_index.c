@@ -1,7 +1,7 @@
 /*
  * pg/submit/read_index.c - see read_index.h.
  *
- * Readers drive the lease.  The provider has no timer for it, so it ends when nobody reads.
+ * The provider renews the lease for as long as readers keep setting "wants_lease".
  */
 #include "postgres.h"
 
@@ -37,13 +37,11 @@ leased_index(void)
 {
 	MgReads    *shared = &mgrepl_shared->reads;
 	uint64		until = pg_atomic_read_u64(&shared->lease_until);
-	int64		left_us = (int64) until - mg_clock_monotonic_us();
 
-	if (left_us <= 0)
+	if ((int64) until <= mg_clock_monotonic_us())
 		return NO_INDEX;
-	if (left_us < MG_LEASE_US / 2 && pg_atomic_read_u64(&shared->lease_renewed) != until &&
-		pg_atomic_exchange_u64(&shared->lease_renewed, until) != until)
-		(void) take_ticket(true);
+	if (pg_atomic_read_u32(&shared->wants_lease) == 0)
+		pg_atomic_write_u32(&shared->wants_lease, 1);
 	pg_read_barrier();
 	return pg_atomic_read_u64(&shared->lease_index);
 }
@@ -127,6 +125,6 @@ void
 mgrepl_read_index_announce(uint64 seqno)
 {
 	if (!has_reached(MG_REACHED_ANNOUNCED, seqno))
-		(void) mgrepl_wait(MG_REACHED_ANNOUNCED, seqno, mg_clock_monotonic_us() + MG_GRANT_US,
+		(void) mgrepl_wait(MG_REACHED_ANNOUNCED, seqno, mg_clock_monotonic_us() + MG_GRANT_MAX_US,
 						   MG_WAIT_DURABILITY, MG_WAIT_COMMITTED);
 }

@@ -21,7 +21,7 @@ typedef enum MgReadResult
 
 /*
  * Returns true if the node holds a lease and has committed all acknowledged transactions.  Never
- * waits.  Requests a renewal if the lease is half over.
+ * waits.  Keeps the lease alive.
  */
 extern bool mgrepl_read_index_is_current(void);
 
@@ -37,7 +37,7 @@ extern MgReadResult mgrepl_read_index_wait(bool may_lease, int limit_ms);
 
 /*
  * Call after a local commit, before the client is told.  Waits until all lease holders know of
- * "seqno", for at most MG_GRANT_US.  Ignores interrupts and cannot fail.
+ * "seqno", for at most MG_GRANT_MAX_US.  Ignores interrupts and cannot fail.
  */
 extern void mgrepl_read_index_announce(uint64 seqno);
 

@@ -71,6 +71,7 @@ int			mgrepl_leave_delay_ms = MG_LEAVE_DELAY_MS;
 int			mgrepl_wan_suspect_timeout_ms = 0;
 int			mgrepl_wan_inactive_timeout_ms = 0;
 bool		mgrepl_wan_compression = true;
+bool		mgrepl_wan_local_reads = false;
 int			mgrepl_segment = 0;
 int			mgrepl_weight = 1;
 int			mgrepl_commit_timeout_ms = 0;
@@ -845,6 +846,11 @@ define_membership(void)
 							 "Traffic between two nodes is compressed only if this is on for both.",
 							 &mgrepl_wan_compression, true,
 							 PGC_POSTMASTER, 0, NULL, NULL, NULL);
+	DefineCustomBoolVariable("mgrepl.wan_local_reads",
+							 "Lets this node hold a read lease even if it is far from the majority.",
+							 "While it has readers, commits on all other nodes wait for a round trip to it.",
+							 &mgrepl_wan_local_reads, false,
+							 PGC_SIGHUP, 0, NULL, NULL, NULL);
 	DefineCustomIntVariable("mgrepl.wan_inactive_timeout",
 							"mgrepl.inactive_timeout for members of other segments; 0 uses the same value.",
 							NULL,

@@ -47,6 +47,7 @@ extern int	mgrepl_leave_delay_ms;		/* mgrepl.leave_delay */
 extern int	mgrepl_wan_suspect_timeout_ms;	/* mgrepl.wan_suspect_timeout: toward other segments, 0 the same */
 extern int	mgrepl_wan_inactive_timeout_ms; /* mgrepl.wan_inactive_timeout: toward other segments, 0 the same */
 extern bool mgrepl_wan_compression; /* mgrepl.wan_compression */
+extern bool mgrepl_wan_local_reads; /* mgrepl.wan_local_reads */
 extern int	mgrepl_segment;				/* mgrepl.segment: 0 to 255 */
 extern int	mgrepl_weight;				/* mgrepl.weight: 0 to 255 */
 extern int	mgrepl_ddl_wait_timeout_ms; /* mgrepl.ddl_wait_timeout: longest wait for another node's statement, 0 none */
