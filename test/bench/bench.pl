@@ -26,8 +26,8 @@
 # switches and system calls of each kind of process and thread.  It is apart
 # because counting costs time.  With BENCH_PROFILE a third one tells the functions
 # (profile.pl).  Large transactions and idle systems: large.pl.  Transparent against
-# optimistic mode: modes.pl.  Several databases: databases.pl.  Galera, and more nodes:
-# compare.pl.  Many tables: tables.pl.  A cluster slot: slot.pl.
+# optimistic mode: modes.pl.  Several databases: databases.pl.  Galera, distance and more
+# nodes: compare.pl.  Many tables: tables.pl.  A cluster slot: slot.pl.
 
 use strict;
 use warnings;
@@ -37,7 +37,7 @@ use List::Util qw(shuffle sum0);
 use POSIX qw(WNOHANG);
 use Time::HiRes qw(time);
 
-require "$FindBin::RealBin/$_.pl" for qw(compare databases galera large modes profile slot sysbench tables);
+require "$FindBin::RealBin/$_.pl" for qw(compare costs databases delay galera large modes profile slot sysbench tables);
 
 my $work    = $ENV{BENCH_WORK} or die "called by test/bench/run\n";
 my $bin     = $ENV{MG_BIN};
@@ -47,14 +47,17 @@ my @clients = split ' ', $ENV{BENCH_CLIENTS} || '1 8 32';
 my $counted = $ENV{BENCH_COUNT_SECONDS} // 3;
 my $perf    = $counted > 0 && $> == 0 && system('perf stat -e raw_syscalls:sys_enter true >/dev/null 2>&1') == 0;
 my @user    = $> == 0 ? (getpwnam $ENV{BENCH_USER})[ 2, 3 ] : ();
-my $filter  = qr/$ENV{BENCH_FILTER}/ if length($ENV{BENCH_FILTER} // '');
+my $filter  = qr/$ENV{BENCH_FILTER}/;
 my @scripts = ('one-row-update', 'simple-update', 'tpcb-like');
 my $hz      = 100;               # USER_HZ: a constant of Linux's user interface
 my $next_port = 16480;
 my $turn    = 0.25;              # seconds
 my %running;                     # pgbench's processes; stopped ones would stay for ever
 my @spawned;                     # those that waitpid does not know have ended already
-$SIG{__DIE__} = sub { kill 'KILL', keys %running, grep { waitpid($_, WNOHANG) == 0 } @spawned };
+$SIG{__DIE__} = sub {
+	return if $^S // 1;    # a module's own eval
+	kill 'KILL', keys %running, grep { waitpid($_, WNOHANG) == 0 } @spawned;
+};
 $SIG{$_} = sub { die "ended by a signal\n" } for 'INT', 'TERM';
 $| = 1;
 chdir $work or die "$work: $!";
@@ -131,7 +134,7 @@ sub new_server
 	my $s = { name => $name, dir => "$work/$name", port => free_port() };
 	if ($p{from})
 	{
-		run("$bin/pg_basebackup", '-h', $work, '-p', $p{from}{port}, '-U', 'postgres', '-D', $s->{dir}, '-c', 'fast',
+		run("$bin/pg_basebackup", '-h', $work, '-p', $p{from}{port}, '-U', 'postgres', '-D', $s->{dir}, '-c', 'fast', '--no-sync',
 			$p{standby} ? '-R' : ());
 	}
 	else
@@ -157,7 +160,7 @@ sub stop
 {
 	for my $s (@_)
 	{
-		run("$bin/pg_ctl", '-D', $s->{dir}, '-m', 'fast', '-w', '-t', 120, 'stop');
+		run("$bin/pg_ctl", '-D', $s->{dir}, '-m', 'immediate', '-w', '-t', 120, 'stop');
 		run('rm', '-rf', $s->{dir});
 	}
 	return;
@@ -435,7 +438,7 @@ sub measure
 {
 	my ($script, $n, @systems) = @_;
 	my @runs = map { +{ %$_, from => $n == 1 ? [ $_->{targets}[-1] ] : $_->{targets} } }
-	  grep { !$filter || "$_->{name} $script $n" =~ $filter } @systems;
+	  grep { "$_->{name} $script $n" =~ $filter } @systems;
 	my %run = map { $_->{name} => $_ } @runs;
 
 	run_in_turns($script, $n, $seconds, @runs);
@@ -467,10 +470,10 @@ sub measure
 	return;
 }
 
-sub wanted
+sub pgbench_wanted
 {
 	my ($system) = @_;
-	return !$filter || large_wanted($system) || grep { my $s = $_; grep { "$system $s $_" =~ $filter } @clients } @scripts;
+	return scalar grep { my $s = $_; grep { "$system $s $_" =~ $filter } @clients } @scripts;
 }
 
 # ---- the systems: each returns its servers, first the one that has the clients ----
@@ -503,16 +506,19 @@ sub make_standbys
 
 sub make_cluster
 {
-	my ($name, $settings, $own_scale, $size) = @_;
-	$size //= 3;
-	my @address = map { '127.0.0.1:' . free_port() } 1 .. $size;
+	my ($name, $settings, $own_scale, $network) = @_;
+	$network //= make_network(3);
+	my ($host, @ports) = ($network->{host}, @{ $network->{ports} });
+	my $size = @ports;
 	my $node_conf = sub {
 		my ($i) = @_;
 		my $key = "mgrepl.key_file = '$work/$name-$i.key'\nmgrepl.peers_file = '$work/$name.peers'\n";
 		return "shared_preload_libraries = 'mgrepl'\nmgrepl.cluster_name = '$name'\nmgrepl.node_name = 'node$i'\n"
-		  . "mgrepl.listen_address = '$address[$i - 1]'\nmgrepl.cluster_address = 'gcomm://$address[0]'\n"
+		  . "mgrepl.listen_address = '127.0.0.1:$ports[$i - 1]'\nmgrepl.cluster_address = 'gcomm://$host:$ports[0]'\n"
+		  . ($network->{relay} ? "mgrepl.node_address = '$host:$ports[$i - 1]'\nmgrepl.segment = $i\n" : '')
 		  . "mgrepl.mode = transparent\nmgrepl.databases = '*'\n$key$settings\n" . ($ENV{BENCH_CONF} // '') . "\n";
 	};
+	unlink glob "$work/$name-*.key $work/$name.peers";	# of an earlier cluster
 	run('sh', '-c', "'$bin/mgreplctl' keygen --name=node$_ '$work/$name-$_.key' >>'$work/$name.peers'") for 1 .. $size;
 	my @nodes = new_server("$name-1", conf => $node_conf->(1));
 	fill($nodes[0], $own_scale);
@@ -527,10 +533,11 @@ sub make_cluster
 	}
 	wait_for($_, "SELECT value FROM mgrepl.status WHERE name = 'cluster_size'", $size) for @nodes;
 	wait_for($nodes[0], "SELECT value FROM mgrepl.status WHERE name = 'leader'", 'node1');
+	$nodes[$_]{group_port} = $ports[$_] for 0 .. $#nodes;
 	return @nodes;
 }
 
-my @systems = grep { wanted($_->{name}) } (
+my @systems = grep { large_wanted($_->{name}) || pgbench_wanted($_->{name}) } (
 	{ name => 'plain',         make => \&make_plain },
 	{ name => 'standbys',      make => sub { make_standbys() } },
 	{ name => 'mgrepl-one',    make => \&make_cluster, settings => '' },
@@ -538,6 +545,7 @@ my @systems = grep { wanted($_->{name}) } (
 	{ name => 'mgrepl-plain',  make => \&make_cluster, settings => "mgrepl.transport = 'plain'" },
 	{ name => 'mgrepl-optimistic', make => \&make_cluster, settings => 'mgrepl.mode = optimistic' });
 
+$scale = 1 if !grep { pgbench_wanted($_->{name}) } @systems;    # the other loads have their own tables
 for my $system (@systems)
 {
 	my @servers = $system->{make}->(@$system{ 'name', 'settings' });
@@ -546,7 +554,7 @@ for my $system (@systems)
 	query($_, 'CHECKPOINT') for @servers;
 	query($servers[0], 'UPDATE pgbench_accounts SET abalance = abalance + 1 WHERE aid % 30 = 0');
 }
-system 'sync';
+system 'sync' if @systems;
 measure_idle(@systems);
 for my $script (@scripts)
 {
@@ -558,5 +566,5 @@ stop(reverse @{ $_->{servers} }) for @systems;
 measure_modes($work, $perf ? $counted : 0);
 measure_databases($work);
 measure_slot($work);
-measure_compare($work);
+measure_compare();
 measure_nodes();

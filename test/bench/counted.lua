@@ -1,33 +1,65 @@
--- test/bench/counted.lua - one of sysbench's own workloads, with a count that others can read.
+-- test/bench/counted.lua - a sysbench workload that sysbench.pl can pause and observe.
 --
--- BENCH_WORKLOAD names the workload.  BENCH_COUNTS names an existing file of 64-bit counters, one
--- for each thread.  A thread adds one to its counter for each committed transaction.
+-- BENCH_WORKLOAD names the workload.  BENCH_SHARED names an existing file that holds a Shared.
+-- sysbench.pl locks the file while "paused" is set.  Clients pause between transactions, so they
+-- hold no database locks while another system is measured.
 
 local ffi = require("ffi")
 
 ffi.cdef [[
+typedef struct { double committed, attempts, busy_s, waiting; } Client;
+typedef struct { double paused; Client clients[0]; } Shared;
+typedef struct { long seconds, nanoseconds; } Time;
+
 int open(const char *path, int flags);
+int flock(int fd, int operation);
+int clock_gettime(int clock, Time *time);
 void *mmap(void *address, size_t length, int protection, int flags, int fd, long offset);
 ]]
 
 local O_RDWR, PROT_READ_WRITE, MAP_SHARED = 2, 3, 1
+local LOCK_SH, LOCK_UN, CLOCK_MONOTONIC = 1, 8, 1
 
+package.path = sysbench.cmdline.script_path:gsub("[^/]+$", "?.lua;") .. package.path
 require(os.getenv("BENCH_WORKLOAD"))
 
 local workload_init, workload_event = thread_init, event
-local counts
+local time = ffi.new("Time")
+local fd, shared, client, began
+
+local function now()
+	ffi.C.clock_gettime(CLOCK_MONOTONIC, time)
+	return tonumber(time.seconds) + tonumber(time.nanoseconds) / 1e9
+end
+
+local function wait_while_paused()
+	while shared.paused ~= 0 do
+		client.waiting = 1
+		ffi.C.flock(fd, LOCK_SH)
+		client.waiting = 0
+		ffi.C.flock(fd, LOCK_UN)
+	end
+end
 
 function thread_init(thread)
-	local fd = ffi.C.open(os.getenv("BENCH_COUNTS"), O_RDWR)
+	local size = ffi.sizeof("Shared") + ffi.sizeof("Client") * sysbench.opt.threads
 
-	assert(fd >= 0, "could not open BENCH_COUNTS")
-	counts = ffi.cast("uint64_t *",
-		ffi.C.mmap(nil, 8 * sysbench.opt.threads, PROT_READ_WRITE, MAP_SHARED, fd, 0))
+	fd = ffi.C.open(os.getenv("BENCH_SHARED"), O_RDWR)
+	assert(fd >= 0, "could not open BENCH_SHARED")
+	shared = ffi.cast("Shared *", ffi.C.mmap(nil, size, PROT_READ_WRITE, MAP_SHARED, fd, 0))
+	client = shared.clients[thread]
 	workload_init(thread)
 end
 
 -- After a conflict, sysbench leaves this function by an error and calls it again.
 function event(thread)
+	if not began then
+		wait_while_paused()
+		began = now()
+	end
+	client.attempts = client.attempts + 1
 	workload_event(thread)
-	counts[thread] = counts[thread] + 1
+	client.busy_s = client.busy_s + now() - began
+	client.committed = client.committed + 1
+	began = nil
 end

@@ -1,7 +1,8 @@
 # test/bench/galera.pl - a MariaDB Galera cluster on loopback, for compare.pl.
 #
 # Each node flushes its redo log at commit, and has as much buffer memory and as many appliers as a
-# node of mgrepl.
+# node of mgrepl.  Its defaults favor it: no encryption, and reads that do not wait for other
+# nodes' commits.
 
 use strict;
 use warnings;
@@ -34,9 +35,9 @@ sub galera_query
 sub galera_start
 {
 	my ($node, $first) = @_;
-	my $address = $first ? "127.0.0.1:$first->{group_port}" : '';
+	my $address = $first ? "$first->{host}:$first->{group_port}" : '';
 	my $options = join ';', "gmcast.listen_addr=tcp://127.0.0.1:$node->{group_port}",
-	  'ist.recv_addr=127.0.0.1:' . free_port();
+	  "gmcast.segment=$node->{segment}", 'ist.recv_addr=127.0.0.1:' . free_port();
 	my $end = time() + $start_s;
 
 	$node->{pid} = spawn(
@@ -56,25 +57,42 @@ sub galera_start
 	return;
 }
 
-sub galera_stop
+# Waits until all nodes have what was loaded through the first, and updates their statistics.
+sub galera_settle
+{
+	my (@nodes) = @_;
+	my $tables = join ', ', split ' ', galera_query($nodes[0], 'SHOW TABLES FROM sbtest');
+
+	for my $node (@nodes)
+	{
+		galera_query($node, "USE sbtest; SET wsrep_sync_wait = 15; SHOW TABLES; ANALYZE LOCAL TABLE $tables")
+		  // die "could not analyze the tables of $node->{name}\n";
+	}
+	return;
+}
+
+sub galera_discard
 {
 	my (@nodes) = @_;
 	for my $node (@nodes)
 	{
-		kill 'TERM', $node->{pid};
+		kill 'KILL', $node->{pid};
 		waitpid $node->{pid}, 0;
+		run('rm', '-rf', $node->{dir});
 	}
 	return;
 }
 
 sub make_galera
 {
-	my ($work) = @_;
+	my ($work, $network) = @_;
 	my @nodes = map {
 		+{  name       => "galera-$_",
 			dir        => "$work/galera-$_",
 			socket     => "$work/galera-$_.sock",
-			group_port => free_port() }
+			host       => $network->{host},
+			segment    => $network->{relay} ? $_ : 0,
+			group_port => $network->{ports}[ $_ - 1 ] }
 	} 1 .. 3;
 	my ($first, @others) = @nodes;
 

@@ -11,7 +11,7 @@ use strict;
 use warnings;
 
 my @modes   = ('optimistic', 'transparent');
-my $seconds = $ENV{BENCH_SECONDS} || 3;
+my $seconds = $ENV{BENCH_SECONDS} || 5;
 my $scale   = 2;
 
 # pgbench sets client_id, and load_begin sets server.  Each SERIALIZABLE client has 5,000 rows of its own.

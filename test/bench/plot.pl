@@ -1,69 +1,94 @@
-#!/usr/bin/perl
+# test/bench/plot.pl - draws latency against network distance as an SVG chart, for report.pl.
 #
-# test/bench/plot.pl - draws the output of "BENCH_FILTER=compare make bench" as an SVG chart.
-#
-#   perl test/bench/plot.pl < results > docs/reference/throughput.svg
-#
-# Each load has its own scale.  A bar is the median, and its whisker spans all rounds.
+# Each workload has a panel with its own scale.  Both axes are linear, so the slope of a line is the
+# number of round trips that a transaction takes.
 
 use strict;
 use warnings;
 
-use JSON::PP   qw(decode_json);
-use List::Util qw(max uniq);
+use List::Util qw(first max uniq);
+use POSIX qw(ceil floor log10);
 
-my ($width, $bars_at, $bars_width, $row_height) = (720, 150, 420, 20);
-my @systems = (
-	[ 'galera',        'Galera',              '#8c8c8c' ],
-	[ 'standbys',      'synchronous standbys', '#b8860b' ],
-	[ 'mgrepl-zeromq', 'mgrepl',              '#336791' ],
-	[ 'mgrepl-plain',  'mgrepl, plain sockets', '#6fa8d6' ],
-	[ 'mgrepl-optimistic', 'mgrepl, optimistic', '#5b9a68' ]);
+my ($panel_width, $height) = (290, 310);
+my ($left, $bottom, $plot_width, $plot_height) = (55, 260, 220, 190);
+my %style = (
+	galera              => 'stroke="#707070" stroke-dasharray="6 3"',
+	mgrepl              => 'stroke="#336791"',
+	'mgrepl-optimistic' => 'stroke="#5b9a68" stroke-dasharray="2 2"',
+	'mgrepl-plain'      => 'stroke="#6fa8d6"');
 
-sub title_of
+sub svg_text
 {
-	my ($result) = @_;
-	return sprintf '%s, %d client%s on %s', @$result{qw(script clients)},
-	  $result->{clients} == 1 ? '' : 's', $result->{place} eq 'all-nodes' ? 'all nodes' : 'one node';
+	my ($x, $y, $anchor, $text) = @_;
+	return sprintf qq{<text x="%d" y="%d" text-anchor="%s">%s</text>\n}, $x, $y, $anchor, $text;
 }
 
-sub bar
+sub svg_line
 {
-	my ($y, $scale, $result, $system) = @_;
-	my (undef, $label, $color) = @$system;
-	my ($median, $low, $high) = map { int($result->{$_} * $scale) } qw(tps tps_low tps_high);
-	my ($text_y, $middle, $label_x) = ($y + 12, $y + 8, $bars_at - 8);
-	my ($from, $to) = ($bars_at + $low, $bars_at + $high);
-
-	return sprintf <<"END", $to + 8, @$result{qw(tps ratio)};
-<text x="$label_x" y="$text_y" text-anchor="end">$label</text>
-<rect x="$bars_at" y="$y" width="$median" height="16" fill="$color"/>
-<path d="M$from ${middle}H$to" stroke="black"/>
-<text x="%d" y="$text_y">%d/s (%.2f)</text>
-END
+	my ($style, @points) = @_;
+	return sprintf qq{<polyline points="%s" fill="none" %s/>\n},
+	  join(' ', map { sprintf '%d,%d', @$_ } @points), $style;
 }
 
-my @results = grep { $_->{place} } map { decode_json($_) } grep { /^[{]/x } <>;
-die "the input has no results of BENCH_FILTER=compare\n" if !@results;
-
-my ($body, $y) = ('', 0);
-for my $title (uniq map { title_of($_) } @results)
+# At most six round numbers, from zero to at least the largest value.
+sub ticks
 {
-	my %of = map { $_->{system} => $_ } grep { title_of($_) eq $title } @results;
-	my $scale = $bars_width / max map { $_->{tps_high} } values %of;
+	my (@values) = @_;
+	my $top  = max 1, @values;
+	my $step = first { 5 * $_ >= $top } map { $_ * 10**floor(log10($top)) } 0.2, 0.5, 1, 2;
 
-	$y += $row_height;
-	$body .= qq{<text x="8" y="$y" font-weight="bold">$title</text>\n};
-	$y += 8;
-	for my $system (grep { $of{ $_->[0] } } @systems)
+	return map { $_ * $step } 0 .. ceil($top / $step);
+}
+
+sub panel
+{
+	my ($at, @results) = @_;
+	my @xs     = ticks(map { $_->{round_trip_ms} } @results);
+	my @ys     = ticks(map { $_->{latency_ms} } @results);
+	my $x      = sub { $at + $plot_width * shift() / $xs[-1] };
+	my $y      = sub { $bottom - $plot_height * shift() / $ys[-1] };
+	my $middle = $at + $plot_width / 2;
+	my $svg    = svg_text($middle, $bottom - $plot_height - 14, 'middle', $results[0]{script})
+	  . svg_text($middle, $bottom + 38, 'middle', 'added round trip (ms)');
+
+	$svg .= svg_text($x->($_), $bottom + 18, 'middle', $_) for @xs;
+	$svg .= svg_text($at - 8, $y->($_) + 4, 'end', $_)
+	  . svg_line('stroke="#ddd"', [ $at, $y->($_) ], [ $at + $plot_width, $y->($_) ]) for @ys;
+	for my $system (uniq map { $_->{system} } @results)
 	{
-		$body .= bar($y, $scale, $of{ $system->[0] }, $system);
-		$y += $row_height;
+		my @points = sort { $a->[0] <=> $b->[0] }
+		  map { [ $x->($_->{round_trip_ms}), $y->($_->{latency_ms}) ] }
+		  grep { $_->{system} eq $system } @results;
+
+		$svg .= svg_line(qq{$style{$system} stroke-width="2"}, @points);
+		$svg .= sprintf qq{<circle cx="%d" cy="%d" r="2.5"/>\n}, @$_ for @points;
 	}
+	return $svg;
 }
-$y += 8;
-print <<"END";
-<svg xmlns="http://www.w3.org/2000/svg" width="$width" height="$y" font-family="sans-serif" font-size="12">
+
+sub latency_chart
+{
+	my (@results) = @_;
+	my $svg = svg_text(12, 24, 'start', 'Mean latency of a transaction (ms)');
+	my ($panel_at, $legend_at) = ($left, $left + $panel_width);
+
+	for my $script (uniq map { $_->{script} } @results)
+	{
+		$svg .= panel($panel_at, grep { $_->{script} eq $script } @results);
+		$panel_at += $panel_width;
+	}
+	for my $system (uniq map { $_->{system} } @results)
+	{
+		$svg .= svg_line(qq{$style{$system} stroke-width="2"}, [ $legend_at, 20 ], [ $legend_at + 24, 20 ])
+		  . svg_text($legend_at + 30, 24, 'start', label_of($system));
+		$legend_at += 130;
+	}
+	my $width = max $panel_at - $left, $legend_at;
+	return <<"END";
+<svg xmlns="http://www.w3.org/2000/svg" width="$width" height="$height" font-family="sans-serif" font-size="12">
 <rect width="100%" height="100%" fill="white"/>
-$body</svg>
+$svg</svg>
 END
+}
+
+1;

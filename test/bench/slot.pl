@@ -7,7 +7,7 @@
 use strict;
 use warnings;
 
-my $seconds = $ENV{BENCH_SECONDS} || 8;
+my $seconds = $ENV{BENCH_SECONDS} || 5;
 my $scale   = 2;
 my $target  = 0.85;
 

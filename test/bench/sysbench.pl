@@ -1,58 +1,129 @@
 # test/bench/sysbench.pl - sysbench as the common client of PostgreSQL and MariaDB.
 #
-# A server with a "socket" is MariaDB.  The tables have explicit ids, because Galera's
+# A server with a "socket" is MariaDB.  The oltp tables have explicit ids, because Galera's
 # auto-increment leaves gaps in which updates would find no row.  Everything else is sysbench's
 # default: prepared statements, the "special" distribution, and a retry after a conflict.
 
 use strict;
 use warnings;
 
+use Fcntl qw(LOCK_EX LOCK_UN SEEK_SET);
+use File::Temp;
 use FindBin;
-use List::Util qw(shuffle sum0);
+use List::Util qw(all mesh sum0 uniq);
 use POSIX qw(WNOHANG);
 use Time::HiRes qw(sleep time);
 
-my $tables    = 4;
-my $rows      = 50_000;
-my $turn_s    = 0.25;
-my $warm_up_s = 1;
-my $drain_s   = 0.02;
-my $round_s   = 1;
-my $started   = 0;
+my $tables     = 4;
+my $rows       = 50_000;
+my $poll_s     = 0.02;
+my $patience_s = 60;
+my $seed       = 0;
+my @fields     = qw(committed attempts busy_s waiting);    # Client in counted.lua
 
-sub sysbench_options
+# $k is the server's index in its cluster.
+sub sysbench_spawn
 {
-	my ($server) = @_;
+	my ($workload, $server, $k, @arguments) = @_;
 	my @connection = $server->{socket}
 	  ? ('--db-driver=mysql', "--mysql-socket=$server->{socket}", '--mysql-user=root')
 	  : ('--db-driver=pgsql', "--pgsql-host=$ENV{BENCH_WORK}", "--pgsql-port=$server->{port}",
 		'--pgsql-user=postgres', '--pgsql-db=postgres');
-	return (@connection, "--tables=$tables", "--table-size=$rows", '--auto_inc=off');
+	my @data = $workload eq 'tpcc'
+	  ? ('--home=' . ($k + 1))
+	  : ("--tables=$tables", "--table-size=$rows", '--auto_inc=off');
+
+	# The default seed is the time, so processes that start together would choose the same rows.
+	local $ENV{BENCH_WORKLOAD} = $workload;
+	return spawn('sysbench', "$FindBin::RealBin/counted.lua", @connection, @data,
+		'--rand-seed=' . ++$seed, @arguments);
 }
 
-# Loads the tables through the first server, and waits until all servers have the expected ids.
-sub sysbench_prepare
+sub sysbench_failed
+{
+	die "sysbench has failed:\n" . `tail -n 20 '$ENV{BENCH_WORK}/commands.log'`;
+}
+
+# Waits until all servers have what was loaded through the first, and updates their statistics.
+sub sysbench_settle
 {
 	my (@servers) = @_;
-	my $ids = "SELECT count(*) FROM sbtest$tables WHERE id BETWEEN 1 AND $rows";
 
-	run('sysbench', 'oltp_common', sysbench_options($servers[0]), 'prepare');
+	return galera_settle(@servers) if $servers[0]{socket};
+	query($servers[0], 'CREATE TABLE loaded ()');
 	for my $server (@servers)
 	{
-		if ($server->{socket})
-		{
-			my $found = galera_query($server, "USE sbtest; SET wsrep_sync_wait = 1; $ids") // 0;
-			die "$server->{name} has $found of $rows rows\n" if $found != $rows;
-			next;
-		}
-		wait_for($server, "SELECT to_regclass('k_$tables') IS NOT NULL", 't');
-		wait_for($server, $ids, $rows);
+		wait_for($server, "SELECT to_regclass('loaded') IS NOT NULL", 't');
 		query($server, 'VACUUM ANALYZE') if query($server, 'SELECT pg_is_in_recovery()') eq 'f';
 	}
 	return;
 }
 
-# Starts the clients, spread over the servers.  Returns a process and its counters for each server.
+# Loads the tables of the workloads into the systems, each of which is a list of servers.
+sub sysbench_prepare
+{
+	my ($workloads, @systems) = @_;
+
+	for my $data (uniq map { $_ eq 'tpcc' ? $_ : 'oltp_common' } @$workloads)
+	{
+		for my $pid (map { sysbench_spawn($data, $_->[0], 0, 'prepare') } @systems)
+		{
+			waitpid $pid, 0;
+			sysbench_failed() if $?;
+		}
+	}
+	sysbench_settle(@$_) for @systems;
+	system 'sync', '--file-system', $ENV{BENCH_WORK};
+	return;
+}
+
+sub sysbench_set_paused
+{
+	my ($paused, @processes) = @_;
+
+	for my $file (map { $_->{shared} } @processes)
+	{
+		flock $file, LOCK_EX if $paused;
+		sysseek $file, 0, SEEK_SET;
+		syswrite $file, pack 'd', $paused or die "$file: $!";
+		flock $file, LOCK_UN if !$paused;
+	}
+	return;
+}
+
+# Returns a hash of @fields for each client.
+sub sysbench_clients
+{
+	my (@processes) = @_;
+	my @clients;
+
+	for my $process (@processes)
+	{
+		my $file = $process->{shared};
+
+		sysbench_failed() if waitpid($process->{pid}, WNOHANG) != 0;
+		sysseek $file, 0, SEEK_SET;
+		sysread $file, my $bytes, -s $file or die "$file: $!";
+		my (undef, @values) = unpack 'd*', $bytes;
+		push @clients, { mesh \@fields, [ splice @values, 0, scalar @fields ] } while @values;
+	}
+	return @clients;
+}
+
+sub sysbench_wait_until_paused
+{
+	my (@processes) = @_;
+	my $end = time() + $patience_s;
+
+	until (all { $_->{waiting} } sysbench_clients(@processes))
+	{
+		die "a transaction has not ended within $patience_s s\n" if time() > $end;
+		sleep $poll_s;
+	}
+	return;
+}
+
+# Starts paused clients, spread over the servers.  Returns a process for each server with clients.
 sub sysbench_begin
 {
 	my ($workload, $clients, @servers) = @_;
@@ -61,35 +132,34 @@ sub sysbench_begin
 	for my $k (0 .. $#servers)
 	{
 		my $threads = int(($clients + $#servers - $k) / @servers) or next;
-		my $counts = "/dev/shm/mgrepl-bench.$$." . ++$started;
+		my $process = { shared => File::Temp->new('mgrepl-bench.XXXXXX', DIR => '/dev/shm') };
 
-		append($counts, "\0" x (8 * $threads));
-		chmod 0666, $counts;
-		local @ENV{ 'BENCH_WORKLOAD', 'BENCH_COUNTS' } = ($workload, $counts);
-		push @processes, {
-			path => $counts,
-			pid  => spawn(
-				'sysbench', "$FindBin::RealBin/counted.lua", sysbench_options($servers[$k]),
-				"--threads=$threads", '--time=0', 'run') };
+		local $ENV{BENCH_SHARED} = $process->{shared}->filename;
+		chown((stat $ENV{BENCH_WORK})[ 4, 5 ], $ENV{BENCH_SHARED});
+		syswrite $process->{shared}, pack 'd*', (0) x (1 + @fields * $threads);
+		sysbench_set_paused(1, $process);
+		$process->{pid} =
+		  sysbench_spawn($workload, $servers[$k], $k, "--threads=$threads", '--time=0', 'run');
+		push @processes, $process;
 	}
+	sysbench_wait_until_paused(@processes);
 	return @processes;
 }
 
-sub sysbench_committed
+# Lets the clients run for that time, and finish their transactions.  Returns the transactions per
+# second within the time.
+sub sysbench_run
 {
-	my (@processes) = @_;
-	my $sum = 0;
+	my ($seconds, @processes) = @_;
+	my $committed = sub { sum0 map { $_->{committed} } sysbench_clients(@processes) };
+	my ($before, $began) = ($committed->(), time());
 
-	for my $process (@processes)
-	{
-		die "sysbench has failed:\n" . `tail -n 20 '$ENV{BENCH_WORK}/commands.log'`
-		  if waitpid($process->{pid}, WNOHANG) != 0;
-		open my $file, '<:raw', $process->{path} or die "$process->{path}: $!";
-		sysread $file, my $bytes, 4096;
-		close $file;
-		$sum += sum0 unpack 'Q*', $bytes;
-	}
-	return $sum;
+	sysbench_set_paused(0, @processes);
+	sleep $seconds;
+	my $tps = ($committed->() - $before) / (time() - $began);
+	sysbench_set_paused(1, @processes);
+	sysbench_wait_until_paused(@processes);
+	return $tps;
 }
 
 sub sysbench_end
@@ -99,59 +169,7 @@ sub sysbench_end
 	{
 		kill 'KILL', $process->{pid};
 		waitpid $process->{pid}, 0;
-		unlink $process->{path};
 	}
-	return;
-}
-
-# Lets the clients of one system run, and adds the transactions, time and CPU time to %$sum.
-sub sysbench_turn
-{
-	my ($run, $seconds, $sum) = @_;
-	my @pids      = map { $_->{pid} } @{ $run->{sysbench} };
-	my $cpu       = cpu_seconds(@{ $run->{servers} });
-	my $committed = sysbench_committed(@{ $run->{sysbench} });
-	my $began     = time();
-
-	kill 'CONT', @pids;
-	sleep $seconds;
-	kill 'STOP', @pids;
-	$sum->{seconds} += time() - $began;
-	$sum->{committed} += sysbench_committed(@{ $run->{sysbench} }) - $committed;
-	sleep $drain_s;
-	$sum->{cpu} += cpu_seconds(@{ $run->{servers} }) - $cpu;
-	return;
-}
-
-# Runs the workload on the systems, in turns.  Each run has "servers", and "from" for those with
-# clients.  Adds "tps" and "cpu_us", with one figure for each round, and "committed".
-sub sysbench_in_turns
-{
-	my ($workload, $clients, $rounds, @runs) = @_;
-
-	for my $run (@runs)
-	{
-		$run->{sysbench} = [ sysbench_begin($workload, $clients, @{ $run->{from} }) ];
-		sysbench_turn($run, $warm_up_s, {});
-		@$run{ 'tps', 'cpu_us' } = ([], []);
-	}
-	for (1 .. $rounds)
-	{
-		my %sums = map { $_->{name} => {} } @runs;
-
-		sysbench_turn($_, $turn_s, $sums{ $_->{name} })
-		  for map { shuffle @runs } 1 .. $round_s / $turn_s;
-		for my $run (@runs)
-		{
-			my $sum = $sums{ $run->{name} };
-
-			die "$run->{name}: no transaction was committed in a round\n" if !$sum->{committed};
-			push @{ $run->{tps} },    $sum->{committed} / $sum->{seconds};
-			push @{ $run->{cpu_us} }, 1e6 * $sum->{cpu} / $sum->{committed};
-		}
-	}
-	$_->{committed} = sysbench_committed(@{ $_->{sysbench} }) for @runs;
-	sysbench_end(map { @{ $_->{sysbench} } } @runs);
 	return;
 }
 

@@ -1,0 +1,206 @@
+#!/usr/bin/perl
+#
+# test/bench/report.pl - turns the output of "make bench" and "make bench-group" into tables.
+#
+#   perl test/bench/report.pl RESULTS ...            prints them as Markdown
+#   perl test/bench/report.pl --update RESULTS ...   puts them into the manual, and draws its chart
+#
+# --update replaces the table that has the same header row; tables without results stay.  If a load
+# was measured more than once, the last result counts.
+
+use strict;
+use warnings;
+
+use FindBin;
+use Getopt::Long;
+use JSON::PP   qw(decode_json);
+use List::Util qw(max uniq);
+
+my $plot = "$FindBin::RealBin/plot.pl";
+require $plot;
+
+my $root  = "$FindBin::RealBin/../..";
+my $page  = 'docs/reference/performance.md';
+my $chart = 'docs/reference/latency.svg';
+my %label = (
+	galera                        => 'Galera',
+	'mgrepl-one'                  => 'mgrepl',
+	'mgrepl-optimistic'           => 'optimistic',
+	'mgrepl-plain'                => 'plain transport',
+	'all-nodes'                   => 'all nodes',
+	'one-node'                    => 'one node',
+	'write-all-nodes'             => 'all nodes',
+	'write-leader'                => 'the leader',
+	longest_gap_nothing           => 'none',
+	longest_gap_kill9_follower    => 'follower killed',
+	longest_gap_kill9_leader      => 'leader killed',
+	longest_gap_sigstop3_follower => 'follower paused for 3 s',
+	longest_gap_sigstop3_leader   => 'leader paused for 3 s');
+my @results;
+
+sub label_of
+{
+	my ($name) = @_;
+	return $label{$name} // $name;
+}
+
+sub read_results
+{
+	my @lines = grep { /^[{]/ && !/"per":/ } <<>>;    # without profiles
+	my (@keys, %last);
+
+	for my $result (map { decode_json($_) } @lines)
+	{
+		push @keys, join ' ', map { $_ // '' } @$result{qw(figure system script place clients round_trip_ms)};
+		$last{ $keys[-1] } = $result;
+	}
+	return @last{ uniq @keys };
+}
+
+# The results whose fields match the patterns.
+sub where
+{
+	my (%patterns) = @_;
+	my @found = @results;
+
+	for my $field (keys %patterns)
+	{
+		@found = grep { ($_->{$field} // '') =~ /^(?:$patterns{$field})$/ } @found;
+	}
+	return @found;
+}
+
+sub number
+{
+	my ($value, $decimals) = @_;
+	return '–' if !defined $value;
+	return sprintf('%.*f', $decimals // 0, $value) =~ s/\d\K(?=(?:\d{3})+\b)/,/gr;
+}
+
+sub spread
+{
+	my ($r, $name) = @_;
+	return '–' if !defined $r->{$name};
+	return 1   if $r->{system} eq ($r->{reference} // 'standbys');
+	return sprintf '%.2f (%.2f–%.2f)', @$r{ $name, "${name}_low", "${name}_high" };
+}
+
+sub load_of
+{
+	my ($r) = @_;
+	return "`$r->{script}`, $r->{clients} client" . ($r->{clients} > 1 ? 's' : '') . " on $label{ $r->{place} }";
+}
+
+sub costs
+{
+	my ($r) = @_;
+	return (number($r->{retries}, 2), (map { number($_, 1) } @$r{qw(messages wakeups)}), number($r->{cpu_us}));
+}
+
+sub throughput_row
+{
+	my ($r) = @_;
+	return (load_of($r), label_of($r->{system}), number($r->{tps}), spread($r, 'ratio'), costs($r));
+}
+
+sub headline_row
+{
+	my ($r) = @_;
+	my ($optimistic) = where(%$r{qw(script place clients reference)}, system => 'mgrepl-optimistic');
+	return (load_of($r), label_of($r->{reference}), map { number($_->{ratio}, 2) } $r, $optimistic // {});
+}
+
+sub distance_row
+{
+	my ($r) = @_;
+	my %ms = map { @$_{qw(round_trip_ms latency_ms)} } where(%$r{qw(system script place)});
+	return ("`$r->{script}`", label_of($r->{system}), (map { number($_, 1) } @ms{ 0, 2, 50 }), number($r->{retries}, 2));
+}
+
+sub large_row
+{
+	my ($r) = @_;
+	return (
+		sprintf('`%s` of %s rows', uc $r->{script} =~ s/large-//r, number($r->{rows})),
+		label_of($r->{system}),
+		number($r->{commit_s}, 2),
+		spread($r, 'ratio_to_standbys'),
+		number(max(@$r{ grep { /^longest_without_commit/ } keys %$r }), 2),
+		join ', ', map { number($r->{"${_}_mb"}) } qw(backend provider applier));
+}
+
+sub slot_row
+{
+	my ($r) = @_;
+	return ("$r->{clients} on $label{ $r->{script} }", map { number($_, 2) } @$r{qw(ratio cpu_ratio)});
+}
+
+sub fault_row
+{
+	my ($r) = @_;
+	return (label_of($r->{figure}), number($r->{value}, 3));
+}
+
+# File, header, the function that makes a row, and the results that get one.
+my @tables = (
+	[   $page, 'load | system | per second | ratio | retries | messages | wake-ups | CPU (µs)',
+		\&throughput_row, place => 'all-nodes|one-node' ],
+	[   $page, 'load | system | no delay | 2 ms | 50 ms | retries at 50 ms',
+		\&distance_row, round_trip_ms => 50 ],
+	[   $page, 'statement | system | time (s) | ratio | longest pause (s) | memory (MB)',
+		\&large_row, script => 'large-.*' ],
+	[   $page, 'clients | throughput with the slot | CPU for each transaction',
+		\&slot_row, system => 'slot' ],
+	[   $page, 'fault | longest time without a commit (s)',
+		\&fault_row, figure => 'longest_gap_.*' ],
+	[   'README.md', 'Throughput of | Relative to | As set up above | [Optimistic mode](docs/develop/optimistic-mode.md)',
+		\&headline_row, place => 'all-nodes|one-node', system => 'mgrepl' ]);
+
+# A first cell that repeats the one above it is left empty.
+sub markdown
+{
+	my ($header, @rows) = @_;
+	my $text  = "| $header |\n" . '| --- ' x @{ $rows[0] } . "|\n";
+	my $above = '';
+
+	for my $row (@rows)
+	{
+		my ($first, @rest) = @$row;
+		$text .= join(' | ', $first eq $above ? '|' : "| $first", @rest) . " |\n";
+		$above = $first;
+	}
+	return $text;
+}
+
+sub write_file
+{
+	my ($path, $text) = @_;
+	open my $file, '>', "$root/$path" or die "$path: $!\n";
+	print $file $text;
+	close $file or die "$path: $!\n";
+	return;
+}
+
+sub replace_table
+{
+	my ($path, $header, $table) = @_;
+	open my $file, '<', "$root/$path" or die "$path: $!\n";
+	my $text = join '', <$file>;
+	close $file;
+	$text =~ s/^\| \Q$header\E \|\n(?:\|.*\n)+/$table/m or die "$path has no table \"$header\"\n";
+	return write_file($path, $text);
+}
+
+GetOptions(update => \my $update) or die "usage: report.pl [--update] RESULTS ...\n";
+@results = read_results() or die "the input has no results\n";
+for my $table (@tables)
+{
+	my ($path, $header, $row, @patterns) = @$table;
+	my @rows = map { [ $row->($_) ] } where(@patterns) or next;
+	my $text = markdown($header, @rows);
+
+	print "$text\n";
+	replace_table($path, $header, $text) if $update;
+}
+my @distant = where(place => 'sites');
+write_file($chart, latency_chart(@distant)) if $update && @distant;
