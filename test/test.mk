@@ -26,7 +26,7 @@
 #   make deb                         Debian packages, in build/deb
 #   make test-packages               they install on a clean Debian, and the README's steps work there
 #   make test-bare                   make demo in a minimal Debian 12; with TARGETS="demo test", the tests too
-#   make bench BENCH_FILTER=update   systems, scripts, clients that match
+#   make bench                       the loads of the performance page
 #   make bench BENCH_FILTER=large    one transaction of 1,000,000 rows beside small ones
 #   make bench BENCH_FILTER=compare  against Galera and synchronous standbys, with sysbench
 #   make bench-group                 ordering alone; how long a fault is felt
