@@ -73,6 +73,15 @@ check_object(MgRelInfo *info, Oid catalog, Oid object)
 		require_extension(info, catalog, object);
 }
 
+bool
+mgrepl_plain_is_built_in(Oid type)
+{
+	for (size_t i = 0; i < lengthof(plain_types); i++)
+		if (type == plain_types[i])
+			return true;
+	return false;
+}
+
 static void
 check_type(MgRelInfo *info, Oid type)
 {
@@ -81,10 +90,7 @@ check_type(MgRelInfo *info, Oid type)
 	type = getBaseType(type);
 	while (OidIsValid(element = get_element_type(type)))
 		type = getBaseType(element);
-	for (size_t i = 0; i < lengthof(plain_types); i++)
-		if (type == plain_types[i])
-			return;
-	if (type_is_enum(type))
+	if (mgrepl_plain_is_built_in(type) || type_is_enum(type))
 		return;
 	if (type >= FirstNormalObjectId)
 		require_extension(info, TypeRelationId, type);

@@ -19,6 +19,9 @@
 /* Sets "plain" and "extensions", in the current memory context.  "evaluated" must be set. */
 extern void mgrepl_plain_describe(MgRelInfo *info, Relation rel);
 
+/* Is this a built-in scalar type whose values do not depend on the catalogs? */
+extern bool mgrepl_plain_is_built_in(Oid type);
+
 /* Is the open writeset plain? */
 extern bool mgrepl_plain_writeset(void);
 

@@ -40,6 +40,7 @@
 #include "utils/resowner.h"
 
 #include "core/cert.h"
+#include "core/wire.h"
 #include "core/writeset.h"
 #include "pg/capture/capture.h"
 #include "pg/capture/emit.h"
@@ -81,6 +82,7 @@
 #include "pg/submit/reserved.h"
 #include "pg/submit/retry.h"
 #include "pg/submit/takeover.h"
+#include "pg/submit/unlocked.h"
 #include "pg/submit/wait.h"
 #include "pg/util/clock.h"
 #include "pg/util/compat.h"
@@ -227,6 +229,8 @@ outwaits_orphans(void)
 static MgOnLoss
 resubmits_after(void)
 {
+	if (mgrepl_unlocked_took_shortcut())
+		return MG_LOSS_RETURNS;
 	return mgrepl_is_transparent() && !IsolationIsSerializable() ? MG_OVERTAKEN_RETURNS : MG_RESERVED_RETURNS;
 }
 
@@ -268,6 +272,7 @@ send_writeset(MgSlot *slot, uint64 len, bool is_prepared, uint32 trial_ms)
 	slot->in_file = len > MGREPL_SLOT_BYTES;
 	slot->trial_ms = trial_ms;
 	mgrepl_durability_use(slot);
+	slot->durability |= mgrepl_unlocked_entry_flag(len, trial_ms != 0);
 	if (slot->in_file)
 	{
 		char		path[MAXPGPATH];
@@ -375,6 +380,8 @@ pre_commit(void)
 		mgrepl_serializable_not_sent();
 		mgrepl_handover_unwatch();
 		mgrepl_bfabort_submitted(false);
+		if ((slot->durability & MG_ENTRY_UNLOCKED) != 0)
+			mgrepl_unlocked_give_up();
 		if (slot->verdict == MG_VERDICT_RESERVED)
 			mgrepl_reserved_wait_end(slot->against);
 		else if (slot->verdict == MG_VERDICT_CONFLICT)

@@ -46,6 +46,7 @@
 #include "pg/lock/row_order.h"
 #include "pg/lock/serializable.h"
 #include "pg/lock/table_locks.h"
+#include "pg/lock/unlocked_plan.h"
 #include "pg/node/database_map.h"
 #include "pg/nontable/sequence.h"
 #include "pg/patch/builtins.h"
@@ -58,6 +59,7 @@
 #include "pg/submit/retry.h"
 #include "pg/submit/sync_wait.h"
 #include "pg/submit/takeover.h"
+#include "pg/submit/unlocked.h"
 #include "pg/util/compat.h"
 #include "pg/util/guc.h"
 #include "pg/util/log_redact.h"
@@ -243,6 +245,8 @@ attempt_query(QueryDesc *query, void *arg, bool finish)
 {
 	const MgRunArguments *saved = arg;
 
+	if (mgrepl_is_transparent())
+		mgrepl_unlocked_before_run(query);
 	run_query(MG_RUN_SAVED(query, saved));
 	if (finish)
 		finish_query(query);
@@ -280,6 +284,8 @@ run_utility(PlannedStmt *pstmt, const char *text, bool read_only_tree,
 	mgrepl_ddl_process_utility(pstmt, text, read_only_tree, context, params, env, dest, qc);
 	mgrepl_unlogged_after_utility(pstmt->utilityStmt);
 	mgrepl_dump_end_loans(loans);
+	if (IsA(pstmt->utilityStmt, CreateExtensionStmt) || IsA(pstmt->utilityStmt, AlterExtensionStmt))
+		mgrepl_unlocked_check_upgrade();
 }
 
 static void

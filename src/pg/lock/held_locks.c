@@ -280,25 +280,12 @@ request_rows(Batch *batch)
 	return check_result(result, MG_LOCK_ROW);
 }
 
-static mg_lock_mode
-mode_of_row(mg_key key)
-{
-	static const mg_lock_mode modes[] = {
-		[MG_KEY_KEY_SHARE] = MG_LOCK_ROW_SHARE,
-		[MG_KEY_SHARE] = MG_LOCK_SHARE,
-		[MG_KEY_NO_KEY_UPDATE] = MG_LOCK_SHARE_ROW_EXCLUSIVE,
-		[MG_KEY_UPDATE] = MG_LOCK_EXCLUSIVE,
-	};
-
-	return modes[mg_key_get_strength(key)];
-}
-
 /* A row that is locked FOR UPDATE is deleted without a second request. */
 static void
 add_row(Batch *batch, mg_key key, bool writes, uint8 flags)
 {
 	HeldKey    *row = enter(&keys, (LockName) {mg_key_get_hash(key), MG_LOCK_ROW, 0});
-	mg_lock_mode mode = mode_of_row(key);
+	mg_lock_mode mode = mg_lock_mode_of_row(key);
 
 	if (holds_at_least(row, mode))
 		return;
@@ -509,8 +496,8 @@ request_definitions(const mg_key *wanted, uint32 n, bool wait)
 	{
 		HeldKey    *key = enter(&keys, (LockName) {mg_key_get_hash(wanted[i]) | 1, MG_LOCK_ROW, 0});
 
-		if (!holds_at_least(key, mode_of_row(wanted[i])))
-			add_to_batch(&batch, key, mode_of_row(wanted[i]), wait);
+		if (!holds_at_least(key, mg_lock_mode_of_row(wanted[i])))
+			add_to_batch(&batch, key, mg_lock_mode_of_row(wanted[i]), wait);
 		if ((batch.n == MG_LOCK_REQUEST_MAX || i == n - 1) &&
 			!check_result(request_batch(&batch), MG_LOCK_ROW))
 			return false;

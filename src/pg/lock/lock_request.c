@@ -28,6 +28,7 @@
 
 #define CHECK_MS		100		/* nobody wakes a session for a change of the node's state */
 #define LEASE_CHECK_MS	2
+#define ASK_AGAIN_MS	1000
 #define TRY_MIN_MS		1000
 #define WAIT_FLAGS		(MG_WAIT_YIELDS | MG_WAIT_NEEDS_WRITES | MG_WAIT_NEEDS_PROGRESS)
 #define LIST_SUBID		3		/* in the tag of a local lock; pg/writeset/ready.c uses 1 and 2 */
@@ -350,16 +351,26 @@ wait_for_answer(Request *request)
 	return true;
 }
 
-static void
+/*
+ * A grant can name an unlocked write that a new leader has dropped (core/lock/locks.h).  An idle
+ * cluster never reaches that seqno.  Returns false if the locks should be requested again.
+ */
+static bool
 wait_for_commits(Request *request)
 {
 	while (mgrepl_order_committed() < request->after && !gives_up(request))
 	{
 		int64		deadline_us = check_deadline(request->since_us);
+		int64		idle_us = mgrepl_deadline(ASK_AGAIN_MS);
+		uint64		committed = mgrepl_order_committed();
 
-		(void) mgrepl_wait(MG_REACHED_COMMITTED_HERE, request->after,
-						   Min(deadline_us, request->busy_us), MG_WAIT_LOCK, WAIT_FLAGS);
+		if (!mgrepl_wait(MG_REACHED_COMMITTED_HERE, request->after,
+						 Min(deadline_us, Min(idle_us, request->busy_us)),
+						 MG_WAIT_LOCK, WAIT_FLAGS) &&
+			mgrepl_deadline_passed(idle_us) && mgrepl_order_published() == committed)
+			return false;
 	}
+	return true;
 }
 
 static void
@@ -388,7 +399,8 @@ complete(Request *request, bool leased)
 		return true;
 	if (mg_lock_is_fenced(request->locks[0].kind))
 		wait_for_orphans(request);
-	wait_for_commits(request);
+	if (!wait_for_commits(request))
+		return false;
 	if (mg_lock_is_fenced(request->locks[0].kind) && !mgrepl_prepared_advisory_wait(request->locks))
 		request->result = MG_LOCK_RESULT_BUSY;
 	return true;

@@ -25,10 +25,13 @@
 #include "pg/lock/held_locks.h"
 #include "pg/lock/locks.h"
 #include "pg/lock/row_locks.h"
+#include "pg/lock/unlocked_plan.h"
 #include "pg/node/shmem.h"
 #include "pg/patch/heap_callbacks.h"
 #include "pg/submit/takeover.h"
+#include "pg/submit/unlocked.h"
 #include "pg/util/compat.h"
+#include "pg/util/xact_state.h"
 
 bool		mgrepl_row_locks_skips_conflicts = false;
 bool		mgrepl_row_locks_at_last_row = false;
@@ -74,6 +77,9 @@ begin_work(MgRowLocks *work, Relation rel, Excess excess)
 	*work = (MgRowLocks) {.rel = rel,.mark = mgrepl_held_locks_mark()};
 	if (!mgrepl_row_locks_apply(rel))
 		return false;
+	if (rel->rd_rel->relispartition && mgrepl_xact()->unlocked && !InNoForceRLSOperation() &&
+		!mgrepl_unlocked_suits(rel))
+		mgrepl_unlocked_stop();
 	work->keys = mgrepl_relation_get(rel)->keys;
 	table = mgrepl_keys_table(work->keys);
 	if (mgrepl_holds_all_rows(table))
@@ -100,6 +106,15 @@ lock_keyless_rows(uint64 table, mg_key_strength strength, bool wait)
 	if (strength == MG_KEY_KEY_SHARE)
 		return mgrepl_hold_row_key(table, table, MG_LOCK_ROW_EXCLUSIVE, wait);
 	return strength != MG_KEY_UPDATE || mgrepl_hold_row_key(table, table, MG_LOCK_SHARE, wait);
+}
+
+/* Returns true if the leader will check the keys at the commit instead. */
+static bool
+stays_unlocked(const MgRowLocks *work)
+{
+	if (work->by_content)
+		mgrepl_unlocked_stop();
+	return mgrepl_unlocked_note_keys(mgrepl_keys_table(work->keys), work->list.keys, work->list.n);
 }
 
 static bool
@@ -154,6 +169,9 @@ hold_for_write(MgRowLocks *work)
 	uint64		table = mgrepl_keys_table(work->keys);
 	const MgKeyList *pairs = &work->referenced;
 
+	MemoryContextSwitchTo(work->caller);
+	if (stays_unlocked(work))
+		return;
 	if (work->drawn.n > 0)
 		mgrepl_claim_rows(table, work->drawn.keys, work->drawn.n);
 
@@ -161,7 +179,6 @@ hold_for_write(MgRowLocks *work)
 	if (pairs->n > 0 && pg_atomic_read_u32(&mgrepl_shared->reservations.n) == 0)
 		mgrepl_try_rows(table, work->list.keys, work->list.n, pairs->keys, pairs->n);
 	(void) hold(work, MG_LOCK_ROW_EXCLUSIVE, true);
-	MemoryContextSwitchTo(work->caller);
 }
 
 /* ON CONFLICT must find another node's row even if its key comes from this node's block. */
@@ -276,6 +293,7 @@ wait_for_deletion(Relation rel, TupleTableSlot *row)
 
 	if (!begin_work(&work, rel, EXCESS_UNLOCKED))
 		return false;
+	mgrepl_unlocked_stop();
 	key = mgrepl_keys_row_to_lock(work.keys, row, MG_KEY_KEY_SHARE);
 	if (key != 0)
 		(void) mgrepl_hold_row_key(mgrepl_keys_table(work.keys), mg_key_get_hash(key),
@@ -370,7 +388,7 @@ lock_newest(MgRowLocks *work, ItemPointerData tid, mg_key_strength strength, boo
 		mgrepl_held_rows_release(mark); /* the outdated key */
 		mark = mgrepl_held_locks_mark();
 		work->list = (MgKeyList) {&key, 1, 1, NIL};
-		if (!hold(work, MG_LOCK_ROW_SHARE, wait))
+		if (!stays_unlocked(work) && !hold(work, MG_LOCK_ROW_SHARE, wait))
 			return false;
 		if (mgrepl_held_locks_mark() == mark)
 			break;

@@ -35,18 +35,14 @@
  */
 #include "postgres.h"
 
-#include "access/genam.h"
-#include "access/htup_details.h"
 #include "access/parallel.h"
 #include "access/table.h"
 #include "access/transam.h"
 #include "access/xact.h"
-#include "catalog/pg_extension.h"
 #include "miscadmin.h"
 #include "storage/lmgr.h"
 #include "storage/lwlock.h"
 #include "utils/builtins.h"
-#include "utils/fmgroids.h"
 #include "utils/lsyscache.h"
 #include "utils/memutils.h"
 #include "utils/rel.h"
@@ -298,27 +294,8 @@ static bool
 upgrade_is_final(void)
 {
 	static bool final = false;
-	Relation	extensions;
-	SysScanDesc scan;
-	ScanKeyData key;
-	HeapTuple	tuple;
 
-	if (final || mgrepl_database_number() != 0)
-		return true;
-	extensions = table_open(ExtensionRelationId, AccessShareLock);
-	ScanKeyInit(&key, Anum_pg_extension_extname, BTEqualStrategyNumber, F_NAMEEQ,
-				CStringGetDatum(OWN_EXTENSION));
-	scan = systable_beginscan(extensions, ExtensionNameIndexId, true, NULL, 1, &key);
-	if (HeapTupleIsValid(tuple = systable_getnext(scan)))
-	{
-		bool		isnull;
-		char	   *version = TextDatumGetCString(heap_getattr(tuple, Anum_pg_extension_extversion,
-															   RelationGetDescr(extensions), &isnull));
-
-		final = strcmp(version, "1.0") != 0 && strcmp(version, "1.1") != 0 && strcmp(version, "1.2") != 0;
-	}
-	systable_endscan(scan);
-	table_close(extensions, AccessShareLock);
+	final = final || mgrepl_database_number() != 0 || mgrepl_extension_is_at_least(1, 3);
 	return final;
 }
 

@@ -43,6 +43,9 @@ mgrepl_lock_slots_shmem_init(void)
 		return;
 	memset(s, 0, offsetof(MgLockShared, list));
 	pg_atomic_init_u32(&s->used, 0);
+	pg_atomic_init_u32(&s->may_omit, 0);
+	for (int i = 0; i < MG_HOT_SLOTS; i++)
+		pg_atomic_init_u64(&s->hot_since[i], 0);
 	pg_atomic_init_u32(&s->polls, 0);
 	pg_atomic_init_u32(&s->restarts, 0);
 	pg_atomic_init_u32(&s->n_strong, 0);

@@ -17,6 +17,7 @@
 
 #include "core/lock/op.h"
 
+#define MG_HOT_SLOTS			16384
 #define MG_LOCK_SLOT_OPS		160
 #define MG_LOCK_SLOT_RESERVE	4	/* for RELEASE, which cannot wait */
 
@@ -66,6 +67,10 @@ typedef struct MgLockShared
 	pg_atomic_uint64 generation;	/* grows whenever fenced locks have expired */
 	MgTableLease leases[MG_TABLE_LEASES];
 	MgKeptLock	cache[MG_LOCK_CACHE_SIZE];
+
+	/* Any process writes these, in pg/submit/unlocked.c. */
+	pg_atomic_uint32 may_omit;	/* single statements may omit their requests */
+	pg_atomic_uint64 hot_since[MG_HOT_SLOTS];	/* by key, or by the OID of a table */
 
 	/* The answer to one LIST at a time */
 	slock_t		list_mutex;

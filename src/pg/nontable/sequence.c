@@ -51,6 +51,7 @@
 #include "pg/patch/builtins.h"
 #include "pg/submit/durability.h"
 #include "pg/submit/retry.h"
+#include "pg/submit/unlocked.h"
 #include "pg/util/compat.h"
 #include "pg/util/guc.h"
 #include "pg/writeset/capture_event.h"
@@ -289,8 +290,10 @@ draw(Oid relid, bool check_rights)
 	seq->moved = any_moved = MgProcLxid(MyProc);
 	if (rel == NULL)
 	{
-		int64		value = nextval_internal(relid, check_rights);
+		int64		value;
 
+		mgrepl_unlocked_stop();
+		value = nextval_internal(relid, check_rights);
 		seq->valid = false;
 		last_drawn = NULL;
 		return value;
@@ -300,7 +303,8 @@ draw(Oid relid, bool check_rights)
 	PreventCommandIfReadOnly("nextval()");
 	PreventCommandIfParallelMode("nextval()");
 	start = seq->ordered ? mgrepl_sequence_now() : 0;
-	while (!mgrepl_sequence_take(relid, rel->rd_rel->relfilenode, start, &seq->last))
+	while (!mgrepl_unlocked_reuse_value(relid, &seq->last) &&
+		   !mgrepl_sequence_take(relid, rel->rd_rel->relfilenode, start, &seq->last))
 		if (mgrepl_sequence_ask(relid, seq->ordered ? MG_ASK_ONE : MG_ASK_BLOCK, 0, 0) == MG_ANSWER_EXHAUSTED)
 			raise_exhausted(rel);
 	relation_close(rel, NoLock);
@@ -308,6 +312,7 @@ draw(Oid relid, bool check_rights)
 	seq->drew = MgProcLxid(MyProc);
 	*recent_value(relid, seq->last) = (RecentValue) {relid, seq->drew, seq->last};
 	last_drawn = seq;
+	mgrepl_unlocked_note_value(relid, seq->last);
 	return seq->last;
 }
 

@@ -56,6 +56,8 @@
 #include "pg/submit/reservation.h"
 #include "pg/submit/retry.h"
 #include "pg/submit/retry_reserve.h"
+#include "pg/submit/sync_wait.h"
+#include "pg/submit/unlocked.h"
 #include "pg/util/clock.h"
 #include "pg/util/compat.h"
 #include "pg/util/guc.h"
@@ -63,6 +65,7 @@
 
 /* The limit for the text, the parameters and the answer of a noted statement, each. */
 #define BYTES_MAX	((Size) Min(work_mem, 256 * 1024) * 1024)
+#define ANSWER_MAX	(attempts.must_retry ? MaxAllocSize - 1 : BYTES_MAX)
 
 /* A larger buffer for the answer is freed after use. */
 #define KEPT_BYTES	65536
@@ -92,6 +95,8 @@ static MemoryContext plan_cxt = NULL;	/* of the present try */
 static struct
 {
 	Portal		portal;			/* the client's, while the statement runs in it; else NULL */
+	const QueryDesc *query;		/* of that portal; NULL for a utility statement */
+	bool		must_retry;		/* the first attempt took a shortcut (unlocked.h) */
 	LocalTransactionId first;
 	LocalTransactionId current;
 	int			lost;
@@ -165,7 +170,7 @@ belongs_to_answer(char type, size_t len)
 {
 	if (running || end_is_known)
 		return type != 'E' && type != 'N';
-	return noted.lxid == MgProcLxid(MyProc) && answer.len + len + HEAD_BYTES <= BYTES_MAX &&
+	return noted.lxid == MgProcLxid(MyProc) && answer.len + len + HEAD_BYTES <= ANSWER_MAX &&
 		(answer_is_whole ? type == '3' : type == 'T' || type == 'D' || type == 'C' || type == 's');
 }
 
@@ -182,7 +187,7 @@ put_message(char type, const char *bytes, size_t len)
 		return 0;
 	if (type == 'T' && noted.described && answer.len == 0)
 		return client->putmessage(type, bytes, len);
-	if (running && type == 'D' && answer.len + len + HEAD_BYTES > BYTES_MAX)
+	if (running && type == 'D' && answer.len + len + HEAD_BYTES > ANSWER_MAX)
 	{
 		mgrepl_retry_outlives();	/* nor would a third answer be shorter */
 		ereport(ERROR,
@@ -193,7 +198,7 @@ put_message(char type, const char *bytes, size_t len)
 	}
 	if (!belongs_to_answer(type, len))
 	{
-		if (type == 'N' && (running || end_is_known || answer.len == 0))
+		if (type == 'N' && (running || end_is_known || answer.len == 0 || mgrepl_unlocked_took_shortcut()))
 			return client->putmessage(type, bytes, len);
 		let_go();
 		return pq_putmessage(type, bytes, len);
@@ -222,7 +227,7 @@ flush(void)
 {
 	if (running || end_is_known)
 		return 0;
-	if (answer.len == 0)
+	if (answer.len == 0 || mgrepl_unlocked_took_shortcut())
 		return client->flush(); /* nothing of the answer is told by that */
 	let_go();
 	return pq_flush();
@@ -350,13 +355,41 @@ parameters_fit(const ParamListInfo params)
 	return bytes < BYTES_MAX;
 }
 
+static bool
+can_note(Portal portal)
+{
+	return client == NULL && attempts.lost_max > 0 && !has_produced_rows(portal) && !is_prepared_by_sql(portal) &&
+		strlen(portal->sourceText) < BYTES_MAX && parameters_fit(portal->portalParams);
+}
+
+/* Any other message after Execute could continue the transaction, or ask for the answer. */
+static bool
+sync_follows(void)
+{
+	int			next;
+
+	if (!MgClientHasBufferedData())
+		return false;
+	pq_startmsgread();
+	next = pq_peekbyte();
+	pq_endmsgread();
+	return next == 'S';
+}
+
+/* The portal of the simple protocol is invisible. */
+bool
+mgrepl_retry_is_assured(const QueryDesc *query)
+{
+	return attempts.portal != NULL && attempts.query == query && attempts.lost == 0 && is_known_member() &&
+		can_note(attempts.portal) && (!attempts.portal->visible || sync_follows());
+}
+
 static void
 note(Portal portal)
 {
 	MemoryContext caller;
 
-	if (client != NULL || attempts.lost_max == 0 || has_produced_rows(portal) || is_prepared_by_sql(portal) ||
-		strlen(portal->sourceText) >= BYTES_MAX || !parameters_fit(portal->portalParams))
+	if (!can_note(portal))
 		return;
 	if (noted_cxt == NULL)
 	{
@@ -456,6 +489,8 @@ begin_statement(Portal portal)
 {
 	attempts.portal = portal;
 	attempts.first = attempts.current = MgProcLxid(MyProc);
+	attempts.query = NULL;
+	attempts.must_retry = false;
 	attempts.lost = 0;
 	attempts.lost_max = mgrepl_retry_autocommit;
 	attempts.deadline = get_timeout_active(STATEMENT_TIMEOUT) ? get_timeout_finish_time(STATEMENT_TIMEOUT) : 0;
@@ -483,6 +518,12 @@ take_loss(void)
 	FlushErrorState();
 	HOLD_INTERRUPTS();			/* the applier repeats its cancel until the rollback */
 	attempts.winner = Max(asked < MG_AHEAD_SEQNO ? asked : 0, slot->against);
+	if (mgrepl_unlocked_took_shortcut())
+	{
+		mgrepl_unlocked_note_loss();
+		attempts.must_retry = true;
+		attempts.lost_max += attempts.lost_max < INT_MAX;
+	}
 	attempts.lost++;
 	mgrepl_count(MG_COUNTER_LOCAL_RETRIES, 1);
 	mgrepl_retry_reserve_note_loss(attempts.lost, is_ordinary());
@@ -501,6 +542,8 @@ begin_next_attempt(void)
 	if (attempts.deadline != 0)
 		enable_timeout_at(STATEMENT_TIMEOUT, attempts.deadline);
 	mgrepl_reservation_wait_committed(attempts.winner); /* before that it would lose again */
+	if (attempts.must_retry && attempts.lost == 1)
+		mgrepl_unlocked_begin_again();
 	mgrepl_retry_reserve_begin();
 }
 
@@ -538,10 +581,22 @@ plan_again(const char *text, const char *name, ParamListInfo params)
 
 /* ---- a loss while the statement runs ---- */
 
+/* Could the error have been avoided by a wait for a lock, or for current data? */
+static bool
+may_depend_on_rows(int code)
+{
+	return ERRCODE_TO_CATEGORY(code) != ERRCODE_OPERATOR_INTERVENTION &&
+		ERRCODE_TO_CATEGORY(code) != ERRCODE_INSUFFICIENT_RESOURCES &&
+		code != ERRCODE_LOCK_NOT_AVAILABLE && code != ERRCODE_T_R_DEADLOCK_DETECTED;
+}
+
 /* Call in PG_CATCH. */
 static bool
 may_restart(Portal portal)
 {
+	if (mgrepl_unlocked_took_shortcut() && may_depend_on_rows(geterrcode()))
+		return !mgrepl_retry_effects_remain();
+
 	/* Other serialization failures are PostgreSQL's or the user's, or report a timeout. */
 	if (!mgrepl_bfabort_doomed() || !may_try_again() || !is_ordinary() || is_prepared_by_sql(portal))
 		return false;
@@ -565,6 +620,8 @@ try_in_portal(Portal portal, Attempt attempt, void *arg, bool again)
 		if (again)
 			begin_next_attempt();
 		attempt(arg, again);
+		mgrepl_unlocked_finish();
+		attempts.must_retry |= mgrepl_unlocked_took_shortcut();
 		mgrepl_retry_reserve_end();
 		note_if_it_can_lose(portal);
 		if (client != NULL)
@@ -632,6 +689,7 @@ attempt_query(void *arg, bool again)
 	QueryCall  *call = arg;
 	Portal		portal = attempts.portal;
 
+	attempts.query = call->query;
 	if (again)
 		restart_query(portal, call->query);
 	if (portal->queryDesc != NULL && call->query->plannedstmt->rowMarks != NIL && is_ordinary() && is_known_member())
@@ -647,7 +705,10 @@ mgrepl_retry_run_query(QueryDesc *query, MgRetryRun run, void *arg)
 	if (is_single_statement() && query->sourceText == ActivePortal->sourceText && !is_utility(ActivePortal))
 		run_in_portal(ActivePortal, attempt_query, &call);
 	else
+	{
+		mgrepl_sync_wait_if_skipped();
 		run(query, arg, false);
+	}
 }
 
 typedef struct UtilityCall

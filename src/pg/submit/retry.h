@@ -36,6 +36,9 @@ extern void mgrepl_retry_run_query(QueryDesc *query, MgRetryRun run, void *arg);
 extern void mgrepl_retry_run_utility(const PlannedStmt *statement, bool top_level,
 									 void (*run) (void *arg), void *arg);
 
+/* Inside run(): is this a first attempt that can be retried at any point up to its commit? */
+extern bool mgrepl_retry_is_assured(const QueryDesc *query);
+
 /* From the ExecutorFinish hook: a function of the client's SELECT may have written. */
 extern void mgrepl_retry_after_finish(void);
 

@@ -28,6 +28,7 @@
 #include "pg/submit/read_index.h"
 #include "pg/submit/reservation.h"
 #include "pg/submit/sync_wait.h"
+#include "pg/submit/unlocked.h"
 #include "pg/util/compat.h"
 #include "pg/util/guc.h"
 #include "pg/util/xact_state.h"
@@ -274,7 +275,7 @@ static void
 begin_statement(void)
 {
 	if (!mgrepl_is_transparent() || (IsolationUsesXactSnapshot() && mgrepl_xact()->has_read) ||
-		!wait_for_cluster(false) || !FirstSnapshotSet)
+		mgrepl_unlocked_skips_wait() || !wait_for_cluster(false) || !FirstSnapshotSet)
 		return;
 	if (ActiveSnapshotSet() || IsolationUsesXactSnapshot())
 		renew_snapshots();
@@ -317,6 +318,17 @@ mgrepl_sync_wait_begin_reading(void)
 				 errhint("Retry the transaction.")));
 	if (ActiveSnapshotSet())
 		renew_snapshots();
+}
+
+void
+mgrepl_sync_wait_if_skipped(void)
+{
+	MgXactState *xact = mgrepl_xact();
+
+	if (likely(!xact->stale) || xact->unlocked)
+		return;
+	xact->stale = xact->has_read = xact->has_waited = false;
+	mgrepl_sync_wait_begin_reading();
 }
 
 void

@@ -24,6 +24,9 @@ extern void mgrepl_sync_wait_login(const char *role);
 /* Call before a transaction reads anything.  May wait and then update the active snapshot. */
 extern void mgrepl_sync_wait_begin_reading(void);
 
+/* The same before a query that cannot run again, if the wait was skipped (unlocked.h). */
+extern void mgrepl_sync_wait_if_skipped(void);
+
 /* Call for SET TRANSACTION SNAPSHOT: the transaction must see what the exporter sees. */
 extern void mgrepl_sync_wait_snapshot_imported(void);
 

@@ -60,6 +60,11 @@ typedef struct MgXactState
 	bool		snapshot_too_early; /* it keeps a snapshot for which it could not wait */
 	bool		warned_too_late;
 
+	/* submit/unlocked.c */
+	bool		unlocked;		/* its statement requests no row locks */
+	bool		stale;			/* it has skipped the wait for current data */
+	bool		repeats_unlocked;	/* it follows such an attempt */
+
 	/* writeset/ready.c */
 	bool		wrote_outside;	/* while the node was in no cluster */
 	bool		sync_wait_skipped;

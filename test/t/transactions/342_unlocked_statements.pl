@@ -1,0 +1,145 @@
+# A single statement requests no row lock unless it meets a conflict, and nobody can tell.
+
+use strict;
+use warnings;
+
+use MgCluster;
+use MgLocks qw(must outcome start_waiting);
+use PostgreSQL::Test::Utils;
+use Test::More;
+
+my $c = MgCluster->new(mode => 'transparent', main => 'postgres', calm => 1);
+my $leader = $c->leader(1);
+my ($here, $there) = grep { $_ != $leader } $c->all;
+my ($single, $holder, $watcher) = map { $c->session($_) } $here, $there, $there;
+my $n = 0;
+
+# A conflict makes its rows or its table lock first for a while, so each case has new tables.
+sub new_tables
+{
+	my ($more) = @_;
+
+	local $ENV{PGOPTIONS} = $MgCluster::optimistic;
+	$n++;
+	$c->sql($leader, qq{BEGIN; CREATE SCHEMA s$n; SET search_path = s$n;
+		CREATE TABLE t (id int PRIMARY KEY, code int UNIQUE, v int);
+		INSERT INTO t SELECT g, g, 0 FROM generate_series(1, 200) g;
+		CREATE TABLE child (id serial PRIMARY KEY, code int REFERENCES t (code) ON DELETE CASCADE);
+		@{[ $more // '' ]}; COMMIT});
+	must($_, "SET search_path = s$n") for $single, $holder;
+	return "s$n";
+}
+
+sub increase
+{
+	my ($counter, $work) = @_;
+	my $before = $c->status($here, $counter);
+
+	$work->();
+	return $c->status($here, $counter) - $before;
+}
+
+sub start_bench
+{
+	my ($node, $script, @options) = @_;
+	my $file = PostgreSQL::Test::Utils::tempdir() . '/script';
+
+	append_to_file($file, $script);
+	return $c->pgbench_start($node, '-f', $file, @options);
+}
+
+sub bench_waits
+{
+	MgCluster::wait_for('a lock wait', sub { must($watcher, 'SELECT count(*) FROM mgrepl.locks WHERE NOT granted') });
+	return;
+}
+
+sub meets
+{
+	my ($held, $sql, $expected, $name, $more) = @_;
+
+	new_tables($more);
+	must($holder, "BEGIN; $held");
+	ok(start_waiting($watcher, $single, $sql), "$name: waits");
+	is(outcome($holder->run('COMMIT')), '', "$name: the holder commits");
+	my $r = $single->finish;
+	ok(outcome($r) eq $expected, "$name: the result of one server") or diag(substr "$r->{err} $r->{out}", 0, 300);
+	return $r;
+}
+
+my $update = 'UPDATE t SET v = v + 1 WHERE id = 1';
+
+meets($update, "$update RETURNING v", 2, 'UPDATE');
+meets('DELETE FROM t WHERE id = 1', 'INSERT INTO t VALUES (1, 1, 7) RETURNING v', 7, 'a duplicate that goes');
+meets('INSERT INTO t VALUES (0, 0, 0)', 'INSERT INTO t VALUES (0, 0, 0)', '23505', 'a duplicate that comes');
+meets('SELECT FROM t WHERE id = 1 FOR UPDATE', 'INSERT INTO child (code) VALUES (1) RETURNING id', 1,
+	'a serial key and a foreign key');
+meets($update, 'INSERT INTO t VALUES (1) ON CONFLICT (id) DO UPDATE SET v = 9 WHERE t.v = 1 RETURNING v', 9,
+	'an attempt that only locks');
+meets('UPDATE t SET v = 1 WHERE id = 150', 'UPDATE t SET v = v + 1 WHERE id - id = 0', '', 'more rows than planned');
+must($single, "SET work_mem = '64kB'");
+meets($update, "$update RETURNING repeat(v::text, 70000)", '2' x 70000, 'a long answer');
+my $r = meets($update, 'DELETE FROM t WHERE id = 1', '', 'a trigger in a cascade', q{
+	CREATE FUNCTION tell() RETURNS trigger LANGUAGE plpgsql AS 'BEGIN RAISE WARNING ''fired''; RETURN NULL; END';
+	CREATE TRIGGER tell BEFORE DELETE ON child EXECUTE FUNCTION tell()});
+is(scalar(() = $r->{err} =~ /fired/g), 1, 'the trigger fires once');
+
+for my $protocol (qw(simple extended prepared))
+{
+	my $s = new_tables();
+	my $script = qq{\\set id random(1, 200)
+		UPDATE $s.t SET v = v + 1 WHERE id = :id;
+		INSERT INTO $s.child (code) VALUES (:id);};
+
+	is(increase(lock_requests => sub { $r = MgCluster::pgbench_finish(start_bench($here, $script, "-M$protocol", '-t10')) }),
+		0, "$protocol: no lock request");
+	is($r->{done}, 10, "$protocol: all commit");
+}
+
+for my $script ("%s;\n", "\\startpipeline\n%s;\nSELECT 1;\n\\endpipeline\n")
+{
+	my $s = new_tables();
+
+	must($holder, "BEGIN; $update");
+	my $run = start_bench($here, sprintf($script, "UPDATE $s.t SET v = v + 1 WHERE id = 1"), '-Mprepared', '-t1');
+	bench_waits();
+	must($holder, 'COMMIT');
+	is(MgCluster::pgbench_finish($run)->{done}, 1, 'the extended protocol waits, with or without a pipeline');
+}
+
+# A known statement by key runs while its node lags, and still acts on current data.
+sub lags
+{
+	my ($missed, $sql, $expected, $name, $more) = @_;
+
+	new_tables($more);
+	must($single, $sql);
+	$c->settle;
+	$c->pause_appliers($here);
+	must($holder, $missed);
+	my $before = $c->status($here, 'local_retries');
+	$single->start($sql);
+	MgCluster::wait_for("$name: a stale attempt", sub { $single->finished || $c->status($here, 'local_retries') > $before });
+	$c->resume($here);
+	is(outcome($single->finish), $expected, $name);
+	return;
+}
+
+lags($update, "$update RETURNING v", 3, 'a stale row');
+lags('INSERT INTO t VALUES (1, 1, 5)', 'DELETE FROM t WHERE id = 1 RETURNING v', 5, 'a missing row');
+lags('UPDATE t SET v = 0 WHERE id = 1', "$update RETURNING v", 1, 'an error on a stale row', 'ALTER TABLE t ADD CHECK (v < 2)');
+
+my $s = new_tables();
+my @runs = map { start_bench($_, "UPDATE $s.t SET v = v + 1 WHERE id = 1", '-Mprepared', '-c2', '-t30') } $c->all;
+MgCluster::pgbench_finish($_) for @runs;
+is(must($single, 'SELECT v FROM t WHERE id = 1'), 180, 'a hot row gives no error');
+
+new_tables();
+must($holder, "BEGIN; $update");
+$c->node($leader)->stop;
+ok(start_waiting($watcher, $single, "$update RETURNING v"), 'a new leader knows the holder');
+must($holder, 'COMMIT');
+is(outcome($single->finish), 2, 'and both commit');
+
+$_->quit for $single, $holder, $watcher;
+done_testing();
