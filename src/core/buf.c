@@ -1,7 +1,7 @@
 /*
  * core/buf.c - growing byte buffers and checked readers.
  *
- * A reader has one gate, mg_read_bytes: every other read goes through it, so
+ * A reader has one gate, take_bytes: every other read goes through it, so
  * there is one comparison with the end to get right.  It compares lengths,
  * never pointers past the end.
  */
@@ -101,8 +101,9 @@ mg_buf_put_text(mg_buf *buf, const char *text)
 	mg_buf_put(buf, text, len);
 }
 
-const uint8_t *
-mg_read_bytes(mg_reader *r, size_t len)
+/* In a shared library, the compiler does not inline an exported function. */
+static inline const uint8_t *
+take_bytes(mg_reader *r, size_t len)
 {
 	const uint8_t *at = r->p;
 
@@ -117,10 +118,16 @@ mg_read_bytes(mg_reader *r, size_t len)
 	return at;
 }
 
+const uint8_t *
+mg_read_bytes(mg_reader *r, size_t len)
+{
+	return take_bytes(r, len);
+}
+
 uint8_t
 mg_read_u8(mg_reader *r)
 {
-	const uint8_t *p = mg_read_bytes(r, 1);
+	const uint8_t *p = take_bytes(r, 1);
 
 	return p != NULL ? *p : 0;
 }
@@ -128,7 +135,7 @@ mg_read_u8(mg_reader *r)
 uint16_t
 mg_read_u16(mg_reader *r)
 {
-	const uint8_t *p = mg_read_bytes(r, 2);
+	const uint8_t *p = take_bytes(r, 2);
 
 	return p != NULL ? mg_load_u16(p) : 0;
 }
@@ -136,7 +143,7 @@ mg_read_u16(mg_reader *r)
 uint32_t
 mg_read_u32(mg_reader *r)
 {
-	const uint8_t *p = mg_read_bytes(r, 4);
+	const uint8_t *p = take_bytes(r, 4);
 
 	return p != NULL ? mg_load_u32(p) : 0;
 }
@@ -144,7 +151,7 @@ mg_read_u32(mg_reader *r)
 uint64_t
 mg_read_u64(mg_reader *r)
 {
-	const uint8_t *p = mg_read_bytes(r, 8);
+	const uint8_t *p = take_bytes(r, 8);
 
 	return p != NULL ? mg_load_u64(p) : 0;
 }
@@ -160,7 +167,7 @@ mg_read_size(mg_reader *r)
 void
 mg_read_copy(mg_reader *r, void *to, size_t len)
 {
-	const uint8_t *p = mg_read_bytes(r, len);
+	const uint8_t *p = take_bytes(r, len);
 
 	if (len == 0)
 		return;
@@ -174,7 +181,7 @@ void
 mg_read_text(mg_reader *r, char *to, size_t cap)
 {
 	size_t		len = mg_read_u16(r);
-	const uint8_t *p = mg_read_bytes(r, len);
+	const uint8_t *p = take_bytes(r, len);
 
 	if (p == NULL || len >= cap || (len > 0 && memchr(p, 0, len) != NULL))
 	{

@@ -309,7 +309,8 @@ enter(MgOpenTable *t, MgOpenIndex *index, TupleTableSlot *slot, const Bitmapset 
 
 	if (!index_values(t, index, slot, values, isnull))
 		return;
-	mgrepl_shrink_entry(index->rel, values, isnull);
+	if (index->may_be_long)
+		mgrepl_shrink_entry(index->rel, values, isnull);
 	fits = index_insert(index->rel, values, isnull, &slot->tts_tid, t->rel,
 						decides && index->rel->rd_index->indisunique ? UNIQUE_CHECK_PARTIAL : UNIQUE_CHECK_NO,
 						is_update && leaves_alone(info, changed), info);

@@ -82,11 +82,11 @@ begin_work(MgRowLocks *work, Relation rel, Excess excess)
 		mgrepl_unlocked_stop();
 	work->keys = mgrepl_relation_get(rel)->keys;
 	table = mgrepl_keys_table(work->keys);
-	if (mgrepl_holds_all_rows(table))
+	if ((excess == EXCESS_UNLOCKED && mgrepl_holds_many_rows(table)) ||
+		mgrepl_holds_all_rows(table))
 		return false;
-	if (mgrepl_holds_many_rows(table) &&
-		(excess == EXCESS_UNLOCKED ||
-		 (may_lock_table(rel) && mgrepl_escalate(table, excess == EXCESS_ESCALATES)) ||
+	if (excess != EXCESS_UNLOCKED && mgrepl_holds_many_rows(table) &&
+		((may_lock_table(rel) && mgrepl_escalate(table, excess == EXCESS_ESCALATES)) ||
 		 work->mark >= MG_TRANSACTION_LOCKS_MAX))
 		return false;
 	work->context = AllocSetContextCreate(CurrentMemoryContext, "mgrepl row locks",

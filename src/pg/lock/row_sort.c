@@ -102,7 +102,7 @@ choose_key(MgRowSort *sort, Relation rel)
 	const MgRelInfo *info = mgrepl_relation_get(rel);
 	bool		has_key = info->n_identity > 0;
 	int			n = has_key ? info->n_identity : Min(info->n_columns, KEYLESS_COLUMNS);
-	TupleDesc	desc = CreateTupleDescCopy(RelationGetDescr(rel));
+	TupleDesc	desc = CreateTupleDescCopyConstr(RelationGetDescr(rel));
 
 	for (int i = 0; i < n; i++)
 	{
@@ -210,6 +210,18 @@ copy_columns(TupleTableSlot *to, TupleTableSlot *from, int n)
 	memcpy(to->tts_isnull, from->tts_isnull, n * sizeof(bool));
 }
 
+/* Only the first column is compared without deforming tuples, so it should not be a constant. */
+static void
+begin_sort(MgRowSort *sort)
+{
+	int			first = sort->n_targets == 1 && sort->n_key > 0 && sort->key[0]->attnotnull ? 1 : 0;
+
+	sort->tuples = tuplesort_begin_heap(sort->in->tts_tupleDescriptor, sort->n_columns - first,
+										sort->columns + first, sort->operators + first,
+										sort->collations + first, sort->nulls_first + first,
+										work_mem, NULL, TUPLESORT_NONE);
+}
+
 void
 mgrepl_row_sort_put(MgRowSort *sort, TupleTableSlot *row)
 {
@@ -229,9 +241,7 @@ mgrepl_row_sort_put(MgRowSort *sort, TupleTableSlot *row)
 	isnull[sort->n_key + 1] = false;
 
 	if (sort->tuples == NULL)
-		sort->tuples = tuplesort_begin_heap(sort->in->tts_tupleDescriptor, sort->n_columns,
-											sort->columns, sort->operators, sort->collations,
-											sort->nulls_first, work_mem, NULL, TUPLESORT_NONE);
+		begin_sort(sort);
 	tuplesort_puttupleslot(sort->tuples, ExecStoreVirtualTuple(sort->in));
 	if (target != NULL)
 		ExecClearTuple(target->row);
