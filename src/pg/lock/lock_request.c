@@ -73,7 +73,7 @@ release(uint64 tag, uint8 flags)
 		slot->ops[slot->n++] = op;
 	SpinLockRelease(&slot->mutex);
 	if (tells)
-		mgrepl_lock_slot_notify();
+		mgrepl_lock_slot_notify_soon();
 }
 
 static void
