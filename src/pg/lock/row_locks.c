@@ -181,12 +181,15 @@ hold_for_write(MgRowLocks *work)
 	(void) hold(work, MG_LOCK_ROW_EXCLUSIVE, true);
 }
 
-/* ON CONFLICT must find another node's row even if its key comes from this node's block. */
+/*
+ * ON CONFLICT must find another node's row even if its key comes from this node's block.  So must a
+ * single statement, which may be running again because of that row.
+ */
 static void
 list_new_row(MgRowLocks *work, TupleTableSlot *row, bool evaluate, bool is_speculative)
 {
 	mgrepl_keys_to_lock(work->keys, work->rel, NULL, row, evaluate, &work->list);
-	if (!is_speculative)
+	if (!is_speculative && IsTransactionBlock())
 		mgrepl_keys_drawn(work->keys, work->rel, row, &work->drawn);
 	if (!is_speculative || mgrepl_row_locks_at_last_row)
 		mgrepl_keys_referenced(work->keys, work->rel, NULL, row, &work->referenced);

@@ -59,6 +59,11 @@ must($two, 'COMMIT');
 is(outcome($one->finish), '23505', '... and is a duplicate');
 must($one, 'ROLLBACK');
 
+must($two, 'SET mgrepl.retry_autocommit = 5');
+must($one, "BEGIN; INSERT INTO item VALUES ($id + 1)");
+ok(start_waiting($watcher, $two, 'INSERT INTO item DEFAULT VALUES'), 'a single statement waits');
+is(outcome($one->run('COMMIT')) . outcome($two->finish), '23505', '... and the holder wins');
+
 # ---- early locks on referenced rows add no wait ----
 must($one, 'BEGIN; INSERT INTO a VALUES (40)');
 must($two, 'BEGIN');
