@@ -304,12 +304,19 @@ mg_outcome_decode(mg_reader *r, mg_outcome *outcome)
 
 /* ---- entries ---- */
 
+/* Release 1.3 must take the flags of 1.4 for a later format, and not for damage. */
+static uint16_t
+entry_version(uint8_t flags)
+{
+	return flags > MG_ENTRY_MEMORY ? 2 : MG_LOG_VERSION;
+}
+
 void
 mg_entry_encode(mg_buf *to, const mg_entry_header *entry)
 {
 	MG_ASSERT(entry->n_failed <= MG_ENTRY_FAILED_MAX);
 	mg_buf_reserve(to, 64 + 8 * (size_t) entry->n_failed);
-	mg_buf_put_u16(to, MG_LOG_VERSION);
+	mg_buf_put_u16(to, entry_version(entry->flags));
 	mg_buf_put_u8(to, entry->type);
 	mg_buf_put_u8(to, entry->flags);
 	mg_buf_put_u32(to, entry->origin);
@@ -330,7 +337,7 @@ mg_entry_decode(mg_reader *r, mg_entry_header *entry)
 
 	if (r->bad)
 		return MG_E_TRUNCATED;
-	if (version != MG_LOG_VERSION)
+	if (version == 0 || version > entry_version(MG_ENTRY_FLAGS_ALL))
 		return MG_E_VERSION;
 	entry->type = mg_read_u8(r);
 	entry->flags = mg_read_u8(r);
@@ -344,7 +351,7 @@ mg_entry_decode(mg_reader *r, mg_entry_header *entry)
 	if (r->bad)
 		return MG_E_TRUNCATED;
 	if ((entry->type != MG_ENTRY_WRITESET && entry->type != MG_ENTRY_VIEW && entry->type != MG_ENTRY_OUTCOME) ||
-		(entry->flags & ~MG_ENTRY_FLAGS_ALL) != 0 ||
+		(entry->flags & ~MG_ENTRY_FLAGS_ALL) != 0 || version != entry_version(entry->flags) ||
 		entry->n_failed > MG_ENTRY_FAILED_MAX)
 		return MG_E_FORMAT;
 	if (entry->type == MG_ENTRY_WRITESET &&

@@ -12,10 +12,12 @@
 #include "utils/rel.h"
 #include "utils/syscache.h"
 
+#include "pg/capture/install.h"
 #include "pg/capture/plain.h"
 #include "pg/capture/relation.h"
+#include "pg/lock/held_locks.h"
+#include "pg/lock/locks.h"
 #include "pg/lock/read_ahead.h"
-#include "pg/lock/row_locks.h"
 #include "pg/lock/unlocked_plan.h"
 #include "pg/submit/retry.h"
 #include "pg/submit/unlocked.h"
@@ -34,8 +36,10 @@ mgrepl_unlocked_suits(Relation rel)
 			return false;
 	if (rel->rd_rel->relkind == RELKIND_PARTITIONED_TABLE)
 		return true;
-	info = mgrepl_row_locks_apply(rel) ? mgrepl_relation_get(rel) : NULL;
-	return info != NULL && info->plain && info->extensions == NIL;
+	if (!mgrepl_locks_may_travel(rel) || !mgrepl_capture_is_installed(rel))
+		return false;
+	info = mgrepl_relation_get(rel);
+	return info->plain && info->extensions == NIL;
 }
 
 /* The partition of a routed row is not known yet, so no other row may come before it. */
@@ -142,7 +146,8 @@ mgrepl_unlocked_before_run(QueryDesc *query)
 			(writes && !(targets_suit(modify) && has_no_side_effects(query))))
 			mgrepl_unlocked_stop();
 	}
-	else if (writes && mgrepl_retry_is_assured(query) && modify->ps.plan->total_cost <= COST_MAX &&
+	else if (writes && mgrepl_retry_is_assured(query) && mgrepl_held_locks_apply() &&
+			 modify->ps.plan->total_cost <= COST_MAX &&
 			 outerPlan(modify->ps.plan)->plan_rows <= MG_UNLOCKED_KEYS_MAX &&
 			 targets_suit(modify) && has_no_side_effects(query))
 		mgrepl_unlocked_begin(RelationGetRelid(modify->rootResultRelInfo->ri_RelationDesc),
