@@ -66,7 +66,21 @@ for my $i (2, 3, 1)
 	  for $c->all;
 	$clients->goes_on("node $i is upgraded");
 }
+
+# An unlocked attempt that fails is repeated, and each attempt leaves a dead row.
+sub attempts
+{
+	my ($table) = @_;
+
+	local $ENV{PGOPTIONS} = '-c mgrepl.mode=transparent';
+	$shop->sql(1, "BEGIN; CREATE TABLE $table (id int PRIMARY KEY); INSERT INTO $table VALUES (1); COMMIT");
+	$shop->try(1, "INSERT INTO $table VALUES (1)");
+	return $shop->sql(1, "BEGIN; INSERT INTO $table VALUES (2) RETURNING (ctid::text::point)[1] - 2; COMMIT");
+}
+
+is(attempts('before_update'), 1, 'statements lock first while a node can go back');
 $c->sql($_, 'ALTER EXTENSION mgrepl UPDATE') for $c->all;
+is(attempts('after_update'), 2, 'and run unlocked afterward');
 $clients->stop($c->all);
 
 $shop->sql(1, 'CREATE EXTENSION mgrepl');
