@@ -18,7 +18,8 @@ CREATE TABLE b (id bigint PRIMARY KEY);
 CREATE TABLE child (id int PRIMARY KEY, name text UNIQUE, a int REFERENCES a, b int REFERENCES b);
 CREATE TABLE late (id int PRIMARY KEY, a int REFERENCES a INITIALLY DEFERRED);
 CREATE TABLE item (id serial PRIMARY KEY, code int UNIQUE, a int REFERENCES a);
-CREATE TABLE event (kind int, id bigint GENERATED ALWAYS AS IDENTITY, PRIMARY KEY (kind, id));
+CREATE TABLE event (kind int, id bigint GENERATED ALWAYS AS IDENTITY (START 1000),
+	PRIMARY KEY (kind, id));
 INSERT INTO a SELECT generate_series(1, 30);
 INSERT INTO b SELECT generate_series(1, 30);
 INSERT INTO child VALUES (100), (101)});
