@@ -1,4 +1,5 @@
 # The extension cannot be created outside the main database while a member runs release 1.3.
+# Row locks work under a leader of either release.
 
 use strict;
 use warnings;
@@ -26,14 +27,33 @@ sub upgrade
 	return all_synced();
 }
 
+# Each node locks enough rows to keep the table, which the two releases do differently.
+sub row_locks_work
+{
+	my ($leader) = @_;
+	is($c->leader(1), $leader, "node $leader leads");
+	for my $i (1, 2)
+	{
+		my $holder = $c->session($i);
+		$holder->run('BEGIN; SELECT FROM t FOR UPDATE');
+		$c->refuses(3 - $i, 'SELECT FROM t WHERE id = 300 FOR UPDATE NOWAIT',
+			'55P03', qr/could not obtain lock/, "... and the row locks of node $i hold", no_hint => 1);
+		$holder->quit;
+	}
+	return;
+}
+
 $c->sql(1, 'CREATE DATABASE app');
+$c->sql(1, 'CREATE TABLE t (id int PRIMARY KEY); INSERT INTO t SELECT generate_series(1, 300)');
 upgrade(1);
+row_locks_work(2);
 
 # Node 2 now sees the new scripts but runs the old library, as after the upgrade of a package.
 $c->node(2)->stop;
 $c->node(2)->start;
 all_synced();
 is($c->status(2, 'version'), '1.3', 'node 2 runs release 1.3');
+row_locks_work(1);
 $app->refuses(1, 'CREATE EXTENSION mgrepl', '0A000', qr/not available on node "n2"/,
 	'CREATE EXTENSION is refused');
 
