@@ -204,7 +204,7 @@ consider_table(mg_lock_table *t, mg_table_state *state)
 }
 
 void
-mg_cache_note_use(mg_lock_table *t, const mg_lock *lock)
+mg_cache_note_use(mg_lock_table *t, const mg_lock *lock, mg_seqno after)
 {
 	const mg_lock_op *op = &lock->op;
 	int			member = lock->locker->member;
@@ -229,7 +229,7 @@ mg_cache_note_use(mg_lock_table *t, const mg_lock *lock)
 	{
 		add_credit(state, 1);
 		if (state->credit > 0)
-			keep(t, entry, op->mode, mg_lock_released_at(t, op));
+			keep(t, entry, op->mode, after);
 	}
 	entry->used |= mg_lock_conflicts(op->mode);
 }

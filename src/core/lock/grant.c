@@ -48,8 +48,8 @@ awaits_recall(mg_lock_table *t, const mg_locker *locker)
 	return true;
 }
 
-mg_seqno
-mg_lock_released_at(mg_lock_table *t, const mg_lock_op *op)
+static mg_seqno
+released_at(mg_lock_table *t, const mg_lock_op *op)
 {
 	mg_seqno	seqno = t->released_floor;
 	uint64_t	hash = mg_lock_hash(t, op->kind, op->key);
@@ -108,8 +108,8 @@ advance(mg_lock_table *t, mg_locker *locker)
 			return;
 		}
 		lock->granted = true;
-		locker->after = mg_max_seqno(locker->after, mg_lock_released_at(t, &lock->op));
-		mg_cache_note_use(t, lock);
+		locker->after = mg_max_seqno(locker->after, released_at(t, &lock->op));
+		mg_cache_note_use(t, lock, locker->after);
 	}
 	grant.tag = locker->locks[locker->n - 1]->op.tag;
 	grant.value = locker->after;

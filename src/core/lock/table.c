@@ -49,22 +49,6 @@ count_strong(mg_lock_table *t, const mg_lock_op *op, bool is_added)
 
 /* ---- objects ---- */
 
-static mg_lock_object **
-link_to(const mg_lock_table *t, uint8_t kind, uint64_t key)
-{
-	mg_lock_object **link = &t->buckets[mg_lock_hash(t, kind, key) & (t->n_buckets - 1)];
-
-	while (*link != NULL && ((*link)->key != key || (*link)->kind != kind))
-		link = &(*link)->chain;
-	return link;
-}
-
-mg_lock_object *
-mg_lock_object_find(const mg_lock_table *t, uint8_t kind, uint64_t key)
-{
-	return *link_to(t, kind, key);
-}
-
 static void
 grow_buckets(mg_lock_table *t)
 {
@@ -80,7 +64,7 @@ grow_buckets(mg_lock_table *t)
 
 			old[i] = object->chain;
 			object->chain = NULL;
-			*link_to(t, object->kind, object->key) = object;
+			*mg_lock_object_link(t, object->kind, object->key) = object;
 		}
 	mg_free((void *) old);
 }
@@ -94,7 +78,7 @@ mg_lock_enqueue(mg_lock_table *t, mg_lock *lock)
 	MG_ASSERT(lock->object == NULL && !lock->granted);
 	if (t->n_objects >= t->n_buckets)
 		grow_buckets(t);
-	link = link_to(t, lock->op.kind, lock->op.key);
+	link = mg_lock_object_link(t, lock->op.kind, lock->op.key);
 	if (*link == NULL)
 	{
 		*link = mg_alloc(sizeof(mg_lock_object));
@@ -126,7 +110,7 @@ free_lock(mg_lock_table *t, mg_lock *lock)
 		if (object->first == NULL)
 		{
 			MG_ASSERT(object->last == NULL && t->n_objects > 0);
-			*link_to(t, object->kind, object->key) = object->chain;
+			*mg_lock_object_link(t, object->kind, object->key) = object->chain;
 			t->n_objects--;
 			mg_free(object);
 		}
@@ -224,7 +208,7 @@ add_lock(mg_lock_table *t, mg_locker *locker, const mg_lock_op *op)
 		lock->granted = true;
 		locker->n_granted++;
 		if (!mg_cache_recall_for(t, lock))
-			mg_cache_note_use(t, lock);
+			mg_cache_note_use(t, lock, 0);
 	}
 	else if ((op->flags & MG_LOCK_LAST) != 0)
 		start_waiting(t, locker);

@@ -129,14 +129,26 @@ mg_table_state_of(mg_lock_table *t, uint64_t table)
 	return &t->tables[mg_table_lease_index(table)];
 }
 
+static inline mg_lock_object **
+mg_lock_object_link(const mg_lock_table *t, uint8_t kind, uint64_t key)
+{
+	mg_lock_object **link = &t->buckets[mg_lock_hash(t, kind, key) & (t->n_buckets - 1)];
+
+	while (*link != NULL && ((*link)->key != key || (*link)->kind != kind))
+		link = &(*link)->chain;
+	return link;
+}
+
+static inline mg_lock_object *
+mg_lock_object_find(const mg_lock_table *t, uint8_t kind, uint64_t key)
+{
+	return *mg_lock_object_link(t, kind, key);
+}
+
 /* ---- table.c ---- */
-extern mg_lock_object *mg_lock_object_find(const mg_lock_table *t, uint8_t kind, uint64_t key);
 extern void mg_lock_enqueue(mg_lock_table *t, mg_lock *lock);
 extern void mg_locker_stop_waiting(mg_lock_table *t, mg_locker *locker);
 extern void mg_locker_deny(mg_lock_table *t, mg_locker *locker, mg_lock_denial why);
-
-/* ---- grant.c ---- */
-extern mg_seqno mg_lock_released_at(mg_lock_table *t, const mg_lock_op *op);
 
 /* ---- cache.c ---- */
 
@@ -147,8 +159,11 @@ extern mg_seqno mg_lock_released_at(mg_lock_table *t, const mg_lock_op *op);
 extern bool mg_cache_recall(mg_lock_table *t, int member, uint64_t key, uint8_t mode);
 extern bool mg_cache_recall_for(mg_lock_table *t, const mg_lock *lock);
 
-/* May let the member keep a granted lock.  mg_cache_recall_for() must have returned false. */
-extern void mg_cache_note_use(mg_lock_table *t, const mg_lock *lock);
+/*
+ * May let the member keep a lock that was granted with "after", or the table of a claim.
+ * mg_cache_recall_for() must have returned false.
+ */
+extern void mg_cache_note_use(mg_lock_table *t, const mg_lock *lock, mg_seqno after);
 extern void mg_cache_take_return(mg_lock_table *t, int member, const mg_lock_op *op);
 extern void mg_cache_drop(mg_lock_table *t, int member);
 
