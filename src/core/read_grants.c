@@ -127,16 +127,6 @@ mg_grants_on_confirm(mg_node *node, int i, mg_seqno view_id, mg_seqno index)
 	}
 }
 
-uint8_t
-mg_grants_ack_flag(const mg_node *node)
-{
-	bool		knows = !mg_grants_are_unknown(node) && node->reads.view_id == node->view.id;
-
-	for (uint32_t k = 0; k < node->reads.n_grants; k++)
-		knows = knows && node->reads.grants[k].view_id >= node->view.id;
-	return knows ? MG_ACK_KNOWS_LEASES : 0;
-}
-
 /*
  * The sender of MG_ACK_KNOWS_LEASES has waited for the other holders of its segment.  They thus
  * need to confirm only to the origin, to which they send an acknowledgement anyway.
@@ -235,6 +225,7 @@ mg_grants_round(mg_node *node)
 	else if (node->now_us >= reads->unknown_until_us)
 		reads->unknown_until_us = 0;
 	reads->delays = reads->delays && node->delivered < node->appended && mg_active(node);
+	reads->cleared_view = mg_grants_are_unknown(node) ? 0 : reads->view_id;
 
 	for (uint32_t k = reads->n_grants; k-- > 0;)
 	{
@@ -258,5 +249,7 @@ mg_grants_round(mg_node *node)
 			node->ack_due = true;
 		if (g->starting_us == 0 && node->now_us >= g->until_us)
 			*g = reads->grants[--reads->n_grants];
+		else if (g->view_id < reads->view_id)
+			reads->cleared_view = 0;
 	}
 }

@@ -91,6 +91,7 @@ typedef struct mg_reads
 	int64_t		member_us;		/* ... at this time */
 	int64_t		unknown_until_us;	/* 0: that grant has ended */
 	mg_seqno	own_last;		/* the last delivered commit of this member */
+	mg_seqno	cleared_view;	/* all leases of earlier views have ended; 0: not known */
 	bool		delays;			/* delivery waits for a holder */
 	uint32_t	n_grants;
 	mg_read_grant grants[MG_PEERS_MAX];
@@ -116,7 +117,6 @@ extern int64_t mg_grants_commit_us(const mg_node *node);
 extern bool mg_grants_is_willing(const mg_node *node, int i, bool at_any_distance);
 extern int64_t mg_grants_give(mg_node *node, int i, mg_seqno floor);
 extern void mg_grants_on_confirm(mg_node *node, int i, mg_seqno view_id, mg_seqno index);
-extern uint8_t mg_grants_ack_flag(const mg_node *node);
 extern void mg_grants_on_ack(mg_node *node, int i, mg_seqno delivered);
 extern bool mg_grants_are_unknown(const mg_node *node);
 extern bool mg_grants_allow(mg_node *node, const struct mg_entry *e);

@@ -121,7 +121,7 @@ begin_read(world *w, sim_host *h, reader *r, bool lease)
 	check_read(w, h, x->shared.lease_index, w->reads->notified, "lease, after a notification,");
 	for (int i = 0; i < w->n; i++)
 		if (i != h->index && w->hosts[i].segment == h->segment)
-			check_read(w, h, x->shared.lease_index, w->reads->seen[i], "lease, after another read,");
+			check_read(w, h, x->shared.lease_index, w->reads->seen[i], "lease, after a read,");
 	w->sum.reads_by_lease++;
 	x->wants_lease = true;
 }

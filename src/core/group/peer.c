@@ -495,6 +495,8 @@ put_ack_body(mg_node *node, mg_buf *frame)
 	mg_origin  *own = node->self != 0 ? mg_origin_find(node, node->self) : NULL;
 	mg_seqno	held = node->appended;
 	mg_seqno	flushed = node->flushed < node->appended ? node->flushed : node->appended;
+	bool		knows_leases = node->reads.member == node->self && node->view.id != 0 &&
+		node->reads.cleared_view == node->view.id;
 
 	if (mg_is_arbitrator(node))
 	{
@@ -513,7 +515,8 @@ put_ack_body(mg_node *node, mg_buf *frame)
 									(node->stuck < node->member_since ? MG_ACK_LATE : 0) |
 									(mg_is_stopping(node) ? MG_ACK_STOPPING | MG_ACK_DESYNCED : 0) |
 									(mg_state_is_synced(node->state) ? 0 : MG_ACK_CATCHING_UP) |
-									(node->awaits_applied ? MG_ACK_AWAITS : 0) | mg_grants_ack_flag(node)));
+									(node->awaits_applied ? MG_ACK_AWAITS : 0) |
+									(knows_leases ? MG_ACK_KNOWS_LEASES : 0)));
 	mg_buf_put_u64(frame, node->pinned);
 	mg_buf_put_u32(frame, node->config.weight);
 	mg_buf_put_u64(frame, node->stuck);
