@@ -26,7 +26,7 @@ sub new_tables
 		INSERT INTO t SELECT g, g, 0 FROM generate_series(1, 200) g;
 		CREATE TABLE child (id serial PRIMARY KEY, code int REFERENCES t (code) ON DELETE CASCADE);
 		@{[ $more // '' ]}; COMMIT});
-	must($_, "SET search_path = s$n") for $single, $holder;
+	must($_, "SET search_path = front, s$n") for $single, $holder;
 	return "s$n";
 }
 
@@ -128,6 +128,9 @@ sub lags
 lags($update, "$update RETURNING v", 3, 'a stale row');
 lags('INSERT INTO t VALUES (1, 1, 5)', 'DELETE FROM t WHERE id = 1 RETURNING v', 5, 'a missing row');
 lags('UPDATE t SET v = 0 WHERE id = 1', "$update RETURNING v", 1, 'an error on a stale row', 'ALTER TABLE t ADD CHECK (v < 2)');
+lags('BEGIN; CREATE SCHEMA front; CREATE TABLE front.t AS SELECT 1 AS id, 40 AS v; COMMIT',
+	"$update RETURNING v", 41, 'a name that now means another table');
+must($holder, 'DROP SCHEMA front CASCADE');
 
 my $s = new_tables();
 my @runs = map { start_bench($_, "UPDATE $s.t SET v = v + 1 WHERE id = 1", '-Mprepared', '-c2', '-t30') } $c->all;
