@@ -67,8 +67,11 @@ DEPFLAGS = -MMD -MP
 
 VERSION_FLAGS = -DMGREPL_VERSION='"$(OWN_VERSION)"'
 
+# These and -Bsymbolic-functions avoid the PLT, whose jumps are slow in a process that has just woken.
+CALL_CFLAGS = -fno-semantic-interposition -fno-plt
+
 PG_CPPFLAGS = $(DEPFLAGS) $(VERSION_FLAGS) -Isrc -I. -I$(PG_INCLUDE)
-PG_CFLAGS = -std=gnu11 -Wall -Wextra -Wshadow=compatible-local $(WERROR_FLAG) -Wno-unused-parameter -Wno-sign-compare -Wno-missing-field-initializers -Wno-declaration-after-statement -Wno-cast-function-type
+PG_CFLAGS = -std=gnu11 $(CALL_CFLAGS) -Wall -Wextra -Wshadow=compatible-local $(WERROR_FLAG) -Wno-unused-parameter -Wno-sign-compare -Wno-missing-field-initializers -Wno-declaration-after-statement -Wno-cast-function-type
 SHLIB_LINK = -Wl,-Bsymbolic-functions $(BUILD_ID) $(SST_LIB) $(HOST_LIB) $(CORE_LIB) -lzmq -lsodium -lzstd -lpq -lpthread $(HTTP_LIBS)
 
 # Programs: the arbitrator needs no PostgreSQL, the command-line tool its client library.
@@ -145,7 +148,7 @@ bgworkers/http.o: build/page.h
 bgworkers/%.o: override CPPFLAGS += $(if $(MG_LAG_MS),-DMGREPL_LAG_MS=$(MG_LAG_MS))
 
 # ---- core and host: plain C11, no PostgreSQL ----
-PURE_CFLAGS = -std=c11 -O2 -g -fPIC -fno-omit-frame-pointer -Wall -Wextra $(WERROR_FLAG) -Wshadow -Wstrict-prototypes -Wmissing-prototypes -Isrc
+PURE_CFLAGS = -std=c11 -O2 -g -fPIC $(CALL_CFLAGS) -fno-omit-frame-pointer -Wall -Wextra $(WERROR_FLAG) -Wshadow -Wstrict-prototypes -Wmissing-prototypes -Isrc
 HOST_CFLAGS = $(PURE_CFLAGS) -D_GNU_SOURCE -pthread
 
 build/core/%.o: src/core/%.c build/flags/COMPILE
