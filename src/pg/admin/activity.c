@@ -106,7 +106,7 @@ session_activity(uint32 i, Activity *a)
 	MgSlot	   *slot = mgrepl_slot(i);
 	mg_trx_state state = mgrepl_slot_state(slot);
 	uint64		behind = pg_atomic_read_u64(&slot->waits_reserved);
-	uint64		until = pg_atomic_read_u64(&slot->waits_until);
+	uint64		until = pg_atomic_read_u64(mgrepl_waits_until(i));
 
 	*a = (Activity) {.pid = mgrepl_proc((int) i)->pid,.database = mgrepl_proc((int) i)->databaseId,.kind = "session"};
 	if (a->pid == 0)

@@ -56,7 +56,7 @@ shared_size(void)
 	Size		size = MAXALIGN(sizeof(MgShared));
 
 	size = add_size(size, MAXALIGN(mul_size(ring_capacity(), sizeof(uint32))));
-	size = add_size(size, MAXALIGN(mul_size(2 * MaxBackends, sizeof(pg_atomic_uint64))));
+	size = add_size(size, MAXALIGN(mul_size(3 * MaxBackends, sizeof(pg_atomic_uint64))));
 	size = add_size(size, mul_size(MaxBackends, MAXALIGN(sizeof(MgSlot))));
 	return size;
 }
@@ -207,7 +207,7 @@ mgrepl_shmem_startup(void)
 			pg_atomic_init_u64(&slot->yields, 0);
 			pg_atomic_init_u64(&slot->reserved_at, 0);
 			pg_atomic_init_u64(&slot->waited_in_vain, 0);
-			pg_atomic_init_u64(&slot->waits_until, 0);
+			pg_atomic_init_u64(mgrepl_waits_until(i), 0);
 			pg_atomic_init_u64(&slot->waits_reserved, 0);
 			pg_atomic_init_u64(&slot->blocked_since_us, 0);
 		}

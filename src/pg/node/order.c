@@ -27,16 +27,17 @@ static void
 wake_waiters(MgReached what, uint64 seqno)
 {
 	MgShared   *s = mgrepl_shared;
+	pg_atomic_uint64 *awaited;
 
 	if (pg_atomic_read_u32(&s->n_waiters[what]) == 0)
 		return;
+	awaited = mgrepl_waits_until(0);
 	pg_read_barrier();
 	for (uint32 i = 0; i < s->n_slots; i++)
 	{
-		MgSlot	   *slot = mgrepl_slot(i);
-		uint64		until = pg_atomic_read_u64(&slot->waits_until);
+		uint64		until = pg_atomic_read_u64(&awaited[i]);
 
-		if (until != 0 && until <= seqno && slot->waits_for == what)
+		if (until != 0 && until <= seqno && mgrepl_slot(i)->waits_for == what)
 			mgrepl_wake(i);
 	}
 }
@@ -363,11 +364,11 @@ mgrepl_order_wait_reached(MgReached what, uint64 seqno)
 
 	if (reached(what) >= seqno)
 		return true;
-	if (pg_atomic_read_u64(&slot->waits_until) == 0)
+	if (pg_atomic_read_u64(mgrepl_waits_until(MgMyProcno())) == 0)
 	{
 		slot->waits_for = what;
 		pg_write_barrier();
-		pg_atomic_write_u64(&slot->waits_until, seqno);
+		pg_atomic_write_u64(mgrepl_waits_until(MgMyProcno()), seqno);
 		pg_atomic_fetch_add_u32(&s->n_waiters[what], 1);
 	}
 
@@ -379,7 +380,7 @@ mgrepl_order_wait_reached(MgReached what, uint64 seqno)
 void
 mgrepl_order_stop_wait_reached(MgReached what)
 {
-	if (pg_atomic_exchange_u64(&mgrepl_my_slot()->waits_until, 0) != 0)
+	if (pg_atomic_exchange_u64(mgrepl_waits_until(MgMyProcno()), 0) != 0)
 		pg_atomic_fetch_sub_u32(&mgrepl_shared->n_waiters[what], 1);
 }
 

@@ -27,12 +27,19 @@ mgrepl_seen_word(uint32 i)
 	return (pg_atomic_uint64 *) ((char *) mgrepl_submit_ring() + MAXALIGN(mgrepl_shared->submit_cap * sizeof(uint32))) + i;
 }
 
+pg_atomic_uint64 *
+mgrepl_waits_until(uint32 slot)
+{
+	MG_ASSERT(slot < mgrepl_shared->n_slots);
+	return mgrepl_seen_word(0) + 2 * (Size) mgrepl_shared->n_slots + slot;
+}
+
 MgSlot *
 mgrepl_slot(uint32 slot)
 {
 	char	   *base = (char *) mgrepl_submit_ring() +
 		MAXALIGN(mgrepl_shared->submit_cap * sizeof(uint32)) +
-		MAXALIGN(2 * mgrepl_shared->n_slots * sizeof(pg_atomic_uint64));
+		MAXALIGN(3 * mgrepl_shared->n_slots * sizeof(pg_atomic_uint64));
 
 	MG_ASSERT(slot < mgrepl_shared->n_slots);
 	return (MgSlot *) (base + (Size) slot * MAXALIGN(sizeof(MgSlot)));

@@ -105,8 +105,7 @@ typedef struct MgSlot
 	int			maintains;		/* pid of a backend that runs VACUUM FULL or the like, 0: none (pg/conflict/maintain.h) [owner: backend; read alone] */
 
 	/* Committed, and sleeps until reached[waits_for] is there. */
-	uint32		waits_for;		/* MgReached [owner: backend, before waits_until] */
-	pg_atomic_uint64 waits_until;	/* seqno, 0: does not sleep [atomic] */
+	uint32		waits_for;		/* MgReached [owner: backend, before mgrepl_waits_until()] */
 
 	/* For people: waits until another node's reservation at this seqno has ended (pg/submit/reserved.c), 0: does not [atomic] */
 	pg_atomic_uint64 waits_reserved;
@@ -517,6 +516,7 @@ extern mg_recent *mgrepl_recent;	/* mgrepl.gcache_mem_size: newest records of th
 extern MgSlot *mgrepl_slot(uint32 slot);	/* slot number = proc number */
 extern MgSlot *mgrepl_my_slot(void);
 extern pg_atomic_uint64 *mgrepl_seen_word(uint32 i);	/* two for each slot, one behind the last slot's first; UINT64_MAX: holds nothing (pg/node/slot.h) [atomic] */
+extern pg_atomic_uint64 *mgrepl_waits_until(uint32 slot);	/* the awaited seqno, or 0; an array, because commits scan it [atomic] */
 extern PGPROC *mgrepl_proc(int procno);
 
 /* That process if it waits for a lock, or one of its parallel workers that does; else NULL.  No lock is taken. */
