@@ -62,10 +62,10 @@ reset_tables(void)
 {
 	MgLockShared *shared = mgrepl_lock_shared;
 
-	for (MgTableLease *lease = shared->leases; lease < shared->leases + MG_TABLE_LEASES; lease++)
+	for (MgStrongLocks *state = shared->tables; state < shared->tables + MG_TABLE_STATES; state++)
 	{
-		pg_atomic_write_u32(&lease->strong_modes, 0);
-		pg_atomic_write_u64(&lease->strong_after, 0);
+		pg_atomic_write_u32(&state->strong_modes, 0);
+		pg_atomic_write_u64(&state->strong_after, 0);
 	}
 	for (int i = 0; i < MG_LOCK_CACHE_SIZE; i++)
 		pg_atomic_write_u64(&shared->cache[i].excluded, 0);
@@ -74,15 +74,15 @@ reset_tables(void)
 }
 
 static void
-note_strong(MgTableLease *lease, uint32 modes, uint64 after)
+note_strong(MgStrongLocks *state, uint32 modes, uint64 after)
 {
 	MgLockShared *shared = mgrepl_lock_shared;
 	uint32		before;
 
-	pg_atomic_write_u64(&lease->strong_after, after);
+	pg_atomic_write_u64(&state->strong_after, after);
 	if (after > pg_atomic_read_u64(&shared->strong_after))
 		pg_atomic_write_u64(&shared->strong_after, after);
-	before = pg_atomic_exchange_u32(&lease->strong_modes, modes);
+	before = pg_atomic_exchange_u32(&state->strong_modes, modes);
 	(void) pg_atomic_fetch_add_u32(&shared->n_strong, (modes != 0) - (before != 0));
 }
 
@@ -269,7 +269,7 @@ reply(mg_lock_op op, mg_lock_op_type type)
 static void
 carry_out(const mg_lock_op *op)
 {
-	MgTableLease *lease = &mgrepl_lock_shared->leases[mg_table_lease_index(op->table)];
+	MgStrongLocks *state = &mgrepl_lock_shared->tables[mg_table_index(op->table)];
 	MgKeptLock *kept = &mgrepl_lock_shared->cache[mg_lock_cache_index(op->key)];
 
 	switch (op->type)
@@ -296,7 +296,7 @@ carry_out(const mg_lock_op *op)
 			reply(*op, MG_LOCK_PROBED);
 			break;
 		case MG_LOCK_STRONG:
-			note_strong(lease, (uint32) op->value, op->tag);
+			note_strong(state, (uint32) op->value, op->tag);
 			break;
 		default:
 			add_to_list(op);

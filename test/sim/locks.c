@@ -46,8 +46,8 @@ typedef struct lock_host
 	uint64_t	generation;
 	int64_t		fenced_until_us;
 	mg_lock_op	kept[KEYS];		/* the last KEEP or RECALL */
-	uint64_t	strong_modes[MG_TABLE_LEASES];
-	mg_seqno	strong_after[MG_TABLE_LEASES];
+	uint64_t	strong_modes[MG_TABLE_STATES];
+	mg_seqno	strong_after[MG_TABLE_STATES];
 	bool		is_due;
 	mg_lock_ops replies;
 } lock_host;
@@ -320,7 +320,7 @@ request(world *w, int host, session *s)
 	lock_host  *x = &w->locks->hosts[host];
 	mg_lock_op	locks[2];
 	int			n = choose_locks(w, host, locks);
-	uint32_t	at = mg_table_lease_index(locks[0].table);
+	uint32_t	at = mg_table_index(locks[0].table);
 	const mg_lock_op *kept = n < 2 ? NULL :
 		&x->kept[x->kept[locks[1].table].tag != 0 ? locks[1].table : locks[1].key];
 	bool		is_kept = kept != NULL && mg_lock_is_covered(locks[1].mode, kept->tag) &&
@@ -564,8 +564,8 @@ locks_answer(world *w, sim_host *h, const void *bytes, size_t len)
 		}
 		else if (op.type == MG_LOCK_STRONG)
 		{
-			x->strong_modes[mg_table_lease_index(op.table)] = op.value;
-			x->strong_after[mg_table_lease_index(op.table)] = op.tag;
+			x->strong_modes[mg_table_index(op.table)] = op.value;
+			x->strong_after[mg_table_index(op.table)] = op.tag;
 		}
 		else if (op.type == MG_LOCK_PROBE)
 			reply(w, h, op, MG_LOCK_PROBED);

@@ -15,7 +15,7 @@
 #define MG_LOCKS_MAX		(1u << 18)	/* held or awaited by one member */
 #define MG_LOCKS_RESERVE	(1u << 13)	/* of these, not available for rows */
 #define MG_LOCK_LIST_MAX	10000
-#define MG_TABLE_LEASES		1024
+#define MG_TABLE_STATES		1024
 #define MG_LOCK_CACHE_SIZE	32768		/* rows and tables that one member can keep */
 
 /* PostgreSQL's table lock modes, with its numbers and conflicts */
@@ -190,9 +190,9 @@ mg_lock_cache_index(uint64_t key)
 
 /* Tables with the same index share their strong modes and statistics. */
 static inline uint32_t
-mg_table_lease_index(uint64_t table)
+mg_table_index(uint64_t table)
 {
-	return (uint32_t) (mg_mix64(table) % MG_TABLE_LEASES);
+	return (uint32_t) (mg_mix64(table) % MG_TABLE_STATES);
 }
 
 #endif							/* MG_CORE_LOCK_OP_H */

@@ -372,7 +372,7 @@ mg_lock_table_admit(mg_lock_table *t, int member, mg_member_id id, bool has_cach
 	m->live = true;
 	m->has_cache = has_cache;
 	m->probe_sent = m->probed = 0;
-	for (const mg_table_state *state = t->tables; state < t->tables + MG_TABLE_LEASES; state++)
+	for (const mg_table_state *state = t->tables; state < t->tables + MG_TABLE_STATES; state++)
 		if (strong_modes(state) != 0)
 			announce_strong(t, member, state);
 }

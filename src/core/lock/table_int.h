@@ -108,7 +108,7 @@ struct mg_lock_table
 	mg_locker  *first_waiting;
 	mg_locker  *last_waiting;
 	mg_lock_member members[MG_LOCK_MEMBERS];
-	mg_table_state tables[MG_TABLE_LEASES];
+	mg_table_state tables[MG_TABLE_STATES];
 	mg_cache_entry *cache[MG_LOCK_CACHE_SIZE];
 
 	/* Seqnos that cover the commits of earlier holders */
@@ -126,7 +126,7 @@ mg_lock_hash(const mg_lock_table *t, uint8_t kind, uint64_t key)
 static inline mg_table_state *
 mg_table_state_of(mg_lock_table *t, uint64_t table)
 {
-	return &t->tables[mg_table_lease_index(table)];
+	return &t->tables[mg_table_index(table)];
 }
 
 static inline mg_lock_object **

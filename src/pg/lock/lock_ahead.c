@@ -138,7 +138,7 @@ read_batch(Ahead *ahead, PlanState *source)
 		MemoryContextSwitchTo(caller);
 	}
 
-	/* The batch's own request keeps the statement reading ahead, until it has a table lease. */
+	/* The batch's own request keeps the statement reading ahead, until the locks are kept. */
 	ahead->round_trips = mgrepl_lock_round_trips;
 	if (ahead->n <= 1)
 		return;

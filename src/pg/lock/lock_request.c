@@ -159,10 +159,10 @@ send_op(mg_lock_op op)
 
 /* ---- requests ---- */
 
-static MgTableLease *
-lease_of(uint64 table)
+static MgStrongLocks *
+strong_of(uint64 table)
 {
-	return &mgrepl_lock_shared->leases[mg_table_lease_index(table)];
+	return &mgrepl_lock_shared->tables[mg_table_index(table)];
 }
 
 bool
@@ -177,26 +177,26 @@ mgrepl_lock_any_strong(void)
 bool
 mgrepl_lock_meets_strong(uint64 table, mg_lock_mode mode)
 {
-	MgTableLease *lease = lease_of(table);
-	bool		meets = (pg_atomic_read_u32(&lease->strong_modes) & mg_lock_conflicts(mode)) != 0;
+	MgStrongLocks *state = strong_of(table);
+	bool		meets = (pg_atomic_read_u32(&state->strong_modes) & mg_lock_conflicts(mode)) != 0;
 
 	pg_read_barrier();
-	return meets || mgrepl_order_committed() < pg_atomic_read_u64(&lease->strong_after);
+	return meets || mgrepl_order_committed() < pg_atomic_read_u64(&state->strong_after);
 }
 
 /* Can these locks be claimed without a request?  A table lock can only be the first. */
 static bool
-is_leased(const mg_lock_op *locks, int n, uint64 *after)
+may_claim(const mg_lock_op *locks, int n, uint64 *after)
 {
-	MgTableLease *lease = lease_of(locks[0].table);
+	MgStrongLocks *state = strong_of(locks[0].table);
 
 	if (mg_lock_is_fenced(locks[0].kind) || mg_lock_is_strong(&locks[0]) ||
 		(locks[0].flags & MG_LOCK_BARRIER) != 0 ||
 		(locks[0].kind == MG_LOCK_TABLE &&
-		 (pg_atomic_read_u32(&lease->strong_modes) & mg_lock_conflicts(locks[0].mode)) != 0))
+		 (pg_atomic_read_u32(&state->strong_modes) & mg_lock_conflicts(locks[0].mode)) != 0))
 		return false;
 	pg_read_barrier();
-	*after = pg_atomic_read_u64(&lease->strong_after);
+	*after = pg_atomic_read_u64(&state->strong_after);
 	for (int i = locks[0].kind == MG_LOCK_TABLE; i < n; i++)
 		if (!mgrepl_lock_is_kept(&locks[i], after))
 			return false;
@@ -233,17 +233,17 @@ static bool
 post(mg_lock_op *locks, int n, uint64 *after)
 {
 	bool		is_free = (locks[0].flags & MG_LOCK_IF_FREE) != 0;
-	bool		leased;
+	bool		claims;
 
 	make_room(n);
-	leased = is_leased(locks, n, after);
+	claims = may_claim(locks, n, after);
 	for (int i = 0; i < n; i++)
-		append(&locks[i], leased || is_free ? MG_LOCK_CLAIM : MG_LOCK_ACQUIRE);
+		append(&locks[i], claims || is_free ? MG_LOCK_CLAIM : MG_LOCK_ACQUIRE);
 	slot->ops[slot->n - 1].flags |= MG_LOCK_LAST;
 	SpinLockRelease(&slot->mutex);
-	if (is_free && !leased)
+	if (is_free && !claims)
 		mgrepl_lock_slot_notify();
-	if (leased || is_free)
+	if (claims || is_free)
 		return true;
 	mgrepl_lock_round_trips++;
 	mgrepl_count(MG_COUNTER_LOCK_REQUESTS, 1);
@@ -391,9 +391,9 @@ wait_for_orphans(Request *request)
 
 /* Separate from its caller, so that no variable is modified inside PG_TRY. */
 static bool
-complete(Request *request, bool leased)
+complete(Request *request, bool claims)
 {
-	if (!leased && !wait_for_answer(request))
+	if (!claims && !wait_for_answer(request))
 		return false;
 	if (request->result != MG_LOCK_RESULT_GRANTED)
 		return true;
@@ -415,7 +415,7 @@ end_wait(int64 start_us)
 }
 
 static bool
-complete_or_abandon(Request *request, bool leased)
+complete_or_abandon(Request *request, bool claims)
 {
 	volatile bool answered = false;
 	int64		start_us = mg_clock_monotonic_us();
@@ -425,7 +425,7 @@ complete_or_abandon(Request *request, bool leased)
 	slot->waits_since = mgrepl_reservation_exists() ? GetCurrentTimestamp() : 0;
 	PG_TRY();
 	{
-		answered = complete(request, leased);
+		answered = complete(request, claims);
 	}
 	PG_CATCH();
 	{
@@ -467,16 +467,16 @@ mgrepl_lock_request(mg_lock_op *locks, int n)
 		return claim_if_free(locks) ? MG_LOCK_RESULT_GRANTED : MG_LOCK_RESULT_BUSY;
 	for (;;)
 	{
-		bool		leased;
+		bool		claims;
 		bool		answered;
 
 		request.restarts = pg_atomic_read_u32(&mgrepl_lock_shared->restarts);
-		leased = post(locks, n, &request.after);
-		if (leased && mgrepl_order_committed() >= request.after)
+		claims = post(locks, n, &request.after);
+		if (claims && mgrepl_order_committed() >= request.after)
 			return MG_LOCK_RESULT_GRANTED;
 		if (request.since_us == 0 && (locks[0].flags & MG_LOCK_NOWAIT) == 0)
 			request.since_us = mg_clock_monotonic_us();
-		answered = complete_or_abandon(&request, leased);
+		answered = complete_or_abandon(&request, claims);
 		if (answered && request.result == MG_LOCK_RESULT_GRANTED &&
 			(!mg_lock_is_fenced(locks[0].kind) || accept_fenced(&request)))
 			return MG_LOCK_RESULT_GRANTED;

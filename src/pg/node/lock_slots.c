@@ -52,10 +52,10 @@ mgrepl_lock_slots_shmem_init(void)
 	pg_atomic_init_u64(&s->strong_after, 0);
 	pg_atomic_init_u64(&s->fenced_until_us, 0);
 	pg_atomic_init_u64(&s->generation, 0);
-	for (int i = 0; i < MG_TABLE_LEASES; i++)
+	for (int i = 0; i < MG_TABLE_STATES; i++)
 	{
-		pg_atomic_init_u32(&s->leases[i].strong_modes, 0);
-		pg_atomic_init_u64(&s->leases[i].strong_after, 0);
+		pg_atomic_init_u32(&s->tables[i].strong_modes, 0);
+		pg_atomic_init_u64(&s->tables[i].strong_after, 0);
 	}
 	for (int i = 0; i < MG_LOCK_CACHE_SIZE; i++)
 	{

@@ -49,11 +49,11 @@ typedef struct MgKeptLock
 } MgKeptLock;
 
 /* From MG_LOCK_STRONG, for all tables with this index */
-typedef struct MgTableLease
+typedef struct MgStrongLocks
 {
 	pg_atomic_uint32 strong_modes;
 	pg_atomic_uint64 strong_after;	/* written first */
-} MgTableLease;
+} MgStrongLocks;
 
 /* Only the provider writes the atomic fields, except "used" and "due". */
 typedef struct MgLockShared
@@ -61,11 +61,11 @@ typedef struct MgLockShared
 	pg_atomic_uint32 used;		/* a session has used its slot */
 	pg_atomic_uint32 polls;		/* the provider will read "due" within a millisecond */
 	pg_atomic_uint32 restarts;	/* when it changes, open requests are lost */
-	pg_atomic_uint32 n_strong;	/* entries of "leases" with strong modes */
-	pg_atomic_uint64 strong_after;	/* the highest in "leases" */
+	pg_atomic_uint32 n_strong;	/* entries of "tables" with strong modes */
+	pg_atomic_uint64 strong_after;	/* the highest in "tables" */
 	pg_atomic_uint64 fenced_until_us;
 	pg_atomic_uint64 generation;	/* grows whenever fenced locks have expired */
-	MgTableLease leases[MG_TABLE_LEASES];
+	MgStrongLocks tables[MG_TABLE_STATES];
 	MgKeptLock	cache[MG_LOCK_CACHE_SIZE];
 
 	/* Any process writes these, in pg/submit/unlocked.c. */
