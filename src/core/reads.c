@@ -217,7 +217,10 @@ on_answer(mg_node *node, int i, mg_reader *r)
 				lease_us != 0 ? (int64_t) (asked_us + lease_us) : 0);
 }
 
-/* Grants slow their grantors down, so they are requested only if all are likely to be given. */
+/*
+ * Grants slow their grantors down, so they are requested only if all are likely to be given.  A
+ * node that is about to leave, or whose log lags, could not confirm, and would stall all commits.
+ */
 static bool
 lease_is_promising(const mg_node *node)
 {
@@ -225,7 +228,8 @@ lease_is_promising(const mg_node *node)
 		if (node->view.members[m].role == MG_ROLE_DATA &&
 			node->now_us >= node->reads.answers[m].willing_until_us)
 			return false;
-	return mg_node_all_run_1_4(node) && !node->leave_asked;
+	return mg_node_all_run_1_4(node) && !node->leave_asked && node->stop_us == 0 &&
+		node->ordered >= node->reads.leader_index;
 }
 
 static void

@@ -152,9 +152,8 @@ weight_of(const world *w, int i)
 	return view->members[m].weight;
 }
 
-/* Node 1 commits nothing until its log has been full for twice the inactive timeout. */
 static void
-stall(world *w)
+fill_log(world *w)
 {
 	host	   *h = &w->h[1];
 
@@ -166,6 +165,13 @@ stall(world *w)
 				submit(w, 0, s, 1000000);
 		world_step(w, 1000000, 0);
 	}
+}
+
+/* Node 1 commits nothing until its log has been full for twice the inactive timeout. */
+static void
+stall(world *w)
+{
+	fill_log(w);
 	run(w, 10000, 0);
 }
 
@@ -345,6 +351,60 @@ a_member_that_is_gaining_weight_does_not_lead_with_arbitrators_alone(void **stat
 	world_free(w);
 }
 
+/* ---- holders of read leases ---- */
+
+/* Node 0 commits all the time, and node 1 has readers if "reads".  Returns the longest commit. */
+static int64_t
+longest_commit_us(world *w, int ms, bool reads)
+{
+	int64_t		longest = 0;
+	int64_t		since = w->now;
+
+	for (int k = 0; k < ms * STEPS_PER_SECOND / 1000; k++)
+	{
+		mg_reads_status status = mg_node_reads(w->h[1].node);
+		uint64_t	ticket = status.wanted + (status.lease_until_us <= w->now);
+
+		if (reads && k % 20 == 0)
+			feed(w, 1, &(mg_input) {.type = MG_IN_READ,.seqno = ticket,.up = true});
+		if (!w->h[0].busy[0])
+		{
+			submit_now(w, 0);
+			since = w->now;
+		}
+		world_step(w, 1000000, 0);
+		if (w->now - since > longest)
+			longest = w->now - since;
+	}
+	return longest;
+}
+
+static void
+a_lease_ends_before_its_holder_has_shut_down(void **state)
+{
+	world	   *w = three_members(seed_of_run());
+
+	(void) state;
+	(void) longest_commit_us(w, 1000, true);
+	assert_true(mg_node_reads(w->h[1].node).lease_until_us > w->now);
+	shut_down(w, 1);
+	assert_in_range(longest_commit_us(w, 2 * MG_LEAVE_DELAY_MS, false), 0, 50000);
+	assert_int_equal(mg_node_view(w->h[0].node)->n, 2);
+	world_free(w);
+}
+
+static void
+a_lease_is_not_for_a_member_that_is_far_behind(void **state)
+{
+	world	   *w = three_members(seed_of_run());
+
+	(void) state;
+	desync(w);
+	fill_log(w);
+	assert_in_range(longest_commit_us(w, 3000, true), 0, 50000);
+	world_free(w);
+}
+
 int
 main(void)
 {
@@ -360,6 +420,8 @@ main(void)
 		cmocka_unit_test(a_stalled_member_is_evicted_when_a_client_waits_for_it),
 		cmocka_unit_test(a_member_without_weight_does_not_lead_with_arbitrators_alone),
 		cmocka_unit_test(a_member_that_is_gaining_weight_does_not_lead_with_arbitrators_alone),
+		cmocka_unit_test(a_lease_ends_before_its_holder_has_shut_down),
+		cmocka_unit_test(a_lease_is_not_for_a_member_that_is_far_behind),
 	};
 
 	cmocka_set_test_filter(getenv("MG_TEST"));
