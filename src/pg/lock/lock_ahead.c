@@ -210,6 +210,8 @@ mgrepl_lock_ahead_watch(QueryDesc *query)
 	PlanState  *source;
 	Ahead	   *ahead;
 
+	if (query->plannedstmt->hasModifyingCTE)
+		mgrepl_row_locks_defer_references();
 	if (!IsA(query->planstate, ModifyTableState))
 		return;
 	source = outerPlanState(query->planstate);

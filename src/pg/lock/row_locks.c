@@ -40,6 +40,8 @@ bool		mgrepl_row_locks_at_last_row = false;
 static const TupleTableSlot *speculative_row = NULL;
 static uint32 speculative_mark;
 
+static TimestampTz deferring_statement = 0;
+
 /* What happens when the transaction has locked many rows of the table */
 typedef enum Excess
 {
@@ -163,6 +165,12 @@ reach_row(mg_key key, TupleTableSlot *row)
 
 /* ---- writing ---- */
 
+void
+mgrepl_row_locks_defer_references(void)
+{
+	deferring_statement = GetCurrentStatementStartTimestamp();
+}
+
 static void
 hold_for_write(MgRowLocks *work)
 {
@@ -176,7 +184,8 @@ hold_for_write(MgRowLocks *work)
 		mgrepl_claim_rows(table, work->drawn.keys, work->drawn.n);
 
 	/* A foreign key check must not hold its table while it waits for a reservation. */
-	if (pairs->n > 0 && pg_atomic_read_u32(&mgrepl_shared->reservations.n) == 0)
+	if (pairs->n > 0 && pg_atomic_read_u32(&mgrepl_shared->reservations.n) == 0 &&
+		deferring_statement != GetCurrentStatementStartTimestamp())
 		mgrepl_try_rows(table, work->list.keys, work->list.n, pairs->keys, pairs->n);
 	(void) hold(work, MG_LOCK_ROW_EXCLUSIVE, true);
 }

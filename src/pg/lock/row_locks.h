@@ -63,6 +63,9 @@ extern bool mgrepl_row_locks_skips_conflicts;
  */
 extern bool mgrepl_row_locks_at_last_row;
 
+/* The client's statement may still write the rows that it references: do not lock them early. */
+extern void mgrepl_row_locks_defer_references(void);
+
 /* Are the rows of this table locked in the cluster now? */
 extern bool mgrepl_row_locks_apply(Relation rel);
 

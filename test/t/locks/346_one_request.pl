@@ -82,4 +82,13 @@ must($one, 'COMMIT');
 is(outcome($two->finish), '', 'the waiter goes on');
 must($two, 'COMMIT');
 
+my $with_parent = 'WITH p AS (INSERT INTO a SELECT 50 FROM pg_advisory_xact_lock(1) '
+  . 'ON CONFLICT DO NOTHING) INSERT INTO child (id, a) VALUES (7, 50)';
+must($one, 'BEGIN; SELECT pg_advisory_xact_lock(1)');
+must($two, 'BEGIN');
+ok(start_waiting($watcher, $two, $with_parent), 'WITH inserts a parent after its child');
+is(outcome($one->run('INSERT INTO a VALUES (50); COMMIT')) . outcome($two->finish),
+	'', '... and does not hold its key before');
+must($two, 'COMMIT');
+
 done_testing();
