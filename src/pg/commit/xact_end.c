@@ -26,6 +26,7 @@
 #include "pg/submit/reservation.h"
 #include "pg/submit/retry.h"
 #include "pg/submit/sync_wait.h"
+#include "pg/submit/unlocked.h"
 
 #define COMMIT_OR_ABORT (MG_XACT_COMMIT | MG_XACT_ABORT)
 #define ANY_END			(COMMIT_OR_ABORT | MG_XACT_PREPARE)
@@ -51,6 +52,7 @@ static const XactEndCallback callbacks[] = {
 	{ANY_END,.reset = mgrepl_config_xact_end},
 	{ANY_END,.end = mgrepl_new_type_end_transaction},
 	{COMMIT_OR_ABORT,.end = mgrepl_retry_xact_end},
+	{COMMIT_OR_ABORT,.end = mgrepl_unlocked_xact_end},
 	{ANY_END,.reset = mgrepl_locks_forget},
 	{COMMIT_OR_ABORT,.reset = mgrepl_taken_back_forget},
 	{COMMIT_OR_ABORT,.reset = mgrepl_serializable_forget},

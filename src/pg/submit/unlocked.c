@@ -62,12 +62,21 @@ static uint64 noted_tables[MG_UNLOCKED_KEYS_MAX];
 static Oid	sequences[MG_UNLOCKED_KEYS_MAX];
 static int64 values[MG_UNLOCKED_KEYS_MAX];
 
+static bool sees_upgrade = false;
+
 void
 mgrepl_unlocked_check_upgrade(void)
 {
-	if (get_database_oid(mgrepl_database, true) == MyDatabaseId &&
-		mgrepl_extension_is_at_least(1, 4))
+	sees_upgrade = get_database_oid(mgrepl_database, true) == MyDatabaseId &&
+		mgrepl_extension_is_at_least(1, 4);
+}
+
+void
+mgrepl_unlocked_xact_end(bool is_commit)
+{
+	if (sees_upgrade && is_commit)
 		pg_atomic_write_u32(&mgrepl_lock_shared->may_omit, 1);
+	sees_upgrade = false;
 }
 
 static uint64

@@ -78,6 +78,7 @@ sub attempts
 	return $shop->sql(1, "BEGIN; INSERT INTO $table VALUES (2) RETURNING (ctid::text::point)[1] - 2; COMMIT");
 }
 
+$c->sql(1, 'BEGIN; ALTER EXTENSION mgrepl UPDATE; ROLLBACK');
 is(attempts('before_update'), 1, 'statements lock first while a node can go back');
 $c->sql($_, 'ALTER EXTENSION mgrepl UPDATE') for $c->all;
 is(attempts('after_update'), 2, 'and run unlocked afterward');
