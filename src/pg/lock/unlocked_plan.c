@@ -7,6 +7,7 @@
 #include "catalog/pg_proc.h"
 #include "miscadmin.h"
 #include "nodes/nodeFuncs.h"
+#include "tcop/pquery.h"
 #include "utils/fmgroids.h"
 #include "utils/lsyscache.h"
 #include "utils/rel.h"
@@ -81,6 +82,19 @@ has_no_side_effects(const QueryDesc *query)
 	return mgrepl_may_read_ahead(outerPlanState(query->planstate), true);
 }
 
+/*
+ * ADD COLUMN between the attempts would change the result type of RETURNING *, which only the text
+ * shows.  A named statement fails after such DDL on one server, too.
+ */
+static bool
+may_gain_columns(const QueryDesc *query)
+{
+	const char *list = query->plannedstmt->hasReturning && ActivePortal->prepStmtName == NULL ?
+		strcasestr(query->sourceText, "returning") : NULL;
+
+	return list != NULL && strchr(list, '*') != NULL;
+}
+
 static bool
 function_may_read(Oid function, void *context)
 {
@@ -149,7 +163,7 @@ mgrepl_unlocked_before_run(QueryDesc *query)
 	else if (writes && mgrepl_retry_is_assured(query) && mgrepl_held_locks_apply() &&
 			 modify->ps.plan->total_cost <= COST_MAX &&
 			 outerPlan(modify->ps.plan)->plan_rows <= MG_UNLOCKED_KEYS_MAX &&
-			 targets_suit(modify) && has_no_side_effects(query))
+			 targets_suit(modify) && has_no_side_effects(query) && !may_gain_columns(query))
 		mgrepl_unlocked_begin(RelationGetRelid(modify->rootResultRelInfo->ri_RelationDesc),
 							  is_by_key(query));
 	else

@@ -67,6 +67,22 @@ sub meets
 	return $r;
 }
 
+my $r;
+
+# These come before any conflict, whose keys could share a hash slot with theirs.
+must($holder, 'SELECT pg_advisory_xact_lock(1)');    # waits until the lock service is ready
+for my $protocol (qw(simple extended prepared))
+{
+	my $s = new_tables();
+	my $script = qq{\\set id random(1, 200)
+		UPDATE $s.t SET v = v + 1 WHERE id = :id;
+		INSERT INTO $s.child (code) VALUES (:id);};
+
+	is(increase(lock_requests => sub { $r = MgCluster::pgbench_finish(start_bench($here, $script, "-M$protocol", '-t10')) }),
+		0, "$protocol: no lock request");
+	is($r->{done}, 10, "$protocol: all commit");
+}
+
 my $update = 'UPDATE t SET v = v + 1 WHERE id = 1';
 
 meets($update, "$update RETURNING v", 2, 'UPDATE');
@@ -79,22 +95,21 @@ meets($update, 'INSERT INTO t VALUES (1) ON CONFLICT (id) DO UPDATE SET v = 9 WH
 meets('UPDATE t SET v = 1 WHERE id = 150', 'UPDATE t SET v = v + 1 WHERE id - id = 0', '', 'more rows than planned');
 must($single, "SET work_mem = '64kB'");
 meets($update, "$update RETURNING repeat(v::text, 70000)", '2' x 70000, 'a long answer');
-my $r = meets($update, 'DELETE FROM t WHERE id = 1', '', 'a trigger in a cascade', q{
+$r = meets($update, 'DELETE FROM t WHERE id = 1', '', 'a trigger in a cascade', q{
 	CREATE FUNCTION tell() RETURNS trigger LANGUAGE plpgsql AS 'BEGIN RAISE WARNING ''fired''; RETURN NULL; END';
 	CREATE TRIGGER tell BEFORE DELETE ON child EXECUTE FUNCTION tell()});
 is(scalar(() = $r->{err} =~ /fired/g), 1, 'the trigger fires once');
 
-for my $protocol (qw(simple extended prepared))
-{
-	my $s = new_tables();
-	my $script = qq{\\set id random(1, 200)
-		UPDATE $s.t SET v = v + 1 WHERE id = :id;
-		INSERT INTO $s.child (code) VALUES (:id);};
-
-	is(increase(lock_requests => sub { $r = MgCluster::pgbench_finish(start_bench($here, $script, "-M$protocol", '-t10')) }),
-		0, "$protocol: no lock request");
-	is($r->{done}, 10, "$protocol: all commit");
-}
+# A second attempt would queue behind the DDL, and return one more column.
+new_tables();
+my $local = $c->session($here);
+must($local, "BEGIN; DELETE FROM s$n.t WHERE id = 1");
+$single->start("$update RETURNING *");
+$c->wait_sql($here, 'SELECT count(*) FROM pg_locks WHERE NOT granted', 1);
+ok(start_waiting($watcher, $holder, 'ALTER TABLE t ADD w int'), 'DDL waits for both writers');
+must($local, 'COMMIT');
+is(outcome($_->finish), '', 'RETURNING * beside ADD COLUMN gives no error') for $single, $holder;
+$local->quit;
 
 for my $script ("%s;\n", "\\startpipeline\n%s;\nSELECT 1;\n\\endpipeline\n")
 {
