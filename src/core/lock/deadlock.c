@@ -63,8 +63,11 @@ static const mg_lock *
 first_ahead(const mg_lock *lock)
 {
 	for (const mg_lock *other = lock->object->first; other != lock; other = other->next)
+	{
+		MG_ASSERT(other != NULL);
 		if (!other->granted && conflicts(lock, other))
 			return passes_queue(lock) ? NULL : other;
+	}
 	return NULL;
 }
 
