@@ -261,9 +261,8 @@ reads_sent(world *w, const sim_host *h, int to)
 		sim_fail(w, "%s sends a message about reads to %s", h->name, w->hosts[to].name);
 }
 
-/* The faults are over, so no reader may be left waiting. */
-void
-reads_check_end(world *w)
+static const sim_host *
+host_of_overdue_reader(world *w)
 {
 	for (int i = 0; w->reads != NULL && i < w->n; i++)
 		for (int k = 0; k < READERS; k++)
@@ -271,6 +270,29 @@ reads_check_end(world *w)
 			const reader *r = &w->reads->hosts[i].readers[k];
 
 			if (r->ticket != 0 && host_works(&w->hosts[i]) && w->now - r->since_us > SECOND)
-				sim_fail(w, "a reader on %s gets no answer", w->hosts[i].name);
+				return &w->hosts[i];
 		}
+	return NULL;
+}
+
+static bool
+none_is_overdue(world *w)
+{
+	return host_of_overdue_reader(w) == NULL;
+}
+
+/*
+ * The faults are over, so no reader may be left waiting.  But a connection that drops frames
+ * silently lasts until it is redialed, at most 4/3 of the inactive timeout (core/link.c).
+ */
+void
+reads_check_end(world *w)
+{
+	const sim_host *h;
+
+	if (!none_is_overdue(w) && !links_are_right(w))
+		(void) fault_run_until(w, w->inactive_us * 4 / 3, none_is_overdue);
+	h = host_of_overdue_reader(w);
+	if (h != NULL)
+		sim_fail(w, "a reader on %s gets no answer", h->name);
 }
