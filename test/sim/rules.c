@@ -648,10 +648,15 @@ static void
 check_first_entry(world *w, sim_host *h, const mg_view *view, mg_seqno seqno)
 {
 	uint64_t	epoch = mg_node_epoch(h->node);
+	mg_seqno	heard = h->node->heard_delivered;
 	weights		sum = {0};
 
 	if (w->history[seqno].e.h.epoch >= epoch || seqno == of(w, h)->judging || seqno <= of(w, h)->agreed)
 		return;
+
+	/* That word can arrive in the round of the election.  Then check the earlier leader's entry. */
+	if (heard >= seqno && log_has(&h->log, heard))
+		epoch = epoch_at(h, heard);
 	for (uint32_t m = 0; m < view->n; m++)
 	{
 		int			i = world_host_of(w, view->members[m].address);
