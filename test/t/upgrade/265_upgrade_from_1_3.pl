@@ -11,7 +11,7 @@ use MgRelease;
 use MgRoaming;
 use Test::More;
 
-my $c = MgRelease->new('1.3')->cluster(nodes => 3, setup => $MgRoaming::tables . q{
+my $c = MgRelease->new('1.3')->cluster(nodes => 3, mode => 'transparent', setup => $MgRoaming::tables . q{
 CREATE DATABASE shop;
 \c shop
 CREATE TABLE big (id int PRIMARY KEY, n int, filler text);
