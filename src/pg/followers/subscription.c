@@ -247,7 +247,8 @@ define(Statement *stmt, const List *options, const DdlCall *call, void (*run) (c
 	bool		changed = false;
 	ListCell   *cell;
 
-	if (is_on(options, "two_phase", false))
+	/* A dump creates its subscriptions without connecting.  These are refused at ENABLE. */
+	if (is_on(options, "two_phase", false) && is_on(options, "connect", true))
 		mgrepl_subscriber_refuse_two_phase();
 	stmt->copies = is_on(options, "copy_data", true);
 	row->subscription = get_subscription_oid(row->name, true);
@@ -255,6 +256,10 @@ define(Statement *stmt, const List *options, const DdlCall *call, void (*run) (c
 		stmt->old_tables = lappend_oid(stmt->old_tables,
 									   ((SubscriptionRelState *) lfirst(cell))->relid);
 	run_watching(stmt, call, run);
+	if (!stmt->is_create && is_on(options, "enabled", false) &&
+		GetSubscription(get_subscription_oid(row->name, false), false)->twophasestate !=
+		LOGICALREP_TWOPHASE_STATE_DISABLED)
+		mgrepl_subscriber_refuse_two_phase();
 	if (row->text != NULL)
 		changed = record_tables(stmt);
 	if (stmt->sets_slot && mgrepl_sub_rows_exists())

@@ -50,6 +50,9 @@ sub progresses
 }
 
 $c->refuses(1, "CREATE SUBSCRIPTION s $from WITH (two_phase)", '0A000', qr/two_phase/, 'two_phase');
+$c->sql(1, "CREATE SUBSCRIPTION dumped $from WITH (two_phase, connect = false)");
+$c->refuses(1, 'ALTER SUBSCRIPTION dumped ENABLE', '0A000', qr/two_phase/, 'two_phase from a dump');
+$c->sql(1, $_) for 'ALTER SUBSCRIPTION dumped SET (slot_name = NONE)', 'DROP SUBSCRIPTION dumped';
 $c->sql(3, "CREATE SUBSCRIPTION s $from WITH (enabled = false)");
 $c->settle;
 $c->refuses(2, $attach, '55006', qr/not finished copying table public.events/, 'a move before the copy');
