@@ -438,7 +438,7 @@ copy_call(world *w, int a, int b)
 	if (h->running)
 		return;
 	transfer_take_copy(w, h);
-	if (!h->out)
+	if (!h->out && !h->gone)
 		host_start(w, h);
 }
 
