@@ -111,6 +111,10 @@ goes_on(mg_node *node, mg_seqno start, mg_seqno *known, const mg_epoch_start *ta
  * The log goes on behind `start`, where the leader's begins for this node.  What it has
  * in common with that one up to there stays: this node needs it no more, but others may,
  * who were away while this one was restarted, or who start from an older copy.
+ *
+ * It is discarded if the leader knows nothing before `start`.  The leader may then have lost
+ * its log (mg_log_from_data), so its stamps can omit failures among the earlier entries.  A
+ * later joiner that received both parts would apply those writesets.
  */
 static void
 log_from(mg_node *node, mg_seqno start, const mg_epoch_start *table, uint32_t n)
@@ -119,7 +123,7 @@ log_from(mg_node *node, mg_seqno start, const mg_epoch_start *table, uint32_t n)
 	uint32_t	n_epochs = node->n_epochs;
 	mg_seqno	first = node->log_first;
 	bool		stays = !node->overflown && n_epochs > 0 && first < start && node->epochs[0].first <= start &&
-		mg_common_point(node, table, n) >= start;
+		epoch_in(table, n, start - 1) != 0 && mg_common_point(node, table, n) >= start;
 	mg_effect  *fx;
 
 	memcpy(epochs, node->epochs, sizeof(epochs));
