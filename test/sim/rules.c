@@ -100,7 +100,7 @@ rules_start(world *w, sim_host *h)
 	x->judging = x->agreed = 0;
 	x->worked = x->joined = false;
 	x->admitted_by = 0;
-	memset(x->asked, 0, sizeof(x->asked));
+	x->asked[1] = (claim) {0};	/* a paused voter may still answer the earlier process's pre-vote */
 	x->n_heard = 0;
 }
 
