@@ -743,6 +743,13 @@ mg_on_vote_reply(mg_node *node, const mg_frame_header *fh, int i, mg_reader *r)
 	if (node->self == 0 || !granted || node->electing == MG_VOTE_NONE || epoch != node->elect_epoch ||
 		kind != (uint8_t) node->electing || p->kind != MG_PEER_MEMBER)
 		return;
+
+	/*
+	 * The request reached this voter through another member's address.  A leader that depends on
+	 * it would resign at once, and a series of such epochs would overflow the table of epochs.
+	 */
+	if (kind == MG_VOTE_ASKING && p->link_lost)
+		return;
 	p->vote_epoch = epoch;
 	p->vote_kind = kind == MG_VOTE_ASKING ? MG_VOTE_ASKING : MG_VOTE_REAL;
 	count_votes(node);
