@@ -101,13 +101,14 @@ GRANT SET ON PARAMETER log_min_messages TO keeper WITH GRANT OPTION;
 });
 
 # Rows that only one node writes: no certification is lost, every seqno is a commit.
+# A transaction block locks first; the refused attempt of a single statement would use a seqno.
 sub script
 {
 	my ($name, $text) = @_;
 	PostgreSQL::Test::Utils::append_to_file("$PostgreSQL::Test::Utils::tmp_check/$name.sql", $text);
 	return "$PostgreSQL::Test::Utils::tmp_check/$name.sql";
 }
-my @counting = map { script("count$_", "\\set c random(" . (32 * $_ - 31) . ', ' . 32 * $_ . ")\nUPDATE counter SET n = n + 1 WHERE id = :c;\n") } 1, 2;
+my @counting = map { script("count$_", "\\set c random(" . (32 * $_ - 31) . ', ' . 32 * $_ . ")\nBEGIN;\nUPDATE counter SET n = n + 1 WHERE id = :c;\nCOMMIT;\n") } 1, 2;
 my $mixed = script('mixed', <<'END');
 \set id random(1, 5000)
 \set c random(1, 64)
