@@ -189,7 +189,7 @@ $(BUILD_ID): build/build_id.c build/flags/COMPILE
 
 # ---- programs ----
 ARBITRATOR_OBJS := $(patsubst src/%.c,build/%.o,$(wildcard src/arbitrator/*.c))
-MGREPLCTL_OBJS := $(patsubst src/%.c,build/%.o,$(wildcard src/cli/*.c))
+MGREPLCTL_OBJS := $(patsubst src/%.c,build/%.o,$(wildcard src/cli/*.c src/cli/*/*.c))
 
 build/arbitrator/%.o: src/arbitrator/%.c build/flags/COMPILE mgrepl.control
 	@mkdir -p $(@D)
@@ -197,7 +197,7 @@ build/arbitrator/%.o: src/arbitrator/%.c build/flags/COMPILE mgrepl.control
 
 build/cli/%.o: src/cli/%.c build/flags/COMPILE build/flags/SERVER
 	@mkdir -p $(@D)
-	$(CC) $(PROGRAM_CFLAGS) -I$(PG_INCLUDE) $(BUILD_CFLAGS) $(DEPFLAGS) -c -o $@ $<
+	$(CC) $(PROGRAM_CFLAGS) -Wno-unused-parameter -I$(PG_INCLUDE) $(BUILD_CFLAGS) $(DEPFLAGS) -c -o $@ $<
 
 $(ARBITRATOR): $(ARBITRATOR_OBJS) $(BUILD_ID) $(HOST_LIB) $(CORE_LIB) build/flags/LINK
 	$(CC) $(BUILD_LDFLAGS) -o $@ $(filter %.o %.a,$^) -lzmq -lsodium -lzstd -lpthread

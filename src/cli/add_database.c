@@ -12,10 +12,9 @@
  * kill, the next run finds it under its other name and starts the copy again.  Each run has its own
  * temporary name, so it cannot publish the incomplete copy of a concurrent run.
  */
-#include "cli/cli.h"
+#include "cli/command.h"
 
 #include <errno.h>
-#include <getopt.h>
 #include <stdlib.h>
 #include <string.h>
 #include <unistd.h>
@@ -355,33 +354,20 @@ add(plan *p)
 	return CLI_DONE;
 }
 
-int
-cli_add_database(int argc, char **argv)
+static const char *bindir_option;
+
+static int
+run_add_database(cli_target *target, const char *const *args)
 {
-	static const struct option options[] = {
-		CLI_COMMON_LONG,
-		{"bindir", required_argument, NULL, 'B'},
-		{NULL, 0, NULL, 0}
-	};
-	plan		p = {.target = {.database = "postgres",.application = APPLICATION}};
-	int			option;
+	plan		p = {.target = *target,.bindir = bindir_option,.name = args[0]};
 	int			code;
 
-	while ((option = getopt_long(argc, argv, CLI_COMMON_SHORT, options, NULL)) != -1)
-	{
-		if (option == 'B')
-			p.bindir = optarg;
-		else if (!cli_common_option(&p.target, option, optarg))
-			return cli_usage("add-database");
-	}
-	if (optind != argc - 1 || argv[optind][0] == '\0' || strlen(argv[optind]) >= sizeof(p.old))
+	if (p.name[0] == '\0' || strlen(p.name) >= sizeof(p.old))
 	{
 		cli_error("add-database needs the name of one database");
-		return cli_usage("add-database");
+		return cli_usage();
 	}
-	p.name = argv[optind];
 	cli_catch_signals();
-	p.target.scope = CLI_MAIN_ONLY;
 	p.conn = cli_connect(&p.target);
 	if (p.conn == NULL)
 		return CLI_NO_SERVER;
@@ -389,3 +375,16 @@ cli_add_database(int argc, char **argv)
 	PQfinish(p.conn);
 	return code;
 }
+
+const cli_command cli_add_database_command = {
+	"add-database", "replicates an existing database, with one node's contents",
+	"[CONNECTION] NAME",
+	"Connect as a superuser to the node whose contents all nodes should get. mgrepl.databases "
+	"must match NAME. The database must have no sessions, and is unavailable until the command "
+	"ends. Each node keeps its previous contents in the database NAME_unreplicated. If the "
+	"command is interrupted, repeat it.",
+	.options = CLI_OPTIONS(
+		{"bindir=DIR", 0, "directory of pg_dump and pg_restore",.text = &bindir_option},
+		{.include = cli_connection_options}),
+	.scope = CLI_MAIN_ONLY,.argument = "the name of one database",.run = run_add_database
+};

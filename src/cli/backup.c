@@ -7,10 +7,9 @@
  * that starts from the backup knows its exact position from its own WAL, and
  * joins with what it lacks from the members' logs as far as they reach back.
  */
-#include "cli/cli.h"
+#include "cli/command.h"
 
 #include <errno.h>
-#include <getopt.h>
 #include <string.h>
 
 #define LABEL_FILE "mgrepl_backup_label"
@@ -80,46 +79,36 @@ backup(PGconn *conn, const char *directory, const char *bindir, const char *cons
 	return CLI_DONE;
 }
 
-int
-cli_backup(int argc, char **argv)
+static const char *directory;
+static const char *bindir;
+
+static int
+run_backup(cli_target *target, const char *const *args)
 {
-	static const struct option options[] = {
-		CLI_COMMON_LONG,
-		{"target", required_argument, NULL, 't'},
-		{"bindir", required_argument, NULL, 'b'},
-		{NULL, 0, NULL, 0}
-	};
-	cli_target	target = {.database = "postgres",.application = "mgreplctl backup"};
-	const char *directory = NULL;
-	const char *bindir = NULL;
 	PGconn	   *conn;
 	int			code;
-	int			option;
 
-	while ((option = getopt_long(argc, argv, "+" CLI_COMMON_SHORT "t:b:", options, NULL)) != -1)
-	{
-		if (option == 't')
-			directory = optarg;
-		else if (option == 'b')
-			bindir = optarg;
-		else if (!cli_common_option(&target, option, optarg))
-			return cli_usage("backup");
-	}
 	if (directory == NULL || directory[0] == '\0')
 	{
 		cli_error("backup needs --target=DIR, a new or empty directory");
-		return cli_usage("backup");
+		return cli_usage();
 	}
-	if (optind < argc && strcmp(argv[optind - 1], "--") != 0)
-	{
-		cli_error("backup: unexpected argument \"%s\"; put options for pg_basebackup after --", argv[optind]);
-		return cli_usage("backup");
-	}
-	conn = cli_connect(&target);
+	conn = cli_connect(target);
 	if (conn == NULL)
 		return CLI_NO_SERVER;
 	cli_catch_signals();
-	code = backup(conn, directory, bindir, (const char *const *) argv + optind);
+	code = backup(conn, directory, bindir, args);
 	PQfinish(conn);
 	return code;
 }
+
+const cli_command cli_backup_command = {
+	"backup", "takes a base backup of a node and records its position (GTID)",
+	"--target=DIR [CONNECTION] [-- OPTIONS OF pg_basebackup]",
+	.options = CLI_OPTIONS(
+		{"target=DIR", 't', "backup directory: absent or empty; the position is printed and "
+			"recorded there in mgrepl_backup_label",.text = &directory},
+		{"bindir=DIR", 'b', CLI_BINDIR_HELP,.text = &bindir},
+		{.include = cli_connection_options}),
+	.passes_to = "pg_basebackup",.run = run_backup
+};

@@ -170,40 +170,4 @@ extern char *cli_read_file(const char *path);
 /* A file that is whole and durable, or not there: false with errno. */
 extern bool cli_write_file(const char *path, const char *text, size_t len, mode_t mode);
 
-/* ---- subcommands: exit codes ---- */
-extern int	cli_status(int argc, char **argv);
-extern int	cli_progress_command(int argc, char **argv);
-extern int	cli_backup(int argc, char **argv);
-extern int	cli_restore(int argc, char **argv);
-extern int	cli_init(int argc, char **argv);
-extern int	cli_join(int argc, char **argv);
-extern int	cli_add_database(int argc, char **argv);
-extern int	cli_uninstall(int argc, char **argv);
-extern int	cli_keygen(int argc, char **argv);
-extern int	cli_invite(int argc, char **argv);
-extern int	cli_expel(int argc, char **argv);
-extern int	cli_check(int argc, char **argv);
-extern int	cli_config(int argc, char **argv);
-extern int	cli_slot(int argc, char **argv);
-extern int	cli_doctor(int argc, char **argv);
-extern int	cli_log(int argc, char **argv);
-extern int	cli_playground(int argc, char **argv);
-extern int	cli_bootstrap(int argc, char **argv);
-extern int	cli_leave(int argc, char **argv);
-extern int	cli_desync(int argc, char **argv);
-
-/* Options that all have: -h -p -U -d, --host ...; false: not one of them. */
-#define CLI_COMMON_SHORT "h:p:U:d:q"
-#define CLI_COMMON_LONG \
-	{"host", required_argument, NULL, 'h'}, \
-	{"port", required_argument, NULL, 'p'}, \
-	{"username", required_argument, NULL, 'U'}, \
-	{"dbname", required_argument, NULL, 'd'}, \
-	{"quiet", no_argument, NULL, 'q'}, \
-	{"help", no_argument, NULL, '?'}
-extern bool cli_common_option(cli_target *target, int option, const char *value);
-
-/* Ends a wrong command line: says which command's help to look at; CLI_USAGE. */
-extern int	cli_usage(const char *command);
-
 #endif							/* MG_CLI_CLI_H */

@@ -153,40 +153,6 @@ cli_catch_signals(void)
 	mg_wait = wait_or_stop;
 }
 
-/* ---- options ---- */
-
-bool
-cli_common_option(cli_target *target, int option, const char *value)
-{
-	switch (option)
-	{
-		case 'h':
-			target->host = value;
-			return true;
-		case 'p':
-			target->port = value;
-			return true;
-		case 'U':
-			target->user = value;
-			return true;
-		case 'd':
-			target->conninfo = value;
-			return true;
-		case 'q':
-			cli_quiet = true;
-			return true;
-		default:
-			return false;
-	}
-}
-
-int
-cli_usage(const char *command)
-{
-	cli_hint("Try \"mgreplctl %s --help\" for more information.", command);
-	return CLI_USAGE;
-}
-
 /* ---- the server ---- */
 
 /* libpq's messages end with a newline, and tell several hosts on lines of their own. */

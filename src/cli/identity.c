@@ -9,7 +9,6 @@
 #include <dirent.h>
 #include <errno.h>
 #include <fnmatch.h>
-#include <getopt.h>
 #include <string.h>
 #include <unistd.h>
 
@@ -117,39 +116,16 @@ check_server(const cli_server *server)
 	return has_file(server, "backup_label") || (check_shutdown(server) && check_archived(server));
 }
 
-int
-cli_new_identity(int argc, char **argv)
-{
-	static const struct option options[] = {
-		{"pgdata", required_argument, NULL, 'D'},
-		{"bindir", required_argument, NULL, 'b'},
-		{"quiet", no_argument, NULL, 'q'},
-		{NULL, 0, NULL, 0}
-	};
-	cli_server	server = {0};
-	const char *pgdata = NULL;
-	int			option;
+static cli_server server;
+static const char *pgdata;
 
-	while ((option = getopt_long(argc, argv, "D:q", options, NULL)) != -1)
-	{
-		if (option == 'D')
-			pgdata = optarg;
-		else if (option == 'b')
-			server.bindir = optarg;
-		else if (option == 'q')
-			cli_quiet = true;
-		else
-			return cli_usage("new-identity");
-	}
-	if (optind < argc)
-	{
-		cli_error("new-identity: unexpected argument \"%s\"", argv[optind]);
-		return cli_usage("new-identity");
-	}
+static int
+run_new_identity(cli_target *target, const char *const *args)
+{
 	if (pgdata != NULL && pgdata[0] == '\0')
 	{
 		cli_error("--pgdata must not be empty");
-		return cli_usage("new-identity");
+		return cli_usage();
 	}
 	if (!cli_setup_check_user("new-identity") || !cli_server_locate(&server, pgdata))
 		return CLI_USAGE;
@@ -162,3 +138,17 @@ cli_new_identity(int argc, char **argv)
 			"and re-create this node's standbys");
 	return CLI_DONE;
 }
+
+const cli_command cli_new_identity_command = {
+	"new-identity", "gives a node its own system identifier and timeline",
+	"[--pgdata=DIR]",
+	"Run it on a server that was shut down cleanly, or on a base backup before its first start. "
+	"The change takes effect at the next start. The node then needs a new full backup and new "
+	"standbys. It keeps its data and its membership.",
+	.options = CLI_OPTIONS(
+		{"pgdata=DIR", 'D', "data directory (default: PGDATA, else that of the only Debian "
+			"cluster)",.text = &pgdata},
+		{"bindir=DIR", 0, CLI_BINDIR_HELP,.text = &server.bindir},
+		{.include = cli_quiet_options}),
+	.run = run_new_identity
+};

@@ -9,7 +9,4 @@
 /* The server executes the request at its next start.  False: the error has been reported. */
 extern bool cli_identity_request(const cli_server *server);
 
-/* mgreplctl new-identity.  Returns the exit code. */
-extern int	cli_new_identity(int argc, char **argv);
-
 #endif							/* MG_CLI_IDENTITY_H */

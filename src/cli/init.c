@@ -11,7 +11,6 @@
 #include <ctype.h>
 #include <dirent.h>
 #include <errno.h>
-#include <getopt.h>
 #include <stdlib.h>
 #include <unistd.h>
 
@@ -33,15 +32,6 @@ typedef struct plan
 	char		invite[CLI_TEXT_MAX];	/* names, separated by commas */
 	const char *const *more;	/* arguments of initdb, up to a NULL */
 } plan;
-
-enum
-{
-	OPT_CLUSTER_NAME = SETUP_END,
-	OPT_DATABASE,
-	OPT_DATABASES,
-	OPT_NETWORK,
-	OPT_INVITE
-};
 
 /* ---- options ---- */
 
@@ -78,66 +68,6 @@ check_invited(const plan *p)
 		}
 	}
 	return true;
-}
-
-static bool
-take_option(plan *p, int option, const char *value)
-{
-	switch (option)
-	{
-		case OPT_CLUSTER_NAME:
-			p->cluster_name = value;
-			return cli_setup_check_name("cluster-name", value);
-		case OPT_DATABASE:
-			snprintf(p->database, sizeof(p->database), "%s", value);
-			return cli_setup_check_name("database", value);
-		case OPT_DATABASES:
-			return conf_set(&p->node.settings, "mgrepl.databases", value);
-		case OPT_NETWORK:
-			p->networks = value;
-			return cli_access_check_networks(value);
-		case OPT_INVITE:
-			snprintf(p->invite, sizeof(p->invite), "%s", value);
-			return true;
-		default:
-			return cli_setup_option(&p->node, &p->target, option, value);
-	}
-}
-
-static bool
-read_options(plan *p, int argc, char **argv)
-{
-	static const struct option options[] = {
-		SETUP_SERVER_LONG,
-		SETUP_MEMBER_LONG,
-		{"cluster-name", required_argument, NULL, OPT_CLUSTER_NAME},
-		{"database", required_argument, NULL, OPT_DATABASE},
-		{"databases", required_argument, NULL, OPT_DATABASES},
-		{"network", required_argument, NULL, OPT_NETWORK},
-		{"invite", required_argument, NULL, OPT_INVITE},
-		{"username", required_argument, NULL, 'U'},
-		{"quiet", no_argument, NULL, 'q'},
-		{NULL, 0, NULL, 0}
-	};
-	int			option;
-
-	while ((option = getopt_long(argc, argv, "+D:U:q", options, NULL)) != -1)
-		if (!take_option(p, option, optarg))
-			return false;
-	if (optind < argc && strcmp(argv[optind - 1], "--") != 0)
-	{
-		cli_error("init: unexpected argument \"%s\"; put options for initdb after --",
-				  argv[optind]);
-		return false;
-	}
-	p->more = (const char *const *) argv + optind;
-	if (p->node.listen_address[0] == '\0')
-	{
-		cli_error("init needs --listen-address=HOST[:PORT], the address on which this node "
-				  "listens for other nodes");
-		return false;
-	}
-	return cli_setup_check_address(&p->node) && check_invited(p);
 }
 
 /* ---- a stopped server ---- */
@@ -547,17 +477,30 @@ bootstrap(plan *p)
 	return good ? CLI_DONE : CLI_FAILED;
 }
 
-int
-cli_init(int argc, char **argv)
+static plan p = {.networks = "samenet"};
+static const char *database_option = "";
+static const char *invite_option = "node2,node3";
+
+static int
+run_init(cli_target *target, const char *const *args)
 {
-	static plan p = {.networks = "samenet",.invite = "node2,node3",
-		.target = {.application = "mgreplctl init"}};
 	cli_server *server = &p.node.server;
 	int			code;
 
 	cli_setup_init(&p.node);
-	if (!read_options(&p, argc, argv))
-		return cli_usage("init");
+	p.target = (cli_target) {.user = target->user,.application = target->application};
+	p.more = args;
+	snprintf(p.database, sizeof(p.database), "%s", database_option);
+	snprintf(p.invite, sizeof(p.invite), "%s", invite_option);
+	if (p.node.listen_address[0] == '\0')
+	{
+		cli_error("init needs --listen-address=HOST[:PORT], the address on which this node "
+				  "listens for other nodes");
+		return cli_usage();
+	}
+	if (!cli_setup_check_address(&p.node) || !check_invited(&p) ||
+		!cli_access_check_networks(p.networks))
+		return cli_usage();
 	if (!cli_setup_check_user("init") || !cli_server_locate(server, p.node.pgdata))
 		return CLI_USAGE;
 	cli_catch_signals();
@@ -566,3 +509,30 @@ cli_init(int argc, char **argv)
 		return code;
 	return restart(&p.node) ? bootstrap(&p) : CLI_FAILED;
 }
+
+const cli_command cli_init_command = {
+	"init", "creates the first node, or converts a server into it",
+	"--listen-address=HOST[:PORT] [OPTIONS] [-- OPTIONS OF initdb]",
+	"Configures the server, adds a role and pg_hba.conf entries for state transfers, restarts "
+	"the server and bootstraps a cluster. Then prints the command for each invited node.",
+	.options = CLI_OPTIONS(
+		{"pgdata=DIR", 'D', "a server's data directory, or an absent or empty one (default: "
+			"PGDATA, else that of the only Debian cluster)",.text = &cli_setup_given.pgdata},
+		{"listen-address=H:P", 0, "address for replication traffic (default port: 5701)",
+			.take = cli_setup_take_address},
+		{"database=NAME", 0, "main database, which holds the extension; created if necessary "
+			"(default: the only one, else postgres)",
+			.text = &database_option,.take = cli_setup_check_name},
+		{"databases=NAME,...", 0, "further databases to replicate (default: *, all of them)",
+			.take = cli_setup_take_setting},
+		{"invite=NAME,...", 0, "names of the other nodes (default: node2,node3)",
+			.text = &invite_option},
+		{"network=CIDR,...", 0, "networks of the other nodes (default: samenet)",
+			.text = &p.networks},
+		{"cluster-name=NAME", 0, "name of the cluster (default: mgrepl)",
+			.text = &p.cluster_name,.take = cli_setup_check_name},
+		{.include = cli_member_options},
+		{.include = cli_server_options},
+		{.include = cli_local_options}),
+	.passes_to = "initdb",.run = run_init
+};

@@ -6,30 +6,18 @@
 #include "cli/invite.h"
 
 #include <errno.h>
-#include <getopt.h>
 #include <netdb.h>
 #include <stdlib.h>
 #include <string.h>
 
 #include "cli/access.h"
+#include "cli/command.h"
 #include "core/address.h"
 #include "core/text.h"
 #include "host/net/curve.h"
 
 #define EXPIRES_MAX_MINUTES	(30 * 24 * 60)
 #define TOKEN_LINES_MAX		16
-
-long
-cli_minutes(const char *text, long max)
-{
-	char	   *end;
-	long		minutes = strtol(text, &end, 10);
-
-	if (end != text && *end == '\0' && minutes >= 1 && minutes <= max)
-		return minutes;
-	cli_error("--expires must be a number of minutes from 1 to %ld", max);
-	return 0;
-}
 
 int
 cli_secret_of(const char *path, uint8_t secret[MG_KEY_BYTES], uint8_t key[MG_KEY_BYTES])
@@ -193,74 +181,55 @@ cli_invite_node(PGconn *conn, const char *name, const char *minutes, bool arbitr
 
 /* ---- commands ---- */
 
-int
-cli_invite(int argc, char **argv)
+static const char *minutes = CLI_INVITE_MINUTES;
+static bool arbitrator;
+
+static int
+run_invite(cli_target *target, const char *const *args)
 {
-	static const struct option options[] = {
-		CLI_COMMON_LONG,
-		{"arbitrator", no_argument, NULL, 'a'},
-		{"expires", required_argument, NULL, 'e'},
-		{NULL, 0, NULL, 0}
-	};
-	cli_target	target = {.database = "postgres",.application = "mgreplctl invite"};
-	const char *minutes = CLI_INVITE_MINUTES;
-	bool		arbitrator = false;
 	char		token[MG_TOKEN_BYTES_MAX];
 	PGconn	   *conn;
 	bool		good;
-	int			option;
+	int			n;
 
-	while ((option = getopt_long(argc, argv, CLI_COMMON_SHORT "ae:", options, NULL)) != -1)
-	{
-		if (option == 'a')
-			arbitrator = true;
-		else if (option == 'e')
-		{
-			if (cli_minutes(optarg, EXPIRES_MAX_MINUTES) == 0)
-				return CLI_USAGE;
-			minutes = optarg;
-		}
-		else if (!cli_common_option(&target, option, optarg))
-			return cli_usage("invite");
-	}
-	if (optind != argc - 1)
-	{
-		cli_error("invite needs the name of the new node");
-		return cli_usage("invite");
-	}
-	if (!mg_text_is_utf8(argv[optind]))
+	if (!cli_read_number("expires", minutes, 1, EXPIRES_MAX_MINUTES, &n))
+		return cli_usage();
+	if (!mg_text_is_utf8(args[0]))
 	{
 		cli_error("the name of the new node is not valid UTF-8");
 		return CLI_USAGE;
 	}
-	if ((conn = cli_connect(&target)) == NULL)
+	if ((conn = cli_connect(target)) == NULL)
 		return CLI_NO_SERVER;
-	good = cli_invite_node(conn, argv[optind], minutes, arbitrator, token) && puts(token) >= 0 && fflush(stdout) == 0;
+	good = cli_invite_node(conn, args[0], minutes, arbitrator, token) && puts(token) >= 0 && fflush(stdout) == 0;
 	PQfinish(conn);
 	return good ? CLI_DONE : CLI_FAILED;
 }
 
-int
-cli_expel(int argc, char **argv)
+const cli_command cli_invite_command = {
+	"invite", "creates a token that admits one new node to the cluster",
+	"[--arbitrator] [--expires=MINUTES] [CONNECTION] NAME",
+	"Run it once, on any member. It prints a token that admits a new node named NAME. Use SELECT "
+	"mgrepl.join('TOKEN') on an existing server, or mgreplctl join TOKEN to create one. Anyone "
+	"who has the token is admitted, so keep it secret until it has been used. Requires "
+	"membership in mgrepl_admin.",
+	.options = CLI_OPTIONS(
+		{"arbitrator", 'a', "invite an arbitrator, which uses mgreplctl keygen --token",
+			.flag = &arbitrator},
+		{"expires=MINUTES", 'e', "lifetime of the token (default: 60)",.text = &minutes},
+		{.include = cli_connection_options}),
+	.argument = "the name of the new node",.run = run_invite
+};
+
+static int
+run_expel(cli_target *target, const char *const *args)
 {
-	static const struct option options[] = {CLI_COMMON_LONG, {NULL, 0, NULL, 0}};
-	cli_target	target = {.database = "postgres",.application = "mgreplctl expel"};
-	const char *name;
-	int			option;
+	const char *name = args[0];
 	PGconn	   *conn;
 	PGresult   *result;
 	bool		good;
 
-	while ((option = getopt_long(argc, argv, CLI_COMMON_SHORT, options, NULL)) != -1)
-		if (!cli_common_option(&target, option, optarg))
-			return cli_usage("expel");
-	if (optind != argc - 1)
-	{
-		cli_error("expel needs the name of a node");
-		return cli_usage("expel");
-	}
-	name = argv[optind];
-	if ((conn = cli_connect(&target)) == NULL)
+	if ((conn = cli_connect(target)) == NULL)
 		return CLI_NO_SERVER;
 	result = cli_query(conn, "SELECT mgrepl.expel($1)", 1, &name);
 	good = result != NULL;
@@ -273,3 +242,13 @@ cli_expel(int argc, char **argv)
 	PQfinish(conn);
 	return good ? CLI_DONE : CLI_FAILED;
 }
+
+const cli_command cli_expel_command = {
+	"expel", "revokes the keys of a node on all members",
+	"[CONNECTION] NAME",
+	"Run it once, on any other member. All members reject the node's keys, regardless of their "
+	"mgrepl.peers_file, and evict it within seconds. mgreplctl invite admits a node of that name "
+	"again, with a new key. Requires membership in mgrepl_admin.",
+	.options = cli_connection_options,
+	.argument = "the name of a node",.run = run_expel
+};

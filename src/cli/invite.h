@@ -34,9 +34,6 @@ extern int	cli_be_admitted(const cli_target *target, mg_token *token, const char
 extern bool cli_invite_node(PGconn *conn, const char *name, const char *minutes, bool arbitrator,
 							char token[MG_TOKEN_BYTES_MAX]);
 
-/* The value of --expires; 0: it is none from 1 to `max`, and this has said so. */
-extern long cli_minutes(const char *text, long max);
-
 /* The secret key in that file, which is made if it is not there, and its public half; an exit code. */
 extern int	cli_secret_of(const char *path, uint8_t secret[MG_KEY_BYTES], uint8_t key[MG_KEY_BYTES]);
 

@@ -12,10 +12,9 @@
  * Debian's package creates and starts an empty server.  With a token, the new node takes its
  * place, so that it has the usual port and starts at boot.
  */
-#include "cli/cli.h"
+#include "cli/command.h"
 
 #include <errno.h>
-#include <getopt.h>
 #include <limits.h>
 #include <poll.h>
 #include <pwd.h>
@@ -83,77 +82,6 @@ stop(int with)
 
 /* ------------------------------------------------------------------- options */
 
-enum
-{
-	OPT_CLUSTER = SETUP_END,
-	OPT_TOKEN,
-	OPT_CLUSTER_NAME,
-	OPT_DONOR,
-	OPT_START
-};
-
-static bool
-take_mapping(plan *p, const char *value)
-{
-	const char *equals = strchr(value, '=');
-
-	if (equals == NULL || value[0] != '/' || equals[1] != '/')
-	{
-		cli_error("--tablespace-mapping: \"%s\" is not OLDDIR=NEWDIR with absolute paths", value);
-		return false;
-	}
-	if (p->place.n_mappings == MG_TABLESPACES_MAX)
-	{
-		cli_error("too many tablespaces");
-		return false;
-	}
-	p->place.mappings[p->place.n_mappings++] = value;
-	return true;
-}
-
-static bool
-take_option(plan *p, int option, const char *value)
-{
-	switch (option)
-	{
-		case 'T':
-			return take_mapping(p, value);
-		case OPT_CLUSTER:
-			p->cluster = value;
-			return true;
-		case OPT_TOKEN:
-			p->token_file = value;
-			return p->invited = true;
-		case OPT_CLUSTER_NAME:
-			p->cluster_name = value;
-			return true;
-		case OPT_DONOR:
-			p->donor = value;
-			return true;
-		case OPT_START:
-			return p->start = true;
-		default:
-			return cli_setup_option(&p->node, &p->target, option, value);
-	}
-}
-
-/* Other users can see the command line, so the token is erased from it at once. */
-static bool
-take_token(plan *p, char *argument)
-{
-	size_t		len = strlen(argument);
-	bool		good = mg_token_parse(argument, &p->token);
-
-	memset(argument, 'x', len);
-	if (!good)
-	{
-		cli_error("invalid invitation token");
-		cli_hint("The token is incomplete, was altered, or was created by a later version of mgrepl.");
-	}
-	p->invited = p->start = true;
-	return good;
-}
-
 static bool
 is_conninfo(const char *donor_option)
 {
@@ -210,46 +138,6 @@ check_cluster(plan *p)
 	cli_error("--cluster: \"%.*s\" is not valid: %s", (int) len, at, trouble);
 	cli_hint("For example, specify --cluster=10.0.0.1:5701,10.0.0.2:5701.");
 	return false;
-}
-
-static bool
-read_options(plan *p, int argc, char **argv)
-{
-	static const struct option options[] = {
-		CLI_COMMON_LONG,
-		SETUP_SERVER_LONG,
-		SETUP_MEMBER_LONG,
-		{"tablespace-mapping", required_argument, NULL, 'T'},
-		{"cluster", required_argument, NULL, OPT_CLUSTER},
-		{"token", required_argument, NULL, OPT_TOKEN},
-		{"cluster-name", required_argument, NULL, OPT_CLUSTER_NAME},
-		{"donor", required_argument, NULL, OPT_DONOR},
-		{"start", no_argument, NULL, OPT_START},
-		{NULL, 0, NULL, 0}
-	};
-	int			option;
-
-	if (argc > 1 && argv[1][0] != '-' && mg_token_is_meant(argv[1]))
-	{
-		if (!take_token(p, argv[1]))
-			return false;
-		optind = 2;
-	}
-	while ((option = getopt_long(argc, argv, "+" CLI_COMMON_SHORT "D:T:", options, NULL)) != -1)
-		if (!take_option(p, option, optarg))
-			return false;
-	if (optind < argc && strcmp(argv[optind - 1], "--") != 0)
-	{
-		cli_error("join: unexpected argument \"%s\"; put options for pg_basebackup after --", argv[optind]);
-		return false;
-	}
-	if (p->token_file != NULL && p->token.format != 0)
-	{
-		cli_error("--token cannot be used when the token is an argument");
-		return false;
-	}
-	p->more = (const char *const *) argv + optind;
-	return check_options(p) && check_cluster(p);
 }
 
 /* -------------------------------------------------------------------- donors */
@@ -765,19 +653,43 @@ with_donor(plan *p, const donor *d, mg_donation *data)
 	return o;
 }
 
-int
-cli_join(int argc, char **argv)
+static plan p = {.cluster_name = "mgrepl"};
+
+/* Other users can see the command line, so the token is erased from it at once. */
+static bool
+take_token(char *argument)
 {
-	static plan p = {.cluster_name = "mgrepl"};
+	size_t		len = strlen(argument);
+	bool		good = mg_token_parse(argument, &p.token);
+
+	memset(argument, 'x', len);
+	if (!good)
+	{
+		cli_error("invalid invitation token");
+		cli_hint("The token is incomplete, was altered, or was created by a later version of mgrepl.");
+	}
+	p.invited = p.start = true;
+	return good;
+}
+
+static int
+run_join(cli_target *target, const char *const *args)
+{
 	static mg_donation data;
 	outcome		o = NEXT;
 
-	p.target.database = "postgres";
-	p.target.scope = CLI_MAIN_ONLY;
-	p.target.application = "mgreplctl join";
 	cli_setup_init(&p.node);
-	if (!read_options(&p, argc, argv))
-		return cli_usage("join");
+	p.target = *target;
+	p.more = args;
+	p.place.n_mappings = p.node.n_mappings;
+	memcpy(p.place.mappings, p.node.mappings, sizeof(p.place.mappings));
+	if (p.token_file != NULL && p.token.format != 0)
+	{
+		cli_error("--token cannot be used when the token is an argument");
+		return cli_usage();
+	}
+	if (!check_options(&p) || !check_cluster(&p))
+		return cli_usage();
 	if (!cli_setup_check_user("join") || !cli_server_locate(&p.node.server, p.node.pgdata))
 		return CLI_USAGE;
 	p.place.pgdata = p.node.server.pgdata;
@@ -798,3 +710,30 @@ cli_join(int argc, char **argv)
 	conf_free(&p.node.settings);
 	return code;
 }
+
+const cli_command cli_join_command = {
+	"join", "creates a new node from a member's data",
+	"TOKEN [OPTIONS] [-- OPTIONS OF pg_basebackup]\n"
+	"--token=FILE [OPTIONS]\n"
+	"--cluster=HOST:PORT,... --pgdata=DIR --listen-address=H:P [OPTIONS]",
+	"TOKEN comes from mgreplctl init or invite, and specifies the members and the node name. The "
+	"first form also starts the server. The node's keys are written to DIR.key and DIR.peers.",
+	.options = CLI_OPTIONS(
+		{"pgdata=DIR", 'D', "the new data directory: absent or empty (default: PGDATA, else that "
+			"of the only Debian cluster, if it is unused)",.text = &cli_setup_given.pgdata},
+		{"listen-address=H:P", 0, "address for replication traffic (default: the one from which "
+			"this machine reaches the cluster)",.take = cli_setup_take_address},
+		{"token=FILE", 0, "read the token from FILE (\"-\": standard input)",
+			.text = &p.token_file,.flag = &p.invited},
+		{"start", 0, "start the server and wait until it is SYNCED",.flag = &p.start},
+		{"cluster=H:P,...", 0, "addresses of members (gcomm://... is allowed); one of them names "
+			"the donors",.text = &p.cluster},
+		{"cluster-name=NAME", 0, "name of the cluster (default: mgrepl)",.text = &p.cluster_name},
+		{"donor=NAME,...", 0, "members to try first, in this order; without --cluster, the "
+			"connection string of a single donor",.text = &p.donor},
+		{.include = cli_mapping_options},
+		{.include = cli_member_options},
+		{.include = cli_server_options},
+		{.include = cli_connection_options}),
+	.scope = CLI_MAIN_ONLY,.passes_to = "pg_basebackup",.take_token = take_token,.run = run_join
+};

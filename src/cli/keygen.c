@@ -6,7 +6,6 @@
 #include "cli/setup.h"
 
 #include <errno.h>
-#include <getopt.h>
 #include <stdlib.h>
 #include <string.h>
 #include <unistd.h>
@@ -48,58 +47,45 @@ print_peers(const cli_target *target, const char *token_file, const char *path)
 	return fflush(stdout) == 0 ? CLI_DONE : CLI_FAILED;
 }
 
-int
-cli_keygen(int argc, char **argv)
+static const char *name;
+static const char *token;
+static bool arbitrator;
+static int	expires_minutes;
+
+static int
+run_keygen(cli_target *target, const char *const *args)
 {
-	static const struct option options[] = {
-		CLI_COMMON_LONG,
-		{"name", required_argument, NULL, 'n'},
-		{"arbitrator", no_argument, NULL, 'a'},
-		{"expires", required_argument, NULL, 'e'},
-		{"token", required_argument, NULL, 't'},
-		{NULL, 0, NULL, 0}
-	};
-	cli_target	target = {.database = "postgres",.application = "mgreplctl keygen"};
 	uint8_t		secret[MG_KEY_BYTES];
 	uint8_t		key[MG_KEY_BYTES];
-	char		name[MG_NAME_BYTES_MAX] = "";
-	const char *token = NULL;
-	bool		arbitrator = false;
-	long		expires_minutes = 0;
-	int			option;
+	static char host[MG_NAME_BYTES_MAX];
 	int			code;
 
-	if (gethostname(name, sizeof(name) - 1) != 0)
-		name[0] = '\0';
-	while ((option = getopt_long(argc, argv, CLI_COMMON_SHORT "n:ae:", options, NULL)) != -1)
-	{
-		if (option == 'a')
-			arbitrator = true;
-		else if (option == 'e')
-		{
-			expires_minutes = cli_minutes(optarg, EXPIRES_MAX_MINUTES);
-			if (expires_minutes == 0)
-				return CLI_USAGE;
-		}
-		else if (option == 't')
-			token = optarg;
-		else if (option != 'n')
-		{
-			if (!cli_common_option(&target, option, optarg))
-				return cli_usage("keygen");
-		}
-		else if (!cli_setup_check_name("name", optarg))
-			return CLI_USAGE;
-		else
-			strcpy(name, optarg);
-	}
-	if (optind != argc - 1)
-	{
-		cli_error("keygen needs one file for the secret key");
-		return cli_usage("keygen");
-	}
+	if (name == NULL)
+		name = gethostname(host, sizeof(host) - 1) == 0 ? host : "";
 	if (token != NULL)
-		return print_peers(&target, token, argv[optind]);
-	code = cli_secret_of(argv[optind], secret, key);
+		return print_peers(target, token, args[0]);
+	code = cli_secret_of(args[0], secret, key);
 	return code == CLI_DONE ? print_line(key, name, arbitrator, expires_minutes) : code;
 }
+
+const cli_command cli_keygen_command = {
+	"keygen", "generates the secret key of a node and prints its public key",
+	"[--name=NAME] [--arbitrator] [--expires=MINUTES] FILE\n"
+	"--token=TOKENFILE [CONNECTION] FILE",
+	"Writes the secret key to FILE, readable only by its owner, and prints the line to add to "
+	"mgrepl.peers_file on every node. If FILE exists, its key is kept and the line is printed "
+	"again. Keep FILE outside the data directory, so that copies of the data do not contain the "
+	"key.",
+	.options = CLI_OPTIONS(
+		{"name=NAME", 'n', "mgrepl.node_name of the node (default: host name)",
+			.text = &name,.take = cli_setup_check_name},
+		{"arbitrator", 'a', "generate an arbitrator's key, which permits only voting",
+			.flag = &arbitrator},
+		{"expires=MINUTES", 'e', "lifetime of the line (default: unlimited)",
+			.number = &expires_minutes,.min = 1,.max = EXPIRES_MAX_MINUTES},
+		{"token=TOKENFILE", 0, "token from mgreplctl invite (\"-\": standard input). Registers "
+			"the key with the cluster and prints the complete peers file for this node or "
+			"arbitrator",.text = &token},
+		{.include = cli_connection_options}),
+	.argument = "one file for the secret key",.run = run_keygen
+};

@@ -2,11 +2,10 @@
  * cli/playground.c - a cluster on this machine, to try things out: the first node is
  * made from nothing, the others join it as on machines of their own.
  */
-#include "cli/cli.h"
+#include "cli/command.h"
 
 #include <arpa/inet.h>
 #include <errno.h>
-#include <getopt.h>
 #include <netinet/in.h>
 #include <poll.h>
 #include <stdlib.h>
@@ -316,57 +315,27 @@ start(place *p)
 	return CLI_DONE;
 }
 
-int
-cli_playground(int argc, char **argv)
-{
-	static const struct option options[] = {
-		{"nodes", required_argument, NULL, 'n'},
-		{"port", required_argument, NULL, 'p'},
-		{"bindir", required_argument, NULL, 'b'},
-		{"stop", no_argument, NULL, 's'},
-		{"quiet", no_argument, NULL, 'q'},
-		{"help", no_argument, NULL, '?'},
-		{NULL, 0, NULL, 0}
-	};
-	place		p = {.nodes = 3,.port = 6451};
-	char		here[CLI_PATH_MAX];
-	bool		stop = false;
-	int			option;
+static place p = {.nodes = 3,.port = 6451};
+static bool stop;
 
-	while ((option = getopt_long(argc, argv, "n:p:q", options, NULL)) != -1)
-	{
-		if (option == 'n')
-			p.nodes = atoi(optarg);
-		else if (option == 'p')
-			p.port = atoi(optarg);
-		else if (option == 'b')
-			p.bindir = optarg;
-		else if (option == 's')
-			stop = true;
-		else if (option == 'q')
-			cli_quiet = true;
-		else
-			return cli_usage("playground");
-	}
-	if (optind != argc - 1 || p.nodes < 1 || p.nodes > NODES_MAX || p.port < 1024 || p.port > 60000)
-	{
-		cli_error("playground needs one directory, 1 to %d nodes and a port from 1024 to 60000", NODES_MAX);
-		return cli_usage("playground");
-	}
+static int
+run_playground(cli_target *target, const char *const *args)
+{
+	char		here[CLI_PATH_MAX];
 
 	/* The path of a socket has 107 bytes at most. */
-	if (argv[optind][0] != '/' && getcwd(here, sizeof(here)) == NULL)
+	if (args[0][0] != '/' && getcwd(here, sizeof(here)) == NULL)
 		return CLI_FAILED;
-	if (strlen(argv[optind]) + (argv[optind][0] != '/' ? strlen(here) + 1 : 0) > 88)
+	if (strlen(args[0]) + (args[0][0] != '/' ? strlen(here) + 1 : 0) > 88)
 	{
-		cli_error("\"%s\" is too long for a socket path", argv[optind]);
+		cli_error("\"%s\" is too long for a socket path", args[0]);
 		cli_hint("Choose a shorter path, for example under /tmp.");
 		return CLI_USAGE;
 	}
-	if (argv[optind][0] == '/')
-		snprintf(p.dir, sizeof(p.dir), "%s", argv[optind]);
+	if (args[0][0] == '/')
+		snprintf(p.dir, sizeof(p.dir), "%s", args[0]);
 	else
-		snprintf(p.dir, sizeof(p.dir), "%.88s/%s", here, argv[optind]);
+		snprintf(p.dir, sizeof(p.dir), "%.88s/%s", here, args[0]);
 
 	/* pg_ctl passes the path to a shell in double quotes, and libpq splits a host at commas. */
 	if (strpbrk(p.dir, "'\"`$\\,\n") != NULL)
@@ -391,3 +360,19 @@ cli_playground(int argc, char **argv)
 	}
 	return remove_all(&p) ? CLI_DONE : CLI_FAILED;
 }
+
+const cli_command cli_playground_command = {
+	"playground", "starts a trial cluster on this machine",
+	"[--nodes=N] [--port=PORT] DIR\n"
+	"--stop DIR",
+	"Creates a cluster of N servers (default: 3) in DIR, which must be absent or empty. They run "
+	"until --stop, which removes them with all their data.",
+	.options = CLI_OPTIONS(
+		{"nodes=N", 'n', "1 to 9",.number = &p.nodes,.min = 1,.max = NODES_MAX},
+		{"port=PORT", 'p', "port of the first server (default: 6451, or the next free one)",
+			.number = &p.port,.min = 1024,.max = 60000},
+		{"stop", 0, "stop the servers and remove them",.flag = &stop},
+		{"bindir=DIR", 0, CLI_BINDIR_HELP,.text = &p.bindir},
+		{.include = cli_quiet_options}),
+	.argument = "one directory",.run = run_playground
+};

@@ -9,7 +9,6 @@
  */
 #include <dirent.h>
 #include <errno.h>
-#include <getopt.h>
 #include <poll.h>
 #include <stdlib.h>
 #include <sys/stat.h>
@@ -33,8 +32,6 @@ typedef struct plan
 	const char *time;
 	const char *source;			/* connection string of the node that was backed up */
 	bool		existed;		/* the data directory */
-	int			n_mappings;
-	const char *mappings[MG_TABLESPACES_MAX];	/* OLDDIR=NEWDIR */
 	int			n_spaces;
 	struct
 	{
@@ -73,80 +70,12 @@ static const char *const isolation[][2] = {
 	{"mgrepl.sql_address", ""},
 };
 
-enum
-{
-	OPT_BACKUP = SETUP_END,
-	OPT_ARCHIVE,
-	OPT_COMMAND,
-	OPT_MARK,
-	OPT_TIME,
-	OPT_SOURCE
-};
-
 /* ---- options ---- */
 
 static bool
-take_option(plan *p, int option, const char *value)
+check_options(const plan *p)
 {
-	switch (option)
-	{
-		case OPT_BACKUP:
-			p->backup = value;
-			return true;
-		case OPT_ARCHIVE:
-			p->archive = value;
-			return true;
-		case OPT_COMMAND:
-			p->command = value;
-			return true;
-		case OPT_MARK:
-			p->mark = value;
-			return true;
-		case OPT_TIME:
-			p->time = value;
-			return true;
-		case OPT_SOURCE:
-			p->source = value;
-			return true;
-		case 'T':
-			if (p->n_mappings < MG_TABLESPACES_MAX && value[0] == '/' &&
-				strstr(value, "=/") != NULL)
-			{
-				p->mappings[p->n_mappings++] = value;
-				return true;
-			}
-			cli_error("--tablespace-mapping: \"%s\" is not OLDDIR=NEWDIR with absolute paths",
-					  value);
-			return false;
-		default:
-			return cli_setup_option(&p->node, &p->target, option, value);
-	}
-}
-
-static bool
-read_options(plan *p, int argc, char **argv)
-{
-	static const struct option options[] = {
-		SETUP_SERVER_LONG,
-		{"backup", required_argument, NULL, OPT_BACKUP},
-		{"archive", required_argument, NULL, OPT_ARCHIVE},
-		{"restore-command", required_argument, NULL, OPT_COMMAND},
-		{"mark", required_argument, NULL, OPT_MARK},
-		{"time", required_argument, NULL, OPT_TIME},
-		{"source", required_argument, NULL, OPT_SOURCE},
-		{"tablespace-mapping", required_argument, NULL, 'T'},
-		{"username", required_argument, NULL, 'U'},
-		{"quiet", no_argument, NULL, 'q'},
-		{NULL, 0, NULL, 0}
-	};
-	int			option;
-
-	while ((option = getopt_long(argc, argv, "D:T:U:q", options, NULL)) != -1)
-		if (!take_option(p, option, optarg))
-			return false;
-	if (optind < argc)
-		cli_error("restore: unexpected argument \"%s\"", argv[optind]);
-	else if (p->backup == NULL || p->node.pgdata == NULL || p->node.pgdata[0] == '\0')
+	if (p->backup == NULL || p->node.pgdata == NULL || p->node.pgdata[0] == '\0')
 		cli_error("restore needs --backup=DIR and --pgdata=DIR, a new or empty directory");
 	else if ((p->archive == NULL) == (p->command == NULL))
 		cli_error("restore needs either --archive=DIR or --restore-command=COMMAND");
@@ -204,12 +133,12 @@ add_tablespace(plan *p, const char *oid)
 	if (len < 0)
 		return true;			/* a directory, which is copied with the rest */
 	old[len] = '\0';
-	for (int i = 0; i < p->n_mappings; i++)
-		if (strncmp(p->mappings[i], old, (size_t) len) == 0 && p->mappings[i][len] == '=')
+	for (int i = 0; i < p->node.n_mappings; i++)
+		if (strncmp(p->node.mappings[i], old, (size_t) len) == 0 && p->node.mappings[i][len] == '=')
 		{
 			int			n = p->n_spaces++;
 
-			p->spaces[n].place = p->mappings[i] + len + 1;
+			p->spaces[n].place = p->node.mappings[i] + len + 1;
 			return cli_directory_is_free(p->spaces[n].place, &p->spaces[n].existed);
 		}
 	cli_error("the backup has a tablespace in \"%s\", which recovery would modify", old);
@@ -513,16 +442,19 @@ report(const plan *p)
 	return good;
 }
 
-int
-cli_restore(int argc, char **argv)
+static plan p;
+
+static int
+run_restore(cli_target *target, const char *const *args)
 {
-	static plan p = {.node = {.listen_address = "127.0.0.1:5799"},
-		.target = {.database = "postgres",.application = "mgreplctl restore"}};
 	cli_server *server = &p.node.server;
 
 	cli_setup_init(&p.node);
-	if (!read_options(&p, argc, argv))
-		return cli_usage("restore");
+	p.target = *target;
+	if (p.node.listen_address[0] == '\0')
+		snprintf(p.node.listen_address, sizeof(p.node.listen_address), "127.0.0.1:5799");
+	if (!check_options(&p))
+		return cli_usage();
 	if (!cli_setup_check_user("restore") || !cli_server_locate(server, p.node.pgdata))
 		return CLI_USAGE;
 	if (!check_data_directory(&p) || !check_backup(&p) || !find_tablespaces(&p) ||
@@ -557,7 +489,7 @@ cli_restore(int argc, char **argv)
 		if (strcmp(conf_get(&p.node.settings, "recovery_target_action"), "promote") != 0)
 		{
 			cli_hint("The copy is kept, because recovery_target_action may have stopped the "
-					 "server at its target. Check its log.");
+					 "server at its target-> Check its log.");
 			return CLI_FAILED;
 		}
 		explain_missed_target(&p);
@@ -565,3 +497,30 @@ cli_restore(int argc, char **argv)
 	remove_copy(&p);
 	return CLI_FAILED;
 }
+
+const cli_command cli_restore_command = {
+	"restore", "recovers a backup to a point in time, outside the cluster",
+	"--backup=DIR --pgdata=DIR\n"
+	"           {--archive=DIR | --restore-command=COMMAND} [--mark=NAME | --time=TIME]\n"
+	"           [OPTIONS]",
+	"Copies the backup, recovers the copy, and prints its position. The new server runs on port "
+	"5499. It neither writes to the archive nor contacts the cluster.",
+	.options = CLI_OPTIONS(
+		{"backup=DIR", 0, "a base backup in plain format; it is not modified",.text = &p.backup},
+		{"pgdata=DIR", 'D', "the new data directory: absent or empty",
+			.text = &cli_setup_given.pgdata},
+		{"archive=DIR", 0, "WAL archive of the node that was backed up",.text = &p.archive},
+		{"restore-command=CMD", 0, "restore_command for any other kind of archive",
+			.text = &p.command},
+		{"mark=NAME", 0, "stop at this mgrepl.mark() (default: end of the archive)",
+			.text = &p.mark},
+		{"time=TIME", 0, "stop at this time",.text = &p.time},
+		{"source=CONNINFO", 0, "first make the node that was backed up archive its WAL; needed "
+			"for a recent mark or time",.text = &p.source},
+		{"listen-address=H:P", 0, "mgrepl.listen_address (default: 127.0.0.1:5799)",
+			.take = cli_setup_take_address},
+		{.include = cli_mapping_options},
+		{.include = cli_server_options},
+		{.include = cli_local_options}),
+	.run = run_restore
+};

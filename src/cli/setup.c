@@ -3,7 +3,6 @@
  */
 #include "cli/setup.h"
 
-#include <errno.h>
 #include <stdlib.h>
 #include <strings.h>
 #include <unistd.h>
@@ -11,46 +10,37 @@
 #include "core/address.h"
 #include "core/text.h"
 
-#define TIMEOUT_S 300
+cli_setup	cli_setup_given = {.server.timeout_s = 300};
+static const char *node_name;
 
 void
 cli_setup_init(cli_setup *setup)
 {
-	setup->server.timeout_s = TIMEOUT_S;
-	if (gethostname(setup->name, sizeof(setup->name) - 1) != 0 || setup->name[0] == '\0')
+	*setup = cli_setup_given;
+	setup->named = node_name != NULL;
+	if (setup->named)
+		snprintf(setup->name, sizeof(setup->name), "%s", node_name);
+	else if (gethostname(setup->name, sizeof(setup->name) - 1) != 0 || setup->name[0] == '\0')
 		snprintf(setup->name, sizeof(setup->name), "node");
 }
 
 /* ---- options ---- */
 
-static bool
-read_address(const char *option, const char *value, mg_address_use use, const char *default_port,
-			 char to[MG_ADDRESS_BYTES_MAX])
+bool
+cli_setup_take_address(const char *option, const char *value)
 {
-	const char *trouble = mg_address_read(value, use, default_port, to);
+	bool		listens = strcmp(option, "listen-address") == 0;
+	bool		is_sql = strcmp(option, "sql-address") == 0;
+	char	   *to = listens ? cli_setup_given.listen_address :
+		is_sql ? cli_setup_given.sql_address : cli_setup_given.node_address;
+	const char *trouble = mg_address_read(value, listens ? MG_ADDRESS_LISTEN : MG_ADDRESS_CONNECT,
+										  is_sql ? NULL : MG_DEFAULT_PORT, to);
 
 	if (trouble == NULL)
 		return true;
 	cli_error("--%s: address \"%s\" is not valid: %s", option, value, trouble);
 	cli_hint("An address is host:port, for example 10.0.0.4:5701.");
 	return false;
-}
-
-static bool
-read_number(const char *option, const char *value, int lowest, int highest, int *to)
-{
-	char	   *end;
-	long		n;
-
-	errno = 0;
-	n = strtol(value, &end, 10);
-	if (errno != 0 || end == value || *end != '\0' || n < lowest || n > highest)
-	{
-		cli_error("--%s: \"%s\" is not a number from %d to %d", option, value, lowest, highest);
-		return false;
-	}
-	*to = (int) n;
-	return true;
 }
 
 bool
@@ -66,53 +56,63 @@ cli_setup_check_name(const char *option, const char *name)
 }
 
 bool
-cli_setup_option(cli_setup *setup, cli_target *target, int option, const char *value)
+cli_setup_take_setting(const char *option, const char *value)
 {
-	int			number;
+	char		name[CLI_NAME_BYTES];
 
-	switch (option)
-	{
-		case 'D':
-			setup->pgdata = value;
-			return true;
-		case SETUP_LISTEN:
-			return read_address("listen-address", value, MG_ADDRESS_LISTEN, MG_DEFAULT_PORT,
-								setup->listen_address);
-		case SETUP_NODE_ADDRESS:
-			return read_address("node-address", value, MG_ADDRESS_CONNECT, MG_DEFAULT_PORT,
-								setup->node_address);
-		case SETUP_SQL_ADDRESS:
-			return read_address("sql-address", value, MG_ADDRESS_CONNECT, NULL, setup->sql_address);
-		case SETUP_NODE_NAME:
-			snprintf(setup->name, sizeof(setup->name), "%s", value);
-			setup->named = true;
-			return cli_setup_check_name("node-name", value);
-		case SETUP_SERVER_PORT:
-			return read_number("server-port", value, 1, 65535, &number) &&
-				conf_set(&setup->settings, "port", value);
-		case SETUP_SEGMENT:
-			return read_number("segment", value, 0, 255, &setup->segment) &&
-				conf_set(&setup->settings, "mgrepl.segment", value);
-		case SETUP_WEIGHT:
-			return read_number("weight", value, 0, 255, &number) &&
-				conf_set(&setup->settings, "mgrepl.weight", value);
-		case SETUP_SET:
-			if (conf_set_pair(&setup->settings, value))
-				return true;
-			cli_error("--set: \"%s\" is not NAME=VALUE", value);
-			return false;
-		case SETUP_BINDIR:
-			setup->server.bindir = value;
-			return true;
-		case SETUP_LOG:
-			setup->server.log = value;
-			return true;
-		case SETUP_TIMEOUT:
-			return read_number("timeout", value, 1, 86400, &setup->server.timeout_s);
-		default:
-			return cli_common_option(target, option, value);
-	}
+	snprintf(name, sizeof(name), "mgrepl.%s", option);
+	return conf_set(&cli_setup_given.settings, strcmp(option, "server-port") == 0 ? "port" : name,
+					value);
 }
+
+static bool
+take_pair(const char *option, const char *value)
+{
+	if (conf_set_pair(&cli_setup_given.settings, value))
+		return true;
+	cli_error("--%s: \"%s\" is not NAME=VALUE", option, value);
+	return false;
+}
+
+static bool
+take_mapping(const char *option, const char *value)
+{
+	if (value[0] != '/' || strstr(value, "=/") == NULL)
+		cli_error("--%s: \"%s\" is not OLDDIR=NEWDIR with absolute paths", option, value);
+	else if (cli_setup_given.n_mappings == MG_TABLESPACES_MAX)
+		cli_error("too many tablespaces");
+	else
+	{
+		cli_setup_given.mappings[cli_setup_given.n_mappings++] = value;
+		return true;
+	}
+	return false;
+}
+
+const cli_option cli_mapping_options[] = {
+	{"tablespace-mapping=OLD=NEW", 'T', "where to copy a tablespace",.take = take_mapping}, {0}
+};
+const cli_option cli_member_options[] = {
+	{"node-name=NAME", 0, "name of the node (default: host name)",
+		.text = &node_name,.take = cli_setup_check_name},
+	{"node-address=H:P", 0, "address for other nodes (default: listen-address)",
+		.take = cli_setup_take_address},
+	{"sql-address=H:P", 0, "address of its PostgreSQL server (default: automatic)",
+		.take = cli_setup_take_address},
+	{"segment=N", 0, "network segment of the node",
+		.number = &cli_setup_given.segment,.max = 255,.take = cli_setup_take_setting},
+	{"weight=N", 0, "quorum weight of the node",.max = 255,.take = cli_setup_take_setting}, {0}
+};
+const cli_option cli_server_options[] = {
+	{"server-port=PORT", 0, "port of the new server",
+		.min = 1,.max = 65535,.take = cli_setup_take_setting},
+	{"set=NAME=VALUE", 0, "any other setting of the new server",.take = take_pair},
+	{"bindir=DIR", 0, CLI_BINDIR_HELP,.text = &cli_setup_given.server.bindir},
+	{"log=FILE", 0, "server log file (default: DIR/server.log)",
+		.text = &cli_setup_given.server.log},
+	{"timeout=SECONDS", 0, "maximum wait for the start and for SYNCED (default: 300)",
+		.number = &cli_setup_given.server.timeout_s,.min = 1,.max = 86400}, {0}
+};
 
 const char *
 cli_setup_address(const cli_setup *setup)

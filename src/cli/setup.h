@@ -6,9 +6,11 @@
 #ifndef MG_CLI_SETUP_H
 #define MG_CLI_SETUP_H
 
+#include "cli/command.h"
 #include "cli/conf.h"
 #include "cli/server.h"
 #include "core/base.h"
+#include "sst/donor.h"
 
 typedef struct cli_setup
 {
@@ -21,44 +23,18 @@ typedef struct cli_setup
 	char		sql_address[MG_ADDRESS_BYTES_MAX];
 	int			segment;
 	conf		settings;
+	int			n_mappings;
+	const char *mappings[MG_TABLESPACES_MAX];	/* OLDDIR=NEWDIR */
 } cli_setup;
 
-enum
-{
-	SETUP_LISTEN = 1000,
-	SETUP_SERVER_PORT,
-	SETUP_SET,
-	SETUP_BINDIR,
-	SETUP_LOG,
-	SETUP_TIMEOUT,
-	SETUP_NODE_NAME,
-	SETUP_NODE_ADDRESS,
-	SETUP_SQL_ADDRESS,
-	SETUP_SEGMENT,
-	SETUP_WEIGHT,
-	SETUP_END					/* the options of a command start here */
-};
-
-#define SETUP_SERVER_LONG \
-	{"pgdata", required_argument, NULL, 'D'}, \
-	{"listen-address", required_argument, NULL, SETUP_LISTEN}, \
-	{"server-port", required_argument, NULL, SETUP_SERVER_PORT}, \
-	{"set", required_argument, NULL, SETUP_SET}, \
-	{"bindir", required_argument, NULL, SETUP_BINDIR}, \
-	{"log", required_argument, NULL, SETUP_LOG}, \
-	{"timeout", required_argument, NULL, SETUP_TIMEOUT}
-
-#define SETUP_MEMBER_LONG \
-	{"node-name", required_argument, NULL, SETUP_NODE_NAME}, \
-	{"node-address", required_argument, NULL, SETUP_NODE_ADDRESS}, \
-	{"sql-address", required_argument, NULL, SETUP_SQL_ADDRESS}, \
-	{"segment", required_argument, NULL, SETUP_SEGMENT}, \
-	{"weight", required_argument, NULL, SETUP_WEIGHT}
-
+/* These options fill in cli_setup_given.  cli_setup_init() copies it and adds the defaults. */
+extern cli_setup cli_setup_given;
+extern const cli_option cli_server_options[];
+extern const cli_option cli_member_options[];
+extern const cli_option cli_mapping_options[];
+extern bool cli_setup_take_address(const char *option, const char *value);
+extern bool cli_setup_take_setting(const char *option, const char *value);	/* mgrepl.OPTION */
 extern void cli_setup_init(cli_setup *setup);
-
-/* Take one of the options above, or one of cli_common_option(). */
-extern bool cli_setup_option(cli_setup *setup, cli_target *target, int option, const char *value);
 
 /* Check the value of an option that is the name of a node or a cluster. */
 extern bool cli_setup_check_name(const char *option, const char *name);

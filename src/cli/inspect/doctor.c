@@ -1,16 +1,15 @@
 /*
- * cli/doctor.c - finds what is set up so that it will hurt one day.
+ * cli/inspect/doctor.c - finds what is set up so that it will hurt one day.
  *
  * The nodes report most of it themselves, in mgrepl.member_health and mgrepl.advice.  This
  * program also tests whether their addresses are reachable, and has each node test the
  * credentials that it would use for a state transfer.  It compares type OIDs itself, so that this
  * works with the SQL objects of release 1.3 too.
  */
-#include "cli/cli.h"
+#include "cli/command.h"
 
 #include <errno.h>
 #include <fcntl.h>
-#include <getopt.h>
 #include <netdb.h>
 #include <poll.h>
 #include <string.h>
@@ -520,27 +519,15 @@ visit_members(PGconn *conn)
 	return members != NULL;
 }
 
-int
-cli_doctor(int argc, char **argv)
+static int
+run_doctor(cli_target *target, const char *const *args)
 {
-	static const struct option options[] = {CLI_COMMON_LONG, {NULL, 0, NULL, 0}};
-	cli_target	target = {.database = "postgres",.application = "mgreplctl doctor"};
-	PGconn	   *conn;
+	PGconn	   *conn = cli_connect(target);
 	char		n_nodes[16] = "";
 	bool		good;
 	bool		out;
 	bool		has_health;
-	int			option;
 
-	while ((option = getopt_long(argc, argv, CLI_COMMON_SHORT, options, NULL)) != -1)
-		if (!cli_common_option(&target, option, optarg))
-			return cli_usage("doctor");
-	if (optind < argc)
-	{
-		cli_error("doctor: unexpected argument \"%s\"", argv[optind]);
-		return cli_usage("doctor");
-	}
-	conn = cli_connect(&target);
 	if (conn == NULL)
 		return CLI_NO_SERVER;
 	has_health = cli_has_health(conn);
@@ -555,3 +542,13 @@ cli_doctor(int argc, char **argv)
 		cli_say("no problems found on %s node%s", n_nodes, strcmp(n_nodes, "1") == 0 ? "" : "s");
 	return n_findings == 0 ? CLI_DONE : CLI_ADVICE;
 }
+
+const cli_command cli_doctor_command = {
+	"doctor", "finds configuration problems and suggests remedies",
+	"[CONNECTION]",
+	"Queries all members through the node that it is connected to, and tests whether their "
+	"addresses are reachable from here. It also works on a node that has not joined yet. "
+	"Requires membership in pg_monitor or mgrepl_admin.",
+	.options = cli_connection_options,
+	.run = run_doctor
+};

@@ -1,9 +1,8 @@
 /*
- * cli/config.c - shows and changes the cluster's settings.
+ * cli/maintenance/config.c - shows and changes the cluster's settings.
  */
-#include "cli/cli.h"
+#include "cli/command.h"
 
-#include <getopt.h>
 #include <poll.h>
 #include <string.h>
 
@@ -80,33 +79,39 @@ change(PGconn *conn, int n, const char *const *arguments)
 	return may_see[0] == 't' ? show(conn, arguments[0], true) : CLI_DONE;
 }
 
-int
-cli_config(int argc, char **argv)
+static int
+run_config(cli_target *target, const char *const *args)
 {
-	static const struct option options[] = {CLI_COMMON_LONG, {NULL, 0, NULL, 0}};
-	cli_target	target = {.database = "postgres",.application = "mgreplctl config"};
-	const char *action;
+	const char *action = args[0] != NULL ? *args++ : "show";
+	int			n = 0;
 	PGconn	   *conn;
-	int			option;
-	int			n;
 	int			code;
 
-	while ((option = getopt_long(argc, argv, CLI_COMMON_SHORT, options, NULL)) != -1)
-		if (!cli_common_option(&target, option, optarg))
-			return cli_usage("config");
-	action = optind < argc ? argv[optind++] : "show";
-	n = argc - optind;
+	while (args[n] != NULL)
+		n++;
 	if (!(strcmp(action, "show") == 0 && n <= 1) && !(strcmp(action, "set") == 0 && n == 2) &&
 		!(strcmp(action, "reset") == 0 && n == 1))
 	{
 		cli_error("config needs \"show [NAME]\", \"set NAME VALUE\" or \"reset NAME\"");
-		return cli_usage("config");
+		return cli_usage();
 	}
-	conn = cli_connect(&target);
+	conn = cli_connect(target);
 	if (conn == NULL)
 		return CLI_NO_SERVER;
-	code = strcmp(action, "show") == 0 ? show(conn, n == 1 ? argv[optind] : "", false) :
-		change(conn, n, (const char *const *) argv + optind);
+	code = strcmp(action, "show") == 0 ? show(conn, n == 1 ? args[0] : "", false) :
+		change(conn, n, args);
 	PQfinish(conn);
 	return code;
 }
+
+const cli_command cli_config_command = {
+	"config", "shows or changes the settings of all members",
+	"[CONNECTION] [show [NAME]]\n"
+	"[CONNECTION] set NAME VALUE\n"
+	"[CONNECTION] reset NAME",
+	"Changes postgresql.auto.conf on all members, including those that are down or join later. "
+	"Prints where the setting is applied, waits for a restart, is overridden or was rejected. "
+	"Put -- before a negative value.",
+	.options = cli_connection_options,
+	.any_arguments = true,.run = run_config
+};

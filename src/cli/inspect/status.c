@@ -1,11 +1,10 @@
 /*
- * cli/status.c - the state of a node and the members that it sees; and a running
+ * cli/inspect/status.c - the state of a node and the members that it sees; and a running
  * transfer until it ends.  All of it is what the views mgrepl.status,
  * mgrepl.members, mgrepl.member_health and mgrepl.transfer_progress show.
  */
-#include "cli/cli.h"
+#include "cli/command.h"
 
-#include <getopt.h>
 #include <poll.h>
 #include <stdlib.h>
 #include <string.h>
@@ -131,42 +130,24 @@ show(const cli_target *target, bool json)
 	return code;
 }
 
-int
-cli_status(int argc, char **argv)
-{
-	static const struct option options[] = {
-		CLI_COMMON_LONG,
-		{"json", no_argument, NULL, 'j'},
-		{"watch", optional_argument, NULL, 'w'},
-		{NULL, 0, NULL, 0}
-	};
-	cli_target	target = {.database = "postgres",.application = "mgreplctl status"};
-	bool		json = false;
-	double		pause_s = 0;
-	int			code;
-	int			option;
+static bool as_json;
+static double pause_s;
 
-	while ((option = getopt_long(argc, argv, CLI_COMMON_SHORT "jw::", options, NULL)) != -1)
-	{
-		if (option == 'j')
-			json = true;
-		else if (option == 'w')
-		{
-			pause_s = optarg != NULL ? atof(optarg) : 1;
-			if (pause_s <= 0 || pause_s > 86400)
-			{
-				cli_error("--watch: \"%s\" is not a number of seconds", optarg);
-				return CLI_USAGE;
-			}
-		}
-		else if (!cli_common_option(&target, option, optarg))
-			return cli_usage("status");
-	}
-	if (optind < argc)
-	{
-		cli_error("status: unexpected argument \"%s\"", argv[optind]);
-		return cli_usage("status");
-	}
+static bool
+take_pause(const char *name, const char *value)
+{
+	pause_s = value != NULL ? atof(value) : 1;
+	if (pause_s > 0 && pause_s <= 86400)
+		return true;
+	cli_error("--%s: \"%s\" is not a number of seconds", name, value);
+	return false;
+}
+
+static int
+run_status(cli_target *target, const char *const *args)
+{
+	int			code;
+
 	if (pause_s > 0)
 		cli_catch_signals();
 	for (;;)
@@ -174,7 +155,7 @@ cli_status(int argc, char **argv)
 		/* A terminal shows the present state alone. */
 		if (pause_s > 0 && isatty(STDOUT_FILENO))
 			printf("\033[H\033[J");
-		code = show(&target, json);
+		code = show(target, as_json);
 		if (pause_s > 0)
 			putchar('\n');
 		(void) fflush(stdout);
@@ -185,6 +166,17 @@ cli_status(int argc, char **argv)
 			return code;
 	}
 }
+
+const cli_command cli_status_command = {
+	"status", "shows the state of a node and the members it sees",
+	"[--json] [--watch[=SECONDS]] [CONNECTION]",
+	.options = CLI_OPTIONS(
+		{"json", 'j', "print the full contents of the views as JSON",.flag = &as_json},
+		{"watch[=S]", 'w', "repeat every S seconds (default: 1) until interrupted",
+			.take = take_pause},
+		{.include = cli_connection_options}),
+	.run = run_status
+};
 
 /* ---- progress ---- */
 
@@ -317,37 +309,27 @@ watch(PGconn **conn, const cli_target *target, bool once)
 	return CLI_DONE;
 }
 
-int
-cli_progress_command(int argc, char **argv)
-{
-	static const struct option options[] = {
-		CLI_COMMON_LONG,
-		{"once", no_argument, NULL, '1'},
-		{NULL, 0, NULL, 0}
-	};
-	cli_target	target = {.database = "postgres",.application = "mgreplctl progress"};
-	bool		once = false;
-	PGconn	   *conn;
-	int			code;
-	int			option;
+static bool once;
 
-	while ((option = getopt_long(argc, argv, CLI_COMMON_SHORT "1", options, NULL)) != -1)
-	{
-		if (option == '1')
-			once = true;
-		else if (!cli_common_option(&target, option, optarg))
-			return cli_usage("progress");
-	}
-	if (optind < argc)
-	{
-		cli_error("progress: unexpected argument \"%s\"", argv[optind]);
-		return cli_usage("progress");
-	}
-	conn = cli_connect(&target);
+static int
+run_progress(cli_target *target, const char *const *args)
+{
+	PGconn	   *conn = cli_connect(target);
+	int			code;
+
 	if (conn == NULL)
 		return CLI_NO_SERVER;
 	cli_catch_signals();
-	code = watch(&conn, &target, once);
+	code = watch(&conn, target, once);
 	PQfinish(conn);
 	return code;
 }
+
+const cli_command cli_progress_command = {
+	"progress", "watches the state transfers of a node until they end",
+	"[--once] [CONNECTION]",
+	.options = CLI_OPTIONS(
+		{"once", '1', "print the current state and exit",.flag = &once},
+		{.include = cli_connection_options}),
+	.run = run_progress
+};

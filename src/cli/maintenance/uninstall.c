@@ -1,12 +1,10 @@
 /*
- * cli/uninstall.c - removes mgrepl's objects from a server that no longer loads the library.
+ * cli/maintenance/uninstall.c - removes mgrepl's objects from a server that no longer loads the library.
  *
  * Every step can be repeated.  The replication origins go last, because they tell which of the
  * databases that accept no connections have capture triggers.
  */
-#include "cli/cli.h"
-
-#include <getopt.h>
+#include "cli/command.h"
 
 #define APPLICATION	"mgreplctl uninstall"
 
@@ -85,27 +83,25 @@ uninstall(PGconn *conn)
 	return CLI_DONE;
 }
 
-int
-cli_uninstall(int argc, char **argv)
+static int
+run_uninstall(cli_target *target, const char *const *args)
 {
-	static const struct option options[] = {CLI_COMMON_LONG, {NULL, 0, NULL, 0}};
-	cli_target	target = {.database = "postgres",.application = APPLICATION,.scope = CLI_AS_NAMED};
-	PGconn	   *conn;
-	int			option;
+	PGconn	   *conn = cli_connect(target);
 	int			code;
 
-	while ((option = getopt_long(argc, argv, CLI_COMMON_SHORT, options, NULL)) != -1)
-		if (!cli_common_option(&target, option, optarg))
-			return cli_usage("uninstall");
-	if (optind < argc)
-	{
-		cli_error("uninstall: unexpected argument \"%s\"", argv[optind]);
-		return cli_usage("uninstall");
-	}
-	conn = cli_connect(&target);
 	if (conn == NULL)
 		return CLI_NO_SERVER;
 	code = uninstall(conn);
 	PQfinish(conn);
 	return code;
 }
+
+const cli_command cli_uninstall_command = {
+	"uninstall", "removes mgrepl's objects from a former node",
+	"[CONNECTION]",
+	"Run it as a superuser, after the server has been restarted without mgrepl in "
+	"shared_preload_libraries. It removes the extension, the capture triggers of all databases "
+	"and the node's position. The server can rejoin only by state transfer.",
+	.options = cli_connection_options,
+	.scope = CLI_AS_NAMED,.run = run_uninstall
+};

@@ -1,9 +1,8 @@
 /*
- * cli/slot.c - moves the ordinary logical slots of a database to the node that it connects to.
+ * cli/maintenance/slot.c - moves the ordinary logical slots of a database to the node that it connects to.
  */
-#include "cli/cli.h"
+#include "cli/command.h"
 
-#include <getopt.h>
 #include <string.h>
 
 static const char missing_sql[] =
@@ -33,36 +32,36 @@ move(PGconn *conn, const char *force)
 	return CLI_DONE;
 }
 
-int
-cli_slot(int argc, char **argv)
+static bool force;
+
+static int
+run_slot(cli_target *target, const char *const *args)
 {
-	static const struct option options[] = {
-		CLI_COMMON_LONG, {"force", no_argument, NULL, 1}, {NULL, 0, NULL, 0}
-	};
-	cli_target	target = {
-		.database = "postgres",.application = "mgreplctl slot",.scope = CLI_AS_NAMED
-	};
-	const char *force = "false";
 	PGconn	   *conn;
-	int			option;
 	int			code;
 
-	while ((option = getopt_long(argc, argv, CLI_COMMON_SHORT, options, NULL)) != -1)
-	{
-		if (option == 1)
-			force = "true";
-		else if (!cli_common_option(&target, option, optarg))
-			return cli_usage("slot");
-	}
-	if (argc - optind != 1 || strcmp(argv[optind], "move") != 0)
+	if (strcmp(args[0], "move") != 0)
 	{
 		cli_error("slot needs the one argument \"move\"");
-		return cli_usage("slot");
+		return cli_usage();
 	}
-	conn = cli_connect(&target);
+	conn = cli_connect(target);
 	if (conn == NULL)
 		return CLI_NO_SERVER;
-	code = move(conn, force);
+	code = move(conn, force ? "true" : "false");
 	PQfinish(conn);
 	return code;
 }
+
+const cli_command cli_slot_command = {
+	"slot", "moves the logical replication slots of a database to a node",
+	"[--force] [CONNECTION] move",
+	"Connect to the database on the node that should get its ordinary slots. The former node may "
+	"be down. Each slot NAME needs a spare, which is a slot named cluster_for_NAME. Stop the "
+	"consumers first, and clear their stored positions. Transactions can be repeated, but none "
+	"is skipped. Requires the REPLICATION attribute.",
+	.options = CLI_OPTIONS(
+		{"force", 0, "abandon the slots that cannot be moved",.flag = &force},
+		{.include = cli_connection_options}),
+	.scope = CLI_AS_NAMED,.argument = "the one argument \"move\"",.run = run_slot
+};

@@ -1,5 +1,5 @@
 /*
- * cli/check.c - do all nodes hold the same rows, and which differ?
+ * cli/inspect/check.c - do all nodes hold the same rows, and which differ?
  *
  * Nobody is kept from writing while tables are read.  So each node is read at a
  * moment of its own, and what was being written then seems to differ.  Whatever seems
@@ -20,9 +20,8 @@
  * Other replicated databases need no extension.  Each is checked through a second connection to
  * each node, which creates temporary copies of the functions.
  */
-#include "cli/cli.h"
+#include "cli/command.h"
 
-#include <getopt.h>
 #include <stdlib.h>
 #include <string.h>
 
@@ -962,22 +961,14 @@ say_nodes(void)
 	cli_say("compares%s", names);
 }
 
-int
-cli_check(int argc, char **argv)
-{
-	static const struct option options[] = {{"repair", no_argument, NULL, 'R'}, CLI_COMMON_LONG, {NULL, 0, NULL, 0}};
-	cli_target	target = {.database = "postgres",.application = "mgreplctl check",.scope = CLI_MAIN_ONLY};
-	bool		repairs = false;
-	PGconn	   *conn;
-	int			code;
-	int			option;
+static bool repairs;
 
-	while ((option = getopt_long(argc, argv, CLI_COMMON_SHORT, options, NULL)) != -1)
-		if (option == 'R')
-			repairs = true;
-		else if (!cli_common_option(&target, option, optarg))
-			return cli_usage("check");
-	conn = cli_connect(&target);
+static int
+run_check(cli_target *target, const char *const *args)
+{
+	PGconn	   *conn = cli_connect(target);
+	int			code;
+
 	if (conn == NULL)
 		return CLI_NO_SERVER;
 	cli_catch_signals();
@@ -989,10 +980,10 @@ cli_check(int argc, char **argv)
 	if (code == CLI_DONE)
 	{
 		say_nodes();
-		for (int i = 0; optind == argc && i < PQntuples(databases); i++)
+		for (int i = 0; args[0] == NULL && i < PQntuples(databases); i++)
 			code = check_database(i, NULL, repairs, code);
-		for (int i = optind; i < argc; i++)
-			code = check_argument(argv[i], repairs, code);
+		for (int i = 0; args[i] != NULL; i++)
+			code = check_argument(args[i], repairs, code);
 		say_result();
 	}
 	for (int i = 0; i < n_nodes; i++)
@@ -1005,3 +996,17 @@ cli_check(int argc, char **argv)
 	PQfinish(conn);
 	return code;
 }
+
+const cli_command cli_check_command = {
+	"check", "finds and repairs rows that differ between nodes",
+	"[--repair] [CONNECTION] [TABLE ...]",
+	"Compares the tables on all nodes (default: all replicated tables and all definitions) while "
+	"writes continue, and lists the rows that differ. The last line names the tables. Every node "
+	"must be reachable at its mgrepl.sql_address, as the same user, who must be able to read the "
+	"tables. TABLE is a table in the database of -d, or 'TABLE in DATABASE'.",
+	.options = CLI_OPTIONS(
+		{"repair", 0, "replace differing rows with those that a majority of the nodes holds, "
+			"then check again; requires a superuser",.flag = &repairs},
+		{.include = cli_connection_options}),
+	.scope = CLI_MAIN_ONLY,.any_arguments = true,.run = run_check
+};

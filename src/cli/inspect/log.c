@@ -1,5 +1,5 @@
 /*
- * cli/log.c - what the writeset log of a node holds, for people.
+ * cli/inspect/log.c - what the writeset log of a node holds, for people.
  *
  * Reads the segment files as they are, also of a server that is running or will not
  * start: nothing is locked and nothing changed.  What the server is just writing, or
@@ -7,12 +7,11 @@
  *
  * The log has only the numbers of databases.  Their names come from a server, if one is reachable.
  */
-#include "cli/cli.h"
+#include "cli/command.h"
 
 #include <dirent.h>
 #include <errno.h>
 #include <fcntl.h>
-#include <getopt.h>
 #include <inttypes.h>
 #include <stdlib.h>
 #include <string.h>
@@ -504,9 +503,12 @@ read_segment(listing *l, const char *dir, const segment *s)
 		close(fd);
 }
 
+static listing l = {.to = UINT64_MAX};
+
 static bool
-take_seqno(const char *name, const char *text, mg_seqno *to)
+take_seqno(const char *name, const char *text)
 {
+	mg_seqno   *to = strcmp(name, "from") == 0 ? &l.from : &l.to;
 	char	   *end;
 
 	errno = 0;
@@ -517,47 +519,21 @@ take_seqno(const char *name, const char *text, mg_seqno *to)
 	return false;
 }
 
-int
-cli_log(int argc, char **argv)
+static int
+run_log(cli_target *target, const char *const *args)
 {
-	static const struct option options[] = {
-		{"from", required_argument, NULL, 'f'},
-		{"to", required_argument, NULL, 't'},
-		{"table", required_argument, NULL, 'T'},
-		CLI_COMMON_LONG,
-		{NULL, 0, NULL, 0}
-	};
-	static listing l = {.to = UINT64_MAX};
-	cli_target	target = {.database = "postgres",.application = "mgreplctl log",.scope = CLI_AS_NAMED};
+	static char table[CLI_TEXT_MAX];
 	char		dir[CLI_PATH_MAX] = "";
 	segment    *segments = NULL;
 	int			n;
-	int			option;
 
-	while ((option = getopt_long(argc, argv, CLI_COMMON_SHORT "T:", options, NULL)) != -1)
-	{
-		if (option == 'f' || option == 't')
-		{
-			if (!take_seqno(option == 'f' ? "from" : "to", optarg, option == 'f' ? &l.from : &l.to))
-				return CLI_USAGE;
-		}
-		else if (option == 'T')
-		{
-			l.table = optarg;
-			l.database = cli_cut_database(optarg);
-		}
-		else if (!cli_common_option(&target, option, optarg))
-			return cli_usage("log");
-	}
-	if (optind != argc - 1)
-	{
-		cli_error("log needs one directory");
-		return cli_usage("log");
-	}
-	if (!cli_append(dir, sizeof(dir), "%s/" DEFAULT_DIR, argv[optind]) || access(dir, F_OK) != 0)
-		snprintf(dir, sizeof(dir), "%s", argv[optind]);
-	l.databases = list_databases(&target, argv[optind]);
-	if (l.databases == NULL && !target.quiet)
+	if (l.table != NULL && cli_append(table, sizeof(table), "%s", l.table))
+		l.table = table;
+	l.database = cli_cut_database(table);
+	if (!cli_append(dir, sizeof(dir), "%s/" DEFAULT_DIR, args[0]) || access(dir, F_OK) != 0)
+		snprintf(dir, sizeof(dir), "%s", args[0]);
+	l.databases = list_databases(target, args[0]);
+	if (l.databases == NULL && !target->quiet)
 		return CLI_NO_SERVER;
 	if (l.databases == NULL && l.database != NULL && strncmp(l.database, "database ", strlen("database ")) != 0)
 	{
@@ -565,7 +541,7 @@ cli_log(int argc, char **argv)
 		cli_hint("Specify any member with --host and --port, or omit the database.");
 		return CLI_NO_SERVER;
 	}
-	if (l.table != NULL && l.database == NULL && target.conninfo != NULL && cli_named_database[0] != '\0')
+	if (l.table != NULL && l.database == NULL && target->conninfo != NULL && cli_named_database[0] != '\0')
 		l.database = cli_named_database;
 	cli_catch_signals();
 	n = find_segments(dir, &segments);
@@ -585,3 +561,18 @@ cli_log(int argc, char **argv)
 		cli_error("no matching writesets found; the log ends with seqno %" PRIu64, l.last);
 	return l.shown > 0 ? CLI_DONE : CLI_FAILED;
 }
+
+const cli_command cli_log_command = {
+	"log", "shows the contents of a node's writeset log",
+	"[--from=SEQNO] [--to=SEQNO] [--table=NAME] [CONNECTION] DIR",
+	"Reads the log files, whether or not the server is running. Prints the seqno, time, node, "
+	"statements and row counts of each writeset. DIR is the server's data directory or "
+	"mgrepl.gcache_dir. Run it as the user that runs the server. The names of databases come "
+	"from the server of DIR or of CONNECTION; without one, their numbers are shown.",
+	.options = CLI_OPTIONS(
+		{"from=SEQNO", 0, "first writeset to show",.take = take_seqno},
+		{"to=SEQNO", 0, "last writeset to show",.take = take_seqno},
+		{"table=NAME", 'T', "show only writesets that change rows of this table",.text = &l.table},
+		{.include = cli_connection_options}),
+	.scope = CLI_AS_NAMED,.argument = "one directory",.run = run_log
+};
