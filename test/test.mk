@@ -31,6 +31,7 @@
 #   make bench BENCH_FILTER=compare  against Galera and synchronous standbys, with sysbench
 #   make bench-group                 ordering alone; how long a fault is felt
 #   make bench-transfer              nodes that come and go: catching up, copying
+#   make bench-join                  mgreplctl join of 10 GB under load, against pg_basebackup
 #   make bench-sql                   what statements hold up, what numbers and row locks cost
 
 .PHONY: deps demo demo-stop test test-quick test-long test-slow-nodes soak test-versions test-upgrade test-asserts check-postgres check-apps check-random deb dist test-packages test-container test-bare bench bench-group bench-transfer bench-sql lint
@@ -139,6 +140,10 @@ bench-group:
 
 bench-transfer:
 	@bash test/bench/transfer
+
+.PHONY: bench-join
+bench-join:
+	@bash test/bench/transfer join
 
 bench-sql:
 	@bash test/bench/sql

@@ -184,8 +184,26 @@ run(const plan *p, const char *sql)
 
 /* ---- the copy ---- */
 
+static uint64_t
+database_bytes(const plan *p, const char *name)
+{
+	char		bytes[CLI_SIZE_BYTES] = "0";
+
+	if (PQstatus(p->conn) == CONNECTION_OK)
+		(void) cli_value(p->conn, "SELECT pg_database_size($1::name)", name, bytes, sizeof(bytes));
+	return strtoull(bytes, NULL, 10);
+}
+
+static uint64_t
+loaded_bytes(const void *p)
+{
+	return database_bytes(p, ((const plan *) p)->temporary);
+}
+
+/* The progress is the size of the file `output`, or else that of the new database. */
 static bool
-run_program(const plan *p, const char *name, const char *database, mg_program *program)
+run_program(const plan *p, const char *name, const char *database, mg_program *program,
+			const char *output)
 {
 	char		path[CLI_PATH_MAX];
 	char	   *server = mg_donor_conninfo(p->conn, APPLICATION);
@@ -201,7 +219,8 @@ run_program(const plan *p, const char *name, const char *database, mg_program *p
 		mg_program_env(program, "PGPASSWORD=%s", PQpass(p->conn));
 	free(server);
 	free(rest);
-	code = mg_program_run(program);
+	code = output != NULL ? cli_progress_run(program, "dump", cli_path_bytes, output, 0) :
+		cli_progress_run(program, "load", loaded_bytes, p, database_bytes(p, p->old));
 	program->path = NULL;
 	(void) mg_program_last_line(program);
 	if (code != 0 && !cli_interrupted)
@@ -239,7 +258,7 @@ dump(const plan *p, const char *file)
 		cli_program_add(&program, (const char *const[]) {"--format=custom", "--no-sync", NULL});
 		mg_program_add(&program, "--snapshot=%s", snapshot);
 		mg_program_add(&program, "--file=%s", file);
-		good = run_program(p, "pg_dump", p->old, &program);
+		good = run_program(p, "pg_dump", p->old, &program, file);
 	}
 	PQfinish(conn);
 	return good;
@@ -251,7 +270,7 @@ restore(const plan *p, const char *file)
 	mg_program	program = {0};
 
 	cli_program_add(&program, (const char *const[]) {"--exit-on-error", file, NULL});
-	return run_program(p, "pg_restore", p->temporary, &program);
+	return run_program(p, "pg_restore", p->temporary, &program, NULL);
 }
 
 /* The file has no name, so that no dump is left behind if this program is killed. */

@@ -41,6 +41,10 @@ extern void cli_say(const char *format,...) __attribute__((format(printf, 1, 2))
 extern void cli_error(const char *format,...) __attribute__((format(printf, 1, 2)));
 extern void cli_hint(const char *format,...) __attribute__((format(printf, 1, 2)));
 
+/* Removes the progress bar, if one is drawn.  The functions above do so themselves. */
+extern bool cli_bar_is_drawn;
+extern void cli_erase_bar(void);
+
 /* Appends to a text of `cap` bytes that already ends with a 0; false: no room. */
 extern bool cli_append(char *to, size_t cap, const char *format,...) __attribute__((format(printf, 3, 4)));
 
@@ -132,6 +136,8 @@ extern void cli_find_program(const char *bindir, const char *name, char to[CLI_P
 typedef struct cli_progress
 {
 	const char *what;
+	const char *unit;			/* NULL: bytes */
+	bool		is_step;
 	bool		terminal;		/* a bar that is drawn anew; else a line now and then */
 	int64_t		started_us;
 	int64_t		shown_us;
@@ -149,6 +155,19 @@ typedef struct cli_progress
 extern void cli_progress_begin(cli_progress *progress, const char *what);
 extern void cli_progress_show(cli_progress *progress, uint64_t done, uint64_t total);
 extern void cli_progress_end(cli_progress *progress, bool well);
+
+/* Begins a step that is often short.  It shows nothing during its first seconds. */
+extern void cli_progress_step(cli_progress *progress, const char *what, const char *unit);
+
+/*
+ * mg_program_run() as such a step; uses the program's goes_on.  `measure` is called once a second
+ * for the bytes done.  If it is NULL or `total` is 0, the elapsed time replaces the time remaining.
+ */
+typedef uint64_t (*cli_measure) (const void *arg);
+extern int	cli_progress_run(mg_program *program, const char *what, cli_measure measure, const void *arg, uint64_t total);
+
+/* A cli_measure: the size of a file, or of the files below a directory. */
+extern uint64_t cli_path_bytes(const void *path);
 
 /* ---- the base backup ---- */
 

@@ -16,6 +16,7 @@
 #define OPTIONS_MAX		64			/* of libpq */
 
 bool		cli_quiet = false;
+bool		cli_bar_is_drawn = false;
 volatile sig_atomic_t cli_interrupted = 0;
 char		cli_connect_failure[1024];
 char		cli_named_database[CLI_NAME_BYTES];
@@ -39,12 +40,22 @@ print_redacted(FILE *stream, const char *format, va_list args)
 }
 
 void
+cli_erase_bar(void)
+{
+	if (cli_bar_is_drawn)
+		fputs("\r\033[K", stdout);
+	cli_bar_is_drawn = false;
+	fflush(stdout);
+}
+
+void
 cli_say(const char *format,...)
 {
 	va_list		args;
 
 	if (cli_quiet)
 		return;
+	cli_erase_bar();
 	va_start(args, format);
 	print_redacted(stdout, format, args);
 	va_end(args);
@@ -57,7 +68,7 @@ cli_error(const char *format,...)
 {
 	va_list		args;
 
-	fflush(stdout);
+	cli_erase_bar();
 	fputs("mgreplctl: ", stderr);
 	va_start(args, format);
 	print_redacted(stderr, format, args);
@@ -70,6 +81,7 @@ cli_hint(const char *format,...)
 {
 	va_list		args;
 
+	cli_erase_bar();
 	fputs("HINT:  ", stderr);
 	va_start(args, format);
 	print_redacted(stderr, format, args);
