@@ -357,17 +357,13 @@ wait_for_draft(void)
 }
 
 void
-mgrepl_ahead_main(Datum arg)
+mgrepl_ahead_main(const MgWork *work)
 {
-	uint32		none = 0;
-
-	which = DatumGetInt32(arg);
+	which = (int) work->key;
 	number = MG_MONITOR_AHEAD + which;
 	ahead = &mgrepl_shared->ahead[which];
-	if (!pg_atomic_compare_exchange_u32(&ahead->pid, &none, (uint32) MyProcPid))
-		proc_exit(0);			/* the provider has asked twice */
+	(void) pg_atomic_exchange_u32(&ahead->pid, (uint32) MyProcPid);
 	before_shmem_exit(leave_pool, 0);
-	mgrepl_worker_init(NULL);
 	if (!mgrepl_applying_init(number, ahead->database))
 		proc_exit(0);
 	ahead->procno = MgMyProcno();	/* the provider takes this as a successful start */
@@ -380,5 +376,4 @@ mgrepl_ahead_main(Datum arg)
 		take_draft();
 		mgrepl_apply_trim_caches();
 	}
-	proc_exit(0);
 }

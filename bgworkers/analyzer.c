@@ -11,7 +11,6 @@
 #include "miscadmin.h"
 #include "nodes/makefuncs.h"
 #include "pgstat.h"
-#include "storage/ipc.h"
 #include "utils/guc.h"
 #include "utils/memutils.h"
 #include "utils/snapmgr.h"
@@ -22,36 +21,27 @@
 #include "pg/node/shmem.h"
 #include "pg/nontable/analyze.h"
 #include "pg/util/clock.h"
-#include "pg/util/start_worker.h"
 
 #define LOOK_MS		100L
 #define RETRY_US	INT64CONST(1000000)
 
+static MgWorkKind analyzer = {
+	.type = "mgrepl analyzer",.function = "mgrepl_analyzer_main",.limit = 1
+};
+
 long
 mgrepl_analyzer_watch(long pause_ms)
 {
-	static BackgroundWorkerHandle *worker = NULL;
 	static uint32 database = 0;
 	static int64 started_us = 0;
-	pid_t		pid;
 
-	if (worker != NULL)
-	{
-		if (GetBackgroundWorkerPid(worker, &pid) != BGWH_STOPPED)
-			return pause_ms;	/* its exit sets the latch */
-		pfree(worker);
-		worker = NULL;
-	}
-	if (!mgrepl_analyze_is_queued() || !mgrepl_node_takes_work())
-		return pause_ms;
+	if (!mgrepl_analyze_is_queued() || !mgrepl_node_takes_work() ||
+		mgrepl_work_is_running(&analyzer))
+		return pause_ms;		/* its exit sets the latch */
 	if (mgrepl_now_us() - started_us >= LOOK_MS * 1000 && mgrepl_analyze_next_database(&database))
 	{
-		MemoryContext caller = MemoryContextSwitchTo(TopMemoryContext);
-
 		started_us = mgrepl_now_us();
-		(void) mgrepl_start_worker("mgrepl analyzer", "mgrepl_analyzer_main",
-								   UInt32GetDatum(database), &worker);
-		MemoryContextSwitchTo(caller);
+		(void) mgrepl_work_start((MgWork) {.kind = &analyzer,.key = database}, NULL);
 	}
 	return Min(pause_ms, LOOK_MS);
 }
@@ -105,14 +95,12 @@ try_to_analyze(MgAnalysis *analysis)
 }
 
 void
-mgrepl_analyzer_main(Datum database)
+mgrepl_analyzer_main(const MgWork *work)
 {
 	int64		until_us;
 	MgAnalysis	analysis;
-	bool		exists;
+	bool		exists = mgrepl_worker_connect_number((uint32) work->key);
 
-	mgrepl_worker_init(NULL);
-	exists = mgrepl_worker_connect_number(DatumGetUInt32(database));
 	pgstat_report_activity(STATE_RUNNING, "ANALYZE");
 
 	/* A locked table must neither delay the others nor make a session a deadlock's victim. */
@@ -120,9 +108,7 @@ mgrepl_analyzer_main(Datum database)
 
 	/* Ending early gives other databases their turn, and frees the worker slot for appliers. */
 	until_us = mgrepl_now_us() + RETRY_US;
-	while (mgrepl_now_us() < until_us &&
-		   mgrepl_analyze_dequeue(DatumGetUInt32(database), &analysis))
+	while (mgrepl_now_us() < until_us && mgrepl_analyze_dequeue((uint32) work->key, &analysis))
 		if (exists)
 			try_to_analyze(&analysis);
-	proc_exit(0);
 }

@@ -7,9 +7,11 @@
 
 #include "postgres.h"
 
+#include "pg/util/work_pool.h"
+
 /* In the notifier: starts the worker if needed.  Returns the pause, shortened if work is left. */
 extern long mgrepl_analyzer_watch(long pause_ms);
 
-extern PGDLLEXPORT void mgrepl_analyzer_main(Datum database);
+extern PGDLLEXPORT void mgrepl_analyzer_main(const MgWork *work);
 
 #endif							/* MGREPL_ANALYZER_H */

@@ -755,17 +755,16 @@ leave_unconnected(int code, Datum arg)
  * group fails in the main database, like any other that cannot be applied.
  */
 void
-mgrepl_pool_applier_main(Datum arg)
+mgrepl_pool_applier_main(const MgWork *work)
 {
 	uint32		database;
 	bool		has_database;
 	int			n;
 
-	number = DatumGetInt32(arg);
-	mgrepl_worker_init(NULL);
+	number = (int) work->key;
 	database = mgrepl_order_pool_join(number, MgMyProcno(), MyProcPid);
 	if (database == 0)
-		proc_exit(0);			/* the provider has asked twice */
+		proc_exit(0);			/* the provider no longer needs it */
 	before_shmem_exit(leave_unconnected, 0);
 	n = claim();
 	if (n == 0 || (!OidIsValid(mgrepl_database_oid_of(database)) && !wait_for_turn(claimed[0].seqno)))
@@ -778,5 +777,4 @@ mgrepl_pool_applier_main(Datum arg)
 	apply_claimed(n);
 	if (has_database)
 		serve(POOL_IDLE_MS);
-	proc_exit(0);
 }

@@ -36,10 +36,8 @@
 #include "parser/parser.h"
 #include "pgstat.h"
 #include "postmaster/autovacuum.h"
-#include "postmaster/bgworker.h"
 #include "postmaster/bgwriter.h"
 #include "storage/bufmgr.h"
-#include "storage/ipc.h"
 #include "storage/latch.h"
 #include "storage/lmgr.h"
 #include "storage/md.h"
@@ -75,35 +73,19 @@
 
 /* ---- processes ---- */
 
-static bool
-start(const char *function, Datum arg, pid_t notify, BackgroundWorkerHandle **process)
-{
-	BackgroundWorker worker;
+#define KIND(main, most) \
+	{.type = "mgrepl databases",.function = (main),.limit = (most),.what = "a background worker to create or drop a database"}
 
-	memset(&worker, 0, sizeof(worker));
-	worker.bgw_notify_pid = notify;
-	worker.bgw_flags = BGWORKER_SHMEM_ACCESS | BGWORKER_BACKEND_DATABASE_CONNECTION;
-	worker.bgw_start_time = BgWorkerStart_RecoveryFinished;
-	worker.bgw_restart_time = BGW_NEVER_RESTART;
-	worker.bgw_main_arg = arg;
-	strlcpy(worker.bgw_name, "mgrepl databases", sizeof(worker.bgw_name));
-	strlcpy(worker.bgw_type, "mgrepl databases", sizeof(worker.bgw_type));
-	strlcpy(worker.bgw_library_name, "mgrepl", sizeof(worker.bgw_library_name));
-	strlcpy(worker.bgw_function_name, function, sizeof(worker.bgw_function_name));
-	if (RegisterDynamicBackgroundWorker(&worker, process))
-		return true;
-	ereport(LOG,
-			(errmsg("mgrepl: could not start a background worker to create or drop a database"),
-			 errhint("Increase max_worker_processes.")));
-	return false;
-}
+static MgWorkKind maker = KIND("mgrepl_database_make_main", 0);
+static MgWorkKind inspector = KIND("mgrepl_database_look_main", 0);
+static MgWorkKind tidier = KIND("mgrepl_database_tidy_main", 1);
 
 static void
-run(const char *function, Oid database)
+run(MgWork work)
 {
 	BackgroundWorkerHandle *process;
 
-	if (start(function, ObjectIdGetDatum(database), MyProcPid, &process))
+	if (mgrepl_work_start(work, &process) == MG_WORK_STARTED)
 		(void) WaitForBackgroundWorkerShutdown(process);
 }
 
@@ -230,12 +212,10 @@ make(Oid database)
 }
 
 void
-mgrepl_database_make_main(Datum database)
+mgrepl_database_make_main(const MgWork *work)
 {
-	mgrepl_worker_init(NULL);
 	mgrepl_worker_connect();
-	try_often(make, DatumGetObjectId(database));
-	proc_exit(0);
+	try_often(make, work->args[0]);
 }
 
 /* InvalidOid: there is none of this name, or it has its files.  This session is not in a database yet. */
@@ -284,7 +264,7 @@ mgrepl_databases_prepare_for_client(Port *port, int status)
 			continue;
 		LockSharedObject(DatabaseRelationId, database, FIRST_CLIENT_SUBID, ExclusiveLock);
 		if (unmade_database(name) == database)
-			run("mgrepl_database_make_main", database);
+			run((MgWork) {.kind = &maker,.args = {database}});
 		UnlockSharedObject(DatabaseRelationId, database, FIRST_CLIENT_SUBID, ExclusiveLock);
 	} while (database != tried);	/* another one may have taken the name */
 	if (OidIsValid(database))
@@ -362,7 +342,7 @@ drop(Oid database)
 			ereport(ERROR,
 					(errcode(ERRCODE_OBJECT_IN_USE),
 					 errmsg("database is being used by %d sessions and %d prepared transactions", sessions, prepared)));
-		run("mgrepl_database_look_main", database);
+		run((MgWork) {.kind = &inspector,.database = database});
 		if (!read_row(database, &row))
 			return;				/* it is kept */
 		if (!can_go(&row))
@@ -404,13 +384,10 @@ look(Oid database)
 }
 
 void
-mgrepl_database_look_main(Datum database)
+mgrepl_database_look_main(const MgWork *work)
 {
-	mgrepl_worker_init(NULL);
-	mgrepl_worker_connect_to(DatumGetObjectId(database));
 	strlcpy(trouble, "could not inspect a database that another node has dropped", sizeof(trouble));
-	try_often(look, DatumGetObjectId(database));
-	proc_exit(0);
+	try_often(look, work->database);
 }
 
 /* ---- what was rolled back ---- */
@@ -493,17 +470,14 @@ tasks(MemoryContext context, bool has_left)
 }
 
 void
-mgrepl_database_tidy_main(Datum has_left)
+mgrepl_database_tidy_main(const MgWork *work)
 {
 	List	   *all;
 	ListCell   *lc;
 
-	mgrepl_worker_init(NULL);
-	mgrepl_worker_connect();
-	MG_COME_LATE(5);
 	SetCurrentStatementStartTimestamp();
 	StartTransactionCommand();
-	all = tasks(TopMemoryContext, DatumGetBool(has_left));
+	all = tasks(TopMemoryContext, work->args[0] != 0);
 	CommitTransactionCommand();
 	foreach(lc, all)
 	{
@@ -511,7 +485,6 @@ mgrepl_database_tidy_main(Datum has_left)
 
 		try_often(task->step, task->database);
 	}
-	proc_exit(0);
 }
 
 /* NULL: there is nothing to do. */
@@ -532,7 +505,6 @@ first_step(bool has_left)
 long
 mgrepl_databases_watch(void)
 {
-	static BackgroundWorkerHandle *process = NULL;
 	static TimestampTz next_look = 0;
 	static TimestampTz next_age_look = 0;
 	static long pause_ms = FIRST_LOOK_MS;
@@ -540,7 +512,7 @@ mgrepl_databases_watch(void)
 	static bool has_left = false;
 	MgNodeState before = state;
 	TimestampTz now = GetCurrentTimestamp();
-	pid_t		pid;
+	bool		is_idle = !mgrepl_work_is_running(&tidier);
 
 	state = mgrepl_node_state();
 	has_left = state == MG_NODE_OPEN && (has_left || before == MG_NODE_SYNCED || before == MG_NODE_DONOR);
@@ -550,28 +522,20 @@ mgrepl_databases_watch(void)
 		next_look = Min(next_look, TimestampTzPlusMilliseconds(now, FIRST_LOOK_MS));
 		pause_ms = FIRST_LOOK_MS;
 	}
-	if (process != NULL && GetBackgroundWorkerPid(process, &pid) == BGWH_STOPPED)
-	{
-		pfree(process);
-		process = NULL;
-	}
 	if (now >= next_age_look)
 	{
 		/* Nothing tells this process that a database has grown old. */
-		if (process == NULL && first_step(has_left) == keep_young)
+		if (is_idle && first_step(has_left) == keep_young)
 			next_look = now;
 		next_age_look = TimestampTzPlusMilliseconds(now, Min(autovacuum_naptime, AGE_LOOK_S) * 1000L);
 	}
 	if (now >= next_look)
 	{
-		if (process == NULL && first_step(has_left) == NULL)
+		if (is_idle && first_step(has_left) == NULL)
 			pause_ms = LAST_LOOK_MS;
-		else if (process == NULL)
+		else if (is_idle)
 		{
-			MemoryContext old = MemoryContextSwitchTo(TopMemoryContext);
-
-			(void) start("mgrepl_database_tidy_main", BoolGetDatum(has_left), 0, &process);
-			MemoryContextSwitchTo(old);
+			(void) mgrepl_work_start((MgWork) {.kind = &tidier,.database = MyDatabaseId,.args = {has_left}}, NULL);
 			pause_ms = Min(pause_ms * 2, LAST_LOOK_MS);
 		}
 		next_look = TimestampTzPlusMilliseconds(now, pause_ms);

@@ -16,6 +16,8 @@
 
 #include "libpq/libpq-be.h"
 
+#include "pg/util/work_pool.h"
+
 /* From the ClientAuthentication hook: waits until the client's database has its files. */
 extern void mgrepl_databases_prepare_for_client(Port *port, int status);
 
@@ -23,8 +25,8 @@ extern void mgrepl_databases_prepare_for_client(Port *port, int status);
 extern long mgrepl_databases_watch(void);
 
 /* Processes of a moment: make one; do all that waits; look into one that other nodes have dropped. */
-extern PGDLLEXPORT void mgrepl_database_make_main(Datum database);
-extern PGDLLEXPORT void mgrepl_database_tidy_main(Datum arg);
-extern PGDLLEXPORT void mgrepl_database_look_main(Datum database);
+extern PGDLLEXPORT void mgrepl_database_make_main(const MgWork *work);
+extern PGDLLEXPORT void mgrepl_database_tidy_main(const MgWork *work);
+extern PGDLLEXPORT void mgrepl_database_look_main(const MgWork *work);
 
 #endif							/* MGREPL_DATABASES_WORK_H */

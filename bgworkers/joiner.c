@@ -25,7 +25,6 @@
 #include "access/xlog.h"
 #include "common/file_perm.h"
 #include "miscadmin.h"
-#include "postmaster/bgworker.h"
 #include "postmaster/postmaster.h"
 #include "storage/fd.h"
 #include "storage/ipc.h"
@@ -502,9 +501,9 @@ take_turn(void)
 }
 
 void
-mgrepl_joiner_main(Datum arg)
+mgrepl_joiner_main(const MgWork *work)
 {
-	mgrepl_worker_init("mgrepl joiner");
+	ereport(LOG, (errmsg("mgrepl joiner: started pid=%d", MyProcPid)));
 	mg_wait = mgrepl_sst_wait;
 	mg_program_at_fork = PGSharedMemoryDetach;	/* else a server that starts after a crash finds it in use */
 	take_turn();
@@ -522,7 +521,7 @@ mgrepl_joiner_main(Datum arg)
 	{
 		if (mgrepl_swap_has_leftovers())
 			mgrepl_swap_discard();
-		if (DatumGetBool(arg))
+		if (work->args[0] != 0)
 			mgrepl_swap_discard_old();
 	}
 	proc_exit(0);
@@ -531,16 +530,7 @@ mgrepl_joiner_main(Datum arg)
 bool
 mgrepl_joiner_start(bool discard_old)
 {
-	BackgroundWorker worker;
+	static MgWorkKind joiner = {.type = "mgrepl joiner",.function = "mgrepl_joiner_main"};
 
-	memset(&worker, 0, sizeof(worker));
-	worker.bgw_flags = BGWORKER_SHMEM_ACCESS | BGWORKER_BACKEND_DATABASE_CONNECTION;	/* it connects for a dump only */
-	worker.bgw_start_time = BgWorkerStart_RecoveryFinished;
-	worker.bgw_restart_time = BGW_NEVER_RESTART;
-	worker.bgw_main_arg = BoolGetDatum(discard_old);
-	strlcpy(worker.bgw_name, "mgrepl joiner", sizeof(worker.bgw_name));
-	strlcpy(worker.bgw_type, "mgrepl joiner", sizeof(worker.bgw_type));
-	strlcpy(worker.bgw_library_name, "mgrepl", sizeof(worker.bgw_library_name));
-	strlcpy(worker.bgw_function_name, "mgrepl_joiner_main", sizeof(worker.bgw_function_name));
-	return RegisterDynamicBackgroundWorker(&worker, NULL);
+	return mgrepl_work_start((MgWork) {.kind = &joiner,.args = {discard_old}}, NULL) == MG_WORK_STARTED;
 }

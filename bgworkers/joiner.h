@@ -10,9 +10,11 @@
 
 #include "postgres.h"
 
+#include "pg/util/work_pool.h"
+
 /* False if there is no room for another worker (max_worker_processes). */
 extern bool mgrepl_joiner_start(bool discard_old);
 
-extern PGDLLEXPORT void mgrepl_joiner_main(Datum arg);
+extern PGDLLEXPORT void mgrepl_joiner_main(const MgWork *work);
 
 #endif							/* MGREPL_JOINER_H */

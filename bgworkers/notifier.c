@@ -35,7 +35,6 @@
 
 #include "bgworkers/analyzer.h"
 #include "bgworkers/databases.h"
-#include "bgworkers/errand.h"
 #include "bgworkers/notifier.h"
 #include "bgworkers/worker.h"
 #include "core/wire.h"
@@ -361,7 +360,7 @@ mgrepl_notifier_main(Datum arg)
 		mgrepl_worker_interrupts();
 		notify_all();
 		mgrepl_config_watch();
-		mgrepl_ask_answer_all(mgrepl_errand_start);
+		mgrepl_ask_answer_all();
 		pause = Min(mgrepl_databases_watch(), mgrepl_admission_watch());
 		pause = mgrepl_token_watch(Min(pause, MG_CONFIG_LOOK_MS));
 		pause = mgrepl_cron_watch(pause);

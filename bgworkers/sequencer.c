@@ -18,7 +18,6 @@
 #include "pg/node/shmem.h"
 #include "pg/nontable/sequence.h"
 #include "pg/nontable/sequence_upgrade.h"
-#include "pg/nontable/sequencers.h"
 #include "pg/util/compat.h"
 #include "pg/util/waits.h"
 
@@ -60,7 +59,7 @@ serve(bool may_end)
 			events = 0;
 			continue;
 		}
-		if (!served && may_end && ((events & WL_TIMEOUT) != 0 || mgrepl_sequencers_must_make_room()))
+		if (!served && may_end && ((events & WL_TIMEOUT) != 0 || mgrepl_work_must_make_room()))
 			return;
 		if (conflict)
 			pause_ms = Min(Max(1, 2 * pause_ms), PAUSE_MAX_MS);
@@ -80,25 +79,18 @@ mgrepl_sequencer_main(Datum arg)
 }
 
 static void
-leave_at_exit(int code, Datum place)
+leave_at_exit(int code, Datum arg)
 {
-	mgrepl_sequencers_leave(DatumGetInt32(place));
+	mgrepl_work_leave();
 	ConditionVariableBroadcast(&mgrepl_sequences->answered);	/* waiting sessions call again */
 }
 
 void
-mgrepl_sequencer_other_main(Datum place)
+mgrepl_sequencer_other_main(const MgWork *work)
 {
-	uint32		database;
-
-	mgrepl_worker_init(NULL);
-	database = mgrepl_sequencers_join(DatumGetInt32(place));
-	if (database == 0)
-		proc_exit(0);
-	before_shmem_exit(leave_at_exit, place);
-	if (mgrepl_worker_connect_number(database))
+	before_shmem_exit(leave_at_exit, 0);
+	if (mgrepl_worker_connect_number((uint32) work->key))
 		serve(true);
-	proc_exit(0);
 }
 
 void

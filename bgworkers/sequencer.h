@@ -7,8 +7,10 @@
 
 #include "postgres.h"
 
+#include "pg/util/work_pool.h"
+
 extern PGDLLEXPORT void mgrepl_sequencer_main(Datum arg);
-extern PGDLLEXPORT void mgrepl_sequencer_other_main(Datum place);	/* pg/nontable/sequencers.h */
+extern PGDLLEXPORT void mgrepl_sequencer_other_main(const MgWork *work);	/* key: the database's number */
 
 /* From _PG_init. */
 extern void mgrepl_sequencer_register(void);

@@ -31,6 +31,7 @@
 #include "utils/guc.h"
 
 #include "bgworkers/worker.h"
+#include "bgworkers/workers.h"
 #include "pg/node/database_map.h"
 #include "pg/node/error.h"
 #include "pg/node/position.h"
@@ -90,8 +91,8 @@ name_database(void *arg)
 	errcontext("in database \"%s\"", mgrepl_database_name());
 }
 
-void
-mgrepl_worker_connect_to(Oid database)
+static void
+connect_by_oid(Oid database)
 {
 	static ErrorContextCallback context = {.callback = name_database};
 	MemoryContext caller = CurrentMemoryContext;
@@ -108,6 +109,22 @@ mgrepl_worker_connect_to(Oid database)
 	MemoryContextSwitchTo(caller);
 }
 
+void
+mgrepl_work_main(Datum arg)
+{
+	MgWork		work;
+
+	mgrepl_worker_init(NULL);
+	if (!mgrepl_work_join(&work))
+		return;
+	if (OidIsValid(work.database))
+	{
+		connect_by_oid(work.database);
+		MG_COME_LATE(work.kind->limit > 0 ? 5 : 0);
+	}
+	((void (*) (const MgWork *)) load_external_function("mgrepl", work.kind->function, true, NULL)) (&work);
+}
+
 bool
 mgrepl_worker_connect_number(uint32 number)
 {
@@ -115,7 +132,7 @@ mgrepl_worker_connect_number(uint32 number)
 	bool		is_right;
 
 	if (OidIsValid(database))
-		mgrepl_worker_connect_to(database);
+		connect_by_oid(database);
 	else
 		mgrepl_worker_connect();
 	StartTransactionCommand();

@@ -1,7 +1,7 @@
 /*
  * bgworkers/worker.h - the common frame of mgrepl's background workers.
  *
- * A worker's main function calls mgrepl_worker_init first, and
+ * A permanent worker's main function calls mgrepl_worker_init first, and
  * mgrepl_worker_interrupts once per turn of its loop, after ResetLatch.  It ends
  * by proc_exit(0) (for good) or (1) (started again after restart_s), or by an
  * error, which counts as 1.  SIGTERM ends it at the next CHECK_FOR_INTERRUPTS.
@@ -28,9 +28,6 @@ extern void mgrepl_worker_init(const char *what);
  */
 extern void mgrepl_worker_connect(void);
 extern void mgrepl_worker_connect_provider(void);
-
-/* To another one, also if it is closed. */
-extern void mgrepl_worker_connect_to(Oid database);
 
 /* To a replicated database (pg/node/database_map.h).  If this node lacks it: false, and to the main one. */
 extern bool mgrepl_worker_connect_number(uint32 number);

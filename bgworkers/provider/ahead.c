@@ -25,12 +25,12 @@
 #include "pg/node/ahead.h"
 #include "pg/node/database_map.h"
 #include "pg/node/order.h"
-#include "pg/util/start_worker.h"
+#include "pg/util/work_pool.h"
 
 /* One for each lane of each member, and those that have left their lane but have no seqno. */
 #define DRAFTS_MAX		(MG_MEMBERS_MAX * (1 + MG_TRIALS_MAX) + MGREPL_AHEAD_MAX)
 
-#define START_AGAIN_US	INT64CONST(1000000)	/* for a process that has not appeared */
+#define START_AGAIN_US	INT64CONST(1000000)	/* for a process that has failed to start */
 #define NO_SLOT_US		INT64CONST(10000)	/* after max_worker_processes was reached */
 #define OPTIONAL_US		INT64CONST(2000000)	/* a draft without a trial waits no longer */
 #define EVICT_MIN_US	INT64CONST(5000)
@@ -245,18 +245,24 @@ mgrepl_ahead_take(const MgDraftPiece *p)
 
 /* ---- the pool ---- */
 
+static MgWorkKind appliers = {
+	.type = "mgrepl applier ahead",.function = "mgrepl_ahead_main",.limit = MGREPL_AHEAD_MAX
+};
+
 static void
 start_process(int i)
 {
 	uint32		database = pool[i].draft->database;
+	MgWorkResult result;
 
 	/* This node may not have applied CREATE DATABASE yet. */
 	if (mgrepl_me.now < pool[i].start_at_us ||
 		(database != 0 && !OidIsValid(mgrepl_database_oid_of(database))))
 		return;
-	pool[i].start_at_us = mgrepl_me.now +
-		(mgrepl_start_worker("mgrepl applier ahead", "mgrepl_ahead_main", Int32GetDatum(i), NULL) ?
-		 START_AGAIN_US : NO_SLOT_US);
+	result = mgrepl_work_start((MgWork) {.kind = &appliers,.key = i}, NULL);
+	if (result != MG_WORK_EXISTS)
+		pool[i].start_at_us = mgrepl_me.now +
+			(result == MG_WORK_STARTED ? START_AGAIN_US : NO_SLOT_US);
 }
 
 static MgReaderWait *

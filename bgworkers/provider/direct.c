@@ -13,13 +13,14 @@
 
 #include "bgworkers/provider/direct.h"
 #include "bgworkers/provider/provider_int.h"
-#include "bgworkers/sessions.h"
 #include "core/line/direct.h"
 #include "pg/admin/cancel.h"
 #include "pg/submit/direct.h"
 #include "pg/submit/wait.h"
+#include "pg/util/work_pool.h"
 
 #define QUEUED_MAX	4096		/* for all mailboxes together */
+#define RESTART_MS	1000
 
 typedef struct Queued
 {
@@ -31,6 +32,13 @@ typedef struct Queued
 static dlist_head *queues = NULL;	/* one for each mailbox */
 static int	n_queued = 0;
 static int64 worker_needed_until_us = 0;
+static int64 worker_not_before_us = 0;
+
+/* A mailbox can have only one reader. */
+static MgWorkKind worker = {
+	.type = "mgrepl sessions",.function = "mgrepl_sessions_main",.limit = 1,
+	.what = "a background worker to list or signal sessions"
+};
 
 static void
 deliver(uint32 box)
@@ -104,9 +112,11 @@ mgrepl_provider_serve_mailboxes(void)
 {
 	MgDirectMessage message;
 
-	if (mgrepl_me.now < worker_needed_until_us &&
-		pg_atomic_read_u32(&mgrepl_direct->boxes[MG_BOX_WORKER].in.is_full) != 0)
-		mgrepl_sessions_worker_start();
+	if (mgrepl_me.now < worker_needed_until_us && mgrepl_deadline_passed(worker_not_before_us) &&
+		pg_atomic_read_u32(&mgrepl_direct->boxes[MG_BOX_WORKER].in.is_full) != 0 &&
+		mgrepl_work_start((MgWork) {.kind = &worker,.database = MyDatabaseId}, NULL) !=
+		MG_WORK_EXISTS)
+		worker_not_before_us = mgrepl_deadline(RESTART_MS);
 	if (pg_atomic_read_u32(&mgrepl_direct->changed) == 0)
 		return;
 	(void) pg_atomic_exchange_u32(&mgrepl_direct->changed, 0);

@@ -8,31 +8,16 @@
 #include "core/pool.h"
 #include "pg/node/order.h"
 #include "pg/util/guc.h"
-#include "pg/util/start_worker.h"
+#include "pg/util/work_pool.h"
 
-#define START_AGAIN_US	INT64CONST(1000000) /* for a process that has not appeared */
 #define NO_SLOT_US		INT64CONST(100000)	/* after max_worker_processes was reached */
-#define LOG_AGAIN_US	INT64CONST(60000000)
 
-static int64 requested_us[MG_POOL_SIZE];	/* 0: no process is on its way */
+static MgWorkKind appliers = {
+	.type = "mgrepl applier",.function = "mgrepl_pool_applier_main",.limit = MG_POOL_SIZE,
+	.what = "an applier for a further database"
+};
 static int	reduced_size;
 static int64 reduced_until_us = 0;
-
-/* The pool shrinks to the processes that it has, so that one of them retires for the next. */
-static void
-do_without(int worker)
-{
-	static int64 logged_us = 0;
-
-	reduced_size = mgrepl_order_pool_cancel(worker);
-	reduced_until_us = mgrepl_me.now + NO_SLOT_US;
-	if (logged_us != 0 && mgrepl_me.now - logged_us < LOG_AGAIN_US)
-		return;
-	logged_us = mgrepl_me.now;
-	ereport(LOG,
-			(errmsg("mgrepl: could not start an applier for a further database"),
-			 errhint("Increase max_worker_processes.")));
-}
 
 void
 mgrepl_pool_advance(void)
@@ -45,15 +30,13 @@ mgrepl_pool_advance(void)
 	starting = mgrepl_order_pool_dispatch(size, mgrepl_appliers);
 	for (int i = 0; i < MG_POOL_SIZE; i++)
 	{
-		if ((starting >> i & 1) == 0 || mgrepl_order_pool_has_joined(MG_MONITOR_POOL + i))
-			requested_us[i] = 0;
-		if ((starting >> i & 1) == 0 ||
-			(requested_us[i] != 0 && mgrepl_me.now - requested_us[i] < START_AGAIN_US))
+		MgWork		work = {.kind = &appliers,.key = MG_MONITOR_POOL + i};
+
+		if ((starting >> i & 1) == 0 || mgrepl_work_start(work, NULL) != MG_WORK_REFUSED)
 			continue;
-		if (mgrepl_start_worker("mgrepl applier", "mgrepl_pool_applier_main",
-								Int32GetDatum(MG_MONITOR_POOL + i), NULL))
-			requested_us[i] = mgrepl_me.now;
-		else
-			do_without(MG_MONITOR_POOL + i);
+
+		/* Shrink to the existing processes, so that one of them retires for the next. */
+		reduced_size = mgrepl_order_pool_cancel(MG_MONITOR_POOL + i);
+		reduced_until_us = mgrepl_me.now + NO_SLOT_US;
 	}
 }

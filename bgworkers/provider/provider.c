@@ -70,7 +70,6 @@
 #include "pg/node/wal_writer.h"
 #include "pg/node/xact_status.h"
 #include "pg/nontable/sequence.h"
-#include "pg/nontable/sequencers.h"
 #include "pg/patch/guc_records.h"
 #include "pg/submit/unlocked.h"
 #include "pg/util/compat.h"

@@ -9,7 +9,6 @@
 #include "core/buf.h"
 #include "pg/admin/answer.h"
 #include "pg/admin/facts.h"
-#include "pg/ddl/concurrent/errand.h"
 #include "pg/ddl/errand_do.h"
 #include "pg/ddl/extension.h"
 #include "pg/ddl/plan/replicated_database.h"
@@ -31,9 +30,8 @@ next_question(MgQuestion *to)
 	return any;
 }
 
-/* True: it is an errand, which is to be done first. */
-static bool
-answer(const MgQuestion *question, MgErrand *errand)
+static void
+answer(const MgQuestion *question)
 {
 	mg_reader	r;
 	uint64		number;
@@ -47,7 +45,7 @@ answer(const MgQuestion *question, MgErrand *errand)
 	if (kind == MG_QUESTION_FACTS)
 	{
 		mgrepl_facts_answer(&r, number);
-		return false;
+		return;
 	}
 	if (kind == MG_QUESTION_OVER && mg_read_u8(&r) == 0)
 	{
@@ -55,7 +53,7 @@ answer(const MgQuestion *question, MgErrand *errand)
 
 		mgrepl_ask_put_over(over, number, true);
 		mgrepl_ask_send(over, sizeof(over));
-		return false;
+		return;
 	}
 	if (kind == MG_QUESTION_FILES)
 		mgrepl_ddl_find_missing_files(&r, objection);
@@ -63,30 +61,27 @@ answer(const MgQuestion *question, MgErrand *errand)
 		mgrepl_ddl_find_needed_role(&r, objection);
 	else if (kind == MG_QUESTION_CLIENTS)
 		strlcpy(objection, mgrepl_database_has_clients(mg_read_u32(&r)) ? "in use" : "", sizeof(objection));
-	else if (kind != MG_QUESTION_STEPS && mgrepl_errand_take(&r, kind, number, errand))
-		return true;
+	else if (kind != MG_QUESTION_STEPS && mgrepl_errand_start(&r, kind, number))
+		return;
 	if (!r.bad && kind != MG_QUESTION_OVER)
 		mgrepl_ask_answer(number, objection);
-	return false;
 }
 
 void
-mgrepl_ask_answer_all(void (*start) (const MgErrand *errand))
+mgrepl_ask_answer_all(void)
 {
 	MgQuestion	question;
-	MgErrand	errand;
 
 	while (next_question(&question))
 	{
 		MemoryContext context = CurrentMemoryContext;
-		volatile bool is_errand = false;
 
 		SetCurrentStatementStartTimestamp();
 		StartTransactionCommand();
 		PG_TRY();
 		{
 			PushActiveSnapshot(GetTransactionSnapshot());
-			is_errand = answer(&question, &errand);
+			answer(&question);
 			PopActiveSnapshot();
 			CommitTransactionCommand();
 		}
@@ -100,7 +95,5 @@ mgrepl_ask_answer_all(void (*start) (const MgErrand *errand))
 		}
 		PG_END_TRY();
 		MemoryContextSwitchTo(context);
-		if (is_errand)
-			start(&errand);
 	}
 }

@@ -6,11 +6,7 @@
 
 #include "postgres.h"
 
-/*
- * Notifier: answers what other nodes have asked.  `start` starts a process for what takes long,
- * which answers it.
- */
-struct MgErrand;
-extern void mgrepl_ask_answer_all(void (*start) (const struct MgErrand *errand));
+/* A worker answers the questions that take long (pg/ddl/errand_do.h). */
+extern void mgrepl_ask_answer_all(void);
 
 #endif							/* MGREPL_ADMIN_ANSWER_H */

@@ -78,7 +78,7 @@
 #include "pg/patch/guc_records.h"
 #include "pg/util/compat.h"
 #include "pg/util/guc.h"
-#include "pg/util/start_worker.h"
+#include "pg/util/work_pool.h"
 
 #define DOOM_SET			(UINT64CONST(1) << 32)
 #define DOOM_MARK_BITS		(DOOM_SET | PG_UINT32_MAX)

@@ -17,8 +17,17 @@
 #include "pg/ddl/concurrent/index.h"
 #include "pg/ddl/errand_do.h"
 #include "pg/node/database_map.h"
+#include "pg/node/error.h"
 #include "pg/node/shmem.h"
 #include "pg/submit/ask.h"
+
+#define ERRANDS_MAX		4
+
+/* The key is the question's number.  The arguments are its kind, database number and relation. */
+static MgWorkKind errands = {
+	.type = "mgrepl errand",.function = "mgrepl_errand_main",.limit = ERRANDS_MAX,
+	.what = "a background worker for a CONCURRENTLY command that is waiting for this node"
+};
 
 static Oid
 read_relation(mg_reader *asked)
@@ -31,21 +40,37 @@ read_relation(mg_reader *asked)
 	return asked->bad ? InvalidOid : get_relname_relid(name, get_namespace_oid(schema, true));
 }
 
-bool
-mgrepl_errand_take(mg_reader *asked, MgQuestionKind kind, uint64 number, MgErrand *errand)
+/* Returns InvalidOid if there is nothing to do. */
+static Oid
+find_work(mg_reader *asked, MgQuestionKind kind)
 {
-	*errand = (MgErrand) {.kind = kind,.number = number};
+	Oid			relid = read_relation(asked);
+	bool		has_work = OidIsValid(relid) &&
+		(kind == MG_QUESTION_BUILD ? mgrepl_index_is_to_be_built(relid) : !mgrepl_errand_finds_no_users(relid));
+
+	return has_work ? relid : InvalidOid;
+}
+
+bool
+mgrepl_errand_start(mg_reader *asked, MgQuestionKind kind, uint64 number)
+{
+	uint32		database = 0;
+	Oid			oid = InvalidOid;
+	Oid			relid = InvalidOid;
+
 	if (kind == MG_QUESTION_OVER)
-		return true;
-	if (kind == MG_QUESTION_IN_DATABASE)
+		mgrepl_work_stop(&errands, number);
+	else if (kind == MG_QUESTION_IN_DATABASE)
 	{
-		errand->database = mg_read_u32(asked);
-		errand->kind = (MgQuestionKind) mg_read_u8(asked);
-		return OidIsValid(mgrepl_database_oid_of(errand->database));
+		database = mg_read_u32(asked);
+		kind = (MgQuestionKind) mg_read_u8(asked);
+		oid = mgrepl_database_oid_of(database);
 	}
-	errand->relid = read_relation(asked);
-	return OidIsValid(errand->relid) &&
-		(kind == MG_QUESTION_BUILD ? mgrepl_index_is_to_be_built(errand->relid) : !mgrepl_errand_finds_no_users(errand->relid));
+	else if (OidIsValid(relid = find_work(asked, kind)))
+		oid = MyDatabaseId;
+	if (OidIsValid(oid))
+		(void) mgrepl_work_start((MgWork) {&errands, number, oid, {kind, database, relid}}, NULL);
+	return OidIsValid(oid);
 }
 
 /* Those of the session that has asked.  False: nobody knows any more. */
@@ -71,44 +96,48 @@ has_made_way(int code)
 	return mgrepl_bfabort_doomed() || ERRCODE_TO_CATEGORY(code) == ERRCODE_TRANSACTION_ROLLBACK || code == ERRCODE_LOCK_NOT_AVAILABLE;
 }
 
-/* What the notifier does for the main database.  False: nothing is left to do. */
-static bool
-look_up(MgErrand *errand)
+/* What the notifier does for the main database.  Returns as find_work(). */
+static Oid
+look_up(uint64 number, MgQuestionKind kind, uint32 database)
 {
 	MgQuestion	asked;
 	mg_reader	r;
-	bool		has_work;
+	Oid			relid = InvalidOid;
 
-	if (!mgrepl_ask_content(errand->number, &asked, &r))
-		return false;			/* it is asked for again */
 	StartTransactionCommand();
-	PushActiveSnapshot(GetTransactionSnapshot());
-	has_work = mgrepl_errand_take(&r, errand->kind, errand->number, errand);
-	PopActiveSnapshot();
-	if (!has_work)
-		mgrepl_ask_answer(errand->number, "");
+	if (mgrepl_database_number() == database && mgrepl_ask_content(number, &asked, &r))
+	{
+		PushActiveSnapshot(GetTransactionSnapshot());
+		relid = find_work(&r, kind);
+		PopActiveSnapshot();
+		if (!OidIsValid(relid))
+			mgrepl_ask_answer(number, "");
+	}
 	CommitTransactionCommand();
-	return has_work;
+	return relid;
 }
 
 void
-mgrepl_errand_do(MgErrand *errand)
+mgrepl_errand_main(const MgWork *work)
 {
+	MgQuestionKind kind = (MgQuestionKind) work->args[0];
+	volatile Oid relid = work->args[2];
 	MemoryContext context = CurrentMemoryContext;
 	char		failure[6] = "";
 	volatile bool again = false;
 
-	if (errand->database != 0 && !look_up(errand))
+	ereport(LOG, (errmsg("mgrepl errand: started pid=%d", MyProcPid)));
+	if (!OidIsValid(relid) && !OidIsValid(relid = look_up(work->key, kind, work->args[1])))
 		return;
-	if (errand->kind == MG_QUESTION_BUILD && !take_settings(errand->number))
+	if (kind == MG_QUESTION_BUILD && !take_settings(work->key))
 		return;					/* it is asked for again */
 	StartTransactionCommand();
 	PG_TRY();
 	{
-		if (errand->kind == MG_QUESTION_BUILD)
-			(void) mgrepl_index_build(errand->relid);
+		if (kind == MG_QUESTION_BUILD)
+			(void) mgrepl_index_build(relid);
 		else
-			mgrepl_errand_wait_here(errand->relid);
+			mgrepl_errand_wait_here(relid);
 	}
 	PG_CATCH();
 	{
@@ -125,6 +154,6 @@ mgrepl_errand_do(MgErrand *errand)
 	}
 	PG_END_TRY();
 	if (!again)
-		mgrepl_ask_answer(errand->number, failure);
+		mgrepl_ask_answer(work->key, failure);
 	CommitTransactionCommand();
 }

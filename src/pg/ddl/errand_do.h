@@ -8,14 +8,16 @@
 #include "postgres.h"
 
 #include "core/buf.h"
-#include "pg/ddl/concurrent/errand.h"
 #include "pg/submit/ask.h"
+#include "pg/util/work_pool.h"
 
-/* Notifier: reads what is asked; false: there is nothing to do. */
-extern bool mgrepl_errand_take(mg_reader *asked, MgQuestionKind kind, uint64 number,
-							   MgErrand *errand);
+/*
+ * In the notifier: starts a worker that answers the question, or stops it for MG_QUESTION_OVER.
+ * Returns false if there is nothing to do.  If no worker is available, or a conflicting statement
+ * cancels it (pg/conflict/bfabort.h), the other node asks again.
+ */
+extern bool mgrepl_errand_start(mg_reader *asked, MgQuestionKind kind, uint64 number);
 
-/* In a process of its own, and not for MG_QUESTION_OVER: does it, and answers. */
-extern void mgrepl_errand_do(MgErrand *errand);
+extern PGDLLEXPORT void mgrepl_errand_main(const MgWork *work);
 
 #endif							/* MGREPL_DDL_ERRAND_DO_H */

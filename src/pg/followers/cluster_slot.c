@@ -22,8 +22,8 @@
 #include "pg/util/clock.h"
 #include "pg/util/compat.h"
 #include "pg/util/guc.h"
-#include "pg/util/start_worker.h"
 #include "pg/util/waits.h"
+#include "pg/util/work_pool.h"
 
 #define POLL_MS			20L
 #define COPIES_US		(10 * USECS_PER_SEC)

@@ -31,12 +31,12 @@
 #include "pg/node/transfer.h"
 #include "pg/nontable/analyze.h"
 #include "pg/nontable/sequence.h"
-#include "pg/nontable/sequencers.h"
 #include "pg/patch/process.h"
 #include "pg/submit/direct.h"
 #include "pg/submit/takeover.h"
 #include "pg/util/guc.h"
 #include "pg/util/waits.h"
+#include "pg/util/work_pool.h"
 
 #define TRANCHE "mgrepl"
 
@@ -78,7 +78,7 @@ mgrepl_shmem_request(void)
 	RequestAddinShmemSpace(mgrepl_cancel_shmem_size());
 	RequestAddinShmemSpace(mgrepl_cron_shmem_size());
 	RequestAddinShmemSpace(mgrepl_database_map_shmem_size());
-	RequestAddinShmemSpace(mgrepl_sequencers_shmem_size());
+	RequestAddinShmemSpace(mgrepl_work_shmem_size());
 	RequestAddinShmemSpace(mgrepl_lock_slots_shmem_size());
 	RequestAddinShmemSpace(mgrepl_takeover_shmem_size());
 	RequestAddinShmemSpace(mgrepl_analyze_shmem_size());
@@ -215,7 +215,7 @@ mgrepl_shmem_startup(void)
 	mgrepl_verify_shmem_init();
 	mgrepl_database_map_shmem_init();
 	mgrepl_sequence_shmem_init();
-	mgrepl_sequencers_shmem_init();
+	mgrepl_work_shmem_init();
 	mgrepl_taken_back_shmem_init();
 	mgrepl_token_shmem_init();
 	mgrepl_conflict_shmem_init();

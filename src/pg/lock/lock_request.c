@@ -23,7 +23,7 @@
 #include "pg/submit/wait.h"
 #include "pg/util/compat.h"
 #include "pg/util/guc.h"
-#include "pg/util/start_worker.h"
+#include "pg/util/work_pool.h"
 #include "pg/writeset/ready.h"
 
 #define CHECK_MS		100		/* nobody wakes a session for a change of the node's state */

@@ -25,7 +25,7 @@
 #include "pg/submit/reservation.h"
 #include "pg/submit/reserved.h"
 #include "pg/util/guc.h"
-#include "pg/util/start_worker.h"
+#include "pg/util/work_pool.h"
 #include "pg/writeset/key_hash.h"
 #include "pg/writeset/ready.h"
 

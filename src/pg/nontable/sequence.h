@@ -211,6 +211,9 @@ extern void mgrepl_sequence_at_turn(void);
 /* In the sequencer: sets the sequence on all nodes to this node's position.  False: try again. */
 extern bool mgrepl_sequence_publish(Oid relid);
 
+/* For further databases.  An idle sequencer exits, at once if another database needs its place. */
+#define MG_SEQUENCERS_MAX	16
+
 /* The sequencer of the current database begins (with its proc number) or ends (-1). */
 extern void mgrepl_sequence_serve_from(int procno);
 

@@ -52,13 +52,13 @@
 #include "pg/node/order.h"
 #include "pg/node/shmem.h"
 #include "pg/nontable/sequence.h"
-#include "pg/nontable/sequencers.h"
 #include "pg/submit/handover.h"
 #include "pg/submit/message.h"
 #include "pg/submit/reservation.h"
 #include "pg/util/compat.h"
 #include "pg/util/guc.h"
 #include "pg/util/waits.h"
+#include "pg/util/work_pool.h"
 #include "pg/writeset/key_hash.h"
 #include "pg/writeset/ready.h"
 #include "pg/writeset/value.h"
@@ -180,6 +180,16 @@ enqueue(const MgSequenceSet *set, const MgSequence *s)
 	return procno;
 }
 
+static MgWorkKind sequencers = {
+	.type = "mgrepl sequencer",.function = "mgrepl_sequencer_other_main",.limit = MG_SEQUENCERS_MAX
+};
+
+static void
+call_further_sequencer(void)
+{
+	(void) mgrepl_work_start((MgWork) {.kind = &sequencers,.key = mgrepl_database_number()}, NULL);
+}
+
 static void
 call_sequencer(const MgSequenceSet *set, const MgSequence *s)
 {
@@ -188,7 +198,7 @@ call_sequencer(const MgSequenceSet *set, const MgSequence *s)
 	if (mgrepl_database_number() == 0)
 		mgrepl_wake(procno);
 	else
-		mgrepl_sequencers_call();
+		call_further_sequencer();
 }
 
 /*
@@ -410,7 +420,7 @@ wait_for_answer(Oid relid, uint32 ticket, TimestampTz start, MgSequenceAnswer *w
 			mgrepl_commit_require_ready();
 		check_patience(start);
 		if (mgrepl_database_number() != 0)
-			mgrepl_sequencers_call();	/* it may have ended, or have found no room */
+			call_further_sequencer();	/* it may have ended, or have found no room */
 	}
 }
 

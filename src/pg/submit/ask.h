@@ -71,8 +71,7 @@ extern void mgrepl_ask_forget(void);
 struct MgQuestion;
 extern bool mgrepl_ask_content(uint64 number, struct MgQuestion *question, mg_reader *content);
 
-/* Notifier: answers what other nodes have asked.  `start` starts a process for what takes long, which answers it. */
-struct MgErrand;
+/* Notifier: answers a question of another node.  So does the worker of an errand. */
 extern void mgrepl_ask_answer(uint64 number, const char *objection);
 
 #define MG_ASK_OVER_BYTES	11	/* of the question that ends an errand */

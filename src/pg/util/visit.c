@@ -11,7 +11,6 @@
 
 #include "pg/util/clock.h"
 #include "pg/util/recode.h"
-#include "pg/util/start_worker.h"
 #include "pg/util/visit.h"
 #include "pg/util/waits.h"
 
@@ -22,7 +21,6 @@
 /* The dynamic shared memory segment */
 typedef struct Shared
 {
-	Oid			database;
 	char		function[NAMEDATALEN];
 	bool		is_done;
 	int			sqlerrcode;		/* 0: no error was reported */
@@ -44,6 +42,7 @@ struct MgVisit
 	bool		has_dropped;	/* a message */
 };
 
+static MgWorkKind visitor = {.type = "mgrepl visitor",.function = "mgrepl_visitor_main"};
 static MgVisit caller;
 
 /* ---- both ends ---- */
@@ -130,15 +129,14 @@ mgrepl_visit_begin(Oid database, const char *function, const void *arg, Size len
 												  ALLOCSET_SMALL_SIZES);
 	MemoryContext outer = MemoryContextSwitchTo(context);
 	MgVisit    *visit = palloc(sizeof(MgVisit));
+	MgWork		work = {.kind = &visitor,.database = database,.key = dsm_segment_handle(segment)};
 
 	*visit = (MgVisit) {.context = context,.segment = segment,.shared = shared};
 	on_dsm_detach(segment, forget_at_detach, PointerGetDatum(visit));
 	memset(shared, 0, offsetof(Shared, to_worker));
-	shared->database = database;
 	strlcpy(shared->function, function, sizeof(shared->function));
 	memcpy(shared->argument, arg, len);
-	if (mgrepl_start_worker("mgrepl visitor", "mgrepl_visitor_main",
-							UInt32GetDatum(dsm_segment_handle(segment)), &visit->worker))
+	if (mgrepl_work_start(work, &visit->worker) == MG_WORK_STARTED)
 		attach_queues(visit, in, out);
 	MemoryContextSwitchTo(outer);
 	if (visit->worker == NULL)
@@ -222,22 +220,6 @@ mgrepl_visit_argument(void)
 	return caller.shared->argument;
 }
 
-Oid
-mgrepl_visit_attach(dsm_handle handle)
-{
-	MemoryContext outer;
-
-	caller.segment = dsm_attach(handle);
-	if (caller.segment == NULL)
-		return InvalidOid;
-	caller.shared = dsm_segment_address(caller.segment);
-	outer = MemoryContextSwitchTo(TopMemoryContext);
-	attach_queues(&caller, (shm_mq *) caller.shared->to_worker,
-				  (shm_mq *) caller.shared->to_caller);
-	MemoryContextSwitchTo(outer);
-	return caller.shared->database;
-}
-
 /* The caller's database can have another encoding. */
 static void
 copy_ascii(char to[TEXT_BYTES], const char *text)
@@ -249,15 +231,20 @@ copy_ascii(char to[TEXT_BYTES], const char *text)
 }
 
 void
-mgrepl_visit_run(void)
+mgrepl_visitor_main(const MgWork *work)
 {
-	Shared	   *shared = caller.shared;
-	MgVisitor	function = (MgVisitor) load_external_function("mgrepl", shared->function, true,
-															  NULL);
+	Shared	   *shared;
 
+	/* The pool has not connected if the caller named a database that this node lacks. */
+	caller.segment = OidIsValid(work->database) ? dsm_attach((dsm_handle) work->key) : NULL;
+	if (caller.segment == NULL)
+		return;
+	shared = caller.shared = dsm_segment_address(caller.segment);
+	MemoryContextSwitchTo(TopMemoryContext);
+	attach_queues(&caller, (shm_mq *) shared->to_worker, (shm_mq *) shared->to_caller);
 	PG_TRY();
 	{
-		function();
+		((MgVisitor) load_external_function("mgrepl", shared->function, true, NULL)) ();
 	}
 	PG_CATCH();
 	{

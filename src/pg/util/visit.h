@@ -10,7 +10,7 @@
 
 #include "postgres.h"
 
-#include "storage/dsm.h"
+#include "pg/util/work_pool.h"
 
 #define MG_VISIT_NO_TIMEOUT	(-1L)
 
@@ -64,8 +64,6 @@ extern void *mgrepl_visit_receive(MgVisit *visit, Size *len, long timeout_ms);
 extern MgVisit *mgrepl_visit_caller(void);
 extern const void *mgrepl_visit_argument(void);
 
-/* For bgworkers/visitor.c.  Returns the database, or InvalidOid if the caller has gone. */
-extern Oid	mgrepl_visit_attach(dsm_handle handle);
-extern void mgrepl_visit_run(void);
+extern PGDLLEXPORT void mgrepl_visitor_main(const MgWork *work);
 
 #endif							/* MGREPL_VISIT_H */

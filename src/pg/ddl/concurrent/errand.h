@@ -3,7 +3,7 @@
  * something to do beside its clients, and the next step waits until all have done it.
  *
  * The node that runs the statement does its part itself, and asks the others
- * (pg/submit/ask.h); there it is done by a process of its own (bgworkers/errand.c).  One that is
+ * (pg/submit/ask.h); there it is done by a process of its own (pg/ddl/errand_do.c).  One that is
  * out of the flow (DONOR) serves clients, too, and is waited for: if it had to build an
  * index in the order, what is prepared would be in the way, whose end comes behind that.
  * A node that is not heard, or has begun anew, meets the next step without: that says what
@@ -40,15 +40,5 @@ extern bool mgrepl_errand_finds_no_users(Oid relid);
 
 /* That transaction has changed an index last, which is invalid.  Has this node waited for the users of its table since? */
 extern bool mgrepl_errand_has_waited(TransactionId behind);
-
-/* ---- the nodes that are asked ---- */
-
-typedef struct MgErrand
-{
-	MgQuestionKind kind;
-	uint32		database;		/* its number (pg/node/database_map.h) */
-	Oid			relid;			/* outside the main database: not looked up yet */
-	uint64		number;
-} MgErrand;
 
 #endif							/* MGREPL_ERRAND_H */

@@ -24,8 +24,8 @@
 #include "pg/submit/ask.h"
 #include "pg/util/compat.h"
 #include "pg/util/guc.h"
-#include "pg/util/start_worker.h"
 #include "pg/util/waits.h"
+#include "pg/util/work_pool.h"
 
 #define PATIENCE_MS		5000	/* for sessions to end, as in PostgreSQL */
 #define ASK_AGAIN_MS	50

@@ -1,0 +1,262 @@
+/*
+ * pg/util/work_pool.c - see work_pool.h.
+ *
+ * A request reserves a place in shared memory, which the worker occupies until it exits.  If no
+ * process appears in time, the next request starts another, and the later of the two exits.
+ */
+#include "postgres.h"
+
+#include <signal.h>
+
+#include "miscadmin.h"
+#include "storage/ipc.h"
+#include "storage/latch.h"
+#include "storage/shmem.h"
+#include "storage/spin.h"
+
+#include "pg/util/clock.h"
+#include "pg/util/work_pool.h"
+
+#define TYPE_PREFIX		"mgrepl "
+#define START_AGAIN_US	INT64CONST(1000000)
+#define LOG_AGAIN_US	INT64CONST(60000000)
+
+StaticAssertDecl(sizeof(MgWork) <= BGW_EXTRALEN, "a request fits into a worker's entry");
+
+typedef struct Place
+{
+	const MgWorkKind *kind;		/* NULL: free */
+	uint64		key;
+	int64		requested_us;
+	int			pid;			/* 0: the process has not appeared */
+	Latch	   *latch;
+	bool		is_wanted;		/* by a refused request */
+} Place;
+
+typedef struct Pool
+{
+	slock_t		mutex;
+	Place		places[MG_WORK_PLACES]; /* [lock: mutex] */
+} Pool;
+
+static Pool *pool = NULL;
+static Place *my_place = NULL;
+
+Size
+mgrepl_work_shmem_size(void)
+{
+	return MAXALIGN(sizeof(Pool));
+}
+
+void
+mgrepl_work_shmem_init(void)
+{
+	bool		found;
+
+	pool = ShmemInitStruct("mgrepl work pool", sizeof(Pool), &found);
+	if (found)
+		return;
+	memset(pool, 0, sizeof(Pool));
+	SpinLockInit(&pool->mutex);
+}
+
+static bool
+is_in_use(const Place *place, int64 now_us)
+{
+	return place->pid != 0 ||
+		(place->kind != NULL && now_us - place->requested_us < START_AGAIN_US);
+}
+
+/* The caller holds the mutex. */
+static Place *
+find(const MgWorkKind *kind, uint64 key)
+{
+	for (Place *p = pool->places; p < pool->places + MG_WORK_PLACES; p++)
+		if (p->kind == kind && p->key == key)
+			return p;
+	return NULL;
+}
+
+/* The caller holds the mutex.  A late process loses its place only if the limit is reached. */
+static Place *
+find_room(const MgWorkKind *kind, int64 now_us)
+{
+	Place	   *late = NULL;
+	int			n = 0;
+
+	for (Place *p = pool->places; p < pool->places + MG_WORK_PLACES; p++)
+	{
+		n += p->kind == kind;
+		if (p->kind == kind && !is_in_use(p, now_us))
+			late = p;
+	}
+	return n < kind->limit ? find(NULL, 0) : late;
+}
+
+static MgWorkResult
+reserve(const MgWork *work)
+{
+	int64		now_us = mgrepl_now_us();
+	MgWorkResult result = MG_WORK_REFUSED;
+	Latch	   *latch = NULL;
+	Place	   *place;
+
+	SpinLockAcquire(&pool->mutex);
+	place = find(work->kind, work->key);
+	if (place == NULL)
+		place = find_room(work->kind, now_us);
+	if (place != NULL)
+	{
+		result = is_in_use(place, now_us) ? MG_WORK_EXISTS : MG_WORK_STARTED;
+		latch = place->latch;
+	}
+	if (result == MG_WORK_STARTED)
+		*place = (Place) {.kind = work->kind,.key = work->key,.requested_us = now_us};
+	SpinLockRelease(&pool->mutex);
+	if (latch != NULL)
+		SetLatch(latch);
+	return result;
+}
+
+/* Releases the reservation of a refused request, and asks the workers of its kind for room. */
+static MgWorkResult
+refuse(const MgWork *work)
+{
+	for (Place *p = pool->places; p < pool->places + MG_WORK_PLACES; p++)
+	{
+		Latch	   *latch = NULL;
+
+		SpinLockAcquire(&pool->mutex);
+		if (p->kind == work->kind && p->key == work->key && p->pid == 0)
+			*p = (Place) {0};
+		else if (p->kind == work->kind && !p->is_wanted)
+		{
+			p->is_wanted = true;
+			latch = p->latch;
+		}
+		SpinLockRelease(&pool->mutex);
+		if (latch != NULL)
+			SetLatch(latch);
+	}
+	return MG_WORK_REFUSED;
+}
+
+MgWorkResult
+mgrepl_work_start(MgWork work, BackgroundWorkerHandle **handle)
+{
+	MgWorkKind *kind = work.kind;
+	MgWorkResult result;
+	BackgroundWorker worker = {
+		.bgw_flags = BGWORKER_SHMEM_ACCESS | BGWORKER_BACKEND_DATABASE_CONNECTION,
+		.bgw_start_time = BgWorkerStart_RecoveryFinished,
+		.bgw_restart_time = BGW_NEVER_RESTART,
+		.bgw_library_name = "mgrepl",
+		.bgw_function_name = "mgrepl_work_main",
+		.bgw_notify_pid = MyProcPid
+	};
+
+	if (pool == NULL)
+		elog(ERROR, "mgrepl must be loaded via shared_preload_libraries");
+	result = kind->limit > 0 ? reserve(&work) : MG_WORK_STARTED;
+	if (result != MG_WORK_STARTED)
+		return result == MG_WORK_REFUSED ? refuse(&work) : result;
+	strlcpy(worker.bgw_name, kind->type, sizeof(worker.bgw_name));
+	strlcpy(worker.bgw_type, kind->type, sizeof(worker.bgw_type));
+	memcpy(worker.bgw_extra, &work, sizeof(work));
+	if (RegisterDynamicBackgroundWorker(&worker, handle))
+		return MG_WORK_STARTED;
+	if (kind->what != NULL && mgrepl_now_us() >= kind->quiet_until_us)
+	{
+		kind->quiet_until_us = mgrepl_now_us() + LOG_AGAIN_US;
+		ereport(LOG,
+				(errmsg("mgrepl: could not start %s", kind->what),
+				 errhint("Increase max_worker_processes.")));
+	}
+	return refuse(&work);
+}
+
+void
+mgrepl_work_stop(const MgWorkKind *kind, uint64 key)
+{
+	Place	   *place;
+	int			pid;
+
+	SpinLockAcquire(&pool->mutex);
+	place = find(kind, key);
+	pid = place != NULL ? place->pid : 0;
+	if (place != NULL && pid == 0)
+		*place = (Place) {0};
+	SpinLockRelease(&pool->mutex);
+	if (pid != 0)
+		(void) kill(pid, SIGTERM);
+}
+
+bool
+mgrepl_work_is_running(const MgWorkKind *kind)
+{
+	int64		now_us = mgrepl_now_us();
+	bool		is_running = false;
+
+	SpinLockAcquire(&pool->mutex);
+	for (const Place *p = pool->places; p < pool->places + MG_WORK_PLACES; p++)
+		is_running |= p->kind == kind && is_in_use(p, now_us);
+	SpinLockRelease(&pool->mutex);
+	return is_running;
+}
+
+bool
+mgrepl_is_own_worker(int pid)
+{
+	const char *type = GetBackgroundWorkerTypeByPid(pid);
+
+	return type != NULL && strncmp(type, TYPE_PREFIX, strlen(TYPE_PREFIX)) == 0;
+}
+
+void
+mgrepl_work_leave(void)
+{
+	SpinLockAcquire(&pool->mutex);
+	if (my_place != NULL)
+		*my_place = (Place) {0};
+	SpinLockRelease(&pool->mutex);
+	my_place = NULL;
+}
+
+static void
+leave_at_exit(int code, Datum arg)
+{
+	mgrepl_work_leave();
+}
+
+bool
+mgrepl_work_join(MgWork *work)
+{
+	Place	   *place;
+
+	memcpy(work, MyBgworkerEntry->bgw_extra, sizeof(*work));
+	before_shmem_exit(leave_at_exit, 0);
+	SpinLockAcquire(&pool->mutex);
+	place = find(work->kind, work->key);
+	if (place != NULL && place->pid == 0)
+	{
+		my_place = place;
+		place->pid = MyProcPid;
+		place->latch = MyLatch;
+	}
+	SpinLockRelease(&pool->mutex);
+	return my_place != NULL || work->kind->limit == 0;
+}
+
+bool
+mgrepl_work_must_make_room(void)
+{
+	bool		is_wanted;
+
+	SpinLockAcquire(&pool->mutex);
+	is_wanted = my_place != NULL && my_place->is_wanted;
+	for (Place *p = pool->places; is_wanted && p < pool->places + MG_WORK_PLACES; p++)
+		if (p->kind == my_place->kind)
+			p->is_wanted = false;
+	SpinLockRelease(&pool->mutex);
+	return is_wanted;
+}
