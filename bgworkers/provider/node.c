@@ -15,6 +15,7 @@
 #include "bgworkers/notifier.h"
 #include "bgworkers/provider/locks.h"
 #include "bgworkers/provider/provider_int.h"
+#include "bgworkers/provider/volumes.h"
 #include "core/cert.h"
 #include "host/log/home.h"
 #include "host/os/clock.h"
@@ -75,10 +76,12 @@ kept_for_others(uint64_t size)
 	struct statvfs fs;
 	uint64_t	keep = (uint64_t) mgrepl_gcache_keep_pages_size_mb * 1024 * 1024;
 	int64		room;
+	int64		reserve;
 
 	if (statvfs(mgrepl_gcache_dir, &fs) != 0)
 		return keep;
-	room = (int64) mg_log_bytes(mgrepl_me.log) + (int64) fs.f_bavail * (int64) fs.f_frsize - LOG_ROOM_BYTES - (int64) size;
+	reserve = mgrepl_volumes_reserve((uint64) fs.f_blocks * fs.f_frsize);
+	room = (int64) mg_log_bytes(mgrepl_me.log) + (int64) fs.f_bavail * (int64) fs.f_frsize - reserve - Max(reserve, LOG_ROOM_BYTES) - (int64) size;
 	return Min(keep, (uint64_t) Max(room, 0));
 }
 
@@ -336,6 +339,7 @@ mgrepl_provider_publish_status(void)
 				m->role == MG_ROLE_ARBITRATOR || (peer.committed >= peer.joined_at && peer.committed > 0);
 		}
 	}
+	mgrepl_volumes_publish();
 	if (pg_atomic_read_u64(&s->apply_failed) != 0)
 		strlcpy(s->state_reason, s->apply_error, sizeof(s->state_reason));
 	else if (pg_atomic_read_u64(&s->apply_stuck) != 0 || pg_atomic_read_u64(&s->apply_hindered) != 0)

@@ -82,7 +82,7 @@ const char *
 mgrepl_health_condition_name(MgCondition condition)
 {
 	static const char *const names[MG_CONDITION_COUNT] = {
-		"ok", "joining", "lagging", "silent", "evicted", "left", "missing"
+		"ok", "joining", "lagging", "silent", "evicted", "left", "missing", "disk_full"
 	};
 
 	return names[condition];
@@ -334,6 +334,8 @@ condition_of(const MgMemberInfo *member)
 		return MG_CONDITION_OK;
 	if (!member->synced && (!member->self || mgrepl_node_state() != MG_NODE_NON_PRIMARY))
 		return MG_CONDITION_JOINING;
+	if (member->space.room <= 0)
+		return MG_CONDITION_DISK_FULL;
 	return member->lag_ms >= LAGGING_MS ? MG_CONDITION_LAGGING : MG_CONDITION_OK;
 }
 

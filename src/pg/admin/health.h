@@ -34,6 +34,8 @@ typedef enum MgCondition
 	MG_CONDITION_EVICTED = 4,
 	MG_CONDITION_LEFT = 5,		/* shut down cleanly, or called mgrepl.leave() */
 	MG_CONDITION_MISSING = 6,	/* this node did not see it go */
+
+	MG_CONDITION_DISK_FULL,		/* a member with less free space than mgrepl.disk_reserve */
 	MG_CONDITION_COUNT
 } MgCondition;
 

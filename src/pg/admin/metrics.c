@@ -217,6 +217,10 @@ put_members(StringInfo to, bool legacy)
 	for (int i = 0; i < n; i++)
 		if (rows[i].member.role != MG_ROLE_ARBITRATOR)
 			put_member(to, "mgrepl_member_behind_bytes", &rows[i].member, rows[i].member.lag_bytes);
+	begin_metric(to, "mgrepl_member_disk_room_bytes", "gauge", "free space above mgrepl.disk_reserve on the member's fullest volume");
+	for (int i = 0; i < n; i++)
+		if (rows[i].member.space.room != MG_SPACE_ANY)
+			put_member(to, "mgrepl_member_disk_room_bytes", &rows[i].member, Max(rows[i].member.space.room, 0));
 	put_member_times(to, rows, n, true);
 	if (legacy)
 		put_member_times(to, rows, n, false);

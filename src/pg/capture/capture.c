@@ -487,6 +487,8 @@ add_row(mg_event_type type, const MgRowChange *change, uint8 flags,
 		put_change(change);
 	else
 		put_change_neutral(change);
+	if ((type == MG_EVENT_INSERT || type == MG_EVENT_UPDATE) && !info->uses_reserve)
+		mgrepl_space_add(mgrepl_open.spilled + mgrepl_open.buf.len - mgrepl_open.at.bytes, info->in_tablespace);
 	mgrepl_open_end_event(type, info->number, flags, old, new);
 	if (flags & MG_LOCAL_OWN)
 		mgrepl_open.chained = true;

@@ -443,6 +443,10 @@ describe(MgRelInfo *info, Relation rel)
 	info->fingerprint = mgrepl_relation_fingerprint(rel);
 
 	info->file = rel->rd_rel->relfilenode;
+	info->uses_reserve = strcmp(info->schema, "mgrepl") == 0 || strncmp(info->schema, "mgrepl_", 7) == 0;
+	info->in_tablespace = OidIsValid(rel->rd_rel->reltablespace);
+	for (List *indexes = RelationGetIndexList(rel); indexes != NIL; indexes = list_delete_last(indexes))
+		info->in_tablespace |= OidIsValid(get_rel_tablespace(llast_oid(indexes)));
 
 	describe_identity(info, rel);
 	describe_columns(info, rel);

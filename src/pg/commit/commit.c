@@ -366,6 +366,7 @@ pre_commit(void)
 
 	slot = mgrepl_my_slot();
 	len = mgrepl_capture_close();
+	mgrepl_space_claim();
 	for (;;)
 	{
 		mgrepl_capture_wait_reserved();

@@ -27,6 +27,7 @@
 #include "pg/submit/retry.h"
 #include "pg/submit/sync_wait.h"
 #include "pg/submit/unlocked.h"
+#include "pg/writeset/open_writeset.h"
 
 #define COMMIT_OR_ABORT (MG_XACT_COMMIT | MG_XACT_ABORT)
 #define ANY_END			(COMMIT_OR_ABORT | MG_XACT_PREPARE)
@@ -59,6 +60,7 @@ static const XactEndCallback callbacks[] = {
 	{COMMIT_OR_ABORT,.reset = mgrepl_prepared_forget},
 	{COMMIT_OR_ABORT,.reset = mgrepl_token_xact_end},
 	{MG_XACT_COMMIT,.reset = mgrepl_sync_wait_follow_mode},
+	{ANY_END,.reset = mgrepl_space_release},
 	{ANY_END,.reset = mgrepl_capture_reset},
 	{ANY_END,.end = mgrepl_bfabort_xact_end},
 };

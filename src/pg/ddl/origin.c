@@ -73,6 +73,7 @@
 #include "pg/writeset/capture_event.h"
 #include "pg/writeset/ddl_inside.h"
 #include "pg/writeset/key_hash.h"
+#include "pg/writeset/open_writeset.h"
 #include "pg/writeset/ready.h"
 
 /* Between two tries. */
@@ -735,6 +736,9 @@ run_replicated(const DdlCall *given, DdlPlan *plan)
 	mgrepl_ddl_require_same_bytes(parsetree, sql);
 	mgrepl_ddl_require_same_rights(parsetree);
 	mgrepl_commit_require_ready();
+	if ((IsA(parsetree, IndexStmt) && !mgrepl_ddl_later_step) || IsA(parsetree, CreatedbStmt) ||
+		IsA(parsetree, CreateTableAsStmt))
+		mgrepl_space_require(0, false);
 	sql = mgrepl_ddl_require_files(parsetree, sql);
 	mgrepl_ddl_require_free_roles(parsetree);
 	mgrepl_database_require_unused(parsetree);

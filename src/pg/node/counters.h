@@ -75,6 +75,14 @@ extern uint64 mgrepl_counter_since_reset(MgCounter counter);
 /* When that was, or the start of the server. */
 extern TimestampTz mgrepl_counters_since(void);
 
+/* Bytes of all writesets since the server started. */
+static inline int64
+mgrepl_traffic(void)
+{
+	return (int64) (pg_atomic_read_u64(&mgrepl_shared->counters[MG_COUNTER_REPLICATED_BYTES]) +
+					pg_atomic_read_u64(&mgrepl_shared->counters[MG_COUNTER_RECEIVED_BYTES]));
+}
+
 /* Raises a maximum. */
 static inline void
 mgrepl_count_max(MgCounter counter, uint64 n)

@@ -147,6 +147,22 @@ typedef struct MgMonitor
 /* ---- counters (pg/node/counters.h names and describes them) ---- */
 #define MGREPL_COUNTERS_MAX 64
 
+/* ---- disk space (bgworkers/provider/volumes.h) ---- */
+#define MG_SPACE_ANY	(PG_INT64_MAX / 4)	/* unlimited or unknown */
+
+typedef enum MgVolume
+{
+	MG_VOLUME_LOG, MG_VOLUME_DATA, MG_VOLUME_WAL, MG_VOLUME_TABLESPACE	/* sent to other nodes */
+} MgVolume;
+
+typedef struct MgSpace
+{
+	uint32		member;
+	int64		room;			/* free bytes above the reserve, on the fullest volume */
+	int64		limit[2];		/* of mgrepl_traffic(); only [1] considers tablespaces */
+	uint8		volume[2];		/* the MgVolume that sets the limit */
+} MgSpace;
+
 typedef struct MgMemberInfo
 {
 	uint32		id;
@@ -168,6 +184,7 @@ typedef struct MgMemberInfo
 	uint64		lag_bytes;		/* of writesets that it has still to commit ... */
 	int64		lag_ms;			/* ... and since the first of them was ordered */
 	uint64		held_back_us;	/* commits have waited for it, while this node led */
+	MgSpace		space;
 } MgMemberInfo;
 
 /* Does this data belong to a cluster, so that writes must replicate? */
@@ -430,6 +447,8 @@ typedef struct MgShared
 	char		apply_trouble[MG_REASON_BYTES_MAX];	/* of either [owner: that applier, before them] */
 	pg_atomic_uint32 apply_worked;	/* 1: any applier was found at work since the resolver has looked (pg/conflict/standstill.h) [atomic] */
 	pg_atomic_uint32 apply_samples; /* how often that was so [atomic] */
+	pg_atomic_uint64 space_limit[2];	/* MgSpace.limit of a majority [atomic, written by the provider] */
+	pg_atomic_uint64 space_claimed; /* bytes that sessions in COMMIT add [atomic] */
 	pg_atomic_uint64 next_trx_id;	/* [atomic] */
 	pg_atomic_uint32 lives_ended;	/* of this node in the cluster: what was reserved in one is lost with it (pg/node/slot.h)
 									 * [atomic, written by the provider] */

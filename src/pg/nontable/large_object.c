@@ -420,6 +420,7 @@ end_pages(uint32 end)
 {
 	mg_store_u32((uint8 *) body.data + 9, end);
 	mgrepl_capture_large_object(&body);
+	mgrepl_space_add(body.len, false);
 }
 
 static void

@@ -60,6 +60,7 @@ int			mgrepl_appliers = 0;
 int			mgrepl_applier_cache_tables = 1000;
 int			mgrepl_retry_autocommit = 0;
 int			mgrepl_max_ws_size_kb = 0;
+int			mgrepl_disk_reserve_mb = -1;
 int			mgrepl_capture_mem_kb = 4 * 1024;
 int			mgrepl_fc_limit = 4096;
 int			mgrepl_fc_limit_size_mb = 0;
@@ -630,6 +631,11 @@ define_resources(void)
 							"0 means a quarter of the free space on the disk of mgrepl.gcache_dir, up to 15 GB.",
 							&mgrepl_max_ws_size_kb, 0, 0, MG_WRITESET_BYTES_MAX / 1024,
 							PGC_SUSET, GUC_UNIT_KB, NULL, NULL, NULL);
+	DefineCustomIntVariable("mgrepl.disk_reserve",
+							"Free space on each volume below which writes that add data fail with SQLSTATE 53100.",
+							"-1 derives it from the size of the volume. 0 turns the check off.",
+							&mgrepl_disk_reserve_mb, -1, -1, INT_MAX,
+							PGC_SUSET, GUC_UNIT_MB, NULL, NULL, NULL);
 	DefineCustomIntVariable("mgrepl.capture_mem",
 							"Memory for a transaction's captured rows before they spill to a temporary file.",
 							NULL,

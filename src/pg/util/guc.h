@@ -36,6 +36,7 @@ extern int	mgrepl_gcache_mem_size_kb;	/* mgrepl.gcache_mem_size: newest records 
 extern int	mgrepl_appliers;			/* mgrepl.appliers */
 extern int	mgrepl_applier_cache_tables;	/* mgrepl.applier_cache_tables */
 extern int	mgrepl_max_ws_size_kb;		/* mgrepl.max_ws_size: larger writesets are refused */
+extern int	mgrepl_disk_reserve_mb;		/* mgrepl.disk_reserve: -1 automatic, 0 off */
 extern int	mgrepl_capture_mem_kb;		/* mgrepl.capture_mem: more is spilled to a temporary file */
 extern int	mgrepl_fc_limit;			/* mgrepl.fc_limit: seqnos a member may lag before ordering slows */
 extern int	mgrepl_fc_limit_size_mb;	/* mgrepl.fc_limit_size: the same in megabytes of writesets, 0 any */

@@ -6,7 +6,11 @@
 
 #include <sys/statvfs.h>
 
+#include "catalog/pg_tablespace_d.h"
+#include "miscadmin.h"
+
 #include "core/writeset.h"
+#include "pg/node/counters.h"
 #include "pg/util/guc.h"
 #include "pg/writeset/open_writeset.h"
 
@@ -16,6 +20,7 @@
 uint64		mgrepl_writeset_number = 0;
 MemoryContext mgrepl_writeset_cxt = NULL;
 MgOpenWriteset mgrepl_open;
+static int64 claimed_bytes = 0;
 
 bool
 mgrepl_capture_pending(void)
@@ -85,4 +90,63 @@ mgrepl_refuse_if_too_big(uint64 bytes)
 			 errmsg("the transaction's writeset is larger than %llu bytes", (unsigned long long) mgrepl_writeset_bytes_max()),
 			 mgrepl_writeset_bytes_max() == MG_WRITESET_BYTES_MAX ? errhint("Change fewer rows per transaction.") :
 			 errhint("Change fewer rows per transaction, or raise mgrepl.max_ws_size (15GB at most). Each node needs up to four times that much space on the disk of mgrepl.gcache_dir.")));
+}
+
+bool
+mgrepl_space_suffices(uint64 bytes, bool in_tablespace)
+{
+	return mgrepl_traffic() + bytes < pg_atomic_read_u64(&mgrepl_shared->space_limit[in_tablespace]);
+}
+
+void
+mgrepl_space_require(uint64 bytes, bool in_tablespace)
+{
+	static const char *const volumes[] = {"writeset log", "data", "WAL", "tablespace"};
+	MgShared   *s = mgrepl_shared;
+	const char *list = "";
+
+	in_tablespace |= MyDatabaseTableSpace != DEFAULTTABLESPACE_OID;
+	bytes += pg_atomic_read_u64(&s->space_claimed);
+	if (mgrepl_disk_reserve_mb == 0 || mgrepl_space_suffices(bytes, in_tablespace))
+		return;
+	LWLockAcquire(s->status_lock, LW_SHARED);
+	for (const MgMemberInfo *m = s->members; m < s->members + s->n_members; m++)
+		if (mgrepl_traffic() + (int64) bytes >= m->space.limit[in_tablespace])
+			list = psprintf("%s%s\"%s\" (%s)", list, list[0] ? ", " : "", m->name, volumes[m->space.volume[in_tablespace]]);
+	LWLockRelease(s->status_lock);
+	if (list[0] != '\0')
+		ereport(ERROR,
+				(errcode(ERRCODE_DISK_FULL),
+				 errmsg("not enough disk space on member %s", list),
+				 errdetail("No majority of the members can store this transaction and keep mgrepl.disk_reserve free."),
+				 errhint("Free or add disk space. DROP, TRUNCATE, DELETE and VACUUM still work.")));
+}
+
+void
+mgrepl_space_add(uint64 bytes, bool in_tablespace)
+{
+	MgPosition *at = &mgrepl_open.at;
+
+	at->in_tablespace |= in_tablespace;
+	if (at->added == 0 || at->added % MGREPL_SLOT_BYTES + bytes >= MGREPL_SLOT_BYTES)
+		mgrepl_space_require(at->added + bytes, at->in_tablespace);
+	at->added += bytes;
+}
+
+void
+mgrepl_space_claim(void)
+{
+	if (mgrepl_open.at.added <= MGREPL_SLOT_BYTES)
+		return;					/* the reserve covers it */
+	mgrepl_space_require(mgrepl_open.at.added, mgrepl_open.at.in_tablespace);
+	claimed_bytes += (int64) mgrepl_open.at.added;
+	pg_atomic_fetch_add_u64(&mgrepl_shared->space_claimed, (int64) mgrepl_open.at.added);
+}
+
+void
+mgrepl_space_release(void)
+{
+	if (claimed_bytes != 0)
+		pg_atomic_fetch_sub_u64(&mgrepl_shared->space_claimed, claimed_bytes);
+	claimed_bytes = 0;
 }

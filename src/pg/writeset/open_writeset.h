@@ -52,6 +52,8 @@
 typedef struct MgPosition
 {
 	uint64		bytes;			/* of events with their local heads */
+	uint64		added;			/* those of them that add data */
+	bool		in_tablespace;	/* some of that is outside the database's tablespace */
 	uint32		n_events;
 	uint32		n_statements;
 	uint32		n_not_plain;	/* events whose type needs confirmation */
@@ -164,6 +166,15 @@ extern MgOpenWriteset mgrepl_open;
 /* What mgrepl.max_ws_size stands for now; and ERROR 54000 with a hint if the writeset is over that. */
 extern uint64 mgrepl_writeset_bytes_max(void);
 extern void mgrepl_refuse_if_too_big(uint64 bytes);
+
+/* Does a majority have disk space for so many more bytes of writesets?  _require raises 53100. */
+extern bool mgrepl_space_suffices(uint64 bytes, bool in_tablespace);
+extern void mgrepl_space_require(uint64 bytes, bool in_tablespace);
+
+/* The same for the open writeset, as it grows and at COMMIT.  A claim ends with the transaction. */
+extern void mgrepl_space_add(uint64 bytes, bool in_tablespace);
+extern void mgrepl_space_claim(void);
+extern void mgrepl_space_release(void);
 
 /* ---- capture_event.c, for capture.c: behind mgrepl_capture_prepare ---- */
 extern void mgrepl_open_make_room(void **array, uint32 n, uint32 *cap, Size size);

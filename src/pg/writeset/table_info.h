@@ -47,6 +47,8 @@ typedef struct MgRelInfo
 	char	   *name;
 	uint64		fingerprint;	/* mgrepl_relation_fingerprint */
 	Oid			file;			/* its storage: row addresses mean something within one only */
+	bool		in_tablespace;	/* it or an index is outside the database's tablespace */
+	bool		uses_reserve;	/* one of mgrepl's tables, which stay writable on a full disk */
 
 	int			n_columns;
 	MgSentColumn *columns;
