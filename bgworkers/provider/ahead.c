@@ -26,6 +26,7 @@
 #include "pg/node/database_map.h"
 #include "pg/node/order.h"
 #include "pg/util/work_pool.h"
+#include "pg/writeset/open_writeset.h"
 
 /* One for each lane of each member, and those that have left their lane but have no seqno. */
 #define DRAFTS_MAX		(MG_MEMBERS_MAX * (1 + MG_TRIALS_MAX) + MGREPL_AHEAD_MAX)
@@ -156,6 +157,12 @@ tell(Draft *d, mg_trial_vote vote, const char *reason)
 	/* To overrule a node's NO, the operator desyncs it. */
 	if (vote == MG_TRIAL_NO && mgrepl_shared->donations.desynced)
 		vote = MG_TRIAL_ABSTAIN;
+
+	/* A full member must not stop a majority that has room. */
+	for (uint32 i = 0; vote == MG_TRIAL_NO && i < mgrepl_shared->n_members; i++)
+		if (mgrepl_shared->members[i].self && mgrepl_shared->members[i].space.room <= 0 &&
+			strncmp(reason, "53100", 5) == 0 && mgrepl_space_suffices(0, true))
+			vote = MG_TRIAL_ABSTAIN;
 	tell_core(d->peer, d->number, vote, reason);
 }
 

@@ -13,6 +13,7 @@
 
 #include "bgworkers/provider/direct.h"
 #include "bgworkers/provider/provider_int.h"
+#include "bgworkers/provider/volumes.h"
 #include "core/line/direct.h"
 #include "pg/admin/cancel.h"
 #include "pg/submit/direct.h"
@@ -159,6 +160,11 @@ mgrepl_provider_take_direct(uint32 member, const char *bytes, size_t len)
 
 	mg_reader_init(&r, bytes, len);
 	message.kind = mg_read_u8(&r);
+	if (message.kind == MG_REPORT_SPACE)
+	{
+		mgrepl_volumes_take_report(member, &r);
+		return;
+	}
 	message.box = mg_read_u32(&r);
 	message.call = mg_read_u64(&r);
 	message.offset = mg_read_u32(&r);

@@ -43,6 +43,7 @@
 #include "bgworkers/provider/pool.h"
 #include "bgworkers/provider/provider_int.h"
 #include "bgworkers/provider/reads.h"
+#include "bgworkers/provider/volumes.h"
 #include "bgworkers/resolver.h"
 #include "bgworkers/sequencer.h"
 #include "bgworkers/verifier.h"
@@ -336,8 +337,7 @@ committed_a_moment_ago(uint64 committed)
 static uint64
 held_from(uint64 committed)
 {
-	uint64		bytes = pg_atomic_read_u64(&mgrepl_shared->counters[MG_COUNTER_REPLICATED_BYTES]) +
-		pg_atomic_read_u64(&mgrepl_shared->counters[MG_COUNTER_RECEIVED_BYTES]);
+	uint64		bytes = mgrepl_traffic();
 
 	if (bytes - mgrepl_me.held_bytes >= (uint64) mgrepl_gcache_size_mb * 1024 * 1024 / HELD_PARTS)
 	{
@@ -378,6 +378,7 @@ round_inputs(void)
 	if (pg_atomic_read_u32(&mgrepl_shared->some_yield) != 0)
 		mgrepl_provider_withdraw_drafts();
 	mgrepl_provider_serve_mailboxes();
+	mgrepl_volumes_watch();
 	mgrepl_provider_spool_advance();
 	if (!mg_replica_take_flush(&mgrepl_me.replica))
 		mgrepl_provider_disk_is_broken(mgrepl_me.replica.trouble);

@@ -136,6 +136,9 @@ mgrepl_shmem_startup(void)
 		pg_atomic_init_u64(&s->state_holds_until, 0);
 		pg_atomic_init_u32(&s->apply_worked, 0);
 		pg_atomic_init_u32(&s->apply_samples, 0);
+		pg_atomic_init_u64(&s->space_limit[0], MG_SPACE_ANY);
+		pg_atomic_init_u64(&s->space_limit[1], MG_SPACE_ANY);
+		pg_atomic_init_u64(&s->space_claimed, 0);
 		pg_atomic_init_u64(&s->next_trx_id, 1);
 		pg_atomic_init_u32(&s->lives_ended, 0);
 		pg_atomic_init_u32(&s->orphans_in_flight, 0);
