@@ -333,10 +333,9 @@ mgrepl_capture_missing(void)
 	return n;
 }
 
-int
-mgrepl_capture_install_all(void)
+static int
+install_all(Oid function)
 {
-	Oid			function = mgrepl_capture_function();
 	Oid			former = function == STAND_IN ? extension_function() : InvalidOid;
 	List	   *tables;
 	ListCell   *cell;
@@ -357,6 +356,26 @@ mgrepl_capture_install_all(void)
 	}
 	list_free(tables);
 	return n;
+}
+
+int
+mgrepl_capture_install_all(void)
+{
+	return install_all(mgrepl_capture_function());
+}
+
+/*
+ * For mgreplctl upgrade, on a server that has not preloaded the library.  The argument is true in
+ * a replicated database other than the main one.
+ */
+PG_FUNCTION_INFO_V1(mgrepl_capture_restore);
+
+Datum
+mgrepl_capture_restore(PG_FUNCTION_ARGS)
+{
+	if (PG_GETARG_BOOL(0) || OidIsValid(get_extension_oid(OWN_EXTENSION, true)))
+		(void) install_all(PG_GETARG_BOOL(0) ? STAND_IN : extension_function());
+	PG_RETURN_VOID();
 }
 
 /* ---- new tables ---- */
