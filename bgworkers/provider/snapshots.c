@@ -17,6 +17,7 @@
 #include "bgworkers/provider/provider_int.h"
 #include "host/log/home.h"
 #include "host/os/statefile.h"
+#include "pg/admin/drain.h"
 #include "pg/node/donor.h"
 #include "pg/node/order.h"
 #include "pg/node/position.h"
@@ -293,13 +294,15 @@ mgrepl_provider_resume_snapshot(void)
 void
 mgrepl_provider_follow_donor(void)
 {
+	static bool drained;
 	uint32		change;
 	bool		wanted = mgrepl_donor_wanted(&change);
 	mg_input	in;
 
-	if (mgrepl_me.donor_told && mgrepl_me.donor_change == change)
+	if (mgrepl_me.donor_told && mgrepl_me.donor_change == change && drained == mgrepl_is_drained())
 		return;
 	in = mgrepl_provider_input(MG_IN_DESYNC);
+	in.flags = drained = mgrepl_is_drained();
 	in.up = wanted || mgrepl_me.hindered;
 	in.seqno = mgrepl_me.pinned;
 	mgrepl_provider_step(&in);

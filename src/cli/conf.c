@@ -27,7 +27,7 @@ static const char *const personal[] = {
 	"synchronized_standby_slots", "mgrepl.weight",
 
 	/* set during maintenance */
-	"default_transaction_read_only", "mgrepl.dirty_reads", "mgrepl.osu_method", "mgrepl.replicate"
+	"default_transaction_read_only", "mgrepl.dirty_reads", "mgrepl.drain", "mgrepl.osu_method", "mgrepl.replicate"
 };
 
 bool

@@ -9,6 +9,7 @@
 #include <poll.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/stat.h>
 #include <unistd.h>
 
 #include "host/os/clock.h"
@@ -229,9 +230,43 @@ cli_server_start(const cli_server *server)
 	return control(server, "start");
 }
 
+/* Returns the postmaster's process ID, and notes its log file unless one was specified. */
+static pid_t
+inspect_postmaster(cli_server *server)
+{
+	char		text[CLI_PATH_MAX];
+	long		pid = read_pid_file(server, PID_LINE_PID, text) ? strtol(text, NULL, 10) : 0;
+	struct stat st;
+
+	snprintf(text, sizeof(text), "/proc/%ld/fd/2", pid);
+	if (server->log == NULL && stat(text, &st) == 0 && S_ISREG(st.st_mode))
+		server->log = realpath(text, NULL);
+	return (pid_t) pid;
+}
+
+bool
+cli_server_restart(cli_server *server, PGconn *conn)
+{
+	pid_t		pid = inspect_postmaster(server);
+	int64_t		end = mg_clock_monotonic_us() + (int64_t) server->timeout_s * 1000000;
+	bool		sent = pid > 0 &&
+		sigqueue(pid, SIGINT, (union sigval) {.sival_int = MG_RESTART_SIGNAL_VALUE}) == 0;
+
+	cli_say("restarting the server");
+
+	/* The postmaster withdraws "ready" before it ends the sessions. */
+	while (sent && kill(pid, 0) == 0 && mg_clock_monotonic_us() < end && mg_wait(-1, 0, POLL_MS))
+		if (!PQconsumeInput(conn) && cli_server_is_ready(server))
+			return true;
+	cli_error("the server has not restarted, and the node stays drained");
+	cli_server_show_errors(server);
+	return false;
+}
+
 bool
 cli_server_stop(cli_server *server)
 {
+	(void) inspect_postmaster(server);
 	if (!control(server, "stop"))
 		return false;
 	server->was_stopped = true;

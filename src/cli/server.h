@@ -48,6 +48,9 @@ extern bool cli_server_is_ready(const cli_server *server);	/* accepts connection
 extern bool cli_server_start(const cli_server *server);
 extern bool cli_server_stop(cli_server *server);
 
+/* The server of `conn` keeps its process ID, arguments and log, so no supervisor is involved. */
+extern bool cli_server_restart(cli_server *server, PGconn *conn);
+
 /* Print the errors at the end of the server's log, and where that log is. */
 extern void cli_server_show_errors(const cli_server *server);
 

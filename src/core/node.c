@@ -581,6 +581,8 @@ mg_node_step(mg_node *node, const mg_input *in, mg_effects *out)
 			mg_lose(node, in->text);
 			break;
 		case MG_IN_DESYNC:
+			node->ack_due |= node->drained != (in->flags != 0);
+			node->drained = in->flags != 0;
 			on_desync(node, in->up, in->seqno);
 			break;
 	}
@@ -848,6 +850,7 @@ mg_node_peer_info(const mg_node *node, mg_member_id member, mg_peer_info *info)
 		info->joined_at = 0;
 		info->heard_us = node->now_us;
 		info->desynced = node->desynced;
+		info->drained = node->drained;
 		info->stuck = node->stuck;
 		info->pinned = node->pinned;
 		mg_flow_lag(node, info->committed, &info->lag_bytes, &info->lag_us);
@@ -862,6 +865,7 @@ mg_node_peer_info(const mg_node *node, mg_member_id member, mg_peer_info *info)
 	info->joined_at = node->peers[i].joined_at;
 	info->heard_us = node->peers[i].heard_us;
 	info->desynced = node->peers[i].desynced;
+	info->drained = node->peers[i].drained;
 	info->stuck = node->peers[i].stuck;
 	info->pinned = node->peers[i].pinned;
 	mg_flow_lag(node, info->committed, &info->lag_bytes, &info->lag_us);

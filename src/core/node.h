@@ -186,7 +186,8 @@ typedef enum mg_input_type
 	MG_IN_SETTLED,				/* seqno: the outcomes in the order up to it are carried out here */
 	MG_IN_DIFFERS,				/* text: this node's data differs from the cluster's: it leaves */
 	MG_IN_DESYNC,				/* up: flow control need not wait for this node; seqno, if not 0: all
-								 * members keep what is behind it, for somebody that this node gives its data */
+								 * members keep what is behind it, for somebody that this node gives its data;
+								 * flags, if not 0: it is drained, and another member should lead */
 	MG_IN_READ,					/* seqno: the highest ticket of a reader; up: a lease is wanted (core/reads.h) */
 	MG_IN_LOCKS,				/* bytes: lock operations (core/lock/locks.h) */
 	MG_IN_DIRECT				/* seqno: a member; bytes: a message for it (core/line/direct.h) */
@@ -450,6 +451,7 @@ typedef struct mg_peer_info
 	mg_seqno	joined_at;		/* the view that took it in, 0 if that was before this node's time */
 	int64_t		heard_us;		/* time of its last word */
 	bool		desynced;		/* flow control does not wait for it */
+	bool		drained;
 	mg_seqno	stuck;			/* it holds still at this seqno, which it cannot apply; 0: no */
 	mg_seqno	pinned;			/* all keep what is behind it, 0: nothing */
 	uint64_t	lag_bytes;		/* of writesets that this node has and the member has not committed; at least, if they are very many */

@@ -66,7 +66,7 @@ candidate_position(const mg_node *node)
 	int			m = mg_view_find(&node->view, node->self);
 
 	if (m < 0 || node->leading || !mg_active(node) || node->state != MG_STATE_SYNCED ||
-		node->leave_asked || node->stop_us != 0 || node->stuck != 0 ||
+		node->leave_asked || node->stop_us != 0 || node->stuck != 0 || node->drained ||
 		node->ordered - node->committed >= MG_UNCOMMITTED_MAX / 2)
 		return -1;
 	return mg_may_lead(&node->view.members[m]) ? m : -1;

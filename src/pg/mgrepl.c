@@ -12,6 +12,7 @@
 
 #include "bgworkers/databases.h"
 #include "bgworkers/workers.h"
+#include "pg/admin/drain.h"
 #include "pg/capture/hide.h"
 #include "pg/capture/install.h"
 #include "pg/commit/commit.h"
@@ -74,6 +75,7 @@ _PG_init(void)
 	warn_behind_pgaudit();
 	mgrepl_hooks_install_log();
 	mgrepl_config_save_command_line();
+	mgrepl_drain_define();
 	mgrepl_guc_define(mgrepl_guc_override);
 	mgrepl_config_inherit_at_start();
 	mgrepl_position_make_room();

@@ -125,6 +125,39 @@ availability_slow_leader(world *w)
 }
 
 static void
+set_drained(world *w, sim_host *h, bool drained)
+{
+	h->drained = drained;
+	if (h->running)
+		host_desync(w, h);
+}
+
+/* A drained leader stays while all others are drained too, and hands over when they are not. */
+void
+availability_drain(world *w)
+{
+	sim_host   *old = leader_of(w);
+	uint64_t	epoch;
+
+	if (old == NULL || w->suspect_us < SECOND || !is_well_connected(w) || !is_dispensable(w, old))
+		return;
+	epoch = mg_node_epoch(old->node);
+	for (int i = 0; i < w->n; i++)
+		set_drained(w, &w->hosts[i], i != old->index);
+	fault_run_for(w, SECOND);
+	set_drained(w, old, true);
+	fault_run_for(w, SECOND);
+	if (mg_node_epoch(old->node) != epoch)
+		sim_fail(w, "%s is replaced, although all hosts are drained", old->name);
+	for (int i = 0; i < w->n; i++)
+		set_drained(w, &w->hosts[i], i == old->index);
+	fault_run_for(w, HANDOVER_US);
+	if (leader_of(w) == NULL || leader_of(w) == old)
+		sim_stuck(w, "%s is drained, and no other member has taken over", old->name);
+	set_drained(w, old, false);
+}
+
+static void
 shutdown_call(world *w, int a, int b)
 {
 	sim_host   *h = &w->hosts[a];

@@ -522,6 +522,7 @@ fault_one(world *w, int kind)
 		case FAULT_desync:
 			w->sum.desyncs++;
 			h->desynced = !h->desynced;
+			h->drained = (w->sum.desyncs + h->index) % 2 == 0;
 			if (h->running)
 				host_desync(w, h);
 			break;
@@ -774,7 +775,7 @@ heal(world *w, int missing)
 		if (h->running)
 			log_flush(w, h);
 		set_clock(w, h, 0, 1000);
-		h->desynced = false;
+		h->desynced = h->drained = false;
 		if (h->running)
 			host_desync(w, h);
 		fault_resume(w, i, 0);
@@ -1032,7 +1033,10 @@ fault_run(world *w)
 	else if (percent(w, 50))
 		minority_fails(w);
 	else if (percent(w, 50))
+	{
 		availability_slow_leader(w);
+		availability_drain(w);
+	}
 	else if (availability_stop_all(w))
 		majority_comes_back(w);
 	converge(w);

@@ -396,6 +396,7 @@ typedef struct sim_host
 	bool		leaving;
 	bool		evicted;
 	bool		desynced;		/* by command */
+	bool		drained;
 	bool		wants_snapshot; /* to be rebuilt, whatever its data is */
 	bool		needs_snapshot; /* the core says so: its node has ended */
 	int			transfer;		/* number of the one that is under way, 0: none */
@@ -885,6 +886,7 @@ extern void fault_spoil(world *w, sim_host *h, mg_seqno seqno);
 /* ---- availability.c ---- */
 extern void availability_starve(world *w, sim_host *h, int64_t for_us);
 extern void availability_slow_leader(world *w);
+extern void availability_drain(world *w);
 extern bool availability_stop_all(world *w);
 
 /* ---- plot.c ---- */

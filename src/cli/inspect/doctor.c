@@ -340,14 +340,17 @@ static bool
 tell_sick_members(PGconn *conn)
 {
 	PGresult   *rows = cli_query(conn,
-								 "SELECT name, absent_since IS NULL, CASE condition"
+								 "SELECT name, condition, CASE condition WHEN 'drained' THEN 'it is drained'"
 								 " WHEN 'lagging' THEN pg_catalog.format('it lags by %s writesets, %s s', behind, behind_seconds::bigint)"
 								 " WHEN 'evicted' THEN 'it was evicted at ' WHEN 'left' THEN 'it left the cluster at '"
 								 " ELSE 'it has been missing since ' END || coalesce(pg_catalog.date_trunc('second', absent_since)::text, '')"
-								 " FROM mgrepl.member_health WHERE condition = 'lagging' OR absent_since IS NOT NULL ORDER BY name", 0, NULL);
+								 " FROM mgrepl.member_health WHERE condition IN ('lagging', 'drained') OR absent_since IS NOT NULL ORDER BY name", 0, NULL);
 
 	for (int i = 0; rows != NULL && i < PQntuples(rows); i++)
-		if (PQgetvalue(rows, i, 1)[0] == 't')
+		if (strcmp(PQgetvalue(rows, i, 1), "drained") == 0)
+			tell(PQgetvalue(rows, i, 0), PQgetvalue(rows, i, 2), "it accepts no new application sessions",
+				 "When its maintenance is complete, run mgreplctl undrain on that node.");
+		else if (strcmp(PQgetvalue(rows, i, 1), "lagging") == 0)
 			tell(PQgetvalue(rows, i, 0), PQgetvalue(rows, i, 2), "its clients read old data, and flow control can slow the commits of all nodes",
 				 "Check node_state_reason in mgrepl.status and mgrepl.activity on that node, and its disk and CPU load.");
 		else

@@ -209,6 +209,22 @@ yield_if_behind(mg_node *node)
 	node->yields_us = node->now_us + MG_YIELD_US;
 }
 
+/* The successor is not drained itself, so the leadership stays where it is if all nodes are. */
+static void
+yield_if_drained(mg_node *node)
+{
+	const mg_peer *best = NULL;
+
+	if (!node->drained || !node->leading || !mg_active(node) || node->differs)
+		return;
+	for (const mg_peer *p = node->peers; p < node->peers + MG_PEERS_MAX; p++)
+		if (could_take_over(node, p) && !p->drained && !p->desynced && !p->catching_up && p->stuck == 0 &&
+			p->committed + MG_UNCOMMITTED_MAX / 4 > node->committed && (best == NULL || p->held > best->held))
+			best = p;
+	if (best != NULL && mg_yield_to(node, best, 2 * MG_YIELD_US))
+		mg_fx_log(node, "group: this node is drained, transferring leadership to node \"%s\"", best->name);
+}
+
 /* Until then nothing is ordered: it can lead only when its log is as long as this one. */
 void
 mg_yield_tick(mg_node *node)
@@ -216,6 +232,7 @@ mg_yield_tick(mg_node *node)
 	int			i;
 
 	yield_if_behind(node);
+	yield_if_drained(node);
 	i = node->yields_to != 0 ? mg_peer_of_member(node, node->yields_to) : -1;
 	if (i < 0 || !node->leading || node->now_us >= node->yields_us)
 		node->yields_to = 0;

@@ -272,6 +272,7 @@ typedef struct mg_peer
 	mg_seqno	committed;
 	mg_seqno	min_seen;
 	bool		desynced;
+	bool		drained;
 	bool		catching_up;	/* it serves no clients yet */
 	mg_seqno	pinned;			/* all keep the log behind it, for somebody that it gives its data; 0: no */
 	mg_seqno	stored;			/* committed, and on its disk, as its last word says */
@@ -393,6 +394,7 @@ typedef enum mg_vote_kind
 #define MG_ACK_STOPPING		0x10	/* its sender is shutting down; earlier releases ignore this */
 #define MG_ACK_CATCHING_UP	0x20	/* its sender serves no clients yet; earlier releases ignore this */
 #define MG_ACK_KNOWS_LEASES	0x40	/* all read leases of views before its sender's have ended (core/read_grants.c) */
+#define MG_ACK_DRAINED		0x80	/* its sender prefers not to lead; earlier releases ignore this */
 
 /* Why somebody is no member any more. */
 typedef enum mg_no_member
@@ -605,6 +607,7 @@ struct mg_node
 	int64_t		stop_us;		/* the process shuts down, and asks to leave at this time; else 0 */
 	bool		more_to_deliver;	/* the last round did not get to the end */
 	bool		desynced;
+	bool		drained;
 	mg_seqno	pinned;
 	bool		wants_snapshot;	/* joining: whatever its data is */
 	bool		again;			/* joining: it was admitted before, and goes on with what it has got */

@@ -238,7 +238,7 @@ mg_peer_is_member(mg_node *node, int i, const mg_member *member)
 		p->heard_us = p->progress_us = p->commit_us = node->now_us;
 		p->link.unanswered_us = 0;
 		p->pinned = 0;
-		p->desynced = false;
+		p->desynced = p->drained = false;
 		p->joined_at = 0;
 		p->told_life = p->sql_told_life = 0;
 		p->knows_self = false;
@@ -515,6 +515,7 @@ put_ack_body(mg_node *node, mg_buf *frame)
 									(node->stuck < node->member_since ? MG_ACK_LATE : 0) |
 									(mg_is_stopping(node) ? MG_ACK_STOPPING | MG_ACK_DESYNCED : 0) |
 									(mg_state_is_synced(node->state) ? 0 : MG_ACK_CATCHING_UP) |
+									(node->drained ? MG_ACK_DRAINED : 0) |
 									(node->awaits_applied ? MG_ACK_AWAITS : 0) |
 									(knows_leases ? MG_ACK_KNOWS_LEASES : 0)));
 	mg_buf_put_u64(frame, node->pinned);

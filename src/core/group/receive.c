@@ -176,6 +176,7 @@ on_ack(mg_node *node, int i, mg_reader *r)
 	/* Frames of one link keep their order, but nothing here depends on that. */
 	p->acked = true;
 	p->desynced = (ack_flags & MG_ACK_DESYNCED) != 0;
+	p->drained = (ack_flags & MG_ACK_DRAINED) != 0;
 	p->catching_up = (ack_flags & MG_ACK_CATCHING_UP) != 0;
 	p->differs = (ack_flags & MG_ACK_DIFFERS) != 0;
 	p->stopping_life = (ack_flags & MG_ACK_STOPPING) != 0 ? p->life : 0;

@@ -16,6 +16,9 @@
 #define MG_PROGRAM_ENV_MAX		32
 #define MG_PROGRAM_SAID_BYTES	8192
 
+/* A postmaster with mgrepl restarts in place if sigqueue() sends it SIGINT with this value. */
+#define MG_RESTART_SIGNAL_VALUE	0x6d677273
+
 typedef struct mg_program
 {
 	const char *path;			/* looked for in PATH if it has no slash */

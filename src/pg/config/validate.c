@@ -40,7 +40,7 @@ static const char *const per_node_names[] = {
 	"unix_socket_group", "unix_socket_permissions", "mgrepl.cluster_address", "mgrepl.cluster_name",
 	"mgrepl.database", "mgrepl.http_address", "mgrepl.http_port", "mgrepl.listen_address",
 	"mgrepl.node_address", "mgrepl.node_name", "mgrepl.segment", "mgrepl.sql_address",
-	"mgrepl.sst_donor", "mgrepl.weight",
+	"mgrepl.sst_donor", "mgrepl.weight", "mgrepl.drain",
 
 	/* features of the operating system, which the trial does not test */
 	"dynamic_shared_memory_type", "huge_page_size", "huge_pages", "io_method",

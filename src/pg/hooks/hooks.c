@@ -19,6 +19,7 @@
 #include "tcop/utility.h"
 
 #include "pg/admin/cancel.h"
+#include "pg/admin/drain.h"
 #include "pg/capture/hide.h"
 #include "pg/capture/taken_back.h"
 #include "pg/capture/unlogged_writes.h"
@@ -109,6 +110,7 @@ on_client_authentication(Port *port, int status)
 		prev_client_authentication(port, status);
 	if (status == STATUS_OK)
 	{
+		mgrepl_drain_start_session(port->user_name);
 		mgrepl_walsender_start_session(port);
 		mgrepl_home_gate_start_session();
 	}
@@ -148,6 +150,7 @@ on_planner(Query *query, const char *text, int options, ParamListInfo params)
 static void
 on_executor_start(QueryDesc *query, int flags)
 {
+	mgrepl_drain_before_statement();
 	mgrepl_bfabort_check_block();
 	mgrepl_cluster_locks_check();
 	mgrepl_retry_forget();

@@ -23,6 +23,7 @@
 #include "tcop/utility.h"
 
 #include "pg/admin/admission.h"
+#include "pg/admin/drain.h"
 #include "pg/capture/capture.h"
 #include "pg/catalog/ddl_text.h"
 #include "pg/catalog/ddl_tree.h"
@@ -209,6 +210,7 @@ mgrepl_ddl_process_utility(PlannedStmt *pstmt, const char *query_string, bool re
 	DdlCall		call = {pstmt, query_string, read_only_tree, context, params, query_env, dest, qc};
 	Node	   *parsetree = pstmt->utilityStmt;
 
+	mgrepl_drain_before_statement();
 	if (makes_own_extension(parsetree))
 	{
 		run_as_first_superuser(&call);

@@ -14,8 +14,10 @@
 #include <unistd.h>
 
 #include "miscadmin.h"
+#include "storage/ipc.h"
 #include "utils/guc.h"
 
+#include "host/os/program.h"
 #include "pg/node/shmem.h"
 #include "pg/sst/restart.h"
 
@@ -26,6 +28,7 @@ static pid_t postmaster = 0;	/* which has prepared it; a child of it inherits th
  * does, with the new data in place.
  */
 static volatile sig_atomic_t stop_asked = false;
+static volatile sig_atomic_t restart_asked = false;	/* by mgreplctl restart */
 
 static const int stop_signals[] = {SIGINT, SIGTERM, SIGQUIT};
 static struct sigaction stop_handlers[lengthof(stop_signals)];	/* the postmaster's own */
@@ -116,7 +119,7 @@ mgrepl_restart_execute(void)
 		errno = ENOENT;
 		return;
 	}
-	ereport(LOG, (errmsg("mgrepl: the new data is in place, restarting the server")));
+	ereport(LOG, (errmsg("mgrepl: %srestarting the server", restart_asked ? "" : "the new data is in place, ")));
 
 	/*
 	 * Signals wait for the new server, which sets its own mask.  The log
@@ -163,7 +166,9 @@ at_stop_signal(int signo, siginfo_t *info, void *context)
 	{
 		uint32		restarter = mgrepl_shared == NULL ? 0 : pg_atomic_read_u32(&mgrepl_shared->transfer.restart_by);
 
-		if (restarter == 0 || info->si_code != SI_USER || info->si_pid != (pid_t) restarter)
+		if (info->si_code == SI_QUEUE && info->si_value.sival_int == MG_RESTART_SIGNAL_VALUE)
+			restart_asked = true;
+		else if (restarter == 0 || info->si_code != SI_USER || info->si_pid != (pid_t) restarter)
 			stop_asked = true;
 	}
 	errno = saved;
@@ -196,11 +201,21 @@ watch_stop_signals(void)
 	}
 }
 
+static void
+restart_if_asked(int code, Datum arg)
+{
+	if (code != 0 || getpid() != postmaster || !restart_asked || mgrepl_restart_is_unwanted())
+		return;
+	mgrepl_restart_execute();
+	ereport(LOG, (errmsg("mgrepl: could not re-execute the server: %m")));
+}
+
 void
 mgrepl_restart_prepare(void)
 {
 	postmaster = getpid();
 	watch_stop_signals();
+	on_proc_exit(restart_if_asked, (Datum) 0);
 	first_stdout = fcntl(STDOUT_FILENO, F_DUPFD_CLOEXEC, 3);
 	first_stderr = fcntl(STDERR_FILENO, F_DUPFD_CLOEXEC, 3);
 }

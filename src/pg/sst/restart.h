@@ -1,7 +1,7 @@
 /*
  * pg/sst/restart.h - a server that executes itself anew: the same process id, the same
  * arguments, nothing left of the old one.  In the postmaster alone, when all its other
- * processes have ended (pg/sst/swap.h says what for).
+ * processes have ended after a state transfer (pg/sst/swap.h) or for mgreplctl restart.
  */
 #ifndef MGREPL_RESTART_H
 #define MGREPL_RESTART_H

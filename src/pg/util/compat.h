@@ -271,6 +271,13 @@ MgReindexIndex(Oid index)
 #define MgLocalBackendStatus(i)	pgstat_fetch_stat_local_beentry(i)
 #endif
 
+/* ---- drain.c: could a role without privileges connect? ---- */
+#if PG_VERSION_NUM >= 160000
+#define MgHasFreeConnection()	HaveNFreeProcs(SuperuserReservedConnections + ReservedConnections + 1, &(int) {0})
+#else
+#define MgHasFreeConnection()	HaveNFreeProcs(ReservedBackends + 1)
+#endif
+
 /* ---- table_counts.c: whose counts these are ---- */
 #if PG_VERSION_NUM >= 160000
 #define MgStatTableId(table)	((table)->id)

@@ -1,0 +1,24 @@
+/*
+ * pg/admin/drain.h - whether this server accepts new sessions: mgrepl.drain, and the postmaster.
+ */
+#ifndef MGREPL_DRAIN_H
+#define MGREPL_DRAIN_H
+
+#include "postgres.h"
+
+/* Call this before the prefix of mgrepl's settings is reserved. */
+extern void mgrepl_drain_define(void);
+
+extern bool mgrepl_is_drained(void);
+
+/* After authentication, and before each statement.  Both can end the session. */
+extern void mgrepl_drain_start_session(const char *user);
+extern void mgrepl_drain_before_statement(void);
+
+/* The HTTP worker calls this again within the returned number of milliseconds. */
+extern long mgrepl_watch_postmaster(void);
+
+/* In that worker: why new sessions should go elsewhere although existing ones work, or NULL. */
+extern const char *mgrepl_why_closed(void);
+
+#endif							/* MGREPL_DRAIN_H */
