@@ -6,6 +6,8 @@ x-node: &node
     context: ../..
     dockerfile: packaging/container/Dockerfile
   restart: unless-stopped
+  pre_stop:
+    - command: [mgrepl-entrypoint, drain]
   stop_grace_period: 1m
   shm_size: 256mb
   environment:

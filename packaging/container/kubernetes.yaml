@@ -45,7 +45,7 @@ spec:
     spec:
       automountServiceAccountToken: false
       enableServiceLinks: false
-      terminationGracePeriodSeconds: 60
+      terminationGracePeriodSeconds: 120
       securityContext: {runAsNonRoot: true, runAsUser: 999, runAsGroup: 999, fsGroup: 999}
       affinity:
         podAntiAffinity:
@@ -74,6 +74,10 @@ spec:
             - {name: postgres, containerPort: 5432}
             - {name: replication, containerPort: 5701}
             - {name: http, containerPort: 5780}
+          lifecycle:
+            preStop:
+              exec:
+                command: [mgrepl-entrypoint, drain]
           # Allows a day for the first copy, or for crash recovery.
           startupProbe:
             tcpSocket: {port: http}

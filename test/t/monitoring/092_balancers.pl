@@ -79,6 +79,7 @@ my $haproxy = example('haproxy.cfg', 'timeout check 1s' => 'timeout check 20s', 
 	map { ("10.0.0.$_:5432 check port 5780" => '127.0.0.1:' . $c->node($_)->port . " check port $port{$_}") } 1 .. 3);
 PostgreSQL::Test::Utils::append_to_file("$dir/users", qq{"postgres" ""\n});
 my $pgbouncer = example('pgbouncer.ini', 'port=5000' => "port=$port{write}", 'port=5001' => "port=$port{read}", 6432 => $port{pool},
+	'server_lifetime = 20' => 'server_lifetime = 1',
 	'dbname=shop' => 'dbname=postgres', 'scram-sha-256' => 'trust', '/etc/pgbouncer/userlist.txt' => "$dir/users");
 
 my @programs = (
@@ -109,6 +110,14 @@ sub writes_go_to
 writes_go_to('n1', 'the first node takes the writes');
 is(join(' ', map { through('shop', $insert) } 1 .. 20), join(' ', ('n1') x 20), '... all of them');
 ok(eval { MgCluster::wait_for('reads', sub { through('shop_read', 'SELECT count(*) > 0 FROM t') eq 't' }) }, 'reads go through the other port');
+
+my $kept = IPC::Run::start([ 'psql', '-Xq', "host=127.0.0.1 port=$port{write} dbname=postgres user=postgres",
+	'-c', 'ALTER SYSTEM SET mgrepl.drain = on', '-c', 'SELECT pg_reload_conf()',
+	'-c', q{DO $$ BEGIN WHILE NOT EXISTS (SELECT FROM t WHERE node = 'n2') LOOP PERFORM pg_sleep(0.05); COMMIT; END LOOP; END $$},
+	'-c', 'ALTER SYSTEM RESET mgrepl.drain', '-c', 'SELECT pg_reload_conf()' ], '>', '/dev/null');
+writes_go_to('n2', 'a drained node gets no new sessions');
+ok($kept->finish, '... and HAProxy keeps the existing ones');
+writes_go_to('n1', '... and new ones return afterwards');
 
 $c->kill_node(1);
 writes_go_to('n2', 'when it dies the second one does');
