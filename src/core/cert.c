@@ -148,25 +148,6 @@ struct mg_cert
 	reserved_key *buckets[RESERVED_BUCKETS];
 };
 
-const char *
-mg_verdict_name(mg_verdict verdict)
-{
-	switch (verdict)
-	{
-		case MG_VERDICT_NONE:
-			return "none";
-		case MG_VERDICT_PASS:
-			return "pass";
-		case MG_VERDICT_CONFLICT:
-			return "conflict";
-		case MG_VERDICT_RESERVED:
-			return "reserved";
-		case MG_VERDICT_TOO_OLD:
-			return "too old";
-	}
-	return "unknown verdict";
-}
-
 /* ---- the runs ---- */
 
 static inline mg_key

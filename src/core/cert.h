@@ -57,8 +57,6 @@ typedef enum mg_verdict
 	MG_VERDICT_TOO_OLD			/* last_seen below the floor, or (another history) not below seqno */
 } mg_verdict;
 
-extern const char *mg_verdict_name(mg_verdict verdict);
-
 typedef struct mg_cert_result
 {
 	mg_verdict	verdict;

@@ -100,7 +100,6 @@ extern const mg_trx_edge *mg_trx_edge_of(mg_trx_state from, mg_trx_event event);
 extern const mg_trx_edge *mg_trx_edges(size_t *n);
 
 extern const char *mg_trx_state_name(mg_trx_state state);
-extern const char *mg_trx_event_name(mg_trx_event event);
 
 /* The session waits for a verdict: it hears no cancel, and holds all its locks. */
 static inline bool
@@ -146,9 +145,5 @@ mg_orphans_strict(mg_orphans orphans, mg_seqno committed)
 {
 	return orphans.in_flight > 0 || committed < orphans.upto;
 }
-
-/* For owners that need no atomic access: what to do before and after the edge. */
-extern void mg_orphans_before(mg_orphans *orphans, mg_trx_orphan what, mg_seqno seqno);
-extern void mg_orphans_after(mg_orphans *orphans, mg_trx_orphan what);
 
 #endif							/* MG_CORE_TRX_H */

@@ -13,11 +13,6 @@
 #include <sys/uio.h>
 #include <unistd.h>
 
-#define JOURNAL_MAGIC		0x4e4a474du		/* "MGJN" */
-#define JOURNAL_VERSION		5
-#define ITEM_HEAD_BYTES		5
-#define ITEM_BYTES_MAX		(1024u * 1024u * 1024u)
-
 struct mg_journal
 {
 	int			fd;
@@ -50,7 +45,7 @@ mg_journal_checksum(const mg_effects *fx, size_t n, size_t bytes)
 static void
 put_head(mg_journal *j, mg_journal_item kind, size_t len)
 {
-	MG_ASSERT(len <= ITEM_BYTES_MAX);
+	MG_ASSERT(len <= MG_JOURNAL_ITEM_BYTES_MAX);
 	mg_buf_put_u8(&j->buf, (uint8_t) kind);
 	mg_buf_put_u32(&j->buf, (uint32_t) len);
 }
@@ -97,8 +92,8 @@ mg_journal_begin(const char *path, uint64_t bytes_max, const mg_node_config *con
 	j->fd = fd;
 	j->bytes_max = bytes_max;
 	put_head(j, MG_JOURNAL_NODE, 8 + sizeof(*config) + sizeof(*position) + 8);
-	mg_buf_put_u32(&j->buf, JOURNAL_MAGIC);
-	mg_buf_put_u32(&j->buf, JOURNAL_VERSION);
+	mg_buf_put_u32(&j->buf, MG_JOURNAL_MAGIC);
+	mg_buf_put_u32(&j->buf, MG_JOURNAL_VERSION);
 	mg_buf_put(&j->buf, config, sizeof(*config));
 	mg_buf_put(&j->buf, position, sizeof(*position));
 	mg_buf_put_u64(&j->buf, (uint64_t) now_us);
@@ -121,7 +116,7 @@ mg_journal_input(mg_journal *j, const mg_input *in)
 	size_t		text = in->text != NULL ? strlen(in->text) + 1 : 0;
 	size_t		at = j->buf.len;
 
-	if (in->len > ITEM_BYTES_MAX / 2)
+	if (in->len > MG_JOURNAL_ITEM_BYTES_MAX / 2)
 	{
 		errno = EFBIG;
 		return false;
@@ -142,7 +137,7 @@ mg_journal_input(mg_journal *j, const mg_input *in)
 	mg_buf_put(&j->buf, &in->uuid, sizeof(in->uuid));
 	mg_buf_put_u32(&j->buf, (uint32_t) text);
 	mg_buf_put(&j->buf, in->text, text);
-	mg_buf_set_u32(&j->buf, at + 1, (uint32_t) (j->buf.len - at - ITEM_HEAD_BYTES + in->len));
+	mg_buf_set_u32(&j->buf, at + 1, (uint32_t) (j->buf.len - at - MG_JOURNAL_ITEM_HEAD_BYTES + in->len));
 	if (write_out(j, in->bytes, in->len))
 		return true;
 	j->buf.len = at;			/* the input does not reach the file; what the one before it gave does, if there is room */
@@ -166,76 +161,4 @@ mg_journal_end(mg_journal *j)
 	close(j->fd);
 	mg_buf_free(&j->buf);
 	mg_free(j);
-}
-
-/* -------------------------------------------------------------------- reading */
-
-static void
-read_node(mg_journal_reader *r, mg_reader *from)
-{
-	if (mg_read_u32(from) != JOURNAL_MAGIC || mg_read_u32(from) != JOURNAL_VERSION)
-		from->bad = true;
-	mg_read_copy(from, &r->config, sizeof(r->config));
-	mg_read_copy(from, &r->position, sizeof(r->position));
-	r->now_us = (int64_t) mg_read_u64(from);
-}
-
-static void
-read_input(mg_input *in, mg_reader *from)
-{
-	uint32_t	text;
-
-	in->type = mg_read_u8(from);
-	in->now_us = (int64_t) mg_read_u64(from);
-	in->peer = (int) mg_read_u32(from);
-	in->slot = (int32_t) mg_read_u32(from);
-	in->up = mg_read_u8(from) != 0;
-	in->flags = mg_read_u8(from);
-	in->generation = mg_read_u32(from);
-	in->trial_ms = mg_read_u32(from);
-	in->seqno = mg_read_u64(from);
-	in->last_seen = mg_read_u64(from);
-	in->offset = mg_read_size(from);
-	in->total = mg_read_size(from);
-	mg_read_copy(from, &in->uuid, sizeof(in->uuid));
-	text = mg_read_u32(from);
-	in->text = text > 0 ? (const char *) mg_read_bytes(from, text) : NULL;
-	if (in->text != NULL && in->text[text - 1] != '\0')
-		from->bad = true;
-	in->len = mg_reader_left(from);
-	in->bytes = mg_read_bytes(from, in->len);
-}
-
-mg_journal_item
-mg_journal_next(mg_journal_reader *r)
-{
-	uint8_t		head[ITEM_HEAD_BYTES];
-	uint32_t	len;
-	mg_reader	from;
-
-	if (fread(head, 1, sizeof(head), r->file) < sizeof(head))
-		return MG_JOURNAL_END;
-	len = mg_load_u32(head + 1);
-	if (len > ITEM_BYTES_MAX)
-		return MG_JOURNAL_DAMAGED;
-	mg_buf_reset(&r->buf);
-	mg_buf_reserve(&r->buf, len);
-	if (fread(r->buf.data, 1, len, r->file) < len)
-		return MG_JOURNAL_END;
-	mg_reader_init(&from, r->buf.data, len);
-	switch (head[0])
-	{
-		case MG_JOURNAL_NODE:
-			read_node(r, &from);
-			break;
-		case MG_JOURNAL_INPUT:
-			read_input(&r->in, &from);
-			break;
-		case MG_JOURNAL_EFFECTS:
-			r->checksum = mg_read_u32(&from);
-			break;
-		default:
-			return MG_JOURNAL_DAMAGED;
-	}
-	return mg_reader_done(&from) ? (mg_journal_item) head[0] : MG_JOURNAL_DAMAGED;
 }

@@ -14,8 +14,6 @@
 #ifndef MG_HOST_JOURNAL_H
 #define MG_HOST_JOURNAL_H
 
-#include <stdio.h>
-
 #include "core/node.h"
 
 #define MG_JOURNAL_BYTES_MAX	(UINT64_C(1024) * 1024 * 1024)
@@ -35,7 +33,12 @@ extern bool mg_journal_input(mg_journal *j, const mg_input *in) MG_MUST_USE;
 extern void mg_journal_effects(mg_journal *j, uint32_t checksum);
 extern void mg_journal_end(mg_journal *j);		/* NULL is allowed */
 
-/* ---- reading ---- */
+/* ---- the format, which test/unit/journal_reader.h reads ---- */
+#define MG_JOURNAL_MAGIC		0x4e4a474du		/* "MGJN" */
+#define MG_JOURNAL_VERSION		5
+#define MG_JOURNAL_ITEM_HEAD_BYTES		5
+#define MG_JOURNAL_ITEM_BYTES_MAX		(1024u * 1024u * 1024u)
+
 typedef enum mg_journal_item
 {
 	MG_JOURNAL_END = 0,			/* also in the middle of an item: its writer has ended there */
@@ -44,18 +47,5 @@ typedef enum mg_journal_item
 	MG_JOURNAL_EFFECTS,			/* checksum: of what the input before it gave */
 	MG_JOURNAL_DAMAGED			/* it is no journal, or that of another build */
 } mg_journal_item;
-
-typedef struct mg_journal_reader
-{
-	FILE	   *file;			/* the caller opens and closes it */
-	mg_node_config config;
-	mg_gtid		position;
-	int64_t		now_us;
-	mg_input	in;
-	uint32_t	checksum;
-	mg_buf		buf;			/* the caller frees it */
-} mg_journal_reader;
-
-extern mg_journal_item mg_journal_next(mg_journal_reader *r);
 
 #endif							/* MG_HOST_JOURNAL_H */

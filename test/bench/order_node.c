@@ -18,6 +18,7 @@
 #include "host/os/clock.h"
 #include "host/replica.h"
 #include "order.h"
+#include "../unit/outcomes.h"
 
 /* The provider's. */
 #define SUBMITS_PER_ROUND	256

@@ -12,6 +12,7 @@
 
 #include "host/journal.h"
 #include "sim/sim.h"
+#include "unit/journal_reader.h"
 
 #define DIFFERENCES_TOLD	10
 

@@ -13,6 +13,7 @@
  * published to it outlives the provider.
  */
 #include "sim/sim.h"
+#include "unit/outcomes.h"
 
 #include <stdlib.h>
 

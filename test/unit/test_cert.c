@@ -14,6 +14,7 @@
 
 #include "core/cert.h"
 #include "build.h"
+#include "outcomes.h"
 #include "seed.h"
 
 #define KEYS_MAX	12

@@ -9,6 +9,7 @@
 #include <cmocka.h>
 
 #include "core/trx.h"
+#include "outcomes.h"
 #include "seed.h"
 
 /* Walks one life: state and orphans as an owner without concurrency keeps them. */

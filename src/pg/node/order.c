@@ -129,24 +129,9 @@ mgrepl_order_pool_join(int applier, int procno, int pid)
 	uint32		database = mg_pool_join(lock_ring(), applier, procno);
 
 	if (database != 0)
-	{
 		mgrepl_shared->monitor.appliers[applier].pid = pid;
-		mgrepl_shared->monitor.appliers[applier].has_joined = true;
-	}
 	unlock_ring(NULL);
 	return database;
-}
-
-bool
-mgrepl_order_pool_has_joined(int applier)
-{
-	bool		has_joined;
-
-	(void) lock_ring();
-	has_joined = mgrepl_shared->monitor.appliers[applier].has_joined;
-	mgrepl_shared->monitor.appliers[applier].has_joined = false;
-	unlock_ring(NULL);
-	return has_joined;
 }
 
 bool

@@ -18,13 +18,12 @@ extern void mgrepl_order_enlist(int applier, int procno, int pid);
 
 /*
  * The pool (core/pool.h).  A dispatch returns the places that need a process, one bit each from
- * MG_MONITOR_POOL on.  "has_joined" tells whether a process has come since its last call.
+ * MG_MONITOR_POOL on.
  */
 extern bool mgrepl_order_pool_has_work(void);
 extern uint64 mgrepl_order_pool_dispatch(int size, int per_database);
 extern int	mgrepl_order_pool_cancel(int applier);
 extern uint32 mgrepl_order_pool_join(int applier, int procno, int pid);
-extern bool mgrepl_order_pool_has_joined(int applier);
 extern bool mgrepl_order_pool_retires(int applier);
 
 /* The applier that this process is, or -1; a proc number alone may have passed on to another process. */

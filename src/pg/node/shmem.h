@@ -131,7 +131,6 @@ typedef struct MgReaderWait
 typedef struct MgApplier
 {
 	int			pid;			/* 0: none [lock] */
-	bool		has_joined;		/* see mgrepl_order_pool_has_joined [lock] */
 	pg_atomic_uint32 blocked;	/* it was found waiting for a lock, and the resolver has not looked yet [atomic] */
 	pg_atomic_uint64 meets_prepared;	/* it is cancelled at this seqno for a prepared transaction's lock; 0: not [atomic] */
 	MgReaderWait readers;

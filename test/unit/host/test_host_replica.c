@@ -5,6 +5,7 @@
  */
 #include "build.h"
 #include "host/replica.h"
+#include "journal_reader.h"
 #include "log_fixture.h"
 
 #define SLOTS	4
