@@ -240,7 +240,8 @@ copy_directory(const char *from, const char *to)
 	cli_program_add(&program, (const char *const[]) {"-R", "-P", "--reflink=auto", "--", NULL});
 	mg_program_add(&program, "%s/.", from);
 	mg_program_add(&program, "%s", to);
-	if (mg_program_run(&program) == 0 && chmod(to, 0700) == 0)
+	if (cli_progress_run(&program, "copy", cli_path_bytes, to, cli_path_bytes(from)) == 0 &&
+		chmod(to, 0700) == 0)
 		return true;
 	cli_error("could not copy \"%s\" to \"%s\": %s", from, to,
 			  program.said[0] != '\0' ? mg_program_last_line(&program) : strerror(errno));
@@ -388,8 +389,7 @@ recover(const cli_server *server)
 {
 	if (!cli_server_start(server))
 		return false;
-	while (!cli_interrupted && cli_server_is_running(server) && !cli_server_is_ready(server))
-		(void) poll(NULL, 0, POLL_MS);
+	(void) cli_server_wait_ready(server, false);
 	if (cli_interrupted)
 	{
 		cli_error("interrupted; the server continues its recovery");
@@ -451,6 +451,7 @@ run_restore(cli_target *target, const char *const *args)
 
 	cli_setup_init(&p.node);
 	p.target = *target;
+	server->archive = p.archive;
 	if (p.node.listen_address[0] == '\0')
 		snprintf(p.node.listen_address, sizeof(p.node.listen_address), "127.0.0.1:5799");
 	if (!check_options(&p))

@@ -6,6 +6,7 @@
 #include "cli/server.h"
 
 #include <errno.h>
+#include <glob.h>
 #include <poll.h>
 #include <stdlib.h>
 #include <string.h>
@@ -15,6 +16,8 @@
 #include "host/os/clock.h"
 
 #define POLL_MS			50
+#define SECOND_US		INT64_C(1000000)
+#define SEGMENT_DIGITS	16			/* of a WAL file's name, after the timeline */
 #define LOG_TAIL_BYTES	8192
 
 enum
@@ -166,6 +169,96 @@ cli_server_is_ready(const cli_server *server)
 	return read_pid_file(server, PID_LINE_STATUS, line) && strncmp(line, "ready", 5) == 0;
 }
 
+/* ---- recovery ---- */
+
+static struct
+{
+	cli_progress progress;
+	int64_t		looked_us;
+	int64_t		moved_us;
+	char		segment[SEGMENT_DIGITS + 1];	/* being replayed; "": none was seen */
+	glob_t		files;			/* the WAL files when the first one was seen */
+}			recovery;
+
+/* A recovering server admits no sessions, but the title of its startup process names the file. */
+static bool
+find_segment(const cli_server *server, char segment[SEGMENT_DIGITS + 1])
+{
+	glob_t		processes = {0};
+	bool		found = false;
+
+	(void) glob("/proc/[0-9]*/cwd", GLOB_NOSORT, NULL, &processes);
+	for (size_t i = 0; !found && i < processes.gl_pathc; i++)
+	{
+		const char *cwd = processes.gl_pathv[i];
+		char		text[CLI_PATH_MAX];
+		const char *title;
+		FILE	   *file;
+
+		snprintf(text, sizeof(text), "%.*scmdline", (int) (strlen(cwd) - strlen("cwd")), cwd);
+		file = is_same_directory(cwd, server->pgdata) ? fopen(text, "re") : NULL;
+		if (file == NULL)
+			continue;
+		title = fgets(text, sizeof(text), file) != NULL ? strstr(text, " startup ") : NULL;
+		found = title != NULL && sscanf(title, "%*[a-z ]%*8[0-9A-F]%16[0-9A-F]", segment) == 1;
+		fclose(file);
+	}
+	globfree(&processes);
+	return found;
+}
+
+static bool
+watch_recovery(void *arg)
+{
+	const cli_server *server = arg;
+	cli_progress *progress = &recovery.progress;
+	char		segment[SEGMENT_DIGITS + 1];
+	char		pattern[CLI_PATH_MAX];
+	uint64_t	left = 0;
+
+	if (mg_clock_monotonic_us() < recovery.looked_us + SECOND_US / 2)
+		return true;
+	recovery.looked_us = mg_clock_monotonic_us();
+	if (find_segment(server, segment) && strcmp(segment, recovery.segment) != 0)
+	{
+		snprintf(pattern, sizeof(pattern), "%s/%s????????????????????????",
+				 server->archive ? server->archive : server->pgdata,
+				 server->archive ? "" : "pg_wal/");
+		if (recovery.segment[0] == '\0')
+			(void) glob(pattern, GLOB_NOSORT, NULL, &recovery.files);
+		memcpy(recovery.segment, segment, sizeof(segment));
+		recovery.moved_us = recovery.looked_us;
+	}
+	for (size_t i = 0; i < recovery.files.gl_pathc; i++)
+		left += strcmp(strchr(recovery.files.gl_pathv[i], 0) - SEGMENT_DIGITS,
+					   recovery.segment) >= 0;
+
+	/* With none left, the WAL comes from elsewhere and its amount is unknown. */
+	if (left == 0 || left > progress->total)
+		progress->total = left;
+	if (recovery.segment[0] != '\0')
+		cli_progress_show(progress, progress->total - left, progress->total);
+	return true;
+}
+
+static bool
+timed_out(const cli_server *server, int64_t started_us, int64_t moved_us)
+{
+	return mg_clock_monotonic_us() - (server->timeout_is_firm ? started_us : moved_us) >
+		server->timeout_s * SECOND_US;
+}
+
+bool
+cli_server_wait_ready(const cli_server *server, bool with_timeout)
+{
+	while (!cli_interrupted && cli_server_is_running(server) && !cli_server_is_ready(server) &&
+		   watch_recovery((void *) server) &&
+		   !(with_timeout && timed_out(server, recovery.progress.started_us, recovery.moved_us)))
+		(void) poll(NULL, 0, POLL_MS);
+	cli_erase_bar();
+	return cli_server_is_running(server) && cli_server_is_ready(server);
+}
+
 /* ---- start and stop ---- */
 
 static const char *
@@ -215,7 +308,16 @@ control(const cli_server *server, const char *action)
 	mg_program_env(&program, "PGCTLTIMEOUT=%d", server->timeout_s);
 	cli_program_keep_locale(&program);
 	cli_say("%s the server", stop ? "stopping" : "starting");
-	if (mg_program_run(&program) == 0)
+	globfree(&recovery.files);
+	memset(&recovery, 0, sizeof(recovery));
+	cli_progress_step(&recovery.progress, "recovery", "WAL files");
+	recovery.moved_us = recovery.progress.started_us;
+	program.goes_on = stop ? NULL : watch_recovery;
+	program.arg = (void *) server;
+
+	/* pg_ctl also gives up on a recovery that advances. */
+	if (mg_program_run(&program) == 0 ||
+		(recovery.segment[0] != '\0' && cli_server_wait_ready(server, true)))
 		return true;
 	(void) mg_program_last_line(&program);
 	cli_error("could not %s the server: %s", action, program.said);
@@ -295,14 +397,36 @@ cli_server_connect(const cli_server *server, const cli_target *target)
 	return cli_connect(&own);
 }
 
+/* `first` is the position at which the node began, or 0.  Returns whether it has advanced. */
+static bool
+show_catch_up(PGconn *conn, cli_progress *progress, uint64_t *first)
+{
+	PGresult   *row = PQexec(conn, "SELECT min(value::bigint), greatest(max(value::bigint),"
+							 " (SELECT max(committed) FROM mgrepl.members))"
+							 " FROM mgrepl.status WHERE name IN ('committed_seqno', 'delivered')");
+	uint64_t	at = PQntuples(row) == 1 ? strtoull(PQgetvalue(row, 0, 0), NULL, 10) : 0;
+	uint64_t	before = progress->done;
+
+	if (*first == 0)
+		*first = at;
+	if (at > 0 && at >= *first)
+		cli_progress_show(progress, at - *first,
+						  strtoull(PQgetvalue(row, 0, 1), NULL, 10) - *first);
+	PQclear(row);
+	return progress->done > before;
+}
+
 bool
 cli_server_wait_synced(const cli_server *server, PGconn *conn, const char *name)
 {
 	const char *sql = "SELECT coalesce(value, '') FROM mgrepl.status WHERE name = $1";
-	int64_t		end = mg_clock_monotonic_us() + (int64_t) server->timeout_s * 1000000;
+	int64_t		moved_us = mg_clock_monotonic_us();
+	uint64_t	first = 0;
+	cli_progress progress;
 	char		state[64] = "";
 	char		reason[1024] = "";
 
+	cli_progress_step(&progress, "catch-up", "writesets");
 	while (cli_value(conn, sql, "node_state", state, sizeof(state)))
 	{
 		if (strcmp(state, "SYNCED") == 0 || strcmp(state, "DONOR") == 0)
@@ -310,7 +434,10 @@ cli_server_wait_synced(const cli_server *server, PGconn *conn, const char *name)
 			cli_say("node \"%s\" is %s", name, state);
 			return true;
 		}
-		if (strcmp(state, "INCONSISTENT") == 0 || cli_interrupted || mg_clock_monotonic_us() > end)
+		if (show_catch_up(conn, &progress, &first))
+			moved_us = mg_clock_monotonic_us();
+		if (strcmp(state, "INCONSISTENT") == 0 || cli_interrupted ||
+			timed_out(server, progress.started_us, moved_us))
 			break;
 		(void) poll(NULL, 0, POLL_MS);
 	}

@@ -17,6 +17,8 @@ typedef struct cli_server
 	const char *bindir;			/* NULL: search for the programs */
 	const char *log;			/* NULL: CLI_SERVER_LOG in pgdata */
 	int			timeout_s;
+	bool		timeout_is_firm;	/* otherwise, progress restarts the timeout */
+	const char *archive;		/* the WAL to recover, for progress; NULL: pg_wal */
 	bool		was_stopped;	/* by cli_server_stop() */
 	struct
 	{
@@ -50,6 +52,9 @@ extern bool cli_server_stop(cli_server *server);
 
 /* The server of `conn` keeps its process ID, arguments and log, so no supervisor is involved. */
 extern bool cli_server_restart(cli_server *server, PGconn *conn);
+
+/* Wait for the end of recovery, and show its progress.  Reports no error. */
+extern bool cli_server_wait_ready(const cli_server *server, bool with_timeout);
 
 /* Print the errors at the end of the server's log, and where that log is. */
 extern void cli_server_show_errors(const cli_server *server);

@@ -110,7 +110,8 @@ const cli_option cli_server_options[] = {
 	{"bindir=DIR", 0, CLI_BINDIR_HELP,.text = &cli_setup_given.server.bindir},
 	{"log=FILE", 0, "server log file (default: DIR/server.log)",
 		.text = &cli_setup_given.server.log},
-	{"timeout=SECONDS", 0, "maximum wait for the start and for SYNCED (default: 300)",
+	{"timeout=SECONDS", 0, "maximum wait for the start and for SYNCED (default: 300 without "
+		"progress)",.flag = &cli_setup_given.server.timeout_is_firm,
 		.number = &cli_setup_given.server.timeout_s,.min = 1,.max = 86400}, {0}
 };
 

@@ -82,6 +82,18 @@ restores([ $source{1} ], 5, qr/not the node that was backed up/, 'another member
 restores([ '--mark=recent', $source{2} ], 0, qr/GTID: \Q$gtid\E$/m, 'the next attempt reaches the mark');
 is(read_and_remove_copy(), '{1}', '... with the deleted row');
 
+# ---- progress, while the archive does not answer ----
+my $blocked = "case %f in *.history) ;; *) until [ -e $dir/go -o ! -d $dir ]; do sleep 0.1; done; esac";
+my $said = '';
+my $slow = IPC::Run::start(
+	[ 'mgreplctl', @restore, '--mark=recent', "--set=restore_command=$blocked; cp $dir/archive/%f %p" ],
+	'>', \$said);
+MgCluster::wait_for('progress', sub { $slow->pump_nb; $said =~ /^recovery:.*\n/m });
+append_to_file("$dir/go", '');
+like($said, qr/^recovery: +0% +0 of [1-9]\d* WAL files/m, 'a slow recovery shows its progress');
+ok($slow->finish, '... and ends');
+read_and_remove_copy();
+
 # ---- files that must not be removed ----
 restores([ '--mark=recent', '--set=recovery_target_action=shutdown' ],
 	1, qr/copy is kept/, 'a server that stops at its target is reported');
