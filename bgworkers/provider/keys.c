@@ -21,6 +21,7 @@
 #include "host/net/curve.h"
 #include "pg/admin/admission.h"
 #include "pg/admin/own_key.h"
+#include "pg/admin/password.h"
 #include "pg/node/shmem.h"
 #include "pg/util/guc.h"
 #include "sst/invitation.h"
@@ -32,6 +33,8 @@ static char *told = NULL;		/* the list of a member, NULL: none has answered */
 static mg_known_peer teller;
 static bool told_is_new = false;
 static bool answer_due = false;
+
+static void offer_password(uint32_t peers);
 
 /* ---- its own lists ---- */
 
@@ -106,6 +109,7 @@ mgrepl_provider_read_keys(mg_credentials *credentials)
 		mg_key_format(key, mgrepl_me.own_key);
 		look_for_own_key(credentials);
 		note_listed(credentials);
+		mgrepl_me.replica.on_linked = offer_password;
 	}
 	return status == MG_OK;
 }
@@ -150,6 +154,28 @@ mgrepl_provider_reload_keys(void)
 				 errhint("Correct the file and reload the configuration.")));
 }
 
+/* Change to the key in the key file if it is a new one that the cluster has admitted. */
+static void
+follow_own_key(void)
+{
+	char		reason[MG_REASON_BYTES_MAX];
+	char		key[MG_KEY_TEXT_BYTES];
+	mg_key_pair own;
+
+	if (mgrepl_provider_shutdown_asked || !mgrepl_own_key_read(mgrepl_own_key_path(), &own))
+		return;
+	mg_key_format(own.key, key);
+	if (strcmp(key, mgrepl_me.own_key) != 0 && mg_credentials_find(&listed, key) != NULL)
+	{
+		if (mg_transport_rekey(mgrepl_me.transport, own.secret, reason) != MG_OK)
+			ereport(FATAL, (errmsg("mgrepl: could not change to the new node key: %s", reason)));
+		strcpy(mgrepl_me.own_key, key);
+		look_for_own_key(&listed);
+		ereport(LOG, (errmsg("mgrepl: this node now uses its new key")));
+	}
+	explicit_bzero(&own, sizeof(own));
+}
+
 /* ---- the lists of others ---- */
 
 /* The transport's keys stay as they are until the round is over: `from` points into them. */
@@ -167,17 +193,29 @@ mgrepl_provider_on_keys(void *arg, const mg_known_peer *from, const char *list, 
 		told[len] = '\0';
 		teller = *from;
 		told_is_new = true;
+		(void) mgrepl_password_install(told);
 	}
 }
 
-/* To all links, since a frame does not tell which link leads back.  The list holds no secret. */
+/* An answer goes to all links, since a frame does not tell which one leads back.  The list reveals no secret. */
 static void
-say(const char *list)
+say(uint32_t peers, const char *list)
 {
 	char	   *frame = psprintf(MG_KEYS_WORD "%s", list);
 
-	(void) mg_transport_send_many(mgrepl_me.transport, UINT32_MAX, frame, strlen(frame));
+	(void) mg_transport_send_many(mgrepl_me.transport, peers, frame, strlen(frame));
 	pfree(frame);
+}
+
+/* Sent before any other frame, so a returning node has the password before it begins a state transfer. */
+static void
+offer_password(uint32_t peers)
+{
+	char	   *list = mgrepl_admission_read();
+
+	if (mgrepl_node_takes_work() && strstr(list, "\n" MGREPL_PASSWORD_LINE) != NULL)
+		say(peers, list);
+	pfree(list);
 }
 
 void
@@ -189,7 +227,11 @@ mgrepl_provider_tend_keys(void)
 	mg_transport_stats stats;
 
 	if (pg_atomic_exchange_u32(&mgrepl_shared->admission_changed, 0) != 0 || told_is_new)
+	{
 		mgrepl_provider_reload_keys();
+		follow_own_key();
+		offer_password(~mg_transport_arbitrators(mgrepl_me.transport));
+	}
 	told_is_new = false;
 	if (mgrepl_me.now - said_at < SAY_US)
 		return;
@@ -199,14 +241,14 @@ mgrepl_provider_tend_keys(void)
 		char	   *list = mgrepl_admission_read();
 
 		if (list[0] != '\0')
-			say(list);
+			say(UINT32_MAX, list);
 		pfree(list);
 		said_at = mgrepl_me.now;
 	}
 	else if (!synced && stats.strangers + stats.keys_unfit != misfits)
 	{
 		/* Not without a cause: to earlier versions the question is a damaged frame. */
-		say("");
+		say(UINT32_MAX, "");
 		said_at = mgrepl_me.now;
 	}
 	answer_due = false;

@@ -61,10 +61,10 @@ explain_join(mg_node *node)
 			list_add(&list, a->members[m].name);
 	if (list.n > 0)
 		set_reason(node, MG_STATE_PRIMARY,
-				   MG_REASON_NOT_ADMITTED "; if all nodes were stopped, start", &list);
+				   MG_REASON_NOT_ADMITTED "; after a full stop (not a restore), start", &list);
 	else
 		mg_node_shift(node, MG_STATE_PRIMARY, MG_REASON_NOT_ADMITTED
-					  " (if all nodes were stopped, start the node that stopped last)");
+					  "; after a full stop (not a restore), start the node that stopped last");
 }
 
 void

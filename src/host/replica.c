@@ -460,6 +460,8 @@ on_link(void *arg, int peer, bool up)
 	mg_input	in = mg_replica_input(r, MG_IN_LINK);
 	const mg_known_peer *answerer = mg_transport_answerer(r->transport, peer);
 
+	if (answerer != NULL && answerer->role == MG_ROLE_DATA && r->on_linked != NULL)
+		r->on_linked(UINT32_C(1) << peer);
 	in.text = answerer != NULL ? answerer->name : NULL;
 	in.peer = peer;
 	in.up = up;

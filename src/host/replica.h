@@ -67,6 +67,7 @@ typedef struct mg_replica
 	uint64_t	journal_bytes;	/* it becomes no longer; 0: MG_JOURNAL_BYTES_MAX */
 	mg_replica_effect_cb on_effect;
 	mg_replica_keys_cb on_keys;	/* NULL: such frames are dropped */
+	void		(*on_linked) (uint32_t peers);	/* optional; before the node uses a new link to a data node */
 	void	   *arg;
 
 	/* to look at */

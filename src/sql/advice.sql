@@ -79,6 +79,8 @@ AS $$
         'max_prepared_transactions', 'max_wal_senders', 'wal_level', 'mgrepl.gcache_keep_pages_size', 'mgrepl.gcache_size',
         'mgrepl.cluster_address', 'mgrepl.key_file', 'mgrepl.listen_address', 'mgrepl.node_address', 'mgrepl.sql_address')
     UNION ALL
+    SELECT 'own', f.name, f.value FROM mgrepl.secret_facts() f
+    UNION ALL
     SELECT 'own', 'source of ' || f.name, right(f.source, 200) FROM file f
     WHERE f.name ~ '^(max_|shared_preload_libraries$|mgrepl[.](mode|databases?|suspect_timeout|inactive_timeout)$)'
     UNION ALL

@@ -17,6 +17,7 @@ BEGIN
                   'activity_list', 'admission_cluster', 'admission_list', 'adopt_position', 'bootstrap', 'capture_row', 'desync', 'expel',
                   'enable_commit_tokens', 'forget_local_changes', 'check_donors', 'forget_member',
                   'fact_rows', 'facts', 'gcache_freeze', 'gcache_unfreeze', 'install_capture', 'invite', 'join', 'known_keys', 'leave',
+                  'await_fact', 'next_key', 'password_create', 'rotate_key_step', 'rotate_password', 'secret_facts',
                   'invitation_create', 'invitation_seal', 'make_database', 'mark', 'rebuild', 'run_as_owner', 'stat_reset',
                   'replay_skipped_part', 'skipped_writeset_list', 'skipped_writeset_sql')
         ) AS o (kind, owner, what)

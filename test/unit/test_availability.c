@@ -136,7 +136,7 @@ members_leave_if_one_stays_and_then_name_it(void **state)
 	run(w, 1000, 0);
 	for (int i = 0; i < 2; i++)
 		assert_string_equal(mg_node_reason(w->h[i].node), MG_REASON_NOT_ADMITTED
-							"; if all nodes were stopped, start node \"n2\"");
+							"; after a full stop (not a restore), start node \"n2\"");
 	world_free(w);
 }
 

@@ -192,7 +192,7 @@ is_it_out(PGconn *conn, bool *out)
 			"If another member still takes writes, that splits the cluster.", true},
 		{"INCONSISTENT", "its data has diverged from the cluster's, so it serves no clients",
 			"Find the cause in its server log, then run SELECT mgrepl.rebuild() on that node.", false},
-		{"PRIMARY", "it is not a member yet", "Wait a few seconds. If all nodes were stopped, start the one that was stopped last. Otherwise its server log shows why it is not admitted, such as a wrong address or mismatched keys.", true},
+		{"PRIMARY", "it is not a member yet", "Wait a few seconds. After a full stop (not a restore), start the node that was stopped last. Otherwise its server log shows why it is not admitted, such as a wrong address or mismatched keys.", true},
 		{"JOINER", "it is not a member yet", "Wait until it is SYNCED. mgreplctl progress shows a running state transfer.", false},
 		{"JOINED", "it has not caught up with the other nodes yet", "Wait until it is SYNCED.", false}
 	};
@@ -497,6 +497,18 @@ compare_identity(const PGresult *members, PGresult **identities, int row, PGconn
 				node, PQgetvalue(members, other, 0));
 }
 
+/* Only a superuser can read the rules.  No finding, because applications may run on the node. */
+static void
+note_closed_hba(const char *node, PGconn *session)
+{
+	PGresult   *closed = PQexec(session, "SELECT FROM pg_catalog.pg_hba_file_rules WHERE type <> 'local' AND auth_method <> 'reject'"
+								" AND address !~ '^(127[.]|::1$|localhost$|samehost$)' HAVING bool_and(user_name = '{+mgrepl_transfer}')");
+
+	if (PQntuples(closed) == 1)
+		cli_say("note on %s: its pg_hba.conf admits no clients from other machines, not even mgreplctl check", node);
+	PQclear(closed);
+}
+
 /* Each node has its own mgrepl.sst_conninfo, password file and catalogs. */
 static bool
 visit_members(PGconn *conn)
@@ -510,6 +522,7 @@ visit_members(PGconn *conn)
 		PGconn	   *session = self ? conn : connect_to_member(conn, PQgetvalue(members, i, 1));
 
 		try_donors_of(PQgetvalue(members, i, 0), session);
+		note_closed_hba(PQgetvalue(members, i, 0), session);
 		compare_identity(members, identities, i, session);
 		if (self)
 			continue;

@@ -47,13 +47,55 @@ static const char extension_sql[] =
 " 'DROP SCHEMA IF EXISTS mgrepl_admission, mgrepl_subscriptions, mgrepl_tokens CASCADE', 'COMMIT'])"
 " FROM pg_extension WHERE extname = 'mgrepl'";
 
+#define LOGINS " FROM pg_roles r WHERE rolname ~ '^mgrepl_(transfer|join_[0-9a-f]{16})$'"
+#define UNLESS_NEEDED " AND NOT EXISTS (SELECT FROM pg_shdepend" \
+	" WHERE refclassid = 'pg_authid'::regclass AND refobjid = r.oid"
+
+/* Only revokes privileges: a role that a user has given objects or policies stays, disabled. */
+static const char revoke_sql[] =
+"SELECT format('DROP OWNED BY %I', rolname)" LOGINS UNLESS_NEEDED " AND deptype IN ('o', 'r'))";
+
+static const char logins_sql[] =
+"SELECT format('ALTER ROLE %I NOLOGIN NOREPLICATION PASSWORD NULL', rolname)" LOGINS
+" UNION ALL SELECT 'SELECT pg_terminate_backend(pid) FROM pg_stat_activity WHERE usesysid = '"
+" || oid" LOGINS " UNION ALL SELECT format('DROP ROLE %I', rolname)" LOGINS UNLESS_NEEDED ")";
+
+/*
+ * Removes the lines that cli/access.c has marked.  The server writes the file, which may be on
+ * another machine.  It does so in place, after it has saved a copy.
+ */
+static const char hba_sql[] =
+"DO $$DECLARE path text := current_setting('hba_file'); was bytea := pg_read_binary_file(path);"
+" rest bytea := decode(regexp_replace(encode(was, 'escape'),"
+"  E'^host.* # state transfers of mgrepl\\r?$\\n?', '', 'gn'), 'escape'); lo oid;"
+" BEGIN IF rest <> was THEN"
+" lo := lo_from_bytea(0, was); PERFORM lo_export(lo, 'mgrepl.hba.saved'), lo_unlink(lo);"
+" lo := lo_from_bytea(0, rest); PERFORM lo_export(lo, path), lo_unlink(lo);"
+" END IF; PERFORM pg_reload_conf(); END$$";
+
+static const char remains_sql[] =
+"SELECT string_agg(E'\\n  ' || item, '' ORDER BY item COLLATE \"C\") FROM ("
+"SELECT CASE WHEN f ^@ '/' THEN f ELSE current_setting('data_directory') || '/' || f END FROM ("
+" SELECT f FROM pg_ls_dir('.') f WHERE f ~ '^(pgsql_tmp[.])?mgrepl'"
+" UNION SELECT 'pg_stat/' || f FROM pg_ls_dir('pg_stat') f WHERE f ^@ 'mgrepl'"
+" UNION SELECT nullif(current_setting('mgrepl.' || s, true), '') || ending"
+"  FROM unnest('{key_file,peers_file,gcache_dir}'::text[]) s, unnest(ARRAY['', '.next']) ending"
+") files WHERE (pg_stat_file(f, true)).size IS NOT NULL"
+" UNION SELECT 'the mgrepl.* settings in ' || sourcefile FROM pg_file_settings"
+"  WHERE name ILIKE 'mgrepl.%'"
+" UNION SELECT 'the pg_hba.conf record in line ' || line_number FROM pg_hba_file_rules"
+"  WHERE user_name && '{mgrepl_transfer,+mgrepl_transfer}'"
+" UNION SELECT format('the disabled role %I, on which objects depend', rolname)" LOGINS
+") remains (item)";
+
 static bool
 clean_database(PGconn *first, const char *database)
 {
 	PGconn	   *conn = cli_connect_database(first, database, APPLICATION);
 	bool		good = conn != NULL && cli_execute(conn, session_sql) &&
 		cli_execute_rows(conn, cli_query(conn, triggers_sql, 0, NULL)) &&
-		cli_execute_rows(conn, cli_query(conn, extension_sql, 0, NULL));
+		cli_execute_rows(conn, cli_query(conn, extension_sql, 0, NULL)) &&
+		cli_execute_rows(conn, cli_query(conn, revoke_sql, 0, NULL));
 
 	if (!good)
 		cli_error("could not remove mgrepl from database \"%s\"", database);
@@ -65,6 +107,7 @@ static int
 uninstall(PGconn *conn)
 {
 	PGresult   *databases;
+	char		remains[CLI_TEXT_MAX];
 	bool		good;
 
 	if (!cli_execute(conn, session_sql) || !cli_no_problem(cli_query(conn, checks_sql, 0, NULL)))
@@ -77,9 +120,13 @@ uninstall(PGconn *conn)
 	if (!good ||
 		!cli_execute(conn, "SELECT pg_replication_origin_drop(roname) FROM pg_replication_origin"
 					 " WHERE starts_with(roname, 'mgrepl_')") ||
-		!cli_execute(conn, "DROP ROLE IF EXISTS mgrepl_admin"))
+		!cli_execute(conn, "DROP ROLE IF EXISTS mgrepl_admin") ||
+		!cli_execute_rows(conn, cli_query(conn, logins_sql, 0, NULL)) ||
+		!cli_execute(conn, hba_sql))
 		return CLI_FAILED;
-	cli_say("mgrepl is removed from all databases");
+	cli_say("mgrepl is removed from all databases, with its logins and pg_hba.conf lines");
+	if (cli_value(conn, remains_sql, NULL, remains, sizeof(remains)))
+		cli_say("these remain, and can be removed:%s", remains);
 	return CLI_DONE;
 }
 
@@ -100,8 +147,9 @@ const cli_command cli_uninstall_command = {
 	"uninstall", "removes mgrepl's objects from a former node",
 	"[CONNECTION]",
 	"Run it as a superuser, after the server has been restarted without mgrepl in "
-	"shared_preload_libraries. It removes the extension, the capture triggers of all databases "
-	"and the node's position. The server can rejoin only by state transfer.",
+	"shared_preload_libraries. It removes the extension, the capture triggers of all databases, "
+	"the node's position, and mgrepl's roles and pg_hba.conf lines. It lists the files that "
+	"remain. The server can rejoin only by state transfer.",
 	.options = cli_connection_options,
 	.scope = CLI_AS_NAMED,.run = run_uninstall
 };

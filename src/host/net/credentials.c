@@ -277,6 +277,7 @@ static mg_status
 read_shared(mg_credentials *to, const char *path, char reason[MG_REASON_BYTES_MAX])
 {
 	mg_credentials new = {.n = to->n};
+	mg_known_peer previous = {.name = ""};
 	file		f;
 	mg_status	status = open_file(&f, path, reason);
 
@@ -296,7 +297,9 @@ read_shared(mg_credentials *to, const char *path, char reason[MG_REASON_BYTES_MA
 			strcpy(peer.name, f.text + strlen(EXPELLED_WORD));
 		if (status != MG_OK)
 			break;
-		forget_peer(&new, &peer);
+		if (expelled || strcmp(peer.name, previous.name) != 0 || mg_credentials_find(&new, peer.key) != NULL)
+			forget_peer(&new, &peer);
+		previous = peer;
 		if (expelled)
 			continue;
 		if (new.n == MG_KNOWN_PEERS_MAX)

@@ -19,7 +19,7 @@
  *
  * The nodes of a cluster also share a list, which they keep themselves (pg/admin/admission.h).
  * Each writes it to a file, in the same form.  Who is named there is known by that
- * line alone, whatever the operator's file says; and of this one no key counts:
+ * line alone, or by consecutive lines, whatever the operator's file says; and of this one no key counts:
  *
  *	expelled NAME
  */

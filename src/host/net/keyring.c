@@ -170,6 +170,12 @@ mg_keyring_open(const mg_keyring_config *config)
 }
 
 void
+mg_keyring_set_secret(mg_keyring *k, const uint8_t secret[MG_KEY_BYTES])
+{
+	memcpy(k->credentials.secret, secret, MG_KEY_BYTES);
+}
+
+void
 mg_keyring_close(mg_keyring *k)
 {
 	if (k == NULL)

@@ -36,6 +36,8 @@ extern void mg_keyring_close(mg_keyring *k);	/* wipes the secret */
 /* NULL: none are in use.  The address stays the same; the list there changes with the next two functions. */
 extern const mg_credentials *mg_keyring_credentials(const mg_keyring *k);
 
+extern void mg_keyring_set_secret(mg_keyring *k, const uint8_t secret[MG_KEY_BYTES]);
+
 /* As mg_transport_know. */
 extern void mg_keyring_know(mg_keyring *k, const mg_credentials *credentials);
 

@@ -57,6 +57,8 @@ struct mg_transport
 	mg_plain   *plain;			/* one of these two */
 	mg_zeromq  *zeromq;
 	mg_keyring *keyring;
+	mg_host_port listen;
+	uint32_t	lost;			/* links that mg_transport_rekey has closed, until that is reported */
 	int			fd;				/* epoll */
 	int			timer;			/* runs while the link of a named peer is down, or one could not be dialed */
 	bool		timer_runs;
@@ -119,9 +121,8 @@ open_names(mg_transport *t, mg_resolve_fn look_up)
 }
 
 static mg_status
-open_carrier(mg_transport *t, const mg_transport_config *config, const mg_host_port *at, char reason[MG_REASON_BYTES_MAX])
+open_carrier(mg_transport *t, bool is_plain, const mg_host_port *at, char reason[MG_REASON_BYTES_MAX])
 {
-	mg_keyring_config keys = {.credentials = config->credentials, .stats = &t->stats, .log = t->log, .say = say_line, .arg = t};
 	uint64_t	identity;
 
 	/* Links are told apart by it: who could guess it could take another one's place. */
@@ -130,8 +131,7 @@ open_carrier(mg_transport *t, const mg_transport_config *config, const mg_host_p
 		strcpy(reason, "could not generate random numbers");
 		return MG_E_IO;
 	}
-	t->keyring = mg_keyring_open(&keys);
-	if (config->plain)
+	if (is_plain)
 	{
 		mg_plain_config plain = {
 			.listen = at,
@@ -188,11 +188,13 @@ mg_transport_open(const mg_transport_config *config, mg_transport **out,
 	t = mg_alloc(sizeof(*t));
 	t->frame_bytes_max = config->frame_bytes_max;
 	t->log = config->log;
+	t->listen = at;
+	t->keyring = mg_keyring_open(&(mg_keyring_config) {.credentials = config->credentials, .stats = &t->stats, .log = t->log, .say = say_line, .arg = t});
 	status = MG_E_IO;
 	if (!open_names(t, config->look_up))
 		snprintf(reason, MG_REASON_BYTES_MAX, "could not create a file descriptor: %s", strerror(errno));
 	else
-		status = open_carrier(t, config, &at, reason);
+		status = open_carrier(t, config->plain, &at, reason);
 	if (status != MG_OK)
 	{
 		int			saved = errno;
@@ -318,6 +320,7 @@ mg_transport_disconnect(mg_transport *t, int peer)
 	hang_up(t, peer);
 	mg_resolver_forget(t->resolver, peer);
 	t->peers[peer] = (peer_slot) {0};
+	t->lost &= ~(UINT32_C(1) << peer);
 }
 
 void
@@ -448,6 +451,28 @@ mg_transport_know(mg_transport *t, const mg_credentials *credentials)
 		mg_plain_keys_changed(t->plain);
 }
 
+/* ZeroMQ cannot change the key of a bound socket. */
+mg_status
+mg_transport_rekey(mg_transport *t, const uint8_t secret[MG_KEY_BYTES], char reason[MG_REASON_BYTES_MAX])
+{
+	bool		is_plain = t->plain != NULL;
+	mg_status	status;
+
+	mg_plain_close(t->plain);
+	mg_zeromq_close(t->zeromq);
+	mg_keyring_set_secret(t->keyring, secret);
+	t->plain = NULL;
+	t->zeromq = NULL;
+	status = open_carrier(t, is_plain, &t->listen, reason);
+	for (int i = 0; status == MG_OK && i < MG_TRANSPORT_PEERS_MAX; i++)
+	{
+		t->lost |= (uint32_t) t->peers[i].up << i;
+		if (t->peers[i].dialed && !dial(t, i, t->peers[i].current))
+			run_timer(t, true);
+	}
+	return status;
+}
+
 /* One system call tells of all that there is. */
 static void
 look(mg_transport *t)
@@ -477,6 +502,12 @@ mg_transport_links(mg_transport *t, mg_transport_link_cb cb, void *arg)
 	if (!t->fresh)
 		look(t);
 	t->fresh = false;
+	while (t->lost != 0)
+	{
+		peer = __builtin_ctz(t->lost);
+		t->lost &= t->lost - 1;
+		cb(arg, peer, false);
+	}
 	while (t->plain != NULL ? mg_plain_next_link(t->plain, &peer, &up) : mg_zeromq_next_link(t->zeromq, &peer, &up))
 	{
 		t->peers[peer].up = up;

@@ -47,6 +47,7 @@
 #include "host/net/curve.h"
 #include "pg/admin/admission.h"
 #include "pg/admin/own_key.h"
+#include "pg/admin/password.h"
 #include "pg/node/error.h"
 #include "pg/node/shmem.h"
 #include "pg/util/compat.h"
@@ -158,20 +159,23 @@ column_since(Relation rel, HeapTuple row)
 
 /* A row's lines of the file, unless `before` has later ones, or the name was written by hand and would make more lines. */
 static void
-put_lines(StringInfo lines, const char *before, const char *name, const char *kind, const char *key, int64 since)
+put_lines(StringInfo lines, const char *before, const char *name, const char *kind, char *key, int64 since)
 {
 	uint8_t		bytes[MG_KEY_BYTES];
+	int			start = lines->len;
 
 	if (name == NULL || name[0] == '\0' || strlen(name) >= MG_NAME_BYTES_MAX || strpbrk(name, "\r\n") != NULL ||
 		key == NULL || since < since_in(before, name))
 		return;
 	if (key[0] == '\0')
 		appendStringInfo(lines, EXPELLED "%s\n", name);
-	else if (kind != NULL && mg_key_parse(key, bytes))
-		appendStringInfo(lines, "%s %s %s\n", key, strcmp(kind, "arbitrator") == 0 ? kind : "node", name);
+	else if (kind != NULL && strcmp(name, MGREPL_PASSWORD_ROW) == 0)
+		mgrepl_password_put_lines(lines, kind, key);
 	else
-		return;
-	if (since > 0)
+		for (const char *one; (one = strsep(&key, " ")) != NULL;)	/* two while the key is replaced */
+			if (kind != NULL && mg_key_parse(one, bytes))
+				appendStringInfo(lines, "%s %s %s\n", one, strcmp(kind, "arbitrator") == 0 ? kind : "node", name);
+	if (since > 0 && lines->len > start)
 		appendStringInfo(lines, SINCE "%lld %s\n", (long long) since, name);
 }
 
@@ -269,7 +273,7 @@ keep_others(StringInfo lines, const char *before)
 	for (const char *line = next_line(before), *next; *line != '\0'; line = next)
 	{
 		next = next_line(line);
-		if (!is_named(said, named_in(line)))
+		if (strncmp(line, MGREPL_PASSWORD_LINE, strlen(MGREPL_PASSWORD_LINE)) != 0 && !is_named(said, named_in(line)))
 			appendBinaryStringInfo(lines, line, next - line);
 	}
 }
@@ -293,6 +297,7 @@ complain(const char *trouble)
 static bool
 follow(const char *cluster)
 {
+	static bool password_due = true;
 	const char *trouble = NULL;
 	char	   *heading = psprintf(HEADING "%s\n", cluster);
 	char	   *there = mgrepl_admission_read();
@@ -315,6 +320,8 @@ follow(const char *cluster)
 	}
 	else if (ours)
 		keep_others(&lines, there);
+	if (password_due || strcmp(there, lines.data) != 0)
+		password_due = !mgrepl_node_takes_work() || !mgrepl_password_install(lines.data);
 	if (strcmp(there, lines.data) == 0 || (there[0] == '\0' && strcmp(lines.data, heading) == 0))
 		return true;
 	if (!write_lines(&lines))

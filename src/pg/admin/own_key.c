@@ -17,6 +17,7 @@
 #include "storage/latch.h"
 #include "storage/procsignal.h"
 #include "storage/spin.h"
+#include "utils/builtins.h"
 #include "utils/timestamp.h"
 
 #include "core/address.h"
@@ -25,12 +26,15 @@
 #include "host/os/program.h"
 #include "pg/admin/admission.h"
 #include "pg/admin/own_key.h"
+#include "pg/node/error.h"
 #include "pg/node/position.h"
 #include "pg/node/shmem.h"
 #include "pg/sst/sst.h"
 #include "pg/util/guc.h"
 #include "pg/util/waits.h"
 #include "sst/invitation.h"
+
+PG_FUNCTION_INFO_V1(mgrepl_next_key);
 
 #define TAKEN_MS	60000
 #define KNOWN_MS	1500		/* each member looks at the cluster's list once a second */
@@ -54,6 +58,17 @@ mgrepl_own_key_peers(void)
 	return access(MGREPL_OWN_PEERS_FILE, F_OK) == 0 ? MGREPL_OWN_PEERS_FILE : "";
 }
 
+bool
+mgrepl_own_key_read(const char *path, mg_key_pair *pair)
+{
+	mg_credentials file;
+	char		reason[MG_REASON_BYTES_MAX];
+	bool		good = mg_credentials_read_secret(&file, path, reason) == MG_OK && mg_box_key_pair(pair, file.secret);
+
+	explicit_bzero(file.secret, sizeof(file.secret));
+	return good;
+}
+
 /* False: errno says why not. */
 static bool
 make_key(const char *path)
@@ -73,6 +88,9 @@ mgrepl_own_key_provide(void)
 	mg_gtid		found;
 	bool		clustered;
 
+	/* mgreplctl join has chosen this path.  Another one may be on a volume that is not mounted yet. */
+	if (strcmp(mgrepl_key_file, psprintf("%s.key", DataDir)) == 0 && access(mgrepl_key_file, F_OK) != 0)
+		return make_key(mgrepl_key_file);
 	if (mgrepl_key_file[0] != '\0' || mgrepl_own_key_path()[0] != '\0' || mg_address_is_loopback(mgrepl_listen_address))
 		return true;
 	StartTransactionCommand();
@@ -352,4 +370,41 @@ mgrepl_own_key_come_in(char *text)
 	pg_atomic_write_u32(&mgrepl_shared->admission_changed, 1);
 	wait_for_provider();
 	return admission->addresses;
+}
+
+/* ---- replacing the key (sql/rotate.sql) ---- */
+
+static char *
+public_key_of(const char *path)
+{
+	char	   *hex = palloc0(MG_KEY_TEXT_BYTES);
+	mg_key_pair pair;
+
+	if (mgrepl_own_key_read(path, &pair))
+		mg_key_format(pair.key, hex);
+	explicit_bzero(&pair, sizeof(pair));
+	return hex;
+}
+
+Datum
+mgrepl_next_key(PG_FUNCTION_ARGS)
+{
+	const char *announced = text_to_cstring(PG_GETARG_TEXT_PP(0));
+	const char *next;
+	bool		prepared;
+
+	mgrepl_require_loaded();
+	next = psprintf("%s.next", mgrepl_own_key_path());
+	prepared = announced[0] != '\0' && strcmp(public_key_of(next), announced) == 0;
+	if (!PG_GETARG_BOOL(1))
+	{
+		if (!prepared && ((unlink(next) != 0 && errno != ENOENT) || !make_key(next)))
+			ereport(ERROR, (errcode_for_file_access(), errmsg("could not write the node key to \"%s\": %m", next)));
+		PG_RETURN_TEXT_P(cstring_to_text(public_key_of(next)));
+	}
+	if (prepared)
+		(void) durable_rename(next, mgrepl_own_key_path(), ERROR);
+	pg_atomic_write_u32(&mgrepl_shared->admission_changed, 1);
+	wait_for_provider();
+	PG_RETURN_TEXT_P(cstring_to_text(public_key_of(mgrepl_own_key_path())));
 }

@@ -18,12 +18,17 @@
 
 #include "postgres.h"
 
+#include "host/net/box.h"
+
 #define MGREPL_OWN_KEY_FILE		"pgsql_tmp.mgrepl_key"	/* relative to the data directory */
 #define MGREPL_OWN_PEERS_FILE	"pgsql_tmp.mgrepl_peers"
 #define MGREPL_NO_KEYS			"none"	/* as mgrepl.key_file */
 
 /* "": no keys are in use. */
 extern const char *mgrepl_own_key_path(void);
+
+/* False if the file has no usable key.  The caller wipes `pair`. */
+extern bool mgrepl_own_key_read(const char *path, mg_key_pair *pair);
 
 /* The list beside that of the cluster: mgrepl.peers_file, or what an invitation has brought; "": there is none. */
 extern const char *mgrepl_own_key_peers(void);
