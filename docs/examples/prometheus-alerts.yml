@@ -46,6 +46,13 @@ groups:
         annotations:
           summary: "Member {{ $labels.member }} lags by {{ $value | humanizeDuration }}"
 
+      - alert: MgreplDiskFull
+        expr: min by (cluster, member) (mgrepl_member_disk_room_bytes) < 1024 * 1024
+        for: 1m
+        labels: {severity: critical}
+        annotations:
+          summary: "Member {{ $labels.member }} has reached mgrepl.disk_reserve"
+
       - alert: MgreplFlowControl
         expr: rate(mgrepl_time_held_back_seconds_total[5m]) > 0.1
         for: 5m

@@ -272,7 +272,7 @@ CREATE VIEW mgrepl.advice AS
             'indexes on text can miss rows', 'Run REINDEX DATABASE, then ALTER DATABASE ... REFRESH COLLATION VERSION.')
     ) AS r (is_so, finding, why, remedy) WHERE r.is_so
     UNION ALL
-    SELECT h.name, 'a volume has less free space than mgrepl.disk_reserve', 'writes that add data fail unless a majority has room; if it has, this node can run out and stop applying',
+    SELECT h.name, 'the free space of a volume is down to mgrepl.disk_reserve', 'writes that add data fail unless a majority has room; if it has, this node can run out and stop applying',
         'Enlarge the volume of its data, WAL, tablespace or writeset log, or free space with DROP or TRUNCATE.'
     FROM mgrepl.member_health h WHERE h.condition = 'disk_full'
     UNION ALL

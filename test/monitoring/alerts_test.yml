@@ -166,6 +166,17 @@ tests:
             value: 1
           - labels: '{alertname="MgreplSlotLost",severity="critical",instance="b",slot="s"}'
             value: 1
+  - interval: 1m
+    input_series:
+      - series: 'mgrepl_member_disk_room_bytes{instance="a",member="c"}'
+        values: 900000000x10 0x30
+    promql_expr_test:
+      - {expr: *firing, eval_time: 10m}
+      - expr: *firing
+        eval_time: 40m
+        exp_samples:
+          - labels: '{alertname="MgreplDiskFull",severity="critical",member="c"}'
+            value: 1
   # All nodes are down, so mgrepl_writable has no series.
   - interval: 1m
     input_series:

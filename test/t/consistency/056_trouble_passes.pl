@@ -18,7 +18,7 @@ mkdir $disk or die "$disk: $!";
 $disk = Cwd::abs_path($disk);
 MgNetns::mount_disk($disk, 120);
 
-my $c = MgCluster->new(nodes => 3, conf => "max_locks_per_transaction = 10\n", setup => q{
+my $c = MgCluster->new(nodes => 3, conf => "mgrepl.disk_reserve = 0\nmax_locks_per_transaction = 10\n", setup => q{
 CREATE TABLE t (id int PRIMARY KEY, n int NOT NULL DEFAULT 0);
 CREATE TABLE wide (id int PRIMARY KEY, pad text);
 INSERT INTO t SELECT g, 0 FROM generate_series(1, 20) g;

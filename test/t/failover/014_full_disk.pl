@@ -23,7 +23,7 @@ MgNetns::mount_disk($disk, 240);
 # As large as it may become the log does not fit on the disk.
 my $c = MgCluster->new(
 	nodes     => 3,
-	conf      => "mgrepl.gcache_size = '1GB'\nlog_min_error_statement = panic\n",	# the statements are long
+	conf      => "mgrepl.disk_reserve = 0\nmgrepl.gcache_size = '1GB'\nlog_min_error_statement = panic\n",	# the statements are long
 	node_conf => { 1 => "mgrepl.gcache_dir = '$disk/gcache'\n", map { $_ => "mgrepl.gcache_dir = 'pgsql_tmp.mgrepl'\n" } 2, 3 },
 	setup     => $MgLoad::tables);
 
