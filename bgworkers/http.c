@@ -24,6 +24,7 @@
 #include "bgworkers/status_page.h"
 #include "bgworkers/worker.h"
 #include "host/net/tcp.h"
+#include "pg/admin/drain.h"
 #include "pg/admin/metrics.h"
 #include "pg/node/shmem.h"
 #include "pg/util/guc.h"
@@ -129,7 +130,11 @@ reply_text(struct MHD_Connection *connection, unsigned int status, const char *t
 static enum MHD_Result
 reply_health(struct MHD_Connection *connection, bool writes)
 {
-	return reply_text(connection, mgrepl_metrics_serves(writes) ? MHD_HTTP_OK : MHD_HTTP_SERVICE_UNAVAILABLE,
+	/* After 404, HAProxy can keep existing sessions although it closes those of a failed node. */
+	const char *closed = MHD_lookup_connection_value(connection, MHD_GET_ARGUMENT_KIND, "closed");
+	bool		keeps = closed != NULL && strcmp(closed, "404") == 0 && mgrepl_metrics_why_unusable(writes) == NULL;
+
+	return reply_text(connection, mgrepl_metrics_serves(writes) ? MHD_HTTP_OK : keeps ? MHD_HTTP_NOT_FOUND : MHD_HTTP_SERVICE_UNAVAILABLE,
 					  psprintf("%s\n", mgrepl_metrics_health_text(writes)));
 }
 
@@ -230,6 +235,7 @@ mgrepl_http_main(Datum arg)
 	for (;;)
 	{
 		long		sample_ms = mgrepl_status_page_sample();
+		long		probe_ms = mgrepl_watch_postmaster();
 		MHD_UNSIGNED_LONG_LONG pause_ms;
 
 		(void) MHD_run(daemon);
@@ -237,7 +243,7 @@ mgrepl_http_main(Datum arg)
 		if (MHD_get_timeout(daemon, &pause_ms) != MHD_YES)
 			pause_ms = sample_ms;
 		(void) WaitLatchOrSocket(MyLatch, WL_LATCH_SET | WL_SOCKET_READABLE | WL_TIMEOUT | WL_EXIT_ON_PM_DEATH,
-								 events, (long) Min(pause_ms, sample_ms), MgWaitEvent(MAIN));
+								 events, (long) Min(pause_ms, Min(sample_ms, probe_ms)), MgWaitEvent(MAIN));
 		ResetLatch(MyLatch);
 		mgrepl_worker_interrupts();
 	}

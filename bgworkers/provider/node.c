@@ -333,6 +333,7 @@ mgrepl_provider_publish_status(void)
 			info->lag_bytes = peer.lag_bytes;
 			info->lag_ms = peer.lag_us / 1000;
 			info->desynced = peer.desynced;
+			info->drained = peer.drained;
 			if (held_back_by(m->id) != NULL)
 				info->held_back_us = held_back_by(m->id)->us;
 			info->synced = info->self ? mg_state_is_synced(state) :

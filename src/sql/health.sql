@@ -19,7 +19,7 @@ COMMENT ON COLUMN mgrepl.member_health.name IS 'name of the node';
 COMMENT ON COLUMN mgrepl.member_health.address IS 'its last known replication address';
 COMMENT ON COLUMN mgrepl.member_health.role IS 'data or arbitrator';
 COMMENT ON COLUMN mgrepl.member_health.condition IS
-'ok, joining, lagging, disk_full or silent for a member; evicted, left or missing for a former member';
+'ok, drained, joining, lagging, disk_full or silent for a member; evicted, left or missing for a former member';
 COMMENT ON COLUMN mgrepl.member_health.behind IS
 'writesets that some member has and this one has not committed';
 COMMENT ON COLUMN mgrepl.member_health.behind_seconds IS 'age of the oldest of these writesets';

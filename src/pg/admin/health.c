@@ -82,7 +82,7 @@ const char *
 mgrepl_health_condition_name(MgCondition condition)
 {
 	static const char *const names[MG_CONDITION_COUNT] = {
-		"ok", "joining", "lagging", "silent", "evicted", "left", "missing", "disk_full"
+		"ok", "joining", "lagging", "silent", "evicted", "left", "missing", "drained", "disk_full"
 	};
 
 	return names[condition];
@@ -336,7 +336,8 @@ condition_of(const MgMemberInfo *member)
 		return MG_CONDITION_JOINING;
 	if (member->space.room <= 0)
 		return MG_CONDITION_DISK_FULL;
-	return member->lag_ms >= LAGGING_MS ? MG_CONDITION_LAGGING : MG_CONDITION_OK;
+	return member->lag_ms >= LAGGING_MS ? MG_CONDITION_LAGGING :
+		member->drained ? MG_CONDITION_DRAINED : MG_CONDITION_OK;
 }
 
 MgMemberHealth *

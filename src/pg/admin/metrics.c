@@ -8,10 +8,10 @@
 
 #include "access/xact.h"
 #include "storage/lwlock.h"
-#include "utils/pidfile.h"
 
 #include "core/wire.h"
 #include "host/os/build_id.h"
+#include "pg/admin/drain.h"
 #include "pg/admin/health.h"
 #include "pg/admin/metrics.h"
 #include "pg/admin/verify_report.h"
@@ -20,42 +20,39 @@
 #include "pg/node/donor.h"
 #include "pg/node/order.h"
 #include "pg/node/shmem.h"
-
-/* A smart shutdown refuses new clients, and tells no worker.  The postmaster notes it for pg_ctl. */
-bool
-mgrepl_server_is_stopping(void)
-{
-	FILE	   *file = fopen("postmaster.pid", "r");
-	char		line[MAXPGPATH + 2];
-	int			n = 0;
-
-	if (file == NULL)
-		return false;
-	while (n < LOCK_FILE_LINE_PM_STATUS && fgets(line, sizeof(line), file) != NULL)
-		n++;
-	fclose(file);
-	return n == LOCK_FILE_LINE_PM_STATUS && strncmp(line, PM_STATUS_STOPPING, strlen(PM_STATUS_STOPPING)) == 0;
-}
+#include "pg/util/guc.h"
 
 /* Unlike a session, a load balancer is not sent to a node that belongs to no cluster: what is written there is alone. */
+const char *
+mgrepl_metrics_why_unusable(bool writes)
+{
+	if (!mgrepl_node_takes_work() || mgrepl_node_state_is_stale() || mgrepl_donor_rejects_clients())
+		return "";
+	if (writes && DefaultXactReadOnly)
+		return "default_transaction_read_only is on";
+
+	/* Equal disks are full at the same time: readers that accept old data keep hindered nodes. */
+	if (writes ? !mgrepl_node_serves() || mgrepl_node_stands_still() :
+		!mgrepl_node_serves() && !mgrepl_dirty_reads && (mgrepl_sync_wait || mgrepl_is_transparent()))
+		return "it cannot apply what other nodes have committed";
+	return NULL;
+}
+
 bool
 mgrepl_metrics_serves(bool writes)
 {
-	if (!mgrepl_node_takes_work() || mgrepl_node_state_is_stale() || mgrepl_donor_rejects_clients() || mgrepl_server_is_stopping())
-		return false;
-
-	/* Equal disks are full at the same time: readers keep hindered nodes. */
-	return !writes || (mgrepl_node_serves() && !mgrepl_node_stands_still() && !DefaultXactReadOnly);
+	return mgrepl_metrics_why_unusable(writes) == NULL && mgrepl_why_closed() == NULL;
 }
 
 const char *
 mgrepl_metrics_health_text(bool writes)
 {
-	const char *why = mgrepl_metrics_serves(writes) ? "" : mgrepl_server_is_stopping() ? ": the server is shutting down" :
-		!mgrepl_metrics_serves(false) ? "" :
-		DefaultXactReadOnly ? ": default_transaction_read_only is on" : ": it cannot apply what other nodes have committed";
+	const char *state = mgrepl_node_state_name(mgrepl_node_state_for_clients());
+	const char *why = mgrepl_why_closed();
 
-	return psprintf("%s%s", mgrepl_node_state_name(mgrepl_node_state_for_clients()), why);
+	if (why == NULL)
+		why = mgrepl_metrics_why_unusable(writes);
+	return why == NULL || why[0] == '\0' ? state : psprintf("%s: %s", state, why);
 }
 
 static void

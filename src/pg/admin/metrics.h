@@ -9,10 +9,10 @@
 #include "postgres.h"
 #include "lib/stringinfo.h"
 
-/* Has the server begun to shut down? */
-extern bool mgrepl_server_is_stopping(void);
+/* Why existing sessions cannot read or write here; "" if the state explains it, NULL if they can. */
+extern const char *mgrepl_metrics_why_unusable(bool writes);
 
-/* Does this node serve reads of replicated tables; with `writes`: and take writes? */
+/* Could a new session read replicated tables; with `writes`: and write them? */
 extern bool mgrepl_metrics_serves(bool writes);
 
 /* The node's state, followed by a fixed text if the state does not explain a refusal. */

@@ -173,6 +173,7 @@ typedef struct MgMemberInfo
 	bool		self;
 	bool		synced;
 	bool		desynced;		/* flow control does not wait for it */
+	bool		drained;
 	char		name[MG_NAME_BYTES_MAX];
 	char		address[MG_ADDRESS_BYTES_MAX];
 	char		sql_address[MG_ADDRESS_BYTES_MAX];
