@@ -51,8 +51,8 @@ sub works
 
 sub rows { return "INSERT INTO $_[0] (pad) SELECT repeat('x', 100000) FROM generate_series(1, $_[1])" }
 sub resumes { return ok(MgCluster::wait_for('writes', sub { $c->try(1, rows('t', 1))->{ok} }), "writes resume $_[0]") }
-sub fill { MgNetns::fill_disk("$top/$_") for @_; return }
-sub free { unlink "$top/$_/filler" or die "$_: $!" for @_; return wait_full('none') }
+sub fill { my @disks = @_; MgNetns::fill_disk("$top/$_") for @disks; return }
+sub free { my @disks = @_; unlink "$top/$_/filler" or die "$_: $!" for @disks; return wait_full('none') }
 
 # Node 1 has plenty of room, so only the reports of the others can stop its writers.
 for my $i (2, 3)
