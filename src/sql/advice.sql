@@ -59,7 +59,7 @@ AS $$
           'application_name', 'role', 'session_authorization', 'client_encoding', 'primary_conninfo', 'primary_slot_name',
           'synchronous_standby_names', 'krb_server_keyfile', 'mgrepl.node_name', 'mgrepl.node_address', 'mgrepl.listen_address', 'mgrepl.sql_address',
           'mgrepl.cluster_address', 'mgrepl.key_file', 'mgrepl.peers_file', 'mgrepl.weight', 'mgrepl.segment', 'mgrepl.appliers', 'mgrepl.transport',
-          'mgrepl.sst_donor', 'mgrepl.sst_conninfo', 'mgrepl.http_address', 'mgrepl.http_port', 'mgrepl.notify_command', 'mgrepl.gcache_dir')
+          'mgrepl.drain', 'mgrepl.sst_donor', 'mgrepl.sst_conninfo', 'mgrepl.http_address', 'mgrepl.http_port', 'mgrepl.notify_command', 'mgrepl.gcache_dir')
     UNION ALL
     SELECT 'role', r.name, left(r.value, 200) FROM role r WHERE r.n <= 200
     UNION ALL
