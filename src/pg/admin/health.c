@@ -334,7 +334,8 @@ condition_of(const MgMemberInfo *member)
 		return MG_CONDITION_OK;
 	if (!member->synced && (!member->self || mgrepl_node_state() != MG_NODE_NON_PRIMARY))
 		return MG_CONDITION_JOINING;
-	if (member->space.room <= 0)
+	/* Writers stop just short of the reserve. */
+	if (member->space.room < INT64CONST(1024) * 1024 && !member->drained)
 		return MG_CONDITION_DISK_FULL;
 	return member->lag_ms >= LAGGING_MS ? MG_CONDITION_LAGGING :
 		member->drained ? MG_CONDITION_DRAINED : MG_CONDITION_OK;

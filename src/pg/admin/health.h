@@ -35,7 +35,7 @@ typedef enum MgCondition
 	MG_CONDITION_LEFT = 5,		/* shut down cleanly, or called mgrepl.leave() */
 	MG_CONDITION_MISSING = 6,	/* this node did not see it go */
 
-	MG_CONDITION_DISK_FULL,		/* a member with less free space than mgrepl.disk_reserve */
+	MG_CONDITION_DISK_FULL,		/* a member whose free space is down to mgrepl.disk_reserve */
 
 	MG_CONDITION_DRAINED,		/* a member with mgrepl.drain that is otherwise ok */
 	MG_CONDITION_COUNT
