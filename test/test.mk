@@ -81,7 +81,7 @@ test-pgbackrest:
 .PHONY: test-databases
 
 test-databases:
-	@TESTS="test/databases.pl 245" bash test/run
+	@TESTS="test/databases.pl 245 351" bash test/run
 
 .PHONY: test-followers
 
