@@ -302,6 +302,24 @@ cli_access_clean(PGconn *conn)
 		drop_old_roles(conn);
 }
 
+/* The new node may need a dump.  Members of release 1.3 would let the role write with these. */
+static void
+allow_dump(PGconn *conn)
+{
+	if (!cli_execute_rows(conn, cli_query(conn,
+		"SELECT format(statement, rolname, name) FROM pg_roles r, LATERAL (VALUES"
+		" ('ALTER ROLE %I BYPASSRLS', ''::name, rolbypassrls),"
+		" ('GRANT pg_read_all_data TO %I', '', pg_has_role(r.oid, 'pg_read_all_data', 'USAGE'))"
+		" UNION ALL SELECT 'GRANT ' || p || ' ON DATABASE %2$I TO %1$I', datname,"
+		"  has_database_privilege(r.oid, d.oid, p)"
+		" FROM unnest('{CONNECT,TEMP}'::text[]) p, pg_database d JOIN pg_replication_origin"
+		"  ON roname ~ format('^mgrepl_db_[0-9]+_%s$', d.oid)) s (statement, name, is_done)"
+		" WHERE rolname = '" ACCESS_ROLE "' AND CASE WHEN NOT is_done THEN NOT EXISTS"
+		" (SELECT FROM mgrepl.versions v WHERE v.name = 'mgrepl' AND version = '1.3') END",
+		0, NULL)))
+		cli_hint("The token can only be used with a major version that a member runs.");
+}
+
 bool
 cli_access_invite(PGconn *conn, const char *token)
 {
@@ -322,6 +340,7 @@ cli_access_invite(PGconn *conn, const char *token)
 		return false;
 	}
 	mg_token_login(&parsed, &login);
+	allow_dump(conn);
 	drop_old_roles(conn);
 	return execute_for_login(conn,
 							 "SELECT format('CREATE ROLE %I LOGIN REPLICATION PASSWORD %L"

@@ -169,6 +169,9 @@ extern int	cli_progress_run(mg_program *program, const char *what, cli_measure m
 /* A cli_measure: the size of a file, or of the files below a directory. */
 extern uint64_t cli_path_bytes(const void *path);
 
+/* Runs a program while `held` lives, shows its progress as `what`, and reports a failure.  Both can be NULL. */
+extern bool cli_program_watch(mg_program *program, const char *what, PGconn *held);
+
 /* ---- the base backup ---- */
 
 /*

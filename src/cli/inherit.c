@@ -57,21 +57,30 @@ take_line(void *arg, char *line)
 	return should_agree(line) && conf_set(arg, line, value);
 }
 
+const char *
+cli_inherit_file(const cli_server *server, char to[CLI_PATH_MAX])
+{
+	const char *root = getenv("PG_CLUSTER_CONF_ROOT");
+
+	if (!cli_server_is_debian(server))
+		return cli_server_path(server, "postgresql.conf", to);
+	snprintf(to, CLI_PATH_MAX, "%s/%s/%s/postgresql.conf",
+			 root != NULL ? root : "/etc/postgresql", server->debian.version, server->debian.name);
+	return to;
+}
+
 static bool
 read_own_file(heir *h)
 {
 	const cli_server *server = &h->node->server;
-	const char *root = getenv("PG_CLUSTER_CONF_ROOT");
 	mg_program	program = {.path = "pg_conftool",.on_line = take_line,.arg = &h->own};
 
+	cli_inherit_file(server, h->path);
 	if (!cli_server_is_debian(server))
 	{
-		cli_server_path(server, "postgresql.conf", h->path);
 		h->has_donors_file = conf_has_main_file(server->pgdata);
 		return true;
 	}
-	snprintf(h->path, sizeof(h->path), "%s/%s/%s/postgresql.conf",
-			 root != NULL ? root : "/etc/postgresql", server->debian.version, server->debian.name);
 	cli_program_add(&program, (const char *const[]) {h->path, "show", "all", NULL});
 	if (mg_program_run(&program) == 0)
 		return true;

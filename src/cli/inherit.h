@@ -13,4 +13,7 @@
  */
 extern bool cli_inherit_settings(PGconn *donor, cli_setup *node);
 
+/* The path of the server's postgresql.conf. */
+extern const char *cli_inherit_file(const cli_server *server, char to[CLI_PATH_MAX]);
+
 #endif							/* MG_CLI_INHERIT_H */

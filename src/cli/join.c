@@ -9,6 +9,8 @@
  * another node's.  Whoever cannot be reached, or fails, is followed by the next;
  * what does not fit would not fit with the next one either.
  *
+ * A donor of an earlier major version is dumped instead; see sst/mgrepl-join-dump.
+ *
  * Debian's package creates and starts an empty server.  With a token, the new node takes its
  * place, so that it has the usual port and starts at boot.
  */
@@ -33,6 +35,7 @@
 #include "core/address.h"
 #include "host/log/home.h"
 #include "host/os/statefile.h"
+#include "sst/session.h"
 
 #define DONORS_MAX		MG_MEMBERS_MAX
 #define POLL_MS			50
@@ -180,7 +183,7 @@ choose_donors(plan *p, const mg_view *offer)
 		memcpy(d->address, m->sql_address, sizeof(d->address));
 		if ((conn = connect_to(p, d)) == NULL)
 			continue;
-		if (mg_choice_look(conn, m->name, p->donor, m->segment != p->node.segment, &d->choice, &trouble))
+		if (mg_choice_look(conn, p->place.major, m->name, p->donor, m->segment != p->node.segment, &d->choice, &trouble))
 			p->n_donors++;
 		else
 			cli_trouble(conn, &trouble);
@@ -188,7 +191,9 @@ choose_donors(plan *p, const mg_view *offer)
 	}
 	qsort(p->donors, (size_t) p->n_donors, sizeof(donor), mg_choice_compare);
 	if (p->n_donors > 0 && p->donor != NULL && p->donors[0].choice.rank == INT_MAX)
-		cli_error("--donor: \"%s\" is not available as a donor, trying the other members", p->donor);
+		cli_error("--donor: \"%s\" %s, trying the other members", p->donor,
+				  p->donors[0].choice.versions_behind == p->donors[p->n_donors - 1].choice.versions_behind ?
+				  "is not available as a donor" : "is not an available donor of the closest major version");
 	return p->n_donors > 0;
 }
 
@@ -367,15 +372,41 @@ copy_data(PGconn *conn, const plan *p)
 {
 	char		application[MG_NAME_BYTES_MAX + 16];
 	mg_program	program = {0};
+	bool		manifest = false;
 
 	snprintf(application, sizeof(application), "mgrepl sst %s", p->node.name);
 	mg_program_add(&program, "--checkpoint=fast");
+	for (const char *const *arg = p->more; *arg != NULL; arg++)
+		manifest |= strncmp(*arg, "--man", strlen("--man")) == 0;
+	if (!manifest)
+		mg_program_add(&program, "--no-manifest");	/* the donor would checksum every byte */
 	for (int i = 0; i < p->place.n_mappings; i++)
 		mg_program_add(&program, "--tablespace-mapping=%s", p->place.mappings[i]);
 	cli_program_add(&program, p->more);
 	mg_program_add(&program, "--format=plain");
 	return cli_copy_run(conn, &program, p->place.pgdata, p->place.bindir, application, true) &&
 		cli_identity_request(&p->node.server) && mark_as_joined(p);
+}
+
+/* The token's login could expire during the dump, so the server uses the transfer role. */
+static bool
+run_dump_step(PGconn *conn, const plan *p, bool load)
+{
+	char		path[CLI_PATH_MAX];
+	char		config[CLI_PATH_MAX];
+	char	   *conninfo = mg_donor_conninfo(conn, "mgreplctl join");
+	mg_program	program = {.path = path};
+
+	cli_find_program(p->place.bindir, "mgrepl-join-dump", path);
+	cli_program_add(&program, (const char *const[]) {load ? "load" : "create", p->place.pgdata, NULL});
+	cli_program_add(&program, load ? (const char *const[]) {cli_inherit_file(&p->node.server, config), NULL} : p->more);
+	mg_program_env(&program, "MGREPL_DONOR=%s", conninfo);
+	mg_program_env(&program, "MGREPL_LOGIN=%s", p->arrival.used_login ? ACCESS_CONNINFO : "");
+	mg_program_env(&program, "MGREPL_SESSION_SQL=%s", mg_session_sql(MG_SESSION_ANY_BACKEND));
+	mg_program_env(&program, "PGDATABASE=%s", PQdb(conn));
+	mg_program_env(&program, "PGPASSWORD=%s", PQconnectionUsedPassword(conn) ? PQpass(conn) : "");
+	free(conninfo);
+	return cli_program_watch(&program, load ? "dump" : NULL, load ? NULL : conn);
 }
 
 /* PostgreSQL leaves out what a role may not see: the copy would lack shared_preload_libraries, and run alone. */
@@ -403,7 +434,9 @@ prepare(PGconn *conn, plan *p, mg_donation *d)
 		cli_trouble(conn, &trouble);
 		return NEXT;
 	}
-	return check_rights(conn) && cli_place_fits(conn, d, &p->place) ? WELL : stop(CLI_REFUSED);
+	if (d->major < p->place.major)
+		d->n_tablespaces = 0;	/* a dump has none, and the server checks the rest */
+	return check_rights(conn) && (d->major < p->place.major || cli_place_fits(conn, d, &p->place)) ? WELL : stop(CLI_REFUSED);
 }
 
 static outcome
@@ -411,16 +444,19 @@ fetch(PGconn *conn, plan *p, const mg_donation *d)
 {
 	char		log[CLI_PATH_MAX];
 	char		size[CLI_SIZE_BYTES];
+	bool		by_dump = d->major < p->place.major;
 	mg_trouble	trouble;
 
 	cli_say("copying %s from %s:%s, at %s, into \"%s\"", cli_size(d->all_bytes, size), PQhost(conn), PQport(conn), d->gtid, p->place.pgdata);
-	if (copy_data(conn, p))
+	if (by_dump)
+		cli_say("the donor runs PostgreSQL %d, so the data is loaded as a dump: run no DDL meanwhile", d->major);
+	if (by_dump ? run_dump_step(conn, p, false) : copy_data(conn, p))
 	{
 		if (!mg_donor_is_good(conn, &trouble))
 			cli_trouble(conn, &trouble);
 		else if (collect_settings(conn, p) &&
 				 conf_make_own(p->place.pgdata, &p->node.settings, copied_log(conn, log), cli_server_is_debian(&p->node.server)) &&
-				 allow_transfers(p))
+				 allow_transfers(p) && (!by_dump || run_dump_step(conn, p, true)))
 			return WELL;
 		else
 		{
@@ -694,7 +730,7 @@ run_join(cli_target *target, const char *const *args)
 		return CLI_USAGE;
 	p.place.pgdata = p.node.server.pgdata;
 	p.place.bindir = p.node.server.bindir;
-	if (!check_directory(&p))
+	if (!check_directory(&p) || !cli_place_ask_server(&p.place))
 		return CLI_REFUSED;
 	cli_catch_signals();
 	if ((p.invited && (code = come_in(&p)) != CLI_DONE) || !find_donors(&p))

@@ -35,18 +35,17 @@ keep_number(void *arg, char *line)
 	return true;
 }
 
-/* Of the server that will run here: its major version and its page size. */
-static bool
-ask_local_server(const cli_place *p, int *major, int *block_size)
+bool
+cli_place_ask_server(cli_place *p)
 {
 	char		path[CLI_PATH_MAX];
-	mg_program	version = {.path = path,.on_line = keep_version,.arg = major};
-	mg_program	size = {.path = path,.on_line = keep_number,.arg = block_size};
+	mg_program	version = {.path = path,.on_line = keep_version,.arg = &p->major};
+	mg_program	size = {.path = path,.on_line = keep_number,.arg = &p->block_size};
 
 	cli_find_program(p->bindir, "postgres", path);
 	cli_program_add(&version, (const char *const[]) {"-V", NULL});
 	cli_program_add(&size, (const char *const[]) {"-C", "block_size", "-D", "/", "-c", "config_file=/dev/null", NULL});
-	if (mg_program_run(&version) == 0 && mg_program_run(&size) == 0 && *major > 0 && *block_size > 0)
+	if (mg_program_run(&version) == 0 && mg_program_run(&size) == 0 && p->major > 0 && p->block_size > 0)
 		return true;
 	cli_error("could not execute the PostgreSQL server \"%s\"", path);
 	cli_hint("Install it, or specify its directory with --bindir.");
@@ -99,11 +98,9 @@ has_room(const cli_place *p, const mg_donation *d, mg_trouble *trouble)
 bool
 cli_place_fits(PGconn *donor, mg_donation *d, cli_place *p)
 {
-	mg_here		here = {.locale_version = locale_version};
+	mg_here		here = {.major = p->major,.block_size = p->block_size,.locale_version = locale_version};
 	mg_trouble	trouble;
 
-	if (!ask_local_server(p, &here.major, &here.block_size))
-		return false;
 	map_tablespaces(p, d);
 	if (!mg_donor_fits(donor, d, &here, &trouble) || !has_room(p, d, &trouble))
 	{

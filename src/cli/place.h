@@ -12,11 +12,16 @@ typedef struct cli_place
 {
 	const char *pgdata;
 	const char *bindir;			/* of the server that will run there, NULL: on PATH */
+	int			major;			/* these two are of that server */
+	int			block_size;
 	int			n_mappings;
 	const char *mappings[MG_TABLESPACES_MAX];	/* of tablespaces: OLDDIR=NEWDIR */
 	bool		existed;		/* the directory, before */
 	bool		spaces_existed[MG_TABLESPACES_MAX];	/* and those of the donor's tablespaces */
 } cli_place;
+
+/* Sets `major` and `block_size`.  False: the error has been reported. */
+extern bool cli_place_ask_server(cli_place *place);
 
 /* Says what does not fit; sets the places of the tablespaces.  Nothing on the disk is changed. */
 extern bool cli_place_fits(PGconn *donor, mg_donation *donation, cli_place *place);

@@ -287,24 +287,32 @@ say_failure(const mg_program *program, int code, const copy *c)
 }
 
 bool
+cli_program_watch(mg_program *program, const char *what, PGconn *held)
+{
+	copy		c = {.held = held};
+	int			code;
+
+	program->on_line = on_copy_line;
+	program->goes_on = is_held;
+	program->arg = &c;
+	cli_progress_begin(&c.progress, what);
+	code = mg_program_run(program);
+	if (what != NULL)
+		cli_progress_end(&c.progress, code == 0);
+	if (code != 0)
+		say_failure(program, code, &c);
+	return code == 0;
+}
+
+bool
 cli_copy_run(PGconn *conn, mg_program *program, const char *directory, const char *bindir, const char *application, bool held)
 {
 	char		path[CLI_PATH_MAX];
 	char	   *conninfo = mg_donor_conninfo(conn, application);
-	copy		c = {.held = held ? conn : NULL};
-	int			code;
 
 	cli_find_program(bindir, "pg_basebackup", path);
 	program->path = path;
-	program->on_line = on_copy_line;
-	program->goes_on = is_held;
-	program->arg = &c;
 	mg_program_basebackup(program, directory, conninfo, PQconnectionUsedPassword(conn) ? PQpass(conn) : "");
 	free(conninfo);
-	cli_progress_begin(&c.progress, "base backup");
-	code = mg_program_run(program);
-	cli_progress_end(&c.progress, code == 0);
-	if (code != 0)
-		say_failure(program, code, &c);
-	return code == 0;
+	return cli_program_watch(program, "base backup", held ? conn : NULL);
 }

@@ -158,7 +158,7 @@ rank_of(const char *name, const char *wanted)
 }
 
 bool
-mg_choice_look(PGconn *conn, const char *name, const char *wanted, bool is_far, mg_choice *choice, mg_trouble *trouble)
+mg_choice_look(PGconn *conn, int own_major, const char *name, const char *wanted, bool is_far, mg_choice *choice, mg_trouble *trouble)
 {
 	PGresult   *r = mg_donor_query(conn,
 								   "SELECT (SELECT value FROM mgrepl.status WHERE name = 'node_state'),"
@@ -173,6 +173,7 @@ mg_choice_look(PGconn *conn, const char *name, const char *wanted, bool is_far, 
 	state = PQgetvalue(r, 0, 0);
 	(void) snprintf(choice->name, sizeof(choice->name), "%s", name);
 	choice->rank = rank_of(name, wanted != NULL ? wanted : "");
+	choice->versions_behind = (unsigned) (own_major - PQserverVersion(conn) / 10000);
 	choice->is_far = is_far;
 	choice->is_busy = strcmp(state, "DONOR") == 0;
 	choice->leads = PQgetvalue(r, 0, 1)[0] == 't';
@@ -189,6 +190,9 @@ mg_choice_compare(const void *a, const void *b)
 	const mg_choice *x = a;
 	const mg_choice *y = b;
 
+	/* Even before the user's choice: two dumps of an earlier version can name constraints differently. */
+	if (x->versions_behind != y->versions_behind)
+		return x->versions_behind < y->versions_behind ? -1 : 1;
 	if (x->rank != y->rank)
 		return x->rank < y->rank ? -1 : 1;
 	if (x->is_far != y->is_far)
@@ -335,7 +339,7 @@ mg_donor_fits(PGconn *conn, const mg_donation *d, const mg_here *here, mg_troubl
 	static const char as_there[] = "Set it to at least the same value as on the donor, and restart.";
 
 	if (d->major != here->major)
-		return mg_trouble_is(trouble, "Install the cluster's major version here.",
+		return mg_trouble_is(trouble, "Install the cluster's major version here. With a later one, use mgreplctl join and an empty directory.",
 							 "it runs PostgreSQL %d, this server %d: their data files are incompatible", d->major, here->major);
 	if (here->checksums != NULL && d->checksums != *here->checksums)
 		return mg_trouble_is(trouble, d->checksums ? "Stop this server, run pg_checksums --enable and start it, then join again." :

@@ -46,6 +46,7 @@ extern bool mg_donor_as_user(PGconn *conn, mg_trouble *trouble);
 typedef struct mg_choice
 {
 	char		name[MG_NAME_BYTES_MAX];
+	unsigned	versions_behind;	/* major versions; very large if it runs a later one */
 	int			rank;			/* among the names that are wanted, from 0; INT_MAX: it is none of them */
 	bool		is_far;			/* in another segment */
 	bool		is_busy;		/* gives its data to somebody already */
@@ -54,7 +55,7 @@ typedef struct mg_choice
 } mg_choice;
 
 /* Looks at a member: `wanted` is a list of names, or NULL.  False: it cannot be a donor, `trouble` says why. */
-extern bool mg_choice_look(PGconn *conn, const char *name, const char *wanted, bool is_far, mg_choice *choice, mg_trouble *trouble);
+extern bool mg_choice_look(PGconn *conn, int own_major, const char *name, const char *wanted, bool is_far, mg_choice *choice, mg_trouble *trouble);
 
 /* For qsort, of structures that begin with a choice: the one to ask first comes first. */
 extern int	mg_choice_compare(const void *a, const void *b);

@@ -94,15 +94,7 @@ which has the extension but is not the main database.  A test that needs somethi
 sub new
 {
 	my ($class, %p) = @_;
-	my $self = bless {
-		name  => $p{name} // 'n',
-		conf  => ($p{calm} ? $calm_conf : '') . ($p{conf} // ''),
-		net   => $p{net},
-		node_conf => $p{node_conf} // {},
-		postgresql => $p{postgresql},
-		nodes => [], addresses => [], log_offsets => [],
-		_configuration(%p),
-	}, $class;
+	my $self = $class->empty(%p);
 
 	my $first = $self->_make_node;
 	$self->_init(1);
@@ -123,6 +115,21 @@ sub new
 	$self->settle;
 	$self->mark_logs;
 	return $self;
+}
+
+# A cluster without nodes, for a test that creates them by itself; see add_place.
+sub empty
+{
+	my ($class, %p) = @_;
+	return bless {
+		name  => $p{name} // 'n',
+		conf  => ($p{calm} ? $calm_conf : '') . ($p{conf} // ''),
+		net   => $p{net},
+		node_conf => $p{node_conf} // {},
+		postgresql => $p{postgresql},
+		nodes => [], addresses => [], log_offsets => [],
+		_configuration(%p),
+	}, $class;
 }
 
 sub _configuration

@@ -781,20 +781,38 @@ check(const char *name, PGresult *tables, bool repairs, int code)
 }
 
 /*
+ * The definitions without what depends on the major version: built-in roles, NOT NULL as a constraint, rights of
+ * multiranges, MAINTAIN, grantors of memberships, new catalog columns, quoted keywords and the text of expressions.
+ */
+#define UNQUOTED(text) "regexp_replace(" text ", '\"([a-z_][a-z0-9_]*)\"', $$\\1$$, 'g')"
+#define PORTABLE_DEFINITIONS \
+	"(SELECT DISTINCT class, " UNQUOTED("name") " AS name, CASE class WHEN 'comment' THEN definition" \
+	" WHEN 'membership' THEN substring(definition FROM 'admin_option\": .') ELSE " UNQUOTED("words") " END AS definition" \
+	" FROM @definitions(), regexp_replace(split_part(definition, ' expressions: ', 1), '=MAINTAIN[*]?/[^=]*(?==REFERENCES)', '', 'g') facts," \
+	" regexp_replace(facts, '[^ ,]*=MAINTAIN[*]?/[^ ,]*,|,?[^ ,]*=MAINTAIN[*]?/[^ ,]*" \
+	"|, \"((dat|coll)(locale|iculocale|icurules)|dathasloginevt|pubgencols)\": (\"[^\"]*\"|[a-z]+)', '', 'g') words" \
+	" WHERE NOT (class IN ('role', 'membership') AND name ~ '^pg_') AND (class, left(definition, 2)) NOT IN (('constraint', 'n '), ('type', 'm '))) p"
+
+#define HASHES_OF(definitions) "SELECT coalesce(jsonb_object_agg(name, hash), '{}') FROM (" \
+	"SELECT class || ' ' || name AS name, md5(string_agg(coalesce(definition, ''), ' ' ORDER BY definition COLLATE \"C\")) AS hash FROM " definitions \
+	" WHERE $2 OR class NOT IN ('role', 'membership', 'role setting', 'database') GROUP BY 1" \
+	" UNION ALL SELECT 'content of large objects', @large_objects_hash()) d WHERE $1::jsonb IS NULL OR $1::jsonb ? name"
+
+/*
  * What else nodes have in common.  Nothing holds definitions still, so those count that differ
  * each time when all nodes are level.  Returns `code`, or what is worse.
  */
 static int
 check_definitions(int code)
 {
-	const char *const sql = "SELECT coalesce(jsonb_object_agg(name, hash), '{}') FROM ("
-		"SELECT class || ' ' || name AS name, md5(string_agg(coalesce(definition, ''), ' ' ORDER BY definition COLLATE \"C\")) AS hash FROM @definitions()"
-		" WHERE $2 OR class NOT IN ('role', 'membership', 'role setting', 'database') GROUP BY 1"
-		" UNION ALL SELECT 'content of large objects', @large_objects_hash()) d WHERE $1::jsonb IS NULL OR $1::jsonb ? name";
+	const char *sql = HASHES_OF("@definitions()");
 	char	   *found = NULL;
 	PGresult   *objects = NULL;
 	bool		good = true;
 
+	for (int i = 1; i < n_nodes; i++)
+		if (PQserverVersion(nodes[i].conn) / 10000 != PQserverVersion(nodes[0].conn) / 10000)
+			sql = HASHES_OF(PORTABLE_DEFINITIONS);
 	was_cut = false;
 	for (int round = 0; good && (found == NULL || strcmp(found, "[]") != 0) && round < ROUNDS; round++)
 	{

@@ -38,6 +38,7 @@
 #include "pg/hooks/missing_objects.h"
 #include "pg/hooks/reads.h"
 #include "pg/hooks/shmem_init.h"
+#include "pg/hooks/transfer_role.h"
 #include "pg/hooks/unreplicated_writes.h"
 #include "pg/hooks/utility.h"
 #include "pg/lock/cluster_locks.h"
@@ -160,6 +161,7 @@ on_executor_start(QueryDesc *query, int flags)
 		mgrepl_serializable_begin();
 		if (query->plannedstmt->resultRelations != NIL)
 		{
+			mgrepl_transfer_role_check_write();
 			mgrepl_reads_check_results(query->plannedstmt);
 			mgrepl_unreplicated_before_plan(query->plannedstmt);
 		}
@@ -279,6 +281,7 @@ run_utility(PlannedStmt *pstmt, const char *text, bool read_only_tree,
 	List	   *loans = NIL;
 
 	mgrepl_lock_fence_check();
+	mgrepl_transfer_role_check_utility(pstmt->utilityStmt);
 	if (context == PROCESS_UTILITY_TOPLEVEL)
 		pstmt = mgrepl_dump_before_utility(pstmt, text, &loans);
 	if (context != PROCESS_UTILITY_SUBCOMMAND)
@@ -330,6 +333,7 @@ static void
 on_object_access(ObjectAccessType access, Oid class, Oid object, int subid, void *arg)
 {
 	mgrepl_table_locks_start_session(); /* in a background worker, at its first name lookup */
+	mgrepl_transfer_role_check_access(access, object);
 	if (access == OAT_POST_CREATE && class == TypeRelationId)
 		mgrepl_new_type_created();
 	if (access == OAT_DROP && class == DatabaseRelationId)	/* on this node alone */

@@ -200,7 +200,7 @@ bool
 mgrepl_sst_probe(MgSst *sst, mg_trouble *trouble)
 {
 	PGconn	   *conn = mgrepl_sst_connect(sst->donor.sql_address, false, trouble);
-	bool		good = conn != NULL && mg_choice_look(conn, sst->donor.name, mgrepl_sst_donor, sst->donor.segment != mgrepl_segment,
+	bool		good = conn != NULL && mg_choice_look(conn, MG_PG_MAJOR, sst->donor.name, mgrepl_sst_donor, sst->donor.segment != mgrepl_segment,
 													  &sst->choice, trouble);
 
 	PQfinish(conn);

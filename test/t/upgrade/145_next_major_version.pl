@@ -1,10 +1,11 @@
 # A cluster moves to a later major version of PostgreSQL while clients write: nodes of the
-# later one join by a dump, and those of the earlier one leave.  test/versions says where an
+# later one join with a token, and those of the earlier one leave.  test/versions says where an
 # earlier one is.
 
 use strict;
 use warnings;
 
+use IPC::Run;
 use MgCluster;
 use MgTypes;
 use Test::More;
@@ -12,7 +13,54 @@ use Test::More;
 my $earlier = $ENV{MG_EARLIER_POSTGRESQL};
 plan skip_all => 'needs two major versions: MG_EARLIER_POSTGRESQL' if !$earlier;
 
-my $c = MgCluster->new(nodes => 2, postgresql => $earlier, conf => $MgCluster::transfer_conf, setup => q{
+my $c = MgCluster->empty(postgresql => $earlier);
+
+# Runs the mgreplctl of a node's version.
+sub ctl
+{
+	my ($i, @args) = @_;
+	my %r = (out => '', err => '');
+	IPC::Run::run([ $c->node($i)->config_data('--bindir') . '/mgreplctl', @args ],
+		'<', '/dev/null', '>', \$r{out}, '2>', \$r{err}, IPC::Run::timeout(MgCluster::limit_s(300)));
+	return { %r, exit => $? >> 8 };
+}
+
+sub create
+{
+	my ($i, $command, @args) = @_;
+	my $node = $c->node($i);
+	my $r = ctl($i, @$command, '--pgdata=' . $node->data_dir, '--log=' . $node->logfile, '--server-port=' . $node->port,
+		'--listen-address=' . $c->address($i), @args, '--', '--no-sync');
+	$node->_update_pid(-1);
+	return $r;
+}
+
+sub succeeds
+{
+	my ($r) = @_;
+	BAIL_OUT("exit code $r->{exit}: $r->{out}$r->{err}") if $r->{exit};
+	return $r->{out};
+}
+
+sub on_first { my ($command, @args) = @_; return ctl(1, $command, '-d', $c->node(1)->connstr('main'), @args); }
+sub invitation { my ($i) = @_; return [ 'join', succeeds(on_first('invite', "n$i")) =~ /(mgrepl2:\S+)/ ]; }
+
+# Without an invitation, the transfer role has only the privileges that release 1.3 gave it.
+succeeds(create($c->add_place, ['init'], qw(--node-name=n1 --database=main --invite=),
+	map { "--set=$_" } 'unix_socket_directories=' . $c->node(1)->host,
+	qw(fsync=off shared_buffers=16MB work_mem=5MB vacuum_defer_cleanup_age=0 mgrepl.suspect_timeout=60s mgrepl.inactive_timeout=300s)));
+$c->sql(1, q{
+CREATE EXTENSION mgrepl;
+CREATE SCHEMA closed;
+CREATE TABLE closed.secrets AS SELECT 'hidden' AS v;
+ALTER TABLE closed.secrets ENABLE ROW LEVEL SECURITY;
+CREATE SEQUENCE closed.s;
+GRANT ALL ON closed.secrets, closed.s TO PUBLIC;
+CREATE FUNCTION closed.wipe() RETURNS void SECURITY DEFINER LANGUAGE sql AS 'DELETE FROM closed.secrets';
+SELECT lo_from_bytea(4700, 'large');
+CREATE FOREIGN DATA WRAPPER wrapper;
+CREATE SERVER far FOREIGN DATA WRAPPER wrapper;
+CREATE USER MAPPING FOR PUBLIC SERVER far OPTIONS (password 'p');
 CREATE ROLE owner LOGIN PASSWORD 'secret';
 CREATE ROLE readers;
 GRANT readers TO owner;
@@ -37,6 +85,7 @@ CREATE VIEW mails_joined AS SELECT NULLIF(a, 'a') AS n, CASE a WHEN 'a' THEN 1 E
 CREATE VIEW view AS SELECT id, upper(v) AS v FROM t;
 CREATE MATERIALIZED VIEW sums AS SELECT m, count(*) FROM t GROUP BY m;
 CREATE DATABASE second OWNER owner;
+REVOKE ALL ON DATABASE second FROM PUBLIC;
 \c second
 CREATE EXTENSION citext;
 SET ROLE owner;
@@ -44,6 +93,15 @@ CREATE TABLE t (id serial PRIMARY KEY, a citext NOT NULL CHECK (a IS DISTINCT FR
 GRANT ALL ON t TO readers;
 INSERT INTO t (a) VALUES ('before');
 });
+$c->sql(1, q{ALTER ROLE CURRENT_USER PASSWORD 'admin'});
+succeeds(create($c->add_place, invitation(2)));
+
+for my $sql ('DELETE FROM closed.secrets', 'TRUNCATE closed.secrets', 'SELECT closed.wipe()', q{SELECT setval('closed.s', 9)}, 'SELECT lo_create(0)')
+{
+	my $login = 'host=127.0.0.1 dbname=postgres user=mgrepl_transfer port=' . $c->node(1)->port . ' passfile=' . $c->node(1)->data_dir . '/mgrepl.pgpass';
+	like(($c->node(1)->psql('postgres', $sql, connstr => $login))[2], qr/state transfers cannot change data/, "the transfer role cannot run $sql");
+}
+
 my $was = $c->major;
 my @load = map { $c->pgbench_start($_, '-f', do {
 	my $path = "$PostgreSQL::Test::Utils::tmp_check/load.sql";
@@ -60,13 +118,19 @@ END
 }, '-T', 600, '-c', 2, '--max-tries', 100000) } 1, 2;
 
 # ---- nodes of the later version join ----
-my @later;
-for (1, 2)
-{
-	my $new = $c->add_lone(other_version => 1, conf => "mgrepl.sst_method = 'dump'\n");
-	push @later, $new;
-	$c->join_by_snapshot($new, $later[0] == $new ? 1 : $later[0]);
-}
+$c->{postgresql} = undef;
+my $join = invitation($c->add_place);
+$c->sql(1, 'REVOKE CONNECT ON DATABASE second FROM mgrepl_transfer');
+like(create(3, $join)->{err}, qr/lacks CONNECT on database second/, 'a missing privilege is named');
+ok(!-e $c->node(3)->data_dir, '... and no data is left');
+$c->sql(1, 'GRANT CONNECT ON DATABASE second TO mgrepl_transfer');
+like(succeeds(create(3, $join)), qr/as a dump/, 'the same token joins by a dump');
+like(succeeds(create($c->add_place, invitation(4), '--donor=n1')), qr/donor n3 .*base backup/s, 'the next node copies one of its own version');
+my @later = (3, 4);
+my $private = q{SELECT v, lo_get(4700), umoptions, rolpassword, current_setting('work_mem'), current_setting('mgrepl.mode'),
+	current_setting('mgrepl.sst_method'), current_setting('data_checksums'), pg_read_file('pg_hba.conf'), pg_read_file('mgrepl.pgpass')
+	FROM closed.secrets, pg_user_mapping, pg_authid WHERE rolname = 'owner'};
+is($c->sql(3, $private), $c->sql(1, $private), 'protected data and the configuration are copied');
 my ($now) = map { int($c->sql($_, 'SHOW server_version_num') / 10000) } @later;
 cmp_ok($now, '>', $was, "nodes of version $now are members of a cluster of version $was");
 $c->wait_size(4);
@@ -105,6 +169,14 @@ $c->sql($_, "\\c second\nINSERT INTO t (a) VALUES ('n$_')") for 1, @later;
 $c->settle;
 is($c->sql($_, "\\c second\nSELECT string_agg(a, ',' ORDER BY a) FROM t"), 'before,n1,n3,n4', "node $_ has the second database") for 2, @later;
 $c->sql($_, MgTypes::every_kind("kinds$_")) for 1, $later[0];
+{
+	local $ENV{PGPASSWORD} = 'admin';
+	my $r = on_first('check');
+	is($r->{exit}, 0, 'check finds no difference between the versions') or diag("$r->{out}$r->{err}");
+	$c->sql(3, 'SET mgrepl.replicate = off; ALTER TABLE made1 ALTER v DROP NOT NULL');
+	like(on_first('check', 'definitions in postgres')->{out}, qr/1 objects differ.*column public.made1.v/s, '... except a real one');
+	$c->sql(3, 'SET mgrepl.replicate = off; ALTER TABLE made1 ALTER v SET NOT NULL');
+}
 $c->sql(1, 'CREATE EXTENSION hstore');
 MgTypes::same($c, 'types have equal OIDs in both versions');
 for my $old (1, 2)
