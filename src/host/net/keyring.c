@@ -67,6 +67,17 @@ mg_keyring_answerer(const mg_keyring *k, int peer)
 	return slot->key < k->credentials.n && !slot->cut ? &k->credentials.known[slot->key] : NULL;
 }
 
+bool
+mg_keyring_has_two_keys(const mg_keyring *k, int peer)
+{
+	const mg_known_peer *node = mg_keyring_answerer(k, peer);
+	int			n = 0;
+
+	for (int i = 0; node != NULL && i < k->credentials.n; i++)
+		n += strcmp(k->credentials.known[i].name, node->name) == 0;
+	return n > 1;
+}
+
 uint32_t
 mg_keyring_arbitrators(const mg_keyring *k)
 {

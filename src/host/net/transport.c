@@ -29,6 +29,7 @@
 #define ASK_AGAIN_US		1000000
 #define ASK_AGAIN_MAX_US	30000000
 #define TRY_ADDRESS_US		1500000	/* above the time in which a connection must be made */
+#define REKEY_US			2000000
 #define LOG_EVERY_US		1000000
 
 /* What the epoll descriptor tells about. */
@@ -58,7 +59,8 @@ struct mg_transport
 	mg_zeromq  *zeromq;
 	mg_keyring *keyring;
 	mg_host_port listen;
-	uint32_t	lost;			/* links that mg_transport_rekey has closed, until that is reported */
+	uint32_t	lost;			/* links that mg_transport_rekey may have closed, at either end */
+	int64_t		lost_until_us;	/* they are reported as down then */
 	int			fd;				/* epoll */
 	int			timer;			/* runs while the link of a named peer is down, or one could not be dialed */
 	bool		timer_runs;
@@ -451,6 +453,13 @@ mg_transport_know(mg_transport *t, const mg_credentials *credentials)
 		mg_plain_keys_changed(t->plain);
 }
 
+static void
+defer_loss(mg_transport *t, int peer)
+{
+	t->lost |= UINT32_C(1) << peer;
+	t->lost_until_us = mg_clock_monotonic_us() + REKEY_US;
+}
+
 /* ZeroMQ cannot change the key of a bound socket. */
 mg_status
 mg_transport_rekey(mg_transport *t, const uint8_t secret[MG_KEY_BYTES], char reason[MG_REASON_BYTES_MAX])
@@ -466,7 +475,8 @@ mg_transport_rekey(mg_transport *t, const uint8_t secret[MG_KEY_BYTES], char rea
 	status = open_carrier(t, is_plain, &t->listen, reason);
 	for (int i = 0; status == MG_OK && i < MG_TRANSPORT_PEERS_MAX; i++)
 	{
-		t->lost |= (uint32_t) t->peers[i].up << i;
+		if (t->peers[i].up)
+			defer_loss(t, i);
 		if (t->peers[i].dialed && !dial(t, i, t->peers[i].current))
 			run_timer(t, true);
 	}
@@ -502,7 +512,7 @@ mg_transport_links(mg_transport *t, mg_transport_link_cb cb, void *arg)
 	if (!t->fresh)
 		look(t);
 	t->fresh = false;
-	while (t->lost != 0)
+	while (t->lost != 0 && mg_clock_monotonic_us() >= t->lost_until_us)
 	{
 		peer = __builtin_ctz(t->lost);
 		t->lost &= t->lost - 1;
@@ -512,7 +522,11 @@ mg_transport_links(mg_transport *t, mg_transport_link_cb cb, void *arg)
 	{
 		t->peers[peer].up = up;
 		name_link_changed(t, peer, up);
-		cb(arg, peer, up);
+		t->lost &= ~(UINT32_C(1) << peer);
+		if (!up && mg_keyring_has_two_keys(t->keyring, peer))
+			defer_loss(t, peer);
+		else
+			cb(arg, peer, up);
 	}
 	if (t->names_due)
 	{

@@ -55,7 +55,10 @@ extern void mg_transport_close(mg_transport *transport);	/* does not linger */
  */
 extern void mg_transport_know(mg_transport *transport, const mg_credentials *credentials);
 
-/* Remakes all connections with a new secret key.  After a failure, only mg_transport_close may follow. */
+/*
+ * Remakes all connections with a new secret key.  After a failure, only mg_transport_close may follow.
+ * A lost link would cause an election, so for two seconds both ends report only that it is up again.
+ */
 extern mg_status mg_transport_rekey(mg_transport *transport, const uint8_t secret[MG_KEY_BYTES], char reason[MG_REASON_BYTES_MAX]) MG_MUST_USE;
 
 /* The port really bound. */

@@ -64,7 +64,7 @@ sub place
 		'--listen-address=127.0.0.1:' . PostgreSQL::Test::Cluster::get_free_port(),
 		map { "--set=$_" } "unix_socket_directories=$ENV{PGHOST}", 'fsync=off', 'shared_buffers=16MB',
 		'log_statement=ddl', 'mgrepl.suspect_timeout=10s', 'mgrepl.inactive_timeout=60s',
-		'mgrepl.transport=' . ($i == 2 ? 'plain' : 'zeromq'));
+		'mgrepl.gcache_size=64MB', 'max_wal_size=64MB', 'mgrepl.transport=' . ($i == 2 ? 'plain' : 'zeromq'));
 }
 
 my @tokens = ctl(0, 'init', place(1), qw(--node-name=n1), '--invite=n2,n3,unused', qw(-- --no-sync)) =~ /join (\S+)/g;
@@ -87,6 +87,7 @@ for my $i (1 .. 3)
 	like(ctl($i, 'rotate-key'), qr/^0 /, "rotate-key on n$i");
 	like(keys_of($i, $i % 3 + 1), qr/\A(?!\Q$old\E)\w{64} node n$i\z/, '... leaves only a new key');
 }
+unlike(slurp_file($log{$_}), qr/NON_PRIMARY|epoch 2/, "n$_ has kept its quorum and its leader") for 1 .. 3;
 my $old = password(1);
 like(ctl(2, 'rotate-password'), qr/^0 /, 'rotate-password');
 isnt(password(1), $old, '... changes the file');
@@ -94,7 +95,8 @@ is(sql($_, 'SELECT count(*), max(error) FROM mgrepl.check_donors()'), '2|', "...
 for my $i (1 .. 3)
 {
 	$load{$i}->signal('ALRM');
-	ok($load{$i}->finish && $report{$i} =~ /failed transactions: 0 /, "no client of n$i has failed") or diag($report{$i});
+	ok($load{$i}->finish && $report{$i} =~ /failed transactions: 0 /, "no client of n$i has failed");
+	note($report{$i});
 }
 like(join('', run_command([ 'psql', '-Xc', '', "host=127.0.0.1 port=$port{3} user=mgrepl_transfer password=$old" ])),
 	qr/password authentication failed/, 'the old password is refused');
@@ -123,15 +125,19 @@ put($key_file{3}, $old_secret);
 server(3, 'start');
 ok(becomes(2, "SELECT ($strangers) > $before", 't'), 'a replaced key is refused');
 isnt(password(3), password(1), '... and gets no password');
+server(3, 'stop');
 put($key_file{3}, $secret);
 
-# A write without mgrepl forces a state transfer, which needs the new password.
-server(3, '-o', '-c shared_preload_libraries=', 'restart');
-sql(3, 'CREATE TABLE astray ()');
-server(3, $_) for qw(stop start);
-note(sql(3, q{SELECT mgrepl.join(current_setting('mgrepl.cluster_address'))}));
-ok(synced(3), 'the absent node returns');
-is(sql(3, q{SELECT to_regclass('astray')}), '', '... by state transfer');
+# The logs move on, so the node needs the new password before it can read the table.
+my $seqno = sql(1, q{SELECT split_part(mgrepl.gtid(), ':', 2)});
+sql(1, 'CREATE TABLE filler (v text)', 'ALTER TABLE filler ALTER v SET STORAGE external');
+my $gone = "SELECT value::int > $seqno FROM mgrepl.status WHERE name = 'log_first'";
+MgCluster::wait_for('the logs to move on', sub {
+	sql(1, q{INSERT INTO filler SELECT repeat('x', 1000000) FROM generate_series(1, 12)}, 'TRUNCATE filler');
+	return sql(1, $gone) . sql(2, $gone) eq 'tt';
+});
+server(3, 'start');
+ok(synced(3), 'the absent node returns by state transfer');
 is(password(3), password(1), '... with the new password');
 
 # ---- a lost key ----
