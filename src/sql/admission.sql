@@ -27,6 +27,7 @@ COMMENT ON COLUMN mgrepl.keys.line IS 'the entry in the format of mgrepl.peers_f
 -- identifier, a verifier, and a time.  A key that was expelled has a row, too, with the
 -- key as its name: the node may come back, but not with what somebody else may have.
 -- since: the seqno of the node that wrote the key, at that moment.  A node keeps a later key.
+-- rotate.sql adds a second key to a node's row, and a row for the transfer password.
 CREATE FUNCTION mgrepl.admission_list() RETURNS void
 LANGUAGE plpgsql VOLATILE PARALLEL UNSAFE
 SET search_path = pg_catalog, pg_temp
@@ -91,14 +92,15 @@ BEGIN
     -- The restore of a dump brings older rows back.  A member keeps the later ones in its file,
     -- but a node that is invited has the table alone.  So the table gets them again.
     FOR kept IN
-        SELECT l[3] AS name, l[2] AS kind, coalesce(l[1], '') AS key, s[1]::bigint AS since, n.key AS old_key
-        FROM regexp_matches(file, '^(?:expelled|([0-9a-fA-F]{64}) (node|arbitrator)) (.+)$', 'gn') l
+        SELECT l[3] AS name, l[2] AS kind, coalesce(string_agg(l[1], ' ' ORDER BY line), '') AS key, s[1]::bigint AS since, n.key AS old_key
+        FROM regexp_matches(file, '^(?:expelled|([0-9a-fA-F]{64}) (node|arbitrator)) (.+)$', 'gn') WITH ORDINALITY m (l, line)
         LEFT JOIN regexp_matches(file, '^#since ([0-9]+) (.+)$', 'gn') s ON s[2] = l[3]
         LEFT JOIN mgrepl_admission.nodes n ON n.cluster = cluster_uuid AND n.name = l[3]
         WHERE cluster_uuid = mgrepl.admission_cluster() AND (n.name IS NULL OR s[1]::bigint > coalesce(n.since, 0))
+        GROUP BY 1, 2, 4, 5
     LOOP
         -- The file does not tell whether a key that has made way was expelled.
-        IF length(kept.old_key) = 64 AND kept.old_key <> kept.key THEN
+        IF length(kept.old_key) = 64 AND strpos(kept.key, kept.old_key) = 0 THEN
             INSERT INTO mgrepl_admission.nodes (cluster, name, key) VALUES (cluster_uuid, kept.old_key, 'expelled') ON CONFLICT DO NOTHING;
         END IF;
         INSERT INTO mgrepl_admission.nodes AS n (cluster, name, kind, key, since) VALUES (cluster_uuid, kept.name, kept.kind, kept.key, kept.since)
