@@ -38,7 +38,6 @@
 #include "sst/session.h"
 
 #define DONORS_MAX		MG_MEMBERS_MAX
-#define POLL_MS			50
 #define KNOWN_MS		1500		/* the members look once a second at who is let in */
 
 typedef struct donor
@@ -506,9 +505,7 @@ start_node(const plan *p, PGconn *donor_conn)
 	}
 
 	/* With hot_standby = off, pg_ctl returns as soon as the recovery begins. */
-	for (int64_t ms = 0; ms < p->node.server.timeout_s * INT64_C(1000) && !cli_interrupted &&
-		 cli_server_is_running(&p->node.server) && !cli_server_is_ready(&p->node.server); ms += POLL_MS)
-		(void) poll(NULL, 0, POLL_MS);
+	(void) cli_server_wait_ready(&p->node.server, true);
 	conn = connect_own(p, donor_conn);
 	good = conn != NULL && cli_server_wait_synced(&p->node.server, conn, p->node.name);
 	if (good && p->arrival.used_login)

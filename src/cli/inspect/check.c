@@ -22,6 +22,7 @@
  */
 #include "cli/command.h"
 
+#include <poll.h>
 #include <stdlib.h>
 #include <string.h>
 
@@ -48,6 +49,7 @@ static Node nodes[NODES_MAX];
 static int	n_nodes;
 static bool stands_still;		/* a node does not commit what the others have */
 static bool unreadable;			/* this role may not read some table */
+static cli_progress progress;	/* of the tables of one database */
 
 /* The replicated databases.  The first row is the main one. */
 static PGresult *databases;
@@ -140,6 +142,12 @@ ask_once(const char *sql, int n, const char *const *values, bool *again)
 	{
 		PGresult   *result;
 
+		/* Elsewhere than on a terminal, scripts read the output. */
+		while (progress.terminal && PQconsumeInput(nodes[i].conn) && PQisBusy(nodes[i].conn))
+		{
+			cli_progress_show(&progress, progress.done, progress.total);
+			(void) poll(&(struct pollfd) {.fd = PQsocket(nodes[i].conn),.events = POLLIN}, 1, 200);
+		}
 		while ((result = PQgetResult(nodes[i].conn)) != NULL)
 		{
 			PQclear(nodes[i].answer);
@@ -327,6 +335,7 @@ contents(const char *keys)
 static void
 show(const char *table, const char *what, const PGresult *rows)
 {
+	cli_erase_bar();
 	printf("%s: %d %s differ; content on", label(table), PQntuples(rows), what);
 	for (int i = 0; i < n_nodes; i++)
 		printf(" %s", nodes[i].name);
@@ -679,7 +688,7 @@ connect_all(PGconn *first)
 	return code;
 }
 
-#define NAMES_OF_TABLES "SELECT c.oid::pg_catalog.regclass::text, n.nspname, c.relname FROM pg_catalog.pg_class c JOIN pg_catalog.pg_namespace n ON n.oid = c.relnamespace"
+#define NAMES_OF_TABLES "SELECT c.oid::pg_catalog.regclass::text, n.nspname, c.relname, (c.relpages + 1::bigint) * 8192 FROM pg_catalog.pg_class c JOIN pg_catalog.pg_namespace n ON n.oid = c.relnamespace"
 #define IN_ORDER	"ORDER BY c.oid::pg_catalog.regclass::text COLLATE \"C\""
 #define IS_CHECKED	"c.relkind IN ('r', 'm') AND c.relispopulated AND c.relpersistence = 'p'"
 
@@ -758,6 +767,9 @@ check(const char *name, PGresult *tables, bool repairs, int code)
 	}
 	if (tables == NULL)
 		return note(name != NULL ? name : "tables", CLI_FAILED, code);
+	cli_progress_step(&progress, "check", NULL);
+	for (int i = 0; i < PQntuples(tables); i++)
+		progress.total += strtoull(PQgetvalue(tables, i, 3), NULL, 10);
 	for (int i = 0; i < PQntuples(tables); i++)
 	{
 		const char *table = PQgetvalue(tables, i, 0);
@@ -775,7 +787,10 @@ check(const char *name, PGresult *tables, bool repairs, int code)
 		}
 		else if (n != 0)
 			code = note(table, CLI_FAILED, code);
+		progress.done += strtoull(PQgetvalue(tables, i, 3), NULL, 10);
 	}
+	cli_erase_bar();
+	progress.terminal = false;
 	PQclear(tables);
 	return code;
 }
