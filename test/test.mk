@@ -17,6 +17,8 @@
 #   make test-followers              a server feeds a cluster, which feeds a standby cluster, through 30 faults
 #   make soak                        20 minutes of light load: nothing grows
 #   make test-versions               other versions of PostgreSQL, each in a clean root of the Debian release that has it
+#   make test-maintenance            rolling restarts, full disks, new keys and passwords
+#   make test-major-upgrade          a rolling restart, then PostgreSQL 15 to 18 in place, behind HAProxy
 #   make test-upgrade                only the tests of upgrades from earlier releases
 #   make test-asserts SOURCE=dir     the tests on a PostgreSQL that checks its assertions
 #   make check-postgres SOURCE=dir   PostgreSQL's own regression and isolation suites on a cluster
@@ -93,6 +95,15 @@ soak:
 
 test-versions:
 	@bash test/versions
+
+.PHONY: test-maintenance test-major-upgrade
+
+test-maintenance:
+	@TESTS="353 360 362" bash test/run
+
+test-major-upgrade:
+	@command -v micromamba >/dev/null || { echo "$@ needs micromamba to install both versions" >&2; exit 2; }
+	@VERSIONS=$${VERSIONS:-18} TIER=tap TESTS="355 356" bash test/versions
 
 test-upgrade:
 	@TESTS=upgrade bash test/run
