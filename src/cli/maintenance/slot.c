@@ -1,5 +1,5 @@
 /*
- * cli/maintenance/slot.c - moves the ordinary logical slots of a database to the node that it connects to.
+ * cli/maintenance/slot.c - moves the logical replication slots of a database to a node.
  */
 #include "cli/command.h"
 
