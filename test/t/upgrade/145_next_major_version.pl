@@ -115,7 +115,7 @@ INSERT INTO part VALUES (nextval('child_id_seq'), :id);
 COMMIT;
 END
 	$path;
-}, '-T', 600, '-c', 2, '--max-tries', 100000) } 1, 2;
+}, '-T', 600, '-c', 2, '-R', 10, '--max-tries', 100000) } 1, 2;
 
 # ---- nodes of the later version join ----
 $c->{postgresql} = undef;
