@@ -23,6 +23,7 @@
 #define RETRIES			20
 
 #define SELF "current_setting('mgrepl.node_name')"
+#define SERVES "condition IN ('ok', 'disk_full')"
 #define CLAIMS \
 	"(SELECT split_part(c, '=', 1) AS key, substr(c, strpos(c, '=') + 1) AS node, n" \
 	" FROM pg_roles, unnest(rolconfig) WITH ORDINALITY u (c, n)" \
@@ -36,7 +37,7 @@
 #define OTHERS \
 	"(SELECT 2 * coalesce(sum(weight) FILTER (WHERE condition NOT IN ('silent', 'joining')), 0)" \
 	" AS votes, coalesce(sum(weight), 0) AS total, bool_or(h.role = 'data') AS exist," \
-	" count(*) FILTER (WHERE h.role = 'data' AND condition = 'ok' AND weight > 0) AS serving" \
+	" count(*) FILTER (WHERE h.role = 'data' AND " SERVES " AND weight > 0) AS serving" \
 	" FROM mgrepl.member_health h LEFT JOIN mgrepl.members USING (name) WHERE name <> " SELF ") o"
 
 static int64_t
@@ -102,7 +103,7 @@ cli_take_turn(PGconn *conn, int timeout_s)
 {
 	/* The node was expelled, or it serves clients and its command has gone. */
 	const char *abandoned = REMOVE_CLAIMS " LEFT JOIN mgrepl.member_health h ON name = node"
-		" WHERE CASE WHEN condition = 'ok' THEN (SELECT every(application_name !~ '^mgreplctl')"
+		" WHERE CASE WHEN " SERVES " THEN (SELECT every(application_name !~ '^mgreplctl')"
 		" FROM mgrepl.sessions s WHERE s.node = c.node) ELSE name IS NULL END";
 	const char *claim = "SELECT format('ALTER ROLE mgrepl_admin SET mgrepl_turn.t%s = %L',"
 		" md5(gen_random_uuid()::text), " SELF ")";

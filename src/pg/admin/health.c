@@ -82,7 +82,7 @@ const char *
 mgrepl_health_condition_name(MgCondition condition)
 {
 	static const char *const names[MG_CONDITION_COUNT] = {
-		"ok", "joining", "lagging", "silent", "evicted", "left", "missing", "drained", "disk_full"
+		"ok", "joining", "lagging", "silent", "evicted", "left", "missing", "disk_full", "drained"
 	};
 
 	return names[condition];
