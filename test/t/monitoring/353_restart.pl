@@ -21,7 +21,7 @@ sub restart
 {
 	my ($i, @options) = @_;
 	$out{$i} = '';
-	MgQuery::look_away();    # the command would wait for the test's own sessions
+	MgQuery::look_away($c->node($i));    # the command would wait for that session
 	return IPC::Run::start(
 		[ qw(mgreplctl restart -D), $c->node($i)->data_dir, '--timeout=' . MgCluster::limit_s(60),
 			@options ], '>&', \$out{$i});
