@@ -1,5 +1,5 @@
 /*
- * cli/maintenance/uninstall.c - removes mgrepl's objects from a server that no longer loads the library.
+ * cli/maintenance/uninstall.c - removes mgrepl's objects from a server without the library.
  *
  * Every step can be repeated.  The replication origins go last, because they tell which of the
  * databases that accept no connections have capture triggers.

@@ -8,6 +8,8 @@
 #ifndef MGREPL_PASSWORD_H
 #define MGREPL_PASSWORD_H
 
+#include "postgres.h"
+
 #include "lib/stringinfo.h"
 
 #define MGREPL_PASSWORD_ROW		" password" /* not a valid node name */
