@@ -34,7 +34,7 @@ sub node_for
 		"host=$hosts port=$ports user=$user dbname=postgres" ]);
 }
 
-sub tool { return join "\n", run_command([ 'mgreplctl', @_ ]); }
+sub tool { my @args = @_; return join "\n", run_command([ 'mgreplctl', @args ]); }
 
 my ($idle, $busy) = map { $c->session(1) } 1, 2;
 is($c->leader(2), 1, 'node 1 leads');
