@@ -21,6 +21,7 @@
 #define TURN_POLL_MS	500
 #define FINISH_S		10		/* open transactions get at least this long after the timeout */
 #define RETRIES			20
+#define NOW_MS()		(mg_clock_monotonic_us() / 1000)
 
 #define SELF "current_setting('mgrepl.node_name')"
 #define SERVES "condition IN ('ok', 'disk_full')"
@@ -39,12 +40,6 @@
 	" AS votes, coalesce(sum(weight), 0) AS total, bool_or(h.role = 'data') AS exist," \
 	" count(*) FILTER (WHERE h.role = 'data' AND " SERVES " AND weight > 0) AS serving" \
 	" FROM mgrepl.member_health h LEFT JOIN mgrepl.members USING (name) WHERE name <> " SELF ") o"
-
-static int64_t
-now_ms(void)
-{
-	return mg_clock_monotonic_us() / 1000;
-}
 
 static bool
 pause_for(int ms)
@@ -107,7 +102,7 @@ cli_take_turn(PGconn *conn, int timeout_s)
 		" FROM mgrepl.sessions s WHERE s.node = c.node) ELSE name IS NULL END";
 	const char *claim = "SELECT format('ALTER ROLE mgrepl_admin SET mgrepl_turn.t%s = %L',"
 		" md5(gen_random_uuid()::text), " SELF ")";
-	int64_t		end = now_ms() + timeout_s * INT64_C(1000);
+	int64_t		end = NOW_MS() + timeout_s * INT64_C(1000);
 	char		obstacle[CLI_PATH_MAX];
 	char		shown[CLI_PATH_MAX] = "";
 
@@ -122,7 +117,7 @@ cli_take_turn(PGconn *conn, int timeout_s)
 			if (!change_claims(conn, REMOVE_CLAIMS " WHERE node = " SELF))
 				break;
 		}
-		if (now_ms() >= end)
+		if (NOW_MS() >= end)
 		{
 			cli_error("cannot stop this node now: %s", obstacle);
 			cli_hint("See mgreplctl status. Start the nodes that are down. On a drained node, "
@@ -168,7 +163,7 @@ wait_for_clients(PGconn *conn, const char *since, int timeout_s, bool closes)
 		" %s', pid, coalesce(usename, ''), coalesce(datname, ''), application_name,"
 		" coalesce(host(client_addr), 'local'), state),"
 		" CASE WHEN $2 AND state = 'idle' THEN pg_terminate_backend(pid) END" CLIENTS " ORDER BY 1";
-	int64_t		end = now_ms() + timeout_s * INT64_C(1000);
+	int64_t		end = NOW_MS() + timeout_s * INT64_C(1000);
 	int64_t		show_at = 0;
 
 	do
@@ -176,15 +171,15 @@ wait_for_clients(PGconn *conn, const char *since, int timeout_s, bool closes)
 		PGresult   *rows = cli_query(conn, sql, 2, (const char *[]) {since, closes ? "t" : "f"});
 		int			n = rows != NULL ? PQntuples(rows) : -1;
 
-		if (n > 0 && now_ms() >= show_at)
+		if (n > 0 && NOW_MS() >= show_at)
 		{
 			cli_say(closes ? "closing between transactions:" : "waiting for these sessions:");
 			for (int i = 0; i < n; i++)
 				cli_say("  %s", PQgetvalue(rows, i, 0));
-			show_at = now_ms() + FINISH_S * INT64_C(1000);
+			show_at = NOW_MS() + FINISH_S * INT64_C(1000);
 		}
 		PQclear(rows);
-		if (n <= 0 || now_ms() >= end)
+		if (n <= 0 || NOW_MS() >= end)
 			return n;
 	} while (pause_for(POLL_MS));
 	return -1;
@@ -283,30 +278,19 @@ static const char *pgdata;
 static cli_server local = {.timeout_s = 3600};
 
 static int
-run(const cli_target *target, bool drains)
+drain_or_undrain(cli_target *target, const char *const *args)
 {
 	PGconn	   *conn = cli_connect(target);
+	bool		undrains = strcmp(target->application, "mgreplctl undrain") == 0;
 	bool		good;
 
 	if (conn == NULL)
 		return CLI_NO_SERVER;
 	cli_catch_signals();
 	good = cli_execute(conn, "SET search_path = pg_catalog") &&
-		(drains ? cli_drain_node(conn, drain_timeout_s) : cli_undrain_node(conn));
+		(undrains ? cli_undrain_node(conn) : cli_drain_node(conn, drain_timeout_s));
 	PQfinish(conn);
 	return good ? CLI_DONE : CLI_FAILED;
-}
-
-static int
-run_drain(cli_target *target, const char *const *args)
-{
-	return run(target, true);
-}
-
-static int
-run_undrain(cli_target *target, const char *const *args)
-{
-	return run(target, false);
 }
 
 static int
@@ -370,12 +354,12 @@ const cli_command cli_drain_command = {
 	.options = CLI_OPTIONS(
 		{"timeout=S", 0, TIMEOUT_HELP,.number = &drain_timeout_s,.max = 86400},
 		{.include = cli_connection_options}),
-	.run = run_drain
+	.run = drain_or_undrain
 };
 
 const cli_command cli_undrain_command = {
 	"undrain", "lets a drained node accept clients again", "[CONNECTION]",
-	.options = cli_connection_options,.run = run_undrain
+	.options = cli_connection_options,.run = drain_or_undrain
 };
 
 const cli_command cli_restart_command = {
