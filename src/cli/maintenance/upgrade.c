@@ -362,7 +362,7 @@ rehearse(PGconn *conn)
 	PGconn	   *trial = NULL;
 	bool		good =
 		run(&state.to, ARGS("postgres", "-C", "port", "-D", server.pgdata,
-											"--config-file=" CONF_AUTO_FILE)) &&
+							("--config-file=" CONF_AUTO_FILE))) &&
 		each_database(conn, "true", check_database) && run_pg_upgrade(PQport(conn), "--check") &&
 		run(&state.to, ARGS("pg_dumpall", "--binary-upgrade", "--schema-only",
 			"--quote-all-identifiers", "--no-tablespaces", "--no-sync", "-w", "-f", "schema.sql",
@@ -372,8 +372,8 @@ rehearse(PGconn *conn)
 	PQfinish(trial);
 	if (!good || run(&state.to, ARGS("psql", "-Xq", "-v", "ON_ERROR_STOP=1",
 			"--echo-errors", "-f", "schema.sql", "-o", "/dev/null", "-h", sockets, "-p", PORT,
-			"-U", state.user, "-d", "dbname=template1 options='--role=none"
-			" --default_transaction_read_only=off'")))
+			"-U", state.user, "-d", ("dbname=template1 options='--role=none"
+			" --default_transaction_read_only=off'"))))
 		return good && stop_servers();
 	cli_hint("PostgreSQL %d cannot restore this schema. Install its latest minor release and the "
 			 "same extensions, or change the object.", state.to.major);

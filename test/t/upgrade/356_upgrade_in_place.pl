@@ -23,7 +23,8 @@ ends(start('pg_createcluster', $old, 'main', '-d', place('c'), '-l', place('c.lo
 		'-s', place('bin'), '-o', 'ssl=off', '-o', 'external_pid_file=' . place("$old-main.pid"),
 		qw(--locale=C -- -N -A trust)), 0, qr/main/, 'pg_createcluster');
 system 'find', place('c'), qw(-mindepth 1 -delete);
-create_cluster('mgrepl.drain_grace=0', 'wal_level=logical', 'mgrepl.suspect_timeout=10s');
+create_cluster('mgrepl.drain_grace=0', 'wal_level=logical', 'max_slot_wal_keep_size=1GB',
+	'mgrepl.suspect_timeout=10s');
 
 # mgreplctl runs programs through env.  This one signals it after the program that matches.
 append_to_file(place('bin/env'), <<'SH');
@@ -42,8 +43,8 @@ sub interrupted
 
 sub cannot_start
 {
-	ends(start("$_/postgres", '-D', place('a')), 2, qr/pg_control/, '... no server starts')
-	  for @_;
+	my ($bindir) = @_;
+	ends(start("$bindir/postgres", '-D', place('a')), 2, qr/pg_control/, '... no server starts');
 	return;
 }
 
