@@ -7,6 +7,8 @@
 #ifndef MGREPL_TRANSFER_ROLE_H
 #define MGREPL_TRANSFER_ROLE_H
 
+#include "postgres.h"
+
 #include "catalog/objectaccess.h"
 #include "nodes/nodes.h"
 
