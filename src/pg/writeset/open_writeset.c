@@ -17,6 +17,10 @@
 #define SURE_BYTES		(UINT64CONST(256) * 1024 * 1024)	/* less is not worth a look at the disk */
 #define DISK_PART		4			/* a node has it up to this many times, while it is on its way */
 
+/* Measured room that overrules the estimate, which counts a committing transaction repeatedly. */
+#define AMPLE_BYTES		(INT64CONST(64) * 1024 * 1024)
+#define AMPLE_FACTOR	256
+
 uint64		mgrepl_writeset_number = 0;
 MemoryContext mgrepl_writeset_cxt = NULL;
 MgOpenWriteset mgrepl_open;
@@ -104,6 +108,7 @@ mgrepl_space_require(uint64 bytes, bool in_tablespace)
 	static const char *const volumes[] = {"writeset log", "data", "WAL", "tablespace"};
 	MgShared   *s = mgrepl_shared;
 	const char *list = "";
+	int64		ample = AMPLE_BYTES + AMPLE_FACTOR * (int64) bytes;
 
 	in_tablespace |= MyDatabaseTableSpace != DEFAULTTABLESPACE_OID;
 	bytes += pg_atomic_read_u64(&s->space_claimed);
@@ -111,7 +116,7 @@ mgrepl_space_require(uint64 bytes, bool in_tablespace)
 		return;
 	LWLockAcquire(s->status_lock, LW_SHARED);
 	for (const MgMemberInfo *m = s->members; m < s->members + s->n_members; m++)
-		if (mgrepl_traffic() + (int64) bytes >= m->space.limit[in_tablespace])
+		if (m->space.room < ample && mgrepl_traffic() + (int64) bytes >= m->space.limit[in_tablespace])
 			list = psprintf("%s%s\"%s\" (%s)", list, list[0] ? ", " : "", m->name, volumes[m->space.volume[in_tablespace]]);
 	LWLockRelease(s->status_lock);
 	if (list[0] != '\0')

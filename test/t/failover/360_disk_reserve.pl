@@ -4,6 +4,7 @@ use strict;
 use warnings;
 
 use Cwd;
+use IPC::Run;
 use MgNetns;
 use MgCluster;
 use Test::More;
@@ -53,6 +54,16 @@ sub rows { return "INSERT INTO $_[0] (pad) SELECT repeat('x', 100000) FROM gener
 sub resumes { return ok(MgCluster::wait_for('writes', sub { $c->try(1, rows('t', 1))->{ok} }), "writes resume $_[0]") }
 sub fill { my @disks = @_; MgNetns::fill_disk("$top/$_") for @disks; return }
 sub free { my @disks = @_; unlink "$top/$_/filler" or die "$_: $!" for @disks; return wait_full('none') }
+
+# The estimate counts a committing transaction several times, which must not stop small ones.
+$c->sql($_, "CREATE TABLESPACE roomy LOCATION '" . disk("roomy$_", 200) . "'") for $c->all;
+$c->sql(1, 'CREATE TABLE bulk (LIKE t INCLUDING ALL) TABLESPACE roomy');
+my $load = IPC::Run::start(['psql', '-Xq', '-d', $c->node(1)->connstr('postgres'), '-c', rows('bulk', 500)]);
+my $beside = $c->try(1, q{DO $$ BEGIN FOR i IN 1 .. 6000 LOOP
+	INSERT INTO bulk VALUES (0); ROLLBACK; EXIT WHEN count(pad) > 0 FROM bulk; PERFORM pg_sleep(0.01); END LOOP; END $$});
+ok($beside->{ok}, 'small transactions can write beside a large one') or diag($beside->{err});
+ok($load->finish, 'which fits, too');
+$c->sql(1, 'DROP TABLE bulk');
 
 # Node 1 has plenty of room, so only the reports of the others can stop its writers.
 for my $i (2, 3)
