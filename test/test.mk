@@ -15,6 +15,7 @@
 #   make test-page                   the status page in Chromium
 #   make test-databases              load in five databases while others come and go and nodes are killed
 #   make test-followers              a server feeds a cluster, which feeds a standby cluster, through 30 faults
+#   make test-groups                 sharded tables, with faults and moves under load
 #   make soak                        20 minutes of light load: nothing grows
 #   make test-versions               other versions of PostgreSQL, each in a clean root of the Debian release that has it
 #   make test-maintenance            rolling restarts, full disks, new keys and passwords
@@ -89,6 +90,11 @@ test-databases:
 
 test-followers:
 	@MG_FAULTS=$${MG_FAULTS:-30} TESTS=337 bash test/run
+
+.PHONY: test-groups
+
+test-groups:
+	@TESTS=groups bash test/run
 
 soak:
 	@TESTS=test/soak.pl bash test/run

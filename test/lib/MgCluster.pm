@@ -88,6 +88,7 @@ which has the extension but is not the main database.  A test that needs somethi
   main => 'postgres'     the test's SQL runs in the main database
   databases => ''        only the main database is replicated, which then is "postgres"
   keys => 0              no node keys, except those that the test configures
+  hba => '...'           the first lines of pg_hba.conf
 
 =cut
 
@@ -99,6 +100,13 @@ sub new
 	my $first = $self->_make_node;
 	$self->_init(1);
 	$self->_configure(1);
+	if (defined $p{hba})
+	{
+		my $file  = $first->data_dir . '/pg_hba.conf';
+		my $rules = slurp_file($file);
+		truncate $file, 0 or croak "$file: $!";
+		append_to_file($file, $p{hba} . $rules);
+	}
 	$self->start_node(1);
 	$self->create_extension(1);
 	$self->sql(1, $p{setup}) if defined $p{setup};
@@ -183,19 +191,33 @@ sub lone_server
 	return $self;
 }
 
-# A new server begins with a copy of what test/run has made with the same options.  Each template
-# serves once in a file, because each server needs a system identifier of its own.
+# A new server begins with a copy of what test/run has made with the same options.
 my @templates = split /:/, $ENV{MG_INITDB_TEMPLATES} // '';
+my $copies = 0;
+
+# Each server needs its own system identifier, so a template that is used again gets a new one.
+# It is the first field of pg_control; pg_resetwal repairs the checksum and the WAL.
+sub _copy_template
+{
+	my ($run, $directory) = @_;
+	$run->('cp', '-a', $templates[ $copies++ % @templates ], $directory);
+	return if $copies <= @templates;
+
+	open my $control, '+<:raw', "$directory/global/pg_control" or croak "pg_control: $!";
+	print $control pack 'Q', int(time) << 32 | $copies;
+	close $control or croak "pg_control: $!";
+	return $run->('pg_resetwal', '-f', $directory);
+}
 
 sub _init
 {
 	my ($self, $i, @options) = @_;
-	my $template = $self->{postgresql} || @options ? undef : shift @templates;
+	my $template = @templates && !$self->{postgresql} && !@options;
 	my $run = \&PostgreSQL::Test::Utils::system_or_bail;
 
 	no warnings 'redefine';
 	local *PostgreSQL::Test::Utils::system_or_bail = sub {
-		return $run->($template && $_[0] eq 'initdb' ? ('cp', '-a', $template, $self->node($i)->data_dir) : @_) };
+		return $template && $_[0] eq 'initdb' ? _copy_template($run, $self->node($i)->data_dir) : $run->(@_) };
 	$self->node($i)->init(allows_streaming => 1, extra => [ '--encoding=UTF8', '--locale=C', @options ]);
 	return if $self->{main} eq 'postgres';
 
