@@ -91,13 +91,17 @@ mgrepl_drain_start_session(const char *user)
 				 errhint("Connect to another node.")));
 }
 
-/* A procedure that commits starts a transaction, but no statement, so it runs to its end. */
+/* A procedure or query string that has begun may have committed, so it runs to its end. */
 void
 mgrepl_drain_before_statement(void)
 {
-	if (drain == DRAIN_CLOSE && is_closable && strncmp(application_name, "mgrepl", 6) != 0 &&
-		GetCurrentTransactionStartTimestamp() >= closing_since &&
-		GetCurrentStatementStartTimestamp() >= closing_since)
+	static TimestampTz begun = 0;
+
+	if (drain != DRAIN_CLOSE || begun == GetCurrentStatementStartTimestamp())
+		return;
+	begun = GetCurrentStatementStartTimestamp();
+	if (is_closable && strncmp(application_name, "mgrepl", 6) != 0 &&
+		GetCurrentTransactionStartTimestamp() >= closing_since && begun >= closing_since)
 		ereport(FATAL,
 				(errcode(ERRCODE_ADMIN_SHUTDOWN),
 				 errmsg("terminating connection because this node is drained"),
