@@ -91,7 +91,7 @@ mgrepl_check_donors(PG_FUNCTION_ARGS)
 
 		if (row->member.self || row->member.role != MG_ROLE_DATA ||
 			(row->condition != MG_CONDITION_OK && row->condition != MG_CONDITION_LAGGING &&
-			 row->condition != MG_CONDITION_DISK_FULL))
+			 row->condition != MG_CONDITION_DISK_FULL && row->condition != MG_CONDITION_DRAINED))
 			continue;
 		mg_wait = wait_unless_canceled;
 		nulls[1] = nulls[2] = check_donor(row->member.sql_address, &trouble);
