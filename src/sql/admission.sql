@@ -334,16 +334,24 @@ COMMENT ON FUNCTION mgrepl.expel(text) IS
 GRANT EXECUTE ON FUNCTION mgrepl.known_keys() TO pg_monitor, mgrepl_admin;
 GRANT SELECT ON mgrepl.keys TO pg_monitor, mgrepl_admin;
 
--- No REVOKE: it returns rows only to roles whose base backups contain these files.
+CREATE FUNCTION mgrepl.is_symlink(path text) RETURNS boolean
+AS 'MODULE_PATHNAME', 'mgrepl_is_symlink' LANGUAGE C STRICT VOLATILE PARALLEL UNSAFE;
+REVOKE ALL ON FUNCTION mgrepl.is_symlink(text) FROM PUBLIC;
+COMMENT ON FUNCTION mgrepl.is_symlink(text) IS 'internal: whether a file is a symbolic link';
+
+-- No REVOKE: it returns rows only to roles whose base backups contain these files.  Base backups
+-- omit symbolic links, which can lead to secret keys outside the data directory.
 CREATE FUNCTION mgrepl.transfer_files() RETURNS TABLE (name text, content bytea)
 LANGUAGE sql VOLATILE PARALLEL UNSAFE SECURITY DEFINER
 SET search_path = pg_catalog, pg_temp
 AS $$
     WITH directory AS (SELECT d FROM pg_ls_dir('.') d
-        WHERE d !~ '^(base$|global$|pg_|pgsql_tmp|lost[+]found$)' AND (pg_stat_file(d, true)).isdir),
+        WHERE d !~ '^(base$|global$|pg_|pgsql_tmp|lost[+]found$)' AND (pg_stat_file(d, true)).isdir
+            AND NOT mgrepl.is_symlink(d)),
     file AS (SELECT * FROM (SELECT NULL, pg_ls_dir('.')
             UNION ALL SELECT d, d || '/' || pg_ls_dir(d, true, false) FROM directory) AS f (d, path)
-        WHERE path ~ '[.](conf|crt|crl|key|pem)$|^mgrepl[.](pgpass|hba)$' AND path !~ '^pgsql_tmp')
+        WHERE path ~ '[.](conf|crt|crl|key|pem)$|^mgrepl[.](pgpass|hba)$' AND path !~ '(^|/)pgsql_tmp'
+            AND NOT mgrepl.is_symlink(path))
     SELECT * FROM (SELECT path, pg_read_binary_file(path) FROM file
         UNION ALL SELECT d, NULL FROM directory WHERE d ~ '[.]d$' OR d IN (SELECT d FROM file)) f
     WHERE (SELECT rolsuper OR rolreplication AND pg_has_role(oid, to_regrole('mgrepl_transfer'), 'MEMBER')

@@ -18,7 +18,7 @@ BEGIN
                   'enable_commit_tokens', 'forget_local_changes', 'check_donors', 'forget_member',
                   'fact_rows', 'facts', 'gcache_freeze', 'gcache_unfreeze', 'install_capture', 'invite', 'join', 'known_keys', 'leave',
                   'await_fact', 'next_key', 'password_create', 'rotate_key_step', 'rotate_password', 'secret_facts',
-                  'invitation_create', 'invitation_seal', 'make_database', 'mark', 'rebuild', 'run_as_owner', 'stat_reset',
+                  'invitation_create', 'invitation_seal', 'is_symlink', 'make_database', 'mark', 'rebuild', 'run_as_owner', 'stat_reset',
                   'replay_skipped_part', 'skipped_writeset_list', 'skipped_writeset_sql')
         ) AS o (kind, owner, what)
         JOIN pg_catalog.pg_default_acl d ON d.defaclobjtype::text = o.kind AND d.defaclrole = o.owner AND d.defaclnamespace = 0,

@@ -5,6 +5,8 @@
  */
 #include "postgres.h"
 
+#include <unistd.h>
+
 #include "access/htup_details.h"
 #include "catalog/catalog.h"
 #include "catalog/namespace.h"
@@ -12,6 +14,7 @@
 #include "miscadmin.h"
 #include "tcop/utility.h"
 #include "utils/acl.h"
+#include "utils/builtins.h"
 #include "utils/fmgroids.h"
 #include "utils/guc.h"
 #include "utils/syscache.h"
@@ -76,4 +79,13 @@ mgrepl_transfer_role_check_access(ObjectAccessType access, Oid object)
 		object == F_NEXTVAL || object == F_SETVAL_REGCLASS_INT8 ||
 		object == F_SETVAL_REGCLASS_INT8_BOOL)
 		mgrepl_transfer_role_check_write();
+}
+
+/* For mgrepl.transfer_files(); pg_stat_file() follows links. */
+PG_FUNCTION_INFO_V1(mgrepl_is_symlink);
+
+Datum
+mgrepl_is_symlink(PG_FUNCTION_ARGS)
+{
+	PG_RETURN_BOOL(readlink(text_to_cstring(PG_GETARG_TEXT_PP(0)), &(char) {0}, 1) >= 0);
 }

@@ -80,6 +80,11 @@ is(scalar(grep { index($dump, unpack 'H*', $_) >= 0 } @secrets), 0, '... which h
 is($c->try(1, q{SET ROLE reader; SELECT mgrepl.invitation_seal('', '', '', '')})->{sqlstate},
 	'42501', '... and cannot have one decrypted');
 
+my %links = ('linked.key' => 'PG_VERSION', 'linked.d' => '.');
+symlink($links{$_}, $c->node(1)->data_dir . "/$_") or die $! for keys %links;
+is($c->sql(1, q{SELECT name FROM mgrepl.transfer_files() WHERE name ~ '^(linked|pg_hba)'}),
+	'pg_hba.conf', 'a joiner gets no file through a symbolic link, as in a base backup');
+
 # Keep only the copy of the verifier that is encrypted for node 1.
 $c->sql(1, q{UPDATE mgrepl_admission.nodes SET verifier = substr(verifier, 1, 113)
 	WHERE name = 'sealed'});
