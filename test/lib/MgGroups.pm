@@ -74,6 +74,7 @@ sub start_group
 		hba   => "host all $role all scram-sha-256\n",
 		setup => "CREATE ROLE $role LOGIN PASSWORD '$password';
 			GRANT CREATE ON DATABASE postgres TO $role;
+			GRANT EXECUTE ON FUNCTION mgrepl.mark(text) TO $role;
 			GRANT CREATE ON SCHEMA public TO $role;" . ($p{setup} // ''));
 }
 
