@@ -295,6 +295,26 @@ MgReindexIndex(Oid index)
 #define MgPermissions(plan, rte)	(rte)
 #endif
 
+/* ---- used by pg/groups/plan.c and upsert.c ---- */
+#if PG_VERSION_NUM >= 160000
+#define MgScannedTables(scan)	((scan)->fs_base_relids)
+#define MgMovePermissions(plan, query, rte) \
+	do { \
+		if ((rte)->perminfoindex == 0) \
+			break; \
+		(plan)->permInfos = lappend((plan)->permInfos, getRTEPermissionInfo((query)->rteperminfos, (rte))); \
+		(rte)->perminfoindex = list_length((plan)->permInfos); \
+	} while (0)
+#else
+#define MgScannedTables(scan)	((scan)->fs_relids)
+#define MgMovePermissions(plan, query, rte)	((void) 0)
+#endif
+#if PG_VERSION_NUM >= 180000
+#define MgReturnsOldOrNew(query)	contain_vars_returning_old_or_new((Node *) (query)->returningList)
+#else
+#define MgReturnsOldOrNew(query)	false
+#endif
+
 /* The setting that limits replication origins. */
 #if PG_VERSION_NUM >= 180000
 #define MG_MAX_ORIGINS	max_active_replication_origins
