@@ -34,6 +34,8 @@
 
 PG_FUNCTION_INFO_V1(mgrepl_mark);
 
+void		(*mgrepl_before_mark) (const char *name) = NULL;
+
 /* Of the transaction that is open; empty: none. */
 static char noted[MAXFNAMELEN];
 
@@ -135,6 +137,8 @@ mgrepl_mark(PG_FUNCTION_ARGS)
 				 errmsg("mgrepl.mark() cannot run inside a transaction block"),
 				 errhint("A mark takes effect immediately and cannot be rolled back. Call the function outside a transaction block.")));
 
+	if (mgrepl_before_mark != NULL)
+		mgrepl_before_mark(name);
 	mg_buf_put_u8(&body, MG_MESSAGE_MARK);
 	mg_buf_put_text(&body, name);
 	strlcpy(noted, name, sizeof(noted));

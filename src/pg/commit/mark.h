@@ -23,6 +23,9 @@
 #include "core/buf.h"
 #include "core/writeset.h"
 
+/* If set, mgrepl.mark() calls this before it sets the mark.  An error prevents the mark. */
+extern void (*mgrepl_before_mark) (const char *name);
+
 /* Is the writeset a mark, another message, a sequence's new position, or about a prepared transaction?  Then it is nothing else. */
 extern bool mgrepl_mark_is(const mg_writeset *ws);
 

@@ -271,6 +271,23 @@ renew_snapshots(void)
 		renew_snapshot(GetTransactionSnapshot(), latest);
 }
 
+void
+mgrepl_sync_wait_renew(void)
+{
+	if (!mgrepl_clustered() || !can_be_current() ||
+		mgrepl_read_index_wait(false, MG_READ_UNTIL_STALLED) != MG_READ_CURRENT)
+		mgrepl_raise_behind();
+	mgrepl_xact()->has_read = mgrepl_xact()->has_waited = true;
+	AcceptInvalidationMessages();
+	renew_snapshots();
+}
+
+bool
+mgrepl_sync_wait_in_command(void)
+{
+	return in_command;
+}
+
 static void
 begin_statement(void)
 {

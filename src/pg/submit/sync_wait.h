@@ -27,6 +27,15 @@ extern void mgrepl_sync_wait_begin_reading(void);
 /* The same before a query that cannot run again, if the wait was skipped (unlocked.h). */
 extern void mgrepl_sync_wait_if_skipped(void);
 
+/*
+ * Waits for all that is visible on any node, or raises an error.  Then replaces the snapshot of the
+ * transaction and the active one.  Nothing may depend on what they have read so far.
+ */
+extern void mgrepl_sync_wait_renew(void);
+
+/* Returns true inside a command such as CREATE INDEX, whose snapshot must not be replaced. */
+extern bool mgrepl_sync_wait_in_command(void);
+
 /* Call for SET TRANSACTION SNAPSHOT: the transaction must see what the exporter sees. */
 extern void mgrepl_sync_wait_snapshot_imported(void);
 
