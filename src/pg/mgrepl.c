@@ -24,6 +24,7 @@
 #include "pg/ddl/reconcile/inlined.h"
 #include "pg/followers/slot_functions.h"
 #include "pg/followers/subscriber.h"
+#include "pg/groups/map.h"
 #include "pg/hooks/heap.h"
 #include "pg/hooks/hooks.h"
 #include "pg/hooks/snapshot_ids.h"
@@ -76,6 +77,7 @@ _PG_init(void)
 	mgrepl_hooks_install_log();
 	mgrepl_config_save_command_line();
 	mgrepl_drain_define();
+	mgrepl_map_define();
 	mgrepl_guc_define(mgrepl_guc_override);
 	mgrepl_config_inherit_at_start();
 	mgrepl_position_make_room();
