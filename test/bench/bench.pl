@@ -27,7 +27,7 @@
 # because counting costs time.  With BENCH_PROFILE a third one tells the functions
 # (profile.pl).  Large transactions and idle systems: large.pl.  Transparent against
 # optimistic mode: modes.pl.  Several databases: databases.pl.  Galera, distance and more
-# nodes: compare.pl.  Many tables: tables.pl.  A cluster slot: slot.pl.
+# nodes: compare.pl.  Many tables: tables.pl.  A cluster slot: slot.pl.  Node groups: groups.pl.
 
 use strict;
 use warnings;
@@ -37,7 +37,7 @@ use List::Util qw(shuffle sum0);
 use POSIX qw(WNOHANG);
 use Time::HiRes qw(time);
 
-require "$FindBin::RealBin/$_.pl" for qw(compare costs databases delay galera large modes profile slot sysbench tables);
+require "$FindBin::RealBin/$_.pl" for qw(compare costs databases delay galera groups large modes profile slot sysbench tables);
 
 my $work    = $ENV{BENCH_WORK} or die "called by test/bench/run\n";
 my $bin     = $ENV{MG_BIN};
@@ -566,5 +566,6 @@ stop(reverse @{ $_->{servers} }) for @systems;
 measure_modes($work, $perf ? $counted : 0);
 measure_databases($work);
 measure_slot($work);
+measure_groups($work);
 measure_compare();
 measure_nodes();

@@ -14,7 +14,8 @@ use warnings;
 use FindBin;
 use Getopt::Long;
 use JSON::PP   qw(decode_json);
-use List::Util qw(max uniq);
+use List::Util qw(max min uniq);
+use POSIX      qw(ceil);
 
 my $plot = "$FindBin::RealBin/plot.pl";
 require $plot;
@@ -135,6 +136,35 @@ sub slot_row
 	return ("$r->{clients} on $label{ $r->{script} }", map { number($_, 2) } @$r{qw(ratio cpu_ratio)});
 }
 
+sub groups_row
+{
+	my ($r) = @_;
+	return ($r->{system}, (map { number($_) } @$r{qw(tps data_us)}), spread($r, 'ratio'),
+		number($r->{data_ratio}, 2), map { number($_ || undef) } @$r{qw(query_us total_us)});
+}
+
+# The performance page explains the model.  A machine can spend what the unsharded node spends.
+sub groups_estimate
+{
+	my ($share) = @_;
+	my %by_name = map { $_->{system} => $_ } where(figure => 'groups') or return;
+	my ($base, $within, $across) = @by_name{ 'unsharded', '4 groups', '2 groups, writing in both' };
+	my ($groups, $query_nodes_max) = (16, 16);
+	my $data     = (1 - $share) * 4 * $within->{ratio} + $share * 2 * $across->{ratio};
+	my $query    = ((1 - $share) * $within->{query_us} + $share * $across->{query_us}) / $base->{data_us};
+	my $applying = $share * $across->{other_query_us} / $base->{data_us};
+	my $capacity = min($groups / $data, 1 / (($query - $applying) / $query_nodes_max + $applying));
+
+	return { figure => 'groups_estimate', share => $share, capacity => $capacity,
+		query_nodes => min($query_nodes_max, ceil(($query - $applying) / (1 / $capacity - $applying))) };
+}
+
+sub estimate_row
+{
+	my ($r) = @_;
+	return (100 * $r->{share} . ' %', number($r->{capacity}, 1), $r->{query_nodes});
+}
+
 sub fault_row
 {
 	my ($r) = @_;
@@ -151,6 +181,10 @@ my @tables = (
 		\&large_row, script => 'large-.*' ],
 	[   $page, 'clients | throughput with the slot | CPU for each transaction',
 		\&slot_row, system => 'slot' ],
+	[   $page, 'layout | per second | busiest data node (µs) | ratio | its share of the data | query node (µs) | all nodes (µs)',
+		\&groups_row, figure => 'groups' ],
+	[   $page, 'transactions that write in two groups | estimated capacity of 16 groups | query nodes needed',
+		\&estimate_row, figure => 'groups_estimate' ],
 	[   $page, 'fault | longest time without a commit (s)',
 		\&fault_row, figure => 'longest_gap_.*' ],
 	[   'README.md', 'Throughput of | Relative to | As set up above | [Optimistic mode](docs/develop/optimistic-mode.md)',
@@ -193,6 +227,7 @@ sub replace_table
 
 GetOptions(update => \my $update) or die "usage: report.pl [--update] RESULTS ...\n";
 @results = read_results() or die "the input has no results\n";
+push @results, map { groups_estimate($_) } 0, 0.01, 0.1;
 for my $table (@tables)
 {
 	my ($path, $header, $row, @patterns) = @$table;

@@ -1,0 +1,225 @@
+# test/bench/groups.pl - CPU time and data of each node, with and without node groups.
+#
+# bench.pl calls it, if BENCH_FILTER matches "groups".  All servers share one machine, so
+# throughput says nothing about sharding.  Instead, each layout gets the same transactions at the
+# same rate.  The layouts with one, two and four groups are three databases of the same clusters.
+
+use strict;
+use warnings;
+
+use List::Util qw(max shuffle sum0);
+use Time::HiRes qw(sleep time);
+
+my $seconds   = $ENV{BENCH_SECONDS}     || 3;
+my $rounds    = $ENV{BENCH_ROUNDS}      || 3;
+my $rate      = $ENV{BENCH_RATE}        || 300;
+my $nodes     = $ENV{BENCH_GROUP_NODES} || 3;
+my $customers = ($ENV{BENCH_ROWS} || 40_000) / 2;
+my $clients   = 8;
+my $warm_up_s = 1.5;
+my %target    = (cpu => 0.45, data => 0.3);
+
+sub lines_of
+{
+	my ($path) = @_;
+	open my $file, '<', $path or return;    # a process can end at any time
+	my @lines = <$file>;
+	close $file;
+	return @lines;
+}
+
+# Nanoseconds for each thread of a server.  Clock ticks are too coarse for a lightly loaded node.
+sub thread_times
+{
+	my ($server) = @_;
+	my $pid = $server->{pid};
+	my @children = map { split } lines_of("/proc/$pid/task/$pid/children")
+	  or die "cannot list the processes of $server->{name}\n";
+	my %ns;
+
+	for my $path (map { glob "/proc/$_/task/*/schedstat" } $pid, @children)
+	{
+		($ns{$path}) = split for lines_of($path);
+	}
+	return \%ns;
+}
+
+sub groups_cluster
+{
+	my ($name) = @_;
+	my $settings = "max_prepared_transactions = 100\nshared_buffers = 64MB";
+	return [ make_cluster($name, $settings, 0, make_network($nodes)) ];
+}
+
+# Returns the cluster's servers with that database.
+sub groups_database
+{
+	my ($cluster, $database) = @_;
+	my @servers = map { +{ %$_, database => $database } } @$cluster;
+
+	query($cluster->[0], "CREATE DATABASE $database");
+	query($servers[0], 'CREATE EXTENSION mgrepl');
+	return \@servers;
+}
+
+sub make_group
+{
+	my ($name) = @_;
+	my $group = groups_cluster($name);
+
+	query($group->[0], q{CREATE ROLE shards LOGIN PASSWORD 'bench'});
+	for my $server (@$group)
+	{
+		run('sed', '-i', '1i local all shards scram-sha-256', "$server->{dir}/pg_hba.conf");
+		query($server, 'SELECT pg_reload_conf()');
+	}
+	return $group;
+}
+
+# Without groups, the table stays in the cluster that has the clients.
+sub make_layout
+{
+	my ($work, $cluster, @clusters) = @_;
+	my $database = 'groups' . @clusters;
+	my ($front, @groups) = map { groups_database($_, $database) } $cluster, @clusters;
+
+	query($front->[0], "CREATE TABLE account (customer int, kind int, balance bigint, filler char(84),
+			PRIMARY KEY (customer, kind));
+		INSERT INTO account SELECT c, k, 0, '' FROM generate_series(1, $customers) c, generate_series(1, 2) k");
+	for my $i (0 .. $#groups)
+	{
+		my $hosts = join ',', ($work) x $nodes;
+		my $ports = join ',', map { $_->{port} } @{ $groups[$i] };
+
+		query($groups[$i][0], "GRANT CREATE ON DATABASE $database TO shards; GRANT CREATE ON SCHEMA public TO shards");
+		query($front->[0], "SELECT mgrepl.add_group('g$i', 'host=$hosts port=$ports dbname=$database user=shards password=bench')");
+	}
+	query($front->[0], q{SELECT mgrepl.shard_table('account', 'customer')}) if @groups;
+	my @data = map { @$_ } @groups ? @groups : $front;
+	query($_, 'VACUUM ANALYZE account') for @data;
+	my $size = q{SELECT sum(pg_total_relation_size(oid)) FROM pg_class WHERE relname = 'account'};
+	return {
+		front  => $front,
+		from   => [ $front->[0] ],
+		query  => @groups ? $front : [],
+		data   => \@data,
+		groups => \@groups,
+		bytes  => max(map { query($_, $size) } @data) };
+}
+
+# Writes a transfer between the customers that two pgbench expressions give.
+sub transfer_script
+{
+	my ($path, $payer, $payee) = @_;
+	append($path, <<"SQL");
+\\set n random(0, 199)
+\\set payer $payer
+\\set payee $payee
+BEGIN;
+UPDATE account SET balance = balance - 1 WHERE customer = :payer AND kind = 1;
+UPDATE account SET balance = balance + 1 WHERE customer = :payee AND kind = 2;
+COMMIT;
+SQL
+	return $path;
+}
+
+sub customer_in
+{
+	my ($group) = @_;
+	my @keys = split /\n/, query($group->[0], 'SELECT DISTINCT customer FROM account ORDER BY 1 LIMIT 200');
+	return join ' ', 'CASE', (map { "WHEN :n = $_ THEN $keys[$_]" } 1 .. $#keys), "ELSE $keys[0] END";
+}
+
+# One round.  Returns the rate, and microseconds for each transaction.
+sub groups_round
+{
+	my ($work, $case) = @_;
+	my @servers = map { @$_ } @$case{qw(query data)};
+	my $log     = "$work/pgbench_log.groups";
+	my @options = ('-M', $case->{protocol}, '-R', $case->{rate} / @{ $case->{from} }, '-f', "'$case->{file}'");
+	my @pgbench = load_begin(\@options, $clients, $case->{from}, 86_400, $log);
+
+	sleep $warm_up_s;
+	my $began  = time;
+	my @before = map { thread_times($_) } @servers;
+	sleep $seconds;
+	my $ended = time;
+	my @after = map { thread_times($_) } @servers;
+	kill 'ALRM', map { $_->{pid} } @pgbench;
+	my $failed = (load_end(@pgbench))[3];
+	my ($done) = read_turns({ log => $log, turns => [ [ $began, $ended ] ] });
+	die "$case->{name}: $done transactions, $failed failures\n" if $failed || !$done;
+
+	my @us;
+	for my $i (0 .. $#servers)
+	{
+		push @us, sum0(map { $after[$i]{$_} - ($before[$i]{$_} // 0) } keys %{ $after[$i] }) / 1000 / $done;
+	}
+	my $total = sum0(@us);
+	my ($query, @others) = splice @us, 0, scalar @{ $case->{query} };
+	return { tps => $done / ($ended - $began), data_us => max(@us), total_us => $total,
+		query_us => $query // 0, other_query_us => max(0, @others) };
+}
+
+sub groups_print
+{
+	my ($case, $base) = @_;
+	my @ratios = sort { $a <=> $b } map { $case->{rounds}[$_]{data_us} / $base->{rounds}[$_]{data_us} } 0 .. $rounds - 1;
+	my $ratio  = $ratios[ $#ratios / 2 ];
+	my $data   = $case->{bytes} / $base->{bytes};
+	my @figures;
+
+	for my $name (sort keys %{ $case->{rounds}[0] })
+	{
+		my @values = sort { $a <=> $b } map { $_->{$name} } @{ $case->{rounds} };
+		push @figures, $name => sprintf '%.0f', $values[ $#values / 2 ];
+	}
+	push @figures,
+	  target => "ratio <= $target{cpu}, data_ratio <= $target{data}",
+	  met    => $ratio <= $target{cpu} && $data <= $target{data} ? 'yes' : 'no'
+	  if @{ $case->{groups} } == 4;
+	print json(
+		figure     => 'groups',
+		system     => $case->{name},
+		reference  => $base->{name},
+		ratio      => sprintf('%.2f', $ratio),
+		ratio_low  => sprintf('%.2f', $ratios[0]),
+		ratio_high => sprintf('%.2f', $ratios[-1]),
+		data_ratio => sprintf('%.2f', $data),
+		@figures);
+	return;
+}
+
+sub measure_groups
+{
+	my ($work) = @_;
+
+	return if 'groups' !~ ($ENV{BENCH_FILTER} || '.');
+	my ($whole, $query) = map { groups_cluster($_) } qw(unsharded query);
+	my @groups = map { make_group("group$_") } 1 .. 4;
+	my $plain  = make_layout($work, $whole);
+	my ($one, $two, $four) = map { make_layout($work, $query, @groups[ 0 .. $_ - 1 ]) } 1, 2, 4;
+	my $within = transfer_script("$work/one-key.sql", "random(1, $customers)", ':payer');
+	my $across = transfer_script("$work/two-groups.sql", map { customer_in($_) } @{ $two->{groups} });
+	my @cases  = map { +{ file => $within, rate => $rate, protocol => 'extended', %$_ } } (
+		{ %$plain, name => 'unsharded' },
+		{ %$plain, name => 'unsharded, prepared statements', protocol => 'prepared' },
+		{ %$plain, name => 'unsharded, clients on all nodes', from => $plain->{front} },
+		{ %$one,   name => '1 group' },
+		{ %$two,   name => '2 groups' },
+		{ %$four,  name => '4 groups' },
+		{ %$two,   name => '2 groups, writing in both', file => $across, rate => $rate / 4 });
+
+	for (1 .. $rounds)
+	{
+		for my $case (shuffle @cases)
+		{
+			push @{ $case->{rounds} }, groups_round($work, $case);
+		}
+	}
+	groups_print($_, $cases[0]) for @cases;
+	stop(reverse @$_) for $query, $whole, @groups;
+	return;
+}
+
+1;
