@@ -1,6 +1,7 @@
 /*
  * cli/playground.c - a cluster on this machine, to try things out: the first node is
- * made from nothing, the others join it as on machines of their own.
+ * made from nothing, the others join it as on machines of their own.  Each node group is
+ * another such cluster, in a subdirectory.
  */
 #include "cli/command.h"
 
@@ -17,6 +18,8 @@
 #include "host/os/clock.h"
 
 #define NODES_MAX	9
+#define GROUPS_MAX	8
+#define PASSWORD_BYTES	12
 #define MARK		"this-is-an-mgrepl-playground"
 #define LOOK_MS		50
 #define WAIT_US		INT64_C(60000000)
@@ -26,6 +29,8 @@ typedef struct place
 	char		dir[CLI_PATH_MAX - 64];	/* absolute */
 	const char *bindir;
 	int			nodes;
+	int			groups;
+	char		group[2];		/* the name, if this cluster is a group */
 	int			port;			/* of the first server; those of the others follow, then those between nodes */
 } place;
 
@@ -108,7 +113,7 @@ append_settings(const place *p)
 	fprintf(file,
 			"shared_preload_libraries = 'mgrepl'\n"
 			"mgrepl.node_name = 'n1'\n"
-			"mgrepl.cluster_name = 'playground'\n"
+			"mgrepl.cluster_name = 'playground%s%s'\n"
 			"mgrepl.listen_address = '127.0.0.1:%d'\n"
 			"mgrepl.cluster_address = 'gcomm://%s'\n"
 			"mgrepl.databases = '*'\n"
@@ -118,27 +123,48 @@ append_settings(const place *p)
 			"listen_addresses = '127.0.0.1'\n"
 			"unix_socket_directories = '\"%s\"'\n"
 			"mgrepl.sst_conninfo = 'user=postgres passfile=''%s/pgpass'''\n"
-			"shared_buffers = 32MB\n", p->port + NODES_MAX, members, p->port, p->dir, p->dir);
+			"max_prepared_transactions = 100\n"
+			"shared_buffers = 32MB\n", p->group[0] ? "-" : "", p->group,
+			p->port + NODES_MAX, members, p->port, p->dir, p->dir);
 	good = ferror(file) == 0;
 	return fclose(file) == 0 && good;
+}
+
+static bool
+random_password(char text[2 * PASSWORD_BYTES + 1])
+{
+	uint8_t		bytes[PASSWORD_BYTES];
+
+	if (mg_random_bytes(bytes, sizeof(bytes)) != MG_OK)
+		return false;
+	for (size_t i = 0; i < sizeof(bytes); i++)
+		snprintf(text + 2 * i, 3, "%02x", bytes[i]);
+	return true;
 }
 
 /* Whoever may enter the directory may enter the servers; others need the password, also a node that takes another one's data. */
 static bool
 make_password(const place *p)
 {
-	uint8_t		bytes[12];
-	char		text[2 * sizeof(bytes) + 2];
+	char		text[2 * PASSWORD_BYTES + 1];
 	char		line[128];
 	char		path[CLI_PATH_MAX];
 
-	if (mg_random_bytes(bytes, sizeof(bytes)) != MG_OK)
+	if (!random_password(text))
 		return false;
-	for (size_t i = 0; i < sizeof(bytes); i++)
-		snprintf(text + 2 * i, 3, "%02x", bytes[i]);
 	snprintf(line, sizeof(line), "127.0.0.1:*:*:postgres:%s\n", text);
 	return cli_write_file(below(p, "pgpass", path), line, strlen(line), 0600) &&
 		cli_write_file(below(p, "password", path), text, strlen(text), 0600);
+}
+
+static PGconn *
+connect_first(const place *p)
+{
+	char		port[8];
+	cli_target	target = {.host = p->dir,.port = port,.user = "postgres",.database = "postgres",.application = "mgreplctl playground"};
+
+	snprintf(port, sizeof(port), "%d", p->port);
+	return cli_connect(&target);
 }
 
 static bool
@@ -147,9 +173,7 @@ make_first(const place *p)
 	char		path[CLI_PATH_MAX];
 	char		data[CLI_PATH_MAX];
 	char		password[CLI_PATH_MAX + 16] = "--pwfile=";
-	char		port[8];
 	mg_program	program = {.path = path};
-	cli_target	target = {.host = p->dir,.port = port,.user = "postgres",.database = "postgres",.application = "mgreplctl playground"};
 	PGconn	   *conn;
 	PGresult   *made;
 	PGresult   *begun = NULL;
@@ -167,8 +191,7 @@ make_first(const place *p)
 		"--auth-local=trust", "--auth-host=scram-sha-256", password, NULL});
 	if (!run(&program, "initdb") || !append_settings(p) || !pg_ctl(p, 1, "start"))
 		return false;
-	snprintf(port, sizeof(port), "%d", p->port);
-	if ((conn = cli_connect(&target)) == NULL)
+	if ((conn = connect_first(p)) == NULL)
 		return false;
 	made = PQexec(conn, "CREATE EXTENSION mgrepl");
 	if (PQresultStatus(made) != PGRES_COMMAND_OK)
@@ -227,6 +250,47 @@ join_another(const place *p, int node)
 	return run(&program, "joining");
 }
 
+/* ---- node groups ---- */
+
+static place
+group_place(const place *p, int i)
+{
+	place		group = *p;
+
+	group.group[0] = (char) ('a' + i);
+	(void) cli_append(group.dir, sizeof(group.dir), "/%s", group.group);
+	return group;
+}
+
+static bool
+execute(const place *p, const char *sql)
+{
+	PGconn	   *conn = connect_first(p);
+	bool		good = conn != NULL && cli_execute(conn, sql);
+
+	PQfinish(conn);
+	return good;
+}
+
+static bool
+add_group(const place *p, const place *group)
+{
+	char		password[2 * PASSWORD_BYTES + 1];
+	char		sql[CLI_TEXT_MAX];
+
+	if (!random_password(password))
+		return false;
+	snprintf(sql, sizeof(sql), "CREATE ROLE shards LOGIN PASSWORD '%s'", password);
+	if (!execute(group, sql) || !execute(group, "GRANT CREATE ON DATABASE postgres TO shards") ||
+		!execute(group, "GRANT EXECUTE ON FUNCTION mgrepl.mark(text) TO shards") ||
+		!execute(group, "GRANT CREATE ON SCHEMA public TO shards"))
+		return false;
+	snprintf(sql, sizeof(sql), "SELECT mgrepl.add_group('%s', 'postgresql://shards:%s", group->group, password);
+	for (int i = 0; i < group->nodes; i++)
+		(void) cli_append(sql, sizeof(sql), "%c127.0.0.1:%d", i == 0 ? '@' : ',', group->port + i);
+	return cli_append(sql, sizeof(sql), "/postgres')") && execute(p, sql);
+}
+
 /* ---- all ---- */
 
 static bool
@@ -238,11 +302,10 @@ is_playground(const place *p)
 }
 
 static bool
-remove_all(const place *p)
+stop_cluster(const place *p)
 {
 	bool		stopped = true;
 
-	cli_interrupted = 0;
 	for (int node = NODES_MAX; node >= 1; node--)
 	{
 		char		name[32];
@@ -251,6 +314,22 @@ remove_all(const place *p)
 		snprintf(name, sizeof(name), "n%d/postmaster.pid", node);
 		if (access(below(p, name, path), F_OK) == 0)
 			stopped = pg_ctl(p, node, "stop") && stopped;
+	}
+	return stopped;
+}
+
+static bool
+remove_all(const place *p)
+{
+	bool		stopped;
+
+	cli_interrupted = 0;
+	stopped = stop_cluster(p);
+	for (int i = 0; i < GROUPS_MAX; i++)
+	{
+		place		group = group_place(p, i);
+
+		stopped = stop_cluster(&group) && stopped;
 	}
 	return stopped && cli_directory_clear(p->dir, false);
 }
@@ -276,16 +355,14 @@ ports_are_free(int port, int n)
 }
 
 static int
-start(place *p)
+start_cluster(place *p)
 {
 	char		path[CLI_PATH_MAX];
-	char		buffer[CLI_PATH_MAX];
-	const char *word = shell_word(p, buffer);
 	bool		existed;
 
 	if (!cli_directory_is_free(p->dir, &existed))
 		return CLI_REFUSED;
-	while (p->port < 60000 && !ports_are_free(p->port, 2 * NODES_MAX))
+	while (p->port < 65000 && !ports_are_free(p->port, 2 * NODES_MAX))
 		p->port += 2 * NODES_MAX;
 	if ((!existed && mkdir(p->dir, 0700) != 0) || chmod(p->dir, 0700) != 0 || !cli_write_file(below(p, MARK, path), "", 0, 0600))
 	{
@@ -294,22 +371,42 @@ start(place *p)
 	}
 	cli_say("creating the first node");
 	if (!make_first(p))
-	{
-		cli_hint("The logs are in \"%s\". Remove the playground with mgreplctl playground --stop.", p->dir);
 		return CLI_FAILED;
-	}
 	for (int node = 2; node <= p->nodes; node++)
 	{
 		cli_say("joining node n%d", node);
 		if (!join_another(p, node))
-		{
-			cli_hint("The logs are in \"%s\". Remove the playground with mgreplctl playground --stop.", p->dir);
 			return CLI_FAILED;
-		}
 	}
+	return CLI_DONE;
+}
+
+static int
+start(place *p)
+{
+	char		buffer[CLI_PATH_MAX];
+	const char *word = shell_word(p, buffer);
+	int			code = start_cluster(p);
+
+	for (int i = 0; i < p->groups && code == CLI_DONE; i++)
+	{
+		place		group = group_place(p, i);
+
+		cli_say("creating group %s", group.group);
+		if (start_cluster(&group) == CLI_DONE && add_group(p, &group))
+			cli_say("group %s runs in %s/%s, from port %d", group.group, word, group.group, group.port);
+		else
+			code = CLI_FAILED;
+	}
+	if (code == CLI_FAILED)
+		cli_hint("The logs are in \"%s\". Remove the playground with mgreplctl playground --stop.", p->dir);
+	if (code != CLI_DONE)
+		return code;
 	cli_say("\n%d nodes are running. Connect to any of them:", p->nodes);
 	for (int node = 1; node <= p->nodes; node++)
 		printf("  psql -h %s -p %d -U postgres\n", word, p->port + node - 1);
+	if (p->groups > 0)
+		cli_say("To spread a table over the groups: SELECT mgrepl.shard_table('TABLE', 'COLUMN');");
 	cli_say("For programs that connect over TCP, such as mgreplctl check, set the password file:\n  export PGPASSFILE=%s/pgpass", word);
 	cli_say("To stop and remove the cluster: mgreplctl playground --stop %s", word);
 	return CLI_DONE;
@@ -363,12 +460,14 @@ run_playground(cli_target *target, const char *const *args)
 
 const cli_command cli_playground_command = {
 	"playground", "starts a trial cluster on this machine",
-	"[--nodes=N] [--port=PORT] DIR\n"
+	"[--nodes=N] [--groups=N] [--port=PORT] DIR\n"
 	"--stop DIR",
 	"Creates a cluster of N servers (default: 3) in DIR, which must be absent or empty. They run "
 	"until --stop, which removes them with all their data.",
 	.options = CLI_OPTIONS(
 		{"nodes=N", 'n', "1 to 9",.number = &p.nodes,.min = 1,.max = NODES_MAX},
+		{"groups=N", 0, "also start 1 to 8 node groups, each with as many nodes",
+			.number = &p.groups,.min = 1,.max = GROUPS_MAX},
 		{"port=PORT", 'p', "port of the first server (default: 6451, or the next free one)",
 			.number = &p.port,.min = 1024,.max = 60000},
 		{"stop", 0, "stop the servers and remove them",.flag = &stop},

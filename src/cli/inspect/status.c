@@ -1,7 +1,7 @@
 /*
  * cli/inspect/status.c - the state of a node and the members that it sees; and a running
  * transfer until it ends.  All of it is what the views mgrepl.status,
- * mgrepl.members, mgrepl.member_health and mgrepl.transfer_progress show.
+ * mgrepl.members, mgrepl.member_health, mgrepl.stat_groups and mgrepl.transfer_progress show.
  */
 #include "cli/command.h"
 
@@ -38,13 +38,14 @@ print_table(PGresult *rows)
 	}
 }
 
-/* A query that has "h" for mgrepl.member_health.  The SQL objects of 1.2 and earlier lack that view. */
+/* A query that has "h" for mgrepl.member_health and "g" for mgrepl.stat_groups, which older SQL objects lack. */
 static PGresult *
 query_with_health(PGconn *conn, const char *sql)
 {
 	char		whole[CLI_TEXT_MAX] = "";
 
-	(void) cli_append(whole, sizeof(whole), "WITH h AS (%s) %s",
+	(void) cli_append(whole, sizeof(whole), "WITH g AS (%s), h AS (%s) %s",
+					  cli_sees_groups(conn) ? "TABLE mgrepl.stat_groups" : "SELECT WHERE false",
 					  cli_has_health(conn) ? "TABLE mgrepl.member_health" :
 					  "SELECT name, address, role, NULL::text AS condition, NULL::bigint AS behind, NULL::float8 AS behind_seconds,"
 					  " NULL::timestamptz AS absent_since FROM mgrepl.members", sql);
@@ -61,6 +62,34 @@ cli_has_health(PGconn *conn)
 	return found;
 }
 
+bool
+cli_sees_groups(PGconn *conn)
+{
+	PGresult   *view = PQexec(conn, "SELECT WHERE pg_catalog.has_table_privilege(pg_catalog.to_regclass('mgrepl.stat_groups'), 'SELECT')");
+	bool		found = PQntuples(view) == 1;
+
+	PQclear(view);
+	return found;
+}
+
+static bool
+print_groups(PGconn *conn)
+{
+	PGresult   *rows = cli_query(conn,
+								 "SELECT database, name AS group, shards, pg_catalog.pg_size_pretty(bytes) AS size,"
+								 " pg_catalog.pg_size_pretty(largest_shard_bytes) AS \"largest shard\", in_doubt AS \"in doubt\","
+								 " age_seconds || ' s ago' AS checked, CASE WHEN reachable THEN 'ok' ELSE 'UNREACHABLE' END AS condition"
+								 " FROM mgrepl.stat_groups ORDER BY 1, 2", 0, NULL);
+
+	if (PQntuples(rows) > 0)
+	{
+		putchar('\n');
+		print_table(rows);
+	}
+	PQclear(rows);
+	return rows != NULL;
+}
+
 static bool
 print_json(PGconn *conn)
 {
@@ -69,6 +98,7 @@ print_json(PGconn *conn)
 								 "'status', (SELECT pg_catalog.jsonb_object_agg(s.name, s.value) FROM mgrepl.status s),"
 								 "'members', (SELECT coalesce(pg_catalog.jsonb_agg(pg_catalog.to_jsonb(m) ORDER BY m.id), '[]') FROM mgrepl.members m),"
 								 "'health', (SELECT coalesce(pg_catalog.jsonb_agg(pg_catalog.to_jsonb(h) ORDER BY h.name), '[]') FROM h),"
+								 "'groups', (SELECT coalesce(pg_catalog.jsonb_agg(pg_catalog.to_jsonb(g)), '[]') FROM g),"
 								 "'transfers', (SELECT coalesce(pg_catalog.jsonb_agg(pg_catalog.to_jsonb(t)), '[]') FROM mgrepl.transfer_progress t)))");
 
 	if (rows != NULL)
@@ -108,7 +138,7 @@ print_text(PGconn *conn)
 	}
 	PQclear(status);
 	PQclear(members);
-	return members != NULL;
+	return members != NULL && (!cli_sees_groups(conn) || print_groups(conn));
 }
 
 /* Once; the exit code. */
