@@ -47,6 +47,7 @@
 #include "pg/followers/home.h"
 #include "pg/followers/keeper.h"
 #include "pg/followers/spare.h"
+#include "pg/groups/groups.h"
 #include "pg/node/shmem.h"
 #include "pg/util/compat.h"
 #include "pg/util/guc.h"
@@ -364,6 +365,7 @@ mgrepl_notifier_main(Datum arg)
 		pause = Min(mgrepl_databases_watch(), mgrepl_admission_watch());
 		pause = mgrepl_token_watch(Min(pause, MG_CONFIG_LOOK_MS));
 		pause = mgrepl_cron_watch(pause);
+		pause = mgrepl_groups_watch(pause);
 		pause = mgrepl_home_watch(pause);
 		mgrepl_spare_watch();
 		pause = mgrepl_keeper_watch(pause);

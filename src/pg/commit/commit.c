@@ -114,6 +114,16 @@ static const MgFate prepares = {"prepared", "The transaction was rolled back in 
 static bool interrupts_held = false;
 static int	saved_synchronous_commit;
 static int64 turn_us;
+static bool owes_committed_step = false;
+
+void		(*mgrepl_commit_step_hook) (MgCommitStep step) = NULL;
+
+static inline void
+reach_step(MgCommitStep step)
+{
+	if (unlikely(mgrepl_commit_step_hook != NULL))
+		mgrepl_commit_step_hook(step);
+}
 
 void
 mgrepl_commit_as_applier(uint64 first, uint64 last, bool statements)
@@ -283,6 +293,7 @@ send_writeset(MgSlot *slot, uint64 len, bool is_prepared, uint32 trial_ms)
 	else
 		mgrepl_capture_emit(slot->last_seen, trx_id, flags, slot->bytes, NULL);
 	MG_DEBUG_POINT(MG_POINT_SUBMIT);
+	reach_step(MG_STEP_SUBMIT);
 	mgrepl_handover_watch();
 	mgrepl_handover_submit(slot, is_prepared ? &prepares : &commits);
 
@@ -335,6 +346,7 @@ pre_commit(void)
 	mgrepl_large_object_settle();
 	mgrepl_analyze_capture();
 	is_prepared = mgrepl_prepared_capture();
+	reach_step(is_prepared ? MG_STEP_PREPARE : MG_STEP_COMMIT);
 	if (!mgrepl_capture_pending() && !mgrepl_token_is_taken())
 	{
 		/* What a program did elsewhere under the cluster's locks, it does not want to have done beside others. */
@@ -344,6 +356,7 @@ pre_commit(void)
 			mgrepl_reservation_confirm();
 		mgrepl_reservation_require();
 		mgrepl_serializable_confirm();
+		reach_step(MG_STEP_NO_WRITESET);
 		return;
 	}
 
@@ -434,6 +447,9 @@ resource_callback(ResourceReleasePhase phase, bool is_commit, bool is_top_level,
 		pass_turn_on();
 	if (phase != RESOURCE_RELEASE_AFTER_LOCKS)
 		return;
+	if (owes_committed_step)
+		reach_step(MG_STEP_COMMITTED);
+	owes_committed_step = false;
 	own_end = InvalidXLogRecPtr;
 	if (end != InvalidXLogRecPtr && is_commit)
 	{
@@ -479,6 +495,8 @@ at_commit(void)
 		mgrepl_handover_unwatch();
 	}
 	applier_first = applier_last = 0;
+	owes_committed_step = turn_last != 0;
+	reach_step(owes_committed_step ? MG_STEP_COMMITTED_IN_TURN : MG_STEP_COMMITTED);
 	mgrepl_xact_end(MG_XACT_COMMIT);
 }
 
@@ -507,6 +525,7 @@ at_abort(void)
 	mgrepl_handover_unwatch();
 	applier_first = applier_last = 0;
 	mgrepl_xact_end(MG_XACT_ABORT);
+	reach_step(MG_STEP_ABORTED);
 }
 
 /*
@@ -573,6 +592,7 @@ xact_callback(XactEvent event, void *arg)
 						 errhint("Use COMMIT.")));
 			mgrepl_commit_check_outside();	/* a prepared transaction keeps the lock */
 			mgrepl_catalog_guard_check();
+			reach_step(MG_STEP_PREPARE);
 			break;
 		case XACT_EVENT_PREPARE:
 			if (applier_first != 0)

@@ -11,6 +11,20 @@
 
 #include "core/writeset.h"
 
+/* For a transaction that has parts in other clusters.  Only the first three steps may fail. */
+typedef enum MgCommitStep
+{
+	MG_STEP_COMMIT,				/* each commit begins here; a commit token can still be taken */
+	MG_STEP_PREPARE,			/* in its place, for PREPARE TRANSACTION */
+	MG_STEP_NO_WRITESET,		/* there is nothing to replicate, and all checks have passed */
+	MG_STEP_SUBMIT,				/* the cluster may now commit it even if this session aborts */
+	MG_STEP_COMMITTED_IN_TURN,	/* its locks will end before the turn, and before the next step */
+	MG_STEP_COMMITTED,			/* also follows the next step if an applier has committed it */
+	MG_STEP_ABORTED
+} MgCommitStep;
+
+extern void (*mgrepl_commit_step_hook) (MgCommitStep step);
+
 extern void mgrepl_commit_install(void);	/* from _PG_init: callbacks */
 
 /*

@@ -21,6 +21,7 @@
 #include "access/xlog.h"
 #include "common/hashfn.h"
 #include "fmgr.h"
+#include "foreign/foreign.h"
 #include "miscadmin.h"
 #include "storage/shmem.h"
 #include "tcop/utility.h"
@@ -53,6 +54,8 @@
 
 PG_FUNCTION_INFO_V1(mgrepl_commit_token);
 PG_FUNCTION_INFO_V1(mgrepl_commit_status);
+PG_FUNCTION_INFO_V1(mgrepl_token_seqno);
+PG_FUNCTION_INFO_V1(mgrepl_token_prune);
 
 /* A token is this prefix and, in hexadecimal: issuer_of(), u64 seqno, id, u32 CRC of these. */
 #define TOKEN_PREFIX	"mgc1:"
@@ -509,6 +512,32 @@ mgrepl_commit_status(PG_FUNCTION_ARGS)
 
 /* ---- retention ---- */
 
+/* token_seqno(token text) returns bigint */
+Datum
+mgrepl_token_seqno(PG_FUNCTION_ARGS)
+{
+	MgToken		token;
+	mg_uuid		cluster;
+
+	require_member();
+	cluster = this_cluster();
+	if (!parse_token(text_to_cstring(PG_GETARG_TEXT_PP(0)), &token) ||
+		memcmp(&token.cluster, &cluster, sizeof(cluster)) != 0)
+		PG_RETURN_NULL();
+	PG_RETURN_INT64((int64) token.seqno);
+}
+
+/* token_prune(resolved bigint) returns boolean */
+Datum
+mgrepl_token_prune(PG_FUNCTION_ARGS)
+{
+	mg_uuid		cluster;
+
+	require_member();
+	cluster = this_cluster();
+	PG_RETURN_BOOL(mgrepl_token_table_prune(&cluster, (uint64) PG_GETARG_INT64(0)));
+}
+
 /* In a transaction.  Returns true if more rows may have expired. */
 static bool
 prune_here(void)
@@ -517,7 +546,8 @@ prune_here(void)
 
 	(void) set_config_option("lock_timeout", "1s", PGC_SUSET, PGC_S_SESSION,
 							 GUC_ACTION_LOCAL, true, ERROR, false);
-	return mgrepl_token_table_prune(&cluster);
+	return !OidIsValid(get_foreign_data_wrapper_oid(MG_GROUPS_FDW, true)) &&
+		mgrepl_token_table_prune(&cluster, mgrepl_order_committed());
 }
 
 /* The visitor logs its own errors, and sends a message if more rows may have expired. */

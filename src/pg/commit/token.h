@@ -12,7 +12,14 @@
 
 #include "postgres.h"
 
+#include "fmgr.h"
+
 #include "core/buf.h"
+
+/* In a database with this foreign-data wrapper, only the resolver of node groups prunes tokens. */
+#define MG_GROUPS_FDW	"mgrepl_groups"
+
+extern PGDLLEXPORT Datum mgrepl_commit_token(PG_FUNCTION_ARGS);
 
 extern Size mgrepl_token_shmem_size(void);
 extern void mgrepl_token_shmem_init(void);

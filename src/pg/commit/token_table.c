@@ -25,7 +25,6 @@
 
 #include "pg/commit/prepared.h"
 #include "pg/commit/token_table.h"
-#include "pg/node/order.h"
 #include "pg/util/compat.h"
 #include "pg/writeset/open_writeset.h"
 
@@ -217,11 +216,11 @@ mgrepl_token_table_insert(const MgToken *token)
 }
 
 bool
-mgrepl_token_table_prune(const mg_uuid *cluster)
+mgrepl_token_table_prune(const mg_uuid *cluster, uint64 at_seqno)
 {
 	Oid			types[] = {UUIDOID, INT8OID, INT8OID};
 	Datum		values[] = {PointerGetDatum(cluster),
-		Int64GetDatum((int64) mgrepl_order_committed()), Int64GetDatum(PRUNE_BATCH)};
+		Int64GetDatum((int64) at_seqno), Int64GetDatum(PRUNE_BATCH)};
 	bool		isnull;
 	bool		more;
 

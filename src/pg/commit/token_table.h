@@ -43,7 +43,7 @@ extern bool mgrepl_token_table_is_prepared(const MgToken *token);
 extern void mgrepl_token_table_insert(const MgToken *token);
 
 /* Deletes one batch of expired rows, as a superuser.  Returns true if more may be left. */
-extern bool mgrepl_token_table_prune(const mg_uuid *cluster);
+extern bool mgrepl_token_table_prune(const mg_uuid *cluster, uint64 at_seqno);
 
 /*
  * For a COPY into the table, returns a copy of the statement that loads no rows; else NULL.  A

@@ -9,6 +9,7 @@
 
 #include "catalog/objectaccess.h"
 #include "catalog/pg_database.h"
+#include "catalog/pg_foreign_data_wrapper.h"
 #include "catalog/pg_type.h"
 #include "executor/executor.h"
 #include "fmgr.h"
@@ -32,6 +33,7 @@
 #include "pg/ddl/reconcile/inlined.h"
 #include "pg/followers/home_gate.h"
 #include "pg/followers/walsender.h"
+#include "pg/groups/groups.h"
 #include "pg/hooks/hooks.h"
 #include "pg/hooks/index_switch.h"
 #include "pg/hooks/libraries.h"
@@ -336,6 +338,8 @@ on_object_access(ObjectAccessType access, Oid class, Oid object, int subid, void
 	mgrepl_transfer_role_check_access(access, object);
 	if (access == OAT_POST_CREATE && class == TypeRelationId)
 		mgrepl_new_type_created();
+	if (access == OAT_POST_CREATE && class == ForeignDataWrapperRelationId)
+		mgrepl_groups_worker_note_wrapper();
 	if (access == OAT_DROP && class == DatabaseRelationId)	/* on this node alone */
 		mgrepl_database_map_remove(object);
 	mgrepl_ddl_object_access(access, class, object, subid, arg);

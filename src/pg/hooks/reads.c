@@ -33,6 +33,7 @@
 #include "catalog/namespace.h"
 #include "catalog/pg_class.h"
 #include "executor/executor.h"
+#include "foreign/fdwapi.h"
 #include "libpq/libpq-be.h"
 #include "miscadmin.h"
 #include "parser/parsetree.h"
@@ -44,6 +45,7 @@
 #include "pg/conflict/make_way.h"
 #include "pg/ddl/catalog_guard.h"
 #include "pg/ddl/reconcile/refilled.h"
+#include "pg/groups/groups.h"
 #include "pg/hooks/reads.h"
 #include "pg/lock/serializable.h"
 #include "pg/node/database_map.h"
@@ -96,7 +98,8 @@ mgrepl_reads_check_results(const PlannedStmt *plan)
 
 		if (rte->rtekind != RTE_RELATION)
 			continue;
-		if (rte->relkind == RELKIND_FOREIGN_TABLE)
+		if (rte->relkind == RELKIND_FOREIGN_TABLE &&
+			!mgrepl_is_group(GetForeignServerIdByRelId(rte->relid)))
 			mgrepl_make_way_note_foreign();
 		if (rte->relid < FirstNormalObjectId)
 			mgrepl_catalog_guard_note_plan(plan, rte);

@@ -22,6 +22,7 @@
 #include "pg/cron/claim.h"
 #include "pg/followers/keeper.h"
 #include "pg/followers/progress.h"
+#include "pg/groups/groups.h"
 #include "pg/hooks/shmem_init.h"
 #include "pg/node/ahead.h"
 #include "pg/node/database_map.h"
@@ -72,6 +73,7 @@ mgrepl_shmem_request(void)
 {
 	RequestAddinShmemSpace(add_size(add_size(shared_size(), recent_size()), add_size(mgrepl_sequence_shmem_size(), mgrepl_taken_back_shmem_size())));
 	RequestAddinShmemSpace(mgrepl_token_shmem_size());
+	RequestAddinShmemSpace(mgrepl_groups_worker_shmem_size());
 	mgrepl_conflict_shmem_request();
 	RequestAddinShmemSpace(mgrepl_health_shmem_size());
 	RequestAddinShmemSpace(mgrepl_direct_shmem_size());
@@ -221,6 +223,7 @@ mgrepl_shmem_startup(void)
 	mgrepl_work_shmem_init();
 	mgrepl_taken_back_shmem_init();
 	mgrepl_token_shmem_init();
+	mgrepl_groups_worker_shmem_init();
 	mgrepl_conflict_shmem_init();
 	mgrepl_health_shmem_init();
 	mgrepl_direct_shmem_init();

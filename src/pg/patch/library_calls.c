@@ -13,6 +13,8 @@ typedef struct Request
 {
 	const MgRedirection *list;
 	int			n;
+	uintptr_t	inside;			/* an address in the only library to change, or 0 */
+	int			changed;
 } Request;
 
 /* Where the loader has closed the page since it wrote there, it is closed again. */
@@ -32,7 +34,8 @@ write_address(pg_funcptr_t *slot, pg_funcptr_t to, uintptr_t closed_from, uintpt
 static int
 redirect_library(struct dl_phdr_info *info, size_t info_size, void *arg)
 {
-	const Request *request = arg;
+	Request    *request = arg;
+	bool		is_wanted = request->inside == 0;
 	uintptr_t	closed_from = 0;
 	uintptr_t	closed_to = 0;
 
@@ -46,6 +49,8 @@ redirect_library(struct dl_phdr_info *info, size_t info_size, void *arg)
 		if (p->p_type == PT_LOAD &&
 			(uintptr_t) redirect_library >= start && (uintptr_t) redirect_library < end)
 			return 0;
+		if (p->p_type == PT_LOAD && request->inside >= start && request->inside < end)
+			is_wanted = true;
 		if (p->p_type == PT_GNU_RELRO)
 		{
 			closed_from = start;
@@ -59,21 +64,31 @@ redirect_library(struct dl_phdr_info *info, size_t info_size, void *arg)
 		const ElfW(Phdr) *p = &info->dlpi_phdr[i];
 		uintptr_t	start = info->dlpi_addr + p->p_vaddr;
 
-		if (p->p_type != PT_LOAD || (p->p_flags & PF_W) == 0)
+		if (!is_wanted || p->p_type != PT_LOAD || (p->p_flags & PF_W) == 0)
 			continue;
 		for (pg_funcptr_t *slot = (pg_funcptr_t *) MAXALIGN(start);
 			 slot + 1 <= (pg_funcptr_t *) (start + p->p_filesz); slot++)
 			for (int r = 0; r < request->n; r++)
 				if (*slot == request->list[r].from)
+				{
 					write_address(slot, request->list[r].to, closed_from, closed_to);
+					request->changed += *slot == request->list[r].to;
+				}
 	}
 	return 0;
+}
+
+int
+mgrepl_library_calls_redirect_in(pg_funcptr_t inside, const MgRedirection *list, int n)
+{
+	Request		request = {list, n, (uintptr_t) inside};
+
+	(void) dl_iterate_phdr(redirect_library, &request);
+	return request.changed;
 }
 
 void
 mgrepl_library_calls_redirect(const MgRedirection *list, int n)
 {
-	Request		request = {list, n};
-
-	(void) dl_iterate_phdr(redirect_library, &request);
+	(void) mgrepl_library_calls_redirect_in(NULL, list, n);
 }

@@ -22,4 +22,7 @@ typedef struct MgRedirection
 /* Call in the postmaster, after all preloaded libraries are loaded.  Child processes inherit it. */
 extern void mgrepl_library_calls_redirect(const MgRedirection *list, int n);
 
+/* For this process and the library that contains "inside".  Returns the number of changed words. */
+extern int	mgrepl_library_calls_redirect_in(pg_funcptr_t inside, const MgRedirection *list, int n);
+
 #endif							/* MGREPL_PATCH_LIBRARY_CALLS_H */

@@ -1,0 +1,11 @@
+/*
+ * pg/groups/groups.h - what hooks and worker registration may call in this folder.
+ */
+#ifndef MGREPL_GROUPS_H
+#define MGREPL_GROUPS_H
+
+#include "pg/groups/map.h"
+#include "pg/groups/query.h"
+#include "pg/groups/worker.h"
+
+#endif							/* MGREPL_GROUPS_H */

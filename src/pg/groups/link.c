@@ -1,0 +1,243 @@
+/*
+ * pg/groups/link.c - see link.h.
+ *
+ * Whenever the state of a group's transaction is uncertain, its connection is closed.  Only the
+ * first message may reconnect, so a transaction that has lost a part can never commit the rest.
+ */
+#include "postgres.h"
+
+#include "access/parallel.h"
+#include "access/xact.h"
+#include "miscadmin.h"
+#include "storage/proc.h"
+#include "utils/memutils.h"
+
+#include "pg/groups/link.h"
+#include "pg/submit/unlocked.h"
+#include "pg/util/guc.h"
+#include "pg/writeset/ready.h"
+
+#define FAILOVER_MS		5000
+#define CLEANUP_MS		10000
+
+List	   *mgrepl_links = NIL;
+const char *(*mgrepl_link_start_hook) (Oid server) = NULL;
+
+static void
+discard_pending(MgLink *link)
+{
+	link->receiver = NULL;
+	resetStringInfo(&link->deferred);
+	mgrepl_remote_cancel(link->remote);
+}
+
+/* Savepoints are named by their level, so a command that failed could confuse two of them. */
+static void
+end_savepoint(MgLink *link, bool keep)
+{
+	int			level = link->depth;
+	char		sql[64];
+
+	if (keep)
+		snprintf(sql, sizeof(sql), "RELEASE s%d", level);
+	else
+	{
+		discard_pending(link);
+		link->lock_timeout_ms = -1;
+		snprintf(sql, sizeof(sql), "ROLLBACK TO s%d;RELEASE s%d", level, level);
+	}
+	link->depth--;
+	if (link->wrote_at == level)
+		link->wrote_at = keep ? link->depth : 0;
+	mgrepl_remote_send(link->remote, sql);
+	if (mgrepl_remote_wait(link->remote, CLEANUP_MS) != NULL &&
+		PQresultStatus(link->remote->result) != PGRES_COMMAND_OK)
+		mgrepl_remote_close(link->remote, PQresultErrorMessage(link->remote->result));
+}
+
+/* A savepoint is released only when the local one can no longer be rolled back. */
+static void
+at_subtransaction(SubXactEvent event, SubTransactionId id, SubTransactionId parent, void *arg)
+{
+	ListCell   *cell;
+
+	foreach(cell, mgrepl_links)
+	{
+		MgLink	   *link = lfirst(cell);
+
+		if (link->depth < GetCurrentTransactionNestLevel() || event == SUBXACT_EVENT_START_SUB)
+			continue;
+		if (event == SUBXACT_EVENT_PRE_COMMIT_SUB)
+		{
+			mgrepl_link_receive(link);
+			continue;
+		}
+		HOLD_INTERRUPTS();
+		end_savepoint(link, event == SUBXACT_EVENT_COMMIT_SUB);
+		RESUME_INTERRUPTS();
+	}
+}
+
+MgLink *
+mgrepl_link(Oid server)
+{
+	MgRemote   *remote = mgrepl_remote(server, MG_REMOTE_SESSION);
+	MemoryContext caller;
+	MgLink	   *link;
+	ListCell   *cell;
+
+	foreach(cell, mgrepl_links)
+		if (((MgLink *) lfirst(cell))->remote == remote)
+			return lfirst(cell);
+	if (mgrepl_links == NIL)
+		RegisterSubXactCallback(at_subtransaction, NULL);
+	caller = MemoryContextSwitchTo(TopMemoryContext);
+	link = palloc0(sizeof(MgLink));
+	link->remote = remote;
+	initStringInfo(&link->deferred);
+	initStringInfo(&link->message);
+	mgrepl_links = lappend(mgrepl_links, link);
+	MemoryContextSwitchTo(caller);
+	return link;
+}
+
+/* Connects, and returns the commands that start the transaction. */
+static char *
+prepare_start(MgLink *link)
+{
+	const char *more;
+	ListCell   *cell;
+
+	if (!mgrepl_is_transparent())
+		ereport(ERROR,
+				(errcode(ERRCODE_FEATURE_NOT_SUPPORTED),
+				 errmsg("node groups cannot be used in optimistic mode"),
+				 errhint("Set mgrepl.mode to \"transparent\".")));
+	if (IsParallelWorker() || mgrepl_is_applier)
+		ereport(ERROR,
+				(errcode(ERRCODE_FEATURE_NOT_SUPPORTED),
+				 errmsg("node groups cannot be used by a parallel worker or an applier")));
+	foreach(cell, mgrepl_links)
+		if (IsolationIsSerializable() && ((MgLink *) lfirst(cell))->depth > 0)
+			ereport(ERROR,
+					(errcode(ERRCODE_FEATURE_NOT_SUPPORTED),
+					 errmsg("a SERIALIZABLE transaction cannot use more than one node group"),
+					 errhint("Restrict it to one shard key, or use REPEATABLE READ.")));
+	mgrepl_unlocked_stop();
+	more = mgrepl_link_start_hook ? mgrepl_link_start_hook(link->remote->server) : NULL;
+	mgrepl_remote_configure(link->remote);
+	mgrepl_remote_require(link->remote, FAILOVER_MS);
+	return psprintf("START TRANSACTION%s;%s;",
+					IsolationIsSerializable() ? " ISOLATION LEVEL SERIALIZABLE" :
+					IsolationUsesXactSnapshot() ? " ISOLATION LEVEL REPEATABLE READ" : "",
+					more ? more : "");
+}
+
+void
+mgrepl_link_require_open(MgLink *link)
+{
+	mgrepl_link_receive(link);
+	if (link->remote->conn == NULL)
+		mgrepl_remote_check(link->remote);
+	if (PQtransactionStatus(link->remote->conn) != PQTRANS_INTRANS)
+		ereport(ERROR,
+				(errcode(ERRCODE_IN_FAILED_SQL_TRANSACTION),
+				 errmsg("the transaction has failed in node group \"%s\"",
+						NameStr(link->remote->group)),
+				 errhint("Roll back the whole transaction.")));
+}
+
+void
+mgrepl_link_defer(MgLink *link, const char *sql)
+{
+	appendStringInfo(&link->deferred, "%s;", sql);
+}
+
+void
+mgrepl_link_send(MgLink *link, const char *tag, const char *sql, bool writes, PGresult **receiver)
+{
+	const char *start = "";
+
+	if (link->depth == 0)
+		start = prepare_start(link);
+	else
+		mgrepl_link_require_open(link);
+	resetStringInfo(&link->message);
+	appendStringInfo(&link->message, "%s%s", tag ? tag : "", start);
+	if (link->lock_timeout_ms != LockTimeout)
+		appendStringInfo(&link->message, "SET LOCAL lock_timeout = %d;", LockTimeout);
+	appendStringInfo(&link->message, "%s%s", link->deferred.data, sql);
+	resetStringInfo(&link->deferred);
+
+	link->lock_timeout_ms = LockTimeout;
+	link->is_first = link->depth == 0;
+	link->depth = Max(link->depth, 1);
+	if (writes && link->wrote_at == 0)
+		link->wrote_at = link->depth;
+	PQclear(*receiver);
+	*receiver = NULL;
+	link->receiver = receiver;
+	mgrepl_remote_send(link->remote, link->message.data);
+}
+
+void
+mgrepl_link_receive(MgLink *link)
+{
+	MgRemote   *remote = link->remote;
+	PGresult  **receiver = link->receiver;
+	int			repeats = link->is_first ? remote->n_members : 0;
+
+	if (receiver == NULL)
+		return;
+	while (mgrepl_remote_wait(remote, 0) == NULL && repeats-- > 0 &&
+		   mgrepl_remote_connect(remote, FAILOVER_MS))
+		mgrepl_remote_send(remote, link->message.data);
+	link->receiver = NULL;
+	mgrepl_remote_check(remote);
+	PQclear(*receiver);
+	*receiver = remote->result;
+	remote->result = NULL;
+}
+
+/*
+ * A savepoint has its own message: a syntax error in the statement would prevent it.  If the wait
+ * is interrupted, the group keeps an empty savepoint, which the next one of that name hides.
+ */
+void
+mgrepl_link_enter(MgLink *link, int level)
+{
+	static PGresult *ignored = NULL;
+
+	while (Max(link->depth, 1) < level)
+	{
+		char		sql[32];
+
+		snprintf(sql, sizeof(sql), "SAVEPOINT s%d", Max(link->depth, 1) + 1);
+		mgrepl_link_send(link, NULL, sql, false, &ignored);
+		mgrepl_link_receive(link);
+		link->depth++;
+	}
+}
+
+void
+mgrepl_links_end(bool commit)
+{
+	ListCell   *cell;
+
+	foreach(cell, mgrepl_links)
+	{
+		MgLink	   *link = lfirst(cell);
+
+		discard_pending(link);
+		if (link->depth > 0 && PQtransactionStatus(link->remote->conn) != PQTRANS_IDLE)
+			mgrepl_remote_send(link->remote, commit ? "COMMIT" : "ROLLBACK");
+	}
+	foreach(cell, mgrepl_links)
+	{
+		MgLink	   *link = lfirst(cell);
+
+		if (link->depth > 0)
+			(void) mgrepl_remote_wait(link->remote, CLEANUP_MS);
+		link->depth = link->wrote_at = link->lock_timeout_ms = 0;
+	}
+}

@@ -1,0 +1,58 @@
+/*
+ * pg/groups/link.h - this session's transactions in the node groups.
+ *
+ * A link has one connection to a group, which is named by the OID of its foreign server.  Its
+ * transaction starts with the first statement, and ends with the local one (atomic.h).  Commands
+ * whose result nobody needs travel in front of the next statement, in one simple query message.
+ */
+#ifndef MGREPL_GROUPS_LINK_H
+#define MGREPL_GROUPS_LINK_H
+
+#include "postgres.h"
+
+#include "lib/stringinfo.h"
+#include "nodes/pg_list.h"
+
+#include "pg/groups/remote.h"
+
+typedef struct MgLink
+{
+	MgRemote   *remote;
+	int			depth;			/* 0: no transaction; 1 + the number of savepoints */
+	int			wrote_at;		/* the lowest depth with writes or row locks, or 0 */
+	int			lock_timeout_ms;	/* in the group; -1: unknown */
+	bool		is_first;		/* "message" starts the transaction, so it can be repeated */
+	StringInfoData deferred;
+	StringInfoData message;
+	PGresult  **receiver;		/* where the result of "message" belongs, until it has arrived */
+} MgLink;
+
+/* All links of this process.  They are never freed. */
+extern List *mgrepl_links;
+
+/* If set: returns SQL to run directly after a group's START TRANSACTION, or NULL.  May raise. */
+extern const char *(*mgrepl_link_start_hook) (Oid server);
+
+extern MgLink *mgrepl_link(Oid server);
+
+/* Creates savepoints in the group, up to this local nesting level. */
+extern void mgrepl_link_enter(MgLink *link, int level);
+
+/* Queues a command for the next message.  The end of the transaction discards it. */
+extern void mgrepl_link_defer(MgLink *link, const char *sql);
+
+/*
+ * Sends a message, which begins with "tag" unless that is NULL.  The next call of either function
+ * stores its last result in *receiver, which must outlive the transaction, or raises its error.
+ */
+extern void mgrepl_link_send(MgLink *link, const char *tag, const char *sql, bool writes,
+							 PGresult **receiver);
+extern void mgrepl_link_receive(MgLink *link);
+
+/* Raises an error unless the group's transaction can continue. */
+extern void mgrepl_link_require_open(MgLink *link);
+
+/* Ends all remaining transactions in the groups.  Raises no error. */
+extern void mgrepl_links_end(bool commit);
+
+#endif							/* MGREPL_GROUPS_LINK_H */

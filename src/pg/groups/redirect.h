@@ -1,0 +1,18 @@
+/*
+ * pg/groups/redirect.h - passes the SQL that postgres_fdw sends to a node group on to its link.
+ *
+ * For a group, postgres_fdw gets a PGconn that is connected to nothing, and its calls of libpq are
+ * answered here.  Its connections to other servers are not affected.
+ */
+#ifndef MGREPL_GROUPS_REDIRECT_H
+#define MGREPL_GROUPS_REDIRECT_H
+
+#include "postgres.h"
+
+/* If set: returns a comment to precede the message with a DECLARE or a write, or NULL. */
+extern const char *(*mgrepl_redirect_tag_hook) (Oid server);
+
+/* Once in a process.  The argument is any function of postgres_fdw. */
+extern void mgrepl_redirect_install(pg_funcptr_t in_library);
+
+#endif							/* MGREPL_GROUPS_REDIRECT_H */

@@ -1,0 +1,65 @@
+/*
+ * pg/groups/remote.h - a connection to one usable member of a node group.
+ *
+ * Unless noted, these functions read no catalogs and raise no errors, so they work after a commit.
+ * Waits accept interrupts.  If those are held, a pending one ends the wait after two seconds.
+ */
+#ifndef MGREPL_GROUPS_REMOTE_H
+#define MGREPL_GROUPS_REMOTE_H
+
+#include "postgres.h"
+
+#include "libpq-fe.h"
+#include "nodes/pg_list.h"
+
+/* Uses of a connection.  A value from 0 up is like MG_REMOTE_APART, for only that member. */
+#define MG_REMOTE_SESSION	(-2)
+#define MG_REMOTE_APART		(-1)
+
+typedef struct MgRemote
+{
+	Oid			server;
+	int			use;
+	NameData	group;
+	MemoryContext memory;		/* of the options */
+	List	   *options;		/* of the server and its user mapping */
+	int			n_members;
+	int			member;			/* the current one, or the next to try */
+	PGconn	   *conn;			/* or NULL */
+	PGconn	   *attempt;		/* kept here because an interrupt would leak it */
+	PGresult   *result;			/* the same */
+	char		failure[512];	/* why there is no connection */
+} MgRemote;
+
+/* Never freed.  Configure it before each transaction, which reads catalogs and can fail. */
+extern MgRemote *mgrepl_remote(Oid server, int use);
+extern void mgrepl_remote_configure(MgRemote *remote);
+
+/* This node's name in mgrepl.members */
+extern char *mgrepl_remote_own_name(void);
+
+/* Returns false if the connection is known to be lost.  Does not wait. */
+extern bool mgrepl_remote_is_alive(MgRemote *remote);
+
+/* Keeps an idle connection, or tries each member, repeatedly for "patience_ms". */
+extern bool mgrepl_remote_connect(MgRemote *remote, int patience_ms);
+extern void mgrepl_remote_close(MgRemote *remote, const char *why);
+
+/*
+ * The wait returns the last result, which is valid until the next call; set remote->result to NULL
+ * to keep it.  It returns NULL, and closes the connection, if the member is lost, frozen or refuses
+ * work, or after the timeout (0: none).
+ */
+extern void mgrepl_remote_send(MgRemote *remote, const char *sql);
+extern PGresult *mgrepl_remote_wait(MgRemote *remote, int timeout_ms);
+
+/* Ends the running command, if any, or else the connection. */
+extern void mgrepl_remote_cancel(MgRemote *remote);
+
+extern bool mgrepl_remote_failed_with(const PGresult *result, const char *sqlstate);
+
+/* These raise the error of the last wait, if it has one, and that of a failed connection. */
+extern void mgrepl_remote_check(MgRemote *remote);
+extern void mgrepl_remote_require(MgRemote *remote, int patience_ms);
+
+#endif							/* MGREPL_GROUPS_REMOTE_H */

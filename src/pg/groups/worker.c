@@ -1,0 +1,249 @@
+/*
+ * pg/groups/worker.c - see worker.h.
+ *
+ * After a restart, transactions in doubt must be resolved although no client connects.  The
+ * notifier cannot read the catalogs of other databases, but it can see that the file of their
+ * pg_foreign_data_wrapper is empty.  Any other database gets a worker, which may dismiss it.
+ */
+#include "postgres.h"
+
+#include <sys/stat.h>
+
+#include "access/htup_details.h"
+#include "access/xact.h"
+#include "catalog/pg_database.h"
+#include "catalog/pg_foreign_data_wrapper.h"
+#include "executor/spi.h"
+#include "foreign/foreign.h"
+#include "miscadmin.h"
+#include "pgstat.h"
+#include "postmaster/interrupt.h"
+#include "storage/shmem.h"
+#include "utils/guc.h"
+#include "utils/memutils.h"
+#include "utils/snapmgr.h"
+#include "utils/syscache.h"
+
+#include "pg/commit/token.h"
+#include "pg/groups/worker.h"
+#include "pg/node/database_map.h"
+#include "pg/node/shmem.h"
+#include "pg/util/clock.h"
+#include "pg/util/waits.h"
+
+#define WATCH_MS	1000
+#define ROUND_MS	250
+#define WORKERS_MAX	4			/* further databases take turns */
+
+typedef struct Job
+{
+	const char *sql;			/* runs in its own transaction, as a superuser */
+	int			period_ms;
+	int64		due_us;
+	int			last_error;		/* an error that repeats itself is logged once */
+} Job;
+
+static Job	jobs[] = {
+	{"SELECT mgrepl.groups_resolve()", 1000},
+};
+
+typedef struct Shared
+{
+	pg_atomic_uint32 wrappers;	/* grows after one was created [atomic] */
+	pg_atomic_uint64 dismissed; /* that count and a database that had no groups then [atomic] */
+} Shared;
+
+static Shared *shared = NULL;
+static bool created_wrapper = false;
+
+static MgWorkKind workers = {
+	.type = "mgrepl groups", .function = "mgrepl_groups_main", .limit = WORKERS_MAX,
+	.what = "a background worker for node groups"
+};
+
+Size
+mgrepl_groups_worker_shmem_size(void)
+{
+	return sizeof(Shared);
+}
+
+void
+mgrepl_groups_worker_shmem_init(void)
+{
+	bool		found;
+
+	shared = ShmemInitStruct("mgrepl groups worker", sizeof(Shared), &found);
+	if (found)
+		return;
+	pg_atomic_init_u32(&shared->wrappers, 1);
+	pg_atomic_init_u64(&shared->dismissed, 0);
+}
+
+static void
+announce_wrapper(XactEvent event, void *arg)
+{
+	if (event != XACT_EVENT_COMMIT || !created_wrapper)
+		return;
+	created_wrapper = false;
+	(void) pg_atomic_fetch_add_u32(&shared->wrappers, 1);
+	mgrepl_wake(*(volatile int *) &mgrepl_shared->notices.procno);
+}
+
+void
+mgrepl_groups_worker_note_wrapper(void)
+{
+	UnregisterXactCallback(announce_wrapper, NULL);
+	RegisterXactCallback(announce_wrapper, NULL);
+	created_wrapper = true;
+}
+
+/* After VACUUM FULL, the file has another name, and an empty one can remain for a while. */
+static bool
+may_have_groups(Oid database)
+{
+	HeapTuple	row = SearchSysCacheCopy1(DATABASEOID, ObjectIdGetDatum(database));
+	struct stat file;
+	char	   *path;
+
+	if (!HeapTupleIsValid(row))
+		return false;
+	path = GetDatabasePath(database, ((Form_pg_database) GETSTRUCT(row))->dattablespace);
+	return stat(psprintf("%s/%d", path, ForeignDataWrapperRelationId), &file) != 0 ||
+		file.st_size > 0 ||
+		stat(psprintf("%s/%d", path, ForeignDataWrapperOidIndexId), &file) != 0 ||
+		file.st_size == 0;
+}
+
+static List *
+list_candidates(void)
+{
+	MemoryContext caller = CurrentMemoryContext;
+	List	   *found;
+	ListCell   *cell;
+
+	StartTransactionCommand();
+	found = may_have_groups(MyDatabaseId) ? list_make1_oid(MyDatabaseId) : NIL;
+	foreach(cell, mgrepl_database_list())
+		if (may_have_groups(((MgDatabase *) lfirst(cell))->oid))
+			found = lappend_oid(found, ((MgDatabase *) lfirst(cell))->oid);
+	MemoryContextSwitchTo(TopMemoryContext);
+	found = list_copy(found);
+	CommitTransactionCommand();
+	MemoryContextSwitchTo(caller);
+	return found;
+}
+
+long
+mgrepl_groups_watch(long pause_ms)
+{
+	static List *candidates = NIL;
+	static uint32 listed_at = 0;
+	static uint32 next = 0;
+	static int64 due_us = 0;
+	uint32		wrappers = pg_atomic_read_u32(&shared->wrappers);
+	uint32		version = wrappers + mgrepl_database_map_version();
+	uint64		dismissed = pg_atomic_exchange_u64(&shared->dismissed, 0);
+
+	if (!mgrepl_node_takes_work())
+		return pause_ms;
+	if (version != listed_at)
+	{
+		list_free(candidates);
+		candidates = list_candidates();
+		listed_at = version;
+	}
+	if (dismissed >> 32 == wrappers)
+		candidates = list_delete_oid(candidates, (Oid) dismissed);
+	if (candidates == NIL)
+		return pause_ms;
+	if (mgrepl_now_us() < due_us)
+		return Min(pause_ms, WATCH_MS);
+	due_us = mgrepl_now_us() + WATCH_MS * INT64CONST(1000);
+	for (int i = 0; i < list_length(candidates); i++, next++)
+	{
+		Oid			oid = list_nth_oid(candidates, (int) (next % list_length(candidates)));
+
+		if (mgrepl_work_start((MgWork) {&workers, oid, oid, {wrappers}}, NULL) == MG_WORK_REFUSED)
+			break;
+	}
+	return Min(pause_ms, WATCH_MS);
+}
+
+static void
+run_job(Job *job)
+{
+	PG_TRY();
+	{
+		SetCurrentStatementStartTimestamp();
+		StartTransactionCommand();
+		pgstat_report_activity(STATE_RUNNING, job->sql);
+		PushActiveSnapshot(GetTransactionSnapshot());
+		if (SPI_connect() != SPI_OK_CONNECT || SPI_execute(job->sql, false, 0) < 0)
+			elog(ERROR, "could not run \"%s\"", job->sql);
+		SPI_finish();
+		PopActiveSnapshot();
+		CommitTransactionCommand();
+		job->last_error = 0;
+	}
+	PG_CATCH();
+	{
+		int			code = geterrcode();
+
+		HOLD_INTERRUPTS();
+		MemoryContextSwitchTo(TopMemoryContext);
+		if (code != job->last_error)
+			EmitErrorReport();
+		job->last_error = code;
+		FlushErrorState();
+		AbortOutOfAnyTransaction();
+		QueryCancelPending = false;
+		RESUME_INTERRUPTS();
+	}
+	PG_END_TRY();
+	pgstat_report_activity(STATE_IDLE, NULL);
+	(void) pgstat_report_stat(false);
+	job->due_us = mgrepl_now_us() + job->period_ms * INT64CONST(1000);
+}
+
+/* A command that drops, renames or copies the database locks it, and waits for its sessions. */
+static bool
+may_stay(bool *has_groups)
+{
+	LOCKTAG		tag;
+	bool		is_free;
+
+	SET_LOCKTAG_OBJECT(tag, InvalidOid, DatabaseRelationId, MyDatabaseId, 0);
+	StartTransactionCommand();
+	*has_groups = OidIsValid(get_foreign_data_wrapper_oid(MG_GROUPS_FDW, true));
+	is_free = LockAcquire(&tag, RowExclusiveLock, false, true) != LOCKACQUIRE_NOT_AVAIL;
+	CommitTransactionCommand();
+	return *has_groups && is_free && mgrepl_node_takes_work();
+}
+
+void
+mgrepl_groups_main(const MgWork *work)
+{
+	bool		has_groups;
+
+	SetConfigOption("search_path", "pg_catalog, pg_temp", PGC_SUSET, PGC_S_OVERRIDE);
+	SetConfigOption("default_transaction_isolation", "read committed", PGC_SUSET, PGC_S_OVERRIDE);
+	SetConfigOption("mgrepl.mode", "transparent", PGC_SUSET, PGC_S_OVERRIDE);
+	SetConfigOption("mgrepl.durability", "majority", PGC_SUSET, PGC_S_OVERRIDE);
+	SetConfigOption("lock_timeout", "1s", PGC_SUSET, PGC_S_OVERRIDE);
+	while (may_stay(&has_groups))
+	{
+		for (size_t i = 0; i < lengthof(jobs); i++)
+			if (mgrepl_now_us() >= jobs[i].due_us)
+				run_job(&jobs[i]);
+		if (mgrepl_work_must_make_room())
+			return;
+		mgrepl_sleep(ROUND_MS, MG_WAIT_MAIN);
+		if (ConfigReloadPending)
+		{
+			ConfigReloadPending = false;
+			ProcessConfigFile(PGC_SIGHUP);
+		}
+	}
+	if (!has_groups)
+		pg_atomic_write_u64(&shared->dismissed, (uint64) work->args[0] << 32 | MyDatabaseId);
+}

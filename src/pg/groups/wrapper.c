@@ -1,0 +1,33 @@
+/*
+ * pg/groups/wrapper.c - see wrapper.h.
+ */
+#include "postgres.h"
+
+#include "fmgr.h"
+
+#include "pg/groups/atomic.h"
+#include "pg/groups/redirect.h"
+#include "pg/groups/wrapper.h"
+
+PG_FUNCTION_INFO_V1(mgrepl_group_handler);
+
+FdwRoutine	mgrepl_postgres_fdw;
+
+/* group_handler() returns fdw_handler */
+Datum
+mgrepl_group_handler(PG_FUNCTION_ARGS)
+{
+	FdwRoutine *routine = makeNode(FdwRoutine);
+
+	if (mgrepl_postgres_fdw.type != T_FdwRoutine)
+	{
+		PGFunction	handler = (PGFunction)
+			load_external_function("$libdir/postgres_fdw", "postgres_fdw_handler", true, NULL);
+
+		mgrepl_postgres_fdw = *(FdwRoutine *) DatumGetPointer(handler(fcinfo));
+		mgrepl_redirect_install((pg_funcptr_t) handler);
+		mgrepl_atomic_install();
+	}
+	*routine = mgrepl_postgres_fdw;
+	PG_RETURN_POINTER(routine);
+}
