@@ -5,6 +5,7 @@
 #define MGREPL_GROUPS_H
 
 #include "pg/groups/map.h"
+#include "pg/groups/plan.h"
 #include "pg/groups/query.h"
 #include "pg/groups/worker.h"
 

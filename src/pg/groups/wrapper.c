@@ -6,7 +6,10 @@
 #include "fmgr.h"
 
 #include "pg/groups/atomic.h"
+#include "pg/groups/plan.h"
 #include "pg/groups/redirect.h"
+#include "pg/groups/rows.h"
+#include "pg/groups/upsert.h"
 #include "pg/groups/wrapper.h"
 
 PG_FUNCTION_INFO_V1(mgrepl_group_handler);
@@ -27,6 +30,9 @@ mgrepl_group_handler(PG_FUNCTION_ARGS)
 		mgrepl_postgres_fdw = *(FdwRoutine *) DatumGetPointer(handler(fcinfo));
 		mgrepl_redirect_install((pg_funcptr_t) handler);
 		mgrepl_atomic_install();
+		mgrepl_rows_wrap(&mgrepl_postgres_fdw);
+		mgrepl_upsert_wrap(&mgrepl_postgres_fdw);
+		mgrepl_plan_wrap(&mgrepl_postgres_fdw);
 	}
 	*routine = mgrepl_postgres_fdw;
 	PG_RETURN_POINTER(routine);

@@ -145,9 +145,8 @@ on_planner(Query *query, const char *text, int options, ParamListInfo params)
 	if (mgrepl_sync_wait || mgrepl_is_transparent())
 		mgrepl_sync_wait_begin_reading();
 
-	if (prev_planner != NULL)
-		return prev_planner(query, text, options, params);
-	return standard_planner(query, text, options, params);
+	return mgrepl_groups_plan(prev_planner != NULL ? prev_planner : standard_planner,
+							  query, text, options, params);
 }
 
 static void

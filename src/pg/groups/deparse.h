@@ -1,0 +1,28 @@
+/*
+ * pg/groups/deparse.h - turns a rewritten query into SQL that means the same in a group.
+ */
+#ifndef MGREPL_GROUPS_DEPARSE_H
+#define MGREPL_GROUPS_DEPARSE_H
+
+#include "postgres.h"
+
+#include "nodes/execnodes.h"
+#include "nodes/parsenodes.h"
+
+/*
+ * Returns NULL if a group cannot run the query.  Expressions that need this session and no row,
+ * such as parameters and now(), become $1, $2, ... and are returned in *values.  If "state" is
+ * given, they are evaluated and become literals instead.  The query is not modified.
+ */
+extern char *mgrepl_deparse_query(Query *query, PlanState *state, List **values);
+
+/* Evaluates one of those expressions. */
+extern Const *mgrepl_deparse_value(Expr *value, PlanState *state);
+
+/* The relation's qualified and quoted name. */
+extern char *mgrepl_deparse_name(Oid relid);
+
+/* The relation's column names, each after "prefix".  Their numbers are returned in *numbers. */
+extern char *mgrepl_deparse_columns(Oid relid, const char *prefix, List **numbers);
+
+#endif							/* MGREPL_GROUPS_DEPARSE_H */

@@ -1,0 +1,287 @@
+/*
+ * pg/groups/plan.c - see plan.h.
+ *
+ * PostgreSQL plans each statement as usual.  If pruning leaves one shard of each table, all in one
+ * group, the plan tree is replaced by a scan of postgres_fdw whose SQL is the whole statement.  The
+ * range table stays, and with it the privilege checks, table locks and plan invalidation.
+ *
+ * The SQL reads the group's partitioned tables.  It also names the shards, so that it waits for one
+ * that is arriving and fails for one that has left, instead of finding no rows.
+ */
+#include "pg/groups/plan.h"
+
+#include "access/table.h"
+#include "executor/executor.h"
+#include "foreign/foreign.h"
+#include "nodes/makefuncs.h"
+#include "nodes/nodeFuncs.h"
+#include "optimizer/cost.h"
+#include "optimizer/optimizer.h"
+#include "parser/parsetree.h"
+#include "utils/builtins.h"
+
+#include "pg/groups/deparse.h"
+#include "pg/groups/map.h"
+#include "pg/groups/upsert.h"
+#include "pg/util/compat.h"
+
+#define WHOLE_STATEMENT	(-1)	/* plan_node_id, which only parallel plans use */
+#define FETCH_ROWS		1000
+#define TARGET_ALIAS	"mgrepl_target"
+
+typedef struct Survey
+{
+	List	   *queries;		/* the statement and its subqueries */
+	bool		has_sharded;
+	bool		has_parameters;
+	bool		needs_original; /* of a reference table */
+} Survey;
+
+static FdwRoutine wrapped;
+
+/* Also prepares upserts and refuses MERGE. */
+static bool
+survey_query(Node *node, Survey *survey)
+{
+	Query	   *query = (Query *) node;
+
+	if (node == NULL)
+		return false;
+	if (IsA(node, Param) && ((Param *) node)->paramkind == PARAM_EXTERN)
+		survey->has_parameters = true;
+	if (!IsA(node, Query))
+		return expression_tree_walker(node, survey_query, survey);
+
+	survey->queries = lappend(survey->queries, query);
+	for (int i = 1; i <= list_length(query->rtable); i++)
+	{
+		RangeTblEntry *rte = rt_fetch(i, query->rtable);
+		MgMapKind	kind = rte->rtekind == RTE_RELATION ? mgrepl_map_kind(rte->relid) : MG_MAP_NONE;
+
+		/* While triggers fire, the copies may lack the statement's changes. */
+		if (kind == MG_MAP_REFERENCE &&
+			(rte->rellockmode != AccessShareLock || DirectFunctionCall1(pg_trigger_depth, 0) != 0))
+			survey->needs_original = true;
+		survey->has_sharded |= kind == MG_MAP_SHARDED;
+		if (kind != MG_MAP_SHARDED || i != query->resultRelation)
+			continue;
+		if (query->commandType == CMD_MERGE)
+			ereport(ERROR,
+					(errcode(ERRCODE_FEATURE_NOT_SUPPORTED),
+					 errmsg("cannot execute MERGE on sharded table %s",
+							mgrepl_deparse_name(rte->relid)),
+					 errhint("Use INSERT ... ON CONFLICT, UPDATE or DELETE.")));
+		if (query->onConflict != NULL)
+			mgrepl_upsert_before_plan(query);
+	}
+	return query_tree_walker(query, survey_query, survey, 0);
+}
+
+/* Starts a scan of the plan's shards, and lists them.  NULL unless they qualify, as above. */
+static ForeignScan *
+make_scan(PlannedStmt *plan, StringInfo shards)
+{
+	ForeignScan *scan = makeNode(ForeignScan);
+	Bitmapset  *parents = NULL;
+	ListCell   *cell;
+
+	foreach(cell, plan->appendRelations)
+	{
+		AppendRelInfo *child = lfirst(cell);
+		Oid			relid = rt_fetch(child->child_relid, plan->rtable)->relid;
+		Oid			server;
+
+		if (!OidIsValid(child->parent_reloid))
+			continue;			/* UNION ALL */
+		if (mgrepl_map_kind(relid) != MG_MAP_SHARD ||
+			bms_is_member((int) child->parent_relid, parents))
+			return NULL;
+		server = GetForeignServerIdByRelId(relid);
+		if (parents != NULL && server != scan->fs_server)
+			return NULL;
+		appendStringInfo(shards, "%s%s s%u", parents == NULL ? "" : ", ",
+						 mgrepl_deparse_name(relid), child->child_relid);
+		parents = bms_add_member(parents, (int) child->parent_relid);
+		scan->fs_server = server;
+		scan->fs_relids = bms_add_member(scan->fs_relids, (int) child->child_relid);
+	}
+	MgScannedTables(scan) = bms_copy(scan->fs_relids);
+	scan->operation = plan->commandType;
+	scan->scan.plan.plan_node_id = WHOLE_STATEMENT;
+	scan->scan.plan.total_cost = plan->planTree->total_cost;
+	scan->scan.plan.plan_rows = plan->planTree->plan_rows;
+	return parents == NULL ? NULL : scan;
+}
+
+/* Does postgres_fdw already send everything? */
+static bool
+is_remote(Plan *plan, CmdType operation)
+{
+	return IsA(plan, ForeignScan) && plan->qual == NIL &&
+		((ForeignScan *) plan)->operation == operation;
+}
+
+static bool
+send_select(PlannedStmt *plan, Query *query, ForeignScan *scan, const char *shards)
+{
+	char	   *sql = mgrepl_deparse_query(query, NULL, &scan->fdw_exprs);
+	List	   *numbers = NIL;
+	ListCell   *cell;
+
+	if (sql == NULL)
+		return false;
+	foreach(cell, query->targetList)
+	{
+		TargetEntry *column = lfirst(cell);
+		Var		   *var = makeVarFromTargetEntry(INDEX_VAR, column);
+
+		if (column->resjunk)
+			continue;
+		column->expr = (Expr *) makeNullConst(var->vartype, var->vartypmod, var->varcollid);
+		scan->fdw_scan_tlist = lappend(scan->fdw_scan_tlist, flatCopyTargetEntry(column));
+		column->expr = (Expr *) var;
+		scan->scan.plan.targetlist = lappend(scan->scan.plan.targetlist, column);
+		numbers = lappend_int(numbers, column->resno);
+	}
+	sql = psprintf("WITH shards AS (SELECT FROM %s) SELECT * FROM (%s) q", shards, sql);
+	scan->fdw_private = list_make3(makeString(sql), numbers, makeInteger(FETCH_ROWS));
+	plan->planTree = &scan->scan.plan;
+	return true;
+}
+
+/* RETURNING is computed here, from the columns of the changed row.  Does it need more? */
+static bool
+needs_more_than_row(Node *node, Query *query)
+{
+	Var		   *var = (Var *) node;
+
+	if (node == NULL)
+		return false;
+	if (IsA(node, Var))
+		return var->varno != query->resultRelation || var->varattno < 0;
+	return IsA(node, SubLink) || expression_tree_walker(node, needs_more_than_row, query);
+}
+
+static bool
+send_change(PlannedStmt *plan, Query *query, ForeignScan *scan, const char *shards)
+{
+	ModifyTable *modify = castNode(ModifyTable, plan->planTree);
+	int			target = linitial_int(modify->resultRelations);
+	Oid			relid = rt_fetch(target, plan->rtable)->relid;
+	Relation	shard = table_open(relid, NoLock);
+	bool		has_triggers = shard->trigdesc != NULL;
+	List	   *numbers = NIL;
+	char	   *sql;
+
+	table_close(shard, NoLock);
+	if (has_triggers || !bms_is_member(target, scan->fs_relids) || modify->partColsUpdated ||
+		query->withCheckOptions != NIL || MgReturnsOldOrNew(query) ||
+		needs_more_than_row((Node *) query->returningList, query))
+		return false;
+	query->returningList = NIL;
+	rt_fetch(query->resultRelation, query->rtable)->alias = makeAlias(TARGET_ALIAS, NIL);
+	sql = mgrepl_deparse_query(query, NULL, &scan->fdw_exprs);
+	if (sql == NULL)
+		return false;
+	sql = psprintf("%s %s (true OR EXISTS (SELECT FROM %s))", sql,
+				   query->jointree->quals == NULL ? "WHERE" : "AND", shards);
+	if (plan->hasReturning)
+		sql = psprintf("%s RETURNING %s", sql,
+					   mgrepl_deparse_columns(relid, TARGET_ALIAS ".", &numbers));
+	scan->fdw_private = list_make4(makeString(sql), makeBoolean(plan->hasReturning), numbers,
+								   makeBoolean(modify->canSetTag));
+	scan->scan.scanrelid = scan->resultRelation = target;
+
+	/* ModifyTable requires this column, although it does not read it. */
+	scan->scan.plan.targetlist =
+		list_make1(makeTargetEntry((Expr *) makeBoolConst(false, true), 1, "wholerow", true));
+	modify->plan.lefttree = &scan->scan.plan;
+	modify->plan.initPlan = modify->rowMarks = NIL;
+	modify->fdwDirectModifyPlans = bms_make_singleton(0);
+	modify->fdwPrivLists = list_make1(NIL);
+	return true;
+}
+
+static void
+require_privileges(PlannedStmt *plan, Query *query)
+{
+	ListCell   *cell;
+
+	foreach(cell, query->rtable)
+	{
+		RangeTblEntry *rte = lfirst(cell);
+
+		if (!OidIsValid(rte->relid))
+			continue;
+		rte->subquery = NULL;
+		MgMovePermissions(plan, query, rte);
+		plan->rtable = lappend(plan->rtable, rte);
+	}
+}
+
+PlannedStmt *
+mgrepl_groups_plan(planner_hook_type next, Query *query, const char *text, int options,
+				   ParamListInfo params)
+{
+	bool		is_select = query->commandType == CMD_SELECT;
+	Survey		survey = {0};
+	PlannedStmt *plan;
+	ForeignScan *scan;
+	StringInfo	shards;
+
+	if (mgrepl_map_has_groups())
+		(void) survey_query((Node *) query, &survey);
+	if (!survey.has_sharded || survey.needs_original || query->hasModifyingCTE ||
+		query->commandType == CMD_INSERT || query->commandType == CMD_MERGE ||
+		query->querySource != QSRC_ORIGINAL || (options & CURSOR_OPT_SCROLL) != 0)
+		return next(query, text, options, params);
+
+	plan = next((Query *) copyObjectImpl(query), text, options, params);
+	shards = makeStringInfo();
+	scan = make_scan(plan, shards);
+
+	/* The values of the parameters may select one shard, so discourage a generic plan. */
+	if (scan == NULL && params == NULL && survey.has_parameters)
+		plan->planTree->total_cost += disable_cost;
+	if (scan == NULL ||
+		(plan->subplans == NIL &&
+		 is_remote(is_select ? plan->planTree : outerPlan(plan->planTree), plan->commandType)))
+		return plan;
+	if ((is_select ? send_select : send_change) (plan, query, scan, shards->data))
+	{
+		/* The group also gets the subqueries that the planner removed as unreachable. */
+		for (int i = 1; i < list_length(survey.queries); i++)
+			require_privileges(plan, list_nth(survey.queries, i));
+		plan->subplans = NIL;
+		plan->parallelModeNeeded = false;
+		plan->jitFlags = 0;
+	}
+	return plan;
+}
+
+/* postgres_fdw would evaluate the parameters under its own search_path and DateStyle. */
+static void
+begin_scan(ForeignScanState *state, int flags)
+{
+	ForeignScan *scan = (ForeignScan *) state->ss.ps.plan;
+	ListCell   *cell;
+
+	if (scan->scan.plan.plan_node_id == WHOLE_STATEMENT && (flags & EXEC_FLAG_EXPLAIN_ONLY) == 0)
+	{
+		scan = copyObjectImpl(scan);
+		foreach(cell, scan->fdw_exprs)
+			lfirst(cell) = mgrepl_deparse_value(lfirst(cell), &state->ss.ps);
+		state->ss.ps.plan = &scan->scan.plan;
+	}
+	if (scan->operation == CMD_SELECT)
+		wrapped.BeginForeignScan(state, flags);
+	else
+		wrapped.BeginDirectModify(state, flags);
+}
+
+void
+mgrepl_plan_wrap(FdwRoutine *routine)
+{
+	wrapped = *routine;
+	routine->BeginForeignScan = routine->BeginDirectModify = begin_scan;
+}
