@@ -27,6 +27,12 @@ static const char checks_sql[] =
 " FROM pg_database d, pg_replication_origin"
 " WHERE NOT datallowconn AND roname ~ ('^mgrepl_db_[0-9]+_' || d.oid || '$')";
 
+static const char groups_sql[] =
+"SELECT format('database \"%s\" has node groups', current_database()),"
+" 'While mgrepl is running, call mgrepl.unshard_table() and mgrepl.drop_group().'"
+" FROM pg_foreign_data_wrapper"
+" WHERE fdwname = 'mgrepl_groups' AND oid IN (SELECT srvfdw FROM pg_foreign_server)";
+
 static const char databases_sql[] =
 "SELECT datname FROM pg_database WHERE datallowconn AND datconnlimit >= -1 AND dattablespace <> 0";
 
@@ -43,7 +49,8 @@ static const char triggers_sql[] =
 " AND tgfoid = 'suppress_redundant_updates_trigger'::regproc";
 
 static const char extension_sql[] =
-"SELECT unnest(ARRAY['BEGIN', 'DROP EXTENSION mgrepl',"
+"SELECT unnest(ARRAY['BEGIN', 'DROP FOREIGN DATA WRAPPER IF EXISTS mgrepl_groups',"
+" 'DROP SCHEMA IF EXISTS mgrepl_groups CASCADE', 'DROP EXTENSION mgrepl',"
 " 'DROP SCHEMA IF EXISTS mgrepl_admission, mgrepl_subscriptions, mgrepl_tokens CASCADE', 'COMMIT'])"
 " FROM pg_extension WHERE extname = 'mgrepl'";
 
@@ -89,6 +96,17 @@ static const char remains_sql[] =
 ") remains (item)";
 
 static bool
+check_database(PGconn *first, const char *database)
+{
+	PGconn	   *conn = cli_connect_database(first, database, APPLICATION);
+	bool		good = conn != NULL && cli_execute(conn, session_sql) &&
+		cli_no_problem(cli_query(conn, groups_sql, 0, NULL));
+
+	PQfinish(conn);
+	return good;
+}
+
+static bool
 clean_database(PGconn *first, const char *database)
 {
 	PGconn	   *conn = cli_connect_database(first, database, APPLICATION);
@@ -114,6 +132,8 @@ uninstall(PGconn *conn)
 		return CLI_REFUSED;
 	databases = cli_query(conn, databases_sql, 0, NULL);
 	good = databases != NULL;
+	for (int i = 0; good && i < PQntuples(databases); i++)
+		good = check_database(conn, PQgetvalue(databases, i, 0));
 	for (int i = 0; good && i < PQntuples(databases); i++)
 		good = clean_database(conn, PQgetvalue(databases, i, 0));
 	PQclear(databases);

@@ -28,7 +28,7 @@
 #define DATA_HEADER_BYTES	25
 
 static const char *const ignored_schemas[] = {
-	"mgrepl", "mgrepl_admission", "mgrepl_tokens", PROGRESS_SCHEMA
+	"mgrepl", "mgrepl_admission", "mgrepl_groups", "mgrepl_tokens", PROGRESS_SCHEMA
 };
 
 static List *ignored_tables = NIL;	/* the publisher's OIDs */

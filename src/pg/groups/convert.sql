@@ -129,7 +129,7 @@ BEGIN
         'Choose a key that is not an enum, array, range, composite value or OID.')
     FROM pg_type WHERE oid = hashed AND (typtype = 'p' OR typname = 'oid');
     places := coalesce(
-        (SELECT array_agg(group_name ORDER BY shard) FROM mgrepl.shards
+        (SELECT array_agg(group_name ORDER BY shard) FROM mgrepl.shards s
          WHERE colocation = shards || '/' || family GROUP BY table_name LIMIT 1),
         ARRAY(SELECT name FROM mgrepl.groups g ORDER BY g.shards, name));
     PERFORM mgrepl.create_group_schema(tbl, name) FROM mgrepl.groups;
@@ -168,8 +168,8 @@ BEGIN
     identity_names := identities::regclass[]::text[];
     extras := mgrepl.table_extras(tbl, identities);
 
-    -- ONLY leaves a unique index invalid.  Applications see the key, and the shards enforce it.
-    SELECT string_agg(concat(head, CASE WHEN step = 2 THEN 'ONLY ' END, tail), ';'),
+    -- ONLY leaves an index invalid, as a dump would.  Applications see it, and shards enforce it.
+    SELECT string_agg(concat(head, CASE WHEN step = 2 OR head ^@ 'CREATE' THEN 'ONLY ' END, tail), ';'),
         string_agg(head || tail, ';') INTO here, there FROM mgrepl.table_parts(tbl) WHERE step > 1;
 
     -- From here on, tbl is the old table and name is the new one.
@@ -212,7 +212,7 @@ BEGIN
         RAISE 'column "%" of table % does not exist', key, tbl USING ERRCODE = '42703';
     END IF;
     shards := coalesce(shards, max(shard_count), 16)
-        FROM mgrepl.shards WHERE table_name = colocate_with;
+        FROM mgrepl.shards s WHERE table_name = colocate_with;
 
     -- A table that references a sharded one is sharded by the column that references the key.
     WHILE i <= cardinality(tables) LOOP

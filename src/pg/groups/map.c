@@ -15,6 +15,7 @@
 #include "catalog/pg_foreign_table.h"
 #include "catalog/pg_inherits.h"
 #include "catalog/pg_trigger.h"
+#include "commands/vacuum.h"
 #include "foreign/foreign.h"
 #include "libpq-fe.h"
 #include "miscadmin.h"
@@ -27,7 +28,10 @@
 #include "utils/syscache.h"
 
 #include "pg/groups/map.h"
+#include "pg/node/error.h"
+#include "pg/nontable/analyze.h"
 
+PG_FUNCTION_INFO_V1(mgrepl_analyze_later);
 PG_FUNCTION_INFO_V1(mgrepl_conninfo_options);
 PG_FUNCTION_INFO_V1(mgrepl_current_groups);
 
@@ -160,6 +164,18 @@ mgrepl_map_kind(Oid relid)
 		default:
 			return MG_MAP_NONE;
 	}
+}
+
+Datum
+mgrepl_analyze_later(PG_FUNCTION_ARGS)
+{
+	MgAnalysis	analysis = {
+		.database = mgrepl_database_number(),
+		.relid = PG_GETARG_OID(0),
+		.target = default_statistics_target
+	};
+
+	PG_RETURN_BOOL(mgrepl_analyze_enqueue(&analysis));
 }
 
 Datum

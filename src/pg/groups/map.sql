@@ -187,7 +187,23 @@ BEGIN
 END $$;
 COMMENT ON FUNCTION mgrepl.place_shard IS 'internal: records which group stores a shard';
 
-REVOKE ALL ON FUNCTION mgrepl.lock_groups, mgrepl.revoke_defaults, mgrepl.table_parts,
+CREATE FUNCTION mgrepl.analyze_later(tbl regclass) RETURNS boolean
+LANGUAGE C STRICT AS 'MODULE_PATHNAME', 'mgrepl_analyze_later';
+COMMENT ON FUNCTION mgrepl.analyze_later IS 'internal: queues a table for ANALYZE on this node';
+
+-- A periodic job of each query node, because autovacuum ignores foreign tables.
+CREATE FUNCTION mgrepl.analyze_shards(group_name text) RETURNS void
+LANGUAGE plpgsql SET search_path = pg_catalog, pg_temp AS $$
+BEGIN
+    PERFORM mgrepl.analyze_later(c.oid) FROM mgrepl.group_query_apart($1,
+        'SELECT oid::regclass, reltuples FROM pg_class WHERE relispartition AND reltuples > 1000') r
+    JOIN mgrepl.shards s ON (s.shard_name::text, s.group_name) = (r[1], $1)
+    JOIN pg_class c ON c.oid = s.shard_name WHERE c.reltuples / r[2]::real NOT BETWEEN 0.5 AND 2;
+END $$;
+COMMENT ON FUNCTION mgrepl.analyze_shards IS 'internal: analyzes shards whose size has changed much';
+
+REVOKE ALL ON FUNCTION mgrepl.analyze_later, mgrepl.analyze_shards,
+    mgrepl.lock_groups, mgrepl.revoke_defaults, mgrepl.table_parts,
     mgrepl.in_groups, mgrepl.create_group_schema, mgrepl.create_shard, mgrepl.place_shard FROM PUBLIC;
 
 -- Node groups: adding, changing and dropping a group ---------------------------

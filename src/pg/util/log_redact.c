@@ -25,18 +25,47 @@ may_log_statement(const ErrorData *edata)
 		 edata->elevel == LOG || edata->elevel == LOG_SERVER_ONLY);
 }
 
+static bool
+sets_group_login(const char *text)
+{
+	return text != NULL && (strcasestr(text, "mgrepl.add_group") != NULL ||
+							strcasestr(text, "mgrepl.alter_group") != NULL);
+}
+
+/* Quotes can be nested, so a group's password is masked up to the end of its line. */
+static void
+redact(char *text)
+{
+	static const char *const starts[] = {"password=", "password =", "password '", "password E'", "://"};
+
+	mg_redact(text);
+	for (size_t i = 0; text != NULL && i < lengthof(starts); i++)
+	{
+		char	   *p = strstr(text, starts[i]);
+
+		if (p == NULL || !(sets_group_login(text) || sets_group_login(debug_query_string)))
+			continue;
+		for (; p != NULL; p = strstr(p, starts[i]))
+		{
+			p += strlen(starts[i]);
+			memset(p, '*', strcspn(p, "\n"));
+		}
+	}
+}
+
 void
 mgrepl_log_redact(ErrorData *edata)
 {
-	mg_redact(edata->message);
-	mg_redact(edata->detail);
-	mg_redact(edata->detail_log);
-	mg_redact(edata->hint);
-	mg_redact(edata->context);
-	mg_redact(edata->internalquery);
+	redact(edata->message);
+	redact(edata->detail);
+	redact(edata->detail_log);
+	redact(edata->hint);
+	redact(edata->context);
+	redact(edata->internalquery);
 
 	/* The statement may still be executing, so it cannot be overwritten.  Omit it instead. */
-	if (may_log_statement(edata) && mg_redact_needed(debug_query_string))
+	if (may_log_statement(edata) &&
+		(mg_redact_needed(debug_query_string) || sets_group_login(debug_query_string)))
 		edata->hide_stmt = true;
 
 	/* These appear in log_line_prefix and in the columns of csvlog and jsonlog. */

@@ -1,5 +1,5 @@
 /*
- * pg/util/log_redact.h - keep the secrets of invitation tokens out of the server log.
+ * pg/util/log_redact.h - keep invitation tokens and node groups' passwords out of the server log.
  */
 #ifndef MGREPL_LOG_REDACT_H
 #define MGREPL_LOG_REDACT_H
