@@ -13,6 +13,7 @@ use warnings;
 use File::Basename qw(basename dirname);
 use List::Util qw(uniq);
 use MgCluster;
+use MgGroups;
 use PostgreSQL::Test::Cluster;
 use PostgreSQL::Test::Utils;
 use Test::More;
@@ -32,9 +33,9 @@ wal_level = logical
 };
 
 # Applications connect as postgres, whoever runs this.  They find an empty database.
-my $empty = q{
+my $superuser = q{DO $$ BEGIN IF to_regrole('postgres') IS NULL THEN CREATE ROLE postgres SUPERUSER LOGIN; END IF; END $$;};
+my $empty = $superuser . q{
 SET client_min_messages = error;
-DO $$ BEGIN IF to_regrole('postgres') IS NULL THEN CREATE ROLE postgres SUPERUSER LOGIN; END IF; END $$;
 DO $$ DECLARE s text; BEGIN
 	FOR s IN SELECT evtname FROM pg_event_trigger LOOP EXECUTE format('DROP EVENT TRIGGER %I', s); END LOOP;
 	FOR s IN SELECT pubname FROM pg_publication LOOP EXECUTE format('DROP PUBLICATION %I', s); END LOOP;
@@ -81,7 +82,17 @@ sub run_on_nodes
 	return run_app($app, map { $_->port } @nodes);
 }
 
-# The same through HAProxy, in a directory of its own.  Adds { nodes_used, errors => { "SQLSTATE message" => count } }.
+# Emptying a query cluster's database would remove its groups, so these applications drop their own tables.
+sub run_sharded
+{
+	my ($app, @nodes) = @_;
+
+	local $ENV{APP_GROUPS} = 1;
+	$nodes[0]->safe_psql('postgres', $superuser);
+	return run_app($app, map { $_->port } @nodes);
+}
+
+# Runs it through HAProxy, in a directory of its own.  Adds { nodes_used, errors => { "SQLSTATE message" => count } }.
 sub run_balanced
 {
 	my ($app, @nodes) = @_;
@@ -146,19 +157,22 @@ my $plain = PostgreSQL::Test::Cluster->new('plain');
 $plain->init(extra => [ '--encoding=UTF8', '--locale=C' ]);
 $plain->append_conf('postgresql.conf', $conf);
 $plain->start;
-my ($optimistic, $transparent);
+my ($optimistic, $transparent, $rig);
 
 for my $app (@ARGV)
 {
 	my $name = basename(dirname($app));
 	my $balanced = slurp_file($app) =~ /^# behind the balancer$/m;
 	my $run = $balanced ? \&run_balanced : \&run_on_nodes;
-	my $cluster = $balanced
+	my $sharded = slurp_file($app) =~ /^# with node groups$/m;
+	my $cluster = $sharded
+	  ? ($rig //= MgGroups->new(query_nodes => 3, calm => 1, query => { conf => $conf }))->query
+	  : $balanced
 	  ? ($transparent //= MgCluster->new(nodes => 3, name => 't', calm => 1, mode => 'transparent', main => 'postgres', conf => $conf . "mgrepl.log_conflicts = on\n" . ($ENV{MG_CONF} // '') . "\n"))
 	  : ($optimistic //= MgCluster->new(nodes => 3, mode => 'optimistic', databases => '', conf => $conf));
 	my $one = $run->($app, $plain, $plain, $plain);
 	my %differed = map { ($_ => $cluster->status($_, 'definitions_differ')) } $cluster->all;
-	my $all = $run->($app, map { $cluster->node($_) } $cluster->all);
+	my $all = ($sharded ? \&run_sharded : $run)->($app, map { $cluster->node($_) } $cluster->all);
 
 	subtest sprintf('%s (%d s, on one server %d s)', $name, $all->{seconds}, $one->{seconds}) => sub {
 		is($one->{rc}, 0, 'one server') or diag($one->{out}, substr $one->{err}, -4000);

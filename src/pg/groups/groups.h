@@ -4,6 +4,7 @@
 #ifndef MGREPL_GROUPS_H
 #define MGREPL_GROUPS_H
 
+#include "pg/groups/ddl.h"
 #include "pg/groups/map.h"
 #include "pg/groups/plan.h"
 #include "pg/groups/query.h"

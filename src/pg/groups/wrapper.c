@@ -6,6 +6,7 @@
 #include "fmgr.h"
 
 #include "pg/groups/atomic.h"
+#include "pg/groups/ddl.h"
 #include "pg/groups/plan.h"
 #include "pg/groups/redirect.h"
 #include "pg/groups/rows.h"
@@ -35,5 +36,6 @@ mgrepl_group_handler(PG_FUNCTION_ARGS)
 		mgrepl_plan_wrap(&mgrepl_postgres_fdw);
 	}
 	*routine = mgrepl_postgres_fdw;
+	routine->ExecForeignTruncate = mgrepl_groups_ddl_skip_truncate;
 	PG_RETURN_POINTER(routine);
 }

@@ -296,12 +296,20 @@ run_utility(PlannedStmt *pstmt, const char *text, bool read_only_tree,
 }
 
 static void
-attempt_utility(void *arg)
+run_utility_call(void *arg)
 {
 	const DdlCall *call = arg;
 
 	run_utility(call->pstmt, call->query_string, call->read_only_tree, call->context, call->params,
 				call->query_env, call->dest, call->qc);
+}
+
+static void
+attempt_utility(void *arg)
+{
+	const DdlCall *call = arg;
+
+	mgrepl_groups_ddl_run(call->pstmt->utilityStmt, call->context, run_utility_call, arg);
 }
 
 static void
@@ -341,6 +349,7 @@ on_object_access(ObjectAccessType access, Oid class, Oid object, int subid, void
 		mgrepl_groups_worker_note_wrapper();
 	if (access == OAT_DROP && class == DatabaseRelationId)	/* on this node alone */
 		mgrepl_database_map_remove(object);
+	mgrepl_groups_ddl_object_access(access, class, object, subid);
 	mgrepl_ddl_object_access(access, class, object, subid, arg);
 	if (prev_object_access != NULL)
 		prev_object_access(access, class, object, subid, arg);
