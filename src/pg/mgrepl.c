@@ -24,7 +24,7 @@
 #include "pg/ddl/reconcile/inlined.h"
 #include "pg/followers/slot_functions.h"
 #include "pg/followers/subscriber.h"
-#include "pg/groups/map.h"
+#include "pg/groups/groups.h"
 #include "pg/hooks/heap.h"
 #include "pg/hooks/hooks.h"
 #include "pg/hooks/snapshot_ids.h"
@@ -78,6 +78,7 @@ _PG_init(void)
 	mgrepl_config_save_command_line();
 	mgrepl_drain_define();
 	mgrepl_map_define();
+	mgrepl_barrier_install();
 	mgrepl_guc_define(mgrepl_guc_override);
 	mgrepl_config_inherit_at_start();
 	mgrepl_position_make_room();

@@ -510,6 +510,17 @@ mgrepl_commit_status(PG_FUNCTION_ARGS)
 	PG_RETURN_TEXT_P(cstring_to_text(status_of(&token)));
 }
 
+bool
+mgrepl_token_is_committed(const char *chars)
+{
+	MgToken		token;
+
+	if (!parse_token(chars, &token))
+		return false;
+	token.cluster = this_cluster();
+	return mgrepl_token_table_find(&token, GetLatestSnapshot()) == MG_TOKEN_PRESENT;
+}
+
 /* ---- retention ---- */
 
 /* token_seqno(token text) returns bigint */

@@ -27,6 +27,9 @@ extern void mgrepl_token_shmem_init(void);
 /* Returns true if the current transaction, or an earlier attempt at its statement, has a token. */
 extern bool mgrepl_token_is_taken(void);
 
+/* Returns true if the text is a token whose commit is visible on this node now.  Sets no fence. */
+extern bool mgrepl_token_is_committed(const char *chars);
+
 /*
  * At COMMIT: adds the token's row and key to the writeset, if there is a token.  Call it after
  * mgrepl_serializable_capture(), or all SERIALIZABLE transactions with tokens would conflict.

@@ -4,10 +4,13 @@
 #ifndef MGREPL_GROUPS_H
 #define MGREPL_GROUPS_H
 
+#include "pg/groups/barrier.h"
+#include "pg/groups/deadlock.h"
 #include "pg/groups/ddl.h"
 #include "pg/groups/map.h"
 #include "pg/groups/plan.h"
 #include "pg/groups/query.h"
+#include "pg/groups/snapshot.h"
 #include "pg/groups/worker.h"
 
 #endif							/* MGREPL_GROUPS_H */

@@ -21,7 +21,6 @@
 #define CLEANUP_MS		10000
 
 List	   *mgrepl_links = NIL;
-const char *(*mgrepl_link_start_hook) (Oid server) = NULL;
 
 static void
 discard_pending(MgLink *link)
@@ -105,7 +104,6 @@ mgrepl_link(Oid server)
 static char *
 prepare_start(MgLink *link)
 {
-	const char *more;
 	ListCell   *cell;
 
 	if (!mgrepl_is_transparent())
@@ -124,13 +122,11 @@ prepare_start(MgLink *link)
 					 errmsg("a SERIALIZABLE transaction cannot use more than one node group"),
 					 errhint("Restrict it to one shard key, or use REPEATABLE READ.")));
 	mgrepl_unlocked_stop();
-	more = mgrepl_link_start_hook ? mgrepl_link_start_hook(link->remote->server) : NULL;
 	mgrepl_remote_configure(link->remote);
 	mgrepl_remote_require(link->remote, FAILOVER_MS);
-	return psprintf("START TRANSACTION%s;%s;",
+	return psprintf("START TRANSACTION%s;",
 					IsolationIsSerializable() ? " ISOLATION LEVEL SERIALIZABLE" :
-					IsolationUsesXactSnapshot() ? " ISOLATION LEVEL REPEATABLE READ" : "",
-					more ? more : "");
+					IsolationUsesXactSnapshot() ? " ISOLATION LEVEL REPEATABLE READ" : "");
 }
 
 void

@@ -30,9 +30,6 @@ typedef struct MgLink
 /* All links of this process.  They are never freed. */
 extern List *mgrepl_links;
 
-/* If set: returns SQL to run directly after a group's START TRANSACTION, or NULL.  May raise. */
-extern const char *(*mgrepl_link_start_hook) (Oid server);
-
 extern MgLink *mgrepl_link(Oid server);
 
 /* Creates savepoints in the group, up to this local nesting level. */

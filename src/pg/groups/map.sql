@@ -301,7 +301,7 @@ BEGIN
     END LOOP;
     EXECUTE format('CREATE SERVER %I FOREIGN DATA WRAPPER mgrepl_groups; CREATE USER MAPPING '
         'FOR PUBLIC SERVER %1$I OPTIONS (password_required ''false'')', name);
-    PERFORM mgrepl.alter_group(name, conninfo);
+    PERFORM mgrepl.attach_group(name, coalesce(conninfo, ''));
     IF (SELECT count(DISTINCT split_part(gtid, ':', 1)) < count(*)
         FROM (SELECT mgrepl.gtid() UNION ALL SELECT r[1] FROM mgrepl.groups g,
               mgrepl.group_query_apart(g.name, 'SELECT mgrepl.gtid()') r) clusters (gtid)) THEN

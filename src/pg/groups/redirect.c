@@ -14,9 +14,11 @@
 #include "utils/builtins.h"
 #include "utils/memutils.h"
 
+#include "pg/groups/barrier.h"
 #include "pg/groups/link.h"
 #include "pg/groups/query.h"
 #include "pg/groups/redirect.h"
+#include "pg/groups/snapshot.h"
 #include "pg/patch/library_calls.h"
 
 #define OLDEST_VERSION	150000
@@ -36,8 +38,6 @@ typedef struct StandIn
 	char	   *tag;
 	bool		locks_rows;
 } StandIn;
-
-const char *(*mgrepl_redirect_tag_hook) (Oid server) = NULL;
 
 static List *stand_ins = NIL;
 
@@ -171,18 +171,18 @@ forward(StandIn *in, const char *tag, const char *sql, bool writes)
 
 /* Whatever is not known to be a read counts as a write. */
 static int
-run_statement(StandIn *in, const char *sql, int n, const char *const *values)
+run_statement(StandIn *in, const char *sql, int n, const char *const *values, bool reads)
 {
-	Oid			server = in->link->remote->server;
-	const char *tag = mgrepl_redirect_tag_hook ? mgrepl_redirect_tag_hook(server) : NULL;
+	char	   *tag = mgrepl_snapshot_tag(reads);
 	MemoryContext caller = MemoryContextSwitchTo(TopTransactionContext);
 	char	   *bound = bind_values(sql, n, values, &in->locks_rows);
 
 	MemoryContextSwitchTo(caller);
+	mgrepl_barrier_check(in->link->remote->server);
 	if (begins(sql, "DECLARE "))
 	{
 		in->declare = bound;
-		in->tag = MemoryContextStrdup(TopTransactionContext, tag ? tag : "");
+		in->tag = MemoryContextStrdup(TopTransactionContext, tag);
 		return acknowledge(in);
 	}
 	(void) forward(in, tag, bound, true);
@@ -228,7 +228,7 @@ send_query(PGconn *conn, const char *sql)
 		begins(sql, "EXPLAIN "))
 		return forward(in, NULL, sql, false);
 	if (begins(sql, "DECLARE ") || begins(sql, "TRUNCATE "))
-		return run_statement(in, sql, 0, NULL);
+		return run_statement(in, sql, 0, NULL, false);
 
 	if (begins(sql, "START TRANSACTION"))
 	{
@@ -258,7 +258,7 @@ static int
 send_params(PGconn *conn, const char *sql, int n, const Oid *types, const char *const *values,
 			const int *lengths, const int *formats, int format)
 {
-	return find(conn) ? run_statement(find(conn), sql, n, values) :
+	return find(conn) ? run_statement(find(conn), sql, n, values, true) :
 		PQsendQueryParams(conn, sql, n, types, values, lengths, formats, format);
 }
 
@@ -283,7 +283,7 @@ send_prepared(PGconn *conn, const char *name, int n, const char *const *values,
 {
 	StandIn    *in = find(conn);
 
-	return in ? run_statement(in, strVal(find_prepared(in, name)->arg), n, values) :
+	return in ? run_statement(in, strVal(find_prepared(in, name)->arg), n, values, false) :
 		PQsendQueryPrepared(conn, name, n, values, lengths, formats, format);
 }
 

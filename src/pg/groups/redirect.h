@@ -9,9 +9,6 @@
 
 #include "postgres.h"
 
-/* If set: returns a comment to precede the message with a DECLARE or a write, or NULL. */
-extern const char *(*mgrepl_redirect_tag_hook) (Oid server);
-
 /* Once in a process.  The argument is any function of postgres_fdw. */
 extern void mgrepl_redirect_install(pg_funcptr_t in_library);
 

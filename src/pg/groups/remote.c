@@ -18,6 +18,7 @@
 #include "utils/builtins.h"
 #include "utils/memutils.h"
 
+#include "pg/groups/history.h"
 #include "pg/groups/remote.h"
 #include "pg/node/error.h"
 #include "pg/node/shmem.h"
@@ -101,6 +102,7 @@ mgrepl_remote_configure(MgRemote *remote)
 	MemoryContext caller;
 	ListCell   *cell;
 
+	mgrepl_history_check(server);
 	namestrcpy(&remote->group, server->servername);
 	if (equal(options, remote->options))
 		return;

@@ -144,6 +144,7 @@ on_planner(Query *query, const char *text, int options, ParamListInfo params)
 	/* Wait before planning: a plan depends on the current partitions and function bodies. */
 	if (mgrepl_sync_wait || mgrepl_is_transparent())
 		mgrepl_sync_wait_begin_reading();
+	mgrepl_barrier_before_query();
 
 	return mgrepl_groups_plan(prev_planner != NULL ? prev_planner : standard_planner,
 							  query, text, options, params);
@@ -159,6 +160,8 @@ on_executor_start(QueryDesc *query, int flags)
 	if ((flags & EXEC_FLAG_EXPLAIN_ONLY) == 0)
 	{
 		mgrepl_sync_wait_begin_reading();
+		mgrepl_barrier_before_query();
+		mgrepl_snapshot_obey_tag(query);
 		mgrepl_serializable_begin();
 		if (query->plannedstmt->resultRelations != NIL)
 		{
@@ -177,6 +180,8 @@ on_executor_start(QueryDesc *query, int flags)
 	else
 		standard_ExecutorStart(query, flags);
 
+	if (mgrepl_map_has_groups())
+		mgrepl_snapshot_open(query);
 	if ((flags & EXEC_FLAG_EXPLAIN_ONLY) == 0)
 		mgrepl_serializable_query(query);
 	if (query->plannedstmt->resultRelations != NIL)
@@ -319,10 +324,14 @@ on_process_utility(PlannedStmt *pstmt, const char *text, bool read_only_tree,
 {
 	DdlCall		call = {pstmt, text, read_only_tree, context, params, env, dest, qc};
 	MgTableLocking locking = mgrepl_table_locking;
+	bool		outer;
+	bool		suspended;
+
+	mgrepl_barrier_before_utility(pstmt->utilityStmt);
 
 	/* This is outermost so that it covers all steps into which a statement is divided. */
-	bool		outer = mgrepl_sync_wait_enter_utility(pstmt->utilityStmt, context);
-	bool		suspended = mgrepl_new_type_suspend();
+	outer = mgrepl_sync_wait_enter_utility(pstmt->utilityStmt, context);
+	suspended = mgrepl_new_type_suspend();
 
 	PG_TRY();
 	{
@@ -380,6 +389,7 @@ on_emit_log(ErrorData *edata)
 		/* This comes first because it must also see the messages that are not logged. */
 		mgrepl_timeline_on_message(edata);
 		mgrepl_lock_fence_on_message(edata);
+		mgrepl_deadlock_on_message(edata);
 		mgrepl_missing_objects_on_message(edata);
 		if (mgrepl_cancel_forward(edata) || !mgrepl_bfabort_on_message(edata))
 		{

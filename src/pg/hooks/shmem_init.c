@@ -73,6 +73,7 @@ mgrepl_shmem_request(void)
 {
 	RequestAddinShmemSpace(add_size(add_size(shared_size(), recent_size()), add_size(mgrepl_sequence_shmem_size(), mgrepl_taken_back_shmem_size())));
 	RequestAddinShmemSpace(mgrepl_token_shmem_size());
+	RequestAddinShmemSpace(mgrepl_deadlock_shmem_size());
 	RequestAddinShmemSpace(mgrepl_groups_worker_shmem_size());
 	mgrepl_conflict_shmem_request();
 	RequestAddinShmemSpace(mgrepl_health_shmem_size());
@@ -223,6 +224,7 @@ mgrepl_shmem_startup(void)
 	mgrepl_work_shmem_init();
 	mgrepl_taken_back_shmem_init();
 	mgrepl_token_shmem_init();
+	mgrepl_deadlock_shmem_init();
 	mgrepl_groups_worker_shmem_init();
 	mgrepl_conflict_shmem_init();
 	mgrepl_health_shmem_init();

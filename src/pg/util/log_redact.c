@@ -29,6 +29,7 @@ static bool
 sets_group_login(const char *text)
 {
 	return text != NULL && (strcasestr(text, "mgrepl.add_group") != NULL ||
+							strcasestr(text, "mgrepl.attach_group") != NULL ||
 							strcasestr(text, "mgrepl.alter_group") != NULL);
 }
 

@@ -1,0 +1,192 @@
+/*
+ * pg/groups/snapshot.c - see snapshot.h.
+ *
+ * A query node numbers its snapshots.  A tag has the number to use or 0, and the numbers of all
+ * open snapshots.  The group takes a snapshot for each when it first sees it, so a cursor or an
+ * outer query does not see what later statements write.  It releases those no longer listed.
+ */
+#include "postgres.h"
+
+#include "access/xact.h"
+#include "lib/ilist.h"
+#include "tcop/pquery.h"
+#include "tcop/tcopprot.h"
+#include "utils/memutils.h"
+#include "utils/snapmgr.h"
+
+#include "pg/groups/snapshot.h"
+#include "pg/submit/sync_wait.h"
+
+#define TAG		"/*snapshot "
+
+typedef struct Numbered
+{
+	dlist_node	node;
+	uint64		number;
+	Snapshot	snapshot;
+	MemoryContextCallback at_end;	/* on a query node */
+	bool		listed;			/* in a group */
+} Numbered;
+
+/* ---- on a query node ---- */
+
+static dlist_head open_queries = DLIST_STATIC_INIT(open_queries);
+static uint64 newest = 0;
+
+static uint64
+number_of(Snapshot snapshot)
+{
+	dlist_iter	iter;
+
+	dlist_foreach(iter, &open_queries)
+		if (((Numbered *) iter.cur)->snapshot == snapshot)
+			return ((Numbered *) iter.cur)->number;
+	return 0;
+}
+
+static void
+close_query(void *arg)
+{
+	dlist_delete(arg);
+}
+
+void
+mgrepl_snapshot_open(QueryDesc *query)
+{
+	Numbered   *entry = MemoryContextAlloc(query->estate->es_query_cxt, sizeof(Numbered));
+
+	/*
+	 * A STABLE function shares its caller's snapshot.  Each query registers it twice; without that
+	 * test, the address could be that of a freed snapshot, which a failed cursor still lists.
+	 */
+	entry->snapshot = query->snapshot;
+	entry->number = query->snapshot != NULL && query->snapshot->regd_count >= 4 ?
+		number_of(query->snapshot) : 0;
+	if (entry->number == 0)
+		entry->number = ++newest;
+	entry->at_end = (MemoryContextCallback) {.func = close_query, .arg = entry};
+	MemoryContextRegisterResetCallback(query->estate->es_query_cxt, &entry->at_end);
+	dlist_push_head(&open_queries, &entry->node);
+}
+
+char *
+mgrepl_snapshot_tag(bool reads)
+{
+	static StringInfoData tagged;
+	MemoryContext caller = MemoryContextSwitchTo(TopMemoryContext);
+	dlist_iter	iter;
+
+	if (tagged.data == NULL)
+		initStringInfo(&tagged);
+	MemoryContextSwitchTo(caller);
+	resetStringInfo(&tagged);
+	appendStringInfo(&tagged, TAG UINT64_FORMAT,
+					 reads && ActiveSnapshotSet() ? number_of(GetActiveSnapshot()) : 0);
+	dlist_foreach(iter, &open_queries)
+		appendStringInfo(&tagged, " " UINT64_FORMAT, ((Numbered *) iter.cur)->number);
+	appendStringInfoString(&tagged, "*/ ");
+	return tagged.data;
+}
+
+/* ---- in a group ---- */
+
+static dlist_head held = DLIST_STATIC_INIT(held);
+
+static void
+release_unlisted(void)
+{
+	dlist_mutable_iter iter;
+
+	dlist_foreach_modify(iter, &held)
+	{
+		Numbered   *entry = (Numbered *) iter.cur;
+
+		if (entry->listed)
+		{
+			entry->listed = false;
+			continue;
+		}
+		dlist_delete(&entry->node);
+		UnregisterSnapshotFromOwner(entry->snapshot, TopTransactionResourceOwner);
+		pfree(entry);
+	}
+}
+
+static void
+on_xact_end(XactEvent event, void *arg)
+{
+	while (!dlist_is_empty(&held))
+		release_unlisted();
+}
+
+static Snapshot
+hold(uint64 number, Snapshot current)
+{
+	dlist_iter	iter;
+	Numbered   *entry = NULL;
+
+	dlist_foreach(iter, &held)
+		if (((Numbered *) iter.cur)->number == number)
+			entry = (Numbered *) iter.cur;
+	if (entry == NULL)
+	{
+		entry = MemoryContextAlloc(TopTransactionContext, sizeof(Numbered));
+		entry->number = number;
+		PushCopiedSnapshot(current);
+		entry->snapshot = RegisterSnapshotOnOwner(GetActiveSnapshot(), TopTransactionResourceOwner);
+		PopActiveSnapshot();
+		dlist_push_head(&held, &entry->node);
+	}
+	entry->listed = true;
+	return entry->snapshot;
+}
+
+static void
+share_snapshot(QueryDesc *query, const char *numbers)
+{
+	static bool registered = false;
+	char	   *next;
+	uint64		wanted = strtou64(numbers, &next, 10);
+	uint64		number;
+	Snapshot	shared = NULL;
+
+	if (!registered)
+		RegisterXactCallback(on_xact_end, NULL);
+	registered = true;
+	while ((number = strtou64(next, &next, 10)) != 0)
+	{
+		Snapshot	snapshot = hold(number, query->snapshot);
+
+		if (number == wanted)
+			shared = snapshot;
+	}
+	release_unlisted();
+	if (shared == NULL)
+		return;
+	PopActiveSnapshot();
+	PushCopiedSnapshot(shared);
+	UnregisterSnapshot(query->snapshot);
+	query->snapshot = RegisterSnapshot(GetActiveSnapshot());
+}
+
+void
+mgrepl_snapshot_obey_tag(QueryDesc *query)
+{
+	const char *sql = query->sourceText;
+
+	if (likely(sql == NULL || sql[0] != '/') || strncmp(sql, TAG, strlen(TAG)) != 0)
+		return;
+
+	/* Any client can send a tag, so leave a snapshot alone that something else may be using. */
+	if (IsInParallelMode() || mgrepl_sync_wait_in_command() || !ActiveSnapshotSet() ||
+		query->snapshot != GetActiveSnapshot() || debug_query_string == NULL ||
+		strcmp(sql, debug_query_string) != 0 ||
+		(ActivePortal != NULL && ActivePortal->portalSnapshot == query->snapshot &&
+		 query->snapshot->active_count == 1))
+		return;
+	if (strncmp(sql, MG_SNAPSHOT_RENEW, strlen(MG_SNAPSHOT_RENEW)) != 0)
+		share_snapshot(query, sql + strlen(TAG));
+	else if (XactIsoLevel == XACT_REPEATABLE_READ && dlist_is_empty(&held) &&
+			 !TransactionIdIsValid(GetTopTransactionIdIfAny()))
+		mgrepl_sync_wait_renew();
+}

@@ -1,0 +1,105 @@
+# Snapshots of statements and of REPEATABLE READ transactions in node groups, and deadlocks.
+
+use strict;
+use warnings;
+
+use MgGroups;
+use MgLocks qw(must outcome);
+use Test::More;
+
+my $rig = MgGroups->new(calm => 1, conf => 'deadlock_timeout = 100ms');
+my $q   = $rig->query;
+$q->sql(1, q{
+	CREATE TABLE account (id int PRIMARY KEY, balance int);
+	CREATE TABLE cash (id int PRIMARY KEY, balance int);
+	SELECT mgrepl.shard_table('account', 'id', shards => 4);
+	INSERT INTO account SELECT generate_series(1, 1000), 0;
+	INSERT INTO cash VALUES (1, 0);
+	CREATE FUNCTION stable_sum() RETURNS bigint STABLE LANGUAGE plpgsql
+		AS 'BEGIN RETURN (SELECT sum(balance) FROM account); END';
+	CREATE FUNCTION raise_all() RETURNS bigint LANGUAGE plpgsql
+		AS 'BEGIN UPDATE account SET balance = balance + 1; RETURN stable_sum(); END'});
+my ($in_a, $in_b) = map { $_->sql(1, 'SELECT min(id) FROM account') } $rig->groups;
+my ($one, $two) = map { $q->session(1) } 1, 2;
+my $repeatable = 'BEGIN ISOLATION LEVEL REPEATABLE READ';
+my $sum        = 'SELECT sum(balance) FROM account';
+
+sub add { my ($id, $n) = @_; return "UPDATE account SET balance = balance + $n WHERE id = $id;"; }
+
+# ---- a statement does not see later writes of its own transaction ----
+for my $begin ('BEGIN', $repeatable)
+{
+	must($one, $begin);
+	is(must($one, "SELECT raise_all(), stable_sum(), ($sum)"),
+		'1000|0|0', "$begin: only a volatile function has its own snapshots");
+	is( must($one, "DECLARE c CURSOR FOR $sum; UPDATE account SET balance = 2 + 0 * random()
+			WHERE id <= 10; SAVEPOINT s; $sum; ROLLBACK TO s; FETCH c"),
+		"1010\n1000", '... a cursor keeps its snapshot');
+	is( must($one, 'INSERT INTO account SELECT id + 1000, 0 FROM account;
+			SELECT count(*) FROM account'),
+		2000, '... and INSERT does not read its own rows');
+	is($one->run('ROLLBACK')->{err}, '', '... without a warning');
+}
+
+# ---- nor those of others, in a group that it has used ----
+must($two, 'SELECT pg_advisory_lock(1)');
+$one->start("SELECT ($sum), pg_advisory_xact_lock(1), ($sum WHERE id > 0)");
+$q->wait_sql(1, 'SELECT count(*) FROM pg_locks WHERE NOT granted', 1);
+must($two, add($in_a, 5) . 'SELECT pg_advisory_unlock(1)');
+is(outcome($one->finish), '0||0', 'a statement has one snapshot in a group');
+must($two, add($in_a, -5));
+
+# ---- REPEATABLE READ ----
+my $transfer = 'BEGIN;' . add($in_a, 1) . add($in_b, 2) . 'UPDATE cash SET balance = balance - 3; END';
+my $total    = "SELECT ($sum) + balance FROM cash";
+must($one, "$repeatable; SELECT 1");
+must($two, $transfer);
+is(must($one, $total), 0, 'the first statement takes the snapshots of all clusters');
+is(outcome($one->run(add($in_b, 1))), '40001', '... and a later change is a conflict');
+must($one, "ROLLBACK; $repeatable; SET LOCAL mgrepl.consistent_group_reads = off; SELECT 1");
+must($two, $transfer);
+is(must($one, "$total; END"), 3, 'mgrepl.consistent_group_reads turns that off');
+
+my $exported = must($one, "$repeatable; SELECT pg_export_snapshot()");
+$q->refuses(1, "$repeatable; SET TRANSACTION SNAPSHOT '$exported'; TABLE cash; $sum",
+	'0A000', qr/cannot use group/, 'an imported snapshot cannot read shards');
+must($one, 'END');
+
+# The resolver may not finish a transaction that a superuser has prepared.
+my $gid = must($two, q{UPDATE cash SET balance = balance - 7
+	RETURNING 'mgrepl_groups:' || mgrepl.commit_token() || ':1'});
+$rig->group('b')->sql(1, 'BEGIN;' . add($in_b, 7) . "PREPARE TRANSACTION '$gid'");
+is(outcome($q->try(1, "SET statement_timeout = 300; $repeatable; $total")),
+	'57014', 'a reader waits for a transaction that is decided but still prepared');
+$one->start("$repeatable; $total; END");
+must($two, 'SELECT mgrepl.commit_token()');
+$rig->group('b')->sql(1, "COMMIT PREPARED '$gid'");
+is(outcome($one->finish), 0, '... and then sees all of it');
+
+# ---- deadlocks ----
+for my $other (add($in_b, 0), 'UPDATE cash SET balance = balance;')
+{
+	must($one, 'BEGIN;' . add($in_a, 0));
+	must($two, "BEGIN; $other");
+	$one->start($other);
+	$two->start(add($in_a, 0));
+	MgCluster::wait_for('both statements', sub { 2 == grep { $_->finished } $one, $two });
+	is(join('', map { outcome($_->finish) } $one, $two), '40P01', "one victim with $other");
+	must($_, 'ROLLBACK') for $one, $two;
+}
+
+# ---- without a group ----
+$rig->group('b')->node(1)->stop('immediate');
+is(must($one, "$repeatable; $sum WHERE id = $in_a; END"), 2, 'the other group stays readable');
+must($one, "$repeatable; TABLE cash");
+$rig->group('b')->start_node(1);
+$rig->group('b')->wait_synced(1);
+like(outcome($one->run($sum)), qr/^08/, 'a group that has missed the snapshot stays unusable');
+is(must($one, "ROLLBACK; $repeatable; $total; END"), 0, '... until the next transaction');
+
+must($two, 'BEGIN; LOCK mgrepl_tokens.committed IN ROW EXCLUSIVE MODE');
+is($q->sql(1, "SET application_name = 'mgrepl sst'; SET statement_timeout = '9s'; $repeatable;
+	SELECT count(*) FROM cash"), 1, 'a state transfer takes no barrier');
+$_->quit for $one, $two;
+
+done_testing();
