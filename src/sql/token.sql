@@ -60,7 +60,7 @@ BEGIN
         AS $refuse$
         BEGIN
             IF NOT (SELECT r.rolsuper FROM pg_roles r WHERE r.rolname = current_user) THEN
-                RAISE 'permission denied for table committed'
+                RAISE 'permission denied for table %', TG_TABLE_NAME
                     USING ERRCODE = 'insufficient_privilege',
                     HINT = 'Only mgrepl changes this table.';
             END IF;

@@ -49,7 +49,7 @@ LANGUAGE sql IMMUTABLE STRICT SET search_path = pg_catalog, pg_temp AS $$
 $$;
 COMMENT ON FUNCTION mgrepl.shard_schema IS 'internal: the schema of a shard';
 
-CREATE FUNCTION mgrepl.lock_groups() RETURNS void
+CREATE FUNCTION mgrepl.lock_groups(during_move boolean DEFAULT false) RETURNS void
 LANGUAGE plpgsql SET search_path = pg_catalog, pg_temp AS $$
 BEGIN
     -- An older snapshot would miss rows and shards that were committed before the locks were taken.
@@ -62,6 +62,10 @@ BEGIN
             USING ERRCODE = '55000', HINT = 'Call mgrepl.add_group() first.';
     END IF;
     LOCK mgrepl_groups.map_lock IN EXCLUSIVE MODE;
+    IF during_move IS NOT TRUE AND EXISTS (SELECT FROM mgrepl_groups.moves) THEN
+        RAISE 'cannot change node groups or their tables while a shard is being moved'
+            USING ERRCODE = '55006', HINT = 'Wait until the view mgrepl.moves is empty.';
+    END IF;
 END $$;
 COMMENT ON FUNCTION mgrepl.lock_groups IS 'internal: excludes other changes of the shard map';
 
@@ -215,6 +219,11 @@ BEGIN
     CREATE FOREIGN DATA WRAPPER mgrepl_groups HANDLER mgrepl.group_handler;
     CREATE SCHEMA mgrepl_groups;
     CREATE TABLE mgrepl_groups.map_lock ();
+    CREATE TABLE mgrepl_groups.moves (
+        id text PRIMARY KEY, table_name text, colocation text, shard integer, source text,
+        target text, discard text, log text, tables text[], referenced text[], cyclic boolean,
+        phase text DEFAULT 'prepare', rows_copied bigint, backlog bigint, retries integer DEFAULT 0,
+        started timestamptz DEFAULT now(), updated timestamptz DEFAULT now());
     PERFORM mgrepl.revoke_defaults(oid, relnamespace) FROM pg_class
     WHERE relnamespace = to_regnamespace('mgrepl_groups');
 
@@ -224,6 +233,9 @@ BEGIN
     IF to_regnamespace('mgrepl_tokens') IS NULL THEN
         PERFORM mgrepl.enable_commit_tokens();
     END IF;
+    CREATE TRIGGER refuse BEFORE INSERT OR UPDATE OR DELETE ON mgrepl_groups.moves
+        EXECUTE FUNCTION mgrepl_tokens.refuse();
+    ALTER TABLE mgrepl_groups.moves ENABLE ALWAYS TRIGGER refuse;
 END $$;
 COMMENT ON FUNCTION mgrepl.groups_setup IS 'internal: prepares a database for its first node group';
 
@@ -242,7 +254,7 @@ DECLARE
         to_regnamespace('mgrepl') FROM pg_database d WHERE datname = current_database()$probe$;
     locale text; there text[]; problem text;
 BEGIN
-    PERFORM mgrepl.lock_groups();
+    PERFORM mgrepl.lock_groups(during_move => true);
     IF NOT EXISTS (SELECT FROM mgrepl.groups g WHERE g.name = $1) THEN
         RAISE 'node group "%" does not exist', name USING ERRCODE = '42704';
     ELSIF NOT (given ?& '{host,dbname,user}' AND given ?| '{password,passfile,sslcert}') THEN
@@ -326,7 +338,7 @@ LANGUAGE plpgsql SET search_path = pg_catalog, pg_temp SET mgrepl.forward_ddl = 
 DECLARE
     tables text;
 BEGIN
-    PERFORM mgrepl.lock_groups();
+    PERFORM mgrepl.lock_groups(during_move => force);
     tables := string_agg(table_name::text, ', ')
         FROM (SELECT table_name FROM mgrepl.shards UNION TABLE mgrepl.reference_tables) t;
     IF NOT EXISTS (SELECT FROM mgrepl.groups g WHERE g.name = $1) THEN

@@ -7,12 +7,15 @@
  */
 #include "postgres.h"
 
+#include "access/htup_details.h"
 #include "access/xact.h"
 #include "lib/ilist.h"
 #include "tcop/pquery.h"
 #include "tcop/tcopprot.h"
+#include "utils/lsyscache.h"
 #include "utils/memutils.h"
 #include "utils/snapmgr.h"
+#include "utils/syscache.h"
 
 #include "pg/groups/snapshot.h"
 #include "pg/submit/sync_wait.h"
@@ -141,6 +144,29 @@ hold(uint64 number, Snapshot current)
 	return entry->snapshot;
 }
 
+/* The last changes of a moved shard commit together with a new version of its row type. */
+static void
+check_not_moved(const List *relations, Snapshot snapshot)
+{
+	ListCell   *cell;
+
+	foreach(cell, relations)
+	{
+		HeapTuple	row = SearchSysCache1(TYPEOID,
+										  ObjectIdGetDatum(get_rel_type_id(lfirst_oid(cell))));
+		TransactionId xmin;
+
+		if (!HeapTupleIsValid(row))
+			continue;
+		xmin = HeapTupleHeaderGetXmin(row->t_data);
+		ReleaseSysCache(row);
+		if (XidInMVCCSnapshot(xmin, snapshot) && !TransactionIdIsCurrentTransactionId(xmin))
+			ereport(ERROR,
+					(errcode(ERRCODE_T_R_SERIALIZATION_FAILURE),
+					 errmsg("could not serialize access due to a concurrent move of a shard")));
+	}
+}
+
 static void
 share_snapshot(QueryDesc *query, const char *numbers)
 {
@@ -163,6 +189,7 @@ share_snapshot(QueryDesc *query, const char *numbers)
 	release_unlisted();
 	if (shared == NULL)
 		return;
+	check_not_moved(query->plannedstmt->relationOids, shared);
 	PopActiveSnapshot();
 	PushCopiedSnapshot(shared);
 	UnregisterSnapshot(query->snapshot);

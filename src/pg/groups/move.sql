@@ -1,0 +1,463 @@
+
+-- Moving shards between groups -------------------------------------------------
+
+-- A move is a row of mgrepl_groups.moves.  Each step is one transaction over all clusters that
+-- also updates this row, so a crash or a restore point always finds a move between two steps.
+--
+--   prepare    Create empty shards in the target.  Start logging row changes in the source.
+--   copy       Copy the rows of one snapshot, in batches.
+--   catch up   Apply the net effect of the logged changes.
+--   switch     Lock the tables, apply the rest, and replace the foreign tables.
+--   undo       Replaces "switch" if the move was interrupted.
+--   clean up   Drop the copy that is no longer used.
+--
+-- The target enforces all constraints throughout, because validating them at the end would block
+-- writers.  Unique and foreign keys contain the shard key, so the changes of any set of shard keys
+-- can be applied as one statement.  If that fails, or a cascade changes the copy, the target's log
+-- records those keys, and their rows are copied again.
+--
+-- A change is (t, k, r, n): the table's position in the move, the hash of the shard key, the row
+-- as text, and the number of such rows that were added.
+
+-- Expands a template for each table of a move.  The arguments are: 1 position, 2 shard, 3 shard
+-- key, 4 its equality operator, 5 log, 6 parent, 7 and 8 the plain and qualified name of the
+-- discarded shard, 9 the plain name of the table.
+CREATE FUNCTION mgrepl.move_sql(m record, template text, separator text DEFAULT ';',
+                                only_table integer DEFAULT NULL) RETURNS text
+LANGUAGE plpgsql STABLE SET search_path = pg_catalog, pg_temp AS $$
+BEGIN
+    RETURN (SELECT string_agg(format(template, t.i, s.shard_name, quote_ident(s.shard_key),
+                format('OPERATOR(%s.=)', o.opcnamespace::regnamespace), m.log, t.name,
+                discarded, c.relnamespace::regnamespace || '.' || discarded,
+                quote_ident(c.relname)), separator ORDER BY t.i)
+        FROM unnest(m.tables) WITH ORDINALITY t (name, i)
+        JOIN mgrepl.shards s ON s.table_name = t.name::regclass AND s.shard = m.shard
+        JOIN pg_class c ON c.oid = s.shard_name
+        JOIN pg_partitioned_table p ON p.partrelid = s.table_name
+        JOIN pg_opclass o ON o.oid = p.partclass[0],
+        concat(m.id, '_', t.i) discarded
+        WHERE t.i = coalesce(only_table, t.i));
+END $$;
+COMMENT ON FUNCTION mgrepl.move_sql IS 'internal: expands a template for the tables of a move';
+
+-- Locks the tables within 400 ms in total.  The holder of a later table may be waiting for an
+-- earlier one, so a conflict releases all, and that table is then locked first.
+CREATE FUNCTION mgrepl.move_lock(m record, mode text) RETURNS void
+LANGUAGE plpgsql SET search_path = pg_catalog, pg_temp SET lock_timeout = '400ms' AS $$
+DECLARE
+    deadline timestamptz := clock_timestamp() + interval '400 ms';
+    tables regclass[] := m.tables;
+    tbl regclass;
+BEGIN
+    PERFORM mgrepl.lock_groups(during_move => true);
+    LOOP
+        BEGIN
+            FOREACH tbl IN ARRAY tables LOOP
+                PERFORM set_config('lock_timeout', greatest(1, extract(epoch FROM deadline -
+                    clock_timestamp()) * CASE tbl WHEN tables[1] THEN 1000 ELSE 300 END)::text, true);
+                EXECUTE format('LOCK ONLY %s IN %s MODE', tbl, mode);
+            END LOOP;
+            EXIT;
+        EXCEPTION WHEN lock_not_available THEN
+            IF clock_timestamp() > deadline THEN
+                RAISE;
+            END IF;
+            tables := tbl || array_remove(tables, tbl);
+        END;
+    END LOOP;
+END $$;
+COMMENT ON FUNCTION mgrepl.move_lock IS 'internal: locks the tables of a move';
+
+CREATE FUNCTION mgrepl.move_start_log(m record, group_name text, condition text) RETURNS void
+LANGUAGE plpgsql SET search_path = pg_catalog, pg_temp AS $$
+BEGIN
+    PERFORM mgrepl.group_query(group_name, format($sql$
+        CREATE TABLE %1$s (k int, t int, r text, n int, id uuid DEFAULT gen_random_uuid(),
+                           PRIMARY KEY (k, id));
+        CREATE FUNCTION %1$s() RETURNS trigger LANGUAGE plpgsql SET search_path = pg_catalog
+            SET DateStyle = ISO SET IntervalStyle = postgres SET TimeZone = UTC
+            SET extra_float_digits = 3 SET bytea_output = hex AS %2$L;
+        $sql$, m.log, 'BEGIN CASE TG_ARGV[0]' || mgrepl.move_sql(m, $sql$
+            WHEN '%1$s' THEN INSERT INTO %5$s
+                SELECT hash_array(ARRAY[OLD.%3$s]), %1$s, OLD::text, -1 WHERE TG_OP <> 'INSERT'
+                UNION ALL
+                SELECT hash_array(ARRAY[NEW.%3$s]), %1$s, NEW::text, 1 WHERE TG_OP <> 'DELETE'
+            $sql$) || '; END CASE; RETURN NULL; END')
+        || mgrepl.move_sql(m, 'CREATE TRIGGER mgrepl_move AFTER INSERT OR UPDATE OR DELETE ON %2$s
+            FOR EACH ROW WHEN (' || condition || ') EXECUTE FUNCTION %5$s(%1$s)'), true);
+END $$;
+COMMENT ON FUNCTION mgrepl.move_start_log IS 'internal: starts logging row changes in a group';
+
+-- Applies a JSON array of changes to the target.  If that fails and "keys" is not null, these
+-- keys are logged there instead.
+CREATE FUNCTION mgrepl.move_apply(m record, changes text, keys text) RETURNS void
+LANGUAGE plpgsql SET search_path = pg_catalog, pg_temp AS $$
+DECLARE
+    statement text;
+BEGIN
+    SELECT string_agg(format($sql$,
+        c%1$s AS MATERIALIZED (
+            SELECT (min(r) FILTER (WHERE n < 0))::%2$s AS o, abs(sum(n)) AS n,
+                   (min(r) FILTER (WHERE n > 0))::%2$s AS v, min(n) < 0 AS had, max(n) > 0 AS has,
+                   row_number() OVER () AS id
+            FROM c WHERE t = %1$s AND n <> 0 GROUP BY %3$s),
+        d%1$s AS (DELETE FROM %2$s WHERE ctid = ANY (ARRAY(
+            SELECT x.tid FROM (SELECT s.ctid AS tid, c.n, row_number() OVER (PARTITION BY c.id) AS i
+                               FROM c%1$s c JOIN %2$s s ON %4$s WHERE NOT c.has) x
+            WHERE x.i <= x.n)) RETURNING 1),
+        u%1$s AS (UPDATE %2$s s SET (%5$s) = ROW(%6$s) FROM c%1$s c
+                  WHERE c.had AND c.has AND %4$s RETURNING 1),
+        i%1$s AS (INSERT INTO %2$s (%5$s)
+                  SELECT %6$s FROM c%1$s c, generate_series(1, c.n) WHERE NOT c.had)
+        $sql$, t.i, mgrepl.move_sql(m, '%2$s', '', t.i::int), coalesce(k.identity, 'r'),
+        coalesce(k.matches, mgrepl.move_sql(m,
+            's.%3$s %4$s (c.o).%3$s AND (s.*)::text = c.o::text', '', t.i::int)),
+        a.names, a.new_values), '')
+    INTO statement
+    FROM unnest(m.tables) WITH ORDINALITY t (name, i),
+    LATERAL (SELECT string_agg(quote_ident(attname), ','),
+                    string_agg(format('(c.v).%I', attname), ',')
+             FROM pg_attribute WHERE attrelid = t.name::regclass AND attnum > 0
+                 AND NOT attisdropped AND attgenerated = '') a (names, new_values),
+    LATERAL (SELECT string_agg(format('(r::%s).%I', t.name, attname), ','),
+                    string_agg(format('s.%I OPERATOR(%s.=) (c.o).%1$I',
+                                      attname, opcnamespace::regnamespace), ' AND ')
+             FROM pg_index, unnest(indkey::int2[], indclass::oid[]) u (number, class),
+                 pg_attribute, pg_opclass o
+             WHERE indrelid = t.name::regclass AND indisprimary AND o.oid = u.class
+                 AND attrelid = indrelid AND attnum = u.number) k (identity, matches);
+
+    -- The main query runs the deletions, then the updates.  The insertions follow it.
+    IF (SELECT r[1]::bigint <> 0 FROM mgrepl.group_query(m.target, format($sql$
+        SET CONSTRAINTS ALL IMMEDIATE;
+        WITH c AS MATERIALIZED (SELECT * FROM json_to_recordset(%L) x (t int, r text, n int)) %s
+        SELECT %s + coalesce(sum(n), 0) FROM c WHERE n < 0$sql$, changes, statement,
+        mgrepl.move_sql(m, '(SELECT count(*) FROM d%1$s) + (SELECT count(*) FROM u%1$s)', '+')),
+        true) r)
+    THEN
+        RAISE integrity_constraint_violation;
+    END IF;
+EXCEPTION WHEN integrity_constraint_violation THEN
+    IF keys IS NULL THEN
+        RAISE;
+    END IF;
+    PERFORM mgrepl.group_query(m.target,
+        format('INSERT INTO %s SELECT unnest(%L::int[])', m.log, keys), true);
+END $$;
+COMMENT ON FUNCTION mgrepl.move_apply IS 'internal: applies changes to the target of a move';
+
+-- Copies a batch of about 1 MB.  Returns the number of rows, or null at the end.
+CREATE FUNCTION mgrepl.move_copy(m record) RETURNS bigint
+LANGUAGE plpgsql SET search_path = pg_catalog, pg_temp AS $$
+DECLARE
+    batch text[];
+BEGIN
+    -- The cursor also returns the log entries that its snapshot contains.  Referenced tables come
+    -- first.  If the references form a cycle, all rows of a shard key are in the same batch.
+    -- A transaction that declares such a cursor cannot be prepared, so it commits at once.
+    IF m.rows_copied IS NULL THEN
+        PERFORM mgrepl.group_query(m.source, format($sql$
+            DECLARE %s NO SCROLL CURSOR WITH HOLD FOR
+            SELECT json_agg(x) FILTER (WHERE t > 0), array_agg(DISTINCT k),
+                count(*) FILTER (WHERE t > 0), json_agg(x) FILTER (WHERE t = 0)
+            FROM (SELECT *, 1 AS n, sum(octet_length(r) + 100) OVER (ORDER BY %s) / 1000000 AS b
+                  FROM (SELECT 0 AS t, k, id::text AS r FROM %s UNION ALL %s) u) x
+            GROUP BY b ORDER BY b; COMMIT AND CHAIN$sql$,
+            m.id, CASE WHEN m.cyclic THEN 'k' ELSE 't ROWS UNBOUNDED PRECEDING' END, m.log,
+            mgrepl.move_sql(m, 'SELECT %1$s, hash_array(ARRAY[%3$s]), (s.*)::text FROM %2$s s',
+                            ' UNION ALL ')), false);
+    END IF;
+    BEGIN
+        SELECT r INTO batch FROM mgrepl.group_query(m.source, 'FETCH ' || m.id, false) r;
+    EXCEPTION WHEN invalid_cursor_name THEN
+        RAISE 'connection to group "%" was lost during the move', m.source
+            USING ERRCODE = 'connection_failure', HINT = 'Repeat the command.';
+    END;
+    IF NOT FOUND THEN
+        PERFORM mgrepl.group_query(m.source, 'CLOSE ' || m.id, false);
+        PERFORM mgrepl.group_query(m.target, mgrepl.move_sql(m, 'ANALYZE %2$s'), false);
+        RETURN NULL;
+    END IF;
+    PERFORM mgrepl.group_query(m.source, format('DELETE FROM %s WHERE (k, id) IN
+        (SELECT * FROM json_to_recordset(%L) x (k int, r uuid))', m.log, batch[4]), true)
+    WHERE batch[4] IS NOT NULL;
+    PERFORM mgrepl.move_apply(m, batch[1], batch[2]);
+    RETURN batch[3];
+END $$;
+COMMENT ON FUNCTION mgrepl.move_copy IS 'internal: copies a batch of rows';
+
+CREATE FUNCTION mgrepl.move_backlog(m record) RETURNS bigint
+LANGUAGE plpgsql SET search_path = pg_catalog, pg_temp AS $$
+BEGIN
+    RETURN (SELECT sum(r[1]::bigint) FROM unnest(ARRAY[m.source, m.target]) g,
+            mgrepl.group_query(g, 'SELECT count(*) FROM ' || m.log, false) r);
+END $$;
+COMMENT ON FUNCTION mgrepl.move_backlog IS 'internal: counts the entries in both logs of a move';
+
+CREATE FUNCTION mgrepl.move_catch_up(m record) RETURNS void
+LANGUAGE plpgsql SET search_path = pg_catalog, pg_temp AS $$
+DECLARE
+    take text := format('WITH d AS (DELETE FROM %1$s
+        WHERE k = ANY (ARRAY(SELECT k FROM %1$s LIMIT 10000)) RETURNING *) ', m.log);
+    keys text;
+BEGIN
+    PERFORM mgrepl.move_apply(m, r[1], r[2])
+    FROM mgrepl.group_query(m.source, take || 'SELECT json_agg(x), array_agg(DISTINCT k)
+        FROM (SELECT t, k, r, sum(n) AS n FROM d GROUP BY t, k, r) x', true) r
+    WHERE r[1] IS NOT NULL;
+
+    SELECT ' = ANY (' || quote_literal(r[1]::int[]) || ')' INTO keys
+    FROM mgrepl.group_query(m.target, take || 'SELECT array_agg(DISTINCT k) FROM d', true) r;
+    IF keys IS NOT NULL THEN
+        PERFORM mgrepl.group_query(m.target, format('WITH %s SELECT 1', mgrepl.move_sql(m,
+            'd%1$s AS (DELETE FROM %2$s WHERE hash_array(ARRAY[%3$s])' || keys || ')', ',')), true);
+        PERFORM mgrepl.move_apply(m, r[1], NULL) FROM mgrepl.group_query(m.source, format(
+            'WITH d AS (DELETE FROM %s WHERE k %s) SELECT json_agg(x) FROM (%s) x', m.log, keys,
+            mgrepl.move_sql(m, 'SELECT %1$s AS t, (s.*)::text AS r, 1 AS n FROM %2$s s
+                WHERE hash_array(ARRAY[%3$s])' || keys, ' UNION ALL ')), true) r;
+    END IF;
+END $$;
+COMMENT ON FUNCTION mgrepl.move_catch_up IS 'internal: processes a batch of each log of a move';
+
+-- Works on the last discarded shard, and returns true if it is gone.  A referenced shard is emptied
+-- first, because DETACH searches for references to its rows while it blocks the other shards.
+CREATE FUNCTION mgrepl.move_discard(m record) RETURNS boolean
+LANGUAGE plpgsql SET search_path = pg_catalog, pg_temp AS $$
+DECLARE
+    last integer := cardinality(m.tables);
+BEGIN
+    IF m.tables[last] = ANY (m.referenced) THEN
+        PERFORM mgrepl.group_query(m.discard, format('WITH k AS (%s), %s SELECT 1 FROM k LIMIT 1',
+            mgrepl.move_sql(m, 'SELECT %3$s FROM %8$s WHERE %3$s IS NOT NULL LIMIT 9999', '', last),
+            mgrepl.move_sql(m, 'd%1$s AS (DELETE FROM %8$s WHERE %3$s %4$s ANY (TABLE k))', ',')),
+            true);
+        IF FOUND THEN
+            RETURN false;
+        END IF;
+        PERFORM mgrepl.group_query(m.discard,
+            mgrepl.move_sql(m, 'ALTER TABLE %6$s DETACH PARTITION %8$s', '', last), true);
+    END IF;
+    PERFORM mgrepl.group_query(m.discard, mgrepl.move_sql(m, 'DROP TABLE %8$s', '', last), true);
+    RETURN true;
+END $$;
+COMMENT ON FUNCTION mgrepl.move_discard IS 'internal: removes the unused copy of a shard';
+
+-- Runs the next step of a move.  Returns the seconds to pause, or null if the move has ended.
+CREATE FUNCTION mgrepl.move_step(move_id text, abandon boolean) RETURNS integer
+LANGUAGE plpgsql SET search_path = pg_catalog, pg_temp SET lock_timeout = 0 SET jit = off AS $$
+DECLARE
+    m record;
+    groups text[];
+    copied bigint;
+    began timestamptz := clock_timestamp();
+BEGIN
+    SELECT * INTO m FROM mgrepl_groups.moves WHERE id = move_id FOR UPDATE;
+    IF NOT FOUND OR abandon AND m.phase = 'prepare' THEN
+        DELETE FROM mgrepl_groups.moves WHERE id = move_id;
+        RETURN NULL;
+    ELSIF abandon AND m.phase <> 'clean up' THEN
+        m.phase := 'undo';
+    END IF;
+    groups := ARRAY(SELECT g.name FROM mgrepl.groups g WHERE g.name IN (m.source, m.target));
+
+    -- Connect before anything is locked.  A FETCH cannot be rolled back, so it is never retried.
+    PERFORM mgrepl.group_query(g, 'SET LOCAL jit = off', false) FROM unnest(groups) g;
+    copied := CASE m.phase WHEN 'copy' THEN mgrepl.move_copy(m) END;
+    SET LOCAL lock_timeout = '150ms';
+    BEGIN
+        CASE m.phase
+        WHEN 'prepare' THEN
+            PERFORM mgrepl.move_lock(m, 'EXCLUSIVE');
+            PERFORM mgrepl.create_shard(t::regclass, m.shard, m.target) FROM unnest(m.tables) t;
+            PERFORM mgrepl.move_start_log(m, m.source, 'true');
+            PERFORM mgrepl.move_start_log(m, m.target, 'pg_trigger_depth() > 0');
+            m.phase := 'copy';
+        WHEN 'copy' THEN
+            m.rows_copied := coalesce(m.rows_copied, 0) + coalesce(copied, 0);
+            m.phase := CASE WHEN copied IS NULL THEN 'catch up' ELSE 'copy' END;
+        WHEN 'catch up' THEN
+            began := clock_timestamp();
+            PERFORM mgrepl.move_catch_up(m);
+            m.backlog := mgrepl.move_backlog(m);
+            IF m.backlog <= 2000 AND clock_timestamp() - began < '300 ms' THEN
+                m.phase := 'switch';
+            END IF;
+        WHEN 'switch', 'undo' THEN
+            -- With any advisory lock, the groups commit before the waiting statements continue.
+            PERFORM pg_try_advisory_xact_lock_shared(hashtextextended(m.id, 0));
+            PERFORM mgrepl.move_lock(m, 'ACCESS EXCLUSIVE');
+
+            -- This waits for prepared transactions, and for cascades from reference tables.
+            PERFORM mgrepl.group_query(g, mgrepl.move_sql(m, 'LOCK %2$s'), true)
+            FROM unnest(groups) g;
+            IF m.phase = 'switch' THEN
+                PERFORM mgrepl.move_catch_up(m) WHERE mgrepl.move_backlog(m) BETWEEN 1 AND 4000;
+                IF mgrepl.move_backlog(m) > 0 THEN
+                    RAISE lock_not_available;
+                END IF;
+                PERFORM mgrepl.place_shard(t::regclass, m.shard, m.target) FROM unnest(m.tables) t;
+            END IF;
+
+            -- The new name stops a query node that has lost its locks and missed the switch.
+            -- Renaming the other copy and back makes older snapshots fail; see snapshot.c.
+            m.discard := CASE m.phase WHEN 'switch' THEN m.source ELSE m.target END;
+            PERFORM mgrepl.group_query(g, mgrepl.move_sql(m,
+                'DROP TRIGGER mgrepl_move ON %2$s; ALTER TABLE %2$s RENAME TO %7$s' ||
+                CASE g WHEN m.discard THEN '' ELSE '; ALTER TABLE %8$s RENAME TO %9$s' END), true)
+            FROM unnest(groups) g;
+            m.phase := 'clean up';
+            m.backlog := 0;
+        WHEN 'clean up' THEN
+            IF m.tables = '{}' OR m.discard <> ALL (groups) THEN
+                PERFORM mgrepl.group_query(g, format('DROP FUNCTION %s; DROP TABLE %1$s', m.log),
+                                           true) FROM unnest(groups) g;
+                DELETE FROM mgrepl_groups.moves WHERE id = move_id;
+                RETURN NULL;
+            ELSIF mgrepl.move_discard(m) THEN
+                m.tables := trim_array(m.tables, 1);
+            END IF;
+        END CASE;
+        began := NULL;
+    EXCEPTION WHEN lock_not_available OR deadlock_detected THEN
+        m.phase := replace(m.phase, 'switch', 'catch up');
+        m.retries := m.retries + 1;
+    END;
+    UPDATE mgrepl_groups.moves
+    SET phase = m.phase, tables = m.tables, discard = m.discard, rows_copied = m.rows_copied,
+        backlog = m.backlog, retries = m.retries,
+        updated = CASE WHEN abandon THEN updated ELSE clock_timestamp() END
+    WHERE id = move_id;
+    RETURN CASE WHEN began IS NULL THEN 0 ELSE least(m.retries / 2 + 1, 5) END;
+END $$;
+COMMENT ON FUNCTION mgrepl.move_step IS 'internal: runs the next step of a move';
+
+-- Returns the move to run next: an earlier one of this shard, which must be abandoned, or a new
+-- one.  Returns nulls if the shard is in that group.
+CREATE FUNCTION mgrepl.move_begin(tbl regclass, number integer, to_group text,
+                                  OUT move_id text, OUT abandon boolean)
+LANGUAGE plpgsql SET search_path = pg_catalog, pg_temp AS $$
+DECLARE
+    s record;
+BEGIN
+    IF NOT EXISTS (SELECT FROM mgrepl.groups WHERE name = to_group) THEN
+        RAISE 'group "%" does not exist', to_group
+            USING ERRCODE = 'undefined_object', HINT = 'See the view mgrepl.groups.';
+    END IF;
+    PERFORM mgrepl.lock_groups(during_move => true);
+    SELECT * INTO s FROM mgrepl.shards WHERE table_name = tbl AND shard = number;
+    IF NOT FOUND THEN
+        RAISE 'table % has no shard %', tbl, number
+            USING ERRCODE = 'undefined_object', HINT = 'See the view mgrepl.shards.';
+    END IF;
+    SELECT id INTO move_id FROM mgrepl_groups.moves
+    WHERE colocation = s.colocation AND shard = number;
+    abandon := FOUND;
+    IF abandon OR s.group_name = to_group THEN
+        RETURN;
+    END IF;
+
+    -- Without cycles, a table reaches more tables by foreign keys than any table that it references.
+    move_id := 'mgrepl_move_' || replace(gen_random_uuid()::text, '-', '');
+    WITH RECURSIVE member (name) AS (
+        SELECT table_name::text FROM mgrepl.shards
+        WHERE colocation = s.colocation AND shard = number),
+    edge (a, b) AS (
+        SELECT r[1], r[2] FROM mgrepl.group_query(s.group_name, $sql$
+            SELECT conrelid::regclass, confrelid::regclass FROM pg_constraint
+            WHERE contype = 'f' AND conparentid = 0$sql$, false) r
+        WHERE r[1] IN (TABLE member)),
+    path AS (TABLE edge UNION SELECT p.a, e.b FROM path p JOIN edge e ON e.a = p.b)
+    INSERT INTO mgrepl_groups.moves
+        (id, table_name, colocation, shard, source, target, log, tables, referenced, cyclic)
+    SELECT move_id, tbl, s.colocation, number, s.group_name, to_group,
+        relnamespace::regnamespace || '.' || move_id,
+        ARRAY(TABLE member ORDER BY (SELECT count(*) FROM path WHERE a = name), name),
+        ARRAY(SELECT b FROM edge), EXISTS (SELECT FROM path WHERE a = b)
+    FROM pg_class WHERE oid = s.shard_name;
+END $$;
+COMMENT ON FUNCTION mgrepl.move_begin IS 'internal: records a move';
+
+-- A procedure that commits cannot have a fixed search_path, so these two qualify every name.
+CREATE PROCEDURE mgrepl.move_shard(tbl regclass, shard integer, to_group text)
+LANGUAGE plpgsql AS $$
+DECLARE
+    m record;
+    pause integer;
+BEGIN
+    COMMIT;
+    SET TRANSACTION ISOLATION LEVEL READ COMMITTED;
+    LOOP
+        m := mgrepl.move_begin(tbl, shard, to_group);
+        LOOP
+            COMMIT AND CHAIN;
+            PERFORM pg_catalog.pg_sleep(pause);
+            pause := mgrepl.move_step(m.move_id, m.abandon);
+            EXIT WHEN pause IS NULL;
+        END LOOP;
+        COMMIT AND CHAIN;
+        EXIT WHEN NOT m.abandon;
+    END LOOP;
+    IF NOT EXISTS (SELECT FROM mgrepl.shards s WHERE (s.table_name, s.shard, s.group_name)
+                   OPERATOR(pg_catalog.=) (tbl, move_shard.shard, to_group))
+    THEN
+        RAISE 'the move was canceled by another session' USING ERRCODE = 'query_canceled';
+    END IF;
+END $$;
+COMMENT ON PROCEDURE mgrepl.move_shard IS
+'moves a shard and its colocated shards to another group while they are in use';
+
+CREATE FUNCTION mgrepl.move_choose(drain text, OUT tbl regclass, OUT number integer,
+                                   OUT to_group text)
+LANGUAGE plpgsql SET search_path = pg_catalog, pg_temp AS $$
+BEGIN
+    IF drain IS NOT NULL AND (SELECT count(DISTINCT name = drain) < 2 FROM mgrepl.groups) THEN
+        RAISE 'cannot drain group "%"', drain USING ERRCODE = 'invalid_parameter_value',
+            HINT = 'The group must exist, and must not be the only one.';
+    END IF;
+    WITH load AS (
+        SELECT s.colocation, g.name, min(s.table_name) AS tbl,
+            count(DISTINCT s.shard) FILTER (WHERE s.group_name = g.name) AS shards,
+            max(s.shard) FILTER (WHERE s.group_name = g.name) AS shard
+        FROM mgrepl.shards s, mgrepl.groups g GROUP BY 1, 2)
+    SELECT a.tbl, a.shard, b.name INTO tbl, number, to_group
+    FROM load a JOIN load b USING (colocation)
+    WHERE b.name IS DISTINCT FROM drain
+        AND a.shards > CASE a.name WHEN drain THEN 0 ELSE b.shards + 1 END
+    ORDER BY a.name = drain DESC, b.shards, a.shards DESC, a.name, b.name LIMIT 1;
+END $$;
+COMMENT ON FUNCTION mgrepl.move_choose IS 'internal: a move that evens out the groups, or nulls';
+
+CREATE PROCEDURE mgrepl.rebalance(drain text DEFAULT NULL)
+LANGUAGE plpgsql AS $$
+DECLARE
+    m record;
+BEGIN
+    LOOP
+        m := mgrepl.move_choose(drain);
+        EXIT WHEN m.tbl IS NULL;
+        RAISE NOTICE 'moving shard % of % to group "%"', m.number, m.tbl, m.to_group;
+        CALL mgrepl.move_shard(m.tbl, m.number, m.to_group);
+    END LOOP;
+END $$;
+COMMENT ON PROCEDURE mgrepl.rebalance IS
+'moves shards until all groups have equally many, and the group to drain has none';
+
+CREATE FUNCTION mgrepl.move_list()
+RETURNS TABLE (table_name text, shard integer, source text, target text, phase text,
+    rows_copied bigint, backlog bigint, retries integer, started timestamptz, updated timestamptz)
+LANGUAGE plpgsql STABLE SECURITY DEFINER SET search_path = pg_catalog, pg_temp AS $$
+BEGIN
+    IF EXISTS (SELECT FROM mgrepl.groups) THEN
+        RETURN QUERY SELECT m.table_name, m.shard, m.source, m.target, m.phase, m.rows_copied,
+            m.backlog, m.retries, m.started, m.updated FROM mgrepl_groups.moves m;
+    END IF;
+END $$;
+COMMENT ON FUNCTION mgrepl.move_list IS 'internal: the rows of mgrepl.moves';
+CREATE VIEW mgrepl.moves AS SELECT * FROM mgrepl.move_list();
+COMMENT ON VIEW mgrepl.moves IS 'the progress of shard moves';
+GRANT SELECT ON mgrepl.moves TO PUBLIC;
+
+REVOKE ALL ON ROUTINE mgrepl.move_sql, mgrepl.move_lock, mgrepl.move_start_log, mgrepl.move_apply,
+    mgrepl.move_copy, mgrepl.move_backlog, mgrepl.move_catch_up, mgrepl.move_discard,
+    mgrepl.move_step, mgrepl.move_begin, mgrepl.move_shard, mgrepl.move_choose, mgrepl.rebalance
+    FROM PUBLIC;
