@@ -7,6 +7,7 @@
 #include "pg/groups/barrier.h"
 #include "pg/groups/deadlock.h"
 #include "pg/groups/ddl.h"
+#include "pg/groups/guard.h"
 #include "pg/groups/map.h"
 #include "pg/groups/plan.h"
 #include "pg/groups/query.h"

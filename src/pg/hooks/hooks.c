@@ -170,6 +170,7 @@ on_executor_start(QueryDesc *query, int flags)
 			mgrepl_unreplicated_before_plan(query->plannedstmt);
 		}
 		mgrepl_reads_check_refilled(query);
+		mgrepl_guard_query(query);
 		mgrepl_reads_settle_sequences(query->plannedstmt);
 		query->plannedstmt = mgrepl_serializable_plan(query->plannedstmt);
 		mgrepl_reads_check_available(query->plannedstmt);
@@ -293,6 +294,7 @@ run_utility(PlannedStmt *pstmt, const char *text, bool read_only_tree,
 	if (context != PROCESS_UTILITY_SUBCOMMAND)
 		mgrepl_unreplicated_before_utility(pstmt, text);
 	mgrepl_unlogged_before_utility(pstmt->utilityStmt);
+	mgrepl_guard_utility(pstmt->utilityStmt);
 	mgrepl_ddl_process_utility(pstmt, text, read_only_tree, context, params, env, dest, qc);
 	mgrepl_unlogged_after_utility(pstmt->utilityStmt);
 	mgrepl_dump_end_loans(loans);
@@ -352,6 +354,8 @@ on_object_access(ObjectAccessType access, Oid class, Oid object, int subid, void
 {
 	mgrepl_table_locks_start_session(); /* in a background worker, at its first name lookup */
 	mgrepl_transfer_role_check_access(access, object);
+	if (access == OAT_NAMESPACE_SEARCH)
+		mgrepl_guard_schema(object, arg);
 	if (access == OAT_POST_CREATE && class == TypeRelationId)
 		mgrepl_new_type_created();
 	if (access == OAT_POST_CREATE && class == ForeignDataWrapperRelationId)
