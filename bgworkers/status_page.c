@@ -11,6 +11,7 @@
 
 #include "bgworkers/status_page.h"
 #include "host/os/clock.h"
+#include "pg/admin/group_report.h"
 #include "pg/admin/health.h"
 #include "pg/admin/metrics.h"
 #include "pg/conflict/conflict_log.h"
@@ -249,6 +250,8 @@ mgrepl_status_page_write(StringInfo to)
 	put_number(to, "writable", mgrepl_metrics_serves(true));
 	put_text(to, "transfer_failure", mgrepl_health_cause_name(mgrepl_health_transfer_cause()));
 	put_members(to);
+	begin(to, "\"groups\":");
+	mgrepl_group_reports_json(to, false);
 	put_conflicts(to);
 	put_history(to);
 	appendStringInfoString(to, "}\n");

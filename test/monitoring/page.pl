@@ -14,7 +14,7 @@ use MgHttp;
 use PostgreSQL::Test::Utils;
 use Test::More;
 
-my $c = MgHttp::cluster(main => 'postgres', nodes => 3,
+my $c = MgHttp::cluster(main => 'postgres', mode => 'optimistic', nodes => 3,
 	conf => "mgrepl.cluster_name = 'shop'\nmgrepl.inactive_timeout = "
 	  . (MgCluster::limit_s(1) + 1) . "s\n",
 	setup => q{CREATE TABLE orders (id text PRIMARY KEY, n int); CREATE TABLE log (n int);
@@ -107,8 +107,17 @@ shows('p', qr/^Cluster shop .* mgrepl \Q$version\E /, 'it names the cluster and 
 shows('figure:first-child text', qr/^[1-9]\d*\n[\d.]+\n0\n10 min ago\n5 min ago\nnow$/,
 	'a plot has two labeled axes');
 shows('#members tbody', qr/^n1\tok\t.*\nn2\tok\t.*\nn3\tok\t/, 'all members are listed');
-shows('#conflicts tbody', qr/^public\.orders\t[1-9]/, 'the table with conflicts is listed');
+shows('#conflicts tbody', qr/^postgres\tpublic\.orders\t[1-9]/, 'the table with conflicts is listed');
 unlike(MgHttp::get(1, '/status.json')->{content}, qr/secret|UPDATE/, 'no key or statement is sent');
+shows('#groups', qr/^$/, 'a cluster without node groups has no table of them');
+is( run_script(q{return fetch('status.json').then(r => r.json()).then(status => {
+		show({ ...status, groups: [
+			{ database: 'shop', name: 'a', reachable: 1, shards: 2, bytes: 3 << 24,
+				largest_shard_bytes: 2 << 24, in_doubt: 1, age_seconds: 3 },
+			{ database: 'shop', name: 'b', reachable: 0, shards: 2, age_seconds: 3 }] });
+		return [...byId('groups').tBodies[0].rows].map(r => r.className + ' ' + r.innerText).join();
+	})}) =~ s/\s+/ /gr,
+	'warn shop a ok 2 48 MB 32 MB 1 3 s ago,bad shop b unreachable 2 3 s ago', 'groups are shown');
 shows('#transfer', qr/^$/, 'no transfer has failed');
 
 # ---- sick members ----

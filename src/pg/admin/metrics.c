@@ -12,6 +12,7 @@
 #include "core/wire.h"
 #include "host/os/build_id.h"
 #include "pg/admin/drain.h"
+#include "pg/admin/group_report.h"
 #include "pg/admin/health.h"
 #include "pg/admin/metrics.h"
 #include "pg/admin/verify_report.h"
@@ -288,6 +289,32 @@ put_slots(StringInfo to, const char *metric, uint64 (*value) (const ReplicationS
 	}
 }
 
+static void
+put_groups(StringInfo to)
+{
+	List	   *reports = mgrepl_group_reports();
+
+	for (int k = 0; k < MGREPL_GROUP_FIGURES; k++)
+	{
+		char	   *metric = psprintf("mgrepl_group_%s", mgrepl_group_figures[k].name);
+		ListCell   *cell;
+
+		begin_metric(to, metric, "gauge", mgrepl_group_figures[k].description);
+		foreach(cell, reports)
+		{
+			const MgGroupReport *report = lfirst(cell);
+
+			if (report->figures[k] < 0)
+				continue;
+			appendStringInfo(to, "%s{database=\"", metric);
+			put_label(to, report->database_name);
+			appendStringInfoString(to, "\",group=\"");
+			put_label(to, report->name);
+			appendStringInfo(to, "\"} " INT64_FORMAT "\n", report->figures[k]);
+		}
+	}
+}
+
 void
 mgrepl_metrics_write(StringInfo to, bool legacy)
 {
@@ -304,6 +331,7 @@ mgrepl_metrics_write(StringInfo to, bool legacy)
 	put_members(to, legacy);
 	put_transfer(to);
 	put_verification(to);
+	put_groups(to);
 	put_slots(to, "mgrepl_slot_lag_bytes", mgrepl_local_slot_lag_bytes,
 			  "WAL of this node after the slot's confirmed position");
 	put_slots(to, "mgrepl_slot_retained_bytes", mgrepl_local_slot_retained_bytes,

@@ -12,6 +12,7 @@
 #include "storage/lwlock.h"
 #include "storage/shmem.h"
 
+#include "pg/admin/group_report.h"
 #include "pg/admin/cancel.h"
 #include "pg/admin/health.h"
 #include "pg/capture/common_extensions.h"
@@ -90,6 +91,7 @@ mgrepl_shmem_request(void)
 	RequestAddinShmemSpace(mgrepl_progress_shmem_size());
 	RequestNamedLWLockTranche(TRANCHE, 1);
 	RequestAddinShmemSpace(mgrepl_verify_shmem_size());
+	RequestAddinShmemSpace(mgrepl_group_report_shmem_size());
 }
 
 void
@@ -219,6 +221,7 @@ mgrepl_shmem_startup(void)
 		}
 	}
 	mgrepl_verify_shmem_init();
+	mgrepl_group_report_shmem_init();
 	mgrepl_database_map_shmem_init();
 	mgrepl_sequence_shmem_init();
 	mgrepl_work_shmem_init();

@@ -1,0 +1,74 @@
+
+-- Monitoring of node groups ---------------------------------------------------
+
+-- A size needs a lock, and the caller may be the worker that has to resolve the lock's holder.
+CREATE FUNCTION mgrepl.group_sizes(target text) RETURNS TABLE (shard_name regclass, bytes bigint)
+LANGUAGE plpgsql SECURITY DEFINER SET search_path = pg_catalog, pg_temp
+AS $$
+BEGIN
+    RETURN QUERY SELECT r[1]::regclass, r[2]::bigint FROM mgrepl.group_query_apart(target, (
+        SELECT format('SET LOCAL lock_timeout = 100;'
+            ' SELECT n, pg_total_relation_size(to_regclass(n)) FROM unnest(%L::text[]) n',
+            array_agg(s.shard_name)) FROM mgrepl.shards s WHERE s.group_name = target)) r;
+EXCEPTION WHEN OTHERS THEN
+    RAISE NOTICE 'could not read the shard sizes of group "%": %', target, SQLERRM;
+END
+$$;
+COMMENT ON FUNCTION mgrepl.group_sizes(text) IS 'internal: the size of each shard in a group';
+
+CREATE VIEW mgrepl.shard_sizes AS
+    WITH size AS MATERIALIZED (SELECT z.* FROM mgrepl.groups g, mgrepl.group_sizes(g.name) z)
+    SELECT s.table_name, s.shard, s.group_name, size.bytes
+    FROM mgrepl.shards s LEFT JOIN size USING (shard_name);
+COMMENT ON VIEW mgrepl.shard_sizes IS 'current size of each shard; queries the groups';
+COMMENT ON COLUMN mgrepl.shard_sizes.table_name IS 'the sharded table';
+COMMENT ON COLUMN mgrepl.shard_sizes.shard IS 'number of the shard';
+COMMENT ON COLUMN mgrepl.shard_sizes.group_name IS 'the group that stores it';
+COMMENT ON COLUMN mgrepl.shard_sizes.bytes IS 'size with indexes; null if it could not be read';
+
+-- pg/admin/group_report.c relies on the order and the types of the columns.
+CREATE FUNCTION mgrepl.group_probe(target text, OUT error text, OUT reachable bigint,
+    OUT shards bigint, OUT bytes bigint, OUT largest_shard_bytes bigint, OUT in_doubt bigint)
+LANGUAGE plpgsql SET search_path = pg_catalog, pg_temp
+AS $$
+BEGIN
+    reachable := 0;
+    SELECT g.shards INTO shards FROM mgrepl.groups g WHERE g.name = target;
+    SELECT 1, count(*) INTO reachable, in_doubt
+    FROM mgrepl.group_prepared(target) p WHERE p.age > interval '5 s';
+    SELECT sum(z.bytes), max(z.bytes) INTO bytes, largest_shard_bytes
+    FROM (SELECT s.bytes FROM mgrepl.group_sizes(target) s UNION ALL SELECT 0 WHERE shards = 0) z;
+EXCEPTION WHEN OTHERS THEN
+    GET STACKED DIAGNOSTICS error = PG_EXCEPTION_DETAIL;
+    error := regexp_replace(concat_ws(': ', SQLERRM, nullif(error, '')), '\s+', ' ', 'g');
+END
+$$;
+COMMENT ON FUNCTION mgrepl.group_probe(text) IS 'internal: checks a group for mgrepl.stat_groups';
+
+CREATE FUNCTION mgrepl.group_report_refresh() RETURNS void
+LANGUAGE C AS 'MODULE_PATHNAME', 'mgrepl_group_report_refresh';
+COMMENT ON FUNCTION mgrepl.group_report_refresh() IS 'internal: updates mgrepl.stat_groups';
+
+CREATE FUNCTION mgrepl.group_report() RETURNS json
+LANGUAGE C AS 'MODULE_PATHNAME', 'mgrepl_group_report';
+COMMENT ON FUNCTION mgrepl.group_report() IS 'internal: the rows of mgrepl.stat_groups';
+
+CREATE VIEW mgrepl.stat_groups AS
+    SELECT * FROM pg_catalog.json_to_recordset(mgrepl.group_report()) AS r (database text,
+        name text, reachable boolean, shards bigint, bytes bigint, largest_shard_bytes bigint,
+        in_doubt bigint, age_seconds bigint, error text);
+COMMENT ON VIEW mgrepl.stat_groups IS 'this node''s last check of the groups of all databases';
+COMMENT ON COLUMN mgrepl.stat_groups.database IS 'the database that uses the group';
+COMMENT ON COLUMN mgrepl.stat_groups.name IS 'name of the group';
+COMMENT ON COLUMN mgrepl.stat_groups.reachable IS 'whether a usable member answered';
+COMMENT ON COLUMN mgrepl.stat_groups.shards IS 'number of its shards, of all tables';
+COMMENT ON COLUMN mgrepl.stat_groups.bytes IS 'their size with indexes; null if unknown';
+COMMENT ON COLUMN mgrepl.stat_groups.largest_shard_bytes IS 'size of the largest one';
+COMMENT ON COLUMN mgrepl.stat_groups.in_doubt IS 'transactions prepared more than 5 seconds ago';
+COMMENT ON COLUMN mgrepl.stat_groups.age_seconds IS 'time since the check';
+COMMENT ON COLUMN mgrepl.stat_groups.error IS 'why the check failed';
+
+REVOKE ALL ON FUNCTION mgrepl.group_sizes, mgrepl.group_probe, mgrepl.group_report_refresh,
+    mgrepl.group_report FROM PUBLIC;
+GRANT EXECUTE ON FUNCTION mgrepl.group_sizes, mgrepl.group_report TO pg_monitor, mgrepl_admin;
+GRANT SELECT ON mgrepl.shard_sizes, mgrepl.stat_groups TO pg_monitor, mgrepl_admin;
