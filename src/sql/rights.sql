@@ -13,7 +13,7 @@ BEGIN
               UNION ALL
               SELECT 'f', p.proowner, pg_catalog.format('ALL ON FUNCTION %s', p.oid::pg_catalog.regprocedure)
               FROM pg_catalog.pg_proc p WHERE p.pronamespace = 'mgrepl'::pg_catalog.regnamespace AND p.proname IN (
-                  'group_query', 'group_query_apart', 'group_prepared', 'group_resolve', 'groups_resolve', 'in_doubt_list', 'token_prune',
+                  'group_query', 'group_query_apart', 'group_prepared', 'group_resolve', 'groups_resolve', 'groups_end_orphans', 'in_doubt_list', 'token_prune',
                   'attach_group', 'break_group_deadlocks', 'group_waits', 'lock_list', 'verify', 'verify_finding_list', 'verify_total_rows',
                   'activity_list', 'admission_cluster', 'admission_list', 'adopt_position', 'bootstrap', 'capture_row', 'desync', 'expel',
                   'enable_commit_tokens', 'forget_local_changes', 'check_donors', 'forget_member',

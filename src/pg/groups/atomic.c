@@ -91,10 +91,14 @@ prepare_in(List *writers)
 		MemoryContextSwitchTo(caller);
 		send_command(part, "PREPARE TRANSACTION");
 	}
+
+	/* All must answer first: a PREPARE that is canceled can still take effect later. */
+	foreach(cell, parts)
+		(void) mgrepl_remote_wait(((Part *) lfirst(cell))->remote, 0);
 	foreach(cell, parts)
 	{
 		MgRemote   *remote = ((Part *) lfirst(cell))->remote;
-		PGresult   *result = mgrepl_remote_wait(remote, 0);
+		PGresult   *result = remote->result;
 
 		/* Whether or not that part is prepared, the transaction is rolled back. */
 		if (mgrepl_remote_failed_with(result, "08007"))

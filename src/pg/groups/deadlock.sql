@@ -10,7 +10,7 @@ SET search_path = pg_catalog, pg_temp
 AS $$
     WITH s AS MATERIALIZED (
         SELECT node, pid, blocking_pids,
-            coalesce(substring(application_name FROM '^node_groups (.*)'),
+            coalesce(substring(application_name FROM '^ng_[0-9a-f]{8} (.*)'),
                      prefix || left(pid || ' ' || node, 51)) AS name,
             CASE WHEN usename = session_user THEN extract(epoch FROM query_start) END AS since
         FROM mgrepl.sessions WHERE datname = current_database()
@@ -87,7 +87,7 @@ BEGIN
     PERFORM mgrepl.group_query_apart(place, format(
         'SELECT mgrepl.cancel_deadlocked(pid) FROM pg_stat_activity WHERE state = ''active'''
         ' AND application_name = %L AND extract(epoch FROM query_start) = %L',
-        'node_groups ' || waiter, since), true)
+        'ng_' || left(mgrepl.gtid(), 8) || ' ' || waiter, since), true)
     FROM (
         WITH RECURSIVE waits AS (
             SELECT * FROM mgrepl.group_waits() INTERSECT SELECT * FROM mgrepl.group_waits()

@@ -9,14 +9,19 @@
  */
 #include "postgres.h"
 
+#include "catalog/namespace.h"
+#include "catalog/partition.h"
 #include "commands/defrem.h"
 #include "foreign/foreign.h"
 #include "mb/pg_wchar.h"
 #include "miscadmin.h"
 #include "storage/fd.h"
 #include "storage/latch.h"
+#include "utils/acl.h"
 #include "utils/builtins.h"
+#include "utils/lsyscache.h"
 #include "utils/memutils.h"
+#include "utils/rls.h"
 
 #include "pg/groups/history.h"
 #include "pg/groups/remote.h"
@@ -38,6 +43,7 @@
 	"-c search_path=pg_catalog -c timezone=GMT -c datestyle=ISO -c intervalstyle=postgres " \
 	"-c extra_float_digits=3 -c standard_conforming_strings=on -c client_min_messages=warning " \
 	"-c lock_timeout=0 -c client_connection_check_interval=1s " \
+	"-c tcp_keepalives_idle=10 -c tcp_keepalives_interval=2 " \
 	"-c default_transaction_isolation=read\\ committed " \
 	"-c mgrepl.mode=transparent -c mgrepl.durability=majority -c mgrepl.dirty_reads=off"
 
@@ -170,7 +176,15 @@ start_connection(const MgRemote *remote)
 		values[n++] = value;
 	}
 	if (remote->use == MG_REMOTE_SESSION)
-		snprintf(name, sizeof(name), "node_groups %d %s", MyProcPid, mgrepl_remote_own_name());
+	{
+		char		cluster[9] = "";
+
+		/* Several query clusters can share a group, and have nodes of the same name. */
+		LWLockAcquire(mgrepl_shared->status_lock, LW_SHARED);
+		(void) hex_encode((const char *) &mgrepl_shared->uuid, 4, cluster);
+		LWLockRelease(mgrepl_shared->status_lock);
+		snprintf(name, sizeof(name), "ng_%s %d %s", cluster, MyProcPid, mgrepl_remote_own_name());
+	}
 	keywords[n] = "application_name";
 	values[n++] = name;
 	keywords[n] = "options";
@@ -408,8 +422,25 @@ mgrepl_remote_cancel(MgRemote *remote)
 	(void) mgrepl_remote_wait(remote, ANSWER_MS);
 }
 
+/* The detail of a constraint violation shows what the group's role may read. */
+static bool
+may_see_detail(const PGresult *result)
+{
+	const char *schema = PQresultErrorField(result, PG_DIAG_SCHEMA_NAME);
+	const char *table = PQresultErrorField(result, PG_DIAG_TABLE_NAME);
+	Oid			relid;
+
+	if (schema == NULL || table == NULL || superuser())
+		return true;
+	relid = get_relname_relid(table, get_namespace_oid(schema, true));
+	if (get_rel_relispartition(relid))
+		relid = get_partition_parent(relid, true);
+	return OidIsValid(relid) && pg_class_aclcheck(relid, GetUserId(), ACL_SELECT) == ACLCHECK_OK &&
+		check_enable_rls(relid, InvalidOid, true) != RLS_ENABLED;
+}
+
 static int
-copy_error_fields(const PGresult *result)
+copy_error_fields(const PGresult *result, bool with_detail)
 {
 	static const char names[] = {PG_DIAG_SCHEMA_NAME, PG_DIAG_TABLE_NAME, PG_DIAG_COLUMN_NAME,
 		PG_DIAG_DATATYPE_NAME, PG_DIAG_CONSTRAINT_NAME};
@@ -419,7 +450,7 @@ copy_error_fields(const PGresult *result)
 
 	if (code != NULL && strlen(code) == 5)
 		errcode(MAKE_SQLSTATE(code[0], code[1], code[2], code[3], code[4]));
-	if (detail != NULL)
+	if (detail != NULL && with_detail)
 		errdetail_internal("%s", detail);
 	if (hint != NULL)
 		errhint("%s", hint);
@@ -438,7 +469,11 @@ mgrepl_remote_check(MgRemote *remote)
 				 errmsg("lost the connection to node group \"%s\"", NameStr(remote->group)),
 				 errdetail_internal("%s", remote->failure)));
 	if (PQresultStatus(remote->result) == PGRES_FATAL_ERROR)
+	{
+		bool		with_detail = may_see_detail(remote->result);
+
 		ereport(ERROR,
-				(copy_error_fields(remote->result),
+				(copy_error_fields(remote->result, with_detail),
 				 errcontext("node group \"%s\"", NameStr(remote->group))));
+	}
 }

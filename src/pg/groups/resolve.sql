@@ -116,6 +116,32 @@ REVOKE ALL ON FUNCTION mgrepl.groups_resolve() FROM PUBLIC;
 COMMENT ON FUNCTION mgrepl.groups_resolve() IS
 'internal: resolves the transactions of all node groups, then deletes expired commit tokens';
 
+-- A frozen query node would keep its row locks in the groups.  An application_name is truncated,
+-- and only its ASCII characters are preserved, so only the start of a node's name is compared.
+CREATE FUNCTION mgrepl.groups_end_orphans() RETURNS void
+LANGUAGE plpgsql SET search_path = pg_catalog, pg_temp
+AS $$
+DECLARE
+    group_name text;
+BEGIN
+    FOR group_name IN SELECT g.name FROM mgrepl.groups g LOOP
+        BEGIN
+            PERFORM mgrepl.group_query_apart(group_name, format(
+                'SELECT pg_terminate_backend(pid) FROM pg_stat_activity
+                 WHERE usename = current_user AND xact_start < now() - interval ''5 s''
+                     AND substring(application_name, %L) <> ALL (%L)',
+                '^ng_' || left(mgrepl.gtid(), 8) || ' [0-9]+ ([-.0-9A-Za-z_]{0,40})',
+                array_agg(substring(m.name, '^[-.0-9A-Za-z_]{0,40}'))), true)
+            FROM mgrepl.members m;
+        EXCEPTION WHEN connection_exception THEN NULL;
+        END;
+    END LOOP;
+END
+$$;
+REVOKE ALL ON FUNCTION mgrepl.groups_end_orphans() FROM PUBLIC;
+COMMENT ON FUNCTION mgrepl.groups_end_orphans() IS
+'internal: ends the transactions that former members of this cluster have open in node groups';
+
 CREATE FUNCTION mgrepl.in_doubt_list()
 RETURNS TABLE (group_name text, gid text, prepared timestamptz, committed boolean)
 LANGUAGE plpgsql SECURITY DEFINER SET search_path = pg_catalog, pg_temp

@@ -45,6 +45,7 @@ typedef struct Job
 
 static Job	jobs[] = {
 	{"SELECT mgrepl.groups_resolve()", 1000},
+	{"SELECT mgrepl.groups_end_orphans()", 5000},
 	{"SELECT mgrepl.break_group_deadlocks()", 500},
 	{"SELECT mgrepl.analyze_shards(name) FROM mgrepl.groups", 60000},
 };

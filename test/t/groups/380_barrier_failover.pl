@@ -46,7 +46,7 @@ for my $lock ('UPDATE cash SET balance = 0', 'SELECT pg_advisory_xact_lock(1)')
 }
 
 # ---- the reader's node is evicted between the snapshots of two groups ----
-my $its     = "FROM pg_stat_activity WHERE application_name ~ '^node_groups " . $one->pid . " '";
+my $its     = "FROM pg_stat_activity WHERE application_name ~ '^ng_.{8} " . $one->pid . " '";
 my $backend = $rig->group('b')->sql(1, "SELECT pid $its");
 must($two, 'BEGIN; LOCK mgrepl_tokens.committed IN ROW EXCLUSIVE MODE');
 MgLocks::start_waiting($two, $one, $read);
