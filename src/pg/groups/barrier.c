@@ -41,7 +41,10 @@
 
 /* The longest wait for the lock, and for the resolver */
 #define BARRIER_WAIT_MS		10000
-#define RESOLVER_POLL_MS	100
+#define RESOLVER_POLL_MS	250
+
+/* Commits stay stopped this long for a COMMIT PREPARED, or new ones could starve the reader. */
+#define SECOND_PHASE_MS		250
 
 typedef struct Part
 {
@@ -121,6 +124,16 @@ renew_in(const char *group)
 	mgrepl_link_require_open(link);
 }
 
+static bool
+has_unfinished_commit(const char *group)
+{
+	renew_in(group);
+	for (int i = 0; i < PQntuples(prepared_tokens); i++)
+		if (mgrepl_token_is_committed(PQgetvalue(prepared_tokens, i, 0)))
+			return true;
+	return false;
+}
+
 static void
 take_snapshots(const char *unused)
 {
@@ -130,23 +143,25 @@ take_snapshots(const char *unused)
 	foreach(cell, snapshots->groups)
 	{
 		Part	   *group = lfirst(cell);
+		int64		deadline_us = mgrepl_deadline(SECOND_PHASE_MS);
 
 		if (group->failure != NULL)
 			continue;
-		renew_in(group->name);
-		for (int i = 0; i < PQntuples(prepared_tokens); i++)
+		while (has_unfinished_commit(group->name))
 		{
-			if (!mgrepl_token_is_committed(PQgetvalue(prepared_tokens, i, 0)))
-				continue;
-			snapshots->unresolved = group;
-			ereport(ERROR,
-					(errcode(ERRCODE_LOCK_NOT_AVAILABLE),
-					 errmsg("a committed transaction is still prepared in group \"%s\"",
-							group->name),
-					 errhint("See mgrepl.in_doubt, and retry the transaction.")));
+			if (mgrepl_deadline_passed(deadline_us))
+			{
+				snapshots->unresolved = group;
+				ereport(ERROR,
+						(errcode(ERRCODE_LOCK_NOT_AVAILABLE),
+						 errmsg("a committed transaction is still prepared in group \"%s\"",
+								group->name),
+						 errhint("See mgrepl.in_doubt, and retry the transaction.")));
+			}
+			mgrepl_wait_latch(mgrepl_deadline(1), MG_WAIT_COMMIT, MG_WAIT_YIELDS);
 		}
 
-		/* That list is newer than the snapshot of its query. */
+		/* The list of prepared transactions is newer than the snapshot of its query. */
 		renew_in(group->name);
 	}
 	mgrepl_sync_wait_renew();

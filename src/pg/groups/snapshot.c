@@ -216,4 +216,6 @@ mgrepl_snapshot_obey_tag(QueryDesc *query)
 	else if (XactIsoLevel == XACT_REPEATABLE_READ && dlist_is_empty(&held) &&
 			 !TransactionIdIsValid(GetTopTransactionIdIfAny()))
 		mgrepl_sync_wait_renew();
+	else
+		elog(ERROR, "cannot replace the snapshot of this transaction");
 }
