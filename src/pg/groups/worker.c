@@ -24,6 +24,7 @@
 #include "utils/snapmgr.h"
 #include "utils/syscache.h"
 
+#include "pg/admin/group_report.h"
 #include "pg/commit/token.h"
 #include "pg/groups/worker.h"
 #include "pg/node/database_map.h"
@@ -45,6 +46,7 @@ typedef struct Job
 
 static Job	jobs[] = {
 	{"SELECT mgrepl.groups_resolve()", 1000},
+	{"SELECT mgrepl.group_report_refresh()", 5000},
 	{"SELECT mgrepl.groups_end_orphans()", 5000},
 	{"SELECT mgrepl.break_group_deadlocks()", 500},
 	{"SELECT mgrepl.analyze_shards(name) FROM mgrepl.groups", 60000},
@@ -220,6 +222,8 @@ may_stay(bool *has_groups)
 	*has_groups = OidIsValid(get_foreign_data_wrapper_oid(MG_GROUPS_FDW, true));
 	is_free = LockAcquire(&tag, RowExclusiveLock, false, true) != LOCKACQUIRE_NOT_AVAIL;
 	CommitTransactionCommand();
+	if (!*has_groups || !is_free)
+		mgrepl_group_reports_forget();
 	return *has_groups && is_free && mgrepl_node_takes_work();
 }
 
