@@ -25,6 +25,7 @@
 #include "utils/memutils.h"
 #include "utils/snapmgr.h"
 
+#include "pg/admin/group_report.h"
 #include "pg/commit/mark.h"
 #include "pg/commit/token.h"
 #include "pg/groups/atomic.h"
@@ -301,6 +302,12 @@ mark_groups(const char *name)
 	const char *sql = psprintf("SELECT mgrepl.mark(%s)", quote_literal_cstr(name));
 	ListCell   *cell;
 
+	foreach(cell, mgrepl_group_reports())
+		if (((MgGroupReport *) lfirst(cell))->database != MyDatabaseId)
+			ereport(WARNING,
+					(errmsg("the mark does not cover node group \"%s\" of another database",
+							((MgGroupReport *) lfirst(cell))->name),
+					 errhint("Call mgrepl.mark() in the database that has the group.")));
 	if (!mgrepl_map_has_groups())
 		return;
 	foreach(cell, mgrepl_map_groups())

@@ -60,6 +60,12 @@ must($one, "ROLLBACK; $repeatable; SET LOCAL mgrepl.consistent_group_reads = off
 must($two, $transfer);
 is(must($one, "$total; END"), 3, 'mgrepl.consistent_group_reads turns that off');
 
+is( $q->sql(1, "SET default_transaction_isolation = 'repeatable read';
+		PREPARE p AS $total; EXECUTE p; COPY ($total) TO STDOUT; ANALYZE account;
+		DO 'BEGIN PERFORM stable_sum(); COMMIT; PERFORM stable_sum(); END';
+		BEGIN; LOCK cash; SAVEPOINT s; $total; ROLLBACK TO s; $total; END"),
+	"0\n0\n0\n0", 'other kinds of statements can be the first');
+
 my $exported = must($one, "$repeatable; SELECT pg_export_snapshot()");
 $q->refuses(1, "$repeatable; SET TRANSACTION SNAPSHOT '$exported'; TABLE cash; $sum",
 	'0A000', qr/cannot use group/, 'an imported snapshot cannot read shards');

@@ -10,7 +10,7 @@ use Test::More;
 
 MgGroups::long_test();
 
-my $rig = MgGroups->new(query_nodes => 3);
+my $rig = MgGroups->new(query_nodes => 3, groups => [ 2, 1 ]);
 my $q   = $rig->query;
 $q->sql(1, q{
 	CREATE TABLE account (id int PRIMARY KEY, balance int);
@@ -28,7 +28,7 @@ sub add { my ($id, $n) = @_; return "UPDATE account SET balance = balance + $n W
 my $transfer = "BEGIN;\n" . add($in_a, 1) . add($in_b, -1) . "END;\n";
 my $script   = PostgreSQL::Test::Utils::tempdir . '/transfer';
 append_to_file($script, $transfer);
-my @loads = map { $q->pgbench_start($_, '-T', 600, '-f', $script) } 1, 2;
+my @loads = map { $q->pgbench_start($_, '-T', 600, '-c', 3, '-f', $script) } 1, 2;
 $q->wait_sql(1, 'SELECT max(balance) > 2 FROM account', 't');
 is(join('', map { outcome($one->run($read)) } 1 .. 40), '0' x 40, 'all sums are right');
 is(MgCluster::pgbench_stop($_)->{aborted}, 0, '... and writers go on') for @loads;
@@ -44,6 +44,16 @@ for my $lock ('UPDATE cash SET balance = 0', 'SELECT pg_advisory_xact_lock(1)')
 	ok($one->finish->{ok}, '... has one victim');
 	must($_, 'ROLLBACK') for $one, $two;
 }
+
+must($one, 'BEGIN;' . add($in_a, 0));
+must($two, "SELECT mgrepl.alter_group('a', '" . $rig->conninfo('a', 2, 1) . "')");
+must($two, 'BEGIN;' . add($in_b, 0));
+$one->start(add($in_b, 0));
+$rig->group('b')->wait_sql(1, 'SELECT count(*) FROM pg_locks WHERE NOT granted', 1);
+is(outcome($two->run(add($in_a, 0))), '40P01', 'a deadlock through two members of a group');
+ok($one->finish->{ok}, '... has one victim');
+must($_, 'ROLLBACK') for $one, $two;
+must($two, "SELECT mgrepl.alter_group('a', '" . $rig->conninfo('a') . "')");
 
 # ---- the reader's node is evicted between the snapshots of two groups ----
 my $its     = "FROM pg_stat_activity WHERE application_name ~ '^ng_.{8} " . $one->pid . " '";

@@ -28,6 +28,9 @@ $q->wait_sql(1, 'SELECT count(*) > 10 FROM cash', 't');
 $q->sql(1, q{SELECT mgrepl.mark('it''s')});
 is(MgCluster::pgbench_stop($load)->{aborted}, 0, 'writers go on beside a mark');
 
+$q->wait_sql(1, 'SELECT count(*) FROM mgrepl.stat_groups', 2);
+like($q->main->try(1, q{SELECT mgrepl.mark('elsewhere')})->{err},
+	qr/does not cover node group "a"/, 'a mark in another database warns');
 $rig->group('b')->sql(1, 'REVOKE EXECUTE ON FUNCTION mgrepl.mark(text) FROM shards');
 is($q->try(1, q{SELECT mgrepl.mark('partial')})->{sqlstate}, '42501', 'a mark needs all groups');
 unlike(slurp_file($q->node(1)->logfile), qr/mark "partial" is at/, '... or it is not set');
