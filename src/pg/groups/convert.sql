@@ -111,7 +111,7 @@ BEGIN
         WHERE indrelid = tbl AND indisunique AND attnum <> ALL (indkey[:indnkeyatts - 1])
     ) p (what);
     IF EXISTS (SELECT FROM pg_class JOIN pg_attribute ON attrelid = oid WHERE oid = tbl
-               AND (reloptions <> '{fillfactor=100}' OR attoptions IS NOT NULL
+               AND (reloptions <> '{fillfactor=100}' OR attoptions::text ~ 'n_distinct'
                     OR reltablespace <> 0 OR relreplident <> 'd')) THEN
         RAISE WARNING 'table % loses its storage parameters, tablespace and replica identity', tbl;
     END IF;

@@ -6,6 +6,7 @@
 #include "access/genam.h"
 #include "access/htup_details.h"
 #include "access/table.h"
+#include "access/tableam.h"
 #include "access/xact.h"
 #include "catalog/namespace.h"
 #include "catalog/pg_authid.h"
@@ -100,17 +101,18 @@ mgrepl_guard_utility(Node *stmt)
 		check_snapshot(RangeVarGetRelid(copy->relation, AccessShareLock, true),
 					   GetActiveSnapshot());
 
-	/* This identifies pg_dump under any application_name. */
+	/* This identifies pg_dump under any application_name.  It would not print a warning. */
 	if (!IsA(stmt, LockStmt) || lock->mode != AccessShareLock || !XactReadOnly ||
-		!IsolationUsesXactSnapshot() || !mgrepl_map_has_groups())
+		synchronize_seqscans || mgrepl_map_allow_partial_dump || !mgrepl_map_has_groups())
 		return;
 	foreach(cell, lock->relations)
 		if (mgrepl_map_kind(RangeVarGetRelid(lfirst(cell), NoLock, true)) == MG_MAP_SHARDED)
-			ereport(WARNING,
-					(errmsg("a dump omits the rows and foreign keys of sharded table \"%s\"",
+			ereport(ERROR,
+					(errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),
+					 errmsg("a dump would omit the rows and foreign keys of sharded table \"%s\"",
 							lfirst_node(RangeVar, cell)->relname),
-					 errhint("Back up the node groups too. pg_dump --include-foreign-data='*' "
-							 "adds the rows.")));
+					 errhint("Set PGOPTIONS='-c mgrepl.allow_partial_dump=on'. Then back up the "
+							 "node groups too, or add the rows with --include-foreign-data='*'.")));
 }
 
 void

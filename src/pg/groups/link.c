@@ -106,7 +106,8 @@ prepare_start(MgLink *link)
 {
 	ListCell   *cell;
 
-	if (!mgrepl_is_transparent())
+	/* The worker that repeats ANALYZE is always optimistic. */
+	if (!mgrepl_is_transparent() && !(IsBackgroundWorker && XactReadOnly))
 		ereport(ERROR,
 				(errcode(ERRCODE_FEATURE_NOT_SUPPORTED),
 				 errmsg("node groups cannot be used in optimistic mode"),

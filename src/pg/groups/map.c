@@ -36,6 +36,7 @@ PG_FUNCTION_INFO_V1(mgrepl_conninfo_options);
 PG_FUNCTION_INFO_V1(mgrepl_current_groups);
 
 bool		mgrepl_map_forward_ddl = true;
+bool		mgrepl_map_allow_partial_dump = false;
 
 /* has_groups is valid while these two are equal */
 static uint64 server_changes = 1;
@@ -54,6 +55,10 @@ mgrepl_map_define(void)
 	DefineCustomBoolVariable("mgrepl.forward_ddl", "Repeats DDL in the node groups.", NULL,
 							 &mgrepl_map_forward_ddl, true, PGC_SUSET,
 							 GUC_NO_SHOW_ALL | GUC_NOT_IN_SAMPLE | GUC_DISALLOW_IN_FILE,
+							 NULL, NULL, NULL);
+	DefineCustomBoolVariable("mgrepl.allow_partial_dump",
+							 "Allows pg_dump to omit what only the node groups store.", NULL,
+							 &mgrepl_map_allow_partial_dump, false, PGC_USERSET, 0,
 							 NULL, NULL, NULL);
 	CacheRegisterSyscacheCallback(FOREIGNSERVEROID, on_server_change, 0);
 }

@@ -21,6 +21,7 @@ typedef enum MgMapKind
 
 /* The hidden setting mgrepl.forward_ddl: off in functions that run their own DDL in the groups. */
 extern bool mgrepl_map_forward_ddl;
+extern bool mgrepl_map_allow_partial_dump;
 
 /* From _PG_init, before the prefix of the settings is reserved. */
 extern void mgrepl_map_define(void);

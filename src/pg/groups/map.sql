@@ -25,6 +25,13 @@ JOIN pg_opfamily f ON f.oid = o.opcfamily,
     regexp_match(pg_get_expr(c.relpartbound, 0), '([0-9]+), remainder ([0-9]+)') bound
 WHERE w.fdwname = 'mgrepl_groups';
 COMMENT ON VIEW mgrepl.shards IS 'the shards of sharded tables, and the node groups that store them';
+COMMENT ON COLUMN mgrepl.shards.table_name IS 'sharded table';
+COMMENT ON COLUMN mgrepl.shards.shard IS 'number of the shard, from 0';
+COMMENT ON COLUMN mgrepl.shards.group_name IS 'group that stores it';
+COMMENT ON COLUMN mgrepl.shards.shard_name IS 'its foreign table, and its name in the group';
+COMMENT ON COLUMN mgrepl.shards.shard_count IS 'number of the table''s shards';
+COMMENT ON COLUMN mgrepl.shards.shard_key IS 'column that determines the shard';
+COMMENT ON COLUMN mgrepl.shards.colocation IS 'equal for colocated tables';
 
 CREATE VIEW mgrepl.groups AS
 SELECT s.srvname::text AS name, o->>'host' AS host, o->>'port' AS port, o->>'dbname' AS dbname,
@@ -35,11 +42,17 @@ FROM pg_foreign_data_wrapper w JOIN pg_foreign_server s ON s.srvfdw = w.oid,
              FROM pg_options_to_table(s.srvoptions)) options (o)
 WHERE w.fdwname = 'mgrepl_groups';
 COMMENT ON VIEW mgrepl.groups IS 'the node groups of this database';
+COMMENT ON COLUMN mgrepl.groups.name IS 'name of the group';
+COMMENT ON COLUMN mgrepl.groups.host IS 'hosts of its members';
+COMMENT ON COLUMN mgrepl.groups.port IS 'their ports';
+COMMENT ON COLUMN mgrepl.groups.dbname IS 'database in the group';
+COMMENT ON COLUMN mgrepl.groups.shards IS 'number of its shards, of all tables';
 
 CREATE VIEW mgrepl.reference_tables AS
 SELECT t.tgrelid::regclass AS table_name FROM pg_trigger t JOIN pg_proc p ON p.oid = t.tgfoid
 WHERE t.tgname = '00_mgrepl_reference' AND p.pronamespace = 'mgrepl'::regnamespace;
 COMMENT ON VIEW mgrepl.reference_tables IS 'the tables that have a copy in each node group';
+COMMENT ON COLUMN mgrepl.reference_tables.table_name IS 'reference table';
 GRANT SELECT ON mgrepl.shards, mgrepl.groups, mgrepl.reference_tables TO PUBLIC;
 
 CREATE FUNCTION mgrepl.shard_schema(schema_name text, shard integer) RETURNS text

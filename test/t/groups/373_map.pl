@@ -113,7 +113,7 @@ $q->sql(1, "SELECT mgrepl.alter_group('a', '$to_a sslmode=disable')");
 my $odd = q{'"O''dd %s".account'};
 fails(qq{SELECT mgrepl.shard_table($odd, 'k "1"', colocate_with => 'account')},
 	qr/cannot be colocated/, 'colocation needs keys that hash alike');
-$q->sql(1, qq{SELECT mgrepl.shard_table($odd, 'k "1"', 2)});
+is($q->try(1, qq{SELECT mgrepl.shard_table($odd, 'k "1"', 2)})->{err}, '', 'a name in two schemas');
 is($q->sql(1, 'SELECT name, shards FROM mgrepl.groups ORDER BY 1'), "a|5\nb|1", 'the placement');
 is($rig->group('b')->sql(1, q{SELECT count(*) FROM pg_constraint WHERE contype = 'f'}),
 	2, 'a later group gets the foreign keys');
@@ -129,7 +129,8 @@ is($q->sql(1, 'SET ROLE clerk; SELECT count(*) FROM account'), 2, 'the policy ho
 fails("SET ROLE $_; TABLE mgrepl_s0_public.account", qr/42501/, "$_ cannot read a shard")
   for qw(app clerk auditor);
 
-like((dump_of())[1], qr/WARNING: .*sharded table "orders"/, 'pg_dump gets a warning');
+like((dump_of())[1], qr/would omit the rows/, 'pg_dump does not omit rows silently');
+$q->sql(1, 'ALTER DATABASE postgres SET mgrepl.allow_partial_dump = on');
 like((dump_of('--include-foreign-data=*'))[0], qr/^20\t48$/m, 'and can include the rows');
 
 # ---- reference tables ----
