@@ -283,6 +283,8 @@ alter_table(Oid table, Node *stmt, void (*run) (void *arg), void *arg)
 	run(arg);
 	after = CALL("group_ddl_parts('%u')", table);
 
+	if (IsA(stmt, CreateTrigStmt))
+		CALL("group_ddl_check_trigger('%u')", table);
 	if (bare != NIL)
 		CALL("group_ddl_drop_foreign_keys('%u', %s)", table, QUOTE(peers));
 	forboth(lc, bare, item, shards)
@@ -342,6 +344,8 @@ run_and_forward(Node *stmt, void (*run) (void *arg), void *arg)
 		refuse(IsA(stmt, AlterObjectSchemaStmt) ? "SET SCHEMA" : "CONCURRENTLY");
 	if (named)
 		CALL("group_ddl_lock()");	/* before the table locks, as a move does */
+
+	/* Keep the objects on which a table's definition can depend. */
 	if (removes || IsA(stmt, AlterExtensionStmt) ||
 		(name != NULL && !mgrepl_ddl_changes_used_type(stmt) &&
 		 get_rel_relkind(RangeVarGetRelid(name, NoLock, true)) != RELKIND_COMPOSITE_TYPE))

@@ -31,7 +31,7 @@ CREATE FUNCTION mgrepl.group_ddl_check(tree text, random_ok boolean) RETURNS voi
     WHERE tree ~ '[{](NEXTVALUEEXPR|SQLVALUEFUNCTION)' OR EXISTS (
         SELECT FROM regexp_matches(tree, ':funcid ([0-9]+)', 'g') m
         JOIN pg_proc p ON p.oid = m[1]::oid
-        WHERE provolatile <> 'i' AND p.oid NOT IN (SELECT castfunc FROM pg_cast)
+        WHERE provolatile <> 'i' AND p.oid NOT IN (SELECT castfunc FROM pg_cast WHERE oid < 16384)
           AND NOT (pronamespace = 'pg_catalog'::regnamespace
                    AND (proname ~ '^(to_(char|date|timestamp|jsonb?)|date_trunc|concat)$' OR random_ok
                         AND proname ~ '^(random|gen_random_uuid|uuidv[47]|clock_timestamp)$')))
@@ -260,6 +260,8 @@ END $$;
 -- One statement names all parents, as their foreign keys require.  CASCADE is not sent: it would
 -- reach tables whose privileges nobody has checked.
 CREATE FUNCTION mgrepl.group_ddl_truncate(tables oid[]) RETURNS void LANGUAGE plpgsql AS $$
+DECLARE
+    parents regclass[] := ARRAY(SELECT oid FROM pg_class WHERE oid = ANY (tables) AND relkind <> 'f');
 BEGIN
     PERFORM mgrepl.group_ddl_refuse('changing a single shard')
     FROM pg_foreign_table LEFT JOIN pg_inherits ON inhrelid = ftrelid AND inhparent = ANY (tables)
@@ -268,9 +270,21 @@ BEGIN
     PERFORM mgrepl.group_ddl_refuse('TRUNCATE with an AFTER TRUNCATE trigger', 'Use DELETE.')
     FROM pg_trigger WHERE tgrelid = ANY (tables) AND tgtype & 34 = 32 AND tgenabled <> 'D'
         AND tgfoid::regproc::text NOT LIKE 'mgrepl.%' AND NOT tgisinternal;
-    PERFORM mgrepl.group_ddl_send('TRUNCATE ' || string_agg(oid::regclass::text, ','))
-    FROM pg_class WHERE oid = ANY (tables) AND relkind <> 'f';
+    PERFORM mgrepl.group_ddl_refuse('TRUNCATE without the referencing table ' || r[1],
+        'Name that table too. CASCADE does not follow the foreign keys of sharded tables.')
+    FROM mgrepl.group_query((SELECT min(name) FROM mgrepl.groups), format(
+        'SELECT conrelid::regclass FROM pg_constraint WHERE conparentid = 0 AND confrelid = '
+        'ANY (%L::regclass[]) AND conrelid <> ALL (%1$L::regclass[])', parents), false) r;
+    PERFORM mgrepl.group_ddl_send('TRUNCATE ' || array_to_string(parents, ','));
 END $$;
+
+-- A foreign key's action runs in the groups, where it would fire no trigger.
+CREATE FUNCTION mgrepl.group_ddl_check_trigger(tbl regclass) RETURNS void LANGUAGE sql AS $$
+    SELECT mgrepl.group_ddl_refuse('a trigger beside a foreign key action', 'Use NO ACTION.')
+    FROM mgrepl.group_query((SELECT min(name) FROM mgrepl.groups), format(
+        'SELECT 1 FROM pg_constraint WHERE conrelid = %L::regclass '
+        'AND ARRAY[confupdtype, confdeltype] && ''{c,n}''', tbl), false)
+$$;
 
 -- An object other than a table has changed.  If the groups' tables use it, forwards a new or
 -- renamed enum label, and refuses anything else.

@@ -39,6 +39,7 @@ sub forwards
 }
 
 my $support = q{
+	CREATE DOMAIN public.amount int; CREATE TYPE public.pair AS (a public.amount);
 	CREATE TYPE public.mood AS ENUM ('sad', 'glad');
 	CREATE FUNCTION public.twice(int) RETURNS int IMMUTABLE LANGUAGE sql RETURN 2 * $1;};
 $_->sql(1, "SET ROLE shards; $support") for $rig->groups;
@@ -61,6 +62,7 @@ local $ENV{PGOPTIONS} = ($ENV{PGOPTIONS} // '') . ' -c search_path=app,public';
 forwards(q{SET ROLE alice;
 	ALTER TABLE acct ADD at timestamptz DEFAULT now(), ADD who text NOT NULL DEFAULT current_user,
 		ADD u uuid DEFAULT gen_random_uuid(), ADD g int GENERATED ALWAYS AS (id + 1) STORED,
+		ADD p pair[], ADD IF NOT EXISTS v text,
 		ADD m mood \; CREATE INDEX ON acct (twice(id)) \; ALTER TABLE land ADD "a'%s" text DEFAULT '\';
 	UPDATE land SET "a'%s" = 'x';
 	SELECT count(DISTINCT at), min(who), count(DISTINCT u), max(g) FROM acct},
@@ -77,7 +79,7 @@ forwards(q{BEGIN; ALTER TABLE ord ADD kept int; SAVEPOINT s; ALTER TABLE ord ADD
 		BEGIN ALTER TABLE ord ALTER kept SET NOT NULL; EXCEPTION WHEN not_null_violation THEN END;
 	END $$; COMMIT; BEGIN; DROP TABLE ord; ROLLBACK}, '', 'savepoints and functions');
 forwards(q{SET ROLE alice;
-	ALTER TABLE ord ADD PRIMARY KEY (acct, n), ADD land int REFERENCES land,
+	ALTER TABLE ord ADD PRIMARY KEY (acct, n), ADD land int REFERENCES land ON DELETE CASCADE,
 		ADD CONSTRAINT fk FOREIGN KEY (acct) REFERENCES acct DEFERRABLE;
 	CREATE UNIQUE INDEX one ON acct (id, v)}, '', 'keys');
 gives('INSERT INTO ord VALUES (1, 1)',       '23505');
@@ -94,6 +96,11 @@ gives(q{ALTER TYPE mood ADD VALUE 'calm' AFTER 'sad'; ALTER TYPE mood RENAME VAL
 in_groups('SELECT enum_range(NULL::mood)', '{low,calm,glad}', 'enum labels');
 gives('ALTER TABLE land DISABLE TRIGGER USER; INSERT INTO land VALUES (2)', '');
 in_groups('SELECT count(*) FROM land', 2, 'rows are still copied');
+
+my $function = q{CREATE OR REPLACE FUNCTION nothing() RETURNS trigger LANGUAGE plpgsql
+	AS 'BEGIN RETURN NULL; END';};
+gives("$function CREATE TRIGGER n AFTER DELETE ON acct FOR EACH ROW EXECUTE FUNCTION nothing();
+	$function ALTER TABLE acct ALTER v TYPE bigint", '', 'trigger functions can be replaced');
 
 gives($_, '0A000') for split /\n/, <<'SQL';
 ALTER TABLE acct ADD s serial
@@ -112,6 +119,10 @@ ALTER TABLE land SET UNLOGGED
 ALTER SCHEMA app RENAME TO other
 ALTER SCHEMA mgrepl_s0_app RENAME TO other
 ALTER TYPE mood RENAME TO other
+ALTER TYPE pair ADD ATTRIBUTE b int
+ALTER DOMAIN amount SET DEFAULT 1
+CREATE TRIGGER t AFTER DELETE ON ord FOR EACH ROW EXECUTE FUNCTION nothing()
+BEGIN; CREATE TRIGGER t AFTER TRUNCATE ON acct EXECUTE FUNCTION nothing(); TRUNCATE acct, ord
 CREATE OR REPLACE FUNCTION public.twice(int) RETURNS int IMMUTABLE LANGUAGE sql RETURN 3 * $1
 CREATE TABLE child () INHERITS (land)
 CREATE INDEX CONCURRENTLY ON land (id)
