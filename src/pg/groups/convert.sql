@@ -112,8 +112,9 @@ BEGIN
     ) p (what);
     IF EXISTS (SELECT FROM pg_class JOIN pg_attribute ON attrelid = oid WHERE oid = tbl
                AND (reloptions <> '{fillfactor=100}' OR attoptions::text ~ 'n_distinct'
-                    OR reltablespace <> 0 OR relreplident <> 'd')) THEN
-        RAISE WARNING 'table % loses its storage parameters, tablespace and replica identity', tbl;
+                    OR reltablespace <> 0 OR relreplident <> 'd'))
+        OR tbl IN (SELECT indrelid FROM pg_index WHERE indisclustered) THEN
+        RAISE WARNING 'table % loses its storage settings and replica identity', tbl;
     END IF;
 END $$;
 COMMENT ON FUNCTION mgrepl.check_recreation IS 'internal: refuses what a conversion would lose';
@@ -144,7 +145,7 @@ COMMENT ON FUNCTION mgrepl.create_shards IS 'internal: spreads a new partitioned
 CREATE FUNCTION mgrepl.recreate_table(tbl regclass, key text, shards integer) RETURNS void
 LANGUAGE plpgsql SET search_path = pg_catalog, pg_temp SET standard_conforming_strings = on
 SET DateStyle = ISO SET IntervalStyle = postgres SET extra_float_digits = 3
-SET default_tablespace = '' AS $$
+SET default_tablespace = '' SET row_security = off AS $$
 DECLARE
     name text := tbl;
     owner regrole := relowner FROM pg_class WHERE oid = tbl;
