@@ -299,9 +299,10 @@ BEGIN
             UNION
             SELECT n.* FROM reached, LATERAL (
                 SELECT classid, objid FROM pg_depend WHERE (refclassid, refobjid) = (c, o)
-                UNION ALL       -- from an index, check or generation expression to its table or domain
+                UNION ALL       -- from a part, such as an index or attribute, to its table or type
                 SELECT refclassid, refobjid FROM pg_depend WHERE (classid, objid) = (c, o) AND (
-                    c = 'pg_attrdef'::regclass AND deptype = 'i' OR deptype = 'a' AND (
+                    deptype = 'i' AND (c = 'pg_attrdef'::regclass OR refclassid = 'pg_type'::regclass)
+                    OR deptype = 'a' AND (
                     c = 'pg_class'::regclass AND EXISTS (SELECT FROM pg_index WHERE indexrelid = o)
                     OR c = 'pg_constraint'::regclass
                        AND EXISTS (SELECT FROM pg_constraint WHERE oid = o AND contype <> 'f')))) n)
