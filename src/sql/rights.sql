@@ -22,6 +22,7 @@ BEGIN
                   'revoke_defaults', 'shard_table', 'table_extras', 'table_parts', 'unshard_table',
                   'group_query', 'group_query_apart', 'group_prepared', 'group_resolve', 'groups_resolve', 'groups_end_orphans', 'in_doubt_list', 'token_prune',
                   'attach_group', 'break_group_deadlocks', 'group_waits', 'lock_list', 'verify', 'verify_finding_list', 'verify_total_rows',
+                  'group_probe', 'group_report', 'group_report_refresh', 'group_sizes',
                   'activity_list', 'admission_cluster', 'admission_list', 'adopt_position', 'bootstrap', 'capture_row', 'desync', 'expel',
                   'enable_commit_tokens', 'forget_local_changes', 'check_donors', 'forget_member',
                   'fact_rows', 'facts', 'gcache_freeze', 'gcache_unfreeze', 'install_capture', 'invite', 'join', 'known_keys', 'leave',
