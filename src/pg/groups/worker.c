@@ -18,6 +18,7 @@
 #include "miscadmin.h"
 #include "pgstat.h"
 #include "postmaster/interrupt.h"
+#include "storage/ipc.h"
 #include "storage/shmem.h"
 #include "utils/guc.h"
 #include "utils/memutils.h"
@@ -40,8 +41,8 @@ typedef struct Job
 {
 	const char *sql;			/* runs in its own transaction, as a superuser */
 	int			period_ms;
-	int64		due_us;
 	int			last_error;		/* an error that repeats itself is logged once */
+	int64		due_us;
 } Job;
 
 static Job	jobs[] = {
@@ -210,21 +211,23 @@ run_job(Job *job)
 	job->due_us = mgrepl_now_us() + job->period_ms * INT64CONST(1000);
 }
 
-/* A command that drops, renames or copies the database locks it, and waits for its sessions. */
+/* DROP DATABASE terminates this worker. */
+static void
+forget_if_terminated(int code, Datum arg)
+{
+	if (code != 0)
+		mgrepl_group_reports_forget();
+}
+
 static bool
 may_stay(bool *has_groups)
 {
-	LOCKTAG		tag;
-	bool		is_free;
-
-	SET_LOCKTAG_OBJECT(tag, InvalidOid, DatabaseRelationId, MyDatabaseId, 0);
 	StartTransactionCommand();
 	*has_groups = OidIsValid(get_foreign_data_wrapper_oid(MG_GROUPS_FDW, true));
-	is_free = LockAcquire(&tag, RowExclusiveLock, false, true) != LOCKACQUIRE_NOT_AVAIL;
 	CommitTransactionCommand();
-	if (!*has_groups || !is_free)
+	if (!*has_groups)
 		mgrepl_group_reports_forget();
-	return *has_groups && is_free && mgrepl_node_takes_work();
+	return *has_groups && mgrepl_node_takes_work();
 }
 
 void
@@ -237,6 +240,7 @@ mgrepl_groups_main(const MgWork *work)
 	SetConfigOption("mgrepl.mode", "transparent", PGC_SUSET, PGC_S_OVERRIDE);
 	SetConfigOption("mgrepl.durability", "majority", PGC_SUSET, PGC_S_OVERRIDE);
 	SetConfigOption("lock_timeout", "1s", PGC_SUSET, PGC_S_OVERRIDE);
+	before_shmem_exit(forget_if_terminated, (Datum) 0);
 	while (may_stay(&has_groups))
 	{
 		for (size_t i = 0; i < lengthof(jobs); i++)

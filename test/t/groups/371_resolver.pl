@@ -88,6 +88,7 @@ $q->wait_synced($_) for $q->all;
 is($q->sql(1, $values), '5|5', 'it is committed after a restart, without any client');
 ok($q->wait_sql(1, 'SELECT count(*) <= 2 FROM mgrepl_tokens.committed'), 'then tokens expire');
 
+MgQuery::look_away($q->node($_)) for $q->all;
 ok($q->main->try(1, 'ALTER DATABASE postgres RENAME TO p; ALTER DATABASE p RENAME TO postgres')
 	  ->{ok}, 'the worker does not keep its database busy');
 $q->wait_sql($_, 'SELECT true') for $q->all;
