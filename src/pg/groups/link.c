@@ -107,7 +107,7 @@ prepare_start(MgLink *link)
 	ListCell   *cell;
 
 	/* The worker that repeats ANALYZE is always optimistic. */
-	if (!mgrepl_is_transparent() && !(IsBackgroundWorker && XactReadOnly))
+	if (!mgrepl_is_transparent() && !(MyBackendType == B_BG_WORKER && XactReadOnly))
 		ereport(ERROR,
 				(errcode(ERRCODE_FEATURE_NOT_SUPPORTED),
 				 errmsg("node groups cannot be used in optimistic mode"),
