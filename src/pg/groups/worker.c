@@ -51,6 +51,8 @@ static Job	jobs[] = {
 	{"SELECT mgrepl.groups_end_orphans()", 5000},
 	{"SELECT mgrepl.break_group_deadlocks()", 500},
 	{"SELECT mgrepl.analyze_shards(name) FROM mgrepl.groups", 60000},
+	{"SELECT mgrepl.move_step(id, true) FROM (SELECT id FROM mgrepl_groups.moves WHERE "
+	 "updated < now() - interval '20 s' ORDER BY random() LIMIT 1 FOR UPDATE SKIP LOCKED) m", 2000},
 };
 
 typedef struct Shared
