@@ -101,7 +101,7 @@ mgrepl_upsert_before_plan(Query *query)
 	ChangeVarNodes((Node *) clause, query->resultRelation, 1, 0);
 	if (clause->action == ONCONFLICT_UPDATE)
 	{
-		refuse_if(query->withCheckOptions != NIL, "row-level security or WITH CHECK OPTION");
+		refuse_if(query->withCheckOptions != NIL, "row-level security or a view's condition");
 		refuse_if(has_outcome_triggers(table), "UPDATE or AFTER INSERT triggers");
 		refuse_if(checkExprHasSubLink((Node *) list_make2(clause, query->returningList)),
 				  "subqueries");
