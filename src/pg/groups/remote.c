@@ -21,6 +21,7 @@
 #include "utils/builtins.h"
 #include "utils/lsyscache.h"
 #include "utils/memutils.h"
+#include "utils/resowner.h"
 #include "utils/rls.h"
 
 #include "pg/groups/history.h"
@@ -202,14 +203,21 @@ await_socket(PGconn *conn, int events, int64 until_ms, int64 *deadline_ms)
 {
 	for (;;)
 	{
+		ResourceOwner owner = CurrentResourceOwner;
 		int64		left_ms;
+		int			ready;
 
 		CHECK_FOR_INTERRUPTS();
 		if (QueryCancelPending || ProcDiePending)
 			*deadline_ms = Min(*deadline_ms, now_ms() + INTERRUPTED_MS);
 		left_ms = Min(until_ms, *deadline_ms) - now_ms();
-		if (WaitLatchOrSocket(MyLatch, events | WL_LATCH_SET | WL_TIMEOUT | WL_EXIT_ON_PM_DEATH,
-							  PQsocket(conn), Max(left_ms, 0), MgWaitEvent(ANSWER)) & events)
+
+		/* From version 17 on, the wait is a resource, which an ending transaction cannot own. */
+		CurrentResourceOwner = NULL;
+		ready = WaitLatchOrSocket(MyLatch, events | WL_LATCH_SET | WL_TIMEOUT | WL_EXIT_ON_PM_DEATH,
+								  PQsocket(conn), Max(left_ms, 0), MgWaitEvent(ANSWER));
+		CurrentResourceOwner = owner;
+		if (ready & events)
 			return true;
 		ResetLatch(MyLatch);
 		if (left_ms <= 0)
