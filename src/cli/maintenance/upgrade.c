@@ -813,7 +813,7 @@ run_upgrade(cli_target *target, const char *const *args)
 const cli_command cli_upgrade_command = {
 	"upgrade", "upgrades this node to a later major version of PostgreSQL",
 	"--new-bindir=DIR [--check] [OPTION]...\n--undo [OPTION]...",
-	"Drains the node, converts its data directory with pg_upgrade --link, and admits clients when "
+	"Drains the node, converts its data directory in place by pg_upgrade, and admits clients when "
 	"the node has caught up. Nodes take turns. To resume after an interruption, run it again.",
 	.options = CLI_OPTIONS(
 		{"new-bindir=DIR", 0, "directory of the new version's programs",.text = &new_bindir},

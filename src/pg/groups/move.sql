@@ -455,6 +455,16 @@ END $$;
 COMMENT ON FUNCTION mgrepl.move_list IS 'internal: the rows of mgrepl.moves';
 CREATE VIEW mgrepl.moves AS SELECT * FROM mgrepl.move_list();
 COMMENT ON VIEW mgrepl.moves IS 'the progress of shard moves';
+COMMENT ON COLUMN mgrepl.moves.table_name IS 'table whose shard moves';
+COMMENT ON COLUMN mgrepl.moves.shard IS 'number of the shard';
+COMMENT ON COLUMN mgrepl.moves.source IS 'group that it leaves';
+COMMENT ON COLUMN mgrepl.moves.target IS 'group that receives it';
+COMMENT ON COLUMN mgrepl.moves.phase IS 'current step';
+COMMENT ON COLUMN mgrepl.moves.rows_copied IS 'rows copied so far';
+COMMENT ON COLUMN mgrepl.moves.backlog IS 'changes that remain to be copied';
+COMMENT ON COLUMN mgrepl.moves.retries IS 'number of repeated attempts';
+COMMENT ON COLUMN mgrepl.moves.started IS 'start of the move';
+COMMENT ON COLUMN mgrepl.moves.updated IS 'time of the last progress';
 GRANT SELECT ON mgrepl.moves TO PUBLIC;
 
 REVOKE ALL ON ROUTINE mgrepl.move_sql, mgrepl.move_lock, mgrepl.move_start_log, mgrepl.move_apply,

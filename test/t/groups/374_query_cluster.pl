@@ -48,7 +48,8 @@ my $kinds = under_load('kind', "SELECT mgrepl.add_group('b', '" . $rig->conninfo
 is($_->sql(1, 'SELECT count(*) FROM kind'), $kinds, 'nor in a copy') for $rig->groups;
 under_load('event', q{SELECT mgrepl.shard_table('event', 'id', 2)});
 
-my $estimate = 'SELECT sum(reltuples) FROM pg_class JOIN mgrepl.shards ON oid = shard_name';
+my $estimate = q{SELECT sum(reltuples) FROM pg_class JOIN mgrepl.shards ON oid = shard_name
+	WHERE relname = 'event'};
 my $count    = 'SELECT count(*) FROM event';
 $q->sql(1, 'ANALYZE event');
 $q->wait_sql(2, $estimate, $q->sql(1, $count));
