@@ -68,6 +68,10 @@ sub dumps
 {
 	my ($cluster, $i) = @_;
 	my $node = $cluster->node($i);
+
+	# Earlier releases would reject these settings.
+	local $ENV{PGOPTIONS} = ($ENV{PGOPTIONS} // '')
+	  . ($INC{'MgGroups.pm'} ? ' -c mgrepl.allow_partial_dump=on -c mgrepl.consistent_group_reads=off' : '');
 	my $schema = _dump($node, 'pg_dump', '--schema-only', '--create', '--no-tablespaces', '-d', 'postgres');
 	my $roles  = _dump($node, 'pg_dumpall', '--roles-only', '--no-role-passwords');
 	$schema =~ s/^--[^\n]*\n|^\\(?:un)?restrict [^\n]*\n|^SET default_table_access_method[^\n]*\n//mg;
