@@ -46,7 +46,8 @@ CREATE FUNCTION mgrepl.move_lock(m record, mode text) RETURNS void
 LANGUAGE plpgsql SET search_path = pg_catalog, pg_temp SET lock_timeout = '400ms' AS $$
 DECLARE
     deadline timestamptz := clock_timestamp() + interval '400 ms';
-    tables regclass[] := m.tables;
+    tables regclass[] := ARRAY(SELECT table_name FROM mgrepl.shards
+        WHERE colocation = m.colocation AND shard = m.shard ORDER BY 1);
     tbl regclass;
 BEGIN
     PERFORM mgrepl.lock_groups(during_move => true);
@@ -234,10 +235,13 @@ BEGIN
         IF FOUND THEN
             RETURN false;
         END IF;
-        PERFORM mgrepl.group_query(m.discard,
-            mgrepl.move_sql(m, 'ALTER TABLE %6$s DETACH PARTITION %8$s', '', last), true);
     END IF;
-    PERFORM mgrepl.group_query(m.discard, mgrepl.move_sql(m, 'DROP TABLE %8$s', '', last), true);
+
+    -- The group locks related shards in its own order, which rarely succeeds beside writers.
+    PERFORM mgrepl.move_lock(m, 'ACCESS EXCLUSIVE');
+    PERFORM mgrepl.group_query(m.discard, mgrepl.move_sql(m,
+        CASE WHEN m.tables[last] = ANY (m.referenced) THEN 'ALTER TABLE %6$s DETACH PARTITION %8$s;'
+        ELSE '' END || 'DROP TABLE %8$s', '', last), true);
     RETURN true;
 END $$;
 COMMENT ON FUNCTION mgrepl.move_discard IS 'internal: removes the unused copy of a shard';
