@@ -37,7 +37,9 @@ sets_group_login(const char *text)
 static void
 redact(char *text)
 {
-	static const char *const starts[] = {"password=", "password =", "password '", "password E'", "://"};
+	static const char *const starts[] = {
+		"password=", "password =", "password '", "password E'", "://"
+	};
 
 	mg_redact(text);
 	for (size_t i = 0; text != NULL && i < lengthof(starts); i++)
