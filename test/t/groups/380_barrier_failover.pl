@@ -55,17 +55,32 @@ ok($one->finish->{ok}, '... has one victim');
 must($_, 'ROLLBACK') for $one, $two;
 must($two, "SELECT mgrepl.alter_group('a', '" . $rig->conninfo('a') . "')");
 
-# ---- the reader's node is evicted between the snapshots of two groups ----
+# ---- a commit passes the barrier between the snapshots of two groups ----
 my $its     = "FROM pg_stat_activity WHERE application_name ~ '^ng_.{8} " . $one->pid . " '";
 my $backend = $rig->group('b')->sql(1, "SELECT pid $its");
-must($two, 'BEGIN; LOCK mgrepl_tokens.committed IN ROW EXCLUSIVE MODE');
-MgLocks::start_waiting($two, $one, $read);
-my $before = $rig->group('a')->sql(1, 'SELECT now()');
-kill 'STOP', $backend;
 END { kill 'CONT', $backend if $backend; }
-must($two, 'END');
-$rig->group('a')->wait_sql(1,
-	"SELECT query_start > '$before' AND state <> 'active' $its", 't');
+
+sub stall_reader
+{
+	must($two, 'BEGIN; LOCK mgrepl_tokens.committed IN ROW EXCLUSIVE MODE');
+	MgLocks::start_waiting($two, $one, $read);
+	my $before = $rig->group('a')->sql(1, 'SELECT now()');
+	kill 'STOP', $backend;
+	must($two, 'END');
+	$rig->group('a')->wait_sql(1,
+		"SELECT query_start > '$before' AND state <> 'active' $its", 't');
+	return;
+}
+
+# An optimistic session ignores the cluster-wide lock, as if it were lost.
+stall_reader();
+$q->sql(2, 'SET mgrepl.mode = optimistic; SELECT mgrepl.commit_token()');
+kill 'CONT', $backend;
+is(outcome($one->finish), '40001', 'a decision during the barrier aborts the reader');
+is(must($one, $read), 0, '... which can retry');
+$backend = $rig->group('b')->sql(1, "SELECT pid $its");
+
+stall_reader();
 $q->pause(1, 'provider');
 $q->wait_size(2, 2, 3);
 MgCluster::wait_for('a transfer', sub { $q->try(2, $transfer)->{ok} });
