@@ -278,8 +278,12 @@ BEGIN
     PERFORM mgrepl.group_ddl_send('TRUNCATE ' || array_to_string(parents, ','));
 END $$;
 
--- A foreign key's action runs in the groups, where it would fire no trigger.
+-- A foreign key's action runs in the groups, where it would fire no trigger.  Transition tables
+-- would lack the rows that the groups change.
 CREATE FUNCTION mgrepl.group_ddl_check_trigger(tbl regclass) RETURNS void LANGUAGE sql AS $$
+    SELECT mgrepl.group_ddl_refuse('a trigger with transition tables', 'Use a row-level trigger.')
+    FROM pg_trigger JOIN pg_partitioned_table ON partrelid = tgrelid
+    WHERE tgrelid = tbl AND coalesce(tgoldtable, tgnewtable) IS NOT NULL;
     SELECT mgrepl.group_ddl_refuse('a trigger beside a foreign key action', 'Use NO ACTION.')
     FROM mgrepl.group_query((SELECT min(name) FROM mgrepl.groups), format(
         'SELECT 1 FROM pg_constraint WHERE conrelid = %L::regclass '

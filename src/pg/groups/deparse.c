@@ -237,6 +237,16 @@ mgrepl_deparse_query(Query *query, PlanState *state, List **values)
 	query = (Query *) adapt((Node *) query, &context);
 	if (context.failed)
 		return NULL;
+
+	/* Columns of a single table are not qualified, so PostgreSQL 15 could sort by an alias. */
+	if (list_length(query->rtable) == 1 && (query->sortClause != NIL || query->hasDistinctOn))
+	{
+		RangeTblEntry *unused = makeNode(RangeTblEntry);
+
+		unused->rtekind = RTE_RESULT;
+		unused->eref = makeAlias("unused", NIL);
+		query->rtable = lappend(query->rtable, unused);
+	}
 	level = NewGUCNestLevel();
 	for (size_t i = 0; i < lengthof(settings); i++)
 		(void) set_config_option(settings[i][0], settings[i][1], PGC_USERSET, PGC_S_SESSION,

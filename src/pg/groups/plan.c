@@ -10,6 +10,7 @@
  */
 #include "pg/groups/plan.h"
 
+#include "access/sysattr.h"
 #include "access/table.h"
 #include "executor/executor.h"
 #include "foreign/foreign.h"
@@ -39,6 +40,30 @@ typedef struct Survey
 
 static FdwRoutine wrapped;
 
+/* postgres_fdw returns 0 for xmin and the like, and a ctid matches a row in each shard. */
+static void
+check_system_columns(Query *query, int table)
+{
+	Bitmapset  *used = NULL;
+	ListCell   *cell;
+
+	foreach(cell, pull_vars_of_level((Node *) query, 0))
+	{
+		Var		   *var = lfirst(cell);
+
+		if (var->varno == table && var->varattno < 0)
+			used = bms_add_member(used, -var->varattno);
+	}
+	if (bms_is_member(-TableOidAttributeNumber, used))
+		used = bms_del_member(used, -SelfItemPointerAttributeNumber);
+	if (!bms_is_empty(bms_del_member(used, -TableOidAttributeNumber)))
+		ereport(ERROR,
+				(errcode(ERRCODE_FEATURE_NOT_SUPPORTED),
+				 errmsg("cannot use xmin, xmax, cmin, cmax, or ctid without tableoid, "
+						"on a sharded table"),
+				 errhint("Use the primary key or a version column.")));
+}
+
 /* Also prepares upserts and refuses MERGE. */
 static bool
 survey_query(Node *node, Survey *survey)
@@ -62,8 +87,11 @@ survey_query(Node *node, Survey *survey)
 		if (kind == MG_MAP_REFERENCE &&
 			(rte->rellockmode != AccessShareLock || DirectFunctionCall1(pg_trigger_depth, 0) != 0))
 			survey->needs_original = true;
-		survey->has_sharded |= kind == MG_MAP_SHARDED;
-		if (kind != MG_MAP_SHARDED || i != query->resultRelation)
+		if (kind != MG_MAP_SHARDED)
+			continue;
+		survey->has_sharded = true;
+		check_system_columns(query, i);
+		if (i != query->resultRelation)
 			continue;
 		if (query->commandType == CMD_MERGE)
 			ereport(ERROR,

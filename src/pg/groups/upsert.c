@@ -7,7 +7,6 @@
  */
 #include "pg/groups/upsert.h"
 
-#include "access/sysattr.h"
 #include "access/table.h"
 #include "catalog/pg_trigger.h"
 #include "nodes/makefuncs.h"
@@ -46,15 +45,6 @@ has_outcome_triggers(Relation table)
 			return true;
 	}
 	return false;
-}
-
-/* Applications test "xmax = 0" to tell inserted rows, but postgres_fdw always returns 0. */
-static bool
-uses_xmax(Node *node, void *unused)
-{
-	if (node != NULL && IsA(node, Var))
-		return ((Var *) node)->varattno == MaxTransactionIdAttributeNumber;
-	return expression_tree_walker(node, uses_xmax, NULL);
 }
 
 /* A shard's constraint can have another name than the table's, so name its columns. */
@@ -105,8 +95,7 @@ mgrepl_upsert_before_plan(Query *query)
 		refuse_if(has_outcome_triggers(table), "UPDATE or AFTER INSERT triggers");
 		refuse_if(checkExprHasSubLink((Node *) list_make2(clause, query->returningList)),
 				  "subqueries");
-		refuse_if(MgReturnsOldOrNew(query) || uses_xmax((Node *) query->returningList, NULL),
-				  "RETURNING with OLD, NEW or xmax");
+		refuse_if(MgReturnsOldOrNew(query), "RETURNING with OLD or NEW");
 		bare->rtable = lappend(bare->rtable, rt_fetch(clause->exclRelIndex, query->rtable));
 		ChangeVarNodes((Node *) clause, clause->exclRelIndex, 2, 0);
 	}

@@ -84,6 +84,8 @@ SELECT sum(amount) FROM rich WHERE who = 9;
 SELECT state, count(*) FROM item WHERE id = 9 AND state IN ('new', 'done') GROUP BY 1;
 SELECT DISTINCT ON (x) x, CASE n WHEN 1 THEN 'a' END FROM item, unnest('{1,2}'::int[]) x WHERE id = 9 ORDER BY x, n;
 SELECT FROM item WHERE id = 9 LIMIT 2;
+SELECT -n AS n FROM item WHERE id = 1 ORDER BY item.n LIMIT 2;
+SELECT DISTINCT ON (item.n) 0 AS n FROM item WHERE id = 1;
 UPDATE account SET seen = '2021-03-04'::date, balance = coalesce(balance, 0) + 1 WHERE id = 1 RETURNING *;
 UPDATE account a SET note = name FROM country c WHERE c.code = a.code AND id = 4 RETURNING a, seen::text;
 UPDATE rich SET amount = (SELECT sum(price) FROM item WHERE id = 5) WHERE who = 5 RETURNING *;
@@ -109,6 +111,11 @@ same('UPDATE checked SET balance = least(balance, -1) WHERE id = 2', '44000');
 same(q{BEGIN; CREATE FUNCTION stamp() RETURNS trigger LANGUAGE plpgsql AS 'BEGIN new.price = 7; RETURN new; END';
 	CREATE TRIGGER stamp BEFORE UPDATE ON item FOR EACH ROW EXECUTE FUNCTION stamp();
 	UPDATE item SET price = least(price) WHERE id = 2 RETURNING price; ROLLBACK});
+refused(q{UPDATE account SET balance = 1 WHERE id = 1 AND xmin = '0'}, qr/xmin/);
+refused('DELETE FROM item WHERE ctid IN (SELECT ctid FROM item LIMIT 1)', qr/ctid/);
+same('DELETE FROM item WHERE (tableoid, ctid) IN (SELECT tableoid, ctid FROM item WHERE id = 20)');
+refused('CREATE TRIGGER t AFTER DELETE ON item REFERENCING OLD TABLE o
+	EXECUTE FUNCTION suppress_redundant_updates_trigger()', qr/transition tables/);
 
 # Upserts
 same($_) for split /;\n/, <<'SQL';
