@@ -5,7 +5,8 @@
  * interrupted.  All sessions start with the first member, where they share row locks and caches.
  *
  * TCP keepalives do not detect a frozen server, whose kernel still answers.  So a member that stays
- * silent must show that it reacts to a new connection.
+ * silent must show that it reacts to a new connection.  A dead host passes that test if its route
+ * or name is gone, and keepalives pause while data is unacknowledged.  Hence tcp_user_timeout.
  */
 #include "postgres.h"
 
@@ -149,12 +150,13 @@ is_libpq_option(const char *keyword)
 static PGconn *
 start_connection(const MgRemote *remote)
 {
-	const char *keywords[OPTIONS_MAX] = {"keepalives_idle", "keepalives_interval"};
-	const char *values[OPTIONS_MAX] = {"10", "2"};
+	const char *keywords[OPTIONS_MAX] = {"keepalives_idle", "keepalives_interval",
+		"tcp_user_timeout"};
+	const char *values[OPTIONS_MAX] = {"10", "2", "20000"};
 	char		items[OPTIONS_MAX][HOST_MAX];
 	char		settings[2048] = SETTINGS;
 	char		name[2 * NAMEDATALEN] = "mgrepl_groups";	/* a drain spares this prefix */
-	int			n = 2;
+	int			n = 3;
 	ListCell   *cell;
 
 	foreach(cell, remote->options)
