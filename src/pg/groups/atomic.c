@@ -24,6 +24,7 @@
 #include "pg/groups/link.h"
 #include "pg/lock/held_locks.h"
 #include "pg/lock/serializable.h"
+#include "pg/submit/durability.h"
 #include "pg/submit/retry_effects.h"
 #include "pg/util/compat.h"
 #include "pg/util/guc.h"
@@ -212,6 +213,10 @@ after_commit(void)
 	ListCell   *cell;
 
 	HOLD_INTERRUPTS();
+
+	/* The next holder of a row lock in a group must see the unsharded changes, on any node. */
+	if (parts != NIL)
+		mgrepl_durability_announce();
 	finish_parts("COMMIT PREPARED", false, FINISH_MS);
 	finish_parts("COMMIT PREPARED", true, FINISH_MS);
 	foreach(cell, parts)

@@ -117,6 +117,14 @@ wait_reached(uint64 seqno)
 }
 
 void
+mgrepl_durability_announce(void)
+{
+	if (unannounced != 0)
+		mgrepl_read_index_announce(unannounced);
+	unannounced = 0;
+}
+
+void
 mgrepl_durability_xact_end(bool is_commit)
 {
 	uint64		seqno = awaited_seqno;
@@ -124,8 +132,8 @@ mgrepl_durability_xact_end(bool is_commit)
 	if (flush_due && is_commit)
 		XLogFlush(mgrepl_position_wal_end());
 	flush_due = false;
-	if (unannounced != 0 && is_commit)
-		mgrepl_read_index_announce(unannounced);
+	if (is_commit)
+		mgrepl_durability_announce();
 	unannounced = 0;
 	if (seqno == 0)
 		return;

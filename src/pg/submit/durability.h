@@ -22,6 +22,9 @@ extern void mgrepl_durability_wait_for_applier(uint64 seqno);
 /* The same for what the sequencer has just committed here for this session, by the setting of this moment. */
 extern void mgrepl_durability_await_committed(void);
 
+/* After the commit: waits until new statements on all nodes will see it.  Cannot fail. */
+extern void mgrepl_durability_announce(void);
+
 /* When the locks of the transaction are released: the wait for the rest.  What ends it early is a WARNING. */
 extern void mgrepl_durability_xact_end(bool is_commit);
 
