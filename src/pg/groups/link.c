@@ -186,7 +186,9 @@ mgrepl_link_receive(MgLink *link)
 
 	if (receiver == NULL)
 		return;
-	while (mgrepl_remote_wait(remote, 0) == NULL && repeats-- > 0 &&
+
+	/* A statement that has crashed one member would crash the others too. */
+	while (mgrepl_remote_wait(remote, 0) == NULL && !remote->may_have_crashed && repeats-- > 0 &&
 		   mgrepl_remote_connect(remote, FAILOVER_MS))
 		mgrepl_remote_send(remote, link->message.data);
 	link->receiver = NULL;

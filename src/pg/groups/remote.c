@@ -351,6 +351,7 @@ mgrepl_remote_send(MgRemote *remote, const char *sql)
 {
 	PQclear(remote->result);
 	remote->result = NULL;
+	remote->may_have_crashed = false;
 	if (remote->conn != NULL && !PQsendQuery(remote->conn, sql))
 		leave_member(remote, PQerrorMessage(remote->conn));
 }
@@ -375,6 +376,14 @@ ends_connection(const PGresult *result)
 		mgrepl_remote_failed_with(result, "57P03");
 }
 
+static bool
+is_crash(const PGresult *error)
+{
+	const char *severity = PQresultErrorField(error, PG_DIAG_SEVERITY_NONLOCALIZED);
+
+	return severity == NULL || strcmp(severity, "PANIC") == 0;
+}
+
 PGresult *
 mgrepl_remote_wait(MgRemote *remote, int timeout_ms)
 {
@@ -395,12 +404,16 @@ mgrepl_remote_wait(MgRemote *remote, int timeout_ms)
 			PQclear(remote->result);
 			remote->result = next;
 			if (ends_connection(next))
+			{
+				remote->may_have_crashed = is_crash(next);
 				leave_member(remote, PQresultErrorMessage(next));
+			}
 		}
 		else if (await_socket(conn, events, now_ms() + (reacts ? SILENCE_MS : 0), &deadline_ms))
 		{
 			reacts = true;
-			if (!PQconsumeInput(conn))
+			remote->may_have_crashed = !PQconsumeInput(conn);
+			if (remote->may_have_crashed)
 				leave_member(remote, PQerrorMessage(conn));
 		}
 		else if (!reacts || now_ms() >= deadline_ms)

@@ -29,6 +29,7 @@ typedef struct MgRemote
 	PGconn	   *attempt;		/* kept here because an interrupt would leak it */
 	PGresult   *result;			/* the same */
 	char		failure[512];	/* why there is no connection */
+	bool		may_have_crashed;	/* the connection broke while the last command ran */
 } MgRemote;
 
 /* Never freed.  Configure it before each transaction, which reads catalogs and can fail. */
