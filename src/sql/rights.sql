@@ -12,7 +12,7 @@ BEGIN
         FROM (SELECT 'n', n.nspowner, 'CREATE ON SCHEMA mgrepl' FROM pg_catalog.pg_namespace n WHERE n.nspname = 'mgrepl'
               UNION ALL
               SELECT 'f', p.proowner, pg_catalog.format('ALL ON ROUTINE %s', p.oid::pg_catalog.regprocedure)
-              FROM pg_catalog.pg_proc p WHERE p.pronamespace = 'mgrepl'::pg_catalog.regnamespace AND p.proname IN (
+              FROM pg_catalog.pg_proc p WHERE p.pronamespace = 'mgrepl'::pg_catalog.regnamespace AND (p.proname ~ '^group_ddl_' OR p.proname IN (
                   'add_group', 'alter_group', 'analyze_later', 'analyze_shards', 'check_recreation', 'conninfo_options',
                   'copy_to_groups', 'create_group_schema', 'create_shard', 'create_shards', 'current_groups', 'drop_group',
                   'fill_reference', 'group_probe', 'group_report', 'group_report_refresh', 'group_sizes', 'groups_setup',
@@ -22,13 +22,12 @@ BEGIN
                   'revoke_defaults', 'shard_table', 'table_extras', 'table_parts', 'unshard_table',
                   'group_query', 'group_query_apart', 'group_prepared', 'group_resolve', 'groups_resolve', 'groups_end_orphans', 'in_doubt_list', 'token_prune',
                   'attach_group', 'break_group_deadlocks', 'group_waits', 'lock_list', 'verify', 'verify_finding_list', 'verify_total_rows',
-                  'group_probe', 'group_report', 'group_report_refresh', 'group_sizes',
                   'activity_list', 'admission_cluster', 'admission_list', 'adopt_position', 'bootstrap', 'capture_row', 'desync', 'expel',
                   'enable_commit_tokens', 'forget_local_changes', 'check_donors', 'forget_member',
                   'fact_rows', 'facts', 'gcache_freeze', 'gcache_unfreeze', 'install_capture', 'invite', 'join', 'known_keys', 'leave',
                   'await_fact', 'next_key', 'password_create', 'rotate_key_step', 'rotate_password', 'secret_facts',
                   'invitation_create', 'invitation_seal', 'is_symlink', 'make_database', 'mark', 'rebuild', 'run_as_owner', 'stat_reset',
-                  'replay_skipped_part', 'skipped_writeset_list', 'skipped_writeset_sql')
+                  'replay_skipped_part', 'skipped_writeset_list', 'skipped_writeset_sql'))
         ) AS o (kind, owner, what)
         JOIN pg_catalog.pg_default_acl d ON d.defaclobjtype::text = o.kind AND d.defaclrole = o.owner AND d.defaclnamespace = 0,
         pg_catalog.aclexplode(d.defaclacl) a
