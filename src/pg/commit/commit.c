@@ -116,13 +116,20 @@ static int	saved_synchronous_commit;
 static int64 turn_us;
 static bool owes_committed_step = false;
 
-void		(*mgrepl_commit_step_hook) (MgCommitStep step) = NULL;
+static void (*step_callback) (MgCommitStep step) = NULL;
+
+void
+mgrepl_commit_on_step(void (*callback) (MgCommitStep step))
+{
+	Assert(step_callback == NULL || step_callback == callback);
+	step_callback = callback;
+}
 
 static inline void
 reach_step(MgCommitStep step)
 {
-	if (unlikely(mgrepl_commit_step_hook != NULL))
-		mgrepl_commit_step_hook(step);
+	if (unlikely(step_callback != NULL))
+		step_callback(step);
 }
 
 void

@@ -23,7 +23,8 @@ typedef enum MgCommitStep
 	MG_STEP_ABORTED
 } MgCommitStep;
 
-extern void (*mgrepl_commit_step_hook) (MgCommitStep step);
+/* Registers this process's only callback for these steps. */
+extern void mgrepl_commit_on_step(void (*callback) (MgCommitStep step));
 
 extern void mgrepl_commit_install(void);	/* from _PG_init: callbacks */
 

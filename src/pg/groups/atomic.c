@@ -279,5 +279,5 @@ at_step(MgCommitStep step)
 void
 mgrepl_atomic_install(void)
 {
-	mgrepl_commit_step_hook = at_step;
+	mgrepl_commit_on_step(at_step);
 }
