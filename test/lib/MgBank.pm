@@ -12,7 +12,7 @@ use FFI::Platypus 2.00;
 use MgCluster;
 use POSIX ();
 use PostgreSQL::Test::Utils;
-use Time::HiRes qw(sleep time);
+use Time::HiRes qw(time);
 
 my $libpq = FFI::Platypus->new(api => 2, lib => 'libpq.so.5');
 $libpq->attach(@$_) for (
@@ -79,7 +79,7 @@ sub _run
 			PQfinish($connection);
 			undef $connection;
 		}
-		sleep $pause_s + (defined $error ? 0.1 : 0);
+		MgCluster::think_time($pause_s + (defined $error ? 0.1 : 0));
 	}
 	return;
 }

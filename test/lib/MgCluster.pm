@@ -4,7 +4,7 @@
 # objects.  Node 1 bootstraps; the others start from base backups of it and
 # join.  Nodes are numbered from 1.
 #
-# No function here sleeps for a fixed time: each waits for a condition, with a
+# Only think_time() sleeps for a fixed time.  Any other wait is for a condition, with a
 # deadline, and dies with the last thing seen when the deadline has passed.
 #
 #   MG_PATIENCE=1     every deadline, and every limit that a test sets on how long
@@ -704,6 +704,14 @@ sub wait_for
 		$pause *= 1.2 if $pause < 0.1;
 		select(undef, undef, undef, $pause);
 	}
+}
+
+# Limits the rate of a load generator, like pgbench's --rate.  No check may depend on this pause.
+sub think_time
+{
+	my ($seconds) = @_;
+	select(undef, undef, undef, $seconds);
+	return;
 }
 
 # Has this process ended, or does it soon?  One that was killed stands in the table of processes until its parent has looked.

@@ -4,6 +4,7 @@ use strict;
 use warnings;
 
 use IPC::Run;
+use Fcntl ();
 use MgCluster;
 use PostgreSQL::Test::Utils;
 use Test::More;
@@ -83,13 +84,16 @@ restores([ '--mark=recent', $source{2} ], 0, qr/GTID: \Q$gtid\E$/m, 'the next at
 is(read_and_remove_copy(), '{1}', '... with the deleted row');
 
 # ---- progress, while the archive does not answer ----
-my $blocked = "case %f in *.history) ;; *) until [ -e $dir/go -o ! -d $dir ]; do sleep 0.1; done; esac";
+append_to_file("$dir/gate", '');
+sysopen my $gate, "$dir/gate", Fcntl::O_RDONLY or die "$dir/gate: $!\n";
+flock $gate, Fcntl::LOCK_EX or die "$dir/gate: $!\n";
+my $blocked = "case %f in *.history) ;; *) flock $dir/gate true; esac";
 my $said = '';
 my $slow = IPC::Run::start(
 	[ 'mgreplctl', @restore, '--mark=recent', "--set=restore_command=$blocked; cp $dir/archive/%f %p" ],
 	'>', \$said);
 MgCluster::wait_for('progress', sub { $slow->pump_nb; $said =~ /^recovery:.*\n/m });
-append_to_file("$dir/go", '');
+close $gate;
 like($said, qr/^recovery: +0% +0 of [1-9]\d* WAL files/m, 'a slow recovery shows its progress');
 ok($slow->finish, '... and ends');
 read_and_remove_copy();

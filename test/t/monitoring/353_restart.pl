@@ -35,7 +35,7 @@ UPDATE t SET v = v WHERE id = :id;
 BEGIN;
 SELECT pg_advisory_xact_lock(:id);
 SELECT v FROM t WHERE id = :id FOR UPDATE \gset
-\sleep 10 ms
+SELECT pg_sleep(0.01);
 UPDATE t SET v = :v + 1 WHERE id = :id;
 INSERT INTO h DEFAULT VALUES;
 COMMIT;

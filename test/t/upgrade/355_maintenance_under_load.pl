@@ -12,7 +12,7 @@ use MgMajor qw(place port start finish ends sql everywhere create_cluster upgrad
 use POSIX ();
 use PostgreSQL::Test::Utils qw(append_to_file slurp_file);
 use Test::More;
-use Time::HiRes qw(time sleep);
+use Time::HiRes qw(time);
 
 plan skip_all => 'for make test-major-upgrade' if !$ENV{MG_EARLIER_POSTGRESQL};
 
@@ -42,7 +42,7 @@ sub client
 		my $renew_at = time + 8;    # longer than mgrepl.drain_grace
 		while (time < $renew_at && !-e place('stop'))
 		{
-			sleep 0.05;             # the client's pace
+			MgCluster::think_time(0.05);
 			my ($failed, undef, $message) = MgQuery::_run($conn, 60, 'BEGIN',    ## no critic (ProtectPrivateSubs)
 				'UPDATE total SET n = n + 1',
 				q{INSERT INTO entry (server) VALUES (inet_server_port() || version())}, 'COMMIT');

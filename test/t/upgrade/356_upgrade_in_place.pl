@@ -30,7 +30,7 @@ create_cluster('mgrepl.drain_grace=0', 'wal_level=logical', 'max_slot_wal_keep_s
 append_to_file(place('bin/env'), <<'SH');
 #!/bin/sh
 /usr/bin/env "$@" || exit
-case "$*" in $MG_AFTER) kill -$MG_SIGNAL $MG_PID; exec sleep 600 ;; esac
+case "$*" in $MG_AFTER) kill -$MG_SIGNAL $MG_PID; exec tail --pid=$MG_PID -f /dev/null ;; esac
 SH
 chmod 0755, place('bin/env');
 
