@@ -297,7 +297,8 @@ read_shared(mg_credentials *to, const char *path, char reason[MG_REASON_BYTES_MA
 			strcpy(peer.name, f.text + strlen(EXPELLED_WORD));
 		if (status != MG_OK)
 			break;
-		if (expelled || strcmp(peer.name, previous.name) != 0 || mg_credentials_find(&new, peer.key) != NULL)
+		peer.is_second = !expelled && strcmp(peer.name, previous.name) == 0 && mg_credentials_find(&new, peer.key) == NULL;
+		if (!peer.is_second)
 			forget_peer(&new, &peer);
 		previous = peer;
 		if (expelled)

@@ -39,6 +39,7 @@ typedef struct mg_known_peer
 	char		key[MG_KEY_TEXT_BYTES]; /* the public half, in small letters */
 	char		name[MG_NAME_BYTES_MAX];
 	mg_role		role;
+	bool		is_second;		/* a node's second key in the shared list */
 	int64_t		until_us;		/* of the wall clock; 0: for ever */
 } mg_known_peer;
 

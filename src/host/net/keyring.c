@@ -71,11 +71,11 @@ bool
 mg_keyring_has_two_keys(const mg_keyring *k, int peer)
 {
 	const mg_known_peer *node = mg_keyring_answerer(k, peer);
-	int			n = 0;
 
 	for (int i = 0; node != NULL && i < k->credentials.n; i++)
-		n += strcmp(k->credentials.known[i].name, node->name) == 0;
-	return n > 1;
+		if (k->credentials.known[i].is_second && strcmp(k->credentials.known[i].name, node->name) == 0)
+			return true;
+	return false;
 }
 
 uint32_t

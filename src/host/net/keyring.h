@@ -62,7 +62,7 @@ extern void mg_keyring_begin_anew(mg_keyring *k, int peer);
 /* The key to name now; zeros, which no server has, if no key is known. */
 extern void mg_keyring_server(const mg_keyring *k, int peer, uint8_t key[MG_KEY_BYTES]);
 
-/* Does the slot lead to a node with two keys, which may be changing over? */
+/* Does the slot lead to a node with two keys in the shared list, which may be changing over? */
 extern bool mg_keyring_has_two_keys(const mg_keyring *k, int peer);
 
 /* The handshake has succeeded. */
