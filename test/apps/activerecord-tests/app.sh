@@ -27,7 +27,7 @@ connections:
       database: other
 S
 ARCONN=postgresql PGPORT=${ports[0]} /usr/bin/ruby -W1 -I test:lib:../activemodel/lib:../activesupport/lib \
-	-e 'ARGV.each { |f| require File.expand_path(f) }; ARGV.replace(["--seed", "1", "-e", "/unserializable|raises_SerializationFailure|with_collision_pg_class_oid|ForeignTableTest/"])' \
+	-e 'ARGV.each { |f| require File.expand_path(f) }; ARGV.replace(["--seed", "1", "--exclude", "/unserializable|raises_SerializationFailure|with_collision_pg_class_oid|ForeignTableTest/"])' \
 	test/cases/adapters/postgresql/*_test.rb $(echo test/cases/migration/*_test.rb | sed 's/[^ ]*change_table_test.rb//') test/cases/migration_test.rb >"$work/out" 2>&1
 sed -nE 's/^([0-9]+ runs), [0-9]+ assertions/\1/p; /^ *([0-9]+\) )?(Error|Failure):$/{n;s/(:| \[.*)$//;p}' "$work/out" | sort
 grep -A8 -E '^ *([0-9]+\) )?(Error|Failure):$' "$work/out" >&2
