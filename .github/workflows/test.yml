@@ -67,7 +67,7 @@ jobs:
       - run: bash test/deps demo libmicrohttpd-dev
       - run: make -j"$(nproc)" HTTP=yes && make install
       - run: make test-container
-      - run: make test-maintenance
+      - run: make test-maintenance test-groups
   image:
     strategy:
       fail-fast: false
