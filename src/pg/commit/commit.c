@@ -121,7 +121,7 @@ static void (*step_callback) (MgCommitStep step) = NULL;
 void
 mgrepl_commit_on_step(void (*callback) (MgCommitStep step))
 {
-	Assert(step_callback == NULL || step_callback == callback);
+	MG_ASSERT(step_callback == NULL || step_callback == callback);
 	step_callback = callback;
 }
 
