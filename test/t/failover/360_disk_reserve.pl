@@ -103,6 +103,9 @@ resumes('after DROP');
 is($c->status($_, 'apply_hindered'), 0, "the appliers of n$_ never ran out") for 2, 3;
 free('data2', 'data3');
 
+# Node 2 can apply below only if it holds its unnamed reserve file again.
+MgCluster::wait_for('the reserve file',
+	sub { grep { (readlink($_) // '') =~ m{^\Q$top\E/data2/moved/\#} } glob q{/proc/[0-9]*/fd/*} });
 fill('data2');
 wait_full('n2');
 works(1, rows('t', 1));
