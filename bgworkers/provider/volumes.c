@@ -49,7 +49,8 @@ adjust_ballast(MgVolume kind, const char *path, int64 available, int64 reserve)
 	int64		held = sizes[kind];
 	int64		wanted = Min(reserve / 2, 32 * MB);
 
-	if (held > 0 && (available < held || wanted == 0))
+	/* Our own writers can get down to about "held", which must not release the file. */
+	if (held > 0 && (available < held / 2 || wanted == 0))
 	{
 		close(fds[kind]);
 		sizes[kind] = 0;

@@ -36,16 +36,16 @@ sub mount_disk
 	return;
 }
 
-# Takes all the room there is, in the file "filler"; gives the bytes that it got.
+# Takes all free space, or at most $limit bytes, in the file "filler".  Returns its size.
 sub fill_disk
 {
-	my ($dir) = @_;
+	my ($dir, $limit) = @_;
 	my $got = 0;
 	open my $f, '>', "$dir/filler" or die "filler: $!";
 	for my $size (1024 * 1024, 4096)
 	{
 		my $n;
-		$got += $n while ($n = syswrite $f, 'x' x $size);
+		$got += $n while $got + $size <= ($limit // 'Inf') && ($n = syswrite $f, 'x' x $size);
 	}
 	close $f;
 	return $got;

@@ -50,9 +50,28 @@ sub works
 	return ok($r->{ok}, "n$i: $sql") || diag($r->{err});
 }
 
+# Takes what is free now, but not what the node releases meanwhile.
+sub fill
+{
+	my @disks = @_;
+	for my $dir (map { "$top/$_" } @disks)
+	{
+		IPC::Run::run([ qw(df -B1 --output=avail), $dir ], '>', \my $free) or die "df $dir";
+		MgNetns::fill_disk($dir, $free =~ /(\d+)/);
+	}
+	return;
+}
+
+sub wait_reserve_file
+{
+	my ($i) = @_;
+	my $pid = $c->provider_pid($i);
+	return MgCluster::wait_for("the unnamed reserve file of n$i",
+		sub { grep { (readlink($_) // '') =~ m{/data$i/moved/\#} } glob "/proc/$pid/fd/*" });
+}
+
 sub rows { return "INSERT INTO $_[0] (pad) SELECT repeat('x', 100000) FROM generate_series(1, $_[1])" }
 sub resumes { return ok(MgCluster::wait_for('writes', sub { $c->try(1, rows('t', 1))->{ok} }), "writes resume $_[0]") }
-sub fill { my @disks = @_; MgNetns::fill_disk("$top/$_") for @disks; return }
 sub free { my @disks = @_; unlink "$top/$_/filler" or die "$_: $!" for @disks; return wait_full('none') }
 
 # The estimate counts a committing transaction several times, which must not stop small ones.
@@ -73,6 +92,7 @@ for my $i (2, 3)
 	move_to($i, 'pg_wal', disk('wal', 300)) if $i == 3;
 	$c->start_node($i);
 	$c->wait_synced($i);
+	wait_reserve_file($i);
 }
 $c->sql(1, $_) for 'CREATE DATABASE spare', rows('old', 30), 'BEGIN;' . rows('t', 1) . "; PREPARE TRANSACTION 'p'";
 $c->settle;
@@ -103,9 +123,7 @@ resumes('after DROP');
 is($c->status($_, 'apply_hindered'), 0, "the appliers of n$_ never ran out") for 2, 3;
 free('data2', 'data3');
 
-# Node 2 can apply below only if it holds its unnamed reserve file again.
-MgCluster::wait_for('the reserve file',
-	sub { grep { (readlink($_) // '') =~ m{^\Q$top\E/data2/moved/\#} } glob q{/proc/[0-9]*/fd/*} });
+wait_reserve_file(2);
 fill('data2');
 wait_full('n2');
 works(1, rows('t', 1));
@@ -129,7 +147,7 @@ resumes('when a majority has room');
 # Without any space, node 2 fails in the trial.
 $c->settle;
 rename "$top/data2/filler", "$top/data2/first" or die "filler: $!";
-fill('data2');
+MgNetns::fill_disk("$top/data2");
 works(1, 'CREATE TABLE late (id int PRIMARY KEY)');
 works(3, rows('t', 1));
 ok($c->node(2)->wait_for_log(qr/refusing a transaction .*No space left/), 'although node 2 could not apply it');
