@@ -11,13 +11,16 @@
 #ifdef __linux__
 #include <sys/syscall.h>
 #endif
+#include <time.h>
 #include <unistd.h>
 
 #include "miscadmin.h"
 #include "storage/ipc.h"
 #include "utils/guc.h"
 
+#include "host/os/listeners.h"
 #include "host/os/program.h"
+#include "pg/admin/drain.h"
 #include "pg/node/shmem.h"
 #include "pg/sst/restart.h"
 
@@ -29,6 +32,11 @@ static pid_t postmaster = 0;	/* which has prepared it; a child of it inherits th
  */
 static volatile sig_atomic_t stop_asked = false;
 static volatile sig_atomic_t restart_asked = false;	/* by mgreplctl restart */
+
+/* Sends SIGINT again; see defer_fast_stop. */
+static timer_t stop_timer;
+static volatile sig_atomic_t may_defer_stop = false;
+static volatile sig_atomic_t stop_is_deferred = false;
 
 static const int stop_signals[] = {SIGINT, SIGTERM, SIGQUIT};
 static struct sigaction stop_handlers[lengthof(stop_signals)];	/* the postmaster's own */
@@ -156,13 +164,31 @@ mgrepl_restart_is_unwanted(void)
 	return false;
 }
 
+/*
+ * A fast shutdown disconnects clients that are logging in, and libpq then tries no other host.
+ * So a drained server first stops listening, and takes half a second to refuse them properly.
+ */
+static void
+defer_fast_stop(void)
+{
+	const struct itimerspec delay = {.it_value.tv_nsec = 500L * 1000 * 1000};
+
+	if (!may_defer_stop || !mgrepl_is_drained() || timer_settime(stop_timer, 0, &delay, NULL) != 0)
+		return;
+	may_defer_stop = false;
+	stop_is_deferred = true;
+	mg_listeners_refuse();
+}
+
 /* Whoever stops the server waits for its end: it must not come back. */
 static void
 at_stop_signal(int signo, siginfo_t *info, void *context)
 {
 	int			saved = errno;
 
-	if (getpid() == postmaster)
+	if (stop_is_deferred && info->si_code == SI_TIMER)
+		stop_is_deferred = false;
+	else if (getpid() == postmaster)
 	{
 		uint32		restarter = mgrepl_shared == NULL ? 0 : pg_atomic_read_u32(&mgrepl_shared->transfer.restart_by);
 
@@ -170,8 +196,12 @@ at_stop_signal(int signo, siginfo_t *info, void *context)
 			restart_asked = true;
 		else if (restarter == 0 || info->si_code != SI_USER || info->si_pid != (pid_t) restarter)
 			stop_asked = true;
+		if (signo == SIGINT && restarter == 0)
+			defer_fast_stop();
 	}
 	errno = saved;
+	if (signo == SIGINT && stop_is_deferred)
+		return;
 	for (int i = 0; i < lengthof(stop_signals); i++)
 	{
 		if (stop_signals[i] != signo)
@@ -213,7 +243,10 @@ restart_if_asked(int code, Datum arg)
 void
 mgrepl_restart_prepare(void)
 {
+	struct sigevent expiry = {.sigev_notify = SIGEV_SIGNAL, .sigev_signo = SIGINT};
+
 	postmaster = getpid();
+	may_defer_stop = timer_create(CLOCK_MONOTONIC, &expiry, &stop_timer) == 0;
 	watch_stop_signals();
 	on_proc_exit(restart_if_asked, (Datum) 0);
 	first_stdout = fcntl(STDOUT_FILENO, F_DUPFD_CLOEXEC, 3);

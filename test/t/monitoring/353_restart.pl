@@ -42,12 +42,13 @@ COMMIT;
 END
 
 # Each client prefers another node, connects for each transaction, and never retries.
+# Half of them use TCP.
 my (@load, @report);
-for my $order ([ 1, 2, 3 ], [ 2, 3, 1 ], [ 3, 1, 2 ])
+for my $order (([ 1, 2, 3 ], [ 2, 3, 1 ], [ 3, 1, 2 ]) x 2)
 {
-	my $hosts = join ',', map { $c->node($_)->host } @$order;
+	my $hosts = join ',', map { @load < 3 ? $c->node($_)->host : '127.0.0.1' } @$order;
 	my $ports = join ',', map { $c->node($_)->port } @$order;
-	push @load, IPC::Run::start([ qw(pgbench -n -C -c 2 -T 3600 -f), $script,
+	push @load, IPC::Run::start([ qw(pgbench -n -C -T 3600 -f), $script,
 		"host=$hosts port=$ports user=app dbname=postgres" ], '>&', \$report[@load]);
 }
 END { local $?; $_->kill_kill for @load; }
@@ -60,7 +61,7 @@ my $leader = $c->leader(1);
 ok(restart($leader)->finish, 'the leader restarts') or diag($out{$leader});
 $_->signal('ALRM') for @load;
 ok($load[$_]->finish && $report[$_] =~ /failed transactions: 0 /, 'no transaction fails')
-  or diag($report[$_]) for 0 .. 2;
+  or diag($report[$_]) for keys @load;
 is($c->sql($_, 'SELECT sum(v) - (SELECT count(*) FROM h) FROM t; SHOW max_files_per_process'),
 	"0\n777", "node $_ has all updates and the new setting") for $c->all;
 my @changes = sort map { slurp_file($c->node($_)->logfile) =~ /^.*parameter "mgrepl.drain" .*/mg }
