@@ -12,7 +12,6 @@
 
 #include "bgworkers/databases.h"
 #include "bgworkers/workers.h"
-#include "pg/admin/drain.h"
 #include "pg/capture/hide.h"
 #include "pg/capture/install.h"
 #include "pg/commit/commit.h"
@@ -29,6 +28,7 @@
 #include "pg/hooks/hooks.h"
 #include "pg/hooks/snapshot_ids.h"
 #include "pg/lock/advisory_locks.h"
+#include "pg/node/drain.h"
 #include "pg/node/position.h"
 #include "pg/node/unguarded.h"
 #include "pg/node/xact_status.h"

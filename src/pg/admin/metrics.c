@@ -11,7 +11,6 @@
 
 #include "core/wire.h"
 #include "host/os/build_id.h"
-#include "pg/admin/drain.h"
 #include "pg/admin/group_report.h"
 #include "pg/admin/health.h"
 #include "pg/admin/metrics.h"
@@ -19,6 +18,7 @@
 #include "pg/followers/local_slots.h"
 #include "pg/node/counters.h"
 #include "pg/node/donor.h"
+#include "pg/node/drain.h"
 #include "pg/node/order.h"
 #include "pg/node/shmem.h"
 #include "pg/util/guc.h"

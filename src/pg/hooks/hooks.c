@@ -20,7 +20,6 @@
 #include "tcop/utility.h"
 
 #include "pg/admin/cancel.h"
-#include "pg/admin/drain.h"
 #include "pg/capture/hide.h"
 #include "pg/capture/taken_back.h"
 #include "pg/capture/unlogged_writes.h"
@@ -52,6 +51,7 @@
 #include "pg/lock/table_locks.h"
 #include "pg/lock/unlocked_plan.h"
 #include "pg/node/database_map.h"
+#include "pg/node/drain.h"
 #include "pg/nontable/sequence.h"
 #include "pg/patch/builtins.h"
 #include "pg/patch/guc_records.h"

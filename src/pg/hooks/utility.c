@@ -23,7 +23,6 @@
 #include "tcop/utility.h"
 
 #include "pg/admin/admission.h"
-#include "pg/admin/drain.h"
 #include "pg/capture/capture.h"
 #include "pg/catalog/ddl_text.h"
 #include "pg/catalog/ddl_tree.h"
@@ -59,6 +58,7 @@
 #include "pg/lock/maintenance_wait.h"
 #include "pg/lock/serializable.h"
 #include "pg/node/database_map.h"
+#include "pg/node/drain.h"
 #include "pg/node/error.h"
 #include "pg/node/position.h"
 #include "pg/node/shmem.h"

@@ -20,7 +20,7 @@
 
 #include "host/os/listeners.h"
 #include "host/os/program.h"
-#include "pg/admin/drain.h"
+#include "pg/node/drain.h"
 #include "pg/node/shmem.h"
 #include "pg/sst/restart.h"
 

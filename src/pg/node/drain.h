@@ -1,5 +1,5 @@
 /*
- * pg/admin/drain.h - whether this server accepts new sessions: mgrepl.drain, and the postmaster.
+ * pg/node/drain.h - whether this server accepts new sessions: mgrepl.drain, and the postmaster.
  */
 #ifndef MGREPL_DRAIN_H
 #define MGREPL_DRAIN_H

@@ -1,5 +1,5 @@
 /*
- * pg/admin/drain.c - see drain.h.
+ * pg/node/drain.c - see drain.h.
  *
  * Each process notes when it saw the setting change.  A new backend inherits the postmaster's
  * note, so no shared memory is needed.
@@ -18,7 +18,7 @@
 #include "utils/timestamp.h"
 
 #include "host/os/clock.h"
-#include "pg/admin/drain.h"
+#include "pg/node/drain.h"
 #include "pg/util/compat.h"
 
 #define PROBE_MS		1000
