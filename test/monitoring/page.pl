@@ -88,6 +88,10 @@ my $wanted = { 'goog:chromeOptions' => { args => \@flags },
 	'goog:loggingPrefs' => { browser => 'ALL' } };
 $base .= '/session/' . browser('session', { capabilities => { alwaysMatch => $wanted } })->{sessionId};
 
+# Discard the messages of the browser's own start page.
+browser('url', { url => 'about:blank' });
+browser('se/log', { type => 'browser' });
+
 # ---- what happened before the page was opened ----
 my $rounds = $ENV{MG_SCREENSHOT} ? 25 : 3;
 for my $round (1 .. $rounds)
@@ -138,7 +142,7 @@ $c->resume(2);
 shows('#members tbody', qr/^n2\tok\t/m, 'the page follows when the member recovers');
 shows('figcaption b', qr/\A(?:[\d.K\x{2013}]+(?:\n|\z)){6}\z/, 'each plot has a current value');
 is(run_script(q{return document.querySelectorAll('.line[d*=L]').length}) >= 5, 1, '... and a curve');
-is_deeply(browser('se/log', { type => 'browser' }), [], 'the console has no errors');
+is(encode_json(browser('se/log', { type => 'browser' })), '[]', 'the console has no errors');
 
 # ---- a failed transfer, and a server that stops ----
 my $new = $c->add_lone(conf => "mgrepl.sst_conninfo = 'user=unknown'\n");
