@@ -108,5 +108,6 @@ for seed in range(first, first + int(os.environ.get('SEEDS') or 5)):
         transcript.writelines(f'{outcome}: {statement}\n' for statement, outcome in told)
     print(f"seed {seed}: {len(told)} statements, {sum(outcome.startswith('ERROR') for _, outcome in told)} errors, {hashlib.md5(repr(told).encode()).hexdigest()}")
     for statement, outcome in work_at_once(seed):
-        if outcome.startswith(NEVER):
+        # Concurrent DDL can raise XX000 on one server; the cluster must not be expected to repeat that.
+        if outcome.startswith(NEVER) and len(set(PORTS)) > 1:
             print(f'seed {seed}, all at once: {outcome}: {statement}')
