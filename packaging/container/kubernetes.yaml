@@ -55,7 +55,7 @@ spec:
                 matchLabels: {app.kubernetes.io/name: mgrepl}
       containers:
         - name: postgres
-          image: mgrepl:1.4
+          image: mgrepl:1.5
           securityContext:
             allowPrivilegeEscalation: false
             capabilities: {drop: [ALL]}

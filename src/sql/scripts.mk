@@ -3,7 +3,7 @@
 SQL_PARTS = $(addprefix src/sql/,mgrepl.sql check.sql local.sql admission.sql rotate.sql token.sql health.sql databases.sql settings.sql advice.sql skipped.sql verify.sql locks.sql sessions.sql slots.sql conflicts.sql)
 SQL_PARTS += $(addprefix src/pg/groups/,query.sql map.sql resolve.sql history.sql deadlock.sql convert.sql reference.sql monitor.sql move.sql ddl.sql)
 SQL_PARTS += src/sql/rights.sql
-SQL_SCRIPTS = $(patsubst %,build/mgrepl--%.sql,1.1 1.2 1.3 1.4 1.0--1.1 1.1--1.2 1.2--1.3 1.3--1.4)
+SQL_SCRIPTS = $(patsubst %,build/mgrepl--%.sql,1.1 1.2 1.3 1.4 1.5 1.0--1.1 1.1--1.2 1.2--1.3 1.3--1.4 1.4--1.5)
 
 build/mgrepl--$(OWN_VERSION).sql: $(SQL_PARTS)
 	@mkdir -p $(@D)
@@ -14,14 +14,16 @@ build/mgrepl--%.sql: src/sql/released/mgrepl--%.sql
 	cp $< $@
 
 # An update script is the installation script of its target version, changed to replace existing
-# objects, followed by the changes that CREATE OR REPLACE cannot make.
+# objects, followed by the changes that CREATE OR REPLACE cannot make.  The third argument adds
+# kinds of objects; the scripts of releases must stay as they are.
 define update_script
 build/mgrepl--$(1)--$(2).sql: build/mgrepl--$(2).sql src/sql/updates/$(2).sql
 	sed -e 's/"CREATE EXTENSION mgrepl"/"ALTER EXTENSION mgrepl UPDATE"/' -e '/^CREATE SCHEMA /d' \
-		-e 's/^CREATE \(FUNCTION\|VIEW\) /CREATE OR REPLACE \1 /' $$^ >$$@
+		-e 's/^CREATE \(FUNCTION\|VIEW$(3)\) /CREATE OR REPLACE \1 /' $$^ >$$@
 endef
 
 $(eval $(call update_script,1.0,1.1))
 $(eval $(call update_script,1.1,1.2))
 $(eval $(call update_script,1.2,1.3))
 $(eval $(call update_script,1.3,1.4))
+$(eval $(call update_script,1.4,1.5,\|PROCEDURE))
