@@ -259,6 +259,8 @@ mg_failure_name(mg_failure why)
 			return "the writeset could not be read";
 		case MG_FAILURE_OTHER:
 			return "another error";
+		case MG_FAILURE_DAMAGED:
+			return "the node's data files are damaged";
 		case MG_FAILURE_COUNT:
 			break;
 	}

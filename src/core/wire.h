@@ -231,6 +231,7 @@ typedef enum mg_failure
 	MG_FAILURE_STATEMENT,		/* a statement ended otherwise than at its origin */
 	MG_FAILURE_BYTES,			/* the writeset cannot be read */
 	MG_FAILURE_OTHER,
+	MG_FAILURE_DAMAGED,			/* its own files are unreadable; release 1.4 rejects this value */
 	MG_FAILURE_COUNT			/* not a failure */
 } mg_failure;
 

@@ -132,7 +132,7 @@ apply_tell(world *w, sim_host *h)
 {
 	mg_input	in = {.type = MG_IN_STUCK,.peer = -1,.slot = -1,.seqno = h->store.stuck};
 
-	in.flags = (uint8_t) (h->store.stuck == 0 ? MG_FAILURE_NONE : 1 + h->store.stuck % (MG_FAILURE_COUNT - 1));
+	in.flags = (uint8_t) (h->store.stuck == 0 ? MG_FAILURE_NONE : 1 + h->store.stuck % MG_FAILURE_OTHER);
 	host_feed(w, h, &in);
 	follow_core(w, h);
 }
