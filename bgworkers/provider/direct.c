@@ -84,13 +84,12 @@ send_message(MgDirectMessage *message)
 {
 	static mg_buf bytes;
 	mg_input	in = mgrepl_provider_input(MG_IN_DIRECT);
-	mg_direct_reach reach = mg_node_direct_reach(mgrepl_me.node, message->member);
 
 	if (message->kind < MG_REQUEST_CLOCK)
 		message->expires_us = mgrepl_deadline(MG_DIRECT_TIMEOUT_MS);
-	else if (reach != MG_DIRECT_REACHABLE)
+	else if (!mg_node_direct_reaches(mgrepl_me.node, message->member))
 	{
-		message->kind = reach == MG_DIRECT_OLDER ? MG_REPLY_OLDER : MG_REPLY_UNREACHABLE;
+		message->kind = MG_REPLY_UNREACHABLE;
 		message->len = 0;
 		enqueue(message->box, message);
 		return;

@@ -200,8 +200,7 @@ limit_of_majority(const MgMemberInfo *members, uint32 n, int scope)
 		for (const MgMemberInfo *m = members; m < members + n; m++)
 			if (m->role == MG_ROLE_DATA)
 				margin += m->space.limit[scope] >= least->space.limit[scope] &&
-					(m->self ||
-					 mg_node_direct_reach(mgrepl_me.node, m->id) != MG_DIRECT_UNREACHABLE) ?
+					(m->self || mg_node_direct_reaches(mgrepl_me.node, m->id)) ?
 					m->weight : -(int64) m->weight;
 		if (margin > 0)
 			best = Max(best, Max(least->space.limit[scope], 0));
@@ -218,8 +217,7 @@ mgrepl_volumes_publish(void)
 	{
 		m->space = unknown;
 		for (int i = 0; i < MG_MEMBERS_MAX; i++)
-			if (reports[i].member == m->id &&
-				mg_node_direct_reach(mgrepl_me.node, m->id) != MG_DIRECT_OLDER)
+			if (reports[i].member == m->id)
 				m->space = reports[i];
 	}
 	for (int i = 0; i < 2; i++)

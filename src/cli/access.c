@@ -302,7 +302,7 @@ cli_access_clean(PGconn *conn)
 		drop_old_roles(conn);
 }
 
-/* The new node may need a dump.  Members of release 1.3 would let the role write with these. */
+/* The new node may need a dump. */
 static void
 allow_dump(PGconn *conn)
 {
@@ -314,8 +314,7 @@ allow_dump(PGconn *conn)
 		"  has_database_privilege(r.oid, d.oid, p)"
 		" FROM unnest('{CONNECT,TEMP}'::text[]) p, pg_database d JOIN pg_replication_origin"
 		"  ON roname ~ format('^mgrepl_db_[0-9]+_%s$', d.oid)) s (statement, name, is_done)"
-		" WHERE rolname = '" ACCESS_ROLE "' AND CASE WHEN NOT is_done THEN NOT EXISTS"
-		" (SELECT FROM mgrepl.versions v WHERE v.name = 'mgrepl' AND version = '1.3') END",
+		" WHERE rolname = '" ACCESS_ROLE "' AND NOT is_done",
 		0, NULL)))
 		cli_hint("The token can only be used with a major version that a member runs.");
 }

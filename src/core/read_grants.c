@@ -85,8 +85,8 @@ mg_grants_is_willing(const mg_node *node, int i, bool at_any_distance)
 {
 	int64_t		margin_us = shares_segment(node, i) ? SAME_SEGMENT_US : OTHER_SEGMENT_US;
 
-	return mg_state_is_synced(node->state) && mg_node_all_run_1_4(node) &&
-		node->reads.n_grants < MG_PEERS_MAX && node->now_us >= node->reads.refused_until_us[i] &&
+	return mg_state_is_synced(node->state) && node->reads.n_grants < MG_PEERS_MAX &&
+		node->now_us >= node->reads.refused_until_us[i] &&
 		(at_any_distance ||
 		 node->peers[i].line.base_us <= 2 * mg_grants_commit_us(node) + margin_us);
 }

@@ -30,7 +30,7 @@ typedef enum read_message
 	READ_ASK = 1,				/* ticket, time, view id, at any distance, u8 wants a lease */
 	READ_ANSWER,				/* the asker's incarnation, ticket and time; view id, ordered,
 								 * floor, u8 read_offer; if granted, the lease's length */
-	READ_CONFIRM = 5			/* view id, lease index.  3 and 4 served release 1.3's leases. */
+	READ_CONFIRM = 5			/* view id, lease index.  3 and 4 are reserved. */
 } read_message;
 
 typedef enum read_offer
@@ -228,8 +228,7 @@ lease_is_promising(const mg_node *node)
 		if (node->view.members[m].role == MG_ROLE_DATA &&
 			node->now_us >= node->reads.answers[m].willing_until_us)
 			return false;
-	return mg_node_all_run_1_4(node) && !node->leave_asked && node->stop_us == 0 &&
-		node->ordered >= node->reads.leader_index;
+	return !node->leave_asked && node->stop_us == 0 && node->ordered >= node->reads.leader_index;
 }
 
 static void
@@ -396,7 +395,7 @@ mg_reads_confirm(mg_node *node)
 	uint64_t	words[] = {reads->view_id, reads->known};
 	bool		to_all = node->out_all.len > 0;
 
-	if (!confirms(node) || !mg_node_all_run_1_4(node))
+	if (!confirms(node) || node->self == 0)
 		return;
 	MG_ASSERT(reads->known >= reads->status.lease_index);
 	for (int i = -1; i < (to_all ? 0 : MG_PEERS_MAX); i++)

@@ -96,8 +96,7 @@ typedef struct host
 	const char *name;			/* NULL: its own */
 	const char *stolen_key;		/* it speaks with this node's key, not with its own ... */
 	bool		votes_only;		/* ... or with an arbitrator's */
-	bool		before_1_3;		/* its frames lack the flags of release 1.3 */
-	bool		before_1_4;		/* ... or of release 1.4 */
+	uint32_t	lacks_flags;	/* removed from its frames, as if it ran an earlier release */
 } host;
 
 typedef struct world
@@ -168,10 +167,8 @@ world_send(world *w, int from, uint32_t mask, const uint8_t *bytes, size_t len)
 		f->bytes = malloc(len);
 		memcpy(f->bytes, bytes, len);
 		f->len = len;
-		if (w->h[from].before_1_3)
-			strip_flags(f, ~(uint32_t) (MG_FRAME_TRIALS - 1));
-		if (w->h[from].before_1_4)
-			strip_flags(f, MG_FRAME_1_4 | MG_FRAME_ALL_1_4);
+		if (w->h[from].lacks_flags != 0)
+			strip_flags(f, w->h[from].lacks_flags);
 		/* A link keeps its order. */
 		for (int k = 0; k < w->n_frames - 1; k++)
 			if (w->frames[k].from == from && w->frames[k].to == to && w->frames[k].at_us >= f->at_us)

@@ -1,5 +1,5 @@
 /*
- * test_fence.c - the limits of the shortcuts for fenced locks, and members of release 1.3.
+ * test_fence.c - the limits of the shortcuts for fenced locks.
  */
 #include "cluster.h"
 
@@ -110,7 +110,7 @@ a_delayed_resignation_does_not_end_a_later_lease(void **state)
 }
 
 static void
-no_lease_outlasts_the_fence_of_a_possible_1_3_leader(void **state)
+a_lease_follows_the_timeouts_between_segments(void **state)
 {
 	world	   *w = world_new(3, seed_of_run());
 
@@ -121,13 +121,6 @@ no_lease_outlasts_the_fence_of_a_possible_1_3_leader(void **state)
 	join_and_wait(w, 1, 1, 0);
 	assert_true(acquire(w, 1, 0));
 	assert_true(lease_left_us(w, 1) > 10 * SECOND);
-
-	w->h[2].before_1_4 = true;
-	join(w, 2, "host:100");
-	for (int k = 0; k < 150 && !all_synced(w, 3); k++)
-		serve(w, SECOND / 10);
-	assert_true(all_synced(w, 3));
-	assert_in_range(lease_left_us(w, 1), 1, 5 * SECOND / 4 * 3);
 	world_free(w);
 }
 
@@ -137,7 +130,7 @@ main(void)
 	const struct CMUnitTest tests[] = {
 		cmocka_unit_test(a_holder_that_outlasts_its_leave_is_fenced_after_a_handover),
 		cmocka_unit_test(a_delayed_resignation_does_not_end_a_later_lease),
-		cmocka_unit_test(no_lease_outlasts_the_fence_of_a_possible_1_3_leader),
+		cmocka_unit_test(a_lease_follows_the_timeouts_between_segments),
 	};
 
 	cmocka_set_test_filter(getenv("MG_TEST"));

@@ -56,7 +56,7 @@ set_up(void **state)
 
 	f->table = mg_lock_table_new(test_random(), note, f);
 	for (int member = 0; member < MEMBERS; member++)
-		mg_lock_table_admit(f->table, member, (mg_member_id) member + 1, true);
+		mg_lock_table_admit(f->table, member, (mg_member_id) member + 1);
 	*state = f;
 	return 0;
 }
@@ -371,7 +371,7 @@ a_kept_lock_is_not_busy(void **state)
 }
 
 static void
-a_dropped_or_old_member_keeps_nothing(void **state)
+a_dropped_member_keeps_nothing(void **state)
 {
 	fixture    *f = *state;
 
@@ -380,8 +380,6 @@ a_dropped_or_old_member_keeps_nothing(void **state)
 	mg_lock_table_drop(f->table, 0, false, 7);
 	mg_lock_table_run(f->table, true, true);
 	assert_int_equal(f->answers[1][0].value, 7);
-	mg_lock_table_admit(f->table, 0, 1, false);
-	assert_int_equal(use_row(f, 0, 2, MG_LOCK_EXCLUSIVE, 999), 999);
 }
 
 static void
@@ -517,7 +515,7 @@ main(void)
 		WITH_TABLE(a_writer_overtakes_a_lock_that_waits_for_it),
 		WITH_TABLE(a_soft_local_wait_makes_its_blocker_yield),
 		WITH_TABLE(a_kept_lock_is_not_busy),
-		WITH_TABLE(a_dropped_or_old_member_keeps_nothing),
+		WITH_TABLE(a_dropped_member_keeps_nothing),
 		WITH_TABLE(rows_are_kept_only_while_they_stay),
 		WITH_TABLE(a_lone_writer_gets_the_whole_table),
 		WITH_TABLE(a_new_row_evicts_an_old_one),

@@ -11,15 +11,13 @@ is_data_member(const mg_node *node, int i)
 	return i >= 0 && node->peers[i].kind == MG_PEER_MEMBER && node->peers[i].role == MG_ROLE_DATA;
 }
 
-mg_direct_reach
-mg_node_direct_reach(const mg_node *node, mg_member_id member)
+bool
+mg_node_direct_reaches(const mg_node *node, mg_member_id member)
 {
 	int			i = mg_peer_of_member(node, member);
 
-	if (node->self == 0 || !is_data_member(node, i) || !node->peers[i].spoke ||
-		!mg_member_is_heard(node, member))
-		return MG_DIRECT_UNREACHABLE;
-	return mg_peer_runs_1_4(node, &node->peers[i]) ? MG_DIRECT_REACHABLE : MG_DIRECT_OLDER;
+	return node->self != 0 && is_data_member(node, i) && node->peers[i].spoke &&
+		mg_member_is_heard(node, member);
 }
 
 void
@@ -28,7 +26,7 @@ mg_direct_input(mg_node *node, mg_member_id member, const void *bytes, size_t le
 	int			i = mg_peer_of_member(node, member);
 	size_t		start;
 
-	if (mg_node_direct_reach(node, member) != MG_DIRECT_REACHABLE)
+	if (!mg_node_direct_reaches(node, member))
 		return;
 	start = mg_msg_peer(node, i, MG_MSG_DIRECT);
 	mg_buf_put(&node->peers[i].out, bytes, len);

@@ -9,14 +9,8 @@
 
 #include "core/node.h"
 
-typedef enum mg_direct_reach
-{
-	MG_DIRECT_UNREACHABLE = 0,	/* suspected, or not another data member */
-	MG_DIRECT_OLDER,			/* it runs release 1.3 */
-	MG_DIRECT_REACHABLE			/* only then is a message sent */
-} mg_direct_reach;
-
-extern mg_direct_reach mg_node_direct_reach(const mg_node *node, mg_member_id member);
+/* Is this another data member that is not suspected?  Only then is a message sent. */
+extern bool mg_node_direct_reaches(const mg_node *node, mg_member_id member);
 
 /* Within the core.  "i" is the slot of a peer, or -1. */
 extern void mg_direct_input(mg_node *node, mg_member_id member, const void *bytes, size_t len);

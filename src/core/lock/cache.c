@@ -212,7 +212,7 @@ mg_cache_note_use(mg_lock_table *t, const mg_lock *lock, mg_seqno after)
 	mg_cache_entry *entry = *link_to(t, member, op->table);
 
 	if (op->kind != MG_LOCK_ROW || op->table == MG_LOCK_DEFINITIONS || !t->plain_open ||
-		!t->members[member].has_cache || (entry != NULL && entry->key == op->table))
+		(entry != NULL && entry->key == op->table))
 		return;
 	state->streak = state->table == op->table && state->member == member ? state->streak + 1 : 1;
 	state->table = op->table;

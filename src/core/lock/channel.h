@@ -19,7 +19,7 @@ typedef struct mg_lock_header
 	uint64_t	time_us;		/* the sender's clock */
 	uint64_t	echo_us;		/* the last "time_us" that the sender has accepted, or 0 */
 	uint64_t	lease_us;		/* from the leader: fenced locks hold this long after "echo_us";
-								 * from a member: its fence, or 0 from release 1.3 */
+								 * from a member: its fence */
 	uint64_t	overflown;		/* from a member: 1 if it needs a new session */
 } mg_lock_header;
 

@@ -2,8 +2,7 @@
  * core/lock/fence.c - see fence.h.
  *
  * A lease is three quarters of the fence.  It must outlast the time for which the failure of
- * another node can prevent its renewal.  A leader of release 1.3 always waits for the inactive
- * timeout of its own segment, so leases are longer than that only while no such node can lead.
+ * another node can prevent its renewal.
  */
 #include "core/lock/fence.h"
 
@@ -69,9 +68,6 @@ mg_fence_follow(mg_node *node)
 	mg_locks   *locks = &node->locks;
 	uint64_t	members = hash_members(&node->latest);
 
-	if (locks->members == 0 ||
-		(locks->fence_us > short_fence_us(node) && mg_node_all_run_1_4(node)))
-		locks->long_lease_us = node->now_us;
 	if (members != locks->members)
 	{
 		if (locks->leader == NULL && (locks->members != 0 || may_have_former_members(node)))
@@ -86,11 +82,7 @@ mg_fence_follow(mg_node *node)
 int64_t
 mg_fence_lease_us(const mg_node *node)
 {
-	int64_t		fence_us = needed_fence_us(node);
-
-	if (fence_us > short_fence_us(node) && !mg_node_all_run_1_4(node))
-		fence_us = short_fence_us(node);
-	return fence_us / 4 * 3;
+	return needed_fence_us(node) / 4 * 3;
 }
 
 int64_t
@@ -99,13 +91,4 @@ mg_fence_heartbeat_us(const mg_node *node)
 	int64_t		us = short_fence_us(node) / 20;
 
 	return us < HEARTBEAT_MAX_US ? us : HEARTBEAT_MAX_US;
-}
-
-bool
-mg_fence_bars_leader(const mg_node *node, int peer)
-{
-	const mg_locks *locks = &node->locks;
-
-	return locks->awake && !mg_peer_runs_1_4(node, &node->peers[peer]) &&
-		node->now_us - locks->long_lease_us < locks->fence_us - short_fence_us(node);
 }

@@ -14,7 +14,4 @@ extern void mg_fence_follow(mg_node *node);
 extern int64_t mg_fence_lease_us(const mg_node *node);
 extern int64_t mg_fence_heartbeat_us(const mg_node *node);
 
-/* Could a lease last longer than this peer would wait for it as the leader? */
-extern bool mg_fence_bars_leader(const mg_node *node, int peer);
-
 #endif							/* MG_CORE_LOCK_FENCE_H */

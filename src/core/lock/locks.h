@@ -56,7 +56,6 @@ typedef struct mg_locks
 	/* as the leader */
 	struct mg_lock_leader *leader;
 	int64_t		fence_us;		/* the longest that any view has needed */
-	int64_t		long_lease_us;	/* until then, leases could be too long for release 1.3 */
 	uint64_t	members;		/* a hash of the newest view's members */
 	uint64_t	members_cleared;	/* a leader said that only these can hold fenced locks */
 	int64_t		members_changed_us; /* a holder may have left the view then; 0: none has */
@@ -81,7 +80,7 @@ extern void mg_locks_put_leave_request(mg_node *node, int i);
 extern uint8_t mg_locks_check_order(mg_node *node, mg_member_id origin, uint8_t flags,
 									const uint8_t *bytes, size_t len);
 
-/* The bodies of both messages are optional, and release 1.3 ignores them. */
+/* The bodies of both messages are optional. */
 extern void mg_locks_on_leave_request(mg_node *node, int i, mg_reader *r);
 extern void mg_locks_put_handover(mg_node *node, int i);
 extern void mg_locks_on_handover(mg_node *node, int i, mg_reader *r);

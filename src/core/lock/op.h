@@ -82,7 +82,7 @@ typedef enum mg_lock_op_type
 	MG_LOCK_GRANT,				/* the request whose last tag is "tag" */
 	MG_LOCK_DENY,				/* the same; "value" is an mg_lock_denial.  RELEASE must follow */
 	MG_LOCK_KEEP,				/* the row "key", or any row of that table, needs no request in
-								 * the modes that "tag" covers; from release 1.3, it covers none */
+								 * the modes that "tag" covers */
 	MG_LOCK_RECALL,				/* ends that for "key" */
 	MG_LOCK_RESET,				/* voids all KEEP and STRONG operations, and an open LIST */
 	MG_LOCK_PROBE,
@@ -164,7 +164,7 @@ mg_lock_is_strong(const mg_lock_op *op)
 		(op->flags & MG_LOCK_BARRIER) == 0;
 }
 
-/* See escalation.c.  A leader of release 1.3 takes it for an ordinary lock. */
+/* See escalation.c. */
 static inline bool
 mg_lock_is_escalation(const mg_lock_op *op)
 {

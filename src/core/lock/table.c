@@ -363,14 +363,13 @@ mg_lock_table_deny_fenced(mg_lock_table *t)
 }
 
 void
-mg_lock_table_admit(mg_lock_table *t, int member, mg_member_id id, bool has_cache)
+mg_lock_table_admit(mg_lock_table *t, int member, mg_member_id id)
 {
 	mg_lock_member *m = &t->members[member];
 
 	MG_ASSERT(m->n_locks == 0);
 	m->id = id;
 	m->live = true;
-	m->has_cache = has_cache;
 	m->probe_sent = m->probed = 0;
 	for (const mg_table_state *state = t->tables; state < t->tables + MG_TABLE_STATES; state++)
 		if (strong_modes(state) != 0)

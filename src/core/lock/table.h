@@ -33,7 +33,7 @@ extern mg_lock_table *mg_lock_table_new(uint64_t seed, mg_lock_send send, void *
 extern void mg_lock_table_free(mg_lock_table *t);
 
 /* The member starts a session, and has no locks until it claims them. */
-extern void mg_lock_table_admit(mg_lock_table *t, int member, mg_member_id id, bool has_cache);
+extern void mg_lock_table_admit(mg_lock_table *t, int member, mg_member_id id);
 
 /*
  * Ends the member's session with its requests, cache and locks, except its granted fenced locks

@@ -68,7 +68,6 @@ typedef struct mg_lock_member
 {
 	mg_member_id id;
 	bool		live;			/* has a session */
-	bool		has_cache;		/* release 1.3 has none */
 	uint32_t	n_entries;		/* in the table's "cache" */
 	mg_locker **lockers;		/* by slot */
 	uint32_t	n_lockers;

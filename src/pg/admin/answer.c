@@ -42,6 +42,8 @@ answer(const MgQuestion *question)
 	(void) mg_read_u8(&r);
 	number = mg_read_u64(&r);
 	kind = mg_read_u8(&r);
+	if (kind == MG_QUESTION_UNUSED)
+		return;
 	if (kind == MG_QUESTION_FACTS)
 	{
 		mgrepl_facts_answer(&r, number);
@@ -61,7 +63,7 @@ answer(const MgQuestion *question)
 		mgrepl_ddl_find_needed_role(&r, objection);
 	else if (kind == MG_QUESTION_CLIENTS)
 		strlcpy(objection, mgrepl_database_has_clients(mg_read_u32(&r)) ? "in use" : "", sizeof(objection));
-	else if (kind != MG_QUESTION_STEPS && mgrepl_errand_start(&r, kind, number))
+	else if (mgrepl_errand_start(&r, kind, number))
 		return;
 	if (!r.bad && kind != MG_QUESTION_OVER)
 		mgrepl_ask_answer(number, objection);

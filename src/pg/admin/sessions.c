@@ -177,11 +177,6 @@ report_failure(MgDirectCall *call, int elevel, const char *action)
 
 	if (call->result == MG_REPLY_UNREACHABLE)
 		reason = "the node is unreachable";
-	else if (call->result == MG_REPLY_OLDER)
-	{
-		code = ERRCODE_FEATURE_NOT_SUPPORTED;
-		reason = "the node runs release 1.3";
-	}
 	else if (call->result == MG_REPLY_FAILED)
 	{
 		code = (int) pq_getmsgint(&call->reply, 4);

@@ -98,7 +98,7 @@ mgrepl_common_extension_is_same(const char *name)
 	uint32		version = 0;
 	bool		same = true;
 
-	if (number < 0 || !mgrepl_all_members_run_1_4())
+	if (number < 0)
 		return false;
 	LWLockAcquire(mgrepl_shared->status_lock, LW_SHARED);
 	for (uint32 i = 0; i < mgrepl_shared->n_members; i++)
@@ -114,7 +114,9 @@ mgrepl_common_extension_is_same(const char *name)
 	LWLockRelease(mgrepl_shared->status_lock);
 	if (missing > 0)
 		request(DUE_QUESTION);
-	return same && missing == 0;
+
+	/* A node outside the cluster has no members and no reports. */
+	return same && missing == 0 && version != 0;
 }
 
 /* Appliers work in parallel, so an older report can arrive later. */

@@ -136,8 +136,6 @@ create_everywhere(const char *name, bool has_snapshot)
 		refuse(name, "A cluster slot retains WAL on all members, so it needs a limit.",
 			   "Set max_slot_wal_keep_size with mgrepl.set().");
 	mgrepl_registry_catch_up();
-	if (!mgrepl_all_members_run_1_4())
-		refuse(name, "Cluster slots need release 1.4 on all members.", "Complete the upgrade.");
 	entry = mgrepl_registry_make(name, NameStr(MyReplicationSlot->data.plugin));
 	label.id = entry.id;
 	label.bound = mgrepl_copy_consistent_seqno();

@@ -477,13 +477,6 @@ mgrepl_held_locks_check(void)
 
 /* ---- the keys of DDL ---- */
 
-/* A leader of release 1.3 would lease them. */
-bool
-mgrepl_held_definitions_apply(void)
-{
-	return mgrepl_held_locks_apply() && mgrepl_all_members_run_1_4();
-}
-
 /* No row's key has the lowest bit set. */
 static bool
 request_definitions(const mg_key *wanted, uint32 n, bool wait)
@@ -535,7 +528,7 @@ mgrepl_await_reserver(mg_key reserved)
 								  strength == MG_KEY_UPDATE ? MG_KEY_KEY_SHARE : MG_KEY_SHARE);
 	uint32		mark = n_held;
 
-	if (strength >= MG_KEY_NO_KEY_UPDATE && mgrepl_held_definitions_apply() &&
+	if (strength >= MG_KEY_NO_KEY_UPDATE && mgrepl_held_locks_apply() &&
 		mgrepl_hold_definitions(&key, 1, true))
 		pop_to(mark);
 }

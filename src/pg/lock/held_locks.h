@@ -4,8 +4,8 @@
  * A lock that the transaction holds already is not requested again.  Locks end with their
  * transaction or subtransaction.  A deadlock is ERROR 40P01.
  *
- * Rows are left to certification if this node has too many locks, and rows and tables are while a
- * member runs a release without the lock service.  For other locks, these cases are errors.
+ * Rows are left to certification if this node has too many locks.  For other locks, that is an
+ * error.
  */
 #ifndef MGREPL_HELD_LOCKS_H
 #define MGREPL_HELD_LOCKS_H
@@ -55,10 +55,9 @@ extern bool mgrepl_await_table(uint64 table, mg_lock_mode mode, bool wait);
 extern void mgrepl_await_lockers(uint64 table, mg_lock_mode mode);
 
 /*
- * Locks certification keys of DDL in their strengths, if the first function allows it.  Unless
+ * Locks certification keys of DDL in their strengths, if mgrepl_held_locks_apply().  Unless
  * "wait", returns false and takes none if another node holds one.
  */
-extern bool mgrepl_held_definitions_apply(void);
 extern bool mgrepl_hold_definitions(const mg_key *keys, uint32 n, bool wait);
 
 /* Waits for the transparent DDL of another node, if any, that has reserved this key. */

@@ -442,13 +442,13 @@ has_changed_all(Relation rel, MgLockedTable *table)
 }
 
 /*
- * For a table without a key.  Appliers of release 1.3 would scan it once for each row.  A prepared
- * transaction could hold the one of several identical rows that a later writeset chooses.
+ * For a table without a key.  A prepared transaction could hold the one of several identical rows
+ * that a later writeset chooses.
  */
 static bool
 may_lock_by_content(Relation rel, MgLockedTable *table, bool is_prepared)
 {
-	return mgrepl_row_locks_apply(rel) && mgrepl_all_members_run_1_4() && !table->has_partial_copies &&
+	return mgrepl_row_locks_apply(rel) && !table->has_partial_copies &&
 		(!is_prepared ||
 		 (bms_is_empty(RelationGetIndexAttrBitmap(rel, INDEX_ATTR_BITMAP_KEY)) && has_changed_all(rel, table)));
 }

@@ -31,7 +31,7 @@ typedef enum MgQuestionKind
 	MG_QUESTION_BUILD,			/* build your part of this index: an errand (errand.h) */
 	MG_QUESTION_WAIT,			/* wait for all that use this table: an errand */
 	MG_QUESTION_FACTS,			/* what is the node like?  u32 member that asks; pg/admin/facts.c answers and waits */
-	MG_QUESTION_STEPS,			/* only release 1.3 asks this, and expects no objection */
+	MG_QUESTION_UNUSED,			/* occurs only in logs that release 1.3 wrote */
 	MG_QUESTION_OVER,			/* the errand of this number need not be done any more: u8 the members have been told; no answer */
 	MG_QUESTION_CLIENTS,		/* is a client connected to this database?  u32 its number */
 	MG_QUESTION_IN_DATABASE		/* an errand outside the main database: u32 its number, u8 kind, the content of that kind */

@@ -33,8 +33,7 @@ typedef enum MgDirectKind
 	MG_REPLY_DONE,
 	MG_REPLY_FAILED,			/* the body is empty, or an error (pg/admin/sessions.c) */
 	MG_REPLY_UNREACHABLE,		/* from the local provider, which has not sent the request */
-	MG_REPLY_OLDER,				/* the same, for a member that runs release 1.3 */
-	MG_REPORT_SPACE,			/* has its own layout (bgworkers/provider/volumes.c) */
+	MG_REPORT_SPACE = 6,		/* has its own layout (bgworkers/provider/volumes.c) */
 
 	/* The member's provider answers these. */
 	MG_REQUEST_CLOCK,

@@ -95,7 +95,7 @@ int			mgrepl_lock_timeout_of_session = -1;
 int
 mgrepl_ddl_wait_limit_ms(void)
 {
-	return mgrepl_all_members_run_1_4() && MgFindSetting("mgrepl.ddl_wait_timeout")->source == PGC_S_DEFAULT ?
+	return MgFindSetting("mgrepl.ddl_wait_timeout")->source == PGC_S_DEFAULT ?
 		0 : mgrepl_ddl_wait_timeout_ms;
 }
 

@@ -38,11 +38,10 @@
 
 static LocalTransactionId takes_schemas = InvalidLocalTransactionId;
 
-/* A member of release 1.3 does not share the names that it mentions. */
 void
 mgrepl_ddl_choose_granularity(DdlPlan *plan)
 {
-	plan->queues = mgrepl_held_definitions_apply();
+	plan->queues = mgrepl_held_locks_apply();
 	plan->by_name = plan->queues && takes_schemas != MgProcLxid(MyProc);
 }
 

@@ -2,7 +2,7 @@
  * pg/ddl/reconcile/type_oids.h - a new type gets the same OID on all nodes (decision 0046).
  *
  * The origin chooses a seed for each replicated statement, and every node derives the OIDs from
- * it.  A member that runs release 1.3 ignores the seed and uses its own counter.
+ * it.  A statement that release 1.3 logged has no seed, so each node uses its own counter.
  */
 #ifndef MGREPL_DDL_RECONCILE_TYPE_OIDS_H
 #define MGREPL_DDL_RECONCILE_TYPE_OIDS_H
