@@ -220,7 +220,7 @@ run_round(const MgVerifyPiece *piece)
 	pass.cost_us = all_are_ready() ? ROUND_COST_US : TIMEOUT_COST_US;
 	(void) broadcast(mgrepl_verify_message(MG_VERIFY_TAKE));
 
-	/* A member of an older release never answers.  It must not delay every round. */
+	/* A member that does not answer must not delay every round. */
 	for (int i = 0; i < pass.n_nodes; i++)
 		pass.nodes[i].silent = mgrepl_verify_answer_of(pass.nodes[i].id) == NULL;
 	wait_for(all_have_hashed, HASHES_WAIT_US);

@@ -256,7 +256,6 @@ mgrepl_provider_publish_status(void)
 	uint64		next;
 	char		who[MG_REASON_BYTES_MAX / 2];
 
-	pg_atomic_write_u32(&s->all_run_1_4, mg_node_all_run_1_4(mgrepl_me.node));
 	switch (state)
 	{
 		case MG_STATE_OPEN:

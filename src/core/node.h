@@ -440,9 +440,6 @@ extern bool mg_state_format_is_unknown(const void *bytes, size_t len);
 /* Of which cluster a saved state (MG_FX_SAVE) is; false if it cannot be told. */
 extern bool mg_state_cluster(const void *bytes, size_t len, mg_uuid *uuid);
 
-/* Is this a member, and are all data members known to run release 1.4 or later? */
-extern bool mg_node_all_run_1_4(const mg_node *node);
-
 typedef struct mg_peer_info
 {
 	mg_seqno	held;

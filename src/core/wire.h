@@ -74,12 +74,12 @@ typedef enum mg_msg_type
 								 * log record; only to senders of MG_FRAME_RELAYS */
 	MG_MSG_RELAYED,				/* u32 member, u64 incarnation and u64 epoch of the first sender, u8 type and the body
 								 * of its message; only to senders of MG_MSG_ROUTE */
-	MG_MSG_STREAM,				/* of release 1.3, and ignored: its writeset follows in full */
-	MG_MSG_DIRECT,				/* as in core/line/direct.h; only to senders of MG_FRAME_1_4 */
+	MG_MSG_STREAM,				/* reserved: only release 1.3 sends it */
+	MG_MSG_DIRECT,				/* as in core/line/direct.h */
 	MG_MSG_TYPE_COUNT
 } mg_msg_type;
 
-/* Release 1.3 tests each flag up to MG_FRAME_RELAYS, so they are sent even if unused here. */
+/* Release 1.4 tests these flags, so they are sent even if unused here. */
 #define MG_FRAME_LEADING	0x01	/* the sender leads its epoch and hears a quorum */
 #define MG_FRAME_LIVES		0x02	/* the sender takes votes that name its life: earlier versions refuse them */
 #define MG_FRAME_LONG		0x04	/* the sender takes writesets of more than 1 GB */
@@ -92,9 +92,9 @@ typedef enum mg_msg_type
 #define MG_FRAME_COMPRESSED	0x200	/* the sender's host takes compressed frames (host/compress.h) */
 #define MG_FRAME_TIMING		0x400	/* the sender takes MG_MSG_TIMING */
 #define MG_FRAME_RELAYS		0x800	/* the sender takes MG_MSG_ROUTE, and forwards payloads (core/line/relay.h) */
-/* 0x1000 is reserved: release 1.3 sets it, and sends MG_MSG_STREAM to those who do. */
+#define MG_FRAME_1_5		0x1000	/* with MG_FRAME_1_4: the sender runs release 1.5 or later */
 #define MG_FRAME_1_4		0x2000	/* the sender runs release 1.4 or later */
-#define MG_FRAME_ALL_1_4	0x4000	/* so do all data nodes that it knows (core/release.c) */
+#define MG_FRAME_ALL_1_4	0x4000	/* so do all nodes that it listens to; release 1.4 waits for this */
 
 typedef struct mg_frame_header
 {
@@ -202,7 +202,7 @@ typedef enum mg_entry_type
 #define MG_ENTRY_MAJORITY	0x00
 #define MG_ENTRY_MEMORY		0x01
 
-/* Release 1.3 rejects these flags.  See mg_locks_check_order() in core/lock/locks.h. */
+/* Entry version 2.  See mg_locks_check_order() in core/lock/locks.h. */
 #define MG_ENTRY_UNLOCKED	0x02	/* set by the origin: it has not locked the rows */
 #define MG_ENTRY_REFUSED	0x04	/* set by the leader: the writeset fails certification */
 #define MG_ENTRY_FLAGS_ALL	0x07

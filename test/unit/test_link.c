@@ -125,11 +125,11 @@ a_message_for_another_node_is_ignored(void **state)
 }
 
 static void
-a_release_before_1_3_is_refused(void **state)
+a_release_before_1_4_is_refused(void **state)
 {
 	world	   *w = *state;
 
-	w->h[2].before_1_3 = true;
+	w->h[2].lacks_flags = MG_FRAME_1_4 | MG_FRAME_ALL_1_4;
 	run_for(w, 8 * SECOND_US, 0);
 	assert_int_equal(mg_node_view(w->h[0].node)->n, 2);
 	node_start(w, 2, 0, false);
@@ -137,28 +137,6 @@ a_release_before_1_3_is_refused(void **state)
 	run_for(w, SECOND_US, 0);
 	assert_non_null(strstr(w->h[2].answer, "the joining node " MG_OLD_RELEASE));
 	assert_int_equal(w->h[2].snapshots, 0);
-}
-
-/* Whether it has led or not, a restarted node learns the release of a member that is silent. */
-static void
-the_release_of_an_unheard_member_is_known(void **state)
-{
-	(void) state;
-	for (int run = 0; run < 4; run++)
-	{
-		world	   *w = three_members(test_random());
-		int			restarted = run % 2;
-
-		w->h[2].before_1_4 = run >= 2;
-		run_for(w, SECOND_US, 0);
-		w->h[2].muted = true;
-		run_for(w, SECOND_US / 10, 0);
-		restart(w, restarted);
-		run_for(w, 3 * SECOND_US, 0);
-		assert_int_equal(mg_node_view(w->h[restarted].node)->n, 3);
-		assert_int_equal(mg_node_all_run_1_4(w->h[restarted].node), run < 2);
-		world_free(w);
-	}
 }
 
 /* The evicted node does not hear of its eviction, and its writesets are still on their way. */
@@ -187,8 +165,7 @@ main(void)
 		cmocka_unit_test_setup_teardown(crossed_links_are_replaced, begin, end),
 		cmocka_unit_test_setup_teardown(a_wrong_key_shortens_the_wait, begin, end),
 		cmocka_unit_test_setup_teardown(a_message_for_another_node_is_ignored, begin, end),
-		cmocka_unit_test_setup_teardown(a_release_before_1_3_is_refused, begin, end),
-		cmocka_unit_test(the_release_of_an_unheard_member_is_known),
+		cmocka_unit_test_setup_teardown(a_release_before_1_4_is_refused, begin, end),
 		cmocka_unit_test_setup_teardown(an_eviction_damages_no_frame, begin, end),
 	};
 

@@ -255,7 +255,7 @@ typedef struct mg_peer
 	int64_t		heard_us;
 	char		sql_address[MG_ADDRESS_BYTES_MAX];
 	bool		spoke;			/* this process has heard it ... */
-	bool		runs_1_4;		/* ... say MG_FRAME_1_4; see mg_peer_runs_1_4() */
+	bool		runs_1_5;		/* ... say MG_FRAME_1_5 */
 	bool		knows_self;		/* it has data, and its newest view holds this node in a life that was its own */
 	uint32_t	reach;			/* so many entries are in its log, 0: not told */
 	uint32_t	told_life;		/* it has told its address itself in this life: only a view of a later one knows better */
@@ -592,8 +592,7 @@ struct mg_node
 	int64_t		yields_us;		/* ... and nothing is ordered until then */
 	int64_t		commit_us;		/* when `committed` last moved */
 	mg_pace		pace;
-	int64_t		old_member_us;	/* when a member older than release 1.3 was last heard, 0: never */
-	bool		unheard_run_1_4;	/* another member has said MG_FRAME_ALL_1_4 (release.c) */
+	int64_t		old_member_us;	/* when a member older than release 1.4 was last heard, 0: never */
 	uint64_t	frames_damaged;
 	uint64_t	held_back_us;	/* leader: so long commits have waited for a member that lags ... */
 	int64_t		held_back_since;	/* ... and wait now, 0: they do not */
@@ -799,12 +798,10 @@ extern void mg_send_frames(mg_node *node);
 extern void mg_peers_tick(mg_node *node);
 
 /* core/release.c */
-#define MG_OLD_RELEASE		"runs a release of mgrepl before 1.3"
-#define MG_OLD_RELEASE_HINT	"Upgrade all nodes and arbitrators to 1.3 first, or stop them all and upgrade them together."
+#define MG_OLD_RELEASE		"runs a release of mgrepl before 1.4"
+#define MG_OLD_RELEASE_HINT	"Upgrade all nodes and arbitrators to 1.4 first, or stop them all and upgrade them together."
 extern bool mg_hears_old_member(const mg_node *node);
-extern bool mg_peer_runs_1_4(const mg_node *node, const mg_peer *p);
-extern uint32_t mg_release_flags(const mg_node *node);
-extern void mg_release_note(mg_node *node, mg_peer *p, const mg_frame_header *fh);
+extern bool mg_all_run_1_5(const mg_node *node);
 extern void mg_put_payload(mg_node *node, const mg_pending *p);
 extern bool mg_message_is_whole(mg_node *node, const mg_reader *r);
 extern void mg_put_ack(mg_node *node);

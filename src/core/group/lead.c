@@ -9,8 +9,6 @@
 
 #include <stdio.h>
 
-#include "core/lock/fence.h"
-
 /*
  * A member that commits nothing holds the floor, and with it the log and the certification index
  * of every node.  It is evicted beyond these limits.
@@ -170,10 +168,6 @@ adjust_weights(mg_node *node)
 
 		/* A new member that loses its view in a power failure never speaks again, and must not count. */
 		if (member->weight == 0 && member->role == MG_ROLE_DATA && i >= 0 && node->peers[i].flushed < node->latest.members_id)
-			continue;
-
-		/* With a weight, it could be elected. */
-		if (member->weight == 0 && member->role == MG_ROLE_DATA && i >= 0 && mg_fence_bars_leader(node, i))
 			continue;
 
 		/* After suspend_weight(), wait until the member can acknowledge new entries again. */

@@ -130,7 +130,6 @@ mgrepl_shmem_startup(void)
 		pg_atomic_init_u32(&s->initialized, 0);
 		pg_atomic_init_u64(&s->apply_failed, 0);
 		pg_atomic_init_u32(&s->halted, 0);
-		pg_atomic_init_u32(&s->all_run_1_4, 0);
 		pg_atomic_init_u32(&s->own_sequences, 0);
 		pg_atomic_init_u32(&s->apply_given_up, 0);
 		pg_atomic_init_u64(&s->apply_stuck, 0);

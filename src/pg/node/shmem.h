@@ -431,7 +431,6 @@ typedef struct MgShared
 	char		apply_error[MG_REASON_BYTES_MAX];	/* why [owner: provider, before apply_failed] */
 	pg_atomic_uint32 halted;	/* 1: an unknown format was found (pg/node/format.h) [atomic] */
 	char		halt_reason[MG_REASON_BYTES_MAX];	/* [lock: status_lock; fixed once halted is set] */
-	pg_atomic_uint32 all_run_1_4;	/* see mgrepl_all_members_run_1_4() [atomic, written by the provider] */
 	pg_atomic_uint32 own_sequences; /* 1: sequences have their 1.0 positions (pg/nontable/sequence_upgrade.h) [atomic] */
 	pg_atomic_uint32 apply_given_up;	/* 1: what is in the ring and not committed is given up, it comes again
 										 * [atomic, written by the provider] */
@@ -586,16 +585,6 @@ mgrepl_node_takes_work(void)
 	MgNodeState state = mgrepl_node_state();
 
 	return state == MG_NODE_SYNCED || state == MG_NODE_DONOR;
-}
-
-/*
- * Are all data members known to run release 1.4 or later?  Unreachable members count with their
- * last known release.  A 1.3 node can still join later, and then replays what it has missed.
- */
-static inline bool
-mgrepl_all_members_run_1_4(void)
-{
-	return pg_atomic_read_u32(&mgrepl_shared->all_run_1_4) != 0;
 }
 
 /* Waits for the provider's answer; ERROR 57P03 if it does not come. */

@@ -90,7 +90,6 @@ static bool
 is_possible(void)
 {
 	return pg_atomic_read_u32(&mgrepl_lock_shared->may_omit) != 0 &&
-		mgrepl_all_members_run_1_4() &&
 		mgrepl_retry_autocommit > 0 && !mgrepl_retry_effects_remain() &&
 		mgrepl_confirm != MG_CONFIRM_ALWAYS && !IsolationUsesXactSnapshot() &&
 		mgrepl_node_takes_work() && !mgrepl_node_stands_still();
