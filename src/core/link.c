@@ -61,7 +61,7 @@ is_own_tag(const mg_node *node, uint32_t tag)
 	/* A member that restarts under another name keeps the old one in the view. */
 	for (size_t v = 0; v < sizeof(views) / sizeof(views[0]); v++)
 	{
-		int			m = mg_view_find(views[v], node->self);
+		int			m = mg_view_find_voter(views[v], node->self);
 
 		if (m >= 0 && tag == tag_of_name(views[v]->members[m].name))
 			return true;
@@ -95,6 +95,7 @@ mg_link_note_message(mg_node *node, int i, mg_msg_type type)
 		case MG_MSG_REFUSE:
 		case MG_MSG_ACK:
 		case MG_MSG_LEAVE_REQUEST:
+		case MG_MSG_RESIGN:
 		case MG_MSG_VOTE_REQUEST:
 		case MG_MSG_VOTE_REPLY:
 		case MG_MSG_LEAD:

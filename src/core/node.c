@@ -235,10 +235,10 @@ leave_primary(mg_node *node, const char *why)
 bool
 mg_node_others_count(const mg_node *node)
 {
-	for (uint32_t m = 0; m < node->latest.n; m++)
+	for (uint32_t m = 0; m < mg_view_size(&node->latest); m++)
 		if (node->latest.members[m].id != node->self && node->latest.members[m].weight > 0)
 			return true;
-	for (uint32_t m = 0; mg_is_joint(node) && m < node->old.n; m++)
+	for (uint32_t m = 0; mg_is_joint(node) && m < mg_view_size(&node->old); m++)
 		if (node->old.members[m].id != node->self && node->old.members[m].weight > 0)
 			return true;
 	return false;
@@ -294,6 +294,7 @@ on_tick(mg_node *node)
 		return;
 
 	mg_elect_tick(node);
+	mg_voters_tick(node);
 	mg_probe_tick(node);
 	mg_leave_tick(node);
 	mg_slow_leader_tick(node);
@@ -456,7 +457,8 @@ mg_node_step(mg_node *node, const mg_input *in, mg_effects *out)
 	if (in->now_us > node->now_us)
 		node->now_us = in->now_us;
 	/* The cluster went on without this node: it must not speak as the member it was. */
-	if (node->over && in->type != MG_IN_SUBMIT && in->type != MG_IN_SUBMIT_VOID && in->type != MG_IN_LEAVE && in->type != MG_IN_COMMITTED)
+	if (node->over && in->type != MG_IN_SUBMIT && in->type != MG_IN_SUBMIT_VOID && in->type != MG_IN_LEAVE && in->type != MG_IN_COMMITTED &&
+		in->type != MG_IN_KEPT)
 	{
 		node->fx = NULL;
 		return;
@@ -565,7 +567,17 @@ mg_node_step(mg_node *node, const mg_input *in, mg_effects *out)
 		case MG_IN_ADDRESSES:
 			mg_on_addresses(node, in->text);
 			break;
+		case MG_IN_KEEP_VOTES:
+			node->config.keep_votes = in->up;
+			break;
+		case MG_IN_EXPEL:
+			mg_on_expel(node, in->text);
+			break;
+		case MG_IN_KEPT:
+			mg_on_kept(node, in->text, in->offset, in->total);
+			break;
 		case MG_IN_LEAVE:
+			node->shuts_down = node->shuts_down || in->up || in->seqno != 0;
 			if (in->seqno != 0)
 				mg_on_shutdown(node, in->seqno);
 			else
@@ -827,6 +839,8 @@ mg_node_log_needed(const mg_node *node)
 		const mg_peer *p = &node->peers[i];
 
 		/* What a member holds in memory only, it may ask for again. */
+		if (p->kind == MG_PEER_MEMBER && mg_is_absent(node, p->member) && (!p->acked || mg_peer_is_away(node, i)))
+			continue;
 		if (p->kind == MG_PEER_MEMBER && p->role == MG_ROLE_DATA && p->flushed < low)
 			low = p->flushed;
 		if (p->kind == MG_PEER_LEARNER && p->admitted && p->held < low)
@@ -900,6 +914,14 @@ mg_node_applied(const mg_node *node)
 	return low;
 }
 
+/* A member that may catch up without being evicted (group/lead.c) cannot log anything meanwhile. */
+static bool
+is_excused_from_flush(const mg_node *node, uint32_t m, const mg_peer *p)
+{
+	return mg_peer_is_far_behind(p) &&
+		(node->view.members[m].weight == 0 || (node->view.keeps_votes && (p->catching_up || p->desynced)));
+}
+
 mg_seqno
 mg_node_flushed_everywhere(const mg_node *node)
 {
@@ -910,7 +932,7 @@ mg_node_flushed_everywhere(const mg_node *node)
 		int			i = mg_peer_of_member(node, node->view.members[m].id);
 
 		if (i >= 0 && node->peers[i].role == MG_ROLE_DATA && node->peers[i].flushed < low &&
-			(node->view.members[m].weight > 0 || !mg_peer_is_far_behind(&node->peers[i])) &&
+			!is_excused_from_flush(node, m, &node->peers[i]) &&
 			mg_member_is_heard(node, node->view.members[m].id))
 			low = node->peers[i].flushed;
 	}

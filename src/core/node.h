@@ -33,7 +33,7 @@
  *	 DONOR       as SYNCED in all but one: flow control does not wait for it
  *	 NON_PRIMARY -> SYNCED, DONOR (the primary component is there, caught up with
  *	                it); when the cluster went on without this node: effect
- *	                EVICTED, the owner makes a new node and joins
+ *	                EVICTED, the owner makes a new node, which joins or resumes
  *	 INCONSISTENT -> OPEN (left)
  *
  * Protocol: docs/internals/protocol.md; why it is right: docs/internals/invariants.md.  A log
@@ -132,6 +132,7 @@ typedef struct mg_node_config
 	uint64_t	long_bytes;		/* larger payloads are in mg_long blocks, which the owner may keep in files */
 	uint32_t	recover_bytes;	/* of the own log that a node which starts again holds back until it hears the others */
 	bool		ahead;			/* the owner applies others' drafts ahead: effect AHEAD, input AHEAD */
+	bool		keep_votes;		/* views should keep the votes of absent members (core/voters.h) */
 	bool		compress;		/* frames between network segments may be compressed */
 } mg_node_config;
 
@@ -179,8 +180,9 @@ typedef enum mg_input_type
 								 * flags 1: the operator has ordered it, so the node may change its branch */
 	MG_IN_ADDRESSES,			/* text as for JOIN: where members may be, too.  A member that hears no leader
 								 * asks there as well: the others may have moved, or the cluster may have others */
-	MG_IN_LEAVE,				/* seqno, if not 0: the process shuts down, and waits so many milliseconds first.
-								 * If all data members do so meanwhile, the node stops but remains a member */
+	MG_IN_LEAVE,				/* up: the process shuts down, so the node may keep its vote.  seqno, if not 0: the
+								 * same, and it waits so many milliseconds first.  If all data members do so
+								 * meanwhile, the node stops but remains a member */
 	MG_IN_STUCK,				/* seqno, flags (mg_failure): the owner could not apply it at its turn, for a
 								 * reason that does not pass, and waits for what is decided; 0: no more */
 	MG_IN_SETTLED,				/* seqno: the outcomes in the order up to it are carried out here */
@@ -190,7 +192,11 @@ typedef enum mg_input_type
 								 * flags, if not 0: it is drained, and another member should lead */
 	MG_IN_READ,					/* seqno: the highest ticket of a reader; up: a lease is wanted (core/reads.h) */
 	MG_IN_LOCKS,				/* bytes: lock operations (core/lock/locks.h) */
-	MG_IN_DIRECT				/* seqno: a member; bytes: a message for it (core/line/direct.h) */
+	MG_IN_DIRECT,				/* seqno: a member; bytes: a message for it (core/line/direct.h) */
+	MG_IN_KEEP_VOTES,			/* up: the new value of mg_node_config.keep_votes */
+	MG_IN_EXPEL,				/* text: a name.  A leader removes that member if it is absent; repeat it */
+	MG_IN_KEPT					/* text as for JOIN: tell those nodes that the cluster lacks this node's
+								 * transactions from offset to total (core/kept.h) */
 } mg_input_type;
 
 typedef struct mg_input
@@ -247,7 +253,8 @@ typedef enum mg_effect_type
 								 * order.  One at offset 0 begins (anew); total 0 (and no peer): it is void.  When it is
 								 * whole, and applied or not to be, input AHEAD.  ok: it is a trial */
 	MG_FX_STATE,				/* the state or the view changed */
-	MG_FX_EVICTED,				/* the cluster went on without this node: make a new one and join */
+	MG_FX_EVICTED,				/* the cluster went on without this node: make a new one and join.  ok: it
+								 * keeps its identity, so start the new one as after a crash of the process */
 	MG_FX_SNAPSHOT,				/* text, hint: cannot join without a snapshot of a member's data
 								 * (mg_node_offer); ok: no transaction of the cluster is lost with
 								 * the data that is here.  The node is silent from then on. */
@@ -421,6 +428,23 @@ extern bool mg_node_awaits_consent(const mg_node *node);
 /* This node's data differs from the cluster's: it leaves, or has left.  The text says why. */
 extern bool mg_node_differs(const mg_node *node);
 extern const char *mg_node_differs_why(const mg_node *node);
+
+/* Transactions that one node has committed, and the cluster lacks (core/kept.h). */
+typedef struct mg_kept
+{
+	char		name[MG_NAME_BYTES_MAX];
+	mg_seqno	first;			/* by that node's log; the cluster may have some of the first ones */
+	mg_seqno	last;
+} mg_kept;
+
+/* Has this node found that it is ahead of the cluster? */
+extern bool mg_node_own_kept(const mg_node *node, mg_kept *kept);
+
+/* What other nodes have recently reported.  Returns the number of reports. */
+extern uint32_t mg_node_kept_elsewhere(const mg_node *node, mg_kept reports[MG_MEMBERS_MAX]);
+
+/* Has this node met a running member of its own name?  It should then not ask to join again. */
+extern bool mg_node_is_duplicate(const mg_node *node);
 
 /*
  * The seqno of an entry in a format that this build cannot read, or 0.  The node delivers

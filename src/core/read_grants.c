@@ -146,10 +146,17 @@ mg_grants_on_ack(mg_node *node, int i, mg_seqno delivered)
 			g->heard = mg_max_seqno(g->heard, delivered);
 }
 
+/* An absent member is asked for no grant, so it becomes a new member when it returns. */
+static mg_member_id
+grantor(const mg_node *node)
+{
+	return !mg_state_is_synced(node->state) && mg_is_absent(node, node->self) ? 0 : node->self;
+}
+
 bool
 mg_grants_are_unknown(const mg_node *node)
 {
-	return node->self == 0 || node->reads.member != node->self || node->reads.unknown_until_us != 0;
+	return grantor(node) == 0 || node->reads.member != node->self || node->reads.unknown_until_us != 0;
 }
 
 /* DDL can notify without an event, and a large writeset is not searched. */
@@ -184,7 +191,7 @@ mg_grants_allow(mg_node *node, const mg_entry *e)
 {
 	mg_reads   *reads = &node->reads;
 
-	reads->delays = node->self != 0 && mg_grants_are_unknown(node) && may_notify(e);
+	reads->delays = grantor(node) != 0 && mg_grants_are_unknown(node) && may_notify(e);
 	for (mg_read_grant *g = reads->grants; g < reads->grants + reads->n_grants; g++)
 		if (g->heard < e->seqno && (g->same_segment || may_notify(e)))
 		{
@@ -214,9 +221,9 @@ mg_grants_round(mg_node *node)
 	mg_reads   *reads = &node->reads;
 
 	/* The owner reads its clock before the frames, so only a later reading can start a grant. */
-	if (reads->member != node->self)
+	if (reads->member != grantor(node))
 	{
-		reads->member = node->self;
+		reads->member = grantor(node);
 		reads->member_us = node->now_us;
 		reads->unknown_until_us = node->latest.id > 1 ? INT64_MAX : 0;	/* 1: a new cluster */
 	}

@@ -142,6 +142,9 @@ mg_msg_next(mg_reader *r, mg_msg_type *type, mg_reader *body)
 
 /* ---- views ---- */
 
+/* In the number of present members: the number of absent ones follows.  Release 1.4 rejects it. */
+#define KEEPS_VOTES		(UINT32_C(1) << 31)
+
 void
 mg_view_encode(mg_buf *to, const mg_view *view)
 {
@@ -154,9 +157,11 @@ mg_view_encode(mg_buf *to, const mg_view *view)
 	mg_buf_put_u32(to, view->joined);
 	mg_buf_put_u32(to, view->left);
 	mg_buf_put_u8(to, view->left_how);
-	MG_ASSERT(view->n <= MG_MEMBERS_MAX);
-	mg_buf_put_u32(to, view->n);
-	for (uint32_t i = 0; i < view->n; i++)
+	MG_ASSERT(mg_view_size(view) <= MG_MEMBERS_MAX && (view->keeps_votes || view->n_absent == 0));
+	mg_buf_put_u32(to, view->n | (view->keeps_votes ? KEEPS_VOTES : 0));
+	if (view->keeps_votes)
+		mg_buf_put_u32(to, view->n_absent);
+	for (uint32_t i = 0; i < mg_view_size(view); i++)
 	{
 		const mg_member *m = &view->members[i];
 
@@ -186,14 +191,15 @@ mg_view_decode(mg_reader *r, mg_view *view)
 	view->left = mg_read_u32(r);
 	view->left_how = mg_read_u8(r);
 	view->n = mg_read_u32(r);
-	if (r->bad)
-		return MG_E_TRUNCATED;
-	if (view->n > MG_MEMBERS_MAX)
+	view->keeps_votes = (view->n & KEEPS_VOTES) != 0;
+	view->n &= ~KEEPS_VOTES;
+	view->n_absent = view->keeps_votes ? mg_read_u32(r) : 0;
+	if (r->bad || view->n > MG_MEMBERS_MAX || view->n_absent > MG_MEMBERS_MAX - view->n)
 	{
-		view->n = 0;
-		return MG_E_TOO_BIG;
+		view->n = view->n_absent = 0;
+		return r->bad ? MG_E_TRUNCATED : MG_E_TOO_BIG;
 	}
-	for (uint32_t i = 0; i < view->n; i++)
+	for (uint32_t i = 0; i < mg_view_size(view); i++)
 	{
 		mg_member  *m = &view->members[i];
 
@@ -208,7 +214,7 @@ mg_view_decode(mg_reader *r, mg_view *view)
 		mg_read_text(r, m->sql_address, sizeof(m->sql_address));
 		if (r->bad || m->id == 0 || m->role > MG_ROLE_ARBITRATOR || m->weight > MG_WEIGHT_MAX)
 		{
-			view->n = 0;
+			view->n = view->n_absent = 0;
 			return r->bad ? MG_E_TRUNCATED : MG_E_FORMAT;
 		}
 	}
@@ -240,6 +246,33 @@ mg_view_find_name(const mg_view *view, const char *name)
 		if (strcmp(view->members[i].name, name) == 0)
 			return (int) i;
 	return -1;
+}
+
+int
+mg_view_find_voter(const mg_view *view, mg_member_id id)
+{
+	for (uint32_t i = 0; i < mg_view_size(view); i++)
+		if (view->members[i].id == id)
+			return (int) i;
+	return -1;
+}
+
+int
+mg_view_find_voter_name(const mg_view *view, const char *name)
+{
+	for (uint32_t i = 0; i < mg_view_size(view); i++)
+		if (strcmp(view->members[i].name, name) == 0)
+			return (int) i;
+	return -1;
+}
+
+bool
+mg_view_is_absent(const mg_view *view, mg_member_id id)
+{
+	for (uint32_t i = view->n; i < mg_view_size(view); i++)
+		if (view->members[i].id == id)
+			return true;
+	return false;
 }
 
 /* ---- outcomes ---- */
@@ -306,10 +339,12 @@ mg_outcome_decode(mg_reader *r, mg_outcome *outcome)
 
 /* ---- entries ---- */
 
-/* Release 1.3 must take the flags of 1.4 for a later format, and not for damage. */
+/* An earlier release must take new flags for a later format, and not for damage. */
 static uint16_t
 entry_version(uint8_t flags)
 {
+	if ((flags & MG_ENTRY_VOTERS) != 0)
+		return 3;
 	return flags > MG_ENTRY_MEMORY ? 2 : MG_LOG_VERSION;
 }
 
@@ -339,7 +374,7 @@ mg_entry_decode(mg_reader *r, mg_entry_header *entry)
 
 	if (r->bad)
 		return MG_E_TRUNCATED;
-	if (version == 0 || version > entry_version(MG_ENTRY_FLAGS_ALL))
+	if (version == 0 || version > entry_version(MG_ENTRY_VOTERS))
 		return MG_E_VERSION;
 	entry->type = mg_read_u8(r);
 	entry->flags = mg_read_u8(r);
@@ -353,7 +388,8 @@ mg_entry_decode(mg_reader *r, mg_entry_header *entry)
 	if (r->bad)
 		return MG_E_TRUNCATED;
 	if ((entry->type != MG_ENTRY_WRITESET && entry->type != MG_ENTRY_VIEW && entry->type != MG_ENTRY_OUTCOME) ||
-		(entry->flags & ~MG_ENTRY_FLAGS_ALL) != 0 || version != entry_version(entry->flags) ||
+		(entry->flags & ~(MG_ENTRY_FLAGS_ALL | (entry->type == MG_ENTRY_VIEW ? MG_ENTRY_VOTERS : 0))) != 0 ||
+		version != entry_version(entry->flags) ||
 		entry->n_failed > MG_ENTRY_FAILED_MAX)
 		return MG_E_FORMAT;
 	if (entry->type == MG_ENTRY_WRITESET &&

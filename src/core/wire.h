@@ -76,6 +76,9 @@ typedef enum mg_msg_type
 								 * of its message; only to senders of MG_MSG_ROUTE */
 	MG_MSG_STREAM,				/* reserved: only release 1.3 sends it */
 	MG_MSG_DIRECT,				/* as in core/line/direct.h */
+	MG_MSG_RESIGN,				/* empty: the LEAVE_REQUEST that follows is for good (core/voters.h) */
+	MG_MSG_OPT_OUT,				/* empty: the sender is configured not to keep votes */
+	MG_MSG_KEPT,				/* uuid, text name, u64 first and u64 last seqno (core/kept.h) */
 	MG_MSG_TYPE_COUNT
 } mg_msg_type;
 
@@ -173,17 +176,30 @@ typedef struct mg_view
 	mg_member_id joined;		/* 0: none; with MG_LEFT_RESTARTED and no `left`: came back in a new life */
 	mg_member_id left;			/* 0: none */
 	uint8_t		left_how;		/* mg_left_how */
-	uint32_t	n;
+	bool		keeps_votes;	/* members that go become absent (core/voters.h) */
+	uint32_t	n;				/* present members ... */
+	uint32_t	n_absent;		/* ... followed by the absent ones */
 	mg_member	members[MG_MEMBERS_MAX];
 } mg_view;
+
+static inline uint32_t
+mg_view_size(const mg_view *view)
+{
+	return view->n + view->n_absent;
+}
 
 extern void mg_view_encode(mg_buf *to, const mg_view *view);
 extern mg_status mg_view_decode(mg_reader *r, mg_view *view) MG_MUST_USE;
 
-/* Index in members, or -1. */
+/* Index among the present members, or -1. */
 extern int	mg_view_find(const mg_view *view, mg_member_id id);
 extern int	mg_view_find_incarnation(const mg_view *view, uint64_t incarnation);
 extern int	mg_view_find_name(const mg_view *view, const char *name);
+
+/* The same among the present and the absent members. */
+extern int	mg_view_find_voter(const mg_view *view, mg_member_id id);
+extern int	mg_view_find_voter_name(const mg_view *view, const char *name);
+extern bool mg_view_is_absent(const mg_view *view, mg_member_id id);
 
 /* ---- entries ---- */
 typedef enum mg_entry_type
@@ -205,7 +221,10 @@ typedef enum mg_entry_type
 /* Entry version 2.  See mg_locks_check_order() in core/lock/locks.h. */
 #define MG_ENTRY_UNLOCKED	0x02	/* set by the origin: it has not locked the rows */
 #define MG_ENTRY_REFUSED	0x04	/* set by the leader: the writeset fails certification */
-#define MG_ENTRY_FLAGS_ALL	0x07
+#define MG_ENTRY_FLAGS_ALL	0x07	/* of a writeset */
+
+/* Entry version 3. */
+#define MG_ENTRY_VOTERS		0x08	/* a view that keeps votes */
 
 typedef struct mg_entry_header
 {
@@ -223,7 +242,7 @@ typedef struct mg_entry_header
 
 /* ---- outcomes ---- */
 
-/* Why a member could not apply a writeset at its turn; for people, the decision does not depend on it. */
+/* Why a member could not apply a writeset at its turn.  Only damage affects the decision. */
 typedef enum mg_failure
 {
 	MG_FAILURE_NONE = 0,
@@ -231,7 +250,7 @@ typedef enum mg_failure
 	MG_FAILURE_STATEMENT,		/* a statement ended otherwise than at its origin */
 	MG_FAILURE_BYTES,			/* the writeset cannot be read */
 	MG_FAILURE_OTHER,
-	MG_FAILURE_DAMAGED,			/* its own files are unreadable; release 1.4 rejects this value */
+	MG_FAILURE_DAMAGED,			/* its own files are unreadable; never sent (group/outcome.c) */
 	MG_FAILURE_COUNT			/* not a failure */
 } mg_failure;
 

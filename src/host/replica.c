@@ -325,7 +325,7 @@ mg_replica_others(const mg_replica *r, char *to, size_t cap)
 	mg_member_id self = mg_node_self(r->node);
 	size_t		len = 0;
 
-	for (uint32_t i = 0; self != 0 && i < view->n; i++)
+	for (uint32_t i = 0; self != 0 && i < mg_view_size(view); i++)
 		if (view->members[i].id != self && len + strlen(view->members[i].address) + 2 < cap)
 			len += (size_t) snprintf(to + len, cap - len, "%s%s", len > 0 ? "," : "", view->members[i].address);
 	return len > 0;

@@ -10,6 +10,9 @@
  * it differs, and so does everybody that an outcome names as lost.  Who differs
  * commits nothing more, leaves, and takes a snapshot.
  *
+ * In some runs the failure is due to the host's own damaged files.  Such a host differs at once,
+ * and its failure must never be the reason that a writeset is set aside.
+ *
  * The oracle looks at the stores, not at what the members have told each other:
  * an outcome is wrong if more than half of the weight has certainly done
  * otherwise, so that a majority would have to leave.  After a change of members a
@@ -111,7 +114,15 @@ apply_holds(world *w, sim_host *h)
 	return true;
 }
 
-/* The core says that it differs: because of a seqno that stands, and that its owner cannot apply. */
+static bool
+is_damaged(const world *w, const sim_host *h)
+{
+	mg_seqno	stuck = h->store.stuck;
+
+	return stuck != 0 && stuck <= w->n_history && (w->history[stuck].damaged >> h->index & 1) != 0;
+}
+
+/* The core says that it differs: because of damage, or of a seqno that stands and that its owner cannot apply. */
 static void
 follow_core(world *w, sim_host *h)
 {
@@ -119,7 +130,9 @@ follow_core(world *w, sim_host *h)
 
 	if (s->differs || !mg_node_differs(h->node))
 		return;
-	if (s->stuck == 0 || s->stuck > w->n_history || !w->history[s->stuck].decided || w->history[s->stuck].aside)
+	if (is_damaged(w, h))
+		w->sum.damaged_members++;
+	else if (s->stuck == 0 || s->stuck > w->n_history || !w->history[s->stuck].decided || w->history[s->stuck].aside)
 		sim_fail(w, "%s differs (%s), holding still at seqno %llu", h->name, mg_node_differs_why(h->node),
 				 (unsigned long long) s->stuck);
 	s->differs = true;
@@ -133,6 +146,8 @@ apply_tell(world *w, sim_host *h)
 	mg_input	in = {.type = MG_IN_STUCK,.peer = -1,.slot = -1,.seqno = h->store.stuck};
 
 	in.flags = (uint8_t) (h->store.stuck == 0 ? MG_FAILURE_NONE : 1 + h->store.stuck % MG_FAILURE_OTHER);
+	if (is_damaged(w, h))
+		in.flags = MG_FAILURE_DAMAGED;
 	host_feed(w, h, &in);
 	follow_core(w, h);
 }
@@ -311,6 +326,10 @@ apply_spoil(world *w, sim_history *x)
 			x->spoiled = some_hosts(w, data, 1 + (int) rnd(w, (uint64_t) n));
 			break;
 	}
+	if (w->has_voters && percent(w, 30))
+		x->damaged = x->spoiled & ~some_hosts(w, data, 1);	/* one at least can be a donor */
+	if (x->damaged != 0 && percent(w, 70))
+		x->spoiled = x->damaged;
 	w->n_spoiled++;
 	TRACE(w, -1, "hosts %x cannot apply seqno %llu", x->spoiled, (unsigned long long) (x - w->history));
 }
@@ -414,6 +433,8 @@ apply_history_outcome(world *w, mg_seqno at)
 	oracle_outcome(w, at, o);
 	if (!o->aside)
 		return;
+	if (x->damaged != 0 && x->spoiled == x->damaged && !x->broken && w->n_aside == 0 && !w->trx[x->e.trx_id].trial.on)
+		sim_fail(w, "seqno %llu is set aside, although only damaged members cannot apply it", (unsigned long long) o->seqno);
 	x->aside = true;
 	w->sum.set_aside++;
 	w->n_aside++;

@@ -55,10 +55,10 @@ is_dispensable(const world *w, const sim_host *h)
 	uint64_t	all = 0;
 	uint64_t	others = 0;
 
-	for (uint32_t m = 0; m < view->n; m++)
+	for (uint32_t m = 0; m < mg_view_size(view); m++)
 	{
 		all += view->members[m].weight;
-		if (view->members[m].role == MG_ROLE_DATA && view->members[m].id != h->identity)
+		if (m < view->n && view->members[m].role == MG_ROLE_DATA && view->members[m].id != h->identity)
 			others += view->members[m].weight;
 	}
 	return others * 2 > all;
@@ -201,7 +201,6 @@ availability_stop_all(world *w)
 			continue;
 		if (!host_is(h, MG_STATE_OPEN) || last_view(w)->members_id != members_id)
 			sim_fail(w, "%s has not stopped together with the others", h->name);
-		h->shuts_down = false;
 		host_crash(w, h, percent(w, 50) ? CRASH_KILL : CRASH_POWER, -1);
 	}
 	return true;

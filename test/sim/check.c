@@ -288,11 +288,9 @@ change_above(world *w, mg_seqno seqno)
  * any more.  That is a majority of the data; or, if a change of members that is
  * being agreed takes it along, of all, where arbitrators stand for that change.
  */
-static void
-check_durable(world *w, sim_host *h, mg_seqno seqno, uint64_t hash)
+static bool
+is_durable_among(world *w, const mg_view *view, uint32_t n, mg_seqno seqno, uint64_t hash)
 {
-	const sim_history *x = &w->history[seqno];
-	const mg_view *view = x->view_before != 0 ? w->history[x->view_before].e.view : NULL;
 	mg_seqno	change = change_above(w, seqno);
 	uint64_t	all = 0,
 				yes = 0,
@@ -300,9 +298,7 @@ check_durable(world *w, sim_host *h, mg_seqno seqno, uint64_t hash)
 				data_yes = 0,
 				disks = 0;
 
-	if (view == NULL || !x->e.is_writeset || is_volatile(&x->e) || h->wait_bootstrap)
-		return;					/* an operator's word is enough */
-	for (uint32_t m = 0; m < view->n; m++)
+	for (uint32_t m = 0; m < n; m++)
 	{
 		int			i = world_host_of(w, view->members[m].address);
 		sim_host   *o = i >= 0 ? &w->hosts[i] : NULL;
@@ -311,7 +307,7 @@ check_durable(world *w, sim_host *h, mg_seqno seqno, uint64_t hash)
 			(arbitrator && change != 0 && (!o->running || mg_node_stands_for(o->node) >= change));
 
 		/* It has given that membership up, and does not count where that is known. */
-		if (o != NULL && (o->running ? mg_node_self(o->node) : o->identity) != view->members[m].id)
+		if (o != NULL && m < view->n && (o->running ? mg_node_self(o->node) : o->identity) != view->members[m].id)
 			has = true;
 
 		all += view->members[m].weight;
@@ -330,12 +326,24 @@ check_durable(world *w, sim_host *h, mg_seqno seqno, uint64_t hash)
 		if (!arbitrator && has)
 			data_yes += view->members[m].weight;
 	}
-	if (disks == 0 || (data_yes * 2 <= data && (change == 0 || yes * 2 <= all)))
+	return disks > 0 && (data_yes * 2 > data || (change != 0 && yes * 2 > all));
+}
+
+static void
+check_durable(world *w, sim_host *h, mg_seqno seqno, uint64_t hash)
+{
+	const sim_history *x = &w->history[seqno];
+	const mg_view *view = x->view_before != 0 ? w->history[x->view_before].e.view : NULL;
+
+	if (view == NULL || !x->e.is_writeset || is_volatile(&x->e) || h->wait_bootstrap)
+		return;					/* an operator's word is enough */
+	voters_check_durable(w, h, seqno, hash);
+	if (!is_durable_among(w, view, mg_view_size(view), seqno, hash) &&
+		!(voters_are_arbitrated(view) && is_durable_among(w, view, view->n, seqno, hash)))
 	{
 		for (int i = 0; i < w->n; i++)
 			TRACE(w, i, "has flushed seqno %llu, member %u", (unsigned long long) w->hosts[i].log.flushed, w->hosts[i].identity);
-		sim_fail(w, "%s delivers seqno %llu, which only %llu of %llu have on disk", h->name, (unsigned long long) seqno,
-				 (unsigned long long) data_yes, (unsigned long long) data);
+		sim_fail(w, "%s delivers seqno %llu, which too few have on disk", h->name, (unsigned long long) seqno);
 	}
 }
 
@@ -417,7 +425,7 @@ history_add(world *w, sim_host *h, mg_seqno seqno, const sim_record *record, sim
 	x->passed = passed;
 	x->delivered_in = mg_node_epoch(h->node);
 	x->e = *e;
-	x->spoiled = x->spoiled_later = 0;
+	x->spoiled = x->spoiled_later = x->damaged = 0;
 	x->decided = x->aside = x->broken = x->built_on = false;
 	e->view = NULL;
 	x->floor = x->e.h.floor > before->floor ? x->e.h.floor : before->floor;
@@ -461,16 +469,24 @@ history_add(world *w, sim_host *h, mg_seqno seqno, const sim_record *record, sim
 		const mg_view *last = w->last_view != 0 ? w->history[w->last_view].e.view : NULL;
 
 		w->sum.views++;
+		voters_follow_view(w, x->e.view);
 		if (last != NULL && last->leader != x->e.view->leader)
 			w->sum.leader_changes++;
 		if (x->e.view->joined != 0 && x->e.view->left_how == MG_LEFT_RESTARTED)
 			w->sum.rejoined_views++;
 		for (int i = 0; last != NULL && i < w->n; i++)
-			if (mg_view_find(last, w->hosts[i].identity) >= 0 && mg_view_find(x->e.view, w->hosts[i].identity) < 0)
+		{
+			sim_host   *o = &w->hosts[i];
+
+			if (mg_view_find(x->e.view, o->taken_out) >= 0)
+				o->taken_out = 0;	/* it was absent, and is back */
+			if (mg_view_find(last, o->identity) >= 0 && mg_view_find(x->e.view, o->identity) < 0 &&
+				(o->role == MG_ROLE_DATA || !mg_view_is_absent(x->e.view, o->identity)))
 			{
-				w->hosts[i].taken_out = w->hosts[i].identity;
-				w->hosts[i].taken_out_us = w->now;
+				o->taken_out = o->identity;
+				o->taken_out_us = w->now;
 			}
+		}
 	}
 	oracle_conclude(w, seqno, x);
 	if (x->e.is_outcome)
@@ -570,7 +586,7 @@ is_among_majority(world *w, const sim_host *h)
 					(world_reaches(w, i, j) || world_reaches(w, j, i)))
 					in[j] = more = true;
 	}
-	for (uint32_t m = 0; m < view->n; m++)
+	for (uint32_t m = 0; m < mg_view_size(view); m++)
 	{
 		int			i = world_host_of(w, view->members[m].address);
 
@@ -605,7 +621,7 @@ check_alone(world *w, sim_host *h)
 static bool
 is_weightless(const mg_view *view, mg_member_id id)
 {
-	int			m = mg_view_find(view, id);
+	int			m = mg_view_find_voter(view, id);
 
 	return m >= 0 && view->members[m].weight == 0;
 }
@@ -733,10 +749,12 @@ view_survives(world *w, const mg_view *view, const sim_host *without)
 				data = 0,
 				data_left = 0;
 
-	for (uint32_t m = 0; m < view->n; m++)
+	for (uint32_t m = 0; m < mg_view_size(view); m++)
 	{
 		int			i = world_host_of(w, view->members[m].address);
-		bool		good = i >= 0 && &w->hosts[i] != without && !w->hosts[i].destroyed && !w->hosts[i].log.damaged &&
+
+		/* An absent member may have missed more than the logs still hold. */
+		bool		good = i >= 0 && m < view->n && &w->hosts[i] != without && !w->hosts[i].destroyed && !w->hosts[i].log.damaged &&
 			w->hosts[i].identity == view->members[m].id && !has_lost_its_view(w, &w->hosts[i]);
 		uint32_t	weight = view->members[m].weight;
 
@@ -865,7 +883,7 @@ is_beyond_repair(const world *w, const mg_view *view)
 	bool		explained = false;
 	bool		any_data = false;
 
-	for (uint32_t m = 0; m < view->n; m++)
+	for (uint32_t m = 0; m < mg_view_size(view); m++)
 	{
 		int			i = world_host_of(w, view->members[m].address);
 		const sim_host *h = i >= 0 ? &w->hosts[i] : NULL;

@@ -200,6 +200,14 @@ must_be_awaited(const world *w, const sim_host *h, const mg_member *member, int 
 		!info.desynced && info.stuck == 0 && host_time(w, h) - info.heard_us < w->suspect_us / 2;
 }
 
+static bool
+is_known_to_differ(const sim_host *h, const mg_member *member)
+{
+	int			i = mg_peer_of_member(h->node, member->id);
+
+	return i >= 0 && h->node->peers[i].differs;
+}
+
 void
 confirm_shown(world *w, sim_host *h, int slot)
 {
@@ -217,7 +225,7 @@ confirm_shown(world *w, sim_host *h, int slot)
 		bool		has_yes = host == h->index || trial->yes_life[host] >= member->life;
 		bool		abstains = (trial->abstained >> host & 1) != 0;
 
-		if (member->role != MG_ROLE_DATA)
+		if (member->role != MG_ROLE_DATA || is_known_to_differ(h, member))
 			continue;
 		all += member->weight;
 		yes += has_yes ? member->weight : 0;

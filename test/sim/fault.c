@@ -119,6 +119,7 @@ fault_scenario(world *w)
 	}
 	w->sum.arbitrator_runs += arbitrators > 0;
 	lie_scenario(w, arbitrators);
+	voters_scenario(w);
 	for (int i = 0; i < w->n; i++)
 		for (int j = 0; j < w->n; j++)
 			w->latency[i][j] = near_us + (w->hosts[i].segment != w->hosts[j].segment ? 8 * MS : 0) + (int64_t) rnd(w, 100);
@@ -354,10 +355,10 @@ fault_leave(world *w, sim_host *h)
 		data += view->members[m].role == MG_ROLE_DATA && i >= 0 && host_works(&w->hosts[i]) && !w->hosts[i].leaving &&
 			view->members[m].weight > 0;
 	}
-	if (!host_works(h) || h->paused || h->leaving || data < 3 || anything_destroyed(w) || !check_may_leave(w, h))
+	if (!host_works(h) || h->paused || h->leaving || h->shuts_down || data < 3 || anything_destroyed(w) || !check_may_leave(w, h))
 		return;
 	TRACE(w, h->index, "is asked to leave");
-	h->leaving = true;
+	h->leaving = h->may_go = true;
 	host_feed(w, h, &in);
 	host_wake(w, h, 1);
 }
@@ -407,7 +408,7 @@ leave_and_join(world *w, sim_host *h)
 {
 	mg_input	in = {.type = MG_IN_LEAVE,.peer = -1,.slot = -1};
 
-	if (h->paused || h->leaving || h->evicted || h->out || h->destroyed || h->role != MG_ROLE_DATA || !check_may_miss(w, h))
+	if (h->paused || h->leaving || h->shuts_down || h->evicted || h->out || h->destroyed || h->role != MG_ROLE_DATA || !check_may_miss(w, h))
 		return;
 	TRACE(w, h->index, "is asked to leave, though nobody hears it");
 	w->sum.left_alone++;
@@ -665,7 +666,7 @@ all_synced(world *w)
 	{
 		sim_host   *h = &w->hosts[i];
 
-		if (!h->out && (!host_works(h) || h->leaving))
+		if (!h->out && (!host_works(h) || h->leaving || h->shuts_down))
 			return false;
 	}
 	return true;
@@ -827,7 +828,7 @@ minority_fails(world *w)
 	bool		data_stays;
 	int			n_fail = 0;
 
-	for (uint32_t m = 0; m < view->n; m++)
+	for (uint32_t m = 0; m < mg_view_size(view); m++)
 	{
 		all += view->members[m].weight;
 		stays += is_present(w, &view->members[m]) ? view->members[m].weight : 0;
@@ -908,7 +909,7 @@ majority_is_given_up(world *w)
 	uint64_t	all = 0;
 	uint64_t	stays;
 
-	for (uint32_t m = 0; m < view->n; m++)
+	for (uint32_t m = 0; m < mg_view_size(view); m++)
 		all += view->members[m].weight;
 	if (chosen->out || chosen->role != MG_ROLE_DATA || chosen->weight * UINT64_C(2) > all)
 		return;
@@ -1021,6 +1022,7 @@ fault_run(world *w)
 	}
 	w->faults = true;
 	fault_next(w, 0, 0);
+	voters_act(w, 0, 0);
 	run_for(w, seconds * SECOND);
 	if (percent(w, 50))
 		majority_comes_back(w);
@@ -1030,6 +1032,8 @@ fault_run(world *w)
 	w->settled = w->n_history;
 	if ((w->kinds & BIT(FAULT_branch)) != 0 && percent(w, 50))
 		majority_is_given_up(w);
+	else if (voters_stop_and_start(w))
+		heal(w, -1);
 	else if (percent(w, 50))
 		minority_fails(w);
 	else if (percent(w, 50))

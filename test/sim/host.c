@@ -173,6 +173,7 @@ node_make(world *w, sim_host *h)
 	c.role = h->role;
 	c.segment = h->segment;
 	c.weight = h->weight;
+	c.keep_votes = h->keep_votes;
 	snprintf(c.name, sizeof(c.name), "%s", h->name);
 	snprintf(c.cluster_name, sizeof(c.cluster_name), "sim");
 	snprintf(c.address, sizeof(c.address), "%s", h->address);
@@ -385,7 +386,7 @@ host_crash(world *w, sim_host *h, crash_kind how, int64_t restart_in_us)
 	h->crash_after = -1;
 	h->life++;
 	h->alone_us = 0;
-	h->wait_bootstrap = h->bootstrap_due = false;
+	h->wait_bootstrap = h->bootstrap_due = h->shuts_down = h->resumes = false;
 
 	upload_drop(h, -1);
 	h->n_ahead = h->n_held = h->n_outcomes = 0;
@@ -605,6 +606,11 @@ on_effect(void *arg, const mg_effect *e, const char *text, const char *hint)
 		case MG_FX_EVICTED:
 			w->sum.evictions++;
 			TRACE(w, h->index, "evicted");
+			if (e->ok)
+			{
+				h->resumes = true;
+				break;
+			}
 			lie_check_end(w, h);
 			if (w->log_limit > 0 && (strstr(mg_node_reason(h->node), "log reaches back") != NULL ||
 									 strstr(mg_node_reason(h->node), "advanced too far") != NULL))
@@ -769,6 +775,11 @@ host_round(world *w, sim_host *h)
 	if (h->life != life || !h->running)
 		return;
 	store_publish(w, h);
+	if (h->resumes)
+	{
+		host_crash(w, h, CRASH_PROVIDER, spread(w, 20 * MS, SECOND));
+		return;
+	}
 	check_host(w, h);
 	log_recycle(w, h);			/* before a new node is made: its disk still says who it was, and needs the log for that */
 	maybe_join(w, h);

@@ -184,7 +184,7 @@ lie_check_end(world *w, sim_host *h)
 	const mg_view *view = w->last_view != 0 ? w->history[w->last_view].e.view : NULL;
 	const char *why = mg_node_reason(h->node);
 
-	if (view == NULL || mg_view_find(view, h->identity) < 0 || is_excused(h))
+	if (view == NULL || mg_view_find_voter(view, h->identity) < 0 || is_excused(h))
 		return;
 	if (h->restored && strstr(why, told[1]) != NULL)
 	{

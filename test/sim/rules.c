@@ -107,7 +107,7 @@ rules_start(world *w, sim_host *h)
 static bool
 others_count(const mg_view *view, mg_member_id self)
 {
-	for (uint32_t m = 0; m < view->n; m++)
+	for (uint32_t m = 0; m < mg_view_size(view); m++)
 		if (view->members[m].id != self && view->members[m].weight > 0)
 			return true;
 	return false;
@@ -338,7 +338,7 @@ on_refuse(world *w, sim_host *h, mg_reader *r, int to)
 bool
 rules_is_in_view(world *w, sim_host *h)
 {
-	return mg_view_find(&of(w, h)->view, h->identity) >= 0;
+	return mg_view_find_voter(&of(w, h)->view, h->identity) >= 0;
 }
 
 /* Would that which `o` needs of `h`, and has asked for, still be there? */
@@ -437,6 +437,9 @@ on_message(world *w, sim_host *h, const mg_frame_header *fh, mg_msg_type type, m
 		case MG_MSG_PROBE:
 		case MG_MSG_TIMING:
 		case MG_MSG_DIRECT:
+		case MG_MSG_RESIGN:
+		case MG_MSG_OPT_OUT:
+		case MG_MSG_KEPT:
 		case MG_MSG_TYPE_COUNT:
 			break;
 	}
@@ -532,10 +535,11 @@ check_view_step(world *w, sim_host *h, const mg_view *from, const mg_view *to, m
 	for (uint32_t m = 0; m < to->n; m++)
 	{
 		const mg_member *now = &to->members[m];
-		int			b = mg_view_find(from, now->id);
+		int			b = mg_view_find_voter(from, now->id);
+		int			replaced = mg_view_find_voter_name(from, now->name);
 		const mg_member *before = b >= 0 ? &from->members[b] : NULL;
 
-		if (before == NULL && now->weight > 0)
+		if (before == NULL && now->weight > (replaced >= (int) from->n ? from->members[replaced].weight : 0))
 			sim_fail(w, "%s takes in member %u at seqno %llu with weight %u, before it has spoken", h->name, now->id,
 					 (unsigned long long) seqno, now->weight);
 		if (before != NULL && (before->weight != now->weight || before->life != now->life) &&
@@ -644,20 +648,20 @@ weigh(const mg_member *m, bool yes, weights *sum)
  * entry at least (Raft, figure 8).  Or an earlier leader has said that it is agreed, and
  * there was no time to deliver it: check_agreed has looked at that when it was said.
  */
-static void
-check_first_entry(world *w, sim_host *h, const mg_view *view, mg_seqno seqno)
+static bool
+has_first_entry(world *w, sim_host *h, const mg_view *view, uint32_t n, mg_seqno seqno)
 {
 	uint64_t	epoch = mg_node_epoch(h->node);
 	mg_seqno	heard = h->node->heard_delivered;
 	weights		sum = {0};
 
 	if (w->history[seqno].e.h.epoch >= epoch || seqno == of(w, h)->judging || seqno <= of(w, h)->agreed)
-		return;
+		return true;
 
 	/* That word can arrive in the round of the election.  Then check the earlier leader's entry. */
 	if (heard >= seqno && log_has(&h->log, heard))
 		epoch = epoch_at(h, heard);
-	for (uint32_t m = 0; m < view->n; m++)
+	for (uint32_t m = 0; m < n; m++)
 	{
 		int			i = world_host_of(w, view->members[m].address);
 		sim_host   *o = i >= 0 ? &w->hosts[i] : NULL;
@@ -669,10 +673,7 @@ check_first_entry(world *w, sim_host *h, const mg_view *view, mg_seqno seqno)
 			yes = !log_has(&o->log, o->log.flushed) || epoch_at(o, o->log.flushed) >= epoch;
 		weigh(&view->members[m], yes, &sum);
 	}
-	if (sum.data_yes * 2 <= sum.data && !(sum.yes * 2 > sum.all && sum.data_yes > 0))
-		sim_fail(w, "%s delivers seqno %llu of epoch %llu in epoch %llu, whose first entry only %llu of %llu have on disk",
-				 h->name, (unsigned long long) seqno, (unsigned long long) w->history[seqno].e.h.epoch,
-				 (unsigned long long) epoch, (unsigned long long) sum.data_yes, (unsigned long long) sum.data);
+	return sum.data_yes * 2 > sum.data || (sum.yes * 2 > sum.all && sum.data_yes > 0);
 }
 
 /*
@@ -680,16 +681,15 @@ check_first_entry(world *w, sim_host *h, const mg_view *view, mg_seqno seqno)
  * that have gone elsewhere since.  What is durable on disks leaves no quorum that
  * could elect one without it.
  */
-static void
-check_rest(world *w, sim_host *h, const mg_view *view, mg_seqno seqno, uint64_t hash, bool changes)
+static bool
+is_safe_from_rest(world *w, sim_host *h, const mg_view *view, uint32_t n, mg_seqno seqno)
 {
 	const sim_entry *e = &w->history[seqno].e;
+	uint64_t	hash = w->history[seqno].hash;
 	bool		memory = e->h.flags == MG_ENTRY_MEMORY;
 	weights		sum = {0};
 
-	if (!e->is_writeset || changes)
-		return;
-	for (uint32_t m = 0; m < view->n; m++)
+	for (uint32_t m = 0; m < n; m++)
 	{
 		int			i = world_host_of(w, view->members[m].address);
 		sim_host   *o = i >= 0 ? &w->hosts[i] : NULL;
@@ -701,12 +701,7 @@ check_rest(world *w, sim_host *h, const mg_view *view, mg_seqno seqno, uint64_t 
 				(memory && (!o->running || mg_node_epoch(o->node) != mg_node_epoch(h->node)));
 		weigh(&view->members[m], yes, &sum);
 	}
-	if (memory && sum.data_yes * 2 <= sum.data)
-		sim_fail(w, "%s delivers seqno %llu (durability memory), which only %llu of %llu hold", h->name,
-				 (unsigned long long) seqno, (unsigned long long) sum.data_yes, (unsigned long long) sum.data);
-	if (!memory && sum.may_lead && (sum.all - sum.yes) * 2 > sum.all)
-		sim_fail(w, "%s delivers seqno %llu, and those without it (%llu of %llu) could elect one of theirs", h->name,
-				 (unsigned long long) seqno, (unsigned long long) (sum.all - sum.yes), (unsigned long long) sum.all);
+	return memory ? sum.data_yes * 2 > sum.data : !sum.may_lead || (sum.all - sum.yes) * 2 <= sum.all;
 }
 
 /* The messages of a member come one after the other, each once, of the life that the view names. */
@@ -760,8 +755,14 @@ rules_first_delivery(world *w, sim_host *h, mg_seqno seqno, bool changes)
 		sim_fail(w, "%s delivers seqno %llu before any member does", h->name, (unsigned long long) seqno);
 	if (x->e.view != NULL && x->e.view->left != 0 && x->e.view->left == of(w, h)->member)
 		sim_fail(w, "%s is the first to deliver the view at seqno %llu, which takes it out", h->name, (unsigned long long) seqno);
-	check_first_entry(w, h, view, seqno);
-	check_rest(w, h, view, seqno, x->hash, changes);
+	if (!has_first_entry(w, h, view, mg_view_size(view), seqno) &&
+		!(voters_are_arbitrated(view) && has_first_entry(w, h, view, view->n, seqno)))
+		sim_fail(w, "%s delivers seqno %llu of epoch %llu in epoch %llu, whose first entry too few have on disk", h->name,
+				 (unsigned long long) seqno, (unsigned long long) x->e.h.epoch, (unsigned long long) mg_node_epoch(h->node));
+	if (x->e.is_writeset && !changes && !is_safe_from_rest(w, h, view, mg_view_size(view), seqno) &&
+		!(voters_are_arbitrated(view) && is_safe_from_rest(w, h, view, view->n, seqno)))
+		sim_fail(w, x->e.h.flags == MG_ENTRY_MEMORY ? "%s delivers seqno %llu (durability memory), which too few hold" :
+				 "%s delivers seqno %llu, and those without it could elect one of theirs", h->name, (unsigned long long) seqno);
 }
 
 /* --------------------------------------------------------------------------- nodes */
@@ -800,12 +801,12 @@ majority_has(world *w, sim_host *h, mg_seqno s)
 	uint64_t	all = 0;
 	uint64_t	yes = 0;
 
-	for (uint32_t m = 0; m < view->n; m++)
+	for (uint32_t m = 0; m < mg_view_size(view); m++)
 		all += view->members[m].weight;
 	for (int i = 0; i < w->n; i++)
 	{
 		sim_host   *o = &w->hosts[i];
-		int			m = o->node != NULL ? mg_view_find(view, mg_node_self(o->node)) : -1;
+		int			m = o->node != NULL ? mg_view_find_voter(view, mg_node_self(o->node)) : -1;
 
 		if (m >= 0 && (o->role == MG_ROLE_DATA ? o->log.flushed >= s && log_has(&o->log, s) && log_at(&o->log, s)->hash == log_at(&h->log, s)->hash :
 					   mg_node_stands_for(o->node) >= s))

@@ -6,7 +6,7 @@
  * log: its disk.  machine: the two behind the interfaces of src/host.  store: the toy database of a host and its clients.  check: what must
  * hold after every step.  rules: what each node may say, and when.  transfer:
  * snapshots, old copies of disks.  lie: an arbitrator whose key is in wrong hands.  fault: what goes wrong, the operator, and the phases of a run.
- * plot: faults that meet in one order.  confirm: trials and held commits.
+ * voters: clean stops and kept votes.  plot: faults that meet in one order.  confirm: trials and held commits.
  *
  * Everything that is random comes from world.rng, so a seed is a run.
  */
@@ -48,6 +48,7 @@
 	X(redials) X(links_holed) X(frames_astray) \
 	X(thin_payload) X(thin_carried) X(frames_compressible) X(relayed) X(sick_relays) \
 	X(starved) X(all_starved) X(leaders_relieved) X(all_shut_down) \
+	X(clean_stops) X(absences) X(returns) X(expulsions) X(rule_changes) X(stop_scenes) X(damaged_members) \
 	X(unlocked_passed) X(unlocked_refused) \
 	X(strays) X(stray_frames) X(consents) X(companions) \
 	X(reads_by_ticket) X(reads_by_lease) X(announcements_awaited) X(announcements_timed_out) \
@@ -367,6 +368,8 @@ typedef struct sim_host
 	bool		paused;
 	int64_t		starved_until;	/* it is paused again and again until then */
 	bool		shuts_down;		/* it does not ask to join */
+	int64_t		stops_until;	/* it shuts down, and ends then at the latest */
+	bool		resumes;		/* its generation is over: the process ends, and starts again */
 	bool		quiet;			/* its end was not told to anybody */
 	uint32_t	life;
 	sim_conn	conn[MG_PEERS_MAX];
@@ -397,6 +400,9 @@ typedef struct sim_host
 	bool		evicted;
 	bool		desynced;		/* by command */
 	bool		drained;
+	bool		keep_votes;		/* its configuration */
+	bool		may_go;			/* it was asked to leave, or expelled */
+	uint32_t	votes;			/* by the ledger of voters.c */
 	bool		wants_snapshot; /* to be rebuilt, whatever its data is */
 	bool		needs_snapshot; /* the core says so: its node has ended */
 	int			transfer;		/* number of the one that is under way, 0: none */
@@ -438,6 +444,7 @@ typedef struct sim_history
 	mg_seqno	view_before;	/* the last view below, 0: none */
 	bool		passed;
 	uint32_t	spoiled;		/* hosts that cannot apply it */
+	uint32_t	damaged;		/* those of them whose files are damaged */
 	uint32_t	spoiled_later;	/* ... once they have restarted */
 	int64_t		spoiled_us;
 	mg_seqno	decided;		/* its outcome in the order, 0: none */
@@ -553,6 +560,9 @@ typedef struct world
 	/* faults */
 	uint32_t	kinds;
 	bool		spoils;			/* some writesets cannot be applied */
+	bool		has_voters;		/* views keep votes ... */
+	bool		changes_rule;	/* ... at times */
+	bool		stops;			/* hosts stop cleanly */
 	int			n_spoiled;
 	int			n_aside;
 	bool		faults;
@@ -888,6 +898,14 @@ extern void availability_starve(world *w, sim_host *h, int64_t for_us);
 extern void availability_slow_leader(world *w);
 extern void availability_drain(world *w);
 extern bool availability_stop_all(world *w);
+
+/* ---- voters.c ---- */
+extern void voters_scenario(world *w);
+extern void voters_act(world *w, int a, int b);
+extern void voters_follow_view(world *w, const mg_view *view);
+extern void voters_check_durable(world *w, const sim_host *by, mg_seqno seqno, uint64_t hash);
+extern bool voters_are_arbitrated(const mg_view *view);	/* may its present members count alone? */
+extern bool voters_stop_and_start(world *w);
 
 /* ---- plot.c ---- */
 extern void plot_begin(world *w);

@@ -205,7 +205,7 @@ others_know(world *w, const sim_host *h, sim_copy *c)
 {
 	const mg_view *now = w->last_view != 0 ? w->history[w->last_view].e.view : NULL;
 	mg_view    *then = copy_view(w, c);
-	bool		same = now != NULL && then != NULL && now->n == then->n;
+	bool		same = now != NULL && then != NULL && now->n == then->n && now->n_absent == 0 && then->n_absent == 0;
 	uint32_t	life = mg_load_u32(c->saved + SAVED_LIFE_AT);
 
 	for (uint32_t m = 0; same && m < now->n; m++)

@@ -123,12 +123,12 @@ check_votes_in(world *w, const sim_host *h, const mg_view *view, uint64_t epoch,
 				data_yes = 0;
 	bool		half = false;
 
-	for (uint32_t m = 0; m < view->n; m++)
+	for (uint32_t m = 0; m < mg_view_size(view); m++)
 	{
 		const mg_member *member = &view->members[m];
 		bool		votes = has_voted(w, epoch, member->id, self);
 
-		half = half || (member->weight > 0 && rules_is_gone(w, member));
+		half = half || (m < view->n && member->weight > 0 && rules_is_gone(w, member));
 		all += member->weight;
 		yes += votes ? member->weight : 0;
 		if (member->role == MG_ROLE_DATA)
@@ -141,7 +141,7 @@ check_votes_in(world *w, const sim_host *h, const mg_view *view, uint64_t epoch,
 		sim_fail(w, "%s leads epoch %llu with votes of %llu of %llu (data %llu of %llu) of view %llu", h->name,
 				 (unsigned long long) epoch, (unsigned long long) yes, (unsigned long long) all,
 				 (unsigned long long) data_yes, (unsigned long long) data, (unsigned long long) view->id);
-	if ((mg_view_find(view, self) < 0 || view->members[mg_view_find(view, self)].weight == 0) && data_yes * 2 < data)
+	if ((mg_view_find_voter(view, self) < 0 || view->members[mg_view_find_voter(view, self)].weight == 0) && data_yes * 2 < data)
 		sim_fail(w, "%s leads epoch %llu, whom view %llu takes out, with votes of %llu of %llu data", h->name,
 				 (unsigned long long) epoch, (unsigned long long) view->id, (unsigned long long) data_yes,
 				 (unsigned long long) data);

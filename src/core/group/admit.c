@@ -31,9 +31,16 @@ mg_put_refuse(mg_node *node, int i, mg_refusal kind, const char *text, const cha
 	mg_buf_put_text(&node->peers[i].out, hint);
 	mg_buf_put_u8(&node->peers[i].out, (uint8_t) kind);
 	mg_buf_put_u64(&node->peers[i].out, node->peers[i].incarnation);
-	if (kind != MG_REFUSED)
+	if (kind == MG_REFUSED_TOO_OLD || kind == MG_REFUSED_DIFFERS)
 	{
 		mg_view_encode(&node->peers[i].out, &node->latest);
+		if (kind == MG_REFUSED_DIFFERS && node->peers[i].runs_1_5)
+		{
+			/* From these the joiner can tell which of its transactions the cluster lacks. */
+			mg_put_epochs(node, &node->peers[i].out);
+			mg_buf_put_u64(&node->peers[i].out, node->appended);
+			mg_history_encode(&node->peers[i].out, &node->history);
+		}
 		put_branch(node, &node->peers[i].out);
 		mg_missed_forget(node, node->peers[i].name);	/* it brings no data to go on with */
 	}
@@ -98,13 +105,65 @@ comes_after(const mg_node *node, const mg_member *member, const request *q)
 		(q->was == member->id && q->life >= member->life && (k < 0 || q->life >= node->peers[k].life));
 }
 
-void
-mg_refuse_name(mg_node *node, int i, const mg_member *has_it)
+static void
+refuse_name(mg_node *node, int i, mg_refusal kind, const mg_member *has_it)
 {
 	char		text[MG_REASON_BYTES_MAX];
 
 	snprintf(text, sizeof(text), "a member named \"%s\" is in the cluster already, at %.100s", has_it->name, has_it->address);
-	mg_put_refuse(node, i, MG_REFUSED, text, "Set a unique mgrepl.node_name on every server.");
+	mg_put_refuse(node, i, kind, text, "Set a unique mgrepl.node_name on every server.");
+}
+
+void
+mg_refuse_name(mg_node *node, int i, const mg_member *has_it)
+{
+	refuse_name(node, i, MG_REFUSED, has_it);
+}
+
+/* Release 1.4 cannot read a view that keeps votes. */
+void
+mg_refuse_release(mg_node *node, int i)
+{
+	mg_put_refuse(node, i, MG_REFUSED, "the cluster uses mgrepl.quorum = voters, which requires release 1.5",
+				  "Upgrade mgrepl on the joining node.");
+}
+
+/* The position of the member that has this name, or -1.  An absent one that is away can be replaced. */
+int
+mg_holder_of_name(const mg_node *node, const char *name)
+{
+	int			m = mg_view_find_voter_name(&node->latest, name);
+	int			k = m >= 0 ? mg_peer_of_member(node, node->latest.members[m].id) : -1;
+
+	return k >= 0 && mg_peer_is_away(node, k) ? -1 : m;
+}
+
+bool
+mg_has_room_for(const mg_node *node, const char *name)
+{
+	return mg_view_size(&node->latest) < MG_MEMBERS_MAX || mg_view_find_voter_name(&node->latest, name) >= (int) node->latest.n;
+}
+
+/*
+ * Does a running member at another address have the name that peer i asks for?  That is certain
+ * only when the member has spoken after the first request; until then the asker gets no answer.
+ */
+static bool
+meets_original(mg_node *node, int i, const request *q)
+{
+	mg_peer    *asker = &node->peers[i];
+	int			m = mg_view_find_voter_name(&node->latest, q->name);
+	const mg_member *member = m >= 0 ? &node->latest.members[m] : NULL;
+	int			k = m >= 0 ? mg_peer_of_member(node, member->id) : -1;
+
+	if (m < 0 || k == i || member->incarnation == asker->incarnation || !mg_member_is_heard(node, member->id) ||
+		(k >= 0 && !node->peers[k].spoke) || strcmp(k >= 0 ? node->peers[k].address : node->config.address, q->address) == 0)
+		return false;
+	if (asker->name_asked_us == 0)
+		asker->name_asked_us = node->now_us;
+	if (k < 0 || node->peers[k].heard_us > asker->name_asked_us + node->config.keepalive_us)
+		refuse_name(node, i, MG_REFUSED_DUPLICATE, member);
+	return true;
 }
 
 /*
@@ -249,7 +308,7 @@ admit(mg_node *node, int i, const request *q)
 {
 	mg_peer    *p = &node->peers[i];
 	bool		again = mg_view_find_incarnation(&node->latest, p->incarnation) >= 0;	/* has not got its view yet */
-	int			m = again ? -1 : mg_view_find_name(&node->latest, q->name);
+	int			m = again ? -1 : mg_holder_of_name(node, q->name);
 	char		text[MG_REASON_BYTES_MAX];
 	size_t		mark;
 	mg_seqno	start;
@@ -277,7 +336,7 @@ admit(mg_node *node, int i, const request *q)
 		mg_put_refuse(node, i, MG_REFUSED_DIFFERS, "the cluster was bootstrapped by force using a node whose data differed from the others", REBUILD_HINT);
 		return;
 	}
-	if (data && node->latest.n >= MG_MEMBERS_MAX)
+	if (data && !mg_has_room_for(node, q->name))
 	{
 		mg_put_refuse(node, i, MG_REFUSED, "the cluster is already at its membership limit", "Let a member leave first.");
 		return;
@@ -487,6 +546,7 @@ mg_on_join_request(mg_node *node, const mg_frame_header *fh, mg_reader *r)
 		snprintf(node->peers[i].name, sizeof(node->peers[i].name), "%s", q.name);
 	}
 	node->peers[i].heard_us = node->now_us;
+	node->peers[i].runs_1_5 = (fh->flags & MG_FRAME_1_5) != 0;
 	if (is_at_work(node, &node->peers[i]))
 		return;
 
@@ -496,6 +556,13 @@ mg_on_join_request(mg_node *node, const mg_frame_header *fh, mg_reader *r)
 		mg_put_refuse(node, i, MG_REFUSED, text, "Set mgrepl.cluster_name to the cluster's name, or correct the address.");
 		return;
 	}
+	if (node->latest.keeps_votes && !node->peers[i].runs_1_5)
+	{
+		mg_refuse_release(node, i);
+		return;
+	}
+	if (!mg_is_arbitrator(node) && meets_original(node, i, &q))
+		return;
 	note_claim(node, &q);
 
 	/* A refusal would silence it before all members have its answer: it asks again in a moment. */

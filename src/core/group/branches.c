@@ -162,13 +162,7 @@ put_notice(mg_node *node, int i, uint64_t whom, uint8_t flags)
 void
 mg_branch_announce(mg_node *node, const char *address)
 {
-	int			i = stranger_at(node, address);
-
-	if (i < 0)
-		i = mg_peer_add(node, MG_PEER_GONE, address);
-	if (i >= 0)
-		node->peers[i].gone_us = node->now_us;
-	put_notice(node, i, 0, NOTICE_UNASKED);
+	put_notice(node, mg_peer_for_notice(node, address), 0, NOTICE_UNASKED);
 }
 
 /* A member gets a request to join.  True if the asker cannot join this branch. */

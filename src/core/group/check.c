@@ -109,7 +109,8 @@ mg_node_check(const mg_node *node)
 static void
 check_view(const mg_view *view)
 {
-	for (uint32_t a = 0; a < view->n; a++)
+	MG_ASSERT(mg_view_size(view) <= MG_MEMBERS_MAX && mg_view_can_serve(view));
+	for (uint32_t a = 0; a < mg_view_size(view); a++)
 	{
 		MG_ASSERT(view->members[a].id != 0 && view->members[a].id < view->next_member_id);
 		MG_ASSERT(view->members[a].weight <= MG_WEIGHT_MAX);

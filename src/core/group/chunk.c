@@ -191,7 +191,7 @@ mg_put_chunks(mg_node *node)
 		int			i = (int) ((node->send_turn + k) % MG_PEERS_MAX);
 		const mg_peer *p = &node->peers[i];
 
-		if (p->kind == MG_PEER_MEMBER && p->role == MG_ROLE_DATA && !p->link_lost)
+		if (p->kind == MG_PEER_MEMBER && p->role == MG_ROLE_DATA && !p->link_lost && !mg_peer_is_away(node, i))
 			put_chunks(node, i);
 	}
 }

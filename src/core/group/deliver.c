@@ -136,13 +136,14 @@ log_view(mg_node *node, const mg_view *view)
 {
 	bool		restarted = view->left == 0 && view->left_how == MG_LEFT_RESTARTED;
 	char		joined[sizeof(mg_label) + 16] = "";
-	char		left[sizeof(mg_label) + 16] = "";
+	char		left[sizeof(mg_label) + 32] = "";
 
 	if (view->joined != 0)
 		snprintf(joined, sizeof(joined), ", %s %s", mg_member_label(node, view, view->joined).text,
 				 restarted ? "restarted" : "joined");
 	if (view->left != 0)
-		snprintf(left, sizeof(left), ", %s left", mg_member_label(node, view, view->left).text);
+		snprintf(left, sizeof(left), ", %s left%s", mg_member_label(node, view, view->left).text,
+				 mg_view_is_absent(view, view->left) ? " and keeps its vote" : "");
 	mg_fx_log(node, "group: view installed: id %llu, epoch %llu, %u member%s, %s leads%s%s",
 			  (unsigned long long) view->id, (unsigned long long) view->epoch,
 			  view->n, view->n == 1 ? "" : "s",
@@ -152,7 +153,7 @@ log_view(mg_node *node, const mg_view *view)
 static void
 view_install(mg_node *node, const mg_view *view)
 {
-	int			m = node->self != 0 ? mg_view_find(view, node->self) : -1;
+	int			m = node->self != 0 ? mg_view_find_voter(view, node->self) : -1;
 	mg_origin  *gone;
 
 	MG_ASSERT(view->id == node->delivered);
@@ -172,8 +173,13 @@ view_install(mg_node *node, const mg_view *view)
 		return;					/* not in yet, or an old one while recovering */
 	if (m < 0)
 	{
-		if (mg_view_find(&node->latest, node->self) < 0)
+		if (mg_view_find_voter(&node->latest, node->self) < 0)
 			has_left(node);
+		return;
+	}
+	if (mg_generation_is_over(node, view))
+	{
+		mg_end_generation(node, true);
 		return;
 	}
 	if (view->members_id == node->latest.members_id && node->old.members_id != view->members_id)

@@ -76,7 +76,7 @@ member_name(const mg_node *node, const mg_view *view, mg_member_id id)
 
 	for (size_t v = 0; v < sizeof(views) / sizeof(views[0]); v++)
 	{
-		int			m = views[v] != NULL ? mg_view_find(views[v], id) : -1;
+		int			m = views[v] != NULL ? mg_view_find_voter(views[v], id) : -1;
 
 		if (m >= 0)
 			return views[v]->members[m].name;

@@ -75,7 +75,7 @@ mg_read_epochs(mg_reader *r, mg_epoch_start *table)
 static bool
 is_in(const mg_node *node)
 {
-	return mg_view_find(&node->latest, node->self) >= 0;
+	return mg_view_find_voter(&node->latest, node->self) >= 0;
 }
 
 /*
@@ -154,7 +154,7 @@ mg_tell_arbitrators(mg_node *node, bool at_once)
 	{
 		const mg_peer *p = &node->peers[i];
 
-		if (p->kind == MG_PEER_MEMBER && p->role == MG_ROLE_ARBITRATOR &&
+		if (p->kind == MG_PEER_MEMBER && p->role == MG_ROLE_ARBITRATOR && !mg_peer_is_away(node, i) &&
 			(!p->acked || (mg_is_joint(node) ? p->flushed : p->held) < node->latest.id) &&
 			(at_once || node->now_us - p->lead_us >= MG_LEAD_REPEAT_US))
 			mg_put_lead(node, i);
@@ -182,7 +182,7 @@ mg_begin_epoch(mg_node *node, uint64_t epoch, mg_member_id leader)
 	{
 		mg_peer_forget_acks(&node->peers[i]);
 		node->peers[i].progress_us = node->peers[i].commit_us = node->now_us;
-		node->peers[i].leaving = false;	/* it asks again */
+		node->peers[i].leaving = node->peers[i].resigns = false;	/* it asks again */
 		node->peers[i].admitted = node->peers[i].near = false;
 	}
 	for (int i = 0; i <= MG_MEMBERS_MAX; i++)
@@ -279,7 +279,7 @@ typedef struct known_life
 static void
 put_known_life(const mg_node *node, int i, mg_buf *b)
 {
-	int			m = node->peers[i].kind == MG_PEER_MEMBER ? mg_view_find(&node->latest, node->peers[i].member) : -1;
+	int			m = node->peers[i].kind == MG_PEER_MEMBER ? mg_view_find_voter(&node->latest, node->peers[i].member) : -1;
 
 	if (!node->peers[i].spoke)
 		return;
@@ -451,11 +451,12 @@ can_judge(const mg_node *node)
 static bool
 self_may_lead(const mg_node *node)
 {
-	int			m = mg_view_find(&node->latest, node->self);
+	int			m = mg_view_find_voter(&node->latest, node->self);
 	bool		has_led = m < 0 && node->latest.leader == node->self && node->latest.id > node->latest.members_id;	/* since: has_more */
-	int			o = mg_is_joint(node) || has_led ? mg_view_find(&node->old, node->self) : -1;
+	int			o = mg_is_joint(node) || has_led ? mg_view_find_voter(&node->old, node->self) : -1;
 
 	return node->doubted_by == 0 && node->appended >= node->position && has_room_to_lead(node) && can_judge(node) &&
+		!mg_generation_is_over(node, &node->latest) &&
 		((m >= 0 && mg_may_lead(&node->latest.members[m])) || (o >= 0 && mg_may_lead(&node->old.members[o])));
 }
 
@@ -466,7 +467,8 @@ turn(mg_node *node)
 	int64_t		rank = 0;
 
 	for (uint32_t m = 0; m < node->latest.n; m++)
-		if (mg_may_lead(&node->latest.members[m]) && node->latest.members[m].id < node->self &&
+		if (mg_may_lead(&node->latest.members[m]) &&
+			(node->latest.members[m].id < node->self || mg_is_absent(node, node->self)) &&
 			mg_member_is_heard(node, node->latest.members[m].id))
 			rank++;
 	return rank * MG_ELECT_STEP_US + (int64_t) chance(node, MG_ELECT_STEP_US / 2);
@@ -531,7 +533,7 @@ mg_elect_tick(mg_node *node)
 			const mg_peer *p = &node->peers[i];
 
 			if (p->kind == MG_PEER_MEMBER && p->role == MG_ROLE_DATA && (!p->acked || !is_in(node)) &&
-				node->now_us - p->lead_us >= MG_LEAD_REPEAT_US)
+				!mg_peer_is_away(node, i) && node->now_us - p->lead_us >= MG_LEAD_REPEAT_US)
 				mg_put_lead(node, i);
 		}
 		mg_tell_arbitrators(node, false);
@@ -542,6 +544,11 @@ mg_elect_tick(mg_node *node)
 		node->elect_at = 0;
 		node->no_leader_us = 0;
 		node->electing = MG_VOTE_NONE;
+		return;
+	}
+	if (mg_generation_is_over(node, &node->latest))
+	{
+		mg_end_generation(node, false);	/* its log may be the longest, and only the next generation can lead */
 		return;
 	}
 	if (node->no_leader_us == 0)

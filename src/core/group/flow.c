@@ -143,7 +143,7 @@ mg_flow_judge(mg_node *node)
 
 		keep_pace(node, &p->pace,
 				  p->kind == MG_PEER_MEMBER && p->role == MG_ROLE_DATA && p->acked && !p->desynced && p->stuck == 0 && !p->differs &&
-				  p->committed >= p->joined_at && moves(node, p->committed, p->commit_us),
+				  !mg_is_absent(node, p->member) && p->committed >= p->joined_at && moves(node, p->committed, p->commit_us),
 				  p->committed, &limit);
 	}
 	return limit;

@@ -106,12 +106,30 @@ arbitrate(mg_node *node, const mg_frame_header *fh, const char *address, const m
 		}
 		mg_state_save(node);
 		mg_peers_follow(node, view, true);
-		if (mg_view_find(view, node->self) >= 0)
+		if (mg_view_find_voter(view, node->self) >= 0)
 			node->view = *view;	/* else it is told for good when that view is delivered: NOT_MEMBER */
 		mg_fx_add(node, MG_FX_STATE);
 	}
 	(void) leader_of(node, fh, address);
 	node->ack_due = true;
+}
+
+/*
+ * After a crash, the log can hold delivered writesets that the data does not have yet.  A later
+ * stamp proves their delivery, so only a leader with a rolled-back disk can lack them.  A leader
+ * whose log begins with a later epoch says nothing about them.
+ */
+static bool
+would_cut_delivered(const mg_node *node, mg_seqno common, uint64_t first_epoch)
+{
+	for (mg_seqno s = common + 1; s <= node->stamped_upto && s <= node->appended; s++)
+	{
+		const mg_entry_header *h = &mg_entry_at(node, s)->h;
+
+		if (h->type == MG_ENTRY_WRITESET && (h->flags & MG_ENTRY_MEMORY) == 0 && h->epoch >= first_epoch)
+			return true;
+	}
+	return false;
 }
 
 void
@@ -156,7 +174,7 @@ mg_on_lead(mg_node *node, const mg_frame_header *fh, int i, mg_reader *r)
 	if (!mg_uuid_equal(&uuid, &node->uuid) || node->state == MG_STATE_OPEN || node->state == MG_STATE_INCONSISTENT ||
 		(fh->member == node->self && node->self != 0))
 		return;
-	m = node->self != 0 ? mg_view_find(&view, node->self) : -1;
+	m = node->self != 0 ? mg_view_find_voter(&view, node->self) : -1;
 	if (m >= 0 && !mg_on_own_life(node, fh, i, view.members[m].life, view.members[m].incarnation))
 		return;
 	if (fh->epoch > node->seen_epoch)
@@ -203,6 +221,7 @@ mg_on_lead(mg_node *node, const mg_frame_header *fh, int i, mg_reader *r)
 	common = mg_common_point(node, table, n);
 	if (node->position >= start && fh->epoch > node->life_promised && node->recovered != UINT64_MAX)
 	{
+		mg_kept_note(node, common < start ? common : start - 1);
 		mg_inconsistent(node, "this node holds transactions that the cluster has lost");
 		return;
 	}
@@ -221,9 +240,16 @@ mg_on_lead(mg_node *node, const mg_frame_header *fh, int i, mg_reader *r)
 		}
 		else
 		{
+			mg_kept_note(node, common);
 			mg_inconsistent(node, "this node's history differs from the cluster's");
 			return;
 		}
+	}
+	if (would_cut_delivered(node, common, table[0].epoch))
+	{
+		mg_kept_note(node, common);
+		mg_inconsistent(node, "this node holds transactions that the cluster has lost");
+		return;
 	}
 
 	mg_begin_epoch(node, fh->epoch, fh->member);

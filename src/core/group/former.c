@@ -23,8 +23,8 @@ mg_member_is_over(const mg_node *node, mg_member_id id)
 {
 	if (mg_is_arbitrator(node) && node->view.members_id > node->heard_delivered)
 		return false;
-	return node->view.n > 0 && id < node->view.next_member_id && mg_view_find(&node->latest, id) < 0 &&
-		(mg_view_find(&node->view, id) < 0 || !mg_is_joint(node)) && node->state != MG_STATE_OPEN;
+	return node->view.n > 0 && id < node->view.next_member_id && mg_view_find_voter(&node->latest, id) < 0 &&
+		(mg_view_find_voter(&node->view, id) < 0 || !mg_is_joint(node)) && node->state != MG_STATE_OPEN;
 }
 
 void
@@ -137,6 +137,12 @@ mg_on_not_member(mg_node *node, const mg_frame_header *fh, mg_reader *r)
 		return;
 	if (why >= MG_NO_MEMBER_EARLIER_LIFE && incarnation != node->config.incarnation)
 		return;					/* said to a process before this one */
+	if (why == MG_NO_MEMBER_ABSENT)
+	{
+		if (!fh->votes_only && !mg_is_arbitrator(node))
+			mg_end_generation(node, true);
+		return;
+	}
 	if (fh->votes_only)
 	{
 		doubt(node, fh);

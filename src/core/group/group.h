@@ -17,6 +17,8 @@
 
 #include "core/address.h"
 #include "core/awaited.h"
+#include "core/duplicate.h"
+#include "core/kept.h"
 #include "core/line/fetch.h"
 #include "core/line/line.h"
 #include "core/line/relay.h"
@@ -25,6 +27,7 @@
 #include "core/node.h"
 #include "core/reads.h"
 #include "core/slow_leader.h"
+#include "core/voters.h"
 #include "core/writeset.h"
 
 #define MG_ENTRY_MASK		(MG_ENTRIES_MAX - 1)
@@ -57,6 +60,7 @@
 #define MG_UNCOMMITTED_HELD_MAX	(MG_ENTRIES_MAX * 4)	/* of a node that waits for an outcome, which is in the order, too */
 #define MG_OUTCOMES_MAX		64			/* of the last ones it is known how they ended */
 #define MG_MEET_US			1000000		/* in which MG_PEERS_MAX unknown processes are answered */
+#define MG_OPT_OUT_US		500000		/* between two OPT_OUT messages; one counts twice as long */
 #define MG_EPOCH_LEAP_MAX	(UINT64_C(1) << 20)
 #define MG_FORCED_LEAP_MIN	1024	/* a forced bootstrap leaps at least so far */
 #define MG_IDS_PER_EPOCH	256			/* member ids that a leader gives */
@@ -300,7 +304,10 @@ typedef struct mg_peer
 	bool		admitted;		/* learner: told where to start ... */
 	int64_t		asked_us;		/* ... and last asked for entries then, 0: not yet */
 	int64_t		passed_on_us;	/* learner: another member's log reaches back to it; that one is to lead since then, 0: no */
-	bool		leaving;		/* asked to leave */
+	bool		leaving;		/* asked to leave ... */
+	bool		resigns;		/* ... and to give up its vote */
+	int64_t		opted_out_us;	/* when it last sent OPT_OUT, 0: never */
+	int64_t		name_asked_us;	/* joiner: when it first asked for a running member's name, 0: never */
 	uint32_t	stopping_life;	/* the life in which it last sent MG_ACK_STOPPING, else 0 */
 	uint64_t	behind_from;	/* leader: mg_flow.bytes when it last kept up, or when this node began to lead */
 	bool		replaced;		/* its node asks to join anew: it has lost its identity */
@@ -402,7 +409,9 @@ typedef enum mg_no_member
 	MG_NO_MEMBER_VIEW = 0,		/* the view was changed */
 	MG_NO_MEMBER_LOG,			/* the log does not reach back to what it needs */
 	MG_NO_MEMBER_EARLIER_LIFE,	/* the member has been seen in a later life than this process's */
-	MG_NO_MEMBER_ROLLED_BACK	/* its disk lacks what it has acknowledged; earlier releases read it as the one before */
+	MG_NO_MEMBER_ROLLED_BACK,	/* its disk lacks what it has acknowledged; earlier releases read it as the one before */
+	MG_NO_MEMBER_ABSENT,		/* it keeps its vote, and can return in its next generation (core/voters.h) */
+	MG_NO_MEMBER_COPY			/* the sender is that member (core/duplicate.h) */
 } mg_no_member;
 
 /* Can a snapshot help somebody who is refused? */
@@ -411,7 +420,8 @@ typedef enum mg_refusal
 	MG_REFUSED = 0,				/* no */
 	MG_REFUSED_TOO_OLD,			/* yes, and nothing of this cluster is lost with the data that it has */
 	MG_REFUSED_DIFFERS,			/* yes, but it has transactions that this cluster has not */
-	MG_REFUSED_BRANCH			/* not without the operator's consent: the sender is on another branch */
+	MG_REFUSED_BRANCH,			/* not without the operator's consent: the sender is on another branch */
+	MG_REFUSED_DUPLICATE		/* no: a running member has its name */
 } mg_refusal;
 
 /*
@@ -513,6 +523,8 @@ struct mg_node
 	mg_slow_leader slow_leader;
 	mg_awaited	awaited;
 	mg_relay	relay;
+	mg_kept_state kept;
+	mg_duplicate duplicate;
 
 	/* stamps: see take_stamps in deliver.c */
 	mg_seqno	known_upto;		/* verdicts up to here come from stamps */
@@ -603,6 +615,8 @@ struct mg_node
 	bool		answer_due;		/* a command waits for its answer */
 	char		loss[MG_REASON_BYTES_MAX];	/* what a forced bootstrap may lose: a part of its answer */
 	bool		leave_asked;
+	bool		shuts_down;		/* the process is about to end, and the node may keep its vote */
+	int64_t		opted_out_us;	/* when it last sent OPT_OUT */
 	int64_t		stop_us;		/* the process shuts down, and asks to leave at this time; else 0 */
 	bool		more_to_deliver;	/* the last round did not get to the end */
 	bool		desynced;
@@ -785,6 +799,7 @@ extern void mg_peer_moved(mg_node *node, int i, const char *address);
 extern int	mg_peer_add(mg_node *node, mg_peer_kind kind, const char *address);
 extern bool mg_may_meet(mg_node *node, uint64_t incarnation);
 extern int	mg_peer_for_answer(mg_node *node, uint64_t incarnation, const char *address);
+extern int	mg_peer_for_notice(mg_node *node, const char *address);
 extern void mg_peer_remove(mg_node *node, int i);
 extern void mg_peer_begins_life(mg_node *node, int i, uint64_t incarnation, uint32_t life);
 extern void mg_peer_is_member(mg_node *node, int i, const mg_member *member);
@@ -916,6 +931,7 @@ extern void mg_order_view(mg_node *node, mg_view *view);
 
 /* ---- lead.c ---- */
 extern void mg_lead_membership(mg_node *node);
+extern void mg_on_expel(mg_node *node, const char *name);
 
 /* ---- outcome.c ---- */
 extern const mg_outcome *mg_outcome_of(const mg_node *node, mg_seqno seqno);
@@ -1002,6 +1018,9 @@ extern bool mg_yield_to(mg_node *node, const mg_peer *p, int64_t for_us);
 extern void mg_yield_tick(mg_node *node);
 extern void mg_put_refuse(mg_node *node, int i, mg_refusal kind, const char *text, const char *hint);
 extern void mg_refuse_name(mg_node *node, int i, const mg_member *has_it);
+extern void mg_refuse_release(mg_node *node, int i);
+extern int	mg_holder_of_name(const mg_node *node, const char *name);
+extern bool mg_has_room_for(const mg_node *node, const char *name);
 extern void mg_on_join_request(mg_node *node, const mg_frame_header *fh, mg_reader *r);
 extern bool mg_join_request_is_of(mg_reader r, const char *name, bool arbitrator);	/* one that cannot be read is */
 extern void mg_on_joiner_lives(mg_node *node, const mg_frame_header *fh, mg_reader *r);
@@ -1016,6 +1035,7 @@ extern void mg_join_tick(mg_node *node);
 extern void mg_on_bootstrap(mg_node *node, const mg_uuid *uuid, bool force, bool differed);
 extern void mg_on_join(mg_node *node, const char *addresses, bool with_snapshot, bool ordered);
 extern void mg_on_addresses(mg_node *node, const char *addresses);
+extern void mg_on_kept(mg_node *node, const char *addresses, mg_seqno first, mg_seqno last);
 extern void mg_on_leave(mg_node *node);
 extern void mg_on_shutdown(mg_node *node, uint64_t delay_ms);
 extern void mg_leave_tick(mg_node *node);

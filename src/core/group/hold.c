@@ -25,7 +25,7 @@ void
 mg_hold_note_ack(const mg_node *node, mg_peer *p)
 {
 	MG_ASSERT(p->kind == MG_PEER_MEMBER);
-	if (p->stuck != 0)
+	if (p->stuck != 0 && !p->differs)
 		p->failed_at = p->stuck;
 	if (p->stored_next_at > mg_settled(node))
 		return;
@@ -66,14 +66,15 @@ mg_node_hold(const mg_node *node, mg_seqno seqno)
 		int			i = member->id != node->self ? mg_peer_of_member(node, member->id) : -1;
 		const mg_peer *p = i >= 0 ? &node->peers[i] : NULL;
 
-		if (member->role != MG_ROLE_DATA)
+		/* A member whose data differs has no vote on the writeset (outcome.c). */
+		if (member->role != MG_ROLE_DATA || (p != NULL && p->differs && p->failed_at != seqno))
 			continue;
 		all += member->weight;
 		if (member->id == node->self)
 			own = member->weight;
 		else if (p != NULL && p->failed_at == seqno)
 			failed += member->weight;
-		else if (p != NULL && p->life == member->life && !p->differs && stored_by(node, p) >= seqno)
+		else if (p != NULL && p->life == member->life && stored_by(node, p) >= seqno)
 			applied += member->weight;
 	}
 	MG_ASSERT(own + applied + failed <= all);

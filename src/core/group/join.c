@@ -287,11 +287,32 @@ is_of_the_past(const mg_node *node, uint64_t epoch)
 		(epoch < node->config.data_epoch && node->now_us - node->join_since_us < 2 * node->config.suspect_us);
 }
 
+/* Reads the epochs of the refuser's log, and returns the last seqno that this node shares with it. */
+static mg_seqno
+read_common_point(const mg_node *node, mg_reader *r)
+{
+	mg_epoch_start table[MG_EPOCHS_MAX + 1];
+	uint32_t	n = mg_read_epochs(r, table);
+	mg_seqno	end = mg_read_u64(r);
+	mg_history	history;
+
+	mg_history_decode(r, &history);
+	table[n] = (mg_epoch_start) {.epoch = 0,.first = end + 1};	/* ends the last epoch */
+	for (uint32_t k = 0; k < n; k++)
+		for (uint32_t h = 0; h < history.n; h++)
+			if (history.led[h].epoch == table[k].epoch && mg_history_differs(node, table[k].epoch, history.led[h].incarnation))
+				table[k].epoch = 0;	/* the same number, but another epoch */
+	return r->bad ? 0 : mg_common_point(node, table, n + 1);
+}
+
+/* "common" is NULL if the refusal does not describe the refuser's log. */
 static bool
-read_offer(mg_reader *r, mg_view *offer, mg_branch *branch)
+read_offer(const mg_node *node, mg_reader *r, mg_view *offer, mg_branch *branch, mg_seqno *common)
 {
 	if (mg_view_decode(r, offer) != MG_OK)
 		return false;
+	if (common != NULL)
+		*common = read_common_point(node, r);
 	mg_branch_decode(r, branch);
 	return mg_reader_done(r);
 }
@@ -313,6 +334,7 @@ mg_on_refuse(mg_node *node, const mg_frame_header *fh, mg_reader *r, bool same_v
 	{
 		mg_refusal	kind = mg_read_u8(r);
 		uint64_t	whom = mg_read_u64(r);
+		mg_seqno	common = 0;
 
 		if (r->bad || whom != node->config.incarnation)
 			return;				/* an earlier attempt, whose data may have been other */
@@ -321,12 +343,15 @@ mg_on_refuse(mg_node *node, const mg_frame_header *fh, mg_reader *r, bool same_v
 			node->doubts_refusal = true;
 			return;
 		}
+		node->duplicate.is_found = kind == MG_REFUSED_DUPLICATE && !fh->votes_only;
 		if (!mg_is_arbitrator(node) && (kind == MG_REFUSED_TOO_OLD || kind == MG_REFUSED_DIFFERS) &&
-			read_offer(r, &offer, &branch))
+			read_offer(node, r, &offer, &branch, kind == MG_REFUSED_DIFFERS && (fh->flags & MG_FRAME_1_5) != 0 ? &common : NULL))
 		{
 			if (!mg_branch_is_sought(node, &offer.uuid, &branch))
 				return;			/* answers a request from before the node chose another branch */
 			node->branches.offered = branch;
+			if (kind == MG_REFUSED_DIFFERS)
+				mg_kept_note(node, common);
 			need_snapshot(node, &offer, kind == MG_REFUSED_TOO_OLD, text, hint);
 			return;
 		}
@@ -417,7 +442,7 @@ name_other_members(const mg_node *node, char *names, size_t cap)
 	size_t		len = 0;
 
 	names[0] = '\0';
-	for (uint32_t m = 0; m < node->latest.n; m++)
+	for (uint32_t m = 0; m < mg_view_size(&node->latest); m++)
 	{
 		const char *name = node->latest.members[m].name;
 
@@ -498,7 +523,9 @@ mg_on_bootstrap(mg_node *node, const mg_uuid *uuid, bool force, bool differed)
 		node->overflown = false;
 	}
 	mg_own_submissions_unknown(node);
-	node->leave_asked = node->differs = false;
+	node->leave_asked = node->differs = node->duplicate.is_found = false;
+	node->duplicate.asks_until_us = 0;
+	node->kept.own_first = 0;
 	node->uuid = *uuid;
 	if (force)
 		mg_branch_note_companions(node, differed);
@@ -567,6 +594,7 @@ mg_on_bootstrap(mg_node *node, const mg_uuid *uuid, bool force, bool differed)
 	snprintf(me->address, sizeof(me->address), "%s", node->config.address);
 	snprintf(me->sql_address, sizeof(me->sql_address), "%s", node->config.sql_address);
 	view.n = 1;
+	view.keeps_votes = node->config.keep_votes || node->latest.keeps_votes;
 	view.joined = me->id;
 	view.leader = me->id;
 
@@ -603,9 +631,9 @@ is_known(const mg_node *node, const char *address)
 	return false;
 }
 
-/* Takes the next address that is no peer's off the list.  False: there is none. */
+/* Takes the next address of another node off the list.  False: there is none. */
 static bool
-next_unknown(const mg_node *node, const char **addresses, char address[MG_ADDRESS_BYTES_MAX])
+next_address(const mg_node *node, const char **addresses, char address[MG_ADDRESS_BYTES_MAX])
 {
 	while (**addresses != '\0')
 	{
@@ -617,9 +645,19 @@ next_unknown(const mg_node *node, const char **addresses, char address[MG_ADDRES
 			continue;
 		memcpy(address, next, len);
 		address[len] = '\0';
-		if (mg_address_is_valid(address) && strcmp(address, node->config.address) != 0 && !is_known(node, address))
+		if (mg_address_is_valid(address) && strcmp(address, node->config.address) != 0)
 			return true;
 	}
+	return false;
+}
+
+/* The same, but skips the addresses of peers. */
+static bool
+next_unknown(const mg_node *node, const char **addresses, char address[MG_ADDRESS_BYTES_MAX])
+{
+	while (next_address(node, addresses, address))
+		if (!is_known(node, address))
+			return true;
 	return false;
 }
 
@@ -652,6 +690,15 @@ mg_on_addresses(mg_node *node, const char *addresses)
 	else if (mg_state_is_synced(node->state) && node->branches.own.id != 0 && !mg_is_arbitrator(node))
 		for (int n = 0; n < MG_SEEDS_MAX / 2 && next_unknown(node, &addresses, address); n++)
 			mg_branch_announce(node, address);
+}
+
+void
+mg_on_kept(mg_node *node, const char *addresses, mg_seqno first, mg_seqno last)
+{
+	char		address[MG_ADDRESS_BYTES_MAX];
+
+	for (int n = 0; n < MG_SEEDS_MAX && next_address(node, &addresses, address); n++)
+		mg_kept_announce(node, address, first, last);
 }
 
 void
@@ -695,8 +742,8 @@ mg_on_join(mg_node *node, const char *addresses, bool with_snapshot, bool ordere
 	memset(&node->old, 0, sizeof(node->old));
 	if (node->delivered > node->position)
 		node->position = node->delivered;
-	node->leave_asked = false;
-	node->stop_us = 0;
+	node->leave_asked = node->shuts_down = node->duplicate.is_found = false;
+	node->stop_us = node->duplicate.asks_until_us = 0;
 	node->wants_snapshot = with_snapshot;
 	node->again = false;
 	node->leader = 0;
@@ -735,6 +782,33 @@ leave_alone(mg_node *node, const char *why)
 	mg_fx_answer(node, true, "left the cluster", "");
 }
 
+/*
+ * Ends a shutdown or a resignation for which no view can be ordered, because the others would have
+ * no majority.  An arbitrator that keeps its vote needs no view either.  False if neither applies.
+ */
+static bool
+ends_without_view(mg_node *node)
+{
+	int			m = mg_view_find(&node->latest, node->self);
+	bool		keeps_vote = m >= 0 ? mg_view_keeps_vote_of(&node->latest, (uint32_t) m) : mg_is_absent(node, node->self);
+
+	if (node->differs)
+		return false;
+	if (node->shuts_down && keeps_vote && mg_is_arbitrator(node))
+		mg_stop_as_member(node, "stopped, and keeps its vote");
+	else if (!mg_is_indispensable(node))
+		return false;
+	else if (node->shuts_down)
+		mg_stop_as_member(node, "stopped, and remains a member: the others have no majority without it");
+	else
+	{
+		node->leave_asked = false;
+		mg_fx_answer(node, false, "could not leave the cluster because the other members would have no majority",
+					 "Start the absent members first, or remove them with mgrepl.expel(). See mgrepl.voters.");
+	}
+	return true;
+}
+
 void
 mg_on_leave(mg_node *node)
 {
@@ -747,6 +821,8 @@ mg_on_leave(mg_node *node)
 		leave_alone(node, "left the cluster without its consent: this node's data differs");
 	else if (!mg_state_is_synced(node->state) && (node->state != MG_STATE_JOINED || !mg_leader_is_there(node)))
 		leave_alone(node, "left the cluster without its consent: the cluster was not reachable");
+	else if (ends_without_view(node))
+		return;
 	else if (!mg_is_arbitrator(node) && !has_company(node))
 		leave_alone(node, "left the cluster as its last member");
 	else
@@ -793,23 +869,13 @@ others_are_stopping(const mg_node *node)
 
 /*
  * To stop without leaving is as safe as a crash: the saved state still names this member, and any
- * quorum of the view can elect a leader.  The links stay open for the last acknowledgement.
+ * quorum of the view can elect a leader.
  */
 static void
 shutdown_tick(mg_node *node)
 {
 	if (mg_is_stopping(node) && !node->differs && others_are_stopping(node))
-	{
-		mg_put_ack(node);
-		mg_own_submissions_unknown(node);
-		mg_send_frames(node);
-		node->self = node->leader = 0;
-		node->leading = false;
-		node->electing = MG_VOTE_NONE;
-		node->stop_us = 0;
-		mg_node_shift(node, MG_STATE_OPEN, "stopped together with the other members, and remains a member");
-		mg_fx_answer(node, false, "the server is shutting down", "");
-	}
+		mg_stop_as_member(node, "stopped together with the other members, and remains a member");
 	else if (node->now_us >= node->stop_us)
 	{
 		node->stop_us = INT64_MAX;	/* still stopping, but asks only once */
@@ -838,10 +904,14 @@ mg_leave_tick(mg_node *node)
 		node->now_us - node->handover_us < MG_LEAD_REPEAT_US / 2)
 		return;
 	node->handover_us = node->now_us;
+	if (!mg_is_joint(node) && ends_without_view(node))
+		return;
 	if (!node->leading)
 	{
 		int			l = mg_peer_of_member(node, node->leader);
 
+		if (l >= 0 && node->latest.keeps_votes && mg_resigns(node))
+			mg_msg_end(&node->peers[l].out, mg_msg_peer(node, l, MG_MSG_RESIGN));
 		if (l >= 0)
 			mg_locks_put_leave_request(node, l);
 		return;

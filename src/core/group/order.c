@@ -162,7 +162,7 @@ mg_order_pending(mg_node *node)
 
 /* An entry of the leader's own: its content, which is in `scratch`, travels with its place. */
 static void
-order_own(mg_node *node, mg_entry_type type)
+order_own(mg_node *node, mg_entry_type type, uint8_t flags)
 {
 	mg_entry_header h;
 	uint8_t    *payload = mg_payload_copy(node, node->scratch.data, node->scratch.len, true);
@@ -171,6 +171,7 @@ order_own(mg_node *node, mg_entry_type type)
 
 	memset(&h, 0, sizeof(h));
 	h.type = (uint8_t) type;
+	h.flags = flags;
 	h.origin = node->self;
 	stamp(node, &h, mg_cluster_floor(node));
 	mark = mg_msg_all(node, MG_MSG_ORDER);
@@ -187,14 +188,14 @@ mg_order_outcome(mg_node *node, const mg_outcome *outcome)
 {
 	mg_buf_reset(&node->scratch);
 	mg_outcome_encode(&node->scratch, outcome);
-	order_own(node, MG_ENTRY_OUTCOME);
+	order_own(node, MG_ENTRY_OUTCOME, 0);
 }
 
 /* With members_id 0 the view changes who counts. */
 void
 mg_order_view(mg_node *node, mg_view *view)
 {
-	MG_ASSERT(view->n > 0 && view->n <= MG_MEMBERS_MAX);
+	MG_ASSERT(view->n > 0 && mg_view_can_serve(view));
 	view->id = node->ordered + 1;
 	if (view->members_id == 0)
 		view->members_id = view->id;
@@ -202,5 +203,5 @@ mg_order_view(mg_node *node, mg_view *view)
 	view->leader = node->self;
 	mg_buf_reset(&node->scratch);
 	mg_view_encode(&node->scratch, view);
-	order_own(node, MG_ENTRY_VIEW);
+	order_own(node, MG_ENTRY_VIEW, view->keeps_votes ? MG_ENTRY_VOTERS : 0);
 }

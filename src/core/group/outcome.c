@@ -17,6 +17,7 @@
  * majority on which its origin released the commit (hold.c) may have left since.
  *
  * Weight is that of the data members in the view that do not differ already.
+ * A member that fails because its own files are damaged differs at once, so it has no vote.
  * Who cannot apply what was there before it came in has no word: the cluster that
  * it has joined has done something with that writeset, and others may have built on
  * it since.  Only where nobody else is left, it is set aside.
@@ -158,14 +159,23 @@ mg_on_stuck(mg_node *node, mg_seqno seqno, uint8_t why)
 
 	if (seqno <= node->committed)
 		seqno = 0;
-	if (seqno == node->stuck)
+	if (seqno == node->stuck && (seqno == 0 || why != MG_FAILURE_DAMAGED || node->differs))
 		return;
 	node->stuck = seqno;
-	node->stuck_why = seqno == 0 || why >= MG_FAILURE_COUNT ? MG_FAILURE_NONE : why;
+	node->stuck_why = seqno == 0 || why >= MG_FAILURE_COUNT ? MG_FAILURE_NONE : why == MG_FAILURE_DAMAGED ? MG_FAILURE_OTHER : why;
 	node->ack_due = true;
 	mg_fx_add(node, MG_FX_STATE);
 	if (seqno == 0)
 		return;
+	if (why == MG_FAILURE_DAMAGED)
+	{
+		char		reason[MG_REASON_BYTES_MAX];
+
+		snprintf(reason, sizeof(reason), "writeset %llu cannot be applied on this node, because its data files are damaged",
+				 (unsigned long long) seqno);
+		mg_lose(node, reason);
+		return;
+	}
 	mg_fx_log(node, "group: writeset %llu cannot be applied on this node (%s), starting an inconsistency vote",
 			  (unsigned long long) seqno, mg_failure_name((mg_failure) node->stuck_why));
 	o = mg_outcome_of(node, seqno);
@@ -227,6 +237,9 @@ mg_awaits_right_data(const mg_node *node)
 		return false;
 	if (node->delivered < node->ordered)
 		return true;			/* such a view may be still to come out */
+	for (uint32_t m = node->latest.n; m < mg_view_size(&node->latest); m++)
+		if (node->latest.members[m].role == MG_ROLE_DATA)
+			return true;		/* an absent member needs this node's vote to return */
 	for (int k = 0; k < MG_MEMBERS_MAX; k++)
 		if (node->missed[k].at > node->committed && !is_back_without_weight(node, node->missed[k].name))
 			return true;

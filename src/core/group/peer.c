@@ -172,6 +172,21 @@ mg_peer_for_answer(mg_node *node, uint64_t incarnation, const char *address)
 	return i;
 }
 
+/* A link for telling the node at that address something unasked; -1 if there is none. */
+int
+mg_peer_for_notice(mg_node *node, const char *address)
+{
+	int			i = 0;
+
+	while (i < MG_PEERS_MAX && (node->peers[i].kind != MG_PEER_GONE || strcmp(node->peers[i].address, address) != 0))
+		i++;
+	if (i == MG_PEERS_MAX)
+		i = mg_peer_add(node, MG_PEER_GONE, address);
+	if (i >= 0)
+		node->peers[i].gone_us = node->now_us;
+	return i;
+}
+
 void
 mg_peer_remove(mg_node *node, int i)
 {
@@ -222,7 +237,8 @@ mg_peer_begins_life(mg_node *node, int i, uint64_t incarnation, uint32_t life)
 	p->failed_at = p->stored_known = p->stored_next = p->stored_next_at = 0;
 	p->vote_epoch = 0;
 	p->line.takes_marks = p->line.takes_compressed = p->route.takes_relays = false;
-	p->leaving = p->replaced = p->claimed = p->differs = false;
+	p->opted_out_us = 0;
+	p->leaving = p->resigns = p->replaced = p->claimed = p->differs = false;
 	p->replaced_probe = 0;
 }
 
@@ -264,13 +280,15 @@ mg_peer_is_member(mg_node *node, int i, const mg_member *member)
 void
 mg_peers_follow(mg_node *node, const mg_view *view, bool drop_others)
 {
-	for (uint32_t m = 0; m < view->n; m++)
+	for (uint32_t m = 0; m < mg_view_size(view); m++)
 	{
 		const mg_member *member = &view->members[m];
 		int			i;
 
 		if (member->id == node->self || member->incarnation == node->config.incarnation)
 			continue;
+		if (m >= view->n && strcmp(member->name, node->config.name) == 0)
+			continue;			/* this node replaces it */
 		i = mg_peer_of_member(node, member->id);
 		if (i < 0)
 		{
@@ -290,9 +308,9 @@ mg_peers_follow(mg_node *node, const mg_view *view, bool drop_others)
 	{
 		mg_peer    *p = &node->peers[i];
 
-		if (p->kind == MG_PEER_MEMBER && p->member != node->leader && mg_view_find(view, p->member) < 0 &&
-			mg_view_find(&node->latest, p->member) < 0 &&
-			(!mg_is_joint(node) || mg_view_find(&node->old, p->member) < 0))
+		if (p->kind == MG_PEER_MEMBER && p->member != node->leader && mg_view_find_voter(view, p->member) < 0 &&
+			mg_view_find_voter(&node->latest, p->member) < 0 &&
+			(!mg_is_joint(node) || mg_view_find_voter(&node->old, p->member) < 0))
 		{
 			mg_shown_drop(node, i);
 			p->kind = MG_PEER_GONE;
@@ -379,6 +397,9 @@ frame_send(mg_node *node, mg_buf *frame, uint32_t mask, bool has_data)
 {
 	if (frame->len == 0)
 		return;
+	for (int i = 0; i < MG_PEERS_MAX && node->now_us < node->duplicate.asks_until_us; i++)
+		if (strcmp(node->peers[i].address, node->duplicate.address) != 0)
+			mask &= ~(UINT32_C(1) << i);	/* it may be a copy: see core/duplicate.h */
 	if (mask != 0)
 	{
 		size_t		at = node->fx->bytes.len;
@@ -433,7 +454,8 @@ mg_send_frames(mg_node *node)
 	uint32_t	clients = node->out_all.len > 0 ? mg_relay_clients(node) : 0;
 
 	for (int i = 0; i < MG_PEERS_MAX; i++)
-		if (node->peers[i].kind == MG_PEER_MEMBER && node->peers[i].role == MG_ROLE_DATA)
+		if (node->peers[i].kind == MG_PEER_MEMBER && node->peers[i].role == MG_ROLE_DATA &&
+			((clients >> i & 1) != 0 || !mg_peer_is_away(node, i)))
 			mask |= UINT32_C(1) << i;
 
 	MG_ASSERT((clients & ~mask) == 0);

@@ -199,7 +199,7 @@ take_view(mg_node *node, const mg_entry *e)
 
 	/* A bootstrap view whose entry was lost has no seqno, but supersedes the views before it. */
 	if (node->state == MG_STATE_OPEN && node->latest.members_id == 0 &&
-		mg_view_find(&node->latest, node->self) >= 0 && mg_view_find(&view, node->self) < 0)
+		mg_view_find(&node->latest, node->self) >= 0 && mg_view_find_voter(&view, node->self) < 0)
 		return;
 	if (view.members_id == view.id)
 	{

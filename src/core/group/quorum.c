@@ -11,6 +11,11 @@
  *					W/2 with a data member among them: an arbitrator that has
  *					acknowledged it votes for no leader without it.
  *
+ * Absent members (core/voters.h) count in W and D, and so do their votes and acknowledgements.
+ * If the present data members are too few for the rule for data, and a majority only together
+ * with present arbitrators, they apply that rule among the present members.  An election then
+ * also needs a quorum of the present members, or half of their data.
+ *
  * Other views (an epoch begins, a member in a new life) are agreed as data is.
  *
  * A view that changes who counts needs both the members before and the members
@@ -55,11 +60,48 @@ is_data_majority(const weights *w)
 		(w->yes_data == w->data || (w->all - w->yes_data) * 2 <= w->all);
 }
 
+/* The same answers, counted among all members and among the present ones. */
+typedef struct tally
+{
+	weights		voters;
+	weights		present;
+} tally;
+
+/* Could the present data members deliver nothing by themselves, even if all of them agreed? */
+static bool
+relies_on_arbitrators(const tally *t)
+{
+	weights		best = t->voters;
+
+	best.yes_data = t->present.data;
+	return t->present.data < t->voters.data && t->present.data < t->present.all && !is_data_majority(&best);
+}
+
+static bool
+has_data_quorum(const tally *t)
+{
+	uint64_t	arbitrators = t->present.all - t->present.data;
+
+	return is_data_majority(&t->voters) ||
+		(relies_on_arbitrators(t) && is_data_majority(&t->present) && (t->voters.yes_data + arbitrators) * 2 > t->voters.all);
+}
+
 /* A change of members: arbitrators count, but one data member at least has it on disk. */
 static bool
-is_change_majority(const weights *w)
+has_change_quorum(const tally *t)
 {
-	return is_data_majority(w) || (is_majority(w) && w->yes_data > 0);
+	return has_data_quorum(t) || (is_majority(&t->voters) && t->voters.yes_data > 0);
+}
+
+static bool
+has_election_quorum(const tally *t)
+{
+	const weights *present = &t->present;
+
+	if (!is_majority(&t->voters))
+		return false;
+	return !relies_on_arbitrators(t) ||
+		(present->yes_data > 0 && (present->yes * 2 > present->all || present->yes_data * 2 >= present->data));
 }
 
 /* Has this member lost its identity?  `next` is the view that is to take it out, if there is one. */
@@ -75,9 +117,8 @@ is_gone(const mg_node *node, const mg_view *next, mg_member_id id)
 }
 
 static void
-weigh(const mg_node *node, weights *w, const mg_member *m, const mg_view *next, bool yes)
+add_weight(weights *w, const mg_member *m, bool gone, bool yes)
 {
-	bool		gone = is_gone(node, next, m->id);
 	bool		data = m->role == MG_ROLE_DATA;
 
 	w->all += m->weight;
@@ -96,6 +137,18 @@ weigh(const mg_node *node, weights *w, const mg_member *m, const mg_view *next, 
 		w->gone_data += m->weight;
 }
 
+/* Counts the answer of the member at position "m". */
+static void
+weigh(const mg_node *node, tally *t, const mg_view *view, uint32_t m, const mg_view *next, bool yes)
+{
+	bool		is_present = m < view->n;
+	bool		gone = is_present && is_gone(node, next, view->members[m].id);
+
+	add_weight(&t->voters, &view->members[m], gone, yes);
+	if (is_present)
+		add_weight(&t->present, &view->members[m], gone, yes);
+}
+
 /* ------------------------------------------------------------- heard, votes */
 
 /* It acknowledges in this epoch: more than a sign of life. */
@@ -107,44 +160,49 @@ is_working(const mg_node *node, mg_member_id id)
 	return id == node->self || (i >= 0 && node->peers[i].acked);
 }
 
+/* "without" is a member that does not count, or 0. */
 static bool
-view_heard(const mg_node *node, const mg_view *view, const mg_view *next, bool working)
+view_heard(const mg_node *node, const mg_view *view, const mg_view *next, mg_member_id without, bool working)
 {
-	weights		w = {0};
+	tally		t = {0};
 
-	for (uint32_t m = 0; m < view->n; m++)
+	for (uint32_t m = 0; m < mg_view_size(view); m++)
 	{
 		mg_member_id id = view->members[m].id;
+		int			i = m >= view->n ? mg_peer_of_member(node, id) : -1;
 		bool		taken_out = next != NULL && next->left == id && next->left_how == MG_LEFT_SUSPECTED;
 
 		/* Whom one takes out for being silent is not asked for its consent. */
-		weigh(node, &w, &view->members[m], next,
-			  mg_member_is_heard(node, id) && !taken_out && (!working || is_working(node, id)));
+		weigh(node, &t, view, m, next,
+			  mg_member_is_heard(node, id) && !taken_out && id != without && (i < 0 || !mg_peer_is_away(node, i)) &&
+			  (!working || is_working(node, id)));
 	}
-	return is_majority(&w);
+	return is_majority(&t.voters);
 }
 
 /*
  * Are those that this node hears a quorum?  With `next`: are those that work
- * with this leader one for going over to that view?
+ * with this leader one for going over to that view, and in it without the member that leaves?
  */
 bool
 mg_quorum_heard(const mg_node *node, const mg_view *next)
 {
 	if (next != NULL)
-		return view_heard(node, &node->latest, next, true) && view_heard(node, next, NULL, true);
-	return view_heard(node, &node->latest, NULL, false) &&
-		(!mg_is_joint(node) || view_heard(node, &node->old, &node->latest, false));
+		return mg_view_can_serve(next) && view_heard(node, &node->latest, next, 0, true) &&
+			view_heard(node, next, NULL, next->left, true);
+	return view_heard(node, &node->latest, NULL, 0, false) &&
+		(!mg_is_joint(node) || view_heard(node, &node->old, &node->latest, 0, false));
 }
 
 static bool
 view_votes(const mg_node *node, const mg_view *view, const mg_view *next)
 {
-	weights		w = {0};
-	int			self = mg_view_find(view, node->self);
+	tally		t = {0};
+	const weights *w = &t.voters;
+	int			self = mg_view_find_voter(view, node->self);
 	bool		weightless = self >= 0 && view->members[self].weight == 0;
 
-	for (uint32_t m = 0; m < view->n; m++)
+	for (uint32_t m = 0; m < mg_view_size(view); m++)
 	{
 		mg_member_id id = view->members[m].id;
 		bool		yes = id == node->self;
@@ -156,7 +214,7 @@ view_votes(const mg_node *node, const mg_view *view, const mg_view *next)
 			yes = i >= 0 && node->peers[i].vote_epoch == node->elect_epoch &&
 				node->peers[i].vote_kind == (uint8_t) (node->electing == MG_VOTE_ASKING ? MG_VOTE_ASKING : MG_VOTE_REAL);
 		}
-		weigh(node, &w, &view->members[m], next, yes);
+		weigh(node, &t, view, m, next, yes);
 	}
 
 	/*
@@ -164,16 +222,16 @@ view_votes(const mg_node *node, const mg_view *view, const mg_view *next)
 	 * lead nobody.  But one whom that view takes out may stand with their votes:
 	 * only with half of the data, which any data majority has a member in.
 	 */
-	if (view == &node->latest && mg_view_find(view, node->self) < 0 && w.yes_data * 2 < w.data)
+	if (view == &node->latest && self < 0 && w->yes_data * 2 < w->data)
 		return false;
 
 	/*
 	 * The same holds for one that has weight 0 in either view.  A later leader
 	 * may have discarded the change, and delivered entries by the older view.
 	 */
-	if (weightless && w.yes_data * 2 < w.data)
+	if (weightless && w->yes_data * 2 < w->data)
 		return false;
-	return is_majority(&w);
+	return has_election_quorum(&t);
 }
 
 /* Has the election that is under way been won? */
@@ -197,7 +255,7 @@ mg_quorum_knows_self(const mg_node *node)
 				yes = 0;
 	bool		any = false;
 
-	for (uint32_t m = 0; m < node->latest.n; m++)
+	for (uint32_t m = 0; m < mg_view_size(&node->latest); m++)
 	{
 		const mg_member *member = &node->latest.members[m];
 		int			i = mg_peer_of_member(node, member->id);
@@ -233,22 +291,22 @@ acknowledged(const mg_node *node, const mg_member *m, bool memory)
 }
 
 static void
-weigh_acks(const mg_node *node, const mg_view *view, const mg_view *next, mg_seqno seqno, bool memory, weights *w)
+weigh_acks(const mg_node *node, const mg_view *view, const mg_view *next, mg_seqno seqno, bool memory, tally *t)
 {
-	memset(w, 0, sizeof(*w));
-	for (uint32_t m = 0; m < view->n; m++)
-		weigh(node, w, &view->members[m], next, acknowledged(node, &view->members[m], memory) >= seqno);
+	memset(t, 0, sizeof(*t));
+	for (uint32_t m = 0; m < mg_view_size(view); m++)
+		weigh(node, t, view, m, next, acknowledged(node, &view->members[m], memory) >= seqno);
 }
 
 /* Could these members deliver an entry?  There is one bit for each position in the delivered view. */
 bool
 mg_quorum_delivers(const mg_node *node, uint32_t members)
 {
-	weights		w = {0};
+	tally		t = {0};
 
-	for (uint32_t m = 0; m < node->view.n; m++)
-		weigh(node, &w, &node->view.members[m], NULL, (members >> m & 1) != 0);
-	return is_data_majority(&w);
+	for (uint32_t m = 0; m < mg_view_size(&node->view); m++)
+		weigh(node, &t, &node->view, m, NULL, m < node->view.n && (members >> m & 1) != 0);
+	return has_data_quorum(&t);
 }
 
 /*
@@ -259,15 +317,15 @@ mg_quorum_delivers(const mg_node *node, uint32_t members)
 static bool
 view_is_agreed(const mg_node *node, const mg_view *view, const mg_view *next, mg_seqno seqno)
 {
-	weights		w;
+	tally		t;
 
-	weigh_acks(node, view, next, seqno, false, &w);
+	weigh_acks(node, view, next, seqno, false, &t);
 	if (next->members_id <= node->delivered || next->members_id <= node->heard_delivered)
-		return is_data_majority(&w);
-	if (!is_change_majority(&w))
+		return has_data_quorum(&t);
+	if (!has_change_quorum(&t))
 		return false;
-	weigh_acks(node, next, NULL, seqno, false, &w);
-	return is_change_majority(&w);
+	weigh_acks(node, next, NULL, seqno, false, &t);
+	return has_change_quorum(&t);
 }
 
 /* Is the newest view agreed, which takes everything before it along? */
@@ -310,7 +368,7 @@ mg_quorum_has(const mg_node *node, const mg_entry *e)
 {
 	mg_seqno	seqno = e->seqno;
 	bool		memory = (e->h.flags & MG_ENTRY_MEMORY) != 0;
-	weights		w;
+	tally		t;
 
 	if (seqno <= node->position)
 		return true;			/* it has been already */
@@ -319,13 +377,14 @@ mg_quorum_has(const mg_node *node, const mg_entry *e)
 	if (!mg_active(node))
 		return false;
 	if (node->leading && seqno == node->latest.members_id && node->heard_delivered < node->lead_start &&
-		mg_view_find(&node->latest, node->self) < 0)
+		mg_view_find_voter(&node->latest, node->self) < 0)
 		return false;			/* takes this node out: first the others must have what it has made as a leader */
 	if (seqno <= node->heard_delivered)
 		return true;
 	if (node->self == 0)
 		return false;			/* a learner is told */
-	if (seqno == node->latest.members_id && mg_view_find(&node->latest, node->self) < 0)
+	if (seqno == node->latest.members_id &&
+		(mg_view_find_voter(&node->latest, node->self) < 0 || mg_generation_is_over(node, &node->latest)))
 		return false;			/* takes this node out: the others may need its word until they have delivered it */
 
 	if (node->latest.id >= seqno && latest_is_agreed(node))
@@ -352,6 +411,6 @@ mg_quorum_has(const mg_node *node, const mg_entry *e)
 			return view_is_agreed(node, &node->view, &view, seqno);
 		}
 	}
-	weigh_acks(node, &node->view, NULL, seqno, memory, &w);
-	return is_data_majority(&w);
+	weigh_acks(node, &node->view, NULL, seqno, memory, &t);
+	return has_data_quorum(&t);
 }

@@ -640,7 +640,7 @@ on_message(mg_node *node, const mg_frame_header *fh, int i, mg_msg_type type, mg
 		return;
 
 	/* An evicted member goes on sending writesets until it learns of the eviction. */
-	if (node->peers[i].kind != MG_PEER_MEMBER &&
+	if ((node->peers[i].kind != MG_PEER_MEMBER || mg_is_absent(node, node->peers[i].member)) &&
 		(type == MG_MSG_PAYLOAD || type == MG_MSG_CHUNK || type == MG_MSG_DRAFT || type == MG_MSG_NAMED))
 		return;
 	switch (type)
@@ -701,6 +701,12 @@ on_message(mg_node *node, const mg_frame_header *fh, int i, mg_msg_type type, mg
 				node->peers[i].leaving = true;
 			mg_locks_on_leave_request(node, i, body);
 			break;
+		case MG_MSG_RESIGN:
+			node->peers[i].resigns = node->leading && node->peers[i].kind == MG_PEER_MEMBER;
+			break;
+		case MG_MSG_OPT_OUT:
+			node->peers[i].opted_out_us = node->now_us;
+			break;
 		case MG_MSG_HANDOVER:
 			mg_locks_on_handover(node, i, body);
 			mg_on_handover(node, i);
@@ -757,7 +763,7 @@ is_own_name(const mg_node *node, const mg_frame_header *fh, const mg_input *in)
 		return true;
 	for (int v = 0; v < 2; v++)
 	{
-		int			m = mg_view_find(views[v], fh->member);
+		int			m = mg_view_find_voter(views[v], fh->member);
 
 		if (m >= 0)
 			return strcmp(views[v]->members[m].name, in->text) == 0 &&
@@ -798,6 +804,7 @@ may_say(const mg_input *in, mg_msg_type type, mg_reader body)
 		case MG_MSG_ACK:
 		case MG_MSG_PROBE:
 		case MG_MSG_LEAVE_REQUEST:
+		case MG_MSG_RESIGN:
 			return true;
 		default:
 			return false;
@@ -808,9 +815,22 @@ may_say(const mg_input *in, mg_msg_type type, mg_reader body)
 static bool
 is_doubter(const mg_node *node, const mg_frame_header *fh, const char *name)
 {
-	int			m = mg_view_find(&node->latest, node->doubted_by);
+	int			m = mg_view_find_voter(&node->latest, node->doubted_by);
 
 	return fh->was == node->doubted_by || (m >= 0 && name != NULL && strcmp(node->latest.members[m].name, name) == 0);
+}
+
+/* A report of kept transactions is the only message of its frame.  True if this frame is one. */
+static bool
+takes_report(mg_node *node, const mg_input *in, mg_reader r)
+{
+	mg_msg_type type;
+	mg_reader	body;
+
+	if (!mg_msg_next(&r, &type, &body) || type != MG_MSG_KEPT || !may_say(in, type, body))
+		return false;
+	mg_kept_receive(node, in->text, &body);
+	return true;
 }
 
 void
@@ -858,6 +878,8 @@ mg_on_receive(mg_node *node, const mg_input *in)
 		on_old_release(node, &fh, &r);
 		return;
 	}
+	if (takes_report(node, in, r))
+		return;
 	i = sender(node, &fh);
 	fh.votes_only = in->text != NULL ? in->up :
 		i >= 0 && node->peers[i].kind == MG_PEER_MEMBER && node->peers[i].role == MG_ROLE_ARBITRATOR;
@@ -866,7 +888,9 @@ mg_on_receive(mg_node *node, const mg_input *in)
 	if (i == STALE)
 	{
 		while (mg_msg_next(&r, &type, &body))
-			if (type == MG_MSG_VOTE_REQUEST && node->self != 0)
+			if (fh.member == node->self && node->self != 0)
+				mg_duplicate_receive(node, &fh, type, &body);
+			else if (type == MG_MSG_VOTE_REQUEST && node->self != 0)
 				mg_on_earlier_life(node, &fh, &body);
 		return;
 	}

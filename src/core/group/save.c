@@ -8,7 +8,8 @@
  */
 #include "core/group/group.h"
 
-#define STATE_VERSION 1
+#define STATE_VERSION			1
+#define STATE_VERSION_VOTERS	2	/* a view keeps votes; release 1.4 must not resume from it */
 
 /*
  * Frames carry a hash of the cluster's name, UUID and branch, so that those of others are
@@ -38,7 +39,7 @@ mg_state_save(mg_node *node)
 	size_t		at = b->len;
 	mg_effect  *fx;
 
-	mg_buf_put_u16(b, STATE_VERSION);
+	mg_buf_put_u16(b, node->latest.keeps_votes || node->old.keeps_votes ? STATE_VERSION_VOTERS : STATE_VERSION);
 	mg_buf_put(b, node->uuid.bytes, sizeof(node->uuid.bytes));
 	mg_buf_put_u32(b, node->self);
 	mg_buf_put_u32(b, node->life);
@@ -69,7 +70,15 @@ mg_state_save(mg_node *node)
 bool
 mg_state_format_is_unknown(const void *bytes, size_t len)
 {
-	return len >= 2 && mg_load_u16(bytes) > STATE_VERSION;
+	return len >= 2 && mg_load_u16(bytes) > STATE_VERSION_VOTERS;
+}
+
+static bool
+read_version(mg_reader *r)
+{
+	uint16_t	version = mg_read_u16(r);
+
+	return version == STATE_VERSION || version == STATE_VERSION_VOTERS;
 }
 
 bool
@@ -78,7 +87,7 @@ mg_state_cluster(const void *bytes, size_t len, mg_uuid *uuid)
 	mg_reader	r;
 
 	mg_reader_init(&r, bytes, len);
-	if (mg_read_u16(&r) != STATE_VERSION)
+	if (!read_version(&r))
 		return false;
 	mg_read_copy(&r, uuid->bytes, sizeof(uuid->bytes));
 	return !r.bad;
@@ -109,7 +118,7 @@ mg_state_restore(mg_node *node, const void *bytes, size_t len)
 	if (node->state != MG_STATE_OPEN || node->self != 0)
 		return;
 	mg_reader_init(&r, bytes, len);
-	if (mg_read_u16(&r) != STATE_VERSION)
+	if (!read_version(&r))
 	{
 		mg_fx_log(node, "group: the saved state has an unsupported version: this node joins as a new member");
 		return;
@@ -171,7 +180,7 @@ mg_state_restore(mg_node *node, const void *bytes, size_t len)
 	node->old = old;
 	node->history = history;
 	mg_history_note_view(node, &latest);
-	if (mg_view_find(&latest, self) >= 0 || mg_view_find(&old, self) >= 0)
+	if (mg_view_find_voter(&latest, self) >= 0 || mg_view_find_voter(&old, self) >= 0)
 		node->self = self;
 }
 
@@ -211,7 +220,7 @@ mg_former_self(const mg_node *node)
 	const mg_view *views[] = {&node->latest, &node->old};
 
 	for (int v = 0; v < 2; v++)
-		for (uint32_t m = 0; m < views[v]->n; m++)
+		for (uint32_t m = 0; m < mg_view_size(views[v]); m++)
 		{
 			const mg_member *member = &views[v]->members[m];
 			uint32_t	ago = node->life - member->life;
@@ -227,6 +236,6 @@ mg_former_self(const mg_node *node)
 bool
 mg_still_counts(const mg_node *node)
 {
-	return mg_view_find(&node->latest, node->self) >= 0 ||
-		(mg_is_joint(node) && mg_view_find(&node->old, node->self) >= 0);
+	return mg_view_find_voter(&node->latest, node->self) >= 0 ||
+		(mg_is_joint(node) && mg_view_find_voter(&node->old, node->self) >= 0);
 }

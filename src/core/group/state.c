@@ -95,7 +95,7 @@ is_only_data_member(const mg_node *node)
 {
 	if (mg_is_arbitrator(node) || mg_is_joint(node))
 		return false;
-	for (uint32_t m = 0; m < node->latest.n; m++)
+	for (uint32_t m = 0; m < mg_view_size(&node->latest); m++)
 		if (node->latest.members[m].role == MG_ROLE_DATA && node->latest.members[m].id != node->self)
 			return false;
 	return true;
@@ -147,7 +147,7 @@ static bool
 is_alone_by_order(const mg_node *node)
 {
 	return !mg_is_arbitrator(node) && node->old.members_id == 0 && node->old.n == 1 && node->old.members[0].id == node->self &&
-		node->view.id != 0 && mg_view_find(&node->view, node->self) < 0;
+		node->view.id != 0 && mg_view_find_voter(&node->view, node->self) < 0;
 }
 
 /* Goes on as the member it was, if it was one and can. */
@@ -238,6 +238,7 @@ mg_state_start(mg_node *node, bool intact)
 	mg_peers_follow(node, &node->latest, false);
 	if (mg_is_joint(node))
 		mg_peers_follow(node, &node->old, false);
+	mg_duplicate_begin(node);
 	mg_deliver_ready(node, UINT32_MAX);
 	if (alone && node->latest.members_id == 0)
 	{

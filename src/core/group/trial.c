@@ -51,7 +51,7 @@ awaited_member(const mg_node *node, const mg_upload *u)
 
 		if (p->kind == MG_PEER_MEMBER && p->role == MG_ROLE_DATA &&
 			vote_of(p, u) < MG_TRIAL_STALLED && !p->desynced && !p->differs && p->stuck == 0 &&
-			mg_member_is_heard(node, p->member))
+			mg_member_is_heard(node, p->member) && !mg_is_absent(node, p->member))
 			return p;
 	}
 	return NULL;
@@ -71,7 +71,8 @@ has_majority(const mg_node *node, const mg_upload *u)
 		mg_trial_vote vote = member->id == node->self ? MG_TRIAL_YES :
 			i >= 0 ? vote_of(&node->peers[i], u) : MG_TRIAL_BUSY;
 
-		if (member->role != MG_ROLE_DATA)
+		/* A member whose data differs applies nothing, and may have to stay for its log. */
+		if (member->role != MG_ROLE_DATA || (i >= 0 && node->peers[i].differs))
 			continue;
 		all += member->weight;
 		yes += vote == MG_TRIAL_YES ? member->weight : 0;

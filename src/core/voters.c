@@ -1,0 +1,197 @@
+/*
+ * core/voters.c - see voters.h.
+ *
+ * Absent members are stored after the present ones, and mg_view.n does not count them.  Code that
+ * loops over the members therefore treats them as evicted, and only quorums, elections and links
+ * look further.  Without arbitrators, the quorums are the same whether a member is present or
+ * absent, so the protocol is plain Raft over a fixed set of voters.
+ *
+ * A member returns only in a new generation.  That ends its reservations, locks and unordered
+ * messages by the rules that a restart already has.
+ *
+ * Rejected: counting former members by name only, and admitting them again as new members.  A
+ * joiner needs a leader, so two of three voters could not serve if one of them had been away.
+ */
+#include "core/voters.h"
+
+#include "core/group/group.h"
+
+/* A majority of two votes is both, so two nodes could never restart one at a time. */
+#define SHRINKING_VOTES_MAX	2
+
+static uint32_t
+total_weight(const mg_view *view)
+{
+	uint32_t	weight = 0;
+
+	for (uint32_t m = 0; m < mg_view_size(view); m++)
+		weight += view->members[m].weight;
+	return weight;
+}
+
+void
+mg_view_remove(mg_view *view, uint32_t m)
+{
+	MG_ASSERT(m < mg_view_size(view));
+	memmove(&view->members[m], &view->members[m + 1],
+			(mg_view_size(view) - 1 - m) * sizeof(mg_member));
+	if (m < view->n)
+		view->n--;
+	else
+		view->n_absent--;
+}
+
+mg_member *
+mg_view_add(mg_view *view, const mg_member *member)
+{
+	mg_member  *place = &view->members[view->n];
+
+	MG_ASSERT(mg_view_size(view) < MG_MEMBERS_MAX && mg_view_find_voter(view, member->id) < 0);
+	memmove(place + 1, place, view->n_absent * sizeof(mg_member));
+	*place = *member;
+	view->n++;
+	return place;
+}
+
+mg_member *
+mg_view_make_absent(mg_view *view, uint32_t m)
+{
+	mg_member	member = view->members[m];
+	mg_member  *place = &view->members[mg_view_size(view) - 1];
+
+	MG_ASSERT(view->keeps_votes && m < view->n);
+	mg_view_remove(view, m);
+	*place = member;
+	view->n_absent++;
+	return place;
+}
+
+bool
+mg_view_keeps_vote_of(const mg_view *view, uint32_t m)
+{
+	return view->keeps_votes && view->members[m].weight > 0 &&
+		total_weight(view) > SHRINKING_VOTES_MAX;
+}
+
+bool
+mg_view_depends_on(const mg_view *view, uint32_t m)
+{
+	return view->members[m].weight * 2 >= total_weight(view);
+}
+
+bool
+mg_view_can_serve(const mg_view *view)
+{
+	uint32_t	present = 0;
+	bool		has_data = false;
+
+	for (uint32_t m = 0; m < view->n; m++)
+	{
+		present += view->members[m].weight;
+		has_data = has_data || (view->members[m].role == MG_ROLE_DATA &&
+								view->members[m].weight > 0);
+	}
+	return view->n_absent == 0 || (has_data && present * 2 > total_weight(view));
+}
+
+bool
+mg_is_absent(const mg_node *node, mg_member_id id)
+{
+	return mg_view_is_absent(&node->latest, id);
+}
+
+bool
+mg_peer_is_away(const mg_node *node, int i)
+{
+	const mg_peer *p = &node->peers[i];
+
+	return p->kind == MG_PEER_MEMBER && mg_is_absent(node, p->member) &&
+		!(p->spoke && mg_member_is_heard(node, p->member));
+}
+
+bool
+mg_resigns(const mg_node *node)
+{
+	return node->leave_asked && !node->differs && !node->shuts_down;
+}
+
+bool
+mg_is_indispensable(const mg_node *node)
+{
+	int			m = mg_view_find(&node->latest, node->self);
+	mg_view		view;
+
+	if (!node->latest.keeps_votes || m < 0)
+		return false;
+	view = node->latest;
+	if (node->shuts_down && mg_view_keeps_vote_of(&view, (uint32_t) m))
+		(void) mg_view_make_absent(&view, (uint32_t) m);
+	else
+		mg_view_remove(&view, (uint32_t) m);
+	return !mg_view_can_serve(&view);
+}
+
+/* An arbitrator submits nothing, so it can return in the same generation. */
+bool
+mg_generation_is_over(const mg_node *node, const mg_view *view)
+{
+	return !mg_is_arbitrator(node) && mg_view_is_absent(view, node->self) &&
+		view->members[mg_view_find_voter(view, node->self)].life == node->life;
+}
+
+/* The links stay open for the last acknowledgement. */
+void
+mg_stop_as_member(mg_node *node, const char *why)
+{
+	mg_put_ack(node);
+	mg_own_submissions_unknown(node);
+	mg_send_frames(node);
+	node->self = node->leader = 0;
+	node->leading = false;
+	node->electing = MG_VOTE_NONE;
+	node->stop_us = 0;
+	mg_node_shift(node, MG_STATE_OPEN, why);
+	mg_fx_answer(node, false, "the server is shutting down", "");
+}
+
+void
+mg_end_generation(mg_node *node, bool is_agreed)
+{
+	if (node->differs && is_agreed)
+	{
+		mg_own_submissions_unknown(node);
+		mg_is_out(node);
+		return;
+	}
+	if (node->shuts_down)
+	{
+		mg_stop_as_member(node, "stopped, and keeps its vote");
+		return;
+	}
+	mg_own_submissions_unknown(node);
+	mg_node_shift(node, MG_STATE_NON_PRIMARY, "the cluster evicted this node");
+	if (mg_resigns(node))
+		mg_fx_answer(node, false, "this node was evicted before it could leave",
+					 "Wait until this node is SYNCED again, and repeat the call.");
+	mg_send_frames(node);
+	node->self = node->leader = 0;	/* not saved: the next generation resumes the identity */
+	node->leading = false;
+	node->electing = MG_VOTE_NONE;
+	mg_fx_add(node, MG_FX_EVICTED)->ok = true;
+	node->over = true;
+}
+
+void
+mg_voters_tick(mg_node *node)
+{
+	int			leader;
+
+	if (!node->latest.keeps_votes || node->config.keep_votes || mg_is_arbitrator(node) ||
+		!mg_active(node) || node->now_us - node->opted_out_us < MG_OPT_OUT_US)
+		return;
+	leader = mg_peer_of_member(node, node->leader);
+	if (leader < 0)
+		return;
+	node->opted_out_us = node->now_us;
+	mg_msg_end(&node->peers[leader].out, mg_msg_peer(node, leader, MG_MSG_OPT_OUT));
+}

@@ -1,0 +1,78 @@
+/*
+ * core/voters.h - members that keep their vote while they are away.
+ *
+ * Private to the core.  A view either shrinks with its members, or "keeps votes".  In a view that
+ * keeps votes, a member that stops, is evicted or leaves because its data differs becomes
+ * *absent*:
+ *
+ *	- It keeps its ID and weight in all quorums (group/quorum.c).  Its disk keeps its identity, so
+ *	  after a restart it votes, acknowledges and can be elected like any member.
+ *	- It takes no part in anything else.  It submits nothing, holds no reservation, lock or lease,
+ *	  and neither the floor, nor flow control, nor the log waits for it.
+ *
+ * States of a member (each change is a view, ordered by group/lead.c):
+ *	 present -> absent	(it stops, is evicted, or its data differs)
+ *	 absent	 -> present	(its log has caught up, in a later generation than the one that left)
+ *	 absent	 -> replaced (a new member of its name is admitted, and takes over its weight)
+ *	 present -> removed	(it resigns with input LEAVE)
+ *	 absent	 -> removed	(input EXPEL)
+ *
+ * Invariant: the present members have more than half of the weight (I14).
+ */
+#ifndef MG_CORE_VOTERS_H
+#define MG_CORE_VOTERS_H
+
+#include "core/node.h"
+
+/* ---- changes of a view; "m" is a position in its members ---- */
+
+extern void mg_view_remove(mg_view *view, uint32_t m);
+
+/* Adds a present member, and returns it. */
+extern mg_member *mg_view_add(mg_view *view, const mg_member *member);
+
+/* Returns the member at its new position. */
+extern mg_member *mg_view_make_absent(mg_view *view, uint32_t m);
+
+/* Does this present member become absent when it goes, instead of being removed? */
+extern bool mg_view_keeps_vote_of(const mg_view *view, uint32_t m);
+
+/* Has this member at least half of the weight, so that no majority exists without it? */
+extern bool mg_view_depends_on(const mg_view *view, uint32_t m);
+
+/* Could the present members serve without the absent ones? */
+extern bool mg_view_can_serve(const mg_view *view);
+
+/* ---- this node ---- */
+
+/* Is this member absent in the newest view? */
+extern bool mg_is_absent(const mg_node *node, mg_member_id id);
+
+/* Is this peer an absent member that is not running, or not reachable?  It gets no traffic. */
+extern bool mg_peer_is_away(const mg_node *node, int i);
+
+/* Has the operator asked this node to leave for good? */
+extern bool mg_resigns(const mg_node *node);
+
+/*
+ * Would the cluster stop serving if this node went as it has asked to?  Always false in a view
+ * that does not keep votes.
+ */
+extern bool mg_is_indispensable(const mg_node *node);
+
+/* Does "view" have this node as absent in its current generation? */
+extern bool mg_generation_is_over(const mg_node *node, const mg_view *view);
+
+/*
+ * Ends a generation that is over.  A node that shuts down stops, one whose data differs gives up
+ * its identity if "is_agreed", and any other asks its owner for a restart.
+ */
+extern void mg_end_generation(mg_node *node, bool is_agreed);
+
+/* Stops taking part without a change of the saved state, as a crash would. */
+extern void mg_stop_as_member(mg_node *node, const char *why);
+
+/* A follower that is configured not to keep votes tells its leader so, now and then. */
+extern void mg_voters_tick(mg_node *node);
+
+#endif							/* MG_CORE_VOTERS_H */
