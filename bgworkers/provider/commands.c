@@ -9,7 +9,9 @@
 #include "storage/fd.h"
 
 #include "bgworkers/provider/ahead.h"
+#include "bgworkers/provider/duplicate.h"
 #include "bgworkers/provider/hold.h"
+#include "bgworkers/provider/kept.h"
 #include "bgworkers/provider/provider_int.h"
 #include "host/os/clock.h"
 #include "host/os/statefile.h"
@@ -93,6 +95,7 @@ take_mark_off(void)
 		mgrepl_provider_disk_is_broken("removing the inconsistency marker");
 	fsync_fname(mgrepl_gcache_dir, true);
 	mgrepl_position_note_differs(false);
+	mgrepl_kept_forget();
 	mgrepl_me.has_differed = false;
 }
 
@@ -562,6 +565,8 @@ mgrepl_provider_take_command(void)
 		mgrepl_me.asked = false;
 		return;
 	}
+	if (c->kind != MG_COMMAND_LEAVE && (c->kind != MG_COMMAND_BOOTSTRAP || strcmp(c->argument, "force") == 0))
+		mgrepl_duplicate_forget();
 	switch (c->kind)
 	{
 		case MG_COMMAND_NONE:

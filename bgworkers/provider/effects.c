@@ -12,6 +12,7 @@
 #include "bgworkers/provider/ahead.h"
 #include "bgworkers/provider/direct.h"
 #include "bgworkers/provider/hold.h"
+#include "bgworkers/provider/kept.h"
 #include "bgworkers/provider/locks.h"
 #include "bgworkers/provider/provider_int.h"
 #include "host/log/aside.h"
@@ -178,7 +179,7 @@ mgrepl_provider_mark_as_different(mg_seqno seqno, const char *why)
 	mgrepl_me.status_due = true;
 	ereport(LOG,
 			(errmsg("mgrepl: this node's data differs from the cluster's, leaving the cluster: %s", why),
-			 errhint("Inspect the data if necessary, then call mgrepl.rebuild() to replace it with a member's.")));
+			 mgrepl_kept_exists() ? 0 : errhint("Inspect the data if necessary, then call mgrepl.rebuild() to replace it with a member's.")));
 	mgrepl_position_note_differs(true);
 }
 
@@ -214,6 +215,8 @@ mgrepl_provider_settle_outcomes(void)
 					 "writeset %llu was not applied here", (unsigned long long) o->about);
 		if (o->lost || late)
 		{
+			if (o->aside)
+				mgrepl_kept_record(o->about, o->about);
 			mgrepl_provider_permit_rebuild(why);
 			mgrepl_provider_mark_as_different(o->about, why);
 			mgrepl_provider_tell_difference();
@@ -498,6 +501,13 @@ mgrepl_provider_on_effect(void *arg, const mg_effect *e, const char *text, const
 			mg_home_touch(mgrepl_gcache_dir);
 			break;
 		case MG_FX_EVICTED:
+			if (e->ok)
+			{
+				/* A new process is a new generation, and needs nothing from the appliers. */
+				ereport(LOG, (errmsg("mgrepl: this node keeps its vote, restarting the provider to return")));
+				mgrepl_provider_shutdown_asked = true;
+				break;
+			}
 			mgrepl_me.evicted = true;
 			mgrepl_me.rejoin_at = mgrepl_me.now;
 			break;

@@ -13,9 +13,12 @@
 #include "utils/memutils.h"
 
 #include "bgworkers/notifier.h"
+#include "bgworkers/provider/duplicate.h"
+#include "bgworkers/provider/kept.h"
 #include "bgworkers/provider/locks.h"
 #include "bgworkers/provider/provider_int.h"
 #include "bgworkers/provider/volumes.h"
+#include "bgworkers/provider/voters.h"
 #include "core/cert.h"
 #include "host/log/home.h"
 #include "host/os/clock.h"
@@ -340,8 +343,12 @@ mgrepl_provider_publish_status(void)
 		}
 	}
 	mgrepl_volumes_publish();
+	mgrepl_voters_publish();
+	mgrepl_kept_publish();
 	if (pg_atomic_read_u64(&s->apply_failed) != 0)
 		strlcpy(s->state_reason, s->apply_error, sizeof(s->state_reason));
+	else if (mgrepl_duplicate_reason() != NULL)
+		strlcpy(s->state_reason, mgrepl_duplicate_reason(), sizeof(s->state_reason));
 	else if (pg_atomic_read_u64(&s->apply_stuck) != 0 || pg_atomic_read_u64(&s->apply_hindered) != 0)
 		strlcpy(s->state_reason, s->apply_trouble, sizeof(s->state_reason));
 	else if (mgrepl_me.rejoin_at != 0 && (mgrepl_me.evicted || state == MG_STATE_OPEN) &&
@@ -469,6 +476,7 @@ mgrepl_provider_node_make(void)
 	config.data_epoch = mgrepl_me.data_epoch;
 	config.uncommitted = mgrepl_me.position.seqno - Min(mgrepl_me.position.seqno, mgrepl_order_committed());
 	config.weight = (uint32) mgrepl_weight;
+	config.quorum = (uint8_t) mgrepl_quorum;
 	config.keepalive_us = mgrepl_keepalive_period_ms * INT64CONST(1000);
 	config.suspect_us = mgrepl_suspect_timeout_ms * INT64CONST(1000);
 	config.inactive_us = mgrepl_inactive_timeout_ms * INT64CONST(1000);

@@ -10,6 +10,7 @@
 #include "mb/pg_wchar.h"
 
 #include "bgworkers/joiner.h"
+#include "bgworkers/provider/kept.h"
 #include "bgworkers/provider/provider_int.h"
 #include "pg/admin/database_view.h"
 #include "pg/node/shmem.h"
@@ -49,6 +50,23 @@ note_local_databases(const mg_view *offer)
 	return t->local_databases[0] != '\0';
 }
 
+/* The addresses of the other members that the refuser knows, separated by commas. */
+static void
+list_offered(char *to, size_t cap)
+{
+	const mg_view *offer = mg_node_offer(mgrepl_me.node);
+
+	to[0] = '\0';
+	for (const mg_member *m = offer->members; m < offer->members + mg_view_size(offer); m++)
+	{
+		if (strcmp(m->name, mgrepl_node_name) == 0 || strlen(to) + strlen(m->address) + 2 >= cap)
+			continue;
+		if (to[0] != '\0')
+			strlcat(to, ",", cap);
+		strlcat(to, m->address, cap);
+	}
+}
+
 /* The members that the refuser knows, as far as they can give data. */
 static void
 fill_order(bool nothing_lost)
@@ -57,19 +75,13 @@ fill_order(bool nothing_lost)
 	MgTransfer *t = &mgrepl_shared->transfer;
 
 	t->n_donors = 0;
-	t->seeds[0] = '\0';
+	list_offered(t->seeds, sizeof(t->seeds));
 	for (uint32 i = 0; i < offer->n; i++)
 	{
 		const mg_member *m = &offer->members[i];
 
 		if (strcmp(m->name, mgrepl_node_name) == 0)
 			continue;
-		if (strlen(t->seeds) + strlen(m->address) + 2 < sizeof(t->seeds))
-		{
-			if (t->seeds[0] != '\0')
-				strlcat(t->seeds, ",", sizeof(t->seeds));
-			strlcat(t->seeds, m->address, sizeof(t->seeds));
-		}
 		if (m->role == MG_ROLE_DATA && m->sql_address[0] != '\0')
 		{
 			MgDonor    *d = &t->donors[t->n_donors++];
@@ -86,12 +98,12 @@ fill_order(bool nothing_lost)
 	 * What the cluster lost in a forced bootstrap may be nowhere else: nobody has said to throw it away.
 	 * A member whose log begins later cannot tell that, but the leap of the epochs does.
 	 */
-	t->keep_old = note_local_databases(offer) ||
-		(!mgrepl_me.asked && (!nothing_lost || offer->epoch > mgrepl_me.data_epoch + LEAP_EPOCHS));
+	t->keep_old = note_local_databases(offer) || !nothing_lost || mgrepl_kept_exists() ||
+		(!mgrepl_me.asked && offer->epoch > mgrepl_me.data_epoch + LEAP_EPOCHS);
 
 	/* The operator has consented to another branch, but may not know what this one holds. */
 	t->branch = *mg_node_offer_branch(mgrepl_me.node);
-	if (mg_node_offer_drops_commits(mgrepl_me.node) || (!nothing_lost && t->branch.id != mg_node_branch(mgrepl_me.node)->id))
+	if (mg_node_offer_drops_commits(mgrepl_me.node))
 		t->keep_old = true;
 }
 
@@ -100,7 +112,7 @@ is_offered(const char *address)
 {
 	const mg_view *offer = mg_node_offer(mgrepl_me.node);
 
-	for (uint32 i = 0; i < offer->n; i++)
+	for (uint32 i = 0; i < mg_view_size(offer); i++)
 		if (strcmp(offer->members[i].address, address) == 0)
 			return true;
 	return false;
@@ -135,6 +147,21 @@ asks_last_members_first(void)
 	return true;
 }
 
+/* Has this node asked to join by itself, and not on an operator's command? */
+static bool
+is_untold(void)
+{
+	return !mgrepl_me.asked && !mgrepl_me.by_force && !mgrepl_provider_has_wish();
+}
+
+/* The members that have refused this node are those to which it reports, and from which it can rebuild. */
+static void
+remember_offered(void)
+{
+	list_offered(mgrepl_me.seeds, sizeof(mgrepl_me.seeds) / 2 - 2);
+	mgrepl_provider_write_seeds();
+}
+
 /*
  * The member that has answered is of another cluster than this node's data, and the node has come by itself.
  * mgrepl.bootstrap() on a machine that was set up anew begins such a cluster, and this data may be the last copy.
@@ -143,7 +170,7 @@ static bool
 meets_another_cluster_untold(void)
 {
 	return !mg_uuid_is_zero(&mgrepl_me.position.uuid) && !mg_uuid_equal(&mgrepl_me.position.uuid, &mg_node_offer(mgrepl_me.node)->uuid) &&
-		!mgrepl_me.asked && !mgrepl_me.by_force && !mgrepl_provider_has_wish();
+		is_untold();
 }
 
 /* Nothing will be otherwise soon: ever longer pauses. */
@@ -175,6 +202,12 @@ mgrepl_provider_order_snapshot(bool nothing_lost, const char *why, const char *h
 				 errdetail("mgrepl.bootstrap() on an empty server starts a new cluster, regardless of its name and address."),
 				 errhint("If that was a mistake, call mgrepl.leave() on that server and join it to this node's cluster. To replace this node's data with that cluster's, call mgrepl.join() here.")));
 		mgrepl_provider_rejoin_later();
+		return;
+	}
+	if (!nothing_lost && is_untold())
+	{
+		remember_offered();
+		mgrepl_kept_stay_out(why);
 		return;
 	}
 	if (strcmp(mgrepl_sst_method, MGREPL_SST_METHOD_NONE) == 0)

@@ -38,12 +38,15 @@
 #include "bgworkers/notifier.h"
 #include "bgworkers/provider/ahead.h"
 #include "bgworkers/provider/direct.h"
+#include "bgworkers/provider/duplicate.h"
 #include "bgworkers/provider/hold.h"
+#include "bgworkers/provider/kept.h"
 #include "bgworkers/provider/locks.h"
 #include "bgworkers/provider/pool.h"
 #include "bgworkers/provider/provider_int.h"
 #include "bgworkers/provider/reads.h"
 #include "bgworkers/provider/volumes.h"
+#include "bgworkers/provider/voters.h"
 #include "bgworkers/resolver.h"
 #include "bgworkers/sequencer.h"
 #include "bgworkers/verifier.h"
@@ -442,6 +445,8 @@ mark_unguarded(bool has_written)
 static void
 apply_has_failed(void)
 {
+	if (mg_node_differs(mgrepl_me.node) || mg_node_get_state(mgrepl_me.node) == MG_STATE_INCONSISTENT)
+		mgrepl_kept_follow_core();
 	if (mg_node_differs(mgrepl_me.node))
 	{
 		const char *why = mg_node_differs_why(mgrepl_me.node);
@@ -581,6 +586,8 @@ mgrepl_provider_main(Datum arg)
 	forget_dropped_extension();
 	read_position();
 	mgrepl_me.position.seqno = Max(mgrepl_me.position.seqno, mgrepl_order_published());
+	mgrepl_kept_load();
+	mgrepl_duplicate_load();
 	read_mark();
 	mark_unguarded(unguarded);
 	if (is_first && pg_atomic_read_u32(&mgrepl_shared->clustered) == MG_CLUSTERED_YES)
@@ -612,7 +619,7 @@ mgrepl_provider_main(Datum arg)
 	/* A member is in search of the others already; one that is none any more joins again. */
 	mgrepl_provider_read_seeds();
 	mgrepl_provider_search_members();	/* before its first tick, in which a last member would go on without having asked anybody */
-	if (mg_node_get_state(mgrepl_me.node) == MG_STATE_OPEN &&
+	if (mg_node_get_state(mgrepl_me.node) == MG_STATE_OPEN && mgrepl_duplicate_reason() == NULL &&
 		(mgrepl_provider_has_wish() || (pg_atomic_read_u32(&mgrepl_shared->clustered) == MG_CLUSTERED_YES && mgrepl_me.seeds[0] != '\0')))
 		mgrepl_me.rejoin_at = mgrepl_me.now;
 	mgrepl_provider_resume_snapshot();
@@ -642,6 +649,7 @@ mgrepl_provider_main(Datum arg)
 		mgrepl_hold_advance();
 		mgrepl_pool_advance();
 		mgrepl_wal_writer_pace(mgrepl_me.now);
+		mgrepl_duplicate_follow_core();
 		mgrepl_provider_take_command();
 		mgrepl_provider_watch_snapshot();
 		mgrepl_provider_maybe_rejoin();
@@ -652,6 +660,8 @@ mgrepl_provider_main(Datum arg)
 			if (pg_atomic_read_u32(&mgrepl_shared->clustered) == MG_CLUSTERED_YES)
 				mgrepl_unguarded_watch();
 			mgrepl_provider_tend_keys();
+			mgrepl_voters_tend();
+			mgrepl_kept_tend();
 			mgrepl_provider_publish_status();
 			mgrepl_provider_withdraw_drafts();
 			mgrepl_provider_watch_commits();
@@ -676,6 +686,7 @@ mgrepl_provider_main(Datum arg)
 				{
 					mg_input	in = mgrepl_provider_input(MG_IN_LEAVE);
 
+					in.up = true;
 					in.seqno = (mg_seqno) mgrepl_leave_delay_ms;
 					mgrepl_provider_step(&in);
 					mgrepl_me.replica.again = true;

@@ -12,6 +12,7 @@
 
 #include "utils/timestamp.h"
 
+#include "bgworkers/provider/kept.h"
 #include "bgworkers/provider/provider_int.h"
 #include "pg/node/transfer.h"
 #include "pg/sst/rebuild.h"
@@ -67,6 +68,9 @@ is_blocked(void)
 
 	if (!mgrepl_auto_rebuild)
 		report("", "");
+	else if (mgrepl_kept_exists())
+		report("not started, because this node may hold the only copy of committed transactions",
+			   MGREPL_KEPT_HINT);
 	else if (!mgrepl_provider_rebuild_is_permitted())
 		report("not started, because no majority has found this node's data to be wrong",
 			   "If the members have the right data, call mgrepl.rebuild().");
@@ -97,7 +101,7 @@ note_consistent(void)
 static void
 watch_transfer(void)
 {
-	if (!mgrepl_auto_rebuild)
+	if (!mgrepl_auto_rebuild || mgrepl_kept_exists())
 		(void) mgrepl_transfer_cancel();	/* if it is too late, the rebuild completes */
 	else if (mgrepl_transfer_stage() == MG_TRANSFER_COPYING)
 		report("copying the data of a member",

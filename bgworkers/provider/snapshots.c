@@ -14,6 +14,7 @@
 #include "utils/snapmgr.h"
 
 #include "bgworkers/joiner.h"
+#include "bgworkers/provider/kept.h"
 #include "bgworkers/provider/provider_int.h"
 #include "host/log/home.h"
 #include "host/os/statefile.h"
@@ -75,6 +76,7 @@ mgrepl_provider_remove_obsolete(void)
 		if (unlink(path) != 0 && errno != ENOENT)
 			mgrepl_provider_disk_is_broken("removing the state of the previous data");
 	}
+	mgrepl_kept_forget();
 	mgrepl_me.noted = 0;
 	mgrepl_me.put_back = false;
 }

@@ -23,6 +23,14 @@ mg_kept_note(mg_node *node, mg_seqno common)
 	node->kept.own_last = last;
 }
 
+void
+mg_kept_note_skipped(mg_node *node, mg_seqno seqno)
+{
+	if (node->kept.own_first == 0 || seqno < node->kept.own_first)
+		node->kept.own_first = seqno;
+	node->kept.own_last = mg_max_seqno(node->kept.own_last, seqno);
+}
+
 bool
 mg_node_own_kept(const mg_node *node, mg_kept *kept)
 {

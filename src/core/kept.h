@@ -29,6 +29,9 @@ typedef struct mg_kept_state
 /* Notes that the cluster lacks what this node has delivered after seqno "common". */
 extern void mg_kept_note(mg_node *node, mg_seqno common);
 
+/* Notes that the cluster has skipped a writeset that this node has committed. */
+extern void mg_kept_note_skipped(mg_node *node, mg_seqno seqno);
+
 /* Sends this node's report to the member at "address". */
 extern void mg_kept_announce(mg_node *node, const char *address, mg_seqno first, mg_seqno last);
 

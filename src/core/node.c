@@ -567,8 +567,8 @@ mg_node_step(mg_node *node, const mg_input *in, mg_effects *out)
 		case MG_IN_ADDRESSES:
 			mg_on_addresses(node, in->text);
 			break;
-		case MG_IN_KEEP_VOTES:
-			node->config.keep_votes = in->up;
+		case MG_IN_QUORUM:
+			node->config.quorum = in->flags;
 			break;
 		case MG_IN_EXPEL:
 			mg_on_expel(node, in->text);

@@ -96,6 +96,14 @@ mg_state_is_synced(mg_node_state state)
 	return state == MG_STATE_SYNCED || state == MG_STATE_DONOR;
 }
 
+/* Should members that stop or are evicted keep their votes (core/voters.h)? */
+typedef enum mg_quorum_rule
+{
+	MG_QUORUM_CURRENT = 0,		/* as the cluster has it; no in a new one */
+	MG_QUORUM_VOTERS,			/* yes */
+	MG_QUORUM_MEMBERS			/* no, if all data members agree */
+} mg_quorum_rule;
+
 typedef struct mg_node_config
 {
 	mg_role		role;			/* an arbitrator has no log and no data: it votes */
@@ -132,7 +140,7 @@ typedef struct mg_node_config
 	uint64_t	long_bytes;		/* larger payloads are in mg_long blocks, which the owner may keep in files */
 	uint32_t	recover_bytes;	/* of the own log that a node which starts again holds back until it hears the others */
 	bool		ahead;			/* the owner applies others' drafts ahead: effect AHEAD, input AHEAD */
-	bool		keep_votes;		/* views should keep the votes of absent members (core/voters.h) */
+	uint8_t		quorum;			/* mg_quorum_rule */
 	bool		compress;		/* frames between network segments may be compressed */
 } mg_node_config;
 
@@ -193,8 +201,8 @@ typedef enum mg_input_type
 	MG_IN_READ,					/* seqno: the highest ticket of a reader; up: a lease is wanted (core/reads.h) */
 	MG_IN_LOCKS,				/* bytes: lock operations (core/lock/locks.h) */
 	MG_IN_DIRECT,				/* seqno: a member; bytes: a message for it (core/line/direct.h) */
-	MG_IN_KEEP_VOTES,			/* up: the new value of mg_node_config.keep_votes */
-	MG_IN_EXPEL,				/* text: a name.  A leader removes that member if it is absent; repeat it */
+	MG_IN_QUORUM,				/* flags: the new value of mg_node_config.quorum */
+	MG_IN_EXPEL,				/* text: a name.  That member is removed if it is absent; repeat it */
 	MG_IN_KEPT					/* text as for JOIN: tell those nodes that the cluster lacks this node's
 								 * transactions from offset to total (core/kept.h) */
 } mg_input_type;

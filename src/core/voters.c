@@ -186,7 +186,7 @@ mg_voters_tick(mg_node *node)
 {
 	int			leader;
 
-	if (!node->latest.keeps_votes || node->config.keep_votes || mg_is_arbitrator(node) ||
+	if (!node->latest.keeps_votes || node->config.quorum != MG_QUORUM_MEMBERS ||
 		!mg_active(node) || node->now_us - node->opted_out_us < MG_OPT_OUT_US)
 		return;
 	leader = mg_peer_of_member(node, node->leader);

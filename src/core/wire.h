@@ -78,6 +78,7 @@ typedef enum mg_msg_type
 	MG_MSG_DIRECT,				/* as in core/line/direct.h */
 	MG_MSG_RESIGN,				/* empty: the LEAVE_REQUEST that follows is for good (core/voters.h) */
 	MG_MSG_OPT_OUT,				/* empty: the sender is configured not to keep votes */
+	MG_MSG_EXPEL,				/* u32 an absent member that is to lose its vote */
 	MG_MSG_KEPT,				/* uuid, text name, u64 first and u64 last seqno (core/kept.h) */
 	MG_MSG_TYPE_COUNT
 } mg_msg_type;

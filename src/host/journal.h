@@ -35,7 +35,7 @@ extern void mg_journal_end(mg_journal *j);		/* NULL is allowed */
 
 /* ---- the format, which test/unit/journal_reader.h reads ---- */
 #define MG_JOURNAL_MAGIC		0x4e4a474du		/* "MGJN" */
-#define MG_JOURNAL_VERSION		5
+#define MG_JOURNAL_VERSION		6
 #define MG_JOURNAL_ITEM_HEAD_BYTES		5
 #define MG_JOURNAL_ITEM_BYTES_MAX		(1024u * 1024u * 1024u)
 

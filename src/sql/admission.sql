@@ -291,9 +291,16 @@ SET search_path = pg_catalog, pg_temp
 AS $$
 #variable_conflict use_column
 DECLARE
-    cluster_uuid text := mgrepl.admission_cluster();
+    cluster_uuid text;
     suspect_ms bigint := (SELECT max(s.setting::bigint) FROM pg_settings s WHERE s.name IN ('mgrepl.suspect_timeout', 'mgrepl.wan_suspect_timeout'));
+    is_absent boolean := EXISTS (SELECT FROM mgrepl.absent_rows() a WHERE a.name = expel.name);
 BEGIN
+    -- Without keys a node cannot be locked out, but an absent one can lose its vote.
+    IF is_absent AND NOT EXISTS (SELECT FROM mgrepl.known_keys()) THEN
+        PERFORM mgrepl.remove_vote(expel.name);
+        RETURN;
+    END IF;
+    cluster_uuid := mgrepl.admission_cluster();
     PERFORM mgrepl.admission_list();
     LOCK TABLE mgrepl_admission.nodes IN SHARE ROW EXCLUSIVE MODE;  -- two calls must not each count on the other's node
     IF EXISTS (SELECT FROM mgrepl.known_keys() k WHERE k.own AND k.name = expel.name)
@@ -301,7 +308,7 @@ BEGIN
         RAISE 'a node cannot expel itself' USING ERRCODE = 'object_in_use',
             HINT = 'Run the command on another member, or call mgrepl.leave() on this one.';
     END IF;
-    IF NOT EXISTS (SELECT FROM mgrepl.known_keys() k WHERE k.name = expel.name)
+    IF NOT is_absent AND NOT EXISTS (SELECT FROM mgrepl.known_keys() k WHERE k.name = expel.name)
         AND NOT EXISTS (SELECT FROM mgrepl_admission.nodes n WHERE n.cluster = cluster_uuid AND n.name = expel.name) THEN
         RAISE 'no node named "%" is known', expel.name USING ERRCODE = 'undefined_object',
             HINT = 'List the known nodes with SELECT name FROM mgrepl.keys.';
@@ -309,13 +316,14 @@ BEGIN
 
     -- An expelled member falls silent, and only a majority can take it out of the view.  Without
     -- one no node can be invited or admitted either.
-    IF (SELECT bool_or(m.name = expel.name) AND sum(m.weight) >= 2 * coalesce(sum(m.weight) FILTER (
+    IF (SELECT bool_or(m.name = expel.name)
+            AND sum(m.weight) + (SELECT coalesce(sum(a.weight), 0) FROM mgrepl.absent_rows() a) >= 2 * coalesce(sum(m.weight) FILTER (
                 WHERE m.name <> expel.name AND (m.is_self OR m.silent_ms < suspect_ms) AND NOT EXISTS (
                     SELECT FROM mgrepl_admission.nodes n WHERE n.cluster = cluster_uuid AND n.name = m.name AND n.key = '')), 0)
         FROM mgrepl.members m WHERE m.synced) THEN
         RAISE 'without "%" the other members would not be a majority', expel.name USING ERRCODE = 'object_not_in_prerequisite_state',
             DETAIL = 'All nodes would stop accepting writes.',
-            HINT = 'Wait until unresponsive members have left mgrepl.members, or stop that node, or start another node; then expel it. If none of that is possible, disconnect it, call mgrepl.bootstrap(force => true) here, and then expel it.';
+            HINT = 'Wait until unresponsive members have left mgrepl.members, or stop that node, or start or expel an absent node of mgrepl.voters; then expel it. If none of that is possible, disconnect it, call mgrepl.bootstrap(force => true) here, and then expel it.';
     END IF;
     INSERT INTO mgrepl_admission.nodes AS n (cluster, name, key)
     SELECT cluster_uuid, k.key, 'expelled' FROM (

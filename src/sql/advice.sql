@@ -224,7 +224,7 @@ CREATE VIEW mgrepl.advice AS
     SELECT o.node, r.finding, r.why, r.remedy
     FROM own o, LATERAL (VALUES
         (o.f ->> 'node_state' = 'INCONSISTENT', 'its data differs', 'the node takes no part in the cluster',
-            'Check node_state_reason in mgrepl.status on that node, then run SELECT mgrepl.rebuild().'),
+            'Check node_state_reason and missing_transactions in mgrepl.status on that node. To replace its data, run SELECT mgrepl.rebuild().'),
         (o.f ->> 'set_aside' <> '0', 'writesets were skipped by majority vote', 'these transactions are lost, although their clients may have seen COMMIT succeed',
             'Check set_aside_last in mgrepl.status, and the server log.'),
         (o.f ->> 'definitions_differ' <> '0', 'definitions differed after a statement', 'a later statement can fail on this node only',
@@ -303,7 +303,18 @@ CREATE VIEW mgrepl.advice AS
             FROM fact f WHERE d.kind = 'setting' AND f.kind = 'own' AND f.name = 'source of ' || d.name), '')
     FROM mgrepl.drift d JOIN must m ON m.kind = d.kind AND d.name = coalesce(m.name, d.name)
     UNION ALL
-    SELECT string_agg(m.name, ', ' ORDER BY m.name), 'two nodes and no arbitrator', 'if one node is lost, the other cannot distinguish a crash from a network partition, and stops',
+    SELECT current_setting('mgrepl.node_name'), 'the cluster lacks transactions that a node has kept: ' || s.value,
+        'clients may have seen them commit, and that node may hold the only copy',
+        'Read them on that node with mgrepl.dirty_reads = on. To accept their loss, run mgreplctl rebuild there. To keep them, see "Missing transactions" in the manual.'
+    FROM mgrepl.status s WHERE s.name = 'missing_transactions' AND s.value IS NOT NULL
+    UNION ALL
+    SELECT (SELECT string_agg(m.name, ', ' ORDER BY m.name) FROM mgrepl.members m), 'nodes that stop or are evicted lose their votes',
+        'the last running node acknowledges commits alone, and they are lost with its disk',
+        'When all nodes and arbitrators run release 1.5 and are members, run mgreplctl config set mgrepl.quorum voters.'
+    FROM mgrepl.status s WHERE s.name = 'quorum' AND s.value = 'members' AND (SELECT count(*) FROM mgrepl.member_health) > 1
+    UNION ALL
+    SELECT string_agg(m.name, ', ' ORDER BY m.name), 'two nodes and no arbitrator',
+        'if one node is lost, the other cannot distinguish a crash from a network partition, and stops; after a clean stop, the other acknowledges commits alone',
         'Add a node or an arbitrator. mgrepl-arbitrator holds no data and needs few resources.'
     FROM mgrepl.members m HAVING count(*) = 2 AND NOT EXISTS (SELECT FROM mgrepl.member_health h WHERE h.absent_since IS NOT NULL);
 COMMENT ON VIEW mgrepl.advice IS

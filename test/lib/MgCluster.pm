@@ -87,6 +87,7 @@ which has the extension but is not the main database.  A test that needs somethi
   mode => 'optimistic'   or 'transparent', if MG_MODE must not change it; '' leaves it unset
   main => 'postgres'     the test's SQL runs in the main database
   databases => ''        only the main database is replicated, which then is "postgres"
+  quorum => 'members'    nodes that stop lose their votes; '' leaves it unset
   keys => 0              no node keys, except those that the test configures
   hba => '...'           the first lines of pg_hba.conf
 
@@ -147,6 +148,7 @@ sub _configuration
 	return (
 		mode      => $p{mode} // $mode,
 		databases => $databases,
+		quorum    => $p{quorum} // 'voters',
 		main      => $p{main} // ($databases eq '' ? 'postgres' : 'main'),
 		keys      => $p{keys} // 1,
 		database  => 'postgres');
@@ -244,7 +246,7 @@ sub _configure
 {
 	my ($self, $i, %p) = @_;
 	my $conf = $base_conf . "mgrepl.database = '$self->{main}'\n";
-	$conf .= "mgrepl.$_ = '$self->{$_}'\n" for grep { $self->{$_} ne '' } qw(mode databases);
+	$conf .= "mgrepl.$_ = '$self->{$_}'\n" for grep { $self->{$_} ne '' } qw(mode databases quorum);
 	if ($self->{keys})
 	{
 		# Keys that are listed from the start need no reload in the middle of a test.

@@ -173,7 +173,7 @@ node_make(world *w, sim_host *h)
 	c.role = h->role;
 	c.segment = h->segment;
 	c.weight = h->weight;
-	c.keep_votes = h->keep_votes;
+	c.quorum = (uint8_t) h->quorum;
 	snprintf(c.name, sizeof(c.name), "%s", h->name);
 	snprintf(c.cluster_name, sizeof(c.cluster_name), "sim");
 	snprintf(c.address, sizeof(c.address), "%s", h->address);

@@ -439,6 +439,7 @@ on_message(world *w, sim_host *h, const mg_frame_header *fh, mg_msg_type type, m
 		case MG_MSG_DIRECT:
 		case MG_MSG_RESIGN:
 		case MG_MSG_OPT_OUT:
+		case MG_MSG_EXPEL:
 		case MG_MSG_KEPT:
 		case MG_MSG_TYPE_COUNT:
 			break;
@@ -736,6 +737,13 @@ check_message(world *w, const mg_view *view, mg_seqno seqno)
 	w->rules->last[k].msgno = e->h.msgno;
 }
 
+/* A member that has restarted since is not affected by a view that makes it absent. */
+static bool
+names_earlier_life(const mg_view *view, mg_member_id id, uint32_t life)
+{
+	return mg_view_is_absent(view, id) && view->members[mg_view_find_voter(view, id)].life < life;
+}
+
 /* The first delivery of `seqno` anywhere; `changes`: a change of members above it is being agreed. */
 void
 rules_first_delivery(world *w, sim_host *h, mg_seqno seqno, bool changes)
@@ -753,7 +761,8 @@ rules_first_delivery(world *w, sim_host *h, mg_seqno seqno, bool changes)
 		return;
 	if (mg_node_self(h->node) == 0 && !h->leaving && !h->out && host_is(h, MG_STATE_JOINER))
 		sim_fail(w, "%s delivers seqno %llu before any member does", h->name, (unsigned long long) seqno);
-	if (x->e.view != NULL && x->e.view->left != 0 && x->e.view->left == of(w, h)->member)
+	if (x->e.view != NULL && x->e.view->left != 0 && x->e.view->left == of(w, h)->member &&
+		!names_earlier_life(x->e.view, x->e.view->left, of(w, h)->saved_life))
 		sim_fail(w, "%s is the first to deliver the view at seqno %llu, which takes it out", h->name, (unsigned long long) seqno);
 	if (!has_first_entry(w, h, view, mg_view_size(view), seqno) &&
 		!(voters_are_arbitrated(view) && has_first_entry(w, h, view, view->n, seqno)))

@@ -400,7 +400,7 @@ typedef struct sim_host
 	bool		evicted;
 	bool		desynced;		/* by command */
 	bool		drained;
-	bool		keep_votes;		/* its configuration */
+	mg_quorum_rule quorum;		/* its configuration */
 	bool		may_go;			/* it was asked to leave, or expelled */
 	uint32_t	votes;			/* by the ledger of voters.c */
 	bool		wants_snapshot; /* to be rebuilt, whatever its data is */

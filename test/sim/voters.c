@@ -22,7 +22,9 @@ voters_scenario(world *w)
 	w->changes_rule = w->has_voters && (r >> 8) % 4 == 0;
 	w->stops = w->has_voters && (r >> 16) % 4 != 0;
 	for (int i = 0; i < w->n; i++)
-		w->hosts[i].keep_votes = w->has_voters && !(w->changes_rule && (r >> 24) % 2 == 0);
+		if (w->has_voters && w->hosts[i].role == MG_ROLE_DATA &&
+			!(w->changes_rule && (r >> 24) % 2 == 0))
+			w->hosts[i].quorum = MG_QUORUM_VOTERS;
 }
 
 static const mg_view *
@@ -189,20 +191,23 @@ expel(world *w, sim_host *h)
 	w->sum.expulsions++;
 	h->may_go = true;
 	for (int i = 0; i < w->n; i++)
-		feed_operator(w, &w->hosts[i], &in);
+		if (w->hosts[i].role == MG_ROLE_DATA && percent(w, 60))
+			feed_operator(w, &w->hosts[i], &in);
 }
 
 static void
 change_rule(world *w)
 {
-	mg_input	in = {.type = MG_IN_KEEP_VOTES,.peer = -1,.slot = -1};
+	mg_input	in = {.type = MG_IN_QUORUM,.peer = -1,.slot = -1};
 
-	in.up = !last_view(w)->keeps_votes;
-	TRACE(w, -1, "votes are %s from now on", in.up ? "kept" : "not kept");
+	in.flags = last_view(w)->keeps_votes ? MG_QUORUM_MEMBERS : MG_QUORUM_VOTERS;
+	TRACE(w, -1, "votes are %s from now on", in.flags == MG_QUORUM_VOTERS ? "kept" : "not kept");
 	w->sum.rule_changes++;
 	for (int i = 0; i < w->n; i++)
 	{
-		w->hosts[i].keep_votes = in.up;
+		if (w->hosts[i].role != MG_ROLE_DATA)
+			continue;
+		w->hosts[i].quorum = in.flags;
 		feed_operator(w, &w->hosts[i], &in);
 	}
 }
@@ -223,7 +228,7 @@ voters_act(world *w, int a, int b)
 		change_rule(w);
 	else if (percent(w, 15))
 		expel(w, h);
-	else if (w->stops && last_view(w)->keeps_votes && h->keep_votes && !w->changes_rule)
+	else if (w->stops && last_view(w)->keeps_votes && !w->changes_rule)
 		stop_cleanly(w, h, between(w, 100 * MS, 8 * SECOND));
 }
 

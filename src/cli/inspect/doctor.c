@@ -172,6 +172,36 @@ tell_setting(const char *node, const char *state, const char *reason)
 	return false;
 }
 
+/* Reports a copy that has met its original.  False if the node is none. */
+static bool
+tell_copy(const char *node, const char *reason)
+{
+	if (strstr(reason, "is a copy of a member") == NULL)
+		return false;
+	tell(node, reason, "it would take the place of its original at that node's next restart",
+		 "To add it to the cluster, give it its own mgrepl.node_name and key, and run SELECT mgrepl.join(). "
+		 "To use it separately, isolate it from the members and run SELECT mgrepl.bootstrap(force => true).");
+	return true;
+}
+
+/* Reports a node that is out and keeps transactions which the cluster lacks.  False if it keeps none. */
+static bool
+tell_kept(PGconn *conn, const char *node, const char *state, const char *reason)
+{
+	char		missing[CLI_TEXT_MAX / 2] = "";
+	char		finding[CLI_TEXT_MAX];
+
+	if (strcmp(state, "INCONSISTENT") != 0 ||
+		!cli_value(conn, "SELECT coalesce(max(value), '') FROM mgrepl.status WHERE name = 'missing_transactions'", NULL, missing, sizeof(missing)) ||
+		missing[0] == '\0')
+		return false;
+	snprintf(finding, sizeof(finding), "it is INCONSISTENT, and the cluster lacks transactions: %s; %.400s", missing, reason);
+	tell(node, finding, "clients may have seen them commit, and that node may hold the only copy",
+		 "Read them there with mgrepl.dirty_reads = on. To accept their loss, run mgreplctl rebuild there. "
+		 "To keep them, see \"Missing transactions\" in the manual.");
+	return true;
+}
+
 /*
  * A node that is out of the cluster cannot ask the others through it: that it is out
  * is what has to be told then.  False: it could not be asked; `out`: it is out.
@@ -199,7 +229,9 @@ is_it_out(PGconn *conn, bool *out)
 	PGresult   *node = cli_query(conn, "SELECT node_name, node_state, node_state_reason FROM mgrepl.stat_node", 0, NULL);
 	bool		good = node != NULL && PQntuples(node) == 1;
 
-	*out = good && tell_setting(PQgetvalue(node, 0, 0), PQgetvalue(node, 0, 1), PQgetvalue(node, 0, 2));
+	*out = good && (tell_setting(PQgetvalue(node, 0, 0), PQgetvalue(node, 0, 1), PQgetvalue(node, 0, 2)) ||
+					tell_copy(PQgetvalue(node, 0, 0), PQgetvalue(node, 0, 2)) ||
+					tell_kept(conn, PQgetvalue(node, 0, 0), PQgetvalue(node, 0, 1), PQgetvalue(node, 0, 2)));
 	for (size_t i = 0; good && !*out && i < sizeof(states) / sizeof(states[0]); i++)
 		if (strcmp(PQgetvalue(node, 0, 1), states[i].state) == 0)
 		{
@@ -356,7 +388,7 @@ tell_sick_members(PGconn *conn)
 		else
 			tell(PQgetvalue(rows, i, 0), PQgetvalue(rows, i, 2), "the cluster tolerates fewer failures without it",
 				 "Start that node, or run mgreplctl status on it to see why it does not join. If it is permanently gone, run mgreplctl expel; "
-				 "if the nodes have no keys, run SELECT mgrepl.forget_member('NAME') on each member.");
+				 "if the nodes have no keys, also run SELECT mgrepl.forget_member('NAME') on each member.");
 	PQclear(rows);
 	return rows != NULL;
 }

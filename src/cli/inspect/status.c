@@ -114,7 +114,8 @@ print_text(PGconn *conn)
 								   "SELECT v.label, s.value FROM mgrepl.status s JOIN (VALUES"
 								   " (1, 'node', 'node_name'), (2, 'state', 'node_state'), (3, 'reason', 'node_state_reason'),"
 								   " (4, 'cluster', 'cluster_name'), (5, 'GTID', 'gtid'), (6, 'members', 'cluster_size'),"
-								   " (7, 'leader', 'leader'), (8, 'epoch', 'epoch'), (9, 'branch', 'branch')) AS v (n, label, name) ON s.name = v.name"
+								   " (7, 'leader', 'leader'), (8, 'epoch', 'epoch'), (9, 'branch', 'branch'), (10, 'quorum', 'quorum'),"
+								   " (11, 'MISSING', 'missing_transactions')) AS v (n, label, name) ON s.name = v.name"
 								   " WHERE s.value IS NOT NULL ORDER BY v.n", 0, NULL);
 	PGresult   *members = status == NULL ? NULL :
 		query_with_health(conn,

@@ -302,7 +302,7 @@ show_trial(mg_node *node, mg_upload *u)
 	if (u->asked)
 		return true;
 	for (int i = 0; i < MG_PEERS_MAX && u->lane > 0 && mg_active(node); i++)
-		if (mg_trial_asks(&node->peers[i]) && !mg_is_absent(node, node->peers[i].member) && !node->peers[i].link_lost)
+		if (mg_trial_asks(node, &node->peers[i]) && !node->peers[i].link_lost)
 			show_to(node, i, u);
 	return mg_trial_judge(node, u) == MG_TRIAL_PASSED;
 }

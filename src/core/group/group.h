@@ -890,7 +890,7 @@ typedef enum mg_trial_result
 	MG_TRIAL_REFUSED			/* the upload has ended */
 } mg_trial_result;
 
-extern bool mg_trial_asks(const mg_peer *p);
+extern bool mg_trial_asks(const mg_node *node, const mg_peer *p);
 extern mg_trial_result mg_trial_judge(mg_node *node, mg_upload *u);
 
 /* ---- body.c ---- */
@@ -932,6 +932,7 @@ extern void mg_order_view(mg_node *node, mg_view *view);
 /* ---- lead.c ---- */
 extern void mg_lead_membership(mg_node *node);
 extern void mg_on_expel(mg_node *node, const char *name);
+extern void mg_on_expel_request(mg_node *node, int i, mg_reader *r);
 
 /* ---- outcome.c ---- */
 extern const mg_outcome *mg_outcome_of(const mg_node *node, mg_seqno seqno);

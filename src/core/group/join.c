@@ -525,7 +525,7 @@ mg_on_bootstrap(mg_node *node, const mg_uuid *uuid, bool force, bool differed)
 	mg_own_submissions_unknown(node);
 	node->leave_asked = node->differs = node->duplicate.is_found = false;
 	node->duplicate.asks_until_us = 0;
-	node->kept.own_first = 0;
+	node->kept.own_first = node->kept.own_last = 0;
 	node->uuid = *uuid;
 	if (force)
 		mg_branch_note_companions(node, differed);
@@ -594,7 +594,8 @@ mg_on_bootstrap(mg_node *node, const mg_uuid *uuid, bool force, bool differed)
 	snprintf(me->address, sizeof(me->address), "%s", node->config.address);
 	snprintf(me->sql_address, sizeof(me->sql_address), "%s", node->config.sql_address);
 	view.n = 1;
-	view.keeps_votes = node->config.keep_votes || node->latest.keeps_votes;
+	view.keeps_votes = node->config.quorum == MG_QUORUM_VOTERS ||
+		(node->config.quorum == MG_QUORUM_CURRENT && node->latest.keeps_votes);
 	view.joined = me->id;
 	view.leader = me->id;
 

@@ -272,19 +272,40 @@ may_change(const mg_node *node)
 		!mg_is_joint(node) && node->latest.id >= node->lead_start;
 }
 
+/* A follower passes the request on to its leader. */
 void
 mg_on_expel(mg_node *node, const char *name)
 {
 	int			m = mg_view_find_voter_name(&node->latest, name);
+	int			leader = mg_active(node) ? mg_peer_of_member(node, node->leader) : -1;
 	mg_view		view;
 
-	if (m < (int) node->latest.n || !may_change(node) || node->latest.members[m].id == node->self)
+	if (m < (int) node->latest.n || node->latest.members[m].id == node->self)
+		return;
+	if (leader >= 0)
+	{
+		size_t		mark = mg_msg_peer(node, leader, MG_MSG_EXPEL);
+
+		mg_buf_put_u32(&node->peers[leader].out, node->latest.members[m].id);
+		mg_msg_end(&node->peers[leader].out, mark);
+	}
+	if (!may_change(node))
 		return;
 	view = next_view(node);
 	view.left = view.members[m].id;
 	view.left_how = MG_LEFT_GRACEFULLY;
 	mg_view_remove(&view, (uint32_t) m);
 	(void) order_change(node, &view);
+}
+
+/* The request names an ID, so a late one cannot affect a later member of the same name. */
+void
+mg_on_expel_request(mg_node *node, int i, mg_reader *r)
+{
+	int			m = mg_view_find_voter(&node->latest, mg_read_u32(r));
+
+	if (mg_message_is_whole(node, r) && node->leading && m >= 0 && mg_view_find(&node->latest, node->peers[i].member) >= 0)
+		mg_on_expel(node, node->latest.members[m].name);
 }
 
 /* Is each data member configured not to keep votes? */
@@ -295,7 +316,7 @@ all_opt_out(const mg_node *node)
 		if (p->kind == MG_PEER_MEMBER && p->role == MG_ROLE_DATA &&
 			(p->opted_out_us == 0 || node->now_us - p->opted_out_us > 2 * MG_OPT_OUT_US))
 			return false;
-	return !node->config.keep_votes;
+	return node->config.quorum == MG_QUORUM_MEMBERS;
 }
 
 /*
@@ -308,7 +329,7 @@ adjust_rule(mg_node *node)
 	mg_view		view;
 
 	if (node->latest.keeps_votes ? node->latest.n_absent > 0 || !all_opt_out(node) :
-		!node->config.keep_votes || !mg_all_run_1_5(node))
+		node->config.quorum != MG_QUORUM_VOTERS || !mg_all_run_1_5(node))
 		return false;
 	view = next_view(node);
 	view.keeps_votes = !view.keeps_votes;

@@ -149,6 +149,8 @@ lose_by(mg_node *node, const mg_outcome *o)
 
 	snprintf(why, sizeof(why), o->aside ? "this node has applied writeset %llu, which the other members skipped" :
 			 "writeset %llu cannot be applied on this node, but the other members have applied it", (unsigned long long) o->seqno);
+	if (o->aside)
+		mg_kept_note_skipped(node, o->seqno);
 	mg_lose(node, why);
 }
 

@@ -704,6 +704,9 @@ on_message(mg_node *node, const mg_frame_header *fh, int i, mg_msg_type type, mg
 		case MG_MSG_RESIGN:
 			node->peers[i].resigns = node->leading && node->peers[i].kind == MG_PEER_MEMBER;
 			break;
+		case MG_MSG_EXPEL:
+			mg_on_expel_request(node, i, body);
+			break;
 		case MG_MSG_OPT_OUT:
 			node->peers[i].opted_out_us = node->now_us;
 			break;

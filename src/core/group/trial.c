@@ -25,11 +25,19 @@ mg_trial_outranks(const mg_trial_rank *a, const mg_trial_rank *b)
 	return a->origin < b->origin;
 }
 
+/* A member that is becoming absent still counts in the delivered view. */
+static bool
+has_vote(const mg_node *node, const mg_peer *p)
+{
+	return p->kind == MG_PEER_MEMBER && p->role == MG_ROLE_DATA &&
+		!(mg_is_absent(node, p->member) && mg_view_find(&node->view, p->member) < 0);
+}
+
 /* Is this peer asked for its vote? */
 bool
-mg_trial_asks(const mg_peer *p)
+mg_trial_asks(const mg_node *node, const mg_peer *p)
 {
-	return p->kind == MG_PEER_MEMBER && p->role == MG_ROLE_DATA && p->spoke;
+	return has_vote(node, p) && p->spoke;
 }
 
 static mg_trial_vote
@@ -49,9 +57,9 @@ awaited_member(const mg_node *node, const mg_upload *u)
 	{
 		const mg_peer *p = &node->peers[i];
 
-		if (p->kind == MG_PEER_MEMBER && p->role == MG_ROLE_DATA &&
+		if (has_vote(node, p) &&
 			vote_of(p, u) < MG_TRIAL_STALLED && !p->desynced && !p->differs && p->stuck == 0 &&
-			mg_member_is_heard(node, p->member) && !mg_is_absent(node, p->member))
+			mg_member_is_heard(node, p->member))
 			return p;
 	}
 	return NULL;

@@ -238,6 +238,18 @@ mgrepl_admission_read(void)
 	return text;
 }
 
+bool
+mgrepl_admission_is_expelled(const char *name)
+{
+	char	   *text = mgrepl_admission_read();
+	char	   *line = psprintf("\n" EXPELLED "%s\n", name);
+	bool		found = strstr(text, line) != NULL || strncmp(text, line + 1, strlen(line + 1)) == 0;
+
+	pfree(line);
+	pfree(text);
+	return found;
+}
+
 static bool
 write_lines(const StringInfoData *lines)
 {

@@ -39,6 +39,9 @@ extern CopyStmt *mgrepl_admission_without_rows(const CopyStmt *stmt);
 /* The content of the file, palloc'd; "": there is none. */
 extern char *mgrepl_admission_read(void);
 
+/* Does the file say that this node is expelled? */
+extern bool mgrepl_admission_is_expelled(const char *name);
+
 /*
  * `told` is that content on another node.  Adds its keys that are later than what this node's
  * file says of the same name, as far as there is room.  Takes no key away.

@@ -453,6 +453,8 @@ typedef struct StatusCopy
 	mg_uuid		uuid;
 	mg_branch	branch;
 	char		other_branch[MG_REASON_BYTES_MAX];
+	char		kept_by[sizeof(mgrepl_shared->kept_by)];
+	bool		keeps_votes;
 	uint64		view_id;
 	uint64		epoch;
 	uint64		log_last;
@@ -472,6 +474,8 @@ status_copy(void)
 	copy->uuid = mgrepl_shared->uuid;
 	copy->branch = mgrepl_shared->branch;
 	memcpy(copy->other_branch, mgrepl_shared->other_branch, sizeof(copy->other_branch));
+	memcpy(copy->kept_by, mgrepl_shared->kept_by, sizeof(copy->kept_by));
+	copy->keeps_votes = mgrepl_shared->voters.are_kept;
 	copy->view_id = mgrepl_shared->view_id;
 	copy->epoch = mgrepl_shared->epoch;
 	copy->log_last = mgrepl_shared->log_last;
@@ -548,6 +552,10 @@ put_node_rows(ReturnSetInfo *rsinfo, const StatusCopy *status)
 	put_number(rsinfo, "view_id", status->view_id, "number of the current view");
 	put_number(rsinfo, "epoch", status->epoch, "epoch of the current leader");
 	put_number(rsinfo, "cluster_size", status->n_members, "number of members in the current view");
+	put_row(rsinfo, "quorum", status->n_members == 0 ? NULL : status->keeps_votes ? "voters" : "members",
+			"voters if nodes that stop or are evicted keep their votes, otherwise members");
+	put_row(rsinfo, "missing_transactions", status->kept_by[0] != '\0' ? status->kept_by : NULL,
+			"nodes that have kept transactions which the cluster lacks, and their seqnos");
 	put_row(rsinfo, "primary", state == MG_NODE_SYNCED || state == MG_NODE_DONOR ? "on" : "off",
 			"whether this node is in the primary component");
 	put_row(rsinfo, "leader", leader, "name of the member that orders the writesets");

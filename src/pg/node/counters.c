@@ -22,6 +22,7 @@ mgrepl_counter_is_gauge(MgCounter counter)
 	switch (counter)
 	{
 		case MG_COUNTER_SET_ASIDE_LAST:
+		case MG_COUNTER_MISSING_SEQNOS:
 		case MG_COUNTER_LOG_BYTES:
 		case MG_COUNTER_LOG_FIRST:
 		case MG_COUNTER_LOG_DROPPED:

@@ -25,6 +25,7 @@
 	X(APPLY_HINDERED, "apply_hindered", "times that an applier waited after a transient error, such as a full disk, a full lock table or a held lock") \
 	X(SET_ASIDE, "set_aside", "writesets skipped because a majority could not apply them; saved in mgrepl.gcache_dir/set-aside") \
 	X(SET_ASIDE_LAST, "set_aside_last", "seqno of the last skipped writeset; 0 if none") \
+	X(MISSING_SEQNOS, "missing_seqnos", "seqnos of transactions that a node has kept and the cluster lacks; see missing_transactions") \
 	X(DEFINITIONS_DIFFER, "definitions_differ", "replicated statements after which the schema differed from the origin's; see the server log") \
 	X(NOTIFICATIONS_LOST, "notifications_lost", "writesets of other nodes whose notifications were not delivered on this node because the queue was full or locked") \
 	X(SYNC_WAITS, "sync_waits", "waits before reading (mgrepl.sync_wait, transparent mode)") \

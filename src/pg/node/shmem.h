@@ -26,6 +26,7 @@
 #include "core/monitor.h"
 #include "core/trial.h"
 #include "core/trx.h"
+#include "core/wire.h"
 #include "host/log/segment.h"
 #include "pg/node/debug_point.h"
 #include "pg/node/transfer.h"
@@ -186,6 +187,15 @@ typedef struct MgMemberInfo
 	uint64		held_back_us;	/* commits have waited for it, while this node led */
 	MgSpace		space;
 } MgMemberInfo;
+
+/* The members that are not in the view, but keep their votes (core/voters.h). */
+typedef struct MgVoters
+{
+	bool		are_kept;
+	uint32		n_absent;
+	mg_member	absent[MG_MEMBERS_MAX];
+	char		expel[MG_NAME_BYTES_MAX];	/* a session waits until this one has lost its vote; "": none */
+} MgVoters;
 
 /* Does this data belong to a cluster, so that writes must replicate? */
 typedef enum MgClustered
@@ -515,6 +525,8 @@ typedef struct MgShared
 	uint32		leader_id;
 	uint32		n_members;
 	MgMemberInfo members[MG_MEMBERS_MAX];
+	MgVoters	voters;
+	char		kept_by[MG_REASON_BYTES_MAX * 2];	/* nodes with transactions that the cluster lacks; "": none */
 	char		state_reason[MG_REASON_BYTES_MAX];
 
 	pg_atomic_uint64 counters[MGREPL_COUNTERS_MAX];	/* [atomic] */

@@ -25,6 +25,7 @@
 #include "core/address.h"
 #include "core/base.h"
 #include "core/monitor.h"
+#include "core/node.h"
 #include "core/text.h"
 #include "core/wire.h"
 #include "host/net/resolve.h"
@@ -75,6 +76,7 @@ bool		mgrepl_wan_compression = true;
 bool		mgrepl_wan_local_reads = false;
 int			mgrepl_segment = 0;
 int			mgrepl_weight = 1;
+int			mgrepl_quorum = MG_QUORUM_CURRENT;
 int			mgrepl_commit_timeout_ms = 0;
 int			mgrepl_confirm = MG_CONFIRM_AUTO;
 int			mgrepl_confirm_timeout_ms = 10000;
@@ -113,6 +115,13 @@ static const struct config_enum_entry osu_method_options[] = {
 static const struct config_enum_entry mode_options[] = {
 	{"optimistic", MG_MODE_OPTIMISTIC, false},
 	{"transparent", MG_MODE_TRANSPARENT, false},
+	{NULL, 0, false}
+};
+
+static const struct config_enum_entry quorum_options[] = {
+	{"current", MG_QUORUM_CURRENT, false},
+	{"voters", MG_QUORUM_VOTERS, false},
+	{"members", MG_QUORUM_MEMBERS, false},
 	{NULL, 0, false}
 };
 
@@ -817,6 +826,11 @@ define_membership(void)
 							NULL,
 							&mgrepl_weight, 1, 0, MG_WEIGHT_MAX,
 							PGC_POSTMASTER, 0, NULL, NULL, NULL);
+	DefineCustomEnumVariable("mgrepl.quorum",
+							 "Which nodes count in the quorum.",
+							 "voters: a node that stops or is evicted keeps its votes until it is expelled; members: it loses them; current: the cluster keeps its rule.",
+							 &mgrepl_quorum, MG_QUORUM_CURRENT, quorum_options,
+							 PGC_SIGHUP, 0, NULL, NULL, NULL);
 	DefineCustomIntVariable("mgrepl.segment",
 							"Network segment of this node; nodes in one segment are close to each other.",
 							"The wan_ timeouts apply to members of other segments.",
