@@ -13,6 +13,12 @@
  *
  * If the role itself overloads each node in turn, transfers do not help.  Every member counts
  * them and raises its threshold.
+ *
+ * A path that drops large packets, as with a wrong MTU, blocks a connection at its first large
+ * frame.  The other connections still carry small frames, so the leader would blame the follower
+ * that happened to send a large one.  A leader that has a problem with any member therefore
+ * exchanges a large frame with all members.  If the fault is at the leader, that blocks all its
+ * connections, and the others elect a new leader.  An eviction cannot overtake that frame.
  */
 #include "core/slow_leader.h"
 
@@ -31,6 +37,8 @@
 #define DOUBLINGS_MAX	7
 #define FORGET_US		INT64_C(600000000)	/* then earlier transfers no longer count */
 #define TRANSFER_US		1000000		/* the leader stops ordering for at most this long */
+#define JUMBO_BYTES		9216		/* the largest packet of common networks */
+#define PATH_TESTS		3			/* at most so many in one inactive timeout */
 
 _Static_assert(SAMPLE_MAX_US < THRESHOLD_US, "a single pause causes no transfer");
 _Static_assert((THRESHOLD_US << DOUBLINGS_MAX) < FORGET_US, "the highest threshold can be reached");
@@ -112,6 +120,48 @@ sample_end(mg_node *node)
 	s->next_us = node->now_us + s->pause_us;
 }
 
+/* Returns true if the member is silent, receives nothing, or does not extend its log. */
+static bool
+is_stalled(const mg_node *node, const mg_peer *p)
+{
+	int64_t		limit_us = mg_suspect_us(node, p) / 2;
+
+	if (limit_us < 2 * node->config.keepalive_us)
+		limit_us = 2 * node->config.keepalive_us;
+	return node->now_us - p->heard_us >= limit_us || node->now_us - p->progress_us >= limit_us ||
+		p->link.unanswered_us >= 2 * limit_us;
+}
+
+/*
+ * Sends a frame that needs packets of the full size, and that the member echoes.  It consists of
+ * PROBE messages, which release 1.4 ignores.  Their random numbers withstand compression.
+ */
+static void
+put_large_frame(mg_node *node, int i)
+{
+	for (uint64_t bytes = 0; bytes < JUMBO_BYTES; bytes += sizeof(uint64_t))
+		mg_put_probe(node, i, mg_mix64((uint64_t) node->now_us + bytes), false);
+}
+
+/* While a member is stalled, the leader tests its paths to all members. */
+static void
+test_paths(mg_node *node)
+{
+	mg_slow_leader *s = &node->slow_leader;
+	const mg_peer *p = node->peers;
+
+	if (!node->leading || !mg_active(node) || node->now_us < s->path_test_us)
+		return;
+	while (p < node->peers + MG_PEERS_MAX && !(p->kind == MG_PEER_MEMBER && is_stalled(node, p)))
+		p++;
+	if (p == node->peers + MG_PEERS_MAX)
+		return;
+	s->path_test_us = node->now_us + mg_inactive_us(node, p) / PATH_TESTS;
+	for (int i = 0; i < MG_PEERS_MAX; i++)
+		if (node->peers[i].kind == MG_PEER_MEMBER && node->peers[i].link.up)
+			put_large_frame(node, i);
+}
+
 void
 mg_slow_leader_tick(mg_node *node)
 {
@@ -120,6 +170,7 @@ mg_slow_leader_tick(mg_node *node)
 	int			leader;
 
 	follow_epoch(node);
+	test_paths(node);
 	if (s->ordered != node->ordered)
 	{
 		s->ordered = node->ordered;

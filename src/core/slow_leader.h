@@ -1,9 +1,11 @@
 /*
- * core/slow_leader.h - replaces a leader that answers much more slowly than the other members.
+ * core/slow_leader.h - replaces a leader that answers much more slowly than the other members, or
+ * whose network drops large packets.
  *
- * Private to the core.  This module only chooses when to start an ordinary leadership transfer,
- * so no safety property depends on it.  It sends TIMING messages while entries are being ordered,
- * and only to members that set MG_FRAME_TIMING.
+ * Private to the core.  This module only causes an ordinary leadership transfer or election, so
+ * no safety property depends on it.  It sends TIMING messages while entries are being ordered, and
+ * only to members that set MG_FRAME_TIMING.  While a member is stalled, the leader sends 16 kB of
+ * PROBE messages to each member, three times in an inactive timeout.
  */
 #ifndef MG_CORE_SLOW_LEADER_H
 #define MG_CORE_SLOW_LEADER_H
@@ -31,6 +33,8 @@ typedef struct mg_slow_leader
 	bool		yielded;		/* this node led the epoch and accepted a request */
 	uint32_t	transfers;		/* recent ones; each after the first doubles the threshold */
 	int64_t		transfer_us;	/* time of the last one */
+
+	int64_t		path_test_us;	/* as the leader: earliest time for the next large frames */
 } mg_slow_leader;
 
 extern void mg_slow_leader_tick(mg_node *node);

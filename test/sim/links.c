@@ -4,10 +4,15 @@
  * swap: for a while, names lead to other hosts.  A connection made meanwhile stays with the wrong
  * host after the names are right again.  hole: a proxy keeps a connection open and discards all
  * that is sent.  Neither heals when the faults end; only a redial does.
+ *
+ * Large packets can be dropped on the way to or from a host.  A connection then blocks at its first
+ * large frame, until TCP gives up.  The next connection carries small frames again.
  */
 #include "sim/sim.h"
 
 #define MODE_SEED	UINT64_C(0x6c696e6b73)
+#define PACKET_BYTES	9000
+#define TCP_TIMEOUT_US	(3 * SECOND)
 
 /* In the other seeds a node learns nothing about the other end of a link, as without keys. */
 static bool
@@ -75,6 +80,31 @@ links_hole(world *w, const sim_host *h)
 			}
 }
 
+static void
+tcp_timeout_call(world *w, int host, int peer)
+{
+	sim_conn   *c = &w->hosts[host].conn[peer];
+
+	c->reset = c->reset || c->swallows;
+}
+
+void
+links_send_large(world *w, int from, int to)
+{
+	if (!w->drops_large[from][to])
+		return;
+	for (int peer = 0; peer < MG_PEERS_MAX; peer++)
+	{
+		sim_conn   *c = &w->hosts[from].conn[peer];
+
+		if (c->to != to || !c->up || c->swallows)
+			continue;
+		TRACE(w, from, "a large frame blocks the connection to n%d", to);
+		c->swallows = true;
+		world_call(w, TCP_TIMEOUT_US, tcp_timeout_call, from, peer);
+	}
+}
+
 /* ---- checks ---- */
 
 /* Has every connection that these faults broke been replaced? */
@@ -110,6 +140,8 @@ holds_data(const sim_frame *frame)
 void
 links_send(world *w, const sim_host *h, const sim_conn *c, sim_frame *frame)
 {
+	if (frame->len > PACKET_BYTES)
+		links_send_large(w, h->index, c->to);
 	if (c->swallows)
 		return;
 	w->sum.frames_astray += c->reaches != c->to;
