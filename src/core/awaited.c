@@ -115,10 +115,10 @@ explain_search(mg_node *node, const char *reason)
 		return;
 	if (node->no_leader_us != 0 && node->now_us - node->no_leader_us >= SETTLE_US)
 	{
-		for (uint32_t m = 0; m < node->latest.n; m++)
+		for (uint32_t m = 0; m < mg_view_size(&node->latest); m++)
 			add_silent(node, &list, &node->latest.members[m]);
-		for (uint32_t m = 0; mg_is_joint(node) && m < node->old.n; m++)
-			if (mg_view_find(&node->latest, node->old.members[m].id) < 0)
+		for (uint32_t m = 0; mg_is_joint(node) && m < mg_view_size(&node->old); m++)
+			if (mg_view_find_voter(&node->latest, node->old.members[m].id) < 0)
 				add_silent(node, &list, &node->old.members[m]);
 	}
 	snprintf(start, sizeof(start), "%s; waiting for", reason);

@@ -128,6 +128,8 @@ is_stalled(const mg_node *node, const mg_peer *p)
 
 	if (limit_us < 2 * node->config.keepalive_us)
 		limit_us = 2 * node->config.keepalive_us;
+	if (mg_is_absent(node, p->member))
+		return false;			/* there is no eviction left to prevent */
 	return node->now_us - p->heard_us >= limit_us || node->now_us - p->progress_us >= limit_us ||
 		p->link.unanswered_us >= 2 * limit_us;
 }

@@ -124,6 +124,44 @@ availability_slow_leader(world *w)
 	end_starvation(w);
 }
 
+/*
+ * Large packets to the leader are lost, or from it, or both.  Only one of its connections has a
+ * large frame to carry.  The leader must be replaced, and must not evict that follower.
+ */
+void
+availability_large_packets(world *w)
+{
+	sim_host   *old = leader_of(w);
+	bool		inbound = percent(w, 66);
+	bool		outbound = !inbound || percent(w, 50);
+	sim_host   *follower = &w->hosts[rnd(w, (uint64_t) w->n)];
+	mg_member_id member = follower->identity;
+	int64_t		end_us = w->now + w->inactive_us + HANDOVER_US;
+
+	if (old == NULL || w->suspect_us < SECOND || w->inactive_us < 5 * w->suspect_us ||
+		!is_well_connected(w) || !is_dispensable(w, old) || follower == old ||
+		!host_works(follower) || follower->role != MG_ROLE_DATA)
+		return;
+	w->sum.large_packets_lost++;
+	w->load = percent(w, 50);
+	for (int i = 0; i < w->n; i++)
+	{
+		w->drops_large[i][old->index] = inbound;
+		w->drops_large[old->index][i] = outbound;
+	}
+	while (host_leads(old) || leader_of(w) == NULL)
+	{
+		if (w->now >= end_us)
+			sim_stuck(w, "%s loses large packets, and no other member has taken over", old->name);
+		links_send_large(w, inbound ? follower->index : old->index,
+						 inbound ? old->index : follower->index);
+		fault_run_for(w, 50 * MS);
+	}
+	if (mg_view_find(last_view(w), member) < 0)
+		sim_fail(w, "%s is evicted because its leader loses large packets", follower->name);
+	memset(w->drops_large, 0, sizeof(w->drops_large));
+}
+
 static void
 set_drained(world *w, sim_host *h, bool drained)
 {

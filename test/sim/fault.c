@@ -1040,6 +1040,7 @@ fault_run(world *w)
 	{
 		availability_slow_leader(w);
 		availability_drain(w);
+		availability_large_packets(w);
 	}
 	else if (availability_stop_all(w))
 		majority_comes_back(w);

@@ -45,7 +45,7 @@
 	X(frames) X(frames_lost) X(frames_doubled) X(frames_damaged) X(joins) X(leaves) X(left_alone) \
 	X(snapshots) X(snapshots_failed) X(desyncs) X(restored_copies) X(unnoticed_copies) X(lies) X(doubts) X(ended) X(join_refusals) X(asked_again) X(recycled) X(dropped_though_needed) X(log_reads) \
 	X(bootstraps_refused) X(bootstraps_forced) X(minority_failed) X(came_back_without) X(arbitrator_runs) \
-	X(redials) X(links_holed) X(frames_astray) \
+	X(redials) X(links_holed) X(large_packets_lost) X(frames_astray) \
 	X(thin_payload) X(thin_carried) X(frames_compressible) X(relayed) X(sick_relays) \
 	X(starved) X(all_starved) X(leaders_relieved) X(all_shut_down) \
 	X(clean_stops) X(absences) X(returns) X(expulsions) X(rule_changes) X(stop_scenes) X(damaged_members) \
@@ -526,6 +526,7 @@ typedef struct world
 	int64_t		latency[HOSTS_MAX][HOSTS_MAX];
 	int			misled_by[HOSTS_MAX][HOSTS_MAX];	/* from, to: the name leads so many hosts further ... */
 	int64_t		misled_until;	/* ... until then */
+	bool		drops_large[HOSTS_MAX][HOSTS_MAX];	/* from, to: large packets are lost */
 	int64_t		jitter_us;
 	int			loss;			/* in 1000 */
 	int			doubling;
@@ -683,6 +684,7 @@ extern void machine_close(sim_host *h);	/* the process has ended */
 extern int	links_resolve(const world *w, int from, int to);	/* where a new connection leads */
 extern void links_swap(world *w, int64_t for_us);
 extern void links_hole(world *w, const sim_host *h);
+extern void links_send_large(world *w, int from, int to);	/* blocks the connection if drops_large */
 extern bool links_are_right(const world *w);
 extern void links_send(world *w, const sim_host *h, const sim_conn *c, sim_frame *frame);
 extern void links_check_host(world *w, const sim_host *h);
@@ -897,6 +899,7 @@ extern void fault_spoil(world *w, sim_host *h, mg_seqno seqno);
 extern void availability_starve(world *w, sim_host *h, int64_t for_us);
 extern void availability_slow_leader(world *w);
 extern void availability_drain(world *w);
+extern void availability_large_packets(world *w);
 extern bool availability_stop_all(world *w);
 
 /* ---- voters.c ---- */

@@ -617,8 +617,8 @@ mg_on_probe(mg_node *node, const mg_frame_header *fh, int i, mg_reader *r)
 	}
 	else if (node->leading && mg_member_is_over(node, fh->member))
 		mg_put_not_member(node, i, fh->member, MG_NO_MEMBER_VIEW, fh->incarnation);
-	else if (node->leading && mg_view_find(&node->latest, fh->member) >= 0)
-		mg_put_probe(node, i, number, true);
+	else if (node->leading ? mg_view_find(&node->latest, fh->member) >= 0 : fh->member == node->leader)
+		mg_put_probe(node, i, number, true);	/* a leader asks to test the path (slow_leader.c) */
 }
 
 static bool
