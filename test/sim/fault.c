@@ -708,13 +708,21 @@ all_quiet(world *w)
 	return true;
 }
 
+/* A member whose data differs cannot be rebuilt while the others need its vote. */
+static bool
+stays_for_its_vote(const sim_host *h)
+{
+	return h->running && mg_node_differs(h->node) && mg_node_view(h->node)->n_absent > 0;
+}
+
 static bool
 survivors_write(world *w)
 {
 	for (int i = 0; i < w->n; i++)
 	{
 		sim_host   *h = &w->hosts[i];
-		if (!h->out && !h->gone && (!host_works(h) || (h->role == MG_ROLE_DATA && h->n_acked == 0)))
+
+		if (!h->out && !h->gone && !stays_for_its_vote(h) && (!host_works(h) || (h->role == MG_ROLE_DATA && h->n_acked == 0)))
 			return false;
 	}
 	return true;

@@ -95,7 +95,7 @@ wait_for_removal(const char *name)
 					 errdetail("That requires a majority of the votes."),
 					 errhint("Repeat the command on a node that is SYNCED.")));
 		(void) WaitLatch(MyLatch, WL_LATCH_SET | WL_TIMEOUT | WL_EXIT_ON_PM_DEATH, POLL_MS,
-						 MgWaitEvent(COMMAND));
+						 MgWaitEvent(PROVIDER));
 		ResetLatch(MyLatch);
 		CHECK_FOR_INTERRUPTS();
 	}
