@@ -49,8 +49,8 @@ redirect_library(struct dl_phdr_info *info, size_t info_size, void *arg)
 		if (p->p_type == PT_LOAD &&
 			(uintptr_t) redirect_library >= start && (uintptr_t) redirect_library < end)
 			return 0;
-		if (p->p_type == PT_LOAD && request->inside >= start && request->inside < end)
-			is_wanted = true;
+		if (p->p_type == PT_LOAD && !is_wanted)
+			is_wanted = request->inside >= start && request->inside < end;
 		if (p->p_type == PT_GNU_RELRO)
 		{
 			closed_from = start;
