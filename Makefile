@@ -11,6 +11,7 @@
 #   CFLAGS, CPPFLAGS, LDFLAGS   added after the default flags of every program and library
 #   COPT=-O0                    added last, when compiling and when linking
 #   HTTP=yes|no                 the HTTP endpoint; by default, built if libmicrohttpd is found
+#   LINKDIR=dir                 where make install links mgreplctl; empty for no link
 #   WERROR=1                    warnings are errors, until WERROR=0 or make clean
 #
 # The core is built without PostgreSQL's include path: a slip does not compile.
@@ -211,10 +212,37 @@ uninstall: uninstall-programs
 uninstall-programs:
 	rm -f $(addprefix '$(DESTDIR)$(bindir)'/,$(notdir $(SCRIPTS_built) $(SCRIPTS)))
 
-# For a machine without PostgreSQL: the arbitrator, its unit for systemd and an
-# example of its configuration.
 PREFIX ?= /usr/local
 
+# The bindir of a system-wide PostgreSQL is usually not on the PATH, so mgreplctl gets a link there.
+# A copy would not find the programs beside it.  A private installation changes nothing outside its
+# own directories.
+SYSTEM_BINDIR = $(filter-out /usr/bin /usr/local/bin,$(filter /usr/% /opt/%,$(bindir)))
+LINKDIR ?= $(if $(SYSTEM_BINDIR),$(PREFIX)/bin)
+CTL_LINK = $(DESTDIR)$(LINKDIR)/mgreplctl
+
+.PHONY: install-link uninstall-link install-http-note
+install: install-link install-http-note
+uninstall: uninstall-link
+
+ifneq ($(filter-out $(abspath $(bindir)),$(abspath $(LINKDIR))),)
+# The owner of a PostgreSQL below /opt may lack the permission.  That need not fail the installation.
+install-link: all
+	mkdir -p '$(DESTDIR)$(LINKDIR)' && ln -sfT '$(bindir)/mgreplctl' '$(CTL_LINK)' || \
+		echo 'note: mgreplctl is not linked; add $(bindir) to your PATH' >&2
+
+# The link may belong to the installation for another PostgreSQL by now.
+uninstall-link:
+	[ "$$(readlink '$(CTL_LINK)')" != '$(bindir)/mgreplctl' ] || rm '$(CTL_LINK)'
+endif
+
+ifeq ($(WITH_HTTP)$(USER_HTTP),)
+install-http-note: all
+	@echo 'note: without libmicrohttpd, this build has no /health, /metrics or status page' >&2
+endif
+
+# For a machine without PostgreSQL: the arbitrator, its unit for systemd and an
+# example of its configuration.
 .PHONY: install-arbitrator
 install-arbitrator: $(ARBITRATOR)
 	install -d $(DESTDIR)$(PREFIX)/bin $(DESTDIR)$(PREFIX)/lib/systemd/system $(DESTDIR)$(PREFIX)/share/doc/mgrepl

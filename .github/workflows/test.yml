@@ -64,7 +64,7 @@ jobs:
       - uses: actions/checkout@v4
         with:
           fetch-depth: 0 # the test also runs the entrypoint of release 1.3
-      - run: bash test/deps demo libmicrohttpd-dev
+      - run: bash test/deps demo
       - run: make -j"$(nproc)" HTTP=yes && make install
       - run: make test-container
       - run: make test-maintenance test-groups
