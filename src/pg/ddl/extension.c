@@ -35,10 +35,12 @@
 #include "pg/util/extension.h"
 
 /*
- * The name under which a question asks for mgrepl itself.  Release 1.3 cannot apply the statement
- * even if newer files are installed, and reports this name as missing.
+ * The names under which a question asks for mgrepl itself.  A package installs the scripts of a
+ * release before the server loads its library, so the files alone do not suffice.  Release 1.4
+ * checks only the files.  It knows only the second name, and reports the first as missing.
  */
-#define OWN_LIBRARY		"mgrepl/library"
+#define OWN_LIBRARY		"mgrepl/loaded"
+#define OWN_LIBRARY_1_4	"mgrepl/library"
 
 /* What the statement needs: the extension, and with CASCADE what that needs and is not here yet; each before what needs it. */
 static const char *const needed_sql =
@@ -52,6 +54,20 @@ static const char *const needed_sql =
 
 static const char *const have_sql =
 	"SELECT 1 FROM pg_catalog.pg_available_extension_versions() v WHERE v.name = $1 AND v.version = $2";
+
+static const char *
+name_in_question(const char *name, const char *version)
+{
+	if (strcmp(name, OWN_EXTENSION) != 0)
+		return name;
+	return strverscmp(version, "1.4") > 0 ? OWN_LIBRARY : OWN_LIBRARY_1_4;
+}
+
+static bool
+is_own_library(const char *name)
+{
+	return strcmp(name, OWN_LIBRARY) == 0 || strcmp(name, OWN_LIBRARY_1_4) == 0;
+}
 
 /* ---- extensions that cannot be replicated ---- */
 
@@ -151,7 +167,7 @@ find_needed(const char *name, const char *version, const char *schema, mg_buf *q
 		char	   *needed = SPI_getvalue(SPI_tuptable->vals[i], SPI_tuptable->tupdesc, 1);
 		char	   *needed_version = SPI_getvalue(SPI_tuptable->vals[i], SPI_tuptable->tupdesc, 2);
 
-		mg_buf_put_text(question, strcmp(needed, OWN_EXTENSION) == 0 ? OWN_LIBRARY : needed);
+		mg_buf_put_text(question, name_in_question(needed, needed_version));
 		mg_buf_put_text(question, needed_version);
 		if (strcmp(needed, name) == 0)
 			own = MemoryContextStrdup(caller, needed_version);
@@ -178,7 +194,7 @@ refuse_old_version(const char *version)
 static void
 report_objection(const MgObjection *no)
 {
-	if (strcmp(no->what, OWN_LIBRARY) == 0)
+	if (is_own_library(no->what))
 		ereport(ERROR,
 				(errcode(ERRCODE_FEATURE_NOT_SUPPORTED),
 				 errmsg("this version of extension \"%s\" is not available on node \"%s\"", OWN_EXTENSION, no->member),
@@ -265,6 +281,14 @@ is_here(const char *name, const char *version)
 	return here;
 }
 
+static bool
+is_usable(const char *name, const char *version)
+{
+	if (is_own_library(name))
+		return strverscmp(version, MGREPL_VERSION) <= 0 && is_here(OWN_EXTENSION, version);
+	return is_here(name, version);
+}
+
 void
 mgrepl_ddl_find_missing_files(mg_reader *asked, char missing[NAMEDATALEN])
 {
@@ -275,7 +299,7 @@ mgrepl_ddl_find_missing_files(mg_reader *asked, char missing[NAMEDATALEN])
 	{
 		mg_read_text(asked, name, sizeof(name));
 		mg_read_text(asked, version, sizeof(version));
-		if (!asked->bad && !is_here(strcmp(name, OWN_LIBRARY) == 0 ? OWN_EXTENSION : name, version))
+		if (!asked->bad && !is_usable(name, version))
 			strlcpy(missing, name, NAMEDATALEN);
 	}
 }
