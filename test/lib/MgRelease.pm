@@ -55,15 +55,22 @@ sub run
 	return $code->();
 }
 
-# A running cluster of this release; the parameters are those of MgCluster->new.  It has as much
-# of the default configuration as the release supports.
-sub cluster
+# Adapts parameters of MgCluster->new to this release: its library, and as much of the default
+# configuration as it supports.
+sub options
 {
 	my ($self, %p) = @_;
 	$p{conf} .= "dynamic_library_path = '$self->{dir}:\$libdir'\n";
 	%p = (keys => 0, %p) if $self->{version} < 1.1;
 	%p = (mode => '', databases => '', %p) if $self->{version} < 1.3;
-	return $self->run(sub { MgCluster->new(main => 'postgres', %p) });
+	return %p;
+}
+
+# A running cluster of this release; the parameters are those of MgCluster->new.
+sub cluster
+{
+	my ($self, %p) = @_;
+	return $self->run(sub { MgCluster->new(main => 'postgres', $self->options(%p)) });
 }
 
 # Starts a stopped node with this release.
@@ -83,6 +90,17 @@ sub upgrade
 		$c->node($i)->append_conf('postgresql.conf', "dynamic_library_path = '\$libdir'\n");
 		$c->node($i)->start;
 	}
+	return;
+}
+
+# Waits until all nodes are synced members with a weight, and have the same commits.
+sub wait_for_all
+{
+	my ($c) = @_;
+	$c->wait_synced($_) for $c->all;
+	$c->wait_sql($_, 'SELECT count(*) FROM mgrepl.members WHERE weight > 0 AND synced', $c->size)
+	  for $c->all;
+	$c->settle;
 	return;
 }
 

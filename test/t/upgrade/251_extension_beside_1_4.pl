@@ -1,5 +1,5 @@
-# The extension cannot be created outside the main database while a member runs release 1.3.
-# Row locks work under a leader of either release.
+# Outside the main database, the extension cannot get the current version while a member runs
+# release 1.4.  Row locks and the list of sessions work with both releases.
 
 use strict;
 use warnings;
@@ -9,25 +9,18 @@ use MgCluster;
 use MgRelease;
 use Test::More;
 
-my $c = MgRelease->new('1.3')->cluster(nodes => 2, mode => 'transparent');
+my $c = MgRelease->new('1.4')->cluster(nodes => 2, mode => 'transparent');
 my $app = $c->in('app');
-
-sub all_synced
-{
-	$c->wait_sql($_, 'SELECT count(*) FROM mgrepl.members WHERE weight > 0 AND synced', 2) for 1, 2;
-	$c->wait_synced($_) for 1, 2;
-	return;
-}
 
 sub upgrade
 {
 	my ($i) = @_;
 	$c->node($i)->stop;
 	MgRelease::upgrade($c, $i);
-	return all_synced();
+	return MgRelease::wait_for_all($c);
 }
 
-# Each node locks enough rows to keep the table, which the two releases do differently.
+# Each node locks enough rows to keep the table.
 sub row_locks_work
 {
 	my ($leader) = @_;
@@ -51,20 +44,20 @@ row_locks_work(2);
 # Node 2 now sees the new scripts but runs the old library, as after the upgrade of a package.
 $c->node(2)->stop;
 $c->node(2)->start;
-all_synced();
-is($c->status(2, 'version'), '1.3', 'node 2 runs release 1.3');
+MgRelease::wait_for_all($c);
+is($c->status(2, 'version'), '1.4', 'node 2 runs release 1.4');
 row_locks_work(1);
 $app->refuses(1, 'CREATE EXTENSION mgrepl', '0A000', qr/not available on node "n2"/,
 	'CREATE EXTENSION is refused');
-
-my $listed = $c->try(1, q{BEGIN; ALTER EXTENSION mgrepl UPDATE;
-	SELECT DISTINCT node FROM mgrepl.sessions; SELECT mgrepl.cancel_backend('n2', 0); ROLLBACK});
-like($listed->{err}, qr/WARNING: .*list sessions on node "n2": the node runs release 1\.3/,
-	'mgrepl.sessions omits the older member');
-like($listed->{err}, qr/ERROR: +0A000: could not signal/, 'its sessions cannot be signaled');
+$app->sql(1, q{CREATE EXTENSION mgrepl VERSION '1.4'});
+$app->refuses(1, 'ALTER EXTENSION mgrepl UPDATE', '0A000', qr/not available on node "n2"/,
+	'and so is an update');
+$app->sql(2, q{DROP EXTENSION mgrepl; CREATE EXTENSION mgrepl VERSION '1.4'});
+is($app->sql($_, 'SELECT count(DISTINCT node) FROM mgrepl.sessions'), 2,
+	"node $_ lists the sessions of both releases") for $c->all;
 
 upgrade(2);
-$app->sql(1, 'CREATE EXTENSION mgrepl');
+$app->sql(1, 'ALTER EXTENSION mgrepl UPDATE');
 my $outdated = q{SELECT node FROM mgrepl.advice WHERE finding ~ 'outdated in postgres'};
 is($app->sql(2, $outdated), 'n1, n2', 'then it works, and reports the outdated main database');
 $c->sql(1, 'ALTER EXTENSION mgrepl UPDATE');

@@ -1,0 +1,83 @@
+# A cluster of release 1.4 in the README's configuration is upgraded node by node, under load.
+# One of its nodes crashes instead of stopping.
+
+use strict;
+use warnings;
+
+use MgNetns;
+use MgCluster;
+use MgLocks qw(must);
+use MgRelease;
+use MgRoaming;
+use Test::More;
+
+my $c = MgRelease->new('1.4')->cluster(nodes => 3, mode => 'transparent', setup => $MgRoaming::tables . q{
+CREATE ROLE watcher;
+GRANT EXECUTE ON FUNCTION mgrepl.mark(text) TO watcher;
+CREATE DATABASE shop;
+\c shop
+CREATE EXTENSION mgrepl;
+CREATE TABLE big (id int PRIMARY KEY, n int, filler text);
+CREATE TABLE orders (id serial PRIMARY KEY)});
+my $shop = $c->in('shop');
+is($c->status(1, 'version'), '1.4', 'the cluster runs release 1.4');
+
+$shop->sql($_, 'INSERT INTO orders DEFAULT VALUES') for $c->all;
+$c->node(2)->stop('immediate');
+
+# Node 2 will get this transaction from a gcache.
+my $big_rows = 20_000;
+my $big_sum = 'SELECT count(*), sum(n) FROM big';
+$shop->sql(1, "INSERT INTO big SELECT g, 0, repeat('x', 130) FROM generate_series(1, $big_rows) g");
+
+my $clients = MgRoaming->start($c, clients => 2);
+my $orders = 3;
+
+for my $i (2, 3, 1)
+{
+	my $holder = $c->session($i == 1 ? 2 : 1);
+	must($holder, 'SELECT pg_advisory_lock(1)');
+	$c->node($i)->stop('smart') if $i != 2;
+	MgRelease::upgrade($c, $i);
+	MgRelease::wait_for_all($c);
+	$c->wait_sql($i, 'SELECT pg_try_advisory_xact_lock(2)', 't');
+	is($c->sql($i, 'SELECT pg_try_advisory_lock(1)'), 'f', "node $i is upgraded: a lock still holds");
+	$holder->quit;
+	if ($i == 2)
+	{
+		is($shop->sql(2, $big_sum), "$big_rows|0", 'a large transaction is applied from the gcache');
+		$shop->sql($_, "UPDATE big SET n = n + 1, filler = repeat('$_', 130)")
+		  for 1, 2;
+		is($shop->sql($_, $big_sum), "$big_rows|" . 2 * $big_rows,
+			"node $_ has the large transactions of both releases") for $c->all;
+		is($c->status($_, 'frames_damaged'), 0, "node $_ could read all frames") for $c->all;
+	}
+	for my $writer ($c->all)
+	{
+		$shop->sql($writer, "ALTER TABLE orders ADD c$orders int;
+			BEGIN; INSERT INTO orders DEFAULT VALUES; ANALYZE orders; COMMIT");
+		$orders++;
+		$c->settle;
+	}
+	is($shop->sql($_, 'SELECT count(*) FROM orders'), $orders, "node $i is upgraded: rows of node $_")
+	  for $c->all;
+	$clients->goes_on("node $i is upgraded");
+}
+
+$c->sql($_, 'ALTER EXTENSION mgrepl UPDATE') for $c->all;
+$shop->sql(1, 'ALTER EXTENSION mgrepl UPDATE');
+$clients->goes_on('the extension is updated');
+$clients->stop($c->all);
+
+is($c->sql(1, q{SELECT has_function_privilege('watcher', 'mgrepl.mark(text)', 'EXECUTE')}),
+	't', 'a granted privilege is kept');
+is($c->sql(1, q{SELECT count(*) FROM pg_init_privs WHERE initprivs::text ~ 'watcher'}),
+	0, 'and pg_dump does not take it for a default');
+$c->sql($_, 'SET mgrepl.replicate = off; REVOKE ALL ON FUNCTION mgrepl.mark(text) FROM watcher')
+  for $c->all;
+is($shop->sql(2, q{SELECT extversion FROM pg_extension WHERE extname = 'mgrepl'}),
+	$c->status(2, 'version'), 'the update of a further database is replicated');
+is($c->sql(1, 'SELECT count(*) FROM mgrepl.drift'), 0, 'the nodes agree');
+MgRelease::same_objects_as_new($c, 1);
+
+done_testing();
