@@ -63,6 +63,7 @@ sub options
 	$p{conf} .= "dynamic_library_path = '$self->{dir}:\$libdir'\n";
 	%p = (keys => 0, %p) if $self->{version} < 1.1;
 	%p = (mode => '', databases => '', %p) if $self->{version} < 1.3;
+	%p = (quorum => '', %p) if $self->{version} < 1.5;
 	return %p;
 }
 
