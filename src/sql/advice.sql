@@ -167,17 +167,16 @@ CREATE VIEW mgrepl.settings AS
     WITH fact AS MATERIALIZED (
         SELECT DISTINCT f.node, f.name, f.value FROM mgrepl.fact_rows() f WHERE f.kind IN ('own', 'node')
     ), node AS (
-        SELECT f.node, pg_catalog.bool_or(f.name = 'lacks workers') AS follows,
-            pg_catalog.bool_or(f.name = 'answer' AND f.value = 'complete') AS complete
+        SELECT f.node, pg_catalog.bool_or(f.name = 'lacks workers') AS follows
         FROM fact f GROUP BY f.node
         UNION ALL
-        SELECT h.name, false, false FROM mgrepl.member_health h
+        SELECT h.name, false FROM mgrepl.member_health h
         WHERE h.role = 'data' AND h.name NOT IN (SELECT f.node FROM fact f)
     )
     SELECT e[1] AS name, e[3] AS value, n.node,
         coalesce(pg_catalog.split_part(f.value, '|', 1), CASE WHEN n.follows THEN 'pending' ELSE 'deferred' END) AS state,
         CASE WHEN n.follows THEN (pg_catalog.regexp_match(f.value, '[|](.*)'))[1]
-            WHEN n.complete THEN 'the node needs mgrepl 1.4' ELSE 'the node is absent or did not respond' END AS detail
+            ELSE 'the node is absent or did not respond' END AS detail
     FROM pg_catalog.pg_roles r, pg_catalog.unnest(r.rolconfig) item,
         pg_catalog.regexp_match(item, '^mgrepl_set[.]([^=]+)=([0-9]+)(?: (.*))?$') e
         CROSS JOIN node n LEFT JOIN fact f ON f.node = n.node AND f.name = pg_catalog.concat_ws(' ', 'entry', e[1], e[2])

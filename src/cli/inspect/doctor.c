@@ -487,7 +487,7 @@ compare_types_in(const PGresult *databases, int row, PGconn *conn, const char *n
 		snprintf(finding, sizeof(finding), "type OIDs in database \"%s\" differ from those on %s: %s (%s in all)",
 				 database, self, PQgetvalue(found, 0, 2), PQgetvalue(found, 0, 0));
 		snprintf(remedy, sizeof(remedy),
-				 "Once all members run mgrepl 1.4 or later, repair one node at a time: set mgrepl.sst_donor to %s there, reload, "
+				 "Repair one node at a time: set mgrepl.sst_donor to %s there, reload, "
 				 "run SELECT mgrepl.leave(), then SELECT mgrepl.rebuild('gcomm://%s'), and wait until it is SYNCED. "
 				 "Then reset mgrepl.sst_donor and restart the applications.", self, address);
 		if (PQgetvalue(found, 0, 1)[0] == 't')

@@ -18,6 +18,7 @@
 #include "catalog/pg_constraint.h"
 #include "catalog/pg_proc.h"
 #include "catalog/pg_trigger.h"
+#include "commands/extension.h"
 #include "commands/tablecmds.h"
 #include "commands/trigger.h"
 #include "executor/spi.h"
@@ -40,6 +41,7 @@
 #include "pg/ddl/concurrent/steps.h"
 #include "pg/groups/ddl.h"
 #include "pg/groups/map.h"
+#include "pg/util/extension.h"
 #include "pg/writeset/ready.h"
 
 /* Evaluates an SQL expression as a superuser. */
@@ -409,6 +411,16 @@ set_constraints(const ConstraintsSetStmt *stmt)
 		AfterTriggerSetState(&local);
 }
 
+/*
+ * mgrepl's update script replaces functions that sharded tables use, such as their triggers.  The
+ * groups have their own copy of the extension, so they need not follow.
+ */
+static bool
+runs_own_script(void)
+{
+	return creating_extension && CurrentExtensionObject == get_extension_oid(OWN_EXTENSION, true);
+}
+
 void
 mgrepl_groups_ddl_run(Node *stmt, ProcessUtilityContext context, void (*run) (void *arg), void *arg)
 {
@@ -416,7 +428,7 @@ mgrepl_groups_ddl_run(Node *stmt, ProcessUtilityContext context, void (*run) (vo
 	Statement	statement = {0};
 
 	if (mgrepl_is_applier || !mgrepl_map_forward_ddl || context == PROCESS_UTILITY_SUBCOMMAND ||
-		IsBinaryUpgrade || IsA(stmt, ExecuteStmt) ||
+		IsBinaryUpgrade || IsA(stmt, ExecuteStmt) || runs_own_script() ||
 		!(IsA(stmt, TruncateStmt) || GetCommandLogLevel(stmt) == LOGSTMT_DDL ||
 		  (IsA(stmt, ConstraintsSetStmt) &&
 		   IsInTransactionBlock(context == PROCESS_UTILITY_TOPLEVEL))) || !mgrepl_map_has_groups())
