@@ -73,6 +73,12 @@ groups:
         annotations:
           summary: "{{ $labels.instance }} skipped a transaction; see mgrepl.skipped_writesets"
 
+      - alert: MgreplTransactionsMissing
+        expr: mgrepl_missing_seqnos > 0
+        labels: {severity: critical}
+        annotations:
+          summary: "A node has transactions that the cluster lacks; run mgreplctl doctor on {{ $labels.instance }}"
+
       - alert: MgreplSchemaDiffers
         expr: mgrepl_definitions_differ_total > 0
         labels: {severity: warning}

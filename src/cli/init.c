@@ -306,6 +306,7 @@ collect_settings(plan *p, PGconn *conn)
 		(p->cluster_name == NULL ||
 		 conf_set(&node->settings, "mgrepl.cluster_name", p->cluster_name)) &&
 		cli_setup_default(node, "mgrepl.mode", "transparent") &&
+		cli_setup_default(node, "mgrepl.quorum", "voters") &&
 		cli_setup_default(node, "mgrepl.sst_conninfo", ACCESS_CONNINFO) &&
 		show(conn, "listen_addresses", value) && cli_setup_listen(node, value, false) &&
 		show(conn, "wal_level", value) &&

@@ -118,6 +118,7 @@ append_settings(const place *p)
 			"mgrepl.cluster_address = 'gcomm://%s'\n"
 			"mgrepl.databases = '*'\n"
 			"mgrepl.mode = transparent\n"
+			"mgrepl.quorum = voters\n"
 			"mgrepl.gcache_size = '128MB'\n"
 			"port = %d\n"
 			"listen_addresses = '127.0.0.1'\n"

@@ -21,6 +21,7 @@ case $1 in
 			mgrepl.listen_address = '127.0.0.1:$(mg_free_port 17401)'
 			mgrepl.mode = ${MG_MODE:-transparent}
 			mgrepl.databases = '*'
+			mgrepl.quorum = voters
 			mgrepl.key_file = '$dir.key'
 			listen_addresses = ''
 			unix_socket_directories = '$(dirname "$dir")'

@@ -116,6 +116,17 @@ tests:
             value: 1
   - interval: 1m
     input_series:
+      - series: 'mgrepl_missing_seqnos{instance="a"}'
+        values: 0x10 13x30
+    promql_expr_test:
+      - {expr: *firing, eval_time: 10m}
+      - expr: *firing
+        eval_time: 40m
+        exp_samples:
+          - labels: '{alertname="MgreplTransactionsMissing",severity="critical",instance="a"}'
+            value: 1
+  - interval: 1m
+    input_series:
       - series: 'mgrepl_definitions_differ_total{instance="a"}'
         values: 0x10 1x30
     promql_expr_test:

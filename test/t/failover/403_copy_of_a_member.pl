@@ -1,0 +1,50 @@
+# A copy of a member that has met its running original stays out until mgrepl.join().
+
+use strict;
+use warnings;
+
+use MgCluster;
+use PostgreSQL::Test::Utils;
+use Test::More;
+
+my $c = MgCluster->new(nodes => 3, setup => 'CREATE TABLE t (id int PRIMARY KEY)');
+my $reason = 'SELECT node_state_reason FROM mgrepl.stat_node';
+my $is_copy = "SELECT ($reason) ~ 'is a copy of a member'";
+my $address = q{SELECT address FROM mgrepl.voters WHERE name = 'n3'};
+
+my $copy = $c->add_place;
+my $files = $c->node($copy)->data_dir;
+$c->node(3)->stop;
+system_or_bail(qw(cp -a), $c->node(3)->data_dir, $files);
+$c->start_node(3);
+$c->wait_synced(3);
+append_to_file("$files/postgresql.conf",
+	    'port = ' . $c->node($copy)->port . "\n"
+	  . "mgrepl.listen_address = '" . $c->address($copy) . "'\n");
+$c->start_node($copy);
+$c->wait_sql($copy, $is_copy);
+like(MgCluster::tool('', 'doctor', '-d', $c->node($copy)->connstr('postgres'))->{out},
+	qr/is\ a\ copy\ of\ a\ member/x, 'doctor names the copy');
+
+# The original is away while the copy starts, which is when a node tries to join.
+$c->node(3)->stop;
+$c->wait_size(2, 1, 2);
+$c->node($copy)->restart;
+$c->wait_sql($copy, $is_copy);
+$c->refuses($copy, 'INSERT INTO t VALUES (1)', '55000', qr/has\ not\ joined/x,
+	'the copy accepts no write');
+$c->start_node(3);
+$c->wait_synced(3);
+is($c->sql(1, $address), $c->address(3), 'the original has its place again');
+
+# ---- the operator replaces the original ----
+$c->node(3)->stop;
+$c->wait_size(2, 1, 2);
+$c->join_node($copy, 1);
+$c->sql($copy, 'INSERT INTO t VALUES (1)');
+is($c->sql(1, $address), $c->address($copy), 'after mgrepl.join() the copy is the member');
+$c->node($copy)->restart;
+$c->wait_synced($copy);
+is($c->sql($copy, 'SELECT count(*) FROM t'), 1, 'and returns by itself');
+
+done_testing();
