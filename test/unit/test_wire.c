@@ -324,6 +324,36 @@ view_comes_back(void **state)
 }
 
 static void
+absent_members_come_back(void **state)
+{
+	mg_view		view;
+	mg_view		back;
+	size_t		left;
+
+	(void) state;
+	for (uint32_t absent = 0; absent < MG_MEMBERS_MAX; absent++)
+	{
+		mg_buf		to = {0};
+
+		random_view(&view, MG_MEMBERS_MAX);
+		view.keeps_votes = true;
+		view.n -= absent;
+		view.n_absent = absent;
+		mg_view_encode(&to, &view);
+		assert_int_equal(decode_view(to.data, to.len, &back, &left), MG_OK);
+		assert_true(left == 0 && back.keeps_votes && back.n == view.n && back.n_absent == absent);
+		for (uint32_t i = 0; i < MG_MEMBERS_MAX; i++)
+		{
+			assert_true(back.members[i].id == view.members[i].id);
+			assert_true(back.members[i].weight == view.members[i].weight);
+			assert_string_equal(back.members[i].name, view.members[i].name);
+		}
+		assert_int_not_equal(decode_view(to.data, to.len - 1, &back, &left), MG_OK);
+		mg_buf_free(&to);
+	}
+}
+
+static void
 every_truncated_view_is_refused(void **state)
 {
 	mg_view		view;
@@ -620,6 +650,7 @@ main(void)
 		cmocka_unit_test(another_version_is_named),
 		cmocka_unit_test(what_is_no_message_ends_the_frame),
 		cmocka_unit_test(view_comes_back),
+		cmocka_unit_test(absent_members_come_back),
 		cmocka_unit_test(every_truncated_view_is_refused),
 		cmocka_unit_test(limits_of_a_view_are_kept),
 		cmocka_unit_test(texts_of_a_view_are_checked),

@@ -12,17 +12,34 @@ my $reason = 'SELECT node_state_reason FROM mgrepl.stat_node';
 my $is_copy = "SELECT ($reason) ~ 'is a copy of a member'";
 my $address = q{SELECT address FROM mgrepl.voters WHERE name = 'n3'};
 
+sub start_copy
+{
+	my ($i) = @_;
+	append_to_file($c->node($i)->data_dir . '/postgresql.conf',
+		sprintf "port = %d\nmgrepl.listen_address = '%s'\n", $c->node($i)->port, $c->address($i));
+	$c->start_node($i);
+	$c->wait_sql($i, $is_copy);
+	return;
+}
+
 my $copy = $c->add_place;
-my $files = $c->node($copy)->data_dir;
-$c->node(3)->stop;
-system_or_bail(qw(cp -a), $c->node(3)->data_dir, $files);
-$c->start_node(3);
+my $clone = $c->add_place;
+
+# ---- a clone of the whole disk: the file "home" does not reveal it ----
+$c->settle(1, 2, 3);
+$c->pause(3);
+system_or_bail(qw(cp -a), $c->node(3)->data_dir, $c->node($_)->data_dir) for $copy, $clone;
+$c->resume(3);
 $c->wait_synced(3);
-append_to_file("$files/postgresql.conf",
-	    'port = ' . $c->node($copy)->port . "\n"
-	  . "mgrepl.listen_address = '" . $c->address($copy) . "'\n");
-$c->start_node($copy);
-$c->wait_sql($copy, $is_copy);
+unlink $c->node($_)->data_dir . '/postmaster.pid' for $copy, $clone;
+is(unlink(glob $c->node($clone)->data_dir . '/*/home'), 1, 'the clone looks like the original');
+start_copy($clone);
+$c->sql(3, 'INSERT INTO t VALUES (0)');
+is($c->sql(1, $address), $c->address(3), 'the original keeps its place');
+$c->node($clone)->stop;
+
+# ---- a copy of the files ----
+start_copy($copy);
 like(MgCluster::tool('', 'doctor', '-d', $c->node($copy)->connstr('postgres'))->{out},
 	qr/is\ a\ copy\ of\ a\ member/x, 'doctor names the copy');
 
@@ -45,6 +62,6 @@ $c->sql($copy, 'INSERT INTO t VALUES (1)');
 is($c->sql(1, $address), $c->address($copy), 'after mgrepl.join() the copy is the member');
 $c->node($copy)->restart;
 $c->wait_synced($copy);
-is($c->sql($copy, 'SELECT count(*) FROM t'), 1, 'and returns by itself');
+is($c->sql($copy, 'SELECT count(*) FROM t'), 2, 'and returns by itself');
 
 done_testing();
