@@ -7,7 +7,8 @@ use warnings;
 use MgCluster;
 use Test::More;
 
-my $c = MgCluster->new(nodes => 3, setup => q{
+# A node that stops leaves and joins again only if the quorum shrinks.  400_voters.pl has the other rule.
+my $c = MgCluster->new(nodes => 3, quorum => 'members', setup => q{
 CREATE TABLE t (id int PRIMARY KEY, n int NOT NULL DEFAULT 0, v text);
 INSERT INTO t SELECT g FROM generate_series(1, 1000) g;
 CREATE TABLE log (node int, at bigserial, PRIMARY KEY (node, at));

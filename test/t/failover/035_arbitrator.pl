@@ -139,6 +139,8 @@ MgCluster::wait_for('the detached one to end', sub { !kill 0, $pid });
 ok(!-e "$tmp/arb3.pid", 'pid_file is gone with it');
 like(slurp_file($d->dir . '/mgrepl-arbitrator.log'), qr/received signal 15, shutting down and leaving the cluster/, 'it logs into its directory');
 $c->wait_size(3);
+$c->main->sql(1, "SELECT mgrepl.expel('$_')") for qw(arb2 arb3);
+$c->wait_sql(1, 'SELECT count(*) FROM mgrepl.voters', 3);
 
 # ---- what is wrong ----
 

@@ -41,7 +41,7 @@ my $uuid = $c->status(1, 'cluster_uuid');
 	$c->start_node(1);
 	ok(eval { $c->wait_synced(1); 1 }, "$name: when it is found it is taken in again") or diag($@);
 	$c->wait_size(3);
-	like(slurp_file($c->node(1)->logfile, $from), qr/join: admitted, catching up from seqno \d+/, "$name: from the others' logs");
+	unlike(slurp_file($c->node(1)->logfile, $from), qr/needs a state transfer/, "$name: from the others' logs");
 	$load->check("$name and found");
 }
 

@@ -18,7 +18,8 @@ my $tmp = $PostgreSQL::Test::Utils::tmp_check;
 my $space = PostgreSQL::Test::Utils::tempdir('space');
 
 # Joining by address, without a token, is the procedure for nodes without keys.
-my $c = MgCluster->new(nodes => 2, keys => 0, conf => "listen_addresses = '127.0.0.1'\narchive_mode = on\narchive_command = 'true'\n", setup => $MgLoad::tables);
+# The nodes that this test creates and throws away must not keep their votes.
+my $c = MgCluster->new(nodes => 2, keys => 0, quorum => 'members', conf => "listen_addresses = '127.0.0.1'\narchive_mode = on\narchive_command = 'true'\n", setup => $MgLoad::tables);
 my $me = $c->sql(1, 'SELECT current_user');
 
 sub tool
