@@ -4,7 +4,7 @@
  * How: the cluster says who its members are (offer.c), or the user names one.
  * On a connection to it mgrepl.donate() is called: as long as that session lives
  * the donor is DONOR and keeps its log from there on, so that the new node finds
- * the rest there; it also tells everything that must fit (sst/donor.h), and that is
+ * the rest there; it also tells everything that must fit (sst/fit.h), and that is
  * compared before a byte is copied.  pg_basebackup makes the copy, conf.c makes it
  * another node's.  Whoever cannot be reached, or fails, is followed by the next;
  * what does not fit would not fit with the next one either.
@@ -727,6 +727,7 @@ run_join(cli_target *target, const char *const *args)
 		return CLI_USAGE;
 	p.place.pgdata = p.node.server.pgdata;
 	p.place.bindir = p.node.server.bindir;
+	p.place.settings = &p.node.settings;
 	if (!check_directory(&p) || !cli_place_ask_server(&p.place))
 		return CLI_REFUSED;
 	cli_catch_signals();

@@ -1,8 +1,5 @@
 /*
  * sst/donor.c - see donor.h.
- *
- * What is compared before the copy is what would otherwise be found out by a server that does
- * not start, or, with locales, by an index that is silently out of order.
  */
 #include "sst/donor.h"
 
@@ -88,8 +85,9 @@ collect(PGconn *conn, int ms)
 	}
 }
 
-PGresult *
-mg_donor_query(PGconn *conn, const char *sql, const char *parameter, const char *hint, mg_trouble *trouble)
+static PGresult *
+query(PGconn *conn, const char *sql, const char *parameter, int rows_min, const char *hint,
+	  mg_trouble *trouble)
 {
 	PGresult   *result = NULL;
 	const char *primary;
@@ -97,7 +95,7 @@ mg_donor_query(PGconn *conn, const char *sql, const char *parameter, const char 
 
 	if (parameter != NULL ? PQsendQueryParams(conn, sql, 1, NULL, &parameter, NULL, NULL, 0) : PQsendQuery(conn, sql))
 		result = collect(conn, QUERY_MS);
-	if (result != NULL && ((PQresultStatus(result) == PGRES_TUPLES_OK && PQntuples(result) > 0) ||
+	if (result != NULL && ((PQresultStatus(result) == PGRES_TUPLES_OK && PQntuples(result) >= rows_min) ||
 						   PQresultStatus(result) == PGRES_COMMAND_OK))
 		return result;
 	if (PQstatus(conn) != CONNECTION_OK)
@@ -114,6 +112,18 @@ mg_donor_query(PGconn *conn, const char *sql, const char *parameter, const char 
 	}
 	PQclear(result);
 	return NULL;
+}
+
+PGresult *
+mg_donor_query(PGconn *conn, const char *sql, const char *parameter, const char *hint, mg_trouble *trouble)
+{
+	return query(conn, sql, parameter, 1, hint, trouble);
+}
+
+PGresult *
+mg_donor_rows(PGconn *conn, const char *sql, mg_trouble *trouble)
+{
+	return query(conn, sql, NULL, 0, "See the donor's server log.", trouble);
 }
 
 static bool
@@ -136,6 +146,59 @@ bool
 mg_donor_as_user(PGconn *conn, mg_trouble *trouble)
 {
 	return execute(conn, "SET role = none", trouble);
+}
+
+bool
+mg_donor_await_connection(PGconn *conn, int ms)
+{
+	int64_t		until = mg_clock_monotonic_us() + (int64_t) ms * 1000;
+	PostgresPollingStatusType status = PGRES_POLLING_WRITING;
+
+	while (PQstatus(conn) != CONNECTION_BAD && status != PGRES_POLLING_OK &&
+		   status != PGRES_POLLING_FAILED)
+	{
+		struct pollfd fd = {PQsocket(conn), status == PGRES_POLLING_READING ? POLLIN : POLLOUT, 0};
+
+		if (mg_clock_monotonic_us() >= until || !mg_wait(fd.fd, fd.events, LOOK_MS))
+			return false;
+		if (poll(&fd, 1, 0) > 0)
+			status = PQconnectPoll(conn);
+	}
+	return true;
+}
+
+PGconn *
+mg_donor_connect_to(PGconn *conn, const char *database)
+{
+	const char *keywords[OPTIONS_MAX + 6];
+	const char *values[OPTIONS_MAX + 6];
+	PQconninfoOption *options = PQconninfo(conn);
+	const char *const own[][2] = {{"host", PQhost(conn)}, {"hostaddr", PQhostaddr(conn)},
+	{"port", PQport(conn)}, {"password", PQpass(conn)}, {"dbname", database}};
+	PGconn	   *other;
+	mg_trouble	ignored;
+	int			n = 0;
+
+	for (PQconninfoOption *o = options; o != NULL && o->keyword != NULL && n < OPTIONS_MAX; o++)
+	{
+		keywords[n] = o->keyword;
+		values[n++] = o->val;
+	}
+
+	/* The last value of a keyword wins. */
+	for (size_t i = 0; i < sizeof(own) / sizeof(own[0]); i++)
+	{
+		keywords[n] = own[i][0];
+		values[n++] = own[i][1];
+	}
+	keywords[n] = values[n] = NULL;
+	other = PQconnectStartParams(keywords, values, 0);
+	PQconninfoFree(options);
+	if (mg_donor_await_connection(other, QUERY_MS) && PQstatus(other) == CONNECTION_OK &&
+		mg_donor_set_session(other, PQbackendPID(other), &ignored))
+		return other;
+	PQfinish(other);
+	return NULL;
 }
 
 /* ---- the choice ---- */
@@ -274,94 +337,6 @@ mg_donor_ask(PGconn *conn, const char *joiner, const char *hint, mg_donation *d,
 	}
 	PQclear(r);
 	return good;
-}
-
-/* ---- does it fit? ---- */
-
-static const char install_locales[] =
-	"Install the same locales, from the same version of the C library and ICU, on both machines.";
-
-/*
- * All that something there sorts by: of the databases, and the collations that columns, indexes
- * or types use.  One of those that initdb has found on that machine and nobody uses need not be
- * here.  The columns of ICU's locale have had several names.
- */
-static const char collations_sql[] =
-	"SELECT c.collprovider, coalesce(pg_catalog.to_jsonb(c)->>'colllocale', pg_catalog.to_jsonb(c)->>'colliculocale', c.collcollate),"
-	" pg_catalog.pg_collation_actual_version(c.oid)"
-	" FROM pg_catalog.pg_collation c WHERE c.collprovider IN ('c', 'i') AND c.oid IN"
-	" (SELECT refobjid FROM pg_catalog.pg_depend WHERE refclassid = 'pg_catalog.pg_collation'::pg_catalog.regclass)"
-	" UNION SELECT d.datlocprovider, coalesce(pg_catalog.to_jsonb(d)->>'datlocale', pg_catalog.to_jsonb(d)->>'daticulocale', d.datcollate),"
-	" pg_catalog.pg_database_collation_actual_version(d.oid)"
-	" FROM pg_catalog.pg_database d WHERE d.datlocprovider IN ('c', 'i')";
-
-/* PostgreSQL itself would only warn, when something is sorted. */
-static bool
-locales_fit(PGconn *conn, const mg_donation *d, const mg_here *here, mg_trouble *trouble)
-{
-	PGresult   *r;
-	bool		good = true;
-
-	if (here->locale_version('c', d->collate) == NULL)
-		return mg_trouble_is(trouble, install_locales, "its database uses locale \"%s\" (LC_COLLATE), which is not available here", d->collate);
-	if (here->locale_version('c', d->ctype) == NULL)
-		return mg_trouble_is(trouble, install_locales, "its database uses locale \"%s\" (LC_CTYPE), which is not available here", d->ctype);
-	if ((r = mg_donor_query(conn, collations_sql, NULL, "", trouble)) == NULL)
-		return false;
-	for (int i = 0; good && i < PQntuples(r); i++)
-	{
-		char		provider = PQgetvalue(r, i, 0)[0];
-		const char *locale = PQgetvalue(r, i, 1);
-		const char *version = PQgetvalue(r, i, 2);
-		const char *own;
-
-		if (version[0] == '\0')
-			continue;			/* C, POSIX: by bytes */
-		own = here->locale_version(provider, locale);
-		if (own == NULL || (own[0] != '\0' && strcmp(own, version) != 0))
-			good = mg_trouble_is(trouble, install_locales,
-								 "its collation \"%s\" (%s) has version %s, this machine's is %s: indexes would be out of order",
-								 locale, provider == 'i' ? "icu" : "libc", version, own != NULL ? own : "missing");
-	}
-	PQclear(r);
-	return good;
-}
-
-static bool
-is_number(const char *what, int there, int here, const char *hint, mg_trouble *trouble)
-{
-	return here == 0 || here == there || mg_trouble_is(trouble, hint, "its %s is %d, this server's is %d", what, there, here);
-}
-
-bool
-mg_donor_fits(PGconn *conn, const mg_donation *d, const mg_here *here, mg_trouble *trouble)
-{
-	static const char as_there[] = "Set it to at least the same value as on the donor, and restart.";
-
-	if (d->major != here->major)
-		return mg_trouble_is(trouble, "Install the cluster's major version here. With a later one, use mgreplctl join and an empty directory.",
-							 "it runs PostgreSQL %d, this server %d: their data files are incompatible", d->major, here->major);
-	if (here->checksums != NULL && d->checksums != *here->checksums)
-		return mg_trouble_is(trouble, d->checksums ? "Stop this server, run pg_checksums --enable and start it, then join again." :
-							 "Stop this server, run pg_checksums --disable and start it, then join again.",
-							 d->checksums ? "its data has checksums, this server's has none" : "its data has no checksums, this server's has");
-	if (strverscmp(d->extension_version, "1.0") < 0 || strverscmp(d->extension_version, MGREPL_VERSION) > 0)	/* the objects of earlier releases work with this library */
-		return mg_trouble_is(trouble, "Install the same version of mgrepl on every node.",
-							 "its extension mgrepl is of version %s, this server's of %s", d->extension_version, MGREPL_VERSION);
-	if (here->origins_max != 0 && d->origins > here->origins_max)
-		return mg_trouble_is(trouble, as_there, "it has %d replication origins, this server allows %d (max_replication_slots)",
-							 d->origins, here->origins_max);
-	if (here->prepared_max != NULL && d->prepared_max > *here->prepared_max)
-		return mg_trouble_is(trouble, "The setting defaults to max_connections. Set either one to at least the donor's value, and restart.",
-							 "its max_prepared_transactions is %d, this server's is %d",
-							 d->prepared_max, *here->prepared_max);
-	return is_number("catalog version", d->catalog_version, here->catalog_version,
-					 "Install the same version of PostgreSQL on every node.", trouble) &&
-		is_number("page size", d->block_size, here->block_size,
-				  "Install PostgreSQL with the same build options on every node.", trouble) &&
-		is_number("WAL segment size", d->wal_segment_size, here->wal_segment_size,
-				  "Re-create this server's data directory with the same initdb options as the cluster's.", trouble) &&
-		locales_fit(conn, d, here, trouble);
 }
 
 /* ---- room ---- */

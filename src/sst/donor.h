@@ -1,7 +1,7 @@
 /*
  * sst/donor.h - a member that gives its data, whoever takes it: a server that joins
- * (pg/sst/sst.h) or mgreplctl join.  What it tells of the data, whether that fits here, whether
- * there is room for it, and whether the donor is still one.
+ * (pg/sst/sst.h) or mgreplctl join.  What it tells of the data, whether there is room for it, and
+ * whether the donor is still one.  sst/fit.h decides whether the data fits here.
  *
  * A member is a donor as long as the session lives in which it was asked to be.  That the
  * caller has opened, with libpq; here it is used under mg_wait (host/os/program.h), each question
@@ -34,6 +34,15 @@ extern const char *mg_donor_said(PGconn *conn);
 
 /* Rows, or what a command gives; NULL: `trouble` says why, with this hint if the server has none. */
 extern PGresult *mg_donor_query(PGconn *conn, const char *sql, const char *parameter, const char *hint, mg_trouble *trouble);
+
+/* The same for a query that may return no rows. */
+extern PGresult *mg_donor_rows(PGconn *conn, const char *sql, mg_trouble *trouble);
+
+/* Drives PQconnectStartParams() until it has succeeded or failed.  False: the time has run out. */
+extern bool mg_donor_await_connection(PGconn *conn, int ms);
+
+/* A session of the same role in another database of that server; NULL if there is none. */
+extern PGconn *mg_donor_connect_to(PGconn *conn, const char *database);
 
 /* Runs mg_session_sql(); see sst/session.h. */
 extern bool mg_donor_set_session(PGconn *conn, int backend_pid, mg_trouble *trouble);
@@ -95,24 +104,6 @@ typedef struct mg_donation
 
 /* Makes it a donor for the node of this name. */
 extern bool mg_donor_ask(PGconn *conn, const char *joiner, const char *hint, mg_donation *donation, mg_trouble *trouble);
-
-/* The server that will run with a copy of the files; what is 0 comes with the copy, or shows when it starts. */
-typedef struct mg_here
-{
-	int			major;
-	int			block_size;
-	int			catalog_version;
-	int			wal_segment_size;
-	const bool *checksums;
-	int			origins_max;
-	const int  *prepared_max;
-
-	/* The version of what sorts texts, of provider 'c' or 'i'; NULL: that locale is not here; "": who knows. */
-	const char *(*locale_version) (char provider, const char *locale);
-} mg_here;
-
-/* Can it read the files?  Would its indexes be in order? */
-extern bool mg_donor_fits(PGconn *conn, const mg_donation *donation, const mg_here *here, mg_trouble *trouble);
 
 /* Needs of room, by file system.  To begin with n is 0. */
 typedef struct mg_room

@@ -18,7 +18,6 @@
 #include "access/twophase.h"
 #include "access/xlog.h"
 #include "access/xlog_internal.h"
-#include "catalog/catversion.h"
 #include "common/controldata_utils.h"
 #include "common/file_perm.h"
 #include "miscadmin.h"
@@ -30,13 +29,13 @@
 #include "storage/pmsignal.h"
 #include "utils/builtins.h"
 #include "utils/memutils.h"
-#include "utils/pg_locale.h"
 #include "utils/timestamp.h"
 
 #include "core/address.h"
 #include "host/os/program.h"
 #include "pg/config/follow.h"
 #include "pg/node/shmem.h"
+#include "pg/sst/own_fit.h"
 #include "pg/sst/sst.h"
 #include "pg/sst/swap.h"
 #include "pg/util/compat.h"
@@ -44,7 +43,6 @@
 #include "pg/util/waits.h"
 
 #define CONNECT_MS		5000
-#define POLL_MS			200
 
 static const char permission_hint[] =
 	"Set mgrepl.sst_conninfo (user, passfile, sslmode ...) on this node. In the donor's pg_hba.conf, allow that role to connect to the database and to \"replication\".";
@@ -82,17 +80,6 @@ mgrepl_sst_is_logical(void)
 
 /* ---------------------------------------------------------------- connection */
 
-/* Waits for the socket; false when the time has run out. */
-static bool
-wait_socket(PGconn *conn, int events, TimestampTz until)
-{
-	long		ms = TimestampDifferenceMilliseconds(GetCurrentTimestamp(), until);
-
-	if (ms <= 0)
-		return false;
-	return mg_wait(PQsocket(conn), events, Min(ms, POLL_MS));
-}
-
 #define OPTIONS_MAX 64
 
 /* What the address and mgrepl.sst_conninfo say together; the latter wins. */
@@ -107,8 +94,6 @@ mgrepl_sst_connect(const char *sql_address, bool replication, mg_trouble *troubl
 	const char *port;
 	char	   *error = NULL;
 	PQconninfoOption *options = PQconninfoParse(mgrepl_sst_conninfo, &error);
-	TimestampTz until = TimestampTzPlusMilliseconds(GetCurrentTimestamp(), CONNECT_MS);
-	PostgresPollingStatusType poll = PGRES_POLLING_WRITING;
 	int			n = 0;
 
 	if (options == NULL)
@@ -155,16 +140,12 @@ mgrepl_sst_connect(const char *sql_address, bool replication, mg_trouble *troubl
 		mg_trouble_is(trouble, "", "out of memory");
 		return NULL;
 	}
-	while (PQstatus(conn) != CONNECTION_BAD && poll != PGRES_POLLING_OK && poll != PGRES_POLLING_FAILED)
+	if (!mg_donor_await_connection(conn, CONNECT_MS))
 	{
-		if (!wait_socket(conn, poll == PGRES_POLLING_READING ? POLLIN : POLLOUT, until))
-		{
-			PQfinish(conn);
-			mg_trouble_is(trouble, "Check mgrepl.sql_address of that member, its listen_addresses and the network.",
-					   "no connection to %s within %d s", sql_address, CONNECT_MS / 1000);
-			return NULL;
-		}
-		poll = PQconnectPoll(conn);
+		PQfinish(conn);
+		mg_trouble_is(trouble, "Check mgrepl.sql_address of that member, its listen_addresses and the network.",
+					  "no connection to %s within %d s", sql_address, CONNECT_MS / 1000);
+		return NULL;
 	}
 	if (PQstatus(conn) != CONNECTION_OK)
 	{
@@ -209,33 +190,21 @@ mgrepl_sst_probe(MgSst *sst, mg_trouble *trouble)
 
 /* ------------------------------------------------------- does its data fit? */
 
-/* See mg_here. */
-static const char *
-locale_version(char provider, const char *locale)
-{
-	char	   *version;
-
-	if (provider == 'c' && (!check_locale(LC_COLLATE, locale, NULL) || !check_locale(LC_CTYPE, locale, NULL)))
-		return NULL;
-	version = get_collation_actual_version(provider, locale);
-	return version != NULL || provider != 'c' ? version : "none";
-}
-
 static bool
 files_fit(MgSst *sst, mg_trouble *trouble)
 {
-	bool		checksums = DataChecksumsEnabled();
-	mg_here		here = {.major = MG_PG_MAJOR,.block_size = BLCKSZ,.catalog_version = CATALOG_VERSION_NO,
-		.wal_segment_size = wal_segment_size,.checksums = &checksums,.origins_max = MG_MAX_ORIGINS,
-	.locale_version = locale_version};
+	mg_here		here = mgrepl_fit_here();
 	int			prepared_max;
 
-	if (!mg_donor_fits(sst->conn, &sst->data, &here, trouble) || !mgrepl_config_take_from_donor(sst->conn, trouble))
+	if (!mg_fit_donor(sst->conn, &sst->data, &here, trouble) ||
+		!mgrepl_config_take_from_donor(sst->conn, trouble))
 		return false;
-
 	prepared_max = mgrepl_config_raise_prepared_max(sst->data.prepared_max);
-	here.prepared_max = &prepared_max;
-	return mg_donor_fits(sst->conn, &sst->data, &here, trouble);
+	return sst->data.prepared_max <= prepared_max ||
+		mg_trouble_is(trouble, "The setting defaults to max_connections. "
+					  "Set either one to at least the donor's value, and restart.",
+					  "its max_prepared_transactions is %d, this server's is %d",
+					  sst->data.prepared_max, prepared_max);
 }
 
 /*
