@@ -29,6 +29,7 @@
 #include "tcop/tcopprot.h"
 #include "utils/fmgroids.h"
 #include "utils/guc.h"
+#include "utils/rel.h"
 
 #include "bgworkers/worker.h"
 #include "bgworkers/workers.h"
@@ -36,6 +37,7 @@
 #include "pg/node/error.h"
 #include "pg/node/position.h"
 #include "pg/node/shmem.h"
+#include "pg/sst/own_fit.h"
 #include "pg/util/guc.h"
 #include "pg/util/session.h"
 #include "pg/util/waits.h"
@@ -158,13 +160,17 @@ database_exists(void)
 	Relation	databases;
 	SysScanDesc scan;
 	ScanKeyData key;
+	HeapTuple	row;
 	bool		exists;
 
 	StartTransactionCommand();
 	databases = table_open(DatabaseRelationId, AccessShareLock);
 	ScanKeyInit(&key, Anum_pg_database_datname, BTEqualStrategyNumber, F_NAMEEQ, CStringGetDatum(mgrepl_database));
 	scan = systable_beginscan(databases, InvalidOid, false, NULL, 1, &key);
-	exists = HeapTupleIsValid(systable_getnext(scan));
+	row = systable_getnext(scan);
+	exists = HeapTupleIsValid(row);
+	if (exists)
+		mgrepl_fit_explain_refused_connection(row, RelationGetDescr(databases));
 	systable_endscan(scan);
 	table_close(databases, AccessShareLock);
 	CommitTransactionCommand();

@@ -34,6 +34,7 @@
 #include "pg/nontable/analyze.h"
 #include "pg/nontable/sequence.h"
 #include "pg/patch/process.h"
+#include "pg/sst/own_fit.h"
 #include "pg/submit/direct.h"
 #include "pg/submit/takeover.h"
 #include "pg/util/guc.h"
@@ -79,6 +80,7 @@ mgrepl_shmem_request(void)
 	mgrepl_conflict_shmem_request();
 	RequestAddinShmemSpace(mgrepl_health_shmem_size());
 	RequestAddinShmemSpace(mgrepl_direct_shmem_size());
+	RequestAddinShmemSpace(mgrepl_fit_shmem_size());
 	RequestAddinShmemSpace(mgrepl_cancel_shmem_size());
 	RequestAddinShmemSpace(mgrepl_cron_shmem_size());
 	RequestAddinShmemSpace(mgrepl_database_map_shmem_size());
@@ -231,6 +233,7 @@ mgrepl_shmem_startup(void)
 	mgrepl_conflict_shmem_init();
 	mgrepl_health_shmem_init();
 	mgrepl_direct_shmem_init();
+	mgrepl_fit_shmem_init();
 	mgrepl_cancel_shmem_init();
 	mgrepl_cron_shmem_init();
 	mgrepl_analyze_shmem_init();

@@ -1,0 +1,299 @@
+/*
+ * pg/sst/collations.c - see collations.h.
+ *
+ * Each index is rebuilt in its own transaction, because one transaction would need disk space and
+ * locks for all of them.  So the indexes are of two versions for a while, and the catalogs then
+ * record INCOMPLETE.  With the old version still recorded, a return to the old operating system
+ * would go unnoticed.
+ *
+ * The catalogs are written directly.  ALTER ... REFRESH VERSION cannot record INCOMPLETE, and
+ * refuses a collation that has no version yet.
+ */
+#include "postgres.h"
+
+#include "access/htup_details.h"
+#include "access/table.h"
+#include "access/tableam.h"
+#include "access/xact.h"
+#include "catalog/index.h"
+#include "catalog/indexing.h"
+#include "catalog/pg_collation.h"
+#include "catalog/pg_database.h"
+#include "catalog/pg_type.h"
+#include "executor/executor.h"
+#include "executor/spi.h"
+#include "miscadmin.h"
+#include "storage/lmgr.h"
+#include "utils/builtins.h"
+#include "utils/guc.h"
+#include "utils/lsyscache.h"
+#include "utils/snapmgr.h"
+#include "utils/syscache.h"
+
+#include "pg/conflict/beside_prepared.h"
+#include "pg/ddl/plan/databases.h"
+#include "pg/ddl/reconcile/reindex.h"
+#include "pg/sst/collations.h"
+#include "pg/util/compat.h"
+#include "sst/fit.h"
+
+#define INCOMPLETE		"(incomplete rebuild)"
+#define LOCK_TIMEOUT	"60s"
+
+/*
+ * The stale collations that also meet a condition, with 100 for the default one.  PostgreSQL
+ * records no version for template0.
+ */
+#define STALE(condition) \
+	"(SELECT oid FROM pg_collation WHERE CASE WHEN collprovider <> 'd' AND (" condition ")" \
+	" THEN pg_collation_actual_version(oid) <> coalesce(collversion, '') END" \
+	" UNION ALL SELECT 100 FROM pg_database WHERE datname = current_database()" \
+	" AND datname <> 'template0'" \
+	" AND pg_database_collation_actual_version(oid) <> coalesce(datcollversion, ''))"
+
+#define WITH_STALE \
+	"WITH stale (oids) AS MATERIALIZED" \
+	" (SELECT array_agg(oid) FROM " STALE("oid IN " MG_FIT_USED_COLLATIONS) " s) "
+
+/* initdb imports hundreds of ICU collations.  Of the unused ones, one per version is opened. */
+static const char any_stale_sql[] =
+STALE("collprovider <> 'i' OR oid < 12000"
+	  " OR oid IN (SELECT refobjid FROM pg_depend WHERE refclassid = 'pg_collation'::regclass)"
+	  " OR oid IN (SELECT min(oid) FROM pg_collation WHERE collprovider = 'i'"
+	  " GROUP BY collversion)");
+
+static const char all_stale_sql[] = STALE("true");
+
+/*
+ * The catalogs do not say which collations a function uses, so any expression or predicate counts.
+ * Values of jsonb, composite and range types contain text although their columns have no collation.
+ */
+#define AFFECTED_INDEXES \
+	WITH_STALE "SELECT indexrelid FROM stale, pg_index JOIN pg_class c ON c.oid = indexrelid" \
+	" WHERE oids IS NOT NULL AND indexrelid >= 16384 AND relkind = 'i' AND relpersistence <> 't'" \
+	" AND (indcollation::oid[] && oids OR indexprs IS NOT NULL OR indpred IS NOT NULL" \
+	" OR EXISTS (SELECT FROM pg_opclass o WHERE o.oid = ANY (indclass::oid[])" \
+	" AND (opcmethod = 403 AND opcintype = ANY ('{jsonb,record,anyarray}'::regtype[])" \
+	" OR opcintype = ANY ('{anyrange,anymultirange}'::regtype[])" \
+	" AND EXISTS (SELECT FROM pg_range WHERE rngcollation = ANY (oids)))))"
+
+static const char valid_indexes_sql[] = AFFECTED_INDEXES " AND indisvalid ORDER BY 1";
+static const char unfinished_indexes_sql[] = AFFECTED_INDEXES " AND NOT indisvalid AND indisready";
+
+/* Equality and hash values depend on the version only for a nondeterministic collation. */
+static const char partitions_sql[] =
+WITH_STALE "SELECT DISTINCT c.oid FROM stale, pg_partitioned_table JOIN pg_class p"
+" ON p.oid = partrelid AND p.relpersistence <> 't',"
+" pg_partition_tree(partrelid) t JOIN pg_class c ON c.oid = t.relid"
+" WHERE c.relkind = 'r' AND partcollation::oid[] && oids AND (partstrat = 'r' OR EXISTS"
+" (SELECT FROM pg_collation WHERE oid = ANY (partcollation::oid[]) AND NOT collisdeterministic))";
+
+static void
+begin(void)
+{
+	SetCurrentStatementStartTimestamp();
+	StartTransactionCommand();
+	PushActiveSnapshot(GetTransactionSnapshot());
+}
+
+static void
+commit(void)
+{
+	PopActiveSnapshot();
+	CommitTransactionCommand();
+}
+
+/* Runs a query of one column in a transaction of its own.  The list is in TopMemoryContext. */
+static List *
+query_oids(const char *sql)
+{
+	List	   *oids = NIL;
+	bool		is_null;
+
+	begin();
+	if (SPI_connect() != SPI_OK_CONNECT || SPI_execute(sql, true, 0) != SPI_OK_SELECT)
+		elog(ERROR, "could not read the collation versions");
+	MemoryContextSwitchTo(TopMemoryContext);
+	for (uint64 i = 0; i < SPI_processed; i++)
+		oids = lappend_oid(oids, DatumGetObjectId(SPI_getbinval(SPI_tuptable->vals[i],
+																SPI_tuptable->tupdesc, 1,
+																&is_null)));
+	SPI_finish();
+	commit();
+	return oids;
+}
+
+bool
+mgrepl_collations_are_stale(void)
+{
+	return query_oids(any_stale_sql) != NIL;
+}
+
+/* ---- checks that change nothing ---- */
+
+/* The end of such a transaction is a writeset, which this node cannot apply before the rebuild. */
+static void
+refuse_if_prepared(Oid index)
+{
+	if (mgrepl_beside_prepared_is_locked(IndexGetRelation(index, false), ShareLock) ||
+		mgrepl_beside_prepared_is_locked(index, AccessExclusiveLock))
+		ereport(ERROR,
+				(errcode(ERRCODE_OBJECT_IN_USE),
+				 errmsg("a prepared transaction locks index \"%s\"", get_rel_name(index)),
+				 errhint("Finish it on another member, then call mgrepl.rebuild() here.")));
+}
+
+/* The partition key can call a user's functions, so the scan runs as the table's owner. */
+static void
+check_partition(Oid relid)
+{
+	Relation	table = table_open(relid, AccessShareLock);
+	EState	   *estate = CreateExecutorState();
+	ResultRelInfo *info = makeNode(ResultRelInfo);
+	TupleTableSlot *row = table_slot_create(table, NULL);
+	TableScanDesc scan = table_beginscan(table, GetActiveSnapshot(), 0, NULL);
+	int			level = NewGUCNestLevel();
+	Oid			user;
+	int			sec_context;
+
+	GetUserIdAndSecContext(&user, &sec_context);
+	SetUserIdAndSecContext(table->rd_rel->relowner, sec_context | SECURITY_RESTRICTED_OPERATION);
+	InitResultRelInfo(info, table, 0, NULL, 0);
+	while (table_scan_getnextslot(scan, ForwardScanDirection, row))
+	{
+		CHECK_FOR_INTERRUPTS();
+		if (!ExecPartitionCheck(info, row, estate, false))
+			ereport(ERROR,
+					(errcode(ERRCODE_CHECK_VIOLATION),
+					 errmsg("partition \"%s\" has rows that now sort outside its bounds",
+							RelationGetRelationName(table)),
+					 errhint("Repartition with COLLATE \"C\" on a member, then call "
+							 "mgrepl.rebuild() here.")));
+		ResetPerTupleExprContext(estate);
+	}
+	AtEOXact_GUC(false, level);
+	SetUserIdAndSecContext(user, sec_context);
+	table_endscan(scan);
+	ExecDropSingleTupleTableSlot(row);
+	FreeExecutorState(estate);
+	table_close(table, NoLock);
+}
+
+/* ---- changes ---- */
+
+static void
+record_version(Oid collation, Datum version)
+{
+	int			column = Anum_pg_collation_collversion;
+	bool		is_null = false;
+	Relation	catalog;
+	HeapTuple	row;
+
+	if (collation == DEFAULT_COLLATION_OID)
+	{
+		MgDatabaseChange change = {Anum_pg_database_datcollversion, version, false};
+
+		mgrepl_database_change(MyDatabaseId, &change, 1);
+		return;
+	}
+	catalog = table_open(CollationRelationId, RowExclusiveLock);
+	row = SearchSysCacheCopy1(COLLOID, ObjectIdGetDatum(collation));
+	if (!HeapTupleIsValid(row))
+		elog(ERROR, "cache lookup failed for collation %u", collation);
+	CatalogTupleUpdate(catalog, &row->t_self,
+					   heap_modify_tuple_by_cols(row, RelationGetDescr(catalog), 1, &column,
+												 &version, &is_null));
+	table_close(catalog, NoLock);
+}
+
+static Datum
+actual_version(Oid collation)
+{
+	if (collation == DEFAULT_COLLATION_OID)
+		return DirectFunctionCall1(pg_database_collation_actual_version,
+								   ObjectIdGetDatum(MyDatabaseId));
+	return DirectFunctionCall1(pg_collation_actual_version, ObjectIdGetDatum(collation));
+}
+
+static void
+record_versions(List *collations, bool is_complete)
+{
+	ListCell   *cell;
+
+	begin();
+	foreach(cell, collations)
+		record_version(lfirst_oid(cell), is_complete ? actual_version(lfirst_oid(cell)) :
+					   CStringGetTextDatum(INCOMPLETE));
+	commit();
+}
+
+/* An index that an administrator has dropped meanwhile is skipped. */
+static void
+rebuild_index(Oid index)
+{
+	Oid			table = IndexGetRelation(index, true);
+
+	if (!OidIsValid(table))
+		return;
+	LockRelationOid(table, ShareLock);
+	if (SearchSysCacheExists1(RELOID, ObjectIdGetDatum(index)))
+		MgReindexIndex(index);
+}
+
+static void
+run_for_each(List *oids, void (*step) (Oid))
+{
+	ListCell   *cell;
+
+	foreach(cell, oids)
+	{
+		begin();
+		step(lfirst_oid(cell));
+		commit();
+	}
+}
+
+/* REINDEX would make it valid on this node alone.  The last step of its CREATE INDEX builds it. */
+static void
+abandon_index(Oid index)
+{
+	mgrepl_index_mark(index, false, false, false);
+}
+
+void
+mgrepl_collations_refresh(Oid first, MgReindexProgress progress)
+{
+	List	   *stale;
+	List	   *indexes;
+	List	   *unfinished;
+	ListCell   *cell;
+
+	SetConfigOption("mgrepl.replicate", "off", PGC_SUSET, PGC_S_OVERRIDE);
+	SetConfigOption("mgrepl.dirty_reads", "on", PGC_SUSET, PGC_S_OVERRIDE);
+	SetConfigOption("lock_timeout", LOCK_TIMEOUT, PGC_SUSET, PGC_S_OVERRIDE);
+
+	stale = query_oids(all_stale_sql);
+	if (stale == NIL)
+		return;
+	indexes = query_oids(valid_indexes_sql);
+	unfinished = query_oids(unfinished_indexes_sql);
+	if (list_member_oid(indexes, first))
+		indexes = lcons_oid(first, list_delete_oid(indexes, first));
+	run_for_each(indexes, refuse_if_prepared);
+	run_for_each(query_oids(partitions_sql), check_partition);
+
+	if (indexes != NIL)
+		record_versions(stale, false);
+	run_for_each(unfinished, abandon_index);
+	foreach(cell, indexes)
+	{
+		begin();
+		progress(lfirst_oid(cell), foreach_current_index(cell), list_length(indexes));
+		rebuild_index(lfirst_oid(cell));
+		commit();
+	}
+	record_versions(stale, true);
+	ereport(LOG,
+			(errmsg("mgrepl: recorded new collation versions: collations=%d rebuilt_indexes=%d",
+					list_length(stale), list_length(indexes))));
+}

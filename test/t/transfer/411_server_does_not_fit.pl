@@ -1,0 +1,176 @@
+# A server that lacks what the data needs is refused as a joiner, stays out as a member, and does
+# not disturb the others.
+
+use strict;
+use warnings;
+
+use Cwd;
+use File::Copy qw(copy);
+use IO::Socket::INET;
+use MgCluster;
+use MgNetns;
+use PostgreSQL::Test::Utils;
+use Test::More;
+
+plan skip_all => MgNetns::reason() if MgNetns::reason();
+
+my $dir = Cwd::abs_path(PostgreSQL::Test::Utils::tempdir());
+my ($bin, $lib, $share, $configure) =
+  map { (run_command([ 'pg_config', "--$_" ]))[0] } qw(bindir pkglibdir sharedir configure);
+
+# Node 3 and the new servers have their own machine, with other libraries and shared files.
+mkdir "$dir/$_" or die "$dir/$_: $!" for qw(lib own own/lib own/bin tool);
+system_or_bail('cp', '-RL', "$share/extension", "$share/tsearch_data", "$dir/own");
+copy("$lib/autoinc.so", "$dir/$_/private.so") or die "copy: $!" for qw(lib own/lib);
+append_to_file("$dir/own/bin/pg_ctl", <<"S");
+#!/bin/sh
+exec unshare --mount sh -c 'mount --bind "$dir/own/extension" "$share/extension" &&
+	mount --bind "$dir/own/tsearch_data" "$share/tsearch_data" &&
+	mount --bind "$dir/own/lib" "$dir/lib" && exec "\$0" "\$@"' $bin/pg_ctl "\$@"
+S
+chmod oct 755, "$dir/own/bin/pg_ctl";
+
+my $http = PostgreSQL::Test::Cluster::get_free_port();
+my $c    = MgCluster->new(conf => $MgCluster::transfer_conf,
+	node_conf => { 3 => "mgrepl.http_port = $http\n" });
+$c->sql(1, 'CREATE DATABASE shop');
+my $shop = $c->in('shop');
+$shop->sql(1, qq{
+CREATE EXTENSION ltree;
+CREATE TEXT SEARCH DICTIONARY words (TEMPLATE = simple, STOPWORDS = german);
+CREATE FUNCTION private() RETURNS trigger LANGUAGE c AS '$dir/lib/private', 'autoinc';
+CREATE TABLE place (id serial PRIMARY KEY, at ltree, n int);
+});
+$c->settle;
+
+sub on_own_machine
+{
+	my ($work) = @_;
+	local $ENV{PATH} = "$dir/own/bin:$ENV{PATH}";
+	return $work->();
+}
+
+sub restart_own
+{
+	my ($i) = @_;
+	$c->node($i)->stop;
+	return on_own_machine(sub { $c->start_node($i) });
+}
+
+sub hide    { my ($file) = @_; return rename("$dir/own/$file", "$dir/own/$file~") || die "$file: $!"; }
+sub restore { my ($file) = @_; return rename("$dir/own/$file~", "$dir/own/$file") || die "$file: $!"; }
+
+sub reason_becomes
+{
+	my ($pattern, $name) = @_;
+	my $reason;
+	my $seen = eval {
+		MgCluster::wait_for($name, sub { ($reason = $c->status(3, 'node_state_reason')) =~ $pattern });
+		1;
+	};
+	return ok($seen, $name) || diag($reason);
+}
+
+# ---- packages were removed while a member was down ----
+hide($_) for qw(extension/ltree.control lib/private.so);
+restart_own(3);
+reason_becomes(qr/does not fit: database "shop" uses extension "ltree", which is not.*Install/,
+	'a missing control file');
+is($c->status(3, 'node_state'), 'NON_PRIMARY', 'the node stays out');
+ok($shop->try($_, q{INSERT INTO place (at) VALUES ('a')})->{ok}, "node $_ writes") for 1, 2;
+is($shop->try(3, 'TABLE place')->{sqlstate}, '57P03', 'it serves no clients');
+is($shop->sql(3, 'SET mgrepl.dirty_reads = on; SELECT count(*) FROM place'), 0,
+	'and applies nothing');
+$c->main->refuses(3, q{SELECT mgrepl.bootstrap(force => true)},
+	'55000', qr/does not fit/, 'it cannot start a cluster');
+$c->main->refuses(3, 'SELECT mgrepl.rebuild()', '55000', qr/uses extension "ltree"/,
+	'rebuild() finds that the donors need the same');
+reason_becomes(qr/does not fit/, 'and the node waits again');
+like(MgCluster::tool('', 'doctor', '-d', $c->node(3)->connstr('main'))->{out},
+	qr/extension "ltree".*\n.*why: a node stays out/, 'doctor names the cause');
+SKIP:
+{
+	my $socket = IO::Socket::INET->new("127.0.0.1:$http") or skip 'built without HTTP', 1;
+	print {$socket} "GET /health HTTP/1.0\r\n\r\n";
+	like(scalar <$socket>, qr/ 503 /, '/health fails');
+}
+
+append_to_file("$dir/own/extension/ltree.control", "default_version = '1.1'\n");
+system_or_bail("mkdir $dir/own/newer && mv $dir/own/extension/ltree--1.[1-9]--* $dir/own/newer");
+reason_becomes(qr/of extension "ltree", but this machine has only version 1.1/, 'an old package');
+system_or_bail("mv $dir/own/newer/* $dir/own/extension");
+restore('extension/ltree.control');
+reason_becomes(qr/library ".*private" of function "public.private", which is not installed/,
+	'a missing library');
+append_to_file("$dir/own/lib/private.so", 'no library' x 100);
+reason_becomes(qr/which cannot be loaded: invalid ELF header/, 'a library that cannot be loaded');
+restore('lib/private.so');
+$c->wait_synced(3);
+is($shop->sql(3, 'SELECT count(*) FROM place'), 2, 'with all files, the node goes on by itself');
+
+# ---- a file is removed while the member runs ----
+hide('tsearch_data/german.stop');
+ok($shop->try(1, q{CREATE INDEX ON place (ts_lexize('words', at::text))})->{ok},
+	'a member that has lost a file does not veto a transaction');
+reason_becomes(qr/german\.stop/, 'it waits for the file');
+
+# ---- the cluster no longer needs the file ----
+$shop->sql(1, 'DROP TEXT SEARCH DICTIONARY words CASCADE');
+restart_own(3);
+reason_becomes(qr/uses file "german.stop" of text search dictionary "words"/,
+	'a missing dictionary file');
+$c->main->command(3, 'SELECT mgrepl.rebuild()');
+$c->wait_synced(3);
+pass('rebuild() brings the node back');
+
+# ---- the automatic rebuild of a diverged node ----
+hide('extension/ltree.control');
+$c->sql(3, 'ALTER SYSTEM SET mgrepl.auto_rebuild = on');
+$c->node(3)->reload;
+$shop->sql(3, 'SET mgrepl.replicate = off; DELETE FROM place');
+$shop->unconfirmed(1, 'UPDATE place SET n = 1');
+reason_becomes(qr/uses extension "ltree"/, 'the automatic rebuild refuses the donors');
+restart_own(3);
+reason_becomes(qr/n[12]: database "shop" uses extension "ltree"/, 'also after a restart');
+restore('extension/ltree.control');
+$c->node(3)->reload;
+$c->wait_synced(3);
+is($shop->sql(3, 'SELECT sum(n) FROM place'), 2, 'and succeeds with the package');
+
+# ---- joiners ----
+hide('extension/ltree.control');
+my $new = on_own_machine(sub { $c->add_lone });
+my $r   = $c->main->refuses($new, "SELECT mgrepl.join('gcomm://" . $c->address(1) . "')",
+	'55000', qr/database "shop" uses extension "ltree"/, 'join() checks all databases');
+like($r->{hint}, qr/Install the extension's package/, 'and names the remedy');
+
+# mgreplctl asks the server's pg_config.
+symlink "$bin/postgres", "$dir/tool/postgres" or die "symlink: $!";
+
+sub join_with
+{
+	my ($edit) = @_;
+	unlink "$dir/tool/pg_config";
+	append_to_file("$dir/tool/pg_config", "#!/bin/sh\n$bin/pg_config | sed '$edit'\n");
+	chmod oct 755, "$dir/tool/pg_config";
+	return MgCluster::tool('', 'join', "--pgdata=$dir/data", "--bindir=$dir/tool",
+		'--node-name=tool', '--donor=' . $c->node(1)->connstr('main'),
+		'--listen-address=127.0.0.1:' . PostgreSQL::Test::Cluster::get_free_port())->{err};
+}
+
+like(join_with("s,^SHAREDIR.*,SHAREDIR = $dir/own,"), qr/database "shop" uses extension "ltree"/,
+	'mgreplctl join: an extension');
+like(join_with("s,^PKGLIBDIR.*,PKGLIBDIR = $dir/own,"),
+	qr/library "\$libdir\/ltree" of extension "ltree"/, 'mgreplctl join: a library');
+for my $case ([ lz4 => 'text COMPRESSION lz4' ], [ icu => 'text COLLATE "en-x-icu"' ],
+	[ libxml => 'xml' ])
+{
+	my ($option, $type) = @$case;
+	next if $configure !~ /--with-$option/;
+	$shop->sql(1, "ALTER TABLE place ADD $option $type");
+	like(join_with("s,--with-$option,,"), qr/this PostgreSQL was not built --with-$option/,
+		"mgreplctl join: a server without $option");
+}
+ok(!-e "$dir/data", 'nothing was copied');
+
+done_testing();
