@@ -35,6 +35,7 @@
 #include "pg/node/error.h"
 #include "pg/node/order.h"
 #include "pg/nontable/table_counts.h"
+#include "pg/sst/own_fit.h"
 #include "pg/submit/confirm.h"
 #include "pg/util/clock.h"
 #include "pg/util/compat.h"
@@ -271,7 +272,10 @@ try_again(const ErrorData *error, int attempts, int *failures)
 		proc_exit(0);
 	if (++*failures == 2)
 	{
-		refuse(error);
+		if (mgrepl_fit_explains(error))
+			vote(MG_TRIAL_ABSTAIN);
+		else
+			refuse(error);
 		return false;
 	}
 	mgrepl_apply_saves_locks = error->sqlerrcode == ERRCODE_OUT_OF_MEMORY;

@@ -39,6 +39,7 @@
 #include "bgworkers/provider/ahead.h"
 #include "bgworkers/provider/direct.h"
 #include "bgworkers/provider/duplicate.h"
+#include "bgworkers/provider/fit.h"
 #include "bgworkers/provider/hold.h"
 #include "bgworkers/provider/kept.h"
 #include "bgworkers/provider/locks.h"
@@ -60,7 +61,6 @@
 #include "host/os/memory.h"
 #include "host/os/statefile.h"
 #include "pg/config/follow.h"
-#include "pg/ddl/reconcile/reindex.h"
 #include "pg/node/counters.h"
 #include "pg/node/database_map.h"
 #include "pg/node/donor.h"
@@ -569,7 +569,7 @@ void
 mgrepl_provider_main(Datum arg)
 {
 	bool		unguarded;
-	bool		is_first = pg_atomic_read_u32(&mgrepl_shared->initialized) == 0;
+	bool		resumes;
 
 	mgrepl_worker_init("mgrepl provider");
 	mgrepl_worker_connect_provider();
@@ -590,8 +590,6 @@ mgrepl_provider_main(Datum arg)
 	mgrepl_duplicate_load();
 	read_mark();
 	mark_unguarded(unguarded);
-	if (is_first && pg_atomic_read_u32(&mgrepl_shared->clustered) == MG_CLUSTERED_YES)
-		mgrepl_ddl_drop_all_left_over();
 	mgrepl_provider_read_freeze();
 	mgrepl_provider_compare_settings();
 	mgrepl_provider_refuse_foreign_log();
@@ -599,8 +597,10 @@ mgrepl_provider_main(Datum arg)
 	mgrepl_provider_drop_copied_identity();
 	mgrepl_ahead_void_all();	/* nobody else knows what was applied ahead for the provider before this one */
 	mgrepl_hold_lapse_all();
+	resumes = mgrepl_provider_wait_until_fit();
 	mgrepl_provider_node_make();
-	mgrepl_provider_node_resume();
+	if (resumes)
+		mgrepl_provider_node_resume();
 	mgrepl_provider_exit_if_halted();
 	mgrepl_me.differs_told = false;
 	mgrepl_me.reserved_mark = UINT64_MAX;	/* the list is an earlier process's */
@@ -652,6 +652,7 @@ mgrepl_provider_main(Datum arg)
 		mgrepl_duplicate_follow_core();
 		mgrepl_provider_take_command();
 		mgrepl_provider_watch_snapshot();
+		mgrepl_provider_exit_if_unfit();
 		mgrepl_provider_maybe_rejoin();
 		mgrepl_provider_tend_rebuild();
 		mgrepl_count(MG_COUNTER_PROVIDER_LOOPS, 1);

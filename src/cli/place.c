@@ -3,10 +3,10 @@
  */
 #include "cli/place.h"
 
-#include <gnu/libc-version.h>
-#include <locale.h>
 #include <stdlib.h>
 #include <string.h>
+
+#include "sst/fit.h"
 
 void
 cli_trouble(PGconn *donor, const mg_trouble *trouble)
@@ -52,18 +52,72 @@ cli_place_ask_server(cli_place *p)
 	return false;
 }
 
-/* See mg_here.  What ICU is here is the server's to know: it warns if it is another one. */
-static const char *
-locale_version(char provider, const char *name)
+/* What pg_config prints; an empty text is unknown. */
+typedef struct installation
 {
-	locale_t	l;
+	int			major;
+	char		pkglibdir[CLI_PATH_MAX];
+	char		sharedir[CLI_PATH_MAX];
+	char		configure[CLI_TEXT_MAX];
+} installation;
 
-	if (provider != 'c')
-		return "";
-	if ((l = newlocale(LC_COLLATE_MASK | LC_CTYPE_MASK, name, (locale_t) 0)) == (locale_t) 0)
-		return NULL;
-	freelocale(l);
-	return gnu_get_libc_version();
+static bool
+keep_installation(void *arg, char *line)
+{
+	installation *found = arg;
+	char	   *value = strstr(line, " = ");
+
+	if (value == NULL)
+		return true;
+	*value = '\0';
+	value += strlen(" = ");
+	if (strcmp(line, "PKGLIBDIR") == 0)
+		snprintf(found->pkglibdir, sizeof(found->pkglibdir), "%s", value);
+	else if (strcmp(line, "SHAREDIR") == 0)
+		snprintf(found->sharedir, sizeof(found->sharedir), "%s", value);
+	else if (strcmp(line, "CONFIGURE") == 0 && strlen(value) < sizeof(found->configure))
+		strcpy(found->configure, value);
+	else if (strcmp(line, "VERSION") == 0)
+		found->major = atoi(value + strcspn(value, "0123456789"));
+	return true;
+}
+
+/* A search path of the new node: as it was specified, else the donor's and the default. */
+static const char *
+search_path(PGconn *donor, const conf *settings, const char *name, const char *standard,
+			char to[CLI_TEXT_MAX])
+{
+	char		theirs[CLI_PATH_MAX] = "";
+
+	if (conf_get(settings, name) != NULL)
+		return conf_get(settings, name);
+	(void) cli_value(donor, "SELECT pg_catalog.current_setting($1, true)", name, theirs, sizeof(theirs));
+	snprintf(to, CLI_TEXT_MAX, "%s:%s", standard, theirs);
+	return to;
+}
+
+/* Without the server's own pg_config, the files are first checked when the node starts. */
+static bool
+server_fits(PGconn *donor, const mg_donation *d, const cli_place *p, mg_trouble *trouble)
+{
+	mg_here		here = {.major = p->major,.block_size = p->block_size};
+	installation found = {0};
+	char		path[CLI_PATH_MAX];
+	char		libraries[CLI_TEXT_MAX];
+	char		extensions[CLI_TEXT_MAX];
+	mg_program	pg_config = {.path = path,.on_line = keep_installation,.arg = &found};
+
+	cli_find_program(p->bindir, "pg_config", path);
+	if (mg_program_run(&pg_config) == 0 && found.major == p->major)
+	{
+		here.pkglibdir = found.pkglibdir;
+		here.sharedir = found.sharedir;
+		here.library_path = search_path(donor, p->settings, "dynamic_library_path", "$libdir", libraries);
+		here.extension_path = search_path(donor, p->settings, "extension_control_path", "$system", extensions);
+		here.destdir = conf_get(p->settings, "extension_destdir");
+		here.build_options = strstr(found.configure, "--") != NULL ? found.configure : NULL;
+	}
+	return mg_fit_donor(donor, d, &here, trouble);
 }
 
 static void
@@ -98,11 +152,10 @@ has_room(const cli_place *p, const mg_donation *d, mg_trouble *trouble)
 bool
 cli_place_fits(PGconn *donor, mg_donation *d, cli_place *p)
 {
-	mg_here		here = {.major = p->major,.block_size = p->block_size,.locale_version = locale_version};
 	mg_trouble	trouble;
 
 	map_tablespaces(p, d);
-	if (!mg_donor_fits(donor, d, &here, &trouble) || !has_room(p, d, &trouble))
+	if (!server_fits(donor, d, p, &trouble) || !has_room(p, d, &trouble))
 	{
 		cli_trouble(donor, &trouble);
 		return false;

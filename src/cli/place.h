@@ -1,17 +1,19 @@
 /*
  * cli/place.h - where on this machine the copy of a member's data comes to lie, and whether
- * it can: the directories, the server that will run there, its locales.
+ * it can: the directories, the server that will run there, its libraries and locales.
  */
 #ifndef MG_CLI_PLACE_H
 #define MG_CLI_PLACE_H
 
 #include "cli/cli.h"
+#include "cli/conf.h"
 #include "sst/donor.h"
 
 typedef struct cli_place
 {
 	const char *pgdata;
 	const char *bindir;			/* of the server that will run there, NULL: on PATH */
+	const conf *settings;		/* that were specified for that server */
 	int			major;			/* these two are of that server */
 	int			block_size;
 	int			n_mappings;

@@ -14,6 +14,7 @@
 #include <unistd.h>
 
 #include "host/os/clock.h"
+#include "sst/fit.h"
 
 #define POLL_MS			50
 #define SECOND_US		INT64_C(1000000)
@@ -434,14 +435,14 @@ cli_server_wait_synced(const cli_server *server, PGconn *conn, const char *name)
 			cli_say("node \"%s\" is %s", name, state);
 			return true;
 		}
-		if (show_catch_up(conn, &progress, &first))
+		(void) cli_value(conn, sql, "node_state_reason", reason, sizeof(reason));
+		if (show_catch_up(conn, &progress, &first) || strstr(reason, MG_FIT_REINDEXING) != NULL)
 			moved_us = mg_clock_monotonic_us();
-		if (strcmp(state, "INCONSISTENT") == 0 || cli_interrupted ||
-			timed_out(server, progress.started_us, moved_us))
+		if (strcmp(state, "INCONSISTENT") == 0 || strstr(reason, MG_FIT_UNFIT) != NULL ||
+			cli_interrupted || timed_out(server, progress.started_us, moved_us))
 			break;
 		(void) poll(NULL, 0, POLL_MS);
 	}
-	(void) cli_value(conn, sql, "node_state_reason", reason, sizeof(reason));
 	cli_error("node \"%s\" is %s: %s", name, state[0] != '\0' ? state : "not responding", reason);
 	cli_hint("The server is running. See its log for details.");
 	return false;

@@ -202,9 +202,9 @@ CREATE VIEW mgrepl.advice AS
     ), must (kind, name, why, remedy) AS (VALUES
         ('version', 'PostgreSQL', 'nodes with different major versions cannot copy each other''s data files', 'Complete the upgrade soon, one node at a time.'),
         ('version', 'mgrepl', 'a feature fails on a node that lacks it', 'Complete the upgrade soon, one node at a time.'),
-        ('version', 'ICU, which sorts texts', 'indexes copied from another node can miss rows if they use an ICU collation', 'Install the same version on all nodes, then run REINDEX.'),
-        ('version', 'glibc, which sorts texts', 'indexes copied from another node can miss rows unless their collation is C', 'Install the same operating system version on all nodes, then run REINDEX.'),
-        ('locale', NULL, 'indexes copied from another node can miss rows', 'Install the same operating system version on all nodes, then run REINDEX.'),
+        ('version', 'ICU, which sorts texts', 'text with an ICU collation can sort differently on these nodes', 'Complete the upgrade of the operating system soon, one node at a time. Each node rebuilds its indexes when it starts.'),
+        ('version', 'glibc, which sorts texts', 'text can sort differently on these nodes unless its collation is C', 'Complete the upgrade of the operating system soon, one node at a time. Each node rebuilds its indexes when it starts.'),
+        ('locale', NULL, 'text can sort differently on these nodes, and verification skips tables with text keys', 'Complete the upgrade of the operating system soon, one node at a time. Each node rebuilds its indexes when it starts.'),
         ('extension', NULL, 'the next CREATE or ALTER EXTENSION is refused, or waits on the node that lacks the files', 'Install the same packages on all nodes.'),
         ('setting', 'mgrepl.database', 'that node does not have the same main database as the others', 'Correct the setting on that node and restart it.'),
         ('setting', 'mgrepl.mode', 'sessions in optimistic mode ignore the locks of other nodes, and can read stale data', 'Give all nodes one value with mgreplctl config set.'),
@@ -268,7 +268,7 @@ CREATE VIEW mgrepl.advice AS
             'its lock table is too small for the number of tables and indexes', 'pg_dump fails, and replicated transactions that touch many tables stall on this node',
             'Increase max_locks_per_transaction on all nodes, and restart them one at a time.'),
         (o.f ? 'collation was made by', 'the main database''s indexes were built with another collation version: ' || (o.f ->> 'collation was made by'),
-            'indexes on text can miss rows', 'Run REINDEX DATABASE, then ALTER DATABASE ... REFRESH COLLATION VERSION.')
+            'indexes on text can miss rows', 'Restart that node: a member rebuilds the indexes when it starts. Outside a cluster, run REINDEX DATABASE, then ALTER DATABASE ... REFRESH COLLATION VERSION.')
     ) AS r (is_so, finding, why, remedy) WHERE r.is_so
     UNION ALL
     SELECT h.name, 'the free space of a volume is down to mgrepl.disk_reserve', 'writes that add data fail unless a majority has room; if it has, this node can run out and stop applying',

@@ -17,6 +17,7 @@
 #include <unistd.h>
 
 #include "core/address.h"
+#include "sst/fit.h"
 
 #define REACH_MS	2000
 #define REACH_S		"2"
@@ -145,6 +146,10 @@ tell_setting(const char *node, const char *state, const char *reason)
 		const char *why;
 		const char *remedy;
 	}			settings[] = {
+		{MG_FIT_UNFIT, "a node stays out of the cluster while its server cannot handle the data",
+			"Correct the cause on that machine, and the node continues by itself. If the cause was removed on the other members instead, run SELECT mgrepl.rebuild() on that node."},
+		{MG_FIT_REINDEXING, "a collation has another version on this machine, so the old indexes could miss rows",
+			"Wait until it is SYNCED. pg_stat_progress_create_index shows the progress."},
 		{"(mgrepl.database)", "mgrepl does not start without the database that it replicates",
 			"Correct mgrepl.database and restart the server. On a new server, create that database."},
 		{"this node is on branch ", "a forced bootstrap has started a new branch, and no node changes its branch without consent",

@@ -8,6 +8,7 @@
 
 #include "miscadmin.h"
 #include "storage/proc.h"
+#include "utils/lsyscache.h"
 
 #define MG_PG_MAJOR (PG_VERSION_NUM / 10000)
 #define MG_PG_MINOR (PG_VERSION_NUM % 10000)
@@ -182,9 +183,9 @@ MgReindexIndex(Oid index)
 	ReindexParams params = {0};
 
 #if PG_VERSION_NUM >= 170000
-	reindex_index(NULL, index, false, RELPERSISTENCE_PERMANENT, &params);
+	reindex_index(NULL, index, false, get_rel_persistence(index), &params);
 #else
-	reindex_index(index, false, RELPERSISTENCE_PERMANENT, &params);
+	reindex_index(index, false, get_rel_persistence(index), &params);
 #endif
 }
 
@@ -249,6 +250,7 @@ MgReindexIndex(Oid index)
 /* ---- handover.c, commit.c: PostgreSQL ends the session soon, since its transaction has taken too long ---- */
 #if PG_VERSION_NUM >= 170000
 #include "storage/proc.h"
+#include "utils/lsyscache.h"
 #define MgTimedOut()		(TransactionTimeoutPending && TransactionTimeout > 0)
 #define MgForgetTimeOut()	(TransactionTimeoutPending = false)
 #else

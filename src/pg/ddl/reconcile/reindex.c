@@ -49,19 +49,13 @@
 #include "pg/conflict/beside_prepared.h"
 #include "pg/conflict/bfabort.h"
 #include "pg/ddl/reconcile/reindex.h"
-#include "pg/node/database_map.h"
 #include "pg/patch/relation_locks.h"
-#include "pg/util/clock.h"
 #include "pg/util/compat.h"
-#include "pg/util/visit.h"
 #include "pg/util/waits.h"
 
 /* The table may be locked by the statement that had to pass, and by readers that make way for it, too. */
 #define DROP_WAIT_MS	3000
 #define LOCK_WAIT_MS	100		/* of it, for one index: whoever comes meanwhile waits as well */
-
-/* All further databases together delay the start of a node by at most this. */
-#define VISITS_MS		10000
 
 static Node *
 stored_tree(Relation index, AttrNumber column)
@@ -304,57 +298,6 @@ mgrepl_ddl_drop_left_over_here(void)
 		ereport(LOG,
 				(errmsg("mgrepl: could not drop an index left behind by REINDEX CONCURRENTLY"),
 				 errhint("The index name ends in _ccnew or _ccold. Use DROP INDEX on this node to remove it.")));
-}
-
-/* Returns false if a database has not been searched. */
-static bool
-visit_further_databases(void)
-{
-	int64		start_us = mgrepl_now_us();
-	bool		all = true;
-	ListCell   *lc;
-
-	foreach(lc, mgrepl_database_list())
-	{
-		const MgDatabase *database = lfirst(lc);
-		long		left_ms = VISITS_MS - (long) ((mgrepl_now_us() - start_us) / 1000);
-		MgVisit    *visit;
-
-		if (left_ms <= 0)
-			return false;
-		visit = mgrepl_visit_begin(database->oid, "mgrepl_ddl_drop_left_over_here", "", 0);
-		all &= mgrepl_visit_end(visit, left_ms) == NULL;
-	}
-	return all;
-}
-
-void
-mgrepl_ddl_drop_all_left_over(void)
-{
-	MemoryContext context = CurrentMemoryContext;
-	volatile bool all = false;
-
-	mgrepl_ddl_drop_left_over_here();
-	StartTransactionCommand();
-	PG_TRY();
-	{
-		all = visit_further_databases();
-		CommitTransactionCommand();
-	}
-	PG_CATCH();
-	{
-		/* A lack of worker slots must not keep the node from starting. */
-		MemoryContextSwitchTo(context);
-		EmitErrorReport();
-		FlushErrorState();
-		AbortCurrentTransaction();
-	}
-	PG_END_TRY();
-	MemoryContextSwitchTo(context);
-	if (!all)
-		ereport(LOG,
-				(errmsg("mgrepl: could not search all databases for indexes left behind by REINDEX CONCURRENTLY"),
-				 errhint("Their names end in _ccnew or _ccold. Use DROP INDEX on this node to remove them.")));
 }
 
 static void

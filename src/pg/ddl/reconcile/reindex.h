@@ -56,12 +56,9 @@ extern void mgrepl_ddl_restore_invalid(CommandId since);
 extern _Noreturn void mgrepl_ddl_reindex_failed(void);
 
 /*
- * Provider, in no transaction, when the server starts: drops what a REINDEX CONCURRENTLY of an
- * earlier life, or of a donor, has left in any replicated database.
+ * In no transaction, when the server starts (pg/sst/own_fit.h): drops what a REINDEX CONCURRENTLY
+ * of an earlier life, or of a donor, has left in this database.
  */
-extern void mgrepl_ddl_drop_all_left_over(void);
-
-/* The same for one database.  An MgVisitor (pg/util/visit.h). */
-extern PGDLLEXPORT void mgrepl_ddl_drop_left_over_here(void);
+extern void mgrepl_ddl_drop_left_over_here(void);
 
 #endif							/* MGREPL_DDL_RECONCILE_REINDEX_H */
