@@ -109,3 +109,10 @@ mgrepl_provider_wait_for_remedy(const char *what, const char *reason, const char
 	mgrepl_provider_wait(what, reason, text);
 	pfree(text);
 }
+
+/* Beside the log, not in the data: a base backup has neither identity nor log. */
+void
+mgrepl_provider_file_path(char *to, size_t cap, const char *name)
+{
+	snprintf(to, cap, "%s/%s", mgrepl_gcache_dir, name);
+}

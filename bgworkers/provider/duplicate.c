@@ -34,25 +34,25 @@ mgrepl_duplicate_load(void)
 }
 
 /* A server that has no data of the cluster is no copy: its name is merely wrong. */
-void
+bool
 mgrepl_duplicate_follow_core(void)
 {
 	char		path[MAXPGPATH];
 
 	if (reason[0] != '\0' || !mg_node_is_duplicate(mgrepl_me.node) ||
 		pg_atomic_read_u32(&mgrepl_shared->clustered) != MG_CLUSTERED_YES)
-		return;
+		return false;
 	snprintf(reason, sizeof(reason), REASON ": %.180s", mg_node_reason(mgrepl_me.node));
 	mgrepl_provider_file_path(path, sizeof(path), DUPLICATE_FILE);
 	if (mg_statefile_write(path, reason, strlen(reason)) != MG_OK)
 		mgrepl_provider_disk_is_broken("recording that this node is a copy");
-	mgrepl_provider_forget_wish();
 	mgrepl_me.rejoin_at = 0;
 	mgrepl_me.status_due = true;
 	ereport(WARNING,
 			(errmsg("mgrepl: %s", reason),
 			 errhint("To add this server to the cluster, give it its own mgrepl.node_name and call "
 					 "mgrepl.join(). To replace the original, stop that one first.")));
+	return true;
 }
 
 const char *

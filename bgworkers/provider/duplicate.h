@@ -13,8 +13,8 @@
 /* Reads the mark at startup. */
 extern void mgrepl_duplicate_load(void);
 
-/* Sets the mark if the core has met a running member of this node's name. */
-extern void mgrepl_duplicate_follow_core(void);
+/* Sets the mark if the core has met a running member of this node's name.  True if it did. */
+extern bool mgrepl_duplicate_follow_core(void);
 
 /* Why this node must not join by itself, or NULL. */
 extern const char *mgrepl_duplicate_reason(void);

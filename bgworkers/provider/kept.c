@@ -11,7 +11,6 @@
 #include "bgworkers/provider/provider_int.h"
 #include "host/os/statefile.h"
 #include "pg/node/counters.h"
-#include "pg/node/order.h"
 #include "pg/node/shmem.h"
 #include "pg/util/guc.h"
 
@@ -82,14 +81,6 @@ mgrepl_kept_follow_core(void)
 		mgrepl_kept_record(found.first, found.last);
 }
 
-void
-mgrepl_kept_stay_out(const char *why)
-{
-	mgrepl_kept_follow_core();
-	mgrepl_provider_mark_as_different(mgrepl_order_committed() + 1, why);
-	mgrepl_me.rejoin_at = 0;
-}
-
 bool
 mgrepl_kept_exists(void)
 {
@@ -109,13 +100,16 @@ mgrepl_kept_forget(void)
 	kept.record = (Record) {0};
 }
 
+bool
+mgrepl_kept_report_is_due(void)
+{
+	return mgrepl_kept_exists() && mgrepl_me.now >= kept.report_at;
+}
+
 void
-mgrepl_kept_tend(void)
+mgrepl_kept_report(const char *addresses)
 {
 	mg_input	in = mgrepl_provider_input(MG_IN_KEPT);
-
-	if (!mgrepl_kept_exists() || mgrepl_me.now < kept.report_at)
-		return;
 
 	/* A crash can fall between the record and the mark.  The node then compares itself again. */
 	if (pg_atomic_read_u64(&mgrepl_shared->apply_failed) == 0)
@@ -124,8 +118,7 @@ mgrepl_kept_tend(void)
 		return;
 	}
 	kept.report_at = mgrepl_me.now + REPORT_US;
-	mgrepl_provider_add_setting_to_seeds();
-	in.text = mgrepl_me.seeds;
+	in.text = addresses;
 	in.offset = kept.record.first;
 	in.total = kept.record.last;
 	mgrepl_provider_step(&in);

@@ -28,14 +28,14 @@ extern void mgrepl_kept_record(mg_seqno first, mg_seqno last);
 /* Records what the core has found, if anything. */
 extern void mgrepl_kept_follow_core(void);
 
-/* Makes a node that the members have refused as being ahead INCONSISTENT, with its data intact. */
-extern void mgrepl_kept_stay_out(const char *why);
-
 extern bool mgrepl_kept_exists(void);
 extern void mgrepl_kept_forget(void);
 
-/* Repeats this node's report. */
-extern void mgrepl_kept_tend(void);
+/* Is it time to repeat this node's report? */
+extern bool mgrepl_kept_report_is_due(void);
+
+/* Sends the report to these addresses, which are separated by commas. */
+extern void mgrepl_kept_report(const char *addresses);
 
 /* Publishes the reports of this node and of others.  The caller holds status_lock. */
 extern void mgrepl_kept_publish(void);

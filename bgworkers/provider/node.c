@@ -506,13 +506,6 @@ mgrepl_provider_node_make(void)
 	mgrepl_me.status_due = true;
 }
 
-/* Beside the log, not in the data: a base backup has neither identity nor log. */
-void
-mgrepl_provider_file_path(char *to, size_t cap, const char *name)
-{
-	snprintf(to, cap, "%s/%s", mgrepl_gcache_dir, name);
-}
-
 /*
  * A log need not lie in the data directory, and stays when a backup is put there.  Then it
  * holds what that was to undo.  So a file says how far the data were at least.  It is not

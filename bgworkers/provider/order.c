@@ -13,6 +13,7 @@
 #include "bgworkers/provider/kept.h"
 #include "bgworkers/provider/provider_int.h"
 #include "pg/admin/database_view.h"
+#include "pg/node/order.h"
 #include "pg/node/shmem.h"
 #include "pg/node/transfer.h"
 #include "pg/sst/sst.h"
@@ -207,7 +208,9 @@ mgrepl_provider_order_snapshot(bool nothing_lost, const char *why, const char *h
 	if (!nothing_lost && is_untold())
 	{
 		remember_offered();
-		mgrepl_kept_stay_out(why);
+		mgrepl_kept_follow_core();
+		mgrepl_provider_mark_as_different(mgrepl_order_committed() + 1, why);
+		mgrepl_me.rejoin_at = 0;
 		return;
 	}
 	if (strcmp(mgrepl_sst_method, MGREPL_SST_METHOD_NONE) == 0)

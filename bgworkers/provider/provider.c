@@ -649,7 +649,8 @@ mgrepl_provider_main(Datum arg)
 		mgrepl_hold_advance();
 		mgrepl_pool_advance();
 		mgrepl_wal_writer_pace(mgrepl_me.now);
-		mgrepl_duplicate_follow_core();
+		if (mgrepl_duplicate_follow_core())
+			mgrepl_provider_forget_wish();
 		mgrepl_provider_take_command();
 		mgrepl_provider_watch_snapshot();
 		mgrepl_provider_exit_if_unfit();
@@ -662,7 +663,11 @@ mgrepl_provider_main(Datum arg)
 				mgrepl_unguarded_watch();
 			mgrepl_provider_tend_keys();
 			mgrepl_voters_tend();
-			mgrepl_kept_tend();
+			if (mgrepl_kept_report_is_due())
+			{
+				mgrepl_provider_add_setting_to_seeds();
+				mgrepl_kept_report(mgrepl_me.seeds);
+			}
 			mgrepl_provider_publish_status();
 			mgrepl_provider_withdraw_drafts();
 			mgrepl_provider_watch_commits();

@@ -173,6 +173,7 @@ typedef struct SpoolJob
 #define REACHED_FILE "reached"
 
 /* ---- bgworkers/provider/base.c ---- */
+extern void mgrepl_provider_file_path(char *to, size_t cap, const char *name);
 extern void mgrepl_provider_step(const mg_input *in);
 extern mg_input mgrepl_provider_input(mg_input_type type);
 extern void mgrepl_provider_addresses_of(const char *url, char *to, size_t cap);
@@ -202,7 +203,6 @@ extern void mgrepl_provider_watch_commits(void);
 extern void mgrepl_provider_record_branch(void);
 extern bool mgrepl_provider_join_is_ordered(void);
 extern void mgrepl_provider_node_make(void);
-extern void mgrepl_provider_file_path(char *to, size_t cap, const char *name);
 extern void mgrepl_provider_note_reached(bool flush);
 extern void mgrepl_provider_look_for_older_data(void);
 extern void mgrepl_provider_drop_copied_identity(void);
@@ -238,7 +238,6 @@ extern void mgrepl_provider_rejoin_later(void);
 
 /* ---- bgworkers/provider/effects.c ---- */
 extern void mgrepl_provider_publish_reached(void);
-extern void mgrepl_provider_mark_as_different(mg_seqno seqno, const char *why);
 extern void mgrepl_provider_tell_difference(void);
 extern void mgrepl_provider_settle_outcomes(void);
 extern void mgrepl_provider_publish_pending(void);
@@ -266,6 +265,11 @@ extern void mgrepl_provider_after_replacement(void);
 extern void mgrepl_provider_resume_snapshot(void);
 extern void mgrepl_provider_follow_donor(void);
 extern void mgrepl_provider_maybe_rejoin(void);
+
+/* ---- bgworkers/provider/mark.c ---- */
+
+/* Makes the node INCONSISTENT.  Call it before anything after the cause becomes part of the data. */
+extern void mgrepl_provider_mark_as_different(mg_seqno seqno, const char *why);
 
 /* ---- bgworkers/provider/permit.c ---- */
 

@@ -294,7 +294,7 @@ on_tick(mg_node *node)
 		return;
 
 	mg_elect_tick(node);
-	mg_voters_tick(node);
+	mg_opt_out_tick(node);
 	mg_probe_tick(node);
 	mg_leave_tick(node);
 	mg_slow_leader_tick(node);

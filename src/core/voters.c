@@ -101,15 +101,6 @@ mg_is_absent(const mg_node *node, mg_member_id id)
 }
 
 bool
-mg_peer_is_away(const mg_node *node, int i)
-{
-	const mg_peer *p = &node->peers[i];
-
-	return p->kind == MG_PEER_MEMBER && mg_is_absent(node, p->member) &&
-		!(p->spoke && mg_member_is_heard(node, p->member));
-}
-
-bool
 mg_resigns(const mg_node *node)
 {
 	return node->leave_asked && !node->differs && !node->shuts_down;
@@ -137,61 +128,4 @@ mg_generation_is_over(const mg_node *node, const mg_view *view)
 {
 	return !mg_is_arbitrator(node) && mg_view_is_absent(view, node->self) &&
 		view->members[mg_view_find_voter(view, node->self)].life == node->life;
-}
-
-/* The links stay open for the last acknowledgement. */
-void
-mg_stop_as_member(mg_node *node, const char *why)
-{
-	mg_put_ack(node);
-	mg_own_submissions_unknown(node);
-	mg_send_frames(node);
-	node->self = node->leader = 0;
-	node->leading = false;
-	node->electing = MG_VOTE_NONE;
-	node->stop_us = 0;
-	mg_node_shift(node, MG_STATE_OPEN, why);
-	mg_fx_answer(node, false, "the server is shutting down", "");
-}
-
-void
-mg_end_generation(mg_node *node, bool is_agreed)
-{
-	if (node->differs && is_agreed)
-	{
-		mg_own_submissions_unknown(node);
-		mg_is_out(node);
-		return;
-	}
-	if (node->shuts_down)
-	{
-		mg_stop_as_member(node, "stopped, and keeps its vote");
-		return;
-	}
-	mg_own_submissions_unknown(node);
-	mg_node_shift(node, MG_STATE_NON_PRIMARY, "the cluster evicted this node");
-	if (mg_resigns(node))
-		mg_fx_answer(node, false, "this node was evicted before it could leave",
-					 "Wait until this node is SYNCED again, and repeat the call.");
-	mg_send_frames(node);
-	node->self = node->leader = 0;	/* not saved: the next generation resumes the identity */
-	node->leading = false;
-	node->electing = MG_VOTE_NONE;
-	mg_fx_add(node, MG_FX_EVICTED)->ok = true;
-	node->over = true;
-}
-
-void
-mg_voters_tick(mg_node *node)
-{
-	int			leader;
-
-	if (!node->latest.keeps_votes || node->config.quorum != MG_QUORUM_MEMBERS ||
-		!mg_active(node) || node->now_us - node->opted_out_us < MG_OPT_OUT_US)
-		return;
-	leader = mg_peer_of_member(node, node->leader);
-	if (leader < 0)
-		return;
-	node->opted_out_us = node->now_us;
-	mg_msg_end(&node->peers[leader].out, mg_msg_peer(node, leader, MG_MSG_OPT_OUT));
 }

@@ -48,9 +48,6 @@ extern bool mg_view_can_serve(const mg_view *view);
 /* Is this member absent in the newest view? */
 extern bool mg_is_absent(const mg_node *node, mg_member_id id);
 
-/* Is this peer an absent member that is not running, or not reachable?  It gets no traffic. */
-extern bool mg_peer_is_away(const mg_node *node, int i);
-
 /* Has the operator asked this node to leave for good? */
 extern bool mg_resigns(const mg_node *node);
 
@@ -62,17 +59,5 @@ extern bool mg_is_indispensable(const mg_node *node);
 
 /* Does "view" have this node as absent in its current generation? */
 extern bool mg_generation_is_over(const mg_node *node, const mg_view *view);
-
-/*
- * Ends a generation that is over.  A node that shuts down stops, one whose data differs gives up
- * its identity if "is_agreed", and any other asks its owner for a restart.
- */
-extern void mg_end_generation(mg_node *node, bool is_agreed);
-
-/* Stops taking part without a change of the saved state, as a crash would. */
-extern void mg_stop_as_member(mg_node *node, const char *why);
-
-/* A follower that is configured not to keep votes tells its leader so, now and then. */
-extern void mg_voters_tick(mg_node *node);
 
 #endif							/* MG_CORE_VOTERS_H */

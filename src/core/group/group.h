@@ -18,6 +18,7 @@
 #include "core/address.h"
 #include "core/awaited.h"
 #include "core/duplicate.h"
+#include "core/generation.h"
 #include "core/kept.h"
 #include "core/line/fetch.h"
 #include "core/line/line.h"
@@ -806,6 +807,7 @@ extern void mg_peer_is_member(mg_node *node, int i, const mg_member *member);
 extern void mg_peer_forget_acks(mg_peer *p);
 extern void mg_peers_follow(mg_node *node, const mg_view *view, bool drop_others);
 extern bool mg_member_is_heard(const mg_node *node, mg_member_id id);
+extern bool mg_peer_is_away(const mg_node *node, int i);
 
 extern size_t mg_msg_all(mg_node *node, mg_msg_type type);
 extern size_t mg_msg_peer(mg_node *node, int i, mg_msg_type type);
@@ -1040,6 +1042,7 @@ extern void mg_on_kept(mg_node *node, const char *addresses, mg_seqno first, mg_
 extern void mg_on_leave(mg_node *node);
 extern void mg_on_shutdown(mg_node *node, uint64_t delay_ms);
 extern void mg_leave_tick(mg_node *node);
+extern void mg_opt_out_tick(mg_node *node);
 
 /* ---- receive.c ---- */
 extern void mg_on_receive(mg_node *node, const mg_input *in);

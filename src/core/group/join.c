@@ -948,3 +948,19 @@ mg_leave_tick(mg_node *node)
 	if (best >= 0 && node->peers[best].held >= node->lead_start)
 		mg_locks_put_handover(node, best);
 }
+
+/* A follower that is configured not to keep votes tells its leader so, now and then. */
+void
+mg_opt_out_tick(mg_node *node)
+{
+	int			leader;
+
+	if (!node->latest.keeps_votes || node->config.quorum != MG_QUORUM_MEMBERS ||
+		!mg_active(node) || node->now_us - node->opted_out_us < MG_OPT_OUT_US)
+		return;
+	leader = mg_peer_of_member(node, node->leader);
+	if (leader < 0)
+		return;
+	node->opted_out_us = node->now_us;
+	mg_msg_end(&node->peers[leader].out, mg_msg_peer(node, leader, MG_MSG_OPT_OUT));
+}

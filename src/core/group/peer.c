@@ -331,6 +331,16 @@ mg_member_is_heard(const mg_node *node, mg_member_id id)
 		node->now_us - node->peers[i].heard_us < mg_suspect_us(node, &node->peers[i]);
 }
 
+/* Is this peer an absent member that is not running, or not reachable?  It gets no traffic. */
+bool
+mg_peer_is_away(const mg_node *node, int i)
+{
+	const mg_peer *p = &node->peers[i];
+
+	return p->kind == MG_PEER_MEMBER && mg_is_absent(node, p->member) &&
+		!(p->spoke && mg_member_is_heard(node, p->member));
+}
+
 /* ------------------------------------------------------------------- sending */
 
 static uint32_t

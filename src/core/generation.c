@@ -1,0 +1,48 @@
+/*
+ * core/generation.c - see generation.h.
+ */
+#include "core/generation.h"
+
+#include "core/group/group.h"
+
+/* The links stay open for the last acknowledgement. */
+void
+mg_stop_as_member(mg_node *node, const char *why)
+{
+	mg_put_ack(node);
+	mg_own_submissions_unknown(node);
+	mg_send_frames(node);
+	node->self = node->leader = 0;
+	node->leading = false;
+	node->electing = MG_VOTE_NONE;
+	node->stop_us = 0;
+	mg_node_shift(node, MG_STATE_OPEN, why);
+	mg_fx_answer(node, false, "the server is shutting down", "");
+}
+
+void
+mg_end_generation(mg_node *node, bool is_agreed)
+{
+	if (node->differs && is_agreed)
+	{
+		mg_own_submissions_unknown(node);
+		mg_is_out(node);
+		return;
+	}
+	if (node->shuts_down)
+	{
+		mg_stop_as_member(node, "stopped, and keeps its vote");
+		return;
+	}
+	mg_own_submissions_unknown(node);
+	mg_node_shift(node, MG_STATE_NON_PRIMARY, "the cluster evicted this node");
+	if (mg_resigns(node))
+		mg_fx_answer(node, false, "this node was evicted before it could leave",
+					 "Wait until this node is SYNCED again, and repeat the call.");
+	mg_send_frames(node);
+	node->self = node->leader = 0;	/* not saved: the next generation resumes the identity */
+	node->leading = false;
+	node->electing = MG_VOTE_NONE;
+	mg_fx_add(node, MG_FX_EVICTED)->ok = true;
+	node->over = true;
+}
