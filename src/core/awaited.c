@@ -128,6 +128,18 @@ explain_search(mg_node *node, const char *reason)
 		mg_node_shift(node, MG_STATE_NON_PRIMARY, reason);
 }
 
+/* An absent member that has found the leader waits only for its own log. */
+static void
+explain_return(mg_node *node)
+{
+	static const char reason[] = "catching up from the writeset log of the leader";
+
+	if (mg_is_absent(node, node->self) && mg_leader_is_there(node))
+		mg_node_shift(node, MG_STATE_NON_PRIMARY, reason);
+	else if (strcmp(node->reason, reason) == 0)
+		mg_node_shift(node, MG_STATE_NON_PRIMARY, MG_REASON_SEARCHING);
+}
+
 void
 mg_awaited_tick(mg_node *node)
 {
@@ -138,6 +150,7 @@ mg_awaited_tick(mg_node *node)
 		explain_join(node);
 	else if (node->state == MG_STATE_NON_PRIMARY && node->self != 0)
 	{
+		explain_return(node);
 		explain_search(node, MG_REASON_SEARCHING);
 		explain_search(node, MG_REASON_NO_MAJORITY);
 	}

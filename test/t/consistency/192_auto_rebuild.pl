@@ -8,7 +8,12 @@ use MgCluster;
 use PostgreSQL::Test::Utils qw(append_to_file run_command slurp_file);
 use Test::More;
 
-my $c = MgCluster->new(nodes => 3, conf => $MgCluster::transfer_conf, setup => <<'SQL');
+# One member has to serve alone, so the quorum must shrink.
+my $c = MgCluster->new(
+	nodes => 3,
+	quorum => 'members',
+	conf => $MgCluster::transfer_conf,
+	setup => <<'SQL');
 CREATE TABLE t (id int PRIMARY KEY, n int NOT NULL DEFAULT 0);
 INSERT INTO t SELECT generate_series(1, 20);
 SQL

@@ -1,4 +1,4 @@
-# A writeset is skipped: its origin rebuilds itself, and the SQL from a member's file restores the
+# A writeset is skipped: its origin keeps it, and the SQL from a member's file restores the
 # change.  A node does not rebuild itself from another history, or without a lost vote.
 
 use strict;
@@ -53,11 +53,19 @@ remove_row(1, 2, 3);
 $c->pause_appliers($_) for 2, 3;
 $c->sql(1, q{SET mgrepl.mode = optimistic; UPDATE t SET v = 'it''s lost' WHERE id = 1});
 $c->resume($_) for 2, 3;
-wait_rebuilt(1);
-$c->same_content('the origin has rebuilt itself');
-is($c->sql(1, 'SELECT count(*) FROM t WHERE id = 1'), 0, 'the change is lost');
+$c->wait_sql(1, "SELECT ($reason) ~ 'automatic rebuild: not started.*may hold the only copy'");
+is($c->sql(1, 'SET mgrepl.dirty_reads = on; SELECT v FROM t WHERE id = 1'),
+	"it's lost", 'the origin keeps the acknowledged commit');
 
 my $seqno = $c->status(2, 'set_aside_last');
+$c->wait_sql($_, q{SELECT value FROM mgrepl.status WHERE name = 'missing_transactions'},
+	qq{"n1" has seqnos $seqno to $seqno})
+  for $c->all;
+$c->wait_size(2, 2, 3);
+$c->command(1, 'SELECT mgrepl.rebuild()');
+wait_rebuilt(1);
+$c->same_content('the operator has accepted the loss');
+is($c->sql(1, 'SELECT count(*) FROM t WHERE id = 1'), 0, 'the change is lost');
 
 # The preferred donor of node 2 is known to differ.
 $c->node(2)->append_conf('postgresql.conf', "mgrepl.sst_donor = 'n1'\n");

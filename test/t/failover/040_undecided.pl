@@ -88,7 +88,7 @@ my $c = MgCluster->new(
 	$c->pause(3, 'provider only');
 	$c->wait_size(2, 1, 2);
 	$c->resume(3);
-	$c->wait_sql(3, "SELECT value LIKE 'joins again when seqno $seqno is committed here: the applier with pid $pid%' FROM mgrepl.status WHERE name = 'node_state_reason'", 't');
+	$c->wait_sql(3, "SELECT value ~ 'seqno $seqno .*committed here.*: the applier with pid $pid' FROM mgrepl.status WHERE name = 'node_state_reason'", 't');
 	pass('its state tells what joining again waits for');
 	isnt($c->status(3, 'node_state'), 'SYNCED', 'it has not joined yet');
 

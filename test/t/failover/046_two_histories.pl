@@ -161,8 +161,10 @@ $c->sql($restored, "INSERT INTO t VALUES ($_, 'instead')") for 810 .. 830;
 cmp_ok($c->settle($restored), '>', $lost + 5, 'and gets further than the first time');
 $offset = -s $c->node($copy)->logfile;
 $c->start_node($copy);
+$c->wait_sql($copy, 'SELECT node_state FROM mgrepl.stat_node', 'INCONSISTENT');
+like(PostgreSQL::Test::Utils::slurp_file($c->node($copy)->logfile, $offset), qr/the cluster lacks transactions of this node/, 'a node of the first time keeps its data');
+$c->command($copy, 'SELECT mgrepl.rebuild()');
 $c->wait_synced($copy);
-like(PostgreSQL::Test::Utils::slurp_file($c->node($copy)->logfile, $offset), qr/snapshot: needed, .*another transaction/, 'a node of the first time takes a snapshot');
 $c->same_content('a directory that was rolled back unnoticed', $restored, $copy);
 
 # ---- a member of the first history comes back, and the only log begins with a snapshot ----

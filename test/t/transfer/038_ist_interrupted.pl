@@ -62,7 +62,7 @@ for my $how (@ways)
 	$c->start_node($joiner);
 	my $started = MgLoad::now();
 	my $admitted = qr/join: admitted, catching up from seqno (\d+) to (\d+)/;
-	MgCluster::wait_for('its admission', sub { log_of($joiner, $from) =~ $admitted }, $patience_s);
+	MgCluster::wait_for('its first fetch', sub { log_of($joiner, $from) =~ /$admitted|following node/ }, $patience_s);
 	if ($how eq 'kill of the joiner')
 	{
 		$c->kill_node($joiner);

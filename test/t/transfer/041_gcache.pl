@@ -116,6 +116,7 @@ like(log_since(3, $offset), qr/snapshot: this server has new data, starting a ne
 $c->wait_size(3);
 $c->same_content('the same rows with a snapshot');
 $c->sql($_, 'SELECT mgrepl.gcache_unfreeze()') for 1, 2;
+$c->command(3, 'SELECT mgrepl.leave()');
 $c->node(3)->stop;
 $c->sql(1, 'TRUNCATE big');	# the log is large enough for what follows
 fill(3);
