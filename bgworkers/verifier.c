@@ -17,6 +17,9 @@
  * A difference counts if a second round shows it on the same member.  A member leaves only at the
  * end of a pass, because the donor of its rebuild might be wrong in a later table: two wrong copies
  * would then outvote the last correct one.  See choose_leaver() for the conditions.
+ *
+ * Damage needs no comparison: a member reports its own.  At BEGIN, each member also starts to check
+ * its files (pg/admin/verify_files.h).  A damaged member leaves by itself (verify_repair.h).
  */
 #include "postgres.h"
 
@@ -32,6 +35,7 @@
 #include "bgworkers/verify_member.h"
 #include "bgworkers/verify_visit.h"
 #include "bgworkers/worker.h"
+#include "pg/node/damage.h"
 #include "pg/node/database_map.h"
 #include "pg/node/order.h"
 #include "pg/util/clock.h"
@@ -52,11 +56,12 @@
 #define HASHES_WAIT_US		((MG_VERIFY_WHOLE_MS + MG_VERIFY_READY_MS) * MS)
 #define ROUNDS_MAX			6	/* for one piece */
 #define RETRY_US			(20 * MS)
+#define CHECK_POLL_MAX_US	(2 * SECOND)	/* between rounds that wait for file checks */
 
 #define RANK_DELAY_US		(5 * SECOND)	/* between the members' attempts to begin a pass */
 #define IDLE_FACTOR			24	/* lengthens the interval if nothing has been committed */
-#define REQUESTED_SILENCE_US	(60 * SECOND)	/* then a pass counts as abandoned ... */
-#define BACKGROUND_SILENCE_US	(1800 * SECOND) /* ... but this one pauses for long */
+#define REQUESTED_SILENCE_US	(MG_VERIFY_SILENCE_MS * MS)
+#define BACKGROUND_SILENCE_US	(1800 * SECOND) /* a background pass pauses for long */
 
 #define NODES_MAX			32	/* distinct members during a pass; the bits of a NodeSet */
 
@@ -99,6 +104,8 @@ static struct
 	uint32		fewest;			/* members in a comparison */
 	NodeSet		diverged;		/* confirmed: rows differ */
 	NodeSet		unfit;			/* must not become the majority by being copied */
+	NodeSet		damaged;		/* have reported damage, in any file */
+	NodeSet		unreadable;		/* are named as damaged for a table */
 	uint32		tables;
 	uint64		rows;
 }			pass;
@@ -196,6 +203,17 @@ wait_for(bool (*condition) (void), int64 timeout_us)
 		mgrepl_verify_serve(until);
 }
 
+static NodeSet
+nodes_with_flag(uint8 flag)
+{
+	NodeSet		nodes = 0;
+
+	for (int i = 0; i < state->n_answers; i++)
+		if ((state->answers[i].hashes.flags & flag) != 0)
+			nodes |= node_bit(state->answers[i].member);
+	return nodes;
+}
+
 /* Returns the time that the slowest member took. */
 static int64
 run_round(const MgVerifyPiece *piece)
@@ -227,6 +245,8 @@ run_round(const MgVerifyPiece *piece)
 	for (int i = 0; i < state->n_answers; i++)
 		slowest = Max(slowest, (int64) Min(state->answers[i].hashes.elapsed_us, HASHES_WAIT_US));
 	pass.cost_us += slowest;
+	pass.damaged |= nodes_with_flag(MG_VERIFY_HAS_DAMAGE);
+	pass.unfit |= pass.damaged;
 	return slowest;
 }
 
@@ -242,10 +262,7 @@ any_has_status(MgVerifyStatus status)
 static bool
 any_has_flag(uint8 flag)
 {
-	for (int i = 0; i < state->n_answers; i++)
-		if ((state->answers[i].hashes.flags & flag) != 0)
-			return true;
-	return false;
+	return nodes_with_flag(flag) != 0;
 }
 
 /* The members whose hash is not that of a strict majority. */
@@ -271,9 +288,7 @@ judge_round(void)
 		if (mgrepl_verify_agreeing(&state->answers[i], MG_HASH_EXACT) >
 			mgrepl_verify_agreeing(model, MG_HASH_EXACT))
 			model = &state->answers[i];
-	for (int i = 0; i < state->n_answers; i++)
-		if ((state->answers[i].hashes.flags & MG_VERIFY_WRITTEN) != 0)
-			c.written |= node_bit(state->answers[i].member);
+	c.written = nodes_with_flag(MG_VERIFY_WRITTEN);
 	c.rows = model->hashes.rows;
 	c.capacity = (uint64) model->hashes.pages * MaxHeapTuplesPerPage;
 	c.shape = model->hashes.hashes[MG_HASH_SHAPE];
@@ -302,6 +317,14 @@ judge_round(void)
 
 /* ---- pieces and tables ---- */
 
+static Comparison
+damaged_on(NodeSet nodes)
+{
+	return (Comparison) {
+		.result = MG_VERIFY_DAMAGED,.nodes = nodes,.seqno = state->taken_at,.is_final = true
+	};
+}
+
 /* Runs rounds until the piece is equal or a difference is confirmed.  Sets *elapsed_us. */
 static Comparison
 compare_piece(MgVerifyPiece *piece, const Comparison *known, int64 *elapsed_us)
@@ -313,6 +336,8 @@ compare_piece(MgVerifyPiece *piece, const Comparison *known, int64 *elapsed_us)
 		Comparison	c;
 
 		*elapsed_us = run_round(piece);
+		if (pass_continues() && any_has_flag(MG_VERIFY_UNREADABLE))
+			return damaged_on(nodes_with_flag(MG_VERIFY_UNREADABLE));
 		if (!pass_continues() || any_has_status(MG_VERIFY_SKIPPED))
 			break;
 		pass.fewest = Min(pass.fewest, (uint32) state->n_answers);
@@ -368,6 +393,8 @@ announce(const MgVerifyName *name, const Comparison *worst)
 static void
 note_evidence(const MgVerifyPiece *piece, const Comparison *c)
 {
+	if (c->result == MG_VERIFY_DAMAGED)
+		pass.unreadable |= c->nodes;
 	if (c->other_columns || c->result == MG_VERIFY_ROWS_DIFFER)
 		pass.unfit |= c->nodes;
 	if (c->result != MG_VERIFY_ROWS_DIFFER)
@@ -435,7 +462,8 @@ verify_table(const MgVerifyName *name)
 		piece.after = c.last;
 		piece.shape = c.shape;
 	}
-	pass.tables += name->table[0] != '\0' && c.result != MG_VERIFY_NOT_COMPARED && !c.other_columns;
+	pass.tables += name->table[0] != '\0' && c.result != MG_VERIFY_NOT_COMPARED &&
+		c.result != MG_VERIFY_DAMAGED && !c.other_columns;
 }
 
 /* ---- a pass ---- */
@@ -571,6 +599,28 @@ verify_database(const MgVerifyName *database)
 	MemoryContextReset(database_context);
 }
 
+/*
+ * Names the damaged members that no table has shown.  A requested pass first waits for the file
+ * checks.  Members report on those with their hashes, so it repeats the cheapest round.
+ */
+static void
+report_other_damage(void)
+{
+	const MgVerifyPiece table_list = {.rows = 1};
+	int64		pause_us = RETRY_US;
+	Comparison	c;
+
+	while (pass.requested && pass_continues() && any_has_flag(MG_VERIFY_CHECKING))
+	{
+		wait_for(never, pause_us);
+		pause_us = Min(2 * pause_us, CHECK_POLL_MAX_US);
+		(void) run_round(&table_list);
+	}
+	c = damaged_on(pass.damaged & ~pass.unreadable);
+	if (pass_continues() && c.nodes != 0)
+		announce(&table_list.name, &c);
+}
+
 static void
 run_pass(void)
 {
@@ -594,6 +644,7 @@ run_pass(void)
 	for (int i = 0; i < list_length(databases); i++)
 		verify_database(list_nth(databases, (first + i) % list_length(databases)));
 	MemoryContextReset(pass_context);
+	report_other_damage();
 	leaver = pass_continues() ? choose_leaver() : 0;
 	if (state->pass != pass.id)
 		return;
@@ -642,6 +693,7 @@ publish(int procno)
 	SpinLockAcquire(&mgrepl_verify_shared->mutex);
 	mgrepl_verify_shared->procno = procno;
 	SpinLockRelease(&mgrepl_verify_shared->mutex);
+	mgrepl_damage_set_checker(procno);
 }
 
 static void

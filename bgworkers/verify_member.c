@@ -20,11 +20,14 @@
 #include "utils/timestamp.h"
 
 #include "bgworkers/verify_member.h"
+#include "bgworkers/verify_repair.h"
 #include "bgworkers/verify_visit.h"
 #include "bgworkers/worker.h"
 #include "core/wire.h"
 #include "host/os/statefile.h"
+#include "pg/admin/verify_files.h"
 #include "pg/admin/verify_report.h"
+#include "pg/node/damage.h"
 #include "pg/node/database_map.h"
 #include "pg/node/order.h"
 #include "pg/sst/rebuild.h"
@@ -36,6 +39,7 @@
 
 #define ARMED_MAX_US	(INT64CONST(2000) * MG_VERIFY_READY_MS)
 #define SLEEP_MAX_MS	60000
+#define REPAIR_POLL_US	INT64CONST(250000)
 
 /* In mgrepl.gcache_dir: the number of data members before verification made one leave. */
 #define AWAITED_FILE	"verify-awaited"
@@ -106,6 +110,7 @@ log_error(void)
 	int			category = ERRCODE_TO_CATEGORY(error->sqlerrcode);
 
 	FlushErrorState();
+	mgrepl_verify_examine_error(error);
 	if (category == ERRCODE_INTERNAL_ERROR && error->sqlerrcode != ERRCODE_INTERNAL_ERROR)
 		ereport(WARNING,
 				(errmsg("mgrepl: could not verify %s: %s",
@@ -265,16 +270,59 @@ is_outvoted(uint32 self, uint32 nodes)
 }
 
 static void
-ask_to_leave(uint64 view_id)
+ask_to_leave(uint64 view_id, char *reason)
 {
 	MgVerifyShared *v = mgrepl_verify_shared;
 
-	snprintf(v->leave_reason, sizeof(v->leave_reason),
-			 "verification found that the rows of %s differ from the majority's at seqno %llu",
-			 mgrepl_verify_describe(&state->piece.name), (unsigned long long) state->taken_at);
+	strlcpy(v->leave_reason, reason, sizeof(v->leave_reason));
+	pfree(reason);
 	pg_write_barrier();
 	pg_atomic_write_u64(&v->leave_in_view, view_id);
 	mgrepl_wake(*(volatile int *) &mgrepl_shared->provider_procno);
+}
+
+/* ---- damage ---- */
+
+/* The end of the check is tested first, so that its finding is included. */
+static uint8
+damage_flags(void)
+{
+	uint8		flags = mgrepl_damage_check_is_running() ? MG_VERIFY_CHECKING : 0;
+
+	return flags | (mgrepl_is_damaged() ? MG_VERIFY_HAS_DAMAGE : 0);
+}
+
+/* A damaged node stays for a requested pass, which must name it and can find other damage. */
+static void
+start_repair_if_due(void)
+{
+	uint64		view_id = would_rebuild() ? mgrepl_verify_repair_view() : 0;
+	char		damage[MG_REASON_BYTES_MAX];
+
+	if (state->open && state->requested &&
+		mgrepl_now_us() - state->heard_us < MG_VERIFY_SILENCE_MS * INT64CONST(1000))
+		return;
+	if (view_id != 0 && pg_atomic_read_u64(&mgrepl_verify_shared->leave_in_view) == 0 &&
+		mgrepl_damage_reason(damage))
+		ask_to_leave(view_id, psprintf("this node's data files are damaged: %s", damage));
+}
+
+/* Continues the file check, and starts a repair.  Returns the time at which to call it again. */
+static int64
+tend_damage(void)
+{
+	static int64 repair_due_us = 0;
+
+	if (mgrepl_now_us() >= mgrepl_verify_files_due_us())
+		(void) mgrepl_verify_try(mgrepl_verify_files_step, NULL);
+	if (!mgrepl_is_damaged())
+		return mgrepl_verify_files_due_us();
+	if (mgrepl_now_us() >= repair_due_us)
+	{
+		repair_due_us = mgrepl_now_us() + REPAIR_POLL_US;
+		start_repair_if_due();
+	}
+	return Min(mgrepl_verify_files_due_us(), repair_due_us);
 }
 
 /* ---- rounds ---- */
@@ -355,6 +403,7 @@ on_take(uint64 seqno)
 {
 	MgVerifyHashes result = {.status = MG_VERIFY_BUSY};
 	int64		started = mgrepl_now_us();
+	uint32		read_errors = pg_atomic_read_u32(&mgrepl_verify_shared->read_errors);
 	mg_buf	   *message;
 
 	state->taken_at = seqno;
@@ -369,7 +418,9 @@ on_take(uint64 seqno)
 	end_transaction();
 	if (result.elapsed_us == 0) /* a visitor reports its own time */
 		result.elapsed_us = mgrepl_now_us() - started;
-	result.flags |= own_objections();
+	if (pg_atomic_read_u32(&mgrepl_verify_shared->read_errors) != read_errors)
+		result.flags |= MG_VERIFY_UNREADABLE;
+	result.flags |= own_objections() | damage_flags();
 	message = mgrepl_verify_message(MG_VERIFY_HASHES);
 	mgrepl_verify_put_hashes(message, &result);
 	(void) mgrepl_verify_send(message);
@@ -443,7 +494,10 @@ on_end(mg_reader *reader, uint64 seqno, uint64 round)
 		pg_atomic_write_u64(&mgrepl_verify_shared->served, state->serves);
 	if (leaver != 0 && leaver == self && round == state->round && would_rebuild() &&
 		is_outvoted(self, nodes))
-		ask_to_leave(view_id);
+		ask_to_leave(view_id,
+					 psprintf("verification found that the rows of %s differ from the majority's "
+							  "at seqno %llu", mgrepl_verify_describe(&state->piece.name),
+							  (unsigned long long) state->taken_at));
 }
 
 static void
@@ -459,6 +513,7 @@ follow_pass(uint64 pass, uint32 coordinator, bool requested)
 	state->n_late = 0;
 	state->n_answers = 0;
 	mgrepl_verify_report_running(true);
+	(void) mgrepl_damage_request_check(requested ? MG_CHECK_URGENT : MG_CHECK_BACKGROUND);
 }
 
 static void
@@ -507,6 +562,7 @@ mgrepl_verify_serve(int64 until_us)
 {
 	static MgVerifyMessage message;
 	bool		any = false;
+	int64		due_us;
 	int64		now;
 
 	QueryCancelPending = false; /* it was meant for a piece that has ended */
@@ -516,11 +572,11 @@ mgrepl_verify_serve(int64 until_us)
 		handle(&message);
 		any = true;
 	}
-	now = mgrepl_now_us();
-	if (armed.until_us != 0 && now >= armed.until_us)
+	if (armed.until_us != 0 && mgrepl_now_us() >= armed.until_us)
 		end_transaction();
-	if (armed.until_us != 0)
-		until_us = Min(until_us, armed.until_us);
+	due_us = armed.until_us != 0 ? armed.until_us : tend_damage();
+	until_us = Min(until_us, due_us);
+	now = mgrepl_now_us();
 	if (any || now >= until_us)
 		return;
 	(void) WaitLatch(MyLatch, WL_LATCH_SET | WL_TIMEOUT | WL_EXIT_ON_PM_DEATH,

@@ -13,6 +13,7 @@
 #include "pg/admin/verify_piece.h"
 #include "pg/node/shmem.h"
 
+#define MG_VERIFY_SILENCE_MS	60000	/* then a requested pass counts as abandoned */
 #define MG_VERIFY_READY_MS	5000	/* how long a coordinator waits for READY */
 
 /* The data members of the current view. */
@@ -66,7 +67,10 @@ extern mg_buf *mgrepl_verify_message(MgVerifyType type);
 /* Returns the message's seqno, or 0 if it may not have been sent. */
 extern uint64 mgrepl_verify_send(mg_buf *message);
 
-/* Handles the messages in the inbox.  If there are none, waits for one until that time. */
+/*
+ * Handles the messages in the inbox.  If there are none, waits for one until that time at most.
+ * Between rounds, it also continues the file check and starts the repair of a damaged node.
+ */
 extern void mgrepl_verify_serve(int64 until_us);
 
 /* The member's answer in the latest round, or NULL. */

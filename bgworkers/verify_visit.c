@@ -13,6 +13,7 @@
 #include "catalog/namespace.h"
 #include "utils/guc.h"
 #include "utils/lsyscache.h"
+#include "utils/memutils.h"
 #include "utils/snapmgr.h"
 
 #include "bgworkers/verify_visit.h"
@@ -149,8 +150,8 @@ hash_here(MgVerifyPiece *piece)
 	mgrepl_visit_send(mgrepl_visit_caller(), &result, sizeof(result));
 }
 
-void
-mgrepl_verify_serve_here(void)
+static void
+serve_requests(void)
 {
 	const Request *message;
 
@@ -175,6 +176,22 @@ mgrepl_verify_serve_here(void)
 				break;
 		}
 	}
+}
+
+void
+mgrepl_verify_serve_here(void)
+{
+	PG_TRY();
+	{
+		serve_requests();
+	}
+	PG_CATCH();
+	{
+		MemoryContextSwitchTo(TopMemoryContext);
+		mgrepl_verify_examine_error(CopyErrorData());
+		PG_RE_THROW();
+	}
+	PG_END_TRY();
 }
 
 /* ---- the verifier ---- */

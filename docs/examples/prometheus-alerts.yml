@@ -30,6 +30,12 @@ groups:
         annotations:
           summary: "The data of {{ $labels.instance }} has diverged from the cluster"
 
+      - alert: MgreplNodeDamaged
+        expr: max by (cluster, member) (mgrepl_member_condition{condition="damaged"}) == 1
+        labels: {severity: critical}
+        annotations:
+          summary: "The data files of {{ $labels.member }} are damaged; run mgreplctl doctor"
+
       - alert: MgreplMemberAbsent
         expr: >
           max by (cluster, member)

@@ -19,7 +19,7 @@ COMMENT ON COLUMN mgrepl.member_health.name IS 'name of the node';
 COMMENT ON COLUMN mgrepl.member_health.address IS 'its last known replication address';
 COMMENT ON COLUMN mgrepl.member_health.role IS 'data or arbitrator';
 COMMENT ON COLUMN mgrepl.member_health.condition IS
-'ok, drained, joining, lagging, disk_full or silent for a member; evicted, left or missing for a former member';
+'ok, drained, joining, lagging, disk_full, damaged or silent for a member; evicted, left, missing or damaged for a former member';
 COMMENT ON COLUMN mgrepl.member_health.behind IS
 'writesets that some member has and this one has not committed';
 COMMENT ON COLUMN mgrepl.member_health.behind_seconds IS 'age of the oldest of these writesets';
@@ -34,6 +34,14 @@ REVOKE ALL ON FUNCTION mgrepl.forget_member(text) FROM PUBLIC;
 GRANT EXECUTE ON FUNCTION mgrepl.forget_member(text) TO mgrepl_admin;
 COMMENT ON FUNCTION mgrepl.forget_member(text) IS
 'removes a former member from mgrepl.member_health on this node; returns false if there is none of that name';
+
+CREATE FUNCTION mgrepl.clear_damage() RETURNS boolean
+LANGUAGE C VOLATILE PARALLEL UNSAFE
+AS 'MODULE_PATHNAME', 'mgrepl_clear_damage';
+REVOKE ALL ON FUNCTION mgrepl.clear_damage() FROM PUBLIC;
+GRANT EXECUTE ON FUNCTION mgrepl.clear_damage() TO mgrepl_admin;
+COMMENT ON FUNCTION mgrepl.clear_damage() IS
+'checks this node''s data files after a repair, and removes its finding of damage; returns false if there is none';
 
 CREATE FUNCTION mgrepl.check_donors(OUT donor text, OUT error text, OUT hint text)
 RETURNS SETOF record

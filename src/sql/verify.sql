@@ -23,9 +23,9 @@ CREATE VIEW mgrepl.verify_findings AS
     FROM mgrepl.verify_finding_list() AS f;
 COMMENT ON VIEW mgrepl.verify_findings IS
 'tables that verification found to differ between members, or could not compare';
-COMMENT ON COLUMN mgrepl.verify_findings.table_name IS 'qualified name of the table; null for the list of tables';
-COMMENT ON COLUMN mgrepl.verify_findings.result IS 'rows differ, rows may differ, definition differs or not compared';
-COMMENT ON COLUMN mgrepl.verify_findings.nodes IS 'members that differ from the majority; all members if there is no majority';
+COMMENT ON COLUMN mgrepl.verify_findings.table_name IS 'qualified name of the table; null for the list of tables, and for damage that was found elsewhere';
+COMMENT ON COLUMN mgrepl.verify_findings.result IS 'damaged, rows differ, rows may differ, definition differs or not compared';
+COMMENT ON COLUMN mgrepl.verify_findings.nodes IS 'members that are damaged, or differ from the majority; all members if there is no majority';
 COMMENT ON COLUMN mgrepl.verify_findings.seqno IS 'seqno at which the difference was confirmed';
 COMMENT ON COLUMN mgrepl.verify_findings.found_at IS 'time of the finding';
 COMMENT ON COLUMN mgrepl.verify_findings.database IS 'database of the table';

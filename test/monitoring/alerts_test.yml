@@ -72,6 +72,17 @@ tests:
             value: 1
   - interval: 1m
     input_series:
+      - series: 'mgrepl_member_condition{instance="a",member="c",condition="damaged"}'
+        values: 0x20 1x20
+    promql_expr_test:
+      - {expr: *firing, eval_time: 10m}
+      - expr: *firing
+        eval_time: 40m
+        exp_samples:
+          - labels: '{alertname="MgreplNodeDamaged",severity="critical",member="c"}'
+            value: 1
+  - interval: 1m
+    input_series:
       - series: 'mgrepl_member_behind_seconds{instance="a",member="c"}'
         values: 20x10 60+60x30
     promql_expr_test:

@@ -42,6 +42,7 @@ typedef struct Node
 	PGconn	   *conn;			/* to the database that is being checked */
 	PGconn	   *main_conn;
 	PGresult   *answer;
+	bool		has_read_error; /* its data files may be damaged */
 	int			repaired;		/* rows, in the transaction that is open */
 } Node;
 
@@ -122,6 +123,19 @@ made_way(const Node *node)
 	return state != NULL && strcmp(state, "40001") == 0 && PQtransactionStatus(node->conn) == PQTRANS_IDLE;
 }
 
+/* Can the node's error be due to damaged files?  Only verification decides that. */
+static bool
+is_read_error(const Node *node)
+{
+	static const char *const states[] = {"XX001", "XX002", "58030", "58P01"};
+	const char *state = PQresultErrorField(node->answer, PG_DIAG_SQLSTATE);
+
+	for (size_t i = 0; state != NULL && i < sizeof(states) / sizeof(states[0]); i++)
+		if (strcmp(state, states[i]) == 0)
+			return true;
+	return false;
+}
+
 /* `again`: NULL, or whether it is to be asked once more. */
 static bool
 ask_once(const char *sql, int n, const char *const *values, bool *again)
@@ -161,6 +175,7 @@ ask_once(const char *sql, int n, const char *const *values, bool *again)
 			*again = true;
 			continue;
 		}
+		nodes[i].has_read_error |= is_read_error(&nodes[i]);
 		if (good)
 			say_trouble(nodes[i].name, nodes[i].conn);
 		good = false;
@@ -983,6 +998,27 @@ say_result(void)
 		cli_hint("This role may not read all tables. Use a member of pg_read_all_data.");
 }
 
+/* A session's error is not always evidence of damage, so the verifiers read the data again. */
+static void
+report_read_errors(PGconn *conn)
+{
+	char		names[CLI_TEXT_MAX] = "";
+	PGresult   *result;
+
+	for (int i = 0; i < n_nodes; i++)
+		if (nodes[i].has_read_error)
+			(void) cli_append(names, sizeof(names), " %s", nodes[i].name);
+	if (names[0] == '\0' || cli_interrupted)
+		return;
+	cli_error("data files may be damaged on%s", names);
+	result = PQexec(conn, "SELECT mgrepl.verify(wait => false)");
+	if (PQresultStatus(result) == PGRES_TUPLES_OK)
+		cli_hint("Verification was started. It reports damage in mgrepl.verify_findings and mgreplctl status.");
+	else
+		cli_hint("Run SELECT mgrepl.verify() as an administrator, then read mgrepl.verify_findings.");
+	PQclear(result);
+}
+
 /* A node that is not there now is not compared, and nobody is to think that it was. */
 static void
 say_nodes(void)
@@ -1018,6 +1054,7 @@ run_check(cli_target *target, const char *const *args)
 		for (int i = 0; args[i] != NULL; i++)
 			code = check_argument(args[i], repairs, code);
 		say_result();
+		report_read_errors(conn);
 	}
 	for (int i = 0; i < n_nodes; i++)
 	{

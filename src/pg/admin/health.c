@@ -17,6 +17,7 @@
 
 #include "host/os/statefile.h"
 #include "pg/admin/health.h"
+#include "pg/node/damage.h"
 #include "pg/node/error.h"
 #include "pg/util/compat.h"
 #include "pg/util/guc.h"
@@ -65,7 +66,7 @@ PG_FUNCTION_INFO_V1(mgrepl_forget_member);
 Size
 mgrepl_health_shmem_size(void)
 {
-	return sizeof(Health);
+	return add_size(MAXALIGN(sizeof(Health)), mgrepl_damage_shmem_size());
 }
 
 void
@@ -76,13 +77,15 @@ mgrepl_health_shmem_init(void)
 	health = ShmemInitStruct("mgrepl health", sizeof(Health), &found);
 	if (!found)
 		memset(health, 0, sizeof(Health));
+	mgrepl_damage_shmem_init();
 }
 
 const char *
 mgrepl_health_condition_name(MgCondition condition)
 {
 	static const char *const names[MG_CONDITION_COUNT] = {
-		"ok", "joining", "lagging", "silent", "evicted", "left", "missing", "disk_full", "drained"
+		"ok", "joining", "lagging", "silent", "evicted", "left", "missing", "disk_full", "drained",
+		"damaged"
 	};
 
 	return names[condition];
@@ -174,6 +177,8 @@ note_member(const MgMemberInfo *member, bool has_key)
 static MgCondition
 how_it_went(const KnownNode *node, const mg_view *view)
 {
+	if (mgrepl_damage_of_member(node->id))
+		return MG_CONDITION_DAMAGED;
 	if (view->left == node->id)
 		return view->left_how == MG_LEFT_GRACEFULLY ? MG_CONDITION_LEFT : MG_CONDITION_EVICTED;
 	for (int i = 0; i < MG_MEMBERS_MAX; i++)
@@ -332,6 +337,8 @@ condition_of(const MgMemberInfo *member)
 		return MG_CONDITION_SILENT;
 	if (member->role == MG_ROLE_ARBITRATOR)
 		return MG_CONDITION_OK;
+	if (member->self ? mgrepl_is_damaged() : mgrepl_damage_of_member(member->id))
+		return MG_CONDITION_DAMAGED;
 	if (!member->synced && (!member->self || mgrepl_node_state() != MG_NODE_NON_PRIMARY))
 		return MG_CONDITION_JOINING;
 	/* Writers stop just short of the reserve. */
@@ -369,7 +376,8 @@ mgrepl_health_members(int *n)
 		strlcpy(row->member.name, node->name, sizeof(row->member.name));
 		strlcpy(row->member.address, node->address, sizeof(row->member.address));
 		row->member.role = node->role;
-		row->condition = (MgCondition) Min(node->condition, MG_CONDITION_MISSING);
+		row->condition = node->condition == MG_CONDITION_DAMAGED ? MG_CONDITION_DAMAGED :
+			(MgCondition) Min(node->condition, MG_CONDITION_MISSING);
 		row->absent_since = node->absent_since;
 		row++;
 	}

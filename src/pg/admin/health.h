@@ -3,7 +3,7 @@
  * last failed state transfer of this node.
  *
  * mgrepl.member_health, the metrics and the status page all use this one classification.  It is
- * this node's own knowledge, and has no effect on membership or quorum.
+ * this node's own knowledge, and has no effect on the quorum.
  *
  * The provider calls mgrepl_health_update().  Any process can call the other functions, without
  * a transaction.  All of them take status_lock, so the caller must not hold it.
@@ -38,6 +38,9 @@ typedef enum MgCondition
 	MG_CONDITION_DISK_FULL,		/* a member whose free space is down to mgrepl.disk_reserve */
 
 	MG_CONDITION_DRAINED,		/* a member with mgrepl.drain that is otherwise ok */
+
+	/* A member with damaged files, or a node that left for that reason.  Stored in the file too. */
+	MG_CONDITION_DAMAGED = 9,
 	MG_CONDITION_COUNT
 } MgCondition;
 

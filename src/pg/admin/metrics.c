@@ -17,6 +17,7 @@
 #include "pg/admin/verify_report.h"
 #include "pg/followers/local_slots.h"
 #include "pg/node/counters.h"
+#include "pg/node/damage.h"
 #include "pg/node/donor.h"
 #include "pg/node/drain.h"
 #include "pg/node/order.h"
@@ -27,6 +28,8 @@
 const char *
 mgrepl_metrics_why_unusable(bool writes)
 {
+	if (mgrepl_is_damaged())
+		return "its data files are damaged";
 	if (!mgrepl_node_takes_work() || mgrepl_node_state_is_stale() || mgrepl_donor_rejects_clients())
 		return "";
 	if (writes && DefaultXactReadOnly)
@@ -326,6 +329,7 @@ mgrepl_metrics_write(StringInfo to, bool legacy)
 	appendStringInfo(to, "mgrepl_build_info{version=\"%s\",commit=\"%s\"} 1\n",
 					 MGREPL_VERSION, mg_build_commit);
 	put_states(to);
+	put_gauge(to, "mgrepl_damaged", mgrepl_is_damaged(), "1 if this node has found its data files to be damaged");
 	put_gauge(to, "mgrepl_committed_seqno", committed, "seqno up to which all writesets are committed on this node");
 	put_gauge(to, "mgrepl_queue", delivered - Min(delivered, committed), "writesets that are ordered but not yet committed on this node");
 	put_members(to, legacy);

@@ -34,6 +34,7 @@
 #include "pg/admin/verify_value.h"
 #include "pg/capture/install.h"
 #include "pg/catalog/local_objects.h"
+#include "pg/node/damage.h"
 #include "pg/node/error.h"
 #include "pg/node/shmem.h"
 #include "pg/patch/relation_locks.h"
@@ -218,6 +219,7 @@ inspect_indexes(Source *scan, MgVerifyHashes *result)
 		if (!mgrepl_try_lock_relation(lfirst_oid(cell), AccessShareLock))
 			return false;
 		index = index_open(lfirst_oid(cell), NoLock);
+		(void) RelationGetNumberOfBlocks(index);	/* raises an error if the file is missing */
 
 		/* Nodes build an index CONCURRENTLY at their own pace. */
 		if (index->rd_index->indisvalid)
@@ -524,6 +526,14 @@ mgrepl_verify_hash_piece(const MgVerifyPiece *piece, Oid storage, char *serializ
 	/* A missing table has the shape 0. */
 	result->status = !OidIsValid(relid) ? MG_VERIFY_HASHED :
 		hash_table(table_open(relid, NoLock), piece, snapshot, result);
+}
+
+/* Verification runs no user code and reads only this node's files, so any evidence counts. */
+void
+mgrepl_verify_examine_error(const ErrorData *error)
+{
+	if (mgrepl_damage_record_error(error, MG_EVIDENCE_VALUE))
+		(void) pg_atomic_fetch_add_u32(&mgrepl_verify_shared->read_errors, 1);
 }
 
 /* ---- messages ---- */

@@ -61,6 +61,9 @@ typedef enum MgVerifyHash
 #define MG_VERIFY_VETO		0x02	/* no node may leave now */
 #define MG_VERIFY_STAYS		0x04	/* this node would not rebuild itself, so it does not leave */
 #define MG_VERIFY_WRITTEN	0x08	/* this node has a record of local writes to the table */
+#define MG_VERIFY_UNREADABLE	0x10	/* damage kept this node from reading the piece */
+#define MG_VERIFY_HAS_DAMAGE	0x20	/* this node has a finding of damage, in any file */
+#define MG_VERIFY_CHECKING	0x40	/* this node's urgent file check has not ended */
 
 typedef struct MgVerifyHashes
 {
@@ -88,6 +91,9 @@ extern Oid	mgrepl_verify_storage(const MgVerifyPiece *piece);
  */
 extern void mgrepl_verify_hash_piece(const MgVerifyPiece *piece, Oid storage, char *serialized,
 									 MgVerifyHashes *result);
+
+/* Records damage if an error of the verifier or its visitor shows it, and counts that error. */
+extern void mgrepl_verify_examine_error(const ErrorData *error);
 
 /* Names the table in a message of any database.  The result is valid until the next call. */
 extern const char *mgrepl_verify_describe(const MgVerifyName *name);

@@ -27,13 +27,14 @@ PG_FUNCTION_INFO_V1(mgrepl_verify_finding_rows);
 PG_FUNCTION_INFO_V1(mgrepl_verify_total_rows);
 
 static const char *const result_names[MG_VERIFY_RESULT_COUNT] = {
-	"equal", "not compared", "definition differs", "rows may differ", "rows differ"
+	"equal", "not compared", "definition differs", "rows may differ", "rows differ", "damaged"
 };
 
 static void
 log_change(const MgVerifyFinding *before, const MgVerifyFinding *now)
 {
-	const char *subject = mgrepl_verify_describe(&now->name);
+	const char *subject = now->result == MG_VERIFY_DAMAGED && now->name.table[0] == '\0' ?
+		"the data files" : mgrepl_verify_describe(&now->name);
 
 	if (now->result == MG_VERIFY_EQUAL && before->result > MG_VERIFY_NOT_COMPARED)
 		ereport(LOG, (errmsg("mgrepl: verification of %s: no longer differs", subject)));
@@ -42,6 +43,8 @@ log_change(const MgVerifyFinding *before, const MgVerifyFinding *now)
 		ereport(WARNING,
 				(errmsg("mgrepl: verification of %s at seqno %llu: %s on %s", subject,
 						(unsigned long long) now->seqno, result_names[now->result], now->nodes),
+				 now->result == MG_VERIFY_DAMAGED ?
+				 errhint("See the row \"damage\" in mgrepl.status on these nodes.") :
 				 errhint("Run mgreplctl check for details.")));
 }
 

@@ -36,6 +36,7 @@ mgrepl_verify_shmem_init(void)
 	v->procno = -1;
 	pg_atomic_init_u64(&v->armed, 0);
 	pg_atomic_init_u64(&v->taken, 0);
+	pg_atomic_init_u32(&v->read_errors, 0);
 	pg_atomic_init_u64(&v->requested, 0);
 	pg_atomic_init_u64(&v->served, 0);
 	pg_atomic_init_u64(&v->leave_in_view, 0);

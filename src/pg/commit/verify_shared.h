@@ -50,6 +50,7 @@ typedef enum MgVerifyResult
 	MG_VERIFY_DEFINITION_DIFFERS,
 	MG_VERIFY_ROWS_MAY_DIFFER,	/* the difference can be legitimate */
 	MG_VERIFY_ROWS_DIFFER,
+	MG_VERIFY_DAMAGED,			/* release 1.4 ignores a message with this result */
 	MG_VERIFY_RESULT_COUNT
 } MgVerifyResult;
 
@@ -101,6 +102,8 @@ typedef struct MgVerifyShared
 	pg_atomic_uint64 armed;		/* the round that awaits a snapshot, or 0 [atomic] */
 	pg_atomic_uint64 taken;		/* the round that "snapshot" belongs to [atomic] */
 	uint64		snapshot[MG_VERIFY_SNAPSHOT_BYTES / 8];	/* [owner: the turn, before taken] */
+
+	pg_atomic_uint32 read_errors;	/* damage met by the verifier and its visitor [atomic] */
 
 	pg_atomic_uint64 requested;	/* calls of mgrepl.verify() [atomic] */
 	pg_atomic_uint64 served;	/* calls that a completed pass has followed [atomic] */

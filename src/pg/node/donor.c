@@ -37,6 +37,7 @@
 #include "utils/jsonb.h"
 #include "utils/timestamp.h"
 
+#include "pg/node/damage.h"
 #include "pg/node/donor.h"
 #include "pg/node/error.h"
 #include "pg/node/order.h"
@@ -597,6 +598,8 @@ set_session(void)
 static void
 check_donate(const char *joiner)
 {
+	char		damage[MG_REASON_BYTES_MAX];
+
 	mgrepl_require_database();
 	if (!superuser() && !has_rolreplication(GetUserId()))
 		ereport(ERROR,
@@ -615,6 +618,11 @@ check_donate(const char *joiner)
 				 errmsg("this session is already donating to \"%s\"", mine->joiner),
 				 errhint("A donation lasts until its session ends. Use another session.")));
 	require_synced("donate its data");
+	if (mgrepl_damage_reason(damage))
+		ereport(ERROR,
+				(errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),
+				 errmsg("this node's data files are damaged, so it cannot donate them: %s", damage),
+				 errhint("Use another donor, or repair the damaged node and call mgrepl.clear_damage() there.")));
 }
 
 /* donate(joiner text): the donation lasts as long as the session */
@@ -661,6 +669,7 @@ mgrepl_donate(PG_FUNCTION_ARGS)
 		PG_RE_THROW();
 	}
 	PG_END_TRY();
+	(void) mgrepl_damage_request_check(MG_CHECK_URGENT);
 	ereport(LOG,
 			(errmsg("mgrepl: donating to \"%s\" from seqno %llu on, " UINT64_FORMAT " bytes of data",
 					joiner, (unsigned long long) committed, bytes),

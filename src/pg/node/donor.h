@@ -8,6 +8,9 @@
  * and with the last one the node is SYNCED again.  The copy itself is made by
  * others (pg_basebackup, or a script) and is none of this file's business.
  *
+ * A damaged node refuses to donate (pg/node/damage.h).  Each donation starts a file
+ * check, because most ways of copying would not notice an invalid page.
+ *
  * When the session has ended the log is kept (a pin) for the time that a joiner
  * needs to restart: until a member of its name is synced, at most MG_PIN_GRACE_S,
  * or as long as the session has lasted if that is more.
@@ -42,7 +45,7 @@ extern void mgrepl_donor_acts(uint32 change);
 #define MG_SEQNO_NONE_PINNED UINT64_MAX
 extern mg_seqno mgrepl_donor_pin(void);
 
-/* This node's data differs from the cluster's: nobody may go on copying it. */
+/* This node's data differs from the cluster's, or is damaged: nobody may go on copying it. */
 extern void mgrepl_donor_end_all(void);
 
 /* A member is synced: if it is the joiner, it has what it needs. */

@@ -1,0 +1,268 @@
+/*
+ * pg/node/damage.c - see damage.h.
+ *
+ * The state is under a spinlock, because an error can be logged while any LWLock is held.
+ */
+#include "postgres.h"
+
+#include "storage/shmem.h"
+
+#include "pg/node/damage.h"
+#include "pg/node/shmem.h"
+#include "pg/util/clock.h"
+
+#define CHECK_STALL_US	(5 * USECS_PER_MINUTE)	/* a check can wait for a checkpoint */
+
+typedef struct Damage
+{
+	slock_t		mutex;
+	bool		is_damaged;		/* [lock: mutex; read alone without it] */
+	char		reason[MG_REASON_BYTES_MAX];	/* [lock: mutex] */
+	uint64		count;			/* [lock: mutex] */
+
+	int			n_members;		/* [lock: mutex] */
+	uint32		members[MG_MEMBERS_MAX];	/* the damaged ones, oldest first [lock: mutex] */
+
+	int			checker;		/* process number of the verifier, or -1 [lock: mutex] */
+	MgCheckPace pace;			/* of the pending check [lock: mutex] */
+	uint64		requested;		/* number of the latest request [lock: mutex] */
+	uint64		checked;		/* number of the latest completed request [lock: mutex] */
+	int64		advanced_us;	/* time of the latest request or progress [lock: mutex] */
+} Damage;
+
+static Damage *damage = NULL;
+
+Size
+mgrepl_damage_shmem_size(void)
+{
+	return MAXALIGN(sizeof(Damage));
+}
+
+void
+mgrepl_damage_shmem_init(void)
+{
+	bool		found;
+
+	damage = ShmemInitStruct("mgrepl damage", sizeof(Damage), &found);
+	if (found)
+		return;
+	memset(damage, 0, sizeof(Damage));
+	SpinLockInit(&damage->mutex);
+	damage->checker = -1;
+}
+
+static void
+wake_workers(void)
+{
+	mgrepl_wake(*(volatile int *) &mgrepl_shared->provider_procno);
+	mgrepl_wake(*(volatile int *) &damage->checker);
+}
+
+/* ---- the finding of this node ---- */
+
+/* The reason is stored in ASCII, because its readers can have another encoding. */
+void
+mgrepl_damage_record(const char *reason)
+{
+	char		ascii[MG_REASON_BYTES_MAX];
+
+	strlcpy(ascii, reason, sizeof(ascii));
+	for (char *c = ascii; *c != '\0'; c++)
+		if (IS_HIGHBIT_SET(*c))
+			*c = '?';
+	SpinLockAcquire(&damage->mutex);
+	memcpy(damage->reason, ascii, sizeof(ascii));
+	damage->is_damaged = true;
+	damage->count++;
+	SpinLockRelease(&damage->mutex);
+	wake_workers();
+}
+
+bool
+mgrepl_damage_record_error(const ErrorData *error, MgDamageEvidence least)
+{
+	if (mgrepl_error_damage_evidence(error) < least)
+		return false;
+	mgrepl_damage_record(error->message);
+	return true;
+}
+
+/*
+ * Sessions run arbitrary code, so only errors that SQL cannot cause count here.  A base backup can
+ * report a checksum failure for a page that is being written, so the file check decides on that.
+ */
+void
+mgrepl_damage_on_message(const ErrorData *error)
+{
+	if (error->elevel < ERROR || damage == NULL || MyProc == NULL)
+		return;
+	if (mgrepl_error_is_backup_read(error))
+		(void) mgrepl_damage_request_check(MG_CHECK_URGENT);
+	else
+		(void) mgrepl_damage_record_error(error, MG_EVIDENCE_PAGE);
+}
+
+bool
+mgrepl_is_damaged(void)
+{
+	return *(volatile bool *) &damage->is_damaged;
+}
+
+bool
+mgrepl_damage_reason(char reason[MG_REASON_BYTES_MAX])
+{
+	bool		is_damaged;
+
+	SpinLockAcquire(&damage->mutex);
+	is_damaged = damage->is_damaged;
+	memcpy(reason, damage->reason, MG_REASON_BYTES_MAX);
+	SpinLockRelease(&damage->mutex);
+	return is_damaged;
+}
+
+uint64
+mgrepl_damage_count(void)
+{
+	uint64		count;
+
+	SpinLockAcquire(&damage->mutex);
+	count = damage->count;
+	SpinLockRelease(&damage->mutex);
+	return count;
+}
+
+bool
+mgrepl_damage_clear(uint64 count)
+{
+	bool		is_unchanged;
+
+	SpinLockAcquire(&damage->mutex);
+	is_unchanged = damage->count == count;
+	if (is_unchanged)
+		damage->is_damaged = false;
+	SpinLockRelease(&damage->mutex);
+	wake_workers();
+	return is_unchanged;
+}
+
+/* ---- other members ---- */
+
+/* Returns the member's index in the list, or -1.  The caller holds the mutex. */
+static int
+find_member(uint32 member)
+{
+	for (int i = 0; i < damage->n_members; i++)
+		if (damage->members[i] == member)
+			return i;
+	return -1;
+}
+
+void
+mgrepl_damage_set_member(uint32 member, bool is_damaged)
+{
+	int			old;
+
+	SpinLockAcquire(&damage->mutex);
+	old = find_member(member);
+	if (old < 0 && is_damaged && damage->n_members == MG_MEMBERS_MAX)
+		old = 0;
+	if (old >= 0)
+	{
+		damage->n_members--;
+		memmove(&damage->members[old], &damage->members[old + 1],
+				(damage->n_members - old) * sizeof(uint32));
+	}
+	if (is_damaged)
+		damage->members[damage->n_members++] = member;
+	SpinLockRelease(&damage->mutex);
+}
+
+bool
+mgrepl_damage_of_member(uint32 member)
+{
+	bool		is_damaged;
+
+	SpinLockAcquire(&damage->mutex);
+	is_damaged = find_member(member) >= 0;
+	SpinLockRelease(&damage->mutex);
+	return is_damaged;
+}
+
+/* ---- the file check ---- */
+
+uint64
+mgrepl_damage_request_check(MgCheckPace pace)
+{
+	int64		now = mgrepl_now_us();
+	uint64		request;
+
+	SpinLockAcquire(&damage->mutex);
+	if (pace == MG_CHECK_URGENT || damage->pace == MG_CHECK_NONE)
+	{
+		damage->pace = pace;
+		damage->requested++;
+		damage->advanced_us = now;
+	}
+	request = damage->requested;
+	SpinLockRelease(&damage->mutex);
+	wake_workers();
+	return request;
+}
+
+bool
+mgrepl_damage_check_is_done(uint64 request)
+{
+	bool		is_done;
+
+	SpinLockAcquire(&damage->mutex);
+	is_done = damage->checked >= request;
+	SpinLockRelease(&damage->mutex);
+	return is_done;
+}
+
+bool
+mgrepl_damage_check_is_running(void)
+{
+	int64		now = mgrepl_now_us();
+	bool		is_running;
+
+	SpinLockAcquire(&damage->mutex);
+	is_running = damage->pace == MG_CHECK_URGENT && damage->checker >= 0 &&
+		now - damage->advanced_us < CHECK_STALL_US;
+	SpinLockRelease(&damage->mutex);
+	return is_running;
+}
+
+void
+mgrepl_damage_set_checker(int procno)
+{
+	SpinLockAcquire(&damage->mutex);
+	damage->checker = procno;
+	SpinLockRelease(&damage->mutex);
+}
+
+MgCheckPace
+mgrepl_damage_pending_check(uint64 *request)
+{
+	MgCheckPace pace;
+
+	SpinLockAcquire(&damage->mutex);
+	pace = damage->pace;
+	*request = damage->requested;
+	SpinLockRelease(&damage->mutex);
+	return pace;
+}
+
+void
+mgrepl_damage_check_advanced(uint64 request, bool has_ended)
+{
+	int64		now = mgrepl_now_us();
+
+	SpinLockAcquire(&damage->mutex);
+	damage->advanced_us = now;
+	if (has_ended)
+		damage->checked = request;
+	if (damage->checked == damage->requested)
+		damage->pace = MG_CHECK_NONE;
+	SpinLockRelease(&damage->mutex);
+}

@@ -1,0 +1,83 @@
+/*
+ * pg/node/damage.h - whether this node's data files are damaged, and which members report that
+ * theirs are.  See docs/decisions/0071-damage-names-its-node.md.
+ *
+ * Any process can record a finding.  The provider saves it and reports it to the other members
+ * (bgworkers/provider/damage.h).  It lasts until the data is replaced or mgrepl.clear_damage()
+ * succeeds.  The module also carries requests for a file check, which the verifier executes
+ * (pg/admin/verify_files.h).
+ *
+ * No function here allocates memory, waits or raises an error, so error hooks can call them.
+ */
+#ifndef MGREPL_NODE_DAMAGE_H
+#define MGREPL_NODE_DAMAGE_H
+
+#include "postgres.h"
+
+#include "core/base.h"
+#include "pg/patch/error_texts.h"
+
+extern Size mgrepl_damage_shmem_size(void);
+extern void mgrepl_damage_shmem_init(void);
+
+/* ---- the finding of this node ---- */
+
+/* "reason" must contain no row values.  It replaces the reason of an earlier finding. */
+extern void mgrepl_damage_record(const char *reason);
+
+/* Records a finding, and returns true, if the error is at least as strong as "least". */
+extern bool mgrepl_damage_record_error(const ErrorData *error, MgDamageEvidence least);
+
+/* For emit_log_hook: examines the errors that sessions and other processes log. */
+extern void mgrepl_damage_on_message(const ErrorData *error);
+
+extern bool mgrepl_is_damaged(void);
+
+/* Returns false if there is no finding, and otherwise copies its latest reason. */
+extern bool mgrepl_damage_reason(char reason[MG_REASON_BYTES_MAX]);
+
+/* The number of calls of mgrepl_damage_record() since the server started. */
+extern uint64 mgrepl_damage_count(void);
+
+/* Removes the finding.  Returns false instead if mgrepl_damage_count() is no longer "count". */
+extern bool mgrepl_damage_clear(uint64 count);
+
+/* ---- other members ---- */
+
+/* Provider: stores a member's report.  Beyond MG_MEMBERS_MAX damaged ones, the oldest is lost. */
+extern void mgrepl_damage_set_member(uint32 member, bool is_damaged);
+
+/* Did the last report of this member or former member show damage? */
+extern bool mgrepl_damage_of_member(uint32 member);
+
+/* ---- the file check ---- */
+
+typedef enum MgCheckPace
+{
+	MG_CHECK_NONE = 0,
+	MG_CHECK_BACKGROUND,		/* limited by mgrepl.verify_rate */
+	MG_CHECK_URGENT				/* at full speed, because a process waits for it */
+} MgCheckPace;
+
+/*
+ * Requests a check of all files, and returns the number of the request.  An urgent request makes
+ * a running check start again.  A background request is ignored while a check is running.
+ */
+extern uint64 mgrepl_damage_request_check(MgCheckPace pace);
+
+/* Has a check ended that began after this request? */
+extern bool mgrepl_damage_check_is_done(uint64 request);
+
+/* Is an urgent check in progress?  False if the verifier is absent, or stalled for five minutes. */
+extern bool mgrepl_damage_check_is_running(void);
+
+/* Verifier: registers its process number, or -1 when it exits. */
+extern void mgrepl_damage_set_checker(int procno);
+
+/* Verifier: returns the pace of the pending check, and sets *request to its number. */
+extern MgCheckPace mgrepl_damage_pending_check(uint64 *request);
+
+/* Verifier: the check for this request has made progress, or has ended. */
+extern void mgrepl_damage_check_advanced(uint64 request, bool has_ended);
+
+#endif							/* MGREPL_NODE_DAMAGE_H */
