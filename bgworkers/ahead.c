@@ -9,6 +9,7 @@
  * - Any other error can come from what this process has cached.  It therefore exits, unless the
  *	 draft is its first, and the provider gives the draft to a new process.
  * - The second such error in a new process is a NO.  The first can be due to a concurrent commit.
+ * - If that error shows damaged files, the node abstains instead.
  */
 #include "postgres.h"
 
@@ -32,6 +33,7 @@
 #include "pg/conflict/readers.h"
 #include "pg/node/ahead.h"
 #include "pg/node/counters.h"
+#include "pg/node/damage.h"
 #include "pg/node/error.h"
 #include "pg/node/order.h"
 #include "pg/nontable/table_counts.h"
@@ -219,6 +221,14 @@ attempt(uint64 base)
 	return error;
 }
 
+/* Damage is a fault of this node, so it must not make the origin's transaction fail. */
+static void
+abstain_as_damaged(const ErrorData *error)
+{
+	mgrepl_damage_record(error->message);
+	vote(MG_TRIAL_ABSTAIN);
+}
+
 static void
 refuse(const ErrorData *error)
 {
@@ -256,7 +266,7 @@ try_again(const ErrorData *error, int attempts, int *failures)
 		vote(MG_TRIAL_ABSTAIN);
 	if (has_voted() || !is_wanted())
 		return false;
-	if (mgrepl_applying_trouble(error->sqlerrcode) == MG_TROUBLE_CONFLICT)
+	if (mgrepl_applying_trouble(error) == MG_TROUBLE_CONFLICT)
 	{
 		int			reader = mgrepl_readers_outlasted();
 
@@ -272,7 +282,9 @@ try_again(const ErrorData *error, int attempts, int *failures)
 		proc_exit(0);
 	if (++*failures == 2)
 	{
-		if (mgrepl_fit_explains(error))
+		if (mgrepl_applying_trouble(error) == MG_TROUBLE_DAMAGE)
+			abstain_as_damaged(error);
+		else if (mgrepl_fit_explains(error))
 			vote(MG_TRIAL_ABSTAIN);
 		else
 			refuse(error);

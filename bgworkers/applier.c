@@ -12,7 +12,7 @@
  *	 before its turn	none means anything, an earlier writeset may be its reason:
  *						tried again, one writeset at a time, when the turn is there
  *	 a conflict			(cancelled, deadlock, a lock not available) at once again
- *	 what may pass		(disk, memory, lock table full, read-only, any system call)
+ *	 what may pass		(disk, memory, lock table full, read-only, most system calls)
  *						again and again, with pauses, for as long as it takes; it is
  *						told, and flow control does not wait for this node
  *	 any other			met twice at the turn: what this process remembers may be the
@@ -21,6 +21,8 @@
  *						so.  The members decide together what becomes of it
  *						(core/group/outcome.c): this node's data differs, or it
  *						is set aside: kept in a file, and stepped over.
+ *	 damaged files		as any other, but the node records the damage (pg/node/damage.h),
+ *						and is not counted in the decision
  *
  * Waits: for work (latch), for dependencies and the turn (bounded by earlier
  * appliers), for row and table locks of local transactions: met by the
@@ -61,6 +63,7 @@
 #include "pg/conflict/conflict_log.h"
 #include "pg/followers/copy.h"
 #include "pg/node/counters.h"
+#include "pg/node/damage.h"
 #include "pg/node/database_map.h"
 #include "pg/node/error.h"
 #include "pg/node/order.h"
@@ -236,9 +239,12 @@ apply_group(const MgOrderEntry *group, int n)
 
 /* ------------------------------------------------------------------- errors */
 
+/* On a damaged node, any failure can be due to the damage: a page of zeros hides its rows. */
 static mg_failure
 failure_of(int code)
 {
+	if (mgrepl_is_damaged())
+		return MG_FAILURE_DAMAGED;
 	switch (ERRCODE_TO_CATEGORY(code))
 	{
 		case ERRCODE_INTEGRITY_CONSTRAINT_VIOLATION:
@@ -493,8 +499,9 @@ static bool
 try_again(const MgOrderEntry *entry, const ErrorData *error, bool *alone, int *hard, int *conflicts)
 {
 	bool		turn = *alone && mgrepl_order_committed() == entry->seqno - 1;
+	MgTrouble	trouble = mgrepl_applying_trouble(error);
 
-	switch (mgrepl_applying_trouble(error->sqlerrcode))
+	switch (trouble)
 	{
 		case MG_TROUBLE_CONFLICT:
 			mgrepl_applying_interrupts();
@@ -512,11 +519,14 @@ try_again(const MgOrderEntry *entry, const ErrorData *error, bool *alone, int *h
 			wait_until_it_may_pass(entry, error);
 			return true;
 		case MG_TROUBLE_HARD:
-			mgrepl_index_may_give_up = true;
+		case MG_TROUBLE_DAMAGE:
+			mgrepl_index_may_give_up |= trouble == MG_TROUBLE_HARD;
 			if (!turn || ++*hard < 2)
 				break;
 			*hard = 0;
 			leave_to_new_process(entry, error);
+			if (trouble == MG_TROUBLE_DAMAGE)
+				mgrepl_damage_record(error->message);
 			return hold_still(entry, error);
 	}
 	*alone = true;

@@ -174,10 +174,20 @@ on_any_error(void *arg)
 
 static ErrorContextCallback any_error = {.callback = on_any_error};
 
-MgTrouble
-mgrepl_applying_trouble(int sqlstate)
+/* A user's function can cause the weaker errors on intact files, and would do so on every node. */
+static bool
+shows_damage(const ErrorData *error)
 {
-	switch (sqlstate)
+	return mgrepl_error_damage_evidence(error) >=
+		(mgrepl_error_is_inside_function(error) ? MG_EVIDENCE_PAGE : MG_EVIDENCE_STRUCTURE);
+}
+
+MgTrouble
+mgrepl_applying_trouble(const ErrorData *error)
+{
+	if (shows_damage(error))
+		return MG_TROUBLE_DAMAGE;
+	switch (error->sqlerrcode)
 	{
 		case ERRCODE_QUERY_CANCELED:
 		case ERRCODE_LOCK_NOT_AVAILABLE:
@@ -189,7 +199,7 @@ mgrepl_applying_trouble(int sqlstate)
 		default:
 			break;
 	}
-	switch (ERRCODE_TO_CATEGORY(sqlstate))
+	switch (ERRCODE_TO_CATEGORY(error->sqlerrcode))
 	{
 		case ERRCODE_TRANSACTION_ROLLBACK:
 			return MG_TROUBLE_CONFLICT;

@@ -38,10 +38,11 @@ typedef enum MgTrouble
 {
 	MG_TROUBLE_CONFLICT,		/* ends by itself, or when the resolver has acted */
 	MG_TROUBLE_PASSES,			/* says nothing about the writeset or the data */
-	MG_TROUBLE_HARD
+	MG_TROUBLE_HARD,
+	MG_TROUBLE_DAMAGE			/* this node's files are damaged; says nothing about the writeset */
 } MgTrouble;
 
-extern MgTrouble mgrepl_applying_trouble(int sqlstate);
+extern MgTrouble mgrepl_applying_trouble(const ErrorData *error);
 
 /* Memory outside the heap.  The caller sets "bytes", which is released with the context. */
 typedef struct MgLongBlock
