@@ -156,8 +156,8 @@ create_server(plan *p)
 
 	cli_say("creating a server in \"%s\"", server->pgdata);
 	cli_find_program(server->bindir, "initdb", path);
-	cli_program_add(&program, (const char *const[]) {"--encoding=UTF8", "--auth-local=peer",
-					"--auth-host=scram-sha-256", "--no-instructions", NULL});
+	cli_program_add(&program, (const char *const[]) {"--encoding=UTF8", "--data-checksums",
+					"--auth-local=peer", "--auth-host=scram-sha-256", "--no-instructions", NULL});
 	if (p->target.user != NULL)
 		mg_program_add(&program, "--username=%s", p->target.user);
 	cli_program_add(&program, p->more);

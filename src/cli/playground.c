@@ -189,7 +189,7 @@ make_first(const place *p)
 	below(p, "n1", data);
 	below(p, "password", password + strlen(password));
 	cli_program_add(&program, (const char *const[]) {"-D", data, "-U", "postgres", "-N", "-E", "UTF8", "--locale=C.UTF-8",
-		"--auth-local=trust", "--auth-host=scram-sha-256", password, NULL});
+		"--data-checksums", "--auth-local=trust", "--auth-host=scram-sha-256", password, NULL});
 	if (!run(&program, "initdb") || !append_settings(p) || !pg_ctl(p, 1, "start"))
 		return false;
 	if ((conn = connect_first(p)) == NULL)
