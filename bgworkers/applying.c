@@ -174,18 +174,10 @@ on_any_error(void *arg)
 
 static ErrorContextCallback any_error = {.callback = on_any_error};
 
-/* A user's function can cause the weaker errors on intact files, and would do so on every node. */
-static bool
-shows_damage(const ErrorData *error)
-{
-	return mgrepl_error_damage_evidence(error) >=
-		(mgrepl_error_is_inside_function(error) ? MG_EVIDENCE_PAGE : MG_EVIDENCE_STRUCTURE);
-}
-
 MgTrouble
 mgrepl_applying_trouble(const ErrorData *error)
 {
-	if (shows_damage(error))
+	if (mgrepl_error_shows_damage(error))
 		return MG_TROUBLE_DAMAGE;
 	switch (error->sqlerrcode)
 	{

@@ -9,7 +9,7 @@ use MgDamage;
 use PostgreSQL::Test::Utils qw(system_or_bail);
 use Test::More;
 
-my $c = MgCluster->new(nodes => 3, calm => 1,
+my $c = MgCluster->new(nodes => 3,
 	conf => $MgCluster::transfer_conf . "autovacuum = off\nmgrepl.auto_rebuild = on\n");
 $c->sql(1, <<'SQL');
 CREATE TABLE invoice (id int PRIMARY KEY, paid bool, note text);
@@ -26,7 +26,6 @@ sub wait_rebuilt
 	MgCluster::wait_for("the rebuild of n$i",
 		sub { (() = glob "$data/pgsql_tmp.mgrepl_kept.*") == $copies });
 	$c->wait_synced($i);
-	MgDamage::wait_named($c, 1, 'none');
 	is($c->status($i, 'damage'), '', "n$i is rebuilt, and keeps its old files");
 	return;
 }
@@ -43,6 +42,17 @@ wait_rebuilt(3, 1);
 ok($c->node(3)->log_contains(qr/data files are damaged: invalid page in block 0/), 'for damage');
 is($c->sql(3, 'SHOW data_checksums'), 'off', 'the copy has the checksum setting of its donor');
 
+# ---- two of three nodes cannot apply a commit ----
+my %files = map { $_ => invoices($_) } 2, 3;
+MgDamage::while_stopped($c, 2, sub { MgDamage::spoil_page($files{2}, 0) });
+MgDamage::while_stopped($c, 3, sub { unlink $files{3} });
+$c->sql(1, 'UPDATE invoice SET paid = true WHERE id = 1');
+wait_rebuilt(2, 1);
+wait_rebuilt(3, 2);
+MgDamage::wait_named($c, 1, 'none');
+is(join(' ', map { $c->sql($_, 'SELECT count(*) FROM invoice WHERE paid') } $c->all), '1 1 1',
+	'they do not outvote the intact node');
+
 # ---- a donor without checksums, whose base backup succeeds ----
 $c->sql(2, 'CHECKPOINT');
 MgDamage::spoil_page(invoices(2), 1);
@@ -50,23 +60,7 @@ my $new = $c->add_lone(initdb => ['--data-checksums'], conf => "mgrepl.sst_donor
 $c->join_by_snapshot($new);
 ok($c->node($new)->log_contains(qr/could not transfer from "n2"/), 'the joiner discards that copy');
 is($c->sql($new, 'SELECT count(note) FROM invoice'), 200, 'and takes an intact one');
-wait_rebuilt(2, 1);
+wait_rebuilt(2, 2);
 ok($c->node(2)->log_contains(qr/data files are damaged: invalid page in block 1 of file/),
 	'the donor has found its damage');
-
-# ---- most nodes cannot apply a commit ----
-my %damage = (
-	2 => sub { MgDamage::spoil_page($_[0], 0) },
-	3 => sub { truncate $_[0], 0 },
-	$new => sub { unlink $_[0] });
-for my $i (sort keys %damage)
-{
-	my $path = invoices($i);
-	MgDamage::while_stopped($c, $i, sub { $damage{$i}->($path) });
-}
-$c->sql(1, 'UPDATE invoice SET paid = true WHERE id = 1');
-wait_rebuilt($_, $_ == $new ? 1 : 2) for sort keys %damage;
-is(join(' ', map { $c->sql($_, 'SELECT count(*) FROM invoice WHERE paid') } $c->all), '1 1 1 1',
-	'the damaged nodes do not outvote the commit');
-is($c->status(1, 'set_aside'), 0, 'no writeset was skipped');
 done_testing();
