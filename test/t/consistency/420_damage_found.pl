@@ -10,7 +10,7 @@ use MgHttp;
 use PostgreSQL::Test::Utils qw(append_to_file system_or_bail);
 use Test::More;
 
-my $c = MgHttp::cluster(nodes => 3, calm => 1,
+my $c = MgHttp::cluster(nodes => 3,
 	conf => $MgCluster::transfer_conf . "autovacuum = off\n");
 
 sub create_tables
@@ -163,12 +163,19 @@ $c->main->wait_sql(1, q{SELECT count(*) > 0 FROM mgrepl.verify_findings}, 't');
 is(findings(), join("\n", map { "public.$_|damaged|n2" } sort @tables, 'in_main'),
 	'verification names the node for each table');
 
+# ---- a base backup of a node with checksums ----
+my $index_file = MgDamage::file_of($c, 3, q{'heap_page_note'});
+MgDamage::while_stopped($c, 3,
+	sub { system_or_bail('pg_checksums', '--enable', '--no-sync', $c->node(3)->data_dir) });
+unlike(findings(), qr/n3/, 'correct checksums give no finding');
+MgDamage::overwrite($index_file, 2 * $MgDamage::page_bytes - 100, 'damage');
+$c->node(3)->command_fails([ 'pg_basebackup', '-D', "$dir/backup", '--no-sync', '-c', 'fast' ],
+	'a base backup fails on a wrong checksum');
+ok(MgDamage::wait_named($c, 1, 'n2 n3'), 'the node learns from that');
+
 # ---- all members are damaged ----
-for my $i (1, 3)
-{
-	$c->sql($i, 'CHECKPOINT');
-	MgDamage::spoil_page(MgDamage::file_of($c, $i, q{'heap_page_note'}), 1);
-}
+$c->sql(1, 'CHECKPOINT');
+MgDamage::spoil_page(MgDamage::file_of($c, 1, q{'heap_page_note'}), 1);
 like(findings(), qr/^\|damaged\|n[13], n[13]$/m, 'verification finds further nodes');
 $c->node($_)->append_conf('postgresql.conf', 'mgrepl.auto_rebuild = on') for $c->all;
 MgDamage::wait_named($c, $_, 'n1 n2 n3') for $c->all;
