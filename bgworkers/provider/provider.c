@@ -37,6 +37,7 @@
 #include "bgworkers/http.h"
 #include "bgworkers/notifier.h"
 #include "bgworkers/provider/ahead.h"
+#include "bgworkers/provider/damage.h"
 #include "bgworkers/provider/direct.h"
 #include "bgworkers/provider/duplicate.h"
 #include "bgworkers/provider/fit.h"
@@ -372,6 +373,7 @@ round_inputs(void)
 	held = held_from(in.seqno);
 	in.last_seen = mgrepl_seen_lowest(Max(committed_a_moment_ago(in.seqno), held), held);
 	mgrepl_provider_step(&in);
+	mgrepl_provider_watch_damage();
 	tell_trouble();
 
 	mg_replica_take_frames(&mgrepl_me.replica);

@@ -75,7 +75,7 @@ AS $$
     (SELECT 'tablespace', quote_ident(t.spcname), 'there' FROM pg_tablespace t WHERE t.spcname !~ '^pg_' ORDER BY t.spcname LIMIT 200)
     UNION ALL
     SELECT 'own', s.name, CASE WHEN s.unit = 'MB' AND s.value ~ '^[0-9]+$' THEN (s.value::bigint * 1048576)::text ELSE left(s.value, 200) END FROM setting s
-    WHERE s.name IN ('data_directory', 'fsync', 'full_page_writes', 'listen_addresses', 'max_connections', 'max_locks_per_transaction',
+    WHERE s.name IN ('data_checksums', 'data_directory', 'fsync', 'full_page_writes', 'listen_addresses', 'max_connections', 'max_locks_per_transaction',
         'max_prepared_transactions', 'max_wal_senders', 'wal_level', 'mgrepl.gcache_keep_pages_size', 'mgrepl.gcache_size',
         'mgrepl.cluster_address', 'mgrepl.key_file', 'mgrepl.listen_address', 'mgrepl.node_address', 'mgrepl.sql_address')
     UNION ALL
@@ -252,6 +252,8 @@ CREATE VIEW mgrepl.advice AS
         ((o.f ->> 'max_wal_senders')::integer < 2, 'max_wal_senders is ' || (o.f ->> 'max_wal_senders'), 'a state transfer from this node needs two WAL senders', 'Set max_wal_senders = 10, and restart.'),
         (o.f ->> 'fsync' = 'off' OR o.f ->> 'full_page_writes' = 'off', 'fsync or full_page_writes is off', 'an operating system crash can corrupt its data',
             'Turn both on. Commits do not wait for them.'),
+        (o.f ->> 'data_checksums' = 'off', 'data checksums are off', 'damage inside a page goes unnoticed, and a state transfer copies it to other nodes',
+            'Stop the server, run pg_checksums --enable, and start it. Do this on one node at a time.'),
         (o.local AND o.apart, 'its address is ' || coalesce(nullif(o.f ->> 'mgrepl.node_address', ''), o.f ->> 'mgrepl.listen_address'),
             'the address is reachable only from this machine', 'Set mgrepl.listen_address or mgrepl.node_address to an address that the other nodes can reach, and restart.'),
         (NOT o.local AND o.f ->> 'listen_addresses' IN ('', 'localhost', '127.0.0.1'), 'PostgreSQL listens on this machine only', 'this node cannot be a donor for other machines',
@@ -274,6 +276,10 @@ CREATE VIEW mgrepl.advice AS
     SELECT h.name, 'the free space of a volume is down to mgrepl.disk_reserve', 'writes that add data fail unless a majority has room; if it has, this node can run out and stop applying',
         'Enlarge the volume of its data, WAL, tablespace or writeset log, or free space with DROP or TRUNCATE.'
     FROM mgrepl.member_health h WHERE h.condition = 'disk_full'
+    UNION ALL
+    SELECT h.name, 'its data files are damaged', 'queries can fail there, and it cannot be a donor',
+        'Check its disk, and the row damage in its mgrepl.status. Unless it rebuilds itself, run mgrepl.leave() and mgrepl.rebuild() there, or repair the relation and run mgrepl.clear_damage().'
+    FROM mgrepl.member_health h WHERE h.condition = 'damaged'
     UNION ALL
     SELECT f.node, 'has received nothing from ' || f.name || ' for ' || f.value || ' ms', r.why, r.remedy
     FROM fact f LEFT JOIN mgrepl.members m ON m.name = f.name, LATERAL (SELECT

@@ -273,13 +273,13 @@ mg_choice_compare(const void *a, const void *b)
 
 enum
 {
-	COL_GTID, COL_VERSION, COL_CATALOG, COL_BLOCK, COL_WAL_SEGMENT, COL_CHECKSUMS, COL_COLLATE, COL_CTYPE,
+	COL_GTID, COL_VERSION, COL_CATALOG, COL_BLOCK, COL_WAL_SEGMENT, COL_COLLATE, COL_CTYPE,
 	COL_PROVIDER, COL_BYTES, COL_EXTENSION, COL_ORIGINS, COL_PREPARED, COL_ENCODING, COL_TS_OID, COL_TS_LOCATION, COL_TS_BYTES
 };
 
 static const char donate_sql[] =
 	"WITH d AS MATERIALIZED (SELECT * FROM mgrepl.donate($1))"
-	" SELECT d.gtid, d.server_version_num, d.catalog_version, d.block_size, d.wal_segment_size, d.data_checksums,"
+	" SELECT d.gtid, d.server_version_num, d.catalog_version, d.block_size, d.wal_segment_size,"
 	" d.\"collate\", d.ctype, d.locale_provider, d.data_bytes, d.extension_version,"
 	" (SELECT count(*) FROM pg_catalog.pg_replication_origin WHERE roname !~ '^mgrepl_(branch|db|format)_'),"
 	" pg_catalog.current_setting('max_prepared_transactions'),"
@@ -313,7 +313,6 @@ mg_donor_ask(PGconn *conn, const char *joiner, const char *hint, mg_donation *d,
 	d->catalog_version = atoi(PQgetvalue(r, 0, COL_CATALOG));
 	d->block_size = atoi(PQgetvalue(r, 0, COL_BLOCK));
 	d->wal_segment_size = atoi(PQgetvalue(r, 0, COL_WAL_SEGMENT));
-	d->checksums = PQgetvalue(r, 0, COL_CHECKSUMS)[0] == 't';
 	d->origins = atoi(PQgetvalue(r, 0, COL_ORIGINS));
 	d->prepared_max = atoi(PQgetvalue(r, 0, COL_PREPARED));
 	d->bytes = d->all_bytes = strtoull(PQgetvalue(r, 0, COL_BYTES), NULL, 10);
@@ -425,6 +424,26 @@ mg_donor_is_alive(PGconn *conn, mg_trouble *trouble)
 	return true;
 }
 
+/* The donor checks its files during the copy, and limits the time for which it reports that. */
+static bool
+files_are_intact(PGconn *conn, mg_trouble *trouble)
+{
+	for (;;)
+	{
+		PGresult   *r = mg_donor_query(conn, "SELECT max(value) FILTER (WHERE name = 'file_check'),"
+									   " max(value) FILTER (WHERE name = 'damage') FROM mgrepl.status", NULL, "", trouble);
+		bool		good = r != NULL && (PQgetisnull(r, 0, 1) ||
+										 mg_trouble_is(trouble, "Choose another donor.", "its data files are damaged: %s", PQgetvalue(r, 0, 1)));
+		bool		is_running = good && !PQgetisnull(r, 0, 0);
+
+		PQclear(r);
+		if (!is_running)
+			return good;
+		if (!mg_wait(PQsocket(conn), POLLIN, LOOK_MS))
+			return mg_trouble_is(trouble, "", "the wait for the donor's file check was interrupted");
+	}
+}
+
 bool
 mg_donor_is_good(PGconn *conn, mg_trouble *trouble)
 {
@@ -432,6 +451,8 @@ mg_donor_is_good(PGconn *conn, mg_trouble *trouble)
 	bool		good;
 
 	PQclear(collect(conn, PING_MS));	/* mg_donor_is_alive may have asked something */
+	if (!files_are_intact(conn, trouble))
+		return false;
 	r = mg_donor_query(conn, "SELECT value FROM mgrepl.status WHERE name = 'node_state'", NULL, "", trouble);
 	if (r == NULL)
 		return false;

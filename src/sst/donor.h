@@ -92,7 +92,6 @@ typedef struct mg_donation
 	int			catalog_version;
 	int			block_size;
 	int			wal_segment_size;
-	bool		checksums;
 	int			origins;
 	int			prepared_max;
 	char		extension_version[32];
@@ -124,7 +123,7 @@ extern bool mg_room_is_there(const mg_room *room, mg_trouble *trouble);
 /* While it is copied: does the donor's session live?  Asks it every few seconds. */
 extern bool mg_donor_is_alive(PGconn *conn, mg_trouble *trouble);
 
-/* When the copy is whole: is the donor still a member with good data? */
+/* When the copy is whole: is the donor still a member with good data?  Waits for its file check. */
 extern bool mg_donor_is_good(PGconn *conn, mg_trouble *trouble);
 
 /*

@@ -381,18 +381,6 @@ is_number(const char *what, int there, int here, const char *hint, mg_trouble *t
 		mg_trouble_is(trouble, hint, "its %s is %d, this server's is %d", what, there, here);
 }
 
-static bool
-checksums_fit(const mg_donation *d, const mg_here *here, mg_trouble *trouble)
-{
-	if (here->checksums == NULL || d->checksums == *here->checksums)
-		return true;
-	if (d->checksums)
-		return mg_trouble_is(trouble, "Stop this server, run pg_checksums --enable and start it, "
-							 "then join again.", "its data has checksums, this server's has none");
-	return mg_trouble_is(trouble, "Stop this server, run pg_checksums --disable and start it, "
-						 "then join again.", "its data has no checksums, this server's has");
-}
-
 /* Would the server start on a copy of the donor's files? */
 static bool
 files_fit(const mg_donation *d, const mg_here *here, mg_trouble *trouble)
@@ -402,8 +390,6 @@ files_fit(const mg_donation *d, const mg_here *here, mg_trouble *trouble)
 							 "With a later one, use mgreplctl join and an empty directory.",
 							 "it runs PostgreSQL %d, this server %d: "
 							 "their data files are incompatible", d->major, here->major);
-	if (!checksums_fit(d, here, trouble))
-		return false;
 
 	/* The SQL objects of earlier releases work with this library. */
 	if (strverscmp(d->extension_version, "1.0") < 0 ||

@@ -37,7 +37,6 @@ typedef struct mg_here
 	int			block_size;
 	int			catalog_version;
 	int			wal_segment_size;
-	const bool *checksums;
 	int			origins_max;
 
 	/* for the needs */

@@ -372,7 +372,7 @@ take_advice(PGconn *conn, bool has_health)
 	return good;
 }
 
-/* Members that are absent or lag.  mgrepl.advice reports the silent ones. */
+/* Members that are absent or lag.  mgrepl.advice reports the silent and the damaged ones. */
 static bool
 tell_sick_members(PGconn *conn)
 {
@@ -381,7 +381,7 @@ tell_sick_members(PGconn *conn)
 								 " WHEN 'lagging' THEN pg_catalog.format('it lags by %s writesets, %s s', behind, behind_seconds::bigint)"
 								 " WHEN 'evicted' THEN 'it was evicted at ' WHEN 'left' THEN 'it left the cluster at '"
 								 " ELSE 'it has been missing since ' END || coalesce(pg_catalog.date_trunc('second', absent_since)::text, '')"
-								 " FROM mgrepl.member_health WHERE condition IN ('lagging', 'drained') OR absent_since IS NOT NULL ORDER BY name", 0, NULL);
+								 " FROM mgrepl.member_health WHERE condition IN ('lagging', 'drained') OR absent_since IS NOT NULL AND condition <> 'damaged' ORDER BY name", 0, NULL);
 
 	for (int i = 0; rows != NULL && i < PQntuples(rows); i++)
 		if (strcmp(PQgetvalue(rows, i, 1), "drained") == 0)

@@ -41,6 +41,7 @@
 #include "pg/capture/install.h"
 #include "pg/ddl/plan/databases.h"
 #include "pg/node/counters.h"
+#include "pg/node/damage.h"
 #include "pg/node/donor.h"
 #include "pg/node/error.h"
 #include "pg/node/order.h"
@@ -523,6 +524,7 @@ put_node_rows(ReturnSetInfo *rsinfo, const StatusCopy *status)
 	uint64		published;
 	uint64		next;
 	char		who[MG_REASON_BYTES_MAX];
+	char		damage[MG_REASON_BYTES_MAX];
 
 	for (uint32 i = 0; i < status->n_members; i++)
 		if (status->members[i].id == status->leader_id && status->leader_id != 0)
@@ -538,6 +540,10 @@ put_node_rows(ReturnSetInfo *rsinfo, const StatusCopy *status)
 			RecoveryInProgress() ? "a standby of a node is not a cluster member" : NULL, "reason for the node's state");
 	put_row(rsinfo, "desynced", mgrepl_donor_why(),
 			"why this node is exempt from flow control: state transfers to joiners, or mgrepl.desync()");
+	put_row(rsinfo, "file_check", mgrepl_damage_check_is_running() ? "running" : NULL,
+			"whether this node is checking its data files at full speed, as it does for a joiner");
+	put_row(rsinfo, "damage", mgrepl_damage_reason(damage) ? damage : NULL,	/* after file_check, whose end it can explain */
+			"the read error that shows this node's data files to be damaged");
 	put_row(rsinfo, "cluster_name", mgrepl_cluster_name, "name of the cluster");
 	put_row(rsinfo, "cluster_uuid", mg_uuid_is_zero(&status->uuid) ? NULL : uuid,
 			"identity of the cluster's history");

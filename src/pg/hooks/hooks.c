@@ -50,6 +50,7 @@
 #include "pg/lock/serializable.h"
 #include "pg/lock/table_locks.h"
 #include "pg/lock/unlocked_plan.h"
+#include "pg/node/damage.h"
 #include "pg/node/database_map.h"
 #include "pg/node/drain.h"
 #include "pg/nontable/sequence.h"
@@ -392,6 +393,7 @@ on_emit_log(ErrorData *edata)
 	{
 		/* This comes first because it must also see the messages that are not logged. */
 		mgrepl_timeline_on_message(edata);
+		mgrepl_damage_on_message(edata);
 		mgrepl_lock_fence_on_message(edata);
 		mgrepl_deadlock_on_message(edata);
 		mgrepl_missing_objects_on_message(edata);

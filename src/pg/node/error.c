@@ -180,6 +180,8 @@ mgrepl_ddl_may_pass(const ErrorData *error)
 
 	if (mgrepl_error_is_from_raise(error))
 		return false;
+	if (mgrepl_error_shows_damage(error))
+		return true;
 	switch (ERRCODE_TO_CATEGORY(code))
 	{
 		case ERRCODE_TRANSACTION_ROLLBACK:

@@ -53,7 +53,7 @@ extern ErrorData *mgrepl_try(void (*what) (void *arg), void *arg);
 /* The same for what only reads.  It is rolled back in any case, which gives its locks back. */
 extern ErrorData *mgrepl_try_to_look(void (*what) (void *arg), void *arg);
 
-/* It ends by itself: the whole writeset is applied again. */
+/* It ends by itself, or shows damaged files: nothing may work around it, and the whole writeset is applied again. */
 extern bool mgrepl_ddl_may_pass(const ErrorData *error);
 
 #endif							/* MGREPL_ERROR_H */

@@ -16,6 +16,12 @@
 
 /* Parts of an error's message, detail or context */
 #define MG_TEXT_CHECK_DIFFERS		"different definition for check constraint"
+#define MG_TEXT_INDEX_BAD_PAGE		"contains corrupted page"
+#define MG_TEXT_INDEX_NO_BTREE		"is not a btree"
+#define MG_TEXT_INDEX_ZERO_PAGE		"contains unexpected zero page"
+#define MG_TEXT_IN_QUERY			"SQL statement \""
+#define MG_TEXT_IN_SQL_FUNCTION		"SQL function \""
+#define MG_TEXT_SHORT_SEGMENT		"previous segment is only"
 #define MG_TEXT_INLINING			" during inlining"
 #define MG_TEXT_NO_SUCH_OID			"with OID %u does not exist"
 #define MG_TEXT_TEMP_SCHEMA			"pg_temp_"
@@ -27,6 +33,18 @@
 #define MG_TEXT_LOAD_LIBRARY		"internal_load_library"
 #define MG_TEXT_NEW_MULTIXACT		"GetNewMultiXactId"
 #define MG_TEXT_NEW_XID				"GetNewTransactionId"
+
+/* Files and functions of the storage code */
+#define MG_TEXT_BASE_BACKUP			"basebackup.c"
+#define MG_TEXT_BUFFERS				"bufmgr.c"
+#define MG_TEXT_COMPRESSION			"toast_compression.c"
+#define MG_TEXT_COPY_STORAGE		"RelationCopyStorage"
+#define MG_TEXT_FILES				"md.c"
+#define MG_TEXT_OPEN_FORK			"mdopenfork"
+#define MG_TEXT_OPEN_SEGMENT		"_mdfd_getseg"
+#define MG_TEXT_PAGE_LAYOUT			"bufpage.c"
+#define MG_TEXT_SLRU				"SlruReportIOError"
+#define MG_TEXT_TOAST				"heaptoast.c"
 
 /* Parts of the foreign key queries in ri_triggers.c */
 #define MG_TEXT_RI_JOIN				" fk JOIN "
@@ -47,18 +65,31 @@
 
 /* In PostgreSQL's link order, so that one pass over the segment usually finds them all. */
 const MgServerText mgrepl_server_texts[] = {
+	WHOLE(MG_TEXT_COMPRESSION),
+	PART(MG_TEXT_INDEX_ZERO_PAGE),
+	PART(MG_TEXT_INDEX_BAD_PAGE),
+	WHOLE(MG_TEXT_TOAST),
+	PART(MG_TEXT_INDEX_NO_BTREE),
 	WHOLE(MG_TEXT_NEW_MULTIXACT),
+	WHOLE(MG_TEXT_SLRU),
 	WHOLE(MG_TEXT_NEW_XID),
+	WHOLE(MG_TEXT_BASE_BACKUP),
 	PART(MG_TEXT_NO_SUCH_OID),
 	WHOLE(MG_TEXT_TABLESPACE_DENIED),
 	PART(MG_TEXT_TEMP_SCHEMA),
 	WHOLE(MG_TEXT_CLUSTERABLE),
 	PART(MG_TEXT_CHECK_DIFFERS),
 	WHOLE(MG_TEXT_CLUSTER_ON),
+	PART(MG_TEXT_IN_SQL_FUNCTION),
+	PART(MG_TEXT_IN_QUERY),
 	PART(MG_TEXT_INLINING),
 	WHOLE(MG_TEXT_CANCEL_KEY),
 	WHOLE(MG_TEXT_CANCEL_PID),
+	WHOLE(MG_TEXT_BUFFERS),
 	WHOLE(MG_TEXT_DEADLOCK),
+	WHOLE(MG_TEXT_FILES),
+	WHOLE(MG_TEXT_OPEN_FORK),
+	WHOLE(MG_TEXT_OPEN_SEGMENT),
 	WHOLE(MG_TEXT_LOCK_TIMEOUT),
 	WHOLE(MG_TEXT_GENFILE),
 	PART(MG_TEXT_RI_SELECT),
@@ -172,6 +203,65 @@ mgrepl_error_is_from_raise(const ErrorData *error)
 		equals(error->funcname, "exec_stmt_raise");
 }
 
+/* ext4 and XFS report their own failed checksums and corrupt metadata with the last two. */
+bool
+mgrepl_errno_is_damage(int error_number)
+{
+	return error_number == EIO || error_number == EBADMSG || error_number == EUCLEAN;
+}
+
+/* For errors of md.c.  Failed writes do not count: the data is still in memory and in the WAL. */
+static MgDamageEvidence
+evidence_of_file_access(const ErrorData *error)
+{
+	int			code = error->sqlerrcode;
+
+	if (!contains(error->funcname, "read") && !equals(error->funcname, MG_TEXT_OPEN_FORK) &&
+		!equals(error->funcname, MG_TEXT_OPEN_SEGMENT))
+		return MG_EVIDENCE_NONE;
+	if (code == ERRCODE_DATA_CORRUPTED || code == ERRCODE_UNDEFINED_FILE ||
+		contains(error->message_id, MG_TEXT_SHORT_SEGMENT))
+		return MG_EVIDENCE_STRUCTURE;
+	return code == ERRCODE_IO_ERROR || mgrepl_errno_is_damage(error->saved_errno) ?
+		MG_EVIDENCE_PAGE : MG_EVIDENCE_NONE;
+}
+
+/* Other errors with XX002 can be due to an index expression that is not really immutable. */
+static bool
+is_malformed_index_page(const ErrorData *error)
+{
+	return contains(error->message_id, MG_TEXT_INDEX_ZERO_PAGE) ||
+		contains(error->message_id, MG_TEXT_INDEX_BAD_PAGE) ||
+		contains(error->message_id, MG_TEXT_INDEX_NO_BTREE);
+}
+
+MgDamageEvidence
+mgrepl_error_damage_evidence(const ErrorData *error)
+{
+	if (equals(error->filename, MG_TEXT_FILES))
+		return evidence_of_file_access(error);
+	if (equals(error->funcname, MG_TEXT_SLRU))
+		return error->sqlerrcode == ERRCODE_UNDEFINED_FILE ? MG_EVIDENCE_VALUE : MG_EVIDENCE_NONE;
+	if (mgrepl_error_is_from_language(error))
+		return MG_EVIDENCE_NONE;
+	if (error->sqlerrcode == ERRCODE_INDEX_CORRUPTED)
+		return is_malformed_index_page(error) ? MG_EVIDENCE_STRUCTURE : MG_EVIDENCE_NONE;
+	if (error->sqlerrcode != ERRCODE_DATA_CORRUPTED)
+		return MG_EVIDENCE_NONE;
+	if (equals(error->filename, MG_TEXT_BUFFERS) || equals(error->funcname, MG_TEXT_COPY_STORAGE))
+		return MG_EVIDENCE_PAGE;
+	if (equals(error->filename, MG_TEXT_TOAST) || equals(error->filename, MG_TEXT_PAGE_LAYOUT))
+		return MG_EVIDENCE_STRUCTURE;
+	return equals(error->filename, MG_TEXT_COMPRESSION) ? MG_EVIDENCE_VALUE : MG_EVIDENCE_NONE;
+}
+
+bool
+mgrepl_error_is_backup_read(const ErrorData *error)
+{
+	return equals(error->filename, MG_TEXT_BASE_BACKUP) &&
+		(error->sqlerrcode == ERRCODE_DATA_CORRUPTED || error->sqlerrcode == ERRCODE_IO_ERROR);
+}
+
 /* Compares the message with its translated format string. */
 char *
 mgrepl_error_first_name(const ErrorData *error)
@@ -208,6 +298,17 @@ mgrepl_error_denied_tablespace(const ErrorData *error)
 	if (!equals(error->message_id, MG_TEXT_TABLESPACE_DENIED))
 		return NULL;
 	return error->message + strcspn(MG_TEXT_TABLESPACE_DENIED, "%");
+}
+
+/* The context of each procedural language begins with "PL/". */
+bool
+mgrepl_error_shows_damage(const ErrorData *error)
+{
+	bool		in_function = contains(error->context, MG_TEXT_IN_SQL_FUNCTION) ||
+		contains(error->context, MG_TEXT_IN_QUERY) || contains(error->context, "PL/");
+
+	return mgrepl_error_damage_evidence(error) >=
+		(in_function ? MG_EVIDENCE_PAGE : MG_EVIDENCE_STRUCTURE);
 }
 
 /* optimizer/util/clauses.c adds this context. */

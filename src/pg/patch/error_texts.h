@@ -60,10 +60,37 @@ extern char *mgrepl_error_first_name(const ErrorData *error);
 /* Raises an error with this SQLSTATE for which mgrepl_error_is_lock_wait() is true. */
 extern void mgrepl_error_raise_lock_timeout(int sqlerrcode);
 
+/* ---- errors that show damaged data files; these work in any language ---- */
+
+/*
+ * How strongly an error shows that this server's files are damaged, in ascending order.  Only
+ * errors that PostgreSQL's storage code has raised count: RAISE, remote servers and mgrepl itself
+ * use the same SQLSTATEs.
+ */
+typedef enum MgDamageEvidence
+{
+	MG_EVIDENCE_NONE = 0,
+	MG_EVIDENCE_VALUE,			/* a bad compressed value or XID, which can also be an input */
+	MG_EVIDENCE_STRUCTURE,		/* a missing file, block or TOAST chunk, or a malformed index page.
+								 * A user's function can cause some of these on intact files. */
+	MG_EVIDENCE_PAGE			/* an invalid page or an I/O error, which SQL cannot cause */
+} MgDamageEvidence;
+
+extern MgDamageEvidence mgrepl_error_damage_evidence(const ErrorData *error);
+
+/* Does this errno of a failed read or open blame the medium or the file system's structures? */
+extern bool mgrepl_errno_is_damage(int error_number);
+
+/* A base backup could not read a file, or found a wrong checksum. */
+extern bool mgrepl_error_is_backup_read(const ErrorData *error);
+
 /* ---- errors; these require messages in English, which appliers have ---- */
 
 /* If permission for a tablespace was denied, returns its name within the message; else NULL. */
 extern const char *mgrepl_error_denied_tablespace(const ErrorData *error);
+
+/* The evidence is MG_EVIDENCE_PAGE, or MG_EVIDENCE_STRUCTURE outside any user's function. */
+extern bool mgrepl_error_shows_damage(const ErrorData *error);
 
 /* The planner failed to inline an SQL function. */
 extern bool mgrepl_error_is_from_inlining(const ErrorData *error);

@@ -103,18 +103,15 @@ mgrepl_fit_shmem_init(void)
 mg_here
 mgrepl_fit_here(void)
 {
-	static bool checksums;
 	static char sharedir[MAXPGPATH];
 	const char *extension_path = GetConfigOption("extension_control_path", true, false);
 
-	checksums = DataChecksumsEnabled();
 	get_share_path(my_exec_path, sharedir);
 	return (mg_here) {
 		.major = MG_PG_MAJOR,
 		.block_size = BLCKSZ,
 		.catalog_version = CATALOG_VERSION_NO,
 		.wal_segment_size = wal_segment_size,
-		.checksums = &checksums,
 		.origins_max = MG_MAX_ORIGINS,
 		.pkglibdir = pkglib_path,
 		.sharedir = sharedir,

@@ -15,6 +15,7 @@
 
 #include "core/buf.h"
 #include "host/os/statefile.h"
+#include "pg/node/damage.h"
 #include "pg/node/order.h"
 #include "pg/node/shmem.h"
 #include "pg/sst/rebuild.h"
@@ -219,7 +220,9 @@ mgrepl_rebuild_claim(MgDonor *donors, uint32 *n_donors, mg_trouble *trouble)
 	uint32		n = 0;
 
 	mgrepl_rebuild_read(&record);
-	needed = Max(record.majority, *n_donors / 2 + 1);
+
+	/* Nobody disputes that a damaged node is wrong, and most members may be damaged too. */
+	needed = mgrepl_is_damaged() ? 1 : Max(record.majority, *n_donors / 2 + 1);
 	initStringInfo(&refusals);
 	for (uint32 i = 0; i < *n_donors; i++)
 	{

@@ -43,7 +43,9 @@ typedef enum MgDirectKind
 	/* Its worker answers these (pg/admin/sessions.c). */
 	MG_REQUEST_SESSIONS,
 	MG_REQUEST_CANCEL,
-	MG_REQUEST_TERMINATE
+	MG_REQUEST_TERMINATE,
+
+	MG_REPORT_DAMAGE			/* has its own layout (bgworkers/provider/damage.h) */
 } MgDirectKind;
 
 typedef struct MgDirectMessage

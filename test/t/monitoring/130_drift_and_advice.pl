@@ -102,10 +102,12 @@ unlike($r->{out}, qr/max_locks_per_transaction/, 'what was put right is gone');
 $c->sql(3, 'ALTER SYSTEM RESET ALL');
 $c->sql(3, 'ALTER SYSTEM SET max_locks_per_transaction = 64');
 like($r->{out}, qr/^n$_: it has the same system identifier as n1$/m, "n$_ is a plain copy") for 2, 3;
-for my $i (2, 3)
+like($r->{out}, qr/^n$_: data checksums are off$/m, "n$_ has no checksums") for $c->all;
+for my $i (2, 3, 1)
 {
 	$c->node($i)->stop;
-	system_or_bail('mgreplctl', 'new-identity', '-D', $c->node($i)->data_dir);
+	system_or_bail('pg_checksums', '--enable', '--no-sync', $c->node($i)->data_dir);
+	system_or_bail('mgreplctl', 'new-identity', '-D', $c->node($i)->data_dir) if $i != 1;
 	$c->node($i)->start;
 	$c->wait_synced($i);
 }

@@ -92,6 +92,7 @@ ends(
 	1, qr/could not start the server.*running with its previous settings/s,
 	'init creates a server, which survives a wrong setting');
 is(sql('a', 'CREATE TABLE t AS SELECT 1 AS id', 'CREATE DATABASE crm'), '', '... and takes data');
+is(sql('a', 'SHOW data_checksums'), 'on', '... with checksums');
 ends(run_on('a', @init, '--databases=crm'), 5, qr/several databases.*--database/s,
 	'init does not guess a database if some are left out');
 sql('a', 'DROP DATABASE crm');

@@ -109,7 +109,6 @@ for (
 	[ 'catalog_version',    '202107181',       qr/catalog version is 202107181/ ],
 	[ 'block_size',         '4096',            qr/page size is 4096/ ],
 	[ 'wal_segment_size',   '1048576',         qr/WAL segment size is 1048576/ ],
-	[ 'data_checksums',     'NOT data_checksums', qr/its data has (?:checksums, this server's has none|no checksums, this server's has)/ ],
 	[ '"collate"',          q{''xx_YY''},      qr/locale "xx_YY"/ ],
 	[ 'ctype',              q{''xx_YY''},      qr/locale "xx_YY"/ ],
 	[ 'extension_version',  q{''0.9''},        qr/extension mgrepl is of version 0\.9/ ],
