@@ -23,7 +23,7 @@ BEGIN
                   'group_query', 'group_query_apart', 'group_prepared', 'group_resolve', 'groups_resolve', 'groups_end_orphans', 'in_doubt_list', 'token_prune',
                   'attach_group', 'break_group_deadlocks', 'group_waits', 'lock_list', 'verify', 'verify_finding_list', 'verify_total_rows',
                   'activity_list', 'admission_cluster', 'admission_list', 'adopt_position', 'bootstrap', 'capture_row', 'desync', 'expel',
-                  'enable_commit_tokens', 'forget_local_changes', 'check_donors', 'forget_member', 'clear_damage',
+                  'enable_commit_tokens', 'forget_local_changes', 'check_donors', 'forget_member', 'clear_damage', 'remove_vote',
                   'fact_rows', 'facts', 'gcache_freeze', 'gcache_unfreeze', 'install_capture', 'invite', 'join', 'known_keys', 'leave',
                   'await_fact', 'next_key', 'password_create', 'rotate_key_step', 'rotate_password', 'secret_facts',
                   'invitation_create', 'invitation_seal', 'is_symlink', 'make_database', 'mark', 'rebuild', 'run_as_owner', 'stat_reset',

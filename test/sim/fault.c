@@ -649,6 +649,7 @@ run_until(world *w, int64_t us, bool (*so) (world *w))
 			return false;
 		run_for(w, 20 * MS);
 		operator_looks(w);
+		voters_expel_departed(w);
 	}
 	return true;
 }

@@ -195,6 +195,26 @@ expel(world *w, sim_host *h)
 			feed_operator(w, &w->hosts[i], &in);
 }
 
+/* A node that called leave() while its data differed has kept its vote. */
+void
+voters_expel_departed(world *w)
+{
+	if (w->faults || w->n_history == 0)
+		return;
+	for (int i = 0; i < w->n; i++)
+	{
+		sim_host   *h = &w->hosts[i];
+		mg_input	in = {.type = MG_IN_EXPEL,.peer = -1,.slot = -1,.text = h->name};
+
+		if (!h->out || mg_view_find_voter_name(last_view(w), h->name) < (int) last_view(w)->n)
+			continue;
+		h->may_go = true;
+		for (int k = 0; k < w->n; k++)
+			if (w->hosts[k].role == MG_ROLE_DATA)
+				feed_operator(w, &w->hosts[k], &in);
+	}
+}
+
 static void
 change_rule(world *w)
 {

@@ -423,6 +423,7 @@ mgrepl_forget_member(PG_FUNCTION_ARGS)
 {
 	char	   *name = text_to_cstring(PG_GETARG_TEXT_PP(0));
 	bool		found = false;
+	bool		has_votes = false;
 
 	mgrepl_require_loaded();
 	LWLockAcquire(mgrepl_shared->status_lock, LW_EXCLUSIVE);
@@ -434,6 +435,12 @@ mgrepl_forget_member(PG_FUNCTION_ARGS)
 		if (found)
 			remove_node(i);
 	}
+	for (uint32 i = 0; i < mgrepl_shared->voters.n_absent; i++)
+		has_votes = has_votes || strcmp(mgrepl_shared->voters.absent[i].name, name) == 0;
 	LWLockRelease(mgrepl_shared->status_lock);
+	if (has_votes)
+		ereport(WARNING,
+				(errmsg("node \"%s\" still counts in the quorum", name),
+				 errhint("Call mgrepl.expel() to remove its votes.")));
 	PG_RETURN_BOOL(found);
 }

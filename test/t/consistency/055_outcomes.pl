@@ -215,13 +215,18 @@ for ([ 'ALTER INDEX t_pkey RENAME TO own', 'UPDATE t SET n = 1 WHERE id = 21' ],
 	like($c->refuses(3, $_, '55000', qr/data differs/, "$_ is refused")->{hint} // '', qr/mgrepl\.rebuild\(\)/, 'and the hint names the cure')
 	  for 'SELECT * FROM t', 'DELETE FROM t';
 	$c->wait_size(2, 1, 2);
-	$c->command($_, 'SELECT mgrepl.leave()') for 1, 2;
+	$c->node($_)->stop for 1, 2;
 	$c->refuses(3, 'SELECT mgrepl.bootstrap()', '\w{5}', qr/differs/, 'a node that differs begins no cluster by itself');
 	my $r = $c->try(3, 'SELECT mgrepl.bootstrap(force => true)');
 	ok($r->{ok}, 'it does when it is told to') or diag($r->{err});
 	$c->wait_synced(3);
 	is($c->sql(3, "SELECT n FROM t WHERE id = $id"), $id, 'with the data that it has');
-	rebuild($_, 3) for 1, 2;
+	for my $i (1, 2)
+	{
+		$c->start_node($i);
+		$c->wait_sql($i, $state, 'NON_PRIMARY');
+		rebuild($i, 3);
+	}
 	$c->wait_size(3);
 	ok($c->try($_, "UPDATE t SET n = n + 1 WHERE id = 15 + $_")->{ok}, "node $_ takes writes") for $c->all;
 	$c->same_content('the others are rebuilt from it');

@@ -62,6 +62,7 @@ $c->wait_sql($_, q{SELECT value FROM mgrepl.status WHERE name = 'missing_transac
 	qq{"n1" has seqnos $seqno to $seqno})
   for $c->all;
 $c->wait_size(2, 2, 3);
+is($c->sql(2, 'SELECT name FROM mgrepl.voters WHERE NOT present'), 'n1', 'and its vote');
 $c->command(1, 'SELECT mgrepl.rebuild()');
 wait_rebuilt(1);
 $c->same_content('the operator has accepted the loss');

@@ -98,8 +98,11 @@ $c->wait_sql(2, q{SELECT condition FROM mgrepl.member_health WHERE name = 'n3'},
 pass('a restart does not hide the absent node');
 $c->wait_sql(1, $conditions, 'n1 ok, n2 ok, n3 evicted');
 pass('a node that has returned is no longer absent');
-is($c->sql(1, q{SELECT mgrepl.forget_member('n2'), mgrepl.forget_member('n3')}),
-	'f|t', 'only an absent node can be forgotten');
+my $forgotten = $c->try(1, q{SELECT mgrepl.forget_member('n2'), mgrepl.forget_member('n3')});
+is($forgotten->{out}, 'f|t', 'only an absent node can be forgotten');
+like($forgotten->{err}, qr/"n3" still counts in the quorum/, '... which does not remove its vote');
+$c->main->sql(1, q{SELECT mgrepl.expel('n3')});
+$c->wait_sql(2, 'SELECT count(*) FROM mgrepl.voters', 2);
 $c->command(2, 'SELECT mgrepl.leave()');
 $c->wait_sql(1, $conditions, 'n1 ok, n2 left');
 pass('a clean departure is not shown as an eviction');

@@ -72,11 +72,12 @@ $c->node(1)->restart;
 $c->wait_sql(1, "SELECT ($reason) ~ 'may hold the only copy'");
 
 # ---- the procedure that makes it the source ----
+$c->node($_)->stop for 2, 3;
 $c->command(1, 'SELECT mgrepl.bootstrap(force => true)');
 $c->wait_synced(1);
 for my $i (2, 3)
 {
-	$c->command($i, 'SELECT mgrepl.leave()');
+	$c->start_node($i);
 	$c->command($i, "SELECT mgrepl.rebuild('gcomm://" . $c->address(1) . "')");
 	$c->wait_synced($i, 120);
 }

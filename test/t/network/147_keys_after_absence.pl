@@ -13,8 +13,8 @@ my $dir = PostgreSQL::Test::Utils::tempdir;
 
 MgCluster::tool('', 'keygen', '--name=n1', "$dir/n1.key")->{exit} == 0 or die 'no key was made';
 
-# The admission table is in the main database.
-my $c = MgCluster->new(nodes => 1, keys => 0, main => 'postgres',
+# The admission table is in the main database.  One node serves alone while two are away.
+my $c = MgCluster->new(nodes => 1, keys => 0, quorum => 'members', main => 'postgres',
 	conf => $MgCluster::transfer_conf, node_conf => { 1 => "mgrepl.key_file = '$dir/n1.key'\n" },
 	setup => 'CREATE TABLE t (id serial PRIMARY KEY)');
 
