@@ -10,10 +10,10 @@ use PostgreSQL::Test::Cluster;
 use PostgreSQL::Test::Utils;
 use Test::More;
 
-my %http = map { $_ => '127.0.0.1:' . PostgreSQL::Test::Cluster::get_free_port() } 1 .. 3;
+my %http = map { $_ => PostgreSQL::Test::Cluster::get_free_port() } 1 .. 3;
 my $c = MgCluster->new(
 	nodes => 3,
-	node_conf => { map { $_ => "mgrepl.http_address = '$http{$_}'\n" } keys %http },
+	node_conf => { map { $_ => "mgrepl.http_port = $http{$_}\n" } keys %http },
 	conf => $MgCluster::transfer_conf . "mgrepl.auto_rebuild = on\n",
 	setup => 'CREATE TABLE t (id int PRIMARY KEY)');
 my $copies = PostgreSQL::Test::Utils::tempdir();
@@ -65,7 +65,8 @@ for my $i ($c->all)
 	$c->wait_sql($i, qq{SELECT ($missing) ~ '^"n1" has seqnos [0-9]+ to [0-9]+\$'});
 	like(tool($i, 'status')->{out}, qr/MISSING.*"n1"/x, "status on node $i shows the transactions");
 	like(tool($i, 'doctor')->{out}, qr/lacks\ transactions.*"n1"/x, "doctor on node $i does too");
-	like(HTTP::Tiny->new(no_proxy => '127.0.0.1')->get("http://$http{$i}/metrics")->{content},
+	like(HTTP::Tiny->new(no_proxy => '127.0.0.1')->get("http://127.0.0.1:$http{$i}/metrics")
+		  ->{content},
 		qr/^mgrepl_missing_seqnos(?:[{].*[}])?\ [1-9]/mx, "and so does the metric of node $i");
 }
 $c->node(1)->restart;
