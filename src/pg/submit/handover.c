@@ -7,9 +7,9 @@
  * before anything of the transaction is released, and puts the truth in the place of
  * the message, for the client and for the log.
  *
- * A wait ends with a cancel, the end of the session or mgrepl.commit_timeout: the
- * outcome is then unknown (08007), or known (08007 with the seqno) and an applier
- * takes over.
+ * A wait ends with a cancel, the end of the session, mgrepl.commit_timeout or a
+ * partition: the outcome is then unknown (08007), or known (08007 with the seqno) and
+ * an applier takes over.
  */
 #include "postgres.h"
 
@@ -48,6 +48,9 @@
 
 /* A rollback takes less, unless its session has to wait for its client to read. */
 #define ROLLBACK_WAIT_MS	1000
+
+/* A node and its waiting sessions need this long, beyond the suspect timeout, to see a partition. */
+#define NOTICE_MS	300
 
 uint64		mgrepl_reserved_trx = 0;
 
@@ -374,17 +377,28 @@ was_refused(MgSlot *slot)
 static const char makes_way[] = "an earlier transaction of the cluster needs one of its locks";
 
 /*
- * Where nothing of the transaction is on its way, its session need not wait until this
- * node finds the others again: they have gone on without it by now.
+ * Returns how long a session waits after its node has left the primary component.  The node has
+ * noticed the partition after the suspect timeout, and the wait must end within the inactive
+ * timeout.  Until then, the node can return as the same member, and the client sees no error.
  */
+static int
+cut_off_limit_ms(void)
+{
+	int			inactive_ms = Max(mgrepl_inactive_timeout_ms, mgrepl_wan_inactive_timeout_ms);
+	int			suspect_ms = Max(mgrepl_suspect_timeout_ms, mgrepl_wan_suspect_timeout_ms);
+
+	return Max(inactive_ms - suspect_ms - NOTICE_MS, inactive_ms / 4);
+}
+
+/* An election does not count, because a node stays in the primary component meanwhile. */
 static bool
-is_cut_off(int64 *since)
+is_cut_off(int64 *deadline)
 {
 	if (mgrepl_node_takes_work())
-		*since = 0;
-	else if (*since == 0)
-		*since = mgrepl_now_us();
-	return fate == NULL && *since != 0 && mgrepl_now_us() - *since > mgrepl_inactive_timeout_ms * INT64CONST(1000);
+		*deadline = MG_NO_DEADLINE;
+	else if (*deadline == MG_NO_DEADLINE)
+		*deadline = mgrepl_deadline(cut_off_limit_ms());
+	return mgrepl_deadline_passed(*deadline);
 }
 
 /* NULL, or why the session does not wait for its outcome or its turn any longer. */
@@ -432,7 +446,7 @@ uint64
 mgrepl_handover_wait(MgSlot *slot, MgUntil until, MgOnLoss on_loss)
 {
 	int64		deadline = mgrepl_deadline(mgrepl_commit_timeout_ms);
-	int64		cut_off_since = 0;
+	int64		cut_off_deadline = MG_NO_DEADLINE;
 	int64		held_since = 0;
 	bool		met_reservation = false;
 
@@ -505,7 +519,7 @@ mgrepl_handover_wait(MgSlot *slot, MgUntil until, MgOnLoss on_loss)
 				elog(PANIC, "mgrepl: unexpected slot state %s of a waiting transaction", mg_trx_state_name(state));
 		}
 		why = wait_is_over(slot, state, deadline);
-		if (why == NULL && is_cut_off(&cut_off_since))
+		if (why == NULL && is_cut_off(&cut_off_deadline))
 			why = "this node is cut off from the cluster";
 		if (why != NULL)
 		{
