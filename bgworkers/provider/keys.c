@@ -94,7 +94,7 @@ mgrepl_provider_read_keys(mg_credentials *credentials)
 										"Set mgrepl.key_file to this node's secret key and restart the server. To run without keys, remove the mgrepl.peers_file setting.");
 	while ((status = mg_credentials_read(credentials, mgrepl_own_key_path(), mgrepl_own_key_peers(), MGREPL_ADMISSION_FILE, reason)) != MG_OK && status != MG_E_NOT_FOUND)
 		mgrepl_provider_wait_for_remedy("could not load the node keys: ", reason,
-										"mgrepl.key_file must contain this node's secret key, and mgrepl.peers_file the public keys of all nodes.");
+										"mgrepl.key_file must contain this node's secret key, and mgrepl.peers_file the public keys of all nodes. Restore a missing file, or remove its setting and restart the server.");
 	pg_atomic_write_u32(&mgrepl_shared->encrypted, status == MG_OK);
 	if (status == MG_E_NOT_FOUND && mgrepl_key_file[0] == '\0' && !mg_address_is_loopback(mgrepl_listen_address))
 		ereport(LOG,

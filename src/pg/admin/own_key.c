@@ -50,10 +50,24 @@ mgrepl_own_key_path(void)
 	return access(MGREPL_OWN_KEY_FILE, F_OK) == 0 ? MGREPL_OWN_KEY_FILE : "";
 }
 
+/*
+ * Returns true if the setting names a file beside the data directory, as mgreplctl join chooses it,
+ * and that file is missing.  Any other path may be on a volume that is not mounted yet.
+ */
+static bool
+is_lost(const char *path, const char *suffix)
+{
+	size_t		len = strlen(DataDir);
+
+	return strncmp(path, DataDir, len) == 0 && strcmp(path + len, suffix) == 0 &&
+		access(path, F_OK) != 0 && errno == ENOENT;
+}
+
 const char *
 mgrepl_own_key_peers(void)
 {
-	if (mgrepl_peers_file[0] != '\0')
+	/* The cluster's list, in the data directory, replaces a lost file. */
+	if (mgrepl_peers_file[0] != '\0' && !is_lost(mgrepl_peers_file, ".peers"))
 		return mgrepl_peers_file;
 	return access(MGREPL_OWN_PEERS_FILE, F_OK) == 0 ? MGREPL_OWN_PEERS_FILE : "";
 }
@@ -88,8 +102,7 @@ mgrepl_own_key_provide(void)
 	mg_gtid		found;
 	bool		clustered;
 
-	/* mgreplctl join has chosen this path.  Another one may be on a volume that is not mounted yet. */
-	if (strcmp(mgrepl_key_file, psprintf("%s.key", DataDir)) == 0 && access(mgrepl_key_file, F_OK) != 0)
+	if (is_lost(mgrepl_key_file, ".key"))
 		return make_key(mgrepl_key_file);
 	if (mgrepl_key_file[0] != '\0' || mgrepl_own_key_path()[0] != '\0' || mg_address_is_loopback(mgrepl_listen_address))
 		return true;
@@ -177,11 +190,31 @@ accept_anew(PGconn *conn, const mg_token *token, uint8_t key[MG_KEY_BYTES], mg_a
 	return mg_invitation_accept(conn, token, key, admission, trouble);
 }
 
+/*
+ * The transfer password may have been replaced since this node was expelled.  A token of mgreplctl
+ * has a login of its own.  If that fails too, `trouble` describes the first attempt.
+ */
+static PGconn *
+connect_to_member(const char *address, const mg_token *token, mg_trouble *trouble)
+{
+	PGconn	   *conn = mgrepl_sst_connect(address, false, trouble);
+	mg_trouble	ignored;
+	mg_login	login;
+
+	if (conn != NULL)
+		return conn;
+	CHECK_FOR_INTERRUPTS();
+	mg_token_login(token, &login);
+	return mgrepl_sst_connect_with(psprintf("%s user=%s password=%s", mgrepl_sst_conninfo,
+											login.role, login.password),
+								   address, false, &ignored);
+}
+
 /* False: `trouble` says why; *reached: by a server that has answered. */
 static bool
 ask(const char *address, const mg_token *token, uint8_t key[MG_KEY_BYTES], mg_admission *admission, mg_trouble *trouble, bool *reached)
 {
-	PGconn	   *conn = mgrepl_sst_connect(address, false, trouble);
+	PGconn	   *conn = connect_to_member(address, token, trouble);
 	volatile bool good = false;
 
 	*reached = conn != NULL;
@@ -274,6 +307,8 @@ over_peers_file(const char *peers)
 	char		reason[MG_REASON_BYTES_MAX];
 	char	   *lines = pstrdup(peers);
 
+	if (is_lost(mgrepl_peers_file, ".peers"))
+		return lines;
 	if (mg_credentials_read_lists(&by_hand, mgrepl_peers_file, NULL, reason) != MG_OK)
 		ereport(ERROR,
 				(errcode(ERRCODE_CONFIG_FILE_ERROR),

@@ -146,9 +146,15 @@ becomes(1, 'SELECT count(*) FROM mgrepl.members', 2);
 sql(1, q{SELECT mgrepl.expel('n3')}, 'SELECT mgrepl.rotate_password()');
 is(sql(1, q{SELECT length(key) / 160 FROM mgrepl_admission.nodes WHERE name = ' password'}),
 	2, 'a node that has just been expelled gets no copy of the password');
-unlink $key_file{3} or BAIL_OUT("unlink: $!");
+unlink($key_file{3}, "$dir/3.peers") == 2 or BAIL_OUT("unlink: $!");
 server(3, 'start');
 ok(MgCluster::wait_for('a key', sub { -s $key_file{3} }), 'a node made by join replaces a lost key');
+my ($new_token) = ctl(1, 'invite', 'n3') =~ /(mgrepl\d:\S+)/;
+unlike(sql(3, "SELECT mgrepl.join('$new_token')"),
+	qr/ERROR/, '... accepts a token without its peers file and the current password');
+ok(synced(3), '... is a member again');
+MgCluster::wait_for('a rotation', sub { ctl(1, 'rotate-password') =~ /^0 / });
+is(password(3), password(1), '... and receives the next password');
 
 # ---- uninstall ----
 sql(2, 'SELECT mgrepl.leave()');
