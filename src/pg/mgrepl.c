@@ -66,16 +66,20 @@ warn_behind_pgaudit(void)
 void
 _PG_init(void)
 {
-	/* Loaded late (by a function of the extension): the functions say what to do. */
+	mgrepl_config_save_command_line();
+
+	/* A session has loaded the library, at its start or for a function of the extension. */
 	if (!process_shared_preload_libraries_in_progress)
+	{
+		mgrepl_hooks_install_not_preloaded();
 		return;
+	}
 
 	/* Single-user mode replicates nothing, and must remain available for repairs. */
 	if (IsPostmasterEnvironment)
 		mgrepl_internals_check();
 	warn_behind_pgaudit();
 	mgrepl_hooks_install_log();
-	mgrepl_config_save_command_line();
 	mgrepl_drain_define();
 	mgrepl_map_define();
 	mgrepl_barrier_install();

@@ -293,8 +293,9 @@ drain_or_undrain(cli_target *target, const char *const *args)
 	return good ? CLI_DONE : CLI_FAILED;
 }
 
-static int
-restart_in_turn(PGconn *conn)
+/* Returns true if the server would start with mgrepl.  Otherwise it reports why not. */
+static bool
+check_configuration(PGconn *conn)
 {
 	/* pg_file_settings also reports a valid value that needs a restart as an error. */
 	const char *errors = "SELECT format('the server would not start: %s, line %s: %s', f, n, e),"
@@ -304,10 +305,38 @@ restart_in_turn(PGconn *conn)
 		" UNION ALL SELECT 'pg_hba.conf', line_number, error FROM pg_hba_file_rules) x (f, n, e)"
 		" WHERE e IS NOT NULL";
 
+	/* This works with release 1.4 too, which lacks the function for the complete check. */
+	const char *library = "SELECT 'the server would start without mgrepl in ' || s.name,"
+		" 'Add mgrepl to that list. Nothing was changed.' FROM pg_settings s"
+		" WHERE s.name = 'shared_preload_libraries' AND NOT EXISTS (SELECT FROM regexp_matches("
+		" CASE WHEN s.source = 'command line' THEN s.setting ELSE (SELECT f.setting"
+		" FROM pg_file_settings f WHERE lower(f.name) = s.name ORDER BY seqno DESC LIMIT 1) END,"
+		" '\"[^\"]*\"|[^,[:space:]]+', 'g') m WHERE btrim(m[1], '\"') ~ '(^|/)mgrepl([.]so)?$')";
+	const char *complete = "SELECT 'SELECT mgrepl.check_configuration()'"
+		" WHERE has_function_privilege(to_regprocedure('mgrepl.check_configuration()'), 'EXECUTE')";
+
+	return cli_execute(conn, "TABLE pg_file_settings") &&	/* sets pending_restart */
+		cli_no_problem(cli_query(conn, errors, 0, NULL)) &&
+		cli_no_problem(cli_query(conn, library, 0, NULL)) &&
+		cli_execute_rows(conn, cli_query(conn, complete, 0, NULL));
+}
+
+static int
+restart_in_turn(PGconn *conn)
+{
+	char		is_loaded[2];
+
 	if (conn == NULL)
 		return CLI_NO_SERVER;
-	if (!cli_execute(conn, "TABLE pg_file_settings") ||	/* sets pending_restart */
-		!cli_no_problem(cli_query(conn, errors, 0, NULL)) || !cli_take_turn(conn, local.timeout_s))
+	if (!check_configuration(conn) ||
+		!cli_value(conn, "SELECT count(*) FROM pg_settings WHERE name = 'mgrepl.database'", NULL,
+				   is_loaded, sizeof(is_loaded)))
+		return CLI_REFUSED;
+
+	/* Without the library, a server has no vote and no clients, and cannot restart in place. */
+	if (is_loaded[0] == '0')
+		return cli_server_stop(&local) && cli_server_start(&local) ? CLI_DONE : CLI_FAILED;
+	if (!cli_take_turn(conn, local.timeout_s))
 		return CLI_REFUSED;
 	return cli_drain_node(conn, drain_timeout_s) && cli_execute(conn, "CHECKPOINT") &&
 		cli_server_restart(&local, conn) ? CLI_DONE : CLI_FAILED;
@@ -365,7 +394,8 @@ const cli_command cli_undrain_command = {
 const cli_command cli_restart_command = {
 	"restart", "restarts the server on this machine without client errors", "[OPTIONS]",
 	"Drains the node, restarts it, waits until it is SYNCED, and undrains it. Commands on "
-	"several nodes take turns. After an interruption, run it again.",
+	"several nodes take turns. A configuration that drops mgrepl or would not start is refused. "
+	"After an interruption, run it again.",
 	.options = CLI_OPTIONS(
 		{"pgdata=DIR", 'D', "data directory",.text = &pgdata},
 		{"drain-timeout=S", 0, TIMEOUT_HELP,.number = &drain_timeout_s,.max = 86400},

@@ -8,8 +8,11 @@
 
 #define APPLICATION	"mgreplctl uninstall"
 
+/* A server that has not left its cluster is guarded (pg/hooks/not_preloaded.h). */
 static const char session_sql[] =
 "SELECT pg_catalog.set_config('search_path', 'pg_catalog', false),"
+" pg_catalog.set_config('default_transaction_read_only', 'off', false),"
+" pg_catalog.set_config('mgrepl.dirty_reads', 'on', false),"
 " pg_catalog.set_config('client_min_messages', 'warning', false)";
 
 /* pg_settings omits a setting that no loaded library defines. */
@@ -66,6 +69,18 @@ static const char logins_sql[] =
 "SELECT format('ALTER ROLE %I NOLOGIN NOREPLICATION PASSWORD NULL', rolname)" LOGINS
 " UNION ALL SELECT 'SELECT pg_terminate_backend(pid) FROM pg_stat_activity WHERE usesysid = '"
 " || oid" LOGINS " UNION ALL SELECT format('DROP ROLE %I', rolname)" LOGINS UNLESS_NEEDED ")";
+
+/* Removes that guard's entries from postgresql.auto.conf, as pg/config/preload.c would. */
+static const char preload_sql[] =
+"WITH auto AS (SELECT name, setting FROM pg_file_settings"
+"  WHERE sourcefile ~ '/postgresql[.]auto[.]conf$')"
+" SELECT 'ALTER SYSTEM SET session_preload_libraries TO ' || coalesce(("
+"  SELECT string_agg(quote_literal(library), ', ')"
+"  FROM regexp_matches(setting, '\"[^\"]*\"|[^,[:space:]]+', 'g') m, btrim(m[1], '\"') library"
+"  WHERE library !~ '(^|/)mgrepl([.]so)?$'"
+"  AND setting NOT IN (SELECT setting FROM auto WHERE name = 'mgrepl_guard.derived')), 'DEFAULT')"
+" FROM auto WHERE name = 'session_preload_libraries' AND setting ~ 'mgrepl'"
+" UNION ALL SELECT 'ALTER SYSTEM RESET ' || name FROM auto WHERE name = 'mgrepl_guard.derived'";
 
 /*
  * Removes the lines that cli/access.c has marked.  The server writes the file, which may be on
@@ -142,6 +157,7 @@ uninstall(PGconn *conn)
 					 " WHERE starts_with(roname, 'mgrepl_')") ||
 		!cli_execute(conn, "DROP ROLE IF EXISTS mgrepl_admin") ||
 		!cli_execute_rows(conn, cli_query(conn, logins_sql, 0, NULL)) ||
+		!cli_execute_rows(conn, cli_query(conn, preload_sql, 0, NULL)) ||
 		!cli_execute(conn, hba_sql))
 		return CLI_FAILED;
 	cli_say("mgrepl is removed from all databases, with its logins and pg_hba.conf lines");

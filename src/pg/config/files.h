@@ -25,6 +25,9 @@ extern struct config_generic *mgrepl_config_definition(const char *name);
 extern ConfigVariable *mgrepl_config_find(const List *config, const char *name);
 extern const char *mgrepl_config_value(const List *config, const char *name);
 
+/* The value of one of PostgreSQL's string settings, or its default */
+extern const char *mgrepl_config_string(const List *config, const char *name);
+
 /* Are these two spellings of one value? */
 extern bool mgrepl_config_is_equal(const char *name, const char *a, const char *b);
 
@@ -40,8 +43,14 @@ extern void mgrepl_config_write(const char *path, const char *heading, const Lis
 /* What the server would start with now.  The file name of an argument is "command line". */
 extern List *mgrepl_config_read_all(void);
 
+/* The same with another postgresql.auto.conf, and without the argument "unhidden" (NULL: none). */
+extern List *mgrepl_config_with(const List *auto_conf, const char *unhidden);
+
 /* The value that an integer setting would have at that start, before mgrepl raises it. */
 extern int	mgrepl_config_next_integer(const char *name);
+
+/* Replaces postgresql.auto.conf.  The caller has held AutoFileLock since it read the file. */
+extern void mgrepl_config_write_auto(const List *config);
 
 /* Changes postgresql.auto.conf as ALTER SYSTEM does, but without any check. */
 extern void mgrepl_config_alter(const char *name, const char *value);

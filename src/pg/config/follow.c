@@ -23,6 +23,7 @@
 #include "pg/config/entries.h"
 #include "pg/config/files.h"
 #include "pg/config/follow.h"
+#include "pg/config/preload.h"
 #include "pg/config/validate.h"
 #include "pg/node/prepared_list.h"
 #include "pg/node/shmem.h"
@@ -253,6 +254,12 @@ mgrepl_config_raise_prepared_max(int needed)
 
 /* ---- the notifier ---- */
 
+static void
+renew_guard(Pass *pass, const char *name, const char *value)
+{
+	pass->needs_reload |= mgrepl_preload_guard();
+}
+
 static bool
 is_due(const Pass *pass)
 {
@@ -266,6 +273,7 @@ is_due(const Pass *pass)
 			return true;
 	}
 	return latest.context == NULL || latest.reload_time != pass->reload_time ||
+		(latest.errors == NIL && !mgrepl_preload_is_guarded()) ||
 		(latest.errors != NIL && TimestampDifferenceExceeds(latest.time, pass->time, RETRY_MS));
 }
 
@@ -297,6 +305,7 @@ mgrepl_config_watch(void)
 		MemoryContext previous = latest.context;
 
 		pass.state = mgrepl_config_read(STATE_FILE, LOG);
+		(void) attempt(&pass, renew_guard, "session_preload_libraries", NULL);
 		run_pass(&pass);
 		if (pass.needs_reload)
 			ProcessConfigFile(PGC_SIGHUP);	/* the next answer must know the pending restarts */

@@ -23,6 +23,7 @@
 
 #include "host/os/program.h"
 #include "pg/config/files.h"
+#include "pg/config/resources.h"
 #include "pg/config/validate.h"
 #include "pg/util/waits.h"
 
@@ -50,6 +51,12 @@ static const char *const per_node_names[] = {
 	"default_transaction_read_only", "mgrepl.osu_method", "mgrepl.replicate"
 };
 
+/* The trial reads these, and runs in another directory. */
+static const char *const tls_paths[] = {
+	"ssl_ca_file", "ssl_cert_file", "ssl_crl_dir", "ssl_crl_file", "ssl_dh_params_file",
+	"ssl_key_file"
+};
+
 static bool
 is_per_node(const struct config_generic *setting)
 {
@@ -68,18 +75,13 @@ is_per_node(const struct config_generic *setting)
 
 typedef struct Trial
 {
+	const List *auto_conf;
+	const char *changed;		/* the name of a setting, or NULL */
+	const List *config;			/* all files and arguments together */
 	TimestampTz until;
 	long		memory_mb;
+	const char *problem;		/* NULL: the server would start */
 } Trial;
-
-static void
-refuse_start(const char *name, const char *reason)
-{
-	ereport(ERROR,
-			(errcode(ERRCODE_INVALID_PARAMETER_VALUE),
-			 errmsg("the server would not start after this change of \"%s\": %s", name, reason),
-			 errhint("Choose another value, or first change what it conflicts with.")));
-}
 
 static bool
 wait_for_output(int fd, short events, int ms)
@@ -119,76 +121,83 @@ make_stub(const char *stub, const List *auto_conf)
 }
 
 static void
-run_trial(const char *name, const char *stub)
+add_arguments(mg_program *program, const Trial *trial, const char *stub)
 {
-	Trial		trial = {.until = TimestampTzPlusMilliseconds(GetCurrentTimestamp(), TRIAL_MS)};
-	mg_program	program = {.path = my_exec_path,.goes_on = has_time,.on_line = take_line,
-	.arg = &trial};
-	long		machine_mb = sysconf(_SC_PHYS_PAGES) / (1024L * 1024 / sysconf(_SC_PAGESIZE));
 	ListCell   *cell;
-	int			result;
 
-	mg_program_add(&program, "-Cshared_memory_size");
+	mg_program_add(program, "-Cshared_memory_size");
 	foreach(cell, mgrepl_config_command_line())
 	{
 		const ConfigVariable *item = lfirst(cell);
 
-		/* The value must also work once the argument that hides it is removed. */
-		if (pg_strcasecmp(item->name, name) != 0 && program.n_args < MG_PROGRAM_ARGS_MAX / 2)
-			mg_program_add(&program, "--%s=%s", item->name, item->value);
+		if (list_member_ptr(trial->config, item) && program->n_args < MG_PROGRAM_ARGS_MAX / 2)
+			mg_program_add(program, "--%s=%s", item->name, item->value);
 	}
-	mg_program_add(&program, "-D%s", stub);
-	mg_program_add(&program, "--data_directory=%s", stub);
-	mg_program_add(&program, "--config_file=%s", ConfigFileName);
-	mg_program_add(&program, "--mgrepl.gcache_dir=unused");
-	mg_program_add(&program, "--log_destination=stderr");
-	mg_program_add(&program, "--log_line_prefix=");
-	mg_program_add(&program, "--log_error_verbosity=terse");
-	result = mg_program_run(&program);
-	if (result == MG_PROGRAM_CALLED_OFF)
-		refuse_start(name, "the test has timed out");
-	if (result != 0)
+	for (size_t i = 0; i < lengthof(tls_paths); i++)
 	{
-		const char *line = mg_program_last_line(&program);
-		const char *after_level = strstr(line, ":  ");
+		const char *path = mgrepl_config_string(trial->config, tls_paths[i]);
 
-		refuse_start(name, after_level != NULL ? after_level + strlen(":  ") : line);
+		if (path[0] != '\0' && !is_absolute_path(path))
+			mg_program_add(program, "--%s=%s/%s", tls_paths[i], DataDir, path);
 	}
-	if (trial.memory_mb > machine_mb)
-		refuse_start(name, psprintf("it needs %ld MB of shared memory, and the machine has %ld MB",
-									trial.memory_mb, machine_mb));
+	mg_program_add(program, "-D%s", stub);
+	mg_program_add(program, "--data_directory=%s", stub);
+	mg_program_add(program, "--config_file=%s", ConfigFileName);
+	mg_program_add(program, "--mgrepl.gcache_dir=unused");
+	mg_program_add(program, "--log_destination=stderr");
+	mg_program_add(program, "--log_line_prefix=");
+	mg_program_add(program, "--log_error_verbosity=terse");
+}
+
+/* Returns the FATAL message, or else the last one.  The server can log its shutdown after it. */
+static const char *
+failure_of(mg_program *program)
+{
+	const char *line = mg_program_last_line(program);
+	const char *fatal = strstr(program->said, "FATAL:  ");
+	const char *after_level = strstr(fatal != NULL ? fatal : line, ":  ");
+
+	if (after_level != NULL)
+		line = after_level + strlen(":  ");
+	return pnstrdup(line, strcspn(line, "\n"));
 }
 
 static void
-check_start(const char *name, const char *value)
+run_in_stub(Trial *trial, const char *stub)
 {
-	/* The server removes what a crash leaves there. */
-	char	   *stub = psprintf("%s/base/" PG_TEMP_FILES_DIR "/" PG_TEMP_FILE_PREFIX "%d.trial",
-								DataDir, MyProcPid);
-	List	   *auto_conf = mgrepl_config_read(PG_AUTOCONF_FILENAME, ERROR);
-	mg_wait_function usual_wait = mg_wait;
+	mg_program	program = {.path = my_exec_path,.goes_on = has_time,.on_line = take_line,
+	.arg = trial};
+	long		machine_mb = sysconf(_SC_PHYS_PAGES) / (1024L * 1024 / sysconf(_SC_PAGESIZE));
+	int			result;
 
-	mg_wait = wait_for_output;
-	mg_program_at_fork = PGSharedMemoryDetach;
-	PG_TRY();
-	{
-		make_stub(stub, mgrepl_config_put(auto_conf, name, value));
-		run_trial(name, stub);
-	}
-	PG_FINALLY();
-	{
-		mg_wait = usual_wait;
-		mg_program_stop();
-		(void) rmtree(stub, true);
-		SetLatch(MyLatch);		/* the wait may have consumed a wake-up */
-	}
-	PG_END_TRY();
+	make_stub(stub, trial->auto_conf);
+	add_arguments(&program, trial, stub);
+	trial->until = TimestampTzPlusMilliseconds(GetCurrentTimestamp(), TRIAL_MS);
+	result = mg_program_run(&program);
+	if (result == MG_PROGRAM_CALLED_OFF)
+		trial->problem = "the test has timed out";
+	else if (result != 0)
+		trial->problem = failure_of(&program);
+	else if (trial->memory_mb > machine_mb)
+		trial->problem = psprintf("it needs %ld MB of shared memory, and the machine has %ld MB",
+								  trial->memory_mb, machine_mb);
+}
+
+/* Without a name, a setting counts as changed if it waits for a restart. */
+static bool
+is_changed(const Trial *trial, const char *name)
+{
+	if (trial->changed != NULL)
+		return pg_strcasecmp(trial->changed, name) == 0;
+	return (mgrepl_config_definition(name)->status & GUC_PENDING_RESTART) != 0;
 }
 
 /* The stub has no replication slots, but a server does not start unless it can restore its own. */
-static void
-check_slots(const struct config_generic *setting, const char *value)
+static const char *
+check_slots(const Trial *trial)
 {
+	const char *level = mgrepl_config_value(trial->config, "wal_level");
+	const char *limit = mgrepl_config_value(trial->config, "max_replication_slots");
 	int			n_slots = 0;
 	bool		has_logical = false;
 	int			room;
@@ -202,22 +211,79 @@ check_slots(const struct config_generic *setting, const char *value)
 		has_logical = has_logical || (slot->in_use && SlotIsLogical(slot));
 	}
 	LWLockRelease(ReplicationSlotControlLock);
-	if (value == NULL)
-		value = mgrepl_config_value(mgrepl_config_read(ConfigFileName, DEBUG3), setting->name);
-	if (strcmp(setting->name, "wal_level") == 0)
+	level = level != NULL ? level : "replica";
+	if (is_changed(trial, "wal_level") &&
+		(has_logical ? pg_strcasecmp(level, "logical") != 0 :
+		 n_slots > 0 && pg_strcasecmp(level, "minimal") == 0))
+		return "a replication slot needs a higher level";
+	if (limit == NULL || !parse_int(limit, &room, 0, NULL))
+		room = ((struct config_int *) mgrepl_config_definition("max_replication_slots"))->boot_val;
+	if (is_changed(trial, "max_replication_slots") && room < n_slots)
+		return psprintf("it has %d replication slots", n_slots);
+	return NULL;
+}
+
+/* Takes auto_conf and changed, and fills in the other fields. */
+static void
+run_trial(Trial *trial)
+{
+	/* The server removes what a crash leaves there. */
+	char	   *stub = psprintf("%s/base/" PG_TEMP_FILES_DIR "/" PG_TEMP_FILE_PREFIX "%d.trial",
+								DataDir, MyProcPid);
+	mg_wait_function usual_wait = mg_wait;
+
+	/* A changed value must also work once the argument that hides it is removed. */
+	trial->config = mgrepl_config_with(trial->auto_conf, trial->changed);
+	trial->problem = check_slots(trial);
+	if (trial->problem != NULL)
+		return;
+	mg_wait = wait_for_output;
+	mg_program_at_fork = PGSharedMemoryDetach;
+	PG_TRY();
 	{
-		value = value != NULL ? value : "replica";
-		if (has_logical ? pg_strcasecmp(value, "logical") != 0 :
-			n_slots > 0 && pg_strcasecmp(value, "minimal") == 0)
-			refuse_start(setting->name, "a replication slot needs a higher level");
+		run_in_stub(trial, stub);
 	}
-	else if (strcmp(setting->name, "max_replication_slots") == 0)
+	PG_FINALLY();
 	{
-		if (value == NULL || !parse_int(value, &room, 0, NULL))
-			room = ((const struct config_int *) setting)->boot_val;
-		if (room < n_slots)
-			refuse_start(setting->name, psprintf("it has %d replication slots", n_slots));
+		mg_wait = usual_wait;
+		mg_program_stop();
+		(void) rmtree(stub, true);
+		SetLatch(MyLatch);		/* the wait may have consumed a wake-up */
 	}
+	PG_END_TRY();
+}
+
+bool
+mgrepl_config_affects_start(const struct config_generic *setting)
+{
+	return setting->context == PGC_POSTMASTER ||
+		(setting->context == PGC_SIGHUP && setting->group != CUSTOM_OPTIONS);
+}
+
+const char *
+mgrepl_config_start_problem(const List *auto_conf, const char *changed)
+{
+	Trial		trial = {.auto_conf = auto_conf,.changed = changed};
+
+	run_trial(&trial);
+	return trial.problem != NULL ? trial.problem :
+		mgrepl_config_missing_resource(trial.config, trial.memory_mb);
+}
+
+/* The settings that need resources of the machine are per-node, so those are not checked. */
+static void
+check_start(const char *name, const char *value)
+{
+	List	   *auto_conf = mgrepl_config_read(PG_AUTOCONF_FILENAME, ERROR);
+	Trial		trial = {.auto_conf = mgrepl_config_put(auto_conf, name, value),.changed = name};
+
+	run_trial(&trial);
+	if (trial.problem != NULL)
+		ereport(ERROR,
+				(errcode(ERRCODE_INVALID_PARAMETER_VALUE),
+				 errmsg("the server would not start after this change of \"%s\": %s", name,
+						trial.problem),
+				 errhint("Choose another value, or first change what it conflicts with.")));
 }
 
 void
@@ -251,9 +317,6 @@ mgrepl_config_validate(const char *name, const char *value)
 	if (value != NULL)
 		(void) set_config_option(name, value, PGC_POSTMASTER, PGC_S_FILE, GUC_ACTION_SET, false,
 								 ERROR, false);
-	if (setting->context == PGC_POSTMASTER)
-		check_slots(setting, value);
-	if (setting->context == PGC_POSTMASTER ||
-		(setting->context == PGC_SIGHUP && setting->group != CUSTOM_OPTIONS))
+	if (mgrepl_config_affects_start(setting))
 		check_start(name, value);
 }

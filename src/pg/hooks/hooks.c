@@ -37,6 +37,7 @@
 #include "pg/hooks/index_switch.h"
 #include "pg/hooks/libraries.h"
 #include "pg/hooks/missing_objects.h"
+#include "pg/hooks/not_preloaded.h"
 #include "pg/hooks/reads.h"
 #include "pg/hooks/shmem_init.h"
 #include "pg/hooks/transfer_role.h"
@@ -406,6 +407,54 @@ on_emit_log(ErrorData *edata)
 		prev_emit_log(edata);
 }
 
+static void
+on_executor_start_not_preloaded(QueryDesc *query, int flags)
+{
+	mgrepl_not_preloaded_check_plan(query->plannedstmt);
+	(prev_executor_start != NULL ? prev_executor_start : standard_ExecutorStart) (query, flags);
+}
+
+static void
+on_process_utility_not_preloaded(PlannedStmt *pstmt, const char *text, bool read_only_tree,
+								 ProcessUtilityContext context, ParamListInfo params,
+								 QueryEnvironment *env, DestReceiver *dest, QueryCompletion *qc)
+{
+	ProcessUtility_hook_type next = mgrepl_ddl_next_hook != NULL ? mgrepl_ddl_next_hook :
+		standard_ProcessUtility;
+
+	mgrepl_not_preloaded_check_utility(pstmt->utilityStmt);
+	next(pstmt, text, read_only_tree, context, params, env, dest, qc);
+}
+
+static void
+on_object_access_not_preloaded(ObjectAccessType access, Oid class, Oid object, int subid, void *arg)
+{
+	if (access == OAT_FUNCTION_EXECUTE)
+		mgrepl_not_preloaded_check_function(object);
+	if (prev_object_access != NULL)
+		prev_object_access(access, class, object, subid, arg);
+}
+
+static void
+install_statement_hooks(ExecutorStart_hook_type start, ProcessUtility_hook_type utility,
+						object_access_hook_type access)
+{
+	prev_executor_start = ExecutorStart_hook;
+	ExecutorStart_hook = start;
+	mgrepl_ddl_next_hook = ProcessUtility_hook;
+	ProcessUtility_hook = utility;
+	prev_object_access = object_access_hook;
+	object_access_hook = access;
+}
+
+void
+mgrepl_hooks_install_not_preloaded(void)
+{
+	if (mgrepl_not_preloaded_start_session())
+		install_statement_hooks(on_executor_start_not_preloaded, on_process_utility_not_preloaded,
+								on_object_access_not_preloaded);
+}
+
 void
 mgrepl_hooks_install_log(void)
 {
@@ -429,16 +478,11 @@ mgrepl_hooks_install(ClientAuthentication_hook_type prepare_database)
 	post_parse_analyze_hook = on_post_parse_analyze;
 	prev_planner = planner_hook;
 	planner_hook = on_planner;
-	prev_executor_start = ExecutorStart_hook;
-	ExecutorStart_hook = on_executor_start;
 	prev_executor_run = ExecutorRun_hook;
 	ExecutorRun_hook = on_executor_run;
 	prev_executor_finish = ExecutorFinish_hook;
 	ExecutorFinish_hook = on_executor_finish;
-	mgrepl_ddl_next_hook = ProcessUtility_hook;
-	ProcessUtility_hook = on_process_utility;
-	prev_object_access = object_access_hook;
-	object_access_hook = on_object_access;
+	install_statement_hooks(on_executor_start, on_process_utility, on_object_access);
 	prev_needs_fmgr = needs_fmgr_hook;
 	needs_fmgr_hook = on_needs_fmgr;
 	prev_fmgr = fmgr_hook;

@@ -21,4 +21,7 @@ extern void mgrepl_hooks_install_log(void);
  */
 extern void mgrepl_hooks_install(ClientAuthentication_hook_type prepare_database);
 
+/* Called instead of both in a session that loads the library itself; see not_preloaded.h. */
+extern void mgrepl_hooks_install_not_preloaded(void);
+
 #endif							/* MGREPL_HOOKS_HOOKS_H */

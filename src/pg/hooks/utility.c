@@ -29,6 +29,8 @@
 #include "pg/catalog/local_objects.h"
 #include "pg/commit/prepared.h"
 #include "pg/commit/token_table.h"
+#include "pg/config/alter_system.h"
+#include "pg/config/preload.h"
 #include "pg/conflict/bfabort.h"
 #include "pg/conflict/make_way.h"
 #include "pg/cron/job.h"
@@ -234,6 +236,14 @@ mgrepl_ddl_process_utility(PlannedStmt *pstmt, const char *query_string, bool re
 	{
 		mgrepl_ddl_call(&call);
 		mgrepl_notify_said(parsetree);
+		return;
+	}
+	if (IsA(parsetree, AlterSystemStmt))
+	{
+		mgrepl_alter_system_check((AlterSystemStmt *) parsetree);
+		mgrepl_ddl_call(&call);
+		if (mgrepl_preload_is_guarded())
+			(void) mgrepl_preload_guard();	/* the statement may have replaced its entry */
 		return;
 	}
 	if (IsA(parsetree, DiscardStmt))

@@ -114,7 +114,7 @@ cluster_works('wrong names');
 	$c->node($new)->append_conf('postgresql.conf', "shared_preload_libraries = ''");
 	$c->node($new)->restart;
 	$c->refuses($new, q{UPDATE t SET v = 'astray' WHERE id = 7}, '55000', qr/shared_preload_libraries/, 'a write to a member\'s data without the library preloaded');
-	is($c->sql($new, q{SELECT count(*) FROM t WHERE v = 'astray'}), 0, 'and it has changed nothing');
+	is($c->sql($new, q{SET mgrepl.dirty_reads = on; SELECT count(*) FROM t WHERE v = 'astray'}), 0, 'and it has changed nothing');
 	$c->node($new)->append_conf('postgresql.conf', "shared_preload_libraries = 'mgrepl'");
 	$c->node($new)->restart;
 }
