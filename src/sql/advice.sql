@@ -49,11 +49,13 @@ AS $$
     UNION ALL
     SELECT 'setting', s.name, CASE
         WHEN s.category = 'Customized Options' AND s.name !~ '^mgrepl\.' THEN 'hash ' || left(md5(s.value), 8)
+        WHEN s.name = 'session_preload_libraries' THEN left(regexp_replace(s.value, ', mgrepl$', ''), 200)
         WHEN s.unit IN ('B', 'kB', '8kB', 'MB') AND s.value ~ '^[1-9][0-9]*$'
             THEN pg_size_pretty(s.value::bigint * CASE s.unit WHEN 'B' THEN 1 WHEN 'kB' THEN 1024 WHEN '8kB' THEN 8192 ELSE 1048576 END)
         ELSE left(s.value, 200) || CASE WHEN s.value ~ '^[1-9][0-9]*$' THEN coalesce(' ' || s.unit, '') ELSE '' END END
     FROM setting s
     WHERE s.source <> 'default' AND s.value IS DISTINCT FROM s.boot_val
+      AND (s.name, s.value) <> ('session_preload_libraries', 'mgrepl')   -- a member adds this itself, effective at its next reload
       AND s.category !~ '^(Reporting and Logging|File Locations|Preset Options|Write-Ahead Log / (Archiving|Archive Recovery|Recovery Target)|Connections and Authentication / SSL)'
       AND s.name NOT IN ('listen_addresses', 'port', 'unix_socket_directories', 'unix_socket_group', 'unix_socket_permissions', 'bonjour_name', 'cluster_name',
           'application_name', 'role', 'session_authorization', 'client_encoding', 'primary_conninfo', 'primary_slot_name',

@@ -22,3 +22,11 @@ LANGUAGE C VOLATILE PARALLEL UNSAFE
 AS 'MODULE_PATHNAME', 'mgrepl_configured';
 COMMENT ON FUNCTION mgrepl.configured() IS
 'internal: the settings in this server''s configuration files and command line';
+
+CREATE FUNCTION mgrepl.check_configuration() RETURNS void
+LANGUAGE C VOLATILE PARALLEL UNSAFE
+AS 'MODULE_PATHNAME', 'mgrepl_check_configuration';
+COMMENT ON FUNCTION mgrepl.check_configuration() IS
+'raises an error if this server would not start with its present configuration files, or would start without mgrepl';
+REVOKE ALL ON FUNCTION mgrepl.check_configuration() FROM PUBLIC;
+GRANT EXECUTE ON FUNCTION mgrepl.check_configuration() TO mgrepl_admin;

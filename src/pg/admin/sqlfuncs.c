@@ -39,6 +39,7 @@
 #include "pg/admin/health.h"
 #include "pg/admin/own_key.h"
 #include "pg/capture/install.h"
+#include "pg/config/preload.h"
 #include "pg/ddl/plan/databases.h"
 #include "pg/node/counters.h"
 #include "pg/node/damage.h"
@@ -362,6 +363,7 @@ mgrepl_leave(PG_FUNCTION_ARGS)
 	command_prepare("mgrepl.leave()");
 	before = mgrepl_node_state();
 	command_run(MG_COMMAND_LEAVE, "");
+	mgrepl_preload_unguard();
 	mgrepl_database_await_files(before == MG_NODE_SYNCED || before == MG_NODE_DONOR);
 	if (mgrepl_cluster_address[0] != '\0' && pg_atomic_read_u32(&mgrepl_shared->clustered) == MG_CLUSTERED_YES)
 		ereport(NOTICE,

@@ -82,9 +82,15 @@ mgrepl_sst_is_logical(void)
 
 #define OPTIONS_MAX 64
 
-/* What the address and mgrepl.sst_conninfo say together; the latter wins. */
 PGconn *
 mgrepl_sst_connect(const char *sql_address, bool replication, mg_trouble *trouble)
+{
+	return mgrepl_sst_connect_with(mgrepl_sst_conninfo, sql_address, replication, trouble);
+}
+
+/* Combines the address and the connection string; the latter wins. */
+PGconn *
+mgrepl_sst_connect_with(const char *conninfo, const char *sql_address, bool replication, mg_trouble *trouble)
 {
 	PGconn	   *conn;
 	const char *keywords[OPTIONS_MAX + 8];
@@ -93,7 +99,7 @@ mgrepl_sst_connect(const char *sql_address, bool replication, mg_trouble *troubl
 	const char *host;
 	const char *port;
 	char	   *error = NULL;
-	PQconninfoOption *options = PQconninfoParse(mgrepl_sst_conninfo, &error);
+	PQconninfoOption *options = PQconninfoParse(conninfo, &error);
 	int			n = 0;
 
 	if (options == NULL)

@@ -45,6 +45,9 @@ extern bool mgrepl_sst_wait(int fd, short events, int ms);
 /* A session at a member's server, made under mg_wait.  NULL: `trouble` says why. */
 extern PGconn *mgrepl_sst_connect(const char *sql_address, bool replication, mg_trouble *trouble);
 
+/* The same, with another connection string in place of mgrepl.sst_conninfo. */
+extern PGconn *mgrepl_sst_connect_with(const char *conninfo, const char *sql_address, bool replication, mg_trouble *trouble);
+
 /* Looks at it, for the choice.  False: it cannot be used, `trouble` says why. */
 extern bool mgrepl_sst_probe(MgSst *sst, mg_trouble *trouble);
 

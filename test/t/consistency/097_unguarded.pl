@@ -22,6 +22,15 @@ isnt($n->psql('template1', 'SELECT pg_replication_origin_drop(roname) FROM pg_re
 ok($c->try(2, q{SELECT pg_replication_origin_create('mine'); SELECT pg_replication_origin_drop('mine')})->{ok}, 'other origins are dropped');
 
 # ---- without the library ----
+
+# An administrator who bypasses the guard of such a server
+sub unguarded_psql
+{
+	my ($node, $sql) = @_;
+	local $ENV{PGOPTIONS} = '-c session_preload_libraries=';
+	return $node->psql('postgres', $sql);
+}
+
 sub without_library
 {
 	my ($sql, $stop) = @_;
@@ -29,7 +38,7 @@ sub without_library
 	ok(!run_log([ 'postgres', '-D', $n->data_dir, '-c', 'hba_file=/nowhere' ]), 'a start with the library fails');
 	$n->append_conf('postgresql.conf', "shared_preload_libraries = ''\n");
 	$n->start;
-	$n->psql('postgres', $sql);
+	unguarded_psql($n, $sql);
 	$n->stop($stop);
 	$n->append_conf('postgresql.conf', "shared_preload_libraries = 'mgrepl'\n");
 	$n->start;
@@ -59,7 +68,7 @@ sub run_unguarded
 	my ($node, $sql) = @_;
 	$node->append_conf('postgresql.conf', "shared_preload_libraries = ''\n");
 	$node->start;
-	$node->psql('postgres', $sql);
+	unguarded_psql($node, $sql);
 	$node->stop;
 	$node->append_conf('postgresql.conf', "shared_preload_libraries = 'mgrepl'\n");
 	return;

@@ -42,8 +42,8 @@ sub left_primary_after
 			return; }, 15) };
 }
 
-# A node that is cut off says so in time, and refuses.  (Who has sent a
-# transaction before that is told nothing until its outcome is known.)
+# A node that is cut off says so in time, and refuses.  (A transaction that was
+# sent before that waits for its outcome, up to the inactive timeout.)
 sub minority_refuses
 {
 	my ($load, $name, $i, $cut_at) = @_;

@@ -77,7 +77,7 @@ $former->append_conf('postgresql.auto.conf', "shared_preload_libraries = ''");
 $former->restart;
 my @uninstall = ('', 'uninstall', '-d', $former->connstr('postgres'));
 like(MgCluster::tool(@uninstall)->{err}, qr/has node groups/, 'uninstall refuses a query node');
-$former->safe_psql('postgres', 'DROP TABLE kind; DROP SERVER a, b CASCADE');
+$former->safe_psql('postgres', 'SET default_transaction_read_only = off; DROP TABLE kind; DROP SERVER a, b CASCADE');
 is(MgCluster::tool(@uninstall)->{exit}, 0, 'but not one without groups');
 $former->stop;
 

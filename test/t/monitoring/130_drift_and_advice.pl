@@ -87,8 +87,8 @@ is($r->{exit}, 7, 'the doctor finds something') or diag("$r->{out}$r->{err}");
 like($r->{out}, qr/^n1, n2, n3: setting max_locks_per_transaction differs: default, default, 32\n  why: .+\n  do:  .+$/m, 'a setting that must be the same, why, and what to do');
 unlike($r->{out}, qr/work_mem/, 'one that may differ is none of its business');
 
-$c->sql(3, 'ALTER SYSTEM SET wal_level = minimal');
 $c->sql(3, 'ALTER SYSTEM SET max_wal_senders = 0');
+$c->sql(3, 'ALTER SYSTEM SET wal_level = minimal');
 $c->sql(3, 'ALTER SYSTEM SET max_locks_per_transaction = 64');
 $c->sql(3, q{ALTER SYSTEM SET mgrepl.gcache_keep_pages_size = '1000TB'});
 $c->sql(3, 'SELECT pg_reload_conf()');
