@@ -411,7 +411,7 @@ extern const mg_view *mg_node_offer(const mg_node *node);
  */
 extern const mg_branch *mg_node_offer_branch(const mg_node *node);
 
-/* Is that another branch, which may lack commits of this node's data? */
+/* May it lack commits of this node's data, because it is another branch or its log cannot tell? */
 extern bool mg_node_offer_drops_commits(const mg_node *node);
 
 /*

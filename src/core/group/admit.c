@@ -31,7 +31,7 @@ mg_put_refuse(mg_node *node, int i, mg_refusal kind, const char *text, const cha
 	mg_buf_put_text(&node->peers[i].out, hint);
 	mg_buf_put_u8(&node->peers[i].out, (uint8_t) kind);
 	mg_buf_put_u64(&node->peers[i].out, node->peers[i].incarnation);
-	if (kind == MG_REFUSED_TOO_OLD || kind == MG_REFUSED_DIFFERS)
+	if (kind == MG_REFUSED_TOO_OLD || kind == MG_REFUSED_UNVERIFIED || kind == MG_REFUSED_DIFFERS)
 	{
 		mg_view_encode(&node->peers[i].out, &node->latest);
 		if (kind == MG_REFUSED_DIFFERS && node->peers[i].runs_1_5)
@@ -361,7 +361,8 @@ admit(mg_node *node, int i, const request *q)
 			return;
 		snprintf(text, sizeof(text), "the log does not reach back to seqno %llu: cannot verify that the joining node has committed the same transaction",
 				 (unsigned long long) q->position);
-		mg_put_refuse(node, i, MG_REFUSED_TOO_OLD, text, "Start the node from a newer base backup of a member.");
+		mg_put_refuse(node, i, p->runs_1_5 ? MG_REFUSED_UNVERIFIED : MG_REFUSED_TOO_OLD, text,
+					  "Start the node from a newer base backup of a member.");
 		return;
 	}
 	MG_ASSERT(node->leading);	/* nobody else knows the floor */

@@ -421,6 +421,8 @@ mg_node_offer_drops_commits(const mg_node *node)
 {
 	const mg_branches *b = &node->branches;
 
+	if (b->is_unverified)
+		return true;
 	return b->sought != b->own.id &&
 		(b->offered.id == 0 || b->offered.parent != b->own.id || node->position > b->offered.seqno);
 }

@@ -123,7 +123,21 @@ keep_pace(const mg_node *node, mg_pace *pace, bool counts, mg_seqno committed, m
 }
 
 /*
- * How far may the leader order in this round?  Whatever the limits are, it goes on:
+ * A member whose data differs commits nothing, and stays while the majority needs its
+ * acknowledgements.  Writesets must not fill its queue, or the view that relieves it would not fit.
+ */
+static void
+leave_room_for_views(const mg_node *node, const mg_peer *p, mg_flow_limit *limit)
+{
+	mg_seqno	last = p->committed + MG_UNCOMMITTED_HELD_MAX - MG_ENTRIES_MAX / 2;
+
+	if (p->kind == MG_PEER_MEMBER && p->differs && node->latest.keeps_votes &&
+		!mg_is_absent(node, p->member) && last < limit->seqno)
+		limit->seqno = last;
+}
+
+/*
+ * How far may the leader order in this round?  Except for leave_room_for_views(), it goes on:
  * a member that is behind what is delivered, and commits nothing, soon counts no more.
  */
 mg_flow_limit
@@ -145,6 +159,7 @@ mg_flow_judge(mg_node *node)
 				  p->kind == MG_PEER_MEMBER && p->role == MG_ROLE_DATA && p->acked && !p->desynced && p->stuck == 0 && !p->differs &&
 				  !mg_is_absent(node, p->member) && p->committed >= p->joined_at && moves(node, p->committed, p->commit_us),
 				  p->committed, &limit);
+		leave_room_for_views(node, p, &limit);
 	}
 	return limit;
 }

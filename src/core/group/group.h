@@ -376,6 +376,7 @@ typedef struct mg_branches
 	uint64_t	sought;			/* saved: the one to join; not own.id only with the operator's consent */
 	bool		may_change;		/* the operator has ordered this join, and no branch is chosen yet */
 	mg_branch	offered;		/* of mg_node.offer */
+	bool		is_unverified;	/* that offer came with MG_REFUSED_UNVERIFIED */
 	uint64_t	companions[MG_PEERS_MAX];	/* the processes in contact at the forced bootstrap ... */
 	int64_t		invites_until;	/* ... may follow it until then */
 	int64_t		held_until;		/* the node does not stand for election before that */
@@ -422,7 +423,8 @@ typedef enum mg_refusal
 	MG_REFUSED_TOO_OLD,			/* yes, and nothing of this cluster is lost with the data that it has */
 	MG_REFUSED_DIFFERS,			/* yes, but it has transactions that this cluster has not */
 	MG_REFUSED_BRANCH,			/* not without the operator's consent: the sender is on another branch */
-	MG_REFUSED_DUPLICATE		/* no: a running member has its name */
+	MG_REFUSED_DUPLICATE,		/* no: a running member has its name */
+	MG_REFUSED_UNVERIFIED		/* as TOO_OLD, but the log cannot show that the cluster has all of its commits */
 } mg_refusal;
 
 /*

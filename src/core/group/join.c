@@ -344,6 +344,9 @@ mg_on_refuse(mg_node *node, const mg_frame_header *fh, mg_reader *r, bool same_v
 			return;
 		}
 		node->duplicate.is_found = kind == MG_REFUSED_DUPLICATE && !fh->votes_only;
+		node->branches.is_unverified = kind == MG_REFUSED_UNVERIFIED;
+		if (node->branches.is_unverified)
+			kind = MG_REFUSED_TOO_OLD;
 		if (!mg_is_arbitrator(node) && (kind == MG_REFUSED_TOO_OLD || kind == MG_REFUSED_DIFFERS) &&
 			read_offer(node, r, &offer, &branch, kind == MG_REFUSED_DIFFERS && (fh->flags & MG_FRAME_1_5) != 0 ? &common : NULL))
 		{

@@ -290,6 +290,7 @@ mg_append_ready(mg_node *node)
 			 * The data holds this seqno from a time before that epoch: another
 			 * entry, whose log record was lost with the power.
 			 */
+			mg_kept_note(node, e->seqno - 1);
 			mg_inconsistent(node, "this node holds transactions that the cluster has lost");
 			return;
 		}
