@@ -9,6 +9,7 @@
 void
 mg_stop_as_member(mg_node *node, const char *why)
 {
+	MG_ASSERT(node->shuts_down || node->stop_us != 0);
 	mg_put_ack(node);
 	mg_own_submissions_unknown(node);
 	mg_send_frames(node);
@@ -23,6 +24,7 @@ mg_stop_as_member(mg_node *node, const char *why)
 void
 mg_end_generation(mg_node *node, bool is_agreed)
 {
+	MG_ASSERT(node->self != 0);
 	if (node->differs && is_agreed)
 	{
 		mg_own_submissions_unknown(node);

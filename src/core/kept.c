@@ -26,6 +26,7 @@ mg_kept_note(mg_node *node, mg_seqno common)
 void
 mg_kept_note_skipped(mg_node *node, mg_seqno seqno)
 {
+	MG_ASSERT(seqno != 0);
 	if (node->kept.own_first == 0 || seqno < node->kept.own_first)
 		node->kept.own_first = seqno;
 	node->kept.own_last = mg_max_seqno(node->kept.own_last, seqno);
@@ -37,6 +38,7 @@ mg_node_own_kept(const mg_node *node, mg_kept *kept)
 	snprintf(kept->name, sizeof(kept->name), "%s", node->config.name);
 	kept->first = node->kept.own_first;
 	kept->last = node->kept.own_last;
+	MG_ASSERT(kept->first <= kept->last);
 	return kept->first != 0;
 }
 

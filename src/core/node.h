@@ -96,14 +96,6 @@ mg_state_is_synced(mg_node_state state)
 	return state == MG_STATE_SYNCED || state == MG_STATE_DONOR;
 }
 
-/* Should members that stop or are evicted keep their votes (core/voters.h)? */
-typedef enum mg_quorum_rule
-{
-	MG_QUORUM_CURRENT = 0,		/* as the cluster has it; no in a new one */
-	MG_QUORUM_VOTERS,			/* yes */
-	MG_QUORUM_MEMBERS			/* no, if all data members agree */
-} mg_quorum_rule;
-
 typedef struct mg_node_config
 {
 	mg_role		role;			/* an arbitrator has no log and no data: it votes */

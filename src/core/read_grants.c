@@ -156,7 +156,8 @@ grantor(const mg_node *node)
 bool
 mg_grants_are_unknown(const mg_node *node)
 {
-	return grantor(node) == 0 || node->reads.member != node->self || node->reads.unknown_until_us != 0;
+	return grantor(node) == 0 || node->reads.member != node->self ||
+		node->reads.unknown_until_us != 0;
 }
 
 /* DDL can notify without an event, and a large writeset is not searched. */

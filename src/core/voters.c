@@ -60,6 +60,7 @@ mg_view_make_absent(mg_view *view, uint32_t m)
 	mg_member  *place = &view->members[mg_view_size(view) - 1];
 
 	MG_ASSERT(view->keeps_votes && m < view->n);
+	MG_ASSERT(member.weight > 0);
 	mg_view_remove(view, m);
 	*place = member;
 	view->n_absent++;
@@ -69,6 +70,7 @@ mg_view_make_absent(mg_view *view, uint32_t m)
 bool
 mg_view_keeps_vote_of(const mg_view *view, uint32_t m)
 {
+	MG_ASSERT(m < view->n);
 	return view->keeps_votes && view->members[m].weight > 0 &&
 		total_weight(view) > SHRINKING_VOTES_MAX;
 }
@@ -76,6 +78,7 @@ mg_view_keeps_vote_of(const mg_view *view, uint32_t m)
 bool
 mg_view_depends_on(const mg_view *view, uint32_t m)
 {
+	MG_ASSERT(m < view->n);
 	return view->members[m].weight * 2 >= total_weight(view);
 }
 

@@ -145,6 +145,14 @@ typedef enum mg_role
 	MG_ROLE_ARBITRATOR			/* votes on leaders and views; its vote never stands for data */
 } mg_role;
 
+/* Should members that stop or are evicted keep their votes (core/voters.h)? */
+typedef enum mg_quorum_rule
+{
+	MG_QUORUM_CURRENT = 0,		/* as the cluster has it; no in a new one */
+	MG_QUORUM_VOTERS,			/* yes */
+	MG_QUORUM_MEMBERS			/* no, if all data members agree */
+} mg_quorum_rule;
+
 typedef struct mg_member
 {
 	mg_member_id id;

@@ -178,7 +178,7 @@ try_to_load(const char *path, int major)
 		return dlerror();
 	*(void **) &magic = dlsym(handle, "Pg_magic_func");
 
-	/* In all versions, the magic block begins with its length and PG_VERSION_NUM / 100. */
+	/* In all versions, the magic block begins with its length and the major version times 100. */
 	if (magic == NULL || magic()[1] != major * 100)
 		return "it was not built for this version of PostgreSQL";
 	return NULL;

@@ -58,7 +58,8 @@ is_dispensable(const world *w, const sim_host *h)
 	for (uint32_t m = 0; m < mg_view_size(view); m++)
 	{
 		all += view->members[m].weight;
-		if (m < view->n && view->members[m].role == MG_ROLE_DATA && view->members[m].id != h->identity)
+		if (m < view->n && view->members[m].role == MG_ROLE_DATA &&
+			view->members[m].id != h->identity)
 			others += view->members[m].weight;
 	}
 	return others * 2 > all;
@@ -216,7 +217,7 @@ bool
 availability_stop_all(world *w)
 {
 	const mg_view *view = last_view(w);
-	mg_seqno	members_id = view->members_id;
+	uint32_t	members = view->n;
 	int			leaders = 0;
 
 	for (uint32_t m = 0; m < view->n; m++)
@@ -237,7 +238,7 @@ availability_stop_all(world *w)
 
 		if (h->out)
 			continue;
-		if (!host_is(h, MG_STATE_OPEN) || last_view(w)->members_id != members_id)
+		if (!host_is(h, MG_STATE_OPEN) || last_view(w)->n != members)
 			sim_fail(w, "%s has not stopped together with the others", h->name);
 		host_crash(w, h, percent(w, 50) ? CRASH_KILL : CRASH_POWER, -1);
 	}

@@ -776,6 +776,8 @@ heal(world *w, int missing)
 	{
 		sim_host   *h = &w->hosts[i];
 
+		if (h->bootstrap_due && !h->by_force)
+			h->wait_bootstrap = h->bootstrap_due = false;	/* the operator cancels the mistaken call */
 		h->gone = i == missing;
 		h->crash_after = -1;
 		h->disk_full = false;
@@ -968,7 +970,7 @@ majority_comes_back(world *w)
 	TRACE(w, missing, "does not come back with the others");
 	forget_acked(w);
 	w->load = true;
-	if (!run_until(w, HEALED_US, survivors_write) && !apply_right_data_is_away(w))
+	if (!run_until(w, HEALED_US, survivors_write) && !apply_right_data_is_away(w) && !voters_lack_majority(w))
 	{
 		say_where_they_stand(w);
 		sim_stuck(w, "all but %s are back, and do not take writes within %lld s", w->hosts[missing].name, (long long) (HEALED_US / SECOND));

@@ -906,6 +906,7 @@ extern bool availability_stop_all(world *w);
 extern void voters_scenario(world *w);
 extern void voters_act(world *w, int a, int b);
 extern void voters_expel_departed(world *w);
+extern bool voters_lack_majority(const world *w);
 extern void voters_follow_view(world *w, const mg_view *view);
 extern void voters_check_durable(world *w, const sim_host *by, mg_seqno seqno, uint64_t hash);
 extern bool voters_are_arbitrated(const mg_view *view);	/* may its present members count alone? */

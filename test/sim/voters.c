@@ -215,6 +215,25 @@ voters_expel_departed(world *w)
 	}
 }
 
+/* Are so many voters away, or without their identity, that the rest is no majority? */
+bool
+voters_lack_majority(const world *w)
+{
+	const mg_view *view = last_view(w);
+	uint32_t	all = 0;
+	uint32_t	lost = 0;
+
+	for (uint32_t m = 0; m < mg_view_size(view); m++)
+	{
+		int			i = world_host_of(w, view->members[m].address);
+
+		all += view->members[m].weight;
+		if (i >= 0 && (w->hosts[i].gone || (m >= view->n && w->hosts[i].store.differs)))
+			lost += view->members[m].weight;
+	}
+	return view->n_absent > 0 && lost * 2 >= all;
+}
+
 static void
 change_rule(world *w)
 {

@@ -172,9 +172,12 @@ view_heard(const mg_node *node, const mg_view *view, const mg_view *next, mg_mem
 		int			i = m >= view->n ? mg_peer_of_member(node, id) : -1;
 		bool		taken_out = next != NULL && next->left == id && next->left_how == MG_LEFT_SUSPECTED;
 
+		/* An absent member whose data differs gives up its identity, so no new view may rely on it. */
+		bool		is_lost = i >= 0 && (mg_peer_is_away(node, i) || (without != 0 && node->peers[i].differs));
+
 		/* Whom one takes out for being silent is not asked for its consent. */
 		weigh(node, &t, view, m, next,
-			  mg_member_is_heard(node, id) && !taken_out && id != without && (i < 0 || !mg_peer_is_away(node, i)) &&
+			  mg_member_is_heard(node, id) && !taken_out && id != without && !is_lost &&
 			  (!working || is_working(node, id)));
 	}
 	return is_majority(&t.voters);

@@ -25,7 +25,6 @@
 #include "core/address.h"
 #include "core/base.h"
 #include "core/monitor.h"
-#include "core/node.h"
 #include "core/text.h"
 #include "core/wire.h"
 #include "host/net/resolve.h"

@@ -281,7 +281,9 @@ sub leave_it_alone
 	MgCluster::wait_for('the two to decide', sub { join(' ', sort map { $c->sql($_, $state) } 1, 3) eq 'INCONSISTENT SYNCED' });
 	pass('the node has held still as before: with another member it hears what becomes of the writeset');
 	is($c->sql(1, $state), 'SYNCED', 'one against one: what a client was told is committed stands');
-	$c->wait_size(1, 1);	# until then node 1 needs the other one for its majority
+	ok($c->try(1, 'UPDATE t SET n = 7 WHERE id = 20')->{ok}, 'the node that differs stays for the majority');
+	$c->main->sql(1, q{SELECT mgrepl.expel('n2')});
+	$c->wait_size(1, 1);
 	$c->node(3)->stop;
 }
 
