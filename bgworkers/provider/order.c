@@ -106,6 +106,10 @@ fill_order(bool nothing_lost)
 	t->branch = *mg_node_offer_branch(mgrepl_me.node);
 	if (mg_node_offer_drops_commits(mgrepl_me.node))
 		t->keep_old = true;
+
+	/* A rebuild compares no logs, so the two branches may have parted before the newer one began. */
+	if (mgrepl_me.by_force && t->branch.id != mg_node_branch(mgrepl_me.node)->id)
+		t->keep_old = true;
 }
 
 static bool

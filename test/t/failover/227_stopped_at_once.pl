@@ -7,8 +7,10 @@ use warnings;
 use MgCluster;
 use Test::More;
 
+# Only a quorum that shrinks depends on the order of the stops.
 my $c = MgCluster->new(
 	nodes => 3,
+	quorum => 'members',
 	conf => "mgrepl.leave_delay = 1min\n",
 	setup => 'CREATE TABLE t (id int PRIMARY KEY)');
 my @names = (undef, map { $c->node($_)->name } $c->all);

@@ -47,10 +47,20 @@ sub roll_back_the_others
 	$c->resume($_) for 2, 3;
 	wait_all();
 	$c->sql(1, "INSERT INTO t VALUES ($_)") for $first .. $first + 9;
-	$c->node($_)->stop for 1, 2, 3;
+	$c->node(1)->stop;
+	$c->wait_size(2, 2, 3);
+	my $epoch = $c->status(2, 'epoch');
+	$c->node($_)->stop for 2, 3;
 	system_or_bail(@in_place, "$copies/$_/", $c->node($_)->data_dir . '/') for 2, 3;
 	$c->start_node($_) for 2, 3;
 	$c->wait_synced($_) for 2, 3;
+
+	# The side with the later epoch continues, and the other one stays out.
+	while ($c->status(2, 'epoch') <= $epoch)
+	{
+		$c->node($c->leader(2))->restart;
+		$c->wait_synced($_) for 2, 3;
+	}
 	$c->sql(2, "INSERT INTO t VALUES (-$_)") for 1 .. $first;
 	$c->start_node(1);
 	$c->wait_sql(1, "SELECT ($reason) ~ 'may hold the only copy'");
