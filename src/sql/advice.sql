@@ -312,7 +312,7 @@ CREATE VIEW mgrepl.advice AS
     UNION ALL
     SELECT current_setting('mgrepl.node_name'), 'the cluster lacks transactions that a node has kept: ' || s.value,
         'clients may have seen them commit, and that node may hold the only copy',
-        'Read them on that node with mgrepl.dirty_reads = on. To accept their loss, run mgreplctl rebuild there. To keep them, see "Missing transactions" in the manual.'
+        'Read them on that node with mgrepl.dirty_reads = on. To accept their loss, run SELECT mgrepl.rebuild() there. To keep them, see "Missing transactions" in the manual.'
     FROM mgrepl.status s WHERE s.name = 'missing_transactions' AND s.value IS NOT NULL
     UNION ALL
     SELECT (SELECT string_agg(m.name, ', ' ORDER BY m.name) FROM mgrepl.members m), 'nodes that stop or are evicted lose their votes',

@@ -618,7 +618,7 @@ operator_looks(world *w)
 	sim_host   *best;
 
 	for (int i = 0; i < w->n; i++)
-		if (host_works(&w->hosts[i]) || w->hosts[i].gone || w->faults || w->n_history == 0)
+		if ((host_works(&w->hosts[i]) && !w->hosts[i].store.differs) || w->hosts[i].gone || w->faults || w->n_history == 0)
 			w->down_us = w->now;
 	if (w->now - w->down_us >= OPERATOR_US && apply_right_data_is_away(w))
 		sim_over(w);			/* a commit is lost, whatever the operator does */

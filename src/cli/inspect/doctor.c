@@ -202,7 +202,7 @@ tell_kept(PGconn *conn, const char *node, const char *state, const char *reason)
 		return false;
 	snprintf(finding, sizeof(finding), "it is INCONSISTENT, and the cluster lacks transactions: %s; %.400s", missing, reason);
 	tell(node, finding, "clients may have seen them commit, and that node may hold the only copy",
-		 "Read them there with mgrepl.dirty_reads = on. To accept their loss, run mgreplctl rebuild there. "
+		 "Read them there with mgrepl.dirty_reads = on. To accept their loss, run SELECT mgrepl.rebuild() there. "
 		 "To keep them, see \"Missing transactions\" in the manual.");
 	return true;
 }

@@ -223,9 +223,10 @@ view_votes(const mg_node *node, const mg_view *view, const mg_view *next)
 	/*
 	 * Where all data members of a view have an entry, arbitrators are left, who
 	 * lead nobody.  But one whom that view takes out may stand with their votes:
-	 * only with half of the data, which any data majority has a member in.
+	 * only with half of the data, which any data majority has a member in.  So may
+	 * one that the newest view brings in, with the weight of an absent member.
 	 */
-	if (view == &node->latest && self < 0 && w->yes_data * 2 < w->data)
+	if (self < 0 && w->yes_data * 2 < w->data)
 		return false;
 
 	/*

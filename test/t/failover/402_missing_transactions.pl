@@ -100,8 +100,7 @@ is(scalar(() = glob $c->node($_)->data_dir . '/pgsql_tmp.mgrepl_kept.*'),
 
 # ---- the others have passed its seqno; one command accepts the loss ----
 roll_back_the_others(31);
-my $r = tool(1, qw(rebuild --yes));
-is($r->{exit}, 0, 'mgreplctl rebuild accepts the loss') or diag $r->{err};
+$c->command(1, 'SELECT mgrepl.rebuild()');
 wait_all();
 is($c->sql(1, 'SELECT count(*), min(id) FROM t'), '41|-31', 'the node has the data of the others');
 
