@@ -214,7 +214,7 @@ connect_to_member(const char *address, const mg_token *token, mg_trouble *troubl
 static bool
 ask(const char *address, const mg_token *token, uint8_t key[MG_KEY_BYTES], mg_admission *admission, mg_trouble *trouble, bool *reached)
 {
-	PGconn	   *conn = connect_to_member(address, token, trouble);
+	PGconn	   *volatile conn = connect_to_member(address, token, trouble);
 	volatile bool good = false;
 
 	*reached = conn != NULL;
