@@ -130,8 +130,10 @@ is_stalled(const mg_node *node, const mg_peer *p)
 		limit_us = 2 * node->config.keepalive_us;
 	if (mg_is_absent(node, p->member))
 		return false;			/* there is no eviction left to prevent */
-	return node->now_us - p->heard_us >= limit_us || node->now_us - p->progress_us >= limit_us ||
-		p->link.unanswered_us >= 2 * limit_us;
+
+	/* On a thin link, the log of a healthy member also pauses for a while. */
+	return node->now_us - p->heard_us >= limit_us ||
+		node->now_us - p->progress_us >= 2 * limit_us || p->link.unanswered_us >= 2 * limit_us;
 }
 
 /*

@@ -399,7 +399,7 @@ limits_of_a_view_are_kept(void **state)
 	random_view(&view, 0);
 	mg_view_encode(&to, &view);
 	n_at = to.len - 4;
-	for (uint32_t n = MG_MEMBERS_MAX + 1; n != 0; n *= 2)
+	for (uint32_t n = MG_MEMBERS_MAX + 1; n < UINT32_C(1) << 31; n *= 2)	/* that bit is a flag */
 	{
 		mg_store_u32(to.data + n_at, n);
 		assert_int_equal(decode_view(to.data, to.len, &back, &left), MG_E_TOO_BIG);
@@ -634,7 +634,7 @@ entries_that_cannot_be_are_refused(void **state)
 		mg_buf_put_u64(&to, 9);
 	assert_int_equal(decode_entry(&to, to.len, &h, &left), MG_E_FORMAT);
 
-	mg_store_u16(to.data, 3);
+	mg_store_u16(to.data, 4);
 	assert_int_equal(decode_entry(&to, to.len, &h, &left), MG_E_VERSION);
 	mg_buf_free(&to);
 }

@@ -138,7 +138,8 @@ mgrepl_preload_guard(void)
 
 	/* The state is read under the lock, so that this cannot undo mgrepl_preload_unguard(). */
 	LWLockAcquire(AutoFileLock, LW_EXCLUSIVE);
-	if (mgrepl_node_state() != MG_NODE_OPEN && !mgrepl_preload_is_guarded())
+	if (mgrepl_node_state() != MG_NODE_OPEN && !mgrepl_preload_is_guarded() &&
+		pg_atomic_read_u32(&mgrepl_shared->clustered) == MG_CLUSTERED_YES)
 		mgrepl_config_write(MARKER_FILE, "# This server is a member of an mgrepl cluster.\n", NIL);
 	if (mgrepl_preload_is_guarded())
 		needs_reload = update_entries();

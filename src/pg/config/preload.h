@@ -20,8 +20,9 @@ extern const char *mgrepl_preload_find(const char *libraries);
 extern bool mgrepl_preload_is_guarded(void);
 
 /*
- * Installs or repairs the guard, unless the node is outside a cluster and has no guard.  Returns
- * true if the other libraries in the list have changed, which calls for a reload.
+ * Installs or repairs the guard, unless the node has none and is outside a cluster or still has
+ * its own data.  Returns true if the other libraries in the list have changed, which calls for a
+ * reload.
  */
 extern bool mgrepl_preload_guard(void);
 

@@ -12,6 +12,7 @@ use Test::More;
 my $c = MgCluster->new(
 	nodes => 3,
 	conf  => "mgrepl.inactive_timeout = 3s\n",
+	node_conf => { 1 => "mgrepl.inactive_timeout = 120s\n" },	# so long its COMMIT waits for a majority
 	setup => 'CREATE TABLE t (id int PRIMARY KEY, n int NOT NULL DEFAULT 0); INSERT INTO t SELECT g FROM generate_series(1, 100) g');
 
 # ---- a COMMIT without a majority ----
@@ -55,6 +56,10 @@ my $c = MgCluster->new(
 	$c->settle;
 	is($c->sql($_, 'SELECT n FROM t WHERE id = 1'), 1, "node $_ has it, and nothing else") for $c->all;
 }
+$c->node(1)->append_conf('postgresql.conf', "mgrepl.inactive_timeout = 3s\n");
+$c->node(1)->restart;
+$c->wait_synced($_) for $c->all;
+$c->wait_size(3);
 
 # ---- a delivered transaction that cannot be committed ----
 # A process that stands still holds the row: nothing that an applier asks of it
