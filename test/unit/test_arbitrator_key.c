@@ -233,7 +233,7 @@ it_gets_at_no_data(void **state)
 	(void) state;
 	for (int type = MG_MSG_PAYLOAD; type < MG_MSG_TYPE_COUNT; type++)
 		if (type != MG_MSG_NOT_MEMBER && type != MG_MSG_ACK && type != MG_MSG_PROBE && type != MG_MSG_LEAVE_REQUEST &&
-			type != MG_MSG_VOTE_REPLY && type != MG_MSG_JOIN_REQUEST)
+			type != MG_MSG_VOTE_REPLY && type != MG_MSG_JOIN_REQUEST && type != MG_MSG_RESIGN)
 		{
 			mg_buf_reset(&b);
 			mg_buf_put_u64(&b, 1);
