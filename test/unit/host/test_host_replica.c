@@ -391,7 +391,7 @@ typedef struct replayed
 	int			differ;
 } replayed;
 
-/* Tells new nodes what the journal holds; if `moved` they are at another address than those were. */
+/* Tells new nodes what the journal holds; if `moved` the first is at another address than it was. */
 static replayed
 replay(const char *path, bool moved)
 {
@@ -407,7 +407,8 @@ replay(const char *path, bool moved)
 		assert_int_not_equal(item, MG_JOURNAL_DAMAGED);
 		if (item == MG_JOURNAL_NODE)
 		{
-			if (moved)
+			/* A member that restarts elsewhere first waits for its old address, so later inputs would not fit. */
+			if (moved && all.lives == 0)
 				strcpy(r.config.address, "127.0.0.2:1");
 			mg_node_free(node);
 			node = mg_node_new(&r.config, &r.position, r.now_us);
