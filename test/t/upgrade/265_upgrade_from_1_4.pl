@@ -67,7 +67,16 @@ for my $i (2, 3, 1)
 $c->sql($_, 'ALTER EXTENSION mgrepl UPDATE') for $c->all;
 $shop->sql(1, 'ALTER EXTENSION mgrepl UPDATE');
 $clients->goes_on('the extension is updated');
+$c->sql(1, q{SELECT mgrepl.set('mgrepl.quorum', 'voters')});
+$c->wait_sql($_, q{SELECT value FROM mgrepl.status WHERE name = 'quorum'}, 'voters') for $c->all;
+$clients->goes_on('the members keep their votes');
 $clients->stop($c->all);
+
+# The log and the saved state now have both the old and the new formats.
+$c->kill_node($c->all);
+$c->start_node($_) for $c->all;
+$c->wait_synced($_) for $c->all;
+is($c->status(3, 'quorum'), 'voters', 'the new quorum rule outlasts a crash of all nodes');
 
 is($c->sql(1, q{SELECT has_function_privilege('watcher', 'mgrepl.mark(text)', 'EXECUTE')}),
 	't', 'a granted privilege is kept');
