@@ -467,7 +467,7 @@ apply_right_data_is_away(const world *w)
 		const sim_host *h = &w->hosts[i];
 
 		if (h->role != MG_ROLE_DATA || h->out || h->gone || h->store.empty ||
-			!branch_is_main(w, h))
+			h->store.orphan != 0 || !branch_is_main(w, h))
 			continue;
 		if (!h->store.differs)
 			return false;
