@@ -21,7 +21,8 @@
 #   make test-maintenance            rolling restarts, full disks, new keys and passwords
 #   make test-major-upgrade          a rolling restart, then PostgreSQL 15 to 18 in place, behind HAProxy
 #   make test-upgrade                only the tests of upgrades from earlier releases
-#   make test-asserts SOURCE=dir     the tests on a PostgreSQL that checks its assertions
+#   make test-asserts SOURCE=dir     the tests on a PostgreSQL with assertions; TARGET=test-quick for the main paths
+#   make test-lto SOURCE=dir         the same on one that is built as Ubuntu and RHEL build it
 #   make check-postgres SOURCE=dir   PostgreSQL's own regression and isolation suites on a cluster
 #   make check-apps                  real applications on a cluster: ORMs, their migrations, queues, poolers; ONLY="django knex"
 #   make check-random SEEDS=20 FIRST=1   statements at random, on a cluster as on one server
@@ -114,8 +115,9 @@ test-major-upgrade:
 test-upgrade:
 	@TESTS=upgrade bash test/run
 
-test-asserts:
-	@SOURCE="$(SOURCE)" bash test/asserts
+.PHONY: test-lto
+test-asserts test-lto:
+	@SOURCE="$(SOURCE)" bash test/server-builds $(@:test-%=%) $(TARGET)
 
 check-postgres:
 	@SOURCE="$(SOURCE)" bash test/postgres/run
