@@ -24,7 +24,6 @@
 #include "pg/node/ahead.h"
 #include "pg/node/order.h"
 #include "pg/patch/error_texts.h"
-#include "pg/patch/guc_records.h"
 #include "pg/patch/process.h"
 #include "pg/submit/confirm.h"
 #include "pg/submit/takeover.h"
@@ -231,7 +230,6 @@ mgrepl_applying_init(int number, uint32 database)
 	mgrepl_applier = number;
 	has_database = mgrepl_worker_connect_number(database);
 	mgrepl_session_make_applier();
-	mgrepl_guc_keep_old_snapshots();
 	any_error.previous = error_context_stack;
 	error_context_stack = &any_error;	/* for as long as this process lives */
 

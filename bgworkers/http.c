@@ -235,15 +235,15 @@ mgrepl_http_main(Datum arg)
 	for (;;)
 	{
 		long		sample_ms = mgrepl_status_page_sample();
-		long		probe_ms = mgrepl_watch_postmaster();
 		MHD_UNSIGNED_LONG_LONG pause_ms;
 
+		mgrepl_watch_postmaster();
 		(void) MHD_run(daemon);
 		MemoryContextReset(scratch);
 		if (MHD_get_timeout(daemon, &pause_ms) != MHD_YES)
 			pause_ms = sample_ms;
 		(void) WaitLatchOrSocket(MyLatch, WL_LATCH_SET | WL_SOCKET_READABLE | WL_TIMEOUT | WL_EXIT_ON_PM_DEATH,
-								 events, (long) Min(pause_ms, Min(sample_ms, probe_ms)), MgWaitEvent(MAIN));
+								 events, (long) Min(pause_ms, sample_ms), MgWaitEvent(MAIN));
 		ResetLatch(MyLatch);
 		mgrepl_worker_interrupts();
 	}

@@ -127,8 +127,6 @@ mgrepl_provider_wait_until_fit(void)
 {
 	bool		is_logged = false;
 
-	if (pg_atomic_read_u32(&mgrepl_shared->clustered) != MG_CLUSTERED_YES)
-		mgrepl_fit_waive();
 	for (;;)
 	{
 		MgFit		fit = mgrepl_fit_poll();

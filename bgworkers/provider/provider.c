@@ -72,7 +72,6 @@
 #include "pg/node/shmem.h"
 #include "pg/node/slot.h"
 #include "pg/node/unguarded.h"
-#include "pg/node/wal_writer.h"
 #include "pg/node/xact_status.h"
 #include "pg/nontable/sequence.h"
 #include "pg/patch/guc_records.h"
@@ -111,7 +110,6 @@ at_exit(int code, Datum arg)
 {
 	MgShared   *s = mgrepl_shared;
 
-	mgrepl_wal_writer_release();
 	SpinLockAcquire(&s->monitor.mutex);
 	s->provider_procno = -1;
 	SpinLockRelease(&s->monitor.mutex);
@@ -650,7 +648,6 @@ mgrepl_provider_main(Datum arg)
 		mgrepl_provider_publish_pending();
 		mgrepl_hold_advance();
 		mgrepl_pool_advance();
-		mgrepl_wal_writer_pace(mgrepl_me.now);
 		if (mgrepl_duplicate_follow_core())
 			mgrepl_provider_forget_wish();
 		mgrepl_provider_take_command();

@@ -30,6 +30,7 @@
 #include "pg/lock/advisory_locks.h"
 #include "pg/node/drain.h"
 #include "pg/node/position.h"
+#include "pg/node/self_test.h"
 #include "pg/node/unguarded.h"
 #include "pg/node/xact_status.h"
 #include "pg/nontable/large_object.h"
@@ -40,6 +41,7 @@
 #include "pg/patch/guc_records.h"
 #include "pg/patch/internals.h"
 #include "pg/patch/new_type.h"
+#include "pg/patch/patches.h"
 #include "pg/sst/identity.h"
 #include "pg/sst/swap.h"
 #include "pg/sst/timeline.h"
@@ -74,6 +76,8 @@ _PG_init(void)
 		mgrepl_hooks_install_not_preloaded();
 		return;
 	}
+
+	mgrepl_patches_init();
 
 	/* Single-user mode replicates nothing, and must remain available for repairs. */
 	if (IsPostmasterEnvironment)
@@ -120,5 +124,6 @@ _PG_init(void)
 	mgrepl_slot_functions_install();
 	mgrepl_xact_status_install();
 	mgrepl_workers_register();
+	mgrepl_self_test_note_server();
 	mgrepl_internals_check_replacements();
 }

@@ -43,6 +43,15 @@ GRANT EXECUTE ON FUNCTION mgrepl.clear_damage() TO mgrepl_admin;
 COMMENT ON FUNCTION mgrepl.clear_damage() IS
 'checks this node''s data files after a repair, and removes its finding of damage; returns false if there is none';
 
+CREATE FUNCTION mgrepl.self_test(OUT patch text, OUT result text, OUT detail text)
+RETURNS SETOF record
+LANGUAGE C VOLATILE PARALLEL UNSAFE
+AS 'MODULE_PATHNAME', 'mgrepl_self_test';
+REVOKE ALL ON FUNCTION mgrepl.self_test() FROM PUBLIC;
+GRANT EXECUTE ON FUNCTION mgrepl.self_test() TO pg_monitor, mgrepl_admin;
+COMMENT ON FUNCTION mgrepl.self_test() IS
+'verifies each patch of the server by its behavior; result is passed, skipped or failed';
+
 CREATE FUNCTION mgrepl.check_donors(OUT donor text, OUT error text, OUT hint text)
 RETURNS SETOF record
 LANGUAGE C VOLATILE PARALLEL UNSAFE

@@ -146,6 +146,8 @@ tell_setting(const char *node, const char *state, const char *reason)
 		const char *why;
 		const char *remedy;
 	}			settings[] = {
+		{"mgrepl does not support this build", "a node stays out of the cluster while one of mgrepl's patches has no effect on its server",
+			"Return to the previous build of PostgreSQL and of its preloaded libraries, and report the result of mgrepl.self_test() to the mgrepl project."},
 		{MG_FIT_UNFIT, "a node stays out of the cluster while its server cannot handle the data",
 			"Correct the cause on that machine, and the node continues by itself. If the cause was removed on the other members instead, run SELECT mgrepl.rebuild() on that node."},
 		{MG_FIT_REINDEXING, "a collation has another version on this machine, so the old indexes could miss rows",
@@ -433,6 +435,24 @@ try_donors_of(const char *node, PGconn *conn)
 	PQclear(rows);
 }
 
+/* The SQL objects of earlier releases lack the function. */
+static void
+try_patches_of(const char *node, PGconn *conn)
+{
+	PGresult   *rows = PQexec(conn, "SELECT patch, detail FROM mgrepl.self_test() WHERE result = 'failed'");
+	char		finding[CLI_TEXT_MAX];
+
+	if (PQresultStatus(rows) != PGRES_TUPLES_OK)
+		cli_say("the self-test of %s was not run; run SELECT * FROM mgrepl.self_test() on that node", node);
+	for (int i = 0; i < PQntuples(rows); i++)
+	{
+		snprintf(finding, sizeof(finding), "patch \"%s\" fails the self-test: %s", PQgetvalue(rows, i, 0), PQgetvalue(rows, i, 1));
+		tell(node, finding, "a guarantee of mgrepl can depend on it, and the node is tested again at its next start",
+			 "Return to the previous build of PostgreSQL and of its preloaded libraries, and report this result to the mgrepl project.");
+	}
+	PQclear(rows);
+}
+
 /* Returns NULL if the address is of no use from this machine. */
 static PGconn *
 connect_to_member(PGconn *conn, char *address)
@@ -577,6 +597,7 @@ visit_members(PGconn *conn)
 		PGconn	   *session = self ? conn : connect_to_member(conn, PQgetvalue(members, i, 1));
 
 		try_donors_of(PQgetvalue(members, i, 0), session);
+		try_patches_of(PQgetvalue(members, i, 0), session);
 		note_closed_hba(PQgetvalue(members, i, 0), session);
 		compare_identity(members, identities, i, session);
 		if (self)

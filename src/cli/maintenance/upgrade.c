@@ -129,6 +129,15 @@ static const char peer_sql[] =
 " FROM mgrepl.members m, mgrepl.versions v, regexp_match(sql_address, '(.*):(.*)') a"
 " WHERE NOT is_self AND v.node = m.name AND v.name = 'PostgreSQL' AND version ~ $1";
 
+static const char self_test_function_sql[] =
+"CREATE FUNCTION pg_temp.self_test(OUT patch text, OUT result text, OUT detail text)"
+" RETURNS SETOF record LANGUAGE C AS 'mgrepl', 'mgrepl_self_test'";
+
+static const char self_test_sql[] =
+"SELECT format('mgrepl does not support the new build of PostgreSQL: patch \"%s\": %s', patch,"
+"  detail), 'Use another build, or a later release of mgrepl.'"
+" FROM pg_temp.self_test() WHERE result = 'failed'";
+
 #define REPLICATED "datname IN (SELECT name FROM mgrepl.databases WHERE replicated)"
 #define NOT_NULL_KEY "concat_ws(' ', conrelid::regclass, contypid::regtype," \
 	" (SELECT attname FROM pg_attribute WHERE attrelid = conrelid AND attnum = conkey[1]))"
@@ -353,6 +362,19 @@ static bool
 check_database(PGconn *conn, const char *oid)
 {
 	return cli_no_problem(cli_query(conn, losses_sql, 0, NULL));
+}
+
+/* Without its database, the provider opens no port and no file. */
+static bool
+run_self_test(void)
+{
+	PGconn	   *conn = start_private(&new_server, &state.to, "-F -c max_worker_processes=32"
+									 " -c mgrepl.database=mgrepl_none");
+	bool		good = conn != NULL && run_script(conn, self_test_function_sql) &&
+		cli_no_problem(cli_query(conn, self_test_sql, 0, NULL));
+
+	PQfinish(conn);
+	return stop_servers() && good;
 }
 
 /* pg_upgrade --check does not find out whether the new version accepts the schema. */
@@ -584,7 +606,7 @@ check(PGconn *conn)
 				  state.from.bindir, CLI_PATH_MAX) &&
 		(!cli_server_is_debian(&server) || check_debian()) &&
 		succeeded(mkdir(WORK_DIR, 0700) == 0, "create", WORK_DIR) && enter(CHECKING) &&
-		follow_peer(conn) && create_new(conn) && rehearse(conn);
+		follow_peer(conn) && create_new(conn) && run_self_test() && rehearse(conn);
 }
 
 static bool

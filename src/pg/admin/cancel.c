@@ -38,6 +38,7 @@ typedef struct CancelKey
 typedef struct CancelShared
 {
 	pg_atomic_uint64 busy_until_us[MG_DIRECT_CANCEL_BOXES]; /* [atomic] */
+	pg_atomic_uint32 probes_seen;	/* [atomic] */
 	CancelKey	keys[FLEXIBLE_ARRAY_MEMBER];	/* [owner: the backend with that procno] */
 } CancelShared;
 
@@ -58,6 +59,7 @@ mgrepl_cancel_shmem_init(void)
 	if (found)
 		return;
 	memset(shared, 0, mgrepl_cancel_shmem_size());
+	pg_atomic_init_u32(&shared->probes_seen, 0);
 	for (int i = 0; i < MG_DIRECT_CANCEL_BOXES; i++)
 		pg_atomic_init_u64(&shared->busy_until_us[i], 0);
 }
@@ -187,9 +189,21 @@ mgrepl_cancel_forward(const ErrorData *message)
 {
 	size_t		len;
 	const char *key;
+	uint32		probe = pg_hton32(MG_CANCEL_PROBE_PID);
 
 	if (MyProc != NULL || !mgrepl_error_is_unmatched_cancel(message))
 		return false;
 	key = mgrepl_cancel_packet_key(&len);
+	if (key != NULL && len == 2 * sizeof(probe) && memcmp(key, &probe, sizeof(probe)) == 0)
+	{
+		(void) pg_atomic_fetch_add_u32(&shared->probes_seen, 1);
+		return true;
+	}
 	return key != NULL && len <= KEY_BYTES_MAX && forward(key, (int) len);
+}
+
+uint32
+mgrepl_cancel_probes_seen(void)
+{
+	return pg_atomic_read_u32(&shared->probes_seen);
 }

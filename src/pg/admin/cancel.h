@@ -22,6 +22,10 @@ extern void mgrepl_cancel_start_session(void);
  */
 extern bool mgrepl_cancel_forward(const ErrorData *message);
 
+/* The self-test sends requests for this PID, which no process has.  They are only counted. */
+#define MG_CANCEL_PROBE_PID	PG_INT32_MAX
+extern uint32 mgrepl_cancel_probes_seen(void);
+
 /* In the provider, for MG_REQUEST_FIND_KEY and MG_REQUEST_CANCEL_KEY.  Returns true on success. */
 extern bool mgrepl_cancel_serve(const MgDirectMessage *request);
 

@@ -75,7 +75,9 @@
 #include "pg/node/order.h"
 #include "pg/node/shmem.h"
 #include "pg/node/slot.h"
+#include "pg/patch/error_fields.h"
 #include "pg/patch/guc_records.h"
+#include "pg/patch/transaction.h"
 #include "pg/util/compat.h"
 #include "pg/util/guc.h"
 #include "pg/util/work_pool.h"
@@ -828,20 +830,9 @@ mgrepl_bfabort_xact_end(bool is_commit)
 static void
 roll_back_in_place(void)
 {
-	MemoryContext caller = CurrentMemoryContext;
 	uint64		to = pg_atomic_read_u64(&own_slot()->doomed_by);
-	SavedTransactionCharacteristics kept;	/* for AND CHAIN */
 
-	HOLD_INTERRUPTS();
-	SaveTransactionCharacteristics(&kept);
-	AbortOutOfAnyTransaction();
-	StartTransactionCommand();
-	BeginTransactionBlock();
-	CommitTransactionCommand();
-	RestoreTransactionCharacteristics(&kept);
-	MemoryContextSwitchTo(caller);
-	RESUME_INTERRUPTS();
-
+	mgrepl_transaction_replace_block();
 	block_stands_in = true;
 	block_lost_to = to;
 	set_ps_display("idle in transaction (aborted)");
@@ -944,28 +935,22 @@ mgrepl_bfabort_on_message(ErrorData *edata)
 
 		/* What the lost transaction has made is not there either. */
 		if (to != 0 && (block_stands_in || is_failed_block_error(edata->sqlerrcode)))
-		{
-			/* The caller has made edata's own context the current one. */
-			edata->sqlerrcode = ERRCODE_T_R_SERIALIZATION_FAILURE;
-			edata->message = pstrdup(lost_message(to));
-			if (edata->hint == NULL)
-				edata->hint = pstrdup("Retry the transaction.");
-			edata->detail = lost_detail(to);
-		}
+			mgrepl_error_replace(edata, ERRCODE_T_R_SERIALIZATION_FAILURE, lost_message(to), lost_detail(to),
+								 edata->hint == NULL ? "Retry the transaction." : NULL);
 	}
 	if (edata->elevel == FATAL && edata->sqlerrcode == ERRCODE_ADMIN_SHUTDOWN && own_slot() != NULL && own_slot()->ended == MyProcPid)
 	{
 		own_slot()->ended = 0;
-		edata->message = pstrdup("terminating connection because a temporary object of this session depends on an object that another node has changed");
-		edata->hint = pstrdup("Reconnect and create the temporary objects again. The server log names the object.");
+		mgrepl_error_replace(edata, edata->sqlerrcode,
+							 "terminating connection because a temporary object of this session depends on an object that another node has changed",
+							 NULL, "Reconnect and create the temporary objects again. The server log names the object.");
 	}
 	else if (edata->elevel == FATAL && edata->sqlerrcode == ERRCODE_ADMIN_SHUTDOWN && lost())
 	{
 		/* It was no administrator: the transaction was in the way, and heard no cancel. */
-		edata->sqlerrcode = ERRCODE_T_R_SERIALIZATION_FAILURE;
-		edata->message = pstrdup(lost_message(pg_atomic_read_u64(&own_slot()->doomed_by)));
-		edata->detail = pstrdup("The connection was terminated because its statement did not end when it was canceled. Either the client stalled, or a function caught the cancellation.");
-		edata->hint = pstrdup("Retry the transaction.");
+		mgrepl_error_replace(edata, ERRCODE_T_R_SERIALIZATION_FAILURE, lost_message(pg_atomic_read_u64(&own_slot()->doomed_by)),
+							 "The connection was terminated because its statement did not end when it was canceled. Either the client stalled, or a function caught the cancellation.",
+							 "Retry the transaction.");
 	}
 	if (edata->elevel >= ERROR && edata->sqlerrcode == ERRCODE_T_R_SERIALIZATION_FAILURE && edata->hint != NULL)
 		edata->hint = pstrdup(mgrepl_make_way_hint(edata->hint));

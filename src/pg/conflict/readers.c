@@ -11,7 +11,6 @@
 #include "postgres.h"
 
 #include <signal.h>
-#include <unistd.h>
 
 #include "miscadmin.h"
 #include "storage/procarray.h"
@@ -22,6 +21,7 @@
 #include "pg/node/ahead.h"
 #include "pg/node/order.h"
 #include "pg/node/slot.h"
+#include "pg/patch/snapshots.h"
 #include "pg/util/clock.h"
 #include "pg/util/compat.h"
 #include "pg/util/waits.h"
@@ -206,13 +206,6 @@ find_victim(const List *chain, mg_seqno seqno, MgReaderWait *wait)
 	return -1;
 }
 
-/* The name is that of ExportSnapshot().  Such a transaction cannot be prepared. */
-static bool
-has_exported_snapshot(uint32 backend, LocalTransactionId lxid)
-{
-	return access(psprintf("pg_snapshots/%08X-%08X-1", backend, lxid), F_OK) == 0;
-}
-
 bool
 mgrepl_readers_spare(const LockInstanceData *holder, PGPROC *waiter, mg_seqno seqno, int *victim)
 {
@@ -237,7 +230,7 @@ mgrepl_readers_spare(const LockInstanceData *holder, PGPROC *waiter, mg_seqno se
 	cancel = list_member_int(chain, pid) ||
 		(!desynced && is_draft && waited_ms(wait) >= wait->limit_ms);
 	if (holder->locktag.locktag_type == LOCKTAG_RELATION &&
-		has_exported_snapshot(MgLockBackend(holder), MgLockLxid(holder)))
+		mgrepl_snapshot_is_exported(MgLockBackend(holder), MgLockLxid(holder)))
 	{
 		pg_atomic_write_u64(&wait->exporter, pack_vxid(MgLockBackend(holder), MgLockLxid(holder)));
 		cancel = true;

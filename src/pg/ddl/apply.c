@@ -50,6 +50,7 @@
 #include "pg/ddl/reconcile/type_oids.h"
 #include "pg/ddl/retry.h"
 #include "pg/ddl/run.h"
+#include "pg/patch/process.h"
 #include "pg/util/session.h"
 #include "pg/writeset/statement.h"
 
@@ -101,18 +102,6 @@ take_setting(const char *name, const char *value, GucContext context, GucAction 
 							 strchr(name, '.') != NULL ? DEBUG1 : LOG, false);
 }
 
-/* transaction_timestamp() and statement_timestamp() of this process. */
-static void
-set_times(TimestampTz xact_start, TimestampTz statement_start)
-{
-	int			number = ParallelWorkerNumber;
-
-	/* The one way in is made for parallel workers, and asserts that it runs in one. */
-	ParallelWorkerNumber = 0;
-	SetParallelStartTimestamps(xact_start, statement_start);
-	ParallelWorkerNumber = number;
-}
-
 void
 mgrepl_ddl_take_settings(const uint8 *body, uint32 len)
 {
@@ -156,7 +145,7 @@ take_on(const MgStatement *st, Surroundings *own)
 	(void) set_config_option("check_function_bodies", "off", PGC_SUSET, PGC_S_SESSION, GUC_ACTION_SAVE, true, 0, false);
 	SetSessionAuthorization(session_user, superuser_arg(session_user));
 	SetUserIdAndSecContext(role, mgrepl_ddl_sec_context(st->sql));
-	set_times(st->xact_start, st->statement_start);
+	mgrepl_process_set_timestamps(st->xact_start, st->statement_start);
 }
 
 /* Also while an error is under way: nothing of this can fail. */
@@ -166,7 +155,7 @@ end_statement(const Surroundings *own)
 	mgrepl_ddl_travelling = NULL;
 	mgrepl_statement_type_seed = InvalidOid;
 	mgrepl_ddl_end_run();
-	set_times(own->xact_start, own->statement_start);
+	mgrepl_process_set_timestamps(own->xact_start, own->statement_start);
 	SetUserIdAndSecContext(own->role, 0);
 	SetSessionAuthorization(own->session_user, own->session_user_is_superuser);
 	SetUserIdAndSecContext(own->role, own->sec_context);

@@ -42,22 +42,15 @@
 #include "pg/ddl/constants.h"
 #include "pg/ddl/statements.h"
 #include "pg/patch/builtins.h"
+#include "pg/patch/parser_state.h"
 #include "pg/writeset/ready.h"
 
 const char *mgrepl_ddl_travelling = NULL;
 
-static void (*of_parser) (void *arg);
-
 static bool
-is_constant(void)
+is_constant(const ParseState **parser)
 {
-	return mgrepl_ddl_travelling != NULL && error_context_stack != NULL && error_context_stack->callback == of_parser;
-}
-
-static const ParseState *
-parser_of_constant(void)
-{
-	return ((const ParseCallbackState *) error_context_stack->arg)->pstate;
+	return mgrepl_ddl_travelling != NULL && mgrepl_parser_reads_constant(parser);
 }
 
 /* Some parts of a statement are analyzed without its text; queries of functions never are. */
@@ -66,9 +59,8 @@ is_constant_of_statement(void)
 {
 	const ParseState *parser;
 
-	if (!is_constant())
+	if (!is_constant(&parser))
 		return false;
-	parser = parser_of_constant();
 	return parser == NULL || parser->p_sourcetext == NULL || parser->p_sourcetext == mgrepl_ddl_travelling;
 }
 
@@ -80,9 +72,8 @@ is_constant_of_definition(void)
 {
 	const ParseState *parser;
 
-	if (!is_constant())
+	if (!is_constant(&parser))
 		return false;
-	parser = parser_of_constant();
 	return parser != NULL && (parser->p_expr_kind == EXPR_KIND_INDEX_EXPRESSION || parser->p_expr_kind == EXPR_KIND_INDEX_PREDICATE ||
 							  parser->p_expr_kind == EXPR_KIND_STATS_EXPRESSION);
 }
@@ -255,11 +246,6 @@ mgrepl_ddl_constants_install(void)
 		{F_REGROLEIN, read_regrolein},
 		{F_REGTYPEIN, read_regtypein},
 	};
-	ParseCallbackState position;
 
-	/* The callback has no name outside of the parser. */
-	setup_parser_errposition_callback(&position, NULL, -1);
-	of_parser = position.errcallback.callback;
-	cancel_parser_errposition_callback(&position);
 	mgrepl_builtins_replace(replacements, lengthof(replacements));
 }

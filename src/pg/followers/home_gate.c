@@ -11,6 +11,7 @@
 #include "access/xact.h"
 #include "libpq/pqformat.h"
 #include "miscadmin.h"
+#include "nodes/replnodes.h"
 #include "replication/walsender.h"
 #include "tcop/tcopprot.h"
 #include "utils/memutils.h"
@@ -22,6 +23,7 @@
 #include "pg/followers/registry.h"
 #include "pg/node/error.h"
 #include "pg/node/shmem.h"
+#include "pg/patch/decoding.h"
 #include "pg/patch/process.h"
 #include "pg/util/compat.h"
 #include "pg/util/guc.h"
@@ -215,6 +217,23 @@ finish_login(void)
 	}
 }
 
+/* The checks would be skipped if a command replied without holding its logical slot. */
+static void
+require_no_logical_slot(void)
+{
+	const Node *command = mgrepl_decoding_command();
+
+	if (command != NULL &&
+		((IsA(command, CreateReplicationSlotCmd) &&
+		  ((const CreateReplicationSlotCmd *) command)->kind == REPLICATION_KIND_LOGICAL) ||
+		 (IsA(command, StartReplicationCmd) &&
+		  ((const StartReplicationCmd *) command)->kind == REPLICATION_KIND_LOGICAL)))
+		ereport(ERROR,
+				(errcode(ERRCODE_FEATURE_NOT_SUPPORTED),
+				 errmsg("mgrepl does not support this build of PostgreSQL"),
+				 errdetail("The replication command has replied without holding its slot.")));
+}
+
 static int
 put_message(char type, const char *body, size_t len)
 {
@@ -229,6 +248,8 @@ put_message(char type, const char *body, size_t len)
 	/* RowDescription of CREATE_REPLICATION_SLOT, or CopyBothResponse of START_REPLICATION */
 	if ((type == 'T' || type == 'W') && MyReplicationSlot != NULL)
 		run_check(type == 'T' ? check_creation : check_start);
+	else if (type == 'T' || type == 'W')
+		require_no_logical_slot();
 	return next->putmessage(type, body, len);
 }
 

@@ -95,7 +95,7 @@ create_copy(const MgSlotEntry *entry)
 {
 	LogicalDecodingContext *ctx;
 
-	MgCreateEphemeralSlot(entry->name);
+	MgCreateLogicalSlot(entry->name, RS_EPHEMERAL);
 	ctx = CreateInitDecodingContext(entry->plugin, NIL, false, InvalidXLogRecPtr,
 									MG_LOCAL_WAL_READER, NULL, NULL, NULL);
 	DecodingContextFindStartpoint(ctx);

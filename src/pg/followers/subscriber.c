@@ -37,6 +37,7 @@
 #include "pg/followers/sub_rows.h"
 #include "pg/followers/subscriber.h"
 #include "pg/node/shmem.h"
+#include "pg/patch/apply_worker.h"
 #include "pg/sst/swap.h"
 #include "pg/submit/read_index.h"
 #include "pg/submit/wait.h"
@@ -224,13 +225,8 @@ static void
 close_partitions(void)
 {
 	for (; partitions != NIL; partitions = list_delete_last(partitions))
-	{
-		Relation	rel =
-			IsTransactionState() ? RelationIdGetRelation(llast_oid(partitions)) : NULL;
-
-		for (int n = rel != NULL ? rel->rd_refcnt : 0; n > 0; n--)
-			RelationClose(rel);
-	}
+		if (IsTransactionState())
+			mgrepl_apply_worker_close_relation(llast_oid(partitions));
 }
 
 static int
@@ -320,7 +316,7 @@ start_worker(void)
 	wrapped = *libpq;
 	wrapped.walrcv_startstreaming = start_streaming;
 	wrapped.walrcv_receive = receive;
-	WalReceiverFunctions = &wrapped;
+	mgrepl_apply_worker_wrap(&wrapped);
 	RegisterResourceReleaseCallback(resume_origin, NULL);
 	mgrepl_capture_watch_partitions(note_partition);
 
@@ -364,6 +360,18 @@ record_position(void)
 		ForceSyncCommit();
 }
 
+/* A worker that has bypassed start_streaming() would commit without its position. */
+static void
+require_claim(void)
+{
+	if (in_remote_transaction && (phase == WORKER_NEW ? mgrepl_ddl_is_replicated_here() :
+								  phase == WORKER_CONNECTING))
+		ereport(ERROR,
+				(errcode(ERRCODE_FEATURE_NOT_SUPPORTED),
+				 errmsg("mgrepl does not support this build of PostgreSQL"),
+				 errdetail("Patch \"subscription\" did not see this worker start streaming.")));
+}
+
 static void
 on_transaction(XactEvent event, void *arg)
 {
@@ -377,6 +385,7 @@ on_transaction(XactEvent event, void *arg)
 	}
 	if (event != XACT_EVENT_PRE_COMMIT && event != XACT_EVENT_PRE_PREPARE)
 		return;
+	require_claim();
 	if (phase == WORKER_NEW)
 		start_worker();
 	else if (phase != WORKER_FAILED && (phase == WORKER_LOCAL) == mgrepl_ddl_is_replicated_here())

@@ -12,6 +12,7 @@
 
 #include "pg/groups/deadlock.h"
 #include "pg/node/error.h"
+#include "pg/patch/error_fields.h"
 #include "pg/util/compat.h"
 
 PG_FUNCTION_INFO_V1(mgrepl_cancel_deadlocked);
@@ -56,7 +57,6 @@ mgrepl_deadlock_on_message(ErrorData *error)
 		(TimestampTz) pg_atomic_exchange_u64(&chosen_at[MgMyProcno()], 0) <
 		GetCurrentStatementStartTimestamp())
 		return;
-	error->sqlerrcode = ERRCODE_T_R_DEADLOCK_DETECTED;
-	error->message = pstrdup("deadlock detected");
-	error->detail = pstrdup("Transactions wait for each other in different clusters.");
+	mgrepl_error_replace(error, ERRCODE_T_R_DEADLOCK_DETECTED, "deadlock detected",
+						 "Transactions wait for each other in different clusters.", NULL);
 }

@@ -24,6 +24,7 @@
 #include "pg/groups/deparse.h"
 #include "pg/groups/map.h"
 #include "pg/groups/upsert.h"
+#include "pg/patch/postgres_fdw.h"
 #include "pg/util/compat.h"
 
 #define WHOLE_STATEMENT	(-1)	/* plan_node_id, which only parallel plans use */
@@ -172,7 +173,7 @@ send_select(PlannedStmt *plan, Query *query, ForeignScan *scan, const char *shar
 		numbers = lappend_int(numbers, column->resno);
 	}
 	sql = psprintf("WITH shards AS (SELECT FROM %s) SELECT * FROM (%s) q", shards, sql);
-	scan->fdw_private = list_make3(makeString(sql), numbers, makeInteger(FETCH_ROWS));
+	scan->fdw_private = mgrepl_fdw_scan_list(sql, numbers, FETCH_ROWS);
 	plan->planTree = &scan->scan.plan;
 	return true;
 }
@@ -216,8 +217,7 @@ send_change(PlannedStmt *plan, Query *query, ForeignScan *scan, const char *shar
 	if (plan->hasReturning)
 		sql = psprintf("%s RETURNING %s", sql,
 					   mgrepl_deparse_columns(relid, TARGET_ALIAS ".", &numbers));
-	scan->fdw_private = list_make4(makeString(sql), makeBoolean(plan->hasReturning), numbers,
-								   makeBoolean(modify->canSetTag));
+	scan->fdw_private = mgrepl_fdw_change_list(sql, plan->hasReturning, numbers, modify->canSetTag);
 	scan->scan.scanrelid = scan->resultRelation = target;
 
 	/* ModifyTable requires this column, although it does not read it. */

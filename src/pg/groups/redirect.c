@@ -19,7 +19,7 @@
 #include "pg/groups/query.h"
 #include "pg/groups/redirect.h"
 #include "pg/groups/snapshot.h"
-#include "pg/patch/library_calls.h"
+#include "pg/patch/postgres_fdw.h"
 
 #define OLDEST_VERSION	150000
 
@@ -317,8 +317,8 @@ ANSWER(int, PQsocket, find(conn)->socket)
 #define CALL(from, to)		{(pg_funcptr_t) (from), (pg_funcptr_t) (to)}
 #define ANSWERED(function)	CALL(function, answer_##function)
 
-void
-mgrepl_redirect_install(pg_funcptr_t in_library)
+bool
+mgrepl_redirect_install(void)
 {
 	const MgRedirection calls[] = {
 		CALL(GetForeignServer, get_server), CALL(PQfinish, finish),
@@ -331,9 +331,5 @@ mgrepl_redirect_install(pg_funcptr_t in_library)
 	};
 
 	/* A version connects in one of two ways, so up to two of these functions are unused. */
-	if (mgrepl_library_calls_redirect_in(in_library, calls, lengthof(calls)) < lengthof(calls) - 2)
-		ereport(FATAL,
-				(errcode(ERRCODE_FEATURE_NOT_SUPPORTED),
-				 errmsg("this build of postgres_fdw cannot be used for node groups"),
-				 errdetail("Its calls of libpq could not be redirected.")));
+	return mgrepl_fdw_redirect(calls, lengthof(calls)) >= lengthof(calls) - 2;
 }

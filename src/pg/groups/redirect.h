@@ -9,7 +9,7 @@
 
 #include "postgres.h"
 
-/* Once in a process.  The argument is any function of postgres_fdw. */
-extern void mgrepl_redirect_install(pg_funcptr_t in_library);
+/* Once in a process.  Returns false if postgres_fdw is then unusable, as some calls were missed. */
+extern bool mgrepl_redirect_install(void);
 
 #endif							/* MGREPL_GROUPS_REDIRECT_H */

@@ -13,6 +13,8 @@
 #include "optimizer/prep.h"
 #include "optimizer/restrictinfo.h"
 
+#include "pg/patch/postgres_fdw.h"
+
 static FdwRoutine wrapped;
 
 /* A filter's errors could reveal hidden rows.  postgres_fdw does not send COALESCE(filter). */
@@ -82,7 +84,7 @@ get_plan(PlannerInfo *root, RelOptInfo *shard, Oid relid, ForeignPath *path, Lis
 	};
 	ForeignScan *scan = wrapped.GetForeignPlan(root, shard, relid, path, columns, filters, outer);
 	PlanRowMark *lock = find_lock(root, shard->relid);
-	String	   *sql = linitial(scan->fdw_private);
+	String	   *sql = mgrepl_fdw_scan_sql(scan);
 
 	if (lock == NULL)
 		return scan;
@@ -91,7 +93,7 @@ get_plan(PlannerInfo *root, RelOptInfo *shard, Oid relid, ForeignPath *path, Lis
 	sql->sval = psprintf("%.*s %s%s", (int) (strrchr(sql->sval, ' ') - sql->sval), sql->sval,
 						 strengths[lock->strength], policies[lock->waitPolicy]);
 	if (root->parse->limitCount != NULL)
-		intVal(lthird(scan->fdw_private)) = 1;	/* rows in each fetch */
+		mgrepl_fdw_scan_fetch_size(scan)->ival = 1;
 	return scan;
 }
 
@@ -103,7 +105,7 @@ begin_scan(ForeignScanState *state, int flags)
 	EState	   *estate = state->ss.ps.state;
 	ExecRowMark *lock = ExecFindRowMark(estate, scan->scan.scanrelid, true);
 
-	if (lock != NULL && intVal(lthird(scan->fdw_private)) == 1)
+	if (lock != NULL && mgrepl_fdw_scan_fetch_size(scan)->ival == 1)
 	{
 		for (Index i = 1; i <= estate->es_range_table_size; i++)
 		{

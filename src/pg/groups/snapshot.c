@@ -18,6 +18,7 @@
 #include "utils/syscache.h"
 
 #include "pg/groups/snapshot.h"
+#include "pg/patch/snapshots.h"
 #include "pg/submit/sync_wait.h"
 
 #define TAG		"/*snapshot "
@@ -59,11 +60,12 @@ mgrepl_snapshot_open(QueryDesc *query)
 	Numbered   *entry = MemoryContextAlloc(query->estate->es_query_cxt, sizeof(Numbered));
 
 	/*
-	 * A STABLE function shares its caller's snapshot.  Each query registers it twice; without that
-	 * test, the address could be that of a freed snapshot, which a failed cursor still lists.
+	 * A STABLE function shares its caller's snapshot.  Unless two queries have registered it,
+	 * the address could be that of a freed snapshot, which a failed cursor still lists.
 	 */
 	entry->snapshot = query->snapshot;
-	entry->number = query->snapshot != NULL && query->snapshot->regd_count >= 4 ?
+	entry->number = query->snapshot != NULL &&
+		mgrepl_snapshot_registrations(query->snapshot) >= 2 * MG_REGISTRATIONS_PER_QUERY ?
 		number_of(query->snapshot) : 0;
 	if (entry->number == 0)
 		entry->number = ++newest;

@@ -17,6 +17,7 @@
 #include "utils/lsyscache.h"
 
 #include "pg/groups/deparse.h"
+#include "pg/patch/postgres_fdw.h"
 #include "pg/util/compat.h"
 
 static FdwRoutine wrapped;
@@ -163,8 +164,8 @@ begin_insert(ModifyTableState *state, ResultRelInfo *shard)
 	/* This callback accepts SQL, but needs a range table entry, which a routed partition lacks. */
 	shard->ri_RangeTableIndex = shard->ri_RootResultRelInfo->ri_RangeTableIndex;
 	wrapped.BeginForeignModify(state, shard,
-							   list_make5(makeString(sql->data), numbers, makeInteger(values_end),
-										  makeBoolean(returns), numbers), 0, 0);
+							   mgrepl_fdw_insert_list(sql->data, numbers, values_end, returns,
+													  numbers), 0, 0);
 	shard->ri_RangeTableIndex = 0;
 }
 

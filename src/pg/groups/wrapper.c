@@ -12,6 +12,7 @@
 #include "pg/groups/rows.h"
 #include "pg/groups/upsert.h"
 #include "pg/groups/wrapper.h"
+#include "pg/patch/postgres_fdw.h"
 
 PG_FUNCTION_INFO_V1(mgrepl_group_handler);
 
@@ -25,11 +26,12 @@ mgrepl_group_handler(PG_FUNCTION_ARGS)
 
 	if (mgrepl_postgres_fdw.type != T_FdwRoutine)
 	{
-		PGFunction	handler = (PGFunction)
-			load_external_function("$libdir/postgres_fdw", "postgres_fdw_handler", true, NULL);
-
-		mgrepl_postgres_fdw = *(FdwRoutine *) DatumGetPointer(handler(fcinfo));
-		mgrepl_redirect_install((pg_funcptr_t) handler);
+		mgrepl_postgres_fdw = *(FdwRoutine *) DatumGetPointer(mgrepl_fdw_load() (fcinfo));
+		if (!mgrepl_redirect_install())
+			ereport(FATAL,
+					(errcode(ERRCODE_FEATURE_NOT_SUPPORTED),
+					 errmsg("this build of postgres_fdw cannot be used for node groups"),
+					 errdetail("Its calls of libpq could not be redirected.")));
 		mgrepl_atomic_install();
 		mgrepl_rows_wrap(&mgrepl_postgres_fdw);
 		mgrepl_upsert_wrap(&mgrepl_postgres_fdw);

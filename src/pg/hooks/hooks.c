@@ -59,9 +59,9 @@
 #include "pg/patch/guc_records.h"
 #include "pg/patch/internals.h"
 #include "pg/patch/new_type.h"
+#include "pg/patch/operator_loan.h"
+#include "pg/patch/recovery.h"
 #include "pg/sst/dump_expressions.h"
-#include "pg/sst/dump_operators.h"
-#include "pg/sst/timeline.h"
 #include "pg/submit/retry.h"
 #include "pg/submit/sync_wait.h"
 #include "pg/submit/takeover.h"
@@ -161,7 +161,8 @@ on_executor_start(QueryDesc *query, int flags)
 	mgrepl_retry_forget();
 	if ((flags & EXEC_FLAG_EXPLAIN_ONLY) == 0)
 	{
-		mgrepl_sync_wait_begin_reading();
+		mgrepl_reads_check_table_locks(query->plannedstmt);
+		mgrepl_sync_wait_before_query(query);
 		mgrepl_barrier_before_query();
 		mgrepl_snapshot_obey_tag(query);
 		mgrepl_serializable_begin();
@@ -290,6 +291,7 @@ run_utility(PlannedStmt *pstmt, const char *text, bool read_only_tree,
 	List	   *loans = NIL;
 
 	mgrepl_lock_fence_check();
+	mgrepl_reads_check_table_locks(pstmt);
 	mgrepl_transfer_role_check_utility(pstmt->utilityStmt);
 	if (context == PROCESS_UTILITY_TOPLEVEL)
 		pstmt = mgrepl_dump_before_utility(pstmt, text, &loans);
@@ -299,7 +301,7 @@ run_utility(PlannedStmt *pstmt, const char *text, bool read_only_tree,
 	mgrepl_guard_utility(pstmt->utilityStmt);
 	mgrepl_ddl_process_utility(pstmt, text, read_only_tree, context, params, env, dest, qc);
 	mgrepl_unlogged_after_utility(pstmt->utilityStmt);
-	mgrepl_dump_end_loans(loans);
+	mgrepl_operator_end_loans(loans);
 	if (IsA(pstmt->utilityStmt, CreateExtensionStmt) || IsA(pstmt->utilityStmt, AlterExtensionStmt))
 		mgrepl_unlocked_check_upgrade();
 }
@@ -393,7 +395,7 @@ on_emit_log(ErrorData *edata)
 	if (all_installed)
 	{
 		/* This comes first because it must also see the messages that are not logged. */
-		mgrepl_timeline_on_message(edata);
+		mgrepl_recovery_on_message(edata);
 		mgrepl_damage_on_message(edata);
 		mgrepl_lock_fence_on_message(edata);
 		mgrepl_deadlock_on_message(edata);

@@ -6,6 +6,8 @@
  */
 #include "postgres.h"
 
+#include <dlfcn.h>
+
 #include "access/heapam.h"
 #include "catalog/pg_type.h"
 #include "executor/spi.h"
@@ -54,5 +56,15 @@ static const MgRedirection redirections[] = {
 void
 mgrepl_libraries_redirect(void)
 {
+	pg_funcptr_t in_cron = (pg_funcptr_t) dlsym(RTLD_DEFAULT, "cron_schedule");
+
+	/* pg_cron is known to make both calls, and its tables would diverge. */
+	for (size_t i = 0; in_cron != NULL && i < lengthof(redirections); i++)
+		if (mgrepl_library_calls_redirect_in(in_cron, &redirections[i], 1) == 0)
+			ereport(FATAL,
+					(errcode(ERRCODE_FEATURE_NOT_SUPPORTED),
+					 errmsg("mgrepl does not support this build of pg_cron"),
+					 errdetail("Patch \"library_calls\" could not redirect its calls to the server."),
+					 errhint("Remove pg_cron from \"shared_preload_libraries\", or use another build.")));
 	mgrepl_library_calls_redirect(redirections, lengthof(redirections));
 }

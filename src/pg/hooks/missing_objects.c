@@ -11,6 +11,7 @@
 #include "pg/hooks/missing_objects.h"
 #include "pg/node/database_map.h"
 #include "pg/node/shmem.h"
+#include "pg/patch/error_fields.h"
 #include "pg/util/guc.h"
 
 static bool
@@ -75,12 +76,10 @@ mgrepl_missing_objects_on_message(ErrorData *edata)
 	code = refusal_code();
 	if (code == 0)
 		return;
-
-	/* The caller has made edata's own memory context the current one. */
-	edata->sqlerrcode = code;
-	edata->detail = psprintf("On this node, the statement failed with: %s.", edata->message);
-	edata->message = pstrdup("this node is not in the primary component of the cluster "
-							 "and may lack objects that the statement uses");
-	edata->hint = pstrdup("Use a node of the primary component. "
-						  "mgrepl.status shows why this node is not in it.");
+	mgrepl_error_replace(edata, code,
+						 "this node is not in the primary component of the cluster "
+						 "and may lack objects that the statement uses",
+						 psprintf("On this node, the statement failed with: %s.", edata->message),
+						 "Use a node of the primary component. "
+						 "mgrepl.status shows why this node is not in it.");
 }

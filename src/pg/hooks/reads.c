@@ -52,6 +52,7 @@
 #include "pg/node/error.h"
 #include "pg/node/order.h"
 #include "pg/nontable/sequence.h"
+#include "pg/patch/relation_locks.h"
 #include "pg/submit/reserved.h"
 #include "pg/submit/sync_wait.h"
 #include "pg/util/compat.h"
@@ -186,6 +187,40 @@ mgrepl_reads_check_routed(const QueryDesc *query)
 {
 	if (query->estate->es_tuple_routing_result_relations != NIL && may_have_old_snapshot(query))
 		check_routed(query);
+}
+
+/* Statements that use no replicated table still work, so that an administrator can act. */
+static void
+refuse_missed_locks(void)
+{
+	if (mgrepl_in_database() && mgrepl_clustered())
+		ereport(ERROR,
+				(errcode(ERRCODE_FEATURE_NOT_SUPPORTED),
+				 errmsg("mgrepl does not support this build of PostgreSQL"),
+				 errdetail("Patch \"relation_locks\" has no effect in this session, so its table "
+						   "locks would not hold across nodes."),
+				 errhint("Check the libraries that the session loads, and run mgreplctl doctor.")));
+}
+
+void
+mgrepl_reads_check_table_locks(const PlannedStmt *plan)
+{
+	ListCell   *cell;
+
+	if (likely(!mgrepl_relation_locks_are_missed()))
+		return;
+	if (plan->utilityStmt != NULL && !mgrepl_sync_wait_concerns_only_session(plan->utilityStmt) &&
+		!(mgrepl_dirty_reads && IsA(plan->utilityStmt, CopyStmt) &&
+		  !((const CopyStmt *) plan->utilityStmt)->is_from))
+		refuse_missed_locks();
+	foreach(cell, plan->rtable)
+	{
+		RangeTblEntry *rte = lfirst_node(RangeTblEntry, cell);
+
+		if (rte->rtekind == RTE_RELATION && is_replicated(rte->relid, rte->relkind) &&
+			(rte->rellockmode != AccessShareLock || !mgrepl_dirty_reads))
+			refuse_missed_locks();
+	}
 }
 
 void

@@ -35,4 +35,10 @@ extern void mgrepl_reads_check_copy(const CopyStmt *stmt);
 /* A statement without a plan may begin the reading of a transaction: mgrepl.sync_wait. */
 extern void mgrepl_reads_before_utility(const Node *parsetree);
 
+/*
+ * Before a query or utility statement.  Raises an error if it could use a replicated table, but
+ * this session's table locks do not reach the cluster.  Dirty reads are allowed.
+ */
+extern void mgrepl_reads_check_table_locks(const PlannedStmt *plan);
+
 #endif							/* MGREPL_READS_H */

@@ -33,7 +33,6 @@
 #include "pg/node/transfer.h"
 #include "pg/nontable/analyze.h"
 #include "pg/nontable/sequence.h"
-#include "pg/patch/process.h"
 #include "pg/sst/own_fit.h"
 #include "pg/submit/direct.h"
 #include "pg/submit/takeover.h"
@@ -115,7 +114,7 @@ mgrepl_shmem_startup(void)
 		ConditionVariableInit(&s->database_there);
 		s->provider_procno = -1;
 		s->resolver_procno = -1;
-		mgrepl_process_init_inert_latch(&s->always_set);
+		pg_atomic_init_u64(&s->missed_statements, 0);
 		s->n_slots = MaxBackends;
 		s->submit_cap = ring_capacity();
 		SpinLockInit(&s->submit_mutex);

@@ -10,11 +10,9 @@
 #include "pg/hooks/snapshot_ids.h"
 #include "pg/node/shmem.h"
 #include "pg/patch/builtins.h"
+#include "pg/patch/snapshots.h"
 #include "pg/sst/dump_databases.h"
 #include "pg/util/guc.h"
-
-/* PostgreSQL's identifiers have three fields, separated by hyphens. */
-#define SERVER_FIELDS	3
 
 static bool
 is_member(void)
@@ -33,17 +31,6 @@ static char *
 own_suffix(void)
 {
 	return suffix_of(*(volatile uint32 *) &mgrepl_shared->self_id);
-}
-
-/* The part of the identifier from the hyphen before its fourth field on, or NULL. */
-static char *
-find_suffix(char *id)
-{
-	char	   *hyphen = strchr(id, '-');
-
-	for (int i = 1; i < SERVER_FIELDS && hyphen != NULL; i++)
-		hyphen = strchr(hyphen + 1, '-');
-	return hyphen;
 }
 
 static Datum
@@ -118,7 +105,7 @@ mgrepl_snapshot_ids_import(const DdlCall *call)
 	stmt = castNode(VariableSetStmt, local.pstmt->utilityStmt);
 	if (mgrepl_dump_import_snapshot(strVal(&linitial_node(A_Const, stmt->args)->val)))
 		return;
-	suffix = find_suffix(strVal(&linitial_node(A_Const, stmt->args)->val));
+	suffix = mgrepl_snapshot_name_suffix(strVal(&linitial_node(A_Const, stmt->args)->val));
 	if (suffix != NULL && strcmp(suffix, own_suffix()) == 0)
 		*suffix = '\0';
 	else if (suffix != NULL)

@@ -19,6 +19,7 @@
 #include "pg/lock/lock_request.h"
 #include "pg/lock/read_ahead.h"
 #include "pg/lock/row_locks.h"
+#include "pg/patch/plan_nodes.h"
 
 #define BATCH_ROWS		(MG_LOCK_REQUEST_MAX - 1)
 #define ROUND_TRIPS_MIN	2		/* before a statement planned for one row reads ahead */
@@ -219,9 +220,8 @@ mgrepl_lock_ahead_watch(QueryDesc *query)
 	memset(ahead, 0, offsetof(Ahead, rows));
 	ahead->end = (MemoryContextCallback) {.func = statement_ends,.arg = ahead};
 	ahead->modify = (ModifyTableState *) query->planstate;
-	ahead->next_row = source->ExecProcNodeReal;
 	ahead->round_trips = mgrepl_lock_round_trips;
 	MemoryContextRegisterResetCallback(query->estate->es_query_cxt, &ahead->end);
 	dlist_push_head(&statements, &ahead->link);
-	source->ExecProcNodeReal = next_row;
+	ahead->next_row = mgrepl_plan_node_wrap(source, next_row);
 }

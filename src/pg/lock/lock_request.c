@@ -19,6 +19,7 @@
 #include "pg/node/lock_slots.h"
 #include "pg/node/order.h"
 #include "pg/node/slot.h"
+#include "pg/patch/error_fields.h"
 #include "pg/submit/reservation.h"
 #include "pg/submit/wait.h"
 #include "pg/util/compat.h"
@@ -534,10 +535,11 @@ mgrepl_lock_fence_on_message(ErrorData *edata)
 {
 	if (edata->elevel != FATAL || edata->sqlerrcode != ERRCODE_ADMIN_SHUTDOWN || !has_expired())
 		return;
-	edata->message = pstrdup("terminating connection because its advisory locks have expired");
-	edata->detail = pstrdup("This node is leaving or has lost contact with the cluster, "
-							"which can now grant the locks to other sessions.");
-	edata->hint = pstrdup("Reconnect and acquire the locks again.");
+	mgrepl_error_replace(edata, edata->sqlerrcode,
+						 "terminating connection because its advisory locks have expired",
+						 "This node is leaving or has lost contact with the cluster, "
+						 "which can now grant the locks to other sessions.",
+						 "Reconnect and acquire the locks again.");
 }
 
 /* ---- the list ---- */

@@ -52,6 +52,7 @@
 #include "pg/lock/row_locks.h"
 #include "pg/node/shmem.h"
 #include "pg/patch/error_texts.h"
+#include "pg/patch/plan_nodes.h"
 #include "pg/writeset/ready.h"
 
 #define ROWS_AT_FIRST	16
@@ -273,13 +274,13 @@ wrap_node(PlanState *state, void *context)
 {
 	ExecProcNodeMtd wrapper = *(ExecProcNodeMtd *) context;
 
-	if (IsA(state, LockRowsState) && state->ExecProcNodeReal != wrapper)
+	if (IsA(state, LockRowsState) && mgrepl_plan_node_function(state) != wrapper)
 	{
 		if (lock_rows == NULL)
-			lock_rows = state->ExecProcNodeReal;
-		if (state->ExecProcNodeReal != lock_rows)
+			lock_rows = mgrepl_plan_node_function(state);
+		if (mgrepl_plan_node_function(state) != lock_rows)
 			elog(ERROR, "mgrepl: another extension has changed how rows are locked");
-		state->ExecProcNodeReal = wrapper;
+		(void) mgrepl_plan_node_wrap(state, wrapper);
 	}
 	return planstate_tree_walker(state, wrap_node, context);
 }

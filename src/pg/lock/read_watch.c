@@ -1,7 +1,7 @@
 /*
  * pg/lock/read_watch.c - records the reads of a query in the read set.
  *
- * Key values are known only at execution, so plan nodes get a wrapper with ExecSetExecProcNode().
+ * Key values are known only at execution, so plan nodes get a wrapper (pg/patch/plan_nodes.h).
  * A scan is recorded when it first returns, and again after each rescan.  A rescan is detected by
  * the shutdown callback of the node's expression context.
  *
@@ -22,6 +22,7 @@
 #include "pg/capture/relation.h"
 #include "pg/lock/read_probe.h"
 #include "pg/lock/read_watch.h"
+#include "pg/patch/plan_nodes.h"
 
 /* A wrapped node.  It lives in the memory of its query. */
 typedef struct Watch
@@ -163,12 +164,11 @@ watch_of(PlanState *node)
 
 	watch = palloc0(sizeof(Watch));
 	watch->node = node;
-	watch->execute = node->ExecProcNodeReal;
 	watch->on_free = (MemoryContextCallback) {.func = on_free,.arg = watch};
 	MemoryContextRegisterResetCallback(node->state->es_query_cxt, &watch->on_free);
 	entry = hash_search(watches, (void *) &node, HASH_ENTER, NULL);
 	entry->watch = watch;
-	ExecSetExecProcNode(node, execute_watched);
+	watch->execute = mgrepl_plan_node_wrap(node, execute_watched);
 	return watch;
 }
 

@@ -26,6 +26,7 @@
 #include "pg/lock/row_locks.h"
 #include "pg/lock/row_order.h"
 #include "pg/lock/row_sort.h"
+#include "pg/patch/plan_nodes.h"
 
 typedef struct Order
 {
@@ -235,7 +236,7 @@ has_fixed_order(PlanState *node)
 static bool
 may_wrap(const PlanState *source, Relation rel)
 {
-	return source->ExecProcNodeReal != next_row &&
+	return mgrepl_plan_node_function(source) != next_row &&
 		list_length(source->plan->targetlist) <= MG_ROW_SORT_COLUMNS_MAX &&
 		mgrepl_row_locks_apply(rel);
 }
@@ -255,11 +256,10 @@ wrap_source(PlanState *consumer)
 		ExecAssignExprContext(consumer->state, consumer);
 	order->consumer = consumer;
 	order->source = outerPlanState(consumer);
-	order->next_row = order->source->ExecProcNodeReal;
 	order->on_free = (MemoryContextCallback) {.func = forget_order,.arg = order};
 	MemoryContextRegisterResetCallback(consumer->state->es_query_cxt, &order->on_free);
 	dlist_push_head(&orders, &order->link);
-	ExecSetExecProcNode(order->source, next_row);
+	order->next_row = mgrepl_plan_node_wrap(order->source, next_row);
 	return order;
 }
 

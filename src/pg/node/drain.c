@@ -6,11 +6,14 @@
  */
 #include "postgres.h"
 
+#include <poll.h>
+#include <sys/socket.h>
+#include <unistd.h>
+
 #include "access/xact.h"
 #include "catalog/pg_authid.h"
 #include "miscadmin.h"
 #include "postmaster/postmaster.h"
-#include "storage/pmsignal.h"
 #include "storage/proc.h"
 #include "utils/acl.h"
 #include "utils/guc.h"
@@ -20,9 +23,10 @@
 #include "host/os/clock.h"
 #include "pg/node/drain.h"
 #include "pg/util/compat.h"
+#include "pg/util/own_server.h"
 
-#define PROBE_MS		1000
-#define PROBES_MISSED	2
+#define PROBE_MS		1000	/* between two test connections */
+#define SILENT_MS		2000
 
 enum
 {
@@ -34,7 +38,15 @@ static int	grace_ms = 5000;
 static int64 drained_us = 0;	/* 0: the server started drained */
 static TimestampTz closing_since = 0;
 static bool is_closable = false;	/* a session that began before the grace period ended */
-static int	missed_probes = 0;
+
+/* The test connection of the HTTP worker */
+static struct
+{
+	int			fd;				/* -1: there is none */
+	bool		has_sent_eof;
+	int64		next_ms;
+	int64		silent_since_ms;	/* 0: the postmaster has answered */
+}			probe = {.fd = -1};
 
 static void
 assign_drain(int value, void *extra)
@@ -108,39 +120,55 @@ mgrepl_drain_before_statement(void)
 				 errhint("Connect to another node and repeat the command.")));
 }
 
-/* The postmaster clears this request, which changes nothing, in the loop that accepts clients. */
-long
+/* Has the server closed the connection?  It does so silently when a client sends nothing. */
+static bool
+probe_has_ended(void)
+{
+	struct pollfd state = {.fd = probe.fd, .events = POLLIN | POLLOUT};
+
+	if (poll(&state, 1, 0) <= 0)
+		return false;
+	if (!probe.has_sent_eof && (state.revents & POLLOUT) != 0)
+		probe.has_sent_eof = shutdown(probe.fd, SHUT_WR) == 0;
+	return (state.revents & ~POLLOUT) != 0;
+}
+
+void
 mgrepl_watch_postmaster(void)
 {
-	static int64 due_ms = 0;
+	if (probe.fd < 0 || !probe_has_ended())
+		return;
+	(void) close(probe.fd);
+	probe.fd = -1;
+	probe.silent_since_ms = 0;
+}
+
+/* Each connection starts a process, so one is made only if somebody asks. */
+static bool
+postmaster_is_silent(void)
+{
 	int64		now_ms = mg_clock_monotonic_us() / 1000;
 
-	if (now_ms >= due_ms)
+	mgrepl_watch_postmaster();
+	if (probe.fd < 0 && now_ms >= probe.next_ms)
 	{
-		bool		missed = CheckPostmasterSignal(PMSIGNAL_ADVANCE_STATE_MACHINE);
-
-		missed_probes = missed ? missed_probes + 1 : 0;
-		SendPostmasterSignal(PMSIGNAL_ADVANCE_STATE_MACHINE);
-		due_ms = now_ms + PROBE_MS;
+		probe.fd = mgrepl_own_server_connect();
+		if (probe.fd < 0 && errno != EAGAIN)
+			probe.silent_since_ms = 0;	/* for example, the socket file was removed */
+		else if (probe.silent_since_ms == 0)
+			probe.silent_since_ms = now_ms;
+		probe.has_sent_eof = false;
+		probe.next_ms = now_ms + PROBE_MS;
+		mgrepl_watch_postmaster();
 	}
-	return (long) (due_ms - now_ms);
+	return probe.silent_since_ms != 0 && now_ms - probe.silent_since_ms >= SILENT_MS;
 }
 
 /* A smart shutdown signals no worker, but the postmaster notes it for pg_ctl. */
 static bool
 is_stopping(void)
 {
-	FILE	   *file = fopen("postmaster.pid", "r");
-	char		line[MAXPGPATH + 2];
-	int			n = 0;
-
-	if (file == NULL)
-		return false;
-	while (n < LOCK_FILE_LINE_PM_STATUS && fgets(line, sizeof(line), file) != NULL)
-		n++;
-	fclose(file);
-	return n == LOCK_FILE_LINE_PM_STATUS &&
-		strncmp(line, PM_STATUS_STOPPING, strlen(PM_STATUS_STOPPING)) == 0;
+	return strcmp(mgrepl_own_server_line(LOCK_FILE_LINE_PM_STATUS), PM_STATUS_STOPPING) == 0;
 }
 
 const char *
@@ -148,7 +176,7 @@ mgrepl_why_closed(void)
 {
 	if (is_stopping())
 		return "the server is shutting down";
-	if (missed_probes >= PROBES_MISSED)
+	if (postmaster_is_silent())
 		return "the postmaster does not respond";
 	if (mgrepl_is_drained())
 		return "drained";

@@ -15,8 +15,8 @@ extern bool mgrepl_is_drained(void);
 extern void mgrepl_drain_start_session(const char *user);
 extern void mgrepl_drain_before_statement(void);
 
-/* The HTTP worker calls this again within the returned number of milliseconds. */
-extern long mgrepl_watch_postmaster(void);
+/* In each round of the HTTP worker: advances its test connection to the postmaster. */
+extern void mgrepl_watch_postmaster(void);
 
 /* In that worker: why new sessions should go elsewhere although existing ones work, or NULL. */
 extern const char *mgrepl_why_closed(void);

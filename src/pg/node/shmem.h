@@ -425,7 +425,8 @@ typedef struct MgShared
 	int			provider_procno;	/* -1: not running [lock: monitor] */
 	int			resolver_procno;	/* -1: not running [lock: monitor] */
 
-	Latch		always_set;		/* what commits take for the WAL writer's (pg/node/wal_writer.h) [fixed at start] */
+	/* Clients' statements that pg/patch/statement_start.h has not announced [atomic] */
+	pg_atomic_uint64 missed_statements;
 
 	pg_atomic_uint32 node_state;	/* MgNodeState [atomic] */
 	pg_atomic_uint32 clustered;		/* MgClustered [atomic] */

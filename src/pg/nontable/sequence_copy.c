@@ -3,38 +3,21 @@
  *
  * COPY evaluates defaults by itself, without the planner, and an identity column's
  * default calls no function that could be exchanged (pg/nontable/sequence.c).  So such a COPY
- * is begun here, with PostgreSQL's own parts and checks, and before the first row
+ * is begun by pg/patch/copy_from.h, and before the first row
  * the column gets an expression that draws from this node's numbers.
  */
 #include "postgres.h"
 
 #include "access/relation.h"
-#include "access/table.h"
-#include "access/xact.h"
 #include "catalog/dependency.h"
 #include "catalog/namespace.h"
-#include "catalog/pg_authid.h"
-#include "catalog/pg_type.h"
 #include "commands/copy.h"
-#include "commands/copyfrom_internal.h"
 #include "commands/defrem.h"
-#include "commands/tablecmds.h"
-#include "executor/executor.h"
-#include "miscadmin.h"
-#include "nodes/makefuncs.h"
-#include "optimizer/optimizer.h"
-#include "parser/parse_coerce.h"
-#include "parser/parse_collate.h"
-#include "parser/parse_expr.h"
-#include "parser/parse_relation.h"
-#include "tcop/utility.h"
-#include "utils/acl.h"
 #include "utils/lsyscache.h"
-#include "utils/memutils.h"
 #include "utils/rel.h"
-#include "utils/rls.h"
 
 #include "pg/nontable/sequence.h"
+#include "pg/patch/copy_from.h"
 #include "pg/util/compat.h"
 #include "pg/writeset/across.h"
 #include "pg/writeset/ready.h"
@@ -86,91 +69,14 @@ mgrepl_sequence_concerns_copy(const CopyStmt *stmt)
 	return concerns;
 }
 
-static void
-require_right_to_file(const CopyStmt *stmt)
+static Expr *
+draw_from_block(Relation table, int column)
 {
-	if (stmt->filename == NULL)
-		return;
-	if (stmt->is_program && !has_privs_of_role(GetUserId(), ROLE_PG_EXECUTE_SERVER_PROGRAM))
-		ereport(ERROR,
-				(errcode(ERRCODE_INSUFFICIENT_PRIVILEGE),
-				 errmsg("must be superuser or have privileges of the pg_execute_server_program role to COPY to or from an external program"),
-				 errhint("Anyone can COPY to stdout or from stdin. "
-						 "psql's \\copy command also works for anyone.")));
-	if (!stmt->is_program && !has_privs_of_role(GetUserId(), ROLE_PG_READ_SERVER_FILES))
-		ereport(ERROR,
-				(errcode(ERRCODE_INSUFFICIENT_PRIVILEGE),
-				 errmsg("must be superuser or have privileges of the pg_read_server_files role to COPY from a file"),
-				 errhint("Anyone can COPY to stdout or from stdin. "
-						 "psql's \\copy command also works for anyone.")));
-}
+	Form_pg_attribute att = TupleDescAttr(RelationGetDescr(table), column);
 
-static void
-require_stored(Relation rel, Node *condition)
-{
-	Bitmapset  *columns = NULL;
-	int			whole = 0 - FirstLowInvalidHeapAttributeNumber;
-
-	pull_varattnos(condition, 1, &columns);
-	for (int i = 1; i <= RelationGetNumberOfAttributes(rel); i++)
-	{
-		Form_pg_attribute att = TupleDescAttr(RelationGetDescr(rel), i - 1);
-
-		if (att->attgenerated && (bms_is_member(whole, columns) || bms_is_member(whole + i, columns)))
-			ereport(ERROR,
-					(errcode(ERRCODE_INVALID_COLUMN_REFERENCE),
-					 errmsg("generated columns are not supported in COPY FROM WHERE conditions"),
-					 errdetail("Column \"%s\" is a generated column.", NameStr(att->attname))));
-	}
-}
-
-static Node *
-transform_condition(ParseState *pstate, ParseNamespaceItem *table, Relation rel, Node *raw)
-{
-	Node	   *condition;
-
-	if (raw == NULL)
+	if (!att->attidentity)
 		return NULL;
-	addNSItemToQuery(pstate, table, false, true, true);
-	condition = coerce_to_boolean(pstate, transformExpr(pstate, raw, EXPR_KIND_COPY_WHERE), "WHERE");
-	assign_expr_collations(pstate, condition);
-	require_stored(rel, condition);
-	condition = eval_const_expressions(NULL, condition);
-	return (Node *) make_ands_implicit((Expr *) canonicalize_qual((Expr *) condition, false));
-}
-
-static void
-require_right_to_table(ParseState *pstate, ParseNamespaceItem *table, Relation rel, const CopyStmt *stmt)
-{
-	Bitmapset  *columns = NULL;
-	ListCell   *lc;
-
-	foreach(lc, CopyGetAttnums(RelationGetDescr(rel), rel, stmt->attlist))
-		columns = bms_add_member(columns, lfirst_int(lc) - FirstLowInvalidHeapAttributeNumber);
-	MgCheckInsert(pstate, table, columns);
-	if (check_enable_rls(RelationGetRelid(rel), InvalidOid, false) == RLS_ENABLED)
-		ereport(ERROR,
-				(errcode(ERRCODE_FEATURE_NOT_SUPPORTED),
-				 errmsg("COPY FROM not supported with row-level security"),
-				 errhint("Use INSERT statements instead.")));
-	if (XactReadOnly && !rel->rd_islocaltemp)
-		PreventCommandIfReadOnly("COPY FROM");
-}
-
-static void
-draw_from_blocks(CopyFromState copy)
-{
-	MemoryContext caller = MemoryContextSwitchTo(copy->copycontext);
-
-	for (int i = 0; i < RelationGetNumberOfAttributes(copy->rel); i++)
-	{
-		Form_pg_attribute att = TupleDescAttr(RelationGetDescr(copy->rel), i);
-		ExprState **value = att->attidentity && !att->attisdropped ? MgCopyDefault(copy, i) : NULL;
-
-		if (value != NULL)
-			*value = ExecInitExpr(mgrepl_sequence_identity(MgIdentitySequence(RelationGetRelid(copy->rel), i + 1, false), att->atttypid), NULL);
-	}
-	MemoryContextSwitchTo(caller);
+	return mgrepl_sequence_identity(MgIdentitySequence(RelationGetRelid(table), column + 1, false), att->atttypid);
 }
 
 typedef struct Work
@@ -190,23 +96,9 @@ copy_rows(void *arg)
 uint64
 mgrepl_sequence_copy(const CopyStmt *stmt, const char *text)
 {
-	ParseState *pstate = make_parsestate(NULL);
-	Relation	rel;
-	ParseNamespaceItem *table;
-	Node	   *condition;
-	Work		work;
+	Work		work = {.copy = mgrepl_copy_from_begin(stmt, text, draw_from_block)};
 
-	pstate->p_sourcetext = text;
-	require_right_to_file(stmt);
-	rel = table_openrv(stmt->relation, RowExclusiveLock);
-	table = addRangeTableEntryForRelation(pstate, rel, RowExclusiveLock, NULL, false, false);
-	condition = transform_condition(pstate, table, rel, stmt->whereClause);
-	require_right_to_table(pstate, table, rel, stmt);
-	work.copy = BeginCopyFrom(pstate, rel, condition, stmt->filename, stmt->is_program, NULL, stmt->attlist, stmt->options);
-	draw_from_blocks(work.copy);
 	mgrepl_across_during(copy_rows, &work);
-	EndCopyFrom(work.copy);
-	table_close(rel, NoLock);
-	free_parsestate(pstate);
+	mgrepl_copy_from_end(work.copy);
 	return work.rows;
 }

@@ -8,18 +8,16 @@
 #include "postgres.h"
 
 #include "access/xact.h"
-#include "catalog/catalog.h"
 #include "catalog/namespace.h"
 #include "catalog/pg_class.h"
 #include "miscadmin.h"
 #include "pgstat.h"
 #include "utils/guc.h"
 #include "utils/lsyscache.h"
-#include "utils/memutils.h"
-#include "utils/pgstat_internal.h"
 
 #include "core/buf.h"
 #include "pg/nontable/table_counts.h"
+#include "pg/patch/row_counts.h"
 #include "pg/util/compat.h"
 #include "pg/writeset/capture_event.h"
 #include "pg/writeset/message_kinds.h"
@@ -32,7 +30,7 @@ static uint32 noted_len;
 void
 mgrepl_table_counts_dropped(void)
 {
-	for (PgStat_TableXactStatus *counts = pgstat_get_xact_stack_level(GetCurrentTransactionNestLevel())->first; counts != NULL; counts = counts->next)
+	for (PgStat_TableXactStatus *counts = mgrepl_row_counts_first(GetCurrentTransactionNestLevel()); counts != NULL; counts = counts->next)
 	{
 		if (counts->truncdropped || get_rel_relkind(MgStatTableId(counts->parent)) != '\0')
 			continue;
@@ -63,7 +61,7 @@ mgrepl_table_counts_capture(void)
 	mg_buf_reset(&body);
 	mg_buf_put_u8(&body, MG_MESSAGE_BALLAST);
 	mg_buf_put_u8(&body, 1);
-	for (PgStat_TableXactStatus *counts = pgstat_get_xact_stack_level(1)->first; counts != NULL; counts = counts->next)
+	for (PgStat_TableXactStatus *counts = mgrepl_row_counts_first(1); counts != NULL; counts = counts->next)
 	{
 		Oid			relid = MgStatTableId(counts->parent);
 
@@ -85,7 +83,7 @@ mgrepl_table_counts_capture(void)
 void
 mgrepl_table_counts_hand_over(void)
 {
-	for (PgStat_TableXactStatus *counts = pgstat_get_xact_stack_level(1)->first; counts != NULL; counts = counts->next)
+	for (PgStat_TableXactStatus *counts = mgrepl_row_counts_first(1); counts != NULL; counts = counts->next)
 		if (travels(counts))
 		{
 			counts->tuples_inserted = counts->tuples_updated = counts->tuples_deleted = 0;
@@ -112,28 +110,6 @@ mgrepl_table_counts_note(mg_reader *r)
 		return;					/* nothing but its size */
 	noted = r->p;
 	noted_len = mg_reader_left(r);
-}
-
-/* As PostgreSQL does it for the first row that a transaction changes. */
-static PgStat_TableXactStatus *
-counts_of(Oid relid)
-{
-	bool		shared = IsSharedRelation(relid);
-	PgStat_TableStatus *table = pgstat_prep_pending_entry(PGSTAT_KIND_RELATION, shared ? InvalidOid : MyDatabaseId, relid, NULL)->pending;
-
-	MgStatTableId(table) = relid;
-	MgStatTableIsShared(table) = shared;
-	if (table->trans == NULL)
-	{
-		PgStat_SubXactStatus *all = pgstat_get_xact_stack_level(1);
-
-		table->trans = MemoryContextAllocZero(TopTransactionContext, sizeof(PgStat_TableXactStatus));
-		table->trans->nest_level = 1;
-		table->trans->parent = table;
-		table->trans->next = all->first;
-		all->first = table->trans;
-	}
-	return table->trans;
 }
 
 void
@@ -168,7 +144,7 @@ mgrepl_table_counts_take(void)
 		relid = OidIsValid(namespace) ? get_relname_relid(name, namespace) : InvalidOid;
 		if (OidIsValid(relid))
 		{
-			PgStat_TableXactStatus *to = counts_of(relid);
+			PgStat_TableXactStatus *to = mgrepl_row_counts_of(relid);
 
 			to->tuples_inserted = from.tuples_inserted;
 			to->tuples_updated = from.tuples_updated;

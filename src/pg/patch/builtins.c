@@ -19,8 +19,9 @@
 
 #include "core/base.h"
 #include "pg/patch/builtins.h"
+#include "pg/patch/patches.h"
 
-static Oid	replaced[MG_REPLACEMENTS_MAX];
+static MgReplacement replaced[MG_REPLACEMENTS_MAX];
 static int	n_replaced = 0;
 
 /* CREATE FUNCTION ... LANGUAGE internal gives a built-in function another name. */
@@ -45,7 +46,7 @@ mgrepl_builtins_is_replaced(Oid function)
 	Oid			builtin = builtin_behind(function);
 
 	for (int i = 0; i < n_replaced; i++)
-		if (replaced[i] == builtin)
+		if (replaced[i].function == builtin)
 			return true;
 	return false;
 }
@@ -111,9 +112,17 @@ mgrepl_builtins_replace(const MgReplacement *list, int n)
 
 		/* Replacements call the original by name, so a second one would disable the first. */
 		for (int j = 0; j < n_replaced; j++)
-			if (replaced[j] == list[i].function)
+			if (replaced[j].function == list[i].function)
 				elog(FATAL, "built-in function \"%s\" is replaced twice", entry->funcName);
-		mgrepl_builtins_overwrite(&entry->func, &list[i].by, sizeof(entry->func));
-		replaced[n_replaced++] = list[i].function;
+		if (!mgrepl_patch_is_disabled(MG_PATCH_BUILTINS))
+			mgrepl_builtins_overwrite(&entry->func, &list[i].by, sizeof(entry->func));
+		replaced[n_replaced++] = list[i];
 	}
+}
+
+const MgReplacement *
+mgrepl_builtins_replacements(int *n)
+{
+	*n = n_replaced;
+	return replaced;
 }

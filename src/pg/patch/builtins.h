@@ -8,6 +8,7 @@
  * rights see the function itself.  Calls from SQL and by the fast-path protocol come
  * here; C code that calls PostgreSQL's function by its name does not (but see library_calls.h).
  *
+ * Probe: builtins.
  * Tests: test/t/replication/078_sequences.pl (including JIT), test/t/setup/160_startup_checks.pl.
  */
 #ifndef MGREPL_BUILTINS_H
@@ -24,8 +25,11 @@ typedef struct MgReplacement
 	PGFunction	by;				/* may call PostgreSQL's own, by its name */
 } MgReplacement;
 
-/* From _PG_init only.  Replacing a function a second time is a FATAL error. */
+/* Affects this process and its children.  Replacing a function a second time is a FATAL error. */
 extern void mgrepl_builtins_replace(const MgReplacement *list, int n);
+
+/* Returns all replacements so far. */
+extern const MgReplacement *mgrepl_builtins_replacements(int *n);
 
 /* From the needs_fmgr hook: returns true if a call of this function reaches a replacement. */
 extern bool mgrepl_builtins_is_replaced(Oid function);

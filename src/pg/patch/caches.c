@@ -1,7 +1,7 @@
 /*
  * pg/patch/caches.c - modifies entries in this process's catalog, relation and type caches.
  *
- * The test compiles this file by itself, so it must not call other parts of mgrepl.
+ * The test compiles this file with only patches.c, so it must not call other parts of mgrepl.
  */
 #include "postgres.h"
 
@@ -21,6 +21,7 @@
 #include "utils/typcache.h"
 
 #include "pg/patch/caches.h"
+#include "pg/patch/patches.h"
 
 /* True if a cached row of pg_tablespace may point into a caller's memory. */
 static bool has_granted = false;
@@ -81,6 +82,8 @@ mgrepl_cache_reset_partitioning(Relation table)
 void
 mgrepl_cache_reset_index_expressions(Relation index)
 {
+	if (mgrepl_patch_is_disabled(MG_PATCH_CACHES))
+		return;
 	index->rd_indexprs = NIL;
 	index->rd_indpred = NIL;
 }
@@ -140,6 +143,23 @@ mgrepl_cache_renew_range_functions(Oid range, MgFunctionChanged changed, uint64 
 
 	renew_function(&type->rng_cmp_proc_finfo, changed, since);
 	renew_function(&type->rng_subdiff_finfo, changed, since);
+}
+
+static Datum
+first_is_less(PG_FUNCTION_ARGS)
+{
+	PG_RETURN_INT32(-1);
+}
+
+/* Assumes that the constructors use only the entry that is passed to them. */
+TypeCacheEntry
+mgrepl_cache_unchecked_range(const TypeCacheEntry *range)
+{
+	TypeCacheEntry copy = *range;
+
+	copy.rng_cmp_proc_finfo.fn_addr = first_is_less;
+	copy.rng_canonical_finfo.fn_oid = InvalidOid;
+	return copy;
 }
 
 /*

@@ -5,6 +5,7 @@
  * affect no other process.  caches.c states the assumption behind each one; the callers in
  * pg/ddl/ decide when a change is needed.  Relations must be open.
  *
+ * Probe: caches.
  * Tests: test/t/replication/178_caches.pl.
  */
 #ifndef MGREPL_PATCH_CACHES_H
@@ -14,6 +15,7 @@
 
 #include "nodes/pg_list.h"
 #include "utils/relcache.h"
+#include "utils/typcache.h"
 
 /* ---- catalog cache ---- */
 
@@ -55,6 +57,9 @@ extern void mgrepl_cache_renew_index_functions(Relation index, MgFunctionChanged
 
 /* Looks up the comparison and subtype_diff functions of a range type again, if they changed. */
 extern void mgrepl_cache_renew_range_functions(Oid range, MgFunctionChanged changed, uint64 since);
+
+/* Returns a copy of a range type's entry, with which any bounds are in order and canonical. */
+extern TypeCacheEntry mgrepl_cache_unchecked_range(const TypeCacheEntry *range);
 
 /* ---- simulated invalidations ---- */
 

@@ -8,6 +8,7 @@
 #include "utils/memutils.h"
 
 #include "pg/patch/cancel_packet.h"
+#include "pg/patch/patches.h"
 #include "pg/util/compat.h"
 
 static const MemoryContextMethods *standard = NULL;
@@ -36,6 +37,8 @@ allocate(MG_ALLOC_PARAMETERS)
 void
 mgrepl_cancel_packet_install(void)
 {
+	if (mgrepl_patch_is_disabled(MG_PATCH_CANCEL_PACKET))
+		return;
 	standard = TopMemoryContext->methods;
 	watching = *standard;
 	watching.alloc = allocate;

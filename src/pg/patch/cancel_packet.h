@@ -5,6 +5,7 @@
  * message, with one spare byte, in PostmasterContext (15, 16) or TopMemoryContext (17, 18).  This
  * module wraps the allocation method of both contexts until the process has a PGPROC.
  *
+ * Probe: cancel_packet.
  * Test: test/t/monitoring/294_sessions.pl.
  */
 #ifndef MGREPL_PATCH_CANCEL_PACKET_H

@@ -9,6 +9,7 @@
 #include "utils/memutils.h"
 
 #include "pg/patch/decoding.h"
+#include "pg/patch/patches.h"
 #include "pg/util/compat.h"
 
 Node *
@@ -45,7 +46,8 @@ mgrepl_decoding_take_context(void)
 
 	while (context != NULL && strcmp(context->name, "Logical decoding context") != 0)
 		context = context->nextchild;
-	ctx = context != NULL ? first_allocation(context) : NULL;
+	ctx = context != NULL && !mgrepl_patch_is_disabled(MG_PATCH_DECODING) ?
+		first_allocation(context) : NULL;
 	if (ctx == NULL || ctx->context != context || ctx->slot != MyReplicationSlot)
 		elog(ERROR, "mgrepl: could not find the walsender's decoding context");
 	caller = MemoryContextSwitchTo(context);

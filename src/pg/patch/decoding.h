@@ -1,6 +1,7 @@
 /*
  * pg/patch/decoding.h - reaches a walsender's private state.  See docs/decisions/0052.
  *
+ * Probe: decoding.
  * Test: test/t/followers/327_cluster_slots.pl.
  */
 #ifndef MGREPL_PATCH_DECODING_H

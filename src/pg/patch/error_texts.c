@@ -1,11 +1,12 @@
 /*
  * pg/patch/error_texts.c - recognizes PostgreSQL's errors and queries by their text.
  *
- * The test compiles this file by itself, so it must not call other parts of mgrepl.
+ * The test compiles this file with only patches.c, so it must not call other parts of mgrepl.
  */
 #include "postgres.h"
 
 #include "pg/patch/error_texts.h"
+#include "pg/patch/patches.h"
 
 /* Untranslated error messages (ErrorData.message_id) */
 #define MG_TEXT_CANCEL_KEY			"wrong key in cancel request for process %d"
@@ -121,7 +122,8 @@ contains(const char *field, const char *text)
 static bool
 starts_with(const char *field, const char *text)
 {
-	return field != NULL && strncmp(field, text, strlen(text)) == 0;
+	return field != NULL && strncmp(field, text, strlen(text)) == 0 &&
+		!mgrepl_patch_is_disabled(MG_PATCH_ERROR_TEXTS);
 }
 
 bool

@@ -7,6 +7,8 @@
  * test/t/ddl/176_error_texts.pl provokes each error.
  *
  * The predicates do not allocate memory or raise errors, so error context callbacks can use them.
+ *
+ * Probe: error_texts.
  */
 #ifndef MGREPL_PATCH_ERROR_TEXTS_H
 #define MGREPL_PATCH_ERROR_TEXTS_H

@@ -9,6 +9,7 @@
 
 #include "core/base.h"
 #include "pg/patch/guc_records.h"
+#include "pg/patch/patches.h"
 #include "pg/util/compat.h"
 
 /* ---- overridden values ---- */
@@ -161,29 +162,14 @@ mgrepl_guc_report_standby(bool (*when) (void))
 {
 	struct config_generic *standby = MgFindSetting("in_hot_standby");
 
-	if (standby != NULL && standby->vartype == PGC_BOOL)
+	reports_standby = when;
+	if (standby != NULL && standby->vartype == PGC_BOOL && default_read_only == NULL &&
+		!mgrepl_patch_is_disabled(MG_PATCH_GUC_RECORDS))
 	{
-		reports_standby = when;
 		next_show_standby = ((struct config_bool *) standby)->show_hook;
 		((struct config_bool *) standby)->show_hook = show_standby;
 		default_read_only = MgFindSetting("default_transaction_read_only");
 		((struct config_bool *) default_read_only)->show_hook = show_default_read_only;
 		((struct config_bool *) MgFindSetting("transaction_read_only"))->show_hook = show_read_only;
 	}
-}
-
-/* ---- old_snapshot_threshold ---- */
-
-/*
- * old_snapshot_threshold lets VACUUM take away what a query could still read that takes long,
- * which then fails.  An applier reads rows as they are now, however long it takes for a large
- * writeset.
- */
-void
-mgrepl_guc_keep_old_snapshots(void)
-{
-	struct config_int *threshold = (struct config_int *) MgFindSetting("old_snapshot_threshold");
-
-	if (threshold != NULL)		/* before PostgreSQL 17 */
-		*threshold->variable = -1;
 }

@@ -3,6 +3,7 @@
  *
  * internals.c verifies the types and the layout of PostgreSQL's records at start-up.
  *
+ * Probe: guc_records.
  * Tests: test/t/setup/077_start_and_standby.pl (overridden values),
  * test/t/transactions/051_ends_of_commit.pl (log_min_messages), test/t/monitoring/092_balancers.pl
  * (in_hot_standby).
@@ -24,10 +25,7 @@ extern void mgrepl_log_level_install(void);
 /* For that hook: returns true if log_min_messages admits a message of this level to the log. */
 extern bool mgrepl_log_level_includes(int elevel);
 
-/* From _PG_init.  Makes in_hot_standby and transaction_read_only show "on" while when() is true. */
+/* Makes in_hot_standby and transaction_read_only show "on" while when() is true. */
 extern void mgrepl_guc_report_standby(bool (*when) (void));
-
-/* Disables old_snapshot_threshold in this process.  Every applier must call it. */
-extern void mgrepl_guc_keep_old_snapshots(void);
 
 #endif							/* MGREPL_PATCH_GUC_RECORDS_H */

@@ -5,6 +5,7 @@
 
 #include "pg/patch/builtins.h"
 #include "pg/patch/heap_callbacks.h"
+#include "pg/patch/patches.h"
 
 TableAmRoutine mgrepl_heap;
 
@@ -12,5 +13,6 @@ void
 mgrepl_heap_callbacks_replace(const TableAmRoutine *replacement)
 {
 	mgrepl_heap = *GetHeapamTableAmRoutine();
-	mgrepl_builtins_overwrite(GetHeapamTableAmRoutine(), replacement, sizeof(*replacement));
+	if (!mgrepl_patch_is_disabled(MG_PATCH_HEAP_CALLBACKS))
+		mgrepl_builtins_overwrite(GetHeapamTableAmRoutine(), replacement, sizeof(*replacement));
 }

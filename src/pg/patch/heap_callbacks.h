@@ -9,6 +9,7 @@
  * Assumption: the executor, index builds and rewrites call the heap only through this structure.
  * internals.c refuses to start the server if a library loaded later replaces the same callbacks.
  *
+ * Probe: heap_callbacks.
  * Tests: test/t/ddl/072_ddl_corners.pl needs two callbacks, in its cases about deleted rows and
  * about values in another compression.  test/t/locks/200_row_locks.pl needs the others.
  * test/t/setup/160_startup_checks.pl covers other libraries.

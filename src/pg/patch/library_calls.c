@@ -8,6 +8,7 @@
 #include <unistd.h>
 
 #include "pg/patch/library_calls.h"
+#include "pg/patch/patches.h"
 
 typedef struct Request
 {
@@ -83,7 +84,8 @@ mgrepl_library_calls_redirect_in(pg_funcptr_t inside, const MgRedirection *list,
 {
 	Request		request = {list, n, (uintptr_t) inside};
 
-	(void) dl_iterate_phdr(redirect_library, &request);
+	if (!mgrepl_patch_is_disabled(MG_PATCH_LIBRARY_CALLS))
+		(void) dl_iterate_phdr(redirect_library, &request);
 	return request.changed;
 }
 

@@ -6,6 +6,7 @@
  * Every word there that equals the address is assumed to be such a reference, and is overwritten.
  * Libraries that a session loads later are not affected.
  *
+ * Probe: library_calls.
  * Test: test/t/replication/078_sequences.pl.
  */
 #ifndef MGREPL_PATCH_LIBRARY_CALLS_H

@@ -7,6 +7,7 @@
 #include "storage/proc.h"
 
 #include "pg/patch/lock_table.h"
+#include "pg/patch/patches.h"
 
 void
 mgrepl_lock_table_grant(PGPROC *proc, const LockInstanceData *waiter, LOCKMASK conflicts,
@@ -23,7 +24,7 @@ mgrepl_lock_table_grant(PGPROC *proc, const LockInstanceData *waiter, LOCKMASK c
 		proc->waitLockMode == waiter->waitLockMode && is_due(seqno);
 	for (LOCKMODE mode = 1; is_free && mode <= MaxLockMode; mode++)
 		is_free = (conflicts & LOCKBIT_ON(mode)) == 0 || lock->granted[mode] == ignored[mode];
-	if (is_free)
+	if (is_free && !mgrepl_patch_is_disabled(MG_PATCH_LOCK_TABLE))
 	{
 		GrantLock(lock, proc->waitProcLock, proc->waitLockMode);
 		(void) ProcWakeup(proc, PROC_WAIT_STATUS_OK);

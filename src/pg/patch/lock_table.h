@@ -5,6 +5,7 @@
  * tolerates conflicting holders: the processes of a parallel query are such, and prepared
  * transactions get their locks back without a check when the server starts.
  *
+ * Probe: lock_table.
  * Test: test/t/transactions/094_beside_prepared.pl.
  */
 #ifndef MGREPL_PATCH_LOCK_TABLE_H

@@ -24,6 +24,7 @@
 
 #include "pg/patch/builtins.h"
 #include "pg/patch/new_type.h"
+#include "pg/patch/patches.h"
 #include "pg/util/compat.h"
 
 #define FUNCTION_PREFIX "binary_upgrade_"
@@ -217,7 +218,7 @@ mgrepl_new_type_create(Node *stmt, const Oid oids[MG_NEW_TYPES], void (*run) (vo
 	memcpy(values, oids, MG_NEW_TYPES * sizeof(Oid));
 	values[MG_NEW_TYPES] = values[MG_NEW_TYPES + 1] = free_relation_oid();
 	exchange_variables(values);
-	IsBinaryUpgrade = true;
+	IsBinaryUpgrade = !mgrepl_patch_is_disabled(MG_PATCH_NEW_TYPE);
 	PG_TRY();
 	{
 		run(arg);

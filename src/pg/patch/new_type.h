@@ -7,6 +7,7 @@
  * Assumption: PostgreSQL reads all of the variables before it reports that row to
  * object_access_hook, and creates enum labels, indexes and TOAST tables only afterwards.
  *
+ * Probe: new_type.
  * Tests: test/t/ddl/270_type_oids.pl.
  */
 #ifndef MGREPL_PATCH_NEW_TYPE_H

@@ -13,6 +13,7 @@
 #include "utils/memutils.h"
 #include "utils/snapmgr.h"
 
+#include "pg/patch/patches.h"
 #include "pg/patch/portal.h"
 #include "pg/util/compat.h"
 
@@ -34,6 +35,8 @@ mgrepl_portal_replace_transaction(Portal portal)
 	CachedPlan *plan = portal->cplan;
 	void		(*cleanup) (Portal) = portal->cleanup;
 
+	if (mgrepl_patch_is_disabled(MG_PATCH_PORTAL))
+		return;
 	MemoryContextSwitchTo(portal->portalContext);
 	if (portal->queryDesc != NULL)
 		portal->tupDesc = CreateTupleDescCopy(portal->tupDesc); /* it is the executor's */

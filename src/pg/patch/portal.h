@@ -6,6 +6,7 @@
  * it.  These already allow for a change of transaction, because procedures can commit.  See
  * docs/decisions/0021.
  *
+ * Probe: portal.
  * Test: test/t/transactions/212_retry_while_running.pl.
  */
 #ifndef MGREPL_PATCH_PORTAL_H

@@ -5,6 +5,8 @@
 
 #include <signal.h>
 
+#include "access/parallel.h"
+#include "access/xact.h"
 #include "miscadmin.h"
 #include "storage/ipc.h"
 #include "storage/proc.h"
@@ -12,8 +14,8 @@
 #include "utils/timestamp.h"
 #include "utils/wait_event.h"
 
+#include "pg/patch/patches.h"
 #include "pg/patch/process.h"
-#include "pg/util/compat.h"
 #include "pg/util/waits.h"
 
 #define FORCE_AFTER_MS	500
@@ -26,7 +28,8 @@ mgrepl_process_divert_output(const PQcommMethods *methods)
 {
 	const PQcommMethods *previous = PqCommMethods;
 
-	PqCommMethods = methods;
+	if (!mgrepl_patch_is_disabled(MG_PATCH_CLIENT_OUTPUT))
+		PqCommMethods = methods;
 	return previous;
 }
 
@@ -52,43 +55,27 @@ mgrepl_process_filter_cancel(bool (*ignore) (void))
 		elog(ERROR, "mgrepl: too many cancel filters");
 	cancel_filters[n_cancel_filters] = ignore;
 	n_cancel_filters++;
-	pqsignal(SIGINT, handle_cancel);
+	if (!mgrepl_patch_is_disabled(MG_PATCH_CANCEL_SIGNAL))
+		pqsignal(SIGINT, handle_cancel);
 }
 
 void
-mgrepl_process_init_inert_latch(Latch *latch)
+mgrepl_process_set_timestamps(TimestampTz transaction_start, TimestampTz statement_start)
 {
-	InitSharedLatch(latch);
-	latch->is_set = true;
-}
+	int			number = ParallelWorkerNumber;
 
-bool
-mgrepl_process_has_wal_writer_latch(void)
-{
-	Latch	  **known = MgWalWriterLatch();
-
-	return known != NULL;
-}
-
-Latch *
-mgrepl_process_take_wal_writer_latch(Latch *inert)
-{
-	Latch	  **known = MgWalWriterLatch();
-	Latch	   *latch = known != NULL ? *known : NULL;
-
-	if (latch == NULL || latch == inert)
-		return NULL;
-	*known = inert;
-	return latch;
+	/* The only function for this asserts that it runs in a parallel worker. */
+	ParallelWorkerNumber = 0;
+	if (!mgrepl_patch_is_disabled(MG_PATCH_SESSION_STATE))
+		SetParallelStartTimestamps(transaction_start, statement_start);
+	ParallelWorkerNumber = number;
 }
 
 void
-mgrepl_process_restore_wal_writer_latch(Latch *latch)
+mgrepl_process_release_interrupts(void)
 {
-	Latch	  **known = MgWalWriterLatch();
-
-	if (known != NULL)
-		*known = latch;
+	if (!mgrepl_patch_is_disabled(MG_PATCH_HELD_INTERRUPTS))
+		InterruptHoldoffCount = 1;	/* the SIGALRM handler itself holds one */
 }
 
 /*
@@ -108,5 +95,5 @@ mgrepl_process_force_termination(void)
 		pending_since = GetCurrentTimestamp();
 	if (waits != PG_WAIT_IO && waits != PG_WAIT_LWLOCK &&
 		TimestampDifferenceExceeds(pending_since, GetCurrentTimestamp(), FORCE_AFTER_MS))
-		InterruptHoldoffCount = 1;	/* the SIGALRM handler itself holds one */
+		mgrepl_process_release_interrupts();
 }

@@ -1,18 +1,18 @@
 /*
  * pg/patch/process.h - replaces per-process state for which PostgreSQL has no hook.
  *
+ * Probes: client_output, cancel_signal, held_interrupts, session_state.
  * Tests: test/t/transactions/052_retried_statements.pl (client output),
  * test/t/transactions/004_conflicts.pl (cancel requests),
- * test/t/failover/120_what_a_crash_takes_back.pl (WAL writer), test/t/consistency/180_trial.pl
- * (forced termination).
+ * test/t/consistency/180_trial.pl (forced termination).
  */
 #ifndef MGREPL_PATCH_PROCESS_H
 #define MGREPL_PATCH_PROCESS_H
 
 #include "postgres.h"
 
+#include "datatype/timestamp.h"
 #include "libpq/libpq.h"
-#include "storage/latch.h"
 
 /*
  * Routes this backend's protocol messages through "methods" and returns the previous methods.
@@ -36,17 +36,11 @@ extern void mgrepl_process_filter_cancel(bool (*ignore) (void));
  */
 extern void mgrepl_process_force_termination(void);
 
-/* Initializes a shared latch that is permanently set, so that SetLatch() does nothing. */
-extern void mgrepl_process_init_inert_latch(Latch *latch);
+/* Its last step.  After the timeout handler has returned, no interrupts are held. */
+extern void mgrepl_process_release_interrupts(void);
 
-/* Returns true if this PostgreSQL version needs the WAL writer's latch replaced (15 and 16). */
-extern bool mgrepl_process_has_wal_writer_latch(void);
-
-/*
- * Makes committing processes set "inert" instead of the WAL writer's latch, and returns that
- * latch.  Returns NULL if it is already replaced, or the WAL writer has not published it yet.
- */
-extern Latch *mgrepl_process_take_wal_writer_latch(Latch *inert);
-extern void mgrepl_process_restore_wal_writer_latch(Latch *latch);
+/* Sets the results of transaction_timestamp() and statement_timestamp(). */
+extern void mgrepl_process_set_timestamps(TimestampTz transaction_start,
+										  TimestampTz statement_start);
 
 #endif							/* MGREPL_PATCH_PROCESS_H */

@@ -14,6 +14,7 @@
 #include "utils/hsearch.h"
 #include "utils/memutils.h"
 
+#include "pg/patch/patches.h"
 #include "pg/patch/relation_locks.h"
 
 /* The first fields of HTAB, which is private to dynahash.c */
@@ -35,6 +36,14 @@ static void (*on_release) (Oid relid);
 static HTAB *local_locks;
 static LOCALLOCKTAG last_request;
 static bool suspended = false;
+
+/* The callbacks that one lock has caused */
+static struct
+{
+	bool		is_done;
+	int			locks;
+	int			releases;
+}			proof;
 
 static bool
 is_watched(const LOCKTAG *tag)
@@ -59,7 +68,7 @@ forget_failed_request(void)
 static void
 on_subtransaction(SubXactEvent event, SubTransactionId id, SubTransactionId parent, void *arg)
 {
-	if (event == SUBXACT_EVENT_ABORT_SUB)
+	if (event == SUBXACT_EVENT_ABORT_SUB && local_locks != NULL)
 		forget_failed_request();
 }
 
@@ -118,7 +127,10 @@ find_context(const char *name)
 	return context;
 }
 
-/* A new table of the same kind shows the size of an HTAB and its standard functions. */
+/*
+ * Returns NULL if the table is not as expected.  A new table of the same kind shows the size of an
+ * HTAB and its standard functions.
+ */
 static HashHead *
 find_local_locks(void)
 {
@@ -132,10 +144,7 @@ find_local_locks(void)
 		table = (HashHead *) (context->ident - (sample->name - (char *) sample));
 	if (table == NULL || table->context != context || table->name != context->ident ||
 		table->match != sample->match || table->keycopy != sample->keycopy)
-		ereport(FATAL,
-				(errcode(ERRCODE_FEATURE_NOT_SUPPORTED),
-				 errmsg("mgrepl does not support this build of PostgreSQL"),
-				 errdetail("The server's table of local locks is not as mgrepl expects.")));
+		table = NULL;
 	hash_destroy((HTAB *) sample);
 	return table;
 }
@@ -148,9 +157,59 @@ mgrepl_relation_locks_watch(void (*before) (Oid relid, LOCKMODE mode), void (*re
 	RegisterSubXactCallback(on_subtransaction, NULL);
 	on_lock = before;
 	on_release = released;
+	if (table == NULL || mgrepl_patch_is_disabled(MG_PATCH_RELATION_LOCKS))
+		return;
 	local_locks = (HTAB *) table;
 	table->keycopy = copy_key;
 	table->match = compare_keys;
+}
+
+static void
+count_lock(Oid relid, LOCKMODE mode)
+{
+	proof.locks++;
+}
+
+static void
+count_release(Oid relid)
+{
+	proof.releases++;
+}
+
+/* Takes and releases a lock that no other process can hold in a conflicting mode. */
+static void
+prove_callbacks(void)
+{
+	void		(*before) (Oid relid, LOCKMODE mode) = on_lock;
+	void		(*released) (Oid relid) = on_release;
+	LOCKTAG		tag;
+
+	SET_LOCKTAG_RELATION(tag, MyDatabaseId, OID_MAX);
+	tag.locktag_field3 = 1;		/* no real relation's tag uses this field */
+	proof.locks = proof.releases = 0;
+	on_lock = count_lock;
+	on_release = count_release;
+	PG_TRY();
+	{
+		if (LockAcquire(&tag, AccessShareLock, false, true) != LOCKACQUIRE_NOT_AVAIL)
+			(void) LockRelease(&tag, AccessShareLock, false);
+	}
+	PG_FINALLY();
+	{
+		on_lock = before;
+		on_release = released;
+	}
+	PG_END_TRY();
+	proof.is_done = true;
+}
+
+bool
+mgrepl_relation_locks_are_missed(void)
+{
+	if (unlikely(!proof.is_done) && on_lock != NULL && !suspended && IsTransactionState() &&
+		INTERRUPTS_CAN_BE_PROCESSED())
+		prove_callbacks();
+	return proof.is_done && (proof.locks != 1 || proof.releases != 1);
 }
 
 bool

@@ -5,6 +5,7 @@
  * private hash table, and the last LockRelease() ends by removing it.  This module replaces that
  * table's functions for copying and comparing keys (decision 0048).
  *
+ * Probe: relation_locks.
  * Test: test/t/locks/279_writers_wait_for_ddl.pl.
  */
 #ifndef MGREPL_PATCH_RELATION_LOCKS_H
@@ -15,8 +16,8 @@
 #include "storage/lockdefs.h"
 
 /*
- * Call this at most once in a process.  Raises FATAL if the table is not as expected.  Both
- * callbacks concern only user relations of the current database, in a running transaction.
+ * Call this at most once in a process.  Both callbacks concern only user relations of the current
+ * database, in a running transaction.
  *
  * before() precedes the request for a mode that the process does not hold, even a conditional
  * request.  It can wait and raise errors, but may lock only system catalogs.
@@ -25,6 +26,12 @@
  */
 extern void mgrepl_relation_locks_watch(void (*before) (Oid relid, LOCKMODE mode),
 										void (*released) (Oid relid));
+
+/*
+ * Returns true if the callbacks were requested, but do not run in this process.  The first call in
+ * a running transaction finds that out by taking a lock.
+ */
+extern bool mgrepl_relation_locks_are_missed(void);
 
 /* ConditionalLockRelationOid() without before(), so that it never waits */
 extern bool mgrepl_try_lock_relation(Oid relid, LOCKMODE mode);

@@ -11,6 +11,7 @@
 #include "utils/memutils.h"
 #include "utils/snapmgr.h"
 
+#include "pg/patch/patches.h"
 #include "pg/patch/statement_start.h"
 #include "pg/util/compat.h"
 
@@ -83,6 +84,8 @@ mgrepl_statement_start_watch(void (*callback) (void))
 	if (on_start != NULL)
 		return;
 	on_start = callback;
+	if (mgrepl_patch_is_disabled(MG_PATCH_STATEMENT_START))
+		return;
 	standard = TopMemoryContext->methods;
 	top_methods = transaction_methods = *standard;
 	top_methods.alloc = allocate_at_top;

@@ -10,6 +10,7 @@
  * Assumptions: the element has the size of three pointers and is allocated before the snapshot is
  * copied.  A new transaction allocates in TopMemoryContext after it has created its own context.
  *
+ * Probe: statement_start.
  * Test: test/t/transactions/207_current_reads.pl.
  */
 #ifndef MGREPL_PATCH_STATEMENT_START_H

@@ -10,6 +10,7 @@
 #include "storage/procarray.h"
 #include "utils/snapmgr.h"
 
+#include "pg/patch/patches.h"
 #include "pg/patch/wide_snapshot.h"
 
 #define PID_LINE	"pid:"
@@ -17,6 +18,8 @@
 void
 mgrepl_wide_snapshot_enable(void)
 {
+	if (mgrepl_patch_is_disabled(MG_PATCH_WIDE_SNAPSHOT))
+		return;
 	LWLockAcquire(ProcArrayLock, LW_EXCLUSIVE);
 	MyProc->statusFlags |= PROC_AFFECTS_ALL_HORIZONS;
 	ProcGlobal->statusFlags[MyProc->pgxactoff] = MyProc->statusFlags;

@@ -3,7 +3,10 @@
  *
  * PostgreSQL refuses such an import because a session's xmin protects rows only in its own
  * database.  The exporter of a wide snapshot protects them in all databases, as a walsender does.
- * Decision 0043; tested by test/t/databases/244_databases_copied.pl.
+ * See decision 0043.
+ *
+ * Probe: wide_snapshot.
+ * Test: test/t/databases/244_databases_copied.pl.
  */
 #ifndef MGREPL_WIDE_SNAPSHOT_H
 #define MGREPL_WIDE_SNAPSHOT_H

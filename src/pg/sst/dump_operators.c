@@ -1,10 +1,8 @@
 /*
  * pg/sst/dump_operators.c - see dump_operators.h.
  *
- * How: a loan is a second row of pg_operator, with the operator's own OID and the schema pg_catalog.  Only
- * the index of names knows that row.  The parser takes the OID from it and goes on with the real row, so
- * expressions and dependencies are those of the donor.  The row is deleted by the transaction that has
- * made it: no other session ever sees it.
+ * The operators are lent by pg/patch/operator_loan.h.  If pg_catalog has another operator of the same
+ * name and types, the comparison with the donor shows it.
  *
  * Rejected: a search_path with the operators' schemas.  Every role that may create something there could
  * offer a function or an operator that fits better than the donor's, and a superuser would run it.  Functions
@@ -12,25 +10,17 @@
  */
 #include "postgres.h"
 
-#include "access/genam.h"
-#include "access/heapam.h"
 #include "access/htup_details.h"
-#include "access/table.h"
 #include "access/xact.h"
-#include "catalog/index.h"
-#include "catalog/indexing.h"
 #include "catalog/namespace.h"
-#include "catalog/pg_namespace.h"
-#include "catalog/pg_operator.h"
 #include "catalog/pg_type.h"
 #include "executor/spi.h"
 #include "miscadmin.h"
 #include "nodes/makefuncs.h"
 #include "parser/parse_type.h"
 #include "utils/builtins.h"
-#include "utils/rel.h"
-#include "utils/syscache.h"
 
+#include "pg/patch/operator_loan.h"
 #include "pg/sst/dump_operators.h"
 
 #define LISTED_TABLE "donor_operators"
@@ -118,39 +108,6 @@ listed_operators(const RangeVar *whole)
 	return operators;
 }
 
-/* Returns the row; NULL if pg_catalog has such an operator.  If that is another one, the comparison with the donor tells. */
-static HeapTuple
-lend(Oid operator)
-{
-	HeapTuple	loan = SearchSysCacheCopy1(OPEROID, ObjectIdGetDatum(operator));
-	Form_pg_operator form;
-	Datum		key[4];
-	bool		nulls[4] = {false, false, false, false};
-	Relation	catalog;
-	Relation	names;
-
-	if (!HeapTupleIsValid(loan))
-		elog(ERROR, "mgrepl: cache lookup failed for operator %u", operator);
-	form = (Form_pg_operator) GETSTRUCT(loan);
-	form->oprnamespace = PG_CATALOG_NAMESPACE;
-	key[0] = NameGetDatum(&form->oprname);
-	key[1] = ObjectIdGetDatum(form->oprleft);
-	key[2] = ObjectIdGetDatum(form->oprright);
-	key[3] = ObjectIdGetDatum(form->oprnamespace);
-	if (SearchSysCacheExists4(OPERNAMENSP, key[0], key[1], key[2], key[3]))
-		return NULL;
-
-	/* The lock stays: a REINDEX must not meet the row while it lives. */
-	catalog = table_open(OperatorRelationId, RowExclusiveLock);
-	names = index_open(OperatorNameNspIndexId, RowExclusiveLock);
-	simple_heap_insert(catalog, loan);
-	(void) index_insert(names, key, nulls, &loan->t_self, catalog, UNIQUE_CHECK_YES, false, BuildIndexInfo(names));
-	index_close(names, NoLock);
-	table_close(catalog, NoLock);
-	CommandCounterIncrement();
-	return loan;
-}
-
 List *
 mgrepl_dump_lend_operators(Node *statement)
 {
@@ -163,26 +120,6 @@ mgrepl_dump_lend_operators(Node *statement)
 		!OidIsValid(RangeVarGetRelid(makeRangeVar("pg_temp", LISTED_TABLE, -1), NoLock, true)))
 		return NIL;
 	foreach(lc, listed_operators(whole))
-	{
-		HeapTuple	loan = lend(lfirst_oid(lc));
-
-		if (loan != NULL)
-			loans = lappend(loans, loan);
-	}
+		loans = mgrepl_operator_lend(loans, lfirst_oid(lc));
 	return loans;
-}
-
-void
-mgrepl_dump_end_loans(List *loans)
-{
-	Relation	catalog;
-	ListCell   *lc;
-
-	if (loans == NIL)
-		return;
-	catalog = table_open(OperatorRelationId, RowExclusiveLock);
-	foreach(lc, loans)
-		CatalogTupleDelete(catalog, &((HeapTuple) lfirst(lc))->t_self);
-	table_close(catalog, NoLock);
-	CommandCounterIncrement();
 }

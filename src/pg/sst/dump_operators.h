@@ -15,10 +15,7 @@
 
 #include "nodes/pg_list.h"
 
-/* Before a statement of the session that loads a dump.  Returns the loans; a rollback ends them, too. */
+/* Before a statement of the session that loads a dump.  Returns the loans for mgrepl_operator_end_loans(). */
 extern List *mgrepl_dump_lend_operators(Node *statement);
-
-/* Behind that statement, in the same transaction. */
-extern void mgrepl_dump_end_loans(List *loans);
 
 #endif							/* MGREPL_DUMP_OPERATORS_H */

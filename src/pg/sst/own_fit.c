@@ -32,10 +32,12 @@
 #include "pg/ddl/reconcile/reindex.h"
 #include "pg/node/database_map.h"
 #include "pg/node/error.h"
+#include "pg/node/self_test.h"
 #include "pg/node/shmem.h"
 #include "pg/patch/error_texts.h"
 #include "pg/sst/collations.h"
 #include "pg/sst/own_fit.h"
+#include "pg/sst/timeline.h"
 #include "pg/util/clock.h"
 #include "pg/util/compat.h"
 #include "pg/util/guc.h"
@@ -168,12 +170,6 @@ mgrepl_fit_poll(void)
 	if (is_due)
 		(void) mgrepl_work_start((MgWork) {.kind = &checker,.database = MyDatabaseId}, NULL);
 	return fit;
-}
-
-void
-mgrepl_fit_waive(void)
-{
-	publish(MG_FIT_STATE_YES, "", "");
 }
 
 void
@@ -398,7 +394,18 @@ refresh_all(List *stale, mg_trouble *trouble)
 }
 
 static bool
-check(mg_trouble *trouble)
+patches_work(mg_trouble *trouble)
+{
+	bool		good;
+
+	StartTransactionCommand();
+	good = mgrepl_self_test_passes(mgrepl_timeline_was_missed(), trouble);
+	AbortCurrentTransaction();
+	return good;
+}
+
+static bool
+check_data(mg_trouble *trouble)
 {
 	Inspection	result;
 	List	   *stale = NIL;
@@ -422,7 +429,10 @@ mgrepl_fit_main(const MgWork *work)
 	{
 		mg_trouble	trouble;
 
-		if (check(&trouble))
+		/* Data that belongs to no cluster may have any needs. */
+		if (patches_work(&trouble) &&
+			(pg_atomic_read_u32(&mgrepl_shared->clustered) != MG_CLUSTERED_YES ||
+			 check_data(&trouble)))
 			publish(MG_FIT_STATE_YES, "", "");
 		else
 			publish(MG_FIT_STATE_NO, trouble.error, trouble.hint);

@@ -1,6 +1,7 @@
 /*
- * pg/sst/own_fit.h - checks that this server fits its own data (sst/fit.h), and rebuilds indexes
- * whose collations have changed (pg/sst/collations.h).
+ * pg/sst/own_fit.h - checks that this server passes the self-test (pg/node/self_test.h) and fits
+ * its own data (sst/fit.h), and rebuilds indexes whose collations have changed
+ * (pg/sst/collations.h).
  *
  * A background worker, the *checker*, does the work, and visits each replicated database.  The
  * provider starts the node only after the result YES, which holds until the server stops.
@@ -47,9 +48,6 @@ extern mg_here mgrepl_fit_here(void);
  */
 extern MgFit mgrepl_fit_poll(void);
 extern void mgrepl_fit_stop(void);
-
-/* For the provider, if the data belongs to no cluster: sets the result YES without a check. */
-extern void mgrepl_fit_waive(void);
 
 /*
  * For a provider that could not connect to the main database, with its row of pg_database.  If the

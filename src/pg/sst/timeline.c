@@ -4,8 +4,7 @@
  * How: PostgreSQL ends an archive recovery in a new timeline, the first behind the recovered one
  * that has no history file.  So the copy is recovered as from an empty archive, and for that search
  * recoveryTargetTLI is the last number that is taken.  What this node's settings say of recoveries is
- * meant for others: the process that recovers has its own.  PostgreSQL has no hook there but
- * that for the log, which is asked for all of it (pg/patch/guc_records.h).
+ * meant for others: the process that recovers has its own (pg/patch/recovery.h).
  *
  * When: the note lies in the copy itself, beside its control file, and comes into its place with
  * it.  It holds until that says a later timeline, so the recovery can be interrupted anywhere,
@@ -32,6 +31,7 @@
 #include "utils/guc.h"
 
 #include "host/os/statefile.h"
+#include "pg/patch/recovery.h"
 #include "pg/sst/timeline.h"
 
 #define NOTE			"global/pgsql_tmp.mgrepl_timeline"	/* a name that base backups leave out */
@@ -39,11 +39,8 @@
 #define RECOVERY_SIGNAL "recovery.signal"
 #define STANDBY_SIGNAL	"standby.signal"
 
-/* True if the server was started on a fresh copy of the data of a donor. */
-static bool recovers_copy = false;
-
-/* In the startup process: the last number that is taken, if it must choose a timeline; else 0. */
-static TimeLineID search_from = 0;
+/* True if the server was started with a note, and not as a standby. */
+static bool must_recover = false;
 
 /* The last number that is taken, of the note in the data directory; 0: there is none. */
 static TimeLineID
@@ -149,8 +146,10 @@ static void
 finish(int code, Datum cut)
 {
 	char		history[MAXFNAMELEN];
+	bool		unused;
 
-	if (code != 0 || RecoveryInProgress())
+	/* If the timeline is wrong, the note stays and the self-test fails. */
+	if (code != 0 || RecoveryInProgress() || GetWALInsertionTimeLine() <= read_note(&unused))
 		return;
 	if (DatumGetBool(cut))
 		cut_history(GetWALInsertionTimeLine());
@@ -206,7 +205,7 @@ ask_for_timeline(void)
 				 errhint("Check the disk of the data directory, and start the server again.")));
 	ereport(LOG, (errmsg("mgrepl: recovering the new data into a new timeline")));
 
-	search_from = taken;
+	mgrepl_recovery_skip_timelines(taken);
 	override("restore_command", "false");
 	override("recovery_target_timeline", "current");
 	forget_target();
@@ -215,37 +214,12 @@ ask_for_timeline(void)
 	override("hot_standby", "off"); /* nobody reads before it is a node again, and max_connections may differ from the donor's */
 }
 
-/*
- * PerformWalRecovery() always logs, and by then the timelines to replay are fixed.  StartupXLOG()
- * next logs the number that it has selected, before it writes the parent into the history file.
- */
-static void
-steer_search(const char *function)
+bool
+mgrepl_timeline_was_missed(void)
 {
-	static TimeLineID parent = 0;
+	bool		cut;
 
-	if (parent == 0 && strcmp(function, "PerformWalRecovery") == 0)
-	{
-		parent = recoveryTargetTLI;
-		recoveryTargetTLI = search_from;
-	}
-	else if (parent != 0 && strcmp(function, "StartupXLOG") == 0)
-		recoveryTargetTLI = parent;
-}
-
-/* The startup process begins by saying how the server was shut down. */
-void
-mgrepl_timeline_on_message(const ErrorData *edata)
-{
-	static bool begun = false;
-
-	if (recovers_copy && MyBackendType == B_STARTUP && !begun)
-	{
-		begun = true;
-		ask_for_timeline();
-	}
-	if (search_from != 0 && edata->funcname != NULL)
-		steer_search(edata->funcname);
+	return must_recover && read_note(&cut) != 0;
 }
 
 void
@@ -253,6 +227,7 @@ mgrepl_timeline_install(void)
 {
 	if (!IsPostmasterEnvironment || access(NOTE, F_OK) != 0)
 		return;
-	recovers_copy = true;
+	must_recover = access(STANDBY_SIGNAL, F_OK) != 0;
+	mgrepl_recovery_watch(ask_for_timeline);
 	override("archive_cleanup_command", "");	/* the checkpointer's */
 }

@@ -23,7 +23,7 @@ extern void mgrepl_timeline_request(const char *data, TimeLineID timeline);
 /* From _PG_init: a copy is recovered in this way. */
 extern void mgrepl_timeline_install(void);
 
-/* From the emit_log hook, for every message, including those that are kept out of the log. */
-extern void mgrepl_timeline_on_message(const ErrorData *edata);
+/* After recovery: returns true if the server has not finished a requested change of timeline. */
+extern bool mgrepl_timeline_was_missed(void);
 
 #endif							/* MGREPL_TIMELINE_H */

@@ -52,6 +52,7 @@
 #include "pg/node/shmem.h"
 #include "pg/patch/portal.h"
 #include "pg/patch/process.h"
+#include "pg/patch/transaction.h"
 #include "pg/submit/confirm.h"
 #include "pg/submit/reservation.h"
 #include "pg/submit/retry.h"
@@ -856,7 +857,7 @@ run_again(void)
 		forget_answer();
 		disable_timeout(STATEMENT_TIMEOUT, false);
 		take_loss();
-		mgrepl_portal_roll_back();
+		mgrepl_transaction_roll_back_at_commit();
 		running = true;
 	} while (!try_again(dest));
 	running = false;

@@ -4,6 +4,9 @@
  * Transparent mode waits before a statement is analyzed (pg/patch/statement_start.h), or before a
  * utility statement runs.  mgrepl.sync_wait waits in the planner and executor hooks.  These also
  * serve transparent mode for transactions that begin inside a statement, as in a procedure.
+ *
+ * Current rows do not depend on that patch.  If it has missed a client's statement, the executor
+ * hook waits.  The statement may then have failed to find a new table, which is a visible error.
  */
 #include "postgres.h"
 
@@ -16,7 +19,6 @@
 #include "tcop/tcopprot.h"
 #include "utils/acl.h"
 #include "utils/inval.h"
-#include "utils/memutils.h"
 #include "utils/snapmgr.h"
 
 #include "host/os/clock.h"
@@ -24,6 +26,7 @@
 #include "pg/node/error.h"
 #include "pg/node/order.h"
 #include "pg/node/shmem.h"
+#include "pg/patch/snapshots.h"
 #include "pg/patch/statement_start.h"
 #include "pg/submit/read_index.h"
 #include "pg/submit/reservation.h"
@@ -37,28 +40,6 @@
 /* Logins and monitoring statements wait this long, so that a node that lags can be inspected. */
 #define BRIEF_WAIT_MS	1000
 #define LOCK_WAIT_MS	100		/* for a statement that only takes an advisory lock */
-
-/*
- * PostgreSQL takes a statement's snapshot before any hook.  Nothing has been read by it
- * yet, and all that hold it hold this one copy.  Its xmin stays, by which others are
- * told what is still needed: what has ended since is in no list.
- */
-static void
-renew_snapshot(Snapshot snapshot, Snapshot latest)
-{
-	Size		count = (Size) latest->xcnt + latest->subxcnt + 1;
-	TransactionId *xids = MemoryContextAlloc(TopTransactionContext, count * sizeof(TransactionId));
-
-	MG_ASSERT(snapshot->copied);
-	memcpy(xids, latest->xip, latest->xcnt * sizeof(TransactionId));
-	memcpy(xids + latest->xcnt, latest->subxip, latest->subxcnt * sizeof(TransactionId));
-	snapshot->xmax = latest->xmax;
-	snapshot->xip = xids;
-	snapshot->xcnt = latest->xcnt;
-	snapshot->subxip = xids + latest->xcnt;
-	snapshot->subxcnt = latest->subxcnt;
-	snapshot->suboverflowed = latest->suboverflowed;
-}
 
 /*
  * Once for a session.  It is no error: the setting comes with the files and the roles of the node
@@ -97,7 +78,7 @@ static bool
 can_wait_late(void)
 {
 	if (!IsolationUsesXactSnapshot() && !IsInParallelMode() &&
-		(!ActiveSnapshotSet() || GetActiveSnapshot()->regd_count <= 1))
+		(!ActiveSnapshotSet() || mgrepl_snapshot_registrations(GetActiveSnapshot()) <= 1))
 		return true;
 	if (mgrepl_xact()->warned_too_late || !mgrepl_sync_wait)
 		return false;
@@ -265,10 +246,10 @@ renew_snapshots(void)
 		latest = GetSerializableTransactionSnapshot(latest);
 	}
 	if (ActiveSnapshotSet())
-		renew_snapshot(GetActiveSnapshot(), latest);
+		mgrepl_snapshot_renew(GetActiveSnapshot(), latest);
 	/* The next statements, and those of functions, take copies of this one. */
 	if (IsolationUsesXactSnapshot())
-		renew_snapshot(GetTransactionSnapshot(), latest);
+		mgrepl_snapshot_renew(GetTransactionSnapshot(), latest);
 }
 
 void
@@ -288,9 +269,13 @@ mgrepl_sync_wait_in_command(void)
 	return in_command;
 }
 
+/* The statement timestamp of the last message that began a statement; 0: none is watched. */
+static TimestampTz announced_at = 0;
+
 static void
 begin_statement(void)
 {
+	announced_at = GetCurrentStatementStartTimestamp();
 	if (!mgrepl_is_transparent() || (IsolationUsesXactSnapshot() && mgrepl_xact()->has_read) ||
 		mgrepl_unlocked_skips_wait() || !wait_for_cluster(false) || !FirstSnapshotSet)
 		return;
@@ -303,12 +288,26 @@ begin_statement(void)
 void
 mgrepl_sync_wait_follow_mode(void)
 {
-	if (mgrepl_is_transparent() && MyBackendType == B_BACKEND)
-		mgrepl_statement_start_watch(begin_statement);
+	if (!mgrepl_is_transparent() || MyBackendType != B_BACKEND)
+		return;
+	if (announced_at == 0)
+		announced_at = GetCurrentStatementStartTimestamp();
+	mgrepl_statement_start_watch(begin_statement);
 }
 
-void
-mgrepl_sync_wait_begin_reading(void)
+/* The client's own query is the only user of its snapshot, so it can get another one. */
+static void
+replace_snapshot(QueryDesc *query)
+{
+	PopActiveSnapshot();
+	PushCopiedSnapshot(GetTransactionSnapshot());
+	UnregisterSnapshot(query->snapshot);
+	query->snapshot = RegisterSnapshot(GetActiveSnapshot());
+}
+
+/* "missed" is a client's query at READ COMMITTED that has not waited yet, or NULL. */
+static void
+begin_reading(QueryDesc *missed)
 {
 	bool		is_late = mgrepl_xact()->has_read;
 
@@ -333,8 +332,50 @@ mgrepl_sync_wait_begin_reading(void)
 				 errdetail("The statement was planned before this node had caught up, and an "
 						   "object that the plan depends on has changed."),
 				 errhint("Retry the transaction.")));
-	if (ActiveSnapshotSet())
+	if (missed != NULL)
+		replace_snapshot(missed);
+	else if (ActiveSnapshotSet())
 		renew_snapshots();
+}
+
+void
+mgrepl_sync_wait_begin_reading(void)
+{
+	begin_reading(NULL);
+}
+
+/*
+ * Is this the query of a client's portal, although no statement has begun since the message that
+ * created the portal?  Other portals have a text of their own, or are named and invisible.
+ */
+static bool
+was_missed(const QueryDesc *query)
+{
+	Portal		portal = ActivePortal;
+
+	return portal != NULL && unlikely(announced_at < portal->creation_time) && announced_at != 0 &&
+		mgrepl_is_transparent() && MyBackendType == B_BACKEND && !in_command &&
+		query->sourceText == portal->sourceText && (portal->visible || portal->name[0] == '\0') &&
+		debug_query_string != NULL && strcmp(debug_query_string, portal->sourceText) == 0;
+}
+
+void
+mgrepl_sync_wait_before_query(QueryDesc *query)
+{
+	QueryDesc  *missed = NULL;
+
+	if (was_missed(query))
+	{
+		(void) pg_atomic_fetch_add_u64(&mgrepl_shared->missed_statements, 1);
+		announced_at = ActivePortal->creation_time;
+		if (!IsolationUsesXactSnapshot())
+		{
+			mgrepl_xact()->has_read = mgrepl_xact()->has_waited = false;
+			if (query->snapshot == GetActiveSnapshot() && ActivePortal->portalSnapshot == NULL)
+				missed = query;
+		}
+	}
+	begin_reading(missed);
 }
 
 void
@@ -358,8 +399,8 @@ mgrepl_sync_wait_login(const char *role)
 }
 
 /* These must also work on a node that lags.  COMMIT PREPARED has a wait of its own. */
-static bool
-concerns_only_session(const Node *parsetree)
+bool
+mgrepl_sync_wait_concerns_only_session(const Node *parsetree)
 {
 	const char *name;
 
@@ -416,7 +457,7 @@ mgrepl_sync_wait_enter_utility(const Node *parsetree, ProcessUtilityContext cont
 	bool		outer = in_command;
 
 	if (mgrepl_is_transparent() && context == PROCESS_UTILITY_TOPLEVEL && !in_command &&
-		!concerns_only_session(parsetree))
+		!mgrepl_sync_wait_concerns_only_session(parsetree))
 		begin_statement();
 	in_command |= !mgrepl_sync_wait_runs_queries(parsetree) && !IsA(parsetree, TransactionStmt) &&
 		!IsA(parsetree, DeclareCursorStmt) && !IsA(parsetree, FetchStmt);

@@ -12,6 +12,7 @@
 
 #include "postgres.h"
 
+#include "executor/execdesc.h"
 #include "nodes/nodes.h"
 #include "tcop/utility.h"
 
@@ -23,6 +24,9 @@ extern void mgrepl_sync_wait_login(const char *role);
 
 /* Call before a transaction reads anything.  May wait and then update the active snapshot. */
 extern void mgrepl_sync_wait_begin_reading(void);
+
+/* The same from ExecutorStart.  A client's query that has not waited yet gets a new snapshot. */
+extern void mgrepl_sync_wait_before_query(QueryDesc *query);
 
 /* The same before a query that cannot run again, if the wait was skipped (unlocked.h). */
 extern void mgrepl_sync_wait_if_skipped(void);
@@ -38,6 +42,9 @@ extern bool mgrepl_sync_wait_in_command(void);
 
 /* Call for SET TRANSACTION SNAPSHOT: the transaction must see what the exporter sees. */
 extern void mgrepl_sync_wait_snapshot_imported(void);
+
+/* Returns true if this utility statement uses no replicated data, as SET and SHOW. */
+extern bool mgrepl_sync_wait_concerns_only_session(const Node *parsetree);
 
 /* Returns true if this utility statement exists to execute queries, as CALL and COPY do. */
 extern bool mgrepl_sync_wait_runs_queries(const Node *parsetree);

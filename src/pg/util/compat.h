@@ -33,13 +33,6 @@
 #define MgOriginSessionSetup(origin)	replorigin_session_setup(origin)
 #endif
 
-/* ---- used by pg/patch/process.c: where a commit finds the latch that it sets; NULL: it does so only if there is enough to flush ---- */
-#if PG_VERSION_NUM >= 170000
-#define MgWalWriterLatch()	((Latch **) NULL)
-#else
-#define MgWalWriterLatch()	(&ProcGlobal->walwriterLatch)
-#endif
-
 /* ---- used by pg/conflict/bfabort.c and pg/conflict/beside_prepared.c ---- */
 #if PG_VERSION_NUM >= 170000
 #define MgProcBackendId(proc)	GetNumberFromPGProc(proc)
@@ -513,12 +506,12 @@ MgCopyDefault(CopyFromState copy, int column)
 #define MgSlotIsInvalidated(slot)	((slot)->data.restart_lsn == InvalidXLogRecPtr)
 #endif
 #if PG_VERSION_NUM >= 170000
-#define MgCreateEphemeralSlot(name)	ReplicationSlotCreate(name, true, RS_EPHEMERAL, false, false, false)
+#define MgCreateLogicalSlot(name, kind)	ReplicationSlotCreate(name, true, kind, false, false, false)
 #define MgClientHasBufferedData()	(pq_buffer_remaining_data() > 0)
 #define MgAllocateSnapshotBuilder(reorder, start) \
 	AllocateSnapshotBuilder(reorder, InvalidTransactionId, start, false, false, InvalidXLogRecPtr)
 #else
-#define MgCreateEphemeralSlot(name)	ReplicationSlotCreate(name, true, RS_EPHEMERAL, false)
+#define MgCreateLogicalSlot(name, kind)	ReplicationSlotCreate(name, true, kind, false)
 #define MgClientHasBufferedData()	pq_buffer_has_data()
 #define MgAllocateSnapshotBuilder(reorder, start) \
 	AllocateSnapshotBuilder(reorder, InvalidTransactionId, start, false, InvalidXLogRecPtr)

@@ -932,6 +932,21 @@ mgrepl_guc_check_own_address(int elevel)
 				 errhint("Set mgrepl.node_address to the host and port at which the other members can reach this node.")));
 }
 
+/* It would let VACUUM remove rows that an applier still needs.  PostgreSQL 17 has removed it. */
+static void
+disable_old_snapshot_threshold(MgGucOverride override)
+{
+	const char *value = GetConfigOption("old_snapshot_threshold", true, false);
+
+	if (value == NULL || strcmp(value, "-1") == 0 || !process_shared_preload_libraries_in_progress)
+		return;
+	ereport(WARNING,
+			(errmsg("old_snapshot_threshold has no effect with mgrepl"),
+			 errdetail("It could make a node fail to apply a large transaction."),
+			 errhint("Remove the setting.")));
+	override("old_snapshot_threshold", -1);
+}
+
 void
 mgrepl_guc_define(MgGucOverride override)
 {
@@ -947,4 +962,5 @@ mgrepl_guc_define(MgGucOverride override)
 	if (process_shared_preload_libraries_in_progress)
 		mgrepl_guc_check_own_address(mgrepl_listen_address[0] == '*' && mgrepl_node_address[0] == '\0' ? FATAL : WARNING);
 	fit_timeouts(override);
+	disable_old_snapshot_threshold(override);
 }

@@ -35,6 +35,7 @@
 #include "utils/syscache.h"
 #include "utils/typcache.h"
 
+#include "pg/patch/caches.h"
 #include "pg/util/compat.h"
 #include "pg/writeset/value.h"
 #include "pg/writeset/value_int.h"
@@ -645,12 +646,6 @@ put_range(MgCodec *codec, StringInfo out, RangeType *range)
 		mgrepl_field_put(codec->part, out, upper.val, false);
 }
 
-static Datum
-first_is_less(PG_FUNCTION_ARGS)
-{
-	PG_RETURN_INT32(-1);
-}
-
 /*
  * The range type, with bounds that are in order as they come.  The origin has stored them so, and
  * they need not compare so any more: an attribute was dropped, or a collation has changed.
@@ -658,11 +653,7 @@ first_is_less(PG_FUNCTION_ARGS)
 static TypeCacheEntry
 unjudged(const MgCodec *codec)
 {
-	TypeCacheEntry type = *codec->cache;
-
-	type.rng_cmp_proc_finfo.fn_addr = first_is_less;
-	type.rng_canonical_finfo.fn_oid = InvalidOid;
-	return type;
+	return mgrepl_cache_unchecked_range(codec->cache);
 }
 
 static Datum

@@ -132,7 +132,7 @@ C
 my @include =
   map { '-I' . (run_command([ 'pg_config', "--$_" ]))[0] } qw(includedir-server includedir);
 system_or_bail(qw(gcc -D_GNU_SOURCE -shared -fPIC), @include, "-I$src", '-o', "$tmp/recognize.so",
-	"$tmp/recognize.c", "$src/pg/patch/error_texts.c");
+	"$tmp/recognize.c", "$src/pg/patch/error_texts.c", "$src/pg/patch/patches.c");
 
 $c->sql(1, <<"SQL");
 CREATE FUNCTION recognize(text) RETURNS text LANGUAGE c AS '$tmp/recognize';

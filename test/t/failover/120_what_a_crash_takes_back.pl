@@ -48,7 +48,7 @@ COMMIT}) });
 	$c->sql(2, 'TRUNCATE own');
 }
 
-# ---- commits whose flush nobody waits for: the provider wakes the WAL writer, without one PostgreSQL does ----
+# ---- commits whose flush nobody waits for ----
 {
 	my $provider = $c->provider_pid(2);
 

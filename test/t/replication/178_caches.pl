@@ -85,7 +85,7 @@ C
 my @include =
   map { '-I' . (run_command([ 'pg_config', "--$_" ]))[0] } qw(includedir-server includedir);
 system_or_bail(qw(gcc -D_GNU_SOURCE -shared -fPIC), @include, "-I$src", '-o', "$tmp/change.so",
-	"$tmp/change.c", "$src/pg/patch/caches.c");
+	"$tmp/change.c", "$src/pg/patch/caches.c", "$src/pg/patch/patches.c");
 
 $c->sql(1, "CREATE FUNCTION change(text, oid DEFAULT 0) RETURNS void LANGUAGE c AS '$tmp/change'");
 $c->sql(1, <<'SQL');

@@ -1,0 +1,36 @@
+/*
+ * pg/patch/postgres_fdw.h - what node groups assume about the internals of postgres_fdw.
+ *
+ * Its plans keep their details in private lists, whose elements are known only by position.
+ *
+ * Probes: postgres_fdw, fdw_plans.
+ */
+#ifndef MGREPL_PATCH_POSTGRES_FDW_H
+#define MGREPL_PATCH_POSTGRES_FDW_H
+
+#include "postgres.h"
+
+#include "fmgr.h"
+#include "nodes/plannodes.h"
+
+#include "pg/patch/library_calls.h"
+
+#define MG_FDW_LIBRARY	"$libdir/postgres_fdw"
+
+/* Loads the library, and returns its handler function. */
+extern PGFunction mgrepl_fdw_load(void);
+
+/* Redirects the library's calls in this process.  Returns the number of changed addresses. */
+extern int	mgrepl_fdw_redirect(const MgRedirection *list, int n);
+
+/* The private lists.  "columns" and "returned" are lists of column numbers. */
+extern List *mgrepl_fdw_scan_list(char *sql, List *columns, int fetch_size);
+extern List *mgrepl_fdw_change_list(char *sql, bool returns, List *returned, bool sets_count);
+extern List *mgrepl_fdw_insert_list(char *sql, List *columns, int values_end, bool returns,
+									List *returned);
+
+/* Two elements of a scan's list, which the caller may modify */
+extern String *mgrepl_fdw_scan_sql(const ForeignScan *scan);
+extern Integer *mgrepl_fdw_scan_fetch_size(const ForeignScan *scan);
+
+#endif							/* MGREPL_PATCH_POSTGRES_FDW_H */

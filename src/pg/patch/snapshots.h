@@ -1,0 +1,34 @@
+/*
+ * pg/patch/snapshots.h - reads and modifies what snapmgr.c keeps about snapshots.
+ *
+ * Probes: active_snapshot, snapshot_counts, snapshot_names.
+ */
+#ifndef MGREPL_PATCH_SNAPSHOTS_H
+#define MGREPL_PATCH_SNAPSHOTS_H
+
+#include "postgres.h"
+
+#include "utils/snapshot.h"
+
+/*
+ * Makes a copied snapshot see what "latest" sees.  Nothing may have been read with it.  This
+ * assumes that all its holders share the one copy.  Its xmin stays, because it has been published.
+ */
+extern void mgrepl_snapshot_renew(Snapshot snapshot, Snapshot latest);
+
+/* A query registers its snapshot once for its descriptor, and once more in ExecutorStart(). */
+#define MG_REGISTRATIONS_PER_QUERY	2
+
+/* Returns how often the snapshot is registered. */
+extern uint32 mgrepl_snapshot_registrations(Snapshot snapshot);
+
+/* Has the transaction with this virtual ID exported a snapshot?  Its name begins with that ID. */
+extern bool mgrepl_snapshot_is_exported(uint32 backend, LocalTransactionId lxid);
+
+/*
+ * PostgreSQL's name of an exported snapshot has three fields, separated by hyphens.  Returns the
+ * part of "name" from the hyphen before a fourth field, or NULL.
+ */
+extern char *mgrepl_snapshot_name_suffix(char *name);
+
+#endif							/* MGREPL_PATCH_SNAPSHOTS_H */

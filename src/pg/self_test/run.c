@@ -1,0 +1,180 @@
+/*
+ * pg/self_test/run.c - the visitor that runs the probes.
+ *
+ * On a server that has changed, a probe can crash.  The postmaster then restarts all processes, and
+ * the check at start would run the probe again for ever.  So a file counts the probes that have
+ * begun and not ended, and the second crash is reported as that probe's failure.
+ */
+#include "postgres.h"
+
+#include <fcntl.h>
+#include <unistd.h>
+
+#include "access/xact.h"
+#include "catalog/objectaccess.h"
+#include "executor/executor.h"
+#include "libpq/libpq.h"
+#include "miscadmin.h"
+#include "optimizer/planner.h"
+#include "parser/analyze.h"
+#include "pgstat.h"
+#include "replication/slot.h"
+#include "storage/fd.h"
+#include "storage/ipc.h"
+#include "tcop/tcopprot.h"
+#include "tcop/utility.h"
+#include "utils/guc.h"
+#include "utils/memutils.h"
+#include "utils/timestamp.h"
+
+#include "pg/node/self_test.h"
+#include "pg/self_test/probe.h"
+
+#define UNFINISHED_FILE	PG_STAT_TMP_DIR "/mgrepl_probes"
+#define CRASHES_MAX		2		/* another process may have caused the first */
+
+#define PROBE_FUNCTION(constant, name)	mgrepl_probe_##name,
+
+static void (*const probes[MG_N_PATCHES]) (void) = {MG_PATCHES(PROBE_FUNCTION)};
+
+static struct
+{
+	int			fd;				/* of UNFINISHED_FILE; -1 if crashes are not counted */
+	MgPatch		running;		/* or MG_N_PATCHES */
+	struct
+	{
+		TimestampTz postmaster_start;
+		uint8		unfinished[MG_N_PATCHES];
+	}			file;
+}			crashes = {.fd = -1, .running = MG_N_PATCHES};
+
+/* ---- crashes ---- */
+
+static void
+note_running(MgPatch patch)
+{
+	if (crashes.running != MG_N_PATCHES)
+		crashes.file.unfinished[crashes.running] = 0;
+	if (patch != MG_N_PATCHES)
+		crashes.file.unfinished[patch]++;
+	crashes.running = patch;
+	if (crashes.fd >= 0 && pwrite(crashes.fd, &crashes.file, sizeof(crashes.file), 0) < 0)
+		ereport(LOG, (errmsg("mgrepl: could not write file \"%s\": %m", UNFINISHED_FILE)));
+}
+
+static void
+note_orderly_exit(int code, Datum arg)
+{
+	note_running(MG_N_PATCHES);
+}
+
+static void
+count_crashes(void)
+{
+	crashes.fd = BasicOpenFile(UNFINISHED_FILE, O_RDWR | O_CREAT | O_CLOEXEC);
+	if (crashes.fd < 0 ||
+		pread(crashes.fd, &crashes.file, sizeof(crashes.file), 0) != sizeof(crashes.file) ||
+		crashes.file.postmaster_start != PgStartTime)
+		memset(&crashes.file, 0, sizeof(crashes.file));
+	crashes.file.postmaster_start = PgStartTime;
+	before_shmem_exit(note_orderly_exit, (Datum) 0);
+}
+
+/* ---- probes ---- */
+
+/* As a part of another statement, DDL fires none of the database's event triggers. */
+static void
+run_utility(PlannedStmt *pstmt, const char *text, bool read_only_tree,
+			ProcessUtilityContext context, ParamListInfo params, QueryEnvironment *env,
+			DestReceiver *dest, QueryCompletion *qc)
+{
+	standard_ProcessUtility(pstmt, text, read_only_tree, PROCESS_UTILITY_SUBCOMMAND, params, env,
+							dest, qc);
+}
+
+/* The node may not serve yet, and no library should refuse, replicate or audit the statements. */
+static void
+reset_process(const PQcommMethods *output)
+{
+	post_parse_analyze_hook = NULL;
+	planner_hook = NULL;
+	ExecutorStart_hook = NULL;
+	ExecutorRun_hook = NULL;
+	ExecutorFinish_hook = NULL;
+	ExecutorEnd_hook = NULL;
+	ExecutorCheckPerms_hook = NULL;
+	ProcessUtility_hook = run_utility;
+	object_access_hook = NULL;
+	PqCommMethods = output;
+	whereToSendOutput = DestNone;
+	debug_query_string = NULL;
+}
+
+static void
+describe_error(MgProbeReport *report)
+{
+	ErrorData  *error;
+
+	MemoryContextSwitchTo(TopMemoryContext);
+	error = CopyErrorData();
+	FlushErrorState();
+	if (mgrepl_probe_is_transient(error))
+		ReThrowError(error);
+	report->result = error->sqlerrcode == MG_ERRCODE_SKIPPED ? MG_PROBE_SKIPPED : MG_PROBE_FAILED;
+	strlcpy(report->detail, error->message, sizeof(report->detail));
+	for (char *c = report->detail; *c != '\0'; c++)
+		if (IS_HIGHBIT_SET(*c))
+			*c = '?';
+}
+
+static void
+run_probe(MgPatch patch, MgProbeReport *report)
+{
+	const PQcommMethods *output = PqCommMethods;
+	emit_log_hook_type log_hook = emit_log_hook;
+
+	reset_process(output);
+	note_running(patch);
+	SetCurrentStatementStartTimestamp();
+	StartTransactionCommand();
+	PG_TRY();
+	{
+		probes[patch] ();
+	}
+	PG_CATCH();
+	{
+		reset_process(output);
+		emit_log_hook = log_hook;
+		describe_error(report);
+	}
+	PG_END_TRY();
+	reset_process(output);
+	emit_log_hook = log_hook;
+	AbortOutOfAnyTransaction();
+	MemoryContextSwitchTo(TopMemoryContext);
+	if (MyReplicationSlot != NULL)
+		ReplicationSlotRelease();
+	note_running(MG_N_PATCHES);
+}
+
+void
+mgrepl_self_test_here(void)
+{
+	static MgProbeReport reports[MG_N_PATCHES];
+
+	if (*(const bool *) mgrepl_visit_argument())
+		count_crashes();
+	MessageContext = AllocSetContextCreate(TopMemoryContext, "mgrepl self-test",
+										   ALLOCSET_DEFAULT_SIZES);
+	SetConfigOption("mgrepl.replicate", "off", PGC_SUSET, PGC_S_OVERRIDE);
+	SetConfigOption("session_replication_role", "origin", PGC_SUSET, PGC_S_OVERRIDE);
+	SetConfigOption("lock_timeout", CppAsString2(MG_PROBE_WAIT_MS), PGC_SUSET, PGC_S_OVERRIDE);
+	for (MgPatch patch = 0; patch < MG_N_PATCHES; patch++)
+	{
+		if (crashes.file.unfinished[patch] < CRASHES_MAX)
+			run_probe(patch, &reports[patch]);
+		else
+			reports[patch] = (MgProbeReport) {MG_PROBE_FAILED, "the probe crashes the server"};
+	}
+	mgrepl_visit_send(mgrepl_visit_caller(), reports, sizeof(reports));
+}

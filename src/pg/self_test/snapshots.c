@@ -1,0 +1,198 @@
+/*
+ * pg/self_test/snapshots.c - probes for the start of a statement, and for snapshots.
+ */
+#include "postgres.h"
+
+#include "access/table.h"
+#include "access/xact.h"
+#include "catalog/pg_class.h"
+#include "commands/dbcommands.h"
+#include "executor/executor.h"
+#include "executor/spi.h"
+#include "miscadmin.h"
+#include "storage/procarray.h"
+#include "tcop/tcopprot.h"
+#include "utils/snapmgr.h"
+
+#include "pg/node/shmem.h"
+#include "pg/patch/snapshots.h"
+#include "pg/patch/statement_start.h"
+#include "pg/patch/wide_snapshot.h"
+#include "pg/self_test/probe.h"
+#include "pg/util/compat.h"
+
+#define MARKED_COMMAND	((CommandId) 54321)
+
+typedef struct Export
+{
+	TransactionId xmin;
+	char		name[64];
+} Export;
+
+static int	n_starts;
+
+/* The real callback also changes the snapshot that the server is about to push. */
+static void
+count_start(void)
+{
+	n_starts++;
+	GetTransactionSnapshot()->curcid = MARKED_COMMAND;
+}
+
+/* This imitates a client's statements.  The sessions count the real ones that were missed. */
+void
+mgrepl_probe_statement_start(void)
+{
+	uint64		missed = pg_atomic_read_u64(&mgrepl_shared->missed_statements);
+
+	AbortOutOfAnyTransaction();
+	mgrepl_statement_start_watch(count_start);
+	debug_query_string = "SELECT";
+	for (int transaction = 0; transaction < 2; transaction++)
+	{
+		StartTransactionCommand();
+		for (int statement = 0; statement < 2; statement++)
+		{
+			Snapshot	snapshot = GetTransactionSnapshot();
+
+			n_starts = 0;
+			PushActiveSnapshot(snapshot);
+			MG_PROBE_EXPECT(n_starts > 0, "the start of a statement was not noticed");
+			MG_PROBE_EXPECT(GetActiveSnapshot()->curcid == MARKED_COMMAND,
+							"a statement did not get the newest snapshot");
+			PopActiveSnapshot();
+		}
+		AbortCurrentTransaction();
+	}
+	MG_PROBE_EXPECT(missed == 0, "the start of " UINT64_FORMAT " statements was not noticed",
+					missed);
+}
+
+/* Returns the ID of a subtransaction that has now ended. */
+static uint64
+end_subtransaction(void)
+{
+	MemoryContext caller = CurrentMemoryContext;
+	ResourceOwner owner = CurrentResourceOwner;
+	FullTransactionId xid;
+
+	BeginInternalSubTransaction(NULL);
+	xid = GetCurrentFullTransactionId();
+	RollbackAndReleaseCurrentSubTransaction();
+	MemoryContextSwitchTo(caller);
+	CurrentResourceOwner = owner;
+	return U64FromFullTransactionId(xid);
+}
+
+static bool
+has_ended_for_query(uint64 xid)
+{
+	char	   *sql = psprintf("SELECT WHERE pg_visible_in_snapshot('" UINT64_FORMAT "', "
+							   "pg_current_snapshot())", xid);
+	bool		has_ended;
+
+	if (SPI_connect() != SPI_OK_CONNECT || SPI_execute(sql, true, 0) != SPI_OK_SELECT)
+		elog(ERROR, "could not read the active snapshot");
+	has_ended = SPI_processed == 1;
+	SPI_finish();
+	return has_ended;
+}
+
+void
+mgrepl_probe_active_snapshot(void)
+{
+	Snapshot	registered;
+	uint64		xid;
+
+	PushActiveSnapshot(GetTransactionSnapshot());
+	registered = RegisterSnapshot(GetActiveSnapshot());
+	xid = end_subtransaction();
+	MG_PROBE_EXPECT(!has_ended_for_query(xid), "a query did not use the active snapshot");
+	mgrepl_snapshot_renew(GetActiveSnapshot(), GetLatestSnapshot());
+	MG_PROBE_EXPECT(has_ended_for_query(xid) && !XidInMVCCSnapshot((TransactionId) xid, registered),
+					"a query did not use the renewed snapshot");
+
+	/* Above READ COMMITTED, later statements take copies of the transaction's snapshot. */
+	AbortCurrentTransaction();
+	StartTransactionCommand();
+	XactIsoLevel = XACT_REPEATABLE_READ;
+	(void) GetTransactionSnapshot();
+	xid = end_subtransaction();
+	mgrepl_snapshot_renew(GetTransactionSnapshot(), GetLatestSnapshot());
+	PushCopiedSnapshot(GetTransactionSnapshot());
+	MG_PROBE_EXPECT(has_ended_for_query(xid), "a transaction did not use the renewed snapshot");
+}
+
+void
+mgrepl_probe_snapshot_counts(void)
+{
+	QueryDesc  *query;
+
+	PushActiveSnapshot(GetTransactionSnapshot());
+	query = CreateQueryDesc(mgrepl_probe_plan("SELECT"), "SELECT", GetActiveSnapshot(),
+							InvalidSnapshot, None_Receiver, NULL, NULL, 0);
+	MG_PROBE_EXPECT(mgrepl_snapshot_registrations(query->snapshot) == 1,
+					"a new query has not registered its snapshot once");
+	ExecutorStart(query, 0);
+	MG_PROBE_EXPECT(mgrepl_snapshot_registrations(query->snapshot) == MG_REGISTRATIONS_PER_QUERY,
+					"a running query has not registered its snapshot twice");
+}
+
+void
+mgrepl_probe_snapshot_names(void)
+{
+	char	   *name = ExportSnapshot(GetTransactionSnapshot());
+	const char *suffix = mgrepl_snapshot_name_suffix(psprintf("%s-A", name));
+
+	MG_PROBE_EXPECT(mgrepl_snapshot_is_exported(MgProcBackendId(MyProc), MgProcLxid(MyProc)),
+					"exported snapshot \"%s\" was not found", name);
+	MG_PROBE_EXPECT(suffix != NULL && strcmp(suffix, "-A") == 0,
+					"snapshot name \"%s\" does not have three fields", name);
+}
+
+/* In another database.  It only reads there. */
+void
+mgrepl_probe_snapshot_importer(void)
+{
+	const Export *export = mgrepl_visit_argument();
+	Relation	catalog;
+
+	/* Without the exporter, the horizon would now be after its xmin. */
+	StartTransactionCommand();
+	(void) GetTopTransactionId();
+	AbortCurrentTransaction();
+
+	StartTransactionCommand();
+	catalog = table_open(RelationRelationId, AccessShareLock);
+	MG_PROBE_EXPECT(!TransactionIdFollows(GetOldestNonRemovableTransactionId(catalog),
+										  export->xmin),
+					"a wide snapshot does not protect the rows of another database");
+	AbortCurrentTransaction();
+
+	StartTransactionCommand();
+	XactIsoLevel = XACT_REPEATABLE_READ;
+	MG_PROBE_EXPECT(mgrepl_wide_snapshot_import(export->name) &&
+					TransactionIdEquals(GetTransactionSnapshot()->xmin, export->xmin),
+					"a wide snapshot could not be imported in another database");
+	AbortCurrentTransaction();
+	mgrepl_visit_send(mgrepl_visit_caller(), export, sizeof(*export));
+}
+
+void
+mgrepl_probe_wide_snapshot(void)
+{
+	Oid			other = get_database_oid("template0", true);
+	Export		export = {0};
+	Snapshot	snapshot;
+	MgVisit    *visit;
+
+	if (!OidIsValid(other) || other == MyDatabaseId)
+		mgrepl_probe_skip("database \"template0\" is not available");
+	mgrepl_wide_snapshot_enable();
+	snapshot = GetTransactionSnapshot();
+	export.xmin = snapshot->xmin;
+	strlcpy(export.name, ExportSnapshot(snapshot), sizeof(export.name));
+	visit = mgrepl_visit_begin(other, "mgrepl_probe_snapshot_importer", &export, sizeof(export));
+	(void) mgrepl_probe_receive(visit);
+	(void) mgrepl_visit_end(visit, MG_PROBE_WAIT_MS);
+}

@@ -1,0 +1,112 @@
+/*
+ * pg/self_test/transactions.c - probes for rollbacks in unusual places, interrupts and timestamps.
+ */
+#include "postgres.h"
+
+#include "access/transam.h"
+#include "access/xact.h"
+#include "miscadmin.h"
+#include "storage/sinval.h"
+#include "utils/inval.h"
+#include "utils/syscache.h"
+#include "utils/timeout.h"
+
+#include "pg/patch/process.h"
+#include "pg/patch/transaction.h"
+#include "pg/self_test/probe.h"
+#include "pg/submit/wait.h"
+
+/* The next callback does its work.  Callbacks cannot be removed. */
+static bool is_armed = false;
+static volatile sig_atomic_t has_timed_out = false;
+
+static void
+restart_at_commit(XactEvent event, void *arg)
+{
+	if (event != XACT_EVENT_PRE_COMMIT || !is_armed)
+		return;
+	is_armed = false;
+	mgrepl_transaction_roll_back_at_commit();
+	if (!IsTransactionState())
+		StartTransactionCommand();
+}
+
+void
+mgrepl_probe_commit_restart(void)
+{
+	TransactionId xid = GetTopTransactionId();
+
+	RegisterXactCallback(restart_at_commit, NULL);
+	is_armed = true;
+	CommitTransactionCommand();
+	UnregisterXactCallback(restart_at_commit, NULL);
+	MG_PROBE_EXPECT(TransactionIdDidAbort(xid) && !IsTransactionOrTransactionBlock(),
+					"a transaction was not replaced during its commit");
+}
+
+static void
+roll_back_when_idle(Datum arg, int cache, uint32 hash)
+{
+	if (!is_armed)
+		return;
+	is_armed = false;
+	mgrepl_transaction_replace_block();
+}
+
+/* This does what an idle backend does when another process asks it to catch up. */
+void
+mgrepl_probe_idle_rollback(void)
+{
+	SharedInvalidationMessage message = {.cc = {.id = TSTEMPLATEOID, .dbId = MyDatabaseId}};
+	TransactionId xid = GetTopTransactionId();
+
+	BeginTransactionBlock();
+	CommitTransactionCommand();
+	CacheRegisterSyscacheCallback(TSTEMPLATEOID, roll_back_when_idle, (Datum) 0);
+	SendSharedInvalidMessages(&message, 1);
+	is_armed = true;
+	catchupInterruptPending = true;
+	ProcessCatchupInterrupt();
+	is_armed = false;
+	MG_PROBE_EXPECT(TransactionIdDidAbort(xid) && IsTransactionBlock(),
+					"an idle transaction was not rolled back");
+	MG_PROBE_EXPECT(mgrepl_probe_sql("SELECT 1::int8") == 1,
+					"a statement failed after the rollback of an idle transaction");
+}
+
+static void
+release_interrupts(void)
+{
+	mgrepl_process_release_interrupts();
+	has_timed_out = true;
+}
+
+void
+mgrepl_probe_held_interrupts(void)
+{
+	int64		deadline_us = mgrepl_deadline(MG_PROBE_WAIT_MS);
+	TimeoutId	timeout = RegisterTimeout(USER_TIMEOUT, release_interrupts);
+	uint32		held;
+
+	HOLD_INTERRUPTS();
+	HOLD_INTERRUPTS();
+	enable_timeout_after(timeout, 1);
+	while (!has_timed_out && !mgrepl_deadline_passed(deadline_us))
+		mgrepl_wait_latch(deadline_us, MG_WAIT_SESSION, 0);
+	disable_timeout(timeout, false);
+	held = InterruptHoldoffCount;
+	InterruptHoldoffCount = 0;
+	if (!has_timed_out)
+		mgrepl_probe_give_up("a timer");
+	MG_PROBE_EXPECT(held == 0, "a timeout handler did not release the held interrupts");
+}
+
+/* Timestamps count microseconds from the year 2000. */
+void
+mgrepl_probe_session_state(void)
+{
+	mgrepl_process_set_timestamps(USECS_PER_DAY, 2 * USECS_PER_DAY);
+	MG_PROBE_EXPECT(mgrepl_probe_sql("SELECT count(*) WHERE now() = '2000-01-02Z'"
+									 " AND statement_timestamp() = '2000-01-03Z'") == 1,
+					"the timestamps of a transaction could not be set");
+}
