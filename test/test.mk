@@ -23,6 +23,7 @@
 #   make test-upgrade                only the tests of upgrades from earlier releases
 #   make test-asserts SOURCE=dir     the tests on a PostgreSQL with assertions; TARGET=test-quick for the main paths
 #   make test-lto SOURCE=dir         the same on one that is built as Ubuntu and RHEL build it
+#   make server-diff OLD=dir NEW=dir   the internals that differ between two PostgreSQL source trees; DIFF=1, ONLY="portal DoCopy"
 #   make check-postgres SOURCE=dir   PostgreSQL's own regression and isolation suites on a cluster
 #   make check-apps                  real applications on a cluster: ORMs, their migrations, queues, poolers; ONLY="django knex"
 #   make check-random SEEDS=20 FIRST=1   statements at random, on a cluster as on one server
@@ -118,6 +119,10 @@ test-upgrade:
 .PHONY: test-lto
 test-asserts test-lto:
 	@SOURCE="$(SOURCE)" bash test/server-builds $(@:test-%=%) $(TARGET)
+
+.PHONY: server-diff
+server-diff:
+	@perl test/server-diff $(if $(DIFF),--diff) "$(OLD)" "$(NEW)" $(ONLY)
 
 check-postgres:
 	@SOURCE="$(SOURCE)" bash test/postgres/run
