@@ -1,6 +1,7 @@
-# Every change: all tests on PostgreSQL 15, a subset on 16 to 18 with the major upgrade from 15, and
-# the container.  Every night, in addition: all tests on 16 to 18, the suite in optimistic mode,
-# the packages, new seeds for the simulator, and the fuzzers.
+# Every change: all tests on PostgreSQL 15, a subset on 16 to 18 with the major upgrade from 15, the
+# main paths on servers with assertions or link-time optimization, and the container.  Every night,
+# in addition: all tests on 16 to 18 and with assertions, the suite in optimistic mode, the
+# packages, new seeds for the simulator, and the fuzzers.
 name: test
 on:
   push:
@@ -53,6 +54,33 @@ jobs:
           post-cleanup: none
       - run: micromamba --version # without it, test/versions skips the major upgrade
       - run: make test-versions VERSIONS=${{ matrix.version }} TESTS=${{ github.event_name == 'schedule' && 'all' || '' }}
+  server-builds:
+    strategy:
+      fail-fast: false
+      matrix:
+        build: [asserts, lto]
+        version: [15, 18]
+    env:
+      TARGET: ${{ github.event_name == 'schedule' && matrix.build == 'asserts' && 'test' || 'test-quick' }}
+    runs-on: ubuntu-latest
+    container:
+      image: debian:12
+      options: --privileged
+    timeout-minutes: ${{ github.event_name == 'schedule' && 300 || 60 }}
+    steps:
+      - run: apt-get update && apt-get install -y ca-certificates git make
+      - uses: actions/checkout@v4
+        with:
+          path: mgrepl # beside the server's source, because the tests copy their whole tree
+          fetch-depth: 0 # the upgrade tests build earlier releases
+      - uses: actions/checkout@v4
+        with:
+          repository: postgres/postgres
+          ref: REL_${{ matrix.version }}_STABLE # it already has the changes of the next minor release
+          path: postgres
+          persist-credentials: false
+      - run: make test-${{ matrix.build }} SOURCE="$GITHUB_WORKSPACE/postgres" TARGET="$TARGET"
+        working-directory: mgrepl
   entrypoint:
     runs-on: ubuntu-latest
     container:
