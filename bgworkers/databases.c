@@ -22,7 +22,6 @@
 #include "access/xact.h"
 #include "access/xloginsert.h"
 #include "catalog/dependency.h"
-#include "catalog/indexing.h"
 #include "catalog/pg_tablespace.h"
 #include "commands/dbcommands.h"
 #include "commands/dbcommands_xlog.h"
@@ -58,6 +57,7 @@
 #include "pg/ddl/plan/create_database.h"
 #include "pg/ddl/plan/databases.h"
 #include "pg/node/shmem.h"
+#include "pg/util/catalog_write.h"
 #include "pg/util/compat.h"
 #include "pg/util/guc.h"
 #include "pg/util/waits.h"
@@ -203,7 +203,7 @@ make(Oid database)
 	remove_left_over_files(database);
 
 	catalog = table_open(DatabaseRelationId, RowExclusiveLock);
-	CatalogTupleDelete(catalog, &row->t_self);
+	mgrepl_catalog_delete(catalog, &row->t_self);
 	table_close(catalog, NoLock);
 	deleteSharedDependencyRecordsFor(DatabaseRelationId, database, 0);
 	CommandCounterIncrement();

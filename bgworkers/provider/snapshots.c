@@ -8,7 +8,6 @@
 #include "access/htup_details.h"
 #include "access/table.h"
 #include "access/xact.h"
-#include "catalog/indexing.h"
 #include "catalog/pg_subscription.h"
 #include "utils/rel.h"
 #include "utils/snapmgr.h"
@@ -27,6 +26,7 @@
 #include "pg/nontable/sequence.h"
 #include "pg/sst/sst.h"
 #include "pg/sst/swap.h"
+#include "pg/util/catalog_write.h"
 #include "pg/util/compat.h"
 #include "pg/util/guc.h"
 
@@ -225,8 +225,8 @@ disable_subscriptions(void)
 		ereport(LOG,
 				(errmsg("mgrepl: subscription \"%s\" was copied from the donor and is disabled here, without a slot",
 						NameStr(((Form_pg_subscription) GETSTRUCT(tuple))->subname))));
-		CatalogTupleUpdate(catalog, &tuple->t_self,
-						   heap_modify_tuple_by_cols(tuple, RelationGetDescr(catalog), lengthof(columns), columns, values, nulls));
+		mgrepl_catalog_update(catalog, &tuple->t_self,
+							  heap_modify_tuple_by_cols(tuple, RelationGetDescr(catalog), lengthof(columns), columns, values, nulls));
 		ForceSyncCommit();
 	}
 	systable_endscan(scan);

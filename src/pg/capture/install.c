@@ -18,7 +18,6 @@
 #include "access/xact.h"
 #include "catalog/catalog.h"
 #include "catalog/dependency.h"
-#include "catalog/indexing.h"
 #include "catalog/namespace.h"
 #include "catalog/pg_class.h"
 #include "catalog/pg_inherits.h"
@@ -41,6 +40,7 @@
 #include "pg/catalog/ddl_tree.h"
 #include "pg/node/error.h"
 #include "pg/patch/builtins.h"
+#include "pg/util/catalog_write.h"
 #include "pg/util/compat.h"
 #include "pg/util/extension.h"
 
@@ -202,7 +202,7 @@ mgrepl_capture_keep_firing(Oid trigger)
 	{
 		CommandCounterIncrement();
 		form->tgenabled = TRIGGER_FIRES_ALWAYS;
-		CatalogTupleUpdate(triggers, &tuple->t_self, tuple);
+		mgrepl_catalog_update(triggers, &tuple->t_self, tuple);
 		CacheInvalidateRelcacheByRelid(form->tgrelid);
 		CommandCounterIncrement();
 	}
@@ -226,7 +226,7 @@ clear_marks(Oid relid)
 	((Form_pg_class) GETSTRUCT(tuple))->relhasindex = RelationGetIndexList(rel) != NIL;
 	((Form_pg_class) GETSTRUCT(tuple))->relhassubclass = find_inheritance_children(relid, NoLock) != NIL;
 	table_close(rel, NoLock);
-	CatalogTupleUpdate(class, &tuple->t_self, tuple);
+	mgrepl_catalog_update(class, &tuple->t_self, tuple);
 	table_close(class, RowExclusiveLock);
 }
 

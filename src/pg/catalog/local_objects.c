@@ -13,7 +13,6 @@
 #include "access/table.h"
 #include "access/xact.h"
 #include "catalog/index.h"
-#include "catalog/indexing.h"
 #include "catalog/namespace.h"
 #include "catalog/partition.h"
 #include "catalog/pg_class.h"
@@ -39,6 +38,7 @@
 #include "pg/node/shmem.h"
 #include "pg/node/transfer.h"
 #include "pg/patch/relation_locks.h"
+#include "pg/util/catalog_write.h"
 #include "pg/util/compat.h"
 #include "pg/util/extension.h"
 #include "pg/util/guc.h"
@@ -216,7 +216,7 @@ insert_entry(const MgLocalEntry *entry)
 	values[COLUMN_SINCE] = TimestampTzGetDatum(entry->since);
 	values[COLUMN_TYPE] = CStringGetTextDatum(entry->type);
 	values[COLUMN_NAME] = PointerGetDatum(cstring_to_text_with_len(entry->name, length));
-	CatalogTupleInsert(record, heap_form_tuple(RelationGetDescr(record), values, nulls));
+	mgrepl_catalog_insert(record, heap_form_tuple(RelationGetDescr(record), values, nulls));
 	table_close(record, NoLock);
 }
 
@@ -226,10 +226,12 @@ delete_entry(const MgLocalEntry *entry)
 {
 	Relation	record = table_open(mgrepl_local_record(), RowExclusiveLock);
 	ItemPointerData tid = entry->tid;
+	Snapshot	snapshot = mgrepl_catalog_register_snapshot(record);
 	TM_FailureData failure;
 	TM_Result	result = heap_delete(record, &tid, GetCurrentCommandId(true) + 1, InvalidSnapshot,
 									 false, &failure, false);
 
+	UnregisterSnapshot(snapshot);
 	table_close(record, NoLock);
 	return result == TM_Ok;
 }

@@ -20,7 +20,6 @@
 #include "access/xact.h"
 #include "catalog/dependency.h"
 #include "catalog/heap.h"
-#include "catalog/indexing.h"
 #include "catalog/namespace.h"
 #include "catalog/pg_am.h"
 #include "catalog/pg_class.h"
@@ -52,6 +51,7 @@
 #include "pg/catalog/ddl_reach.h"
 #include "pg/catalog/ddl_text.h"
 #include "pg/ddl/contents.h"
+#include "pg/util/catalog_write.h"
 #include "pg/util/compat.h"
 #include "pg/util/extension.h"
 #include "pg/writeset/ddl_inside.h"
@@ -171,7 +171,7 @@ forget_collation(const ObjectAddress *column)
 	scan = systable_beginscan(depend, DependDependerIndexId, true, NULL, 3, keys);
 	while (HeapTupleIsValid(tuple = systable_getnext(scan)))
 		if (((Form_pg_depend) GETSTRUCT(tuple))->refclassid == CollationRelationId)
-			CatalogTupleDelete(depend, &tuple->t_self);
+			mgrepl_catalog_delete(depend, &tuple->t_self);
 	systable_endscan(scan);
 	table_close(depend, RowExclusiveLock);
 }
@@ -213,7 +213,7 @@ mgrepl_ddl_columns_as_parsed(Oid relid, const IntoClause *into)
 		}
 		column->atttypmod = exprTypmod((Node *) entry->expr);
 		column->attcollation = collation.objectId;
-		CatalogTupleUpdate(catalog, &tuple->t_self, tuple);
+		mgrepl_catalog_update(catalog, &tuple->t_self, tuple);
 		changed = true;
 	}
 	table_close(catalog, RowExclusiveLock);
@@ -368,7 +368,7 @@ store_missing_value(Oid relid, const char *name, const char *hex)
 	value = mgrepl_value_get(mgrepl_codec_build(column->atttypid), (const uint8 *) bytes, len);
 	values[1] = PointerGetDatum(construct_array(&value, 1, column->atttypid, column->attlen, column->attbyval, column->attalign));
 	tuple = heap_modify_tuple_by_cols(tuple, RelationGetDescr(catalog), lengthof(fields), fields, values, nulls);
-	CatalogTupleUpdate(catalog, &tuple->t_self, tuple);
+	mgrepl_catalog_update(catalog, &tuple->t_self, tuple);
 	table_close(catalog, RowExclusiveLock);
 }
 

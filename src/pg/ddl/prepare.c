@@ -10,7 +10,6 @@
 #include "access/relation.h"
 #include "access/table.h"
 #include "access/xact.h"
-#include "catalog/indexing.h"
 #include "catalog/namespace.h"
 #include "catalog/pg_authid.h"
 #include "catalog/pg_constraint.h"
@@ -47,6 +46,7 @@
 #include "pg/ddl/reconcile/repair.h"
 #include "pg/ddl/roles.h"
 #include "pg/util/acting.h"
+#include "pg/util/catalog_write.h"
 #include "pg/util/compat.h"
 
 /* ---- tablespaces ---- */
@@ -165,7 +165,7 @@ mark_valid(Oid relid, Oid domain, const char *name)
 		HeapTuple	copy = heap_copytuple(tuple);
 
 		((Form_pg_constraint) GETSTRUCT(copy))->convalidated = true;
-		CatalogTupleUpdate(catalog, &copy->t_self, copy);
+		mgrepl_catalog_update(catalog, &copy->t_self, copy);
 		if (!((Form_pg_constraint) GETSTRUCT(tuple))->convalidated)
 			note_taken(((Form_pg_constraint) GETSTRUCT(tuple))->oid);
 	}

@@ -18,7 +18,6 @@
 #include "access/htup_details.h"
 #include "access/table.h"
 #include "access/xact.h"
-#include "catalog/indexing.h"
 #include "catalog/namespace.h"
 #include "catalog/pg_db_role_setting.h"
 #include "catalog/pg_proc.h"
@@ -40,6 +39,7 @@
 #include "pg/config/entries.h"
 #include "pg/ddl/prepare.h"
 #include "pg/ddl/settings.h"
+#include "pg/util/catalog_write.h"
 
 #define STORED "mgrepl.stored"
 
@@ -262,14 +262,14 @@ store_for_owner(Node *stmt, const VariableSetStmt *set)
 	scan = find_row(catalog, database, role);
 	tuple = systable_getnext(scan);
 	if (HeapTupleIsValid(tuple))
-		CatalogTupleDelete(catalog, &tuple->t_self);
+		mgrepl_catalog_delete(catalog, &tuple->t_self);
 	systable_endscan(scan);
 	if (settings != NULL)
 	{
 		Datum		values[Natts_pg_db_role_setting] = {ObjectIdGetDatum(database), ObjectIdGetDatum(role), PointerGetDatum(settings)};
 		bool		nulls[Natts_pg_db_role_setting] = {false};
 
-		CatalogTupleInsert(catalog, heap_form_tuple(RelationGetDescr(catalog), values, nulls));
+		mgrepl_catalog_insert(catalog, heap_form_tuple(RelationGetDescr(catalog), values, nulls));
 	}
 	table_close(catalog, NoLock);
 }
@@ -296,7 +296,7 @@ store_for_function(const ObjectWithArgs *function, const VariableSetStmt *set)
 	nulls[Anum_pg_proc_proconfig - 1] = settings == NULL;
 	replaces[Anum_pg_proc_proconfig - 1] = true;
 	tuple = heap_modify_tuple(tuple, RelationGetDescr(catalog), values, nulls, replaces);
-	CatalogTupleUpdate(catalog, &tuple->t_self, tuple);
+	mgrepl_catalog_update(catalog, &tuple->t_self, tuple);
 	table_close(catalog, NoLock);
 }
 

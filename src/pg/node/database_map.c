@@ -8,7 +8,6 @@
 #include "access/table.h"
 #include "access/transam.h"
 #include "access/xact.h"
-#include "catalog/indexing.h"
 #include "catalog/pg_replication_origin.h"
 #include "miscadmin.h"
 #include "replication/origin.h"
@@ -22,6 +21,7 @@
 #include "pg/node/database_map.h"
 #include "pg/node/format.h"
 #include "pg/node/position.h"
+#include "pg/util/catalog_write.h"
 #include "pg/util/guc.h"
 
 #define PREFIX	"mgrepl_db_"
@@ -105,7 +105,7 @@ scan_rows(Oid removed)
 		if (!parse_row(origins, row, &database))
 			continue;
 		if (database.oid == removed)
-			CatalogTupleDelete(origins, &row->t_self);
+			mgrepl_catalog_delete(origins, &row->t_self);
 		list = lappend(list, memcpy(palloc(sizeof(database)), &database, sizeof(database)));
 	}
 	systable_endscan(scan);

@@ -50,6 +50,7 @@
 #include "pg/node/error.h"
 #include "pg/nontable/large_object.h"
 #include "pg/patch/builtins.h"
+#include "pg/util/catalog_write.h"
 #include "pg/writeset/capture_event.h"
 #include "pg/writeset/key_hash.h"
 #include "pg/writeset/names.h"
@@ -604,7 +605,7 @@ drop_pages(Target *to, uint32 first, uint32 end)
 		return;
 	scan = scan_pages(to->rel, to->index, to->oid, first, end);
 	while (HeapTupleIsValid(tuple = systable_getnext_ordered(scan, ForwardScanDirection)))
-		CatalogTupleDelete(to->rel, &tuple->t_self);
+		mgrepl_catalog_delete(to->rel, &tuple->t_self);
 	systable_endscan_ordered(scan);
 }
 

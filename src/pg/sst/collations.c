@@ -16,7 +16,6 @@
 #include "access/tableam.h"
 #include "access/xact.h"
 #include "catalog/index.h"
-#include "catalog/indexing.h"
 #include "catalog/pg_collation.h"
 #include "catalog/pg_database.h"
 #include "catalog/pg_type.h"
@@ -34,6 +33,7 @@
 #include "pg/ddl/plan/databases.h"
 #include "pg/ddl/reconcile/reindex.h"
 #include "pg/sst/collations.h"
+#include "pg/util/catalog_write.h"
 #include "pg/util/compat.h"
 #include "sst/fit.h"
 
@@ -200,8 +200,8 @@ record_version(Oid collation, Datum version)
 	row = SearchSysCacheCopy1(COLLOID, ObjectIdGetDatum(collation));
 	if (!HeapTupleIsValid(row))
 		elog(ERROR, "cache lookup failed for collation %u", collation);
-	CatalogTupleUpdate(catalog, &row->t_self,
-					   heap_modify_tuple_by_cols(row, RelationGetDescr(catalog), 1, &column,
+	mgrepl_catalog_update(catalog, &row->t_self,
+						  heap_modify_tuple_by_cols(row, RelationGetDescr(catalog), 1, &column,
 												 &version, &is_null));
 	table_close(catalog, NoLock);
 }

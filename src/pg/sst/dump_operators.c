@@ -18,7 +18,6 @@
 #include "access/table.h"
 #include "access/xact.h"
 #include "catalog/index.h"
-#include "catalog/indexing.h"
 #include "catalog/namespace.h"
 #include "catalog/pg_namespace.h"
 #include "catalog/pg_operator.h"
@@ -32,6 +31,7 @@
 #include "utils/syscache.h"
 
 #include "pg/sst/dump_operators.h"
+#include "pg/util/catalog_write.h"
 
 #define LISTED_TABLE "donor_operators"
 
@@ -182,7 +182,7 @@ mgrepl_dump_end_loans(List *loans)
 		return;
 	catalog = table_open(OperatorRelationId, RowExclusiveLock);
 	foreach(lc, loans)
-		CatalogTupleDelete(catalog, &((HeapTuple) lfirst(lc))->t_self);
+		mgrepl_catalog_delete(catalog, &((HeapTuple) lfirst(lc))->t_self);
 	table_close(catalog, NoLock);
 	CommandCounterIncrement();
 }

@@ -58,7 +58,10 @@ extern DdlInside mgrepl_ddl_inside;
  */
 extern void mgrepl_ddl_refuse_rows_of_applier(Relation rel);
 
-/* Between steps: commits what is open. */
+/*
+ * Between steps: commits what is open.  The new transaction has no snapshot, so that it can wait
+ * for others.  pg/util/catalog_write.h explains when the caller must push one.
+ */
 extern void mgrepl_ddl_next_transaction(void);
 
 /* True while a later step of a CONCURRENTLY command runs, which a client could not request. */

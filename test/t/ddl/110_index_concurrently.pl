@@ -73,6 +73,35 @@ $r = $ddl->finish;
 ok($r->{ok}, 'then the index is gone') or diag($r->{err});
 is_everywhere("SELECT to_regclass('t_a_lower_idx') IS NULL", 't', 'gone');
 
+# ---- a predicate that PostgreSQL 18 stores out of line ----
+my $values = $c->sql(1, q{SELECT string_agg(quote_literal(md5(g::text)), ',') FROM generate_series(1, 60) g});
+my $create_long = "CREATE INDEX CONCURRENTLY long ON t (a) WHERE b NOT IN ($values)";
+for my $sql ($create_long, 'REINDEX INDEX CONCURRENTLY long')
+{
+	$r = $c->try(1, $sql);
+	ok($r->{ok}, substr($sql, 0, 30) . ' with a long predicate') or diag($r->{err});
+	is_everywhere(sprintf($flags, "'long'"), 't|t|t', 'valid');
+}
+cmp_ok($c->sql(1, q{SELECT pg_column_size(indpred) FROM pg_index WHERE indexrelid = 'long'::regclass}),
+	'>', 2048, 'the compressed predicate exceeds the TOAST threshold');
+$r = $c->try(2, 'DROP INDEX CONCURRENTLY long');
+ok($r->{ok}, 'DROP INDEX CONCURRENTLY with a long predicate') or diag($r->{err});
+is_everywhere("SELECT to_regclass('long') IS NULL", 't', 'gone');
+
+# The build is canceled when the index accepts rows, so the next build must first reset that state.
+my $builder = 'FROM pg_stat_activity JOIN pg_stat_progress_create_index USING (pid) WHERE pid = ' . $ddl->pid;
+$reader->run('BEGIN ISOLATION LEVEL REPEATABLE READ; SELECT count(*) FROM other');
+$ddl->start($create_long);
+$c->wait_sql(1, "SELECT count(*) $builder AND wait_event = 'virtualxid' AND index_relid IN (SELECT indexrelid FROM pg_index WHERE indisready)", 1);
+is($c->sql(1, "SELECT backend_xmin IS NULL $builder"), 't', 'a waiting build holds no snapshot');
+$c->sql(1, "SELECT pg_cancel_backend(pid) $builder");
+is($ddl->finish->{sqlstate}, '57014', 'the build is canceled');
+$reader->run('COMMIT');
+$r = $c->try(1, 'REINDEX INDEX CONCURRENTLY long');
+ok($r->{ok}, 'REINDEX completes an interrupted build with a long predicate') or diag($r->{err});
+is_everywhere(sprintf($flags, "'long'"), 't|t|t', 'valid');
+$c->sql(1, 'DROP INDEX long');
+
 # ---- a unique one, and duplicates ----
 $c->sql(2, q{INSERT INTO t VALUES (5000, 1, 'double')});
 $r = $c->try(2, 'CREATE UNIQUE INDEX CONCURRENTLY u ON t (a)');

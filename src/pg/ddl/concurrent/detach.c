@@ -22,7 +22,6 @@
 #include "access/transam.h"
 #include "access/xact.h"
 #include "catalog/heap.h"
-#include "catalog/indexing.h"
 #include "catalog/namespace.h"
 #include "catalog/partition.h"
 #include "catalog/pg_constraint.h"
@@ -48,6 +47,7 @@
 #include "pg/ddl/concurrent/detach.h"
 #include "pg/ddl/concurrent/errand.h"
 #include "pg/ddl/concurrent/step_driver.h"
+#include "pg/util/catalog_write.h"
 #include "pg/util/compat.h"
 #include "pg/writeset/ddl_inside.h"
 #include "pg/writeset/ready.h"
@@ -104,7 +104,7 @@ mark_detached(Relation parent, Relation partition)
 			HeapTuple	copy = heap_copytuple(tuple);
 
 			((Form_pg_inherits) GETSTRUCT(copy))->inhdetachpending = true;
-			CatalogTupleUpdate(catalog, &copy->t_self, copy);
+			mgrepl_catalog_update(catalog, &copy->t_self, copy);
 			found = true;
 		}
 	}

@@ -17,7 +17,6 @@
 #include "access/xact.h"
 #include "catalog/catalog.h"
 #include "catalog/dependency.h"
-#include "catalog/indexing.h"
 #include "catalog/pg_authid.h"
 #include "catalog/pg_collation.h"
 #include "catalog/pg_database.h"
@@ -56,6 +55,7 @@
 #include "pg/node/database_map.h"
 #include "pg/node/error.h"
 #include "pg/node/shmem.h"
+#include "pg/util/catalog_write.h"
 #include "pg/util/compat.h"
 #include "pg/util/guc.h"
 #include "pg/util/waits.h"
@@ -461,7 +461,7 @@ mgrepl_database_change(Oid database, const MgDatabaseChange *changes, int n)
 	}
 	LockTuple(catalog, &old->t_self, InplaceUpdateTupleLock);
 	new = heap_modify_tuple(old, RelationGetDescr(catalog), values, nulls, replaces);
-	CatalogTupleUpdate(catalog, &old->t_self, new);
+	mgrepl_catalog_update(catalog, &old->t_self, new);
 	UnlockTuple(catalog, &old->t_self, InplaceUpdateTupleLock);
 	table_close(catalog, NoLock);
 	CommandCounterIncrement();
@@ -545,7 +545,7 @@ insert_row(const char *name, Oid owner)
 	replaces[Anum_pg_database_dattablespace - 1] = true;
 	nulls[Anum_pg_database_datcollversion - 1] = true;
 	replaces[Anum_pg_database_datcollversion - 1] = true;
-	CatalogTupleInsert(catalog, heap_modify_tuple(lent, RelationGetDescr(catalog), values, nulls, replaces));
+	mgrepl_catalog_insert(catalog, heap_modify_tuple(lent, RelationGetDescr(catalog), values, nulls, replaces));
 	table_close(catalog, NoLock);
 	CommandCounterIncrement();
 	mgrepl_database_make_young(database);
@@ -717,7 +717,7 @@ drop(const char *name, Oid database, bool whole)
 	{
 		Relation	catalog = table_open(DatabaseRelationId, RowExclusiveLock);
 
-		CatalogTupleDelete(catalog, &row->t_self);
+		mgrepl_catalog_delete(catalog, &row->t_self);
 		table_close(catalog, NoLock);
 		deleteSharedDependencyRecordsFor(DatabaseRelationId, database, 0);
 		CommandCounterIncrement();

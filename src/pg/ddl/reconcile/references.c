@@ -18,7 +18,6 @@
 #include "access/xact.h"
 #include "catalog/dependency.h"
 #include "catalog/index.h"
-#include "catalog/indexing.h"
 #include "catalog/namespace.h"
 #include "catalog/pg_class.h"
 #include "catalog/pg_constraint.h"
@@ -33,6 +32,7 @@
 
 #include "core/buf.h"
 #include "pg/ddl/reconcile/references.h"
+#include "pg/util/catalog_write.h"
 #include "pg/util/compat.h"
 #include "pg/writeset/capture_event.h"
 #include "pg/writeset/message_kinds.h"
@@ -61,7 +61,7 @@ move_triggers(Oid constraint, Oid index)
 		HeapTuple	copy = heap_copytuple(tuple);
 
 		((Form_pg_trigger) GETSTRUCT(copy))->tgconstrindid = index;
-		CatalogTupleUpdate(catalog, &copy->t_self, copy);
+		mgrepl_catalog_update(catalog, &copy->t_self, copy);
 	}
 	systable_endscan(scan);
 	table_close(catalog, RowExclusiveLock);
@@ -76,7 +76,7 @@ mgrepl_ddl_move_reference(HeapTuple constraint, Oid index)
 
 	(void) changeDependencyFor(ConstraintRelationId, key->oid, RelationRelationId, key->conindid, index);
 	key->conindid = index;
-	CatalogTupleUpdate(catalog, &copy->t_self, copy);
+	mgrepl_catalog_update(catalog, &copy->t_self, copy);
 	table_close(catalog, RowExclusiveLock);
 	move_triggers(key->oid, index);
 	CacheInvalidateRelcacheByRelid(key->confrelid);

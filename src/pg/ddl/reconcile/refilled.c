@@ -12,13 +12,13 @@
 #include "access/table.h"
 #include "access/transam.h"
 #include "access/xact.h"
-#include "catalog/indexing.h"
 #include "catalog/pg_attribute.h"
 #include "utils/lsyscache.h"
 #include "utils/snapmgr.h"
 #include "utils/syscache.h"
 
 #include "pg/ddl/reconcile/refilled.h"
+#include "pg/util/catalog_write.h"
 
 #define NOTED_AT	Int16GetDatum(MaxCommandIdAttributeNumber)
 
@@ -30,7 +30,7 @@ mgrepl_refilled_note(Oid relid)
 
 	if (!HeapTupleIsValid(tuple))
 		elog(ERROR, "cache lookup failed for a system column of relation %u", relid);
-	CatalogTupleUpdate(catalog, &tuple->t_self, tuple);
+	mgrepl_catalog_update(catalog, &tuple->t_self, tuple);
 	heap_freetuple(tuple);
 	table_close(catalog, RowExclusiveLock);
 }

@@ -23,7 +23,6 @@
 #include "access/table.h"
 #include "access/xact.h"
 #include "catalog/dependency.h"
-#include "catalog/indexing.h"
 #include "catalog/objectaddress.h"
 #include "catalog/pg_class.h"
 #include "catalog/pg_index.h"
@@ -50,6 +49,7 @@
 #include "pg/conflict/bfabort.h"
 #include "pg/ddl/reconcile/reindex.h"
 #include "pg/patch/relation_locks.h"
+#include "pg/util/catalog_write.h"
 #include "pg/util/compat.h"
 #include "pg/util/waits.h"
 
@@ -114,7 +114,7 @@ mgrepl_index_mark(Oid index, bool valid, bool ready, bool complete)
 	form->indisvalid = valid;
 	form->indisready = ready;
 	form->indcheckxmin = complete;
-	CatalogTupleUpdate(catalog, &tuple->t_self, tuple);
+	mgrepl_catalog_update(catalog, &tuple->t_self, tuple);
 	CacheInvalidateRelcacheByRelid(form->indrelid);
 	table_close(catalog, RowExclusiveLock);
 }

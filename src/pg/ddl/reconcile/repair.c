@@ -36,7 +36,6 @@
 #include "catalog/catalog.h"
 #include "catalog/dependency.h"
 #include "catalog/heap.h"
-#include "catalog/indexing.h"
 #include "catalog/namespace.h"
 #include "catalog/objectaddress.h"
 #include "catalog/pg_authid.h"
@@ -83,6 +82,7 @@
 #include "pg/ddl/reconcile/sessions.h"
 #include "pg/ddl/reconcile/unlogged.h"
 #include "pg/patch/error_texts.h"
+#include "pg/util/catalog_write.h"
 #include "pg/util/compat.h"
 
 /* ---- temporary objects of other sessions (pg/ddl/reconcile/sessions.c) ---- */
@@ -367,7 +367,7 @@ reword_check(Relation heir, Relation parent, const ConstrCheck *check)
 		return false;
 	stored = CStringGetTextDatum(nodeToString(expression));
 	catalog = table_open(ConstraintRelationId, RowExclusiveLock);
-	CatalogTupleUpdate(catalog, &tuple->t_self, heap_modify_tuple_by_cols(tuple, RelationGetDescr(catalog), 1, &column, &stored, &isnull));
+	mgrepl_catalog_update(catalog, &tuple->t_self, heap_modify_tuple_by_cols(tuple, RelationGetDescr(catalog), 1, &column, &stored, &isnull));
 	table_close(catalog, RowExclusiveLock);
 	CacheInvalidateRelcache(heir);
 	ereport(LOG,
