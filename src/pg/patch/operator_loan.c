@@ -17,6 +17,7 @@
 
 #include "pg/patch/operator_loan.h"
 #include "pg/patch/patches.h"
+#include "pg/util/catalog_write.h"
 
 List *
 mgrepl_operator_lend(List *loans, Oid operator)
@@ -62,7 +63,7 @@ mgrepl_operator_end_loans(List *loans)
 		return;
 	catalog = table_open(OperatorRelationId, RowExclusiveLock);
 	foreach(lc, loans)
-		CatalogTupleDelete(catalog, &((HeapTuple) lfirst(lc))->t_self);
+		mgrepl_catalog_delete(catalog, &((HeapTuple) lfirst(lc))->t_self);
 	table_close(catalog, NoLock);
 	CommandCounterIncrement();
 }
