@@ -52,7 +52,7 @@ for my $patch (qw(LOCKS STATEMENTS))
 		"$tmp/$patch.so", "$tmp/undo.c");
 }
 
-my $c = MgCluster->new(nodes => 2, conf => "mgrepl.mode = transparent\n");
+my $c = MgCluster->new(nodes => 2, main => 'postgres', conf => "mgrepl.mode = transparent\n");
 $c->sql(1, 'CREATE TABLE t (id int PRIMARY KEY, v int); INSERT INTO t VALUES (1, 0)');
 
 sub session_without
@@ -64,7 +64,7 @@ sub session_without
 
 sub doctor
 {
-	return MgCluster::tool('', 'doctor', '-d', $c->node(1)->connstr($c->main))->{out};
+	return MgCluster::tool('', 'doctor', '-d', $c->node(1)->connstr('postgres'))->{out};
 }
 
 # ---- current reads ----
