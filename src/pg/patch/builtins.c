@@ -50,53 +50,71 @@ mgrepl_builtins_is_replaced(Oid function)
 	return false;
 }
 
-typedef struct Pages
+typedef struct MappedPage
 {
 	uintptr_t	start;
-	uintptr_t	end;
-	bool		writable;		/* they are, when the program runs */
-} Pages;
+	uintptr_t	size;
+	int			protection;		/* as the loader has left it */
+} MappedPage;
 
-/* The first object is the program itself. */
+/*
+ * The first object is the program itself.  If two segments share a page, the later one is mapped
+ * over the earlier one.  The loader protects only the pages that end within the RELRO range.
+ */
 static int
 find_protection(struct dl_phdr_info *info, size_t size, void *arg)
 {
-	Pages	   *pages = arg;
+	MappedPage *page = arg;
+	uintptr_t	page_end = page->start + page->size;
+	bool		is_relro = false;
 
 	for (int i = 0; i < info->dlpi_phnum; i++)
 	{
 		const ElfW(Phdr) *p = &info->dlpi_phdr[i];
 		uintptr_t	start = info->dlpi_addr + p->p_vaddr;
+		uintptr_t	end = start + p->p_memsz;
 
-		if (pages->start < start || pages->start >= start + p->p_memsz)
+		if (page_end <= start || page->start >= end)
 			continue;
-		if (p->p_type == PT_LOAD && (p->p_flags & PF_W))
-			pages->writable = true;
-		if (p->p_type == PT_GNU_RELRO)
-		{
-			pages->writable = false;
-			break;				/* it comes behind the loaded segments */
-		}
+		if (p->p_type == PT_LOAD)
+			page->protection = PROT_READ | (p->p_flags & PF_W ? PROT_WRITE : 0) |
+				(p->p_flags & PF_X ? PROT_EXEC : 0);
+		if (p->p_type == PT_GNU_RELRO && page_end <= end)
+			is_relro = true;
 	}
+	if (is_relro)
+		page->protection = PROT_READ;
 	return 1;
 }
 
+/* Adds "extra" to the own protection of each page of the range that is not writable. */
+static void
+protect(const void *start, size_t len, int extra)
+{
+	uintptr_t	size = (uintptr_t) sysconf(_SC_PAGESIZE);
+
+	for (uintptr_t at = (uintptr_t) start / size * size; at < (uintptr_t) start + len; at += size)
+	{
+		MappedPage	page = {.start = at,.size = size,.protection = PROT_READ};
+
+		(void) dl_iterate_phdr(find_protection, &page);
+		if ((page.protection & PROT_WRITE) == 0 &&
+			mprotect((void *) at, size, page.protection | extra) != 0)
+			ereport(FATAL,
+					(errcode_for_file_access(),
+					 errmsg("mgrepl could not replace built-in functions of PostgreSQL: %m"),
+					 errhint("Check whether a security policy, such as MemoryDenyWriteExecute= in a "
+							 "systemd unit, forbids mprotect() on the server's own memory.")));
+	}
+}
+
+/* A page that also holds code stays executable throughout, or the server could not report a failure. */
 void
 mgrepl_builtins_overwrite(const void *constant, const void *by, size_t len)
 {
-	uintptr_t	page = (uintptr_t) sysconf(_SC_PAGESIZE);
-	Pages		pages = {.start = (uintptr_t) constant,.end = (uintptr_t) constant + len};
-
-	(void) dl_iterate_phdr(find_protection, &pages);
-	pages.start -= pages.start % page;
-	if (!pages.writable && mprotect((void *) pages.start, pages.end - pages.start, PROT_READ | PROT_WRITE) != 0)
-		ereport(FATAL,
-				(errcode_for_file_access(),
-				 errmsg("mgrepl could not replace built-in functions of PostgreSQL: %m"),
-				 errhint("Check whether a security policy prevents the server from changing the protection of its own memory.")));
+	protect(constant, len, PROT_WRITE);
 	memcpy(unconstify(void *, constant), by, len);
-	if (!pages.writable)
-		(void) mprotect((void *) pages.start, pages.end - pages.start, PROT_READ);
+	protect(constant, len, 0);
 }
 
 void
