@@ -71,7 +71,7 @@ VERSION_FLAGS = -DMGREPL_VERSION='"$(OWN_VERSION)"'
 # These and -Bsymbolic-functions avoid the PLT, whose jumps are slow in a process that has just woken.
 CALL_CFLAGS = -fno-semantic-interposition -fno-plt
 
-PG_CPPFLAGS = $(DEPFLAGS) $(VERSION_FLAGS) -Isrc -I. -I$(PG_INCLUDE)
+PG_CPPFLAGS = $(DEPFLAGS) $(VERSION_FLAGS) -Isrc -I. -I$(PG_INCLUDE) -include src/pg/util/late_symbols.h
 PG_CFLAGS = -std=gnu11 $(CALL_CFLAGS) -Wall -Wextra -Wshadow=compatible-local $(WERROR_FLAG) -Wno-unused-parameter -Wno-sign-compare -Wno-missing-field-initializers -Wno-declaration-after-statement -Wno-cast-function-type
 SHLIB_LINK = -Wl,-Bsymbolic-functions $(BUILD_ID) $(SST_LIB) $(HOST_LIB) $(CORE_LIB) -lzmq -lsodium -lzstd -lpq -lpthread -lrt $(HTTP_LIBS)
 

@@ -66,6 +66,7 @@ warn_behind_pgaudit(void)
 void
 _PG_init(void)
 {
+	mgrepl_internals_check_release();
 	mgrepl_config_save_command_line();
 
 	/* A session has loaded the library, at its start or for a function of the extension. */

@@ -22,6 +22,7 @@
 #include "pg/patch/error_texts.h"
 #include "pg/patch/internals.h"
 #include "pg/util/compat.h"
+#include "pg/util/late_symbols.h"
 
 /* The server executable, as mapped into this process */
 typedef struct Executable
@@ -34,6 +35,18 @@ typedef struct Executable
 
 /* Every build of the server contains this.  If the search misses it, the search is at fault. */
 #define CONTROL_TEXT		"out of memory"
+
+#ifdef USE_ASSERT_CHECKING
+#define BUILT_WITH_ASSERTIONS	true
+#else
+#define BUILT_WITH_ASSERTIONS	false
+#endif
+
+#ifdef USE_LZ4
+#define BUILT_WITH_LZ4		true
+#else
+#define BUILT_WITH_LZ4		false
+#endif
 
 static Executable executable;
 
@@ -57,20 +70,52 @@ report_mismatch(int elevel, const char *detail)
 					 "mgrepl that supports this server.", PG_VERSION)));
 }
 
+static int
+running_version(void)
+{
+	return pg_strtoint32(GetConfigOption("server_version_num", false, false));
+}
+
+static void
+report_release(const char *detail, const char *hint)
+{
+	ereport(ERROR,
+			(errcode(ERRCODE_FEATURE_NOT_SUPPORTED),
+			 errmsg("mgrepl does not support this build of PostgreSQL"),
+			 errdetail_internal("%s", detail),
+			 errhint("%s", hint)));
+}
+
 /*
  * PG_MODULE_MAGIC makes the server reject a library of another major version, and compat.h
- * rejects unknown major versions at build time.  That leaves the minor version.  PostgreSQL keeps
- * its ABI for libraries built against earlier minor releases, but a later release can add a field
- * in what was padding, which an earlier server does not initialize.
+ * rejects unknown major versions at build time.  That leaves the minor version.
+ */
+void
+mgrepl_internals_check_release(void)
+{
+	int			major = running_version() / 10000;
+	int			minor = running_version() % 10000;
+
+	if (major != MG_PG_MAJOR)
+		report_mismatch(FATAL, psprintf("The server has major version %d.", major));
+	if (minor < MG_PG_OLDEST_MINOR)
+		report_release(psprintf("The server has version %d.%d; mgrepl requires %d.%d or later.",
+								major, minor, major, MG_PG_OLDEST_MINOR),
+					   "Install the latest minor release of PostgreSQL.");
+	if (MgServerLacksHeaderCalls())
+		report_release(psprintf("The server has version %d.%d, and lacks functions that a "
+								"library built for %s calls.", major, minor, PG_VERSION),
+					   "Install the latest minor release, or build mgrepl for this one.");
+}
+
+/*
+ * PostgreSQL keeps its ABI for libraries built against earlier minor releases, but a later release
+ * can add a field in what was padding, which an earlier server does not initialize.
  */
 static void
 check_version(void)
 {
-	int			running = pg_strtoint32(GetConfigOption("server_version_num", false, false));
-
-	if (running / 10000 != MG_PG_MAJOR)
-		report_mismatch(FATAL, psprintf("The server has major version %d.", running / 10000));
-	if (running % 10000 < MG_PG_MINOR)
+	if (running_version() % 10000 < MG_PG_MINOR)
 		report_mismatch(WARNING, "The server is older than the headers mgrepl was built with.");
 }
 
@@ -171,6 +216,35 @@ check_settings(void)
 		(void) require_setting("old_snapshot_threshold", PGC_INT);
 }
 
+static void
+require_option(const char *option, bool server_has, bool library_has)
+{
+	if (server_has != library_has)
+		ereport(FATAL,
+				(errcode(ERRCODE_FEATURE_NOT_SUPPORTED),
+				 errmsg("mgrepl does not support this build of PostgreSQL"),
+				 errdetail("The server was built %s %s, but mgrepl was built for a server %s it.",
+						   server_has ? "with" : "without", option,
+						   library_has ? "with" : "without"),
+				 errhint("Build mgrepl with PG_CONFIG set to the pg_config of this server.")));
+}
+
+/*
+ * PG_MODULE_MAGIC covers neither option.  Assertions enlarge MemoryContextMethods, which mgrepl
+ * copies.  USE_LZ4 decides which compressed values an applier may store as they are.
+ */
+static void
+check_build_options(void)
+{
+	struct config_bool *assertions = require_setting("debug_assertions", PGC_BOOL);
+	struct config_enum *compression = require_setting("default_toast_compression", PGC_ENUM);
+	int			method;
+
+	require_option("--enable-cassert", *assertions->variable, BUILT_WITH_ASSERTIONS);
+	require_option("--with-lz4", config_enum_lookup_by_name(compression, "lz4", &method),
+				   BUILT_WITH_LZ4);
+}
+
 /* pg/ddl/constants.c finds the parser's state through the innermost error context callback. */
 static void
 check_parser_callback(void)
@@ -193,6 +267,7 @@ mgrepl_internals_check(void)
 	(void) dl_iterate_phdr(find_executable, unconstify(char *, fmgr_builtins[0].funcName));
 	check_texts();
 	check_settings();
+	check_build_options();
 	check_parser_callback();
 	require_layout(GetHeapamTableAmRoutine()->type == T_TableAmRoutine, "numbering of node tags");
 
@@ -251,6 +326,7 @@ mgrepl_internals_check_at_shmem_startup(void)
 	check_heap_callback("tuple_update", heap->tuple_update, heap_ours.tuple_update);
 	check_heap_callback("tuple_delete", heap->tuple_delete, heap_ours.tuple_delete);
 	check_heap_callback("tuple_lock", heap->tuple_lock, heap_ours.tuple_lock);
+	check_heap_callback("index_fetch_tuple", heap->index_fetch_tuple, heap_ours.index_fetch_tuple);
 	check_heap_callback("index_build_range_scan", heap->index_build_range_scan,
 						heap_ours.index_build_range_scan);
 

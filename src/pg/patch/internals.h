@@ -4,6 +4,12 @@
 #ifndef MGREPL_INTERNALS_H
 #define MGREPL_INTERNALS_H
 
+/*
+ * Call first, in any process that loads the library.  Raises ERROR if the server is too old: the
+ * functions of pg/util/late_symbols.h may be missing then.
+ */
+extern void mgrepl_internals_check_release(void);
+
 /* Call before mgrepl changes anything in the server.  Raises FATAL if an assumption is false. */
 extern void mgrepl_internals_check(void);
 

@@ -18,6 +18,20 @@
 #error "mgrepl supports only PostgreSQL 15 to 18"
 #endif
 
+/* The oldest minor release that has all functions which mgrepl calls; see late_symbols.h. */
+#if MG_PG_MAJOR == 15
+#define MG_PG_OLDEST_MINOR 9
+#elif MG_PG_MAJOR == 16
+#define MG_PG_OLDEST_MINOR 5
+#elif MG_PG_MAJOR == 17
+#define MG_PG_OLDEST_MINOR 1
+#else
+#define MG_PG_OLDEST_MINOR 0
+#endif
+#if MG_PG_MINOR < MG_PG_OLDEST_MINOR
+#error "mgrepl requires at least PostgreSQL 15.9, 16.5, 17.1 or 18.0: install a later minor release"
+#endif
+
 /* The process's number: index into ProcGlobal->allProcs. */
 #if PG_VERSION_NUM >= 170000
 #define MgMyProcno()		((int) MyProcNumber)

@@ -96,6 +96,7 @@ is_warned(start_reworded('out of memory', 'OUT OF MEMORY'),
 
 append_to_file("$tmp/alter.c", <<'C');
 #include "postgres.h"
+#include <signal.h>
 #include <sys/mman.h>
 #include <unistd.h>
 #include "access/tableam.h"
@@ -149,6 +150,35 @@ shift_procs(void)
 		next_hook();
 }
 
+static void
+note_signal(int signo)
+{
+	(void) !write(STDERR_FILENO, "signal passed on\n", 17);
+}
+
+/* Registered first, so it runs after the postmaster has unmapped its shared memory. */
+static void
+raise_signal(int code, Datum arg)
+{
+	sigset_t term;
+	sigset_t before;
+
+	sigemptyset(&term);
+	sigaddset(&term, SIGTERM);
+	sigprocmask(SIG_UNBLOCK, &term, &before);
+	raise(SIGTERM);
+	sigprocmask(SIG_SETMASK, &before, NULL);
+}
+
+static void
+toggle_lz4(void)
+{
+	static const struct config_enum_entry both[] = {{"lz4", 'l'}, {"pglz", 'p'}, {NULL}};
+	struct config_enum *methods = (struct config_enum *) setting("default_toast_compression");
+
+	methods->options = methods->options[1].name != NULL ? both + 1 : both;
+}
+
 void
 _PG_init(void)
 {
@@ -160,6 +190,17 @@ _PG_init(void)
 		replace(&fmgr_builtins[fmgr_builtin_oid_index[F_CBRT]].func);
 	else if (strcmp(what, "heap") == 0)
 		replace(&GetHeapamTableAmRoutine()->index_build_range_scan);
+	else if (strcmp(what, "fetch") == 0)
+		replace(&GetHeapamTableAmRoutine()->index_fetch_tuple);
+	else if (strcmp(what, "assertions") == 0)
+		*((struct config_bool *) setting("debug_assertions"))->variable ^= true;
+	else if (strcmp(what, "lz4") == 0)
+		toggle_lz4();
+	else if (strcmp(what, "signal") == 0)
+	{
+		sigaction(SIGTERM, &(struct sigaction) {.sa_handler = note_signal}, NULL);
+		on_shmem_exit(raise_signal, 0);
+	}
 	else if (strcmp(what, "type") == 0)
 		setting("in_hot_standby")->vartype = PGC_INT;
 	else if (strcmp(what, "variable") == 0)
@@ -195,6 +236,12 @@ for my $when (qw(before after))
 is_accepted(start_altered('heap', 'before'), 'a heap callback may be replaced before mgrepl');
 is_refused(start_altered('heap', 'after'), qr/"index_build_range_scan".*alter\.so/s,
 	'... but not after it');
+is_refused(start_altered('fetch', 'after'), qr/"index_fetch_tuple"/x,
+	'... nor the one that fetches a row for an index');
+is_refused(start_altered('assertions', 'before'), qr/server\ was\ built\ \w+\ --enable-cassert/x,
+	'another setting of assertions is refused');
+is_refused(start_altered('lz4', 'before'), qr/server\ was\ built\ \w+\ --with-lz4/x,
+	'so is a difference in LZ4 support');
 is_refused(start_altered('type', 'before'), qr/"in_hot_standby" is missing or has another type/,
 	'a parameter of another type is refused');
 is_refused(start_altered('variable', 'before'), qr/record of parameter "max_prepared_trans/,
@@ -206,11 +253,27 @@ my ($major, $minor) = pg_config('version') =~ /(\d+)(?:\.(\d+))?/;
 is_refused(start_altered(190000, 'before'), qr/major version 19/,
 	'an unknown major version is refused');
 is_accepted(start_altered($major * 10000 + 99, 'before'), 'a later minor release is accepted');
+my $oldest = { 15 => 9, 16 => 5, 17 => 1 }->{$major} // 0;
 SKIP:
 {
-	skip 'there is no earlier minor release', 1 if !$minor;
-	is_warned(start_altered($major * 10000, 'before'), qr/older than the headers/,
-		'an earlier minor release causes a warning');
+	skip 'there is no earlier minor release', 1 if ($minor // 0) <= $oldest;
+	is_warned(start_altered($major * 10000 + $oldest, 'before'), qr/older than the headers/,
+		'the oldest supported minor release causes a warning');
+}
+SKIP:
+{
+	skip 'all minor releases are supported', 1 if !$oldest;
+	is_refused(start_altered($major * 10000 + $oldest - 1, 'before'),
+		qr/requires\ $major[.]$oldest\ or\ later/x, 'the one before it is refused');
+}
+
+# An old server must be able to load the library, or it would not reach that message.
+my ($symbols) = run_command([ 'nm', '-Du', pg_config('pkglibdir') . '/mgrepl.so' ]);
+for my $name (
+	qw(CheckRelationOidLockedByMe GetSessionUserIsSuperuser
+	DatumGetHeapTupleHeader heap_datum_check))
+{
+	ok($symbols =~ /\bU\ /x && $symbols !~ /\bU\ $name$/mx, "$name() need not exist at load time");
 }
 
 done_testing();
