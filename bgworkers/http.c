@@ -24,6 +24,7 @@
 #include "bgworkers/status_page.h"
 #include "bgworkers/worker.h"
 #include "host/net/tcp.h"
+#include "host/os/syscalls.h"
 #include "pg/admin/metrics.h"
 #include "pg/node/drain.h"
 #include "pg/node/shmem.h"
@@ -193,8 +194,11 @@ start(void)
 	struct addrinfo *found;
 	struct MHD_Daemon *daemon;
 	char		port[16];
+	char		reason[MG_REASON_BYTES_MAX];
 	int			rc;
 
+	if (!mg_syscalls_check(MG_SYSCALLS_HTTP, reason))
+		ereport(ERROR, (errmsg("mgrepl cannot serve HTTP: %s", reason), errhint(MG_SYSCALLS_HINT)));
 	snprintf(port, sizeof(port), "%d", mgrepl_http_port);
 	if (any)
 		hints.ai_family = mg_tcp_has_ipv6() ? AF_INET6 : AF_INET;

@@ -61,6 +61,7 @@
 #include "host/os/cpus.h"
 #include "host/os/memory.h"
 #include "host/os/statefile.h"
+#include "host/os/syscalls.h"
 #include "pg/config/follow.h"
 #include "pg/node/counters.h"
 #include "pg/node/database_map.h"
@@ -133,6 +134,19 @@ static void
 log_network(const char *line)
 {
 	ereport(LOG, (errmsg("mgrepl: network: %s", line)));
+}
+
+/* A filter lasts as long as the server, so this returns at once or never. */
+static void
+require_system_calls(void)
+{
+	char		reason[MG_REASON_BYTES_MAX];
+
+	while (!mg_syscalls_check(MG_SYSCALLS_NODE | MG_SYSCALLS_SERVER, reason))
+		mgrepl_provider_wait("", reason, MG_SYSCALLS_HINT);
+	while (mgrepl_transport != MG_TRANSPORT_PLAIN && !mg_syscalls_check(MG_SYSCALLS_ZEROMQ, reason))
+		mgrepl_provider_wait("", reason,
+							 MG_SYSCALLS_HINT " With mgrepl.transport = 'plain', they are not needed.");
 }
 
 static void
@@ -578,6 +592,7 @@ mgrepl_provider_main(Datum arg)
 	pqsignal(SIGTERM, shutdown_handler);
 	before_shmem_exit(at_exit, 0);
 
+	require_system_calls();
 	mg_memory_give_back();
 	mg_memory_in_files(mgrepl_gcache_dir);
 	mgrepl_me.now = mg_clock_monotonic_us();

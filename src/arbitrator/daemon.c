@@ -30,6 +30,7 @@
 #include "host/log/home.h"
 #include "host/replica.h"
 #include "host/os/statefile.h"
+#include "host/os/syscalls.h"
 
 #define STATE_FILE			"node.state"
 #define SEEDS_FILE			"seeds"
@@ -494,9 +495,12 @@ bool
 mg_daemon_open(const mg_options *options, mg_options_trouble *trouble)
 {
 	sigset_t	signals;
+	char		reason[MG_REASON_BYTES_MAX];
 
 	me.options = *options;
 	mg_report_level(options->log_level);
+	if (!mg_syscalls_check(MG_SYSCALLS_NODE | MG_SYSCALLS_ZEROMQ, reason))
+		return refuse(trouble, MG_SYSCALLS_HINT, "%s", reason);
 	if (mkdir(options->data_dir, 0700) != 0 && errno != EEXIST)
 		return refuse(trouble, "Create the directory, owned by the user that runs the arbitrator, or set data_dir.",
 					  "could not create directory \"%s\": %s", options->data_dir, strerror(errno));

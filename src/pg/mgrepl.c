@@ -12,6 +12,7 @@
 
 #include "bgworkers/databases.h"
 #include "bgworkers/workers.h"
+#include "host/os/syscalls.h"
 #include "pg/capture/hide.h"
 #include "pg/capture/install.h"
 #include "pg/commit/commit.h"
@@ -91,6 +92,7 @@ _PG_init(void)
 	/* pg_upgrade has read pg_control before it starts the server: nothing may be applied now. */
 	if (IsBinaryUpgrade)
 		return;
+	mg_syscalls_probe();		/* once, for all processes */
 	mgrepl_unguarded_install();
 	mgrepl_swap_install();
 

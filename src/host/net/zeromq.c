@@ -35,6 +35,7 @@
 #include "host/net/zeromq.h"
 
 #include <errno.h>
+#include <ifaddrs.h>
 #include <pthread.h>
 #include <signal.h>
 #include <stdio.h>
@@ -285,13 +286,38 @@ bind_router(mg_zeromq *z, const char *endpoint)
 	return z->port != 0 && watch(z, z->router, NUMBER_ROUTER, &fd);
 }
 
+/* Before it binds to anything but "*", libzmq lists the interfaces.  It aborts on most errors. */
+static bool
+can_list_interfaces(char reason[MG_REASON_BYTES_MAX])
+{
+	struct ifaddrs *list;
+	int			saved;
+
+	if (getifaddrs(&list) == 0)
+	{
+		freeifaddrs(list);
+		return true;
+	}
+	saved = errno;
+	if (saved == EINVAL || saved == EOPNOTSUPP)
+		return true;
+	snprintf(reason, MG_REASON_BYTES_MAX, "could not list the network interfaces: %s; "
+			 "ZeroMQ needs socket(AF_NETLINK), which RestrictAddressFamilies= must allow in a systemd unit",
+			 strerror(saved));
+	errno = saved;
+	return false;
+}
+
 mg_zeromq *
 mg_zeromq_open(const mg_zeromq_config *config, char reason[MG_REASON_BYTES_MAX])
 {
-	mg_zeromq  *z = mg_alloc(sizeof(*z));
+	mg_zeromq  *z;
 	char		endpoint[MG_ENDPOINT_BYTES_MAX];
 	int			saved;
 
+	if (strcmp(config->listen->host, "*") != 0 && !can_list_interfaces(reason))
+		return NULL;
+	z = mg_alloc(sizeof(*z));
 	mg_endpoint_format(config->listen->host, config->listen->ipv6, config->listen->port, endpoint);
 	z->epoll = config->epoll;
 	z->number = config->number;

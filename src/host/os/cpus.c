@@ -14,6 +14,8 @@
 #include <string.h>
 #include <unistd.h>
 
+#include "host/os/syscalls.h"
+
 /* The number at a position in a file's first line; 0 if there is none, as for "max". */
 static long long
 read_number(const char *directory, const char *name, int position)
@@ -89,7 +91,8 @@ mg_cpus_available(void)
 {
 	cpu_set_t	mask;
 	int			quota = mg_cpus_quota("/proc/self/cgroup", "/sys/fs/cgroup");
-	int			cpus = sched_getaffinity(0, sizeof(mask), &mask) == 0 ?
+	int			cpus = mg_syscalls_are_allowed(MG_SYSCALLS_AFFINITY) &&
+		sched_getaffinity(0, sizeof(mask), &mask) == 0 ?
 		CPU_COUNT(&mask) : (int) sysconf(_SC_NPROCESSORS_ONLN);
 
 	if (cpus < 1)

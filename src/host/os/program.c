@@ -24,6 +24,7 @@
 #include <unistd.h>
 
 #include "host/os/clock.h"
+#include "host/os/syscalls.h"
 
 #define LOOK_MS			100
 #define DEATH_MS		1000	/* what is killed is dead long before */
@@ -122,7 +123,7 @@ guard(mg_program *p, int out, pid_t parent)
 		_exit(MG_PROGRAM_NOT_STARTED);	/* it was killed before the kernel was told */
 	if (mg_program_at_fork != NULL)
 		mg_program_at_fork();
-	if (p->gives_way)
+	if (p->gives_way && mg_syscalls_are_allowed(MG_SYSCALLS_PRIORITY))
 		(void) setpriority(PRIO_PROCESS, 0, NICE);
 	(void) dup2(null, STDIN_FILENO);
 	(void) dup2(out, STDOUT_FILENO);
@@ -227,6 +228,7 @@ start(mg_program *p)
 	int			ends[2];
 	pid_t		parent = getpid();
 
+	mg_syscalls_probe();		/* the guard must not be the first to ask */
 	if (pipe2(ends, O_CLOEXEC) != 0)
 		return false;
 	(void) fflush(NULL);
