@@ -44,6 +44,7 @@
 #include "pg/sst/dump.h"
 #include "pg/sst/identity.h"
 #include "pg/sst/rebuild.h"
+#include "pg/sst/restart.h"
 #include "pg/sst/sst.h"
 #include "pg/sst/swap.h"
 #include "pg/util/guc.h"
@@ -340,7 +341,7 @@ restart_server(void)
 	ereport(LOG,
 			(errmsg("mgrepl: snapshot: restarting the server with the new data"),
 			 XLogArchivingActive() ? errhint("WAL archiving continues on a new timeline. Take a new base backup: recovery from an earlier one ends here.") : 0));
-	mgrepl_swap_restart();
+	mgrepl_restart_request();
 	for (;;)
 	{
 		(void) WaitLatch(MyLatch, WL_LATCH_SET | WL_TIMEOUT | WL_EXIT_ON_PM_DEATH, 1000, MgWaitEvent(TRANSFER));

@@ -25,6 +25,7 @@
 #include "pg/node/shmem.h"
 #include "pg/node/transfer.h"
 #include "pg/nontable/sequence.h"
+#include "pg/sst/restart.h"
 #include "pg/sst/sst.h"
 #include "pg/sst/swap.h"
 #include "pg/util/compat.h"
@@ -288,7 +289,7 @@ mgrepl_provider_resume_snapshot(void)
 	else if (mgrepl_swap_phase() == MG_SWAP_READY)
 	{
 		ereport(LOG, (errmsg("mgrepl: snapshot: the copy is complete, restarting the server")));
-		mgrepl_swap_restart();
+		mgrepl_restart_request();
 	}
 }
 

@@ -18,7 +18,6 @@ mgrepl_transfer_init(MgTransfer *transfer)
 {
 	pg_atomic_init_u32(&transfer->stage, MG_TRANSFER_NONE);
 	pg_atomic_init_u32(&transfer->joiner_pid, 0);
-	pg_atomic_init_u32(&transfer->restart_by, 0);
 	pg_atomic_init_u32(&transfer->cancelled, 0);
 	pg_atomic_init_u32(&transfer->adopting, 0);
 	pg_atomic_init_u64(&transfer->epoch, 0);

@@ -52,7 +52,6 @@ typedef struct MgTransfer
 {
 	pg_atomic_uint32 stage;		/* MgTransferStage [atomic] */
 	pg_atomic_uint32 joiner_pid;	/* 0: there is no joiner worker [atomic, written by the joiner] */
-	pg_atomic_uint32 restart_by;	/* who has told the postmaster to restart; 0: nobody [atomic; pg/sst/swap.h] */
 	pg_atomic_uint32 cancelled; /* the provider wants it to end [atomic] */
 	pg_atomic_uint32 adopting;	/* MgAdopting [atomic, written by its backend; DONE -> NO by the provider] */
 	pg_atomic_uint64 epoch;		/* of a dump: pg/sst/sst.h [atomic, written by the joiner] */

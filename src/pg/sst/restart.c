@@ -20,14 +20,18 @@
 
 #include "host/os/listeners.h"
 #include "host/os/program.h"
+#include "host/os/syscalls.h"
 #include "pg/node/drain.h"
-#include "pg/node/shmem.h"
+#include "pg/patch/stop_signals.h"
 #include "pg/sst/restart.h"
 
-static pid_t postmaster = 0;	/* which has prepared it; a child of it inherits the handlers for a moment */
+/* The sigqueue() value of the SIGINT that follows a state transfer */
+#define SWAP_SIGNAL_VALUE	(MG_RESTART_SIGNAL_VALUE + 1)
+
+static pid_t postmaster = 0;	/* which has prepared it */
 
 /*
- * Has anybody but mgrepl_swap_restart told the postmaster to stop?  Then it
+ * Has anybody but mgrepl_restart_request told the postmaster to stop?  Then it
  * does, with the new data in place.
  */
 static volatile sig_atomic_t stop_asked = false;
@@ -37,9 +41,6 @@ static volatile sig_atomic_t restart_asked = false;	/* by mgreplctl restart */
 static timer_t stop_timer;
 static volatile sig_atomic_t may_defer_stop = false;
 static volatile sig_atomic_t stop_is_deferred = false;
-
-static const int stop_signals[] = {SIGINT, SIGTERM, SIGQUIT};
-static struct sigaction stop_handlers[lengthof(stop_signals)];	/* the postmaster's own */
 
 /*
  * Where the server was started to write to.  A log collector takes their place
@@ -142,7 +143,7 @@ mgrepl_restart_execute(void)
 	if (first_stderr >= 0)
 		(void) dup2(first_stderr, STDERR_FILENO);
 #ifdef SYS_close_range
-	if (syscall(SYS_close_range, 3U, ~0U, 0) != 0)
+	if (!mg_syscalls_are_allowed(MG_SYSCALLS_CLOSE_RANGE) || syscall(SYS_close_range, 3U, ~0U, 0) != 0)
 #endif
 		for (int fd = 3; fd < Min(open_max, 65536); fd++)
 			(void) close(fd);
@@ -153,15 +154,15 @@ mgrepl_restart_execute(void)
 bool
 mgrepl_restart_is_unwanted(void)
 {
-	sigset_t	pending;
+	return stop_asked || mgrepl_stop_signals_are_pending();
+}
 
-	if (stop_asked)
-		return true;
-	sigpending(&pending);
-	for (int i = 0; i < lengthof(stop_signals); i++)
-		if (sigismember(&pending, stop_signals[i]))
-			return true;
-	return false;
+void
+mgrepl_restart_request(void)
+{
+	if (sigqueue(PostmasterPid, SIGINT, (union sigval) {.sival_int = SWAP_SIGNAL_VALUE}) != 0)
+		ereport(LOG, (errmsg("mgrepl: could not send a signal to the postmaster: %m"),
+					  errhint("Restart the server to install the new data.")));
 }
 
 /*
@@ -180,55 +181,32 @@ defer_fast_stop(void)
 	mg_listeners_refuse();
 }
 
-/* Whoever stops the server waits for its end: it must not come back. */
-static void
-at_stop_signal(int signo, siginfo_t *info, void *context)
+/*
+ * Whoever stops the server waits for its end: it must not come back.
+ *
+ * This is an MgStopFilter.  It and its callees use only variables of this process, and system calls
+ * that are async-signal-safe.
+ */
+static bool
+at_stop_signal(int signo, const siginfo_t *info)
 {
-	int			saved = errno;
+	int			value = info->si_code == SI_QUEUE ? info->si_value.sival_int : 0;
 
 	if (stop_is_deferred && info->si_code == SI_TIMER)
+	{
 		stop_is_deferred = false;
-	else if (getpid() == postmaster)
-	{
-		uint32		restarter = mgrepl_shared == NULL ? 0 : pg_atomic_read_u32(&mgrepl_shared->transfer.restart_by);
-
-		if (info->si_code == SI_QUEUE && info->si_value.sival_int == MG_RESTART_SIGNAL_VALUE)
-			restart_asked = true;
-		else if (restarter == 0 || info->si_code != SI_USER || info->si_pid != (pid_t) restarter)
-			stop_asked = true;
-		if (signo == SIGINT && restarter == 0)
-			defer_fast_stop();
+		return true;
 	}
-	errno = saved;
-	if (signo == SIGINT && stop_is_deferred)
-		return;
-	for (int i = 0; i < lengthof(stop_signals); i++)
-	{
-		if (stop_signals[i] != signo)
-			continue;
-		if (stop_handlers[i].sa_flags & SA_SIGINFO)
-			stop_handlers[i].sa_sigaction(signo, info, context);
-		else
-			stop_handlers[i].sa_handler(signo);
-	}
-}
-
-/* The postmaster has set its handlers before it loads libraries; other processes set their own. */
-static void
-watch_stop_signals(void)
-{
-	for (int i = 0; i < lengthof(stop_signals); i++)
-	{
-		struct sigaction ours;
-
-		if (sigaction(stop_signals[i], NULL, &stop_handlers[i]) != 0 ||
-			stop_handlers[i].sa_handler == SIG_DFL || stop_handlers[i].sa_handler == SIG_IGN)
-			continue;
-		ours = stop_handlers[i];
-		ours.sa_flags |= SA_SIGINFO;
-		ours.sa_sigaction = at_stop_signal;
-		(void) sigaction(stop_signals[i], &ours, NULL);
-	}
+	if (value == SWAP_SIGNAL_VALUE)
+		may_defer_stop = false;
+	else if (value == MG_RESTART_SIGNAL_VALUE)
+		restart_asked = true;
+	else
+		stop_asked = true;
+	if (signo != SIGINT)
+		return true;
+	defer_fast_stop();
+	return !stop_is_deferred;
 }
 
 static void
@@ -246,8 +224,13 @@ mgrepl_restart_prepare(void)
 	struct sigevent expiry = {.sigev_notify = SIGEV_SIGNAL, .sigev_signo = SIGINT};
 
 	postmaster = getpid();
-	may_defer_stop = timer_create(CLOCK_MONOTONIC, &expiry, &stop_timer) == 0;
-	watch_stop_signals();
+	may_defer_stop = mg_syscalls_are_allowed(MG_SYSCALLS_TIMER) &&
+		timer_create(CLOCK_MONOTONIC, &expiry, &stop_timer) == 0;
+	if (!mgrepl_stop_signals_filter(at_stop_signal))
+		ereport(WARNING,
+				(errmsg("mgrepl could not find the postmaster's handlers of shutdown signals"),
+				 errdetail("A restart in place may stop the server, and a shutdown after a state "
+						   "transfer may restart it.")));
 	on_proc_exit(restart_if_asked, (Datum) 0);
 	first_stdout = fcntl(STDOUT_FILENO, F_DUPFD_CLOEXEC, 3);
 	first_stderr = fcntl(STDERR_FILENO, F_DUPFD_CLOEXEC, 3);

@@ -11,7 +11,13 @@
 /* From _PG_init: what must be known later. */
 extern void mgrepl_restart_prepare(void);
 
-/* Has anybody but mgrepl_swap_restart told the server to stop?  Then it must not come back. */
+/*
+ * In a child of the postmaster, when the copy is READY (pg/sst/swap.h): a fast shutdown, and the
+ * server comes back with the copy, unless somebody else has told the server to stop too.
+ */
+extern void mgrepl_restart_request(void);
+
+/* Has anybody but mgrepl_restart_request told the server to stop?  Then it must not come back. */
 extern bool mgrepl_restart_is_unwanted(void);
 
 /* Returns only if it failed, with errno. */

@@ -42,6 +42,7 @@
 #include "utils/timestamp.h"
 
 #include "host/os/statefile.h"
+#include "host/os/syscalls.h"
 #include "pg/node/shmem.h"
 #include "pg/sst/restart.h"
 #include "pg/sst/swap.h"
@@ -114,6 +115,11 @@ static int
 exchange(const char *a, const char *b)
 {
 #if defined(__linux__) && defined(SYS_renameat2)
+	if (!mg_syscalls_are_allowed(MG_SYSCALLS_EXCHANGE))
+	{
+		errno = EPERM;
+		return -1;
+	}
 	return (int) syscall(SYS_renameat2, AT_FDCWD, a, AT_FDCWD, b, RENAME_EXCHANGE);
 #else
 	errno = ENOSYS;
@@ -293,6 +299,7 @@ bool
 mgrepl_swap_possible(char *why, size_t cap)
 {
 	static const char *const names[] = {TRIAL "1", TRIAL "2"};
+	char		forbidden[MG_REASON_BYTES_MAX];
 	bool		ok = true;
 
 	if (!entries_movable("", why, cap))
@@ -306,6 +313,8 @@ mgrepl_swap_possible(char *why, size_t cap)
 	if (exchange(names[0], names[1]) != 0)
 	{
 		reason(why, cap, "the file system cannot exchange two directories (renameat2) in", DataDir);
+		if (!mg_syscalls_check(MG_SYSCALLS_EXCHANGE, forbidden))
+			strlcpy(why, forbidden, cap);
 		ok = false;
 	}
 	for (int i = 0; i < 2; i++)
@@ -946,13 +955,6 @@ at_postmaster_exit(int code, Datum arg)
 {
 	if (code == 0 && getpid() == postmaster && !IsUnderPostmaster)
 		exchange_and_start(LOG);
-}
-
-void
-mgrepl_swap_restart(void)
-{
-	pg_atomic_write_u32(&mgrepl_shared->transfer.restart_by, (uint32) MyProcPid);
-	(void) kill(PostmasterPid, SIGINT);
 }
 
 /*

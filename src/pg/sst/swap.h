@@ -74,12 +74,6 @@ extern bool mgrepl_swap_begin(const MgSwapPlace *places, int n, char *why, size_
  */
 extern bool mgrepl_swap_ready(const char *seeds, bool keep, char *why, size_t cap);
 
-/*
- * The copy is READY: a fast shutdown, and the server comes back with it, unless
- * somebody else has told the server to stop too.
- */
-extern void mgrepl_swap_restart(void);
-
 /* What a copy that is not READY has left.  Interruptible. */
 extern void mgrepl_swap_discard(void);
 

@@ -242,6 +242,8 @@ is_refused(start_altered('assertions', 'before'), qr/server\ was\ built\ \w+\ --
 	'another setting of assertions is refused');
 is_refused(start_altered('lz4', 'before'), qr/server\ was\ built\ \w+\ --with-lz4/x,
 	'so is a difference in LZ4 support');
+like((start_altered('signal', 'before'))[1], qr/signal\ passed\ on/x,
+	'the postmaster handles a shutdown signal while it has no shared memory');
 is_refused(start_altered('type', 'before'), qr/"in_hot_standby" is missing or has another type/,
 	'a parameter of another type is refused');
 is_refused(start_altered('variable', 'before'), qr/record of parameter "max_prepared_trans/,
