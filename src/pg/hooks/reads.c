@@ -189,12 +189,11 @@ mgrepl_reads_check_routed(const QueryDesc *query)
 		check_routed(query);
 }
 
-/* Statements that use no replicated table still work, so that an administrator can act. */
 static void
-refuse_missed_locks(void)
+report_missed_locks(int elevel)
 {
-	if (mgrepl_in_database() && mgrepl_clustered())
-		ereport(ERROR,
+	if (elevel < ERROR || (mgrepl_in_database() && mgrepl_clustered()))
+		ereport(elevel,
 				(errcode(ERRCODE_FEATURE_NOT_SUPPORTED),
 				 errmsg("mgrepl does not support this build of PostgreSQL"),
 				 errdetail("Patch \"relation_locks\" has no effect in this session, so its table "
@@ -202,24 +201,29 @@ refuse_missed_locks(void)
 				 errhint("Check the libraries that the session loads, and run mgreplctl doctor.")));
 }
 
+/* Statements that use no replicated table still work, so that an administrator can act. */
 void
 mgrepl_reads_check_table_locks(const PlannedStmt *plan)
 {
+	static bool is_logged = false;
 	ListCell   *cell;
 
 	if (likely(!mgrepl_relation_locks_are_missed()))
 		return;
+	if (!is_logged)
+		report_missed_locks(LOG);
+	is_logged = true;
 	if (plan->utilityStmt != NULL && !mgrepl_sync_wait_concerns_only_session(plan->utilityStmt) &&
 		!(mgrepl_dirty_reads && IsA(plan->utilityStmt, CopyStmt) &&
 		  !((const CopyStmt *) plan->utilityStmt)->is_from))
-		refuse_missed_locks();
+		report_missed_locks(ERROR);
 	foreach(cell, plan->rtable)
 	{
 		RangeTblEntry *rte = lfirst_node(RangeTblEntry, cell);
 
 		if (rte->rtekind == RTE_RELATION && is_replicated(rte->relid, rte->relkind) &&
 			(rte->rellockmode != AccessShareLock || !mgrepl_dirty_reads))
-			refuse_missed_locks();
+			report_missed_locks(ERROR);
 	}
 }
 

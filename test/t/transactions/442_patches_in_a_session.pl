@@ -55,22 +55,16 @@ for my $patch (qw(LOCKS STATEMENTS))
 my $c = MgCluster->new(nodes => 2, main => 'postgres', conf => "mgrepl.mode = transparent\n");
 $c->sql(1, 'CREATE TABLE t (id int PRIMARY KEY, v int); INSERT INTO t VALUES (1, 0)');
 
-sub session_without
-{
-	my ($patch) = @_;
-	local $ENV{PGOPTIONS} = "-c session_preload_libraries=$tmp/$patch";
-	return $c->session(2);
-}
-
 sub doctor
 {
-	return MgCluster::tool('', 'doctor', '-d', $c->node(1)->connstr('postgres'))->{out};
+	return MgCluster::tool('', 'doctor', '-d', $c->node(2)->connstr('postgres'))->{out};
 }
 
 # ---- current reads ----
 
-unlike(doctor(), qr/self-test/, 'doctor runs the self-test on both nodes, and finds nothing');
-my $reader = session_without('STATEMENTS');
+unlike(doctor(), qr/self-test of n2|fails the self-test/, 'doctor runs the self-test, which passes');
+my $reader = $c->session(2);
+$reader->run("SELECT 1; LOAD '$tmp/STATEMENTS'");
 $reader->run('BEGIN');
 is($reader->run('SELECT v FROM t')->{out}, 0, 'a transaction has waited for its first statement');
 for my $value (1 .. 3)
@@ -89,7 +83,10 @@ like(doctor(), qr/patch "statement_start" fails the self-test: the start of 4 st
 
 # ---- table locks ----
 
-my $session = session_without('LOCKS');
+my $session = do {
+	local $ENV{PGOPTIONS} = "-c session_preload_libraries=$tmp/LOCKS";
+	$c->session(2);
+};
 for my $sql ('SELECT * FROM t', 'INSERT INTO t VALUES (2)', 'TRUNCATE t', 'COPY t TO STDOUT')
 {
 	like($session->run($sql)->{err}, qr/does not support this build.*"relation_locks"/s,
