@@ -27,6 +27,7 @@
 
 #define PROBE_MS		1000	/* between two test connections */
 #define SILENT_MS		2000
+#define WANTED_MS		120000	/* longer than the interval of a load balancer's checks */
 
 enum
 {
@@ -45,6 +46,7 @@ static struct
 	int			fd;				/* -1: there is none */
 	bool		has_sent_eof;
 	int64		next_ms;
+	int64		wanted_until_ms;
 	int64		silent_since_ms;	/* 0: the postmaster has answered */
 }			probe = {.fd = -1};
 
@@ -133,34 +135,43 @@ probe_has_ended(void)
 	return (state.revents & ~POLLOUT) != 0;
 }
 
+static void
+start_probe(int64 now_ms)
+{
+	probe.fd = mgrepl_own_server_connect();
+	probe.has_sent_eof = false;
+	probe.next_ms = now_ms + PROBE_MS;
+
+	/* Only a full backlog continues the silence.  Other errors say nothing about the postmaster. */
+	if (probe.fd < 0 && errno != EAGAIN)
+		probe.silent_since_ms = 0;
+	else if (probe.fd >= 0 || probe.silent_since_ms == 0)
+		probe.silent_since_ms = now_ms;
+}
+
+/* Each connection starts a process, so they are made only while somebody asks for the result. */
 void
 mgrepl_watch_postmaster(void)
 {
-	if (probe.fd < 0 || !probe_has_ended())
-		return;
-	(void) close(probe.fd);
-	probe.fd = -1;
-	probe.silent_since_ms = 0;
+	int64		now_ms = mg_clock_monotonic_us() / 1000;
+
+	if (probe.fd < 0 && now_ms >= probe.next_ms && now_ms < probe.wanted_until_ms)
+		start_probe(now_ms);
+	if (probe.fd >= 0 && probe_has_ended())
+	{
+		(void) close(probe.fd);
+		probe.fd = -1;
+		probe.silent_since_ms = 0;
+	}
 }
 
-/* Each connection starts a process, so one is made only if somebody asks. */
 static bool
 postmaster_is_silent(void)
 {
 	int64		now_ms = mg_clock_monotonic_us() / 1000;
 
+	probe.wanted_until_ms = now_ms + WANTED_MS;
 	mgrepl_watch_postmaster();
-	if (probe.fd < 0 && now_ms >= probe.next_ms)
-	{
-		probe.fd = mgrepl_own_server_connect();
-		if (probe.fd < 0 && errno != EAGAIN)
-			probe.silent_since_ms = 0;	/* for example, the socket file was removed */
-		else if (probe.silent_since_ms == 0)
-			probe.silent_since_ms = now_ms;
-		probe.has_sent_eof = false;
-		probe.next_ms = now_ms + PROBE_MS;
-		mgrepl_watch_postmaster();
-	}
 	return probe.silent_since_ms != 0 && now_ms - probe.silent_since_ms >= SILENT_MS;
 }
 

@@ -11,11 +11,14 @@
 #include <unistd.h>
 
 #include "access/xlog.h"
+#include "catalog/pg_database.h"
+#include "common/hashfn.h"
 #include "fmgr.h"
 #include "funcapi.h"
 #include "miscadmin.h"
 #include "pgstat.h"
 #include "storage/fd.h"
+#include "storage/lmgr.h"
 #include "utils/builtins.h"
 #include "utils/memutils.h"
 
@@ -89,12 +92,13 @@ note_passed(void)
 	(void) FreeFile(file);
 }
 
-/* Returns NULL, or why the probes could not run.  "at_start" is the visitor's argument. */
+/* Returns NULL, or why the probes could not run. */
 static const ErrorData *
-try_probes(bool at_start, MgProbeReport reports[MG_N_PATCHES])
+try_probes(MgProbeReport reports[MG_N_PATCHES])
 {
-	MgVisit    *visit = mgrepl_visit_begin(MyDatabaseId, "mgrepl_self_test_here", &at_start,
-										   sizeof(at_start));
+	uint64		identity = hash_bytes_extended((const uint8 *) server.data, server.len, 0);
+	MgVisit    *visit = mgrepl_visit_begin(MyDatabaseId, "mgrepl_self_test_here", &identity,
+										   sizeof(identity));
 	const void *message = mgrepl_visit_receive(visit, NULL, TIMEOUT_MS);
 
 	if (message != NULL)
@@ -104,7 +108,7 @@ try_probes(bool at_start, MgProbeReport reports[MG_N_PATCHES])
 
 /* Returns the names of the patches that have failed, or NULL.  *first is then the first of them. */
 static char *
-run_probes(bool at_start, MgProbeReport reports[MG_N_PATCHES], MgPatch *first)
+run_probes(MgProbeReport reports[MG_N_PATCHES], MgPatch *first)
 {
 	const ErrorData *error;
 	char	   *failed = NULL;
@@ -112,12 +116,17 @@ run_probes(bool at_start, MgProbeReport reports[MG_N_PATCHES], MgPatch *first)
 
 	for (MgPatch patch = 0; patch < MG_N_PATCHES; patch++)
 		reports[patch] = (MgProbeReport) {MG_PROBE_FAILED, "the probe has not reported"};
-	while ((error = try_probes(at_start, reports)) != NULL)
+
+	/* One test runs at a time, so callers cannot use up the workers.  No database has OID 0. */
+	LockSharedObject(DatabaseRelationId, InvalidOid, 0, ExclusiveLock);
+	while ((error = try_probes(reports)) != NULL)
 		if (++attempt == ATTEMPTS)
 			ereport(ERROR,
 					(errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),
 					 errmsg("could not run the self-test: %s", error->message),
 					 errhint("%s", error->hint)));
+	UnlockSharedObject(DatabaseRelationId, InvalidOid, 0, ExclusiveLock);
+
 	for (MgPatch patch = 0; patch < MG_N_PATCHES; patch++)
 	{
 		const char *name = mgrepl_patch_names[patch];
@@ -142,12 +151,15 @@ mgrepl_self_test_passes(bool force, mg_trouble *trouble)
 
 	if (!force && has_passed_before())
 		return true;
-	failed = run_probes(true, reports, &first);
+	failed = run_probes(reports, &first);
 	if (failed != NULL)
 		return mg_trouble_is(trouble,
 							 "Use the previous build, and report mgrepl.self_test().",
 							 "mgrepl does not support this build of PostgreSQL: patch %s: %s",
 							 failed, reports[first].detail);
+	for (MgPatch patch = 0; patch < MG_N_PATCHES; patch++)
+		if (reports[patch].result == MG_PROBE_POSTPONED)
+			return true;
 	note_passed();
 	return true;
 }
@@ -157,7 +169,8 @@ Datum
 mgrepl_self_test(PG_FUNCTION_ARGS)
 {
 	static const char *const results[] = {
-		[MG_PROBE_PASSED] = "passed", [MG_PROBE_SKIPPED] = "skipped", [MG_PROBE_FAILED] = "failed"
+		[MG_PROBE_PASSED] = "passed", [MG_PROBE_SKIPPED] = "skipped",
+		[MG_PROBE_POSTPONED] = "skipped", [MG_PROBE_FAILED] = "failed"
 	};
 	ReturnSetInfo *rsinfo = (ReturnSetInfo *) fcinfo->resultinfo;
 	MgProbeReport reports[MG_N_PATCHES];
@@ -170,7 +183,7 @@ mgrepl_self_test(PG_FUNCTION_ARGS)
 				 errmsg("cannot run the self-test during recovery"),
 				 errhint("It runs by itself when the server is promoted.")));
 	InitMaterializedSRF(fcinfo, 0);
-	(void) run_probes(false, reports, &first);
+	(void) run_probes(reports, &first);
 	for (MgPatch patch = 0; patch < MG_N_PATCHES; patch++)
 	{
 		Datum		values[] = {

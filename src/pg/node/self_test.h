@@ -16,10 +16,11 @@ typedef enum MgProbeResult
 {
 	MG_PROBE_PASSED,
 	MG_PROBE_SKIPPED,			/* this server cannot use the patch, or has not used it */
+	MG_PROBE_POSTPONED,			/* skipped for a reason that can pass */
 	MG_PROBE_FAILED
 } MgProbeResult;
 
-/* The visitor's one message has an element for each patch. */
+/* The visitor gets a uint64 that identifies the server, and sends an array of these. */
 typedef struct MgProbeReport
 {
 	MgProbeResult result;

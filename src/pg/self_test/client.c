@@ -279,7 +279,7 @@ mgrepl_probe_cancel_packet(void)
 	if (fd >= 0)
 		(void) close(fd);
 	if (!is_sent)
-		mgrepl_probe_skip("the server cannot be reached from its own processes");
+		mgrepl_probe_postpone("the server cannot be reached from its own processes");
 	if (!is_closed)
 		mgrepl_probe_give_up("the postmaster");
 	MG_PROBE_EXPECT(mgrepl_cancel_probes_seen() != before,

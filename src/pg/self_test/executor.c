@@ -219,7 +219,10 @@ mgrepl_probe_plan_nodes(void)
 
 	(void) run_watched(T_SeqScanState, false, "SELECT sum((SELECT a FROM t WHERE b = g))"
 					   " FROM generate_series(1, 3) g");
-	MG_PROBE_EXPECT(watch.scans == 3, "a rescan was not noticed");
+	MG_PROBE_EXPECT(watch.scans == 3, "a sequential rescan was not noticed");
+	(void) run_watched(T_IndexScanState, false, WITHOUT("seqscan") WITHOUT("bitmapscan")
+					   "SELECT sum((SELECT b FROM t WHERE a = g)) FROM generate_series(1, 3) g");
+	MG_PROBE_EXPECT(watch.scans == 3, "a rescan of an index was not noticed");
 	MG_PROBE_EXPECT(run_watched(T_SeqScanState, true,
 								"SELECT sum(c) FROM (SELECT b + 1 AS c FROM t OFFSET 0) s") == 0,
 					"a scan did not use its new projection");

@@ -17,6 +17,12 @@ mgrepl_probe_skip(const char *reason)
 }
 
 void
+mgrepl_probe_postpone(const char *reason)
+{
+	ereport(ERROR, (errcode(MG_ERRCODE_POSTPONED), errmsg("%s", reason)));
+}
+
+void
 mgrepl_probe_give_up(const char *what)
 {
 	ereport(ERROR, (errcode(ERRCODE_QUERY_CANCELED), errmsg("%s did not answer", what)));

@@ -19,8 +19,9 @@
 MG_PATCHES(MG_PROBE_DECLARATION)
 
 /* The SQLSTATEs with which a probe is skipped, and with which mgrepl_probe_trap() reports */
-#define MG_ERRCODE_SKIPPED	MAKE_SQLSTATE('M', 'G', 'P', '0', '1')
-#define MG_ERRCODE_TRAPPED	MAKE_SQLSTATE('M', 'G', 'P', '0', '2')
+#define MG_ERRCODE_SKIPPED		MAKE_SQLSTATE('M', 'G', 'P', '0', '1')
+#define MG_ERRCODE_POSTPONED	MAKE_SQLSTATE('M', 'G', 'P', '0', '2')
+#define MG_ERRCODE_TRAPPED		MAKE_SQLSTATE('M', 'G', 'P', '0', '3')
 
 /* The limit for each wait of a probe */
 #define MG_PROBE_WAIT_MS	20000
@@ -32,7 +33,9 @@ MG_PATCHES(MG_PROBE_DECLARATION)
 			ereport(ERROR, (errcode(ERRCODE_FEATURE_NOT_SUPPORTED), errmsg(__VA_ARGS__))); \
 	} while (0)
 
+/* Both end the probe without a result.  After the second, the next start tries again. */
 extern void mgrepl_probe_skip(const char *reason);
+extern void mgrepl_probe_postpone(const char *reason);
 
 /* Reports a missing answer.  That is no evidence, so the whole test is repeated. */
 extern void mgrepl_probe_give_up(const char *what);

@@ -10,6 +10,7 @@
 #include "fmgr.h"
 #include "miscadmin.h"
 #include "replication/slot.h"
+#include "utils/guc.h"
 #include "utils/rel.h"
 
 #include "pg/followers/local_slots.h"
@@ -29,7 +30,9 @@ mgrepl_probe_decoding(void)
 	if (wal_level < WAL_LEVEL_LOGICAL)
 		mgrepl_probe_skip("wal_level is not \"logical\"");
 	if (list_length(mgrepl_local_slots_all()) >= max_replication_slots)
-		mgrepl_probe_skip("no replication slot is free");
+		mgrepl_probe_postpone("no replication slot is free");
+	if (GetConfigOption("output_plugin_libraries", true, false) != NULL)
+		SetConfigOption("output_plugin_libraries", "pgoutput", PGC_SIGHUP, PGC_S_OVERRIDE);
 	MgCreateLogicalSlot(name, RS_TEMPORARY);
 	created = CreateInitDecodingContext("pgoutput", NIL, false, InvalidXLogRecPtr,
 										XL_ROUTINE(.page_read = read_local_xlog_page,
@@ -73,6 +76,8 @@ mgrepl_probe_relation_references(void)
 void
 mgrepl_probe_recovery(void)
 {
+	if (!mgrepl_timeline_was_requested())
+		mgrepl_probe_skip("this start of the server has not changed the timeline");
 	MG_PROBE_EXPECT(!mgrepl_timeline_was_missed(),
 					"the recovery of this copy did not complete its change of timeline");
 }

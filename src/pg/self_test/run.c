@@ -1,9 +1,9 @@
 /*
  * pg/self_test/run.c - the visitor that runs the probes.
  *
- * On a server that has changed, a probe can crash.  The postmaster then restarts all processes, and
- * the check at start would run the probe again for ever.  So a file counts the probes that have
- * begun and not ended, and the second crash is reported as that probe's failure.
+ * On a server that has changed, a probe can crash.  The server is then restarted, and the check at
+ * start would run the probe again for ever.  So a file counts the steps that have begun and not
+ * ended, and the second crash is reported as a failure.
  */
 #include "postgres.h"
 
@@ -25,7 +25,6 @@
 #include "tcop/utility.h"
 #include "utils/guc.h"
 #include "utils/memutils.h"
-#include "utils/timestamp.h"
 
 #include "pg/node/self_test.h"
 #include "pg/self_test/probe.h"
@@ -37,47 +36,64 @@
 
 static void (*const probes[MG_N_PATCHES]) (void) = {MG_PATCHES(PROBE_FUNCTION)};
 
+/* The steps are the probes, and then the exit of the process. */
+#define STEP_EXIT		MG_N_PATCHES
+#define STEP_NONE		(-1)
+
 static struct
 {
-	int			fd;				/* of UNFINISHED_FILE; -1 if crashes are not counted */
-	MgPatch		running;		/* or MG_N_PATCHES */
+	int			fd;				/* of UNFINISHED_FILE */
+	int			step;
 	struct
 	{
-		TimestampTz postmaster_start;
-		uint8		unfinished[MG_N_PATCHES];
+		uint64		server;
+		uint8		unfinished[STEP_EXIT + 1];
 	}			file;
-}			crashes = {.fd = -1, .running = MG_N_PATCHES};
+}			crashes = {.fd = -1, .step = STEP_NONE};
 
 /* ---- crashes ---- */
 
 static void
-note_running(MgPatch patch)
+begin_step(int step)
 {
-	if (crashes.running != MG_N_PATCHES)
-		crashes.file.unfinished[crashes.running] = 0;
-	if (patch != MG_N_PATCHES)
-		crashes.file.unfinished[patch]++;
-	crashes.running = patch;
-	if (crashes.fd >= 0 && pwrite(crashes.fd, &crashes.file, sizeof(crashes.file), 0) < 0)
-		ereport(LOG, (errmsg("mgrepl: could not write file \"%s\": %m", UNFINISHED_FILE)));
+	if (crashes.step != STEP_NONE)
+		crashes.file.unfinished[crashes.step] = 0;
+	if (step != STEP_NONE)
+		crashes.file.unfinished[step]++;
+	crashes.step = step;
+	errno = ENOSPC;				/* for a short write */
+	if (pwrite(crashes.fd, &crashes.file, sizeof(crashes.file), 0) != sizeof(crashes.file))
+		ereport(step == STEP_NONE ? LOG : ERROR,
+				(errcode_for_file_access(),
+				 errmsg("could not write file \"%s\": %m", UNFINISHED_FILE)));
 }
 
 static void
-note_orderly_exit(int code, Datum arg)
+end_last_step(int code, Datum arg)
 {
-	note_running(MG_N_PATCHES);
+	begin_step(STEP_NONE);
 }
 
 static void
-count_crashes(void)
+read_crashes(uint64 server)
 {
+	(void) MakePGDirectory(PG_STAT_TMP_DIR);
 	crashes.fd = BasicOpenFile(UNFINISHED_FILE, O_RDWR | O_CREAT | O_CLOEXEC);
-	if (crashes.fd < 0 ||
-		pread(crashes.fd, &crashes.file, sizeof(crashes.file), 0) != sizeof(crashes.file) ||
-		crashes.file.postmaster_start != PgStartTime)
+	if (crashes.fd < 0)
+		ereport(ERROR,
+				(errcode_for_file_access(),
+				 errmsg("could not open file \"%s\": %m", UNFINISHED_FILE)));
+	if (pread(crashes.fd, &crashes.file, sizeof(crashes.file), 0) != sizeof(crashes.file) ||
+		crashes.file.server != server)
 		memset(&crashes.file, 0, sizeof(crashes.file));
-	crashes.file.postmaster_start = PgStartTime;
-	before_shmem_exit(note_orderly_exit, (Datum) 0);
+	crashes.file.server = server;
+	on_shmem_exit(end_last_step, (Datum) 0);
+}
+
+static bool
+crashes_in(int step)
+{
+	return crashes.file.unfinished[step] >= CRASHES_MAX;
 }
 
 /* ---- probes ---- */
@@ -120,7 +136,8 @@ describe_error(MgProbeReport *report)
 	FlushErrorState();
 	if (mgrepl_probe_is_transient(error))
 		ReThrowError(error);
-	report->result = error->sqlerrcode == MG_ERRCODE_SKIPPED ? MG_PROBE_SKIPPED : MG_PROBE_FAILED;
+	report->result = error->sqlerrcode == MG_ERRCODE_SKIPPED ? MG_PROBE_SKIPPED :
+		error->sqlerrcode == MG_ERRCODE_POSTPONED ? MG_PROBE_POSTPONED : MG_PROBE_FAILED;
 	strlcpy(report->detail, error->message, sizeof(report->detail));
 	for (char *c = report->detail; *c != '\0'; c++)
 		if (IS_HIGHBIT_SET(*c))
@@ -134,7 +151,7 @@ run_probe(MgPatch patch, MgProbeReport *report)
 	emit_log_hook_type log_hook = emit_log_hook;
 
 	reset_process(output);
-	note_running(patch);
+	begin_step(patch);
 	SetCurrentStatementStartTimestamp();
 	StartTransactionCommand();
 	PG_TRY();
@@ -154,7 +171,6 @@ run_probe(MgPatch patch, MgProbeReport *report)
 	MemoryContextSwitchTo(TopMemoryContext);
 	if (MyReplicationSlot != NULL)
 		ReplicationSlotRelease();
-	note_running(MG_N_PATCHES);
 }
 
 void
@@ -162,8 +178,7 @@ mgrepl_self_test_here(void)
 {
 	static MgProbeReport reports[MG_N_PATCHES];
 
-	if (*(const bool *) mgrepl_visit_argument())
-		count_crashes();
+	read_crashes(*(const uint64 *) mgrepl_visit_argument());
 	MessageContext = AllocSetContextCreate(TopMemoryContext, "mgrepl self-test",
 										   ALLOCSET_DEFAULT_SIZES);
 	SetConfigOption("mgrepl.replicate", "off", PGC_SUSET, PGC_S_OVERRIDE);
@@ -171,10 +186,13 @@ mgrepl_self_test_here(void)
 	SetConfigOption("lock_timeout", CppAsString2(MG_PROBE_WAIT_MS), PGC_SUSET, PGC_S_OVERRIDE);
 	for (MgPatch patch = 0; patch < MG_N_PATCHES; patch++)
 	{
-		if (crashes.file.unfinished[patch] < CRASHES_MAX)
-			run_probe(patch, &reports[patch]);
+		if (crashes_in(patch) || crashes_in(STEP_EXIT))
+			reports[patch] = (MgProbeReport) {
+				MG_PROBE_FAILED, "the probe crashes the server (" UNFINISHED_FILE " records that)"
+			};
 		else
-			reports[patch] = (MgProbeReport) {MG_PROBE_FAILED, "the probe crashes the server"};
+			run_probe(patch, &reports[patch]);
 	}
+	begin_step(crashes_in(STEP_EXIT) ? STEP_NONE : STEP_EXIT);
 	mgrepl_visit_send(mgrepl_visit_caller(), reports, sizeof(reports));
 }

@@ -10,6 +10,7 @@
 #include "executor/executor.h"
 #include "executor/spi.h"
 #include "miscadmin.h"
+#include "nodes/makefuncs.h"
 #include "storage/procarray.h"
 #include "tcop/tcopprot.h"
 #include "utils/snapmgr.h"
@@ -150,12 +151,24 @@ mgrepl_probe_snapshot_names(void)
 					"snapshot name \"%s\" does not have three fields", name);
 }
 
+/* A logical slot would hold back the horizon of a catalog. */
+static Relation
+open_ordinary_table(void)
+{
+	const RangeVar *name = makeRangeVar("information_schema", "sql_features", -1);
+	Relation	table = table_openrv_extended(name, AccessShareLock, true);
+
+	return table != NULL ? table : table_open(RelationRelationId, AccessShareLock);
+}
+
 /* In another database.  It only reads there. */
 void
 mgrepl_probe_snapshot_importer(void)
 {
 	const Export *export = mgrepl_visit_argument();
-	Relation	catalog;
+	Relation	table;
+
+	mgrepl_visit_send(mgrepl_visit_caller(), export, sizeof(*export));
 
 	/* Without the exporter, the horizon would now be after its xmin. */
 	StartTransactionCommand();
@@ -163,9 +176,8 @@ mgrepl_probe_snapshot_importer(void)
 	AbortCurrentTransaction();
 
 	StartTransactionCommand();
-	catalog = table_open(RelationRelationId, AccessShareLock);
-	MG_PROBE_EXPECT(!TransactionIdFollows(GetOldestNonRemovableTransactionId(catalog),
-										  export->xmin),
+	table = open_ordinary_table();
+	MG_PROBE_EXPECT(!TransactionIdFollows(GetOldestNonRemovableTransactionId(table), export->xmin),
 					"a wide snapshot does not protect the rows of another database");
 	AbortCurrentTransaction();
 
@@ -178,21 +190,34 @@ mgrepl_probe_snapshot_importer(void)
 	mgrepl_visit_send(mgrepl_visit_caller(), export, sizeof(*export));
 }
 
+/* Returns false if no process can connect to that database, for example because of its locale. */
+static bool
+import_in(const char *name, const Export *export)
+{
+	Oid			database = get_database_oid(name, true);
+	MgVisit    *visit;
+	bool		has_connected;
+
+	if (!OidIsValid(database) || database == MyDatabaseId)
+		return false;
+	visit = mgrepl_visit_begin(database, "mgrepl_probe_snapshot_importer", export, sizeof(*export));
+	has_connected = mgrepl_visit_receive(visit, NULL, MG_PROBE_WAIT_MS) != NULL;
+	if (has_connected)
+		(void) mgrepl_probe_receive(visit);
+	(void) mgrepl_visit_end(visit, MG_PROBE_WAIT_MS);
+	return has_connected;
+}
+
 void
 mgrepl_probe_wide_snapshot(void)
 {
-	Oid			other = get_database_oid("template0", true);
 	Export		export = {0};
 	Snapshot	snapshot;
-	MgVisit    *visit;
 
-	if (!OidIsValid(other) || other == MyDatabaseId)
-		mgrepl_probe_skip("database \"template0\" is not available");
 	mgrepl_wide_snapshot_enable();
 	snapshot = GetTransactionSnapshot();
 	export.xmin = snapshot->xmin;
 	strlcpy(export.name, ExportSnapshot(snapshot), sizeof(export.name));
-	visit = mgrepl_visit_begin(other, "mgrepl_probe_snapshot_importer", &export, sizeof(export));
-	(void) mgrepl_probe_receive(visit);
-	(void) mgrepl_visit_end(visit, MG_PROBE_WAIT_MS);
+	if (!import_in("template0", &export) && !import_in("template1", &export))
+		mgrepl_probe_postpone("no template database accepts a connection");
 }

@@ -215,6 +215,12 @@ ask_for_timeline(void)
 }
 
 bool
+mgrepl_timeline_was_requested(void)
+{
+	return must_recover;
+}
+
+bool
 mgrepl_timeline_was_missed(void)
 {
 	bool		cut;

@@ -23,7 +23,8 @@ extern void mgrepl_timeline_request(const char *data, TimeLineID timeline);
 /* From _PG_init: a copy is recovered in this way. */
 extern void mgrepl_timeline_install(void);
 
-/* After recovery: returns true if the server has not finished a requested change of timeline. */
+/* After recovery: was this start to change the timeline, and has it failed to finish that? */
+extern bool mgrepl_timeline_was_requested(void);
 extern bool mgrepl_timeline_was_missed(void);
 
 #endif							/* MGREPL_TIMELINE_H */

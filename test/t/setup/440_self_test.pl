@@ -53,12 +53,21 @@ SQL
 my $objects = 'SELECT (SELECT count(*) FROM pg_depend), (SELECT count(*) FROM pg_namespace),'
   . ' (SELECT count(*) FROM pg_replication_slots)';
 my $before = $c->sql(1, $objects);
-is($c->sql(1, q{SELECT * FROM mgrepl.self_test() WHERE result <> 'passed'}),
-	'', 'each probe passes, also beside an event trigger that refuses all DDL');
+is($c->sql(1, q{SELECT patch, result FROM mgrepl.self_test() WHERE result <> 'passed'}),
+	'recovery|skipped', 'each probe passes, also beside an event trigger that refuses all DDL');
 is($c->sql(1, $objects), $before, 'the probes leave nothing behind');
 $c->sql(1, 'DROP EVENT TRIGGER refuse');
 $c->refuses(1, 'SET ROLE plain; SELECT mgrepl.self_test()', '42501', qr/permission denied/,
 	'other roles cannot run it', no_hint => 1);
+
+# Neither of these says anything about a patch.
+$c->sql(1, q{UPDATE pg_database SET datcollate = 'missing' WHERE datname = 'template0'});
+$node->append_conf('postgresql.conf', "output_plugin_libraries = ''")
+  if $c->sql(1, q{SELECT count(*) FROM pg_settings WHERE name = 'output_plugin_libraries'});
+$node->restart;
+is($c->sql(1, q{SELECT patch FROM mgrepl.self_test() WHERE result <> 'passed'}),
+	'recovery', 'an unusable template0 and a list of allowed plugins fail no probe');
+$c->sql(1, q{UPDATE pg_database SET datcollate = 'C' WHERE datname = 'template0'});
 
 # ---- each patch is disabled in turn ----
 
@@ -107,6 +116,8 @@ $node->stop;
 $node->append_conf('postgresql.conf', "shared_preload_libraries = 'mgrepl, $tmp/crash'");
 system_or_bail('pg_ctl', '-W', '-D', $node->data_dir, '-l', $node->logfile, 'start');
 reason_becomes(qr/patch "idle_rollback": the probe crashes/, 'a probe that crashes is named');
+is($c->sql(1, q{SELECT patch FROM mgrepl.self_test() WHERE result = 'failed'}),
+	'idle_rollback', '... also by the function');
 is(scalar(() = slurp_file($node->logfile) =~ /terminated by signal/g),
 	2, '... after two crashes, and is not run again');
 system_or_bail('pg_ctl', '-D', $node->data_dir, 'stop');
