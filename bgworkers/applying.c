@@ -32,7 +32,7 @@
 #include "pg/util/waits.h"
 #include "pg/writeset/ready.h"
 
-static TimeoutId blocked_timeout;
+static TimeoutId blocked_timeout = MAX_TIMEOUTS;	/* until it is registered */
 static int	tick_ms;
 
 /* Of the writeset that is being applied. */
@@ -99,7 +99,8 @@ mgrepl_applying_watch(int period_ms)
 void
 mgrepl_applying_unwatch(void)
 {
-	disable_timeout(blocked_timeout, false);
+	if (blocked_timeout != MAX_TIMEOUTS)
+		disable_timeout(blocked_timeout, false);
 	current_seqno = 0;
 }
 
