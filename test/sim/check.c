@@ -571,21 +571,21 @@ is_among_majority(world *w, const sim_host *h)
 {
 	const mg_view *view = mg_node_view(h->node);
 	bool		in[HOSTS_MAX] = {false};
-	bool		more = true;
+	int			found[HOSTS_MAX] = {h->index};
+	int			n_found = 1;
 	uint64_t	all = 0,
 				reached = 0;
 	bool		half = false;	/* is enough while a member has lost its identity */
 
 	in[h->index] = true;
-	while (more)
-	{
-		more = false;
-		for (int i = 0; i < w->n; i++)
-			for (int j = 0; j < w->n; j++)
-				if (in[i] && !in[j] && w->hosts[j].running && !w->hosts[j].paused &&
-					(world_reaches(w, i, j) || world_reaches(w, j, i)))
-					in[j] = more = true;
-	}
+	for (int k = 0; k < n_found && n_found < w->n; k++)
+		for (int j = 0; j < w->n; j++)
+			if (!in[j] && w->hosts[j].running && !w->hosts[j].paused &&
+				(world_reaches(w, found[k], j) || world_reaches(w, j, found[k])))
+			{
+				in[j] = true;
+				found[n_found++] = j;
+			}
 	for (uint32_t m = 0; m < mg_view_size(view); m++)
 	{
 		int			i = world_host_of(w, view->members[m].address);

@@ -465,7 +465,7 @@ mg_transport_sender(const mg_transport *transport)
 	sim_host   *h = of_transport(transport);
 	const sim_host *from = &w->hosts[h->inbox[h->n_read - 1]->from];
 
-	snprintf(sender.name, sizeof(sender.name), "%s", from->name);
+	memcpy(sender.name, from->name, sizeof(from->name));
 	sender.role = from->role;
 	return &sender;
 }

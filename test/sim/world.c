@@ -15,7 +15,9 @@
 static bool
 event_before(const sim_event *a, const sim_event *b)
 {
-	return a->at != b->at ? a->at < b->at : a->order < b->order;
+	if (__builtin_expect(a->at == b->at, 0))
+		return a->order < b->order;
+	return a->at < b->at;
 }
 
 void
@@ -47,8 +49,8 @@ heap_pop(world *w)
 
 		if (child >= w->n_heap)
 			break;
-		if (child + 1 < w->n_heap && event_before(&w->heap[child + 1], &w->heap[child]))
-			child++;
+		if (child + 1 < w->n_heap)
+			child += event_before(&w->heap[child + 1], &w->heap[child]);
 		if (!event_before(&w->heap[child], &last))
 			break;
 		w->heap[i] = w->heap[child];
@@ -77,10 +79,11 @@ host_time(const world *w, const sim_host *h)
 int
 world_host_of(const world *w, const char *address)
 {
-	for (int i = 0; i < w->n; i++)
-		if (strncmp(w->hosts[i].address, address, strcspn(address, ":") + 1) == 0)
-			return i;
-	return -1;
+	_Static_assert(HOSTS_MAX <= 10, "a host's name is n and one digit");
+
+	if (address[0] != 'n' || address[1] < '0' || address[1] >= '0' + w->n || address[2] != ':')
+		return -1;
+	return address[1] - '0';
 }
 
 bool
