@@ -351,7 +351,8 @@ voters_stop_and_start(world *w)
 			continue;
 		h->n_acked = 0;
 		host_start(w, h);
-		started += h->votes;
+		if (!h->log.damaged)	/* else it finds a flipped bit now, and gives up its vote */
+			started += h->votes;
 		fault_run_for(w, between(w, 0, SECOND));
 	}
 	if (!fault_run_until(w, SERVE_US, started_ones_write))
