@@ -396,6 +396,14 @@ oracle_outcome(world *w, mg_seqno at, const mg_outcome *o)
 		}
 		applied = h->store.committed >= o->seqno && !apply_is_aside(&h->store, o->seqno);
 		fails = h->store.stuck == o->seqno;
+
+		/* It may have voted for this writeset before a later one met its damaged files. */
+		if (!o->aside && applied && is_damaged(w, h) && !is_sent_away(w, at, view->members[m].id))
+		{
+			all += view->members[m].weight;
+			changed = true;
+			continue;
+		}
 		if (h->store.differs || is_sent_away(w, at, view->members[m].id) || (fails && came_later(w, view->members[m].id, o->seqno)))
 		{
 			changed = true;
