@@ -4,9 +4,12 @@
  */
 #include "sim/sim.h"
 
+#include "core/group/group.h"
+
 #define HANDOVER_US		(5 * SECOND)
 #define SLICE_US		(5 * MS)	/* a starved host runs for at least this long */
 #define DELAY_US		(MG_LEAVE_DELAY_MS * MS)
+#define NOTICE_US		(30 * MS)	/* an announcement reaches all members within this time */
 
 /* One period of a starved host.  It runs for a tenth of the time, which is less than a pause. */
 static void
@@ -209,9 +212,20 @@ shutdown_call(world *w, int a, int b)
 	host_wake(w, h, 1);
 }
 
+/* A member announces its shutdown only when its own writesets are delivered. */
+static bool
+any_sends_large_writeset(const world *w)
+{
+	for (int i = 0; i < w->n; i++)
+		if (w->hosts[i].running && !w->hosts[i].out && w->hosts[i].node->n_large > 0)
+			return true;
+	return false;
+}
+
 /*
- * All members shut down at about the same time, and none may leave.  All are down afterwards.
- * False if the cluster has too few data members for that.
+ * All members shut down at about the same time.  None may leave, unless the transfer of a large
+ * writeset outlasts the delay.  All are down afterwards.  False if the cluster has too few data
+ * members for that.
  */
 bool
 availability_stop_all(world *w)
@@ -219,6 +233,7 @@ availability_stop_all(world *w)
 	const mg_view *view = last_view(w);
 	uint32_t	members = view->n;
 	int			leaders = 0;
+	bool		is_late;
 
 	for (uint32_t m = 0; m < view->n; m++)
 		leaders += view->members[m].role == MG_ROLE_DATA && view->members[m].weight > 0;
@@ -231,14 +246,16 @@ availability_stop_all(world *w)
 	for (int i = 0; i < w->n; i++)
 		if (!w->hosts[i].out)
 			world_call(w, between(w, 1, DELAY_US / 2), shutdown_call, i, 0);
-	fault_run_for(w, 2 * DELAY_US);
+	fault_run_for(w, DELAY_US - NOTICE_US);
+	is_late = any_sends_large_writeset(w);
+	fault_run_for(w, DELAY_US + NOTICE_US);
 	for (int i = 0; i < w->n; i++)
 	{
 		sim_host   *h = &w->hosts[i];
 
 		if (h->out)
 			continue;
-		if (!host_is(h, MG_STATE_OPEN) || last_view(w)->n != members)
+		if (!is_late && (!host_is(h, MG_STATE_OPEN) || last_view(w)->n != members))
 			sim_fail(w, "%s has not stopped together with the others", h->name);
 		host_crash(w, h, percent(w, 50) ? CRASH_KILL : CRASH_POWER, -1);
 	}
