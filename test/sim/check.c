@@ -188,6 +188,7 @@ check_destroyed(world *w, sim_host *h)
 {
 	h->destroyed = true;
 	h->destroyed_at = w->n_history;
+	h->destroyed_flushed = h->log.flushed;
 	check_gone(w, h->identity);
 }
 

@@ -316,6 +316,7 @@ typedef struct sim_host
 	bool		restored;		/* the disk is an old copy, and nobody has said so yet */
 	bool		destroyed;		/* durable data was lost and not yet caught up with */
 	mg_seqno	destroyed_at;
+	mg_seqno	destroyed_flushed;	/* how far its log was flushed then */
 
 	/* process */
 	mg_replica	replica;

@@ -94,6 +94,15 @@ has_on_disk(sim_host *h, mg_seqno seqno, uint64_t hash)
 	return seqno < h->log.first && h->log.first > 1;	/* recycled */
 }
 
+/* Can a disk have acknowledged the entry before it was destroyed?  Absent members do so, too. */
+static bool
+had_on_disk(const world *w, const sim_host *h, mg_seqno seqno)
+{
+	int			m = mg_view_find_voter_name(last_view(w), h->name);
+
+	return h->destroyed && m >= 0 && (m < (int) last_view(w)->n || seqno <= h->destroyed_flushed);
+}
+
 /*
  * A writeset is delivered for the first time.  Loses the disks of each minority in turn, and looks
  * for the writeset on the others.  A present arbitrator stands for the disk of an absent member.
@@ -108,9 +117,8 @@ voters_check_durable(world *w, const sim_host *by, mg_seqno seqno, uint64_t hash
 	{
 		sim_host   *h = &w->hosts[i];
 
-		/* A disk that has acknowledged it may have been destroyed since. */
 		if (h->role == MG_ROLE_ARBITRATOR || has_on_disk(h, seqno, hash) ||
-			(h->destroyed && mg_view_find_name(last_view(w), h->name) >= 0))
+			had_on_disk(w, h, seqno))
 			holders |= UINT32_C(1) << i;
 	}
 	for (uint32_t lost = 0; lost < UINT32_C(1) << w->n; lost++)
