@@ -608,6 +608,14 @@ fault_run_for(world *w, int64_t us)
 	run_for(w, us);
 }
 
+/* An arbitrator is SYNCED also under a leader that differs and waits for the right data. */
+static bool
+is_serving(const world *w, const sim_host *h)
+{
+	return host_works(h) && !h->store.differs &&
+		(h->role == MG_ROLE_DATA || !apply_right_data_is_away(w));
+}
+
 /*
  * The faults are over, everybody runs, and still nobody takes writes: where the
  * promise ends the operator decides, with the node that has most.
@@ -618,7 +626,7 @@ operator_looks(world *w)
 	sim_host   *best;
 
 	for (int i = 0; i < w->n; i++)
-		if ((host_works(&w->hosts[i]) && !w->hosts[i].store.differs) || w->hosts[i].gone || w->faults || w->n_history == 0)
+		if (is_serving(w, &w->hosts[i]) || w->hosts[i].gone || w->faults || w->n_history == 0)
 			w->down_us = w->now;
 	if (w->now - w->down_us >= OPERATOR_US && apply_right_data_is_away(w))
 		sim_over(w);			/* a commit is lost, whatever the operator does */
