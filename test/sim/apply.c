@@ -477,6 +477,8 @@ apply_right_data_is_away(const world *w)
 		if (h->role != MG_ROLE_DATA || h->out || h->gone || h->store.empty ||
 			h->store.orphan != 0 || !branch_is_main(w, h))
 			continue;
+		if (h->weight == 0 && h->store.stuck != 0 && !h->store.differs)
+			continue;			/* it can neither lead the vote on that writeset nor be a donor */
 		if (!h->store.differs)
 			return false;
 		any_differs = true;
