@@ -461,9 +461,21 @@ apply_is_clean(const world *w, const sim_host *h)
 	return true;
 }
 
+/* Is this host too far behind to catch up from any host that differs?  Those are no donors. */
+static bool
+is_behind_all_logs(const world *w, const sim_host *h)
+{
+	mg_seqno	end = h->log.last > h->store.committed ? h->log.last : h->store.committed;
+
+	for (int i = 0; i < w->n; i++)
+		if (w->hosts[i].store.differs && w->hosts[i].log.first <= end + 1)
+			return false;
+	return true;
+}
+
 /*
- * A writeset stands, and every member that could apply it is away, has lost its data or is
- * on another branch.  The others must not take writes: they lack a commit.
+ * A writeset stands, and every member that could apply it is away, has lost its data, is too far
+ * behind or is on another branch.  The others must not take writes: they lack a commit.
  */
 bool
 apply_right_data_is_away(const world *w)
@@ -479,9 +491,10 @@ apply_right_data_is_away(const world *w)
 			continue;
 		if (h->weight == 0 && h->store.stuck != 0 && !h->store.differs)
 			continue;			/* it can neither lead the vote on that writeset nor be a donor */
-		if (!h->store.differs)
+		if (h->store.differs)
+			any_differs = true;
+		else if (!is_behind_all_logs(w, h))
 			return false;
-		any_differs = true;
 	}
 	return any_differs;
 }
