@@ -404,6 +404,14 @@ check_needed(world *w, const mg_view *view)
 	}
 }
 
+/* A forced bootstrap voids the outcomes that its log holds after the data. */
+static bool
+is_voided_by_force(const sim_host *h, const sim_entry *e)
+{
+	return h->wait_bootstrap && h->by_force && !h->bootstrap_due &&
+		e->h.epoch < mg_node_epoch(h->node);
+}
+
 /* The first delivery of the next seqno. */
 static void
 history_add(world *w, sim_host *h, mg_seqno seqno, const sim_record *record, sim_entry *e, bool passed)
@@ -490,7 +498,9 @@ history_add(world *w, sim_host *h, mg_seqno seqno, const sim_record *record, sim
 		}
 	}
 	oracle_conclude(w, seqno, x);
-	if (x->e.is_outcome)
+	x->is_void = x->e.is_outcome && is_voided_by_force(h, &x->e);
+	w->has_void_outcome = w->has_void_outcome || x->is_void;
+	if (x->e.is_outcome && !x->is_void)
 		apply_history_outcome(w, seqno);
 	if (x->e.view != NULL)
 		check_needed(w, x->e.view);
@@ -517,6 +527,9 @@ check_delivery(world *w, sim_host *h, const mg_effect *fx, const sim_record *rec
 	else if (w->history[seqno].passed != passed)
 		sim_fail(w, "%s finds that seqno %llu %s, others that it %s", h->name, (unsigned long long) seqno,
 				 passed ? "passes" : "fails", passed ? "fails" : "passes");
+	if (w->history[seqno].is_void && fx->kind == MG_DELIVER_OUTCOME)
+		sim_fail(w, "%s executes the outcome at seqno %llu, which a forced bootstrap has voided",
+				 h->name, (unsigned long long) seqno);
 	rules_delivery(w, h, seqno);
 	if (applies != (fx->kind == MG_DELIVER_LOCAL || fx->kind == MG_DELIVER_REMOTE))
 		sim_fail(w, "%s: seqno %llu is delivered as %s", h->name, (unsigned long long) seqno,

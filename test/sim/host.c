@@ -528,7 +528,7 @@ static void
 needs_snapshot(world *w, sim_host *h, bool nothing_lost, const char *text)
 {
 	TRACE(w, h->index, "needs a snapshot: %s", text);
-	if (!nothing_lost && !h->store.orphan && !check_may_be_inconsistent(w))
+	if (!nothing_lost && !h->store.orphan && !w->has_void_outcome && !check_may_be_inconsistent(w))
 		sim_fail(w, "%s is refused: %s", h->name, text);
 	h->needs_snapshot = true;
 	h->leaving = false;

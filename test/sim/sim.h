@@ -450,6 +450,7 @@ typedef struct sim_history
 	int64_t		spoiled_us;
 	mg_seqno	decided;		/* its outcome in the order, 0: none */
 	bool		aside;
+	bool		is_void;		/* an outcome that a forced bootstrap has voided */
 	bool		built_on;		/* a host has applied it, and let a later commit be acknowledged */
 	bool		broken;			/* has read what is set aside */
 	sim_entry	e;
@@ -567,6 +568,7 @@ typedef struct world
 	bool		stops;			/* hosts stop cleanly */
 	int			n_spoiled;
 	int			n_aside;
+	bool		has_void_outcome;	/* the nodes that were not forced must be rebuilt */
 	bool		faults;
 	int64_t		faults_until;
 	int64_t		fault_every_us;

@@ -462,6 +462,20 @@ name_other_members(const mg_node *node, char *names, size_t cap)
 	return n;
 }
 
+/*
+ * Does the log hold an outcome that a bootstrap would void?  The writeset is then decided again.
+ * A node that caught up from the log would execute the first outcome instead, and diverge.
+ */
+static bool
+holds_open_outcome(const mg_node *node)
+{
+	MG_ASSERT(node->appended == node->ordered);
+	for (mg_seqno s = node->delivered + 1; s <= node->appended; s++)
+		if (s > node->position && mg_entry_at(node, s)->h.type == MG_ENTRY_OUTCOME)
+			return true;
+	return false;
+}
+
 void
 mg_on_bootstrap(mg_node *node, const mg_uuid *uuid, bool force, bool differed)
 {
@@ -530,6 +544,7 @@ mg_on_bootstrap(mg_node *node, const mg_uuid *uuid, bool force, bool differed)
 	node->duplicate.asks_until_us = 0;
 	node->kept.own_first = node->kept.own_last = 0;
 	node->uuid = *uuid;
+	differed = differed || holds_open_outcome(node);
 	if (force)
 		mg_branch_note_companions(node, differed);
 	for (int i = 0; i < MG_PEERS_MAX; i++)
