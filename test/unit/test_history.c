@@ -341,6 +341,29 @@ the_newest_epochs_are_remembered(void **state)
 	world_free(w);
 }
 
+/* The leader cannot apply a writeset, and is cut off as soon as it has ordered the outcome. */
+static void
+a_bootstrap_that_voids_an_outcome_breaks_the_history(void **state)
+{
+	world	   *w = three_members(seed_of_run() + 14060);
+	host	   *h = &w->h[0];
+	mg_input	in = {.type = MG_IN_BOOTSTRAP,.uuid = w->uuid,.up = true};
+
+	(void) state;
+	settle(w, 3);
+	h->refuses = true;
+	for (int k = 0; k < 400000 && h->node->deciding == 0; k++)
+		world_step(w, 20, h->stuck == 0 ? 1 : 0);
+	w->h[1].cut = w->h[2].cut = true;
+	assert_true(h->node->deciding > h->node->delivered);
+	for (int k = 0; k < 40000 && mg_node_get_state(h->node) != MG_STATE_NON_PRIMARY; k++)
+		run(w, 1, 0);
+	assert_false(mg_node_differs(h->node));
+	feed(w, 0, &in);
+	assert_int_equal(h->node->history.broken_at, mg_node_epoch(h->node));
+	world_free(w);
+}
+
 int
 main(void)
 {
@@ -351,6 +374,7 @@ main(void)
 		cmocka_unit_test(a_joiner_from_before_the_rollback_is_refused),
 		cmocka_unit_test(a_member_from_before_the_rollback_follows_no_leader),
 		cmocka_unit_test(data_that_differed_is_joined_by_snapshots_alone),
+		cmocka_unit_test(a_bootstrap_that_voids_an_outcome_breaks_the_history),
 		cmocka_unit_test(a_break_in_an_epoch_to_come_is_not_believed),
 		cmocka_unit_test(the_newest_epochs_are_remembered),
 	};
