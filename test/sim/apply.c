@@ -396,6 +396,14 @@ oracle_outcome(world *w, mg_seqno at, const mg_outcome *o)
 		}
 		applied = h->store.committed >= o->seqno && !apply_is_aside(&h->store, o->seqno);
 		fails = h->store.stuck == o->seqno;
+
+		/* It may have voted for this writeset before a later one met its damaged files. */
+		if (!o->aside && applied && is_damaged(w, h) && !is_sent_away(w, at, view->members[m].id))
+		{
+			all += view->members[m].weight;
+			changed = true;
+			continue;
+		}
 		if (h->store.differs || is_sent_away(w, at, view->members[m].id) || (fails && came_later(w, view->members[m].id, o->seqno)))
 		{
 			changed = true;
@@ -453,9 +461,21 @@ apply_is_clean(const world *w, const sim_host *h)
 	return true;
 }
 
+/* Is this host too far behind to catch up from any host that differs?  Those are no donors. */
+static bool
+is_behind_all_logs(const world *w, const sim_host *h)
+{
+	mg_seqno	end = h->log.last > h->store.committed ? h->log.last : h->store.committed;
+
+	for (int i = 0; i < w->n; i++)
+		if (w->hosts[i].store.differs && w->hosts[i].log.first <= end + 1)
+			return false;
+	return true;
+}
+
 /*
- * A writeset stands, and every member that could apply it is away, has lost its data or is
- * on another branch.  The others must not take writes: they lack a commit.
+ * A writeset stands, and every member that could apply it is away, has lost its data, is too far
+ * behind or is on another branch.  The others must not take writes: they lack a commit.
  */
 bool
 apply_right_data_is_away(const world *w)
@@ -469,9 +489,12 @@ apply_right_data_is_away(const world *w)
 		if (h->role != MG_ROLE_DATA || h->out || h->gone || h->store.empty ||
 			h->store.orphan != 0 || !branch_is_main(w, h))
 			continue;
-		if (!h->store.differs)
+		if (h->weight == 0 && h->store.stuck != 0 && !h->store.differs)
+			continue;			/* it can neither lead the vote on that writeset nor be a donor */
+		if (h->store.differs)
+			any_differs = true;
+		else if (!is_behind_all_logs(w, h))
 			return false;
-		any_differs = true;
 	}
 	return any_differs;
 }

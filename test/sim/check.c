@@ -188,6 +188,7 @@ check_destroyed(world *w, sim_host *h)
 {
 	h->destroyed = true;
 	h->destroyed_at = w->n_history;
+	h->destroyed_flushed = h->log.flushed;
 	check_gone(w, h->identity);
 }
 
@@ -403,6 +404,14 @@ check_needed(world *w, const mg_view *view)
 	}
 }
 
+/* A forced bootstrap voids the outcomes that its log holds after the data. */
+static bool
+is_voided_by_force(const sim_host *h, const sim_entry *e)
+{
+	return h->wait_bootstrap && h->by_force && !h->bootstrap_due &&
+		e->h.epoch < mg_node_epoch(h->node);
+}
+
 /* The first delivery of the next seqno. */
 static void
 history_add(world *w, sim_host *h, mg_seqno seqno, const sim_record *record, sim_entry *e, bool passed)
@@ -489,7 +498,9 @@ history_add(world *w, sim_host *h, mg_seqno seqno, const sim_record *record, sim
 		}
 	}
 	oracle_conclude(w, seqno, x);
-	if (x->e.is_outcome)
+	x->is_void = x->e.is_outcome && is_voided_by_force(h, &x->e);
+	w->has_void_outcome = w->has_void_outcome || x->is_void;
+	if (x->e.is_outcome && !x->is_void)
 		apply_history_outcome(w, seqno);
 	if (x->e.view != NULL)
 		check_needed(w, x->e.view);
@@ -516,6 +527,9 @@ check_delivery(world *w, sim_host *h, const mg_effect *fx, const sim_record *rec
 	else if (w->history[seqno].passed != passed)
 		sim_fail(w, "%s finds that seqno %llu %s, others that it %s", h->name, (unsigned long long) seqno,
 				 passed ? "passes" : "fails", passed ? "fails" : "passes");
+	if (w->history[seqno].is_void && fx->kind == MG_DELIVER_OUTCOME)
+		sim_fail(w, "%s executes the outcome at seqno %llu, which a forced bootstrap has voided",
+				 h->name, (unsigned long long) seqno);
 	rules_delivery(w, h, seqno);
 	if (applies != (fx->kind == MG_DELIVER_LOCAL || fx->kind == MG_DELIVER_REMOTE))
 		sim_fail(w, "%s: seqno %llu is delivered as %s", h->name, (unsigned long long) seqno,
@@ -571,21 +585,21 @@ is_among_majority(world *w, const sim_host *h)
 {
 	const mg_view *view = mg_node_view(h->node);
 	bool		in[HOSTS_MAX] = {false};
-	bool		more = true;
+	int			found[HOSTS_MAX] = {h->index};
+	int			n_found = 1;
 	uint64_t	all = 0,
 				reached = 0;
 	bool		half = false;	/* is enough while a member has lost its identity */
 
 	in[h->index] = true;
-	while (more)
-	{
-		more = false;
-		for (int i = 0; i < w->n; i++)
-			for (int j = 0; j < w->n; j++)
-				if (in[i] && !in[j] && w->hosts[j].running && !w->hosts[j].paused &&
-					(world_reaches(w, i, j) || world_reaches(w, j, i)))
-					in[j] = more = true;
-	}
+	for (int k = 0; k < n_found && n_found < w->n; k++)
+		for (int j = 0; j < w->n; j++)
+			if (!in[j] && w->hosts[j].running && !w->hosts[j].paused &&
+				(world_reaches(w, found[k], j) || world_reaches(w, j, found[k])))
+			{
+				in[j] = true;
+				found[n_found++] = j;
+			}
 	for (uint32_t m = 0; m < mg_view_size(view); m++)
 	{
 		int			i = world_host_of(w, view->members[m].address);
