@@ -163,6 +163,7 @@ SKIP:
 }
 
 is($c->status($_, 'node_state'), 'SYNCED', "node $_ is SYNCED") for $c->all;
-# PostgreSQL's own workers are less lucky with such settings.
-$c->log_clean('no errors but serialization failures in the logs', qr/skipping ".*" --- only|permission denied to \w+ ".*", skipping it|password is too short/);
+# PostgreSQL's own workers are less lucky with such settings.  The self-test also connects to
+# template0, which lacks the access method that the role's setting names.
+$c->log_clean('no errors but serialization failures in the logs', qr/skipping ".*" --- only|permission denied to \w+ ".*", skipping it|password is too short|invalid value for parameter "default_table_access_method": "other_heap"/);
 done_testing();

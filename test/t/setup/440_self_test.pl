@@ -98,7 +98,7 @@ extern PGDLLEXPORT void _PG_init(void);
 static void
 crash(Datum arg, int cache, uint32 hash)
 {
-	if (IsBackgroundWorker && IsTransactionBlock())
+	if (MyBackendType == B_BG_WORKER && IsTransactionBlock())
 		raise(SIGKILL);
 }
 
