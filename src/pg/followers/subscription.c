@@ -24,6 +24,7 @@
 #include "pg/followers/sub_rows.h"
 #include "pg/followers/subscriber.h"
 #include "pg/followers/subscription.h"
+#include "pg/patch/apply_worker.h"
 #include "pg/util/compat.h"
 #include "pg/writeset/open_writeset.h"
 #include "pg/writeset/ready.h"
@@ -148,7 +149,7 @@ run_watching(Statement *stmt, const DdlCall *call, void (*run) (const DdlCall *)
 		libpq = WalReceiverFunctions;
 		wrapped = *libpq;
 		wrapped.walrcv_exec = execute_remotely;
-		WalReceiverFunctions = &wrapped;
+		mgrepl_apply_worker_wrap(&wrapped);
 	}
 	current = stmt;
 	PG_TRY();
@@ -159,7 +160,7 @@ run_watching(Statement *stmt, const DdlCall *call, void (*run) (const DdlCall *)
 	{
 		current = outer;
 		if (outer == NULL)
-			WalReceiverFunctions = libpq;
+			mgrepl_apply_worker_wrap(libpq);
 	}
 	PG_END_TRY();
 	CommandCounterIncrement();
