@@ -129,7 +129,7 @@ setting(const char *name)
 static void
 replacement(void)
 {
-	abort();
+	elog(ERROR, "a replaced function was called");	/* by the self-test */
 }
 
 static void
