@@ -3,6 +3,7 @@
  * a provider does that reads them from a file.  The client may give up before the
  * last piece: then nothing has happened.
  */
+#include "core/group/group.h"
 #include "sim/sim.h"
 
 #include <stdlib.h>
@@ -240,6 +241,7 @@ void
 draft_ahead(world *w, sim_host *h, const mg_effect *e, const uint8_t *bytes)
 {
 	struct sim_ahead *a = NULL;
+	uint64_t	count = e->seqno - mg_draft_base(e->member);
 
 	TRACE(w, h->index, "draft %llx of member %u: %llu of %llu", (unsigned long long) e->seqno, e->member,
 		  (unsigned long long) e->offset + e->len, (unsigned long long) e->total);
@@ -271,7 +273,7 @@ draft_ahead(world *w, sim_host *h, const mg_effect *e, const uint8_t *bytes)
 	a->got += (uint32_t) e->len;
 	if (a->declined)
 		return;
-	if (mg_mix64(e->seqno ^ e->offset ^ (e->ok ? (uint64_t) h->index << 32 : 0)) % DECLINES_OF == 0)
+	if (mg_mix64(count ^ e->offset ^ (e->ok ? (uint64_t) h->index << 32 : 0)) % DECLINES_OF == 0)
 	{
 		a->declined = true;
 		w->sum.drafts_declined++;

@@ -43,11 +43,25 @@ static void watch_shown(mg_node *node, int i);
 
 /* ------------------------------------------------------------- at its origin */
 
+/*
+ * Returns the number from which a member counts its drafts in each generation.
+ *
+ * A vote names only the draft.  If a node joins again as a new member, a peer that has not seen
+ * the new view still sends its votes on the former member's drafts to the same address.  They must
+ * not match a new draft.  Half of the range remains for the count.
+ */
+uint64_t
+mg_draft_base(mg_member_id member)
+{
+	return mg_mix64(member) >> (64 - MG_LIFE_SHIFT + 1);
+}
+
 void
 mg_draft_begin(mg_node *node, mg_upload *u)
 {
 	MG_ASSERT(u->draft == 0 && u->a.got == u->a.len);
-	u->draft = ((uint64_t) node->life << MG_LIFE_SHIFT) + ++node->n_drafts;
+	u->draft = ((uint64_t) node->life << MG_LIFE_SHIFT) + mg_draft_base(node->self) +
+		++node->n_drafts;
 	u->moved_us = node->now_us;
 }
 
