@@ -176,6 +176,15 @@ typedef bool MgUpdateIndexes;
 	DefineIndex((relid), (stmt), InvalidOid, InvalidOid, InvalidOid, false, true, true, true, false)
 #endif
 
+/* Inserts the index entries of a new row. */
+#if PG_VERSION_NUM >= 160000
+#define mg_insert_index_tuples(target, slot, estate) \
+	ExecInsertIndexTuples(target, slot, estate, false, false, NULL, NIL, false)
+#else
+#define mg_insert_index_tuples(target, slot, estate) \
+	ExecInsertIndexTuples(target, slot, estate, false, false, NULL, NIL)
+#endif
+
 /* Behind the last index_insert(): BRIN keeps pages pinned between two. */
 #if PG_VERSION_NUM >= 170000
 #define MgIndexInsertCleanup(index, info)	index_insert_cleanup((index), (info))
