@@ -89,6 +89,7 @@ which has the extension but is not the main database.  A test that needs somethi
   databases => ''        only the main database is replicated, which then is "postgres"
   quorum => 'members'    nodes that stop lose their votes; '' leaves it unset
   keys => 0              no node keys, except those that the test configures
+  checksums => 0         no data checksums, although initdb enables them from PostgreSQL 18 on
   hba => '...'           the first lines of pg_hba.conf
 
 =cut
@@ -136,6 +137,7 @@ sub empty
 		net   => $p{net},
 		node_conf => $p{node_conf} // {},
 		postgresql => $p{postgresql},
+		checksums => $p{checksums} // 1,
 		nodes => [], addresses => [], log_offsets => [],
 		_configuration(%p),
 	}, $class;
@@ -214,6 +216,7 @@ sub _copy_template
 sub _init
 {
 	my ($self, $i, @options) = @_;
+	unshift @options, '--no-data-checksums' if !$self->{checksums} && $self->node($i)->pg_version >= 18;
 	my $template = @templates && !$self->{postgresql} && !@options;
 	my $run = \&PostgreSQL::Test::Utils::system_or_bail;
 

@@ -10,7 +10,7 @@ use MgHttp;
 use PostgreSQL::Test::Utils qw(append_to_file system_or_bail);
 use Test::More;
 
-my $c = MgHttp::cluster(nodes => 3,
+my $c = MgHttp::cluster(nodes => 3, checksums => 0,
 	conf => $MgCluster::transfer_conf . "autovacuum = off\n");
 
 sub create_tables

@@ -9,7 +9,7 @@ use MgDamage;
 use PostgreSQL::Test::Utils qw(system_or_bail);
 use Test::More;
 
-my $c = MgCluster->new(nodes => 3,
+my $c = MgCluster->new(nodes => 3, checksums => 0,
 	conf => $MgCluster::transfer_conf . "autovacuum = off\nmgrepl.auto_rebuild = on\n");
 $c->sql(1, <<'SQL');
 CREATE TABLE invoice (id int PRIMARY KEY, paid bool, note text);

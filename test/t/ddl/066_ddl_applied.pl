@@ -77,9 +77,11 @@ sub alice
 	is($rc, 0, "alice: $name") or diag($err);
 	return;
 }
+# The domain's constraint uses VALUE, because PostgreSQL 18 itself fails an assertion in typcache.c
+# if a function catches an error while the constraint's constants are folded.
 alice('an index and a default that call it', 'CREATE TABLE constant (id int PRIMARY KEY, a int)', q{CREATE INDEX ON constant ((a + try_it('expression')))},
 	q{CREATE INDEX ON constant (a) WHERE a > try_it('predicate')}, 'INSERT INTO constant VALUES (1, 1), (2, 2)',
-	q{CREATE DOMAIN tried AS int CHECK (try_it('literal') > 0)}, 'CREATE TYPE of_tried AS (x tried)',
+	q{CREATE DOMAIN tried AS int CHECK (try_it('literal' || VALUE) > 0)}, 'CREATE TYPE of_tried AS (x tried)',
 	q{CREATE FUNCTION with_default(a of_tried DEFAULT '(1)') RETURNS int LANGUAGE sql SET work_mem = '5MB' SET role = 'alice' SET search_path = public AS 'SELECT 1'});
 alice('triggers that call it', 'SET mgrepl.mode = optimistic', 'CREATE UNLOGGED TABLE emptied (a int)', 'CREATE TRIGGER t BEFORE TRUNCATE ON emptied EXECUTE FUNCTION try_it()',
 	'ALTER TABLE emptied ENABLE ALWAYS TRIGGER t', 'CREATE UNLOGGED TABLE given (a int)', 'CREATE UNLOGGED TABLE deferred (a int)',

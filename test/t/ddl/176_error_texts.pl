@@ -120,12 +120,13 @@ exhaust(PG_FUNCTION_ARGS)
 {
 	const uint32 age = PG_INT32_MAX - 1000;
 
-	IsUnderPostmaster = false;	/* do not start autovacuum, which would restore the limit */
+	/* Do not start autovacuum, which would restore the limit. */
+	IsUnderPostmaster = IsPostmasterEnvironment = false;
 	if (PG_GETARG_BOOL(0))
 		SetMultiXactIdLimit(ReadNextMultiXactId() - age, MyDatabaseId, false);
 	else
 		SetTransactionIdLimit(ReadNextTransactionId() - age, MyDatabaseId);
-	IsUnderPostmaster = true;
+	IsUnderPostmaster = IsPostmasterEnvironment = true;
 	PG_RETURN_VOID();
 }
 C

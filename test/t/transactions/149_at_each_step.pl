@@ -13,16 +13,19 @@ if (`pg_config --configure` !~ /--enable-cassert/)
 	plan skip_all => 'PostgreSQL was configured without --enable-cassert';
 }
 
-my $c = MgCluster->new(nodes => 3, conf => "restart_after_crash = on\n", setup => 'CREATE TABLE t (id int PRIMARY KEY)');
+my $c = MgCluster->new(nodes => 3, conf => "restart_after_crash = on\n", setup => q{
+	CREATE TABLE t (id int PRIMARY KEY);
+	CREATE FUNCTION stop(point text) RETURNS void LANGUAGE c STRICT AS 'mgrepl', 'mgrepl_debug_stop';
+	CREATE FUNCTION go(point text) RETURNS void LANGUAGE c STRICT AS 'mgrepl', 'mgrepl_debug_go';
+	CREATE FUNCTION who(point text) RETURNS int LANGUAGE c STRICT AS 'mgrepl', 'mgrepl_debug_who'});
 my $id = 0;
 
+# A current read would wait for the process that is stopped.
 sub at
 {
 	my ($i, $function, $point) = @_;
-	my $returns = $function eq 'who' ? 'int' : 'void';
-	return $c->sql($i, "SET client_min_messages = error;
-		CREATE FUNCTION pg_temp.$function(point text) RETURNS $returns LANGUAGE c STRICT AS 'mgrepl', 'mgrepl_debug_$function';
-		SELECT pg_temp.$function('$point')");
+	local $ENV{PGOPTIONS} = '-c mgrepl.dirty_reads=on';
+	return $c->sql($i, "SELECT $function('$point')");
 }
 
 my %end = (

@@ -30,7 +30,10 @@ $shop->sql($_, q{INSERT INTO t (v) SELECT 'old' FROM generate_series(1, 100)}) f
 $shop->sql(1, 'CREATE TEMPORARY TABLE scratch ()');
 $shop->sql(1, q{CREATE TYPE mood AS ENUM ('glad'); CREATE TABLE moods (m mood[] PRIMARY KEY)});
 $shop->sql(1, q{INSERT INTO moods VALUES ('{glad}')});
-$shop->sql(1, 'CREATE INDEX CONCURRENTLY ON t (v)');
+
+# In release 1.3, this statement fails an assertion of PostgreSQL 18.
+$shop->sql(1, 'CREATE INDEX CONCURRENTLY ON t (v)')
+  if $c->major < 18 || $c->sql(1, 'SHOW debug_assertions') eq 'off';
 $shop->sql(2, q{BEGIN; INSERT INTO t (v) VALUES ('applied'); PREPARE TRANSACTION 'applied'});
 $c->settle;
 
