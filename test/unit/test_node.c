@@ -686,6 +686,22 @@ solo_frame(solo *s, mg_buf *frame)
 	solo_step(s, (mg_input) {.type = MG_IN_ROUND_END});
 }
 
+static void
+a_bootstrap_delivers_a_long_log_at_once(void **state)
+{
+	solo		s = {0};
+	mg_seqno	last = MG_UNCOMMITTED_MAX + 10;
+
+	(void) state;
+	solo_make(&s, 0);
+	for (mg_seqno seqno = 1; seqno <= last; seqno++)
+		solo_recover(&s, seqno, (UINT64_C(1) << MG_LIFE_SHIFT) + seqno, 0);
+	solo_step(&s, (mg_input) {.type = MG_IN_BOOTSTRAP,.uuid = s.node->uuid,.up = true});
+	assert_int_equal(mg_node_get_state(s.node), MG_STATE_JOINED);
+	assert_int_equal(mg_node_delivered(s.node), last);
+	solo_free(&s);
+}
+
 /* Who asks for admission takes nothing from a log that contradicts itself. */
 static void
 a_joiner_does_not_stumble_over_its_own_log(void **state)
@@ -899,6 +915,7 @@ main(void)
 		cmocka_unit_test(flow_control_waits_for_a_slow_member_but_not_for_a_desynced_one),
 		cmocka_unit_test(flow_control_limits_bytes_and_age_as_well),
 		cmocka_unit_test(payloads_that_come_after_their_order_find_their_entries),
+		cmocka_unit_test(a_bootstrap_delivers_a_long_log_at_once),
 		cmocka_unit_test(a_joiner_does_not_stumble_over_its_own_log),
 		cmocka_unit_test(a_refusal_of_an_earlier_attempt_is_not_taken),
 		cmocka_unit_test(a_full_queue_is_worked_off_in_short_rounds),

@@ -441,10 +441,15 @@ deliver_view(mg_node *node, const mg_entry *e)
 /*
  * A node that cannot apply a seqno goes on hearing the order: what becomes of
  * that seqno, and of this node, is in it.
+ *
+ * A bootstrap must deliver the whole log in one attempt.  A second attempt would not know that the
+ * first has voided an outcome (holds_open_outcome in join.c).
  */
 static mg_seqno
 uncommitted_max(const mg_node *node)
 {
+	if (node->leader == UINT32_MAX)
+		return MG_UNCOMMITTED_HELD_MAX + MG_ENTRIES_MAX;
 	return node->stuck != 0 || node->differs ? MG_UNCOMMITTED_HELD_MAX : MG_UNCOMMITTED_MAX;
 }
 

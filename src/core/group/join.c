@@ -580,8 +580,7 @@ mg_on_bootstrap(mg_node *node, const mg_uuid *uuid, bool force, bool differed)
 	if (node->state != MG_STATE_JOINED || node->delivered < node->appended)
 	{
 		mg_node_shift(node, MG_STATE_OPEN, "the writeset log is inconsistent");
-		mg_fx_answer(node, false, "the writeset log of this node is inconsistent, or its data lags far behind the log",
-					 "See the server log; if the appliers are still busy, try again later.");
+		mg_fx_answer(node, false, "the writeset log of this node is inconsistent", "See the server log.");
 		return;
 	}
 	mg_send_frames(node);		/* with the hash of the old branch */
