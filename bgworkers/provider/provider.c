@@ -76,7 +76,6 @@
 #include "pg/node/xact_status.h"
 #include "pg/nontable/sequence.h"
 #include "pg/patch/guc_records.h"
-#include "pg/submit/unlocked.h"
 #include "pg/util/compat.h"
 #include "pg/util/guc.h"
 #include "pg/util/waits.h"
@@ -255,7 +254,7 @@ read_position(void)
 		mgrepl_position_note_database();	/* earlier versions did not */
 	if (pg_atomic_read_u32(&mgrepl_shared->initialized) == 0)
 		mgrepl_database_map_load();
-	mgrepl_unlocked_check_upgrade();
+	mgrepl_format_check_upgrade();
 	CommitTransactionCommand();
 	mgrepl_wake(*(volatile int *) &mgrepl_sequences->sequencer);
 

@@ -479,6 +479,9 @@ typedef struct mg_peer_info
 	int64_t		lag_us;			/* since the first of them was ordered */
 } mg_peer_info;
 
+/* Was the last frame of some data member one of release 1.4? */
+extern bool mg_node_has_member_1_4(const mg_node *node);
+
 /* False if nothing is known of the member; for this node itself it is exact. */
 extern bool mg_node_peer_info(const mg_node *node, mg_member_id member, mg_peer_info *info);
 

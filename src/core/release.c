@@ -23,3 +23,12 @@ mg_all_run_1_5(const mg_node *node)
 			return false;
 	return true;
 }
+
+bool
+mg_node_has_member_1_4(const mg_node *node)
+{
+	for (const mg_peer *p = node->peers; p < node->peers + MG_PEERS_MAX; p++)
+		if (p->kind == MG_PEER_MEMBER && p->role == MG_ROLE_DATA && p->spoke && !p->runs_1_5)
+			return true;
+	return false;
+}

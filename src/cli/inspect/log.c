@@ -214,6 +214,18 @@ print_logical_message(mg_reader *r)
 }
 
 static void
+print_sequence(mg_reader *r)
+{
+	char		schema[256];
+	char		name[256];
+
+	(void) mg_read_u8(r);
+	take_text(r, schema, sizeof(schema));
+	take_text(r, name, sizeof(name));
+	printf("    %s.%s%s: %" PRId64 "\n", schema, name, in_database, (int64_t) mg_read_u64(r));
+}
+
+static void
 print_other(const mg_event *event, mg_reader *r)
 {
 	char		first[256];
@@ -226,10 +238,7 @@ print_other(const mg_event *event, mg_reader *r)
 			print_statement(r);
 			break;
 		case MG_EVENT_SEQUENCE:
-			(void) mg_read_u8(r);
-			take_text(r, first, sizeof(first));
-			take_text(r, second, sizeof(second));
-			printf("    %s.%s%s: %" PRId64 "\n", first, second, in_database, (int64_t) mg_read_u64(r));
+			print_sequence(r);
 			break;
 		case MG_EVENT_NOTIFY:
 			take_text(r, first, sizeof(first));
@@ -243,6 +252,8 @@ print_other(const mg_event *event, mg_reader *r)
 				take_text(r, first, sizeof(first));
 				printf("    mark '%s'\n", first);
 			}
+			else if (kind == 8)
+				print_sequence(r);
 			else if (kind == 129)
 				print_logical_message(r);
 			break;

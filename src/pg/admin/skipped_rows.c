@@ -1,9 +1,9 @@
 /*
  * pg/admin/skipped_rows.c - see skipped_rows.h.
  *
- * The events of a table are net effects and have no order, so they are written in an applier's
- * order: deletes, updates, inserts.  An update that changes the row's identity becomes a DELETE and
- * an INSERT where possible, because two rows may have exchanged their keys.
+ * The events of a part change different rows.  Earlier releases did not keep their order, so they
+ * are written as deletes, updates, inserts.  An update that changes the row's identity becomes a
+ * DELETE and an INSERT where possible, because two rows may have exchanged their keys.
  *
  * A writeset is typically skipped because the row that it updates is missing.  An UPDATE alone
  * would then succeed and restore nothing, so an INSERT for that case follows it.

@@ -14,6 +14,7 @@
 
 #include "pg/admin/skipped_script.h"
 #include "pg/node/error.h"
+#include "pg/nontable/logical_message.h"
 #include "pg/writeset/message_kinds.h"
 #include "pg/writeset/open_writeset.h"
 #include "pg/writeset/statement.h"
@@ -244,6 +245,8 @@ put_message(const Script *script, mg_reader *r)
 
 	if (kind == MG_MESSAGE_MARK)
 		put_comment(script, psprintf("Not repeated: mark %s.", quote_literal_cstr(read_text(r))));
+	else if (kind == MG_MESSAGE_ALLOCATION)
+		put_sequence(script, r);
 	else if (kind == MG_MESSAGE_LOGICAL)
 		put_comment(script, "Not repeated: a logical decoding message.");
 }
@@ -352,7 +355,7 @@ static bool
 is_beside_rows(const mg_event *event)
 {
 	return event->type == MG_EVENT_NOTIFY || event->type == MG_EVENT_LOCK ||
-		(event->type == MG_EVENT_MESSAGE && event->len > 0 && event->body[0] == MG_MESSAGE_LOGICAL);
+		mgrepl_logical_message_is(event);
 }
 
 static void
@@ -368,7 +371,13 @@ take_event(Script *script, const mg_event *event)
 	}
 	else if (event->type == MG_EVENT_INSERT || event->type == MG_EVENT_UPDATE ||
 			 event->type == MG_EVENT_DELETE)
+	{
+		/* A part changes each row only once. */
+		if (event->len >= MG_ROW_HEAD_BYTES &&
+			(event->body[MG_ROW_HEAD_BYTES - 1] & MG_ROW_FOLLOWS))
+			end_segment(script);
 		add_to_part(script, event);
+	}
 	else if (event->type == MG_EVENT_TRUNCATE)
 	{
 		end_segment(script);

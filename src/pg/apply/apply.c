@@ -10,14 +10,11 @@
  * keys, an index that only this node has) runs as the table's owner in a
  * security-restricted operation.
  *
- * Segments.  The row events of a writeset are net effects: none of them builds
- * on another one, so they have no order (pg/capture/emit.c).  All of those between two
- * barriers (a statement, new contents of a table) form a segment and are
- * applied under one command id, with one snapshot: each row is found as it was
- * before the segment.  What is only locked comes first, then deletes, then updates, then inserts, so that
- * a value that moves from row to row is free when it is taken; where values are
- * exchanged, uniqueness is looked at at the end of the writeset
- * (pg/apply/index.c).
+ * Segments.  The row events between two barriers (a statement, new contents of a table) form a
+ * segment.  Rows that are only locked come first, then all changes and logical messages in the
+ * order of the writeset.  The result does not depend on that order: a row is found as it was before
+ * the segment, or by the event that has written it (pg/apply/chain.c), and uniqueness is checked at
+ * the end of the writeset (pg/apply/index.c).
  *
  * Columns that arrive with the value that they have here keep the local datum.
  * Then heap_update sees the same bytes, keeps the update HOT, does not toast the
@@ -281,6 +278,9 @@ decode_row_event(const mg_event *event, MgApplyPoint *at, const MgRow **key)
 		decode_row(t->table, &reader, &t->new_row, false);
 		decode_listed(ref, t, &reader);
 	}
+	at->row_flags = flags;
+	if (flags & MG_ROW_FOLLOWS)
+		at->follows = mg_read_u32(&reader);
 	if (!mg_reader_done(&reader))
 		mgrepl_value_damaged("a row event");
 
@@ -429,8 +429,11 @@ merge_new_row(MgOpenTable *t, Bitmapset **changed)
 static void
 renew_snapshot(void)
 {
+	CommandId	first_command = GetActiveSnapshot()->curcid;
+
 	PopActiveSnapshot();
-	PushActiveSnapshot(GetLatestSnapshot());
+	PushCopiedSnapshot(GetLatestSnapshot());
+	GetActiveSnapshot()->curcid = first_command;
 }
 
 /* True: it is done.  False: the row was changed meanwhile, and is to be found again. */
@@ -476,19 +479,34 @@ compare_keys(MgOpenTable *t, const MgApplyPoint *at)
 				 errhint("This node's schema differs from the cluster's. The node needs a state transfer.")));
 }
 
+/* Fetches the row that the event at hand changes into local_slot. */
 static void
-apply_insert(MgOpenTable *t, bool more, const MgApplyPoint *at)
+fetch_old_row(MgOpenTable *t, const MgRow *key, MgApplyPoint *at)
+{
+	if (at->row_flags & MG_ROW_FOLLOWS)
+		mgrepl_chain_fetch(&at->chains, at->follows, t);
+	else
+	{
+		mgrepl_find_row(t, key, at);
+		compare_keys(t, at);
+	}
+}
+
+static void
+apply_insert(MgOpenTable *t, bool more, MgApplyPoint *at)
 {
 	store_new_row(t);
 	if (t->table->has_plain)
 		mgrepl_shrink_row(t->table, t->new_slot);
 	mgrepl_shrink_indexed(t, t->new_slot);
 	mgrepl_insert_row(t, more, at);
+	if (at->row_flags & MG_ROW_CONTINUES)
+		mgrepl_chain_remember(&at->chains, t);
 	ExecClearTuple(t->new_slot);
 }
 
 static void
-apply_update(MgOpenTable *t, const MgRow *key, LockTupleMode held, const MgApplyPoint *at)
+apply_update(MgOpenTable *t, const MgRow *key, LockTupleMode held, MgApplyPoint *at)
 {
 	MgUpdateIndexes which = MG_UPDATE_NO_INDEX;
 	Bitmapset  *changed;
@@ -497,8 +515,7 @@ apply_update(MgOpenTable *t, const MgRow *key, LockTupleMode held, const MgApply
 
 	do
 	{
-		mgrepl_find_row(t, key, at);
-		compare_keys(t, at);
+		fetch_old_row(t, key, at);
 		mode = merge_new_row(t, &changed);
 		if (t->table->has_plain)
 			mgrepl_shrink_row(t->table, t->new_slot);
@@ -508,6 +525,8 @@ apply_update(MgOpenTable *t, const MgRow *key, LockTupleMode held, const MgApply
 															   GetCurrentCommandId(true), GetActiveSnapshot(),
 															   InvalidSnapshot, true, &failure, &mode, &which))));
 
+	if (at->row_flags & MG_ROW_CONTINUES)
+		mgrepl_chain_remember(&at->chains, t);
 	mgrepl_index_row(t, t->new_slot, changed, &which, at);
 	if (changed != NULL)
 		mgrepl_lock_referenced(t, t->new_slot, changed, at->seqno);
@@ -517,14 +536,13 @@ apply_update(MgOpenTable *t, const MgRow *key, LockTupleMode held, const MgApply
 
 /* `moved`: a session that has waited for the row is told to try again, as at the origin, and not that there is none. */
 static void
-apply_delete(MgOpenTable *t, const MgRow *key, bool moved, const MgApplyPoint *at)
+apply_delete(MgOpenTable *t, const MgRow *key, bool moved, MgApplyPoint *at)
 {
 	TM_FailureData failure;
 
 	do
 	{
-		mgrepl_find_row(t, key, at);
-		compare_keys(t, at);
+		fetch_old_row(t, key, at);
 	} while (!lock_for_change(t, LockTupleExclusive, LockTupleExclusive, at) ||
 			 !check_lock(mgrepl_lock_result(table_tuple_delete(t->rel, &t->local_slot->tts_tid, GetCurrentCommandId(true),
 															   GetActiveSnapshot(), InvalidSnapshot, true, &failure, moved))));
@@ -836,37 +854,49 @@ survey_segment(const mg_writeset *ws, uint64 start, int *kinds, MgApplyPoint *at
 		}
 		else if (event.type == MG_EVENT_NOTIFY)
 			mgrepl_notify_apply(&event);	/* has nothing to do with the rows on both sides of it */
-		else if (!mgrepl_logical_message_apply(&event))
+		else if (!mgrepl_logical_message_is(&event))
 			break;
 		end = offset;
 	}
 	return end;
 }
 
-/* Is the event at `offset` of the same kind, and about the same table? */
+/* A row that is changed again is inserted alone, because its address is needed. */
+static bool
+can_be_batched(const mg_event *event)
+{
+	return event->type == MG_EVENT_INSERT && event->len >= MG_ROW_HEAD_BYTES &&
+		(event->body[MG_ROW_HEAD_BYTES - 1] & MG_ROW_CONTINUES) == 0;
+}
+
+/* Can this event be inserted together with the one at `offset`? */
 static bool
 goes_on(const mg_event *event, uint64 offset, const MgApplyPoint *at)
 {
 	mg_event	next;
 
-	return offset != at->segment_end && mg_writeset_next_event(at->ws, &offset, &next) && next.type == event->type &&
-		event->len >= 4 && next.len >= 4 && mg_load_u32(next.body) == mg_load_u32(event->body);
+	return can_be_batched(event) && offset != at->segment_end && mg_writeset_next_event(at->ws, &offset, &next) &&
+		can_be_batched(&next) && mg_load_u32(next.body) == mg_load_u32(event->body);
 }
 
+/* Applies the segment's events of these kinds, which are bits as for survey_segment(). */
 static void
-apply_kind(mg_event_type kind, MgApplyPoint *at)
+apply_kinds(int kinds, MgApplyPoint *at)
 {
 	uint64		offset = at->segment_start;
 	mg_event	event;
 
 	while (offset != at->segment_end && mg_writeset_next_event(at->ws, &offset, &event))
 	{
-		if (event.type != kind)
+		if ((kinds & 1 << event.type) == 0)
 			continue;
 		CHECK_FOR_INTERRUPTS();
 		at->type = event.type;
 		at->name = NULL;
-		apply_row_event(&event, kind == MG_EVENT_INSERT && goes_on(&event, offset, at), at);
+		if (event.type == MG_EVENT_MESSAGE)
+			mgrepl_logical_message_apply(&event);
+		else
+			apply_row_event(&event, goes_on(&event, offset, at), at);
 		MemoryContextReset(mgrepl_trx.row_context);
 	}
 }
@@ -875,16 +905,15 @@ apply_kind(mg_event_type kind, MgApplyPoint *at)
 static uint64
 apply_segment(uint64 start, MgApplyPoint *at)
 {
-	static const mg_event_type order[] = {MG_EVENT_LOCK, MG_EVENT_DELETE, MG_EVENT_UPDATE, MG_EVENT_INSERT};
 	int			kinds;
 
 	PushActiveSnapshot(GetLatestSnapshot());
 	mgrepl_trx.segments++;
 	at->segment_start = start;
 	at->segment_end = survey_segment(at->ws, start, &kinds, at);
-	for (int i = 0; i < lengthof(order); i++)
-		if (kinds & (1 << order[i]))
-			apply_kind(order[i], at);
+	if (kinds & 1 << MG_EVENT_LOCK)
+		apply_kinds(1 << MG_EVENT_LOCK, at);
+	apply_kinds(1 << MG_EVENT_INSERT | 1 << MG_EVENT_UPDATE | 1 << MG_EVENT_DELETE | 1 << MG_EVENT_MESSAGE, at);
 	mgrepl_table_leave();
 	PopActiveSnapshot();
 	if (kinds != 0)

@@ -233,6 +233,20 @@ typedef struct MgApplyTransaction
 
 extern MgApplyTransaction mgrepl_trx;
 
+/* The row versions that the writeset has written and will change again (chain.c) */
+typedef struct MgChains
+{
+	struct MgChainVersion *versions;
+	Size		n;
+	Size		capacity;
+} MgChains;
+
+/* Gives the next number to the version that was just written from t->new_slot. */
+extern void mgrepl_chain_remember(MgChains *chains, const MgOpenTable *t);
+
+/* Fetches that version into t->local_slot, so that the current command can change it. */
+extern void mgrepl_chain_fetch(MgChains *chains, uint32 number, MgOpenTable *t);
+
 /* What is being applied, also for messages. */
 typedef struct MgApplyPoint
 {
@@ -243,6 +257,9 @@ typedef struct MgApplyPoint
 	const mg_writeset *ws;
 	uint64		segment_start;	/* offsets of events */
 	uint64		segment_end;
+	MgChains	chains;
+	uint8		row_flags;		/* MG_ROW_* of the row event at hand */
+	uint32		follows;		/* with MG_ROW_FOLLOWS, the version that it replaces */
 } MgApplyPoint;
 
 /* The table as whose owner the process works at the moment. */
@@ -316,7 +333,7 @@ extern void mgrepl_wait_out(TransactionId xid, mg_seqno seqno, Relation rel, Ite
 
 /*
  * A row that is identical in the columns of the identity, as of the active
- * snapshot, into t->local_slot.  Each row is changed by one event of a segment only.
+ * snapshot, into t->local_slot.  Only the first change of a row in a segment searches.
  */
 extern bool mgrepl_find_by_content(MgOpenTable *t, const MgRow *key, bool only_locks, const MgApplyPoint *at);
 

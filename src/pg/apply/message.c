@@ -21,6 +21,8 @@
 #include "pg/followers/progress.h"
 #include "pg/node/format.h"
 #include "pg/nontable/analyze.h"
+#include "pg/nontable/sequence.h"
+#include "pg/nontable/sequence_floor.h"
 #include "pg/nontable/table_counts.h"
 #include "pg/submit/ask.h"
 #include "pg/submit/confirm.h"
@@ -39,8 +41,15 @@ mgrepl_apply_message(const mg_event *event, mg_seqno seqno)
 	kind = mg_read_u8(&r);
 	if (!r.bad && kind == MG_MESSAGE_BALLAST)
 		mgrepl_table_counts_note(&r);
-	if (!r.bad && (kind == MG_MESSAGE_PLACE || kind == MG_MESSAGE_BALLAST))
+	if (!r.bad && (kind == MG_MESSAGE_PLACE || kind == MG_MESSAGE_CHAINS || kind == MG_MESSAGE_BALLAST))
 		return;
+	if (!r.bad && kind == MG_MESSAGE_ALLOCATION)
+	{
+		mgrepl_sequence_apply(event, seqno);
+		return;
+	}
+	if (!r.bad && kind == MG_MESSAGE_FLOOR)
+		mgrepl_floor_apply(&r);
 	if (!r.bad && kind == MG_MESSAGE_VERIFY)
 		mgrepl_verify_note(event->body, event->len);
 	if (!r.bad && kind == MG_MESSAGE_BUILT_ON)

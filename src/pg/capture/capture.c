@@ -5,9 +5,8 @@
  * the order in which they changed: AFTER triggers fire at the end of the
  * statement, and what a BEFORE trigger changes has a higher command id than the
  * row that fired it although it happened before.  Nothing is ordered here.
- * Each event notes the addresses of the row's versions (pg/writeset/open_writeset.h),
- * from which pg/capture/emit.c finds the net effect on each row; the net effects of a
- * writeset have no order among themselves.
+ * Each event notes its ordinal (pg/writeset/write_order.h) and the addresses of the row's
+ * versions, by which pg/capture/emit.c sorts and links the events.
  *
  * Savepoints: nothing happens when a subtransaction starts.  The first change
  * captured at a nesting level notes where the writeset stood; a rollback of
@@ -73,6 +72,7 @@
 #include "pg/writeset/statement.h"
 #include "pg/writeset/table_info.h"
 #include "pg/writeset/value.h"
+#include "pg/writeset/write_counts.h"
 
 PG_FUNCTION_INFO_V1(mgrepl_capture_row);
 
@@ -189,7 +189,7 @@ mgrepl_capture_truncate_begins(const List *relids)
 			continue;
 		MG_ASSERT(mgrepl_open.at.n_barriers > 0);	/* the TRUNCATE is the last of them */
 		table->moved = current_file(table->info.relid) != table->info.file;
-		table->emptied_from = mgrepl_open.at.n_barriers - 1;
+		table->emptied_from = mgrepl_open.at.n_barriers;
 	}
 }
 
@@ -545,8 +545,8 @@ capture_update(MgRelInfo *info, Relation rel, TriggerData *data)
 		change.lock = MG_KEY_UPDATE;
 	if (identity_changed(info, rel, old, new))
 		change.old = old;
-	/* No other node has a version of our own, so nothing of it can be left out. */
-	if (!own)
+	/* With net effects no other node has a version of our own, so nothing of it can be left out. */
+	if (!own || !mgrepl_open.reduces)
 		change.unchanged = old;
 	add_row(MG_EVENT_UPDATE, &change, own ? MG_LOCAL_OWN : 0, &old->tts_tid, &new->tts_tid);
 }
@@ -617,6 +617,8 @@ mgrepl_capture_row(PG_FUNCTION_ARGS)
 
 	/* Without the library in all processes a write would stay on this node alone. */
 	mgrepl_require_loaded();
+	if (RelationIsPermanent(data->tg_relation))
+		mgrepl_write_counts_note(RelationGetRelid(data->tg_relation), data->tg_event);
 	if (mgrepl_ddl_inside.script && !mgrepl_is_applier && !mgrepl_replicate)
 		mgrepl_ddl_script_writes(RelationGetRelid(data->tg_relation));
 	if (mgrepl_is_applier)

@@ -1,30 +1,28 @@
 /*
  * pg/capture/emit.c - the open writeset on its way out.
  *
- * Why net effects: neither arrival nor command id is the order in which rows
- * changed (pg/capture/capture.c), but the versions of one row form a chain by their
- * addresses: an INSERT made its new one, an UPDATE replaced its old one by its
- * new one, a DELETE ended its old one.  What the transaction did to a row is
- * the first event of its chain and the last:
+ * All changes are sent, in the order of their ordinals (pg/writeset/write_order.h), so that logical
+ * decoding shows the same on every node.  The versions of one row form a chain by their addresses:
+ * an INSERT made its new one, an UPDATE replaced its old one by its new one, a DELETE ended its old
+ * one.  Each later event of a chain names the one before it, and is never sent ahead of it.
+ *
+ * Release 1.4 cannot apply chains.  Until the upgrade is complete, each is reduced to its net effect:
  *
  *	 INSERT ... UPDATE    INSERT of the last
  *	 INSERT ... DELETE    nothing
  *	 UPDATE ... UPDATE    UPDATE from the first's old identity to the last's values
  *	 UPDATE ... DELETE    DELETE by the first's old identity
  *
- * The net effects on different rows do not depend on each other's order
- * (pg/apply/apply.c), so that is all the order there is.  A chain of two events or
+ * The result does not depend on the order of different chains (pg/apply/apply.c).  A chain of two events or
  * more has an event whose old version this transaction made itself; capture
  * notes that, and a transaction without one goes out as it came, at no cost.
  *
  * How: two passes.  The first collects the addresses that own events replace;
- * the second finds the event that made each of them.  Then an event whose new
- * version was replaced is passed over, and the last one of a chain is put out,
- * with the first one found by going back.  Chains do not cross a barrier: a
+ * the second finds the event that made each of them.  Chains do not cross a barrier: a
  * statement meets the rows as they were at its time.  One that came in the middle
  * of another statement is none to the tables that this one changes: their rows are
- * held back until the next one that is (pg/writeset/across.h).  Rows that a TRUNCATE of
- * this transaction has thrown away do not go out, unless another statement lies between.
+ * held back until the next one that is (pg/writeset/across.h).  Rows that the BEFORE trigger
+ * of a TRUNCATE writes are captured after that statement, and do not go out if it removes them.
  *
  * Closing runs the same code without a destination, to learn the size.
  */
@@ -58,11 +56,14 @@
 #include "pg/node/error.h"
 #include "pg/submit/reserved.h"
 #include "pg/writeset/across.h"
+#include "pg/writeset/message_kinds.h"
 #include "pg/writeset/open_writeset.h"
 #include "pg/writeset/table_info.h"
 #include "pg/writeset/value.h"
+#include "pg/writeset/write_order.h"
 
 #define EMIT_CHUNK_BYTES		65536
+#define EMIT_WINDOWS			4
 
 /* ---- how much it may be ---- */
 
@@ -131,6 +132,7 @@ typedef struct MgRecord
 	mg_event_type type;
 	ItemPointerData old;
 	ItemPointerData new;
+	uint32		ordinal;
 	const uint8 *event;			/* header and body; good until the window moves */
 } MgRecord;
 
@@ -153,6 +155,7 @@ read_record(MgWindow *window, uint64 offset, uint32 ahead, MgRecord *record)
 	record->type = (mg_event_type) p[MG_LOCAL_BYTES];
 	load_address(p + 8, &record->old);
 	load_address(p + 14, &record->new);
+	record->ordinal = mg_load_u32(p + 20);
 	record->event = p + MG_LOCAL_BYTES;
 }
 
@@ -183,9 +186,29 @@ typedef struct MgVersion
 	MgVersionKey key;
 	bool		made;			/* the event that made it is in this segment: */
 	uint64		at;
+	uint64		replaced_at;	/* the event that replaced it */
+	uint32		sent_in;		/* the last pass that has sent it ... */
+	uint32		number;			/* ... under this number */
+	uint32		awaited_in;		/* the last pass that came to its replacement too early */
 } MgVersion;
 
-static HTAB *versions = NULL;	/* in mgrepl_writeset_cxt; NULL: no chains */
+/* An event's place in the output */
+typedef struct MgPlace
+{
+	uint32		segment;
+	uint32		ordinal;
+	uint64		offset;
+} MgPlace;
+
+/* Set when the writeset is closed; the memory is in mgrepl_writeset_cxt. */
+static struct
+{
+	HTAB	   *versions;		/* NULL: no chains */
+	bool		has_chains;
+	MgPlace    *places;			/* NULL: all events are sent as they were captured */
+	uint32		n_places;
+	uint32		pass;			/* counts the calls of put_sorted() */
+}			plan;
 
 static void
 version_key(MgVersionKey *key, uint32 segment, const MgRecord *record, const ItemPointerData *address)
@@ -201,10 +224,10 @@ find_version(uint32 segment, const MgRecord *record, const ItemPointerData *addr
 {
 	MgVersionKey key;
 
-	if (ItemPointerGetOffsetNumberNoCheck(address) == InvalidOffsetNumber)
+	if (plan.versions == NULL || ItemPointerGetOffsetNumberNoCheck(address) == InvalidOffsetNumber)
 		return NULL;
 	version_key(&key, segment, record, address);
-	return hash_search(versions, &key, HASH_FIND, NULL);
+	return hash_search(plan.versions, &key, HASH_FIND, NULL);
 }
 
 static inline bool
@@ -233,6 +256,15 @@ segment_of(const MgRecord *record, uint32 arrived)
 	return mgrepl_across_last(mgrepl_open.tables[record->table - 1].storage, arrived);
 }
 
+/* A row, and not one that arrived after the TRUNCATE that has thrown it away. */
+static inline bool
+goes_out(const MgRecord *record, uint32 arrived)
+{
+	const MgAnnounced *table = is_row(record->type) ? &mgrepl_open.tables[record->table - 1] : NULL;
+
+	return table != NULL && (table->emptied_at == 0 || segment_of(record, arrived) < table->emptied_from);
+}
+
 static void
 find_chains(MgWindow *window)
 {
@@ -242,7 +274,7 @@ find_chains(MgWindow *window)
 	ctl.keysize = sizeof(MgVersionKey);
 	ctl.entrysize = sizeof(MgVersion);
 	ctl.hcxt = mgrepl_writeset_cxt;
-	versions = hash_create("mgrepl row versions", 1024, &ctl, HASH_ELEM | HASH_BLOBS | HASH_CONTEXT);
+	plan.versions = hash_create("mgrepl row versions", 1024, &ctl, HASH_ELEM | HASH_BLOBS | HASH_CONTEXT);
 
 	for (int pass = 0; pass < 2; pass++)
 	{
@@ -255,7 +287,7 @@ find_chains(MgWindow *window)
 
 			if (record.flags & MG_LOCAL_BARRIER)
 				arrived++;
-			if (!is_row(record.type))
+			if (!goes_out(&record, arrived))
 				continue;
 			segment = segment_of(&record, arrived);
 			if (pass == 0 && (record.flags & MG_LOCAL_OWN))
@@ -264,8 +296,8 @@ find_chains(MgWindow *window)
 				MgVersion  *version;
 
 				version_key(&key, segment, &record, &record.old);
-				version = hash_search(versions, &key, HASH_ENTER, NULL);
-				version->made = false;
+				version = hash_search(plan.versions, &key, HASH_ENTER, NULL);
+				*version = (MgVersion) {.key = key,.replaced_at = record.offset};
 			}
 			else if (pass == 1)
 			{
@@ -273,13 +305,49 @@ find_chains(MgWindow *window)
 
 				if (version != NULL)
 				{
-					version->made = true;
+					version->made = plan.has_chains = true;
 					version->at = record.offset;
 				}
 			}
 		}
 		CHECK_FOR_INTERRUPTS();
 	}
+}
+
+/* ---- order ---- */
+
+/* A barrier and the RELATION events have ordinal 0, so they precede the rows of their segment. */
+static int
+compare_places(const void *left, const void *right)
+{
+	const MgPlace *a = left;
+	const MgPlace *b = right;
+
+	if (a->segment != b->segment)
+		return a->segment < b->segment ? -1 : 1;
+	if (a->ordinal != b->ordinal)
+		return a->ordinal < b->ordinal ? -1 : 1;
+	return (a->offset > b->offset) - (a->offset < b->offset);
+}
+
+static void
+sort_events(MgWindow *window)
+{
+	uint32		arrived = 0;
+	MgRecord	record;
+
+	plan.places = MemoryContextAllocHuge(mgrepl_writeset_cxt, mgrepl_open.at.n_events * sizeof(MgPlace));
+	for (uint64 offset = 0; next_record(window, &offset, &record);)
+	{
+		CHECK_FOR_INTERRUPTS();
+		if (record.flags & MG_LOCAL_BARRIER)
+			arrived++;
+		if (!is_row(record.type))
+			plan.places[plan.n_places++] = (MgPlace) {arrived, record.ordinal, record.offset};
+		else if (goes_out(&record, arrived))
+			plan.places[plan.n_places++] = (MgPlace) {segment_of(&record, arrived), record.ordinal, record.offset};
+	}
+	qsort(plan.places, plan.n_places, sizeof(MgPlace), compare_places);
 }
 
 /* ---- where it goes ---- */
@@ -290,6 +358,7 @@ typedef struct MgSink
 	bool		dry;			/* only to be counted */
 	uint64		n_bytes;
 	uint32		n_events;
+	uint32		n_versions;		/* events with MG_ROW_CONTINUES */
 	char	   *to;				/* next byte; NULL: into the file */
 	const char *path;
 	int			fd;
@@ -551,115 +620,154 @@ put_as_captured(MgSink *sink, const MgRecord *record)
 	sink->n_events++;
 }
 
-/* A row, and not one that a TRUNCATE has thrown away. */
-static inline bool
-goes_out(const MgRecord *record, uint32 arrived)
-{
-	const MgAnnounced *table = is_row(record->type) ? &mgrepl_open.tables[record->table - 1] : NULL;
-
-	return table != NULL && (table->emptied_at == 0 || segment_of(record, arrived) < table->emptied_from);
-}
-
 static void
-put_row_event(MgSink *sink, MgWindow *back, uint32 segment, const MgRecord *record)
+put_reduced(MgSink *sink, MgWindow *back, uint32 segment, const MgRecord *record)
 {
 	MgRecord	first = *record;
-	uint8		strength = 0;
+	uint8		strength;
 
-	if (versions != NULL && find_version(segment, record, &record->new) != NULL)
+	if (find_version(segment, record, &record->new) != NULL)
 		return;
-	if (versions != NULL)
-		strength = find_first(back, segment, &first);
+	strength = find_first(back, segment, &first);
 	if (first.offset == record->offset)
 		put_as_captured(sink, record);
 	else
 		put_net_effect(sink, &first, record, strength);
 }
 
-/* Rows that go out in a later segment than they have arrived in. */
-typedef struct MgHeld
-{
-	uint32		due;			/* the first segment in which some do; 0: there are none */
-	uint64		offset;			/* of the first of them, */
-	uint32		arrived;		/* and its segment */
-} MgHeld;
+/* ---- all changes ---- */
 
+/* Sends a row event that replaces the version "old" and makes "new".  Either can be NULL. */
 static void
-hold(MgHeld *held, const MgRecord *record, uint32 arrived, uint32 due)
+put_link(MgSink *sink, const MgRecord *record, const MgVersion *old, MgVersion *new)
 {
-	if (held->due == 0)
-		*held = (MgHeld) {due, record->offset, arrived};
-	else
-		held->due = Min(held->due, due);
+	uint8		head[MG_EVENT_HEADER_BYTES + MG_ROW_HEAD_BYTES];
+	uint8		number[sizeof(uint32)];
+
+	memcpy(head, record->event, sizeof(head));
+	if (old != NULL)
+	{
+		head[sizeof(head) - 1] |= MG_ROW_FOLLOWS;
+		mg_store_u32(head + 1, mg_load_u32(head + 1) + sizeof(number));
+		mg_store_u32(number, old->number);
+	}
+	if (new != NULL)
+	{
+		head[sizeof(head) - 1] |= MG_ROW_CONTINUES;
+		new->sent_in = plan.pass;
+		new->number = sink->n_versions++;
+	}
+	sink_put(sink, (const char *) head, sizeof(head));
+	sink_put(sink, (const char *) record->event + sizeof(head), record->len - MG_LOCAL_BYTES - sizeof(head));
+	if (old != NULL)
+		sink_put(sink, (const char *) number, sizeof(number));
+	sink->n_events++;
 }
 
-/* At the end of a segment in which some are due: reads again what lies between the first of them and `end`. */
+/* If the ordinals contradict a chain, the later event waits and follows the earlier one directly. */
 static void
-put_held(MgSink *sink, MgWindow *back, MgHeld *held, uint32 segment, uint64 end)
+put_in_chain(MgSink *sink, MgWindow *back, uint32 segment, MgRecord record)
 {
-	MgWindow	window = {0};
-	MgRecord	record;
-	uint64		offset = held->offset;
-	uint32		arrived = held->arrived;
+	MgVersion  *old = find_version(segment, &record, &record.old);
 
-	held->due = 0;
-	while (offset < end && next_record(&window, &offset, &record))
+	if (old != NULL && !old->made)
+		old = NULL;
+	if (old != NULL && old->sent_in != plan.pass)
 	{
-		uint32		due;
-
-		if (record.flags & MG_LOCAL_BARRIER)
-			arrived++;
-		if (!goes_out(&record, arrived))
-			continue;
-		due = segment_of(&record, arrived);
-		if (due > segment)
-			hold(held, &record, arrived, due);
-		else if (due == segment && arrived < segment)
-			put_row_event(sink, back, segment, &record);
+		old->awaited_in = plan.pass;
+		return;
 	}
-	if (window.bytes != NULL)
-		pfree(window.bytes);
+	for (;;)
+	{
+		MgVersion  *new = find_version(segment, &record, &record.new);
+
+		put_link(sink, &record, old, new);
+		if (new == NULL || new->awaited_in != plan.pass)
+			return;
+		read_record(back, new->replaced_at, 0, &record);
+		old = new;
+	}
+}
+
+static void
+put_chains_message(MgSink *sink)
+{
+	uint8		event[MG_EVENT_HEADER_BYTES + 1] = {MG_EVENT_MESSAGE};
+
+	mg_store_u32(event + 1, 1);
+	event[MG_EVENT_HEADER_BYTES] = MG_MESSAGE_CHAINS;
+	sink_put(sink, (const char *) event, sizeof(event));
+	sink->n_events++;
+}
+
+/*
+ * Returns the window that holds this offset, or else the next one in turn.  The rows of a statement
+ * alternate with those of its triggers, which were captured at another place of the file.
+ */
+static MgWindow *
+choose_window(MgWindow windows[EMIT_WINDOWS], uint32 *misses, uint64 offset)
+{
+	if (offset >= mgrepl_open.spilled)
+		return &windows[0];		/* is not used */
+	for (int i = 0; i < EMIT_WINDOWS; i++)
+		if (offset >= windows[i].at && offset <= windows[i].at + windows[i].len)
+			return &windows[i];
+	return &windows[(*misses)++ % EMIT_WINDOWS];
+}
+
+static void
+free_window(MgWindow *window)
+{
+	if (window->bytes != NULL)
+		pfree(window->bytes);
+}
+
+static void
+put_sorted(MgSink *sink)
+{
+	MgWindow	windows[EMIT_WINDOWS] = {0};
+	MgWindow	back = {0};
+	uint32		misses = 0;
+	MgRecord	record;
+
+	plan.pass++;
+	if (plan.has_chains && !mgrepl_open.reduces)
+		put_chains_message(sink);
+	for (const MgPlace *place = plan.places; place < plan.places + plan.n_places; place++)
+	{
+		read_record(choose_window(windows, &misses, place->offset), place->offset, EMIT_CHUNK_BYTES, &record);
+		if (!is_row(record.type) || !plan.has_chains)
+			put_as_captured(sink, &record);
+		else if (mgrepl_open.reduces)
+			put_reduced(sink, &back, place->segment, &record);
+		else
+			put_in_chain(sink, &back, place->segment, record);
+		if ((sink->n_events & 0x3fff) == 0)
+			CHECK_FOR_INTERRUPTS();
+	}
+	for (int i = 0; i < EMIT_WINDOWS; i++)
+		free_window(&windows[i]);
+	free_window(&back);
 }
 
 static void
 put_events(MgSink *sink)
 {
-	MgWindow	forward = {0};
-	MgWindow	back = {0};
-	MgHeld		held = {0};
-	uint64		offset = 0;
-	uint32		segment = 0;
+	MgWindow	window = {0};
 	MgRecord	record;
 
-	while (next_record(&forward, &offset, &record))
+	if (plan.places != NULL)
 	{
-		if (record.flags & MG_LOCAL_BARRIER)
-		{
-			if (held.due != 0 && held.due == segment)
-				put_held(sink, &back, &held, segment, record.offset);
-			segment++;
-		}
-		if (!is_row(record.type))
-			put_as_captured(sink, &record);
-		else if (goes_out(&record, segment))
-		{
-			uint32		due = segment_of(&record, segment);
-
-			if (due > segment)
-				hold(&held, &record, segment, due);
-			else
-				put_row_event(sink, &back, segment, &record);
-		}
+		put_sorted(sink);
+		return;
+	}
+	for (uint64 offset = 0; next_record(&window, &offset, &record);)
+	{
+		put_as_captured(sink, &record);
 		if ((sink->n_events & 0x3fff) == 0)
 			CHECK_FOR_INTERRUPTS();
 	}
-	if (held.due != 0)
-		put_held(sink, &back, &held, segment, mgrepl_open.at.bytes);
-	MG_ASSERT(held.due == 0);
-	if (forward.bytes != NULL)
-		pfree(forward.bytes);
-	if (back.bytes != NULL)
-		pfree(back.bytes);
+	free_window(&window);
 }
 
 /* ---- constraints that nobody has looked at ---- */
@@ -732,16 +840,17 @@ mgrepl_capture_close(void)
 			check_unchecked();
 		mg_keys_normalize(mgrepl_open.keys, &mgrepl_open.at.n_keys);
 		mgrepl_open.n_sorted_keys = mgrepl_open.at.n_keys;
-		versions = NULL;
+		memset(&plan, 0, sizeof(plan));
 		mgrepl_across_prepare();
-		if (mgrepl_open.chained)
+		if (mgrepl_open.chained || mgrepl_write_order_differs())
 		{
 			MgWindow	window = {0};
 			MgSink		sink = {.dry = true};
 
-			find_chains(&window);
-			if (window.bytes != NULL)
-				pfree(window.bytes);
+			if (mgrepl_open.chained)
+				find_chains(&window);
+			sort_events(&window);
+			free_window(&window);
 			put_events(&sink);
 			mgrepl_open.out_bytes = sink.n_bytes;
 			mgrepl_open.out_events = sink.n_events;

@@ -42,6 +42,7 @@
 #include "core/cert.h"
 #include "core/wire.h"
 #include "core/writeset.h"
+#include "pg/capture/bypass.h"
 #include "pg/capture/capture.h"
 #include "pg/capture/emit.h"
 #include "pg/capture/explain.h"
@@ -72,6 +73,7 @@
 #include "pg/nontable/large_object.h"
 #include "pg/nontable/notify.h"
 #include "pg/nontable/sequence.h"
+#include "pg/nontable/sequence_floor.h"
 #include "pg/nontable/table_counts.h"
 #include "pg/patch/statement_start.h"
 #include "pg/sst/dump.h"
@@ -93,6 +95,7 @@
 #include "pg/writeset/names.h"
 #include "pg/writeset/open_writeset.h"
 #include "pg/writeset/ready.h"
+#include "pg/writeset/write_counts.h"
 
 #define STRICT_WAIT_MS	1000
 
@@ -189,7 +192,8 @@ pre_commit_applier(void)
 		CHECK_FOR_INTERRUPTS();
 	}
 	mgrepl_mark_at_turn(applier_first);
-	mgrepl_sequence_at_turn();
+	mgrepl_sequence_at_turn(applier_first);
+	mgrepl_floor_at_turn();
 	mgrepl_analyze_at_turn(applier_last);
 	notifies = mgrepl_notify_at_applier_turn(applier_last, applier_statements);
 	enter_turn(applier_first, applier_last, notifies || applier_statements);
@@ -346,12 +350,14 @@ pre_commit(void)
 	mgrepl_commit_check_outside();
 	mgrepl_catalog_guard_capture();
 	mgrepl_catalog_guard_check();
+	mgrepl_bypass_check();
 	mgrepl_dump_pre_commit();
 
 	/* Also if nothing is left to be sent: a handler may have caught the cancel and lost its block's changes. */
 	mgrepl_bfabort_check();
 	mgrepl_large_object_settle();
 	mgrepl_analyze_capture();
+	mgrepl_floor_capture();
 	is_prepared = mgrepl_prepared_capture();
 	reach_step(is_prepared ? MG_STEP_PREPARE : MG_STEP_COMMIT);
 	if (!mgrepl_capture_pending() && !mgrepl_token_is_taken())
@@ -599,6 +605,7 @@ xact_callback(XactEvent event, void *arg)
 						 errhint("Use COMMIT.")));
 			mgrepl_commit_check_outside();	/* a prepared transaction keeps the lock */
 			mgrepl_catalog_guard_check();
+			mgrepl_bypass_check();
 			reach_step(MG_STEP_PREPARE);
 			break;
 		case XACT_EVENT_PREPARE:
@@ -624,6 +631,7 @@ subxact_callback(SubXactEvent event, SubTransactionId my, SubTransactionId paren
 	mgrepl_capture_subxact(event, my, parent);
 	if (event == SUBXACT_EVENT_ABORT_SUB)
 	{
+		mgrepl_write_counts_roll_back(my);
 		mgrepl_locks_roll_back(my);
 		mgrepl_held_locks_roll_back(my);
 	}

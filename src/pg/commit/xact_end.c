@@ -21,13 +21,16 @@
 #include "pg/lock/locks.h"
 #include "pg/lock/serializable.h"
 #include "pg/node/database_map.h"
+#include "pg/node/format.h"
+#include "pg/nontable/sequence_floor.h"
 #include "pg/patch/new_type.h"
 #include "pg/sst/dump.h"
 #include "pg/submit/reservation.h"
 #include "pg/submit/retry.h"
 #include "pg/submit/sync_wait.h"
-#include "pg/submit/unlocked.h"
 #include "pg/writeset/open_writeset.h"
+#include "pg/writeset/write_counts.h"
+#include "pg/writeset/write_order.h"
 
 #define COMMIT_OR_ABORT (MG_XACT_COMMIT | MG_XACT_ABORT)
 #define ANY_END			(COMMIT_OR_ABORT | MG_XACT_PREPARE)
@@ -53,7 +56,7 @@ static const XactEndCallback callbacks[] = {
 	{ANY_END,.reset = mgrepl_config_xact_end},
 	{ANY_END,.end = mgrepl_new_type_end_transaction},
 	{COMMIT_OR_ABORT,.end = mgrepl_retry_xact_end},
-	{COMMIT_OR_ABORT,.end = mgrepl_unlocked_xact_end},
+	{COMMIT_OR_ABORT,.end = mgrepl_format_xact_end},
 	{ANY_END,.reset = mgrepl_locks_forget},
 	{COMMIT_OR_ABORT,.reset = mgrepl_taken_back_forget},
 	{COMMIT_OR_ABORT,.reset = mgrepl_serializable_forget},
@@ -62,6 +65,9 @@ static const XactEndCallback callbacks[] = {
 	{MG_XACT_COMMIT,.reset = mgrepl_sync_wait_follow_mode},
 	{ANY_END,.reset = mgrepl_space_release},
 	{ANY_END,.reset = mgrepl_capture_reset},
+	{ANY_END,.reset = mgrepl_floor_reset},
+	{ANY_END,.reset = mgrepl_write_counts_reset},
+	{ANY_END,.reset = mgrepl_write_order_reset},
 	{ANY_END,.end = mgrepl_bfabort_xact_end},
 };
 

@@ -76,6 +76,7 @@ static const char *const unsupported_extensions[] = {
 	"citus",
 	"citus_columnar",
 	"columnar",					/* Hydra's fork of citus_columnar */
+	"pglogical",
 	"timescaledb",
 };
 
@@ -114,11 +115,13 @@ mgrepl_ddl_check_new_extension(Oid extension)
 	table_close(catalog, AccessShareLock);
 }
 
+/* Earlier releases accepted pglogical, so it must not prevent a bootstrap.  Its writes fail. */
 void
 mgrepl_ddl_check_installed_extensions(void)
 {
 	for (size_t i = 0; i < lengthof(unsupported_extensions); i++)
-		if (OidIsValid(get_extension_oid(unsupported_extensions[i], true)))
+		if (strcmp(unsupported_extensions[i], "pglogical") != 0 &&
+			OidIsValid(get_extension_oid(unsupported_extensions[i], true)))
 			refuse_if_unsupported(unsupported_extensions[i], true);
 }
 

@@ -68,7 +68,7 @@ mgrepl_copy_allows_merging(void)
 	{
 		const ReplicationSlot *slot = &ReplicationSlotCtl->replication_slots[i];
 
-		found = slot->data.database == MyDatabaseId && may_be_copy(slot);
+		found = slot->in_use && slot->data.database == MyDatabaseId;
 	}
 	LWLockRelease(ReplicationSlotControlLock);
 	return !found;

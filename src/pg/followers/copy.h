@@ -55,8 +55,8 @@ extern uint64 mgrepl_copy_read_record(XLogReaderState *reader);
 extern XLogRecPtr mgrepl_copy_flush_wal(uint64 *seqno);
 
 /*
- * In an applier's transaction: may it take a further writeset?  A consumer can change nodes only if
- * transactions have the same boundaries everywhere.
+ * In an applier's transaction: may it take a further writeset?  Not if the database has a logical
+ * slot, whose consumer must see the transactions of their origins.
  */
 extern bool mgrepl_copy_allows_merging(void);
 

@@ -54,6 +54,7 @@
 #include "pg/node/damage.h"
 #include "pg/node/database_map.h"
 #include "pg/node/drain.h"
+#include "pg/node/format.h"
 #include "pg/nontable/sequence.h"
 #include "pg/patch/builtins.h"
 #include "pg/patch/guc_records.h"
@@ -65,7 +66,6 @@
 #include "pg/submit/retry.h"
 #include "pg/submit/sync_wait.h"
 #include "pg/submit/takeover.h"
-#include "pg/submit/unlocked.h"
 #include "pg/util/compat.h"
 #include "pg/util/guc.h"
 #include "pg/util/log_redact.h"
@@ -262,6 +262,7 @@ attempt_query(QueryDesc *query, void *arg, bool finish)
 
 	if (mgrepl_is_transparent())
 		mgrepl_unlocked_before_run(query);
+	mgrepl_across_before_run(query);
 	run_query(MG_RUN_SAVED(query, saved));
 	if (finish)
 		finish_query(query);
@@ -303,7 +304,7 @@ run_utility(PlannedStmt *pstmt, const char *text, bool read_only_tree,
 	mgrepl_unlogged_after_utility(pstmt->utilityStmt);
 	mgrepl_operator_end_loans(loans);
 	if (IsA(pstmt->utilityStmt, CreateExtensionStmt) || IsA(pstmt->utilityStmt, AlterExtensionStmt))
-		mgrepl_unlocked_check_upgrade();
+		mgrepl_format_check_upgrade();
 }
 
 static void

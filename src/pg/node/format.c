@@ -1,15 +1,19 @@
 /*
- * pg/node/format.c - halts a node that finds an unknown format.
+ * pg/node/format.c - see format.h.
  *
- * The reason is kept in shared memory, so it outlives the provider process and ends with the
- * server.
+ * The reason for a halt is kept in shared memory, so it outlives the provider process and ends with
+ * the server.
  */
 #include "postgres.h"
 
+#include "commands/dbcommands.h"
+#include "miscadmin.h"
 #include "storage/lwlock.h"
 
 #include "pg/node/format.h"
 #include "pg/node/shmem.h"
+#include "pg/util/extension.h"
+#include "pg/util/guc.h"
 
 void
 mgrepl_format_halt(const char *what)
@@ -43,4 +47,34 @@ mgrepl_format_halted(void)
 		return NULL;
 	pg_read_barrier();
 	return mgrepl_shared->halt_reason;
+}
+
+bool
+mgrepl_format_may_write(MgFormats formats)
+{
+	if (formats == MG_FORMATS_1_5 && pg_atomic_read_u32(&mgrepl_shared->has_member_1_4) != 0)
+		return false;
+	return pg_atomic_read_u32(&mgrepl_shared->formats) >= formats;
+}
+
+/* What the current transaction has found */
+static MgFormats found = MG_FORMATS_1_3;
+
+void
+mgrepl_format_check_upgrade(void)
+{
+	if (get_database_oid(mgrepl_database, true) != MyDatabaseId)
+		return;
+	if (mgrepl_extension_is_at_least(1, 5))
+		found = MG_FORMATS_1_5;
+	else
+		found = mgrepl_extension_is_at_least(1, 4) ? MG_FORMATS_1_4 : MG_FORMATS_1_3;
+}
+
+void
+mgrepl_format_xact_end(bool is_commit)
+{
+	if (is_commit && found > pg_atomic_read_u32(&mgrepl_shared->formats))
+		pg_atomic_write_u32(&mgrepl_shared->formats, found);
+	found = MG_FORMATS_1_3;
 }

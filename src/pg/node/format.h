@@ -28,4 +28,22 @@ extern void mgrepl_format_reject(const char *what) __attribute__((noreturn));
 /* The reason why this node is halted, or NULL. */
 extern const char *mgrepl_format_halted(void);
 
+/* The replicated formats that a release has introduced */
+typedef enum MgFormats
+{
+	MG_FORMATS_1_3,
+	MG_FORMATS_1_4,				/* entries of unlocked statements */
+	MG_FORMATS_1_5				/* MG_MESSAGE_CHAINS and MG_MESSAGE_ALLOCATION */
+} MgFormats;
+
+/*
+ * Returns true if this node may send these formats.  That takes ALTER EXTENSION mgrepl UPDATE,
+ * after which it cannot go back, and no member may be known to run an earlier release.
+ */
+extern bool mgrepl_format_may_write(MgFormats formats);
+
+/* Reads the extension's version in the main database.  It counts when the transaction commits. */
+extern void mgrepl_format_check_upgrade(void);
+extern void mgrepl_format_xact_end(bool is_commit);
+
 #endif							/* MGREPL_FORMAT_H */

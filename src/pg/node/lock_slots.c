@@ -43,7 +43,6 @@ mgrepl_lock_slots_shmem_init(void)
 		return;
 	memset(s, 0, offsetof(MgLockShared, list));
 	pg_atomic_init_u32(&s->used, 0);
-	pg_atomic_init_u32(&s->may_omit, 0);
 	for (int i = 0; i < MG_HOT_SLOTS; i++)
 		pg_atomic_init_u64(&s->hot_since[i], 0);
 	pg_atomic_init_u32(&s->polls, 0);
@@ -69,6 +68,7 @@ mgrepl_lock_slots_shmem_init(void)
 	for (int i = 0; i < MaxBackends; i++)
 	{
 		memset(&mgrepl_lock_slots[i], 0, offsetof(MgLockSlot, ops));
+		pg_atomic_init_u64(&mgrepl_lock_slots[i].notifies_us, 0);
 		SpinLockInit(&mgrepl_lock_slots[i].mutex);
 	}
 }

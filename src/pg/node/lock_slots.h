@@ -69,7 +69,6 @@ typedef struct MgLockShared
 	MgKeptLock	cache[MG_LOCK_CACHE_SIZE];
 
 	/* Any process writes these, in pg/submit/unlocked.c. */
-	pg_atomic_uint32 may_omit;	/* single statements may omit their requests */
 	pg_atomic_uint64 hot_since[MG_HOT_SLOTS];	/* by key, or by the OID of a table */
 
 	/* The answer to one LIST at a time */

@@ -61,6 +61,12 @@ mgrepl_logical_message_install(void)
 }
 
 bool
+mgrepl_logical_message_is(const mg_event *event)
+{
+	return event->type == MG_EVENT_MESSAGE && event->len > 0 && event->body[0] == MG_MESSAGE_LOGICAL;
+}
+
+void
 mgrepl_logical_message_apply(const mg_event *event)
 {
 	mg_reader	r;
@@ -68,17 +74,14 @@ mgrepl_logical_message_apply(const mg_event *event)
 	const uint8 *prefix;
 	char	   *name;
 
-	mg_reader_init(&r, event->body, event->len);
-	if (event->type != MG_EVENT_MESSAGE || mg_read_u8(&r) != MG_MESSAGE_LOGICAL)
-		return false;
+	mg_reader_init(&r, event->body + 1, event->len - 1);
 	len = mg_read_u32(&r);
 	prefix = mg_read_bytes(&r, len);
 	if (prefix == NULL || memchr(prefix, '\0', len) != NULL)
 		mgrepl_value_damaged("a logical message");
 	if (!XLogLogicalInfoActive())
-		return true;			/* nobody can read it here */
+		return;					/* nobody can read it here */
 	name = pnstrdup((const char *) prefix, len);
 	(void) MgLogLogicalMessage(name, (const char *) r.p, mg_reader_left(&r));
 	pfree(name);
-	return true;
 }

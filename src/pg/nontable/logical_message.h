@@ -20,7 +20,9 @@
 /* From _PG_init: takes over pg_logical_emit_message(). */
 extern void mgrepl_logical_message_install(void);
 
-/* In an applier; false: the event is something else.  ERROR if it cannot be decoded. */
-extern bool mgrepl_logical_message_apply(const mg_event *event);
+extern bool mgrepl_logical_message_is(const mg_event *event);
+
+/* In an applier, for such an event.  ERROR if it cannot be decoded. */
+extern void mgrepl_logical_message_apply(const mg_event *event);
 
 #endif							/* MGREPL_LOGICAL_MESSAGE_H */

@@ -46,11 +46,14 @@
 
 #include "core/buf.h"
 #include "pg/node/error.h"
+#include "pg/node/format.h"
 #include "pg/nontable/sequence.h"
+#include "pg/nontable/sequence_floor.h"
 #include "pg/nontable/sequence_unlogged.h"
 #include "pg/patch/builtins.h"
 #include "pg/submit/durability.h"
 #include "pg/submit/retry.h"
+#include "pg/submit/sync_wait.h"
 #include "pg/submit/unlocked.h"
 #include "pg/util/compat.h"
 #include "pg/util/guc.h"
@@ -68,6 +71,8 @@ typedef struct Drawn
 	LocalTransactionId drew;	/* the transaction that has drawn `last` from a block */
 	LocalTransactionId moved;	/* the transaction that has changed currval last */
 	bool		ordered;		/* as mgrepl.ordered_sequences says, looked up with the lock */
+	LocalTransactionId took;	/* the transaction that has taken `taken` from a block */
+	MgDraw		taken;
 	bool		valid;			/* `last` was drawn or set here, else ask PostgreSQL */
 	int64		last;
 } Drawn;
@@ -119,7 +124,7 @@ drawn_from(Oid relid)
 	recent = hash_search(drawn, &relid, HASH_ENTER, &found);
 	if (!found)
 	{
-		recent->locked = recent->drew_new = recent->drew = recent->moved = InvalidLocalTransactionId;
+		recent->locked = recent->drew_new = recent->drew = recent->moved = recent->took = InvalidLocalTransactionId;
 		recent->valid = false;
 	}
 	return recent;
@@ -280,12 +285,70 @@ raise_exhausted(Relation rel)
 			 errmsg("nextval: reached minimum value of sequence \"%s\" (%lld)", RelationGetRelationName(rel), (long long) def->seqmin)));
 }
 
+/* On one server, too, values do not follow time with CYCLE or with a CACHE above 1. */
+static bool
+must_follow_time(Oid relid)
+{
+	HeapTuple	tuple;
+	const FormData_pg_sequence *def;
+	bool		follows;
+
+	if (!mgrepl_monotonic_sequences || !mgrepl_is_transparent() || !mgrepl_format_may_write(MG_FORMATS_1_5))
+		return false;
+	tuple = SearchSysCache1(SEQRELID, ObjectIdGetDatum(relid));
+	if (!HeapTupleIsValid(tuple))
+		elog(ERROR, "cache lookup failed for sequence %u", relid);
+	def = (Form_pg_sequence) GETSTRUCT(tuple);
+	follows = !def->seqcycle && def->seqcache == 1;
+	ReleaseSysCache(tuple);
+	return follows;
+}
+
+/*
+ * Returns a value of the statement's first attempt, unless that would put it out of order: this
+ * attempt may have waited for a transaction that drew a higher one.
+ */
+static bool
+reuse_value(const Drawn *seq, bool needs_order, int64 *value)
+{
+	if (!mgrepl_unlocked_reuse_value(seq->relid, value))
+		return false;
+	return !needs_order || (seq->took != MgProcLxid(MyProc) && mgrepl_sequence_is_latest(seq->relid, seq->taken.value));
+}
+
+static int64
+draw_from_cluster(Drawn *seq, Relation rel)
+{
+	MgDraw		draw = {.needs_order = must_follow_time(seq->relid),.needs_request = seq->ordered};
+
+	if (draw.needs_order)
+		mgrepl_sync_wait_for_sequence();
+	if (!reuse_value(seq, draw.needs_order, &draw.value))
+	{
+		draw.began_us = mgrepl_sequence_now();
+		while (!mgrepl_sequence_take(seq->relid, rel->rd_rel->relfilenode, &draw))
+		{
+			if (mgrepl_sequence_ask(seq->relid, seq->ordered ? MG_ASK_ONE : MG_ASK_BLOCK, 0, 0) == MG_ANSWER_EXHAUSTED)
+				raise_exhausted(rel);
+			draw.needs_order = must_follow_time(seq->relid);	/* a member of release 1.4 may have joined */
+		}
+		seq->taken = draw;
+		seq->took = MgProcLxid(MyProc);
+	}
+
+	/* Before COMMIT returns, the other nodes must know the value, or have lost their blocks. */
+	if (draw.needs_order && seq->taken.is_shared)
+		mgrepl_floor_note(seq->relid, draw.value, seq->taken.token);
+	else if (draw.needs_order)
+		mgrepl_durability_announce_at_commit(seq->taken.seqno);
+	return draw.value;
+}
+
 static int64
 draw(Oid relid, bool check_rights)
 {
 	Drawn	   *seq = drawn_from(relid);
 	Relation	rel = open_if_shared(seq, true);
-	int64		start;
 
 	seq->moved = any_moved = MgProcLxid(MyProc);
 	if (rel == NULL)
@@ -302,11 +365,7 @@ draw(Oid relid, bool check_rights)
 		require_right(rel, ACL_USAGE | ACL_UPDATE);
 	PreventCommandIfReadOnly("nextval()");
 	PreventCommandIfParallelMode("nextval()");
-	start = seq->ordered ? mgrepl_sequence_now() : 0;
-	while (!mgrepl_unlocked_reuse_value(relid, &seq->last) &&
-		   !mgrepl_sequence_take(relid, rel->rd_rel->relfilenode, start, &seq->last))
-		if (mgrepl_sequence_ask(relid, seq->ordered ? MG_ASK_ONE : MG_ASK_BLOCK, 0, 0) == MG_ANSWER_EXHAUSTED)
-			raise_exhausted(rel);
+	seq->last = draw_from_cluster(seq, rel);
 	relation_close(rel, NoLock);
 	seq->valid = true;
 	seq->drew = MgProcLxid(MyProc);

@@ -5,7 +5,8 @@
  * has handed its numbers out.  It is the same on every node at the same seqno, and
  * changes by statements and by SEQUENCE events alone.  A node takes blocks of
  * numbers in the one order, ahead of need, and its sessions draw from these in
- * shared memory (decision 0010).
+ * shared memory (decision 0010).  In transparent mode the blocks are ordered, so that the values
+ * follow time (sequence_share.h).
  *
  * Limits: MG_SEQUENCE_SETS * MG_SEQUENCE_WAYS sequences have a block at a time; one
  * more gives up what another has left.  Who draws seldom takes one number at a time;
@@ -27,6 +28,7 @@
 #include "postgres.h"
 
 #include "nodes/parsenodes.h"
+#include "port/atomics.h"
 #include "storage/condition_variable.h"
 #include "storage/spin.h"
 #include "utils/guc.h"
@@ -41,6 +43,7 @@
 #define MG_BLOCK_MAX		65536
 #define MG_SEQUENCE_PART	256
 #define MG_SEQUENCE_CYCLE_PART	8
+#define MG_SEQUENCE_PEERS	15	/* other nodes that can share a block */
 
 /* ---- what the processes of a node share ---- */
 
@@ -71,7 +74,21 @@ typedef struct MgNumbers
 {
 	int64		next;
 	uint64		left;			/* 0: none */
+	uint8		holders;		/* nodes that share the block; 0: it is not ordered */
 } MgNumbers;
+
+/* Returns the distance between two of these numbers, modulo 2^64. */
+static inline uint64
+mgrepl_numbers_stride(const MgNumbers *numbers, int64 increment)
+{
+	return (uint64) increment * Max(numbers->holders, 1);
+}
+
+typedef struct MgSequencePeer
+{
+	uint64		token;
+	int64		heard_us;		/* 0: unused */
+} MgSequencePeer;
 
 /* Guard of all fields: the set's mutex. */
 typedef struct MgSequence
@@ -93,6 +110,20 @@ typedef struct MgSequence
 	bool		ends;			/* there is nothing behind these blocks */
 	uint32		forgotten;		/* so many times its blocks were ended */
 
+	/*
+	 * The token names this entry as the holder of a block.  No other entry has it, also after a
+	 * restart, so an allocation that is applied again cannot give out its values twice.
+	 */
+	uint64		token;
+	uint64		seqno;			/* of the last allocation that has given it a block */
+	bool		wants_order;	/* new blocks are ordered, because a draw has needed that ... */
+	int64		wants_order_us; /* ... at this time */
+	bool		has_latest;		/* no node is known to have drawn a value after ... */
+	int64		latest;			/* ... this one */
+	int64		spare;			/* a single value that was overtaken before its session woke up */
+	int64		spare_us;		/* it is for draws that began before this time; 0: none */
+	MgSequencePeer peers[MG_SEQUENCE_PEERS];
+
 	uint8		ask;			/* MgSequenceAsk */
 	bool		is_on_its_way;	/* the sequencer has taken it up */
 	bool		is_given_up;	/* setval(): its session does not wait any longer */
@@ -112,6 +143,7 @@ typedef struct MgSequences
 {
 	int			sequencer;		/* proc number, -1: not running [lock: mutex; read alone without it] */
 	ConditionVariable answered;
+	pg_atomic_uint64 next_token;	/* starts at a random value */
 	slock_t		mutex;
 	uint32		head;			/* [lock: mutex] */
 	uint32		tail;			/* [lock: mutex] */
@@ -169,13 +201,30 @@ extern uint64 mgrepl_sequence_copy(const CopyStmt *stmt, const char *text);	/* r
 
 /* ---- pg/nontable/sequence_block.c: blocks ---- */
 
-/*
- * One number of this node's.  False: it has none left; or none that was asked for since
- * `start` (0: any will do), so that no other node can have drawn a higher one before.
- */
-extern bool mgrepl_sequence_take(Oid relid, Oid file, int64 start, int64 *value);
+/* One call of nextval() */
+typedef struct MgDraw
+{
+	int64		began_us;		/* mgrepl_sequence_now() */
+	bool		needs_order;	/* the value must follow time */
+	bool		needs_request;	/* it must have been requested after the call began */
 
-extern int64 mgrepl_sequence_now(void);	/* for `start` */
+	/* The result */
+	int64		value;
+	uint64		seqno;			/* the value was allocated by then */
+	bool		is_shared;		/* other nodes draw from the same block */
+	uint64		token;
+} MgDraw;
+
+extern int64 mgrepl_sequence_now(void);
+
+/* Takes one of this node's numbers.  Returns false if it has no suitable one. */
+extern bool mgrepl_sequence_take(Oid relid, Oid file, MgDraw *draw);
+
+/* Is this the last value that any node is known to have drawn? */
+extern bool mgrepl_sequence_is_latest(Oid relid, int64 value);
+
+/* Applier, in its turn: the holder with this token has drawn this value. */
+extern void mgrepl_sequence_raise_floor(Oid relid, int64 value, uint64 token);
 
 /*
  * Has the sequencer take a block or a number, or set the sequence, and waits until that is
@@ -203,10 +252,10 @@ extern void mgrepl_sequence_encode(mg_buf *body, Relation rel, int64 last, bool 
 
 /*
  * Applier: a row does not wait for a commit to be seen, so it is written at the turn,
- * unless this transaction has made the sequence's file.
+ * unless this transaction has made the sequence's file.  The event can also be MG_MESSAGE_ALLOCATION.
  */
 extern void mgrepl_sequence_apply(const mg_event *event, uint64 seqno);
-extern void mgrepl_sequence_at_turn(void);
+extern void mgrepl_sequence_at_turn(uint64 seqno);
 
 /* In the sequencer: sets the sequence on all nodes to this node's position.  False: try again. */
 extern bool mgrepl_sequence_publish(Oid relid);

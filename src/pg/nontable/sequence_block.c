@@ -49,9 +49,11 @@
 #include "core/buf.h"
 #include "pg/conflict/bfabort.h"
 #include "pg/node/error.h"
+#include "pg/node/format.h"
 #include "pg/node/order.h"
 #include "pg/node/shmem.h"
 #include "pg/nontable/sequence.h"
+#include "pg/nontable/sequence_share.h"
 #include "pg/submit/handover.h"
 #include "pg/submit/message.h"
 #include "pg/submit/reservation.h"
@@ -60,6 +62,7 @@
 #include "pg/util/waits.h"
 #include "pg/util/work_pool.h"
 #include "pg/writeset/key_hash.h"
+#include "pg/writeset/message_kinds.h"
 #include "pg/writeset/ready.h"
 #include "pg/writeset/value.h"
 
@@ -95,12 +98,16 @@ void
 mgrepl_sequence_shmem_init(void)
 {
 	bool		found;
+	uint64		token;
 
 	mgrepl_sequences = ShmemInitStruct("mgrepl sequences", mgrepl_sequence_shmem_size(), &found);
 	if (found)
 		return;
 	memset(mgrepl_sequences, 0, mgrepl_sequence_shmem_size());
 	mgrepl_sequences->sequencer = -1;
+	if (!pg_strong_random(&token, sizeof(token)))
+		elog(FATAL, "could not generate a random number");
+	pg_atomic_init_u64(&mgrepl_sequences->next_token, token);
 	ConditionVariableInit(&mgrepl_sequences->answered);
 	SpinLockInit(&mgrepl_sequences->mutex);
 	for (int i = 0; i < MG_SEQUENCE_SETS; i++)
@@ -158,6 +165,7 @@ find_or_make(MgSequenceSet *set, Oid relid)
 	answers = s->answers;		/* who looks for an answer to the one before sees that there is none */
 	memset(s, 0, sizeof(*s));
 	s->relid = relid;
+	s->token = pg_atomic_fetch_add_u64(&mgrepl_sequences->next_token, 1);
 	s->database = mgrepl_database_number();
 	s->answers = answers + lengthof(s->answer);
 	return s;
@@ -201,16 +209,23 @@ call_sequencer(const MgSequenceSet *set, const MgSequence *s)
 		call_further_sequencer();
 }
 
+static bool
+has_paused(const MgSequence *s, int64 now_us)
+{
+	return now_us - s->used_us > Max(PAUSE_US, SELDOM_ROUNDS * s->round_us);
+}
+
 /*
- * With the set's mutex.  Quiet nodes take single numbers, which are in time order.  A node whose
+ * With the set's mutex, for blocks that are not ordered.
+ *
+ * Quiet nodes take single numbers, which are in time order.  A node whose
  * burst is over rejoins them.  If it draws alone or beside busy nodes, it keeps its blocks.
  * It also does if bursts recur, because a gap after each would soon exhaust an integer column.
  */
 static void
 note_draw(MgSequence *s, int64 now_us)
 {
-	if (s->overtaken && s->size > 1 && now_us >= s->keeps_until_us &&
-		now_us - s->used_us > Max(PAUSE_US, SELDOM_ROUNDS * s->round_us))
+	if (s->overtaken && s->size > 1 && now_us >= s->keeps_until_us && has_paused(s, now_us))
 	{
 		s->block.left = s->ahead.left = s->size = 0;
 		s->keeps_until_us = now_us + STALE_US;
@@ -219,8 +234,38 @@ note_draw(MgSequence *s, int64 now_us)
 	s->used_us = now_us;
 }
 
+/* With the set's mutex. */
+static bool
+take_value(MgSequence *s, MgDraw *draw, int64 now_us)
+{
+	draw->seqno = s->seqno;
+	draw->token = s->token;
+	if (draw->began_us < s->spare_us)
+	{
+		draw->value = s->spare;
+		s->spare_us = 0;
+		return true;
+	}
+	note_draw(s, now_us);
+	if (draw->needs_order)
+		mgrepl_share_drop_unfit(s, now_us);
+	if (s->block.left == 0)
+	{
+		s->block = s->ahead;
+		s->ahead.left = 0;
+	}
+	if (s->block.left == 0)
+		return false;
+	draw->value = s->latest = s->block.next;
+	draw->is_shared = s->block.holders > 1;
+	s->has_latest = true;
+	s->block.next = (int64) ((uint64) s->block.next + mgrepl_numbers_stride(&s->block, s->increment));
+	s->block.left--;
+	return true;
+}
+
 bool
-mgrepl_sequence_take(Oid relid, Oid file, int64 start, int64 *value)
+mgrepl_sequence_take(Oid relid, Oid file, MgDraw *draw)
 {
 	MgSequenceSet *set = set_of(relid);
 	MgSequence *s;
@@ -229,22 +274,15 @@ mgrepl_sequence_take(Oid relid, Oid file, int64 start, int64 *value)
 	bool		ask = false;
 
 	SpinLockAcquire(&set->mutex);
-	s = find(set, relid);
-	if (s != NULL && s->file == file && s->wanted_us >= start)
-	{
-		note_draw(s, now_us);
-		if (s->block.left == 0)
-		{
-			s->block = s->ahead;
-			s->ahead.left = 0;
-		}
-		taken = s->block.left > 0;
-	}
+	s = find_or_make(set, relid);
+	if (s != NULL && draw->needs_order)
+		s->wants_order_us = now_us;
+	if (s != NULL)
+		s->wants_order = s->wants_order_us != 0 && now_us - s->wants_order_us < STALE_US;
+	if (s != NULL && s->file == file && (!draw->needs_request || s->wanted_us >= draw->began_us))
+		taken = take_value(s, draw, now_us);
 	if (taken)
 	{
-		*value = s->block.next;
-		s->block.next = (int64) ((uint64) s->block.next + (uint64) s->increment);
-		s->block.left--;
 		ask = s->ask == MG_ASK_NOTHING && !s->ends && s->size > 1 && s->ahead.left == 0 && s->block.left <= s->size / 2 &&
 			mgrepl_node_takes_work();
 		if (ask)
@@ -259,6 +297,107 @@ mgrepl_sequence_take(Oid relid, Oid file, int64 start, int64 *value)
 	return taken;
 }
 
+bool
+mgrepl_sequence_is_latest(Oid relid, int64 value)
+{
+	MgSequenceSet *set = set_of(relid);
+	const MgSequence *s;
+	bool		is_latest;
+
+	SpinLockAcquire(&set->mutex);
+	s = find(set, relid);
+	is_latest = s != NULL && s->has_latest && s->latest == value;
+	SpinLockRelease(&set->mutex);
+	return is_latest;
+}
+
+void
+mgrepl_sequence_raise_floor(Oid relid, int64 value, uint64 token)
+{
+	MgSequenceSet *set = set_of(relid);
+	MgSequence *s;
+	int64		now_us = mgrepl_sequence_now();
+
+	SpinLockAcquire(&set->mutex);
+	s = find(set, relid);
+	if (s != NULL)
+	{
+		mgrepl_share_note_peer(s, token, now_us);
+		mgrepl_share_raise_floor(s, value);
+	}
+	SpinLockRelease(&set->mutex);
+}
+
+/* With the set's mutex. */
+static void
+end_blocks(MgSequence *s)
+{
+	s->block.left = s->ahead.left = 0;
+	s->spare_us = 0;
+	s->forgotten++;
+}
+
+/* With the set's mutex.  A block of this node has been allocated at this seqno. */
+static void
+add_block(MgSequence *s, Oid file, int64 increment, MgNumbers numbers, uint64 seqno)
+{
+	if (s->file != file)
+		end_blocks(s);
+	s->file = file;
+	s->increment = increment;
+	s->ends = false;
+	s->size = numbers.left;
+	s->seqno = seqno;
+	s->spare_us = 0;
+	s->since_us = s->used_us = mgrepl_sequence_now();
+	if (s->block.left == 0)
+	{
+		s->block = s->ahead;
+		s->ahead.left = 0;
+	}
+	*(s->block.left == 0 ? &s->block : &s->ahead) = numbers;
+}
+
+/*
+ * With the set's mutex.  Other nodes have got higher values.  The next block is a small one,
+ * because it may end in the same way.
+ */
+static void
+yield_to_others(MgSequence *s, int64 now_us)
+{
+	if (s->size == 1 && s->block.left == 1 && s->block.holders == 1)
+	{
+		s->spare = s->block.next;
+		s->spare_us = now_us;
+	}
+	s->block.left = s->ahead.left = 0;
+	s->size = has_paused(s, now_us) && s->ask == MG_ASK_NOTHING ? 0 : Min(s->size, MG_BLOCK_FIRST);
+}
+
+/* An applier has an ordered allocation in its turn, possibly for the second time. */
+static void
+take_allocation(Relation rel, const MgAllocation *allocation, uint64 seqno)
+{
+	MgSequenceSet *set = set_of(RelationGetRelid(rel));
+	MgSequence *s;
+	int64		now_us = mgrepl_sequence_now();
+
+	SpinLockAcquire(&set->mutex);
+	s = find(set, RelationGetRelid(rel));
+	if (s != NULL && seqno > s->seqno)
+	{
+		MgNumbers	part = mgrepl_allocation_part(allocation, s->token);
+
+		if (part.left > 0)
+			add_block(s, rel->rd_rel->relfilenode, allocation->increment, part, seqno);
+		mgrepl_share_note_peer(s, allocation->holders[0], now_us);
+		if (part.left == 0)
+			yield_to_others(s, now_us);
+		s->forgotten++;			/* for put_back() */
+	}
+	SpinLockRelease(&set->mutex);
+}
+
 void
 mgrepl_sequence_forget(Oid relid)
 {
@@ -269,9 +408,9 @@ mgrepl_sequence_forget(Oid relid)
 	s = find(set, relid);
 	if (s != NULL)
 	{
-		s->block.left = s->ahead.left = 0;
+		end_blocks(s);
 		s->ends = false;
-		s->forgotten++;
+		memset(s->peers, 0, sizeof(s->peers));
 	}
 	SpinLockRelease(&set->mutex);
 }
@@ -286,8 +425,9 @@ mgrepl_sequence_forget_all(void)
 		SpinLockAcquire(&set->mutex);
 		for (int j = 0; j < MG_SEQUENCE_WAYS; j++)
 		{
-			set->of[j].block.left = set->of[j].ahead.left = 0;
-			set->of[j].forgotten++;
+			end_blocks(&set->of[j]);
+			set->of[j].seqno = 0;
+			set->of[j].token = pg_atomic_fetch_add_u64(&mgrepl_sequences->next_token, 1);
 		}
 		SpinLockRelease(&set->mutex);
 	}
@@ -633,6 +773,7 @@ static struct
 	int64		last;
 	uint8		flags;
 	bool		keeps_own;		/* see pg/nontable/sequence_upgrade.c */
+	MgAllocation allocation;
 }			noted;
 
 /* Is this node's position beyond the noted one? */
@@ -653,7 +794,7 @@ is_further_here(void)
 }
 
 static void
-write_noted(void)
+write_noted(uint64 seqno)
 {
 	int64		before;
 	bool		called;
@@ -663,6 +804,8 @@ write_noted(void)
 		write_row(noted.rel, noted.buffer, noted.last, (noted.flags & IS_CALLED) != 0);
 	if (noted.flags & ENDS_BLOCKS)
 		mgrepl_sequence_forget(RelationGetRelid(noted.rel));
+	else if (noted.allocation.n_holders > 0)
+		take_allocation(noted.rel, &noted.allocation, seqno);
 	else
 		note_other_node(RelationGetRelid(noted.rel), (uint64) noted.last - (uint64) before);
 	ReleaseBuffer(noted.buffer);
@@ -678,12 +821,17 @@ mgrepl_sequence_apply(const mg_event *event, uint64 seqno)
 	mg_reader	r;
 	Oid			namespace;
 
-	mgrepl_sequence_at_turn();	/* if there is one before it, which no node of today sends */
+	mgrepl_sequence_at_turn(seqno);	/* if there is one before it, which no node of today sends */
 	mg_reader_init(&r, event->body, event->len);
+	if (event->type == MG_EVENT_MESSAGE)
+		(void) mg_read_u8(&r);
 	noted.flags = mg_read_u8(&r);
 	mg_read_text(&r, schema, sizeof(schema));
 	mg_read_text(&r, name, sizeof(name));
 	noted.last = (int64) mg_read_u64(&r);
+	noted.allocation.n_holders = 0;
+	if (event->type == MG_EVENT_MESSAGE && !mgrepl_allocation_decode(&r, &noted.allocation))
+		mgrepl_value_damaged("a block of sequence values");
 	if (!mg_reader_done(&r) || (noted.flags & ~(ENDS_BLOCKS | IS_CALLED)) != 0)
 		mgrepl_value_damaged("a sequence position");
 
@@ -702,14 +850,14 @@ mgrepl_sequence_apply(const mg_event *event, uint64 seqno)
 	noted.keeps_own = pg_atomic_read_u32(&mgrepl_shared->own_sequences) != 0 && is_further_here();
 	noted.lxid = MgProcLxid(MyProc);
 	if (MgFileIsNew(noted.rel))
-		write_noted();
+		write_noted(seqno);
 }
 
 void
-mgrepl_sequence_at_turn(void)
+mgrepl_sequence_at_turn(uint64 seqno)
 {
 	if (noted.lxid == MgProcLxid(MyProc))
-		write_noted();
+		write_noted(seqno);
 }
 
 /* ---- the sequencer: one question, one writeset ---- */
@@ -724,6 +872,7 @@ typedef struct MgOrdering
 	int64		last;			/* what the row will say */
 	bool		called;
 	MgNumbers	numbers;
+	MgAllocation allocation;
 } MgOrdering;
 
 static MgOrdering now;
@@ -764,7 +913,7 @@ cut_block(const FormData_pg_sequence *def, int64 *last, bool *called, uint64 siz
 	uint64		room = up ? (uint64) def->seqmax - (uint64) *last : (uint64) *last - (uint64) def->seqmin;
 	uint64		count;
 
-	numbers->left = 0;
+	*numbers = (MgNumbers) {0};
 	if (!*called)
 		numbers->next = *last;
 	else if (room >= step)
@@ -836,12 +985,13 @@ take_back(const FormData_pg_sequence *def)
 	if (s->file == now.rel->rd_rel->relfilenode && now.called)
 	{
 		ahead = s->ahead;
-		if (ahead.left > 0 && last_number(&ahead, step) == now.last)
+		if (ahead.left > 0 && ahead.holders <= 1 && last_number(&ahead, step) == now.last)
 			s->ahead.left = 0;
 		else
 			ahead.left = 0;
 		block = s->block;
-		if (block.left > 0 && last_number(&block, step) == (ahead.left > 0 ? (int64) ((uint64) ahead.next - (uint64) step) : now.last))
+		if (block.left > 0 && block.holders <= 1 &&
+			last_number(&block, step) == (ahead.left > 0 ? (int64) ((uint64) ahead.next - (uint64) step) : now.last))
 			s->block.left = 0;
 		else
 			block.left = 0;
@@ -874,11 +1024,35 @@ put_back(void)
 	SpinLockRelease(&now.set->mutex);
 }
 
+/* Cuts the next block, and divides it if it is ordered.  False: the sequence is at its end. */
+static bool
+allocate(const FormData_pg_sequence *def)
+{
+	MgAllocation *allocation = &now.allocation;
+	uint64		size = now.asked.ask == MG_ASK_ONE ? 1 : block_size(&now.asked, def);
+
+	if (now.asked.wants_order && mgrepl_format_may_write(MG_FORMATS_1_5))
+		mgrepl_share_choose_holders(&now.asked, mgrepl_sequence_now(), allocation);
+	cut_block(def, &now.last, &now.called, size == 1 ? 1 : size * Max(allocation->n_holders, 1), &now.numbers);
+	if (allocation->n_holders > 0)
+	{
+		/* A part of a single value would look like the answer to a request for one. */
+		if (now.numbers.left / allocation->n_holders < 2)
+			allocation->n_holders = 1;
+		allocation->first = now.numbers.next;
+		allocation->increment = def->seqincrement;
+		allocation->count = now.numbers.left / allocation->n_holders;
+		now.numbers = mgrepl_allocation_part(allocation, now.asked.token);
+	}
+	return now.numbers.left > 0;
+}
+
 /* What the row shall say and which numbers that gives.  False: nothing is to be changed. */
 static bool
 decide(const FormData_pg_sequence *def)
 {
 	read_row(now.buffer, &now.last, &now.called);
+	now.allocation.n_holders = 0;
 	if (now.asked.ask == MG_ASK_SETTLE)
 		return take_back(def);
 	if (now.asked.set_how & MG_SET_AS_HERE)
@@ -898,8 +1072,7 @@ decide(const FormData_pg_sequence *def)
 		now.called = (now.asked.set_how & MG_SET_CALLED) != 0;
 		return true;
 	}
-	cut_block(def, &now.last, &now.called, now.asked.ask == MG_ASK_ONE ? 1 : block_size(&now.asked, def), &now.numbers);
-	return now.numbers.left > 0;
+	return allocate(def);
 }
 
 /* Everything up to the writeset's last_seen is committed here. */
@@ -924,7 +1097,12 @@ prepare(MgMessage *message)
 	if (!changes)
 		return false;
 	mg_buf_reset(&body);
+	message->type = now.allocation.n_holders > 0 ? MG_EVENT_MESSAGE : MG_EVENT_SEQUENCE;
+	if (now.allocation.n_holders > 0)
+		mg_buf_put_u8(&body, MG_MESSAGE_ALLOCATION);
 	mgrepl_sequence_encode(&body, now.rel, now.last, now.called, now.asked.ask == MG_ASK_SET);
+	if (now.allocation.n_holders > 0)
+		mgrepl_allocation_encode(&body, &now.allocation);
 	message->body = body.data;
 	message->len = (uint32) body.len;
 	add_keys(message, now.rel);
@@ -932,7 +1110,7 @@ prepare(MgMessage *message)
 }
 
 static void
-install_block(void)
+install_block(uint64 seqno)
 {
 	MgSequenceSet *set = set_of(now.asked.relid);
 	MgSequence *s;
@@ -941,23 +1119,13 @@ install_block(void)
 	s = find(set, now.asked.relid);
 	if (s != NULL)
 	{
-		Oid			file = now.rel->rd_rel->relfilenode;
-
-		if (s->file != file || now.asked.ask == MG_ASK_SET)
-			s->block.left = s->ahead.left = 0;
-		s->file = file;
-		s->increment = now.asked.increment;
-		s->ends = false;
-		s->size = now.numbers.left;
-		s->since_us = s->used_us = mgrepl_sequence_now();
+		if (now.asked.ask != MG_ASK_BLOCK)
+			end_blocks(s);		/* setval(), or asked for before and not drawn */
+		if (now.asked.ask == MG_ASK_SET)
+			memset(s->peers, 0, sizeof(s->peers));
+		add_block(s, now.rel->rd_rel->relfilenode, now.asked.increment, now.numbers, seqno);
 		s->round_us = s->since_us - now.asked.asked_us;
 		s->wanted_us = now.asked.asked_us;
-		if (now.asked.ask == MG_ASK_ONE)
-			s->block.left = s->ahead.left = 0;	/* asked for before, and not drawn */
-		if (s->block.left == 0)
-			s->block = now.numbers;
-		else
-			s->ahead = now.numbers;
 	}
 	SpinLockRelease(&set->mutex);
 }
@@ -967,7 +1135,7 @@ at_turn(mg_seqno seqno)
 {
 	write_row(now.rel, now.buffer, now.last, now.called);
 	if (now.asked.ask != MG_ASK_SETTLE)
-		install_block();
+		install_block(seqno);
 }
 
 /* In a transaction of its own.  False: another node was first. */
@@ -1095,6 +1263,13 @@ mgrepl_sequence_serve(bool *conflict)
 	SpinLockRelease(&now.set->mutex);
 	if (now.asked.ask == MG_ASK_NOTHING || now.asked.database != database)
 		return true;
+
+	/* The holders of a block all ask for the next one, and the first of them allocates it for all. */
+	if (now.asked.ask == MG_ASK_BLOCK && now.asked.since_us > now.asked.asked_us)
+	{
+		answer(now.set, s, MG_ANSWER_DONE);
+		return true;
+	}
 	now.of = s;
 	decided = try_to_order(&what);
 	*conflict = !decided && leave_for_later();

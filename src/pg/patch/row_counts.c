@@ -3,6 +3,7 @@
  */
 #include "postgres.h"
 
+#include "access/xact.h"
 #include "catalog/catalog.h"
 #include "miscadmin.h"
 #include "utils/memutils.h"
@@ -15,9 +16,14 @@
 PgStat_TableXactStatus *
 mgrepl_row_counts_first(int nest_level)
 {
+	const PgStat_SubXactStatus *level;
+
 	if (mgrepl_patch_is_disabled(MG_PATCH_TABLE_COUNTS))
 		return NULL;
-	return pgstat_get_xact_stack_level(nest_level)->first;
+	level = pgstat_get_xact_stack_level(GetCurrentTransactionNestLevel());
+	while (level != NULL && level->nest_level > nest_level)
+		level = level->prev;
+	return level != NULL && level->nest_level == nest_level ? level->first : NULL;
 }
 
 /* PostgreSQL does the same for the first row that a transaction changes. */

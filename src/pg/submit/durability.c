@@ -117,6 +117,12 @@ wait_reached(uint64 seqno)
 }
 
 void
+mgrepl_durability_announce_at_commit(uint64 seqno)
+{
+	unannounced = Max(unannounced, seqno);
+}
+
+void
 mgrepl_durability_announce(void)
 {
 	if (unannounced != 0)

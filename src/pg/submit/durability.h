@@ -22,6 +22,9 @@ extern void mgrepl_durability_wait_for_applier(uint64 seqno);
 /* The same for what the sequencer has just committed here for this session, by the setting of this moment. */
 extern void mgrepl_durability_await_committed(void);
 
+/* The transaction depends on this seqno, even if it sends no writeset: announce it at its commit. */
+extern void mgrepl_durability_announce_at_commit(uint64 seqno);
+
 /* After the commit: waits until new statements on all nodes will see it.  Cannot fail. */
 extern void mgrepl_durability_announce(void);
 

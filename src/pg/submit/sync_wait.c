@@ -263,6 +263,18 @@ mgrepl_sync_wait_renew(void)
 	renew_snapshots();
 }
 
+void
+mgrepl_sync_wait_for_sequence(void)
+{
+	static TimestampTz waited_at = 0;
+
+	if (!IsolationUsesXactSnapshot() || waited_at == GetCurrentStatementStartTimestamp() ||
+		in_command || mgrepl_dirty_reads || MyBackendType != B_BACKEND)
+		return;
+	if (can_be_current() && catch_up())
+		waited_at = GetCurrentStatementStartTimestamp();
+}
+
 bool
 mgrepl_sync_wait_in_command(void)
 {

@@ -37,6 +37,9 @@ extern void mgrepl_sync_wait_if_skipped(void);
  */
 extern void mgrepl_sync_wait_renew(void);
 
+/* Call before nextval().  A statement that keeps an earlier snapshot has not waited yet. */
+extern void mgrepl_sync_wait_for_sequence(void);
+
 /* Returns true inside a command such as CREATE INDEX, whose snapshot must not be replaced. */
 extern bool mgrepl_sync_wait_in_command(void);
 

@@ -9,7 +9,6 @@
 
 #include "access/xact.h"
 #include "catalog/namespace.h"
-#include "commands/dbcommands.h"
 #include "common/hashfn.h"
 #include "miscadmin.h"
 #include "tcop/tcopprot.h"
@@ -18,13 +17,13 @@
 #include "utils/timestamp.h"
 
 #include "core/wire.h"
+#include "pg/node/format.h"
 #include "pg/node/lock_slots.h"
 #include "pg/node/order.h"
 #include "pg/node/shmem.h"
 #include "pg/submit/reservation.h"
 #include "pg/submit/retry_effects.h"
 #include "pg/submit/unlocked.h"
-#include "pg/util/extension.h"
 #include "pg/util/guc.h"
 #include "pg/util/xact_state.h"
 #include "pg/writeset/capture_event.h"
@@ -62,23 +61,6 @@ static uint64 noted_tables[MG_UNLOCKED_KEYS_MAX];
 static Oid	sequences[MG_UNLOCKED_KEYS_MAX];
 static int64 values[MG_UNLOCKED_KEYS_MAX];
 
-static bool sees_upgrade = false;
-
-void
-mgrepl_unlocked_check_upgrade(void)
-{
-	sees_upgrade = get_database_oid(mgrepl_database, true) == MyDatabaseId &&
-		mgrepl_extension_is_at_least(1, 4);
-}
-
-void
-mgrepl_unlocked_xact_end(bool is_commit)
-{
-	if (sees_upgrade && is_commit)
-		pg_atomic_write_u32(&mgrepl_lock_shared->may_omit, 1);
-	sees_upgrade = false;
-}
-
 static uint64
 last_ddl(void)
 {
@@ -89,7 +71,7 @@ last_ddl(void)
 static bool
 is_possible(void)
 {
-	return pg_atomic_read_u32(&mgrepl_lock_shared->may_omit) != 0 &&
+	return mgrepl_format_may_write(MG_FORMATS_1_4) &&
 		mgrepl_retry_autocommit > 0 && !mgrepl_retry_effects_remain() &&
 		mgrepl_confirm != MG_CONFIRM_ALWAYS && !IsolationUsesXactSnapshot() &&
 		mgrepl_node_takes_work() && !mgrepl_node_stands_still();

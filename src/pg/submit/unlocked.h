@@ -17,10 +17,6 @@
 
 #define MG_UNLOCKED_KEYS_MAX	64
 
-/* If the nodes can no longer go back to release 1.3, this transaction's commit permits attempts. */
-extern void mgrepl_unlocked_check_upgrade(void);
-extern void mgrepl_unlocked_xact_end(bool is_commit);
-
 /* Before the client's statement is analyzed or bound.  Returns true if it need not wait. */
 extern bool mgrepl_unlocked_skips_wait(void);
 

@@ -90,6 +90,7 @@ int			mgrepl_mode = MG_MODE_OPTIMISTIC;
 bool		mgrepl_cluster_locks = false;
 bool		mgrepl_local_functions = false;
 char	   *mgrepl_ordered_sequences = "";
+bool		mgrepl_monotonic_sequences = true;
 int			mgrepl_durability = MG_DURABILITY_MAJORITY;
 int			mgrepl_transport = MG_TRANSPORT_ZEROMQ;
 bool		mgrepl_log_conflicts = false;
@@ -750,6 +751,11 @@ define_cluster(void)
 							   "For these sequences, nextval() requests each value from the cluster. Other sequences are allocated to nodes in blocks.",
 							   &mgrepl_ordered_sequences, "",
 							   PGC_USERSET, GUC_LIST_INPUT, check_ordered_sequences, NULL, NULL);
+	DefineCustomBoolVariable("mgrepl.monotonic_sequences",
+							 "In transparent mode, makes nextval() exceed the values of all transactions that have committed.",
+							 "When off, each node draws from a block of its own, which leaves fewer gaps.",
+							 &mgrepl_monotonic_sequences, true,
+							 PGC_USERSET, 0, NULL, NULL, NULL);
 	DefineCustomEnumVariable("mgrepl.durability",
 							 "Durability that a transaction must reach before COMMIT returns.",
 							 "memory: received by a majority; local: also flushed to disk on this node; majority: flushed by a majority; all: flushed by all members; applied: flushed by a majority and committed by all members. COMMIT does not wait for members that are suspected to have failed.",

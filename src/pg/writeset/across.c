@@ -24,16 +24,40 @@
 #include "pg/writeset/open_writeset.h"
 #include "pg/writeset/ready.h"
 #include "pg/writeset/table_info.h"
+#include "pg/writeset/write_order.h"
 
 /* Statements that change rows and have not ended, one within the other. */
 static int	changing = 0;
 
 /* ---- whether there is one ---- */
 
+/* The action of a foreign key is part of the statement that has caused it, and shares its triggers. */
 static bool
 changes_rows(const QueryDesc *query)
 {
+	if (changing > 0 && (query->estate->es_top_eflags & EXEC_FLAG_SKIP_TRIGGERS) != 0)
+		return false;
 	return query->operation != CMD_SELECT || query->plannedstmt->hasModifyingCTE;
+}
+
+void
+mgrepl_across_before_run(const QueryDesc *query)
+{
+	if (changes_rows(query))
+		mgrepl_write_order_begin_statement(changing);
+}
+
+void
+mgrepl_across_after_finish(const QueryDesc *query)
+{
+	if (changes_rows(query))
+		mgrepl_write_order_end_statement(changing);
+}
+
+int
+mgrepl_across_depth(void)
+{
+	return changing;
 }
 
 int
@@ -77,6 +101,7 @@ mgrepl_across_repeats_check(const QueryDesc *query)
 void
 mgrepl_across_during(void (*work) (void *arg), void *arg)
 {
+	mgrepl_write_order_begin_statement(changing);
 	changing++;
 	PG_TRY();
 	{

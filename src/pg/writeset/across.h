@@ -25,6 +25,13 @@ extern bool mgrepl_across_repeats_check(const QueryDesc *query);
 extern int	mgrepl_across_enter(const QueryDesc *query);
 extern void mgrepl_across_leave(int outer);
 
+/* Call before mgrepl_across_enter() for ExecutorRun, and after leaving ExecutorFinish. */
+extern void mgrepl_across_before_run(const QueryDesc *query);
+extern void mgrepl_across_after_finish(const QueryDesc *query);
+
+/* Returns the number of such statements that are running, one within the other. */
+extern int	mgrepl_across_depth(void);
+
 /* COPY does that without the executor: around it. */
 extern void mgrepl_across_during(void (*work) (void *arg), void *arg);
 

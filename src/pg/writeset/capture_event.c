@@ -16,11 +16,13 @@
 
 #include "core/buf.h"
 #include "core/writeset.h"
+#include "pg/node/format.h"
 #include "pg/util/guc.h"
 #include "pg/writeset/across.h"
 #include "pg/writeset/capture_event.h"
 #include "pg/writeset/open_writeset.h"
 #include "pg/writeset/ready.h"
+#include "pg/writeset/write_order.h"
 
 #define SPILL_CHUNK_BYTES		65536
 #define CAPTURE_MEM_BYTES_MAX	(256 * 1024 * 1024) /* a StringInfo ends at 1 GB, one row must fit behind */
@@ -62,6 +64,7 @@ begin_writeset(void)
 	MemoryContextSwitchTo(caller);
 
 	mgrepl_writeset_number++;
+	mgrepl_open.reduces = !mgrepl_format_may_write(MG_FORMATS_1_5);
 	mgrepl_open.open = true;
 }
 
@@ -207,6 +210,10 @@ mgrepl_open_end_event(mg_event_type type, uint32 table, uint8 flags,
 	local[4] = flags;
 	store_address(local + 8, old);
 	store_address(local + 14, new);
+	if (old != NULL || new != NULL)
+		mg_store_u32(local + 20, mgrepl_write_order_of_row(mgrepl_across_depth()));
+	else if (type == MG_EVENT_MESSAGE && (flags & MG_LOCAL_BARRIER) == 0)
+		mg_store_u32(local + 20, mgrepl_write_order_of_message(mgrepl_across_depth()));
 	local[MG_LOCAL_BYTES] = type;
 	mg_store_u32(local + MG_LOCAL_BYTES + 1, len - MG_RECORD_BYTES);
 

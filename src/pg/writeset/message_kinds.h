@@ -22,6 +22,12 @@
 /* padding from releases 1.1 and 1.2, or counts (pg/nontable/table_counts.h) */
 #define MG_MESSAGE_BALLAST	6
 
+/* the first event, if some row has MG_ROW_FOLLOWS; it halts a release that would misread that */
+#define MG_MESSAGE_CHAINS	7
+
+/* alone: a block of sequence values that ends the blocks of other nodes (pg/nontable/sequence.h) */
+#define MG_MESSAGE_ALLOCATION 8
+
 /*
  * From here on a node that does not know a kind passes over it: older versions can be members
  * beside newer ones.
@@ -82,5 +88,8 @@
 
 /* alone: the progress of a cluster slot (pg/followers/progress.c) */
 #define MG_MESSAGE_SLOT		190
+
+/* after all rows: the last value drawn from a shared block (pg/nontable/sequence_floor.c) */
+#define MG_MESSAGE_FLOOR	191
 
 #endif							/* MGREPL_WRITESET_MESSAGE_KINDS_H */

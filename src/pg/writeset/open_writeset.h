@@ -11,6 +11,7 @@
  *	 4 u8  MG_LOCAL_* flags      5 3 bytes of 0
  *	 8 u32 block, u16 offset of the old row version     (a row's address,
  *	14 u32 block, u16 offset of the new row version      ctid; 0: none)
+ *	20 u32 ordinal of a changed row or a logical message (write_order.h); otherwise 0
  *
  * Each announcement of a table is one entry of `tables`, number - 1; a table
  * whose description has changed meanwhile is announced again, under another
@@ -29,7 +30,7 @@
 #include "core/writeset.h"
 #include "pg/writeset/table_info.h"
 
-#define MG_LOCAL_BYTES		20
+#define MG_LOCAL_BYTES		24
 #define MG_RECORD_BYTES		(MG_LOCAL_BYTES + MG_EVENT_HEADER_BYTES)	/* before an event's body */
 
 #define MG_LOCAL_OWN		0x01	/* the old version was made by this transaction */
@@ -39,6 +40,8 @@
 #define MG_ROW_HAS_OLD		0x01
 #define MG_ROW_HAS_NEW		0x02
 #define MG_ROW_MOVED		0x04	/* of a DELETE: the row is in another partition now */
+#define MG_ROW_CONTINUES	0x08	/* a later event replaces the new version */
+#define MG_ROW_FOLLOWS		0x40	/* it replaces such a version, whose number ends the body as a u32 */
 #define MG_ROW_STRENGTH_SHIFT	4	/* two bits of mg_key_strength: of a LOCK, and of an UPDATE that has locked more than it shows */
 #define MG_ROW_STRENGTH_MASK	(3 << MG_ROW_STRENGTH_SHIFT)
 #define MG_ROW_HEAD_BYTES	5		/* u32 table, u8 flags */
@@ -127,6 +130,7 @@ typedef struct MgOpenWriteset
 	bool		closed;			/* by mgrepl_capture_close */
 	bool		chained;		/* some row version of this transaction was replaced by it, or some table is emptied, or `across` was not empty */
 	bool		unchecked;		/* some table was */
+	bool		reduces;		/* only the net effect on each row is sent */
 	MgPosition	at;
 	uint64		rows;			/* row versions looked at */
 

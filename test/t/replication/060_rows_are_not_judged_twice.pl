@@ -1,5 +1,5 @@
 # An applier carries out: nothing that the origin has decided about a row is
-# evaluated again, and what a transaction did to a row arrives as its net effect.
+# evaluated again, and what a transaction did to a row has the same result everywhere.
 
 use strict;
 use warnings;
@@ -131,7 +131,7 @@ everywhere(2, q{INSERT INTO replaced VALUES (5, 0); INSERT INTO replaced VALUES 
 INSERT INTO replaced SELECT drop_row(6), 7}, 'a trigger or a function deletes the row that the statement replaces');
 everywhere(3, q{INSERT INTO place VALUES (1, 1); INSERT INTO place VALUES (2, 1); INSERT INTO place VALUES (3, 1); INSERT INTO place VALUES (4, 2)}, 'a trigger makes room for a unique position');
 
-# ---- net effects ----
+# ---- rows that change several times ----
 define(q{CREATE TABLE net (id int PRIMARY KEY, u int UNIQUE, v text, b text)});
 everywhere(1, q{INSERT INTO net SELECT g, g, 'v', repeat(md5(g::text), 2000) FROM generate_series(1, 20) g; ALTER TABLE net ALTER b SET STORAGE EXTERNAL}, 'rows to work on');
 everywhere(2, q{

@@ -280,6 +280,7 @@ DROP ROLE seq_user;
 
 # ---- after a burst, quiet nodes draw in time order again ----
 {
+	local $ENV{PGOPTIONS} = '-c mgrepl.monotonic_sequences=off';	# test 451 has the ordered blocks
 	$c->sql(1, q{CREATE SEQUENCE burst});
 	my $start = Time::HiRes::time();
 	$c->sql(1, q{SELECT max(nextval('burst')) FROM generate_series(1, 500)});

@@ -1,0 +1,140 @@
+/*
+ * pg/writeset/write_counts.c - see write_counts.h.
+ *
+ * The first firing for a table in each subtransaction saves the table's counts in an undo list.
+ */
+#include "postgres.h"
+
+#include "access/transam.h"
+#include "access/xact.h"
+#include "catalog/pg_class.h"
+#include "utils/hsearch.h"
+#include "utils/lsyscache.h"
+#include "utils/memutils.h"
+
+#include "pg/patch/row_counts.h"
+#include "pg/util/compat.h"
+#include "pg/writeset/write_counts.h"
+
+typedef struct TableCounts
+{
+	Oid			relid;			/* hash key */
+	SubTransactionId subxact;	/* the last one that has saved these counts */
+	MgWriteCounts fired;
+} TableCounts;
+
+typedef struct Undo
+{
+	struct Undo *earlier;
+	SubTransactionId subxact;
+	TableCounts *table;
+	TableCounts before;
+	int64		total_before;
+} Undo;
+
+static struct
+{
+	HTAB	   *tables;			/* of TableCounts; empty between transactions */
+	Undo	   *undo;			/* the newest; in TopTransactionContext */
+	int64		total;
+}			counts;
+
+static TableCounts *
+find_table(Oid relid)
+{
+	return counts.undo != NULL ? hash_search(counts.tables, &relid, HASH_FIND, NULL) : NULL;
+}
+
+/* Saves the table's counts for the current subtransaction, and returns its entry. */
+static TableCounts *
+save_table(Oid relid)
+{
+	Undo	   *undo = MemoryContextAlloc(TopTransactionContext, sizeof(Undo));
+	TableCounts *table;
+	bool		found;
+
+	if (counts.tables == NULL)
+	{
+		HASHCTL		control = {.keysize = sizeof(Oid),.entrysize = sizeof(TableCounts)};
+
+		counts.tables = hash_create("mgrepl write counts", 16, &control, HASH_ELEM | HASH_BLOBS);
+	}
+	table = hash_search(counts.tables, &relid, HASH_ENTER, &found);
+	if (!found)
+		*table = (TableCounts) {.relid = relid,.subxact = InvalidSubTransactionId};
+	*undo = (Undo) {counts.undo, GetCurrentSubTransactionId(), table, *table, counts.total};
+	counts.undo = undo;
+	table->subxact = undo->subxact;
+	return table;
+}
+
+void
+mgrepl_write_counts_note(Oid relid, TriggerEvent event)
+{
+	TableCounts *table = find_table(relid);
+
+	if (table == NULL || table->subxact != GetCurrentSubTransactionId())
+		table = save_table(relid);
+	if (TRIGGER_FIRED_BY_INSERT(event))
+		table->fired.inserted++;
+	else if (TRIGGER_FIRED_BY_UPDATE(event))
+		table->fired.updated++;
+	else
+		table->fired.deleted++;
+	counts.total++;
+}
+
+MgWriteCounts
+mgrepl_write_counts_fired(Oid relid)
+{
+	const TableCounts *table = find_table(relid);
+
+	return table != NULL ? table->fired : (MgWriteCounts) {0};
+}
+
+bool
+mgrepl_write_counts_covers(Oid relid)
+{
+	return relid >= FirstNormalObjectId && get_rel_relkind(relid) == RELKIND_RELATION &&
+		get_rel_persistence(relid) == RELPERSISTENCE_PERMANENT;
+}
+
+int64
+mgrepl_write_counts_balance(int nest_level)
+{
+	int64		written = 0;
+
+	for (int level = GetCurrentTransactionNestLevel(); level >= nest_level; level--)
+		for (const PgStat_TableXactStatus *table = mgrepl_row_counts_first(level); table != NULL;
+			 table = table->next)
+		{
+			Oid			relid = MgStatTableId(table->parent);
+
+			if (find_table(relid) != NULL || mgrepl_write_counts_covers(relid))
+				written += table->tuples_inserted + table->tuples_updated + table->tuples_deleted;
+		}
+	return written - counts.total;
+}
+
+/* Subtransactions are numbered as they begin, so all higher numbers belong to its children. */
+void
+mgrepl_write_counts_roll_back(SubTransactionId subxact)
+{
+	while (counts.undo != NULL && counts.undo->subxact >= subxact)
+	{
+		Undo	   *undo = counts.undo;
+
+		*undo->table = undo->before;
+		if (undo->before.subxact == InvalidSubTransactionId)
+			(void) hash_search(counts.tables, &undo->before.relid, HASH_REMOVE, NULL);
+		counts.total = undo->total_before;
+		counts.undo = undo->earlier;
+		pfree(undo);
+	}
+}
+
+void
+mgrepl_write_counts_reset(void)
+{
+	mgrepl_write_counts_roll_back(TopSubTransactionId);
+}
