@@ -17,8 +17,11 @@
 #include "pg/node/order.h"
 #include "pg/node/slot.h"
 
+#define NOTIFIER_WAIT_US	1000000
+
 static mg_buf input;
 static mg_lock_ops replies;		/* to the core, after the next pass over all slots */
+static mg_lock_ops probes;		/* not answered yet; "value" is the time of arrival */
 
 static void
 mark_due(int procno)
@@ -142,12 +145,48 @@ release_if_stalled(void)
 		(void) pg_atomic_fetch_add_u32(&mgrepl_lock_shared->restarts, 1);
 }
 
+/* Returns when the oldest commit with a notification began, unless it takes too long. */
+static uint64
+oldest_notifier(void)
+{
+	uint64		now_us = (uint64) mg_clock_monotonic_us();
+	uint64		oldest = UINT64_MAX;
+
+	for (int procno = 0; procno < MaxBackends; procno++)
+	{
+		uint64		since_us = pg_atomic_read_u64(&mgrepl_lock_slots[procno].notifies_us);
+
+		if (since_us != 0 && since_us + NOTIFIER_WAIT_US > now_us)
+			oldest = Min(oldest, since_us);
+	}
+	return oldest;
+}
+
+/*
+ * Answers the probes that arrived before this time.  Another node can deliver a notification before
+ * its sender has committed here, and the listener's SKIP LOCKED must not meet the sender's locks.
+ */
+static void
+answer_probes(uint64 before_us)
+{
+	uint32		n = 0;
+
+	for (; n < probes.n && probes.at[n].value < before_us; n++)
+		mg_lock_ops_add(&replies, &(mg_lock_op) {.type = MG_LOCK_PROBED,.tag = probes.at[n].tag});
+	if (n == 0)
+		return;
+	probes.n -= n;
+	memmove(probes.at, probes.at + n, probes.n * sizeof(mg_lock_op));
+}
+
 void
 mgrepl_provider_take_locks(void)
 {
 	MgLockShared *shared = mgrepl_lock_shared;
 	mg_input	in;
 
+	if (probes.n > 0)
+		answer_probes(oldest_notifier());
 	if (pg_atomic_read_u32(&shared->used) == 0 && replies.n == 0)
 		return;
 	mg_buf_reset(&input);
@@ -211,6 +250,7 @@ mgrepl_provider_forget_locks(void)
 	reset_tables();
 	lose_list();
 	mg_lock_ops_clear(&replies);
+	mg_lock_ops_clear(&probes);
 	pg_atomic_write_u64(&mgrepl_lock_shared->fenced_until_us, 0);
 	expire_fenced();
 	(void) pg_atomic_fetch_add_u32(&mgrepl_lock_shared->restarts, 1);
@@ -290,10 +330,13 @@ carry_out(const mg_lock_op *op)
 		case MG_LOCK_RESET:
 			reset_tables();
 			lose_list();
+			answer_probes(UINT64_MAX);
 			reply(*op, MG_LOCK_SYNCED);
 			break;
 		case MG_LOCK_PROBE:
-			reply(*op, MG_LOCK_PROBED);
+			mg_lock_ops_add(&probes, op);
+			probes.at[probes.n - 1].value = (uint64) mg_clock_monotonic_us();
+			mgrepl_me.replica.again = true;
 			break;
 		case MG_LOCK_STRONG:
 			note_strong(state, (uint32) op->value, op->tag);

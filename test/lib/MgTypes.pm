@@ -1,4 +1,4 @@
-# Compares the OIDs of types between nodes.
+# Compares the OIDs of types and relations between nodes.
 
 package MgTypes;
 
@@ -24,6 +24,8 @@ sub every_kind
 		CREATE TYPE code (input = code_in, output = code_out, like = int);
 		CREATE TABLE filled AS SELECT '{red}'::color[] AS colors;
 		CREATE MATERIALIZED VIEW frozen AS TABLE filled;
+		CREATE SEQUENCE counter;
+		ALTER TABLE part ADD a serial, ADD b int GENERATED ALWAYS AS IDENTITY;
 		RESET search_path;
 		SQL
 }
@@ -37,7 +39,10 @@ sub same
 	$c->settle(@nodes);
 	my @lists = map {
 		[ split /\n/, $c->sql($_, q{SELECT oid::regtype::text, oid FROM pg_type WHERE oid >= 16384
-			AND typnamespace::regnamespace::text !~ '^(pg_|mgrepl)' ORDER BY 1}) ]
+			AND typnamespace::regnamespace::text !~ '^(pg_|mgrepl)'
+			UNION ALL SELECT oid::regclass::text, oid FROM pg_class WHERE oid >= 16384
+			AND relkind NOT IN ('i', 'I') AND relnamespace::regnamespace::text !~ '^(pg_|mgrepl)'
+			ORDER BY 1, 2}) ]
 	} @nodes;
 	return @{ $lists[0] } ? is_deeply(\@lists, [ ($lists[0]) x @nodes ], $name) : fail($name);
 }

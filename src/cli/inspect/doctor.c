@@ -465,13 +465,27 @@ connect_to_member(PGconn *conn, char *address)
 	return cli_connect_alike(conn, host, port);
 }
 
-/* An array is compared with its element type. */
-#define USER_TYPES \
-	"(SELECT nspname::text, typname::text, ARRAY[t.oid, typarray] AS oids," \
-	" coalesce(relkind <> 'c', false) AS of_table" \
-	" FROM pg_type t JOIN pg_namespace n ON n.oid = typnamespace" \
-	" LEFT JOIN pg_class c ON c.oid = typrelid" \
-	" WHERE t.oid >= 16384 AND typarray <> 0 AND nspname !~ '^(pg_temp_|mgrepl$)') t"
+/* Objects that should have the same OIDs on all nodes */
+typedef struct oid_kind
+{
+	const char *name;
+	const char *query;			/* returns nspname, name and oids */
+	const char *harm;
+} oid_kind;
+
+/* An array is compared with its element type, and a row type with its table. */
+static const oid_kind oid_kinds[] = {
+	{"type",
+		"SELECT nspname::text, typname::text AS name, ARRAY[t.oid, typarray] AS oids"
+		" FROM pg_type t JOIN pg_namespace n ON n.oid = typnamespace LEFT JOIN pg_class c ON c.oid = typrelid"
+		" WHERE t.oid >= 16384 AND typarray <> 0 AND coalesce(relkind = 'c', true) AND nspname !~ '^(pg_temp_|mgrepl$)'",
+	"a driver that caches type OIDs returns wrong values, without an error, when it uses several nodes"},
+	{"table",
+		"SELECT nspname::text, relname::text AS name, ARRAY[c.oid, reltype] AS oids"
+		" FROM pg_class c JOIN pg_namespace n ON n.oid = relnamespace"
+		" WHERE c.oid >= 16384 AND relkind IN ('r', 'p', 'v', 'm', 'f', 'S') AND nspname !~ '^(pg_temp_|mgrepl$)'",
+	"a stored OID can name another table on another node, and an advisory lock on it excludes nobody there"},
+};
 
 /* Runs a query of one row in a database of that server.  Any failure gives no rows. */
 static PGresult *
@@ -488,44 +502,45 @@ ask_database(PGconn *server, const char *database, const char *sql, const char *
 	return result;
 }
 
-/* Drivers rarely cache the row types of tables, so these alone are not worth a rebuild. */
 static void
-compare_types_in(const PGresult *databases, int row, PGconn *conn, const char *node, PGconn *other)
+compare_oids_in(const oid_kind *kind, const PGresult *databases, int row, PGconn *conn, const char *node, PGconn *other)
 {
 	const char *database = PQgetvalue(databases, row, 0);
 	const char *self = PQgetvalue(databases, row, 1);
 	const char *address = PQgetvalue(databases, row, 2);
-	PGresult   *own = ask_database(conn, database, "SELECT coalesce(json_agg(t), '[]') FROM " USER_TYPES, NULL);
-	PGresult   *found = PQntuples(own) != 1 ? NULL :
-		ask_database(other, database,
-					 "SELECT count(*), bool_and(of_table), array_to_string((array_agg(format('%I.%I', nspname, typname)"
-					 " ORDER BY of_table, nspname, typname))[:5], ', ') || CASE WHEN count(*) > 5 THEN ', ...' ELSE '' END"
-					 " FROM " USER_TYPES " JOIN json_to_recordset($1) o (nspname text, typname text, oids oid[])"
-					 " USING (nspname, typname) WHERE t.oids <> o.oids", PQgetvalue(own, 0, 0));
+	PGresult   *own;
+	PGresult   *found;
+	char		sql[1024];
 	char		finding[CLI_TEXT_MAX];
 	char		remedy[CLI_TEXT_MAX];
 
+	snprintf(sql, sizeof(sql), "SELECT coalesce(json_agg(t), '[]') FROM (%s) t", kind->query);
+	own = ask_database(conn, database, sql, NULL);
+	snprintf(sql, sizeof(sql),
+			 "SELECT count(*), array_to_string((array_agg(format('%%I.%%I', nspname, name)"
+			 " ORDER BY nspname, name))[:5], ', ') || CASE WHEN count(*) > 5 THEN ', ...' ELSE '' END"
+			 " FROM (%s) t JOIN json_to_recordset($1) o (nspname text, name text, oids oid[])"
+			 " USING (nspname, name) WHERE t.oids <> o.oids", kind->query);
+	found = PQntuples(own) == 1 ? ask_database(other, database, sql, PQgetvalue(own, 0, 0)) : NULL;
 	if (PQntuples(found) != 1)
-		cli_say("the type OIDs of %s in database \"%s\" were not compared; check that this role can connect to it on all nodes", node, database);
+		cli_say("the %s OIDs of %s in database \"%s\" were not compared; check that this role can connect to it on all nodes",
+				kind->name, node, database);
 	else if (!PQgetisnull(found, 0, 1))
 	{
-		snprintf(finding, sizeof(finding), "type OIDs in database \"%s\" differ from those on %s: %s (%s in all)",
-				 database, self, PQgetvalue(found, 0, 2), PQgetvalue(found, 0, 0));
+		snprintf(finding, sizeof(finding), "%s OIDs in database \"%s\" differ from those on %s: %s (%s in all)",
+				 kind->name, database, self, PQgetvalue(found, 0, 1), PQgetvalue(found, 0, 0));
 		snprintf(remedy, sizeof(remedy),
 				 "Repair one node at a time: set mgrepl.sst_donor to %s there, reload, "
 				 "run SELECT mgrepl.leave(), then SELECT mgrepl.rebuild('gcomm://%s'), and wait until it is SYNCED. "
 				 "Then reset mgrepl.sst_donor and restart the applications.", self, address);
-		if (PQgetvalue(found, 0, 1)[0] == 't')
-			cli_say("note on %s: %s; these are row types of tables or views, which few drivers cache", node, finding);
-		else
-			tell(node, finding, "a driver that caches type OIDs returns wrong values, without an error, when it uses several nodes", remedy);
+		tell(node, finding, kind->harm, remedy);
 	}
 	PQclear(found);
 	PQclear(own);
 }
 
 static void
-compare_types(PGconn *conn, const char *node, PGconn *other)
+compare_oids(PGconn *conn, const char *node, PGconn *other)
 {
 	PGresult   *databases = PQstatus(other) != CONNECTION_OK ? NULL :
 		PQexec(conn, "SELECT datname, m.name, m.address FROM mgrepl.members m, mgrepl.databases d"
@@ -534,7 +549,8 @@ compare_types(PGconn *conn, const char *node, PGconn *other)
 	if (PQresultStatus(databases) != PGRES_TUPLES_OK)
 		cli_say("the type OIDs of %s were not compared; run mgreplctl doctor with a role that can connect to all nodes", node);
 	for (int i = 0; i < PQntuples(databases); i++)
-		compare_types_in(databases, i, conn, node, other);
+		for (size_t k = 0; k < sizeof(oid_kinds) / sizeof(oid_kinds[0]); k++)
+			compare_oids_in(&oid_kinds[k], databases, i, conn, node, other);
 	PQclear(databases);
 }
 
@@ -602,7 +618,7 @@ visit_members(PGconn *conn)
 		compare_identity(members, identities, i, session);
 		if (self)
 			continue;
-		compare_types(conn, PQgetvalue(members, i, 0), session);
+		compare_oids(conn, PQgetvalue(members, i, 0), session);
 		PQfinish(session);
 	}
 	for (int i = 0; i < MG_MEMBERS_MAX; i++)

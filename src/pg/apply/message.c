@@ -41,7 +41,8 @@ mgrepl_apply_message(const mg_event *event, mg_seqno seqno)
 	kind = mg_read_u8(&r);
 	if (!r.bad && kind == MG_MESSAGE_BALLAST)
 		mgrepl_table_counts_note(&r);
-	if (!r.bad && (kind == MG_MESSAGE_PLACE || kind == MG_MESSAGE_CHAINS || kind == MG_MESSAGE_BALLAST))
+	if (!r.bad &&
+		(kind == MG_MESSAGE_PLACE || kind == MG_MESSAGE_CHAINS || kind == MG_MESSAGE_BALLAST))
 		return;
 	if (!r.bad && kind == MG_MESSAGE_ALLOCATION)
 	{
@@ -76,6 +77,8 @@ mgrepl_apply_message(const mg_event *event, mg_seqno seqno)
 		mgrepl_digest_note_result(&r);
 	if (!r.bad && kind == MG_MESSAGE_TYPE_OIDS)
 		mgrepl_type_oids_compare(&r);
+	if (!r.bad && kind == MG_MESSAGE_RELATION_OIDS)
+		mgrepl_relation_oids_compare(&r);
 	if (!r.bad && kind == MG_MESSAGE_REFERENCES)
 		mgrepl_ddl_take_references(&r);
 	if (!r.bad && kind == MG_MESSAGE_TAKEN_BACK)

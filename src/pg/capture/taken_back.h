@@ -6,7 +6,7 @@
  * use that as a lock: insert a row, work, delete it; or, under a partial unique index,
  * insert a job as running and mark it as done.
  *
- * Only the net effect on each row travels (pg/capture/emit.c), so no applier meets a local
+ * If only the net effect on each row is sent (pg/capture/emit.c), no applier meets a local
  * transaction that holds such a value.  The writeset lists the values' keys instead.  A node
  * remembers them when it commits the writeset.  A local transaction fails at its COMMIT
  * with 40001 if it has one of these keys, and had begun to write to that table by then,

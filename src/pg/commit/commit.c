@@ -393,6 +393,8 @@ pre_commit(void)
 	slot = mgrepl_my_slot();
 	len = mgrepl_capture_close();
 	mgrepl_space_claim();
+	if (notifies)
+		mgrepl_lock_begin_notifying();
 	for (;;)
 	{
 		mgrepl_capture_wait_reserved();

@@ -47,6 +47,7 @@ typedef struct XactEndCallback
 static const XactEndCallback callbacks[] = {
 	{COMMIT_OR_ABORT,.reset = mgrepl_reservation_release},
 	{ANY_END,.reset = mgrepl_held_locks_release},
+	{ANY_END,.reset = mgrepl_lock_end_notifying},
 	{MG_XACT_ABORT,.reset = mgrepl_mark_forget},
 	{MG_XACT_ABORT,.reset = mgrepl_errand_forget},
 	{COMMIT_OR_ABORT,.end = mgrepl_dump_xact_end},

@@ -11,7 +11,8 @@
  *
  *	 VACUUM FULL, REINDEX and CLUSTER take as long as they take.  Appliers wait for
  *	 them while an operator has taken the node out of the flow (mgrepl.desync), so
- *	 that nobody else waits.
+ *	 that nobody else waits.  Otherwise transparent writers wait for a cluster-wide lock
+ *	 (pg/lock/table_locks.c).
  */
 #ifndef MGREPL_MAINTAIN_H
 #define MGREPL_MAINTAIN_H

@@ -47,6 +47,7 @@
 #include "pg/ddl/reconcile/inlined.h"
 #include "pg/ddl/reconcile/repair.h"
 #include "pg/ddl/reconcile/sessions.h"
+#include "pg/ddl/repack.h"
 #include "pg/nontable/large_object.h"
 #include "pg/util/compat.h"
 #include "pg/writeset/across.h"
@@ -216,10 +217,13 @@ mgrepl_ddl_object_access(ObjectAccessType access, Oid class, Oid object, int sub
 		mgrepl_across_refuse(object);	/* CASCADE comes to a column without a look at what its table is in the middle of */
 	if (access == OAT_FUNCTION_EXECUTE && object == F_PG_IMPORT_SYSTEM_COLLATIONS && mgrepl_ddl_is_replicated_here())
 		refuse_import_of_collations();
+	if (access == OAT_FUNCTION_EXECUTE)
+		mgrepl_repack_before_function(object);
 	if (class == ExtensionRelationId && access == OAT_POST_CREATE && mgrepl_ddl_inside.travels)
 		mgrepl_ddl_check_new_extension(object);
 	if (class == RelationRelationId && (access == OAT_POST_CREATE || access == OAT_POST_ALTER || (access == OAT_DROP && subid == 0)) &&
-		!mgrepl_ddl_inside.definition && !is_internal(access, arg) && mgrepl_ddl_is_replicated_here())
+		!mgrepl_ddl_inside.definition && !is_internal(access, arg) && mgrepl_ddl_is_replicated_here() &&
+		!(access == OAT_POST_ALTER && mgrepl_repack_is_swapping()))
 		refuse_without_statement(object);
 	if (access == OAT_POST_CREATE && mgrepl_ddl_made != NULL)
 		note_made(class, object);

@@ -249,6 +249,7 @@ finish_query(QueryDesc *query)
 	}
 	PG_END_TRY();
 
+	mgrepl_across_after_finish(query);
 	mgrepl_takeover_leave();
 	mgrepl_unlogged_after_finish(query);
 	mgrepl_hide_after_finish(query);
@@ -361,8 +362,8 @@ on_object_access(ObjectAccessType access, Oid class, Oid object, int subid, void
 	mgrepl_transfer_role_check_access(access, object);
 	if (access == OAT_NAMESPACE_SEARCH)
 		mgrepl_guard_schema(object, arg);
-	if (access == OAT_POST_CREATE && class == TypeRelationId)
-		mgrepl_new_type_created();
+	if (access == OAT_POST_CREATE)
+		mgrepl_new_type_created(class);
 	if (access == OAT_POST_CREATE && class == ForeignDataWrapperRelationId)
 		mgrepl_groups_worker_note_wrapper();
 	if (access == OAT_DROP && class == DatabaseRelationId)	/* on this node alone */

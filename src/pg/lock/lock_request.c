@@ -495,6 +495,22 @@ mgrepl_lock_release_from(uint64 tag)
 }
 
 void
+mgrepl_lock_begin_notifying(void)
+{
+	if (slot != NULL)
+		pg_atomic_write_u64(&slot->notifies_us, (uint64) mg_clock_monotonic_us());
+}
+
+void
+mgrepl_lock_end_notifying(void)
+{
+	if (slot == NULL || pg_atomic_read_u64(&slot->notifies_us) == 0)
+		return;
+	(void) pg_atomic_exchange_u64(&slot->notifies_us, 0);
+	mgrepl_wake(*(volatile int *) &mgrepl_shared->provider_procno);
+}
+
+void
 mgrepl_lock_release_session(const mg_lock_op *lock)
 {
 	send_op((mg_lock_op) {

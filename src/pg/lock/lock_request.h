@@ -58,6 +58,13 @@ extern uint64 mgrepl_lock_round_trips;
 /* Ends the transaction's locks from this tag on.  Neither waits nor fails. */
 extern void mgrepl_lock_release_from(uint64 tag);
 
+/*
+ * Call before a writeset with notifications is sent, and after the transaction's locks have ended.
+ * In between, another node does not find this node's locks busy, but waits briefly for them.
+ */
+extern void mgrepl_lock_begin_notifying(void);
+extern void mgrepl_lock_end_notifying(void);
+
 /* Ends a lock that has the flag MG_LOCK_SESSION. */
 extern void mgrepl_lock_release_session(const mg_lock_op *lock);
 

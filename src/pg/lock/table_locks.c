@@ -20,6 +20,7 @@
 #include "pg/catalog/ddl_reach.h"
 #include "pg/lock/held_locks.h"
 #include "pg/lock/table_locks.h"
+#include "pg/node/donor.h"
 #include "pg/node/shmem.h"
 #include "pg/patch/relation_locks.h"
 #include "pg/submit/reservation.h"
@@ -159,15 +160,23 @@ before_weak_lock(Oid relid, LOCKMODE mode)
 		mgrepl_held_table_follows(relid);
 }
 
-/* Only the first lock waits.  A later one can be conditional, as when VACUUM truncates. */
+/*
+ * Only the first lock waits.  A later one can be conditional, as when VACUUM truncates.
+ *
+ * An applier would abort a command that blocks writes, so the writers of other nodes must wait for
+ * it.  Their readers need not.  On a desynced node, the appliers wait instead.
+ */
 static void
-before_maintenance(Oid relid)
+before_maintenance(Oid relid, LOCKMODE mode)
 {
 	uint64		key = mgrepl_table_lock_key(relid);
 
-	if (key != 0 && mgrepl_lock_meets_strong(key, MG_LOCK_SHARE_UPDATE_EXCLUSIVE) &&
-		mgrepl_node_takes_work() &&
-		!CheckRelationOidLockedByMe(relid, ShareUpdateExclusiveLock, true))
+	if (key == 0 || !mgrepl_node_takes_work() ||
+		CheckRelationOidLockedByMe(relid, ShareUpdateExclusiveLock, true))
+		return;
+	if (mode >= ShareLock && !mgrepl_donor_is_desynced())
+		hold(relid, Min(mode, ExclusiveLock));
+	else if (mgrepl_lock_meets_strong(key, MG_LOCK_SHARE_UPDATE_EXCLUSIVE))
 		(void) mgrepl_await_table(key, MG_LOCK_SHARE_UPDATE_EXCLUSIVE, true);
 }
 
@@ -181,7 +190,7 @@ before_lock(Oid relid, LOCKMODE mode)
 	if (mode <= RowExclusiveLock)
 		before_weak_lock(relid, mode);
 	else if (mgrepl_table_locking == MG_TABLES_MAINTENANCE)
-		before_maintenance(relid);
+		before_maintenance(relid, mode);
 	else if (mgrepl_table_locking != MG_TABLES_ORDINARY ||
 			 (mode >= ShareLock && mgrepl_reservation_for_statement()))
 		hold(relid, mode);

@@ -29,7 +29,7 @@ typedef enum MgTableLocking
 	MG_TABLES_ORDINARY = 0,		/* holds weak locks, and strong ones if it is replicated DDL */
 	MG_TABLES_EXPLICIT,			/* LOCK TABLE: holds all locks */
 	MG_TABLES_NOWAIT,			/* the same, with ERROR 55P03 in place of a wait */
-	MG_TABLES_MAINTENANCE,		/* waits before a strong lock, but holds it only on this node */
+	MG_TABLES_MAINTENANCE,		/* holds a strong lock only as far as it blocks writers */
 	MG_TABLES_IGNORED			/* has already left out the locked tables */
 } MgTableLocking;
 

@@ -25,6 +25,7 @@ typedef struct MgLockSlot
 {
 	TimestampTz waits_since;	/* for a lock, with a reservation; or 0.  Written by the session */
 	uint64		released_seqno; /* the provider's: the last commit whose locks it has ended */
+	pg_atomic_uint64 notifies_us;	/* since then it commits a notification; or 0 */
 
 	slock_t		mutex;			/* protects the remaining fields */
 	uint64		last_tag;		/* outlives the session */

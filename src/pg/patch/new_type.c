@@ -12,9 +12,11 @@
 #include "catalog/catalog.h"
 #include "catalog/namespace.h"
 #include "catalog/pg_class.h"
+#include "catalog/pg_type.h"
 #include "common/relpath.h"
 #include "miscadmin.h"
 #include "parser/parse_type.h"
+#include "pgstat.h"
 #include "storage/fd.h"
 #include "storage/lwlock.h"
 #include "utils/fmgrtab.h"
@@ -42,6 +44,9 @@ static Oid *const variables[] = {
 
 /* The TypeCacheEntry of each range and multirange that this transaction has created */
 static List *new_ranges = NIL;
+
+/* Has this transaction been given the OID of a relation? */
+static bool has_given_relation = false;
 
 /* ---- statements ---- */
 
@@ -80,6 +85,8 @@ written_name(Node *stmt)
 			return implicit_shell(((CreateFunctionStmt *) stmt)->returnType);
 		case T_CreateRangeStmt:
 			return from_list(((CreateRangeStmt *) stmt)->typeName);
+		case T_CreateSeqStmt:
+			return ((CreateSeqStmt *) stmt)->sequence;
 		case T_CreateTableAsStmt:
 			return ((CreateTableAsStmt *) stmt)->into->rel;
 		case T_DefineStmt:
@@ -194,6 +201,15 @@ mgrepl_new_type_end_transaction(bool committed)
 	foreach(lc, committed ? NIL : new_ranges)
 		retire(lfirst(lc));
 	new_ranges = NIL;
+
+	/*
+	 * PostgreSQL drops the statistics of aborted relations after it has released their locks.  By
+	 * then another process may have applied the writeset again, and would lose its entries.  So
+	 * they are dropped now.  The second argument leaves the count of rollbacks to the later call.
+	 */
+	if (has_given_relation && !committed)
+		AtEOXact_PgStat(false, true);
+	has_given_relation = false;
 }
 
 /* ---- the flag ---- */
@@ -211,12 +227,19 @@ exchange_variables(Oid *values)
 }
 
 void
-mgrepl_new_type_create(Node *stmt, const Oid oids[MG_NEW_TYPES], void (*run) (void *), void *arg)
+mgrepl_new_type_create(Node *stmt, const MgNewOids *oids, void (*run) (void *), void *arg)
 {
 	Oid			values[lengthof(variables)];
 
-	memcpy(values, oids, MG_NEW_TYPES * sizeof(Oid));
+	memcpy(values, oids->types, sizeof(oids->types));
+
+	/* The file number is always a new one, because an aborted relation's file remains a while. */
 	values[MG_NEW_TYPES] = values[MG_NEW_TYPES + 1] = free_relation_oid();
+	if (OidIsValid(oids->relation))
+	{
+		values[MG_NEW_TYPES] = oids->relation;
+		has_given_relation = true;
+	}
 	exchange_variables(values);
 	IsBinaryUpgrade = !mgrepl_patch_is_disabled(MG_PATCH_NEW_TYPE);
 	PG_TRY();
@@ -230,20 +253,14 @@ mgrepl_new_type_create(Node *stmt, const Oid oids[MG_NEW_TYPES], void (*run) (vo
 	}
 	PG_END_TRY();
 	if (IsA(stmt, CreateRangeStmt))
-		watch_ranges(oids);
+		watch_ranges(oids->types);
 }
 
 void
-mgrepl_new_type_after_sequence(void)
+mgrepl_new_type_created(Oid catalog)
 {
-	if (OidIsValid(binary_upgrade_next_heap_pg_class_oid))
-		binary_upgrade_next_heap_pg_class_oid = MgNextHeapFileNumber = free_relation_oid();
-}
-
-void
-mgrepl_new_type_created(void)
-{
-	IsBinaryUpgrade = false;
+	if (catalog == TypeRelationId || catalog == RelationRelationId)
+		IsBinaryUpgrade = false;
 }
 
 bool

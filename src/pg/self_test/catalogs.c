@@ -127,8 +127,8 @@ mgrepl_probe_caches(void)
 static void
 note_new_type(ObjectAccessType access, Oid class, Oid object, int subid, void *arg)
 {
-	if (access == OAT_POST_CREATE && class == TypeRelationId)
-		mgrepl_new_type_created();
+	if (access == OAT_POST_CREATE)
+		mgrepl_new_type_created(class);
 }
 
 static void
@@ -137,28 +137,43 @@ run_statement(void *sql)
 	(void) mgrepl_probe_sql(sql);
 }
 
-static void
-create_with_oids(char *sql, Oid oids[MG_NEW_TYPES])
+static Oid
+free_oid(Oid catalog, Oid index, AttrNumber column)
 {
-	Relation	catalog = table_open(TypeRelationId, AccessShareLock);
+	Relation	rel = table_open(catalog, AccessShareLock);
+	Oid			oid = GetNewOidWithIndex(rel, index, column);
+
+	table_close(rel, AccessShareLock);
+	return oid;
+}
+
+static void
+create_with_oids(char *sql, MgNewOids *given)
+{
+	Node	   *stmt = mgrepl_probe_parse(sql);
 
 	for (int i = 0; i < MG_NEW_TYPES; i++)
-		oids[i] = GetNewOidWithIndex(catalog, TypeOidIndexId, Anum_pg_type_oid);
-	table_close(catalog, AccessShareLock);
-	mgrepl_new_type_create(mgrepl_probe_parse(sql), oids, run_statement, sql);
+		given->types[i] = free_oid(TypeRelationId, TypeOidIndexId, Anum_pg_type_oid);
+	given->relation = free_oid(RelationRelationId, ClassOidIndexId, Anum_pg_class_oid);
+	mgrepl_new_type_create(stmt, given, run_statement, sql);
 	CommandCounterIncrement();
-	MG_PROBE_EXPECT(get_element_type(oids[MG_NEW_ARRAY]) == oids[MG_NEW_TYPE],
+	MG_PROBE_EXPECT(IsA(stmt, CreateSeqStmt) ||
+					get_element_type(given->types[MG_NEW_ARRAY]) == given->types[MG_NEW_TYPE],
 					"a type did not get the given OID in: %s", sql);
+	MG_PROBE_EXPECT(IsA(stmt, CreateRangeStmt) || get_rel_name(given->relation) != NULL,
+					"a relation did not get the given OID in: %s", sql);
 }
 
 void
 mgrepl_probe_new_type(void)
 {
-	Oid			oids[MG_NEW_TYPES];
+	MgNewOids	given;
+	const Oid  *oids = given.types;
 
 	object_access_hook = note_new_type;
-	create_with_oids("CREATE TEMP TABLE t (a int)", oids);
-	create_with_oids("CREATE TYPE pg_temp.r AS RANGE (subtype = int)", oids);
+	create_with_oids("CREATE TEMP TABLE t (a int)", &given);
+	create_with_oids("CREATE TEMP SEQUENCE s", &given);
+	create_with_oids("CREATE TYPE pg_temp.r AS RANGE (subtype = int)", &given);
 	MG_PROBE_EXPECT(get_range_multirange(oids[MG_NEW_TYPE]) == oids[MG_NEW_MULTIRANGE] &&
 					get_array_type(oids[MG_NEW_MULTIRANGE]) == oids[MG_NEW_MULTIRANGE_ARRAY],
 					"a multirange did not get the given OID");

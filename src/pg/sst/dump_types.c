@@ -1,5 +1,5 @@
 /*
- * pg/sst/dump_types.c - a joiner that loads a dump gives its types the donor's OIDs.
+ * pg/sst/dump_types.c - a joiner that loads a dump gives its types and relations the donor's OIDs.
  *
  * mgrepl-sst-dump declares the function below as a temporary one, and calls it for each of the
  * donor's types before it creates anything.  The list lasts as long as the session, which loads
@@ -23,7 +23,7 @@ PG_FUNCTION_INFO_V1(mgrepl_dump_expect_type);
 typedef struct DonorType
 {
 	NameData	key[2];			/* schema and name */
-	Oid			oids[MG_NEW_TYPES]; /* invalid where the donor has no such type */
+	MgNewOids	oids;			/* invalid where the donor has no such object */
 } DonorType;
 
 static HTAB *donor_types = NULL;
@@ -38,8 +38,17 @@ search(const char *schema, const char *name, HASHACTION action)
 	return hash_search(donor_types, key, action, NULL);
 }
 
+/* Returns the donor's OID, or another one if that is invalid or in use. */
+static Oid
+choose_oid(int cache, Oid oid)
+{
+	while (oid < FirstNormalObjectId || SearchSysCacheExists1(cache, ObjectIdGetDatum(oid)))
+		oid = GetNewObjectId();
+	return oid;
+}
+
 static bool
-take_from_donor(const RangeVar *name, Oid oids[MG_NEW_TYPES])
+take_from_donor(const RangeVar *name, MgNewOids *oids)
 {
 	const char *schema = get_namespace_name(RangeVarGetCreationNamespace(name));
 	const DonorType *type = schema != NULL ? search(schema, name->relname, HASH_FIND) : NULL;
@@ -47,16 +56,21 @@ take_from_donor(const RangeVar *name, Oid oids[MG_NEW_TYPES])
 	if (type == NULL)
 		return false;
 	for (int i = 0; i < MG_NEW_TYPES; i++)
-	{
-		oids[i] = type->oids[i];
-		while (oids[i] < FirstNormalObjectId ||
-			   SearchSysCacheExists1(TYPEOID, ObjectIdGetDatum(oids[i])))
-			oids[i] = GetNewObjectId();
-	}
+		oids->types[i] = choose_oid(TYPEOID, type->oids.types[i]);
+	oids->relation = choose_oid(RELOID, type->oids.relation);
 	return true;
 }
 
-/* Arguments: schema, name, and the OIDs in the order of MgNewType. */
+/* A low OID is from the donor's counter.  Ours must not give it to another object. */
+static Oid
+reserve_oid(Oid oid)
+{
+	if (oid < MG_TYPE_OIDS_FIRST)
+		mgrepl_new_type_skip_oids(oid);
+	return oid;
+}
+
+/* Arguments: schema, name, the types' OIDs in the order of MgNewType, and the relation's OID. */
 Datum
 mgrepl_dump_expect_type(PG_FUNCTION_ARGS)
 {
@@ -71,13 +85,8 @@ mgrepl_dump_expect_type(PG_FUNCTION_ARGS)
 		donor_types = hash_create("mgrepl donor's types", 256, &control, HASH_ELEM | HASH_BLOBS);
 	type = search(NameStr(*PG_GETARG_NAME(0)), NameStr(*PG_GETARG_NAME(1)), HASH_ENTER);
 	for (int i = 0; i < MG_NEW_TYPES; i++)
-	{
-		type->oids[i] = PG_GETARG_OID(2 + i);
-
-		/* The OID is from the donor's counter.  Ours must not give it to another object. */
-		if (type->oids[i] < MG_TYPE_OIDS_FIRST)
-			mgrepl_new_type_skip_oids(type->oids[i]);
-	}
+		type->oids.types[i] = reserve_oid(PG_GETARG_OID(2 + i));
+	type->oids.relation = reserve_oid(PG_GETARG_OID(2 + MG_NEW_TYPES));
 	mgrepl_type_oids_source = take_from_donor;
 	PG_RETURN_VOID();
 }

@@ -52,6 +52,7 @@
 
 /* after a statement: the OIDs of its new types (pg/ddl/reconcile/type_oids.c) */
 #define MG_MESSAGE_TYPE_OIDS 146
+#define MG_MESSAGE_RELATION_OIDS 192	/* and those of its new relations */
 
 /* before a statement: it alters an index that decides nothing (pg/ddl/reconcile/built_on.c) */
 #define MG_MESSAGE_ABOUT_INDEX 132

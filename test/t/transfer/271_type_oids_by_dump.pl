@@ -25,7 +25,7 @@ is($c->sql($new, q{SELECT count(*) FROM pg_type WHERE typnamespace = 'mgrepl'::r
 $c->join_by_snapshot($new);
 MgTypes::same($c, 'older types, and extensions that the joiner had');
 MgTypes::same($shop, 'a further database');
-unlike(slurp_file($c->node($new)->logfile), qr/mgrepl-sst-dump: types with other OIDs than on the donor: \d/,
+unlike(slurp_file($c->node($new)->logfile), qr/mgrepl-sst-dump: tables or types with other OIDs than on the donor: \d/,
 	'no difference is reported');
 
 done_testing();

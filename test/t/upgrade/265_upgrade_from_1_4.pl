@@ -55,7 +55,7 @@ for my $i (2, 3, 1)
 	for my $writer ($c->all)
 	{
 		$shop->sql($writer, "ALTER TABLE orders ADD c$orders int;
-			BEGIN; INSERT INTO orders DEFAULT VALUES; ANALYZE orders; COMMIT");
+			BEGIN; INSERT INTO orders DEFAULT VALUES; UPDATE orders SET c$orders = 1; ANALYZE orders; COMMIT");
 		$orders++;
 		$c->settle;
 	}
@@ -67,6 +67,9 @@ for my $i (2, 3, 1)
 $c->sql($_, 'ALTER EXTENSION mgrepl UPDATE') for $c->all;
 $shop->sql(1, 'ALTER EXTENSION mgrepl UPDATE');
 $clients->goes_on('the extension is updated');
+my $versions = q{SELECT (ctid::text::point)[1] FROM twice};
+$shop->sql(1, 'CREATE TABLE twice (n serial); BEGIN; INSERT INTO twice DEFAULT VALUES; UPDATE twice SET n = 0; COMMIT');
+is($shop->sql(2, $versions), 2, 'now each change of a row is replicated');
 $c->sql(1, q{SELECT mgrepl.set('mgrepl.quorum', 'voters')});
 $c->wait_sql($_, q{SELECT value FROM mgrepl.status WHERE name = 'quorum'}, 'voters') for $c->all;
 $clients->goes_on('the members keep their votes');

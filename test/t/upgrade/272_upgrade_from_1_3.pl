@@ -94,8 +94,9 @@ MgRelease::same_objects_as_new($c, 1);
 my ($donor, $name) = map { $c->node($_)->name } 1, 2;
 my $report = doctor();
 like($report,
-	qr/^$name: type OIDs in database "shop" .*: public.mood, .*\n.*\n.*sst_donor to $donor/m,
+	qr/^$name: type OIDs in database "shop" .*: public.mood .*\n.*\n.*sst_donor to $donor/m,
 	'doctor names the types and the repair');
+like($report, qr/^$name: table OIDs in database "shop" .*: public.moods/m, 'and the tables');
 
 for my $i (2, 3)
 {
@@ -106,6 +107,6 @@ for my $i (2, 3)
 }
 $shop->sql(2, 'CREATE TYPE afterwards AS ENUM ()');
 MgTypes::same($shop, 'the OIDs are equal after the repair');
-unlike(doctor(), qr/type OIDs/, 'and doctor is satisfied');
+unlike(doctor(), qr/OIDs/, 'and doctor is satisfied');
 
 done_testing();

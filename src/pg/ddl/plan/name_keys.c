@@ -35,6 +35,7 @@
 
 /* Each key needs a local lock and a place among MGREPL_RESERVED_MAX. */
 #define TRANSACTION_KEYS	300
+#define DROPPED_VIEWS_MAX	50
 
 static LocalTransactionId takes_schemas = InvalidLocalTransactionId;
 
@@ -163,7 +164,17 @@ typedef struct Dependents
 	Oid			relid;
 	bool		cascades;
 	bool		are_named;		/* each is a part of a relation whose name is taken */
+	List	   *relations;		/* the first one, and the views that CASCADE drops with it */
 } Dependents;
+
+static bool
+is_shared_view(Oid relid)
+{
+	char		kind = get_rel_relkind(relid);
+
+	return (kind == RELKIND_VIEW || kind == RELKIND_MATVIEW) &&
+		!isAnyTempNamespace(get_rel_namespace(relid));
+}
 
 static bool
 take_dependent(const ObjectAddress *object, Oid schema, void *arg)
@@ -176,7 +187,12 @@ take_dependent(const ObjectAddress *object, Oid schema, void *arg)
 	if ((object->classId == TypeRelationId && OidIsValid(get_element_type(object->objectId))) ||
 		(object->classId == TriggerRelationId && !OidIsValid(relid)))
 		return all->are_named;
-	if (!OidIsValid(relid) || (object->classId == RewriteRelationId && is_other && all->cascades) ||
+	if (object->classId == RewriteRelationId && is_other && all->cascades)
+	{
+		all->are_named &= is_shared_view(relid);
+		all->relations = list_append_unique_oid(all->relations, relid);
+	}
+	if (!OidIsValid(relid) ||
 		(object->classId == RelationRelationId && object->objectId == relid && is_other &&
 		 !get_rel_relispartition(relid) && get_rel_relkind(relid) != RELKIND_TOASTVALUE))
 		all->are_named = false;
@@ -200,15 +216,21 @@ take_relation(DdlPlan *plan, const RangeVar *name)
 static bool
 take_with_dependents(DdlPlan *plan, const RangeVar *name, bool cascades)
 {
-	Dependents	all = {plan, InvalidOid, cascades, true};
+	Dependents	all = {plan, InvalidOid, cascades, true, NIL};
 	ObjectAddress start;
 
 	if (!take_relation(plan, name))
 		return false;
-	ObjectAddressSet(start, RelationRelationId, RangeVarGetRelid(name, NoLock, true));
-	all.relid = whole_of(start.objectId);
-	mgrepl_ddl_add_relation_keys(plan, all.relid);
-	mgrepl_ddl_follow_dependents(list_make1(&start), take_dependent, &all);
+	all.relations = list_make1_oid(RangeVarGetRelid(name, NoLock, true));
+	for (int i = 0; i < list_length(all.relations) && all.are_named; i++)
+	{
+		if (i == DROPPED_VIEWS_MAX)
+			return false;
+		ObjectAddressSet(start, RelationRelationId, list_nth_oid(all.relations, i));
+		all.relid = whole_of(start.objectId);
+		mgrepl_ddl_add_relation_keys(plan, all.relid);
+		mgrepl_ddl_follow_dependents(list_make1(&start), take_dependent, &all);
+	}
 	return all.are_named;
 }
 
@@ -281,6 +303,32 @@ take_granted(DdlPlan *plan, const GrantStmt *stmt)
 	return true;
 }
 
+static bool
+take_role(DdlPlan *plan, const char *name)
+{
+	mgrepl_ddl_add_key(plan, mgrepl_hash_text(name, mgrepl_key_hash_roles()), MG_KEY_UPDATE);
+	mgrepl_ddl_add_key(plan, mgrepl_key_hash_shared_objects(), MG_KEY_KEY_SHARE);
+	plan->apart = true;
+	return true;
+}
+
+/* How a role logs in, and with which settings, cannot change the result of other DDL. */
+static bool
+take_altered_role(DdlPlan *plan, const RoleSpec *role, const List *options)
+{
+	ListCell   *cell;
+
+	foreach(cell, options)
+	{
+		const char *name = lfirst_node(DefElem, cell)->defname;
+
+		if (strcmp(name, "password") != 0 && strcmp(name, "validUntil") != 0 &&
+			strcmp(name, "canlogin") != 0 && strcmp(name, "connectionlimit") != 0)
+			return false;
+	}
+	return role != NULL && role->roletype == ROLESPEC_CSTRING && take_role(plan, role->rolename);
+}
+
 /* Without memberships, a new role changes nobody's privileges. */
 static bool
 take_new_role(DdlPlan *plan, const CreateRoleStmt *stmt)
@@ -294,10 +342,7 @@ take_new_role(DdlPlan *plan, const CreateRoleStmt *stmt)
 		if (value != NULL && IsA(value, List))
 			return false;
 	}
-	mgrepl_ddl_add_key(plan, mgrepl_hash_text(stmt->role, mgrepl_key_hash_roles()), MG_KEY_UPDATE);
-	mgrepl_ddl_add_key(plan, mgrepl_key_hash_shared_objects(), MG_KEY_KEY_SHARE);
-	plan->apart = true;
-	return true;
+	return take_role(plan, stmt->role);
 }
 
 static bool
@@ -334,6 +379,11 @@ take_names(DdlPlan *plan, Node *stmt)
 			return take_granted(plan, (GrantStmt *) stmt);
 		case T_CreateRoleStmt:
 			return take_new_role(plan, (CreateRoleStmt *) stmt);
+		case T_AlterRoleStmt:
+			return take_altered_role(plan, ((AlterRoleStmt *) stmt)->role,
+									 ((AlterRoleStmt *) stmt)->options);
+		case T_AlterRoleSetStmt:
+			return take_altered_role(plan, ((AlterRoleSetStmt *) stmt)->role, NIL);
 		default:
 			return false;
 	}

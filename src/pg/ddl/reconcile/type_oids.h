@@ -1,5 +1,6 @@
 /*
- * pg/ddl/reconcile/type_oids.h - a new type gets the same OID on all nodes (decision 0046).
+ * pg/ddl/reconcile/type_oids.h - a new type, table, view or sequence gets the same OID on all
+ * nodes (decision 0046).
  *
  * The origin chooses a seed for each replicated statement, and every node derives the OIDs from
  * it.  A statement that release 1.3 logged has no seed, so each node uses its own counter.
@@ -23,6 +24,7 @@ typedef struct MgTypeOids
 {
 	Oid			seed;
 	List	   *groups;
+	List	   *relations;
 } MgTypeOids;
 
 extern MgTypeOids mgrepl_type_oids_save(void);
@@ -41,10 +43,13 @@ extern void mgrepl_type_oids_begin_attempt(void);
  */
 extern void mgrepl_type_oids_compare(mg_reader *r);
 
+/* The same for MG_MESSAGE_RELATION_OIDS */
+extern void mgrepl_relation_oids_compare(mg_reader *r);
+
 /* Calls "run", which passes any utility statement to PostgreSQL. */
 extern void mgrepl_type_oids_call(Node *stmt, void (*run) (void *), void *arg);
 
 /* Set in a session that loads a dump.  Returns false to leave the choice to PostgreSQL. */
-extern bool (*mgrepl_type_oids_source) (const RangeVar *name, Oid oids[MG_NEW_TYPES]);
+extern bool (*mgrepl_type_oids_source) (const RangeVar *name, MgNewOids *oids);
 
 #endif							/* MGREPL_DDL_RECONCILE_TYPE_OIDS_H */
