@@ -28,6 +28,7 @@
 # (profile.pl).  Large transactions and idle systems: large.pl.  Transparent against
 # optimistic mode: modes.pl.  Several databases: databases.pl.  Galera, distance and more
 # nodes: compare.pl.  Many tables: tables.pl.  A cluster slot: slot.pl.  Node groups: groups.pl.
+# Sequences: sequences.pl.
 
 use strict;
 use warnings;
@@ -37,7 +38,7 @@ use List::Util qw(shuffle sum0);
 use POSIX qw(WNOHANG);
 use Time::HiRes qw(time);
 
-require "$FindBin::RealBin/$_.pl" for qw(compare costs databases delay galera groups large modes profile slot sysbench tables);
+require "$FindBin::RealBin/$_.pl" for qw(compare costs databases delay galera groups large modes profile sequences slot sysbench tables);
 
 my $work    = $ENV{BENCH_WORK} or die "called by test/bench/run\n";
 my $bin     = $ENV{MG_BIN};
@@ -566,6 +567,7 @@ stop(reverse @{ $_->{servers} }) for @systems;
 measure_modes($work, $perf ? $counted : 0);
 measure_databases($work);
 measure_slot($work);
+measure_sequences($work);
 measure_groups($work);
 measure_compare();
 measure_nodes();

@@ -23,6 +23,7 @@ CREATE TABLE line (id serial PRIMARY KEY, cart int REFERENCES cart ON DELETE CAS
 CREATE TABLE job (id serial PRIMARY KEY, done bool NOT NULL DEFAULT false);
 CREATE TABLE item (id int PRIMARY KEY, stock int NOT NULL DEFAULT 0);
 CREATE TABLE setting (n int);
+CREATE TABLE ticket (id serial PRIMARY KEY, previous int CHECK (previous < id));
 CREATE TABLE audit (what text);
 CREATE TABLE event (day int, kind int, n int, PRIMARY KEY (day, kind)) PARTITION BY LIST (day);
 CREATE TABLE event_1 PARTITION OF event FOR VALUES IN (1);
@@ -82,6 +83,11 @@ my %work = (
 		transaction(statement($credit, -$n, $from), statement($credit, $n, $to), statement($book, $to, $n));
 	} ],
 	function => [ 'account entry', sub { transaction(statement('SELECT deposit($1, 5)', number($accounts))) } ],
+	rising_ids => [ 'account', sub {
+		transaction(statement('SELECT pg_advisory_xact_lock(77)'),
+			statement('INSERT INTO ticket (previous) SELECT (SELECT max(id) FROM ticket) FROM generate_series(1, $1)',
+				one_of(1, 3, 40)));
+	} ],
 	child_row => [ 'account entry', sub { transaction(statement($book, number($accounts), 1)) } ],
 	locked_range => [ 'account', sub {
 		my @range = ascending(2, $accounts);

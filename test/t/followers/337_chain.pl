@@ -61,6 +61,7 @@ my $feed   = "CREATE SCHEMA feed; SET search_path = feed; $tables CREATE TABLE m
 
 my $primary = MgCluster->new(name => 'a', net => $net, conf => $conf,
 	setup => "CREATE TABLE orders (id serial PRIMARY KEY); CREATE TABLE unused (n int);"
+	  . "CREATE TABLE list (id int PRIMARY KEY, pos int UNIQUE); INSERT INTO list VALUES (1, 1), (2, 2), (3, 3);"
 	  . "$tables $feed TRUNCATE feed.hot");
 my $standby = MgCluster->new(name => 'b', net => $net->after(3),
 	conf => $conf . "mgrepl.cluster_name = 'standby'\n");
@@ -141,6 +142,16 @@ sub ends_of
 
 my $marks = 0;
 
+# Rotates unique values on each node that takes writes.  The net effect would stop a subscriber.
+sub reorder_list
+{
+	my $sql = 'BEGIN; UPDATE list SET pos = -pos; UPDATE list SET pos = -pos % 3 + 1; COMMIT';
+
+	local $ENV{PGOPTIONS} = '-c statement_timeout=3s';
+	MgCluster::wait_for('a reordered list', sub { scalar grep { $primary->try($_, $sql)->{ok} } $primary->all });
+	return;
+}
+
 # Each transaction of the load adds one row to "acked" and 1 to a row of "hot".
 sub flows
 {
@@ -148,6 +159,7 @@ sub flows
 	my $surplus = join ', ',
 	  map { "(SELECT count(*) FROM $_.acked) - (SELECT sum(v) FROM $_.hot)" } qw(feed public);
 
+	reorder_list();
 	$source->sql(1, 'INSERT INTO marks VALUES (' . ++$marks . ')');
 	$standby->wait_sql($i, "SELECT max(n), count(*), $surplus FROM feed.marks", "$marks|$marks|0|0");
 	pass("whole transactions reach the standby cluster $name");
@@ -331,6 +343,7 @@ is($standby->sql(3, 'SELECT count(*) FROM orders JOIN products ON name = upper(i
 	'a new column and a new, renamed table are replicated');
 is_deeply([ $_->compare(1) ], [ [], [] ], $_->count('a') . ' acknowledged commits are at their origin')
   for @loads;
+is($standby->sql(1, 'TABLE list ORDER BY id'), $primary->sql(1, 'TABLE list ORDER BY id'), 'so is the list');
 arrived_once('feed',   $source,  $_) for $primary, $standby;
 arrived_once('public', $primary, $_) for $primary, $standby;
 
