@@ -17,6 +17,7 @@
 #include "mb/pg_wchar.h"
 #include "miscadmin.h"
 #include "storage/fd.h"
+#include "storage/ipc.h"
 #include "storage/latch.h"
 #include "utils/acl.h"
 #include "utils/builtins.h"
@@ -203,6 +204,9 @@ start_connection(const MgRemote *remote)
 static bool
 await_socket(PGconn *conn, int events, int64 until_ms, int64 *deadline_ms)
 {
+	/* A second exit would skip the rest of the rollback that the first has begun. */
+	int			death = proc_exit_inprogress ? WL_POSTMASTER_DEATH : WL_EXIT_ON_PM_DEATH;
+
 	for (;;)
 	{
 		ResourceOwner owner = CurrentResourceOwner;
@@ -216,12 +220,14 @@ await_socket(PGconn *conn, int events, int64 until_ms, int64 *deadline_ms)
 
 		/* From version 17 on, the wait is a resource, which an ending transaction cannot own. */
 		CurrentResourceOwner = NULL;
-		ready = WaitLatchOrSocket(MyLatch, events | WL_LATCH_SET | WL_TIMEOUT | WL_EXIT_ON_PM_DEATH,
+		ready = WaitLatchOrSocket(MyLatch, events | WL_LATCH_SET | WL_TIMEOUT | death,
 								  PQsocket(conn), Max(left_ms, 0), MgWaitEvent(ANSWER));
 		CurrentResourceOwner = owner;
 		if (ready & events)
 			return true;
 		ResetLatch(MyLatch);
+		if (ready & WL_POSTMASTER_DEATH)
+			*deadline_ms = now_ms();
 		if (left_ms <= 0)
 			return false;
 	}
