@@ -225,14 +225,34 @@ mg_locker_waits_for(mg_lock_table *t, mg_locker *from, const mg_locker *to, mg_w
 	return to->visited == s.number;
 }
 
-/* A session that waits in this table has the local locks of its granted weak ones. */
+/*
+ * Does the owner of this granted table lock certainly have the local lock, too?  It does if it has
+ * gone on to wait for another lock here, or to lock a row of that table.
+ */
+static bool
+has_local_lock(const mg_lock *weak)
+{
+	const mg_locker *owner = weak->locker;
+	bool		has_gone_on = owner->waits;
+
+	MG_ASSERT(weak->granted && weak->op.kind == MG_LOCK_TABLE);
+	for (uint32_t i = owner->n_granted; !has_gone_on && i > 0 && owner->locks[i - 1] != weak; i--)
+	{
+		const mg_lock_op *later = &owner->locks[i - 1]->op;
+
+		has_gone_on = later->kind == MG_LOCK_ROW && later->table == weak->op.table;
+	}
+	return has_gone_on;
+}
+
+/* Does the strong lock wait locally for a session that waits for the requester? */
 static bool
 is_behind(mg_lock_table *t, const mg_lock *strong, const mg_locker *requester)
 {
 	for (const mg_lock *weak = strong->object->first; weak != NULL; weak = weak->next)
-		if (weak->granted && weak->op.mode <= MG_LOCK_ROW_EXCLUSIVE && weak->locker->waits &&
+		if (weak->granted && weak->op.mode <= MG_LOCK_ROW_EXCLUSIVE &&
 			weak->locker != strong->locker && weak->locker->member == strong->locker->member &&
-			mg_lock_modes_conflict(weak->op.mode, strong->op.mode) &&
+			mg_lock_modes_conflict(weak->op.mode, strong->op.mode) && has_local_lock(weak) &&
 			mg_locker_waits_for(t, weak->locker, requester, MG_WAITS_HARD))
 			return true;
 	return false;

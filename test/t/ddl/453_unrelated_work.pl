@@ -52,6 +52,21 @@ for ([ 'VACUUM FULL t', 'SELECT' ], [ 'REINDEX TABLE t', 'DELETE' ])
 	is(outcome($one->finish) . outcome($two->finish), '', 'and both succeed');
 }
 
+# ---- a writer passes DDL that waits for it through two local sessions ----
+
+my $ddl = $c->session(1);
+my $local_waits = 'SELECT count(*) FROM pg_locks WHERE NOT granted';
+must($two, 'BEGIN; SELECT FROM t WHERE id = 2 FOR UPDATE');
+ok(start_waiting($watcher, $one, 'BEGIN; SELECT FROM t WHERE id > 0 ORDER BY id FOR UPDATE; COMMIT'),
+	'a session holds one row and waits for another node');
+$local->start('BEGIN; UPDATE t SET id = 1 WHERE id = 1; COMMIT');
+$c->wait_sql(1, $local_waits, 1);
+$ddl->start('CREATE INDEX ON t (id)');
+$c->wait_sql(1, $local_waits, 2);
+$two->start('UPDATE t SET id = 2 WHERE id = 2; COMMIT');
+is(join('', map { $_->finish->{err} } $two, $one, $local, $ddl), '', 'nobody gets a deadlock');
+$ddl->quit;
+
 # ---- a notified worker ----
 
 # The worker polls without a pause, so it often sees the job before the producer has committed.
