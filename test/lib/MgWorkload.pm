@@ -34,7 +34,7 @@ CREATE FUNCTION deposit(a int, n int) RETURNS void LANGUAGE plpgsql AS
          INSERT INTO entry (account, amount) VALUES (a, n); END';
 CREATE FUNCTION audit() RETURNS trigger LANGUAGE plpgsql AS
   'BEGIN INSERT INTO audit (what) VALUES (TG_OP); RETURN NULL; END';
-CREATE TRIGGER audit AFTER UPDATE ON cart FOR EACH ROW EXECUTE FUNCTION audit();
+CREATE TRIGGER audit AFTER UPDATE OF changes ON cart FOR EACH ROW EXECUTE FUNCTION audit();
 INSERT INTO account SELECT generate_series(1, $accounts);
 INSERT INTO cart SELECT generate_series(1, 3);
 INSERT INTO setting VALUES (0);
@@ -169,7 +169,8 @@ sub migration
 	my $add = "ALTER TABLE $t ADD COLUMN $new int";
 	my @choices = (
 		[ "$add NOT NULL DEFAULT 0", "ALTER TABLE $t DROP COLUMN $new" ],
-		[ 'BEGIN', $add, "UPDATE $t SET $new = 1", "ALTER TABLE $t ALTER $new SET DEFAULT 1", 'COMMIT' ],
+		[ 'BEGIN', $add, "UPDATE $t SET $new = 1", q{SELECT pg_logical_emit_message(true, 'backfill', '')},
+			"ALTER TABLE $t ALTER $new SET DEFAULT 1", 'COMMIT' ],
 		[ 'BEGIN', $add, "ALTER TABLE $t RENAME $new TO ${new}_b", one_of('COMMIT', 'ROLLBACK') ],
 		[ $add, "CREATE INDEX $new ON $t ($new)", "DROP INDEX $new" ],
 		[ $add, "ALTER TABLE $t ALTER $new TYPE bigint" ],

@@ -45,11 +45,13 @@ sub run_workload
 }
 
 # Returns the tables and operations of each transaction, where these do not depend on timing.
+# A migration's backfill does: it updates the rows that exist at that moment.
 sub shapes
 {
 	my @transactions = @_;
 	my @shapes = sort grep { $_ ne '' }
-	  map { join ', ', /^table app[.]((?:account|entry|cart|audit|ticket): \w+)/mg } @transactions;
+	  map { join ', ', /^table app[.]((?:account|entry|cart|audit|ticket): \w+)/mg }
+	  grep { !/prefix: backfill/ } @transactions;
 	return \@shapes;
 }
 
