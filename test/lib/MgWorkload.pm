@@ -167,6 +167,9 @@ sub migration
 {
 	my ($t, $new) = @_;
 	my $add = "ALTER TABLE $t ADD COLUMN $new int";
+
+	# DROP locks the referencing table first, and a DELETE of a cart locks it last.
+	my @drop = $t eq 'cart' ? ('BEGIN', 'LOCK TABLE cart', "DROP TABLE $new", 'COMMIT') : "DROP TABLE $new";
 	my @choices = (
 		[ "$add NOT NULL DEFAULT 0", "ALTER TABLE $t DROP COLUMN $new" ],
 		[ 'BEGIN', $add, "UPDATE $t SET $new = 1", q{SELECT pg_logical_emit_message(true, 'backfill', '')},
@@ -181,7 +184,7 @@ sub migration
 		[ "COMMENT ON TABLE $t IS '$new'", "GRANT SELECT ON $t TO PUBLIC", "ANALYZE $t" ],
 		$t eq 'event' ? [ "CREATE TABLE $new PARTITION OF event FOR VALUES IN (-$serial)", "DROP TABLE $new" ]
 		: [ $add, "CREATE INDEX CONCURRENTLY ON $t ($new)" ],
-		$t =~ /^(?:account|cart|person)$/ ? [ "CREATE TABLE $new (id int PRIMARY KEY REFERENCES $t)", "DROP TABLE $new" ] : ());
+		$t =~ /^(?:account|cart|person)$/ ? [ "CREATE TABLE $new (id int PRIMARY KEY REFERENCES $t)", @drop ] : ());
 
 	return map { (pause(20), statement($_)) } @{ one_of(@choices) };
 }
