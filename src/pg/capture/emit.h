@@ -9,7 +9,7 @@
 #include "core/base.h"
 
 /*
- * Closes the writeset: the net effect of its events known, keys normalized, its size known.
+ * Closes the writeset: its events ordered, keys normalized, its size known.
  * ERROR 54000 with a hint if it is over mgrepl.max_ws_size.  Returns total_len.
  */
 extern uint64 mgrepl_capture_close(void);
