@@ -301,10 +301,7 @@ on_tick(mg_node *node)
 	mg_yield_tick(node);
 	if (node->self == 0)
 		return;
-	if (node->now_us - node->last_ack_us >= node->config.keepalive_us ||
-		(node->ack_lazy_us != 0 && node->now_us >= node->ack_lazy_us) ||
-		(node->ack_idle_us != 0 && node->now_us >= node->ack_idle_us))
-		node->ack_due = true;
+	mg_ack_tick(node);
 	mg_fetch_tick(node);
 	mg_resend_own(node, false);	/* they may have been lost on the way to the leader */
 }

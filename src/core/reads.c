@@ -21,6 +21,7 @@
 #define ASK_AGAIN_US	20000
 #define PATIENCE_MIN_US	2000	/* a holder's slow disk delays commits by this much at most */
 #define RENEWALS		3		/* in the time of one lease */
+#define RENEWAL_SLACK_US 15000	/* a busy node's renewal waits this long for a broadcast */
 #define RECENT_LEASES	8		/* readers and answers are recent for so many lease times */
 
 _Static_assert(MG_PEERS_MAX <= 32 && MG_MEMBERS_MAX <= 32, "sets of peers and members are words");
@@ -272,9 +273,12 @@ is_time_to_ask(const mg_node *node)
 {
 	const mg_reads *reads = &node->reads;
 	int64_t		since_us = node->now_us - reads->asked_us;
+	bool		expects_broadcast = node->out_all.len == 0 && !node->ack_due &&
+		node->now_us - node->last_ack_us < RENEWAL_SLACK_US;
 
 	if (reads->status.answered == reads->status.wanted)
-		return node->now_us < reads->renew_until_us && since_us >= reads->lease_us / RENEWALS;
+		return node->now_us < reads->renew_until_us &&
+			since_us >= reads->lease_us / RENEWALS + (expects_broadcast ? RENEWAL_SLACK_US : 0);
 	MG_ASSERT(reads->status.answered < reads->status.wanted);
 	return reads->status.answered >= reads->asked ||
 		since_us >= (reads->status.wanted > reads->asked ? ASK_OVERLAP_US : ASK_AGAIN_US);

@@ -31,6 +31,7 @@ mg_flow_note(mg_node *node, const mg_entry *e)
 
 	f->bytes = flow_at(node, e->seqno - 1)->bytes + e->len;
 	f->since_us = e->since_us;
+	f->origin = e->h.origin;
 }
 
 /* Where what is known here of the entries behind `committed` begins. */

@@ -44,7 +44,9 @@
 #define MG_ELECT_ROOM		64			/* entries kept free for the views of elections */
 #define MG_GONE_US			2000000
 #define MG_ACK_LAZY_US		1000		/* what clients of other members may wait for */
-#define MG_ACK_IDLE_US		5000		/* the rest */
+#define MG_ACK_IDLE_US		5000		/* for flow control, and for the entries of a distant origin */
+#define MG_ACK_LEADER_US	20000		/* the rest, between the leader and a follower ... */
+#define MG_ACK_PEERS_US		100000		/* ... and between followers */
 #define MG_FREED_PER_ROUND	8			/* times round_bytes: more is given back to the system in steps */
 #define MG_DYING_MAX		64
 #define MG_BODIES_MAX		16
@@ -121,6 +123,7 @@ typedef struct mg_flow
 {
 	uint64_t	bytes;			/* of all entries up to it, counted from anywhere */
 	int64_t		since_us;		/* when it got its place */
+	mg_member_id origin;
 } mg_flow;
 
 /* How far may the leader order in this round? */
@@ -593,6 +596,8 @@ struct mg_node
 	uint32_t	ack_urgent;		/* peers that wait for an acknowledgement */
 	int64_t		ack_lazy_us;	/* the others get it by then at the latest, 0: they have it ... */
 	int64_t		ack_idle_us;	/* ... or need not hurry: by then */
+	int64_t		ack_leader_us;	/* the leader gets it by then; 0: it has it */
+	mg_seqno	ack_committed;	/* in the last one that the leader got */
 	bool		awaits_applied; /* a client here waits until all members have committed its transaction */
 	int64_t		last_ack_us;
 	int64_t		links_us;		/* when the links were last checked */
@@ -825,6 +830,7 @@ extern void mg_put_payload(mg_node *node, const mg_pending *p);
 extern bool mg_message_is_whole(mg_node *node, const mg_reader *r);
 extern void mg_put_ack(mg_node *node);
 extern void mg_put_acks(mg_node *node);
+extern void mg_ack_tick(mg_node *node);
 extern void mg_ack_all(mg_node *node, bool awaited);
 extern void mg_ack_wanted(mg_node *node, mg_seqno seqno);
 extern void mg_ack_committed(mg_node *node);

@@ -11,6 +11,7 @@
 #include <stdio.h>
 
 #define ALL_DATA	(-1)
+#define FLOW_PART			8	/* of a limit of flow control, from which the leader is told sooner */
 #define MERGED_BYTES_MAX	16384	/* above it, a copy costs more than a second frame */
 
 /* One that cannot be right counts as not told. */
@@ -597,25 +598,36 @@ mg_put_ack(mg_node *node)
 	}
 	node->ack_due = false;
 	node->ack_urgent = 0;
-	node->ack_lazy_us = node->ack_idle_us = 0;
+	node->ack_lazy_us = node->ack_idle_us = node->ack_leader_us = 0;
+	node->ack_committed = node->committed;
 	node->last_ack_us = node->now_us;
 }
 
 /*
- * Acknowledgements cost a frame per peer and flush, and only the origin of an
- * entry has a client that waits for it.  So it is told at once; the others with
- * the next frame that goes to all, or later: they learn from the origin, after
- * MG_ACK_LAZY_US, that the entry is agreed, so the rest can wait for MG_ACK_IDLE_US.
+ * Sends the acknowledgements that are due.  Only the origin of an entry has a client that waits
+ * for one, so it is told at once.  The others learn from the origin, after MG_ACK_LAZY_US, that
+ * the entry is agreed.  The leader needs all positions for flow control, and takes the place of an
+ * origin that fails.  Followers need each other's positions only rarely, so the number of frames
+ * grows with the number of members, and not with its square.
  */
 void
 mg_put_acks(mg_node *node)
 {
+	int			leader = node->ack_leader_us != 0 ? mg_peer_of_member(node, node->leader) : -1;
+
 	if (!mg_active(node))
 		return;
 	if (node->ack_due || ((node->ack_lazy_us != 0 || node->ack_idle_us != 0) && node->out_all.len > 0))
 	{
 		mg_put_ack(node);
 		return;
+	}
+	if (leader >= 0 && (node->now_us >= node->ack_leader_us || node->peers[leader].out.len > 0))
+		node->ack_urgent |= UINT32_C(1) << leader;
+	if (leader >= 0 && (node->ack_urgent >> leader & 1) != 0)
+	{
+		node->ack_leader_us = 0;
+		node->ack_committed = node->committed;
 	}
 	for (int i = 0; i < MG_PEERS_MAX; i++)
 		if ((node->ack_urgent & (UINT32_C(1) << i)) != 0 && node->peers[i].kind == MG_PEER_MEMBER)
@@ -628,14 +640,63 @@ mg_put_acks(mg_node *node)
 	node->ack_urgent = 0;
 }
 
+/*
+ * Does an entry that is flushed here wait for the word of a distant origin?  The members then find
+ * its quorum sooner by themselves.
+ */
+static bool
+awaits_agreement(const mg_node *node)
+{
+	int			origin;
+
+	if (mg_is_arbitrator(node) || node->delivered >= node->flushed)
+		return false;
+	origin = mg_peer_of_member(node, node->flow[node->flushed & MG_ENTRY_MASK].origin);
+	return origin >= 0 && node->peers[origin].line.base_us >= 2 * (int64_t) MG_ACK_IDLE_US;
+}
+
+void
+mg_ack_tick(mg_node *node)
+{
+	if (node->now_us - node->last_ack_us >= node->config.keepalive_us ||
+		(node->ack_lazy_us != 0 && node->now_us >= node->ack_lazy_us) ||
+		(node->ack_idle_us != 0 && node->now_us >= node->ack_idle_us) ||
+		(node->ack_idle_us != 0 && node->now_us - node->last_ack_us >= MG_ACK_IDLE_US && awaits_agreement(node)))
+		node->ack_due = true;
+}
+
+static void
+schedule_ack(const mg_node *node, int64_t *deadline, int64_t delay_us)
+{
+	if (*deadline == 0 || *deadline > node->now_us + delay_us)
+		*deadline = node->now_us + delay_us;
+}
+
+/* Could flow control soon hold the stream back, by the position that the leader has last heard? */
+static bool
+nears_flow_limit(const mg_node *node)
+{
+	uint64_t	bytes;
+	int64_t		us;
+
+	mg_flow_lag(node, node->ack_committed, &bytes, &us);
+	return node->ordered >= node->ack_committed + node->config.fc_limit / FLOW_PART ||
+		(node->config.fc_bytes != 0 && bytes >= node->config.fc_bytes / FLOW_PART);
+}
+
 /* All members are to hear how far this node is; `awaited`: a client of theirs, or what it has written, waits for it. */
 void
 mg_ack_all(mg_node *node, bool awaited)
 {
-	int64_t    *deadline = awaited ? &node->ack_lazy_us : &node->ack_idle_us;
-
-	if (*deadline == 0)
-		*deadline = node->now_us + (awaited ? MG_ACK_LAZY_US : MG_ACK_IDLE_US);
+	if (awaited)
+		schedule_ack(node, &node->ack_lazy_us, MG_ACK_LAZY_US);
+	else if (node->leading)
+		schedule_ack(node, &node->ack_idle_us, MG_ACK_LEADER_US);
+	else
+	{
+		schedule_ack(node, &node->ack_leader_us, nears_flow_limit(node) ? MG_ACK_IDLE_US : MG_ACK_LEADER_US);
+		schedule_ack(node, &node->ack_idle_us, MG_ACK_PEERS_US);
+	}
 }
 
 /* There is something to acknowledge about the entry at `seqno`. */
@@ -644,13 +705,16 @@ mg_ack_wanted(mg_node *node, mg_seqno seqno)
 {
 	const mg_entry *e = mg_entry_at(node, seqno);
 	bool		there = e->seqno == seqno;	/* else it is delivered already */
-	int			i = there && mg_member_is_heard(node, e->h.origin) ? mg_peer_of_member(node, e->h.origin) : -1;
+	mg_member_id origin = there ? e->h.origin : node->flow[seqno & MG_ENTRY_MASK].origin;
+	int			i = origin != 0 && mg_member_is_heard(node, origin) ? mg_peer_of_member(node, origin) : -1;
 
 	if (there && e->h.type == MG_ENTRY_VIEW)
 		node->ack_due = true;
 	else if (i >= 0)
 		node->ack_urgent |= UINT32_C(1) << i;
-	mg_ack_all(node, i < 0);	/* from its origin they learn that it is agreed */
+
+	/* The others learn from its origin that it is agreed, unless that is silent or far from them. */
+	mg_ack_all(node, origin == node->self ? node->reads.has_other_segments : i < 0);
 }
 
 /* More is committed here.  Only a client with durability "applied" waits for that. */
