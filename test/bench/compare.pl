@@ -2,7 +2,7 @@
 #
 # bench.pl calls it.  BENCH_FILTER is matched against
 #
-#	compare WORKLOAD PLACE CLIENTS   throughput; PLACE is all-nodes or one-node
+#	compare WORKLOAD PLACE CLIENTS   throughput; PLACE is all-nodes, five-nodes or one-node
 #	distance WORKLOAD MS             latency of three sites, with a round trip of MS between them
 #	nodes                            clusters of 3, 5 and 9 nodes
 #
@@ -18,7 +18,8 @@ use POSIX qw(ceil);
 my $round_s = $ENV{BENCH_SECONDS} || 5;
 
 my %make = (
-	galera              => sub { make_galera($ENV{BENCH_WORK}, @_) },
+	galera              => sub { make_galera($ENV{BENCH_WORK}, 'galera', 0, @_) },
+	'galera-sync'       => sub { make_galera($ENV{BENCH_WORK}, 'galera-sync', 1, @_) },
 	standbys            => sub { make_standbys(scale => 0) },
 	mgrepl              => sub { make_cluster('mgrepl', '', 0, @_) },
 	'mgrepl-optimistic' => sub { make_cluster('optimistic', 'mgrepl.mode = optimistic', 0, @_) },
@@ -36,6 +37,8 @@ my %all_nodes = (
 	clients => 9,
 	systems => [qw(galera mgrepl mgrepl-optimistic)],
 	rounds  => 3, turn_s => 1, warm_up_s => 1);
+my %variants   = (%all_nodes, systems => [qw(galera galera-sync mgrepl mgrepl-plain mgrepl-optimistic)]);
+my %five_nodes = (%all_nodes, place => 'five-nodes', systems => [qw(galera mgrepl)]);
 my %one_node = (%all_nodes, place => 'one-node', systems => [qw(standbys mgrepl mgrepl-optimistic)]);
 
 # Here the network sets the pace, and leases would expire between short turns.
@@ -45,9 +48,12 @@ my %sites = (
 	systems => [qw(galera mgrepl)],
 	rounds  => 1, turn_s => $round_s, warm_up_s => 2);
 
+my @oltp  = qw(oltp_update_index oltp_write_only oltp_read_write);
 my @loads = (
-	(map { +{ %all_nodes, script => $_ } } qw(oltp_update_index oltp_write_only oltp_read_write tpcc)),
+	(map { +{ %variants, script => $_ } } @oltp, 'tpcc'),
+	(map { +{ %all_nodes, script => $_ } } (map { "$_-uniform" } @oltp), 'tpcc-random'),
 	(map { +{ %one_node, script => 'oltp_update_index', clients => $_ } } 1, 8, 32));
+my @wide_loads = map { +{ %five_nodes, script => $_ } } @oltp;
 my @distant_loads;
 for my $ms (0, 2, 50)
 {
@@ -142,7 +148,7 @@ sub compare_report
 		$median->(messages   => '%.2f'),
 		$median->(wakeups    => '%.1f'),
 		$median->(cpu_us     => '%.0f'));
-	return if !$ENV{BENCH_PROFILE} || $run->{name} eq 'galera';
+	return if !$ENV{BENCH_PROFILE} || $run->{name} =~ /^galera/;
 	profile($ENV{BENCH_WORK}, $ENV{BENCH_PROFILE}, $round_s, $run->{servers},
 		sub { (undef, sysbench_run(@_, @{ $run->{sysbench} })) }, @names);
 	return;
@@ -177,7 +183,7 @@ sub compare_loads
 	my (@chosen) = @_;
 	my @names     = uniq map { systems_of($_) } @chosen or return;
 	my $has_sites = $chosen[0]{place} eq 'sites';
-	my %network   = map { $_ => make_network(3, $has_sites) } @names;
+	my %network   = map { $_ => make_network($chosen[0]{place} eq 'five-nodes' ? 5 : 3, $has_sites) } @names;
 	my %servers   = map { $_ => [ $make{$_}->($network{$_}) ] } @names;
 
 	sysbench_prepare([ map { $_->{script} } @chosen ], values %servers);
@@ -186,14 +192,17 @@ sub compare_loads
 		set_round_trip($_, $load->{round_trip_ms}) for $has_sites ? values %network : ();
 		compare_load($load, \%servers, systems_of($load));
 	}
-	galera_discard(@{ delete $servers{galera} // [] });
+	galera_discard(@{ delete $servers{$_} }) for grep { /^galera/ } @names;
 	stop(reverse @$_) for values %servers;
 	return;
 }
 
 sub measure_compare
 {
-	compare_loads(grep { compare_is_chosen("compare @$_{qw(script place clients)}") } @loads);
+	for my $group (\@loads, \@wide_loads)
+	{
+		compare_loads(grep { compare_is_chosen("compare @$_{qw(script place clients)}") } @$group);
+	}
 	compare_loads(grep { compare_is_chosen("distance @$_{qw(script round_trip_ms)}") } @distant_loads);
 	return;
 }

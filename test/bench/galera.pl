@@ -48,6 +48,7 @@ sub galera_start
 		'--innodb-log-file-size=512M', '--wsrep-on=ON', "--wsrep-provider=$provider",
 		"--wsrep-provider-options=$options", "--wsrep-cluster-address=gcomm://$address",
 		"--wsrep-node-address=127.0.0.1:$node->{group_port}", "--wsrep-slave-threads=$processors",
+		"--wsrep-sync-wait=$node->{sync_wait}",
 		'--wsrep-sst-method=rsync', '--wsrep-sst-receive-address=127.0.0.1:' . free_port());
 	until ((galera_query($node, "SHOW STATUS LIKE 'wsrep_local_state_comment'") // '') =~ /Synced/)
 	{
@@ -85,15 +86,16 @@ sub galera_discard
 
 sub make_galera
 {
-	my ($work, $network) = @_;
+	my ($work, $name, $sync_wait, $network) = @_;
 	my @nodes = map {
-		+{  name       => "galera-$_",
-			dir        => "$work/galera-$_",
-			socket     => "$work/galera-$_.sock",
+		+{  name       => "$name-$_",
+			dir        => "$work/$name-$_",
+			socket     => "$work/$name-$_.sock",
+			sync_wait  => $sync_wait,
 			host       => $network->{host},
 			segment    => $network->{relay} ? $_ : 0,
 			group_port => $network->{ports}[ $_ - 1 ] }
-	} 1 .. 3;
+	} 1 .. @{ $network->{ports} };
 	my ($first, @others) = @nodes;
 
 	run('mariadb-install-db', '--no-defaults', "--datadir=$first->{dir}", '--skip-test-db',

@@ -13,6 +13,7 @@ my ($panel_width, $height) = (290, 310);
 my ($left, $bottom, $plot_width, $plot_height) = (55, 260, 220, 190);
 my %style = (
 	galera              => 'stroke="#707070" stroke-dasharray="6 3"',
+	'galera-sync'       => 'stroke="#a0a0a0" stroke-dasharray="6 3"',
 	mgrepl              => 'stroke="#336791"',
 	'mgrepl-optimistic' => 'stroke="#5b9a68" stroke-dasharray="2 2"',
 	'mgrepl-plain'      => 'stroke="#6fa8d6"');

@@ -25,10 +25,12 @@ my $page  = 'docs/reference/performance.md';
 my $chart = 'docs/reference/latency.svg';
 my %label = (
 	galera                        => 'Galera',
+	'galera-sync'                 => 'Galera, current reads',
 	'mgrepl-one'                  => 'mgrepl',
 	'mgrepl-optimistic'           => 'optimistic',
 	'mgrepl-plain'                => 'plain transport',
 	'all-nodes'                   => 'all nodes',
+	'five-nodes'                  => 'five nodes',
 	'one-node'                    => 'one node',
 	'write-all-nodes'             => 'all nodes',
 	'write-leader'                => 'the leader',
@@ -108,7 +110,11 @@ sub headline_row
 {
 	my ($r) = @_;
 	my ($optimistic) = where(%$r{qw(script place clients reference)}, system => 'mgrepl-optimistic');
-	return (load_of($r), label_of($r->{reference}), map { number($_->{ratio}, 2) } $r, $optimistic // {});
+	my %ms = map { @$_{qw(system latency_ms)} } where(script => $r->{script}, round_trip_ms => 50);
+	my @latencies = grep { defined } @ms{ $r->{system}, $r->{reference} };
+
+	return (load_of($r), label_of($r->{reference}), (map { number($_->{ratio}, 2) } $r, $optimistic // {}),
+		@latencies == 2 ? sprintf('%.0f ms against %.0f ms', @latencies) : '–');
 }
 
 sub distance_row
@@ -174,7 +180,7 @@ sub fault_row
 # File, header, the function that makes a row, and the results that get one.
 my @tables = (
 	[   $page, 'load | system | per second | ratio | retries | messages | wake-ups | CPU (µs)',
-		\&throughput_row, place => 'all-nodes|one-node' ],
+		\&throughput_row, place => 'all-nodes|five-nodes|one-node' ],
 	[   $page, 'load | system | no delay | 2 ms | 50 ms | retries at 50 ms',
 		\&distance_row, round_trip_ms => 50 ],
 	[   $page, 'statement | system | time (s) | ratio | longest pause (s) | memory (MB)',
@@ -187,7 +193,7 @@ my @tables = (
 		\&estimate_row, figure => 'groups_estimate' ],
 	[   $page, 'fault | longest time without a commit (s)',
 		\&fault_row, figure => 'longest_gap_.*' ],
-	[   'README.md', 'Throughput of | Relative to | As set up above | [Optimistic mode](docs/develop/optimistic-mode.md)',
+	[   'README.md', 'Throughput of | Relative to | As set up above | [Optimistic mode](docs/develop/optimistic-mode.md) | Latency, sites 50 ms apart',
 		\&headline_row, place => 'all-nodes|one-node', system => 'mgrepl' ]);
 
 # A first cell that repeats the one above it is left empty.

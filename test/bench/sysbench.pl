@@ -3,6 +3,7 @@
 # A server with a "socket" is MariaDB.  The oltp tables have explicit ids, because Galera's
 # auto-increment leaves gaps in which updates would find no row.  Everything else is sysbench's
 # default: prepared statements, the "special" distribution, and a retry after a conflict.
+# The suffix "-uniform" chooses rows uniformly, and "tpcc-random" routes transactions at random.
 
 use strict;
 use warnings;
@@ -24,14 +25,15 @@ my @fields     = qw(committed attempts busy_s waiting);    # Client in counted.l
 # $k is the server's index in its cluster.
 sub sysbench_spawn
 {
-	my ($workload, $server, $k, @arguments) = @_;
+	my ($name, $server, $k, @arguments) = @_;
+	my ($workload, $variant) = split /-/, $name;
 	my @connection = $server->{socket}
 	  ? ('--db-driver=mysql', "--mysql-socket=$server->{socket}", '--mysql-user=root')
 	  : ('--db-driver=pgsql', "--pgsql-host=$ENV{BENCH_WORK}", "--pgsql-port=$server->{port}",
 		'--pgsql-user=postgres', '--pgsql-db=postgres');
 	my @data = $workload eq 'tpcc'
-	  ? ('--home=' . ($k + 1))
-	  : ("--tables=$tables", "--table-size=$rows", '--auto_inc=off');
+	  ? ('--home=' . ($variant ? 0 : $k + 1))
+	  : ("--tables=$tables", "--table-size=$rows", '--auto_inc=off', $variant ? "--rand-type=$variant" : ());
 
 	# The default seed is the time, so processes that start together would choose the same rows.
 	local $ENV{BENCH_WORKLOAD} = $workload;
@@ -64,7 +66,7 @@ sub sysbench_prepare
 {
 	my ($workloads, @systems) = @_;
 
-	for my $data (uniq map { $_ eq 'tpcc' ? $_ : 'oltp_common' } @$workloads)
+	for my $data (uniq map { /^tpcc/ ? 'tpcc' : 'oltp_common' } @$workloads)
 	{
 		for my $pid (map { sysbench_spawn($data, $_->[0], 0, 'prepare') } @systems)
 		{

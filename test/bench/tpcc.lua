@@ -4,7 +4,7 @@
 -- not TPC-C results: tables are smaller and narrower, customers are found only by id, no order is
 -- rolled back, and clients do not think.  Statements are not prepared.
 
-sysbench.cmdline.options = { home = { "The warehouse of this process's clients", 1 } }
+sysbench.cmdline.options = { home = { "The warehouse of this process's clients; 0: any", 1 } }
 
 local WAREHOUSES, DISTRICTS, CUSTOMERS, ITEMS, ORDERS, LINES = 3, 10, 300, 10000, 30, 10
 local TEXT = "'" .. string.rep("x", 50) .. "'"
@@ -175,8 +175,11 @@ function thread_init(thread)
 end
 
 function event()
+	local home = sysbench.opt.home
+
 	execute("BEGIN")
-	cycle[position](sysbench.opt.home, random(1, DISTRICTS), skewed(127, CUSTOMERS))
+	cycle[position](home > 0 and home or random(1, WAREHOUSES), random(1, DISTRICTS),
+		skewed(127, CUSTOMERS))
 	execute("COMMIT")
 	position = position % #cycle + 1
 end
