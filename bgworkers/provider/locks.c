@@ -18,9 +18,10 @@
 #include "pg/node/slot.h"
 
 #define NOTIFIER_WAIT_US	1000000
+#define FILTER_SIZE			4096
 
 static mg_buf input;
-static mg_lock_ops replies;		/* to the core, after the next pass over all slots */
+static mg_lock_ops replies;		/* to the core, after the next pass over the slots */
 static mg_lock_ops probes;		/* not answered yet; "value" is the time of arrival */
 
 static void
@@ -70,8 +71,7 @@ reset_tables(void)
 		pg_atomic_write_u32(&state->strong_modes, 0);
 		pg_atomic_write_u64(&state->strong_after, 0);
 	}
-	for (int i = 0; i < MG_LOCK_CACHE_SIZE; i++)
-		pg_atomic_write_u64(&shared->cache[i].excluded, 0);
+	mg_keeper_reset(mgrepl_keeper);
 	pg_atomic_write_u32(&shared->n_strong, 0);
 	pg_atomic_write_u64(&shared->strong_after, 0);
 }
@@ -179,6 +179,52 @@ answer_probes(uint64 before_us)
 	memmove(probes.at, probes.at + n, probes.n * sizeof(mg_lock_op));
 }
 
+/* Does the slot lock a row in a scope that the filter may contain?  Unmarks an empty slot. */
+static bool
+has_claim_in(int procno, const bool *filter)
+{
+	MgLockSlot *slot = &mgrepl_lock_slots[procno];
+	bool		found = false;
+
+	SpinLockAcquire(&slot->mutex);
+	if (slot->n == 0)
+		(void) pg_atomic_fetch_and_u32(&mgrepl_lock_claimants[procno / 32], ~(1U << procno % 32));
+	for (uint32 i = 0; i < slot->n && !found; i++)
+		for (int level = 0; level < MG_SCOPE_LEVELS && !found; level++)
+			found = filter[mg_mix64(mg_scope_name(&slot->ops[i], level)) % FILTER_SIZE];
+	SpinLockRelease(&slot->mutex);
+	return found;
+}
+
+/*
+ * Takes the claims that must precede the replies.  A recall or a hole concerns few sessions.  The
+ * others keep their claims to themselves, and so need not send a release either.
+ */
+static void
+take_claims(void)
+{
+	bool		filter[FILTER_SIZE] = {0};
+	bool		needs_all = false;
+
+	for (const mg_lock_op *op = replies.at; op < replies.at + replies.n; op++)
+		if (op->type == MG_LOCK_RETURN || op->type == MG_LOCK_OPENED)
+			filter[mg_mix64(op->key) % FILTER_SIZE] = true;
+		else
+			needs_all = true;
+	pg_memory_barrier();
+	for (int procno = 0; needs_all && procno < MaxBackends; procno++)
+		take_slot(procno);
+	for (int word = 0; !needs_all && word < mgrepl_lock_due_words(MaxBackends); word++)
+		for (uint32 bits = pg_atomic_read_u32(&mgrepl_lock_claimants[word]); bits != 0;
+			 bits &= bits - 1)
+		{
+			int			procno = 32 * word + pg_rightmost_one_pos32(bits);
+
+			if (has_claim_in(procno, filter))
+				take_slot(procno);
+		}
+}
+
 void
 mgrepl_provider_take_locks(void)
 {
@@ -199,8 +245,8 @@ mgrepl_provider_take_locks(void)
 		for (; due != 0; due &= due - 1)
 			take_slot(32 * word + pg_rightmost_one_pos32(due));
 	}
-	for (int procno = 0; replies.n > 0 && procno < MaxBackends; procno++)
-		take_slot(procno);
+	if (replies.n > 0)
+		take_claims();
 	for (uint32 i = 0; i < replies.n; i++)
 		mg_lock_op_encode(&input, &replies.at[i]);
 	mg_lock_ops_clear(&replies);
@@ -307,10 +353,9 @@ reply(mg_lock_op op, mg_lock_op_type type)
 }
 
 static void
-carry_out(const mg_lock_op *op)
+carry_out(mg_lock_op *op)
 {
 	MgStrongLocks *state = &mgrepl_lock_shared->tables[mg_table_index(op->table)];
-	MgKeptLock *kept = &mgrepl_lock_shared->cache[mg_lock_cache_index(op->key)];
 
 	switch (op->type)
 	{
@@ -319,13 +364,11 @@ carry_out(const mg_lock_op *op)
 			answer_session(op);
 			break;
 		case MG_LOCK_KEEP:
-			pg_atomic_write_u64(&kept->key, op->key);
-			pg_atomic_write_u64(&kept->after, op->value);
-			(void) pg_atomic_exchange_u64(&kept->excluded, op->tag);
-			break;
 		case MG_LOCK_RECALL:
-			(void) pg_atomic_exchange_u64(&kept->excluded, 0);
-			reply(*op, MG_LOCK_RETURN);
+		case MG_LOCK_HOLE:
+		case MG_LOCK_FILL:
+			if (mg_keeper_apply(mgrepl_keeper, op))
+				reply(*op, op->type);
 			break;
 		case MG_LOCK_RESET:
 			reset_tables();

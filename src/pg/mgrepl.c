@@ -15,6 +15,7 @@
 #include "host/os/syscalls.h"
 #include "pg/capture/hide.h"
 #include "pg/capture/install.h"
+#include "pg/capture/new_uuids.h"
 #include "pg/commit/commit.h"
 #include "pg/commit/prepared.h"
 #include "pg/config/files.h"
@@ -118,6 +119,7 @@ _PG_init(void)
 	mgrepl_new_type_install();
 	mgrepl_snapshot_ids_install();
 	mgrepl_sequence_install();
+	mgrepl_new_uuids_install();
 	mgrepl_advisory_locks_install();
 	mgrepl_heap_hooks_install();
 	mgrepl_notify_install();

@@ -9,7 +9,7 @@ use Exporter 'import';
 use MgCluster;
 use Test::More;
 
-our @EXPORT_OK = qw(must outcome start_waiting);
+our @EXPORT_OK = qw(must outcome requests start_waiting);
 
 # Runs SQL that has to work in a session, and returns its output.
 sub must
@@ -25,6 +25,16 @@ sub outcome
 {
 	my ($r) = @_;
 	return $r->{ok} ? $r->{out} : $r->{sqlstate};
+}
+
+# Runs SQL in a transaction that ends with $end or a rollback.  Returns its node's lock requests.
+sub requests
+{
+	my ($session, $sql, $end) = @_;
+	my $count  = 'SELECT lock_requests FROM mgrepl.stat_waits';
+	my $before = must($session, $count);
+	must($session, "BEGIN; $sql; " . ($end // 'ROLLBACK'));
+	return must($session, $count) - $before;
 }
 
 # Starts SQL in a session.  Returns true when it waits in mgrepl.locks, or false if it ends first.

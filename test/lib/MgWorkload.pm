@@ -22,6 +22,10 @@ CREATE TABLE cart (id int PRIMARY KEY, changes int NOT NULL DEFAULT 0);
 CREATE TABLE line (id serial PRIMARY KEY, cart int REFERENCES cart ON DELETE CASCADE);
 CREATE TABLE job (id serial PRIMARY KEY, done bool NOT NULL DEFAULT false);
 CREATE TABLE item (id int PRIMARY KEY, stock int NOT NULL DEFAULT 0);
+CREATE TABLE goods (tenant int, id int, sold int NOT NULL DEFAULT 0, PRIMARY KEY (tenant, id));
+CREATE TABLE sale (tenant int, id uuid DEFAULT gen_random_uuid(), goods int, PRIMARY KEY (tenant, id),
+  FOREIGN KEY (tenant, goods) REFERENCES goods);
+CREATE TABLE tag (tenant int, id int, n int CHECK (n >= 0), PRIMARY KEY (tenant, id));
 CREATE TABLE setting (n int);
 CREATE TABLE ticket (id serial PRIMARY KEY, previous int CHECK (previous < id));
 CREATE TABLE audit (what text);
@@ -37,6 +41,7 @@ CREATE FUNCTION audit() RETURNS trigger LANGUAGE plpgsql AS
 CREATE TRIGGER audit AFTER UPDATE OF changes ON cart FOR EACH ROW EXECUTE FUNCTION audit();
 INSERT INTO account SELECT generate_series(1, $accounts);
 INSERT INTO cart SELECT generate_series(1, 3);
+INSERT INTO goods SELECT * FROM generate_series(1, 3) tenant, generate_series(1, 4) id;
 INSERT INTO setting VALUES (0);
 };
 
@@ -46,7 +51,8 @@ our $totals = q{SELECT
   (SELECT array_agg(n ORDER BY name) FROM counter), (SELECT (count(*), every(seen)) FROM note),
   (SELECT count(*) FROM person), (SELECT sum(changes) FROM cart), (SELECT count(*) FROM line),
   (SELECT count(*) FROM job), (SELECT sum(stock) FROM item), (SELECT n FROM setting),
-  (SELECT count(*) FROM audit), (SELECT sum(n) FROM event)};
+  (SELECT count(*) FROM audit), (SELECT sum(n) FROM event),
+  (SELECT array_agg(sold ORDER BY tenant, id) FROM goods), (SELECT count(*) FROM sale), (SELECT sum(n) FROM tag)};
 
 sub number { my ($max) = @_; return 1 + int rand $max; }
 sub one_of { my @choices = @_; return $choices[ rand @choices ]; }
@@ -60,7 +66,10 @@ sub ascending
 	return @sorted;
 }
 
-my ($serial, $two_phase);
+my ($serial, $two_phase, $home);
+
+# A client mostly works for the tenant of its node.
+sub tenant { return rand() < 0.75 ? $home : number(3); }
 
 sub transaction
 {
@@ -160,6 +169,24 @@ my %work = (
 				  . 'WHEN MATCHED THEN UPDATE SET n = n + 1 WHEN NOT MATCHED THEN INSERT (name, n) VALUES (s.name, 1)',
 				'm' . number(5)));
 	} ],
+	tenant_sale => [ 'goods sale', sub {
+		my ($tenant, @ids) = (tenant(), ascending(number(2), 4));
+		transaction(map {
+			(statement('UPDATE goods SET sold = sold + 1 WHERE tenant = $1 AND id = $2', $tenant, $_),
+				rand() < 0.5 ? statement('INSERT INTO sale (tenant, goods) VALUES ($1, $2)', $tenant, $_) : ())
+		} @ids);
+	} ],
+	tenant_batch => [ 'goods', sub {
+		my $tenant = tenant();
+		transaction(statement('SELECT id FROM goods WHERE tenant = $1 ORDER BY id FOR UPDATE', $tenant),
+			statement('UPDATE goods SET sold = sold + 2 WHERE tenant = $1', $tenant));
+	} ],
+	tenant_tag => [ 'tag', sub {
+		my @key = (tenant(), number(6));
+		(transaction(statement('INSERT INTO tag (tenant, id, n) VALUES ($1, $2, 2) '
+					  . 'ON CONFLICT (tenant, id) DO UPDATE SET n = tag.n + 2', @key)),
+			transaction(statement('UPDATE tag SET n = n - 1 WHERE tenant = $1 AND id = $2', @key)));
+	} ],
 	stock => [ 'item', sub { transaction(statement('UPDATE item SET stock = stock - 1 WHERE id = $1', number(300))) } ]);
 
 # The statements of a migration of table $t.  $new is an unused name.
@@ -192,7 +219,10 @@ sub migration
 sub client
 {
 	my (@list) = @_;
-	return { node => number(3), protocol => one_of(qw(simple extended prepared prepared)), transactions => \@list };
+	my $node = $home;
+
+	$home = number(3);    # of the next client
+	return { node => $node, protocol => one_of(qw(simple extended prepared prepared)), transactions => \@list };
 }
 
 # Returns { title, setup, clients }.  The SQL in "setup" runs after $schema.
@@ -201,7 +231,7 @@ sub generate
 	my ($seed) = @_;
 
 	srand $seed * 2_654_435_761 % 2**32;
-	($serial, $two_phase) = (0, one_of(0, 0, 0.3));
+	($serial, $two_phase, $home) = (0, one_of(0, 0, 0.3), number(3));
 	my @kinds = (shuffle sort keys %work)[ 0 .. number(4) ];
 	my %tables = map { $_ => 1 } map { split ' ', $work{$_}[0] } @kinds;
 	my @tables = shuffle sort keys %tables;

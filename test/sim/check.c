@@ -56,7 +56,7 @@ entry_parse(world *w, const uint8_t *bytes, size_t len, sim_entry *e)
 	e->last_seen = ws.header.last_seen;
 	e->trx_id = ws.header.trx_id;
 	e->n_keys = ws.header.n_keys;
-	for (uint32_t i = 0; i < e->n_keys && i < OPS_MAX; i++)
+	for (uint32_t i = 0; i < e->n_keys && i < KEYS_MAX; i++)
 		e->keys[i] = mg_writeset_key(&ws, i);
 	while (mg_writeset_next_event(&ws, &at, &event))
 		if (event.type == MG_EVENT_UPDATE && e->n_ops < OPS_MAX)

@@ -12,13 +12,17 @@
 #include "sim/sim.h"
 
 #include "core/keytable.h"
+#include "core/lock/keeper.h"
 #include "core/lock/locks.h"
 
 #define SESSIONS		3
 #define HELD_MAX		8
 #define ROWS			24
 #define HOT_ROWS		3
-#define TABLES			(HOSTS_MAX + 1)		/* table 0 is shared, and each host prefers its own */
+#define TABLES			(HOSTS_MAX + 2)		/* table 0 is shared, and each host prefers its own */
+#define TENANT_TABLE	(TABLES - 1)	/* here each host prefers one prefix */
+#define PREFIX_ROWS		3
+#define KEEPER_SETS		2		/* so few that a host forgets scopes, and rows share holes */
 #define KEY_STEP		4		/* a writeset has the strength in the low bits of a key */
 #define KEYS			(KEY_STEP * TABLES * (ROWS + 1) + 3)	/* 0: DDL; the last two: advisory */
 #define SUSPICIONS_MAX	256
@@ -45,7 +49,8 @@ typedef struct lock_host
 	uint64_t	resets;			/* counts the ends of its sessions with the leader */
 	uint64_t	generation;
 	int64_t		fenced_until_us;
-	mg_lock_op	kept[KEYS];		/* the last KEEP or RECALL */
+	mg_keeper  *keeper;
+	int			n_holes;		/* that the leader has opened in this session, and not filled */
 	uint64_t	strong_modes[MG_TABLE_STATES];
 	mg_seqno	strong_after[MG_TABLE_STATES];
 	bool		is_due;
@@ -86,6 +91,23 @@ static uint64_t
 table_key(int table)
 {
 	return KEY_STEP * (1 + (uint64_t) table * (ROWS + 1));
+}
+
+/* The rows of the odd tables have no prefix. */
+static mg_lock_op
+choose_row(world *w, int host)
+{
+	int			owner = percent(w, 88) ? host : (int) rnd(w, (uint64_t) w->n);
+	int			table = percent(w, 30) ? 0 : percent(w, 50) ? TENANT_TABLE : owner + 1;
+	uint64_t	row = rnd(w, table != 0 && percent(w, 50) ? ROWS : HOT_ROWS);
+	mg_lock_op	lock = {.kind = MG_LOCK_ROW,.table = table_key(table)};
+
+	if (table == TENANT_TABLE)
+		row = ((uint64_t) owner * PREFIX_ROWS + row % PREFIX_ROWS) % ROWS;
+	lock.key = lock.table + KEY_STEP * (1 + row);
+	if (table == TENANT_TABLE || table % 2 == 0)
+		lock.prefix = 1 + (uint32_t) (row / PREFIX_ROWS);
+	return lock;
 }
 
 /* ---- checks ---- */
@@ -172,13 +194,17 @@ check_written(world *w, int host, const session *s, int k)
 		suspect(w, holder, holder, "hold a row, but miss an unlocked write of it");
 }
 
-void
-locks_choose_unlocked(world *w, const sim_host *h, mg_key keys[2])
+uint32_t
+locks_choose_unlocked(world *w, const sim_host *h, mg_key *keys)
 {
-	uint64_t	table = table_key(percent(w, 50) ? 0 : percent(w, 96) ? h->index + 1 : 1);
+	mg_lock_op	row = choose_row(w, h->index);
+	uint32_t	n = 0;
 
-	keys[0] = mg_key_make(table, MG_KEY_KEY_SHARE);
-	keys[1] = mg_key_make(table + KEY_STEP * (1 + rnd(w, HOT_ROWS)), MG_KEY_UPDATE);
+	keys[n++] = mg_key_make(row.key, MG_KEY_UPDATE);
+	for (int level = 0; level < MG_SCOPE_ROW; level++)
+		if (mg_scope_name(&row, level) != 0)
+			keys[n++] = mg_scope_mark(mg_scope_name(&row, level), MG_KEY_UPDATE);
+	return n;
 }
 
 void
@@ -190,7 +216,7 @@ locks_check_unlocked(world *w, mg_seqno seqno)
 	if (!x->passed)
 		return;
 	w->sum.unlocked_passed++;
-	w->locks->written[mg_key_get_hash(x->e.keys[1])] = seqno;	/* the two sort first */
+	w->locks->written[mg_key_get_hash(x->e.keys[0])] = seqno;	/* the row sorts first */
 	for (int i = 0; i < w->n; i++)
 		for (int n = 0; n < SESSIONS; n++)
 			for (int k = 0; k < w->locks->hosts[i].sessions[n].n_granted; k++)
@@ -280,10 +306,11 @@ is_used_here(const lock_host *x, const mg_lock_op *lock)
 static int
 choose_locks(world *w, int host, mg_lock_op *locks)
 {
-	static const uint8_t row_modes[] = {MG_LOCK_ACCESS_SHARE, MG_LOCK_EXCLUSIVE, MG_LOCK_EXCLUSIVE,
+	static const uint8_t row_modes[] = {MG_LOCK_ACCESS_SHARE, MG_LOCK_ROW_SHARE,
+		MG_LOCK_SHARE_ROW_EXCLUSIVE, MG_LOCK_EXCLUSIVE, MG_LOCK_EXCLUSIVE,
 	MG_LOCK_ACCESS_EXCLUSIVE};
-	uint64_t	table = table_key(percent(w, 40) ? 0 : percent(w, 92) ? host + 1 :
-								  1 + (int) rnd(w, (uint64_t) w->n));
+	mg_lock_op	row = choose_row(w, host);
+	uint64_t	table = row.table;
 	uint8_t		nowait = percent(w, 15) ? MG_LOCK_NOWAIT : 0;
 
 	if (percent(w, 25))
@@ -307,10 +334,11 @@ choose_locks(world *w, int host, mg_lock_op *locks)
 		locks[0].flags = percent(w, 50) ? MG_LOCK_SOFT | nowait : 0;
 		return 1;
 	}
-	locks[1] = (mg_lock_op) {.kind = MG_LOCK_ROW,.mode = row_modes[rnd(w, 4)],.flags = nowait,
-	.table = table};
-	locks[1].key = table +
-		KEY_STEP * (1 + rnd(w, table != table_key(0) && percent(w, 50) ? ROWS : HOT_ROWS));
+	row.mode = row_modes[rnd(w, sizeof(row_modes))];
+	row.flags = nowait != 0 && percent(w, 50) ? nowait | MG_LOCK_CURRENT : nowait;
+	if (row.mode == MG_LOCK_ACCESS_EXCLUSIVE && percent(w, 50))
+		row.flags |= MG_LOCK_NEW;
+	locks[1] = row;
 	return 2;
 }
 
@@ -321,15 +349,16 @@ request(world *w, int host, session *s)
 	mg_lock_op	locks[2];
 	int			n = choose_locks(w, host, locks);
 	uint32_t	at = mg_table_index(locks[0].table);
-	const mg_lock_op *kept = n < 2 ? NULL :
-		&x->kept[x->kept[locks[1].table].tag != 0 ? locks[1].table : locks[1].key];
-	bool		is_kept = kept != NULL && mg_lock_is_covered(locks[1].mode, kept->tag) &&
-		x->strong_modes[at] == 0;
+	mg_seqno	after = x->strong_after[at];
+	bool		is_kept;
 
 	if (is_used_here(x, &locks[0]) || is_used_here(x, &locks[n - 1]))
 		return;
 	if (w->locks->starved != NULL && awaits(w->locks->starved, &locks[n - 1]))
 		return;
+	if (x->n_holes == 0 && mg_keeper_has_hole(x->keeper, locks[n - 1].key))
+		sim_fail(w, "%s has a hole that the leader will never fill", w->hosts[host].name);
+	is_kept = n == 2 && x->strong_modes[at] == 0 && mg_keeper_allows(x->keeper, &locks[1], &after);
 	locks[n - 1].flags |= MG_LOCK_LAST;
 	for (int k = 0; k < n; k++)
 	{
@@ -341,7 +370,7 @@ request(world *w, int host, session *s)
 	}
 	s->since_us = w->now;
 	if (is_kept)
-		take_grant(w, host, s, mg_max_seqno(kept->value, x->strong_after[at]));
+		take_grant(w, host, s, after);
 	w->sum.locks_by_lease += is_kept;
 }
 
@@ -427,7 +456,8 @@ locks_check_waits(world *w, int64_t limit_us)
 static void
 end_session(world *w, lock_host *x)
 {
-	memset(x->kept, 0, sizeof(x->kept));
+	mg_keeper_reset(x->keeper);
+	x->n_holes = 0;
 	memset(x->strong_modes, 0, sizeof(x->strong_modes));
 	x->resets++;
 	w->locks->reset_us = w->now;
@@ -459,6 +489,23 @@ encode_all(mg_buf *to, mg_lock_ops *ops)
 	mg_lock_ops_clear(ops);
 }
 
+/* Must this claim precede one of the replies? */
+static bool
+is_asked_for(const lock_host *x, const mg_lock_op *claim)
+{
+	for (uint32_t i = 0; i < x->replies.n; i++)
+	{
+		const mg_lock_op *op = &x->replies.at[i];
+
+		if (op->type != MG_LOCK_RETURN && op->type != MG_LOCK_OPENED)
+			return true;
+		for (int level = 0; level < MG_SCOPE_LEVELS; level++)
+			if (mg_scope_name(claim, level) == op->key)
+				return true;
+	}
+	return false;
+}
+
 void
 locks_take(world *w, sim_host *h)
 {
@@ -471,7 +518,7 @@ locks_take(world *w, sim_host *h)
 	x->is_due = false;
 	for (session *s = x->sessions; s < x->sessions + SESSIONS; s++)
 		for (uint32_t i = 0; i < s->unsent.n; i++)
-			if (x->replies.n > 0 || s->unsent.at[i].type != MG_LOCK_CLAIM)
+			if (s->unsent.at[i].type != MG_LOCK_CLAIM || is_asked_for(x, &s->unsent.at[i]))
 				encode_all(&bytes, &s->unsent);
 	encode_all(&bytes, &x->replies);
 	in.bytes = bytes.data;
@@ -549,13 +596,16 @@ locks_answer(world *w, sim_host *h, const void *bytes, size_t len)
 	while (mg_reader_left(&r) > 0 && mg_lock_op_decode(&r, &op))
 		if (op.type == MG_LOCK_GRANT || op.type == MG_LOCK_DENY)
 			take_answer(w, h->index, &op);
-		else if (op.type == MG_LOCK_KEEP)
-			x->kept[op.key] = op;
-		else if (op.type == MG_LOCK_RECALL)
+		else if (op.type == MG_LOCK_KEEP || op.type == MG_LOCK_RECALL || op.type == MG_LOCK_HOLE ||
+				 op.type == MG_LOCK_FILL)
 		{
-			x->kept[op.key] = op;
-			w->sum.leases_revoked++;
-			reply(w, h, op, MG_LOCK_RETURN);
+			w->sum.leases_revoked += op.type == MG_LOCK_RECALL;
+			w->sum.holes += op.type == MG_LOCK_HOLE;
+			x->n_holes += (op.type == MG_LOCK_HOLE) - (op.type == MG_LOCK_FILL);
+			if (x->n_holes < 0)
+				sim_fail(w, "%s is told to fill a hole that it does not have", h->name);
+			if (mg_keeper_apply(x->keeper, &op))
+				reply(w, h, op, op.type);
 		}
 		else if (op.type == MG_LOCK_RESET)
 		{
@@ -589,6 +639,8 @@ locks_begin(world *w)
 	if (mg_mix64(w->seed ^ UINT64_C(0x6c6f636b73)) % 2 != 0 && !w->opt.locks)
 		return;
 	w->locks = mg_alloc(sizeof(struct sim_locks));
+	for (lock_host *x = w->locks->hosts; x < w->locks->hosts + HOSTS_MAX; x++)
+		x->keeper = mg_keeper_init(mg_alloc(mg_keeper_size(KEEPER_SETS)), KEEPER_SETS);
 	if (!fence_is_scene(w))
 		locks_start(w);
 }
@@ -598,6 +650,7 @@ locks_end(world *w)
 {
 	for (int i = 0; w->locks != NULL && i < HOSTS_MAX; i++)
 	{
+		mg_free(w->locks->hosts[i].keeper);
 		mg_lock_ops_free(&w->locks->hosts[i].replies);
 		for (int k = 0; k < SESSIONS; k++)
 			mg_lock_ops_free(&w->locks->hosts[i].sessions[k].unsent);

@@ -24,6 +24,7 @@
 #define ROWS_MAX		32
 #define CLIENTS_MAX		6		/* per host; a client's number is its slot */
 #define OPS_MAX			3
+#define KEYS_MAX		4		/* of a writeset: its operations, or one and those of locks_choose_unlocked() */
 #define RESERVATIONS_MAX	4	/* of a transaction */
 #define SENDS_MAX		20		/* of its writesets; then it fails */
 #define EPOCHS_MAX		65536
@@ -52,7 +53,7 @@
 	X(unlocked_passed) X(unlocked_refused) \
 	X(strays) X(stray_frames) X(consents) X(companions) \
 	X(reads_by_ticket) X(reads_by_lease) X(announcements_awaited) X(announcements_timed_out) \
-	X(locks_granted) X(locks_by_lease) X(locks_fenced) X(locks_busy) X(locks_expired) X(leases_revoked) X(deadlocks) \
+	X(locks_granted) X(locks_by_lease) X(locks_fenced) X(locks_busy) X(locks_expired) X(leases_revoked) X(holes) X(deadlocks) \
 	X(clean_changes) X(silences_survived) \
 	X(apply_failures) X(outcomes) X(set_aside) X(differ) \
 	X(trials) X(trials_refused) X(trials_too_slow) X(trials_unanswered) X(trials_yielded) X(trials_lost) \
@@ -153,7 +154,7 @@ typedef struct sim_entry
 	mg_seqno	last_seen;
 	uint64_t	trx_id;
 	uint32_t	n_keys;
-	mg_key		keys[OPS_MAX];
+	mg_key		keys[KEYS_MAX];
 	uint32_t	n_ops;
 	sim_op		ops[OPS_MAX];
 	mg_view    *view;			/* owned; NULL if none */
@@ -776,7 +777,7 @@ extern void locks_forget(world *w, const sim_host *h);	/* its node is replaced *
 extern void locks_take(world *w, sim_host *h);
 extern void locks_publish(world *w, const sim_host *h);
 extern void locks_answer(world *w, sim_host *h, const void *bytes, size_t len);
-extern void locks_choose_unlocked(world *w, const sim_host *h, mg_key keys[2]);	/* a table and a row */
+extern uint32_t locks_choose_unlocked(world *w, const sim_host *h, mg_key *keys);	/* a row and its scopes; returns their number */
 extern void locks_check_unlocked(world *w, mg_seqno seqno);	/* at its first delivery */
 extern bool locks_are_excused(world *w);
 extern void locks_check_end(world *w);

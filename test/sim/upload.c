@@ -100,10 +100,10 @@ put_u64(uint8_t **p, uint64_t v)
 void
 upload_writeset(world *w, sim_host *h, int slot, uint64_t trx, uint16_t flags, mg_seqno last_seen)
 {
-	static uint8_t bytes[MG_WRITESET_HEADER_BYTES + OPS_MAX * 8 + OPS_MAX * 32 + THIN_PADDING_MAX + 8];
+	static uint8_t bytes[MG_WRITESET_HEADER_BYTES + KEYS_MAX * 8 + OPS_MAX * 32 + THIN_PADDING_MAX + 8];
 	uint8_t    *p = bytes + MG_WRITESET_HEADER_BYTES;
 	sim_trx    *t = &w->trx[trx];
-	mg_key		keys[OPS_MAX];
+	mg_key		keys[KEYS_MAX];
 	uint32_t	n = t->n;
 	mg_writeset_header hd;
 	mg_input	in = {.type = MG_IN_SUBMIT,.slot = slot,.peer = -1};
@@ -124,8 +124,7 @@ upload_writeset(world *w, sim_host *h, int slot, uint64_t trx, uint16_t flags, m
 	in.flags = t->flags;
 	if (w->locks != NULL && n == 1 && flags == 0 && t->flags == MG_ENTRY_MAJORITY && trx % 4 != 0)
 	{
-		locks_choose_unlocked(w, h, keys + 1);
-		n += 2;
+		n += locks_choose_unlocked(w, h, keys + 1);
 		in.flags = MG_ENTRY_UNLOCKED;
 	}
 	mg_keys_normalize(keys, &n);

@@ -23,9 +23,6 @@ typedef struct fixture
 	uint64_t	tag;
 	uint64_t	probes[MEMBERS];	/* unanswered */
 	mg_lock_op	answers[MEMBERS][SLOTS];
-	mg_lock_op	kept[MEMBERS][MG_LOCK_CACHE_SIZE];
-	mg_lock_ops recalls;		/* unanswered; "pid" is the member */
-	int			n_recalls;
 } fixture;
 
 static void
@@ -37,16 +34,6 @@ note(void *arg, int member, const mg_lock_op *op)
 		f->probes[member] = op->tag;
 	else if (op->type == MG_LOCK_GRANT || op->type == MG_LOCK_DENY)
 		f->answers[member][op->slot] = *op;
-	else if (op->type == MG_LOCK_KEEP || op->type == MG_LOCK_RECALL)
-	{
-		mg_lock_op *kept = &f->kept[member][mg_lock_cache_index(op->key)];
-
-		assert_true(kept->tag == 0 || kept->key == op->key);
-		*kept = *op;
-		kept->pid = (uint32_t) member;
-		if (op->type == MG_LOCK_RECALL)
-			mg_lock_ops_add(&f->recalls, kept);
-	}
 }
 
 static int
@@ -56,7 +43,7 @@ set_up(void **state)
 
 	f->table = mg_lock_table_new(test_random(), note, f);
 	for (int member = 0; member < MEMBERS; member++)
-		mg_lock_table_admit(f->table, member, (mg_member_id) member + 1);
+		mg_lock_table_admit(f->table, member, (mg_member_id) member + 1, false);
 	*state = f;
 	return 0;
 }
@@ -65,7 +52,6 @@ static int
 tear_down(void **state)
 {
 	mg_lock_table_free(((fixture *) *state)->table);
-	mg_lock_ops_free(&((fixture *) *state)->recalls);
 	mg_free(*state);
 	return 0;
 }
@@ -82,7 +68,7 @@ ask(fixture *f, int member, uint32_t slot, uint8_t kind, uint64_t key, uint8_t m
 {
 	f->answers[member][slot].type = 0;
 	say(f, member, (mg_lock_op) {
-		MG_LOCK_ACQUIRE, kind, mode, flags | MG_LOCK_LAST, slot, 0, ++f->tag, key, TABLE, 0
+		MG_LOCK_ACQUIRE, kind, mode, flags | MG_LOCK_LAST, slot, 0, 0, ++f->tag, key, TABLE, 0
 	});
 }
 
@@ -135,16 +121,16 @@ a_grant_awaits_only_conflicting_holders(void **state)
 }
 
 static void
-only_releases_wait_for_another_frame(void **state)
+answers_do_not_wait_for_another_frame(void **state)
 {
 	mg_lock_channel c = {.session = 1};
 
 	(void) state;
-	assert_false(mg_lock_channel_has_only_releases(&c));
+	assert_false(mg_lock_channel_can_wait(&c));
 	mg_lock_channel_put(&c, &(mg_lock_op) {.type = MG_LOCK_RELEASE});
-	assert_true(mg_lock_channel_has_only_releases(&c));
+	assert_true(mg_lock_channel_can_wait(&c));
 	mg_lock_channel_put(&c, &(mg_lock_op) {.type = MG_LOCK_PROBED});
-	assert_false(mg_lock_channel_has_only_releases(&c));
+	assert_false(mg_lock_channel_can_wait(&c));
 	mg_lock_channel_reset(&c, 0);
 }
 
@@ -223,7 +209,7 @@ a_strong_lock_waits_for_all_claims(void **state)
 	answer_probe(f, 0);
 	answer_probe(f, 1);
 	say(f, 2, (mg_lock_op) {
-		MG_LOCK_CLAIM, MG_LOCK_TABLE, MG_LOCK_ACCESS_SHARE, 0, 0, 0, 1, TABLE, TABLE, 0
+		MG_LOCK_CLAIM, MG_LOCK_TABLE, MG_LOCK_ACCESS_SHARE, 0, 0, 0, 0, 1, TABLE, TABLE, 0
 	});
 	answer_probe(f, 2);
 	assert_int_equal(f->answers[0][0].type, 0);
@@ -240,7 +226,7 @@ a_barrier_waits_only_for_earlier_holders(void **state)
 	answer_probe(f, 0);
 	answer_probe(f, 1);
 	say(f, 2, (mg_lock_op) {
-		MG_LOCK_CLAIM, MG_LOCK_TABLE, MG_LOCK_ACCESS_SHARE, 0, 0, 0, 1, TABLE, TABLE, 0
+		MG_LOCK_CLAIM, MG_LOCK_TABLE, MG_LOCK_ACCESS_SHARE, 0, 0, 0, 0, 1, TABLE, TABLE, 0
 	});
 	answer_probe(f, 2);
 	ask(f, 1, 0, MG_LOCK_TABLE, TABLE, MG_LOCK_ROW_EXCLUSIVE, 0);
@@ -315,116 +301,6 @@ a_soft_local_wait_makes_its_blocker_yield(void **state)
 	assert_int_equal(f->answers[1][0].type, 0);
 }
 
-static bool
-keeps(const fixture *f, int member, uint64_t key, uint8_t mode)
-{
-	const mg_lock_op *kept = &f->kept[member][mg_lock_cache_index(key)];
-
-	return kept->key == key && mg_lock_is_covered(mode, kept->tag);
-}
-
-static void
-answer_recalls(fixture *f, mg_seqno seqno)
-{
-	for (; f->recalls.n > 0; f->n_recalls++)
-	{
-		mg_lock_op	op = f->recalls.at[--f->recalls.n];
-
-		say(f, (int) op.pid, (mg_lock_op) {.type = MG_LOCK_RETURN,.key = op.key,.value = seqno});
-	}
-}
-
-/* Runs "n" transactions that lock one row.  Returns how many of them needed a request. */
-static int
-use_row(fixture *f, int member, uint64_t key, uint8_t mode, int n)
-{
-	int			asked = 0;
-
-	for (; asked < n && !keeps(f, member, key, mode) && !keeps(f, member, TABLE, mode); asked++)
-	{
-		ask(f, member, 0, MG_LOCK_ROW, key, mode, 0);
-		answer_recalls(f, 0);
-		assert_int_equal(f->answers[member][0].type, MG_LOCK_GRANT);
-		release(f, member, 0, 0);
-	}
-	return asked;
-}
-
-static void
-a_kept_lock_is_not_busy(void **state)
-{
-	fixture    *f = *state;
-
-	assert_int_equal(use_row(f, 0, 1, MG_LOCK_SHARE_ROW_EXCLUSIVE, 9), 2);
-	assert_int_equal(use_row(f, 1, 1, MG_LOCK_ROW_SHARE, 9), 2);
-	assert_int_equal(use_row(f, 1, 2, MG_LOCK_EXCLUSIVE, 9), 2);
-	assert_false(keeps(f, 0, 1, MG_LOCK_EXCLUSIVE));
-	say(f, 2, (mg_lock_op) {
-		MG_LOCK_ACQUIRE, MG_LOCK_ROW, MG_LOCK_EXCLUSIVE, MG_LOCK_NOWAIT, 0, 0, ++f->tag, 1, TABLE, 0
-	});
-	ask(f, 2, 0, MG_LOCK_ROW, 2, MG_LOCK_EXCLUSIVE, MG_LOCK_NOWAIT);
-	assert_int_equal(f->recalls.n, 3);
-	assert_int_equal(f->answers[2][0].type, 0);
-	answer_recalls(f, 7);
-	assert_int_equal(f->answers[2][0].type, MG_LOCK_GRANT);
-	assert_int_equal(f->answers[2][0].value, 7);
-}
-
-static void
-a_dropped_member_keeps_nothing(void **state)
-{
-	fixture    *f = *state;
-
-	(void) use_row(f, 0, 1, MG_LOCK_EXCLUSIVE, 2);
-	ask_row(f, 1, 0, 1);
-	mg_lock_table_drop(f->table, 0, false, 7);
-	mg_lock_table_run(f->table, true, true);
-	assert_int_equal(f->answers[1][0].value, 7);
-}
-
-static void
-rows_are_kept_only_while_they_stay(void **state)
-{
-	fixture    *f = *state;
-
-	for (uint64_t rows = 1; rows <= 1000; rows *= 10)
-		for (int i = 0; i < 10000; i++)
-			(void) use_row(f, (int) test_random_below(MEMBERS), 1000 + test_random_below(rows),
-						   MG_LOCK_EXCLUSIVE, 1);
-	assert_in_range(f->n_recalls, 0, 20);
-	assert_in_range(use_row(f, 0, 1, MG_LOCK_EXCLUSIVE, 999), 3, 99);
-}
-
-static void
-a_lone_writer_gets_the_whole_table(void **state)
-{
-	fixture    *f = *state;
-	int			asked = 0;
-
-	(void) use_row(f, 1, 1, MG_LOCK_ROW_SHARE, 2);
-	for (uint64_t key = 1000; key < 9000; key++)
-		asked += use_row(f, 0, key, MG_LOCK_EXCLUSIVE, 1);
-	assert_in_range(asked, MG_LONG_STREAK, 2 * MG_LONG_STREAK);
-	assert_false(keeps(f, 1, 1, MG_LOCK_ROW_SHARE));
-	say(f, 2, (mg_lock_op) {MG_LOCK_CLAIM, MG_LOCK_ROW, MG_LOCK_SHARE, 0, 0, 0, 1, 2, TABLE, 0});
-	assert_false(keeps(f, 0, TABLE, MG_LOCK_ROW_SHARE));
-}
-
-static void
-a_new_row_evicts_an_old_one(void **state)
-{
-	fixture    *f = *state;
-	uint64_t	key = 2;
-
-	while (mg_lock_cache_index(key) != mg_lock_cache_index(1))
-		key++;
-	(void) use_row(f, 0, 1, MG_LOCK_EXCLUSIVE, 2);
-	(void) use_row(f, 0, key, MG_LOCK_EXCLUSIVE, 1);
-	assert_true(keeps(f, 0, 1, MG_LOCK_EXCLUSIVE));
-	(void) use_row(f, 0, key, MG_LOCK_EXCLUSIVE, 9);
-	assert_true(keeps(f, 0, key, MG_LOCK_EXCLUSIVE));
-}
-
 /* The sanitizers and the assertions of mg_lock_table_free() judge this. */
 static void
 any_operations_leave_the_table_consistent(void **state)
@@ -442,8 +318,9 @@ any_operations_leave_the_table_consistent(void **state)
 		op.slot = test_random_below(SLOTS);
 		op.key = test_random_below(3);
 		op.table = test_random_below(3);
+		op.prefix = test_random_below(3);
 		op.value = test_random_below(2 * (uint64_t) SLOTS);
-		if (op.type == MG_LOCK_PROBED)
+		if (op.type == MG_LOCK_PROBED || op.type == MG_LOCK_OPENED)
 			op.tag = UINT64_MAX;
 		refused += !mg_lock_table_take(f->table, (int) test_random_below(MEMBERS), &op);
 		mg_lock_table_run(f->table, test_random_chance(90), test_random_chance(90));
@@ -505,7 +382,7 @@ main(void)
 	const struct CMUnitTest tests[] = {
 		WITH_TABLE(a_busy_member_does_not_starve_another),
 		WITH_TABLE(a_grant_awaits_only_conflicting_holders),
-		WITH_TABLE(only_releases_wait_for_another_frame),
+		WITH_TABLE(answers_do_not_wait_for_another_frame),
 		WITH_TABLE(a_release_on_its_way_prevents_a_denial),
 		WITH_TABLE(an_escalation_has_no_victim),
 		WITH_TABLE(one_of_two_escalations_is_refused),
@@ -514,11 +391,6 @@ main(void)
 		WITH_TABLE(a_local_wait_counts_until_the_next_report),
 		WITH_TABLE(a_writer_overtakes_a_lock_that_waits_for_it),
 		WITH_TABLE(a_soft_local_wait_makes_its_blocker_yield),
-		WITH_TABLE(a_kept_lock_is_not_busy),
-		WITH_TABLE(a_dropped_member_keeps_nothing),
-		WITH_TABLE(rows_are_kept_only_while_they_stay),
-		WITH_TABLE(a_lone_writer_gets_the_whole_table),
-		WITH_TABLE(a_new_row_evicts_an_old_one),
 		WITH_TABLE(any_operations_leave_the_table_consistent),
 		cmocka_unit_test(a_lossy_channel_delivers_once_and_in_order),
 	};

@@ -1,235 +1,294 @@
 /*
- * core/lock/cache.c - decides which row locks a member keeps, and recalls them; see table.h.
+ * core/lock/cache.c - see cache.h.
  *
- * The leader mirrors each member's cache.  An entry that is not kept remembers the last row that
- * the member locked at its index.  That tells whether a table's rows stay or move, even while
- * nobody keeps any.
+ * The leader does not see a member's hits until it asks, so it evicts by age.  A scope that is
+ * still in use is learned again, which costs a few requests for each turn of its queue.
  */
 #include "core/lock/table_int.h"
 
 #include "core/keytable.h"
 
-#define MOVE_COST		4		/* repeated locks that make up for one row that moves */
-#define CREDIT_MAX		64
-#define MISSES_MAX		4		/* other keys that want an entry before it is evicted */
-#define STREAK_PER_ROW	4		/* more than the requests that fill an entry */
+#define QUEUE_LINK		MG_SCOPE_ROW
+#define EVICTION_BATCH	64		/* recalls that share one message and one pass over the slots */
 
-/* A set of modes is stored as the modes that conflict with it, as in MG_LOCK_KEEP. */
-struct mg_cache_entry
-{
-	mg_cache_entry *next;		/* of another member */
-	uint64_t	key;
-	uint64_t	table;
-	uint16_t	used;			/* since another member wanted the key; includes "kept" */
-	uint16_t	kept;
-	uint8_t		member;
-	uint8_t		misses;
-	bool		is_recalled;
+static const uint32_t queue_limits[MG_QUEUES] = {
+	[MG_QUEUE_CANDIDATES] = MG_KEPT_SCOPES_MAX,
+	[MG_QUEUE_LEARNED] = MG_KEPT_SCOPES_MAX,
+	[MG_QUEUE_INSERTED] = MG_KEPT_NEW_ROWS_MAX,
 };
 
+/* ---- lists ---- */
+
+static void
+list_append(mg_cache_list *list, mg_cache_entry *entry, int link)
+{
+	entry->links[link].prev = list->last;
+	entry->links[link].next = NULL;
+	*(list->last != NULL ? &list->last->links[link].next : &list->first) = entry;
+	list->last = entry;
+	list->n++;
+}
+
+static void
+list_remove(mg_cache_list *list, const mg_cache_entry *entry, int link)
+{
+	mg_cache_entry *prev = entry->links[link].prev;
+	mg_cache_entry *next = entry->links[link].next;
+
+	MG_ASSERT(list->n > 0);
+	*(prev != NULL ? &prev->links[link].next : &list->first) = next;
+	*(next != NULL ? &next->links[link].prev : &list->last) = prev;
+	list->n--;
+}
+
+/* Makes the entry the newest of a queue. */
+static void
+move_to(mg_cache *cache, mg_cache_entry *entry, mg_cache_queue queue)
+{
+	if (entry->queue != MG_QUEUE_NONE)
+		list_remove(&cache->queues[entry->member][entry->queue], entry, QUEUE_LINK);
+	entry->queue = (uint8_t) queue;
+	if (queue != MG_QUEUE_NONE)
+		list_append(&cache->queues[entry->member][queue], entry, QUEUE_LINK);
+}
+
+/* ---- the hash table ---- */
+
+void
+mg_cache_init(mg_cache *cache)
+{
+	cache->n_buckets = MG_CACHE_BUCKETS_MIN;
+	cache->buckets = (mg_cache_entry **) mg_alloc(cache->n_buckets * sizeof(mg_cache_entry *));
+}
+
 static mg_cache_entry **
-link_to(mg_lock_table *t, int member, uint64_t key)
+bucket_of(const mg_lock_table *t, uint64_t name)
 {
-	mg_cache_entry **link = &t->cache[mg_lock_cache_index(key)];
+	uint64_t	hash = mg_lock_hash(t, MG_LOCK_ROW, name << (64 - MG_SCOPE_MARK_SHIFT));
 
-	while (*link != NULL && (*link)->member != member)
-		link = &(*link)->next;
-	return link;
+	return &t->cache.buckets[hash & (t->cache.n_buckets - 1)];
 }
 
 static void
-add_credit(mg_table_state *state, int amount)
+add_to_bucket(mg_lock_table *t, mg_cache_entry *entry)
 {
-	if (state->credit + amount >= -CREDIT_MAX && state->credit + amount <= CREDIT_MAX)
-		state->credit += amount;
-}
+	mg_cache_entry **bucket = bucket_of(t, entry->name);
 
-/* ---- recalling ---- */
+	entry->chain = *bucket;
+	*bucket = entry;
+}
 
 static void
-recall(mg_lock_table *t, mg_cache_entry *entry)
+grow_buckets(mg_lock_table *t)
 {
-	if (entry->kept == 0 || entry->is_recalled)
-		return;
-	entry->is_recalled = true;
-	t->send(t->arg, entry->member, &(mg_lock_op) {.type = MG_LOCK_RECALL,.key = entry->key});
-}
+	mg_cache_entry **old = t->cache.buckets;
+	size_t		n_old = t->cache.n_buckets;
 
-bool
-mg_cache_recall(mg_lock_table *t, int member, uint64_t key, uint8_t mode)
-{
-	mg_table_state *state = mg_table_state_of(t, key);
-	bool		is_kept = false;
-
-	if (state->table == key && state->member != member)
-		state->streak = 0;
-	for (mg_cache_entry *e = t->cache[mg_lock_cache_index(key)]; e != NULL; e = e->next)
-	{
-		if (e->key != key || e->member == member || (e->used >> mode & 1) == 0)
-			continue;
-		if (!e->is_recalled)
-			add_credit(mg_table_state_of(t, e->table), -MOVE_COST);
-		e->used = e->kept;
-		if ((e->kept >> mode & 1) != 0)
+	t->cache.n_buckets *= 2;
+	t->cache.buckets = (mg_cache_entry **) mg_alloc(2 * n_old * sizeof(mg_cache_entry *));
+	for (size_t i = 0; i < n_old; i++)
+		for (mg_cache_entry *e = old[i], *next; e != NULL; e = next)
 		{
-			recall(t, e);
-			is_kept = true;
+			next = e->chain;
+			add_to_bucket(t, e);
 		}
-	}
-	return is_kept;
+	mg_free((void *) old);
 }
 
-bool
-mg_cache_recall_for(mg_lock_table *t, const mg_lock *lock)
+mg_cache_entry *
+mg_cache_chain(const mg_lock_table *t, uint64_t name)
 {
-	return lock->op.kind == MG_LOCK_ROW &&
-		(mg_cache_recall(t, lock->locker->member, lock->op.table, lock->op.mode) ||
-		 mg_cache_recall(t, lock->locker->member, lock->op.key, lock->op.mode));
+	return *bucket_of(t, name);
 }
 
-void
-mg_cache_take_return(mg_lock_table *t, int member, const mg_lock_op *op)
+mg_cache_entry *
+mg_cache_find(const mg_lock_table *t, int member, uint64_t name, uint8_t use)
 {
-	mg_cache_entry *entry = *link_to(t, member, op->key);
-	mg_seqno   *released = &t->released[mg_lock_hash(t, MG_LOCK_ROW, op->key) % MG_RELEASED_KEYS];
+	mg_cache_entry *e = mg_cache_chain(t, name);
 
-	if (entry == NULL || entry->key != op->key || !entry->is_recalled)
-		return;
-	if (entry->key == entry->table)
-		released = &mg_table_state_of(t, entry->table)->released;
-	*released = mg_max_seqno(*released, op->value);
-	t->released_any = mg_max_seqno(t->released_any, op->value);
-	MG_ASSERT(mg_table_state_of(t, entry->table)->n_kept[member] > 0);
-	mg_table_state_of(t, entry->table)->n_kept[member]--;
-	*entry = (mg_cache_entry) {.next = entry->next,.member = entry->member};
-	t->changed = true;
+	while (e != NULL && (e->name != name || e->member != member || e->use != use))
+		e = e->chain;
+	return e;
 }
 
-void
-mg_cache_drop(mg_lock_table *t, int member)
+mg_cache_entry *
+mg_cache_enter(mg_lock_table *t, int member, const mg_lock_op *lock, int level)
 {
-	for (uint32_t i = 0; t->members[member].n_entries > 0; i++)
+	uint64_t	name = mg_scope_name(lock, level);
+	uint8_t		use = (uint8_t) mg_scope_use_of(lock->mode);
+	mg_cache_entry *entry = mg_cache_find(t, member, name, use);
+
+	MG_ASSERT(name != 0);
+	if (entry == NULL)
 	{
-		mg_cache_entry **link = &t->cache[i];
-		mg_cache_entry *entry;
-
-		while ((entry = *link) != NULL && entry->member != member)
-			link = &entry->next;
-		if (entry == NULL)
-			continue;
-		mg_table_state_of(t, entry->table)->n_kept[member] = 0;
-		t->members[member].n_entries--;
-		*link = entry->next;
-		mg_free(entry);
+		if (++t->cache.n_entries > t->cache.n_buckets / 2)
+			grow_buckets(t);
+		entry = mg_alloc(sizeof(mg_cache_entry));
+		entry->name = name;
+		entry->member = (uint8_t) member;
+		entry->use = use;
+		entry->level = (uint8_t) level;
+		entry->queue = MG_QUEUE_NONE;
+		entry->table_index = (uint16_t) mg_table_index(lock->table);
+		add_to_bucket(t, entry);
 	}
+	if (entry->kept == 0)
+		move_to(&t->cache, entry, MG_QUEUE_CANDIDATES);
+	return entry;
+}
+
+static void
+free_if_unused(mg_lock_table *t, mg_cache_entry *entry)
+{
+	mg_cache_entry **link = bucket_of(t, entry->name);
+
+	if (entry->kept != 0 || entry->queue != MG_QUEUE_NONE || entry->inner.n > 0)
+		return;
+	while (*link != entry)
+		link = &(*link)->chain;
+	*link = entry->chain;
+	MG_ASSERT(t->cache.n_entries > 0);
+	t->cache.n_entries--;
+	mg_free(entry);
 }
 
 /* ---- keeping ---- */
 
-/* Returns NULL while the entry is being recalled, or is kept for another key. */
-static mg_cache_entry *
-enter(mg_lock_table *t, int member, uint64_t key, uint64_t table)
+void
+mg_cache_remind(mg_lock_table *t, const mg_cache_entry *entry)
 {
-	mg_cache_entry **link = link_to(t, member, key);
-	mg_cache_entry *entry = *link;
-
-	if (entry == NULL)
-	{
-		entry = *link = mg_alloc(sizeof(mg_cache_entry));
-		t->members[member].n_entries++;
-	}
-	if (entry->key == key && entry->used != 0)
-		return entry->is_recalled ? NULL : entry;
-	if (entry->kept != 0)
-	{
-		if (++entry->misses >= MISSES_MAX)
-			recall(t, entry);
-		return NULL;
-	}
-	*entry = (mg_cache_entry) {entry->next, key, table,.member = (uint8_t) member};
-	return entry;
-}
-
-/* Does another member hold or await the object in one of these modes? */
-static bool
-is_wanted(const mg_lock_object *object, int member, uint16_t modes)
-{
-	for (const mg_lock *l = object != NULL ? object->first : NULL; l != NULL; l = l->next)
-		if (l->locker->member != member && (modes >> l->op.mode & 1) != 0)
-			return true;
-	return false;
-}
-
-static void
-keep(mg_lock_table *t, mg_cache_entry *entry, uint8_t mode, mg_seqno after)
-{
-	if (entry == NULL || mg_lock_is_covered(mode, entry->kept))
-		return;
-	MG_ASSERT(t->members[entry->member].live && !entry->is_recalled);
-	mg_table_state_of(t, entry->table)->n_kept[entry->member] += entry->kept == 0;
-	entry->kept |= mg_lock_conflicts(mode);
-	entry->used |= entry->kept;
+	MG_ASSERT(t->members[entry->member].live && entry->kept != 0 && !entry->is_recalled);
 	t->send(t->arg, entry->member, &(mg_lock_op) {
-		.type = MG_LOCK_KEEP,.key = entry->key,.tag = entry->kept,.value = after
+		.type = MG_LOCK_KEEP,.mode = entry->use,.key = entry->name,.tag = entry->kept,
+		.value = entry->after
 	});
 }
 
-/*
- * Members that keep rows send no requests, so a streak does not prove that they are idle.  They
- * lose their rows only to a streak that has cost more than getting all of them back would.
- */
-static void
-consider_table(mg_lock_table *t, mg_table_state *state)
+void
+mg_cache_keep(mg_lock_table *t, mg_cache_entry *entry, const mg_lock_op *lock,
+			  mg_cache_queue queue, mg_seqno after)
 {
-	uint32_t	n_kept = 0;
-
-	for (int member = 0; member < MG_LOCK_MEMBERS; member++)
-		n_kept += state->n_kept[member];
-	if (n_kept == state->n_kept[state->member])
+	for (int level = 0; level < entry->level; level++)
 	{
-		if ((state->credit >= 0 || state->streak >= MG_LONG_STREAK) &&
-			!is_wanted(mg_lock_object_find(t, MG_LOCK_TABLE, state->table), state->member,
-					   mg_lock_conflicts(MG_LOCK_EXCLUSIVE)))
-			keep(t, enter(t, state->member, state->table, state->table), MG_LOCK_ACCESS_EXCLUSIVE,
-				 t->released_any);
+		if (entry->kept == 0 && mg_scope_name(lock, level) != 0)
+		{
+			entry->outer[level] = mg_cache_enter(t, entry->member, lock, level);
+			list_append(&entry->outer[level]->inner, entry, level);
+		}
+		if (entry->outer[level] != NULL)
+			entry->outer[level]->kept_inside |= mg_lock_conflicts(lock->mode);
 	}
-	else if (state->streak >= MG_LONG_STREAK + STREAK_PER_ROW * n_kept)
+	t->cache.n_prefixes += entry->kept == 0 && entry->level == MG_SCOPE_PREFIX;
+	entry->wanted = 0;
+	entry->kept |= mg_lock_conflicts(lock->mode);
+	entry->mode = lock->mode;
+	entry->after = mg_max_seqno(entry->after, after);
+	move_to(&t->cache, entry, queue);
+	mg_cache_remind(t, entry);
+}
+
+/* ---- recalling ---- */
+
+void
+mg_cache_recall(mg_lock_table *t, mg_cache_entry *entry)
+{
+	MG_ASSERT(entry->kept != 0);
+	if (entry->is_recalled)
+		return;
+	entry->is_recalled = true;
+	move_to(&t->cache, entry, MG_QUEUE_NONE);
+	t->send(t->arg, entry->member, &(mg_lock_op) {
+		.type = MG_LOCK_RECALL,.mode = entry->use,.key = entry->name
+	});
+}
+
+/* This also drops the modes of scopes that have been returned from "kept_inside". */
+void
+mg_cache_recall_inside(mg_lock_table *t, mg_cache_entry *entry, uint8_t mode)
+{
+	entry->kept_inside = 0;
+	for (mg_cache_entry *e = entry->inner.first; e != NULL; e = e->links[entry->level].next)
 	{
-		state->streak = 0;
-		for (uint32_t i = 0; i < MG_LOCK_CACHE_SIZE; i++)
-			for (mg_cache_entry *e = t->cache[i]; e != NULL; e = e->next)
-				if (e->member != state->member && mg_table_state_of(t, e->table) == state)
-					recall(t, e);
+		entry->kept_inside |= e->kept;
+		if (mg_lock_is_excluded(mode, e->kept))
+			mg_cache_recall(t, e);
 	}
 }
 
 void
-mg_cache_note_use(mg_lock_table *t, const mg_lock *lock, mg_seqno after)
+mg_cache_recall_prefixes(mg_lock_table *t)
 {
-	const mg_lock_op *op = &lock->op;
-	int			member = lock->locker->member;
-	mg_table_state *state = mg_table_state_of(t, op->table);
-	mg_cache_entry *entry = *link_to(t, member, op->table);
+	for (size_t i = 0; i < t->cache.n_buckets; i++)
+		for (mg_cache_entry *e = t->cache.buckets[i]; e != NULL; e = e->chain)
+			if (e->level == MG_SCOPE_PREFIX && e->kept != 0)
+				mg_cache_recall(t, e);
+}
 
-	if (op->kind != MG_LOCK_ROW || op->table == MG_LOCK_DEFINITIONS || !t->plain_open ||
-		(entry != NULL && entry->key == op->table))
-		return;
-	state->streak = state->table == op->table && state->member == member ? state->streak + 1 : 1;
-	state->table = op->table;
-	state->member = member;
-	if (state->streak % MG_STREAK == 0)
-		consider_table(t, state);
-
-	/* A claim has cost no round trip.  A lock with the table's key would pass for all its rows. */
-	if (op->type == MG_LOCK_CLAIM || op->key == op->table ||
-		(entry = enter(t, member, op->key, op->table)) == NULL ||
-		is_wanted(lock->object, member, mg_lock_conflicts(op->mode)))
-		return;
-	if (mg_lock_is_covered(op->mode, entry->used))
+void
+mg_cache_return(mg_lock_table *t, mg_cache_entry *entry)
+{
+	MG_ASSERT(entry->is_recalled && entry->queue == MG_QUEUE_NONE);
+	for (int level = 0; level < entry->level; level++)
 	{
-		add_credit(state, 1);
-		if (state->credit > 0)
-			keep(t, entry, op->mode, after);
+		mg_cache_entry *outer = entry->outer[level];
+
+		if (outer == NULL)
+			continue;
+		entry->outer[level] = NULL;
+		list_remove(&outer->inner, entry, level);
+		if (outer->inner.n == 0)
+			outer->kept_inside = 0;
+		free_if_unused(t, outer);
 	}
-	entry->used |= mg_lock_conflicts(op->mode);
+	t->cache.n_prefixes -= entry->level == MG_SCOPE_PREFIX;
+	entry->kept = 0;
+	entry->score = 0;
+	entry->is_recalled = false;
+	free_if_unused(t, entry);
+}
+
+static void
+evict(mg_lock_table *t, mg_cache_entry *entry)
+{
+	if (entry->kept != 0)
+		mg_cache_recall(t, entry);
+	else
+	{
+		move_to(&t->cache, entry, MG_QUEUE_NONE);
+		free_if_unused(t, entry);
+	}
+}
+
+void
+mg_cache_trim(mg_lock_table *t, int member)
+{
+	for (int queue = 0; queue < MG_QUEUES; queue++)
+	{
+		const mg_cache_list *list = &t->cache.queues[member][queue];
+
+		if (list->n <= queue_limits[queue])
+			continue;
+		while (list->n > queue_limits[queue] - EVICTION_BATCH)
+			evict(t, list->first);
+	}
+}
+
+/* An entry refers only to entries of its own member, so no list needs repair. */
+void
+mg_cache_drop(mg_lock_table *t, int member)
+{
+	for (size_t i = 0; i < t->cache.n_buckets && t->cache.n_entries > 0; i++)
+		for (mg_cache_entry **link = &t->cache.buckets[i], *e; (e = *link) != NULL;)
+		{
+			if (e->member != member)
+			{
+				link = &e->chain;
+				continue;
+			}
+			t->cache.n_prefixes -= e->kept != 0 && e->level == MG_SCOPE_PREFIX;
+			t->cache.n_entries--;
+			*link = e->chain;
+			mg_free(e);
+		}
+	memset(t->cache.queues[member], 0, sizeof(t->cache.queues[member]));
 }

@@ -47,12 +47,17 @@ mg_lock_channel_is_due(mg_lock_channel *c, int64_t now_us, int64_t heartbeat_us)
 }
 
 bool
-mg_lock_channel_has_only_releases(const mg_lock_channel *c)
+mg_lock_channel_can_wait(const mg_lock_channel *c)
 {
 	for (uint64_t i = c->sent; i < queued(c); i++)
-		if (c->out.at[c->head + (i - c->acked)].type != MG_LOCK_RELEASE)
+	{
+		uint8_t		type = c->out.at[c->head + (i - c->acked)].type;
+
+		if (type != MG_LOCK_CLAIM && type != MG_LOCK_RELEASE && type != MG_LOCK_KEEP &&
+			type != MG_LOCK_FILL)
 			return false;
-	return !c->due && c->sent < queued(c);
+	}
+	return !c->due && c->sent < queued(c) && c->received - c->received_told < ACK_EVERY;
 }
 
 void

@@ -47,7 +47,9 @@ extern void mg_lock_channel_put(mg_lock_channel *c, const mg_lock_op *op);
 
 /* Is there anything to send?  Also schedules the repetition of lost operations. */
 extern bool mg_lock_channel_is_due(mg_lock_channel *c, int64_t now_us, int64_t heartbeat_us);
-extern bool mg_lock_channel_has_only_releases(const mg_lock_channel *c);
+
+/* Can all unsent operations wait for another frame?  CLAIM, RELEASE, KEEP and FILL can. */
+extern bool mg_lock_channel_can_wait(const mg_lock_channel *c);
 extern void mg_lock_channel_write(mg_lock_channel *c, const mg_lock_header *h, mg_buf *to);
 
 extern bool mg_lock_header_read(mg_reader *r, mg_lock_header *h) MG_MUST_USE;

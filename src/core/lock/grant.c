@@ -37,35 +37,34 @@ are_all_probed(mg_lock_table *t, uint64_t since)
 
 /* ---- requests ---- */
 
-/* Recalls the rest of the request too, so that it takes one round trip. */
+/* Asks the keepers for the rest of the request too, so that it takes one round trip. */
 static bool
-awaits_recall(mg_lock_table *t, const mg_locker *locker)
+awaits_keepers(mg_lock_table *t, const mg_locker *locker)
 {
-	if (!mg_cache_recall_for(t, locker->locks[locker->n_granted]))
+	if (mg_keep_visit(t, locker->locks[locker->n_granted]))
 		return false;
-	for (uint32_t i = locker->n_granted + 1; i < locker->n; i++)
-		(void) mg_cache_recall_for(t, locker->locks[i]);
+	for (uint32_t i = locker->n_granted + 1; i < locker->n && !locker->locks[i]->has_visited; i++)
+		(void) mg_keep_visit(t, locker->locks[i]);
 	return true;
 }
 
-static mg_seqno
-released_at(mg_lock_table *t, const mg_lock_op *op)
+static bool
+wants_current(const mg_lock_op *op)
 {
-	mg_seqno	seqno = t->released_floor;
-	uint64_t	hash = mg_lock_hash(t, op->kind, op->key);
+	return op->kind == MG_LOCK_ROW && (op->flags & MG_LOCK_CURRENT) != 0;
+}
 
-	if (mg_lock_is_strong(op))
-		return t->released_any;
-	if (!mg_lock_is_fenced(op->kind))
-		seqno = mg_max_seqno(seqno, mg_table_state_of(t, op->table)->released);
-	if (op->kind == MG_LOCK_TABLE)
+/* Returns the seqno that the holder must have committed.  TRUNCATE writes the table's key. */
+static mg_seqno
+granted_at(mg_lock_table *t, const mg_lock_op *op)
+{
+	mg_seqno	seqno = mg_lock_released_at(t, op);
+
+	if (!wants_current(op))
 		return seqno;
-
-	/* A compatible holder could as well be running still, so its commit is not awaited. */
-	for (int mode = 0; mode <= MG_LOCK_ACCESS_EXCLUSIVE; mode++)
-		if (mode == 0 || mg_lock_modes_conflict(op->mode, (uint8_t) mode))
-			seqno = mg_max_seqno(seqno, t->released[(hash + mode) % MG_RELEASED_KEYS]);
-	return seqno;
+	seqno = mg_max_seqno(seqno, t->written_floor);
+	seqno = mg_max_seqno(seqno, *mg_row_written(t, op->table));
+	return mg_max_seqno(seqno, *mg_row_written(t, op->key));
 }
 
 static void
@@ -89,7 +88,7 @@ advance(mg_lock_table *t, mg_locker *locker)
 			return;
 		if (lock->object == NULL)
 			mg_lock_enqueue(t, lock);
-		if (awaits_recall(t, locker) ||
+		if (awaits_keepers(t, locker) ||
 			(mg_lock_is_strong(&lock->op) && !are_all_probed(t, lock->since)))
 			return;
 		blocker = mg_lock_blocker(lock);
@@ -101,18 +100,23 @@ advance(mg_lock_table *t, mg_locker *locker)
 		{
 			bool		nowait = (lock->op.flags & MG_LOCK_NOWAIT) != 0;
 
-			if (is_refused || (nowait && is_probed(t, blocker->locker->member, locker->since)))
+			/* No client sees the denial of MG_LOCK_CURRENT, so it needs no probe. */
+			if (is_refused || wants_current(&lock->op) ||
+				(nowait && is_probed(t, blocker->locker->member, locker->since)))
 				mg_locker_deny(t, locker, MG_LOCK_BUSY);
 			else if (!nowait && mg_lock_is_mutual_upgrade(lock))
 				mg_locker_deny(t, locker, MG_LOCK_DEADLOCK);
 			return;
 		}
 		lock->granted = true;
-		locker->after = mg_max_seqno(locker->after, released_at(t, &lock->op));
-		mg_cache_note_use(t, lock, locker->after);
+		locker->after = mg_max_seqno(locker->after, granted_at(t, &lock->op));
+		mg_keep_note_use(t, lock);
 	}
 	grant.tag = locker->locks[locker->n - 1]->op.tag;
 	grant.value = locker->after;
+	grant.key = locker->visits;
+	if (t->is_confirmed && wants_current(&locker->locks[locker->n - 1]->op))
+		grant.flags = MG_LOCK_CURRENT;
 	mg_locker_stop_waiting(t, locker);
 	t->send(t->arg, locker->member, &grant);
 }
@@ -154,6 +158,12 @@ answer_list(mg_lock_table *t, int to)
 	end.value = n > MG_LOCK_LIST_MAX ? n - MG_LOCK_LIST_MAX : 0;
 	t->members[to].list_since = 0;
 	t->send(t->arg, to, &end);
+}
+
+void
+mg_lock_table_confirm(mg_lock_table *t, bool is_confirmed)
+{
+	t->is_confirmed = is_confirmed;
 }
 
 void

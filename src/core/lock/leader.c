@@ -146,7 +146,9 @@ open_session(mg_node *node, session *s, uint64_t incarnation)
 	s->incarnation = incarnation;
 	s->ping_us = s->accepted_us = 0;
 	mg_lock_channel_reset(&s->channel, ++leader->last_session);
-	mg_lock_table_admit(leader->table, number_of(node, s), s->id);
+	mg_lock_table_admit(leader->table, number_of(node, s), s->id,
+						s->id != node->self &&
+						!node->peers[mg_peer_of_member(node, s->id)].runs_1_5);
 }
 
 static void
@@ -246,6 +248,8 @@ mg_locks_check_order(mg_node *node, mg_member_id origin, uint8_t flags, const ui
 
 	if (is_current(node) && is_valid && (o.ws.header.flags & MG_WS_STATEMENT) != 0)
 		leader->last_ddl = node->ordered + 1;
+	if (is_current(node) && leader->table != NULL)
+		mg_lock_table_note_order(leader->table, is_valid ? &o.ws : NULL, node->ordered + 1);
 	if ((flags & MG_ENTRY_UNLOCKED) == 0)
 		return flags;
 
@@ -311,7 +315,10 @@ mg_lock_leader_receive(mg_node *node, mg_member_id from, mg_reader *r)
 	if (s == NULL || !mg_lock_header_read(r, &h))
 		return;
 	if (leader->table == NULL)
+	{
 		leader->table = mg_lock_table_new(mg_mix64(node->config.incarnation), send_op, leader);
+		mg_lock_table_note_order(leader->table, NULL, node->ordered);
+	}
 	if (h.session == 0 || h.session != s->channel.session || h.incarnation != s->incarnation)
 		return;
 	if ((int64_t) h.echo_us > s->echoed_us && (int64_t) h.echo_us <= node->now_us)
@@ -392,6 +399,16 @@ send_message(mg_node *node, session *s, mg_buf *to_self)
 	}
 }
 
+/* Nobody waits for a KEEP or a FILL, so they travel with another frame or the next heartbeat. */
+static bool
+delays_message(const mg_node *node, const session *s)
+{
+	return s->id != node->self && node->out_all.len == 0 &&
+		node->peers[mg_peer_of_member(node, s->id)].out.len == 0 &&
+		node->now_us - s->channel.sent_us < mg_fence_heartbeat_us(node) &&
+		mg_lock_channel_can_wait(&s->channel);
+}
+
 void
 mg_lock_leader_round(mg_node *node, mg_buf *to_self)
 {
@@ -418,12 +435,15 @@ mg_lock_leader_round(mg_node *node, mg_buf *to_self)
 	if (leader->table == NULL)
 		return;
 	confirm_leadership(node);
+	mg_lock_table_confirm(leader->table,
+						  node->now_us - leader->confirmed_us < node->config.suspect_us / 2);
 	if (!opens_soon)
 		mg_lock_table_deny_fenced(leader->table);
 	mg_lock_table_run(leader->table, plain_open, fenced_open);
 	for (session *s = leader->sessions; s < leader->sessions + MG_LOCK_MEMBERS; s++)
 		if (s->channel.session != 0 &&
-			mg_lock_channel_is_due(&s->channel, node->now_us, mg_fence_heartbeat_us(node)))
+			mg_lock_channel_is_due(&s->channel, node->now_us, mg_fence_heartbeat_us(node)) &&
+			!delays_message(node, s))
 			send_message(node, s, to_self);
 }
 

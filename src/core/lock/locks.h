@@ -2,8 +2,8 @@
  * core/lock/locks.h - cluster-wide locks, granted by the leader outside the log.
  *
  * The owner passes operations (op.h) in MG_IN_LOCKS and gets answers in MG_FX_LOCKS.  It must
- * answer RECALL, RESET and PROBE in order, except that a RECALL may overtake a PROBE.  The service
- * is dormant until its first use.
+ * answer RECALL, HOLE, RESET and PROBE in order, except that the first two may overtake a PROBE.
+ * The service is dormant until its first use.
  *
  * Each member remembers its own locks, and claims them from a new leader.  Row and table locks
  * only prevent failures of certification, so the leader drops those of a member that it does not

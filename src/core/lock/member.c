@@ -121,6 +121,7 @@ take_own(mg_node *node, mg_lock_op *op)
 			mg_lock_channel_put(&locks->channel, op);
 			break;
 		case MG_LOCK_RETURN:
+		case MG_LOCK_OPENED:
 		case MG_LOCK_PROBED:
 			op->value = node->delivered;
 			if (locks->synced)	/* otherwise it answers an earlier session */
@@ -219,7 +220,7 @@ receive_from_leader(mg_node *node, mg_reader *r)
 	mg_lock_channel_open(&locks->channel, r, node->now_us);
 	while (mg_lock_channel_next(&locks->channel, r, &op))
 	{
-		if (op.type < MG_LOCK_GRANT || op.type == MG_LOCK_RESET)
+		if (op.type < MG_LOCK_GRANT || op.type == MG_LOCK_RESET || op.type == MG_LOCK_OPENED)
 			r->bad = true;
 		else if ((op.type != MG_LOCK_GRANT && op.type != MG_LOCK_DENY) || take_answer(locks, &op))
 			mg_lock_op_encode(&locks->to_owner, &op);
@@ -288,13 +289,13 @@ mg_locks_put_leave_request(mg_node *node, int i)
 
 /* ---- a round ---- */
 
-/* Releases wait briefly for a frame that goes to the leader, peer i, in any case. */
+/* Claims and releases wait briefly for a frame that goes to the leader, peer i, in any case. */
 static bool
 delays_releases(mg_node *node, int i)
 {
 	if (node->leading || node->out_all.len > 0 || node->peers[i].out.len > 0 || node->ack_due ||
 		(node->ack_urgent >> i & 1) != 0 ||
-		!mg_lock_channel_has_only_releases(&node->locks.channel))
+		!mg_lock_channel_can_wait(&node->locks.channel))
 		return false;
 	if (node->locks.release_us == 0)
 		node->locks.release_us = node->now_us + MG_ACK_LAZY_US;

@@ -43,6 +43,8 @@ mg_lock_op_encode(mg_buf *to, const mg_lock_op *op)
 	mg_store_u64(bytes + 20, op->key);
 	mg_store_u64(bytes + 28, op->table);
 	mg_store_u64(bytes + 36, op->value);
+	if (mg_lock_op_is_lock(op))
+		mg_store_u32(bytes + 40, op->prefix);
 	mg_buf_put(to, bytes, sizeof(bytes));
 }
 
@@ -62,7 +64,8 @@ mg_lock_op_decode(mg_reader *r, mg_lock_op *op)
 	op->tag = mg_load_u64(bytes + 12);
 	op->key = mg_load_u64(bytes + 20);
 	op->table = mg_load_u64(bytes + 28);
-	op->value = mg_load_u64(bytes + 36);
+	op->value = mg_lock_op_is_lock(op) ? mg_load_u32(bytes + 36) : mg_load_u64(bytes + 36);
+	op->prefix = mg_lock_op_is_lock(op) ? mg_load_u32(bytes + 40) : 0;
 	if (op->type == 0 || op->type >= MG_LOCK_OP_COUNT || op->kind > MG_LOCK_ADVISORY_PAIR ||
 		op->mode > MG_LOCK_ACCESS_EXCLUSIVE || op->slot >= MG_LOCK_SLOTS_MAX)
 		r->bad = true;

@@ -3,6 +3,8 @@
  *
  * The same records pass from a node's owner to its core, from there to the leader, and back.  On
  * the wire, an operation has MG_LOCK_OP_BYTES: the fields below in their order, little-endian.
+ * The exception is "prefix".  It is the high half of "value" in ACQUIRE and CLAIM, which a leader
+ * of release 1.4 ignores.
  */
 #ifndef MG_CORE_LOCK_OP_H
 #define MG_CORE_LOCK_OP_H
@@ -16,7 +18,6 @@
 #define MG_LOCKS_RESERVE	(1u << 13)	/* of these, not available for rows */
 #define MG_LOCK_LIST_MAX	10000
 #define MG_TABLE_STATES		1024
-#define MG_LOCK_CACHE_SIZE	32768		/* rows and tables that one member can keep */
 
 /* PostgreSQL's table lock modes, with its numbers and conflicts */
 typedef enum mg_lock_mode
@@ -52,6 +53,12 @@ typedef enum mg_lock_kind
 									 * in a table lock: an escalation */
 #define MG_LOCK_BARRIER		0x40	/* waits only for the present holders, and blocks nobody */
 
+/* Row locks reuse two flags that release 1.4 ignores in them. */
+#define MG_LOCK_NEW			MG_LOCK_SOFT	/* the row is being inserted, and is not kept yet */
+#define MG_LOCK_CURRENT		MG_LOCK_UNFENCED	/* with NOWAIT: the grant should cover DDL and all
+												 * writes of the row, even those without a lock.
+												 * A GRANT has this flag if it does */
+
 typedef enum mg_lock_denial
 {
 	MG_LOCK_BUSY = 1,
@@ -73,24 +80,32 @@ typedef enum mg_lock_op_type
 								 * "value" is 1 if the slot keeps some DDL from finishing */
 	MG_LOCK_AWAITS_DDL,			/* this slot waits, possibly through local locks, for DDL or its
 								 * steps on other nodes */
-	MG_LOCK_RETURN,				/* answers RECALL, after the claims under "key" */
+	MG_LOCK_RETURN,				/* answers RECALL, after the claims under "key"; "pid" counts the
+								 * scope's hits */
 	MG_LOCK_SYNCED,				/* answers RESET with its "tag", after all claims */
 	MG_LOCK_PROBED,				/* answers PROBE with its "tag", after all earlier operations */
 	MG_LOCK_LIST,				/* asks for ENTRY operations */
 
 	/* From the leader.  A "value" in GRANT or KEEP is a seqno that must be committed first. */
-	MG_LOCK_GRANT,				/* the request whose last tag is "tag" */
+	MG_LOCK_GRANT,				/* the request whose last tag is "tag"; "key" is 0, or the
+								 * mg_scope_mark() for which it would be refused if unlocked */
 	MG_LOCK_DENY,				/* the same; "value" is an mg_lock_denial.  RELEASE must follow */
-	MG_LOCK_KEEP,				/* the row "key", or any row of that table, needs no request in
-								 * the modes that "tag" covers */
-	MG_LOCK_RECALL,				/* ends that for "key" */
-	MG_LOCK_RESET,				/* voids all KEEP and STRONG operations, and an open LIST */
+	MG_LOCK_KEEP,				/* the scope "key" needs no request in the modes that "tag"
+								 * covers; "mode" is an mg_scope_use */
+	MG_LOCK_RECALL,				/* ends that for "key" and "mode" */
+	MG_LOCK_RESET,				/* voids each KEEP, HOLE and STRONG, and an open LIST */
 	MG_LOCK_PROBE,
 	MG_LOCK_STRONG,				/* "value": the strong modes held or awaited on tables with the
 								 * index of "table", one bit each; "tag": a seqno as in GRANT */
 	MG_LOCK_ENTRY,				/* for the LIST with this "tag": a lock of the member in the low
 								 * half of "value"; the high half is the lock's own "value" */
 	MG_LOCK_LISTED,				/* ends that list; "value" is the number of omitted locks */
+
+	/* Only between nodes that send MG_FRAME_1_5 */
+	MG_LOCK_HOLE,				/* the row "key" needs a request, although the member keeps the
+								 * scope "table" for the use "mode" */
+	MG_LOCK_FILL,				/* ends one HOLE at "key"; "value" is a seqno as in GRANT */
+	MG_LOCK_OPENED,				/* toward the leader: answers HOLE, as RETURN answers RECALL */
 	MG_LOCK_OP_COUNT
 } mg_lock_op_type;
 
@@ -102,6 +117,7 @@ typedef struct mg_lock_op
 	uint8_t		flags;
 	uint32_t	slot;			/* the session, within its node */
 	uint32_t	pid;			/* for display */
+	uint32_t	prefix;			/* of a row: a hash of its key's first column, or 0 (scope.h) */
 	uint64_t	tag;			/* grows with each lock of the slot */
 	uint64_t	key;
 	uint64_t	table;
@@ -134,6 +150,12 @@ static inline bool
 mg_lock_modes_conflict(uint8_t a, uint8_t b)
 {
 	return (mg_lock_conflicts(a) >> b & 1) != 0;
+}
+
+static inline bool
+mg_lock_is_excluded(uint8_t mode, uint64_t excluded)
+{
+	return (excluded >> mode & 1) != 0;
 }
 
 /* Is this mode safe while no other member has any of the "excluded" ones? */
@@ -171,6 +193,12 @@ mg_lock_is_escalation(const mg_lock_op *op)
 	return mg_lock_is_strong(op) && (op->flags & MG_LOCK_SOFT) != 0;
 }
 
+static inline bool
+mg_lock_op_is_lock(const mg_lock_op *op)
+{
+	return op->type == MG_LOCK_ACQUIRE || op->type == MG_LOCK_CLAIM;
+}
+
 /* Does this RELEASE or UNLOCK end the granted lock? */
 extern bool mg_lock_op_ends(const mg_lock_op *op, const mg_lock_op *lock);
 
@@ -179,13 +207,6 @@ static inline bool
 mg_lock_is_fenced(uint8_t kind)
 {
 	return kind == MG_LOCK_ADVISORY || kind == MG_LOCK_ADVISORY_PAIR;
-}
-
-/* A member keeps at most one key with each index. */
-static inline uint32_t
-mg_lock_cache_index(uint64_t key)
-{
-	return (uint32_t) (mg_mix64(key) % MG_LOCK_CACHE_SIZE);
 }
 
 /* Tables with the same index share their strong modes and statistics. */

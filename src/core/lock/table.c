@@ -101,6 +101,7 @@ free_lock(mg_lock_table *t, mg_lock *lock)
 
 	MG_ASSERT(t->members[lock->locker->member].n_locks > 0);
 	t->members[lock->locker->member].n_locks--;
+	mg_hole_fill(t, lock);
 	if (object != NULL)
 	{
 		*(lock->prev != NULL ? &lock->prev->next : &object->first) = lock->next;
@@ -149,7 +150,7 @@ start_waiting(mg_lock_table *t, mg_locker *locker)
 	MG_ASSERT(!locker->waits && locker->n_granted < locker->n);
 	locker->waits = true;
 	locker->since = ++t->clock;
-	locker->after = 0;
+	locker->after = locker->visits = 0;
 	locker->passes_queue = locker->delays_ddl = false;
 	locker->prev = t->last_waiting;
 	locker->next = NULL;
@@ -201,14 +202,17 @@ add_lock(mg_lock_table *t, mg_locker *locker, const mg_lock_op *op)
 	lock = locker->locks[locker->n++] = mg_alloc(sizeof(mg_lock));
 	lock->op = *op;
 	lock->locker = locker;
+	lock->request = locker->request != 0 ? locker->request : ++t->clock;
+	locker->request = (op->flags & MG_LOCK_LAST) != 0 ? 0 : lock->request;
 	t->members[locker->member].n_locks++;
 	if (op->type == MG_LOCK_CLAIM)
 	{
 		mg_lock_enqueue(t, lock);
 		lock->granted = true;
 		locker->n_granted++;
-		if (!mg_cache_recall_for(t, lock))
-			mg_cache_note_use(t, lock, 0);
+		(void) mg_keep_visit(t, lock);
+		if ((op->flags & MG_LOCK_NEW) != 0)
+			mg_keep_note_use(t, lock);
 	}
 	else if ((op->flags & MG_LOCK_LAST) != 0)
 		start_waiting(t, locker);
@@ -309,7 +313,10 @@ mg_lock_table_take(mg_lock_table *t, int member, const mg_lock_op *op)
 				mg_locker_deny(t, locker, MG_LOCK_DEADLOCK);
 			return true;
 		case MG_LOCK_RETURN:
-			mg_cache_take_return(t, member, op);
+			mg_keep_take_return(t, member, op);
+			return true;
+		case MG_LOCK_OPENED:
+			mg_keep_take_opened(t, member, op);
 			return true;
 		case MG_LOCK_SYNCED:
 			raise_floor(t, op->value);
@@ -334,6 +341,7 @@ mg_lock_table_drop(mg_lock_table *t, int member, bool keep_fenced, mg_seqno seqn
 	mg_lock_member *m = &t->members[member];
 
 	m->live = false;
+	t->members_1_4 &= ~(UINT32_C(1) << member);
 	m->list_since = 0;
 	raise_floor(t, seqno);
 	for (uint32_t slot = 0; slot < m->n_lockers; slot++)
@@ -363,14 +371,20 @@ mg_lock_table_deny_fenced(mg_lock_table *t)
 }
 
 void
-mg_lock_table_admit(mg_lock_table *t, int member, mg_member_id id)
+mg_lock_table_admit(mg_lock_table *t, int member, mg_member_id id, bool runs_1_4)
 {
 	mg_lock_member *m = &t->members[member];
 
 	MG_ASSERT(m->n_locks == 0);
 	m->id = id;
 	m->live = true;
-	m->probe_sent = m->probed = 0;
+	m->probe_sent = m->probed = m->opened = 0;
+	m->admitted = t->clock;
+	if (runs_1_4)
+	{
+		t->members_1_4 |= UINT32_C(1) << member;
+		mg_cache_recall_prefixes(t);
+	}
 	for (const mg_table_state *state = t->tables; state < t->tables + MG_TABLE_STATES; state++)
 		if (strong_modes(state) != 0)
 			announce_strong(t, member, state);
@@ -385,6 +399,7 @@ mg_lock_table_new(uint64_t seed, mg_lock_send send, void *arg)
 	t->send = send;
 	t->arg = arg;
 	grow_buckets(t);
+	mg_cache_init(&t->cache);
 	return t;
 }
 
@@ -405,6 +420,8 @@ mg_lock_table_free(mg_lock_table *t)
 		mg_free((void *) m->lockers);
 	}
 	MG_ASSERT(t->n_objects == 0 && t->first_waiting == NULL);
+	MG_ASSERT(t->cache.n_entries == 0 && t->cache.n_prefixes == 0);
+	mg_free((void *) t->cache.buckets);
 	mg_free((void *) t->buckets);
 	mg_free(t);
 }

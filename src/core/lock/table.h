@@ -5,9 +5,10 @@
  * Requests are granted in order of arrival.  As in PostgreSQL, a row lock that is compatible with
  * all holders passes the queue, and so does a session that already holds the key.
  *
- * A member keeps a row that it locks repeatedly, and a whole table whose rows it alone locks.  It
- * then takes those locks without asking.  When another member wants one, the leader recalls it, and
- * the member claims what its sessions hold.  Only these claims are locks in this table.
+ * A member keeps the scopes (scope.h) that mostly it alone uses, and locks their rows without
+ * asking.  When another member wants such a row, the leader recalls a kept row, or opens a hole in
+ * a kept table or prefix.  The keeper then claims what its sessions hold.  Only these claims are
+ * locks in this table.
  *
  * Weak table locks need no request either, unless a strong one is held or awaited.  A strong lock
  * is announced to all members, and is granted only when they have claimed their weak ones.  This
@@ -21,8 +22,8 @@
 #include "core/lock/op.h"
 
 #define MG_LOCK_MEMBERS		(2 * MG_MEMBERS_MAX)	/* former members stay for a while */
-#define MG_STREAK			16	/* consecutive row locks after which a member keeps the table */
-#define MG_LONG_STREAK		256 /* the same if its rows have been moving */
+#define MG_KEPT_SCOPES_MAX	32768	/* for each member ... */
+#define MG_KEPT_NEW_ROWS_MAX 8192	/* ... besides the rows that it has inserted */
 
 typedef struct mg_lock_table mg_lock_table;
 
@@ -32,8 +33,11 @@ typedef void (*mg_lock_send) (void *arg, int member, const mg_lock_op *op);
 extern mg_lock_table *mg_lock_table_new(uint64_t seed, mg_lock_send send, void *arg);
 extern void mg_lock_table_free(mg_lock_table *t);
 
-/* The member starts a session, and has no locks until it claims them. */
-extern void mg_lock_table_admit(mg_lock_table *t, int member, mg_member_id id);
+/*
+ * The member starts a session, and has no locks until it claims them.  A member of release 1.4
+ * keeps nothing.  It names no prefixes either, so none are kept while it has a session.
+ */
+extern void mg_lock_table_admit(mg_lock_table *t, int member, mg_member_id id, bool runs_1_4);
 
 /*
  * Ends the member's session with its requests, cache and locks, except its granted fenced locks
@@ -50,10 +54,16 @@ extern void mg_lock_table_deny_fenced(mg_lock_table *t);
 extern bool mg_lock_table_take(mg_lock_table *t, int member, const mg_lock_op *op);
 
 /*
- * Returns false if another member may hold or await a lock that conflicts with a key of the
+ * Returns false if another member may hold, await or keep a lock that conflicts with a key of the
  * writeset.  Otherwise acts as if this member had locked the keys, and released them at "seqno".
  */
 extern bool mg_lock_table_pass(mg_lock_table *t, int member, const mg_writeset *ws, mg_seqno seqno);
+
+/* Notes an ordered writeset for MG_LOCK_CURRENT.  NULL stands for one that may write anything. */
+extern void mg_lock_table_note_order(mg_lock_table *t, const mg_writeset *ws, mg_seqno seqno);
+
+/* Says whether a quorum has followed this leader recently.  If not, no grant is current. */
+extern void mg_lock_table_confirm(mg_lock_table *t, bool is_confirmed);
 
 /* Answers all requests that can be answered.  A class of locks that is not open has to wait. */
 extern void mg_lock_table_run(mg_lock_table *t, bool plain_open, bool fenced_open);

@@ -4,14 +4,19 @@
 #ifndef MG_CORE_LOCK_TABLE_INT_H
 #define MG_CORE_LOCK_TABLE_INT_H
 
+#include "core/keytable.h"
+#include "core/lock/cache.h"
 #include "core/lock/table.h"
 
 #define MG_RELEASED_KEYS	65536
+#define MG_WRITTEN_KEYS		16384
 #define MG_LOCAL_BLOCKERS	4
 
 typedef struct mg_lock mg_lock;
 typedef struct mg_locker mg_locker;
-typedef struct mg_cache_entry mg_cache_entry;
+typedef struct mg_hole mg_hole;
+
+_Static_assert(MG_LOCK_MEMBERS <= 32, "a set of members is a word");
 
 /* A key that is held or awaited */
 typedef struct mg_lock_object
@@ -30,7 +35,10 @@ struct mg_lock
 	mg_lock_object *object;		/* NULL: an earlier lock of the request is not granted yet */
 	mg_lock    *prev;
 	mg_lock    *next;
+	mg_hole    *holes;
 	bool		granted;
+	bool		has_visited;	/* it has lowered the scores of other members */
+	uint64_t	request;		/* the same for all locks that were sent together */
 	uint64_t	since;			/* the table's clock when it entered the queue */
 };
 
@@ -43,6 +51,7 @@ struct mg_locker
 	uint32_t	n;
 	uint32_t	n_granted;
 	uint32_t	cap;
+	uint64_t	request;		/* of the next lock; 0: that begins a new one */
 
 	/* Its open request */
 	bool		waits;			/* the request is complete, and is in the table's list */
@@ -50,6 +59,7 @@ struct mg_locker
 	mg_locker  *next;
 	uint64_t	since;			/* the table's clock at its arrival */
 	mg_seqno	after;
+	uint64_t	visits;			/* for "key" in its GRANT */
 	bool		passes_queue;	/* to resolve a deadlock */
 	bool		delays_ddl;		/* as its last CHECK has said */
 	uint64_t	report;			/* number of its last complete list of BLOCKS */
@@ -68,7 +78,8 @@ typedef struct mg_lock_member
 {
 	mg_member_id id;
 	bool		live;			/* has a session */
-	uint32_t	n_entries;		/* in the table's "cache" */
+	uint64_t	admitted;		/* the table's clock at the start of that session */
+	uint64_t	opened;			/* the same at the last HOLE that it has answered */
 	mg_locker **lockers;		/* by slot */
 	uint32_t	n_lockers;
 	uint32_t	n_locks;
@@ -81,12 +92,9 @@ typedef struct mg_lock_member
 /* Shared by the tables with one index */
 typedef struct mg_table_state
 {
-	uint64_t	table;			/* of the last row lock ... */
-	int			member;
-	uint32_t	streak;			/* ... and how many such locks came in a row */
-	int			credit;			/* positive while rows stay on their members */
-	uint16_t	n_kept[MG_LOCK_MEMBERS];
-	mg_seqno	released;		/* covers kept tables and strong table locks */
+	int32_t		locality[MG_SCOPE_LEVELS];	/* negative while members share their scopes */
+	uint8_t		contests;		/* how often a scope was recalled for an overlapping one */
+	mg_seqno	released;		/* covers kept tables and prefixes, and strong table locks */
 	uint32_t	n_strong[MG_LOCK_ACCESS_EXCLUSIVE + 1]; /* held or awaited, by mode */
 	uint64_t	strong_table;	/* any table with this index */
 } mg_table_state;
@@ -100,6 +108,8 @@ struct mg_lock_table
 	bool		changed;		/* a waiting request may have become answerable */
 	bool		plain_open;
 	bool		fenced_open;
+	bool		is_confirmed;
+	uint32_t	members_1_4;	/* with a session, one bit each */
 
 	mg_lock_object **buckets;
 	size_t		n_buckets;		/* a power of two */
@@ -108,12 +118,16 @@ struct mg_lock_table
 	mg_locker  *last_waiting;
 	mg_lock_member members[MG_LOCK_MEMBERS];
 	mg_table_state tables[MG_TABLE_STATES];
-	mg_cache_entry *cache[MG_LOCK_CACHE_SIZE];
+	mg_cache	cache;
 
 	/* Seqnos that cover the commits of earlier holders */
 	mg_seqno	released_floor; /* of unknown keys */
 	mg_seqno	released_any;
 	mg_seqno	released[MG_RELEASED_KEYS]; /* by hash of the key, plus the mode if known */
+
+	/* Seqnos that cover all ordered writesets, for MG_LOCK_CURRENT */
+	mg_seqno	written_floor;
+	mg_seqno	written[MG_WRITTEN_KEYS];
 };
 
 static inline uint64_t
@@ -144,27 +158,92 @@ mg_lock_object_find(const mg_lock_table *t, uint8_t kind, uint64_t key)
 	return *mg_lock_object_link(t, kind, key);
 }
 
+/* Returns the seqno that covers the holders of a row whose modes are not known. */
+static inline mg_seqno *
+mg_row_released(mg_lock_table *t, uint64_t key)
+{
+	return &t->released[mg_lock_hash(t, MG_LOCK_ROW, key) % MG_RELEASED_KEYS];
+}
+
+static inline mg_seqno *
+mg_row_written(mg_lock_table *t, uint64_t key)
+{
+	return &t->written[mg_lock_hash(t, MG_LOCK_ROW, key) % MG_WRITTEN_KEYS];
+}
+
+/* Returns a seqno that covers the commits of the lock's earlier holders. */
+static inline mg_seqno
+mg_lock_released_at(mg_lock_table *t, const mg_lock_op *op)
+{
+	mg_seqno	seqno = t->released_floor;
+	uint64_t	hash = mg_lock_hash(t, op->kind, op->key);
+
+	if (mg_lock_is_strong(op))
+		return t->released_any;
+	if (!mg_lock_is_fenced(op->kind))
+		seqno = mg_max_seqno(seqno, mg_table_state_of(t, op->table)->released);
+	if (op->kind == MG_LOCK_TABLE)
+		return seqno;
+
+	/* A compatible holder could as well be running still, so its commit is not awaited. */
+	for (int mode = 0; mode <= MG_LOCK_ACCESS_EXCLUSIVE; mode++)
+		if (mode == 0 || mg_lock_modes_conflict(op->mode, (uint8_t) mode))
+			seqno = mg_max_seqno(seqno, t->released[(hash + mode) % MG_RELEASED_KEYS]);
+	return seqno;
+}
+
+/* Could the rows of this member lie in kept prefixes that it does not name? */
+static inline bool
+mg_lock_hides_prefixes(const mg_lock_table *t, int member)
+{
+	return (t->members_1_4 >> member & 1) != 0 && t->cache.n_prefixes > 0;
+}
+
+/* Does another member hold or await the object, which may be NULL, in a conflicting mode? */
+static inline bool
+mg_lock_is_wanted(const mg_lock_object *object, int member, uint8_t mode)
+{
+	for (const mg_lock *l = object != NULL ? object->first : NULL; l != NULL; l = l->next)
+		if (l->locker->member != member && mg_lock_modes_conflict(l->op.mode, mode))
+			return true;
+	return false;
+}
+
 /* ---- table.c ---- */
 extern void mg_lock_enqueue(mg_lock_table *t, mg_lock *lock);
 extern void mg_locker_stop_waiting(mg_lock_table *t, mg_locker *locker);
 extern void mg_locker_deny(mg_lock_table *t, mg_locker *locker, mg_lock_denial why);
 
-/* ---- cache.c ---- */
+/* ---- keep.c ---- */
 
 /*
- * Does another member keep this row in a conflicting mode, or this table?  If so, it is recalled.
- * The second function checks both for a lock.
+ * Takes the lock's row from the members that keep it in a conflicting mode.  Returns true when they
+ * have all reported their claims.  It may be called repeatedly, and for any kind of lock.
  */
-extern bool mg_cache_recall(mg_lock_table *t, int member, uint64_t key, uint8_t mode);
-extern bool mg_cache_recall_for(mg_lock_table *t, const mg_lock *lock);
+extern bool mg_keep_visit(mg_lock_table *t, mg_lock *lock);
+
+/* Lowers the score of an entry if another member's request in this mode conflicts with it. */
+extern void mg_keep_note_visit(mg_lock_table *t, mg_cache_entry *entry, uint8_t mode,
+							   uint64_t request);
+
+/* Raises the scores of a granted lock's scopes, and may let its member keep one. */
+extern void mg_keep_note_use(mg_lock_table *t, const mg_lock *lock);
+extern void mg_keep_take_return(mg_lock_table *t, int member, const mg_lock_op *op);
+extern void mg_keep_take_opened(mg_lock_table *t, int member, const mg_lock_op *op);
+
+/* ---- hole.c ---- */
+
+/* Opens a hole for the lock, unless it has one there.  Returns true if the keeper has answered. */
+extern bool mg_hole_open(mg_lock_table *t, mg_lock *lock, const mg_cache_entry *scope);
 
 /*
- * May let the member keep a lock that was granted with "after", or the table of a claim.
- * mg_cache_recall_for() must have returned false.
+ * Before a member keeps one of the scopes of "op" in its mode: opens holes for the conflicting
+ * locks of other members.  Returns false, and opens none, if there are too many locks to search.
  */
-extern void mg_cache_note_use(mg_lock_table *t, const mg_lock *lock, mg_seqno after);
-extern void mg_cache_take_return(mg_lock_table *t, int member, const mg_lock_op *op);
-extern void mg_cache_drop(mg_lock_table *t, int member);
+extern bool mg_hole_open_all(mg_lock_table *t, const mg_cache_entry *scope, const mg_lock_op *op);
+
+/* Fills the holes of a lock that ends.  Its release must have been noted. */
+extern void mg_hole_fill(mg_lock_table *t, mg_lock *lock);
 
 /* ---- deadlock.c ---- */
 

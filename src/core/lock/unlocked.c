@@ -1,39 +1,99 @@
 /*
- * core/lock/unlocked.c - checks a writeset whose rows were not locked; see table.h.
+ * core/lock/unlocked.c - compares writesets, whose rows may not be locked, with the lock table.
  */
 #include "core/lock/table_int.h"
 
-static bool
-is_locked_by_another(mg_lock_table *t, int member, mg_key key)
-{
-	uint64_t	hash = mg_key_get_hash(key);
-	uint8_t		mode = (uint8_t) mg_lock_mode_of_row(key);
-	const mg_lock_object *object = mg_lock_object_find(t, MG_LOCK_ROW, hash);
+#define NOTED_KEYS_MAX	1024	/* a larger writeset counts as a write of every row */
 
-	if (mode == MG_LOCK_EXCLUSIVE)
-		mode = MG_LOCK_ACCESS_EXCLUSIVE;	/* the key may be inserted or deleted */
-	if (mg_cache_recall(t, member, hash, mode))
-		return true;
-	for (const mg_lock *l = object != NULL ? object->first : NULL; l != NULL; l = l->next)
-		if (l->locker->member != member && mg_lock_modes_conflict(l->op.mode, mode))
-			return true;
-	return false;
+/* A key with the highest strength may be inserted or deleted. */
+static uint8_t
+mode_of(mg_key_strength strength)
+{
+	return strength == MG_KEY_UPDATE ? MG_LOCK_ACCESS_EXCLUSIVE :
+		(uint8_t) mg_lock_mode_of_row(mg_key_make(0, strength));
+}
+
+/*
+ * Returns the mode in which a key of the member's writeset uses the scope, or 0 if it does not name
+ * that scope.  Release 1.4 names a table by its own key, whatever it does there.
+ */
+static uint8_t
+mode_in_scope(const mg_lock_table *t, int member, mg_key key, const mg_cache_entry *scope)
+{
+	if (scope->level == MG_SCOPE_ROW)
+		return mg_key_get_hash(key) == scope->name ? mode_of(mg_key_get_strength(key)) : 0;
+	if ((t->members_1_4 >> member & 1) != 0)
+		return mg_key_get_hash(key) == scope->name ? MG_LOCK_ACCESS_EXCLUSIVE : 0;
+	for (int strength = MG_KEY_KEY_SHARE; strength <= MG_KEY_UPDATE; strength++)
+		if (key == mg_scope_mark(scope->name, (mg_key_strength) strength))
+			return mode_of((mg_key_strength) strength);
+	return 0;
+}
+
+/* A kept row is recalled at once, because the statement's second attempt will request it. */
+static bool
+is_kept_by_another(mg_lock_table *t, int member, mg_key key, uint64_t request)
+{
+	bool		is_kept = false;
+
+	for (mg_cache_entry *e = mg_cache_chain(t, mg_key_get_hash(key)); e != NULL; e = e->chain)
+	{
+		uint8_t		mode = e->member != member ? mode_in_scope(t, member, key, e) : 0;
+
+		if (mode == 0)
+			continue;
+		mg_keep_note_visit(t, e, mode, request);
+		if (!mg_lock_is_excluded(mode, e->kept))
+			continue;
+		if (e->level == MG_SCOPE_ROW)
+			mg_cache_recall(t, e);
+		is_kept = true;
+	}
+	return is_kept;
+}
+
+static bool
+is_locked_by_another(const mg_lock_table *t, int member, mg_key key)
+{
+	return mg_lock_is_wanted(mg_lock_object_find(t, MG_LOCK_ROW, mg_key_get_hash(key)), member,
+							 mode_of(mg_key_get_strength(key)));
 }
 
 bool
 mg_lock_table_pass(mg_lock_table *t, int member, const mg_writeset *ws, mg_seqno seqno)
 {
-	bool		passes = t->plain_open;
+	bool		passes = t->plain_open && t->members[member].live &&
+		!mg_lock_hides_prefixes(t, member);
+	uint64_t	request = ++t->clock;
 
 	/* All keys are visited, so that their recalls overlap. */
 	for (uint32_t i = 0; i < ws->header.n_keys; i++)
-		if (is_locked_by_another(t, member, mg_writeset_key(ws, i)))
-			passes = false;
-	for (uint32_t i = 0; passes && i < ws->header.n_keys; i++)
 	{
-		uint64_t	hash = mg_lock_hash(t, MG_LOCK_ROW, mg_key_get_hash(mg_writeset_key(ws, i)));
+		mg_key		key = mg_writeset_key(ws, i);
 
-		t->released_any = t->released[hash % MG_RELEASED_KEYS] = seqno;
+		if (is_kept_by_another(t, member, key, request) || is_locked_by_another(t, member, key))
+			passes = false;
 	}
+	for (uint32_t i = 0; passes && i < ws->header.n_keys; i++)
+		t->released_any = *mg_row_released(t, mg_key_get_hash(mg_writeset_key(ws, i))) = seqno;
 	return passes;
+}
+
+void
+mg_lock_table_note_order(mg_lock_table *t, const mg_writeset *ws, mg_seqno seqno)
+{
+	MG_ASSERT(seqno >= t->written_floor);
+	if (ws == NULL || ws->header.n_keys > NOTED_KEYS_MAX ||
+		(ws->header.flags & MG_WS_STATEMENT) != 0)
+	{
+		t->written_floor = seqno;
+		return;
+	}
+	for (uint32_t i = 0; i < ws->header.n_keys; i++)
+	{
+		mg_key		key = mg_writeset_key(ws, i);
+
+		if (mg_key_get_strength(key) >= MG_KEY_NO_KEY_UPDATE)
+			*mg_row_written(t, mg_key_get_hash(key)) = seqno;
+	}
 }

@@ -63,6 +63,7 @@
 #include "pg/capture/evaluate.h"
 #include "pg/capture/keys.h"
 #include "pg/capture/known_keys.h"
+#include "pg/capture/new_uuids.h"
 #include "pg/capture/relation.h"
 #include "pg/catalog/fingerprint.h"
 #include "pg/capture/taken_back.h"
@@ -1024,16 +1025,44 @@ mgrepl_keys_table(const MgRelKeys *keys)
 	return mg_key_get_hash(keys->table);
 }
 
+/* Returns the prefix of a key that has this value in the first of its n columns (core/lock/scope.h). */
+static uint32
+prefix_hash(const MgKeyColumn *first, int n, uint64 seed, Datum value, bool isnull)
+{
+	return n > 1 ? (uint32) add_hash(seed, isnull ? NULL_HASH : value_hash(first, value)) | 1 : 0;
+}
+
+static uint32
+columns_prefix(const MgKeyColumn *columns, int n, uint64 seed, const TupleTableSlot *row)
+{
+	int			at = columns[0].attnum - 1;
+
+	return prefix_hash(columns, n, seed, row->tts_values[at], row->tts_isnull[at]);
+}
+
+/* Adds the scopes to a key that has just been computed for this index and row. */
+static mg_row_key
+index_row_key(const MgRelKeys *keys, const MgIndexKey *index, const TupleTableSlot *row, mg_key key)
+{
+	const MgEvaluated *e = index->evaluated;
+	mg_row_key	result = {.table = mgrepl_keys_table(keys),.key = key};
+
+	if (!index->whole)
+		result.prefix = e == NULL ? columns_prefix(index->columns, index->n_columns, index->seed, row) :
+			prefix_hash(index->columns, index->n_columns, index->seed, e->values[0], e->isnull[0]);
+	return result;
+}
+
 static void
-list_key(MgKeyList *list, mg_key key)
+list_key(MgKeyList *list, mg_row_key key)
 {
 	if (list->n == list->cap)
 	{
 		list->cap = Max(8, 2 * list->cap);
-		list->keys = list->keys == NULL ? palloc(list->cap * sizeof(mg_key)) :
-			repalloc(list->keys, list->cap * sizeof(mg_key));
+		list->keys = list->keys == NULL ? palloc(list->cap * sizeof(mg_row_key)) :
+			repalloc(list->keys, list->cap * sizeof(mg_row_key));
 	}
-	if (key != 0)
+	if (key.key != 0)
 		list->keys[list->n++] = key;
 }
 
@@ -1073,10 +1102,11 @@ mgrepl_keys_keep(const MgKeyList *list)
 }
 
 static void
-list_index_key(MgKeyList *list, MgIndexKey *key, TupleTableSlot *row, bool is_new, bool evaluate)
+list_index_key(MgKeyList *list, const MgRelKeys *keys, MgIndexKey *key, TupleTableSlot *row, bool is_new, bool evaluate)
 {
 	static uint64 number = PG_UINT64_MAX;	/* capture counts its rows upward */
 	uint64		hash;
+	mg_row_key	name;
 
 	if (key->evaluated != NULL && !key->whole)
 	{
@@ -1086,29 +1116,32 @@ list_index_key(MgKeyList *list, MgIndexKey *key, TupleTableSlot *row, bool is_ne
 	}
 	if (!index_hash(key, row, number--, &hash))
 		return;
-	list_key(list, mg_key_make(hash, MG_KEY_UPDATE));
+	name = index_row_key(keys, key, row, mg_key_make(hash, MG_KEY_UPDATE));
+	name.is_new = is_new && !key->whole;
+	name.is_identity = key->names_row;
+	list_key(list, name);
 	note_computed(list, key, row, is_new, hash);
 }
 
-mg_key
+mg_row_key
 mgrepl_keys_row_to_lock(const MgRelKeys *keys, TupleTableSlot *row, mg_key_strength strength)
 {
 	uint64		hash;
 
 	if (keys->identity >= 0)
-		return mgrepl_keys_row(keys, row, strength);
+		return index_row_key(keys, &keys->indexes[keys->identity], row, mgrepl_keys_row(keys, row, strength));
 	slot_getsomeattrs(row, keys->attnum_max);
 	for (const MgIndexKey *key = keys->indexes; key < keys->indexes + keys->n_indexes; key++)
 		if (key->plain && !key->whole &&
 			columns_hash(key->columns, key->n_columns, key->seed, key->nulls_equal, row, &hash))
-			return mg_key_make(hash, strength);
-	return mg_key_make(mgrepl_keys_row(keys, row, strength), strength);
+			return index_row_key(keys, key, row, mg_key_make(hash, strength));
+	return (mg_row_key) {.table = mgrepl_keys_table(keys),.key = mg_key_make(mgrepl_keys_row(keys, row, strength), strength)};
 }
 
 bool
 mgrepl_keys_locked_by_content(const MgRelKeys *keys, TupleTableSlot *row)
 {
-	return keys->identity < 0 && mgrepl_keys_row_to_lock(keys, row, MG_KEY_UPDATE) ==
+	return keys->identity < 0 && mgrepl_keys_row_to_lock(keys, row, MG_KEY_UPDATE).key ==
 		mgrepl_keys_row(keys, row, MG_KEY_UPDATE);
 }
 
@@ -1123,7 +1156,7 @@ mgrepl_keys_to_lock(MgRelKeys *keys, Relation rel, TupleTableSlot *old, TupleTab
 		slot_getsomeattrs(new, keys->attnum_max);
 	if (old != NULL)
 	{
-		mg_key		name;
+		mg_row_key	name;
 
 		slot_getsomeattrs(old, keys->attnum_max);
 		for (int i = 0; i < keys->n_indexes && keeps_keys; i++)
@@ -1131,7 +1164,7 @@ mgrepl_keys_to_lock(MgRelKeys *keys, Relation rel, TupleTableSlot *old, TupleTab
 		name = mgrepl_keys_row_to_lock(keys, old, keeps_keys ? MG_KEY_NO_KEY_UPDATE : MG_KEY_UPDATE);
 		list_key(list, name);
 		if (keys->identity >= 0)
-			note_computed(list, &keys->indexes[keys->identity], old, false, name);
+			note_computed(list, &keys->indexes[keys->identity], old, false, name.key);
 	}
 	for (int i = 0; i < keys->n_indexes; i++)
 	{
@@ -1140,9 +1173,9 @@ mgrepl_keys_to_lock(MgRelKeys *keys, Relation rel, TupleTableSlot *old, TupleTab
 		if (is_update && !index_changed(key, rel, old, new))
 			continue;
 		if (old != NULL && i != keys->identity)
-			list_index_key(list, key, old, false, false);
+			list_index_key(list, keys, key, old, false, false);
 		if (new != NULL)
-			list_index_key(list, key, new, true, evaluate);
+			list_index_key(list, keys, key, new, true, evaluate);
 	}
 }
 
@@ -1163,31 +1196,45 @@ sequence_of_column(Relation rel, AttrNumber attnum)
 	return IsA(value, Const) ? DatumGetObjectId(((Const *) value)->constvalue) : InvalidOid;
 }
 
+static bool
+has_drawn_value(MgIndexKey *key, Relation rel, const TupleTableSlot *new)
+{
+	Datum		value;
+	bool		is_int4;
+
+	for (int i = 0; key->serial == 0 && i < key->n_columns; i++)
+		if ((key->sequence = sequence_of_column(rel, key->columns[i].attnum)) != InvalidOid)
+			key->serial = key->columns[i].attnum;
+	if (key->serial == 0)
+		key->serial = -1;
+	if (key->serial < 0 || new->tts_isnull[key->serial - 1])
+		return false;
+	value = new->tts_values[key->serial - 1];
+	is_int4 = TupleDescAttr(RelationGetDescr(rel), key->serial - 1)->atttypid == INT4OID;
+	return mgrepl_sequence_has_drawn(key->sequence, is_int4 ? DatumGetInt32(value) : DatumGetInt64(value));
+}
+
+static bool
+has_new_uuid(const MgIndexKey *key, const TupleTableSlot *new)
+{
+	for (const MgKeyColumn *column = key->columns; column < key->columns + key->n_columns; column++)
+		if (column->type->type_id == UUIDOID && !new->tts_isnull[column->attnum - 1] &&
+			mgrepl_uuid_is_new(new->tts_values[column->attnum - 1]))
+			return true;
+	return false;
+}
+
 void
 mgrepl_keys_drawn(MgRelKeys *keys, Relation rel, TupleTableSlot *new, MgKeyList *list)
 {
 	for (MgIndexKey *key = keys->indexes; key < keys->indexes + keys->n_indexes; key++)
-	{
-		Datum		value;
-		bool		is_int4;
-
-		for (int i = 0; key->serial == 0 && key->plain && !key->whole && i < key->n_columns; i++)
-			if ((key->sequence = sequence_of_column(rel, key->columns[i].attnum)) != InvalidOid)
-				key->serial = key->columns[i].attnum;
-		if (key->serial == 0)
-			key->serial = -1;
-		if (key->serial < 0 || new->tts_isnull[key->serial - 1])
-			continue;
-		value = new->tts_values[key->serial - 1];
-		is_int4 = TupleDescAttr(RelationGetDescr(rel), key->serial - 1)->atttypid == INT4OID;
-		if (mgrepl_sequence_has_drawn(key->sequence, is_int4 ? DatumGetInt32(value) : DatumGetInt64(value)))
-			list_index_key(list, key, new, true, false);
-	}
+		if (key->plain && !key->whole && (has_drawn_value(key, rel, new) || has_new_uuid(key, new)))
+			list_index_key(list, keys, key, new, true, false);
 }
 
 void
 mgrepl_keys_referenced(const MgRelKeys *keys, Relation rel, TupleTableSlot *old,
-					   TupleTableSlot *new, MgKeyList *pairs)
+					   TupleTableSlot *new, MgKeyList *list)
 {
 	for (int i = 0; i < keys->n_foreign && SessionReplicationRole != SESSION_REPLICATION_ROLE_REPLICA; i++)
 	{
@@ -1197,9 +1244,37 @@ mgrepl_keys_referenced(const MgRelKeys *keys, Relation rel, TupleTableSlot *old,
 		if (key->table == 0 || (old != NULL && !foreign_changed(key, rel, old, new)) ||
 			!columns_hash(key->columns, key->n_columns, key->seed, false, new, &hash) || mg_key_get_hash(hash) == 0)
 			continue;
-		list_key(pairs, key->table);
-		list_key(pairs, mg_key_make(hash, MG_KEY_KEY_SHARE));
+		list_key(list, (mg_row_key) {
+			.table = key->table,.key = mg_key_make(hash, MG_KEY_KEY_SHARE),
+			.prefix = columns_prefix(key->columns, key->n_columns, key->seed, new)
+		});
 	}
+}
+
+bool
+mgrepl_keys_are_plain(const MgRelKeys *keys)
+{
+	for (int i = 0; i < keys->n_indexes; i++)
+		if (!keys->indexes[i].plain || keys->indexes[i].whole)
+			return false;
+	return keys->identity >= 0;
+}
+
+bool
+mgrepl_keys_use_column(const MgRelKeys *keys, AttrNumber attnum)
+{
+	bool		is_used = false;
+
+	for (const MgIndexKey *key = keys->indexes; key < keys->indexes + keys->n_indexes; key++)
+	{
+		is_used |= key->uses_row;
+		for (int i = 0; i < key->n_uses; i++)
+			is_used |= key->uses[i] == attnum;
+	}
+	for (int k = 0; k < keys->n_foreign; k++)
+		for (int i = 0; i < keys->foreign[k].n_columns; i++)
+			is_used |= keys->foreign[k].columns[i].attnum == attnum;
+	return is_used;
 }
 
 /* ---- another node's keys ---- */

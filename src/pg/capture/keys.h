@@ -36,6 +36,7 @@
 #include "executor/tuptable.h"
 #include "utils/relcache.h"
 
+#include "core/lock/scope.h"
 #include "core/writeset.h"
 #include "pg/writeset/table_info.h"
 
@@ -86,7 +87,7 @@ extern uint64 mgrepl_keys_table(const MgRelKeys *keys);
 
 typedef struct MgKeyList
 {
-	mg_key	   *keys;			/* in the current memory context */
+	mg_row_key *keys;			/* in the current memory context */
 	int			n;
 	int			cap;
 	List	   *computed;		/* for mgrepl_keys_keep() */
@@ -96,8 +97,8 @@ typedef struct MgKeyList
  * As mgrepl_keys_row().  A row without an identity is named by a unique value if it has one, which
  * outlasts updates of other columns, and otherwise by its content.
  */
-extern mg_key mgrepl_keys_row_to_lock(const MgRelKeys *keys, TupleTableSlot *row,
-									  mg_key_strength strength);
+extern mg_row_key mgrepl_keys_row_to_lock(const MgRelKeys *keys, TupleTableSlot *row,
+										  mg_key_strength strength);
 extern bool mgrepl_keys_locked_by_content(const MgRelKeys *keys, TupleTableSlot *row);
 
 /*
@@ -108,15 +109,21 @@ extern bool mgrepl_keys_locked_by_content(const MgRelKeys *keys, TupleTableSlot 
 extern void mgrepl_keys_to_lock(MgRelKeys *keys, Relation rel, TupleTableSlot *old,
 								TupleTableSlot *new, bool evaluate, MgKeyList *list);
 
-/* Adds those keys of a new row that contain a value just drawn from their column's sequence. */
+/* Adds those keys of a new row that contain a value just drawn from their column's sequence, or a new UUID. */
 extern void mgrepl_keys_drawn(MgRelKeys *keys, Relation rel, TupleTableSlot *new, MgKeyList *list);
 
 /*
- * Adds pairs of a table and a row, which foreign key checks will lock at the end of the statement.
+ * Adds the rows that foreign key checks will lock at the end of the statement.
  * It omits those that only the check can name.  Both functions follow mgrepl_keys_to_lock().
  */
 extern void mgrepl_keys_referenced(const MgRelKeys *keys, Relation rel, TupleTableSlot *old,
-								   TupleTableSlot *new, MgKeyList *pairs);
+								   TupleTableSlot *new, MgKeyList *list);
+
+/* Does the table have an identity, and are all its keys hashes of plain columns? */
+extern bool mgrepl_keys_are_plain(const MgRelKeys *keys);
+
+/* Is the column part of a unique index, an exclusion constraint or a foreign key? */
+extern bool mgrepl_keys_use_column(const MgRelKeys *keys, AttrNumber attnum);
 
 /* After that change, while "new" still holds the row: capture need not compute these keys again. */
 extern void mgrepl_keys_keep(const MgKeyList *list);

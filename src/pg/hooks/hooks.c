@@ -44,6 +44,7 @@
 #include "pg/hooks/unreplicated_writes.h"
 #include "pg/hooks/utility.h"
 #include "pg/lock/cluster_locks.h"
+#include "pg/lock/keyed_write.h"
 #include "pg/lock/lock_ahead.h"
 #include "pg/lock/lock_request.h"
 #include "pg/lock/locks.h"
@@ -262,7 +263,10 @@ attempt_query(QueryDesc *query, void *arg, bool finish)
 	const MgRunArguments *saved = arg;
 
 	if (mgrepl_is_transparent())
+	{
 		mgrepl_unlocked_before_run(query);
+		mgrepl_keyed_write_before_run(query);
+	}
 	mgrepl_across_before_run(query);
 	run_query(MG_RUN_SAVED(query, saved));
 	if (finish)

@@ -282,10 +282,10 @@ request_rows(Batch *batch)
 
 /* A row that is locked FOR UPDATE is deleted without a second request. */
 static void
-add_row(Batch *batch, mg_key key, bool writes, uint8 flags)
+add_row(Batch *batch, const mg_row_key *key, bool writes, uint8 flags)
 {
-	HeldKey    *row = enter(&keys, (LockName) {mg_key_get_hash(key), MG_LOCK_ROW, 0});
-	mg_lock_mode mode = mg_lock_mode_of_row(key);
+	HeldKey    *row = enter(&keys, (LockName) {mg_key_get_hash(key->key), MG_LOCK_ROW, 0});
+	mg_lock_mode mode = mg_lock_mode_of_row(key->key);
 
 	if (holds_at_least(row, mode))
 		return;
@@ -295,11 +295,12 @@ add_row(Batch *batch, mg_key key, bool writes, uint8 flags)
 	if (writes && mode == MG_LOCK_EXCLUSIVE)
 		mode = MG_LOCK_ACCESS_EXCLUSIVE;
 	add_to_batch(batch, row, mode, true);
-	batch->locks[batch->n - 1].flags = flags;
+	batch->locks[batch->n - 1].flags = flags | (key->is_new && key->is_identity ? MG_LOCK_NEW : 0);
+	batch->locks[batch->n - 1].prefix = key->prefix;
 }
 
 bool
-mgrepl_hold_rows(uint64 table, mg_lock_mode mode, const mg_key *row_keys, int n, bool wait)
+mgrepl_hold_rows(uint64 table, mg_lock_mode mode, const mg_row_key *rows, int n, bool wait)
 {
 	Batch		batch;
 
@@ -311,23 +312,24 @@ mgrepl_hold_rows(uint64 table, mg_lock_mode mode, const mg_key *row_keys, int n,
 		add_to_batch(&batch, batch.table, mode, true);
 	for (int i = 0; i < n; i++)
 	{
-		add_row(&batch, row_keys[i], mode == MG_LOCK_ROW_EXCLUSIVE, wait ? 0 : MG_LOCK_NOWAIT);
+		add_row(&batch, &rows[i], mode == MG_LOCK_ROW_EXCLUSIVE, wait ? 0 : MG_LOCK_NOWAIT);
 		if (batch.n == MG_LOCK_REQUEST_MAX && !request_rows(&batch))
 			return false;
 	}
 	return request_rows(&batch);
 }
 
-/* Adds rows if the table is held in "mode".  Returns false if a full batch was refused. */
+/* Adds the rows whose tables are held in "mode".  Returns false if a full batch was refused. */
 static bool
-add_early(Batch *batch, uint64 table, mg_lock_mode mode, const mg_key *rows, int n, uint8 flags)
+add_early(Batch *batch, mg_lock_mode mode, const mg_row_key *rows, int n, uint8 flags)
 {
-	batch->table = find(keys, (LockName) {table, MG_LOCK_TABLE, 0});
-	if (batch->table == NULL || !covers(batch->table, mode) || needs_no_row_locks(batch->table))
-		return true;
 	for (int i = 0; i < n; i++)
 	{
-		add_row(batch, rows[i], true, flags);
+		if (i == 0 || rows[i].table != rows[i - 1].table)
+			batch->table = find(keys, (LockName) {rows[i].table, MG_LOCK_TABLE, 0});
+		if (batch->table == NULL || !covers(batch->table, mode) || needs_no_row_locks(batch->table))
+			continue;
+		add_row(batch, &rows[i], true, flags);
 		if (batch->n == MG_LOCK_REQUEST_MAX && request_batch(batch) != MG_LOCK_RESULT_GRANTED)
 			return false;
 	}
@@ -335,38 +337,55 @@ add_early(Batch *batch, uint64 table, mg_lock_mode mode, const mg_key *rows, int
 }
 
 void
-mgrepl_claim_rows(uint64 table, const mg_key *row_keys, int n)
+mgrepl_claim_rows(const mg_row_key *rows, int n)
 {
 	Batch		batch;
 
 	batch.n = 0;
-	(void) add_early(&batch, table, MG_LOCK_ROW_EXCLUSIVE, row_keys, n, MG_LOCK_IF_FREE);
+	(void) add_early(&batch, MG_LOCK_ROW_EXCLUSIVE, rows, n, MG_LOCK_IF_FREE);
 	(void) request_batch(&batch);
 }
 
 /* This is not PostgreSQL's order of locks, so to wait here could cause a deadlock. */
 void
-mgrepl_try_rows(uint64 table, const mg_key *row_keys, int n, const mg_key *pairs, int len)
+mgrepl_try_rows(const mg_row_key *rows, int n, const mg_row_key *referenced, int n_referenced)
 {
 	uint32		mark = n_held;
 	Batch		batch;
 	bool		ok;
 
-	for (int i = 0; i < len; i += 2)
-		mgrepl_hold_table_if_free(pairs[i], MG_LOCK_ROW_SHARE);
+	for (int i = 0; i < n_referenced; i++)
+		mgrepl_hold_table_if_free(referenced[i].table, MG_LOCK_ROW_SHARE);
 	batch.n = 0;
-	ok = add_early(&batch, table, MG_LOCK_ROW_EXCLUSIVE, row_keys, n, MG_LOCK_NOWAIT);
-	for (int i = 0; i < len && ok; i += 2)
-		ok = mgrepl_holds_many_rows(pairs[i]) ||
-			add_early(&batch, pairs[i], MG_LOCK_ROW_SHARE, &pairs[i + 1], 1, MG_LOCK_NOWAIT);
+	ok = add_early(&batch, MG_LOCK_ROW_EXCLUSIVE, rows, n, MG_LOCK_NOWAIT);
+	for (int i = 0; i < n_referenced && ok; i++)
+		ok = mgrepl_holds_many_rows(referenced[i].table) ||
+			add_early(&batch, MG_LOCK_ROW_SHARE, &referenced[i], 1, MG_LOCK_NOWAIT);
 	if (!ok || request_batch(&batch) != MG_LOCK_RESULT_GRANTED)
 		pop_to(mark);
 }
 
 bool
-mgrepl_hold_row_key(uint64 table, uint64 key, mg_lock_mode mode, bool wait)
+mgrepl_try_current_rows(const mg_row_key *rows, int n)
 {
-	HeldKey    *row = enter(&keys, (LockName) {key, MG_LOCK_ROW, 0});
+	Batch		batch;
+	int			n_requested;
+
+	if (n == 0 || n >= MG_LOCK_REQUEST_MAX || mgrepl_holds_all_rows(rows[0].table) ||
+		!mgrepl_holds_table(rows[0].table, MG_LOCK_ROW_EXCLUSIVE))
+		return false;
+	batch.n = 0;
+	(void) add_early(&batch, MG_LOCK_ROW_EXCLUSIVE, rows, n, MG_LOCK_NOWAIT | MG_LOCK_CURRENT);
+	n_requested = batch.n;
+	return request_batch(&batch) == MG_LOCK_RESULT_GRANTED &&
+		(n_requested == 0 || (batch.locks[n_requested - 1].flags & MG_LOCK_CURRENT) != 0);
+}
+
+bool
+mgrepl_hold_row_key(mg_row_key key, mg_lock_mode mode, bool wait)
+{
+	uint64		table = key.table;
+	HeldKey    *row = enter(&keys, (LockName) {mg_key_get_hash(key.key), MG_LOCK_ROW, 0});
 	Batch		batch;
 
 	batch.n = 0;
@@ -376,6 +395,7 @@ mgrepl_hold_row_key(uint64 table, uint64 key, mg_lock_mode mode, bool wait)
 	if (!covers(batch.table, MG_LOCK_ROW_SHARE))
 		add_to_batch(&batch, batch.table, MG_LOCK_ROW_SHARE, true);
 	add_to_batch(&batch, row, mode, wait);
+	batch.locks[batch.n - 1].prefix = key.prefix;
 	return request_rows(&batch);
 }
 

@@ -14,7 +14,7 @@
 
 #include "nodes/pg_list.h"
 
-#include "core/lock/op.h"
+#include "core/lock/scope.h"
 #include "core/writeset.h"
 #include "pg/lock/lock_request.h"
 
@@ -28,18 +28,27 @@ extern bool mgrepl_held_locks_apply(void);
  * Locks the table in "mode", then these rows with the strengths in their keys.  Unless "wait", it
  * returns false if another node holds one of the rows.  It always waits for the table.
  */
-extern bool mgrepl_hold_rows(uint64 table, mg_lock_mode mode, const mg_key *keys, int n, bool wait);
+extern bool mgrepl_hold_rows(uint64 table, mg_lock_mode mode, const mg_row_key *rows, int n,
+							 bool wait);
 
 /*
  * These can precede the call above for a write, and save it or later calls a request.  The first
  * takes keys that no other node should want, without asking.  The second takes the keys together
- * with the rows in "pairs" (mgrepl_keys_referenced), or nothing if another node holds any of them.
+ * with the rows that they reference, or nothing if another node holds any of them.
  */
-extern void mgrepl_claim_rows(uint64 table, const mg_key *keys, int n);
-extern void mgrepl_try_rows(uint64 table, const mg_key *keys, int n, const mg_key *pairs, int len);
+extern void mgrepl_claim_rows(const mg_row_key *rows, int n);
+extern void mgrepl_try_rows(const mg_row_key *rows, int n, const mg_row_key *referenced,
+							int n_referenced);
+
+/*
+ * Locks rows of one table for a write, unless another node holds one.  Returns true if they were
+ * held already, or if all their acknowledged changes and all DDL are now committed on this node.
+ * After false, the rows may or may not be locked.
+ */
+extern bool mgrepl_try_current_rows(const mg_row_key *rows, int n);
 
 /* As mgrepl_hold_rows(), for one key in the name space of rows, in any mode */
-extern bool mgrepl_hold_row_key(uint64 table, uint64 key, mg_lock_mode mode, bool wait);
+extern bool mgrepl_hold_row_key(mg_row_key key, mg_lock_mode mode, bool wait);
 
 /* Locks a table or an advisory key.  Unless "wait", returns false if another node holds it. */
 extern bool mgrepl_hold_lock(mg_lock_kind kind, uint64 key, mg_lock_mode mode, bool wait);

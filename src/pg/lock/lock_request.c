@@ -44,12 +44,6 @@ static bool is_fenced = false;
 
 /* ---- the slot ---- */
 
-static bool
-is_lock(const mg_lock_op *op)
-{
-	return op->type == MG_LOCK_ACQUIRE || op->type == MG_LOCK_CLAIM;
-}
-
 /* What the provider has not taken is withdrawn, except claims that protect an abandoned commit. */
 static void
 release(uint64 tag, uint8 flags)
@@ -62,11 +56,12 @@ release(uint64 tag, uint8 flags)
 	SpinLockAcquire(&slot->mutex);
 	protects = slot->n > 0 && slot->ops[0].type == MG_LOCK_CLAIM &&
 		mgrepl_slot_state(mgrepl_slot(MgMyProcno())) == MG_TRX_ABANDONED;
-	while (!protects && slot->n > 0 && is_lock(&slot->ops[slot->n - 1]) &&
+	while (!protects && slot->n > 0 && mg_lock_op_is_lock(&slot->ops[slot->n - 1]) &&
 		   mg_lock_op_ends(&op, &slot->ops[slot->n - 1]))
 		slot->n--;
 	last = slot->n > 0 ? &slot->ops[slot->n - 1] : NULL;
-	tells = slot->taken_tag >= tag || (last != NULL && (!is_lock(last) || last->tag >= tag));
+	tells = slot->taken_tag >= tag ||
+		(last != NULL && (!mg_lock_op_is_lock(last) || last->tag >= tag));
 	if (tells && last != NULL && last->type == MG_LOCK_RELEASE &&
 		(last->flags == flags || (last->tag <= 1 && last->flags == MG_LOCK_SESSION)))
 		last->tag = Min(last->tag, tag);
@@ -239,11 +234,15 @@ post(mg_lock_op *locks, int n, uint64 *after)
 	make_room(n);
 	claims = may_claim(locks, n, after);
 	for (int i = 0; i < n; i++)
+	{
+		if (claims && locks[i].kind == MG_LOCK_ROW)
+			locks[i].flags &= ~(MG_LOCK_NEW | MG_LOCK_CURRENT);
 		append(&locks[i], claims || is_free ? MG_LOCK_CLAIM : MG_LOCK_ACQUIRE);
+	}
 	slot->ops[slot->n - 1].flags |= MG_LOCK_LAST;
 	SpinLockRelease(&slot->mutex);
 	if (is_free && !claims)
-		mgrepl_lock_slot_notify();
+		mgrepl_lock_slot_notify_soon();
 	if (claims || is_free)
 		return true;
 	mgrepl_lock_round_trips++;
@@ -312,6 +311,33 @@ gives_up(Request *request)
 	return true;
 }
 
+/*
+ * Notes what a grant says besides its seqno.  In a table or prefix that another node keeps, the
+ * leader would refuse an unlocked statement, so this node's statements lock first there.
+ */
+static void
+take_grant(Request *request, const mg_lock_op *grant)
+{
+	mg_lock_op *last = &request->locks[request->n - 1];
+
+	request->after = grant->value;
+	if (last->kind != MG_LOCK_ROW)
+		return;
+	if ((grant->flags & MG_LOCK_CURRENT) == 0)
+		last->flags &= ~MG_LOCK_CURRENT;
+	if (grant->key != 0)
+		pg_atomic_write_u64(mgrepl_lock_hot_since(grant->key), GetCurrentTimestamp());
+	for (int level = 0; grant->key == 0 && level < MG_SCOPE_ROW; level++)
+	{
+		mg_key_strength strength = mg_mark_strength_of_lock(last);
+		mg_key		mark = mg_scope_mark(mg_scope_name(last, level), strength);
+		pg_atomic_uint64 *since = mgrepl_lock_hot_since(mark);
+
+		if (pg_atomic_read_u64(since) != 0)
+			pg_atomic_write_u64(since, 0);
+	}
+}
+
 /* Returns false if the request has been lost. */
 static bool
 wait_for_answer(Request *request)
@@ -341,7 +367,7 @@ wait_for_answer(Request *request)
 			sleep_for(Min(CHECK_MS, (long) (check_us - now_us) / 1000 + 1), request->since_us);
 	}
 	if (answer.type == MG_LOCK_GRANT)
-		request->after = answer.value;
+		take_grant(request, &answer);
 	else if (answer.value == MG_LOCK_FULL)
 		request->result = MG_LOCK_RESULT_FULL;
 	else if (answer.value == MG_LOCK_YIELD)

@@ -105,9 +105,11 @@ begin_work(MgRowLocks *work, Relation rel, Excess excess)
 static bool
 lock_keyless_rows(uint64 table, mg_key_strength strength, bool wait)
 {
+	mg_row_key	all = {.table = table,.key = table};
+
 	if (strength == MG_KEY_KEY_SHARE)
-		return mgrepl_hold_row_key(table, table, MG_LOCK_ROW_EXCLUSIVE, wait);
-	return strength != MG_KEY_UPDATE || mgrepl_hold_row_key(table, table, MG_LOCK_SHARE, wait);
+		return mgrepl_hold_row_key(all, MG_LOCK_ROW_EXCLUSIVE, wait);
+	return strength != MG_KEY_UPDATE || mgrepl_hold_row_key(all, MG_LOCK_SHARE, wait);
 }
 
 /* Returns true if the leader will check the keys at the commit instead. */
@@ -116,7 +118,7 @@ stays_unlocked(const MgRowLocks *work)
 {
 	if (work->by_content)
 		mgrepl_unlocked_stop();
-	return mgrepl_unlocked_note_keys(mgrepl_keys_table(work->keys), work->list.keys, work->list.n);
+	return mgrepl_unlocked_note_keys(work->list.keys, work->list.n);
 }
 
 static bool
@@ -126,7 +128,7 @@ hold(MgRowLocks *work, mg_lock_mode table_mode, bool wait)
 
 	return mgrepl_hold_rows(table, table_mode, work->list.keys, work->list.n, wait) &&
 		(!work->by_content ||
-		 lock_keyless_rows(table, mg_key_get_strength(work->list.keys[0]), wait));
+		 lock_keyless_rows(table, mg_key_get_strength(work->list.keys[0].key), wait));
 }
 
 static void
@@ -136,9 +138,8 @@ end_work(MgRowLocks *work)
 	MemoryContextDelete(work->context);
 }
 
-/* Could the heap have to wait for a transaction of this node? */
-static bool
-is_busy_here(TupleTableSlot *row)
+bool
+mgrepl_row_is_busy_here(TupleTableSlot *row)
 {
 	BufferHeapTupleTableSlot *slot = (BufferHeapTupleTableSlot *) row;
 	uint16		infomask;
@@ -159,7 +160,7 @@ is_busy_here(TupleTableSlot *row)
 static void
 reach_row(mg_key key, TupleTableSlot *row)
 {
-	if (mgrepl_held_ahead_reach(key) && is_busy_here(row))
+	if (mgrepl_held_ahead_reach(key) && mgrepl_row_is_busy_here(row))
 		mgrepl_held_ahead_release();
 }
 
@@ -174,19 +175,18 @@ mgrepl_row_locks_defer_references(void)
 static void
 hold_for_write(MgRowLocks *work)
 {
-	uint64		table = mgrepl_keys_table(work->keys);
-	const MgKeyList *pairs = &work->referenced;
+	const MgKeyList *referenced = &work->referenced;
 
 	MemoryContextSwitchTo(work->caller);
 	if (stays_unlocked(work))
 		return;
 	if (work->drawn.n > 0)
-		mgrepl_claim_rows(table, work->drawn.keys, work->drawn.n);
+		mgrepl_claim_rows(work->drawn.keys, work->drawn.n);
 
 	/* A foreign key check must not hold its table while it waits for a reservation. */
-	if (pairs->n > 0 && pg_atomic_read_u32(&mgrepl_shared->reservations.n) == 0 &&
+	if (referenced->n > 0 && pg_atomic_read_u32(&mgrepl_shared->reservations.n) == 0 &&
 		deferring_statement != GetCurrentStatementStartTimestamp())
-		mgrepl_try_rows(table, work->list.keys, work->list.n, pairs->keys, pairs->n);
+		mgrepl_try_rows(work->list.keys, work->list.n, referenced->keys, referenced->n);
 	(void) hold(work, MG_LOCK_ROW_EXCLUSIVE, true);
 }
 
@@ -235,10 +235,10 @@ mgrepl_row_locks_before_change(MgRowLocks *work, Relation rel, ItemPointer tid,
 	if (work->list.n > 0)
 	{
 		work->by_content = mgrepl_keys_locked_by_content(work->keys, old_row);
-		reach_row(work->list.keys[0], old_row);
+		reach_row(work->list.keys[0].key, old_row);
 		if (new_row != NULL && mgrepl_row_locks_at_last_row)
 			mgrepl_keys_referenced(work->keys, rel, old_row, new_row, &work->referenced);
-		if (work->referenced.n > 0 && is_busy_here(old_row))
+		if (work->referenced.n > 0 && mgrepl_row_is_busy_here(old_row))
 			work->referenced.n = 0;
 	}
 	ExecDropSingleTupleTableSlot(old_row);
@@ -295,21 +295,35 @@ mgrepl_row_locks_prefetch(Relation rel, CmdType command, TupleTableSlot **rows, 
 	end_work(&work);
 }
 
+bool
+mgrepl_row_locks_try_current(Relation rel, CmdType command, TupleTableSlot *row)
+{
+	MgRowLocks	work;
+	bool		is_current;
+
+	if (!begin_work(&work, rel, EXCESS_UNLOCKED))
+		return false;
+	mgrepl_keys_to_lock(work.keys, rel, command == CMD_INSERT ? NULL : row,
+						command == CMD_DELETE ? NULL : row, false, &work.list);
+	is_current = mgrepl_try_current_rows(work.list.keys, work.list.n);
+	end_work(&work);
+	return is_current;
+}
+
 /* Returns false if the row needs no lock. */
 static bool
 wait_for_deletion(Relation rel, TupleTableSlot *row)
 {
 	uint32		mark = mgrepl_held_locks_mark();
 	MgRowLocks	work;
-	mg_key		key;
+	mg_row_key	key;
 
 	if (!begin_work(&work, rel, EXCESS_UNLOCKED))
 		return false;
 	mgrepl_unlocked_stop();
 	key = mgrepl_keys_row_to_lock(work.keys, row, MG_KEY_KEY_SHARE);
-	if (key != 0)
-		(void) mgrepl_hold_row_key(mgrepl_keys_table(work.keys), mg_key_get_hash(key),
-								   MG_LOCK_ACCESS_SHARE, true);
+	if (key.key != 0)
+		(void) mgrepl_hold_row_key(key, MG_LOCK_ACCESS_SHARE, true);
 	end_work(&work);
 	mgrepl_held_rows_release(mark);
 	return true;
@@ -359,13 +373,13 @@ strength_of(LockTupleMode mode)
 	return MG_KEY_UPDATE;
 }
 
-/* Returns 0 if the row has been deleted, or if no other node can find it. */
-static mg_key
+/* The key is 0 if the row has been deleted, or if no other node can find it. */
+static mg_row_key
 key_of_newest(MgRowLocks *work, ItemPointerData tid, mg_key_strength strength)
 {
 	TupleTableSlot *row = table_slot_create(work->rel, NULL);
 	bool		found = table_tuple_fetch_row_version(work->rel, &tid, SnapshotSelf, row);
-	mg_key		key;
+	mg_row_key	key = {0};
 
 	/* The latest version can be replaced before it is fetched. */
 	while (!found)
@@ -380,10 +394,11 @@ key_of_newest(MgRowLocks *work, ItemPointerData tid, mg_key_strength strength)
 		found = table_tuple_fetch_row_version(work->rel, &tid, SnapshotSelf, row);
 	}
 	work->newest = tid;
-	key = found ? mgrepl_keys_row_to_lock(work->keys, row, strength) : 0;
-	work->by_content = key != 0 && mgrepl_keys_locked_by_content(work->keys, row);
-	if (key != 0)
-		reach_row(key, row);
+	if (found)
+		key = mgrepl_keys_row_to_lock(work->keys, row, strength);
+	work->by_content = key.key != 0 && mgrepl_keys_locked_by_content(work->keys, row);
+	if (key.key != 0)
+		reach_row(key.key, row);
 	ExecDropSingleTupleTableSlot(row);
 	return key;
 }
@@ -395,7 +410,8 @@ lock_newest(MgRowLocks *work, ItemPointerData tid, mg_key_strength strength, boo
 	mg_key		held = 0;
 	uint32		mark = PG_UINT32_MAX;
 
-	for (mg_key key; (key = key_of_newest(work, tid, strength)) != 0 && key != held; held = key)
+	for (mg_row_key key; (key = key_of_newest(work, tid, strength)).key != 0 && key.key != held;
+		 held = key.key)
 	{
 		mgrepl_held_rows_release(mark); /* the outdated key */
 		mark = mgrepl_held_locks_mark();

@@ -24,7 +24,7 @@ typedef struct MgRowLocks
 	Relation	rel;
 	MgRelKeys  *keys;
 	MgKeyList	list;
-	MgKeyList	drawn;			/* those of "list" that come from a sequence */
+	MgKeyList	drawn;			/* those of "list" that have a drawn value */
 	MgKeyList	referenced;		/* see mgrepl_keys_referenced() */
 	bool		by_content;		/* the first key names an existing row by its content */
 	ItemPointerData newest;		/* the version from which a locked row has its name */
@@ -74,5 +74,11 @@ extern bool mgrepl_row_locks_apply(Relation rel);
  * They are new rows for an INSERT, and otherwise the existing ones.
  */
 extern void mgrepl_row_locks_prefetch(Relation rel, CmdType command, TupleTableSlot **rows, int n);
+
+/* The same for one row, as mgrepl_try_current_rows() does it */
+extern bool mgrepl_row_locks_try_current(Relation rel, CmdType command, TupleTableSlot *row);
+
+/* Could the heap have to wait for a transaction of this node?  The row must be in a buffer. */
+extern bool mgrepl_row_is_busy_here(TupleTableSlot *row);
 
 #endif							/* MGREPL_ROW_LOCKS_H */

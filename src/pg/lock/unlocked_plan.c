@@ -4,6 +4,7 @@
 #include "postgres.h"
 
 #include "access/skey.h"
+#include "access/transam.h"
 #include "catalog/pg_proc.h"
 #include "miscadmin.h"
 #include "nodes/nodeFuncs.h"
@@ -95,16 +96,19 @@ may_gain_columns(const QueryDesc *query)
 	return list != NULL && strchr(list, '*') != NULL;
 }
 
+/* Applications declare functions immutable in order to use them in constraints. */
 static bool
 function_may_read(Oid function, void *context)
 {
-	return function != F_NOW && func_volatile(function) != PROVOLATILE_IMMUTABLE;
+	return function >= FirstNormalObjectId ||
+		(function != F_NOW && func_volatile(function) != PROVOLATILE_IMMUTABLE);
 }
 
 static bool
 may_read(Node *node, void *context)
 {
-	return node != NULL && (check_functions_in_node(node, function_may_read, NULL) ||
+	return node != NULL && (IsA(node, CoerceToDomain) ||
+							check_functions_in_node(node, function_may_read, NULL) ||
 							expression_tree_walker(node, may_read, NULL));
 }
 
@@ -145,6 +149,45 @@ is_by_key(const QueryDesc *query)
 		!may_read((Node *) list_make5(scan->ss.ps.plan->targetlist, scan->ss.ps.plan->qual,
 									  ((IndexScan *) scan->ss.ps.plan)->indexqualorig,
 									  plan->returningLists, plan->withCheckOptionLists), NULL);
+}
+
+/* Does the plan insert one row that it computes without reading anything? */
+static bool
+is_one_new_row(const QueryDesc *query)
+{
+	const ModifyTable *plan = (const ModifyTable *) query->planstate->plan;
+	const Result *row = (const Result *) outerPlan(plan);
+
+	return plan->operation == CMD_INSERT && plan->onConflictAction == ONCONFLICT_NONE &&
+		IsA(row, Result) && outerPlan(row) == NULL && row->resconstantqual == NULL &&
+		query->plannedstmt->subplans == NIL && has_simple_parameters(query->params) &&
+		!may_read((Node *) list_make2(row->plan.targetlist, plan->withCheckOptionLists), NULL);
+}
+
+static bool
+checks_may_read(Relation rel)
+{
+	const TupleConstr *constraints = RelationGetDescr(rel)->constr;
+	MgRelInfo  *info = mgrepl_relation_get(rel);
+	List	   *checks = NIL;
+
+	if (!info->knows_checks)
+	{
+		for (int i = 0; constraints != NULL && i < constraints->num_check; i++)
+			checks = lappend(checks, stringToNode(constraints->check[i].ccbin));
+		info->checks_may_read = may_read((Node *) checks, NULL);
+		info->knows_checks = true;
+	}
+	return info->checks_may_read;
+}
+
+bool
+mgrepl_plan_writes_one_row(const QueryDesc *query)
+{
+	const ModifyTableState *modify = castNode(ModifyTableState, query->planstate);
+
+	return (is_by_key(query) || is_one_new_row(query)) && targets_suit(modify) &&
+		has_no_side_effects(query) && !checks_may_read(modify->resultRelInfo->ri_RelationDesc);
 }
 
 void

@@ -15,4 +15,11 @@ extern void mgrepl_unlocked_before_run(QueryDesc *query);
 /* May such an attempt write to this table? */
 extern bool mgrepl_unlocked_suits(Relation rel);
 
+/*
+ * Would the query suit such an attempt, and does it read at most the one row that it writes?  Its
+ * input is then an IndexScan by a unique key, or a Result for an INSERT.  The query must write to
+ * an ordinary table.
+ */
+extern bool mgrepl_plan_writes_one_row(const QueryDesc *query);
+
 #endif							/* MGREPL_UNLOCKED_PLAN_H */

@@ -8,7 +8,6 @@
 #include "miscadmin.h"
 #include "storage/shmem.h"
 
-#include "core/keytable.h"
 #include "host/os/clock.h"
 #include "pg/node/lock_slots.h"
 #include "pg/node/shmem.h"
@@ -16,18 +15,27 @@
 
 MgLockShared *mgrepl_lock_shared = NULL;
 MgLockSlot *mgrepl_lock_slots = NULL;
+mg_keeper  *mgrepl_keeper = NULL;
+pg_atomic_uint32 *mgrepl_lock_claimants = NULL;
 
+/* The claimants follow "due". */
 static Size
 header_size(void)
 {
 	return CACHELINEALIGN(offsetof(MgLockShared, due) +
-						  mgrepl_lock_due_words(MaxBackends) * sizeof(pg_atomic_uint32));
+						  mgrepl_lock_due_words(MaxBackends) * sizeof(pg_atomic_uint32) * 2);
+}
+
+static Size
+slots_offset(void)
+{
+	return header_size() + CACHELINEALIGN(mg_keeper_size(MG_KEEPER_SETS));
 }
 
 Size
 mgrepl_lock_slots_shmem_size(void)
 {
-	return add_size(header_size(), mul_size(MaxBackends, sizeof(MgLockSlot)));
+	return add_size(slots_offset(), mul_size(MaxBackends, sizeof(MgLockSlot)));
 }
 
 /* The arrays of operations are left alone, so that they take no memory until they are used. */
@@ -38,7 +46,9 @@ mgrepl_lock_slots_shmem_init(void)
 	MgLockShared *s = ShmemInitStruct("mgrepl locks", mgrepl_lock_slots_shmem_size(), &found);
 
 	mgrepl_lock_shared = s;
-	mgrepl_lock_slots = (MgLockSlot *) ((char *) s + header_size());
+	mgrepl_lock_slots = (MgLockSlot *) ((char *) s + slots_offset());
+	mgrepl_keeper = (mg_keeper *) ((char *) s + header_size());
+	mgrepl_lock_claimants = s->due + mgrepl_lock_due_words(MaxBackends);
 	if (found)
 		return;
 	memset(s, 0, offsetof(MgLockShared, list));
@@ -56,15 +66,13 @@ mgrepl_lock_slots_shmem_init(void)
 		pg_atomic_init_u32(&s->tables[i].strong_modes, 0);
 		pg_atomic_init_u64(&s->tables[i].strong_after, 0);
 	}
-	for (int i = 0; i < MG_LOCK_CACHE_SIZE; i++)
-	{
-		pg_atomic_init_u64(&s->cache[i].key, 0);
-		pg_atomic_init_u64(&s->cache[i].excluded, 0);
-		pg_atomic_init_u64(&s->cache[i].after, 0);
-	}
+	(void) mg_keeper_init(mgrepl_keeper, MG_KEEPER_SETS);
 	SpinLockInit(&s->list_mutex);
 	for (int i = 0; i < mgrepl_lock_due_words(MaxBackends); i++)
+	{
 		pg_atomic_init_u32(&s->due[i], 0);
+		pg_atomic_init_u32(&mgrepl_lock_claimants[i], 0);
+	}
 	for (int i = 0; i < MaxBackends; i++)
 	{
 		memset(&mgrepl_lock_slots[i], 0, offsetof(MgLockSlot, ops));
@@ -105,23 +113,16 @@ mgrepl_lock_slots_poll(bool wants)
 	return wants;
 }
 
-static bool
-is_kept(uint64 key, uint8 mode, uint64 *after)
-{
-	MgKeptLock *kept = &mgrepl_lock_shared->cache[mg_lock_cache_index(key)];
-	uint64		excluded = pg_atomic_read_u64(&kept->excluded);
-
-	pg_read_barrier();
-	if (!mg_lock_is_covered(mode, excluded) || pg_atomic_read_u64(&kept->key) != key)
-		return false;
-	*after = mg_max_seqno(*after, pg_atomic_read_u64(&kept->after));
-	return true;
-}
-
+/* The bit comes first, so that the provider either finds it, or has opened its hole before. */
 bool
 mgrepl_lock_is_kept(const mg_lock_op *row, uint64 *after)
 {
-	return is_kept(row->table, row->mode, after) || is_kept(row->key, row->mode, after);
+	int			procno = MgMyProcno();
+	pg_atomic_uint32 *word = &mgrepl_lock_claimants[procno / 32];
+
+	if ((pg_atomic_read_u32(word) & 1U << procno % 32) == 0)
+		(void) pg_atomic_fetch_or_u32(word, 1U << procno % 32);
+	return mg_keeper_allows(mgrepl_keeper, row, after);
 }
 
 /* The clock comes first: a process that is paused after reading the lease must not see it end. */

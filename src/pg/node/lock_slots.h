@@ -15,7 +15,7 @@
 #include "port/atomics.h"
 #include "storage/spin.h"
 
-#include "core/lock/op.h"
+#include "core/lock/keeper.h"
 
 #define MG_HOT_SLOTS			16384
 #define MG_LOCK_SLOT_OPS		160
@@ -41,14 +41,6 @@ typedef struct MgLockSlot
 	mg_lock_op	ops[MG_LOCK_SLOT_OPS];
 } MgLockSlot;
 
-/* From MG_LOCK_KEEP */
-typedef struct MgKeptLock
-{
-	pg_atomic_uint64 key;
-	pg_atomic_uint64 excluded;	/* 0: the entry is unused; written last */
-	pg_atomic_uint64 after;
-} MgKeptLock;
-
 /* From MG_LOCK_STRONG, for all tables with this index */
 typedef struct MgStrongLocks
 {
@@ -67,10 +59,9 @@ typedef struct MgLockShared
 	pg_atomic_uint64 fenced_until_us;
 	pg_atomic_uint64 generation;	/* grows whenever fenced locks have expired */
 	MgStrongLocks tables[MG_TABLE_STATES];
-	MgKeptLock	cache[MG_LOCK_CACHE_SIZE];
 
-	/* Any process writes these, in pg/submit/unlocked.c. */
-	pg_atomic_uint64 hot_since[MG_HOT_SLOTS];	/* by key, or by the OID of a table */
+	/* Any process writes these, for pg/submit/unlocked.c. */
+	pg_atomic_uint64 hot_since[MG_HOT_SLOTS];	/* by key or mark, or by the OID of a table */
 
 	/* The answer to one LIST at a time */
 	slock_t		list_mutex;
@@ -86,6 +77,16 @@ typedef struct MgLockShared
 
 extern MgLockShared *mgrepl_lock_shared;
 extern MgLockSlot *mgrepl_lock_slots;	/* by proc number */
+extern mg_keeper *mgrepl_keeper;
+
+/* One bit for each slot that may have claims on kept rows.  It changes under the slot's mutex. */
+extern pg_atomic_uint32 *mgrepl_lock_claimants;
+
+static inline pg_atomic_uint64 *
+mgrepl_lock_hot_since(uint64 name)
+{
+	return &mgrepl_lock_shared->hot_since[mg_mix64(name) % MG_HOT_SLOTS];
+}
 
 static inline int
 mgrepl_lock_due_words(int n_slots)

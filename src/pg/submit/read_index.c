@@ -33,14 +33,14 @@ take_ticket(bool may_lease)
 }
 
 static uint64
-leased_index(void)
+leased_index(bool renews)
 {
 	MgReads    *shared = &mgrepl_shared->reads;
 	uint64		until = pg_atomic_read_u64(&shared->lease_until);
 
 	if ((int64) until <= mg_clock_monotonic_us())
 		return NO_INDEX;
-	if (pg_atomic_read_u32(&shared->wants_lease) == 0)
+	if (renews && pg_atomic_read_u32(&shared->wants_lease) == 0)
 		pg_atomic_write_u32(&shared->wants_lease, 1);
 	pg_read_barrier();
 	return pg_atomic_read_u64(&shared->lease_index);
@@ -49,7 +49,7 @@ leased_index(void)
 bool
 mgrepl_read_index_is_current(void)
 {
-	uint64		index = leased_index();
+	uint64		index = leased_index(true);
 
 	return mgrepl_order_committed() >= index;
 }
@@ -79,11 +79,11 @@ is_over(int limit_ms, int64 waited_us, bool has_index)
 		waited_us >= failover_ms() * INT64CONST(1000);
 }
 
-MgReadResult
-mgrepl_read_index_wait(bool may_lease, int limit_ms)
+/* "index" is that of the lease, or NO_INDEX. */
+static MgReadResult
+wait_for_index(uint64 index, bool may_lease, int limit_ms)
 {
 	MgReads    *shared = &mgrepl_shared->reads;
-	uint64		index = may_lease ? leased_index() : NO_INDEX;
 	uint64		ticket = index == NO_INDEX ? take_ticket(may_lease) : 0;
 	int64		start_us = mg_clock_monotonic_us();
 	int64		asked_us = start_us;
@@ -118,6 +118,18 @@ mgrepl_read_index_wait(bool may_lease, int limit_ms)
 						   index == NO_INDEX ? ticket : index, mgrepl_deadline(CHECK_MS),
 						   MG_WAIT_CATCH_UP, MG_WAIT_ONCE | MG_WAIT_YIELDS);
 	}
+}
+
+MgReadResult
+mgrepl_read_index_wait(bool may_lease, int limit_ms)
+{
+	return wait_for_index(may_lease ? leased_index(true) : NO_INDEX, may_lease, limit_ms);
+}
+
+MgReadResult
+mgrepl_read_index_wait_isolated(int limit_ms)
+{
+	return wait_for_index(leased_index(false), false, limit_ms);
 }
 
 /* By the deadline, all earlier leases have ended, and later grants include this commit. */

@@ -35,6 +35,9 @@ extern bool mgrepl_read_index_is_current(void);
  */
 extern MgReadResult mgrepl_read_index_wait(bool may_lease, int limit_ms);
 
+/* The same for a rare read.  It uses an existing lease, but neither requests nor renews one. */
+extern MgReadResult mgrepl_read_index_wait_isolated(int limit_ms);
+
 /*
  * Call after a local commit, before the client is told.  Waits until all lease holders know of
  * "seqno", for at most MG_GRANT_MAX_US.  Ignores interrupts and cannot fail.

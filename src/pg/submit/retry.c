@@ -580,6 +580,40 @@ plan_again(const char *text, const char *name, ParamListInfo params)
 	return plans;
 }
 
+/* A semicolon in a literal or a comment is taken for the end of a statement, too. */
+bool
+mgrepl_retry_can_replan(const QueryDesc *query)
+{
+	Portal		portal = ActivePortal;
+	const char *end;
+
+	if (portal == NULL || query->sourceText != portal->sourceText || portal->strategy != PORTAL_MULTI_QUERY ||
+		list_length(portal->stmts) != 1 || is_utility(portal) || !is_top_level() || !is_of_client(portal))
+		return false;
+	end = portal->sourceText + strcspn(portal->sourceText, ";");
+	return end[strspn(end, "; \t\r\n")] == '\0' && !is_prepared_by_sql(portal);
+}
+
+void
+mgrepl_retry_replan(QueryDesc *query)
+{
+	Portal		portal = ActivePortal;
+	List	   *plans = !mgrepl_retry_can_replan(query) ? NIL :
+		plan_again(portal->sourceText, portal->prepStmtName, portal->portalParams);
+	PlannedStmt *plan = list_length(plans) == 1 ? linitial_node(PlannedStmt, plans) : NULL;
+
+	if (plan == NULL || plan->commandType != query->operation || !plan->canSetTag)
+		ereport(ERROR,
+				(errcode(ERRCODE_T_R_SERIALIZATION_FAILURE),
+				 errmsg("could not serialize access due to concurrent DDL"),
+				 errdetail("The rules of the statement's table have changed."),
+				 errhint("Retry the transaction.")));
+	ExecutorFinish(query);
+	ExecutorEnd(query);
+	query->plannedstmt = plan;
+	ExecutorStart(query, 0);
+}
+
 /* ---- a loss while the statement runs ---- */
 
 /* Could the error have been avoided by a wait for a lock, or for current data? */

@@ -39,6 +39,13 @@ extern void mgrepl_retry_run_utility(const PlannedStmt *statement, bool top_leve
 /* Inside run(): is this a first attempt that can be retried at any point up to its commit? */
 extern bool mgrepl_retry_is_assured(const QueryDesc *query);
 
+/*
+ * Is the query the only statement in the client's text, and does it return no rows?  If so, the
+ * second function can give it a new plan, in the same transaction, before it begins to run.
+ */
+extern bool mgrepl_retry_can_replan(const QueryDesc *query);
+extern void mgrepl_retry_replan(QueryDesc *query);
+
 /* From the ExecutorFinish hook: a function of the client's SELECT may have written. */
 extern void mgrepl_retry_after_finish(void);
 

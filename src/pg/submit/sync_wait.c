@@ -28,6 +28,7 @@
 #include "pg/node/shmem.h"
 #include "pg/patch/snapshots.h"
 #include "pg/patch/statement_start.h"
+#include "pg/submit/known_texts.h"
 #include "pg/submit/read_index.h"
 #include "pg/submit/reservation.h"
 #include "pg/submit/sync_wait.h"
@@ -162,16 +163,18 @@ static bool
 catch_up(void)
 {
 	bool		may_lease = !mgrepl_sync_wait;
+	bool		is_isolated = may_lease && mgrepl_xact()->postponed != NULL;
 	int			limit_ms;
 	int64		start_us;
 
-	if (may_lease && mgrepl_read_index_is_current())
+	if (may_lease && !is_isolated && mgrepl_read_index_is_current())
 		return true;
 	limit_ms = !mgrepl_is_transparent() ? MG_READ_NO_LIMIT :
 		only_asks_for_lock() ? LOCK_WAIT_MS :
 		may_be_monitoring() ? BRIEF_WAIT_MS : MG_READ_UNTIL_STALLED;
 	start_us = mg_clock_monotonic_us();
-	switch (mgrepl_read_index_wait(may_lease, limit_ms))
+	switch (is_isolated ? mgrepl_read_index_wait_isolated(limit_ms) :
+			mgrepl_read_index_wait(may_lease, limit_ms))
 	{
 		case MG_READ_CLOSED:
 			return false;
@@ -284,12 +287,78 @@ mgrepl_sync_wait_in_command(void)
 /* The statement timestamp of the last message that began a statement; 0: none is watched. */
 static TimestampTz announced_at = 0;
 
+/*
+ * Postpones the wait of a statement that has qualified before as a write by key.  Only one portal
+ * can be in that state.  A reservation is a sign of DDL that this node has not applied yet.
+ */
+static bool
+postpones_wait(void)
+{
+	MgXactState *xact = mgrepl_xact();
+
+	if (!mgrepl_known_texts_exist() || !IsTransactionBlock() || IsolationUsesXactSnapshot() ||
+		debug_query_string == NULL || mgrepl_sync_wait || mgrepl_dirty_reads ||
+		xact->sync_wait_skipped)
+		return false;
+	xact->postponed_ddl = mgrepl_last_ddl();
+	xact->postponed = mgrepl_known_text_find(xact->postponed_ddl);
+	if (xact->postponed == NULL || !ThereAreNoReadyPortals() || !mgrepl_node_takes_work() ||
+		mgrepl_node_stands_still() || pg_atomic_read_u32(&mgrepl_shared->reservations.n) != 0)
+	{
+		xact->postponed = NULL;
+		return false;
+	}
+	AcceptInvalidationMessages();
+	xact->has_read = xact->has_waited = true;
+	return true;
+}
+
+bool
+mgrepl_sync_wait_is_postponed(void)
+{
+	return mgrepl_xact()->postponed != NULL;
+}
+
+void
+mgrepl_sync_wait_refresh(void)
+{
+	AcceptInvalidationMessages();
+	renew_snapshots();
+}
+
+bool
+mgrepl_sync_wait_resolve(bool is_needed)
+{
+	MgXactState *xact = mgrepl_xact();
+
+	/* A nested query has waited, and has renewed only its own snapshot. */
+	if (xact->postponed == NULL)
+	{
+		renew_snapshots();
+		return xact->postponed_ddl == mgrepl_last_ddl();
+	}
+
+	/* A new plan can read other rows. */
+	is_needed = is_needed || xact->postponed_ddl != mgrepl_last_ddl();
+	if (is_needed)
+	{
+		mgrepl_known_text_note_miss(xact->postponed);
+		if (!wait_for_cluster(false))
+			mgrepl_raise_behind();
+		renew_snapshots();
+	}
+	xact->postponed = NULL;
+	return !is_needed || xact->postponed_ddl == mgrepl_last_ddl();
+}
+
 static void
 begin_statement(void)
 {
 	announced_at = GetCurrentStatementStartTimestamp();
+	mgrepl_xact()->postponed = NULL;
 	if (!mgrepl_is_transparent() || (IsolationUsesXactSnapshot() && mgrepl_xact()->has_read) ||
-		mgrepl_unlocked_skips_wait() || !wait_for_cluster(false) || !FirstSnapshotSet)
+		mgrepl_unlocked_skips_wait() || postpones_wait() || !wait_for_cluster(false) ||
+		!FirstSnapshotSet)
 		return;
 	if (ActiveSnapshotSet() || IsolationUsesXactSnapshot())
 		renew_snapshots();

@@ -32,6 +32,16 @@ extern void mgrepl_sync_wait_before_query(QueryDesc *query);
 extern void mgrepl_sync_wait_if_skipped(void);
 
 /*
+ * In a transaction block, a known text (known_texts.h) postpones its wait until its query runs; see
+ * pg/lock/keyed_write.h.  The second function lets that query see what is committed on this node.
+ * The third ends the postponement, with the wait if "is_needed".  It returns false if the query
+ * must be planned again because of DDL.
+ */
+extern bool mgrepl_sync_wait_is_postponed(void);
+extern void mgrepl_sync_wait_refresh(void);
+extern bool mgrepl_sync_wait_resolve(bool is_needed);
+
+/*
  * Waits for all that is visible on any node, or raises an error.  Then replaces the snapshot of the
  * transaction and the active one.  Nothing may depend on what they have read so far.
  */

@@ -1,15 +1,9 @@
 /*
  * pg/submit/unlocked.c - see unlocked.h.
- *
- * The wait for current data precedes parse analysis, so only the text can select a stale attempt.
- * A session remembers the texts that have qualified.  Their hash includes the last DDL, the user
- * and the search path, so that an analysis on stale catalogs repeats one that has succeeded.
  */
 #include "postgres.h"
 
 #include "access/xact.h"
-#include "catalog/namespace.h"
-#include "common/hashfn.h"
 #include "miscadmin.h"
 #include "tcop/tcopprot.h"
 #include "utils/inval.h"
@@ -21,6 +15,7 @@
 #include "pg/node/lock_slots.h"
 #include "pg/node/order.h"
 #include "pg/node/shmem.h"
+#include "pg/submit/known_texts.h"
 #include "pg/submit/reservation.h"
 #include "pg/submit/retry_effects.h"
 #include "pg/submit/unlocked.h"
@@ -32,40 +27,21 @@
 
 #define HOT_US			2000000 /* after a failed attempt, its rows are locked first */
 #define BYTES_MAX		(MG_LIMITS_DRAFT_BYTES / 8)
-#define TEXTS_MAX		32
-#define MISS_COST		8		/* successes that make up for one failed attempt */
-#define DEBT_MAX		(3 * MISS_COST) /* with more, the text waits for current data */
-
-typedef struct KnownText
-{
-	uint64		hash;
-	int			debt;
-} KnownText;
-
-static KnownText texts[TEXTS_MAX];
-static uint64 n_texts = 0;
 
 static struct
 {
 	uint64		last_ddl;		/* when it began */
 	Oid			relid;
-	KnownText  *text;			/* or NULL */
+	MgKnownText *text;			/* or NULL */
 	bool		was_stale;
 	int			n_keys;
 	int			n_values;
 	int			n_reused;
 }			attempt;
 
-static mg_key noted_keys[MG_UNLOCKED_KEYS_MAX];
-static uint64 noted_tables[MG_UNLOCKED_KEYS_MAX];
+static mg_row_key noted_keys[MG_UNLOCKED_KEYS_MAX];
 static Oid	sequences[MG_UNLOCKED_KEYS_MAX];
 static int64 values[MG_UNLOCKED_KEYS_MAX];
-
-static uint64
-last_ddl(void)
-{
-	return pg_atomic_read_u64(&mgrepl_shared->statement_at);
-}
 
 /* On a node that cannot commit, a wait gives a clean error, and a writeset an unknown outcome. */
 static bool
@@ -77,39 +53,16 @@ is_possible(void)
 		mgrepl_node_takes_work() && !mgrepl_node_stands_still();
 }
 
-static pg_atomic_uint64 *
-hot_since(uint64 name)
-{
-	return &mgrepl_lock_shared->hot_since[mg_mix64(name) % MG_HOT_SLOTS];
-}
-
 static bool
 is_hot(uint64 name)
 {
 	int64		age_us = GetCurrentStatementStartTimestamp() -
-		(int64) pg_atomic_read_u64(hot_since(name));
+		(int64) pg_atomic_read_u64(mgrepl_lock_hot_since(name));
 
 	return age_us > -HOT_US && age_us < HOT_US;
 }
 
 /* ---- stale attempts ---- */
-
-static KnownText *
-find_text(bool adds)
-{
-	const char *parts[] = {namespace_search_path, debug_query_string};
-	uint64		hash = mg_mix64(attempt.last_ddl) + GetUserId();
-
-	for (size_t i = 0; i < lengthof(parts); i++)
-		hash = hash_bytes_extended((const uint8 *) parts[i], (int) strlen(parts[i]), hash);
-	for (KnownText *text = texts; text < texts + TEXTS_MAX; text++)
-		if (text->hash == hash)
-			return text;
-	if (!adds)
-		return NULL;
-	texts[n_texts % TEXTS_MAX] = (KnownText) {hash, 0};
-	return &texts[n_texts++ % TEXTS_MAX];
-}
 
 /* Bind can follow Parse.  But a second attempt would destroy another portal that is bound. */
 bool
@@ -117,7 +70,7 @@ mgrepl_unlocked_skips_wait(void)
 {
 	bool		is_first;
 
-	if (n_texts == 0 || mgrepl_xact()->unlocked)
+	if (!mgrepl_known_texts_exist() || mgrepl_xact()->unlocked)
 		return mgrepl_xact()->unlocked;
 	is_first = mgrepl_xact()->stale ? ThereAreNoReadyPortals() : !mgrepl_xact()->has_read;
 	mgrepl_xact()->stale = false;
@@ -125,10 +78,9 @@ mgrepl_unlocked_skips_wait(void)
 		debug_query_string == NULL || mgrepl_sync_wait || !is_possible())
 		return false;
 	memset(&attempt, 0, sizeof(attempt));
-	attempt.last_ddl = last_ddl();
-	attempt.text = find_text(false);
-	if (attempt.text == NULL || attempt.text->debt > DEBT_MAX ||
-		attempt.last_ddl > mgrepl_order_committed())
+	attempt.last_ddl = mgrepl_last_ddl();
+	attempt.text = mgrepl_known_text_find(attempt.last_ddl);
+	if (attempt.text == NULL)
 		return false;
 	AcceptInvalidationMessages();
 	mgrepl_xact()->stale = true;
@@ -158,7 +110,7 @@ void
 mgrepl_unlocked_stop(void)
 {
 	if (mgrepl_xact()->unlocked && attempt.n_keys > 0)
-		pg_atomic_write_u64(hot_since(attempt.relid), GetCurrentTimestamp());
+		pg_atomic_write_u64(mgrepl_lock_hot_since(attempt.relid), GetCurrentTimestamp());
 	if (mgrepl_unlocked_took_shortcut())
 		mgrepl_unlocked_give_up();
 	mgrepl_xact()->unlocked = false;
@@ -170,8 +122,8 @@ mgrepl_unlocked_begin(Oid relid, bool by_key)
 	if (!mgrepl_xact()->stale)
 	{
 		memset(&attempt, 0, sizeof(attempt));
-		attempt.last_ddl = last_ddl();
-		attempt.text = by_key ? find_text(true) : NULL;
+		attempt.last_ddl = mgrepl_last_ddl();
+		attempt.text = by_key ? mgrepl_known_text_enter(attempt.last_ddl) : NULL;
 	}
 	attempt.relid = relid;
 	mgrepl_xact()->unlocked = true;
@@ -179,17 +131,25 @@ mgrepl_unlocked_begin(Oid relid, bool by_key)
 		mgrepl_unlocked_stop();
 }
 
+/* pg/lock/lock_request.c marks the tables and prefixes that other nodes keep. */
+static bool
+is_row_hot(const mg_row_key *row)
+{
+	mg_key_strength strength = mg_mark_strength_of_row(row);
+	uint64		prefix = mg_prefix_name(row->table, row->prefix);
+
+	return is_hot(mg_key_get_hash(row->key)) || is_hot(mg_scope_mark(row->table, strength)) ||
+		(prefix != 0 && is_hot(mg_scope_mark(prefix, strength)));
+}
+
 bool
-mgrepl_unlocked_note_keys(uint64 table, const mg_key *keys, int n)
+mgrepl_unlocked_note_keys(const mg_row_key *keys, int n)
 {
 	for (int i = 0; i < n && mgrepl_xact()->unlocked; i++)
-		if (attempt.n_keys + n > MG_UNLOCKED_KEYS_MAX || is_hot(mg_key_get_hash(keys[i])))
+		if (attempt.n_keys + n > MG_UNLOCKED_KEYS_MAX || is_row_hot(&keys[i]))
 			mgrepl_unlocked_stop();
 	for (int i = 0; i < n && mgrepl_xact()->unlocked; i++)
-	{
-		noted_tables[attempt.n_keys] = table;
 		noted_keys[attempt.n_keys++] = keys[i];
-	}
 	return mgrepl_xact()->unlocked;
 }
 
@@ -212,10 +172,23 @@ bool
 mgrepl_unlocked_reuse_value(Oid sequence, int64 *value)
 {
 	if (!mgrepl_xact()->repeats_unlocked || attempt.n_reused == attempt.n_values ||
-		sequences[attempt.n_reused] != sequence || attempt.last_ddl != last_ddl())
+		sequences[attempt.n_reused] != sequence || attempt.last_ddl != mgrepl_last_ddl())
 		return false;
 	*value = values[attempt.n_reused++];
 	return true;
+}
+
+/* Adds a row and its scopes.  A leader of release 1.4 looks for the table's own key. */
+static void
+capture_row(const mg_row_key *row)
+{
+	mg_key_strength strength = mg_mark_strength_of_row(row);
+
+	mgrepl_capture_key(row->key);
+	mgrepl_capture_key(mg_key_make(row->table, MG_KEY_KEY_SHARE));
+	mgrepl_capture_key(mg_scope_mark(row->table, strength));
+	if (row->prefix != 0)
+		mgrepl_capture_key(mg_scope_mark(mg_prefix_name(row->table, row->prefix), strength));
 }
 
 /* Capture omits a row that was only locked, and a foreign key can name it by another index. */
@@ -230,12 +203,9 @@ mgrepl_unlocked_finish(void)
 		return;
 	}
 	for (int i = 0; i < attempt.n_keys; i++)
-	{
-		mgrepl_capture_key(noted_keys[i]);
-		mgrepl_capture_key(mg_key_make(noted_tables[i], MG_KEY_KEY_SHARE));
-	}
-	if (attempt.text != NULL && attempt.text->debt > 0)
-		attempt.text->debt--;
+		capture_row(&noted_keys[i]);
+	if (attempt.text != NULL)
+		mgrepl_known_text_note_success(attempt.text);
 }
 
 /*
@@ -249,7 +219,7 @@ mgrepl_unlocked_entry_flag(uint64 len, bool is_confirmed)
 		return 0;
 	if (len > BYTES_MAX || is_confirmed)
 		mgrepl_unlocked_stop();
-	if (mgrepl_xact()->stale && attempt.last_ddl != last_ddl())
+	if (mgrepl_xact()->stale && attempt.last_ddl != mgrepl_last_ddl())
 		mgrepl_unlocked_give_up();
 	return mgrepl_unlocked_took_shortcut() ? MG_ENTRY_UNLOCKED : 0;
 }
@@ -261,9 +231,10 @@ mgrepl_unlocked_note_loss(void)
 {
 	attempt.was_stale = mgrepl_xact()->stale;
 	for (int i = 0; i < attempt.n_keys; i++)
-		pg_atomic_write_u64(hot_since(mg_key_get_hash(noted_keys[i])), GetCurrentTimestamp());
+		pg_atomic_write_u64(mgrepl_lock_hot_since(mg_key_get_hash(noted_keys[i].key)),
+							GetCurrentTimestamp());
 	if (attempt.text != NULL)
-		attempt.text->debt = Min(attempt.text->debt + MISS_COST, 2 * DEBT_MAX);
+		mgrepl_known_text_note_miss(attempt.text);
 }
 
 /* This asks for no read lease, which would make all commits of other nodes wait for this one. */

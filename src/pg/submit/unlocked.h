@@ -13,7 +13,7 @@
 
 #include "postgres.h"
 
-#include "core/writeset.h"
+#include "core/lock/scope.h"
 
 #define MG_UNLOCKED_KEYS_MAX	64
 
@@ -27,7 +27,7 @@ extern bool mgrepl_unlocked_skips_wait(void);
 extern void mgrepl_unlocked_begin(Oid relid, bool by_key);
 
 /* Returns true if the keys need no locks.  May give up. */
-extern bool mgrepl_unlocked_note_keys(uint64 table, const mg_key *keys, int n);
+extern bool mgrepl_unlocked_note_keys(const mg_row_key *keys, int n);
 
 /* Ends the shortcuts, and gives up if one has been taken. */
 extern void mgrepl_unlocked_stop(void);

@@ -59,6 +59,8 @@ typedef struct MgXactState
 	bool		has_waited;		/* or has given up waiting */
 	bool		snapshot_too_early; /* it keeps a snapshot for which it could not wait */
 	bool		warned_too_late;
+	struct MgKnownText *postponed;	/* a statement with this text has not waited yet ... */
+	uint64		postponed_ddl;	/* ... and was planned after this DDL */
 
 	/* submit/unlocked.c */
 	bool		unlocked;		/* its statement requests no row locks */

@@ -56,6 +56,8 @@ typedef struct MgRelInfo
 	struct MgEvaluated *evaluated;
 	int			needs;			/* MG_NEEDS_* of all that travels */
 	bool		names_objects;	/* a column's values do (regclass and its kin) */
+	bool		knows_checks;	/* lock/unlocked_plan.c has seen the CHECK constraints ... */
+	bool		checks_may_read;	/* ... and one may read other rows */
 	bool		plain;
 
 	/*

@@ -5,7 +5,7 @@ use strict;
 use warnings;
 
 use MgCluster;
-use MgLocks qw(must outcome start_waiting);
+use MgLocks qw(must outcome requests start_waiting);
 use Test::More;
 
 my $c = MgCluster->new(
@@ -21,16 +21,6 @@ my ($watcher, $keeper, $rival) = map { $c->session($_) } $far, $near, $far;
 
 sub bump { my ($id) = @_; return "UPDATE t SET v = v + 1 WHERE id = $id RETURNING v"; }
 sub row { my ($id, $how) = @_; return "SELECT v FROM t WHERE id = $id FOR $how"; }
-
-# The number of lock requests of a transaction
-sub requests
-{
-	my ($session, $sql) = @_;
-	my $count  = 'SELECT lock_requests FROM mgrepl.stat_waits';
-	my $before = must($session, $count);
-	must($session, "BEGIN; $sql; ROLLBACK");
-	return must($session, $count) - $before;
-}
 
 sub keep
 {

@@ -6,7 +6,7 @@ use warnings;
 
 use MgNetns;
 use MgCluster;
-use MgLocks qw(must);
+use MgLocks qw(must outcome requests);
 use MgRelease;
 use MgRoaming;
 use Test::More;
@@ -18,6 +18,7 @@ CREATE DATABASE shop;
 \c shop
 CREATE EXTENSION mgrepl;
 CREATE TABLE big (id int PRIMARY KEY, n int, filler text);
+CREATE TABLE stock (tenant int, id int, PRIMARY KEY (tenant, id));
 CREATE TABLE orders (id serial PRIMARY KEY)});
 my $shop = $c->in('shop');
 is($c->status(1, 'version'), '1.4', 'the cluster runs release 1.4');
@@ -32,6 +33,28 @@ $shop->sql(1, "INSERT INTO big SELECT g, 0, repeat('x', 130) FROM generate_serie
 
 my $clients = MgRoaming->start($c, clients => 2);
 my $orders = 3;
+
+my $unused = 0;
+
+# Each node earns a prefix, if the releases permit that, and then holds a row in it.
+sub check_prefixes
+{
+	my ($stage) = @_;
+	my @sessions = map { $shop->session($_) } $c->all;
+
+	for my $k (0 .. $#sessions)
+	{
+		requests($sessions[$k], join ';', map { "INSERT INTO stock VALUES ($k, " . ++$unused . ')' } 1 .. 4);
+		my $insert = "INSERT INTO stock VALUES ($k, " . ++$unused . ')';
+
+		must($sessions[$k], "BEGIN; $insert");
+		is(join(' ', map { outcome($_->run("SET lock_timeout = 50; $insert")) } @sessions[ $k - 2, $k - 1 ]),
+			'55P03 55P03', "$stage: the others wait for a row of tenant $k");
+		must($sessions[$k], 'COMMIT');
+	}
+	$_->quit for @sessions;
+	return;
+}
 
 for my $i (2, 3, 1)
 {
@@ -61,6 +84,7 @@ for my $i (2, 3, 1)
 	}
 	is($shop->sql($_, 'SELECT count(*) FROM orders'), $orders, "node $i is upgraded: rows of node $_")
 	  for $c->all;
+	check_prefixes("node $i is upgraded");
 	$clients->goes_on("node $i is upgraded");
 }
 
