@@ -81,10 +81,13 @@ like($c->sql(3, $reason), qr/^writeset\ \d+\ cannot\ be\ applied/x, 'the cause i
 
 configure(sst_method => 'basebackup');
 reports('2 members must confirm .* but 1 did', 'one member is no majority');
+
+# The next obstacle must be in place before this one is removed, or a retry starts the copy.
+configure(sst_conninfo => 'user=nobody');
+$c->wait_sql(3, 'SHOW mgrepl.sst_conninfo', 'user=nobody');
 $c->start_node(2);
 $c->wait_synced(2);
-
-configure(sst_conninfo => 'user=nobody');
+configure();
 reports('"nobody" does not exist.*Set mgrepl.sst_conninfo', 'wrong credentials');
 
 my $other = $c->main->session(2);
