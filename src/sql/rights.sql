@@ -13,7 +13,7 @@ BEGIN
               UNION ALL
               SELECT 'f', p.proowner, pg_catalog.format('ALL ON ROUTINE %s', p.oid::pg_catalog.regprocedure)
               FROM pg_catalog.pg_proc p WHERE p.pronamespace = 'mgrepl'::pg_catalog.regnamespace AND (p.proname ~ '^group_ddl_' OR p.proname IN (
-                  'add_group', 'alter_group', 'analyze_later', 'analyze_shards', 'check_recreation', 'conninfo_options',
+                  'add_group', 'alter_group', 'analyze_later', 'analyze_shards', 'check_group_enums', 'check_recreation', 'conninfo_options',
                   'copy_to_groups', 'create_group_schema', 'create_shard', 'create_shards', 'current_groups', 'drop_group',
                   'fill_reference', 'group_probe', 'group_report', 'group_report_refresh', 'group_sizes', 'groups_setup',
                   'in_groups', 'lock_groups', 'lock_plain_table', 'move_apply', 'move_backlog', 'move_begin', 'move_catch_up',

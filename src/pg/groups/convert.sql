@@ -37,6 +37,17 @@ BEGIN
         WHEN tbl IN (SELECT srrelid FROM pg_subscription_rel) THEN 'A subscription writes to it.'
         END, 'Specify a logged table without partitions, inheritance or subscriptions.')
     FROM pg_class WHERE oid = tbl;
+
+    -- Groups evaluate checks as their own role.  Operations 9 to 14 are CURRENT_USER and the like.
+    PERFORM mgrepl.refuse_conversion(tbl,
+        format('Constraint %I depends on the role or on a setting.', conname),
+        'Use a policy or a trigger instead.')
+    FROM pg_constraint WHERE conrelid = tbl AND (
+        conbin::text ~ '[{]SQLVALUEFUNCTION :op (9|1[0-4]) ' OR EXISTS (
+            SELECT FROM regexp_matches(conbin::text, ':funcid ([0-9]+)', 'g') m
+            JOIN pg_proc p ON p.oid = m[1]::oid AND pronamespace = 'pg_catalog'::regnamespace
+            WHERE proname ~ '^(current_|session_user$|pg_has_role$|has_.*_privilege$)'));
+    PERFORM mgrepl.check_group_enums(tbl);
 END $$;
 COMMENT ON FUNCTION mgrepl.lock_plain_table IS 'internal: locks a table that groups can store';
 

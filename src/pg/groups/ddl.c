@@ -324,6 +324,37 @@ check_inheritance(Node *stmt)
 			refuse("changing partitions or inheritance");
 }
 
+/* Refuses a publication that now covers a sharded table, whose changes are in the groups' WAL. */
+static void
+check_publication(Node *stmt)
+{
+	const AlterPublicationStmt *alter = (AlterPublicationStmt *) stmt;
+	const char *name;
+	const char *table;
+
+	if (IsA(stmt, CreatePublicationStmt))
+		name = ((CreatePublicationStmt *) stmt)->pubname;
+	else if (IsA(stmt, AlterPublicationStmt) && alter->pubobjects != NIL &&
+			 alter->action != AP_DropObjects)
+		name = alter->pubname;
+	else
+		return;
+	table = run_as(BOOTSTRAP_SUPERUSERID,
+				   psprintf("SELECT min(table_name::text) FROM pg_publication p,"
+							" mgrepl.shards JOIN pg_class c ON c.oid = table_name"
+							" WHERE pubname = %s AND (puballtables"
+							" OR (p.oid, c.oid) IN"
+							" (SELECT prpubid, prrelid FROM pg_publication_rel)"
+							" OR (p.oid, relnamespace) IN"
+							" (SELECT pnpubid, pnnspid FROM pg_publication_namespace))",
+							QUOTE(name)));
+	if (table[0] != '\0')
+		ereport(ERROR,
+				(errcode(ERRCODE_FEATURE_NOT_SUPPORTED),
+				 errmsg("publication \"%s\" would omit the rows of sharded table %s", name, table),
+				 errhint("List only unsharded and reference tables.")));
+}
+
 static void
 run_and_forward(Node *stmt, void (*run) (void *arg), void *arg)
 {
@@ -368,6 +399,7 @@ run_and_forward(Node *stmt, void (*run) (void *arg), void *arg)
 					 errmsg("the table was concurrently distributed to the node groups")));
 	}
 
+	check_publication(stmt);
 	if (current->dropped.len > 0)
 		CALL("group_ddl_drop(ARRAY[%s], '%d')", current->dropped.data + 1,
 			 IsA(stmt, DropStmt) ? ((DropStmt *) stmt)->behavior == DROP_CASCADE :

@@ -181,9 +181,8 @@ BEGIN
     END LOOP;
     -- Casts follow the client's settings.
     script := concat(script,
-        format(';SET LOCAL TimeZone = %L; SET LOCAL DateStyle = %L; SET LOCAL IntervalStyle = %L',
-               current_setting('TimeZone'), date_style, interval_style) || prefix || types
-        || ';SET LOCAL TimeZone = GMT; SET LOCAL DateStyle = ISO; SET LOCAL IntervalStyle = postgres',
+        format(';SET LOCAL DateStyle = %L; SET LOCAL IntervalStyle = %L', date_style, interval_style)
+        || prefix || types || ';SET LOCAL DateStyle = ISO; SET LOCAL IntervalStyle = postgres',
         array_to_string(e, ''));
     FOR p IN SELECT * FROM mgrepl.group_ddl_rows(after, before) WHERE rank BETWEEN 3 AND 6 LOOP
         PERFORM mgrepl.group_ddl_check(conbin::text, false)
@@ -192,6 +191,7 @@ BEGIN
             WHEN 'NOT NULL' THEN prefix || format('ALTER %I SET NOT NULL', p.name)
             ELSE prefix || format('ADD CONSTRAINT %I %s', p.name, p.sql) END;
     END LOOP;
+    PERFORM mgrepl.check_group_enums(tbl) WHERE cardinality(exprs) > 0;
     PERFORM mgrepl.group_ddl_send(script);
 
     -- DISABLE TRIGGER must not stop the copying, and shards follow OWNER TO.

@@ -1,159 +1,66 @@
 /*
  * pg/groups/deparse.c - see deparse.h.
  *
- * PostgreSQL's pg_get_querydef() writes the text.  The group runs it as the owner of all shards and
- * without the client's settings, so it may use only built-in immutable functions.
+ * PostgreSQL's ruleutils.c writes the text, after parameters have replaced what needs the session.
  */
 #include "pg/groups/deparse.h"
 
 #include "access/table.h"
-#include "catalog/pg_proc.h"
+#include "access/transam.h"
+#include "catalog/pg_type.h"
 #include "executor/executor.h"
 #include "nodes/makefuncs.h"
 #include "nodes/nodeFuncs.h"
 #include "optimizer/optimizer.h"
-#include "parser/parse_coerce.h"
+#include "parser/parse_collate.h"
 #include "utils/builtins.h"
+#include "utils/fmgroids.h"
 #include "utils/guc.h"
 #include "utils/lsyscache.h"
 #include "utils/rel.h"
 #include "utils/ruleutils.h"
 
-#include "pg/groups/map.h"
+#include "pg/groups/shippable.h"
 
 typedef struct Context
 {
 	PlanState  *state;
 	List	   *values;
-	List	   *types;			/* of the tables' columns, so they exist in the groups */
+	MgShippable known;
 	bool		failed;
+
+	/* Only for an expression of a scan */
+	Index		table;
+	List	   *guards;			/* the current node is evaluated only if these are true */
+	bool		is_conditional; /* ... and only for some rows */
 } Context;
-
-static bool
-is_local_function(Oid function, void *unused)
-{
-	return function >= FirstGenbkiObjectId || func_volatile(function) != PROVOLATILE_IMMUTABLE;
-}
-
-static bool
-is_shared_type(Oid type, Context *context)
-{
-	if (type_is_array(type))
-		type = get_element_type(type);
-	if (type >= FirstUnpinnedObjectId)
-		return list_member_oid(context->types, type);
-
-	/* Types like regclass refer to the catalogs of one cluster. */
-	return get_typtype(type) != TYPTYPE_PSEUDO &&
-		(type == INT4OID || type == OIDOID || !IsBinaryCoercible(type, OIDOID));
-}
-
-static bool
-has_shared_tables(Query *query, Context *context)
-{
-	ListCell   *cell;
-
-	foreach(cell, query->rtable)
-	{
-		RangeTblEntry *rte = lfirst(cell);
-		Relation	table;
-
-		if (rte->securityQuals != NIL || rte->security_barrier || rte->enrname != NULL)
-			return false;
-		if (rte->rtekind != RTE_RELATION || rte->relkind == RELKIND_VIEW)
-			continue;
-		if (rte->relkind == RELKIND_FOREIGN_TABLE || mgrepl_map_kind(rte->relid) == MG_MAP_NONE)
-			return false;
-		table = table_open(rte->relid, NoLock);
-		for (int i = 0; i < table->rd_att->natts; i++)
-			context->types = lappend_oid(context->types, TupleDescAttr(table->rd_att, i)->atttypid);
-		table_close(table, NoLock);
-	}
-	return true;
-}
-
-/* Does this node, apart from its children, mean the same in a group? */
-static bool
-is_shared(Node *node, Context *context)
-{
-	switch (nodeTag(node))
-	{
-		case T_List:
-		case T_TargetEntry:
-		case T_FromExpr:
-		case T_JoinExpr:
-		case T_RangeTblRef:
-		case T_CommonTableExpr:
-		case T_SetOperationStmt:
-		case T_WindowClause:
-		case T_OnConflictExpr:
-		case T_InferenceElem:
-		case T_CaseWhen:
-			return true;
-		case T_Query:
-			return ((Query *) node)->limitOption != LIMIT_OPTION_WITH_TIES &&
-				has_shared_tables((Query *) node, context);
-		case T_RangeTblFunction:
-			return expression_returns_set(((RangeTblFunction *) node)->funcexpr);
-		case T_SortGroupClause:
-			return ((SortGroupClause *) node)->sortop < FirstGenbkiObjectId;
-		case T_Var:
-			return ((Var *) node)->varattno > 0;
-		case T_Param:
-			return ((Param *) node)->paramkind == PARAM_SUBLINK;
-		case T_CollateExpr:
-			return ((CollateExpr *) node)->collOid < FirstGenbkiObjectId;
-		case T_SubscriptingRef:
-			return ((SubscriptingRef *) node)->refassgnexpr == NULL;
-		case T_OpExpr:
-		case T_DistinctExpr:
-		case T_NullIfExpr:
-			return ((OpExpr *) node)->opno < FirstGenbkiObjectId &&
-				!check_functions_in_node(node, is_local_function, NULL);
-		case T_Const:
-		case T_FuncExpr:
-		case T_Aggref:
-		case T_WindowFunc:
-		case T_GroupingFunc:
-		case T_ScalarArrayOpExpr:
-		case T_RowCompareExpr:
-		case T_BoolExpr:
-		case T_SubLink:
-		case T_RelabelType:
-		case T_CoerceViaIO:
-		case T_CoerceToDomain:
-		case T_ArrayCoerceExpr:
-		case T_ArrayExpr:
-		case T_CaseExpr:
-		case T_CaseTestExpr:
-		case T_CoalesceExpr:
-		case T_MinMaxExpr:
-		case T_NullTest:
-		case T_BooleanTest:
-			return is_shared_type(exprType(node), context) &&
-				!check_functions_in_node(node, is_local_function, NULL);
-		default:
-			return false;
-	}
-}
 
 static bool
 needs_session(Node *node, Context *context)
 {
 	return node != NULL &&
-		(!is_shared(node, context) || expression_tree_walker(node, needs_session, context));
+		(!mgrepl_shippable_node(node, &context->known) ||
+		 expression_tree_walker(node, needs_session, context));
 }
 
+/* "binder" is the enclosing CASE that gives a CaseTestExpr its value, or NULL. */
 static bool
-needs_row(Node *node, void *unused)
+needs_row(Node *node, void *binder)
 {
 	if (node == NULL)
 		return false;
 	if (IsA(node, Param))
 		return ((Param *) node)->paramkind != PARAM_EXTERN;
-	return IsA(node, Var) || IsA(node, Aggref) || IsA(node, WindowFunc) ||
-		IsA(node, GroupingFunc) || IsA(node, SubLink) || IsA(node, CaseTestExpr) ||
-		IsA(node, CurrentOfExpr) || expression_tree_walker(node, needs_row, NULL);
+	if (IsA(node, CaseTestExpr))
+		return binder == NULL;
+	if (IsA(node, ArrayCoerceExpr))
+		return needs_row((Node *) ((ArrayCoerceExpr *) node)->arg, binder);
+	if (IsA(node, CaseExpr) && ((CaseExpr *) node)->arg != NULL)
+		binder = node;
+	return IsA(node, Var) || IsA(node, PlaceHolderVar) || IsA(node, Aggref) ||
+		IsA(node, WindowFunc) || IsA(node, GroupingFunc) || IsA(node, SubLink) ||
+		IsA(node, SubPlan) || IsA(node, CurrentOfExpr) ||
+		expression_tree_walker(node, needs_row, binder);
 }
 
 static bool
@@ -164,7 +71,7 @@ is_session_value(Node *node, Context *context)
 			IsA(node, CaseExpr) || IsA(node, CoalesceExpr)) &&
 		!needs_row(node, NULL) && needs_session(node, context) &&
 		!contain_volatile_functions(node) && !expression_returns_set(node) &&
-		is_shared_type(exprType(node), context) &&
+		mgrepl_shippable_type(exprType(node), &context->known) &&
 		exprCollation(node) == get_typcollation(exprType(node));
 }
 
@@ -180,19 +87,38 @@ mgrepl_deparse_value(Expr *value, PlanState *state)
 
 /* Equal expressions get the same number, so that they still match those of GROUP BY. */
 static Node *
-make_parameter(Node *value, Context *context)
+make_parameter(Node *value, Oid type, Context *context)
 {
 	Param	   *param = makeNode(Param);
 
 	context->values = list_append_unique(context->values, value);
 	param->paramkind = PARAM_EXTERN;
-	param->paramtype = exprType(value);
+	param->paramtype = type;
+	param->paramcollid = get_typcollation(param->paramtype);
 	param->paramid = 1;
 	while (!equal(list_nth(context->values, param->paramid - 1), value))
 		param->paramid++;
-	return (Node *) makeRelabelType((Expr *) param, param->paramtype, -1, exprCollation(value),
+	return (Node *) makeRelabelType((Expr *) param, param->paramtype, -1, param->paramcollid,
 									COERCE_EXPLICIT_CAST);
 }
+
+/* Makes deparsed SQL independent of the session, until AtEOXact_GUC(). */
+static int
+fix_settings(void)
+{
+	static const char *const settings[][2] = {
+		{"search_path", "pg_catalog"}, {"datestyle", "ISO"}, {"intervalstyle", "postgres"},
+		{"extra_float_digits", "3"}, {"standard_conforming_strings", "on"}
+	};
+	int			level = NewGUCNestLevel();
+
+	for (size_t i = 0; i < lengthof(settings); i++)
+		(void) set_config_option(settings[i][0], settings[i][1], PGC_USERSET, PGC_S_SESSION,
+								 GUC_ACTION_SAVE, true, 0, false);
+	return level;
+}
+
+/* ---- whole queries ---- */
 
 static Node *
 adapt(Node *node, Context *context)
@@ -203,9 +129,9 @@ adapt(Node *node, Context *context)
 	if (node == NULL || context->failed)
 		return node;
 	if (is_session_value(node, context))
-		return context->state == NULL ? make_parameter(node, context) :
+		return context->state == NULL ? make_parameter(node, exprType(node), context) :
 			(Node *) mgrepl_deparse_value((Expr *) node, context->state);
-	context->failed = !is_shared(node, context);
+	context->failed = !mgrepl_shippable_node(node, &context->known);
 	if (!IsA(node, Query))
 		return expression_tree_mutator(node, adapt, context);
 
@@ -226,10 +152,6 @@ adapt(Node *node, Context *context)
 char *
 mgrepl_deparse_query(Query *query, PlanState *state, List **values)
 {
-	static const char *const settings[][2] = {
-		{"search_path", "pg_catalog"}, {"datestyle", "ISO"}, {"intervalstyle", "postgres"},
-		{"extra_float_digits", "3"}, {"standard_conforming_strings", "on"}
-	};
 	Context		context = {.state = state};
 	int			level;
 	char	   *sql;
@@ -247,15 +169,255 @@ mgrepl_deparse_query(Query *query, PlanState *state, List **values)
 		unused->eref = makeAlias("unused", NIL);
 		query->rtable = lappend(query->rtable, unused);
 	}
-	level = NewGUCNestLevel();
-	for (size_t i = 0; i < lengthof(settings); i++)
-		(void) set_config_option(settings[i][0], settings[i][1], PGC_USERSET, PGC_S_SESSION,
-								 GUC_ACTION_SAVE, true, 0, false);
+	level = fix_settings();
 	sql = pg_get_querydef(query, false);
 	AtEOXact_GUC(true, level);
 	*values = context.values;
 	return sql + strspn(sql, " ");
 }
+
+/* ---- expressions of a scan ---- */
+
+static Node *adapt_planned(Node *node, Context *context);
+
+static CaseWhen *
+make_when(Expr *condition, Node *result)
+{
+	CaseWhen   *when = makeNode(CaseWhen);
+
+	when->expr = condition;
+	when->result = (Expr *) result;
+	return when;
+}
+
+/* CASE arg WHEN ... ELSE otherwise END.  "arg" may be NULL. */
+static Expr *
+make_case(Expr *arg, List *whens, Node *otherwise)
+{
+	CaseExpr   *result = makeNode(CaseExpr);
+
+	result->casetype = exprType(otherwise);
+	result->casecollid = exprCollation(otherwise);
+	result->arg = arg;
+	result->args = whens;
+	result->defresult = (Expr *) otherwise;
+	return (Expr *) result;
+}
+
+Expr *
+mgrepl_deparse_only_if(List *conditions, Expr *expression)
+{
+	Node	   *value = (Node *) expression;
+
+	if (conditions == NIL)
+		return expression;
+	return make_case(NULL, list_make1(make_when(make_ands_explicit(list_copy(conditions)), value)),
+					 (Node *) makeNullConst(exprType(value), -1, exprCollation(value)));
+}
+
+/*
+ * Notes that what follows is evaluated only if "WHEN condition" matches, or only if it does not.
+ * Policies rely on that, as in CASE WHEN setting <> '' THEN tenant = setting::int END.  Returns
+ * false if that is not known at the start of the scan.
+ */
+static bool
+add_guard(Context *context, Expr *arg, Expr *condition, bool matches)
+{
+	Expr	   *guard = make_case(arg,
+								  list_make1(make_when(condition, makeBoolConst(matches, false))),
+								  makeBoolConst(!matches, false));
+
+	if (needs_row((Node *) guard, NULL))
+		return false;
+	context->guards = lappend(list_copy(context->guards), guard);
+	return true;
+}
+
+static Node *
+adapt_case(CaseExpr *original, Context *context)
+{
+	CaseExpr   *result = makeNode(CaseExpr);
+	List	   *outside = context->guards;
+	bool		was_conditional = context->is_conditional;
+	ListCell   *cell;
+
+	*result = *original;
+	result->arg = (Expr *) adapt_planned((Node *) original->arg, context);
+	result->args = NIL;
+	foreach(cell, original->args)
+	{
+		CaseWhen   *when = lfirst(cell);
+		List	   *before = context->guards;
+		Expr	   *condition = (Expr *) adapt_planned((Node *) when->expr, context);
+
+		/* ruleutils.c cannot print a comparison that the planner has rewritten. */
+		if (original->arg != NULL &&
+			!(is_opclause(condition) &&
+			  IsA(strip_implicit_coercions(get_leftop(condition)), CaseTestExpr)))
+			context->failed = true;
+		if (!add_guard(context, original->arg, when->expr, true))
+			context->is_conditional = true;
+		result->args = lappend(result->args,
+							   make_when(condition, adapt_planned((Node *) when->result, context)));
+		context->guards = before;
+		(void) add_guard(context, original->arg, when->expr, false);
+	}
+	result->defresult = (Expr *) adapt_planned((Node *) original->defresult, context);
+	context->guards = outside;
+	context->is_conditional = was_conditional;
+	return (Node *) result;
+}
+
+/* With one argument, COALESCE marks a whole filter, which filters.c has put behind a policy. */
+static Node *
+adapt_coalesce(CoalesceExpr *original, Context *context)
+{
+	CoalesceExpr *result = makeNode(CoalesceExpr);
+	bool		was_conditional = context->is_conditional;
+	ListCell   *cell;
+
+	*result = *original;
+	result->args = NIL;
+	if (list_length(original->args) == 1)
+		context->is_conditional = false;
+	foreach(cell, original->args)
+	{
+		result->args = lappend(result->args, adapt_planned(lfirst(cell), context));
+		context->is_conditional = true;
+	}
+	context->is_conditional = was_conditional;
+	return (Node *) result;
+}
+
+/* SQL promises no order for AND and OR, so conditions on the row protect nothing here. */
+static Node *
+adapt_boolean(BoolExpr *original, Context *context)
+{
+	List	   *outside = context->guards;
+	List	   *args = NIL;
+	ListCell   *cell;
+
+	foreach(cell, original->args)
+	{
+		Expr	   *arg = lfirst(cell);
+
+		args = lappend(args, adapt_planned((Node *) arg, context));
+		(void) add_guard(context, NULL,
+						 original->boolop == AND_EXPR ? make_notclause(arg) : arg, false);
+	}
+	context->guards = outside;
+	return (Node *) makeBoolExpr(original->boolop, args, -1);
+}
+
+static bool
+is_fallible_function(Oid function, void *unused)
+{
+	return function >= FirstGenbkiObjectId || function == F_CURRENT_SETTING_TEXT;
+}
+
+/* Is this a value that commonly fails where it is not needed?  now() is not. */
+static bool
+is_fallible(Node *node, void *unused)
+{
+	return node != NULL &&
+		(IsA(node, CoerceViaIO) || check_functions_in_node(node, is_fallible_function, NULL) ||
+		 expression_tree_walker(node, is_fallible, NULL));
+}
+
+/* Is this a value that needs no computation, but must not be part of the plan's SQL? */
+static bool
+is_plain_value(Node *node, const Context *context)
+{
+	switch (nodeTag(node))
+	{
+		case T_Var:
+			return ((Var *) node)->varno != (int) context->table;
+		case T_Param:
+			/* A subquery would run regardless of any guard. */
+			if (((Param *) node)->paramkind == PARAM_EXEC)
+				return context->guards == NIL && !context->is_conditional;
+			return ((Param *) node)->paramkind == PARAM_EXTERN;
+		case T_Const:
+			/* A cached plan outlives the renaming of an enum's label. */
+			return ((Const *) node)->consttype >= FirstUnpinnedObjectId ||
+				((Const *) node)->constcollid >= FirstGenbkiObjectId;
+		default:
+			return false;
+	}
+}
+
+/* Parameters have base types, because a null from a guard or a join can violate a domain. */
+static Node *
+adapt_planned(Node *node, Context *context)
+{
+	if (node == NULL || context->failed)
+		return node;
+	if (is_plain_value(node, context))
+	{
+		context->failed = !mgrepl_shippable_type(exprType(node), &context->known);
+		return make_parameter(node, getBaseType(exprType(node)), context);
+	}
+	if (is_session_value(node, context))
+	{
+		context->failed = context->is_conditional && is_fallible(node, NULL);
+		return make_parameter((Node *) mgrepl_deparse_only_if(context->guards, (Expr *) node),
+							  getBaseType(exprType(node)), context);
+	}
+	context->failed = !mgrepl_shippable_node(node, &context->known);
+	if (context->failed)
+		return node;
+	if (IsA(node, Var))
+	{
+		Var		   *column = (Var *) node;
+
+		context->failed = !mgrepl_shippable_type(column->vartype, &context->known);
+		return (Node *) makeVar(1, column->varattno, column->vartype, column->vartypmod,
+								column->varcollid, 0);
+	}
+	if (IsA(node, CaseExpr))
+		return adapt_case((CaseExpr *) node, context);
+	if (IsA(node, CoalesceExpr))
+		return adapt_coalesce((CoalesceExpr *) node, context);
+	if (IsA(node, BoolExpr))
+		return adapt_boolean((BoolExpr *) node, context);
+	return expression_tree_mutator(node, adapt_planned, context);
+}
+
+/* Will the group derive the same collations?  The planner has removed all COLLATE clauses. */
+static bool
+implies_its_collations(Node *expression)
+{
+	Node	   *derived = copyObjectImpl(expression);
+
+	assign_expr_collations(NULL, derived);
+	return equal(derived, expression);
+}
+
+char *
+mgrepl_deparse_expression(Expr *expression, Oid relid, Index table, List **values)
+{
+	Context		context = {
+		.values = list_copy(*values), .known.with_extensions = true, .table = table
+	};
+	Node	   *adapted;
+	int			level;
+	char	   *sql;
+
+	mgrepl_shippable_add_table(&context.known, relid);
+	adapted = adapt_planned((Node *) expression, &context);
+	if (context.failed || !implies_its_collations(adapted))
+		return NULL;
+
+	/* An assignment's cast stays implicit, because an explicit one would truncate a string. */
+	level = fix_settings();
+	sql = deparse_expression(adapted, deparse_context_for(get_rel_name(relid), relid), false,
+							 false);
+	AtEOXact_GUC(true, level);
+	*values = context.values;
+	return psprintf("(%s)", sql);
+}
+
+/* ---- names ---- */
 
 char *
 mgrepl_deparse_name(Oid relid)

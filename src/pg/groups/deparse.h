@@ -1,5 +1,5 @@
 /*
- * pg/groups/deparse.h - turns a rewritten query into SQL that means the same in a group.
+ * pg/groups/deparse.h - turns a query or an expression into SQL that means the same in a group.
  */
 #ifndef MGREPL_GROUPS_DEPARSE_H
 #define MGREPL_GROUPS_DEPARSE_H
@@ -16,7 +16,17 @@
  */
 extern char *mgrepl_deparse_query(Query *query, PlanState *state, List **values);
 
-/* Evaluates one of those expressions. */
+/*
+ * The same for an expression that the planner has prepared for a scan.  "table" is the position of
+ * shard "relid" in the range table.  The columns of other tables also become parameters.  On
+ * success, the parameters are appended to *values.
+ */
+extern char *mgrepl_deparse_expression(Expr *expression, Oid relid, Index table, List **values);
+
+/* Returns CASE WHEN all conditions THEN expression END. */
+extern Expr *mgrepl_deparse_only_if(List *conditions, Expr *expression);
+
+/* Evaluates one of the parameters. */
 extern Const *mgrepl_deparse_value(Expr *value, PlanState *state);
 
 /* The relation's qualified and quoted name. */

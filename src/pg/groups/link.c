@@ -9,7 +9,6 @@
 #include "access/parallel.h"
 #include "access/xact.h"
 #include "miscadmin.h"
-#include "storage/proc.h"
 #include "utils/memutils.h"
 
 #include "pg/groups/link.h"
@@ -42,7 +41,7 @@ end_savepoint(MgLink *link, bool keep)
 	else
 	{
 		discard_pending(link);
-		link->lock_timeout_ms = -1;
+		link->settings.is_unknown = true;
 		snprintf(sql, sizeof(sql), "ROLLBACK TO s%d;RELEASE s%d", level, level);
 	}
 	link->depth--;
@@ -161,12 +160,10 @@ mgrepl_link_send(MgLink *link, const char *tag, const char *sql, bool writes, PG
 		mgrepl_link_require_open(link);
 	resetStringInfo(&link->message);
 	appendStringInfo(&link->message, "%s%s", tag ? tag : "", start);
-	if (link->lock_timeout_ms != LockTimeout)
-		appendStringInfo(&link->message, "SET LOCAL lock_timeout = %d;", LockTimeout);
+	mgrepl_group_settings_update(&link->settings, &link->message);
 	appendStringInfo(&link->message, "%s%s", link->deferred.data, sql);
 	resetStringInfo(&link->deferred);
 
-	link->lock_timeout_ms = LockTimeout;
 	link->is_first = link->depth == 0;
 	link->depth = Max(link->depth, 1);
 	if (writes && link->wrote_at == 0)
@@ -237,6 +234,7 @@ mgrepl_links_end(bool commit)
 
 		if (link->depth > 0)
 			(void) mgrepl_remote_wait(link->remote, CLEANUP_MS);
-		link->depth = link->wrote_at = link->lock_timeout_ms = 0;
+		link->depth = link->wrote_at = 0;
+		mgrepl_group_settings_reset(&link->settings);
 	}
 }

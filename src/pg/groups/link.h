@@ -14,13 +14,14 @@
 #include "nodes/pg_list.h"
 
 #include "pg/groups/remote.h"
+#include "pg/groups/settings.h"
 
 typedef struct MgLink
 {
 	MgRemote   *remote;
 	int			depth;			/* 0: no transaction; 1 + the number of savepoints */
 	int			wrote_at;		/* the lowest depth with writes or row locks, or 0 */
-	int			lock_timeout_ms;	/* in the group; -1: unknown */
+	MgGroupSettings settings;
 	bool		is_first;		/* "message" starts the transaction, so it can be repeated */
 	StringInfoData deferred;
 	StringInfoData message;

@@ -149,6 +149,29 @@ BEGIN
 END $$;
 COMMENT ON FUNCTION mgrepl.in_groups IS 'internal: runs a statement in each node group';
 
+-- Groups compare enum values by their own order of the labels.
+CREATE FUNCTION mgrepl.check_group_enums(tbl regclass) RETURNS void
+LANGUAGE plpgsql SET search_path = pg_catalog, pg_temp AS $$
+DECLARE
+    e record;
+BEGIN
+    FOR e IN SELECT name, enumtypid::regtype AS type,
+            array_agg(enumlabel::text ORDER BY enumsortorder) AS labels
+        FROM mgrepl.groups, pg_enum WHERE enumtypid IN (
+            SELECT unnest(ARRAY[t.oid, typbasetype, typelem])
+            FROM pg_attribute JOIN pg_type t ON t.oid = atttypid WHERE attrelid = tbl)
+        GROUP BY 1, 2 ORDER BY 1, 2
+    LOOP
+        IF e.labels <> ARRAY(SELECT r[1] FROM mgrepl.group_query(e.name, format(
+            'SELECT enumlabel FROM pg_enum WHERE enumtypid = %L::regtype '
+            'AND enumlabel = ANY (%L) ORDER BY enumsortorder', e.type, e.labels), false) r) THEN
+            RAISE 'type % has other labels in node group "%"', e.type, e.name
+                USING ERRCODE = '55000', HINT = 'Create it with the same labels in the same order.';
+        END IF;
+    END LOOP;
+END $$;
+COMMENT ON FUNCTION mgrepl.check_group_enums IS 'internal: compares a table''s enums with the groups';
+
 CREATE FUNCTION mgrepl.create_group_schema(tbl regclass, group_name text) RETURNS void
 LANGUAGE plpgsql SET search_path = pg_catalog, pg_temp AS $$
 DECLARE
@@ -219,7 +242,7 @@ BEGIN
 END $$;
 COMMENT ON FUNCTION mgrepl.analyze_shards IS 'internal: analyzes shards whose size has changed much';
 
-REVOKE ALL ON FUNCTION mgrepl.analyze_later, mgrepl.analyze_shards,
+REVOKE ALL ON FUNCTION mgrepl.analyze_later, mgrepl.analyze_shards, mgrepl.check_group_enums,
     mgrepl.lock_groups, mgrepl.revoke_defaults, mgrepl.table_parts,
     mgrepl.in_groups, mgrepl.create_group_schema, mgrepl.create_shard, mgrepl.place_shard FROM PUBLIC;
 
@@ -337,6 +360,7 @@ BEGIN
         SELECT * FROM (SELECT table_name FROM mgrepl.shards UNION TABLE mgrepl.reference_tables) t,
             mgrepl.table_parts(table_name, model) ORDER BY step
     LOOP
+        PERFORM mgrepl.check_group_enums(part.table_name) WHERE part.step = 1;
         PERFORM mgrepl.create_group_schema(part.table_name, name) WHERE part.step = 1;
         PERFORM mgrepl.group_query(name, part.head || part.tail, true);
         IF part.step = 1 AND part.table_name IN (TABLE mgrepl.reference_tables) THEN

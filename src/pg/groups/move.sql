@@ -77,7 +77,7 @@ BEGIN
                            PRIMARY KEY (k, id));
         CREATE FUNCTION %1$s() RETURNS trigger LANGUAGE plpgsql SET search_path = pg_catalog
             SET DateStyle = ISO SET IntervalStyle = postgres SET TimeZone = UTC
-            SET extra_float_digits = 3 SET bytea_output = hex AS %2$L;
+            SET extra_float_digits = 3 SET bytea_output = hex SET lc_monetary FROM CURRENT AS %2$L;
         $sql$, m.log, 'BEGIN CASE TG_ARGV[0]' || mgrepl.move_sql(m, $sql$
             WHEN '%1$s' THEN INSERT INTO %5$s
                 SELECT hash_array(ARRAY[OLD.%3$s]), %1$s, OLD::text, -1 WHERE TG_OP <> 'INSERT'

@@ -27,7 +27,6 @@
 #include "pg/patch/postgres_fdw.h"
 #include "pg/util/compat.h"
 
-#define WHOLE_STATEMENT	(-1)	/* plan_node_id, which only parallel plans use */
 #define FETCH_ROWS		1000
 #define TARGET_ALIAS	"mgrepl_target"
 
@@ -38,8 +37,6 @@ typedef struct Survey
 	bool		has_parameters;
 	bool		needs_original; /* of a reference table */
 } Survey;
-
-static FdwRoutine wrapped;
 
 /* postgres_fdw returns 0 for xmin and the like, and a ctid matches a row in each shard. */
 static void
@@ -92,6 +89,11 @@ survey_query(Node *node, Survey *survey)
 			continue;
 		survey->has_sharded = true;
 		check_system_columns(query, i);
+
+		/* To its users the table has no children, so ONLY must not exclude the shards. */
+		if (i == query->resultRelation ? query->commandType != CMD_INSERT :
+			rte->relkind == RELKIND_PARTITIONED_TABLE)
+			rte->inh = true;
 		if (i != query->resultRelation)
 			continue;
 		if (query->commandType == CMD_MERGE)
@@ -136,7 +138,6 @@ make_scan(PlannedStmt *plan, StringInfo shards)
 	}
 	MgScannedTables(scan) = bms_copy(scan->fs_relids);
 	scan->operation = plan->commandType;
-	scan->scan.plan.plan_node_id = WHOLE_STATEMENT;
 	scan->scan.plan.total_cost = plan->planTree->total_cost;
 	scan->scan.plan.plan_rows = plan->planTree->plan_rows;
 	return parents == NULL ? NULL : scan;
@@ -285,31 +286,4 @@ mgrepl_groups_plan(planner_hook_type next, Query *query, const char *text, int o
 		plan->jitFlags = 0;
 	}
 	return plan;
-}
-
-/* postgres_fdw would evaluate the parameters under its own search_path and DateStyle. */
-static void
-begin_scan(ForeignScanState *state, int flags)
-{
-	ForeignScan *scan = (ForeignScan *) state->ss.ps.plan;
-	ListCell   *cell;
-
-	if (scan->scan.plan.plan_node_id == WHOLE_STATEMENT && (flags & EXEC_FLAG_EXPLAIN_ONLY) == 0)
-	{
-		scan = copyObjectImpl(scan);
-		foreach(cell, scan->fdw_exprs)
-			lfirst(cell) = mgrepl_deparse_value(lfirst(cell), &state->ss.ps);
-		state->ss.ps.plan = &scan->scan.plan;
-	}
-	if (scan->operation == CMD_SELECT)
-		wrapped.BeginForeignScan(state, flags);
-	else
-		wrapped.BeginDirectModify(state, flags);
-}
-
-void
-mgrepl_plan_wrap(FdwRoutine *routine)
-{
-	wrapped = *routine;
-	routine->BeginForeignScan = routine->BeginDirectModify = begin_scan;
 }

@@ -6,14 +6,10 @@
 
 #include "postgres.h"
 
-#include "foreign/fdwapi.h"
 #include "optimizer/planner.h"
 
 /* Plans with "next".  A statement that needs one shard of each table is sent to their group. */
 extern PlannedStmt *mgrepl_groups_plan(planner_hook_type next, Query *query, const char *text,
 									   int options, ParamListInfo params);
-
-/* Wraps the callbacks that such plans need.  Call it once in each process. */
-extern void mgrepl_plan_wrap(FdwRoutine *routine);
 
 #endif							/* MGREPL_GROUPS_PLAN_H */

@@ -28,6 +28,7 @@
 
 #include "pg/groups/history.h"
 #include "pg/groups/remote.h"
+#include "pg/groups/settings.h"
 #include "pg/node/error.h"
 #include "pg/node/shmem.h"
 #include "pg/util/clock.h"
@@ -41,7 +42,7 @@
 #define OPTIONS_MAX		80
 #define HOST_MAX		256
 
-/* The first five are those that postgres_fdw would set. */
+/* The first five are those that postgres_fdw would set.  A session overrides some. */
 #define SETTINGS \
 	"-c search_path=pg_catalog -c timezone=GMT -c datestyle=ISO -c intervalstyle=postgres " \
 	"-c extra_float_digits=3 -c standard_conforming_strings=on -c client_min_messages=warning " \
@@ -85,6 +86,7 @@ mgrepl_remote(Oid server, int use)
 			return remote;
 	}
 	mgrepl_require_database();
+	(void) mgrepl_group_settings_options();
 	ReserveExternalFD();
 	caller = MemoryContextSwitchTo(TopMemoryContext);
 	remote = palloc(sizeof(MgRemote));
@@ -155,7 +157,7 @@ start_connection(const MgRemote *remote)
 		"tcp_user_timeout"};
 	const char *values[OPTIONS_MAX] = {"10", "2", "20000"};
 	char		items[OPTIONS_MAX][HOST_MAX];
-	char		settings[2048] = SETTINGS;
+	char		settings[4096] = SETTINGS;
 	char		name[2 * NAMEDATALEN] = "mgrepl_groups";	/* a drain spares this prefix */
 	int			n = 3;
 	ListCell   *cell;
@@ -187,7 +189,9 @@ start_connection(const MgRemote *remote)
 		LWLockAcquire(mgrepl_shared->status_lock, LW_SHARED);
 		(void) hex_encode((const char *) &mgrepl_shared->uuid, 4, cluster);
 		LWLockRelease(mgrepl_shared->status_lock);
-		snprintf(name, sizeof(name), "ng_%s %d %s", cluster, MyProcPid, mgrepl_remote_own_name());
+		snprintf(name, sizeof(name), MG_REMOTE_PREFIX "%s %d %s", cluster, MyProcPid,
+				 mgrepl_remote_own_name());
+		strlcat(settings, mgrepl_group_settings_options(), sizeof(settings));
 	}
 	keywords[n] = "application_name";
 	values[n++] = name;

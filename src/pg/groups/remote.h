@@ -16,6 +16,9 @@
 #define MG_REMOTE_SESSION	(-2)
 #define MG_REMOTE_APART		(-1)
 
+/* The start of the application_name of a session's connections */
+#define MG_REMOTE_PREFIX	"ng_"
+
 typedef struct MgRemote
 {
 	Oid			server;

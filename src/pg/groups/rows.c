@@ -2,40 +2,29 @@
  * pg/groups/rows.c - see rows.h.
  *
  * postgres_fdw locks rows as it fetches them, knows two of the four lock strengths, and omits
- * NOWAIT and SKIP LOCKED.  It sends filters that must run after a policy, and PostgreSQL checks no
- * policy for the new rows of a foreign partition.  These callbacks correct that.
+ * NOWAIT and SKIP LOCKED.  PostgreSQL checks no policy for the new rows of a foreign partition, and
+ * ignores TABLESAMPLE there.  These callbacks correct that.
  */
 #include "pg/groups/rows.h"
 
-#include "catalog/pg_type.h"
 #include "executor/executor.h"
 #include "optimizer/paths.h"
 #include "optimizer/prep.h"
-#include "optimizer/restrictinfo.h"
+#include "utils/lsyscache.h"
 
+#include "pg/groups/lookups.h"
 #include "pg/patch/postgres_fdw.h"
 
 static FdwRoutine wrapped;
 
-/* A filter's errors could reveal hidden rows.  postgres_fdw does not send COALESCE(filter). */
 static void
 get_size(PlannerInfo *root, RelOptInfo *shard, Oid relid)
 {
-	ListCell   *cell;
-
-	foreach(cell, shard->baserestrictinfo)
-	{
-		RestrictInfo *filter = lfirst(cell);
-		CoalesceExpr *local;
-
-		if (restriction_is_securely_promotable(filter, shard))
-			continue;
-		local = makeNode(CoalesceExpr);
-		local->coalescetype = BOOLOID;
-		local->args = list_make1(filter->clause);
-		filter->clause = (Expr *) local;
-		filter->orclause = NULL;
-	}
+	if (root->simple_rte_array[shard->relid]->tablesample != NULL)
+		ereport(ERROR,
+				(errcode(ERRCODE_FEATURE_NOT_SUPPORTED),
+				 errmsg("cannot use TABLESAMPLE on sharded table \"%s\"", get_rel_name(relid)),
+				 errhint("Use a condition with random() instead.")));
 	wrapped.GetForeignRelSize(root, shard, relid);
 }
 
@@ -47,19 +36,38 @@ find_lock(PlannerInfo *root, Index table)
 	return mark != NULL && mark->strength != LCS_NONE ? mark : NULL;
 }
 
-/* Sorting on this node would lock the rows beyond the LIMIT too. */
+static bool
+is_target(PlannerInfo *root, Index table)
+{
+	return bms_is_member((int) table, root->all_result_relids);
+}
+
 static void
 get_paths(PlannerInfo *root, RelOptInfo *shard, Oid relid)
 {
-	Path	   *sorted;
+	bool		has_lock = find_lock(root, shard->relid) != NULL;
 
 	wrapped.GetForeignPaths(root, shard, relid);
-	if (root->parse->limitCount == NULL || find_lock(root, shard->relid) == NULL)
-		return;
-	sorted = get_cheapest_path_for_pathkeys(shard->pathlist, root->query_pathkeys,
-											shard->lateral_relids, TOTAL_COST, false);
-	if (sorted != NULL)
-		shard->pathlist = list_make1(sorted);
+
+	/* Sorting on this node would lock the rows beyond the LIMIT too. */
+	if (has_lock && root->parse->limitCount != NULL)
+	{
+		Path	   *sorted = get_cheapest_path_for_pathkeys(shard->pathlist, root->query_pathkeys,
+															shard->lateral_relids, TOTAL_COST,
+															false);
+
+		if (sorted != NULL)
+			shard->pathlist = list_make1(sorted);
+	}
+	else if (has_lock || is_target(root, shard->relid))
+		mgrepl_lookups_add_paths(root, shard, relid);
+}
+
+/* An asynchronous lookup would go on locking rows after the join has moved to its next row. */
+static bool
+can_be_async(ForeignPath *path)
+{
+	return path->path.param_info == NULL && wrapped.IsForeignPathAsyncCapable(path);
 }
 
 /* A scan that locks has one table, which keeps the next two functions simple. */
@@ -85,13 +93,18 @@ get_plan(PlannerInfo *root, RelOptInfo *shard, Oid relid, ForeignPath *path, Lis
 	ForeignScan *scan = wrapped.GetForeignPlan(root, shard, relid, path, columns, filters, outer);
 	PlanRowMark *lock = find_lock(root, shard->relid);
 	String	   *sql = mgrepl_fdw_scan_sql(scan);
+	const char *clause;
 
-	if (lock == NULL)
+	/* The UPDATE of a fetched row takes a stronger lock by itself if it changes a key. */
+	if (lock != NULL)
+		clause = psprintf("%s%s", strengths[lock->strength], policies[lock->waitPolicy]);
+	else if (root->parse->commandType == CMD_UPDATE && is_target(root, shard->relid))
+		clause = strengths[LCS_FORNOKEYUPDATE];
+	else
 		return scan;
 
 	/* The SQL ends with FOR UPDATE or FOR SHARE. */
-	sql->sval = psprintf("%.*s %s%s", (int) (strrchr(sql->sval, ' ') - sql->sval), sql->sval,
-						 strengths[lock->strength], policies[lock->waitPolicy]);
+	sql->sval = psprintf("%.*s %s", (int) (strrchr(sql->sval, ' ') - sql->sval), sql->sval, clause);
 	if (root->parse->limitCount != NULL)
 		mgrepl_fdw_scan_fetch_size(scan)->ival = 1;
 	return scan;
@@ -143,6 +156,7 @@ mgrepl_rows_wrap(FdwRoutine *routine)
 	wrapped = *routine;
 	routine->GetForeignRelSize = get_size;
 	routine->GetForeignPaths = get_paths;
+	routine->IsForeignPathAsyncCapable = can_be_async;
 	routine->GetForeignJoinPaths = get_join_paths;
 	routine->GetForeignPlan = get_plan;
 	routine->BeginForeignScan = begin_scan;

@@ -28,7 +28,8 @@ typedef struct Numbered
 	dlist_node	node;
 	uint64		number;
 	Snapshot	snapshot;
-	MemoryContextCallback at_end;	/* on a query node */
+	const EState *estate;		/* on a query node */
+	MemoryContextCallback at_end;	/* the same */
 	bool		listed;			/* in a group */
 } Numbered;
 
@@ -55,22 +56,33 @@ close_query(void *arg)
 }
 
 void
-mgrepl_snapshot_open(QueryDesc *query)
+mgrepl_snapshot_open(EState *estate)
 {
-	Numbered   *entry = MemoryContextAlloc(query->estate->es_query_cxt, sizeof(Numbered));
+	Snapshot	snapshot = estate->es_snapshot;
+	Numbered   *entry;
+	dlist_iter	iter;
+
+	/* The recheck of a row belongs to a query that is already open. */
+	if (estate->es_epq_active != NULL)
+		return;
+	dlist_foreach(iter, &open_queries)
+		if (((Numbered *) iter.cur)->estate == estate)
+			return;
+	entry = MemoryContextAlloc(estate->es_query_cxt, sizeof(Numbered));
+	entry->estate = estate;
 
 	/*
 	 * A STABLE function shares its caller's snapshot.  Unless two queries have registered it,
 	 * the address could be that of a freed snapshot, which a failed cursor still lists.
 	 */
-	entry->snapshot = query->snapshot;
-	entry->number = query->snapshot != NULL &&
-		mgrepl_snapshot_registrations(query->snapshot) >= 2 * MG_REGISTRATIONS_PER_QUERY ?
-		number_of(query->snapshot) : 0;
+	entry->snapshot = snapshot;
+	entry->number = snapshot != NULL &&
+		mgrepl_snapshot_registrations(snapshot) >= 2 * MG_REGISTRATIONS_PER_QUERY ?
+		number_of(snapshot) : 0;
 	if (entry->number == 0)
 		entry->number = ++newest;
 	entry->at_end = (MemoryContextCallback) {.func = close_query, .arg = entry};
-	MemoryContextRegisterResetCallback(query->estate->es_query_cxt, &entry->at_end);
+	MemoryContextRegisterResetCallback(estate->es_query_cxt, &entry->at_end);
 	dlist_push_head(&open_queries, &entry->node);
 }
 
@@ -220,4 +232,17 @@ mgrepl_snapshot_obey_tag(QueryDesc *query)
 		mgrepl_sync_wait_renew();
 	else
 		elog(ERROR, "cannot replace the snapshot of this transaction");
+}
+
+/*
+ * With a later command ID, such a row would be "invisible", which is an error.  This gives the scan
+ * the state of a cursor that was opened when the snapshot was taken.
+ */
+void
+mgrepl_snapshot_skip_changed_rows(QueryDesc *query)
+{
+	if (!dlist_is_empty(&held) && query->operation == CMD_SELECT &&
+		!query->plannedstmt->hasModifyingCTE && query->sourceText != NULL &&
+		strncmp(query->sourceText, TAG, strlen(TAG)) == 0)
+		query->estate->es_output_cid = query->snapshot->curcid;
 }

@@ -14,8 +14,8 @@
 /* With this tag, the member catches up and replaces the snapshot of the whole transaction. */
 #define MG_SNAPSHOT_RENEW	"/*snapshot renew*/ "
 
-/* On a query node, after ExecutorStart().  The query's snapshot is open until the query ends. */
-extern void mgrepl_snapshot_open(QueryDesc *query);
+/* On a query node, during or after ExecutorStart().  The snapshot is open until the query ends. */
+extern void mgrepl_snapshot_open(EState *estate);
 
 /*
  * Returns the tag, valid until the next call.  "reads" is false for a statement
@@ -25,5 +25,8 @@ extern char *mgrepl_snapshot_tag(bool reads);
 
 /* In a group, before ExecutorStart().  May replace the query's snapshot and the active one. */
 extern void mgrepl_snapshot_obey_tag(QueryDesc *query);
+
+/* After the start of a query that locks: it skips rows that its statement has already changed. */
+extern void mgrepl_snapshot_skip_changed_rows(QueryDesc *query);
 
 #endif							/* MGREPL_GROUPS_SNAPSHOT_H */

@@ -7,7 +7,8 @@
 
 #include "pg/groups/atomic.h"
 #include "pg/groups/ddl.h"
-#include "pg/groups/plan.h"
+#include "pg/groups/filters.h"
+#include "pg/groups/parameters.h"
 #include "pg/groups/redirect.h"
 #include "pg/groups/rows.h"
 #include "pg/groups/upsert.h"
@@ -33,9 +34,10 @@ mgrepl_group_handler(PG_FUNCTION_ARGS)
 					 errmsg("this build of postgres_fdw cannot be used for node groups"),
 					 errdetail("Its calls of libpq could not be redirected.")));
 		mgrepl_atomic_install();
+		mgrepl_filters_wrap(&mgrepl_postgres_fdw);
 		mgrepl_rows_wrap(&mgrepl_postgres_fdw);
 		mgrepl_upsert_wrap(&mgrepl_postgres_fdw);
-		mgrepl_plan_wrap(&mgrepl_postgres_fdw);
+		mgrepl_parameters_wrap(&mgrepl_postgres_fdw);
 	}
 	*routine = mgrepl_postgres_fdw;
 	routine->ExecForeignTruncate = mgrepl_groups_ddl_skip_truncate;

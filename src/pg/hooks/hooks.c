@@ -14,6 +14,7 @@
 #include "executor/executor.h"
 #include "fmgr.h"
 #include "miscadmin.h"
+#include "optimizer/plancat.h"
 #include "optimizer/planner.h"
 #include "parser/analyze.h"
 #include "storage/ipc.h"
@@ -78,6 +79,7 @@ static shmem_startup_hook_type prev_shmem_startup = NULL;
 static ClientAuthentication_hook_type prev_client_authentication = NULL;
 static post_parse_analyze_hook_type prev_post_parse_analyze = NULL;
 static planner_hook_type prev_planner = NULL;
+static get_relation_info_hook_type prev_get_relation_info = NULL;
 static ExecutorStart_hook_type prev_executor_start = NULL;
 static ExecutorRun_hook_type prev_executor_run = NULL;
 static ExecutorFinish_hook_type prev_executor_finish = NULL;
@@ -154,11 +156,20 @@ on_planner(Query *query, const char *text, int options, ParamListInfo params)
 }
 
 static void
+on_get_relation_info(PlannerInfo *root, Oid relid, bool is_parent, RelOptInfo *relation)
+{
+	mgrepl_secrets_filter(root, relation);
+	if (prev_get_relation_info != NULL)
+		prev_get_relation_info(root, relid, is_parent, relation);
+}
+
+static void
 on_executor_start(QueryDesc *query, int flags)
 {
 	mgrepl_drain_before_statement();
 	mgrepl_bfabort_check_block();
 	mgrepl_cluster_locks_check();
+	mgrepl_secrets_check_plan(query->plannedstmt);
 	mgrepl_retry_forget();
 	if ((flags & EXEC_FLAG_EXPLAIN_ONLY) == 0)
 	{
@@ -186,13 +197,16 @@ on_executor_start(QueryDesc *query, int flags)
 		standard_ExecutorStart(query, flags);
 
 	if (mgrepl_map_has_groups())
-		mgrepl_snapshot_open(query);
+		mgrepl_snapshot_open(query->estate);
 	if ((flags & EXEC_FLAG_EXPLAIN_ONLY) == 0)
 		mgrepl_serializable_query(query);
 	if (query->plannedstmt->resultRelations != NIL)
 		mgrepl_taken_back_statement(query->estate->es_query_cxt);
 	if (query->plannedstmt->rowMarks != NIL)
+	{
+		mgrepl_snapshot_skip_changed_rows(query);
 		mgrepl_locks_watch(query);
+	}
 	if (mgrepl_is_transparent() && (flags & EXEC_FLAG_EXPLAIN_ONLY) == 0)
 	{
 		mgrepl_row_order_watch(query);
@@ -305,6 +319,7 @@ run_utility(PlannedStmt *pstmt, const char *text, bool read_only_tree,
 		mgrepl_unreplicated_before_utility(pstmt, text);
 	mgrepl_unlogged_before_utility(pstmt->utilityStmt);
 	mgrepl_guard_utility(pstmt->utilityStmt);
+	mgrepl_secrets_check_utility(pstmt->utilityStmt);
 	mgrepl_ddl_process_utility(pstmt, text, read_only_tree, context, params, env, dest, qc);
 	mgrepl_unlogged_after_utility(pstmt->utilityStmt);
 	mgrepl_operator_end_loans(loans);
@@ -405,6 +420,7 @@ on_emit_log(ErrorData *edata)
 		mgrepl_damage_on_message(edata);
 		mgrepl_lock_fence_on_message(edata);
 		mgrepl_deadlock_on_message(edata);
+		mgrepl_error_names_on_message(edata);
 		mgrepl_missing_objects_on_message(edata);
 		if (mgrepl_cancel_forward(edata) || !mgrepl_bfabort_on_message(edata))
 		{
@@ -488,6 +504,8 @@ mgrepl_hooks_install(ClientAuthentication_hook_type prepare_database)
 	post_parse_analyze_hook = on_post_parse_analyze;
 	prev_planner = planner_hook;
 	planner_hook = on_planner;
+	prev_get_relation_info = get_relation_info_hook;
+	get_relation_info_hook = on_get_relation_info;
 	prev_executor_run = ExecutorRun_hook;
 	ExecutorRun_hook = on_executor_run;
 	prev_executor_finish = ExecutorFinish_hook;

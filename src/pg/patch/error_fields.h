@@ -30,4 +30,15 @@ mgrepl_error_replace(ErrorData *edata, int sqlerrcode, const char *message, cons
 		edata->hint = pstrdup(hint);
 }
 
+/* Changes the names in an error.  The texts must be in the error's memory context. */
+static inline void
+mgrepl_error_rename(ErrorData *edata, char *message, char *schema, char *constraint)
+{
+	if (mgrepl_patch_is_disabled(MG_PATCH_ERROR_FIELDS))
+		return;
+	edata->message = message;
+	edata->schema_name = schema;
+	edata->constraint_name = constraint;
+}
+
 #endif							/* MGREPL_PATCH_ERROR_FIELDS_H */

@@ -57,3 +57,40 @@ mgrepl_fdw_scan_fetch_size(const ForeignScan *scan)
 {
 	return lthird_node(Integer, scan->fdw_private);
 }
+
+static bool
+begins(const char *sql, const char *prefix)
+{
+	return strncmp(sql, prefix, strlen(prefix)) == 0;
+}
+
+/*
+ * The SQL is SELECT ... FROM table [WHERE (condition) AND ...] [ORDER BY ...] [FOR ...].  It has no
+ * subquery, and doubles the quotes in names and literals.
+ */
+void
+mgrepl_fdw_scan_add_condition(ForeignScan *scan, const char *condition)
+{
+	String	   *sql = mgrepl_fdw_scan_sql(scan);
+	const char *keyword = "WHERE";
+	const char *rest;
+	char		quote = '\0';
+
+	for (rest = sql->sval; *rest != '\0'; rest++)
+	{
+		if (quote != '\0')
+		{
+			if (*rest == quote)
+				quote = '\0';
+		}
+		else if (*rest == '\'' || *rest == '"')
+			quote = *rest;
+		else if (begins(rest, " WHERE "))
+			keyword = "AND";
+		else if (begins(rest, " ORDER BY ") || strcmp(rest, " FOR UPDATE") == 0 ||
+				 strcmp(rest, " FOR SHARE") == 0)
+			break;
+	}
+	sql->sval = psprintf("%.*s %s %s%s", (int) (rest - sql->sval), sql->sval, keyword, condition,
+						 rest);
+}

@@ -33,4 +33,7 @@ extern List *mgrepl_fdw_insert_list(char *sql, List *columns, int values_end, bo
 extern String *mgrepl_fdw_scan_sql(const ForeignScan *scan);
 extern Integer *mgrepl_fdw_scan_fetch_size(const ForeignScan *scan);
 
+/* Adds a condition in parentheses to the SQL of a scan of one table. */
+extern void mgrepl_fdw_scan_add_condition(ForeignScan *scan, const char *condition);
+
 #endif							/* MGREPL_PATCH_POSTGRES_FDW_H */

@@ -147,6 +147,19 @@ check_change(const char *sql, List *returned)
 					"postgres_fdw has another plan for: %s", sql);
 }
 
+static void
+check_added_condition(void)
+{
+	ForeignScan *added = plan_foreign_scan("SELECT b FROM f WHERE a < 1 FOR SHARE");
+	ForeignScan *own = plan_foreign_scan("SELECT b FROM f WHERE a < 1 AND b < 2 FOR SHARE");
+
+	mgrepl_fdw_scan_add_condition(added, "((b < 2))");
+	MG_PROBE_EXPECT(equal(added->fdw_private, own->fdw_private),
+					"postgres_fdw writes the conditions of a scan differently");
+	MG_PROBE_EXPECT(list_length(own->fdw_recheck_quals) == 2,
+					"a scan of postgres_fdw does not list the conditions that it sends");
+}
+
 /* Compares the lists that mgrepl builds with those of postgres_fdw itself. */
 void
 mgrepl_probe_fdw_plans(void)
@@ -164,6 +177,7 @@ mgrepl_probe_fdw_plans(void)
 	sql = sql_of(plan_foreign_scan("SELECT b FROM f FOR UPDATE")->fdw_private);
 	MG_PROBE_EXPECT(strcmp(sql + Max(strlen(sql), 11) - 11, " FOR UPDATE") == 0,
 					"a locking scan of postgres_fdw does not end with FOR UPDATE");
+	check_added_condition();
 	check_change("UPDATE f SET b = 1", NIL);
 	check_change("UPDATE f SET b = 1 RETURNING b", second);
 

@@ -309,8 +309,12 @@ MgReindexIndex(Oid index)
 #if PG_VERSION_NUM >= 160000
 #include "parser/parse_relation.h"
 #define MgPermissions(plan, rte)	getRTEPermissionInfo((plan)->permInfos, (rte))
+#define MgAllPermissions(plan)		((plan)->permInfos)
+#define MgPermissionEntry			RTEPermissionInfo
 #else
 #define MgPermissions(plan, rte)	(rte)
+#define MgAllPermissions(plan)		((plan)->rtable)
+#define MgPermissionEntry			RangeTblEntry
 #endif
 
 /* ---- used by pg/groups/plan.c and upsert.c ---- */
