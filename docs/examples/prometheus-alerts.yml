@@ -119,3 +119,18 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: "Many transactions on {{ $labels.instance }} lose conflicts with other nodes"
+
+      # Only query nodes of sharded databases have these metrics.
+      - alert: MgreplGroupUnreachable
+        expr: mgrepl_group_reachable == 0
+        for: 1m
+        labels: {severity: critical}
+        annotations:
+          summary: "{{ $labels.instance }} cannot use node group {{ $labels.group }}; see mgrepl.stat_groups"
+
+      - alert: MgreplGroupInDoubt
+        expr: mgrepl_group_in_doubt > 0
+        for: 2m
+        labels: {severity: warning}
+        annotations:
+          summary: "Unfinished commits hold locks in node group {{ $labels.group }}; see mgrepl.in_doubt"

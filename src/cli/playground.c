@@ -444,8 +444,14 @@ run_playground(cli_target *target, const char *const *args)
 	}
 	if (geteuid() == 0)
 	{
+		char		options[64] = "--stop";
+
+		if (!stop && p.groups > 0)
+			snprintf(options, sizeof(options), "--nodes=%d --port=%d --groups=%d", p.nodes, p.port, p.groups);
+		else if (!stop)
+			snprintf(options, sizeof(options), "--nodes=%d --port=%d", p.nodes, p.port);
 		cli_error("PostgreSQL cannot run as root");
-		cli_hint("runuser -u postgres -- mgreplctl playground%s %s", stop ? " --stop" : "", shell_word(&p, here));
+		cli_hint("runuser -u postgres -- mgreplctl playground %s %s", options, shell_word(&p, here));
 		return CLI_USAGE;
 	}
 	cli_catch_signals();

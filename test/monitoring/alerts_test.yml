@@ -215,3 +215,18 @@ tests:
             value: 1
           - labels: '{alertname="MgreplNodeDown",severity="warning",instance="a"}'
             value: 1
+  - interval: 1m
+    input_series:
+      - series: 'mgrepl_group_reachable{instance="a",group="g"}'
+        values: 1x10 0x30
+      - series: 'mgrepl_group_in_doubt{instance="a",group="h"}'
+        values: 0x8 1x31
+    promql_expr_test:
+      - {expr: *firing, eval_time: 10m}
+      - expr: *firing
+        eval_time: 40m
+        exp_samples:
+          - labels: '{alertname="MgreplGroupUnreachable",severity="critical",instance="a",group="g"}'
+            value: 1
+          - labels: '{alertname="MgreplGroupInDoubt",severity="warning",instance="a",group="h"}'
+            value: 1

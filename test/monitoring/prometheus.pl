@@ -8,6 +8,7 @@ use FindBin;
 use IPC::Run;
 use JSON::PP qw(decode_json);
 use MgCluster;
+use MgGroups;
 use MgHttp;
 use PostgreSQL::Test::Utils;
 use Test::More;
@@ -28,7 +29,9 @@ promtool_ok('each rule fires when it should, and only then',
 my %tested = map { $_ => 1 } slurp_file("$FindBin::Bin/alerts_test.yml") =~ /alertname="(\w+)"/g;
 is_deeply([ grep { !$tested{$_} } $rules =~ /- alert: (\w+)/g ], [], 'each rule has a test');
 
-my $c = MgHttp::cluster(nodes => 3, calm => 1, setup => 'CREATE TABLE t (id int)');
+my $c = MgHttp::cluster(nodes => 3, mode => 'transparent', calm => 1, setup => 'CREATE TABLE t (id int)');
+my $rig = MgGroups->new(groups => 1, add => 0, calm => 1);
+$c->sql(1, "SELECT mgrepl.add_group('a', '" . $rig->conninfo('a') . "')");
 $c->sql(1, q{SELECT pg_create_physical_replication_slot('standby', true)});
 my $metrics = MgHttp::get(1, '/metrics?legacy=off')->{content};
 promtool_ok('the metrics pass promtool', $metrics, 'check', 'metrics');

@@ -99,9 +99,15 @@ BEGIN
     -- Dependents of other tables that pass this test make the final DROP TABLE fail.
     PERFORM mgrepl.refuse_conversion(tbl, format('The conversion cannot keep %s.', what),
         'Remove it first.') FROM (
-        SELECT pg_describe_object(classid, objid, 0) FROM pg_depend
+        SELECT coalesce((SELECT pg_describe_object('pg_class'::regclass, ev_class, 0) FROM pg_rewrite r
+                         WHERE (r.tableoid, r.oid, rulename) = (classid, objid, '_RETURN')),
+                        pg_describe_object(classid, objid, 0)) FROM pg_depend
         WHERE (refclassid, refobjid) = ('pg_class'::regclass, tbl) AND classid <> ALL (
             '{pg_class,pg_type,pg_attrdef,pg_constraint,pg_trigger,pg_policy}'::regclass[])
+        UNION ALL
+        SELECT pg_describe_object(classid, objid, 0) || ', which uses the row type'
+        FROM pg_depend JOIN pg_type t ON refobjid IN (t.oid, typarray)
+        WHERE (typrelid, refclassid, classid) = (tbl, t.tableoid, 'pg_proc'::regclass)
         UNION ALL
         SELECT 'a security label' FROM pg_seclabel
         WHERE (classoid, objoid) = ('pg_class'::regclass, tbl)
@@ -233,7 +239,7 @@ BEGIN
             JOIN pg_attribute k ON (k.attrelid, k.attname) = (confrelid, keys[i])
             LEFT JOIN pg_attribute a
                 ON (a.attrelid, a.attnum) = (conrelid, conkey[array_position(confkey, k.attnum)])
-            WHERE confrelid = tables[i]
+            WHERE confrelid = tables[i] ORDER BY a.attname IS NOT NULL
         LOOP
             IF cascade AND fk.rel <> ALL (tables) THEN
                 tables := tables || fk.rel;

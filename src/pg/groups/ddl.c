@@ -373,8 +373,10 @@ run_and_forward(Node *stmt, void (*run) (void *arg), void *arg)
 	foreach(lc, removes ? objects : NIL)
 		named |= ((ObjectAddress *) lfirst(lc))->classId == RelationRelationId &&
 			mgrepl_map_kind(table_of(((ObjectAddress *) lfirst(lc))->objectId)) != MG_MAP_NONE;
-	if (named && (mgrepl_ddl_is_concurrent(stmt) || IsA(stmt, AlterObjectSchemaStmt)))
-		refuse(IsA(stmt, AlterObjectSchemaStmt) ? "SET SCHEMA" : "CONCURRENTLY");
+	if (named && mgrepl_ddl_is_concurrent(stmt))
+		CALL("group_ddl_refuse('CONCURRENTLY', 'Run the statement without CONCURRENTLY.')");
+	if (named && IsA(stmt, AlterObjectSchemaStmt))
+		refuse("SET SCHEMA");
 	if (named)
 		CALL("group_ddl_lock()");	/* before the table locks, as a move does */
 

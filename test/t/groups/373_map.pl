@@ -81,7 +81,10 @@ is($q->sql(1, 'SET ROLE app; SELECT umoptions FROM pg_user_mappings'), '', 'user
 # ---- refusals ----
 
 for my $case (
-	[ 'CREATE VIEW v AS TABLE t',                        qr/view public.v/ ],
+	[ 'CREATE VIEW v AS TABLE t',                        qr/keep view public.v/ ],
+	[ 'CREATE FUNCTION f() RETURNS t RETURN NULL::t',    qr/f\(\), which uses the row type/ ],
+	[ 'ALTER TABLE t ADD UNIQUE (v); CREATE TABLE u (a int REFERENCES t, b int REFERENCES t (v))',
+		qr/u_b_fkey/ ],
 	[ 'CREATE TABLE u (x t)',                            qr/other objects depend/ ],
 	[ 'CREATE TABLE u () INHERITS (t)',                  qr/not an ordinary table/ ],
 	[ 'CREATE UNIQUE INDEX ON t (v) INCLUDE (id)',       qr/lacks the shard key/ ],
