@@ -54,17 +54,16 @@
 #define MG_TEXT_RI_ON				" pk ON"
 #define MG_TEXT_RI_SELECT			"SELECT 1 FROM "
 
-#define WHOLE(text)			{text, sizeof(text), FATAL} /* includes the terminator */
-#define PART(text)			{text, sizeof(text) - 1, FATAL}
+#define WHOLE(text)			{text, sizeof(text)}	/* includes the terminator */
+#define PART(text)			{text, sizeof(text) - 1}
 
 /*
  * Format strings and the arguments of ereport() are passed by address, so they survive stripping,
  * translation and link-time optimization.  A compiler can turn a string that is only copied into
- * immediate operands, so the absence of such a string proves nothing.
+ * immediate operands, so only the probe verifies MG_TEXT_RI_KEY_SHARE.
+ *
+ * The list is in PostgreSQL's link order, so that one pass over the segment usually finds them all.
  */
-#define COPIED(text)		{text, sizeof(text) - 1, WARNING}
-
-/* In PostgreSQL's link order, so that one pass over the segment usually finds them all. */
 const MgServerText mgrepl_server_texts[] = {
 	WHOLE(MG_TEXT_COMPRESSION),
 	PART(MG_TEXT_INDEX_ZERO_PAGE),
@@ -97,7 +96,6 @@ const MgServerText mgrepl_server_texts[] = {
 	WHOLE(MG_TEXT_LOCK_TIMEOUT),
 	WHOLE(MG_TEXT_GENFILE),
 	PART(MG_TEXT_RI_SELECT),
-	COPIED(MG_TEXT_RI_KEY_SHARE),
 	PART(MG_TEXT_RI_LEFT_JOIN),
 	PART(MG_TEXT_RI_ON),
 	PART(MG_TEXT_RI_JOIN),

@@ -114,7 +114,6 @@ typedef struct MgServerText
 {
 	const char *text;
 	size_t		len;			/* bytes to search for */
-	int			elevel;			/* to report if the text is missing */
 } MgServerText;
 
 extern const MgServerText mgrepl_server_texts[];

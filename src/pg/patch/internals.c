@@ -169,7 +169,7 @@ check_texts(void)
 		if (found != NULL)
 			from = found;
 		else
-			report_mismatch(wanted->elevel,
+			report_mismatch(FATAL,
 							psprintf("The server executable does not contain the text \"%s\", "
 									 "by which mgrepl recognizes an error or a query.",
 									 wanted->text));

@@ -231,7 +231,7 @@ recognize_query(QueryDesc *query, int flags)
 	standard_ExecutorStart(query, flags);
 }
 
-/* The start of the server has shown that all texts exist.  This shows that they are still used. */
+/* The start of the server has shown that most texts exist.  This shows that they are still used. */
 void
 mgrepl_probe_error_texts(void)
 {

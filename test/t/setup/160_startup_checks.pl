@@ -87,10 +87,18 @@ for my $text (
 	is_refused(start_reworded($text, $text =~ tr/a-zA-Z/A-Za-z/r),
 		qr/does not contain the text "\Q$text\E"/, "a server without \"$text\" is refused");
 }
-is_warned(start_reworded(' FOR KEY SHARE OF x', ' for key share of x'),
-	qr/FOR KEY SHARE OF x/, 'a text that a compiler may inline causes only a warning');
 is_warned(start_reworded('out of memory', 'OUT OF MEMORY'),
-	qr/could not be located/, 'so does an executable whose messages cannot be found');
+	qr/could not be located/, 'an executable whose messages cannot be found causes a warning');
+SKIP:
+{
+	skip 'the compiler has inlined the text', 2 if $executable !~ / FOR KEY SHARE OF x/;
+	is_accepted(start_reworded(' FOR KEY SHARE OF x', ' for key share of x'),
+		'a text that a compiler may inline is not searched for');
+	system_or_bail('pg_ctl', '-D', $node->data_dir, '-l', "$tmp/start.log", '-p', $copy, 'start');
+	like($c->sql(1, 'CREATE EXTENSION mgrepl; SELECT * FROM mgrepl.self_test(); DROP EXTENSION mgrepl'),
+		qr/^error_texts.*the check of a foreign key was not recognized/m, '... but the self-test finds a change');
+	system_or_bail('pg_ctl', '-D', $node->data_dir, 'stop');
+}
 
 # ---- the server's memory ----
 
