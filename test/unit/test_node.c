@@ -553,7 +553,9 @@ flow_control_limits_bytes_and_age_as_well(void **state)
 		assert_true(w->h[0].delivered > before + 200);
 		w->h[2].hangs = w->h[2].slow = false;
 		settle(w, 3);
-		for (int k = 0; k < 100; k++)	/* and all have said so */
+
+		/* Followers tell each other their positions within 100 ms. */
+		for (int64_t until_us = w->now + 120000; w->now < until_us;)
 			world_step(w, 10, 0);
 		for (int i = 0; i < 9; i++)
 		{
