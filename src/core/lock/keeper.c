@@ -6,14 +6,12 @@
  */
 #include "core/lock/keeper.h"
 
-#include <stdatomic.h>
-
 #include "core/keytable.h"
 
 #define WAYS			8
 #define HOLES_PER_SET	2
 
-_Static_assert(ATOMIC_LLONG_LOCK_FREE == 2, "processes share these atomics");
+_Static_assert(__GCC_ATOMIC_LLONG_LOCK_FREE == 2, "processes share these atomics");
 
 typedef struct kept_scope
 {
@@ -144,12 +142,15 @@ take_hits(mg_keeper *keeper, uint64_t name, uint8_t use, bool ends)
 {
 	scope_set  *set = set_of(keeper, name);
 	int			way = find_way(set, name, use);
+	uint16_t	hits;
 
 	if (way < 0)
 		return 0;
 	if (ends)
 		set->names[way] = 0;
-	return atomic_exchange(&set->scopes[way].hits, 0);
+	hits = set->scopes[way].hits;
+	set->scopes[way].hits -= hits;
+	return hits;
 }
 
 bool
