@@ -473,6 +473,16 @@ is_behind_all_logs(const world *w, const sim_host *h)
 	return true;
 }
 
+/* Will this host find its files damaged while it catches up? */
+static bool
+has_damage_ahead(const world *w, const sim_host *h)
+{
+	for (mg_seqno s = h->store.committed + 1; s <= w->n_history; s++)
+		if ((w->history[s].damaged >> h->index & 1) != 0 && !w->history[s].aside)
+			return true;
+	return false;
+}
+
 /*
  * A writeset stands, and every member that could apply it is away, has lost its data, is too far
  * behind or is on another branch.  The others must not take writes: they lack a commit.
@@ -493,7 +503,7 @@ apply_right_data_is_away(const world *w)
 			continue;			/* it can neither lead the vote on that writeset nor be a donor */
 		if (h->store.differs)
 			any_differs = true;
-		else if (!is_behind_all_logs(w, h))
+		else if (!is_behind_all_logs(w, h) && !has_damage_ahead(w, h))
 			return false;
 	}
 	return any_differs;
