@@ -198,13 +198,12 @@ recover_one(mg_replica *r, mg_seqno seqno)
 }
 
 static bool
-epoch_at(mg_replica *r, mg_seqno seqno, uint64_t *epoch)
+header_at(mg_replica *r, mg_seqno seqno, mg_entry_header *h)
 {
 	uint8_t		head[64 + 8 * MG_ENTRY_FAILED_MAX];
 	uint32_t	len;
 	mg_log_place place;
 	mg_reader	reader;
-	mg_entry_header h;
 
 	if (mg_log_find(r->log, seqno, &place) != MG_OK)
 		return false;
@@ -212,7 +211,15 @@ epoch_at(mg_replica *r, mg_seqno seqno, uint64_t *epoch)
 	if (mg_log_read_part(r->log, seqno, &place, 0, head, len) != MG_OK)
 		return false;
 	mg_reader_init(&reader, head, len);
-	if (mg_entry_decode(&reader, &h) != MG_OK)
+	return mg_entry_decode(&reader, h) == MG_OK;
+}
+
+static bool
+epoch_at(mg_replica *r, mg_seqno seqno, uint64_t *epoch)
+{
+	mg_entry_header h;
+
+	if (!header_at(r, seqno, &h))
 		return false;
 	*epoch = h.epoch;
 	return true;
@@ -276,6 +283,9 @@ mg_replica_recover(mg_replica *r, mg_seqno position)
 		mg_entry_header h;
 		size_t		len;
 
+		/* More than "enough" entries can still be without a verdict. */
+		if (header_at(r, last, &h) && h.cert_upto < from)
+			from = h.cert_upto + 1;
 		if (!read_entry(r, from, &len))
 			return false;
 		mg_reader_init(&reader, r->buf, len);
