@@ -223,6 +223,15 @@ voters_expel_departed(world *w)
 	}
 }
 
+/* A delayed request to return can make a member of a node that has been rebuilt since. */
+static bool
+has_lost_identity(const sim_host *h, const mg_view *view, uint32_t m)
+{
+	if (m >= view->n)
+		return h->store.differs;
+	return h->running && mg_node_self(h->node) != view->members[m].id;
+}
+
 /* Are so many voters away, or without their identity, that the rest is no majority? */
 bool
 voters_lack_majority(const world *w)
@@ -236,7 +245,7 @@ voters_lack_majority(const world *w)
 		int			i = world_host_of(w, view->members[m].address);
 
 		all += view->members[m].weight;
-		if (i >= 0 && (w->hosts[i].gone || (m >= view->n && w->hosts[i].store.differs)))
+		if (i >= 0 && (w->hosts[i].gone || has_lost_identity(&w->hosts[i], view, m)))
 			lost += view->members[m].weight;
 	}
 	return view->n_absent > 0 && lost * 2 >= all;
