@@ -9,7 +9,9 @@ LANGUAGE sql VOLATILE PARALLEL UNSAFE SECURITY DEFINER
 SET search_path = pg_catalog, pg_temp
 AS $$
     WITH s AS MATERIALIZED (
-        SELECT node, pid, blocking_pids,
+        SELECT node, pid, blocking_pids, wait_event_type,
+            xact_start IS NOT NULL AND NOT backend_type ^@ 'mgrepl'
+                AND application_name <> 'mgrepl_groups' AS is_busy,
             coalesce(substring(application_name FROM '^ng_[0-9a-f]{8} (.*)'),
                      prefix || left(pid || ' ' || node, 51)) AS name,
             CASE WHEN usename = session_user THEN extract(epoch FROM query_start) END AS since
@@ -24,7 +26,9 @@ AS $$
             ('For Key Share', '1', '4'), ('For Share', '2', '34'),
             ('For No Key Update', '3', '234'), ('For Update', '4', '1234')
         ) m (mode, level, conflicts) USING (mode)
-        WHERE database = current_database()
+        -- A large transaction makes this list expensive, and it matters only between nodes.
+        WHERE database = current_database() AND EXISTS (SELECT FROM s w JOIN s h ON w.node <> h.node
+            WHERE w.wait_event_type = 'Extension' AND w.is_busy AND h.is_busy)
     )
     SELECT w.name, h.name, w.since
     FROM (SELECT node, pid, node, unnest(blocking_pids) FROM s
