@@ -96,7 +96,10 @@ _PG_init(void)
 
 	/* pg_upgrade has read pg_control before it starts the server: nothing may be applied now. */
 	if (IsBinaryUpgrade)
+	{
+		mgrepl_hooks_install_for_upgrade();
 		return;
+	}
 	mg_syscalls_probe();		/* once, for all processes */
 	mgrepl_unguarded_install();
 	mgrepl_swap_install();

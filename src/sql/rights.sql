@@ -12,13 +12,15 @@ BEGIN
         FROM (SELECT 'n', n.nspowner, 'CREATE ON SCHEMA mgrepl' FROM pg_catalog.pg_namespace n WHERE n.nspname = 'mgrepl'
               UNION ALL
               SELECT 'f', p.proowner, pg_catalog.format('ALL ON ROUTINE %s', p.oid::pg_catalog.regprocedure)
-              FROM pg_catalog.pg_proc p WHERE p.pronamespace = 'mgrepl'::pg_catalog.regnamespace AND (p.proname ~ '^group_ddl_' OR p.proname IN (
+              FROM pg_catalog.pg_proc p WHERE p.pronamespace = 'mgrepl'::pg_catalog.regnamespace AND (p.proname ~ '^(group_ddl|convert)_' OR p.proname IN (
                   'add_group', 'alter_group', 'analyze_later', 'analyze_shards', 'check_group_enums', 'check_recreation', 'conninfo_options',
-                  'copy_to_groups', 'create_group_schema', 'create_shard', 'create_shards', 'current_groups', 'drop_group',
+                  'copy_to_groups', 'create_group_schema', 'create_shards', 'current_groups', 'drop_group',
                   'fill_reference', 'group_probe', 'group_report', 'group_report_refresh', 'group_sizes', 'groups_setup',
-                  'in_groups', 'lock_groups', 'lock_plain_table', 'move_apply', 'move_backlog', 'move_begin', 'move_catch_up',
+                  'in_groups', 'lock_groups', 'move_apply', 'move_backlog', 'move_begin', 'move_catch_up',
                   'move_choose', 'move_copy', 'move_discard', 'move_lock', 'move_shard', 'move_sql', 'move_start_log',
-                  'move_step', 'place_shard', 'rebalance', 'recreate_table', 'reference_table', 'refuse_conversion',
+                  'move_step', 'place_shard', 'rebalance', 'reference_table', 'refuse_conversion',
+                  'check_plain_table', 'group_command', 'groups_upgrade', 'move_advance', 'move_lock_tables', 'move_order',
+                  'move_query', 'move_scope', 'query_as',
                   'revoke_defaults', 'shard_table', 'table_extras', 'table_parts', 'unshard_table',
                   'group_query', 'group_query_apart', 'group_prepared', 'group_resolve', 'groups_resolve', 'groups_end_orphans', 'in_doubt_list', 'token_prune',
                   'attach_group', 'break_group_deadlocks', 'group_waits', 'lock_list', 'verify', 'verify_finding_list', 'verify_total_rows',

@@ -583,7 +583,7 @@ clear_way_of(int pid, mg_seqno seqno)
 static bool
 overtakes(const LockInstanceData *own, const LockInstanceData *other)
 {
-	return pg_atomic_read_u32(&mgrepl_lock_shared->n_strong) != 0 && !mgrepl_is_own_worker(other->pid) &&
+	return pg_atomic_read_u32(&mgrepl_lock_shared->n_strong) != 0 && !mgrepl_is_system_worker(other->pid) &&
 		mgrepl_local_overtake(own);
 }
 

@@ -28,11 +28,15 @@ typedef struct Context
 	List	   *values;
 	MgShippable known;
 	bool		failed;
+	bool		is_conditional; /* the current node is evaluated only for some rows */
+
+	/* Only for a whole query */
+	bool		is_for_shards;
+	bool		is_upsert;		/* has no other plan */
 
 	/* Only for an expression of a scan */
 	Index		table;
 	List	   *guards;			/* the current node is evaluated only if these are true */
-	bool		is_conditional; /* ... and only for some rows */
 } Context;
 
 static bool
@@ -75,6 +79,21 @@ is_session_value(Node *node, Context *context)
 		exprCollation(node) == get_typcollation(exprType(node));
 }
 
+static bool
+is_fallible_function(Oid function, void *unused)
+{
+	return function >= FirstGenbkiObjectId || function == F_CURRENT_SETTING_TEXT;
+}
+
+/* Is this a value that commonly fails where it is not needed?  now() is not. */
+static bool
+is_fallible(Node *node, void *unused)
+{
+	return node != NULL &&
+		(IsA(node, CoerceViaIO) || check_functions_in_node(node, is_fallible_function, NULL) ||
+		 expression_tree_walker(node, is_fallible, NULL));
+}
+
 Const *
 mgrepl_deparse_value(Expr *value, PlanState *state)
 {
@@ -102,12 +121,11 @@ make_parameter(Node *value, Oid type, Context *context)
 									COERCE_EXPLICIT_CAST);
 }
 
-/* Makes deparsed SQL independent of the session, until AtEOXact_GUC(). */
-static int
-fix_settings(void)
+int
+mgrepl_deparse_fix_settings(void)
 {
 	static const char *const settings[][2] = {
-		{"search_path", "pg_catalog"}, {"datestyle", "ISO"}, {"intervalstyle", "postgres"},
+		{"search_path", "pg_catalog, pg_temp"}, {"datestyle", "ISO"}, {"intervalstyle", "postgres"},
 		{"extra_float_digits", "3"}, {"standard_conforming_strings", "on"}
 	};
 	int			level = NewGUCNestLevel();
@@ -120,6 +138,32 @@ fix_settings(void)
 
 /* ---- whole queries ---- */
 
+char *
+mgrepl_deparse_shard_alias(Oid table)
+{
+	return psprintf("mgrepl_shard_%u", table);
+}
+
+/* Makes a sharded table's entry refer to the WITH query that stands for one of its shards. */
+static void
+refer_to_shard(RangeTblEntry *rte)
+{
+	Relation	table = table_open(rte->relid, NoLock);
+
+	rte->rtekind = RTE_CTE;
+	rte->ctename = mgrepl_deparse_shard_alias(rte->relid);
+	rte->alias = makeAlias(rte->eref->aliasname, NIL);
+	rte->eref = makeAlias(rte->eref->aliasname, NIL);
+	for (int i = 0; i < table->rd_att->natts; i++)
+	{
+		Form_pg_attribute column = TupleDescAttr(table->rd_att, i);
+		char	   *name = pstrdup(column->attisdropped ? "" : NameStr(column->attname));
+
+		rte->eref->colnames = lappend(rte->eref->colnames, makeString(name));
+	}
+	table_close(table, NoLock);
+}
+
 static Node *
 adapt(Node *node, Context *context)
 {
@@ -129,9 +173,23 @@ adapt(Node *node, Context *context)
 	if (node == NULL || context->failed)
 		return node;
 	if (is_session_value(node, context))
+	{
+		context->failed = context->is_conditional && !context->is_upsert && is_fallible(node, NULL);
 		return context->state == NULL ? make_parameter(node, exprType(node), context) :
 			(Node *) mgrepl_deparse_value((Expr *) node, context->state);
+	}
 	context->failed = !mgrepl_shippable_node(node, &context->known);
+
+	/* A cached plan outlives the renaming of an enum's label. */
+	if (IsA(node, Const) && exprType(node) >= FirstUnpinnedObjectId && !context->is_upsert)
+		return make_parameter(node, exprType(node), context);
+	if ((IsA(node, CaseExpr) || IsA(node, CoalesceExpr)) && !context->is_conditional)
+	{
+		context->is_conditional = true;
+		node = expression_tree_mutator(node, adapt, context);
+		context->is_conditional = false;
+		return node;
+	}
 	if (!IsA(node, Query))
 		return expression_tree_mutator(node, adapt, context);
 
@@ -143,16 +201,17 @@ adapt(Node *node, Context *context)
 
 		if (rte->rtekind == RTE_SUBQUERY)
 			rte->alias = rte->eref;
+		if (context->is_for_shards && rte->relkind == RELKIND_PARTITIONED_TABLE)
+			refer_to_shard(rte);
 		if (foreach_current_index(cell) + 1 == query->resultRelation)
 			rte->inFromCl = false;
 	}
 	return (Node *) query;
 }
 
-char *
-mgrepl_deparse_query(Query *query, PlanState *state, List **values)
+static char *
+write_query(Query *query, Context context, List **values)
 {
-	Context		context = {.state = state};
 	int			level;
 	char	   *sql;
 
@@ -169,11 +228,24 @@ mgrepl_deparse_query(Query *query, PlanState *state, List **values)
 		unused->eref = makeAlias("unused", NIL);
 		query->rtable = lappend(query->rtable, unused);
 	}
-	level = fix_settings();
+	level = mgrepl_deparse_fix_settings();
 	sql = pg_get_querydef(query, false);
 	AtEOXact_GUC(true, level);
 	*values = context.values;
 	return sql + strspn(sql, " ");
+}
+
+char *
+mgrepl_deparse_query(Query *query, PlanState *state, List **values)
+{
+	return write_query(query, (Context) {.state = state, .is_upsert = query->onConflict != NULL},
+					   values);
+}
+
+char *
+mgrepl_deparse_for_shards(Query *query, List **values)
+{
+	return write_query(query, (Context) {.is_for_shards = true}, values);
 }
 
 /* ---- expressions of a scan ---- */
@@ -309,21 +381,6 @@ adapt_boolean(BoolExpr *original, Context *context)
 	return (Node *) makeBoolExpr(original->boolop, args, -1);
 }
 
-static bool
-is_fallible_function(Oid function, void *unused)
-{
-	return function >= FirstGenbkiObjectId || function == F_CURRENT_SETTING_TEXT;
-}
-
-/* Is this a value that commonly fails where it is not needed?  now() is not. */
-static bool
-is_fallible(Node *node, void *unused)
-{
-	return node != NULL &&
-		(IsA(node, CoerceViaIO) || check_functions_in_node(node, is_fallible_function, NULL) ||
-		 expression_tree_walker(node, is_fallible, NULL));
-}
-
 /* Is this a value that needs no computation, but must not be part of the plan's SQL? */
 static bool
 is_plain_value(Node *node, const Context *context)
@@ -409,7 +466,7 @@ mgrepl_deparse_expression(Expr *expression, Oid relid, Index table, List **value
 		return NULL;
 
 	/* An assignment's cast stays implicit, because an explicit one would truncate a string. */
-	level = fix_settings();
+	level = mgrepl_deparse_fix_settings();
 	sql = deparse_expression(adapted, deparse_context_for(get_rel_name(relid), relid), false,
 							 false);
 	AtEOXact_GUC(true, level);

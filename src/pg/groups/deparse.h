@@ -16,6 +16,10 @@
  */
 extern char *mgrepl_deparse_query(Query *query, PlanState *state, List **values);
 
+/* The same for a SELECT on single shards.  The caller defines each table's alias in a WITH list. */
+extern char *mgrepl_deparse_for_shards(Query *query, List **values);
+extern char *mgrepl_deparse_shard_alias(Oid table);
+
 /*
  * The same for an expression that the planner has prepared for a scan.  "table" is the position of
  * shard "relid" in the range table.  The columns of other tables also become parameters.  On
@@ -28,6 +32,9 @@ extern Expr *mgrepl_deparse_only_if(List *conditions, Expr *expression);
 
 /* Evaluates one of the parameters. */
 extern Const *mgrepl_deparse_value(Expr *value, PlanState *state);
+
+/* Makes SQL and values independent of the session, until AtEOXact_GUC() with the result. */
+extern int	mgrepl_deparse_fix_settings(void);
 
 /* The relation's qualified and quoted name. */
 extern char *mgrepl_deparse_name(Oid relid);

@@ -4,13 +4,13 @@
 #ifndef MGREPL_GROUPS_H
 #define MGREPL_GROUPS_H
 
+#include "pg/groups/analyze.h"
 #include "pg/groups/barrier.h"
 #include "pg/groups/deadlock.h"
-#include "pg/groups/ddl.h"
 #include "pg/groups/error_names.h"
 #include "pg/groups/guard.h"
+#include "pg/groups/key_checks.h"
 #include "pg/groups/map.h"
-#include "pg/groups/plan.h"
 #include "pg/groups/query.h"
 #include "pg/groups/secrets.h"
 #include "pg/groups/snapshot.h"

@@ -6,7 +6,6 @@
 #include "access/genam.h"
 #include "access/htup_details.h"
 #include "access/table.h"
-#include "access/tableam.h"
 #include "access/xact.h"
 #include "catalog/namespace.h"
 #include "catalog/pg_authid.h"
@@ -21,20 +20,18 @@
 #include "pg/groups/guard.h"
 #include "pg/groups/map.h"
 
-/* The kind of the relation that the snapshot sees under these keys, or '\0'. */
-static char
-kind_in_snapshot(Snapshot snapshot, Oid index, int nkeys, ScanKey keys)
+/* The schema of the relation that the snapshot sees under these keys, or InvalidOid. */
+static Oid
+schema_in_snapshot(Snapshot snapshot, Oid index, int nkeys, ScanKey keys)
 {
 	Relation	classes = table_open(RelationRelationId, AccessShareLock);
 	SysScanDesc scan = systable_beginscan(classes, index, true, snapshot, nkeys, keys);
 	HeapTuple	row = systable_getnext(scan);
-	char		kind = '\0';
+	Oid			schema = row != NULL ? ((Form_pg_class) GETSTRUCT(row))->relnamespace : InvalidOid;
 
-	if (row != NULL)
-		kind = ((Form_pg_class) GETSTRUCT(row))->relkind;
 	systable_endscan(scan);
 	table_close(classes, AccessShareLock);
-	return kind;
+	return schema;
 }
 
 /* Conversions and moves copy the rows to a new relation, which older snapshots find empty. */
@@ -42,10 +39,14 @@ static bool
 is_newer_copy(Form_pg_class class, Snapshot snapshot)
 {
 	ScanKeyData keys[2];
+	Oid			schema;
 
 	ScanKeyInit(&keys[0], Anum_pg_class_oid, BTEqualStrategyNumber, F_OIDEQ,
 				ObjectIdGetDatum(class->oid));
-	if (kind_in_snapshot(snapshot, ClassOidIndexId, 1, keys) != '\0')
+	schema = schema_in_snapshot(snapshot, ClassOidIndexId, 1, keys);
+
+	/* A sharded table changes its schema only when its conversion ends. */
+	if (schema == class->relnamespace || (OidIsValid(schema) && class->relkind == RELKIND_RELATION))
 		return false;
 
 	/* At READ COMMITTED, a group takes its own, later snapshot. */
@@ -55,7 +56,7 @@ is_newer_copy(Form_pg_class class, Snapshot snapshot)
 				NameGetDatum(&class->relname));
 	ScanKeyInit(&keys[1], Anum_pg_class_relnamespace, BTEqualStrategyNumber, F_OIDEQ,
 				ObjectIdGetDatum(class->relnamespace));
-	return kind_in_snapshot(snapshot, ClassNameNspIndexId, 2, keys) != '\0';
+	return OidIsValid(schema_in_snapshot(snapshot, ClassNameNspIndexId, 2, keys));
 }
 
 static void
@@ -94,25 +95,10 @@ void
 mgrepl_guard_utility(Node *stmt)
 {
 	const CopyStmt *copy = (CopyStmt *) stmt;
-	const LockStmt *lock = (LockStmt *) stmt;
-	ListCell   *cell;
 
 	if (IsA(stmt, CopyStmt) && !copy->is_from && copy->relation != NULL && mgrepl_map_has_groups())
 		check_snapshot(RangeVarGetRelid(copy->relation, AccessShareLock, true),
 					   GetActiveSnapshot());
-
-	/* This identifies pg_dump under any application_name.  It would not print a warning. */
-	if (!IsA(stmt, LockStmt) || lock->mode != AccessShareLock || !XactReadOnly ||
-		synchronize_seqscans || mgrepl_map_allow_partial_dump || !mgrepl_map_has_groups())
-		return;
-	foreach(cell, lock->relations)
-		if (mgrepl_map_kind(RangeVarGetRelid(lfirst(cell), NoLock, true)) == MG_MAP_SHARDED)
-			ereport(ERROR,
-					(errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),
-					 errmsg("a dump would omit the rows and foreign keys of sharded table \"%s\"",
-							lfirst_node(RangeVar, cell)->relname),
-					 errhint("Set PGOPTIONS='-c mgrepl.allow_partial_dump=on'. Then back up the "
-							 "node groups too, or add the rows with --include-foreign-data='*'.")));
 }
 
 void
@@ -127,8 +113,9 @@ mgrepl_guard_schema(Oid schema, ObjectAccessNamespaceSearch *search)
 		  has_privs_of_role(GetUserId(), ROLE_PG_WRITE_ALL_DATA)))
 		return;
 	name = get_namespace_name(schema);
-	if (name == NULL || strncmp(name, prefix, strlen(prefix)) != 0 ||
-		strspn(name + strlen(prefix), "0123456789") == 0)
+	if (!mgrepl_map_is_staging(schema) &&
+		(name == NULL || strncmp(name, prefix, strlen(prefix)) != 0 ||
+		 strspn(name + strlen(prefix), "0123456789") == 0))
 		return;
 	if (search->ereport_on_violation)
 		aclcheck_error(ACLCHECK_NO_PRIV, OBJECT_SCHEMA, name);

@@ -14,7 +14,7 @@
 /* Raises 40001 if the query's snapshot is older than the conversion or move of a table's rows. */
 extern void mgrepl_guard_query(const QueryDesc *query);
 
-/* The same for COPY TO.  Also stops pg_dump, which omits the rows of foreign tables. */
+/* The same for COPY TO. */
 extern void mgrepl_guard_utility(Node *stmt);
 
 /* Denies the schemas of shards to roles that are subject to row security. */

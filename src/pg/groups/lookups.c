@@ -16,9 +16,11 @@
 #include "optimizer/pathnode.h"
 #include "optimizer/paths.h"
 #include "optimizer/restrictinfo.h"
+#include "partitioning/partdesc.h"
 #include "utils/fmgroids.h"
 #include "utils/lsyscache.h"
-#include "utils/relcache.h"
+#include "utils/partcache.h"
+#include "utils/rel.h"
 #include "utils/syscache.h"
 
 #include "pg/groups/deparse.h"
@@ -68,6 +70,25 @@ has_one_value(RelOptInfo *shard, Oid relid, AttrNumber number)
 	return false;
 }
 
+static AttrNumber
+column_of_shard(Oid relid, Oid parent, AttrNumber number)
+{
+	return get_attnum(relid, get_attname(parent, number, false));
+}
+
+static List *
+joins_on_column(PlannerInfo *root, RelOptInfo *shard, Oid relid, AttrNumber number)
+{
+	List	   *joins = NIL;
+	ListCell   *cell;
+
+	foreach(cell, generate_implied_equalities_for_column(root, shard, member_is_column, &number,
+														 shard->lateral_referencers))
+		if (reaches_index(lfirst(cell), shard, relid))
+			joins = lappend(joins, lfirst(cell));
+	return joins;
+}
+
 /* The join conditions on the leading columns of one of the parent's indexes. */
 static List *
 joins_on_index(PlannerInfo *root, RelOptInfo *shard, Oid relid, Form_pg_index index)
@@ -76,51 +97,23 @@ joins_on_index(PlannerInfo *root, RelOptInfo *shard, Oid relid, Form_pg_index in
 
 	for (int i = 0; i < index->indnkeyatts && index->indkey.values[i] > 0; i++)
 	{
-		char	   *name = get_attname(index->indrelid, index->indkey.values[i], false);
-		AttrNumber	number = get_attnum(relid, name);
-		int			before = list_length(joins);
-		ListCell   *cell;
+		AttrNumber	number = column_of_shard(relid, index->indrelid, index->indkey.values[i]);
+		List	   *more = joins_on_column(root, shard, relid, number);
 
-		foreach(cell, generate_implied_equalities_for_column(root, shard, member_is_column, &number,
-															 shard->lateral_referencers))
-			if (reaches_index(lfirst(cell), shard, relid))
-				joins = lappend(joins, lfirst(cell));
-		if (list_length(joins) == before && !has_one_value(shard, relid, number))
+		if (more == NIL && !has_one_value(shard, relid, number))
 			break;
+		joins = list_concat(joins, more);
 	}
 	return joins;
 }
 
-static void
-add_lookup(PlannerInfo *root, RelOptInfo *shard, const RestrictInfo *join)
+/* The planner's list omits the parent's indexes, which are valid only in the groups. */
+static List *
+joins_on_indexes(PlannerInfo *root, RelOptInfo *shard, Oid relid, Relation parent)
 {
-	Relids		outer = bms_del_member(bms_union(join->clause_relids, shard->lateral_relids),
-									   (int) shard->relid);
-	ForeignPath *lookup = makeNode(ForeignPath);
-
-	if (bms_is_empty(outer))
-		return;
-	*lookup = *linitial_node(ForeignPath, shard->pathlist);
-	lookup->path.param_info = get_baserel_parampathinfo(root, shard, outer);
-	lookup->path.pathkeys = NIL;
-	lookup->path.rows = lookup->path.param_info->ppi_rows;
-	lookup->path.startup_cost = 0;
-	lookup->path.total_cost = cpu_tuple_cost * lookup->path.rows;
-	add_path(shard, &lookup->path);
-}
-
-void
-mgrepl_lookups_add_paths(PlannerInfo *root, RelOptInfo *shard, Oid relid)
-{
-	Relation	parent;
 	List	   *joins = NIL;
 	ListCell   *cell;
 
-	if (!shard->has_eclass_joins || !get_rel_relispartition(relid))
-		return;
-
-	/* The planner's list omits the parent's indexes, which are valid only in the groups. */
-	parent = table_open(get_partition_parent(relid, true), AccessShareLock);
 	foreach(cell, RelationGetIndexList(parent))
 	{
 		Datum		index = ObjectIdGetDatum(lfirst_oid(cell));
@@ -131,7 +124,57 @@ mgrepl_lookups_add_paths(PlannerInfo *root, RelOptInfo *shard, Oid relid)
 			joins = list_concat(joins,
 								joins_on_index(root, shard, relid, (Form_pg_index) GETSTRUCT(row)));
 	}
-	table_close(parent, NoLock);
+	return joins;
+}
+
+/* Adds a path for each of the joins.  "cost" is that of one lookup, without its rows. */
+static void
+add_lookups(PlannerInfo *root, const ForeignPath *scan, List *joins, Cost cost)
+{
+	RelOptInfo *shard = scan->path.parent;
+	ListCell   *cell;
+
 	foreach(cell, joins)
-		add_lookup(root, shard, lfirst(cell));
+	{
+		Relids		outer = bms_del_member(bms_union(lfirst_node(RestrictInfo, cell)->clause_relids,
+													 shard->lateral_relids), (int) shard->relid);
+		ForeignPath *lookup = makeNode(ForeignPath);
+
+		if (bms_is_empty(outer))
+			continue;
+		*lookup = *scan;
+		lookup->path.param_info = get_baserel_parampathinfo(root, shard, outer);
+		lookup->path.pathkeys = NIL;
+		lookup->path.rows = lookup->path.param_info->ppi_rows;
+		lookup->path.startup_cost = cost;
+		lookup->path.total_cost = cost + cpu_tuple_cost * lookup->path.rows;
+		add_path(shard, &lookup->path);
+	}
+}
+
+void
+mgrepl_lookups_add_paths(PlannerInfo *root, RelOptInfo *shard, Oid relid, bool locks)
+{
+	ForeignPath scan = *linitial_node(ForeignPath, shard->pathlist);
+	Relation	parent;
+	AttrNumber	key;
+	int			n_shards;
+	List	   *by_index;
+	List	   *by_key;
+
+	if (!shard->has_eclass_joins || shard->reloptkind != RELOPT_OTHER_MEMBER_REL ||
+		!get_rel_relispartition(relid))
+		return;
+	parent = table_open(get_partition_parent(relid, true), AccessShareLock);
+	key = column_of_shard(relid, parent->rd_id, RelationGetPartitionKey(parent)->partattrs[0]);
+	n_shards = RelationGetPartitionDesc(parent, true)->nparts;
+	by_index = joins_on_indexes(root, shard, relid, parent);
+	by_key = joins_on_column(root, shard, relid, key);
+	table_close(parent, NoLock);
+	add_lookups(root, &scan, by_index, locks ? 0 : scan.path.startup_cost);
+
+	/* The planner adds up the costs of all shards, although a lookup by key runs in only one. */
+	add_lookups(root, &scan, by_key, scan.path.total_cost / n_shards);
+	add_lookups(root, &scan, list_intersection(by_key, by_index),
+				scan.path.startup_cost / n_shards);
 }

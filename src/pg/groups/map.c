@@ -19,6 +19,7 @@
 #include "foreign/foreign.h"
 #include "libpq-fe.h"
 #include "miscadmin.h"
+#include "partitioning/partbounds.h"
 #include "utils/array.h"
 #include "utils/builtins.h"
 #include "utils/fmgroids.h"
@@ -26,14 +27,19 @@
 #include "utils/inval.h"
 #include "utils/lsyscache.h"
 #include "utils/syscache.h"
+#include "utils/typcache.h"
 
 #include "pg/groups/map.h"
 #include "pg/node/error.h"
 #include "pg/nontable/analyze.h"
 
+#define CONVERSION_SCHEMA	"mgrepl_converting"
+#define STAGING_PREFIX		"mgrepl_new_"
+
 PG_FUNCTION_INFO_V1(mgrepl_analyze_later);
 PG_FUNCTION_INFO_V1(mgrepl_conninfo_options);
 PG_FUNCTION_INFO_V1(mgrepl_current_groups);
+PG_FUNCTION_INFO_V1(mgrepl_shard_of);
 
 bool		mgrepl_map_forward_ddl = true;
 bool		mgrepl_map_allow_partial_dump = false;
@@ -63,9 +69,8 @@ mgrepl_map_define(void)
 	CacheRegisterSyscacheCallback(FOREIGNSERVEROID, on_server_change, 0);
 }
 
-/* Copies of the current catalog rows that have this OID in a column.  The index is optional. */
-static List *
-rows_with(Oid catalog, Oid index, AttrNumber column, Oid value, int limit)
+List *
+mgrepl_map_rows_with(Oid catalog, Oid index, AttrNumber column, Oid value, int limit)
 {
 	Relation	rel = table_open(catalog, AccessShareLock);
 	List	   *rows = NIL;
@@ -102,8 +107,8 @@ mgrepl_map_groups(void)
 
 	if (!OidIsValid(wrapper_oid()))
 		return NIL;
-	foreach(cell, rows_with(ForeignServerRelationId, InvalidOid, Anum_pg_foreign_server_srvfdw,
-							wrapper_oid(), INT_MAX))
+	foreach(cell, mgrepl_map_rows_with(ForeignServerRelationId, InvalidOid,
+									   Anum_pg_foreign_server_srvfdw, wrapper_oid(), INT_MAX))
 		names = lappend(names, pstrdup(NameStr(((Form_pg_foreign_server) lfirst(cell))->srvname)));
 	list_sort(names, compare_names);
 	return names;
@@ -134,18 +139,18 @@ is_shard(Oid relid)
 }
 
 static bool
-is_reference(Oid relid)
+has_trigger(Oid relid, const char *name, const char *function_schema)
 {
 	ListCell   *cell;
 
-	foreach(cell, rows_with(TriggerRelationId, TriggerRelidNameIndexId, Anum_pg_trigger_tgrelid,
-							relid, INT_MAX))
+	foreach(cell, mgrepl_map_rows_with(TriggerRelationId, TriggerRelidNameIndexId,
+									   Anum_pg_trigger_tgrelid, relid, INT_MAX))
 	{
 		Form_pg_trigger trigger = lfirst(cell);
 
 		/* Any owner can use the name, but not the function. */
-		if (strcmp(NameStr(trigger->tgname), "00_mgrepl_reference") == 0)
-			return get_func_namespace(trigger->tgfoid) == get_namespace_oid("mgrepl", true);
+		if (strcmp(NameStr(trigger->tgname), name) == 0)
+			return get_func_namespace(trigger->tgfoid) == get_namespace_oid(function_schema, true);
 	}
 	return false;
 }
@@ -160,15 +165,49 @@ mgrepl_map_kind(Oid relid)
 		case RELKIND_FOREIGN_TABLE:
 			return is_shard(relid) ? MG_MAP_SHARD : MG_MAP_NONE;
 		case RELKIND_RELATION:
-			return is_reference(relid) ? MG_MAP_REFERENCE : MG_MAP_NONE;
+			return has_trigger(relid, "00_mgrepl_reference", "mgrepl") ?
+				MG_MAP_REFERENCE : MG_MAP_NONE;
 		case RELKIND_PARTITIONED_TABLE:
-			first = rows_with(InheritsRelationId, InheritsParentIndexId,
-							  Anum_pg_inherits_inhparent, relid, 1);
+			first = mgrepl_map_rows_with(InheritsRelationId, InheritsParentIndexId,
+										 Anum_pg_inherits_inhparent, relid, 1);
 			return first != NIL && is_shard(((Form_pg_inherits) linitial(first))->inhrelid) ?
 				MG_MAP_SHARDED : MG_MAP_NONE;
 		default:
 			return MG_MAP_NONE;
 	}
+}
+
+bool
+mgrepl_map_is_converting(Oid relid)
+{
+	return OidIsValid(get_namespace_oid(CONVERSION_SCHEMA, true)) &&
+		has_trigger(relid, "mgrepl_move", CONVERSION_SCHEMA);
+}
+
+bool
+mgrepl_map_is_staging(Oid schema)
+{
+	const char *name = get_namespace_name(schema);
+
+	return name != NULL && (strcmp(name, CONVERSION_SCHEMA) == 0 ||
+							strncmp(name, STAGING_PREFIX, strlen(STAGING_PREFIX)) == 0);
+}
+
+/* shard_of(key anyelement, shard_count integer) returns integer, as hash partitioning does */
+Datum
+mgrepl_shard_of(PG_FUNCTION_ARGS)
+{
+	TypeCacheEntry *type = lookup_type_cache(get_fn_expr_argtype(fcinfo->flinfo, 0),
+											 TYPECACHE_HASH_EXTENDED_PROC_FINFO);
+	Oid			collation = PG_GET_COLLATION();
+	Datum		key = PG_GETARG_DATUM(0);
+	bool		is_null = PG_ARGISNULL(0);
+
+	if (PG_ARGISNULL(1) || PG_GETARG_INT32(1) < 1 || !OidIsValid(type->hash_extended_proc))
+		elog(ERROR, "invalid shard key or number of shards");
+	PG_RETURN_INT32((int32) (compute_partition_hash_value(1, &type->hash_extended_proc_finfo,
+														  &collation, &key, &is_null) %
+							 (uint64) PG_GETARG_INT32(1)));
 }
 
 Datum

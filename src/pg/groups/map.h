@@ -9,6 +9,7 @@
 
 #include "postgres.h"
 
+#include "access/attnum.h"
 #include "nodes/pg_list.h"
 
 typedef enum MgMapKind
@@ -34,5 +35,14 @@ extern List *mgrepl_map_groups(void);
 
 /* Accepts any OID.  Without groups, this reads no catalog. */
 extern MgMapKind mgrepl_map_kind(Oid relid);
+
+/* Is this an ordinary table whose rows shard_table() is copying while it is in use? */
+extern bool mgrepl_map_is_converting(Oid relid);
+
+/* Does this schema hold the log or the unfinished tables of such a conversion? */
+extern bool mgrepl_map_is_staging(Oid schema);
+
+/* Copies of the current catalog rows that have this OID in a column.  The index is optional. */
+extern List *mgrepl_map_rows_with(Oid catalog, Oid index, AttrNumber column, Oid value, int limit);
 
 #endif							/* MGREPL_GROUPS_MAP_H */

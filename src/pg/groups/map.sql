@@ -6,7 +6,7 @@
 -- schema of its own: it is a partition in one group, and a foreign table in the query cluster.
 -- Tables whose keys hash alike into the same number of shards are always colocated.
 --
--- The groups enforce constraints, and they alone have the foreign keys of sharded tables.
+-- The groups enforce the constraints, which the query cluster only lists.
 -- Defaults, sequences, privileges, policies and triggers exist only in the query cluster.
 
 CREATE VIEW mgrepl.shards AS
@@ -55,12 +55,23 @@ COMMENT ON VIEW mgrepl.reference_tables IS 'the tables that have a copy in each 
 COMMENT ON COLUMN mgrepl.reference_tables.table_name IS 'reference table';
 GRANT SELECT ON mgrepl.shards, mgrepl.groups, mgrepl.reference_tables TO PUBLIC;
 
+CREATE FUNCTION mgrepl.schema_suffix(schema_name text) RETURNS text
+LANGUAGE sql IMMUTABLE STRICT SET search_path = pg_catalog, pg_temp AS $$
+    SELECT CASE WHEN schema_name ^@ 'mgrepl_new_' THEN substr(schema_name, 12)
+        WHEN octet_length(schema_name) < 48 THEN schema_name
+        ELSE left(encode(sha256(convert_to(schema_name, 'UTF8')), 'hex'), 48) END
+$$;
+COMMENT ON FUNCTION mgrepl.schema_suffix IS 'internal: stands for a schema in the names of others';
+
 CREATE FUNCTION mgrepl.shard_schema(schema_name text, shard integer) RETURNS text
 LANGUAGE sql IMMUTABLE STRICT SET search_path = pg_catalog, pg_temp AS $$
-    SELECT format('mgrepl_s%s_%s', shard, CASE WHEN octet_length(schema_name) < 48 THEN schema_name
-        ELSE left(encode(sha256(convert_to(schema_name, 'UTF8')), 'hex'), 48) END)
+    SELECT format('mgrepl_s%s_%s', shard, mgrepl.schema_suffix(schema_name))
 $$;
 COMMENT ON FUNCTION mgrepl.shard_schema IS 'internal: the schema of a shard';
+
+CREATE FUNCTION mgrepl.shard_of(key anyelement, shard_count integer) RETURNS integer
+LANGUAGE C IMMUTABLE AS 'MODULE_PATHNAME', 'mgrepl_shard_of';
+COMMENT ON FUNCTION mgrepl.shard_of IS 'internal: the number of the shard that stores a key';
 
 CREATE FUNCTION mgrepl.lock_groups(during_move boolean DEFAULT false) RETURNS void
 LANGUAGE plpgsql SET search_path = pg_catalog, pg_temp AS $$
@@ -79,6 +90,7 @@ BEGIN
         RAISE 'cannot change node groups or their tables while a shard is being moved'
             USING ERRCODE = '55006', HINT = 'Wait until the view mgrepl.moves is empty.';
     END IF;
+    PERFORM mgrepl.groups_upgrade() WHERE during_move IS NOT TRUE;
 END $$;
 COMMENT ON FUNCTION mgrepl.lock_groups IS 'internal: excludes other changes of the shard map';
 
@@ -172,27 +184,28 @@ BEGIN
 END $$;
 COMMENT ON FUNCTION mgrepl.check_group_enums IS 'internal: compares a table''s enums with the groups';
 
+CREATE FUNCTION mgrepl.schema_sql(quoted_name text) RETURNS text
+LANGUAGE sql IMMUTABLE SET search_path = pg_catalog, pg_temp AS $$
+    SELECT 'DO ' || quote_literal(format(
+        'BEGIN IF to_regnamespace(%L) IS NULL THEN CREATE SCHEMA %1$s; END IF; END', quoted_name))
+$$;
+COMMENT ON FUNCTION mgrepl.schema_sql IS 'internal: a statement that creates a missing schema';
+
 CREATE FUNCTION mgrepl.create_group_schema(tbl regclass, group_name text) RETURNS void
 LANGUAGE plpgsql SET search_path = pg_catalog, pg_temp AS $$
-DECLARE
-    name text := (pg_identify_object('pg_class'::regclass, tbl, 0)).schema;
 BEGIN
-    PERFORM mgrepl.group_query(group_name, 'DO ' || quote_literal(format(
-        'BEGIN IF to_regnamespace(%L) IS NULL THEN CREATE SCHEMA %1$s; END IF; END', name)), true);
+    PERFORM mgrepl.group_query(group_name,
+        mgrepl.schema_sql((pg_identify_object('pg_class'::regclass, tbl, 0)).schema), true);
 END $$;
 COMMENT ON FUNCTION mgrepl.create_group_schema IS 'internal: creates a table''s schema in a group';
 
-CREATE FUNCTION mgrepl.create_shard(tbl regclass, shard integer, group_name text) RETURNS void
-LANGUAGE plpgsql SET search_path = pg_catalog, pg_temp AS $$
-DECLARE
-    s mgrepl.shards := m FROM mgrepl.shards m WHERE (m.table_name, m.shard) = ($1, $2);
-BEGIN
-    PERFORM mgrepl.create_group_schema(s.shard_name, group_name);
-    PERFORM mgrepl.group_query(group_name,
-        format('CREATE TABLE %s PARTITION OF %s FOR VALUES WITH (MODULUS %s, REMAINDER %s)',
-            s.shard_name, tbl, s.shard_count, shard), true);
-END $$;
-COMMENT ON FUNCTION mgrepl.create_shard IS 'internal: creates an empty shard in a group';
+CREATE FUNCTION mgrepl.shard_sql(s mgrepl.shards, parent regclass) RETURNS text
+LANGUAGE sql STABLE SET search_path = pg_catalog, pg_temp AS $$
+    SELECT format('%s; CREATE TABLE %s PARTITION OF %s FOR VALUES WITH (MODULUS %s, REMAINDER %s)',
+        mgrepl.schema_sql((pg_identify_object('pg_class'::regclass, s.shard_name, 0)).schema),
+        s.shard_name, parent, s.shard_count, s.shard)
+$$;
+COMMENT ON FUNCTION mgrepl.shard_sql IS 'internal: the SQL that creates an empty shard in a group';
 
 -- Creates or replaces a foreign table.  shard_count is needed while the table lacks some shards.
 CREATE FUNCTION mgrepl.place_shard(tbl regclass, shard integer, group_name text,
@@ -200,7 +213,7 @@ CREATE FUNCTION mgrepl.place_shard(tbl regclass, shard integer, group_name text,
 LANGUAGE plpgsql SET search_path = pg_catalog, pg_temp SET mgrepl.forward_ddl = off
 SET standard_conforming_strings = on AS $$
 DECLARE
-    schema_name text; name text; owner regrole; drop_keys text; add_keys text;
+    schema_name text; name text; owner regrole;
 BEGIN
     SELECT quote_ident(s), format('%I.%I', s, relname), relowner INTO schema_name, name, owner
     FROM pg_class c JOIN pg_namespace n ON n.oid = relnamespace,
@@ -208,11 +221,7 @@ BEGIN
     IF shard_count IS NULL THEN
         SELECT s.shard_name, s.shard_count INTO STRICT name, shard_count
         FROM mgrepl.shards s WHERE (s.table_name, s.shard) = ($1, $2);
-
-        -- PostgreSQL adds no foreign partition to a table with unique indexes.
-        SELECT string_agg(removal, ';'), string_agg(head || 'ONLY ' || tail, ';')
-        INTO drop_keys, add_keys FROM mgrepl.table_parts(tbl) WHERE step = 2;
-        EXECUTE format('%s; DROP FOREIGN TABLE %s', drop_keys, name);
+        EXECUTE 'DROP FOREIGN TABLE ' || name;
     ELSIF to_regnamespace(schema_name) IS NULL THEN
         EXECUTE 'CREATE SCHEMA ' || schema_name;
     ELSIF NOT (SELECT rolsuper FROM pg_namespace n JOIN pg_roles r ON r.oid = nspowner
@@ -221,8 +230,8 @@ BEGIN
             USING ERRCODE = '42501', HINT = 'Rename the schema.';
     END IF;
     EXECUTE format('CREATE FOREIGN TABLE %s PARTITION OF %s FOR VALUES WITH (MODULUS %s, '
-        'REMAINDER %s) SERVER %I; ALTER TABLE %1$s OWNER TO %6$s; %7$s',
-        name, tbl, shard_count, shard, group_name, owner, add_keys);
+        'REMAINDER %s) SERVER %I; ALTER TABLE %1$s OWNER TO %6$s',
+        name, tbl, shard_count, shard, group_name, owner);
     PERFORM mgrepl.revoke_defaults(name::regclass, to_regnamespace(schema_name));
 END $$;
 COMMENT ON FUNCTION mgrepl.place_shard IS 'internal: records which group stores a shard';
@@ -244,7 +253,7 @@ COMMENT ON FUNCTION mgrepl.analyze_shards IS 'internal: analyzes shards whose si
 
 REVOKE ALL ON FUNCTION mgrepl.analyze_later, mgrepl.analyze_shards, mgrepl.check_group_enums,
     mgrepl.lock_groups, mgrepl.revoke_defaults, mgrepl.table_parts,
-    mgrepl.in_groups, mgrepl.create_group_schema, mgrepl.create_shard, mgrepl.place_shard FROM PUBLIC;
+    mgrepl.in_groups, mgrepl.create_group_schema, mgrepl.place_shard FROM PUBLIC;
 
 -- Node groups: adding, changing and dropping a group ---------------------------
 
@@ -252,7 +261,7 @@ REVOKE ALL ON FUNCTION mgrepl.analyze_later, mgrepl.analyze_shards, mgrepl.check
 CREATE FUNCTION mgrepl.groups_setup() RETURNS void
 LANGUAGE plpgsql SET search_path = pg_catalog, pg_temp AS $$
 BEGIN
-    CREATE FOREIGN DATA WRAPPER mgrepl_groups HANDLER mgrepl.group_handler;
+    CREATE FOREIGN DATA WRAPPER mgrepl_groups HANDLER mgrepl.group_handler OPTIONS (layout '2');
     CREATE SCHEMA mgrepl_groups;
     CREATE TABLE mgrepl_groups.map_lock ();
     CREATE TABLE mgrepl_groups.moves (
@@ -360,7 +369,7 @@ BEGIN
         SELECT * FROM (SELECT table_name FROM mgrepl.shards UNION TABLE mgrepl.reference_tables) t,
             mgrepl.table_parts(table_name, model) ORDER BY step
     LOOP
-        PERFORM mgrepl.check_group_enums(part.table_name) WHERE part.step = 1;
+        PERFORM mgrepl.group_ddl_send_objects_of(part.table_name) WHERE part.step = 1;
         PERFORM mgrepl.create_group_schema(part.table_name, name) WHERE part.step = 1;
         PERFORM mgrepl.group_query(name, part.head || part.tail, true);
         IF part.step = 1 AND part.table_name IN (TABLE mgrepl.reference_tables) THEN

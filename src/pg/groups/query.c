@@ -21,6 +21,7 @@
 
 PG_FUNCTION_INFO_V1(mgrepl_group_query_sql);
 PG_FUNCTION_INFO_V1(mgrepl_group_query_apart_sql);
+PG_FUNCTION_INFO_V1(mgrepl_group_command);
 
 bool
 mgrepl_is_group(Oid server)
@@ -74,12 +75,12 @@ mgrepl_group_query(const char *group, const char *sql, bool writes)
 
 /* Returns false if the member was lost. */
 static bool
-run_apart(MgRemote *remote, const char *sql, List **rows)
+run_apart(MgRemote *remote, const char *sql, int timeout_ms, List **rows)
 {
 	mgrepl_remote_send(remote, sql);
 	PG_TRY();
 	{
-		if (mgrepl_remote_wait(remote, APART_MS) != NULL)
+		if (mgrepl_remote_wait(remote, timeout_ms) != NULL)
 			mgrepl_remote_check(remote);
 	}
 	PG_CATCH();
@@ -108,23 +109,21 @@ mgrepl_group_query_apart(const char *group, const char *sql, bool all_members)
 		MgRemote   *member = mgrepl_remote(any->server, i);
 
 		mgrepl_remote_configure(member);
-		if (mgrepl_remote_connect(member, 0) && run_apart(member, sql, &rows))
+		if (mgrepl_remote_connect(member, 0) && run_apart(member, sql, APART_MS, &rows))
 			answered = true;
 	}
 	if (answered)
 		return rows;
 	mgrepl_remote_require(any, 0);
-	if (!run_apart(any, sql, &rows))
+	if (!run_apart(any, sql, APART_MS, &rows))
 		mgrepl_remote_check(any);
 	return rows;
 }
 
-static Datum
-return_rows(FunctionCallInfo fcinfo, List *(*query) (const char *, const char *, bool))
+Datum
+mgrepl_return_rows(FunctionCallInfo fcinfo, List *rows)
 {
 	ReturnSetInfo *set = (ReturnSetInfo *) fcinfo->resultinfo;
-	List	   *rows = query(text_to_cstring(PG_GETARG_TEXT_PP(0)),
-							 text_to_cstring(PG_GETARG_TEXT_PP(1)), PG_GETARG_BOOL(2));
 	ListCell   *row;
 	ListCell   *cell;
 
@@ -144,6 +143,14 @@ return_rows(FunctionCallInfo fcinfo, List *(*query) (const char *, const char *,
 	return (Datum) 0;
 }
 
+static Datum
+return_rows(FunctionCallInfo fcinfo, List *(*query) (const char *, const char *, bool))
+{
+	return mgrepl_return_rows(fcinfo, query(text_to_cstring(PG_GETARG_TEXT_PP(0)),
+											text_to_cstring(PG_GETARG_TEXT_PP(1)),
+											PG_GETARG_BOOL(2)));
+}
+
 /* group_query(group_name text, sql text, writes boolean) returns setof text[] */
 Datum
 mgrepl_group_query_sql(PG_FUNCTION_ARGS)
@@ -156,4 +163,20 @@ Datum
 mgrepl_group_query_apart_sql(PG_FUNCTION_ARGS)
 {
 	return return_rows(fcinfo, mgrepl_group_query_apart);
+}
+
+/* group_command(group_name text, sql text) returns void: lasts as long as the member answers */
+Datum
+mgrepl_group_command(PG_FUNCTION_ARGS)
+{
+	MgRemote   *any = mgrepl_remote(server_of(text_to_cstring(PG_GETARG_TEXT_PP(0))),
+									MG_REMOTE_APART);
+	List	   *rows = NIL;
+
+	mgrepl_retry_outlives();
+	mgrepl_remote_configure(any);
+	mgrepl_remote_require(any, 0);
+	if (!run_apart(any, text_to_cstring(PG_GETARG_TEXT_PP(1)), 0, &rows))
+		mgrepl_remote_check(any);
+	PG_RETURN_VOID();
 }

@@ -10,6 +10,7 @@
 
 #include "postgres.h"
 
+#include "fmgr.h"
 #include "nodes/pg_list.h"
 
 /* Is this foreign server a node group? */
@@ -23,5 +24,8 @@ extern List *mgrepl_group_query(const char *group, const char *sql, bool writes)
  * the rows of each usable member, and fails only if there is none.
  */
 extern List *mgrepl_group_query_apart(const char *group, const char *sql, bool all_members);
+
+/* Makes such rows the result of a function that returns SETOF text[]. */
+extern Datum mgrepl_return_rows(FunctionCallInfo fcinfo, List *rows);
 
 #endif							/* MGREPL_GROUPS_QUERY_H */

@@ -21,3 +21,10 @@ AS 'MODULE_PATHNAME', 'mgrepl_group_query_apart_sql';
 REVOKE ALL ON FUNCTION mgrepl.group_query_apart(text, text, boolean) FROM PUBLIC;
 COMMENT ON FUNCTION mgrepl.group_query_apart(text, text, boolean) IS
 'internal: runs SQL in a node group, outside the current transaction';
+
+CREATE FUNCTION mgrepl.group_command(group_name text, sql text) RETURNS void
+LANGUAGE C VOLATILE STRICT PARALLEL UNSAFE
+AS 'MODULE_PATHNAME', 'mgrepl_group_command';
+REVOKE ALL ON FUNCTION mgrepl.group_command(text, text) FROM PUBLIC;
+COMMENT ON FUNCTION mgrepl.group_command(text, text) IS
+'internal: runs a long command in a node group, outside the current transaction';

@@ -15,6 +15,7 @@
 #include "utils/memutils.h"
 
 #include "pg/groups/barrier.h"
+#include "pg/groups/key_checks.h"
 #include "pg/groups/link.h"
 #include "pg/groups/query.h"
 #include "pg/groups/redirect.h"
@@ -185,6 +186,8 @@ run_statement(StandIn *in, const char *sql, int n, const char *const *values, bo
 		in->tag = MemoryContextStrdup(TopTransactionContext, tag);
 		return acknowledge(in);
 	}
+	mgrepl_link_enter(in->link, in->level);
+	mgrepl_key_checks_defer(in->link);
 	(void) forward(in, tag, bound, true);
 	pfree(bound);
 	return 1;

@@ -59,8 +59,8 @@ get_paths(PlannerInfo *root, RelOptInfo *shard, Oid relid)
 		if (sorted != NULL)
 			shard->pathlist = list_make1(sorted);
 	}
-	else if (has_lock || is_target(root, shard->relid))
-		mgrepl_lookups_add_paths(root, shard, relid);
+	else
+		mgrepl_lookups_add_paths(root, shard, relid, has_lock || is_target(root, shard->relid));
 }
 
 /* An asynchronous lookup would go on locking rows after the join has moved to its next row. */

@@ -37,6 +37,11 @@
 #define ROUND_MS	250
 #define WORKERS_MAX	4			/* further databases take turns */
 
+/* The extension can be older than the library. */
+#define SINCE_1_5(function) \
+	"DO $$ BEGIN IF to_regproc('mgrepl." function "') IS NOT NULL THEN " \
+	"PERFORM mgrepl." function "(); END IF; END $$"
+
 typedef struct Job
 {
 	const char *sql;			/* runs in its own transaction, as a superuser */
@@ -53,6 +58,8 @@ static Job	jobs[] = {
 	{"SELECT mgrepl.analyze_shards(name) FROM mgrepl.groups", 60000},
 	{"SELECT mgrepl.move_step(id, true) FROM (SELECT id FROM mgrepl_groups.moves WHERE "
 	 "updated < now() - interval '20 s' ORDER BY random() LIMIT 1 FOR UPDATE SKIP LOCKED) m", 2000},
+	{SINCE_1_5("groups_upgrade"), 5000},
+	{SINCE_1_5("group_ddl_drop_unfinished_indexes"), 10000},
 };
 
 typedef struct Shared
@@ -65,7 +72,7 @@ static Shared *shared = NULL;
 static bool created_wrapper = false;
 
 static MgWorkKind workers = {
-	.type = "mgrepl groups", .function = "mgrepl_groups_main", .limit = WORKERS_MAX,
+	.type = MG_GROUPS_WORKER_TYPE, .function = "mgrepl_groups_main", .limit = WORKERS_MAX,
 	.what = "a background worker for node groups"
 };
 
@@ -233,14 +240,20 @@ may_stay(bool *has_groups)
 }
 
 void
-mgrepl_groups_main(const MgWork *work)
+mgrepl_groups_worker_settings(void)
 {
-	bool		has_groups;
-
 	SetConfigOption("search_path", "pg_catalog, pg_temp", PGC_SUSET, PGC_S_OVERRIDE);
 	SetConfigOption("default_transaction_isolation", "read committed", PGC_SUSET, PGC_S_OVERRIDE);
 	SetConfigOption("mgrepl.mode", "transparent", PGC_SUSET, PGC_S_OVERRIDE);
 	SetConfigOption("mgrepl.durability", "majority", PGC_SUSET, PGC_S_OVERRIDE);
+}
+
+void
+mgrepl_groups_main(const MgWork *work)
+{
+	bool		has_groups;
+
+	mgrepl_groups_worker_settings();
 	SetConfigOption("lock_timeout", "1s", PGC_SUSET, PGC_S_OVERRIDE);
 	before_shmem_exit(forget_if_terminated, (Datum) 0);
 	while (may_stay(&has_groups))

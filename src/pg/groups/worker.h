@@ -17,6 +17,9 @@ extern void mgrepl_groups_worker_note_wrapper(void);
 /* Notifier, outside a transaction: starts missing workers.  Returns pause_ms or less. */
 extern long mgrepl_groups_watch(long pause_ms);
 
+/* Gives a background worker the settings that it needs to use the groups. */
+extern void mgrepl_groups_worker_settings(void);
+
 extern PGDLLEXPORT void mgrepl_groups_main(const MgWork *work);
 
 #endif							/* MGREPL_GROUPS_WORKER_H */

@@ -5,8 +5,9 @@
 
 #include "fmgr.h"
 
+#include "pg/groups/analyze.h"
 #include "pg/groups/atomic.h"
-#include "pg/groups/ddl.h"
+#include "pg/groups/copy.h"
 #include "pg/groups/filters.h"
 #include "pg/groups/parameters.h"
 #include "pg/groups/redirect.h"
@@ -18,6 +19,12 @@
 PG_FUNCTION_INFO_V1(mgrepl_group_handler);
 
 FdwRoutine	mgrepl_postgres_fdw;
+
+/* The origin alone truncates the groups' tables, after the statement; see schema/ddl.c. */
+static void
+skip_truncate(List *shards, DropBehavior behavior, bool restart)
+{
+}
 
 /* group_handler() returns fdw_handler */
 Datum
@@ -37,9 +44,11 @@ mgrepl_group_handler(PG_FUNCTION_ARGS)
 		mgrepl_filters_wrap(&mgrepl_postgres_fdw);
 		mgrepl_rows_wrap(&mgrepl_postgres_fdw);
 		mgrepl_upsert_wrap(&mgrepl_postgres_fdw);
+		mgrepl_copy_wrap(&mgrepl_postgres_fdw);
+		mgrepl_group_analyze_wrap(&mgrepl_postgres_fdw);
 		mgrepl_parameters_wrap(&mgrepl_postgres_fdw);
 	}
 	*routine = mgrepl_postgres_fdw;
-	routine->ExecForeignTruncate = mgrepl_groups_ddl_skip_truncate;
+	routine->ExecForeignTruncate = skip_truncate;
 	PG_RETURN_POINTER(routine);
 }

@@ -34,6 +34,11 @@
 #include "pg/followers/home_gate.h"
 #include "pg/followers/walsender.h"
 #include "pg/groups/groups.h"
+#include "pg/groups/plan/plan.h"
+#include "pg/groups/plan/split_scan.h"
+#include "pg/groups/schema/ddl.h"
+#include "pg/groups/schema/export.h"
+#include "pg/groups/schema/keys.h"
 #include "pg/hooks/hooks.h"
 #include "pg/hooks/index_switch.h"
 #include "pg/hooks/libraries.h"
@@ -73,13 +78,14 @@
 #include "pg/util/log_redact.h"
 #include "pg/writeset/across.h"
 
-/* The previous ProcessUtility_hook is mgrepl_ddl_next_hook (pg/ddl/call.h). */
 static shmem_request_hook_type prev_shmem_request = NULL;
 static shmem_startup_hook_type prev_shmem_startup = NULL;
 static ClientAuthentication_hook_type prev_client_authentication = NULL;
 static post_parse_analyze_hook_type prev_post_parse_analyze = NULL;
 static planner_hook_type prev_planner = NULL;
 static get_relation_info_hook_type prev_get_relation_info = NULL;
+static create_upper_paths_hook_type prev_create_upper_paths = NULL;
+static ProcessUtility_hook_type prev_process_utility = NULL;
 static ExecutorStart_hook_type prev_executor_start = NULL;
 static ExecutorRun_hook_type prev_executor_run = NULL;
 static ExecutorFinish_hook_type prev_executor_finish = NULL;
@@ -150,6 +156,7 @@ on_planner(Query *query, const char *text, int options, ParamListInfo params)
 	if (mgrepl_sync_wait || mgrepl_is_transparent())
 		mgrepl_sync_wait_begin_reading();
 	mgrepl_barrier_before_query();
+	mgrepl_export_before_plan(query, text);
 
 	return mgrepl_groups_plan(prev_planner != NULL ? prev_planner : standard_planner,
 							  query, text, options, params);
@@ -161,6 +168,16 @@ on_get_relation_info(PlannerInfo *root, Oid relid, bool is_parent, RelOptInfo *r
 	mgrepl_secrets_filter(root, relation);
 	if (prev_get_relation_info != NULL)
 		prev_get_relation_info(root, relid, is_parent, relation);
+}
+
+static void
+on_create_upper_paths(PlannerInfo *root, UpperRelationKind stage, RelOptInfo *input,
+					  RelOptInfo *output, void *extra)
+{
+	if (prev_create_upper_paths != NULL)
+		prev_create_upper_paths(root, stage, input, output, extra);
+	if (stage == UPPERREL_FINAL)
+		mgrepl_split_set_paths(root, output);
 }
 
 static void
@@ -201,7 +218,10 @@ on_executor_start(QueryDesc *query, int flags)
 	if ((flags & EXEC_FLAG_EXPLAIN_ONLY) == 0)
 		mgrepl_serializable_query(query);
 	if (query->plannedstmt->resultRelations != NIL)
+	{
 		mgrepl_taken_back_statement(query->estate->es_query_cxt);
+		mgrepl_key_checks_begin_query(query);
+	}
 	if (query->plannedstmt->rowMarks != NIL)
 	{
 		mgrepl_snapshot_skip_changed_rows(query);
@@ -256,6 +276,7 @@ finish_query(QueryDesc *query)
 			prev_executor_finish(query);
 		else
 			standard_ExecutorFinish(query);
+		mgrepl_key_checks_end(query->estate);
 		mgrepl_reads_check_routed(query);
 	}
 	PG_FINALLY();
@@ -319,6 +340,7 @@ run_utility(PlannedStmt *pstmt, const char *text, bool read_only_tree,
 		mgrepl_unreplicated_before_utility(pstmt, text);
 	mgrepl_unlogged_before_utility(pstmt->utilityStmt);
 	mgrepl_guard_utility(pstmt->utilityStmt);
+	mgrepl_export_check_utility(pstmt->utilityStmt);
 	mgrepl_secrets_check_utility(pstmt->utilityStmt);
 	mgrepl_ddl_process_utility(pstmt, text, read_only_tree, context, params, env, dest, qc);
 	mgrepl_unlogged_after_utility(pstmt->utilityStmt);
@@ -341,7 +363,7 @@ attempt_utility(void *arg)
 {
 	const DdlCall *call = arg;
 
-	mgrepl_groups_ddl_run(call->pstmt->utilityStmt, call->context, run_utility_call, arg);
+	mgrepl_groups_ddl_run(call->pstmt, call->query_string, call->context, run_utility_call, arg);
 }
 
 static void
@@ -372,6 +394,33 @@ on_process_utility(PlannedStmt *pstmt, const char *text, bool read_only_tree,
 		mgrepl_sync_wait_leave_utility(outer);
 	}
 	PG_END_TRY();
+}
+
+static void
+run_next_utility(void *arg)
+{
+	const DdlCall *call = arg;
+	ProcessUtility_hook_type next = prev_process_utility != NULL ? prev_process_utility :
+		standard_ProcessUtility;
+
+	next(call->pstmt, call->query_string, call->read_only_tree, call->context, call->params,
+		 call->query_env, call->dest, call->qc);
+}
+
+/* The innermost step of the ProcessUtility hook, after the statement is planned and locked. */
+static void
+on_server_utility(PlannedStmt *pstmt, const char *text, bool read_only_tree,
+				  ProcessUtilityContext context, ParamListInfo params, QueryEnvironment *env,
+				  DestReceiver *dest, QueryCompletion *qc)
+{
+	DdlCall		call = {pstmt, text, read_only_tree, context, params, env, dest, qc};
+
+	if (IsA(pstmt->utilityStmt, VacuumStmt))
+		mgrepl_group_analyze_reset();
+	if (IsA(pstmt->utilityStmt, CopyStmt) || IsA(pstmt->utilityStmt, DeclareCursorStmt))
+		mgrepl_export_run(&call.pstmt, run_next_utility, &call);
+	else
+		mgrepl_keys_run(&call.pstmt, run_next_utility, &call);
 }
 
 static void
@@ -445,11 +494,10 @@ on_process_utility_not_preloaded(PlannedStmt *pstmt, const char *text, bool read
 								 ProcessUtilityContext context, ParamListInfo params,
 								 QueryEnvironment *env, DestReceiver *dest, QueryCompletion *qc)
 {
-	ProcessUtility_hook_type next = mgrepl_ddl_next_hook != NULL ? mgrepl_ddl_next_hook :
-		standard_ProcessUtility;
+	DdlCall		call = {pstmt, text, read_only_tree, context, params, env, dest, qc};
 
 	mgrepl_not_preloaded_check_utility(pstmt->utilityStmt);
-	next(pstmt, text, read_only_tree, context, params, env, dest, qc);
+	run_next_utility(&call);
 }
 
 static void
@@ -467,7 +515,7 @@ install_statement_hooks(ExecutorStart_hook_type start, ProcessUtility_hook_type 
 {
 	prev_executor_start = ExecutorStart_hook;
 	ExecutorStart_hook = start;
-	mgrepl_ddl_next_hook = ProcessUtility_hook;
+	prev_process_utility = ProcessUtility_hook;
 	ProcessUtility_hook = utility;
 	prev_object_access = object_access_hook;
 	object_access_hook = access;
@@ -479,6 +527,22 @@ mgrepl_hooks_install_not_preloaded(void)
 	if (mgrepl_not_preloaded_start_session())
 		install_statement_hooks(on_executor_start_not_preloaded, on_process_utility_not_preloaded,
 								on_object_access_not_preloaded);
+}
+
+static void
+on_process_utility_in_upgrade(PlannedStmt *pstmt, const char *text, bool read_only_tree,
+							  ProcessUtilityContext context, ParamListInfo params,
+							  QueryEnvironment *env, DestReceiver *dest, QueryCompletion *qc)
+{
+	DdlCall		call = {pstmt, text, read_only_tree, context, params, env, dest, qc};
+
+	mgrepl_keys_run(&call.pstmt, run_next_utility, &call);
+}
+
+void
+mgrepl_hooks_install_for_upgrade(void)
+{
+	install_statement_hooks(ExecutorStart_hook, on_process_utility_in_upgrade, object_access_hook);
 }
 
 void
@@ -506,11 +570,14 @@ mgrepl_hooks_install(ClientAuthentication_hook_type prepare_database)
 	planner_hook = on_planner;
 	prev_get_relation_info = get_relation_info_hook;
 	get_relation_info_hook = on_get_relation_info;
+	prev_create_upper_paths = create_upper_paths_hook;
+	create_upper_paths_hook = on_create_upper_paths;
 	prev_executor_run = ExecutorRun_hook;
 	ExecutorRun_hook = on_executor_run;
 	prev_executor_finish = ExecutorFinish_hook;
 	ExecutorFinish_hook = on_executor_finish;
 	install_statement_hooks(on_executor_start, on_process_utility, on_object_access);
+	mgrepl_ddl_next_hook = on_server_utility;
 	prev_needs_fmgr = needs_fmgr_hook;
 	needs_fmgr_hook = on_needs_fmgr;
 	prev_fmgr = fmgr_hook;

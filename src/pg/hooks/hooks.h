@@ -24,4 +24,7 @@ extern void mgrepl_hooks_install(ClientAuthentication_hook_type prepare_database
 /* Called instead of both in a session that loads the library itself; see not_preloaded.h. */
 extern void mgrepl_hooks_install_not_preloaded(void);
 
+/* In a server that pg_upgrade has started: lets it restore the keys of sharded tables. */
+extern void mgrepl_hooks_install_for_upgrade(void);
+
 #endif							/* MGREPL_HOOKS_HOOKS_H */

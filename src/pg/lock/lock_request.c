@@ -256,7 +256,7 @@ static bool
 runs_ddl(int procno)
 {
 	return pg_atomic_read_u64(&mgrepl_slot(procno)->reserved_at) != 0 ||
-		mgrepl_is_own_worker(mgrepl_proc(procno)->pid);
+		mgrepl_is_system_worker(mgrepl_proc(procno)->pid);
 }
 
 static void

@@ -206,7 +206,8 @@ mgrepl_table_locks_start_session(void)
 		return;
 	started = true;
 	if (MyBackendType == B_BACKEND ||
-		(MyBackendType == B_BG_WORKER && !IsParallelWorker() && !mgrepl_is_own_worker(MyProcPid)))
+		(MyBackendType == B_BG_WORKER && !IsParallelWorker() &&
+		 !mgrepl_is_system_worker(MyProcPid)))
 	{
 		mgrepl_relation_locks_watch(before_lock, mgrepl_held_table_unlocked);
 		mgrepl_reserved_await_holder = mgrepl_await_reserver;

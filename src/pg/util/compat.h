@@ -337,6 +337,35 @@ MgReindexIndex(Oid index)
 #define MgReturnsOldOrNew(query)	false
 #endif
 
+/* ---- used by pg/groups/split.c and schema/keys.c ---- */
+#if PG_VERSION_NUM >= 180000
+#define MgIsNotEnforced(constraint)	(!(constraint)->is_enforced)
+#else
+#define MgIsNotEnforced(constraint)	false
+#endif
+#if PG_VERSION_NUM >= 160000
+#define MgForgetPermissions(query)	((query)->rteperminfos = NIL)
+#else
+#define MgForgetPermissions(query)	((void) 0)
+#endif
+
+/* Replaces the references to a query's grouping step by the expressions that they stand for. */
+#if PG_VERSION_NUM >= 180000
+#define MgFlattenGrouping(query) \
+	do { \
+		if (!(query)->hasGroupRTE) \
+			break; \
+		(query)->targetList = (List *) flatten_group_exprs(NULL, query, (Node *) (query)->targetList); \
+		(query)->havingQual = flatten_group_exprs(NULL, query, (query)->havingQual); \
+		(query)->hasGroupRTE = false; \
+		foreach_node(RangeTblEntry, step, (query)->rtable) \
+			if (step->rtekind == RTE_GROUP) \
+				*step = (RangeTblEntry) {.type = T_RangeTblEntry, .rtekind = RTE_RESULT, .eref = makeAlias("unused", NIL)}; \
+	} while (0)
+#else
+#define MgFlattenGrouping(query)	((void) 0)
+#endif
+
 /* The setting that limits replication origins. */
 #if PG_VERSION_NUM >= 180000
 #define MG_MAX_ORIGINS	max_active_replication_origins

@@ -121,6 +121,13 @@ name_of(Oid database)
 MgVisit *
 mgrepl_visit_begin(Oid database, const char *function, const void *arg, Size len)
 {
+	return mgrepl_visit_begin_as(&visitor, database, function, arg, len);
+}
+
+MgVisit *
+mgrepl_visit_begin_as(MgWorkKind *kind, Oid database, const char *function, const void *arg,
+					  Size len)
+{
 	dsm_segment *segment = dsm_create(offsetof(Shared, argument) + len, 0);
 	Shared	   *shared = dsm_segment_address(segment);
 	shm_mq	   *in = shm_mq_create(shared->to_caller, QUEUE_BYTES);
@@ -129,7 +136,7 @@ mgrepl_visit_begin(Oid database, const char *function, const void *arg, Size len
 												  ALLOCSET_SMALL_SIZES);
 	MemoryContext outer = MemoryContextSwitchTo(context);
 	MgVisit    *visit = palloc(sizeof(MgVisit));
-	MgWork		work = {.kind = &visitor,.database = database,.key = dsm_segment_handle(segment)};
+	MgWork		work = {.kind = kind,.database = database,.key = dsm_segment_handle(segment)};
 
 	*visit = (MgVisit) {.context = context,.segment = segment,.shared = shared};
 	on_dsm_detach(segment, forget_at_detach, PointerGetDatum(visit));

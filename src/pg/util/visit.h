@@ -31,6 +31,10 @@ extern void mgrepl_visit(Oid database, const char *function);
 /* Starts such a function, and copies its argument.  ERROR 53400 if no worker is available. */
 extern MgVisit *mgrepl_visit_begin(Oid database, const char *function, const void *arg, Size len);
 
+/* The same with a worker of another type.  The kind's function must be mgrepl_visitor_main. */
+extern MgVisit *mgrepl_visit_begin_as(MgWorkKind *kind, Oid database, const char *function,
+									  const void *arg, Size len);
+
 /* The first lets a visit outlast its resource owner.  The second gives it to the current one. */
 extern void mgrepl_visit_keep(MgVisit *visit);
 extern void mgrepl_visit_resume(MgVisit *visit);

@@ -212,6 +212,15 @@ mgrepl_is_own_worker(int pid)
 	return type != NULL && strncmp(type, TYPE_PREFIX, strlen(TYPE_PREFIX)) == 0;
 }
 
+bool
+mgrepl_is_system_worker(int pid)
+{
+	const char *type = GetBackgroundWorkerTypeByPid(pid);
+
+	return type != NULL && strncmp(type, TYPE_PREFIX, strlen(TYPE_PREFIX)) == 0 &&
+		strncmp(type, MG_GROUPS_WORKER_TYPE, strlen(MG_GROUPS_WORKER_TYPE)) != 0;
+}
+
 void
 mgrepl_work_leave(void)
 {

@@ -52,6 +52,10 @@ extern bool mgrepl_work_is_running(const MgWorkKind *kind);
 /* Is this one of mgrepl's workers, permanent or not? */
 extern bool mgrepl_is_own_worker(int pid);
 
+/* The same, except for the workers of node groups, which lock users' tables as a client does. */
+#define MG_GROUPS_WORKER_TYPE	"mgrepl groups"
+extern bool mgrepl_is_system_worker(int pid);
+
 /* For mgrepl_work_main().  Returns false if the request was withdrawn or is being served. */
 extern bool mgrepl_work_join(MgWork *work);
 

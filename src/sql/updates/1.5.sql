@@ -1,4 +1,8 @@
 
+DROP FUNCTION mgrepl.create_shard, mgrepl.lock_plain_table, mgrepl.recreate_table,
+    mgrepl.group_ddl_drop_keys, mgrepl.group_ddl_drop_foreign_keys, mgrepl.group_ddl_peers,
+    mgrepl.group_ddl_show_foreign_key;
+
 -- Each GRANT above has recorded the object's whole ACL as the extension's own, which pg_dump omits.
 -- Remove the roles that an administrator has added.
 DO $$

@@ -85,7 +85,7 @@ for my $case (
 	[ 'CREATE FUNCTION f() RETURNS t RETURN NULL::t',    qr/f\(\), which uses the row type/ ],
 	[ 'ALTER TABLE t ADD UNIQUE (v); CREATE TABLE u (a int REFERENCES t, b int REFERENCES t (v))',
 		qr/u_b_fkey/ ],
-	[ 'CREATE TABLE u (x t)',                            qr/other objects depend/ ],
+	[ 'CREATE TABLE u (x t)',                            qr/column x of table public.u/ ],
 	[ 'CREATE TABLE u () INHERITS (t)',                  qr/not an ordinary table/ ],
 	[ 'CREATE UNIQUE INDEX ON t (v) INCLUDE (id)',       qr/lacks the shard key/ ],
 	[ 'CREATE STATISTICS s ON id, v FROM t',             qr/statistics object/ ],
@@ -132,9 +132,9 @@ is($q->sql(1, 'SET ROLE clerk; SELECT count(*) FROM account'), 2, 'the policy ho
 fails("SET ROLE $_; TABLE mgrepl_s0_public.account", qr/42501/, "$_ cannot read a shard")
   for qw(app clerk auditor);
 
-like((dump_of())[1], qr/would omit the rows/, 'pg_dump does not omit rows silently');
+like((dump_of())[0], qr/^20\t48$/m, 'pg_dump includes the rows');
 $q->sql(1, 'ALTER DATABASE postgres SET mgrepl.allow_partial_dump = on');
-like((dump_of('--include-foreign-data=*'))[0], qr/^20\t48$/m, 'and can include the rows');
+like((dump_of('--include-foreign-data=*'))[0], qr/^20\t48$/m, 'also with the options of release 1.4');
 
 # ---- reference tables ----
 

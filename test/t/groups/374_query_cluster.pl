@@ -60,6 +60,9 @@ $q->sql(2, 'SELECT mgrepl.analyze_shards(name) FROM mgrepl.groups');
 $q->wait_sql(2, $estimate, $q->sql(1, $count));
 pass('shards that have grown are analyzed');
 
+$q->sql(1, 'CREATE TABLE detail (event bigint REFERENCES event, kind int);
+	ALTER TABLE detail ADD FOREIGN KEY (kind) REFERENCES kind NOT VALID');
+my $keys = q{SELECT pg_get_constraintdef(oid) FROM pg_constraint WHERE contype = 'f' ORDER BY 1};
 my $new = $q->add_lone(conf => "mgrepl.sst_method = dump\n");
 $q->join_by_snapshot($new);
 is($q->sql($new, $count), $q->sql(1, $count), 'a node that joins by dump reaches the shards');
@@ -67,6 +70,20 @@ $q->sql($new, 'INSERT INTO kind DEFAULT VALUES');
 is($_->sql(1, 'SELECT count(*) FROM kind'), $kinds + 1, 'and the copies') for $rig->groups;
 my $check = MgCluster::tool('', 'check', '-d', $q->node(1)->connstr('postgres'));
 is($check->{exit}, 0, 'mgreplctl check finds no difference') or diag $check->{out}, $check->{err};
+is($q->sql($new, $keys), $q->sql(1, $keys), 'the new node has the foreign keys');
+
+my $upgraded = PostgreSQL::Test::Cluster->new('upgraded');
+my $bin = $upgraded->config_data('--bindir');
+my ($encoding, $locale, $checksums) = split /[|]/, $q->sql(2, q{SELECT getdatabaseencoding(), datcollate,
+	current_setting('data_checksums') FROM pg_database WHERE datname = 'postgres'});
+$upgraded->init(extra => [ "--encoding=$encoding", "--locale=$locale", $checksums eq 'on' ? '-k' : () ]);
+$q->node(2)->stop;
+command_ok([ 'pg_upgrade', '--no-sync', '-b', $bin, '-s', $upgraded->host, '-d', $q->node(2)->data_dir,
+	'-D', $upgraded->data_dir, '-O', '-c shared_preload_libraries=mgrepl' ], 'pg_upgrade restores them')
+  or diag map { substr slurp_file($_), -800 } glob $upgraded->data_dir . '/pg_upgrade_output.d/*/log/*dump_*';
+$q->start_node(2);
+$q->wait_synced(2);
+$q->sql(1, 'DROP TABLE detail');
 
 under_load('event', q{SELECT mgrepl.unshard_table('event')});
 unlike(slurp_file($q->node($_)->logfile), qr/$MgGroups::password/, "log $_ has no password")

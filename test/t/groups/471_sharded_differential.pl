@@ -89,6 +89,9 @@ my @reads = split /\n/x, <<'SQL';
 SELECT * FROM doc WHERE ?
 SELECT count(*), max(state), min(at)::text FROM ONLY doc WHERE ?
 SELECT at::date, sum(v) FROM doc WHERE ? GROUP BY 1
+SELECT state, avg(v), count(DISTINCT note), count(*) FILTER (WHERE v > #) FROM doc WHERE ? GROUP BY 1
+SELECT id FROM doc WHERE ? ORDER BY at::date DESC, id LIMIT # OFFSET $1
+SELECT d.v, count(e.id) FROM (SELECT * FROM doc WHERE ?) d LEFT JOIN doc e USING (tenant, state) GROUP BY 1
 SELECT id, sum(v) OVER (ORDER BY at RANGE '7 days' PRECEDING) FROM doc WHERE ?
 SELECT jsonb_object_agg(id, at), jsonb_object_agg(id, v * interval '1 day') FROM doc WHERE ?
 SQL
@@ -111,7 +114,7 @@ sub statement
 	# Every policy hides the rows on which this fails.
 	$where .= ' AND 100 / (v - 5) < #0' if $role ne 'everyone' && rand() < 0.3;
 	my $sql = pick(
-		pick(@reads) =~ s/[?]/$read_where/xr,
+		(pick(@reads) =~ s/[?]/$read_where/xr) x 2,
 		"SELECT id FROM $table WHERE $where FOR " . pick('UPDATE', 'NO KEY UPDATE', 'SHARE SKIP LOCKED'),
 		("UPDATE $table SET " . pick(@assignments) . " WHERE $where $returning") x 2,
 		"DELETE FROM $table WHERE $where $returning");

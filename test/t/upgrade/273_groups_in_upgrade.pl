@@ -7,6 +7,7 @@ use warnings;
 use MgNetns;
 use MgGroups;
 use MgRelease;
+use PostgreSQL::Test::Utils;
 use Test::More;
 
 my $old = MgRelease->new('1.4');
@@ -20,7 +21,8 @@ $q->sql(1, q{
 	INSERT INTO t SELECT i, 0 FROM generate_series(1, 20) i;
 	SELECT mgrepl.shard_table('t', 'id', shards => 4);
 	CREATE TABLE kind (id int PRIMARY KEY);
-	SELECT mgrepl.reference_table('kind')});
+	SELECT mgrepl.reference_table('kind');
+	ALTER TABLE t ADD kind int CONSTRAINT of_kind REFERENCES kind});
 my $steps = 0;
 
 # Commits over both groups, and runs DDL in them.
@@ -46,6 +48,8 @@ for my $c ($rig->clusters)
 		MgRelease::wait_for_all($c);
 		works($c->node($i)->name . ' has the new library');
 	}
+	like((run_command([ 'pg_dump', $q->node(1)->connstr('postgres') ]))[1], qr/would omit/,
+		'pg_dump does not omit the foreign keys silently') if $c == $q;
 	$c->main->sql($_, 'ALTER EXTENSION mgrepl UPDATE') for $c->all;
 	$c->sql(1, 'ALTER EXTENSION mgrepl UPDATE');
 	is($c->sql($_, q{SELECT extversion FROM pg_extension WHERE extname = 'mgrepl'}),
@@ -53,6 +57,11 @@ for my $c ($rig->clusters)
 	works('... and the tables still work');
 }
 MgRelease::same_objects_as_new($q, 2);
+is($q->sql(2, q{SELECT pg_get_constraintdef(oid) FROM pg_constraint WHERE conname = 'of_kind'}),
+	'FOREIGN KEY (kind) REFERENCES kind(id)', 'the query nodes now list the foreign keys');
+is($q->try(1, 'UPDATE t SET kind = 99')->{sqlstate}, '23503', '... which still hold');
+ok($q->try(1, 'WITH k AS (INSERT INTO kind VALUES (99)) UPDATE t SET kind = 99')->{ok},
+	'... at the end of the statement');
 
 $q->sql(1, q{SELECT mgrepl.unshard_table('t')});
 is($q->sql(1, 'SELECT count(*), sum(n) FROM t'), '20|' . 20 * $steps, 'a table is converted back');

@@ -1,6 +1,6 @@
 
--- DDL on sharded and reference tables.  Only ddl.c calls these functions: as a superuser, with a
--- fixed search_path, and with forwarding off.
+-- DDL on sharded and reference tables.  All functions named group_ddl_* must be called as a
+-- superuser, with a fixed search_path, and with forwarding off.
 
 CREATE FUNCTION mgrepl.group_ddl_refuse(what text, hint text DEFAULT
     'Use mgrepl.unshard_table(), make the change, and distribute the table again.')
@@ -62,7 +62,7 @@ CREATE FUNCTION mgrepl.group_ddl_parts(tbl regclass) RETURNS jsonb LANGUAGE sql 
           AND NOT EXISTS (SELECT FROM pg_constraint WHERE conindid = c.oid AND contype <> 'f')
         UNION ALL
         SELECT 5 + (contype = 'f')::int, 'CONSTRAINT', oid, conname, concat(conname, d, conkey), d
-        FROM pg_constraint, pg_get_constraintdef(oid) d
+        FROM pg_constraint, mgrepl.group_ddl_constraint(oid) d
         WHERE conrelid = tbl AND (contype IN ('c', 'p', 'u', 'x') OR contype = 'f'
                                   AND tbl IN (SELECT partrelid FROM pg_partitioned_table))
         UNION ALL
@@ -76,16 +76,7 @@ RETURNS TABLE (rank int, kind text, id oid, name text, key text, sql text) LANGU
     WHERE NOT but @> jsonb_build_array(jsonb_build_object('kind', p.kind, 'key', p.key))
 $$;
 
--- These two return the SQL that creates the objects again.
-CREATE FUNCTION mgrepl.group_ddl_drop_keys(tbl regclass, OUT undo text) LANGUAGE plpgsql AS $$
-DECLARE
-    sql text;
-BEGIN
-    SELECT string_agg(removal, ';'), string_agg(head || 'ONLY ' || tail, ';') INTO sql, undo
-    FROM mgrepl.table_parts(tbl) WHERE step = 2;
-    EXECUTE concat(sql);
-END $$;
-
+-- Returns the SQL that creates the foreign tables again.
 CREATE FUNCTION mgrepl.group_ddl_drop_shards(tbl regclass, OUT undo text) LANGUAGE plpgsql AS $$
 DECLARE
     names text;
@@ -96,43 +87,6 @@ BEGIN
     EXECUTE 'DROP FOREIGN TABLE ' || names;
 END $$;
 
--- Checks the foreign keys that were just added to a sharded table.  Only the groups keep them.
--- "peers" is the result of group_ddl_peers() from before the shards were dropped.
-CREATE FUNCTION mgrepl.group_ddl_drop_foreign_keys(tbl regclass, peers oid[])
-RETURNS void LANGUAGE plpgsql AS $$
-DECLARE
-    k pg_constraint;
-BEGIN
-    FOR k IN SELECT * FROM pg_constraint WHERE conrelid = tbl AND contype = 'f' LOOP
-        IF 'd' IN (k.confupdtype, k.confdeltype) OR NOT ARRAY[k.confupdtype, k.confdeltype] <@ '{a,r}'
-              AND tbl IN (SELECT tgrelid FROM pg_trigger WHERE NOT tgisinternal)
-           OR k.confrelid NOT IN (SELECT table_name FROM mgrepl.reference_tables) AND NOT EXISTS (
-               SELECT FROM pg_partitioned_table a, pg_partitioned_table b
-               WHERE a.partrelid = tbl AND b.partrelid = k.confrelid AND k.confrelid = ANY (peers)
-                 AND k.confkey[array_position(k.conkey, a.partattrs[0])] = b.partattrs[0]) THEN
-            PERFORM mgrepl.group_ddl_refuse('this foreign key', 'Refer to a reference table, or '
-                'from the shard key to that of a colocated table. Actions cannot use defaults or triggers.');
-        END IF;
-        EXECUTE format('ALTER TABLE %s DROP CONSTRAINT %I', tbl, k.conname);
-    END LOOP;
-END $$;
-
-CREATE FUNCTION mgrepl.group_ddl_peers(tbl regclass) RETURNS oid[] LANGUAGE sql AS $$
-    SELECT array_agg(DISTINCT table_name::oid) FROM mgrepl.shards
-    WHERE colocation = (SELECT min(colocation) FROM mgrepl.shards WHERE table_name = tbl)
-$$;
-
--- Gives DROP CONSTRAINT a local placeholder for a foreign key in the groups.
-CREATE FUNCTION mgrepl.group_ddl_show_foreign_key(tbl regclass, key text)
-RETURNS void LANGUAGE plpgsql AS $$
-BEGIN
-    IF EXISTS (SELECT FROM mgrepl.group_query((SELECT min(name) FROM mgrepl.groups), format(
-        'SELECT 1 FROM pg_constraint WHERE (conrelid, conname, contype) = (%L::regclass, %L, ''f'')',
-        tbl, key), false)) THEN
-        EXECUTE format('ALTER TABLE %s ADD CONSTRAINT %I CHECK (true)', tbl, key);
-    END IF;
-END $$;
-
 -- Sends the difference between two lists of parts.  A row of "exprs" has 'new' or 'type', a
 -- column, and the text and the tree of the expression for the existing rows.
 CREATE FUNCTION mgrepl.group_ddl_alter(tbl regclass, before jsonb, after jsonb, exprs text[],
@@ -140,15 +94,18 @@ CREATE FUNCTION mgrepl.group_ddl_alter(tbl regclass, before jsonb, after jsonb, 
 DECLARE
     prefix text := format(';ALTER TABLE %s ', tbl);
     rel pg_class := (SELECT c FROM pg_class c WHERE oid = tbl);
+    behavior text := CASE WHEN cascade THEN 'CASCADE' END;
     script text := '';
     types text;
     e text[];
+    validated oid[] := mgrepl.group_ddl_validate(tbl, before, after);
     p record;
 BEGIN
     PERFORM mgrepl.group_ddl_refuse('dropping the primary key or adding a deferrable key')
     FROM pg_index WHERE indrelid = tbl
     HAVING rel.relkind = 'r' AND (bool_or(indisprimary) AND bool_and(indimmediate)) IS NOT TRUE;
     FOR p IN SELECT * FROM mgrepl.group_ddl_rows(before, after) ORDER BY rank DESC, id DESC LOOP
+        CONTINUE WHEN p.kind = 'CONSTRAINT' AND p.id = ANY (validated);
         IF p.kind = 'TRIGGER' THEN
             PERFORM mgrepl.group_ddl_refuse('changing the trigger or primary key that copies rows');
         ELSIF p.kind = 'GENERATED'
@@ -157,10 +114,8 @@ BEGIN
         END IF;
         script := script || CASE p.kind WHEN 'GENERATED' THEN ''
             WHEN 'NOT NULL' THEN prefix || format('ALTER %I DROP NOT NULL', p.name)
-            ELSE CASE p.kind
-                 WHEN 'INDEX' THEN format(';DROP INDEX %s.%I', rel.relnamespace::regnamespace, p.name)
-                 ELSE prefix || format('DROP %s %I', p.kind, p.name) END
-                 || CASE WHEN cascade THEN ' CASCADE' ELSE '' END END;
+            WHEN 'INDEX' THEN format(';DROP INDEX %s.%I %s', rel.relnamespace::regnamespace, p.name, behavior)
+            ELSE mgrepl.group_ddl_change(tbl, p.sql, format('DROP %s %I %s', p.kind, p.name, behavior)) END;
     END LOOP;
     FOR i IN 1 .. coalesce(array_length(exprs, 1), 0) LOOP
         SELECT c.*, g.sql AS generated INTO p
@@ -185,13 +140,14 @@ BEGIN
         || prefix || types || ';SET LOCAL DateStyle = ISO; SET LOCAL IntervalStyle = postgres',
         array_to_string(e, ''));
     FOR p IN SELECT * FROM mgrepl.group_ddl_rows(after, before) WHERE rank BETWEEN 3 AND 6 LOOP
+        CONTINUE WHEN p.kind = 'CONSTRAINT' AND p.id = ANY (validated);
         PERFORM mgrepl.group_ddl_check(conbin::text, false)
         FROM pg_constraint WHERE p.kind = 'CONSTRAINT' AND oid = p.id;
-        script := script || CASE p.kind WHEN 'INDEX' THEN ';' || p.sql
+        script := script || CASE p.kind WHEN 'INDEX' THEN mgrepl.group_ddl_create_index(tbl, p.sql)
             WHEN 'NOT NULL' THEN prefix || format('ALTER %I SET NOT NULL', p.name)
-            ELSE prefix || format('ADD CONSTRAINT %I %s', p.name, p.sql) END;
+            ELSE mgrepl.group_ddl_change(tbl, p.sql, format('ADD CONSTRAINT %I %s', p.name, p.sql)) END;
     END LOOP;
-    PERFORM mgrepl.check_group_enums(tbl) WHERE cardinality(exprs) > 0;
+    PERFORM mgrepl.group_ddl_send_objects_of(tbl, array_to_string(exprs[:][4:4], ' ')) WHERE script <> '';
     PERFORM mgrepl.group_ddl_send(script);
 
     -- DISABLE TRIGGER must not stop the copying, and shards follow OWNER TO.
@@ -208,7 +164,7 @@ DECLARE
     p record;
     s record;
 BEGIN
-    SELECT kind, b.name AS was, a.name, relnamespace::regnamespace AS schema INTO p
+    SELECT kind, b.name AS was, a.name, a.sql, relnamespace::regnamespace AS schema INTO p
     FROM pg_class c, mgrepl.group_ddl_rows(before) b
     LEFT JOIN mgrepl.group_ddl_rows(after) a USING (rank, kind, id)
     WHERE c.oid = tbl AND a.name IS DISTINCT FROM b.name ORDER BY rank;
@@ -217,7 +173,8 @@ BEGIN
     ELSIF p.kind IN ('TABLE', 'INDEX') THEN
         PERFORM mgrepl.group_ddl_send(format('ALTER %s %s.%I RENAME TO %I', p.kind, p.schema, p.was, p.name));
     ELSIF FOUND THEN
-        PERFORM mgrepl.group_ddl_send(format('ALTER TABLE %s RENAME %s %I TO %I', tbl, p.kind, p.was, p.name));
+        PERFORM mgrepl.group_ddl_send(
+            mgrepl.group_ddl_change(tbl, p.sql, format('RENAME %s %I TO %I', p.kind, p.was, p.name)));
     END IF;
     FOR s IN SELECT group_name, string_agg(format('ALTER TABLE %s RENAME TO %I', shard_name, p.name), ';') AS sql
              FROM mgrepl.shards WHERE table_name = tbl AND p.kind = 'TABLE' GROUP BY 1 LOOP
@@ -270,11 +227,6 @@ BEGIN
     PERFORM mgrepl.group_ddl_refuse('TRUNCATE with an AFTER TRUNCATE trigger', 'Use DELETE.')
     FROM pg_trigger WHERE tgrelid = ANY (tables) AND tgtype & 34 = 32 AND tgenabled <> 'D'
         AND tgfoid::regproc::text NOT LIKE 'mgrepl.%' AND NOT tgisinternal;
-    PERFORM mgrepl.group_ddl_refuse('TRUNCATE without the referencing table ' || r[1],
-        'Name that table too. CASCADE does not follow the foreign keys of sharded tables.')
-    FROM mgrepl.group_query((SELECT min(name) FROM mgrepl.groups), format(
-        'SELECT conrelid::regclass FROM pg_constraint WHERE conparentid = 0 AND confrelid = '
-        'ANY (%L::regclass[]) AND conrelid <> ALL (%1$L::regclass[])', parents), false) r;
     PERFORM mgrepl.group_ddl_send('TRUNCATE ' || array_to_string(parents, ','));
 END $$;
 
@@ -285,73 +237,9 @@ CREATE FUNCTION mgrepl.group_ddl_check_trigger(tbl regclass) RETURNS void LANGUA
     FROM pg_trigger JOIN pg_partitioned_table ON partrelid = tgrelid
     WHERE tgrelid = tbl AND coalesce(tgoldtable, tgnewtable) IS NOT NULL;
     SELECT mgrepl.group_ddl_refuse('a trigger beside a foreign key action', 'Use NO ACTION.')
-    FROM mgrepl.group_query((SELECT min(name) FROM mgrepl.groups), format(
-        'SELECT 1 FROM pg_constraint WHERE conrelid = %L::regclass '
-        'AND ARRAY[confupdtype, confdeltype] && ''{c,n}''', tbl), false)
+    FROM pg_constraint JOIN pg_partitioned_table ON partrelid = conrelid
+    WHERE conrelid = tbl AND ARRAY[confupdtype, confdeltype] && '{c,n}'
 $$;
-
--- An object other than a table has changed.  If the groups' tables use it, forwards a new or
--- renamed enum label, and refuses anything else.
-CREATE FUNCTION mgrepl.group_ddl_changed(class oid, object oid, label text DEFAULT NULL,
-    was text DEFAULT NULL) RETURNS void LANGUAGE plpgsql AS $$
-DECLARE
-    clause text;
-BEGIN
-    IF NOT EXISTS (
-        WITH RECURSIVE reached (c, o) AS (
-            SELECT class, object
-            UNION
-            SELECT n.* FROM reached, LATERAL (
-                SELECT classid, objid FROM pg_depend WHERE (refclassid, refobjid) = (c, o)
-                UNION ALL       -- from a part, such as an index or attribute, to its table or type
-                SELECT refclassid, refobjid FROM pg_depend WHERE (classid, objid) = (c, o) AND (
-                    deptype = 'i' AND (c = 'pg_attrdef'::regclass OR refclassid = 'pg_type'::regclass)
-                    OR deptype = 'a' AND (
-                    c = 'pg_class'::regclass AND EXISTS (SELECT FROM pg_index WHERE indexrelid = o)
-                    OR c = 'pg_constraint'::regclass
-                       AND EXISTS (SELECT FROM pg_constraint WHERE oid = o AND contype <> 'f')))) n)
-        SELECT FROM reached WHERE c = 'pg_class'::regclass AND o IN (
-            SELECT unnest(ARRAY[table_name, shard_name]) FROM mgrepl.shards
-            UNION ALL SELECT table_name FROM mgrepl.reference_tables)) THEN
-        RETURN;
-    ELSIF label IS NULL THEN
-        PERFORM mgrepl.group_ddl_refuse('changing a schema, type or function that is in use');
-    END IF;
-    PERFORM mgrepl.group_ddl_lock();
-    SELECT coalesce('RENAME VALUE ' || quote_literal(was) || ' TO ', 'ADD VALUE ') || quote_literal(label)
-           || coalesce(CASE WHEN was IS NULL THEN ' BEFORE ' || quote_literal(next) END, '') INTO clause
-    FROM (SELECT enumlabel, lead(enumlabel) OVER (ORDER BY enumsortorder) AS next
-          FROM pg_enum WHERE enumtypid = object) e WHERE enumlabel = label;
-    -- A group's administrator may own the type, and have made the change already.
-    PERFORM mgrepl.group_query(name, format('ALTER TYPE %s %s', object::regtype, clause), true)
-    FROM (SELECT name FROM mgrepl.groups OFFSET 0) g WHERE NOT EXISTS (SELECT FROM mgrepl.group_query(name,
-        format('SELECT 1 FROM pg_enum WHERE (enumtypid, enumlabel) = (%L::regtype, %L)',
-               object::regtype, label), false));
-END $$;
-
--- SET CONSTRAINTS for one name, or for ALL.  Returns false if only the groups know the name.
-CREATE FUNCTION mgrepl.group_ddl_set_constraint(schemas text[], key text, deferred boolean)
-RETURNS boolean LANGUAGE plpgsql AS $$
-DECLARE
-    search text := format('SELECT format(''%%I.%%I'', nspname, conname), conrelid FROM pg_constraint
-        JOIN pg_namespace n ON n.oid = connamespace WHERE conname = %L AND nspname = ANY (%L)
-        ORDER BY array_position(%2$L, nspname) LIMIT 1', key, schemas);
-    target text := 'ALL';
-    tbl oid;
-BEGIN
-    IF key IS NOT NULL THEN
-        EXECUTE search INTO target, tbl;
-        IF tbl IS NOT NULL AND tbl NOT IN (SELECT table_name FROM mgrepl.shards
-                                           UNION SELECT table_name FROM mgrepl.reference_tables) THEN
-            RETURN true;
-        END IF;
-        SELECT r[1] INTO target FROM mgrepl.group_query((SELECT min(name) FROM mgrepl.groups), search, false) r;
-    END IF;
-    PERFORM mgrepl.group_query(name, format('SET CONSTRAINTS %s %s', target,
-        CASE WHEN deferred THEN 'DEFERRED' ELSE 'IMMEDIATE' END), false)
-    FROM mgrepl.groups WHERE target IS NOT NULL;
-    RETURN tbl IS NOT NULL OR target IS NULL;
-END $$;
 
 DO $$ BEGIN
     EXECUTE (SELECT string_agg(format('REVOKE ALL ON FUNCTION %s FROM PUBLIC; COMMENT ON FUNCTION %1$s '

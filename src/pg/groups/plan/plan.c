@@ -1,5 +1,5 @@
 /*
- * pg/groups/plan.c - see plan.h.
+ * pg/groups/plan/plan.c - see plan.h.
  *
  * PostgreSQL plans each statement as usual.  If pruning leaves one shard of each table, all in one
  * group, the plan tree is replaced by a scan of postgres_fdw whose SQL is the whole statement.  The
@@ -8,7 +8,7 @@
  * The SQL reads the group's partitioned tables.  It also names the shards, so that it waits for one
  * that is arriving and fails for one that has left, instead of finding no rows.
  */
-#include "pg/groups/plan.h"
+#include "pg/groups/plan/plan.h"
 
 #include "access/sysattr.h"
 #include "access/table.h"
@@ -23,6 +23,7 @@
 
 #include "pg/groups/deparse.h"
 #include "pg/groups/map.h"
+#include "pg/groups/plan/split_scan.h"
 #include "pg/groups/upsert.h"
 #include "pg/patch/postgres_fdw.h"
 #include "pg/util/compat.h"
@@ -261,11 +262,14 @@ mgrepl_groups_plan(planner_hook_type next, Query *query, const char *text, int o
 	if (mgrepl_map_has_groups())
 		(void) survey_query((Node *) query, &survey);
 	if (!survey.has_sharded || survey.needs_original || query->hasModifyingCTE ||
-		query->commandType == CMD_INSERT || query->commandType == CMD_MERGE ||
-		query->querySource != QSRC_ORIGINAL || (options & CURSOR_OPT_SCROLL) != 0)
+		query->commandType == CMD_MERGE || query->querySource != QSRC_ORIGINAL ||
+		(options & CURSOR_OPT_SCROLL) != 0)
 		return next(query, text, options, params);
+	if (query->commandType == CMD_INSERT)
+		return mgrepl_split_plan(next, query, text, options, params);
 
-	plan = next((Query *) copyObjectImpl(query), text, options, params);
+	plan = is_select ? mgrepl_split_plan(next, copyObjectImpl(query), text, options, params) :
+		next(copyObjectImpl(query), text, options, params);
 	shards = makeStringInfo();
 	scan = make_scan(plan, shards);
 

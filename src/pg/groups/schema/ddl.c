@@ -1,5 +1,5 @@
 /*
- * pg/groups/ddl.c - makes the groups follow DDL on sharded and reference tables.
+ * pg/groups/schema/ddl.c - makes the groups follow DDL on sharded and reference tables.
  *
  * The client's backend runs the statement as usual, and then sends its effect to every group, in
  * the same transaction.  The client's text is never sent: it depends on the session, can name
@@ -14,14 +14,13 @@
 #include "catalog/index.h"
 #include "catalog/namespace.h"
 #include "catalog/partition.h"
-#include "catalog/pg_authid.h"
 #include "catalog/pg_constraint.h"
 #include "catalog/pg_proc.h"
 #include "catalog/pg_trigger.h"
+#include "catalog/pg_type.h"
 #include "commands/extension.h"
 #include "commands/tablecmds.h"
 #include "commands/trigger.h"
-#include "executor/spi.h"
 #include "miscadmin.h"
 #include "nodes/nodeFuncs.h"
 #include "optimizer/optimizer.h"
@@ -39,14 +38,15 @@
 #include "pg/catalog/ddl_reach.h"
 #include "pg/catalog/ddl_text.h"
 #include "pg/ddl/concurrent/steps.h"
-#include "pg/groups/ddl.h"
+#include "pg/groups/deparse.h"
+#include "pg/groups/key_checks.h"
 #include "pg/groups/map.h"
+#include "pg/groups/schema/call.h"
+#include "pg/groups/schema/concurrent.h"
+#include "pg/groups/schema/ddl.h"
+#include "pg/groups/schema/keys.h"
 #include "pg/util/extension.h"
 #include "pg/writeset/ready.h"
-
-/* Evaluates an SQL expression as a superuser. */
-#define CALL(...) run_as(BOOTSTRAP_SUPERUSERID, psprintf("SELECT mgrepl." __VA_ARGS__))
-#define QUOTE(text) quote_literal_cstr(text)
 
 /* A running statement.  Each item of the SQL lists begins with a comma. */
 typedef struct Statement
@@ -55,48 +55,11 @@ typedef struct Statement
 	Oid			function;		/* the function that it creates or replaces */
 	StringInfoData dropped;		/* rows for group_ddl_drop() */
 	StringInfoData truncated;	/* OIDs */
+	List	   *constraints;	/* that it has created */
+	MemoryContext memory;
 } Statement;
 
 static Statement *current;
-
-/* Makes deparsed SQL independent of the session, until AtEOXact_GUC(). */
-static int
-fix_settings(void)
-{
-	static const char *const settings[][2] = {
-		{"search_path", "pg_catalog, pg_temp"}, {"standard_conforming_strings", "on"},
-		{"DateStyle", "ISO"}, {"IntervalStyle", "postgres"}, {"extra_float_digits", "3"},
-		{"client_min_messages", "warning"}, {"mgrepl.forward_ddl", "off"}
-	};
-	int			level = NewGUCNestLevel();
-
-	for (int i = 0; i < lengthof(settings); i++)
-		(void) set_config_option(settings[i][0], settings[i][1], PGC_SUSET, PGC_S_SESSION,
-								 GUC_ACTION_SAVE, true, 0, false);
-	return level;
-}
-
-/* Returns the first value of the result, or "".  All functions in ddl.sql rely on the settings. */
-static char *
-run_as(Oid role, const char *sql)
-{
-	MemoryContext caller = CurrentMemoryContext;
-	int			level = fix_settings();
-	char	   *result = NULL;
-	Oid			user;
-	int			security;
-
-	GetUserIdAndSecContext(&user, &security);
-	SetUserIdAndSecContext(role, security | SECURITY_LOCAL_USERID_CHANGE);
-	SPI_connect();
-	if (SPI_execute(sql, false, 0) == SPI_OK_SELECT && SPI_processed > 0)
-		result = SPI_getvalue(SPI_tuptable->vals[0], SPI_tuptable->tupdesc, 1);
-	result = MemoryContextStrdup(caller, result != NULL ? result : "");
-	SPI_finish();
-	SetUserIdAndSecContext(user, security);
-	AtEOXact_GUC(true, level);
-	return result;
-}
 
 static void
 refuse(const char *what)
@@ -112,12 +75,25 @@ table_of(Oid relid)
 	return OidIsValid(table) ? table : relid;
 }
 
+/* The copy in the groups would miss the change. */
+static void
+refuse_if_converting(Oid table)
+{
+	if (OidIsValid(table) && mgrepl_map_is_converting(table))
+		ereport(ERROR,
+				(errcode(ERRCODE_OBJECT_IN_USE),
+				 errmsg("cannot change table \"%s\" while it is being sharded",
+						get_rel_name(table)),
+				 errhint("Wait until the view mgrepl.moves is empty.")));
+}
+
 /* The sharded or reference table that has this name or an index of this name, or InvalidOid. */
 static Oid
 lookup(const RangeVar *name)
 {
 	Oid			table = name != NULL ? table_of(RangeVarGetRelid(name, NoLock, true)) : InvalidOid;
 
+	refuse_if_converting(table);
 	if (mgrepl_map_kind(table) == MG_MAP_SHARD)
 		refuse("changing a single shard");
 	return mgrepl_map_kind(table) != MG_MAP_NONE ? table : InvalidOid;
@@ -136,6 +112,15 @@ mgrepl_groups_ddl_object_access(ObjectAccessType access, Oid class, Oid object, 
 		return;
 	if (access == OAT_POST_CREATE && class == ProcedureRelationId)
 		current->function = object;
+	if (access == OAT_POST_CREATE && class == ConstraintRelationId)
+	{
+		MemoryContext caller = MemoryContextSwitchTo(current->memory);
+
+		current->constraints = lappend_oid(current->constraints, object);
+		MemoryContextSwitchTo(caller);
+	}
+	if (access == OAT_TRUNCATE)
+		refuse_if_converting(object);
 	if (access == OAT_TRUNCATE && mgrepl_map_kind(object) != MG_MAP_NONE)
 		appendStringInfo(&current->truncated, ", %u::oid", object);
 	if (access != OAT_DROP)
@@ -149,10 +134,12 @@ mgrepl_groups_ddl_object_access(ObjectAccessType access, Oid class, Oid object, 
 
 		if (row != NULL && class == ConstraintRelationId)
 			table = ((Form_pg_constraint) GETSTRUCT(row))->conrelid;
-		else if (row != NULL)
+		else if (row != NULL && !((Form_pg_trigger) GETSTRUCT(row))->tgisinternal)
 			table = ((Form_pg_trigger) GETSTRUCT(row))->tgrelid;
 		relation_close(catalog, AccessShareLock);
 	}
+
+	refuse_if_converting(table);
 
 	/* A table is recognized by its shards or its trigger, which are dropped before it. */
 	kind = mgrepl_map_kind(table);
@@ -165,11 +152,6 @@ mgrepl_groups_ddl_object_access(ObjectAccessType access, Oid class, Oid object, 
 					 QUOTE(get_namespace_name(get_rel_namespace(table))),
 					 QUOTE(get_rel_name(table)), QUOTE(getObjectTypeDescription(&address, false)),
 					 QUOTE(llast(names)), class, object, subid);
-}
-
-void
-mgrepl_groups_ddl_skip_truncate(List *shards, DropBehavior behavior, bool restart)
-{
 }
 
 /* Returns a row for group_ddl_alter(): the expression that computes a column for existing rows. */
@@ -191,7 +173,7 @@ column_values(Oid table, const char *column, Node *using, bool is_new)
 		!contain_volatile_functions((Node *) expression_planner((Expr *) expr)))
 		expr = (Node *) evaluate_expr(expression_planner((Expr *) expr), exprType(expr),
 									  exprTypmod(expr), exprCollation(expr));
-	level = fix_settings();
+	level = mgrepl_deparse_fix_settings();
 	text = deparse_expression(expr, deparse_context_for(get_rel_name(table), table), false, false);
 	AtEOXact_GUC(true, level);
 	relation_close(rel, AccessShareLock);
@@ -199,47 +181,64 @@ column_values(Oid table, const char *column, Node *using, bool is_new)
 					QUOTE(text), QUOTE(nodeToString(expr)));
 }
 
-/* Adds the tables that must be without foreign partitions for PostgreSQL to add the constraint. */
-static List *
-bare_for(List *bare, Oid table, const Constraint *constraint)
+static bool
+has_command(const Node *stmt, AlterTableType type)
 {
-	ConstrType	type = constraint->contype;
+	ListCell   *lc;
 
-	if (type == CONSTR_FOREIGN)
-		bare = list_append_unique_oid(bare, lookup(constraint->pktable));
-	if (type == CONSTR_FOREIGN || type == CONSTR_PRIMARY || type == CONSTR_UNIQUE)
-		bare = list_append_unique_oid(bare, table);
-	return bare;
+	foreach(lc, IsA(stmt, AlterTableStmt) ? ((AlterTableStmt *) stmt)->cmds : NIL)
+		if (lfirst_node(AlterTableCmd, lc)->subtype == type)
+			return true;
+	return false;
 }
 
-/* Creates the unique keys again, after "between".  Their expressions are the owner's code. */
-static void
-recreate_keys(Oid table, const char *between)
+/* Does the statement add keys, or build them again? */
+static bool
+makes_keys(const Node *stmt)
 {
-	char	   *keys = CALL("group_ddl_drop_keys('%u')", table);
+	ListCell   *lc;
 
-	run_as(BOOTSTRAP_SUPERUSERID, between);
-	run_as(GetSysCacheOid1(RELOID, Anum_pg_class_relowner, ObjectIdGetDatum(table)), keys);
+	if (!IsA(stmt, AlterTableStmt))
+		return IsA(stmt, IndexStmt) && ((IndexStmt *) stmt)->unique;
+	foreach(lc, mgrepl_keys_new_constraints((AlterTableStmt *) stmt))
+	{
+		ConstrType	type = lfirst_node(Constraint, lc)->contype;
+
+		if (type == CONSTR_FOREIGN || type == CONSTR_PRIMARY || type == CONSTR_UNIQUE)
+			return true;
+	}
+	return has_command(stmt, AT_AlterColumnType);
 }
 
 /*
- * With foreign partitions, PostgreSQL refuses unique keys, foreign keys and USING.  The foreign
- * tables are therefore dropped for the duration of such a statement.
+ * With foreign partitions, PostgreSQL refuses keys and USING.  keys.c hides them, unless the
+ * statement must also change their columns.  Then they are dropped, and created again afterwards.
  */
+static void
+run_on_sharded(Oid table, const Node *stmt, void (*run) (void *arg), void *arg)
+{
+	char	   *shards = "";
+
+	if (makes_keys(stmt) || has_command(stmt, AT_DropConstraint))
+		mgrepl_schema_require_current();
+	if (makes_keys(stmt) && IsA(stmt, AlterTableStmt) &&
+		!mgrepl_keys_adds_only_keys((AlterTableStmt *) stmt))
+		shards = CALL("group_ddl_drop_shards('%u')", table);
+	run(arg);
+	(void) mgrepl_schema_call(shards);
+	if (makes_keys(stmt))
+		CALL("group_ddl_check_foreign_keys('%u')", table);
+}
+
 static void
 alter_table(Oid table, Node *stmt, void (*run) (void *arg), void *arg)
 {
-	List	   *bare = IsA(stmt, IndexStmt) && ((IndexStmt *) stmt)->unique ?
-		list_make1_oid(table) : NIL;
-	List	   *shards = NIL;
 	List	   *added = NIL;
 	StringInfo	values = makeStringInfo();
 	bool		cascade = false;
-	char	   *peers = CALL("group_ddl_peers('%u')", table);
 	char	   *before;
 	char	   *after;
 	ListCell   *lc;
-	ListCell   *item;
 
 	foreach(lc, IsA(stmt, AlterTableStmt) ? ((AlterTableStmt *) stmt)->cmds : NIL)
 	{
@@ -248,21 +247,10 @@ alter_table(Oid table, Node *stmt, void (*run) (void *arg), void *arg)
 
 		cascade |= cmd->behavior == DROP_CASCADE;
 		if (cmd->subtype == AT_AddColumn)
-		{
 			added = lappend(added, makeString(column->colname));
-			foreach(item, column->constraints)
-				bare = bare_for(bare, table, lfirst(item));
-		}
-		else if (cmd->subtype == AT_AddConstraint)
-			bare = bare_for(bare, table, (Constraint *) cmd->def);
-		else if (cmd->subtype == AT_DropConstraint)
-			CALL("group_ddl_show_foreign_key('%u', %s)", table, QUOTE(cmd->name));
 		else if (cmd->subtype == AT_AlterColumnType)
-		{
-			bare = list_append_unique_oid(bare, table);
 			appendStringInfoString(values,
 								   column_values(table, cmd->name, column->raw_default, false));
-		}
 		else if (cmd->subtype == AT_SetUnLogged || cmd->subtype == AT_SetTableSpace)
 			refuse("changing the storage");
 	}
@@ -272,25 +260,14 @@ alter_table(Oid table, Node *stmt, void (*run) (void *arg), void *arg)
 			refuse("adding a column and changing its default in one statement");
 
 	before = CALL("group_ddl_parts('%u')", table);
-	if (mgrepl_map_kind(table) != MG_MAP_SHARDED)
-		bare = NIL;
-	foreach(lc, bare)
-		if (mgrepl_map_kind(lfirst_oid(lc)) != MG_MAP_SHARDED)
-			bare = foreach_delete_current(bare, lc);
-	foreach(lc, bare)
-	{
-		shards = lappend(shards, CALL("group_ddl_drop_shards('%u')", lfirst_oid(lc)));
-		recreate_keys(lfirst_oid(lc), "");	/* a foreign key needs a valid index */
-	}
-	run(arg);
+	if (mgrepl_map_kind(table) == MG_MAP_SHARDED)
+		run_on_sharded(table, stmt, run, arg);
+	else
+		run(arg);
 	after = CALL("group_ddl_parts('%u')", table);
 
 	if (IsA(stmt, CreateTrigStmt))
 		CALL("group_ddl_check_trigger('%u')", table);
-	if (bare != NIL)
-		CALL("group_ddl_drop_foreign_keys('%u', %s)", table, QUOTE(peers));
-	forboth(lc, bare, item, shards)
-		recreate_keys(lfirst_oid(lc), lfirst(item));
 	foreach(lc, added)
 		appendStringInfoString(values, column_values(table, strVal(lfirst(lc)), NULL, true));
 	if (IsA(stmt, RenameStmt))
@@ -339,20 +316,74 @@ check_publication(Node *stmt)
 		name = alter->pubname;
 	else
 		return;
-	table = run_as(BOOTSTRAP_SUPERUSERID,
-				   psprintf("SELECT min(table_name::text) FROM pg_publication p,"
-							" mgrepl.shards JOIN pg_class c ON c.oid = table_name"
-							" WHERE pubname = %s AND (puballtables"
-							" OR (p.oid, c.oid) IN"
-							" (SELECT prpubid, prrelid FROM pg_publication_rel)"
-							" OR (p.oid, relnamespace) IN"
-							" (SELECT pnpubid, pnnspid FROM pg_publication_namespace))",
-							QUOTE(name)));
+	table = mgrepl_schema_call(psprintf("SELECT min(table_name::text) FROM pg_publication p,"
+										" mgrepl.shards JOIN pg_class c ON c.oid = table_name"
+										" WHERE pubname = %s AND (puballtables"
+										" OR (p.oid, c.oid) IN"
+										" (SELECT prpubid, prrelid FROM pg_publication_rel)"
+										" OR (p.oid, relnamespace) IN"
+										" (SELECT pnpubid, pnnspid FROM pg_publication_namespace))",
+										QUOTE(name)));
 	if (table[0] != '\0')
 		ereport(ERROR,
 				(errcode(ERRCODE_FEATURE_NOT_SUPPORTED),
 				 errmsg("publication \"%s\" would omit the rows of sharded table %s", name, table),
 				 errhint("List only unsharded and reference tables.")));
+}
+
+/* Only a colocated table can reference a sharded one, so a new table that does is sharded too. */
+static void
+shard_referencing_tables(void)
+{
+	ListCell   *lc;
+
+	foreach(lc, current->constraints)
+	{
+		Datum		key = ObjectIdGetDatum(lfirst_oid(lc));
+		Oid			from = GetSysCacheOid1(CONSTROID, Anum_pg_constraint_conrelid, key);
+		Oid			to = GetSysCacheOid1(CONSTROID, Anum_pg_constraint_confrelid, key);
+
+		if (mgrepl_map_kind(to) != MG_MAP_SHARDED || mgrepl_map_kind(from) == MG_MAP_SHARDED)
+			continue;
+		mgrepl_schema_require_current();
+		CALL("group_ddl_shard_by_key('%u')", lfirst_oid(lc));
+	}
+}
+
+/* Returns the present name of the type that the statement renames, or NULL. */
+static char *
+renamed_type(const Node *stmt, const List *objects)
+{
+	const ObjectAddress *object = IsA(stmt, RenameStmt) && objects != NIL ?
+		linitial(objects) : NULL;
+
+	return object != NULL && object->classId == TypeRelationId && mgrepl_schema_is_current() ?
+		format_type_be_qualified(object->objectId) : NULL;
+}
+
+/* Forwards or refuses the change of objects on which a table's definition can depend. */
+static void
+forward_objects(Node *stmt, const List *objects, const char *old_type)
+{
+	AlterEnumStmt *label = IsA(stmt, AlterEnumStmt) ? (AlterEnumStmt *) stmt : NULL;
+	ListCell   *lc;
+
+	/* A new function can also take the place of a dropped one that another's body calls. */
+	if (IsA(stmt, CreateFunctionStmt) && mgrepl_schema_is_current() && !creating_extension)
+		CALL("group_ddl_replace_function('%u')", current->function);
+	else if (IsA(stmt, CreateFunctionStmt) && ((CreateFunctionStmt *) stmt)->replace)
+		CALL("group_ddl_changed('%u', '%u')", ProcedureRelationId, current->function);
+	foreach(lc, objects)
+	{
+		ObjectAddress *object = lfirst(lc);
+
+		if (old_type != NULL)
+			CALL("group_ddl_rename_type('%u', %s)", object->objectId, QUOTE(old_type));
+		else
+			CALL("group_ddl_changed('%u', '%u', %s, %s)", object->classId, object->objectId,
+				 label != NULL ? QUOTE(label->newVal) : "NULL",
+				 label != NULL && label->oldVal != NULL ? QUOTE(label->oldVal) : "NULL");
+	}
 }
 
 static void
@@ -365,6 +396,7 @@ run_and_forward(Node *stmt, void (*run) (void *arg), void *arg)
 	bool		removes = IsA(stmt, DropStmt) || IsA(stmt, TruncateStmt);
 	List	   *objects = IsA(stmt, DropOwnedStmt) ? NIL : mgrepl_ddl_objects_of(stmt);
 	bool		named = OidIsValid(lookup(name));
+	const char *old_type = renamed_type(stmt, objects);
 	ListCell   *lc;
 
 	check_inheritance(stmt);
@@ -373,12 +405,12 @@ run_and_forward(Node *stmt, void (*run) (void *arg), void *arg)
 	foreach(lc, removes ? objects : NIL)
 		named |= ((ObjectAddress *) lfirst(lc))->classId == RelationRelationId &&
 			mgrepl_map_kind(table_of(((ObjectAddress *) lfirst(lc))->objectId)) != MG_MAP_NONE;
-	if (named && mgrepl_ddl_is_concurrent(stmt))
-		CALL("group_ddl_refuse('CONCURRENTLY', 'Run the statement without CONCURRENTLY.')");
 	if (named && IsA(stmt, AlterObjectSchemaStmt))
 		refuse("SET SCHEMA");
 	if (named)
 		CALL("group_ddl_lock()");	/* before the table locks, as a move does */
+	if (named && !removes && mgrepl_schema_is_current())
+		CALL("group_ddl_drop_unused_objects()");
 
 	/* Keep the objects on which a table's definition can depend. */
 	if (removes || IsA(stmt, AlterExtensionStmt) ||
@@ -394,6 +426,7 @@ run_and_forward(Node *stmt, void (*run) (void *arg), void *arg)
 		Oid			table = name != NULL ? RangeVarGetRelid(name, NoLock, true) : InvalidOid;
 
 		run(arg);
+		refuse_if_converting(table);
 		if (mgrepl_map_kind(table) != MG_MAP_NONE ||
 			(!IsA(stmt, RenameStmt) && OidIsValid(lookup(name))))
 			ereport(ERROR,
@@ -408,26 +441,29 @@ run_and_forward(Node *stmt, void (*run) (void *arg), void *arg)
 			 !IsA(stmt, DropOwnedStmt) || ((DropOwnedStmt *) stmt)->behavior == DROP_CASCADE);
 	if (current->truncated.len > 0)
 		CALL("group_ddl_truncate(ARRAY[%s])", current->truncated.data + 1);
-	if (IsA(stmt, CreateFunctionStmt) && ((CreateFunctionStmt *) stmt)->replace)
-		CALL("group_ddl_changed('%u', '%u')", ProcedureRelationId, current->function);
-	foreach(lc, objects)
-	{
-		ObjectAddress *object = lfirst(lc);
-		AlterEnumStmt *label = IsA(stmt, AlterEnumStmt) ? (AlterEnumStmt *) stmt : NULL;
-
-		CALL("group_ddl_changed('%u', '%u', %s, %s)", object->classId, object->objectId,
-			 label != NULL ? QUOTE(label->newVal) : "NULL",
-			 label != NULL && label->oldVal != NULL ? QUOTE(label->oldVal) : "NULL");
-	}
+	forward_objects(stmt, objects, old_type);
+	shard_referencing_tables();
 }
 
-/* Deferred constraints are checked in the groups, and only these know the shards' foreign keys. */
+/* The sharded or reference table of a CREATE or DROP INDEX CONCURRENTLY, or InvalidOid. */
+static Oid
+concurrently_indexed(Node *stmt)
+{
+	if (!mgrepl_ddl_is_concurrent(stmt))
+		return InvalidOid;
+	if (IsA(stmt, DropStmt))
+		return lookup(makeRangeVarFromNameList(linitial(((DropStmt *) stmt)->objects)));
+	return IsA(stmt, IndexStmt) ? lookup(((IndexStmt *) stmt)->relation) : InvalidOid;
+}
+
+/* The constraints of sharded tables are checked in the groups. */
 static void
 set_constraints(const ConstraintsSetStmt *stmt)
 {
 	ConstraintsSetStmt local = {T_ConstraintsSetStmt, NIL, stmt->deferred};
 	ListCell   *lc;
 
+	mgrepl_key_checks_note_set();
 	if (stmt->constraints == NIL)
 		CALL("group_ddl_set_constraint(NULL, NULL, '%d')", stmt->deferred);
 	foreach(lc, stmt->constraints)
@@ -456,10 +492,13 @@ runs_own_script(void)
 }
 
 void
-mgrepl_groups_ddl_run(Node *stmt, ProcessUtilityContext context, void (*run) (void *arg), void *arg)
+mgrepl_groups_ddl_run(const PlannedStmt *planned, const char *text, ProcessUtilityContext context,
+					  void (*run) (void *arg), void *arg)
 {
+	Node	   *stmt = planned->utilityStmt;
 	Statement  *outer = current;
-	Statement	statement = {0};
+	Statement	statement = {.memory = CurrentMemoryContext};
+	Oid			indexed;
 
 	if (mgrepl_is_applier || !mgrepl_map_forward_ddl || context == PROCESS_UTILITY_SUBCOMMAND ||
 		IsBinaryUpgrade || IsA(stmt, ExecuteStmt) || runs_own_script() ||
@@ -468,6 +507,12 @@ mgrepl_groups_ddl_run(Node *stmt, ProcessUtilityContext context, void (*run) (vo
 		   IsInTransactionBlock(context == PROCESS_UTILITY_TOPLEVEL))) || !mgrepl_map_has_groups())
 	{
 		run(arg);
+		return;
+	}
+	indexed = concurrently_indexed(stmt);
+	if (OidIsValid(indexed))
+	{
+		mgrepl_concurrent_run(indexed, planned, text, context == PROCESS_UTILITY_TOPLEVEL);
 		return;
 	}
 	initStringInfo(&statement.dropped);

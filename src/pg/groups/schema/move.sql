@@ -18,36 +18,69 @@
 --
 -- A change is (t, k, r, n): the table's position in the move, the hash of the shard key, the row
 -- as text, and the number of such rows that were added.
+--
+-- convert_online.sql uses the same steps to copy from the query cluster.  The source is null then,
+-- and its log also has each change's shard, s.
 
--- Expands a template for each table of a move.  The arguments are: 1 position, 2 shard, 3 shard
--- key, 4 its equality operator, 5 log, 6 parent, 7 and 8 the plain and qualified name of the
--- discarded shard, 9 the plain name of the table.
+CREATE FUNCTION mgrepl.move_query(group_name text, sql text, writes boolean) RETURNS SETOF text[]
+LANGUAGE plpgsql ROWS 1 SET search_path = pg_catalog, pg_temp AS $$
+BEGIN
+    IF group_name IS NULL THEN
+        RETURN QUERY SELECT mgrepl.query_as(NULL, sql);
+    ELSE
+        RETURN QUERY SELECT mgrepl.group_query(group_name, sql, writes);
+    END IF;
+END $$;
+COMMENT ON FUNCTION mgrepl.move_query IS 'internal: runs SQL in a node group, or else in this cluster';
+
+-- Expands a template for each table of a move.  The arguments are: 1 position, 2 shard (in a
+-- conversion: table), 3 shard key, 4 its equality operator, 5 log, 6 parent, 7 and 8 the plain and
+-- qualified name of the discarded shard, 9 the plain name of the table, 10 the number of shards.
 CREATE FUNCTION mgrepl.move_sql(m record, template text, separator text DEFAULT ';',
                                 only_table integer DEFAULT NULL) RETURNS text
-LANGUAGE plpgsql STABLE SET search_path = pg_catalog, pg_temp AS $$
+LANGUAGE plpgsql STABLE SET search_path = pg_catalog, pg_temp
+SET plan_cache_mode = force_generic_plan AS $$
 BEGIN
-    RETURN (SELECT string_agg(format(template, t.i, s.shard_name, quote_ident(s.shard_key),
-                format('OPERATOR(%s.=)', o.opcnamespace::regnamespace), m.log, t.name,
-                discarded, c.relnamespace::regnamespace || '.' || discarded,
-                quote_ident(c.relname)), separator ORDER BY t.i)
+    RETURN (SELECT string_agg(format(template, t.i,
+                CASE WHEN m.source IS NULL THEN t.name ELSE format('%I.%I', schema, n[2]) END,
+                quote_ident(a.attname), format('OPERATOR(%s.=)', o.opcnamespace::regnamespace),
+                m.log, t.name, discarded, format('%I.%s', schema, discarded), quote_ident(n[2]),
+                split_part(m.colocation, '/', 1)), separator ORDER BY t.i)
         FROM unnest(m.tables) WITH ORDINALITY t (name, i)
-        JOIN mgrepl.shards s ON s.table_name = t.name::regclass AND s.shard = m.shard
-        JOIN pg_class c ON c.oid = s.shard_name
-        JOIN pg_partitioned_table p ON p.partrelid = s.table_name
+        JOIN pg_partitioned_table p ON p.partrelid =
+            CASE WHEN m.source IS NULL THEN mgrepl.convert_staged_name(t.name) ELSE t.name END::regclass
+        JOIN pg_attribute a ON (a.attrelid, a.attnum) = (p.partrelid, p.partattrs[0])
         JOIN pg_opclass o ON o.oid = p.partclass[0],
+        parse_ident(t.name) n, mgrepl.shard_schema(n[1], m.shard) schema,
         concat(m.id, '_', t.i) discarded
         WHERE t.i = coalesce(only_table, t.i));
 END $$;
 COMMENT ON FUNCTION mgrepl.move_sql IS 'internal: expands a template for the tables of a move';
 
+-- Returns the conditions that select the target's part of the source: one for the log, and a template
+-- for the rows.
+CREATE FUNCTION mgrepl.move_scope(m record, OUT of_log text, OUT of_rows text)
+LANGUAGE plpgsql SET search_path = pg_catalog, pg_temp AS $$
+DECLARE
+    shards text;
+BEGIN
+    of_log := 'true';
+    of_rows := 'true';
+    IF m.source IS NULL THEN
+        shards := string_agg(s.shard::text, ',') FROM mgrepl.convert_shards(m) s
+            WHERE s.group_name = m.target AND (s.shard = m.shard OR m.phase <> 'copy');
+        of_log := concat('s IN (', shards, ')');
+        of_rows := concat('mgrepl.shard_of(%3$s, %10$s) IN (', shards, ')');
+    END IF;
+END $$;
+COMMENT ON FUNCTION mgrepl.move_scope IS 'internal: selects the rows that a step copies';
+
 -- Locks the tables within 400 ms in total.  The holder of a later table may be waiting for an
 -- earlier one, so a conflict releases all, and that table is then locked first.
-CREATE FUNCTION mgrepl.move_lock(m record, mode text) RETURNS void
+CREATE FUNCTION mgrepl.move_lock_tables(tables regclass[], mode text) RETURNS void
 LANGUAGE plpgsql SET search_path = pg_catalog, pg_temp SET lock_timeout = '400ms' AS $$
 DECLARE
     deadline timestamptz := clock_timestamp() + interval '400 ms';
-    tables regclass[] := ARRAY(SELECT table_name FROM mgrepl.shards
-        WHERE colocation = m.colocation AND shard = m.shard ORDER BY 1);
     tbl regclass;
 BEGIN
     PERFORM mgrepl.lock_groups(during_move => true);
@@ -67,27 +100,38 @@ BEGIN
         END;
     END LOOP;
 END $$;
-COMMENT ON FUNCTION mgrepl.move_lock IS 'internal: locks the tables of a move';
+COMMENT ON FUNCTION mgrepl.move_lock_tables IS 'internal: locks tables without a long wait';
 
-CREATE FUNCTION mgrepl.move_start_log(m record, group_name text, condition text) RETURNS void
+CREATE FUNCTION mgrepl.move_lock(m record, mode text) RETURNS void
 LANGUAGE plpgsql SET search_path = pg_catalog, pg_temp AS $$
 BEGIN
-    PERFORM mgrepl.group_query(group_name, format($sql$
-        CREATE TABLE %1$s (k int, t int, r text, n int, id uuid DEFAULT gen_random_uuid(),
+    PERFORM mgrepl.move_lock_tables(ARRAY(SELECT table_name FROM mgrepl.shards
+        WHERE colocation = m.colocation AND shard = m.shard ORDER BY 1), mode);
+END $$;
+COMMENT ON FUNCTION mgrepl.move_lock IS 'internal: locks the tables of a move';
+
+-- concat() uses a row's output function, whereas a cast could call a function of the table's owner.
+CREATE FUNCTION mgrepl.move_start_log(m record, group_name text, condition text) RETURNS void
+LANGUAGE plpgsql SET search_path = pg_catalog, pg_temp AS $$
+DECLARE
+    entry text := 'SELECT hash_array(ARRAY[ROW.%3$s]), %1$s, concat(ROW), ' ||
+        CASE WHEN group_name IS NULL THEN 'mgrepl.shard_of(ROW.%3$s, %10$s)' ELSE '0' END;
+BEGIN
+    PERFORM mgrepl.move_query(group_name, format($sql$
+        CREATE TABLE %1$s (k int, t int, r text, s int, n int, id uuid DEFAULT gen_random_uuid(),
                            PRIMARY KEY (k, id));
-        CREATE FUNCTION %1$s() RETURNS trigger LANGUAGE plpgsql SET search_path = pg_catalog
+        CREATE FUNCTION %1$s() RETURNS trigger LANGUAGE plpgsql SET search_path = pg_catalog, pg_temp
             SET DateStyle = ISO SET IntervalStyle = postgres SET TimeZone = UTC
             SET extra_float_digits = 3 SET bytea_output = hex SET lc_monetary FROM CURRENT AS %2$L;
-        $sql$, m.log, 'BEGIN CASE TG_ARGV[0]' || mgrepl.move_sql(m, $sql$
-            WHEN '%1$s' THEN INSERT INTO %5$s
-                SELECT hash_array(ARRAY[OLD.%3$s]), %1$s, OLD::text, -1 WHERE TG_OP <> 'INSERT'
-                UNION ALL
-                SELECT hash_array(ARRAY[NEW.%3$s]), %1$s, NEW::text, 1 WHERE TG_OP <> 'DELETE'
-            $sql$) || '; END CASE; RETURN NULL; END')
+        $sql$, m.log, 'BEGIN CASE TG_ARGV[0]' || mgrepl.move_sql(m, format($sql$
+            WHEN '%%1$s' THEN INSERT INTO %%5$s
+                %s, -1 WHERE TG_OP <> 'INSERT' UNION ALL %s, 1 WHERE TG_OP <> 'DELETE'
+            $sql$, replace(entry, 'ROW', 'OLD'), replace(entry, 'ROW', 'NEW')))
+            || '; END CASE; RETURN NULL; END')
         || mgrepl.move_sql(m, 'CREATE TRIGGER mgrepl_move AFTER INSERT OR UPDATE OR DELETE ON %2$s
             FOR EACH ROW WHEN (' || condition || ') EXECUTE FUNCTION %5$s(%1$s)'), true);
 END $$;
-COMMENT ON FUNCTION mgrepl.move_start_log IS 'internal: starts logging row changes in a group';
+COMMENT ON FUNCTION mgrepl.move_start_log IS 'internal: starts logging row changes in a cluster';
 
 -- Applies a JSON array of changes to the target.  If that fails and "keys" is not null, these
 -- keys are logged there instead.
@@ -102,10 +146,12 @@ BEGIN
                    (min(r) FILTER (WHERE n > 0))::%2$s AS v, min(n) < 0 AS had, max(n) > 0 AS has,
                    row_number() OVER () AS id
             FROM c WHERE t = %1$s AND n <> 0 GROUP BY %3$s),
-        d%1$s AS (DELETE FROM %2$s WHERE ctid = ANY (ARRAY(
-            SELECT x.tid FROM (SELECT s.ctid AS tid, c.n, row_number() OVER (PARTITION BY c.id) AS i
-                               FROM c%1$s c JOIN %2$s s ON %4$s WHERE NOT c.has) x
-            WHERE x.i <= x.n)) RETURNING 1),
+        x%1$s AS MATERIALIZED (
+            SELECT x.shard, x.tid FROM (
+                SELECT s.tableoid AS shard, s.ctid AS tid, c.n, row_number() OVER (PARTITION BY c.id) AS i
+                FROM c%1$s c JOIN %2$s s ON %4$s WHERE NOT c.has) x WHERE x.i <= x.n),
+        d%1$s AS (DELETE FROM %2$s WHERE ctid = ANY (ARRAY(SELECT tid FROM x%1$s))
+                  AND ((tableoid, ctid) IN (TABLE x%1$s)) IS TRUE RETURNING 1),
         u%1$s AS (UPDATE %2$s s SET (%5$s) = ROW(%6$s) FROM c%1$s c
                   WHERE c.had AND c.has AND %4$s RETURNING 1),
         i%1$s AS (INSERT INTO %2$s (%5$s)
@@ -152,34 +198,39 @@ CREATE FUNCTION mgrepl.move_copy(m record) RETURNS bigint
 LANGUAGE plpgsql SET search_path = pg_catalog, pg_temp AS $$
 DECLARE
     batch text[];
+    scope record;
 BEGIN
     -- The cursor also returns the log entries that its snapshot contains.  Referenced tables come
     -- first.  If the references form a cycle, all rows of a shard key are in the same batch.
-    -- A transaction that declares such a cursor cannot be prepared, so it commits at once.
-    IF m.rows_copied IS NULL THEN
-        PERFORM mgrepl.group_query(m.source, format($sql$
+    -- A transaction that declares such a cursor cannot be prepared, so a group commits at once.
+    IF m.rows_copied IS NULL OR m.source IS NULL AND m.id NOT IN (SELECT name FROM pg_cursors) THEN
+        scope := mgrepl.move_scope(m);
+        PERFORM mgrepl.move_query(m.source, format($sql$
             DECLARE %s NO SCROLL CURSOR WITH HOLD FOR
             SELECT json_agg(x) FILTER (WHERE t > 0), array_agg(DISTINCT k),
                 count(*) FILTER (WHERE t > 0), json_agg(x) FILTER (WHERE t = 0)
             FROM (SELECT *, 1 AS n, sum(octet_length(r) + 100) OVER (ORDER BY %s) / 1000000 AS b
-                  FROM (SELECT 0 AS t, k, id::text AS r FROM %s UNION ALL %s) u) x
-            GROUP BY b ORDER BY b; COMMIT AND CHAIN$sql$,
+                  FROM (SELECT 0 AS t, k, id::text AS r FROM %s WHERE %s UNION ALL %s) u) x
+            GROUP BY b ORDER BY b %s$sql$,
             m.id, CASE WHEN m.cyclic THEN 'k' ELSE 't ROWS UNBOUNDED PRECEDING' END, m.log,
-            mgrepl.move_sql(m, 'SELECT %1$s, hash_array(ARRAY[%3$s]), (s.*)::text FROM %2$s s',
-                            ' UNION ALL ')), false);
+            scope.of_log, mgrepl.move_sql(m, 'SELECT %1$s, hash_array(ARRAY[%3$s]), concat(s.*)
+                FROM %2$s s WHERE ' || scope.of_rows, ' UNION ALL '),
+            CASE WHEN m.source IS NOT NULL THEN '; COMMIT AND CHAIN' END), false);
     END IF;
     BEGIN
-        SELECT r INTO batch FROM mgrepl.group_query(m.source, 'FETCH ' || m.id, false) r;
+        SELECT r INTO batch FROM mgrepl.move_query(m.source, 'FETCH ' || m.id, false) r;
     EXCEPTION WHEN invalid_cursor_name THEN
         RAISE 'connection to group "%" was lost during the move', m.source
             USING ERRCODE = 'connection_failure', HINT = 'Repeat the command.';
     END;
     IF NOT FOUND THEN
-        PERFORM mgrepl.group_query(m.source, 'CLOSE ' || m.id, false);
-        PERFORM mgrepl.group_query(m.target, mgrepl.move_sql(m, 'ANALYZE %2$s'), false);
+        PERFORM mgrepl.move_query(m.source, 'CLOSE ' || m.id, false);
+        PERFORM mgrepl.group_query(m.target, string_agg(
+            format('ANALYZE %I.%I', mgrepl.shard_schema(n[1], m.shard), n[2]), ';'), false)
+        FROM unnest(m.tables) t, parse_ident(t) n;
         RETURN NULL;
     END IF;
-    PERFORM mgrepl.group_query(m.source, format('DELETE FROM %s WHERE (k, id) IN
+    PERFORM mgrepl.move_query(m.source, format('DELETE FROM %s WHERE (k, id) IN
         (SELECT * FROM json_to_recordset(%L) x (k int, r uuid))', m.log, batch[4]), true)
     WHERE batch[4] IS NOT NULL;
     PERFORM mgrepl.move_apply(m, batch[1], batch[2]);
@@ -190,32 +241,47 @@ COMMENT ON FUNCTION mgrepl.move_copy IS 'internal: copies a batch of rows';
 CREATE FUNCTION mgrepl.move_backlog(m record) RETURNS bigint
 LANGUAGE plpgsql SET search_path = pg_catalog, pg_temp AS $$
 BEGIN
-    RETURN (SELECT sum(r[1]::bigint) FROM unnest(ARRAY[m.source, m.target]) g,
-            mgrepl.group_query(g, 'SELECT count(*) FROM ' || m.log, false) r);
+    RETURN (SELECT sum(r[1]::bigint) FROM unnest(m.source ||
+                CASE WHEN m.source IS NULL THEN mgrepl.current_groups() ELSE ARRAY[m.target] END) g,
+            mgrepl.move_query(g, 'SELECT count(*) FROM ' || m.log, false) r);
 END $$;
-COMMENT ON FUNCTION mgrepl.move_backlog IS 'internal: counts the entries in both logs of a move';
+COMMENT ON FUNCTION mgrepl.move_backlog IS 'internal: counts the entries in all logs of a move';
 
 CREATE FUNCTION mgrepl.move_catch_up(m record) RETURNS void
 LANGUAGE plpgsql SET search_path = pg_catalog, pg_temp AS $$
 DECLARE
-    take text := format('WITH d AS (DELETE FROM %1$s
-        WHERE k = ANY (ARRAY(SELECT k FROM %1$s LIMIT 10000)) RETURNING *) ', m.log);
+    -- A batch has all entries of its keys, and must fit in a writeset.
+    bytes bigint := least(pg_size_bytes('64 MB'),
+        nullif(pg_size_bytes(current_setting('mgrepl.max_ws_size')), 0) / 4);
+    take text := 'WITH d AS (DELETE FROM %1$s WHERE %2$s AND k = ANY (ARRAY(SELECT k FROM (
+            SELECT k, sum(octet_length(r)) OVER (ORDER BY k ROWS UNBOUNDED PRECEDING)
+                - octet_length(r) AS earlier FROM %1$s WHERE %2$s LIMIT 10000) e
+        WHERE coalesce(earlier, 0) < ' || bytes || ')) RETURNING *) ';
+    scope record := mgrepl.move_scope(m);
     keys text;
 BEGIN
     PERFORM mgrepl.move_apply(m, r[1], r[2])
-    FROM mgrepl.group_query(m.source, take || 'SELECT json_agg(x), array_agg(DISTINCT k)
+    FROM mgrepl.move_query(m.source, format(take, m.log, scope.of_log) ||
+        'SELECT json_agg(x), array_agg(DISTINCT k)
         FROM (SELECT t, k, r, sum(n) AS n FROM d GROUP BY t, k, r) x', true) r
     WHERE r[1] IS NOT NULL;
 
+    -- The rest reads the whole source, which a conversion must not do while it blocks writers.
+    IF m.source IS NULL AND m.phase = 'switch' THEN
+        RETURN;
+    END IF;
     SELECT ' = ANY (' || quote_literal(r[1]::int[]) || ')' INTO keys
-    FROM mgrepl.group_query(m.target, take || 'SELECT array_agg(DISTINCT k) FROM d', true) r;
+    FROM mgrepl.group_query(m.target,
+        format(take, m.log, 'true') || 'SELECT array_agg(DISTINCT k) FROM d', true) r;
     IF keys IS NOT NULL THEN
         PERFORM mgrepl.group_query(m.target, format('WITH %s SELECT 1', mgrepl.move_sql(m,
             'd%1$s AS (DELETE FROM %2$s WHERE hash_array(ARRAY[%3$s])' || keys || ')', ',')), true);
-        PERFORM mgrepl.move_apply(m, r[1], NULL) FROM mgrepl.group_query(m.source, format(
-            'WITH d AS (DELETE FROM %s WHERE k %s) SELECT json_agg(x) FROM (%s) x', m.log, keys,
-            mgrepl.move_sql(m, 'SELECT %1$s AS t, (s.*)::text AS r, 1 AS n FROM %2$s s
-                WHERE hash_array(ARRAY[%3$s])' || keys, ' UNION ALL ')), true) r;
+        PERFORM mgrepl.move_apply(m, r[1], NULL) FROM mgrepl.move_query(m.source, format(
+            'WITH d AS (DELETE FROM %s WHERE %s AND k %s) SELECT json_agg(x) FROM (%s) x',
+            m.log, scope.of_log, keys,
+            mgrepl.move_sql(m, 'SELECT %1$s AS t, concat(s.*) AS r, 1 AS n FROM %2$s s
+                WHERE hash_array(ARRAY[%3$s])' || keys || ' AND ' || scope.of_rows, ' UNION ALL ')),
+            true) r;
     END IF;
 END $$;
 COMMENT ON FUNCTION mgrepl.move_catch_up IS 'internal: processes a batch of each log of a move';
@@ -246,6 +312,67 @@ BEGIN
 END $$;
 COMMENT ON FUNCTION mgrepl.move_discard IS 'internal: removes the unused copy of a shard';
 
+-- Does the work of a step, and returns the changed move.  Its phase is null at the end.
+CREATE FUNCTION mgrepl.move_advance(m record, groups text[], copied bigint) RETURNS record
+LANGUAGE plpgsql SET search_path = pg_catalog, pg_temp AS $$
+DECLARE
+    began timestamptz := clock_timestamp();
+BEGIN
+    CASE m.phase
+    WHEN 'prepare' THEN
+        PERFORM mgrepl.move_lock(m, 'EXCLUSIVE');
+        PERFORM mgrepl.group_query(m.target, mgrepl.shard_sql(s, s.table_name), true)
+        FROM mgrepl.shards s WHERE (s.colocation, s.shard) = (m.colocation, m.shard);
+        PERFORM mgrepl.move_start_log(m, m.source, 'true');
+        PERFORM mgrepl.move_start_log(m, m.target, 'pg_trigger_depth() > 0');
+        m.phase := 'copy';
+    WHEN 'copy' THEN
+        m.rows_copied := coalesce(m.rows_copied, 0) + coalesce(copied, 0);
+        m.phase := CASE WHEN copied IS NULL THEN 'catch up' ELSE 'copy' END;
+    WHEN 'catch up' THEN
+        PERFORM mgrepl.move_catch_up(m);
+        m.backlog := mgrepl.move_backlog(m);
+        IF m.backlog <= 2000 AND clock_timestamp() - began < '300 ms' THEN
+            m.phase := 'switch';
+        END IF;
+    WHEN 'switch', 'undo' THEN
+        -- With any advisory lock, the groups commit before the waiting statements continue.
+        PERFORM pg_try_advisory_xact_lock_shared(hashtextextended(m.id, 0));
+        PERFORM mgrepl.move_lock(m, 'ACCESS EXCLUSIVE');
+
+        -- This waits for prepared transactions, and for cascades from reference tables.
+        PERFORM mgrepl.group_query(g, mgrepl.move_sql(m, 'LOCK %2$s'), true)
+        FROM unnest(groups) g;
+        IF m.phase = 'switch' THEN
+            PERFORM mgrepl.move_catch_up(m) WHERE mgrepl.move_backlog(m) BETWEEN 1 AND 4000;
+            IF mgrepl.move_backlog(m) > 0 THEN
+                RAISE lock_not_available;
+            END IF;
+            PERFORM mgrepl.place_shard(t::regclass, m.shard, m.target) FROM unnest(m.tables) t;
+        END IF;
+
+        -- The new name stops a query node that has lost its locks and missed the switch.
+        -- Renaming the other copy and back makes older snapshots fail; see snapshot.c.
+        m.discard := CASE m.phase WHEN 'switch' THEN m.source ELSE m.target END;
+        PERFORM mgrepl.group_query(g, mgrepl.move_sql(m,
+            'DROP TRIGGER mgrepl_move ON %2$s; ALTER TABLE %2$s RENAME TO %7$s' ||
+            CASE g WHEN m.discard THEN '' ELSE '; ALTER TABLE %8$s RENAME TO %9$s' END), true)
+        FROM unnest(groups) g;
+        m.phase := 'clean up';
+        m.backlog := 0;
+    WHEN 'clean up' THEN
+        IF m.tables = '{}' OR m.discard <> ALL (groups) THEN
+            PERFORM mgrepl.group_query(g, format('DROP FUNCTION %s; DROP TABLE %1$s', m.log),
+                                       true) FROM unnest(groups) g;
+            m.phase := NULL;
+        ELSIF mgrepl.move_discard(m) THEN
+            m.tables := trim_array(m.tables, 1);
+        END IF;
+    END CASE;
+    RETURN m;
+END $$;
+COMMENT ON FUNCTION mgrepl.move_advance IS 'internal: does the work of a move''s step';
+
 -- Runs the next step of a move.  Returns the seconds to pause, or null if the move has ended.
 CREATE FUNCTION mgrepl.move_step(move_id text, abandon boolean) RETURNS integer
 LANGUAGE plpgsql SET search_path = pg_catalog, pg_temp SET lock_timeout = 0 SET jit = off AS $$
@@ -253,87 +380,72 @@ DECLARE
     m record;
     groups text[];
     copied bigint;
-    began timestamptz := clock_timestamp();
+    pause integer := 0;
+    place text;
 BEGIN
     SELECT * INTO m FROM mgrepl_groups.moves WHERE id = move_id FOR UPDATE;
-    IF NOT FOUND OR abandon AND m.phase = 'prepare' THEN
+    IF NOT FOUND OR abandon AND m.phase = 'prepare' AND m.source IS NOT NULL THEN
         DELETE FROM mgrepl_groups.moves WHERE id = move_id;
         RETURN NULL;
     ELSIF abandon AND m.phase <> 'clean up' THEN
         m.phase := 'undo';
     END IF;
-    groups := ARRAY(SELECT g.name FROM mgrepl.groups g WHERE g.name IN (m.source, m.target));
+    groups := ARRAY(SELECT g.name FROM mgrepl.groups g
+        WHERE CASE WHEN m.source IS NULL THEN m.phase <> 'undo' ELSE g.name IN (m.source, m.target) END);
 
-    -- Connect before anything is locked.  A FETCH cannot be rolled back, so it is never retried.
-    PERFORM mgrepl.group_query(g, 'SET LOCAL jit = off', false) FROM unnest(groups) g;
+    -- Connect before anything is locked.  A step cannot build on one that is still in doubt.
+    IF EXISTS (SELECT FROM unnest(groups) g, mgrepl.group_query(g, format('SET LOCAL jit = off;
+        SELECT 1 FROM pg_prepared_xacts WHERE split_part(gid, '':'', 6) = %L', pg_backend_pid()), false))
+    THEN
+        RETURN 1;
+    END IF;
+
+    -- A FETCH cannot be rolled back, so it is never retried.
     copied := CASE m.phase WHEN 'copy' THEN mgrepl.move_copy(m) END;
     SET LOCAL lock_timeout = '150ms';
     BEGIN
-        CASE m.phase
-        WHEN 'prepare' THEN
-            PERFORM mgrepl.move_lock(m, 'EXCLUSIVE');
-            PERFORM mgrepl.create_shard(t::regclass, m.shard, m.target) FROM unnest(m.tables) t;
-            PERFORM mgrepl.move_start_log(m, m.source, 'true');
-            PERFORM mgrepl.move_start_log(m, m.target, 'pg_trigger_depth() > 0');
-            m.phase := 'copy';
-        WHEN 'copy' THEN
-            m.rows_copied := coalesce(m.rows_copied, 0) + coalesce(copied, 0);
-            m.phase := CASE WHEN copied IS NULL THEN 'catch up' ELSE 'copy' END;
-        WHEN 'catch up' THEN
-            began := clock_timestamp();
-            PERFORM mgrepl.move_catch_up(m);
-            m.backlog := mgrepl.move_backlog(m);
-            IF m.backlog <= 2000 AND clock_timestamp() - began < '300 ms' THEN
-                m.phase := 'switch';
-            END IF;
-        WHEN 'switch', 'undo' THEN
-            -- With any advisory lock, the groups commit before the waiting statements continue.
-            PERFORM pg_try_advisory_xact_lock_shared(hashtextextended(m.id, 0));
-            PERFORM mgrepl.move_lock(m, 'ACCESS EXCLUSIVE');
-
-            -- This waits for prepared transactions, and for cascades from reference tables.
-            PERFORM mgrepl.group_query(g, mgrepl.move_sql(m, 'LOCK %2$s'), true)
-            FROM unnest(groups) g;
-            IF m.phase = 'switch' THEN
-                PERFORM mgrepl.move_catch_up(m) WHERE mgrepl.move_backlog(m) BETWEEN 1 AND 4000;
-                IF mgrepl.move_backlog(m) > 0 THEN
-                    RAISE lock_not_available;
-                END IF;
-                PERFORM mgrepl.place_shard(t::regclass, m.shard, m.target) FROM unnest(m.tables) t;
-            END IF;
-
-            -- The new name stops a query node that has lost its locks and missed the switch.
-            -- Renaming the other copy and back makes older snapshots fail; see snapshot.c.
-            m.discard := CASE m.phase WHEN 'switch' THEN m.source ELSE m.target END;
-            PERFORM mgrepl.group_query(g, mgrepl.move_sql(m,
-                'DROP TRIGGER mgrepl_move ON %2$s; ALTER TABLE %2$s RENAME TO %7$s' ||
-                CASE g WHEN m.discard THEN '' ELSE '; ALTER TABLE %8$s RENAME TO %9$s' END), true)
-            FROM unnest(groups) g;
-            m.phase := 'clean up';
-            m.backlog := 0;
-        WHEN 'clean up' THEN
-            IF m.tables = '{}' OR m.discard <> ALL (groups) THEN
-                PERFORM mgrepl.group_query(g, format('DROP FUNCTION %s; DROP TABLE %1$s', m.log),
-                                           true) FROM unnest(groups) g;
-                DELETE FROM mgrepl_groups.moves WHERE id = move_id;
-                RETURN NULL;
-            ELSIF mgrepl.move_discard(m) THEN
-                m.tables := trim_array(m.tables, 1);
-            END IF;
-        END CASE;
-        began := NULL;
+        IF m.source IS NULL THEN
+            m := mgrepl.convert_advance(m, copied);
+        ELSE
+            m := mgrepl.move_advance(m, groups, copied);
+        END IF;
     EXCEPTION WHEN lock_not_available OR deadlock_detected THEN
+        IF m.phase = 'copy' THEN
+            RAISE;
+        END IF;
+        GET STACKED DIAGNOSTICS place = PG_EXCEPTION_CONTEXT;
+        RAISE LOG 'mgrepl: phase "%" of table % will be repeated: %', m.phase, m.table_name, SQLERRM
+            USING DETAIL = split_part(place, chr(10), 1);
         m.phase := replace(m.phase, 'switch', 'catch up');
         m.retries := m.retries + 1;
+        pause := least(m.retries / 2 + 1, 5);
     END;
+    IF m.phase IS NULL THEN
+        DELETE FROM mgrepl_groups.moves WHERE id = move_id;
+        RETURN NULL;
+    END IF;
     UPDATE mgrepl_groups.moves
-    SET phase = m.phase, tables = m.tables, discard = m.discard, rows_copied = m.rows_copied,
-        backlog = m.backlog, retries = m.retries,
+    SET phase = m.phase, shard = m.shard, target = m.target, tables = m.tables, discard = m.discard,
+        rows_copied = m.rows_copied, backlog = m.backlog, retries = m.retries,
         updated = CASE WHEN abandon THEN updated ELSE clock_timestamp() END
     WHERE id = move_id;
-    RETURN CASE WHEN began IS NULL THEN 0 ELSE least(m.retries / 2 + 1, 5) END;
+    RETURN pause;
 END $$;
 COMMENT ON FUNCTION mgrepl.move_step IS 'internal: runs the next step of a move';
+
+-- Without cycles, a table reaches more tables by foreign keys than any table that it references.
+CREATE FUNCTION mgrepl.move_order(members regclass[], OUT tables text[], OUT referenced text[],
+                                  OUT cyclic boolean)
+LANGUAGE sql STABLE SET search_path = pg_catalog, pg_temp AS $$
+    WITH RECURSIVE edge (a, b) AS (
+        SELECT conrelid::regclass, confrelid::regclass FROM pg_constraint
+        WHERE contype = 'f' AND conrelid = ANY (members)),
+    path AS (TABLE edge UNION SELECT p.a, e.b FROM path p JOIN edge e ON e.a = p.b)
+    SELECT ARRAY(SELECT t::text FROM unnest(members) t
+                 ORDER BY (SELECT count(*) FROM path WHERE a = t), 1),
+        ARRAY(SELECT DISTINCT b::text FROM edge), EXISTS (SELECT FROM path WHERE a = b)
+$$;
+COMMENT ON FUNCTION mgrepl.move_order IS 'internal: orders tables by their foreign keys';
 
 -- Returns the move to run next: an earlier one of this shard, which must be abandoned, or a new
 -- one.  Returns nulls if the shard is in that group.
@@ -342,12 +454,15 @@ CREATE FUNCTION mgrepl.move_begin(tbl regclass, number integer, to_group text,
 LANGUAGE plpgsql SET search_path = pg_catalog, pg_temp AS $$
 DECLARE
     s record;
+    members regclass[];
 BEGIN
     IF NOT EXISTS (SELECT FROM mgrepl.groups WHERE name = to_group) THEN
         RAISE 'group "%" does not exist', to_group
             USING ERRCODE = 'undefined_object', HINT = 'See the view mgrepl.groups.';
     END IF;
     PERFORM mgrepl.lock_groups(during_move => true);
+    PERFORM mgrepl.lock_groups() FROM mgrepl_groups.moves WHERE source IS NULL;    -- fails
+    PERFORM mgrepl.groups_upgrade();
     SELECT * INTO s FROM mgrepl.shards WHERE table_name = tbl AND shard = number;
     IF NOT FOUND THEN
         RAISE 'table % has no shard %', tbl, number
@@ -360,24 +475,18 @@ BEGIN
         RETURN;
     END IF;
 
-    -- Without cycles, a table reaches more tables by foreign keys than any table that it references.
+    members := ARRAY(SELECT table_name FROM mgrepl.shards
+                     WHERE colocation = s.colocation AND shard = number);
+    PERFORM mgrepl.group_ddl_refuse(format('a move with the NOT VALID foreign key "%s"', conname),
+        'Validate or drop the key first.')
+    FROM pg_constraint
+    WHERE conrelid = ANY (members) AND pg_get_constraintdef(oid) LIKE 'FOREIGN KEY % NOT VALID';
     move_id := 'mgrepl_move_' || replace(gen_random_uuid()::text, '-', '');
-    WITH RECURSIVE member (name) AS (
-        SELECT table_name::text FROM mgrepl.shards
-        WHERE colocation = s.colocation AND shard = number),
-    edge (a, b) AS (
-        SELECT r[1], r[2] FROM mgrepl.group_query(s.group_name, $sql$
-            SELECT conrelid::regclass, confrelid::regclass FROM pg_constraint
-            WHERE contype = 'f' AND conparentid = 0$sql$, false) r
-        WHERE r[1] IN (TABLE member)),
-    path AS (TABLE edge UNION SELECT p.a, e.b FROM path p JOIN edge e ON e.a = p.b)
     INSERT INTO mgrepl_groups.moves
         (id, table_name, colocation, shard, source, target, log, tables, referenced, cyclic)
     SELECT move_id, tbl, s.colocation, number, s.group_name, to_group,
-        relnamespace::regnamespace || '.' || move_id,
-        ARRAY(TABLE member ORDER BY (SELECT count(*) FROM path WHERE a = name), name),
-        ARRAY(SELECT b FROM edge), EXISTS (SELECT FROM path WHERE a = b)
-    FROM pg_class WHERE oid = s.shard_name;
+        relnamespace::regnamespace || '.' || move_id, o.*
+    FROM pg_class, mgrepl.move_order(members) o WHERE oid = s.shard_name;
 END $$;
 COMMENT ON FUNCTION mgrepl.move_begin IS 'internal: records a move';
 
@@ -461,7 +570,7 @@ CREATE VIEW mgrepl.moves AS SELECT * FROM mgrepl.move_list();
 COMMENT ON VIEW mgrepl.moves IS 'the progress of shard moves';
 COMMENT ON COLUMN mgrepl.moves.table_name IS 'table whose shard moves';
 COMMENT ON COLUMN mgrepl.moves.shard IS 'number of the shard';
-COMMENT ON COLUMN mgrepl.moves.source IS 'group that it leaves';
+COMMENT ON COLUMN mgrepl.moves.source IS 'group that it leaves; null while a table is being sharded';
 COMMENT ON COLUMN mgrepl.moves.target IS 'group that receives it';
 COMMENT ON COLUMN mgrepl.moves.phase IS 'current step';
 COMMENT ON COLUMN mgrepl.moves.rows_copied IS 'rows copied so far';
@@ -473,5 +582,6 @@ GRANT SELECT ON mgrepl.moves TO PUBLIC;
 
 REVOKE ALL ON ROUTINE mgrepl.move_sql, mgrepl.move_lock, mgrepl.move_start_log, mgrepl.move_apply,
     mgrepl.move_copy, mgrepl.move_backlog, mgrepl.move_catch_up, mgrepl.move_discard,
-    mgrepl.move_step, mgrepl.move_begin, mgrepl.move_shard, mgrepl.move_choose, mgrepl.rebalance
-    FROM PUBLIC;
+    mgrepl.move_step, mgrepl.move_begin, mgrepl.move_shard, mgrepl.move_choose, mgrepl.rebalance,
+    mgrepl.move_query, mgrepl.move_scope, mgrepl.move_lock_tables, mgrepl.move_advance,
+    mgrepl.move_order FROM PUBLIC;

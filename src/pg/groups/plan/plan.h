@@ -1,5 +1,5 @@
 /*
- * pg/groups/plan.h - plans statements in a database that has node groups.
+ * pg/groups/plan/plan.h - plans statements in a database that has node groups.
  */
 #ifndef MGREPL_GROUPS_PLAN_H
 #define MGREPL_GROUPS_PLAN_H

@@ -60,11 +60,13 @@ CREATE FUNCTION mgrepl.reference_table(tbl regclass) RETURNS void
 LANGUAGE plpgsql SET search_path = pg_catalog, pg_temp SET mgrepl.forward_ddl = off AS $$
 BEGIN
     PERFORM mgrepl.lock_groups();
-    PERFORM mgrepl.lock_plain_table(tbl);
+    PERFORM mgrepl.check_plain_table(tbl, 'ACCESS EXCLUSIVE');
     PERFORM mgrepl.refuse_conversion(tbl, 'It has no primary key, or a deferrable key.',
         'A reference table needs a primary key, and its unique keys must not be deferrable.')
     FROM pg_index WHERE indrelid = tbl
     HAVING (bool_or(indisprimary) AND bool_and(indimmediate)) IS NOT TRUE;
+    PERFORM mgrepl.group_ddl_drop_unused_objects();
+    PERFORM mgrepl.group_ddl_send_objects_of(tbl);
     PERFORM mgrepl.create_group_schema(tbl, name) FROM mgrepl.groups;
     PERFORM mgrepl.in_groups(head || tail) FROM mgrepl.table_parts(tbl) WHERE step = 1;
     PERFORM mgrepl.fill_reference(tbl, name) FROM mgrepl.groups;

@@ -1,0 +1,115 @@
+/*
+ * pg/groups/schema/call.c - see call.h.
+ */
+#include "pg/groups/schema/call.h"
+
+#include "catalog/pg_authid.h"
+#include "executor/spi.h"
+#include "miscadmin.h"
+#include "utils/guc.h"
+
+#include "pg/groups/deparse.h"
+#include "pg/groups/query.h"
+#include "pg/util/extension.h"
+
+PG_FUNCTION_INFO_V1(mgrepl_query_as);
+
+/* Returns the rows in the form of mgrepl_group_query(). */
+static List *
+run(const char *sql)
+{
+	MemoryContext caller = CurrentMemoryContext;
+	List	   *rows = NIL;
+
+	SPI_connect();
+	if (SPI_execute(sql, false, 0) < 0)
+		elog(ERROR, "could not run \"%s\"", sql);
+	MemoryContextSwitchTo(caller);
+	for (uint64 i = 0; SPI_tuptable != NULL && i < SPI_tuptable->numvals; i++)
+	{
+		List	   *row = NIL;
+
+		for (int j = 1; j <= SPI_tuptable->tupdesc->natts; j++)
+			row = lappend(row, SPI_getvalue(SPI_tuptable->vals[i], SPI_tuptable->tupdesc, j));
+		rows = lappend(rows, row);
+	}
+	SPI_finish();
+	return rows;
+}
+
+char *
+mgrepl_schema_run(const char *sql)
+{
+	List	   *rows = run(sql);
+	List	   *first = rows != NIL ? linitial(rows) : NIL;
+
+	return first != NIL && linitial(first) != NULL ? linitial(first) : pstrdup("");
+}
+
+char *
+mgrepl_schema_call(const char *sql)
+{
+	int			level = mgrepl_deparse_fix_settings();
+	char	   *result;
+	Oid			user;
+	int			security;
+
+	(void) set_config_option("client_min_messages", "warning", PGC_SUSET, PGC_S_SESSION,
+							 GUC_ACTION_SAVE, true, 0, false);
+	(void) set_config_option("mgrepl.forward_ddl", "off", PGC_SUSET, PGC_S_SESSION,
+							 GUC_ACTION_SAVE, true, 0, false);
+	GetUserIdAndSecContext(&user, &security);
+	SetUserIdAndSecContext(BOOTSTRAP_SUPERUSERID, security | SECURITY_LOCAL_USERID_CHANGE);
+	result = mgrepl_schema_run(sql);
+	SetUserIdAndSecContext(user, security);
+	AtEOXact_GUC(true, level);
+	return result;
+}
+
+/* The role's code must leave no settings or temporary objects to the superuser who continues. */
+static List *
+run_restricted(Oid role, const char *sql)
+{
+	int			level = NewGUCNestLevel();
+	List	   *rows;
+	Oid			user;
+	int			security;
+
+	GetUserIdAndSecContext(&user, &security);
+	SetUserIdAndSecContext(role, security | SECURITY_RESTRICTED_OPERATION);
+	rows = run(sql);
+	AtEOXact_GUC(false, level);
+	SetUserIdAndSecContext(user, security);
+	return rows;
+}
+
+/* query_as(actor regrole, sql text) returns setof text[]; a null actor is the current user */
+Datum
+mgrepl_query_as(PG_FUNCTION_ARGS)
+{
+	const char *sql = PG_ARGISNULL(1) ? "" : text_to_cstring(PG_GETARG_TEXT_PP(1));
+
+	if (!superuser())
+		ereport(ERROR,
+				(errcode(ERRCODE_INSUFFICIENT_PRIVILEGE),
+				 errmsg("must be superuser to convert or move tables")));
+	return mgrepl_return_rows(fcinfo,
+							  PG_ARGISNULL(0) ? run(sql) : run_restricted(PG_GETARG_OID(0), sql));
+}
+
+bool
+mgrepl_schema_is_current(void)
+{
+	return mgrepl_extension_is_at_least(1, 5);
+}
+
+void
+mgrepl_schema_require_current(void)
+{
+	if (!mgrepl_schema_is_current())
+		ereport(ERROR,
+				(errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),
+				 errmsg("cannot change the keys or column types of sharded tables "
+						"during an upgrade"),
+				 errhint("Upgrade all query nodes, and run ALTER EXTENSION mgrepl UPDATE.")));
+}
