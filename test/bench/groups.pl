@@ -1,6 +1,8 @@
 # test/bench/groups.pl - CPU time and data of each node, with and without node groups.
 #
-# bench.pl calls it, if BENCH_FILTER matches "groups".  All servers share one machine, so
+# bench.pl calls it, if BENCH_FILTER matches "groups" or "groups bulk".
+#
+# All servers share one machine, so
 # throughput says nothing about sharding.  Instead, each layout gets the same transactions at the
 # same rate.  The layouts with one, two and four groups are three databases of the same clusters.
 
@@ -8,6 +10,7 @@ use strict;
 use warnings;
 
 use List::Util qw(max shuffle sum0);
+use POSIX ();
 use Time::HiRes qw(sleep time);
 
 my $seconds   = $ENV{BENCH_SECONDS}     || 3;
@@ -190,10 +193,95 @@ sub groups_print
 	return;
 }
 
+# Seconds of CPU time that these servers have used, including the processes that have ended.
+sub groups_cpu
+{
+	my (@servers) = @_;
+	my $ticks = sum0(map { (split /\s/x, (lines_of("/proc/$_->{pid}/stat"))[0])[ 15, 16 ] } @servers);
+
+	return $ticks / POSIX::sysconf(POSIX::_SC_CLK_TCK()) + sum0(map { values %{ thread_times($_) } } @servers) / 1e9;
+}
+
+# The reads wait until all nodes have applied the statement.
+sub bulk_cpu
+{
+	my ($layout, $sql, $repeats) = @_;
+	my @servers = map { @$_ } @$layout{qw(query data)};
+	my $before  = groups_cpu(@servers);
+
+	query($layout->{front}[0], join ';', ($sql) x $repeats);
+	query($_, 'SELECT FROM account LIMIT 1') for $repeats > 1 ? () : @servers;
+	sleep 0.2;
+	return (groups_cpu(@servers) - $before) / $repeats;
+}
+
+# Shards a table while clients on all query nodes update it.
+sub measure_conversion
+{
+	my ($work, $front, $rows) = @_;
+	my $log = "$work/pgbench_log.conversion";
+
+	query($front->[0], "CREATE TABLE used (LIKE event INCLUDING INDEXES);
+		INSERT INTO used SELECT * FROM event WHERE id <= $rows");
+	query($_, 'SELECT FROM used LIMIT 1') for @$front;
+	append("$work/used.sql", "\\set id random(1, $rows)\nUPDATE used SET v = v + 1 WHERE k = :id % 1000 AND id = :id;\n");
+	my @pgbench = load_begin([ '-R', 50 / @$front, '-f', "'$work/used.sql'" ], scalar @$front, $front, 86_400, $log);
+
+	sleep $warm_up_s;
+	my $began = time;
+	query($front->[0], q{SELECT mgrepl.shard_table('used', 'k')});
+	my $took = time - $began;
+	sleep $warm_up_s;
+	kill 'ALRM', map { $_->{pid} } @pgbench;
+	die "updates have failed during the conversion\n" if (load_end(@pgbench))[3];
+	my $longest = (read_turns({ log => $log, turns => [ [ $began, time ] ] }))[-1] / 1000;
+	print json(figure => 'groups_conversion', rows => $rows, seconds => sprintf('%.1f', $took),
+		longest_s => sprintf('%.2f', $longest), target => 'longest_s <= 1', met => $longest <= 1 ? 'yes' : 'no');
+	return;
+}
+
+# Statements over all rows of a table, unsharded and in two groups.
+sub measure_bulk
+{
+	my ($work) = @_;
+	my $rows     = $ENV{BENCH_ROWS} || 1_000_000;
+	my @clusters = ((map { groups_cluster("bulk$_") } qw(whole query)), map { make_group("bulk$_") } 1, 2);
+	my @layouts  = (make_layout($work, $clusters[0]), make_layout($work, @clusters[ 1 .. 3 ]));
+	my @cases    = (
+		[ '`COPY`', 3, 1, "COPY event FROM '$work/events'" ],
+		[ '`count(*)`', 1.5, 20, 'SELECT count(*) FROM event' ],
+		[ '`GROUP BY` another column', 1.5, 10, 'SELECT kind, sum(v) FROM event GROUP BY 1' ],
+		[ 'colocated join with a sum', 1.5, 10, 'SELECT plan, sum(v) FROM event JOIN tenant USING (k) GROUP BY 1' ],
+		[ '`UPDATE ... SET ts = now()`', 2, 1, 'UPDATE event SET ts = now()' ]);
+
+	query($clusters[0][0], "COPY (SELECT i % 1000, i, i % 7, i % 100, now() FROM generate_series(1, $rows) i) TO '$work/events'");
+	query($_->{front}[0], 'CREATE TABLE tenant (k int PRIMARY KEY, plan int);
+		CREATE TABLE event (k int, id int, kind int, v int, ts timestamptz, PRIMARY KEY (k, id));
+		INSERT INTO tenant SELECT i, i % 3 FROM generate_series(0, 999) i') for @layouts;
+	query($layouts[1]{front}[0], "SELECT mgrepl.shard_table('$_', 'k')") for qw(tenant event);
+	for my $case (@cases)
+	{
+		my ($name, $target, $repeats, $sql) = @$case;
+		my ($whole, $sharded) = map { bulk_cpu($_, $sql, $repeats) } @layouts;
+
+		print json(figure => 'groups_bulk', statement => $name, unsharded_s => sprintf('%.3f', $whole),
+			sharded_s => sprintf('%.3f', $sharded), ratio => sprintf('%.2f', $sharded / $whole),
+			target => "ratio <= $target", met => $sharded <= $target * $whole ? 'yes' : 'no');
+		next if $case != $cases[0];
+		query($_, 'VACUUM tenant, event') for map { @{ $_->{data} } } @layouts;
+		query($_->{front}[0], 'ANALYZE tenant, event') for @layouts;
+		sleep 20;    # the other nodes repeat ANALYZE
+	}
+	measure_conversion($work, $layouts[1]{front}, int($rows / 5));
+	stop(reverse @$_) for @clusters;
+	return;
+}
+
 sub measure_groups
 {
 	my ($work) = @_;
 
+	measure_bulk($work) if 'groups bulk' =~ ($ENV{BENCH_FILTER} || '.');
 	return if 'groups' !~ ($ENV{BENCH_FILTER} || '.');
 	my ($whole, $query) = map { groups_cluster($_) } qw(unsharded query);
 	my @groups = map { make_group("group$_") } 1 .. 4;

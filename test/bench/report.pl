@@ -54,7 +54,7 @@ sub read_results
 
 	for my $result (map { decode_json($_) } @lines)
 	{
-		push @keys, join ' ', map { $_ // '' } @$result{qw(figure system script place clients round_trip_ms)};
+		push @keys, join ' ', map { $_ // '' } @$result{qw(figure system script statement place clients round_trip_ms)};
 		$last{ $keys[-1] } = $result;
 	}
 	return @last{ uniq @keys };
@@ -142,6 +142,18 @@ sub slot_row
 	return ("$r->{clients} on $label{ $r->{script} }", map { number($_, 2) } @$r{qw(ratio cpu_ratio)});
 }
 
+sub bulk_row
+{
+	my ($r) = @_;
+	return ($r->{statement}, map { number($_, 2) } @$r{qw(unsharded_s sharded_s ratio)});
+}
+
+sub conversion_row
+{
+	my ($r) = @_;
+	return ((map { number($_) } @$r{qw(rows seconds)}), number($r->{longest_s}, 2));
+}
+
 sub groups_row
 {
 	my ($r) = @_;
@@ -191,6 +203,10 @@ my @tables = (
 		\&groups_row, figure => 'groups' ],
 	[   $page, 'transactions that write in two groups | estimated capacity of 16 groups | query nodes needed',
 		\&estimate_row, figure => 'groups_estimate' ],
+	[   $page, 'statement | unsharded (CPU s) | sharded (CPU s) | ratio',
+		\&bulk_row, figure => 'groups_bulk' ],
+	[   $page, 'rows | conversion (s) | longest update (s)',
+		\&conversion_row, figure => 'groups_conversion' ],
 	[   $page, 'fault | longest time without a commit (s)',
 		\&fault_row, figure => 'longest_gap_.*' ],
 	[   'README.md', 'Throughput of | Relative to | As set up above | [Optimistic mode](docs/develop/optimistic-mode.md) | Latency, sites 50 ms apart',
