@@ -779,6 +779,7 @@ apply_barrier_event(const mg_event *event, MgApplyPoint *at)
 			/* It may change any table, which must not be in use then. */
 			mgrepl_tables_close_all();
 			PushActiveSnapshot(GetLatestSnapshot());
+			mgrepl_apply_cached_statements++;
 			mgrepl_ddl_apply(event);
 			PopActiveSnapshot();
 			CommandCounterIncrement();

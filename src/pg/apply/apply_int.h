@@ -377,4 +377,7 @@ extern void mgrepl_insert_row(MgOpenTable *t, bool more, const MgApplyPoint *at)
 extern void mgrepl_shrink_indexed(MgOpenTable *t, TupleTableSlot *row);
 extern void mgrepl_shrink_row(const MgTable *table, TupleTableSlot *row);
 
+/* The DDL statements that this process has run since it emptied its caches */
+extern uint64 mgrepl_apply_cached_statements;
+
 #endif							/* MGREPL_APPLY_INT_H */

@@ -63,6 +63,8 @@
 
 bool		mgrepl_apply_saves_locks = false;
 
+uint64		mgrepl_apply_cached_statements = 0;
+
 static HTAB *tables = NULL;
 
 /* Grows when any name may stand for another table than before. */
@@ -148,7 +150,8 @@ mgrepl_table_by_name(const MgTableName *name)
 /*
  * Most of a table's cost is in PostgreSQL's caches, which have no limit and can be emptied only as
  * a whole.  So this cache is emptied as a whole too.  That also removes the entries of tables that
- * were dropped or renamed.
+ * were dropped or renamed.  DDL statements have the same limit, because failed lookups of their
+ * names and OIDs stay in the catalog caches.
  */
 void
 mgrepl_apply_trim_caches(void)
@@ -156,8 +159,10 @@ mgrepl_apply_trim_caches(void)
 	HASH_SEQ_STATUS status;
 	MgTable    *table;
 
-	if (hash_get_num_entries(tables) <= mgrepl_applier_cache_tables)
+	if (hash_get_num_entries(tables) <= mgrepl_applier_cache_tables &&
+		mgrepl_apply_cached_statements <= (uint64) mgrepl_applier_cache_tables)
 		return;
+	mgrepl_apply_cached_statements = 0;
 	MG_ASSERT(!IsTransactionState() && mgrepl_trx.open == NULL);
 	hash_seq_init(&status, tables);
 	while ((table = hash_seq_search(&status)) != NULL)

@@ -60,4 +60,12 @@ $c->sql(1, 'ALTER TABLE s1.a ADD c int DEFAULT 7; ALTER SCHEMA s2 RENAME TO move
 write_to_all(++$id);
 $c->same_content('applying continues after a reset, also with changed tables');
 
+my $migration = 'CREATE TABLE passing (id serial PRIMARY KEY, v text); DROP TABLE passing;';
+$c->sql(1, $migration x 3);
+$c->settle;
+my $resets = $c->status(2, 'apply_cache_resets');
+$c->sql(1, $migration x 10);
+$c->settle;
+cmp_ok($c->status(2, 'apply_cache_resets'), '>', $resets, 'DDL alone does not fill the caches without a limit');
+
 done_testing();
