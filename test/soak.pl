@@ -67,6 +67,7 @@ my $from = time;
 my ($then, $now);
 $then = a_minute_passes() until $then && time >= $from + $seconds / 2 && $c->status(1, 'committed_seqno') > $entries;
 my $middle = $minute;
+my %log_first = map { $_ => $c->status($_, 'log_first') } $c->all;
 $now = a_minute_passes() until $now && time >= $from + $seconds;
 $load->stop;
 $load->check('after the soak');
@@ -78,6 +79,7 @@ for my $i ($c->all)
 	cmp_ok($after->{descriptors}, '<=', $before->{descriptors} + 10, '... nor do descriptors');
 	cmp_ok($after->{shared_kb}, '<=', $before->{shared_kb}, '... nor shared memory');
 	cmp_ok($after->{files_kb}, '<=', $before->{files_kb} + $segment_kb, '... nor the writeset log, and what lies beside it');
+	cmp_ok($c->status($i, 'log_first'), '>', $log_first{$i}, '... because the log is recycled');
 	cmp_ok($after->{said} - $before->{said}, '<=', $minute - $middle, '... and it says no more than a line a minute');
 }
 

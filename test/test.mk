@@ -16,6 +16,7 @@
 #   make test-databases              load in five databases while others come and go and nodes are killed
 #   make test-followers              a server feeds a cluster, which feeds a standby cluster, through 30 faults
 #   make test-groups                 sharded tables, with faults and moves under load
+#   make release-check SOURCE=dir    every check outside "make test"; resumes, and prints one table
 #   make soak                        20 minutes of light load: nothing grows
 #   make test-versions               other versions of PostgreSQL, each in a clean root of the Debian release that has it
 #   make test-maintenance            rolling restarts, full disks, new keys and passwords
@@ -99,7 +100,12 @@ test-groups:
 	@TESTS=groups bash test/run
 
 soak:
-	@TESTS=test/soak.pl bash test/run
+	@MG_FILE_SECONDS=$$(($${MG_SOAK_SECONDS:-1200} + 1800)) TESTS=test/soak.pl bash test/run
+
+.PHONY: release-check
+
+release-check:
+	@bash test/release-check
 
 test-versions:
 	@bash test/versions
