@@ -45,7 +45,7 @@ is_network(char *network)
 }
 
 static bool
-hba_lines(const char *networks, char to[CLI_TEXT_MAX])
+hba_lines(const char *networks, bool tls, char to[CLI_TEXT_MAX])
 {
 	char		list[CLI_TEXT_MAX];
 	char	   *rest = NULL;
@@ -56,9 +56,15 @@ hba_lines(const char *networks, char to[CLI_TEXT_MAX])
 		 network = strtok_r(NULL, NETWORK_SEPARATORS, &rest))
 		if (!is_network(network) ||
 			!cli_append(to, CLI_TEXT_MAX,
-						"host all,replication +" ACCESS_ROLE " %s scram-sha-256" HBA_MARK, network))
+						"%s all,replication +" ACCESS_ROLE " %s scram-sha-256" HBA_MARK,
+						tls ? "hostssl" : "host", network))
 			return false;
-	return to[0] != '\0';
+	if (to[0] == '\0')
+		return false;
+
+	/* Otherwise a later record for all users would admit the role without TLS. */
+	return !tls || cli_append(to, CLI_TEXT_MAX,
+							  "hostnossl all,replication +" ACCESS_ROLE " all reject" HBA_MARK);
 }
 
 bool
@@ -66,7 +72,7 @@ cli_access_check_networks(const char *networks)
 {
 	char		lines[CLI_TEXT_MAX];
 
-	if (hba_lines(networks, lines))
+	if (hba_lines(networks, true, lines))
 		return true;
 	cli_error("--network: \"%s\" is not a list of networks", networks);
 	cli_hint("A network has a prefix length, as in 10.0.0.0/24, or is \"samenet\" or \"all\".");
@@ -139,7 +145,7 @@ merge_lines(const char *lines, const char *old)
 		free(text);
 		return NULL;
 	}
-	tls = requires_tls(copy);
+	tls = strstr(lines, "host ") != NULL && requires_tls(copy);
 	free(copy);
 	if (tls)
 		cli_say("pg_hba.conf has rules for TLS, so state transfers from this node require TLS");
@@ -230,7 +236,7 @@ execute_for_login(PGconn *conn, const char *sql, const mg_login *login)
 }
 
 bool
-cli_access_create(const cli_server *server, PGconn *conn, const char *networks)
+cli_access_create(const cli_server *server, PGconn *conn, const char *networks, bool tls)
 {
 	uint8_t		bytes[MG_KEY_BYTES];
 	mg_login	login = {.role = ACCESS_ROLE};
@@ -245,7 +251,7 @@ cli_access_create(const cli_server *server, PGconn *conn, const char *networks)
 	}
 	mg_key_format(bytes, login.password);
 	snprintf(entry, sizeof(entry), "*:*:*:%s:%s\n", login.role, login.password);
-	return hba_lines(networks, lines) &&
+	return hba_lines(networks, tls, lines) &&
 		execute_for_login(conn,
 						  "SELECT format('%s ROLE %I LOGIN REPLICATION PASSWORD %L',"
 						  " CASE WHEN to_regrole($1) IS NULL THEN 'CREATE' ELSE 'ALTER' END,"

@@ -19,8 +19,9 @@
 /* Check a list of networks such as "10.0.0.0/24, samenet". */
 extern bool cli_access_check_networks(const char *networks);
 
-/* Create the role, or give it a new password, and write both files. */
-extern bool cli_access_create(const cli_server *server, PGconn *conn, const char *networks);
+/* Create the role, or give it a new password, and write both files.  They require TLS if `tls`. */
+extern bool cli_access_create(const cli_server *server, PGconn *conn, const char *networks,
+							  bool tls);
 
 /*
  * Put the role's lines at the top of `hba_file`, as "hostssl" if that file has rules for TLS.

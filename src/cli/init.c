@@ -11,12 +11,15 @@
 #include <ctype.h>
 #include <dirent.h>
 #include <errno.h>
+#include <limits.h>
 #include <stdlib.h>
 #include <unistd.h>
 
 #include "cli/access.h"
+#include "cli/certificate.h"
 #include "cli/invite.h"
 #include "cli/setup.h"
+#include "cli/tls.h"
 #include "core/address.h"
 #include "core/text.h"
 
@@ -307,7 +310,6 @@ collect_settings(plan *p, PGconn *conn)
 		 conf_set(&node->settings, "mgrepl.cluster_name", p->cluster_name)) &&
 		cli_setup_default(node, "mgrepl.mode", "transparent") &&
 		cli_setup_default(node, "mgrepl.quorum", "voters") &&
-		cli_setup_default(node, "mgrepl.sst_conninfo", ACCESS_CONNINFO) &&
 		show(conn, "listen_addresses", value) && cli_setup_listen(node, value, false) &&
 		show(conn, "wal_level", value) &&
 		(strcmp(value, "minimal") != 0 || cli_setup_default(node, "wal_level", "replica")) &&
@@ -326,6 +328,32 @@ create_key(const cli_server *server)
 
 	explicit_bzero(secret, sizeof(secret));
 	return code == CLI_DONE;
+}
+
+/* Transfers require TLS, unless the server was built without it or --set decides otherwise. */
+static bool
+set_up_transfers(plan *p, PGconn *conn)
+{
+	cli_setup  *node = &p->node;
+	char		library[CLI_TEXT_MAX];
+	bool		tls;
+
+	if (!show(conn, "ssl_library", library))
+		return false;
+	tls = library[0] != '\0' && !cli_certificate_is_declined(node);
+	if (!cli_setup_default(node, "mgrepl.sst_conninfo",
+						   tls ? ACCESS_CONNINFO " " TLS_BOUND_OPTIONS : ACCESS_CONNINFO))
+		return false;
+	if (!tls)
+		cli_error("warning: state transfers are not encrypted, because %s",
+				  library[0] != '\0' ? "ssl is off" : "this PostgreSQL was built without TLS");
+	else if (!cli_tls_is_required(conf_get(&node->settings, "mgrepl.sst_conninfo")))
+	{
+		cli_error("warning: the specified mgrepl.sst_conninfo permits unencrypted state transfers");
+		tls = false;
+	}
+	return (!tls || cli_certificate_for_server(node, conn)) &&
+		cli_access_create(&node->server, conn, p->networks, tls);
 }
 
 static int
@@ -347,7 +375,7 @@ prepare(plan *p)
 	good = create_database(p, conn);
 	PQfinish(conn);
 	conn = good ? connect_to(p, p->database) : NULL;
-	good = conn != NULL && cli_access_create(server, conn, p->networks) &&
+	good = conn != NULL && set_up_transfers(p, conn) &&
 		show(conn, "hba_file", hba_file) && cli_access_install(server, hba_file) &&
 		create_key(server);
 	PQfinish(conn);
@@ -436,10 +464,55 @@ restart(cli_setup *node)
 
 /* ---- after the restart ---- */
 
+/* Does the bare name lead to the program at `own`, a resolved path? */
+static bool
+is_found_by_name(const char *own)
+{
+	const char *dirs = getenv("PATH");
+	char		path[PATH_MAX];
+	char		real[PATH_MAX];
+
+	while (dirs != NULL && *dirs != '\0')
+	{
+		int			len = (int) strcspn(dirs, ":");
+
+		snprintf(path, sizeof(path), "%.*s/mgreplctl", len, dirs);
+		if (access(path, X_OK) == 0)
+			return realpath(path, real) != NULL && strcmp(real, own) == 0;
+		dirs += len + (dirs[len] == ':');
+	}
+	return false;
+}
+
+/* The name by which a machine with the same installation finds this program. */
+static const char *
+program_name(char own[PATH_MAX])
+{
+	return realpath("/proc/self/exe", own) == NULL || is_found_by_name(own) ? "mgreplctl" : own;
+}
+
+static void
+print_shell_word(const char *word)
+{
+	if (strpbrk(word, " \t\n!\"#$&'()*;<>?[\\]^`{|}~") == NULL)
+	{
+		fputs(word, stdout);
+		return;
+	}
+	putchar('\'');
+	for (; *word != '\0'; word++)
+		if (*word == '\'')
+			fputs("'\\''", stdout);
+		else
+			putchar(*word);
+	putchar('\'');
+}
+
 static bool
 print_join_commands(plan *p, PGconn *conn)
 {
 	char		token[MG_TOKEN_BYTES_MAX];
+	char		path[PATH_MAX];
 	char	   *list = p->invite;
 
 	for (const char *name; (name = next_name(&list)) != NULL;)
@@ -448,10 +521,11 @@ print_join_commands(plan *p, PGconn *conn)
 			return false;
 		cli_say("\nTo add node \"%s\", run this on its machine within %s minutes:", name,
 				CLI_INVITE_MINUTES);
-
-		/* A shell would expand the brackets of an IPv6 address. */
-		printf(strchr(token, '[') != NULL ? "%smgreplctl join '%s'\n" : "%smgreplctl join %s\n",
-			   cli_quiet ? "" : "  ", token);
+		fputs(cli_quiet ? "" : "  ", stdout);
+		print_shell_word(program_name(path));
+		fputs(" join ", stdout);
+		print_shell_word(token);
+		putchar('\n');
 	}
 	return fflush(stdout) == 0;
 }

@@ -82,6 +82,7 @@ static PGconn *
 connect_as_invited(const cli_target *target, cli_arrival *arrival)
 {
 	cli_target	invited = *target;
+	char		failure[sizeof(cli_connect_failure)];
 	PGconn	   *conn;
 
 	if (arrival == NULL || target->user != NULL)
@@ -93,12 +94,23 @@ connect_as_invited(const cli_target *target, cli_arrival *arrival)
 	arrival->used_login = conn != NULL;
 	if (conn != NULL)
 		return conn;
-	cli_say("could not log in with the token: %s", cli_connect_failure);
-	conn = cli_connect(target);
-	if (conn == NULL)
-		cli_hint("A token of mgreplctl invite logs in until it is used or expires, from the networks that "
-				 "pg_hba.conf admits. For other tokens, specify a replication role with --username.");
-	return conn;
+	memcpy(failure, cli_connect_failure, sizeof(failure));
+	invited = *target;
+	invited.quiet = true;
+	if ((conn = cli_connect(&invited)) != NULL)
+		return conn;
+
+	/* A server that refuses a role names it, in any language, but conceals whether it exists. */
+	if (strstr(failure, arrival->login.role) != NULL)
+	{
+		cli_error("could not log in with the token: it is mistyped, used, replaced or expired, or not valid from this machine\n"
+				  "DETAIL:  With the token: %s\nAs the default user: %s", failure, cli_connect_failure);
+		cli_hint("Copy the token again, or create a new one with mgreplctl invite. Check that the member admits this "
+				 "machine's network. For a token of mgrepl.invite(), specify a replication role with --username.");
+	}
+	else
+		cli_error("could not log in with the token: %s", failure);
+	return NULL;
 }
 
 /* Each address of the token, until one answers. */

@@ -26,12 +26,14 @@
 #include <unistd.h>
 
 #include "cli/access.h"
+#include "cli/certificate.h"
 #include "cli/identity.h"
 #include "cli/inherit.h"
 #include "cli/invite.h"
 #include "cli/offer.h"
 #include "cli/place.h"
 #include "cli/setup.h"
+#include "cli/tls.h"
 #include "core/address.h"
 #include "host/log/home.h"
 #include "host/os/statefile.h"
@@ -149,8 +151,6 @@ connect_to(const plan *p, const donor *d)
 {
 	cli_target	target = p->target;
 	char		address[MG_ADDRESS_BYTES_MAX];
-	mg_trouble	trouble;
-	PGconn	   *conn;
 
 	memcpy(address, d->address, sizeof(address));
 	if (address[0] != '\0' && !mg_address_split(address, &target.host, &target.port))
@@ -158,11 +158,7 @@ connect_to(const plan *p, const donor *d)
 		cli_error("invalid server address \"%s\"", d->address);
 		return NULL;
 	}
-	if ((conn = cli_connect(&target)) == NULL || mg_donor_as_user(conn, &trouble))
-		return conn;
-	cli_trouble(conn, &trouble);
-	PQfinish(conn);
-	return NULL;
+	return cli_tls_connect(&target);
 }
 
 /* All that can give their data, the one to ask first in front. */
@@ -352,6 +348,18 @@ allow_transfers(const plan *p)
 	return cli_access_install(server, given != NULL ? given : path);
 }
 
+/* The node needs a certificate only as a donor, so a failure does not discard the copy. */
+static void
+provide_certificate(PGconn *conn, plan *p)
+{
+	char		options[CLI_TEXT_MAX];
+
+	if (cli_tls_member_options(conn, options) && !cli_tls_is_required(options))
+		return;
+	if (cli_certificate_is_declined(&p->node) || !cli_certificate_for_copy(&p->node))
+		cli_error("warning: members require TLS of a donor, so give this node its own certificate and set ssl = on");
+}
+
 /* ---------------------------------------------------------------------- copy */
 
 static bool
@@ -456,7 +464,10 @@ fetch(PGconn *conn, plan *p, const mg_donation *d)
 		else if (collect_settings(conn, p) &&
 				 conf_make_own(p->place.pgdata, &p->node.settings, copied_log(conn, log), cli_server_is_debian(&p->node.server)) &&
 				 allow_transfers(p) && (!by_dump || run_dump_step(conn, p, true)))
+		{
+			provide_certificate(conn, p);
 			return WELL;
+		}
 		else
 		{
 			cli_place_clear(&p->place, d);
@@ -615,6 +626,8 @@ come_in(plan *p)
 
 	if (p->token_file != NULL && !cli_token_read(p->token_file, &p->token))
 		return CLI_USAGE;
+	if (p->token.format == MG_TOKEN_FORMAT_TLS)
+		cli_tls_require_binding(&p->target);
 	result = path == NULL ? CLI_REFUSED : cli_be_admitted(&p->target, &p->token, path, &admission, &p->arrival);
 	if (result != CLI_DONE)
 		return result;
@@ -699,7 +712,7 @@ take_token(char *argument)
 	if (!good)
 	{
 		cli_error("invalid invitation token");
-		cli_hint("The token is incomplete, was altered, or was created by a later version of mgrepl.");
+		cli_hint("The token is incomplete, was mistyped or altered, or was created by a later version of mgrepl.");
 	}
 	p.invited = p.start = true;
 	return good;

@@ -161,7 +161,7 @@ COMMENT ON FUNCTION mgrepl.invitation_seal(bytea, bytea, bytea, bytea) IS
 
 -- A token consists of a secret, addresses, and the database, which may be the only one that
 -- pg_hba.conf lets the new node connect to (omitted if a line of text cannot hold its name).
--- src/snapshot/invitation.h describes the protocol.
+-- src/sst/invitation.h describes the protocol.
 CREATE FUNCTION mgrepl.invite(name text, valid_for interval DEFAULT '1 hour', arbitrator boolean DEFAULT false) RETURNS text
 LANGUAGE plpgsql VOLATILE STRICT PARALLEL UNSAFE SECURITY DEFINER
 SET search_path = pg_catalog, pg_temp
@@ -200,8 +200,12 @@ BEGIN
         VALUES (cluster_uuid, own.name, own.kind, own.key, split_part(mgrepl.gtid(), ':', 2)::bigint)
         ON CONFLICT (cluster, name) DO UPDATE SET kind = EXCLUDED.kind, key = EXCLUDED.key, since = EXCLUDED.since;
     END IF;
-    SELECT c.token, c.invitation, c.verifier INTO token, invitation_id, encrypted_verifier
-    FROM mgrepl.invitation_create() c;
+
+    -- Format 3 makes the joiner verify its donor as this node does.  An arbitrator has no donor.
+    SELECT CASE WHEN NOT arbitrator AND current_setting('mgrepl.sst_conninfo') ~ 'channel_binding[[:space:]]*=[[:space:]]*''?require'
+                THEN 'mgrepl3:' || secret || left(encode(sha256(decode(secret, 'hex')), 'hex'), 8) ELSE c.token END,
+           c.invitation, c.verifier INTO token, invitation_id, encrypted_verifier
+    FROM mgrepl.invitation_create() c, split_part(c.token, ':', 2) secret;
     INSERT INTO mgrepl_admission.nodes AS n (cluster, name, invited_as, invitation, verifier, until)
     VALUES (cluster_uuid, invite.name, CASE WHEN arbitrator THEN 'arbitrator' ELSE 'node' END,
             invitation_id, encrypted_verifier, clock_timestamp() + valid_for)

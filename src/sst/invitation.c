@@ -13,6 +13,8 @@
 
 #define TOKEN_PADDING	" \t\r\n\"'`"
 #define TOKEN_REJECTED	"28000"		/* SQLSTATE */
+#define SECRET_DIGITS	((int) MG_KEY_BYTES * 2)
+#define CHECK_DIGITS	8
 
 /* ---- the token ---- */
 
@@ -43,6 +45,24 @@ mg_token_is_meant(const char *text)
 	return token_format(text + leading_padding(text)) != 0 || mg_redact_needed(text);
 }
 
+/* Read the secret, and in format 3 verify the check digits after it. */
+static bool
+parse_secret(const char *text, mg_token *to)
+{
+	char		digits[MG_KEY_TEXT_BYTES];
+	uint8_t		hash[MG_BOX_HASH_BYTES];
+
+	if (to->format != MG_TOKEN_FORMAT_TLS)
+		return mg_key_parse(text, to->secret);
+	(void) snprintf(digits, sizeof(digits), "%.*s", SECRET_DIGITS, text);
+	if (!mg_key_parse(digits, to->secret))
+		return false;
+	mg_box_hash(to->secret, MG_KEY_BYTES, hash);
+	mg_key_format(hash, digits);
+	digits[CHECK_DIGITS] = '\0';
+	return strcasecmp(text + SECRET_DIGITS, digits) == 0;
+}
+
 bool
 mg_token_parse(char *text, mg_token *to)
 {
@@ -56,13 +76,13 @@ mg_token_parse(char *text, mg_token *to)
 		text[len - 1] = '\0';
 	at = strchr(text, '@');
 	to->format = token_format(text);
-	if (at == NULL || to->format == 0 || to->format > MG_TOKEN_FORMAT)
+	if (at == NULL || to->format == 0 || to->format > MG_TOKEN_FORMAT_TLS)
 		return false;
 	*at++ = '\0';
 	database = at;
 	(void) strsep(&database, "/");
 	return snprintf(to->database, sizeof(to->database), "%s", database != NULL ? database : "") < (int) sizeof(to->database) &&
-		mg_key_parse(strchr(text, ':') + 1, to->secret) &&
+		parse_secret(strchr(text, ':') + 1, to) &&
 		mg_address_list(at, to->addresses, sizeof(to->addresses), &wrong, &len) == NULL &&
 		strcmp(at, to->addresses) == 0;	/* else it was truncated, and a port was added */
 }

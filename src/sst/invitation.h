@@ -19,6 +19,10 @@
  * StoredKey and ServerKey, is not sufficient to compute a proof.  It is sufficient to compute a
  * seal, and to recover ClientKey from a proof, so it is stored encrypted (pg/admin/invitation.c).
  *
+ * Format 3 ("mgrepl3:") has the same protocol and stored verifier.  It tells mgreplctl join to require
+ * TLS with channel binding (cli/tls.h).  S is followed by the first 4 bytes of SHA256(S), which
+ * detect typing errors.  mgrepl.invite() derives it from a token of format 2.
+ *
  * Format 1 ("mgrepl1:") is issued by version 1.1 of the SQL objects, and is still accepted:
  *
  *	id			= SHA256("invitation" || S)
@@ -38,7 +42,8 @@
 #define MG_TRANSFER_PASSFILE	"mgrepl.pgpass"
 
 #define MG_TOKEN_PREFIX			"mgrepl"	/* followed by the format number and a colon */
-#define MG_TOKEN_FORMAT			2	/* of new tokens */
+#define MG_TOKEN_FORMAT			2	/* of new verifiers */
+#define MG_TOKEN_FORMAT_TLS		3
 #define MG_ADDRESSES_BYTES_MAX	(MG_MEMBERS_MAX * (MG_ADDRESS_BYTES_MAX + 1))
 #define MG_TOKEN_BYTES_MAX		(MG_ADDRESSES_BYTES_MAX + 128)
 

@@ -101,7 +101,7 @@ sub create_cluster
 		start(qw(mgreplctl init --node-name=a --database=shop --network=127.0.0.1/32),
 			'--invite=b,c', $own->('a'), qw(-- -N -A trust -E UTF8 --locale=C --wal-segsize=1)),
 		0, qr/SYNCED/, 'init');
-	my @tokens = $out =~ /(mgrepl2:\S+)/g;
+	my @tokens = $out =~ /(mgrepl\d:\S+)/g;
 	sql('a', 'shop', 'CREATE DATABASE crm', 'CREATE ROLE app LOGIN');
 	ends(start('mgreplctl', 'join', shift @tokens, $own->($_), '--', '--no-sync'),
 		0, qr/SYNCED/, "join $_") for qw(b c);

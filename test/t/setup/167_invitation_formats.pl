@@ -55,7 +55,7 @@ $c->sql(2, 'ALTER EXTENSION mgrepl UPDATE');
 is(redeem(2, $new{replaced}, 'replaced'), 'admitted', 'any updated member accepts them');
 like(redeem(1, $new{quoted} =~ s/^mgrepl2/mgrepl1/r, 'quoted'), qr/invitation token is not valid/,
 	'the format of a token cannot be downgraded');
-like(redeem(1, $new{quoted} =~ s/^mgrepl2/mgrepl3/r, 'quoted'), qr/does not contain a valid token/,
+like(redeem(1, $new{quoted} =~ s/^mgrepl2/mgrepl4/r, 'quoted'), qr/does not contain a valid token/,
 	'an unknown format is rejected');
 is(redeem(1, "\xEF\xBB\xBF \"" . ucfirst($new{quoted}) . "\"\r\n", 'quoted'), 'admitted',
 	'quotes, white space and the case of the prefix are ignored');

@@ -99,7 +99,8 @@ sql('a', 'DROP DATABASE crm');
 my $r = ends(run_on('a', @init), 0, qr/database "shop" is replicated/, 'init converts the server');
 my ($join_b, $join_c) = map { [split] } $r->{out} =~ /^  (mgreplctl join \S+)$/mg;
 ok($join_c, '... and prints a command for each node') or BAIL_OUT('no join commands');
-is(() = slurp_file("$dir/a/pg_hba.conf") =~ /\+mgrepl_transfer/g, 1, '... with one pg_hba.conf line');
+is(join(' ', slurp_file("$dir/a/pg_hba.conf") =~ /^(\w+) .*\+mgrepl_transfer/mg),
+	'hostssl hostnossl', '... with no repeated pg_hba.conf line');
 ends(run_on('a', @init, '--database=postgres'), 5, qr/already belongs to a cluster/,
 	'init refuses a member');
 

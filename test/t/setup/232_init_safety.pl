@@ -90,7 +90,8 @@ unlink "$dir/a/standby.signal";
 # ---- pg_hba.conf ----
 my $hba = "$dir/a/pg_hba.conf";
 
-# Each attempt but the last ends at the restart, after it has edited the file.
+# Each attempt but the last ends at the restart, after it has edited the file.  The connection
+# string does not require TLS, so only the file decides.
 for my $case (
 	[ host => "# hostssl all all all md5\nhostnossl all all 10.0.0.0/8 md5 # not reject\n" ],
 	[ hostssl => "  hostssl all all all scram-sha-256\n" ],
@@ -99,7 +100,8 @@ for my $case (
 	my ($type, $policy) = @$case;
 	unlink $hba;
 	append_to_file($hba, "local all all trust\n$policy");
-	init('a', '--database=shop', '--set=work_mem=plenty');
+	init('a', '--database=shop', '--set=work_mem=plenty',
+		'--set=mgrepl.sst_conninfo=user=mgrepl_transfer');
 	like(slurp_file($hba), qr/\A$type all,replication \+mgrepl_transfer /,
 		"a $type line for " . $policy =~ s/\s+/ /gr);
 }

@@ -43,7 +43,7 @@ sub succeeds
 }
 
 sub on_first { my ($command, @args) = @_; return ctl(1, $command, '-d', $c->node(1)->connstr('main'), @args); }
-sub invitation { my ($i) = @_; return [ 'join', succeeds(on_first('invite', "n$i")) =~ /(mgrepl2:\S+)/ ]; }
+sub invitation { my ($i) = @_; return [ 'join', succeeds(on_first('invite', "n$i")) =~ /(mgrepl\d:\S+)/ ]; }
 
 # Without an invitation, the transfer role has only the privileges that release 1.3 gave it.
 succeeds(create($c->add_place, ['init'], qw(--node-name=n1 --database=main --invite=),
