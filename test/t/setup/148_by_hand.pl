@@ -65,7 +65,7 @@ sub server
 	$node->safe_psql('postgres', 'CREATE DATABASE shop');
 	$node->stop;
 	$node->append_conf('postgresql.conf', $own);
-	system_or_bail('cp', '-p', $node{a}->data_dir . '/mgrepl.pgpass', $node->data_dir);
+	system_or_bail('cp', '-p', $node{a}->data_dir . "/$_", $node->data_dir) for qw(mgrepl.pgpass server.crt server.key);
 	my $file = $node->data_dir . '/pg_hba.conf';
 	my $rest = slurp_file($file);
 	unlink $file;
@@ -98,7 +98,7 @@ sub joins
 	my ($name, $token) = @_;
 	my $r;
 	MgCluster::wait_for("$name to join", sub {
-		$r = typed($name, $come =~ s/mgrepl2:\.\.\./$token/r =~ s/CREATE EXTENSION/$& IF NOT EXISTS/r);
+		$r = typed($name, $come =~ s/mgrepl\d:\.\.\./$token/r =~ s/CREATE EXTENSION/$& IF NOT EXISTS/r);
 		return $r->{ok} || $r->{err} !~ /no member of a primary component answered/;
 	});
 	return $r;
@@ -132,7 +132,7 @@ sub comes_in
 
 comes_in('b', 2, 'a');
 
-# From now on the servers give their data by encrypted connections only, and prove who they are.
+# From now on, new servers also verify the donor's certificate.
 {
 	my @san = map { 'IP:' . $net->host($_) } 1 .. 4;
 	system_or_bail('openssl', 'req', '-x509', '-newkey', 'rsa:2048', '-nodes', '-days', 2, '-subj', '/CN=shop', '-addext', 'subjectAltName=' . join(',', @san),
@@ -149,7 +149,7 @@ comes_in('b', 2, 'a');
 		$server->reload;
 	}
 	$hba =~ s/^host (?=all,replication)/hostssl /m;
-	$conf =~ s/user=mgrepl_transfer/user=mgrepl_transfer sslmode=verify-full sslrootcert=$dir\/server.crt/;
+	$conf =~ s/user=mgrepl_transfer[^']*\K/ sslmode=verify-full sslrootcert=$dir\/server.crt/;
 	$conf .= $tls;
 	becomes('b', 'SHOW ssl', 'on', 'the servers have a certificate');
 }
@@ -165,7 +165,7 @@ for my $name (qw(a b c))
 
 # ---- who was not invited ----
 server('d', 4);
-my $r = typed('d', $come =~ s/mgrepl2:\.\.\./'gcomm:\/\/' . $net->host(1) . ':5701'/er);
+my $r = typed('d', $come =~ s/mgrepl\d:\.\.\./'gcomm:\/\/' . $net->host(1) . ':5701'/er);
 like($r->{err}, qr/does not know the key of any other node.*mgrepl\.invite\('d'\)/s, 'one that was not invited is told what is missing');
 $r = joins('d', $token{c});
 like($r->{err}, qr/invitation token is not valid/, 'a token that was used lets nobody in');
