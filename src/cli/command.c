@@ -102,9 +102,11 @@ print_help(const cli_command *command)
 	putchar('\n');
 	for (int i = 0; i < n_options; i++)
 	{
-		int			column = options[i]->letter != 0 ? printf("  -%c,", options[i]->letter) :
-			printf("     ");
+		int			column;
 
+		if (options[i]->help == NULL)
+			continue;
+		column = options[i]->letter != 0 ? printf("  -%c,", options[i]->letter) : printf("     ");
 		print_wrapped(options[i]->help, column + printf(" --%s", options[i]->name), HELP_COLUMN);
 	}
 	fputs(cli_exit_help, stdout);
@@ -158,13 +160,15 @@ cli_usage(void)
 static bool
 check_arguments(const cli_command *command, int n, char **args)
 {
+	int			allowed = command->takes_node ? 1 : 0;
+
 	if (command->argument != NULL && n != 1)
 		cli_error("%s needs %s", command->name, command->argument);
 	else if (n > 0 && command->passes_to != NULL && strcmp(args[-1], "--") != 0)
 		cli_error("%s: unexpected argument \"%s\"; put options for %s after --",
 				  command->name, args[0], command->passes_to);
-	else if (n > 0 && !command->passes_to && !command->argument && !command->any_arguments)
-		cli_error("%s: unexpected argument \"%s\"", command->name, args[0]);
+	else if (n > allowed && !command->passes_to && !command->argument && !command->any_arguments)
+		cli_error("%s: unexpected argument \"%s\"", command->name, args[allowed]);
 	else
 		return true;
 	return false;

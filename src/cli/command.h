@@ -11,7 +11,7 @@ typedef struct cli_option
 {
 	const char *name;			/* "json", "target=DIR" or "watch[=S]" */
 	char		letter;			/* 0: no short form */
-	const char *help;			/* wrapped when it is printed */
+	const char *help;			/* NULL: an unlisted abbreviation that a release accepted */
 	bool	   *flag;
 	const char **text;
 	int		   *number;			/* requires max */
@@ -30,8 +30,9 @@ typedef struct cli_command
 	const cli_option *options;
 	cli_scope	scope;
 
-	/* Without one of these three, the command accepts only options. */
+	/* Without one of these four, the command accepts only options. */
 	const char *argument;		/* requires exactly one; completes "COMMAND needs ..." */
+	bool		takes_node;		/* accepts at most one, the name of a node */
 	bool		any_arguments;
 	const char *passes_to;		/* the program that receives the arguments after "--" */
 

@@ -7,6 +7,7 @@
 #include <stdarg.h>
 #include <stdlib.h>
 #include <string.h>
+#include <unistd.h>
 
 #include "host/os/redact.h"
 #include "sst/donor.h"
@@ -334,6 +335,9 @@ cli_connect(const cli_target *target)
 		say_libpq("", PQerrorMessage(conn));
 		if (PQconnectionNeedsPassword(conn))
 			cli_hint("Put the password in a password file (~/.pgpass or PGPASSFILE), or in PGPASSWORD.");
+		if (geteuid() == 0 && strstr(PQerrorMessage(conn), "\"root\"") != NULL)
+			cli_hint("Specify a role with --username, or run the command as the server's user: "
+					 "runuser -u postgres -- mgreplctl ...");
 		snprintf(refused, sizeof(refused), "database \"%s\"", PQdb(conn) != NULL ? PQdb(conn) : "");
 		if (by_setting && strstr(PQerrorMessage(conn), refused) != NULL)
 			cli_hint("mgrepl.database names that database on the server, and this command needs access to it. If the setting is wrong, correct it and restart the server.");

@@ -355,8 +355,6 @@ cli_server_restart(cli_server *server, PGconn *conn)
 	bool		sent = pid > 0 &&
 		sigqueue(pid, SIGINT, (union sigval) {.sival_int = MG_RESTART_SIGNAL_VALUE}) == 0;
 
-	cli_say("restarting the server");
-
 	/* The postmaster withdraws "ready" before it ends the sessions. */
 	while (sent && kill(pid, 0) == 0 && mg_clock_monotonic_us() < end && mg_wait(-1, 0, POLL_MS))
 		if (!PQconsumeInput(conn) && cli_server_is_ready(server))

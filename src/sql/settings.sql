@@ -30,3 +30,10 @@ COMMENT ON FUNCTION mgrepl.check_configuration() IS
 'raises an error if this server would not start with its present configuration files, or would start without mgrepl';
 REVOKE ALL ON FUNCTION mgrepl.check_configuration() FROM PUBLIC;
 GRANT EXECUTE ON FUNCTION mgrepl.check_configuration() TO mgrepl_admin;
+
+CREATE FUNCTION mgrepl.restart_server() RETURNS void
+LANGUAGE C VOLATILE PARALLEL UNSAFE
+AS 'MODULE_PATHNAME', 'mgrepl_restart_server';
+COMMENT ON FUNCTION mgrepl.restart_server() IS
+'internal: restarts this drained server in place, for mgreplctl restart';
+REVOKE ALL ON FUNCTION mgrepl.restart_server() FROM PUBLIC;

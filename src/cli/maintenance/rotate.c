@@ -2,30 +2,34 @@
  * cli/maintenance/rotate.c - replaces secrets.  They stay in the server; see sql/rotate.sql.
  */
 #include "cli/command.h"
+#include "cli/maintenance/turn.h"
 
 static bool force;
+static int	wait_s = CLI_TURN_WAIT_S;
 
 /* Run each statement in its own transaction.  The last one confirms the result of the others. */
 static int
 rotate(cli_target *target, const char *const *steps, const char *done)
 {
-	PGconn	   *conn = cli_connect(target);
+	PGconn	   *conn;
 	char		value[CLI_TEXT_MAX];
-	int			code = CLI_DONE;
+	int			code = cli_member_connect(target, NULL, &conn);
 
-	if (conn == NULL)
-		return CLI_NO_SERVER;
-	if (!cli_execute(conn, "SET search_path = pg_catalog") ||
-		!cli_no_problem(cli_query(conn, "SELECT 'this command requires a superuser and version 1.4"
+	if (code != CLI_DONE)
+		return code;
+	if (!cli_no_problem(cli_query(conn, "SELECT 'this command requires a superuser and version 1.4"
 								  " of the extension', 'Use --username, or ALTER EXTENSION mgrepl"
 								  " UPDATE.' WHERE current_setting('is_superuser') = 'off'"
-								  " OR to_regproc('mgrepl.await_fact') IS NULL", 0, NULL)))
+								  " OR to_regproc('mgrepl.await_fact') IS NULL", 0, NULL)) ||
+		!cli_take_turn(conn, wait_s))
 		code = CLI_REFUSED;
 	for (; code == CLI_DONE && *steps != NULL; steps++)
 		if (!cli_value(conn, *steps, steps[1] == NULL ? value : NULL, value, sizeof(value)))
 			code = CLI_FAILED;
 	if (code == CLI_DONE)
-		cli_say("%s", done);
+		cli_say("node \"%s\" %s", cli_member_name(conn), done);
+	if (code != CLI_REFUSED && !cli_end_turn(conn))
+		code = CLI_FAILED;
 	PQfinish(conn);
 	return code;
 }
@@ -41,7 +45,7 @@ run_rotate_key(cli_target *target, const char *const *args)
 		"SELECT mgrepl.await_fact('keys of ' || current_setting('mgrepl.node_name'), $1)", NULL
 	};
 
-	return rotate(target, steps, "the node has a new key, and all data members refuse the old one");
+	return rotate(target, steps, "has a new key, and all data members refuse the old one");
 }
 
 static int
@@ -51,22 +55,26 @@ run_rotate_password(cli_target *target, const char *const *args)
 		"SELECT mgrepl.rotate_password()", "SELECT mgrepl.await_fact('transfer password', $1)", NULL
 	};
 
-	return rotate(target, steps, "all data members have the new transfer password");
+	return rotate(target, steps, "and all other data members have the new transfer password");
 }
 
 const cli_command cli_rotate_key_command = {
 	"rotate-key", "replaces the key of a running node",
-	"[--force] [CONNECTION]",
+	"[--force] [--wait=S] [CONNECTION]",
 	"Connect to the node as a superuser. It keeps serving. After an interruption, run it again.",
 	.options = CLI_OPTIONS(
 		{"force", 0, "continue despite arbitrators and absent nodes",.flag = &force},
+		{"wait=S", 0, CLI_TURN_WAIT_HELP,.number = &wait_s,.max = 86400},
 		{.include = cli_connection_options}),
 	.scope = CLI_MAIN_ONLY,.run = run_rotate_key
 };
 
 const cli_command cli_rotate_password_command = {
 	"rotate-password", "replaces the transfer password on all nodes",
-	"[CONNECTION]",
+	"[--wait=S] [CONNECTION]",
 	"Run it as a superuser on any member. Absent nodes receive the password when they return.",
-	.options = cli_connection_options,.scope = CLI_MAIN_ONLY,.run = run_rotate_password
+	.options = CLI_OPTIONS(
+		{"wait=S", 0, CLI_TURN_WAIT_HELP,.number = &wait_s,.max = 86400},
+		{.include = cli_connection_options}),
+	.scope = CLI_MAIN_ONLY,.run = run_rotate_password
 };

@@ -364,6 +364,17 @@ check_database(PGconn *conn, const char *oid)
 	return cli_no_problem(cli_query(conn, losses_sql, 0, NULL));
 }
 
+/* To compute this setting, the new server loads the libraries without starting. */
+static bool
+check_libraries(void)
+{
+	if (run(&state.to, ARGS("postgres", "-C", "shared_memory_size", "-D", "new",
+							"--max_worker_processes=32")))
+		return true;
+	cli_hint("Install mgrepl and the other preloaded libraries for PostgreSQL %d.", state.to.major);
+	return false;
+}
+
 /* Without its database, the provider opens no port and no file. */
 static bool
 run_self_test(void)
@@ -551,6 +562,8 @@ rewrite_debian_file(const char *path)
 
 	if (good &&
 		replace(text, debian_directory(&state.from, below), debian_directory(&state.to, below)) +
+		replace(text, format_text("\ncluster_name = '%d/%s'", state.from.major, name),
+				format_text("\ncluster_name = '%d/%s'", state.to.major, name)) +
 		replace(text, format_text("/%d-%s.pid", state.from.major, name),
 				format_text("/%d-%s.pid", state.to.major, name)) > 0)
 		good = write_file(path, text);
@@ -606,7 +619,8 @@ check(PGconn *conn)
 				  state.from.bindir, CLI_PATH_MAX) &&
 		(!cli_server_is_debian(&server) || check_debian()) &&
 		succeeded(mkdir(WORK_DIR, 0700) == 0, "create", WORK_DIR) && enter(CHECKING) &&
-		follow_peer(conn) && create_new(conn) && run_self_test() && rehearse(conn);
+		follow_peer(conn) && create_new(conn) && check_libraries() && run_self_test() &&
+		rehearse(conn);
 }
 
 static bool
@@ -730,8 +744,8 @@ finish(const cli_target *target)
 	PQfinish(conn);
 	cli_interrupted = 0;
 	if (good)
-		cli_say("the node runs PostgreSQL %d; it needs a new full backup and new standbys",
-				state.to.major);
+		cli_say("node \"%s\" runs PostgreSQL %d; it needs a new full backup and new standbys",
+				name, state.to.major);
 	else if (stop_servers())
 		cli_hint("The upgrade is not complete. Correct the cause, and run this command again.");
 	return good ? CLI_DONE : CLI_FAILED;
@@ -759,12 +773,12 @@ begin(const cli_target *target)
 		return CLI_NO_SERVER;
 	state.from.major = PQserverVersion(conn) / 10000;
 	if (state.from.major == state.to.major)
-		cli_say("the node runs PostgreSQL %d already", state.to.major);
+		cli_say("node \"%s\" runs PostgreSQL %d already", cli_member_name(conn), state.to.major);
 	else if (!check(conn) ||
-			 (!check_only && (!create_new(conn) || !cli_take_turn(conn, server.timeout_s))))
+			 (!check_only && (!create_new(conn) || !cli_take_turn_to_stop(conn, server.timeout_s))))
 		code = CLI_REFUSED;
 	else if (check_only)
-		cli_say("the node can be upgraded");
+		cli_say("node \"%s\" can be upgraded", cli_member_name(conn));
 	else
 		code = stop_and_link(conn) ? finish(target) : CLI_FAILED;
 	PQfinish(conn);

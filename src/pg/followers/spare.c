@@ -173,7 +173,10 @@ plan_move(const MgHome *home, const List *local, bool force)
 					(errcode(force ? ERRCODE_WARNING : ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),
 					 errmsg("cannot move replication slot \"%s\": %s", slot, obstacle),
 					 force ? errhint("Its consumer needs a new slot and a new copy of the data.") :
-					 errhint("\"mgreplctl slot move --force\" abandons such slots.")));
+					 errhint("If its node still runs, create the spare slot \"%s%s\" if it is "
+							 "missing, let the consumer catch up, and try again. Otherwise, "
+							 "\"mgreplctl slot move --force\" abandons such slots.",
+							 MG_SPARE_SLOT_PREFIX, slot)));
 	}
 	return slots;
 }

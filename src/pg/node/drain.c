@@ -7,11 +7,13 @@
 #include "postgres.h"
 
 #include <poll.h>
+#include <signal.h>
 #include <sys/socket.h>
 #include <unistd.h>
 
 #include "access/xact.h"
 #include "catalog/pg_authid.h"
+#include "fmgr.h"
 #include "miscadmin.h"
 #include "postmaster/postmaster.h"
 #include "storage/proc.h"
@@ -21,6 +23,7 @@
 #include "utils/timestamp.h"
 
 #include "host/os/clock.h"
+#include "host/os/program.h"
 #include "pg/node/drain.h"
 #include "pg/util/compat.h"
 #include "pg/util/own_server.h"
@@ -28,6 +31,8 @@
 #define PROBE_MS		1000	/* between two test connections */
 #define SILENT_MS		2000
 #define WANTED_MS		120000	/* longer than the interval of a load balancer's checks */
+
+PG_FUNCTION_INFO_V1(mgrepl_restart_server);
 
 enum
 {
@@ -120,6 +125,25 @@ mgrepl_drain_before_statement(void)
 				(errcode(ERRCODE_ADMIN_SHUTDOWN),
 				 errmsg("terminating connection because this node is drained"),
 				 errhint("Connect to another node and repeat the command.")));
+}
+
+/*
+ * pg/sst/restart.c handles the signal.  A server without the preloaded library would only stop, but
+ * such a server is never drained.
+ */
+Datum
+mgrepl_restart_server(PG_FUNCTION_ARGS)
+{
+	if (!mgrepl_is_drained())
+		ereport(ERROR,
+				(errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),
+				 errmsg("cannot restart a node that is not drained"),
+				 errhint("Use mgreplctl restart.")));
+	if (sigqueue(PostmasterPid, SIGINT, (union sigval) {.sival_int = MG_RESTART_SIGNAL_VALUE}) != 0)
+		ereport(ERROR,
+				(errcode(ERRCODE_SYSTEM_ERROR),
+				 errmsg("could not send a signal to the postmaster: %m")));
+	PG_RETURN_VOID();
 }
 
 /* Has the server closed the connection?  It does so silently when a client sends nothing. */

@@ -71,7 +71,7 @@ for my $name (map { ("shop $_", "crm $_") } 5000, 5001, '5001 again')
 my $before = sql('a', 'shop', 'SELECT now()');
 ends($_, 0, qr/SYNCED/, 'restart') for map { start('mgreplctl', 'restart', '-D', place($_)) } @nodes;
 is(everywhere('shop', "SELECT pg_postmaster_start_time() > '$before'"), 't t t', 'all have restarted');
-ends($_, 0, qr/the node runs PostgreSQL/, 'upgrade') for map { start(upgrade($_)) } @nodes;
+ends($_, 0, qr/node "\w+" runs PostgreSQL/, 'upgrade') for map { start(upgrade($_)) } @nodes;
 my $major = MgMajor::major_of($MgMajor::new_bindir);
 like(everywhere('shop', 'SHOW server_version_num'), qr/^(?:$major\d+ ?){3}$/, "all run $major");
 

@@ -97,7 +97,7 @@ symlink place('wal'), place('a/pg_wal');
 ends(interrupted('a', 'KILL', '* cp *'), 137, qr/^/, 'killed while files are replaced');
 cannot_start($MgMajor::new_bindir);
 sql('b', 'crm', 'INSERT INTO t (v) VALUES (1)');
-ends(start(upgrade('a')), 0, qr/the node runs PostgreSQL $new;/, 'resumed');
+ends(start(upgrade('a')), 0, qr/node "\w+" runs PostgreSQL $new;/, 'resumed');
 is(sql('a', 'shop', @kept, 'SHOW work_mem'), "$kept\n7MB", 'local changes, OIDs, tokens and settings are kept');
 like(join(' ', glob place('{space/*,a/*upgrade*}')), qr{^\S+/PG_${new}_\d+$}, 'no old files remain');
 ok(-l place('a/pg_wal'), 'the WAL stays in its place');
@@ -127,6 +127,7 @@ ends(interrupted('c', 'KILL', '* sync *'), 137, qr/moving the configuration/, 'k
 ends(start(qw(mgreplctl upgrade), "--new-bindir=/usr/lib/postgresql/$new/bin"), 0, qr/the node runs/, 'resumed');
 ends(start(qw(pg_lsclusters -h)), 0, qr/\A$new +main +\d+ online.*\z/, 'pg_lsclusters shows one cluster');
 ok(-e place("$new-main.pid"), '... with the PID file that systemd expects');
+like(slurp_file(place("etc/$new/main/postgresql.conf")), qr{^cluster_name = '$new/main'}m, '... and its new name');
 
 # ---- the result ----
 is(everywhere('shop', $version), "$new|off $new|off $new|off", 'all nodes serve');

@@ -1,0 +1,144 @@
+/*
+ * cli/maintenance/rebuild.c - replaces the data of a node by a state transfer.
+ *
+ * A member is drained in its turn and leaves first.  Any other node may have the only copy of some
+ * transactions, so it is rebuilt only with --force.
+ */
+#include <stdlib.h>
+
+#include "cli/command.h"
+#include "cli/maintenance/drain.h"
+
+#define TRANSFER_POLL_MS	500
+
+static int	drain_timeout_s = CLI_DRAIN_TIMEOUT_S;
+static cli_server server = {.timeout_s = 3600};
+static bool force;
+static const char *cluster = "";
+
+static const char unable_sql[] =
+"SELECT 'rebuild requires a superuser', 'Use --username.'"
+" WHERE current_setting('is_superuser') = 'off'"
+" UNION ALL SELECT format('mgrepl.sst_method of node \"%s\" cannot replace data', " CLI_SELF "),"
+" 'Set it to basebackup.' WHERE current_setting('mgrepl.sst_method') IN ('dump', 'none')";
+
+static const char inactive_sql[] =
+"SELECT format('node \"%s\" is not an active member: %s', " CLI_SELF ", value),"
+" 'It may have transactions that the cluster lacks. To discard them, use --force.'"
+" FROM mgrepl.status WHERE name = 'node_state_reason'";
+
+static const char no_donor_sql[] =
+"SELECT format('node \"%s\" has no donor: %s', " CLI_SELF ","
+"  coalesce(min(error), 'no other data member responds')),"
+" coalesce(min(hint), 'Start another node.')"
+" FROM mgrepl.check_donors() HAVING count(*) = count(error)";
+
+static const char transfer_sql[] =
+"SELECT bytes_done, bytes_total, error FROM mgrepl.transfer_progress WHERE role = 'joiner'"
+" AND started_at >= (SELECT backend_start FROM pg_stat_get_activity(pg_backend_pid()))";
+
+/* Takes the node out of the cluster, and notes the addresses of the other members. */
+static int
+leave_in_turn(PGconn *conn, char address[CLI_TEXT_MAX])
+{
+	if (!cli_no_problem(cli_query(conn, no_donor_sql, 0, NULL)) ||
+		!cli_take_turn_to_stop(conn, server.timeout_s))
+		return CLI_REFUSED;
+	return cli_drain_node(conn, drain_timeout_s) &&
+		cli_value(conn, "SELECT concat(string_agg(address, ','))"
+				  " FROM mgrepl.members WHERE NOT is_self", NULL, address, CLI_TEXT_MAX) &&
+		cli_execute(conn, "SELECT mgrepl.leave()") ? CLI_DONE : CLI_FAILED;
+}
+
+static void
+ignore_notice(void *arg, const char *message)
+{
+}
+
+/* Shows the transfer until the server restarts, which ends the session.  Progress extends it. */
+static bool
+await_transfer(PGconn *conn)
+{
+	int64_t		moved_ms = CLI_NOW_MS();
+	cli_progress progress;
+	bool		good = true;
+
+	cli_progress_step(&progress, "state transfer", NULL);
+	while (good && PQstatus(conn) == CONNECTION_OK && (good = cli_pause(TRANSFER_POLL_MS)))
+	{
+		PGresult   *row = PQexec(conn, transfer_sql);
+		uint64_t	before = progress.done;
+		const char *error = PQntuples(row) > 0 ? PQgetvalue(row, 0, 2) : "";
+
+		if (PQntuples(row) > 0)
+			cli_progress_show(&progress, strtoull(PQgetvalue(row, 0, 0), NULL, 10),
+							  strtoull(PQgetvalue(row, 0, 1), NULL, 10));
+		if (progress.done > before)
+			moved_ms = CLI_NOW_MS();
+		if (CLI_NOW_MS() - moved_ms > server.timeout_s * INT64_C(1000))
+			error = "the transfer makes no progress";
+		good = error[0] == '\0';
+		if (!good)
+			cli_error("could not rebuild node \"%s\": %s", cli_member_name(conn), error);
+		PQclear(row);
+	}
+	return good;
+}
+
+/* Replaces *conn by a session on the rebuilt node. */
+static int
+rebuild(PGconn **conn)
+{
+	char		address[CLI_TEXT_MAX] = "";
+	char		nothing[1];
+	bool		is_active;
+	int			code;
+
+	/* The server's notices advise the steps that follow here. */
+	(void) PQsetNoticeProcessor(*conn, ignore_notice, NULL);
+	if (!cli_no_problem(cli_query(*conn, unable_sql, 0, NULL)) ||
+		!cli_member_is_active(*conn, &is_active) ||
+		(!is_active && !force && !cli_no_problem(cli_query(*conn, inactive_sql, 0, NULL))))
+		return CLI_REFUSED;
+	code = is_active ? leave_in_turn(*conn, address) : CLI_DONE;
+	if (code != CLI_DONE)
+		return code;
+	cli_say("rebuilding node \"%s\"", cli_member_name(*conn));
+	if (cli_value(*conn, "SELECT mgrepl.rebuild('gcomm://' || nullif($1, ''))",
+				  is_active ? address : cluster, nothing, sizeof(nothing)) &&
+		await_transfer(*conn) && cli_member_reconnect(conn, server.timeout_s) &&
+		cli_server_wait_synced(&server, *conn, cli_member_name(*conn)) && cli_undrain_node(*conn))
+		return CLI_DONE;
+	cli_hint("See mgreplctl status on node \"%s\". If it becomes SYNCED, run mgreplctl undrain. "
+			 "Otherwise repeat this command with --force and --cluster.", cli_member_name(*conn));
+	return CLI_FAILED;
+}
+
+static int
+run_rebuild(cli_target *target, const char *const *args)
+{
+	PGconn	   *conn;
+	int			code = cli_member_connect(target, args[0], &conn);
+
+	cli_catch_signals();
+	if (code == CLI_DONE)
+		code = rebuild(&conn);
+	PQfinish(conn);
+	return code;
+}
+
+const cli_command cli_rebuild_command = {
+	"rebuild", "replaces all data of a node by a copy from another", "[OPTIONS] [CONNECTION] NODE",
+	"Drains the node in its turn, replaces all its databases by a state transfer, waits until it "
+	"is SYNCED, and undrains it.",
+	.options = CLI_OPTIONS(
+		{"force", 0, "also rebuild a node that is outside the cluster, and discard transactions "
+			"that only it has",.flag = &force},
+		{"cluster=HOST:PORT,...", 0, "replication addresses of members, for a node that is outside "
+			"the cluster (default: those that it knows)",.text = &cluster},
+		{"drain-timeout=S", 0, CLI_DRAIN_TIMEOUT_HELP,.number = &drain_timeout_s,.max = 86400},
+		{"timeout=S", 0, "limit of each other wait without progress (default: 3600)",
+			.number = &server.timeout_s,.min = 1,.max = 86400},
+		{.include = cli_connection_options}),
+	.scope = CLI_MAIN_ONLY,.argument = "the name of a node",.run = run_rebuild
+};

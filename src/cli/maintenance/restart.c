@@ -1,0 +1,278 @@
+/*
+ * cli/maintenance/restart.c - restarts the server on this machine, a named node, or all nodes.
+ *
+ * The postmaster re-executes itself on a signal.  For a named node, a backend sends that signal.
+ * Only the local form can start a server that is stopped or has not loaded mgrepl.
+ */
+#include <fcntl.h>
+#include <stdlib.h>
+#include <sys/file.h>
+#include <unistd.h>
+
+#include "cli/command.h"
+#include "cli/maintenance/drain.h"
+
+static int	drain_timeout_s = CLI_DRAIN_TIMEOUT_S;
+static const char *pgdata;
+static bool all;
+static cli_server server = {.timeout_s = 3600};
+
+static const char unable_sql[] =
+"SELECT 'a restart by name requires a superuser and version 1.5 of the extension',"
+" 'Use --username, or run mgreplctl restart without a name on the node''s machine.'"
+" WHERE current_setting('is_superuser') = 'off' OR to_regproc('mgrepl.restart_server') IS NULL";
+
+/* An interrupted restart blocks the others.  With the leader last, the leadership moves once. */
+static const char order_sql[] =
+"SELECT name, m.id IS NOT NULL FROM mgrepl.member_health h LEFT JOIN mgrepl.members m USING (name)"
+" WHERE h.role = 'data' ORDER BY name NOT IN (SELECT node FROM " CLI_CLAIMS "), is_leader, name";
+
+/* Returns true if the server would start with mgrepl.  Otherwise it reports why not. */
+static bool
+check_configuration(PGconn *conn)
+{
+	/* pg_file_settings also reports a valid value that needs a restart as an error. */
+	const char *errors = "SELECT format('the server would not start: %s, line %s: %s', f, n, e),"
+		" 'Correct the file. Nothing was changed.' FROM (SELECT sourcefile, sourceline, error"
+		" FROM pg_file_settings f WHERE NOT EXISTS (SELECT FROM pg_settings s"
+		" WHERE s.name = lower(f.name) AND pending_restart) AND sourcefile IS NOT NULL"
+		" UNION ALL SELECT 'pg_hba.conf', line_number, error FROM pg_hba_file_rules) x (f, n, e)"
+		" WHERE e IS NOT NULL";
+
+	/* This works with release 1.4 too, which lacks the function for the complete check. */
+	const char *library = "SELECT 'the server would start without mgrepl in ' || s.name,"
+		" 'Add mgrepl to that list. Nothing was changed.' FROM pg_settings s"
+		" WHERE s.name = 'shared_preload_libraries' AND NOT EXISTS (SELECT FROM regexp_matches("
+		" CASE WHEN s.source = 'command line' THEN s.setting ELSE (SELECT f.setting"
+		" FROM pg_file_settings f WHERE lower(f.name) = s.name ORDER BY seqno DESC LIMIT 1) END,"
+		" '\"[^\"]*\"|[^,[:space:]]+', 'g') m WHERE btrim(m[1], '\"') ~ '(^|/)mgrepl([.]so)?$')";
+	const char *complete = "SELECT 'SELECT mgrepl.check_configuration()'"
+		" WHERE has_function_privilege(to_regprocedure('mgrepl.check_configuration()'), 'EXECUTE')";
+
+	return cli_execute(conn, "TABLE pg_file_settings") &&	/* sets pending_restart */
+		cli_no_problem(cli_query(conn, errors, 0, NULL)) &&
+		cli_no_problem(cli_query(conn, library, 0, NULL)) &&
+		cli_execute_rows(conn, cli_query(conn, complete, 0, NULL));
+}
+
+static int
+prepare_stop(PGconn *conn)
+{
+	if (!cli_take_turn_to_stop(conn, server.timeout_s))
+		return CLI_REFUSED;
+	if (!cli_drain_node(conn, drain_timeout_s) || !cli_execute(conn, "CHECKPOINT"))
+		return CLI_FAILED;
+	cli_say("restarting node \"%s\"", cli_member_name(conn));
+	return CLI_DONE;
+}
+
+/* ---- the server on this machine ---- */
+
+static int
+restart_in_turn(PGconn *conn)
+{
+	char		is_loaded[2];
+	int			code;
+
+	if (conn == NULL)
+		return CLI_NO_SERVER;
+	if (!check_configuration(conn) ||
+		!cli_value(conn, "SELECT count(*) FROM pg_settings WHERE name = 'mgrepl.database'", NULL,
+				   is_loaded, sizeof(is_loaded)))
+		return CLI_REFUSED;
+
+	/* Without the library, a server has no vote and no clients, and cannot restart in place. */
+	if (is_loaded[0] == '0')
+		return cli_server_stop(&server) && cli_server_start(&server) ? CLI_DONE : CLI_FAILED;
+	code = prepare_stop(conn);
+	return code != CLI_DONE || cli_server_restart(&server, conn) ? code : CLI_FAILED;
+}
+
+static int
+restart_local(const cli_target *target)
+{
+	char		path[CLI_PATH_MAX];
+	int			code;
+	int			lock;
+
+	if (!cli_server_locate(&server, pgdata))
+		return CLI_USAGE;
+	lock = open(cli_server_path(&server, "PG_VERSION", path), O_RDWR | O_CLOEXEC);
+	if (lock < 0 || flock(lock, LOCK_EX | LOCK_NB) != 0)
+	{
+		cli_error("could not lock \"%s\": %m", path);
+		cli_hint("Run one restart at a time, as the owner of the data directory.");
+		return CLI_REFUSED;
+	}
+	cli_catch_signals();
+	if (cli_server_is_running(&server))
+	{
+		PGconn	   *conn = cli_node_connect(&server, target);
+
+		code = restart_in_turn(conn);
+		PQfinish(conn);
+	}
+	else
+	{
+		server.was_stopped = access(cli_server_path(&server, "postmaster.opts", path), F_OK) == 0;
+		code = cli_server_start(&server) ? CLI_DONE : CLI_FAILED;
+	}
+	return code != CLI_DONE || cli_resume_node(&server, target) ? code : CLI_FAILED;
+}
+
+/* ---- by name ---- */
+
+static int
+check_member(PGconn *conn)
+{
+	if (cli_no_problem(cli_query(conn, unable_sql, 0, NULL)) && check_configuration(conn))
+		return CLI_DONE;
+	cli_error("cannot restart node \"%s\"", cli_member_name(conn));
+	return CLI_REFUSED;
+}
+
+/* The shutdown can end the session before the function's result has arrived. */
+static bool
+shut_down(PGconn *conn)
+{
+	int64_t		end = CLI_NOW_MS() + server.timeout_s * INT64_C(1000);
+	PGresult   *result = PQexec(conn, "SELECT mgrepl.restart_server()");
+	bool		sent = PQresultStatus(result) == PGRES_TUPLES_OK || PQstatus(conn) != CONNECTION_OK;
+
+	PQclear(result);
+	while (sent && CLI_NOW_MS() < end && cli_pause(CLI_POLL_MS))
+		if (!PQconsumeInput(conn))
+			return true;
+	cli_error("node \"%s\" has not shut down%s%s", cli_member_name(conn), sent ? "" : ": ",
+			  PQerrorMessage(conn));
+	return false;
+}
+
+/* Replaces *conn.  With --all, a node that its administrator has drained stays drained. */
+static int
+restart_member(PGconn **conn)
+{
+	bool		was_drained;
+	bool		had_turn;
+	int			code = check_member(*conn);
+
+	if (code != CLI_DONE)
+		return code;
+	if (!cli_is_drained(*conn, &was_drained) || !cli_node_has_turn(*conn, &had_turn))
+		return CLI_FAILED;
+	code = prepare_stop(*conn);
+	if (code != CLI_DONE)
+		return code;
+	if (shut_down(*conn) && cli_member_reconnect(conn, server.timeout_s) &&
+		cli_server_wait_synced(&server, *conn, cli_member_name(*conn)) &&
+		(all && was_drained && !had_turn ? cli_end_node_turn(*conn) : cli_undrain_node(*conn)))
+		return CLI_DONE;
+	cli_hint("Node \"%s\" stays drained. Repeat the command, or run mgreplctl restart on its "
+			 "machine if the server is down.", cli_member_name(*conn));
+	return CLI_FAILED;
+}
+
+/* An abandoned turn is not taken over while its node has a session named mgreplctl. */
+static int
+park(PGconn *conn)
+{
+	return cli_execute(conn, "SET application_name = 'mgrepl restart'") ? CLI_DONE : CLI_FAILED;
+}
+
+/* Logs in to the nodes of order_sql and checks them.  An absent node gets no session. */
+static int
+check_all(PGconn *entry, const PGresult *nodes, PGconn **sessions)
+{
+	int			code = park(entry);
+
+	for (int i = 0; code == CLI_DONE && i < PQntuples(nodes); i++)
+	{
+		if (*PQgetvalue(nodes, i, 1) == 'f')
+		{
+			cli_error("warning: skipping node \"%s\", which is absent", PQgetvalue(nodes, i, 0));
+			continue;
+		}
+		code = cli_member_reach(entry, PQgetvalue(nodes, i, 0), &sessions[i]);
+		if (code == CLI_DONE)
+			code = check_member(sessions[i]);
+		if (code == CLI_DONE)
+			code = park(sessions[i]);
+	}
+	return code;
+}
+
+/* No node stops unless all have passed their checks.  The first failure ends the command. */
+static int
+restart_all(PGconn *entry)
+{
+	PGresult   *nodes = cli_query(entry, order_sql, 0, NULL);
+	PGconn	  **sessions = calloc((size_t) PQntuples(nodes) + 1, sizeof(PGconn *));
+	int			code = nodes && sessions ? check_all(entry, nodes, sessions) : CLI_FAILED;
+	int			n_done = 0;
+
+	for (int i = 0; sessions != NULL && i < PQntuples(nodes); i++)
+	{
+		if (code == CLI_DONE && sessions[i] != NULL)
+		{
+			code = cli_member_reconnect(&sessions[i], server.timeout_s) ?
+				restart_member(&sessions[i]) : CLI_NO_SERVER;
+			n_done += code == CLI_DONE;
+		}
+		PQfinish(sessions[i]);
+	}
+	if (code == CLI_DONE && n_done == 0)
+	{
+		cli_error("node \"%s\" is not a member of a cluster", cli_member_name(entry));
+		code = CLI_NO_PRIMARY;
+	}
+	else if (nodes != NULL)
+		cli_say("restarted %d of %d nodes", n_done, PQntuples(nodes));
+	free(sessions);
+	PQclear(nodes);
+	return code != CLI_DONE && n_done > 0 ? CLI_FAILED : code;
+}
+
+static int
+run_restart(cli_target *target, const char *const *args)
+{
+	bool		by_name = all || args[0] != NULL;
+	PGconn	   *conn;
+	int			code;
+
+	if ((all && args[0] != NULL) || (by_name ? pgdata || server.log || server.bindir :
+									 target->host || target->port || target->conninfo))
+	{
+		cli_error("restart needs either a connection with one of NODE and --all, or the options "
+				  "of a local server");
+		return cli_usage();
+	}
+	if (!by_name)
+		return restart_local(target);
+	code = cli_member_connect(target, args[0], &conn);
+	cli_catch_signals();
+	if (code == CLI_DONE)
+		code = all ? restart_all(conn) : restart_member(&conn);
+	PQfinish(conn);
+	return code;
+}
+
+const cli_command cli_restart_command = {
+	"restart", "drains and restarts one node, or all nodes in turn",
+	"[OPTIONS]\n[OPTIONS] [CONNECTION] {NODE | --all}",
+	"Drains the node, restarts it, waits until it is SYNCED, and undrains it. The default is the "
+	"server on this machine. Commands take turns. A configuration that drops mgrepl or would not "
+	"start is refused. Clients see no error if their pools renew each connection within the drain "
+	"timeout. After an interruption, run it again.",
+	.options = CLI_OPTIONS(
+		{"all", 0, "restart all data members, one at a time",.flag = &all},
+		{"pgdata=DIR", 'D', "data directory",.text = &pgdata},
+		{"p=DIR",.text = &pgdata},
+		{"drain-timeout=S", 0, CLI_DRAIN_TIMEOUT_HELP,.number = &drain_timeout_s,.max = 86400},
+		{"d=S",.number = &drain_timeout_s,.max = 86400},
+		{"timeout=S", 0, "limit of each other wait (default: 3600)",
+			.number = &server.timeout_s,.min = 1,.max = 86400},
+		{"log=FILE", 0, "server log, if the server is not running",.text = &server.log},
+		{"bindir=DIR", 0, CLI_BINDIR_HELP,.text = &server.bindir},
+		{.include = cli_connection_options}),
+	.scope = CLI_MAIN_ONLY,.takes_node = true,.run = run_restart
+};
