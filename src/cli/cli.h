@@ -105,6 +105,9 @@ extern PGconn *cli_connect_database(PGconn *first, const char *database, const c
 /* Rows, or NULL: it has said why, with the server's hint. */
 extern PGresult *cli_query(PGconn *conn, const char *sql, int n, const char *const *values);
 
+/* Returns a successful result.  Reports and frees any other, and returns NULL. */
+extern PGresult *cli_check_result(PGconn *conn, PGresult *result);
+
 /* Runs one statement; false: the error has been reported. */
 extern bool cli_execute(PGconn *conn, const char *sql);
 

@@ -174,9 +174,20 @@ check_arguments(const cli_command *command, int n, char **args)
 	return false;
 }
 
+/* Hides the sign of a negative number from getopt_long().  Returns the remainder, or NULL. */
+static const char *
+hide_sign(int argc, char **argv)
+{
+	for (int i = 2; i < argc; i++)
+		if (argv[i][0] == '-' && strspn(argv[i] + 1, "0123456789.") > 0 && argv[i - 1][0] != '-')
+			return ++argv[i];
+	return NULL;
+}
+
 int
 cli_command_run(const cli_command *command, int argc, char **argv)
 {
+	const char *unsigned_part = command->any_arguments ? hide_sign(argc, argv) : NULL;
 	int			code;
 
 	snprintf(application, sizeof(application), "mgreplctl %s", command->name);
@@ -192,6 +203,9 @@ cli_command_run(const cli_command *command, int argc, char **argv)
 	while ((code = getopt_long(argc, argv, letters, long_options, NULL)) != -1)
 		if (!take_option(code))
 			return cli_usage();
+	for (int i = optind; i < argc; i++)
+		if (argv[i] == unsigned_part)
+			argv[i]--;
 	if (!check_arguments(command, argc - optind, argv + optind))
 		return cli_usage();
 	return command->run(&target, (const char *const *) argv + optind);

@@ -388,7 +388,12 @@ hint_by_state(PGconn *conn, const char *state)
 PGresult *
 cli_query(PGconn *conn, const char *sql, int n, const char *const *values)
 {
-	PGresult   *result = PQexecParams(conn, sql, n, NULL, values, NULL, NULL, 0);
+	return cli_check_result(conn, PQexecParams(conn, sql, n, NULL, values, NULL, NULL, 0));
+}
+
+PGresult *
+cli_check_result(PGconn *conn, PGresult *result)
+{
 	const char *hint;
 
 	if (PQresultStatus(result) == PGRES_TUPLES_OK || PQresultStatus(result) == PGRES_COMMAND_OK)

@@ -20,6 +20,7 @@
 #include "pg/commit/prepared.h"
 #include "pg/config/files.h"
 #include "pg/config/follow.h"
+#include "pg/config/hba.h"
 #include "pg/conflict/bfabort.h"
 #include "pg/ddl/constants.h"
 #include "pg/ddl/reconcile/inlined.h"
@@ -88,6 +89,7 @@ _PG_init(void)
 	warn_behind_pgaudit();
 	mgrepl_hooks_install_log();
 	mgrepl_drain_define();
+	mgrepl_hba_define();
 	mgrepl_map_define();
 	mgrepl_barrier_install();
 	mgrepl_guc_define(mgrepl_guc_override);

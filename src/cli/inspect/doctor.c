@@ -596,7 +596,7 @@ note_closed_hba(const char *node, PGconn *session)
 								" AND address !~ '^(127[.]|::1$|localhost$|samehost$)' HAVING bool_and(user_name = '{+mgrepl_transfer}')");
 
 	if (PQntuples(closed) == 1)
-		cli_say("note on %s: its pg_hba.conf admits no clients from other machines, not even mgreplctl check", node);
+		cli_say("note on %s: its pg_hba.conf admits no clients from other machines, not even mgreplctl check; see mgreplctl hba --help", node);
 	PQclear(closed);
 }
 

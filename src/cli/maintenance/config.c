@@ -1,11 +1,12 @@
 /*
  * cli/maintenance/config.c - shows and changes the cluster's settings.
  */
-#include "cli/command.h"
+#include "cli/maintenance/config.h"
 
 #include <poll.h>
 #include <string.h>
 
+#include "cli/command.h"
 #include "host/os/clock.h"
 
 #define LOOK_MS		100
@@ -27,9 +28,8 @@ has_state(const PGresult *rows, const char *state)
 	return false;
 }
 
-/* After a change, waits until the members that respond have dealt with it. */
-static int
-show(PGconn *conn, const char *name, bool changed)
+int
+cli_config_show(PGconn *conn, const char *name, bool changed, bool with_values)
 {
 	int64_t		end = mg_clock_monotonic_us() + (changed ? WAIT_US : 0);
 	PGresult   *rows;
@@ -48,11 +48,12 @@ show(PGconn *conn, const char *name, bool changed)
 	is_sound = !has_state(rows, "rejected") && !has_state(rows, "overridden");
 	if (PQntuples(rows) == 0 && name[0] == '\0')
 		cli_say("the cluster has no settings");
-	else if (PQntuples(rows) == 0)
+	else if (PQntuples(rows) == 0 && with_values)
 		cli_say("%s is %s", name, changed ? "reset" : "not a cluster setting");
 	for (int i = 0; i < PQntuples(rows) && !(cli_quiet && changed && is_sound); i++)
 	{
-		if (i == 0 || strcmp(PQgetvalue(rows, i, 0), PQgetvalue(rows, i - 1, 0)) != 0)
+		if (with_values &&
+			(i == 0 || strcmp(PQgetvalue(rows, i, 0), PQgetvalue(rows, i - 1, 0)) != 0))
 			printf("%s\n", PQgetvalue(rows, i, 0));
 		printf("  %s on %s\n", PQgetvalue(rows, i, 1), PQgetvalue(rows, i, 2));
 	}
@@ -76,19 +77,37 @@ change(PGconn *conn, int n, const char *const *arguments)
 	if (result == NULL)
 		return CLI_FAILED;
 	PQclear(result);
-	return may_see[0] == 't' ? show(conn, arguments[0], true) : CLI_DONE;
+	return may_see[0] == 't' ? cli_config_show(conn, arguments[0], true, true) : CLI_DONE;
+}
+
+/* The shell splits "a, b" into words.  Returns false unless a comma is at each of their borders. */
+static bool
+join_list(const char *const *words, char to[CLI_TEXT_MAX])
+{
+	for (int i = 0; words[i] != NULL; i++)
+		if (words[i][0] == '\0' || (i > 0 && to[strlen(to) - 1] != ',' && words[i][0] != ',') ||
+			!cli_append(to, CLI_TEXT_MAX, "%s%s", i > 0 ? " " : "", words[i]))
+			return false;
+	return true;
 }
 
 static int
 run_config(cli_target *target, const char *const *args)
 {
 	const char *action = args[0] != NULL ? *args++ : "show";
+	char		list[CLI_TEXT_MAX] = "";
+	const char *name_and_list[] = {args[0], list};
 	int			n = 0;
 	PGconn	   *conn;
 	int			code;
 
 	while (args[n] != NULL)
 		n++;
+	if (n > 2 && join_list(args + 1, list))
+	{
+		args = name_and_list;
+		n = 2;
+	}
 	if (!(strcmp(action, "show") == 0 && n <= 1) && !(strcmp(action, "set") == 0 && n == 2) &&
 		!(strcmp(action, "reset") == 0 && n == 1))
 	{
@@ -98,7 +117,7 @@ run_config(cli_target *target, const char *const *args)
 	conn = cli_connect(target);
 	if (conn == NULL)
 		return CLI_NO_SERVER;
-	code = strcmp(action, "show") == 0 ? show(conn, n == 1 ? args[0] : "", false) :
+	code = strcmp(action, "show") == 0 ? cli_config_show(conn, n ? args[0] : "", false, true) :
 		change(conn, n, args);
 	PQfinish(conn);
 	return code;
@@ -111,7 +130,7 @@ const cli_command cli_config_command = {
 	"[CONNECTION] reset NAME",
 	"Changes postgresql.auto.conf on all members, including those that are down or join later. "
 	"Prints where the setting is applied, waits for a restart, is overridden or was rejected. "
-	"Put -- before a negative value.",
+	"Separate the elements of a list with commas.",
 	.options = cli_connection_options,
 	.any_arguments = true,.run = run_config
 };

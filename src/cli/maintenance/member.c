@@ -14,7 +14,9 @@
 static const char session_sql[] =
 "SELECT pg_catalog.set_config(n, v, false) FROM (VALUES"
 " ('search_path', 'pg_catalog'), ('application_name', 'mgreplctl'),"
-" ('mgrepl.replicate', 'on'), ('mgrepl.osu_method', 'TOI')) s (n, v)";
+" ('mgrepl.replicate', 'on'), ('mgrepl.osu_method', 'TOI')) s (n, v)"
+" WHERE pg_catalog.current_setting('is_superuser')::pg_catalog.bool"
+" OR NOT pg_catalog.starts_with(n, 'mgrepl.')";
 
 /* Only the host of a former member is known.  Its port is probably the same as this server's. */
 static const char address_sql[] =
@@ -117,8 +119,8 @@ accept_attempt(PGconn *conn, const char *name)
 	if (PQstatus(conn) == CONNECTION_OK)
 		return prepare(conn, name);
 	cli_error("could not connect to node \"%s\": %.*s", name, (int) strcspn(error, "\n"), error);
-	cli_hint("Its server must run and admit user \"%s\" from this machine. Otherwise, run the "
-			 "command on the node's machine.", PQuser(conn));
+	cli_hint("Its server must run and admit user \"%s\" from this machine; see mgreplctl hba. "
+			 "Otherwise, run the command on the node's machine.", PQuser(conn));
 	PQfinish(conn);
 	return NULL;
 }

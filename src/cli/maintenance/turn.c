@@ -167,7 +167,9 @@ cli_node_has_turn(PGconn *conn, bool *result)
 bool
 cli_end_node_turn(PGconn *conn)
 {
-	return change_claims(conn, REMOVE_CLAIMS " WHERE node = " CLI_SELF);
+	return change_claims(conn, REMOVE_CLAIMS " WHERE node = " CLI_SELF " AND NOT EXISTS (SELECT"
+						 " FROM pg_stat_activity a WHERE a.pid = c.pid"
+						 " AND a.pid <> pg_backend_pid() AND application_name ~ '^mgreplctl')");
 }
 
 bool

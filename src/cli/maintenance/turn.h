@@ -39,7 +39,7 @@ extern bool cli_take_turn_to_stop(PGconn *conn, int timeout_s);
 /* Ends this session's turn.  An inherited turn remains with the node. */
 extern bool cli_end_turn(PGconn *conn);
 
-/* These concern the turn of any command on this node, also of an interrupted one. */
+/* These include an inherited turn.  The claim of another running command is never removed. */
 extern bool cli_node_has_turn(PGconn *conn, bool *result);
 extern bool cli_end_node_turn(PGconn *conn);
 

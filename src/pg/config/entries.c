@@ -23,6 +23,7 @@
 
 #include "pg/config/entries.h"
 #include "pg/config/files.h"
+#include "pg/config/hba.h"
 #include "pg/config/validate.h"
 #include "pg/node/error.h"
 #include "pg/node/shmem.h"
@@ -174,6 +175,8 @@ change(const char *name, const char *value)
 				(errcode(ERRCODE_UNDEFINED_OBJECT),
 				 errmsg("unrecognized configuration parameter \"%s\"", name)));
 	mgrepl_config_validate(name, value);
+	if (value != NULL && pg_strcasecmp(name, MGREPL_HBA_SETTING) == 0)
+		mgrepl_hba_validate(value);
 	store(name, value);
 	if (value == NULL &&
 		(pg_strcasecmp(name, "mgrepl.mode") == 0 || pg_strcasecmp(name, "mgrepl.databases") == 0))

@@ -23,6 +23,7 @@
 #include "pg/config/entries.h"
 #include "pg/config/files.h"
 #include "pg/config/follow.h"
+#include "pg/config/hba.h"
 #include "pg/config/preload.h"
 #include "pg/config/validate.h"
 #include "pg/node/prepared_list.h"
@@ -260,6 +261,26 @@ renew_guard(Pass *pass, const char *name, const char *value)
 	pass->needs_reload |= mgrepl_preload_guard();
 }
 
+static void
+install_rules(Pass *pass, const char *name, const char *value)
+{
+	if (mgrepl_hba_install())
+		(void) kill(PostmasterPid, SIGHUP);
+}
+
+/* The transaction only reads, so an abort suits both a success and a recorded error. */
+static void
+follow_rules(Pass *pass)
+{
+	if (mgrepl_config_find(pass->errors, MGREPL_HBA_SETTING) != NULL)
+		return;
+	StartTransactionCommand();
+	MemoryContextSwitchTo(pass->context);
+	(void) attempt(pass, install_rules, MGREPL_HBA_SETTING, NULL);
+	AbortCurrentTransaction();
+	MemoryContextSwitchTo(pass->context);
+}
+
 static bool
 is_due(const Pass *pass)
 {
@@ -309,6 +330,7 @@ mgrepl_config_watch(void)
 		run_pass(&pass);
 		if (pass.needs_reload)
 			ProcessConfigFile(PGC_SIGHUP);	/* the next answer must know the pending restarts */
+		follow_rules(&pass);
 		latest = pass;
 		pass.context = previous;
 	}

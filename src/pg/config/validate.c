@@ -23,11 +23,13 @@
 
 #include "host/os/program.h"
 #include "pg/config/files.h"
+#include "pg/config/preload.h"
 #include "pg/config/resources.h"
 #include "pg/config/validate.h"
 #include "pg/util/waits.h"
 
 #define TRIAL_MS	30000
+#define LIBRARIES	"shared_preload_libraries"
 
 static const enum config_group per_node_groups[] = {
 	FILE_LOCATIONS, CONN_AUTH_SSL, WAL_ARCHIVING, WAL_ARCHIVE_RECOVERY, WAL_RECOVERY_TARGET,
@@ -60,6 +62,8 @@ static const char *const tls_paths[] = {
 static bool
 is_per_node(const struct config_generic *setting)
 {
+	if (strcmp(setting->name, LIBRARIES) == 0)
+		return false;
 	for (size_t i = 0; i < lengthof(per_node_groups); i++)
 		if (setting->group == per_node_groups[i])
 			return true;
@@ -286,6 +290,20 @@ check_start(const char *name, const char *value)
 				 errhint("Choose another value, or first change what it conflicts with.")));
 }
 
+/* After a reset, the list in postgresql.conf applies. */
+static void
+check_libraries(const char *value)
+{
+	if (value == NULL)
+		value = mgrepl_config_value(mgrepl_config_with(NIL, NULL), LIBRARIES);
+	if (mgrepl_preload_find(value) == NULL)
+		ereport(ERROR,
+				(errcode(ERRCODE_INVALID_PARAMETER_VALUE),
+				 errmsg("the server would start without mgrepl in " LIBRARIES),
+				 errhint("Set the whole list, with commas and without inner quotes, as in "
+						 "'mgrepl, pg_stat_statements'.")));
+}
+
 void
 mgrepl_config_validate(const char *name, const char *value)
 {
@@ -317,6 +335,8 @@ mgrepl_config_validate(const char *name, const char *value)
 	if (value != NULL)
 		(void) set_config_option(name, value, PGC_POSTMASTER, PGC_S_FILE, GUC_ACTION_SET, false,
 								 ERROR, false);
+	if (strcmp(setting->name, LIBRARIES) == 0)
+		check_libraries(value);
 	if (mgrepl_config_affects_start(setting))
 		check_start(name, value);
 }

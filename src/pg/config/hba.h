@@ -1,0 +1,26 @@
+/*
+ * pg/config/hba.h - keeps the records of mgrepl.hba_rules at the end of this node's pg_hba.conf.
+ *
+ * PostgreSQL uses the first record that matches.  So these rules cannot affect a connection for
+ * which the node has a line of its own, such as a state transfer or a local superuser's session.
+ */
+#ifndef MGREPL_CONFIG_HBA_H
+#define MGREPL_CONFIG_HBA_H
+
+#include "postgres.h"
+
+#define MGREPL_HBA_SETTING "mgrepl.hba_rules"
+
+/* Call this before the prefix of mgrepl's settings is reserved. */
+extern void mgrepl_hba_define(void);
+
+/* Raises an error unless this server accepts each rule of that value.  Needs a transaction. */
+extern void mgrepl_hba_validate(const char *rules);
+
+/*
+ * Makes the file agree with this process's value of the setting, and returns true after a change.
+ * An error leaves the file as it was.  Needs a transaction.  Only the notifier may call it.
+ */
+extern bool mgrepl_hba_install(void);
+
+#endif							/* MGREPL_CONFIG_HBA_H */
