@@ -1,0 +1,7 @@
+apiVersion: v2
+name: mgrepl
+description: A PostgreSQL cluster with synchronous multi-master replication
+type: application
+version: 1.5.0
+appVersion: "1.5"
+keywords: [postgresql, replication, multi-master]
