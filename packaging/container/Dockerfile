@@ -11,12 +11,14 @@ RUN apt-get update && apt-get install -y --no-install-recommends \
     && rm -rf /var/lib/apt/lists/*
 WORKDIR /src
 COPY . .
+# Further compiler options, such as -O0.
+ARG COPT=
 RUN make clean && make -j"$(nproc)" HTTP=yes && make install DESTDIR=/out
 
 FROM postgres:${POSTGRES_TAG}
 # hadolint ignore=DL3008
 RUN apt-get update && apt-get install -y --no-install-recommends \
-        libmicrohttpd12 libsodium23 libzmq5 libzstd1 tini \
+        libmicrohttpd12 libsodium23 libzmq5 libzstd1 openssl tini \
     && rm -rf /var/lib/apt/lists/*
 COPY --from=build /out/ /
 COPY packaging/container/entrypoint /usr/local/bin/mgrepl-entrypoint
