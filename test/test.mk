@@ -9,6 +9,7 @@
 #   make test-quick                  the main paths, in about three minutes
 #   make test-long                   all tests, with more rounds where a test has rounds, and the fuzzers and canaries
 #   make test-slow-nodes             the TAP tests with background workers that come late: finds tests that do not wait
+#   make docs                        the manual as a site in build/site; fails on a broken link
 #   make test-prometheus             the metrics, alert rules and dashboard, with promtool and Prometheus
 #   make test-pgbackrest             backup and restore with pgBackRest
 #   make test-memcheck               two nodes under valgrind
@@ -31,6 +32,7 @@
 #   make check-differential SEEDS=200 FIRST=1   concurrent workloads: no error that one server does not return
 #   make deb                         Debian packages, in build/deb
 #   make test-packages               they install on a clean Debian, and the README's steps work there
+#   make test-rpm test-pgxn test-helm test-image   the other packages; see test/packaging/README.md
 #   make test-bare                   make demo in a minimal Debian 12; with TARGETS="demo test", the tests too
 #   make bench                       the loads of the performance page
 #   make bench BENCH_FILTER=large    one transaction of 1,000,000 rows beside small ones
@@ -64,6 +66,12 @@ test-long:
 
 test-slow-nodes:
 	@MG_LAG_MS=$${MG_LAG_MS:-80} TIER=tap bash test/run
+
+.PHONY: docs
+
+docs:
+	@bash test/deps docs
+	@bash site/render
 
 .PHONY: test-prometheus test-page
 
@@ -113,7 +121,7 @@ test-versions:
 .PHONY: test-maintenance test-major-upgrade
 
 test-maintenance:
-	@TESTS="353 360 362" bash test/run
+	@TESTS="353 360 362 483" bash test/run
 
 test-major-upgrade:
 	@command -v micromamba >/dev/null || { echo "$@ needs micromamba to install both versions" >&2; exit 2; }
@@ -158,6 +166,10 @@ test-packages:
 
 test-container:
 	@PG_CONFIG=$(PG_CONFIG) bash test/container
+
+.PHONY: test-rpm test-pgxn test-helm test-image
+test-rpm test-pgxn test-helm test-image:
+	@COPT='$(USER_COPT)' bash test/packaging/$(@:test-%=%)
 
 test-bare:
 	@bash test/bare

@@ -113,7 +113,8 @@ take_setting(heir *h, const mg_donor_setting *s)
 	{
 		/* Without the donor's override, the server validates and writes the cluster's value. */
 		report(h, s->name, of_cluster, "is overridden by the cluster setting");
-		if (is_mode || (s->value != NULL && strcmp(s->value, of_cluster) == 0))
+		if (is_mode || strcmp(s->name, "shared_preload_libraries") == 0 ||
+			(s->value != NULL && strcmp(s->value, of_cluster) == 0))
 			return conf_set(auto_conf, s->name, of_cluster);
 		return conf_set(auto_conf, s->name, NULL);
 	}

@@ -344,7 +344,7 @@ allow_transfers(const plan *p)
 		}
 	}
 	if (cli_server_is_debian(server) || given != NULL)
-		cli_say("the donor's pg_hba.conf is not copied: admit your clients in \"%s\"", given != NULL ? given : path);
+		cli_say("the donor's pg_hba.conf is not copied: admit your clients with mgreplctl hba, or in \"%s\"", given != NULL ? given : path);
 	return cli_access_install(server, given != NULL ? given : path);
 }
 
