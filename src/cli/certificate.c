@@ -163,7 +163,8 @@ enable_tls(cli_setup *node, PGconn *conn)
 	if (!read_setting(node, conn, "ssl", ssl) || !read_setting(node, conn, "ssl_cert_file", cert) ||
 		!read_setting(node, conn, "ssl_key_file", key))
 		return false;
-	if (!is_off(ssl) && (strcmp(cert, CERT_FILE) != 0 || strcmp(key, KEY_FILE) != 0))
+	if (!is_off(ssl) && (strcmp(cert, CERT_FILE) != 0 || strcmp(key, KEY_FILE) != 0) &&
+		is_readable(server, cert) && is_readable(server, key))
 		return true;
 	if (!(is_readable(server, CERT_FILE) && is_readable(server, KEY_FILE)) && !generate(server))
 		return false;

@@ -141,7 +141,7 @@ bool
 cli_resume_node(const cli_server *server, const cli_target *target)
 {
 	PGconn	   *conn = cli_node_connect(server, target);
-	bool		good = conn != NULL &&
+	bool		good = conn != NULL && cli_execute(conn, "SET application_name = " CLI_RESUMED) &&
 		cli_server_wait_synced(server, conn, cli_member_name(conn)) && cli_undrain_node(conn);
 
 	PQfinish(conn);
@@ -171,18 +171,36 @@ drain_unless_last(PGconn *conn)
 	return CLI_REFUSED;
 }
 
-/* A node that is not active serves no clients, and could not record a turn. */
+/* The claim is a commit, which would wait for as long as this node's appliers are blocked. */
+static bool
+take_turn_to_drain(PGconn *conn)
+{
+	if (cli_execute(conn, "SET statement_timeout = '20s'") && cli_take_turn(conn, wait_s))
+		return cli_execute(conn, "SET statement_timeout = 0");
+	cli_hint("--force drains the node without waiting for its turn.");
+	return false;
+}
+
+/* A node that is not active serves no clients.  Like one that lags, it could not record a turn. */
 static int
 drain(PGconn *conn)
 {
 	bool		is_active;
+	bool		lags;
 	int			code;
 
 	if (!cli_member_is_active(conn, &is_active))
 		return CLI_FAILED;
+	if (!force && !is_active && !cli_check_no_command(conn))
+		return CLI_REFUSED;
 	if (force || !is_active)
 		return cli_drain_node(conn, drain_timeout_s) ? CLI_DONE : CLI_FAILED;
-	if (!cli_take_turn(conn, wait_s))
+	if (!cli_member_test(conn, "SELECT count(*) > 0 FROM mgrepl.member_health"
+						 " WHERE condition = 'lagging' AND name = " CLI_SELF, &lags))
+		return CLI_FAILED;
+	if (lags)
+		return cli_check_no_command(conn) ? drain_unless_last(conn) : CLI_REFUSED;
+	if (!take_turn_to_drain(conn))
 		return CLI_REFUSED;
 	code = drain_unless_last(conn);
 	return cli_end_node_turn(conn) ? code : CLI_FAILED;

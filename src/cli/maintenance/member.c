@@ -187,5 +187,5 @@ cli_member_reconnect(PGconn **conn, int timeout_s)
 		return false;
 	PQfinish(*conn);
 	*conn = next;
-	return true;
+	return cli_execute(next, "SET application_name = " CLI_RESUMED);
 }

@@ -20,7 +20,9 @@
 #define OTHER_COMMAND \
 	"SELECT format('another command is running on node \"%s\"', node) FROM (SELECT node, pid" \
 	" FROM " CLI_CLAIMS " JOIN pg_stat_activity USING (pid) WHERE node = " CLI_SELF \
-	" AND application_name ~ '^mgreplctl' ORDER BY n LIMIT 1) f WHERE pid <> pg_backend_pid()"
+	" AND application_name ~ '^mgreplctl' ORDER BY n LIMIT 1) f WHERE pid <> pg_backend_pid()" \
+	" UNION SELECT format('another command is running on node \"%s\"', " CLI_SELF ")" \
+	" FROM pg_stat_activity WHERE application_name = " CLI_RESUMED " AND pid <> pg_backend_pid()"
 
 /* A clean stop removes this node's weight from the total, unless it is part of the votes in $1. */
 static const char others_sql[] =
@@ -68,10 +70,12 @@ change_claims(PGconn *conn, const char *query)
 	for (int i = 0, failures = 0; good && i < PQntuples(rows);)
 	{
 		PGresult   *result = PQexec(conn, PQgetvalue(rows, i, 0));
+		const char *state = PQresultErrorField(result, PG_DIAG_SQLSTATE);
+		bool		timed_out = state != NULL && strcmp(state, "57014") == 0;
 
 		if (PQresultStatus(result) == PGRES_COMMAND_OK)
 			i++;
-		else if (++failures < RETRIES)
+		else if (++failures < RETRIES && !timed_out)
 			good = cli_pause(CLI_POLL_MS);
 		else
 			good = cli_execute(conn, PQgetvalue(rows, i++, 0));

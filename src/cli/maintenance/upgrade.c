@@ -115,7 +115,9 @@ static const char losses_sql[] =
 " FROM pg_subscription WHERE subslotname IS NOT NULL";
 
 static const char settings_sql[] =
-"SELECT name, reset_val FROM pg_settings WHERE name IN ('shared_preload_libraries', 'wal_level',"
+"SELECT name, coalesce((SELECT f.setting FROM pg_file_settings f WHERE pending_restart"
+" AND lower(f.name) = s.name ORDER BY seqno DESC LIMIT 1), reset_val)"
+" FROM pg_settings s WHERE name IN ('shared_preload_libraries', 'wal_level',"
 " 'dynamic_library_path', 'max_connections', 'max_locks_per_transaction', 'max_replication_slots',"
 " 'max_active_replication_origins', 'max_prepared_transactions', 'fsync')";
 

@@ -365,6 +365,11 @@ state_of(const char *name, const char *wanted, const List *config)
 		return psprintf("rejected|%s", error);
 	if (wanted != NULL && own != NULL && !mgrepl_config_is_equal(name, own->value, wanted))
 		return psprintf("overridden|%s (%s)", own->value, own->filename);
+
+	/* A reload applies nothing if a file has an error.  A revoked rule would then stay in force. */
+	if (strcmp(name, MGREPL_HBA_SETTING) == 0 &&
+		strcmp(own != NULL ? own->value : "", GetConfigOption(name, false, false)) != 0)
+		return "rejected|the configuration was not reloaded; see pg_file_settings";
 	if ((setting != NULL && (setting->status & GUC_PENDING_RESTART) != 0) ||
 		(strcmp(name, "mgrepl.databases") == 0 && lacks_workers()))
 		return "pending restart";

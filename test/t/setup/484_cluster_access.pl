@@ -79,6 +79,11 @@ is(join('', sort(ctl('hba') =~ /all u(\d)/g)), '1234', '... and none is lost');
 ctl(qw(hba remove), $rule =~ s/ /\t /gr);
 login(2, 'app', qr/no pg_hba.conf entry/, 'remove');
 
+$c->node(2)->append_conf('postgresql.conf', 'wrok_mem = 1');
+like(ctl(qw(hba add), $rule), qr/rejected on n2/, 'a node that cannot reload does not report success');
+$c->node(2)->adjust_conf('postgresql.conf', 'wrok_mem', undef);
+$c->node(2)->reload;
+
 my $odd = q{host "a  #b" "o'\n" all md5};
 append_to_file($file, "\xef\xbb\xbf# a; b\r\n$odd # \"c\r\n\r\nhost all all \\\r\n all reject\nlocal all all reject");
 is(ctl(qw(hba set), $file),
