@@ -3,7 +3,7 @@
  *
  * For example, SELECT kind, count(*) FROM t GROUP BY kind becomes
  *
- * 		SELECT c1, sum(c2) FROM (SELECT kind, count(*) FROM t GROUP BY kind) s (c1, c2) GROUP BY c1
+ *		SELECT c1, sum(c2) FROM (SELECT kind, count(*) FROM t GROUP BY kind) s (c1, c2) GROUP BY c1
  *
  * The result is the same whether the subquery runs once, or once for each shard (split_scan.h).
  */

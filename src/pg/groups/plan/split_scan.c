@@ -46,18 +46,18 @@ mgrepl_split_plan(planner_hook_type next, Query *query, const char *text, int op
 	return plan;
 }
 
-/* The path's private list has the SQL and its parameters. */
+/* The relation's private data is the MgShardQuery for its own shard. */
 static ForeignScan *
 get_plan(PlannerInfo *root, RelOptInfo *rel, Oid relid, ForeignPath *path, List *columns,
 		 List *filters, Plan *outer)
 {
-	char	   *sql = strVal(linitial(path->fdw_private));
+	const MgShardQuery *query = rel->fdw_private;
 	List	   *numbers = NIL;
 
 	for (int i = 1; i <= list_length(columns); i++)
 		numbers = lappend_int(numbers, i);
-	return make_foreignscan(columns, NIL, 0, copyObjectImpl(lsecond(path->fdw_private)),
-							mgrepl_fdw_scan_list(sql, numbers, FETCH_ROWS),
+	return make_foreignscan(columns, NIL, 0, copyObjectImpl(query->values),
+							mgrepl_fdw_scan_list(query->sql, numbers, FETCH_ROWS),
 							copyObjectImpl(columns), NIL, NULL);
 }
 
@@ -117,12 +117,17 @@ make_path(const MgShardQuery *query, int number, const RelOptInfo *shard, const 
 {
 	ForeignPath *path = makeNode(ForeignPath);
 	RelOptInfo *rel = makeNode(RelOptInfo);
+	MgShardQuery *own = palloc(sizeof(MgShardQuery));
+
+	*own = *query;
+	own->sql = sql_for_shard(query, number);
 
 	/* postgres_fdw finds the server through the first of the scan's relations. */
 	rel->reloptkind = RELOPT_OTHER_UPPER_REL;
 	rel->relids = shard->relids;
 	rel->serverid = shard->serverid;
 	rel->fdwroutine = &planning;
+	rel->fdw_private = own;
 	rel->reltarget = whole->pathtarget;
 
 	path->path.pathtype = T_ForeignScan;
@@ -130,7 +135,6 @@ make_path(const MgShardQuery *query, int number, const RelOptInfo *shard, const 
 	path->path.pathtarget = whole->pathtarget;
 	path->path.rows = clamp_row_est(whole->rows / query->from.n_shards);
 	path->path.total_cost = cpu_tuple_cost * path->path.rows;
-	path->fdw_private = list_make2(makeString(sql_for_shard(query, number)), query->values);
 	return path;
 }
 
