@@ -127,6 +127,9 @@ for my $crash ([ 'no node', 0 ], [ 'a keeper', $near ], [ 'the leader', $leader 
 	next if !$victim;
 	$c->start_node($victim);
 	$c->wait_synced($victim);
+
+	# A node can be SYNCED before the other follower reaches it, and the next election needs both.
+	$c->wait_sql($_, 'SELECT count(DISTINCT node) FROM mgrepl.sessions', 3) for $c->all;
 }
 
 done_testing();
