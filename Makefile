@@ -206,8 +206,9 @@ $(ARBITRATOR): $(ARBITRATOR_OBJS) $(BUILD_ID) $(HOST_LIB) $(CORE_LIB) build/flag
 $(MGREPLCTL): $(MGREPLCTL_OBJS) $(BUILD_ID) $(SST_LIB) $(HOST_LIB) $(CORE_LIB) build/flags/LINK
 	$(CC) $(BUILD_LDFLAGS) -o $@ $(filter %.o %.a,$^) -lpq -lzmq -lsodium -lzstd -lpthread
 
-# PGDG's RPM packages keep libpq outside the linker's default path.
-$(MGREPLCTL): private BUILD_LDFLAGS += $(addprefix -L,$(shell $(PG_CONFIG) --libdir))
+# PGDG's RPM packages keep libpq outside the linker's default path.  -Xlinker puts the directory
+# after that path, because it can have other libraries that the loader would not find.
+$(MGREPLCTL): private BUILD_LDFLAGS += $(addprefix -Xlinker -L,$(shell $(PG_CONFIG) --libdir))
 
 # PGXS would look for the installed programs in $(bindir)/build.
 .PHONY: uninstall-programs
