@@ -7,6 +7,9 @@
 #include <string.h>
 
 #include "sst/fit.h"
+#include "sst/settings.h"
+
+#define LIBRARIES "shared_preload_libraries"
 
 void
 cli_trouble(PGconn *donor, const mg_trouble *trouble)
@@ -96,6 +99,46 @@ search_path(PGconn *donor, const conf *settings, const char *name, const char *s
 	return to;
 }
 
+static bool
+has_listed_libraries(PGconn *donor, const mg_here *here, const char *list, mg_trouble *trouble)
+{
+	char		name[CLI_PATH_MAX];
+
+	for (list += strspn(list, ", \t"); *list != '\0'; list += strspn(list, ", \t"))
+	{
+		bool		quoted = *list == '"';
+		size_t		len = strcspn(list + quoted, quoted ? "\"" : ",");
+
+		while (!quoted && strchr(" \t", list[len - 1]) != NULL)
+			len--;
+		snprintf(name, sizeof(name), "%.*s", (int) len, list + quoted);
+		if (!mg_fit_meets(here, PQdb(donor), "library", name, LIBRARIES, trouble))
+			return false;
+		list += quoted + len;
+		list += strcspn(list, ",");
+	}
+	return true;
+}
+
+/* A member rejects a list that it cannot load, but a new node has no other list to start with. */
+static bool
+has_cluster_libraries(PGconn *donor, const mg_here *here, mg_trouble *trouble)
+{
+	PGresult   *rows = mg_donor_settings(donor, trouble);
+	bool		good = rows != NULL;
+
+	for (int i = 0; good && i < PQntuples(rows); i++)
+	{
+		mg_donor_setting setting = mg_donor_setting_at(rows, i);
+		const char *list = mg_entry_value(setting.entry);
+
+		if (list != NULL && strcmp(setting.name, LIBRARIES) == 0)
+			good = has_listed_libraries(donor, here, list, trouble);
+	}
+	PQclear(rows);
+	return good;
+}
+
 /* Without the server's own pg_config, the files are first checked when the node starts. */
 static bool
 server_fits(PGconn *donor, const mg_donation *d, const cli_place *p, mg_trouble *trouble)
@@ -117,7 +160,8 @@ server_fits(PGconn *donor, const mg_donation *d, const cli_place *p, mg_trouble 
 		here.destdir = conf_get(p->settings, "extension_destdir");
 		here.build_options = strstr(found.configure, "--") != NULL ? found.configure : NULL;
 	}
-	return mg_fit_donor(donor, d, &here, trouble);
+	return mg_fit_donor(donor, d, &here, trouble) &&
+		(conf_get(p->settings, LIBRARIES) != NULL || has_cluster_libraries(donor, &here, trouble));
 }
 
 static void

@@ -81,6 +81,26 @@ parse_target(const cli_target *target)
 	return options;
 }
 
+static const char *
+effective_value(const PQconninfoOption *given, const PQconninfoOption *defaults,
+				const char *keyword)
+{
+	const char *value = value_of(given, keyword);
+
+	return value[0] != '\0' ? value : value_of(defaults, keyword);
+}
+
+/* TLS_NO_ROOT is adopted and dropped as the member has it, unless the user verifies servers. */
+static bool
+replaces(const rule *r, const char *value, const char *own, const char *own_mode)
+{
+	if (strcmp(own, TLS_NO_ROOT) == 0)
+		return strcmp(value, own) != 0;
+	if (strcmp(value, TLS_NO_ROOT) == 0)
+		return own[0] == '\0' && strictness(&rules[0], own_mode) <= 1;
+	return strictness(r, value) > strictness(r, own);
+}
+
 /*
  * Add the options of `conninfo` that are stricter than the target's, and return whether there were
  * any.  `defaults` supplies what the target omits.  An invalid target is left for libpq to refuse.
@@ -102,12 +122,10 @@ tighten(cli_target *target, const PQconninfoOption *defaults, const char *connin
 		}
 	for (const rule *r = rules; given != NULL && r < rules + RULE_COUNT; r++)
 	{
-		const char *own = value_of(given, r->keyword);
+		const char *own = effective_value(given, defaults, r->keyword);
 		const char *value = value_of(wanted, r->keyword);
 
-		if (own[0] == '\0')
-			own = value_of(defaults, r->keyword);
-		if (strictness(r, value) <= strictness(r, own))
+		if (!replaces(r, value, own, effective_value(given, defaults, "sslmode")))
 			continue;
 		pairs[n++] = r->keyword;	/* the later of two values counts */
 		pairs[n++] = value;

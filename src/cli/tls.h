@@ -13,7 +13,12 @@
 
 #include "cli/cli.h"
 
-#define TLS_BOUND_OPTIONS "sslmode=require channel_binding=require"
+/*
+ * libpq treats sslmode=require as verify-ca if ~/.postgresql/root.crt exists, for whatever purpose.
+ * That would refuse a self-signed certificate.  Only the name of a missing file prevents it.
+ */
+#define TLS_NO_ROOT		"/nonexistent"
+#define TLS_BOUND_OPTIONS "sslmode=require channel_binding=require sslrootcert=" TLS_NO_ROOT
 
 /* Does this connection string refuse a server without TLS?  False if it is invalid. */
 extern bool cli_tls_is_required(const char *conninfo);

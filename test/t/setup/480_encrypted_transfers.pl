@@ -146,7 +146,11 @@ like(joins('old2', $tokens[0]), qr/^0 /, 'a node joins without TLS');
 is(traffic(), 'readable', '... and the relay sees the row');
 stop_all();
 
-# ---- the default ----
+# ---- the default, for a user who has the root certificate of some other server ----
+local $ENV{HOME} = $dir;
+mkdir "$dir/.postgresql";
+system_or_bail(qw(openssl req -x509 -newkey rsa:2048 -nodes -subj /CN=other -keyout /dev/null -out),
+	"$dir/.postgresql/root.crt");
 ($said, @tokens) = init('mgreplctl', 'a', '--invite=b,c');
 note($said);
 like($said, qr/^  mgreplctl join mgrepl3:/m, 'a program in PATH prints its name');
@@ -187,13 +191,31 @@ like(joins('c', $tokens[1]), qr/^3 .*token: .*channel binding/, '... or without 
 like(joins('c', "--donor=$login" . port('a')), qr/^3 .*channel binding/, '... also without a token');
 like(sql('b', $check), qr/^f\|.*channel binding/, '... and so does a member');
 rewrite("$dir/a/pg_hba.conf", $hba);
+sql('a', 'SELECT pg_reload_conf()');
+becomes('b', $check, 't|');
+
+# ---- a machine that lacks one of the cluster's libraries ----
+my ($libdir) = run_command([qw(pg_config --pkglibdir)]);
+symlink "$libdir/auto_explain.so", "$dir/rare.so";
+sql('a', "SELECT mgrepl.set('shared_preload_libraries', 'mgrepl, $dir/rare')");
+unlink "$dir/rare.so";
+like(joins('c', $tokens[1]), qr/^5 .*rare" of shared_preload_libraries/, 'join checks the libraries');
+is(traffic(), 'no copy', '... before it copies');
+sql('a', "SELECT mgrepl.set('shared_preload_libraries', 'mgrepl, auto_explain')");
 
 # ---- members that verify certificates ----
+configure($_, 'mgrepl.sst_conninfo', $login =~ s/host=\S+|port=//gr . 'sslmode=verify-ca') for qw(a b);
+like(joins('c', $tokens[1]), qr/^3 .*certificate verify failed/,
+	'join uses the default root certificate if the members do');
 my $strict = sql('a', 'SHOW mgrepl.sst_conninfo') . " sslmode=verify-ca sslrootcert=$dir/root.crt";
 configure($_, 'mgrepl.sst_conninfo', $strict) for qw(a b);
 rewrite("$dir/root.crt", slurp_file("$dir/a/server.crt"));
+
+# The new node copies this name, but its machine has no such file.
+append_to_file("$dir/a/postgresql.conf", "ssl_cert_file = '$dir/absent.crt'\n");
 like(joins('c', $tokens[1], '--donor=b', '--dbname=postgres'),
 	qr/^0 .*certificate verify failed.*^donor a /ms,
 	"join uses only a donor that the members' root certificate verifies");
+is(sql('c', 'SHOW ssl_cert_file'), 'server.crt', 'a missing certificate is replaced');
 
 done_testing();
