@@ -125,6 +125,21 @@ accept_attempt(PGconn *conn, const char *name)
 	return NULL;
 }
 
+/*
+ * Will the session's address still lead to its node when that is drained?  That is certain only if
+ * the server has accepted the connection on the same address.
+ */
+static bool
+is_direct(PGconn *conn)
+{
+	char		port[16];
+
+	return cli_member_is_local(conn) ||
+		(cli_value(conn, "SELECT concat(CASE host(inet_server_addr()) WHEN $1"
+				   " THEN inet_server_port() END)", PQhostaddr(conn), port, sizeof(port)) &&
+		 strcmp(port, PQport(conn)) == 0);
+}
+
 int
 cli_member_reach(PGconn *entry, const char *name, PGconn **conn)
 {
@@ -137,7 +152,7 @@ cli_member_reach(PGconn *entry, const char *name, PGconn **conn)
 	if (PQntuples(row) > 0 && !(is_entry && cli_member_is_local(entry)))
 		*conn = cli_connect_alike(entry, PQgetvalue(row, 0, 0), PQgetvalue(row, 0, 1));
 	PQclear(row);
-	if (is_entry && PQstatus(*conn) != CONNECTION_OK)
+	if (is_entry && PQstatus(*conn) != CONNECTION_OK && (*conn == NULL || is_direct(entry)))
 	{
 		PQfinish(*conn);
 		*conn = cli_connect_alike(entry, PQhost(entry), PQport(entry));

@@ -5,6 +5,7 @@ use warnings;
 
 use IPC::Run;
 use MgCluster;
+use MgProxy;
 use Test::More;
 
 my $c = MgCluster->new(nodes => 3, mode => 'transparent', calm => 1,
@@ -91,5 +92,25 @@ $c->sql(1, 'SELECT mgrepl.leave()');
 like(ctl(qw(rebuild n1)), qr/^5: .*not an active member/, 'a former member is not rebuilt');
 like(ctl(qw(rebuild n1 --force --cluster), $c->address(2)),
 	qr/^0: .*"n1" is SYNCED/s, '... unless forced');
+
+$c->main->sql(1, 'CREATE TABLE late (id int PRIMARY KEY)');
+$c->settle;
+$c->main->pause_appliers(3);
+$c->main->sql(1, 'INSERT INTO late VALUES (1)');
+$c->wait_sql(3, q{SELECT condition FROM mgrepl.member_health WHERE name = 'n3'}, 'lagging');
+like(ctl(qw(drain n3 --timeout=0)), qr/^0: .*"n3" is drained/s, 'a node that cannot commit is drained');
+$c->resume(3);
+
+# This machine reaches node 1 only through a load balancer, which would not lead back to it.
+my $closed = PostgreSQL::Test::Cluster::get_free_port();
+$c->node(1)->append_conf('postgresql.auto.conf', "mgrepl.sql_address = '127.0.0.1:$closed'");
+$c->node(1)->restart;
+$c->wait_synced(1);
+like(ctl(qw(undrain n1)), qr/^0: /, 'a direct connection replaces an unreachable address');
+my $balancer = MgProxy->new("127.0.0.1:$at[-1]");
+$at[-1] = $balancer->address(1) =~ s/.*://r;
+like(ctl($_, 'n1'), qr/^3: .*could not connect to node "n1"/, "$_ does not rely on a balancer")
+  for qw(drain restart rebuild);
+is(drained(), '3', '... and the node stays open');
 
 done_testing();

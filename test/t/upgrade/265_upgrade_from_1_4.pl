@@ -24,6 +24,8 @@ my $shop = $c->in('shop');
 is($c->status(1, 'version'), '1.4', 'the cluster runs release 1.4');
 
 $shop->sql($_, 'INSERT INTO orders DEFAULT VALUES') for $c->all;
+is(MgCluster::tool('', @$_, 'n2', '-d', $c->node(2)->connstr('postgres'))->{exit}, 0,
+	"the new mgreplctl can $_->[0] a node") for [qw(drain --timeout=0)], ['undrain'];
 $c->node(2)->stop('immediate');
 
 # Node 2 will get this transaction from a gcache.
@@ -56,6 +58,20 @@ sub check_prefixes
 	return;
 }
 
+# The new mgreplctl either works on a node of the old release, or refuses before it drains it.
+sub check_commands
+{
+	my $ctl = sub {
+		my $r = MgCluster::tool('', @_, '-d', $c->node(3)->connstr('postgres'));
+		return "$r->{exit}: $r->{out}$r->{err}";
+	};
+
+	like($ctl->(qw(restart n3)), qr/^5: .*version 1.5/, 'an old node cannot restart by name');
+	like($ctl->(qw(hba add host all watcher all reject)), qr/^[15]: /, '... or take access rules');
+	like($ctl->(qw(undrain n3)), qr/^0: node "n3" was not drained/, '... and stays open');
+	return;
+}
+
 for my $i (2, 3, 1)
 {
 	my $holder = $c->session($i == 1 ? 2 : 1);
@@ -74,6 +90,7 @@ for my $i (2, 3, 1)
 		is($shop->sql($_, $big_sum), "$big_rows|" . 2 * $big_rows,
 			"node $_ has the large transactions of both releases") for $c->all;
 		is($c->status($_, 'frames_damaged'), 0, "node $_ could read all frames") for $c->all;
+		check_commands();
 	}
 	for my $writer ($c->all)
 	{
