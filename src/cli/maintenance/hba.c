@@ -100,6 +100,24 @@ change(PGconn *conn, const char *action, const char *records)
 	return CLI_DONE;
 }
 
+/* A rule that is "applied" has no effect after a line like the container image's default. */
+static void
+warn_of_hidden_rules(PGconn *conn, int n_rules)
+{
+	const char *sql = "SELECT concat(min(line_number)) FROM (SELECT * FROM pg_hba_file_rules"
+		" ORDER BY line_number DESC OFFSET $1) own WHERE type = 'host' AND database @> '{all}'"
+		" AND user_name @> '{all}' AND (address = 'all' OR netmask = '0.0.0.0')";
+	char		count[16];
+	char		line[16];
+
+	snprintf(count, sizeof(count), "%d", n_rules);
+	if (!cli_value(conn, sql, count, line, sizeof(line)) || line[0] == '\0')
+		return;
+	cli_error("warning: line %s of pg_hba.conf on node \"%s\" matches all remote clients before "
+			  "these rules", line, cli_member_name(conn));
+	cli_hint("On each node, restrict that line to the role that state transfers use.");
+}
+
 static int
 show(PGconn *conn, bool changed)
 {
@@ -109,6 +127,8 @@ show(PGconn *conn, bool changed)
 		return CLI_FAILED;
 	if (PQntuples(rules) == 0)
 		cli_say("the cluster has no access rules");
+	else if (changed)
+		warn_of_hidden_rules(conn, PQntuples(rules));
 	for (int i = 0; i < PQntuples(rules) && !(cli_quiet && changed); i++)
 		printf("%s\n", PQgetvalue(rules, i, 1));
 	PQclear(rules);

@@ -71,6 +71,10 @@ overwrite(2, "$own\nhost nonsense\n");
 like(ctl(qw(hba add), $rule), qr/^6: $rule\n  applied.*rejected on n2: .*has an error/s,
 	'a broken file is reported, and no rule is added twice');
 overwrite(2, $own);
+overwrite(1, "$own\nhost all all all md5\n");
+$c->wait_sql(1, q{SELECT count(*) FROM pg_hba_file_rules WHERE user_name = '{app}'}, 1);
+like(ctl(qw(hba add), $rule), qr/warning: line 4 .* "n1" matches all/, 'a line that hides the rules');
+overwrite(1, $own);
 $c->wait_sql(2, q{SELECT count(*) FROM pg_hba_file_rules WHERE user_name = '{app}'}, 1);
 
 my @adds = map { IPC::Run::start([ qw(mgreplctl hba -q add), "host all u$_ all md5", at($_ % 3 + 1) ]) } 1 .. 4;
