@@ -112,7 +112,10 @@ static const char losses_sql[] =
 " FROM pg_index JOIN pg_class ON oid = indexrelid WHERE NOT indisvalid AND relkind = 'i'"
 " UNION ALL SELECT format('this node has subscription \"%s\"', subname),"
 "  'Continue it on another node, and remove it here until the upgrade has ended.'"
-" FROM pg_subscription WHERE subslotname IS NOT NULL";
+" FROM pg_subscription WHERE subslotname IS NOT NULL"
+" UNION ALL SELECT format('database \"%s\" has an OID that pg_upgrade needs', datname),"
+"  'Save what you need from it, and drop it with mgrepl.replicate = off.'"
+" FROM pg_database WHERE oid < 16384 AND datname ~ '^dropped_[0-9]+_'";
 
 static const char settings_sql[] =
 "SELECT name, coalesce((SELECT f.setting FROM pg_file_settings f WHERE pending_restart"

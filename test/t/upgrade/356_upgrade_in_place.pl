@@ -77,6 +77,15 @@ for my $case (
 	ends(start(upgrade('a', '--check')), 5, $case->[2], "--check finds $case->[0]");
 	sql('a', 'crm', $case->[1]);
 }
+symlink "$MgMajor::old_bindir/../lib/auto_explain.so", place('old_only.so');
+my $libraries = 'ALTER SYSTEM SET shared_preload_libraries = mgrepl';
+sql('a', 'crm', "$libraries, '" . place('old_only') . q{'}, 'SELECT pg_reload_conf()');
+ends(start(upgrade('a', '--check')), 5, qr/old_only/, '--check tests the libraries of the next start');
+sql('a', 'crm', $libraries, 'SELECT pg_reload_conf()');
+my @local = ('a', 'shop', 'SET mgrepl.replicate = off', 'SET allow_system_table_mods = on');
+sql(@local, 'CREATE DATABASE dropped_6_x OID 6');
+ends(start(upgrade('a', '--check')), 5, qr/"dropped_6_x" has an OID/, '... and a database that was set aside');
+sql(@local, 'DROP DATABASE dropped_6_x');
 ends(start(upgrade('a', '--check')), 0, qr/can be upgraded/, '--check');
 is(sql('a', 'shop', 'SELECT pg_postmaster_start_time()'), $started, '... the server has not stopped');
 
