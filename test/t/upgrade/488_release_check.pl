@@ -40,6 +40,12 @@ like($resumed, qr/\n0\schecks.*\n0$/x, '... and then all have passed');
 append_to_file("$dir/repo/test/test.mk", "\n");
 like(check(), qr/commit\syour\schanges.*\n2$/x, 'changed sources are refused');
 system_or_bail(@git, qw(commit -am second));
-like(check(COMMAND => 'table'), qr/\nlint\s+not\srun.*\n1$/sx, 'a new commit has no results');
+is_deeply([ check() =~ /:\smake\s(\S+)/gx ], [qw(lint docs test-packages test-bare)],
+	'a changed test repeats the checks of the whole tree');
+append_to_file("$dir/repo/Makefile", "\n");
+system_or_bail(@git, @$_) for [qw(add .)], [qw(commit -m third)];
+my $table = check(COMMAND => 'table');
+like($table, qr/\nsoak\s+not\srun.*\n1$/sx, 'changed code must be checked again');
+unlike($table, qr/^\S+\s+passed/mx, '... by all checks');
 
 done_testing();
