@@ -137,7 +137,7 @@ is(join(' ', grep { defined $scratch{$_} && $scratch{$_} ne ($is_there{$_} // 'g
 my $content = q{
 SELECT md5(string_agg(a::text, '' ORDER BY id)), sum(balance) = (SELECT coalesce(sum(delta), 0) FROM history),
 	(SELECT md5(string_agg(h::text, '' ORDER BY id)) FROM history h), to_regclass('more') FROM accounts a};
-for my $database (grep { !/^(?:postgres|template1)$/ } @there)
+for my $database (grep { !/^(?:main|postgres|template1)$/ } @there)
 {
 	my @found = map { in($_, $database, $content) } $c->all;
 	is("@found", "@found[0, 0, 0]", "$database is the same on all nodes");
