@@ -147,6 +147,22 @@ sub sort_dependents
 	}mger;
 }
 
+# Tables have such OIDs too.  This removes only what shows their order among other objects: lists of
+# dependents, three queries, and the partition that an error names as its example.
+sub without_table_order
+{
+	my ($text) = @_;
+	my $dependent = qr/(?:drop cascades to |(?![A-Z]+: ).* depends on ).*\n/;
+	my $query = join '|', map { quotemeta } 'order by attrelid::regclass, attnum;',
+	  'ORDER BY addr1.classid, addr1.objid, addr1.objsubid;', q{schema_name <> 'pg_toast';};
+
+	$text =~ s/(on table dropfk depends on table droppk2)_d$/$1/mg;
+	$text =~ s/$_/join '', sort split m{^}, $1/ge
+	  for qr/^DETAIL:  \K($dependent+)/m, qr/^((?:NOTICE:  NORMAL: .*\n)+)/m,
+	  qr/(?:$query)\n.*\n[-+]+\n\K((?: .*\n)+)/;
+	return $text;
+}
+
 sub result_of
 {
 	my ($suite, $test, $side) = @_;
@@ -204,7 +220,12 @@ sub judge_suite
 		$plain = $cluster if is_expected($suite, $test, $cluster);
 		$same += $plain eq $cluster;
 		$errors{$_}{$test}++ for new_errors($plain, $cluster);
-		if ($plain ne $cluster)
+		if ($plain ne $cluster && !defined $reason
+			&& without_table_order($plain) eq without_table_order($cluster))
+		{
+			pass("$suite/$test is as on one server, but for the order of OIDs");
+		}
+		elsif ($plain ne $cluster)
 		{
 			ok(defined $reason, "$suite/$test is as on one server" . (defined $reason ? ", but: $reason" : ''))
 			  or diag(`diff -U3 $work/plain/$suite/results/$test.out $work/cluster/$suite/results/$test.out | head -n 40`);
