@@ -64,8 +64,12 @@ sub prepare_database
 sub clear_database
 {
 	my ($node) = @_;
+
+	# PostgreSQL cannot drop an index with options after its extension's functions.  OIDs decide the order.
 	$node->safe_psql('postgres', q{
 SET client_min_messages = error;
+SELECT DISTINCT format('DROP INDEX %s', oid::regclass) FROM pg_class JOIN pg_attribute ON attrelid = oid
+WHERE relkind = 'i' AND attoptions IS NOT NULL \gexec
 DROP SCHEMA public CASCADE;
 CREATE SCHEMA public AUTHORIZATION pg_database_owner;
 GRANT USAGE ON SCHEMA public TO PUBLIC;
