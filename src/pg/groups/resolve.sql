@@ -37,13 +37,15 @@ COMMENT ON FUNCTION mgrepl.group_prepared(text) IS
 'internal: the transactions that this database has prepared in a node group';
 
 -- commit_status() makes a running coordinator fail, so that gets a minute.  Only its own node can
--- see whether it is running.
+-- see whether it is running.  Only the leader acts on that node's silence, because a follower can
+-- lack the link to a healthy member, as it does right after its own return.
 CREATE FUNCTION mgrepl.group_resolve(group_name text) RETURNS bigint
 LANGUAGE plpgsql STRICT SET search_path = pg_catalog, pg_temp
 AS $$
 DECLARE
     part record;
     status text;
+    leads boolean := EXISTS (SELECT FROM mgrepl.members m WHERE m.is_self AND m.is_leader);
     oldest bigint;
     failure text;
 BEGIN
@@ -57,7 +59,7 @@ BEGIN
             WHERE hashtext(m.name)::text = part.fields[5] AND CASE WHEN m.is_self
                 THEN EXISTS (SELECT FROM pg_locks l WHERE l.pid::text = part.fields[6]
                              AND split_part(l.virtualtransaction, '/', 2) = part.fields[7])
-                ELSE m.synced AND m.silent_ms < 5000 END) AND NOT part.committed;
+                ELSE m.synced AND (m.silent_ms < 5000 OR NOT leads) END) AND NOT part.committed;
         BEGIN
             status := mgrepl.commit_status(part.token);
             CONTINUE WHEN status = 'in progress';
