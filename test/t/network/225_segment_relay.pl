@@ -41,12 +41,25 @@ sub copies
 	return $copies;
 }
 
-# On a busy machine a relay can be too slow, and is then not used for a while.
+# On a busy machine a relay can be too slow, and is then not used for ten suspect timeouts.
+# Node 3 forgets that at a restart.
+sub is_relayed
+{
+	my ($copies) = @_;
+	return 1 if $copies < 1.2;
+	$c->node(3)->stop;
+	$c->start_node(3);
+	$c->wait_synced(3);
+	$c->wait_sql(3, 'SELECT max(silent_ms) < 1000 FROM mgrepl.members');
+	copies(200) for 1 .. 3;
+	return 0;
+}
+
 for my $case ([ 200, 'a single message' ], [ 1000, 'a chunked writeset' ], [ 2500, 'a draft' ])
 {
 	my ($rows, $what) = @{$case};
 	my $copies;
-	eval { MgCluster::wait_for('a relayed payload', sub { ($copies = copies($rows)) < 1.2 }) } or diag($@);
+	eval { MgCluster::wait_for('a relayed payload', sub { is_relayed($copies = copies($rows)) }) } or diag($@);
 	cmp_ok($copies, '>', 1, "$what is not compressed");
 	cmp_ok($copies, '<', 1.2, "$what crosses the link once");
 }

@@ -52,6 +52,7 @@ $c->wait_synced($_) for $c->all;
 $c->sql($_, 'ALTER EXTENSION mgrepl UPDATE') for $c->all;
 my $clients = MgRoaming->start($c, clients => 2);
 in(2, 'crm', q{INSERT INTO t VALUES ('late')});
+MgCluster::wait_for('a writeset', \&formats);
 is(formats(), '1', 'the main database keeps its format');
 
 $c->sql(1, 'CREATE DATABASE second');
