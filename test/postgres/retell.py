@@ -135,12 +135,12 @@ def when_it_works(attempt):
 
 
 class Session:
-    def __init__(self, conninfo, told, label=''):
-        self.conninfo, self.told, self.label = conninfo, told, label
+    def __init__(self, conninfo, told, label='', timeout='20s'):
+        self.conninfo, self.told, self.label, self.timeout = conninfo, told, label, timeout
         self.connect()
 
     def connect(self):
-        self.connection = when_it_works(lambda: psycopg2.connect(self.conninfo, options='-c statement_timeout=20s -c mgrepl.sync_wait=off'))
+        self.connection = when_it_works(lambda: psycopg2.connect(self.conninfo, options=f'-c statement_timeout={self.timeout} -c mgrepl.sync_wait=off'))
         self.connection.autocommit = True
         self.cursor = self.connection.cursor()
 
@@ -339,7 +339,7 @@ SELECT c.oid::regclass::text AS table, relnamespace::regnamespace::text AS schem
     format_type(atttypid, atttypmod) AS type, (SELECT min(inhparent)::regclass::text FROM pg_inherits WHERE inhrelid = c.oid) AS parent,
     pg_get_expr(relpartbound, c.oid) AS bound
 FROM pg_class c JOIN pg_attribute a ON attrelid = c.oid AND attnum > 0 AND NOT attisdropped
-WHERE c.oid > %d AND relkind IN ('r', 'p') AND relpersistence <> 't' AND relnamespace <> 'retold'::regnamespace AND pg_relation_size(c.oid) < 200000
+WHERE c.oid <> ALL ('%s') AND relkind IN ('r', 'p') AND relpersistence <> 't' AND relnamespace <> 'retold'::regnamespace AND pg_relation_size(c.oid) < 200000
 ORDER BY c.oid DESC, attnum LIMIT 40"""
 
 
@@ -406,13 +406,13 @@ def beside(neighbours, work):
 # Large tables, and those of earlier files, are compared at the end of a file only.
 RECENT_ROWS = """
 SELECT c.oid::regclass::text, CASE WHEN pg_relation_size(c.oid) < 200000 THEN mgrepl.table_hash(c.oid) END FROM pg_class c
-WHERE c.oid > %d AND relkind IN ('r', 'm') AND relpersistence = 'p' AND relispopulated AND pg_relation_size(c.oid) > 0"""
+WHERE c.oid <> ALL ('%s') AND relkind IN ('r', 'm') AND relpersistence = 'p' AND relispopulated AND pg_relation_size(c.oid) > 0"""
 NO_ROWS = '0:0'
 
 
 class Cluster:
     def __init__(self, conninfos):
-        self.watchers = [Session(conninfo, []) for conninfo in conninfos]
+        self.watchers = [Session(conninfo, [], timeout='5min') for conninfo in conninfos]
         self.known = set()
 
     def ask(self, sql):
@@ -449,7 +449,7 @@ def retell(name, groups, cluster, conninfos, chance):
     sessions = [Session(conninfo, told) for conninfo in conninfos]
     others = [Session(conninfo, told, '/* beside it, node %d */ ' % i) for i, conninfo in enumerate(conninfos, 1)]
     node = chance.randrange(len(sessions))
-    oids = [oid for oid, in cluster.ask('SELECT max(oid) FROM pg_class')]
+    oids = [oid for oid, in cluster.ask('SELECT array_agg(oid)::text FROM pg_class')]
     recent = [RECENT_ROWS % oid for oid in oids]
     seqno = cluster.settle()
 
