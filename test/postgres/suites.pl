@@ -152,7 +152,7 @@ sub sort_dependents
 }
 
 # Tables have such OIDs too.  This removes only what shows their order among other objects: lists of
-# dependents, three queries, and the partition that an error names as its example.
+# dependents, three queries, and two errors that name the first of several dependencies.
 sub without_table_order
 {
 	my ($text) = @_;
@@ -161,6 +161,7 @@ sub without_table_order
 	  'ORDER BY addr1.classid, addr1.objid, addr1.objsubid;', q{schema_name <> 'pg_toast';};
 
 	$text =~ s/(on table dropfk depends on table droppk2)_d$/$1/mg;
+	$text =~ s/(extension earthdistance depends on) type cube$/$1 extension cube/mg;
 	$text =~ s/$_/join '', sort split m{^}, $1/ge
 	  for qr/^DETAIL:  \K($dependent+)/m, qr/^((?:NOTICE:  NORMAL: .*\n)+)/m,
 	  qr/(?:$query)\n.*\n[-+]+\n\K((?: .*\n)+)/;
