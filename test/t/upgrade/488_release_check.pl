@@ -18,6 +18,9 @@ append_to_file("$dir/make", <<'SH');
 #!/bin/sh
 echo 'ok 1 # skip needs PostgreSQL 16 or later'
 [ "$1" != "$SKIPS" ] || echo '1..0 # SKIP no network namespace'
+ls "$MG_PASSED"
+echo 'ok 1' >"$MG_PASSED/complete"
+echo 'ok 1 # skip' >"$MG_PASSED/skipping"
 [ "$1" != "$FAILS" ]
 SH
 chmod 0755, "$dir/make";
@@ -37,6 +40,9 @@ like(check(FAILS => 'test-page', SKIPS => 'soak'), qr/\npage\s+FAILED.*\nsoak\s+
 my $resumed = check();
 is_deeply([ $resumed =~ /:\smake\s(\S+)/gx ], [qw(test-page soak)], 'only these are repeated');
 like($resumed, qr/\n0\schecks.*\n0$/x, '... and then all have passed');
+like($resumed, qr/^page\s+passed\s+\d+\s+1\s/mx, 'the table counts the failed attempt');
+like(slurp_file("$dir/release-check/page.log"), qr/complete\nskipping$/x, 'a check resumes with its passed files');
+like(slurp_file("$dir/release-check/soak.log"), qr/complete$/x, '... without those that made it incomplete');
 append_to_file("$dir/repo/test/test.mk", "\n");
 like(check(), qr/commit\syour\schanges.*\n2$/x, 'changed sources are refused');
 system_or_bail(@git, qw(commit -am second));
