@@ -170,7 +170,14 @@ sub is_transparent { my ($self) = @_; return $self->{mode} eq 'transparent'; }
 sub create_extension
 {
 	my ($self, $i) = @_;
-	$self->main->sql($i, 'CREATE EXTENSION mgrepl');
+
+	# Under valgrind, the provider can take longer to start than a statement waits for it.
+	my $result;
+	wait_for("the provider of node $i", sub {
+		$result = $self->main->try($i, 'CREATE EXTENSION mgrepl', timeout => $longest_s);
+		return $result->{err} !~ /provider has not started/;
+	});
+	croak "node $i: CREATE EXTENSION mgrepl: $result->{err}" if !$result->{ok};
 	$self->sql($i, 'CREATE EXTENSION mgrepl') if $self->{main} ne $self->{database};
 	return;
 }
