@@ -65,16 +65,24 @@ find_busy_here(const DdlPlan *plan)
 	return 0;
 }
 
-/* The awaited key is kept for the next attempt.  Two waiters would otherwise pass it to and fro. */
+/*
+ * Waits for one busy key at a time, until all are locked.  The awaited key is kept for the next
+ * attempt, because two waiters would otherwise pass it to and fro.
+ *
+ * A key can be busy here only because of another waiter's attempt, while its holder is on another
+ * node.  So a local wait that did not help is followed by a check of the cluster.
+ */
 static void
 wait_for_keys(const DdlPlan *plan)
 {
+	mg_key		here = 0;
+
 	for (bool locked = false; !locked;)
 	{
-		mg_key		here = find_busy_here(plan);
 		uint32		i = 0;
 
 		CHECK_FOR_INTERRUPTS();
+		here = here == 0 ? find_busy_here(plan) : 0;
 		while (here == 0 && i < plan->n_keys && mgrepl_hold_definitions(&plan->keys[i], 1, false))
 			i++;
 		if (i < plan->n_keys)

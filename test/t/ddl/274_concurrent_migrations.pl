@@ -150,6 +150,19 @@ is(state_of($far->run('INSERT INTO part VALUES (1)')), '40P01', 'a deadlock is f
 must($far, 'ROLLBACK');
 is(state_of($one->finish), 'ok', 'and has one victim');
 
+# ---- several sessions of one node wait for another node ----
+my @waiters = ($near, map { $c->session(1) } 1, 2);
+my $pids = join ', ', map { $_->pid } @waiters;
+must($one, 'BEGIN; CREATE SCHEMA first');
+start_waiting($far, 'BEGIN; CREATE SCHEMA second');
+start_waiting($waiters[$_], "CREATE SCHEMA waiter$_") for keys @waiters;
+must($one, 'COMMIT');
+is(state_of($far->finish), 'ok', 'another node takes over the definitions');
+ok($c->wait_sql(1, "SELECT count(*) FROM mgrepl.locks WHERE NOT granted AND pid IN ($pids)", 3),
+	'its waiters queue in the cluster, where timeouts and deadlock detection apply');
+must($far, 'COMMIT');
+is(join(' ', map { state_of($_->finish) } @waiters), 'ok ok ok', 'and then run');
+
 # ---- timeouts ----
 $c->wait_sql(2, q{SELECT now() > state_change + '11.5s' FROM pg_stat_activity WHERE pid = } . $paused->pid, 't');
 is(state_of($paused->run('COMMIT')), 'ok', 'a migration may pause');
