@@ -10,7 +10,6 @@
 #include "fmgr.h"
 #include "funcapi.h"
 #include "lib/stringinfo.h"
-#include "portability/instr_time.h"
 #include "storage/lwlock.h"
 #include "utils/builtins.h"
 #include "utils/timestamp.h"
@@ -20,6 +19,7 @@
 #include "pg/node/order.h"
 #include "pg/node/shmem.h"
 #include "pg/node/slot.h"
+#include "pg/util/clock.h"
 #include "pg/util/recode.h"
 
 PG_FUNCTION_INFO_V1(mgrepl_activity_rows);
@@ -41,14 +41,12 @@ put_activity(ReturnSetInfo *rsinfo, const Activity *a)
 	const char *database = mgrepl_recode_database_name(a->database);
 	Datum		values[7];
 	bool		nulls[7] = {false, false, false, a->seqno == 0, a->since_us == 0, a->waits_for == NULL, database == NULL};
-	instr_time	now;
 
-	INSTR_TIME_SET_CURRENT(now);
 	values[0] = Int32GetDatum(a->pid);
 	values[1] = CStringGetTextDatum(a->kind);
 	values[2] = CStringGetTextDatum(a->stage);
 	values[3] = Int64GetDatum((int64) a->seqno);
-	values[4] = TimestampTzGetDatum(GetCurrentTimestamp() - ((int64) INSTR_TIME_GET_MICROSEC(now) - a->since_us));
+	values[4] = TimestampTzGetDatum(GetCurrentTimestamp() - (mgrepl_now_us() - a->since_us));
 	values[5] = a->waits_for ? CStringGetTextDatum(a->waits_for) : (Datum) 0;
 	values[6] = database ? CStringGetTextDatum(database) : (Datum) 0;
 	tuplestore_putvalues(rsinfo->setResult, rsinfo->setDesc, values, nulls);

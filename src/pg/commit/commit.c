@@ -331,6 +331,21 @@ commit_by_applier(MgSlot *slot)
 	mgrepl_durability_wait_for_applier(seqno);
 }
 
+/*
+ * Adds a commit's times to the counters.  The provider's timestamps are from the start of its
+ * round, which can precede the submission.
+ */
+static void
+count_stage_times(const MgSlot *slot)
+{
+	int64		picked_us = Max(slot->picked_us, slot->submitted_us);
+	int64		verdict_us = Max(slot->verdict_us, picked_us);
+
+	mgrepl_count(MG_COUNTER_TIME_SUBMIT_US, picked_us - slot->submitted_us);
+	mgrepl_count(MG_COUNTER_TIME_ORDER_US, verdict_us - picked_us);
+	mgrepl_count(MG_COUNTER_TIME_TURN_US, mgrepl_now_us() - verdict_us);
+}
+
 static void
 pre_commit(void)
 {
@@ -429,9 +444,7 @@ pre_commit(void)
 	if (mgrepl_capture_has_statements())
 		mgrepl_names_change(seqno, mgrepl_capture_has_key(mg_key_make(mgrepl_key_hash_definitions(), MG_KEY_UPDATE)),
 							mgrepl_capture_has_key(mg_key_make(mgrepl_key_hash_roles(), MG_KEY_UPDATE)));
-	mgrepl_count(MG_COUNTER_TIME_SUBMIT_US, slot->picked_us - slot->submitted_us);
-	mgrepl_count(MG_COUNTER_TIME_ORDER_US, slot->verdict_us - slot->picked_us);
-	mgrepl_count(MG_COUNTER_TIME_TURN_US, mgrepl_now_us() - slot->verdict_us);
+	count_stage_times(slot);
 	if (notifies)
 		mgrepl_notify_at_turn();
 	enter_turn(seqno, seqno, notifies || mgrepl_capture_has_statements());

@@ -44,7 +44,6 @@
 #include "libpq/libpq-be.h"
 #include "miscadmin.h"
 #include "nodes/parsenodes.h"
-#include "portability/instr_time.h"
 #include "storage/lock.h"
 #include "storage/proc.h"
 #include "storage/procarray.h"
@@ -78,6 +77,7 @@
 #include "pg/patch/error_fields.h"
 #include "pg/patch/guc_records.h"
 #include "pg/patch/transaction.h"
+#include "pg/util/clock.h"
 #include "pg/util/compat.h"
 #include "pg/util/guc.h"
 #include "pg/util/work_pool.h"
@@ -160,15 +160,6 @@ own_slot(void)
 	return mgrepl_slot(MgMyProcno());
 }
 
-static uint64
-now_us(void)
-{
-	instr_time	now;
-
-	INSTR_TIME_SET_CURRENT(now);
-	return INSTR_TIME_GET_MICROSEC(now);
-}
-
 /* The applier that this process is; a proc number alone may have passed on to another process. */
 static int
 find_applier(int procno)
@@ -193,7 +184,7 @@ is_provider_or_resolver(int procno)
 static bool
 ask_now(int procno, uint64 mark, uint64 *asked_us)
 {
-	uint64		now = now_us();
+	uint64		now = mgrepl_now_us();
 	MgAsked    *entry;
 
 	if (asked == NULL)
@@ -231,7 +222,7 @@ sender_enter(MgSlot *slot, uint64 mark, PGPROC *proc, LocalTransactionId lxid)
 	} while (!pg_atomic_compare_exchange_u64(&slot->doomed, &word,
 											 ((word & ~DOOM_MARK_BITS) | mark) + DOOM_SENDER));
 	if ((word & DOOM_MARK_BITS) != mark)
-		pg_atomic_write_u64(&slot->doomed_at, now_us());
+		pg_atomic_write_u64(&slot->doomed_at, mgrepl_now_us());
 	return true;
 }
 
@@ -243,7 +234,7 @@ static uint64
 doomed_for_us(MgSlot *slot, uint64 mark)
 {
 	uint64		at = pg_atomic_read_u64(&slot->doomed_at);
-	uint64		now = now_us();
+	uint64		now = mgrepl_now_us();
 
 	return (pg_atomic_read_u64(&slot->doomed) & DOOM_MARK_BITS) == mark && at != 0 && at < now ? now - at : 0;
 }

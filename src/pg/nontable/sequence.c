@@ -55,6 +55,7 @@
 #include "pg/submit/retry.h"
 #include "pg/submit/sync_wait.h"
 #include "pg/submit/unlocked.h"
+#include "pg/util/clock.h"
 #include "pg/util/compat.h"
 #include "pg/util/guc.h"
 #include "pg/writeset/capture_event.h"
@@ -325,7 +326,7 @@ draw_from_cluster(Drawn *seq, Relation rel)
 		mgrepl_sync_wait_for_sequence();
 	if (!reuse_value(seq, draw.needs_order, &draw.value))
 	{
-		draw.began_us = mgrepl_sequence_now();
+		draw.began_us = mgrepl_now_us();
 		while (!mgrepl_sequence_take(seq->relid, rel->rd_rel->relfilenode, &draw))
 		{
 			if (mgrepl_sequence_ask(seq->relid, seq->ordered ? MG_ASK_ONE : MG_ASK_BLOCK, 0, 0) == MG_ANSWER_EXHAUSTED)

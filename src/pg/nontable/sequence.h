@@ -204,7 +204,7 @@ extern uint64 mgrepl_sequence_copy(const CopyStmt *stmt, const char *text);	/* r
 /* One call of nextval() */
 typedef struct MgDraw
 {
-	int64		began_us;		/* mgrepl_sequence_now() */
+	int64		began_us;		/* mgrepl_now_us() */
 	bool		needs_order;	/* the value must follow time */
 	bool		needs_request;	/* it must have been requested after the call began */
 
@@ -214,8 +214,6 @@ typedef struct MgDraw
 	bool		is_shared;		/* other nodes draw from the same block */
 	uint64		token;
 } MgDraw;
-
-extern int64 mgrepl_sequence_now(void);
 
 /* Takes one of this node's numbers.  Returns false if it has no suitable one. */
 extern bool mgrepl_sequence_take(Oid relid, Oid file, MgDraw *draw);

@@ -36,7 +36,6 @@
 #include "commands/sequence.h"
 #include "common/hashfn.h"
 #include "miscadmin.h"
-#include "portability/instr_time.h"
 #include "storage/bufmgr.h"
 #include "storage/ipc.h"
 #include "storage/proc.h"
@@ -57,6 +56,7 @@
 #include "pg/submit/handover.h"
 #include "pg/submit/message.h"
 #include "pg/submit/reservation.h"
+#include "pg/util/clock.h"
 #include "pg/util/compat.h"
 #include "pg/util/guc.h"
 #include "pg/util/waits.h"
@@ -115,15 +115,6 @@ mgrepl_sequence_shmem_init(void)
 }
 
 /* ---- the table ---- */
-
-int64
-mgrepl_sequence_now(void)
-{
-	instr_time	t;
-
-	INSTR_TIME_SET_CURRENT(t);
-	return (int64) INSTR_TIME_GET_MICROSEC(t);
-}
 
 static inline MgSequenceSet *
 set_of(Oid relid)
@@ -269,7 +260,7 @@ mgrepl_sequence_take(Oid relid, Oid file, MgDraw *draw)
 {
 	MgSequenceSet *set = set_of(relid);
 	MgSequence *s;
-	int64		now_us = mgrepl_sequence_now();
+	int64		now_us = mgrepl_now_us();
 	bool		taken = false;
 	bool		ask = false;
 
@@ -316,7 +307,7 @@ mgrepl_sequence_raise_floor(Oid relid, int64 value, uint64 token)
 {
 	MgSequenceSet *set = set_of(relid);
 	MgSequence *s;
-	int64		now_us = mgrepl_sequence_now();
+	int64		now_us = mgrepl_now_us();
 
 	SpinLockAcquire(&set->mutex);
 	s = find(set, relid);
@@ -349,7 +340,7 @@ add_block(MgSequence *s, Oid file, int64 increment, MgNumbers numbers, uint64 se
 	s->size = numbers.left;
 	s->seqno = seqno;
 	s->spare_us = 0;
-	s->since_us = s->used_us = mgrepl_sequence_now();
+	s->since_us = s->used_us = mgrepl_now_us();
 	if (s->block.left == 0)
 	{
 		s->block = s->ahead;
@@ -380,7 +371,7 @@ take_allocation(Relation rel, const MgAllocation *allocation, uint64 seqno)
 {
 	MgSequenceSet *set = set_of(RelationGetRelid(rel));
 	MgSequence *s;
-	int64		now_us = mgrepl_sequence_now();
+	int64		now_us = mgrepl_now_us();
 
 	SpinLockAcquire(&set->mutex);
 	s = find(set, RelationGetRelid(rel));
@@ -439,7 +430,7 @@ note_other_node(Oid relid, uint64 distance)
 {
 	MgSequenceSet *set = set_of(relid);
 	MgSequence *s;
-	int64		now = mgrepl_sequence_now();
+	int64		now = mgrepl_now_us();
 
 	SpinLockAcquire(&set->mutex);
 	s = find(set, relid);
@@ -486,7 +477,7 @@ put_question(Oid relid, MgSequenceAsk ask, int64 value, uint8 how, uint32 *ticke
 		if (is_new)
 		{
 			s->ask = ask;
-			s->asked_us = mgrepl_sequence_now();
+			s->asked_us = mgrepl_now_us();
 			s->set_value = value;
 			s->set_how = how;
 		}
@@ -1032,7 +1023,7 @@ allocate(const FormData_pg_sequence *def)
 	uint64		size = now.asked.ask == MG_ASK_ONE ? 1 : block_size(&now.asked, def);
 
 	if (now.asked.wants_order && mgrepl_format_may_write(MG_FORMATS_1_5))
-		mgrepl_share_choose_holders(&now.asked, mgrepl_sequence_now(), allocation);
+		mgrepl_share_choose_holders(&now.asked, mgrepl_now_us(), allocation);
 	cut_block(def, &now.last, &now.called, size == 1 ? 1 : size * Max(allocation->n_holders, 1), &now.numbers);
 	if (allocation->n_holders > 0)
 	{

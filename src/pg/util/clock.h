@@ -1,20 +1,20 @@
 /*
  * pg/util/clock.h - the monotonic clock, in microseconds.
+ *
+ * This is the provider's clock, so timestamps in shared memory are comparable.  PostgreSQL's
+ * instr_time differs from it after the machine has been suspended.
  */
 #ifndef MGREPL_UTIL_CLOCK_H
 #define MGREPL_UTIL_CLOCK_H
 
 #include "postgres.h"
 
-#include "portability/instr_time.h"
+#include "host/os/clock.h"
 
 static inline int64
 mgrepl_now_us(void)
 {
-	instr_time	t;
-
-	INSTR_TIME_SET_CURRENT(t);
-	return (int64) INSTR_TIME_GET_MICROSEC(t);
+	return mg_clock_monotonic_us();
 }
 
 #endif							/* MGREPL_UTIL_CLOCK_H */
