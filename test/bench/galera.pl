@@ -10,7 +10,7 @@ use warnings;
 use Time::HiRes qw(sleep time);
 
 my $provider   = '/usr/lib/galera/libgalera_smm.so';
-my $start_s    = 60;
+my $start_s    = 300;
 my $poll_s     = 0.1;
 my $processors = `nproc` + 0;
 

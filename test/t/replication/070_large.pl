@@ -20,6 +20,9 @@ my $rows = $ENV{MG_LARGE_ROWS} || ($ENV{MGREPL_LONG} ? 1_000_000 : 40_000);
 my $width = $rows > 500_000 ? 50 : 200;
 my $insert = "INSERT INTO big SELECT g, repeat('x', $width) FROM generate_series(1, $rows) g";
 
+# On a busy machine, a value of 1 GB takes more than ten minutes.
+$MgCluster::deadline_s *= 3 if $ENV{MGREPL_LONG};
+
 my $c = MgCluster->new(nodes => 3, setup => q{
 CREATE TABLE big (id int PRIMARY KEY, v text);
 CREATE TABLE parent (id int PRIMARY KEY);
