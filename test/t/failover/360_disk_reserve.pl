@@ -111,6 +111,9 @@ $c->settle;
 # Another program takes the rest.
 fill('data2', 'data3');
 wait_full('n2 n3');
+
+# That condition begins with 1 MB of room, so it can precede the reports of the filled disks.
+MgCluster::wait_for('both reports', sub { $c->try(1, q{BEGIN; INSERT INTO t (pad) VALUES (''); ROLLBACK})->{err} =~ $both });
 $c->refuses(1, $_, '53100', $both, "refused: $_")
   for q{INSERT INTO t (pad) VALUES ('')}, q{UPDATE t SET pad = ''}, q{SELECT lo_from_bytea(0, 'x')},
   'CREATE INDEX ON t (id)', 'CREATE DATABASE more', 'CREATE TABLE more AS TABLE t';

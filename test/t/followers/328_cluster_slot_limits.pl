@@ -82,7 +82,8 @@ $c->try(1, q{UPDATE t SET v = 'skipped'});
 gets($first, qr/terminating/, 'a node that has diverged ends the stream');
 unlike($first->{out}, qr/'skipped'/, 'it has not sent the skipped transaction');
 $first->{run}->finish;
-like(command(1, $start), qr/FATAL:.*cannot serve/, 'it refuses the next connection');
+like(command(1, $start), qr/FATAL:.*(cannot serve|is not current)/, 'it refuses the next connection');
+ok(MgCluster::wait_for('node 1', sub { command(1, $start) =~ /FATAL:.*cannot serve/ }), 'and gives up its slots');
 $c->wait_size(2, 2, 3);
 $c->node(1)->stop;
 
