@@ -1,5 +1,7 @@
 # Servers under valgrind: no process of them, whatever it does for the extension,
 # reads bytes that nobody has written, or touches memory that is not its own.
+#
+# Alone: beside other tests, a provider under valgrind takes minutes to start.
 
 use strict;
 use warnings;
