@@ -85,8 +85,10 @@ build/fuzz/%: test/fuzz/%.c build/fuzz/libmg.a $(FUZZ_HEADERS)
 	$(FUZZ_CC) $(FUZZ_CFLAGS) -fsanitize=fuzzer -o $@ $< build/fuzz/libmg.a -lzmq -lsodium -lzstd -lpthread
 
 # New inputs go to build/fuzz/corpus; test/fuzz/corpus is read only.
-fuzz: $(FUZZ_PROGRAMS)
-	@failed=; for f in $^; do \
+fuzz:
+	@bash test/deps fuzz
+	@$(MAKE) --no-print-directory $(FUZZ_PROGRAMS)
+	@failed=; for f in $(FUZZ_PROGRAMS); do \
 		name=$${f##*/fuzz_}; \
 		mkdir -p build/fuzz/corpus/$$name test/fuzz/corpus/$$name; \
 		./$$f -max_total_time=$(FUZZ_SECONDS) -timeout=10 -print_final_stats=1 \
