@@ -19,8 +19,8 @@ try_entry(const uint8_t *bytes, size_t len)
 	if (mg_entry_decode(&r, &h) != MG_OK)
 		return;
 	MG_ASSERT(!r.bad);
-	MG_ASSERT(h.type == MG_ENTRY_WRITESET || h.type == MG_ENTRY_VIEW);
-	MG_ASSERT(h.type == MG_ENTRY_VIEW || (h.origin != 0 && h.msgno != 0));
+	MG_ASSERT(h.type == MG_ENTRY_WRITESET || h.type == MG_ENTRY_VIEW || h.type == MG_ENTRY_OUTCOME);
+	MG_ASSERT(h.type != MG_ENTRY_WRITESET || (h.origin != 0 && h.msgno != 0));
 	MG_ASSERT(h.n_failed <= MG_ENTRY_FAILED_MAX);
 	for (int i = 0; i < h.n_failed; i++)
 		MG_ASSERT(h.failed[i] <= h.cert_upto && (i == 0 || h.failed[i] > h.failed[i - 1]));
