@@ -201,6 +201,21 @@ names_a_member(const char *addresses)
 }
 
 /*
+ * Is this node catching up with the cluster that a command names?  The leader may already have
+ * added it to the view.  A new attempt would then get no answer until that member is evicted.
+ */
+static bool
+is_admitted_to(const char *argument)
+{
+	char		addresses[sizeof(mgrepl_me.seeds) / 2];
+
+	if (mg_node_get_state(mgrepl_me.node) != MG_STATE_JOINER || mgrepl_me.evicted)
+		return false;
+	mgrepl_provider_addresses_of(argument, addresses, sizeof(addresses));
+	return names_a_member(addresses);
+}
+
+/*
  * The node has begun by itself what it is now told: a member that lets it in, as a token makes it do,
  * may hear from it before the command is here.
  */
@@ -502,6 +517,11 @@ mgrepl_provider_take_command(void)
 	}
 	coming = mgrepl_me.rejoin_at != 0 && mgrepl_me.ordered_at == 0 &&
 		(mgrepl_provider_is_out() || asks_to_come_in());
+	if (coming && c->kind == MG_COMMAND_JOIN && is_admitted_to(c->argument))
+	{
+		mgrepl_me.asked = true; /* the outcome of the automatic join answers the command */
+		return;
+	}
 	if (coming && asks_to_come_in())
 		mgrepl_provider_give_attempt_up();		/* its own, for what the user wants */
 	mgrepl_me.asked = true;
