@@ -28,7 +28,7 @@ insert_directly(PG_FUNCTION_ARGS)
 }
 C
 sub directory { my ($which) = @_; return (run_command([ 'pg_config', "--$which" ]))[0]; }
-system_or_bail(qw(gcc -D_GNU_SOURCE -shared -fPIC), '-I' . directory('includedir-server'),
+system_or_bail(qw(gcc -D_GNU_SOURCE -shared -fPIC), (map { '-I' . directory($_) } qw(includedir-server includedir)),
 	'-o', "$tmp/direct.so", "$tmp/direct.c");
 
 my $c = MgCluster->new(nodes => 2, mode => 'transparent', conf => "max_prepared_transactions = 2\n");
