@@ -112,8 +112,11 @@ mgrepl_new_type_name(Node *stmt)
 
 /* ---- the local OID counter ---- */
 
-/* The statement has not chosen its tablespace yet, so all of them are checked. */
-static bool
+/*
+ * The statement has not chosen its tablespace yet, so all of them are checked.  Not inlined,
+ * because the caller's PG_TRY would cause a false -Wclobbered warning at -O1.
+ */
+static pg_noinline bool
 file_exists_anywhere(Oid number)
 {
 	DIR		   *dir = AllocateDir(TABLESPACES_DIR);
