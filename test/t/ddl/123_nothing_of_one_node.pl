@@ -191,6 +191,7 @@ $holds->run('BEGIN; SELECT count(*) FROM keyed');
 $drops->start('DROP INDEX CONCURRENTLY keyed_id');
 $c->wait_sql(1, $drop_waits, 'virtualxid');
 ok($c->try(1, 'SELECT count(*) FROM mgrepl.drift')->{ok}, 'all nodes have answered a later question');
+$c->wait_sql(3, q{SELECT count(*) FROM pg_stat_activity WHERE backend_type = 'mgrepl errand'}, 0);
 $writes->run('BEGIN; UPDATE keyed SET n = n + 1 WHERE id = 2');
 $holds->run('COMMIT');
 $c->wait_sql(3, $index_state, 'f|f');
