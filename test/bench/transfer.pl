@@ -222,7 +222,8 @@ sub tps
 # Four clients write on the donor all the time, also while the plain copy is made.
 sub sst
 {
-	my $c = MgCluster->new(nodes => 2, main => 'postgres', conf => measured_conf() . $MgCluster::transfer_conf, setup => tables($megabytes));
+	my $c = MgCluster->new(name => 'sst', nodes => 2, main => 'postgres',
+		conf => measured_conf() . $MgCluster::transfer_conf, setup => tables($megabytes));
 	my $donor = somebody_else($c) == 1 ? 1 : 2;
 	my $size = $c->sql($donor, q{SELECT pg_database_size('postgres') / 1024 / 1024});
 	my $new = $c->add_lone(conf => "mgrepl.sst_donor = '" . $c->node($donor)->name . "'\n");
