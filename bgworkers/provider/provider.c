@@ -681,6 +681,7 @@ mgrepl_provider_main(Datum arg)
 				mgrepl_provider_add_setting_to_seeds();
 				mgrepl_kept_report(mgrepl_me.seeds);
 			}
+			mg_memory_trim(mgrepl_me.now);
 			mgrepl_provider_publish_status();
 			mgrepl_provider_withdraw_drafts();
 			mgrepl_provider_watch_commits();

@@ -23,6 +23,7 @@
 #define KEPT_BYTES		(4 * 1024 * 1024)	/* at the top of the heap */
 #define SPARE_BYTES		(UINT64_C(64) * 1024 * 1024)	/* may be in memory if the disk is full */
 #define LONG_PATH_MAX	1024
+#define TRIM_INTERVAL_US	INT64_C(10000000)
 
 void
 mg_memory_give_back(void)
@@ -31,6 +32,19 @@ mg_memory_give_back(void)
 	(void) mallopt(M_MMAP_THRESHOLD, LARGE_BYTES);
 	(void) mallopt(M_TRIM_THRESHOLD, KEPT_BYTES);
 	(void) mallopt(M_ARENA_MAX, 2);
+#endif
+}
+
+void
+mg_memory_trim(int64_t now_us)
+{
+	static int64_t due_us;
+
+	if (now_us < due_us)
+		return;
+	due_us = now_us + TRIM_INTERVAL_US;
+#ifdef __GLIBC__
+	(void) malloc_trim(KEPT_BYTES);
 #endif
 }
 

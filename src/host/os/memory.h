@@ -16,6 +16,14 @@
 extern void mg_memory_give_back(void);
 
 /*
+ * Returns free pages within the heap to the kernel.  By itself, glibc releases only the top
+ * of the heap, so one live block can retain all small blocks of a large transaction.
+ * Call this regularly from one thread, with the monotonic time.  It acts at most once in
+ * ten seconds, because each page that is needed again costs a page fault.
+ */
+extern void mg_memory_trim(int64_t now_us);
+
+/*
  * From here on mg_long blocks of this process (core/base.h) are files without a name in
  * `dir`, mapped into its memory: what is not in use can leave that.  Their room on the disk
  * is taken when they are made.  Where the file system cannot do that they are ordinary

@@ -125,6 +125,10 @@ sub beside_small_ones
 		'SELECT count(*) FROM (TABLE parent UNION ALL TABLE child UNION ALL TABLE grandchild) t', 3);
 	$c->same_content('COPY, UPDATE and DELETE: all nodes hold the same');
 	$c->sql($leader, 'TRUNCATE big');
+
+	# At the full size, the DELETE leaves 35 MB of free blocks within the leader's heap.
+	MgCluster::wait_for('the leader to release free memory',
+		sub { $c->status($leader, 'provider_memory_bytes') < 48 * 1024 * 1024 });
 }
 
 # ---- an applier looks behind the last row first: what lies there can be another row, or a version that is gone ----
