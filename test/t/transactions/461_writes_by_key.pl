@@ -47,11 +47,15 @@ sub lags
 {
 	my ($missed, $sql) = @_;
 	my $waits = "SELECT count(*) FROM pg_stat_activity WHERE wait_event_type = 'Extension' AND pid = " . $writer->pid;
+	my $locks = 'SELECT count(*) FROM mgrepl.locks WHERE pid = ' . $other->pid;
 	my $reads = 'SELECT sync_waits FROM mgrepl.stat_waits';
 
 	prepare($sql);
 	$c->pause_appliers($here);
 	must($other, $missed);
+
+	# COMMIT returns before the leader has seen the release, and a busy row takes the other path.
+	MgCluster::wait_for('the release of the locks', sub { !must($watcher, $locks) });
 	my $before = must($local, $reads);
 	must($writer, 'BEGIN');
 	$writer->start($sql);
