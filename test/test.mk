@@ -12,6 +12,7 @@
 #   make docs                        the manual as a site in build/site; fails on a broken link
 #   make test-prometheus             the metrics, alert rules and dashboard, with promtool and Prometheus
 #   make test-pgbackrest             backup and restore with pgBackRest
+#   make test-pools                  six connection pools see no error during a rolling restart
 #   make test-memcheck               two nodes under valgrind
 #   make test-page                   the status page in Chromium
 #   make test-databases              load in five databases while others come and go and nodes are killed
@@ -91,6 +92,11 @@ test-memcheck:
 test-pgbackrest:
 	@bash test/deps test pgbackrest
 	@TESTS=test/backup/pgbackrest.pl bash test/run
+
+.PHONY: test-pools
+
+test-pools:
+	@bash test/pools/run
 
 .PHONY: test-databases
 

@@ -9,21 +9,23 @@ use warnings;
 
 use Carp;
 use Exporter qw(import);
+use File::Basename qw(dirname);
 use IPC::Run;
 use MgCluster;
-use PostgreSQL::Test::Utils qw(run_command);
+use PostgreSQL::Test::Utils qw(append_to_file run_command slurp_file);
 use Test::More;
 
-our @EXPORT_OK = qw(place port start finish ends sql everywhere create_cluster upgrade);
+our @EXPORT_OK = qw(place port start finish ends sql everywhere create_cluster start_haproxy upgrade);
 
 our $old_bindir = ($ENV{MG_EARLIER_POSTGRESQL} // '') . '/bin';
 our ($new_bindir) = map { -x "$_/pg_upgrade" ? $_ : () } split /:/, $ENV{PATH};
-my ($dir, %ports);
+my ($dir, %ports, $haproxy);
 my $owner = $$;
 
 END
 {
 	local $? = $?;
+	$haproxy->{run}->kill_kill if $haproxy && $$ == $owner;
 	system('pg_ctl', '-D', s{/postmaster.pid$}{}r, '-m', 'immediate', '-s', 'stop')
 	  for $dir && $$ == $owner ? glob "$dir/{*,*/*/new}/postmaster.pid" : ();
 }
@@ -105,6 +107,18 @@ sub create_cluster
 	sql('a', 'shop', 'CREATE DATABASE crm', 'CREATE ROLE app LOGIN');
 	ends(start('mgreplctl', 'join', shift @tokens, $own->($_), '--', '--no-sync'),
 		0, qr/SYNCED/, "join $_") for qw(b c);
+	return;
+}
+
+# Puts the manual's haproxy.cfg in front of the nodes.  It listens on port(5000) and port(5001).
+sub start_haproxy
+{
+	my $config = slurp_file(dirname(__FILE__) . '/../../docs/examples/haproxy.cfg');
+	$config =~ s/:(500[01])\b/':' . port($1)/ge;
+	$config =~ s/server (\w) \S+ check port \d+/sprintf 'server %s 127.0.0.1:%d check port %d', $1, port($1), port("$1 http")/ge;
+	append_to_file(place('haproxy.cfg'), $config);
+	$haproxy = start('/usr/sbin/haproxy', '-db', '-f', place('haproxy.cfg'));
+	MgCluster::wait_for('HAProxy', sub { eval { sql(5001, 'shop', 'SELECT 1') } });
 	return;
 }
 

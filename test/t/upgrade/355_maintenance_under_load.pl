@@ -5,10 +5,9 @@
 use strict;
 use warnings;
 
-use FindBin;
 use List::Util qw(max);
 use MgCluster;
-use MgMajor qw(place port start finish ends sql everywhere create_cluster upgrade);
+use MgMajor qw(place port start finish ends sql everywhere create_cluster start_haproxy upgrade);
 use POSIX ();
 use PostgreSQL::Test::Utils qw(append_to_file slurp_file);
 use Test::More;
@@ -23,13 +22,7 @@ sql('a', $_, 'CREATE TABLE total AS SELECT 1 AS id, 0 AS n', 'ALTER TABLE total 
 	'GRANT ALL ON total, entry TO app') for qw(shop crm);
 
 # The example has one listener that prefers a node, and one that balances.  Both get writes here.
-my $config = slurp_file("$FindBin::Bin/../../../docs/examples/haproxy.cfg");
-$config =~ s/:(500[01])\b/':' . port($1)/ge;
-$config =~ s/server (\w) \S+ check port \d+/sprintf 'server %s 127.0.0.1:%d check port %d', $1, port($1), port("$1 http")/ge;
-append_to_file(place('haproxy.cfg'), $config);
-my $haproxy = start('/usr/sbin/haproxy', '-db', '-f', place('haproxy.cfg'));
-END { local $? = $?; $haproxy->{run}->kill_kill if $haproxy; }
-MgCluster::wait_for('HAProxy', sub { eval { sql(5001, 'shop', 'SELECT 1') } });
+start_haproxy();
 
 # Returns the number of commits, the longest time between two, and the errors.
 sub client
