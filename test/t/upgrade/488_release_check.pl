@@ -18,6 +18,8 @@ append_to_file("$dir/make", <<'SH');
 #!/bin/sh
 echo 'ok 1 # skip needs PostgreSQL 16 or later'
 [ "$1" != "$SKIPS" ] || echo '1..0 # SKIP no network namespace'
+[ "$1" != bench ] || printf '%s\n' '{"figure":"a","met":"no"}' '{"figure":"b","met":"yes"}'
+[ "$1" != bench-sql ] || printf '%s\n' '{"figure": "c", "met": false}' '{"figure": "d", "met": true}'
 ls "$MG_PASSED"
 echo 'ok 1' >"$MG_PASSED/complete"
 echo 'ok 1 # skip' >"$MG_PASSED/skipping"
@@ -41,6 +43,8 @@ my $resumed = check();
 is_deeply([ $resumed =~ /:\smake\s(\S+)/gx ], [qw(test-page soak)], 'only these are repeated');
 like($resumed, qr/\n0\schecks.*\n0$/x, '... and then all have passed');
 like($resumed, qr/^page\s+passed\s+\d+\s+1\s/mx, 'the table counts the failed attempt');
+is_deeply([ $resumed =~ /^(\S+)\smissed\san\saim:.*?"(\w)"/gmx ], [qw(bench a bench-sql c)],
+	'... and lists the missed aims of an earlier call');
 like(slurp_file("$dir/release-check/page.log"), qr/complete\nskipping$/x, 'a check resumes with its passed files');
 like(slurp_file("$dir/release-check/soak.log"), qr/complete$/x, '... without those that made it incomplete');
 append_to_file("$dir/repo/test/test.mk", "\n");
