@@ -201,8 +201,16 @@ who_has_led_since_and_hears_that_it_is_out_leads_once_more(void **state)
 	for (int k = 0; k < 20000 && !out->leading; k++)
 		world_step(w, 50, 0);
 	assert_true(out->leading);
-	w->h[0].cut = true;
+	w->h[0].cut = w->h[2].cut = true;
+	for (int k = 0; k < 20; k++)	/* a vote request on its way would tell the new address */
+		world_step(w, 50, 0);
+	w->h[2].cut = false;
 	restart(w, 2);				/* it has forgotten who has asked for its vote */
+	for (int k = 0; k < 4000; k++)
+	{
+		world_step(w, 50, 0);
+		assert_true(out->leading);	/* node 2 answers without a new election */
+	}
 	for (int k = 0; k < 20000 && mg_node_get_state(w->h[2].node) != MG_STATE_SYNCED; k++)
 		world_step(w, 50, 0);
 	assert_int_equal(mg_node_get_state(w->h[2].node), MG_STATE_SYNCED);

@@ -107,6 +107,51 @@ who_has_moved_is_known_by_its_disk(void **state)
 	world_free(w);
 }
 
+/*
+ * Nodes 0 and 1 commit without node 2.  Then node 0 fails, and node 1 loses its identity.  Node 2 and
+ * the arbitrator have half of the votes, but an election by them would lose those commits.
+ */
+static void
+half_of_the_votes_needs_half_of_the_data(void **state)
+{
+	world	   *w = three_members_of(4, seed_of_run() + 13315);
+	mg_node    *behind = w->h[2].node;
+	int			lost_peer;
+
+	(void) state;
+	settle(w, 3);
+	w->h[3].role = MG_ROLE_ARBITRATOR;
+	node_start(w, 3, 0, false);
+	join_and_wait(w, 3, 50, 0);
+	for (int k = 0; k < 400; k++)
+		world_step(w, 50, 0);
+	lost_peer = mg_peer_of_member(behind, mg_node_self(w->h[1].node));
+
+	w->h[2].cut = true;
+	submit_now(w, 0);
+	settle(w, 2);
+	assert_true(w->h[0].committed > w->h[2].log_last);
+
+	w->h[0].cut = true;
+	w->h[2].cut = false;
+	w->h[1].log_last = w->h[1].flushed = 0;
+	node_start(w, 1, 0, false);
+	for (int k = 0; k < 12000; k++)
+	{
+		if (k == 4000)			/* after the member has been silent for long enough */
+			join(w, 1, "host:102");
+		world_step(w, 50, 0);
+		assert_false(behind->leading);
+	}
+	assert_true(behind->peers[lost_peer].replaced);
+
+	w->h[0].cut = false;
+	for (int k = 0; k < 40000 && w->h[2].committed < w->n_agreed; k++)
+		world_step(w, 50, 0);
+	assert_int_equal(w->h[2].committed, w->n_agreed);
+	world_free(w);
+}
+
 /* The member may live on where the copy was taken. */
 static void
 a_copy_of_a_disk_does_not_speak_for_its_member(void **state)
@@ -679,6 +724,7 @@ main(void)
 		cmocka_unit_test(who_holds_what_the_cluster_has_lost_serves_nobody),
 		cmocka_unit_test(who_asks_to_join_is_not_the_member_that_it_was_again),
 		cmocka_unit_test(who_has_moved_is_known_by_its_disk),
+		cmocka_unit_test(half_of_the_votes_needs_half_of_the_data),
 		cmocka_unit_test(a_copy_of_a_disk_does_not_speak_for_its_member),
 		cmocka_unit_test(a_leader_hears_of_its_end_from_any_member),
 		cmocka_unit_test(a_leader_of_the_past_keeps_nobody_out),
