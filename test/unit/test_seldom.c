@@ -579,6 +579,39 @@ who_has_not_carried_out_an_outcome_has_no_word_in_the_next(void **state)
 	world_free(w);
 }
 
+/* Three of five members apply a writeset, and two of them leave.  The other two fail only then. */
+static void
+a_writeset_stands_after_its_majority_has_left(void **state)
+{
+	world	   *w = three_members_of(5, seed_of_run() + 32500);
+	mg_seqno	writeset;
+
+	(void) state;
+	join_and_wait(w, 3, 50, 0);
+	join_and_wait(w, 4, 50, 0);
+	settle(w, 5);
+	writeset = w->n_agreed + 1;
+	w->h[1].hangs = w->h[2].hangs = true;
+	submit_now(w, 0);
+	for (int k = 0; k < 200; k++)
+		world_step(w, 50, 0);
+	for (int i = 3; i < 5; i++)
+	{
+		assert_true(w->h[i].committed >= writeset);
+		feed(w, i, &(mg_input) {.type = MG_IN_LEAVE});
+		run_effects(w, i);
+	}
+	for (int k = 0; k < 4000 && mg_node_view(w->h[0].node)->n > 3; k++)
+		world_step(w, 50, 0);
+	assert_int_equal(mg_node_view(w->h[0].node)->n, 3);
+
+	w->h[1].stuck = w->h[2].stuck = writeset;
+	for (int k = 0; k < 4000 && w->h[0].aside + w->h[0].stands == 0; k++)
+		world_step(w, 50, 0);
+	assert_int_equal(w->h[0].stands, writeset);
+	world_free(w);
+}
+
 /* It may turn out that its own data differs, and the silent one's is right. */
 static void
 a_leader_that_has_not_carried_out_an_outcome_takes_out_nobody(void **state)
@@ -739,6 +772,7 @@ main(void)
 		cmocka_unit_test(a_joiner_takes_the_last_verdict_of_before_its_time_from_the_log),
 		cmocka_unit_test(who_comes_in_while_nobody_writes_knows_all_verdicts),
 		cmocka_unit_test(who_has_not_carried_out_an_outcome_has_no_word_in_the_next),
+		cmocka_unit_test(a_writeset_stands_after_its_majority_has_left),
 		cmocka_unit_test(a_leader_that_has_not_carried_out_an_outcome_takes_out_nobody),
 		cmocka_unit_test(who_alone_does_not_hear_the_leader_disturbs_nobody),
 		cmocka_unit_test(a_change_of_members_that_is_cut_off_counts_no_more),
