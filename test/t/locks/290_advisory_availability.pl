@@ -33,6 +33,24 @@ for my $node (2, 1)
 }
 must($holder, 'SELECT pg_advisory_unlock(1)');
 
+sub drain
+{
+	my ($node, $value) = @_;
+	$c->sql($node, "ALTER SYSTEM SET mgrepl.drain = $value");
+	$c->sql($node, 'SELECT pg_reload_conf()');
+	return;
+}
+
+# Any node can win the election after the pause below.  It would wait for the fence of the restarts,
+# unless a handover has told it that no former member holds a lock.  So each node leads once.
+for my $next (1, 3, 2)
+{
+	drain($_, $_ == $next ? 'off' : 'on') for $next, grep { $_ != $next } $c->all;
+	MgCluster::wait_for("node $next to lead", sub { $c->leader(1) == $next });
+	$c->wait_sql($next, 'SELECT pg_try_advisory_xact_lock(1)', 't');
+}
+drain($_, 'off') for $c->all;
+
 my $leader = $c->leader(1);
 my ($follower) = grep { $_ != $leader } $c->all;
 $holder = $c->session($follower);
