@@ -14,7 +14,8 @@
  *	 present -> absent	(it stops, is evicted, or its data differs)
  *	 absent	 -> present	(its log has caught up, in a later generation than the one that left)
  *	 absent	 -> replaced (a new member of its name is admitted, and takes over its weight)
- *	 present -> removed	(it resigns with input LEAVE)
+ *	 present -> removed	(it resigns with input LEAVE, or its disk is of no use and the others
+ *						 are no majority: see take_out())
  *	 absent	 -> removed	(input EXPEL)
  *
  * Invariant: the present members have more than half of the weight (I14).

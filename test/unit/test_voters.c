@@ -1,5 +1,5 @@
 /*
- * test_voters.c - members that keep their votes, in cases that take too many entries for a seed.
+ * test_voters.c - members that keep their votes, in cases that seeds rarely or never reach.
  */
 #include "cluster.h"
 
@@ -89,12 +89,145 @@ data_that_no_log_can_verify_is_kept(void **state)
 	world_free(w);
 }
 
+/* ---- a member loses its identity ---- */
+
+#define LOST	1				/* the host that loses it */
+#define LATE	2				/* the host that a majority then needs */
+
+static uint32_t
+total_votes(const world *w)
+{
+	const mg_view *view = &w->h[0].node->latest;
+	uint32_t	total = 0;
+
+	for (uint32_t m = 0; m < mg_view_size(view); m++)
+		total += view->members[m].weight;
+	return total;
+}
+
+/* Returns a cluster that keeps votes.  Host 0 leads. */
+static world *
+voters_with_weights(int n, const uint32_t *weights)
+{
+	world	   *w = world_new(n, seed_of_run());
+
+	for (int i = 0; i < n; i++)
+	{
+		w->h[i].weight = weights[i];
+		node_start(w, i, 0, true);
+	}
+	bootstrap(w, 0);
+	for (int i = 1; i < n; i++)
+		join_and_wait(w, i, 50, 0);
+	feed(w, 0, &(mg_input) {.type = MG_IN_QUORUM,.flags = MG_QUORUM_VOTERS});
+	run(w, 400, 0);
+	return w;
+}
+
+/* Restarts LATE as an absent member that cannot catch up until "unflushed" is cleared. */
+static void
+begin_slow_return(world *w)
+{
+	w->h[LATE].cut = true;
+	run(w, 20000, 0);
+	assert_int_equal(mg_node_view(w->h[0].node)->n_absent, 1);
+	w->h[LATE].cut = false;
+	w->h[LATE].unflushed = true;
+	restart(w, LATE);
+}
+
+/* Empties the log of LOST, and runs until the leader has had time to learn of it. */
+static void
+lose_identity(world *w)
+{
+	w->h[LOST].log_last = w->h[LOST].flushed = 0;
+	node_start(w, LOST, w->h[LOST].committed, true);
+	join(w, LOST, "host:100,host:102");
+	run(w, 3000, 0);
+}
+
+static void
+expect_recovery_with_votes(world *w, uint32_t votes)
+{
+	for (int k = 0; k < 40000 && !all_synced(w, w->n); k++)
+	{
+		assert_int_equal(total_votes(w), votes);
+		world_step(w, 1000, 0);
+	}
+	assert_true(all_synced(w, w->n));
+}
+
+/* Without the lost member's votes, host 0 would commit alone with 2 of 5. */
+static void
+a_lost_identity_gives_no_minority_the_quorum(void **state)
+{
+	world	   *w = voters_with_weights(3, (uint32_t[]) {2, 2, 1});
+
+	(void) state;
+	begin_slow_return(w);
+	lose_identity(w);
+	w->h[LATE].unflushed = false;
+	expect_recovery_with_votes(w, 5);
+	world_free(w);
+}
+
+static void
+half_of_the_votes_waits_for_a_returning_member(void **state)
+{
+	world	   *w = voters_with_weights(4, (uint32_t[]) {1, 1, 1, 1});
+	mg_member_id lost = mg_node_self(w->h[LOST].node);
+
+	(void) state;
+	begin_slow_return(w);
+	lose_identity(w);
+	assert_true(mg_view_find(&w->h[0].node->latest, lost) >= 0);
+	w->h[LATE].unflushed = false;
+	expect_recovery_with_votes(w, 4);
+	world_free(w);
+}
+
+static void
+half_of_the_votes_waits_for_a_first_acknowledgement(void **state)
+{
+	world	   *w = voters_with_weights(4, (uint32_t[]) {1, 1, 1, 1});
+	mg_member_id lost = mg_node_self(w->h[LOST].node);
+
+	(void) state;
+	w->h[LATE].deaf = true;
+	restart(w, LATE);
+	lose_identity(w);
+	assert_true(mg_view_find(&w->h[0].node->latest, lost) >= 0);
+	w->h[LATE].deaf = false;
+	expect_recovery_with_votes(w, 4);
+	world_free(w);
+}
+
+static void
+half_of_the_votes_continues_without_a_stalled_member(void **state)
+{
+	world	   *w = voters_with_weights(4, (uint32_t[]) {1, 1, 1, 1});
+
+	(void) state;
+	begin_slow_return(w);
+	lose_identity(w);
+	run(w, 20000, 0);
+	assert_int_equal(mg_node_get_state(w->h[LOST].node), MG_STATE_SYNCED);
+	submit_now(w, 0);
+	settle(w, 2);
+	assert_int_equal(w->h[0].passed, 1);
+	world_free(w);
+}
+
 int
 main(void)
 {
 	const struct CMUnitTest tests[] = {
 		cmocka_unit_test(a_needed_member_that_differs_keeps_room_for_views),
 		cmocka_unit_test(data_that_no_log_can_verify_is_kept),
+		cmocka_unit_test(a_lost_identity_gives_no_minority_the_quorum),
+		cmocka_unit_test(half_of_the_votes_waits_for_a_returning_member),
+		cmocka_unit_test(half_of_the_votes_waits_for_a_first_acknowledgement),
+		cmocka_unit_test(half_of_the_votes_continues_without_a_stalled_member),
 	};
 
 	cmocka_set_test_filter(getenv("MG_TEST"));

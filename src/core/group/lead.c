@@ -94,6 +94,31 @@ name_generation(mg_member *member, const mg_peer *p)
 }
 
 /*
+ * Returns true if the members that respond have exactly half of the weight.  A member counts even
+ * if it is still absent or has not acknowledged in this epoch, because it will soon be part of a
+ * majority.  It no longer counts when its log stalls, so the wait for it ends.
+ */
+static bool
+only_half_responds(const mg_node *node)
+{
+	uint64_t	total = 0;
+	uint64_t	responding = 0;
+
+	for (uint32_t m = 0; m < mg_view_size(&node->latest); m++)
+	{
+		const mg_member *member = &node->latest.members[m];
+		int			i = mg_peer_of_member(node, member->id);
+
+		total += member->weight;
+		if (member->id == node->self ||
+			(mg_member_is_heard(node, member->id) && !mg_peer_is_away(node, i) &&
+			 !is_dead(node, &node->peers[i])))
+			responding += member->weight;
+	}
+	return responding * 2 == total;
+}
+
+/*
  * A member loses its vote only if it resigns, or if its disk is of no use and no majority could
  * exist without it: its data differs and it has half of the weight, or it has lost its identity
  * and only half of the weight is left to agree.
@@ -116,7 +141,7 @@ take_out(mg_node *node, uint32_t m, const mg_peer *p, mg_left_how how)
 			name_generation(member, p);	/* the one that has asked must not come back */
 		if (order_change(node, &kept))
 			return true;
-		if (how != MG_LEFT_RESTARTED)
+		if (how != MG_LEFT_RESTARTED || !only_half_responds(node))
 			return false;
 	}
 	mg_view_remove(&view, m);
