@@ -52,10 +52,17 @@ unlock_ring(const mg_wakes *wakes)
 		wake_waiters(MG_REACHED_COMMITTED_HERE, mgrepl_order_committed());
 }
 
+/*
+ * The barrier lets the caller see everything that these commits have written to shared memory.
+ * AcceptInvalidationMessages() tests for messages without a lock, and could otherwise miss DDL.
+ */
 uint64
 mgrepl_order_committed(void)
 {
-	return *(volatile uint64 *) &mgrepl_shared->monitor.ring.committed;
+	uint64		committed = *(volatile uint64 *) &mgrepl_shared->monitor.ring.committed;
+
+	pg_read_barrier();
+	return committed;
 }
 
 bool

@@ -32,7 +32,10 @@ static struct
 uint64
 mgrepl_last_ddl(void)
 {
-	return pg_atomic_read_u64(&mgrepl_shared->statement_at);
+	uint64		seqno = pg_atomic_read_u64(&mgrepl_shared->statement_at);
+
+	pg_read_barrier();			/* as in mgrepl_order_committed() */
+	return seqno;
 }
 
 bool
