@@ -53,7 +53,8 @@ $c->refuses(1, "CREATE SUBSCRIPTION s $from WITH (two_phase)", '0A000', qr/two_p
 $c->sql(1, "CREATE SUBSCRIPTION dumped $from WITH (two_phase, connect = false)");
 $c->refuses(1, 'ALTER SUBSCRIPTION dumped ENABLE', '0A000', qr/two_phase/, 'two_phase from a dump');
 $c->sql(1, $_) for 'ALTER SUBSCRIPTION dumped SET (slot_name = NONE)', 'DROP SUBSCRIPTION dumped';
-$c->sql(3, "CREATE SUBSCRIPTION s $from WITH (enabled = false)");
+is($c->sql(3, "CREATE SUBSCRIPTION s $from WITH (enabled = false); SHOW search_path"),
+	'"$user", public', 'the command leaves the search_path alone');
 $c->settle;
 $c->refuses(2, $attach, '55006', qr/not finished copying table public.events/, 'a move before the copy');
 
