@@ -93,3 +93,38 @@ mgrepl_portal_restart_query(Portal portal, QueryDesc *query, List *plans)
 		portal->queryDesc = query;
 	return portal->tupDesc == NULL || MgEqualRowTypes(portal->tupDesc, query->tupDesc);
 }
+
+/* Returns the parent of all portals' memory contexts, which is private to portalmem.c. */
+static MemoryContext
+top_portal_context(void)
+{
+	static MemoryContext found = NULL;
+
+	for (MemoryContext child = TopMemoryContext->firstchild; found == NULL && child != NULL;
+		 child = child->nextchild)
+		if (strcmp(child->name, "TopPortalContext") == 0)
+			found = child;
+	return found;
+}
+
+static bool
+is_ready(const char *name)
+{
+	Portal		portal = GetPortalByName(name);
+
+	return portal != NULL && portal->status == PORTAL_READY;
+}
+
+/* The memory context of a named portal has that name as its identifier. */
+bool
+mgrepl_portal_any_ready(void)
+{
+	MemoryContext top = top_portal_context();
+
+	if (top == NULL || is_ready(""))
+		return true;
+	for (MemoryContext child = top->firstchild; child != NULL; child = child->nextchild)
+		if (child->ident != NULL && is_ready(child->ident))
+			return true;
+	return false;
+}

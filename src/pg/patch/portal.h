@@ -34,4 +34,11 @@ extern void mgrepl_portal_replace_transaction(Portal portal);
  */
 extern bool mgrepl_portal_restart_query(Portal portal, QueryDesc *query, List *plans);
 
+/*
+ * Returns true if the session has a portal that is bound, suspended or an open cursor.  Any code
+ * may call this; it neither allocates nor fails.  PostgreSQL's ThereAreNoReadyPortals() cannot be
+ * used instead: it leaves a hash scan open if it finds one, so its caller must raise an error.
+ */
+extern bool mgrepl_portal_any_ready(void);
+
 #endif							/* MGREPL_PATCH_PORTAL_H */

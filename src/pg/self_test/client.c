@@ -137,10 +137,23 @@ run_twice(MG_RUN_PARAMETERS)
 	standard_ExecutorRun(MG_RUN_ARGUMENTS);
 }
 
+static void
+check_ready_portals(void)
+{
+	Portal		portal = CreateNewPortal();
+
+	PortalDefineQuery(portal, NULL, "", CMDTAG_UNKNOWN, NIL, NULL);
+	MG_PROBE_EXPECT(!mgrepl_portal_any_ready(), "a portal was ready before its start");
+	PortalStart(portal, NULL, 0, InvalidSnapshot);
+	MG_PROBE_EXPECT(mgrepl_portal_any_ready(), "a ready portal was not found");
+	PortalDrop(portal, false);
+}
+
 /* The real caller discards the first row. */
 void
 mgrepl_probe_portal(void)
 {
+	check_ready_portals();
 	start_output(&recorder);
 	ExecutorRun_hook = run_twice;
 	run_for_client();

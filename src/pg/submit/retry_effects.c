@@ -11,6 +11,7 @@
 #include "utils/portal.h"
 
 #include "pg/conflict/make_way.h"
+#include "pg/patch/portal.h"
 #include "pg/submit/retry_effects.h"
 #include "pg/util/compat.h"
 #include "pg/util/xact_state.h"
@@ -158,7 +159,7 @@ mgrepl_retry_effects_xact_end(bool is_commit)
 		if (goes || (cursors[i].place = place_of(cursors[i].name)) == PLACE_CLOSED)
 			cursors[i] = cursors[--n_cursors];
 	}
-	too_many_cursors = too_many_cursors && !ThereAreNoReadyPortals();
+	too_many_cursors = too_many_cursors && mgrepl_portal_any_ready();
 }
 
 bool

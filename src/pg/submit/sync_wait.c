@@ -26,6 +26,7 @@
 #include "pg/node/error.h"
 #include "pg/node/order.h"
 #include "pg/node/shmem.h"
+#include "pg/patch/portal.h"
 #include "pg/patch/snapshots.h"
 #include "pg/patch/statement_start.h"
 #include "pg/submit/known_texts.h"
@@ -302,7 +303,7 @@ postpones_wait(void)
 		return false;
 	xact->postponed_ddl = mgrepl_last_ddl();
 	xact->postponed = mgrepl_known_text_find(xact->postponed_ddl);
-	if (xact->postponed == NULL || !ThereAreNoReadyPortals() || !mgrepl_node_takes_work() ||
+	if (xact->postponed == NULL || mgrepl_portal_any_ready() || !mgrepl_node_takes_work() ||
 		mgrepl_node_stands_still() || pg_atomic_read_u32(&mgrepl_shared->reservations.n) != 0)
 	{
 		xact->postponed = NULL;

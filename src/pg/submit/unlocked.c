@@ -7,7 +7,6 @@
 #include "miscadmin.h"
 #include "tcop/tcopprot.h"
 #include "utils/inval.h"
-#include "utils/portal.h"
 #include "utils/timestamp.h"
 
 #include "core/wire.h"
@@ -15,6 +14,7 @@
 #include "pg/node/lock_slots.h"
 #include "pg/node/order.h"
 #include "pg/node/shmem.h"
+#include "pg/patch/portal.h"
 #include "pg/submit/known_texts.h"
 #include "pg/submit/reservation.h"
 #include "pg/submit/retry_effects.h"
@@ -72,7 +72,7 @@ mgrepl_unlocked_skips_wait(void)
 
 	if (!mgrepl_known_texts_exist() || mgrepl_xact()->unlocked)
 		return mgrepl_xact()->unlocked;
-	is_first = mgrepl_xact()->stale ? ThereAreNoReadyPortals() : !mgrepl_xact()->has_read;
+	is_first = mgrepl_xact()->stale ? !mgrepl_portal_any_ready() : !mgrepl_xact()->has_read;
 	mgrepl_xact()->stale = false;
 	if (!is_first || IsTransactionBlock() || (MyXactFlags & XACT_FLAGS_PIPELINING) != 0 ||
 		debug_query_string == NULL || mgrepl_sync_wait || !is_possible())

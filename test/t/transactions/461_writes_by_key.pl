@@ -103,5 +103,12 @@ ok(start_waiting($watcher, $writer, $bump), 'a busy row is awaited');
 must($other, 'COMMIT');
 is(outcome($writer->finish) . must($writer, 'COMMIT; SELECT v FROM t WHERE id = 1'), 5, '... with the earlier snapshot');
 
+# PostgreSQL allows 100 open hash scans, so a search for portals must not leave one behind.
+prepare($bump);
+my $held = join '', map { "DECLARE h$_ CURSOR WITH HOLD FOR SELECT 1;" } 1 .. 33;
+is($writer->run("BEGIN; DECLARE c CURSOR FOR SELECT 1; " . "$bump;" x 150 . 'COMMIT')->{err},
+	'', 'many writes beside a cursor');
+is($writer->run("$held $bump")->{err}, '', 'a write beside many held cursors');
+
 $_->quit for $writer, $other, $watcher, $local;
 done_testing();
