@@ -106,5 +106,5 @@ fi
 %{_prefix}/lib/systemd/system/%{sname}-arbitrator.service
 
 %changelog
-* Thu Dec 31 2026 The mgrepl developers <mgrepl@example.org> - 1.5-1
+* Fri Jan 01 2027 The mgrepl developers <mgrepl@example.org> - 1.5-1
 - First RPM packages; see CHANGELOG.md.
