@@ -15,7 +15,7 @@
 %global completion bash-completion/completions/mgreplctl
 
 Name:           %{sname}_%{pgmajorversion}
-Version:        1.5
+Version:        1.6
 Release:        1%{?dist}
 Summary:        Synchronous multi-master replication for PostgreSQL %{pgmajorversion}
 License:        PostgreSQL
@@ -106,5 +106,8 @@ fi
 %{_prefix}/lib/systemd/system/%{sname}-arbitrator.service
 
 %changelog
+* Fri Jan 01 2027 The mgrepl developers <mgrepl@example.org> - 1.6-1
+- New upstream version; see CHANGELOG.md.
+
 * Fri Jan 01 2027 The mgrepl developers <mgrepl@example.org> - 1.5-1
 - First RPM packages; see CHANGELOG.md.
