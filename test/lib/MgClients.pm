@@ -6,29 +6,9 @@ use strict;
 use warnings;
 
 use Carp;
-use FFI::Platypus 2.00;
 use List::Util qw(max min);
+use MgLibpq;
 use Time::HiRes qw(time);
-
-my $libpq = FFI::Platypus->new(api => 2, lib => 'libpq.so.5');
-$libpq->attach(@$_) for (
-	[ PQconnectdb          => ['string'], 'opaque' ],
-	[ PQerrorMessage       => ['opaque'], 'string' ],
-	[ PQsendQuery          => [qw(opaque string)], 'int' ],
-	[ PQsendQueryParams    => [qw(opaque string int opaque string[] opaque opaque int)], 'int' ],
-	[ PQsendPrepare        => [qw(opaque string string int opaque)], 'int' ],
-	[ PQsendQueryPrepared  => [qw(opaque string int string[] opaque opaque int)], 'int' ],
-	[ PQputCopyData        => [qw(opaque string int)], 'int' ],
-	[ PQputCopyEnd         => [qw(opaque opaque)], 'int' ],
-	[ PQsocket             => ['opaque'], 'int' ],
-	[ PQisBusy             => ['opaque'], 'int' ],
-	[ PQconsumeInput       => ['opaque'], 'int' ],
-	[ PQgetResult          => ['opaque'], 'opaque' ],
-	[ PQresultStatus       => ['opaque'], 'int' ],
-	[ PQresultErrorField   => [qw(opaque int)], 'string' ],
-	[ PQresultErrorMessage => ['opaque'], 'string' ],
-	[ PQclear              => ['opaque'], 'void' ],
-	[ PQfinish             => ['opaque'], 'void' ]);
 
 my ($copy_in, $fatal_error) = (4, 7);
 
