@@ -1101,10 +1101,36 @@ mgrepl_keys_keep(const MgKeyList *list)
 	}
 }
 
+/* Notes the value of the list's last key.  The next evaluation overwrites the results of expressions, so they are copied. */
+static void
+note_added(MgKeyList *list, const MgIndexKey *key, const TupleTableSlot *row)
+{
+	const MgEvaluated *e = key->evaluated;
+	MgAddedValue *added = palloc(sizeof(MgAddedValue));
+
+	added->position = list->n - 1;
+	added->index = key->indexoid;
+	for (int i = 0; i < key->n_columns; i++)
+	{
+		const MgKeyColumn *column = &key->columns[i];
+
+		added->isnull[i] = column->attnum != 0 ? row->tts_isnull[column->attnum - 1] : e->isnull[i];
+		if (added->isnull[i])
+			added->values[i] = (Datum) 0;
+		else if (column->attnum != 0)
+			added->values[i] = row->tts_values[column->attnum - 1];
+		else
+			added->values[i] = datumCopy(e->values[i], column->type->typbyval, column->type->typlen);
+	}
+	list->added = lappend(list->added, added);
+}
+
+/* Adds the row's key under one index, if it has one.  An old value that cannot be computed is left to certification. */
 static void
 list_index_key(MgKeyList *list, const MgRelKeys *keys, MgIndexKey *key, TupleTableSlot *row, bool is_new, bool evaluate)
 {
-	static uint64 number = PG_UINT64_MAX;	/* capture counts its rows upward */
+	static uint64 last_number = PG_UINT64_MAX;	/* capture counts its rows upward */
+	uint64		number = last_number--;
 	uint64		hash;
 	mg_row_key	name;
 
@@ -1113,14 +1139,18 @@ list_index_key(MgKeyList *list, const MgRelKeys *keys, MgIndexKey *key, TupleTab
 		if (!evaluate)
 			return;
 		mgrepl_capture_prepare();
+		if (!is_new && !mgrepl_evaluate_old(key->evaluated, row, number))
+			return;
 	}
-	if (!index_hash(key, row, number--, &hash))
+	if (!index_hash(key, row, number, &hash))
 		return;
 	name = index_row_key(keys, key, row, mg_key_make(hash, MG_KEY_UPDATE));
 	name.is_new = is_new && !key->whole;
 	name.is_identity = key->names_row;
 	list_key(list, name);
 	note_computed(list, key, row, is_new, hash);
+	if (name.is_new && name.key != 0)
+		note_added(list, key, row);
 }
 
 mg_row_key
@@ -1173,7 +1203,7 @@ mgrepl_keys_to_lock(MgRelKeys *keys, Relation rel, TupleTableSlot *old, TupleTab
 		if (is_update && !index_changed(key, rel, old, new))
 			continue;
 		if (old != NULL && i != keys->identity)
-			list_index_key(list, keys, key, old, false, false);
+			list_index_key(list, keys, key, old, false, true);
 		if (new != NULL)
 			list_index_key(list, keys, key, new, true, evaluate);
 	}

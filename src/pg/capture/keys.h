@@ -85,12 +85,22 @@ extern int	mgrepl_keys_find(const MgRelKeys *keys, TupleTableSlot *row, uint64 h
 /* The hash of the table's own key */
 extern uint64 mgrepl_keys_table(const MgRelKeys *keys);
 
+/* What a new row adds to a unique B-tree.  It is valid as long as the row's slot. */
+typedef struct MgAddedValue
+{
+	int			position;		/* of its key in the list */
+	Oid			index;
+	Datum		values[INDEX_MAX_KEYS];
+	bool		isnull[INDEX_MAX_KEYS];
+} MgAddedValue;
+
 typedef struct MgKeyList
 {
 	mg_row_key *keys;			/* in the current memory context */
 	int			n;
 	int			cap;
 	List	   *computed;		/* for mgrepl_keys_keep() */
+	List	   *added;			/* MgAddedValue, in the order of the keys */
 } MgKeyList;
 
 /*
@@ -103,8 +113,8 @@ extern bool mgrepl_keys_locked_by_content(const MgRelKeys *keys, TupleTableSlot 
 
 /*
  * Adds the keys that must be locked before a row is changed (pg/lock/row_locks.h).  "old" is NULL
- * for an INSERT, and "new" for a DELETE.  Index expressions and predicates count only if
- * "evaluate", and only for the new row.  Foreign key checks lock the referenced rows themselves.
+ * for an INSERT, and "new" for a DELETE.  For the new row, index expressions and predicates count
+ * only if "evaluate", because they can fail.  Foreign key checks lock the referenced rows themselves.
  */
 extern void mgrepl_keys_to_lock(MgRelKeys *keys, Relation rel, TupleTableSlot *old,
 								TupleTableSlot *new, bool evaluate, MgKeyList *list);

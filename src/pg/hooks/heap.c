@@ -3,7 +3,8 @@
  *
  * A change of a row has these steps, in this order:
  *
- *	1. lock/row_locks computes the row's keys and locks them in the cluster.
+ *	1. lock/row_locks computes the row's keys and locks them in the cluster.  For a speculative
+ *	   insertion, lock/on_conflict then allows for rows that have arrived during the wait.
  *	2. submit/takeover waits while a prepared transaction passes to its applier.
  *	3. ddl/reconcile/old_rows shortens the row, if an applier rewrites the table.
  *	4. The heap makes the change.
@@ -15,6 +16,7 @@
 
 #include "pg/ddl/reconcile/old_rows.h"
 #include "pg/hooks/heap.h"
+#include "pg/lock/on_conflict.h"
 #include "pg/lock/row_locks.h"
 #include "pg/patch/heap_callbacks.h"
 #include "pg/submit/takeover.h"
@@ -51,6 +53,7 @@ insert_speculative(Relation rel, TupleTableSlot *row, CommandId command, int opt
 	MgRowLocks	locks;
 
 	mgrepl_row_locks_before_insert(&locks, rel, &row, 1, true);
+	mgrepl_on_conflict_before_insert(rel, row);
 	mgrepl_takeover_enter(rel);
 	mgrepl_heap.tuple_insert_speculative(rel, row, command, options, bulk, token);
 	mgrepl_row_locks_after_write(&locks, TM_Ok);
@@ -60,6 +63,7 @@ static void
 complete_speculative(Relation rel, TupleTableSlot *row, uint32 token, bool succeeded)
 {
 	mgrepl_heap.tuple_complete_speculative(rel, row, token, succeeded);
+	mgrepl_on_conflict_after_insert(row, succeeded);
 	if (!succeeded)
 		mgrepl_row_locks_after_conflict(row);
 }
@@ -107,7 +111,7 @@ mgrepl_heap_hooks_install(void)
 	ours.tuple_update = update_row;
 	ours.tuple_delete = delete_row;
 	ours.tuple_lock = mgrepl_row_locks_lock;
-	ours.index_fetch_tuple = mgrepl_row_locks_fetch_by_index;
+	ours.index_fetch_tuple = mgrepl_on_conflict_fetch;
 	ours.index_build_range_scan = mgrepl_ddl_old_rows_scan;
 	mgrepl_heap_callbacks_replace(&ours);
 }

@@ -54,6 +54,7 @@
 #include "pg/lock/lock_ahead.h"
 #include "pg/lock/lock_request.h"
 #include "pg/lock/locks.h"
+#include "pg/lock/on_conflict.h"
 #include "pg/lock/row_order.h"
 #include "pg/lock/serializable.h"
 #include "pg/lock/table_locks.h"
@@ -231,6 +232,7 @@ on_executor_start(QueryDesc *query, int flags)
 	{
 		mgrepl_row_order_watch(query);
 		mgrepl_lock_ahead_watch(query);
+		mgrepl_on_conflict_watch(query);
 	}
 }
 

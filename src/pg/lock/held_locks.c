@@ -227,6 +227,12 @@ check_result(MgLockResult result, mg_lock_kind kind)
 
 /* ---- rows and tables ---- */
 
+static LockName
+row_name(const mg_row_key *row)
+{
+	return (LockName) {mg_key_get_hash(row->key), MG_LOCK_ROW, 0};
+}
+
 static bool
 covers_all_rows(const HeldKey *table)
 {
@@ -280,20 +286,20 @@ request_rows(Batch *batch)
 	return check_result(result, MG_LOCK_ROW);
 }
 
-/* A row that is locked FOR UPDATE is deleted without a second request. */
+/* A value that is added or freed gets a stronger mode than FOR UPDATE, so that checks wait. */
 static void
 add_row(Batch *batch, const mg_row_key *key, bool writes, uint8 flags)
 {
-	HeldKey    *row = enter(&keys, (LockName) {mg_key_get_hash(key->key), MG_LOCK_ROW, 0});
+	HeldKey    *row = enter(&keys, row_name(key));
 	mg_lock_mode mode = mg_lock_mode_of_row(key->key);
 
+	if (writes && mode == MG_LOCK_EXCLUSIVE)
+		mode = MG_LOCK_ACCESS_EXCLUSIVE;
 	if (holds_at_least(row, mode))
 		return;
 	for (int i = 0; i < batch->n && mode == MG_LOCK_ROW_SHARE; i++)
 		if (batch->keys[i] == row)
 			return;
-	if (writes && mode == MG_LOCK_EXCLUSIVE)
-		mode = MG_LOCK_ACCESS_EXCLUSIVE;
 	add_to_batch(batch, row, mode, true);
 	batch->locks[batch->n - 1].flags = flags | (key->is_new && key->is_identity ? MG_LOCK_NEW : 0);
 	batch->locks[batch->n - 1].prefix = key->prefix;
@@ -382,21 +388,64 @@ mgrepl_try_current_rows(const mg_row_key *rows, int n)
 }
 
 bool
-mgrepl_hold_row_key(mg_row_key key, mg_lock_mode mode, bool wait)
+mgrepl_hold_row_keys(const mg_row_key *rows, int n, mg_lock_mode mode, bool wait)
 {
-	uint64		table = key.table;
-	HeldKey    *row = enter(&keys, (LockName) {mg_key_get_hash(key.key), MG_LOCK_ROW, 0});
 	Batch		batch;
 
+	MG_ASSERT(n > 0 && n < MG_LOCK_REQUEST_MAX);
 	batch.n = 0;
-	batch.table = enter(&keys, (LockName) {table, MG_LOCK_TABLE, 0});
-	if (needs_no_row_locks(batch.table) || covers(row, mode))
+	batch.table = enter(&keys, (LockName) {rows[0].table, MG_LOCK_TABLE, 0});
+	if (needs_no_row_locks(batch.table))
 		return true;
 	if (!covers(batch.table, MG_LOCK_ROW_SHARE))
 		add_to_batch(&batch, batch.table, MG_LOCK_ROW_SHARE, true);
-	add_to_batch(&batch, row, mode, wait);
-	batch.locks[batch.n - 1].prefix = key.prefix;
+	for (int i = 0; i < n; i++)
+	{
+		HeldKey    *row = enter(&keys, row_name(&rows[i]));
+
+		if (covers(row, mode))
+			continue;
+		add_to_batch(&batch, row, mode, wait);
+		batch.locks[batch.n - 1].prefix = rows[i].prefix;
+	}
 	return request_rows(&batch);
+}
+
+/*
+ * Takes the weakest lock on the values and releases it.  Their entries are removed, because a
+ * statement can check any number of rows.
+ */
+static bool
+probe_values(const mg_row_key *values, int n, bool wait)
+{
+	uint32		mark = n_held;
+	bool		are_free = mgrepl_hold_row_keys(values, n, MG_LOCK_ACCESS_SHARE, wait);
+
+	mgrepl_held_rows_release(mark);
+	for (int i = 0; i < n; i++)
+	{
+		const HeldKey *value = find(keys, row_name(&values[i]));
+
+		if (value != NULL && value->modes == 0)
+			(void) hash_search(keys, &value->name, HASH_REMOVE, NULL);
+	}
+	return are_free;
+}
+
+/* Each wait is for one value, because its holder may go on to free the others. */
+void
+mgrepl_await_values(const mg_row_key *values, int n)
+{
+	if (n > 1 && n < MG_LOCK_REQUEST_MAX && probe_values(values, n, false))
+		return;
+	for (int i = 0; i < n; i++)
+		(void) probe_values(&values[i], 1, true);
+}
+
+bool
+mgrepl_holds_value(const mg_row_key *value)
+{
+	return holds_at_least(find(keys, row_name(value)), MG_LOCK_ACCESS_EXCLUSIVE);
 }
 
 bool

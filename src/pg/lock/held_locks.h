@@ -47,8 +47,17 @@ extern void mgrepl_try_rows(const mg_row_key *rows, int n, const mg_row_key *ref
  */
 extern bool mgrepl_try_current_rows(const mg_row_key *rows, int n);
 
-/* As mgrepl_hold_rows(), for one key in the name space of rows, in any mode */
-extern bool mgrepl_hold_row_key(mg_row_key key, mg_lock_mode mode, bool wait);
+/* As mgrepl_hold_rows(), in any mode, for fewer than MG_LOCK_REQUEST_MAX keys of one table */
+extern bool mgrepl_hold_row_keys(const mg_row_key *rows, int n, mg_lock_mode mode, bool wait);
+
+/*
+ * Waits for the transactions of other nodes that add or free these unique values of one table,
+ * until they are committed on this node.  Keeps no lock on the values.
+ */
+extern void mgrepl_await_values(const mg_row_key *values, int n);
+
+/* May this transaction add or free the unique value without a further lock? */
+extern bool mgrepl_holds_value(const mg_row_key *value);
 
 /* Locks a table or an advisory key.  Unless "wait", returns false if another node holds it. */
 extern bool mgrepl_hold_lock(mg_lock_kind kind, uint64 key, mg_lock_mode mode, bool wait);

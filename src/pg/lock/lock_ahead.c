@@ -190,8 +190,6 @@ next_row(PlanState *source)
 	Ahead	   *ahead = find_statement(source);
 	TupleTableSlot *row = next_of_batch(ahead, source);
 
-	mgrepl_row_locks_skips_conflicts =
-		((ModifyTable *) ahead->modify->ps.plan)->onConflictAction == ONCONFLICT_NOTHING;
 	mgrepl_row_locks_at_last_row = ahead->stage == AHEAD_AT_END ? ahead->next == ahead->n :
 		ahead->stage == AHEAD_UNDECIDED;
 	return row;
@@ -200,7 +198,7 @@ next_row(PlanState *source)
 static void
 statement_ends(void *arg)
 {
-	mgrepl_row_locks_skips_conflicts = mgrepl_row_locks_at_last_row = false;
+	mgrepl_row_locks_at_last_row = false;
 	mgrepl_held_ahead_from(mgrepl_held_locks_mark());
 	dlist_delete(&((Ahead *) arg)->link);
 }

@@ -22,6 +22,7 @@
 #include "pg/capture/keys.h"
 #include "pg/capture/known_keys.h"
 #include "pg/capture/relation.h"
+#include "pg/lock/duplicates.h"
 #include "pg/lock/held_locks.h"
 #include "pg/lock/locks.h"
 #include "pg/lock/row_locks.h"
@@ -33,7 +34,6 @@
 #include "pg/util/compat.h"
 #include "pg/util/xact_state.h"
 
-bool		mgrepl_row_locks_skips_conflicts = false;
 bool		mgrepl_row_locks_at_last_row = false;
 
 /* The locks before the last speculative insertion; an index function may insert, too. */
@@ -108,8 +108,8 @@ lock_keyless_rows(uint64 table, mg_key_strength strength, bool wait)
 	mg_row_key	all = {.table = table,.key = table};
 
 	if (strength == MG_KEY_KEY_SHARE)
-		return mgrepl_hold_row_key(all, MG_LOCK_ROW_EXCLUSIVE, wait);
-	return strength != MG_KEY_UPDATE || mgrepl_hold_row_key(all, MG_LOCK_SHARE, wait);
+		return mgrepl_hold_row_keys(&all, 1, MG_LOCK_ROW_EXCLUSIVE, wait);
+	return strength != MG_KEY_UPDATE || mgrepl_hold_row_keys(&all, 1, MG_LOCK_SHARE, wait);
 }
 
 /* Returns true if the leader will check the keys at the commit instead. */
@@ -172,8 +172,60 @@ mgrepl_row_locks_defer_references(void)
 	deferring_statement = GetCurrentStatementStartTimestamp();
 }
 
+/*
+ * Returns true if the value at this position of the list is a duplicate, and no other node is
+ * freeing it.  The earlier keys are locked first, because PostgreSQL would wait in that order.
+ */
+static bool
+stays_duplicate(const MgRowLocks *work, const MgAddedValue *value, int position)
+{
+	const mg_row_key *key = &work->list.keys[position];
+
+	if (mgrepl_holds_value(key) || !mgrepl_is_duplicate(work->rel, value))
+		return false;
+	(void) mgrepl_hold_rows(key->table, MG_LOCK_ROW_EXCLUSIVE, work->list.keys, position, true);
+
+	/* An UPDATE can free a value and add an equal one. */
+	if (mgrepl_holds_value(key))
+		return false;
+	mgrepl_await_values(key, 1);
+	return mgrepl_is_duplicate(work->rel, value);
+}
+
+/*
+ * Removes the values that PostgreSQL is going to reject from the list.  Their locks would wait for
+ * transactions that only lock or reference the existing row, which one server does not do.  The
+ * error makes the later keys needless too, unless one of them can be the arbiter of ON CONFLICT.
+ */
 static void
-hold_for_write(MgRowLocks *work)
+omit_duplicates(MgRowLocks *work, bool is_speculative)
+{
+	MgKeyList  *list = &work->list;
+	int			n_omitted = 0;
+	ListCell   *cell;
+
+	foreach(cell, list->added)
+	{
+		const MgAddedValue *value = lfirst(cell);
+		int			position = value->position - n_omitted;
+
+		if (!stays_duplicate(work, value, position))
+			continue;
+		work->referenced.n = 0;
+		if (!is_speculative)
+		{
+			list->n = position;
+			return;
+		}
+		n_omitted++;
+		list->n--;
+		memmove(&list->keys[position], &list->keys[position + 1],
+				(list->n - position) * sizeof(mg_row_key));
+	}
+}
+
+static void
+hold_for_write(MgRowLocks *work, bool is_speculative)
 {
 	const MgKeyList *referenced = &work->referenced;
 
@@ -182,6 +234,9 @@ hold_for_write(MgRowLocks *work)
 		return;
 	if (work->drawn.n > 0)
 		mgrepl_claim_rows(work->drawn.keys, work->drawn.n);
+	MemoryContextSwitchTo(work->context);
+	omit_duplicates(work, is_speculative);
+	MemoryContextSwitchTo(work->caller);
 
 	/* A foreign key check must not hold its table while it waits for a reservation. */
 	if (referenced->n > 0 && pg_atomic_read_u32(&mgrepl_shared->reservations.n) == 0 &&
@@ -212,7 +267,7 @@ mgrepl_row_locks_before_insert(MgRowLocks *work, Relation rel, TupleTableSlot **
 	{
 		for (int i = 0; i < n; i++)
 			list_new_row(work, rows[i], true, is_speculative);
-		hold_for_write(work);
+		hold_for_write(work, is_speculative);
 	}
 	if (is_speculative)
 	{
@@ -242,7 +297,7 @@ mgrepl_row_locks_before_change(MgRowLocks *work, Relation rel, ItemPointer tid,
 			work->referenced.n = 0;
 	}
 	ExecDropSingleTupleTableSlot(old_row);
-	hold_for_write(work);
+	hold_for_write(work, false);
 }
 
 /* A row that is gone is not locked on one server either. */
@@ -289,7 +344,7 @@ mgrepl_row_locks_prefetch(Relation rel, CmdType command, TupleTableSlot **rows, 
 		else
 			mgrepl_keys_to_lock(work.keys, rel, rows[i], command == CMD_DELETE ? NULL : rows[i],
 								false, &work.list);
-	hold_for_write(&work);
+	hold_for_write(&work, false);
 	if (command != CMD_INSERT)
 		mgrepl_held_ahead_from(work.mark);
 	end_work(&work);
@@ -310,48 +365,18 @@ mgrepl_row_locks_try_current(Relation rel, CmdType command, TupleTableSlot *row)
 	return is_current;
 }
 
-/* Returns false if the row needs no lock. */
-static bool
-wait_for_deletion(Relation rel, TupleTableSlot *row)
+bool
+mgrepl_row_locks_await_values(Relation rel, TupleTableSlot *row)
 {
-	uint32		mark = mgrepl_held_locks_mark();
 	MgRowLocks	work;
-	mg_row_key	key;
 
 	if (!begin_work(&work, rel, EXCESS_UNLOCKED))
 		return false;
 	mgrepl_unlocked_stop();
-	key = mgrepl_keys_row_to_lock(work.keys, row, MG_KEY_KEY_SHARE);
-	if (key.key != 0)
-		(void) mgrepl_hold_row_key(key, MG_LOCK_ACCESS_SHARE, true);
+	mgrepl_keys_to_lock(work.keys, rel, row, NULL, false, &work.list);
+	mgrepl_await_values(work.list.keys, work.list.n);
 	end_work(&work);
-	mgrepl_held_rows_release(mark);
 	return true;
-}
-
-/*
- * ON CONFLICT looks for the existing row with a dirty snapshot.  So does the uniqueness check of a
- * B-tree, but that holds a buffer lock, which holds off interrupts.  After a wait, the chain of row
- * versions is read again from its start.
- */
-bool
-mgrepl_row_locks_fetch_by_index(struct IndexFetchTableData *scan, ItemPointer tid,
-								Snapshot snapshot, TupleTableSlot *row, bool *call_again,
-								bool *all_dead)
-{
-	ItemPointerData start;
-
-	if (likely(!mgrepl_row_locks_skips_conflicts) || snapshot->snapshot_type != SNAPSHOT_DIRTY ||
-		*call_again || !INTERRUPTS_CAN_BE_PROCESSED())
-		return mgrepl_heap.index_fetch_tuple(scan, tid, snapshot, row, call_again, all_dead);
-	start = *tid;
-	if (!mgrepl_heap.index_fetch_tuple(scan, tid, snapshot, row, call_again, all_dead))
-		return false;
-	if (!wait_for_deletion(scan->rel, row))
-		return true;
-	*tid = start;
-	*call_again = false;
-	return mgrepl_heap.index_fetch_tuple(scan, tid, snapshot, row, call_again, all_dead);
 }
 
 /* ---- locking ---- */

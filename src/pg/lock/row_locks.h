@@ -43,19 +43,16 @@ extern void mgrepl_row_locks_after_write(MgRowLocks *work, TM_Result result);
 /* The speculative insertion of this row has found a conflicting one. */
 extern void mgrepl_row_locks_after_conflict(const TupleTableSlot *row);
 
-/* These call the heap's tuple_lock and index_fetch_tuple. */
+/* Calls the heap's tuple_lock. */
 extern TM_Result mgrepl_row_locks_lock(Relation rel, ItemPointer tid, Snapshot snapshot,
 									   TupleTableSlot *row, CommandId command, LockTupleMode mode,
 									   LockWaitPolicy policy, uint8 flags, TM_FailureData *failure);
-extern bool mgrepl_row_locks_fetch_by_index(struct IndexFetchTableData *scan, ItemPointer tid,
-											Snapshot snapshot, TupleTableSlot *row,
-											bool *call_again, bool *all_dead);
 
 /*
- * True while ON CONFLICT DO NOTHING processes a row.  It then waits for another node's deletion of
- * the existing row.  A wrong value costs only that wait, or a round trip.
+ * Waits for the transactions of other nodes that free a unique value of this existing row.  Returns
+ * false if the table's rows get no locks.  Otherwise the caller must read the row again.
  */
-extern bool mgrepl_row_locks_skips_conflicts;
+extern bool mgrepl_row_locks_await_values(Relation rel, TupleTableSlot *row);
 
 /*
  * True while a statement processes what is probably its last row.  Only then does an UPDATE or

@@ -10,6 +10,7 @@
 
 #define MG_PATCHES(X) \
 	X(ACTIVE_SNAPSHOT, active_snapshot) \
+	X(ARBITERS, arbiters) \
 	X(BUILTINS, builtins) \
 	X(CACHES, caches) \
 	X(CANCEL_PACKET, cancel_packet) \

@@ -3,7 +3,7 @@
  *
  * The executor has no hook for single rows.  The callers in pg/lock assume the following:
  *
- * - A scan, LockRows and the input of ModifyTable return rows only through their function.
+ * - A scan, LockRows, ModifyTable and its input return rows only through their function.
  * - A rescan runs the callbacks of the node's expression context.
  * - A scan reads ps_ProjInfo for each row.
  * - LockRows leaves the locked row's address in its row marks, and its target list marks the

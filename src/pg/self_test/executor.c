@@ -12,6 +12,7 @@
 #include "utils/lsyscache.h"
 #include "utils/snapmgr.h"
 
+#include "pg/patch/arbiters.h"
 #include "pg/patch/builtins.h"
 #include "pg/patch/copy_from.h"
 #include "pg/patch/heap_callbacks.h"
@@ -230,6 +231,59 @@ mgrepl_probe_plan_nodes(void)
 	MG_PROBE_EXPECT(watch.locked == 3 && watch.has_order_by, "locked rows were not identified");
 	(void) run_watched(T_ModifyTableState, false, UPSERT_SQL);
 	MG_PROBE_EXPECT(watch.processed == 2, "inserted rows were not counted one by one");
+}
+
+/* ---- arbiters ---- */
+
+static struct
+{
+	TableAmRoutine heap;		/* the original callbacks */
+	ExecProcNodeMtd run;
+	ResultRelInfo *target;
+}			upsert;
+
+static TupleTableSlot *
+note_target(PlanState *node)
+{
+	upsert.target = castNode(ModifyTableState, node)->resultRelInfo;
+	return upsert.run(node);
+}
+
+static void
+start_upsert(QueryDesc *query, int flags)
+{
+	standard_ExecutorStart(query, flags);
+	mgrepl_arbiters_copy(castNode(ModifyTableState, query->planstate));
+	upsert.run = mgrepl_plan_node_wrap(query->planstate, note_target);
+}
+
+static void
+insert_widened(Relation rel, TupleTableSlot *row, CommandId command, int options,
+			   struct BulkInsertStateData *bulk, uint32 token)
+{
+	MG_PROBE_EXPECT(upsert.target != NULL, "an INSERT bypassed the function of its plan node");
+	(void) mgrepl_arbiters_widen(upsert.target);
+	upsert.heap.tuple_insert_speculative(rel, row, command, options, bulk, token);
+}
+
+/* The new row has a duplicate outside its arbiter, which must not raise an error. */
+void
+mgrepl_probe_arbiters(void)
+{
+	(void) mgrepl_probe_sql("CREATE TEMP TABLE t (a int UNIQUE, b int UNIQUE);"
+							"INSERT INTO t VALUES (1, 1)");
+	ExecutorStart_hook = start_upsert;
+	upsert.heap = mgrepl_heap;
+	mgrepl_heap.tuple_insert_speculative = insert_widened;
+	PG_TRY();
+	{
+		(void) mgrepl_probe_sql("INSERT INTO t VALUES (2, 1) ON CONFLICT (a) DO NOTHING");
+	}
+	PG_FINALLY();
+	{
+		mgrepl_heap = upsert.heap;
+	}
+	PG_END_TRY();
 }
 
 /* ---- COPY and counters ---- */

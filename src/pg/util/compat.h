@@ -159,6 +159,17 @@ MgCopyCancelSecret(char *to)
 	index_beginscan((rel), (index), (snapshot), (n_keys), 0)
 #endif
 
+/* Returns false, and sets *tid, if an arbiter of ON CONFLICT has a value of the new row. */
+#if PG_VERSION_NUM >= 180000
+#define MgArbitersAreFree(target, row, estate, tid) \
+	ExecCheckIndexConstraints((target), (row), (estate), (tid), &(ItemPointerData) {0}, \
+							  (target)->ri_onConflictArbiterIndexes)
+#else
+#define MgArbitersAreFree(target, row, estate, tid) \
+	ExecCheckIndexConstraints((target), (row), (estate), (tid), \
+							  (target)->ri_onConflictArbiterIndexes)
+#endif
+
 /* Which indexes an update of the heap leaves to its caller. */
 #if PG_VERSION_NUM >= 160000
 typedef TU_UpdateIndexes MgUpdateIndexes;
