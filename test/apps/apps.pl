@@ -157,6 +157,7 @@ my $plain = PostgreSQL::Test::Cluster->new('plain');
 $plain->init(extra => [ '--encoding=UTF8', '--locale=C' ]);
 $plain->append_conf('postgresql.conf', $conf);
 $plain->start;
+MgLogs::expect_those_of($plain);
 my ($optimistic, $transparent, $rig);
 
 for my $app (@ARGV)

@@ -25,6 +25,7 @@ use Test::More;
 
 use MgCompare;
 use MgKeys;
+use MgLogs;
 use MgQuery;
 use PostgreSQL::Test::Cluster;
 use PostgreSQL::Test::Utils;
@@ -887,18 +888,15 @@ sub ends_as
 	return;
 }
 
-# Every test ends with this, called by done_testing(): no process has crashed by
-# itself; each node that runs and has joined the cluster is SYNCED, unless the test has
+# Every test ends with this, called by done_testing():
+# each node that runs and has joined the cluster is SYNCED, unless the test has
 # said otherwise, its indexes hold its rows, and all that are have the same, for SQL as for
 # pg_dump.
 sub judge
 {
 	my ($self) = @_;
 	my %members;
-	my @crashes = map { my $i = $_; map { $self->node($i)->name . ": $_" } slurp_file($self->node($i)->logfile) =~ /^(.*(?:TRAP:|terminated by signal (?:4|6|7|8|11):).*)/mg }
-	  grep { -e $self->node($_)->logfile } $self->all;
 
-	is(join("\n", @crashes), '', 'at the end: no process has crashed');
 	return if !$self->{founded};
 	for my $i ($self->all)
 	{
@@ -929,6 +927,8 @@ sub judge
 	no warnings 'redefine';
 	*Test::More::done_testing = sub {
 		$_->judge for @clusters;
+		is(join("\n", MgLogs::unexpected($PostgreSQL::Test::Utils::tmp_check)),
+			'', 'at the end: no unexpected warning, internal error or crash');
 		goto &$done;
 	};
 }

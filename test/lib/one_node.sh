@@ -25,6 +25,7 @@ case $1 in
 			mgrepl.key_file = '$dir.key'
 			listen_addresses = ''
 			unix_socket_directories = '$(dirname "$dir")'
+			log_line_prefix = '%m [%p] %e '
 			fsync = off
 		CONF
 		mg_start "$dir"

@@ -46,4 +46,5 @@ for my $line (slurp_file("$work/source/regress/parallel_schedule") =~ /^test:(.*
 }
 unlike(slurp_file($c->node($_)->logfile), qr/INCONSISTENT|snapshot: needed/, "node $_ has needed no new data") for $c->all;
 
+MgLogs::expect(MgLogs::of_postgresql_tests());
 done_testing();

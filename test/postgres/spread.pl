@@ -223,4 +223,5 @@ if (!@only)
 		'', 'every line of test/postgres/spread-differences names a spec');
 }
 
+MgLogs::expect(MgLogs::of_postgresql_tests());
 done_testing();

@@ -292,4 +292,5 @@ for my $i ($cluster->all)
 	  or diag(join "\n", $cluster->definitions_that_differ($i));
 }
 
+MgLogs::expect(MgLogs::of_postgresql_tests());
 done_testing();

@@ -1,0 +1,93 @@
+# MgLogs - finds the warnings, internal errors (XX000) and crashes in the logs of a test's servers.
+#
+# Each of them fails the test unless it has called expect().  MgCluster runs the check in
+# done_testing(), and test/run runs it for the tiers without TAP files.
+
+package MgLogs;
+
+use strict;
+use warnings;
+
+use Carp;
+use File::Basename qw(basename);
+use File::Find;
+
+# The other signals are those with which tests and the postmaster end a process.
+my $crash = qr/^TRAP: |\(PID \d+\) was terminated by signal (?!(?:1|2|3|9|15):)/;
+
+# PostgreSQL logs these on a busy machine.
+my @expected = (qr/worker took too long to start/, qr/autovacuum worker started without a worker entry/);
+my @references;
+
+# PostgreSQL's own tests raise hundreds of warnings and internal errors on purpose, but no leak.
+sub of_postgresql_tests { return qr/^(?:WARNING|XX000 ERROR):  (?!.*(?:leak|was not closed|still active))/; }
+
+# Declares that the test can cause messages that match one of these patterns.
+sub expect
+{
+	my (@patterns) = @_;
+	push @expected, @patterns;
+	return;
+}
+
+# Declares that other servers may log what this one does.  It runs the same SQL without mgrepl.
+sub expect_those_of
+{
+	my ($node) = @_;
+	push @references, $node->logfile;
+	return;
+}
+
+# Returns the message of a line that reports such an event.  XX000 needs %e in log_line_prefix.
+sub _problem
+{
+	my ($line) = @_;
+	my ($prefix, $message) = $line =~ /^(\d{4}-\d\d-\d\d .*?)\b([A-Z]{3,}\d?:  .*)/;
+
+	return $line if $line =~ $crash;
+	return if !defined $message;
+	return $message if $message =~ /^(?:WARNING|PANIC):/;
+	return "XX000 $message" if $prefix =~ / XX000 / && $message =~ /^(?:ERROR|FATAL|LOG):/;
+	return;
+}
+
+sub _problems_in
+{
+	my ($file) = @_;
+	my @problems;
+
+	open my $log, '<', $file or croak "$file: $!";
+	while (my $line = <$log>)
+	{
+		chomp $line;
+		push @problems, _problem($line);
+	}
+	close $log;
+	return @problems;
+}
+
+sub _without_numbers { my ($message) = @_; return $message =~ s/\d+/0/gr; }
+
+# Returns one line for each kind of unexpected message in the files named *.log below a directory.
+sub unexpected
+{
+	my ($directory) = @_;
+	my %seen = map { (_without_numbers($_) => 1) } map { _problems_in($_) } @references;
+	my (@files, @found);
+
+	find({ no_chdir => 1, wanted => sub {
+				$File::Find::prune = 1 if -e "$_/PG_VERSION" && !-e "$_/global";    # a database's files
+				push @files, $_ if /[.]log$/ && -f && -r;
+			} }, $directory);
+	for my $file (sort @files)
+	{
+		for my $message (_problems_in($file))
+		{
+			next if (grep { $message =~ $_ } @expected) || $seen{ _without_numbers($message) }++;
+			push @found, basename($file) . ": $message";
+		}
+	}
+	return @found;
+}
+
+1;
