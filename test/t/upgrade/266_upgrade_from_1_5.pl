@@ -1,0 +1,64 @@
+# A cluster of release 1.5 in the README's configuration is upgraded node by node, under load.
+# One of its nodes crashes instead of stopping.  Both releases wait for each other's unique values.
+
+use strict;
+use warnings;
+
+use MgNetns;
+use MgCluster;
+use MgLocks qw(must outcome start_waiting);
+use MgRelease;
+use MgRoaming;
+use Test::More;
+
+my $c = MgRelease->new('1.5')->cluster(mode => 'transparent', setup => $MgRoaming::tables . q{
+CREATE DATABASE shop;
+\c shop
+CREATE EXTENSION mgrepl;
+CREATE TABLE job (id serial PRIMARY KEY, item int UNIQUE)});
+my $shop = $c->in('shop');
+is($c->status(1, 'version'), '1.5', 'the cluster runs release 1.5');
+
+my $enqueue = 'INSERT INTO job (item) VALUES (1) ON CONFLICT (item) DO NOTHING RETURNING item';
+$shop->sql(1, $enqueue);
+
+sub check_waits
+{
+	my ($stage) = @_;
+	my @sessions = map { $shop->session($_) } $c->all;
+
+	for my $k (0 .. $#sessions)
+	{
+		my ($worker, $producer, $watcher) = @sessions[ $k, $k - 1, $k - 2 ];
+
+		must($worker, 'BEGIN; DELETE FROM job');
+		start_waiting($watcher, $producer, $enqueue);
+		must($worker, 'COMMIT');
+		is(outcome($producer->finish), 1, "$stage: a value that node " . ($k + 1) . ' frees is inserted again');
+	}
+	$_->quit for @sessions;
+	return;
+}
+
+$c->node(2)->stop('immediate');
+my $clients = MgRoaming->start($c, clients => 2);
+
+for my $i (2, 3, 1)
+{
+	$c->node($i)->stop('smart') if $i != 2;
+	MgRelease::upgrade($c, $i);
+	MgRelease::wait_for_all($c);
+	$shop->sql($_, "ALTER TABLE job ADD c${i}_$_ int") for $c->all;
+	check_waits("node $i is upgraded");
+	$clients->goes_on("node $i is upgraded");
+}
+
+$c->sql($_, 'ALTER EXTENSION mgrepl UPDATE') for $c->all;
+$shop->sql(1, 'ALTER EXTENSION mgrepl UPDATE');
+$clients->goes_on('the extension is updated');
+$clients->stop($c->all);
+
+is($c->sql(1, 'SELECT count(*) FROM mgrepl.drift'), 0, 'the nodes agree');
+MgRelease::same_objects_as_new($c, 1);
+
+done_testing();
