@@ -272,7 +272,7 @@ take_turns(MgMessage *message)
 	require_mine(wanted);
 	mgrepl_ddl_lock_keys(&plan, false);
 	mgrepl_reservation_make(keys, plan.n_keys, true);	/* until the message is ordered, whatever comes of it */
-	message->defines = true;
+	message->defines = message->releases = true;
 	for (uint32 i = 0; i < plan.n_keys; i++)
 		message->keys[message->n_keys++] = keys[i];
 }

@@ -45,8 +45,10 @@ message_writeset(MgSlot *slot, MgMessage *message)
 	MG_ASSERT(MG_WRITESET_HEADER_BYTES + message->n_keys * 8 + MG_EVENT_HEADER_BYTES + message->len <= MGREPL_SLOT_BYTES);
 	h.flags = message->n_keys > 0 ? MG_WS_STRICT : 0;	/* no lock has decided between those of this node */
 	if (message->defines)
-		h.flags |= MG_WS_STATEMENT | MG_WS_RELEASE;
-	h.trx_id = message->defines ? mgrepl_reserved_trx : pg_atomic_fetch_add_u64(&mgrepl_shared->next_trx_id, 1);
+		h.flags |= MG_WS_STATEMENT;
+	if (message->releases)
+		h.flags |= MG_WS_RELEASE;
+	h.trx_id = message->releases ? mgrepl_reserved_trx : pg_atomic_fetch_add_u64(&mgrepl_shared->next_trx_id, 1);
 	h.time_us = (uint64) (GetCurrentTimestamp() + (POSTGRES_EPOCH_JDATE - UNIX_EPOCH_JDATE) * USECS_PER_DAY);
 	h.n_keys = message->n_keys;
 	h.n_events = 1;
@@ -76,7 +78,7 @@ mgrepl_commit_message(MgMessage *message)
 	uint64		seqno;
 
 	mgrepl_commit_require_ready();
-	if (mgrepl_reservation_exists() != message->defines)
+	if (mgrepl_reservation_exists() != message->releases)
 		ereport(ERROR,
 				(errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),
 				 errmsg("cannot perform this operation in a transaction that holds cluster-wide locks"),
@@ -90,10 +92,11 @@ mgrepl_commit_message(MgMessage *message)
 		mgrepl_durability_use(slot);
 	mgrepl_handover_watch();
 	mgrepl_handover_submit(slot, by_applier ? &ends : message->fate);
-	if (message->defines)
+	if (message->releases)
 		mgrepl_reservation_was_sent();
 	seqno = mgrepl_handover_wait(slot, by_applier ? MG_UNTIL_VERDICT : MG_UNTIL_TURN, message->n_keys > 0 ? MG_LOSS_RETURNS : MG_LOSS_RAISES);
 	message->lost = seqno == 0;
+	message->winner = message->lost && slot->verdict == MG_VERDICT_CONFLICT ? slot->against : 0;
 	if (by_applier && seqno != 0)
 	{
 		(void) mgrepl_handover_give_up(slot);

@@ -20,13 +20,15 @@ typedef struct MgMessage
 	uint32		len;
 	mg_key		keys[MG_MESSAGE_KEYS_MAX];
 	uint32		n_keys;			/* 0: nothing can be in its way */
-	bool		defines;		/* it changes definitions, and releases what its session has reserved for that */
+	bool		defines;		/* it changes definitions */
+	bool		releases;		/* it ends its session's reservation, whatever the verdict */
 	const MgFate *fate;			/* with at_turn: NULL if to do it twice does no harm */
 
 	/* NULL, or fills the above, when everything that certification will not look at is committed here; false: do not send it */
 	bool		(*prepare) (struct MgMessage *message);
 	void		(*at_turn) (uint64 seqno);	/* NULL: an applier does it, here as on other nodes */
 	bool		lost;			/* certification has decided against it */
+	uint64		winner;			/* then the conflicting writeset; 0 for a reservation */
 } MgMessage;
 
 /*
