@@ -11,8 +11,10 @@ use warnings;
 use Carp;
 use IO::Select;
 use IO::Socket::INET;
+use List::Util qw(max);
 use POSIX ();
-use Socket;
+use Socket qw(:DEFAULT IPPROTO_TCP TCP_NODELAY);
+use Time::HiRes qw(time);
 
 # MgProxy->new(@addresses): the proxy's port i leads to the i-th address.
 sub new
@@ -68,6 +70,13 @@ sub route
 	return $self->_command("route @nodes");
 }
 
+# From now on, bytes take this many seconds longer in each direction.
+sub delay
+{
+	my ($self, $seconds) = @_;
+	return $self->_command("delay $seconds");
+}
+
 sub _close
 {
 	my ($state, $socket) = @_;
@@ -84,9 +93,10 @@ sub _close
 
 sub _obey
 {
-	my ($state, $command, @nodes) = @_;
+	my ($state, $command, @arguments) = @_;
 
-	$state->{route} = \@nodes if $command eq 'route';
+	$state->{delay} = $arguments[0] if $command eq 'delay';
+	$state->{route} = \@arguments if $command eq 'route';
 	$state->{other} = {} if $command eq 'swallow';
 	if ($command eq 'close')
 	{
@@ -102,6 +112,7 @@ sub _accept
 	my $client = $listener->accept or return;
 	my $server = IO::Socket::INET->new($target) or return;
 
+	$_->setsockopt(IPPROTO_TCP, TCP_NODELAY, 1) for $client, $server;
 	$state->{other}{$client} = $server;
 	$state->{other}{$server} = $client;
 	$state->{select}->add($client, $server);
@@ -114,8 +125,21 @@ sub _forward
 	my $other = $state->{other}{$socket};
 
 	return _close($state, $socket) unless sysread $socket, my $bytes, 65_536;
-	print {$other} $bytes if $other;
+	push @{ $state->{queue} }, [ time + $state->{delay}, $other, $bytes ] if $other;
 	return;
+}
+
+# Sends the bytes that are due.  Returns the seconds until the next ones are, if there are any.
+sub _deliver
+{
+	my ($queue) = @_;
+
+	while (@$queue && $queue->[0][0] <= time)
+	{
+		my (undef, $socket, $bytes) = @{ shift @$queue };
+		print {$socket} $bytes if $socket->opened;
+	}
+	return @$queue ? max(0, $queue->[0][0] - time) : ();
 }
 
 # Ends when the test closes its end of the socket pair.
@@ -127,11 +151,13 @@ sub _serve
 		select => IO::Select->new($control, @$listeners),
 		route => [ 1 .. @$targets ],
 		other => {},
+		delay => 0,
+		queue => [],
 	};
 
 	while (1)
 	{
-		for my $socket ($state->{select}->can_read)
+		for my $socket ($state->{select}->can_read(_deliver($state->{queue})))
 		{
 			next unless $socket->opened;
 			if ($socket == $control)

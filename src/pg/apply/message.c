@@ -23,6 +23,7 @@
 #include "pg/nontable/analyze.h"
 #include "pg/nontable/sequence.h"
 #include "pg/nontable/sequence_floor.h"
+#include "pg/nontable/sequence_queue.h"
 #include "pg/nontable/table_counts.h"
 #include "pg/submit/ask.h"
 #include "pg/submit/confirm.h"
@@ -51,6 +52,8 @@ mgrepl_apply_message(const mg_event *event, mg_seqno seqno)
 	}
 	if (!r.bad && kind == MG_MESSAGE_FLOOR)
 		mgrepl_floor_apply(&r);
+	if (!r.bad && kind == MG_MESSAGE_SEQUENCE_REQUEST)
+		mgrepl_sequence_queue_apply(&r, seqno);
 	if (!r.bad && kind == MG_MESSAGE_VERIFY)
 		mgrepl_verify_note(event->body, event->len);
 	if (!r.bad && kind == MG_MESSAGE_BUILT_ON)

@@ -6,7 +6,7 @@
  * changes by statements and by SEQUENCE events alone.  A node takes blocks of
  * numbers in the one order, ahead of need, and its sessions draw from these in
  * shared memory (decision 0010).  In transparent mode the blocks are ordered, so that the values
- * follow time (sequence_share.h).
+ * follow time (sequence_share.h).  A node whose allocation loses joins a queue (sequence_queue.h).
  *
  * Limits: MG_SEQUENCE_SETS * MG_SEQUENCE_WAYS sequences have a block at a time; one
  * more gives up what another has left.  Who draws seldom takes one number at a time;
@@ -53,6 +53,7 @@ typedef enum MgSequenceAsk
 	MG_ASK_NOTHING = 0,
 	MG_ASK_BLOCK,				/* more numbers */
 	MG_ASK_ONE,					/* one number, higher than all that were drawn before (mgrepl.ordered_sequences) */
+	MG_ASK_FOR_OTHERS,			/* values only for the nodes in the queue */
 	MG_ASK_SET,					/* setval() */
 	MG_ASK_SETTLE				/* give back what is unused, so that the row says what was drawn last */
 } MgSequenceAsk;
@@ -120,13 +121,15 @@ typedef struct MgSequence
 	int64		wants_order_us; /* ... at this time */
 	bool		has_latest;		/* no node is known to have drawn a value after ... */
 	int64		latest;			/* ... this one */
-	int64		spare;			/* a single value that was overtaken before its session woke up */
+	MgNumbers	spare;			/* a block that was overtaken, perhaps before its sessions woke up */
 	int64		spare_us;		/* it is for draws that began before this time; 0: none */
 	MgSequencePeer peers[MG_SEQUENCE_PEERS];
 
 	uint8		ask;			/* MgSequenceAsk */
 	bool		is_on_its_way;	/* the sequencer has taken it up */
 	bool		is_given_up;	/* setval(): its session does not wait any longer */
+	bool		is_queued;		/* its request is ordered, so any later block answers it */
+	uint32		losses;			/* attempts that have lost against a writeset */
 	uint8		set_how;		/* MG_SET_* */
 	int64		set_value;
 	uint32		answers;		/* so many were given */

@@ -10,6 +10,10 @@
  * memory.  The event holds the row's new content, not a difference: to apply it
  * twice, as after a crash, does no harm.
  *
+ * A distant node could lose every such race.  So the loser joins a queue that all later
+ * allocations serve (sequence_queue.h).  setval() cannot be left to another node, and
+ * reserves the key for its next attempt instead.
+ *
  * A process of its own asks, because a session that draws is in the middle of a
  * transaction: it may have to make way for another node's, and must be able to
  * wait for this as for any lock.
@@ -52,10 +56,12 @@
 #include "pg/node/order.h"
 #include "pg/node/shmem.h"
 #include "pg/nontable/sequence.h"
+#include "pg/nontable/sequence_queue.h"
 #include "pg/nontable/sequence_share.h"
 #include "pg/submit/handover.h"
 #include "pg/submit/message.h"
 #include "pg/submit/reservation.h"
+#include "pg/submit/reserved.h"
 #include "pg/util/clock.h"
 #include "pg/util/compat.h"
 #include "pg/util/guc.h"
@@ -81,6 +87,9 @@
 /* A pause that ends a burst, unless SELDOM_ROUNDS take longer */
 #define PAUSE_US		INT64CONST(50000)
 
+/* After so many losses, an allocation reserves the key: members before 1.6 ignore the queue. */
+#define LOSSES_MAX		4
+
 #define LOOK_MS			100L
 
 #define ENDS_BLOCKS		0x01	/* flags of the event */
@@ -91,7 +100,7 @@ MgSequences *mgrepl_sequences = NULL;
 Size
 mgrepl_sequence_shmem_size(void)
 {
-	return MAXALIGN(sizeof(MgSequences));
+	return MAXALIGN(sizeof(MgSequences)) + mgrepl_sequence_queue_shmem_size();
 }
 
 void
@@ -100,10 +109,11 @@ mgrepl_sequence_shmem_init(void)
 	bool		found;
 	uint64		token;
 
-	mgrepl_sequences = ShmemInitStruct("mgrepl sequences", mgrepl_sequence_shmem_size(), &found);
+	mgrepl_sequence_queue_shmem_init();
+	mgrepl_sequences = ShmemInitStruct("mgrepl sequences", sizeof(MgSequences), &found);
 	if (found)
 		return;
-	memset(mgrepl_sequences, 0, mgrepl_sequence_shmem_size());
+	memset(mgrepl_sequences, 0, sizeof(MgSequences));
 	mgrepl_sequences->sequencer = -1;
 	if (!pg_strong_random(&token, sizeof(token)))
 		elog(FATAL, "could not generate a random number");
@@ -225,16 +235,24 @@ note_draw(MgSequence *s, int64 now_us)
 	s->used_us = now_us;
 }
 
+static void
+take_next(MgNumbers *numbers, int64 increment, MgDraw *draw)
+{
+	draw->value = numbers->next;
+	draw->is_shared = numbers->holders > 1;
+	numbers->next = (int64) ((uint64) numbers->next + mgrepl_numbers_stride(numbers, increment));
+	numbers->left--;
+}
+
 /* With the set's mutex. */
 static bool
 take_value(MgSequence *s, MgDraw *draw, int64 now_us)
 {
 	draw->seqno = s->seqno;
 	draw->token = s->token;
-	if (draw->began_us < s->spare_us)
+	if (draw->began_us < s->spare_us && s->spare.left > 0)
 	{
-		draw->value = s->spare;
-		s->spare_us = 0;
+		take_next(&s->spare, s->increment, draw);
 		return true;
 	}
 	note_draw(s, now_us);
@@ -247,11 +265,9 @@ take_value(MgSequence *s, MgDraw *draw, int64 now_us)
 	}
 	if (s->block.left == 0)
 		return false;
-	draw->value = s->latest = s->block.next;
-	draw->is_shared = s->block.holders > 1;
+	take_next(&s->block, s->increment, draw);
+	s->latest = draw->value;
 	s->has_latest = true;
-	s->block.next = (int64) ((uint64) s->block.next + mgrepl_numbers_stride(&s->block, s->increment));
-	s->block.left--;
 	return true;
 }
 
@@ -314,7 +330,7 @@ mgrepl_sequence_raise_floor(Oid relid, int64 value, uint64 token)
 	if (s != NULL)
 	{
 		mgrepl_share_note_peer(s, token, now_us);
-		mgrepl_share_raise_floor(s, value);
+		mgrepl_share_raise_floor(s, value, now_us);
 	}
 	SpinLockRelease(&set->mutex);
 }
@@ -349,6 +365,22 @@ add_block(MgSequence *s, Oid file, int64 increment, MgNumbers numbers, uint64 se
 	*(s->block.left == 0 ? &s->block : &s->ahead) = numbers;
 }
 
+/* With the set's mutex.  As add_block(), for values that were allocated after "asked" began. */
+static void
+add_asked_block(MgSequence *s, const MgSequence *asked, Oid file, int64 increment,
+				MgNumbers numbers, uint64 seqno)
+{
+	if (asked->ask == MG_ASK_ONE || asked->ask == MG_ASK_SET)
+	{
+		end_blocks(s);			/* setval(), or asked for before and not drawn */
+		numbers.left = Min(numbers.left, 1);
+	}
+	add_block(s, file, increment, numbers, seqno);
+	s->round_us = s->since_us - asked->asked_us;
+	s->wanted_us = asked->asked_us;
+	s->is_queued = false;
+}
+
 /*
  * With the set's mutex.  Other nodes have got higher values.  The next block is a small one,
  * because it may end in the same way.
@@ -356,37 +388,47 @@ add_block(MgSequence *s, Oid file, int64 increment, MgNumbers numbers, uint64 se
 static void
 yield_to_others(MgSequence *s, int64 now_us)
 {
-	if (s->size == 1 && s->block.left == 1 && s->block.holders == 1)
-	{
-		s->spare = s->block.next;
-		s->spare_us = now_us;
-	}
-	s->block.left = s->ahead.left = 0;
+	/* Unordered blocks can stay, because a draw that needs the order discards them. */
+	if (!s->wants_order && now_us - s->since_us <= STALE_US &&
+		(s->block.left == 0 || s->block.holders == 0) &&
+		(s->ahead.left == 0 || s->ahead.holders == 0))
+		return;
+	mgrepl_share_retire_blocks(s, now_us);
 	s->size = has_paused(s, now_us) && s->ask == MG_ASK_NOTHING ? 0 : Min(s->size, MG_BLOCK_FIRST);
 }
 
-/* An applier has an ordered allocation in its turn, possibly for the second time. */
+/*
+ * Takes this node's part of an ordered allocation, in its turn and possibly for the second time.
+ * Waiting sessions need not wait for the sequencer, whose own attempt is bound to lose.
+ */
 static void
 take_allocation(Relation rel, const MgAllocation *allocation, uint64 seqno)
 {
 	MgSequenceSet *set = set_of(RelationGetRelid(rel));
 	MgSequence *s;
 	int64		now_us = mgrepl_now_us();
+	bool		is_awaited = false;
 
+	mgrepl_sequence_queue_remove(allocation, seqno);
 	SpinLockAcquire(&set->mutex);
 	s = find(set, RelationGetRelid(rel));
 	if (s != NULL && seqno > s->seqno)
 	{
 		MgNumbers	part = mgrepl_allocation_part(allocation, s->token);
 
-		if (part.left > 0)
+		if (part.left > 0 && s->is_queued)
+			add_asked_block(s, s, rel->rd_rel->relfilenode, allocation->increment, part, seqno);
+		else if (part.left > 0)
 			add_block(s, rel->rd_rel->relfilenode, allocation->increment, part, seqno);
 		mgrepl_share_note_peer(s, allocation->holders[0], now_us);
 		if (part.left == 0)
 			yield_to_others(s, now_us);
 		s->forgotten++;			/* for put_back() */
+		is_awaited = part.left > 0 && s->ask != MG_ASK_NOTHING;
 	}
 	SpinLockRelease(&set->mutex);
+	if (is_awaited)
+		ConditionVariableBroadcast(&mgrepl_sequences->answered);
 }
 
 void
@@ -458,9 +500,16 @@ mgrepl_sequence_settle(Oid relid)
 		(void) mgrepl_sequence_ask(relid, MG_ASK_SETTLE, 0, 0);
 }
 
-/* Puts the question, or joins one that is the same; *ticket is the number of its answer.  False: not now. */
+/* What a session waits for */
+typedef struct Ticket
+{
+	uint32		answer;			/* the number of the sequencer's answer */
+	uint64		seqno;			/* a block from after this seqno also ends the wait */
+} Ticket;
+
+/* Puts the question, or joins one that is the same.  False: not now. */
 static bool
-put_question(Oid relid, MgSequenceAsk ask, int64 value, uint8 how, uint32 *ticket)
+put_question(Oid relid, MgSequenceAsk ask, int64 value, uint8 how, Ticket *ticket)
 {
 	MgSequenceSet *set = set_of(relid);
 	MgSequence *s;
@@ -471,7 +520,8 @@ put_question(Oid relid, MgSequenceAsk ask, int64 value, uint8 how, uint32 *ticke
 	s = find_or_make(set, relid);
 	if (s != NULL)
 	{
-		*ticket = s->answers;
+		ticket->answer = s->answers;
+		ticket->seqno = ask == MG_ASK_BLOCK || ask == MG_ASK_ONE ? s->seqno : UINT64_MAX;
 		is_new = s->ask == MG_ASK_NOTHING;
 		joined = ask != MG_ASK_SET && s->ask == ask;
 		if (is_new)
@@ -489,7 +539,7 @@ put_question(Oid relid, MgSequenceAsk ask, int64 value, uint8 how, uint32 *ticke
 }
 
 static bool
-is_answered(Oid relid, uint32 ticket, MgSequenceAnswer *answer)
+is_answered(Oid relid, Ticket ticket, MgSequenceAnswer *answer)
 {
 	MgSequenceSet *set = set_of(relid);
 	MgSequence *s;
@@ -497,9 +547,13 @@ is_answered(Oid relid, uint32 ticket, MgSequenceAnswer *answer)
 
 	SpinLockAcquire(&set->mutex);
 	s = find(set, relid);
-	answered = s == NULL || s->answers != ticket;
-	*answer = s == NULL || s->answers - ticket > lengthof(s->answer) ? MG_ANSWER_FAILED :
-		(MgSequenceAnswer) s->answer[ticket % lengthof(s->answer)];
+	answered = s == NULL || s->answers != ticket.answer || s->seqno > ticket.seqno;
+	if (s == NULL || s->answers - ticket.answer > lengthof(s->answer))
+		*answer = MG_ANSWER_FAILED;
+	else if (s->seqno > ticket.seqno)
+		*answer = MG_ANSWER_DONE;
+	else
+		*answer = (MgSequenceAnswer) s->answer[ticket.answer % lengthof(s->answer)];
 	SpinLockRelease(&set->mutex);
 	return answered;
 }
@@ -509,7 +563,8 @@ static void
 put_answer(MgSequence *s, MgSequenceAnswer what)
 {
 	s->ask = MG_ASK_NOTHING;
-	s->is_on_its_way = s->is_given_up = false;
+	s->is_on_its_way = s->is_given_up = s->is_queued = false;
+	s->losses = 0;
 	s->ends = what == MG_ANSWER_EXHAUSTED;
 	s->answer[s->answers++ % lengthof(s->answer)] = what;
 }
@@ -543,7 +598,7 @@ check_patience(TimestampTz start)
 }
 
 static void
-wait_for_answer(Oid relid, uint32 ticket, TimestampTz start, MgSequenceAnswer *what)
+wait_for_answer(Oid relid, Ticket ticket, TimestampTz start, MgSequenceAnswer *what)
 {
 	while (!is_answered(relid, ticket, what))
 	{
@@ -560,7 +615,7 @@ wait_for_answer(Oid relid, uint32 ticket, TimestampTz start, MgSequenceAnswer *w
 typedef struct Setting
 {
 	Oid			relid;
-	uint32		ticket;
+	Ticket		ticket;
 	bool		may_be_done;	/* later */
 } Setting;
 
@@ -577,7 +632,7 @@ withdraw(int code, Datum arg)
 
 	SpinLockAcquire(&set->mutex);
 	s = find(set, setting->relid);
-	if (s != NULL && s->answers == setting->ticket)
+	if (s != NULL && s->answers == setting->ticket.answer)
 	{
 		setting->may_be_done = s->is_given_up = s->is_on_its_way;
 		if (!s->is_on_its_way)
@@ -608,7 +663,7 @@ wait_or_withdraw(Setting *setting, TimestampTz start, MgSequenceAnswer *what)
 }
 
 static void
-wait_until_set(Oid relid, uint32 ticket, TimestampTz start, MgSequenceAnswer *what)
+wait_until_set(Oid relid, Ticket ticket, TimestampTz start, MgSequenceAnswer *what)
 {
 	MemoryContext caller = CurrentMemoryContext;
 	Setting		setting = {.relid = relid,.ticket = ticket};
@@ -640,7 +695,7 @@ mgrepl_sequence_ask(Oid relid, MgSequenceAsk ask, int64 value, uint8 how)
 
 	while (answer == MG_ANSWER_FAILED)
 	{
-		uint32		ticket = 0;
+		Ticket		ticket = {0};
 		bool		asked;
 
 		mgrepl_commit_require_ready();
@@ -864,6 +919,9 @@ typedef struct MgOrdering
 	bool		called;
 	MgNumbers	numbers;
 	MgAllocation allocation;
+	uint64		size;			/* how many values this node wants */
+	uint64		winner;			/* the writeset that the attempt has lost against, or 0 */
+	bool		has_won;
 } MgOrdering;
 
 static MgOrdering now;
@@ -929,7 +987,7 @@ block_size(const MgSequence *s, const FormData_pg_sequence *def)
 	int64		growth = s->round_us < PAUSE_US ? GROWTH_FAST : GROWTH_MAX;
 	uint64		size = s->size;
 
-	/* A slow node loses to the others again and again, as they ask in between: it must not have to ask often. */
+	/* A node whose allocations take long must not have to ask often. */
 	if (size <= 1 && (size == 0 || lasted > SELDOM_ROUNDS * s->round_us))
 		size = 1;
 	else if (lasted < enough)
@@ -939,15 +997,27 @@ block_size(const MgSequence *s, const FormData_pg_sequence *def)
 	return Min(Max(size, (uint64) def->seqcache), MG_BLOCK_MAX);
 }
 
+static mg_key
+key_of(Relation rel)
+{
+	char	   *schema = get_namespace_name(RelationGetNamespace(rel));
+
+	/* Without a lock, the schema can be dropped at any time. */
+	if (schema == NULL)
+		ereport(ERROR,
+				(errcode(ERRCODE_UNDEFINED_SCHEMA),
+				 errmsg("schema with OID %u does not exist", RelationGetNamespace(rel))));
+	return mg_key_make(mgrepl_key_hash_table(schema, RelationGetRelationName(rel)), MG_KEY_NO_KEY_UPDATE);
+}
+
 static void
 add_keys(MgMessage *message, Relation rel)
 {
-	char	   *schema = get_namespace_name(RelationGetNamespace(rel));
 	Oid			table;
 	int32		column;
 
 	message->keys[message->n_keys++] = mg_key_make(mgrepl_key_hash_database(), MG_KEY_KEY_SHARE);
-	message->keys[message->n_keys++] = mg_key_make(mgrepl_key_hash_table(schema, RelationGetRelationName(rel)), MG_KEY_NO_KEY_UPDATE);
+	message->keys[message->n_keys++] = key_of(rel);
 	if (sequenceIsOwned(RelationGetRelid(rel), DEPENDENCY_AUTO, &table, &column) ||
 		sequenceIsOwned(RelationGetRelid(rel), DEPENDENCY_INTERNAL, &table, &column))
 		message->keys[message->n_keys++] =
@@ -1015,27 +1085,56 @@ put_back(void)
 	SpinLockRelease(&now.set->mutex);
 }
 
-/* Cuts the next block, and divides it if it is ordered.  False: the sequence is at its end. */
+/*
+ * Divides the block among the holders.  If it is too small for that, only the first "n_waiting"
+ * get a part: for the others, a single value would look like the answer to a request for one.
+ */
+static void
+divide_block(int64 increment, uint8 n_waiting)
+{
+	MgAllocation *allocation = &now.allocation;
+
+	if (now.numbers.left / allocation->n_holders < 2)
+		allocation->n_holders = (uint8) Min(n_waiting, now.numbers.left);
+	allocation->first = now.numbers.next;
+	allocation->increment = increment;
+	allocation->count = now.numbers.left / allocation->n_holders;
+	now.numbers.left = allocation->count * allocation->n_holders;
+	now.last = last_number(&now.numbers, increment);
+	now.numbers = mgrepl_allocation_part(allocation, now.asked.token);
+}
+
+/*
+ * Cuts the next block for the nodes in the queue and for this one.  Returns false if the sequence
+ * is at its end, or if no node wants values.
+ */
 static bool
 allocate(const FormData_pg_sequence *def)
 {
 	MgAllocation *allocation = &now.allocation;
-	uint64		size = now.asked.ask == MG_ASK_ONE ? 1 : block_size(&now.asked, def);
+	bool		may_share = mgrepl_format_may_write(MG_FORMATS_1_5);
+	bool		is_ordered = may_share && now.asked.wants_order;
+	uint64		size = may_share ? mgrepl_sequence_queue_add_holders(now.asked.relid, allocation) : 0;
+	uint8		n_waiting;
 
-	if (now.asked.wants_order && mgrepl_format_may_write(MG_FORMATS_1_5))
-		mgrepl_share_choose_holders(&now.asked, mgrepl_now_us(), allocation);
-	cut_block(def, &now.last, &now.called, size == 1 ? 1 : size * Max(allocation->n_holders, 1), &now.numbers);
-	if (allocation->n_holders > 0)
+	if (now.asked.ask != MG_ASK_FOR_OTHERS)
 	{
-		/* A part of a single value would look like the answer to a request for one. */
-		if (now.numbers.left / allocation->n_holders < 2)
-			allocation->n_holders = 1;
-		allocation->first = now.numbers.next;
-		allocation->increment = def->seqincrement;
-		allocation->count = now.numbers.left / allocation->n_holders;
-		now.numbers = mgrepl_allocation_part(allocation, now.asked.token);
+		now.size = now.asked.ask == MG_ASK_ONE ? 1 : block_size(&now.asked, def);
+		size = Max(size, now.size);
+		if (is_ordered || allocation->n_holders > 0)
+			mgrepl_allocation_add_holder(allocation, now.asked.token);
 	}
-	return now.numbers.left > 0;
+	if (size == 0)
+		return false;
+	n_waiting = allocation->n_holders;
+	if (is_ordered && size > 1)
+		mgrepl_share_choose_holders(&now.asked, mgrepl_now_us(), allocation);
+	cut_block(def, &now.last, &now.called, size * Max(allocation->n_holders, 1), &now.numbers);
+	if (now.numbers.left == 0)
+		return false;
+	if (n_waiting > 0)
+		divide_block(def->seqincrement, n_waiting);
+	return true;
 }
 
 /* What the row shall say and which numbers that gives.  False: nothing is to be changed. */
@@ -1066,6 +1165,26 @@ decide(const FormData_pg_sequence *def)
 	return allocate(def);
 }
 
+/*
+ * Returns true if the question needs no writeset any more, because another node's allocation has
+ * answered it, or its setval() was canceled.
+ */
+static bool
+is_obsolete(void)
+{
+	const MgSequence *s = now.of;
+	bool		obsolete;
+
+	if (s == NULL)
+		return false;
+	SpinLockAcquire(&now.set->mutex);
+	obsolete = s->is_given_up ||
+		(s->ask == MG_ASK_BLOCK && s->since_us > s->asked_us) ||
+		(s->ask == MG_ASK_ONE && s->wanted_us == s->asked_us);
+	SpinLockRelease(&now.set->mutex);
+	return obsolete;
+}
+
 /* Everything up to the writeset's last_seen is committed here. */
 static bool
 prepare(MgMessage *message)
@@ -1075,6 +1194,8 @@ prepare(MgMessage *message)
 	Form_pg_sequence def;
 	bool		changes;
 
+	if (is_obsolete())
+		return false;
 	AcceptInvalidationMessages();
 	now.rel = open_shared(now.asked.relid);
 	tuple = now.rel != NULL ? SearchSysCache1(SEQRELID, ObjectIdGetDatum(now.asked.relid)) : NULL;
@@ -1110,23 +1231,62 @@ install_block(uint64 seqno)
 	s = find(set, now.asked.relid);
 	if (s != NULL)
 	{
-		if (now.asked.ask != MG_ASK_BLOCK)
-			end_blocks(s);		/* setval(), or asked for before and not drawn */
 		if (now.asked.ask == MG_ASK_SET)
 			memset(s->peers, 0, sizeof(s->peers));
-		add_block(s, now.rel->rd_rel->relfilenode, now.asked.increment, now.numbers, seqno);
-		s->round_us = s->since_us - now.asked.asked_us;
-		s->wanted_us = now.asked.asked_us;
+		add_asked_block(s, &now.asked, now.rel->rd_rel->relfilenode, now.asked.increment, now.numbers, seqno);
+		if (now.allocation.n_holders > 0 && now.allocation.holders[0] != s->token)
+			mgrepl_share_note_peer(s, now.allocation.holders[0], s->since_us);
 	}
 	SpinLockRelease(&set->mutex);
+	mgrepl_sequence_queue_remove(&now.allocation, seqno);
 }
 
 static void
 at_turn(mg_seqno seqno)
 {
 	write_row(now.rel, now.buffer, now.last, now.called);
-	if (now.asked.ask != MG_ASK_SETTLE)
+	if (now.asked.ask == MG_ASK_FOR_OTHERS || (now.allocation.n_holders > 0 && now.numbers.left == 0))
+		take_allocation(now.rel, &now.allocation, seqno);
+	else if (now.asked.ask != MG_ASK_SETTLE)
 		install_block(seqno);
+}
+
+/*
+ * Reserves the sequence's key if the queue cannot help, so that the next attempt wins.  It does not
+ * wait for another node's reservation, because the sequencer has other sequences to serve.
+ */
+static bool
+reserve_if_starved(void)
+{
+	Relation	rel;
+	mg_key		key;
+
+	if (now.asked.losses < (now.asked.ask == MG_ASK_SET ? 1 : LOSSES_MAX) || is_obsolete())
+		return false;
+	rel = open_shared(now.asked.relid);
+	if (rel == NULL)
+		return false;
+	key = key_of(rel);
+	RelationClose(rel);
+	return mgrepl_reservation_lock(&key, 1, false);
+}
+
+static void
+note_queued(void)
+{
+	SpinLockAcquire(&now.set->mutex);
+	now.of->is_queued = true;
+	SpinLockRelease(&now.set->mutex);
+}
+
+/* After a lost allocation: joins the queue, unless the winner has given this node a part. */
+static void
+join_queue(void)
+{
+	mgrepl_reserved_wait_winner(now.winner);
+	if (now.asked.is_queued || is_obsolete() || !mgrepl_format_may_write(MG_FORMATS_1_5))
+		return;
+	mgrepl_sequence_queue_join(now.rel, now.asked.token, now.size, note_queued);
 }
 
 /* In a transaction of its own.  False: another node was first. */
@@ -1135,21 +1295,33 @@ order(MgSequenceAnswer *what)
 {
 	static const MgFate sets = {"done", "The cluster may still set the sequence."};
 	MgMessage	message = {.type = MG_EVENT_SEQUENCE,.prepare = prepare,.at_turn = at_turn,.fate = now.asked.ask == MG_ASK_SET ? &sets : NULL};
-	bool		sent;
+	bool		is_optional = now.asked.ask == MG_ASK_SETTLE || now.asked.ask == MG_ASK_FOR_OTHERS;
 
 	now.rel = NULL;
 	now.buffer = InvalidBuffer;
+	now.has_won = false;
 	StartTransactionCommand();
-	sent = mgrepl_commit_message(&message) != 0;
-	*what = sent || now.asked.ask == MG_ASK_SETTLE ? MG_ANSWER_DONE : MG_ANSWER_EXHAUSTED;
+	message.releases = !is_optional && reserve_if_starved();
+	now.has_won = mgrepl_commit_message(&message) != 0;
+	now.winner = message.winner;
+	mgrepl_reservation_release();	/* if nothing was sent */
+	*what = now.has_won || is_optional || is_obsolete() ? MG_ANSWER_DONE : MG_ANSWER_EXHAUSTED;
 	if (message.lost && now.asked.ask == MG_ASK_SETTLE)
 		put_back();
 	if (BufferIsValid(now.buffer))
 		ReleaseBuffer(now.buffer);
+	if (now.winner != 0)
+		ereport(DEBUG1,
+				(errmsg_internal("mgrepl: attempt %u to change sequence \"%s\" has lost",
+								 now.asked.losses + 1, RelationGetRelationName(now.rel))));
+	if (now.winner != 0 && (now.asked.ask == MG_ASK_BLOCK || now.asked.ask == MG_ASK_ONE))
+		join_queue();
 	if (now.rel != NULL)
 		RelationClose(now.rel);
 	CommitTransactionCommand();
-	return sent || !message.lost;
+
+	/* The queue is left to the winner. */
+	return !message.lost || now.asked.ask == MG_ASK_FOR_OTHERS;
 }
 
 /* An error is said and leads to another try, by who asks: this node may be on its way out of the cluster. */
@@ -1202,8 +1374,32 @@ leave_for_later(void)
 	SpinLockAcquire(&now.set->mutex);
 	is_wanted = !now.of->is_given_up;
 	now.of->is_on_its_way = !is_wanted;
+	if (now.winner != 0)
+		now.of->losses++;
 	SpinLockRelease(&now.set->mutex);
 	return is_wanted;
+}
+
+/*
+ * Answers a question whose writeset has passed, and goes on with the nodes that have joined the
+ * queue meanwhile, because that writeset makes their next attempt lose.  The entry is not idle in
+ * between, so mgrepl_sequence_settle() waits for this allocation, too.
+ */
+static void
+answer_and_serve_queue(void)
+{
+	MgAllocation waiting = {0};
+	bool		serves = now.asked.ask != MG_ASK_SETTLE && now.asked.ask != MG_ASK_FOR_OTHERS &&
+		mgrepl_sequence_queue_add_holders(now.asked.relid, &waiting) > 0;
+
+	SpinLockAcquire(&now.set->mutex);
+	put_answer(now.of, MG_ANSWER_DONE);
+	if (serves)
+		now.of->ask = MG_ASK_FOR_OTHERS;
+	SpinLockRelease(&now.set->mutex);
+	ConditionVariableBroadcast(&mgrepl_sequences->answered);
+	if (serves)
+		(void) enqueue(now.set, now.of);
 }
 
 /*
@@ -1255,17 +1451,13 @@ mgrepl_sequence_serve(bool *conflict)
 	if (now.asked.ask == MG_ASK_NOTHING || now.asked.database != database)
 		return true;
 
-	/* The holders of a block all ask for the next one, and the first of them allocates it for all. */
-	if (now.asked.ask == MG_ASK_BLOCK && now.asked.since_us > now.asked.asked_us)
-	{
-		answer(now.set, s, MG_ANSWER_DONE);
-		return true;
-	}
 	now.of = s;
 	decided = try_to_order(&what);
 	*conflict = !decided && leave_for_later();
 	if (*conflict)
 		(void) enqueue(now.set, s);
+	else if (now.has_won)
+		answer_and_serve_queue();
 	else
 		answer(now.set, s, decided ? what : MG_ANSWER_FAILED);
 	now.of = NULL;

@@ -49,6 +49,16 @@ mgrepl_allocation_part(const MgAllocation *allocation, uint64 token)
 	return (MgNumbers) {0};
 }
 
+void
+mgrepl_allocation_add_holder(MgAllocation *allocation, uint64 token)
+{
+	for (int i = 0; i < allocation->n_holders; i++)
+		if (allocation->holders[i] == token)
+			return;
+	if (allocation->n_holders < lengthof(allocation->holders))
+		allocation->holders[allocation->n_holders++] = token;
+}
+
 static bool
 is_active(const MgSequencePeer *peer, int64 now_us)
 {
@@ -67,11 +77,10 @@ has_active_peer(const MgSequence *s, int64 now_us)
 void
 mgrepl_share_choose_holders(const MgSequence *s, int64 now_us, MgAllocation *allocation)
 {
-	allocation->holders[0] = s->token;
-	allocation->n_holders = 1;
+	mgrepl_allocation_add_holder(allocation, s->token);
 	for (int i = 0; i < MG_SEQUENCE_PEERS; i++)
 		if (is_active(&s->peers[i], now_us))
-			allocation->holders[allocation->n_holders++] = s->peers[i].token;
+			mgrepl_allocation_add_holder(allocation, s->peers[i].token);
 }
 
 /*
@@ -109,11 +118,35 @@ skip_up_to(MgNumbers *numbers, int64 increment, int64 floor)
 	numbers->left -= skipped;
 }
 
+/*
+ * A draw that has begun could have taken its value before this moment, so it may still do so.
+ * Otherwise a busier node could overtake each block before the waiting sessions wake up.
+ */
 void
-mgrepl_share_raise_floor(MgSequence *s, int64 floor)
+mgrepl_share_retire_blocks(MgSequence *s, int64 now_us)
 {
-	skip_up_to(&s->block, s->increment, floor);
-	skip_up_to(&s->ahead, s->increment, floor);
+	const MgNumbers *newest = s->ahead.left > 0 ? &s->ahead : &s->block;
+
+	if (newest->left > 0 && newest->holders > 0)
+	{
+		s->spare = *newest;
+		s->spare_us = now_us;
+	}
+	s->block.left = s->ahead.left = 0;
+}
+
+void
+mgrepl_share_raise_floor(MgSequence *s, int64 floor, int64 now_us)
+{
+	MgNumbers	block = s->block;
+	MgNumbers	ahead = s->ahead;
+
+	skip_up_to(&block, s->increment, floor);
+	skip_up_to(&ahead, s->increment, floor);
+	if (block.left == 0 && ahead.left == 0)
+		mgrepl_share_retire_blocks(s, now_us);
+	s->block = block;
+	s->ahead = ahead;
 }
 
 static void

@@ -93,4 +93,7 @@
 /* after all rows: the last value drawn from a shared block (pg/nontable/sequence_floor.c) */
 #define MG_MESSAGE_FLOOR	191
 
+/* alone: a node waits for values of a sequence (pg/nontable/sequence_queue.c) */
+#define MG_MESSAGE_SEQUENCE_REQUEST 193
+
 #endif							/* MGREPL_WRITESET_MESSAGE_KINDS_H */
