@@ -370,10 +370,10 @@ mgrepl_provider_settle_position(void)
 /* ---- what other members have reserved, for those who wait for it ---- */
 
 static bool
-is_listed(const mg_cert_reserved *list, size_t n, mg_seqno seqno)
+is_listed(const mg_cert_reserved *list, size_t n, mg_key key)
 {
 	for (size_t i = 0; i < n; i++)
-		if (list[i].seqno == seqno)
+		if (list[i].key == key)
 			return true;
 	return false;
 }
@@ -402,8 +402,8 @@ publish_reserved(void)
 	{
 		MgReserved	r = shared->list[i];
 
-		/* Its statement has been ordered, and comes here now. */
-		if (r.until == 0 && !is_listed(now, n, r.by.seqno))
+		/* A released key stays until its statement is committed here, unless it is reserved again. */
+		if (r.until == 0 && !is_listed(now, n, r.by.key))
 			r.until = mg_cert_last(cert);
 		if (r.until == 0 || r.until <= committed)
 			continue;

@@ -11,6 +11,7 @@
 
 #include "bgworkers/provider/locks.h"
 #include "bgworkers/provider/provider_int.h"
+#include "bgworkers/provider/reservations.h"
 #include "core/lock/locks.h"
 #include "host/os/clock.h"
 #include "pg/node/lock_slots.h"
@@ -243,7 +244,14 @@ mgrepl_provider_take_locks(void)
 			pg_atomic_exchange_u32(&shared->due[word], 0);
 
 		for (; due != 0; due &= due - 1)
-			take_slot(32 * word + pg_rightmost_one_pos32(due));
+		{
+			int			procno = 32 * word + pg_rightmost_one_pos32(due);
+
+			if (mgrepl_provider_is_releasing(procno))
+				mark_due(procno);
+			else
+				take_slot(procno);
+		}
 	}
 	if (replies.n > 0)
 		take_claims();

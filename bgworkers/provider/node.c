@@ -17,6 +17,7 @@
 #include "bgworkers/provider/kept.h"
 #include "bgworkers/provider/locks.h"
 #include "bgworkers/provider/provider_int.h"
+#include "bgworkers/provider/reservations.h"
 #include "bgworkers/provider/volumes.h"
 #include "bgworkers/provider/voters.h"
 #include "core/cert.h"
@@ -845,6 +846,7 @@ mgrepl_provider_settle_sent_slots(void)
 			(void) mgrepl_slot_shift(slot, MG_TRX_LOSE);
 	}
 	mgrepl_reservations_lose();
+	mgrepl_provider_forget_replacements();
 }
 
 bool

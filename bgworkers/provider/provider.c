@@ -46,6 +46,7 @@
 #include "bgworkers/provider/locks.h"
 #include "bgworkers/provider/pool.h"
 #include "bgworkers/provider/provider_int.h"
+#include "bgworkers/provider/reservations.h"
 #include "bgworkers/provider/reads.h"
 #include "bgworkers/provider/volumes.h"
 #include "bgworkers/provider/voters.h"
@@ -390,6 +391,7 @@ round_inputs(void)
 	mg_replica_take_frames(&mgrepl_me.replica);
 	mgrepl_ahead_advance();
 	mgrepl_provider_take_tickets();
+	mgrepl_provider_serve_reservations();
 	mgrepl_provider_take_locks();
 	if (pg_atomic_read_u32(&mgrepl_shared->some_yield) != 0)
 		mgrepl_provider_withdraw_drafts();
@@ -400,8 +402,6 @@ round_inputs(void)
 		mgrepl_provider_disk_is_broken(mgrepl_me.replica.trouble);
 	if (!mg_replica_gathers(&mgrepl_me.replica))
 		mgrepl_provider_take_submissions();
-	if (mgrepl_me.n_releases > 0)
-		mgrepl_provider_send_releases();
 
 	if (mg_replica_tick(&mgrepl_me.replica))
 	{

@@ -137,9 +137,6 @@ typedef struct Provider
 	uint64		held_next;		/* ... and when so many bytes had been written: */
 	uint64		held_bytes;
 
-	uint64	   *releases;		/* reservations that nobody holds any longer */
-	uint32		n_releases;
-	uint32		cap_releases;
 
 	char	   *spool;			/* a piece of a large writeset, read from its file */
 	struct SpoolJob *jobs;		/* large writesets that are being read, the oldest first */
@@ -189,7 +186,6 @@ extern void mgrepl_provider_answer(bool ok, const char *message, const char *hin
 extern void mgrepl_provider_spool_end(uint32 i);
 extern void mgrepl_provider_spool_forget(uint32 slot_no);
 extern void mgrepl_provider_spool_advance(void);
-extern void mgrepl_provider_send_releases(void);
 extern void mgrepl_provider_take_submissions(void);
 extern bool mgrepl_provider_give_up_ring(void);
 extern bool mgrepl_provider_holds_no_longer(void);

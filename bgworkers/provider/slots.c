@@ -12,6 +12,7 @@
 
 #include "bgworkers/provider/ahead.h"
 #include "bgworkers/provider/provider_int.h"
+#include "bgworkers/provider/reservations.h"
 #include "host/os/removal.h"
 #include "pg/node/counters.h"
 #include "pg/node/order.h"
@@ -25,41 +26,16 @@
 
 /* ---------------------------------------------------------------- slots, SQL */
 
-/* A reservation that nobody holds any longer is given back as soon as that is possible. */
-static void
-release_later(uint64 trx_id)
-{
-	if (mgrepl_me.n_releases == mgrepl_me.cap_releases)
-	{
-		mgrepl_me.cap_releases = mgrepl_me.cap_releases ? mgrepl_me.cap_releases * 2 : 64;
-		mgrepl_me.releases = mgrepl_me.releases ? repalloc(mgrepl_me.releases, mgrepl_me.cap_releases * sizeof(uint64)) :
-			MemoryContextAlloc(TopMemoryContext, mgrepl_me.cap_releases * sizeof(uint64));
-	}
-	mgrepl_me.releases[mgrepl_me.n_releases++] = trx_id;
-}
-
-/*
- * A reservation was given up, and its slot is free.  If it was not the first one of
- * its transaction, this may go on, and relies on the others, which have the same
- * number.  If it has ended, it has said so before it looked at the slot: either of
- * the two sees the other.
- */
-static void
-release_unless_needed(MgSlot *slot, uint64 trx_id)
-{
-	pg_memory_barrier();
-	if (pg_atomic_read_u64(&slot->reserved_at) == 0)
-		release_later(trx_id);
-}
-
 /* The outcome of what was sent; one that was given up is settled, and its slot free. */
 void
 mgrepl_provider_slot_finish(uint32 slot_no, mg_trx_event event)
 {
 	MgSlot	   *slot = mgrepl_slot(slot_no);
-	uint16		flags = slot->ws_flags;
-	uint64		trx_id = slot->trx_id;
 
+	if (mgrepl_provider_finish_replacement(slot_no, event == MG_TRX_PASS))
+		return;
+	if ((slot->ws_flags & MG_WS_RELEASE) != 0 && event == MG_TRX_REFUSE)
+		mgrepl_provider_release_later(slot->trx_id);
 	if (mgrepl_slot_shift_from(slot, MG_TRX_SENT, event))
 	{
 		mgrepl_wake(slot_no);	/* none of these has a turn to wait for */
@@ -67,10 +43,6 @@ mgrepl_provider_slot_finish(uint32 slot_no, mg_trx_event event)
 	}
 	MG_ASSERT(mgrepl_slot_state(slot) == MG_TRX_ABANDONED);
 	(void) mgrepl_slot_shift(slot, event);
-	if ((flags & MG_WS_RESERVE) != 0)
-		release_unless_needed(slot, trx_id);
-	else if ((flags & MG_WS_RELEASE) != 0 && event == MG_TRX_REFUSE)
-		release_later(trx_id);
 }
 
 void
@@ -252,30 +224,7 @@ mgrepl_provider_spool_advance(void)
 		mgrepl_me.replica.again = true;
 }
 
-/* A writeset of nothing that ends a reservation nobody holds any longer. */
-void
-mgrepl_provider_send_releases(void)
-{
-	while (mgrepl_me.n_releases > 0 && mg_node_takes_submissions(mgrepl_me.node))
-	{
-		mg_writeset_header h;
-		uint8		bytes[MG_WRITESET_HEADER_BYTES];
-		mg_input	in = mgrepl_provider_input(MG_IN_SUBMIT);
-
-		memset(&h, 0, sizeof(h));
-		h.flags = MG_WS_RELEASE;
-		h.trx_id = mgrepl_me.releases[--mgrepl_me.n_releases];
-		h.last_seen = mgrepl_order_committed();
-		h.total_len = MG_WRITESET_HEADER_BYTES;
-		mg_writeset_header_encode(&h, mg_writeset_crc_begin(&h), bytes);
-		in.bytes = bytes;
-		in.len = sizeof(bytes);
-		in.last_seen = h.last_seen;
-		mgrepl_provider_step(&in);
-	}
-}
-
-/* Given up before it left, or the mere end of a reservation: its slot is free behind this. */
+/* Given up before it left: its slot is free behind this. */
 static void
 not_to_be_sent(uint32 slot_no)
 {
@@ -288,10 +237,8 @@ not_to_be_sent(uint32 slot_no)
 	mgrepl_seen_forget(slot_no);
 	if (mgrepl_slot_shift(slot, MG_TRX_TAKE) == NULL)
 		elog(PANIC, "mgrepl: slot %u was queued and is %s", slot_no, mg_trx_state_name(mgrepl_slot_state(slot)));
-	if ((flags & MG_WS_RESERVE) != 0)
-		release_unless_needed(slot, trx_id);
-	else if ((flags & MG_WS_RELEASE) != 0)
-		release_later(trx_id);
+	if ((flags & MG_WS_RELEASE) != 0)
+		mgrepl_provider_release_later(trx_id);
 }
 
 void
@@ -314,6 +261,8 @@ mgrepl_provider_take_submissions(void)
 			continue;
 		}
 		mgrepl_count(MG_COUNTER_REPLICATED_BYTES, slot->len);
+		if ((slot->ws_flags & MG_WS_RESERVE) != 0)
+			mgrepl_provider_note_reservation(slot_no);
 		if (slot->in_file)
 		{
 			spool_begin(slot_no);

@@ -857,6 +857,15 @@ mg_cert_reserved_mark(const mg_cert *cert)
 	return cert->reserved_mark;
 }
 
+bool
+mg_cert_has_reservation(const mg_cert *cert, mg_member_id member, uint64_t trx_id)
+{
+	for (const reservation *r = cert->reservations; r != NULL; r = r->next)
+		if (r->origin.member == member && r->trx_id == trx_id)
+			return true;
+	return false;
+}
+
 size_t
 mg_cert_list_reserved(const mg_cert *cert, mg_member_id except, mg_cert_reserved *to, size_t max)
 {

@@ -166,6 +166,9 @@ typedef struct mg_cert_reserved
 extern size_t mg_cert_list_reserved(const mg_cert *cert, mg_member_id except, mg_cert_reserved *to, size_t max);
 extern uint64_t mg_cert_reserved_mark(const mg_cert *cert);
 
+/* Does the member hold a reservation under this trx_id? */
+extern bool mg_cert_has_reservation(const mg_cert *cert, mg_member_id member, uint64_t trx_id);
+
 /* For tests and status. */
 extern size_t mg_cert_key_count(const mg_cert *cert);	/* distinct (hash, strength) above the floor, without runs */
 extern size_t mg_cert_reserved_count(const mg_cert *cert);	/* keys under reservation */

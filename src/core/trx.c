@@ -8,7 +8,6 @@
 static const mg_trx_edge edges[] = {
 	/* from, event, to, told, orphan */
 	{MG_TRX_EXECUTING, MG_TRX_SUBMIT, MG_TRX_SUBMITTED, MG_TOLD_NOTHING, MG_ORPHAN_NONE},
-	{MG_TRX_EXECUTING, MG_TRX_RELEASE, MG_TRX_RELEASING, MG_TOLD_NOTHING, MG_ORPHAN_NONE},
 
 	{MG_TRX_SUBMITTED, MG_TRX_TAKE, MG_TRX_SENT, MG_TOLD_NOTHING, MG_ORPHAN_NONE},
 	/* The provider will find it given up, and not send it. */
@@ -41,8 +40,6 @@ static const mg_trx_edge edges[] = {
 	{MG_TRX_ABANDONED, MG_TRX_FAIL, MG_TRX_EXECUTING, MG_TOLD_NOTHING, MG_ORPHAN_UNCOUNT},
 	{MG_TRX_ABANDONED, MG_TRX_REFUSE, MG_TRX_EXECUTING, MG_TOLD_NOTHING, MG_ORPHAN_UNCOUNT},
 	{MG_TRX_ABANDONED, MG_TRX_LOSE, MG_TRX_EXECUTING, MG_TOLD_NOTHING, MG_ORPHAN_UNCOUNT},
-
-	{MG_TRX_RELEASING, MG_TRX_TAKE, MG_TRX_EXECUTING, MG_TOLD_NOTHING, MG_ORPHAN_NONE},
 };
 
 const mg_trx_edge *
@@ -89,8 +86,6 @@ mg_trx_state_name(mg_trx_state state)
 			return "abandoned";
 		case MG_TRX_REPLAY:
 			return "replay";
-		case MG_TRX_RELEASING:
-			return "releasing";
 		case MG_TRX_STATE_COUNT:
 			break;
 	}

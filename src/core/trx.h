@@ -44,14 +44,12 @@ typedef enum mg_trx_state
 	MG_TRX_UNKNOWN,				/* the node's life in the cluster ended before the outcome was known */
 	MG_TRX_ABANDONED,			/* the session has gone on without a verdict */
 	MG_TRX_REPLAY,				/* passed, but its session cannot commit it: an applier does */
-	MG_TRX_RELEASING,			/* a reservation goes back, nobody waits for that */
 	MG_TRX_STATE_COUNT
 } mg_trx_state;
 
 typedef enum mg_trx_event
 {
 	MG_TRX_SUBMIT = 0,			/* session: here is the writeset */
-	MG_TRX_RELEASE,				/* session: here is a release of its reservation, and nothing else */
 	MG_TRX_TAKE,				/* provider: out of the queue */
 	MG_TRX_PASS,				/* provider: certified; a place in the order of commits */
 	MG_TRX_FAIL,				/* provider: a verdict against it */

@@ -33,8 +33,6 @@ mg_trx_event_name(mg_trx_event event)
 	{
 		case MG_TRX_SUBMIT:
 			return "submit";
-		case MG_TRX_RELEASE:
-			return "release";
 		case MG_TRX_TAKE:
 			return "take";
 		case MG_TRX_PASS:

@@ -758,6 +758,8 @@ what_others_have_reserved_is_listed(void **state)
 	/* One release ends all of a transaction. */
 	one(cert, 1, 3, MG_WS_RELEASE, 50, 0, 0);
 	assert_int_equal(mg_cert_list_reserved(cert, 2, list, 4), 0);
+	assert_true(mg_cert_has_reservation(cert, 2, 50));
+	assert_false(mg_cert_has_reservation(cert, 1, 50) || mg_cert_has_reservation(cert, 2, 51));
 	one(cert, 2, 4, MG_WS_RELEASE, 50, 0, 0);
 	assert_true(mg_cert_reserved_mark(cert) == none);
 	mg_cert_free(cert);

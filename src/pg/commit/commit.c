@@ -58,6 +58,7 @@
 #include "pg/ddl/call.h"
 #include "pg/ddl/catalog_guard.h"
 #include "pg/ddl/plan/replicated_database.h"
+#include "pg/ddl/plan/name_keys.h"
 #include "pg/lock/held_locks.h"
 #include "pg/lock/locks.h"
 #include "pg/lock/serializable.h"
@@ -259,15 +260,18 @@ resubmits_after(void)
 static uint64
 send_writeset(MgSlot *slot, uint64 len, bool is_prepared, uint32 trial_ms)
 {
-	uint64		trx_id = mgrepl_reserved_trx;
+	uint64		trx_id;
 	uint16		flags = 0;
 	uint64		seen;
 	bool		strict;
 
 	mgrepl_handover_wait_for_slot(slot);
 	mgrepl_reservation_require();
-	if (trx_id != 0)
+	if (mgrepl_reservation_exists())
+	{
+		trx_id = slot->reserved_trx;
 		flags |= MG_WS_RELEASE;
+	}
 	else
 		trx_id = pg_atomic_fetch_add_u64(&mgrepl_shared->next_trx_id, 1);
 
@@ -309,7 +313,7 @@ send_writeset(MgSlot *slot, uint64 len, bool is_prepared, uint32 trial_ms)
 	mgrepl_handover_submit(slot, is_prepared ? &prepares : &commits);
 
 	/* A reservation is released by the writeset, whatever its verdict: what was done under it cannot be sent again. */
-	if (mgrepl_reserved_trx == 0)
+	if (!mgrepl_reservation_exists())
 		return mgrepl_handover_wait(slot, is_prepared ? MG_UNTIL_VERDICT : MG_UNTIL_TURN_OR_WAY, resubmits_after());
 	mgrepl_reservation_was_sent();
 	return mgrepl_handover_wait(slot, is_prepared ? MG_UNTIL_VERDICT : MG_UNTIL_TURN_OR_WAY, MG_LOSS_RAISES);
@@ -648,7 +652,9 @@ subxact_callback(SubXactEvent event, SubTransactionId my, SubTransactionId paren
 	{
 		mgrepl_write_counts_roll_back(my);
 		mgrepl_locks_roll_back(my);
+		mgrepl_reservation_roll_back(my);
 		mgrepl_held_locks_roll_back(my);
+		mgrepl_ddl_roll_back_granularity(my);
 	}
 }
 

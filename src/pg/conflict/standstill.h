@@ -12,7 +12,6 @@
  * The wait graph finds the deadlocks of transparent DDL, so the first two limits apply to it only
  * if they are set explicitly.  The defaults return while its node stalls, while the reservations
  * retain much memory or log, and for any wait for a lock while definitions are prepared.
- * They also return after a rollback to a savepoint that leaves a table or all definitions reserved.
  */
 #ifndef MGREPL_STANDSTILL_H
 #define MGREPL_STANDSTILL_H

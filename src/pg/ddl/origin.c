@@ -640,7 +640,7 @@ reserve_and_run(const DdlCall *given, const DdlCall *call, DdlPlan *plan, const 
 		mgrepl_ddl_unlock_keys(plan, call->series);
 		return lock_in_the_way(plan);
 	}
-	mgrepl_ddl_choose_timeouts(plan);
+	mgrepl_reservation_set_queued(plan->queues);
 	mgrepl_reservation_make(plan->reserve, plan->n_reserve, defines(plan));
 
 	/* What was committed while we waited must be seen, whatever the isolation level. */

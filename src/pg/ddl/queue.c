@@ -22,11 +22,9 @@
 #include "pg/lock/held_locks.h"
 #include "pg/lock/table_locks.h"
 #include "pg/node/error.h"
-#include "pg/node/shmem.h"
 #include "pg/submit/reservation.h"
 #include "pg/submit/wait.h"
 #include "pg/util/compat.h"
-#include "pg/util/xact_state.h"
 #include "pg/writeset/capture_event.h"
 #include "pg/writeset/key_hash.h"
 
@@ -227,32 +225,6 @@ mgrepl_ddl_queue(const DdlQueue *queue, DdlPlan *plan)
 			return;
 		mgrepl_ddl_unlock_keys(plan, queue->series);
 	}
-}
-
-/* ---- timeouts ---- */
-
-/* The reservation outlasts the statement's locks, even if the role was not allowed to run it. */
-static void
-note_rollback(SubXactEvent event, SubTransactionId my, SubTransactionId parent, void *arg)
-{
-	if (event != SUBXACT_EVENT_ABORT_SUB || my > mgrepl_xact()->stops_others_in ||
-		!mgrepl_reservation_exists())
-		return;
-	mgrepl_xact()->keeps_undone_keys = true;
-	mgrepl_my_slot()->queues = false;
-}
-
-void
-mgrepl_ddl_choose_timeouts(const DdlPlan *plan)
-{
-	static bool is_registered = false;
-
-	if (!is_registered)
-		RegisterSubXactCallback(note_rollback, NULL);
-	is_registered = true;
-	if (plan->stopped != NIL || plan->wide || plan->everything)
-		mgrepl_xact()->stops_others_in = GetCurrentSubTransactionId();
-	mgrepl_my_slot()->queues = plan->queues && !mgrepl_xact()->keeps_undone_keys;
 }
 
 /* ---- after the statement ---- */

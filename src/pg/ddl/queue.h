@@ -27,12 +27,6 @@ typedef struct DdlQueue
  */
 extern void mgrepl_ddl_queue(const DdlQueue *queue, DdlPlan *plan);
 
-/*
- * Before the plan's keys are reserved, in either mode: decides whether the default idle timeouts
- * apply to the transaction (pg/conflict/standstill.h).
- */
-extern void mgrepl_ddl_choose_timeouts(const DdlPlan *plan);
-
 /* After the statement, in either mode: takes the keys of names that the plan could not know. */
 extern void mgrepl_ddl_cover_names(const DdlPlan *plan, Node *parsetree);
 

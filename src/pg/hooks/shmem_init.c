@@ -175,6 +175,7 @@ mgrepl_shmem_startup(void)
 			s->ahead[i].procno = -1;
 		}
 		pg_atomic_init_u32(&s->some_yield, 0);
+		pg_atomic_init_u32(&s->some_release, 0);
 		pg_atomic_init_u64(&s->confirmed_overdue, 0);
 		pg_atomic_init_u64(&s->confirmed_last, 0);
 		pg_atomic_init_u64(&s->confirmed_stands, 0);
@@ -214,6 +215,7 @@ mgrepl_shmem_startup(void)
 			pg_atomic_init_u64(&slot->doomed_at, 0);
 			pg_atomic_init_u64(&slot->yields, 0);
 			pg_atomic_init_u64(&slot->reserved_at, 0);
+			pg_atomic_init_u32(&slot->keeps_keys, MG_KEEPS_ALL);
 			pg_atomic_init_u64(&slot->waited_in_vain, 0);
 			pg_atomic_init_u64(mgrepl_waits_until(i), 0);
 			pg_atomic_init_u64(&slot->waits_reserved, 0);

@@ -398,18 +398,16 @@ certify_keys(mg_key *keys, uint32 n)
 
 	for (uint32 i = 0; i < n; i += KEYS_AT_ONCE)
 	{
-		uint64		trx_id = mgrepl_reserved_trx != 0 ? mgrepl_reserved_trx : pg_atomic_fetch_add_u64(&mgrepl_shared->next_trx_id, 1);
+		uint64		trx_id = pg_atomic_fetch_add_u64(&mgrepl_shared->next_trx_id, 1);
 		bool		strict = false;
 		uint64		last_seen;
 		uint64		seqno;
 
-		if (trx_id == mgrepl_reserved_trx)
+		if (mgrepl_reservation_exists())
 			mgrepl_reservation_wait_to_ask();
 		mgrepl_handover_wait_for_slot(slot);
 		last_seen = mgrepl_serializable_seen(seen, &strict);
 		mgrepl_handover_keys(slot, keys + i, Min(n - i, KEYS_AT_ONCE), strict ? MG_WS_STRICT : 0, trx_id, last_seen);
-		if (trx_id == mgrepl_reserved_trx)
-			slot->ws_flags |= MG_WS_RESERVE;	/* should it be given up: the provider ends what is reserved under this number */
 		slot->durability = MG_ENTRY_MEMORY;
 		mgrepl_handover_submit(slot, NULL);
 		seqno = mgrepl_handover_wait(slot, MG_UNTIL_VERDICT, MG_RESERVED_RETURNS);

@@ -33,6 +33,7 @@
 
 /* A writeset up to this size travels through its slot, a larger one through a file. */
 #define MGREPL_SLOT_BYTES		8192
+#define MG_KEEPS_ALL			PG_UINT32_MAX	/* MgSlot.keeps_keys without a request */
 
 #define MGREPL_APPLIERS_MAX		MG_MONITOR_WORKERS	/* the last of them apply ahead (pg/node/ahead.h) */
 #define MGREPL_AHEAD_MAX		(MG_MONITOR_WORKERS - MG_MONITOR_AHEAD)
@@ -89,8 +90,11 @@ typedef struct MgSlot
 
 	int			ended;			/* pid of a session whose temporary object is in the way [an applier, before its SIGTERM] */
 
-	/* Seqno at which its transaction first reserved something in the cluster, 0: it has not; see pg/node/slot.h [atomic, written by the owner] */
+	/* Seqno at which its transaction first reserved something in the cluster, 0: it has not; see pg/node/slot.h [atomic] */
 	pg_atomic_uint64 reserved_at;
+	pg_atomic_uint32 keeps_keys;	/* asks the provider to release all but the first so many keys, or MG_KEEPS_ALL [atomic] */
+	uint64		reserved_trx;	/* trx_id of the reservation [owner: backend; provider during such a request] */
+	uint32		keys_before;	/* for MG_WS_RESERVE: the keys that are reserved already [owner: backend, before state] */
 	pg_atomic_uint64 waited_in_vain;	/* one more than was committed when its last wait for this node ran out; 0: none has [atomic] */
 	bool		defines;		/* it has changed definitions, not only locked something [owner: backend, before reserved_at] */
 	bool		for_statement;	/* it has reserved the keys of a statement, also of a TRUNCATE [owner: backend, before reserved_at] */
@@ -487,6 +491,7 @@ typedef struct MgShared
 
 	/* confirmed writesets (pg/submit/confirm.h) */
 	pg_atomic_uint32 some_yield;	/* 1: the provider has not seen some MgSlot.yields yet [atomic] */
+	pg_atomic_uint32 some_release;	/* 1: some MgSlot.keeps_keys may hold a request [atomic] */
 	pg_atomic_uint64 confirmed_overdue; /* an applier has exceeded the time limit of this seqno [atomic] */
 	pg_atomic_uint64 confirmed_last;	/* the last confirmed writeset that an applier has committed [atomic] */
 	pg_atomic_uint64 confirmed_stands;	/* none up to this seqno can still be skipped [atomic] */

@@ -52,8 +52,6 @@
 /* A node and its waiting sessions need this long, beyond the suspect timeout, to see a partition. */
 #define NOTICE_MS	300
 
-uint64		mgrepl_reserved_trx = 0;
-
 static const MgFate *fate = NULL;	/* of what was handed over last */
 
 static void on_error_in_flight(void *arg);
@@ -159,10 +157,6 @@ stop_waiting(MgSlot *slot, const char *why)
 		return;
 	if (fate == NULL)
 	{
-		/* The provider ends a reservation that comes out late; if it was the first, its number with it. */
-		if (edge->to == MG_TRX_ABANDONED && (slot->ws_flags & MG_WS_RESERVE) != 0 && pg_atomic_read_u64(&slot->reserved_at) == 0)
-			mgrepl_reserved_trx = 0;
-
 		/* Nothing of the transaction is on its way: what has come in between is the truth. */
 		mgrepl_bfabort_check();
 		CHECK_FOR_INTERRUPTS();
@@ -258,7 +252,8 @@ mgrepl_handover_unwatch(void)
 void
 mgrepl_handover_wait_for_slot(MgSlot *slot)
 {
-	while (mgrepl_slot_state(slot) != MG_TRX_EXECUTING)
+	while (pg_atomic_read_u32(&slot->keeps_keys) != MG_KEEPS_ALL ||
+		   mgrepl_slot_state(slot) != MG_TRX_EXECUTING)
 		mgrepl_wait_latch(mgrepl_deadline(10), MG_WAIT_SESSION, MG_WAIT_NEEDS_WRITES);
 }
 
@@ -367,8 +362,6 @@ was_refused(MgSlot *slot)
 
 	strlcpy(reason, slot->reason, sizeof(reason));
 	strlcpy(node, slot->refused_by, sizeof(node));
-	if ((slot->ws_flags & MG_WS_RELEASE) != 0)
-		mgrepl_reserved_trx = slot->trx_id;	/* still to be released */
 	(void) mgrepl_slot_shift(slot, MG_TRX_END);
 	mgrepl_confirm_raise_unsent(kind, node, reason);
 }
@@ -514,7 +507,6 @@ mgrepl_handover_wait(MgSlot *slot, MgUntil until, MgOnLoss on_loss)
 			case MG_TRX_COMMITTED:
 			case MG_TRX_ABANDONED:
 			case MG_TRX_REPLAY:
-			case MG_TRX_RELEASING:
 			case MG_TRX_STATE_COUNT:
 				elog(PANIC, "mgrepl: unexpected slot state %s of a waiting transaction", mg_trx_state_name(state));
 		}

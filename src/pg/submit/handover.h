@@ -42,10 +42,7 @@ typedef enum MgUntil
 
 #define MG_MAKES_WAY	UINT64_MAX
 
-/* This transaction has reserved keys in the cluster under this number (pg/submit/reservation.h); 0: it has not. */
-extern uint64 mgrepl_reserved_trx;
-
-/* The slot of an earlier transaction may still be with the provider. */
+/* Waits until the provider is done with an earlier submission, and with a request to release keys. */
 extern void mgrepl_handover_wait_for_slot(MgSlot *slot);
 
 /*

@@ -48,7 +48,7 @@ message_writeset(MgSlot *slot, MgMessage *message)
 		h.flags |= MG_WS_STATEMENT;
 	if (message->releases)
 		h.flags |= MG_WS_RELEASE;
-	h.trx_id = message->releases ? mgrepl_reserved_trx : pg_atomic_fetch_add_u64(&mgrepl_shared->next_trx_id, 1);
+	h.trx_id = message->releases ? slot->reserved_trx : pg_atomic_fetch_add_u64(&mgrepl_shared->next_trx_id, 1);
 	h.time_us = (uint64) (GetCurrentTimestamp() + (POSTGRES_EPOCH_JDATE - UNIX_EPOCH_JDATE) * USECS_PER_DAY);
 	h.n_keys = message->n_keys;
 	h.n_events = 1;

@@ -1,5 +1,9 @@
 /*
  * pg/submit/reservation.c - see reservation.h.
+ *
+ * The keys form a stack.  A key that is reserved again with a greater strength is on it twice.  The
+ * provider has a copy of the stack, so an abort only tells it how many keys remain
+ * (bgworkers/provider/reservations.c).
  */
 #include "postgres.h"
 
@@ -24,16 +28,85 @@
 #include "pg/util/guc.h"
 #include "pg/writeset/ready.h"
 
-static mg_key *reserved_keys = NULL;	/* under mgrepl_reserved_trx, ascending; in TopMemoryContext, kept */
-static uint32 n_reserved_keys = 0;
-static uint32 cap_reserved_keys = 0;
-static uint64 reserved_last = 0;	/* the seqno of the last of them */
-static uint64 locked_trx = 0;	/* the last that has reserved a lock, not only what a statement needs */
+/* The reservation as it was before a subtransaction changed it */
+typedef struct Savepoint
+{
+	SubTransactionId subxact;
+	uint32		n_keys;
+	uint32		n_locks;
+	bool		has_locks;
+	bool		defines;		/* these three as in MgSlot */
+	bool		for_statement;
+	bool		queues;
+} Savepoint;
+
+/* The arrays are in TopMemoryContext, and are kept for the next transaction. */
+static struct
+{
+	mg_key	   *keys;			/* in the order of their reservation */
+	uint32		n_keys;
+	uint32		cap_keys;
+	mg_key	   *sorted;			/* the same keys, normalized */
+	uint32		n_sorted;
+	uint32		cap_sorted;
+	bool		in_flight;		/* further keys are submitted, and may pass */
+	bool		has_locks;		/* some keys stand for locks, not for a statement */
+	uint32		n_locks;		/* as MG_CLUSTER_LOCKS_MAX counts them */
+	Savepoint  *savepoints;		/* by ascending "subxact" */
+	uint32		n_savepoints;
+	uint32		cap_savepoints;
+}			own;
+
+/* Returns the array with room for "n" elements, and updates its capacity. */
+static void *
+make_room(void *array, uint32 *cap, uint32 n, Size element)
+{
+	uint32		larger = Max(64, 2 * n);
+
+	if (n <= *cap)
+		return array;
+	array = array != NULL ? repalloc(array, larger * element) :
+		MemoryContextAlloc(TopMemoryContext, larger * element);
+	*cap = larger;
+	return array;
+}
+
+/* Makes the first "n" keys of the stack the reserved ones. */
+static void
+set_key_count(uint32 n)
+{
+	own.n_keys = own.n_sorted = n;
+	memcpy(own.sorted, own.keys, n * sizeof(mg_key));
+	mg_keys_normalize(own.sorted, &own.n_sorted);
+}
+
+/*
+ * Saves what an abort of the current subtransaction must restore.  An entry with a higher ID is of
+ * a committed child, and serves the parent too.
+ */
+static void
+begin_change(void)
+{
+	MgSlot	   *slot = mgrepl_my_slot();
+	SubTransactionId current = GetCurrentSubTransactionId();
+
+	if (!mgrepl_reservation_exists())
+	{
+		own.n_savepoints = own.n_locks = 0;
+		own.has_locks = slot->defines = slot->for_statement = false;
+	}
+	if (own.n_savepoints > 0 && own.savepoints[own.n_savepoints - 1].subxact >= current)
+		return;
+	own.savepoints = make_room(own.savepoints, &own.cap_savepoints, own.n_savepoints + 1, sizeof(Savepoint));
+	own.savepoints[own.n_savepoints++] = (Savepoint) {
+		current, own.n_keys, own.n_locks, own.has_locks, slot->defines, slot->for_statement, slot->queues
+	};
+}
 
 void
 mgrepl_reservation_was_sent(void)
 {
-	mgrepl_reserved_trx = 0;
+	own.n_keys = own.n_sorted = own.n_savepoints = 0;
 	pg_atomic_write_u64(&mgrepl_my_slot()->reserved_at, 0);
 }
 
@@ -43,28 +116,28 @@ is_reserved(mg_key key)
 	uint32		low = 0;
 
 	/* The strength is in the low bits, and each hash is there once, with its strongest. */
-	for (uint32 high = mgrepl_reserved_trx != 0 ? n_reserved_keys : 0; low < high;)
+	for (uint32 high = own.n_sorted; low < high;)
 	{
 		uint32		middle = low + (high - low) / 2;
 
-		if (reserved_keys[middle] < key)
+		if (own.sorted[middle] < key)
 			low = middle + 1;
 		else
 			high = middle;
 	}
-	return mgrepl_reserved_trx != 0 && low < n_reserved_keys && mg_key_get_hash(reserved_keys[low]) == mg_key_get_hash(key);
+	return low < own.n_sorted && mg_key_get_hash(own.sorted[low]) == mg_key_get_hash(key);
 }
 
 bool
 mgrepl_reservation_exists(void)
 {
-	return mgrepl_reserved_trx != 0 && n_reserved_keys > 0;
+	return own.n_keys > 0;
 }
 
 uint32
 mgrepl_reservation_size(void)
 {
-	return mgrepl_reserved_trx != 0 ? n_reserved_keys : 0;
+	return own.n_sorted;
 }
 
 bool
@@ -82,7 +155,7 @@ mgrepl_reservation_for_statement(void)
 void
 mgrepl_reservation_require(void)
 {
-	if (mgrepl_reserved_trx != 0 && pg_atomic_read_u64(&mgrepl_my_slot()->reserved_at) == MG_RESERVED_LOST)
+	if (mgrepl_reservation_exists() && pg_atomic_read_u64(&mgrepl_my_slot()->reserved_at) == MG_RESERVED_LOST)
 		ereport(ERROR,
 				(errcode(ERRCODE_T_R_SERIALIZATION_FAILURE),
 				 errmsg("could not serialize access: this node left the cluster while the transaction %s",
@@ -130,14 +203,14 @@ mgrepl_reservation_wait_committed(uint64 seqno)
 /*
  * The session has to wait for these anyway.  With a reservation all nodes would wait with it, and
  * this one may be stuck.  A transaction that has one already only needs room in the ring: a node
- * whose ring is full hears no verdict, and cannot give back what is on its way.
+ * whose ring is full hears no verdict.
  */
 void
 mgrepl_reservation_wait_to_ask(void)
 {
 	uint64		published = mgrepl_order_published();
 
-	wait_committed(mgrepl_reserved_trx == 0 ? published : published - Min(published, MG_MONITOR_ENTRIES / 2), mgrepl_reservation_lock_timeout());
+	wait_committed(!mgrepl_reservation_exists() ? published : published - Min(published, MG_MONITOR_ENTRIES / 2), mgrepl_reservation_lock_timeout());
 }
 
 static bool
@@ -154,21 +227,14 @@ reserve(const mg_key *keys, uint32 n, bool wait)
 		if (!reserve(keys, lengthof(missing), wait))
 			return false;
 
-	/* A savepoint may have caught the error that ended the wait behind the last keys.  They are reserved all the same. */
-	if (mgrepl_reserved_trx != 0 && mgrepl_order_committed() < reserved_last)
-		wait_committed(reserved_last, mgrepl_reservation_lock_timeout());
 	mgrepl_reservation_require();
 	for (uint32 i = 0; i < n; i++)
 		if (!is_reserved(keys[i]))
 			missing[n_missing++] = keys[i];
 	if (n_missing == 0)
 		return true;
-	if (n_reserved_keys + n_missing > cap_reserved_keys)
-	{
-		cap_reserved_keys = Max(64, 2 * (n_reserved_keys + n_missing));
-		reserved_keys = reserved_keys != NULL ? repalloc(reserved_keys, cap_reserved_keys * sizeof(mg_key)) :
-			MemoryContextAlloc(TopMemoryContext, cap_reserved_keys * sizeof(mg_key));
-	}
+	own.keys = make_room(own.keys, &own.cap_keys, own.n_keys + n_missing, sizeof(mg_key));
+	own.sorted = make_room(own.sorted, &own.cap_sorted, own.n_keys + n_missing, sizeof(mg_key));
 	mg_keys_normalize(missing, &n_missing);
 	for (;;)
 	{
@@ -180,31 +246,25 @@ reserve(const mg_key *keys, uint32 n, bool wait)
 		mgrepl_commit_require_ready();
 		mgrepl_handover_wait_for_slot(slot);
 		lives_ended = pg_atomic_read_u32(&mgrepl_shared->lives_ended);
-		if (mgrepl_reserved_trx == 0)
-		{
-			mgrepl_reserved_trx = pg_atomic_fetch_add_u64(&mgrepl_shared->next_trx_id, 1);
-			n_reserved_keys = 0;	/* those of an earlier transaction */
-			reserved_last = 0;
-		}
-		mgrepl_handover_keys(slot, missing, n_missing, MG_WS_RESERVE, mgrepl_reserved_trx, UINT64_MAX);
+		if (!mgrepl_reservation_exists())
+			slot->reserved_trx = pg_atomic_fetch_add_u64(&mgrepl_shared->next_trx_id, 1);
+		mgrepl_handover_keys(slot, missing, n_missing, MG_WS_RESERVE, slot->reserved_trx, UINT64_MAX);
+		slot->keys_before = own.n_keys;
+		own.in_flight = true;
 		mgrepl_handover_submit(slot, NULL);
-		if ((seqno = mgrepl_handover_wait(slot, MG_UNTIL_VERDICT, MG_RESERVED_RETURNS)) != 0)
+		seqno = mgrepl_handover_wait(slot, MG_UNTIL_VERDICT, MG_RESERVED_RETURNS);
+		own.in_flight = false;
+		if (seqno != 0)
 			break;
 		if (!wait)
-		{
-			if (n_reserved_keys == 0)
-				mgrepl_reserved_trx = 0;	/* nothing is to be released */
 			return false;
-		}
 		mgrepl_reserved_wait_end(slot->against);
 	}
 	(void) mgrepl_slot_shift(slot, MG_TRX_END);
 	if (pg_atomic_read_u64(&slot->reserved_at) == 0)
 		mgrepl_reservations_begin(slot, seqno, lives_ended);
-	memcpy(reserved_keys + n_reserved_keys, missing, n_missing * sizeof(mg_key));
-	n_reserved_keys += n_missing;
-	mg_keys_normalize(reserved_keys, &n_reserved_keys);
-	reserved_last = seqno;
+	memcpy(own.keys + own.n_keys, missing, n_missing * sizeof(mg_key));
+	set_key_count(own.n_keys + n_missing);
 	wait_committed(seqno, mgrepl_reservation_lock_timeout());
 	mgrepl_reservation_require();
 	return true;
@@ -213,9 +273,17 @@ reserve(const mg_key *keys, uint32 n, bool wait)
 void
 mgrepl_reservation_make(const mg_key *keys, uint32 n, bool defines)
 {
-	mgrepl_my_slot()->defines = defines || (mgrepl_reserved_trx != 0 && mgrepl_my_slot()->defines);
+	begin_change();
+	mgrepl_my_slot()->defines |= defines;
 	mgrepl_my_slot()->for_statement = true;
 	(void) reserve(keys, n, true);
+}
+
+void
+mgrepl_reservation_set_queued(bool queued)
+{
+	begin_change();
+	mgrepl_my_slot()->queues = queued;
 }
 
 /*
@@ -260,7 +328,6 @@ take_place(const mg_key *places, uint32 n)
 static void
 wait_in_queue(const mg_key *keys, uint32 n, mg_key *places)
 {
-	volatile bool is_first = !mgrepl_reservation_exists();
 	uint32		n_places = places_of(keys, n, true, places);
 
 	/* The verdict has come before the list of reservations. */
@@ -268,19 +335,13 @@ wait_in_queue(const mg_key *keys, uint32 n, mg_key *places)
 		n_places = places_of(keys, n, false, places);
 	PG_TRY();
 	{
-		mgrepl_reserved_only_places = is_first;
-		if (is_first || !IsSubTransaction())	/* else it could outlast the wait */
-			take_place(places, n_places);
+		mgrepl_reserved_only_places = !mgrepl_reservation_exists();
+		take_place(places, n_places);
 		(void) reserve(keys, n, true);
-		mgrepl_reserved_only_places = false;
 	}
-	PG_CATCH();
+	PG_FINALLY();
 	{
-		/* A savepoint may catch the error.  A reservation can only be given back as a whole. */
 		mgrepl_reserved_only_places = false;
-		if (is_first)
-			mgrepl_reservation_release();
-		PG_RE_THROW();
 	}
 	PG_END_TRY();
 }
@@ -304,62 +365,66 @@ reserve_in_turn(const mg_key *keys, uint32 n, bool wait)
 bool
 mgrepl_reservation_lock(const mg_key *keys, uint32 n, bool wait)
 {
-	static uint32 n_locks = 0;
-	bool		is_new = mgrepl_reserved_trx == 0 || !is_reserved(keys[n - 1]);
+	bool		is_new = !is_reserved(keys[n - 1]);
 
-	if (!mgrepl_reservation_has_locks())
-		n_locks = 0;
-	if (mgrepl_reserved_trx == 0)
-		mgrepl_my_slot()->defines = mgrepl_my_slot()->for_statement = false;
-	else if (!mgrepl_my_slot()->defines && n_locks >= MG_CLUSTER_LOCKS_MAX && is_new)
+	begin_change();
+	if (!mgrepl_my_slot()->defines && own.n_locks >= MG_CLUSTER_LOCKS_MAX && is_new)
 		ereport(ERROR,
 				(errcode(ERRCODE_PROGRAM_LIMIT_EXCEEDED),
 				 errmsg("a transaction cannot hold more than %d cluster-wide locks", MG_CLUSTER_LOCKS_MAX),
 				 errhint("Lock fewer rows at a time, lock the whole table, or set mgrepl.cluster_locks to off.")));
 	if (!reserve_in_turn(keys, n, wait))
 		return false;
-	locked_trx = mgrepl_reserved_trx;
-	n_locks += is_new ? 1 : 0;
+	own.has_locks = true;
+	own.n_locks += is_new ? 1 : 0;
 	return true;
 }
 
 bool
 mgrepl_reservation_has_locks(void)
 {
-	return mgrepl_reserved_trx != 0 && locked_trx == mgrepl_reserved_trx;
+	return mgrepl_reservation_exists() && own.has_locks;
 }
 
-/*
- * The transaction ends without a writeset of its own: gives its reservation
- * back.  Nobody waits for that, the provider frees the slot.
- */
+/* Asks the provider to release the keys after the first "n", including any in flight. */
 static void
-release(void)
+release_after(uint32 n)
 {
-	MgSlot	   *slot = mgrepl_my_slot();
-	uint64		trx = mgrepl_reserved_trx;
-
-	mgrepl_reserved_trx = 0;
-	pg_atomic_write_u64(&slot->reserved_at, 0);
-	pg_memory_barrier();
-
-	/* Still on its way, abandoned: the provider releases it when it comes out (release_unless_needed). */
-	if (mgrepl_slot_state(slot) != MG_TRX_EXECUTING)
+	if (n == own.n_keys && !own.in_flight)
 		return;
-	slot->trx_id = trx;
-	slot->ws_flags = MG_WS_RELEASE;
-	slot->in_file = false;
-	slot->picked = false;
-	pg_write_barrier();
-	(void) mgrepl_slot_shift(slot, MG_TRX_RELEASE);
-	mgrepl_submit_push(MgMyProcno());
+	own.in_flight = false;
+	set_key_count(n);
+	if (n == 0)
+		pg_atomic_write_u64(&mgrepl_my_slot()->reserved_at, 0);
+	(void) pg_atomic_exchange_u32(&mgrepl_my_slot()->keeps_keys, n);	/* a full barrier */
+	pg_atomic_write_u32(&mgrepl_shared->some_release, 1);
+	mgrepl_handover_wake_provider();
 }
 
 void
 mgrepl_reservation_release(void)
 {
-	if (mgrepl_reserved_trx != 0)
-		release();
+	own.n_savepoints = 0;
+	release_after(0);
+}
+
+void
+mgrepl_reservation_roll_back(SubTransactionId from)
+{
+	const Savepoint *saved = NULL;
+
+	while (own.n_savepoints > 0 && own.savepoints[own.n_savepoints - 1].subxact >= from)
+		saved = &own.savepoints[--own.n_savepoints];
+	if (saved == NULL)
+		return;
+	release_after(saved->n_keys);
+	if (!mgrepl_reservation_exists())
+		return;
+	own.n_locks = saved->n_locks;
+	own.has_locks = saved->has_locks;
+	mgrepl_my_slot()->defines = saved->defines;
+	mgrepl_my_slot()->for_statement = saved->for_statement;
+	mgrepl_my_slot()->queues = saved->queues;
 }
 
 void
@@ -370,7 +435,7 @@ mgrepl_reservation_confirm(void)
 
 	mgrepl_handover_wait_for_slot(slot);
 	mgrepl_reservation_require();
-	mgrepl_handover_keys(slot, &none, 0, MG_WS_RELEASE, mgrepl_reserved_trx, UINT64_MAX);
+	mgrepl_handover_keys(slot, &none, 0, MG_WS_RELEASE, slot->reserved_trx, UINT64_MAX);
 	mgrepl_handover_submit(slot, NULL);
 	(void) mgrepl_handover_wait(slot, MG_UNTIL_VERDICT, MG_LOSS_RAISES);
 	(void) mgrepl_slot_shift(slot, MG_TRX_END);
@@ -378,27 +443,19 @@ mgrepl_reservation_confirm(void)
 	mgrepl_reservation_was_sent();
 }
 
-/*
- * By a writeset of nothing, which has a place in the order as any other.  A transaction
- * that holds a reservation adds one key to it instead: what it leaves in its slot, should it
- * end here, tells the provider what is to be released.
- */
+/* By a writeset of nothing, which has a place in the order as any other. */
 void
 mgrepl_reservation_barrier(int timeout_ms)
 {
 	MgSlot	   *slot = mgrepl_my_slot();
 	uint64		trx_id = pg_atomic_fetch_add_u64(&mgrepl_shared->next_trx_id, 1);
-	mg_key		key = mg_key_make(mg_mix64(trx_id), MG_KEY_KEY_SHARE);
+	mg_key		none = 0;
 	uint64		seqno;
 
-	if (mgrepl_reserved_trx != 0)
-	{
-		(void) reserve(&key, 1, true);
-		return;
-	}
+	mgrepl_reservation_require();
 	mgrepl_commit_require_ready();
 	mgrepl_handover_wait_for_slot(slot);
-	mgrepl_handover_keys(slot, &key, 0, 0, trx_id, UINT64_MAX);
+	mgrepl_handover_keys(slot, &none, 0, 0, trx_id, UINT64_MAX);
 	slot->durability = MG_ENTRY_MEMORY;
 	mgrepl_handover_submit(slot, NULL);
 	seqno = mgrepl_handover_wait(slot, MG_UNTIL_VERDICT, MG_LOSS_RAISES);

@@ -2,6 +2,9 @@
  * pg/submit/reservation.h - keys that a transaction of this session has reserved in the whole
  * cluster before its COMMIT: of definitions that it changes, or of what it has locked.
  * What others have reserved is in pg/submit/reserved.h.
+ *
+ * Keys belong to the subtransaction that reserved them, as locks do.  A rollback changes
+ * MgSlot.reserved_trx, so read that field only after mgrepl_handover_wait_for_slot().
  */
 #ifndef MGREPL_RESERVATION_H
 #define MGREPL_RESERVATION_H
@@ -18,6 +21,12 @@
  * from others than tables that are locked anyway, and may not stand still for long.
  */
 extern void mgrepl_reservation_make(const mg_key *keys, uint32 n, bool defines);
+
+/*
+ * Call this before a statement reserves its keys.  If it has locked them in the lock service, the
+ * default idle timeouts do not apply to the transaction (pg/conflict/standstill.h).
+ */
+extern void mgrepl_reservation_set_queued(bool queued);
 
 /*
  * The same for a lock, not a definition (pg/lock/cluster_locks.h).  Unless it is to wait,
@@ -58,7 +67,7 @@ extern int	mgrepl_ddl_wait_limit_ms(void);
 /* Everything ordered up to there is committed here, and visible to the next statement. */
 extern void mgrepl_reservation_wait_committed(uint64 seqno);
 
-/* Before keys are sent that are reserved, or that go under the number of a reservation: the node must not be far behind. */
+/* Before keys are sent that are reserved, or by a transaction that has a reservation: the node must not be far behind. */
 extern void mgrepl_reservation_wait_to_ask(void);
 
 /* Has this transaction reserved anything? */
@@ -75,6 +84,9 @@ extern bool mgrepl_reservation_for_statement(void);
 
 /* Gives the reservation back before the transaction ends, if there is one; it may reserve again. */
 extern void mgrepl_reservation_release(void);
+
+/* Releases the keys of an aborted subtransaction.  Neither waits, allocates nor fails. */
+extern void mgrepl_reservation_roll_back(SubTransactionId from);
 
 /*
  * When this node was out of the cluster for a moment, its reservations ended.  What

@@ -25,9 +25,8 @@ typedef struct MgXactState
 	bool		changed_locally;	/* beyond its rows and statements */
 	bool		wrote_foreign;
 
-	/* ddl/queue.c */
-	SubTransactionId stops_others_in;	/* of the last statement that stops writers or all DDL */
-	bool		keeps_undone_keys;	/* such a statement was rolled back to a savepoint */
+	/* ddl/plan/name_keys.c */
+	SubTransactionId takes_schemas_in;	/* where DDL changed from name keys to schema keys */
 
 	/* ddl/reconcile/before.c */
 	List	   *emptied_tables; /* for the next statement */

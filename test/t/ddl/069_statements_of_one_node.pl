@@ -182,7 +182,7 @@ for my $case ([ 'CREATE TABLE late (id int PRIMARY KEY)', 'DROP TABLE IF EXISTS 
 	$c->pause_appliers(1);
 	$c->sql(2, 'INSERT INTO behind VALUES (1)');
 	$second->run($set);
-	for my $what ('in the middle of a migration', 'and again behind a savepoint, with all reserved that it needs')
+	for my $what ('in the middle of a migration', 'and again after a rollback to a savepoint')
 	{
 		is($second->run('SAVEPOINT s; ALTER TABLE behind ADD b int')->{sqlstate}, '55P03', "lock_timeout ends the wait for a node that is behind: $what");
 		$second->run('ROLLBACK TO s');

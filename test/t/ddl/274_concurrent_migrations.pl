@@ -38,7 +38,7 @@ sub start_waiting
 
 sub state_of { my ($r) = @_; return $r->{ok} ? 'ok' : $r->{sqlstate}; }
 
-# This statement's reservation outlasts it.
+# This migration rolls a statement back, and then pauses.
 $c->sql(1, 'CREATE DATABASE third');
 my $undone = $c->in('third')->session(1);
 must($undone, 'CREATE TABLE t (id int)');
@@ -167,7 +167,8 @@ is(join(' ', map { state_of($_->finish) } @waiters), 'ok ok ok', 'and then run')
 $c->wait_sql(2, q{SELECT now() > state_change + '11.5s' FROM pg_stat_activity WHERE pid = } . $paused->pid, 't');
 is(state_of($paused->run('COMMIT')), 'ok', 'a migration may pause');
 is($c->in('third')->try(2, "$patience; INSERT INTO t VALUES (1)")->{err}, '',
-	'but DDL that was rolled back does not stop writers indefinitely');
+	'DDL that was rolled back stops no writer');
+is(state_of($undone->run('COMMIT')), 'ok', 'and sets no time limit for its transaction');
 
 must($one, 'BEGIN; CREATE TABLE forgotten ()');
 is($c->try(2, 'SET mgrepl.ddl_wait_timeout = 50; CREATE TABLE forgotten ()')->{sqlstate}, '55P03',

@@ -284,7 +284,7 @@ for my $case ([ 1, 'a statement', '' ], [ 2, 'a statement behind a cluster lock'
 	$c->sql(1, q{CREATE FUNCTION in_worker() RETURNS bigint LANGUAGE plpgsql PARALLEL SAFE AS 'BEGIN RETURN (SELECT count(*) FROM wanted); END'});
 	$c->sql(1, q{CREATE TABLE unwanted3 (a int); BEGIN; ALTER TABLE wanted ADD last int; PREPARE TRANSACTION 'wanted'});
 	$c->settle;
-	$_->run(q{SET statement_timeout = '20s'}) for $direct, $chained, $undone;
+	$_->run(q{SET statement_timeout = '20s'}) for $direct, $chained;
 	$between->run('SELECT pg_advisory_lock(2)');
 	$between->start('SELECT count(*) FROM wanted');
 	$direct->start('BEGIN; TRUNCATE unwanted1; INSERT INTO wanted VALUES (1)');
@@ -293,7 +293,6 @@ for my $case ([ 1, 'a statement', '' ], [ 2, 'a statement behind a cluster lock'
 	$undone->start('ROLLBACK TO s; INSERT INTO wanted VALUES (1)');
 	$gives_way->($direct, 'a transaction that has emptied a table does not wait for prepared definitions');
 	$gives_way->($chained, 'nor for a session that waits for them');
-	$gives_way->($undone, 'nor does one whose statement has failed behind a savepoint');
 	$direct->start(q{CREATE FUNCTION count_wanted() RETURNS bigint LANGUAGE sql AS 'SELECT count(*) FROM wanted'});
 	$gives_way->($direct, 'nor the check of a function in SQL');
 	$direct->run(q{SELECT set_config(name, 'on', false) FROM pg_settings WHERE name IN ('force_parallel_mode', 'debug_parallel_query')});
@@ -301,6 +300,8 @@ for my $case ([ 1, 'a statement', '' ], [ 2, 'a statement behind a cluster lock'
 	$gives_way->($direct, 'nor a parallel worker');
 	$c->sql(1, q{COMMIT PREPARED 'wanted'});
 	ok($between->finish->{ok}, 'a session that is not in the way of their end goes on waiting');
+	ok($undone->finish->{ok}, 'and so does one whose DDL was rolled back to a savepoint');
+	$undone->run('ROLLBACK');
 	$c->settle;
 	$_->quit for $direct, $chained, $between, $undone;
 }

@@ -7,6 +7,7 @@
 #include "postgres.h"
 
 #include "access/htup_details.h"
+#include "access/xact.h"
 #include "catalog/catalog.h"
 #include "catalog/dependency.h"
 #include "catalog/index.h"
@@ -31,26 +32,34 @@
 #include "pg/node/shmem.h"
 #include "pg/submit/reservation.h"
 #include "pg/util/compat.h"
+#include "pg/util/xact_state.h"
 #include "pg/writeset/key_hash.h"
 
 /* Each key needs a local lock and a place among MGREPL_RESERVED_MAX. */
 #define TRANSACTION_KEYS	300
 #define DROPPED_VIEWS_MAX	50
 
-static LocalTransactionId takes_schemas = InvalidLocalTransactionId;
-
 void
 mgrepl_ddl_choose_granularity(DdlPlan *plan)
 {
 	plan->queues = mgrepl_held_locks_apply();
-	plan->by_name = plan->queues && takes_schemas != MgProcLxid(MyProc);
+	plan->by_name = plan->queues && mgrepl_xact()->takes_schemas_in == InvalidSubTransactionId;
 }
 
 void
 mgrepl_ddl_review_granularity(const DdlPlan *plan)
 {
+	if (mgrepl_xact()->takes_schemas_in != InvalidSubTransactionId)
+		return;
 	if (plan->wide || plan->everything || mgrepl_reservation_size() > TRANSACTION_KEYS)
-		takes_schemas = MgProcLxid(MyProc);
+		mgrepl_xact()->takes_schemas_in = GetCurrentSubTransactionId();
+}
+
+void
+mgrepl_ddl_roll_back_granularity(SubTransactionId from)
+{
+	if (mgrepl_xact()->takes_schemas_in >= from)
+		mgrepl_xact()->takes_schemas_in = InvalidSubTransactionId;
 }
 
 /* ---- keys ---- */

@@ -27,4 +27,7 @@ extern void mgrepl_ddl_narrow(DdlPlan *plan, Node *parsetree);
 /* The statement has run.  Decides whether the rest of the transaction is planned by name. */
 extern void mgrepl_ddl_review_granularity(const DdlPlan *plan);
 
+/* Returns to name keys if the aborted subtransaction caused the change to schema keys. */
+extern void mgrepl_ddl_roll_back_granularity(SubTransactionId from);
+
 #endif							/* MGREPL_DDL_PLAN_NAME_KEYS_H */
