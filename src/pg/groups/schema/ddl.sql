@@ -199,6 +199,9 @@ BEGIN
               AND NOT EXISTS (SELECT FROM pg_attribute
                               WHERE (attrelid, attnum) = (d[7]::oid, d[8]::int) AND attisdropped) THEN
             CONTINUE;           -- from an attempt that was rolled back
+        ELSIF d[4] = 'table constraint'
+              AND EXISTS (SELECT FROM pg_constraint WHERE (conrelid, conname) = (d[1]::oid, d[5])) THEN
+            CONTINUE;           -- rebuilt for a referenced column's new type, in the groups too
         ELSIF d[4] = 'foreign table' THEN
             PERFORM mgrepl.group_ddl_refuse('changing a single shard');
         ELSIF d[5] = '00_mgrepl_reference' OR d[1]::oid IN (SELECT table_name::oid
