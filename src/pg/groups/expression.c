@@ -3,6 +3,8 @@
  */
 #include "pg/groups/expression.h"
 
+#include "nodes/makefuncs.h"
+#include "nodes/nodeFuncs.h"
 #include "parser/parse_collate.h"
 #include "parser/parse_expr.h"
 #include "parser/parser.h"
@@ -31,4 +33,13 @@ mgrepl_expression(const char *sql, List *arguments)
 	assign_expr_collations(parse, result);
 	AtEOXact_GUC(true, level);
 	return result;
+}
+
+Node *
+mgrepl_expression_relabel(Node *value, Oid type, int32 typmod)
+{
+	if (exprType(value) == type)
+		return value;
+	return (Node *) makeRelabelType((Expr *) value, type, typmod, exprCollation(value),
+									COERCE_IMPLICIT_CAST);
 }

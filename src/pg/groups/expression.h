@@ -14,4 +14,7 @@
  */
 extern Node *mgrepl_expression(const char *sql, List *arguments);
 
+/* Gives a value a binary-compatible type, such as a domain or its base type, without any check. */
+extern Node *mgrepl_expression_relabel(Node *value, Oid type, int32 typmod);
+
 #endif							/* MGREPL_GROUPS_EXPRESSION_H */

@@ -7,7 +7,9 @@
  */
 #include "pg/groups/rows.h"
 
+#include "catalog/pg_type.h"
 #include "executor/executor.h"
+#include "nodes/nodeFuncs.h"
 #include "optimizer/paths.h"
 #include "optimizer/prep.h"
 #include "utils/lsyscache.h"
@@ -70,12 +72,26 @@ can_be_async(ForeignPath *path)
 	return path->path.param_info == NULL && wrapped.IsForeignPathAsyncCapable(path);
 }
 
-/* A scan that locks has one table, which keeps the next two functions simple. */
+static bool
+returns_domain(const RelOptInfo *join)
+{
+	ListCell   *cell;
+
+	foreach(cell, join->reltarget->exprs)
+		if (get_typtype(exprType(lfirst(cell))) == TYPTYPE_DOMAIN)
+			return true;
+	return false;
+}
+
+/*
+ * Keeps two kinds of joins from postgres_fdw.  A scan that locks has one table, which keeps the
+ * next two functions simple.  And the nulls of an outer join must not be checked against a domain.
+ */
 static void
 get_join_paths(PlannerInfo *root, RelOptInfo *join, RelOptInfo *outer, RelOptInfo *inner,
 			   JoinType type, JoinPathExtraData *extra)
 {
-	if (root->parse->rowMarks == NIL)
+	if (root->parse->rowMarks == NIL && !(IS_OUTER_JOIN(type) && returns_domain(join)))
 		wrapped.GetForeignJoinPaths(root, join, outer, inner, type, extra);
 }
 

@@ -20,8 +20,10 @@
 #include "optimizer/optimizer.h"
 #include "parser/parsetree.h"
 #include "utils/builtins.h"
+#include "utils/lsyscache.h"
 
 #include "pg/groups/deparse.h"
+#include "pg/groups/expression.h"
 #include "pg/groups/map.h"
 #include "pg/groups/plan/split_scan.h"
 #include "pg/groups/upsert.h"
@@ -152,6 +154,31 @@ is_remote(Plan *plan, CmdType operation)
 		((ForeignScan *) plan)->operation == operation;
 }
 
+/*
+ * Does the query build an array of a domain, as array_agg() can?  Its input function would check
+ * the elements, which can be the nulls of an outer join.
+ */
+static bool
+builds_domain_array(const Query *query)
+{
+	ListCell   *cell;
+
+	foreach(cell, query->targetList)
+	{
+		TargetEntry *column = lfirst(cell);
+		Oid			element = get_base_element_type(exprType((Node *) column->expr));
+
+		if (OidIsValid(element) && get_typtype(element) == TYPTYPE_DOMAIN &&
+			mgrepl_map_kind(column->resorigtbl) == MG_MAP_NONE)
+			return true;
+	}
+	return false;
+}
+
+/*
+ * Makes the scan compute the whole query, or returns false.  Values are received in their base
+ * types, because the null of an outer join or a subquery can violate a domain.
+ */
 static bool
 send_select(PlannedStmt *plan, Query *query, ForeignScan *scan, const char *shards)
 {
@@ -159,18 +186,20 @@ send_select(PlannedStmt *plan, Query *query, ForeignScan *scan, const char *shar
 	List	   *numbers = NIL;
 	ListCell   *cell;
 
-	if (sql == NULL)
+	if (sql == NULL || builds_domain_array(query))
 		return false;
 	foreach(cell, query->targetList)
 	{
 		TargetEntry *column = lfirst(cell);
 		Var		   *var = makeVarFromTargetEntry(INDEX_VAR, column);
+		Oid			type = var->vartype;
 
 		if (column->resjunk)
 			continue;
+		var->vartype = getBaseType(type);
 		column->expr = (Expr *) makeNullConst(var->vartype, var->vartypmod, var->varcollid);
 		scan->fdw_scan_tlist = lappend(scan->fdw_scan_tlist, flatCopyTargetEntry(column));
-		column->expr = (Expr *) var;
+		column->expr = (Expr *) mgrepl_expression_relabel((Node *) var, type, var->vartypmod);
 		scan->scan.plan.targetlist = lappend(scan->scan.plan.targetlist, column);
 		numbers = lappend_int(numbers, column->resno);
 	}

@@ -43,15 +43,6 @@ typedef struct Position
 /* ---- the columns of the inner query ---- */
 
 static Node *
-relabel(Node *value, Oid type, int32 typmod)
-{
-	if (exprType(value) == type)
-		return value;
-	return (Node *) makeRelabelType((Expr *) value, type, typmod, exprCollation(value),
-									COERCE_IMPLICIT_CAST);
-}
-
-static Node *
 find_column(const Split *split, const Node *source)
 {
 	ListCell   *cell;
@@ -67,7 +58,8 @@ static Node *
 add_column(Split *split, Node *source)
 {
 	AttrNumber	number = (AttrNumber) (list_length(split->sources) + 1);
-	Node	   *value = relabel(copyObjectImpl(source), getBaseType(exprType(source)), -1);
+	Node	   *value = mgrepl_expression_relabel(copyObjectImpl(source),
+												  getBaseType(exprType(source)), -1);
 	TargetEntry *column = makeTargetEntry((Expr *) value, number, psprintf("mgrepl_%d", number),
 										  false);
 
@@ -75,8 +67,9 @@ add_column(Split *split, Node *source)
 	split->inner->hasAggs |= IsA(source, Aggref);
 	split->inner->targetList = lappend(split->inner->targetList, column);
 	split->sources = lappend(split->sources, source);
-	split->results = lappend(split->results, relabel((Node *) makeVarFromTargetEntry(1, column),
-													 exprType(source), exprTypmod(source)));
+	split->results = lappend(split->results,
+							 mgrepl_expression_relabel((Node *) makeVarFromTargetEntry(1, column),
+													   exprType(source), exprTypmod(source)));
 	return llast(split->results);
 }
 
