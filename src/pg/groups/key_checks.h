@@ -1,9 +1,10 @@
 /*
- * pg/groups/key_checks.h - checks foreign keys at the end of the client's statement.
+ * pg/groups/key_checks.h - checks keys at the end of the client's statement.
  *
  * One statement can reach a group as many, so a child row can arrive before its parent.  All
  * foreign keys are therefore deferrable in the groups.  A statement that writes both ends of a key
- * defers it there until the statement ends.
+ * defers it there until the statement ends.  Any statement does the same for the DEFERRABLE unique
+ * keys and exclusion constraints of the tables that it writes.
  */
 #ifndef MGREPL_GROUPS_KEY_CHECKS_H
 #define MGREPL_GROUPS_KEY_CHECKS_H
@@ -26,7 +27,7 @@ extern void mgrepl_key_checks_defer(MgLink *link);
 /* Raises the statement's violations.  Does nothing if it has deferred no key. */
 extern void mgrepl_key_checks_end(const EState *statement);
 
-/* After SET CONSTRAINTS: the client controls its deferrable keys until the transaction ends. */
-extern void mgrepl_key_checks_note_set(void);
+/* After a successful SET CONSTRAINTS.  The keys that the client has deferred stay deferred. */
+extern void mgrepl_key_checks_note_set(const ConstraintsSetStmt *stmt);
 
 #endif							/* MGREPL_GROUPS_KEY_CHECKS_H */

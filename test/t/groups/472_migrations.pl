@@ -77,6 +77,8 @@ ALTER TABLE note ALTER CONSTRAINT of_shop DEFERRABLE; ALTER TABLE note RENAME CO
 BEGIN; SET CONSTRAINTS owner DEFERRED; INSERT INTO note VALUES (10); INSERT INTO shop VALUES (10); COMMIT
 CREATE VIEW shops AS SELECT * FROM shop GROUP BY id; ALTER TABLE shop ADD origin int REFERENCES land; DROP VIEW shops
 ALTER TABLE item ALTER id TYPE bigint; ALTER TABLE land ALTER id TYPE bigint; $keys
+23503 INSERT INTO note VALUES (1, 99)
+23503 UPDATE shop SET land = 99
 BEGIN; TRUNCATE land CASCADE; SELECT count(*) FROM note; ROLLBACK
 42501 SET ROLE guest; CREATE TABLE spy (shop int REFERENCES shop)
 SQL
@@ -113,6 +115,25 @@ is(scalar(() = slurp_file($log, $start) =~ /INSERT\sINTO\smgrepl_s/gx), 2, 'COPY
 same('BEGIN; DELETE FROM shop WHERE id > 200; ANALYZE shop; COMMIT');
 is(in_groups(q{SELECT reltuples > 20 FROM pg_class WHERE oid = 'shop'::regclass}), 't,t', 'ANALYZE reaches the groups');
 
+# ---- deferrable keys, when rows are sent one at a time ----
+
+my $shift = 'UPDATE card SET place = place + 1 WHERE random() < 2';
+my $clash = 'UPDATE card SET place = 0 WHERE random() < 2';
+same(<<"SQL");
+CREATE TABLE card (shop int REFERENCES shop, place int, land int REFERENCES land DEFERRABLE,
+	CONSTRAINT placed UNIQUE (shop, place) DEFERRABLE); INSERT INTO card SELECT i % 3 + 1, i / 3 FROM generate_series(0, 8) i
+$shift; SELECT sum(place) FROM card
+23505 BEGIN; $clash; ROLLBACK
+23505 BEGIN; $shift; UPDATE card SET place = 0; ROLLBACK
+BEGIN; SET CONSTRAINTS placed DEFERRED; $clash; $clash; ROLLBACK
+BEGIN; SAVEPOINT s; SET CONSTRAINTS ALL DEFERRED; RELEASE s; $clash; ROLLBACK
+BEGIN; SAVEPOINT s; SET CONSTRAINTS ALL DEFERRED; ROLLBACK TO s; $shift; ROLLBACK
+BEGIN; SET CONSTRAINTS ALL DEFERRED; SET CONSTRAINTS public.placed IMMEDIATE; $shift; ROLLBACK
+BEGIN; SET CONSTRAINTS ALL DEFERRED; COMMIT; BEGIN; SET CONSTRAINTS card_land_fkey DEFERRED; $shift; ROLLBACK
+BEGIN; SET CONSTRAINTS ALL IMMEDIATE;
+	WITH l AS (INSERT INTO land VALUES (3) RETURNING id) INSERT INTO card SELECT 1, 9, id FROM l; ROLLBACK
+SQL
+
 # ---- types, functions and extensions ----
 
 same(<<'SQL');
@@ -137,6 +158,20 @@ SQL
 $q->refuses(1, q{BEGIN; GRANT REFERENCES ON shop TO guest; SET ROLE guest;
 	CREATE FUNCTION own(int) RETURNS bool IMMUTABLE RETURN true; CREATE TABLE t (shop int REFERENCES shop CHECK (own(shop)))},
 	'42501', qr/copy\sfunction/x, "a function must not reach another role's shards");
+
+# ---- nulls in a column whose domain is NOT NULL ----
+
+my $outer = 'FROM shop LEFT JOIN card ON card.shop = id';
+same(<<"SQL");
+CREATE DOMAIN code varchar(3) NOT NULL; ALTER TABLE card ADD code code DEFAULT 'x'
+SELECT id, code $outer WHERE id = 4
+SELECT array_agg(code) $outer WHERE id = 4
+SELECT lag(code) OVER (), (SELECT code FROM card WHERE shop = 1 AND place < 0) FROM card WHERE shop = 1
+SELECT code, count(*) FROM card WHERE shop = 1 GROUP BY ROLLUP (code) ORDER BY 1
+SET enable_partitionwise_join = on; SET enable_hashjoin = off; SET enable_mergejoin = off; SET enable_nestloop = off;
+	SELECT id, code, (SELECT random() < 2) $outer WHERE id < 9 ORDER BY 1
+BEGIN; CREATE TEMP TABLE t AS SELECT code $outer WHERE id = 1; SELECT pg_typeof(code) FROM t; ROLLBACK
+SQL
 
 # ---- CONCURRENTLY ----
 

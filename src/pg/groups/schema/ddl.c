@@ -463,7 +463,6 @@ set_constraints(const ConstraintsSetStmt *stmt)
 	ConstraintsSetStmt local = {T_ConstraintsSetStmt, NIL, stmt->deferred};
 	ListCell   *lc;
 
-	mgrepl_key_checks_note_set();
 	if (stmt->constraints == NIL)
 		CALL("group_ddl_set_constraint(NULL, NULL, '%d')", stmt->deferred);
 	foreach(lc, stmt->constraints)
@@ -479,6 +478,7 @@ set_constraints(const ConstraintsSetStmt *stmt)
 	}
 	if (stmt->constraints == NIL || local.constraints != NIL)
 		AfterTriggerSetState(&local);
+	mgrepl_key_checks_note_set(stmt);
 }
 
 /*
