@@ -39,6 +39,7 @@
 #include "pg/groups/schema/ddl.h"
 #include "pg/groups/schema/export.h"
 #include "pg/groups/schema/keys.h"
+#include "pg/groups/schema/matview.h"
 #include "pg/hooks/hooks.h"
 #include "pg/hooks/index_switch.h"
 #include "pg/hooks/libraries.h"
@@ -421,6 +422,8 @@ on_server_utility(PlannedStmt *pstmt, const char *text, bool read_only_tree,
 		mgrepl_group_analyze_reset();
 	if (IsA(pstmt->utilityStmt, CopyStmt) || IsA(pstmt->utilityStmt, DeclareCursorStmt))
 		mgrepl_export_run(&call.pstmt, run_next_utility, &call);
+	else if (mgrepl_matview_is_replacement(pstmt->utilityStmt))
+		mgrepl_matview_replace(pstmt, text);
 	else
 		mgrepl_keys_run(&call.pstmt, run_next_utility, &call);
 }
