@@ -81,7 +81,9 @@ is($q->sql(1, 'SET ROLE app; SELECT umoptions FROM pg_user_mappings'), '', 'user
 # ---- refusals ----
 
 for my $case (
-	[ 'CREATE VIEW v AS TABLE t',                        qr/keep view public.v/ ],
+	[ 'CREATE TEMP VIEW v AS TABLE t',                   qr/keep view v/ ],
+	[ 'CREATE VIEW v AS SELECT xmin FROM t',             qr/uses column xmin/ ],
+	[ 'CREATE VIEW v AS SELECT t FROM t',                qr/uses the row type/ ],
 	[ 'CREATE FUNCTION f() RETURNS t RETURN NULL::t',    qr/f\(\), which uses the row type/ ],
 	[ 'ALTER TABLE t ADD UNIQUE (v); CREATE TABLE u (a int REFERENCES t, b int REFERENCES t (v))',
 		qr/u_b_fkey/ ],

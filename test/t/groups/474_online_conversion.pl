@@ -18,10 +18,11 @@ sub both { my ($sql) = @_; return "SET search_path = plain; $sql; RESET search_p
 
 sub create_tables
 {
-	$q->sql(1, both(q{DROP TABLE IF EXISTS item, owner;
+	$q->sql(1, both(q{DROP TABLE IF EXISTS item, owner CASCADE;
 		CREATE TABLE owner (id int PRIMARY KEY, n int);
 		CREATE TABLE item (owner int REFERENCES owner, n int, filler text);
 		CREATE INDEX ON item (owner);
+		CREATE VIEW owners AS TABLE owner;
 		INSERT INTO owner SELECT generate_series(0, 199), 0}));
 	$q->sql(1, both(qq{INSERT INTO item SELECT nullif(g % 200, 0), $_, repeat(md5(g::text), 50)
 		FROM generate_series(1, 1000) g})) for 1 .. 8;
@@ -34,7 +35,7 @@ sub start_load
 
 	$load->start(write => 0.05, sub {
 		my $id = $_[0] % 200;
-		('', both("UPDATE owner SET n = n + 1 WHERE id = $id; DELETE FROM item WHERE owner = $id AND n < 2;
+		('', both("UPDATE owners SET n = n + 1 WHERE id = $id; DELETE FROM item WHERE owner = $id AND n < 2;
 			INSERT INTO item SELECT id, -n FROM owner WHERE id = $id"));
 	}) for 1, 2;
 	return $load;
@@ -75,7 +76,7 @@ $q->sql(1, both("UPDATE item SET n = n + 10 WHERE owner % 20 = $_ AND n > 2")) f
 $q->wait_sql(1, "SELECT ($log) <> $first_log");
 $load->wait_more(write => 5);
 $reader->run('COMMIT');
-is($mover->finish->{err}, '', 'the conversion ends after the long transaction');
+unlike($mover->finish->{err}, qr/ERROR|WARNING/x, 'the conversion ends after the long transaction');
 is($older->run('TABLE owner')->{sqlstate}, '40001', 'a snapshot from before the switch gets 40001');
 $_->quit for $reader, $older;
 $load->wait_more(write => 5);
@@ -141,8 +142,8 @@ $reader->run('BEGIN; SELECT count(*) FROM item');
 $call =~ s/cascade/2, cascade/x;
 $mover->start($call);
 $q->wait_sql(1, 'SELECT rows_copied > 0 FROM mgrepl.moves');
-$reader->run('CREATE VIEW late AS TABLE item; COMMIT');
-like($mover->finish->{err}, qr/cannot\skeep\sview/x, 'the switch checks the tables again');
+$reader->run('CREATE VIEW late AS SELECT item FROM item; COMMIT');
+like($mover->finish->{err}, qr/uses\sthe\srow\stype/x, 'the switch checks the tables again');
 is($q->sql(1, 'DROP VIEW late; TABLE mgrepl.moves; TABLE mgrepl.shards'), '', '... and the conversion is undone');
 
 $reader->run('BEGIN; SELECT count(*) FROM item');

@@ -114,6 +114,12 @@ BEGIN
                         pg_describe_object(classid, objid, 0)) FROM pg_depend
         WHERE (refclassid, refobjid) = ('pg_class'::regclass, tbl) AND classid <> ALL (
             '{pg_class,pg_type,pg_attrdef,pg_constraint,pg_trigger,pg_policy}'::regclass[])
+            AND (classid, objid) NOT IN (SELECT class, id FROM mgrepl.convert_dependents(tbl))
+        UNION ALL
+        SELECT format('%s, which uses column %s', pg_describe_object(classid, objid, 0), attname)
+        FROM pg_depend JOIN pg_attribute ON (attrelid, attnum) = (refobjid, refobjsubid)
+        WHERE (refclassid, refobjid) = ('pg_class'::regclass, tbl) AND key IS NOT NULL
+            AND attname IN ('xmin', 'xmax', 'cmin', 'cmax')
         UNION ALL
         SELECT pg_describe_object(classid, objid, objsubid) || ', which uses the row type'
         FROM pg_depend JOIN pg_type t ON refobjid IN (t.oid, typarray)
@@ -153,6 +159,25 @@ BEGIN
 END $$;
 COMMENT ON FUNCTION mgrepl.convert_warn IS 'internal: warns of the settings that a conversion resets';
 
+-- Returns the foreign keys that tie another table's rows to the shards of this one: all that reference
+-- it, and those from its key to an ordinary table.  "other_key" is the column that matches the key, if any.
+CREATE FUNCTION mgrepl.convert_neighbors(tbl regclass, key text)
+RETURNS TABLE (name name, child regclass, other regclass, other_key text)
+LANGUAGE sql STABLE SET search_path = pg_catalog, pg_temp AS $$
+    SELECT conname, conrelid, e.other, a.attname FROM (
+        SELECT conname, conrelid, confkey, conrelid, conkey, true FROM pg_constraint WHERE confrelid = tbl
+        UNION ALL
+        SELECT conname, conrelid, conkey, confrelid, confkey, false FROM pg_constraint
+        WHERE conrelid = tbl AND contype = 'f'
+            AND confrelid NOT IN (TABLE mgrepl.reference_tables UNION SELECT table_name FROM mgrepl.shards)
+    ) e (conname, conrelid, own_columns, other, other_columns, is_incoming)
+    JOIN pg_attribute k ON (k.attrelid, k.attname) = (tbl, key)
+    LEFT JOIN pg_attribute a
+        ON (a.attrelid, a.attnum) = (e.other, other_columns[array_position(own_columns, k.attnum)])
+    WHERE is_incoming OR a.attname IS NOT NULL
+$$;
+COMMENT ON FUNCTION mgrepl.convert_neighbors IS 'internal: the tables to shard together with one';
+
 CREATE FUNCTION mgrepl.convert_plan(tbl regclass, key text, cascade boolean, lock_mode text,
     OUT tables regclass[], OUT keys text[])
 LANGUAGE plpgsql SET search_path = pg_catalog, pg_temp AS $$
@@ -162,25 +187,21 @@ DECLARE
 BEGIN
     tables := ARRAY[tbl];
     keys := ARRAY[key];
-
-    -- A table that references a sharded one is sharded by the column that references the key.
     WHILE i <= cardinality(tables) LOOP
         PERFORM mgrepl.check_plain_table(tables[i], lock_mode);
-        FOR fk IN SELECT conname, conrelid::regclass AS rel, a.attname::text FROM pg_constraint
-            JOIN pg_attribute k ON (k.attrelid, k.attname) = (confrelid, keys[i])
-            LEFT JOIN pg_attribute a
-                ON (a.attrelid, a.attnum) = (conrelid, conkey[array_position(confkey, k.attnum)])
-            WHERE confrelid = tables[i] ORDER BY a.attname IS NOT NULL
+        FOR fk IN SELECT * FROM mgrepl.convert_neighbors(tables[i], keys[i])
+            ORDER BY other_key IS NOT NULL, other::text, name
         LOOP
-            IF cascade AND fk.rel <> ALL (tables) THEN
-                tables := tables || fk.rel;
-                keys := keys || fk.attname;
+            IF cascade AND fk.other <> ALL (tables) THEN
+                tables := tables || fk.other;
+                keys := keys || fk.other_key;
             END IF;
             PERFORM mgrepl.refuse_conversion(tables[i],
-                format('Foreign key %I of table %s would cross groups.', fk.conname, fk.rel),
-                'If it references the shard key, cascade => true shards both tables. '
-                'Otherwise drop it, or use mgrepl.reference_table().')
-            WHERE (keys[array_position(tables, fk.rel)] = fk.attname) IS NOT TRUE;
+                format('Foreign key %I of table %s would cross groups.', fk.name, fk.child),
+                CASE WHEN fk.other_key IS NOT NULL AND fk.other <> ALL (tables)
+                THEN 'Call mgrepl.shard_table() with cascade => true, which shards both tables.'
+                ELSE 'Add the shard key to it, drop it, or use mgrepl.reference_table().' END)
+            WHERE (keys[array_position(tables, fk.other)] = fk.other_key) IS NOT TRUE;
         END LOOP;
         i := i + 1;
     END LOOP;
@@ -189,7 +210,7 @@ BEGIN
         (confrelid <> ALL (tables || ARRAY(TABLE mgrepl.reference_tables
                                            UNION SELECT table_name FROM mgrepl.shards)),
          format('references table %s, which the groups lack', confrelid::regclass),
-         'Make that table a reference table, or shard it with cascade => true.'),
+         'Make that table a reference table, or add the shard key to the foreign key.'),
         ('d' IN (confupdtype, confdeltype) OR NOT ARRAY[confupdtype, confdeltype] <@ '{a,r}'
             AND conrelid IN (SELECT tgrelid FROM pg_trigger
                              WHERE NOT tgisinternal AND tgname <> 'mgrepl_move'),
@@ -301,7 +322,7 @@ DECLARE
     key text := attname FROM pg_partitioned_table JOIN pg_attribute
         ON (attrelid, attnum) = (partrelid, partattrs[0]) WHERE partrelid = staged;
     identities oid[]; identity_names text[]; release text; adopt text;
-    extras text; parts text; old_sequence regclass;
+    extras text; parts text; old_sequence regclass; dependents record;
 BEGIN
     -- A serial column keeps its sequence.  An identity column needs a new one.
     SELECT array_agg(s) FILTER (WHERE deptype = 'i'),
@@ -319,6 +340,7 @@ BEGIN
     PERFORM mgrepl.check_recreation(tbl, identities, key);
     identity_names := identities::regclass[]::text[];
     extras := mgrepl.table_extras(tbl, identities);
+    dependents := mgrepl.convert_redefinitions(tbl, always_as_owner => actor IS NOT NULL);
 
     -- ONLY leaves an index invalid, as a dump would.  Applications see it, and shards enforce it.
     parts := string_agg(concat(head, CASE WHEN step = 2 OR head ^@ 'CREATE' THEN 'ONLY ' END, tail), ';')
@@ -333,8 +355,11 @@ BEGIN
         EXECUTE format('SELECT setval($1, coalesce($2, last_value), $2 IS NOT NULL) FROM %s',
             old_sequence) USING identity_names[i]::regclass, pg_sequence_last_value(old_sequence);
     END LOOP;
-    EXECUTE 'DROP TABLE ' || tbl;
+
+    -- The keys come first, because a view's GROUP BY can rely on the primary key.
     PERFORM mgrepl.query_as(actor, concat_ws(';', parts, extras));
+    PERFORM mgrepl.query_as(a, s) FROM unnest(dependents.actors, dependents.statements) d (a, s);
+    EXECUTE 'DROP TABLE ' || tbl;
 END $$;
 COMMENT ON FUNCTION mgrepl.convert_replace_one IS 'internal: replaces a table, keeping its properties';
 
@@ -369,6 +394,9 @@ DECLARE
 BEGIN
     PERFORM mgrepl.lock_groups();
     PERFORM mgrepl.group_ddl_drop_unused_objects();
+
+    -- The tables can change until they are locked, so the plan is made again afterwards.
+    PERFORM mgrepl.convert_lock_all((mgrepl.convert_plan(tbl, key, cascade, NULL)).tables);
     p := mgrepl.convert_plan(tbl, key, cascade, 'ACCESS EXCLUSIVE');
     schemas := string_agg(s, ',') FROM mgrepl.convert_schemas(p.tables::text[]) s;
     PERFORM mgrepl.convert_stage(p.tables, p.keys, shards, colocate_with);
@@ -380,10 +408,51 @@ BEGIN
 END $$;
 COMMENT ON FUNCTION mgrepl.convert_at_once IS 'internal: shards tables in the current transaction';
 
-CREATE FUNCTION mgrepl.shard_table(tbl regclass, key text, shards integer DEFAULT NULL,
-    colocate_with regclass DEFAULT NULL, cascade boolean DEFAULT false) RETURNS void
-LANGUAGE plpgsql SET search_path = pg_catalog, pg_temp SET mgrepl.forward_ddl = off AS $$
+-- Returns true if the table is sharded as specified, and fails if it is sharded in another way.
+CREATE FUNCTION mgrepl.convert_is_done(tbl regclass, key text, shards integer, colocate_with regclass)
+RETURNS boolean LANGUAGE plpgsql SET search_path = pg_catalog, pg_temp AS $$
+DECLARE
+    s mgrepl.shards;
 BEGIN
+    SELECT * INTO s FROM mgrepl.shards WHERE table_name = tbl LIMIT 1;
+    IF NOT FOUND THEN
+        RETURN false;
+    END IF;
+    PERFORM mgrepl.refuse_conversion(tbl,
+        format('It is already sharded by column %I into %s shards.', s.shard_key, s.shard_count),
+        'To change its key, number of shards or colocation, call mgrepl.unshard_table() first.')
+    WHERE s.shard_key <> key OR s.shard_count <> shards
+        OR s.colocation <> ANY (SELECT colocation FROM mgrepl.shards WHERE table_name = colocate_with);
+    RETURN true;
+END $$;
+COMMENT ON FUNCTION mgrepl.convert_is_done IS 'internal: is a table already sharded in this way?';
+
+-- A statement with several calls has looked up all its tables before the first call replaces them.
+-- So a setting maps the OIDs of replaced tables to their names, until the transaction ends.
+CREATE FUNCTION mgrepl.convert_remember(tables regclass[]) RETURNS void
+LANGUAGE sql SET search_path = pg_catalog, pg_temp AS $$
+    SELECT set_config('mgrepl_groups.replaced', (jsonb_object_agg(t::oid, t::text) ||
+        coalesce(nullif(current_setting('mgrepl_groups.replaced', true), ''), '{}')::jsonb)::text, true)
+    FROM unnest(tables) t
+$$;
+COMMENT ON FUNCTION mgrepl.convert_remember IS 'internal: notes the names of tables before a conversion';
+
+CREATE FUNCTION mgrepl.convert_successor(tbl regclass) RETURNS regclass
+LANGUAGE sql SET search_path = pg_catalog, pg_temp AS $$
+    SELECT coalesce((SELECT oid::regclass FROM pg_class WHERE oid = tbl), to_regclass(
+        nullif(current_setting('mgrepl_groups.replaced', true), '')::jsonb ->> tbl::oid::text), tbl)
+$$;
+COMMENT ON FUNCTION mgrepl.convert_successor IS 'internal: a table, or the one that has replaced it';
+
+CREATE FUNCTION mgrepl.shard_table(tbl regclass, key text, shards integer DEFAULT NULL,
+    colocate_with regclass DEFAULT NULL, cascade boolean DEFAULT true) RETURNS void
+LANGUAGE plpgsql SET search_path = pg_catalog, pg_temp SET mgrepl.forward_ddl = off AS $$
+DECLARE
+    tables regclass[];
+    number integer;
+BEGIN
+    tbl := mgrepl.convert_successor(tbl);
+    colocate_with := mgrepl.convert_successor(colocate_with);
     IF colocate_with IS NOT NULL
         AND NOT EXISTS (SELECT FROM mgrepl.shards WHERE table_name = colocate_with) THEN
         RAISE 'table % is not sharded', colocate_with USING ERRCODE = '42809';
@@ -391,13 +460,24 @@ BEGIN
         RAISE 'number of shards must be between 1 and 1024' USING ERRCODE = '22023';
     ELSIF NOT EXISTS (SELECT FROM pg_attribute WHERE (attrelid, attname) = (tbl, key)) THEN
         RAISE 'column "%" of table % does not exist', key, tbl USING ERRCODE = '42703';
+    ELSIF mgrepl.convert_is_done(tbl, key, shards, colocate_with) THEN
+        RETURN;
     END IF;
-    shards := coalesce(shards, max(shard_count), 16)
+    number := coalesce(shards, max(shard_count), 16)
         FROM mgrepl.shards s WHERE table_name = colocate_with;
-    IF pg_relation_size(tbl) > 0 AND mgrepl.convert_can_wait() THEN
-        PERFORM mgrepl.convert_online(tbl, key, shards, colocate_with, cascade);
+    tables := (mgrepl.convert_plan(tbl, key, cascade, NULL)).tables;
+    PERFORM mgrepl.convert_remember(tables);
+    IF cardinality(tables) > 1 THEN
+        RAISE NOTICE 'sharding cascades to %', array_to_string(tables[2:], ', ');
+    END IF;
+    IF (SELECT sum(pg_relation_size(t)) FROM unnest(tables) t) > 0 AND mgrepl.convert_can_wait() THEN
+        PERFORM mgrepl.convert_warn(t) FROM unnest(tables) t;
+        PERFORM mgrepl.convert_online(tbl, key, number, colocate_with, cascade);
     ELSE
-        PERFORM mgrepl.convert_at_once(tbl, key, shards, colocate_with, cascade, NULL);
+        -- Another session can shard the table while this one waits for the lock.
+        PERFORM mgrepl.lock_groups();
+        PERFORM mgrepl.convert_at_once(tbl, key, number, colocate_with, cascade, NULL)
+        WHERE NOT mgrepl.convert_is_done(mgrepl.convert_successor(tbl), key, shards, colocate_with);
     END IF;
 END $$;
 COMMENT ON FUNCTION mgrepl.shard_table IS 'spreads the rows of a table over the node groups';
@@ -424,6 +504,7 @@ BEGIN
     WHERE cardinality(tables) > 1 AND cascade IS NOT TRUE;
 
     -- The locks in the groups wait for transactions that are still prepared there.
+    PERFORM mgrepl.convert_lock_all(tables);
     EXECUTE 'LOCK ' || names;
     PERFORM mgrepl.in_groups('LOCK ' || names);
     PERFORM mgrepl.check_recreation(t, NULL, NULL), mgrepl.convert_warn(t) FROM unnest(tables) t;
@@ -441,4 +522,5 @@ REVOKE ALL ON FUNCTION mgrepl.query_as, mgrepl.refuse_conversion, mgrepl.check_p
     mgrepl.convert_staged_name, mgrepl.convert_schemas, mgrepl.convert_stage,
     mgrepl.convert_colocation, mgrepl.create_shards, mgrepl.convert_send_constraints,
     mgrepl.convert_replace_one, mgrepl.convert_replace, mgrepl.convert_copy_all,
+    mgrepl.convert_neighbors, mgrepl.convert_is_done, mgrepl.convert_remember, mgrepl.convert_successor,
     mgrepl.convert_at_once, mgrepl.shard_table, mgrepl.unshard_table FROM PUBLIC;

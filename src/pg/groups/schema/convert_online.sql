@@ -35,10 +35,11 @@ CREATE FUNCTION mgrepl.convert_lock(tables regclass[], mode text) RETURNS void
 LANGUAGE plpgsql SET search_path = pg_catalog, pg_temp
 SET lock_timeout = '2s' SET deadlock_timeout = '100ms' AS $$
 BEGIN
-    EXECUTE format('LOCK %s IN SHARE UPDATE EXCLUSIVE MODE', array_to_string(tables, ','));
+    EXECUTE format('LOCK %s IN SHARE UPDATE EXCLUSIVE MODE', string_agg(t::text, ',' ORDER BY i))
+    FROM unnest(tables) WITH ORDINALITY u (t, i) JOIN pg_class ON oid = t WHERE relkind IN ('r', 'p');
     PERFORM mgrepl.move_lock_tables(tables, mode);
 END $$;
-COMMENT ON FUNCTION mgrepl.convert_lock IS 'internal: locks ordinary tables without a long wait';
+COMMENT ON FUNCTION mgrepl.convert_lock IS 'internal: locks tables and views without a long wait';
 
 -- The next three functions are steps of the worker (steps.h).  This one stages the tables, and starts
 -- logging their changes.  From then on, ddl.c refuses to change them.
@@ -93,7 +94,6 @@ LANGUAGE plpgsql SET search_path = pg_catalog, pg_temp AS $$
 DECLARE
     move_id text := 'mgrepl_move_' || replace(gen_random_uuid()::text, '-', '');
 BEGIN
-    PERFORM mgrepl.convert_warn(t) FROM unnest((mgrepl.convert_plan(tbl, key, cascade, NULL)).tables) t;
     BEGIN
         PERFORM mgrepl.convert_run_steps(format(
             'SET TimeZone = %L; SELECT mgrepl.convert_begin(%L, %L, %L, %s, %L, %L)',
@@ -151,7 +151,8 @@ DECLARE
 BEGIN
     -- With any advisory lock, the groups commit before the waiting statements continue.
     PERFORM pg_try_advisory_xact_lock_shared(hashtextextended(m.id, 0));
-    PERFORM mgrepl.convert_lock(tables || m.referenced::regclass[], 'ACCESS EXCLUSIVE');
+    PERFORM mgrepl.convert_lock(mgrepl.convert_lock_order(tables) || m.referenced::regclass[],
+        'ACCESS EXCLUSIVE');
 
     -- Unlike the locks, DDL also stops the optimistic writers of other nodes.
     EXECUTE stop_log;

@@ -89,7 +89,7 @@ BEGIN
             FOREACH tbl IN ARRAY tables LOOP
                 PERFORM set_config('lock_timeout', greatest(1, extract(epoch FROM deadline -
                     clock_timestamp()) * CASE tbl WHEN tables[1] THEN 1000 ELSE 300 END)::text, true);
-                EXECUTE format('LOCK ONLY %s IN %s MODE', tbl, mode);
+                PERFORM mgrepl.convert_lock_one(tbl, mode);
             END LOOP;
             EXIT;
         EXCEPTION WHEN lock_not_available THEN

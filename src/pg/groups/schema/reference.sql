@@ -60,6 +60,9 @@ CREATE FUNCTION mgrepl.reference_table(tbl regclass) RETURNS void
 LANGUAGE plpgsql SET search_path = pg_catalog, pg_temp SET mgrepl.forward_ddl = off AS $$
 BEGIN
     PERFORM mgrepl.lock_groups();
+    IF tbl IN (TABLE mgrepl.reference_tables) THEN
+        RETURN;
+    END IF;
     PERFORM mgrepl.check_plain_table(tbl, 'ACCESS EXCLUSIVE');
     PERFORM mgrepl.refuse_conversion(tbl, 'It has no primary key, or a deferrable key.',
         'A reference table needs a primary key, and its unique keys must not be deferrable.')
