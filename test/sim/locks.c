@@ -358,7 +358,8 @@ request(world *w, int host, session *s)
 		return;
 	if (x->n_holes == 0 && mg_keeper_has_hole(x->keeper, locks[n - 1].key))
 		sim_fail(w, "%s has a hole that the leader will never fill", w->hosts[host].name);
-	is_kept = n == 2 && x->strong_modes[at] == 0 && mg_keeper_allows(x->keeper, &locks[1], &after);
+	is_kept = n == 2 && x->strong_modes[at] == 0 &&
+		mg_keeper_allows(x->keeper, &locks[1], &after, NULL);
 	locks[n - 1].flags |= MG_LOCK_LAST;
 	for (int k = 0; k < n; k++)
 	{

@@ -127,7 +127,7 @@ use(fixture *f, int member, uint32_t prefix, uint64_t id, uint8_t mode)
 	mg_lock_op	lock = row(f, prefix, id, mode);
 	mg_seqno	after = 0;
 
-	if (mg_keeper_allows(f->keepers[member], &lock, &after))
+	if (mg_keeper_allows(f->keepers[member], &lock, &after, NULL))
 		return 0;
 	ask(f, member, lock);
 	send_replies(f, 0);
@@ -183,10 +183,10 @@ a_visitor_takes_only_its_row(void **state)
 	send_replies(f, 5);
 	assert_int_equal(f->answer.type, MG_LOCK_GRANT);
 	assert_int_equal(f->answer.value, 5);
-	assert_false(mg_keeper_allows(f->keepers[0], &lock, &after));
+	assert_false(mg_keeper_allows(f->keepers[0], &lock, &after, NULL));
 	assert_int_equal(use(f, 0, 1, 8, UPDATE), 0);
 	release(f, 1, 9);
-	assert_true(mg_keeper_allows(f->keepers[0], &lock, &after));
+	assert_true(mg_keeper_allows(f->keepers[0], &lock, &after, NULL));
 	assert_int_equal(after, 9);
 }
 

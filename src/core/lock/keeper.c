@@ -219,7 +219,7 @@ mg_keeper_has_hole(mg_keeper *keeper, uint64_t key)
  * kept row has no holes: it is recalled instead.
  */
 bool
-mg_keeper_allows(mg_keeper *keeper, const mg_lock_op *lock, mg_seqno *after)
+mg_keeper_allows(mg_keeper *keeper, const mg_lock_op *lock, mg_seqno *after, mg_scope_level *kept)
 {
 	int			innermost = -1;
 
@@ -231,6 +231,8 @@ mg_keeper_allows(mg_keeper *keeper, const mg_lock_op *lock, mg_seqno *after)
 		if (name != 0 && use_scope(keeper, name, lock->mode, after))
 			innermost = level;
 	}
+	if (innermost >= 0 && kept != NULL)
+		*kept = (mg_scope_level) innermost;
 	if (innermost == MG_SCOPE_ROW)
 		return true;
 	if (innermost < 0 || mg_keeper_has_hole(keeper, lock->key))

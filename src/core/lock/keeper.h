@@ -33,9 +33,10 @@ extern bool mg_keeper_apply(mg_keeper *keeper, mg_lock_op *op);
 
 /*
  * May a session claim this row lock?  If so, counts a hit, and raises *after to the seqno that must
- * be committed first.
+ * be committed first.  It then also sets *kept, unless that is NULL, to the innermost kept level.
  */
-extern bool mg_keeper_allows(mg_keeper *keeper, const mg_lock_op *lock, mg_seqno *after);
+extern bool mg_keeper_allows(mg_keeper *keeper, const mg_lock_op *lock, mg_seqno *after,
+							 mg_scope_level *kept);
 
 extern bool mg_keeper_has_hole(mg_keeper *keeper, uint64_t key);
 

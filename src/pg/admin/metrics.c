@@ -115,7 +115,7 @@ put_counters(StringInfo to, bool legacy)
 		const char *name = counters[i].name;
 		int			stem = (int) strlen(name) - (int) strlen("_us");
 		bool		is_time = stem > 0 && strcmp(name + stem, "_us") == 0;
-		uint64		value = pg_atomic_read_u64(&mgrepl_shared->counters[i]);
+		uint64		value = mgrepl_counter_value((MgCounter) i);
 
 		if (is_time)
 			put_counter(to, psprintf("%.*s_seconds", stem, name), gauge, seconds_text(value), in_seconds(counters[i].description));

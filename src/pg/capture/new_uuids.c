@@ -10,6 +10,7 @@
 
 #include "core/buf.h"
 #include "pg/capture/new_uuids.h"
+#include "pg/node/counters.h"
 #include "pg/patch/builtins.h"
 #include "pg/util/compat.h"
 
@@ -42,8 +43,11 @@ mgrepl_uuid_is_new(Datum value)
 {
 	const RecentUuid *entry = entry_for(DatumGetUUIDP(value));
 
-	return entry->lxid == MgProcLxid(MyProc) &&
-		memcmp(&entry->value, DatumGetUUIDP(value), UUID_LEN) == 0;
+	if (entry->lxid != MgProcLxid(MyProc) ||
+		memcmp(&entry->value, DatumGetUUIDP(value), UUID_LEN) != 0)
+		return false;
+	mgrepl_count_shortcut(MG_COUNTER_SHORTCUT_NEW_UUID, 1);
+	return true;
 }
 
 static Datum

@@ -12,7 +12,7 @@
 /* From _PG_init: wraps PostgreSQL's generators. */
 extern void mgrepl_new_uuids_install(void);
 
-/* Has this transaction generated the value?  It remembers only recent ones. */
+/* Returns true, and counts a shortcut, if this transaction has recently generated the value. */
 extern bool mgrepl_uuid_is_new(Datum value);
 
 #endif							/* MGREPL_CAPTURE_NEW_UUIDS_H */

@@ -26,6 +26,7 @@
 #include "pg/groups/groups.h"
 #include "pg/hooks/shmem_init.h"
 #include "pg/node/ahead.h"
+#include "pg/node/counters.h"
 #include "pg/node/database_map.h"
 #include "pg/node/donor.h"
 #include "pg/node/lock_slots.h"
@@ -73,6 +74,7 @@ void
 mgrepl_shmem_request(void)
 {
 	RequestAddinShmemSpace(add_size(add_size(shared_size(), recent_size()), add_size(mgrepl_sequence_shmem_size(), mgrepl_taken_back_shmem_size())));
+	RequestAddinShmemSpace(mgrepl_counters_shmem_size());
 	RequestAddinShmemSpace(mgrepl_token_shmem_size());
 	RequestAddinShmemSpace(mgrepl_deadlock_shmem_size());
 	RequestAddinShmemSpace(mgrepl_groups_worker_shmem_size());
@@ -222,6 +224,7 @@ mgrepl_shmem_startup(void)
 			pg_atomic_init_u64(&slot->blocked_since_us, 0);
 		}
 	}
+	mgrepl_counters_shmem_init();
 	mgrepl_verify_shmem_init();
 	mgrepl_group_report_shmem_init();
 	mgrepl_database_map_shmem_init();

@@ -19,6 +19,7 @@
 #include "pg/lock/lock_request.h"
 #include "pg/lock/read_ahead.h"
 #include "pg/lock/row_locks.h"
+#include "pg/node/counters.h"
 #include "pg/patch/plan_nodes.h"
 
 #define BATCH_ROWS		(MG_LOCK_REQUEST_MAX - 1)
@@ -143,6 +144,7 @@ read_batch(Ahead *ahead, PlanState *source)
 	ahead->round_trips = mgrepl_lock_round_trips;
 	if (ahead->n <= 1)
 		return;
+	mgrepl_count_shortcut(MG_COUNTER_SHORTCUT_LOCK_AHEAD, 1);
 	MemoryContextSwitchTo(ahead->context);
 	if (ahead->modify->operation == CMD_INSERT)
 		mgrepl_row_locks_prefetch(ahead->modify->resultRelInfo->ri_RelationDesc, CMD_INSERT,

@@ -180,11 +180,15 @@ mgrepl_lock_meets_strong(uint64 table, mg_lock_mode mode)
 	return meets || mgrepl_order_committed() < pg_atomic_read_u64(&state->strong_after);
 }
 
-/* Can these locks be claimed without a request?  A table lock can only be the first. */
+/*
+ * Returns true if these locks can be claimed without a request, and then counts them.  A table lock
+ * can only be the first.
+ */
 static bool
 may_claim(const mg_lock_op *locks, int n, uint64 *after)
 {
 	MgStrongLocks *state = strong_of(locks[0].table);
+	int			n_kept[MG_SCOPE_LEVELS] = {0};
 
 	if (mg_lock_is_fenced(locks[0].kind) || mg_lock_is_strong(&locks[0]) ||
 		(locks[0].flags & MG_LOCK_BARRIER) != 0 ||
@@ -194,8 +198,17 @@ may_claim(const mg_lock_op *locks, int n, uint64 *after)
 	pg_read_barrier();
 	*after = pg_atomic_read_u64(&state->strong_after);
 	for (int i = locks[0].kind == MG_LOCK_TABLE; i < n; i++)
-		if (!mgrepl_lock_is_kept(&locks[i], after))
+	{
+		mg_scope_level level;
+
+		if (!mgrepl_lock_is_kept(&locks[i], after, &level))
 			return false;
+		n_kept[level]++;
+	}
+	mgrepl_count_shortcut(MG_COUNTER_SHORTCUT_WEAK_TABLE_LOCK, locks[0].kind == MG_LOCK_TABLE);
+	mgrepl_count_shortcut(MG_COUNTER_SHORTCUT_KEPT_TABLE, n_kept[MG_SCOPE_TABLE]);
+	mgrepl_count_shortcut(MG_COUNTER_SHORTCUT_KEPT_PREFIX, n_kept[MG_SCOPE_PREFIX]);
+	mgrepl_count_shortcut(MG_COUNTER_SHORTCUT_KEPT_ROW, n_kept[MG_SCOPE_ROW]);
 	return true;
 }
 
@@ -221,6 +234,7 @@ claim_if_free(mg_lock_op *lock)
 	if (is_free)
 		append(lock, MG_LOCK_CLAIM);
 	SpinLockRelease(&slot->mutex);
+	mgrepl_count_shortcut(MG_COUNTER_SHORTCUT_WEAK_TABLE_LOCK, is_free);
 	return is_free;
 }
 

@@ -7,7 +7,43 @@
 
 #include "pg/node/shmem.h"
 
-/* X(symbol, name, description) */
+/*
+ * Each path that skips a wait or a lock request has a counter here, whose name must begin with
+ * "shortcut_".  The differential test (310) fails if one of them stays 0.
+ */
+#define MGREPL_SHORTCUTS(X) \
+	X(SHORTCUT_READ_LEASE, "shortcut_read_lease", \
+	  "waits for current data that a read lease made unnecessary") \
+	X(SHORTCUT_STALE_STATEMENT, "shortcut_stale_statement", \
+	  "single statements that were submitted without a wait for current data") \
+	X(SHORTCUT_UNLOCKED_STATEMENT, "shortcut_unlocked_statement", \
+	  "single statements that were submitted without row locks") \
+	X(SHORTCUT_WRITE_BY_KEY, "shortcut_write_by_key", \
+	  "writes whose row lock replaced the wait for current data") \
+	X(SHORTCUT_WEAK_TABLE_LOCK, "shortcut_weak_table_lock", \
+	  "weak table locks taken without a request") \
+	X(SHORTCUT_KEPT_TABLE, "shortcut_kept_table", \
+	  "row locks taken without a request because this node keeps the table") \
+	X(SHORTCUT_KEPT_PREFIX, "shortcut_kept_prefix", \
+	  "row locks taken without a request because this node keeps the key prefix") \
+	X(SHORTCUT_KEPT_ROW, "shortcut_kept_row", \
+	  "row locks taken without a request because this node keeps the row") \
+	X(SHORTCUT_SERIAL_KEY, "shortcut_serial_key", \
+	  "times that a key needed no lock request because it came from a sequence") \
+	X(SHORTCUT_NEW_UUID, "shortcut_new_uuid", \
+	  "times that a key needed no lock request because it had a new UUID") \
+	X(SHORTCUT_LOCK_AHEAD, "shortcut_lock_ahead", \
+	  "batches of rows that were locked before their statement reached them") \
+	X(SHORTCUT_REFERENCED_ROWS, "shortcut_referenced_rows", \
+	  "times that referenced rows were locked together with the referencing ones") \
+	X(SHORTCUT_ESCALATION, "shortcut_escalation", \
+	  "table locks that replaced a transaction's further row locks") \
+	X(SHORTCUT_EXCESS_ROWS, "shortcut_excess_rows", \
+	  "times that rows got no lock because their transaction held too many") \
+	X(SHORTCUT_SEQUENCE_BLOCK, "shortcut_sequence_block", \
+	  "sequence values drawn from a block, for which one request is enough")
+
+/* X(symbol, name, description).  The shortcuts must come last. */
 #define MGREPL_COUNTERS(X) \
 	X(LOCAL_COMMITS, "local_commits", "local transactions that were certified and committed") \
 	X(LOCAL_CERT_FAILURES, "local_cert_failures", "local transactions that failed certification (40001)") \
@@ -57,7 +93,8 @@
 	X(TIME_SUBMIT_US, "time_submit_us", "microseconds from submission to receipt by the provider, summed over local transactions") \
 	X(TIME_ORDER_US, "time_order_us", "microseconds from receipt by the provider to the certification result, summed over local transactions") \
 	X(TIME_TURN_US, "time_turn_us", "microseconds from the certification result until the commit order allowed the commit, summed over local transactions") \
-	X(TIME_COMMIT_US, "time_commit_us", "microseconds from the end of the commit order wait to the local commit, summed over local transactions")
+	X(TIME_COMMIT_US, "time_commit_us", "microseconds from the end of the commit order wait to the local commit, summed over local transactions") \
+	MGREPL_SHORTCUTS(X)
 
 typedef enum MgCounter
 {
@@ -66,6 +103,18 @@ typedef enum MgCounter
 #undef X
 	MG_COUNTER_COUNT
 } MgCounter;
+
+extern Size mgrepl_counters_shmem_size(void);
+extern void mgrepl_counters_shmem_init(void);
+
+/*
+ * Adds to a counter of MGREPL_SHORTCUTS, in a backend or background worker.  This neither fails nor
+ * contends with other processes, so it may be called for each row, and under a spinlock.
+ */
+extern void mgrepl_count_shortcut(MgCounter counter, uint64 n);
+
+/* Returns the value regardless of mgrepl.stat_reset(). */
+extern uint64 mgrepl_counter_value(MgCounter counter);
 
 /* Is it a present value, and no sum? */
 extern bool mgrepl_counter_is_gauge(MgCounter counter);

@@ -115,14 +115,14 @@ mgrepl_lock_slots_poll(bool wants)
 
 /* The bit comes first, so that the provider either finds it, or has opened its hole before. */
 bool
-mgrepl_lock_is_kept(const mg_lock_op *row, uint64 *after)
+mgrepl_lock_is_kept(const mg_lock_op *row, uint64 *after, mg_scope_level *level)
 {
 	int			procno = MgMyProcno();
 	pg_atomic_uint32 *word = &mgrepl_lock_claimants[procno / 32];
 
 	if ((pg_atomic_read_u32(word) & 1U << procno % 32) == 0)
 		(void) pg_atomic_fetch_or_u32(word, 1U << procno % 32);
-	return mg_keeper_allows(mgrepl_keeper, row, after);
+	return mg_keeper_allows(mgrepl_keeper, row, after, level);
 }
 
 /* The clock comes first: a process that is paused after reading the lease must not see it end. */

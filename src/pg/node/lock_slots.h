@@ -106,9 +106,10 @@ extern bool mgrepl_lock_slots_poll(bool wants);
 
 /*
  * Does this node keep the row lock?  If so, raises *after to the seqno that must be committed
- * first.  The caller must hold its slot's mutex until it has appended the claim.
+ * first, and sets *level to that of the kept scope.  The caller must hold its slot's mutex until it
+ * has appended the claim.
  */
-extern bool mgrepl_lock_is_kept(const mg_lock_op *row, uint64 *after);
+extern bool mgrepl_lock_is_kept(const mg_lock_op *row, uint64 *after, mg_scope_level *level);
 
 /* Do fenced locks that were granted in this generation still hold? */
 extern bool mgrepl_lock_fence_holds(uint64 generation);

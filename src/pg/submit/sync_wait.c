@@ -169,7 +169,10 @@ catch_up(void)
 	int64		start_us;
 
 	if (may_lease && !is_isolated && mgrepl_read_index_is_current())
+	{
+		mgrepl_count_shortcut(MG_COUNTER_SHORTCUT_READ_LEASE, 1);
 		return true;
+	}
 	limit_ms = !mgrepl_is_transparent() ? MG_READ_NO_LIMIT :
 		only_asks_for_lock() ? LOCK_WAIT_MS :
 		may_be_monitoring() ? BRIEF_WAIT_MS : MG_READ_UNTIL_STALLED;
@@ -348,6 +351,8 @@ mgrepl_sync_wait_resolve(bool is_needed)
 			mgrepl_raise_behind();
 		renew_snapshots();
 	}
+	else
+		mgrepl_count_shortcut(MG_COUNTER_SHORTCUT_WRITE_BY_KEY, 1);
 	xact->postponed = NULL;
 	return !is_needed || xact->postponed_ddl == mgrepl_last_ddl();
 }

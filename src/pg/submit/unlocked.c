@@ -10,6 +10,7 @@
 #include "utils/timestamp.h"
 
 #include "core/wire.h"
+#include "pg/node/counters.h"
 #include "pg/node/format.h"
 #include "pg/node/lock_slots.h"
 #include "pg/node/order.h"
@@ -221,6 +222,10 @@ mgrepl_unlocked_entry_flag(uint64 len, bool is_confirmed)
 		mgrepl_unlocked_stop();
 	if (mgrepl_xact()->stale && attempt.last_ddl != mgrepl_last_ddl())
 		mgrepl_unlocked_give_up();
+	if (mgrepl_xact()->stale)
+		mgrepl_count_shortcut(MG_COUNTER_SHORTCUT_STALE_STATEMENT, 1);
+	if (attempt.n_keys > 0)
+		mgrepl_count_shortcut(MG_COUNTER_SHORTCUT_UNLOCKED_STATEMENT, 1);
 	return mgrepl_unlocked_took_shortcut() ? MG_ENTRY_UNLOCKED : 0;
 }
 
