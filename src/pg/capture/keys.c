@@ -67,6 +67,7 @@
 #include "pg/capture/relation.h"
 #include "pg/catalog/fingerprint.h"
 #include "pg/capture/taken_back.h"
+#include "pg/node/counters.h"
 #include "pg/nontable/sequence.h"
 #include "pg/util/compat.h"
 #include "pg/writeset/capture_event.h"
@@ -1241,7 +1242,10 @@ has_drawn_value(MgIndexKey *key, Relation rel, const TupleTableSlot *new)
 		return false;
 	value = new->tts_values[key->serial - 1];
 	is_int4 = TupleDescAttr(RelationGetDescr(rel), key->serial - 1)->atttypid == INT4OID;
-	return mgrepl_sequence_has_drawn(key->sequence, is_int4 ? DatumGetInt32(value) : DatumGetInt64(value));
+	if (!mgrepl_sequence_has_drawn(key->sequence, is_int4 ? DatumGetInt32(value) : DatumGetInt64(value)))
+		return false;
+	mgrepl_count_shortcut(MG_COUNTER_SHORTCUT_SERIAL_KEY, 1);
+	return true;
 }
 
 static bool

@@ -14,6 +14,7 @@
 #include "utils/memutils.h"
 
 #include "pg/lock/held_locks.h"
+#include "pg/node/counters.h"
 #include "pg/node/lock_slots.h"
 #include "pg/node/order.h"
 #include "pg/submit/reservation.h"
@@ -272,7 +273,10 @@ mgrepl_escalate(uint64 table, bool may_wait)
 				 may_wait && n_held >= TRANSACTION_LOCKS && LockTimeout == 0);
 	batch.locks[0].flags |= MG_LOCK_SOFT;
 	if (request_batch(&batch) == MG_LOCK_RESULT_GRANTED)
+	{
+		mgrepl_count_shortcut(MG_COUNTER_SHORTCUT_ESCALATION, 1);
 		return true;
+	}
 	batch.table->escalates_at = batch.table->count + ESCALATION_INTERVAL;
 	return false;
 }
@@ -369,6 +373,8 @@ mgrepl_try_rows(const mg_row_key *rows, int n, const mg_row_key *referenced, int
 			add_early(&batch, MG_LOCK_ROW_SHARE, &referenced[i], 1, MG_LOCK_NOWAIT);
 	if (!ok || request_batch(&batch) != MG_LOCK_RESULT_GRANTED)
 		pop_to(mark);
+	else
+		mgrepl_count_shortcut(MG_COUNTER_SHORTCUT_REFERENCED_ROWS, 1);
 }
 
 bool

@@ -27,6 +27,7 @@
 #include "pg/lock/locks.h"
 #include "pg/lock/row_locks.h"
 #include "pg/lock/unlocked_plan.h"
+#include "pg/node/counters.h"
 #include "pg/node/shmem.h"
 #include "pg/patch/heap_callbacks.h"
 #include "pg/submit/takeover.h"
@@ -84,9 +85,13 @@ begin_work(MgRowLocks *work, Relation rel, Excess excess)
 		mgrepl_unlocked_stop();
 	work->keys = mgrepl_relation_get(rel)->keys;
 	table = mgrepl_keys_table(work->keys);
-	if ((excess == EXCESS_UNLOCKED && mgrepl_holds_many_rows(table)) ||
-		mgrepl_holds_all_rows(table))
+	if (mgrepl_holds_all_rows(table))
 		return false;
+	if (excess == EXCESS_UNLOCKED && mgrepl_holds_many_rows(table))
+	{
+		mgrepl_count_shortcut(MG_COUNTER_SHORTCUT_EXCESS_ROWS, 1);
+		return false;
+	}
 	if (excess != EXCESS_UNLOCKED && mgrepl_holds_many_rows(table) &&
 		((may_lock_table(rel) && mgrepl_escalate(table, excess == EXCESS_ESCALATES)) ||
 		 work->mark >= MG_TRANSACTION_LOCKS_MAX))
