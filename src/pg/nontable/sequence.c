@@ -45,6 +45,7 @@
 #include "utils/varlena.h"
 
 #include "core/buf.h"
+#include "pg/node/counters.h"
 #include "pg/node/error.h"
 #include "pg/node/format.h"
 #include "pg/nontable/sequence.h"
@@ -335,6 +336,7 @@ draw_from_cluster(Drawn *seq, Relation rel)
 		}
 		seq->taken = draw;
 		seq->took = MgProcLxid(MyProc);
+		mgrepl_count_shortcut(MG_COUNTER_SHORTCUT_SEQUENCE_BLOCK, !seq->ordered);
 	}
 
 	/* Before COMMIT returns, the other nodes must know the value, or have lost their blocks. */
