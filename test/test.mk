@@ -30,7 +30,7 @@
 #   make check-postgres SOURCE=dir   PostgreSQL's own regression and isolation suites on a cluster
 #   make check-apps                  real applications on a cluster: ORMs, their migrations, queues, poolers; ONLY="django knex"
 #   make check-random SEEDS=20 FIRST=1   statements at random, on a cluster as on one server
-#   make check-differential SEEDS=200 FIRST=1   concurrent workloads: no error that one server does not return
+#   make check-differential MINUTES=30   concurrent workloads, as on one server; or SEEDS=20 FIRST=1 LENGTHS="1 100"
 #   make deb                         Debian packages, in build/deb
 #   make test-packages               they install on a clean Debian, and the README's steps work there
 #   make test-rpm test-pgxn test-helm test-image   the other packages; see test/packaging/README.md
@@ -155,8 +155,11 @@ check-random:
 
 .PHONY: check-differential
 
+# The default of SEEDS is the simulator's, which would take hours here.
+check-differential: SEEDS = 20
 check-differential:
-	@SEEDS=$(SEEDS) FIRST=$(FIRST) MG_FILE_SECONDS=$$((300 + 30 * $(SEEDS))) TESTS=310 bash test/run
+	@SEEDS=$(SEEDS) FIRST=$(FIRST) MINUTES=$(MINUTES) LENGTHS="$(LENGTHS)" TESTS=310 \
+		MG_FILE_SECONDS=$$((900 + $(if $(MINUTES),60 * $(MINUTES),300 * $(SEEDS)))) bash test/run
 
 deb:
 	@bash packaging/build-deb

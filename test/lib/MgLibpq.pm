@@ -11,11 +11,16 @@ use FFI::Platypus 2.00;
 my @functions = (
 	[ PQconnectdb          => ['string'], 'opaque' ],
 	[ PQbackendPID         => ['opaque'], 'int' ],
+	[ PQtransactionStatus  => ['opaque'], 'int' ],
+	[ PQsetNoticeReceiver  => [ 'opaque', '(opaque,opaque)->void', 'opaque' ], 'opaque' ],
 	[ PQerrorMessage       => ['opaque'], 'string' ],
 	[ PQsendQuery          => [qw(opaque string)], 'int' ],
 	[ PQsendQueryParams    => [qw(opaque string int opaque string[] opaque opaque int)], 'int' ],
 	[ PQsendPrepare        => [qw(opaque string string int opaque)], 'int' ],
 	[ PQsendQueryPrepared  => [qw(opaque string int string[] opaque opaque int)], 'int' ],
+	[ PQenterPipelineMode  => ['opaque'], 'int' ],
+	[ PQpipelineSync       => ['opaque'], 'int' ],
+	[ PQexitPipelineMode   => ['opaque'], 'int' ],
 	[ PQputCopyData        => [qw(opaque string int)], 'int' ],
 	[ PQputCopyEnd         => [qw(opaque opaque)], 'int' ],
 	[ PQsocket             => ['opaque'], 'int' ],
@@ -37,5 +42,12 @@ our @EXPORT = map { $_->[0] } @functions;    ## no critic (ProhibitAutomaticExpo
 
 my $libpq = FFI::Platypus->new(api => 2, lib => 'libpq.so.5');
 $libpq->attach(@$_) for @functions;
+
+# Wraps a Perl function as a callback.  The caller must keep the result while libpq can call it.
+sub closure
+{
+	my ($function) = @_;
+	return $libpq->closure($function);
+}
 
 1;

@@ -1,17 +1,21 @@
-# Runs generated workloads against one server and against the cluster.  The cluster must return no
-# SQLSTATE that the server does not, and have the same totals and logical stream.  SEEDS and FIRST
-# choose the workloads; a seed fixes the statements, but not their timing.
+# Runs generated workloads against one server and against the cluster, in all forms (MgForms) and
+# lengths.  The cluster must send no error or warning that the server does not, and have the same
+# answers, totals and logical stream.  It must also have taken each of its shortcuts.
+#
+# FIRST, LENGTHS, and SEEDS or MINUTES choose the workloads.  A seed fixes the statements, but not
+# their timing.
 
 use strict;
 use warnings;
 
+use List::Util qw(first max sum);
 use MgClients;
 use MgCluster;
 use MgStream;
 use MgWorkload;
 use Test::More;
 
-my ($first, $seeds) = ($ENV{FIRST} || 1, $ENV{SEEDS} || 10);
+my ($first, $seeds, $minutes) = ($ENV{FIRST} || 1, $ENV{SEEDS} || 10, $ENV{MINUTES});
 
 # The short timeout lets many ordinary waits reach the deadlock detector.
 my $conf = "max_prepared_transactions = 20\ndeadlock_timeout = 200ms\nclient_min_messages = error\n";
@@ -31,17 +35,21 @@ sub waits
 	  $c->size > 1 ? $c->sql(1, 'SELECT * FROM mgrepl.locks ORDER BY granted, locktype DESC LIMIT 50') : ();
 }
 
-# Returns the totals, and the errors by kind of transaction and SQLSTATE.
+# Returns { messages, answers, totals, streams }.
 sub run_workload
 {
 	my ($c, $workload) = @_;
 
+	$c->sql(1, 'DROP SCHEMA IF EXISTS app CASCADE');
 	$c->sql(1, "BEGIN; CREATE SCHEMA AUTHORIZATION app; SET ROLE app; $MgWorkload::schema $workload->{setup} COMMIT");
-	my @errors = MgClients::run(MgCluster::limit_s(30), sub { "$workload->{title}\n" . waits($c) },
+	my ($messages, $answers) = MgClients::run(MgCluster::limit_s(30), sub { "$workload->{title}\n" . waits($c) },
 		map { +{ %$_, conninfo => $c->node($c->size > 1 ? $_->{node} : 1)->connstr('postgres') . ' user=app' } }
 		  @{ $workload->{clients} });
-	my $totals = $c->sql($c->size, "SET ROLE app; $MgWorkload::totals");
-	return ($totals, { map { ("$_->{kind} $_->{sqlstate}" => $_->{text}) } reverse @errors });
+	return {
+		messages => $messages,
+		answers  => $answers,
+		totals   => [ split /[|]/, $c->sql($c->size, "SET ROLE app; $MgWorkload::totals") ],
+		streams  => [ map { [ MgStream::transactions($c, $_) ] } $c->all ] };
 }
 
 # Returns the tables and operations of each transaction, where these do not depend on timing.
@@ -55,25 +63,71 @@ sub shapes
 	return \@shapes;
 }
 
-for my $seed ($first .. $first + $seeds - 1)
+# Compares two lists of texts.  A text can have megabytes, so only the first difference is shown.
+sub same
 {
-	my $workload = MgWorkload::generate($seed);
+	my ($got, $expected, $name) = @_;
+	my $i = first { ($got->[$_] // '') ne ($expected->[$_] // '') } 0 .. max($#$got, $#$expected);
 
-	$_->sql(1, 'DROP SCHEMA IF EXISTS app CASCADE') for $plain, $cluster;
-	my ($expected, $allowed) = run_workload($plain, $workload);
-	my ($totals, $errors) = run_workload($cluster, $workload);
-	my @reference = MgStream::transactions($plain, 1);
-	my @streams = map { [ MgStream::transactions($cluster, $_) ] } $cluster->all;
-
-	is(join('', map { $allowed->{$_} } grep { $_ ne 'sign_up 23505' } sort keys %$allowed),
-		'', "$workload->{title}: valid on one server");
-	is(join('', map { "$_: $errors->{$_}" } grep { !$allowed->{$_} } sort keys %$errors),
-		'', "$workload->{title}: no other error on the cluster")
-	  or next;
-	is($totals, $expected, "seed $seed: the same totals");
-	is_deeply(shapes(@{ $streams[0] }), shapes(@reference), "seed $seed: the transactions of one server");
-	is_deeply(\@streams, [ ($streams[0]) x 3 ], "seed $seed: the same changes on all nodes");
+	return pass($name) if !defined $i;
+	my @texts = map { $_->[$i] // '' } $got, $expected;
+	my ($common) = ("$texts[0]" ^ "$texts[1]") =~ /^(\0*)/;
+	my @excerpts = map { "item $i: " . substr $_, max(0, length($common) - 200), 400 } @texts;
+	return is($excerpts[0], $excerpts[1], $name);
 }
+
+sub compare
+{
+	my ($workload) = @_;
+	my ($one, $all) = map { run_workload($_, $workload) } $plain, $cluster;
+	my ($title, $allowed, $messages) = ($workload->{title}, $one->{messages}, $all->{messages});
+
+	is(join('', map { $allowed->{$_} } grep { $_ ne 'sign_up ERROR 23505' } sort keys %$allowed),
+		'', "$title: valid on one server");
+	is(join('', map { "$_: $messages->{$_}" } grep { !$allowed->{$_} } sort keys %$messages),
+		'', "$title: no other error or warning on the cluster")
+	  or return;
+	same($all->{$_}, $one->{$_}, "$title: the same $_") for qw(answers totals);
+	same((map { shapes(@{ $_->{streams}[0] }) } $all, $one), "$title: the transactions of one server");
+	same($all->{streams}[ $_ - 1 ], $all->{streams}[0], "$title: the same changes on node $_") for 2, 3;
+	return;
+}
+
+# To save time, the default run has all lengths only for the workload with all kinds of transactions.
+sub lengths_of
+{
+	my ($seed) = @_;
+
+	return split ' ', $ENV{LENGTHS} if $ENV{LENGTHS};
+	return @MgWorkload::lengths if $ENV{SEEDS} || $minutes || MgWorkload::has_all_kinds($seed);
+	return 'natural';
+}
+
+sub check_shortcuts
+{
+	my @names = split /\n/, $cluster->sql(1, q{SELECT name FROM mgrepl.status WHERE name ~ '^shortcut_'});
+
+	ok(@names > 0, 'the shortcuts have counters');
+	for my $name (@names)
+	{
+		my $count = sum map { $cluster->status($_, $name) } $cluster->all;
+		ok($count > 0, "$name was taken ($count times)");
+	}
+	return;
+}
+
+my $started = time;
+my $is_complete = 0;
+
+$cluster->sql($_, 'SELECT mgrepl.stat_reset()') for $cluster->all;
+for (my $seed = $first; $minutes ? time < $started + 60 * $minutes : $seed < $first + $seeds; $seed++)
+{
+	compare(MgWorkload::generate($seed, $_)) for lengths_of($seed);
+	$is_complete ||= MgWorkload::has_all_kinds($seed) && !$ENV{LENGTHS};
+}
+
+# A run that repeats selected workloads cannot take every shortcut.
+check_shortcuts() if $is_complete;
 
 $plain->node(1)->stop;
 done_testing();
