@@ -141,3 +141,15 @@ level
 on(1)
 puts "workers: #{ended.join(' ')}; customers #{Customer.count}, purchases #{Purchase.count}, joined #{value('SELECT count(*) FROM customers_products')}, " \
      "points #{Customer.sum(:points)}, bank #{Customer.find_by(email: 'bank@x').points}"
+
+# A batch job reads each row and updates it by key, in one transaction.
+ids = Customer.insert_all!((1..2000).map { |n| { email: "batch#{n}@x", points: n, lock_version: 0, created_at: Time.now, updated_at: Time.now } }).rows.flatten
+level
+on(2)
+Customer.transaction do
+  Customer.connection.execute('SET LOCAL mgrepl.mode = transparent')
+  ids.each { |id| Customer.find(id).then { |customer| customer.update!(points: customer.points * 2) } }
+end
+level
+on(0)
+puts "batch: #{Customer.where(id: ids).sum(:points)}"

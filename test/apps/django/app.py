@@ -94,6 +94,21 @@ def worker(alias, number, failures):
         connections[alias].close()
 
 
+def batch():
+    """A batch job reads each row and updates it by key, in one transaction."""
+    from shop.models import Product
+    keys = [p.pk for p in Product.objects.bulk_create(Product(name=f'batch{n}', stock=n, price=1) for n in range(2000))]
+    level()
+    with transaction.atomic(using='second'), connections['second'].cursor() as c:
+        c.execute('SET LOCAL mgrepl.mode = transparent')
+        for key in keys:
+            product = Product.objects.using('second').get(pk=key)
+            product.stock *= 2
+            product.save(update_fields=['stock'])
+    level()
+    print('batch:', sum(Product.objects.filter(pk__in=keys).values_list('stock', flat=True)))
+
+
 def main():
     django.setup()
     from django.contrib.auth.models import User
@@ -122,6 +137,7 @@ def main():
 
     with open(os.devnull, 'w') as nothing:
         call_command('dumpdata', database='second', stdout=nothing)
+    batch()
     command_on(1, 'flush', interactive=False)
     print('after flush:', User.objects.count(), Product.objects.using('third').count())
 

@@ -155,6 +155,24 @@ class App {
     }
   }
 
+  // A batch job reads each row and updates it by key, in one transaction.
+  static void batch() throws SQLException {
+    try (Connection c = DriverManager.getConnection(url(1)); PreparedStatement read = c.prepareStatement("SELECT n FROM item WHERE id = ?")) {
+      run(c, "CREATE TABLE item (id int PRIMARY KEY, n int); INSERT INTO item SELECT g, g FROM generate_series(1, 2000) g");
+      c.setAutoCommit(false);
+      run(c, "SET LOCAL mgrepl.mode = transparent");
+      for (int id = 1; id <= 2000; id++) {
+        read.setInt(1, id);
+        ResultSet r = read.executeQuery();
+        r.next();
+        run(c, "UPDATE item SET n = ? WHERE id = ?", r.getInt(1) * 2, id);
+      }
+      c.commit();
+    }
+    level();
+    System.out.println("batch " + value(2, "SELECT sum(n) FROM item"));
+  }
+
   public static void main(String[] args) throws Exception {
     try (Connection c = DriverManager.getConnection(url(0))) {
       run(c, "CREATE TABLE account (id serial PRIMARY KEY, owner text UNIQUE, balance int DEFAULT 0, tags text[])");
@@ -187,5 +205,6 @@ class App {
     found.close();
     level();
     System.out.println("after recovery: entries " + value(2, "SELECT count(*) FROM entry") + ", prepared " + value(0, "SELECT count(*) FROM pg_prepared_xacts"));
+    batch();
   }
 }

@@ -61,6 +61,21 @@ const migrationSource = {
   getMigration: async (name) => migrations[name],
 };
 
+// A batch job reads each row and updates it by key, in one transaction.
+async function batch(dbs) {
+  const keys = await dbs[0]('users').insert(Array.from({ length: 2000 }, (_, n) => ({ email: `batch${n}@x`, balance: n }))).returning('id');
+  await level();
+  await dbs[1].transaction(async (trx) => {
+    await trx.raw('SET LOCAL mgrepl.mode = transparent');
+    for (const key of keys) {
+      const user = await trx('users').where(key).first();
+      await trx('users').where(key).update({ balance: user.balance * 2 });
+    }
+  });
+  await level();
+  console.log('batch', await dbs[2]('users').sum('balance'));
+}
+
 main(async () => {
   const dbs = ports.map((_, i) => Knex({ client: 'pg', connection: config(i), pool: { min: 0, max: 4 }, migrations: { migrationSource } }));
   const told = async (what) => { console.log(what); await level(); };
@@ -93,4 +108,5 @@ main(async () => {
   console.log(await one("SELECT count(*)::int AS users, sum(balance)::int AS balance FROM users"));
   console.log(await one("SELECT balance::int FROM users WHERE email = 'first@x'"));
   console.log(await one('SELECT count(*)::int AS posts, (SELECT count(*)::int FROM likes) AS likes FROM posts'));
+  await batch(dbs);
 });

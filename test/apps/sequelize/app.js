@@ -18,6 +18,21 @@ const define = (db, more) => {
   return { User, Group };
 };
 
+// A batch job reads each row and updates it by key, in one transaction.
+async function batch(dbs) {
+  const rows = await dbs[0].models.User.bulkCreate(Array.from({ length: 2000 }, (_, n) => ({ email: `batch${n}`, balance: n })));
+  await level();
+  await dbs[1].transaction(async (transaction) => {
+    await dbs[1].query('SET LOCAL mgrepl.mode = transparent', { transaction });
+    for (const { id } of rows) {
+      const user = await dbs[1].models.User.findByPk(id, { transaction });
+      await user.update({ balance: user.balance * 2 }, { transaction });
+    }
+  });
+  await level();
+  console.log('batch', await dbs[2].models.User.sum('balance'));
+}
+
 main(async () => {
   const dbs = ports.map((_, i) => new Sequelize(url(i), { logging: false, pool: { max: 4 } }));
   define(dbs[0], false);
@@ -60,6 +75,7 @@ main(async () => {
   await level();
   console.log('users', await User.count({ paranoid: false }), 'groups', await Group.count(), 'members', await dbs[1].models.Membership.count());
   console.log('balance', await User.sum('balance', { paranoid: false }), 'bank', (await User.findOne({ where: { email: 'bank' } })).balance);
+  await batch(dbs);
   await dbs[2].drop({});
   console.log('tables left', (await dbs[2].getQueryInterface().showAllTables()).length);
 });

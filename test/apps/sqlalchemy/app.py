@@ -147,6 +147,22 @@ def worker(i, failures):
         failures.append(f'{i}: {type(e).__name__} {e}')
 
 
+def batch():
+    """A batch job reads each row and updates it by key, in one transaction."""
+    with engines[0].begin() as c:
+        rows = [dict(name=f'batch{n}', balance=n, version=1) for n in range(2000)]
+        keys = c.execute(sa.insert(Account).values(rows).returning(Account.id)).scalars().all()
+    level()
+    with Session(engines[1]) as s, s.begin():
+        s.execute(sa.text('SET LOCAL mgrepl.mode = transparent'))
+        for key in keys:
+            s.get(Account, key).balance *= 2
+            s.flush()
+    level()
+    with Session(engines[2]) as s:
+        print('batch:', s.query(sa.func.sum(Account.balance)).filter(Account.id.in_(keys)).scalar())
+
+
 work = tempfile.TemporaryDirectory()
 os.makedirs(f'{work.name}/versions')
 with open(f'{work.name}/env.py', 'w') as f:
@@ -182,6 +198,7 @@ print('failures:', failures)
 with Session(engines[1]) as s:
     print('accounts', s.query(Account).count(), 'notes', s.query(Note).count(), 'members', s.query(member).count(),
           'bank', s.query(Account).filter_by(name='bank').one().balance, 'upserts', s.query(sa.func.sum(Account.version)).filter(Account.name.like('shared%')).scalar())
+batch()
 Base.metadata.drop_all(engines[2], tables=[t for t in Base.metadata.sorted_tables if t.name != 'club'])
 level()
 print('tables left:', sorted(sa.inspect(engines[0]).get_table_names()))

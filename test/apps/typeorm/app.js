@@ -36,6 +36,21 @@ class Views1700000000001 {
 
 const source = (i, more) => new DataSource({ type: 'postgres', url: url(i), entities: [Account(more), Tag], migrations: [Notes1700000000000, Views1700000000001], extra: { max: 4 } }).initialize();
 
+// A batch job reads each row and updates it by key, in one transaction.
+async function batch(dbs) {
+  const { identifiers } = await dbs[0].manager.insert('Account', Array.from({ length: 2000 }, (_, n) => ({ name: `batch${n}`, balance: String(n) })));
+  await level();
+  await dbs[1].transaction(async (m) => {
+    await m.query('SET LOCAL mgrepl.mode = transparent');
+    for (const key of identifiers) {
+      const account = await m.findOneBy('Account', key);
+      await m.update('Account', key, { balance: String(account.balance * 2) });
+    }
+  });
+  await level();
+  console.log('batch', await dbs[2].manager.sum('Account', 'balance'));
+}
+
 main(async () => {
   const first = await source(0, false);
   await first.synchronize();
@@ -68,4 +83,5 @@ main(async () => {
   await level();
   console.log('accounts', await dbs[1].getRepository('Account').count(), 'tags', await dbs[1].getRepository('Tag').count());
   console.log((await dbs[2].query("SELECT sum(balance)::int, max(balance) FILTER (WHERE name = 'bank')::int AS bank FROM account"))[0]);
+  await batch(dbs);
 });
