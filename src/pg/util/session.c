@@ -16,6 +16,7 @@
 #include "commands/user.h"
 #include "mb/pg_wchar.h"
 #include "miscadmin.h"
+#include "postmaster/bgworker.h"
 #include "tcop/tcopprot.h"
 #include "utils/guc.h"
 
@@ -101,12 +102,27 @@ static const MgSetting applier[] = {
 	{"mgrepl.replicate", "on"},
 };
 
+/* The context PGC_SIGHUP allows every setting that can change in a running process. */
+static void
+override(const char *name, const char *value, int elevel)
+{
+	if (MyBgworkerEntry == NULL)
+		elog(ERROR, "cannot override \"%s\" outside a background worker", name);
+	(void) set_config_option(name, value, PGC_SIGHUP, PGC_S_OVERRIDE, GUC_ACTION_SET, true, elevel, false);
+}
+
+void
+mgrepl_session_override(const char *name, const char *value)
+{
+	override(name, value, ERROR);
+}
+
 static void
 fix(const MgSetting *list, int n)
 {
 	for (int i = 0; i < n; i++)
 		if (GetConfigOption(list[i].name, true, false) != NULL)
-			SetConfigOption(list[i].name, list[i].value, PGC_SUSET, PGC_S_OVERRIDE);
+			mgrepl_session_override(list[i].name, list[i].value);
 }
 
 void
@@ -115,7 +131,7 @@ mgrepl_session_reset_path(const char *value)
 	for (int i = 0; i < lengthof(own) && value == NULL; i++)
 		if (strcmp(own[i].name, "search_path") == 0)
 			value = own[i].value;
-	(void) set_config_option("search_path", value, PGC_SUSET, PGC_S_OVERRIDE, GUC_ACTION_SET, true, WARNING, false);
+	override("search_path", value, WARNING);
 }
 
 void
@@ -128,11 +144,11 @@ void
 mgrepl_session_make_own(void)
 {
 	/* "role" and "session_authorization" are settings that a database can have, too. */
-	SetConfigOption("role", "none", PGC_SUSET, PGC_S_OVERRIDE);
+	mgrepl_session_override("role", "none");
 	SetSessionAuthorization(BOOTSTRAP_SUPERUSERID, true);
 
 	/* A client encoding would have texts converted, and cut or refused, on their way in. */
-	SetConfigOption("client_encoding", GetDatabaseEncodingName(), PGC_USERSET, PGC_S_OVERRIDE);
+	mgrepl_session_override("client_encoding", GetDatabaseEncodingName());
 	fix(own, lengthof(own));
 }
 
@@ -143,7 +159,7 @@ take_whole_stack(void)
 	long		kb = (Min(get_stack_depth_rlimit(), STACK_BYTES_MAX) - STACK_DEPTH_SLOP) / 1024;
 
 	if (kb > max_stack_depth)
-		SetConfigOption("max_stack_depth", psprintf("%ld", kb), PGC_SUSET, PGC_S_OVERRIDE);
+		mgrepl_session_override("max_stack_depth", psprintf("%ld", kb));
 }
 
 void

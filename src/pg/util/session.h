@@ -29,6 +29,12 @@ extern void mgrepl_session_without_limits(void);
 extern void mgrepl_session_make_own(void);
 
 /*
+ * Changes a setting and its reset value until the process exits.  No rollback or reload undoes that,
+ * so it raises an error outside a background worker.  For temporary changes, see pg/util/run_as.h.
+ */
+extern void mgrepl_session_override(const char *name, const char *value);
+
+/*
  * What RESET search_path goes back to, and pg_settings says that it does: for the time of a
  * statement what it is at its origin; NULL: the worker's own value.  Raises no error.
  */
