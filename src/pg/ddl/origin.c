@@ -69,6 +69,7 @@
 #include "pg/submit/reservation.h"
 #include "pg/util/compat.h"
 #include "pg/util/extension.h"
+#include "pg/util/run_as.h"
 #include "pg/util/waits.h"
 #include "pg/writeset/capture_event.h"
 #include "pg/writeset/ddl_inside.h"
@@ -303,18 +304,16 @@ static void
 run_before(const char *sql, Oid role)
 {
 	int			result;
-	Oid			user;
-	int			sec_context;
 
-	GetUserIdAndSecContext(&user, &sec_context);
-	if (OidIsValid(role))
-		SetUserIdAndSecContext(role, sec_context | SECURITY_LOCAL_USERID_CHANGE);
-	SPI_connect();
-	result = SPI_execute(sql, false, 0);
-	if (result < 0)
-		elog(ERROR, "mgrepl: SPI_execute returned %s", SPI_result_code_string(result));
-	SPI_finish();
-	SetUserIdAndSecContext(user, sec_context);
+	MG_RUN_AS(role, MG_RUN_DEFINER);
+	{
+		SPI_connect();
+		result = SPI_execute(sql, false, 0);
+		if (result < 0)
+			elog(ERROR, "mgrepl: SPI_execute returned %s", SPI_result_code_string(result));
+		SPI_finish();
+	}
+	MG_END_RUN();
 }
 
 /*

@@ -25,6 +25,7 @@
 #include "pg/submit/reservation.h"
 #include "pg/submit/wait.h"
 #include "pg/util/compat.h"
+#include "pg/util/run_as.h"
 #include "pg/writeset/capture_event.h"
 #include "pg/writeset/key_hash.h"
 
@@ -170,9 +171,12 @@ lock_next_within(Tables *tables, int ms)
 	int			timeout = LockTimeout;
 	ErrorData  *error;
 
-	LockTimeout = timeout > 0 ? Min(timeout, ms) : ms;
-	error = mgrepl_try(lock_next, tables);
-	LockTimeout = timeout;
+	MG_RUN_WITH_SETTINGS(0);
+	{
+		MG_RUN_ASSIGN(LockTimeout, timeout > 0 ? Min(timeout, ms) : ms);
+		error = mgrepl_try(lock_next, tables);
+	}
+	MG_END_RUN();
 	if (error == NULL)
 		return true;
 	if (error->sqlerrcode != ERRCODE_LOCK_NOT_AVAILABLE || (timeout > 0 && timeout <= ms))

@@ -32,8 +32,8 @@
 #include "pg/node/error.h"
 #include "pg/patch/caches.h"
 #include "pg/patch/error_texts.h"
-#include "pg/util/acting.h"
 #include "pg/util/compat.h"
+#include "pg/util/run_as.h"
 #include "pg/writeset/ddl_inside.h"
 #include "pg/writeset/in_trial.h"
 
@@ -228,34 +228,37 @@ is_of_class(const MgFailure *failure, ErrorClass errors)
 	return false;
 }
 
+static bool
+try_remedy(const Remedy *remedy, MgFailure *failure)
+{
+	bool		helps;
+
+	if (!(remedy->flags & SUPERUSER))
+		return remedy->function(failure);
+	MG_RUN_AS(BOOTSTRAP_SUPERUSERID, MG_RUN_SAME_PATH);
+	{
+		helps = remedy->function(failure);
+	}
+	MG_END_RUN();
+	return helps;
+}
+
 /* Returns the first remedy that succeeds, or NULL. */
 static const Remedy *
 try_remedies(MgFailure *failure)
 {
-	const Remedy *found = NULL;
-	MgActing	before = {0};
-	bool		is_superuser = false;
-
-	for (size_t i = 0; i < lengthof(remedies) && found == NULL; i++)
+	for (size_t i = 0; i < lengthof(remedies); i++)
 	{
 		const Remedy *remedy = &remedies[i];
-		bool		needs_superuser = (remedy->flags & SUPERUSER) != 0;
 
 		if (!is_of_class(failure, remedy->errors) ||
 			((remedy->flags & DIVERGES) && mgrepl_in_trial()) ||
 			((remedy->flags & COUNTED) && mgrepl_remedy_state.repairs >= REPAIRS_MAX))
 			continue;
-		if (needs_superuser && !is_superuser)
-			mgrepl_acting_begin(&before, BOOTSTRAP_SUPERUSERID);
-		else if (!needs_superuser && is_superuser)
-			mgrepl_acting_end(&before);
-		is_superuser = needs_superuser;
-		if (remedy->function(failure))
-			found = remedy;
+		if (try_remedy(remedy, failure))
+			return remedy;
 	}
-	if (is_superuser)
-		mgrepl_acting_end(&before);
-	return found;
+	return NULL;
 }
 
 /* Returns true if the statement needs another attempt.  Raises the error if no remedy helps. */

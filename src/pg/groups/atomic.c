@@ -28,6 +28,7 @@
 #include "pg/submit/retry_effects.h"
 #include "pg/util/compat.h"
 #include "pg/util/guc.h"
+#include "pg/util/run_as.h"
 #include "pg/util/xact_state.h"
 #include "pg/writeset/open_writeset.h"
 
@@ -76,8 +77,7 @@ prepare_in(List *writers)
 	mgrepl_retry_outlives();
 	has_advisory_locks = mgrepl_held_advisory_locks() != NIL;
 	if (mgrepl_durability < MG_DURABILITY_MAJORITY)
-		(void) set_config_option("mgrepl.durability", "majority", PGC_USERSET, PGC_S_SESSION,
-								 GUC_ACTION_LOCAL, true, ERROR, false);
+		mgrepl_set_local("mgrepl.durability", "majority");
 	foreach(cell, writers)
 	{
 		MemoryContext caller = MemoryContextSwitchTo(TopMemoryContext);

@@ -38,6 +38,7 @@
 #include "pg/submit/read_index.h"
 #include "pg/submit/sync_wait.h"
 #include "pg/submit/wait.h"
+#include "pg/util/run_as.h"
 #include "pg/writeset/ready.h"
 
 /* The longest wait for the lock, and for the resolver */
@@ -73,14 +74,15 @@ static void
 stop_decisions(void)
 {
 	Oid			tokens = get_relname_relid("committed", get_namespace_oid("mgrepl_tokens", false));
-	int			level = NewGUCNestLevel();
 
-	if (LockTimeout == 0 || LockTimeout > BARRIER_WAIT_MS)
-		(void) set_config_option("lock_timeout", CppAsString2(BARRIER_WAIT_MS), PGC_USERSET,
-								 PGC_S_SESSION, GUC_ACTION_SAVE, true, ERROR, false);
-	(void) mgrepl_table_lock(tokens, ShareLock, true);
-	LockRelationOid(tokens, ShareLock);
-	AtEOXact_GUC(true, level);
+	MG_RUN_WITH_SETTINGS(0);
+	{
+		if (LockTimeout == 0 || LockTimeout > BARRIER_WAIT_MS)
+			mgrepl_run_set("lock_timeout", CppAsString2(BARRIER_WAIT_MS));
+		(void) mgrepl_table_lock(tokens, ShareLock, true);
+		LockRelationOid(tokens, ShareLock);
+	}
+	MG_END_RUN();
 }
 
 /* Runs a step in a subtransaction that keeps no lock.  Returns its error, or NULL. */

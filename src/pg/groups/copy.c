@@ -26,6 +26,7 @@
 #include "pg/groups/deparse.h"
 #include "pg/groups/key_checks.h"
 #include "pg/groups/snapshot.h"
+#include "pg/util/run_as.h"
 
 #define BATCH_BYTES		((Size) 256 * 1024)
 #define TOTAL_BYTES		((Size) 16 * 1024 * 1024)
@@ -55,11 +56,14 @@ insert_statement(const Batch *batch)
 {
 	char	   *name = mgrepl_deparse_name(RelationGetRelid(batch->shard));
 	StringInfo	columns = makeStringInfo();
-	int			level = mgrepl_deparse_fix_settings();
-	char	   *rows = OidOutputFunctionCall(F_ARRAY_OUT,
-											 makeArrayResult(batch->rows, batch->memory));
+	char	   *rows;
 
-	AtEOXact_GUC(true, level);
+	MG_RUN_WITH_SETTINGS(0);
+	{
+		mgrepl_deparse_fix_settings();
+		rows = OidOutputFunctionCall(F_ARRAY_OUT, makeArrayResult(batch->rows, batch->memory));
+	}
+	MG_END_RUN();
 	for (int i = 0; i < RelationGetNumberOfAttributes(batch->shard); i++)
 	{
 		Form_pg_attribute column = TupleDescAttr(RelationGetDescr(batch->shard), i);

@@ -21,6 +21,7 @@
 #include "utils/ruleutils.h"
 
 #include "pg/groups/shippable.h"
+#include "pg/util/run_as.h"
 
 typedef struct Context
 {
@@ -121,19 +122,16 @@ make_parameter(Node *value, Oid type, Context *context)
 									COERCE_EXPLICIT_CAST);
 }
 
-int
+void
 mgrepl_deparse_fix_settings(void)
 {
 	static const char *const settings[][2] = {
 		{"search_path", "pg_catalog, pg_temp"}, {"datestyle", "ISO"}, {"intervalstyle", "postgres"},
 		{"extra_float_digits", "3"}, {"standard_conforming_strings", "on"}
 	};
-	int			level = NewGUCNestLevel();
 
 	for (size_t i = 0; i < lengthof(settings); i++)
-		(void) set_config_option(settings[i][0], settings[i][1], PGC_USERSET, PGC_S_SESSION,
-								 GUC_ACTION_SAVE, true, 0, false);
-	return level;
+		mgrepl_run_set(settings[i][0], settings[i][1]);
 }
 
 /* ---- whole queries ---- */
@@ -210,9 +208,22 @@ adapt(Node *node, Context *context)
 }
 
 static char *
+query_text(Query *query)
+{
+	char	   *sql;
+
+	MG_RUN_WITH_SETTINGS(0);
+	{
+		mgrepl_deparse_fix_settings();
+		sql = pg_get_querydef(query, false);
+	}
+	MG_END_RUN();
+	return sql;
+}
+
+static char *
 write_query(Query *query, Context context, List **values)
 {
-	int			level;
 	char	   *sql;
 
 	query = (Query *) adapt((Node *) query, &context);
@@ -228,9 +239,7 @@ write_query(Query *query, Context context, List **values)
 		unused->eref = makeAlias("unused", NIL);
 		query->rtable = lappend(query->rtable, unused);
 	}
-	level = mgrepl_deparse_fix_settings();
-	sql = pg_get_querydef(query, false);
-	AtEOXact_GUC(true, level);
+	sql = query_text(query);
 	*values = context.values;
 	return sql + strspn(sql, " ");
 }
@@ -457,7 +466,6 @@ mgrepl_deparse_expression(Expr *expression, Oid relid, Index table, List **value
 		.values = list_copy(*values), .known.with_extensions = true, .table = table
 	};
 	Node	   *adapted;
-	int			level;
 	char	   *sql;
 
 	mgrepl_shippable_add_table(&context.known, relid);
@@ -466,10 +474,13 @@ mgrepl_deparse_expression(Expr *expression, Oid relid, Index table, List **value
 		return NULL;
 
 	/* An assignment's cast stays implicit, because an explicit one would truncate a string. */
-	level = mgrepl_deparse_fix_settings();
-	sql = deparse_expression(adapted, deparse_context_for(get_rel_name(relid), relid), false,
-							 false);
-	AtEOXact_GUC(true, level);
+	MG_RUN_WITH_SETTINGS(0);
+	{
+		mgrepl_deparse_fix_settings();
+		sql = deparse_expression(adapted, deparse_context_for(get_rel_name(relid), relid), false,
+								 false);
+	}
+	MG_END_RUN();
 	*values = context.values;
 	return psprintf("(%s)", sql);
 }

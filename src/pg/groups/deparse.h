@@ -33,8 +33,8 @@ extern Expr *mgrepl_deparse_only_if(List *conditions, Expr *expression);
 /* Evaluates one of the parameters. */
 extern Const *mgrepl_deparse_value(Expr *value, PlanState *state);
 
-/* Makes SQL and values independent of the session, until AtEOXact_GUC() with the result. */
-extern int	mgrepl_deparse_fix_settings(void);
+/* Makes SQL and values independent of the session, in a block of pg/util/run_as.h. */
+extern void mgrepl_deparse_fix_settings(void);
 
 /* The relation's qualified and quoted name. */
 extern char *mgrepl_deparse_name(Oid relid);

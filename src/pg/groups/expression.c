@@ -11,6 +11,7 @@
 #include "utils/guc.h"
 
 #include "pg/groups/deparse.h"
+#include "pg/util/run_as.h"
 
 static Node *
 find_argument(ParseState *parse, ParamRef *reference)
@@ -21,17 +22,23 @@ find_argument(ParseState *parse, ParamRef *reference)
 Node *
 mgrepl_expression(const char *sql, List *arguments)
 {
-	int			level = mgrepl_deparse_fix_settings();
-	RawStmt    *raw = linitial(raw_parser(sql, RAW_PARSE_PLPGSQL_EXPR));
-	ResTarget  *target = linitial(castNode(SelectStmt, raw->stmt)->targetList);
 	ParseState *parse = make_parsestate(NULL);
 	Node	   *result;
 
 	parse->p_paramref_hook = find_argument;
 	parse->p_ref_hook_state = arguments;
-	result = transformExpr(parse, target->val, EXPR_KIND_SELECT_TARGET);
-	assign_expr_collations(parse, result);
-	AtEOXact_GUC(true, level);
+	MG_RUN_WITH_SETTINGS(0);
+	{
+		RawStmt    *raw;
+		ResTarget  *target;
+
+		mgrepl_deparse_fix_settings();
+		raw = linitial(raw_parser(sql, RAW_PARSE_PLPGSQL_EXPR));
+		target = linitial(castNode(SelectStmt, raw->stmt)->targetList);
+		result = transformExpr(parse, target->val, EXPR_KIND_SELECT_TARGET);
+		assign_expr_collations(parse, result);
+	}
+	MG_END_RUN();
 	return result;
 }
 

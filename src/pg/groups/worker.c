@@ -31,6 +31,7 @@
 #include "pg/node/database_map.h"
 #include "pg/node/shmem.h"
 #include "pg/util/clock.h"
+#include "pg/util/session.h"
 #include "pg/util/waits.h"
 
 #define WATCH_MS	1000
@@ -242,10 +243,10 @@ may_stay(bool *has_groups)
 void
 mgrepl_groups_worker_settings(void)
 {
-	SetConfigOption("search_path", "pg_catalog, pg_temp", PGC_SUSET, PGC_S_OVERRIDE);
-	SetConfigOption("default_transaction_isolation", "read committed", PGC_SUSET, PGC_S_OVERRIDE);
-	SetConfigOption("mgrepl.mode", "transparent", PGC_SUSET, PGC_S_OVERRIDE);
-	SetConfigOption("mgrepl.durability", "majority", PGC_SUSET, PGC_S_OVERRIDE);
+	mgrepl_session_override("search_path", "pg_catalog, pg_temp");
+	mgrepl_session_override("default_transaction_isolation", "read committed");
+	mgrepl_session_override("mgrepl.mode", "transparent");
+	mgrepl_session_override("mgrepl.durability", "majority");
 }
 
 void
@@ -254,7 +255,7 @@ mgrepl_groups_main(const MgWork *work)
 	bool		has_groups;
 
 	mgrepl_groups_worker_settings();
-	SetConfigOption("lock_timeout", "1s", PGC_SUSET, PGC_S_OVERRIDE);
+	mgrepl_session_override("lock_timeout", "1s");
 	before_shmem_exit(forget_if_terminated, (Datum) 0);
 	while (may_stay(&has_groups))
 	{

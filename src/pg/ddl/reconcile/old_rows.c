@@ -28,6 +28,7 @@
 #include "pg/node/error.h"
 #include "pg/node/shmem.h"
 #include "pg/patch/heap_callbacks.h"
+#include "pg/util/run_as.h"
 #include "pg/writeset/ready.h"
 #include "pg/writeset/value_compression.h"
 
@@ -92,7 +93,7 @@ mgrepl_ddl_try_without_old_rows(MgFailure *failure)
 		return false;
 
 	/* Parallel workers would not know.  The setting ends with the statement. */
-	(void) set_config_option("max_parallel_maintenance_workers", "0", PGC_SUSET, PGC_S_SESSION, GUC_ACTION_SAVE, true, 0, false);
+	mgrepl_set_local("max_parallel_maintenance_workers", "0");
 	mgrepl_remedy_state.present_only = true;
 	return true;
 }

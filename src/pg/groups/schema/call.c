@@ -11,6 +11,7 @@
 #include "pg/groups/deparse.h"
 #include "pg/groups/query.h"
 #include "pg/util/extension.h"
+#include "pg/util/run_as.h"
 
 PG_FUNCTION_INFO_V1(mgrepl_query_as);
 
@@ -49,20 +50,16 @@ mgrepl_schema_run(const char *sql)
 char *
 mgrepl_schema_call(const char *sql)
 {
-	int			level = mgrepl_deparse_fix_settings();
 	char	   *result;
-	Oid			user;
-	int			security;
 
-	(void) set_config_option("client_min_messages", "warning", PGC_SUSET, PGC_S_SESSION,
-							 GUC_ACTION_SAVE, true, 0, false);
-	(void) set_config_option("mgrepl.forward_ddl", "off", PGC_SUSET, PGC_S_SESSION,
-							 GUC_ACTION_SAVE, true, 0, false);
-	GetUserIdAndSecContext(&user, &security);
-	SetUserIdAndSecContext(BOOTSTRAP_SUPERUSERID, security | SECURITY_LOCAL_USERID_CHANGE);
-	result = mgrepl_schema_run(sql);
-	SetUserIdAndSecContext(user, security);
-	AtEOXact_GUC(true, level);
+	MG_RUN_AS(BOOTSTRAP_SUPERUSERID, MG_RUN_DEFINER);
+	{
+		mgrepl_deparse_fix_settings();
+		mgrepl_run_set("client_min_messages", "warning");
+		mgrepl_run_set("mgrepl.forward_ddl", "off");
+		result = mgrepl_schema_run(sql);
+	}
+	MG_END_RUN();
 	return result;
 }
 
@@ -70,16 +67,13 @@ mgrepl_schema_call(const char *sql)
 static List *
 run_restricted(Oid role, const char *sql)
 {
-	int			level = NewGUCNestLevel();
 	List	   *rows;
-	Oid			user;
-	int			security;
 
-	GetUserIdAndSecContext(&user, &security);
-	SetUserIdAndSecContext(role, security | SECURITY_RESTRICTED_OPERATION);
-	rows = run(sql);
-	AtEOXact_GUC(false, level);
-	SetUserIdAndSecContext(user, security);
+	MG_RUN_AS(role, MG_RUN_RESTRICTED);
+	{
+		rows = run(sql);
+	}
+	MG_END_RUN();
 	return rows;
 }
 

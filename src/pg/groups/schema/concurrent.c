@@ -24,6 +24,7 @@
 #include "pg/groups/map.h"
 #include "pg/groups/schema/call.h"
 #include "pg/submit/retry_effects.h"
+#include "pg/util/run_as.h"
 
 #define KEYWORD "concurrently"
 
@@ -60,8 +61,7 @@ describe_index(Oid table, const char *sql)
 
 	BeginInternalSubTransaction(NULL);
 	MemoryContextSwitchTo(caller);
-	(void) set_config_option("mgrepl.forward_ddl", "off", PGC_SUSET, PGC_S_SESSION,
-							 GUC_ACTION_LOCAL, true, 0, false);
+	mgrepl_set_local("mgrepl.forward_ddl", "off");
 	PG_TRY();
 	{
 		(void) mgrepl_schema_run(sql);

@@ -46,6 +46,7 @@
 #include "pg/groups/schema/ddl.h"
 #include "pg/groups/schema/keys.h"
 #include "pg/util/extension.h"
+#include "pg/util/run_as.h"
 #include "pg/writeset/ready.h"
 
 /* A running statement.  Each item of the SQL lists begins with a comma. */
@@ -163,7 +164,6 @@ column_values(Oid table, const char *column, Node *using, bool is_new)
 	ParseState *parse = make_parsestate(NULL);
 	Node	   *expr;
 	char	   *text;
-	int			level;
 
 	addNSItemToQuery(parse, addRangeTableEntryForRelation(parse, rel, AccessShareLock, NULL, false,
 														  true), false, true, true);
@@ -173,9 +173,13 @@ column_values(Oid table, const char *column, Node *using, bool is_new)
 		!contain_volatile_functions((Node *) expression_planner((Expr *) expr)))
 		expr = (Node *) evaluate_expr(expression_planner((Expr *) expr), exprType(expr),
 									  exprTypmod(expr), exprCollation(expr));
-	level = mgrepl_deparse_fix_settings();
-	text = deparse_expression(expr, deparse_context_for(get_rel_name(table), table), false, false);
-	AtEOXact_GUC(true, level);
+	MG_RUN_WITH_SETTINGS(0);
+	{
+		mgrepl_deparse_fix_settings();
+		text = deparse_expression(expr, deparse_context_for(get_rel_name(table), table), false,
+								  false);
+	}
+	MG_END_RUN();
 	relation_close(rel, AccessShareLock);
 	return psprintf(", ARRAY['%s', %s, %s, %s]", is_new ? "new" : "type", QUOTE(column),
 					QUOTE(text), QUOTE(nodeToString(expr)));

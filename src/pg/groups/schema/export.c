@@ -37,6 +37,7 @@
 #include "pg/groups/map.h"
 #include "pg/groups/schema/call.h"
 #include "pg/util/compat.h"
+#include "pg/util/run_as.h"
 
 #define SHARDED_TABLES	"SELECT table_name FROM mgrepl.shards WHERE shard = 0"
 #define OWN_SCHEMAS \
@@ -102,17 +103,14 @@ can_export(void)
 	return true;
 }
 
-/* pg_dump forbids itself views and foreign tables.  This allows them, until AtEOXact_GUC(). */
-static int
+/* pg_dump forbids itself views and foreign tables.  This allows them in the current block. */
+static void
 lift_restriction(void)
 {
 	static const char name[] = "restrict_nonsystem_relation_kind";
-	int			level = NewGUCNestLevel();
 
 	if (GetConfigOption(name, true, false) != NULL)
-		(void) set_config_option(name, "", PGC_USERSET, PGC_S_SESSION, GUC_ACTION_SAVE, true, 0,
-								 false);
-	return level;
+		mgrepl_run_set(name, "");
 }
 
 /* Returns the rule's condition, in which $1 stands for the key. */
@@ -123,11 +121,15 @@ condition_of(const Rule *rule)
 
 	if (*objects == NULL)
 	{
-		int			level = lift_restriction();
-		char	   *found = mgrepl_schema_call(psprintf("SELECT ARRAY(%s)::oid[]", rule->objects));
+		char	   *found;
 
+		MG_RUN_WITH_SETTINGS(0);
+		{
+			lift_restriction();
+			found = mgrepl_schema_call(psprintf("SELECT ARRAY(%s)::oid[]", rule->objects));
+		}
+		MG_END_RUN();
 		*objects = MemoryContextStrdup(TopTransactionContext, found);
-		AtEOXact_GUC(true, level);
 	}
 	return psprintf("$1 = ANY ('%s')", *objects);
 }
@@ -282,7 +284,6 @@ mgrepl_export_run(PlannedStmt **statement, void (*run) (void *arg), void *arg)
 {
 	Node	   *stmt = (*statement)->utilityStmt;
 	Oid			relid = mgrepl_map_has_groups() ? table_read_by(stmt) : InvalidOid;
-	int			level;
 
 	if (mgrepl_map_kind(relid) != MG_MAP_SHARDED)
 	{
@@ -294,7 +295,10 @@ mgrepl_export_run(PlannedStmt **statement, void (*run) (void *arg), void *arg)
 		*statement = copyObjectImpl(*statement);
 		copy_from_query((CopyStmt *) (*statement)->utilityStmt, relid);
 	}
-	level = lift_restriction();
-	run(arg);
-	AtEOXact_GUC(true, level);
+	MG_RUN_WITH_SETTINGS(0);
+	{
+		lift_restriction();
+		run(arg);
+	}
+	MG_END_RUN();
 }
