@@ -21,6 +21,7 @@
 #include "pg/node/shmem.h"
 #include "pg/nontable/analyze.h"
 #include "pg/util/clock.h"
+#include "pg/util/session.h"
 
 #define LOOK_MS		100L
 #define RETRY_US	INT64CONST(1000000)
@@ -56,8 +57,7 @@ analyze(const MgAnalysis *analysis)
 	StartTransactionCommand();
 	XactReadOnly = true;
 	PortalContext = TopTransactionContext;	/* the command allocates there */
-	SetConfigOption("default_statistics_target", psprintf("%d", analysis->target),
-					PGC_SUSET, PGC_S_OVERRIDE);
+	mgrepl_session_override("default_statistics_target", psprintf("%d", analysis->target));
 	stmt = makeNode(VacuumStmt);
 	stmt->rels = list_make1(makeVacuumRelation(NULL, analysis->relid, NIL));
 	PushActiveSnapshot(GetTransactionSnapshot());
@@ -104,7 +104,7 @@ mgrepl_analyzer_main(const MgWork *work)
 	pgstat_report_activity(STATE_RUNNING, "ANALYZE");
 
 	/* A locked table must neither delay the others nor make a session a deadlock's victim. */
-	SetConfigOption("lock_timeout", "10ms", PGC_SUSET, PGC_S_OVERRIDE);
+	mgrepl_session_override("lock_timeout", "10ms");
 
 	/* Ending early gives other databases their turn, and frees the worker slot for appliers. */
 	until_us = mgrepl_now_us() + RETRY_US;

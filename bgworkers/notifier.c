@@ -51,6 +51,8 @@
 #include "pg/node/shmem.h"
 #include "pg/util/compat.h"
 #include "pg/util/guc.h"
+#include "pg/util/run_as.h"
+#include "pg/util/session.h"
 #include "pg/util/waits.h"
 
 #define CHILD_LOOK_MS	1000L
@@ -142,7 +144,7 @@ notify_all(void)
 	if (any)
 	{
 		/* Until it is committed nobody else can notify: it waits for no disk and no standby. */
-		(void) set_config_option("synchronous_commit", "off", PGC_SUSET, PGC_S_SESSION, GUC_ACTION_LOCAL, true, 0, false);
+		mgrepl_set_local("synchronous_commit", "off");
 		CommitTransactionCommand();
 		pgstat_report_activity(STATE_IDLE, NULL);
 	}
@@ -350,7 +352,7 @@ mgrepl_notifier_main(Datum arg)
 	publish(MgMyProcno());
 
 	/* What it says to other nodes is worth no longer wait: changes of the state are to be told. */
-	SetConfigOption("mgrepl.commit_timeout", "5s", PGC_SUSET, PGC_S_OVERRIDE);
+	mgrepl_session_override("mgrepl.commit_timeout", "5s");
 
 	scratch = AllocSetContextCreate(TopMemoryContext, "mgrepl notifier", ALLOCSET_DEFAULT_SIZES);
 	for (;;)

@@ -41,6 +41,7 @@
 #include "pg/util/clock.h"
 #include "pg/util/compat.h"
 #include "pg/util/guc.h"
+#include "pg/util/session.h"
 
 #define MS					INT64CONST(1000)
 #define SECOND				(1000 * MS)
@@ -714,8 +715,8 @@ mgrepl_verifier_main(Datum arg)
 	publish(MgMyProcno());
 
 	/* This process holds a snapshot while it waits. */
-	SetConfigOption("mgrepl.commit_timeout", "5s", PGC_SUSET, PGC_S_OVERRIDE);
-	SetConfigOption("lock_timeout", MG_VERIFY_LOCK_TIMEOUT, PGC_SUSET, PGC_S_OVERRIDE);
+	mgrepl_session_override("mgrepl.commit_timeout", "5s");
+	mgrepl_session_override("lock_timeout", MG_VERIFY_LOCK_TIMEOUT);
 
 	pass_context = AllocSetContextCreate(TopMemoryContext, "mgrepl verify", ALLOCSET_DEFAULT_SIZES);
 	database_context = AllocSetContextCreate(TopMemoryContext, "mgrepl verify database",

@@ -20,6 +20,7 @@
 #include "pg/catalog/local_objects.h"
 #include "pg/node/database_map.h"
 #include "pg/util/clock.h"
+#include "pg/util/session.h"
 
 #define START_MS	4000L		/* less than the coordinator waits for READY */
 #define EXIT_MS		1000L
@@ -155,7 +156,7 @@ serve_requests(void)
 {
 	const Request *message;
 
-	SetConfigOption("lock_timeout", MG_VERIFY_LOCK_TIMEOUT, PGC_SUSET, PGC_S_OVERRIDE);
+	mgrepl_session_override("lock_timeout", MG_VERIFY_LOCK_TIMEOUT);
 	while ((message = mgrepl_visit_receive(mgrepl_visit_caller(), NULL, IDLE_MS)) != NULL)
 	{
 		Request		request = *message;

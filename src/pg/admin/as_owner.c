@@ -15,6 +15,8 @@
 #include "utils/guc.h"
 #include "utils/rel.h"
 
+#include "pg/util/run_as.h"
+
 PG_FUNCTION_INFO_V1(mgrepl_run_as_owner);
 
 /* (relation, statement, its parameter) */
@@ -25,9 +27,6 @@ mgrepl_run_as_owner(PG_FUNCTION_ARGS)
 	Datum		value = PG_GETARG_DATUM(2);
 	Oid			type = TEXTOID;
 	Relation	table;
-	Oid			user;
-	int			context;
-	int			level;
 	int			result;
 
 	if (!superuser())
@@ -35,18 +34,16 @@ mgrepl_run_as_owner(PG_FUNCTION_ARGS)
 				(errcode(ERRCODE_INSUFFICIENT_PRIVILEGE),
 				 errmsg("must be superuser to run a statement as the owner of a table")));
 	table = table_open(PG_GETARG_OID(0), AccessShareLock);
-	GetUserIdAndSecContext(&user, &context);
-	SetUserIdAndSecContext(table->rd_rel->relowner, context | SECURITY_RESTRICTED_OPERATION);
-	level = NewGUCNestLevel();
-	table_close(table, NoLock);
+	MG_RUN_AS(table->rd_rel->relowner, MG_RUN_RESTRICTED);
+	{
+		table_close(table, NoLock);
+		SPI_connect();
+		result = SPI_execute_with_args(statement, 1, &type, &value, NULL, false, 0);
+		if (result < 0)
+			elog(ERROR, "mgrepl: could not execute a statement: %s", SPI_result_code_string(result));
+		SPI_finish();
+	}
+	MG_END_RUN();
 
-	SPI_connect();
-	result = SPI_execute_with_args(statement, 1, &type, &value, NULL, false, 0);
-	if (result < 0)
-		elog(ERROR, "mgrepl: could not execute a statement: %s", SPI_result_code_string(result));
-	SPI_finish();
-
-	AtEOXact_GUC(false, level);
-	SetUserIdAndSecContext(user, context);
 	PG_RETURN_VOID();
 }

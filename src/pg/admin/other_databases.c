@@ -23,6 +23,8 @@
 #include "pg/node/error.h"
 #include "pg/util/compat.h"
 #include "pg/util/recode.h"
+#include "pg/util/run_as.h"
+#include "pg/util/session.h"
 #include "pg/util/visit.h"
 
 #define VISITS_MAX	10			/* of a database whose visitor is interrupted */
@@ -62,7 +64,7 @@ create_functions(const Request *request)
 	RoleSpec   *everybody = makeNode(RoleSpec);
 	ListCell   *cell;
 
-	SetConfigOption("check_function_bodies", "off", PGC_SUSET, PGC_S_OVERRIDE);
+	mgrepl_session_override("check_function_bodies", "off");
 	foreach(cell, pg_parse_query(request->functions))
 	{
 		ParseState *state = make_parsestate(NULL);
@@ -85,23 +87,9 @@ create_functions(const Request *request)
 }
 
 /* Each row is sent as two messages.  An empty one is a null. */
-void
-mgrepl_hash_this_database(void)
+static void
+send_hashes(const Request *request)
 {
-	const Request *request = mgrepl_visit_argument();
-
-	SetConfigOption("lock_timeout", psprintf("%d", request->lock_timeout_ms), PGC_SUSET,
-					PGC_S_OVERRIDE);
-	SetCurrentStatementStartTimestamp();
-	StartTransactionCommand();
-	PushActiveSnapshot(GetTransactionSnapshot());
-	create_functions(request);
-	PopActiveSnapshot();
-
-	/* The planner evaluates users' functions in index expressions. */
-	XactReadOnly = true;
-	SetUserIdAndSecContext(request->role,
-						   SECURITY_LOCAL_USERID_CHANGE | SECURITY_RESTRICTED_OPERATION);
 	PushActiveSnapshot(GetTransactionSnapshot());
 	SPI_connect();
 	run_query(psprintf(HASH_QUERY, request->positions ? "true" : "false"), true);
@@ -114,6 +102,27 @@ mgrepl_hash_this_database(void)
 							  value != NULL ? strlen(value) + 1 : 1);
 		}
 	SPI_finish();
+}
+
+void
+mgrepl_hash_this_database(void)
+{
+	const Request *request = mgrepl_visit_argument();
+
+	mgrepl_session_override("lock_timeout", psprintf("%d", request->lock_timeout_ms));
+	SetCurrentStatementStartTimestamp();
+	StartTransactionCommand();
+	PushActiveSnapshot(GetTransactionSnapshot());
+	create_functions(request);
+	PopActiveSnapshot();
+
+	/* The planner evaluates users' functions in index expressions. */
+	XactReadOnly = true;
+	MG_RUN_AS(request->role, MG_RUN_DEFINER | MG_RUN_RESTRICTED);
+	{
+		send_hashes(request);
+	}
+	MG_END_RUN();
 	AbortCurrentTransaction();
 }
 

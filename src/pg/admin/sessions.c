@@ -31,6 +31,7 @@
 #include "pg/util/compat.h"
 #include "pg/util/guc.h"
 #include "pg/util/recode.h"
+#include "pg/util/run_as.h"
 
 /* The columns of mgrepl.session_list() after the first */
 #define SESSIONS_QUERY \
@@ -101,13 +102,17 @@ execute_request(const MgDirectMessage *request, StringInfo reply)
 				(errcode(ERRCODE_INSUFFICIENT_PRIVILEGE),
 				 errmsg("role \"%s\" is not a superuser on the calling node",
 						GetUserNameFromId(role, false))));
-	SetUserIdAndSecContext(role, SECURITY_LOCAL_USERID_CHANGE | SECURITY_RESTRICTED_OPERATION);
 	if (mgrepl_deadline_passed(request->expires_us))
 		ereport(ERROR, (errcode(ERRCODE_CANNOT_CONNECT_NOW), errmsg("request has expired")));
-	if (request->kind == MG_REQUEST_SESSIONS)
-		encode_sessions(reply);
-	else
-		pq_sendbyte(reply, signal_here((MgDirectKind) request->kind, (int) pq_getmsgint(body, 4)));
+	MG_RUN_AS(role, MG_RUN_DEFINER | MG_RUN_RESTRICTED);
+	{
+		if (request->kind == MG_REQUEST_SESSIONS)
+			encode_sessions(reply);
+		else
+			pq_sendbyte(reply,
+						signal_here((MgDirectKind) request->kind, (int) pq_getmsgint(body, 4)));
+	}
+	MG_END_RUN();
 }
 
 void
@@ -138,7 +143,7 @@ mgrepl_sessions_serve(const MgDirectMessage *request)
 		result = MG_REPLY_FAILED;
 	}
 	PG_END_TRY();
-	AbortCurrentTransaction();	/* restores the user; nothing was written */
+	AbortCurrentTransaction();	/* nothing was written */
 	MemoryContextSwitchTo(caller);
 	mgrepl_direct_reply(request, result, reply);
 }

@@ -3,7 +3,7 @@
  *
  * A writeset has no column names or types, only their fingerprint.  Its rows can be decoded if the
  * table still begins with the same columns.  The caller has made the settings neutral
- * (mgrepl_value_neutral_begin()), and the statements must run under the same settings.
+ * (mgrepl_value_set_neutral()), and the statements must run under the same settings.
  */
 #ifndef MGREPL_ADMIN_SKIPPED_ROWS_H
 #define MGREPL_ADMIN_SKIPPED_ROWS_H

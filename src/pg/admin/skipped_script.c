@@ -15,6 +15,7 @@
 #include "pg/admin/skipped_script.h"
 #include "pg/node/error.h"
 #include "pg/nontable/logical_message.h"
+#include "pg/util/run_as.h"
 #include "pg/writeset/message_kinds.h"
 #include "pg/writeset/open_writeset.h"
 #include "pg/writeset/statement.h"
@@ -413,29 +414,35 @@ void
 mgrepl_skipped_put_script(const mg_writeset *ws, mg_seqno seqno, const MgSqlSink *sink)
 {
 	Script		script = {.sink = sink,.seqno = seqno};
-	int			level = mgrepl_value_neutral_begin(MG_NEEDS_SETTINGS);
 
-	put_comment(&script, psprintf("Skipped writeset %llu", (unsigned long long) seqno));
-	put(&script, "BEGIN;");
-	put(&script, "SET LOCAL session_replication_role = replica;");
-	put_row_settings(&script);
-	take_events(&script, ws);
-	put(&script, "COMMIT;");
-	mgrepl_value_neutral_end(level);
+	MG_RUN_WITH_SETTINGS(MG_RUN_UNDO_SETS);
+	{
+		mgrepl_value_set_neutral(MG_NEEDS_SETTINGS);
+		put_comment(&script, psprintf("Skipped writeset %llu", (unsigned long long) seqno));
+		put(&script, "BEGIN;");
+		put(&script, "SET LOCAL session_replication_role = replica;");
+		put_row_settings(&script);
+		take_events(&script, ws);
+		put(&script, "COMMIT;");
+	}
+	MG_END_RUN();
 }
 
 void
 mgrepl_skipped_put_part(const mg_writeset *ws, int part, const MgSqlSink *sink)
 {
 	Script		script = {.sink = sink,.only_part = part};
-	int			level = mgrepl_value_neutral_begin(MG_NEEDS_SETTINGS);
 
-	if (part > 0)
-		take_events(&script, ws);
+	MG_RUN_WITH_SETTINGS(MG_RUN_UNDO_SETS);
+	{
+		mgrepl_value_set_neutral(MG_NEEDS_SETTINGS);
+		if (part > 0)
+			take_events(&script, ws);
+	}
+	MG_END_RUN();
 	if (part <= 0 || part > script.n_parts)
 		ereport(ERROR,
 				(errcode(ERRCODE_INVALID_PARAMETER_VALUE),
 				 errmsg("the writeset has no part %d", part),
 				 errhint("Run the output of mgrepl.skipped_writeset_sql().")));
-	mgrepl_value_neutral_end(level);
 }

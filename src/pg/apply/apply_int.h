@@ -31,6 +31,7 @@
 #include "pg/capture/foreign_key.h"
 #include "pg/capture/relation.h"
 #include "pg/util/compat.h"
+#include "pg/util/run_as.h"
 #include "pg/writeset/value.h"
 
 /* ---- what this process knows about a table ---- */
@@ -266,9 +267,7 @@ typedef struct MgApplyPoint
 typedef struct MgEntered
 {
 	MgOpenTable *table;			/* NULL: as itself */
-	Oid			outer_user;
-	int			outer_context;
-	int			settings_level;
+	MgRun		run;
 } MgEntered;
 
 extern MgEntered mgrepl_entered;

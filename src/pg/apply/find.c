@@ -41,6 +41,7 @@
 #include "pg/conflict/bfabort.h"
 #include "pg/conflict/conflict_log.h"
 #include "pg/node/order.h"
+#include "pg/util/run_as.h"
 #include "pg/writeset/in_trial.h"
 
 #define TABLE_WAIT_MS	10000
@@ -253,19 +254,13 @@ mgrepl_lock_row(Relation rel, ItemPointerData tid, TupleTableSlot *scratch,
 static void
 wait_for_table(Oid relid, LOCKMODE mode)
 {
-	int			lock_timeout = LockTimeout;
-
-	if (LockTimeout == 0)
-		LockTimeout = TABLE_WAIT_MS;
-	PG_TRY();
+	MG_RUN_WITH_SETTINGS(0);
 	{
+		if (LockTimeout == 0)
+			MG_RUN_ASSIGN(LockTimeout, TABLE_WAIT_MS);
 		LockRelationOid(relid, mode);
 	}
-	PG_FINALLY();
-	{
-		LockTimeout = lock_timeout;
-	}
-	PG_END_TRY();
+	MG_END_RUN();
 }
 
 /*

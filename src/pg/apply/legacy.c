@@ -33,6 +33,7 @@
 #include "pg/catalog/fingerprint.h"
 #include "pg/ddl/apply.h"
 #include "pg/util/compat.h"
+#include "pg/util/run_as.h"
 #include "pg/writeset/value.h"
 
 /* A RELATION event: the origin's OID of a table, valid within one writeset. */
@@ -97,8 +98,7 @@ enter_table(const List *tables, Oid origin_oid, MgApplyPoint *at)
 		mgrepl_table_enter(t);
 
 		/* The appliers of 1.0 evaluated functions with the default path. */
-		(void) set_config_option("search_path", "\"$user\", public", PGC_USERSET, PGC_S_SESSION,
-								 GUC_ACTION_SAVE, true, 0, false);
+		mgrepl_run_set("search_path", "\"$user\", public");
 		return t;
 	}
 	mgrepl_value_damaged("a row of a table that was not named");

@@ -10,6 +10,7 @@
 
 #include "core/buf.h"
 #include "pg/apply/apply_int.h"
+#include "pg/util/run_as.h"
 #include "pg/writeset/open_writeset.h"
 #include "pg/writeset/value.h"
 
@@ -22,9 +23,8 @@ mgrepl_table_leave(void)
 {
 	if (mgrepl_entered.table == NULL)
 		return;
-	mgrepl_value_neutral_end(mgrepl_entered.settings_level);
+	mgrepl_run_end(&mgrepl_entered.run);
 	default_toast_compression = TOAST_PGLZ_COMPRESSION;
-	SetUserIdAndSecContext(mgrepl_entered.outer_user, mgrepl_entered.outer_context);
 	mgrepl_entered.table = NULL;
 }
 
@@ -35,11 +35,10 @@ mgrepl_table_enter(MgOpenTable *t)
 	if (mgrepl_entered.table == t)
 		return;
 	mgrepl_table_leave();
-	GetUserIdAndSecContext(&mgrepl_entered.outer_user, &mgrepl_entered.outer_context);
-	SetUserIdAndSecContext(t->rel->rd_rel->relowner, mgrepl_entered.outer_context | SECURITY_RESTRICTED_OPERATION);
-	mgrepl_entered.settings_level = mgrepl_value_neutral_begin(t->table->needs);
+	mgrepl_run_begin(&mgrepl_entered.run, t->rel->rd_rel->relowner, MG_RUN_RESTRICTED);
+	mgrepl_value_set_neutral(t->table->needs);
 	if (t->table->search_path != NULL)
-		(void) set_config_option("search_path", t->table->search_path, PGC_USERSET, PGC_S_SESSION, GUC_ACTION_SAVE, true, 0, false);
+		mgrepl_run_set("search_path", t->table->search_path);
 	mgrepl_entered.table = t;
 }
 

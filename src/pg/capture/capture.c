@@ -60,6 +60,7 @@
 #include "pg/util/acting.h"
 #include "pg/util/compat.h"
 #include "pg/util/guc.h"
+#include "pg/util/run_as.h"
 #include "pg/writeset/across.h"
 #include "pg/writeset/capture_event.h"
 #include "pg/writeset/ddl_inside.h"
@@ -449,22 +450,12 @@ put_change(const MgRowChange *change)
 static void
 put_change_neutral(const MgRowChange *change)
 {
-	int			needs = change->info->needs;
-	int			level = mgrepl_value_neutral_begin(needs);
-	int			client_encoding = pg_get_client_encoding();
-
-	/* Not through the setting: the client would be told. */
-	(void) SetClientEncoding(GetDatabaseEncoding());
-	PG_TRY();
+	MG_RUN_WITH_SETTINGS(MG_RUN_UNDO_SETS | MG_RUN_SERVER_ENCODING);
 	{
+		mgrepl_value_set_neutral(change->info->needs);
 		put_change(change);
 	}
-	PG_FINALLY();
-	{
-		(void) SetClientEncoding(client_encoding);
-	}
-	PG_END_TRY();
-	mgrepl_value_neutral_end(level);
+	MG_END_RUN();
 }
 
 static void

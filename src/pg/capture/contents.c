@@ -25,6 +25,7 @@
 #include "core/buf.h"
 #include "pg/capture/capture.h"
 #include "pg/capture/contents.h"
+#include "pg/util/run_as.h"
 #include "pg/writeset/capture_event.h"
 #include "pg/writeset/message_kinds.h"
 
@@ -152,23 +153,19 @@ capture_end_of_rows(void)
 void
 mgrepl_capture_contents(Relation rel, CommandId since)
 {
-	Oid			user;
-	int			sec_context;
-	int			level = NewGUCNestLevel();
-
-	GetUserIdAndSecContext(&user, &sec_context);
-	SetUserIdAndSecContext(rel->rd_rel->relowner, sec_context | SECURITY_RESTRICTED_OPERATION);
 	CommandCounterIncrement();	/* what the statement has just written is to be seen */
-	if (since != InvalidCommandId && rel->rd_tableam == GetHeapamTableAmRoutine())
-		capture_rows(rel, SnapshotAny, since);
-	else
+	MG_RUN_AS(rel->rd_rel->relowner, MG_RUN_RESTRICTED);
 	{
-		mgrepl_capture_contents_begin(rel);
-		PushActiveSnapshot(GetLatestSnapshot());
-		capture_rows(rel, GetActiveSnapshot(), InvalidCommandId);
-		PopActiveSnapshot();
-		capture_end_of_rows();
+		if (since != InvalidCommandId && rel->rd_tableam == GetHeapamTableAmRoutine())
+			capture_rows(rel, SnapshotAny, since);
+		else
+		{
+			mgrepl_capture_contents_begin(rel);
+			PushActiveSnapshot(GetLatestSnapshot());
+			capture_rows(rel, GetActiveSnapshot(), InvalidCommandId);
+			PopActiveSnapshot();
+			capture_end_of_rows();
+		}
 	}
-	AtEOXact_GUC(false, level);
-	SetUserIdAndSecContext(user, sec_context);
+	MG_END_RUN();
 }

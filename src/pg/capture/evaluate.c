@@ -26,6 +26,7 @@
 #include "pg/catalog/ddl_differ.h"
 #include "pg/catalog/fingerprint.h"
 #include "pg/node/error.h"
+#include "pg/util/run_as.h"
 #include "pg/writeset/open_writeset.h"
 #include "pg/writeset/value.h"
 
@@ -132,30 +133,18 @@ evaluate(MgEvaluated *e, TupleTableSlot *slot)
 
 /*
  * PostgreSQL has called the same functions where it had to, so the client has heard what
- * they say.  The setting itself costs more than most of them; so its variable is changed,
- * on a level of its own: what a failed function has set is put back first.
+ * they say.  The setting itself costs more than most of them; so its variable is changed.
  */
 static void
 evaluate_in_silence(MgEvaluated *e, TupleTableSlot *slot)
 {
-	int			messages = client_min_messages;
-	int			level = NewGUCNestLevel();
-	volatile bool done = false;
-
-	e->busy = true;
-	client_min_messages = ERROR;
-	PG_TRY();
+	MG_RUN_WITH_SETTINGS(0);
 	{
+		MG_RUN_ASSIGN(client_min_messages, ERROR);
+		MG_RUN_ASSIGN(e->busy, true);
 		evaluate(e, slot);
-		done = true;
 	}
-	PG_FINALLY();
-	{
-		AtEOXact_GUC(done, level);
-		client_min_messages = messages;
-		e->busy = false;
-	}
-	PG_END_TRY();
+	MG_END_RUN();
 }
 
 bool

@@ -41,6 +41,7 @@
 
 #include "pg/catalog/ddl_local.h"
 #include "pg/catalog/ddl_text.h"
+#include "pg/util/run_as.h"
 
 /* Tokens of the scanner, whose numbers parser/scanner.h promises.  Not all versions install the header that names them. */
 #define IDENT_TOKEN		258
@@ -48,6 +49,23 @@
 #define SCONST_TOKEN	261
 #define USCONST_TOKEN	262
 #define TYPECAST_TOKEN	268
+
+/* Parses with this value of standard_conforming_strings, and reports only errors. */
+static List *
+parse_without_notices(const char *sql, bool strings)
+{
+	List	   *parsed;
+
+	MG_RUN_WITH_SETTINGS(0);
+	{
+		MG_RUN_ASSIGN(standard_conforming_strings, strings);
+		MG_RUN_ASSIGN(escape_string_warning, false);	/* in the server's log, too */
+		MG_RUN_ASSIGN(client_min_messages, ERROR);
+		parsed = raw_parser(sql, RAW_PARSE_DEFAULT);
+	}
+	MG_END_RUN();
+	return parsed;
+}
 
 /*
  * NIL: the text is no SQL.  Parsing reads this setting and memory, and leaves nothing behind when it fails.
@@ -57,17 +75,11 @@ static List *
 parse_in_silence(const char *sql, bool strings)
 {
 	MemoryContext context = CurrentMemoryContext;
-	bool		present = standard_conforming_strings;
-	bool		warns = escape_string_warning;
-	int			messages = client_min_messages;
 	List	   *volatile parsed = NIL;
 
-	standard_conforming_strings = strings;
-	escape_string_warning = false;	/* in the server's log, too */
-	client_min_messages = ERROR;
 	PG_TRY();
 	{
-		parsed = raw_parser(sql, RAW_PARSE_DEFAULT);
+		parsed = parse_without_notices(sql, strings);
 	}
 	PG_CATCH();
 	{
@@ -75,9 +87,6 @@ parse_in_silence(const char *sql, bool strings)
 		FlushErrorState();
 	}
 	PG_END_TRY();
-	standard_conforming_strings = present;
-	escape_string_warning = warns;
-	client_min_messages = messages;
 	return parsed;
 }
 
@@ -307,7 +316,6 @@ mgrepl_ddl_words_of(const char *sql, bool in_strings, List **words)
 	core_yyscan_t scanner = scanner_init(sql, &extra, &ScanKeywords, ScanKeywordTokens);
 	core_YYSTYPE value;
 	YYLTYPE		location;
-	int			messages = client_min_messages;
 	int			token;
 
 	extra.escape_string_warning = false;
@@ -315,18 +323,21 @@ mgrepl_ddl_words_of(const char *sql, bool in_strings, List **words)
 		extra.standard_conforming_strings = !standard_conforming_strings;
 
 	/* The client has already been told of truncated names.  The text has been scanned without error. */
-	client_min_messages = ERROR;
-	for (int before = 0; (token = core_yylex(&value, &location, scanner)) != 0 &&
-		 token != UIDENT_TOKEN && token != USCONST_TOKEN; before = token)
+	MG_RUN_WITH_SETTINGS(0);
 	{
-		if (token == IDENT_TOKEN)
-			add_word(words, value.str, before == '.');
-		else if (token >= ScanKeywordTokens[0])
-			add_word(words, value.keyword, before == '.');
-		else if (token == SCONST_TOKEN && in_strings)
-			add_words_of_string(words, value.str);
+		MG_RUN_ASSIGN(client_min_messages, ERROR);
+		for (int before = 0; (token = core_yylex(&value, &location, scanner)) != 0 &&
+			 token != UIDENT_TOKEN && token != USCONST_TOKEN; before = token)
+		{
+			if (token == IDENT_TOKEN)
+				add_word(words, value.str, before == '.');
+			else if (token >= ScanKeywordTokens[0])
+				add_word(words, value.keyword, before == '.');
+			else if (token == SCONST_TOKEN && in_strings)
+				add_words_of_string(words, value.str);
+		}
 	}
-	client_min_messages = messages;
+	MG_END_RUN();
 	scanner_finish(scanner);
 	return token == 0;
 }
@@ -454,32 +465,30 @@ mgrepl_ddl_grant_ends(const GrantStmt *stmt)
 Oid
 mgrepl_ddl_relid_with_all_rights(const RangeVar *relation, LOCKMODE mode, bool missing_ok)
 {
-	Oid			user;
-	int			sec_context;
 	Oid			relid;
 
 	if (relation->schemaname == NULL)
 		return RangeVarGetRelid(relation, mode, missing_ok);	/* search_path is the role's */
-	GetUserIdAndSecContext(&user, &sec_context);
-	SetUserIdAndSecContext(BOOTSTRAP_SUPERUSERID, sec_context);
-	relid = RangeVarGetRelid(relation, mode, missing_ok);
-	SetUserIdAndSecContext(user, sec_context);
+	MG_RUN_AS(BOOTSTRAP_SUPERUSERID, 0);
+	{
+		relid = RangeVarGetRelid(relation, mode, missing_ok);
+	}
+	MG_END_RUN();
 	return relid;
 }
 
 void
 mgrepl_ddl_find_type(TypeName *type)
 {
-	Oid			user;
-	int			sec_context;
 	Oid			found;
 
 	if (type == NULL || type->pct_type || list_length(type->names) != 2)
 		return;
-	GetUserIdAndSecContext(&user, &sec_context);
-	SetUserIdAndSecContext(BOOTSTRAP_SUPERUSERID, sec_context);
-	found = LookupTypeNameOid(NULL, type, true);
-	SetUserIdAndSecContext(user, sec_context);
+	MG_RUN_AS(BOOTSTRAP_SUPERUSERID, 0);
+	{
+		found = LookupTypeNameOid(NULL, type, true);
+	}
+	MG_END_RUN();
 	if (!OidIsValid(found))
 		return;
 	type->names = NIL;
@@ -489,15 +498,13 @@ mgrepl_ddl_find_type(TypeName *type)
 void
 mgrepl_ddl_find_collation(ColumnDef *column)
 {
-	Oid			user;
-	int			sec_context;
-
 	if (column->typeName == NULL || column->collClause == NULL || list_length(column->collClause->collname) != 2)
 		return;
-	GetUserIdAndSecContext(&user, &sec_context);
-	SetUserIdAndSecContext(BOOTSTRAP_SUPERUSERID, sec_context);
-	column->collOid = get_collation_oid(column->collClause->collname, true);
-	SetUserIdAndSecContext(user, sec_context);
+	MG_RUN_AS(BOOTSTRAP_SUPERUSERID, 0);
+	{
+		column->collOid = get_collation_oid(column->collClause->collname, true);
+	}
+	MG_END_RUN();
 	if (OidIsValid(column->collOid))
 		column->collClause = NULL;
 }

@@ -42,6 +42,7 @@
 #include "pg/util/compat.h"
 #include "pg/util/extension.h"
 #include "pg/util/guc.h"
+#include "pg/util/run_as.h"
 #include "pg/writeset/ddl_inside.h"
 #include "pg/writeset/in_trial.h"
 #include "pg/writeset/ready.h"
@@ -282,16 +283,12 @@ mgrepl_local_entry_object(const MgLocalEntry *entry)
 	return object;
 }
 
-int
-mgrepl_local_definition_begin(void)
+void
+mgrepl_local_definition_settings(void)
 {
-	int			level = mgrepl_value_neutral_begin(MG_NEEDS_SETTINGS);
-
-	(void) set_config_option("quote_all_identifiers", "off", PGC_USERSET, PGC_S_SESSION,
-							 GUC_ACTION_SAVE, true, 0, false);
-	(void) set_config_option("standard_conforming_strings", "on", PGC_USERSET, PGC_S_SESSION,
-							 GUC_ACTION_SAVE, true, 0, false);
-	return level;
+	mgrepl_value_set_neutral(MG_NEEDS_SETTINGS);
+	mgrepl_run_set("quote_all_identifiers", "off");
+	mgrepl_run_set("standard_conforming_strings", "on");
 }
 
 /* The default is given as it is stored, because later DDL compares its expression between nodes. */
@@ -350,8 +347,7 @@ mgrepl_local_entry_definition(const MgLocalEntry *entry)
 {
 	bool		is_index = mgrepl_local_entry_is_index(entry);
 	ObjectAddress object;
-	char	   *definition = NULL;
-	int			level;
+	char	   *definition;
 
 	if (is_index && entry->change == MG_LOCAL_DROPPED)
 		return "dropped";
@@ -365,14 +361,19 @@ mgrepl_local_entry_definition(const MgLocalEntry *entry)
 	object = mgrepl_local_entry_object(entry);
 	if (!OidIsValid(object.objectId))
 		return NULL;
-	level = mgrepl_local_definition_begin();
-	if (!is_index && object.objectSubId > 0)
-		definition = column_definition(entry->relid, (AttrNumber) object.objectSubId);
-	else if (!is_index)
-		definition = psprintf("storage parameters %s", storage_parameters(entry->relid));
-	else if (get_index_isvalid(object.objectId))
-		definition = index_definition(object.objectId);
-	mgrepl_value_neutral_end(level);
+	MG_RUN_WITH_SETTINGS(MG_RUN_UNDO_SETS);
+	{
+		mgrepl_local_definition_settings();
+		if (!is_index && object.objectSubId > 0)
+			definition = column_definition(entry->relid, (AttrNumber) object.objectSubId);
+		else if (!is_index)
+			definition = psprintf("storage parameters %s", storage_parameters(entry->relid));
+		else if (get_index_isvalid(object.objectId))
+			definition = index_definition(object.objectId);
+		else
+			definition = NULL;
+	}
+	MG_END_RUN();
 	return definition;
 }
 

@@ -115,8 +115,8 @@ extern ObjectAddress mgrepl_local_entry_object(const MgLocalEntry *entry);
  */
 extern char *mgrepl_local_entry_definition(const MgLocalEntry *entry);
 
-/* Selects the settings for writing or parsing a definition, until mgrepl_value_neutral_end(). */
-extern int	mgrepl_local_definition_begin(void);
+/* Selects the settings for writing or parsing a definition, in a block of pg/util/run_as.h. */
+extern void mgrepl_local_definition_settings(void);
 
 /* Both take effect at once.  An entry that another transaction is removing is left to that one. */
 extern void mgrepl_local_add(const MgLocalEntry *entry);

@@ -62,6 +62,7 @@
 #include "pg/submit/reservation.h"
 #include "pg/submit/takeover.h"
 #include "pg/util/compat.h"
+#include "pg/util/run_as.h"
 #include "pg/util/waits.h"
 #include "pg/util/xact_state.h"
 #include "pg/writeset/capture_event.h"
@@ -89,8 +90,7 @@ static struct
 	Kind		kind;
 	char		name[GIDSIZE];
 	Oid			owner;
-	Oid			outer_user;
-	int			outer_context;
+	MgRun		as_owner;
 }			noted;
 
 /* ---- looking ---- */
@@ -374,14 +374,13 @@ mgrepl_prepared_enter(void)
 				(errcode(ERRCODE_PROGRAM_LIMIT_EXCEEDED),
 				 errmsg("maximum number of prepared transactions reached"),
 				 errhint("Increase max_prepared_transactions (currently %d) on all nodes.", max_prepared_xacts)));
-	GetUserIdAndSecContext(&noted.outer_user, &noted.outer_context);
-	SetUserIdAndSecContext(noted.owner, noted.outer_context);
+	mgrepl_run_begin(&noted.as_owner, noted.owner, 0);
 }
 
 void
 mgrepl_prepared_leave(void)
 {
-	SetUserIdAndSecContext(noted.outer_user, noted.outer_context);
+	mgrepl_run_end(&noted.as_owner);
 }
 
 bool

@@ -46,6 +46,7 @@
 #include "pg/util/clock.h"
 #include "pg/util/compat.h"
 #include "pg/util/recode.h"
+#include "pg/util/run_as.h"
 #include "pg/util/visit.h"
 #include "pg/util/waits.h"
 #include "pg/writeset/capture_event.h"
@@ -555,8 +556,7 @@ prune_here(void)
 {
 	mg_uuid		cluster = this_cluster();
 
-	(void) set_config_option("lock_timeout", "1s", PGC_SUSET, PGC_S_SESSION,
-							 GUC_ACTION_LOCAL, true, ERROR, false);
+	mgrepl_set_local("lock_timeout", "1s");
 	return !OidIsValid(get_foreign_data_wrapper_oid(MG_GROUPS_FDW, true)) &&
 		mgrepl_token_table_prune(&cluster, mgrepl_order_committed());
 }

@@ -28,6 +28,7 @@
 #include "pg/node/error.h"
 #include "pg/node/shmem.h"
 #include "pg/util/guc.h"
+#include "pg/util/run_as.h"
 #include "pg/writeset/ready.h"
 #include "sst/settings.h"
 
@@ -136,23 +137,21 @@ store(const char *name, const char *value)
 	char	   *key = psprintf(MG_ENTRY_PREFIX "%s", asc_tolower(name, strlen(name)));
 	char	   *entry = psprintf(INT64_FORMAT "%s%s", GetCurrentTimestamp(),
 								 value != NULL ? " " : "", value != NULL ? value : "");
-	Oid			user;
-	int			context;
 
 	if (strlen(key) >= NAMEDATALEN)
 		ereport(ERROR,
 				(errcode(ERRCODE_NAME_TOO_LONG),
 				 errmsg("the name of a cluster setting can have at most %zu bytes",
 						NAMEDATALEN - sizeof(MG_ENTRY_PREFIX))));
-	GetUserIdAndSecContext(&user, &context);
-	if (!superuser())
-		SetUserIdAndSecContext(BOOTSTRAP_SUPERUSERID, context | SECURITY_LOCAL_USERID_CHANGE);
-	if (SPI_connect() != SPI_OK_CONNECT ||
-		SPI_execute(psprintf("ALTER ROLE " MG_ENTRY_ROLE " SET %s TO %s", quote_identifier(key),
-							 quote_literal_cstr(entry)), false, 0) != SPI_OK_UTILITY)
-		elog(ERROR, "could not store the cluster setting \"%s\"", name);
-	SPI_finish();
-	SetUserIdAndSecContext(user, context);
+	MG_RUN_AS(superuser() ? InvalidOid : BOOTSTRAP_SUPERUSERID, MG_RUN_DEFINER);
+	{
+		if (SPI_connect() != SPI_OK_CONNECT ||
+			SPI_execute(psprintf("ALTER ROLE " MG_ENTRY_ROLE " SET %s TO %s", quote_identifier(key),
+								 quote_literal_cstr(entry)), false, 0) != SPI_OK_UTILITY)
+			elog(ERROR, "could not store the cluster setting \"%s\"", name);
+		SPI_finish();
+	}
+	MG_END_RUN();
 	mgrepl_config_note_change();
 }
 

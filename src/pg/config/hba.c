@@ -20,6 +20,7 @@
 #include "utils/wait_event.h"
 
 #include "pg/config/hba.h"
+#include "pg/util/run_as.h"
 
 #define MARK			" # managed by mgreplctl hba"
 #define HEADING			"# Rules of the cluster. Edits of these lines are undone." MARK "\n"
@@ -43,21 +44,16 @@ static void
 parse_file(char *path, ReturnSetInfo *rows)
 {
 	LOCAL_FCINFO(call, 0);
-	char	   *usual = HbaFileName;
 	FmgrInfo	function;
 
 	fmgr_info(F_PG_HBA_FILE_RULES, &function);
 	InitFunctionCallInfoData(*call, &function, 0, InvalidOid, NULL, (Node *) rows);
-	HbaFileName = path;
-	PG_TRY();
+	MG_RUN_WITH_SETTINGS(0);
 	{
+		MG_RUN_ASSIGN(HbaFileName, path);
 		(void) FunctionCallInvoke(call);
 	}
-	PG_FINALLY();
-	{
-		HbaFileName = usual;
-	}
-	PG_END_TRY();
+	MG_END_RUN();
 }
 
 /*

@@ -15,8 +15,7 @@
  * neither SET ROLE nor SET SESSION AUTHORIZATION nor set_config() of either
  * works, and with SECURITY_RESTRICTED_OPERATION nothing can be left to run at the
  * end of the transaction, as the applier itself (deferred triggers, cursors).  Nothing that it sets, prepares, locks, listens to or makes in a
- * temporary schema is left behind.  The session user is the one part that the
- * end of a transaction does not put back, so it is put back here also on errors.
+ * temporary schema is left behind.
  *
  * check_function_bodies is off: the origin has looked at the body, and what it
  * names may exist in the origin's session only.
@@ -51,6 +50,7 @@
 #include "pg/ddl/retry.h"
 #include "pg/ddl/run.h"
 #include "pg/patch/process.h"
+#include "pg/util/run_as.h"
 #include "pg/util/session.h"
 #include "pg/writeset/statement.h"
 
@@ -80,7 +80,7 @@ known_role(const char *name)
  * zone) stays as it is here, with a line in the log.
  */
 static void
-take_setting(const char *name, const char *value, GucContext context, GucAction action)
+take_setting(const char *name, const char *value, Oid role)
 {
 	const char *present = GetConfigOption(name, true, false);
 
@@ -98,8 +98,14 @@ take_setting(const char *name, const char *value, GucContext context, GucAction 
 		value = mgrepl_ddl_usable_tablespace(value);
 	if (present != NULL ? strcmp(present, value) == 0 : strchr(name, '.') == NULL)
 		return;
-	(void) set_config_option(name, value, context, PGC_S_SESSION, action, true,
-							 strchr(name, '.') != NULL ? DEBUG1 : LOG, false);
+	mgrepl_set_session_as(role, name, value, strchr(name, '.') != NULL ? DEBUG1 : LOG);
+}
+
+static void
+take_settings(const MgStatement *st)
+{
+	for (int i = 0; i < st->n_settings; i++)
+		take_setting(st->names[i], st->values[i], GetUserId());
 }
 
 void
@@ -107,58 +113,35 @@ mgrepl_ddl_take_settings(const uint8 *body, uint32 len)
 {
 	mg_event	event = {.type = MG_EVENT_STATEMENT,.body = body,.len = len};
 	MgStatement *st = palloc0(sizeof(MgStatement));
-	GucContext	context;
 
 	mgrepl_statement_decode(&event, st);
-	context = superuser_arg(known_role(st->session_user)) ? PGC_SUSET : PGC_USERSET;
-	for (int i = 0; i < st->n_settings; i++)
-		take_setting(st->names[i], st->values[i], context, GUC_ACTION_SET);
+	take_settings(st);
 }
 
-typedef struct Surroundings
-{
-	Oid			session_user;
-	bool		session_user_is_superuser;
-	Oid			role;
-	int			sec_context;
-	TimestampTz xact_start;
-	TimestampTz statement_start;
-	int			guc_level;
-} Surroundings;
-
+/* Runs the statement with the roles, settings and time of its origin.  The caller restores the time. */
 static void
-take_on(const MgStatement *st, Surroundings *own)
+run_as_on_origin(const MgStatement *st)
 {
 	Oid			session_user = known_role(st->session_user);
 	Oid			role = known_role(st->role);
 
-	own->session_user = GetSessionUserId();
-	own->session_user_is_superuser = GetSessionUserIsSuperuser();
-	own->xact_start = GetCurrentTransactionStartTimestamp();
-	own->statement_start = GetCurrentStatementStartTimestamp();
-	GetUserIdAndSecContext(&own->role, &own->sec_context);
-	own->guc_level = NewGUCNestLevel();
-
 	mgrepl_database_set_origin("");
-	for (int i = 0; i < st->n_settings; i++)
-		take_setting(st->names[i], st->values[i], superuser_arg(session_user) ? PGC_SUSET : PGC_USERSET, GUC_ACTION_SAVE);
-	(void) set_config_option("check_function_bodies", "off", PGC_SUSET, PGC_S_SESSION, GUC_ACTION_SAVE, true, 0, false);
-	SetSessionAuthorization(session_user, superuser_arg(session_user));
-	SetUserIdAndSecContext(role, mgrepl_ddl_sec_context(st->sql));
-	mgrepl_process_set_timestamps(st->xact_start, st->statement_start);
-}
-
-/* Also while an error is under way: nothing of this can fail. */
-static void
-end_statement(const Surroundings *own)
-{
-	mgrepl_ddl_travelling = NULL;
-	mgrepl_statement_type_seed = InvalidOid;
-	mgrepl_ddl_end_run();
-	mgrepl_process_set_timestamps(own->xact_start, own->statement_start);
-	SetUserIdAndSecContext(own->role, 0);
-	SetSessionAuthorization(own->session_user, own->session_user_is_superuser);
-	SetUserIdAndSecContext(own->role, own->sec_context);
+	MG_RUN_WITH_SETTINGS(MG_RUN_UNDO_SETS);
+	{
+		take_settings(st);
+		mgrepl_run_set("check_function_bodies", "off");
+		mgrepl_run_switch_session(&this_run, session_user, role, mgrepl_ddl_sec_context(st->sql));
+		mgrepl_process_set_timestamps(st->xact_start, st->statement_start);
+		mgrepl_digest_begin_applied();
+		mgrepl_ddl_travelling = st->sql;
+		mgrepl_type_oids_restore((MgTypeOids) {.seed = st->type_seed});
+		if (st->from_1_0)
+			mgrepl_ddl_run_unchanged(st->sql);
+		else
+			mgrepl_ddl_run(st->sql);
+		mgrepl_changes_hash_contents();
+	}
+	MG_END_RUN();
 }
 
 /* What a function that the statement called may have left in this session. */
@@ -190,33 +173,28 @@ mgrepl_ddl_apply(const mg_event *event)
 	MemoryContext outer_context = MemoryContextSwitchTo(context);
 	ErrorContextCallback callback = {.previous = error_context_stack,.callback = apply_error_context};
 	MgStatement *st = palloc0(sizeof(MgStatement));
-	Surroundings own;
+	TimestampTz xact_start = GetCurrentTransactionStartTimestamp();
+	TimestampTz statement_start = GetCurrentStatementStartTimestamp();
+	Oid			role = GetUserId();
+	Oid			session_user = GetSessionUserId();
 
 	error_context_stack = &callback;
 	mgrepl_statement_decode(event, st);
-	take_on(st, &own);
-	mgrepl_digest_begin_applied();
-	mgrepl_ddl_travelling = st->sql;
-	mgrepl_type_oids_restore((MgTypeOids) {.seed = st->type_seed});
 	PG_TRY();
 	{
-		if (st->from_1_0)
-			mgrepl_ddl_run_unchanged(st->sql);
-		else
-			mgrepl_ddl_run(st->sql);
-		mgrepl_changes_hash_contents();
+		run_as_on_origin(st);
 	}
-	PG_CATCH();
+	PG_FINALLY();
 	{
-		end_statement(&own);
+		/* None of this can fail. */
+		mgrepl_ddl_travelling = NULL;
+		mgrepl_statement_type_seed = InvalidOid;
+		mgrepl_ddl_end_run();
+		mgrepl_process_set_timestamps(xact_start, statement_start);
 		mgrepl_session_reset_path(NULL);
-		PG_RE_THROW();
 	}
 	PG_END_TRY();
-	end_statement(&own);
-	MG_ASSERT(GetUserId() == own.role && GetSessionUserId() == own.session_user);
-	AtEOXact_GUC(false, own.guc_level);
-	mgrepl_session_reset_path(NULL);
+	MG_ASSERT(GetUserId() == role && GetSessionUserId() == session_user);
 	forget_session_state();
 	error_context_stack = callback.previous;
 	MemoryContextSwitchTo(outer_context);

@@ -17,6 +17,7 @@
 #include "pg/node/shmem.h"
 #include "pg/patch/error_texts.h"
 #include "pg/submit/reservation.h"
+#include "pg/util/run_as.h"
 
 /* Longest wait for a lock while keys are reserved. */
 #define LOCK_WAIT_MS	300
@@ -75,12 +76,12 @@ hide_error(void *arg)
 }
 
 static void
-set_timeout(int ms, GucAction action)
+set_timeout(int ms, void (*set) (const char *name, const char *value))
 {
 	char		value[16];
 
 	pg_ltoa(ms, value);
-	(void) set_config_option("lock_timeout", value, PGC_USERSET, PGC_S_SESSION, action, true, 0, false);
+	set("lock_timeout", value);
 }
 
 /* As under a function's SET clause, so that PostgreSQL never takes the short timeout for the value to go back to. */
@@ -88,21 +89,23 @@ static void
 run_shortened(Brief *brief)
 {
 	int			before = LockTimeout;
-	int			level = NewGUCNestLevel();
 	int			left;
 
-	set_timeout(brief->ms, GUC_ACTION_SAVE);
-	brief->what(brief->arg);
-	left = LockTimeout;
-	AtEOXact_GUC(true, level);
+	MG_RUN_WITH_SETTINGS(0);
+	{
+		set_timeout(brief->ms, mgrepl_run_set);
+		brief->what(brief->arg);
+		left = LockTimeout;
+	}
+	MG_END_RUN();
 
 	/* A function has read the setting, and has set it to that again. */
 	if (LockTimeout == brief->ms)
-		set_timeout(before, GUC_ACTION_SET);
+		set_timeout(before, mgrepl_set_session);
 
 	/* A function's SET LOCAL holds until the transaction ends. */
 	if (left != brief->ms && left != LockTimeout)
-		set_timeout(left, GUC_ACTION_LOCAL);
+		set_timeout(left, mgrepl_set_local);
 }
 
 static void

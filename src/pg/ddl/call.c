@@ -81,6 +81,7 @@
 #include "pg/nontable/sequence.h"
 #include "pg/util/compat.h"
 #include "pg/util/guc.h"
+#include "pg/util/run_as.h"
 #include "pg/writeset/across.h"
 #include "pg/writeset/capture_event.h"
 #include "pg/writeset/ddl_inside.h"
@@ -347,40 +348,42 @@ is_common_path(GucSource source, const char *value)
 
 /*
  * Other nodes look for a library where their own setting says, and wait until it is there.  Returns the
- * level of settings under which this session does the same; 0: it does anyway.
+ * value with which this session does the same, or NULL if it does anyway.
  */
-static int
-leave_own_library_path(const Node *stmt)
+static const char *
+common_library_path(const Node *stmt)
 {
 	struct config_string *path;
-	int			level;
 
 	if (!mgrepl_ddl_statement_type(stmt)->loads_library)
-		return 0;
+		return NULL;
 	path = (struct config_string *) MgFindSetting("dynamic_library_path");
 	if (is_common_path(path->gen.source, *path->variable))
-		return 0;
-	level = NewGUCNestLevel();
-	(void) set_config_option(path->gen.name, is_common_path(path->gen.reset_source, path->reset_val) ? path->reset_val : path->boot_val,
-							 PGC_SUSET, PGC_S_SESSION, GUC_ACTION_SAVE, true, 0, false);
-	return level;
+		return NULL;
+	return is_common_path(path->gen.reset_source, path->reset_val) ? path->reset_val : path->boot_val;
 }
 
 static void
 call_as_other_nodes(const DdlCall *call)
 {
 	ErrorContextCallback hint = {.previous = error_context_stack, .callback = hint_library_path};
-	int			level = leave_own_library_path(call->pstmt->utilityStmt);
 
-	if (level != 0)
-		error_context_stack = &hint;
-	if (allowSystemTableMods)
-		call_without_system_tables(call);
-	else
-		mgrepl_ddl_call_with_triggers(call);
-	error_context_stack = hint.previous;
-	if (level != 0)
-		AtEOXact_GUC(true, level);
+	MG_RUN_WITH_SETTINGS(0);
+	{
+		const char *path = common_library_path(call->pstmt->utilityStmt);
+
+		if (path != NULL)
+		{
+			mgrepl_run_set("dynamic_library_path", path);
+			error_context_stack = &hint;
+		}
+		if (allowSystemTableMods)
+			call_without_system_tables(call);
+		else
+			mgrepl_ddl_call_with_triggers(call);
+		error_context_stack = hint.previous;
+	}
+	MG_END_RUN();
 }
 
 /* What the statement has made is looked at, which tells more than its text. */
@@ -484,18 +487,12 @@ mgrepl_ddl_call_planned(const DdlCall *call, const DdlPlan *plan)
 static void
 capture_said(const DdlCall *call, const char *sql)
 {
-	bool		present = standard_conforming_strings;
-
-	standard_conforming_strings = call->strings;
-	PG_TRY();
+	MG_RUN_WITH_SETTINGS(0);
 	{
+		MG_RUN_ASSIGN(standard_conforming_strings, call->strings);
 		mgrepl_capture_statement(sql);
 	}
-	PG_FINALLY();
-	{
-		standard_conforming_strings = present;
-	}
-	PG_END_TRY();
+	MG_END_RUN();
 }
 
 /* Before a statement of a function that the query calls, which may be about the table; at the latest behind the query. */
@@ -588,7 +585,6 @@ static void
 call_for_drop(const DdlCall *call, const DdlPlan *plan, const char *sql)
 {
 	DdlCall		rest = *call;
-	int			level;
 
 	capture_said(call, sql);
 	PreventInTransactionBlock(call->context == PROCESS_UTILITY_TOPLEVEL, "DROP DATABASE");
@@ -599,10 +595,12 @@ call_for_drop(const DdlCall *call, const DdlPlan *plan, const char *sql)
 	}
 	rest.pstmt = copyObject(call->pstmt);
 	((DropdbStmt *) rest.pstmt->utilityStmt)->missing_ok = true;
-	level = NewGUCNestLevel();
-	(void) set_config_option("client_min_messages", "warning", PGC_USERSET, PGC_S_SESSION, GUC_ACTION_SAVE, true, 0, false);
-	mgrepl_ddl_call_planned(&rest, plan);
-	AtEOXact_GUC(true, level);
+	MG_RUN_WITH_SETTINGS(0);
+	{
+		mgrepl_run_set("client_min_messages", "warning");
+		mgrepl_ddl_call_planned(&rest, plan);
+	}
+	MG_END_RUN();
 }
 
 static void
@@ -734,25 +732,18 @@ static DdlCall
 with_present_meaning(const DdlCall *given, const char *sql)
 {
 	Node	   *parsetree = mgrepl_ddl_explained(given->pstmt->utilityStmt);
-	const char *travelling = mgrepl_ddl_travelling;
-	int			messages = client_min_messages;
 	DdlCall		call = *given;
 
 	if (!IsA(parsetree, CreateTableAsStmt) || ((CreateTableAsStmt *) parsetree)->objtype != OBJECT_MATVIEW)
 		return call;
 	call.pstmt = copyObject(given->pstmt);
-	client_min_messages = ERROR;	/* what the parser has to say has been said */
-	mgrepl_ddl_travelling = sql;
-	PG_TRY();
+	MG_RUN_WITH_SETTINGS(0);
 	{
+		MG_RUN_ASSIGN(client_min_messages, ERROR);	/* what the parser has to say has been said */
+		MG_RUN_ASSIGN(mgrepl_ddl_travelling, sql);
 		call.pstmt->utilityStmt = parse_analyze_fixedparams(linitial_node(RawStmt, raw_parser(sql, RAW_PARSE_DEFAULT)), sql, NULL, 0, call.query_env)->utilityStmt;
 	}
-	PG_FINALLY();
-	{
-		client_min_messages = messages;
-		mgrepl_ddl_travelling = travelling;
-	}
-	PG_END_TRY();
+	MG_END_RUN();
 	if (call.query_env != NULL && reads_transition_table(((CreateTableAsStmt *) mgrepl_ddl_explained(call.pstmt->utilityStmt))->query, NULL))
 		ereport(ERROR,
 				(errcode(ERRCODE_FEATURE_NOT_SUPPORTED),

@@ -43,6 +43,7 @@
 #include "pg/ddl/statements.h"
 #include "pg/patch/builtins.h"
 #include "pg/patch/parser_state.h"
+#include "pg/util/run_as.h"
 #include "pg/writeset/ready.h"
 
 const char *mgrepl_ddl_travelling = NULL;
@@ -82,10 +83,13 @@ is_constant_of_definition(void)
 static Datum
 read_checked(FunctionCallInfo fcinfo)
 {
-	int			level = NewGUCNestLevel();
-	Datum		value = domain_in(fcinfo);
+	Datum		value;
 
-	AtEOXact_GUC(false, level);
+	MG_RUN_WITH_SETTINGS(MG_RUN_UNDO_SETS);
+	{
+		value = domain_in(fcinfo);
+	}
+	MG_END_RUN();
 	return value;
 }
 

@@ -54,6 +54,7 @@
 #include "pg/util/catalog_write.h"
 #include "pg/util/compat.h"
 #include "pg/util/extension.h"
+#include "pg/util/run_as.h"
 #include "pg/writeset/ddl_inside.h"
 #include "pg/writeset/value.h"
 
@@ -146,14 +147,13 @@ void
 mgrepl_ddl_capture_created_table(Oid relid)
 {
 	Relation	rel;
-	Oid			user;
-	int			sec_context;
 
 	rel = table_open(relid, AccessShareLock);
-	GetUserIdAndSecContext(&user, &sec_context);
-	SetUserIdAndSecContext(rel->rd_rel->relowner, sec_context | SECURITY_LOCAL_USERID_CHANGE);
-	mgrepl_capture_statement(definition_of(rel));
-	SetUserIdAndSecContext(user, sec_context);
+	MG_RUN_AS(rel->rd_rel->relowner, MG_RUN_DEFINER);
+	{
+		mgrepl_capture_statement(definition_of(rel));
+	}
+	MG_END_RUN();
 	table_close(rel, NoLock);
 }
 
@@ -268,19 +268,14 @@ value_in_hex(Oid type, Datum value)
 {
 	StringInfoData bytes;
 	char	   *hex;
-	int			client_encoding = pg_get_client_encoding();
 
 	initStringInfo(&bytes);
-	(void) SetClientEncoding(GetDatabaseEncoding());	/* MG_NEEDS_ENCODING */
-	PG_TRY();
+	MG_RUN_WITH_SETTINGS(MG_RUN_UNDO_SETS | MG_RUN_SERVER_ENCODING);
 	{
+		mgrepl_value_set_neutral(MG_NEEDS_SETTINGS);
 		mgrepl_value_put(mgrepl_codec_build(type), &bytes, value);
 	}
-	PG_FINALLY();
-	{
-		(void) SetClientEncoding(client_encoding);
-	}
-	PG_END_TRY();
+	MG_END_RUN();
 	hex = palloc(2 * (Size) bytes.len + 1);
 	hex[hex_encode(bytes.data, bytes.len, hex)] = '\0';
 	pfree(bytes.data);
@@ -299,7 +294,6 @@ capture_missing_values(Relation rel)
 {
 	StringInfoData sql;
 	const char *separator = " ";
-	int			level = mgrepl_value_neutral_begin(MG_NEEDS_SETTINGS);
 
 	initStringInfo(&sql);
 	appendStringInfo(&sql, "ALTER TABLE ONLY %s",
@@ -319,7 +313,6 @@ capture_missing_values(Relation rel)
 						 quote_identifier(NameStr(column->attname)), value_in_hex(column->atttypid, value));
 		separator = ", ";
 	}
-	mgrepl_value_neutral_end(level);
 	if (separator[0] == ',')
 		mgrepl_capture_statement(sql.data);
 	pfree(sql.data);
@@ -377,23 +370,25 @@ bool
 mgrepl_ddl_takes_missing_values(Node *stmt)
 {
 	AlterTableStmt *alter = (AlterTableStmt *) stmt;
-	int			level;
 	Oid			relid;
 	ListCell   *lc;
 
 	if (!IsA(stmt, AlterTableStmt) || missing_value_in(linitial_node(AlterTableCmd, alter->cmds)) == NULL)
 		return false;
 	relid = mgrepl_ddl_relid_with_all_rights(alter->relation, AccessExclusiveLock, false);
-	level = mgrepl_value_neutral_begin(MG_NEEDS_SETTINGS);
-	foreach(lc, alter->cmds)
+	MG_RUN_WITH_SETTINGS(MG_RUN_UNDO_SETS);
 	{
-		AlterTableCmd *cmd = lfirst_node(AlterTableCmd, lc);
+		mgrepl_value_set_neutral(MG_NEEDS_SETTINGS);
+		foreach(lc, alter->cmds)
+		{
+			AlterTableCmd *cmd = lfirst_node(AlterTableCmd, lc);
 
-		if (!store_missing_text(relid, cmd->name, missing_value_in(cmd)))
-			store_missing_value(relid, cmd->name, missing_value_in(cmd));
-		CommandCounterIncrement();
+			if (!store_missing_text(relid, cmd->name, missing_value_in(cmd)))
+				store_missing_value(relid, cmd->name, missing_value_in(cmd));
+			CommandCounterIncrement();
+		}
 	}
-	mgrepl_value_neutral_end(level);
+	MG_END_RUN();
 	return true;
 }
 

@@ -45,9 +45,9 @@
 #include "pg/ddl/reconcile/own_index.h"
 #include "pg/ddl/reconcile/repair.h"
 #include "pg/ddl/roles.h"
-#include "pg/util/acting.h"
 #include "pg/util/catalog_write.h"
 #include "pg/util/compat.h"
+#include "pg/util/run_as.h"
 
 /* ---- tablespaces ---- */
 
@@ -89,8 +89,7 @@ here(char **name, bool partitioned)
 		return;
 	*name = partitioned ? NULL : get_tablespace_name(MyDatabaseTableSpace);
 	if (partitioned)
-		(void) set_config_option("default_tablespace", "", PGC_SUSET, PGC_S_SESSION,
-								 GUC_ACTION_SAVE, true, 0, false);
+		mgrepl_run_set("default_tablespace", "");
 }
 
 static bool
@@ -577,24 +576,25 @@ set_label(SecLabelStmt *stmt)
 static void
 run_truncate(TruncateStmt *stmt)
 {
-	MgActing	before;
 	List	   *relids;
 	ListCell   *lc;
 
-	mgrepl_acting_begin(&before, BOOTSTRAP_SUPERUSERID);
-	foreach(lc, stmt->relations)
-		(void) RangeVarGetRelid(lfirst_node(RangeVar, lc), AccessExclusiveLock, false);
-	relids = mgrepl_ddl_truncated(stmt);
-	foreach(lc, relids)
+	MG_RUN_AS(BOOTSTRAP_SUPERUSERID, MG_RUN_SAME_PATH);
 	{
-		if (get_rel_persistence(lfirst_oid(lc)) == RELPERSISTENCE_PERMANENT ||
-			get_rel_relkind(lfirst_oid(lc)) == RELKIND_PARTITIONED_TABLE)
-			LockRelationOid(lfirst_oid(lc), AccessExclusiveLock);
-		else
-			relids = foreach_delete_current(relids, lc);
+		foreach(lc, stmt->relations)
+			(void) RangeVarGetRelid(lfirst_node(RangeVar, lc), AccessExclusiveLock, false);
+		relids = mgrepl_ddl_truncated(stmt);
+		foreach(lc, relids)
+		{
+			if (get_rel_persistence(lfirst_oid(lc)) == RELPERSISTENCE_PERMANENT ||
+				get_rel_relkind(lfirst_oid(lc)) == RELKIND_PARTITIONED_TABLE)
+				LockRelationOid(lfirst_oid(lc), AccessExclusiveLock);
+			else
+				relids = foreach_delete_current(relids, lc);
+		}
+		mgrepl_ddl_empty(relids, stmt->restart_seqs);
 	}
-	mgrepl_ddl_empty(relids, stmt->restart_seqs);
-	mgrepl_acting_end(&before);
+	MG_END_RUN();
 }
 
 /* ---- the remaining "before" functions of the table ---- */
@@ -698,8 +698,7 @@ mgrepl_ddl_before_comment(Node *parsetree, DdlApplying *applying)
 	 * With this setting the origin lets any role comment on a large object.  No code of users runs
 	 * here.
 	 */
-	(void) set_config_option("lo_compat_privileges", "on", PGC_SUSET, PGC_S_SESSION,
-							 GUC_ACTION_SAVE, true, 0, false);
+	mgrepl_run_set("lo_compat_privileges", "on");
 	return true;
 }
 
@@ -720,27 +719,28 @@ mgrepl_ddl_before_security_label(Node *parsetree, DdlApplying *applying)
 static void
 make_references(List *texts)
 {
-	MgActing	before;
 	ListCell   *lc;
 	ListCell   *cmd;
 
-	mgrepl_acting_begin(&before, BOOTSTRAP_SUPERUSERID);
-	foreach(lc, texts)
+	MG_RUN_AS(BOOTSTRAP_SUPERUSERID, MG_RUN_SAME_PATH);
 	{
-		PlannedStmt *pstmt = makeNode(PlannedStmt);
+		foreach(lc, texts)
+		{
+			PlannedStmt *pstmt = makeNode(PlannedStmt);
 
-		pstmt->commandType = CMD_UTILITY;
-		pstmt->utilityStmt = linitial_node(RawStmt, pg_parse_query(lfirst(lc)))->stmt;
-		foreach(cmd, IsA(pstmt->utilityStmt, AlterTableStmt) ?
-				((AlterTableStmt *) pstmt->utilityStmt)->cmds : NIL)
-			take_as_valid(castNode(Constraint, lfirst_node(AlterTableCmd, cmd)->def));
-		CommandCounterIncrement();
-		PushActiveSnapshot(GetTransactionSnapshot());
-		ProcessUtility(pstmt, lfirst(lc), false, PROCESS_UTILITY_SUBCOMMAND, NULL, NULL,
-					   None_Receiver, NULL);
-		PopActiveSnapshot();
+			pstmt->commandType = CMD_UTILITY;
+			pstmt->utilityStmt = linitial_node(RawStmt, pg_parse_query(lfirst(lc)))->stmt;
+			foreach(cmd, IsA(pstmt->utilityStmt, AlterTableStmt) ?
+					((AlterTableStmt *) pstmt->utilityStmt)->cmds : NIL)
+				take_as_valid(castNode(Constraint, lfirst_node(AlterTableCmd, cmd)->def));
+			CommandCounterIncrement();
+			PushActiveSnapshot(GetTransactionSnapshot());
+			ProcessUtility(pstmt, lfirst(lc), false, PROCESS_UTILITY_SUBCOMMAND, NULL, NULL,
+						   None_Receiver, NULL);
+			PopActiveSnapshot();
+		}
 	}
-	mgrepl_acting_end(&before);
+	MG_END_RUN();
 }
 
 void

@@ -29,6 +29,7 @@
 #include "pg/ddl/roles.h"
 #include "pg/node/database_map.h"
 #include "pg/submit/ask.h"
+#include "pg/util/run_as.h"
 
 /* In a database that is not replicated, or an object of the server that no other node has; databases are the same everywhere. */
 static bool
@@ -143,8 +144,6 @@ mgrepl_ddl_reassign(ReassignOwnedStmt *stmt)
 	bool		all = superuser_arg(get_rolespec_oid(stmt->newrole, false));
 	List	   *roles = roleSpecsToIds(stmt->roles);
 	List	   *kept = NIL;
-	Oid			user;
-	int			sec_context;
 	ListCell   *lc;
 	ListCell   *subscription;
 
@@ -159,10 +158,11 @@ mgrepl_ddl_reassign(ReassignOwnedStmt *stmt)
 		kept = lappend(kept, all ? NIL : hide_subscriptions(lfirst_oid(lc)));
 	CommandCounterIncrement();
 
-	GetUserIdAndSecContext(&user, &sec_context);
-	SetUserIdAndSecContext(BOOTSTRAP_SUPERUSERID, sec_context);
-	ReassignOwnedObjects(stmt);
-	SetUserIdAndSecContext(user, sec_context);
+	MG_RUN_AS(BOOTSTRAP_SUPERUSERID, 0);
+	{
+		ReassignOwnedObjects(stmt);
+	}
+	MG_END_RUN();
 
 	foreach(lc, roles)
 		foreach(subscription, list_nth(kept, foreach_current_index(lc)))

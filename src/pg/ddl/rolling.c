@@ -33,9 +33,9 @@
 #include "pg/node/donor.h"
 #include "pg/node/error.h"
 #include "pg/submit/reservation.h"
-#include "pg/util/acting.h"
 #include "pg/util/extension.h"
 #include "pg/util/guc.h"
+#include "pg/util/run_as.h"
 #include "pg/writeset/ddl_inside.h"
 #include "pg/writeset/ready.h"
 
@@ -201,39 +201,38 @@ check_defaults(Oid relid)
 
 /* ---- running ---- */
 
+/* Event triggers do not fire: what they write could neither be replicated nor stay local. */
 static void
 run_and_commit(const DdlCall *call)
 {
-	Node	   *parsetree = call->pstmt->utilityStmt;
-	Oid			widened = InvalidOid;
+	MG_RUN_WITH_SETTINGS(0);
+	{
+		Node	   *parsetree = call->pstmt->utilityStmt;
+		Oid			widened = InvalidOid;
 
-	if (IsA(parsetree, AlterTableStmt))
-		widened = check_table((AlterTableStmt *) parsetree);
-	mgrepl_local_call(call, true);
-	if (OidIsValid(widened))
-		check_defaults(widened);
-	mgrepl_maintain_end();
-	mgrepl_ddl_next_transaction();
+		MG_RUN_ASSIGN(mgrepl_replicate, false);
+		MG_RUN_ASSIGN(SessionReplicationRole, SESSION_REPLICATION_ROLE_REPLICA);
+		if (IsA(parsetree, AlterTableStmt))
+			widened = check_table((AlterTableStmt *) parsetree);
+		mgrepl_local_call(call, true);
+		if (OidIsValid(widened))
+			check_defaults(widened);
+		mgrepl_maintain_end();
+		mgrepl_ddl_next_transaction();
+	}
+	MG_END_RUN();
 }
 
-/* Event triggers do not fire: what they write could neither be replicated nor stay local. */
 static void
 run_locally(const DdlCall *call)
 {
-	bool		replicate = mgrepl_replicate;
-	int			role = SessionReplicationRole;
-
 	mgrepl_maintain_begin_rolling();
-	mgrepl_replicate = false;
-	SessionReplicationRole = SESSION_REPLICATION_ROLE_REPLICA;
 	PG_TRY();
 	{
 		run_and_commit(call);
 	}
 	PG_FINALLY();
 	{
-		mgrepl_replicate = replicate;
-		SessionReplicationRole = role;
 		mgrepl_maintain_end();
 	}
 	PG_END_TRY();
@@ -242,16 +241,16 @@ run_locally(const DdlCall *call)
 static void
 catch_up_and_finish(void *arg)
 {
-	MgActing	before;
-
 	mgrepl_reservation_catch_up(mgrepl_reservation_lock_timeout());
 	PushActiveSnapshot(GetTransactionSnapshot());
-	mgrepl_acting_begin(&before, BOOTSTRAP_SUPERUSERID);
-	if (SPI_connect() != SPI_OK_CONNECT ||
-		SPI_execute("SELECT mgrepl.finish_schema_upgrade()", false, 0) != SPI_OK_SELECT)
-		elog(ERROR, "could not call mgrepl.finish_schema_upgrade()");
-	SPI_finish();
-	mgrepl_acting_end(&before);
+	MG_RUN_AS(BOOTSTRAP_SUPERUSERID, MG_RUN_SAME_PATH);
+	{
+		if (SPI_connect() != SPI_OK_CONNECT ||
+			SPI_execute("SELECT mgrepl.finish_schema_upgrade()", false, 0) != SPI_OK_SELECT)
+			elog(ERROR, "could not call mgrepl.finish_schema_upgrade()");
+		SPI_finish();
+	}
+	MG_END_RUN();
 	PopActiveSnapshot();
 }
 

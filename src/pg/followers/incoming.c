@@ -23,6 +23,7 @@
 
 #include "pg/followers/incoming.h"
 #include "pg/followers/sub_rows.h"
+#include "pg/util/run_as.h"
 
 /* 'w', two positions and a time */
 #define DATA_HEADER_BYTES	25
@@ -75,10 +76,7 @@ is_for_this_worker(const LogicalRepRelMapEntry *table)
 static void
 truncate_as(Oid owner, const List *owners, const List *names, bool restart)
 {
-	int			level = NewGUCNestLevel();
 	StringInfoData sql;
-	Oid			user;
-	int			context;
 
 	initStringInfo(&sql);
 	for (int i = 0; i < list_length(names); i++)
@@ -87,13 +85,13 @@ truncate_as(Oid owner, const List *owners, const List *names, bool restart)
 							 (char *) list_nth(names, i));
 	if (restart)
 		appendStringInfoString(&sql, " RESTART IDENTITY");
-	GetUserIdAndSecContext(&user, &context);
-	SetUserIdAndSecContext(owner, context | SECURITY_RESTRICTED_OPERATION);
-	if (SPI_connect() != SPI_OK_CONNECT || SPI_execute(sql.data, false, 0) < 0)
-		elog(ERROR, "could not truncate the tables of a subscription");
-	SPI_finish();
-	AtEOXact_GUC(false, level);
-	SetUserIdAndSecContext(user, context);
+	MG_RUN_AS(owner, MG_RUN_RESTRICTED);
+	{
+		if (SPI_connect() != SPI_OK_CONNECT || SPI_execute(sql.data, false, 0) < 0)
+			elog(ERROR, "could not truncate the tables of a subscription");
+		SPI_finish();
+	}
+	MG_END_RUN();
 }
 
 static void

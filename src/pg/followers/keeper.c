@@ -20,6 +20,7 @@
 #include "pg/node/shmem.h"
 #include "pg/util/clock.h"
 #include "pg/util/compat.h"
+#include "pg/util/run_as.h"
 #include "pg/util/visit.h"
 #include "pg/util/waits.h"
 
@@ -155,19 +156,13 @@ advance_copy(const MgSlotEntry *entry)
 	copy = mgrepl_copy_find(entry->name);
 	if (copy != NULL && copy->label.id == entry->id && !copy->is_lost)
 	{
-		/* PostgreSQL would log each start of decoding. */
-		int			level = log_min_messages;
-
-		log_min_messages = FATAL;
-		PG_TRY();
+		MG_RUN_WITH_SETTINGS(0);
 		{
+			/* PostgreSQL would log each start of decoding. */
+			MG_RUN_ASSIGN(log_min_messages, FATAL);
 			skip_confirmed(&copy->label);
 		}
-		PG_FINALLY();
-		{
-			log_min_messages = level;
-		}
-		PG_END_TRY();
+		MG_END_RUN();
 	}
 	ReplicationSlotRelease();
 }

@@ -23,6 +23,7 @@
 #include "pg/node/error.h"
 #include "pg/node/shmem.h"
 #include "pg/submit/read_index.h"
+#include "pg/util/session.h"
 #include "pg/util/visit.h"
 #include "pg/writeset/key_hash.h"
 #include "sst/settings.h"
@@ -196,9 +197,9 @@ mgrepl_registry_change(void)
 	const MgSlotEntry *present;
 	ListCell   *lc;
 
-	SetConfigOption("mgrepl.replicate", "on", PGC_SUSET, PGC_S_OVERRIDE);
-	SetConfigOption("mgrepl.osu_method", "TOI", PGC_SUSET, PGC_S_OVERRIDE);
-	SetConfigOption("lock_timeout", "1min", PGC_SUSET, PGC_S_OVERRIDE);
+	mgrepl_session_override("mgrepl.replicate", "on");
+	mgrepl_session_override("mgrepl.osu_method", "TOI");
+	mgrepl_session_override("lock_timeout", "1min");
 	StartTransactionCommand();
 
 	/* All entries share one catalog row. */

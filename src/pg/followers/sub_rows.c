@@ -27,6 +27,7 @@
 
 #include "pg/followers/sub_rows.h"
 #include "pg/util/guc.h"
+#include "pg/util/run_as.h"
 
 /* Default privileges are revoked.  Everybody may read, because pg_dump reads all tables. */
 static const char *const create_sql =
@@ -75,30 +76,17 @@ plan_of(const char *sql)
 	return plan;
 }
 
-static void
-set_for_query(const char *name, const char *value)
-{
-	(void) set_config_option(name, value, PGC_SUSET, PGC_S_SESSION, GUC_ACTION_SAVE, true, 0,
-							 false);
-}
-
-char *
-mgrepl_sub_rows_query(const MgSubRow *row, const char *sql)
+/* Executes the query with the row's fields as parameters, and returns its first value or NULL. */
+static char *
+execute_query(const MgSubRow *row, const char *sql)
 {
 	Datum		values[] = {CStringGetTextDatum(row->name), ObjectIdGetDatum(row->subscription),
 		ObjectIdGetDatum(row->table), LSNGetDatum(row->lsn), Int64GetDatum(row->fence),
 		CStringGetTextDatum(row->text != NULL ? row->text : ""),
 		CStringGetTextDatum(psprintf("%s/%u", mgrepl_node_name, row->subscription))};
 	MemoryContext caller = CurrentMemoryContext;
-	int			level = NewGUCNestLevel();
 	char	   *result = NULL;
-	Oid			user;
-	int			context;
 
-	GetUserIdAndSecContext(&user, &context);
-	SetUserIdAndSecContext(BOOTSTRAP_SUPERUSERID, context | SECURITY_LOCAL_USERID_CHANGE);
-	set_for_query("search_path", "pg_catalog, pg_temp");
-	set_for_query("quote_all_identifiers", "off");
 	PushActiveSnapshot(GetTransactionSnapshot());
 	if (SPI_connect() != SPI_OK_CONNECT ||
 		SPI_execute_plan(plan_of(sql), values, row->text != NULL ? NULL : "     n ", false, 0) < 0)
@@ -109,8 +97,21 @@ mgrepl_sub_rows_query(const MgSubRow *row, const char *sql)
 		result = MemoryContextStrdup(caller, result);
 	SPI_finish();
 	PopActiveSnapshot();
-	AtEOXact_GUC(true, level);
-	SetUserIdAndSecContext(user, context);
+	return result;
+}
+
+char *
+mgrepl_sub_rows_query(const MgSubRow *row, const char *sql)
+{
+	char	   *result;
+
+	MG_RUN_AS(BOOTSTRAP_SUPERUSERID, MG_RUN_DEFINER);
+	{
+		mgrepl_run_set("search_path", "pg_catalog, pg_temp");
+		mgrepl_run_set("quote_all_identifiers", "off");
+		result = execute_query(row, sql);
+	}
+	MG_END_RUN();
 	return result;
 }
 

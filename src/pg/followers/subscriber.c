@@ -43,6 +43,7 @@
 #include "pg/submit/wait.h"
 #include "pg/util/compat.h"
 #include "pg/util/guc.h"
+#include "pg/util/session.h"
 #include "pg/writeset/ready.h"
 
 /* How often a worker checks whether it should leave the publisher's slot to another node */
@@ -306,10 +307,11 @@ start_worker(void)
 		mgrepl_subscriber_refuse_two_phase();
 
 	/* The publisher discards what the worker has confirmed. */
-	SetConfigOption("mgrepl.durability", mgrepl_durability < MG_DURABILITY_MAJORITY ? "majority" :
-					GetConfigOption("mgrepl.durability", false, false), PGC_SUSET, PGC_S_OVERRIDE);
-	SetConfigOption("default_transaction_isolation", "read committed", PGC_SUSET, PGC_S_OVERRIDE);
-	SetConfigOption("default_transaction_read_only", "off", PGC_SUSET, PGC_S_OVERRIDE);
+	mgrepl_session_override("mgrepl.durability",
+							mgrepl_durability < MG_DURABILITY_MAJORITY ? "majority" :
+							GetConfigOption("mgrepl.durability", false, false));
+	mgrepl_session_override("default_transaction_isolation", "read committed");
+	mgrepl_session_override("default_transaction_read_only", "off");
 	XactReadOnly = false;
 
 	libpq = WalReceiverFunctions;

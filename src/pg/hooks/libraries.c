@@ -20,6 +20,7 @@
 #include "pg/hooks/libraries.h"
 #include "pg/nontable/sequence.h"
 #include "pg/patch/library_calls.h"
+#include "pg/util/run_as.h"
 
 /* In the place of simple_heap_delete: where rows are captured, this one is. */
 static void
@@ -28,8 +29,6 @@ delete_row(Relation rel, ItemPointer tid)
 	Oid			type = TIDOID;
 	Datum		value = PointerGetDatum(tid);
 	char	   *sql;
-	Oid			user;
-	int			context;
 
 	if (!mgrepl_capture_is_installed(rel))
 	{
@@ -38,13 +37,14 @@ delete_row(Relation rel, ItemPointer tid)
 	}
 	sql = psprintf("DELETE FROM ONLY %s WHERE ctid OPERATOR(pg_catalog.=) $1",
 				   quote_qualified_identifier(get_namespace_name(RelationGetNamespace(rel)), RelationGetRelationName(rel)));
-	GetUserIdAndSecContext(&user, &context);
-	SetUserIdAndSecContext(rel->rd_rel->relowner, context | SECURITY_LOCAL_USERID_CHANGE);
-	SPI_connect();
-	if (SPI_execute_with_args(sql, 1, &type, &value, NULL, false, 0) != SPI_OK_DELETE || SPI_processed != 1)
-		elog(ERROR, "tuple concurrently updated");	/* as there */
-	SPI_finish();
-	SetUserIdAndSecContext(user, context);
+	MG_RUN_AS(rel->rd_rel->relowner, MG_RUN_DEFINER);
+	{
+		SPI_connect();
+		if (SPI_execute_with_args(sql, 1, &type, &value, NULL, false, 0) != SPI_OK_DELETE || SPI_processed != 1)
+			elog(ERROR, "tuple concurrently updated");	/* as there */
+		SPI_finish();
+	}
+	MG_END_RUN();
 	pfree(sql);
 }
 

@@ -20,6 +20,7 @@
 #include "utils/syscache.h"
 
 #include "pg/hooks/transfer_role.h"
+#include "pg/util/run_as.h"
 
 static bool
 is_restricted(void)
@@ -57,8 +58,7 @@ mgrepl_transfer_role_check_utility(Node *statement)
 
 	/* Event triggers would write. */
 	if (list_length(name) == 2 && strcmp(strVal(linitial(name)), "pg_temp") == 0)
-		(void) set_config_option("session_replication_role", "replica", PGC_SUSET, PGC_S_SESSION,
-								 GUC_ACTION_LOCAL, true, 0, false);
+		mgrepl_set_local("session_replication_role", "replica");
 	else if (GetCommandLogLevel(statement) != LOGSTMT_ALL)
 		mgrepl_transfer_role_check_write();
 }

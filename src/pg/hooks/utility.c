@@ -69,10 +69,10 @@
 #include "pg/nontable/sequence.h"
 #include "pg/submit/reservation.h"
 #include "pg/submit/retry.h"
-#include "pg/util/acting.h"
 #include "pg/util/compat.h"
 #include "pg/util/extension.h"
 #include "pg/util/guc.h"
+#include "pg/util/run_as.h"
 #include "pg/writeset/ddl_inside.h"
 #include "pg/writeset/ready.h"
 
@@ -141,11 +141,11 @@ makes_own_extension(Node *parsetree)
 static void
 run_as_first_superuser(const DdlCall *call)
 {
-	MgActing	before;
-
-	mgrepl_acting_begin(&before, BOOTSTRAP_SUPERUSERID);
-	mgrepl_ddl_process_utility(call->pstmt, call->query_string, call->read_only_tree, call->context, call->params, call->query_env, call->dest, call->qc);
-	mgrepl_acting_end(&before);
+	MG_RUN_AS(BOOTSTRAP_SUPERUSERID, MG_RUN_SAME_PATH);
+	{
+		mgrepl_ddl_process_utility(call->pstmt, call->query_string, call->read_only_tree, call->context, call->params, call->query_env, call->dest, call->qc);
+	}
+	MG_END_RUN();
 }
 
 static void

@@ -45,6 +45,7 @@
 #include "pg/node/shmem.h"
 #include "pg/node/transfer.h"
 #include "pg/util/guc.h"
+#include "pg/util/run_as.h"
 #include "pg/util/waits.h"
 #include "sst/session.h"
 
@@ -592,7 +593,7 @@ set_session(void)
 
 	for (int i = 0; i < lengthof(settings); i++)
 		if (GetConfigOption(settings[i][0], true, false) != NULL)
-			SetConfigOption(settings[i][0], settings[i][1], PGC_USERSET, PGC_S_SESSION);
+			mgrepl_set_session(settings[i][0], settings[i][1]);
 }
 
 static void

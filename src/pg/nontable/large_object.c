@@ -51,6 +51,7 @@
 #include "pg/nontable/large_object.h"
 #include "pg/patch/builtins.h"
 #include "pg/util/catalog_write.h"
+#include "pg/util/run_as.h"
 #include "pg/writeset/capture_event.h"
 #include "pg/writeset/key_hash.h"
 #include "pg/writeset/names.h"
@@ -569,22 +570,12 @@ mgrepl_large_object_settle(void)
 static void
 make(Oid oid, const char *owner)
 {
-	Oid			user;
-	int			context;
-
-	GetUserIdAndSecContext(&user, &context);
-	SetUserIdAndSecContext(get_role_oid(owner, false), context);
-	applier_makes = true;
-	PG_TRY();
+	MG_RUN_AS(get_role_oid(owner, false), 0);
 	{
+		MG_RUN_ASSIGN(applier_makes, true);
 		(void) inv_create(oid);
 	}
-	PG_FINALLY();
-	{
-		applier_makes = false;
-	}
-	PG_END_TRY();
-	SetUserIdAndSecContext(user, context);
+	MG_END_RUN();
 }
 
 typedef struct Target

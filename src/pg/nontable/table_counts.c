@@ -19,6 +19,7 @@
 #include "pg/nontable/table_counts.h"
 #include "pg/patch/row_counts.h"
 #include "pg/util/compat.h"
+#include "pg/util/run_as.h"
 #include "pg/writeset/capture_event.h"
 #include "pg/writeset/message_kinds.h"
 #include "pg/writeset/value.h"
@@ -100,7 +101,7 @@ void
 mgrepl_table_counts_begin(void)
 {
 	noted = NULL;
-	(void) set_config_option("track_counts", "off", PGC_SUSET, PGC_S_SESSION, GUC_ACTION_LOCAL, true, 0, false);
+	mgrepl_set_local("track_counts", "off");
 }
 
 void

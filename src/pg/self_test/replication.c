@@ -19,6 +19,7 @@
 #include "pg/self_test/probe.h"
 #include "pg/sst/timeline.h"
 #include "pg/util/compat.h"
+#include "pg/util/session.h"
 
 /* The slot is temporary, and nothing is decoded.  Each real use also verifies the context. */
 void
@@ -32,7 +33,7 @@ mgrepl_probe_decoding(void)
 	if (list_length(mgrepl_local_slots_all()) >= max_replication_slots)
 		mgrepl_probe_postpone("no replication slot is free");
 	if (GetConfigOption("output_plugin_libraries", true, false) != NULL)
-		SetConfigOption("output_plugin_libraries", "pgoutput", PGC_SIGHUP, PGC_S_OVERRIDE);
+		mgrepl_session_override("output_plugin_libraries", "pgoutput");
 	MgCreateLogicalSlot(name, RS_TEMPORARY);
 	created = CreateInitDecodingContext("pgoutput", NIL, false, InvalidXLogRecPtr,
 										XL_ROUTINE(.page_read = read_local_xlog_page,

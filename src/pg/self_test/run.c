@@ -28,6 +28,7 @@
 
 #include "pg/node/self_test.h"
 #include "pg/self_test/probe.h"
+#include "pg/util/session.h"
 
 #define UNFINISHED_FILE	PG_STAT_TMP_DIR "/mgrepl_probes"
 #define CRASHES_MAX		2		/* another process may have caused the first */
@@ -181,9 +182,9 @@ mgrepl_self_test_here(void)
 	read_crashes(*(const uint64 *) mgrepl_visit_argument());
 	MessageContext = AllocSetContextCreate(TopMemoryContext, "mgrepl self-test",
 										   ALLOCSET_DEFAULT_SIZES);
-	SetConfigOption("mgrepl.replicate", "off", PGC_SUSET, PGC_S_OVERRIDE);
-	SetConfigOption("session_replication_role", "origin", PGC_SUSET, PGC_S_OVERRIDE);
-	SetConfigOption("lock_timeout", CppAsString2(MG_PROBE_WAIT_MS), PGC_SUSET, PGC_S_OVERRIDE);
+	mgrepl_session_override("mgrepl.replicate", "off");
+	mgrepl_session_override("session_replication_role", "origin");
+	mgrepl_session_override("lock_timeout", CppAsString2(MG_PROBE_WAIT_MS));
 	for (MgPatch patch = 0; patch < MG_N_PATCHES; patch++)
 	{
 		if (crashes_in(patch) || crashes_in(STEP_EXIT))

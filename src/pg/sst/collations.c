@@ -35,6 +35,8 @@
 #include "pg/sst/collations.h"
 #include "pg/util/catalog_write.h"
 #include "pg/util/compat.h"
+#include "pg/util/run_as.h"
+#include "pg/util/session.h"
 #include "sst/fit.h"
 
 #define INCOMPLETE		"(incomplete rebuild)"
@@ -152,27 +154,24 @@ check_partition(Oid relid)
 	ResultRelInfo *info = makeNode(ResultRelInfo);
 	TupleTableSlot *row = table_slot_create(table, NULL);
 	TableScanDesc scan = table_beginscan(table, GetActiveSnapshot(), 0, NULL);
-	int			level = NewGUCNestLevel();
-	Oid			user;
-	int			sec_context;
 
-	GetUserIdAndSecContext(&user, &sec_context);
-	SetUserIdAndSecContext(table->rd_rel->relowner, sec_context | SECURITY_RESTRICTED_OPERATION);
-	InitResultRelInfo(info, table, 0, NULL, 0);
-	while (table_scan_getnextslot(scan, ForwardScanDirection, row))
+	MG_RUN_AS(table->rd_rel->relowner, MG_RUN_RESTRICTED);
 	{
-		CHECK_FOR_INTERRUPTS();
-		if (!ExecPartitionCheck(info, row, estate, false))
-			ereport(ERROR,
-					(errcode(ERRCODE_CHECK_VIOLATION),
-					 errmsg("partition \"%s\" has rows that now sort outside its bounds",
-							RelationGetRelationName(table)),
-					 errhint("Repartition with COLLATE \"C\" on a member, then call "
-							 "mgrepl.rebuild() here.")));
-		ResetPerTupleExprContext(estate);
+		InitResultRelInfo(info, table, 0, NULL, 0);
+		while (table_scan_getnextslot(scan, ForwardScanDirection, row))
+		{
+			CHECK_FOR_INTERRUPTS();
+			if (!ExecPartitionCheck(info, row, estate, false))
+				ereport(ERROR,
+						(errcode(ERRCODE_CHECK_VIOLATION),
+						 errmsg("partition \"%s\" has rows that now sort outside its bounds",
+								RelationGetRelationName(table)),
+						 errhint("Repartition with COLLATE \"C\" on a member, then call "
+								 "mgrepl.rebuild() here.")));
+			ResetPerTupleExprContext(estate);
+		}
 	}
-	AtEOXact_GUC(false, level);
-	SetUserIdAndSecContext(user, sec_context);
+	MG_END_RUN();
 	table_endscan(scan);
 	ExecDropSingleTupleTableSlot(row);
 	FreeExecutorState(estate);
@@ -268,9 +267,9 @@ mgrepl_collations_refresh(Oid first, MgReindexProgress progress)
 	List	   *unfinished;
 	ListCell   *cell;
 
-	SetConfigOption("mgrepl.replicate", "off", PGC_SUSET, PGC_S_OVERRIDE);
-	SetConfigOption("mgrepl.dirty_reads", "on", PGC_SUSET, PGC_S_OVERRIDE);
-	SetConfigOption("lock_timeout", LOCK_TIMEOUT, PGC_SUSET, PGC_S_OVERRIDE);
+	mgrepl_session_override("mgrepl.replicate", "off");
+	mgrepl_session_override("mgrepl.dirty_reads", "on");
+	mgrepl_session_override("lock_timeout", LOCK_TIMEOUT);
 
 	stale = query_oids(all_stale_sql);
 	if (stale == NIL)

@@ -39,6 +39,7 @@
 #include "pg/sst/dump.h"
 #include "pg/sst/dump_databases.h"
 #include "pg/sst/sst.h"
+#include "pg/util/run_as.h"
 
 PG_FUNCTION_INFO_V1(mgrepl_dump_number_database);
 PG_FUNCTION_INFO_V1(mgrepl_dump_name_database);
@@ -155,19 +156,19 @@ require_unchanged(Snapshot snapshot)
 static void
 check_database(void)
 {
-	int			level = NewGUCNestLevel();
-
-	/* The owner of the database can set a path. */
-	(void) set_config_option("search_path", "pg_catalog, pg_temp", PGC_USERSET, PGC_S_SESSION,
-							 GUC_ACTION_SAVE, true, 0, false);
-	PushActiveSnapshot(GetTransactionSnapshot());
-	if (!is_same_database(GetActiveSnapshot()))
-		report_change();
-	if (!mgrepl_in_main_database()) /* there, the exporter has done it */
-		mgrepl_dump_hold_tables(GetActiveSnapshot());
-	require_unchanged(GetActiveSnapshot());
-	PopActiveSnapshot();
-	AtEOXact_GUC(true, level);
+	MG_RUN_WITH_SETTINGS(0);
+	{
+		/* The owner of the database can set a path. */
+		mgrepl_run_set("search_path", "pg_catalog, pg_temp");
+		PushActiveSnapshot(GetTransactionSnapshot());
+		if (!is_same_database(GetActiveSnapshot()))
+			report_change();
+		if (!mgrepl_in_main_database()) /* there, the exporter has done it */
+			mgrepl_dump_hold_tables(GetActiveSnapshot());
+		require_unchanged(GetActiveSnapshot());
+		PopActiveSnapshot();
+	}
+	MG_END_RUN();
 }
 
 bool

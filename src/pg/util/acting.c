@@ -1,7 +1,5 @@
 /*
  * pg/util/acting.c - see acting.h.
- *
- * No level of settings is begun: what the caller sets meanwhile is to last.
  */
 #include "postgres.h"
 
@@ -133,28 +131,6 @@ mgrepl_acting_path_for_owner(Relation table, const List *functions)
 			refuse_open(name, table);
 	}
 	return all.data;
-}
-
-static void
-set_path(const char *path)
-{
-	(void) set_config_option("search_path", path, PGC_USERSET, PGC_S_SESSION, GUC_ACTION_SAVE, true, 0, false);
-}
-
-void
-mgrepl_acting_begin(MgActing *before, Oid role)
-{
-	GetUserIdAndSecContext(&before->user, &before->sec_context);
-	before->search_path = pstrdup(namespace_search_path);
-	set_path(mgrepl_acting_path());
-	SetUserIdAndSecContext(role, before->sec_context);
-}
-
-void
-mgrepl_acting_end(const MgActing *before)
-{
-	SetUserIdAndSecContext(before->user, before->sec_context);
-	set_path(before->search_path);
 }
 
 /* PostgreSQL makes the list anew when it hears of a role. */

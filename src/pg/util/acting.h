@@ -3,7 +3,7 @@
  *
  * What search_path means depends on the current user: "$user" is that role's schema, and
  * schemas that the role may not use are left out.  So code that changes the user, and then
- * looks up a name that was said or written before, does it here.
+ * looks up a name that was said or written before, needs one of these paths.
  */
 #ifndef MGREPL_ACTING_H
 #define MGREPL_ACTING_H
@@ -28,17 +28,6 @@ extern char *mgrepl_acting_path_for_owner(Relation table, const List *functions)
  * such a name, and could `functions` need it once a schema gets it?
  */
 extern bool mgrepl_acting_path_has_gap(Relation table, const List *functions);
-
-typedef struct MgActing
-{
-	Oid			user;
-	int			sec_context;
-	char	   *search_path;
-} MgActing;
-
-/* After an error the end of the (sub)transaction puts user and path back. */
-extern void mgrepl_acting_begin(MgActing *before, Oid role);
-extern void mgrepl_acting_end(const MgActing *before);
 
 /*
  * Before version 17 a process keeps its list of schemas when its role joins or leaves a group, or

@@ -37,6 +37,7 @@
 
 #include "pg/patch/caches.h"
 #include "pg/util/compat.h"
+#include "pg/util/run_as.h"
 #include "pg/writeset/value.h"
 #include "pg/writeset/value_int.h"
 
@@ -68,14 +69,12 @@ set_neutral(const char *name, const char *value)
 	const char *now = GetConfigOption(name, false, false);
 
 	if (strcmp(now, value) != 0)
-		(void) set_config_option(name, value, PGC_USERSET, PGC_S_SESSION, GUC_ACTION_SAVE, true, 0, false);
+		mgrepl_run_set(name, value);
 }
 
-int
-mgrepl_value_neutral_begin(int needs)
+void
+mgrepl_value_set_neutral(int needs)
 {
-	int			level = NewGUCNestLevel();
-
 	if (needs & MG_NEEDS_SETTINGS)
 	{
 		set_neutral("search_path", "pg_catalog");
@@ -87,13 +86,6 @@ mgrepl_value_neutral_begin(int needs)
 		set_neutral("array_nulls", "on");
 		set_neutral("xmloption", "content");
 	}
-	return level;
-}
-
-void
-mgrepl_value_neutral_end(int level)
-{
-	AtEOXact_GUC(false, level);
 }
 
 /*

@@ -13,7 +13,7 @@
  *	                          else what these make of it
  *
  * The last kind looks at settings; the caller neutralizes these
- * (mgrepl_value_neutral_begin) if the codec says that it needs that.  Nothing
+ * (mgrepl_value_set_neutral) if the codec says that it needs that.  Nothing
  * else here depends on the session.
  *
  * A field is a value in its place: u8 status, and for a value u32 length and
@@ -96,13 +96,10 @@ extern void mgrepl_field_put(MgCodec *codec, StringInfo out, Datum value, bool i
 extern int	mgrepl_field_next(mg_reader *reader, const uint8 **bytes, uint32 *len);
 
 /*
- * Around the coding of values whose codecs need it: makes the settings neutral
- * (not the client's encoding, which the caller sees to).  begin returns a level
- * for end; an error in between puts all back with the end of the (sub)transaction.
- * end also undoes what functions called meanwhile have set.
+ * Makes the settings neutral if a codec needs that.  Call it in a block with MG_RUN_UNDO_SETS
+ * (pg/util/run_as.h).  A client's session also needs MG_RUN_SERVER_ENCODING.
  */
-extern int	mgrepl_value_neutral_begin(int needs);
-extern void mgrepl_value_neutral_end(int level);
+extern void mgrepl_value_set_neutral(int needs);
 
 /* ERRCODE_DATA_CORRUPTED: bytes from another node that cannot be what they should be. */
 extern _Noreturn void mgrepl_value_damaged(const char *what);

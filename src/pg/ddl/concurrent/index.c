@@ -80,6 +80,7 @@
 #include "pg/patch/relation_locks.h"
 #include "pg/submit/ask.h"
 #include "pg/util/compat.h"
+#include "pg/util/run_as.h"
 #include "pg/writeset/ddl_inside.h"
 #include "pg/writeset/ready.h"
 
@@ -192,18 +193,14 @@ choose_name(Relation table, Oid pattern)
 static Oid
 copy_unbuilt(Relation table, Oid pattern, const char *name)
 {
-	Oid			user;
-	int			context;
-	int			level;
 	Oid			index;
 
-	GetUserIdAndSecContext(&user, &context);
-	SetUserIdAndSecContext(table->rd_rel->relowner, context | SECURITY_RESTRICTED_OPERATION);
-	level = NewGUCNestLevel();
-	index = index_concurrently_create_copy(table, pattern, get_rel_tablespace(pattern),
-										   name != NULL ? name : choose_name(table, pattern));
-	AtEOXact_GUC(false, level);
-	SetUserIdAndSecContext(user, context);
+	MG_RUN_AS(table->rd_rel->relowner, MG_RUN_RESTRICTED);
+	{
+		index = index_concurrently_create_copy(table, pattern, get_rel_tablespace(pattern),
+											   name != NULL ? name : choose_name(table, pattern));
+	}
+	MG_END_RUN();
 	return index;
 }
 
@@ -469,31 +466,27 @@ enter_prepared(Oid relid, Oid index)
 	TableScanDesc scan = table_beginscan(table, SnapshotAny, 0, NULL);
 	IndexInfo  *info;
 	ExprState  *predicate;
-	Oid			user;
-	int			context;
-	int			level;
 
-	GetUserIdAndSecContext(&user, &context);
-	SetUserIdAndSecContext(table->rd_rel->relowner, context | SECURITY_RESTRICTED_OPERATION);
-	level = NewGUCNestLevel();
-	info = BuildIndexInfo(rel);
-	predicate = ExecPrepareQual(info->ii_Predicate, estate);
-	econtext->ecxt_scantuple = slot;
-	while (table_scan_getnextslot(scan, ForwardScanDirection, slot))
+	MG_RUN_AS(table->rd_rel->relowner, MG_RUN_RESTRICTED);
 	{
-		Datum		values[INDEX_MAX_KEYS];
-		bool		isnull[INDEX_MAX_KEYS];
+		info = BuildIndexInfo(rel);
+		predicate = ExecPrepareQual(info->ii_Predicate, estate);
+		econtext->ecxt_scantuple = slot;
+		while (table_scan_getnextslot(scan, ForwardScanDirection, slot))
+		{
+			Datum		values[INDEX_MAX_KEYS];
+			bool		isnull[INDEX_MAX_KEYS];
 
-		CHECK_FOR_INTERRUPTS();
-		ResetExprContext(econtext);
-		if (!is_prepared_and_needs_entry(slot) || !ExecQual(predicate, econtext))
-			continue;
-		FormIndexDatum(info, slot, estate, values, isnull);
-		(void) index_insert(rel, values, isnull, &slot->tts_tid, table, UNIQUE_CHECK_NO, false, info);
+			CHECK_FOR_INTERRUPTS();
+			ResetExprContext(econtext);
+			if (!is_prepared_and_needs_entry(slot) || !ExecQual(predicate, econtext))
+				continue;
+			FormIndexDatum(info, slot, estate, values, isnull);
+			(void) index_insert(rel, values, isnull, &slot->tts_tid, table, UNIQUE_CHECK_NO, false, info);
+		}
+		MgIndexInsertCleanup(rel, info);
 	}
-	MgIndexInsertCleanup(rel, info);
-	AtEOXact_GUC(false, level);
-	SetUserIdAndSecContext(user, context);
+	MG_END_RUN();
 	table_endscan(scan);
 	ExecDropSingleTupleTableSlot(slot);
 	FreeExecutorState(estate);

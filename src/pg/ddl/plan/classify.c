@@ -21,6 +21,7 @@
 #include "pg/ddl/plan/statement_type.h"
 #include "pg/node/database_map.h"
 #include "pg/node/error.h"
+#include "pg/util/run_as.h"
 #include "pg/writeset/key_hash.h"
 
 #define KEYS_MAX 400			/* a statement with more keys locks the whole database */
@@ -155,20 +156,14 @@ void
 mgrepl_ddl_classify(DdlPlan *plan, const DdlStatementType *type, Node *parsetree,
 					const char *sql, const char *text)
 {
-	int			messages = client_min_messages;
-
-	/* Looking at a statement is not running it: what it has to say comes once. */
-	client_min_messages = ERROR;
 	plan->type = type;
 	plan->sql = sql;
 	plan->text = text;
-	PG_TRY();
+	MG_RUN_WITH_SETTINGS(0);
 	{
+		/* Looking at a statement is not running it: what it has to say comes once. */
+		MG_RUN_ASSIGN(client_min_messages, ERROR);
 		classify(plan, mgrepl_ddl_explained(parsetree));
 	}
-	PG_FINALLY();
-	{
-		client_min_messages = messages;
-	}
-	PG_END_TRY();
+	MG_END_RUN();
 }

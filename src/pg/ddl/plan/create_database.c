@@ -25,6 +25,7 @@
 #include "pg/node/database_map.h"
 #include "pg/node/shmem.h"
 #include "pg/util/guc.h"
+#include "pg/util/run_as.h"
 
 #define EMPTY_TEMPLATE	"template0"
 #define NUMBER_OPTION	"mgrepl_number"
@@ -149,30 +150,29 @@ lock_template(const char *name)
 				 errmsg("template database \"%s\" is not replicated on this node", name)));
 }
 
-/* The origin has checked the privileges.  An error restores the role with the transaction. */
+/* The origin has checked the privileges. */
 bool
 mgrepl_database_apply_create(const CreatedbStmt *given)
 {
 	const char *number = mgrepl_database_option(given, NUMBER_OPTION);
 	char	   *template = mgrepl_database_option(given, TEMPLATE_OPTION);
 	CreatedbStmt *stmt;
-	Oid			user;
-	int			sec_context;
 
 	if (number == NULL || template == NULL)
 		return false;
 	mgrepl_database_put_aside(given->dbname);	/* with the privileges of the statement's role */
-	GetUserIdAndSecContext(&user, &sec_context);
-	SetUserIdAndSecContext(BOOTSTRAP_SUPERUSERID, sec_context | SECURITY_LOCAL_USERID_CHANGE);
 	stmt = copyObject(unconstify(CreatedbStmt *, given));
 	remove_option(stmt, NUMBER_OPTION);
 	remove_option(stmt, TEMPLATE_OPTION);
 	set_option(stmt, "template", (Node *) makeString(template));
-	lock_template(template);
-	choose_oid(stmt);
-	(void) mgrepl_database_map_add(createdb(make_parsestate(NULL), stmt),
-								   (uint32) strtoul(number, NULL, 10));
-	SetUserIdAndSecContext(user, sec_context);
+	MG_RUN_AS(BOOTSTRAP_SUPERUSERID, MG_RUN_DEFINER);
+	{
+		lock_template(template);
+		choose_oid(stmt);
+		(void) mgrepl_database_map_add(createdb(make_parsestate(NULL), stmt),
+									   (uint32) strtoul(number, NULL, 10));
+	}
+	MG_END_RUN();
 	return true;
 }
 

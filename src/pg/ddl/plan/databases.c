@@ -58,6 +58,7 @@
 #include "pg/util/catalog_write.h"
 #include "pg/util/compat.h"
 #include "pg/util/guc.h"
+#include "pg/util/run_as.h"
 #include "pg/util/waits.h"
 #include "pg/writeset/capture_event.h"
 #include "pg/writeset/ddl_inside.h"
@@ -374,19 +375,25 @@ mgrepl_database_created(const CreatedbStmt *stmt)
 	return sql;
 }
 
+/* The role that commits need not be the one that was allowed to change the catalog. */
+static void
+capture_as_superuser(const char *sql)
+{
+	MG_RUN_AS(BOOTSTRAP_SUPERUSERID, MG_RUN_DEFINER);
+	{
+		mgrepl_capture_statement(sql);
+	}
+	MG_END_RUN();
+}
+
 bool
 mgrepl_database_capture_altered(void)
 {
 	Relation	catalog = table_open(DatabaseRelationId, AccessShareLock);
 	bool		travels = true;
-	Oid			user;
-	int			sec_context;
 	SysScanDesc scan;
 	HeapTuple	row;
 
-	/* The role that commits need not be the one that was allowed to change the catalog. */
-	GetUserIdAndSecContext(&user, &sec_context);
-	SetUserIdAndSecContext(BOOTSTRAP_SUPERUSERID, sec_context | SECURITY_LOCAL_USERID_CHANGE);
 	CommandCounterIncrement();
 	scan = systable_beginscan(catalog, InvalidOid, false, NULL, 0, NULL);
 	while (travels && HeapTupleIsValid(row = systable_getnext(scan)))
@@ -400,13 +407,12 @@ mgrepl_database_capture_altered(void)
 		initStringInfo(&sql);
 		appendStringInfo(&sql, "ALTER DATABASE %s", quote_identifier(NameStr(form->datname)));
 		add_use(&sql, form);
-		mgrepl_capture_statement(sql.data);
+		capture_as_superuser(sql.data);
 		mgrepl_capture_key(mg_key_make(mgrepl_key_hash_database(), MG_KEY_KEY_SHARE));
 		mgrepl_capture_key(mg_key_make(mgrepl_key_hash_other_database(NameStr(form->datname)), MG_KEY_UPDATE));
 	}
 	systable_endscan(scan);
 	table_close(catalog, AccessShareLock);
-	SetUserIdAndSecContext(user, sec_context);
 	return travels;
 }
 
@@ -788,17 +794,13 @@ mgrepl_database_close(const DropdbStmt *stmt)
 static void
 remove_files(void *name)
 {
-	Oid			user;
-	int			sec_context;
-	int			level = NewGUCNestLevel();
-
-	/* The worker may have been first, or there were no files. */
-	(void) set_config_option("client_min_messages", "warning", PGC_USERSET, PGC_S_SESSION, GUC_ACTION_SAVE, true, 0, false);
-	GetUserIdAndSecContext(&user, &sec_context);
-	SetUserIdAndSecContext(BOOTSTRAP_SUPERUSERID, sec_context | SECURITY_LOCAL_USERID_CHANGE);
-	dropdb(name, true, false);
-	SetUserIdAndSecContext(user, sec_context);
-	AtEOXact_GUC(true, level);
+	MG_RUN_AS(BOOTSTRAP_SUPERUSERID, MG_RUN_DEFINER);
+	{
+		/* The worker may have been first, or there were no files. */
+		mgrepl_run_set("client_min_messages", "warning");
+		dropdb(name, true, false);
+	}
+	MG_END_RUN();
 }
 
 void

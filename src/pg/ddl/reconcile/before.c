@@ -62,6 +62,7 @@
 #include "pg/ddl/reconcile/reindex.h"
 #include "pg/patch/caches.h"
 #include "pg/util/compat.h"
+#include "pg/util/run_as.h"
 #include "pg/util/xact_state.h"
 #include "pg/writeset/value.h"
 
@@ -308,10 +309,14 @@ references_altered(const AlterTableStmt *stmt, List *tables, HeapTuple constrain
 static char *
 definition_again(Oid constraint)
 {
-	int			level = mgrepl_value_neutral_begin(MG_NEEDS_SETTINGS);
-	char	   *sql = pg_get_constraintdef_command(constraint);
+	char	   *sql;
 
-	mgrepl_value_neutral_end(level);
+	MG_RUN_WITH_SETTINGS(MG_RUN_UNDO_SETS);
+	{
+		mgrepl_value_set_neutral(MG_NEEDS_SETTINGS);
+		sql = pg_get_constraintdef_command(constraint);
+	}
+	MG_END_RUN();
 	return sql;
 }
 

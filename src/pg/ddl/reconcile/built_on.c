@@ -38,6 +38,7 @@
 #include "pg/ddl/reconcile/built_on.h"
 #include "pg/ddl/reconcile/own_index.h"
 #include "pg/util/compat.h"
+#include "pg/util/run_as.h"
 #include "pg/util/xact_state.h"
 #include "pg/writeset/capture_event.h"
 #include "pg/writeset/message_kinds.h"
@@ -51,14 +52,16 @@ capture_index(Oid index)
 {
 	static mg_buf body;
 	char	   *definition;
-	int			level;
 
 	if (!OidIsValid(index) || get_rel_relkind(index) != RELKIND_INDEX || get_rel_relispartition(index) ||
 		get_rel_persistence(index) != RELPERSISTENCE_PERMANENT || OidIsValid(get_index_constraint(index)))
 		return;
-	level = mgrepl_value_neutral_begin(MG_NEEDS_SETTINGS);
-	definition = pg_get_indexdef_string(index);
-	mgrepl_value_neutral_end(level);
+	MG_RUN_WITH_SETTINGS(MG_RUN_UNDO_SETS);
+	{
+		mgrepl_value_set_neutral(MG_NEEDS_SETTINGS);
+		definition = pg_get_indexdef_string(index);
+	}
+	MG_END_RUN();
 	if (strlen(definition) > UINT16_MAX)
 		return;
 	mgrepl_local_forget_index(IndexGetRelation(index, false), get_rel_name(index));
@@ -242,12 +245,16 @@ mgrepl_ddl_forget_built_on(void)
 static IndexStmt *
 as_written(Oid table, IndexStmt *stmt, const char *definition)
 {
-	int			level = mgrepl_value_neutral_begin(MG_NEEDS_SETTINGS);
+	IndexStmt  *analyzed;
 
 	LockRelationOid(table, ShareLock);
-	stmt = transformIndexStmt(table, stmt, definition);
-	mgrepl_value_neutral_end(level);
-	return stmt;
+	MG_RUN_WITH_SETTINGS(MG_RUN_UNDO_SETS);
+	{
+		mgrepl_value_set_neutral(MG_NEEDS_SETTINGS);
+		analyzed = transformIndexStmt(table, stmt, definition);
+	}
+	MG_END_RUN();
+	return analyzed;
 }
 
 /* A constraint has not taken it, as the origin's has: CONCURRENTLY has failed here, or is still under way. */

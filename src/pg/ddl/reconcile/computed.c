@@ -35,6 +35,7 @@
 #include "pg/ddl/reconcile/computed.h"
 #include "pg/node/error.h"
 #include "pg/util/compat.h"
+#include "pg/util/run_as.h"
 #include "pg/writeset/ddl_inside.h"
 #include "pg/writeset/value.h"
 
@@ -68,11 +69,24 @@ hasher_init(Hasher *hasher, Oid declared)
 	return !mgrepl_codec_names_objects(hasher->codec);
 }
 
+static char *
+neutral_text(Hasher *hasher, Datum value)
+{
+	char	   *text;
+
+	MG_RUN_WITH_SETTINGS(MG_RUN_UNDO_SETS);
+	{
+		mgrepl_value_set_neutral(mgrepl_codec_needs(hasher->codec));
+		text = OutputFunctionCall(&hasher->output, value);
+	}
+	MG_END_RUN();
+	return text;
+}
+
 static uint64
 hash_value(uint64 hash, Hasher *hasher, Datum value, bool isnull)
 {
 	StringInfoData bytes;
-	int			level;
 
 	if (isnull)
 		return mgrepl_mix_text(hash, NULL);
@@ -82,10 +96,7 @@ hash_value(uint64 hash, Hasher *hasher, Datum value, bool isnull)
 		mgrepl_value_put(hasher->codec, &bytes, value);
 		return mgrepl_mix_bytes(hash, bytes.data, bytes.len);
 	}
-	level = mgrepl_value_neutral_begin(mgrepl_codec_needs(hasher->codec));
-	hash = mgrepl_mix_text(hash, OutputFunctionCall(&hasher->output, value));
-	mgrepl_value_neutral_end(level);
-	return hash;
+	return mgrepl_mix_text(hash, neutral_text(hasher, value));
 }
 
 /* ---- tables ---- */
@@ -330,24 +341,13 @@ hash_entry(TupleTableSlot *row, void *arg)
 	return mgrepl_mix_bytes(0, &hash, sizeof(hash));
 }
 
-/* Runs as the build does.  The rollback of the subtransaction restores the user and settings. */
+/* Computes scan->hash, unless the type of a key cannot be hashed. */
 static void
-hash_entries(void *arg)
+hash_entries(EntryScan *scan)
 {
-	EntryScan  *scan = arg;
 	ListCell   *expression;
 	bool		needs_pivots = false;
-	Oid			user;
-	int			context;
 
-	GetUserIdAndSecContext(&user, &context);
-	SetUserIdAndSecContext(scan->table->rd_rel->relowner, context | SECURITY_RESTRICTED_OPERATION);
-	(void) NewGUCNestLevel();
-	MgRestrictSearchPath();
-
-	/* The client has received the functions' notices during the build. */
-	(void) set_config_option("client_min_messages", "error", PGC_USERSET, PGC_S_SESSION,
-							 GUC_ACTION_SAVE, true, 0, false);
 	scan->info = BuildIndexInfo(scan->index);
 	expression = list_head(scan->info->ii_Expressions);
 	for (int i = 0; i < scan->info->ii_NumIndexKeyAttrs; i++)
@@ -388,6 +388,23 @@ is_worth_comparing(Relation index)
 	return calls && index->rd_index->indisvalid && !mgrepl_differ_shows_numbers(expressions);
 }
 
+/* Hashes with the role and the search_path of the index build. */
+static void
+hash_entries_as_owner(void *arg)
+{
+	EntryScan  *scan = arg;
+
+	MG_RUN_AS(scan->table->rd_rel->relowner, MG_RUN_RESTRICTED);
+	{
+		MgRestrictSearchPath();
+
+		/* The client has received the functions' notices during the build. */
+		mgrepl_run_set("client_min_messages", "error");
+		hash_entries(scan);
+	}
+	MG_END_RUN();
+}
+
 static void
 try_to_hash_entries(EntryScan *scan)
 {
@@ -395,7 +412,7 @@ try_to_hash_entries(EntryScan *scan)
 	ErrorData  *error;
 
 	mgrepl_ddl_computes_index(true);
-	error = mgrepl_try_to_look(hash_entries, scan);
+	error = mgrepl_try_to_look(hash_entries_as_owner, scan);
 	mgrepl_ddl_computes_index(computes_index);
 	if (error != NULL && mgrepl_ddl_may_pass(error))
 		ReThrowError(error);

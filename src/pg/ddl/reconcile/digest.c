@@ -55,6 +55,7 @@
 #include "pg/node/counters.h"
 #include "pg/node/error.h"
 #include "pg/util/compat.h"
+#include "pg/util/run_as.h"
 #include "pg/writeset/capture_event.h"
 #include "pg/writeset/in_trial.h"
 #include "pg/writeset/message_kinds.h"
@@ -176,7 +177,7 @@ mgrepl_digest_note(Oid class, Oid object, int subid, bool is_new)
 }
 
 /* Everything that changes how PostgreSQL words a definition. */
-static int
+static void
 pin_settings(void)
 {
 	static const char *const pinned[][2] = {
@@ -184,11 +185,9 @@ pin_settings(void)
 		{"extra_float_digits", "1"}, {"bytea_output", "hex"}, {"quote_all_identifiers", "off"}, {"lc_monetary", "C"},
 		{"standard_conforming_strings", "on"},
 	};
-	int			level = NewGUCNestLevel();
 
 	for (int i = 0; i < lengthof(pinned); i++)
-		(void) set_config_option(pinned[i][0], pinned[i][1], PGC_SUSET, PGC_S_SESSION, GUC_ACTION_SAVE, true, 0, false);
-	return level;
+		mgrepl_run_set(pinned[i][0], pinned[i][1]);
 }
 
 /* ---- the origin ---- */
@@ -253,8 +252,7 @@ mgrepl_digest_capture(MgTouched *t)
 {
 	static mg_buf objects;		/* kept, so that an error leaks nothing */
 	static mg_buf body;
-	uint16		n = 0;
-	int			level;
+	uint16		n;
 
 	mgrepl_digest_end(t);
 	if (t->is_captured)
@@ -265,17 +263,21 @@ mgrepl_digest_capture(MgTouched *t)
 	/* Rows can change between a nested statement and the end of the outermost one. */
 	if (t->outer == NULL && !t->overtaken && !t->rows_travel)
 		mgrepl_changes_hash_contents();
-	level = pin_settings();
-	PushActiveSnapshot(GetLatestSnapshot());	/* also under REPEATABLE READ: what has just been made */
-	mg_buf_reset(&objects);
-	for (int i = 0; i < t->n; i++)
+	MG_RUN_WITH_SETTINGS(MG_RUN_UNDO_SETS);
 	{
-		t->objects[i].is_new &= !t->overtaken;	/* an applier forgets what it has made at each comparison */
-		n += put_object(&objects, &t->objects[i]);
+		pin_settings();
+		PushActiveSnapshot(GetLatestSnapshot());	/* also under REPEATABLE READ: what has just been made */
+		mg_buf_reset(&objects);
+		n = 0;
+		for (int i = 0; i < t->n; i++)
+		{
+			t->objects[i].is_new &= !t->overtaken;	/* an applier forgets what it has made at each comparison */
+			n += put_object(&objects, &t->objects[i]);
+		}
+		mgrepl_result_capture(t->outer != NULL);
+		PopActiveSnapshot();
 	}
-	mgrepl_result_capture(t->outer != NULL);
-	PopActiveSnapshot();
-	AtEOXact_GUC(false, level);
+	MG_END_RUN();
 	mg_buf_reset(&body);
 	mg_buf_put_u8(&body, MG_MESSAGE_DEFINITIONS);
 	mg_buf_put_u16(&body, MG_PG_MAJOR);
@@ -430,13 +432,18 @@ static void
 read_and_do(void *arg)
 {
 	Attempt    *attempt = arg;
-	bool		same_version;
-	List	   *definitions = read_definitions(&attempt->r, &same_version);
 
-	(void) pin_settings();		/* until the end of the subtransaction */
-	PushActiveSnapshot(GetLatestSnapshot());
-	attempt->what(definitions, same_version);
-	PopActiveSnapshot();
+	MG_RUN_WITH_SETTINGS(0);
+	{
+		bool		same_version;
+		List	   *definitions = read_definitions(&attempt->r, &same_version);
+
+		pin_settings();
+		PushActiveSnapshot(GetLatestSnapshot());
+		attempt->what(definitions, same_version);
+		PopActiveSnapshot();
+	}
+	MG_END_RUN();
 }
 
 static void

@@ -57,8 +57,8 @@
 #include "pg/ddl/reconcile/unlogged.h"
 #include "pg/node/error.h"
 #include "pg/patch/error_texts.h"
-#include "pg/util/acting.h"
 #include "pg/util/compat.h"
+#include "pg/util/run_as.h"
 
 /* ---- names, and what is dropped ---- */
 
@@ -522,12 +522,13 @@ try_to_make_again(Aside *one)
 void
 mgrepl_ddl_put_indexes_back(List *aside)
 {
-	MgActing	before;
 	ListCell   *lc;
 
-	mgrepl_acting_begin(&before, BOOTSTRAP_SUPERUSERID);
-	CommandCounterIncrement();
-	foreach(lc, aside)
-		try_to_make_again(lfirst(lc));
-	mgrepl_acting_end(&before);
+	MG_RUN_AS(BOOTSTRAP_SUPERUSERID, MG_RUN_SAME_PATH);
+	{
+		CommandCounterIncrement();
+		foreach(lc, aside)
+			try_to_make_again(lfirst(lc));
+	}
+	MG_END_RUN();
 }

@@ -29,7 +29,7 @@
 #include "pg/ddl/reconcile/pending.h"
 #include "pg/node/error.h"
 #include "pg/submit/reservation.h"
-#include "pg/util/acting.h"
+#include "pg/util/run_as.h"
 #include "pg/writeset/capture_event.h"
 #include "pg/writeset/in_trial.h"
 #include "pg/writeset/message_kinds.h"
@@ -269,13 +269,17 @@ static void
 run_statement(void *sql)
 {
 	PlannedStmt *pstmt = makeNode(PlannedStmt);
-	int			level = mgrepl_local_definition_begin();
 
 	pstmt->commandType = CMD_UTILITY;
-	pstmt->utilityStmt = linitial_node(RawStmt, pg_parse_query(sql))->stmt;
-	ProcessUtility(pstmt, sql, false, PROCESS_UTILITY_SUBCOMMAND, NULL, NULL, None_Receiver, NULL);
-	CommandCounterIncrement();
-	mgrepl_value_neutral_end(level);
+	MG_RUN_WITH_SETTINGS(MG_RUN_UNDO_SETS);
+	{
+		mgrepl_local_definition_settings();
+		pstmt->utilityStmt = linitial_node(RawStmt, pg_parse_query(sql))->stmt;
+		ProcessUtility(pstmt, sql, false, PROCESS_UTILITY_SUBCOMMAND, NULL, NULL,
+					   None_Receiver, NULL);
+		CommandCounterIncrement();
+	}
+	MG_END_RUN();
 }
 
 /* Later rows need the column.  They can do without an index or a storage parameter. */
@@ -332,7 +336,6 @@ mgrepl_pending_adopt(mg_reader *r)
 	char		index[NAMEDATALEN];
 	char	   *definition = palloc(UINT16_MAX + 1);
 	Change		change = {.index = index,.definition = definition};
-	MgActing	before;
 
 	change.what = (Adopted) mg_read_u8(r);
 	mg_read_text(r, schema, sizeof(schema));
@@ -344,9 +347,11 @@ mgrepl_pending_adopt(mg_reader *r)
 	if (!OidIsValid(change.relid) || change.what > ADOPTED_INDEX)
 		mgrepl_value_damaged("the end of a rolling upgrade");
 	PushActiveSnapshot(GetLatestSnapshot());
-	mgrepl_acting_begin(&before, BOOTSTRAP_SUPERUSERID);
-	if (!remove_entry(&change))
-		make_missed_change(&change, schema, table);
-	mgrepl_acting_end(&before);
+	MG_RUN_AS(BOOTSTRAP_SUPERUSERID, MG_RUN_SAME_PATH);
+	{
+		if (!remove_entry(&change))
+			make_missed_change(&change, schema, table);
+	}
+	MG_END_RUN();
 	PopActiveSnapshot();
 }

@@ -51,6 +51,7 @@
 #include "pg/patch/relation_locks.h"
 #include "pg/util/catalog_write.h"
 #include "pg/util/compat.h"
+#include "pg/util/run_as.h"
 #include "pg/util/waits.h"
 
 /* The table may be locked by the statement that had to pass, and by readers that make way for it, too. */
@@ -231,13 +232,12 @@ static bool
 drop_one(Oid table, Oid index)
 {
 	MemoryContext context = CurrentMemoryContext;
-	int			lock_timeout = LockTimeout;
 	volatile bool done = false;
 
 	StartTransactionCommand();
 	PG_TRY();
 	{
-		LockTimeout = LOCK_WAIT_MS;
+		mgrepl_set_local("lock_timeout", psprintf("%d", LOCK_WAIT_MS));
 		LockRelationOid(table, AccessExclusiveLock);
 		PushActiveSnapshot(GetTransactionSnapshot());
 		if (mgrepl_ddl_is_left_over(index))
@@ -253,7 +253,6 @@ drop_one(Oid table, Oid index)
 		AbortCurrentTransaction();
 	}
 	PG_END_TRY();
-	LockTimeout = lock_timeout;
 	return done;
 }
 

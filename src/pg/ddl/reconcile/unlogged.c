@@ -39,8 +39,8 @@
 #include "pg/ddl/reconcile/unlogged.h"
 #include "pg/node/error.h"
 #include "pg/patch/error_texts.h"
-#include "pg/util/acting.h"
 #include "pg/util/compat.h"
+#include "pg/util/run_as.h"
 #include "pg/writeset/ddl_inside.h"
 
 static bool
@@ -271,13 +271,15 @@ look_as_owner(void *arg)
 	Look	   *look = arg;
 	Relation	rel = table_open(look->relid, AccessShareLock);
 	Oid			owner = rel->rd_rel->relowner;
-	MgActing	before;
 
 	table_close(rel, NoLock);
-	mgrepl_acting_begin(&before, owner);
-	look_at_rows(look);
+	MG_RUN_AS(owner, MG_RUN_SAME_PATH);
+	{
+		look_at_rows(look);
+	}
+	MG_END_RUN();
 
-	/* What a function of the constraint has defined would be on this node alone.  The rollback gives the rights back, too. */
+	/* What a function of the constraint has defined would be on this node alone. */
 	look->passed = true;
 	elog(ERROR, "rolling back the row check");
 }
