@@ -96,7 +96,9 @@ take_setting(const char *name, const char *value, Oid role)
 	}
 	if (strcmp(name, "default_tablespace") == 0)
 		value = mgrepl_ddl_usable_tablespace(value);
-	if (present != NULL ? strcmp(present, value) == 0 : strchr(name, '.') == NULL)
+
+	/* An equal search_path must be set too, or PATH_AFTER_RESET would replace it. */
+	if (present != NULL ? strcmp(present, value) == 0 && strcmp(name, "search_path") != 0 : strchr(name, '.') == NULL)
 		return;
 	mgrepl_set_session_as(role, name, value, strchr(name, '.') != NULL ? DEBUG1 : LOG);
 }

@@ -154,6 +154,23 @@ on(1, $_) for q{CREATE FUNCTION same_number(int) RETURNS int LANGUAGE sql IMMUTA
 	q{CREATE FUNCTION after_reset(int) RETURNS int LANGUAGE plpgsql IMMUTABLE AS $$ BEGIN
 		PERFORM set_config('search_path', (SELECT reset_val FROM pg_settings WHERE name = 'search_path'), false); RETURN same_number($1); END $$}, 'CREATE UNIQUE INDEX ON numbers (after_reset(id))';
 same(q{SELECT value FROM mgrepl.status WHERE name = 'node_state'}, 'SYNCED', 'a setting goes back to what the session had');
+
+# Returns the value that an index function sees when node 2 applies the statement.
+$c->sql(1, q{CREATE FUNCTION log_setting(int, name text) RETURNS int LANGUAGE plpgsql IMMUTABLE AS $$ BEGIN
+	RAISE LOG 'applied setting: %', current_setting(name); RETURN $1; END $$;
+	CREATE TABLE logs_setting AS SELECT 1 AS id; ALTER TABLE logs_setting OWNER TO alice});
+sub applied_setting
+{
+	my ($name, @sql) = @_;
+	my $log = $c->node(2)->logfile;
+	my $offset = -s $log;
+
+	alice("an index with $name", @sql, "CREATE INDEX ON public.logs_setting (public.log_setting(id, '$name'))");
+	$c->settle;
+	return (PostgreSQL::Test::Utils::slurp_file($log, $offset) =~ /applied setting: (.*)/)[0] // '';
+}
+is(applied_setting('search_path', 'SET search_path = pg_catalog, pg_temp'), 'pg_catalog, pg_temp', "a path that equals the applier's own");
+
 on(1, q{CREATE TEMP TABLE mine (id int); CREATE FUNCTION on_mine() RETURNS bigint LANGUAGE sql AS 'SELECT count(*) FROM mine'}, 'a function on a temporary table');
 same(q{SELECT count(*) FROM pg_proc WHERE proname = 'on_mine'}, 1, 'a function on a temporary table');
 
