@@ -106,8 +106,10 @@ take_setting(const char *name, const char *value, Oid role)
 static void
 take_settings(const MgStatement *st)
 {
+	Oid			session_user = known_role(st->session_user);
+
 	for (int i = 0; i < st->n_settings; i++)
-		take_setting(st->names[i], st->values[i], GetUserId());
+		take_setting(st->names[i], st->values[i], i < st->n_checked ? GetUserId() : session_user);
 }
 
 void

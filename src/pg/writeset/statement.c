@@ -19,6 +19,9 @@
 #define SETTING_BYTES_MAX 32768
 #define TYPE_SEED "mgrepl.type_seed"
 
+/* Precedes the settings for which is_unchecked() holds.  Releases before 1.6 ignore it. */
+#define UNCHECKED_FOLLOW "mgrepl.unchecked_follow"
+
 Oid			mgrepl_statement_type_seed = InvalidOid;
 
 /* What changes the meaning of a statement travels with it. */
@@ -40,15 +43,8 @@ typedef struct Settings
 } Settings;
 
 static void
-carry(Settings *settings, const char *name)
+add_setting(Settings *settings, const char *name, const char *value)
 {
-	const char *value = strcmp(name, PATH_AFTER_RESET) == 0 ? GetConfigOptionResetString("search_path") : GetConfigOption(name, true, false);
-
-	if (value == NULL)
-		return;					/* a version that does not know it, or never set */
-	for (int i = 0; i < settings->n; i++)
-		if (pg_strcasecmp(settings->names[i], name) == 0)
-			return;
 	if (strlen(value) >= SETTING_BYTES_MAX || strlen(name) >= SETTING_NAME_BYTES_MAX || settings->n == SETTINGS_MAX)
 		ereport(ERROR,
 				(errcode(ERRCODE_PROGRAM_LIMIT_EXCEEDED),
@@ -59,17 +55,49 @@ carry(Settings *settings, const char *name)
 	settings->values[settings->n++] = pstrdup(value);	/* numbers are in a static buffer */
 }
 
+static void
+carry(Settings *settings, const char *name)
+{
+	const char *value = strcmp(name, PATH_AFTER_RESET) == 0 ? GetConfigOptionResetString("search_path") : GetConfigOption(name, true, false);
+
+	if (value == NULL)
+		return;					/* a version that does not know it, or never set */
+	for (int i = 0; i < settings->n; i++)
+		if (pg_strcasecmp(settings->names[i], name) == 0)
+			return;
+	add_setting(settings, name, value);
+}
+
+/* Any role can set a library's parameter before it is loaded.  PostgreSQL checks the privilege only then. */
+static bool
+is_unchecked(const struct config_generic *setting)
+{
+	return (setting->flags & GUC_CUSTOM_PLACEHOLDER) != 0 && (setting->scontext == PGC_USERSET || setting->scontext == PGC_BACKEND);
+}
+
 /* An application's or extension's settings, where they come from the role, the database or the session. */
 static void
 carry_own(Settings *settings)
 {
 	int			n;
 	struct config_generic **all = MgAllSettings(&n);
+	List	   *unchecked = NIL;
+	ListCell   *lc;
 
 	for (int i = 0; i < n; i++)
 		if (all[i]->source >= PGC_S_GLOBAL && (all[i]->context == PGC_USERSET || all[i]->context == PGC_SUSET) &&
 			strchr(all[i]->name, '.') != NULL && pg_strncasecmp(all[i]->name, "mgrepl.", 7) != 0)
-			carry(settings, all[i]->name);
+		{
+			if (is_unchecked(all[i]))
+				unchecked = lappend(unchecked, all[i]);
+			else
+				carry(settings, all[i]->name);
+		}
+	if (unchecked != NIL)
+		add_setting(settings, UNCHECKED_FOLLOW, "");
+	foreach(lc, unchecked)
+		carry(settings, ((struct config_generic *) lfirst(lc))->name);
+	list_free(unchecked);
 }
 
 char *
@@ -152,6 +180,7 @@ mgrepl_statement_decode(const mg_event *event, MgStatement *st)
 				(errcode(ERRCODE_DATA_CORRUPTED),
 				 errmsg("a replicated statement has %d settings, but at most %d are allowed", n, SETTINGS_MAX)));
 	st->n_settings = 0;
+	st->n_checked = SETTINGS_MAX;
 	st->type_seed = InvalidOid;
 	for (int i = 0; i < n && !r.bad; i++)
 	{
@@ -159,6 +188,8 @@ mgrepl_statement_decode(const mg_event *event, MgStatement *st)
 		mg_read_text(&r, value, SETTING_BYTES_MAX);
 		if (!r.bad && strcmp(name, TYPE_SEED) == 0)
 			st->type_seed = atooid(value);
+		else if (!r.bad && strcmp(name, UNCHECKED_FOLLOW) == 0)
+			st->n_checked = st->n_settings;
 		else if (!r.bad)
 		{
 			st->names[st->n_settings] = pstrdup(name);

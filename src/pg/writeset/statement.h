@@ -27,6 +27,7 @@ typedef struct MgStatement
 	TimestampTz statement_start;
 	Oid			type_seed;		/* invalid before release 1.4 */
 	int			n_settings;
+	int			n_checked;		/* the origin has checked no privilege for the settings after these */
 	char	   *names[SETTINGS_MAX];
 	char	   *values[SETTINGS_MAX];
 	char	   *sql;

@@ -171,6 +171,14 @@ sub applied_setting
 }
 is(applied_setting('search_path', 'SET search_path = pg_catalog, pg_temp'), 'pg_catalog, pg_temp', "a path that equals the applier's own");
 
+# Only a superuser may set this parameter. PostgreSQL warns of that when it loads the library.
+my $reserved = 'plpgsql.variable_conflict';
+is(applied_setting($reserved, "SET $reserved = use_column"), 'error', 'a role gains no privilege for a setting');
+$c->sql(1, "ALTER ROLE alice SET $reserved = use_column");
+is(applied_setting($reserved, 'SET app.tenant = 7'), 'use_column', 'what a superuser has set for the role is applied');
+$c->sql(1, "ALTER ROLE alice RESET $reserved");
+is(applied_setting('app.tenant', 'SET app.tenant = 7'), 7, "so is an application's own setting");
+
 on(1, q{CREATE TEMP TABLE mine (id int); CREATE FUNCTION on_mine() RETURNS bigint LANGUAGE sql AS 'SELECT count(*) FROM mine'}, 'a function on a temporary table');
 same(q{SELECT count(*) FROM pg_proc WHERE proname = 'on_mine'}, 1, 'a function on a temporary table');
 
