@@ -290,7 +290,9 @@ describe_comparing(MgRelInfo *info, Relation rel)
 		index_close(index, AccessShareLock);
 	}
 	list_free(indexes);
-	foreach(cell, RelationGetFKeyList(rel))
+
+	/* A catalog lookup can invalidate the relcache's list. */
+	foreach(cell, (List *) copyObjectImpl(RelationGetFKeyList(rel)))
 	{
 		const ForeignKeyCacheInfo *key = lfirst(cell);
 

@@ -94,6 +94,8 @@ is_another_transaction(TransactionId xmax, uint16 infomask)
 	n = GetMultiXactIdMembers(xmax, &members, false, HEAP_XMAX_IS_LOCKED_ONLY(infomask));
 	for (int i = 0; i < n && !another; i++)
 		another = !TransactionIdIsCurrentTransactionId(members[i].xid) && TransactionIdIsInProgress(members[i].xid);
+	if (n > 0)
+		pfree(members);
 	return another;
 }
 

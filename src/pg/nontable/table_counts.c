@@ -174,6 +174,7 @@ mgrepl_table_counts_report(void)
 	{
 		MemoryContextSwitchTo(context);
 		FlushErrorState();
+		LWLockReleaseAll();
 	}
 	PG_END_TRY();
 }
