@@ -442,10 +442,11 @@ mgrepl_sequence_forget(Oid relid)
 	if (s != NULL)
 	{
 		end_blocks(s);
-		s->ends = false;
+		s->ends = s->is_queued = false;
 		memset(s->peers, 0, sizeof(s->peers));
 	}
 	SpinLockRelease(&set->mutex);
+	mgrepl_sequence_queue_discard(relid, InvalidOid);
 }
 
 void
@@ -1162,6 +1163,7 @@ decide(const FormData_pg_sequence *def)
 		now.called = (now.asked.set_how & MG_SET_CALLED) != 0;
 		return true;
 	}
+	mgrepl_sequence_queue_discard(now.asked.relid, now.rel->rd_rel->relfilenode);
 	return allocate(def);
 }
 
@@ -1239,6 +1241,8 @@ install_block(uint64 seqno)
 	}
 	SpinLockRelease(&set->mutex);
 	mgrepl_sequence_queue_remove(&now.allocation, seqno);
+	if (now.asked.ask == MG_ASK_SET)
+		mgrepl_sequence_queue_discard(now.asked.relid, InvalidOid);
 }
 
 static void

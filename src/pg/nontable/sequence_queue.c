@@ -14,6 +14,7 @@
 #include "storage/shmem.h"
 #include "utils/inval.h"
 #include "utils/lsyscache.h"
+#include "utils/syscache.h"
 
 #include "pg/nontable/sequence_queue.h"
 #include "pg/submit/message.h"
@@ -26,6 +27,7 @@ typedef struct Request
 {
 	Oid			database;
 	Oid			relid;
+	Oid			file;			/* its relfilenode, which RESTART changes */
 	uint64		token;
 	uint64		count;
 	uint64		seqno;
@@ -110,7 +112,10 @@ mgrepl_sequence_queue_join(Relation rel, uint64 token, uint64 count, void (*on_q
 	if (schema == NULL)
 		return;					/* it was dropped */
 	sending.on_queued = on_queued;
-	sending.request = (Request) {.relid = RelationGetRelid(rel),.token = token,.count = count};
+	sending.request = (Request) {
+		.relid = RelationGetRelid(rel),.file = rel->rd_rel->relfilenode,
+		.token = token,.count = count
+	};
 	mg_buf_reset(&body);
 	mg_buf_put_u8(&body, MG_MESSAGE_SEQUENCE_REQUEST);
 	mg_buf_put_text(&body, schema);
@@ -140,7 +145,9 @@ mgrepl_sequence_queue_apply(mg_reader *message, uint64 seqno)
 	request.count = Min(request.count, MG_BLOCK_MAX);
 	AcceptInvalidationMessages();
 	request.relid = get_relname_relid(name, get_namespace_oid(schema, true));
-	if (OidIsValid(request.relid))
+	request.file = GetSysCacheOid1(RELOID, Anum_pg_class_relfilenode,
+								   ObjectIdGetDatum(request.relid));
+	if (OidIsValid(request.file))
 		append(request, seqno);
 }
 
@@ -166,6 +173,17 @@ mgrepl_sequence_queue_remove(const MgAllocation *allocation, uint64 seqno)
 	lock_queue();
 	for (Request *request = queue->requests; request < queue->requests + queue->n; request++)
 		if (request->seqno < seqno && mgrepl_allocation_part(allocation, request->token).left > 0)
+			request->expires_us = 0;
+	SpinLockRelease(&queue->mutex);
+}
+
+void
+mgrepl_sequence_queue_discard(Oid relid, Oid current_file)
+{
+	lock_queue();
+	for (Request *request = queue->requests; request < queue->requests + queue->n; request++)
+		if (request->database == MyDatabaseId && request->relid == relid &&
+			request->file != current_file)
 			request->expires_us = 0;
 	SpinLockRelease(&queue->mutex);
 }

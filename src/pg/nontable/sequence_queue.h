@@ -39,4 +39,10 @@ extern uint64 mgrepl_sequence_queue_add_holders(Oid relid, MgAllocation *allocat
 /* In the turn of an allocation: removes the earlier requests of its holders.  Cannot fail. */
 extern void mgrepl_sequence_queue_remove(const MgAllocation *allocation, uint64 seqno);
 
+/*
+ * Removes the requests that preceded a RESTART, or all if "current_file" is InvalidOid.  A request
+ * that is no longer needed would otherwise take the first values after the reset.  Cannot fail.
+ */
+extern void mgrepl_sequence_queue_discard(Oid relid, Oid current_file);
+
 #endif							/* MGREPL_NONTABLE_SEQUENCE_QUEUE_H */
