@@ -1210,6 +1210,16 @@ mgrepl_keys_to_lock(MgRelKeys *keys, Relation rel, TupleTableSlot *old, TupleTab
 	}
 }
 
+/* A plain index needs no key of its own here, because a change of its value also locks the row's name as freed. */
+void
+mgrepl_keys_existing(MgRelKeys *keys, TupleTableSlot *row, const List *indexes, MgKeyList *list)
+{
+	list_key(list, mgrepl_keys_row_to_lock(keys, row, MG_KEY_UPDATE));
+	for (MgIndexKey *key = keys->indexes; key < keys->indexes + keys->n_indexes; key++)
+		if (!key->plain && (indexes == NIL || list_member_oid(indexes, key->indexoid)))
+			list_index_key(list, keys, key, row, false, true);
+}
+
 static Oid
 sequence_of_column(Relation rel, AttrNumber attnum)
 {

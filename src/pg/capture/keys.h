@@ -119,6 +119,9 @@ extern bool mgrepl_keys_locked_by_content(const MgRelKeys *keys, TupleTableSlot 
 extern void mgrepl_keys_to_lock(MgRelKeys *keys, Relation rel, TupleTableSlot *old,
 								TupleTableSlot *new, bool evaluate, MgKeyList *list);
 
+/* Adds the name of an existing row, and its values in these unique indexes; NIL stands for all. */
+extern void mgrepl_keys_existing(MgRelKeys *keys, TupleTableSlot *row, const List *indexes, MgKeyList *list);
+
 /* Adds those keys of a new row that contain a value just drawn from their column's sequence, or a new UUID. */
 extern void mgrepl_keys_drawn(MgRelKeys *keys, Relation rel, TupleTableSlot *new, MgKeyList *list);
 

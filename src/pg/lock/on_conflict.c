@@ -122,34 +122,6 @@ mgrepl_on_conflict_watch(QueryDesc *query)
 		watch_node(lfirst(cell));
 }
 
-/* ---- a row is found ---- */
-
-/*
- * ON CONFLICT looks for the existing row with a dirty snapshot.  So does the uniqueness check of a
- * B-tree, but that holds a buffer lock, which holds off interrupts.  After a wait, the chain of row
- * versions is read again from its start.
- */
-bool
-mgrepl_on_conflict_fetch(struct IndexFetchTableData *scan, ItemPointer tid, Snapshot snapshot,
-						 TupleTableSlot *row, bool *call_again, bool *all_dead)
-{
-	ItemPointerData start;
-
-	if (likely(upserts.running == NULL) || !upserts.running->awaits_existing ||
-		snapshot->snapshot_type != SNAPSHOT_DIRTY || *call_again || !INTERRUPTS_CAN_BE_PROCESSED())
-		return mgrepl_heap.index_fetch_tuple(scan, tid, snapshot, row, call_again, all_dead);
-	start = *tid;
-	if (!mgrepl_heap.index_fetch_tuple(scan, tid, snapshot, row, call_again, all_dead))
-		return false;
-	if (!mgrepl_row_locks_await_values(scan->rel, row))
-		return true;
-	*tid = start;
-	*call_again = false;
-	return mgrepl_heap.index_fetch_tuple(scan, tid, snapshot, row, call_again, all_dead);
-}
-
-/* ---- no row is found ---- */
-
 /* Returns the node's state for its table or one of its partitions, or NULL for another table. */
 static ResultRelInfo *
 find_target(const ModifyTableState *modify, Relation rel)
@@ -168,6 +140,37 @@ find_target(const ModifyTableState *modify, Relation rel)
 	}
 	return NULL;
 }
+
+/* ---- a row is found ---- */
+
+/*
+ * ON CONFLICT looks for the existing row with a dirty snapshot.  So does the uniqueness check of a
+ * B-tree, but that holds a buffer lock, which holds off interrupts.  After a wait, the chain of row
+ * versions is read again from its start.
+ */
+bool
+mgrepl_on_conflict_fetch(struct IndexFetchTableData *scan, ItemPointer tid, Snapshot snapshot,
+						 TupleTableSlot *row, bool *call_again, bool *all_dead)
+{
+	const ResultRelInfo *target;
+	ItemPointerData start;
+
+	if (likely(upserts.running == NULL) || !upserts.running->awaits_existing ||
+		snapshot->snapshot_type != SNAPSHOT_DIRTY || *call_again || !INTERRUPTS_CAN_BE_PROCESSED())
+		return mgrepl_heap.index_fetch_tuple(scan, tid, snapshot, row, call_again, all_dead);
+	start = *tid;
+	if (!mgrepl_heap.index_fetch_tuple(scan, tid, snapshot, row, call_again, all_dead))
+		return false;
+	target = find_target(upserts.running->modify, scan->rel);
+	if (target == NULL ||
+		!mgrepl_row_locks_await_values(scan->rel, row, target->ri_onConflictArbiterIndexes))
+		return true;
+	*tid = start;
+	*call_again = false;
+	return mgrepl_heap.index_fetch_tuple(scan, tid, snapshot, row, call_again, all_dead);
+}
+
+/* ---- no row is found ---- */
 
 /*
  * The conflicting row can have arrived during the wait for the locks, and then usually has the

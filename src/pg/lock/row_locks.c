@@ -216,6 +216,7 @@ omit_duplicates(MgRowLocks *work, bool is_speculative)
 
 		if (!stays_duplicate(work, value, position))
 			continue;
+		mgrepl_count_shortcut(MG_COUNTER_SHORTCUT_DUPLICATE, 1);
 		work->referenced.n = 0;
 		if (!is_speculative)
 		{
@@ -371,14 +372,14 @@ mgrepl_row_locks_try_current(Relation rel, CmdType command, TupleTableSlot *row)
 }
 
 bool
-mgrepl_row_locks_await_values(Relation rel, TupleTableSlot *row)
+mgrepl_row_locks_await_values(Relation rel, TupleTableSlot *row, const List *arbiters)
 {
 	MgRowLocks	work;
 
 	if (!begin_work(&work, rel, EXCESS_UNLOCKED))
 		return false;
 	mgrepl_unlocked_stop();
-	mgrepl_keys_to_lock(work.keys, rel, row, NULL, false, &work.list);
+	mgrepl_keys_existing(work.keys, row, arbiters, &work.list);
 	mgrepl_await_values(work.list.keys, work.list.n);
 	end_work(&work);
 	return true;

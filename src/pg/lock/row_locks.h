@@ -49,10 +49,11 @@ extern TM_Result mgrepl_row_locks_lock(Relation rel, ItemPointer tid, Snapshot s
 									   LockWaitPolicy policy, uint8 flags, TM_FailureData *failure);
 
 /*
- * Waits for the transactions of other nodes that free a unique value of this existing row.  Returns
- * false if the table's rows get no locks.  Otherwise the caller must read the row again.
+ * Waits for the transactions of other nodes that free this existing row's value in one of the
+ * arbiter indexes.  Returns false if the table's rows get no locks.  Otherwise the caller must read
+ * the row again.
  */
-extern bool mgrepl_row_locks_await_values(Relation rel, TupleTableSlot *row);
+extern bool mgrepl_row_locks_await_values(Relation rel, TupleTableSlot *row, const List *arbiters);
 
 /*
  * True while a statement processes what is probably its last row.  Only then does an UPDATE or

@@ -40,6 +40,8 @@
 	  "table locks that replaced a transaction's further row locks") \
 	X(SHORTCUT_EXCESS_ROWS, "shortcut_excess_rows", \
 	  "times that rows got no lock because their transaction held too many") \
+	X(SHORTCUT_DUPLICATE, "shortcut_duplicate", \
+	  "new values that got no lock because they were duplicates") \
 	X(SHORTCUT_SEQUENCE_BLOCK, "shortcut_sequence_block", \
 	  "sequence values drawn from a block, for which one request is enough")
 

@@ -149,7 +149,7 @@ typedef struct MgMonitor
 } MgMonitor;
 
 /* ---- counters (pg/node/counters.h names and describes them) ---- */
-#define MGREPL_COUNTERS_MAX 64
+#define MGREPL_COUNTERS_MAX 96
 
 /* ---- disk space (bgworkers/provider/volumes.h) ---- */
 #define MG_SPACE_ANY	(PG_INT64_MAX / 4)	/* unlimited or unknown */

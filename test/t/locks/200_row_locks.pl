@@ -18,6 +18,7 @@ my $c = MgCluster->new(
 CREATE TABLE t (id int PRIMARY KEY, v int NOT NULL DEFAULT 0, mail text);
 CREATE UNIQUE INDEX ON t (lower(mail));
 CREATE TABLE child (id int PRIMARY KEY, t int REFERENCES t);
+CREATE TABLE booking (id int PRIMARY KEY, room int, EXCLUDE (room WITH =));
 CREATE TABLE keyless (v int);
 CREATE TABLE part (id int PRIMARY KEY, v int) PARTITION BY RANGE (id);
 CREATE TABLE part1 PARTITION OF part FOR VALUES FROM (0) TO (10);
@@ -27,6 +28,7 @@ CREATE TABLE own (id int PRIMARY KEY, v int);
 CREATE TABLE big (id int PRIMARY KEY, v int);
 CREATE TABLE big_child (id int PRIMARY KEY, big int REFERENCES big);
 INSERT INTO t SELECT generate_series(1, 9);
+INSERT INTO booking VALUES (1, 1);
 INSERT INTO keyless VALUES (1);
 INSERT INTO part VALUES (1, 0);
 INSERT INTO own SELECT generate_series(1, 100), 0;
@@ -107,6 +109,9 @@ must($two, 'BEGIN; LOCK part1; SELECT FROM t WHERE id = 13 FOR UPDATE');
 is(must($three, 'INSERT INTO part VALUES (20) RETURNING id'), 20, 'a row for another partition');
 is(must($three, 'INSERT INTO t VALUES (13) ON CONFLICT DO NOTHING RETURNING id'),
 	'', 'DO NOTHING beside FOR UPDATE');
+must($two, 'INSERT INTO booking VALUES (2, 2)');
+is(must($three, 'INSERT INTO booking VALUES (1, 1) ON CONFLICT (id) DO NOTHING RETURNING id'),
+	'', '... and beside a writer of an exclusion constraint that is not its arbiter');
 like($c->try(3, 'VACUUM (SKIP_LOCKED) part1')->{err}, qr/skipping vacuum of "part1"/, 'SKIP_LOCKED');
 $c->sql(3, 'VACUUM (SKIP_LOCKED) part');
 is( $c->sql(3, q{SELECT string_agg(relname, ',') FROM pg_stat_user_tables WHERE vacuum_count > 0}),
