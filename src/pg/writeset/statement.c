@@ -22,6 +22,9 @@
 /* Precedes the settings for which is_unchecked() holds.  Releases before 1.6 ignore it. */
 #define UNCHECKED_FOLLOW "mgrepl.unchecked_follow"
 
+/* This setting of pg/groups/schema/convert.sql can be long, and no applier needs it. */
+#define REPLACED_TABLES		"mgrepl_groups.replaced"
+
 Oid			mgrepl_statement_type_seed = InvalidOid;
 
 /* What changes the meaning of a statement travels with it. */
@@ -86,7 +89,8 @@ carry_own(Settings *settings)
 
 	for (int i = 0; i < n; i++)
 		if (all[i]->source >= PGC_S_GLOBAL && (all[i]->context == PGC_USERSET || all[i]->context == PGC_SUSET) &&
-			strchr(all[i]->name, '.') != NULL && pg_strncasecmp(all[i]->name, "mgrepl.", 7) != 0)
+			strchr(all[i]->name, '.') != NULL && pg_strncasecmp(all[i]->name, "mgrepl.", 7) != 0 &&
+			strcmp(all[i]->name, REPLACED_TABLES) != 0)
 		{
 			if (is_unchecked(all[i]))
 				unchecked = lappend(unchecked, all[i]);
