@@ -75,6 +75,7 @@ ALTER SYSTEM SET mgrepl.listen_address = '[::1]:5701';
 ALTER SYSTEM RESET mgrepl.listen_address;
 
 -- the cluster's address
+-- Expected in the log: options in a cluster address have no effect
 ALTER SYSTEM SET mgrepl.cluster_address = '10.0.0.1:5701';
 ALTER SYSTEM SET mgrepl.cluster_address = 'gcomm://10.0.0.1';
 ALTER SYSTEM SET mgrepl.cluster_address = 'gcomm://10.0.0.1:5701,';

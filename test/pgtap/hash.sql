@@ -1,6 +1,8 @@
 -- mgrepl.database_hash(): each kind of difference is seen in its own row, and in
 -- no other one; what shows the same content gives the same hash.
 -- Needs pgtap and mgrepl in the database; changes nothing.
+-- Expected in the log: wal_level.* is insufficient to publish
+-- Expected in the log: skipping database "template1"
 BEGIN;
 SET LOCAL mgrepl.replicate = off;	-- all of it is gone at the end
 SET LOCAL client_min_messages = warning;
