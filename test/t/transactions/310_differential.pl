@@ -19,6 +19,10 @@ my ($first, $seeds, $minutes) = ($ENV{FIRST} || 1, $ENV{SEEDS} || 10, $ENV{MINUT
 
 # The short timeout lets many ordinary waits reach the deadlock detector.
 my $conf = "max_prepared_transactions = 20\ndeadlock_timeout = 200ms\nclient_min_messages = error\n";
+
+# In a cluster, this limits the advisory locks that a prepared transaction keeps.
+$conf .= "max_locks_per_transaction = 128\n";
+
 my $plain = MgCluster->lone_server(without_library => 1, conf => "wal_level = logical\n$conf");
 my $cluster = MgCluster->new(mode => 'transparent', calm => 1, conf => $MgStream::conf . $conf);
 $_->sql(1, 'CREATE ROLE app LOGIN') for $plain, $cluster;
