@@ -19,6 +19,8 @@ use PostgreSQL::Test::Utils;
 use Test::More;
 use Time::HiRes qw(time);
 
+MgLogs::expect(qr/changes to database .* are not replicated/);
+
 my %interpreter = (js => 'node', py => '/usr/bin/python3', rb => '/usr/bin/ruby', sh => 'bash', java => 'java');
 
 my $conf = q{

@@ -409,6 +409,7 @@ sub start_node
 	no warnings 'redefine';
 	*PostgreSQL::Test::Cluster::stop = sub {
 		MgQuery::look_away($_[0]);
+		MgLogs::expect_outage();
 		goto &$stop;
 	};
 }
@@ -445,6 +446,7 @@ sub kill_node
 	kill 'STOP', map { ($self->processes($_))[0] } @nodes;
 	my @pids = map { $self->processes($_) } @nodes;
 	kill 'KILL', @pids;
+	MgLogs::expect_outage();
 	$self->node($_)->kill9 for @nodes;
 	wait_for("the processes of node @nodes to end", sub { !grep { kill 0, $_ } @pids });
 	return;
@@ -478,6 +480,7 @@ my %paused;
 sub pause
 {
 	my ($self, $i, $provider_only) = @_;
+	MgLogs::expect_outage();
 	my ($postmaster) = $self->processes($i);
 	my @pids = $provider_only ? $self->provider_pid($i) : $postmaster;
 	$paused{$_} = 1 for @pids;

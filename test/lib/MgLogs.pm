@@ -15,9 +15,15 @@ use File::Find;
 # The other signals are those with which tests and the postmaster end a process.
 my $crash = qr/^TRAP: |\(PID \d+\) was terminated by signal (?!(?:1|2|3|9|15):)/;
 
-# PostgreSQL logs these on a busy machine.
-my @expected = (qr/worker took too long to start/, qr/autovacuum worker started without a worker entry/);
-my @references;
+# PostgreSQL logs the first two on a busy machine.  The next two follow the redo of DROP DATABASE,
+# and the last a backup whose client has gone.
+my @expected = (
+	qr/worker took too long to start/,
+	qr/autovacuum worker started without a worker entry/,
+	qr{WARNING:  could not open directory "base/\d+": No such file},
+	qr/some useless files may be left behind in old database directory/,
+	qr/aborting backup due to backend exiting/);
+my (@references, $has_outage);
 
 # PostgreSQL's own tests raise hundreds of warnings and internal errors on purpose, but no leak.
 sub of_postgresql_tests { return qr/^(?:WARNING|XX000 ERROR):  (?!.*(?:leak|was not closed|still active))/; }
@@ -28,6 +34,13 @@ sub expect
 	my (@patterns) = @_;
 	push @expected, @patterns;
 	return;
+}
+
+# Declares that the test stops or pauses a node, which can interrupt a commit or a request to it.
+sub expect_outage
+{
+	return if $has_outage++;
+	return expect(qr/is committed, but might not be/, qr/could not list sessions on node/);
 }
 
 # Declares that other servers may log what this one does.  It runs the same SQL without mgrepl.

@@ -14,6 +14,9 @@ use MgCluster;
 use PostgreSQL::Test::Utils;
 use Test::More;
 
+# MgCluster sets parameters that the first releases lack.
+MgLogs::expect(qr/invalid configuration parameter name "mgrepl[.]/);
+
 sub _pg_config
 {
 	my ($option) = @_;

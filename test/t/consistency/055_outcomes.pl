@@ -11,6 +11,11 @@ use MgCluster;
 use PostgreSQL::Test::Utils qw(slurp_file);
 use Test::More;
 
+MgLogs::expect(
+	qr/the cluster lacks transactions/,
+	qr/mgrepl: snapshot:/,
+	qr/this node continues without/);
+
 my $c = MgCluster->new(nodes => 3, conf => $MgCluster::transfer_conf . "mgrepl.gcache_dir = 'pgsql_tmp.mgrepl'\nmgrepl.confirm = never\n", setup => q{
 CREATE TABLE t (id int PRIMARY KEY, n int NOT NULL DEFAULT 0);
 INSERT INTO t SELECT g, 0 FROM generate_series(1, 20) g;

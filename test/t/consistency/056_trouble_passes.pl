@@ -11,6 +11,8 @@ use MgCluster;
 use PostgreSQL::Test::Utils qw(slurp_file);
 use Test::More;
 
+MgLogs::expect(qr/the cluster lacks transactions/);
+
 plan skip_all => MgNetns::reason() if MgNetns::reason();
 
 my $disk = "$PostgreSQL::Test::Utils::tmp_check/data_disk";

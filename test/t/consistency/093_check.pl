@@ -10,6 +10,8 @@ use MgCluster;
 use PostgreSQL::Test::Utils;
 use Test::More;
 
+MgLogs::expect(qr/changes to unlogged table/);
+
 my $c = MgCluster->new(nodes => 3, calm => 1, conf => "listen_addresses = '127.0.0.1'\n", setup => q{
 	CREATE TABLE hot (id int PRIMARY KEY, n int NOT NULL);
 	INSERT INTO hot SELECT g, 0 FROM generate_series(1, 2000) g;

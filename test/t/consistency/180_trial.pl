@@ -8,6 +8,8 @@ use MgCluster;
 use MgFaulty;
 use Test::More;
 
+MgLogs::expect(qr/the cluster lacks transactions/);
+
 my $c = MgCluster->new(nodes => 3, calm => 1, setup => $MgFaulty::setup . <<'SQL');
 CREATE EXTENSION seg;
 CREATE ROLE app;

@@ -8,6 +8,8 @@ use MgCluster;
 use MgFaulty;
 use Test::More;
 
+MgLogs::expect(qr/the cluster lacks transactions/);
+
 my $c = MgCluster->new(nodes => 3, calm => 1, setup => $MgFaulty::setup,
 	conf => $MgCluster::transfer_conf . 'mgrepl.confirm_timeout = ' . MgCluster::limit_s(1) . "s\n");
 my $state = q{SELECT value FROM mgrepl.status WHERE name = 'node_state'};

@@ -10,6 +10,8 @@ use MgCluster;
 use MgFaulty;
 use Test::More;
 
+MgLogs::expect(qr/the cluster lacks transactions/);
+
 my $total = $ENV{MG_TRANSACTIONS} // ($ENV{MGREPL_LONG} ? 10_000 : 450);
 my $seed = $ENV{MG_SEED} || time() % 1_000_000;
 srand $seed;

@@ -8,6 +8,8 @@ use MgCluster;
 use PostgreSQL::Test::Utils;
 use Test::More;
 
+MgLogs::expect(qr/the cluster lacks transactions/);
+
 # Nodes 1 and 2 are a majority only with node 3.
 my $c = MgCluster->new(nodes => 3, calm => 1, node_conf => { 3 => "mgrepl.weight = 2\n" },
 	setup => q{

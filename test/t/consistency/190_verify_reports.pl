@@ -9,6 +9,12 @@ use MgCluster;
 use PostgreSQL::Test::Utils;
 use Test::More;
 
+MgLogs::expect(
+	qr/mgrepl: verification of/,
+	qr/trap ran as/,
+	qr/the cluster lacks transactions/,
+	qr/mgrepl: could not verify/);
+
 my $port = PostgreSQL::Test::Cluster::get_free_port();
 my $c = MgCluster->new(
 	nodes => 2, calm => 1, conf => $MgCluster::transfer_conf . "mgrepl.auto_rebuild = off\n");

@@ -6,6 +6,11 @@ use warnings;
 use MgCluster;
 use Test::More;
 
+MgLogs::expect(
+	qr/mgrepl: verification of/,
+	qr/the cluster lacks transactions/,
+	qr/mgrepl: could not verify/);
+
 # With the wrong credentials, a node that has left stays INCONSISTENT.
 my $c = MgCluster->new(
 	nodes => 4, calm => 1,

@@ -8,6 +8,12 @@ use MgCluster;
 use PostgreSQL::Test::Utils qw(append_to_file run_command slurp_file);
 use Test::More;
 
+MgLogs::expect(
+	qr/the cluster lacks transactions/,
+	qr/mgrepl: verification of/,
+	qr/mgrepl: could not verify/,
+	qr/mgrepl: snapshot:/);
+
 # One member has to serve alone, so the quorum must shrink.
 my $c = MgCluster->new(
 	nodes => 3,

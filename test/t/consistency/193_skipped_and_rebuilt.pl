@@ -8,6 +8,13 @@ use MgCluster;
 use PostgreSQL::Test::Utils qw(slurp_file);
 use Test::More;
 
+MgLogs::expect(
+	qr/the cluster lacks transactions/,
+	qr/mgrepl: verification of/,
+	qr/this node continues without/,
+	qr/mgrepl: could not verify/,
+	qr/mgrepl: snapshot:/);
+
 # Appliers can be paused only in the main database.
 my $c = MgCluster->new(
 	nodes => 3,

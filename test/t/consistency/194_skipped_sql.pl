@@ -9,6 +9,8 @@ use MgCluster;
 use PostgreSQL::Test::Utils qw(slurp_file);
 use Test::More;
 
+MgLogs::expect(qr/the cluster lacks transactions/);
+
 my $c = MgCluster->new(nodes => 1, calm => 1, setup => <<'SQL');
 CREATE ROLE "o'w""ner";
 CREATE EXTENSION ltree;

@@ -10,6 +10,12 @@ use MgHttp;
 use PostgreSQL::Test::Utils qw(append_to_file system_or_bail);
 use Test::More;
 
+MgLogs::expect(
+	qr/mgrepl: verification of/,
+	qr/data files are damaged/,
+	qr/mgrepl: could not verify/,
+	qr/(?:page|checksum) verification fail/);
+
 my $c = MgHttp::cluster(nodes => 3, checksums => 0,
 	conf => $MgCluster::transfer_conf . "autovacuum = off\n");
 

@@ -9,6 +9,13 @@ use MgDamage;
 use PostgreSQL::Test::Utils qw(system_or_bail);
 use Test::More;
 
+MgLogs::expect(
+	qr/data files are damaged/,
+	qr/(?:page|checksum) verification fail/,
+	qr/mgrepl: verification of/,
+	qr/mgrepl: could not verify/,
+	qr/mgrepl: snapshot:/);
+
 my $c = MgCluster->new(nodes => 3, checksums => 0,
 	conf => $MgCluster::transfer_conf . "autovacuum = off\nmgrepl.auto_rebuild = on\n");
 $c->sql(1, <<'SQL');

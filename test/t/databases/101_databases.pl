@@ -10,6 +10,13 @@ use MgCluster;
 use PostgreSQL::Test::Utils qw(slurp_file);
 use Test::More;
 
+MgLogs::expect(
+	qr/its files could not be removed/,
+	qr/changes to database .* are not replicated/,
+	qr/dropped by another node contains local objects/,
+	qr/is \w+ on this node only/,
+	qr/no privileges were granted/);
+
 my $c = MgCluster->new(nodes => 2, databases => '', calm => 1, setup => 'CREATE TABLE t (id int PRIMARY KEY); CREATE ROLE owner LOGIN; CREATE ROLE guest');
 
 # By a maintenance database, as createdb does it.

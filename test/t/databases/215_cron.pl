@@ -11,6 +11,8 @@ use PostgreSQL::Test::Utils;
 use Test::More;
 use Time::Local qw(timegm);
 
+MgLogs::expect(qr/can (?:vacuum|analyze) it|skipping it/);
+
 my ($libdir) = run_command([ 'pg_config', '--pkglibdir' ]);
 plan skip_all => 'pg_cron is not installed' unless -e "$libdir/pg_cron.so";
 

@@ -9,6 +9,13 @@ use MgLocks qw(must outcome);
 use PostgreSQL::Test::Utils qw(slurp_file);
 use Test::More;
 
+MgLogs::expect(
+	qr/mgrepl: verification of/,
+	qr/the cluster lacks transactions/,
+	qr/skipping database/,
+	qr/local changes are not recorded/,
+	qr/mgrepl: could not verify/);
+
 # The second table has the name "caf\x{e9}" in LATIN1.
 my $c = MgCluster->new(
 	nodes => 3,

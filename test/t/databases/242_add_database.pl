@@ -9,6 +9,8 @@ use MgLocks qw(must);
 use PostgreSQL::Test::Utils;
 use Test::More;
 
+MgLogs::expect(qr/changes to database .* are not replicated/);
+
 my $name = q{Crm "1"=x};
 my $quoted = q{"Crm ""1""=x"};
 my $c = MgCluster->new(nodes => 2, calm => 1, databases => '', setup => <<"END");

@@ -8,6 +8,8 @@ use MgLocks qw(must);
 use PostgreSQL::Test::Utils;
 use Test::More;
 
+MgLogs::expect(qr/mgrepl: snapshot:/, qr/dropped by another node contains local objects/);
+
 my $odd = q{o'dd "=\\};
 my $c = MgCluster->new(
 	nodes => 1,

@@ -8,6 +8,8 @@ use MgCluster;
 use PostgreSQL::Test::Utils;
 use Test::More;
 
+MgLogs::expect(qr/mgrepl: snapshot:/);
+
 plan skip_all => 'for MGREPL_LONG=1, or make test-databases' if !$ENV{MGREPL_LONG} && !$ENV{TESTS};
 
 # The origins that record databases have no position, so max_replication_slots does not limit them.

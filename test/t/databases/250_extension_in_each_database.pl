@@ -9,6 +9,8 @@ use MgLocks qw(must);
 use PostgreSQL::Test::Utils;
 use Test::More;
 
+MgLogs::expect(qr/local changes are not recorded/);
+
 my $port = MgHttp::port(1);
 my $c = MgCluster->lone_server(name => 'n', mode => 'transparent', without_extension => 1,
 	conf => "mgrepl.http_port = $port\n");

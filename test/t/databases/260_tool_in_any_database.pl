@@ -10,6 +10,8 @@ use MgCluster;
 use PostgreSQL::Test::Utils qw(append_to_file run_command slurp_file);
 use Test::More;
 
+MgLogs::expect(qr/local changes are not recorded/);
+
 # The planner evaluates spy(), which therefore shows the settings of each session that reads the table.
 my $c = MgCluster->new(nodes => 2, calm => 1, mode => 'transparent',
 	conf => $MgCluster::transfer_conf, setup => <<'SQL');

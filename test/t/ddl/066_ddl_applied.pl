@@ -8,6 +8,11 @@ use MgCluster;
 use MgUnlogged;
 use Test::More;
 
+MgLogs::expect(
+	qr/permission denied to set parameter/,
+	qr/changes to unlogged table/,
+	qr/nonstandard use of escape/);
+
 my $c = MgUnlogged->new(nodes => 2, calm => 1);
 
 my $last = 1;

@@ -8,6 +8,8 @@ use MgCluster;
 use MgUnlogged;
 use Test::More;
 
+MgLogs::expect(qr/changes to unlogged table/);
+
 my $c = MgUnlogged->new(nodes => 2, calm => 1, setup => q{
 CREATE TABLE filled (id int PRIMARY KEY, v int);
 INSERT INTO filled VALUES (1, 1);

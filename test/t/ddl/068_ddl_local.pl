@@ -9,6 +9,11 @@ use MgCluster;
 use MgUnlogged;
 use Test::More;
 
+MgLogs::expect(
+	qr/changes to unlogged table/,
+	qr/changes to database .* are not replicated/,
+	qr/tables were not subscribed|is not connected/);
+
 my $c = MgUnlogged->new(nodes => 2, databases => 'postgres', calm => 1, conf => "max_prepared_transactions = 2\n", setup => q{
 CREATE TABLE a (id int PRIMARY KEY);
 CREATE TABLE b (id int PRIMARY KEY REFERENCES a);

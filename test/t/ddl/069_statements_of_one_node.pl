@@ -9,6 +9,8 @@ use warnings;
 use MgCluster;
 use Test::More;
 
+MgLogs::expect(qr/cache lookup failed for relation/);
+
 # Sessions stand still for as long as others take, on whatever machine.
 # Only appliers of the main database can be paused.
 my $c = MgCluster->new(nodes => 2, main => 'postgres', calm => 1, conf => "mgrepl.ddl_idle_timeout = '300s'\n", setup => q{

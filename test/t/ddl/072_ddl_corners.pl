@@ -9,6 +9,8 @@ use MgUnlogged;
 use PostgreSQL::Test::Utils qw(slurp_file);
 use Test::More;
 
+MgLogs::expect(qr/changes to unlogged table/);
+
 my $c = MgUnlogged->new(nodes => 2, calm => 1, conf => "wal_level = logical\nwal_retrieve_retry_interval = 100ms\n", setup => q{
 CREATE ROLE u;
 CREATE ROLE o;

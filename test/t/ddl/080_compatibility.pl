@@ -9,6 +9,11 @@ use MgCluster;
 use MgUnlogged;
 use Test::More;
 
+MgLogs::expect(
+	qr/there is no transaction in progress/,
+	qr/changes to unlogged table/,
+	qr/tables were not subscribed|is not connected/);
+
 my $root = "$FindBin::Bin/../../..";
 my $page = PostgreSQL::Test::Utils::slurp_file("$root/docs/reference/sql-compatibility.md");
 

@@ -10,6 +10,8 @@ use MgCluster;
 use MgUnlogged;
 use Test::More;
 
+MgLogs::expect(qr/changes to unlogged table/, qr/uses unlogged sequence/);
+
 # Databases that the test creates are not replicated.
 my $c = MgUnlogged->new(nodes => 2, databases => 'postgres', conf => "autovacuum = off\n", setup => q{
 CREATE TABLE brought (id int PRIMARY KEY) PARTITION BY LIST (id);

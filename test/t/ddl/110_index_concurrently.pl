@@ -8,6 +8,8 @@ use MgCluster;
 use MgUnlogged;
 use Test::More;
 
+MgLogs::expect(qr/is \w+ on this node only/);
+
 my $c = MgUnlogged->new(nodes => 3, conf => "mgrepl.appliers = 4\n", setup => q{
 CREATE TABLE t (id int PRIMARY KEY, a int, b text);
 INSERT INTO t SELECT g, g, 'b' || g FROM generate_series(1, 2000) g;

@@ -11,6 +11,8 @@ use MgCluster;
 use PostgreSQL::Test::Utils;
 use Test::More;
 
+MgLogs::expect(qr/must be vacuumed/);
+
 my $c = MgCluster->lone_server(without_library => 1);
 my $tmp = abs_path($PostgreSQL::Test::Utils::tmp_check);
 my $src = "$FindBin::RealBin/../../../src";

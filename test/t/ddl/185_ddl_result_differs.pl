@@ -9,6 +9,8 @@ use MgCluster;
 use MgUnlogged;
 use Test::More;
 
+MgLogs::expect(qr/changes to unlogged table/);
+
 my $c = MgUnlogged->new(nodes => 2, calm => 1, setup => 'CREATE ROLE app; CREATE ROLE staff');
 my $path = 'SET search_path = first, s;';
 

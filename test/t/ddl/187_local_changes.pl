@@ -7,6 +7,8 @@ use warnings;
 use MgCluster;
 use Test::More;
 
+MgLogs::expect(qr/is insufficient to publish/, qr/should not be volatile/);
+
 my $c = MgCluster->new(nodes => 2, calm => 1, conf => $MgCluster::transfer_conf, setup => q{
 CREATE TABLE t (id int PRIMARY KEY, a int, b text);
 CREATE INDEX everywhere ON t (b);

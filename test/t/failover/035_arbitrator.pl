@@ -12,6 +12,12 @@ use MgLoad;
 use PostgreSQL::Test::Utils;
 use Test::More;
 
+MgLogs::expect(
+	qr/other than log_level require a restart/,
+	qr/the configuration was not reloaded/,
+	qr/a copy of another arbitrator/,
+	qr/could not join:/);
+
 my $tmp = $PostgreSQL::Test::Utils::tmp_check;
 my $c = MgCluster->new(nodes => 2, conf => "listen_addresses = '127.0.0.1'\nmgrepl.suspect_timeout = 5s\nmgrepl.inactive_timeout = 20s\n",	# a start may take some seconds
 	setup => $MgLoad::tables . 'CREATE TABLE written (n int PRIMARY KEY);');

@@ -11,6 +11,8 @@ use MgLoad;
 use PostgreSQL::Test::Utils qw(slurp_file);
 use Test::More;
 
+MgLogs::expect(qr/this node continues without/, qr/the cluster lacks transactions/);
+
 # A paused member stays one, so that it misses something; a dead one goes soon.
 my $c = MgCluster->new(nodes => 3, conf => "fsync = on\nmgrepl.sst_method = 'none'\nmgrepl.suspect_timeout = 2s\nmgrepl.inactive_timeout = 20s\n",
 	setup => $MgLoad::tables);

@@ -8,6 +8,11 @@ use MgCluster;
 use PostgreSQL::Test::Utils;
 use Test::More;
 
+MgLogs::expect(
+	qr/this node continues without/,
+	qr/mgrepl: snapshot:/,
+	qr/the cluster lacks transactions/);
+
 my $c = MgCluster->new(
 	nodes => 3,
 	conf => $MgCluster::transfer_conf,

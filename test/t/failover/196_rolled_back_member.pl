@@ -8,6 +8,8 @@ use MgCluster;
 use PostgreSQL::Test::Utils;
 use Test::More;
 
+MgLogs::expect(qr/the cluster lacks transactions/);
+
 # Of two members, neither can evict the other while it is away.
 my $c = MgCluster->new(nodes => 2, setup => 'CREATE TABLE t (id int PRIMARY KEY)');
 my $files = $c->node(2)->data_dir;

@@ -10,6 +10,8 @@ use MgCluster;
 use MgHttp;
 use Test::More;
 
+MgLogs::expect(qr/still counts in the quorum/, qr/mgrepl: snapshot:/);
+
 my $c = MgHttp::cluster(nodes => 3,
 	conf  => 'mgrepl.inactive_timeout = ' . (MgCluster::limit_s(1) + 1) . "s\n",
 	setup => 'CREATE ROLE plain LOGIN; CREATE ROLE copier LOGIN REPLICATION');

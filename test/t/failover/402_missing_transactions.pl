@@ -10,6 +10,8 @@ use PostgreSQL::Test::Cluster;
 use PostgreSQL::Test::Utils;
 use Test::More;
 
+MgLogs::expect(qr/the cluster lacks transactions/, qr/this node continues without/);
+
 my %http = map { $_ => PostgreSQL::Test::Cluster::get_free_port() } 1 .. 3;
 my $c = MgCluster->new(
 	nodes => 3,

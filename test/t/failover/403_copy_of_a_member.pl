@@ -7,6 +7,8 @@ use MgCluster;
 use PostgreSQL::Test::Utils;
 use Test::More;
 
+MgLogs::expect(qr/this server is a copy of a member/);
+
 my $c = MgCluster->new(nodes => 3, setup => 'CREATE TABLE t (id int PRIMARY KEY)');
 my $reason = 'SELECT node_state_reason FROM mgrepl.stat_node';
 my $is_copy = "SELECT ($reason) ~ 'is a copy of a member'";

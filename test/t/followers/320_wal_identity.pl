@@ -8,6 +8,8 @@ use MgCluster;
 use PostgreSQL::Test::Utils;
 use Test::More;
 
+MgLogs::expect(qr/requested starting point/);
+
 my $dir = PostgreSQL::Test::Utils::tempdir;
 my $c = MgCluster->new(nodes => 1, conf => $MgCluster::transfer_conf . "wal_keep_size = 1GB\n",
 	setup => 'CREATE TABLE t (id int PRIMARY KEY)');

@@ -7,6 +7,8 @@ use MgCluster;
 use PostgreSQL::Test::Utils;
 use Test::More;
 
+MgLogs::expect(qr/archiving is not configured/, qr/ignoring the request for a new WAL identity/);
+
 my $archive = PostgreSQL::Test::Utils::tempdir;
 my $c = MgCluster->new(
 	nodes => 2,

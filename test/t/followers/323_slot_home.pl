@@ -6,6 +6,8 @@ use warnings;
 use MgCluster;
 use Test::More;
 
+MgLogs::expect(qr/also has logical replication slots/);
+
 my $c = MgCluster->new(nodes => 2, calm => 1, conf => "wal_level = logical\n", setup => q{
 	CREATE TABLE orders (id int PRIMARY KEY);
 	CREATE PUBLICATION orders FOR TABLE orders;

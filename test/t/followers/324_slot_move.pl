@@ -8,6 +8,8 @@ use HTTP::Tiny;
 use MgCluster;
 use Test::More;
 
+MgLogs::expect(qr/cannot move replication slot/);
+
 my $http = PostgreSQL::Test::Cluster::get_free_port();
 my $c = MgCluster->new(nodes => 3, calm => 1,
 	conf => "wal_level = logical\nmax_slot_wal_keep_size = 1GB\nlisten_addresses = '127.0.0.1'\n",

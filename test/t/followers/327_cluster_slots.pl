@@ -8,6 +8,8 @@ use MgCluster;
 use PostgreSQL::Test::Cluster;
 use Test::More;
 
+MgLogs::expect(qr/has no copy of cluster slot/);
+
 my $table = 'CREATE TABLE t (n int)';
 my $c     = MgCluster->new(
 	main  => 'postgres',

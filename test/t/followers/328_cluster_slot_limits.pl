@@ -7,6 +7,11 @@ use IPC::Run;
 use MgCluster;
 use Test::More;
 
+MgLogs::expect(
+	qr/the cluster lacks transactions/,
+	qr/this node continues without/,
+	qr/has no copy of cluster slot/);
+
 sub create
 {
 	my ($name) = @_;

@@ -7,6 +7,8 @@ use MgCluster;
 use PostgreSQL::Test::Utils qw(append_to_file slurp_file);
 use Test::More;
 
+MgLogs::expect(qr/tables were not subscribed|is not connected/);
+
 my $conf = "wal_level = logical\nwal_retrieve_retry_interval = 300ms\nmax_replication_slots = 20\n";
 
 # Without a key, a repeated transaction shows as additional rows.

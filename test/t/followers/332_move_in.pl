@@ -7,6 +7,8 @@ use MgCluster;
 use PostgreSQL::Test::Utils qw(append_to_file run_command);
 use Test::More;
 
+MgLogs::expect(qr/published tables are larger/);
+
 my $conf = "wal_level = logical\nwal_retrieve_retry_interval = 300ms\nmax_replication_slots = 20\n";
 my $tables = 'CREATE TABLE early (id serial); CREATE TABLE big (id serial PRIMARY KEY, n int, v text);';
 my $source = MgCluster->lone_server(name => 'source', without_library => 1, conf => $conf);

@@ -8,6 +8,8 @@ use PostgreSQL::Test::Cluster;
 use PostgreSQL::Test::Utils qw(append_to_file);
 use Test::More;
 
+MgLogs::expect(qr/does not exist on the publisher/);
+
 my $conf = "wal_level = logical\nwal_retrieve_retry_interval = 300ms\nmax_replication_slots = 20\n";
 my $table = 'CREATE ROLE app LOGIN; CREATE TABLE t (id serial); ALTER TABLE t OWNER TO app;';
 my $source = MgCluster->new(nodes => 1, conf => $conf,

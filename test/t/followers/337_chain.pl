@@ -16,6 +16,8 @@ use List::Util qw(first shuffle);
 use PostgreSQL::Test::Utils qw(append_to_file run_command);
 use Test::More;
 
+MgLogs::expect(qr/is in each publication FOR ALL TABLES/);
+
 plan skip_all => MgNetns::reason() if MgNetns::reason();
 
 my $faults = $ENV{MG_FAULTS} // 2;

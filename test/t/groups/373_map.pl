@@ -7,6 +7,8 @@ use MgGroups;
 use PostgreSQL::Test::Utils;
 use Test::More;
 
+MgLogs::expect(qr/is insufficient to publish/);
+
 my $rig = MgGroups->new(groups => 2, add => 0, calm => 1);
 my $q   = $rig->query;
 

@@ -7,6 +7,11 @@ use MgGroups;
 use PostgreSQL::Test::Utils;
 use Test::More;
 
+MgLogs::expect(
+	qr/the mark does not cover/,
+	qr/this node continues without/,
+	qr/the cluster lacks transactions/);
+
 MgGroups::long_test();
 
 my $rig = MgGroups->new(calm => 1, conf => 'wal_keep_size = 256MB');

@@ -16,6 +16,8 @@ use MgGroups;
 use PostgreSQL::Test::Utils;
 use Test::More;
 
+MgLogs::expect(qr/this node continues without/, qr/the cluster lacks transactions/);
+
 MgGroups::long_test();
 plan skip_all => MgNetns::reason() if MgNetns::reason();
 

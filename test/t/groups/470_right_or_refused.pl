@@ -7,6 +7,8 @@ use warnings;
 use MgGroups;
 use Test::More;
 
+MgLogs::expect(qr/is insufficient to publish/);
+
 my $rig = MgGroups->new(groups => 2, calm => 1);
 my $c   = $rig->query;
 

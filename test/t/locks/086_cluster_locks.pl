@@ -7,6 +7,8 @@ use warnings;
 use MgCluster;
 use Test::More;
 
+MgLogs::expect(qr/advisory locks apply only to this node/, qr/there is no transaction in progress/);
+
 my $jobs = 60;
 
 # Transparent sessions ignore mgrepl.cluster_locks.

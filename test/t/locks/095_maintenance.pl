@@ -9,6 +9,8 @@ use MgCluster;
 use PostgreSQL::Test::Utils;
 use Test::More;
 
+MgLogs::expect(qr/reindex (?:of )?invalid index/);
+
 # A machine that stands still for a second under this load is none of its business.
 my $c = MgCluster->new(nodes => 2, calm => 1, setup => q{
 CREATE TABLE queue (id int PRIMARY KEY, n int DEFAULT 0, pad text) WITH (autovacuum_enabled = off);

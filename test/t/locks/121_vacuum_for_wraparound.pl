@@ -8,6 +8,8 @@ use warnings;
 use MgCluster;
 use Test::More;
 
+MgLogs::expect(qr/is far in the past/);
+
 # Only a database that is not replicated can lack files.
 my $c = MgCluster->new(nodes => 2, databases => 'postgres', calm => 1, node_conf => { 2 => "autovacuum_freeze_max_age = 100000\nautovacuum_naptime = 1s\n" }, setup => q{
 CREATE TABLE slow (id int, pad text) WITH (autovacuum_vacuum_cost_delay = 100, autovacuum_vacuum_cost_limit = 1);

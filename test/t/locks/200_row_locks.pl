@@ -9,6 +9,8 @@ use MgLocks qw(must outcome start_waiting);
 use PostgreSQL::Test::Utils qw(append_to_file);
 use Test::More;
 
+MgLogs::expect(qr/lock not available/);
+
 my $c = MgCluster->new(
 	nodes => 3,
 	mode  => 'transparent',

@@ -8,6 +8,8 @@ use MgCluster;
 use MgLocks qw(must outcome start_waiting);
 use Test::More;
 
+MgLogs::expect(qr/there is no transaction in progress/);
+
 my $c = MgCluster->new(
 	nodes => 2,
 	mode  => 'transparent',

@@ -8,6 +8,10 @@ use MgCluster;
 use MgLocks qw(must outcome);
 use Test::More;
 
+MgLogs::expect(
+	qr/does not keep its \d+ advisory locks/,
+	qr/prepared transaction .*is blocking replication/);
+
 my $c = MgCluster->new(
 	nodes => 2,
 	mode  => 'transparent',

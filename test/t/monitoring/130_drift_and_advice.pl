@@ -13,6 +13,8 @@ use MgKeys;
 use PostgreSQL::Test::Utils;
 use Test::More;
 
+MgLogs::expect(qr/still counts in the quorum/);
+
 my $http = PostgreSQL::Test::Cluster::get_free_port();
 my $c = MgCluster->new(nodes => 3, checksums => 0, conf => "listen_addresses = '127.0.0.1'\nfsync = on\n",
 	node_conf => { 1 => "mgrepl.http_port = $http\n", 2 => "mgrepl.http_port = 0\narchive_mode = on\narchive_command = 'true'\n", 3 => "mgrepl.http_port = 0\nwork_mem = 64MB\nmax_locks_per_transaction = 32\n" },

@@ -10,6 +10,8 @@ use MgCluster;
 use MgLocks qw(must outcome);
 use Test::More;
 
+MgLogs::expect(qr/is not a PostgreSQL backend process/, qr/could not list sessions/);
+
 my $c = MgCluster->new(nodes => 3, calm => 1, conf => "track_activity_query_size = 32kB\n");
 $c->sql(1, q{CREATE ROLE alice LOGIN; CREATE ROLE bob; CREATE ROLE reader IN ROLE pg_read_all_stats;
 	CREATE ROLE signaler IN ROLE pg_signal_backend});

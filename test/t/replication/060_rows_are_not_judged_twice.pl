@@ -7,6 +7,8 @@ use warnings;
 use MgCluster;
 use Test::More;
 
+MgLogs::expect(qr/changes to unlogged table/);
+
 my $c = MgCluster->new(nodes => 3, conf => "mgrepl.appliers = 8\n");
 
 sub define

@@ -10,6 +10,8 @@ use MgCapture;
 use MgCluster;
 use Test::More;
 
+MgLogs::expect(qr/local changes are not recorded/, qr/invalid value for parameter/);
+
 my $wrong = 3;
 my $c = MgCluster->new(nodes => 3, calm => 1, setup => q{
 CREATE ROLE tester SUPERUSER LOGIN;

@@ -9,6 +9,8 @@ use MgCluster;
 use Test::More;
 use Time::HiRes ();
 
+MgLogs::expect(qr/changes to database .* are not replicated/, qr/changes to unlogged table/);
+
 my $tmp = Cwd::abs_path($PostgreSQL::Test::Utils::tmp_check);
 
 sub write_file

@@ -8,6 +8,8 @@ use Digest::MD5 qw(md5_hex);
 use MgCluster;
 use Test::More;
 
+MgLogs::expect(qr/there is no transaction in progress/);
+
 my $c = MgCluster->new(nodes => 3, calm => 1, setup => q{
 CREATE TABLE news (id serial PRIMARY KEY, what text);
 CREATE TABLE bulk (id int PRIMARY KEY);

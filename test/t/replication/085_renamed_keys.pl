@@ -8,6 +8,8 @@ use warnings;
 use MgCluster;
 use Test::More;
 
+MgLogs::expect(qr/changes to unlogged table/);
+
 # Who loses is to say so, and not to begin anew.
 # The subject is certification, which the test reaches by pausing appliers.
 my $c = MgCluster->new(mode => 'optimistic', main => 'postgres',

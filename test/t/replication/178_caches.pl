@@ -12,6 +12,8 @@ use MgCluster;
 use PostgreSQL::Test::Utils;
 use Test::More;
 
+MgLogs::expect(qr/failed to find conversion function/);
+
 # An invalidation caused by autovacuum would refresh the caches.
 my $c = MgCluster->lone_server(without_library => 1, conf => "autovacuum = off\n");
 my $tmp = abs_path($PostgreSQL::Test::Utils::tmp_check);

@@ -7,6 +7,8 @@ use warnings;
 use MgCluster;
 use Test::More;
 
+MgLogs::expect(qr/changes to unlogged table/);
+
 # Sessions choose transparent mode themselves.
 my $c = MgCluster->new(mode => 'optimistic', nodes => 2, calm => 1);
 my $transparent = 'SET mgrepl.mode = transparent;';

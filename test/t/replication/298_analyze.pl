@@ -6,6 +6,8 @@ use warnings;
 use MgCluster;
 use Test::More;
 
+MgLogs::expect(qr/can (?:vacuum|analyze) it|skipping it/);
+
 my $c = MgCluster->new(nodes => 2, calm => 1, mode => 'transparent', conf => "autovacuum = off\n",
 	setup => <<'SQL');
 CREATE ROLE app;

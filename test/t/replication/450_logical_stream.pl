@@ -7,6 +7,8 @@ use MgCluster;
 use MgStream;
 use Test::More;
 
+MgLogs::expect(qr/there is no transaction in progress/);
+
 my $conf = "max_prepared_transactions = 2\nclient_min_messages = error\n";
 my $plain = MgCluster->lone_server(without_library => 1, conf => "wal_level = logical\n$conf");
 my $c = MgCluster->new(nodes => 2, conf => $MgStream::conf . $conf . "mgrepl.capture_mem = 64kB\n");

@@ -9,6 +9,8 @@ use MgCluster;
 use MgCrc qw(crc32c);
 use Test::More;
 
+MgLogs::expect(qr/this server is a copy of a member/, qr/mgrepl: snapshot:/);
+
 # Without keys, wrong names and damaged frames get past the handshake.
 my $c = MgCluster->new(
 	keys  => 0,

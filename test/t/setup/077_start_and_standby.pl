@@ -9,6 +9,8 @@ use IPC::Run;
 use MgCluster;
 use Test::More;
 
+MgLogs::expect(qr/is set to \d+ ms instead of/, qr/has no effect on a standby/);
+
 # Only a database that is not replicated can be without files.
 my $c = MgCluster->new(nodes => 1, databases => 'postgres', setup => q{
 CREATE TABLE t (id int PRIMARY KEY);

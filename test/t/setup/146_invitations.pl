@@ -11,6 +11,8 @@ use MgCluster;
 use PostgreSQL::Test::Utils;
 use Test::More;
 
+MgLogs::expect(qr/is insufficient to publish/, qr/is in each publication FOR ALL TABLES/);
+
 my $dir = PostgreSQL::Test::Utils::tempdir;
 my %token;
 

@@ -12,6 +12,8 @@ use PostgreSQL::Test::Cluster;
 use PostgreSQL::Test::Utils;
 use Test::More;
 
+MgLogs::expect(qr/this node continues without/, qr/the cluster lacks transactions/);
+
 plan skip_all => MgNetns::reason() if MgNetns::reason();
 
 my $net = MgNetns->new(nodes => 4);

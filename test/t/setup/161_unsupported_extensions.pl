@@ -9,6 +9,8 @@ use MgCluster;
 use PostgreSQL::Test::Utils;
 use Test::More;
 
+MgLogs::expect(qr/changes to database .* are not replicated/);
+
 plan skip_all => MgNetns::reason() if MgNetns::reason();
 
 # In the test's mount namespace, a copy takes the place of the server's extension directory.

@@ -10,6 +10,8 @@ use MgCluster;
 use PostgreSQL::Test::Utils;
 use Test::More;
 
+MgLogs::expect(qr/WARNING:  w$/);
+
 my $dir = PostgreSQL::Test::Utils::tempdir;
 my $c = MgCluster->lone_server(keys => 0, main => 'postgres', conf => q{
 logging_collector = on

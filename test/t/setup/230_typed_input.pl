@@ -11,6 +11,13 @@ use MgCluster;
 use PostgreSQL::Test::Utils;
 use Test::More;
 
+MgLogs::expect(
+	qr/options in .*cluster.address have no effect/,
+	qr/could not resolve host name/,
+	qr/is not valid UTF-8/,
+	qr/node_address is not set/,
+	qr/could not join:/);
+
 # In this network, the default port is free and no name server can be reached.
 plan skip_all => MgNetns::reason() if MgNetns::reason();
 

@@ -7,6 +7,8 @@ use MgCluster;
 use PostgreSQL::Test::Utils;
 use Test::More;
 
+MgLogs::expect(qr/mgrepl: could not update/);
+
 my $c = MgCluster->new(
 	mode      => 'transparent',
 	conf      => "work_mem = 5MB\n",

@@ -7,6 +7,8 @@ use MgCluster;
 use PostgreSQL::Test::Utils;
 use Test::More;
 
+MgLogs::expect(qr/also removes the value/);
+
 # Only the first node has these, in a file that no copy has.
 my $etc = PostgreSQL::Test::Utils::tempdir;
 append_to_file("$etc/first.conf", "max_prepared_transactions = 300\nmgrepl.mode = transparent\nmgrepl.databases = '*'\n");

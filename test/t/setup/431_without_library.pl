@@ -8,6 +8,8 @@ use MgCluster;
 use PostgreSQL::Test::Utils;
 use Test::More;
 
+MgLogs::expect(qr/the server would not start/);
+
 my $c = MgCluster->new(
 	conf => "mgrepl.drain_grace = 0\n",
 	setup => q{CREATE ROLE web LOGIN; CREATE TABLE t (v int); INSERT INTO t VALUES (100);

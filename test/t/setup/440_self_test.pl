@@ -8,6 +8,8 @@ use MgCluster;
 use PostgreSQL::Test::Utils;
 use Test::More;
 
+MgLogs::expect(qr/database locale is incompatible/);
+
 my $c = MgCluster->lone_server(
 	conf => "wal_level = logical\nmax_replication_slots = 10\nrestart_after_crash = on\n");
 my $node    = $c->node(1);

@@ -12,6 +12,8 @@ use PostgreSQL::Test::Cluster;
 use PostgreSQL::Test::Utils;
 use Test::More;
 
+MgLogs::expect(qr/mgrepl: could not update/);
+
 my $dir = PostgreSQL::Test::Utils::tempdir;
 my $row = 'a row that must stay secret';
 my (%ports, @relays);

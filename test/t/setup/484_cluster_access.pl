@@ -8,6 +8,8 @@ use MgCluster;
 use PostgreSQL::Test::Utils;
 use Test::More;
 
+MgLogs::expect(qr/mgrepl: could not update/);
+
 my $c = MgCluster->new(nodes => 3, mode => 'transparent', calm => 1,
 	conf => $MgCluster::transfer_conf, setup => 'CREATE ROLE app LOGIN');
 my $own = "# it's mine\r\nlocal all all trust\nhost all,replication postgres 127.0.0.1/32 trust";

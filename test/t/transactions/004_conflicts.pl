@@ -8,6 +8,8 @@ use MgCluster;
 use PostgreSQL::Test::Utils qw(append_to_file);
 use Test::More;
 
+MgLogs::expect(qr/there is no transaction in progress/);
+
 # The subject is how optimistic transactions conflict.
 my $c = MgCluster->new(mode => 'optimistic',
 	nodes => 3, calm => 1, setup => q{

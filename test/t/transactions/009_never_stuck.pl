@@ -8,6 +8,11 @@ use warnings;
 use MgCluster;
 use Test::More;
 
+MgLogs::expect(
+	qr/is set to \d+ ms instead of/,
+	qr/this node continues without/,
+	qr/the cluster lacks transactions/);
+
 # The first case needs a fixed number of appliers.
 my $c = MgCluster->new(main => 'postgres',
 	nodes => 2, conf => "mgrepl.appliers = 1\nmgrepl.suspect_timeout = 20s\n", setup => q{

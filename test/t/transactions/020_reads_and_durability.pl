@@ -9,6 +9,14 @@ use MgCluster;
 use PostgreSQL::Test::Utils qw(slurp_file);
 use Test::More;
 
+MgLogs::expect(
+	qr/sync_wait was enabled too late/,
+	qr/is committed, but might not be/,
+	qr/this node continues without/,
+	qr/changes to database .* are not replicated/,
+	qr/is set to \d+ ms instead of/,
+	qr/the cluster lacks transactions/);
+
 # A member is not evicted while the test holds it still; it is suspected soon.
 # Appliers are paused, and other databases must not be replicated.
 my $c = MgCluster->new(databases => '',

@@ -9,6 +9,11 @@ use warnings;
 use MgCluster;
 use Test::More;
 
+MgLogs::expect(
+	qr/there is no transaction in progress/,
+	qr/you don't own a lock/,
+	qr/changes to unlogged table/);
+
 # The others stand still for as long as a busy machine needs: that alone must not end the primary component.
 # Transactions must reach certification while appliers or other nodes are paused.
 my $c = MgCluster->new(mode => 'optimistic', main => 'postgres',

@@ -8,6 +8,8 @@ use warnings;
 use MgCluster;
 use Test::More;
 
+MgLogs::expect(qr/changes to database .* are not replicated/);
+
 # Appliers are paused, and other databases must not be replicated.
 my $c = MgCluster->new(databases => '',
 	nodes => 2, calm => 1, setup => q{

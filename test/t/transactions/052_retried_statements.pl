@@ -8,6 +8,8 @@ use IO::Socket::UNIX;
 use MgCluster;
 use Test::More;
 
+MgLogs::expect(qr/you don't own a lock/);
+
 # Statements must lose certification, for which their appliers are paused.
 my $c = MgCluster->new(mode => 'optimistic', main => 'postgres',
 	nodes => 3, calm => 1, setup => q{

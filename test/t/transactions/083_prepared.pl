@@ -7,6 +7,10 @@ use warnings;
 use MgCluster;
 use Test::More;
 
+MgLogs::expect(
+	qr/there is no transaction in progress/,
+	qr/prepared transaction .*is blocking replication/);
+
 my $tables = q{
 CREATE TABLE account (id int PRIMARY KEY, owner text UNIQUE, money int NOT NULL);
 INSERT INTO account SELECT i, 'owner ' || i, 100 FROM generate_series(1, 100) AS i;

@@ -7,6 +7,8 @@ use warnings;
 use MgCluster;
 use Test::More;
 
+MgLogs::expect(qr/prepared transaction .*is blocking replication/);
+
 # Appliers are paused.
 my $c = MgCluster->new(main => 'postgres',
 	nodes => 2, calm => 1, conf => "max_connections = 12\nmax_prepared_transactions = 2\n", setup => 'CREATE TABLE t (id int PRIMARY KEY)');

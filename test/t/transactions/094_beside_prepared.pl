@@ -7,6 +7,8 @@ use warnings;
 use MgCluster;
 use Test::More;
 
+MgLogs::expect(qr/prepared transaction .*is blocking replication/);
+
 my $c = MgCluster->new(nodes => 3, calm => 1, setup => q{
 CREATE TABLE parent (id int PRIMARY KEY, v int);
 CREATE TABLE child (id int PRIMARY KEY, parent int REFERENCES parent, v int);

@@ -8,6 +8,8 @@ use MgCluster;
 use MgCrc qw(crc32c);
 use Test::More;
 
+MgLogs::expect(qr/the cluster lacks transactions/);
+
 my $seed = $ENV{MG_SEED} || time() % 1_000_000;
 note("MG_SEED=$seed");
 

@@ -8,6 +8,8 @@ use MgLocks qw(must outcome start_waiting);
 use PostgreSQL::Test::Utils;
 use Test::More;
 
+MgLogs::expect(qr/WARNING:  fired/);
+
 my $c = MgCluster->new(mode => 'transparent', main => 'postgres', calm => 1);
 my $leader = $c->leader(1);
 my ($here, $there) = grep { $_ != $leader } $c->all;

@@ -9,6 +9,8 @@ use File::Path qw(make_path);
 use MgCluster;
 use Test::More;
 
+MgLogs::expect(qr/mgrepl: snapshot:/);
+
 my $dir = PostgreSQL::Test::Utils::tempdir();
 make_path("$dir/ts");
 my $c = MgCluster->new(nodes => 2, conf => "$MgCluster::transfer_conf\nmgrepl.gcache_size = '64MB'\n", setup => qq{

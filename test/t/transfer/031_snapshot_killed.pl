@@ -12,6 +12,8 @@ use MgCluster;
 use Time::HiRes qw(time);
 use Test::More;
 
+MgLogs::expect(qr/mgrepl: snapshot:/);
+
 my $seed = $ENV{MGREPL_SEED} // int(rand(1_000_000));
 note("seed $seed");
 srand($seed);

@@ -9,6 +9,11 @@ use Cwd;
 use MgCluster;
 use Test::More;
 
+MgLogs::expect(
+	qr/this node continues without/,
+	qr/mgrepl: snapshot:/,
+	qr/the cluster lacks transactions/);
+
 my $dir = Cwd::abs_path(PostgreSQL::Test::Utils::tempdir());
 my $c = MgCluster->new(nodes => 2, conf => $MgCluster::transfer_conf, setup => q{
 CREATE TABLE t (id int PRIMARY KEY, v text);

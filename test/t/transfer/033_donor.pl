@@ -10,6 +10,8 @@ use MgCluster;
 use PostgreSQL::Test::Utils;
 use Test::More;
 
+MgLogs::expect(qr/unexpected directory entry/, qr/mgrepl: snapshot:/);
+
 my $tmp = $PostgreSQL::Test::Utils::tmp_check;
 
 # What the notify command was told, a line each.

@@ -9,6 +9,12 @@ use MgCluster;
 use PostgreSQL::Test::Utils;
 use Test::More;
 
+MgLogs::expect(
+	qr/WAL ends before end of online backup/,
+	qr/this node continues without/,
+	qr/the cluster lacks transactions/,
+	qr/mgrepl: snapshot:/);
+
 my $tmp = $PostgreSQL::Test::Utils::tmp_check;
 mkdir "$tmp/archive$_" or die $! for 1, 2;
 

@@ -13,6 +13,8 @@ use MgLoad;
 use PostgreSQL::Test::Utils qw(slurp_file);
 use Test::More;
 
+MgLogs::expect(qr/mgrepl: snapshot:/);
+
 my $patience_s = 120;
 my $suspect_s = 2;
 

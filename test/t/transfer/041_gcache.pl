@@ -8,6 +8,8 @@ use File::Copy qw(copy);
 use MgCluster;
 use Test::More;
 
+MgLogs::expect(qr/mgrepl: snapshot:/);
+
 use PostgreSQL::Test::Utils;
 
 my $c = MgCluster->new(

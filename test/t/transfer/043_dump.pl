@@ -9,6 +9,8 @@ use warnings;
 use MgCluster;
 use Test::More;
 
+MgLogs::expect(qr/mgrepl: snapshot:/);
+
 # Only the load of a single database is one transaction that leaves nothing behind.
 my $c = MgCluster->new(nodes => 2, databases => '', conf => $MgCluster::transfer_conf, setup => q{
 CREATE ROLE keeper LOGIN PASSWORD 'secret';

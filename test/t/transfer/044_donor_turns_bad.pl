@@ -11,6 +11,8 @@ use MgKeys;
 use PostgreSQL::Test::Cluster;
 use Test::More;
 
+MgLogs::expect(qr/mgrepl: snapshot:/);
+
 my $c = MgCluster->new(nodes => 3, conf => $MgCluster::transfer_conf, setup => qq{
 CREATE TABLE t (id int PRIMARY KEY, n int NOT NULL DEFAULT 0);
 INSERT INTO t SELECT g FROM generate_series(1, 1000) g;

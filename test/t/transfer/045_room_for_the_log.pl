@@ -9,6 +9,8 @@ use MgNetns;
 use MgCluster;
 use Test::More;
 
+MgLogs::expect(qr/mgrepl: snapshot:/);
+
 plan skip_all => MgNetns::reason() if MgNetns::reason();
 
 my $disk = "$PostgreSQL::Test::Utils::tmp_check/disk";

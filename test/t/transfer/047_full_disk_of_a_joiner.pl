@@ -13,6 +13,8 @@ use MgCluster;
 use File::Copy qw(move);
 use Test::More;
 
+MgLogs::expect(qr/mgrepl: snapshot:/);
+
 plan skip_all => MgNetns::reason() if MgNetns::reason();
 
 # Steps of the exchange (src/pg/sst/swap.c): begun, guard in place, 17 entries, log disowned, label, old data away, journal gone.

@@ -8,6 +8,11 @@ use MgCluster;
 use PostgreSQL::Test::Utils qw(slurp_file);
 use Test::More;
 
+MgLogs::expect(
+	qr/is insufficient to publish/,
+	qr/mgrepl: snapshot:/,
+	qr/dropped by another node contains local objects/);
+
 # The database "Own" must not be replicated.
 my $c = MgCluster->new(nodes => 1, databases => 'postgres', conf => $MgCluster::transfer_conf, setup => q{
 CREATE ROLE app;

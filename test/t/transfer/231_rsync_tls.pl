@@ -7,6 +7,8 @@ use MgCluster;
 use PostgreSQL::Test::Utils;
 use Test::More;
 
+MgLogs::expect(qr/mgrepl: snapshot:/);
+
 my $dir = PostgreSQL::Test::Utils::tempdir;
 my @certificate = qw(openssl req -x509 -newkey ec -pkeyopt ec_paramgen_curve:P-256 -days 2);
 system_or_bail(@certificate, qw(-nodes -subj /CN=127.0.0.1),

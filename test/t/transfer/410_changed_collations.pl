@@ -12,6 +12,8 @@ use MgCluster;
 use PostgreSQL::Test::Utils;
 use Test::More;
 
+MgLogs::expect(qr/version mismatch/);
+
 my ($configure) = run_command([qw(pg_config --configure)]);
 plan skip_all => 'needs ICU and the locale C.utf8'
   if $configure !~ /--with-icu/ || !-d '/usr/lib/locale/C.utf8';

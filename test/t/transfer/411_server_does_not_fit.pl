@@ -12,6 +12,12 @@ use MgNetns;
 use PostgreSQL::Test::Utils;
 use Test::More;
 
+MgLogs::expect(
+	qr/mgrepl: snapshot:/,
+	qr/local changes are not recorded/,
+	qr/this node continues without/,
+	qr/the cluster lacks transactions/);
+
 plan skip_all => MgNetns::reason() if MgNetns::reason();
 
 my $dir = Cwd::abs_path(PostgreSQL::Test::Utils::tempdir());

@@ -11,6 +11,8 @@ use MgRelease;
 use PostgreSQL::Test::Utils;
 use Test::More;
 
+MgLogs::expect(qr/version mismatch/, qr/mgrepl: snapshot:/);
+
 my $dir = Cwd::abs_path(PostgreSQL::Test::Utils::tempdir());
 my ($lib, $configure) = map { (run_command([ 'pg_config', "--$_" ]))[0] } qw(pkglibdir configure);
 plan skip_all => 'needs ICU' if $configure !~ /--with-icu/;

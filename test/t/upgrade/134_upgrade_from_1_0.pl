@@ -10,6 +10,8 @@ use MgRelease;
 use PostgreSQL::Test::Utils;
 use Test::More;
 
+MgLogs::expect(qr/you don't own a lock/);
+
 my $release = MgRelease->new('1.0');
 my $c = $release->cluster(nodes => 3, conf => "mgrepl.appliers = 32\nmax_worker_processes = 48\n");
 

@@ -11,6 +11,8 @@ use MgRoaming;
 use PostgreSQL::Test::Utils;
 use Test::More;
 
+MgLogs::expect(qr/changes to database .* are not replicated/);
+
 plan skip_all => 'for MGREPL_LONG=1, or make test-upgrade' if !$ENV{MGREPL_LONG} && !$ENV{TESTS};
 
 my $previous = MgRelease->new('1.2');
