@@ -19,7 +19,8 @@ use PostgreSQL::Test::Utils;
 use Test::More;
 use Time::HiRes qw(time);
 
-MgLogs::expect(qr/changes to database .* are not replicated/);
+MgLogs::expect(qr/changes to (?:database|unlogged table) .* are not replicated/,
+	qr/skipping "pgbench_\w+" --- cannot vacuum non-tables/);
 
 my %interpreter = (js => 'node', py => '/usr/bin/python3', rb => '/usr/bin/ruby', sh => 'bash', java => 'java');
 

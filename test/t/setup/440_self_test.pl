@@ -137,7 +137,7 @@ $c->wait_synced(1);
 is((stat $passed)[9], 0, 'the same server is not tested again');
 
 restart_without('heap_callbacks');
-reason_becomes(qr/patch "heap_callbacks"/, 'a member whose server has changed is tested again');
+reason_becomes(qr/patch [^:]*"heap_callbacks"/, 'a member whose server has changed is tested again');
 is($c->status(1, 'node_state'), 'NON_PRIMARY', '... and does not serve');
 like(MgCluster::tool('', 'doctor', '-d', $node->connstr('main'))->{out},
 	qr/"heap_callbacks".*\n.*why: a node stays out/, 'doctor names the patch');
