@@ -67,6 +67,7 @@
 #include "pg/nontable/table_counts.h"
 #include "pg/patch/error_texts.h"
 #include "pg/submit/reservation.h"
+#include "pg/submit/wait.h"
 #include "pg/util/compat.h"
 #include "pg/util/extension.h"
 #include "pg/util/run_as.h"
@@ -676,15 +677,21 @@ reserve_and_run(const DdlCall *given, const DdlCall *call, DdlPlan *plan, const 
 	return try_to_run(&named, &again, sql, true) ? TRY_DONE : give_back(plan, call);
 }
 
-/* Writers of other nodes go first. */
+/*
+ * Lets other nodes' writers and waiting DDL go first.  The pause outlasts a wake-up, because the
+ * provider sends one as soon as it has released the keys.
+ */
 static void
 pause_between_tries(TimestampTz start, long pause)
 {
+	int64		deadline_us = mgrepl_deadline(pause);
+
 	if (LockTimeout > 0 && mgrepl_ddl_elapsed_ms(start) > LockTimeout)
 		ereport(ERROR,
 				(errcode(ERRCODE_LOCK_NOT_AVAILABLE),
 				 errmsg("canceling statement due to lock timeout")));
-	mgrepl_sleep(pause, MG_WAIT_SESSION);
+	while (!mgrepl_deadline_passed(deadline_us))
+		mgrepl_sleep(PAUSE_MIN_MS, MG_WAIT_SESSION);
 }
 
 /*
