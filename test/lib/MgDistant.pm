@@ -46,7 +46,7 @@ sub start_inserting
 	my $script = PostgreSQL::Test::Utils::tempdir() . '/script';
 	local $ENV{PGOPTIONS} = ($ENV{PGOPTIONS} // '') . ' -c mgrepl.ordered_sequences=*';
 
-	append_to_file($script, "INSERT INTO $table DEFAULT VALUES;\n\\sleep 10 ms\n");
+	append_to_file($script, "INSERT INTO $table DEFAULT VALUES;\nSELECT pg_sleep(0.01);\n");
 	my $run = $c->pgbench_start(1, '-f', $script, '-T', 3600);
 	$c->wait_sql(1, "SELECT count(*) > 0 FROM $table", 't');
 	return $run;
