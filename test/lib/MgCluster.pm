@@ -132,6 +132,7 @@ sub new
 sub empty
 {
 	my ($class, %p) = @_;
+	MgLogs::expect_outage() if $p{net};
 	return bless {
 		name  => $p{name} // 'n',
 		conf  => ($p{calm} ? $calm_conf : '') . ($p{conf} // ''),

@@ -36,7 +36,7 @@ sub expect
 	return;
 }
 
-# Declares that the test stops or pauses a node, which can interrupt a commit or a request to it.
+# Declares that the test stops, pauses or cuts off a node, which can interrupt a commit or a request.
 sub expect_outage
 {
 	return if $has_outage++;

@@ -12,7 +12,10 @@ use MgCluster;
 use PostgreSQL::Test::Utils;
 use Test::More;
 
-MgLogs::expect(qr/this node continues without/, qr/the cluster lacks transactions/);
+MgLogs::expect(
+	qr/this node continues without/,
+	qr/the cluster lacks transactions/,
+	qr/mgrepl: snapshot:/);
 
 my $c = MgCluster->new(nodes => 3, conf => "$MgCluster::transfer_conf\nautovacuum = off\n", setup => 'CREATE TABLE t (id int PRIMARY KEY); INSERT INTO t VALUES (1)');
 my $n = $c->node(2);

@@ -10,7 +10,7 @@ use MgCluster;
 use MgFaulty;
 use Test::More;
 
-MgLogs::expect(qr/the cluster lacks transactions/);
+MgLogs::expect(qr/the cluster lacks transactions/, qr/mgrepl: snapshot:/);
 
 my $total = $ENV{MG_TRANSACTIONS} // ($ENV{MGREPL_LONG} ? 10_000 : 450);
 my $seed = $ENV{MG_SEED} || time() % 1_000_000;

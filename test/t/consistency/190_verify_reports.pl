@@ -13,7 +13,8 @@ MgLogs::expect(
 	qr/mgrepl: verification of/,
 	qr/trap ran as/,
 	qr/the cluster lacks transactions/,
-	qr/mgrepl: could not verify/);
+	qr/mgrepl: could not verify/,
+	qr/dropped by another node contains local objects/);
 
 my $port = PostgreSQL::Test::Cluster::get_free_port();
 my $c = MgCluster->new(

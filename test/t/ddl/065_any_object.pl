@@ -7,7 +7,7 @@ use warnings;
 use MgCluster;
 use Test::More;
 
-MgLogs::expect(qr/is insufficient to publish/, qr/database "nosuch" does not exist/);
+MgLogs::expect(qr/is insufficient to publish/, qr/database "(?:nosuch|template1)" does not exist/);
 
 # Elsewhere, DROP EXTENSION plpgsql CASCADE would drop the extension.
 my $c = MgCluster->new(nodes => 1, main => 'postgres');

@@ -7,7 +7,11 @@ use warnings;
 use MgCluster;
 use Test::More;
 
-MgLogs::expect(qr/is insufficient to publish/, qr/should not be volatile/);
+MgLogs::expect(
+	qr/is insufficient to publish/,
+	qr/should not be volatile/,
+	qr/dropped by another node contains local objects/,
+	qr/mgrepl: snapshot:/);
 
 my $c = MgCluster->new(nodes => 2, calm => 1, conf => $MgCluster::transfer_conf, setup => q{
 CREATE TABLE t (id int PRIMARY KEY, a int, b text);

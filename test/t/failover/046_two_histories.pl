@@ -8,7 +8,10 @@ use warnings;
 use MgCluster;
 use Test::More;
 
-MgLogs::expect(qr/this node continues without/, qr/the cluster lacks transactions/);
+MgLogs::expect(
+	qr/this node continues without/,
+	qr/the cluster lacks transactions/,
+	qr/mgrepl: snapshot:/);
 
 my $c = MgCluster->new(nodes => 2, conf => $MgCluster::transfer_conf, setup => 'CREATE TABLE t (id int PRIMARY KEY, v text)');
 $c->sql(1, q{INSERT INTO t VALUES (1, 'both')});

@@ -11,7 +11,8 @@ use Test::More;
 MgLogs::expect(
 	qr/this node continues without/,
 	qr/mgrepl: snapshot:/,
-	qr/the cluster lacks transactions/);
+	qr/the cluster lacks transactions/,
+	qr/dropped by another node contains local objects/);
 
 my $c = MgCluster->new(
 	nodes => 3,

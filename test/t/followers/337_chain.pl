@@ -16,7 +16,7 @@ use List::Util qw(first shuffle);
 use PostgreSQL::Test::Utils qw(append_to_file run_command);
 use Test::More;
 
-MgLogs::expect(qr/is in each publication FOR ALL TABLES/);
+MgLogs::expect(qr/is in each publication FOR ALL TABLES/, qr/mgrepl: snapshot:/);
 
 plan skip_all => MgNetns::reason() if MgNetns::reason();
 

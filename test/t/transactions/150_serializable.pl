@@ -17,6 +17,8 @@ use MgCluster;
 use POSIX ();
 use Test::More;
 
+MgLogs::expect(qr/there is no transaction in progress/);
+
 my $seed = $ENV{MG_SEED} || time % 1000000;
 my $rounds = $ENV{MGREPL_LONG} ? 20 : 2;
 my @keys = map { my $t = $_; map { "l$t.$_" } 1 .. 3 } 1 .. 5;

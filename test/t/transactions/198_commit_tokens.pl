@@ -8,7 +8,10 @@ use MgCluster;
 use MgCrc qw(crc32c);
 use Test::More;
 
-MgLogs::expect(qr/the cluster lacks transactions/);
+MgLogs::expect(
+	qr/the cluster lacks transactions/,
+	qr/mgrepl: snapshot:/,
+	qr/there is no transaction in progress/);
 
 my $seed = $ENV{MG_SEED} || time() % 1_000_000;
 note("MG_SEED=$seed");

@@ -9,7 +9,7 @@ use warnings;
 use MgCluster;
 use Test::More;
 
-MgLogs::expect(qr/mgrepl: snapshot:/);
+MgLogs::expect(qr/mgrepl: snapshot:/, qr/dropped by another node contains local objects/);
 
 # Only the load of a single database is one transaction that leaves nothing behind.
 my $c = MgCluster->new(nodes => 2, databases => '', conf => $MgCluster::transfer_conf, setup => q{

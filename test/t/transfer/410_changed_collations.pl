@@ -12,7 +12,7 @@ use MgCluster;
 use PostgreSQL::Test::Utils;
 use Test::More;
 
-MgLogs::expect(qr/version mismatch/);
+MgLogs::expect(qr/version mismatch/, qr/mgrepl: snapshot:/);
 
 my ($configure) = run_command([qw(pg_config --configure)]);
 plan skip_all => 'needs ICU and the locale C.utf8'

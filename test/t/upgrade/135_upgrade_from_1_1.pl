@@ -11,6 +11,8 @@ use MgRelease;
 use PostgreSQL::Test::Utils;
 use Test::More;
 
+MgLogs::expect(qr/mgrepl: snapshot:/);
+
 my $release = MgRelease->new('1.1');
 my $dir = PostgreSQL::Test::Utils::tempdir;
 

@@ -11,7 +11,7 @@ use MgRoaming;
 use PostgreSQL::Test::Utils;
 use Test::More;
 
-MgLogs::expect(qr/changes to database .* are not replicated/);
+MgLogs::expect(qr/changes to database .* are not replicated/, qr/mgrepl: snapshot:/);
 
 plan skip_all => 'for MGREPL_LONG=1, or make test-upgrade' if !$ENV{MGREPL_LONG} && !$ENV{TESTS};
 

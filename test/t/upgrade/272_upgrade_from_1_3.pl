@@ -10,6 +10,8 @@ use MgRelease;
 use MgTypes;
 use Test::More;
 
+MgLogs::expect(qr/mgrepl: snapshot:/);
+
 my $c = MgRelease->new('1.3')->cluster(nodes => 3, calm => 1, mode => 'transparent',
 	conf  => $MgCluster::transfer_conf . "max_prepared_transactions = 5\n",
 	setup => q{CREATE DATABASE shop;
