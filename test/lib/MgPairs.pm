@@ -106,7 +106,8 @@ sub row_lock
 	  . one_of('', '', ' NOWAIT', ' SKIP LOCKED');
 }
 
-sub locked { return 'WHERE id IN (SELECT id FROM t ' . where() . ' ORDER BY id ' . row_lock() . ')'; }
+# With IN, the plan would decide whether the second row is locked before the first is changed.
+sub locked { return 'WHERE id = ANY (ARRAY(SELECT id FROM t ' . where() . ' ORDER BY id ' . row_lock() . '))'; }
 
 sub returning
 {

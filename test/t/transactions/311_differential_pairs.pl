@@ -45,9 +45,19 @@ my %listed = (
 		  && ($skips || $got->{meeting} =~ /ERROR (?:23505|23P01)/)
 		  && (same_results($got, $expected) || ($skips && $expected->{meeting} =~ /ERROR 40001/));
 	},
+	'A multi-row statement that is going to fail' => sub {
+		my ($pair, $got, $expected) = @_;
+		return "@{ $pair->{meeting} }" =~ /id > |[)], [(]/ && $got->{meeting} =~ /ERROR 23/
+		  && $got->{waits} && same_results($got, $expected);
+	},
 	'a table with an exclusion constraint' => sub {
 		my ($pair, $got, $expected) = @_;
 		return $pair->{shape} eq 'exclusion' && $got->{waits} && same_results($got, $expected);
+	},
+	'holds a duplicate under a deferred unique constraint' => sub {
+		my ($pair, $got) = @_;
+		return $pair->{shape} eq 'deferred' && $got->{waits}
+		  && ($got->{end} eq 'ERROR 23505 t_u_key' || $got->{meeting} =~ /; ERROR 40001$/);
 	},
 	'the same value of a deferrable unique constraint' => sub {
 		my ($pair, $got, $expected) = @_;
