@@ -36,11 +36,13 @@ sub expect
 	return;
 }
 
-# Declares that the test stops, pauses or cuts off a node, which can interrupt a commit or a request.
+# Declares that the test stops, pauses or cuts off a node, which can interrupt a commit, a request
+# or a program that the server runs.
 sub expect_outage
 {
 	return if $has_outage++;
-	return expect(qr/is committed, but might not be/, qr/could not list sessions on node/);
+	return expect(qr/is committed, but might not be/, qr/could not list sessions on node/,
+		qr/(?:archive command|child process) was terminated by signal (?:3|9|15):/);
 }
 
 # Declares that other servers may log what this one does.  It runs the same SQL without mgrepl.
