@@ -961,9 +961,9 @@ is_statement(const Node *parsetree, TransactionStmtKind kind)
 void
 mgrepl_bfabort_before_utility(Node *parsetree)
 {
-	/* An error would leave the block open.  COMMIT and PREPARE get theirs when they have run. */
+	/* block_end.h explains the exceptions.  COMMIT and PREPARE get their error after they have run. */
 	if (!is_statement(parsetree, TRANS_STMT_COMMIT) && !is_statement(parsetree, TRANS_STMT_PREPARE) &&
-		!is_statement(parsetree, TRANS_STMT_ROLLBACK))
+		!is_statement(parsetree, TRANS_STMT_ROLLBACK) && !is_statement(parsetree, TRANS_STMT_SAVEPOINT))
 		mgrepl_bfabort_check_block();
 }
 

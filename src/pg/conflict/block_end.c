@@ -21,9 +21,10 @@ static bool (*transaction_is_lost) (void) = NULL;
 static volatile LocalTransactionId ending = InvalidLocalTransactionId;
 
 static bool
-ends_block(Portal portal)
+is_spared(Portal portal)
 {
-	return portal->commandTag == CMDTAG_COMMIT || portal->commandTag == CMDTAG_ROLLBACK || portal->commandTag == CMDTAG_PREPARE_TRANSACTION;
+	return portal->commandTag == CMDTAG_COMMIT || portal->commandTag == CMDTAG_ROLLBACK ||
+		portal->commandTag == CMDTAG_PREPARE_TRANSACTION || portal->commandTag == CMDTAG_SAVEPOINT;
 }
 
 bool
@@ -31,7 +32,7 @@ mgrepl_block_end_is_bound(void)
 {
 	Portal		portal = GetPortalByName("");
 
-	return PortalIsValid(portal) && portal->status == PORTAL_READY && ends_block(portal);
+	return PortalIsValid(portal) && portal->status == PORTAL_READY && is_spared(portal);
 }
 
 /* Outside of a portal, what takes long has a snapshot or waits for a lock.  The end of a block does neither. */
@@ -41,7 +42,7 @@ may_be_about_to_end(void)
 	if (!IsTransactionBlock() || ending == MgProcLxid(MyProc) || ActiveSnapshotSet() ||
 		MyProc->waitStatus == PROC_WAIT_STATUS_WAITING)
 		return false;
-	return ActivePortal == NULL || ends_block(ActivePortal);
+	return ActivePortal == NULL || is_spared(ActivePortal);
 }
 
 static bool

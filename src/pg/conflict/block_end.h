@@ -5,6 +5,8 @@
  * with an error.  A cancel that meets one of them before it has run leaves the block open.
  * The sender of a signal cannot know what its victim will run when that arrives.  So the
  * victim ignores the cancel while it runs nothing that could take long.  The sender repeats it.
+ *
+ * SAVEPOINT is spared too, because JDBC's autosave sends one as part of rollback().
  */
 #ifndef MGREPL_BLOCK_END_H
 #define MGREPL_BLOCK_END_H

@@ -136,7 +136,7 @@ for my $end ('COMMIT WORK', '/* c */ ROLLBACK', q{PREPARE TRANSACTION 'lost'})
 }
 
 # whatever comes next says so, until the transaction is ended
-for my $next ('SELECT * FROM made', 'SAVEPOINT b', 'SET work_mem = 100', 'TABLE t', 'COPY t TO STDOUT', 'ROLLBACK TO a')
+for my $next ('SELECT * FROM made', 'SAVEPOINT b; RELEASE b', 'SAVEPOINT b; ROLLBACK TO b', 'SET work_mem = 100', 'TABLE t', 'COPY t TO STDOUT', 'ROLLBACK TO a')
 {
 	my $s = $c->session(2);
 	$s->run('BEGIN; CREATE TEMP TABLE made (id int); SAVEPOINT a; UPDATE t SET n = -1 WHERE id = 2');
@@ -145,6 +145,19 @@ for my $next ('SELECT * FROM made', 'SAVEPOINT b', 'SET work_mem = 100', 'TABLE 
 	is_40001($s->run($next), "idle: $next reports 40001");
 	is_40001($s->run('SELECT 1'), 'and so does what is sent after it');
 	is_fine($s->run('ROLLBACK; BEGIN; SELECT 1; COMMIT'), 'until the transaction is ended');
+	$s->quit;
+}
+
+# JDBC's autosave sends SAVEPOINT before the statement that ends the block.
+for my $end ('ROLLBACK', 'COMMIT')
+{
+	my $s = $c->session(2);
+	$s->run('BEGIN; UPDATE t SET n = -1 WHERE id = 2');
+	$c->sql(1, 'UPDATE t SET n = 5 WHERE id = 2');
+	$c->settle;
+	is_fine($s->run('SAVEPOINT automatic'), 'idle: SAVEPOINT does not report the conflict');
+	is($s->run($end)->{sqlstate}, $end eq 'COMMIT' ? '40001' : undef, "$end after it fails only if it was to commit");
+	is($s->run('SELECT n FROM t WHERE id = 2')->{out}, 5, 'and has ended the block');
 	$s->quit;
 }
 
