@@ -2,7 +2,7 @@
 #
 #   make            core, host, extension
 #   make demo       a three-node cluster on loopback (make demo-stop removes it)
-#   make test       every test; ends with "N passed, N failed"
+#   make test       the main tests; test/test.mk lists the others
 #   make bench      figures, one JSON line each
 #   make lint       the rules of the house
 #

@@ -13,6 +13,7 @@ SEEDS ?= 500
 FIRST ?= 1
 THIN_SEEDS ?= 20
 LOCK_SEEDS ?= 32
+ONCE_FAILED ?= test/sim/once-failed.txt
 
 SIM_CORE := $(wildcard src/core/*.c src/core/*/*.c)
 SIM_SRC := $(wildcard test/sim/*.c)
@@ -54,9 +55,9 @@ $(SIM_PROGRAM): $(SIM_OBJECTS)
 mgsim: $(SIM_PROGRAM)
 
 sim: $(SIM_PROGRAM)
-	$(SIM_PROGRAM) --list test/sim/once-failed.txt --seeds $(SEEDS) --first $(FIRST)
-	$(SIM_PROGRAM) --thin --seeds $(THIN_SEEDS) --quiet
-	$(SIM_PROGRAM) --locks --seeds $(LOCK_SEEDS) --quiet
+	$(SIM_PROGRAM) $(addprefix --list ,$(ONCE_FAILED)) --seeds $(SEEDS) --first $(FIRST)
+	$(SIM_PROGRAM) --thin --seeds $(THIN_SEEDS) --first $(FIRST) --quiet
+	$(SIM_PROGRAM) --locks --seeds $(LOCK_SEEDS) --first $(FIRST) --quiet
 
 sim-canaries:
 	@MAKE="$(MAKE)" perl test/sim/mutations canaries

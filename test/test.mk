@@ -3,10 +3,11 @@
 # None of them needs anything but bash and make to begin with: each script
 # installs the missing packages first and calls make again for the build.
 #
+#   make test                        each feature and each promise; test-quick is another name
+#   make test-all                    all that CI runs, with the linters; test-rest omits what "make test" has run
 #   make test TIER=unit              one tier: lint unit sim build regress pgtap tap
 #   make test TESTS="ddl 002"        these TAP tests only: by folder, number or path
 #   make test MG_MODE=optimistic     in optimistic mode, where a test does not choose one
-#   make test-quick                  the main paths, in about three minutes
 #   make test-long                   all tests, with more rounds where a test has rounds, and the fuzzers and canaries
 #   make test-slow-nodes             the TAP tests with background workers that come late: finds tests that do not wait
 #   make docs                        the manual as a site in build/site; fails on a broken link
@@ -18,23 +19,25 @@
 #   make test-databases              load in five databases while others come and go and nodes are killed
 #   make test-followers              a server feeds a cluster, which feeds a standby cluster, through 30 faults
 #   make test-groups                 sharded tables, with faults and moves under load
-#   make release-check SOURCE=dir    every check outside "make test"; resumes, and prints one table
+#   make release-check               the gate before a release; resumes after a fix
+#   make check-next                  the long check whose last pass is oldest, for at most 45 minutes
 #   make soak                        20 minutes of light load: nothing grows
-#   make test-versions               other versions of PostgreSQL, each in a clean root of the Debian release that has it
+#   make test-versions               "make test" on other versions of PostgreSQL
 #   make test-maintenance            rolling restarts, full disks, new keys and passwords
 #   make test-major-upgrade          a rolling restart, then PostgreSQL 15 to 18 in place, behind HAProxy
 #   make test-upgrade                only the tests of upgrades from earlier releases
-#   make test-asserts SOURCE=dir     the tests on a PostgreSQL with assertions; TARGET=test-quick for the main paths
-#   make test-lto SOURCE=dir         the same on one that is built as Ubuntu and RHEL build it
+#   make test-upgrade-latest         only those from the latest release
+#   make test-asserts                "make test" on a PostgreSQL with assertions; TESTS=all for the other files
+#   make test-lto                    the same on one that is built as Ubuntu and RHEL build it
 #   make server-diff OLD=dir NEW=dir   the internals that differ between two PostgreSQL source trees; DIFF=1, ONLY="portal DoCopy"
-#   make check-postgres SOURCE=dir   PostgreSQL's own regression and isolation suites on a cluster
+#   make check-postgres              PostgreSQL's own regression and isolation suites on a cluster
 #   make check-apps                  real applications on a cluster: ORMs, their migrations, queues, poolers; ONLY="django knex"
 #   make check-random SEEDS=20 FIRST=1   statements at random, on a cluster as on one server
 #   make check-differential MINUTES=30   concurrent workloads, as on one server; or SEEDS=20 FIRST=1 LENGTHS="1 100"
 #   make deb                         Debian packages, in build/deb
 #   make test-packages               they install on a clean Debian, and the README's steps work there
 #   make test-rpm test-pgxn test-helm test-image   the other packages; see test/packaging/README.md
-#   make test-bare                   make demo in a minimal Debian 12; with TARGETS="demo test", the tests too
+#   make test-bare                   make demo in a minimal Debian 13, or DEBIAN=12; with TARGETS="demo test", the tests too
 #   make bench                       the loads of the performance page
 #   make bench BENCH_FILTER=large    one transaction of 1,000,000 rows beside small ones
 #   make bench BENCH_FILTER=compare  against Galera and synchronous standbys, with sysbench
@@ -54,19 +57,19 @@ demo:
 demo-stop:
 	@bash test/demo stop
 
-test:
-	@bash test/run
+test test-quick:
+	@bash test/run main
 
-test-quick:
-	@TIER="regress pgtap tap" MG_PGBENCH_SECONDS=5 \
-		TESTS="001 002 003 004 005 007 010 030 078 083 137 180 192 198 200 201 207 229 240" bash test/run
+.PHONY: test-all test-rest
+test-all test-rest:
+	@bash test/run $(@:test-%=%)
 
 test-long:
-	@MGREPL_LONG=1 bash test/run
+	@MGREPL_LONG=1 bash test/run all
 	@$(MAKE) --no-print-directory fuzz sim-canaries
 
 test-slow-nodes:
-	@MG_LAG_MS=$${MG_LAG_MS:-80} TIER=tap bash test/run
+	@MG_LAG_MS=$${MG_LAG_MS:-80} TIER=tap bash test/run all
 
 .PHONY: docs
 
@@ -116,10 +119,13 @@ test-groups:
 soak:
 	@MG_FILE_SECONDS=$$(($${MG_SOAK_SECONDS:-1200} + 1800)) TESTS=test/soak.pl bash test/run
 
-.PHONY: release-check
+.PHONY: release-check check-next
 
 release-check:
-	@bash test/release-check
+	@perl test/checks/run gate
+
+check-next:
+	@perl test/checks/run next
 
 test-versions:
 	@bash test/versions
@@ -127,14 +133,19 @@ test-versions:
 .PHONY: test-maintenance test-major-upgrade
 
 test-maintenance:
-	@TESTS="353 360 362 483" bash test/run
+	@MGREPL_LONG=1 TESTS="353 360 362 483" bash test/run
 
 test-major-upgrade:
 	@command -v micromamba >/dev/null || { echo "$@ needs micromamba to install both versions" >&2; exit 2; }
-	@VERSIONS=$${VERSIONS:-18} TIER=tap TESTS="355 356" bash test/versions
+	@VERSIONS=$${VERSIONS:-18} TIER=tap TESTS="145 355 356" bash test/versions
 
 test-upgrade:
 	@TESTS=upgrade bash test/run
+
+.PHONY: test-upgrade-latest
+test-upgrade-latest:
+	@TESTS=$$(grep -lF "MgRelease->new('$$(awk 'END { print $$1 }' test/upgrade/releases.txt)')" test/t/*/*.pl) && \
+		TESTS="$$TESTS 137" bash test/run
 
 .PHONY: test-lto
 test-asserts test-lto:
@@ -174,7 +185,7 @@ test-packages:
 	@bash test/packages
 
 test-container:
-	@PG_CONFIG=$(PG_CONFIG) bash test/container
+	@bash test/container
 
 .PHONY: test-rpm test-pgxn test-helm test-image
 test-rpm test-pgxn test-helm test-image:
@@ -200,6 +211,7 @@ bench-sql:
 	@bash test/bench/sql
 
 lint:
+	@bash test/deps lint
 	@$(MAKE) --no-print-directory WERROR=1 all
 	@bash test/lint
 

@@ -29,7 +29,6 @@ jobs:
         with:
           fetch-depth: 0
       - run: git config --global --add safe.directory "$GITHUB_WORKSPACE"
-      - run: apt-get update && apt-get install -y chromium # shows the page of the HTTP endpoint; without it that part of a test is passed over
       - run: bash .ci/run
   versions:
     strategy:
@@ -53,7 +52,7 @@ jobs:
           generate-run-shell: false
           post-cleanup: none
       - run: micromamba --version # without it, test/versions skips the major upgrade
-      - run: make test-versions VERSIONS=${{ matrix.version }} TESTS=${{ github.event_name == 'schedule' && 'all' || '' }}
+      - run: make test-versions VERSIONS=${{ matrix.version }} TESTS="${{ github.event_name == 'schedule' && 'all long' || 'main 144 145 355 356' }}"
   server-builds:
     strategy:
       fail-fast: false
@@ -61,7 +60,7 @@ jobs:
         build: [asserts, lto]
         version: [15, 18]
     env:
-      TARGET: ${{ github.event_name == 'schedule' && matrix.build == 'asserts' && 'test' || 'test-quick' }}
+      TARGET: ${{ github.event_name == 'schedule' && matrix.build == 'asserts' && 'test-all' || 'test' }}
     runs-on: ubuntu-latest
     container:
       image: debian:12
@@ -92,8 +91,6 @@ jobs:
       - uses: actions/checkout@v4
         with:
           fetch-depth: 0 # the test also runs the entrypoint of release 1.3
-      - run: bash test/deps demo
-      - run: make -j"$(nproc)" HTTP=yes && make install
       - run: make test-container
       - run: make test-maintenance test-groups
   image:

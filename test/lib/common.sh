@@ -8,24 +8,14 @@ unset MAKEFLAGS MFLAGS MAKELEVEL
 unset PGHOST PGPORT PGUSER PGDATABASE PGPASSWORD PGSERVICE PGDATA PGOPTIONS
 export LC_ALL=C
 
-if [ -z "${PG_CONFIG:-}" ]; then
-	PG_CONFIG=/usr/lib/postgresql/${PG_MAJOR:-15}/bin/pg_config
-fi
-export PG_CONFIG
+# shellcheck source=test/lib/server.sh
+. "${BASH_SOURCE[0]%/*}/server.sh"
+mg_find_server
 
 mg_die()
 {
 	echo "${0##*/}: $*" >&2
 	exit 1
-}
-
-mg_as_root()
-{
-	if [ "$(id -u)" -eq 0 ]; then
-		"$@"
-	else
-		sudo -E "$@"
-	fi
 }
 
 # Who runs the servers: postgres when called by root, else the caller.
@@ -55,22 +45,56 @@ mg_as_user()
 	fi
 }
 
-# The packages, the build and the installation: quiet unless something fails.
-# mg_prepare SET-OF-PACKAGES LOGFILE [SETTING FOR MAKE ...]
+# mg_prepare SET DIR: installs a set of packages, builds, and installs mgrepl into a private copy of
+# the server in DIR.  Exports its bindir as MG_BIN.  Prints nothing unless something fails.
 mg_prepare()
 {
+	local log=$2/build.log root
+
 	bash test/deps "$1" || return 1
-	[ -x "$PG_CONFIG" ] || mg_die "no $PG_CONFIG; set PG_CONFIG to the pg_config to build for"
-	if ! make -s -j"$(nproc)" PG_CONFIG="$PG_CONFIG" "${@:3}" all >"$2" 2>&1; then
+	mg_find_server
+	root=$(realpath "$2")/postgresql
+	mg_copy_server "$root" || return 1
+	if ! make -s -j"$(nproc)" DESTDIR="$root" LINKDIR= all install >"$log" 2>&1; then
 		echo "build failed:"
-		tail -n 40 "$2"
+		tail -n 40 "$log"
 		return 1
 	fi
-	if ! mg_as_root make -s PG_CONFIG="$PG_CONFIG" install >>"$2" 2>&1; then
-		echo "installation failed:"
-		tail -n 20 "$2"
-		return 1
+}
+
+# mg_remove DIR: also if a test has taken away the permissions of a directory in it.
+mg_remove()
+{
+	rm -rf "$1" 2>/dev/null || { chmod -R u+rwX "$1" && rm -rf "$1"; }
+}
+
+# mg_debian_source DIR RELEASE PACKAGE ...: unpacks source packages of a Debian release in DIR.
+# It uses package lists of its own, so those of the machine do not change.
+mg_debian_source()
+{
+	local apt=(apt-get -q -o "Dir::Etc::sourcelist=$1/.apt/sources.list" -o Dir::Etc::sourceparts=-
+		-o "Dir::State::lists=$1/.apt/lists" -o "Dir::Cache=$1/.apt" -o APT::Sandbox::User=)
+
+	bash test/deps demo dpkg-dev debian-archive-keyring && mkdir -p "$1/.apt/lists" || return
+	echo "deb-src [signed-by=/usr/share/keyrings/debian-archive-keyring.gpg] ${MG_MIRROR:-http://deb.debian.org/debian} $2 main" \
+		>"$1/.apt/sources.list"
+	("${apt[@]}" update && cd "$1" && "${apt[@]}" source "${@:3}") >"$1/.apt/log" 2>&1 || { tail "$1/.apt/log"; return 1; }
+}
+
+# Prints the directory with PostgreSQL's source: SOURCE, or else Debian's, which is fetched once.
+mg_server_source()
+{
+	local source=${SOURCE:-} dir
+
+	if [ -z "$source" ]; then
+		bash test/deps demo >&2 && mg_find_server
+		dir=${MG_ROOTS:-${TMPDIR:-/var/tmp}/mgrepl-roots}/source-$(mg_major)
+		[ -e "$dir/made" ] || { mg_debian_source "$dir" "$(sed -n 's/^VERSION_CODENAME=//p' /etc/os-release)" \
+			"postgresql-$(mg_major)" >&2 && touch "$dir/made"; }
+		source=$(echo "$dir"/postgresql-*/)
 	fi
+	[ -f "$source/src/test/regress/parallel_schedule" ] || mg_die "set SOURCE to a directory with PostgreSQL's source"
+	echo "${source%/}"
 }
 
 # mg_copy_source DIR: copy the working tree to DIR, without the repository and the build's output.
@@ -122,7 +146,7 @@ mg_tap_env()
 	[[ $place == /* ]] || place=$dir/$place
 	pgxs=$(cd "$(dirname "$("$PG_CONFIG" --pgxs)")/../.." && pwd)
 	mg_as_user "$dir" env \
-		PATH="$MG_BIN:$PATH" PERL5LIB="$pgxs/src/test/perl:$dir/src/test/lib" \
+		PATH="$MG_BIN:$PATH:/usr/sbin:/sbin" PERL5LIB="$pgxs/src/test/perl:$dir/src/test/lib" \
 		PG_REGRESS="$pgxs/src/test/regress/pg_regress" TESTDIR="$place" TESTDATADIR="$place/tmp_check" \
 		TESTLOGDIR="$place/tmp_check/log" PG_TEST_PORT_DIR="$dir/ports" "$@"
 }

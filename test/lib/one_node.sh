@@ -1,11 +1,10 @@
 #!/bin/bash
 #
 # test/lib/one_node.sh start|stop DIR - a cluster of one node with pgTAP, in DIR
-# with its socket beside it.  Runs as the unprivileged user.
+# with its socket beside it.  Runs as the unprivileged user, with MG_BIN set.
 
 set -eu
 . "$(dirname "$0")/common.sh"
-MG_BIN=$("$PG_CONFIG" --bindir)
 dir=$2
 cd /
 

@@ -1,24 +1,31 @@
 # shellcheck shell=bash
 #
-# test/lib/root.sh - minimal Debian 12 roots, for test/bare and test/packages.  Needs root.
+# test/lib/root.sh - minimal Debian roots, for test/bare and test/packages.  Needs root.
 #
 #   MG_ROOTS=/var/tmp/...    where the roots are made; the clean one is kept for the next run
 #   MG_MIRROR=http://...     Debian's mirror
 
 roots=${MG_ROOTS:-${TMPDIR:-/var/tmp}/mgrepl-roots}
 
-# root_make DIR: replace DIR with a copy of the output of "debootstrap --variant=minbase".
+# root_make DIR [VERSION]: replace DIR with a copy of the output of "debootstrap --variant=minbase".
+# VERSION is that of Debian, by default 12.
 root_make()
 {
-	local clean=$roots/clean
+	local version=${2:-12} release clean
 
+	case $version in
+		12) release=bookworm ;;
+		13) release=trixie ;;
+		*) mg_die "the version of Debian must be 12 or 13" ;;
+	esac
+	clean=$roots/clean-$release
 	[ "$(id -u)" -eq 0 ] || mg_die "must be run as root"
 	mkdir -p "$roots"
 	if [ ! -e "$clean/made" ]; then
 		bash test/deps root || return
-		echo "making a minimal Debian 12 in $clean"
+		echo "making a minimal Debian $version in $clean"
 		rm -rf --one-file-system "$clean"
-		debootstrap --variant=minbase bookworm "$clean" \
+		debootstrap --variant=minbase $release "$clean" \
 			"${MG_MIRROR:-http://deb.debian.org/debian}" >"$clean.log" 2>&1 ||
 			{ tail "$clean.log"; return 1; }
 		touch "$clean/made"
@@ -28,7 +35,7 @@ root_make()
 
 	# What an installer or a container runtime adds.
 	cp -L /etc/hosts /etc/resolv.conf "$1/etc/"
-	echo 'deb http://deb.debian.org/debian-security bookworm-security main' \
+	echo "deb http://deb.debian.org/debian-security $release-security main" \
 		>"$1/etc/apt/sources.list.d/security.list"
 }
 

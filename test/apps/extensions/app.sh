@@ -1,6 +1,6 @@
 #!/bin/bash
 # Extensions that define and empty tables by themselves: pg_partman moves a table into partitions, periods keeps a history, while all nodes write.
-# needs apt: postgresql-15-partman postgresql-15-periods
+# needs apt: postgresql-MAJOR-partman postgresql-MAJOR-periods
 . "$(dirname "$0")/../common.sh"
 export PGOPTIONS="-c client_min_messages=error"
 

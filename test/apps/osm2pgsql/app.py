@@ -1,6 +1,6 @@
 """osm2pgsql: three kinds of import, which fill unlogged tables through several connections."""
 # behind the balancer
-# needs apt: osm2pgsql postgresql-15-postgis-3
+# needs apt: osm2pgsql postgresql-MAJOR-postgis-3
 import balanced as b
 
 POINTS = 2000
