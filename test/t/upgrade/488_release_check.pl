@@ -90,7 +90,7 @@ append_to_file("$dir/repo/code.c", "unfinished\n");
 like(check('next', FAILS => 'test'),
 	qr{other cannot run without NOT_SET\nsuite-1: make test TESTS=all long PART=1/2 .*\n1$}s,
 	'the first check that can run begins');
-like(slurp_file("$dir/seen"), qr/code=committed/, '... on the committed code');
+like(slurp_file("$dir/seen"), qr/code=fix/, '... on the committed code');
 like(check('next', HANGS => 'test', MG_CHECK_MINUTES => 0.005), qr/suite-1 has failed.*suite-2: TIMEOUT.*\n1$/s,
 	'a failed check leaves its turn to the next, which has a time limit');
 is(names_run(check('next')), 'suite-2', '... and resumes');
