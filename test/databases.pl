@@ -7,15 +7,14 @@ use strict;
 use warnings;
 
 use MgCluster;
+use MgSeed;
 use PostgreSQL::Test::Utils qw(append_to_file);
 use Test::More;
 
 my @databases = map { "bench$_" } 1 .. 5;
 my $rounds    = $ENV{MG_ROUNDS} // 6;
-my $seed      = $ENV{MG_SEED}   // int rand 2**31;
+MgSeed::init();
 
-diag("MG_SEED=$seed");
-srand $seed;
 
 my $c = MgCluster->new(
 	nodes => 3,

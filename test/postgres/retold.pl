@@ -11,14 +11,14 @@ use warnings;
 use File::Basename qw(dirname);
 use IPC::Run;
 use MgCluster;
+use MgSeed;
 use PostgreSQL::Test::Utils;
 use Test::More;
 
 my $work = $ENV{MG_WORK};
-my $seed = $ENV{MG_SEED} // int rand 1e9;
+my $seed = MgSeed::init();
 my %only = map { ($_ => 1) } split ' ', $ENV{ONLY};
 
-diag("MG_SEED=$seed");
 
 my $c = MgCluster->new(nodes => 4, mode => 'optimistic', databases => '', conf => q{
 log_min_messages = warning

@@ -8,14 +8,13 @@ use warnings;
 
 use MgCluster;
 use MgFaulty;
+use MgSeed;
 use Test::More;
 
 MgLogs::expect(qr/the cluster lacks transactions/, qr/mgrepl: snapshot:/);
 
 my $total = $ENV{MG_TRANSACTIONS} // ($ENV{MGREPL_LONG} ? 10_000 : 450);
-my $seed = $ENV{MG_SEED} || time() % 1_000_000;
-srand $seed;
-note("MG_SEED=$seed");
+MgSeed::init();
 
 my $c = MgCluster->new(nodes => 3, setup => $MgFaulty::setup,
 	conf => $MgCluster::transfer_conf . 'mgrepl.confirm_timeout = ' . MgCluster::limit_s(500) . "\n");

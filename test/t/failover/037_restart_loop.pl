@@ -4,7 +4,7 @@
 # lacks comes from its own log and from the others' logs.  At the end nothing
 # that was acknowledged is missing.
 #
-# MGREPL_LONG=1 makes it 50 rounds (make test-long); MGREPL_SEED=n repeats a run's
+# MGREPL_LONG=1 makes it 50 rounds (make test-long); MG_SEED=n repeats a run's
 # choices, MGREPL_ROUNDS=n its length.
 
 use strict;
@@ -12,13 +12,13 @@ use warnings;
 
 use MgCluster;
 use MgLoad;
+use MgSeed;
 use PostgreSQL::Test::Utils qw(slurp_file);
 use Test::More;
 
 my $rounds = $ENV{MGREPL_ROUNDS} // ($ENV{MGREPL_LONG} ? 50 : 8);
-my $seed = $ENV{MGREPL_SEED} // time ^ $$ << 8;
-srand $seed;
-diag("$rounds rounds, MGREPL_SEED=$seed");
+MgSeed::init();
+diag("$rounds rounds");
 
 my $patience_s = 120;
 my $c = MgCluster->new(nodes => 3, conf => "fsync = on\n", setup => $MgLoad::tables);
@@ -116,7 +116,7 @@ for my $round (1 .. $rounds)
 			my $r = eval { $c->try($i, q{SELECT string_agg(name || '=' || coalesce(value, ''), ' ') FROM mgrepl.status WHERE name ~ '^(node_state|view|epoch|leader|commit|next|deliv|log_)'}, timeout => 10) };
 			diag("node $i: " . ($r ? $r->{out} . $r->{err} : $@));
 		}
-		BAIL_OUT("MGREPL_SEED=$seed: the cluster does not come back");
+		BAIL_OUT("the cluster does not come back");
 	};
 
 	my %ways = map { $_ => way_back($_, $from{$_}) } @victims;
@@ -131,6 +131,5 @@ note("$_: $came_back{$_} times") for sort keys %came_back;
 $load->check('at the end');
 is(scalar(grep { $_->{sqlstate} eq '55000' } @{ $load->poll }), 0, 'no client was told that a node that was just starting had never joined');
 is(join('', grep { /PANIC|TRAP|inconsistent/i } $c->unexpected_log), '', 'no process crashed by itself, no node became inconsistent');
-diag("MGREPL_SEED=$seed") unless Test::More->builder->is_passing;
 
 done_testing();

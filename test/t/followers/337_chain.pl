@@ -11,6 +11,7 @@ use warnings;
 use MgNetns;
 use MgCluster;
 use MgLoad;
+use MgSeed;
 use Cwd qw(abs_path);
 use List::Util qw(first shuffle);
 use PostgreSQL::Test::Utils qw(append_to_file run_command);
@@ -21,9 +22,7 @@ MgLogs::expect(qr/is in each publication FOR ALL TABLES/, qr/mgrepl: snapshot:/)
 plan skip_all => MgNetns::reason() if MgNetns::reason();
 
 my $faults = $ENV{MG_FAULTS} // 2;
-my $seed   = $ENV{MG_SEED}   // int rand 2**31;
-diag("MG_SEED=$seed");
-srand $seed;
+MgSeed::init();
 
 # A fault strikes the nodes that have certain roles at that time.
 my @kinds = ([qw(kill source)]);

@@ -1,7 +1,7 @@
 # Transfers over three groups, while query nodes, members and whole groups are killed or cut off
 # and shards move.  Then all clusters are restored to a mark that was taken under this load.
 #
-# MG_TRANSFERS is the least number of acknowledged transfers.  MGREPL_SEED repeats the random
+# MG_TRANSFERS is the least number of acknowledged transfers.  MG_SEED repeats the random
 # choices of a run, but not its timing.
 
 use strict;
@@ -13,6 +13,7 @@ use List::Util qw(min shuffle);
 use MgBank;
 use MgCluster;
 use MgGroups;
+use MgSeed;
 use PostgreSQL::Test::Utils;
 use Test::More;
 
@@ -22,10 +23,10 @@ MgGroups::long_test();
 plan skip_all => MgNetns::reason() if MgNetns::reason();
 
 my $transfers = $ENV{MG_TRANSFERS} // 10_000;
-my $seed      = $ENV{MGREPL_SEED} // time ^ $$ << 8;
+my $seed      = MgSeed::init();
 my ($accounts, $shards, $members) = (300, 6, 3);
 my $total = 1000 * $accounts;
-diag("$transfers transfers, MGREPL_SEED=$seed");
+diag("$transfers transfers");
 
 my $dir = PostgreSQL::Test::Utils::tempdir;
 local $ENV{PG_CLUSTER_CONF_ROOT} = "$dir/none";

@@ -7,9 +7,10 @@ use warnings;
 
 use MgCluster;
 use MgGroups;
+use MgSeed;
 use Test::More;
 
-my ($first, $seeds) = ($ENV{FIRST} || 1, $ENV{SEEDS} || 40);
+my ($first, $seeds) = ($ENV{FIRST} || MgSeed::init(), $ENV{SEEDS} || 40);
 my $rig   = MgGroups->new(groups => 2, calm => 1);
 my $plain = MgCluster->lone_server(without_library => 1);
 

@@ -9,13 +9,12 @@ use strict;
 use warnings;
 
 use MgCluster;
+use MgSeed;
 use POSIX ();
 use Test::More;
 
-my $seed = $ENV{MG_SEED} || time % 1000000;
+my $seed = MgSeed::init();
 my $faults = $ENV{MGREPL_LONG} ? 40 : 6;
-note("MG_SEED=$seed");
-srand($seed);
 
 # Transparent sessions ignore mgrepl.cluster_locks.
 my $c = MgCluster->new(nodes => 3, mode => 'optimistic', conf => "mgrepl.suspect_timeout = 1s\nmgrepl.inactive_timeout = 5s\nmgrepl.cluster_locks = on\n", setup => q{

@@ -9,9 +9,12 @@ use IO::Socket::INET;
 use MgArbitrator;
 use MgCluster;
 use MgLoad;
+use MgSeed;
 use POSIX ();
 use PostgreSQL::Test::Utils;
 use Test::More;
+
+MgSeed::init();
 
 my $dir = PostgreSQL::Test::Utils::tempdir;
 my %line;

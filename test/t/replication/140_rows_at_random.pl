@@ -12,14 +12,14 @@ use strict;
 use warnings;
 
 use MgCluster;
+use MgSeed;
 use Test::More;
 
 plan skip_all => 'for MGREPL_LONG=1, or with a MG_SEED' if !$ENV{MGREPL_LONG} && !$ENV{MG_SEED};
 
-my $seed = $ENV{MG_SEED} || time() % 1_000_000;
+my $seed = MgSeed::init();
 my $rounds = $ENV{MG_ROUNDS} // ($ENV{MGREPL_LONG} ? 100 : 2);
 my $c = MgCluster->new(calm => 1, node_conf => { 2 => "mgrepl.capture_mem = 64kB\n" });	# one of them reads its rows back from a file
-note("MG_SEED=$seed");
 
 $c->sql(1, $_) for split /;;\n/, <<'SQL';
 CREATE TABLE keyed (id int PRIMARY KEY, k int, v text, pos int UNIQUE DEFERRABLE INITIALLY DEFERRED, big text);;
@@ -171,5 +171,4 @@ for my $round (1 .. 3 * $rounds)
 	$_->quit for @sessions;
 	last if !$c->same_content("all at once, round $round: the same everywhere");
 }
-diag("MG_SEED=$seed") if !Test::More->builder->is_passing;
 done_testing();

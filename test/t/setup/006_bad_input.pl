@@ -7,6 +7,7 @@ use warnings;
 use IO::Socket::INET;
 use MgCluster;
 use MgCrc qw(crc32c);
+use MgSeed;
 use Test::More;
 
 MgLogs::expect(qr/this server is a copy of a member/, qr/mgrepl: snapshot:/);
@@ -123,9 +124,7 @@ cluster_works('wrong names');
 cluster_works('unrelated servers');
 
 # ---- bytes that nobody should send ----
-my $seed = $ENV{MG_SEED} || time() % 1_000_000;
-srand($seed);
-note("seed: $seed");
+MgSeed::init();
 
 sub noise { return join '', map { chr int rand 256 } 1 .. $_[0]; }
 

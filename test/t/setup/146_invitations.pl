@@ -8,9 +8,11 @@ use warnings;
 use Digest::SHA qw(hmac_sha256 sha256);
 use IPC::Run;
 use MgCluster;
+use MgSeed;
 use PostgreSQL::Test::Utils;
 use Test::More;
 
+MgSeed::init();
 MgLogs::expect(qr/is insufficient to publish/, qr/is in each publication FOR ALL TABLES/);
 
 my $dir = PostgreSQL::Test::Utils::tempdir;

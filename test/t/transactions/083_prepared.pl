@@ -5,8 +5,10 @@ use strict;
 use warnings;
 
 use MgCluster;
+use MgSeed;
 use Test::More;
 
+MgSeed::init();
 MgLogs::expect(
 	qr/there is no transaction in progress/,
 	qr/prepared transaction .*is blocking replication/);

@@ -11,13 +11,12 @@ use warnings;
 
 use List::Util ();
 use MgCluster;
+use MgSeed;
 use POSIX ();
 use Test::More;
 
-my $seed = $ENV{MG_SEED} || time % 1000000;
+my $seed = MgSeed::init();
 my $faults = $ENV{MGREPL_LONG} ? 100 : 10;
-note("MG_SEED=$seed");
-srand($seed);
 
 my $c = MgCluster->new(nodes => 3, conf => "mgrepl.suspect_timeout = 1s\nmgrepl.inactive_timeout = 5s\nmgrepl.ddl_idle_timeout = '3s'\n", setup => q{
 CREATE TABLE account (id int PRIMARY KEY, n int NOT NULL DEFAULT 0);

@@ -11,15 +11,14 @@ use strict;
 use warnings;
 
 use MgCluster;
+use MgSeed;
 use Test::More;
 use Time::HiRes qw(time);
 
 plan skip_all => 'for MGREPL_LONG=1, or with a MG_SEED' if !$ENV{MGREPL_LONG} && !$ENV{MG_SEED};
 
-my $seed = $ENV{MG_SEED} || time() % 1000000;
+MgSeed::init();
 my $seconds = $ENV{MGREPL_LONG} ? 120 : 15;
-note("MG_SEED=$seed");
-srand($seed);
 
 my $c = MgCluster->new(nodes => 2, calm => 1, setup => q{
 CREATE EXTENSION btree_gist;

@@ -14,15 +14,15 @@ use warnings;
 
 use List::Util ();
 use MgCluster;
+use MgSeed;
 use POSIX ();
 use Test::More;
 
 MgLogs::expect(qr/there is no transaction in progress/);
 
-my $seed = $ENV{MG_SEED} || time % 1000000;
+my $seed = MgSeed::init();
 my $rounds = $ENV{MGREPL_LONG} ? 20 : 2;
 my @keys = map { my $t = $_; map { "l$t.$_" } 1 .. 3 } 1 .. 5;
-note("MG_SEED=$seed");
 
 my $c = MgCluster->new(nodes => 3, calm => 1, conf => "mgrepl.gcache_size = '64MB'\nmgrepl.ddl_idle_timeout = 0\nmgrepl.ddl_wait_timeout = 0\n", setup => join '', map { qq{
 CREATE TABLE l$_ (id int PRIMARY KEY, names text NOT NULL DEFAULT '');

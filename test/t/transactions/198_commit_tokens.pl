@@ -6,6 +6,7 @@ use warnings;
 use MgAppliers;
 use MgCluster;
 use MgCrc qw(crc32c);
+use MgSeed;
 use Test::More;
 
 MgLogs::expect(
@@ -13,8 +14,7 @@ MgLogs::expect(
 	qr/mgrepl: snapshot:/,
 	qr/there is no transaction in progress/);
 
-my $seed = $ENV{MG_SEED} || time() % 1_000_000;
-note("MG_SEED=$seed");
+my $seed = MgSeed::init();
 
 my $c = MgCluster->new(nodes => 3,
 	conf => $MgCluster::transfer_conf . "mgrepl.gcache_dir = 'pgsql_tmp.mgrepl'\n", setup => q{
@@ -288,5 +288,4 @@ $c->wait_sql(1, q{SELECT value FROM mgrepl.status WHERE name = 'node_state'}, 'N
 $c->refuses(1, ask($token), '57P03', qr/primary component/, 'a node without a majority');
 $c->node(1)->stop('immediate');
 
-diag("MG_SEED=$seed") if !Test::More->builder->is_passing;
 done_testing();

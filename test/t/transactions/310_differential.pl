@@ -11,11 +11,12 @@ use warnings;
 use List::Util qw(first max sum);
 use MgClients;
 use MgCluster;
+use MgSeed;
 use MgStream;
 use MgWorkload;
 use Test::More;
 
-my ($first, $seeds, $minutes) = ($ENV{FIRST} || 1, $ENV{SEEDS} || 10, $ENV{MINUTES});
+my ($first, $seeds, $minutes) = ($ENV{FIRST} || MgSeed::init(), $ENV{SEEDS} || 10, $ENV{MINUTES});
 
 # The short timeout lets many ordinary waits reach the deadlock detector.
 my $conf = "max_prepared_transactions = 20\ndeadlock_timeout = 200ms\nclient_min_messages = error\n";

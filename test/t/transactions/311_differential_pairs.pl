@@ -9,10 +9,11 @@ use FindBin;
 use List::Util qw(first);
 use MgCluster;
 use MgPairs;
+use MgSeed;
 use PostgreSQL::Test::Utils qw(slurp_file);
 use Test::More;
 
-my ($first, $pairs) = ($ENV{FIRST} || 1, $ENV{PAIRS} || 1500);
+my ($first, $pairs) = ($ENV{FIRST} || MgSeed::init(), $ENV{PAIRS} || 1500);
 
 # Both systems must read the rows in the same order.
 my $conf = "enable_seqscan = off\nenable_bitmapscan = off\njit = off\ndeadlock_timeout = 200ms\n";

@@ -3,20 +3,19 @@
 # ends SYNCED with the same rows, by ordinary starts of the servers.
 #
 #   MGREPL_LONG=1          every step, and more rounds
-#   MGREPL_SEED=number     the same random moments again
+#   MG_SEED=number         the same random moments again
 
 use strict;
 use warnings;
 
 use MgCluster;
+use MgSeed;
 use Time::HiRes qw(time);
 use Test::More;
 
 MgLogs::expect(qr/mgrepl: snapshot:/);
 
-my $seed = $ENV{MGREPL_SEED} // int(rand(1_000_000));
-note("seed $seed");
-srand($seed);
+MgSeed::init();
 
 # Steps of the exchange (src/pg/sst/swap.c): begun, guard in place, 17 entries, log disowned, label, old data away, journal gone.
 use constant STEPS => 23;
