@@ -132,7 +132,6 @@ sub new
 sub empty
 {
 	my ($class, %p) = @_;
-	MgLogs::expect_outage() if $p{net};
 	return bless {
 		name  => $p{name} // 'n',
 		conf  => ($p{calm} ? $calm_conf : '') . ($p{conf} // ''),
@@ -344,6 +343,9 @@ sub add_lone
 	$self->_configure($i, conf => $p{conf});
 	$self->start_node($i);
 	$self->create_extension($i);
+
+	# About a second after a join by dump, the node finds this extension in the replaced database.
+	MgLogs::expect(qr/contains local objects \(view mgrepl[.]status\) and is kept as "dropped_5_postgres"/);
 	return $i;
 }
 
@@ -404,16 +406,23 @@ sub start_node
 	return;
 }
 
-# A server that waits for its clients before it stops shall not wait for the test's own.
+# ---- methods of PostgreSQL::Test::Cluster ----
+
+# Replaces a method.  The wrapper gets the original, followed by the arguments.
+sub _wrap
 {
-	my $stop = \&PostgreSQL::Test::Cluster::stop;
+	my ($name, $wrapper) = @_;
+	my $original = PostgreSQL::Test::Cluster->can($name);
+	no strict 'refs';
 	no warnings 'redefine';
-	*PostgreSQL::Test::Cluster::stop = sub {
-		MgQuery::look_away($_[0]);
-		MgLogs::expect_outage();
-		goto &$stop;
-	};
+	*{"PostgreSQL::Test::Cluster::$name"} = sub { return $wrapper->($original, @_) };
+	return;
 }
+
+_wrap($_, sub { my $original = shift; MgLogs::expect_outage(); goto &$original }) for qw(stop restart kill9);
+
+# A server that waits for its clients before it stops shall not wait for the test's own.
+_wrap(stop => sub { my $stop = shift; MgQuery::look_away($_[0]); goto &$stop });
 
 # ---- faults ----
 
@@ -447,7 +456,6 @@ sub kill_node
 	kill 'STOP', map { ($self->processes($_))[0] } @nodes;
 	my @pids = map { $self->processes($_) } @nodes;
 	kill 'KILL', @pids;
-	MgLogs::expect_outage();
 	$self->node($_)->kill9 for @nodes;
 	wait_for("the processes of node @nodes to end", sub { !grep { kill 0, $_ } @pids });
 	return;
@@ -475,23 +483,30 @@ sub wait_new_provider
 	return;
 }
 
-# SIGSTOP: of the whole server, or of its provider only.
 my %paused;
 
+# Stops these processes until resume().
+sub _suspend
+{
+	my (@pids) = @_;
+	MgLogs::expect_outage();
+	$paused{$_} = 1 for @pids;
+	kill 'STOP', @pids;
+	return;
+}
+
+# SIGSTOP: of the whole server, or of its provider only.
 sub pause
 {
 	my ($self, $i, $provider_only) = @_;
-	MgLogs::expect_outage();
 	my ($postmaster) = $self->processes($i);
 	my @pids = $provider_only ? $self->provider_pid($i) : $postmaster;
-	$paused{$_} = 1 for @pids;
-	kill 'STOP', @pids;
+	_suspend(@pids);
 	return if $provider_only;
 
 	# A postmaster that stands still has no more children.
 	(undef, @pids) = $self->processes($i);
-	$paused{$_} = 1 for @pids;
-	kill 'STOP', @pids;
+	_suspend(@pids);
 	return;
 }
 
@@ -500,8 +515,7 @@ sub pause_postmaster
 {
 	my ($self, $i) = @_;
 	my ($postmaster) = $self->processes($i);
-	$paused{$postmaster} = 1;
-	kill 'STOP', $postmaster;
+	_suspend($postmaster);
 	return;
 }
 
@@ -510,8 +524,7 @@ sub pause_resolver
 {
 	my ($self, $i) = @_;
 	my $pid = (PostgreSQL::Test::Utils::slurp_file($self->node($i)->logfile) =~ /mgrepl resolver: started pid=(\d+)/g)[-1];
-	$paused{$pid} = 1;
-	kill 'STOP', $pid;
+	_suspend($pid);
 	return;
 }
 
@@ -523,8 +536,7 @@ sub pause_workers
 	my @pids = split / /, wait_for("node $i: each $type to wait", sub {
 		return $self->_ask($i, "SELECT string_agg(pid::text, ' ') FROM pg_stat_activity WHERE backend_type = '$type' HAVING count(*) >= " . ($at_least // 1)
 			  . " AND bool_and(coalesce(wait_event_type, '') IN ('Activity', 'Extension', 'Lock', 'Timeout'))") });
-	$paused{$_} = 1 for @pids;
-	kill 'STOP', @pids;
+	_suspend(@pids);
 	return;
 }
 
@@ -602,6 +614,7 @@ sub fault
 {
 	my ($self, $what, $i) = @_;
 	note("$what: node $i");
+	MgLogs::expect_outage();
 	$fault{$what}->($self, $i);
 	return;
 }

@@ -36,13 +36,34 @@ sub expect
 	return;
 }
 
-# Declares that the test stops, pauses or cuts off a node, which can interrupt a commit, a request
-# or a program that the server runs.
+# Declares that the test cancels or terminates sessions at an arbitrary moment.  Such a session may
+# have committed or ended already.
+sub expect_cancels
+{
+	return expect(
+		qr/is committed, but might not be .* yet: (?:canceling|terminating)/,
+		qr/PID \d+ is not a PostgreSQL backend process$/);
+}
+
+# Declares that the test stops, pauses or cuts off a node.  The helpers for these faults call it.
 sub expect_outage
 {
 	return if $has_outage++;
-	return expect(qr/is committed, but might not be/, qr/could not list sessions on node/,
-		qr/(?:archive command|child process) was terminated by signal (?:3|9|15):/);
+
+	# SIGQUIT, SIGKILL or SIGTERM.  A shell adds 128 to the signal that has ended its child.
+	my $killed = qr/was terminated by signal (?:3|9|15):|\w+ with exit code (?:131|137|143)$/;
+	return expect(
+
+		# A commit or a request has lost its peer.
+		qr/is committed, but might not be/,
+		qr/could not list sessions on node/,
+		qr/WARNING:  (?:could not connect|lost the connection) to node group/,
+		qr/could not join: no member of a primary component answered/,
+		qr/WHERE clause info .* from publisher: .*(?:closed the|terminating) connection/,
+
+		# Archiving or restoring WAL was interrupted.
+		qr/(?:archive command|child process) $killed/,
+		qr/removed orphan archive status file/);
 }
 
 # Declares that other servers may log what this one does.  It runs the same SQL without mgrepl.

@@ -23,6 +23,7 @@ use Carp;
 use Cwd;
 use Test::More;
 
+use MgLogs;
 use PostgreSQL::Test::Utils ();
 
 my @unshare = qw(unshare --user --map-current-user --keep-caps --net --mount);
@@ -83,6 +84,7 @@ sub reason { return $reason; }
 sub new
 {
 	my ($class, %p) = @_;
+	MgLogs::expect_outage();
 	my $self = bless { n => $p{nodes} // 3, holders => [], cut => {}, owner => $$, offset => 0,
 		dir => "$PostgreSQL::Test::Utils::tmp_check/netns" }, $class;
 

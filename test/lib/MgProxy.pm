@@ -12,6 +12,7 @@ use Carp;
 use IO::Select;
 use IO::Socket::INET;
 use List::Util qw(max);
+use MgLogs;
 use POSIX ();
 use Socket qw(:DEFAULT IPPROTO_TCP TCP_NODELAY);
 use Time::HiRes qw(time);
@@ -54,12 +55,14 @@ sub _command
 sub swallow
 {
 	my ($self) = @_;
+	MgLogs::expect_outage();
 	return $self->_command('swallow');
 }
 
 sub close_all
 {
 	my ($self) = @_;
+	MgLogs::expect_outage();
 	return $self->_command('close');
 }
 

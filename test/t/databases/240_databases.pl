@@ -7,6 +7,8 @@ use MgCluster;
 use MgLocks qw(must outcome);
 use Test::More;
 
+MgLogs::expect_cancels();
+
 my $c = MgCluster->new(
 	nodes => 3,
 	calm  => 1,

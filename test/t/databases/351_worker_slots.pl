@@ -8,6 +8,8 @@ use MgLocks qw(must outcome);
 use PostgreSQL::Test::Utils;
 use Test::More;
 
+MgLogs::expect_cancels();
+
 plan skip_all => 'for MGREPL_LONG=1' if !$ENV{MGREPL_LONG} && !$ENV{TESTS};
 
 my $library = Cwd::abs_path($PostgreSQL::Test::Utils::tmp_check) . '/occupy';

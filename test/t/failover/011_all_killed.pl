@@ -11,8 +11,6 @@ use MgCluster;
 use MgLoad;
 use Test::More;
 
-MgLogs::expect(qr/is committed, but might not be/);
-
 my $c = MgCluster->new(nodes => 3, conf => "fsync = on\n", setup => $MgLoad::tables);
 my $uuid = $c->status(1, 'cluster_uuid');
 my @before;

@@ -16,6 +16,8 @@ use MgSeed;
 use PostgreSQL::Test::Utils qw(slurp_file);
 use Test::More;
 
+MgLogs::expect_outage();
+
 my $rounds = $ENV{MGREPL_ROUNDS} // ($ENV{MGREPL_LONG} ? 50 : 8);
 MgSeed::init();
 diag("$rounds rounds");

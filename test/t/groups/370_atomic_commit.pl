@@ -6,6 +6,8 @@ use warnings;
 use MgGroups;
 use Test::More;
 
+MgLogs::expect_cancels();
+
 my $rig = MgGroups->new(groups => 2, calm => 1);
 my ($q, $ga, $gb) = $rig->clusters;
 $q->sql(1, q{

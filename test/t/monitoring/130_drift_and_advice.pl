@@ -116,6 +116,7 @@ for my $i (2, 3, 1)
 
 # The archiver may take one file more before it hears of the command.
 my $archive = q{SELECT string_agg(node, ' ') FROM mgrepl.advice WHERE finding ~ '^its WAL is not archived, from \w+ on$'};
+MgLogs::expect(qr/archiving write-ahead log file .* failed too many times/);
 $c->sql(2, "ALTER SYSTEM SET archive_command = 'false'");
 $c->sql(2, 'SELECT pg_reload_conf()');
 MgCluster::wait_for('advice about an archive', sub { $c->sql(2, q{SELECT pg_logical_emit_message(false, '', ''), pg_switch_wal()}); return $c->sql(1, $archive) eq 'n2'; });

@@ -22,9 +22,15 @@ is(found(), '', '... unless it is expected');
 $c->try(1, q{DO $$ BEGIN RAISE internal_error; END $$});
 like(found(), qr/XX000 ERROR:  internal_error/, 'an internal error is found');
 
+$c->sql(1, "DO 'BEGIN RAISE WARNING ''archive command failed with exit code $_''; END'") for 131, 127;
+like(found(), qr/exit code 131/, 'an interrupted program is found');
+$c->node(1)->restart;
+unlike(found(), qr/exit code 131/, '... unless the test has stopped a server');
+like(found(), qr/exit code 127/, '... which excuses no other failure');
+
 kill 'ABRT', $c->sql(1, q{SELECT pid FROM pg_stat_activity WHERE backend_type = 'walwriter'});
 MgCluster::wait_for('the restart', sub { slurp_file($c->node(1)->logfile) =~ /reinitializing/ });
 like(found(), qr/terminated by signal 6/, 'a crash is found');
 
-MgLogs::expect(qr/internal_error/, qr/WAL writer process .* signal 6/);
+MgLogs::expect(qr/internal_error/, qr/exit code 127/, qr/WAL writer process .* signal 6/);
 done_testing();

@@ -9,6 +9,8 @@ use IPC::Run;
 use MgCluster;
 use Test::More;
 
+MgLogs::expect_outage();
+
 # The blank must survive the settings, the connection strings and the printed commands.
 my $dir = tempdir('/tmp/mgp XXXXXX', CLEANUP => 0);
 my $port;

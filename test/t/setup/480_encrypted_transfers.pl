@@ -12,6 +12,7 @@ use PostgreSQL::Test::Cluster;
 use PostgreSQL::Test::Utils;
 use Test::More;
 
+MgLogs::expect_outage();
 MgLogs::expect(qr/mgrepl: could not update/);
 
 my $dir = PostgreSQL::Test::Utils::tempdir;

@@ -9,6 +9,8 @@ use warnings;
 use MgCluster;
 use Test::More;
 
+MgLogs::expect_outage();
+
 # Appliers end only optimistic sessions for a row; writers wait for transparent ones.
 my $c = MgCluster->new(mode => 'optimistic',
 	nodes => 2, conf => "log_timezone = 'GMT'\n", setup => q{

@@ -9,6 +9,7 @@ use MgSeed;
 use Test::More;
 
 MgSeed::init();
+MgLogs::expect_cancels();
 MgLogs::expect(
 	qr/there is no transaction in progress/,
 	qr/prepared transaction .*is blocking replication/);

@@ -15,6 +15,9 @@ use MgSeed;
 use POSIX ();
 use Test::More;
 
+MgLogs::expect_outage();
+MgLogs::expect_cancels();
+
 my $seed = MgSeed::init();
 my $faults = $ENV{MGREPL_LONG} ? 100 : 10;
 

@@ -8,6 +8,8 @@ use warnings;
 use MgCluster;
 use Test::More;
 
+MgLogs::expect_outage();
+
 if (`pg_config --configure` !~ /--enable-cassert/)
 {
 	plan skip_all => 'PostgreSQL was configured without --enable-cassert';

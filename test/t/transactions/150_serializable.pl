@@ -18,6 +18,7 @@ use MgSeed;
 use POSIX ();
 use Test::More;
 
+MgLogs::expect_cancels();
 MgLogs::expect(qr/there is no transaction in progress/);
 
 my $seed = MgSeed::init();
