@@ -19,6 +19,8 @@ use strict;
 use warnings;
 
 use Carp;
+use IO::Select;
+use IO::Socket::UNIX;
 use IPC::Run;
 use Time::HiRes qw(time);
 use Test::More;
@@ -424,6 +426,20 @@ _wrap($_, sub { my $original = shift; MgLogs::expect_outage(); goto &$original }
 # A server that waits for its clients before it stops shall not wait for the test's own.
 _wrap(stop => sub { my $stop = shift; MgQuery::look_away($_[0]); goto &$stop });
 
+# reload() returns when the next statement of every session will see the new settings.  The
+# postmaster signals its children before it accepts another connection, so an empty connection
+# waits for that.  It needs no login and logs no error.
+_wrap(reload => sub {
+	my ($reload, $node) = @_;
+	$node->$reload;
+
+	# A server without a socket is restarting, and reads its settings then.
+	my $socket = IO::Socket::UNIX->new(Peer => $node->host . '/.s.PGSQL.' . $node->port) or return;
+	$socket->shutdown(SHUT_WR);
+	wait_for($node->name . ' to reload', sub { scalar(() = IO::Select->new($socket)->can_read(1)) });
+	return;
+});
+
 # ---- faults ----
 
 # All processes of a server, the postmaster first.
@@ -707,6 +723,19 @@ sub refuses
 	ok($good, $name) or diag("wanted $sqlstate $message with a hint, got: ",
 		$r->{ok} ? "success: $r->{out}" : $r->{err});
 	return $r;
+}
+
+# Changes settings with ALTER SYSTEM, and waits for the reload.  The value undef resets a setting.
+sub alter_system
+{
+	my ($self, $i, %settings) = @_;
+	for my $name (sort keys %settings)
+	{
+		my $value = $settings{$name};
+		$self->sql($i, defined $value ? "ALTER SYSTEM SET $name = '" . $value =~ s/'/''/gr . "'" : "ALTER SYSTEM RESET $name");
+	}
+	$self->node($i)->reload;
+	return;
 }
 
 # A session that stays open: an MgSession.

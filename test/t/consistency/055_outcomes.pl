@@ -202,7 +202,6 @@ for ([ 'ALTER INDEX t_pkey RENAME TO own', 'UPDATE t SET n = 1 WHERE id = 21' ],
 	my $r;
 	$c->node(3)->append_conf('postgresql.conf', "mgrepl.sst_method = '/bin/false'\n");
 	$c->node(3)->reload;
-	$c->wait_sql(3, 'SHOW mgrepl.sst_method', '/bin/false');
 	$c->try(3, "SELECT mgrepl.rebuild$to");
 	$c->wait_sql(3, q{SELECT phase FROM mgrepl.transfer_progress WHERE role = 'joiner'}, 'failed');
 	MgCluster::wait_for('the node to take commands again', sub { ($r = $c->try(3, "SELECT mgrepl.join$to"))->{message} !~ /snapshot|state transfer/ });

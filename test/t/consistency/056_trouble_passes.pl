@@ -97,8 +97,7 @@ sub goes_on
 	cmp_ok(MgNetns::fill_disk($disk), '>', 0, 'disk full: no room is left');
 	my $offset = is_hindered('disk full', q{INSERT INTO wide SELECT g, repeat(md5(g::text), 50) FROM generate_series(1, 3000) g},
 		'No space left on device');
-	$c->sql(2, q{ALTER SYSTEM SET mgrepl.stall_timeout = '1s'});
-	$c->node(2)->reload;
+	$c->alter_system(2, 'mgrepl.stall_timeout' => '1s');
 	MgCluster::wait_for('node 2 to turn clients away', sub { $c->try(2, 'SHOW in_hot_standby')->{out} eq 'on' });
 	$c->refuses(2, "SET mgrepl.mode = transparent; $_", '57P03', qr/cannot catch up|cannot apply what other nodes/, "disk full: transparent mode refuses $_")
 	  for 'TABLE t', 'DELETE FROM t';

@@ -47,7 +47,6 @@ sub set_method
 	my ($i, $method) = @_;
 	$c->node($i)->append_conf('postgresql.conf', "mgrepl.sst_method = '$method'\n");
 	$c->node($i)->reload;
-	$c->wait_sql($i, 'SHOW mgrepl.sst_method', $method);
 	return;
 }
 

@@ -90,7 +90,6 @@ reports('2 members must confirm .* but 1 did', 'one member is no majority');
 
 # The next obstacle must be in place before this one is removed, or a retry starts the copy.
 configure(sst_conninfo => 'user=nobody');
-$c->wait_sql(3, 'SHOW mgrepl.sst_conninfo', 'user=nobody');
 $c->start_node(2);
 $c->wait_synced(2);
 configure();

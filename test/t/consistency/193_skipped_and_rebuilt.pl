@@ -51,7 +51,6 @@ sub set_auto_rebuild
 	my ($i, $value) = @_;
 	$c->node($i)->append_conf('postgresql.conf', "mgrepl.auto_rebuild = $value\n");
 	$c->node($i)->reload;
-	$c->wait_sql($i, 'SHOW mgrepl.auto_rebuild', $value);
 	return;
 }
 

@@ -60,7 +60,7 @@ sub add_ends
 sub list_all
 {
 	my ($node) = @_;
-	$c->sql($node, q{ALTER SYSTEM SET mgrepl.databases = '*'; SELECT pg_reload_conf()});
+	$c->alter_system($node, 'mgrepl.databases' => '*');
 	$c->wait_sql($node, q{SELECT count(*) FROM mgrepl.fact_rows() WHERE name = 'mgrepl.databases'}, $node);
 	return;
 }

@@ -67,8 +67,7 @@ $c->join_node($new, 1);
 takes_part($new, 'leave');
 
 # ---- rsync.  The donor has marked one database that has committed, and one that has not. ----
-$c->sql($new, q{ALTER SYSTEM SET mgrepl.sst_method = 'rsync'; SELECT pg_reload_conf()});
-$c->wait_sql($new, 'SHOW mgrepl.sst_method', 'rsync');
+$c->alter_system($new, 'mgrepl.sst_method' => 'rsync');
 $c->sql($new, 'SELECT mgrepl.leave()');
 my $oid = $c->sql(1, "SELECT oid FROM pg_database WHERE datname = '" . new_database() . "'");
 my $data = $c->node(1)->data_dir;

@@ -124,13 +124,12 @@ for my $database ('crm', 'main')
 # ---- verification ----
 my $tables = 30;
 $crm->sql(1, "DO \$\$ BEGIN FOR i IN 1 .. $tables LOOP EXECUTE format('CREATE TABLE t%s ()', i); END LOOP; END \$\$");
-$c->sql(1, 'ALTER SYSTEM SET log_min_messages = debug1; SELECT pg_reload_conf()');
-$c->wait_sql(1, 'SHOW log_min_messages', 'debug1');
+$c->alter_system(1, log_min_messages => 'debug1');
 $c->settle;
 $c->sql(1, 'SELECT mgrepl.verify()');
 my $starts = () = slurp_file($c->node(1)->logfile) =~ /starting background worker process "mgrepl visitor"/g;
 cmp_ok($c->sql(1, 'SELECT tables FROM mgrepl.stat_verify'), '>', $tables, 'a pass compares the tables');
 ok($starts > 0 && $starts < $tables / 2, '... without a process for each') or diag("$starts processes");
-$c->sql(1, 'ALTER SYSTEM RESET log_min_messages; SELECT pg_reload_conf()');
+$c->alter_system(1, log_min_messages => undef);
 
 done_testing();

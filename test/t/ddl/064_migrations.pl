@@ -332,9 +332,7 @@ done($migration->finish, 'and the other one goes on');
 done($migration->run('COMMIT'), 'to its end');
 
 # ---- who stands still ----
-$c->sql(1, q{ALTER SYSTEM SET mgrepl.ddl_idle_timeout = '1s'});
-$c->sql(1, 'SELECT pg_reload_conf()');
-MgCluster::wait_for('the setting', sub { $migration->run('SHOW mgrepl.ddl_idle_timeout')->{out} eq '1s' });
+$c->alter_system(1, 'mgrepl.ddl_idle_timeout' => '1s');
 my $loader = $c->session(1);
 done($loader->run('BEGIN; TRUNCATE s2.t'), 'a table is emptied, and its new contents take their time');
 done($migration->run('BEGIN; ALTER TABLE s1.t ADD COLUMN never int'), 'a migration is begun and forgotten');
@@ -363,10 +361,10 @@ done($loader->run('INSERT INTO s2.t VALUES (1); COMMIT'), 'who has emptied a tab
 {
 	my $wire = falls_silent('COPY other FROM STDIN', 'ClientRead');
 	is($writer->run(q{SET lock_timeout = '2500ms'; INSERT INTO s1.t VALUES (606)})->{sqlstate}, '55P03', 'so may the source of a COPY');
-	$c->sql(1, q{ALTER SYSTEM SET mgrepl.ddl_idle_timeout = 0; ALTER SYSTEM SET mgrepl.lock_idle_timeout = '1s'; SELECT pg_reload_conf()});
+	$c->alter_system(1, 'mgrepl.ddl_idle_timeout' => 0, 'mgrepl.lock_idle_timeout' => '1s');
 	is($writer->run('INSERT INTO s1.t VALUES (606)')->{sqlstate}, '55P03', 'without a limit for definitions that for locks does not end it');
 	$writer->run('RESET lock_timeout');
-	$c->sql(1, q{ALTER SYSTEM SET mgrepl.ddl_idle_timeout = '1s'; SELECT pg_reload_conf()});
+	$c->alter_system(1, 'mgrepl.ddl_idle_timeout' => '1s');
 	done($writer->run('INSERT INTO s1.t VALUES (606)'), 'but not for ever');
 	close $wire;
 	$wire = falls_silent(q{SELECT repeat('x', 1000) FROM generate_series(1, 50000)}, 'ClientWrite');

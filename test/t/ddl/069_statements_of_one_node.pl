@@ -126,8 +126,7 @@ for my $case ([ 'CREATE TABLE late (id int PRIMARY KEY)', 'DROP TABLE IF EXISTS 
 	$c->sql(2, q{CREATE TABLE held (a int); CREATE TABLE behind (a int); CREATE TABLE slow AS SELECT 1 AS a; CREATE SEQUENCE drawn;
 		CREATE FUNCTION works(int) RETURNS int IMMUTABLE LANGUAGE plpgsql AS $$ BEGIN
 			WHILE EXISTS (SELECT FROM pg_locks WHERE locktype = 'advisory' AND objid = 69) LOOP END LOOP; RETURN $1; END $$});
-	$c->sql(1, q{ALTER SYSTEM SET mgrepl.stall_timeout = '700ms'});
-	$c->sql(1, 'SELECT pg_reload_conf()');
+	$c->alter_system(1, 'mgrepl.stall_timeout' => '700ms');
 	$c->settle;
 
 	for my $case ([ 'its next statement', 'ALTER TABLE behind ADD b int' ], [ 'a sequence, in a savepoint', q{SAVEPOINT s; SELECT nextval('drawn')} ],
@@ -168,8 +167,7 @@ for my $case ([ 'CREATE TABLE late (id int PRIMARY KEY)', 'DROP TABLE IF EXISTS 
 	ended($first->finish, 'and goes on behind it');
 	$first->run('ROLLBACK');
 
-	$c->sql(1, 'ALTER SYSTEM RESET mgrepl.stall_timeout');
-	$c->sql(1, 'SELECT pg_reload_conf()');
+	$c->alter_system(1, 'mgrepl.stall_timeout' => undef);
 	$c->sql(1, 'DROP TABLE held, behind, slow');
 }
 

@@ -173,7 +173,7 @@ is(state_of($undone->run('COMMIT')), 'ok', 'and sets no time limit for its trans
 must($one, 'BEGIN; CREATE TABLE forgotten ()');
 is($c->try(2, 'SET mgrepl.ddl_wait_timeout = 50; CREATE TABLE forgotten ()')->{sqlstate}, '55P03',
 	'an explicit mgrepl.ddl_wait_timeout applies');
-$c->sql(1, 'ALTER SYSTEM SET mgrepl.ddl_idle_timeout = 500; SELECT pg_reload_conf()');
+$c->alter_system(1, 'mgrepl.ddl_idle_timeout' => 500);
 must($far, 'CREATE TABLE forgotten ()');
 is(state_of($one->run('COMMIT')), '40001', 'and so does an explicit mgrepl.ddl_idle_timeout');
 

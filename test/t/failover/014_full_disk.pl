@@ -68,7 +68,7 @@ for my $who (qw(leader follower))
 # ---- a log that has its full size ----
 {
 	my $name = 'the disk of a log of full size is full';
-	$c->sql($_, "ALTER SYSTEM SET mgrepl.gcache_size = '64MB'; SELECT pg_reload_conf()") for $c->all;
+	$c->alter_system($_, 'mgrepl.gcache_size' => '64MB') for $c->all;
 	my $load = MgLoad->start($c, rate => 60, pad => 50_000);
 	$c->wait_sql(1, q{SELECT value::bigint <= 64 * 1024 * 1024 FROM mgrepl.status WHERE name = 'log_bytes'}, 't');
 	my $first = $c->status(1, 'log_first');

@@ -24,9 +24,7 @@ sub tool { my ($i, @args) = @_; return MgCluster::tool('', @args, at($i))->{out}
 sub use_conninfo
 {
 	my ($i, $conninfo) = @_;
-	$c->sql($i, "ALTER SYSTEM SET mgrepl.sst_conninfo = '$conninfo'");
-	$c->sql($i, 'SELECT pg_reload_conf()');
-	$c->wait_sql($i, 'SHOW mgrepl.sst_conninfo', $conninfo);
+	$c->alter_system($i, 'mgrepl.sst_conninfo' => $conninfo);
 	return;
 }
 

@@ -57,7 +57,6 @@ sub set_limit
 	my ($i, $size) = @_;
 	$c->node($i)->append_conf('postgresql.conf', "max_slot_wal_keep_size = $size");
 	$c->node($i)->reload;
-	$c->wait_sql($i, 'SHOW max_slot_wal_keep_size', $size);
 	return;
 }
 

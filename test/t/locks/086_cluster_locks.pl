@@ -258,8 +258,7 @@ $c->sql(1, q{CREATE TABLE day (at timestamptz PRIMARY KEY); CREATE TABLE event (
 gives(1, 'INSERT INTO event TABLE day', '', 'checks of a foreign key take no such locks, also if they depend on the time zone');
 gives(1, 'SELECT count(*) FROM (SELECT FROM day LIMIT 1000 FOR UPDATE) d', 1000, 'a transaction can lock a thousand rows');
 gives(1, 'SELECT count(pg_advisory_xact_lock(n)) FROM generate_series(1, 1002) n', '54000', 'a transaction cannot have any number of such locks');
-$c->sql(1, q{ALTER SYSTEM SET mgrepl.lock_idle_timeout = '100ms'});
-$c->sql(1, 'SELECT pg_reload_conf()');
+$c->alter_system(1, 'mgrepl.lock_idle_timeout' => '100ms');
 $s[1]->run('BEGIN; SELECT pg_advisory_xact_lock(9)');
 ok($c->try(2, 'SELECT pg_advisory_xact_lock(9)')->{ok}, 'who stands still for too long loses them');
 gives(1, 'SELECT 1', '40001', 'and is told so');

@@ -36,8 +36,7 @@ must($holder, 'SELECT pg_advisory_unlock(1)');
 sub drain
 {
 	my ($node, $value) = @_;
-	$c->sql($node, "ALTER SYSTEM SET mgrepl.drain = $value");
-	$c->sql($node, 'SELECT pg_reload_conf()');
+	$c->alter_system($node, 'mgrepl.drain' => $value);
 	return;
 }
 

@@ -122,14 +122,13 @@ writes_go_to('n1', '... and new ones return afterwards');
 $c->kill_node(1);
 writes_go_to('n2', 'when it dies the second one does');
 
-$c->sql(2, 'ALTER SYSTEM SET default_transaction_read_only = on');
-$c->sql(2, 'SELECT pg_reload_conf()');
+$c->alter_system(2, default_transaction_read_only => 'on');
 wait_status(2, '/health', 503);
 is(get(2, '/health')->{content}, "SYNCED: default_transaction_read_only is on\n", 'a node that is spared says why it takes no writes');
 is(get(2, '/health/read')->{status}, 200, 'a node with default_transaction_read_only takes reads only');
 writes_go_to('n3', '... and the third one the writes');
 $c->sql(2, 'SET default_transaction_read_only = off; ALTER SYSTEM RESET default_transaction_read_only');
-$c->sql(2, 'SELECT pg_reload_conf()');
+$c->node(2)->reload;
 wait_status(2, '/health', 200);
 
 # Alone it takes nothing, and says so although its server runs.

@@ -92,8 +92,7 @@ unlike($r->{out}, qr/work_mem/, 'one that may differ is none of its business');
 $c->sql(3, 'ALTER SYSTEM SET max_wal_senders = 0');
 $c->sql(3, 'ALTER SYSTEM SET wal_level = minimal');
 $c->sql(3, 'ALTER SYSTEM SET max_locks_per_transaction = 64');
-$c->sql(3, q{ALTER SYSTEM SET mgrepl.gcache_keep_pages_size = '1000TB'});
-$c->sql(3, 'SELECT pg_reload_conf()');
+$c->alter_system(3, 'mgrepl.gcache_keep_pages_size' => '1000TB');
 MgCluster::wait_for('what waits for a restart', sub { doctor(1)->{out} =~ /^n3: settings wait for a restart: max_locks_per_transaction, max_wal_senders, wal_level$/m });
 pass('what waits for a restart');
 $c->node(3)->restart;
@@ -117,11 +116,9 @@ for my $i (2, 3, 1)
 # The archiver may take one file more before it hears of the command.
 my $archive = q{SELECT string_agg(node, ' ') FROM mgrepl.advice WHERE finding ~ '^its WAL is not archived, from \w+ on$'};
 MgLogs::expect(qr/archiving write-ahead log file .* failed too many times/);
-$c->sql(2, "ALTER SYSTEM SET archive_command = 'false'");
-$c->sql(2, 'SELECT pg_reload_conf()');
+$c->alter_system(2, archive_command => 'false');
 MgCluster::wait_for('advice about an archive', sub { $c->sql(2, q{SELECT pg_logical_emit_message(false, '', ''), pg_switch_wal()}); return $c->sql(1, $archive) eq 'n2'; });
-$c->sql(2, 'ALTER SYSTEM RESET archive_command');
-$c->sql(2, 'SELECT pg_reload_conf()');
+$c->alter_system(2, archive_command => undef);
 $c->wait_sql(1, $archive, '');
 $r = doctor(1);
 is("$r->{exit} $r->{out}", "0 no problems found on 3 nodes\n", 'all is well') or diag($r->{err});

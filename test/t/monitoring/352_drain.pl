@@ -38,7 +38,7 @@ sub tool { my @args = @_; return join "\n", run_command([ 'mgreplctl', @args ]);
 
 my ($idle, $busy) = map { $c->session(1) } 1, 2;
 is($c->leader(2), 1, 'node 1 leads');
-$c->sql(1, 'ALTER SYSTEM SET mgrepl.drain = on; SELECT pg_reload_conf()');
+$c->alter_system(1, 'mgrepl.drain' => 'on');
 health_is('SYNCED: drained');
 $c->wait_sql(2, 'SELECT leader FROM mgrepl.stat_node', 'n2');
 is(node_for('app'), 'n1', 'applications get in during the grace period');

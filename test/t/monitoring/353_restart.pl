@@ -88,7 +88,7 @@ ok(restart(1)->finish, 'a second run completes the restart') or diag($out{1});
 $c->node(1)->_update_pid(1);
 
 kill_restart();
-$c->sql(1, 'ALTER SYSTEM RESET mgrepl.drain; SELECT pg_reload_conf()');
+$c->alter_system(1, 'mgrepl.drain' => undef);
 ok(restart(2)->finish, 'an abandoned turn is taken over') or diag($out{2});
 
 $c->node(3)->append_conf('postgresql.conf', 'shared_buffers = many');

@@ -305,7 +305,7 @@ if (my $gb = $ENV{MG_LARGE_GB})
 	my $n = int($gb * 160_000);
 	$c->sql($leader, 'TRUNCATE big');
 	$c->settle;
-	$c->sql($_, q{ALTER SYSTEM SET mgrepl.gcache_size = '100GB'; SELECT pg_reload_conf()}) for $leader, $follower;
+	$c->alter_system($_, 'mgrepl.gcache_size' => '100GB') for $leader, $follower;
 	$c->node($other)->stop;
 	$c->sql($leader, "INSERT INTO big SELECT g, repeat(md5(g::text), 210) FROM generate_series(1, $n) g");
 	$c->settle($leader, $follower);

@@ -46,8 +46,7 @@ write_to_all(1);
 my $full = applier_bytes();
 is($c->status(2, 'apply_cache_resets'), 0, 'below the limit, the caches are kept');
 
-$c->sql(2, 'ALTER SYSTEM SET mgrepl.applier_cache_tables = 5');
-$c->node(2)->reload;
+$c->alter_system(2, 'mgrepl.applier_cache_tables' => 5);
 my $id = 1;
 MgCluster::wait_for('a reset',
 	sub { write_to_all(++$id); return $c->status(2, 'apply_cache_resets') > 0 });

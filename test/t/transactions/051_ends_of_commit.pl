@@ -104,18 +104,14 @@ if ($c->major >= 17)
 	my $sequencer = q{SELECT pid FROM pg_stat_activity WHERE backend_type = 'mgrepl sequencer'};
 	my $before = $c->sql(1, $sequencer);
 	my $s = $c->session(1);
-	$c->sql(1, q{ALTER SYSTEM SET mgrepl.commit_timeout = '300ms'});
-	$c->sql(1, 'SELECT pg_reload_conf()');
-	$c->wait_sql(1, 'SHOW mgrepl.commit_timeout', '300ms');
+	$c->alter_system(1, 'mgrepl.commit_timeout' => '300ms');
 	$c->sql(1, "SELECT pg_terminate_backend($before)");
 	$c->wait_sql(1, "SELECT count(*) FROM ($sequencer) AS p WHERE pid <> $before", 1);
 	$c->pause(2, 1);
 	is($s->run($_)->{sqlstate}, '08007', "$_ does not say that nothing happened") for q{SELECT mgrepl.mark('here')}, q{SELECT setval('s', 1000)};
 	$c->resume(2);
 	ok($c->wait_sql($_, 'SELECT last_value FROM s', 1000), "for it has happened: node $_") for $c->all;
-	$c->sql(1, 'ALTER SYSTEM RESET mgrepl.commit_timeout');
-	$c->sql(1, 'SELECT pg_reload_conf()');
-	$c->wait_sql(1, 'SHOW mgrepl.commit_timeout', '0');
+	$c->alter_system(1, 'mgrepl.commit_timeout' => undef);
 	$s->quit;
 }
 
@@ -217,7 +213,6 @@ for my $level (qw(warning panic log))
 	$c->sql(1, 'CREATE DATABASE other');
 	$c->node(1)->append_conf('postgresql.conf', "synchronous_standby_names = 'nosuch'\n");
 	$c->node(1)->reload;
-	MgCluster::wait_for('the setting', sub { $c->sql(1, 'SHOW synchronous_standby_names') eq 'nosuch' });
 	my $other = $c->node(1)->background_psql('other', on_error_stop => 0);
 	my $pid_other = $other->query('SELECT pg_backend_pid()');
 	$other->{stdin} .= "BEGIN; CREATE TABLE x (); NOTIFY a; COMMIT;\n";

@@ -139,9 +139,7 @@ is($c->sql($new, q{SET ROLE pg_database_owner; SELECT value FROM mgrepl.status W
 	'but not to everybody');
 $c->refuses($new, "SELECT mgrepl.join('gcomm://" . $c->address(1) . "')", '55000', qr/differs/, 'it does not join');
 $c->sql($new, q{ALTER SYSTEM SET mgrepl.sst_keep_old = on});
-$c->sql($new, q{ALTER SYSTEM SET mgrepl.sst_method = 'rsync'});
-$c->sql($new, 'SELECT pg_reload_conf()');
-$c->wait_sql($new, 'SHOW mgrepl.sst_keep_old', 'on');
+$c->alter_system($new, 'mgrepl.sst_method' => 'rsync');
 $pid = pid_of($new);
 $c->sql($new, 'SELECT mgrepl.rebuild()');
 $c->wait_synced($new);

@@ -51,8 +51,7 @@ sub rebuild
 {
 	my ($donor) = @_;
 	$c->sql($new, "ALTER SYSTEM SET mgrepl.sst_donor = '" . $c->node($donor)->name . "'");
-	$c->sql($new, 'SELECT pg_reload_conf()');
-	$c->wait_sql($new, 'SHOW mgrepl.sst_donor', $c->node($donor)->name);
+	$c->node($new)->reload;
 	$c->sql($new, 'SELECT mgrepl.leave()');
 	$c->wait_sql($new, q{SELECT value FROM mgrepl.status WHERE name = 'node_state'}, 'OPEN');
 	$c->sql($new, "SELECT mgrepl.rebuild('gcomm://" . $c->address($donor) . "')");
@@ -147,9 +146,7 @@ END
 	MgCluster::wait_for('the old data to be removed', sub { !-e "$old.1" });
 	ok(-e "$old/fixed/file", 'what cannot be removed stays, and stops nothing');
 	chmod 0700, "$old/fixed";
-	$c->sql($new, 'ALTER SYSTEM RESET mgrepl.sst_method');
-	$c->sql($new, 'SELECT pg_reload_conf()');
-	$c->wait_sql($new, 'SHOW mgrepl.sst_method', 'basebackup');
+	$c->alter_system($new, 'mgrepl.sst_method' => undef);
 }
 
 # ---- the joiner, at random moments ----

@@ -31,9 +31,7 @@ my $uuid = $c->status(1, 'cluster_uuid');
 sub set
 {
 	my ($i, $name, $value) = @_;
-	$c->sql($i, "ALTER SYSTEM SET $name = '$value'");
-	$c->sql($i, 'SELECT pg_reload_conf()');
-	$c->wait_sql($i, "SHOW $name", $value);
+	$c->alter_system($i, $name => $value);
 	return;
 }
 
@@ -65,7 +63,7 @@ for my $i (1, 2)
 	open my $f, '>', $hba or die "$hba: $!";
 	print $f "host all copier 127.0.0.1/32 scram-sha-256\nhost replication copier 127.0.0.1/32 scram-sha-256\n$old";
 	close $f;
-	$c->sql($i, 'SELECT pg_reload_conf()');
+	$c->node($i)->reload;
 }
 set($new, 'mgrepl.sst_conninfo', 'user=copier password=wrong');
 my $r = $c->refuses($new, $join, '55000', qr/n1: .*password authentication failed.*; n2: .*password authentication failed|n2: .*password authentication failed.*; n1: .*password authentication failed/,
@@ -87,7 +85,7 @@ for my $i (1, 2)
 	open my $f, '>', $hba or die "$hba: $!";
 	print $f $text;
 	close $f;
-	$c->sql($i, 'SELECT pg_reload_conf()');
+	$c->node($i)->reload;
 }
 set($new, 'mgrepl.sst_conninfo', 'user=copier password=right');
 $r = $c->refuses($new, $join, '55000', qr/n1: .*rejects replication connection/, 'pg_hba.conf lets the role in, but not for replication: join() says so');

@@ -175,9 +175,7 @@ is(donations(q{joiner = 'n3' AND pid IS NULL}), 1, 'its log is still kept');
 	my $before = $c->session(1);
 	$before->run(q{BEGIN});
 	$before->run(q{UPDATE t SET v = 'begun before' WHERE id = 3});
-	$c->sql(1, q{ALTER SYSTEM SET mgrepl.donor_rejects_queries = on});
-	$c->sql(1, q{SELECT pg_reload_conf()});
-	$c->wait_sql(1, q{SHOW mgrepl.donor_rejects_queries}, 'on');
+	$c->alter_system(1, 'mgrepl.donor_rejects_queries' => 'on');
 	ok($c->try(1, 'SELECT count(*) FROM t')->{ok}, 'donor_rejects_queries: nothing is refused without a donation');
 	my $d = $c->session(1);
 	ok($d->run(q{SELECT mgrepl.donate('n9')})->{ok}, 'a donation');
@@ -211,8 +209,7 @@ FROM mgrepl.transfer_progress WHERE peer = 'n9' AND bytes_done > 0});
 	becomes(1, 'SYNCED', 'the donation ends');
 	ok($c->try(1, 'SELECT count(*) FROM t')->{ok}, 'the node reads again');
 	$before->quit;
-	$c->sql(1, q{ALTER SYSTEM RESET mgrepl.donor_rejects_queries});
-	$c->sql(1, q{SELECT pg_reload_conf()});
+	$c->alter_system(1, 'mgrepl.donor_rejects_queries' => undef);
 }
 
 # ---- where it is refused ----
@@ -223,12 +220,10 @@ $c->refuses(3, q{SELECT mgrepl.desync(true)}, '57P03', qr/this node is OPEN and 
 $c->refuses(1, q{ALTER SYSTEM SET mgrepl.notify_command = 'mail root'}, '22023', qr/invalid value/, 'a command must be a path');
 
 # ---- a command that fails, and one that cannot be run, harm nobody ----
-$c->sql(1, q{ALTER SYSTEM SET mgrepl.notify_command = '/bin/false'});
-$c->sql(1, q{SELECT pg_reload_conf()});
+$c->alter_system(1, 'mgrepl.notify_command' => '/bin/false');
 $c->sql(1, 'SELECT mgrepl.desync(true)');
 MgCluster::wait_for('the log', sub { slurp_file($c->node(1)->logfile) =~ m{notify_command "/bin/false" failed: exit code 1} });
-$c->sql(1, q{ALTER SYSTEM SET mgrepl.notify_command = '/does/not/exist'});
-$c->sql(1, q{SELECT pg_reload_conf()});
+$c->alter_system(1, 'mgrepl.notify_command' => '/does/not/exist');
 $c->sql(1, 'SELECT mgrepl.desync(false)');
 MgCluster::wait_for('the log', sub { slurp_file($c->node(1)->logfile) =~ m{could not execute mgrepl\.notify_command "/does/not/exist"} });
 pass('a command that fails is a line in the log');
@@ -241,8 +236,7 @@ is(state(1), 'SYNCED', 'and nothing else');
 	print $h "#!/bin/sh\necho \$\$ >'$hangs.pid.new'\nmv '$hangs.pid.new' '$hangs.pid'\nexec tail -f /dev/null\n";
 	close $h;
 	chmod 0755, $hangs;
-	$c->sql(1, "ALTER SYSTEM SET mgrepl.notify_command = '$hangs'");
-	$c->sql(1, q{SELECT pg_reload_conf()});
+	$c->alter_system(1, 'mgrepl.notify_command' => $hangs);
 	my $listener = $c->main->session(1);
 	$listener->run('LISTEN mgrepl_state');
 	$c->sql(1, 'SELECT mgrepl.desync(true)');

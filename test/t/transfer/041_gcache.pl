@@ -97,9 +97,7 @@ bytes_fall($_, 64 * $mb, "node $_ has given the room back") for $c->all;
 
 for my $i (1, 2)
 {
-	$c->sql($i, "ALTER SYSTEM SET mgrepl.gcache_keep_pages_size = '32MB'");
-	$c->sql($i, 'SELECT pg_reload_conf()');
-	$c->wait_sql($i, 'SHOW mgrepl.gcache_keep_pages_size', '32MB');
+	$c->alter_system($i, 'mgrepl.gcache_keep_pages_size' => '32MB');
 	$c->sql($i, 'SELECT mgrepl.gcache_freeze()');
 }
 $c->kill_node(3);

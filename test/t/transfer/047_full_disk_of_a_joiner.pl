@@ -79,9 +79,7 @@ $after
 exit 0
 END
 	chmod 0755, "$dir/$name";
-	$c->sql($new, "ALTER SYSTEM SET mgrepl.sst_method = '$dir/$name'");
-	$c->sql($new, 'SELECT pg_reload_conf()');
-	$c->wait_sql($new, 'SHOW mgrepl.sst_method', "$dir/$name");
+	$c->alter_system($new, 'mgrepl.sst_method' => "$dir/$name");
 	return;
 }
 method('full_before', 'take', '');

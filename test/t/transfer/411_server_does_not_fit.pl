@@ -131,8 +131,7 @@ pass('rebuild() brings the node back');
 
 # ---- the automatic rebuild of a diverged node ----
 hide('extension/ltree.control');
-$c->sql(3, 'ALTER SYSTEM SET mgrepl.auto_rebuild = on');
-$c->node(3)->reload;
+$c->alter_system(3, 'mgrepl.auto_rebuild' => 'on');
 $shop->sql(3, 'SET mgrepl.replicate = off; DELETE FROM place');
 $shop->unconfirmed(1, 'UPDATE place SET n = 1');
 reason_becomes(qr/uses extension "ltree"/, 'the automatic rebuild refuses the donors');

@@ -102,7 +102,7 @@ like($report, qr/^$name: table OIDs in database "shop" .*: public.moods/m, 'and 
 
 for my $i (2, 3)
 {
-	$c->sql($i, "ALTER SYSTEM SET mgrepl.sst_donor = '$donor'; SELECT pg_reload_conf()");
+	$c->alter_system($i, 'mgrepl.sst_donor' => $donor);
 	$c->sql($i, 'SELECT mgrepl.leave()');
 	$c->command($i, $report =~ /then (SELECT mgrepl.rebuild\(.*?\))/);
 	MgRelease::wait_for_all($c);
