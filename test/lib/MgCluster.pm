@@ -440,6 +440,24 @@ _wrap(reload => sub {
 	return;
 });
 
+# psql() reads its script from a file.  psql exits if its connection is refused, and a write to its
+# pipe would then end the test.
+_wrap(psql => sub {
+	my ($psql, @arguments) = @_;
+	my $run = \&IPC::Run::run;
+
+	no warnings 'redefine';
+	local *IPC::Run::run = sub {
+		my ($command, $redirection, $sql, @rest) = @_;
+		return $run->(@_) if ($redirection // '') ne '<' || ref $sql ne 'SCALAR';
+		open my $script, '+>:raw', undef or croak "temporary file: $!";
+		print $script $$sql;
+		seek $script, 0, 0 or croak "temporary file: $!";
+		return $run->($command, '<', $script, @rest);
+	};
+	return $psql->(@arguments);
+});
+
 # ---- faults ----
 
 # All processes of a server, the postmaster first.
@@ -787,7 +805,7 @@ sub wait_sql
 	my $done = eval {
 		wait_for($sql,
 			sub {
-				# psql dies when there is no connection, as to a server that starts.
+				# ask() dies if the server does not answer in time.
 				my ($rc, $out, $err) = eval { MgQuery::ask($self->node($i), $sql, limit_s($seconds), $self->{database}) };
 				$last = !defined $rc ? $@ : $rc == 0 ? $out : $err;
 				return defined $rc && $rc == 0 && $out eq ($expected // 't');

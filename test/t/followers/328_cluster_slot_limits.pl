@@ -27,10 +27,7 @@ my $slots = q{SELECT string_agg(slot_name, ',' ORDER BY slot_name) FROM pg_repli
 sub command
 {
 	my ($i, $command) = @_;
-
-	# If the connection is refused, writing to psql's input could fail.
-	my (undef, $out, $err) =
-	  $c->node($i)->psql('postgres', '', replication => 'database', extra_params => [ '-c', $command ]);
+	my (undef, $out, $err) = $c->node($i)->psql('postgres', $command, replication => 'database');
 	return $out . $err;
 }
 

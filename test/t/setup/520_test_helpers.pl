@@ -17,4 +17,6 @@ $c->alter_system(1, work_mem => undef);
 is($session->run('SHOW work_mem')->{out}, '4MB', '... and a reset one');
 $session->quit;
 
+is($c->node(1)->psql('missing', "SELECT;\n" x 100_000), 2, 'psql may exit without reading its script');
+
 done_testing();
