@@ -393,7 +393,7 @@ sub command
 	my $r;
 	wait_for("node $i: $sql", sub {
 		$r = $self->try($i, $sql);
-		return $r->{ok} || ($r->{message} // '') !~ /provider is not running/;
+		return $r->{ok} || ($r->{message} // '') !~ /provider (?:is not running|has not started)/;
 	});
 	croak "node $i: $sql: $r->{err}" unless $r->{ok};
 	return $r->{out};
@@ -574,11 +574,18 @@ sub pause_workers
 	return;
 }
 
-# The node hears the order, and commits nothing of the others.
+# The node hears the order, and commits nothing of the others.  It first commits what has been
+# delivered, because a stopped applier would keep its locks.  Pass busy => 1 if it cannot.
 sub pause_appliers
 {
-	my ($self, $i) = @_;
+	my ($self, $i, %p) = @_;
 	croak "appliers of a further database start on demand; pass main => 'postgres'" if $self->{main} ne $self->{database};
+	my $is_paused = %paused && grep { $paused{$_} } $self->processes($i);
+	if (!$p{busy} && !$is_paused)
+	{
+		my $delivered = $self->status($i, 'delivered');
+		wait_for("node $i to commit seqno $delivered", sub { $self->status($i, 'committed_seqno') >= $delivered });
+	}
 	return $self->pause_workers($i, 'mgrepl applier', q{current_setting('mgrepl.appliers')::int});
 }
 
@@ -828,6 +835,16 @@ sub wait_size
 	my ($self, $n, @nodes) = @_;
 	$self->wait_sql($_, "SELECT value FROM mgrepl.status WHERE name = 'cluster_size'", $n)
 	  for @nodes ? @nodes : $self->all;
+	return;
+}
+
+# Every node reaches every other one.  A restarted node can be SYNCED before the other followers
+# have reconnected, and the next election needs those links.
+sub wait_linked
+{
+	my ($self) = @_;
+	$self->wait_synced($_) for $self->all;	# also opens a session on each node
+	$self->wait_sql($_, 'SELECT count(DISTINCT node) FROM mgrepl.sessions', $self->size) for $self->all;
 	return;
 }
 

@@ -276,7 +276,7 @@ sub leave_it_alone
 	rebuild($_, 3) for 1, 2;
 	my $at = leave_it_alone();
 	my $s = $c->session(3);
-	$c->main->pause_appliers(3);
+	$c->main->pause_appliers(3, busy => 1);
 	$s->run(q{SET statement_timeout = '300ms'});
 	is($s->run('SELECT mgrepl.bootstrap(force => true)')->{sqlstate}, '57014', 'bootstrap(force => true) is cancelled while an applier is at work');
 	$s->quit;

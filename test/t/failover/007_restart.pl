@@ -112,7 +112,6 @@ sum_is($total, 'leave and join');
 	$c->main->sql(1, 'CREATE TABLE missed ()');	# only the appliers of the main database can be paused
 	$c->sql(1, 'UPDATE t SET n = n + 1 WHERE id <= 10');
 	$total += 10;
-	$c->wait_sql(3, q{SELECT count(DISTINCT value) FROM mgrepl.status WHERE name IN ('committed_seqno', 'delivered')}, 1);
 	$c->main->pause_appliers(3);
 	my $join = $c->session(3);
 	my $pid  = $join->pid;

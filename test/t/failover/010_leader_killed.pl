@@ -58,6 +58,7 @@ for my $what (qw(server provider))
 		$load->wait_for_ack($_, MgLoad::now()) for $c->all;
 		pass("$name: all three take writes again");
 		$c->wait_size(3);
+		$c->wait_linked;
 		$load->check($name);
 		my @errors = grep { $_->{node} != $victim && $_->{outcome} ne 'a' && $_->{sqlstate} ne '40001' } @{ $load->poll };
 		is(scalar @errors, 0, "$name: clients of the others see no error")

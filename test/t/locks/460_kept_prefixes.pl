@@ -126,10 +126,7 @@ for my $crash ([ 'no node', 0 ], [ 'a keeper', $near ], [ 'the leader', $leader 
 	is($c->sql($far, 'SELECT sum(v) - (SELECT count(*) FROM done) FROM hot'), 0, '... and no update is lost');
 	next if !$victim;
 	$c->start_node($victim);
-	$c->wait_synced($victim);
-
-	# A node can be SYNCED before the other follower reaches it, and the next election needs both.
-	$c->wait_sql($_, 'SELECT count(DISTINCT node) FROM mgrepl.sessions', 3) for $c->all;
+	$c->wait_linked;
 }
 
 done_testing();

@@ -19,4 +19,13 @@ $session->quit;
 
 is($c->node(1)->psql('missing', "SELECT;\n" x 100_000), 2, 'psql may exit without reading its script');
 
+$c->pause_appliers(2);
+$c->unconfirmed(1, 'CREATE TABLE u (); INSERT INTO t SELECT generate_series(1, 1000)');
+my $seqno = $c->status(1, 'committed_seqno');
+MgCluster::wait_for('the delivery', sub { $c->status(2, 'delivered') >= $seqno });
+$c->resume(2);
+$c->pause_appliers(2);
+cmp_ok($c->status(2, 'committed_seqno'), '>=', $seqno, 'appliers finish their work before a pause');
+$c->resume(2);
+
 done_testing();

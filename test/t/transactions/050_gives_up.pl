@@ -148,7 +148,6 @@ sub makes_way
 	my $meanwhile = ref $sql[0] ? shift @sql : undef;
 	my $last = pop @sql;
 
-	# After error 08007, the applier may still hold the lock of the previous TRUNCATE.
 	$c->settle;
 	$c->pause_appliers(1);
 	$c->unconfirmed(2, 'TRUNCATE looked');

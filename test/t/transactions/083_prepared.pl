@@ -121,7 +121,7 @@ sub everywhere
 	my $calls = $c->status(1, 'resolver_calls');
 	$c->resume(1);
 	MgCluster::wait_for('the resolver', sub { $c->status(1, 'resolver_calls') > $calls + 1 });
-	$c->pause_appliers(1);
+	$c->pause_appliers(1, busy => 1);
 	$c->sql(1, "SELECT pg_cancel_backend($pid)");
 	my $began = time;
 	kill 'CONT', $pid;
