@@ -851,6 +851,11 @@ sub wait_linked
 sub status
 {
 	my ($self, $i, $name) = @_;
+
+	# The applier raises this counter after its commit has become visible.
+	$self->wait_sql($i, q{SELECT count(*) FROM pg_stat_activity
+		WHERE backend_type = 'mgrepl applier ahead' AND wait_event_type IS DISTINCT FROM 'Extension'}, 0)
+	  if $name eq 'applied_ahead';
 	return $self->_ask($i, "SELECT value FROM mgrepl.status WHERE name = '$name'");
 }
 
@@ -1021,6 +1026,23 @@ sub definitions_that_differ
 {
 	my ($self, $i) = @_;
 	return map { $self->node($i)->name . ": $_" } slurp_file($self->node($i)->logfile) =~ /definitions differ from .* was run: (.*)/g;
+}
+
+# Waits until the log of node $i matches, from byte $offset on.  A process can write its line after
+# the effect has become visible.
+sub wait_log
+{
+	my ($self, $i, $pattern, $offset) = @_;
+	return wait_for("$pattern in the log of node $i", sub { slurp_file($self->node($i)->logfile, $offset) =~ $pattern });
+}
+
+# The same as a test.
+sub log_like
+{
+	my ($self, $i, $pattern, $name, $offset) = @_;
+	local $Test::Builder::Level = $Test::Builder::Level + 1;
+	my $error = eval { $self->wait_log($i, $pattern, $offset) } ? '' : $@;
+	return is($error, '', $name);
 }
 
 # Marks the present end of every log: what comes later is judged by the next unexpected_log.

@@ -9,7 +9,7 @@ use Exporter 'import';
 use MgCluster;
 use Test::More;
 
-our @EXPORT_OK = qw(must outcome requests start_waiting);
+our @EXPORT_OK = qw(must outcome requests start_waiting wait_released);
 
 # Runs SQL that has to work in a session, and returns its output.
 sub must
@@ -48,6 +48,15 @@ sub start_waiting
 	MgCluster::wait_for("$sql to wait or end",
 		sub { $session->finished || ($waits = must($watcher, $query)) });
 	return $waits;
+}
+
+# Waits until a session, or else every session, holds no lock.  COMMIT returns before the leader has
+# seen the release.
+sub wait_released
+{
+	my ($watcher, $session) = @_;
+	my $query = 'SELECT count(*) FROM mgrepl.locks' . ($session ? ' WHERE pid = ' . $session->pid : '');
+	return MgCluster::wait_for('the release of the locks', sub { !must($watcher, $query) });
 }
 
 1;

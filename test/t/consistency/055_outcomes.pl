@@ -116,7 +116,7 @@ for ([ 'ALTER INDEX t_pkey RENAME TO own', 'UPDATE t SET n = 1 WHERE id = 21' ],
 	cmp_ok($seqno, '>', 0, 'it is set aside');
 	is($c->status(3, 'set_aside_last'), $seqno, 'on both');
 	ok(-s $c->node($_)->data_dir . "/pgsql_tmp.mgrepl/set-aside/$seqno", "node $_ keeps it in a file") for 2, 3;
-	like(slurp_file($c->node(2)->logfile, $offsets[1]), qr/writeset $seqno of node "n\d" is skipped by majority vote/, 'the log says so');
+	$c->log_like(2, qr/writeset $seqno of node "n\d" is skipped by majority vote/, 'the log says so', $offsets[1]);
 	ok($c->try(3, 'UPDATE t SET n = 3 WHERE id = 20')->{ok}, 'they take writes');
 	$c->same_content('they have the same', 2, 3);
 

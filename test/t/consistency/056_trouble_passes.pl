@@ -57,7 +57,7 @@ sub goes_on
 	my ($name, $offset) = @_;
 	$c->wait_synced(2);
 	$c->same_content("$name: node 2 goes on when it is over");
-	ok(MgCluster::wait_for('the log', sub { slurp_file($c->node(2)->logfile, $offset) =~ /was applied on retry/ }), "$name: and says so");
+	ok($c->wait_log(2, qr/was applied on retry/, $offset), "$name: and says so");
 	return;
 }
 

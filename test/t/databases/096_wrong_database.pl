@@ -39,7 +39,7 @@ for my $database ('nope', 'other')
 		ok($said =~ /correct mgrepl.database|mgrepl.database names that database/i && $said !~ /bootstrap/, "doctor @$named names the setting") or diag($said);
 	}
 }
-MgCluster::wait_for('the log', sub { slurp_file($c->node(2)->logfile) =~ /replicates database "main", not "other"/ });
+$c->wait_log(2, qr/replicates database "main", not "other"/);
 pass('the log says why');
 like($c->status(2, 'node_state') . ' ' . $c->status(2, 'node_state_reason'), qr/^NON_PRIMARY .* replicates database "main", not "other"/, 'so does the status');
 is($c->node(2)->psql('other', "DROP DATABASE $_ WITH (FORCE)"), 3, "database $_ cannot be dropped from another one") for qw(main postgres);

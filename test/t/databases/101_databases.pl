@@ -97,7 +97,7 @@ $c->wait_sql(2, q{SELECT count(*) FROM pg_database WHERE datname ~ '^dropped_[0-
 my $kept = $c->sql(2, q{SELECT datname FROM pg_database WHERE datname ~ 'app'});
 is($c->node(2)->safe_psql($kept, 'SELECT count(*) FROM made_here'), 0, 'what only the other node has is still there');
 like(($c->node(2)->psql($kept, 'SELECT 1', extra_params => [ '-U', 'owner' ]))[2], qr/permission denied for database/, 'for superusers only');
-like(slurp_file($c->node(2)->logfile), qr/WARNING: .*contains local objects \(table (?:public\.)?made_here\) and is kept as "$kept"/, 'it says so');
+$c->log_like(2, qr/WARNING: .*contains local objects \(table (?:public\.)?made_here\) and is kept as "$kept"/, 'it says so');
 like($c->sql(1, 'SELECT finding FROM mgrepl.advice'), qr/^databases that other nodes have dropped are still there: $kept$/m, 'so does the advice of each node');
 on(2, qq{DROP DATABASE "$kept"});
 is(databases(2), databases(1), 'it can be dropped where it is');
@@ -142,7 +142,7 @@ $c->wait_sql(2, q{SELECT count(*) FROM pg_database WHERE datname ~ 'secret'}, 0)
 	is($c->status(2, 'node_state'), 'SYNCED', 'replication goes on there');
 	isnt($c->node(2)->psql('late', 'SELECT 1', stderr => \$err), 0, 'who connects to a database that this node cannot make');
 	like($err, qr/could not create database "late" on this node/, 'hears so');
-	like(slurp_file($c->node(2)->logfile), qr/could not create database "late": source database "template0" is being accessed/, 'and the log why');
+	$c->log_like(2, qr/could not create database "late": source database "template0" is being accessed/, 'and the log why');
 	$busy->quit;
 	on(2, "SET mgrepl.replicate = off;\nALTER DATABASE template0 ALLOW_CONNECTIONS false");
 	is($c->node(2)->safe_psql('late', 'SELECT 1'), 1, 'the next one can');

@@ -113,7 +113,7 @@ locally(3, q{UPDATE t SET v = 'b' WHERE id = 1400; ALTER TABLE t ALTER v SET DEF
 is(differing_hashes(), '[column] in shop, public.t in shop', 'hashes show a row and a definition');
 $c->sql(2, 'SELECT mgrepl.verify()');
 is($c->sql(2, $findings), "shop|public.t|rows differ|$odd", 'verification finds the row');
-like(slurp_file($c->node(2)->logfile), qr/table\ "public.t"\ in\ database\ "shop"\ at\ seqno/x,
+$c->log_like(2, qr/table\ "public.t"\ in\ database\ "shop"\ at\ seqno/x,
 	'... and logs the database');
 my $report = check();
 like($report, qr/2\ differ:\ definitions\ in\ shop,\ public.t\ in\ shop$/mx, 'check finds both');

@@ -25,7 +25,7 @@ SELECT pg_relation_filepath('t')
 END
 like($c->join_by_snapshot($joiner)->{err}, qr/DETAIL: .*old data is kept.*databases: postgres, mine, code\./,
 	'join() names the databases that only the joiner has');
-like(slurp_file($c->node($joiner)->logfile), qr/old data will be kept.*databases: postgres, mine, code$/m, '... also in the log');
+$c->log_like($joiner, qr/old data will be kept.*databases: postgres, mine, code$/m, '... also in the log');
 my @kept = kept();
 is(scalar(grep { -s "$_/$file" } @kept), 1, '... and keeps their files');
 

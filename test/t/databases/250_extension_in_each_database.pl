@@ -75,7 +75,7 @@ is($askers[1]->finish->{out}, 'index public."ae" in main', '... also for concurr
 $_->quit for @askers;
 $_->sql(1, q{CREATE INDEX U&"\00e4" ON t (v, id)}) for $app, $c->main;
 $c->settle;
-like(slurp_file($c->node(2)->logfile), qr/dropping node-local index(?:.*\n){1,3}.*in database "app"/,
+$c->log_like(2, qr/dropping node-local index(?:.*\n){1,3}.*in database "app"/,
 	'the log names the database');
 
 # ---- commit tokens, templates and dumps ----

@@ -88,7 +88,7 @@ sub in_each
 
 leave_free(0);
 in_each(1, "INSERT INTO t VALUES (-$_)") for 1 .. 3;
-ok($c->node(2)->wait_for_log(qr/could not start an applier for a further database/),
+ok($c->wait_log(2, qr/could not start an applier for a further database/),
 	'the lack of a slot is logged');
 leave_free(1);
 $c->settle;
@@ -103,7 +103,7 @@ leave_free(1);
 my $ddl = $c->session(1);
 must($ddl, "\\c a\nSELECT");
 $ddl->start('CREATE INDEX CONCURRENTLY ON t (id)');
-$c->node(2)->wait_for_log(qr/could not start a background worker for a CONCURRENTLY command/);
+$c->wait_log(2, qr/could not start a background worker for a CONCURRENTLY command/);
 must($occupier, 'SELECT pg_temp.leave_free(1000)');
 is(outcome($ddl->finish), '', 'a refused step of a CONCURRENTLY command is requested again');
 $_->quit for $ddl, $occupier;

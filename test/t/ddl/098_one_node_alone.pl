@@ -376,7 +376,7 @@ END { kill 'CONT', $stopped if $stopped }
 	works($first, 'CREATE TEMP TABLE stage (s phase)');
 	kill 'STOP', $stopped = $first->pid;
 	$alters->start('DROP TYPE phase');
-	$c->node(2)->wait_for_log(qr/terminating process $stopped because its temporary object/, $offset);
+	$c->wait_log(2, qr/terminating process $stopped because its temporary object/, $offset);
 	is($next->run('SET lock_timeout = 10; CREATE TEMP TABLE stage (s phase)')->{sqlstate}, '55P03', 'a new session does not make the same again');
 	kill 'CONT', $stopped;
 	undef $stopped;
@@ -446,7 +446,7 @@ applied('DROP TABLE rounded, whole');
 	my $offset = -s $c->node(2)->logfile;
 	kill 'STOP', $stopped = $s->pid;
 	$alters->start('ALTER TABLE looked_at ALTER a TYPE bigint');
-	$c->node(2)->wait_for_log(qr/terminating process $stopped because its temporary object/, $offset);
+	$c->wait_log(2, qr/terminating process $stopped because its temporary object/, $offset);
 	is($c->try(2, 'SET lock_timeout = 10; CREATE TEMP VIEW looks AS TABLE looked_at')->{sqlstate}, '55P03', 'a new temporary view waits');
 	kill 'CONT', $stopped;
 	undef $stopped;

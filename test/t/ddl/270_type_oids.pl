@@ -76,7 +76,7 @@ $c->refuses(1, 'CREATE TYPE clash AS ENUM ()', '55000', qr/could not assign OID/
 	'a trial finds an OID that is in use');
 $c->unconfirmed(1, 'CREATE TYPE clash AS ENUM ()');
 $c->settle;
-like(slurp_file($c->node(2)->logfile), qr/type public.clash\S* has OID \d+ on this node/,
+$c->log_like(2, qr/type public.clash\S* has OID \d+ on this node/,
 	'without a trial, the node takes another OID and logs it');
 is($c->status(2, 'definitions_differ'), 1, 'and counts it');
 $session->quit;

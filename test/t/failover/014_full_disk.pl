@@ -56,8 +56,8 @@ for my $who (qw(leader follower))
 		my $gap = $load->gap($i, $full_at, $until);
 		cmp_ok($gap, '<', MgCluster::limit_s(3), sprintf "$name: node $i goes on, longest time without a commit %.2f s", $gap);
 	}
-	like(PostgreSQL::Test::Utils::slurp_file($c->node(1)->logfile, $offset), qr/FATAL: .* the writeset log in .* failed: No space left/,
-		"$name: node 1 says why");
+	$c->log_like(1, qr/FATAL: .* the writeset log in .* failed: No space left/,
+		"$name: node 1 says why", $offset);
 	my $free_at = room_again();
 	ok(eval { $c->wait_synced(1); $load->wait_for_ack(1, $free_at); 1 }, "$name: with room again it comes back by itself") or diag($@);
 	$offset = -s $c->node(1)->logfile;

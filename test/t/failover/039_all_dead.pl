@@ -72,7 +72,7 @@ my $uuid = $c->status(1, 'cluster_uuid');
 	my %before = map { $_ => -s $c->node($_)->logfile } $c->all;
 
 	$c->start_node(1);
-	MgCluster::wait_for('its search', sub { slurp_file($c->node(1)->logfile, $before{1}) =~ /-> NON_PRIMARY: started, searching for the other members/ });
+	$c->wait_log(1, qr/-> NON_PRIMARY: started, searching for the other members/, $before{1});
 	$c->wait_sql(1, q{SELECT value FROM mgrepl.status WHERE name = 'node_state'}, 'NON_PRIMARY');
 	my $kept = $c->status(1, 'log_last');
 	$c->refuses(1, 'UPDATE hot SET v = v WHERE id = 1', '57P03', qr/primary component/, "$name: one of three takes no writes");
@@ -84,7 +84,7 @@ my $uuid = $c->status(1, 'cluster_uuid');
 	$r = $c->try(1, 'SELECT mgrepl.bootstrap(force => true)');
 	ok($r->{ok}, "$name: bootstrap(force => true) goes on") or diag($r->{err});
 	like($r->{err}, qr/WARNING:.*continues without n2, n3: transactions after seqno $kept that only they hold are lost/, "$name: and says what that costs");
-	like(slurp_file($c->node(1)->logfile, $before{1}), qr/group: this node continues without n2, n3: transactions after seqno $kept/, "$name: the log, too");
+	$c->log_like(1, qr/group: this node continues without n2, n3: transactions after seqno $kept/, "$name: the log, too", $before{1});
 	$c->wait_synced(1);
 	$c->wait_size(1, 1);
 	$r = $c->try(1, 'UPDATE hot SET v = v WHERE id = 1');

@@ -38,7 +38,7 @@ sub joins
 	my ($i, $name) = @_;
 	$c->command($i, "SELECT mgrepl.join('gcomm://" . $c->address($restored) . "')");
 	$c->wait_synced($i);
-	like(PostgreSQL::Test::Utils::slurp_file($c->node($i)->logfile), qr/snapshot: needed, .*another transaction/, "$name takes a snapshot");
+	$c->log_like($i, qr/snapshot: needed, .*another transaction/, "$name takes a snapshot");
 	$c->same_content($name, $restored, $i);
 	return;
 }
@@ -111,7 +111,7 @@ $c->node($copy)->append_conf('postgresql.conf', "mgrepl.cluster_address = 'gcomm
 my $offset = -s $c->node($copy)->logfile;
 $c->pause($restored, 'provider');	# so that the other one answers first
 $c->start_node($copy);
-MgCluster::wait_for('an answer', sub { PostgreSQL::Test::Utils::slurp_file($c->node($copy)->logfile, $offset) =~ /is on branch \w+, but this node/ });
+$c->wait_log($copy, qr/is on branch \w+, but this node/, $offset);
 $c->resume($restored);
 $c->wait_synced($copy);
 is($c->sql($copy, 'SELECT count(*) FROM t WHERE id = 600'), 1, 'a member that starts again stays with its cluster, as long as that runs');
@@ -167,7 +167,7 @@ cmp_ok($c->settle($restored), '>', $lost + 5, 'and gets further than the first t
 $offset = -s $c->node($copy)->logfile;
 $c->start_node($copy);
 $c->wait_sql($copy, 'SELECT node_state FROM mgrepl.stat_node', 'INCONSISTENT');
-like(PostgreSQL::Test::Utils::slurp_file($c->node($copy)->logfile, $offset), qr/the cluster lacks transactions of this node/, 'a node of the first time keeps its data');
+$c->log_like($copy, qr/the cluster lacks transactions of this node/, 'a node of the first time keeps its data', $offset);
 $c->command($copy, 'SELECT mgrepl.rebuild()');
 $c->wait_synced($copy);
 $c->same_content('a directory that was rolled back unnoticed', $restored, $copy);
@@ -177,6 +177,6 @@ $c->node($restored)->stop;
 $c->node(1)->append_conf('postgresql.conf', "mgrepl.cluster_address = 'gcomm://" . $c->address($copy) . "'\n");
 $c->start_node(1);
 joins_when_told(1, $copy);
-like(PostgreSQL::Test::Utils::slurp_file($c->node(1)->logfile), qr/snapshot: needed, the log does not reach back/, 'no log shows what a forced bootstrap has given up');
+$c->log_like(1, qr/snapshot: needed, the log does not reach back/, 'no log shows what a forced bootstrap has given up');
 ok(eval { MgCluster::wait_for('its old data', sub { my @kept = glob $c->node(1)->data_dir . '/pgsql_tmp.mgrepl_kept.*' }) }, 'the old data is kept all the same');
 done_testing();

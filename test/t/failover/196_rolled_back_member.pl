@@ -28,7 +28,7 @@ system_or_bail(@in_place, "$snapshot/", "$files/");
 $c->start_node(2);
 $c->wait_synced(2);
 
-like(slurp_file($c->node(2)->logfile), qr/its disk was rolled back/, 'the node is told');
+$c->log_like(2, qr/its disk was rolled back/, 'the node is told');
 cmp_ok($c->sql(1, $id), '>', $before, 'it has joined as a new member');
 $c->same_content('after the rollback');
 

@@ -36,13 +36,6 @@ sub arrives
 	return;
 }
 
-sub logs
-{
-	my ($i, $pattern) = @_;
-	MgCluster::wait_for("$pattern", sub { slurp_file($c->node($i)->logfile) =~ $pattern });
-	return;
-}
-
 sub progresses
 {
 	my ($i) = @_;
@@ -100,7 +93,7 @@ is($c->sql(3, 'SELECT count(*) FROM mgrepl_subscriptions.progress'), 2, "mgrepl'
 
 $c->sql(1, 'ALTER SUBSCRIPTION s DISABLE');
 $c->sql(3, 'ALTER SUBSCRIPTION s ENABLE');
-logs(3, qr/another node has finished a table copy/);
+$c->wait_log(3, qr/another node has finished a table copy/);
 $c->sql(3, 'ALTER SUBSCRIPTION s DISABLE; ALTER SUBSCRIPTION s SET (slot_name = NONE); DROP SUBSCRIPTION s');
 $c->sql(1, 'ALTER SUBSCRIPTION s ENABLE');
 
@@ -110,7 +103,7 @@ $c->wait_sql(1, $unready, 0);
 $c->sql(1, 'ALTER SUBSCRIPTION s DISABLE; ALTER SUBSCRIPTION s SET (slot_name = NONE); DROP SUBSCRIPTION s');
 $source->sql(1, 'INSERT INTO later VALUES (2)');
 $c->sql(2, 'ALTER SUBSCRIPTION s ENABLE');
-logs(2, qr/lacks table public.later on this node/);
+$c->wait_log(2, qr/lacks table public.later on this node/);
 $c->sql(2, 'ALTER SUBSCRIPTION s REFRESH PUBLICATION WITH (copy_data = false)');
 arrives('later', 'a node that lacked a table has skipped nothing', $c->all);
 

@@ -5,7 +5,7 @@ use strict;
 use warnings;
 
 use MgCluster;
-use MgLocks qw(must outcome start_waiting);
+use MgLocks qw(must outcome start_waiting wait_released);
 use PostgreSQL::Test::Utils qw(append_to_file);
 use Test::More;
 
@@ -225,6 +225,6 @@ my $before = $c->sql(1, 'SELECT sum(v) FROM t');
 my @runs = map { $c->pgbench_start($_, '-f', $script, '-c', 3, '-t', 40) } $c->all;
 is(MgCluster::pgbench_finish($_)->{done}, 120, "node $_->{node}: no transaction fails") for @runs;
 is($c->sql(1, 'SELECT sum(v) FROM t') - $before, 360, 'no update is lost');
-is(must($watcher, 'SELECT count(*) FROM mgrepl.locks'), 0, 'no lock is left');
+ok(wait_released($watcher), 'no lock is left');
 
 done_testing();

@@ -29,7 +29,7 @@ unlike(found(), qr/exit code 131/, '... unless the test has stopped a server');
 like(found(), qr/exit code 127/, '... which excuses no other failure');
 
 kill 'ABRT', $c->sql(1, q{SELECT pid FROM pg_stat_activity WHERE backend_type = 'walwriter'});
-MgCluster::wait_for('the restart', sub { slurp_file($c->node(1)->logfile) =~ /reinitializing/ });
+$c->wait_log(1, qr/reinitializing/);
 like(found(), qr/terminated by signal 6/, 'a crash is found');
 
 MgLogs::expect(qr/internal_error/, qr/exit code 127/, qr/WAL writer process .* signal 6/);

@@ -135,17 +135,17 @@ cannot_join($new, 'a copy of a node that has its key, too,');
 $c->node($new)->append_conf('postgresql.conf', "mgrepl.key_file = ''\nmgrepl.peers_file = ''\n");
 $c->node($new)->restart;
 cannot_join($new, 'a node without a key');
-like(slurp_file($c->node($new)->logfile), qr/is reachable but does not complete the handshake: .*it uses no keys/, 'its log says what may be missing');
+$c->log_like($new, qr/is reachable but does not complete the handshake: .*it uses no keys/, 'its log says what may be missing');
 $c->node($new)->append_conf('postgresql.conf', conf('n4'));
 $c->node($new)->restart;
 cmp_ok(cannot_join($new, 'a node whose key is unknown'), '>', 0, 'it is counted as a stranger');
-like(slurp_file($c->node(1)->logfile), qr/a connection from 127\.0\.0\.1 was refused: its key is not in this node's list/, 'and told in the log');
+$c->log_like(1, qr/a connection from 127\.0\.0\.1 was refused: its key is not in this node's list/, 'and told in the log');
 
 # ---- one who has another one's key ----
 $c->node($new)->append_conf('postgresql.conf', conf('arb'));
 $c->node($new)->restart;
 cannot_join($new, 'a node with the key of an arbitrator');
-like(slurp_file($c->node(1)->logfile), qr/refused: it came with the key of the arbitrator "arb"/, 'the log says why');
+$c->log_like(1, qr/refused: it came with the key of the arbitrator "arb"/, 'the log says why');
 
 # ---- put on the list ----
 known(qw(n1 n2 n3 n4 arb));
@@ -228,7 +228,7 @@ $line{arb} = $lasting =~ s/ / POSIX::strftime(' until=%Y-%m-%dT%H:%M:%SZ ', gmti
 known(qw(n1 n2 n4 arb));
 $c->node($_)->reload for 1, 2, 4;
 $c->wait_sql(1, q{SELECT value FROM mgrepl.status WHERE name = 'cluster_size'}, 3);
-MgCluster::wait_for('a word about the key', sub { slurp_file($c->node(1)->logfile) =~ /the key of "arb" has expired/ });
+$c->wait_log(1, qr/the key of "arb" has expired/);
 ok($c->try(1, q{INSERT INTO t VALUES (7, 'without an arbitrator')})->{ok}, 'one whose key expires is out by itself, and the others go on');
 $line{arb} = $lasting;
 
@@ -237,7 +237,7 @@ open my $f, '>', "$dir/peers" or die $!;
 print $f "nonsense\n";
 close $f;
 $c->node(1)->reload;
-MgCluster::wait_for('a word about the list', sub { slurp_file($c->node(1)->logfile) =~ /keeping the previous ones: .*peers, line 1/ });
+$c->wait_log(1, qr/keeping the previous ones: .*peers, line 1/);
 ok($c->try(1, q{INSERT INTO t VALUES (6, 'all the same')})->{ok}, 'the keys known so far stay in use');
 
 known(qw(n1 n2 n3 n4 arb));

@@ -69,15 +69,6 @@ sub applies_ahead
 	return $c->sql($_[0], q{SELECT count(*) FROM pg_locks WHERE relation = 'big'::regclass AND mode = 'RowExclusiveLock'}) > 0;
 }
 
-# Returns the counter of a settled node.  The applier raises it after its commit has become visible.
-sub applied_ahead
-{
-	my ($node) = @_;
-	$c->wait_sql($node, q{SELECT count(*) FROM pg_stat_activity
-WHERE backend_type = 'mgrepl applier ahead' AND wait_event_type IS DISTINCT FROM 'Extension'}, 0);
-	return $c->status($node, 'applied_ahead');
-}
-
 sub view_id { return join ' ', map { $c->status($_, 'view_id') } $c->all; }
 
 # $query gives $answer on every node afterwards.
@@ -87,7 +78,7 @@ sub beside_small_ones
 	$c->settle;
 	my $view = view_id();
 	my @others = grep { $_ != $node } $c->all;
-	my %ahead = map { $_ => applied_ahead($_) } @others;
+	my %ahead = map { $_ => $c->status($_, 'applied_ahead') } @others;
 	my $s = $c->session($node);
 	my ($done, $worst, @failed) = (0, 0);
 	$s->start($sql);
@@ -108,7 +99,7 @@ sub beside_small_ones
 	note(sprintf '%s: the longest of them took %.2f s', $name, $worst);
 	$s->quit;
 	$c->settle;
-	is(applied_ahead($_) - $ahead{$_}, 1, "$name: node $_ had applied it when it was ordered") for @others;
+	is($c->status($_, 'applied_ahead') - $ahead{$_}, 1, "$name: node $_ had applied it when it was ordered") for @others;
 	note("$name: the providers' longest rounds so far, in microseconds of processor time: " . join ' ', map { $c->status($_, 'provider_longest_round_cpu_us') } $c->all);
 	is(view_id(), $view, "$name: no node left the view");
 	is($c->status($_, 'node_state'), 'SYNCED', "$name: node $_ is SYNCED") for $c->all;
@@ -180,10 +171,10 @@ SELECT sum(total_bytes) FROM pg_backend_memory_contexts WHERE name = 'mgrepl wri
 	my @others = grep { $_ != $follower } $c->all;
 	$c->sql($follower, q{CREATE FUNCTION slow(int) RETURNS int IMMUTABLE LANGUAGE plpgsql AS 'BEGIN PERFORM pg_sleep(0.2); RETURN $1; END'});
 	$c->settle;
-	my %ahead = map { $_ => applied_ahead($_) } @others;
+	my %ahead = map { $_ => $c->status($_, 'applied_ahead') } @others;
 	$c->sql($follower, 'CREATE INDEX slowly ON small (slow(id))');
 	$c->settle;
-	is(applied_ahead($_) - $ahead{$_}, 1, "a long statement: node $_ had run it when it was ordered") for @others;
+	is($c->status($_, 'applied_ahead') - $ahead{$_}, 1, "a long statement: node $_ had run it when it was ordered") for @others;
 	$c->sql($follower, 'DROP INDEX slowly; DROP FUNCTION slow');
 }
 

@@ -28,7 +28,7 @@ my $c = MgCluster->new(nodes => 1, keys => 0, main => 'postgres', conf => "liste
 		GRANT SET ON PARAMETER session_replication_role TO writer;
 		ALTER DEFAULT PRIVILEGES GRANT ALL ON TABLES TO writer;
 		ALTER DEFAULT PRIVILEGES GRANT ALL ON SCHEMAS TO writer});
-like(slurp_file($c->node(1)->logfile), qr/knows no other node's key, so no node can connect/, '... and lets nobody in');
+$c->log_like(1, qr/knows no other node's key, so no node can connect/, '... and lets nobody in');
 
 # ---- who may invite whom ----
 sub as { my ($role, $sql) = @_; return $c->try(1, "SET SESSION AUTHORIZATION $role; $sql"); }
@@ -169,7 +169,7 @@ $c->wait_sql($_, 'SELECT count(*) FROM mgrepl.keys', 4) for $c->all;
 # ---- a list that somebody else could write to ----
 my $owner = $c->sql(1, 'SELECT current_user');
 $c->sql(1, 'ALTER SCHEMA mgrepl_admission OWNER TO writer');
-MgCluster::wait_for('a word about the list', sub { slurp_file($c->node(2)->logfile) =~ /was not updated: table mgrepl_admission.nodes or its schema is not owned by a superuser/ });
+$c->wait_log(2, qr/was not updated: table mgrepl_admission.nodes or its schema is not owned by a superuser/);
 is($c->sql(2, 'SELECT count(*) FROM mgrepl.keys'), 4, 'a list whose owner is no superuser any more changes nothing');
 $c->sql(1, "ALTER SCHEMA mgrepl_admission OWNER TO $owner");
 $c->wait_size(3);

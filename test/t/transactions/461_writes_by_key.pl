@@ -5,7 +5,7 @@ use strict;
 use warnings;
 
 use MgCluster;
-use MgLocks qw(must outcome start_waiting);
+use MgLocks qw(must outcome start_waiting wait_released);
 use Test::More;
 
 my $c = MgCluster->new(mode => 'transparent', main => 'postgres', calm => 1);
@@ -47,15 +47,14 @@ sub lags
 {
 	my ($missed, $sql) = @_;
 	my $waits = "SELECT count(*) FROM pg_stat_activity WHERE wait_event_type = 'Extension' AND pid = " . $writer->pid;
-	my $locks = 'SELECT count(*) FROM mgrepl.locks WHERE pid = ' . $other->pid;
 	my $reads = 'SELECT sync_waits FROM mgrepl.stat_waits';
 
 	prepare($sql);
 	$c->pause_appliers($here);
 	must($other, $missed);
 
-	# COMMIT returns before the leader has seen the release, and a busy row takes the other path.
-	MgCluster::wait_for('the release of the locks', sub { !must($watcher, $locks) });
+	# A busy row would take the other path.
+	wait_released($watcher, $other);
 	my $before = must($local, $reads);
 	must($writer, 'BEGIN');
 	$writer->start($sql);

@@ -222,10 +222,10 @@ $c->refuses(1, q{ALTER SYSTEM SET mgrepl.notify_command = 'mail root'}, '22023',
 # ---- a command that fails, and one that cannot be run, harm nobody ----
 $c->alter_system(1, 'mgrepl.notify_command' => '/bin/false');
 $c->sql(1, 'SELECT mgrepl.desync(true)');
-MgCluster::wait_for('the log', sub { slurp_file($c->node(1)->logfile) =~ m{notify_command "/bin/false" failed: exit code 1} });
+$c->wait_log(1, qr{notify_command "/bin/false" failed: exit code 1});
 $c->alter_system(1, 'mgrepl.notify_command' => '/does/not/exist');
 $c->sql(1, 'SELECT mgrepl.desync(false)');
-MgCluster::wait_for('the log', sub { slurp_file($c->node(1)->logfile) =~ m{could not execute mgrepl\.notify_command "/does/not/exist"} });
+$c->wait_log(1, qr{could not execute mgrepl\.notify_command "/does/not/exist"});
 pass('a command that fails is a line in the log');
 is(state(1), 'SYNCED', 'and nothing else');
 

@@ -33,14 +33,6 @@ sub segments { my ($i) = @_; return sort glob gcache($i) . '/*.seg'; }
 sub log_size { my ($i) = @_; return -s $c->node($i)->logfile // 0; }
 sub log_since { my ($i, $offset) = @_; return slurp_file($c->node($i)->logfile, $offset); }
 
-sub log_says
-{
-	my ($i, $offset, $pattern, $name) = @_;
-	local $Test::Builder::Level = $Test::Builder::Level + 1;
-	ok(eval { MgCluster::wait_for("node $i: $pattern", sub { log_since($i, $offset) =~ $pattern }); 1 }, $name) or diag($@);
-	return;
-}
-
 sub bytes_fall
 {
 	my ($i, $to, $name) = @_;
@@ -105,14 +97,14 @@ $c->wait_size(2, 1, 2);
 $offset = log_size(1);
 fill(130);
 bytes_fall($_, (64 + 32) * $mb, "a freeze keeps no more than the hard limit (node $_)") for 1, 2;
-log_says(1, $offset, qr/at its hard limit: everything up to seqno \d+ is dropped/, 'which is said');
+$c->log_like(1, qr/at its hard limit: everything up to seqno \d+ is dropped/, 'which is said', $offset);
 cmp_ok($c->status(1, 'log_dropped'), '>=', $c->status(1, 'gcache_frozen_at'), 'and shown');
 $offset = log_size(3);
 $c->start_node(3);
-log_says(3, $offset, qr/snapshot: needed, the writesets from seqno \d+ on are no longer in the log/, 'node 3 is told that it is too late');
+$c->log_like(3, qr/snapshot: needed, the writesets from seqno \d+ on are no longer in the log/, 'node 3 is told that it is too late', $offset);
 fill(1);
 ok(eval { $c->wait_synced(3); 1 }, 'and takes a snapshot by itself') or diag($@);
-like(log_since(3, $offset), qr/snapshot: this server has new data, starting a new writeset log/, 'as its log says');
+$c->log_like(3, qr/snapshot: this server has new data, starting a new writeset log/, 'as its log says', $offset);
 $c->wait_size(3);
 $c->same_content('the same rows with a snapshot');
 $c->sql($_, 'SELECT mgrepl.gcache_unfreeze()') for 1, 2;
@@ -137,7 +129,7 @@ close $f;
 $offset = log_size(2);
 $c->start_node(2);
 ok(eval { $c->wait_synced(2); 1 }, 'a corrupt segment: the node comes back by itself') or diag($@);
-like(log_since(2, $offset), qr/writeset log: damaged: seqno \d+ to \d+ had been durable/, 'and says what it had lost');
+$c->log_like(2, qr/writeset log: damaged: seqno \d+ to \d+ had been durable/, 'and says what it had lost', $offset);
 ok(-e gcache(2) . '/README', 'files of other names are left alone');
 $c->wait_size(2, 1, 2);
 $c->same_content('the same rows afterwards', 1, 2);
@@ -154,7 +146,7 @@ syswrite $f, $header . pack 'V', crc32c($header);
 close $f;
 $offset = log_size(2);
 $c->start_node(2);
-log_says(2, $offset, qr/LOG: .*could not open the writeset log: segment \d+ in .* belongs to a different log/, 'files of two logs are refused');
+$c->log_like(2, qr/LOG: .*could not open the writeset log: segment \d+ in .* belongs to a different log/, 'files of two logs are refused', $offset);
 isnt($c->status(2, 'node_state'), 'SYNCED', 'the node waits');
 is($c->sql(2, 'SET mgrepl.dirty_reads = on; SELECT count(*) FROM big'), 3, 'and allows dirty reads');
 unlink $alien or die $!;
@@ -166,7 +158,7 @@ my $own = gcache(2);
 $c->sql(2, "ALTER SYSTEM SET mgrepl.gcache_dir = '" . gcache(1) . "'");
 $offset = log_size(2);
 $c->node(2)->restart;
-log_says(2, $offset, qr/LOG: .*could not open the writeset log: log directory .* is in use by another process/, 'a directory in use is refused');
+$c->log_like(2, qr/LOG: .*could not open the writeset log: log directory .* is in use by another process/, 'a directory in use is refused', $offset);
 
 # The directory of a node of another cluster.
 my $other = MgCluster->new(name => 'o', nodes => 1);
@@ -174,8 +166,8 @@ $other->node(1)->stop;
 $c->sql(2, "ALTER SYSTEM SET mgrepl.gcache_dir = '" . $other->node(1)->data_dir . "/pgsql_tmp.mgrepl'");
 $offset = log_size(2);
 $c->node(2)->restart;
-log_says(2, $offset, qr/LOG: .*the writeset log in .* belongs to cluster \S+, the data to \S+/, 'the log of another cluster is refused');
-like(log_since(2, $offset), qr/HINT:  Set mgrepl.gcache_dir/, 'with a hint');
+$c->log_like(2, qr/LOG: .*the writeset log in .* belongs to cluster \S+, the data to \S+/, 'the log of another cluster is refused', $offset);
+$c->log_like(2, qr/HINT:  Set mgrepl.gcache_dir/, 'with a hint', $offset);
 $c->sql(2, 'ALTER SYSTEM RESET mgrepl.gcache_dir');
 $c->node(2)->restart;
 ok(eval { $c->wait_synced(2); 1 }, 'with its own directory it is back') or diag($@);

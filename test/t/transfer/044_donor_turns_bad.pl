@@ -43,7 +43,7 @@ pass('it is no donor any more');
 open $f, '>', "$dir/go" or die $!;
 close $f;
 $c->wait_synced($new);
-like(PostgreSQL::Test::Utils::slurp_file($c->node($new)->logfile), qr/could not transfer from "n2": the connection to the donor has ended/, 'its copy is not taken');
+$c->log_like($new, qr/could not transfer from "n2": the connection to the donor has ended/, 'its copy is not taken');
 $c->same_content('the copy of another member', 1, 3, $new);
 
 # ---- a name that a member has: told before the data is given up, not after ----

@@ -220,7 +220,7 @@ is_refused('what the copy has otherwise is named', 'the copy differs from the do
 	'function s.citext_hash(s.citext) (differs)',
 	'operators of rule "_RETURN" on s.joined (missing here)', 'table s.added (missing here)',
 	'table s.pg_buffercache (differs)', 'table s.slim (differs)', 'column s.added.a (missing here)', 'rows of s.noted (differs)');
-like(slurp_file($c->node($new)->logfile), qr/table s.slim \(differs\): ".*autovacuum_enabled=off.*" at the donor/, 'the log says in what');
+$c->log_like($new, qr/table s.slim \(differs\): ".*autovacuum_enabled=off.*" at the donor/, 'the log says in what');
 $c->sql(1, qq{CREATE OR REPLACE VIEW pg_buffercache AS $view; ALTER FUNCTION citext_hash(citext) COST 1;
 	ALTER EXTENSION citext DROP VIEW added; DROP FUNCTION pg_catalog.mine(), information_schema.mine(); DROP VIEW joined; DROP TABLE noting;
 	DROP OPERATOR s.= (int, int); ALTER TABLE slim RESET (toast.autovacuum_enabled)});
