@@ -347,7 +347,7 @@ sub add_lone
 	$self->create_extension($i);
 
 	# About a second after a join by dump, the node finds this extension in the replaced database.
-	MgLogs::expect(qr/contains local objects \(view mgrepl[.]status\) and is kept as "dropped_5_postgres"/);
+	MgLogs::expect(qr/contains local objects .* and is kept as "dropped_5_postgres"/);
 	return $i;
 }
 

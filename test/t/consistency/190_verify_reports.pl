@@ -13,8 +13,7 @@ MgLogs::expect(
 	qr/mgrepl: verification of/,
 	qr/trap ran as/,
 	qr/the cluster lacks transactions/,
-	qr/mgrepl: could not verify/,
-	qr/dropped by another node contains local objects/);
+	qr/mgrepl: could not verify/);
 
 my $port = PostgreSQL::Test::Cluster::get_free_port();
 my $c = MgCluster->new(

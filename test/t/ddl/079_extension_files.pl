@@ -9,8 +9,6 @@ use MgNetns;
 use MgCluster;
 use Test::More;
 
-MgLogs::expect(qr/dropped by another node contains local objects/);
-
 plan skip_all => MgNetns::reason() if MgNetns::reason();
 
 my $c = MgCluster->new(nodes => 2, conf => $MgCluster::transfer_conf);

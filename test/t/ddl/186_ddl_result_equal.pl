@@ -9,8 +9,6 @@ use MgCluster;
 use MgUnlogged;
 use Test::More;
 
-MgLogs::expect(qr/dropped by another node contains local objects/);
-
 my $c = MgUnlogged->new(nodes => 1, calm => 1,
 	conf => $MgCluster::transfer_conf . "allow_in_place_tablespaces = on\n", setup => q{
 CREATE ROLE zed; CREATE ROLE amy; CREATE ROLE staff; GRANT staff TO zed, amy;

@@ -10,7 +10,6 @@ use Test::More;
 MgLogs::expect(
 	qr/is insufficient to publish/,
 	qr/should not be volatile/,
-	qr/dropped by another node contains local objects/,
 	qr/mgrepl: snapshot:/);
 
 my $c = MgCluster->new(nodes => 2, calm => 1, conf => $MgCluster::transfer_conf, setup => q{

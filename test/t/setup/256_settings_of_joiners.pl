@@ -7,7 +7,7 @@ use MgCluster;
 use PostgreSQL::Test::Utils;
 use Test::More;
 
-MgLogs::expect(qr/also removes the value/, qr/dropped by another node contains local objects/);
+MgLogs::expect(qr/also removes the value/);
 
 # Only the first node has these, in a file that no copy has.
 my $etc = PostgreSQL::Test::Utils::tempdir;

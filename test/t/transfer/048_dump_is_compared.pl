@@ -10,8 +10,7 @@ use Test::More;
 
 MgLogs::expect(
 	qr/is insufficient to publish/,
-	qr/mgrepl: snapshot:/,
-	qr/dropped by another node contains local objects/);
+	qr/mgrepl: snapshot:/);
 
 # The database "Own" must not be replicated.
 my $c = MgCluster->new(nodes => 1, databases => 'postgres', conf => $MgCluster::transfer_conf, setup => q{

@@ -8,8 +8,6 @@ use MgTypes;
 use PostgreSQL::Test::Utils qw(slurp_file);
 use Test::More;
 
-MgLogs::expect(qr/dropped by another node contains local objects/);
-
 # Types from before the bootstrap have low OIDs, as the joiner's own objects do.
 my $c = MgCluster->new(nodes => 1, main => 'postgres', conf => $MgCluster::transfer_conf,
 	setup => MgTypes::every_kind('older') . 'CREATE EXTENSION earthdistance CASCADE');
