@@ -51,12 +51,12 @@ sub start_waiting
 }
 
 # Waits until a session, or else every session, holds no lock.  COMMIT returns before the leader has
-# seen the release.
+# seen the release.  The deadline is short, so that an expired lock does not pass as released.
 sub wait_released
 {
 	my ($watcher, $session) = @_;
 	my $query = 'SELECT count(*) FROM mgrepl.locks' . ($session ? ' WHERE pid = ' . $session->pid : '');
-	return MgCluster::wait_for('the release of the locks', sub { !must($watcher, $query) });
+	return MgCluster::wait_for('the release of the locks', sub { !must($watcher, $query) }, 5);
 }
 
 1;
