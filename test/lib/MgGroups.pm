@@ -34,13 +34,6 @@ our $password = 'secret-of-the-groups';
 
 my $base_conf = "max_prepared_transactions = 60\nshared_buffers = 16MB\n";
 
-# Skips a file that is too slow for "make test".
-sub long_test
-{
-	plan skip_all => 'run by make test-groups' if !$ENV{MGREPL_LONG} && !$ENV{TESTS};
-	return;
-}
-
 sub new
 {
 	my ($class, %p) = @_;

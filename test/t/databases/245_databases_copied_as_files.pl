@@ -10,8 +10,6 @@ use Test::More;
 
 MgLogs::expect(qr/mgrepl: snapshot:/);
 
-plan skip_all => 'for MGREPL_LONG=1, or make test-databases' if !$ENV{MGREPL_LONG} && !$ENV{TESTS};
-
 # The origins that record databases have no position, so max_replication_slots does not limit them.
 my $c = MgCluster->new(
 	nodes => 1,

@@ -10,8 +10,6 @@ use Test::More;
 
 MgLogs::expect_cancels();
 
-plan skip_all => 'for MGREPL_LONG=1' if !$ENV{MGREPL_LONG} && !$ENV{TESTS};
-
 my $library = Cwd::abs_path($PostgreSQL::Test::Utils::tmp_check) . '/occupy';
 append_to_file("$library.c", <<'C');
 #include "postgres.h"

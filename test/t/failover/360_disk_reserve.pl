@@ -9,7 +9,6 @@ use MgNetns;
 use MgCluster;
 use Test::More;
 
-plan skip_all => 'run by make test-maintenance' if !$ENV{MGREPL_LONG} && !$ENV{TESTS};
 plan skip_all => MgNetns::reason() if MgNetns::reason();
 
 my $c = MgCluster->new(nodes => 3, mode => 'transparent', conf => "max_prepared_transactions = 2\n", setup => q{

@@ -6,8 +6,6 @@ use warnings;
 use MgGroups;
 use Test::More;
 
-MgGroups::long_test();
-
 my $rig = MgGroups->new(groups => 2, query_nodes => 3);
 my ($q, $ga, $gb) = $rig->clusters;
 $q->sql(1, q{

@@ -6,8 +6,6 @@ use warnings;
 use MgGroups;
 use Test::More;
 
-MgGroups::long_test();
-
 my $rig = MgGroups->new(groups => [ 3, 1 ], group => { conf => 'mgrepl.drain_grace = 0' });
 my ($q, $ga) = $rig->clusters;
 $q->sql(1, q{

@@ -7,8 +7,6 @@ use MgGroups;
 use PostgreSQL::Test::Utils;
 use Test::More;
 
-MgGroups::long_test();
-
 my $rig = MgGroups->new(groups => 2, query_nodes => 2, calm => 1, add => 0,
 	query => { conf => $MgCluster::transfer_conf });
 my $q = $rig->query;

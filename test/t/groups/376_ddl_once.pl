@@ -7,7 +7,6 @@ use MgGroups;
 use PostgreSQL::Test::Utils;
 use Test::More;
 
-MgGroups::long_test();
 my $rig = MgGroups->new(groups => [ 2, 1 ], query_nodes => 2, calm => 1,
 	group => { conf => 'log_statement = all' });
 my $q = $rig->query;

@@ -7,7 +7,6 @@ use MgGroups;
 use MgNetns;
 use Test::More;
 
-MgGroups::long_test();
 plan skip_all => MgNetns::reason() if MgNetns::reason();
 
 my $net    = MgNetns->new(nodes => 1);

@@ -8,8 +8,6 @@ use MgLocks qw(must outcome);
 use PostgreSQL::Test::Utils;
 use Test::More;
 
-MgGroups::long_test();
-
 my $rig = MgGroups->new(query_nodes => 3, groups => [ 2, 1 ]);
 my $q   = $rig->query;
 $q->sql(1, q{

@@ -12,8 +12,6 @@ MgLogs::expect(
 	qr/this node continues without/,
 	qr/the cluster lacks transactions/);
 
-MgGroups::long_test();
-
 my $rig = MgGroups->new(calm => 1, conf => 'wal_keep_size = 256MB');
 my $q   = $rig->query;
 $q->sql(1, q{

@@ -9,8 +9,6 @@ use MgCluster;
 use MgGroups;
 use Test::More;
 
-MgGroups::long_test();
-
 my $rig = MgGroups->new(groups => 2, calm => 1);
 my $q   = $rig->query;
 

@@ -19,7 +19,6 @@ use Test::More;
 
 MgLogs::expect(qr/this node continues without/, qr/the cluster lacks transactions/);
 
-MgGroups::long_test();
 plan skip_all => MgNetns::reason() if MgNetns::reason();
 
 my $transfers = $ENV{MG_TRANSFERS} // 10_000;

@@ -11,8 +11,6 @@ use MgHttp;
 use PostgreSQL::Test::Utils qw(run_command);
 use Test::More;
 
-MgGroups::long_test();
-
 my $rig = MgGroups->new(calm => 1, query => { conf => 'mgrepl.http_port = ' . MgHttp::port(1) });
 my $q   = $rig->query;
 my $create = q{CREATE TABLE "T 1" (id int PRIMARY KEY); INSERT INTO "T 1" SELECT generate_series(1, 500)};

@@ -8,8 +8,6 @@ use MgCluster;
 use MgGroups;
 use Test::More;
 
-MgGroups::long_test();
-
 my $rig = MgGroups->new(groups => 2, query_nodes => 3, conf => 'mgrepl.max_ws_size = 4MB', calm => 1);
 my $q   = $rig->query;
 

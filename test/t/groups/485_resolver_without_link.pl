@@ -7,7 +7,6 @@ use MgNetns;
 use MgGroups;
 use Test::More;
 
-MgGroups::long_test();
 plan skip_all => MgNetns::reason() if MgNetns::reason();
 
 my $net = MgNetns->new(nodes => 5);

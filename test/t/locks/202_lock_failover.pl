@@ -9,6 +9,8 @@ use MgCluster;
 use MgLocks qw(must outcome start_waiting);
 use Test::More;
 
+plan skip_all => MgNetns::reason() if MgNetns::reason();
+
 my $net = MgNetns->new(nodes => 3);
 my $c = MgCluster->new(
 	nodes => 3,

@@ -8,8 +8,6 @@ use MgCluster;
 use PostgreSQL::Test::Utils;
 use Test::More;
 
-plan skip_all => 'run by make test-maintenance' if !$ENV{MGREPL_LONG} && !$ENV{TESTS};
-
 my $c = MgCluster->new(nodes => 3, mode => 'transparent', calm => 1,
 	conf => $MgCluster::transfer_conf . "mgrepl.drain_grace = 300ms\n",
 	setup => 'CREATE TABLE t (id int PRIMARY KEY, v int); CREATE TABLE h (id serial PRIMARY KEY);'

@@ -62,9 +62,9 @@ like(ctl(qw(drain n2 --wait=0)), qr/^5: .*"n1" has the turn/, 'drain of another 
 $restart->kill_kill;
 $session->quit;
 
-if (!$ENV{MGREPL_LONG} && !$ENV{TESTS})
+if (!$ENV{MGREPL_LONG})
 {
-	note('make test-maintenance also runs the restarts and rebuilds');
+	Test::More->builder->skip('the restarts and rebuilds are for make test-maintenance');
 	done_testing();
 	exit;
 }

@@ -11,8 +11,6 @@ use MgCluster;
 use MgMemcheck;
 use Test::More;
 
-plan skip_all => 'for MGREPL_LONG=1, or make test-memcheck' if !$ENV{MGREPL_LONG} && !$ENV{TESTS};
-
 # ---- the judge itself: what is an error of the extension, and what is not ----
 {
 	my @blocks = MgMemcheck::parse(<<'END');

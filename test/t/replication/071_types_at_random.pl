@@ -14,8 +14,6 @@ use MgSeed;
 use Test::More;
 use Time::HiRes qw(time);
 
-plan skip_all => 'for MGREPL_LONG=1, or with a MG_SEED' if !$ENV{MGREPL_LONG} && !$ENV{MG_SEED};
-
 MgSeed::init();
 my $seconds = $ENV{MGREPL_LONG} ? 120 : 15;
 

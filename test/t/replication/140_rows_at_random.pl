@@ -15,8 +15,6 @@ use MgCluster;
 use MgSeed;
 use Test::More;
 
-plan skip_all => 'for MGREPL_LONG=1, or with a MG_SEED' if !$ENV{MGREPL_LONG} && !$ENV{MG_SEED};
-
 my $seed = MgSeed::init();
 my $rounds = $ENV{MG_ROUNDS} // ($ENV{MGREPL_LONG} ? 100 : 2);
 my $c = MgCluster->new(calm => 1, node_conf => { 2 => "mgrepl.capture_mem = 64kB\n" });	# one of them reads its rows back from a file

@@ -9,8 +9,6 @@ use PostgreSQL::Test::Cluster;
 use PostgreSQL::Test::Utils;
 use Test::More;
 
-plan skip_all => 'for MGREPL_LONG=1, or make test-maintenance' if !$ENV{MGREPL_LONG} && !$ENV{TESTS};
-
 my $dir = PostgreSQL::Test::Utils::tempdir;
 my %port = map { $_ => PostgreSQL::Test::Cluster::get_free_port() } 1 .. 3;
 my %log = map { $_ => "$PostgreSQL::Test::Utils::log_path/362_n$_.log" } 1 .. 3;

@@ -13,8 +13,6 @@ use Test::More;
 
 MgLogs::expect(qr/changes to database .* are not replicated/, qr/mgrepl: snapshot:/);
 
-plan skip_all => 'for MGREPL_LONG=1, or make test-upgrade' if !$ENV{MGREPL_LONG} && !$ENV{TESTS};
-
 my $previous = MgRelease->new('1.2');
 my $c = $previous->cluster(nodes => 3, conf => $MgCluster::transfer_conf,
 	setup => $MgRoaming::tables

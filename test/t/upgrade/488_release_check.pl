@@ -83,7 +83,7 @@ like(check('gate'), qr/\Aname .*\n0$/s, 'a new machine repeats nothing');
 edit_table('s/ 2[0-9]{3}-/ 2001-/');
 commit('README.md');
 is(names_run(check('gate')), 'all apps', 'an old pass lasts only while the product is unchanged');
-like(check('gate', CHECKS => 'seeds'), qr/FIRST=\d{12} /, 'a pass is followed by new seeds');
+like(check('gate', CHECKS => 'seeds'), qr/FIRST=\d{10} /, 'a pass is followed by new seeds');
 
 # ---- the long checks ----
 append_to_file("$dir/repo/code.c", "unfinished\n");
