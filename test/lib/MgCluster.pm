@@ -308,7 +308,7 @@ sub add_node
 	my $node = $self->_make_node;
 	my $i    = $self->size;
 
-	$self->node($from)->backup("for_" . $node->name);
+	$self->node($from)->backup("for_" . $node->name, backup_options => ['--no-manifest']);
 	{
 		# This backup serves one node: it need not be copied once more.
 		no warnings qw(redefine once);

@@ -38,7 +38,7 @@ sub new
 	my $share = _pg_config('--sharedir') . '/extension';
 	my $bin = _pg_config('--bindir');
 	mkdir $tmp or croak "$tmp: $!";
-	system_or_bail('cp', '-RL', $share, $tmp);
+	system_or_bail('cp', '-R', $share, $tmp);
 	unlink glob "$tmp/extension/mgrepl*";
 	system_or_bail('cp', glob("$dir/extension/*"), "$tmp/extension");
 	append_to_file("$tmp/pg_ctl", <<"S");

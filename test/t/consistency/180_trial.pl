@@ -97,7 +97,8 @@ is($c->status(1, 'local_refused') - $refused, 4, 'local_refused counts them');
 ok($c->try(2, 'CREATE INDEX i10 ON one_row (a)')->{ok}, 'its reservation has ended');
 
 # ---- a function that never ends ----
-my $short = 'SET mgrepl.confirm_timeout = ' . MgCluster::limit_s(500) . '; ';
+# The limit for DDL is the sum of both settings.
+my $short = join '', map { "SET mgrepl.$_ = " . MgCluster::limit_s(500) . '; ' } qw(confirm_timeout ddl_wait_timeout);
 for ([ 'a function that never ends', MgFaulty::statement(11, 'hang', 2) ],
 	[ 'one that catches the cancel request', MgFaulty::row(11, 'deaf', 2) ],
 	[ 'one that an index calls with a buffer locked',

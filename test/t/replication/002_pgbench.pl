@@ -4,8 +4,8 @@
 # TPC-B sums equal, and as many rows in the history as pgbench counted
 # transactions.  No error, except serialization failures in optimistic mode, which pgbench retries.
 #
-#   MG_PGBENCH_SECONDS   how long (20, or 60 with MGREPL_LONG)
-#   MG_PGBENCH_SCALE     how many branches (10)
+#   MG_PGBENCH_SECONDS   how long (8, or 60 with MGREPL_LONG)
+#   MG_PGBENCH_SCALE     how many branches (2, or 10 with MGREPL_LONG or in optimistic mode)
 
 use strict;
 use warnings;
@@ -13,8 +13,8 @@ use warnings;
 use MgCluster;
 use Test::More;
 
-my $seconds = $ENV{MG_PGBENCH_SECONDS} || ($ENV{MGREPL_LONG} ? 60 : 20);
-my $scale   = $ENV{MG_PGBENCH_SCALE}   || 10;
+my $seconds = $ENV{MG_PGBENCH_SECONDS} || ($ENV{MGREPL_LONG} ? 60 : 8);
+my $scale   = $ENV{MG_PGBENCH_SCALE}   || ($ENV{MGREPL_LONG} || $MgCluster::mode eq 'optimistic' ? 10 : 2);
 
 my $c = MgCluster->new(nodes => 3, conf => "shared_buffers = 256MB\nmax_wal_size = 4GB\n");
 

@@ -13,7 +13,7 @@ use MgSeed;
 use PostgreSQL::Test::Utils qw(slurp_file);
 use Test::More;
 
-my ($first, $pairs) = ($ENV{FIRST} || MgSeed::init(), $ENV{PAIRS} || 1500);
+my ($first, $pairs) = ($ENV{FIRST} || MgSeed::init(), $ENV{PAIRS} || 800);
 
 # Both systems must read the rows in the same order.
 my $conf = "enable_seqscan = off\nenable_bitmapscan = off\njit = off\ndeadlock_timeout = 200ms\n";

@@ -159,7 +159,12 @@ COMMIT;
 END
 my ($good, $late) = (0, 0);
 my @wrong_rows;
-@load = $c->pgbench_start(2, '-f', $clear, '-T', 600, '--max-tries', 1000);
+{
+	# A transparent TRUNCATE would wait for the donor, and the reader behind it, until its timeout.
+	local $ENV{PGOPTIONS} = $MgCluster::optimistic;
+	@load = $c->pgbench_start(2, '-f', $clear, '-T', 600, '--max-tries', 1000, '--rate', 20);
+}
+$c->wait_sql(1, 'SELECT what FROM state', 'full');
 MgCluster::wait_for('snapshots of a table that is cleared', sub {
 	my $r = $donor->run("BEGIN ISOLATION LEVEL REPEATABLE READ, READ ONLY;\nSELECT 'it is ' || snapshot FROM mgrepl.export_snapshot()");
 	if (my ($snapshot) = $r->{out} =~ /it is (\S+)/)
@@ -185,7 +190,7 @@ MgCluster::wait_for('snapshots of a table that is cleared', sub {
 	$donor->run('ROLLBACK');
 	return $good >= 20;
 });
-MgCluster::pgbench_stop($_) for @load;
+is(MgCluster::pgbench_stop($_)->{rc}, 0, 'the table was cleared throughout') for @load;
 is("@wrong_rows", '', "no snapshot shows a table empty that was not ($good seen, $late not given)");
 
 # ---- pg_dump finds and writes things under the names of the moment ----
