@@ -174,9 +174,10 @@ my %work = (
 			transaction(statement('DELETE FROM cart WHERE id = $1', $cart)));
 	} ],
 	queue => [ 'job', sub {
+		# With IN, some plans run the subquery again for each row, and update more rows than the limit.
 		(transaction(statement('INSERT INTO job (zone) VALUES ($1), ($1)', $zone)),
-			transaction(statement('UPDATE job SET done = true WHERE id IN '
-					  . '(SELECT id FROM job WHERE zone = $1 AND NOT done ORDER BY id LIMIT $2 FOR UPDATE SKIP LOCKED)',
+			transaction(statement('UPDATE job SET done = true WHERE id = ANY (ARRAY'
+					  . '(SELECT id FROM job WHERE zone = $1 AND NOT done ORDER BY id LIMIT $2 FOR UPDATE SKIP LOCKED))',
 					$zone, number(3))));
 	} ],
 	keyless => [ 'setting', sub {
