@@ -11,6 +11,7 @@
 
 #include "postgres.h"
 
+#include "nodes/parsenodes.h"
 #include "executor/execdesc.h"
 
 #include "pg/groups/link.h"
