@@ -60,7 +60,9 @@ sim: $(SIM_PROGRAM)
 	$(SIM_PROGRAM) --locks --seeds $(LOCK_SEEDS) --first $(FIRST) --quiet
 
 sim-canaries:
+	@bash test/deps test
 	@MAKE="$(MAKE)" perl test/sim/mutations canaries
 
 sim-mutations:
+	@bash test/deps test
 	@MAKE="$(MAKE)" perl test/sim/mutations

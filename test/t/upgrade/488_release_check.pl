@@ -32,7 +32,7 @@ touch "$MG_PASSED/file"
 [ "$1" != bench ] || printf '%s\n' '{"figure":"a","met":"no"}' '{"figure":"b","met":"yes"}' \
 	'{"figure": "c", "met": false}' '{"figure": "d", "met": true}'
 [ "$1" != "$HANGS" ] || exec tail -f /dev/null
-[ "$1" != "$FAILS" ]
+[ "$1" != "$FAILS" ] || exit "${STATUS:-1}"
 SH
 chmod 0755, "$dir/make";
 
@@ -91,12 +91,13 @@ like(check('next', FAILS => 'test'),
 	qr{other cannot run without NOT_SET\nsuite-1: make test TESTS=all long PART=1/2 .*\n1$}s,
 	'the first check that can run begins');
 like(slurp_file("$dir/seen"), qr/code=fix/, '... on the committed code');
-like(check('next', HANGS => 'test', MG_CHECK_MINUTES => 0.005), qr/suite-1 has failed.*suite-2: TIMEOUT.*\n1$/s,
-	'a failed check leaves its turn to the next, which has a time limit');
-is(names_run(check('next')), 'suite-2', '... and resumes');
+like(check('next', FAILS => 'test', STATUS => 124), qr/suite-1 has failed.*suite-2: TIMEOUT.*\n1$/s,
+	'a failed check leaves its turn to the next');
+like(check('next', HANGS => 'test', MG_CHECK_MINUTES => 0.005), qr/suite-2: FAILED.*\n1$/s,
+	'after a timeout it resumes, and fails at the time limit if it has made no progress');
 is_deeply([ check('next') =~ /^bench missed an aim: .*?"(\w)"/mg ], [qw(a c)], 'missed aims are listed');
 commit();
-is(names_run(check('next')), 'suite-1', 'a failed check runs again after a commit');
+is(names_run(check('next')), $_, "$_ runs again after a commit") for qw(suite-1 suite-2);
 edit_table('/^suite-2/s/ 2[0-9]{3}-/ 2001-/');
 is(names_run(check('next')), 'suite-2', 'the oldest pass is next');
 
