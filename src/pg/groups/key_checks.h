@@ -11,8 +11,8 @@
 
 #include "postgres.h"
 
-#include "nodes/parsenodes.h"
 #include "executor/execdesc.h"
+#include "nodes/parsenodes.h"
 
 #include "pg/groups/link.h"
 
