@@ -47,14 +47,20 @@ mg_as_user()
 
 # mg_prepare SET DIR: installs a set of packages, builds, and installs mgrepl into a private copy of
 # the server in DIR.  Exports its bindir as MG_BIN.  Prints nothing unless something fails.
+# With MG_IN_PLACE=1, it installs into the server itself.
 mg_prepare()
 {
-	local log=$2/build.log root
+	local log=$2/build.log root=
 
 	bash test/deps "$1" || return 1
 	mg_find_server
-	root=$(realpath "$2")/postgresql
-	mg_copy_server "$root" || return 1
+	if [ -n "${MG_IN_PLACE:-}" ]; then
+		MG_BIN=$("$PG_CONFIG" --bindir)
+		export MG_BIN
+	else
+		root=$(realpath "$2")/postgresql
+		mg_copy_server "$root" || return 1
+	fi
 	if ! make -s -j"$(nproc)" DESTDIR="$root" LINKDIR= all install >"$log" 2>&1; then
 		echo "build failed:"
 		tail -n 40 "$log"

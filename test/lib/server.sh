@@ -80,7 +80,7 @@ mg_copy_server()
 		echo "programs cannot run in $root; set TMPDIR or DEMO_DIR to another file system" >&2
 		return 1
 	elif [[ ! $("$MG_BIN/pg_config" --pkglibdir) -ef $root$("$PG_CONFIG" --pkglibdir) ]]; then
-		echo "the PostgreSQL in $bindir cannot be relocated; set PG_CONFIG to another one" >&2
+		echo "the PostgreSQL in $bindir cannot be relocated; MG_IN_PLACE=1 installs mgrepl into it" >&2
 		return 1
 	fi
 }

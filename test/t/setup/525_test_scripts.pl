@@ -51,11 +51,15 @@ is(bash("ln -s \$(type -P pgrep) $dir/bin; PATH=$dir/bin bash test/deps demo; ec
 like(bash('PG_CONFIG= PG_MAJOR=14 bash test/deps demo'), qr/PostgreSQL 14 is not supported/, 'an old version is refused');
 
 # ---- the private server ----
-my ($library) = map { "$_/mgrepl.so" } run_command([qw(pg_config --pkglibdir)]);
-like(abs_path($library), qr{^\Q@{[ abs_path("$tree/..") ]}\E/postgresql/}, 'the library is in the work directory');
+SKIP:
+{
+	skip 'MG_IN_PLACE is set', 2 if $ENV{MG_IN_PLACE};
+	my ($library) = map { "$_/mgrepl.so" } run_command([qw(pg_config --pkglibdir)]);
+	like(abs_path($library), qr{^\Q@{[ abs_path("$tree/..") ]}\E/postgresql/}, 'the library is in the work directory');
 
-# The server of this test stands for a machine on which mgrepl is installed.
-is(bash("PG_CONFIG=pg_config; mg_copy_server $dir/copy; find $dir/copy \\( -name 'mgrepl*' ! -type d -o -name plpgsql.so \\) -printf '%f '"),
-	'plpgsql.so ', 'a copy has no link through which an installed mgrepl could be overwritten');
+	# The server of this test stands for a machine on which mgrepl is installed.
+	is(bash("PG_CONFIG=pg_config; mg_copy_server $dir/copy; find $dir/copy \\( -name 'mgrepl*' ! -type d -o -name plpgsql.so \\) -printf '%f '"),
+		'plpgsql.so ', 'a copy has no link through which an installed mgrepl could be overwritten');
+}
 
 done_testing();
