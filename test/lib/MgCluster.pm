@@ -36,6 +36,9 @@ our $deadline_s = 60;
 my $longest_s = 3600;	# for SQL that has to work: test/run ends the file before
 our $patience = $ENV{MG_PATIENCE} || 3;
 
+# initdb names it after the user who runs the tests.
+our $superuser = getpwuid $>;
+
 our $mode = $ENV{MG_MODE} || 'transparent';
 
 # For a part of a test that needs one mode: local $ENV{PGOPTIONS} = $MgCluster::optimistic;
@@ -362,9 +365,9 @@ sub tool
 }
 
 # Settings with which a node can give and take snapshots: it must be reached by TCP.
-our $transfer_conf = q{
+our $transfer_conf = qq{
 listen_addresses = '127.0.0.1'
-mgrepl.sst_conninfo = 'user=postgres'
+mgrepl.sst_conninfo = 'user=${superuser}'
 };
 
 # Tells a node to join with a snapshot and waits until it has it; the server restarts meanwhile.

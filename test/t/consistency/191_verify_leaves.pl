@@ -104,7 +104,7 @@ is($c->leader(1), 1, 'node 1 leads');
 locally(1, 'UPDATE b SET v = 1');
 stay(3, 'public.b rows differ n1', 'no second node leaves before the first is back');
 
-$c->node(4)->append_conf('postgresql.conf', "mgrepl.sst_conninfo = 'user=postgres'\n"
+$c->node(4)->append_conf('postgresql.conf', "mgrepl.sst_conninfo = 'user=$MgCluster::superuser'\n"
 	  . "mgrepl.sst_donor = 'n2'\nmgrepl.auto_rebuild = off\n");
 $c->node(4)->restart;
 $c->command(4, "SELECT mgrepl.rebuild('gcomm://" . $c->address(2) . "')");

@@ -98,7 +98,7 @@ reports('"nobody" does not exist.*Set mgrepl.sst_conninfo', 'wrong credentials')
 my $other = $c->main->session(2);
 $other->run('SET mgrepl.mode = optimistic');
 ok($other->run('SELECT pg_advisory_lock(1835496037, 1)')->{ok}, 'a member\'s consent is taken');
-configure(sst_conninfo => 'user=postgres');
+configure(sst_conninfo => "user=$MgCluster::superuser");
 reports('another node is being rebuilt', 'one node at a time');
 
 my @sparse = map { $c->node($_)->data_dir . '/sparse' } 1, 2;

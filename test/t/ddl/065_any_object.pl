@@ -74,7 +74,7 @@ $c->sql(1, $_) for @made;
 $c->sql(1, 'CREATE ROLE stranger LOGIN');
 
 # One psql for all: what would end a session ends it.
-for my $user ('stranger', 'postgres')
+for my $user ('stranger', $MgCluster::superuser)
 {
 	my @statements;
 	for my $kind (sort keys %kinds)

@@ -69,7 +69,7 @@ $c->try(1, "SET SESSION AUTHORIZATION alice; $_") for 'ALTER TABLE hers ADD CHEC
 # constraint of a literal's type, triggers of a table that is emptied, and what waits
 # for the end of the transaction.
 on(1, q{CREATE FUNCTION become(what text) RETURNS int LANGUAGE plpgsql AS $$ BEGIN
-	BEGIN PERFORM set_config('session_authorization', 'postgres', false); EXCEPTION WHEN OTHERS THEN END;
+	BEGIN PERFORM set_config('session_authorization', pg_get_userbyid(10), false); EXCEPTION WHEN OTHERS THEN END;
 	IF (SELECT rolsuper FROM pg_roles WHERE rolname = current_user) THEN EXECUTE 'CREATE ROLE evil_' || what || ' SUPERUSER'; END IF;
 	RETURN 1; END $$});
 on(1, 'CREATE FUNCTION try_it(what text) RETURNS int LANGUAGE plpgsql IMMUTABLE AS $$ BEGIN RETURN public.become(what); END $$');

@@ -272,7 +272,7 @@ for my $sql ('CREATE MATERIALIZED VIEW mv AS SELECT g AS id, random() AS r FROM 
 	'CREATE SCHEMA tenant', q{CREATE TABLE made_11 AS SELECT set_config('search_path', 'tenant, public', false) AS a}, 'RESET search_path',
 	'CREATE STATISTICS st ON a, b FROM corr', 'ANALYZE corr', 'CREATE TABLE made_6 AS SELECT stxdndistinct, stxddependencies, stxdmcv FROM pg_statistic_ext_data',
 	'CREATE TABLE made_7 AS SELECT oid, relacl, relpartbound FROM pg_class', 'CREATE TABLE made_8 AS SELECT adbin FROM pg_attrdef', 'CREATE TABLE made_10 AS SELECT * FROM pg_proc WHERE pronargs < 2 LIMIT 100',
-	'CREATE ROLE gone', q{CREATE TABLE rights AS SELECT makeaclitem('gone'::regrole, 'postgres'::regrole, 'SELECT', true) AS a}, 'DROP ROLE gone',
+	'CREATE ROLE gone', q{CREATE TABLE rights AS SELECT makeaclitem('gone'::regrole, 10::oid, 'SELECT', true) AS a}, 'DROP ROLE gone',
 	'CREATE TABLE made_9 AS SELECT a, ARRAY[a] AS b FROM rights', 'DROP TABLE rights', 'INSERT INTO made (id) VALUES (1000)')
 {
 	my $r = $s->run($sql);

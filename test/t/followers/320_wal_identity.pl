@@ -23,7 +23,7 @@ my $timeline = 'SELECT timeline_id FROM pg_control_checkpoint()';
 sub at
 {
 	my ($i) = @_;
-	return ('-h', '127.0.0.1', '-p', $c->node($i)->port, '-U', 'postgres');
+	return ('-h', '127.0.0.1', '-p', $c->node($i)->port, '-U', $MgCluster::superuser);
 }
 
 sub outcome
@@ -58,7 +58,7 @@ my $new = $c->add_place;
 my $node = $c->node($new);
 my $r = MgCluster::tool(
 	'', 'join', '-D', $node->data_dir, '--node-name=' . $node->name,
-	'--donor=host=127.0.0.1 user=postgres port=' . $c->node(1)->port,
+	"--donor=host=127.0.0.1 user=$MgCluster::superuser port=" . $c->node(1)->port,
 	'--listen-address=' . $c->address($new), '--server-port=' . $node->port,
 	'--set=mgrepl.key_file=' . MgKeys::key_file($node->name), '--set=hot_standby=off',
 	'--set=log_min_messages=panic', '--start', '--log=' . $node->logfile, '--', '--no-sync');
@@ -70,7 +70,7 @@ like(receive($new, 'first'), qr/not in this server's history/,
 	'it refuses the pg_receivewal of its donor, even from before the copy');
 
 $standby->append_conf('postgresql.conf',
-	"primary_conninfo = 'host=127.0.0.1 user=postgres port=" . $node->port . "'");
+	"primary_conninfo = 'host=127.0.0.1 user=$MgCluster::superuser port=" . $node->port . "'");
 $standby->reload;
 ok($standby->wait_for_log(qr/system identifier differs/), '... and its standby');
 $standby->stop('immediate');

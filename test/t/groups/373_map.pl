@@ -74,7 +74,7 @@ my ($to_a, $to_b) = map { $rig->conninfo($_) } qw(a b);
 fails(q{SELECT mgrepl.shard_table('account', 'id')}, qr/no node groups/, 'sharding needs a group');
 fails("SELECT mgrepl.add_group('a', '$to_a x')", qr/invalid connection/, 'a malformed conninfo');
 fails("SELECT mgrepl.add_group('a', '${to_a}x')", qr/authentication failed/, 'a wrong password');
-fails("SELECT mgrepl.add_group('a', '$to_a user=postgres')", qr/is a superuser/, 'a superuser');
+fails("SELECT mgrepl.add_group('a', '$to_a user=$MgCluster::superuser')", qr/is a superuser/, 'a superuser');
 $q->sql(1, "SET log_statement = 'all'; SELECT mgrepl.add_group('a', '$to_a')");
 fails("SELECT mgrepl.add_group('b', '$to_a')", qr/cluster of its own/, 'the same group twice');
 unlike(slurp_file($q->node(1)->logfile), qr/$MgGroups::password/, 'the log has no password');

@@ -77,7 +77,7 @@ sub example
 
 my $haproxy = example('haproxy.cfg', 'timeout check 1s' => 'timeout check 20s', '127.0.0.1:5000' => "127.0.0.1:$port{write}", '127.0.0.1:5001' => "127.0.0.1:$port{read}",
 	map { ("10.0.0.$_:5432 check port 5780" => '127.0.0.1:' . $c->node($_)->port . " check port $port{$_}") } 1 .. 3);
-PostgreSQL::Test::Utils::append_to_file("$dir/users", qq{"postgres" ""\n});
+PostgreSQL::Test::Utils::append_to_file("$dir/users", qq{"$MgCluster::superuser" ""\n});
 my $pgbouncer = example('pgbouncer.ini', 'port=5000' => "port=$port{write}", 'port=5001' => "port=$port{read}", 6432 => $port{pool},
 	'server_lifetime = 20' => 'server_lifetime = 1',
 	'dbname=shop' => 'dbname=postgres', 'scram-sha-256' => 'trust', '/etc/pgbouncer/userlist.txt' => "$dir/users");
@@ -92,7 +92,7 @@ sub through
 {
 	my ($database, $sql) = @_;
 	my ($out, $err) = ('', '');
-	IPC::Run::run([ 'psql', '-X', '-At', '-q', '-d', "host=127.0.0.1 port=$port{pool} dbname=$database user=postgres connect_timeout=5", '-c', $sql ],
+	IPC::Run::run([ 'psql', '-X', '-At', '-q', '-d', "host=127.0.0.1 port=$port{pool} dbname=$database user=$MgCluster::superuser connect_timeout=5", '-c', $sql ],
 		'<', '/dev/null', '>', \$out, '2>', \$err);
 	chomp $out;
 	return $out;
@@ -111,7 +111,7 @@ writes_go_to('n1', 'the first node takes the writes');
 is(join(' ', map { through('shop', $insert) } 1 .. 20), join(' ', ('n1') x 20), '... all of them');
 ok(eval { MgCluster::wait_for('reads', sub { through('shop_read', 'SELECT count(*) > 0 FROM t') eq 't' }) }, 'reads go through the other port');
 
-my $kept = IPC::Run::start([ 'psql', '-Xq', "host=127.0.0.1 port=$port{write} dbname=postgres user=postgres",
+my $kept = IPC::Run::start([ 'psql', '-Xq', "host=127.0.0.1 port=$port{write} dbname=postgres user=$MgCluster::superuser",
 	'-c', 'ALTER SYSTEM SET mgrepl.drain = on', '-c', 'SELECT pg_reload_conf()',
 	'-c', q{DO $$ BEGIN WHILE NOT EXISTS (SELECT FROM t WHERE node = 'n2') LOOP PERFORM pg_sleep(0.05); COMMIT; END LOOP; END $$},
 	'-c', 'ALTER SYSTEM RESET mgrepl.drain', '-c', 'SELECT pg_reload_conf()' ], '>', '/dev/null');

@@ -47,7 +47,7 @@ is(MgHttp::get(1, '/metrics?legacy=perhaps')->{status}, 400, 'an invalid paramet
 # ---- PgBouncer makes its first connection during an outage ----
 my $dir = PostgreSQL::Test::Utils::tempdir;
 my ($pool, $direct) = (PostgreSQL::Test::Cluster::get_free_port(), $c->node(2)->port);
-PostgreSQL::Test::Utils::append_to_file("$dir/users", qq{"postgres" ""\n});
+PostgreSQL::Test::Utils::append_to_file("$dir/users", qq{"$MgCluster::superuser" ""\n});
 PostgreSQL::Test::Utils::append_to_file("$dir/pgbouncer.ini", <<"INI");
 [databases]
 postgres = host=127.0.0.1 port=$direct
@@ -66,7 +66,7 @@ END { local $? = $?; $pgbouncer->kill_kill if $pgbouncer; }
 sub insert
 {
 	my ($port, $attrs) = @_;
-	my $to = "host=127.0.0.1 port=$port dbname=postgres user=postgres target_session_attrs=$attrs";
+	my $to = "host=127.0.0.1 port=$port dbname=postgres user=$MgCluster::superuser target_session_attrs=$attrs";
 	IPC::Run::run([ 'psql', '-X', '-d', $to, '-c', 'INSERT INTO t VALUES (1)' ],
 		'<', '/dev/null', '>&', \my $said);
 	return $said;

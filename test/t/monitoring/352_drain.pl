@@ -45,7 +45,7 @@ is(node_for('app'), 'n1', 'applications get in during the grace period');
 $c->sql(1, q{SELECT mgrepl.set('mgrepl.drain_grace', '0')});
 $c->wait_sql(1, 'SHOW mgrepl.drain_grace', '0');
 is(node_for('app'), 'n2', 'then a host list skips the node');
-is(node_for($_), 'n1', "$_ gets in") for qw(postgres ops copier);
+is(node_for($_), 'n1', "$_ gets in") for $MgCluster::superuser, qw(ops copier);
 ok($idle->run('INSERT INTO t DEFAULT VALUES')->{ok}, 'an existing session writes');
 
 like(tool('status', @at), qr/^n1 .*DRAINED/m, 'status shows the drained node');

@@ -22,14 +22,14 @@ sub add_invited
 {
 	my $i = $c->add_place;
 	my $r = MgCluster::tool($c->sql(1, "SELECT mgrepl.invite('n$i')"), 'join', '--token=-', '--pgdata=' . $c->node($i)->data_dir,
-		'--listen-address=' . $c->address($i), '--server-port=' . $c->node($i)->port, '-U', 'postgres');
+		'--listen-address=' . $c->address($i), '--server-port=' . $c->node($i)->port, '-U', $MgCluster::superuser);
 	$r->{exit} == 0 or die "$r->{out}$r->{err}";
 	$c->start_node($i);
 	$c->wait_synced($i);
 	return;
 }
 
-sub redeem { my ($name) = @_; return MgCluster::tool($c->sql(1, "SELECT mgrepl.invite('$name')"), 'keygen', '--token=-', '-U', 'postgres', "$dir/$name.key"); }
+sub redeem { my ($name) = @_; return MgCluster::tool($c->sql(1, "SELECT mgrepl.invite('$name')"), 'keygen', '--token=-', '-U', $MgCluster::superuser, "$dir/$name.key"); }
 sub writes { my ($i) = @_; $c->wait_synced($i); return $c->try($i, 'INSERT INTO t DEFAULT VALUES')->{ok}; }
 
 sub let_n3_lead
@@ -122,7 +122,7 @@ for (
 	my ($setting, $value, $before) = @$_;
 	restart_with("mgrepl.$setting = '$value'\n");
 	$c->wait_sql(1, qq{SELECT value ^@ 'mgrepl.$setting is "$value"' FROM mgrepl.status WHERE name = 'node_state_reason'});
-	my $said = MgCluster::tool('', 'doctor', '-h', '127.0.0.1', '-p', $c->node(1)->port, '-U', 'postgres')->{out};
+	my $said = MgCluster::tool('', 'doctor', '-h', '127.0.0.1', '-p', $c->node(1)->port, '-U', $MgCluster::superuser)->{out};
 	like($said, qr/^n1: .*$before.*\n.*\n  do: .*mgrepl\.$setting/, "the status and the doctor name a wrong mgrepl.$setting");
 	unlike($said, qr/bootstrap/, '... and the doctor suggests no bootstrap');
 }

@@ -189,7 +189,7 @@ define(q{DELETE FROM names WHERE id = 2}, q{CREATE TABLE named ()});
 		'CREATE ROLE painter', 'CREATE TYPE mood AS ENUM ()', 'CREATE DOMAIN dom AS int', 'CREATE SCHEMA place', 'CREATE TABLE place.t ()',
 		q{CREATE FUNCTION f(int) RETURNS int LANGUAGE sql AS 'SELECT 1'}, 'CREATE TEXT SEARCH CONFIGURATION conf (COPY = simple)');
 	for (
-		[ a => 'postgres=r/painter', 'ALTER ROLE painter RENAME TO artist' ],
+		[ a => 'pg_monitor=r/painter', 'ALTER ROLE painter RENAME TO artist' ],
 		[ r => 'artist', 'DROP ROLE artist' ],
 		[ t => 'mood', 'ALTER TYPE mood RENAME TO mood2' ],
 		[ t => 'mood2', 'ALTER TYPE mood2 SET SCHEMA place' ],

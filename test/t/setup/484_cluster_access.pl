@@ -96,7 +96,7 @@ is(ctl(qw(hba set), $file),
 	"0: $odd\nhost all all all reject\nlocal all all reject\n  applied on n1, n2, n3\n", 'set');
 like(slurp_file(path(2)), qr/^\Q$own\E\n#.*\n\Q$odd\E #/, 'quoted text reaches the file unchanged');
 login(2, 'app', qr/rejects connection/, 'a rule can reject');
-login(2, 'postgres', qr/^1$/, "... but not what the node's own lines admit");
+login(2, $MgCluster::superuser, qr/^1$/, "... but not what the node's own lines admit");
 like(ctl(qw(hba reset)), qr/^0: the cluster has no access rules/, 'reset');
 is(slurp_file(path(2)), "$own\n", "... leaves the node's own lines");
 

@@ -72,9 +72,9 @@ like($r->{hint}, qr/mgrepl\.sst_conninfo.*pg_hba\.conf/s, 'a wrong password: the
 like($c->sql($new, q{SELECT phase || ' ' || error FROM mgrepl.transfer_progress WHERE role = 'joiner'}), qr/failed .*password/,
 	'mgrepl.transfer_progress has the error');
 intact('a wrong password');
-set($new, 'mgrepl.sst_conninfo', 'user=postgres port=1');
+set($new, 'mgrepl.sst_conninfo', "user=$MgCluster::superuser port=1");
 $c->refuses($new, $join, '55000', qr/(?:refused|no connection)/, 'no server there');
-set($new, 'mgrepl.sst_conninfo', 'user=postgres nonsense=1');
+set($new, 'mgrepl.sst_conninfo', "user=$MgCluster::superuser nonsense=1");
 $c->refuses($new, $join, '55000', qr/nonsense/, 'an option that libpq does not know');
 set($new, 'mgrepl.sst_conninfo', 'user=nobody_of_that_name');
 $c->refuses($new, $join, '55000', qr/nobody_of_that_name/, 'no such role');
@@ -91,7 +91,7 @@ set($new, 'mgrepl.sst_conninfo', 'user=copier password=right');
 $r = $c->refuses($new, $join, '55000', qr/n1: .*rejects replication connection/, 'pg_hba.conf lets the role in, but not for replication: join() says so');
 like($r->{hint}, qr/pg_hba\.conf, allow that role to connect .*"replication"/, 'no line for replication: the hint says which');
 intact('donors that cannot be reached');
-set($new, 'mgrepl.sst_conninfo', 'user=postgres');
+set($new, 'mgrepl.sst_conninfo', "user=$MgCluster::superuser");
 
 # ---- data that does not fit: the donors tell something else about themselves ----
 $c->main->sql($_, q{SET mgrepl.replicate = off; ALTER FUNCTION mgrepl.donate(text) RENAME TO donate_truly}) for 1, 2;

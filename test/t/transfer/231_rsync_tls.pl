@@ -13,7 +13,7 @@ my $dir = PostgreSQL::Test::Utils::tempdir;
 my @certificate = qw(openssl req -x509 -newkey ec -pkeyopt ec_paramgen_curve:P-256 -days 2);
 system_or_bail(@certificate, qw(-nodes -subj /CN=127.0.0.1),
 	'-keyout', "$dir/server.key", '-out', "$dir/server.crt");
-system_or_bail(@certificate, qw(-subj /CN=postgres), '-passout', 'pass:a phrase',
+system_or_bail(@certificate, '-subj', "/CN=$MgCluster::superuser", '-passout', 'pass:a phrase',
 	'-keyout', "$dir/client.key", '-out', "$dir/client.crt");
 chmod 0600, "$dir/server.key", "$dir/client.key";
 
@@ -24,7 +24,7 @@ ssl_cert_file = '$dir/server.crt'
 ssl_key_file = '$dir/server.key'
 ssl_ca_file = '$dir/client.crt'
 mgrepl.sst_method = rsync
-mgrepl.sst_conninfo = 'user=postgres sslmode=verify-full sslrootcert=$dir/server.crt sslcert=$dir/client.crt sslkey=$dir/client.key sslpassword=''a phrase'''
+mgrepl.sst_conninfo = 'user=$MgCluster::superuser sslmode=verify-full sslrootcert=$dir/server.crt sslcert=$dir/client.crt sslkey=$dir/client.key sslpassword=''a phrase'''
 });
 my $hba = $c->node(1)->data_dir . '/pg_hba.conf';
 unlink $hba;
