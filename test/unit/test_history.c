@@ -168,8 +168,13 @@ a_forced_leader_obeys_no_stranger_of_a_higher_epoch(void **state)
 	bootstrap(left, 0);
 	while (mg_node_epoch(left->h[0].node) <= epoch)
 		begins_by_force(left);
-	join_and_wait(left, 1, 5000, 0);
-	join_and_wait(left, 2, 5000, 0);
+	for (int i = 1; i < left->n; i++)
+	{
+		/* The seed decides how many branches lie between the initial one and the leader's. */
+		left->h[i].branch = left->h[0].branch;
+		node_start(left, i, 0, true);
+		join_and_wait(left, i, 5000, 0);
+	}
 	epoch = mg_node_epoch(left->h[1].node);
 	left->h[0].muted = true;
 	for (int k = 0; k < 10000; k++)
