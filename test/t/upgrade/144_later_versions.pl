@@ -9,6 +9,8 @@ use Test::More;
 my ($major) = `pg_config --version` =~ /(\d+)/;
 plan skip_all => 'needs PostgreSQL 16 or later' if $major < 16;
 
+MgLogs::expect(qr/ICU locale "nonsense-nowhere"/);
+
 my $c = MgCluster->new(nodes => 2, calm => 1, node_conf => { 2 => "icu_validation_level = error\n" });
 $c->sql(1, 'CREATE EXTENSION btree_gist');
 
