@@ -89,11 +89,11 @@ configure(sst_method => 'basebackup');
 reports('2 members must confirm .* but 1 did', 'one member is no majority');
 
 # The next obstacle must be in place before this one is removed, or a retry starts the copy.
-configure(sst_conninfo => 'user=nobody');
+configure(sst_conninfo => 'user=no_such_role');
 $c->start_node(2);
 $c->wait_synced(2);
 configure();
-reports('"nobody" does not exist.*Set mgrepl.sst_conninfo', 'wrong credentials');
+reports('"no_such_role" does not exist.*Set mgrepl.sst_conninfo', 'wrong credentials');
 
 my $other = $c->main->session(2);
 $other->run('SET mgrepl.mode = optimistic');

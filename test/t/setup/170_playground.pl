@@ -78,6 +78,7 @@ is(sql(2, 'SELECT count(*) FROM t'), 10, 'a node can be rebuilt');
 # ---- the log ----
 for my $how ('of a server that runs', 'of one that does not')
 {
+	local $ENV{PGUSER} = 'postgres';
 	my $in = $how =~ /runs/ ? ' in postgres' : '';
 	$r = tool('log', "$dir/n1");
 	like($r->{out}, qr/^\d+  members: n1 \(leader\), n2$/m, "$how: members");

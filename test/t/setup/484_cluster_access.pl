@@ -12,7 +12,7 @@ MgLogs::expect(qr/mgrepl: could not update/);
 
 my $c = MgCluster->new(nodes => 3, mode => 'transparent', calm => 1,
 	conf => $MgCluster::transfer_conf, setup => 'CREATE ROLE app LOGIN');
-my $own = "# it's mine\r\nlocal all all trust\nhost all,replication postgres 127.0.0.1/32 trust";
+my $own = "# it's mine\r\nlocal all all trust\nhost all,replication $MgCluster::superuser 127.0.0.1/32 trust";
 my $rule = 'host all app 127.0.0.1/32 trust';
 my $file = PostgreSQL::Test::Utils::tempdir() . '/rules';
 
