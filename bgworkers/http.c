@@ -13,6 +13,7 @@
 #include <netdb.h>
 #include <sys/socket.h>
 
+#include "access/xact.h"
 #include "lib/ilist.h"
 #include "miscadmin.h"
 #include "storage/ipc.h"
@@ -26,6 +27,8 @@
 #include "host/net/tcp.h"
 #include "host/os/syscalls.h"
 #include "pg/admin/metrics.h"
+#include "pg/condition/gate.h"
+#include "pg/condition/store.h"
 #include "pg/node/drain.h"
 #include "pg/node/shmem.h"
 #include "pg/util/guc.h"
@@ -128,15 +131,26 @@ reply_text(struct MHD_Connection *connection, unsigned int status, const char *t
 	return reply(connection, status, "text/plain; charset=utf-8", text, strlen(text));
 }
 
+/* This process tests the conditions that concern only load balancers.  It has the server's settings. */
+static void
+test_conditions(bool has_request)
+{
+	mgrepl_condition_set(MG_COND_POSTMASTER_SILENT, mgrepl_postmaster_is_silent(has_request), (MgEvidence) {0});
+	mgrepl_condition_set(MG_COND_READ_ONLY, DefaultXactReadOnly, (MgEvidence) {0});
+}
+
 static enum MHD_Result
 reply_health(struct MHD_Connection *connection, bool writes)
 {
 	/* After 404, HAProxy can keep existing sessions although it closes those of a failed node. */
 	const char *closed = MHD_lookup_connection_value(connection, MHD_GET_ARGUMENT_KIND, "closed");
-	bool		keeps = closed != NULL && strcmp(closed, "404") == 0 && mgrepl_metrics_why_unusable(writes) == NULL;
+	bool		keeps = closed != NULL && strcmp(closed, "404") == 0;
+	MgConditionSet obstacles = mgrepl_metrics_obstacles(writes);
 
-	return reply_text(connection, mgrepl_metrics_serves(writes) ? MHD_HTTP_OK : keeps ? MHD_HTTP_NOT_FOUND : MHD_HTTP_SERVICE_UNAVAILABLE,
-					  psprintf("%s\n", mgrepl_metrics_health_text(writes)));
+	for (MgConditionSet rest = obstacles; rest != 0; rest &= rest - 1)
+		keeps &= mgrepl_conditions_first(rest)->keeps_sessions;
+	return reply_text(connection, obstacles == 0 ? MHD_HTTP_OK : keeps ? MHD_HTTP_NOT_FOUND : MHD_HTTP_SERVICE_UNAVAILABLE,
+					  psprintf("%s\n", mgrepl_metrics_health_text(obstacles)));
 }
 
 static enum MHD_Result
@@ -170,6 +184,7 @@ answer(void *arg, struct MHD_Connection *connection, const char *path, const cha
 		return MHD_YES;
 	}
 	note_request(connection);
+	test_conditions(true);
 	if (strcmp(path, "/health") == 0)
 		return reply_health(connection, true);
 	if (strcmp(path, "/health/read") == 0)
@@ -241,7 +256,7 @@ mgrepl_http_main(Datum arg)
 		long		sample_ms = mgrepl_status_page_sample();
 		MHD_UNSIGNED_LONG_LONG pause_ms;
 
-		mgrepl_watch_postmaster();
+		test_conditions(false);
 		(void) MHD_run(daemon);
 		MemoryContextReset(scratch);
 		if (MHD_get_timeout(daemon, &pause_ms) != MHD_YES)

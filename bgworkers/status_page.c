@@ -11,6 +11,7 @@
 
 #include "bgworkers/status_page.h"
 #include "host/os/clock.h"
+#include "pg/admin/condition_view.h"
 #include "pg/admin/group_report.h"
 #include "pg/admin/health.h"
 #include "pg/admin/metrics.h"
@@ -84,7 +85,7 @@ note_events(void)
 	state_before = state;
 	for (const MgMemberHealth *row = rows; row < rows + n; row++)
 	{
-		MgCondition was = MG_CONDITION_OK;
+		MgHealth was = MG_HEALTH_OK;
 
 		for (int i = 0; i < n_before; i++)
 			if (strcmp(before[i].member.name, row->member.name) == 0)
@@ -186,6 +187,29 @@ put_members(StringInfo to)
 	appendStringInfoChar(to, ']');
 }
 
+/* The page needs no login, so it has only the table's fixed texts, and no evidence. */
+static void
+put_conditions(StringInfo to)
+{
+	ListCell   *cell;
+
+	begin(to, "\"conditions\":[");
+	foreach(cell, mgrepl_conditions_everywhere())
+	{
+		const MgNodeFinding *item = lfirst(cell);
+		const MgConditionRow *row = &mgrepl_condition_table[item->finding->condition];
+
+		begin(to, "{");
+		put_text(to, "node", item->node != NULL ? item->node : "");
+		put_text(to, "database", item->finding->database_name);
+		put_text(to, "condition", row->code);
+		put_text(to, "finding", row->finding);
+		put_number(to, "is_warning", row->forbids == 0 || row->is_intended);
+		appendStringInfoChar(to, '}');
+	}
+	appendStringInfoChar(to, ']');
+}
+
 static void
 put_conflicts(StringInfo to)
 {
@@ -242,13 +266,16 @@ put_history(StringInfo to)
 void
 mgrepl_status_page_write(StringInfo to)
 {
+	MgConditionSet obstacles = mgrepl_metrics_obstacles(true);
+
 	appendStringInfoChar(to, '{');
 	put_text(to, "cluster", mgrepl_cluster_name);
 	put_text(to, "node", mgrepl_node_name);
 	put_text(to, "version", MGREPL_VERSION);
-	put_text(to, "health", mgrepl_metrics_health_text(true));
-	put_number(to, "writable", mgrepl_metrics_serves(true));
+	put_text(to, "health", mgrepl_metrics_health_text(obstacles));
+	put_number(to, "writable", obstacles == 0);
 	put_text(to, "transfer_failure", mgrepl_health_cause_name(mgrepl_health_transfer_cause()));
+	put_conditions(to);
 	put_members(to);
 	begin(to, "\"groups\":");
 	mgrepl_group_reports_json(to, false);

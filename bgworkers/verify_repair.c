@@ -31,7 +31,7 @@ static struct
 static bool
 is_well(const MgMemberHealth *row)
 {
-	return row->member.synced && !row->member.desynced && row->condition != MG_CONDITION_SILENT;
+	return row->member.synced && !row->member.desynced && row->condition != MG_HEALTH_SILENT;
 }
 
 /*
@@ -55,7 +55,7 @@ find_obstacle(const MgMemberHealth *rows, int n)
 		else
 		{
 			margin += row->member.weight;
-			has_donor |= row->member.role == MG_ROLE_DATA && row->condition != MG_CONDITION_DAMAGED;
+			has_donor |= row->member.role == MG_ROLE_DATA && row->condition != MG_HEALTH_DAMAGED;
 		}
 	}
 	if (!has_donor)
@@ -69,7 +69,7 @@ count_damaged_before(const MgMemberHealth *rows, int n, uint32 self)
 	int			count = 0;
 
 	for (const MgMemberHealth *row = rows; row < rows + n; row++)
-		count += row->absent_since == 0 && row->condition == MG_CONDITION_DAMAGED &&
+		count += row->absent_since == 0 && row->condition == MG_HEALTH_DAMAGED &&
 			row->member.id < self;
 	return count;
 }

@@ -33,6 +33,7 @@
 
 #include "bgworkers/worker.h"
 #include "bgworkers/workers.h"
+#include "pg/condition/store.h"
 #include "pg/node/database_map.h"
 #include "pg/node/error.h"
 #include "pg/node/position.h"
@@ -180,13 +181,12 @@ database_exists(void)
 static void
 wait_for_database(void)
 {
+	const char *reason = psprintf("database \"%s\" does not exist (mgrepl.database)", mgrepl_database);
+
 	BackgroundWorkerInitializeConnection(NULL, NULL, 0);
 	for (int looks = 0; !database_exists(); looks++)
 	{
-		LWLockAcquire(mgrepl_shared->status_lock, LW_EXCLUSIVE);
-		snprintf(mgrepl_shared->state_reason, sizeof(mgrepl_shared->state_reason),
-				 "database \"%s\" does not exist (mgrepl.database)", mgrepl_database);
-		LWLockRelease(mgrepl_shared->status_lock);
+		mgrepl_condition_block_start(MG_COND_MAIN_DATABASE, (MgEvidence) {.detail = reason});
 		if (looks % LOOKS_PER_LINE == 0)
 			ereport(LOG,
 					(errmsg("mgrepl waits for database \"%s\", which does not exist", mgrepl_database),
@@ -214,6 +214,7 @@ require_noted_database(void)
 {
 	Oid			noted;
 	char	   *name;
+	char	   *reason;
 
 	StartTransactionCommand();
 	noted = mgrepl_position_database();
@@ -221,13 +222,11 @@ require_noted_database(void)
 	{
 		name = get_database_name(noted);
 		pg_atomic_write_u32(&mgrepl_shared->node_state, MG_NODE_NON_PRIMARY);
-		LWLockAcquire(mgrepl_shared->status_lock, LW_EXCLUSIVE);
-		snprintf(mgrepl_shared->state_reason, sizeof(mgrepl_shared->state_reason),
-				 "this server's data belongs to a cluster that replicates database \"%s\", not \"%s\" (mgrepl.database)",
-				 name != NULL ? name : psprintf("%u", noted), mgrepl_database);
-		LWLockRelease(mgrepl_shared->status_lock);
+		reason = psprintf("this server's data belongs to a cluster that replicates database \"%s\", not \"%s\" (mgrepl.database)",
+						  name != NULL ? name : psprintf("%u", noted), mgrepl_database);
+		mgrepl_condition_block_start(MG_COND_MAIN_DATABASE, (MgEvidence) {.detail = reason});
 		ereport(LOG,
-				(errmsg("mgrepl cannot start: %s", mgrepl_shared->state_reason),
+				(errmsg("mgrepl cannot start: %s", reason),
 				 errhint("Correct mgrepl.database in postgresql.conf and restart the server. Until then, the replicated databases take no writes on this node.")));
 		proc_exit(0);
 	}

@@ -76,7 +76,7 @@ mgrepl_provider_disk_is_broken(const char *what)
  * process that ended each second, to be started again, would fill it.
  */
 void
-mgrepl_provider_wait(const char *what, const char *reason, const char *hint)
+mgrepl_provider_wait(MgCondition condition, const char *what, const char *reason, const char *hint)
 {
 	char		text[MG_REASON_BYTES_MAX];
 	static char told[MG_REASON_BYTES_MAX] = "";
@@ -90,9 +90,7 @@ mgrepl_provider_wait(const char *what, const char *reason, const char *hint)
 		told_at = now;
 		ereport(LOG, (errmsg("mgrepl: %s", text), errhint("%s", hint)));
 	}
-	LWLockAcquire(mgrepl_shared->status_lock, LW_EXCLUSIVE);
-	strlcpy(mgrepl_shared->state_reason, text, sizeof(mgrepl_shared->state_reason));
-	LWLockRelease(mgrepl_shared->status_lock);
+	mgrepl_condition_block_start(condition, (MgEvidence) {.detail = text,.remedy = hint});
 	(void) WaitLatch(MyLatch, WL_LATCH_SET | WL_TIMEOUT | WL_EXIT_ON_PM_DEATH, 1000, MgWaitEvent(MAIN));
 	ResetLatch(MyLatch);
 	(void) mgrepl_worker_interrupts();
@@ -102,11 +100,11 @@ mgrepl_provider_wait(const char *what, const char *reason, const char *hint)
 
 /* The same, where the caller tries again afterwards. */
 void
-mgrepl_provider_wait_for_remedy(const char *what, const char *reason, const char *hint)
+mgrepl_provider_wait_for_remedy(MgCondition condition, const char *what, const char *reason, const char *hint)
 {
 	char	   *text = psprintf("%s This node retries every second.", hint);
 
-	mgrepl_provider_wait(what, reason, text);
+	mgrepl_provider_wait(condition, what, reason, text);
 	pfree(text);
 }
 

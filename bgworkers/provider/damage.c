@@ -3,9 +3,6 @@
  *
  * The finding is a file in a directory that a state transfer replaces.  It therefore stays with
  * the damaged files: in a kept copy and in a backup, but not in a rebuilt node.
- *
- * Reports bypass the order, because a damaged node may be unable to commit.  They can be lost, so
- * each node repeats its report.  Members of release 1.4 ignore them.
  */
 #include "postgres.h"
 
@@ -18,18 +15,16 @@
 #include "host/os/statefile.h"
 #include "pg/node/damage.h"
 #include "pg/node/donor.h"
-#include "pg/submit/direct.h"
 
 #define FINDING_FILE		"pg_logical/mgrepl_damage"
-#define REPEAT_DAMAGED_US	(USECS_PER_SEC / 2)
-#define REPEAT_INTACT_US	(10 * USECS_PER_SEC)
+#define REPEAT_US			(USECS_PER_SEC / 2)
 
 static struct
 {
 	bool		is_loaded;
-	bool		is_damaged;		/* as last logged and reported */
+	bool		is_damaged;		/* as last logged */
 	bool		is_saved;		/* the file of a damaged node is written */
-	int64		report_at_us;
+	int64		repeat_at_us;
 }			known;
 
 /* A file that exists but cannot be read still counts as a finding. */
@@ -83,23 +78,6 @@ on_cleared(void)
 		(void) durable_unlink(FINDING_FILE, LOG);
 }
 
-static void
-send_report(void)
-{
-	const mg_view *view = mg_node_view(mgrepl_me.node);
-	const uint8 report[] = {MG_REPORT_DAMAGE, known.is_damaged};
-
-	for (uint32 i = 0; i < view->n; i++)
-	{
-		mg_input	in = mgrepl_provider_input(MG_IN_DIRECT);
-
-		in.seqno = view->members[i].id;
-		in.bytes = report;
-		in.len = sizeof(report);
-		mgrepl_provider_step(&in);
-	}
-}
-
 void
 mgrepl_provider_watch_damage(void)
 {
@@ -108,27 +86,15 @@ mgrepl_provider_watch_damage(void)
 	if (known.is_damaged != mgrepl_is_damaged())
 	{
 		known.is_damaged = !known.is_damaged;
-		known.report_at_us = 0;
+		known.repeat_at_us = 0;
 		if (known.is_damaged)
 			on_damaged();
 		else
 			on_cleared();
 	}
-	if (mgrepl_me.now < known.report_at_us)
+	if (!known.is_damaged || mgrepl_me.now < known.repeat_at_us)
 		return;
-	known.report_at_us = mgrepl_me.now + (known.is_damaged ? REPEAT_DAMAGED_US : REPEAT_INTACT_US);
-	send_report();
-	if (!known.is_damaged)
-		return;
+	known.repeat_at_us = mgrepl_me.now + REPEAT_US;
 	mgrepl_donor_end_all();
 	known.is_saved = known.is_saved || save_finding();
-}
-
-void
-mgrepl_provider_take_damage_report(uint32_t member, mg_reader *r)
-{
-	bool		is_damaged = mg_read_u8(r) != 0;
-
-	if (mg_reader_done(r))
-		mgrepl_damage_set_member(member, is_damaged);
 }

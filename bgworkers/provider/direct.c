@@ -11,7 +11,7 @@
 #include "miscadmin.h"
 #include "utils/memutils.h"
 
-#include "bgworkers/provider/damage.h"
+#include "bgworkers/provider/conditions.h"
 #include "bgworkers/provider/direct.h"
 #include "bgworkers/provider/provider_int.h"
 #include "bgworkers/provider/volumes.h"
@@ -163,6 +163,11 @@ mgrepl_provider_take_direct(uint32 member, const char *bytes, size_t len)
 	if (message.kind == MG_REPORT_SPACE)
 	{
 		mgrepl_volumes_take_report(member, &r);
+		return;
+	}
+	if (message.kind == MG_REPORT_CONDITIONS)
+	{
+		mgrepl_provider_take_conditions(member, &r);
 		return;
 	}
 	if (message.kind == MG_REPORT_DAMAGE)

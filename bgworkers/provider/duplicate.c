@@ -13,8 +13,6 @@
 #include "pg/util/guc.h"
 
 #define DUPLICATE_FILE	"duplicate"
-
-/* mgreplctl doctor recognizes these words. */
 #define REASON			"this server is a copy of a member, and stays out until mgrepl.join()"
 
 static char reason[MG_REASON_BYTES_MAX];	/* empty: there is no mark */

@@ -104,7 +104,7 @@ wait_as_unfit(const MgFit *fit)
 		mgrepl_me.asked = true;
 		mgrepl_provider_answer(false, message, fit->remedy);
 	}
-	mgrepl_provider_wait("", describe(fit),
+	mgrepl_provider_wait(MG_COND_UNFIT, "", describe(fit),
 						 "This node stays out of the cluster and checks again by itself. If the "
 						 "cause was removed on the other members instead, call mgrepl.rebuild().");
 }
@@ -114,6 +114,8 @@ static void
 wait_for_checker(const MgFit *fit)
 {
 	show_reason(fit);
+	if (fit->state == MG_FIT_STATE_REINDEXING)
+		mgrepl_condition_block_start(MG_COND_REINDEXING, (MgEvidence) {.detail = describe(fit)});
 	(void) WaitLatch(MyLatch, WL_LATCH_SET | WL_TIMEOUT | WL_EXIT_ON_PM_DEATH, POLL_MS,
 					 MgWaitEvent(MAIN));
 	ResetLatch(MyLatch);

@@ -55,7 +55,8 @@ mgrepl_provider_check_formats(void)
 		return;
 	mgrepl_provider_show_state(MG_NODE_NON_PRIMARY, reason);
 	for (;;)
-		mgrepl_provider_wait("this node is halted, because mgrepl " MGREPL_VERSION
+		mgrepl_provider_wait(MG_COND_LATER_FORMAT,
+							 "this node is halted, because mgrepl " MGREPL_VERSION
 							 " cannot read what a later release wrote: ", reason,
 							 "Install the later release and restart the server. "
 							 "Do not remove any files: no data was changed or lost.");

@@ -85,15 +85,15 @@ mgrepl_provider_read_keys(mg_credentials *credentials)
 	mg_status	status;
 
 	while (!mgrepl_own_key_provide())
-		mgrepl_provider_wait_for_remedy("could not generate a node key: ", strerror(errno),
+		mgrepl_provider_wait_for_remedy(MG_COND_KEYS_UNREADABLE, "could not generate a node key: ", strerror(errno),
 										"The node does not accept connections without a key. Free space on the disk that holds the data directory, or set mgrepl.key_file.");
 	revoke_group_access(MGREPL_OWN_KEY_FILE);
 	revoke_group_access(MG_TRANSFER_PASSFILE);
 	while (strcmp(mgrepl_key_file, MGREPL_NO_KEYS) == 0 && mgrepl_peers_file[0] != '\0')
-		mgrepl_provider_wait_for_remedy("mgrepl.key_file is \"" MGREPL_NO_KEYS "\", ", "and mgrepl.peers_file requires the nodes to have keys",
+		mgrepl_provider_wait_for_remedy(MG_COND_KEYS_UNREADABLE, "mgrepl.key_file is \"" MGREPL_NO_KEYS "\", ", "and mgrepl.peers_file requires the nodes to have keys",
 										"Set mgrepl.key_file to this node's secret key and restart the server. To run without keys, remove the mgrepl.peers_file setting.");
 	while ((status = mg_credentials_read(credentials, mgrepl_own_key_path(), mgrepl_own_key_peers(), MGREPL_ADMISSION_FILE, reason)) != MG_OK && status != MG_E_NOT_FOUND)
-		mgrepl_provider_wait_for_remedy("could not load the node keys: ", reason,
+		mgrepl_provider_wait_for_remedy(MG_COND_KEYS_UNREADABLE, "could not load the node keys: ", reason,
 										"mgrepl.key_file must contain this node's secret key, and mgrepl.peers_file the public keys of all nodes. Restore a missing file, or remove its setting and restart the server.");
 	pg_atomic_write_u32(&mgrepl_shared->encrypted, status == MG_OK);
 	if (status == MG_E_NOT_FOUND && mgrepl_key_file[0] == '\0' && !mg_address_is_loopback(mgrepl_listen_address))

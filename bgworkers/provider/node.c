@@ -13,6 +13,8 @@
 #include "utils/memutils.h"
 
 #include "bgworkers/notifier.h"
+#include "bgworkers/provider/causes.h"
+#include "bgworkers/provider/conditions.h"
 #include "bgworkers/provider/duplicate.h"
 #include "bgworkers/provider/kept.h"
 #include "bgworkers/provider/locks.h"
@@ -198,7 +200,6 @@ present_settings(MemberSettings *now)
 	now->has_key = mgrepl_me.own_key[0] != '\0';
 }
 
-/* Each text begins with the name of the setting: mgreplctl doctor knows it by that. */
 void
 mgrepl_provider_compare_settings(void)
 {
@@ -220,12 +221,22 @@ mgrepl_provider_compare_settings(void)
 			was.has_key = access(MGREPL_ADMISSION_FILE, F_OK) == 0;	/* it came with a token, or with the data */
 	}
 	if (strncmp(was.cluster_name, now.cluster_name, sizeof(was.cluster_name)) != 0)
+	{
+		mgrepl_me.setting_remedy = "Restore mgrepl.cluster_name and restart the server. A new name must be the same on all nodes.";
 		snprintf(to, cap, "mgrepl.cluster_name is \"%s\", but was \"%.63s\" when this node was last a member; ", now.cluster_name, was.cluster_name);
+	}
 	else if (was.has_key && !now.has_key)
+	{
+		mgrepl_me.setting_remedy = "Set mgrepl.key_file to its previous value, or remove the setting if the node generated its own key, and restart the server.";
 		snprintf(to, cap, "mgrepl.key_file is \"%.63s\": this node has no key, but the nodes of its cluster had keys; ", mgrepl_key_file);
+	}
 	else if (strncmp(was.address, now.address, sizeof(was.address)) != 0)
+	{
+		if (mgrepl_provider_own_address() != mgrepl_listen_address)
+			mgrepl_me.setting_remedy = "If the members cannot reach that address, correct mgrepl.node_address and restart the server. Otherwise start the missing members.";
 		snprintf(to, cap, "mgrepl.%s_address is \"%.63s\", but this node was at \"%.63s\" when it was last a member; ",
 				 mgrepl_provider_own_address() == mgrepl_listen_address ? "listen" : "node", now.address, was.address);
+	}
 }
 
 /* A changed setting has to prove itself: the members reach a node over their old links until they hear of its new address. */
@@ -242,6 +253,7 @@ note_settings(bool synced)
 		return;
 	present_settings(&now);
 	mgrepl_me.changed_setting[0] = '\0';
+	mgrepl_me.setting_remedy = NULL;
 	mgrepl_me.settings_noted = true;
 	mgrepl_provider_file_path(path, sizeof(path), SETTINGS_FILE);
 	if (mg_statefile_write(path, &now, sizeof(now)) != MG_OK)
@@ -364,6 +376,8 @@ mgrepl_provider_publish_status(void)
 				 mgrepl_me.stuck_told ? mgrepl_me.stuck_reason : mg_node_reason(mgrepl_me.node),
 				 mgrepl_me.key_unlisted && !mg_state_is_synced(state) ? "; its key is not listed under this name: it may have been expelled or renamed" : "");
 	LWLockRelease(s->status_lock);
+	mgrepl_provider_test_causes(shown);
+	mgrepl_provider_note_services();
 	mgrepl_health_update(view, mg_state_is_synced(state), mgrepl_provider_has_key);
 	/* Who listens may not read the table whose row that names. */
 	mgrepl_provider_show_state(shown, pg_atomic_read_u64(&s->apply_failed) != 0 ? "this node's data differs from the cluster's: see mgrepl.status" :
@@ -657,7 +671,7 @@ mgrepl_provider_refuse_foreign_log(void)
 	if (mg_uuid_is_zero(&mgrepl_me.position.uuid) || !mgrepl_provider_state_is_foreign(foreign, sizeof(foreign)))
 		return;
 	do
-		mgrepl_provider_wait_for_remedy("", foreign, FOREIGN_LOG_HINT);
+		mgrepl_provider_wait_for_remedy(MG_COND_LOG_UNUSABLE, "", foreign, FOREIGN_LOG_HINT);
 	while (mgrepl_provider_state_is_foreign(foreign, sizeof(foreign)));
 	proc_exit(1);				/* the next process opens the files that are there now */
 }

@@ -37,6 +37,7 @@
 #include "bgworkers/http.h"
 #include "bgworkers/notifier.h"
 #include "bgworkers/provider/ahead.h"
+#include "bgworkers/provider/conditions.h"
 #include "bgworkers/provider/damage.h"
 #include "bgworkers/provider/direct.h"
 #include "bgworkers/provider/duplicate.h"
@@ -141,9 +142,9 @@ require_system_calls(void)
 	char		reason[MG_REASON_BYTES_MAX];
 
 	while (!mg_syscalls_check(MG_SYSCALLS_NODE | MG_SYSCALLS_SERVER, reason))
-		mgrepl_provider_wait("", reason, MG_SYSCALLS_HINT);
+		mgrepl_provider_wait(MG_COND_SYSTEM_CALLS, "", reason, MG_SYSCALLS_HINT);
 	while (mgrepl_transport != MG_TRANSPORT_PLAIN && !mg_syscalls_check(MG_SYSCALLS_ZEROMQ, reason))
-		mgrepl_provider_wait("", reason,
+		mgrepl_provider_wait(MG_COND_SYSTEM_CALLS, "", reason,
 							 MG_SYSCALLS_HINT " With mgrepl.transport = 'plain', they are not needed.");
 }
 
@@ -173,7 +174,7 @@ open_host(void)
 	mg_status	status;
 
 	while ((status = mg_log_open(&log_config, &mgrepl_me.log, reason)) != MG_OK && status != MG_E_VERSION)
-		mgrepl_provider_wait_for_remedy("could not open the writeset log: ", reason,
+		mgrepl_provider_wait_for_remedy(MG_COND_LOG_UNUSABLE, "could not open the writeset log: ", reason,
 										"Check mgrepl.gcache_dir and its disk. "
 										"The directory must belong to this node alone. "
 										"If the log is unusable, remove all its files; the node then fetches the missing data from the members.");
@@ -199,7 +200,7 @@ open_host(void)
 		closedir(dir);
 	}
 	while (mg_transport_open(&net, &mgrepl_me.transport, reason) != MG_OK)
-		mgrepl_provider_wait_for_remedy("could not start network communication: ", reason, "Check mgrepl.listen_address.");
+		mgrepl_provider_wait_for_remedy(MG_COND_CANNOT_LISTEN, "could not start network communication: ", reason, "Check mgrepl.listen_address.");
 	explicit_bzero(credentials.secret, sizeof(credentials.secret));
 	mgrepl_provider_file_path(mgrepl_me.state_path, sizeof(mgrepl_me.state_path), "node.state");
 	mgrepl_me.replica.log = mgrepl_me.log;
@@ -386,6 +387,7 @@ round_inputs(void)
 	in.last_seen = mgrepl_seen_lowest(Max(committed_a_moment_ago(in.seqno), held), held);
 	mgrepl_provider_step(&in);
 	mgrepl_provider_watch_damage();
+	mgrepl_provider_report_conditions();
 	tell_trouble();
 
 	mg_replica_take_frames(&mgrepl_me.replica);
@@ -612,6 +614,7 @@ mgrepl_provider_main(Datum arg)
 	mgrepl_ahead_void_all();	/* nobody else knows what was applied ahead for the provider before this one */
 	mgrepl_hold_lapse_all();
 	resumes = mgrepl_provider_wait_until_fit();
+	mgrepl_condition_unblock_start();
 	mgrepl_provider_node_make();
 	if (resumes)
 		mgrepl_provider_node_resume();

@@ -21,6 +21,7 @@
 #include "core/node.h"
 #include "host/net/credentials.h"
 #include "host/replica.h"
+#include "pg/condition/store.h"
 #include "pg/node/shmem.h"
 
 #define JOIN_TIMEOUT_US		10000000
@@ -86,6 +87,7 @@ typedef struct Provider
 	char		own_key[MG_KEY_TEXT_BYTES];		/* the public half; "": no keys are in use */
 	bool		key_unlisted;	/* ... and it is on no list under the name of this node, though others are */
 	char		changed_setting[MG_REASON_BYTES_MAX];	/* since it was last a member, as the status says it; "": none */
+	const char *setting_remedy; /* NULL unless that change can keep the members from answering */
 	bool		settings_noted;	/* the file beside the log has the present ones */
 	bool		asked;			/* a command from SQL is being carried out */
 	bool		seeds_due;		/* to be written */
@@ -177,8 +179,8 @@ extern void mgrepl_provider_addresses_of(const char *url, char *to, size_t cap);
 extern const char *mgrepl_provider_own_address(void);
 extern void mgrepl_provider_own_sql_address(char *to, size_t cap);
 extern void mgrepl_provider_disk_is_broken(const char *what);
-extern void mgrepl_provider_wait(const char *what, const char *reason, const char *hint);
-extern void mgrepl_provider_wait_for_remedy(const char *what, const char *reason, const char *hint);
+extern void mgrepl_provider_wait(MgCondition condition, const char *what, const char *reason, const char *hint);
+extern void mgrepl_provider_wait_for_remedy(MgCondition condition, const char *what, const char *reason, const char *hint);
 
 /* ---- bgworkers/provider/slots.c ---- */
 extern void mgrepl_provider_slot_finish(uint32 slot_no, mg_trx_event event);

@@ -224,8 +224,6 @@ CREATE VIEW mgrepl.advice AS
     )
     SELECT o.node, r.finding, r.why, r.remedy
     FROM own o, LATERAL (VALUES
-        (o.f ->> 'node_state' = 'INCONSISTENT', 'its data differs', 'the node takes no part in the cluster',
-            'Check node_state_reason and missing_transactions in mgrepl.status on that node. To replace its data, run SELECT mgrepl.rebuild().'),
         (o.f ->> 'set_aside' <> '0', 'writesets were skipped by majority vote', 'these transactions are lost, although their clients may have seen COMMIT succeed',
             'Check set_aside_last in mgrepl.status, and the server log.'),
         (o.f ->> 'definitions_differ' <> '0', 'definitions differed after a statement', 'a later statement can fail on this node only',
@@ -275,13 +273,7 @@ CREATE VIEW mgrepl.advice AS
             'indexes on text can miss rows', 'Restart that node: a member rebuilds the indexes when it starts. Outside a cluster, run REINDEX DATABASE, then ALTER DATABASE ... REFRESH COLLATION VERSION.')
     ) AS r (is_so, finding, why, remedy) WHERE r.is_so
     UNION ALL
-    SELECT h.name, 'the free space of a volume is down to mgrepl.disk_reserve', 'writes that add data fail unless a majority has room; if it has, this node can run out and stop applying',
-        'Enlarge the volume of its data, WAL, tablespace or writeset log, or free space with DROP or TRUNCATE.'
-    FROM mgrepl.member_health h WHERE h.condition = 'disk_full'
-    UNION ALL
-    SELECT h.name, 'its data files are damaged', 'queries can fail there, and it cannot be a donor',
-        'Check its disk, and the row damage in its mgrepl.status. Unless it rebuilds itself, run mgrepl.leave() and mgrepl.rebuild() there, or repair the relation and run mgrepl.clear_damage().'
-    FROM mgrepl.member_health h WHERE h.condition = 'damaged'
+    SELECT c.node, c.finding, c.why, c.remedy FROM mgrepl.conditions c WHERE c.is_fault AND c.node IS NOT NULL AND c.condition <> 'standalone'
     UNION ALL
     SELECT f.node, 'has received nothing from ' || f.name || ' for ' || f.value || ' ms', r.why, r.remedy
     FROM fact f LEFT JOIN mgrepl.members m ON m.name = f.name, LATERAL (SELECT
@@ -302,7 +294,7 @@ CREATE VIEW mgrepl.advice AS
     FROM fact f, pg_catalog.regexp_match(f.value, '^(rejected|overridden)[|](.*)') s WHERE f.kind = 'own' AND starts_with(f.name, 'entry ') AND s IS NOT NULL
     UNION ALL
     SELECT k.name, 'it is admitted but is not a member', 'it is down or has left, so the cluster tolerates fewer failures', 'Check mgrepl.status and the server log on that node. If it is permanently gone, run mgreplctl expel on a member.'
-    FROM mgrepl.keys k WHERE NOT EXISTS (SELECT FROM mgrepl.members m WHERE m.name = k.name) AND EXISTS (SELECT FROM mgrepl.members m WHERE m.is_self)
+    FROM mgrepl.keys k WHERE NOT EXISTS (SELECT FROM mgrepl.member_health m WHERE m.name = k.name) AND EXISTS (SELECT FROM mgrepl.members m WHERE m.is_self)
     UNION ALL
     SELECT (SELECT string_agg(n.key, ', ' ORDER BY n.key) FROM pg_catalog.jsonb_each_text(d.nodes) n),
         pg_catalog.concat_ws(' ', d.kind, d.name, 'differs:', (SELECT string_agg(n.value, ', ' ORDER BY n.key) FROM pg_catalog.jsonb_each_text(d.nodes) n)), m.why,

@@ -1,7 +1,7 @@
 /*
  * cli/inspect/doctor.c - finds what is set up so that it will hurt one day.
  *
- * The nodes report most of it themselves, in mgrepl.member_health and mgrepl.advice.  This
+ * The nodes report most of it themselves, in mgrepl.conditions and mgrepl.advice.  This
  * program also tests whether their addresses are reachable, and has each node test the
  * credentials that it would use for a state transfer.  It compares type OIDs itself, so that this
  * works with the SQL objects of release 1.3 too.
@@ -17,7 +17,6 @@
 #include <unistd.h>
 
 #include "core/address.h"
-#include "sst/fit.h"
 
 #define REACH_MS	2000
 #define REACH_S		"2"
@@ -121,139 +120,68 @@ try_members(PGconn *conn)
 	return members != NULL;
 }
 
-/* Does it know keys of others, and its own is not among them, or has another name?  Members do not hear who was expelled, or renamed. */
-static bool
-is_unlisted(PGconn *conn)
-{
-	PGresult   *keys = PQexec(conn, "SELECT FROM mgrepl.known_keys() HAVING bool_or(listed)"
-								" AND NOT bool_or(own AND listed AND name = pg_catalog.current_setting('mgrepl.node_name'))");
-	bool		unlisted = PQntuples(keys) == 1;
+/* The columns are: node, finding, why, remedy, command, and whether it is a fault. */
+static const char conditions_sql[] =
+"SELECT coalesce(node, 'cluster'),"
+" pg_catalog.concat(finding, ' in database ' || pg_catalog.quote_ident(database), ': ' || detail),"
+" why || ' (condition ' || condition || ')', remedy, command, is_fault FROM mgrepl.conditions";
 
-	PQclear(keys);
-	return unlisted;
-}
+/* The SQL objects of earlier releases lack that view, and show only the state. */
+static const char state_sql[] =
+"SELECT node_name, pg_catalog.concat('it is ', node_state, ': ' || node_state_reason),"
+" 'it serves no clients of the cluster', 'See the hint in its server log.', NULL, true"
+" FROM mgrepl.stat_node WHERE node_state NOT IN ('SYNCED', 'DONOR')";
 
-/*
- * The others may be well, and a setting keeps this node from them.  A bootstrap would then
- * divide the cluster, so none is suggested.  False: the node's reason names no such thing.
- */
+static const char member_health_sql[] =
+"SELECT name, 'it is ' || condition, 'the cluster tolerates fewer failures without it',"
+" 'Start that node, or run mgreplctl status on it.', NULL, true"
+" FROM mgrepl.member_health WHERE condition <> 'ok'";
+
 static bool
-tell_setting(const char *node, const char *state, const char *reason)
+tell_conditions(PGconn *conn, const char *sql)
 {
-	static const struct
+	PGresult   *rows = cli_query(conn, sql, 0, NULL);
+
+	for (int i = 0; i < PQntuples(rows); i++)
 	{
-		const char *words;		/* in node_state_reason */
-		const char *why;
-		const char *remedy;
-	}			settings[] = {
-		{"mgrepl does not support this build", "a node stays out of the cluster while one of mgrepl's patches has no effect on its server",
-			"Return to the previous build of PostgreSQL and of its preloaded libraries, and report the result of mgrepl.self_test() to the mgrepl project."},
-		{MG_FIT_UNFIT, "a node stays out of the cluster while its server cannot handle the data",
-			"Correct the cause on that machine, and the node continues by itself. If the cause was removed on the other members instead, run SELECT mgrepl.rebuild() on that node."},
-		{MG_FIT_REINDEXING, "a collation has another version on this machine, so the old indexes could miss rows",
-			"Wait until it is SYNCED. pg_stat_progress_create_index shows the progress."},
-		{"(mgrepl.database)", "mgrepl does not start without the database that it replicates",
-			"Correct mgrepl.database and restart the server. On a new server, create that database."},
-		{"this node is on branch ", "a forced bootstrap has started a new branch, and no node changes its branch without consent",
-			"If the running branch is the one to keep, run that command on this node. Otherwise stop that branch, and start the members of this one."},
-		{"mgrepl.cluster_name is ", "members accept only nodes with the same cluster name",
-			"Restore mgrepl.cluster_name and restart the server. A new name must be the same on all nodes."},
-		{"join refused: this is cluster ", "members accept only nodes with the same cluster name",
-			"Correct mgrepl.cluster_name and restart the server, or correct the addresses that the node joins."},
-		{"mgrepl.key_file is ", "nodes with keys and nodes without keys cannot communicate",
-			"Set mgrepl.key_file to its previous value, or remove the setting if the node generated its own key, and restart the server."},
-		{"mgrepl.node_address is ", "members connect to a node at the address that it advertises",
-			"If the members cannot reach that address, correct mgrepl.node_address and restart the server. Otherwise start the missing members."},
-		{"; last state transfer: ", "the node cannot join without a copy of a member's data",
-			"Correct the cause. A former member tries again by itself; on a new node, call mgrepl.join() again."}
-	};
-	char		finding[CLI_TEXT_MAX];
+		const char *node = PQgetvalue(rows, i, 0);
 
-	snprintf(finding, sizeof(finding), "it is %s: %s", state, reason);
-	for (size_t i = 0; i < sizeof(settings) / sizeof(settings[0]); i++)
-		if (strstr(reason, settings[i].words) != NULL)
-		{
-			tell(node, finding, settings[i].why, settings[i].remedy);
-			return true;
-		}
-	return false;
+		if (*PQgetvalue(rows, i, 5) != 't')
+			cli_say("note on %s: %s", node, PQgetvalue(rows, i, 1));
+		else
+			tell(node, PQgetvalue(rows, i, 1), PQgetvalue(rows, i, 2), PQgetvalue(rows, i, 3));
+		if (!PQgetisnull(rows, i, 4))
+			printf("  run on %s: %s\n", node, PQgetvalue(rows, i, 4));
+	}
+	PQclear(rows);
+	return rows != NULL;
 }
 
-/* Reports a copy that has met its original.  False if the node is none. */
 static bool
-tell_copy(const char *node, const char *reason)
+test(PGconn *conn, const char *sql, bool *result)
 {
-	if (strstr(reason, "is a copy of a member") == NULL)
-		return false;
-	tell(node, reason, "it would take the place of its original at that node's next restart",
-		 "To add it to the cluster, give it its own mgrepl.node_name and key, and run SELECT mgrepl.join(). "
-		 "To use it separately, isolate it from the members and run SELECT mgrepl.bootstrap(force => true).");
-	return true;
-}
+	char		value[2] = "";
+	bool		good = cli_value(conn, sql, NULL, value, sizeof(value));
 
-/* Reports a node that is out and keeps transactions which the cluster lacks.  False if it keeps none. */
-static bool
-tell_kept(PGconn *conn, const char *node, const char *state, const char *reason)
-{
-	char		missing[CLI_TEXT_MAX / 2] = "";
-	char		finding[CLI_TEXT_MAX];
-
-	if (strcmp(state, "INCONSISTENT") != 0 ||
-		!cli_value(conn, "SELECT coalesce(max(value), '') FROM mgrepl.status WHERE name = 'missing_transactions'", NULL, missing, sizeof(missing)) ||
-		missing[0] == '\0')
-		return false;
-	snprintf(finding, sizeof(finding), "it is INCONSISTENT, and the cluster lacks transactions: %s; %.400s", missing, reason);
-	tell(node, finding, "clients may have seen them commit, and that node may hold the only copy",
-		 "Read them there with mgrepl.dirty_reads = on. To accept their loss, run SELECT mgrepl.rebuild() there. "
-		 "To keep them, see \"Missing transactions\" in the manual.");
-	return true;
-}
-
-/*
- * A node that is out of the cluster cannot ask the others through it: that it is out
- * is what has to be told then.  False: it could not be asked; `out`: it is out.
- */
-static bool
-is_it_out(PGconn *conn, bool *out)
-{
-	static const struct
-	{
-		const char *state;
-		const char *why;
-		const char *remedy;
-		bool		unheard;	/* ... by the others, for whatever reason */
-	}			states[] = {
-		{"NON_PRIMARY", "without a majority the node takes no writes and cannot read tables",
-			"Start the members that are missing, or repair the network: a majority resumes automatically. "
-			"Only if they are permanently lost, run SELECT mgrepl.bootstrap(force => true) on the node with the highest log_last in mgrepl.status. "
-			"If another member still takes writes, that splits the cluster.", true},
-		{"INCONSISTENT", "its data has diverged from the cluster's, so it serves no clients",
-			"Find the cause in its server log, then run SELECT mgrepl.rebuild() on that node.", false},
-		{"PRIMARY", "it is not a member yet", "Wait a few seconds. After a full stop (not a restore), start the node that was stopped last. Otherwise its server log shows why it is not admitted, such as a wrong address or mismatched keys.", true},
-		{"JOINER", "it is not a member yet", "Wait until it is SYNCED. mgreplctl progress shows a running state transfer.", false},
-		{"JOINED", "it has not caught up with the other nodes yet", "Wait until it is SYNCED.", false}
-	};
-	PGresult   *node = cli_query(conn, "SELECT node_name, node_state, node_state_reason FROM mgrepl.stat_node", 0, NULL);
-	bool		good = node != NULL && PQntuples(node) == 1;
-
-	*out = good && (tell_setting(PQgetvalue(node, 0, 0), PQgetvalue(node, 0, 1), PQgetvalue(node, 0, 2)) ||
-					tell_copy(PQgetvalue(node, 0, 0), PQgetvalue(node, 0, 2)) ||
-					tell_kept(conn, PQgetvalue(node, 0, 0), PQgetvalue(node, 0, 1), PQgetvalue(node, 0, 2)));
-	for (size_t i = 0; good && !*out && i < sizeof(states) / sizeof(states[0]); i++)
-		if (strcmp(PQgetvalue(node, 0, 1), states[i].state) == 0)
-		{
-			char		finding[CLI_TEXT_MAX];
-
-			snprintf(finding, sizeof(finding), "it is %s: %s", states[i].state, PQgetvalue(node, 0, 2));
-			if (states[i].unheard && is_unlisted(conn))
-				tell(PQgetvalue(node, 0, 0), finding, "members accept only nodes whose key is listed under their name, and this node's key is not in any list that it knows",
-					 "If it was expelled, stop its server. To admit it again, or under a new name, run SELECT mgrepl.invite('NAME') on a member and SELECT mgrepl.join('TOKEN') here.");
-			else
-				tell(PQgetvalue(node, 0, 0), finding, states[i].why, states[i].remedy);
-			*out = true;
-		}
-	PQclear(node);
+	*result = value[0] == 't';
 	return good;
+}
+
+/*
+ * Reports the conditions of all nodes.  Sets "out" if this node cannot ask the others for advice.
+ * A server that belongs to no cluster gives its own.
+ */
+static bool
+tell_nodes(PGconn *conn, bool has_health, bool *has_conditions, bool *out)
+{
+	if (!test(conn, "SELECT pg_catalog.to_regclass('mgrepl.conditions') IS NOT NULL", has_conditions))
+		return false;
+	if (*has_conditions)
+		return tell_conditions(conn, conditions_sql) &&
+			test(conn, "SELECT EXISTS (SELECT FROM mgrepl.conditions WHERE is_self AND database IS NULL AND 'writes' = ANY (forbids))"
+				 " OR NOT is_primary AND NOT EXISTS (SELECT FROM mgrepl.conditions WHERE condition = 'standalone') FROM mgrepl.stat_node", out);
+	return tell_conditions(conn, state_sql) && (!has_health || tell_conditions(conn, member_health_sql)) &&
+		test(conn, "SELECT NOT is_primary FROM mgrepl.stat_node", out);
 }
 
 /* Tells the node's own branch if it is a forced one, and reports a node on another. */
@@ -313,91 +241,19 @@ try_cluster_address(PGconn *conn)
 	return addresses != NULL;
 }
 
-/* A node that cannot begin (its port, its keys, its disk), or has data of a cluster and has not joined it, says why.  False: it is another error. */
+/* What the nodes report about their configuration.  The rows of conditions were already shown. */
 static bool
-tell_state(PGconn *conn, const PGresult *refused)
+take_advice(PGconn *conn, bool has_conditions)
 {
-	const char *code = PQresultErrorField(refused, PG_DIAG_SQLSTATE);
-	const char *hint = PQresultErrorField(refused, PG_DIAG_MESSAGE_HINT);
-	bool		open = code != NULL && strcmp(code, "55000") == 0 && hint != NULL;
-	PGresult   *state;
+	PGresult   *advice = cli_query(conn, has_conditions ?
+								   "SELECT node, finding, why, remedy FROM mgrepl.advice"
+								   " EXCEPT SELECT node, finding, why, remedy FROM mgrepl.conditions ORDER BY node, finding" :
+								   "SELECT node, finding, why, remedy FROM mgrepl.advice ORDER BY node, finding", 0, NULL);
 
-	if (!open && (code == NULL || strcmp(code, "57P03") != 0))
-		return false;
-	state = cli_query(conn, "SELECT (SELECT value FROM mgrepl.status WHERE name = 'node_name'),"
-					  " coalesce((SELECT value FROM mgrepl.status WHERE name = 'node_state_reason'), 'it has not started')", 0, NULL);
-	if (state != NULL)
-		tell(PQgetvalue(state, 0, 0), open ? PQresultErrorField(refused, PG_DIAG_MESSAGE_PRIMARY) : PQgetvalue(state, 0, 1),
-			 "it cannot take part in the cluster until that is fixed", open ? hint : "See the hint in the server log.");
-	PQclear(state);
-	return state != NULL;
-}
-
-/* Asked before it joins, a node gets advice as members do; why it has not joined comes first. */
-static void
-tell_unless_joined(PGconn *conn)
-{
-	PGresult   *node = cli_query(conn, "SELECT node_name, node_state_reason FROM mgrepl.stat_node WHERE node_state = 'OPEN'", 0, NULL);
-	char		finding[CLI_TEXT_MAX];
-
-	if (node != NULL && PQntuples(node) == 1)
-	{
-		snprintf(finding, sizeof(finding), "it is not in a cluster: %s", PQgetvalue(node, 0, 1));
-		tell(PQgetvalue(node, 0, 0), finding, "writes on this server are not replicated",
-			 "SELECT mgrepl.invite('NAME') on a member, and SELECT mgrepl.join('TOKEN') here; where nodes have no keys, SELECT mgrepl.join('gcomm://host:port'). "
-			 "Or mgrepl.bootstrap() for the first node. If that was refused, the server's log may say more.");
-	}
-	PQclear(node);
-}
-
-/* What the nodes tell of themselves, asked through the one that is reached. */
-static bool
-take_advice(PGconn *conn, bool has_health)
-{
-	const char *sql = !has_health ? "SELECT node, finding, why, remedy FROM mgrepl.advice ORDER BY node, finding" :
-		"SELECT node, finding, why, remedy FROM mgrepl.advice WHERE finding <> 'it is admitted but is not a member'"
-		" OR node NOT IN (SELECT name FROM mgrepl.member_health) ORDER BY node, finding";	/* tell_sick_members() has those */
-	PGresult   *advice = PQexec(conn, sql);
-	bool		good = PQresultStatus(advice) == PGRES_TUPLES_OK;
-
-	if (good)
-		tell_unless_joined(conn);
-	for (int i = 0; good && i < PQntuples(advice); i++)
+	for (int i = 0; i < PQntuples(advice); i++)
 		tell(PQgetvalue(advice, i, 0), PQgetvalue(advice, i, 1), PQgetvalue(advice, i, 2), PQgetvalue(advice, i, 3));
-	if (!good)
-	{
-		good = tell_state(conn, advice);
-		if (!good)
-			PQclear(cli_query(conn, sql, 0, NULL));	/* says why */
-	}
 	PQclear(advice);
-	return good;
-}
-
-/* Members that are absent or lag.  mgrepl.advice reports the silent and the damaged ones. */
-static bool
-tell_sick_members(PGconn *conn)
-{
-	PGresult   *rows = cli_query(conn,
-								 "SELECT name, condition, CASE condition WHEN 'drained' THEN 'it is drained'"
-								 " WHEN 'lagging' THEN pg_catalog.format('it lags by %s writesets, %s s', behind, behind_seconds::bigint)"
-								 " WHEN 'evicted' THEN 'it was evicted at ' WHEN 'left' THEN 'it left the cluster at '"
-								 " ELSE 'it has been missing since ' END || coalesce(pg_catalog.date_trunc('second', absent_since)::text, '')"
-								 " FROM mgrepl.member_health WHERE condition IN ('lagging', 'drained') OR absent_since IS NOT NULL AND condition <> 'damaged' ORDER BY name", 0, NULL);
-
-	for (int i = 0; rows != NULL && i < PQntuples(rows); i++)
-		if (strcmp(PQgetvalue(rows, i, 1), "drained") == 0)
-			tell(PQgetvalue(rows, i, 0), PQgetvalue(rows, i, 2), "it accepts no new application sessions",
-				 "When its maintenance is complete, run mgreplctl undrain on that node.");
-		else if (strcmp(PQgetvalue(rows, i, 1), "lagging") == 0)
-			tell(PQgetvalue(rows, i, 0), PQgetvalue(rows, i, 2), "its clients read old data, and flow control can slow the commits of all nodes",
-				 "Check node_state_reason in mgrepl.status and mgrepl.activity on that node, and its disk and CPU load.");
-		else
-			tell(PQgetvalue(rows, i, 0), PQgetvalue(rows, i, 2), "the cluster tolerates fewer failures without it",
-				 "Start that node, or run mgreplctl status on it to see why it does not join. If it is permanently gone, run mgreplctl expel; "
-				 "if the nodes have no keys, also run SELECT mgrepl.forget_member('NAME') on each member.");
-	PQclear(rows);
-	return rows != NULL;
+	return advice != NULL;
 }
 
 static bool
@@ -635,12 +491,13 @@ run_doctor(cli_target *target, const char *const *args)
 	bool		good;
 	bool		out;
 	bool		has_health;
+	bool		has_conditions;
 
 	if (conn == NULL)
 		return CLI_NO_SERVER;
 	has_health = cli_has_health(conn);
-	good = is_it_out(conn, &out) && compare_branches(conn, out) && (!has_health || tell_sick_members(conn)) &&
-		(out || take_advice(conn, has_health)) && (out || !has_health || visit_members(conn)) &&
+	good = tell_nodes(conn, has_health, &has_conditions, &out) && compare_branches(conn, out) &&
+		(out || take_advice(conn, has_conditions)) && (out || !has_health || visit_members(conn)) &&
 		(!cli_sees_groups(conn) || tell_sick_groups(conn)) &&
 		try_members(conn) && try_node_address(conn) && try_cluster_address(conn) &&
 		cli_value(conn, "SELECT greatest(count(*), 1) FROM mgrepl.members", NULL, n_nodes, sizeof(n_nodes));

@@ -17,6 +17,7 @@
 
 #include "host/os/program.h"
 #include "pg/admin/health.h"
+#include "pg/condition/gate.h"
 #include "pg/node/error.h"
 #include "pg/sst/sst.h"
 #include "pg/util/compat.h"
@@ -89,9 +90,8 @@ mgrepl_check_donors(PG_FUNCTION_ARGS)
 		Datum		values[3];
 		bool		nulls[3] = {false};
 
-		if (row->member.self || row->member.role != MG_ROLE_DATA ||
-			(row->condition != MG_CONDITION_OK && row->condition != MG_CONDITION_LAGGING &&
-			 row->condition != MG_CONDITION_DISK_FULL && row->condition != MG_CONDITION_DRAINED))
+		if (row->member.self || row->absent_since != 0 ||
+			!mgrepl_member_may(&row->member, MG_SERVE_DONATING))
 			continue;
 		mg_wait = wait_unless_canceled;
 		nulls[1] = nulls[2] = check_donor(row->member.sql_address, &trouble);

@@ -17,12 +17,13 @@
 
 #include "host/os/statefile.h"
 #include "pg/admin/health.h"
+#include "pg/condition/gate.h"
+#include "pg/condition/store.h"
 #include "pg/node/damage.h"
 #include "pg/node/error.h"
 #include "pg/util/compat.h"
 #include "pg/util/guc.h"
 
-#define LAGGING_MS		5000
 #define ROSTER_FILE		"roster"
 #define ROSTER_VERSION	1
 
@@ -33,7 +34,7 @@ typedef struct KnownNode
 	TimestampTz absent_since;	/* 0: it is a member */
 	uint32		id;
 	uint8		role;
-	uint8		condition;		/* MgCondition, if it is absent */
+	uint8		condition;		/* MgHealth, if it is absent */
 	bool		had_key;
 } KnownNode;
 
@@ -81,9 +82,9 @@ mgrepl_health_shmem_init(void)
 }
 
 const char *
-mgrepl_health_condition_name(MgCondition condition)
+mgrepl_health_condition_name(MgHealth condition)
 {
-	static const char *const names[MG_CONDITION_COUNT] = {
+	static const char *const names[MG_HEALTH_COUNT] = {
 		"ok", "joining", "lagging", "silent", "evicted", "left", "missing", "disk_full", "drained",
 		"damaged"
 	};
@@ -106,10 +107,7 @@ mgrepl_health_cause_name(MgTransferCause cause)
 static bool
 is_silent(const MgMemberInfo *member)
 {
-	bool		far = member->segment != mgrepl_segment && mgrepl_wan_suspect_timeout_ms > 0;
-
-	return !member->self &&
-		member->silent_ms > (far ? mgrepl_wan_suspect_timeout_ms : mgrepl_suspect_timeout_ms);
+	return mgrepl_condition_table[MG_COND_SILENT].test_member(member);
 }
 
 /* The caller holds status_lock. */
@@ -174,17 +172,17 @@ note_member(const MgMemberInfo *member, bool has_key)
 }
 
 /* Only the view that removes a member says why, and the next view can follow at once. */
-static MgCondition
+static MgHealth
 how_it_went(const KnownNode *node, const mg_view *view)
 {
-	if (mgrepl_damage_of_member(node->id))
-		return MG_CONDITION_DAMAGED;
+	if ((mgrepl_conditions_reported(node->id, NULL) & MG_COND_BIT(MG_COND_DAMAGED)) != 0)
+		return MG_HEALTH_DAMAGED;
 	if (view->left == node->id)
-		return view->left_how == MG_LEFT_GRACEFULLY ? MG_CONDITION_LEFT : MG_CONDITION_EVICTED;
+		return view->left_how == MG_LEFT_GRACEFULLY ? MG_HEALTH_LEFT : MG_HEALTH_EVICTED;
 	for (int i = 0; i < MG_MEMBERS_MAX; i++)
 		if (silent_ids[i] == node->id)
-			return MG_CONDITION_EVICTED;
-	return MG_CONDITION_MISSING;
+			return MG_HEALTH_EVICTED;
+	return MG_HEALTH_MISSING;
 }
 
 static void
@@ -272,6 +270,11 @@ update_transfer(bool synced)
 	if (synced || stage == MG_TRANSFER_NONE || stage == MG_TRANSFER_SWAPPING ||
 		(stage == MG_TRANSFER_FAILED && pg_atomic_read_u32(&mgrepl_shared->transfer.cancelled)))
 		health->cause = MG_CAUSE_NONE;
+
+	/* An automatic rebuild reports its failures as part of condition "inconsistent". */
+	mgrepl_condition_set(MG_COND_TRANSFER_FAILED,
+						 health->cause != MG_CAUSE_NONE && transfer->rebuild_status[0] == '\0',
+						 (MgEvidence) {.detail = health->error});
 }
 
 MgTransferCause
@@ -285,7 +288,7 @@ mgrepl_health_transfer_cause(void)
 	return cause;
 }
 
-/* mgreplctl doctor recognizes "last state transfer".  An automatic rebuild has its own text. */
+/* An automatic rebuild has its own text. */
 const char *
 mgrepl_health_add_transfer_error(const char *reason)
 {
@@ -330,22 +333,31 @@ mgrepl_health_update(const mg_view *view, bool synced, bool (*has_key) (const ch
 
 /* ---- readers ---- */
 
-static MgCondition
+/* Reduces a member's conditions to the one name that mgrepl.member_health shows. */
+static MgHealth
 condition_of(const MgMemberInfo *member)
 {
-	if (is_silent(member))
-		return MG_CONDITION_SILENT;
-	if (member->role == MG_ROLE_ARBITRATOR)
-		return MG_CONDITION_OK;
-	if (member->self ? mgrepl_is_damaged() : mgrepl_damage_of_member(member->id))
-		return MG_CONDITION_DAMAGED;
-	if (!member->synced && (!member->self || mgrepl_node_state() != MG_NODE_NON_PRIMARY))
-		return MG_CONDITION_JOINING;
-	/* Writers stop just short of the reserve. */
-	if (member->space.room < INT64CONST(1024) * 1024 && !member->drained)
-		return MG_CONDITION_DISK_FULL;
-	return member->lag_ms >= LAGGING_MS ? MG_CONDITION_LAGGING :
-		member->drained ? MG_CONDITION_DRAINED : MG_CONDITION_OK;
+	static const struct
+	{
+		MgConditionSet conditions;
+		MgHealth	health;
+	}			names[] = {
+		{MG_COND_BIT(MG_COND_SILENT), MG_HEALTH_SILENT},
+		{MG_COND_BIT(MG_COND_DAMAGED), MG_HEALTH_DAMAGED},
+		{MG_COND_BIT(MG_COND_JOINING) | MG_COND_BIT(MG_COND_INCONSISTENT), MG_HEALTH_JOINING},
+		{MG_COND_BIT(MG_COND_DISK_FULL), MG_HEALTH_DISK_FULL},
+		{MG_COND_BIT(MG_COND_LAGGING), MG_HEALTH_LAGGING},
+		{MG_COND_BIT(MG_COND_DRAINED), MG_HEALTH_DRAINED},
+	};
+	MgConditionSet conditions = mgrepl_member_conditions(member);
+
+	/* To its readers, "disk_full" also says that the member takes clients. */
+	if ((conditions & MG_COND_BIT(MG_COND_DRAINED)) != 0)
+		conditions &= ~MG_COND_BIT(MG_COND_DISK_FULL);
+	for (size_t i = 0; i < lengthof(names); i++)
+		if ((conditions & names[i].conditions) != 0)
+			return names[i].health;
+	return MG_HEALTH_OK;
 }
 
 MgMemberHealth *
@@ -362,7 +374,6 @@ mgrepl_health_members(int *n)
 	for (uint32 i = 0; i < s->n_members; i++, row++)
 	{
 		row->member = s->members[i];
-		row->condition = condition_of(&row->member);
 		row->behind = held - Min(held, row->member.committed);
 	}
 
@@ -376,13 +387,16 @@ mgrepl_health_members(int *n)
 		strlcpy(row->member.name, node->name, sizeof(row->member.name));
 		strlcpy(row->member.address, node->address, sizeof(row->member.address));
 		row->member.role = node->role;
-		row->condition = node->condition == MG_CONDITION_DAMAGED ? MG_CONDITION_DAMAGED :
-			(MgCondition) Min(node->condition, MG_CONDITION_MISSING);
+		row->condition = node->condition == MG_HEALTH_DAMAGED ? MG_HEALTH_DAMAGED :
+			(MgHealth) Min(node->condition, MG_HEALTH_MISSING);
 		row->absent_since = node->absent_since;
 		row++;
 	}
 	LWLockRelease(s->status_lock);
 	*n = (int) (row - rows);
+	for (row = rows; row < rows + *n; row++)
+		if (row->absent_since == 0)
+			row->condition = condition_of(&row->member);
 	return rows;
 }
 

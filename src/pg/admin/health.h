@@ -2,8 +2,8 @@
  * pg/admin/health.h - the condition of each member, including members that are gone, and the
  * last failed state transfer of this node.
  *
- * mgrepl.member_health, the metrics and the status page all use this one classification.  It is
- * this node's own knowledge, and has no effect on the quorum.
+ * mgrepl.member_health reduces the conditions of a node (pg/condition/table.h) to one name.  It is
+ * this node's own knowledge, and nothing is decided by it.
  *
  * The provider calls mgrepl_health_update().  Any process can call the other functions, without
  * a transaction.  All of them take status_lock, so the caller must not hold it.
@@ -23,31 +23,31 @@
 /* Rows of mgrepl_health_members(): the current view need not be remembered yet. */
 #define MGREPL_HEALTH_ROWS_MAX	(MGREPL_HEALTH_NODES_MAX + MG_MEMBERS_MAX)
 
-typedef enum MgCondition
+typedef enum MgHealth
 {
-	MG_CONDITION_OK = 0,
-	MG_CONDITION_JOINING,		/* has not caught up since it joined */
-	MG_CONDITION_LAGGING,		/* has not committed a writeset that is 5 seconds old */
-	MG_CONDITION_SILENT,		/* no message for mgrepl.suspect_timeout */
+	MG_HEALTH_OK = 0,
+	MG_HEALTH_JOINING,		/* has not caught up since it joined */
+	MG_HEALTH_LAGGING,		/* has not committed a writeset that is 5 seconds old */
+	MG_HEALTH_SILENT,		/* no message for mgrepl.suspect_timeout */
 
 	/* These are not in the current view.  The values are stored in a file. */
-	MG_CONDITION_EVICTED = 4,
-	MG_CONDITION_LEFT = 5,		/* shut down cleanly, or called mgrepl.leave() */
-	MG_CONDITION_MISSING = 6,	/* this node did not see it go */
+	MG_HEALTH_EVICTED = 4,
+	MG_HEALTH_LEFT = 5,		/* shut down cleanly, or called mgrepl.leave() */
+	MG_HEALTH_MISSING = 6,	/* this node did not see it go */
 
-	MG_CONDITION_DISK_FULL,		/* a member whose free space is down to mgrepl.disk_reserve */
+	MG_HEALTH_DISK_FULL,		/* a member whose free space is down to mgrepl.disk_reserve */
 
-	MG_CONDITION_DRAINED,		/* a member with mgrepl.drain that is otherwise ok */
+	MG_HEALTH_DRAINED,		/* a member with mgrepl.drain that is otherwise ok */
 
 	/* A member with damaged files, or a node that left for that reason.  Stored in the file too. */
-	MG_CONDITION_DAMAGED = 9,
-	MG_CONDITION_COUNT
-} MgCondition;
+	MG_HEALTH_DAMAGED = 9,
+	MG_HEALTH_COUNT
+} MgHealth;
 
 typedef struct MgMemberHealth
 {
 	MgMemberInfo member;		/* of an absent node, only name, address and role are set */
-	MgCondition condition;
+	MgHealth condition;
 	uint64		behind;			/* writesets that some member has and this one has not committed */
 	TimestampTz absent_since;	/* when this node noticed; 0 for a member of the view */
 } MgMemberHealth;
@@ -75,7 +75,7 @@ extern void mgrepl_health_update(const mg_view *view, bool synced, bool (*has_ke
 
 /* Returns a palloc'd array: the members of the view, followed by the absent nodes. */
 extern MgMemberHealth *mgrepl_health_members(int *n);
-extern const char *mgrepl_health_condition_name(MgCondition condition);
+extern const char *mgrepl_health_condition_name(MgHealth condition);
 
 /* A failure is reported, also during further attempts, until one succeeds or the node is synced. */
 extern MgTransferCause mgrepl_health_transfer_cause(void);

@@ -11,52 +11,37 @@
 
 #include "core/wire.h"
 #include "host/os/build_id.h"
+#include "pg/admin/condition_view.h"
 #include "pg/admin/group_report.h"
 #include "pg/admin/health.h"
 #include "pg/admin/metrics.h"
 #include "pg/admin/verify_report.h"
+#include "pg/condition/gate.h"
 #include "pg/followers/local_slots.h"
 #include "pg/node/counters.h"
 #include "pg/node/damage.h"
 #include "pg/node/donor.h"
-#include "pg/node/drain.h"
 #include "pg/node/order.h"
 #include "pg/node/shmem.h"
 #include "pg/util/guc.h"
 
-/* Unlike a session, a load balancer is not sent to a node that belongs to no cluster: what is written there is alone. */
-const char *
-mgrepl_metrics_why_unusable(bool writes)
+/* /health/read stands for a session with the server's settings, which may accept old data. */
+MgConditionSet
+mgrepl_metrics_obstacles(bool writes)
 {
-	if (mgrepl_is_damaged())
-		return "its data files are damaged";
-	if (!mgrepl_node_takes_work() || mgrepl_node_state_is_stale() || mgrepl_donor_rejects_clients())
-		return "";
-	if (writes && DefaultXactReadOnly)
-		return "default_transaction_read_only is on";
+	bool		needs_current = !mgrepl_dirty_reads && (mgrepl_sync_wait || mgrepl_is_transparent());
 
-	/* Equal disks are full at the same time: readers that accept old data keep hindered nodes. */
-	if (writes ? !mgrepl_node_serves() || mgrepl_node_stands_still() :
-		!mgrepl_node_serves() && !mgrepl_dirty_reads && (mgrepl_sync_wait || mgrepl_is_transparent()))
-		return "it cannot apply what other nodes have committed";
-	return NULL;
-}
-
-bool
-mgrepl_metrics_serves(bool writes)
-{
-	return mgrepl_metrics_why_unusable(writes) == NULL && mgrepl_why_closed() == NULL;
+	return mgrepl_node_obstacles(writes ? MG_SERVE_HEALTH :
+								 MG_SERVE_HEALTH_READ | (needs_current ? MG_SERVE_CURRENT_READS : 0));
 }
 
 const char *
-mgrepl_metrics_health_text(bool writes)
+mgrepl_metrics_health_text(MgConditionSet obstacles)
 {
 	const char *state = mgrepl_node_state_name(mgrepl_node_state_for_clients());
-	const char *why = mgrepl_why_closed();
+	const char *why = obstacles != 0 ? mgrepl_conditions_first(obstacles)->health_text : NULL;
 
-	if (why == NULL)
-		why = mgrepl_metrics_why_unusable(writes);
-	return why == NULL || why[0] == '\0' ? state : psprintf("%s: %s", state, why);
+	return why == NULL ? state : psprintf("%s: %s", state, why);
 }
 
 static void
@@ -133,6 +118,25 @@ put_states(StringInfo to)
 						 mgrepl_node_state_name((MgNodeState) i), mgrepl_node_state_for_clients() == (MgNodeState) i);
 }
 
+static void
+put_own_conditions(StringInfo to)
+{
+	MgConditionSet own = 0;
+	ListCell   *cell;
+
+	foreach(cell, mgrepl_conditions_everywhere())
+	{
+		const MgNodeFinding *item = lfirst(cell);
+
+		if (item->is_self || item->node == NULL)
+			own |= MG_COND_BIT(item->finding->condition);
+	}
+	begin_metric(to, "mgrepl_condition", "gauge", "1 for each current condition of this node or the cluster, 0 for all others");
+	for (MgCondition condition = 0; condition < MG_COND_COUNT; condition++)
+		appendStringInfo(to, "mgrepl_condition{condition=\"%s\"} %d\n",
+						 mgrepl_condition_table[condition].code, (own & MG_COND_BIT(condition)) != 0);
+}
+
 /* A label's value: names of members are whatever other nodes say. */
 static void
 put_label(StringInfo to, const char *value)
@@ -191,11 +195,11 @@ put_conditions(StringInfo to, const MgMemberHealth *rows, int n)
 {
 	begin_metric(to, "mgrepl_member_condition", "gauge", "1 for the current condition of a member or former member, 0 for all others");
 	for (int i = 0; i < n; i++)
-		for (int condition = 0; condition < MG_CONDITION_COUNT; condition++)
+		for (int condition = 0; condition < MG_HEALTH_COUNT; condition++)
 		{
 			begin_member(to, "mgrepl_member_condition", &rows[i].member);
-			appendStringInfo(to, ",condition=\"%s\"} %d\n", mgrepl_health_condition_name((MgCondition) condition),
-							 rows[i].condition == (MgCondition) condition);
+			appendStringInfo(to, ",condition=\"%s\"} %d\n", mgrepl_health_condition_name((MgHealth) condition),
+							 rows[i].condition == (MgHealth) condition);
 		}
 }
 
@@ -324,11 +328,12 @@ mgrepl_metrics_write(StringInfo to, bool legacy)
 	uint64		committed = mgrepl_order_committed();
 	uint64		delivered = mgrepl_order_published();
 
-	put_gauge(to, "mgrepl_writable", mgrepl_metrics_serves(true), "1 if this node accepts writes, as reported by /health");
+	put_gauge(to, "mgrepl_writable", mgrepl_node_may(MG_SERVE_HEALTH), "1 if this node accepts writes, as reported by /health");
 	begin_metric(to, "mgrepl_build_info", "gauge", "always 1; the labels identify this build");
 	appendStringInfo(to, "mgrepl_build_info{version=\"%s\",commit=\"%s\"} 1\n",
 					 MGREPL_VERSION, mg_build_commit);
 	put_states(to);
+	put_own_conditions(to);
 	put_gauge(to, "mgrepl_damaged", mgrepl_is_damaged(), "1 if this node has found its data files to be damaged");
 	put_gauge(to, "mgrepl_committed_seqno", committed, "seqno up to which all writesets are committed on this node");
 	put_gauge(to, "mgrepl_queue", delivered - Min(delivered, committed), "writesets that are ordered but not yet committed on this node");

@@ -9,14 +9,13 @@
 #include "postgres.h"
 #include "lib/stringinfo.h"
 
-/* Why existing sessions cannot read or write here; "" if the state explains it, NULL if they can. */
-extern const char *mgrepl_metrics_why_unusable(bool writes);
+#include "pg/condition/table.h"
 
-/* Could a new session read replicated tables; with `writes`: and write them? */
-extern bool mgrepl_metrics_serves(bool writes);
+/* The conditions because of which /health fails, or without "writes", /health/read */
+extern MgConditionSet mgrepl_metrics_obstacles(bool writes);
 
 /* The node's state, followed by a fixed text if the state does not explain a refusal. */
-extern const char *mgrepl_metrics_health_text(bool writes);
+extern const char *mgrepl_metrics_health_text(MgConditionSet obstacles);
 
 /*
  * The counters of mgrepl.status and the members, in Prometheus's text format.  With "legacy",

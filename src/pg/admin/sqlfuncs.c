@@ -36,6 +36,7 @@
 #include "core/wire.h"
 #include "host/os/build_id.h"
 #include "pg/admin/adopt.h"
+#include "pg/admin/condition_view.h"
 #include "pg/admin/health.h"
 #include "pg/admin/own_key.h"
 #include "pg/capture/install.h"
@@ -540,6 +541,7 @@ put_node_rows(ReturnSetInfo *rsinfo, const StatusCopy *status)
 			mgrepl_node_state_is_stale() ? "the provider process is stalled; this node's state might be out of date" :
 			status->state_reason[0] ? mgrepl_health_add_transfer_error(mgrepl_transfer_add_rebuild_status(status->state_reason)) :
 			RecoveryInProgress() ? "a standby of a node is not a cluster member" : NULL, "reason for the node's state");
+	put_row(rsinfo, "conditions", mgrepl_condition_codes(), "codes of this node's rows in mgrepl.conditions, separated by commas");
 	put_row(rsinfo, "desynced", mgrepl_donor_why(),
 			"why this node is exempt from flow control: state transfers to joiners, or mgrepl.desync()");
 	put_row(rsinfo, "file_check", mgrepl_damage_check_is_running() ? "running" : NULL,

@@ -13,6 +13,7 @@
 
 #include "core/wire.h"
 #include "pg/capture/common_extensions.h"
+#include "pg/condition/gate.h"
 #include "pg/node/shmem.h"
 #include "pg/submit/message.h"
 #include "pg/util/clock.h"

@@ -9,6 +9,7 @@
 #include "storage/shmem.h"
 
 #include "core/wire.h"
+#include "pg/condition/gate.h"
 #include "pg/followers/progress.h"
 #include "pg/followers/registry.h"
 #include "pg/node/order.h"

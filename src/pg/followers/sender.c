@@ -23,6 +23,7 @@
 #include "utils/wait_event.h"
 
 #include "core/wire.h"
+#include "pg/condition/gate.h"
 #include "pg/followers/cluster_slot.h"
 #include "pg/followers/progress.h"
 #include "pg/followers/sender.h"

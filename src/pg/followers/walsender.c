@@ -12,6 +12,7 @@
 #include "nodes/replnodes.h"
 #include "replication/walsender.h"
 
+#include "pg/condition/gate.h"
 #include "pg/followers/cluster_slot.h"
 #include "pg/followers/keeper.h"
 #include "pg/followers/progress.h"

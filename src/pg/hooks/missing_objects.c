@@ -8,6 +8,7 @@
 #include "miscadmin.h"
 #include "tcop/tcopprot.h"
 
+#include "pg/condition/gate.h"
 #include "pg/hooks/missing_objects.h"
 #include "pg/node/database_map.h"
 #include "pg/node/shmem.h"
@@ -40,46 +41,24 @@ is_client_of_replicated_database(void)
 		 mgrepl_database_is_listed(MyDatabaseId)) && !RecoveryInProgress();
 }
 
-/* The SQLSTATE with which the node refuses reads in its present state, or 0. */
-static int
-refusal_code(void)
-{
-	if (pg_atomic_read_u32(&mgrepl_shared->clustered) == MG_CLUSTERED_UNKNOWN)
-		return ERRCODE_CANNOT_CONNECT_NOW;
-
-	switch (mgrepl_node_state_for_clients())
-	{
-		case MG_NODE_SYNCED:
-		case MG_NODE_DONOR:
-			return 0;
-		case MG_NODE_OPEN:
-		case MG_NODE_INCONSISTENT:
-			return pg_atomic_read_u32(&mgrepl_shared->clustered) == MG_CLUSTERED_YES ?
-				ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE : 0;
-		case MG_NODE_PRIMARY:
-		case MG_NODE_JOINER:
-		case MG_NODE_JOINED:
-		case MG_NODE_NON_PRIMARY:
-			break;
-	}
-	return ERRCODE_CANNOT_CONNECT_NOW;
-}
-
 void
 mgrepl_missing_objects_on_message(ErrorData *edata)
 {
-	int			code;
+	MgConditionSet obstacles;
 
 	if (edata->elevel != ERROR || mgrepl_shared == NULL || mgrepl_dirty_reads ||
 		!reports_missing_object(edata) || !is_client_of_replicated_database())
 		return;
-	code = refusal_code();
-	if (code == 0)
+
+	/* A node on which transactions can still commit receives the cluster's objects. */
+	obstacles = mgrepl_node_obstacles(MG_SERVE_FURTHER_WRITES);
+	if (obstacles == 0)
 		return;
-	mgrepl_error_replace(edata, code,
+	mgrepl_error_replace(edata, mgrepl_conditions_sqlstate(obstacles),
 						 "this node is not in the primary component of the cluster "
 						 "and may lack objects that the statement uses",
 						 psprintf("On this node, the statement failed with: %s.", edata->message),
-						 "Use a node of the primary component. "
-						 "mgrepl.status shows why this node is not in it.");
+						 psprintf("Use a node of the primary component. "
+								  "This node has condition \"%s\".",
+								  mgrepl_conditions_first(obstacles)->code));
 }

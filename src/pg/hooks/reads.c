@@ -10,11 +10,10 @@
  * How: ExecutorStart looks at the range table of the plan, which names all tables
  * behind views, subqueries and inlined functions; other functions' statements
  * come by themselves.  COPY of a table has no plan and is looked at in
- * ProcessUtility.  In the primary component both cost one load.  A cursor that
- * was opened there may be read to its end.
+ * ProcessUtility.  A cursor that was opened in the primary component
+ * may be read to its end.
  *
- * A donor in the primary component refuses in the same way if
- * mgrepl.donor_rejects_queries says so (pg/node/donor.h).
+ * pg/condition/table.c has the other conditions under which a node refuses.
  *
  * A statement that writes to such a table is refused at the same place, whatever
  * the session has asked for.  Capture would refuse it, too, but only when it has
@@ -42,6 +41,7 @@
 #include "utils/snapmgr.h"
 
 #include "pg/capture/taken_back.h"
+#include "pg/condition/gate.h"
 #include "pg/conflict/make_way.h"
 #include "pg/ddl/catalog_guard.h"
 #include "pg/ddl/reconcile/refilled.h"
@@ -50,7 +50,6 @@
 #include "pg/lock/serializable.h"
 #include "pg/node/database_map.h"
 #include "pg/node/error.h"
-#include "pg/node/order.h"
 #include "pg/nontable/sequence.h"
 #include "pg/patch/relation_locks.h"
 #include "pg/submit/reserved.h"
@@ -65,7 +64,7 @@
 static bool
 uses_anything(void)
 {
-	return (mgrepl_node_is_open() && !mgrepl_lacks_sync_wait()) || mgrepl_is_applier || IsParallelWorker() || MyBackendType == B_AUTOVAC_WORKER ||
+	return (mgrepl_session_may(MG_SERVE_STATEMENTS) && !mgrepl_lacks_sync_wait()) || mgrepl_is_applier || IsParallelWorker() || MyBackendType == B_AUTOVAC_WORKER ||
 		!mgrepl_in_database();
 }
 
@@ -298,5 +297,5 @@ is_client_of_replicated_database(void)
 bool
 mgrepl_reads_reports_standby(void)
 {
-	return is_client_of_replicated_database() && (!mgrepl_node_is_open() || mgrepl_node_stands_still());
+	return is_client_of_replicated_database() && !mgrepl_session_may(MG_SERVE_HOST_LISTS);
 }

@@ -19,6 +19,7 @@
 #include "pg/capture/taken_back.h"
 #include "pg/commit/token.h"
 #include "pg/commit/verify_shared.h"
+#include "pg/condition/store.h"
 #include "pg/conflict/conflict_log.h"
 #include "pg/cron/claim.h"
 #include "pg/followers/keeper.h"
@@ -79,6 +80,7 @@ mgrepl_shmem_request(void)
 	RequestAddinShmemSpace(mgrepl_deadlock_shmem_size());
 	RequestAddinShmemSpace(mgrepl_groups_worker_shmem_size());
 	mgrepl_conflict_shmem_request();
+	RequestAddinShmemSpace(mgrepl_conditions_shmem_size());
 	RequestAddinShmemSpace(mgrepl_health_shmem_size());
 	RequestAddinShmemSpace(mgrepl_direct_shmem_size());
 	RequestAddinShmemSpace(mgrepl_fit_shmem_size());
@@ -235,6 +237,7 @@ mgrepl_shmem_startup(void)
 	mgrepl_deadlock_shmem_init();
 	mgrepl_groups_worker_shmem_init();
 	mgrepl_conflict_shmem_init();
+	mgrepl_conditions_shmem_init();
 	mgrepl_health_shmem_init();
 	mgrepl_direct_shmem_init();
 	mgrepl_fit_shmem_init();

@@ -13,6 +13,7 @@
 #include "utils/hsearch.h"
 #include "utils/memutils.h"
 
+#include "pg/condition/gate.h"
 #include "pg/lock/held_locks.h"
 #include "pg/node/counters.h"
 #include "pg/node/lock_slots.h"
@@ -534,14 +535,10 @@ mgrepl_locked_after(uint64 table, uint64 hash, uint64 seqno)
 void
 mgrepl_held_locks_check(void)
 {
-	MgNodeState state;
-
 	mgrepl_lock_fence_check();
 	if (n_explicit == 0)
 		return;
-	state = mgrepl_node_state_for_clients();
-	if (state != MG_NODE_SYNCED && state != MG_NODE_DONOR)
-		mgrepl_commit_require_ready();
+	mgrepl_node_require(MG_SERVE_FURTHER_WRITES);
 	if (restarts != pg_atomic_read_u32(&mgrepl_lock_shared->restarts) && !mgrepl_capture_pending())
 		ereport(ERROR,
 				(errcode(ERRCODE_T_R_SERIALIZATION_FAILURE),

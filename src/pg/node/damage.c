@@ -20,9 +20,6 @@ typedef struct Damage
 	char		reason[MG_REASON_BYTES_MAX];	/* [lock: mutex] */
 	uint64		count;			/* [lock: mutex] */
 
-	int			n_members;		/* [lock: mutex] */
-	uint32		members[MG_MEMBERS_MAX];	/* the damaged ones, oldest first [lock: mutex] */
-
 	int			checker;		/* process number of the verifier, or -1 [lock: mutex] */
 	MgCheckPace pace;			/* of the pending check [lock: mutex] */
 	uint64		requested;		/* number of the latest request [lock: mutex] */
@@ -143,49 +140,6 @@ mgrepl_damage_clear(uint64 count)
 	SpinLockRelease(&damage->mutex);
 	wake_workers();
 	return is_unchanged;
-}
-
-/* ---- other members ---- */
-
-/* Returns the member's index in the list, or -1.  The caller holds the mutex. */
-static int
-find_member(uint32 member)
-{
-	for (int i = 0; i < damage->n_members; i++)
-		if (damage->members[i] == member)
-			return i;
-	return -1;
-}
-
-void
-mgrepl_damage_set_member(uint32 member, bool is_damaged)
-{
-	int			old;
-
-	SpinLockAcquire(&damage->mutex);
-	old = find_member(member);
-	if (old < 0 && is_damaged && damage->n_members == MG_MEMBERS_MAX)
-		old = 0;
-	if (old >= 0)
-	{
-		damage->n_members--;
-		memmove(&damage->members[old], &damage->members[old + 1],
-				(damage->n_members - old) * sizeof(uint32));
-	}
-	if (is_damaged)
-		damage->members[damage->n_members++] = member;
-	SpinLockRelease(&damage->mutex);
-}
-
-bool
-mgrepl_damage_of_member(uint32 member)
-{
-	bool		is_damaged;
-
-	SpinLockAcquire(&damage->mutex);
-	is_damaged = find_member(member) >= 0;
-	SpinLockRelease(&damage->mutex);
-	return is_damaged;
 }
 
 /* ---- the file check ---- */

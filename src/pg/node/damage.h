@@ -1,8 +1,8 @@
 /*
- * pg/node/damage.h - whether this node's data files are damaged, and which members report that
- * theirs are.  See docs/decisions/0071-damage-names-its-node.md.
+ * pg/node/damage.h - whether this node's data files are damaged.
+ * See docs/decisions/0071-damage-names-its-node.md.
  *
- * Any process can record a finding.  The provider saves it and reports it to the other members
+ * Any process can record a finding.  The provider saves it
  * (bgworkers/provider/damage.h).  It lasts until the data is replaced or mgrepl.clear_damage()
  * succeeds.  The module also carries requests for a file check, which the verifier executes
  * (pg/admin/verify_files.h).
@@ -41,14 +41,6 @@ extern uint64 mgrepl_damage_count(void);
 
 /* Removes the finding.  Returns false instead if mgrepl_damage_count() is no longer "count". */
 extern bool mgrepl_damage_clear(uint64 count);
-
-/* ---- other members ---- */
-
-/* Provider: stores a member's report.  Beyond MG_MEMBERS_MAX damaged ones, the oldest is lost. */
-extern void mgrepl_damage_set_member(uint32 member, bool is_damaged);
-
-/* Did the last report of this member or former member show damage? */
-extern bool mgrepl_damage_of_member(uint32 member);
 
 /* ---- the file check ---- */
 

@@ -37,6 +37,7 @@
 #include "utils/jsonb.h"
 #include "utils/timestamp.h"
 
+#include "pg/condition/gate.h"
 #include "pg/node/damage.h"
 #include "pg/node/donor.h"
 #include "pg/node/error.h"
@@ -294,24 +295,15 @@ mgrepl_donor_rejects_clients(void)
 }
 
 bool
-mgrepl_donor_rejects(void)
+mgrepl_donor_spares_process(void)
 {
-	return mgrepl_donor_rejects_clients() && mine == NULL && MyBackendType == B_BACKEND && !am_walsender;
+	return mine != NULL || MyBackendType != B_BACKEND || am_walsender;
 }
 
 bool
 mgrepl_donor_is_me(void)
 {
 	return mine != NULL;
-}
-
-void
-mgrepl_donor_refuse(const char *what)
-{
-	ereport(ERROR,
-			(errcode(ERRCODE_CANNOT_CONNECT_NOW),
-			 errmsg("this node is the donor of a state transfer and does not accept %s", what),
-			 errhint("Use another node, or wait for the transfer shown in mgrepl.transfer_progress. Queries are rejected because mgrepl.donor_rejects_queries is on.")));
 }
 
 bool
@@ -599,8 +591,6 @@ set_session(void)
 static void
 check_donate(const char *joiner)
 {
-	char		damage[MG_REASON_BYTES_MAX];
-
 	mgrepl_require_database();
 	if (!superuser() && !has_rolreplication(GetUserId()))
 		ereport(ERROR,
@@ -619,11 +609,9 @@ check_donate(const char *joiner)
 				 errmsg("this session is already donating to \"%s\"", mine->joiner),
 				 errhint("A donation lasts until its session ends. Use another session.")));
 	require_synced("donate its data");
-	if (mgrepl_damage_reason(damage))
-		ereport(ERROR,
-				(errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),
-				 errmsg("this node's data files are damaged, so it cannot donate them: %s", damage),
-				 errhint("Use another donor, or repair the damaged node and call mgrepl.clear_damage() there.")));
+
+	/* Calls up to mgrepl_node_require: the table decides on donating, and has a test of this file. */
+	mgrepl_node_require(MG_SERVE_DONATING);
 }
 
 /* donate(joiner text): the donation lasts as long as the session */

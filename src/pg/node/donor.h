@@ -56,14 +56,11 @@ extern void mgrepl_donor_joined(uint32 member, const char *name);
 /* mgrepl.donor_rejects_queries is on, and there is a donation. */
 extern bool mgrepl_donor_rejects_clients(void);
 
-/* The same, and this is an ordinary client's session. */
-extern bool mgrepl_donor_rejects(void);
+/* Is this process exempt from that, because it is no ordinary client's session? */
+extern bool mgrepl_donor_spares_process(void);
 
 /* Is this session a donor's, one that has called mgrepl.donate()? */
 extern bool mgrepl_donor_is_me(void);
-
-/* Raises that: 57P03. */
-extern _Noreturn void mgrepl_donor_refuse(const char *what);
 
 /*
  * The node is desynced from the first call until the second, or until the session ends.  Without

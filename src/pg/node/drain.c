@@ -174,12 +174,15 @@ start_probe(int64 now_ms)
 }
 
 /* Each connection starts a process, so they are made only while somebody asks for the result. */
-void
-mgrepl_watch_postmaster(void)
+bool
+mgrepl_postmaster_is_silent(bool is_wanted)
 {
 	int64		now_ms = mg_clock_monotonic_us() / 1000;
 
-	if (probe.fd < 0 && now_ms >= probe.next_ms && now_ms < probe.wanted_until_ms)
+	if (is_wanted)
+		probe.wanted_until_ms = now_ms + WANTED_MS;
+	if (probe.fd < 0 && now_ms >= probe.next_ms &&
+		(now_ms < probe.wanted_until_ms || probe.silent_since_ms != 0))
 		start_probe(now_ms);
 	if (probe.fd >= 0 && probe_has_ended())
 	{
@@ -187,33 +190,16 @@ mgrepl_watch_postmaster(void)
 		probe.fd = -1;
 		probe.silent_since_ms = 0;
 	}
-}
-
-static bool
-postmaster_is_silent(void)
-{
-	int64		now_ms = mg_clock_monotonic_us() / 1000;
-
-	probe.wanted_until_ms = now_ms + WANTED_MS;
-	mgrepl_watch_postmaster();
 	return probe.silent_since_ms != 0 && now_ms - probe.silent_since_ms >= SILENT_MS;
 }
 
 /* A smart shutdown signals no worker, but the postmaster notes it for pg_ctl. */
-static bool
-is_stopping(void)
+bool
+mgrepl_server_is_stopping(void)
 {
-	return strcmp(mgrepl_own_server_line(LOCK_FILE_LINE_PM_STATUS), PM_STATUS_STOPPING) == 0;
-}
+	char	   *status = mgrepl_own_server_line(LOCK_FILE_LINE_PM_STATUS);
+	bool		is_stopping = strcmp(status, PM_STATUS_STOPPING) == 0;
 
-const char *
-mgrepl_why_closed(void)
-{
-	if (is_stopping())
-		return "the server is shutting down";
-	if (postmaster_is_silent())
-		return "the postmaster does not respond";
-	if (mgrepl_is_drained())
-		return "drained";
-	return MgHasFreeConnection() ? NULL : "all connection slots are in use";
+	pfree(status);
+	return is_stopping;
 }

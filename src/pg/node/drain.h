@@ -15,10 +15,12 @@ extern bool mgrepl_is_drained(void);
 extern void mgrepl_drain_start_session(const char *user);
 extern void mgrepl_drain_before_statement(void);
 
-/* In each round of the HTTP worker: advances its test connection to the postmaster. */
-extern void mgrepl_watch_postmaster(void);
+/*
+ * In the HTTP worker: advances its test connection to the postmaster, and returns the result.
+ * "is_wanted" says that a client has asked, which keeps the test running for a while.
+ */
+extern bool mgrepl_postmaster_is_silent(bool is_wanted);
 
-/* In that worker: why new sessions should go elsewhere although existing ones work, or NULL. */
-extern const char *mgrepl_why_closed(void);
+extern bool mgrepl_server_is_stopping(void);
 
 #endif							/* MGREPL_DRAIN_H */

@@ -139,12 +139,6 @@ mgrepl_node_state_for_clients(void)
 	return mgrepl_node_state_is_stale() ? MG_NODE_NON_PRIMARY : mgrepl_node_state();
 }
 
-bool
-mgrepl_node_serves(void)
-{
-	return mgrepl_node_takes_work() && !mgrepl_node_state_is_stale() && pg_atomic_read_u32(&mgrepl_shared->apply_stalled) == 0;
-}
-
 const char *
 mgrepl_node_state_name(MgNodeState state)
 {

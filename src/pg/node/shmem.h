@@ -595,9 +595,6 @@ extern bool mgrepl_node_state_is_stale(void);
 /* What clients go by before they begin: NON_PRIMARY if the state is stale. */
 extern MgNodeState mgrepl_node_state_for_clients(void);
 
-/* Will a client's COMMIT here come to an end, as far as this node knows? */
-extern bool mgrepl_node_serves(void);
-
 /* In the primary component and level with it. */
 static inline bool
 mgrepl_node_takes_work(void)

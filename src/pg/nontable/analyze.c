@@ -21,6 +21,7 @@
 #include "utils/memutils.h"
 #include "utils/syscache.h"
 
+#include "pg/condition/gate.h"
 #include "pg/node/error.h"
 #include "pg/node/order.h"
 #include "pg/node/shmem.h"

@@ -29,6 +29,7 @@
 #include "utils/memutils.h"
 #include "utils/snapmgr.h"
 
+#include "pg/condition/store.h"
 #include "pg/ddl/reconcile/reindex.h"
 #include "pg/node/database_map.h"
 #include "pg/node/error.h"
@@ -286,10 +287,8 @@ mgrepl_fit_explain_refused_connection(HeapTuple database, TupleDesc desc)
 	if (good)
 		return;
 	copy_ascii(reason, psprintf(MG_FIT_UNFIT "%s. %s", trouble.error, trouble.hint));
-	LWLockAcquire(mgrepl_shared->status_lock, LW_EXCLUSIVE);
-	is_new = strcmp(mgrepl_shared->state_reason, reason) != 0;
-	strlcpy(mgrepl_shared->state_reason, reason, sizeof(mgrepl_shared->state_reason));
-	LWLockRelease(mgrepl_shared->status_lock);
+	is_new = !mgrepl_condition_find(MG_COND_UNFIT, InvalidOid, NULL);
+	mgrepl_condition_block_start(MG_COND_UNFIT, (MgEvidence) {.detail = reason});
 	if (is_new)
 		ereport(LOG, (errmsg("mgrepl: " MG_FIT_UNFIT "%s", trouble.error),
 					  errhint("%s", trouble.hint)));

@@ -45,7 +45,9 @@ typedef enum MgDirectKind
 	MG_REQUEST_CANCEL,
 	MG_REQUEST_TERMINATE,
 
-	MG_REPORT_DAMAGE			/* has its own layout (bgworkers/provider/damage.h) */
+	/* These have their own layouts (bgworkers/provider/conditions.h). */
+	MG_REPORT_DAMAGE,
+	MG_REPORT_CONDITIONS
 } MgDirectKind;
 
 typedef struct MgDirectMessage

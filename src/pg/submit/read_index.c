@@ -7,6 +7,7 @@
 
 #include "core/reads.h"
 #include "host/os/clock.h"
+#include "pg/condition/gate.h"
 #include "pg/node/order.h"
 #include "pg/node/shmem.h"
 #include "pg/submit/handover.h"
@@ -103,7 +104,7 @@ wait_for_index(uint64 index, bool may_lease, int limit_ms)
 		}
 		if (mgrepl_order_committed() >= index)
 			return MG_READ_CURRENT;
-		if (!mgrepl_node_is_open())
+		if (!mgrepl_session_may(MG_SERVE_CURRENT_READS))
 			return MG_READ_CLOSED;
 		if (is_over(limit_ms, now_us - start_us, index != NO_INDEX))
 			return MG_READ_BEHIND;

@@ -22,6 +22,7 @@
 #include "utils/snapmgr.h"
 
 #include "host/os/clock.h"
+#include "pg/condition/gate.h"
 #include "pg/node/counters.h"
 #include "pg/node/error.h"
 #include "pg/node/order.h"
@@ -198,7 +199,7 @@ catch_up(void)
 static bool
 can_be_current(void)
 {
-	return mgrepl_node_is_open() && (!mgrepl_clustered() || mgrepl_node_serves());
+	return mgrepl_session_may(MG_SERVE_CURRENT_READS) && (!mgrepl_clustered() || mgrepl_node_takes_work());
 }
 
 /* Returns true if the node has caught up.  The caller must then renew its snapshots. */

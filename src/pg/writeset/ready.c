@@ -9,7 +9,7 @@
 #include "commands/dbcommands.h"
 #include "storage/lmgr.h"
 
-#include "pg/node/donor.h"
+#include "pg/condition/gate.h"
 #include "pg/node/error.h"
 #include "pg/node/shmem.h"
 #include "pg/util/compat.h"
@@ -28,49 +28,8 @@ int			mgrepl_applier = -1;
 void
 mgrepl_commit_require_ready(void)
 {
-	if (!mgrepl_clustered())
-		return;
-	switch (mgrepl_node_state_for_clients())
-	{
-		case MG_NODE_SYNCED:
-			return;
-		case MG_NODE_DONOR:
-			/* What has begun may end. */
-			if (mgrepl_donor_rejects() && !mgrepl_capture_pending())
-				mgrepl_donor_refuse("writes");
-			if (pg_atomic_read_u32(&mgrepl_shared->apply_stalled) != 0 && !mgrepl_capture_pending())
-				ereport(ERROR,
-						(errcode(ERRCODE_CANNOT_CONNECT_NOW),
-						 errmsg("this node cannot apply what other nodes have committed and does not accept writes"),
-						 errhint("Use another node. mgrepl.status shows what this node is waiting for.")));
-			return;
-		case MG_NODE_OPEN:
-			ereport(ERROR,
-					(errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),
-					 errmsg("this node belongs to a cluster but has not joined it and does not accept writes"),
-					 errhint("Call mgrepl.join('gcomm://host:port') with the address of a member, or mgrepl.bootstrap() if no other node is running.")));
-			break;
-		case MG_NODE_PRIMARY:
-		case MG_NODE_JOINER:
-		case MG_NODE_JOINED:
-			ereport(ERROR,
-					(errcode(ERRCODE_CANNOT_CONNECT_NOW),
-					 errmsg("this node is joining the cluster and is not ready for writes yet"),
-					 errhint("Wait until mgrepl.status shows node_state SYNCED, or use another node.")));
-			break;
-		case MG_NODE_NON_PRIMARY:
-			ereport(ERROR,
-					(errcode(ERRCODE_CANNOT_CONNECT_NOW),
-					 errmsg("this node is not in the primary component of the cluster and does not accept writes"),
-					 errhint("Use a node of the primary component. mgrepl.status shows why this node is not in it.")));
-			break;
-		case MG_NODE_INCONSISTENT:
-			ereport(ERROR,
-					(errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),
-					 errmsg("this node's data differs from the cluster's, so it does not accept writes"),
-					 errhint("Find the cause in mgrepl.status and the server log, then call mgrepl.rebuild() on this node.")));
-			break;
-	}
+	if (mgrepl_clustered())
+		mgrepl_node_require(mgrepl_capture_pending() ? MG_SERVE_FURTHER_WRITES : MG_SERVE_WRITES);
 }
 
 bool
@@ -166,64 +125,26 @@ mgrepl_lacks_sync_wait(void)
 void
 mgrepl_raise_behind(void)
 {
+	MgConditionSet obstacles = mgrepl_node_obstacles(MG_SERVE_CURRENT_READS | MG_SERVE_HOST_LISTS);
+
 	ereport(ERROR,
 			(errcode(ERRCODE_CANNOT_CONNECT_NOW),
-			 errmsg("this node cannot catch up with the cluster at present, as transparent mode requires"),
-			 errhint("Use another node, or SET mgrepl.dirty_reads = on to read possibly stale data. mgrepl.status shows what this node is waiting for.")));
+			 errmsg("this node cannot catch up with the cluster at present, as %s requires",
+					mgrepl_is_transparent() ? "transparent mode" : "mgrepl.sync_wait"),
+			 obstacles == 0 ? 0 :
+			 errdetail("The node has condition \"%s\".", mgrepl_conditions_first(obstacles)->code),
+			 errhint("Use another node, or SET %s to read possibly stale data. mgrepl.status shows what this node is waiting for.",
+					 mgrepl_is_transparent() ? "mgrepl.dirty_reads = on" : "mgrepl.sync_wait = off")));
 }
 
 void
 mgrepl_require_readable(void)
 {
-	const char *what = NULL;
-	const char *cure = "";
-	bool		passing = false;
-
 	if (mgrepl_dirty_reads || !mgrepl_clustered())
 		return;
-	switch (mgrepl_node_state_for_clients())
-	{
-		case MG_NODE_SYNCED:
-		case MG_NODE_DONOR:
-			if (mgrepl_node_state() == MG_NODE_DONOR && mgrepl_donor_rejects())
-				mgrepl_donor_refuse("reads of tables");
+	mgrepl_node_require(MG_SERVE_READS);
 
-			/* A node that is hindered answers other reads, and any node may have opened since the wait was left out. */
-			if (mgrepl_lacks_sync_wait() && mgrepl_is_transparent())
-				mgrepl_raise_behind();
-			if (mgrepl_lacks_sync_wait())
-				ereport(ERROR,
-						(errcode(ERRCODE_CANNOT_CONNECT_NOW),
-						 errmsg("this node cannot catch up with the cluster at present, as mgrepl.sync_wait requires"),
-						 errhint("Use another node, or SET mgrepl.sync_wait = off to read possibly stale data. mgrepl.status shows what this node is waiting for.")));
-			return;
-		case MG_NODE_OPEN:
-			what = "this node belongs to a cluster but has not joined it";
-			break;
-		case MG_NODE_PRIMARY:
-		case MG_NODE_JOINER:
-		case MG_NODE_JOINED:
-			what = "this node is joining the cluster and is still behind it";
-			passing = true;
-			break;
-		case MG_NODE_NON_PRIMARY:
-			what = "this node is not in the primary component of the cluster";
-			passing = true;
-			break;
-		case MG_NODE_INCONSISTENT:
-			what = "this node's data differs from the cluster's";
-			cure = " After finding the cause, call mgrepl.rebuild() on this node.";
-			break;
-	}
-	ereport(ERROR,
-			(errcode(passing ? ERRCODE_CANNOT_CONNECT_NOW : ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),
-			 errmsg("%s, so it does not read tables", what),
-			 errhint("Use a node of the primary component, or SET mgrepl.dirty_reads = on to read possibly stale data. mgrepl.status shows why this node is in this state.%s", cure)));
-}
-
-bool
-mgrepl_node_is_open(void)
-{
-	return mgrepl_shared == NULL || (mgrepl_node_serves() && !mgrepl_donor_rejects()) ||
-		pg_atomic_read_u32(&mgrepl_shared->clustered) == MG_CLUSTERED_NO;
+	/* The condition because of which the wait was skipped may have cleared since. */
+	if (mgrepl_lacks_sync_wait())
+		mgrepl_raise_behind();
 }

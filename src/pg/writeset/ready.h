@@ -29,9 +29,6 @@ extern bool mgrepl_lacks_sync_wait(void);
 /* ERROR 57P03 for a statement in transparent mode that could not wait for this node. */
 extern void mgrepl_raise_behind(void);
 
-/* Does this node take a client's work in the replicated database? */
-extern bool mgrepl_node_is_open(void);
-
 /* What this session does here now goes to other nodes. */
 extern bool mgrepl_ddl_is_replicated_here(void);
 

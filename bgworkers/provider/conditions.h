@@ -1,0 +1,26 @@
+/*
+ * bgworkers/provider/conditions.h - exchanges conditions (pg/condition/table.h) with the other
+ * members.
+ */
+#ifndef MGREPL_PROVIDER_CONDITIONS_H
+#define MGREPL_PROVIDER_CONDITIONS_H
+
+#include "core/buf.h"
+
+/* Once in each round, among its inputs: sends this node's report if it has changed or is due. */
+extern void mgrepl_provider_report_conditions(void);
+
+/* After the members are published: notes which services they offer. */
+extern void mgrepl_provider_note_services(void);
+
+/*
+ * Takes an MG_REPORT_CONDITIONS.  Its body is a u8 count of {text code, u32 forbidden services},
+ * then a u8 count of findings {text code, database, detail, remedy, command}.  Further bytes are
+ * ignored.
+ */
+extern void mgrepl_provider_take_conditions(uint32_t member, mg_reader *r);
+
+/* Takes an MG_REPORT_DAMAGE of release 1.5, whose body is one byte: 1 if the member is damaged. */
+extern void mgrepl_provider_take_damage_report(uint32_t member, mg_reader *r);
+
+#endif							/* MGREPL_PROVIDER_CONDITIONS_H */

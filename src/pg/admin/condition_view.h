@@ -1,0 +1,25 @@
+/*
+ * pg/admin/condition_view.h - the conditions of all nodes that this node knows, for
+ * mgrepl.conditions, the metrics and the status page.
+ *
+ * These functions take status_lock, and need no transaction.
+ */
+#ifndef MGREPL_CONDITION_VIEW_H
+#define MGREPL_CONDITION_VIEW_H
+
+#include "pg/condition/list.h"
+
+typedef struct MgNodeFinding
+{
+	const char *node;			/* NULL: it concerns the cluster */
+	bool		is_self;
+	const MgFinding *finding;
+} MgNodeFinding;
+
+/* Returns a list of MgNodeFinding: this node's, the other members', and the absent nodes'. */
+extern List *mgrepl_conditions_everywhere(void);
+
+/* The codes of this node's conditions, separated by commas, or NULL */
+extern char *mgrepl_condition_codes(void);
+
+#endif							/* MGREPL_CONDITION_VIEW_H */

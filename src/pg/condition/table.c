@@ -1,0 +1,439 @@
+/*
+ * pg/condition/table.c - see table.h.
+ *
+ * test/t/monitoring/530_conditions.pl compares docs/reference/conditions.md with this table.
+ */
+#include "postgres.h"
+
+#include "pg/condition/table.h"
+#include "pg/condition/tests.h"
+#include "pg/node/damage.h"
+#include "pg/node/donor.h"
+#include "pg/node/drain.h"
+#include "pg/node/order.h"
+
+const MgConditionRow mgrepl_condition_table[MG_COND_COUNT] = {
+
+	/* ---- the server takes no new sessions ---- */
+
+	[MG_COND_STOPPING] = {
+		.code = "stopping",
+		.forbids = MG_SERVE_BALANCERS,
+		.test = mgrepl_server_is_stopping,
+		.keeps_sessions = true,
+		.finding = "it is shutting down",
+		.health_text = "the server is shutting down",
+		.consequence = "it accepts no new sessions",
+		.clears = "at the next start",
+		.remedy = "End the sessions that a smart shutdown waits for, and start the server again.",
+	},
+	[MG_COND_POSTMASTER_SILENT] = {
+		.code = "postmaster_silent",
+		.forbids = MG_SERVE_BALANCERS,
+		.keeps_sessions = true,
+		.finding = "its postmaster does not respond",
+		.health_text = "the postmaster does not respond",
+		.consequence = "new sessions wait",
+		.clears = "when the postmaster accepts a connection",
+		.remedy = "Check the state of that process, and the load of its machine.",
+	},
+	[MG_COND_DRAINED] = {
+		.code = "drained",
+		.forbids = MG_SERVE_BALANCERS,
+		.test = mgrepl_is_drained,
+		.test_member = mgrepl_test_member_drained,
+		.keeps_sessions = true,
+		.finding = "it is drained",
+		.health_text = "drained",
+		.consequence = "it accepts no new application sessions",
+		.clears = "when mgrepl.drain is off",
+		.remedy = "When its maintenance is complete, run mgreplctl undrain on that node.",
+		.command = "mgreplctl undrain",
+	},
+	[MG_COND_CONNECTIONS_FULL] = {
+		.code = "connections_full",
+		.forbids = MG_SERVE_BALANCERS,
+		.test = mgrepl_test_connections_full,
+		.keeps_sessions = true,
+		.finding = "it has no free connection slot",
+		.health_text = "all connection slots are in use",
+		.consequence = "it accepts no new application sessions",
+		.clears = "when a session ends",
+		.remedy = "End idle sessions, use a connection pool, or increase max_connections.",
+	},
+
+	/* ---- storage ---- */
+
+	[MG_COND_DAMAGED] = {
+		.code = "damaged",
+		.forbids = MG_SERVE_ROUTING | MG_SERVE_DONATING | MG_SERVE_DATA_VOTES,
+		.sqlstate = ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE,
+		.test = mgrepl_is_damaged,
+		.describe = mgrepl_describe_damage,
+		.yields = true,
+		.finding = "its data files are damaged",
+		.health_text = "its data files are damaged",
+		.consequence = "queries can fail there, and it cannot be a donor",
+		.clears = "when the node is rebuilt, or mgrepl.clear_damage() succeeds",
+		.remedy = "Check its disk. Unless it rebuilds itself, run mgreplctl rebuild, or repair "
+			"the relation and run SELECT mgrepl.clear_damage().",
+	},
+
+	/* ---- a check at the start has failed ---- */
+
+	[MG_COND_MAIN_DATABASE] = {
+		.code = "main_database",
+		.forbids = MG_SERVE_EVERYTHING,
+		.blocks_start = true,
+		.finding = "it lacks its main database",
+		.consequence = "mgrepl does not start without the database that it replicates",
+		.clears = "when the database exists, or at the next start",
+		.remedy = "Correct mgrepl.database and restart the server. On a new server, create that "
+			"database.",
+	},
+	[MG_COND_SYSTEM_CALLS] = {
+		.code = "system_calls",
+		.forbids = MG_SERVE_EVERYTHING,
+		.blocks_start = true,
+		.finding = "it is denied system calls that mgrepl needs",
+		.consequence = "it cannot take part in the cluster until that is fixed",
+		.clears = "at the next start",
+		.remedy = "Allow these calls in the filter of the service or container, and restart the "
+			"server.",
+	},
+	[MG_COND_LATER_FORMAT] = {
+		.code = "later_format",
+		.forbids = MG_SERVE_EVERYTHING,
+		.blocks_start = true,
+		.finding = "it has data of a later release",
+		.consequence = "it cannot take part in the cluster until that is fixed",
+		.clears = "at the next start",
+		.remedy = "Install the later release and restart the server. Do not remove any files.",
+	},
+	[MG_COND_KEYS_UNREADABLE] = {
+		.code = "keys_unreadable",
+		.forbids = MG_SERVE_EVERYTHING,
+		.blocks_start = true,
+		.finding = "it cannot load its node keys",
+		.consequence = "it cannot take part in the cluster until that is fixed",
+		.clears = "by itself when the cause is gone",
+		.remedy = "Restore the files of mgrepl.key_file and mgrepl.peers_file.",
+	},
+	[MG_COND_LOG_UNUSABLE] = {
+		.code = "log_unusable",
+		.forbids = MG_SERVE_EVERYTHING,
+		.blocks_start = true,
+		.finding = "it cannot use its writeset log",
+		.consequence = "it cannot take part in the cluster until that is fixed",
+		.clears = "by itself when the cause is gone",
+		.remedy = "Check mgrepl.gcache_dir and its disk.",
+	},
+	[MG_COND_CANNOT_LISTEN] = {
+		.code = "cannot_listen",
+		.forbids = MG_SERVE_EVERYTHING,
+		.blocks_start = true,
+		.finding = "it cannot listen for other nodes",
+		.consequence = "it cannot take part in the cluster until that is fixed",
+		.clears = "by itself when the cause is gone",
+		.remedy = "Check mgrepl.listen_address.",
+	},
+	[MG_COND_UNFIT] = {
+		.code = "unfit",
+		.forbids = MG_SERVE_EVERYTHING,
+		.blocks_start = true,
+		.finding = "its server lacks something that the data needs",
+		.consequence = "a node stays out of the cluster while its server cannot handle the data",
+		.clears = "by itself when the cause is gone",
+		.remedy = "Correct the cause on that machine. If the cause was removed on the other "
+			"members instead, run SELECT mgrepl.rebuild() on that node.",
+	},
+	[MG_COND_REINDEXING] = {
+		.code = "reindexing",
+		.forbids = MG_SERVE_EVERYTHING,
+		.blocks_start = true,
+		.finding = "it is rebuilding indexes",
+		.consequence = "a collation has another version on this machine, so the old indexes could "
+			"miss rows",
+		.clears = "when the indexes are rebuilt",
+		.remedy = "Wait until it is SYNCED. pg_stat_progress_create_index shows the progress.",
+	},
+
+	/* ---- why a node that has started is outside the cluster ---- */
+
+	[MG_COND_DUPLICATE] = {
+		.code = "duplicate",
+		.forbids = MG_SERVE_EVERYTHING,
+		.is_cause = true,
+		.finding = "it is a copy of a member",
+		.consequence = "it would take the place of its original at that node's next restart",
+		.clears = "with mgrepl.join() or mgrepl.bootstrap()",
+		.remedy = "To add it to the cluster, give it its own mgrepl.node_name and key, and run "
+			"SELECT mgrepl.join(). To use it separately, isolate it from the members and run "
+			"SELECT mgrepl.bootstrap(force => true).",
+	},
+	[MG_COND_KEEPS_TRANSACTIONS] = {
+		.code = "keeps_transactions",
+		.forbids = MG_SERVE_EVERYTHING,
+		.is_cause = true,
+		.finding = "its data differs, and the cluster lacks transactions that it has",
+		.consequence = "clients may have seen them commit, and that node may hold the only copy",
+		.clears = "when the node is rebuilt",
+		.remedy = "Read them there with mgrepl.dirty_reads = on. To accept their loss, run SELECT "
+			"mgrepl.rebuild() there. To keep them, see \"Missing transactions\" in the manual.",
+	},
+	[MG_COND_OTHER_BRANCH] = {
+		.code = "other_branch",
+		.forbids = MG_SERVE_EVERYTHING,
+		.is_cause = true,
+		.finding = "it is not on the running branch of the cluster",
+		.consequence = "a forced bootstrap has started a new branch, and no node changes its "
+			"branch without consent",
+		.clears = "when the node joins either branch",
+		.remedy = "If the running branch is the one to keep, run mgrepl.join() with its address "
+			"on this node. Otherwise stop that branch, and start the members of this one.",
+	},
+	[MG_COND_SETTING_CHANGED] = {
+		.code = "setting_changed",
+		.forbids = MG_SERVE_EVERYTHING,
+		.is_cause = true,
+		.finding = "it is not in the primary component after a change of its settings",
+		.consequence = "members ignore a node with another cluster name, a wrong address or no "
+			"key",
+		.clears = "when the node is a member again",
+		.remedy = "Restore the setting and restart the server.",
+	},
+	[MG_COND_TRANSFER_FAILED] = {
+		.code = "transfer_failed",
+		.is_cause = true,
+		.finding = "its last state transfer failed",
+		.consequence = "the node cannot join without a copy of a member's data",
+		.clears = "when a transfer succeeds",
+		.remedy = "Correct the cause. A former member tries again by itself; on a new node, call "
+			"mgrepl.join() again.",
+	},
+	[MG_COND_KEY_UNLISTED] = {
+		.code = "key_unlisted",
+		.forbids = MG_SERVE_EVERYTHING,
+		.is_cause = true,
+		.finding = "it is not in the primary component, and its key is not listed",
+		.consequence = "members accept only nodes whose key is listed under their name, and this "
+			"node's key is not in any list that it knows",
+		.clears = "when the node is admitted",
+		.remedy = "If it was expelled, stop its server. To admit it again, or under a new name, "
+			"run SELECT mgrepl.invite('NAME') on a member and SELECT mgrepl.join('TOKEN') here.",
+	},
+
+	/* ---- the node's state ---- */
+
+	[MG_COND_STARTING] = {
+		.code = "starting",
+		.forbids = MG_SERVE_EVERYTHING,
+		.test = mgrepl_test_starting,
+		.describe = mgrepl_describe_state,
+		.is_symptom = true,
+		.finding = "it has not started replication",
+		.consequence = "it is not yet known whether its data belongs to a cluster",
+		.clears = "when the provider has started",
+		.remedy = "Wait a few seconds, then see the server log.",
+	},
+	[MG_COND_STANDALONE] = {
+		.code = "standalone",
+		.forbids = MG_SERVE_BALANCERS | MG_SERVE_DONATING | MG_SERVE_DATA_VOTES,
+		.sqlstate = ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE,
+		.test = mgrepl_test_standalone,
+		.describe = mgrepl_describe_state,
+		.is_symptom = true,
+		.finding = "it is not in a cluster",
+		.consequence = "writes on this server are not replicated",
+		.clears = "when the server creates or joins a cluster",
+		.remedy = "Run mgreplctl init for the first node. For another, run mgreplctl invite on a "
+			"member and mgreplctl join here.",
+	},
+	[MG_COND_NOT_JOINED] = {
+		.code = "not_joined",
+		.forbids = MG_SERVE_EVERYTHING,
+		.sqlstate = ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE,
+		.test = mgrepl_test_not_joined,
+		.describe = mgrepl_describe_state,
+		.is_symptom = true,
+		.finding = "it belongs to a cluster but has not joined it",
+		.consequence = "it serves no clients",
+		.clears = "with mgrepl.join() or mgrepl.bootstrap()",
+		.remedy = "Call mgrepl.join('gcomm://host:port') with the address of a member, or "
+			"mgrepl.bootstrap() if no other node is running.",
+	},
+	[MG_COND_INCONSISTENT] = {
+		.code = "inconsistent",
+		.forbids = MG_SERVE_EVERYTHING,
+		.sqlstate = ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE,
+		.test = mgrepl_test_inconsistent,
+		.describe = mgrepl_describe_state,
+		.is_symptom = true,
+		.is_private = true,
+		.finding = "its data differs from the cluster's",
+		.consequence = "it is INCONSISTENT and serves no clients",
+		.clears = "when the node is rebuilt",
+		.remedy = "Find the cause in its server log. Unless it rebuilds itself, call "
+			"mgrepl.rebuild() on that node.",
+		.command = "SELECT mgrepl.rebuild()",
+	},
+	[MG_COND_NO_MAJORITY] = {
+		.code = "no_majority",
+		.forbids = MG_SERVE_EVERYTHING,
+		.test = mgrepl_test_no_majority,
+		.describe = mgrepl_describe_state,
+		.is_symptom = true,
+		.finding = "it is not in the primary component of the cluster",
+		.consequence = "without a majority the node takes no writes and cannot read tables",
+		.clears = "when a majority is reachable",
+		.remedy = "Start the members that are missing, or repair the network: a majority resumes "
+			"automatically. Only if they are permanently lost, run SELECT mgrepl.bootstrap(force "
+			"=> true) on the node with the highest log_last in mgrepl.status. If another member "
+			"still takes writes, that splits the cluster.",
+	},
+	[MG_COND_JOINING] = {
+		.code = "joining",
+		.forbids = MG_SERVE_EVERYTHING,
+		.test = mgrepl_test_joining,
+		.test_member = mgrepl_test_member_joining,
+		.describe = mgrepl_describe_state,
+		.is_symptom = true,
+		.finding = "it is joining the cluster and is still behind it",
+		.consequence = "it serves no clients yet",
+		.clears = "when the node has caught up",
+		.remedy = "Wait until it is SYNCED; mgreplctl progress shows a state transfer. If it is "
+			"not admitted, start the other members, and see its server log.",
+	},
+	[MG_COND_PROVIDER_STALLED] = {
+		.code = "provider_stalled",
+		.forbids = MG_SERVE_EVERYTHING,
+		.test = mgrepl_node_state_is_stale,
+		.finding = "it is not in the primary component while its provider process is stalled",
+		.consequence = "the other members may have continued without it",
+		.clears = "when that process runs again",
+		.remedy = "Check the disk of mgrepl.gcache_dir, and the load of its machine.",
+	},
+
+	/* ---- a member withholds some services ---- */
+
+	[MG_COND_DONATING] = {
+		.code = "donating",
+		.forbids = MG_SERVE_READS | MG_SERVE_CURRENT_READS | MG_SERVE_WRITES | MG_SERVE_ROUTING,
+		.test = mgrepl_donor_rejects_clients,
+		.spares_process = mgrepl_donor_spares_process,
+		.is_intended = true,
+		.finding = "it is the donor of a state transfer",
+		.consequence = "it rejects queries, because mgrepl.donor_rejects_queries is on",
+		.clears = "when the transfer ends",
+		.remedy = "Wait for the transfer shown in mgrepl.transfer_progress, or turn "
+			"mgrepl.donor_rejects_queries off.",
+	},
+	[MG_COND_READ_ONLY] = {
+		.code = "read_only",
+		.forbids = MG_SERVE_HEALTH,
+		.is_intended = true,
+		.finding = "it is read-only by default",
+		.health_text = "default_transaction_read_only is on",
+		.consequence = "load balancers send it no writers",
+		.clears = "when default_transaction_read_only is off",
+		.remedy = "To accept writers, turn default_transaction_read_only off.",
+	},
+	[MG_COND_APPLY_STALLED] = {
+		.code = "apply_stalled",
+		.forbids = MG_SERVE_CURRENT_READS | MG_SERVE_WRITES | MG_SERVE_HOST_LISTS |
+			MG_SERVE_HEALTH,
+		.test = mgrepl_test_apply_stalled,
+		.describe = mgrepl_describe_state,
+		.is_private = true,
+		.finding = "it cannot apply what other nodes have committed",
+		.health_text = "it cannot apply what other nodes have committed",
+		.consequence = "its data is out of date",
+		.clears = "by itself when the cause is gone",
+		.remedy = "Correct the cause on that node, such as a full disk or a missing file. The "
+			"node retries by itself.",
+	},
+	[MG_COND_COMMITS_BLOCKED] = {
+		.code = "commits_blocked",
+		.forbids = MG_SERVE_HOST_LISTS | MG_SERVE_HEALTH,
+		.test = mgrepl_node_stands_still,
+		.describe = mgrepl_describe_next_commit,
+		.finding = "its commits are blocked",
+		.health_text = "it cannot apply what other nodes have committed",
+		.consequence = "statements that wait for these commits fail",
+		.clears = "when the next writeset commits",
+		.remedy = "Find the process in mgrepl.activity and pg_locks on that node, and end "
+			"whatever blocks it.",
+	},
+
+	/* ---- what a node observes about other nodes ---- */
+
+	[MG_COND_SILENT] = {
+		.code = "silent",
+		.forbids = MG_SERVE_EVERYTHING,
+		.test_member = mgrepl_test_member_silent,
+		.finding = "it does not respond",
+		.consequence = "that node is down, or a firewall blocks it",
+		.clears = "when it responds or is evicted",
+		.remedy = "Start that node, or test the connection to it in both directions.",
+	},
+	[MG_COND_ABSENT] = {
+		.code = "absent",
+		.forbids = MG_SERVE_EVERYTHING,
+		.finding = "it is absent",
+		.consequence = "the cluster tolerates fewer failures without it",
+		.clears = "when it returns or is expelled",
+		.remedy = "Start that node, or run mgreplctl doctor on it to see why it does not join. If "
+			"it is permanently gone, run mgreplctl expel; if the nodes have no keys, also run "
+			"SELECT mgrepl.forget_member('NAME') on each member.",
+	},
+
+	/* ---- warnings ---- */
+
+	[MG_COND_DISK_FULL] = {
+		.code = "disk_full",
+		.test_member = mgrepl_test_member_disk_full,
+		.finding = "its free space on a volume is down to mgrepl.disk_reserve",
+		.consequence = "writes that add data fail unless a majority has room; if it has, this "
+			"node can run out and stop applying",
+		.clears = "when there is room",
+		.remedy = "Enlarge the volume of its data, WAL, tablespace or writeset log, or free space "
+			"with DROP or TRUNCATE.",
+	},
+	[MG_COND_LAGGING] = {
+		.code = "lagging",
+		.test_member = mgrepl_test_member_lagging,
+		.finding = "it lags",
+		.consequence = "its clients wait or read old data, and flow control can slow the commits "
+			"of all nodes",
+		.clears = "when it is less than 5 seconds behind",
+		.remedy = "Check mgrepl.activity on that node, and its disk and CPU load.",
+	},
+	[MG_COND_NO_SPARE_VOTE] = {
+		.code = "no_spare_vote",
+		.scope = MG_SCOPE_OF_CLUSTER,
+		.finding = "another failure stops the cluster",
+		.consequence = "the remaining members are only just a majority",
+		.clears = "when enough voters have returned",
+		.remedy = "Start or replace the nodes that are absent.",
+	},
+};
+
+MgCondition
+mgrepl_condition_by_code(const char *code)
+{
+	for (MgCondition condition = 0; condition < MG_COND_COUNT; condition++)
+		if (strcmp(mgrepl_condition_table[condition].code, code) == 0)
+			return condition;
+	return MG_COND_NONE;
+}
+
+uint32
+mgrepl_conditions_forbid(MgConditionSet conditions)
+{
+	uint32		services = 0;
+
+	for (MgCondition condition = 0; condition < MG_COND_COUNT; condition++)
+		if ((conditions & MG_COND_BIT(condition)) != 0)
+			services |= mgrepl_condition_table[condition].forbids;
+	return services;
+}

@@ -1,0 +1,38 @@
+
+-- Conditions ------------------------------------------------------------------
+
+CREATE FUNCTION mgrepl.condition_rows(OUT node text, OUT is_self boolean, OUT condition text,
+    OUT database text, OUT forbids text[], OUT is_fault boolean, OUT finding text, OUT detail text,
+    OUT why text, OUT remedy text, OUT command text)
+RETURNS SETOF record
+LANGUAGE C VOLATILE PARALLEL UNSAFE
+AS 'MODULE_PATHNAME', 'mgrepl_condition_rows';
+COMMENT ON FUNCTION mgrepl.condition_rows() IS 'internal: the rows of mgrepl.conditions';
+
+CREATE VIEW mgrepl.conditions AS
+    SELECT c.node, c.is_self, c.condition, c.database, c.forbids, c.is_fault, c.finding, c.detail,
+        c.why, c.remedy, c.command
+    FROM mgrepl.condition_rows() AS c;
+COMMENT ON VIEW mgrepl.conditions IS
+'why nodes withhold a service or warn, as this node knows it; empty if all is well';
+COMMENT ON COLUMN mgrepl.conditions.node IS 'name of the node, or null for the whole cluster';
+COMMENT ON COLUMN mgrepl.conditions.is_self IS 'whether it is this node';
+COMMENT ON COLUMN mgrepl.conditions.condition IS 'stable code of the condition';
+COMMENT ON COLUMN mgrepl.conditions.database IS 'the affected database, or null for all';
+COMMENT ON COLUMN mgrepl.conditions.forbids IS 'the services that it forbids; empty for a warning';
+COMMENT ON COLUMN mgrepl.conditions.is_fault IS 'false if the configuration asks for it';
+COMMENT ON COLUMN mgrepl.conditions.finding IS 'the condition in words';
+COMMENT ON COLUMN mgrepl.conditions.detail IS 'the evidence for it';
+COMMENT ON COLUMN mgrepl.conditions.why IS 'why it matters';
+COMMENT ON COLUMN mgrepl.conditions.remedy IS 'recommended action';
+COMMENT ON COLUMN mgrepl.conditions.command IS
+'SQL statement or mgreplctl command that performs the remedy on that node';
+GRANT SELECT ON mgrepl.conditions TO PUBLIC;
+
+CREATE FUNCTION mgrepl.condition_type_rows(OUT condition text, OUT scope text, OUT forbids text[],
+    OUT yields boolean, OUT finding text, OUT clears text, OUT remedy text)
+RETURNS SETOF record
+LANGUAGE C STABLE PARALLEL UNSAFE
+AS 'MODULE_PATHNAME', 'mgrepl_condition_type_rows';
+COMMENT ON FUNCTION mgrepl.condition_type_rows() IS
+'internal: all conditions that a node can have, as the manual lists them';
