@@ -35,9 +35,8 @@ typedef struct Row
 static List *
 findings_of_absent(const MgMemberHealth *node)
 {
-	const char *how = node->condition == MG_HEALTH_EVICTED ? "it was evicted at" :
-		node->condition == MG_HEALTH_MISSING ? "it has been missing since" :
-		"it left the cluster at";
+	const char *how = node->condition == MG_HEALTH_EVICTED ? "evicted at" :
+		node->condition == MG_HEALTH_MISSING ? "missing since" : "left the cluster at";
 	TimestampTz since = node->absent_since - node->absent_since % USECS_PER_SEC;
 	List	   *findings = NIL;
 
@@ -59,7 +58,7 @@ findings_of_member(const MgMemberHealth *node)
 
 		if (finding->condition == MG_COND_LAGGING)
 			snprintf(finding->detail, sizeof(finding->detail),
-					 "it is " UINT64_FORMAT " writesets and " INT64_FORMAT " s behind",
+					 UINT64_FORMAT " writesets and " INT64_FORMAT " s behind",
 					 node->behind, node->member.lag_ms / 1000);
 	}
 	return findings;

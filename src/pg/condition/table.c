@@ -261,6 +261,7 @@ const MgConditionRow mgrepl_condition_table[MG_COND_COUNT] = {
 		.clears = "with mgrepl.join() or mgrepl.bootstrap()",
 		.remedy = "Call mgrepl.join('gcomm://host:port') with the address of a member, or "
 			"mgrepl.bootstrap() if no other node is running.",
+		.command = "SELECT mgrepl.join()",
 	},
 	[MG_COND_INCONSISTENT] = {
 		.code = "inconsistent",

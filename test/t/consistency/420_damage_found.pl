@@ -93,7 +93,7 @@ is(join(' ', map { MgHttp::get($_, '/health')->{status} } $c->all), '200 503 200
 like(MgHttp::get(2, '/metrics')->{content}, qr/^mgrepl_damaged 1$/m, 'its metrics show it');
 like(tool('status'), qr/n2 .*DAMAGED/, 'so does status');
 my $doctor = tool('doctor');
-like($doctor, qr/^n2: its data files are damaged$/m, 'and doctor');
+like($doctor, qr/^n2: its data files are damaged: invalid page/m, 'and doctor');
 like($doctor, qr/^n1: data checksums are off$/m, 'which also misses the checksums');
 like($c->main->try(2, q{SELECT mgrepl.donate('new')})->{message}, qr/damaged, so it cannot donate/,
 	'the node is no donor');

@@ -87,7 +87,7 @@ MgCluster::wait_for('doctor to ask for advice', sub {
 });
 $c->resume(2);
 $doctor->finish;
-like($said, qr/\An2: it lags by \d+ writesets.*\n.*\n.*\nn3: it was evicted at \d/,
+like($said, qr/\An2: it lags: \d+ writesets.*\n.*\n.*\nn3: it is absent: evicted at \d/,
 	'doctor reports both first');
 unlike($said, qr/two nodes and no arbitrator/, '... and does not ask for another node');
 

@@ -50,7 +50,7 @@ $c->node(3)->stop;
 $c->wait_size(2, 1, 2);
 $c->node($copy)->restart;
 $c->wait_sql($copy, $is_copy);
-$c->refuses($copy, 'INSERT INTO t VALUES (1)', '55000', qr/has\ not\ joined/x,
+$c->refuses($copy, 'INSERT INTO t VALUES (1)', '55000', qr/is\ a\ copy\ of\ a\ member/x,
 	'the copy accepts no write');
 $c->start_node(3);
 $c->wait_synced(3);

@@ -144,11 +144,11 @@ $c->node($_)->stop('immediate') for 2, 3;
 $c->wait_sql(1, q{SELECT value FROM mgrepl.status WHERE name = 'node_state'}, 'NON_PRIMARY');
 $r = doctor(1);
 is($r->{exit}, 7, 'the doctor sees a node without a majority, too') or diag($r->{err});
-like($r->{out}, qr/^n1: it is NON_PRIMARY: .+\n  why: .+\n  do:  Start the members that are missing/m, 'what is wrong with it, and what to do');
+like($r->{out}, qr/^n1: it is not in the primary component of the cluster: .+\n  why: .+\n  do:  Start the members that are missing/m, 'what is wrong with it, and what to do');
 $c->node($_)->start for 2, 3;
 $c->wait_synced($_) for 1 .. 3;
 
 $c->command(3, 'SELECT mgrepl.leave()');
-like(doctor(3)->{out}, qr/^n3: this node belongs to a cluster but has not joined it.*\n  why: .+\n  do:  Call mgrepl.join/m, 'a node that has left is told how to come back');
+like(doctor(3)->{out}, qr/^n3: it belongs to a cluster but has not joined it.*\n  why: .+\n  do:  Call mgrepl.join/m, 'a node that has left is told how to come back');
 
 done_testing();

@@ -43,7 +43,7 @@ is($c->sql(2, 'SHOW in_hot_standby'), 'on', 'host lists skip it, also for a furt
 my $provider = $c->provider_pid(2);
 my $doctor = '';
 IPC::Run::run([ 'mgreplctl', 'doctor', '-h', $node->host, '-p', $node->port, '-d', 'postgres' ], '<', '/dev/null', '>&', \$doctor);
-like($doctor, qr/^n2: could not start network communication: .+\n  why: /, 'the doctor says the same') or diag($doctor);
+like($doctor, qr/^n2: it cannot listen for other nodes: could not start network communication: .+\n  why: /, 'the doctor says the same') or diag($doctor);
 
 # It tries each second: three more.
 my $until = time + 4;

@@ -131,7 +131,7 @@ $c->refuses(1, q{SELECT mgrepl.expel('n2')}, '55000', qr/would not be a majority
 isnt($c->try(3, q{INSERT INTO t VALUES (4, 'of nobody')})->{ok}, 1, 'it is out, also after a restart of another one');
 $c->wait_sql(3, q{SELECT value ~ 'its key is not listed under this name' FROM mgrepl.status WHERE name = 'node_state_reason'});
 my $doctor = MgCluster::tool('', 'doctor', '-h', '127.0.0.1', '-p', $c->node(3)->port, '-U', 'operator');
-like($doctor->{out}, qr/^n3: it is NON_PRIMARY: .*\n.*key is not in any list.*\n  do:  If it was expelled, stop its server/, '... and its doctor says why') or diag($doctor->{err});
+like($doctor->{out}, qr/^n3: it is not in the primary component.*\n.*key is not in any list.*\n  do:  If it was expelled, stop its server/, '... and its doctor says why') or diag($doctor->{err});
 
 # ---- and in again, as somebody new ----
 invite(2, 'n3');
