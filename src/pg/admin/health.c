@@ -400,6 +400,22 @@ mgrepl_health_members(int *n)
 	return rows;
 }
 
+char *
+mgrepl_health_addresses(void)
+{
+	const Roster *roster = &health->roster;
+	StringInfoData list;
+
+	initStringInfo(&list);
+	LWLockAcquire(mgrepl_shared->status_lock, LW_SHARED);
+	if (memcmp(&roster->uuid, &mgrepl_shared->uuid, sizeof(mg_uuid)) == 0)
+		for (uint32 i = 0; i < roster->n; i++)
+			if (roster->nodes[i].absent_since == 0)
+				appendStringInfo(&list, "%s%s", list.len > 0 ? "," : "", roster->nodes[i].address);
+	LWLockRelease(mgrepl_shared->status_lock);
+	return list.data;
+}
+
 Datum
 mgrepl_member_health_rows(PG_FUNCTION_ARGS)
 {

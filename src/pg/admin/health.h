@@ -77,6 +77,9 @@ extern void mgrepl_health_update(const mg_view *view, bool synced, bool (*has_ke
 extern MgMemberHealth *mgrepl_health_members(int *n);
 extern const char *mgrepl_health_condition_name(MgHealth condition);
 
+/* Returns the addresses of the last known other members, separated by commas; palloc'd. */
+extern char *mgrepl_health_addresses(void);
+
 /* A failure is reported, also during further attempts, until one succeeds or the node is synced. */
 extern MgTransferCause mgrepl_health_transfer_cause(void);
 extern const char *mgrepl_health_cause_name(MgTransferCause cause);

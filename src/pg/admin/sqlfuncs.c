@@ -278,6 +278,21 @@ address_list(char *address)
 	return list;
 }
 
+/* On the node that mgreplctl init has created, mgrepl.cluster_address names only that node. */
+static char *
+default_address(void)
+{
+	char		list[MG_ADDRESS_LIST_BYTES];
+	char	   *members;
+
+	mgrepl_require_loaded();
+	members = mgrepl_health_addresses();
+	if (members[0] != '\0' && mgrepl_guc_check_cluster_address(mgrepl_cluster_address, list) && list[0] != '\0' &&
+		(strcmp(list, mgrepl_listen_address) == 0 || strcmp(list, mgrepl_node_address) == 0))
+		return members;
+	return pstrdup(mgrepl_cluster_address);
+}
+
 /* The members' addresses, of what somebody is told to join: these, or a token. */
 static char *
 where_to(char *where)
@@ -324,7 +339,7 @@ join(PG_FUNCTION_ARGS)
 	command_prepare("mgrepl.join()");
 	if (!mgrepl_clustered())
 		mgrepl_guc_check_own_address(ERROR);
-	list = where_to(PG_ARGISNULL(0) ? pstrdup(mgrepl_cluster_address) : text_to_cstring(PG_GETARG_TEXT_PP(0)));
+	list = where_to(PG_ARGISNULL(0) ? default_address() : text_to_cstring(PG_GETARG_TEXT_PP(0)));
 	if (mgrepl_clustered())
 		mgrepl_adopt_require_capture();
 	mgrepl_guc_check_hosts(list);
@@ -343,7 +358,7 @@ mgrepl_join(PG_FUNCTION_ARGS)
 static Datum
 rebuild(PG_FUNCTION_ARGS)
 {
-	char	   *address = PG_ARGISNULL(0) ? pstrdup(mgrepl_cluster_address) : text_to_cstring(PG_GETARG_TEXT_PP(0));
+	char	   *address = PG_ARGISNULL(0) ? default_address() : text_to_cstring(PG_GETARG_TEXT_PP(0));
 
 	command_prepare("mgrepl.rebuild()");
 	command_run(MG_COMMAND_REBUILD, address[0] == '\0' ? "" : where_to(address));
