@@ -253,6 +253,18 @@ cause_of(const MgTransfer *transfer)
 	return transfer->copy_started_at != 0 ? MG_CAUSE_COPY : MG_CAUSE_OTHER;
 }
 
+/* Returns the command that brings back a node which does not try again by itself, or NULL. */
+static const char *
+retry_command(void)
+{
+	MgConditionSet idle = mgrepl_node_obstacles(MG_SERVE_WRITES) &
+		(MG_COND_BIT(MG_COND_NOT_JOINED) | MG_COND_BIT(MG_COND_INCONSISTENT));
+
+	if (idle == 0 || mgrepl_transfer_stage() != MG_TRANSFER_FAILED)
+		return NULL;
+	return mgrepl_conditions_first(idle)->command;
+}
+
 /* The next attempt clears the transfer's error, so keep a copy. */
 static void
 update_transfer(bool synced)
@@ -274,7 +286,7 @@ update_transfer(bool synced)
 	/* An automatic rebuild reports its failures as part of condition "inconsistent". */
 	mgrepl_condition_set(MG_COND_TRANSFER_FAILED,
 						 health->cause != MG_CAUSE_NONE && transfer->rebuild_status[0] == '\0',
-						 (MgEvidence) {.detail = health->error});
+						 (MgEvidence) {.detail = health->error,.command = retry_command()});
 }
 
 MgTransferCause

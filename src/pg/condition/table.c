@@ -208,8 +208,8 @@ const MgConditionRow mgrepl_condition_table[MG_COND_COUNT] = {
 		.finding = "its last state transfer failed",
 		.consequence = "the node cannot join without a copy of a member's data",
 		.clears = "when a transfer succeeds",
-		.remedy = "Correct the cause. A former member tries again by itself; on a new node, call "
-			"mgrepl.join() again.",
+		.remedy = "Correct the cause. A transfer that the node began by itself is retried. "
+			"Otherwise repeat mgrepl.join() or mgrepl.rebuild().",
 	},
 	[MG_COND_KEY_UNLISTED] = {
 		.code = "key_unlisted",
