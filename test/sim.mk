@@ -12,6 +12,7 @@
 SEEDS ?= 500
 FIRST ?= 1
 THIN_SEEDS ?= 20
+SITE_SEEDS ?= 20
 LOCK_SEEDS ?= 32
 ONCE_FAILED ?= test/sim/once-failed.txt
 
@@ -57,6 +58,7 @@ mgsim: $(SIM_PROGRAM)
 sim: $(SIM_PROGRAM)
 	$(SIM_PROGRAM) $(addprefix --list ,$(ONCE_FAILED)) --seeds $(SEEDS) --first $(FIRST)
 	$(SIM_PROGRAM) --thin --seeds $(THIN_SEEDS) --first $(FIRST) --quiet
+	$(SIM_PROGRAM) --sites --seeds $(SITE_SEEDS) --first $(FIRST) --quiet
 	$(SIM_PROGRAM) --locks --seeds $(LOCK_SEEDS) --first $(FIRST) --quiet
 
 sim-canaries:

@@ -285,7 +285,7 @@ on_tick(mg_node *node)
 	mg_awaited_tick(node);
 	for (int i = 0; i < MG_PEERS_MAX; i++)
 		if ((node->peers[i].kind == MG_PEER_LEARNER &&
-			 node->now_us - node->peers[i].heard_us > 4 * node->config.suspect_us) ||
+			 node->now_us - node->peers[i].heard_us > 4 * mg_suspect_us(node, &node->peers[i])) ||
 			(node->peers[i].kind == MG_PEER_GONE && node->now_us - node->peers[i].gone_us > MG_GONE_US) ||
 			(node->peers[i].kind == MG_PEER_SEED && node->self != 0 && mg_leader_is_there(node)))
 			mg_peer_remove(node, i);
@@ -297,6 +297,7 @@ on_tick(mg_node *node)
 	mg_opt_out_tick(node);
 	mg_probe_tick(node);
 	mg_leave_tick(node);
+	mg_sites_tick(node);
 	mg_slow_leader_tick(node);
 	mg_yield_tick(node);
 	if (node->self == 0)

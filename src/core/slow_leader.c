@@ -14,6 +14,9 @@
  * If the role itself overloads each node in turn, transfers do not help.  Every member counts
  * them and raises its threshold.
  *
+ * A leader that intends to hand over to another segment (sites.c) measures its candidate in the
+ * same way, as if that member led already.
+ *
  * A path that drops large packets, as with a wrong MTU, blocks a connection at its first large
  * frame.  The other connections still carry small frames, so the leader would blame the follower
  * that happened to send a large one.  A leader that has a problem with any member therefore
@@ -34,6 +37,7 @@
 #define SLOWER_FACTOR	3			/* the leader may take this multiple of the others' time */
 #define DRAIN_DIVISOR	4			/* and may cause delays for a quarter of the time */
 #define THRESHOLD_US	INT64_C(1200000)
+#define OBJECTION_US	(THRESHOLD_US / 8)	/* the threshold for a leader's candidate */
 #define DOUBLINGS_MAX	7
 #define FORGET_US		INT64_C(600000000)	/* then earlier transfers no longer count */
 #define TRANSFER_US		1000000		/* the leader stops ordering for at most this long */
@@ -42,14 +46,6 @@
 
 _Static_assert(SAMPLE_MAX_US < THRESHOLD_US, "a single pause causes no transfer");
 _Static_assert((THRESHOLD_US << DOUBLINGS_MAX) < FORGET_US, "the highest threshold can be reached");
-
-/* The first byte of a TIMING message.  A u64 follows. */
-enum
-{
-	TIMING_REQUEST = 1,			/* the sender's time */
-	TIMING_REPLY,				/* the time in the request */
-	TIMING_TAKE_OVER			/* to the leader: the sender's last measurement of it */
-};
 
 static void
 put_timing(mg_node *node, int i, uint8_t kind, uint64_t value)
@@ -73,21 +69,30 @@ candidate_position(const mg_node *node)
 {
 	int			m = mg_view_find(&node->view, node->self);
 
-	if (m < 0 || node->leading || !mg_active(node) || node->state != MG_STATE_SYNCED ||
+	if (m < 0 || !mg_active(node) || node->state != MG_STATE_SYNCED ||
 		node->leave_asked || node->stop_us != 0 || node->stuck != 0 || node->drained ||
 		node->ordered - node->committed >= MG_UNCOMMITTED_MAX / 2)
 		return -1;
 	return mg_may_lead(&node->view.members[m]) ? m : -1;
 }
 
-/* Measurements are void in a new epoch.  It counts as a transfer if this node expected one. */
+/*
+ * Measurements are void in a new epoch, or with a new subject.  A new epoch counts as a transfer if
+ * this node expected one.
+ */
 static void
 follow_epoch(mg_node *node)
 {
 	mg_slow_leader *s = &node->slow_leader;
+	mg_member_id subject = node->leading ? node->sites.candidate : node->leader;
 
 	if (s->transfers > 0 && node->now_us - s->transfer_us >= FORGET_US)
 		s->transfers = 0;
+	if (s->epoch == node->epoch && mg_active(node) && s->subject != subject)
+	{
+		s->subject = subject;
+		s->sent_us = s->lost_us = 0;
+	}
 	if (s->epoch == node->epoch)
 		return;
 	if (s->yielded || s->lost_us >= THRESHOLD_US / 4)
@@ -96,7 +101,8 @@ follow_epoch(mg_node *node)
 		s->transfer_us = node->now_us;
 	}
 	*s = (mg_slow_leader) {
-		.epoch = node->epoch,.transfers = s->transfers,.transfer_us = s->transfer_us
+		.epoch = node->epoch,.subject = subject,
+		.transfers = s->transfers,.transfer_us = s->transfer_us
 	};
 }
 
@@ -191,9 +197,9 @@ mg_slow_leader_tick(mg_node *node)
 		return;
 
 	self = candidate_position(node);
-	leader = mg_peer_of_member(node, node->leader);
+	leader = mg_peer_of_member(node, s->subject);
 	if (self < 0 || leader < 0 || !takes_timing(&node->peers[leader]) ||
-		node->now_us - s->ordered_us >= IDLE_US)
+		(!node->leading && node->now_us - s->ordered_us >= IDLE_US))
 	{
 		s->lost_us = 0;
 		s->compares = false;
@@ -206,7 +212,7 @@ mg_slow_leader_tick(mg_node *node)
 	s->others_us = mg_quorum_delivers(node, s->answered) ? 1 : 0;
 	for (int i = 0; i < MG_PEERS_MAX; i++)
 		if (i == leader || (s->compares && takes_timing(&node->peers[i])))
-			put_timing(node, i, TIMING_REQUEST, (uint64_t) s->sent_us);
+			put_timing(node, i, MG_TIMING_REQUEST, (uint64_t) s->sent_us);
 }
 
 bool
@@ -215,6 +221,15 @@ mg_slow_leader_wants_tick(const mg_node *node)
 	const mg_slow_leader *s = &node->slow_leader;
 
 	return node->self != 0 && !node->over && s->compares && s->sent_us != 0 && s->leader_us == 0;
+}
+
+bool
+mg_slow_leader_objects(const mg_node *node)
+{
+	const mg_slow_leader *s = &node->slow_leader;
+
+	MG_ASSERT(node->leading);
+	return s->subject == node->sites.candidate && s->lost_us >= OBJECTION_US;
 }
 
 static void
@@ -238,7 +253,7 @@ compare_times(mg_node *node)
 	if (s->lost_us < threshold_us(s) || leader < 0 || candidate_position(node) < 0)
 		return;
 	s->lost_us /= 2;			/* if the transfer fails, ask again later */
-	put_timing(node, leader, TIMING_TAKE_OVER, (uint64_t) s->leader_us);
+	put_timing(node, leader, MG_TIMING_TAKE_OVER, (uint64_t) s->leader_us);
 }
 
 static void
@@ -249,9 +264,9 @@ on_reply(mg_node *node, const mg_peer *p)
 	int			m = mg_view_find(&node->view, p->member);
 
 	MG_ASSERT(s->epoch == node->epoch && took > 0);
-	if (p->member == node->leader && s->leader_us == 0)
+	if (p->member == s->subject && s->leader_us == 0)
 		s->leader_us = took;
-	else if (p->member != node->leader && m >= 0 && s->others_us == 0)
+	else if (p->member != s->subject && m >= 0 && s->others_us == 0)
 	{
 		s->answered |= UINT32_C(1) << m;
 		if (mg_quorum_delivers(node, s->answered))
@@ -280,11 +295,11 @@ mg_slow_leader_receive(mg_node *node, int i, mg_reader *r)
 	if (!mg_message_is_whole(node, r) || node->self == 0 || !takes_timing(p))
 		return;
 	follow_epoch(node);
-	if (kind == TIMING_REQUEST)
-		put_timing(node, i, TIMING_REPLY, value);
-	else if (kind == TIMING_REPLY && s->sent_us != 0 && value == (uint64_t) s->sent_us)
+	if (kind == MG_TIMING_REQUEST)
+		put_timing(node, i, MG_TIMING_REPLY, value);
+	else if (kind == MG_TIMING_REPLY && s->sent_us != 0 && value == (uint64_t) s->sent_us)
 		on_reply(node, p);
-	else if (kind == TIMING_TAKE_OVER && mg_yield_to(node, p, TRANSFER_US))
+	else if (kind == MG_TIMING_TAKE_OVER && mg_yield_to(node, p, TRANSFER_US))
 	{
 		s->yielded = true;
 		mg_fx_log(node, "group: this node answers much more slowly than the other members "

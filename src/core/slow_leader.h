@@ -12,9 +12,19 @@
 
 #include "core/node.h"
 
+/* The first byte of a TIMING message.  A u64 follows.  Every release ignores unknown kinds. */
+enum
+{
+	MG_TIMING_REQUEST = 1,		/* the sender's time */
+	MG_TIMING_REPLY,			/* the time in the request */
+	MG_TIMING_TAKE_OVER,		/* to the leader: the sender's last measurement of it */
+	MG_TIMING_SEGMENT			/* to the leader: the sender's segment (sites.h) */
+};
+
 typedef struct mg_slow_leader
 {
 	uint64_t	epoch;			/* to which the measurements belong */
+	mg_member_id subject;		/* the leader, or on the leader mg_sites.candidate */
 	mg_seqno	ordered;		/* the last value of mg_node.ordered ... */
 	int64_t		ordered_us;		/* ... and when it changed */
 
@@ -40,5 +50,8 @@ typedef struct mg_slow_leader
 extern void mg_slow_leader_tick(mg_node *node);
 extern bool mg_slow_leader_wants_tick(const mg_node *node);
 extern void mg_slow_leader_receive(mg_node *node, int i, mg_reader *r);
+
+/* On the leader: is mg_sites.candidate so slow that it would be replaced if it led? */
+extern bool mg_slow_leader_objects(const mg_node *node);
 
 #endif							/* MG_CORE_SLOW_LEADER_H */

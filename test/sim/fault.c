@@ -1001,7 +1001,7 @@ all_moved_on(world *w)
 void
 fault_run(world *w)
 {
-	int			spares = w->n > 3 && w->thin == NULL ? (int) rnd(w, 2) : 0;
+	int			spares = w->n > 3 && w->thin == NULL && !w->opt.sites ? (int) rnd(w, 2) : 0;
 	int64_t		seconds = w->opt.seconds > 0 ? w->opt.seconds : between(w, 4, 20);
 
 	TRACE(w, -1, "%d hosts, %d clients each, think %lld us, apply %lld us, flush %lld us, ring %d limit %d, volatile %d%%", w->n,
@@ -1025,9 +1025,12 @@ fault_run(world *w)
 		say_where_they_stand(w);
 		sim_stuck(w, "the cluster does not form");
 	}
-	if (w->thin != NULL)
+	if (w->thin != NULL || w->opt.sites)
 	{
-		thin_run(w);
+		if (w->thin != NULL)
+			thin_run(w);
+		else
+			sites_run(w);
 		converge(w);
 		check_end(w);
 		return;

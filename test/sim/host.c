@@ -190,6 +190,7 @@ node_make(world *w, sim_host *h)
 	c.fc_age_us = w->fc_age_us;
 	limits(w, &c);
 	fence_configure(w, &c);
+	sites_configure(w, &c);
 	confirm_configure(w, h, &c);
 	h->n_cores++;
 	h->replica.recover_entries = (uint32_t) (mg_mix64(w->seed ^ UINT64_C(0x7265636f766572)) % 400);	/* 0: all that a server takes in */

@@ -6,7 +6,7 @@
  * that is sent.  Neither heals when the faults end; only a redial does.
  *
  * Large packets can be dropped on the way to or from a host.  A connection then blocks at its first
- * large frame, until TCP gives up.  The next connection carries small frames again.
+ * large frame, until the transport replaces it.  The next one carries small frames again.
  */
 #include "sim/sim.h"
 
@@ -85,7 +85,8 @@ tcp_timeout_call(world *w, int host, int peer)
 {
 	sim_conn   *c = &w->hosts[host].conn[peer];
 
-	c->reset = c->reset || c->swallows;
+	if (c->to >= 0 && c->swallows && w->hosts[host].running)
+		mg_transport_redial(w->hosts[host].replica.transport, peer);
 }
 
 void

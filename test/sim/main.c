@@ -128,6 +128,8 @@ run_seed(uint64_t seed, const sim_options *opt, sim_totals *totals)
 	{
 		if (opt->thin)
 			thin_scenario(w);
+		else if (opt->sites)
+			sites_scenario(w);
 		else
 			fault_scenario(w);
 		fault_run(w);
@@ -192,6 +194,7 @@ usage(void)
 			"  --until-unsafe               do not stop at one that only does not come to an end\n"
 			"  --only KINDS, --without KINDS   which faults, with commas between\n"
 			"  --thin                       instead of faults, one host is behind a link with limited bandwidth\n"
+			"  --sites                      instead of faults, failovers and drains in a cluster of two sites\n"
 			"  --locks                      all seeds take locks; every fourth checks their availability\n"
 			"  --hosts N, --seconds N       instead of what the seed says\n"
 			"  --tail N                     lines of the trace of a failure (60)\n"
@@ -311,6 +314,8 @@ main(int argc, char **argv)
 			r.until_unsafe = true;
 		else if (strcmp(argv[i], "--thin") == 0)
 			r.opt.thin = true;
+		else if (strcmp(argv[i], "--sites") == 0)
+			r.opt.sites = true;
 		else if (strcmp(argv[i], "--locks") == 0)
 			r.opt.locks = true;
 		else if (strcmp(argv[i], "--quiet") == 0)

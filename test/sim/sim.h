@@ -499,6 +499,7 @@ typedef struct sim_options
 	bool		remember;		/* keep the last lines of the trace */
 	uint32_t	only;			/* mask of fault kinds, 0: as the seed says */
 	uint32_t	without;
+	bool		sites;			/* the scenes of sites.c instead of faults */
 	bool		thin;			/* the scenario of thin.c instead of faults */
 	bool		locks;			/* every seed has sessions that take locks */
 	int			hosts;			/* 0: as the seed says */
@@ -800,6 +801,11 @@ extern bool reads_notifies(const world *w, uint64_t trx);
 extern void reads_crash(world *w, sim_host *h, crash_kind how);
 extern void reads_sent(world *w, const sim_host *h, int to);
 extern void reads_check_end(world *w);
+
+/* ---- sites.c ---- */
+extern void sites_scenario(world *w);
+extern void sites_configure(const world *w, mg_node_config *c);
+extern void sites_run(world *w);
 
 /* ---- thin.c ---- */
 extern void thin_scenario(world *w);

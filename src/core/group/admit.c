@@ -273,6 +273,23 @@ yield_if_behind(mg_node *node)
 	node->yields_us = node->now_us + MG_YIELD_US;
 }
 
+/* Could this member take over, without a reason to hand over again? */
+bool
+mg_is_good_successor(const mg_node *node, const mg_peer *p)
+{
+	return could_take_over(node, p) && !p->drained && !p->desynced && !p->catching_up && p->stuck == 0 &&
+		p->committed + MG_UNCOMMITTED_MAX / 4 > node->committed;
+}
+
+static bool
+is_better_successor(const mg_node *node, const mg_peer *p, const mg_peer *other)
+{
+	uint64_t	rank = mg_site_rank(node, p->member);
+	uint64_t	other_rank = mg_site_rank(node, other->member);
+
+	return rank != other_rank ? rank > other_rank : p->held > other->held;
+}
+
 /* The successor is not drained itself, so the leadership stays where it is if all nodes are. */
 static void
 yield_if_drained(mg_node *node)
@@ -282,8 +299,7 @@ yield_if_drained(mg_node *node)
 	if (!node->drained || !node->leading || !mg_active(node) || node->differs)
 		return;
 	for (const mg_peer *p = node->peers; p < node->peers + MG_PEERS_MAX; p++)
-		if (could_take_over(node, p) && !p->drained && !p->desynced && !p->catching_up && p->stuck == 0 &&
-			p->committed + MG_UNCOMMITTED_MAX / 4 > node->committed && (best == NULL || p->held > best->held))
+		if (mg_is_good_successor(node, p) && (best == NULL || is_better_successor(node, p, best)))
 			best = p;
 	if (best != NULL && mg_yield_to(node, best, 2 * MG_YIELD_US))
 		mg_fx_log(node, "group: this node is drained, transferring leadership to node \"%s\"", best->name);

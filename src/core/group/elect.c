@@ -231,11 +231,11 @@ mg_become_leader(mg_node *node)
 		/* An earlier leader may have named this life before it was told the addresses.  No other node can put them right now. */
 		snprintf(view.members[m].address, sizeof(view.members[m].address), "%s", node->config.address);
 		snprintf(view.members[m].sql_address, sizeof(view.members[m].sql_address), "%s", node->config.sql_address);
+		view.members[m].segment = node->config.segment;
 		if (view.members[m].life != node->life)
 		{
 			view.members[m].life = node->life;
 			view.members[m].incarnation = node->config.incarnation;
-			view.members[m].segment = node->config.segment;
 			view.joined = node->self;
 			view.left_how = MG_LEFT_RESTARTED;
 		}
@@ -359,6 +359,29 @@ count_votes(mg_node *node)
 		mg_become_leader(node);
 }
 
+/*
+ * The timeout between segments allows for a slow link.  If the leader's own segment misses it too,
+ * the link is not the cause, so the shorter timeout applies until the leader is heard again.
+ */
+static int64_t
+leader_timeout_us(const mg_node *node, const mg_peer *leader)
+{
+	int64_t		us = mg_suspect_us(node, leader);
+
+	MG_ASSERT(leader->member == node->leader);
+	return node->leader_missed_us > node->leader_us && node->config.suspect_us < us ?
+		node->config.suspect_us : us;
+}
+
+static void
+note_who_misses_leader(mg_node *node, const mg_peer *p)
+{
+	int			l = mg_peer_of_member(node, node->leader);
+
+	if (l >= 0 && p->kind == MG_PEER_MEMBER && p->segment == node->peers[l].segment)
+		node->leader_missed_us = node->now_us;
+}
+
 /* Does this node do without a new leader? */
 bool
 mg_leader_is_there(const mg_node *node)
@@ -371,7 +394,7 @@ mg_leader_is_there(const mg_node *node)
 		return mg_quorum_heard(node, NULL);
 	l = mg_peer_of_member(node, node->leader);
 	return l >= 0 && !node->peers[l].link_lost &&
-		node->now_us - node->leader_us < mg_suspect_us(node, &node->peers[l]);
+		node->now_us - node->leader_us < leader_timeout_us(node, &node->peers[l]);
 }
 
 /* A number that nobody can have answered before. */
@@ -458,6 +481,46 @@ self_may_lead(const mg_node *node)
 	return node->doubted_by == 0 && node->appended >= node->position && has_room_to_lead(node) && can_judge(node) &&
 		!mg_generation_is_over(node, &node->latest) &&
 		((m >= 0 && mg_may_lead(&node->latest.members[m])) || (o >= 0 && mg_may_lead(&node->old.members[o])));
+}
+
+/*
+ * Members of a higher rank are preferred as leaders.  The rank grows with the votes of the member's
+ * segment, and the last leader's segment wins a tie.  Absent members count, so that a failure does
+ * not change the order.  Returns 0 for an unknown member.
+ */
+uint64_t
+mg_site_rank(const mg_node *node, mg_member_id id)
+{
+	const mg_view *view = &node->latest;
+	int			own = mg_view_find_voter(view, id);
+	uint64_t	rank = 0;
+
+	for (uint32_t m = 0; own >= 0 && m < mg_view_size(view); m++)
+		if (view->members[m].segment == view->members[own].segment)
+			rank += 2 * (uint64_t) view->members[m].weight + (view->members[m].id == view->leader);
+	return rank;
+}
+
+/* How long this node waits before it first stands: enough for two attempts of a preferred member. */
+static int64_t
+deference_us(const mg_node *node)
+{
+	for (uint32_t m = 0; m < node->latest.n; m++)
+	{
+		const mg_member *member = &node->latest.members[m];
+		int			i = mg_peer_of_member(node, member->id);
+
+		if (i >= 0 && member->id != node->leader && mg_may_lead(member) && node->peers[i].spoke &&
+			node->peers[i].segment != node->config.segment && mg_member_is_heard(node, member->id) &&
+			mg_site_rank(node, member->id) > mg_site_rank(node, node->self))
+		{
+			int64_t		us = 3 * MG_ELECT_RETRY_US + 2 * node->peers[i].line.base_us;
+			int64_t		limit_us = mg_suspect_us(node, &node->peers[i]) / 2;
+
+			return us < limit_us ? us : limit_us;	/* beyond the timeout, clients are refused */
+		}
+	}
+	return 0;
 }
 
 /* Data members before this one begin earlier, so that mostly one alone asks. */
@@ -554,7 +617,7 @@ mg_elect_tick(mg_node *node)
 	if (node->no_leader_us == 0)
 		node->no_leader_us = node->now_us;
 	if (node->elect_at == 0)
-		node->elect_at = node->now_us + turn(node);
+		node->elect_at = node->now_us + deference_us(node) + turn(node);
 	if (node->now_us < node->elect_at)
 		return;
 	node->elect_at = node->now_us + MG_ELECT_RETRY_US + turn(node) + (int64_t) chance(node, MG_ELECT_RETRY_US);
@@ -682,6 +745,7 @@ mg_on_vote_request(mg_node *node, const mg_frame_header *fh, int i, mg_reader *r
 	if (promised > node->seen_epoch && node->peers[i].kind == MG_PEER_MEMBER)
 		node->seen_epoch = promised;	/* a stranger may be of another history: no epoch must be in both */
 
+	note_who_misses_leader(node, &node->peers[i]);
 	granted = last_seqno > 0 && node->doubted_by == 0 && is_advanced(node, last_epoch, last_seqno) &&
 		(epoch > node->promised ||
 		 (kind != MG_VOTE_ASKING && epoch == node->promised && node->voted == fh->member));

@@ -27,6 +27,7 @@
 #include "core/lock/locks.h"
 #include "core/node.h"
 #include "core/reads.h"
+#include "core/sites.h"
 #include "core/slow_leader.h"
 #include "core/voters.h"
 #include "core/writeset.h"
@@ -268,6 +269,8 @@ typedef struct mg_peer
 	uint32_t	reach;			/* so many entries are in its log, 0: not told */
 	uint32_t	told_life;		/* it has told its address itself in this life: only a view of a later one knows better */
 	uint32_t	sql_told_life;	/* the same for sql_address, which only its requests for votes tell */
+	uint32_t	segment_told_life;	/* the generation in which it has reported told_segment, or 0 */
+	uint8_t		told_segment;
 	bool		link_lost;		/* its connection broke and was not made again */
 	mg_link		link;
 	mg_vouched	vouched;
@@ -495,6 +498,7 @@ struct mg_node
 	bool		leading;
 	mg_seqno	lead_start;		/* the epoch's first entry: acknowledgements below it prove nothing */
 	int64_t		leader_us;		/* heard of it, or took part in electing */
+	int64_t		leader_missed_us;	/* when a member of the leader's segment last asked for votes */
 	uint64_t	probe;			/* the leader has to answer this before the node is in the primary component (again), 0: nothing */
 	int64_t		probe_us;		/* when it was asked last, 0: not yet */
 	int64_t		no_leader_us;	/* since when there is none, 0: there is one */
@@ -527,6 +531,7 @@ struct mg_node
 	mg_reads	reads;
 	mg_locks	locks;
 	mg_slow_leader slow_leader;
+	mg_sites	sites;
 	mg_awaited	awaited;
 	mg_relay	relay;
 	mg_kept_state kept;
@@ -998,6 +1003,7 @@ extern void mg_history_decode(mg_reader *r, mg_history *h);
 
 /* ---- elect.c ---- */
 extern bool mg_may_lead(const mg_member *member);
+extern uint64_t mg_site_rank(const mg_node *node, mg_member_id id);
 extern bool mg_leader_is_there(const mg_node *node);
 extern void mg_put_epochs(const mg_node *node, mg_buf *b);
 extern uint32_t mg_read_epochs(mg_reader *r, mg_epoch_start *table);
@@ -1026,6 +1032,7 @@ extern void mg_on_lead(mg_node *node, const mg_frame_header *fh, int i, mg_reade
 extern void mg_on_earlier_life(mg_node *node, const mg_frame_header *fh, mg_reader *r);
 
 /* ---- admit.c ---- */
+extern bool mg_is_good_successor(const mg_node *node, const mg_peer *p);
 extern bool mg_yield_to(mg_node *node, const mg_peer *p, int64_t for_us);
 extern void mg_yield_tick(mg_node *node);
 extern void mg_put_refuse(mg_node *node, int i, mg_refusal kind, const char *text, const char *hint);

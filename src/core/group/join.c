@@ -958,6 +958,12 @@ mg_leave_tick(mg_node *node)
 			best = i;
 	}
 
+	/* With an equally long log, a member of a preferred segment saves a second transfer. */
+	for (int i = 0; i < MG_PEERS_MAX && best >= 0; i++)
+		if (mg_is_good_successor(node, &node->peers[i]) && node->peers[i].held >= node->peers[best].held &&
+			mg_site_rank(node, node->peers[i].member) > mg_site_rank(node, node->peers[best].member))
+			best = i;
+
 	/*
 	 * Even the best successor may still lag.  It would lose the election, and its promise
 	 * would force this node into another epoch before it could catch up, again and again.

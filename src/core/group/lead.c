@@ -431,6 +431,23 @@ has_told_otherwise(const mg_peer *p, const mg_member *member)
 		(p->sql_told_life == member->life && strcmp(p->sql_address, member->sql_address) != 0);
 }
 
+/* Records the segment that a restarted member has reported.  True if it has ordered a view. */
+static bool
+adjust_segment(mg_node *node, uint32_t m, const mg_peer *p)
+{
+	mg_view		view;
+
+	if (p->segment_told_life == 0 || p->segment_told_life != node->latest.members[m].life ||
+		p->told_segment == node->latest.members[m].segment)
+		return false;
+	view = node->latest;
+	view.members[m].segment = p->told_segment;
+	view.joined = view.left = 0;
+	view.left_how = MG_LEFT_NOBODY;
+	mg_order_view(node, &view);
+	return true;
+}
+
 /*
  * A joiner takes earlier verdicts from stamps, and an entry names only a few failures.  A
  * leader whose data differs orders no writesets that would name the rest, so a view does.
@@ -491,6 +508,8 @@ mg_lead_membership(mg_node *node)
 				return;
 		}
 		if ((evicts || node->peers[i].claimed) && is_dead(node, &node->peers[i]) && take_out(node, m, &node->peers[i], MG_LEFT_SUSPECTED))
+			return;
+		if (calm && adjust_segment(node, m, &node->peers[i]))
 			return;
 		if (calm && has_told_otherwise(&node->peers[i], member))
 		{

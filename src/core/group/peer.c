@@ -257,7 +257,7 @@ mg_peer_is_member(mg_node *node, int i, const mg_member *member)
 		p->pinned = 0;
 		p->desynced = p->drained = false;
 		p->joined_at = 0;
-		p->told_life = p->sql_told_life = 0;
+		p->told_life = p->sql_told_life = p->segment_told_life = 0;
 		p->knows_self = false;
 		p->incarnation = 0;		/* what was known is of somebody before it */
 	}

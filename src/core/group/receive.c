@@ -694,7 +694,8 @@ on_message(mg_node *node, const mg_frame_header *fh, int i, mg_msg_type type, mg
 			mg_locks_receive(node, i, body);
 			break;
 		case MG_MSG_TIMING:
-			mg_slow_leader_receive(node, i, body);
+			if (!mg_sites_receive(node, i, *body))
+				mg_slow_leader_receive(node, i, body);
 			break;
 		case MG_MSG_LEAVE_REQUEST:
 			if (node->leading && node->peers[i].kind == MG_PEER_MEMBER)
