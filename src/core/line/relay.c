@@ -210,19 +210,24 @@ mg_relay_for_fetch(const mg_node *node)
 		is_candidate(node, &node->peers[i]) ? i : -1;
 }
 
-/* A relay that answers probes can still be cut off from the leader, or be unable to log. */
+/*
+ * A relay that answers probes can still be cut off from the leader, or be unable to log.  While it
+ * forwards other payloads, the missing one may only be queued behind them, as after an election.
+ */
 void
 mg_relay_note_wait(mg_node *node, int64_t waited_us)
 {
 	int			i = mg_relay_for_fetch(node);
 	const mg_line *line;
+	int64_t		idle_us = node->now_us - node->relay.forwarded_us;
+	int64_t		stall_us;
 
 	MG_ASSERT(waited_us >= 0 && node->appended < node->ordered);
 	if (i < 0)
 		return;
 	line = &node->peers[mg_peer_of_member(node, node->leader)].line;
-	if (waited_us >= node->config.resend_us + STALL_RTTS * line->rtt_us ||
-		waited_us >= 2 * node->config.suspect_us)
+	stall_us = node->config.resend_us + STALL_RTTS * line->rtt_us;
+	if ((waited_us >= stall_us && idle_us >= stall_us) || waited_us >= 2 * node->config.suspect_us)
 		avoid(node, i);
 }
 
@@ -236,6 +241,7 @@ mg_relay_unwrap(mg_node *node, int i, mg_reader *r, mg_msg_type *type)
 	int			first = mg_peer_of_member(node, member);
 
 	MG_ASSERT(*type == MG_MSG_RELAYED && mg_active(node));
+	node->relay.forwarded_us = node->now_us;
 	if (r->bad || !is_forwarded((mg_msg_type) inner))
 	{
 		node->frames_damaged++;

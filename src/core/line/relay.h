@@ -33,6 +33,7 @@ typedef struct mg_relay
 	int64_t		delay_us;		/* moving average of the time that it takes to answer */
 	uint64_t	named;			/* the last own draft that became a message ... */
 	int64_t		named_us;		/* ... and when */
+	int64_t		forwarded_us;	/* when a forwarded message last arrived */
 } mg_relay;
 
 struct mg_sending;
