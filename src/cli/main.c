@@ -9,6 +9,7 @@
 
 #include "host/os/build_id.h"
 #include "host/os/redact.h"
+#include "host/os/user_files.h"
 
 /* In the order of --help. */
 #define COMMANDS(X) \
@@ -71,6 +72,7 @@ main(int argc, char **argv)
 		printf("mgreplctl %s, commit %s\n", MGREPL_VERSION, mg_build_commit);
 		return CLI_DONE;
 	}
+	mg_user_files_choose();
 	for (int i = 0; i < N_COMMANDS; i++)
 		if (strcmp(argv[1], commands[i]->name) == 0)
 			return cli_command_run(commands[i], argc - 1, argv + 1);

@@ -26,6 +26,7 @@
 #include "utils/resowner.h"
 #include "utils/rls.h"
 
+#include "host/os/user_files.h"
 #include "pg/groups/history.h"
 #include "pg/groups/remote.h"
 #include "pg/groups/settings.h"
@@ -201,6 +202,7 @@ start_connection(const MgRemote *remote)
 	values[n++] = GetDatabaseEncodingName();
 	keywords[n] = "target_session_attrs";
 	values[n] = "read-write";
+	mg_user_files_choose();
 	return PQconnectStartParams(keywords, values, false);
 }
 

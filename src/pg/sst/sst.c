@@ -33,6 +33,7 @@
 
 #include "core/address.h"
 #include "host/os/program.h"
+#include "host/os/user_files.h"
 #include "pg/config/follow.h"
 #include "pg/node/shmem.h"
 #include "pg/sst/own_fit.h"
@@ -139,6 +140,7 @@ mgrepl_sst_connect_with(const char *conninfo, const char *sql_address, bool repl
 	values[n++] = replication ? "true" : "false";
 	keywords[n] = values[n] = NULL;
 
+	mg_user_files_choose();
 	conn = PQconnectStartParams(keywords, values, 0);
 	PQconninfoFree(options);
 	if (conn == NULL)

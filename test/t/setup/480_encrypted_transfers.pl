@@ -154,6 +154,9 @@ local $ENV{HOME} = $dir;
 mkdir "$dir/.postgresql";
 system_or_bail(qw(openssl req -x509 -newkey rsa:2048 -nodes -subj /CN=other -keyout /dev/null -out),
 	"$dir/.postgresql/root.crt");
+
+# libpq cannot look for a client certificate either, as in the home directory of another user.
+symlink 'postgresql.crt', "$dir/.postgresql/postgresql.crt" or BAIL_OUT("symlink: $!");
 ($said, @tokens) = init('mgreplctl', 'a', '--invite=b,c');
 note($said);
 like($said, qr/^  mgreplctl join mgrepl3:/m, 'a program in PATH prints its name');
