@@ -34,6 +34,15 @@ test_other_branch(bool is_outside, const char *reason)
 								  (MgEvidence) {.detail = reason,.command = command});
 }
 
+static void
+test_listener(bool is_unheard)
+{
+	char		detail[MG_REASON_BYTES_MAX] = "";
+	bool		holds = is_unheard && mg_transport_is_unreachable(mgrepl_me.transport, detail);
+
+	mgrepl_condition_set(MG_COND_LISTENS_ON_LOOPBACK, holds, (MgEvidence) {.detail = detail});
+}
+
 /* Only this process writes the status, so it reads it without status_lock. */
 void
 mgrepl_provider_test_causes(MgNodeState state)
@@ -49,6 +58,7 @@ mgrepl_provider_test_causes(MgNodeState state)
 	test_other_branch(is_unheard || state == MG_NODE_OPEN, reason);
 	mgrepl_condition_set(MG_COND_SETTING_CHANGED, is_unheard && mgrepl_me.setting_remedy != NULL,
 						 (MgEvidence) {.detail = reason,.remedy = mgrepl_me.setting_remedy});
+	test_listener(is_unheard);
 	mgrepl_condition_set(MG_COND_KEY_UNLISTED, is_unheard && mgrepl_me.key_unlisted,
 						 (MgEvidence) {.detail = reason});
 }

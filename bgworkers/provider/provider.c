@@ -165,6 +165,7 @@ open_host(void)
 	mg_transport_config net = {
 		.listen = mgrepl_listen_address,
 		.frame_bytes_max = MG_FRAME_BYTES_MAX,
+		.silence_ms = Max(mgrepl_inactive_timeout_ms, mgrepl_wan_inactive_timeout_ms),
 		.credentials = mgrepl_provider_read_keys(&credentials) ? &credentials : NULL,
 		.plain = mgrepl_transport == MG_TRANSPORT_PLAIN,
 		.log = log_network

@@ -445,6 +445,8 @@ open_network(mg_options_trouble *trouble)
 		net.credentials = &credentials;
 	else if (status != MG_E_NOT_FOUND)
 		return refuse(trouble, "key_file must contain the arbitrator's secret key, and peers_file the public keys of all members.", "could not load the node keys: %s", reason);
+	net.silence_ms = me.options.wan_inactive_ms > me.options.inactive_ms ?
+		me.options.wan_inactive_ms : me.options.inactive_ms;
 	status = mg_transport_open(&net, &me.replica.transport, reason);
 	explicit_bzero(credentials.secret, sizeof(credentials.secret));
 	if (status != MG_OK)

@@ -33,14 +33,11 @@
 #include <unistd.h>
 
 #include "host/os/clock.h"
-#include "host/net/tcp.h"
 #include "host/net/zmtp.h"
 
 /* As ZeroMQ is told to in host/net/zeromq.c. */
 #define RECONNECT_US		20000
 #define RECONNECT_MAX_US	100000
-#define CONNECT_TIMEOUT_US	1000000
-#define HANDSHAKE_US		5000000
 
 #define LISTEN_AGAIN_US		100000	/* when there was no descriptor for a connection */
 #define DOOR_STEPS_MAX		64	/* at once, also if the clock of the processor is coarse */
@@ -104,6 +101,7 @@ struct mg_plain
 	int			epoll;
 	uint32_t	number;
 	size_t		frame_bytes_max;
+	mg_tcp_limits limits;
 	uint64_t	identity;
 	mg_transport_stats *stats;
 	mg_keyring *keyring;
@@ -271,9 +269,9 @@ connect_peer(mg_plain *p, outgoing *o)
 		try_later(p, o);
 		return;
 	}
-	mg_tcp_tune(o->fd);
+	mg_tcp_tune(o->fd, &p->limits);
 	o->state = PEER_CONNECTS;
-	o->at_us = mg_clock_monotonic_us() + CONNECT_TIMEOUT_US;
+	o->at_us = mg_clock_monotonic_us() + p->limits.connect_ms * INT64_C(1000);
 	if ((connect(o->fd, (struct sockaddr *) &o->to, o->to_len) != 0 && errno != EINPROGRESS && errno != EINTR) ||
 		!watch(p, EPOLL_CTL_ADD, o->fd, NUMBER_PEERS + (uint32_t) (o - p->peers), EPOLLOUT))
 		try_later(p, o);
@@ -317,6 +315,12 @@ mg_plain_hang_up(mg_plain *p, int peer)
 	*o = (outgoing) {.fd = -1};
 	mg_keyring_hang_up(p->keyring, peer);
 	p->changed &= ~(UINT32_C(1) << peer);
+}
+
+bool
+mg_plain_is_stalled(const mg_plain *p, int peer)
+{
+	return p->peers[peer].state == PEER_UP && mg_tcp_is_stalled(p->peers[peer].fd);
 }
 
 /* Notes that the kernel has taken `n` bytes more of the queue. */
@@ -402,7 +406,7 @@ greet_peer(mg_plain *p, outgoing *o)
 		return;
 	}
 	o->state = PEER_BEGINS;
-	o->at_us = mg_clock_monotonic_us() + HANDSHAKE_US;
+	o->at_us = mg_clock_monotonic_us() + p->limits.handshake_ms * INT64_C(1000);
 	set_timer(p);
 }
 
@@ -607,8 +611,8 @@ accept_one(mg_plain *p)
 		close(fd);
 		return;
 	}
-	mg_tcp_tune(fd);
-	p->in[i] = (incoming) {.open = true, .fd = fd, .until_us = mg_clock_monotonic_us() + HANDSHAKE_US};
+	mg_tcp_tune(fd, &p->limits);
+	p->in[i] = (incoming) {.open = true, .fd = fd, .until_us = mg_clock_monotonic_us() + p->limits.handshake_ms * INT64_C(1000)};
 	if (p->n_incoming <= i)
 		p->n_incoming = i + 1;
 	mg_zmtp_be_server(&p->in[i].zmtp, p->own, p->known, &words);
@@ -873,11 +877,22 @@ mg_plain_event(mg_plain *p, uint32_t number, uint32_t events)
 
 /* ---- life ---- */
 
-static bool
-open_listener(mg_plain *p, const mg_host_port *at)
+bool
+mg_plain_listen(mg_plain *p, const mg_host_port *at)
 {
-	p->listener = mg_tcp_listen(at, &p->port);
-	return p->listener >= 0 && watch_at_door(p, EPOLL_CTL_ADD, p->listener, DOOR_LISTENER, EPOLLIN);
+	int			fd = mg_tcp_listen(at, &p->port);
+
+	if (fd < 0)
+		return false;
+	if (!watch_at_door(p, EPOLL_CTL_ADD, fd, DOOR_LISTENER, EPOLLIN))
+	{
+		close(fd);
+		return false;
+	}
+	if (p->listener >= 0)
+		close(p->listener);
+	p->listener = fd;
+	return true;
 }
 
 mg_plain *
@@ -890,6 +905,7 @@ mg_plain_open(const mg_plain_config *config, char reason[MG_REASON_BYTES_MAX])
 	p->epoll = config->epoll;
 	p->number = config->number;
 	p->frame_bytes_max = config->frame_bytes_max;
+	p->limits = config->limits;
 	p->identity = config->identity;
 	p->stats = config->stats;
 	p->keyring = config->keyring;
@@ -908,7 +924,7 @@ mg_plain_open(const mg_plain_config *config, char reason[MG_REASON_BYTES_MAX])
 		return NULL;
 	}
 	if (p->timer >= 0 && watch(p, EPOLL_CTL_ADD, p->timer, NUMBER_TIMER, EPOLLIN) &&
-		p->door >= 0 && watch(p, EPOLL_CTL_ADD, p->door, NUMBER_DOOR, EPOLLIN) && open_listener(p, config->listen))
+		p->door >= 0 && watch(p, EPOLL_CTL_ADD, p->door, NUMBER_DOOR, EPOLLIN) && mg_plain_listen(p, config->listen))
 	{
 		mg_plain_keys_changed(p);
 		return p;

@@ -21,6 +21,7 @@
 #define MG_HOST_PLAIN_H
 
 #include "host/net/keyring.h"
+#include "host/net/tcp.h"
 
 #define MG_PLAIN_INCOMING_MAX	128
 #define MG_PLAIN_QUEUE_BYTES	(256u << 20)
@@ -38,6 +39,7 @@ typedef struct mg_plain_config
 	int			epoll;			/* its descriptors go there ... */
 	uint32_t	number;			/* ... with data.u32 from here on */
 	size_t		frame_bytes_max;
+	mg_tcp_limits limits;
 	uint64_t	identity;
 	mg_keyring *keyring;		/* borrowed */
 	mg_transport_stats *stats;	/* counts what is dropped */
@@ -47,6 +49,12 @@ typedef struct mg_plain_config
 extern mg_plain *mg_plain_open(const mg_plain_config *config, char reason[MG_REASON_BYTES_MAX]);
 extern void mg_plain_close(mg_plain *p);
 extern int	mg_plain_port(const mg_plain *p);
+
+/* Listens at this address instead.  False: errno says why, and the old address remains. */
+extern bool mg_plain_listen(mg_plain *p, const mg_host_port *at);
+
+/* mg_tcp_is_stalled() for a slot's connection */
+extern bool mg_plain_is_stalled(const mg_plain *p, int peer);
 
 /* Connects a slot to a numeric address, and again whenever that is lost.  False: it is no address. */
 extern bool mg_plain_dial(mg_plain *p, int peer, const mg_host_address *to, int port);

@@ -23,7 +23,7 @@
 
 #include "core/base.h"
 
-#define MG_RESOLVE_ASKERS_MAX		32
+#define MG_RESOLVE_ASKERS_MAX		33	/* a transport's peers and its listener */
 #define MG_RESOLVE_LOOKUPS_MAX		8
 #define MG_RESOLVE_STRANGERS_MAX	4
 #define MG_RESOLVE_KEPT_MAX			64

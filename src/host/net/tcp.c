@@ -12,12 +12,32 @@
 #include <sys/socket.h>
 #include <unistd.h>
 
-int			mg_tcp_unacknowledged_ms = 3000;
+#define SILENCE_MIN_MS		5000
+#define CONNECT_MIN_MS		1000
+#define CONNECT_MAX_MS		3000	/* later SYN packets are too far apart for a prompt recovery */
+#define CONNECTS_PER_SILENCE	10
+#define HANDSHAKE_ROUND_TRIPS	5
+#define STALL_ATTEMPTS		2
 
-/* As ZeroMQ is told to in host/net/zeromq.c. */
-#define KEEPALIVE_IDLE_S	2
-#define KEEPALIVE_EVERY_S	1
-#define KEEPALIVE_TRIES		3
+_Static_assert(MG_TCP_STALL_MS < SILENCE_MIN_MS, "a stall is noticed before the kernel gives up");
+
+static int
+clamp(int64_t value, int least, int most)
+{
+	return value < least ? least : value > most ? most : (int) value;
+}
+
+mg_tcp_limits
+mg_tcp_limits_for(int64_t silence_ms)
+{
+	int			connect_ms = clamp(silence_ms / CONNECTS_PER_SILENCE, CONNECT_MIN_MS, CONNECT_MAX_MS);
+
+	return (mg_tcp_limits) {
+		.silence_ms = clamp(silence_ms, SILENCE_MIN_MS, INT32_MAX),
+		.connect_ms = connect_ms,
+		.handshake_ms = HANDSHAKE_ROUND_TRIPS * connect_ms
+	};
+}
 
 static bool
 set(int fd, int level, int option, int value)
@@ -72,14 +92,25 @@ mg_tcp_listen(const mg_host_port *at, int *port)
 }
 
 void
-mg_tcp_tune(int fd)
+mg_tcp_tune(int fd, const mg_tcp_limits *limits)
 {
 	(void) set(fd, IPPROTO_TCP, TCP_NODELAY, 1);
-	(void) set(fd, IPPROTO_TCP, TCP_USER_TIMEOUT, mg_tcp_unacknowledged_ms);
+	(void) set(fd, IPPROTO_TCP, TCP_USER_TIMEOUT, limits->silence_ms);
 	(void) set(fd, SOL_SOCKET, SO_KEEPALIVE, 1);
-	(void) set(fd, IPPROTO_TCP, TCP_KEEPIDLE, KEEPALIVE_IDLE_S);
-	(void) set(fd, IPPROTO_TCP, TCP_KEEPINTVL, KEEPALIVE_EVERY_S);
-	(void) set(fd, IPPROTO_TCP, TCP_KEEPCNT, KEEPALIVE_TRIES);
+	(void) set(fd, IPPROTO_TCP, TCP_KEEPIDLE, MG_TCP_PROBE_IDLE_S);
+	(void) set(fd, IPPROTO_TCP, TCP_KEEPINTVL, MG_TCP_PROBE_EVERY_S);
+}
+
+/* The kernel counts probes instead of retransmissions if the connection is idle or has no route. */
+bool
+mg_tcp_is_stalled(int fd)
+{
+	struct tcp_info info = {0};
+	socklen_t	len = sizeof(info);
+
+	return getsockopt(fd, IPPROTO_TCP, TCP_INFO, &info, &len) == 0 &&
+		info.tcpi_state == TCP_ESTABLISHED && info.tcpi_last_ack_recv >= MG_TCP_STALL_MS &&
+		(info.tcpi_retransmits >= STALL_ATTEMPTS || info.tcpi_probes >= STALL_ATTEMPTS);
 }
 
 bool

@@ -9,8 +9,23 @@
 
 #define MG_TCP_BACKLOG	512		/* connections that wait in the kernel until they are accepted */
 
-/* The kernel ends a connection whose peer has taken nothing for so long, also if that one only does not read.  Only tests change it. */
-extern int	mg_tcp_unacknowledged_ms;
+/* Probes of an idle connection.  Their number does not matter beside TCP_USER_TIMEOUT. */
+#define MG_TCP_PROBE_IDLE_S		2
+#define MG_TCP_PROBE_EVERY_S	1
+
+/* See mg_tcp_is_stalled(). */
+#define MG_TCP_STALL_MS			3000
+
+/* The time limits of both carriers */
+typedef struct mg_tcp_limits
+{
+	int			silence_ms;		/* the kernel ends a connection whose peer takes nothing so long */
+	int			connect_ms;		/* then another attempt replaces the present one */
+	int			handshake_ms;	/* likewise */
+} mg_tcp_limits;
+
+/* Derives them from the longest silence that the failure detector tolerates. */
+extern mg_tcp_limits mg_tcp_limits_for(int64_t silence_ms);
 
 /* Does the kernel support IPv6?  If so, one socket can listen on all addresses of both families. */
 extern bool mg_tcp_has_ipv6(void);
@@ -19,7 +34,13 @@ extern bool mg_tcp_has_ipv6(void);
 extern int	mg_tcp_listen(const mg_host_port *at, int *port);
 
 /* Sends without delay, and finds out by itself when the other end is gone without a word. */
-extern void mg_tcp_tune(int fd);
+extern void mg_tcp_tune(int fd, const mg_tcp_limits *limits);
+
+/*
+ * Has the other machine acknowledged nothing for MG_TCP_STALL_MS, despite repeated attempts?  False
+ * for a slow link, for a process that only does not read, and for an invalid descriptor.
+ */
+extern bool mg_tcp_is_stalled(int fd);
 
 /* Of a socket that has become writable behind connect(). */
 extern bool mg_tcp_is_connected(int fd);

@@ -28,9 +28,13 @@
 #define NAMES_TICK_MS		250
 #define ASK_AGAIN_US		1000000
 #define ASK_AGAIN_MAX_US	30000000
-#define TRY_ADDRESS_US		1500000	/* above the time in which a connection must be made */
-#define REKEY_US			2000000
 #define LOG_EVERY_US		1000000
+
+#define STALL_CHECK_US		250000
+#define OWN_NAME_CHECK_US	2000000
+#define OWN_NAME_ASKER		MG_TRANSPORT_PEERS_MAX
+
+_Static_assert(OWN_NAME_ASKER < MG_RESOLVE_ASKERS_MAX, "the listener can ask the resolver");
 
 /* What the epoll descriptor tells about. */
 #define NUMBER_RESOLVER		0
@@ -51,7 +55,18 @@ typedef struct peer_slot
 	bool		doubted;		/* the next answer about the name also moves a link that is up */
 	bool		dialed;			/* false: not open, or no address is known yet */
 	bool		up;				/* as far as mg_transport_links has told */
+	int64_t		lost_at_us;		/* if it is in mg_transport.lost: when it is reported as down */
 } peer_slot;
+
+/* The host name in the listen address */
+typedef struct own_name
+{
+	char		name[MG_ADDRESS_BYTES_MAX]; /* empty: the address cannot change */
+	int64_t		check_at_us;
+	uint64_t	frames_received;	/* at the last check */
+	bool		told_loopback;	/* these are in the log */
+	bool		told_failure;
+} own_name;
 
 struct mg_transport
 {
@@ -59,8 +74,10 @@ struct mg_transport
 	mg_zeromq  *zeromq;
 	mg_keyring *keyring;
 	mg_host_port listen;
-	uint32_t	lost;			/* links that mg_transport_rekey may have closed, at either end */
-	int64_t		lost_until_us;	/* they are reported as down then */
+	own_name	own;
+	mg_tcp_limits limits;
+	uint32_t	lost;			/* links that are down, although their peers may be running */
+	int64_t		stall_check_us; /* when the connections are next checked */
 	int			fd;				/* epoll */
 	int			timer;			/* runs while the link of a named peer is down, or one could not be dialed */
 	bool		timer_runs;
@@ -140,6 +157,7 @@ open_carrier(mg_transport *t, bool is_plain, const mg_host_port *at, char reason
 			.epoll = t->fd,
 			.number = NUMBER_CARRIER,
 			.frame_bytes_max = t->frame_bytes_max,
+			.limits = t->limits,
 			.identity = identity,
 			.keyring = t->keyring,
 			.stats = &t->stats
@@ -154,6 +172,7 @@ open_carrier(mg_transport *t, bool is_plain, const mg_host_port *at, char reason
 			.epoll = t->fd,
 			.number = NUMBER_CARRIER,
 			.frame_bytes_max = t->frame_bytes_max,
+			.limits = t->limits,
 			.identity = identity,
 			.keyring = t->keyring,
 			.stats = &t->stats
@@ -170,6 +189,8 @@ mg_transport_open(const mg_transport_config *config, mg_transport **out,
 {
 	mg_transport *t;
 	mg_host_port at;
+	mg_host_address numeric;
+	own_name	own = {0};
 	mg_status	status;
 
 	*out = NULL;
@@ -180,6 +201,9 @@ mg_transport_open(const mg_transport_config *config, mg_transport **out,
 				 config->listen);
 		return MG_E_FORMAT;
 	}
+	if (strcmp(at.host, "*") != 0 && !mg_address_is_loopback(config->listen) &&
+		!mg_resolve_is_numeric(at.host, &numeric))
+		strcpy(own.name, at.host);
 	if (!mg_endpoint_resolve(&at))
 	{
 		snprintf(reason, MG_REASON_BYTES_MAX, "could not resolve the host of listen address \"%.150s\"", at.host);
@@ -191,6 +215,8 @@ mg_transport_open(const mg_transport_config *config, mg_transport **out,
 	t->frame_bytes_max = config->frame_bytes_max;
 	t->log = config->log;
 	t->listen = at;
+	t->own = own;
+	t->limits = mg_tcp_limits_for(config->silence_ms);
 	t->keyring = mg_keyring_open(&(mg_keyring_config) {.credentials = config->credentials, .stats = &t->stats, .log = t->log, .say = say_line, .arg = t});
 	status = MG_E_IO;
 	if (!open_names(t, config->look_up))
@@ -235,6 +261,73 @@ int
 mg_transport_fd(const mg_transport *t)
 {
 	return t->fd;
+}
+
+/* ---- the name in the listen address ---- */
+
+static bool
+is_loopback(const char *numeric)
+{
+	return strncmp(numeric, "127.", 4) == 0 || strcmp(numeric, "::1") == 0;
+}
+
+bool
+mg_transport_is_unreachable(const mg_transport *t, char reason[MG_REASON_BYTES_MAX])
+{
+	if (t->own.name[0] == '\0' || !is_loopback(t->listen.host))
+		return false;
+	for (const peer_slot *slot = t->peers; slot < t->peers + MG_TRANSPORT_PEERS_MAX; slot++)
+		if (slot->dialed && !is_loopback(slot->addresses.list[slot->current].text))
+		{
+			snprintf(reason, MG_REASON_BYTES_MAX, "host \"%.100s\" of the listen address resolves to "
+					 "the loopback address %.15s, which other machines cannot reach",
+					 t->own.name, t->listen.host);
+			return true;
+		}
+	return false;
+}
+
+/* The name is resolved again only while the address may be wrong: on loopback, or if nothing arrives. */
+static void
+check_own_name(mg_transport *t, int64_t now)
+{
+	char		reason[MG_REASON_BYTES_MAX];
+
+	if (t->own.name[0] == '\0' || now < t->own.check_at_us)
+		return;
+	t->own.check_at_us = now + OWN_NAME_CHECK_US;
+	if (is_loopback(t->listen.host) || t->own.frames_received == t->stats.frames_received)
+		mg_resolver_ask(t->resolver, OWN_NAME_ASKER, t->own.name);
+	t->own.frames_received = t->stats.frames_received;
+	if (!t->own.told_loopback && mg_transport_is_unreachable(t, reason))
+		t->own.told_loopback = say(t, now, "%s", reason);
+}
+
+/* Moves the listener if the name has lost its address, but never to loopback or to all addresses. */
+static void
+follow_own_name(mg_transport *t, const mg_host_addresses *found, int64_t now)
+{
+	const mg_host_address *first = &found->list[0];
+	mg_host_port at = {.port = mg_transport_port(t),.ipv6 = first->ipv6};
+
+	for (int i = 0; i < found->n; i++)
+		if (strcmp(found->list[i].text, t->listen.host) == 0)
+			return;
+	if (found->n == 0 || (is_loopback(first->text) && !is_loopback(t->listen.host)) ||
+		strcmp(first->text, "0.0.0.0") == 0 || strcmp(first->text, "::") == 0)
+		return;
+	strcpy(at.host, first->text);
+	if (t->plain != NULL ? mg_plain_listen(t->plain, &at) : mg_zeromq_listen(t->zeromq, &at))
+	{
+		t->logged_at_us = 0;	/* this line must not be suppressed */
+		say(t, now, "listening on %s instead of %s, because the address of host \"%s\" changed",
+			at.host, t->listen.host, t->own.name);
+		t->listen = at;
+		t->own.told_failure = false;
+	}
+	else if (!t->own.told_failure)
+		t->own.told_failure = say(t, now, "could not listen on %s, the new address of host \"%s\": %s",
+								  at.host, t->own.name, strerror(errno));
 }
 
 /* ---- peers ---- */
@@ -325,12 +418,22 @@ mg_transport_disconnect(mg_transport *t, int peer)
 	t->lost &= ~(UINT32_C(1) << peer);
 }
 
+/* The link is reported as down after this time, unless it is up again by then. */
+static void
+defer_loss(mg_transport *t, int peer, int ms)
+{
+	t->lost |= UINT32_C(1) << peer;
+	t->peers[peer].lost_at_us = mg_clock_monotonic_us() + ms * INT64_C(1000);
+}
+
 void
 mg_transport_redial(mg_transport *t, int peer)
 {
 	peer_slot  *slot = &t->peers[peer];
 
 	MG_ASSERT(peer >= 0 && peer < MG_TRANSPORT_PEERS_MAX);
+	if (slot->up)
+		defer_loss(t, peer, t->limits.silence_ms - MG_TCP_STALL_MS);
 	if (slot->name[0] != '\0')
 	{
 		slot->doubted = true;
@@ -385,7 +488,9 @@ take_answers(mg_transport *t, int64_t now, mg_transport_link_cb cb, void *arg)
 	{
 		peer_slot  *slot = &t->peers[peer];
 
-		if (found.n > 0)
+		if (peer == OWN_NAME_ASKER)
+			follow_own_name(t, &found, now);
+		else if (found.n > 0)
 		{
 			bool		was_up = slot->up;
 
@@ -406,6 +511,7 @@ take_answers(mg_transport *t, int64_t now, mg_transport_link_cb cb, void *arg)
 static void
 tend_names(mg_transport *t, int64_t now)
 {
+	int64_t		try_address_us = t->limits.connect_ms * INT64_C(1500);	/* more than one attempt */
 	bool		down = false;
 	uint64_t	ticks;
 
@@ -420,7 +526,7 @@ tend_names(mg_transport *t, int64_t now)
 		if (slot->name[0] != '\0' && now >= slot->ask_at_us)
 			ask(t, i, now);
 		if (slot->addresses.n > 0 &&
-			(!slot->dialed || (slot->addresses.n > 1 && now - slot->current_since_us >= TRY_ADDRESS_US)))
+			(!slot->dialed || (slot->addresses.n > 1 && now - slot->current_since_us >= try_address_us)))
 			(void) dial(t, i, !slot->dialed ? slot->current : (slot->current + 1) % slot->addresses.n);
 	}
 	run_timer(t, down);
@@ -453,11 +559,25 @@ mg_transport_know(mg_transport *t, const mg_credentials *credentials)
 		mg_plain_keys_changed(t->plain);
 }
 
-static void
-defer_loss(mg_transport *t, int peer)
+static int
+rekey_ms(const mg_transport *t)
 {
-	t->lost |= UINT32_C(1) << peer;
-	t->lost_until_us = mg_clock_monotonic_us() + REKEY_US;
+	return 2 * t->limits.connect_ms;
+}
+
+/*
+ * TCP doubles its pause after each lost retransmission, so a connection can stay silent for twice
+ * as long as its network was down.  New connections are attempted at a steady rate instead.
+ */
+static void
+replace_stalled(mg_transport *t, int64_t now)
+{
+	if (now < t->stall_check_us)
+		return;
+	t->stall_check_us = now + STALL_CHECK_US;
+	for (int i = 0; i < MG_TRANSPORT_PEERS_MAX; i++)
+		if (t->plain != NULL ? mg_plain_is_stalled(t->plain, i) : mg_zeromq_is_stalled(t->zeromq, i))
+			mg_transport_redial(t, i);
 }
 
 /* ZeroMQ cannot change the key of a bound socket. */
@@ -476,7 +596,7 @@ mg_transport_rekey(mg_transport *t, const uint8_t secret[MG_KEY_BYTES], char rea
 	for (int i = 0; status == MG_OK && i < MG_TRANSPORT_PEERS_MAX; i++)
 	{
 		if (t->peers[i].up)
-			defer_loss(t, i);
+			defer_loss(t, i, rekey_ms(t));
 		if (t->peers[i].dialed && !dial(t, i, t->peers[i].current))
 			run_timer(t, true);
 	}
@@ -506,33 +626,36 @@ look(mg_transport *t)
 void
 mg_transport_links(mg_transport *t, mg_transport_link_cb cb, void *arg)
 {
+	int64_t		now = mg_clock_monotonic_us();
 	int			peer;
 	bool		up;
 
 	if (!t->fresh)
 		look(t);
 	t->fresh = false;
-	while (t->lost != 0 && mg_clock_monotonic_us() >= t->lost_until_us)
-	{
-		peer = __builtin_ctz(t->lost);
-		t->lost &= t->lost - 1;
-		cb(arg, peer, false);
-	}
 	while (t->plain != NULL ? mg_plain_next_link(t->plain, &peer, &up) : mg_zeromq_next_link(t->zeromq, &peer, &up))
 	{
 		t->peers[peer].up = up;
 		name_link_changed(t, peer, up);
 		t->lost &= ~(UINT32_C(1) << peer);
 		if (!up && mg_keyring_has_two_keys(t->keyring, peer))
-			defer_loss(t, peer);
+			defer_loss(t, peer, rekey_ms(t));
 		else
 			cb(arg, peer, up);
 	}
+	for (uint32_t left = t->lost; left != 0; left &= left - 1)
+	{
+		peer = __builtin_ctz(left);
+		if (now < t->peers[peer].lost_at_us)
+			continue;
+		t->lost &= ~(UINT32_C(1) << peer);
+		cb(arg, peer, false);
+	}
+	replace_stalled(t, now);
+	check_own_name(t, now);
 	if (t->names_due)
 	{
 		/* Behind all events: a link that has just come up is left alone. */
-		int64_t		now = mg_clock_monotonic_us();
-
 		t->names_due = false;
 		take_answers(t, now, cb, arg);
 		tend_names(t, now);

@@ -16,6 +16,12 @@
  * Host names are looked up beside it all (host/net/resolve.h): neither the owner nor
  * what serves the links ever waits for a name server.
  *
+ * A link is reported as down at once only if the other end closes it.  A connection that falls
+ * silent is replaced, and reported only if that has not succeeded within silence_ms.  The owner's
+ * timeouts thus decide when a peer has failed.
+ *
+ * If the listen address has a host name, the listener follows that name to a new address.
+ *
  * Without credentials a process reads frames from anybody who reaches the port.
  * With them every connection is encrypted, and both ends prove that they have a key
  * that the other one knows (CURVE of ZeroMQ).  The bytes are to be checked all the same.
@@ -36,6 +42,7 @@ typedef struct mg_transport_config
 {
 	const char *listen;			/* "host:port"; host "*" for all addresses, "[::1]" for IPv6, port 0 for any */
 	size_t		frame_bytes_max;	/* larger incoming frames break their connection */
+	int64_t		silence_ms;		/* the longest timeout of the owner's failure detector; at least 5 s are used */
 	mg_resolve_fn look_up;		/* NULL: the system's (tests have others) */
 	const mg_credentials *credentials;	/* copied; NULL: none are in use */
 	bool		plain;			/* plain sockets instead of ZeroMQ's */
@@ -57,9 +64,12 @@ extern void mg_transport_know(mg_transport *transport, const mg_credentials *cre
 
 /*
  * Remakes all connections with a new secret key.  After a failure, only mg_transport_close may follow.
- * A lost link would cause an election, so for two seconds both ends report only that it is up again.
+ * A lost link would cause an election, so for 2 to 6 seconds both ends report only that it is up again.
  */
 extern mg_status mg_transport_rekey(mg_transport *transport, const uint8_t secret[MG_KEY_BYTES], char reason[MG_REASON_BYTES_MAX]) MG_MUST_USE;
+
+/* Does the listen address have a host name that means loopback, while a peer is on another machine? */
+extern bool mg_transport_is_unreachable(const mg_transport *transport, char reason[MG_REASON_BYTES_MAX]);
 
 /* The port really bound. */
 extern int	mg_transport_port(const mg_transport *transport);
@@ -73,7 +83,7 @@ extern int	mg_transport_port(const mg_transport *transport);
  * A host name that was found once is used with the address known, and looked up
  * in the background: when the slot is opened, when its link is lost, and with
  * pauses that grow from 1 to 30 s as long as it is down.  An address that is new
- * takes the old one's place; several are tried in turn, 1.5 s each, IPv4 first.  A
+ * takes the old one's place; several are tried in turn, 1.5 to 4.5 s each, IPv4 first.  A
  * name that cannot be looked up keeps the address that it had.  A link that is up
  * is touched only by mg_transport_redial.
  */
@@ -82,7 +92,8 @@ extern void mg_transport_disconnect(mg_transport *transport, int peer);
 
 /*
  * The link does not reach its peer.  Replaces the connection, using the next address if the host
- * has several, and looks the name up again.  The slot is down afterwards, which is not reported.
+ * has several, and looks the name up again.  The slot is down afterwards, which is reported
+ * only if it lasts, as for a silent connection.
  */
 extern void mg_transport_redial(mg_transport *transport, int peer);
 

@@ -47,23 +47,11 @@
 
 #include "core/buf.h"
 #include "host/net/curve.h"
-#include "host/net/tcp.h"
 #include "host/net/visitors.h"
 #include "host/net/zmtp.h"
 
 #define RECONNECT_MS		20
 #define RECONNECT_MAX_MS	100
-#define CONNECT_TIMEOUT_MS	1000	/* else the kernel tries one SYN for minutes */
-#define HANDSHAKE_MS		5000
-
-/*
- * A connection whose other end is gone without a word is found by TCP itself.
- * Not by ZeroMQ's heartbeats: with them libzmq 4.3 aborts the process when a
- * queue is full at the wrong moment (its issues 3937 and 4767, open).
- */
-#define KEEPALIVE_IDLE_S	2
-#define KEEPALIVE_EVERY_S	1
-#define KEEPALIVE_TRIES		3
 
 _Static_assert(MG_VISITORS_LOOK_MS <= MG_KEYRING_LOOK_MS, "one timer serves both");
 
@@ -78,7 +66,7 @@ _Static_assert(MG_VISITORS_LOOK_MS <= MG_KEYRING_LOOK_MS, "one timer serves both
 
 #define FAILURE_EVENTS (ZMQ_EVENT_HANDSHAKE_FAILED_NO_DETAIL | ZMQ_EVENT_HANDSHAKE_FAILED_PROTOCOL | ZMQ_EVENT_HANDSHAKE_FAILED_AUTH)
 #define VISITOR_EVENTS (ZMQ_EVENT_ACCEPTED | ZMQ_EVENT_DISCONNECTED)
-#define LINK_EVENTS (ZMQ_EVENT_HANDSHAKE_SUCCEEDED | ZMQ_EVENT_DISCONNECTED | FAILURE_EVENTS)
+#define LINK_EVENTS (ZMQ_EVENT_CONNECTED | ZMQ_EVENT_HANDSHAKE_SUCCEEDED | ZMQ_EVENT_DISCONNECTED | FAILURE_EVENTS)
 
 typedef struct peer_link
 {
@@ -86,6 +74,7 @@ typedef struct peer_link
 	void	   *dealer;
 	void	   *monitor;		/* PAIR that hears of the dealer's link */
 	int			monitor_fd;
+	int			connection_fd;	/* while it is up; belongs to ZeroMQ's thread */
 	bool		up;				/* as far as mg_zeromq_next_link has said */
 	bool		refused;		/* ZeroMQ does not try again by itself */
 } peer_link;
@@ -95,6 +84,7 @@ struct mg_zeromq
 	int			epoll;
 	uint32_t	number;
 	size_t		frame_bytes_max;
+	mg_tcp_limits limits;
 	uint64_t	identity;
 	mg_transport_stats *stats;
 	mg_keyring *keyring;
@@ -126,19 +116,22 @@ set_int(void *socket, int option, int value)
 	return zmq_setsockopt(socket, option, &value, sizeof(value)) == 0;
 }
 
+/*
+ * ZeroMQ's heartbeats stay off.  With them, libzmq 4.3 aborts the process when a queue is full at
+ * the wrong moment (its issues 3937 and 4767).
+ */
 static bool
-set_common(void *socket, bool ipv6)
+set_common(const mg_zeromq *z, void *socket, bool ipv6)
 {
 	return set_int(socket, ZMQ_LINGER, 0) &&
 		set_int(socket, ZMQ_SNDHWM, MG_TRANSPORT_QUEUE_MAX) &&
 		set_int(socket, ZMQ_RCVHWM, MG_TRANSPORT_QUEUE_MAX) &&
 		set_int(socket, ZMQ_IPV6, ipv6 ? 1 : 0) &&
-		set_int(socket, ZMQ_HANDSHAKE_IVL, HANDSHAKE_MS) &&
-		set_int(socket, ZMQ_TCP_MAXRT, mg_tcp_unacknowledged_ms) &&
+		set_int(socket, ZMQ_HANDSHAKE_IVL, z->limits.handshake_ms) &&
+		set_int(socket, ZMQ_TCP_MAXRT, z->limits.silence_ms) &&
 		set_int(socket, ZMQ_TCP_KEEPALIVE, 1) &&
-		set_int(socket, ZMQ_TCP_KEEPALIVE_IDLE, KEEPALIVE_IDLE_S) &&
-		set_int(socket, ZMQ_TCP_KEEPALIVE_INTVL, KEEPALIVE_EVERY_S) &&
-		set_int(socket, ZMQ_TCP_KEEPALIVE_CNT, KEEPALIVE_TRIES);
+		set_int(socket, ZMQ_TCP_KEEPALIVE_IDLE, MG_TCP_PROBE_IDLE_S) &&
+		set_int(socket, ZMQ_TCP_KEEPALIVE_INTVL, MG_TCP_PROBE_EVERY_S);
 }
 
 /* The thread that ZeroMQ starts with its first socket must take no signals. */
@@ -269,7 +262,7 @@ make_router(mg_zeromq *z, bool ipv6)
 	}
 	return z->router != NULL && z->timer >= 0 && watch_fd(z, z->timer, NUMBER_TIMER) &&
 		z->look_timer >= 0 && watch_fd(z, z->look_timer, NUMBER_LOOK) && timerfd_settime(z->look_timer, 0, &ticks, NULL) == 0 &&
-		set_common(z->router, ipv6) &&
+		set_common(z, z->router, ipv6) &&
 		set_int(z->router, ZMQ_ROUTER_HANDOVER, 1) &&
 		open_door(z) &&
 		zmq_setsockopt(z->router, ZMQ_MAXMSGSIZE, &frame_bytes_max, sizeof(frame_bytes_max)) == 0;
@@ -322,6 +315,7 @@ mg_zeromq_open(const mg_zeromq_config *config, char reason[MG_REASON_BYTES_MAX])
 	z->epoll = config->epoll;
 	z->number = config->number;
 	z->frame_bytes_max = config->frame_bytes_max;
+	z->limits = config->limits;
 	z->identity = config->identity;
 	z->stats = config->stats;
 	z->keyring = config->keyring;
@@ -376,7 +370,31 @@ mg_zeromq_port(const mg_zeromq *z)
 	return z->port;
 }
 
+bool
+mg_zeromq_listen(mg_zeromq *z, const mg_host_port *at)
+{
+	char		before[MG_ENDPOINT_BYTES_MAX];
+	char		endpoint[MG_ENDPOINT_BYTES_MAX];
+	size_t		len = sizeof(before);
+
+	z->readable = true;			/* these calls can consume the descriptor's notification */
+	mg_endpoint_format(at->host, at->ipv6, at->port, endpoint);
+	if (zmq_getsockopt(z->router, ZMQ_LAST_ENDPOINT, before, &len) != 0 ||
+		!set_int(z->router, ZMQ_IPV6, at->ipv6 ? 1 : 0) || zmq_bind(z->router, endpoint) != 0)
+		return false;
+	while (zmq_unbind(z->router, before) != 0 && errno == EINTR)
+		;
+	return true;
+}
+
 /* ---- peers ---- */
+
+/* If ZeroMQ has just closed the descriptor, a wrong answer costs only another connection attempt. */
+bool
+mg_zeromq_is_stalled(const mg_zeromq *z, int peer)
+{
+	return z->peers[peer].up && mg_tcp_is_stalled(z->peers[peer].connection_fd);
+}
 
 static bool
 set_keys(const mg_zeromq *z, int peer)
@@ -401,12 +419,12 @@ open_dealer(mg_zeromq *z, int peer)
 	mg_store_u32(id + 9, ++z->opened);
 	slot->dealer = zmq_socket(z->context, ZMQ_DEALER);
 	return slot->dealer != NULL &&
-		set_common(slot->dealer, slot->ipv6) &&
+		set_common(z, slot->dealer, slot->ipv6) &&
 		set_keys(z, peer) &&
 		set_int(slot->dealer, ZMQ_IMMEDIATE, 1) &&
 		set_int(slot->dealer, ZMQ_RECONNECT_IVL, RECONNECT_MS) &&
 		set_int(slot->dealer, ZMQ_RECONNECT_IVL_MAX, RECONNECT_MAX_MS) &&
-		set_int(slot->dealer, ZMQ_CONNECT_TIMEOUT, CONNECT_TIMEOUT_MS) &&
+		set_int(slot->dealer, ZMQ_CONNECT_TIMEOUT, z->limits.connect_ms) &&
 		zmq_setsockopt(slot->dealer, ZMQ_ROUTING_ID, id, sizeof(id)) == 0 &&
 		zmq_setsockopt(slot->dealer, ZMQ_MAXMSGSIZE, &incoming_max, sizeof(incoming_max)) == 0 &&
 		open_monitor(z, slot->dealer, LINK_EVENTS, NUMBER_PEERS + (uint32_t) peer, &slot->monitor, &slot->monitor_fd) &&
@@ -539,6 +557,11 @@ next_change(mg_zeromq *z, int peer, bool *up)
 
 	while (slot->monitor != NULL && next_event(slot->monitor, &event, &value))
 	{
+		if (event == ZMQ_EVENT_CONNECTED)
+		{
+			slot->connection_fd = value;
+			continue;
+		}
 		*up = event == ZMQ_EVENT_HANDSHAKE_SUCCEEDED;
 		if ((event & FAILURE_EVENTS) != 0)
 		{

@@ -12,6 +12,7 @@
 #define MG_HOST_ZEROMQ_H
 
 #include "host/net/keyring.h"
+#include "host/net/tcp.h"
 
 /* Numbers that mg_zeromq adds to `number` for its descriptors: less than this. */
 #define MG_ZEROMQ_NUMBERS		(5 + MG_TRANSPORT_PEERS_MAX)
@@ -24,6 +25,7 @@ typedef struct mg_zeromq_config
 	int			epoll;			/* its descriptors go there ... */
 	uint32_t	number;			/* ... with data.u32 from here on */
 	size_t		frame_bytes_max;
+	mg_tcp_limits limits;
 	uint64_t	identity;
 	mg_keyring *keyring;		/* borrowed; mg_zeromq_next_link notices when its list has changed */
 	mg_transport_stats *stats;	/* counts what is dropped */
@@ -33,6 +35,12 @@ typedef struct mg_zeromq_config
 extern mg_zeromq *mg_zeromq_open(const mg_zeromq_config *config, char reason[MG_REASON_BYTES_MAX]);
 extern void mg_zeromq_close(mg_zeromq *z);
 extern int	mg_zeromq_port(const mg_zeromq *z);
+
+/* Listens at this address instead.  False: errno says why, and the old address remains. */
+extern bool mg_zeromq_listen(mg_zeromq *z, const mg_host_port *at);
+
+/* mg_tcp_is_stalled() for a slot's connection */
+extern bool mg_zeromq_is_stalled(const mg_zeromq *z, int peer);
 
 /* Connects a slot to a numeric address, and again whenever that is lost.  False: errno says why, and nothing is tried. */
 extern bool mg_zeromq_dial(mg_zeromq *z, int peer, const mg_host_address *to, int port);

@@ -202,6 +202,17 @@ const MgConditionRow mgrepl_condition_table[MG_COND_COUNT] = {
 		.clears = "when the node is a member again",
 		.remedy = "Restore the setting and restart the server.",
 	},
+	[MG_COND_LISTENS_ON_LOOPBACK] = {
+		.code = "listens_on_loopback",
+		.forbids = MG_SERVE_EVERYTHING,
+		.is_cause = true,
+		.finding = "it is not in the primary component, and its host name means loopback",
+		.consequence = "members on other machines cannot connect to it",
+		.clears = "by itself when the name is corrected",
+		.remedy = "In /etc/hosts on that machine, give the host of mgrepl.listen_address only the "
+			"address that the members use. Restart the server only if listen_addresses also has "
+			"that name.",
+	},
 	[MG_COND_TRANSFER_FAILED] = {
 		.code = "transfer_failed",
 		.is_cause = true,

@@ -44,14 +44,13 @@ begin_test(void **state)
 	return 0;
 }
 
-static int	usual_unacknowledged_ms;
+static int	silence_ms;
 
 /* To fill the queues can take seconds on a busy machine.  The kernel would end the link of a receiver that takes nothing for so long. */
 static int
 begin_patient_test(void **state)
 {
-	usual_unacknowledged_ms = mg_tcp_unacknowledged_ms;
-	mg_tcp_unacknowledged_ms = 600000;
+	silence_ms = 600000;
 	return begin_test(state);
 }
 
@@ -59,7 +58,7 @@ static int
 end_patient_test(void **state)
 {
 	(void) state;
-	mg_tcp_unacknowledged_ms = usual_unacknowledged_ms;
+	silence_ms = 0;
 	return 0;
 }
 
@@ -79,7 +78,7 @@ static mg_transport *
 open_at(const char *listen, size_t frame_bytes_max)
 {
 	mg_transport_config config = {.listen = listen,.frame_bytes_max = frame_bytes_max,.look_up = look_up,.log = take_line,
-	.plain = is_plain(opened++), .credentials = with_keys ? &keys : NULL};
+	.silence_ms = silence_ms, .plain = is_plain(opened++), .credentials = with_keys ? &keys : NULL};
 	mg_transport *t = NULL;
 	char		reason[MG_REASON_BYTES_MAX];
 
