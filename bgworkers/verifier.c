@@ -19,7 +19,7 @@
  * would then outvote the last correct one.  See choose_leaver() for the conditions.
  *
  * Damage needs no comparison: a member reports its own.  At BEGIN, each member also starts to check
- * its files (pg/admin/verify_files.h).  A damaged member leaves by itself (verify_repair.h).
+ * its files (pg/admin/verify_files.h).  A damaged member leaves in its turn (core/turn.h).
  */
 #include "postgres.h"
 

@@ -10,8 +10,6 @@
  */
 #include "postgres.h"
 
-#include <unistd.h>
-
 #include "access/xact.h"
 #include "miscadmin.h"
 #include "pgstat.h"
@@ -20,16 +18,15 @@
 #include "utils/timestamp.h"
 
 #include "bgworkers/verify_member.h"
-#include "bgworkers/verify_repair.h"
 #include "bgworkers/verify_visit.h"
 #include "bgworkers/worker.h"
 #include "core/wire.h"
-#include "host/os/statefile.h"
 #include "pg/admin/verify_files.h"
 #include "pg/admin/verify_report.h"
 #include "pg/node/damage.h"
 #include "pg/node/database_map.h"
 #include "pg/node/order.h"
+#include "pg/node/turn.h"
 #include "pg/sst/rebuild.h"
 #include "pg/submit/message.h"
 #include "pg/util/clock.h"
@@ -40,9 +37,6 @@
 #define ARMED_MAX_US	(INT64CONST(2000) * MG_VERIFY_READY_MS)
 #define SLEEP_MAX_MS	60000
 #define REPAIR_POLL_US	INT64CONST(250000)
-
-/* In mgrepl.gcache_dir: the number of data members before verification made one leave. */
-#define AWAITED_FILE	"verify-awaited"
 
 MgVerifyState mgrepl_verify_state;
 
@@ -193,41 +187,7 @@ mgrepl_verify_send(mg_buf *message)
 	return sending.seqno;
 }
 
-/* ---- one node leaves at a time ---- */
-
-static const char *
-awaited_path(void)
-{
-	static char path[MAXPGPATH];
-
-	snprintf(path, sizeof(path), "%s/" AWAITED_FILE, mgrepl_gcache_dir);
-	return path;
-}
-
-/* The number of data members that must be present before another one may leave. */
-static uint32
-awaited_members(void)
-{
-	uint8		bytes[sizeof(uint32)];
-	size_t		len;
-	mg_status	status = mg_statefile_read(awaited_path(), bytes, sizeof(bytes), &len);
-
-	if (status == MG_E_NOT_FOUND)
-		return 0;
-	return status == MG_OK && len == sizeof(bytes) ? mg_load_u32(bytes) : MG_MEMBERS_MAX;
-}
-
-static void
-await_members(uint32 n)
-{
-	uint8		bytes[sizeof(uint32)];
-
-	mg_store_u32(bytes, n);
-	if (mg_statefile_write(awaited_path(), bytes, sizeof(bytes)) != MG_OK)
-		ereport(LOG,
-				(errcode_for_file_access(),
-				 errmsg("mgrepl: could not write file \"%s\": %m", awaited_path())));
-}
+/* ---- leaving for a repair ---- */
 
 static bool
 would_rebuild(void)
@@ -245,11 +205,9 @@ would_rebuild(void)
 static uint8
 own_objections(void)
 {
-	MgVerifyView view;
 	uint8		flags = would_rebuild() ? 0 : MG_VERIFY_STAYS;
 
-	mgrepl_verify_view(&view);
-	if (mgrepl_node_state() != MG_NODE_SYNCED || (uint32) view.n < awaited_members())
+	if (mgrepl_node_state() != MG_NODE_SYNCED)
 		flags |= MG_VERIFY_VETO;
 	return flags;
 }
@@ -292,11 +250,29 @@ damage_flags(void)
 	return flags | (mgrepl_is_damaged() ? MG_VERIFY_HAS_DAMAGE : 0);
 }
 
+/* Returns the view in which the leader would grant a repair, or 0.  Logs each new obstacle. */
+static uint64
+view_for_repair(void)
+{
+	static mg_obstacle logged = MG_OBSTACLE_NONE;
+	MgTurnStatus status = mgrepl_turn_get_status();
+	const mg_turn_answer *answer = &status.checks[MG_TURN_REPAIR];
+
+	if (!status.is_member || !mgrepl_node_takes_work() || mgrepl_turn_get_request().pid != 0 ||
+		answer->obstacle == MG_OBSTACLE_PENDING)
+		return 0;
+	if (answer->obstacle != MG_OBSTACLE_NONE && answer->obstacle != logged)
+		ereport(LOG, (errmsg("mgrepl: this damaged node stays in the cluster: %s",
+							 mgrepl_turn_explain(answer).reason)));
+	logged = answer->obstacle;
+	return answer->obstacle == MG_OBSTACLE_NONE ? status.view_id : 0;
+}
+
 /* A damaged node stays for a requested pass, which must name it and can find other damage. */
 static void
 start_repair_if_due(void)
 {
-	uint64		view_id = would_rebuild() ? mgrepl_verify_repair_view() : 0;
+	uint64		view_id = would_rebuild() ? view_for_repair() : 0;
 	char		damage[MG_REASON_BYTES_MAX];
 
 	if (state->open && state->requested &&
@@ -430,8 +406,6 @@ static void
 on_hashes(mg_reader *reader, uint32 sender)
 {
 	MgVerifyAnswer *answer = mgrepl_verify_answer_of(sender);
-	uint32		n = 0;
-	uint32		awaited = awaited_members();
 
 	if (answer == NULL)
 		return;
@@ -439,10 +413,6 @@ on_hashes(mg_reader *reader, uint32 sender)
 	answer->has_hashes = true;
 	if (!mg_reader_done(reader))
 		answer->hashes = (MgVerifyHashes) {.status = MG_VERIFY_BUSY};
-	for (int i = 0; i < state->n_answers; i++)
-		n += state->answers[i].hashes.status == MG_VERIFY_HASHED;
-	if (awaited != 0 && n >= awaited)
-		(void) unlink(awaited_path());
 }
 
 static void
@@ -488,8 +458,6 @@ on_end(mg_reader *reader, uint64 seqno, uint64 round)
 	}
 	state->ended_at = seqno;
 	mgrepl_verify_report_pass(state->pass, nodes, tables, rows);
-	if (leaver != 0)
-		await_members(nodes);
 	if (state->coordinator == self && state->serves != 0)
 		pg_atomic_write_u64(&mgrepl_verify_shared->served, state->serves);
 	if (leaver != 0 && leaver == self && round == state->round && would_rebuild() &&

@@ -15,7 +15,6 @@
 #include "bgworkers/provider/provider_int.h"
 #include "host/os/clock.h"
 #include "host/os/statefile.h"
-#include "pg/commit/verify_shared.h"
 #include "pg/node/order.h"
 #include "pg/node/position.h"
 #include "pg/node/shmem.h"
@@ -435,51 +434,6 @@ is_about_to_leave(void)
 	return mgrepl_me.now < mgrepl_me.differs_until;
 }
 
-/* Is each member responsive and caught up, in the view in which verification took place? */
-static bool
-all_members_are_well(uint64 view_id)
-{
-	const mg_view *view = mg_node_view(mgrepl_me.node);
-
-	if (view->id != view_id || mg_node_get_state(mgrepl_me.node) != MG_STATE_SYNCED)
-		return false;
-	for (uint32_t m = 0; m < view->n; m++)
-	{
-		mg_peer_info peer;
-
-		if (view->members[m].id == mg_node_self(mgrepl_me.node))
-			continue;
-		if (!mg_node_peer_info(mgrepl_me.node, view->members[m].id, &peer) || peer.desynced || peer.stuck != 0 ||
-			mgrepl_me.now - peer.heard_us > mgrepl_suspect_timeout_ms * INT64CONST(1000))
-			return false;
-	}
-	return true;
-}
-
-/* The verifier has found this node's rows to differ from the majority's (bgworkers/verifier.c). */
-static void
-leave_if_diverged(void)
-{
-	uint64		view_id = pg_atomic_read_u64(&mgrepl_verify_shared->leave_in_view);
-
-	if (view_id == 0)
-		return;
-	pg_read_barrier();
-	if (all_members_are_well(view_id))
-	{
-		mgrepl_provider_permit_rebuild(mgrepl_verify_shared->leave_reason);
-		mgrepl_provider_mark_as_different(mgrepl_order_committed() + 1, mgrepl_verify_shared->leave_reason);
-		mgrepl_provider_tell_difference();
-		mgrepl_me.replica.again = true;
-	}
-	else
-		ereport(LOG,
-				(errmsg("mgrepl: this node stays in the cluster because not all members are SYNCED, although %s",
-						mgrepl_verify_shared->leave_reason)));
-	pg_write_barrier();
-	pg_atomic_write_u64(&mgrepl_verify_shared->leave_in_view, 0);
-}
-
 void
 mgrepl_provider_take_command(void)
 {
@@ -488,7 +442,6 @@ mgrepl_provider_take_command(void)
 	mg_input	in;
 	bool		coming;				/* the node is on its way in by itself, or waits for its next attempt */
 
-	leave_if_diverged();
 	await_member();
 	if (pg_atomic_read_u32(&c->stage) != 1)
 	{
@@ -618,6 +571,7 @@ mgrepl_provider_take_command(void)
 		case MG_COMMAND_LEAVE:
 			mgrepl_me.rejoin_at = 0;
 			in = mgrepl_provider_input(MG_IN_LEAVE);
+			in.flags = c->argument[0] != '\0';	/* a rebuild follows */
 			mgrepl_provider_step(&in);
 			break;
 		case MG_COMMAND_REBUILD:
@@ -629,7 +583,7 @@ mgrepl_provider_take_command(void)
 				if (mg_node_differs(mgrepl_me.node))
 					mgrepl_provider_answer(false, "this node's data differs from the cluster's, and the node is still leaving", "Wait a moment, then call mgrepl.rebuild() again.");
 				else
-					mgrepl_provider_answer(false, "this node is a member of the cluster", "Call mgrepl.leave() first, then mgrepl.rebuild() with the address of a member.");
+					mgrepl_provider_answer(false, "this node has just joined the cluster", "Wait until it is SYNCED, then call mgrepl.rebuild() again.");
 			}
 			else if (addresses[0] == '\0')
 				mgrepl_provider_answer(false, "no member address is known", "Call mgrepl.rebuild('gcomm://host:port').");

@@ -494,7 +494,8 @@ mgrepl_provider_on_effect(void *arg, const mg_effect *e, const char *text, const
 			mgrepl_provider_order_snapshot(e->ok, text, hint);
 			break;
 		case MG_FX_ANSWER:
-			if (e->ok && mgrepl_me.asked && mgrepl_shared->command.kind == MG_COMMAND_LEAVE)
+			if (e->ok && mgrepl_me.asked && mgrepl_shared->command.kind == MG_COMMAND_LEAVE &&
+				mgrepl_shared->command.argument[0] == '\0')
 				mgrepl_provider_stay_out();
 			if (!e->ok && mgrepl_me.asked)
 			{

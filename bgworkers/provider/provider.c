@@ -49,6 +49,7 @@
 #include "bgworkers/provider/provider_int.h"
 #include "bgworkers/provider/reservations.h"
 #include "bgworkers/provider/reads.h"
+#include "bgworkers/provider/turn.h"
 #include "bgworkers/provider/volumes.h"
 #include "bgworkers/provider/voters.h"
 #include "bgworkers/resolver.h"
@@ -687,6 +688,7 @@ mgrepl_provider_main(Datum arg)
 			}
 			mg_memory_trim(mgrepl_me.now);
 			mgrepl_provider_publish_status();
+			mgrepl_provider_tend_turn();
 			mgrepl_provider_withdraw_drafts();
 			mgrepl_provider_watch_commits();
 			mgrepl_provider_release_log();

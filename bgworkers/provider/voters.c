@@ -8,7 +8,9 @@
 #include "bgworkers/provider/voters.h"
 
 #include "bgworkers/provider/provider_int.h"
+#include "core/voters.h"
 #include "pg/admin/admission.h"
+#include "pg/condition/store.h"
 #include "pg/node/shmem.h"
 #include "pg/util/guc.h"
 
@@ -62,6 +64,9 @@ mgrepl_voters_tend(void)
 		in.flags = (uint8_t) mgrepl_quorum;
 		mgrepl_provider_step(&in);
 	}
+
+	mgrepl_condition_set(MG_COND_NO_SPARE_VOTE, mg_node_lacks_spare_vote(mgrepl_me.node),
+						 (MgEvidence) {0});
 
 	/* The list of a node that is catching up can be outdated. */
 	if (mg_state_is_synced(mg_node_get_state(mgrepl_me.node)) && mgrepl_me.now >= voters.expel_at)

@@ -260,7 +260,8 @@ const cli_command cli_expel_command = {
 	"[CONNECTION] NAME",
 	"Run it once, on any other member. All members reject the node's keys, regardless of their "
 	"mgrepl.peers_file, and evict it within seconds. mgreplctl invite admits a node of that name "
-	"again, with a new key. Requires membership in mgrepl_admin.",
+	"again, with a new key. The node loses its votes, so to replace a machine, only invite its name "
+	"again. Requires membership in mgrepl_admin.",
 	.options = cli_connection_options,
 	.argument = "the name of a node",.run = run_expel
 };

@@ -9,7 +9,7 @@
 void
 mg_stop_as_member(mg_node *node, const char *why)
 {
-	MG_ASSERT(node->shuts_down || node->stop_us != 0);
+	MG_ASSERT(node->shuts_down || node->stop_us != 0 || node->rebuilds);
 	mg_put_ack(node);
 	mg_own_submissions_unknown(node);
 	mg_send_frames(node);
@@ -18,7 +18,7 @@ mg_stop_as_member(mg_node *node, const char *why)
 	node->electing = MG_VOTE_NONE;
 	node->stop_us = 0;
 	mg_node_shift(node, MG_STATE_OPEN, why);
-	mg_fx_answer(node, false, "the server is shutting down", "");
+	mg_fx_answer(node, node->rebuilds, node->rebuilds ? why : "the server is shutting down", "");
 }
 
 void
@@ -36,9 +36,14 @@ mg_end_generation(mg_node *node, bool is_agreed)
 		mg_stop_as_member(node, "stopped, and keeps its vote");
 		return;
 	}
+	if (node->rebuilds && node->leave_asked && is_agreed)
+	{
+		mg_stop_as_member(node, "left to be rebuilt, and keeps its vote");
+		return;
+	}
 	mg_own_submissions_unknown(node);
 	mg_node_shift(node, MG_STATE_NON_PRIMARY, "the cluster evicted this node");
-	if (mg_resigns(node))
+	if (node->leave_asked && !node->differs)
 		mg_fx_answer(node, false, "this node was evicted before it could leave",
 					 "Wait until this node is SYNCED again, and repeat the call.");
 	mg_send_frames(node);

@@ -9,8 +9,9 @@
 #include "core/node.h"
 
 /*
- * Ends a generation that is over.  A node that shuts down stops, one whose data differs gives up
- * its identity if "is_agreed", and any other asks its owner for a restart.
+ * Ends a generation that is over.  A node that shuts down stops.  If "is_agreed", so does one that
+ * is to be rebuilt, and one whose data differs gives up its identity.  Any other node
+ * asks its owner for a restart.
  */
 extern void mg_end_generation(mg_node *node, bool is_agreed);
 

@@ -302,6 +302,7 @@ on_tick(mg_node *node)
 	mg_yield_tick(node);
 	if (node->self == 0)
 		return;
+	mg_turn_tick(node);
 	mg_ack_tick(node);
 	mg_fetch_tick(node);
 	mg_resend_own(node, false);	/* they may have been lost on the way to the leader */
@@ -568,6 +569,9 @@ mg_node_step(mg_node *node, const mg_input *in, mg_effects *out)
 		case MG_IN_QUORUM:
 			node->config.quorum = in->flags;
 			break;
+		case MG_IN_TURN:
+			mg_turn_input(node, in);
+			break;
 		case MG_IN_EXPEL:
 			mg_on_expel(node, in->text);
 			break;
@@ -575,6 +579,7 @@ mg_node_step(mg_node *node, const mg_input *in, mg_effects *out)
 			mg_on_kept(node, in->text, in->offset, in->total);
 			break;
 		case MG_IN_LEAVE:
+			node->rebuilds = in->flags != 0;
 			node->shuts_down = node->shuts_down || in->up || in->seqno != 0;
 			if (in->seqno != 0)
 				mg_on_shutdown(node, in->seqno);

@@ -182,7 +182,8 @@ typedef enum mg_input_type
 								 * asks there as well: the others may have moved, or the cluster may have others */
 	MG_IN_LEAVE,				/* up: the process shuts down, so the node may keep its vote.  seqno, if not 0: the
 								 * same, and it waits so many milliseconds first.  If all data members do so
-								 * meanwhile, the node stops but remains a member */
+								 * meanwhile, the node stops but remains a member.  flags 1: it keeps its vote,
+								 * because it leaves to be rebuilt */
 	MG_IN_STUCK,				/* seqno, flags (mg_failure): the owner could not apply it at its turn, for a
 								 * reason that does not pass, and waits for what is decided; 0: no more */
 	MG_IN_SETTLED,				/* seqno: the outcomes in the order up to it are carried out here */
@@ -194,6 +195,7 @@ typedef enum mg_input_type
 	MG_IN_LOCKS,				/* bytes: lock operations (core/lock/locks.h) */
 	MG_IN_DIRECT,				/* seqno: a member; bytes: a message for it (core/line/direct.h) */
 	MG_IN_QUORUM,				/* flags: the new value of mg_node_config.quorum */
+	MG_IN_TURN,					/* see core/turn.h */
 	MG_IN_EXPEL,				/* text: a name.  That member is removed if it is absent; repeat it */
 	MG_IN_KEPT					/* text as for JOIN: tell those nodes that the cluster lacks this node's
 								 * transactions from offset to total (core/kept.h) */

@@ -3,9 +3,9 @@
  * whose network drops large packets.
  *
  * Private to the core.  This module only causes an ordinary leadership transfer or election, so
- * no safety property depends on it.  It sends TIMING messages while entries are being ordered, and
- * only to members that set MG_FRAME_TIMING.  While a member is stalled, the leader sends 16 kB of
- * PROBE messages to each member, three times in an inactive timeout.
+ * no safety property depends on it.  It sends TIMING messages while entries are being ordered.
+ * While a member is stalled, the leader sends 16 kB of PROBE messages to each member, three times
+ * in an inactive timeout.
  */
 #ifndef MG_CORE_SLOW_LEADER_H
 #define MG_CORE_SLOW_LEADER_H

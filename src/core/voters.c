@@ -83,18 +83,60 @@ mg_view_depends_on(const mg_view *view, uint32_t m)
 }
 
 bool
+mg_view_is_majority(const mg_view *view, uint32_t members, uint32_t removed)
+{
+	uint32_t	total = total_weight(view);
+	uint32_t	weight = 0;
+	bool		has_data = false;
+
+	MG_ASSERT((members & removed) == 0);
+	for (uint32_t m = 0; m < view->n; m++)
+	{
+		const mg_member *member = &view->members[m];
+
+		if ((removed & MG_VOTER_BIT(m)) != 0)
+			total -= member->weight;
+		if ((members & MG_VOTER_BIT(m)) == 0)
+			continue;
+		weight += member->weight;
+		has_data = has_data || (member->role == MG_ROLE_DATA && member->weight > 0);
+	}
+	MG_ASSERT(weight <= total);
+	return has_data && weight * 2 > total;
+}
+
+bool
+mg_view_survives_stop(const mg_view *view, uint32_t others, uint32_t m)
+{
+	return mg_view_is_majority(view, others, mg_view_keeps_vote_of(view, m) ? 0 : MG_VOTER_BIT(m));
+}
+
+bool
 mg_view_can_serve(const mg_view *view)
 {
-	uint32_t	present = 0;
-	bool		has_data = false;
+	return view->n_absent == 0 || mg_view_is_majority(view, UINT32_MAX, 0);
+}
+
+bool
+mg_node_lacks_spare_vote(const mg_node *node)
+{
+	const mg_view *view = &node->view;
+	uint32_t	heard = 0;
+	bool		misses_voter = view->n_absent > 0;
 
 	for (uint32_t m = 0; m < view->n; m++)
 	{
-		present += view->members[m].weight;
-		has_data = has_data || (view->members[m].role == MG_ROLE_DATA &&
-								view->members[m].weight > 0);
+		if (mg_member_is_heard(node, view->members[m].id))
+			heard |= MG_VOTER_BIT(m);
+		else if (view->members[m].weight > 0)
+			misses_voter = true;
 	}
-	return view->n_absent == 0 || (has_data && present * 2 > total_weight(view));
+	if (!misses_voter || !mg_state_is_synced(node->state))
+		return false;
+	for (uint32_t m = 0; m < view->n; m++)
+		if (!mg_view_is_majority(view, heard & ~MG_VOTER_BIT(m), 0))
+			return true;
+	return false;
 }
 
 bool
@@ -106,7 +148,7 @@ mg_is_absent(const mg_node *node, mg_member_id id)
 bool
 mg_resigns(const mg_node *node)
 {
-	return node->leave_asked && !node->differs && !node->shuts_down;
+	return node->leave_asked && !node->differs && !node->shuts_down && !node->rebuilds;
 }
 
 bool
@@ -118,7 +160,7 @@ mg_is_indispensable(const mg_node *node)
 	if (!node->latest.keeps_votes || m < 0)
 		return false;
 	view = node->latest;
-	if (node->shuts_down && mg_view_keeps_vote_of(&view, (uint32_t) m))
+	if ((node->shuts_down || node->rebuilds) && mg_view_keeps_vote_of(&view, (uint32_t) m))
 		(void) mg_view_make_absent(&view, (uint32_t) m);
 	else
 		mg_view_remove(&view, (uint32_t) m);

@@ -1,7 +1,7 @@
 /*
  * core/voters.h - members that keep their vote while they are away.
  *
- * Private to the core.  A view either shrinks with its members, or "keeps votes".  In a view that
+ * A view either shrinks with its members, or "keeps votes".  In a view that
  * keeps votes, a member that stops, is evicted or leaves because its data differs becomes
  * *absent*:
  *
@@ -11,7 +11,7 @@
  *	  and neither the floor, nor flow control, nor the log waits for it.
  *
  * States of a member (each change is a view, ordered by group/lead.c):
- *	 present -> absent	(it stops, is evicted, or its data differs)
+ *	 present -> absent	(it stops, is evicted, is rebuilt, or its data differs)
  *	 absent	 -> present	(its log has caught up, in a later generation than the one that left)
  *	 absent	 -> replaced (a new member of its name is admitted, and takes over its weight)
  *	 present -> removed	(it resigns with input LEAVE, or its disk is of no use and the others
@@ -41,10 +41,24 @@ extern bool mg_view_keeps_vote_of(const mg_view *view, uint32_t m);
 /* Has this member at least half of the weight, so that no majority exists without it? */
 extern bool mg_view_depends_on(const mg_view *view, uint32_t m);
 
+#define MG_VOTER_BIT(m)	(UINT32_C(1) << (m))
+
+/*
+ * Could these present members serve by themselves, once those in "removed" have lost their votes?
+ * Both are sets of MG_VOTER_BIT.  Every decision on a planned absence uses this calculation.
+ */
+extern bool mg_view_is_majority(const mg_view *view, uint32_t members, uint32_t removed);
+
+/* The same after a clean stop of the member at position "m". */
+extern bool mg_view_survives_stop(const mg_view *view, uint32_t others, uint32_t m);
+
 /* Could the present members serve without the absent ones? */
 extern bool mg_view_can_serve(const mg_view *view);
 
 /* ---- this node ---- */
+
+/* Is a voter absent or silent, so that one more failure would end the majority? */
+extern bool mg_node_lacks_spare_vote(const mg_node *node);
 
 /* Is this member absent in the newest view? */
 extern bool mg_is_absent(const mg_node *node, mg_member_id id);

@@ -69,7 +69,7 @@ typedef enum mg_msg_type
 	MG_MSG_READS,				/* u8 kind, then as in core/reads.c; only to senders of MG_FRAME_READS */
 	MG_MSG_LOCKS,				/* as in core/lock/channel.h; only to senders of MG_FRAME_LOCKS */
 	MG_MSG_MARK,				/* u8 this is the echo, u64 time, u64 bytes; only to senders of MG_FRAME_MARKS */
-	MG_MSG_TIMING,				/* as in core/slow_leader.c; only to senders of MG_FRAME_TIMING */
+	MG_MSG_TIMING,				/* as in core/slow_leader.c */
 	MG_MSG_ROUTE,				/* u32 the sender's relay (0: none), u64 its next seqno, size: bytes that it has of that
 								 * log record; only to senders of MG_FRAME_RELAYS */
 	MG_MSG_RELAYED,				/* u32 member, u64 incarnation and u64 epoch of the first sender, u8 type and the body
@@ -80,6 +80,7 @@ typedef enum mg_msg_type
 	MG_MSG_OPT_OUT,				/* empty: the sender is configured not to keep votes */
 	MG_MSG_EXPEL,				/* u32 an absent member that is to lose its vote */
 	MG_MSG_KEPT,				/* uuid, text name, u64 first and u64 last seqno (core/kept.h) */
+	MG_MSG_TURN,				/* as in core/turn.c; only to release 1.6 or later */
 	MG_MSG_TYPE_COUNT
 } mg_msg_type;
 
@@ -94,7 +95,7 @@ typedef enum mg_msg_type
 #define MG_FRAME_READS		0x80	/* the sender takes MG_MSG_READS */
 #define MG_FRAME_MARKS		0x100	/* the sender takes MG_MSG_MARK, and a u64 last seqno (0: none) at the end of FETCH and FETCH_PART */
 #define MG_FRAME_COMPRESSED	0x200	/* the sender's host takes compressed frames (host/compress.h) */
-#define MG_FRAME_TIMING		0x400	/* the sender takes MG_MSG_TIMING */
+#define MG_FRAME_BEFORE_1_6	0x400	/* no longer sent; without it, release 1.4 sends no MG_MSG_TIMING */
 #define MG_FRAME_RELAYS		0x800	/* the sender takes MG_MSG_ROUTE, and forwards payloads (core/line/relay.h) */
 #define MG_FRAME_1_5		0x1000	/* with MG_FRAME_1_4: the sender runs release 1.5 or later */
 #define MG_FRAME_1_4		0x2000	/* the sender runs release 1.4 or later */

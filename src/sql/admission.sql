@@ -184,7 +184,7 @@ BEGIN
     END IF;
     IF EXISTS (SELECT FROM mgrepl.members m WHERE m.name = invite.name) THEN
         RAISE 'a node named "%" is a member already', invite.name USING ERRCODE = 'duplicate_object',
-            HINT = 'Choose another name. To replace that node, first make it leave or expel it.';
+            HINT = 'Choose another name. To replace that node, stop its server first; the new node takes over its votes.';
     END IF;
     PERFORM mgrepl.admission_list();
     DELETE FROM mgrepl_admission.nodes n WHERE n.cluster <> cluster_uuid OR (n.key IS NULL AND n.until < clock_timestamp());
@@ -296,7 +296,6 @@ AS $$
 #variable_conflict use_column
 DECLARE
     cluster_uuid text;
-    suspect_ms bigint := (SELECT max(s.setting::bigint) FROM pg_settings s WHERE s.name IN ('mgrepl.suspect_timeout', 'mgrepl.wan_suspect_timeout'));
     is_absent boolean := EXISTS (SELECT FROM mgrepl.absent_rows() a WHERE a.name = expel.name);
 BEGIN
     -- Without keys a node cannot be locked out, but an absent one can lose its vote.
@@ -320,14 +319,8 @@ BEGIN
 
     -- An expelled member falls silent, and only a majority can take it out of the view.  Without
     -- one no node can be invited or admitted either.
-    IF (SELECT bool_or(m.name = expel.name)
-            AND sum(m.weight) + (SELECT coalesce(sum(a.weight), 0) FROM mgrepl.absent_rows() a) >= 2 * coalesce(sum(m.weight) FILTER (
-                WHERE m.name <> expel.name AND (m.is_self OR m.silent_ms < suspect_ms) AND NOT EXISTS (
-                    SELECT FROM mgrepl_admission.nodes n WHERE n.cluster = cluster_uuid AND n.name = m.name AND n.key = '')), 0)
-        FROM mgrepl.members m WHERE m.synced) THEN
-        RAISE 'without "%" the other members would not be a majority', expel.name USING ERRCODE = 'object_not_in_prerequisite_state',
-            DETAIL = 'All nodes would stop accepting writes.',
-            HINT = 'Wait until unresponsive members have left mgrepl.members, or stop that node, or start or expel an absent node of mgrepl.voters; then expel it. If none of that is possible, disconnect it, call mgrepl.bootstrap(force => true) here, and then expel it.';
+    IF EXISTS (SELECT FROM mgrepl.members m WHERE m.name = expel.name) THEN
+        PERFORM mgrepl.take_turn_to_expel(expel.name);
     END IF;
     INSERT INTO mgrepl_admission.nodes AS n (cluster, name, key)
     SELECT cluster_uuid, k.key, 'expelled' FROM (

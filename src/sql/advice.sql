@@ -293,7 +293,7 @@ CREATE VIEW mgrepl.advice AS
             ELSE 'Run ALTER SYSTEM RESET on that node and reload its configuration, or remove the setting from its command line.' END
     FROM fact f, pg_catalog.regexp_match(f.value, '^(rejected|overridden)[|](.*)') s WHERE f.kind = 'own' AND starts_with(f.name, 'entry ') AND s IS NOT NULL
     UNION ALL
-    SELECT k.name, 'it is admitted but is not a member', 'it is down or has left, so the cluster tolerates fewer failures', 'Check mgrepl.status and the server log on that node. If it is permanently gone, run mgreplctl expel on a member.'
+    SELECT k.name, 'it is admitted but is not a member', 'it is down or has left, so the cluster tolerates fewer failures', 'Check mgrepl.status and the server log on that node. If it is permanently gone and will not be replaced, run mgreplctl expel on a member.'
     FROM mgrepl.keys k WHERE NOT EXISTS (SELECT FROM mgrepl.member_health m WHERE m.name = k.name) AND EXISTS (SELECT FROM mgrepl.members m WHERE m.is_self)
     UNION ALL
     SELECT (SELECT string_agg(n.key, ', ' ORDER BY n.key) FROM pg_catalog.jsonb_each_text(d.nodes) n),

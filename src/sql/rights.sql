@@ -28,6 +28,7 @@ BEGIN
                   'enable_commit_tokens', 'forget_local_changes', 'check_configuration', 'check_donors', 'forget_member',
                   'clear_damage', 'remove_vote', 'restart_server', 'self_test',
                   'fact_rows', 'facts', 'gcache_freeze', 'gcache_unfreeze', 'install_capture', 'invite', 'join', 'known_keys', 'leave',
+                  'request_turn', 'take_turn_to_expel',
                   'await_fact', 'next_key', 'password_create', 'rotate_key_step', 'rotate_password', 'secret_facts',
                   'invitation_create', 'invitation_seal', 'is_symlink', 'make_database', 'mark', 'rebuild', 'run_as_owner', 'stat_reset',
                   'replay_skipped_part', 'skipped_writeset_list', 'skipped_writeset_sql'))

@@ -1045,6 +1045,7 @@ fault_run(world *w)
 	w->faults = true;
 	fault_next(w, 0, 0);
 	voters_act(w, 0, 0);
+	turns_act(w, 0, 0);
 	run_for(w, seconds * SECOND);
 	if (percent(w, 50))
 		majority_comes_back(w);
@@ -1052,7 +1053,9 @@ fault_run(world *w)
 		heal(w, -1);
 	converge(w);
 	w->settled = w->n_history;
-	if ((w->kinds & BIT(FAULT_branch)) != 0 && percent(w, 50))
+	if (w->takes_turns && turns_scene(w))
+		heal(w, -1);
+	else if ((w->kinds & BIT(FAULT_branch)) != 0 && percent(w, 50))
 		majority_is_given_up(w);
 	else if (voters_stop_and_start(w))
 		heal(w, -1);

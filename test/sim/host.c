@@ -114,6 +114,7 @@ tell_desync(world *w, sim_host *h)
 	mg_input	in = {.type = MG_IN_DESYNC,.peer = -1,.slot = -1};
 
 	h->desync_due = false;
+	turns_tell(w, h);
 	in.flags = h->drained;
 	in.up = h->desynced || h->donations > 0;
 	in.seqno = h->pinned;

@@ -24,7 +24,7 @@ static const char *const inputs[] = {
 	[MG_IN_START] = "START",[MG_IN_LOG_READ] = "LOG_READ",[MG_IN_BOOTSTRAP] = "BOOTSTRAP",[MG_IN_JOIN] = "JOIN",
 	[MG_IN_ADDRESSES] = "ADDRESSES",[MG_IN_LEAVE] = "LEAVE",[MG_IN_STUCK] = "STUCK",[MG_IN_SETTLED] = "SETTLED",
 	[MG_IN_DIFFERS] = "DIFFERS",[MG_IN_DESYNC] = "DESYNC",[MG_IN_READ] = "READ",[MG_IN_LOCKS] = "LOCKS",
-	[MG_IN_DIRECT] = "DIRECT"
+	[MG_IN_DIRECT] = "DIRECT",[MG_IN_QUORUM] = "QUORUM",[MG_IN_TURN] = "TURN"
 };
 
 static const char *const effects[] = {

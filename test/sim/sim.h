@@ -17,6 +17,7 @@
 
 #include "core/node.h"
 #include "core/trx.h"
+#include "core/turn.h"
 #include "core/writeset.h"
 #include "host/replica.h"
 
@@ -50,6 +51,7 @@
 	X(thin_payload) X(thin_carried) X(frames_compressible) X(relayed) X(sick_relays) \
 	X(starved) X(all_starved) X(leaders_relieved) X(all_shut_down) \
 	X(clean_stops) X(absences) X(returns) X(expulsions) X(rule_changes) X(stop_scenes) X(damaged_members) \
+	X(turns) X(turns_abandoned) X(rebuilds) \
 	X(unlocked_passed) X(unlocked_refused) \
 	X(strays) X(stray_frames) X(consents) X(companions) \
 	X(reads_by_ticket) X(reads_by_lease) X(announcements_awaited) X(announcements_timed_out) \
@@ -402,6 +404,9 @@ typedef struct sim_host
 	bool		evicted;
 	bool		desynced;		/* by command */
 	bool		drained;
+	mg_turn_kind turn;			/* its request */
+	uint64_t	n_turns;
+	bool		refuses_donating;	/* as it reports to turns */
 	mg_quorum_rule quorum;		/* its configuration */
 	bool		may_go;			/* it was asked to leave, or expelled */
 	uint32_t	votes;			/* by the ledger of voters.c */
@@ -565,6 +570,8 @@ typedef struct world
 	/* faults */
 	uint32_t	kinds;
 	bool		spoils;			/* some writesets cannot be applied */
+	bool		takes_turns;
+	sim_host   *turn_holder;	/* in the scene of turns.c */
 	bool		has_voters;		/* views keep votes ... */
 	bool		changes_rule;	/* ... at times */
 	bool		stops;			/* hosts stop cleanly */
@@ -921,6 +928,11 @@ extern void voters_follow_view(world *w, const mg_view *view);
 extern void voters_check_durable(world *w, const sim_host *by, mg_seqno seqno, uint64_t hash);
 extern bool voters_are_arbitrated(const mg_view *view);	/* may its present members count alone? */
 extern bool voters_stop_and_start(world *w);
+
+/* ---- turns.c ---- */
+extern void turns_tell(world *w, sim_host *h);
+extern void turns_act(world *w, int a, int b);
+extern bool turns_scene(world *w);
 
 /* ---- plot.c ---- */
 extern void plot_begin(world *w);

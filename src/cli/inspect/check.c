@@ -359,7 +359,7 @@ show(const char *table, const char *what, const PGresult *rows)
 		printf("  %s: %s\n", PQgetvalue(rows, i, 0), PQgetvalue(rows, i, 1));
 }
 
-#define WRONG_NODE	"Compare the output of SELECT * FROM mgrepl.definitions() on each node. On the node that is wrong, run SELECT mgrepl.leave(), then SELECT mgrepl.rebuild()."
+#define WRONG_NODE	"Compare the output of SELECT * FROM mgrepl.definitions() on each node. On the node that is wrong, run SELECT mgrepl.rebuild()."
 
 /* With other columns all rows differ, and none can be copied.  False: it has said why. */
 static bool

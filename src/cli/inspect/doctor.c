@@ -387,7 +387,7 @@ compare_oids_in(const oid_kind *kind, const PGresult *databases, int row, PGconn
 				 kind->name, database, self, PQgetvalue(found, 0, 1), PQgetvalue(found, 0, 0));
 		snprintf(remedy, sizeof(remedy),
 				 "Repair one node at a time: set mgrepl.sst_donor to %s there, reload, "
-				 "run SELECT mgrepl.leave(), then SELECT mgrepl.rebuild('gcomm://%s'), and wait until it is SYNCED. "
+				 "run SELECT mgrepl.rebuild('gcomm://%s'), and wait until it is SYNCED. "
 				 "Then reset mgrepl.sst_donor and restart the applications.", self, address);
 		tell(node, finding, kind->harm, remedy);
 	}

@@ -82,17 +82,9 @@ cli_drain_node(PGconn *conn, int timeout_s)
 {
 	char		text[CLI_PATH_MAX];
 	const char *name = cli_member_name(conn);
-	cli_others	others;
 	int			n = -1;
 
-	if (!cli_inspect_others(conn, &others))
-		return false;
-	if (others.survive_stop && !others.can_lead)
-		cli_error("warning: no other node is ready for the clients of node \"%s\"", name);
-	else if (!others.survive_crash)
-		cli_error("warning: stopping node \"%s\" would cost the quorum%s", name,
-				  others.survive_stop ? ", unless it shuts down cleanly" : "");
-	if (!set_drain(conn, "on"))
+	if (!cli_warn_of_stop(conn) || !set_drain(conn, "on"))
 		return false;
 	cli_say("draining node \"%s\": waiting for load balancers", name);
 	if (wait_for_balancers(conn) &&
@@ -127,21 +119,21 @@ cli_undrain_node(PGconn *conn)
 	bool		was_drained;
 	bool		has_turn;
 
-	if (!cli_is_drained(conn, &was_drained) || !set_drain(conn, "off") ||
-		!cli_node_has_turn(conn, &has_turn))
+	if (!cli_is_drained(conn, &was_drained) || !cli_node_has_turn(conn, &has_turn) ||
+		(has_turn && !cli_resume_turn(conn)) || !set_drain(conn, "off"))
 		return false;
 	cli_say("node \"%s\" %s drained", cli_member_name(conn),
 			was_drained ? "is no longer" : "was not");
 
 	/* Balancers must have this node back before the next one drains. */
-	return !has_turn || (wait_for_balancers(conn) && cli_end_node_turn(conn));
+	return (!has_turn || wait_for_balancers(conn)) && cli_end_turn(conn);
 }
 
 bool
 cli_resume_node(const cli_server *server, const cli_target *target)
 {
 	PGconn	   *conn = cli_node_connect(server, target);
-	bool		good = conn != NULL && cli_execute(conn, "SET application_name = " CLI_RESUMED) &&
+	bool		good = conn != NULL && cli_resume_turn(conn) &&
 		cli_server_wait_synced(server, conn, cli_member_name(conn)) && cli_undrain_node(conn);
 
 	PQfinish(conn);
@@ -156,54 +148,22 @@ static int	drain_timeout_s = CLI_DRAIN_TIMEOUT_S;
 static int	wait_s = CLI_TURN_WAIT_S;
 static bool force;
 
-static int
-drain_unless_last(PGconn *conn)
-{
-	cli_others	others;
-	bool		is_drained;
-
-	if (!cli_is_drained(conn, &is_drained) || !cli_inspect_others(conn, &others))
-		return CLI_FAILED;
-	if (others.serve || is_drained)
-		return cli_drain_node(conn, drain_timeout_s) ? CLI_DONE : CLI_FAILED;
-	cli_error("cannot drain node \"%s\": no other node accepts clients", cli_member_name(conn));
-	cli_hint("Start or undrain another node first. To close the whole cluster, use --force.");
-	return CLI_REFUSED;
-}
-
-/* The claim is a commit, which would wait for as long as this node's appliers are blocked. */
-static bool
-take_turn_to_drain(PGconn *conn)
-{
-	if (cli_execute(conn, "SET statement_timeout = '20s'") && cli_take_turn(conn, wait_s))
-		return cli_execute(conn, "SET statement_timeout = 0");
-	cli_hint("--force drains the node without waiting for its turn.");
-	return false;
-}
-
-/* A node that is not active serves no clients.  Like one that lags, it could not record a turn. */
+/* A node that is not active serves no clients, so it needs no turn. */
 static int
 drain(PGconn *conn)
 {
 	bool		is_active;
-	bool		lags;
-	int			code;
+	bool		is_drained;
 
 	if (!cli_member_is_active(conn, &is_active))
 		return CLI_FAILED;
-	if (!force && !is_active && !cli_check_no_command(conn))
+	if (!force && !(is_active ? cli_take_turn(conn, "drain", wait_s) : cli_check_no_command(conn)))
+	{
+		cli_hint("--force drains the node at once, even if that closes the whole cluster.");
 		return CLI_REFUSED;
-	if (force || !is_active)
-		return cli_drain_node(conn, drain_timeout_s) ? CLI_DONE : CLI_FAILED;
-	if (!cli_member_test(conn, "SELECT count(*) > 0 FROM mgrepl.member_health"
-						 " WHERE condition = 'lagging' AND name = " CLI_SELF, &lags))
-		return CLI_FAILED;
-	if (lags)
-		return cli_check_no_command(conn) ? drain_unless_last(conn) : CLI_REFUSED;
-	if (!take_turn_to_drain(conn))
-		return CLI_REFUSED;
-	code = drain_unless_last(conn);
-	return cli_end_node_turn(conn) ? code : CLI_FAILED;
+	}
+	is_drained = cli_drain_node(conn, drain_timeout_s);
+	return (force || !is_active || cli_end_turn(conn)) && is_drained ? CLI_DONE : CLI_FAILED;
 }
 
 static int

@@ -11,9 +11,11 @@
 
 #define RECONNECT_MS	500
 
+/* The keepalives end the session, and with it its turn, if this machine vanishes. */
 static const char session_sql[] =
 "SELECT pg_catalog.set_config(n, v, false) FROM (VALUES"
 " ('search_path', 'pg_catalog'), ('application_name', 'mgreplctl'),"
+" ('tcp_keepalives_idle', '60'), ('tcp_keepalives_interval', '10'),"
 " ('mgrepl.replicate', 'on'), ('mgrepl.osu_method', 'TOI')) s (n, v)"
 " WHERE pg_catalog.current_setting('is_superuser')::pg_catalog.bool"
 " OR NOT pg_catalog.starts_with(n, 'mgrepl.')";
@@ -202,5 +204,5 @@ cli_member_reconnect(PGconn **conn, int timeout_s)
 		return false;
 	PQfinish(*conn);
 	*conn = next;
-	return cli_execute(next, "SET application_name = " CLI_RESUMED);
+	return true;
 }

@@ -10,9 +10,6 @@
 #include "host/os/clock.h"
 
 #define CLI_SELF		"current_setting('mgrepl.node_name')"
-
-/* The application_name of a command's session after a restart, which its claim does not name */
-#define CLI_RESUMED "'mgreplctl resume'"
 #define CLI_POLL_MS		100
 #define CLI_NOW_MS()	(mg_clock_monotonic_us() / 1000)
 

@@ -77,7 +77,8 @@ run_leave(cli_target *target, const char *const *args)
 const cli_command cli_leave_command = {
 	"leave", "takes a node out of its cluster; its server keeps running",
 	"[CONNECTION]",
-	"The node no longer counts toward the quorum. To rejoin, run SELECT mgrepl.join().",
+	"The node no longer counts toward the quorum. To rejoin, run SELECT mgrepl.join(). To "
+	"replace its data, use mgreplctl rebuild instead, which keeps its votes.",
 	.options = cli_connection_options,
 	.run = run_leave
 };

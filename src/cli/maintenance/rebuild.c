@@ -1,8 +1,8 @@
 /*
  * cli/maintenance/rebuild.c - replaces the data of a node by a state transfer.
  *
- * A member is drained in its turn and leaves first.  Any other node may have the only copy of some
- * transactions, so it is rebuilt only with --force.
+ * A member is drained in its turn, and keeps its vote.  Any other node may have the only copy of
+ * some transactions, so it is rebuilt only with --force.
  */
 #include <stdlib.h>
 
@@ -37,17 +37,21 @@ static const char transfer_sql[] =
 "SELECT bytes_done, bytes_total, error FROM mgrepl.transfer_progress WHERE role = 'joiner'"
 " AND started_at >= (SELECT backend_start FROM pg_stat_get_activity(pg_backend_pid()))";
 
-/* Takes the node out of the cluster, and notes the addresses of the other members. */
+/* An earlier library rebuilds only a node that has given up its vote. */
+static const char old_release_sql[] =
+"SELECT format('node \"%s\" runs a release before 1.6', " CLI_SELF "), 'Upgrade it first.'"
+" WHERE NOT EXISTS (SELECT FROM mgrepl.status WHERE name = 'conditions')";
+
+/* Another node can fail during the drain, so the turn is confirmed after it. */
 static int
-leave_in_turn(PGconn *conn, char address[CLI_TEXT_MAX])
+drain_in_turn(PGconn *conn)
 {
-	if (!cli_no_problem(cli_query(conn, no_donor_sql, 0, NULL)) ||
-		!cli_take_turn_to_stop(conn, server.timeout_s))
+	if (!cli_no_problem(cli_query(conn, old_release_sql, 0, NULL)) ||
+		!cli_no_problem(cli_query(conn, no_donor_sql, 0, NULL)) ||
+		!cli_take_turn(conn, "rebuild", server.timeout_s))
 		return CLI_REFUSED;
 	return cli_drain_node(conn, drain_timeout_s) &&
-		cli_value(conn, "SELECT concat(string_agg(address, ','))"
-				  " FROM mgrepl.members WHERE NOT is_self", NULL, address, CLI_TEXT_MAX) &&
-		cli_execute(conn, "SELECT mgrepl.leave()") ? CLI_DONE : CLI_FAILED;
+		cli_take_turn(conn, "rebuild", server.timeout_s) ? CLI_DONE : CLI_FAILED;
 }
 
 static void
@@ -89,7 +93,6 @@ await_transfer(PGconn *conn)
 static int
 rebuild(PGconn **conn)
 {
-	char		address[CLI_TEXT_MAX] = "";
 	char		nothing[1];
 	bool		is_active;
 	int			code;
@@ -100,14 +103,15 @@ rebuild(PGconn **conn)
 		!cli_member_is_active(*conn, &is_active) ||
 		(!is_active && !force && !cli_no_problem(cli_query(*conn, inactive_sql, 0, NULL))))
 		return CLI_REFUSED;
-	code = is_active ? leave_in_turn(*conn, address) : CLI_DONE;
+	code = is_active ? drain_in_turn(*conn) : CLI_DONE;
 	if (code != CLI_DONE)
 		return code;
 	cli_say("rebuilding node \"%s\"", cli_member_name(*conn));
 	if (cli_value(*conn, "SELECT mgrepl.rebuild('gcomm://' || nullif($1, ''))",
-				  is_active ? address : cluster, nothing, sizeof(nothing)) &&
+				  is_active ? "" : cluster, nothing, sizeof(nothing)) &&
 		await_transfer(*conn) && cli_member_reconnect(conn, server.timeout_s) &&
-		cli_server_wait_synced(&server, *conn, cli_member_name(*conn)) && cli_undrain_node(*conn))
+		cli_resume_turn(*conn) && cli_server_wait_synced(&server, *conn, cli_member_name(*conn)) &&
+		cli_undrain_node(*conn))
 		return CLI_DONE;
 	cli_hint("See mgreplctl status on node \"%s\". If it becomes SYNCED, run mgreplctl undrain. "
 			 "Otherwise repeat this command with --force and --cluster.", cli_member_name(*conn));

@@ -15,6 +15,8 @@
 static int	drain_timeout_s = CLI_DRAIN_TIMEOUT_S;
 static const char *pgdata;
 static bool all;
+static bool check_only;
+static bool skip_start_checks;
 static cli_server server = {.timeout_s = 3600};
 
 static const char unable_sql[] =
@@ -25,7 +27,7 @@ static const char unable_sql[] =
 /* An interrupted restart blocks the others.  With the leader last, the leadership moves once. */
 static const char order_sql[] =
 "SELECT name, m.id IS NOT NULL FROM mgrepl.member_health h LEFT JOIN mgrepl.members m USING (name)"
-" WHERE h.role = 'data' ORDER BY name NOT IN (SELECT node FROM " CLI_CLAIMS "), is_leader, name";
+" WHERE h.role = 'data' ORDER BY name <> $1, is_leader, name";
 
 /* Returns true if the server would start with mgrepl.  Otherwise it reports why not. */
 static bool
@@ -55,13 +57,45 @@ check_configuration(PGconn *conn)
 		cli_execute_rows(conn, cli_query(conn, complete, 0, NULL));
 }
 
+/* Returns true if the node would pass the checks of its start.  Otherwise it reports why not. */
+static bool
+check_start(PGconn *conn)
+{
+	const char *problems = "SELECT format('node \"%s\" would not serve%s after a restart: %s', "
+		CLI_SELF ", ' database \"' || database || '\"', error),"
+		" concat_ws(' ', hint, 'To restart it nevertheless, use --skip-start-checks.')"
+		" FROM mgrepl.check_start()";
+	bool		exists;
+
+	if (skip_start_checks)
+		return true;
+	return cli_member_test(conn, "SELECT to_regproc('mgrepl.check_start') IS NOT NULL", &exists) &&
+		(!exists || cli_no_problem(cli_query(conn, problems, 0, NULL)));
+}
+
+/* The last step of --check */
+static int
+check_turn(PGconn *conn)
+{
+	if (!cli_check_restart(conn))
+		return CLI_REFUSED;
+	cli_say("node \"%s\" can be restarted", cli_member_name(conn));
+	return CLI_DONE;
+}
+
+/* Another node can fail during the drain, so the turn is confirmed after it. */
 static int
 prepare_stop(PGconn *conn)
 {
-	if (!cli_take_turn_to_stop(conn, server.timeout_s))
+	if (!cli_take_turn(conn, "restart", server.timeout_s))
 		return CLI_REFUSED;
 	if (!cli_drain_node(conn, drain_timeout_s) || !cli_execute(conn, "CHECKPOINT"))
 		return CLI_FAILED;
+	if (!cli_take_turn(conn, "restart", server.timeout_s))
+	{
+		cli_hint("The node stays drained. Repeat the command, or run mgreplctl undrain.");
+		return CLI_FAILED;
+	}
 	cli_say("restarting node \"%s\"", cli_member_name(conn));
 	return CLI_DONE;
 }
@@ -83,7 +117,12 @@ restart_in_turn(PGconn *conn)
 
 	/* Without the library, a server has no vote and no clients, and cannot restart in place. */
 	if (is_loaded[0] == '0')
-		return cli_server_stop(&server) && cli_server_start(&server) ? CLI_DONE : CLI_FAILED;
+		return check_only || (cli_server_stop(&server) && cli_server_start(&server)) ?
+			CLI_DONE : CLI_FAILED;
+	if (!check_start(conn))
+		return CLI_REFUSED;
+	if (check_only)
+		return check_turn(conn);
 	code = prepare_stop(conn);
 	return code != CLI_DONE || cli_server_restart(&server, conn) ? code : CLI_FAILED;
 }
@@ -98,7 +137,7 @@ restart_local(const cli_target *target)
 	if (!cli_server_locate(&server, pgdata))
 		return CLI_USAGE;
 	lock = open(cli_server_path(&server, "PG_VERSION", path), O_RDWR | O_CLOEXEC);
-	if (lock < 0 || flock(lock, LOCK_EX | LOCK_NB) != 0)
+	if (lock < 0 || (!check_only && flock(lock, LOCK_EX | LOCK_NB) != 0))
 	{
 		cli_error("could not lock \"%s\": %m", path);
 		cli_hint("Run one restart at a time, as the owner of the data directory.");
@@ -112,12 +151,17 @@ restart_local(const cli_target *target)
 		code = restart_in_turn(conn);
 		PQfinish(conn);
 	}
+	else if (check_only)
+	{
+		cli_error("the server is not running");
+		code = CLI_NO_SERVER;
+	}
 	else
 	{
 		server.was_stopped = access(cli_server_path(&server, "postmaster.opts", path), F_OK) == 0;
 		code = cli_server_start(&server) ? CLI_DONE : CLI_FAILED;
 	}
-	return code != CLI_DONE || cli_resume_node(&server, target) ? code : CLI_FAILED;
+	return code != CLI_DONE || check_only || cli_resume_node(&server, target) ? code : CLI_FAILED;
 }
 
 /* ---- by name ---- */
@@ -125,8 +169,9 @@ restart_local(const cli_target *target)
 static int
 check_member(PGconn *conn)
 {
-	if (cli_no_problem(cli_query(conn, unable_sql, 0, NULL)) && check_configuration(conn))
-		return CLI_DONE;
+	if (cli_no_problem(cli_query(conn, unable_sql, 0, NULL)) && check_configuration(conn) &&
+		check_start(conn))
+		return check_only ? check_turn(conn) : CLI_DONE;
 	cli_error("cannot restart node \"%s\"", cli_member_name(conn));
 	return CLI_REFUSED;
 }
@@ -156,7 +201,7 @@ restart_member(PGconn **conn)
 	bool		had_turn;
 	int			code = check_member(*conn);
 
-	if (code != CLI_DONE)
+	if (code != CLI_DONE || check_only)
 		return code;
 	if (!cli_is_drained(*conn, &was_drained) || !cli_node_has_turn(*conn, &had_turn))
 		return CLI_FAILED;
@@ -164,15 +209,16 @@ restart_member(PGconn **conn)
 	if (code != CLI_DONE)
 		return code;
 	if (shut_down(*conn) && cli_member_reconnect(conn, server.timeout_s) &&
-		cli_server_wait_synced(&server, *conn, cli_member_name(*conn)) &&
-		(all && was_drained && !had_turn ? cli_end_node_turn(*conn) : cli_undrain_node(*conn)))
+		cli_resume_turn(*conn) && cli_server_wait_synced(&server, *conn, cli_member_name(*conn)) &&
+		(all && was_drained && !had_turn ? cli_resume_turn(*conn) && cli_end_turn(*conn) :
+		 cli_undrain_node(*conn)))
 		return CLI_DONE;
 	cli_hint("Node \"%s\" stays drained. Repeat the command, or run mgreplctl restart on its "
 			 "machine if the server is down.", cli_member_name(*conn));
 	return CLI_FAILED;
 }
 
-/* An abandoned turn is not taken over while its node has a session named mgreplctl. */
+/* In turn_1_5.c, a turn is not taken over while its node has a session named mgreplctl. */
 static int
 park(PGconn *conn)
 {
@@ -205,7 +251,9 @@ check_all(PGconn *entry, const PGresult *nodes, PGconn **sessions)
 static int
 restart_all(PGconn *entry)
 {
-	PGresult   *nodes = cli_query(entry, order_sql, 0, NULL);
+	char		holder[CLI_PATH_MAX];
+	PGresult   *nodes = cli_turn_holder(entry, holder) ?
+		cli_query(entry, order_sql, 1, (const char *[]) {holder}) : NULL;
 	PGconn	  **sessions = calloc((size_t) PQntuples(nodes) + 1, sizeof(PGconn *));
 	int			code = nodes && sessions ? check_all(entry, nodes, sessions) : CLI_FAILED;
 	int			n_done = 0;
@@ -214,8 +262,9 @@ restart_all(PGconn *entry)
 	{
 		if (code == CLI_DONE && sessions[i] != NULL)
 		{
-			code = cli_member_reconnect(&sessions[i], server.timeout_s) ?
-				restart_member(&sessions[i]) : CLI_NO_SERVER;
+			if (!check_only)
+				code = cli_member_reconnect(&sessions[i], server.timeout_s) ?
+					restart_member(&sessions[i]) : CLI_NO_SERVER;
 			n_done += code == CLI_DONE;
 		}
 		PQfinish(sessions[i]);
@@ -225,7 +274,7 @@ restart_all(PGconn *entry)
 		cli_error("node \"%s\" is not a member of a cluster", cli_member_name(entry));
 		code = CLI_NO_PRIMARY;
 	}
-	else if (nodes != NULL)
+	else if (nodes != NULL && !check_only)
 		cli_say("restarted %d of %d nodes", n_done, PQntuples(nodes));
 	free(sessions);
 	PQclear(nodes);
@@ -265,6 +314,10 @@ const cli_command cli_restart_command = {
 	"timeout. After an interruption, run it again.",
 	.options = CLI_OPTIONS(
 		{"all", 0, "restart all data members, one at a time",.flag = &all},
+		{"check", 0, "change nothing; exit with 0 if a restart is safe now, and with 5 if not",
+			.flag = &check_only},
+		{"skip-start-checks", 0, "restart even if mgrepl.check_start() finds a problem",
+			.flag = &skip_start_checks},
 		{"pgdata=DIR", 'D', "data directory",.text = &pgdata},
 		{"p=DIR",.text = &pgdata},
 		{"drain-timeout=S", 0, CLI_DRAIN_TIMEOUT_HELP,.number = &drain_timeout_s,.max = 86400},

@@ -7,18 +7,6 @@
 static bool force;
 static int	wait_s = CLI_TURN_WAIT_S;
 
-/* A node that has died in its turn keeps it, and a secret may have to be replaced all the same. */
-static bool
-take_turn_to_rotate(PGconn *conn)
-{
-	bool		is_stranded;
-
-	return cli_member_test(conn, "SELECT count(*) > 0 FROM " CLI_CLAIMS
-						   " JOIN mgrepl.member_health ON name = node"
-						   " WHERE absent_since < now() - interval '5 min'", &is_stranded) &&
-		(is_stranded || cli_take_turn(conn, wait_s));
-}
-
 /* Run each statement in its own transaction.  The last one confirms the result of the others. */
 static int
 rotate(cli_target *target, const char *const *steps, const char *done)
@@ -33,7 +21,7 @@ rotate(cli_target *target, const char *const *steps, const char *done)
 								  " of the extension', 'Use --username, or ALTER EXTENSION mgrepl"
 								  " UPDATE.' WHERE current_setting('is_superuser') = 'off'"
 								  " OR to_regproc('mgrepl.await_fact') IS NULL", 0, NULL)) ||
-		!take_turn_to_rotate(conn))
+		!cli_take_turn(conn, "work", wait_s))
 		code = CLI_REFUSED;
 	for (; code == CLI_DONE && *steps != NULL; steps++)
 		if (!cli_value(conn, *steps, steps[1] == NULL ? value : NULL, value, sizeof(value)))

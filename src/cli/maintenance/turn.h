@@ -1,9 +1,8 @@
 /*
- * cli/maintenance/turn.h - lets one maintenance command run at a time in a cluster.
+ * cli/maintenance/turn.h - obtains the turn for a maintenance command from the leader.
  *
- * The turn is replicated data under a node's name, so it outlasts the command and the server.  The
- * next command on that node inherits it.  Other nodes take it over once that node serves clients
- * again.  `conn` is a session of member.h.  Functions that return false have reported why.
+ * core/turn.h has the rules.  `conn` is a session of member.h.  Functions that return false have
+ * reported why.  For a server with older SQL objects, they use turn_1_5.h.
  */
 #ifndef MG_CLI_TURN_H
 #define MG_CLI_TURN_H
@@ -13,37 +12,27 @@
 #define CLI_TURN_WAIT_S		600
 #define CLI_TURN_WAIT_HELP	"seconds to wait for other maintenance commands (default: 600)"
 
-/* A FROM item with the claims to the turn; the one with the lowest n has it. */
-#define CLI_CLAIMS \
-	"(SELECT split_part(c, '=', 1) AS key, substr(c, strpos(c, '=') + 1) AS node, n," \
-	" substring(c FROM '^[^=]*_([0-9]+)=')::int AS pid" \
-	" FROM pg_roles, unnest(rolconfig) WITH ORDINALITY u (c, n)" \
-	" WHERE rolname = 'mgrepl_admin' AND starts_with(c, 'mgrepl_turn.')) c"
+/*
+ * Waits for the turn.  `purpose` is a value of mgrepl.turn.purpose.  If the node has the turn
+ * already, this waits until the others can still spare it.
+ */
+extern bool cli_take_turn(PGconn *conn, const char *purpose, int timeout_s);
 
-/* What the other members can do without this node */
-typedef struct cli_others
-{
-	bool		exist;			/* there is another data node */
-	bool		serve;			/* one of them accepts clients */
-	bool		can_lead;		/* such a node also has a vote */
-	bool		survive_stop;	/* they have a quorum after a clean shutdown */
-	bool		survive_crash;
-} cli_others;
+/* Would the node get the turn for a restart now? */
+extern bool cli_check_restart(PGconn *conn);
 
-extern bool cli_inspect_others(PGconn *conn, cli_others *others);
+/* Prints a warning if a stop of the node would end the majority. */
+extern bool cli_warn_of_stop(PGconn *conn);
 
-/* Waits for the turn.  The second also waits until the others can work without this node. */
-extern bool cli_take_turn(PGconn *conn, int timeout_s);
-extern bool cli_take_turn_to_stop(PGconn *conn, int timeout_s);
+/* Gets the name of the node that has the turn, or an empty string. */
+extern bool cli_turn_holder(PGconn *conn, char name[CLI_PATH_MAX]);
+extern bool cli_node_has_turn(PGconn *conn, bool *result);
 
-/* Ends this session's turn.  An inherited turn remains with the node. */
+/* Lets a new session continue its node's turn, which then lasts only until cli_end_turn(). */
+extern bool cli_resume_turn(PGconn *conn);
 extern bool cli_end_turn(PGconn *conn);
 
-/* These include an inherited turn.  The claim of another running command is never removed. */
-extern bool cli_node_has_turn(PGconn *conn, bool *result);
-extern bool cli_end_node_turn(PGconn *conn);
-
-/* Fails if a command that is still running has the turn on this node. */
+/* Fails if another session of this node has or awaits the turn. */
 extern bool cli_check_no_command(PGconn *conn);
 
 #endif							/* MG_CLI_TURN_H */

@@ -653,6 +653,7 @@ stop_and_link(PGconn *conn)
 	/* The turn may have come long after the check.  The stop finds the server's log. */
 	server.bindir = state.from.bindir;
 	if (!enter(LINKING) || !cli_drain_node(conn, drain_timeout_s) ||
+		!cli_take_turn(conn, "restart", server.timeout_s) ||
 		!cli_no_problem(cli_query(conn, checks_sql, 0, NULL)) ||
 		!cli_server_stop(&server) || !enter(LINKING))
 		return false;
@@ -742,7 +743,7 @@ finish(const cli_target *target)
 		(state.phase > SWITCHING || (switch_files() && run(NULL, FLUSH) && enter(STARTING))) &&
 		start(&state.to) && (conn = cli_node_connect(&server, target)) != NULL &&
 		cli_value(conn, "SHOW mgrepl.node_name", NULL, name, sizeof(name)) &&
-		cli_server_wait_synced(&server, conn, name) && follow_peer(conn) &&
+		cli_resume_turn(conn) && cli_server_wait_synced(&server, conn, name) && follow_peer(conn) &&
 		each_database(conn, "true", analyze) && wait_for_slots(conn) &&
 		cli_undrain_node(conn) && clean_up();
 
@@ -780,7 +781,8 @@ begin(const cli_target *target)
 	if (state.from.major == state.to.major)
 		cli_say("node \"%s\" runs PostgreSQL %d already", cli_member_name(conn), state.to.major);
 	else if (!check(conn) ||
-			 (!check_only && (!create_new(conn) || !cli_take_turn_to_stop(conn, server.timeout_s))))
+			 (!check_only &&
+			  (!create_new(conn) || !cli_take_turn(conn, "restart", server.timeout_s))))
 		code = CLI_REFUSED;
 	else if (check_only)
 		cli_say("node \"%s\" can be upgraded", cli_member_name(conn));

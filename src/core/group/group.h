@@ -29,6 +29,7 @@
 #include "core/reads.h"
 #include "core/sites.h"
 #include "core/slow_leader.h"
+#include "core/turn.h"
 #include "core/voters.h"
 #include "core/writeset.h"
 
@@ -265,6 +266,7 @@ typedef struct mg_peer
 	char		sql_address[MG_ADDRESS_BYTES_MAX];
 	bool		spoke;			/* this process has heard it ... */
 	bool		runs_1_5;		/* ... say MG_FRAME_1_5 */
+	bool		runs_1_6;		/* ... without MG_FRAME_BEFORE_1_6 */
 	bool		knows_self;		/* it has data, and its newest view holds this node in a life that was its own */
 	uint32_t	reach;			/* so many entries are in its log, 0: not told */
 	uint32_t	told_life;		/* it has told its address itself in this life: only a view of a later one knows better */
@@ -530,6 +532,7 @@ struct mg_node
 	mg_branches branches;
 	mg_reads	reads;
 	mg_locks	locks;
+	mg_turns	turns;
 	mg_slow_leader slow_leader;
 	mg_sites	sites;
 	mg_awaited	awaited;
@@ -628,6 +631,7 @@ struct mg_node
 	bool		answer_due;		/* a command waits for its answer */
 	char		loss[MG_REASON_BYTES_MAX];	/* what a forced bootstrap may lose: a part of its answer */
 	bool		leave_asked;
+	bool		rebuilds;		/* it leaves for a rebuild, and keeps its vote */
 	bool		shuts_down;		/* the process is about to end, and the node may keep its vote */
 	int64_t		opted_out_us;	/* when it last sent OPT_OUT */
 	int64_t		stop_us;		/* the process shuts down, and asks to leave at this time; else 0 */

@@ -366,7 +366,7 @@ frame_open(mg_node *node, int i)
 			.epoch = node->epoch,
 			.life = node->life,
 			.flags = MG_FRAME_LIVES | MG_FRAME_LONG | MG_FRAME_HISTORY | MG_FRAME_BRANCH | MG_FRAME_READS | MG_FRAME_LOCKS |
-			MG_FRAME_MARKS | MG_FRAME_TIMING | MG_FRAME_RELAYS | (node->config.compress ? MG_FRAME_COMPRESSED : 0) |
+			MG_FRAME_MARKS | MG_FRAME_RELAYS | (node->config.compress ? MG_FRAME_COMPRESSED : 0) |
 			(node->leading ? MG_FRAME_LEADING : 0) | (node->config.ahead ? MG_FRAME_TRIALS : 0) |
 			MG_FRAME_1_4 | MG_FRAME_ALL_1_4 | MG_FRAME_1_5,
 			.member = node->self,

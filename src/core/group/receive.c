@@ -708,6 +708,9 @@ on_message(mg_node *node, const mg_frame_header *fh, int i, mg_msg_type type, mg
 		case MG_MSG_EXPEL:
 			mg_on_expel_request(node, i, body);
 			break;
+		case MG_MSG_TURN:
+			mg_turn_receive(node, i, body);
+			break;
 		case MG_MSG_OPT_OUT:
 			node->peers[i].opted_out_us = node->now_us;
 			break;
@@ -911,6 +914,7 @@ mg_on_receive(mg_node *node, const mg_input *in)
 		node->peers[i].route.takes_relays = (fh.flags & MG_FRAME_RELAYS) != 0;
 		node->peers[i].reach = fh.reach;
 		node->peers[i].runs_1_5 = (fh.flags & MG_FRAME_1_5) != 0;
+		node->peers[i].runs_1_6 = node->peers[i].runs_1_5 && (fh.flags & MG_FRAME_BEFORE_1_6) == 0;
 		if (fh.member != 0)
 		{
 			node->peers[i].replaced = false;	/* it does speak as a member */

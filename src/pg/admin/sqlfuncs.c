@@ -49,6 +49,8 @@
 #include "pg/node/order.h"
 #include "pg/node/position.h"
 #include "pg/node/shmem.h"
+#include "pg/node/turn.h"
+#include "pg/sst/sst.h"
 #include "pg/submit/wait.h"
 #include "pg/util/compat.h"
 #include "pg/util/guc.h"
@@ -355,13 +357,68 @@ mgrepl_join(PG_FUNCTION_ARGS)
 	return call_with_secret(join, fcinfo);
 }
 
+/* A member that has diverged is leaving already, and needs no turn. */
+static bool
+is_active_member(void)
+{
+	MgNodeState state = mgrepl_node_state();
+
+	return (state == MG_NODE_SYNCED || state == MG_NODE_DONOR) &&
+		pg_atomic_read_u64(&mgrepl_shared->apply_failed) == 0;
+}
+
+/* Raises an error if a member would find no way back.  "list" has addresses, or is empty. */
+static void
+require_donor(const char *list)
+{
+	const char *sql = "SELECT 'that is not the address of another member',"
+		" 'Omit the address. To move the node to another cluster, call mgrepl.leave() first.'"
+		" WHERE $1 <> '' AND NOT EXISTS (SELECT FROM mgrepl.members"
+		"  WHERE NOT is_self AND address = ANY (string_to_array($1, ',')))"
+		" UNION ALL SELECT min(error), concat(min(hint)) FROM mgrepl.check_donors()"
+		" HAVING every(error IS NOT NULL)";
+	int			level;
+
+	if (mgrepl_sst_is_logical() || strcmp(mgrepl_sst_method, MGREPL_SST_METHOD_NONE) == 0)
+		ereport(ERROR,
+				(errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),
+				 errmsg("cannot rebuild this member: mgrepl.sst_method cannot replace data"),
+				 errhint("Set it to \"basebackup\".")));
+	level = NewGUCNestLevel();
+	(void) set_config_option("search_path", "pg_catalog, pg_temp", PGC_USERSET, PGC_S_SESSION,
+							 GUC_ACTION_SAVE, true, 0, false);
+	if (SPI_connect() != SPI_OK_CONNECT ||
+		SPI_execute_with_args(sql, 1, (Oid[]) {TEXTOID}, (Datum[]) {CStringGetTextDatum(list)},
+							  NULL, true, 1) != SPI_OK_SELECT)
+		elog(ERROR, "mgrepl: could not check the donors");
+	if (SPI_processed > 0)
+		ereport(ERROR,
+				(errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),
+				 errmsg("cannot rebuild this member: %s",
+						SPI_getvalue(SPI_tuptable->vals[0], SPI_tuptable->tupdesc, 1)),
+				 errhint("%s", SPI_getvalue(SPI_tuptable->vals[0], SPI_tuptable->tupdesc, 2))));
+	SPI_finish();
+	AtEOXact_GUC(true, level);
+}
+
+/* A member first leaves in its turn.  Its vote stays, and passes to the rebuilt node. */
 static Datum
 rebuild(PG_FUNCTION_ARGS)
 {
-	char	   *address = PG_ARGISNULL(0) ? default_address() : text_to_cstring(PG_GETARG_TEXT_PP(0));
+	char	   *address = PG_ARGISNULL(0) ? pstrdup(mgrepl_cluster_address) : text_to_cstring(PG_GETARG_TEXT_PP(0));
+	const char *list;
+	bool		is_member;
 
 	command_prepare("mgrepl.rebuild()");
-	command_run(MG_COMMAND_REBUILD, address[0] == '\0' ? "" : where_to(address));
+	is_member = is_active_member();
+	list = address[0] == '\0' || (is_member && PG_ARGISNULL(0)) ? "" : where_to(address);
+	if (is_member)
+	{
+		require_donor(list);
+		mgrepl_turn_require(MG_TURN_REBUILD, NULL, "rebuild this node");
+		command_run(MG_COMMAND_LEAVE, "to rebuild");
+	}
+	command_run(MG_COMMAND_REBUILD, list);
 	PG_RETURN_VOID();
 }
 
@@ -378,6 +435,8 @@ mgrepl_leave(PG_FUNCTION_ARGS)
 
 	command_prepare("mgrepl.leave()");
 	before = mgrepl_node_state();
+	if (is_active_member())
+		mgrepl_turn_require(MG_TURN_LEAVE, NULL, "leave the cluster");
 	command_run(MG_COMMAND_LEAVE, "");
 	mgrepl_preload_unguard();
 	mgrepl_database_await_files(before == MG_NODE_SYNCED || before == MG_NODE_DONOR);

@@ -33,6 +33,7 @@
 #include "pg/node/lock_slots.h"
 #include "pg/node/shmem.h"
 #include "pg/node/transfer.h"
+#include "pg/node/turn.h"
 #include "pg/nontable/analyze.h"
 #include "pg/nontable/sequence.h"
 #include "pg/sst/own_fit.h"
@@ -80,6 +81,7 @@ mgrepl_shmem_request(void)
 	RequestAddinShmemSpace(mgrepl_deadlock_shmem_size());
 	RequestAddinShmemSpace(mgrepl_groups_worker_shmem_size());
 	mgrepl_conflict_shmem_request();
+	RequestAddinShmemSpace(mgrepl_turn_shmem_size());
 	RequestAddinShmemSpace(mgrepl_conditions_shmem_size());
 	RequestAddinShmemSpace(mgrepl_health_shmem_size());
 	RequestAddinShmemSpace(mgrepl_direct_shmem_size());
@@ -237,6 +239,7 @@ mgrepl_shmem_startup(void)
 	mgrepl_deadlock_shmem_init();
 	mgrepl_groups_worker_shmem_init();
 	mgrepl_conflict_shmem_init();
+	mgrepl_turn_shmem_init();
 	mgrepl_conditions_shmem_init();
 	mgrepl_health_shmem_init();
 	mgrepl_direct_shmem_init();

@@ -25,6 +25,7 @@
 #include "host/os/clock.h"
 #include "host/os/program.h"
 #include "pg/node/drain.h"
+#include "pg/node/turn.h"
 #include "pg/util/compat.h"
 #include "pg/util/own_server.h"
 
@@ -139,6 +140,7 @@ mgrepl_restart_server(PG_FUNCTION_ARGS)
 				(errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),
 				 errmsg("cannot restart a node that is not drained"),
 				 errhint("Use mgreplctl restart.")));
+	mgrepl_turn_require(MG_TURN_RESTART, NULL, "restart this node");
 	if (sigqueue(PostmasterPid, SIGINT, (union sigval) {.sival_int = MG_RESTART_SIGNAL_VALUE}) != 0)
 		ereport(ERROR,
 				(errcode(ERRCODE_SYSTEM_ERROR),

@@ -124,7 +124,6 @@ $c->ends_as(1, 'INCONSISTENT');
 # Neither of two nodes is a majority.
 $c->sql(4, 'SELECT mgrepl.leave()');
 $c->wait_size(2, 2, 3);
-unlink map { $c->node($_)->data_dir . '/' . $c->sql($_, 'SHOW mgrepl.gcache_dir') . '/verify-awaited' } 2, 3;
 locally(3, 'UPDATE b SET v = 2');
 $c->sql(2, 'SELECT mgrepl.verify()') for 1, 2;
 is($c->sql(2, 'SELECT s.nodes, f.result, f.nodes FROM mgrepl.stat_verify s, mgrepl.verify_findings f'),

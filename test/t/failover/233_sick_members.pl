@@ -87,7 +87,8 @@ MgCluster::wait_for('doctor to ask for advice', sub {
 });
 $c->resume(2);
 $doctor->finish;
-like($said, qr/\An2: it lags: \d+ writesets.*\n.*\n.*\nn3: it is absent: evicted at \d/,
+like($said, qr/\Acluster: another failure stops the cluster\n/, 'doctor begins with the margin');
+like($said, qr/\A(?:.*\n){3}n2: it lags: \d+ writesets.*\n.*\n.*\nn3: it is absent: evicted at \d/,
 	'doctor reports both first');
 unlike($said, qr/two nodes and no arbitrator/, '... and does not ask for another node');
 

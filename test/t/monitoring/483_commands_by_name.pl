@@ -51,9 +51,9 @@ like(ctl('undrain'), qr/^5: .*"n1" is not drained, but node "n[23]" is/, 'undrai
 like(ctl('undrain', 'n1'), qr/^0: node "n1" was not drained/, 'undrain can be repeated');
 
 my $session = $c->session(1);
-$session->run(q{SET application_name = 'mgreplctl resume'});
+$session->run(q{SELECT mgrepl.request_turn('work')});
 like(ctl(qw(drain n1 --wait=0)), qr/^5: .*another command/, 'a command keeps its node after the restart');
-$session->run('RESET application_name');
+$session->run('SELECT mgrepl.end_turn()');
 my $restart = start(qw(restart n1 --drain-timeout=3600));
 $c->wait_sql(1, 'SHOW mgrepl.drain', 'on');
 like(ctl(@$_), qr/^5: .*another command is running on node "n1"/, "$_->[0] during a restart")

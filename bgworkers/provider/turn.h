@@ -1,0 +1,13 @@
+/*
+ * bgworkers/provider/turn.h - passes requests for the turn to the core, and publishes the answers.
+ *
+ * A request is that of a session (pg/node/turn.h), or else the verifier's request to leave for an
+ * automatic repair.
+ */
+#ifndef MGREPL_PROVIDER_TURN_H
+#define MGREPL_PROVIDER_TURN_H
+
+/* Call this whenever the status has been published. */
+extern void mgrepl_provider_tend_turn(void);
+
+#endif							/* MGREPL_PROVIDER_TURN_H */
