@@ -14,7 +14,8 @@ typedef enum mg_trial_vote
 	MG_TRIAL_STALLED,			/* it cannot begin, and is making no progress */
 	MG_TRIAL_YES,
 	MG_TRIAL_NO,
-	MG_TRIAL_ABSTAIN			/* it cannot try the writeset, for a reason of its own */
+	MG_TRIAL_ABSTAIN,			/* it cannot try the writeset, for a reason of its own */
+	MG_TRIAL_UNABLE				/* its machine lacks something, so it would wait at the writeset */
 } mg_trial_vote;
 
 /* Why a submission was not sent. */

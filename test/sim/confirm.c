@@ -16,6 +16,7 @@
 #include "sim/rules.h"
 
 #define FAULTY_OF		25		/* one in so many confirmed transactions */
+#define UNABLE_OF	3			/* one in so many failures is due to the host's machine */
 #define STALLS_OF		8		/* one in so many finds a host that is behind stalled */
 #define TRIAL_MS		1500
 #define TRX_ID_AT		24		/* in a writeset */
@@ -133,6 +134,8 @@ confirm_try(world *w, sim_host *h, uint64_t trx)
 		return MG_TRIAL_BUSY;
 	if ((t->trial.hangs & bit) != 0)
 		return MG_TRIAL_RUNNING;
+	if ((t->trial.fails & bit) != 0 && trx % UNABLE_OF == 0)
+		return MG_TRIAL_UNABLE;
 	memcpy(rows, h->store.rows, sizeof(rows));
 	if (((t->trial.fails | t->trial.differs) & bit) != 0 || !apply_rows(rows, t->ops, t->n))
 		return MG_TRIAL_NO;

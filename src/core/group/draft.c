@@ -393,6 +393,8 @@ mg_on_draft_ack(mg_node *node, int i, mg_reader *r)
 	if (upto > s->acked && mg_is_large(node, s->len))
 		u->moved_us = node->now_us; /* the time limit does not include the transfer */
 	s->vote = how <= MG_DRAFT_STALLED ? votes[how] : MG_TRIAL_BUSY;
+	if (how == MG_DRAFT_NO && voted_at == 0)
+		s->vote = MG_TRIAL_UNABLE;
 	if (s->vote < MG_TRIAL_YES)
 	{
 		mg_sending_acked(node, i, s, upto, how == MG_DRAFT_GAP);
@@ -402,6 +404,11 @@ mg_on_draft_ack(mg_node *node, int i, mg_reader *r)
 	if (upto == s->len)
 		s->sent = s->acked = upto;
 	p->progress_us = node->now_us;
+	if (s->vote == MG_TRIAL_UNABLE && u->refused_by == 0)
+	{
+		u->unable = p->member;
+		memcpy(u->refusal, reason, sizeof(reason));
+	}
 	if (s->vote == MG_TRIAL_NO && u->refused_by == 0)
 	{
 		u->refused_by = p->member;
@@ -415,7 +422,7 @@ mg_on_draft_ack(mg_node *node, int i, mg_reader *r)
 static mg_draft_reply
 reply_to(mg_node *node, const mg_shown *s)
 {
-	if (s->vote == MG_TRIAL_NO)
+	if (s->vote == MG_TRIAL_NO || s->vote == MG_TRIAL_UNABLE)
 		return MG_DRAFT_NO;
 	if (s->vote == MG_TRIAL_ABSTAIN)
 		return MG_DRAFT_ABSTAIN;
@@ -581,12 +588,14 @@ mg_on_ahead(mg_node *node, const mg_input *in)
 	s = &node->peers[i].shown[lane];
 	if (lane > 0)
 	{
-		if (s->vote >= MG_TRIAL_YES || in->flags > MG_TRIAL_ABSTAIN)
+		if (s->vote >= MG_TRIAL_YES || in->flags > MG_TRIAL_UNABLE)
 			return;
 		s->vote = in->flags;
 		if (s->vote < MG_TRIAL_STALLED)
 			return;				/* the origin asks for this now and then */
-		s->voted_at = node->delivered;
+
+		/* UNABLE is sent as a NO at seqno 0, which release 1.5 takes for a plain NO. */
+		s->voted_at = s->vote == MG_TRIAL_UNABLE ? 0 : node->delivered;
 		snprintf(s->reason, sizeof(s->reason), "%s", in->text != NULL ? in->text : "");
 	}
 	s->seen = lane == 0 || s->vote >= MG_TRIAL_YES;

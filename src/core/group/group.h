@@ -186,6 +186,7 @@ typedef struct mg_upload
 	int			lane;			/* in which it is shown; -1: none yet */
 	uint32_t	trial_ms;		/* time limit of its trial; 0: it has none */
 	int64_t		moved_us;		/* start of that limit */
+	mg_member_id unable;		/* a member that voted UNABLE before any NO, or 0 */
 	mg_member_id refused_by;	/* first member that voted NO, or 0 */
 	mg_seqno	refused_at;		/* what that member had delivered */
 	char		refusal[MG_REASON_BYTES_MAX];

@@ -8,6 +8,8 @@
  * - The origin waits for each member, unless it is silent, desynced or stalled.
  * - Members with more than half of the data weight, the origin included, must vote YES.  This does
  *	 not apply if too few can vote, because they abstain.
+ * - A member that is UNABLE refuses the writeset only if that majority is missing.  A minority can
+ *	 wait for a missing file, but a waiting majority would stop the cluster.
  * - The origin keeps the time limit, so it needs nothing from a member that hangs.
  *
  * A YES is not binding: the member can lose its trial and fail at the writeset's seqno.  The held
@@ -112,6 +114,7 @@ mg_trial_judge(mg_node *node, mg_upload *u)
 	const mg_peer *awaited = u->lane > 0 ? awaited_member(node, u) : NULL;
 
 	MG_ASSERT(u->trial_ms != 0 && u->draft != 0);
+	MG_ASSERT(u->unable == 0 || u->unable != node->self);
 	if (!mg_state_is_synced(node->state))
 		return refuse(node, u, MG_UNSENT_NOT_READY, 0, "this node is not in a primary component");
 	if (u->lane > 0 && u->looking.done && mg_active(node))
@@ -124,6 +127,8 @@ mg_trial_judge(mg_node *node, mg_upload *u)
 			return refuse(node, u, MG_UNSENT_BY_VOTE, u->refused_by, u->refusal);
 		if (u->refused_by == 0 && awaited == NULL && has_majority(node, u))
 			return MG_TRIAL_PASSED;
+		if (u->refused_by == 0 && awaited == NULL && u->unable != 0)
+			return refuse(node, u, MG_UNSENT_BY_VOTE, u->unable, u->refusal);
 	}
 	if (node->now_us - u->moved_us < (int64_t) u->trial_ms * 1000)
 		return MG_TRIAL_OPEN;
