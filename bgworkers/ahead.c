@@ -41,6 +41,7 @@
 #include "pg/submit/confirm.h"
 #include "pg/util/clock.h"
 #include "pg/util/compat.h"
+#include "pg/writeset/environment.h"
 #include "pg/writeset/names.h"
 
 #define BLOCKED_AFTER_MS	2
@@ -229,11 +230,13 @@ abstain_as_damaged(const ErrorData *error)
 	vote(MG_TRIAL_ABSTAIN);
 }
 
+/* "how" is MG_TRIAL_NO or MG_TRIAL_UNABLE. */
 static void
-refuse(const ErrorData *error)
+refuse(const ErrorData *error, mg_trial_vote how)
 {
 	ereport(LOG,
-			(errmsg("mgrepl: refusing a transaction of %s: %s",
+			(errmsg("mgrepl: %s a transaction of %s: %s",
+					how == MG_TRIAL_NO ? "refusing" : "this machine cannot apply",
 					mgrepl_worker_describe_member(ahead->rank.origin), error->message),
 			 error->detail != NULL ? errdetail_internal("%s", error->detail) : 0,
 			 error->hint != NULL ? errhint("%s", error->hint) : 0,
@@ -242,7 +245,7 @@ refuse(const ErrorData *error)
 	/* The detail can contain rows that the client may not read. */
 	snprintf(ahead->reason, sizeof(ahead->reason), "%s%s",
 			 unpack_sql_state(error->sqlerrcode), error->message);
-	vote(MG_TRIAL_NO);
+	vote(how);
 }
 
 /* The origin reports this SQLSTATE with a message of its own (pg/submit/confirm.c). */
@@ -284,10 +287,10 @@ try_again(const ErrorData *error, int attempts, int *failures)
 	{
 		if (mgrepl_applying_trouble(error) == MG_TROUBLE_DAMAGE)
 			abstain_as_damaged(error);
-		else if (mgrepl_fit_explains(error))
-			vote(MG_TRIAL_ABSTAIN);
+		else if (mgrepl_environment_difference() != NULL || mgrepl_fit_explains(error))
+			refuse(error, MG_TRIAL_UNABLE);
 		else
-			refuse(error);
+			refuse(error, MG_TRIAL_NO);
 		return false;
 	}
 	mgrepl_apply_saves_locks = error->sqlerrcode == ERRCODE_OUT_OF_MEMORY;

@@ -12,7 +12,8 @@
  *	 before its turn	none means anything, an earlier writeset may be its reason:
  *						tried again, one writeset at a time, when the turn is there
  *	 a conflict			(cancelled, deadlock, a lock not available) at once again
- *	 what may pass		(disk, memory, lock table full, read-only, most system calls)
+ *	 what may pass		(disk, memory, lock table full, read-only, most system calls,
+ *						a library, locale or time zone that this machine lacks)
  *						again and again, with pauses, for as long as it takes; it is
  *						told, and flow control does not wait for this node
  *	 any other			met twice at the turn: what this process remembers may be the
@@ -59,6 +60,7 @@
 #include "pg/apply/apply.h"
 #include "pg/commit/commit.h"
 #include "pg/commit/mark.h"
+#include "pg/condition/store.h"
 #include "pg/conflict/beside_prepared.h"
 #include "pg/conflict/conflict_log.h"
 #include "pg/followers/copy.h"
@@ -74,6 +76,7 @@
 #include "pg/submit/confirm.h"
 #include "pg/util/compat.h"
 #include "pg/util/guc.h"
+#include "pg/writeset/environment.h"
 #include "pg/writeset/ready.h"
 
 /*
@@ -87,6 +90,7 @@
 #define PAUSE_MAX_MS		1000
 #define CONFLICTS_AT_ONCE	20		/* then these pause, too */
 #define TELL_AFTER_MS		1000	/* what passes so soon is not told */
+#define RENEW_MS			10000	/* see renew_process */
 #define NEW_FOR_MS			60000	/* see leave_to_new_process */
 #define POOL_IDLE_MS		10000	/* then an applier of the pool ends */
 #define CONNECT_AGAIN_MS	200
@@ -293,7 +297,8 @@ static bool hindered_told = false;
 static void
 hindrance_is_over(uint64 seqno, bool applied)
 {
-	if (pause_ms == 0)
+	/* An earlier process may have reported it: see renew_process. */
+	if (pause_ms == 0 && !(applied && pg_atomic_read_u64(&mgrepl_shared->apply_hindered) == seqno))
 		return;
 	pause_ms = 0;
 	pg_atomic_write_u64(&mgrepl_shared->apply_hindered, 0);
@@ -333,7 +338,8 @@ wait_until_it_may_pass(const MgOrderEntry *entry, const ErrorData *error)
 	}
 	if (hindered_told)
 		pg_atomic_write_u32(&mgrepl_shared->apply_stalled, mgrepl_stall_timeout_ms > 0 &&
-							TimestampDifferenceExceeds(hindered_since, GetCurrentTimestamp(), mgrepl_stall_timeout_ms));
+							(pg_atomic_read_u32(&mgrepl_shared->apply_stalled) != 0 ||
+							 TimestampDifferenceExceeds(hindered_since, GetCurrentTimestamp(), mgrepl_stall_timeout_ms)));
 	mgrepl_applying_wait(pause_ms);
 }
 
@@ -346,6 +352,20 @@ leave(const MgOrderEntry *entry, const ErrorData *error)
 			(errmsg("mgrepl: retrying writeset %llu in a new process: %s",
 					(unsigned long long) entry->seqno, error->message)));
 	proc_exit(1);
+}
+
+/*
+ * A process never reads a zone, a locale or a library again, so only a new one sees an installation.
+ * The node remains stalled in between.
+ */
+static void
+renew_process(const MgOrderEntry *entry, const ErrorData *error)
+{
+	if (!mgrepl_environment_is_to_blame(error) || !TimestampDifferenceExceeds(hindered_since, GetCurrentTimestamp(), RENEW_MS) ||
+		(mgrepl_stall_timeout_ms > 0 && pg_atomic_read_u32(&mgrepl_shared->apply_stalled) == 0))
+		return;
+	pause_ms = 0;
+	leave(entry, error);
 }
 
 /*
@@ -517,6 +537,7 @@ try_again(const MgOrderEntry *entry, const ErrorData *error, bool *alone, int *h
 			if (mgrepl_error_is_library_load(error) && began_behind < mgrepl_order_committed())
 				leave(entry, error);
 			wait_until_it_may_pass(entry, error);
+			renew_process(entry, error);
 			return true;
 		case MG_TROUBLE_HARD:
 		case MG_TROUBLE_DAMAGE:
@@ -709,6 +730,7 @@ mgrepl_applier_main(Datum arg)
 /* ------------------------------------------------------------------- in the pool */
 
 static bool is_connected = false;
+static uint32 pool_database;
 
 /* A failure to connect ends the process, so the hindrance is kept in shared memory. */
 static void
@@ -716,13 +738,16 @@ tell_cannot_connect(uint64 seqno)
 {
 	MgShared   *s = mgrepl_shared;
 	TimestampTz now = GetCurrentTimestamp();
+	MgFinding	closed;
 
 	if (s->cannot_connect_since == 0)
 		s->cannot_connect_since = now;
 	if (!TimestampDifferenceExceeds(s->cannot_connect_since, now, TELL_AFTER_MS))
 		return;
 	snprintf(s->apply_trouble, MG_REASON_BYTES_MAX, "waiting until writeset %llu can be applied: %s",
-			 (unsigned long long) seqno, "appliers cannot connect to its database; see the server log");
+			 (unsigned long long) seqno,
+			 mgrepl_condition_find(MG_COND_UNFIT, mgrepl_database_oid_of(pool_database), &closed) ? closed.detail :
+			 "appliers cannot connect to its database; see the server log");
 	pg_write_barrier();
 	pg_atomic_write_u64(&s->apply_hindered, seqno);
 	pg_atomic_write_u32(&s->apply_stalled, mgrepl_stall_timeout_ms > 0 &&
@@ -767,19 +792,18 @@ leave_unconnected(int code, Datum arg)
 void
 mgrepl_pool_applier_main(const MgWork *work)
 {
-	uint32		database;
 	bool		has_database;
 	int			n;
 
 	number = (int) work->key;
-	database = mgrepl_order_pool_join(number, MgMyProcno(), MyProcPid);
-	if (database == 0)
+	pool_database = mgrepl_order_pool_join(number, MgMyProcno(), MyProcPid);
+	if (pool_database == 0)
 		proc_exit(0);			/* the provider no longer needs it */
 	before_shmem_exit(leave_unconnected, 0);
 	n = claim();
-	if (n == 0 || (!OidIsValid(mgrepl_database_oid_of(database)) && !wait_for_turn(claimed[0].seqno)))
+	if (n == 0 || (!OidIsValid(mgrepl_database_oid_of(pool_database)) && !wait_for_turn(claimed[0].seqno)))
 		proc_exit(0);
-	has_database = connect_to(database);
+	has_database = connect_to(pool_database);
 	before_shmem_exit(leave_ring, 0);
 	is_connected = true;
 	if (has_turn())

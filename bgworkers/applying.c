@@ -25,11 +25,13 @@
 #include "pg/node/order.h"
 #include "pg/patch/error_texts.h"
 #include "pg/patch/process.h"
+#include "pg/sst/own_fit.h"
 #include "pg/submit/confirm.h"
 #include "pg/submit/takeover.h"
 #include "pg/util/guc.h"
 #include "pg/util/session.h"
 #include "pg/util/waits.h"
+#include "pg/writeset/environment.h"
 #include "pg/writeset/ready.h"
 
 static TimeoutId blocked_timeout = MAX_TIMEOUTS;	/* until it is registered */
@@ -76,6 +78,8 @@ on_blocked_timeout(void)
 void
 mgrepl_applying_writeset(const mg_writeset *ws, uint64 seqno)
 {
+	mgrepl_environment_reset();
+	mgrepl_fit_require_open(ws);
 	mgrepl_takeover_wait_for_rollback(seqno);
 	if (pg_atomic_read_u64(&mgrepl_shared->confirmed_overdue) == seqno)
 		ereport(ERROR,
@@ -86,6 +90,7 @@ mgrepl_applying_writeset(const mg_writeset *ws, uint64 seqno)
 	current_seqno = seqno;
 	mgrepl_apply_writeset(ws, seqno);
 	current_seqno = 0;
+	mgrepl_environment_reset();
 }
 
 void
@@ -200,8 +205,22 @@ mgrepl_applying_trouble(const ErrorData *error)
 		case ERRCODE_SYSTEM_ERROR:	/* reading and writing files */
 			return MG_TROUBLE_PASSES;
 		default:
-			return MG_TROUBLE_HARD;
+			return mgrepl_error_blames_machine(error) ? MG_TROUBLE_PASSES : MG_TROUBLE_HARD;
 	}
+}
+
+/* A difference from the origin's machine makes an error transient: it ends with an installation. */
+static void
+blame_environment(ErrorData *error)
+{
+	char	   *message = error->message;
+
+	if (mgrepl_environment_difference() == NULL ||
+		mgrepl_applying_trouble(error) != MG_TROUBLE_HARD)
+		return;
+	error->sqlerrcode = ERRCODE_SYSTEM_ERROR;
+	error->message = psprintf("%s: %s", mgrepl_environment_difference(), message);
+	pfree(message);
 }
 
 ErrorData *
@@ -213,6 +232,7 @@ mgrepl_applying_roll_back(void)
 	FlushErrorState();
 	if (mgrepl_error_is_from_raise(error))
 		error->sqlerrcode = ERRCODE_RAISE_EXCEPTION;	/* no wait would end it */
+	blame_environment(error);
 	mgrepl_applying_unwatch();
 	QueryCancelPending = false;
 	mgrepl_apply_transaction_end(false);

@@ -155,7 +155,7 @@ tell(Draft *d, mg_trial_vote vote, const char *reason)
 		remove_file(d);			/* pages that are only in the cache need not be written */
 
 	/* To overrule a node's NO, the operator desyncs it. */
-	if (vote == MG_TRIAL_NO && mgrepl_shared->donations.desynced)
+	if ((vote == MG_TRIAL_NO || vote == MG_TRIAL_UNABLE) && mgrepl_shared->donations.desynced)
 		vote = MG_TRIAL_ABSTAIN;
 
 	/* A full member must not stop a majority that has room. */
@@ -376,7 +376,7 @@ watch_process(int i)
 		d->took_us = Max(mgrepl_me.now - d->since_us -
 						 (int64) pg_atomic_read_u64(&reader_wait(i)->waited_us), 0);
 	if (vote >= MG_TRIAL_YES)
-		tell(d, vote, vote == MG_TRIAL_NO ? ahead->reason : NULL);
+		tell(d, vote, vote == MG_TRIAL_NO || vote == MG_TRIAL_UNABLE ? ahead->reason : NULL);
 	else
 		tell(d, progress_of(ahead), NULL);
 

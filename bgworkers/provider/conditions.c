@@ -138,6 +138,13 @@ mgrepl_provider_report_conditions(void)
 	send_reports();
 }
 
+void
+mgrepl_provider_report_conditions_now(void)
+{
+	own.test_at_us = own.repeat_at_us = 0;
+	mgrepl_provider_report_conditions();
+}
+
 /* Only this process writes the members, so it reads them without status_lock. */
 void
 mgrepl_provider_note_services(void)

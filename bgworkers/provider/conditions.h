@@ -10,6 +10,9 @@
 /* Once in each round, among its inputs: sends this node's report if it has changed or is due. */
 extern void mgrepl_provider_report_conditions(void);
 
+/* Sends the report even if it is not due. */
+extern void mgrepl_provider_report_conditions_now(void);
+
 /* After the members are published: notes which services they offer. */
 extern void mgrepl_provider_note_services(void);
 

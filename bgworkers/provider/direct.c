@@ -17,6 +17,7 @@
 #include "bgworkers/provider/volumes.h"
 #include "core/line/direct.h"
 #include "pg/admin/cancel.h"
+#include "pg/start/check.h"
 #include "pg/submit/direct.h"
 #include "pg/submit/wait.h"
 #include "pg/util/work_pool.h"
@@ -137,7 +138,13 @@ take_request(MgDirectMessage *request)
 {
 	if (request->expires_us == 0)
 		request->expires_us = mgrepl_deadline(MG_DIRECT_TIMEOUT_MS);
-	if (request->kind >= MG_REQUEST_SESSIONS)
+	if (request->kind == MG_REQUEST_CHECK_START)
+	{
+		if (mgrepl_start_check_serve(request))
+			mgrepl_provider_report_conditions_now();	/* the result precedes the reply */
+		send_message(request);
+	}
+	else if (request->kind >= MG_REQUEST_SESSIONS)
 	{
 		worker_needed_until_us = mgrepl_deadline(MG_DIRECT_TIMEOUT_MS);
 		enqueue(MG_BOX_WORKER, request);
@@ -181,7 +188,8 @@ mgrepl_provider_take_direct(uint32 member, const char *bytes, size_t len)
 	message.expires_us = (int64) mg_read_u64(&r);
 	message.len = (uint32) Min(mg_reader_left(&r), sizeof(message.body));
 	mg_read_copy(&r, message.body, message.len);
-	if (!mg_reader_done(&r) || message.kind > MG_REQUEST_TERMINATE)
+	if (!mg_reader_done(&r) ||
+		(message.kind > MG_REQUEST_TERMINATE && message.kind != MG_REQUEST_CHECK_START))
 		return;
 	if (message.kind >= MG_REQUEST_CLOCK)
 		take_request(&message);

@@ -4,8 +4,8 @@
  * While the provider waits here, it has no core.  So the node applies nothing and votes on nothing,
  * and the members treat it as a stopped node.  Its state is NON_PRIMARY.
  *
- * mgrepl.rebuild() must still work: the cluster may have dropped the extension or removed the
- * duplicate rows, and this node could never apply that.  A forced join applies nothing either.
+ * mgrepl.rebuild() must still work, because a copy can be faster than a rebuild of the indexes.
+ * A forced join applies nothing either.
  */
 #include "postgres.h"
 
@@ -20,6 +20,7 @@
 #include "pg/node/transfer.h"
 #include "pg/sst/own_fit.h"
 #include "pg/sst/swap.h"
+#include "pg/start/check.h"
 #include "pg/util/compat.h"
 #include "pg/util/waits.h"
 
@@ -71,51 +72,41 @@ accept_commands(void)
 	SpinLockRelease(&mgrepl_shared->monitor.mutex);
 }
 
-static const char *
-describe(const MgFit *fit)
-{
-	static char text[2 * MG_REASON_BYTES_MAX + sizeof(MG_FIT_REINDEXING)];
-
-	if (fit->state == MG_FIT_STATE_NO)
-		snprintf(text, sizeof(text), MG_FIT_UNFIT "%s. %s", fit->reason, fit->remedy);
-	else if (fit->state == MG_FIT_STATE_REINDEXING)
-		snprintf(text, sizeof(text), MG_FIT_REINDEXING "%s", fit->reason);
-	else
-		strlcpy(text, "checking whether this server fits its data", sizeof(text));
-	return text;
-}
-
 static void
-show_reason(const MgFit *fit)
+show_checking(void)
 {
 	LWLockAcquire(mgrepl_shared->status_lock, LW_EXCLUSIVE);
-	strlcpy(mgrepl_shared->state_reason, describe(fit), sizeof(mgrepl_shared->state_reason));
+	strlcpy(mgrepl_shared->state_reason, "checking whether this server fits its data",
+			sizeof(mgrepl_shared->state_reason));
 	LWLockRelease(mgrepl_shared->status_lock);
 }
 
+/* Logs each failure of the self-test once, and only the first index. */
 static void
-wait_as_unfit(const MgFit *fit)
+log_change(const MgFinding *finding, MgFinding *logged)
 {
-	char		message[MG_REASON_BYTES_MAX + sizeof(MG_FIT_UNFIT)];
-
-	if (command_is_pending() && !rebuild_is_asked())
-	{
-		snprintf(message, sizeof(message), MG_FIT_UNFIT "%s", fit->reason);
-		mgrepl_me.asked = true;
-		mgrepl_provider_answer(false, message, fit->remedy);
-	}
-	mgrepl_provider_wait(MG_COND_UNFIT, "", describe(fit),
-						 "This node stays out of the cluster and checks again by itself. If the "
-						 "cause was removed on the other members instead, call mgrepl.rebuild().");
+	if (finding->condition == logged->condition &&
+		(finding->condition == MG_COND_REINDEXING || strcmp(finding->detail, logged->detail) == 0))
+		return;
+	*logged = *finding;
+	ereport(LOG, (errmsg("mgrepl: %s", finding->detail),
+				  errdetail("This node stays out of the cluster meanwhile."),
+				  finding->remedy[0] != '\0' ? errhint("%s", finding->remedy) : 0));
 }
 
-/* A command stays pending meanwhile. */
 static void
-wait_for_checker(const MgFit *fit)
+refuse_command(const MgFinding *finding)
 {
-	show_reason(fit);
-	if (fit->state == MG_FIT_STATE_REINDEXING)
-		mgrepl_condition_block_start(MG_COND_REINDEXING, (MgEvidence) {.detail = describe(fit)});
+	if (!command_is_pending() || rebuild_is_asked())
+		return;
+	mgrepl_me.asked = true;
+	mgrepl_provider_answer(false, finding->detail, finding->remedy);
+}
+
+static void
+wait_for_checker(void)
+{
+	QueryCancelPending = false; /* there is no query */
 	(void) WaitLatch(MyLatch, WL_LATCH_SET | WL_TIMEOUT | WL_EXIT_ON_PM_DEATH, POLL_MS,
 					 MgWaitEvent(MAIN));
 	ResetLatch(MyLatch);
@@ -127,38 +118,32 @@ wait_for_checker(const MgFit *fit)
 bool
 mgrepl_provider_wait_until_fit(void)
 {
-	bool		is_logged = false;
+	MgFinding	logged = {.condition = MG_COND_NONE};
 
-	for (;;)
+	mgrepl_condition_unblock_start();
+	show_checking();
+	while (!mgrepl_fit_poll())
 	{
-		MgFit		fit = mgrepl_fit_poll();
+		MgFinding	finding;
+		bool		has_failed = mgrepl_condition_find(MG_COND_SELF_TEST, InvalidOid, &finding);
 
-		if (fit.state == MG_FIT_STATE_YES)
-			break;
-		if (fit.state != MG_FIT_STATE_CHECKING)
+		if (has_failed || mgrepl_condition_find(MG_COND_REINDEXING, InvalidOid, &finding))
 		{
+			log_change(&finding, &logged);
 			accept_commands();
 
 			/* A diverged node applies nothing, and needs its core for the automatic rebuild. */
 			is_unfit = rebuild_is_asked() || transfer_is_running() ||
-				(has_diverged() && fit.state == MG_FIT_STATE_NO);
+				(has_diverged() && has_failed);
 		}
 		if (is_unfit)
 		{
 			mgrepl_fit_stop();
 			break;
 		}
-		if (fit.state == MG_FIT_STATE_REINDEXING && !is_logged)
-		{
-			ereport(LOG, (errmsg("mgrepl: %s", describe(&fit)),
-						  errdetail("This node joins the cluster afterwards.")));
-			is_logged = true;
-		}
-		QueryCancelPending = false; /* there is no query */
-		if (fit.state == MG_FIT_STATE_NO)
-			wait_as_unfit(&fit);
-		else
-			wait_for_checker(&fit);
+		if (has_failed)
+			refuse_command(&finding);
+		wait_for_checker();
 	}
 	mgrepl_me.now = mg_clock_monotonic_us();
 	return !is_unfit || has_diverged();
@@ -167,12 +152,17 @@ mgrepl_provider_wait_until_fit(void)
 void
 mgrepl_provider_exit_if_unfit(void)
 {
-	MgFit		fit;
-
 	if (!is_unfit || has_diverged() || mgrepl_me.ordered_at != 0 ||
 		(mgrepl_me.asked && mgrepl_shared->command.kind == MG_COMMAND_REBUILD))
 		return;
-	fit = mgrepl_fit_poll();
-	show_reason(&fit);
 	proc_exit(1);
+}
+
+void
+mgrepl_provider_tend_checks(void)
+{
+	if (is_unfit || mgrepl_provider_shutdown_asked || mgrepl_me.ordered_at != 0)
+		return;
+	(void) mgrepl_fit_poll();
+	mgrepl_start_check_tend();
 }

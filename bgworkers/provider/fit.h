@@ -1,6 +1,6 @@
 /*
- * bgworkers/provider/fit.h - keeps a node out of the cluster while its server does not fit its
- * data (pg/sst/own_fit.h).
+ * bgworkers/provider/fit.h - keeps a node out of the cluster until its server is checked
+ * (pg/sst/own_fit.h), and has the checks repeated.
  */
 #ifndef MGREPL_PROVIDER_FIT_H
 #define MGREPL_PROVIDER_FIT_H
@@ -8,7 +8,7 @@
 #include "postgres.h"
 
 /*
- * Call this before the core is made.  It waits until the server fits, or until the data is to be
+ * Call this before the core is made.  It waits until the check ends, or until the data is to be
  * replaced.  Returns false if the node must not resume its membership or replay its log.
  */
 extern bool mgrepl_provider_wait_until_fit(void);
@@ -18,5 +18,8 @@ extern bool mgrepl_provider_wait_until_fit(void);
  * that has failed, the process exits, and its successor waits again.
  */
 extern void mgrepl_provider_exit_if_unfit(void);
+
+/* Call this with each status.  It starts the checks that are due on a running node. */
+extern void mgrepl_provider_tend_checks(void);
 
 #endif							/* MGREPL_PROVIDER_FIT_H */

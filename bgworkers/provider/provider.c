@@ -680,6 +680,7 @@ mgrepl_provider_main(Datum arg)
 			if (pg_atomic_read_u32(&mgrepl_shared->clustered) == MG_CLUSTERED_YES)
 				mgrepl_unguarded_watch();
 			mgrepl_provider_tend_keys();
+			mgrepl_provider_tend_checks();
 			mgrepl_voters_tend();
 			if (mgrepl_kept_report_is_due())
 			{

@@ -140,7 +140,8 @@ snapshot_begins(void)
 static bool
 is_ring_over(void)
 {
-	if (!mgrepl_provider_ring_is_drained() && pg_atomic_read_u64(&mgrepl_shared->apply_failed) != 0)
+	if (!mgrepl_provider_ring_is_drained() &&
+		(pg_atomic_read_u64(&mgrepl_shared->apply_failed) != 0 || pg_atomic_read_u64(&mgrepl_shared->apply_hindered) != 0))
 		return mgrepl_provider_give_up_ring();
 	return mgrepl_provider_holds_no_longer() && mgrepl_provider_ring_is_drained();
 }

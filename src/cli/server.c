@@ -14,7 +14,6 @@
 #include <unistd.h>
 
 #include "host/os/clock.h"
-#include "sst/fit.h"
 
 #define POLL_MS			50
 #define SECOND_US		INT64_C(1000000)
@@ -415,6 +414,17 @@ show_catch_up(PGconn *conn, cli_progress *progress, uint64_t *first)
 	return progress->done > before;
 }
 
+/* Does the node have all conditions in this array of codes? */
+static bool
+has_conditions(PGconn *conn, const char *codes)
+{
+	char		count[2] = "";
+
+	return cli_value(conn, "SELECT count(*) FROM mgrepl.status WHERE name = 'conditions'"
+					 " AND regexp_split_to_array(value, ', *') @> $1", codes, count,
+					 sizeof(count)) && count[0] == '1';
+}
+
 bool
 cli_server_wait_synced(const cli_server *server, PGconn *conn, const char *name)
 {
@@ -434,9 +444,11 @@ cli_server_wait_synced(const cli_server *server, PGconn *conn, const char *name)
 			return true;
 		}
 		(void) cli_value(conn, sql, "node_state_reason", reason, sizeof(reason));
-		if (show_catch_up(conn, &progress, &first) || strstr(reason, MG_FIT_REINDEXING) != NULL)
+		if (show_catch_up(conn, &progress, &first) || has_conditions(conn, "{reindexing}"))
 			moved_us = mg_clock_monotonic_us();
-		if (strcmp(state, "INCONSISTENT") == 0 || strstr(reason, MG_FIT_UNFIT) != NULL ||
+		if (strcmp(state, "INCONSISTENT") == 0 || has_conditions(conn, "{self_test}") ||
+			has_conditions(conn, "{unfit,apply_stalled}") ||
+			has_conditions(conn, "{missing_files,apply_stalled}") ||
 			cli_interrupted || timed_out(server, progress.started_us, moved_us))
 			break;
 		(void) poll(NULL, 0, POLL_MS);

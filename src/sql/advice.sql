@@ -159,7 +159,7 @@ COMMENT ON COLUMN mgrepl.drift.nodes IS 'value on each node';
 CREATE VIEW mgrepl.versions AS
     SELECT DISTINCT f.node, f.name, f.value AS version FROM mgrepl.fact_rows() f WHERE f.kind = 'version' ORDER BY f.node, f.name;
 COMMENT ON VIEW mgrepl.versions IS
-'versions of PostgreSQL, mgrepl and the collation libraries on each member';
+'versions of PostgreSQL, mgrepl, the collation libraries and the time zone rules on each member';
 COMMENT ON COLUMN mgrepl.versions.node IS 'name of the member';
 COMMENT ON COLUMN mgrepl.versions.name IS 'name of the component';
 COMMENT ON COLUMN mgrepl.versions.version IS 'version of the component';
@@ -204,6 +204,7 @@ CREATE VIEW mgrepl.advice AS
     ), must (kind, name, why, remedy) AS (VALUES
         ('version', 'PostgreSQL', 'nodes with different major versions cannot copy each other''s data files', 'Complete the upgrade soon, one node at a time.'),
         ('version', 'mgrepl', 'a feature fails on a node that lacks it', 'Complete the upgrade soon, one node at a time.'),
+        ('version', 'time zone rules', 'local times can differ between these nodes, and a node stops applying at DDL that needs a zone which it lacks or defines differently', 'Install the same time zone packages (tzdata, tzdata-legacy) on all nodes, and restart the servers in turn. Compare pg_timezone_names to find the zones.'),
         ('version', 'ICU, which sorts texts', 'text with an ICU collation can sort differently on these nodes', 'Complete the upgrade of the operating system soon, one node at a time. Each node rebuilds its indexes when it starts.'),
         ('version', 'glibc, which sorts texts', 'text can sort differently on these nodes unless its collation is C', 'Complete the upgrade of the operating system soon, one node at a time. Each node rebuilds its indexes when it starts.'),
         ('locale', NULL, 'text can sort differently on these nodes, and verification skips tables with text keys', 'Complete the upgrade of the operating system soon, one node at a time. Each node rebuilds its indexes when it starts.'),
@@ -301,6 +302,7 @@ CREATE VIEW mgrepl.advice AS
         m.remedy || coalesce((SELECT ' It is set by: ' || string_agg(f.value || ' on ' || f.node, ', ' ORDER BY f.node) || '.'
             FROM fact f WHERE d.kind = 'setting' AND f.kind = 'own' AND f.name = 'source of ' || d.name), '')
     FROM mgrepl.drift d JOIN must m ON m.kind = d.kind AND d.name = coalesce(m.name, d.name)
+        AND NOT (d.name = 'time zone rules' AND d.nodes @? '$.* ? (@ == "missing")')   -- release 1.5 does not report them
     UNION ALL
     SELECT current_setting('mgrepl.node_name'), 'the cluster lacks transactions that a node has kept: ' || s.value,
         'clients may have seen them commit, and that node may hold the only copy',

@@ -43,6 +43,25 @@ GRANT EXECUTE ON FUNCTION mgrepl.clear_damage() TO mgrepl_admin;
 COMMENT ON FUNCTION mgrepl.clear_damage() IS
 'checks this node''s data files after a repair, and removes its finding of damage; returns false if there is none';
 
+CREATE FUNCTION mgrepl.check_start(OUT condition text, OUT database text, OUT error text,
+    OUT hint text)
+RETURNS SETOF record
+LANGUAGE C VOLATILE PARALLEL UNSAFE
+AS 'MODULE_PATHNAME', 'mgrepl_check_start';
+REVOKE ALL ON FUNCTION mgrepl.check_start() FROM PUBLIC;
+GRANT EXECUTE ON FUNCTION mgrepl.check_start() TO pg_monitor, mgrepl_admin;
+COMMENT ON FUNCTION mgrepl.check_start() IS
+'lists what would make this node serve less after a restart than now';
+
+CREATE FUNCTION mgrepl.check_members(OUT node text, OUT checked boolean)
+RETURNS SETOF record
+LANGUAGE C VOLATILE PARALLEL UNSAFE
+AS 'MODULE_PATHNAME', 'mgrepl_check_members';
+REVOKE ALL ON FUNCTION mgrepl.check_members() FROM PUBLIC;
+GRANT EXECUTE ON FUNCTION mgrepl.check_members() TO pg_monitor, mgrepl_admin;
+COMMENT ON FUNCTION mgrepl.check_members() IS
+'runs check_start() on all data members; mgrepl.conditions then shows the results';
+
 CREATE FUNCTION mgrepl.self_test(OUT patch text, OUT result text, OUT detail text)
 RETURNS SETOF record
 LANGUAGE C VOLATILE PARALLEL UNSAFE

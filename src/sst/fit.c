@@ -411,19 +411,57 @@ files_fit(const mg_donation *d, const mg_here *here, mg_trouble *trouble)
 				  "cluster's.", trouble);
 }
 
+/* A query that fails has no rows. */
 static bool
-meets_needs(PGconn *conn, bool is_main, const mg_here *here, mg_trouble *trouble)
+has_row(PGconn *conn, const char *sql, const char *parameter)
+{
+	PGresult   *rows = PQexecParams(conn, sql, 1, NULL, &parameter, NULL, NULL, 0);
+	bool		found = PQntuples(rows) > 0;
+
+	PQclear(rows);
+	return found;
+}
+
+/*
+ * Does the donor serve without meeting this need either?  That is known for an extension and its
+ * library, and for the need that a condition of the donor names.
+ */
+static bool
+donor_lacks(PGconn *donor, const PGresult *needs, int row, const mg_trouble *trouble)
+{
+	static const char no_package_sql[] =
+		"SELECT WHERE $1 OPERATOR(pg_catalog.<>) ALL (SELECT pg_catalog.concat('extension \"',"
+		" name, '\"') FROM pg_catalog.pg_available_extensions())";
+	static const char reported_sql[] =
+		"SELECT FROM mgrepl.conditions WHERE is_self AND detail OPERATOR(pg_catalog.=) $1";
+	const char *kind = PQgetvalue(needs, row, 1);
+	char		owner[CAUSE_BYTES] = "";
+
+	if (strcmp(kind, "extension") == 0)
+		(void) snprintf(owner, sizeof(owner), "extension \"%s\"", PQgetvalue(needs, row, 2));
+	else if (strcmp(kind, "library") == 0)
+		(void) snprintf(owner, sizeof(owner), "%s", PQgetvalue(needs, row, 3));
+	if (strncmp(owner, "extension", strlen("extension")) == 0 &&
+		has_row(donor, no_package_sql, owner))
+		return true;
+	return has_row(donor, reported_sql, trouble->error);
+}
+
+/* "donor" is in the main database, and "conn" in the one that is checked. */
+static bool
+meets_needs(PGconn *donor, PGconn *conn, const mg_here *here, mg_trouble *trouble)
 {
 	char		sql[sizeof(LOCAL_PATH_SQL) + SQL_BYTES];
 	PGresult   *rows;
 	bool		good;
 
-	(void) snprintf(sql, sizeof(sql), LOCAL_PATH_SQL "%s", mg_fit_needs_sql(is_main));
+	(void) snprintf(sql, sizeof(sql), LOCAL_PATH_SQL "%s", mg_fit_needs_sql(conn == donor));
 	rows = mg_donor_rows(conn, sql, trouble);
 	good = rows != NULL;
 	for (int i = 0; good && i < PQntuples(rows); i++)
 		good = mg_fit_meets(here, PQgetvalue(rows, i, 0), PQgetvalue(rows, i, 1),
-							PQgetvalue(rows, i, 2), PQgetvalue(rows, i, 3), trouble);
+							PQgetvalue(rows, i, 2), PQgetvalue(rows, i, 3), trouble) ||
+			donor_lacks(donor, rows, i, trouble);
 	PQclear(rows);
 	return good;
 }
@@ -440,7 +478,7 @@ further_databases_fit(PGconn *conn, const mg_here *here, mg_trouble *trouble)
 	{
 		PGconn	   *other = mg_donor_connect_to(conn, PQgetvalue(names, i, 0));
 
-		good = other == NULL || meets_needs(other, false, here, trouble);
+		good = other == NULL || meets_needs(conn, other, here, trouble);
 		PQfinish(other);
 	}
 	PQclear(names);
@@ -453,5 +491,5 @@ mg_fit_donor(PGconn *conn, const mg_donation *d, const mg_here *here, mg_trouble
 	return files_fit(d, here, trouble) &&
 		mg_fit_meets(here, PQdb(conn), "locale", d->collate, "", trouble) &&
 		mg_fit_meets(here, PQdb(conn), "locale", d->ctype, "", trouble) &&
-		meets_needs(conn, true, here, trouble) && further_databases_fit(conn, here, trouble);
+		meets_needs(conn, conn, here, trouble) && further_databases_fit(conn, here, trouble);
 }

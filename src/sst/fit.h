@@ -16,10 +16,6 @@
 
 #include "sst/donor.h"
 
-/* mgreplctl recognizes these beginnings of node_state_reason. */
-#define MG_FIT_UNFIT		"this server does not fit: "
-#define MG_FIT_REINDEXING	"rebuilding indexes for new collation versions: "
-
 /* The OIDs of the collations that objects of the current database use, except the default one */
 #define MG_FIT_USED_COLLATIONS \
 	"(SELECT refobjid FROM pg_depend WHERE refclassid = 'pg_collation'::regclass" \
@@ -63,7 +59,8 @@ extern bool mg_fit_meets(const mg_here *here, const char *database, const char *
 
 /*
  * Can the server read the donor's files, and does it meet the needs of all replicated databases?
- * "conn" is in the main database.  A database to which its role cannot connect is skipped.
+ * "conn" is in the main database.  A database to which its role cannot connect is skipped, and so
+ * is a need that the donor is known not to meet either.
  */
 extern bool mg_fit_donor(PGconn *conn, const mg_donation *donation, const mg_here *here,
 						 mg_trouble *trouble);

@@ -167,6 +167,19 @@ test(PGconn *conn, const char *sql, bool *result)
 	return good;
 }
 
+/* The results become conditions.  No login to the other members is needed. */
+static void
+check_next_starts(PGconn *conn)
+{
+	PGresult   *rows = PQexec(conn, "SELECT node FROM mgrepl.check_members() WHERE NOT checked");
+
+	if (PQresultStatus(rows) != PGRES_TUPLES_OK)
+		cli_say("the next start was not checked; run SELECT * FROM mgrepl.check_start() on each node");
+	for (int i = 0; i < PQntuples(rows); i++)
+		cli_say("the next start of %s was not checked; run mgreplctl doctor on that node", PQgetvalue(rows, i, 0));
+	PQclear(rows);
+}
+
 /*
  * Reports the conditions of all nodes.  Sets "out" if this node cannot ask the others for advice.
  * A server that belongs to no cluster gives its own.
@@ -177,9 +190,12 @@ tell_nodes(PGconn *conn, bool has_health, bool *has_conditions, bool *out)
 	if (!test(conn, "SELECT pg_catalog.to_regclass('mgrepl.conditions') IS NOT NULL", has_conditions))
 		return false;
 	if (*has_conditions)
+	{
+		check_next_starts(conn);
 		return tell_conditions(conn, conditions_sql) &&
 			test(conn, "SELECT EXISTS (SELECT FROM mgrepl.conditions WHERE is_self AND database IS NULL AND 'writes' = ANY (forbids))"
 				 " OR NOT is_primary AND NOT EXISTS (SELECT FROM mgrepl.conditions WHERE condition = 'standalone') FROM mgrepl.stat_node", out);
+	}
 	return tell_conditions(conn, state_sql) && (!has_health || tell_conditions(conn, member_health_sql)) &&
 		test(conn, "SELECT NOT is_primary FROM mgrepl.stat_node", out);
 }

@@ -52,6 +52,7 @@
 #include "pg/util/recode.h"
 #include "pg/util/visit.h"
 #include "pg/util/waits.h"
+#include "pg/util/zones.h"
 #include "pg/writeset/message_kinds.h"
 #include "pg/writeset/open_writeset.h"
 #include "pg/writeset/ready.h"
@@ -107,6 +108,12 @@ put_fact(mg_buf *body, const char *kind, const char *name, const char *value)
 	mg_buf_put_text(body, value != NULL ? value : "");
 }
 
+static void
+put_zone_fact(void *body)
+{
+	put_fact(body, "version", "time zone rules", mgrepl_zones_summary());
+}
+
 /* What SQL cannot tell. */
 static void
 put_own_facts(mg_buf *body)
@@ -119,6 +126,8 @@ put_own_facts(mg_buf *body)
 #ifdef __GLIBC__
 	put_fact(body, "version", "glibc, which sorts texts", gnu_get_libc_version());
 #endif
+	if (mgrepl_try_to_look(put_zone_fact, body) != NULL)
+		put_fact(body, "version", "time zone rules", "unreadable");
 	LWLockAcquire(s->status_lock, LW_SHARED);
 	for (uint32 i = 0; i < s->n_members; i++)
 		if (!s->members[i].self && s->members[i].silent_ms > mgrepl_suspect_timeout_ms)

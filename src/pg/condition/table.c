@@ -85,7 +85,7 @@ const MgConditionRow mgrepl_condition_table[MG_COND_COUNT] = {
 		.code = "main_database",
 		.forbids = MG_SERVE_EVERYTHING,
 		.blocks_start = true,
-		.finding = "it lacks its main database",
+		.finding = "it cannot use its main database",
 		.consequence = "mgrepl does not start without the database that it replicates",
 		.clears = "when the database exists, or at the next start",
 		.remedy = "Correct mgrepl.database and restart the server. On a new server, create that "
@@ -137,15 +137,15 @@ const MgConditionRow mgrepl_condition_table[MG_COND_COUNT] = {
 		.clears = "by itself when the cause is gone",
 		.remedy = "Check mgrepl.listen_address.",
 	},
-	[MG_COND_UNFIT] = {
-		.code = "unfit",
+	[MG_COND_SELF_TEST] = {
+		.code = "self_test",
 		.forbids = MG_SERVE_EVERYTHING,
 		.blocks_start = true,
-		.finding = "its server lacks something that the data needs",
-		.consequence = "a node stays out of the cluster while its server cannot handle the data",
-		.clears = "by itself when the cause is gone",
-		.remedy = "Correct the cause on that machine. If the cause was removed on the other "
-			"members instead, run SELECT mgrepl.rebuild() on that node.",
+		.finding = "its server has not passed the self-test",
+		.consequence = "mgrepl could lose or misreport changes on this server",
+		.clears = "when the test passes",
+		.remedy = "Return to the previous build of PostgreSQL and of its preloaded libraries, and "
+			"report the result of mgrepl.self_test() to the mgrepl project.",
 	},
 	[MG_COND_REINDEXING] = {
 		.code = "reindexing",
@@ -328,6 +328,20 @@ const MgConditionRow mgrepl_condition_table[MG_COND_COUNT] = {
 
 	/* ---- a member withholds some services ---- */
 
+	[MG_COND_UNFIT] = {
+		.code = "unfit",
+		.scope = MG_SCOPE_OF_DATABASE,
+		.forbids = MG_SERVE_STATEMENTS | MG_SERVE_ROUTING | MG_SERVE_DATA_VOTES,
+		.spares_process = mgrepl_test_is_system_worker,
+		.yields = true,
+		.finding = "its server cannot handle the data",
+		.health_text = "one of its databases is closed",
+		.consequence = "that database is closed there, and the node stops applying at the first "
+			"change to it",
+		.clears = "by itself when the cause is gone",
+		.remedy = "Correct the cause on that machine, or drop the database. If the cause was "
+			"removed on the other members instead, rebuild that node.",
+	},
 	[MG_COND_DONATING] = {
 		.code = "donating",
 		.forbids = MG_SERVE_READS | MG_SERVE_CURRENT_READS | MG_SERVE_WRITES | MG_SERVE_ROUTING,
@@ -356,6 +370,7 @@ const MgConditionRow mgrepl_condition_table[MG_COND_COUNT] = {
 			MG_SERVE_HEALTH,
 		.test = mgrepl_test_apply_stalled,
 		.describe = mgrepl_describe_state,
+		.is_cause = true,
 		.is_private = true,
 		.finding = "it cannot apply what other nodes have committed",
 		.health_text = "it cannot apply what other nodes have committed",
@@ -411,6 +426,24 @@ const MgConditionRow mgrepl_condition_table[MG_COND_COUNT] = {
 		.clears = "when there is room",
 		.remedy = "Enlarge the volume of its data, WAL, tablespace or writeset log, or free space "
 			"with DROP or TRUNCATE.",
+	},
+	[MG_COND_MISSING_FILES] = {
+		.code = "missing_files",
+		.scope = MG_SCOPE_OF_DATABASE,
+		.finding = "its machine lacks files for objects",
+		.consequence = "statements that use them fail there, and the node stops applying at the "
+			"first change that needs them",
+		.clears = "when the files are installed, or the objects are dropped",
+		.remedy = "Install the package on that machine, or drop the objects that need it.",
+	},
+	[MG_COND_RESTART_UNSAFE] = {
+		.code = "restart_unsafe",
+		.is_private = true,
+		.finding = "it would fail a check at its next start",
+		.consequence = "after a restart or a crash, it would serve less than now",
+		.clears = "by itself when the cause is gone",
+		.remedy = "Correct the causes before that node restarts. SELECT * FROM "
+			"mgrepl.check_start() lists them there, with their remedies.",
 	},
 	[MG_COND_LAGGING] = {
 		.code = "lagging",

@@ -48,7 +48,7 @@ typedef enum MgCondition
 	MG_COND_KEYS_UNREADABLE,
 	MG_COND_LOG_UNUSABLE,
 	MG_COND_CANNOT_LISTEN,
-	MG_COND_UNFIT,
+	MG_COND_SELF_TEST,
 	MG_COND_REINDEXING,
 
 	/* Why a node that has started is outside the cluster */
@@ -70,6 +70,7 @@ typedef enum MgCondition
 	MG_COND_PROVIDER_STALLED,
 
 	/* A member withholds some services. */
+	MG_COND_UNFIT,
 	MG_COND_DONATING,
 	MG_COND_READ_ONLY,
 	MG_COND_APPLY_STALLED,
@@ -81,6 +82,8 @@ typedef enum MgCondition
 
 	/* Warnings */
 	MG_COND_DISK_FULL,
+	MG_COND_MISSING_FILES,
+	MG_COND_RESTART_UNSAFE,
 	MG_COND_LAGGING,
 	MG_COND_NO_SPARE_VOTE,
 

@@ -14,6 +14,7 @@
 #include "pg/node/transfer.h"
 #include "pg/util/compat.h"
 #include "pg/util/guc.h"
+#include "pg/util/work_pool.h"
 
 #define LAGGING_MS		5000
 #define FULL_BYTES		(1024 * 1024)	/* writers stop just short of the reserve */
@@ -68,6 +69,14 @@ bool
 mgrepl_test_apply_stalled(void)
 {
 	return pg_atomic_read_u32(&mgrepl_shared->apply_stalled) != 0;
+}
+
+/* Workers in the main database also serve the other databases. */
+bool
+mgrepl_test_is_system_worker(void)
+{
+	return MyBgworkerEntry != NULL && strcmp(MyBgworkerEntry->bgw_library_name, "mgrepl") == 0 &&
+		strstr(MyBgworkerEntry->bgw_type, MG_GROUPS_WORKER_TYPE) == NULL;
 }
 
 /* ---- any member ---- */

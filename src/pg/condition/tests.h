@@ -18,6 +18,7 @@ extern bool mgrepl_test_inconsistent(void);
 extern bool mgrepl_test_no_majority(void);
 extern bool mgrepl_test_joining(void);
 extern bool mgrepl_test_apply_stalled(void);
+extern bool mgrepl_test_is_system_worker(void);
 
 extern bool mgrepl_test_member_drained(const MgMemberInfo *member);
 extern bool mgrepl_test_member_joining(const MgMemberInfo *member);

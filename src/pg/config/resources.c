@@ -36,8 +36,8 @@ is_on(const List *config, const char *name)
 	return value != NULL && parse_bool(value, &result) && result;
 }
 
-static bool
-can_bind(const char *host, int port)
+bool
+mgrepl_config_can_bind(const char *host, int port)
 {
 	struct addrinfo hints = {.ai_flags = AI_PASSIVE,.ai_socktype = SOCK_STREAM};
 	struct addrinfo *found;
@@ -73,15 +73,15 @@ check_addresses(const List *config)
 	if (value == NULL || !parse_int(value, &port, 0, NULL))
 		port = DEF_PGPORT;
 	foreach(cell, hosts)
-		if (can_bind(lfirst(cell), port == PostPortNumber || value == NULL ? 0 : port))
+		if (mgrepl_config_can_bind(lfirst(cell),
+								   port == PostPortNumber || value == NULL ? 0 : port))
 			return NULL;
 	return hosts == NIL ? NULL : psprintf("it could not listen on \"%s\" with port %d",
 										  mgrepl_config_string(config, "listen_addresses"), port);
 }
 
-/* The server creates the last component of log_directory. */
-static bool
-can_log_to(const char *directory)
+bool
+mgrepl_config_can_use_directory(const char *directory)
 {
 	char	   *parent = pstrdup(directory);
 
@@ -107,7 +107,7 @@ check_paths(const List *config)
 	}
 	if (hba_file != NULL && is_absolute_path(hba_file) && access(hba_file, R_OK) != 0)
 		return psprintf("it could not read \"%s\": %m", hba_file);
-	if (is_on(config, "logging_collector") && !can_log_to(log_directory))
+	if (is_on(config, "logging_collector") && !mgrepl_config_can_use_directory(log_directory))
 		return psprintf("it could not create a log file in \"%s\": %m", log_directory);
 	return NULL;
 }

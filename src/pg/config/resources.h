@@ -16,4 +16,10 @@
  */
 extern const char *mgrepl_config_missing_resource(const List *config, long memory_mb);
 
+/* Could the server listen there?  The host can be "*", and port 0 is any free one. */
+extern bool mgrepl_config_can_bind(const char *host, int port);
+
+/* Could it create files there, after creating the last component if necessary?  Sets errno. */
+extern bool mgrepl_config_can_use_directory(const char *directory);
+
 #endif							/* MGREPL_CONFIG_RESOURCES_H */

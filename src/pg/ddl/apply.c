@@ -52,6 +52,7 @@
 #include "pg/patch/process.h"
 #include "pg/util/run_as.h"
 #include "pg/util/session.h"
+#include "pg/writeset/environment.h"
 #include "pg/writeset/statement.h"
 
 /*
@@ -76,8 +77,8 @@ known_role(const char *name)
  * Where it says already what it should say nothing is set: some settings can be
  * read but not set.  Before its library is loaded anybody can set anything under
  * a name with a dot, and here the library may be loaded: so the session's user
- * must be one who may set it.  What this machine does not know (a locale, a time
- * zone) stays as it is here, with a line in the log.
+ * must be one who may set it.  For a locale or time zone that this machine lacks,
+ * see pg/writeset/environment.h.
  */
 static void
 take_setting(const char *name, const char *value, Oid role)
@@ -94,13 +95,19 @@ take_setting(const char *name, const char *value, Oid role)
 		mgrepl_session_reset_path(value);
 		return;
 	}
+	if (strcmp(name, MG_ZONE_RULES) == 0)
+	{
+		mgrepl_environment_compare_zones(value);
+		return;
+	}
 	if (strcmp(name, "default_tablespace") == 0)
 		value = mgrepl_ddl_usable_tablespace(value);
 
 	/* An equal search_path must be set too, or PATH_AFTER_RESET would replace it. */
 	if (present != NULL ? strcmp(present, value) == 0 && strcmp(name, "search_path") != 0 : strchr(name, '.') == NULL)
 		return;
-	mgrepl_set_session_as(role, name, value, strchr(name, '.') != NULL ? DEBUG1 : LOG);
+	if (!mgrepl_set_session_as(role, name, value, DEBUG1) && strchr(name, '.') == NULL)
+		mgrepl_environment_lacks(name, value);
 }
 
 static void

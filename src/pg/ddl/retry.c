@@ -35,6 +35,7 @@
 #include "pg/util/compat.h"
 #include "pg/util/run_as.h"
 #include "pg/writeset/ddl_inside.h"
+#include "pg/writeset/environment.h"
 #include "pg/writeset/in_trial.h"
 
 /* Of one statement: each takes away one kind of obstacle. */
@@ -252,7 +253,8 @@ try_remedies(MgFailure *failure)
 		const Remedy *remedy = &remedies[i];
 
 		if (!is_of_class(failure, remedy->errors) ||
-			((remedy->flags & DIVERGES) && mgrepl_in_trial()) ||
+			((remedy->flags & DIVERGES) &&
+			 (mgrepl_in_trial() || mgrepl_environment_is_to_blame(failure->error))) ||
 			((remedy->flags & COUNTED) && mgrepl_remedy_state.repairs >= REPAIRS_MAX))
 			continue;
 		if (try_remedy(remedy, failure))

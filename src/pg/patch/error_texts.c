@@ -13,6 +13,9 @@
 #define MG_TEXT_CANCEL_PID			"PID %d in cancel request did not match any process"
 #define MG_TEXT_DEADLOCK			"deadlock detected"
 #define MG_TEXT_LOCK_TIMEOUT		"canceling statement due to lock timeout"
+#define MG_TEXT_NO_LOCALE			"could not create locale \"%s\": %m"
+#define MG_TEXT_NO_SYMBOL			"could not find function \"%s\" in file \"%s\""
+#define MG_TEXT_NO_ZONE				"time zone \"%s\" not recognized"
 #define MG_TEXT_TABLESPACE_DENIED	"permission denied for tablespace %s"
 
 /* Parts of an error's message, detail or context */
@@ -25,7 +28,12 @@
 #define MG_TEXT_SHORT_SEGMENT		"previous segment is only"
 #define MG_TEXT_INLINING			" during inlining"
 #define MG_TEXT_NO_SUCH_OID			"with OID %u does not exist"
+#define MG_TEXT_OTHER_BUILD			"incompatible library \""
 #define MG_TEXT_TEMP_SCHEMA			"pg_temp_"
+
+/* Only a server that was built without some library has these, so they are not searched for. */
+#define MG_TEXT_NOT_BUILT_WITH		"requires the server to be built with"
+#define MG_TEXT_NOT_IN_BUILD		"is not supported in this build"
 
 /* Functions and files that raise an error (ErrorData.funcname, ErrorData.filename) */
 #define MG_TEXT_CLUSTER_ON			"ATExecClusterOn"
@@ -94,11 +102,15 @@ const MgServerText mgrepl_server_texts[] = {
 	WHOLE(MG_TEXT_OPEN_FORK),
 	WHOLE(MG_TEXT_OPEN_SEGMENT),
 	WHOLE(MG_TEXT_LOCK_TIMEOUT),
+	WHOLE(MG_TEXT_NO_ZONE),
 	WHOLE(MG_TEXT_GENFILE),
+	WHOLE(MG_TEXT_NO_LOCALE),
 	PART(MG_TEXT_RI_SELECT),
 	PART(MG_TEXT_RI_LEFT_JOIN),
 	PART(MG_TEXT_RI_ON),
 	PART(MG_TEXT_RI_JOIN),
+	PART(MG_TEXT_OTHER_BUILD),
+	WHOLE(MG_TEXT_NO_SYMBOL),
 	WHOLE(MG_TEXT_LOAD_LIBRARY),
 };
 
@@ -180,6 +192,21 @@ bool
 mgrepl_error_is_library_load(const ErrorData *error)
 {
 	return equals(error->funcname, MG_TEXT_LOAD_LIBRARY);
+}
+
+bool
+mgrepl_error_blames_machine(const ErrorData *error)
+{
+	const char *id = error->message_id;
+
+	if (mgrepl_error_is_from_language(error) || mgrepl_error_is_from_raise(error))
+		return false;
+	if (error->sqlerrcode == ERRCODE_FEATURE_NOT_SUPPORTED)
+		return contains(id, MG_TEXT_NOT_IN_BUILD) ||
+			contains(error->detail, MG_TEXT_NOT_BUILT_WITH);
+	return error->sqlerrcode == ERRCODE_CONFIG_FILE_ERROR || mgrepl_error_is_library_load(error) ||
+		contains(id, MG_TEXT_OTHER_BUILD) || equals(id, MG_TEXT_NO_SYMBOL) ||
+		equals(id, MG_TEXT_NO_LOCALE) || equals(id, MG_TEXT_NO_ZONE);
 }
 
 bool

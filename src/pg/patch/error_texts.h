@@ -88,6 +88,13 @@ extern bool mgrepl_error_is_backup_read(const ErrorData *error);
 
 /* ---- errors; these require messages in English, which appliers have ---- */
 
+/*
+ * The machine lacks a library or one of its functions, a dictionary file, a locale, a time zone or
+ * a build option.  A misspelled name gives the same error, so ask only about work that has
+ * succeeded on another node.
+ */
+extern bool mgrepl_error_blames_machine(const ErrorData *error);
+
 /* If permission for a tablespace was denied, returns its name within the message; else NULL. */
 extern const char *mgrepl_error_denied_tablespace(const ErrorData *error);
 

@@ -3,8 +3,8 @@
  *
  * Each index is rebuilt in its own transaction, because one transaction would need disk space and
  * locks for all of them.  So the indexes are of two versions for a while, and the catalogs then
- * record INCOMPLETE.  With the old version still recorded, a return to the old operating system
- * would go unnoticed.
+ * record INCOMPLETE, which commits with the first index.  With the old version still recorded, a
+ * return to the old operating system would go unnoticed.
  *
  * The catalogs are written directly.  ALTER ... REFRESH VERSION cannot record INCOMPLETE, and
  * refuses a collation that has no version yet.
@@ -33,9 +33,9 @@
 #include "pg/ddl/plan/databases.h"
 #include "pg/ddl/reconcile/reindex.h"
 #include "pg/sst/collations.h"
+#include "pg/sst/owner_settings.h"
 #include "pg/util/catalog_write.h"
 #include "pg/util/compat.h"
-#include "pg/util/run_as.h"
 #include "pg/util/session.h"
 #include "sst/fit.h"
 
@@ -79,7 +79,10 @@ static const char all_stale_sql[] = STALE("true");
 	" OR opcintype = ANY ('{anyrange,anymultirange}'::regtype[])" \
 	" AND EXISTS (SELECT FROM pg_range WHERE rngcollation = ANY (oids)))))"
 
-static const char valid_indexes_sql[] = AFFECTED_INDEXES " AND indisvalid ORDER BY 1";
+/* Those that call functions come first, so that a failure usually leaves all indexes unchanged. */
+static const char valid_indexes_sql[] =
+AFFECTED_INDEXES " AND indisvalid ORDER BY indexprs IS NULL AND indpred IS NULL, 1";
+
 static const char unfinished_indexes_sql[] = AFFECTED_INDEXES " AND NOT indisvalid AND indisready";
 
 /* Equality and hash values depend on the version only for a nondeterministic collation. */
@@ -133,7 +136,7 @@ mgrepl_collations_are_stale(void)
 
 /* ---- checks that change nothing ---- */
 
-/* The end of such a transaction is a writeset, which this node cannot apply before the rebuild. */
+/* The end of such a transaction is a writeset, which the node applies only after its start. */
 static void
 refuse_if_prepared(Oid index)
 {
@@ -142,12 +145,11 @@ refuse_if_prepared(Oid index)
 		ereport(ERROR,
 				(errcode(ERRCODE_OBJECT_IN_USE),
 				 errmsg("a prepared transaction locks index \"%s\"", get_rel_name(index)),
-				 errhint("Finish it on another member, then call mgrepl.rebuild() here.")));
+				 errhint("Finish it on another member. If that does not help, rebuild this node.")));
 }
 
-/* The partition key can call a user's functions, so the scan runs as the table's owner. */
 static void
-check_partition(Oid relid)
+scan_partition(Oid relid)
 {
 	Relation	table = table_open(relid, AccessShareLock);
 	EState	   *estate = CreateExecutorState();
@@ -155,27 +157,30 @@ check_partition(Oid relid)
 	TupleTableSlot *row = table_slot_create(table, NULL);
 	TableScanDesc scan = table_beginscan(table, GetActiveSnapshot(), 0, NULL);
 
-	MG_RUN_AS(table->rd_rel->relowner, MG_RUN_RESTRICTED);
+	InitResultRelInfo(info, table, 0, NULL, 0);
+	while (table_scan_getnextslot(scan, ForwardScanDirection, row))
 	{
-		InitResultRelInfo(info, table, 0, NULL, 0);
-		while (table_scan_getnextslot(scan, ForwardScanDirection, row))
-		{
-			CHECK_FOR_INTERRUPTS();
-			if (!ExecPartitionCheck(info, row, estate, false))
-				ereport(ERROR,
-						(errcode(ERRCODE_CHECK_VIOLATION),
-						 errmsg("partition \"%s\" has rows that now sort outside its bounds",
-								RelationGetRelationName(table)),
-						 errhint("Repartition with COLLATE \"C\" on a member, then call "
-								 "mgrepl.rebuild() here.")));
-			ResetPerTupleExprContext(estate);
-		}
+		CHECK_FOR_INTERRUPTS();
+		if (!ExecPartitionCheck(info, row, estate, false))
+			ereport(ERROR,
+					(errcode(ERRCODE_CHECK_VIOLATION),
+					 errmsg("partition \"%s\" has rows that now sort outside its bounds",
+							RelationGetRelationName(table)),
+					 errhint("Repartition with COLLATE \"C\" on a member, then rebuild this "
+							 "node.")));
+		ResetPerTupleExprContext(estate);
 	}
-	MG_END_RUN();
 	table_endscan(scan);
 	ExecDropSingleTupleTableSlot(row);
 	FreeExecutorState(estate);
 	table_close(table, NoLock);
+}
+
+/* The partition key can call a user's functions. */
+static void
+check_partition(Oid relid)
+{
+	mgrepl_with_owner_settings(scan_partition, relid);
 }
 
 /* ---- changes ---- */
@@ -219,11 +224,9 @@ record_versions(List *collations, bool is_complete)
 {
 	ListCell   *cell;
 
-	begin();
 	foreach(cell, collations)
 		record_version(lfirst_oid(cell), is_complete ? actual_version(lfirst_oid(cell)) :
 					   CStringGetTextDatum(INCOMPLETE));
-	commit();
 }
 
 /* An index that an administrator has dropped meanwhile is skipped. */
@@ -281,17 +284,19 @@ mgrepl_collations_refresh(Oid first, MgReindexProgress progress)
 	run_for_each(indexes, refuse_if_prepared);
 	run_for_each(query_oids(partitions_sql), check_partition);
 
-	if (indexes != NIL)
-		record_versions(stale, false);
-	run_for_each(unfinished, abandon_index);
 	foreach(cell, indexes)
 	{
 		begin();
 		progress(lfirst_oid(cell), foreach_current_index(cell), list_length(indexes));
-		rebuild_index(lfirst_oid(cell));
+		mgrepl_with_owner_settings(rebuild_index, lfirst_oid(cell));
+		if (foreach_current_index(cell) == 0)
+			record_versions(stale, false);
 		commit();
 	}
+	run_for_each(unfinished, abandon_index);
+	begin();
 	record_versions(stale, true);
+	commit();
 	ereport(LOG,
 			(errmsg("mgrepl: recorded new collation versions: collations=%d rebuilt_indexes=%d",
 					list_length(stale), list_length(indexes))));

@@ -20,7 +20,7 @@ typedef void (*MgReindexProgress) (Oid index, int done, int total);
  * Rebuilds the affected indexes, beginning with "first" if it is among them, and records the new
  * versions.  Raises an error if an index cannot be built, a prepared transaction locks one, or a
  * row no longer belongs to its partition.  After an error or a crash, the collations are stale on
- * any machine if an index may have been rebuilt.
+ * any machine if an index was rebuilt, and otherwise unchanged.
  */
 extern void mgrepl_collations_refresh(Oid first, MgReindexProgress progress);
 

@@ -3,12 +3,13 @@
  * its own data (sst/fit.h), and rebuilds indexes whose collations have changed
  * (pg/sst/collations.h).
  *
- * A background worker, the *checker*, does the work, and visits each replicated database.  The
- * provider starts the node only after the result YES, which holds until the server stops.
+ * A background worker, the *checker*, visits each replicated database.  Its results are conditions:
  *
- *	 CHECKING -> YES, REINDEXING, NO
- *	 REINDEXING -> YES, NO
- *	 NO -> YES, REINDEXING			(a later attempt has got further)
+ *	 self_test, reindexing	 the node does not start yet
+ *	 unfit					 a database is closed: it cannot be opened, or its indexes are stale
+ *	 missing_files			 a warning; statements that need the files fail, as on one server
+ *
+ * Only the first check closes databases.  Later checks visit those that have a condition.
  */
 #ifndef MGREPL_SST_OWN_FIT_H
 #define MGREPL_SST_OWN_FIT_H
@@ -17,24 +18,11 @@
 
 #include "access/htup.h"
 #include "access/tupdesc.h"
+#include "nodes/pg_list.h"
 
+#include "core/writeset.h"
 #include "pg/util/work_pool.h"
 #include "sst/fit.h"
-
-typedef enum MgFitState
-{
-	MG_FIT_STATE_CHECKING = 0,
-	MG_FIT_STATE_REINDEXING,
-	MG_FIT_STATE_NO,
-	MG_FIT_STATE_YES
-} MgFitState;
-
-typedef struct MgFit
-{
-	MgFitState	state;
-	char		reason[MG_REASON_BYTES_MAX];	/* ASCII; for REINDEXING and NO */
-	char		remedy[MG_REASON_BYTES_MAX];	/* ASCII; for NO */
-} MgFit;
 
 extern Size mgrepl_fit_shmem_size(void);
 extern void mgrepl_fit_shmem_init(void);
@@ -43,21 +31,35 @@ extern void mgrepl_fit_shmem_init(void);
 extern mg_here mgrepl_fit_here(void);
 
 /*
- * For the provider.  Returns the present result without waiting, and starts the checker if an
- * attempt is due.  The caller's latch is set when the checker exits.
+ * For the provider.  Starts the checker if an attempt is due, and does not wait.  Returns true
+ * once the node may start.  The caller's latch is set when the checker exits.
  */
-extern MgFit mgrepl_fit_poll(void);
+extern bool mgrepl_fit_poll(void);
 extern void mgrepl_fit_stop(void);
 
 /*
  * For a provider that could not connect to the main database, with its row of pg_database.  If the
- * database's locale is the cause, logs that and sets node_state_reason.
+ * database's locale is the cause, logs that and raises a condition.
  */
 extern void mgrepl_fit_explain_refused_connection(HeapTuple database, TupleDesc desc);
 
 /*
- * For an applier, outside a transaction.  Is this an error about a file, while the server no longer
- * meets a need of the database's committed objects?  The writeset is then not at fault.
+ * Checks all replicated databases of a running node, and updates the warnings.  Returns an
+ * MgFinding for each open database that a restart would close.  Needs a transaction.
+ *
+ * The postmaster keeps locales loaded whose files are gone.  With "is_thorough", a new server
+ * process tests them, which requires a configuration with which the server starts.
+ */
+extern List *mgrepl_fit_forecast(bool is_thorough);
+
+/* ---- for appliers ---- */
+
+/* Raises a transient error if this database is closed, and the writeset could use its indexes. */
+extern void mgrepl_fit_require_open(const mg_writeset *ws);
+
+/*
+ * Outside a transaction.  Is the database closed, or is this an error about a file while the server
+ * does not meet a need of the database's committed objects?  The writeset is then not at fault.
  */
 extern bool mgrepl_fit_explains(const ErrorData *error);
 

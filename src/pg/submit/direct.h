@@ -47,7 +47,9 @@ typedef enum MgDirectKind
 
 	/* These have their own layouts (bgworkers/provider/conditions.h). */
 	MG_REPORT_DAMAGE,
-	MG_REPORT_CONDITIONS
+	MG_REPORT_CONDITIONS,
+
+	MG_REQUEST_CHECK_START = 24	/* the provider answers it (pg/start/check.h) */
 } MgDirectKind;
 
 typedef struct MgDirectMessage

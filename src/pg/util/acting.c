@@ -52,9 +52,8 @@ is_trusted(Oid role, Oid owner)
 	return role != ACL_ID_PUBLIC && (role == ROLE_PG_DATABASE_OWNER || has_privs_of_role(role, owner) || MgOwnsDatabase(MyDatabaseId, role));
 }
 
-/* May a role make objects in it that has not the rights of `owner`? */
-static bool
-is_open(Oid schema, Oid owner)
+bool
+mgrepl_acting_schema_is_open(Oid schema, Oid owner)
 {
 	HeapTuple	tuple = SearchSysCacheCopy1(NAMESPACEOID, ObjectIdGetDatum(schema));
 	bool		isnull;
@@ -125,7 +124,7 @@ mgrepl_acting_path_for_owner(Relation table, const List *functions)
 			continue;
 
 		/* A missing schema may be there before the commit.  It counts as open, since any role may be the one to make it. */
-		if (is_owner || !is_open(schema, owner))
+		if (is_owner || !mgrepl_acting_schema_is_open(schema, owner))
 			appendStringInfo(&all, "%s%s", all.len > 0 ? ", " : "", quote_identifier(name));
 		else if (is_used && OidIsValid(schema) && !mgrepl_pathless(functions))
 			refuse_open(name, table);

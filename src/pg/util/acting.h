@@ -15,6 +15,9 @@
 /* The schemas in which the current user finds names, as a value for search_path.  The temporary one is left out. */
 extern char *mgrepl_acting_path(void);
 
+/* Can a role that lacks the privileges of `owner` create objects in this schema? */
+extern bool mgrepl_acting_schema_is_open(Oid schema, Oid owner);
+
 /*
  * The path for an applier that runs the table's functions as its owner: those schemas, and then what the
  * setting means to the owner, as in the check of a foreign key.  A path chooses the code that runs.  So

@@ -44,11 +44,11 @@ mgrepl_set_session(const char *name, const char *value)
 	set_option(name, value, GUC_ACTION_SET);
 }
 
-void
+bool
 mgrepl_set_session_as(Oid role, const char *name, const char *value, int elevel)
 {
-	(void) set_config_option_ext(name, value, superuser_arg(role) ? PGC_SUSET : PGC_USERSET,
-								 PGC_S_SESSION, role, GUC_ACTION_SET, true, elevel, false);
+	return set_config_option_ext(name, value, superuser_arg(role) ? PGC_SUSET : PGC_USERSET,
+								 PGC_S_SESSION, role, GUC_ACTION_SET, true, elevel, false) != 0;
 }
 
 void

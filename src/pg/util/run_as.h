@@ -111,7 +111,7 @@ extern void mgrepl_run_abort(const MgRun *run);
 extern void mgrepl_set_local(const char *name, const char *value);
 extern void mgrepl_set_session(const char *name, const char *value);
 
-/* Like SET with the privileges of a role.  A failure is reported at elevel. */
-extern void mgrepl_set_session_as(Oid role, const char *name, const char *value, int elevel);
+/* Like SET with the privileges of a role.  A failure is reported at elevel, and returns false. */
+extern bool mgrepl_set_session_as(Oid role, const char *name, const char *value, int elevel);
 
 #endif							/* MGREPL_RUN_AS_H */

@@ -11,6 +11,7 @@
 #include "core/buf.h"
 #include "pg/node/format.h"
 #include "pg/util/compat.h"
+#include "pg/writeset/environment.h"
 #include "pg/writeset/statement.h"
 
 #define STATEMENT_VERSION_1_0 1
@@ -133,6 +134,7 @@ mgrepl_ddl_encode(mg_buf *body, const char *sql)
 		settings->names[settings->n] = TYPE_SEED;
 		settings->values[settings->n++] = psprintf("%u", mgrepl_statement_type_seed);
 	}
+	add_setting(settings, MG_ZONE_RULES, mgrepl_environment_zones(sql));
 	carry_own(settings);
 
 	mg_buf_put_u8(body, STATEMENT_VERSION);

@@ -93,6 +93,8 @@ for my $sql ('SET SESSION AUTHORIZATION joe', q{SELECT similarity('a', 'b')}, q{
 	my $r = $s->run($sql);
 	ok($r->{ok}, $sql) or diag($r->{err});
 }
+like($s->run(q{CREATE VIEW noon AS SELECT timestamptz '2030-01-01 12:00 IST'})->{err}, qr/lacks "India" for timezone_abbreviations/,
+	'a value that depends on the abbreviations is not computed without them');
 $s->quit;
 $c->settle;
 for my $node ($c->all)

@@ -22,7 +22,7 @@ sub reason_becomes
 	my $has_settled = eval {
 		MgCluster::wait_for($name, sub {
 			$reason = $c->try(1, 'SELECT node_state_reason FROM mgrepl.stat_node')->{out};
-			return $reason =~ $pattern || $reason =~ /does not fit/;
+			return $reason =~ $pattern || $reason =~ /\Q$refusal\E|could not check/;
 		});
 		1;
 	};
@@ -140,7 +140,7 @@ restart_without('heap_callbacks');
 reason_becomes(qr/patch [^:]*"heap_callbacks"/, 'a member whose server has changed is tested again');
 is($c->status(1, 'node_state'), 'NON_PRIMARY', '... and does not serve');
 like(MgCluster::tool('', 'doctor', '-d', $node->connstr('main'))->{out},
-	qr/"heap_callbacks".*\n.*why: a node stays out/, 'doctor names the patch');
+	qr/"heap_callbacks".*\n.*condition self_test/, 'doctor names the patch');
 restart_without('none');
 ok($c->wait_synced(1), 'the previous server serves again');
 

@@ -11,7 +11,8 @@
  *	  first message is absent.  Its hashes must stay as older members compute them.
  *
  * In a trial, a difference is an error and refuses the transaction.  At the writeset's seqno it is
- * only counted and logged, because an error would remove the node.
+ * only counted and logged, because an error would remove the node.  But if this machine's time
+ * zones or locales can be the cause, the node waits (pg/writeset/environment.h).
  *
  * Second event body: u8 MG_MESSAGE_DEFINITIONS, u16 major version of PostgreSQL,
  * u16 number of objects, for each: text type, u8 n and texts of its name, u8 n and
@@ -57,6 +58,7 @@
 #include "pg/util/compat.h"
 #include "pg/util/run_as.h"
 #include "pg/writeset/capture_event.h"
+#include "pg/writeset/environment.h"
 #include "pg/writeset/in_trial.h"
 #include "pg/writeset/message_kinds.h"
 
@@ -479,6 +481,17 @@ mgrepl_digest_note_result(const mg_reader *r)
 	has_result = true;
 }
 
+/* Between major versions only names are compared, so a wrong value would go unnoticed. */
+static void
+require_comparable(mg_reader r)
+{
+	if (mgrepl_environment_difference() != NULL && mg_read_u16(&r) != MG_PG_MAJOR)
+		ereport(ERROR,
+				(errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),
+				 errmsg("cannot compare the result with that of another major version"),
+				 errhint("Install the same time zone data and locales on all nodes.")));
+}
+
 void
 mgrepl_digest_compare(const mg_reader *r)
 {
@@ -501,9 +514,12 @@ mgrepl_digest_compare(const mg_reader *r)
 	if (error != NULL && by_result)
 		error = is_nested ? NULL : try_with(compare_result, *r);
 	applied.n = 0;
+	require_comparable(*r);
 	if (error == NULL)
 		return;
-	if (mgrepl_in_trial())
+	if (!mgrepl_in_trial())
+		mgrepl_environment_suspect_release();
+	if (mgrepl_in_trial() || mgrepl_environment_difference() != NULL)
 		ReThrowError(error);
 	mgrepl_count(MG_COUNTER_DEFINITIONS_DIFFER, 1);
 	ereport(LOG,
