@@ -8,7 +8,7 @@
 #include "bgworkers/provider/voters.h"
 
 #include "bgworkers/provider/provider_int.h"
-#include "core/voters.h"
+#include "core/turn.h"
 #include "pg/admin/admission.h"
 #include "pg/condition/store.h"
 #include "pg/node/shmem.h"

@@ -68,6 +68,9 @@ extern mg_turn_answer mg_node_turn_answer(const mg_node *node);
 /* What the leader would answer if this node asked now. */
 extern mg_turn_answer mg_node_turn_check(const mg_node *node, mg_turn_kind kind);
 
+/* Is a voter absent or silent, so that one more failure would end the majority? */
+extern bool mg_node_lacks_spare_vote(const mg_node *node);
+
 typedef struct mg_turn_request
 {
 	uint8_t		kind;			/* mg_turn_kind */

@@ -118,28 +118,6 @@ mg_view_can_serve(const mg_view *view)
 }
 
 bool
-mg_node_lacks_spare_vote(const mg_node *node)
-{
-	const mg_view *view = &node->view;
-	uint32_t	heard = 0;
-	bool		misses_voter = view->n_absent > 0;
-
-	for (uint32_t m = 0; m < view->n; m++)
-	{
-		if (mg_member_is_heard(node, view->members[m].id))
-			heard |= MG_VOTER_BIT(m);
-		else if (view->members[m].weight > 0)
-			misses_voter = true;
-	}
-	if (!misses_voter || !mg_state_is_synced(node->state))
-		return false;
-	for (uint32_t m = 0; m < view->n; m++)
-		if (!mg_view_is_majority(view, heard & ~MG_VOTER_BIT(m), 0))
-			return true;
-	return false;
-}
-
-bool
 mg_is_absent(const mg_node *node, mg_member_id id)
 {
 	return mg_view_is_absent(&node->latest, id);

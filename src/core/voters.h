@@ -57,9 +57,6 @@ extern bool mg_view_can_serve(const mg_view *view);
 
 /* ---- this node ---- */
 
-/* Is a voter absent or silent, so that one more failure would end the majority? */
-extern bool mg_node_lacks_spare_vote(const mg_node *node);
-
 /* Is this member absent in the newest view? */
 extern bool mg_is_absent(const mg_node *node, mg_member_id id);
 

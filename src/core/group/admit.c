@@ -130,7 +130,7 @@ mg_refuse_release(mg_node *node, int i)
 
 /*
  * The position of the member that has this name, or -1.  An absent one can be replaced if it is
- * away, or if its data differs, because it then gives up its identity.
+ * away or has asked to go, or if its data differs, because it then gives up its identity.
  */
 int
 mg_holder_of_name(const mg_node *node, const char *name)
@@ -138,7 +138,8 @@ mg_holder_of_name(const mg_node *node, const char *name)
 	int			m = mg_view_find_voter_name(&node->latest, name);
 	int			k = m >= 0 ? mg_peer_of_member(node, node->latest.members[m].id) : -1;
 
-	if (k >= 0 && m >= (int) node->latest.n && (mg_peer_is_away(node, k) || node->peers[k].differs))
+	if (k >= 0 && m >= (int) node->latest.n &&
+		(mg_peer_is_away(node, k) || node->peers[k].differs || node->peers[k].leaving))
 		return -1;
 	return m;
 }

@@ -10,7 +10,8 @@ use MgRelease;
 use Test::More;
 
 my $c = MgRelease->new('1.5')->cluster(calm => 1,
-	conf => $MgCluster::transfer_conf . "mgrepl.drain_grace = 0\nmgrepl.quorum = voters\n");
+	conf => $MgCluster::transfer_conf . "mgrepl.drain_grace = 0\nmgrepl.quorum = voters\n"
+	  . "mgrepl.suspect_timeout = 10s\n");    # the old leader awaits it before a rebuilt node joins
 my %out;
 
 sub restart
