@@ -90,9 +90,26 @@ mg_awaited_begin_join(mg_node *node)
 void
 mg_awaited_note_joiner(mg_node *node, const char *name)
 {
+	int			voter = mg_view_find_voter_name(&node->latest, name);
+
+	if (voter >= 0 && !mg_member_is_heard(node, node->latest.members[voter].id))
+	{
+		node->awaited.joining_voter = node->latest.members[voter].id;
+		node->awaited.joining_us = node->now_us;
+	}
 	for (uint32_t m = 0; m < node->awaited.n; m++)
 		if (strcmp(node->awaited.members[m].name, name) == 0)
 			node->awaited.members[m].joining_us = node->now_us;
+}
+
+const char *
+mg_node_joining_voter(const mg_node *node)
+{
+	int			m = mg_view_find_voter(&node->latest, node->awaited.joining_voter);
+
+	if (m < 0 || node->self == 0 || node->now_us - node->awaited.joining_us >= JOINING_US)
+		return NULL;
+	return node->latest.members[m].name;
 }
 
 static void

@@ -18,6 +18,10 @@ typedef struct mg_awaited
 {
 	int64_t		updated_us;
 
+	/* For a member: the voter that has last asked to join, and when */
+	mg_member_id joining_voter;
+	int64_t		joining_us;
+
 	/* For a joiner: the other data members of the last view that it knows */
 	uint32_t	n;
 	struct

@@ -457,8 +457,10 @@ mg_node_step(mg_node *node, const mg_input *in, mg_effects *out)
 		node->now_us = in->now_us;
 	/* The cluster went on without this node: it must not speak as the member it was. */
 	if (node->over && in->type != MG_IN_SUBMIT && in->type != MG_IN_SUBMIT_VOID && in->type != MG_IN_LEAVE && in->type != MG_IN_COMMITTED &&
-		in->type != MG_IN_KEPT)
+		in->type != MG_IN_KEPT && (in->type != MG_IN_DIRECT || in->seqno != 0))
 	{
+		if (in->type == MG_IN_RECEIVE)
+			mg_on_receive(node, in);	/* takes only addressed messages */
 		node->fx = NULL;
 		return;
 	}
@@ -520,7 +522,10 @@ mg_node_step(mg_node *node, const mg_input *in, mg_effects *out)
 			mg_locks_input(node, in->bytes, in->len);
 			break;
 		case MG_IN_DIRECT:
-			mg_direct_input(node, (mg_member_id) in->seqno, in->bytes, in->len);
+			if (in->seqno == 0 && in->text != NULL)
+				mg_addressed_input(node, in->text, in->bytes, in->len);
+			else
+				mg_direct_input(node, (mg_member_id) in->seqno, in->bytes, in->len);
 			break;
 		case MG_IN_SEEN:
 			node->seen_to_come = in->last_seen;

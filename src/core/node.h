@@ -193,7 +193,8 @@ typedef enum mg_input_type
 								 * flags, if not 0: it is drained, and another member should lead */
 	MG_IN_READ,					/* seqno: the highest ticket of a reader; up: a lease is wanted (core/reads.h) */
 	MG_IN_LOCKS,				/* bytes: lock operations (core/lock/locks.h) */
-	MG_IN_DIRECT,				/* seqno: a member; bytes: a message for it (core/line/direct.h) */
+	MG_IN_DIRECT,				/* seqno: a member, or 0 and text: an address; bytes: a message for it
+								 * (core/line/direct.h) */
 	MG_IN_QUORUM,				/* flags: the new value of mg_node_config.quorum */
 	MG_IN_TURN,					/* see core/turn.h */
 	MG_IN_EXPEL,				/* text: a name.  That member is removed if it is absent; repeat it */
@@ -447,6 +448,12 @@ extern uint32_t mg_node_kept_elsewhere(const mg_node *node, mg_kept reports[MG_M
 
 /* Has this node met a running member of its own name?  It should then not ask to join again. */
 extern bool mg_node_is_duplicate(const mg_node *node);
+
+/* Why this node has given up its member identity, or NULL. */
+extern const char *mg_node_identity_loss(const mg_node *node);
+
+/* For a member: the name of a voter that has lost its identity and asks to join, or NULL. */
+extern const char *mg_node_joining_voter(const mg_node *node);
 
 /*
  * The seqno of an entry in a format that this build cannot read, or 0.  The node delivers

@@ -81,6 +81,7 @@ typedef enum mg_msg_type
 	MG_MSG_EXPEL,				/* u32 an absent member that is to lose its vote */
 	MG_MSG_KEPT,				/* uuid, text name, u64 first and u64 last seqno (core/kept.h) */
 	MG_MSG_TURN,				/* as in core/turn.c; only to release 1.6 or later */
+	MG_MSG_ADDRESSED,			/* uuid, then as in core/line/direct.h */
 	MG_MSG_TYPE_COUNT
 } mg_msg_type;
 

@@ -328,6 +328,20 @@ mg_replica_log_fits(const mg_replica *r, mg_seqno position)
 	return mg_log_last(r->log) >= position && mg_log_first(r->log) <= position + 1;
 }
 
+void
+mg_replica_describe(mg_replica *r, mg_seqno position, uint64_t data_epoch, mg_resume_report *own)
+{
+	mg_resume_describe(r->node, own);
+	own->applied = own->last = position;
+	own->epoch = data_epoch;
+	if (mg_log_last(r->log) == 0 || mg_log_last(r->log) < position)
+		return;
+	own->last = mg_log_last(r->log);
+	own->flags |= mg_replica_log_fits(r, position) ? MG_RESUME_HAS_LOG : MG_RESUME_UNDONE;
+	if (!epoch_at(r, own->last, &own->epoch))
+		own->flags |= MG_RESUME_BUSY;	/* the entry is not written yet */
+}
+
 bool
 mg_replica_others(const mg_replica *r, char *to, size_t cap)
 {

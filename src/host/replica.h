@@ -34,6 +34,7 @@
 #define MG_HOST_REPLICA_H
 
 #include "core/node.h"
+#include "core/resume.h"
 #include "host/compress.h"
 #include "host/journal.h"
 #include "host/log/log.h"
@@ -130,6 +131,9 @@ extern void mg_replica_start(mg_replica *r);
 
 /* The log and the data at `position` meet: one goes on where the other ends, or they overlap. */
 extern bool mg_replica_log_fits(const mg_replica *r, mg_seqno position);
+
+/* Fills a report (core/resume.h) from the core, the log, and the position and epoch of the data. */
+extern void mg_replica_describe(mg_replica *r, mg_seqno position, uint64_t data_epoch, mg_resume_report *own);
 
 /* If they do not, a node that goes on alone begins with an empty log.  The owner hears of it as of the effect RESET_LOG. */
 extern bool mg_replica_empty_log(mg_replica *r) MG_MUST_USE;

@@ -72,8 +72,8 @@ is_told_how(const sim_host *h)
 	return strstr(mg_node_reason(h->node), "to move it to the running branch") != NULL;
 }
 
-static void
-consent(world *w, sim_host *h)
+void
+branch_consent(world *w, sim_host *h)
 {
 	TRACE(w, h->index, "the operator moves it to the main branch");
 	w->sum.consents++;
@@ -105,7 +105,7 @@ operator_looks(world *w, int a, int b)
 		if (x->on.id != s->main.id && !x->ordered && h->running && !h->paused && !h->out &&
 			!h->leaving && !h->wait_bootstrap && h != s->stray_host && is_told_how(h) &&
 			percent(w, w->faults ? 5 : 50))
-			consent(w, h);
+			branch_consent(w, h);
 	}
 }
 

@@ -1057,7 +1057,7 @@ fault_run(world *w)
 		heal(w, -1);
 	else if ((w->kinds & BIT(FAULT_branch)) != 0 && percent(w, 50))
 		majority_is_given_up(w);
-	else if (voters_stop_and_start(w))
+	else if (voters_stop_and_start(w) || resume_scene(w))
 		heal(w, -1);
 	else if (percent(w, 50))
 		minority_fails(w);

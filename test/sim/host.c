@@ -631,6 +631,7 @@ on_effect(void *arg, const mg_effect *e, const char *text, const char *hint)
 			locks_answer(w, h, text, e->len);
 			break;
 		case MG_FX_DIRECT:
+			resume_receive(w, h, text, e->len);
 			break;
 		case MG_FX_LOG:
 			TRACE(w, h->index, "%s", text);

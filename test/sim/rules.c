@@ -441,6 +441,7 @@ on_message(world *w, sim_host *h, const mg_frame_header *fh, mg_msg_type type, m
 		case MG_MSG_OPT_OUT:
 		case MG_MSG_EXPEL:
 		case MG_MSG_TURN:
+		case MG_MSG_ADDRESSED:
 		case MG_MSG_KEPT:
 		case MG_MSG_TYPE_COUNT:
 			break;

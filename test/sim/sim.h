@@ -50,8 +50,8 @@
 	X(redials) X(links_holed) X(large_packets_lost) X(frames_astray) \
 	X(thin_payload) X(thin_carried) X(frames_compressible) X(relayed) X(sick_relays) \
 	X(starved) X(all_starved) X(leaders_relieved) X(all_shut_down) \
-	X(clean_stops) X(absences) X(returns) X(expulsions) X(rule_changes) X(stop_scenes) X(damaged_members) \
 	X(turns) X(turns_abandoned) X(rebuilds) \
+	X(clean_stops) X(absences) X(returns) X(expulsions) X(rule_changes) X(stop_scenes) X(resume_scenes) X(damaged_members) \
 	X(unlocked_passed) X(unlocked_refused) \
 	X(strays) X(stray_frames) X(consents) X(companions) \
 	X(reads_by_ticket) X(reads_by_lease) X(announcements_awaited) X(announcements_timed_out) \
@@ -604,6 +604,7 @@ typedef struct world
 	size_t		trx_cap;
 	int8_t		epoch_leader[EPOCHS_MAX];	/* host + 1 */
 	struct sim_rules *rules;	/* rules.c */
+	struct mg_resume *resumes;	/* one for each host during resume_scene(), else NULL */
 	struct sim_branches *branches;	/* branch.c */
 	struct sim_thin *thin;		/* thin.c; NULL in an ordinary run */
 	struct sim_reads *reads;	/* reads.c */
@@ -839,6 +840,7 @@ typedef enum branch_disk_event
 	BRANCH_DISK_RESTORED
 } branch_disk_event;
 
+extern void branch_consent(world *w, sim_host *h);
 extern void branch_begin(world *w);
 extern void branch_end(world *w);
 extern mg_branch branch_of(const world *w, const sim_host *h);	/* as its data says */
@@ -933,6 +935,10 @@ extern bool voters_stop_and_start(world *w);
 extern void turns_tell(world *w, sim_host *h);
 extern void turns_act(world *w, int a, int b);
 extern bool turns_scene(world *w);
+
+/* ---- resume.c ---- */
+extern bool resume_scene(world *w);
+extern void resume_receive(world *w, const sim_host *h, const void *bytes, size_t len);
 
 /* ---- plot.c ---- */
 extern void plot_begin(world *w);

@@ -87,6 +87,7 @@ typedef struct host
 	uint8_t	   *saved;			/* the node's durable state */
 	size_t		saved_len;
 	uint64_t	next_trx;
+	bool		has_own_history;	/* its deliveries are not compared with those of the others */
 	bool		cut;			/* no frame reaches it or leaves it ... */
 	int64_t		lag_us;			/* what it says takes so much longer */
 	bool		muted;			/* ... or none leaves it ... */
@@ -268,7 +269,10 @@ run_effects(world *w, int i)
 					feed(w, i, &(mg_input) {.type = MG_IN_ROUND_END});
 					break;
 				case MG_FX_DELIVER:
-					agree(w, i, e);
+					if (h->has_own_history)
+						h->delivered = e->seqno;
+					else
+						agree(w, i, e);
 					if (h->refuses && h->stuck == 0 && e->kind == MG_DELIVER_REMOTE)
 						h->stuck = e->seqno;
 					if (e->kind == MG_DELIVER_OUTCOME)

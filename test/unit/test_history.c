@@ -265,6 +265,56 @@ a_member_from_before_the_rollback_follows_no_leader(void **state)
 	}
 }
 
+/*
+ * The third member knows later generations of the two others, so it takes their frames for delayed
+ * ones.  Its data has lost the last commits in a crash, and its log has not.
+ */
+static void
+a_member_with_a_newer_snapshot_reports_its_commits(void **state)
+{
+	(void) state;
+	for (int restarts = 1; restarts <= 3; restarts++)
+	{
+		world	   *w = three_members(seed_of_run() + 14030);
+		host	   *newest = &w->h[2];
+		disk		before[2];
+		mg_seqno	applied;
+		mg_kept		kept;
+
+		settle(w, 3);
+		for (int i = 0; i < 2; i++)
+			take_copy(w, i, &before[i]);
+		for (int k = 0; k < 2 * restarts; k++)
+		{
+			restart(w, k % 2);
+			wait_synced(w, 3);
+			settle(w, 3);
+		}
+		applied = newest->committed;
+		write_past(w, 3, applied + 20);
+		newest->cut = true;
+		while (w->n_frames > 0)
+			free(w->frames[--w->n_frames].bytes);
+		for (int i = 0; i < 2; i++)
+			roll_back(w, i, &before[i]);
+		wait_synced(w, 2);
+
+		newest->committed = applied;
+		newest->has_own_history = true;
+		restart(w, 2);
+		newest->cut = false;
+		for (int64_t until = w->now + 30000000; w->now < until && !newest->evicted;)
+			run(w, 1, 0);
+		assert_non_null(mg_node_identity_loss(newest->node));
+		assert_true(newest->delivered > applied);
+		newest->committed = newest->delivered;
+		asks_to_join(w, 2);
+		assert_true(mg_node_own_kept(newest->node, &kept));
+		assert_true(kept.first <= before[0].seqno + 1 && kept.last > applied);
+		world_free(w);
+	}
+}
+
 /* Nodes 1 and 2 hold the entries that node 0 holds.  Node 1 comes back by a snapshot, and is the last member. */
 static void
 data_that_differed_is_joined_by_snapshots_alone(void **state)
@@ -377,6 +427,7 @@ main(void)
 		cmocka_unit_test(a_joiner_of_a_higher_epoch_hears_that_it_differs),
 		cmocka_unit_test(a_forced_leader_obeys_no_stranger_of_a_higher_epoch),
 		cmocka_unit_test(a_joiner_from_before_the_rollback_is_refused),
+		cmocka_unit_test(a_member_with_a_newer_snapshot_reports_its_commits),
 		cmocka_unit_test(a_member_from_before_the_rollback_follows_no_leader),
 		cmocka_unit_test(data_that_differed_is_joined_by_snapshots_alone),
 		cmocka_unit_test(a_bootstrap_that_voids_an_outcome_breaks_the_history),

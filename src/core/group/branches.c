@@ -226,7 +226,15 @@ mg_node_other_branch(const mg_node *node)
 {
 	const mg_branches *b = &node->branches;
 
-	return b->other_us != 0 && node->now_us - b->other_us < NOTICE_VALID_US ? &b->other : NULL;
+	if (b->other_us == 0 || node->now_us - b->other_us >= NOTICE_VALID_US)
+		return NULL;
+
+	/* A node without a leader may have joined this branch since its notice. */
+	for (const mg_peer *p = node->peers; p < node->peers + MG_PEERS_MAX && !b->other.primary; p++)
+		if (p->kind == MG_PEER_MEMBER && p->acked && p->heard_us > b->other_us &&
+			strcmp(p->address, b->other.address) == 0)
+			return NULL;
+	return &b->other;
 }
 
 /* False if no primary component of another branch is known. */

@@ -202,7 +202,7 @@ mg_on_lead(mg_node *node, const mg_frame_header *fh, int i, mg_reader *r)
 	if (mg_history_log_differs(node, &history))
 	{
 		/* Its request to join shows whether its data has gone that other way, too. */
-		mg_give_up_membership(node, "one of this node's epochs was led by a different process: the disks of a quorum were rolled back");
+		mg_leave_history(node, "one of this node's epochs was led by a different process: the disks of a quorum were rolled back");
 		return;
 	}
 	if (fh->epoch == node->epoch && node->leader == fh->member && mg_active(node))

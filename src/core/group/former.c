@@ -9,6 +9,8 @@
 
 #include <stdio.h>
 
+#define OTHER_HISTORY_TIMEOUTS	3	/* in units of the suspect timeout */
+
 #define OLD_COPY "other members have seen a later restart of this member: this node was started from an old copy of its disk"
 #define ROLLED_BACK "this node has lost what it acknowledged before its restart: its disk was rolled back"
 
@@ -247,4 +249,60 @@ mg_may_be_rolled_back(mg_node *node, const mg_frame_header *fh, int i, mg_msg_ty
 	if (v->broken)
 		mg_put_not_member(node, i, fh->member, MG_NO_MEMBER_ROLLED_BACK, fh->incarnation);
 	return v->broken;
+}
+
+/*
+ * Gives up the identity, because the cluster continues from older disks.  The request to join then
+ * shows which of this node's transactions the cluster lacks.  It compares only the data, so the
+ * agreed entries of the log are delivered first.  That can take several calls.
+ */
+void
+mg_leave_history(mg_node *node, const char *why)
+{
+	MG_ASSERT(node->self != 0 && !mg_is_arbitrator(node));
+	node->other_history.drains_log = true;
+	mg_deliver_ready(node, UINT32_MAX);
+	node->other_history.drains_log = false;
+	if (node->self != 0 && node->state != MG_STATE_INCONSISTENT &&
+		(node->delivered >= node->stamped_upto || node->committed >= node->delivered || node->stuck != 0))
+		mg_give_up_membership(node, why);
+}
+
+/*
+ * Detects a leader that a quorum of rolled-back disks has elected.  This node would ignore it
+ * forever, because it knows a later generation of that member ("is_stale"), a later epoch, or
+ * another leader of that epoch.  Delayed frames look the same, but do not keep arriving.
+ *
+ * Returns true if the frame needs no further handling.
+ */
+bool
+mg_meets_other_history(mg_node *node, const mg_frame_header *fh, bool is_stale)
+{
+	int64_t		timeout_us = node->config.suspect_us;
+
+	if (node->state != MG_STATE_NON_PRIMARY || node->self == 0 || mg_is_arbitrator(node) ||
+		(fh->flags & MG_FRAME_LEADING) == 0 || fh->votes_only || fh->member == node->self ||
+		fh->cluster_hash != node->cluster_hash || node->no_leader_us == 0)
+		return false;
+	if (!is_stale && fh->epoch >= mg_epoch_of(node, node->delivered) &&
+		!mg_history_differs(node, fh->epoch, fh->incarnation))
+		return false;
+	if (node->config.wan_suspect_us > timeout_us)
+		timeout_us = node->config.wan_suspect_us;
+	if (timeout_us < 4 * MG_ELECT_RETRY_US)
+		timeout_us = 4 * MG_ELECT_RETRY_US; /* that leader may only answer requests for votes */
+	if (node->other_history.incarnation != fh->incarnation || node->now_us - node->other_history.heard_us > timeout_us)
+		node->other_history.since_us = node->now_us;
+	node->other_history.incarnation = fh->incarnation;
+	node->other_history.heard_us = node->now_us;
+	if (node->now_us - node->other_history.since_us < OTHER_HISTORY_TIMEOUTS * timeout_us)
+		return false;
+	mg_leave_history(node, "the other members continue from older copies of their disks");
+	return true;
+}
+
+const char *
+mg_node_identity_loss(const mg_node *node)
+{
+	return node->self == 0 ? node->identity_loss : NULL;
 }

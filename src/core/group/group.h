@@ -540,6 +540,16 @@ struct mg_node
 	mg_relay	relay;
 	mg_kept_state kept;
 	mg_duplicate duplicate;
+	const char *identity_loss;	/* see mg_node_identity_loss() */
+
+	/* a leader that cannot exist in this node's history (former.c) */
+	struct
+	{
+		uint64_t	incarnation;
+		int64_t		since_us;
+		int64_t		heard_us;
+		bool		drains_log; /* entries that are known to be agreed need no leader */
+	}			other_history;
 
 	/* stamps: see take_stamps in deliver.c */
 	mg_seqno	known_upto;		/* verdicts up to here come from stamps */
@@ -983,6 +993,8 @@ extern void mg_put_not_member(mg_node *node, int i, mg_member_id whom, mg_no_mem
 extern void mg_doubt_ends(mg_node *node, const char *why);
 extern void mg_on_not_member(mg_node *node, const mg_frame_header *fh, mg_reader *r);
 extern bool mg_on_own_life(mg_node *node, const mg_frame_header *fh, int i, uint32_t life, uint64_t incarnation);
+extern void mg_leave_history(mg_node *node, const char *why);
+extern bool mg_meets_other_history(mg_node *node, const mg_frame_header *fh, bool is_stale);
 extern bool mg_may_be_rolled_back(mg_node *node, const mg_frame_header *fh, int i, mg_msg_type type, mg_reader body);
 
 /* ---- branches.c ---- */
@@ -1058,6 +1070,7 @@ extern void mg_join_failed(mg_node *node, const char *text, const char *hint);
 extern void mg_join_tick(mg_node *node);
 extern void mg_on_bootstrap(mg_node *node, const mg_uuid *uuid, bool force, bool differed);
 extern void mg_on_join(mg_node *node, const char *addresses, bool with_snapshot, bool ordered);
+extern bool mg_next_address(const mg_node *node, const char **addresses, char address[MG_ADDRESS_BYTES_MAX]);
 extern void mg_on_addresses(mg_node *node, const char *addresses);
 extern void mg_on_kept(mg_node *node, const char *addresses, mg_seqno first, mg_seqno last);
 extern void mg_on_leave(mg_node *node);

@@ -650,8 +650,8 @@ is_known(const mg_node *node, const char *address)
 }
 
 /* Takes the next address of another node off the list.  False: there is none. */
-static bool
-next_address(const mg_node *node, const char **addresses, char address[MG_ADDRESS_BYTES_MAX])
+bool
+mg_next_address(const mg_node *node, const char **addresses, char address[MG_ADDRESS_BYTES_MAX])
 {
 	while (**addresses != '\0')
 	{
@@ -673,7 +673,7 @@ next_address(const mg_node *node, const char **addresses, char address[MG_ADDRES
 static bool
 next_unknown(const mg_node *node, const char **addresses, char address[MG_ADDRESS_BYTES_MAX])
 {
-	while (next_address(node, addresses, address))
+	while (mg_next_address(node, addresses, address))
 		if (!is_known(node, address))
 			return true;
 	return false;
@@ -715,7 +715,7 @@ mg_on_kept(mg_node *node, const char *addresses, mg_seqno first, mg_seqno last)
 {
 	char		address[MG_ADDRESS_BYTES_MAX];
 
-	for (int n = 0; n < MG_SEEDS_MAX && next_address(node, &addresses, address); n++)
+	for (int n = 0; n < MG_SEEDS_MAX && mg_next_address(node, &addresses, address); n++)
 		mg_kept_announce(node, address, first, last);
 }
 

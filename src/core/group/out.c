@@ -52,6 +52,7 @@ mg_give_up_membership(mg_node *node, const char *why)
 {
 	mg_own_submissions_unknown(node);
 	mg_node_shift(node, MG_STATE_NON_PRIMARY, why);
+	node->identity_loss = why;
 	node->self = 0;
 	node->leading = false;
 	node->leader = 0;

@@ -376,6 +376,8 @@ mg_quorum_has(const mg_node *node, const mg_entry *e)
 
 	if (seqno <= node->position)
 		return true;			/* it has been already */
+	if (node->other_history.drains_log && seqno <= node->stamped_upto)
+		return true;
 	if (must_go_on(node, e))
 		return true;
 	if (!mg_active(node))

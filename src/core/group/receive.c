@@ -853,6 +853,8 @@ mg_on_receive(mg_node *node, const mg_input *in)
 	bool		is_mine;
 	int			i;
 
+	if ((status == MG_OK && mg_addressed_receive(node, in, r)) || node->over)
+		return;
 	if (status == MG_E_VERSION)
 	{
 		node->frames_damaged++;
@@ -892,6 +894,8 @@ mg_on_receive(mg_node *node, const mg_input *in)
 		i >= 0 && node->peers[i].kind == MG_PEER_MEMBER && node->peers[i].role == MG_ROLE_ARBITRATOR;
 	if (node->doubted_by != 0 && fh.member == 0 && is_doubter(node, &fh, in->text))
 		mg_doubt_ends(node, "the arbitrator that disputed its membership is no longer a member");
+	if (mg_meets_other_history(node, &fh, i == STALE))
+		return;
 	if (i == STALE)
 	{
 		while (mg_msg_next(&r, &type, &body))

@@ -192,6 +192,7 @@ mg_state_start(mg_node *node, bool intact)
 	if (why != NULL)
 	{
 		mg_fx_log(node, "group: this node cannot resume its membership and joins as a new member: %s", why);
+		node->identity_loss = why;
 		node->self = 0;
 		if (!intact)
 			memset(node->lives, 0, sizeof(node->lives));
