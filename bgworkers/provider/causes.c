@@ -6,13 +6,103 @@
  */
 #include "postgres.h"
 
+#include <unistd.h>
+
 #include "utils/builtins.h"
 
 #include "bgworkers/provider/causes.h"
 #include "bgworkers/provider/duplicate.h"
 #include "bgworkers/provider/kept.h"
 #include "bgworkers/provider/provider_int.h"
+#include "host/os/statefile.h"
 #include "pg/condition/store.h"
+
+#define LOSS_FILE	"identity_lost"
+
+static char identity_loss[MG_REASON_BYTES_MAX]; /* empty: none is recorded */
+
+void
+mgrepl_identity_record_loss(const char *why)
+{
+	char		path[MAXPGPATH];
+
+	if (strcmp(identity_loss, why) == 0)
+		return;
+	strlcpy(identity_loss, why, sizeof(identity_loss));
+	mgrepl_provider_file_path(path, sizeof(path), LOSS_FILE);
+	if (mg_statefile_write(path, identity_loss, strlen(identity_loss)) != MG_OK)
+		ereport(LOG,
+				(errcode_for_file_access(),
+				 errmsg("mgrepl: could not write file \"%s\": %m", path)));
+}
+
+void
+mgrepl_identity_load_loss(void)
+{
+	char		path[MAXPGPATH];
+	size_t		len;
+
+	mgrepl_provider_file_path(path, sizeof(path), LOSS_FILE);
+	if (mg_statefile_read(path, identity_loss, sizeof(identity_loss) - 1, &len) != MG_OK)
+		len = 0;
+	identity_loss[len] = '\0';
+	if (mg_uuid_is_zero(&mgrepl_me.position.uuid))
+		mgrepl_identity_forget_loss();
+	else if (len == 0 && access(mgrepl_me.state_path, F_OK) != 0)
+		mgrepl_identity_record_loss("its file node.state is missing: the writeset log was lost, or "
+									"the data was restored or copied");
+}
+
+void
+mgrepl_identity_forget_loss(void)
+{
+	char		path[MAXPGPATH];
+
+	if (identity_loss[0] == '\0')
+		return;
+	identity_loss[0] = '\0';
+	mgrepl_provider_file_path(path, sizeof(path), LOSS_FILE);
+	(void) unlink(path);
+}
+
+/* mgrepl.resume() cannot help while another cause keeps the node out, so that one comes first. */
+static void
+test_identities(bool is_outside)
+{
+	MgConditionSet prior = MG_COND_BIT(MG_COND_DUPLICATE) | MG_COND_BIT(MG_COND_OTHER_BRANCH) |
+		MG_COND_BIT(MG_COND_TRANSFER_FAILED) | MG_COND_BIT(MG_COND_KEY_UNLISTED);
+	const char *voter = mg_node_joining_voter(mgrepl_me.node);
+	char		detail[MG_REASON_BYTES_MAX] = "";
+	bool		is_stranded = is_outside && mgrepl_me.ordered_at == 0 &&
+		(mgrepl_conditions_raised() & prior) == 0;
+
+	if (mg_node_self(mgrepl_me.node) != 0)
+		mgrepl_identity_forget_loss();
+	mgrepl_condition_set(MG_COND_IDENTITY_LOST, is_stranded && identity_loss[0] != '\0',
+						 (MgEvidence) {.detail = identity_loss});
+	if (voter != NULL)
+		snprintf(detail, sizeof(detail),
+				 "node \"%s\" was moved, restored or rebuilt, or has lost its writeset log", voter);
+	mgrepl_condition_set(MG_COND_VOTER_LOST, is_stranded && voter != NULL,
+						 (MgEvidence) {.detail = detail});
+}
+
+static void
+test_key(bool is_unheard, bool is_open, const char *reason)
+{
+	static const MgEvidence replaced = {
+		.detail = "its name is listed with another key, so its key file was lost or replaced",
+		.remedy = "Restore the key file and restart the server, or run mgreplctl readmit on that "
+			"node. Neither needs a majority.",
+		.command = "mgreplctl readmit"
+	};
+
+	if (mgrepl_me.key_replaced)
+		mgrepl_condition_set(MG_COND_KEY_UNLISTED, is_unheard || is_open, replaced);
+	else
+		mgrepl_condition_set(MG_COND_KEY_UNLISTED, is_unheard && mgrepl_me.key_unlisted,
+							 (MgEvidence) {.detail = reason});
+}
 
 static void
 test_other_branch(bool is_outside, const char *reason)
@@ -59,6 +149,6 @@ mgrepl_provider_test_causes(MgNodeState state)
 	mgrepl_condition_set(MG_COND_SETTING_CHANGED, is_unheard && mgrepl_me.setting_remedy != NULL,
 						 (MgEvidence) {.detail = reason,.remedy = mgrepl_me.setting_remedy});
 	test_listener(is_unheard);
-	mgrepl_condition_set(MG_COND_KEY_UNLISTED, is_unheard && mgrepl_me.key_unlisted,
-						 (MgEvidence) {.detail = reason});
+	test_key(is_unheard, state == MG_NODE_OPEN && identity_loss[0] != '\0', reason);
+	test_identities(is_unheard || state == MG_NODE_OPEN);
 }

@@ -12,4 +12,12 @@
 /* Tests all of them.  The provider calls this just before it publishes "state". */
 extern void mgrepl_provider_test_causes(MgNodeState state);
 
+/*
+ * A file beside the log records why the node has lost its member identity.  It is removed when the
+ * node is a member again, or is told to leave.  Load it at the start, before recording a cause.
+ */
+extern void mgrepl_identity_load_loss(void);
+extern void mgrepl_identity_record_loss(const char *why);
+extern void mgrepl_identity_forget_loss(void);
+
 #endif							/* MGREPL_PROVIDER_CAUSES_H */

@@ -104,8 +104,8 @@ take_mark_off(void)
  * on the disk.  A log that does not reach the data cannot be continued by a node
  * that goes on alone.
  */
-static void
-bootstrap(bool force)
+void
+mgrepl_provider_bootstrap(bool force)
 {
 	mg_input	in = mgrepl_provider_input(MG_IN_BOOTSTRAP);
 	mg_node_state state = mg_node_get_state(mgrepl_me.node);
@@ -462,6 +462,8 @@ mgrepl_provider_take_command(void)
 	if (mgrepl_me.asked)
 		return;					/* it is being carried out */
 	pg_read_barrier();
+	if (c->kind == MG_COMMAND_RESUME)
+		return;					/* see resume.c */
 	if (c->kind == MG_COMMAND_FREEZE)
 	{
 		mgrepl_me.asked = true;
@@ -543,13 +545,14 @@ mgrepl_provider_take_command(void)
 	switch (c->kind)
 	{
 		case MG_COMMAND_NONE:
+		case MG_COMMAND_RESUME:
 		case MG_COMMAND_FREEZE:	/* done above */
 			mgrepl_provider_answer(false, "unrecognized command", "");
 			break;
 
 			/* If one of these two is refused, a node that was on its way back in goes on with that. */
 		case MG_COMMAND_BOOTSTRAP:
-			bootstrap(strcmp(c->argument, "force") == 0);
+			mgrepl_provider_bootstrap(strcmp(c->argument, "force") == 0);
 			break;
 		case MG_COMMAND_JOIN:
 			mgrepl_provider_forget_wish();

@@ -10,6 +10,7 @@
 #include "utils/memutils.h"
 
 #include "bgworkers/provider/ahead.h"
+#include "bgworkers/provider/causes.h"
 #include "bgworkers/provider/direct.h"
 #include "bgworkers/provider/hold.h"
 #include "bgworkers/provider/kept.h"
@@ -437,6 +438,8 @@ mgrepl_provider_on_effect(void *arg, const mg_effect *e, const char *text, const
 			break;
 		case MG_FX_SAVE:
 			mgrepl_provider_record_branch();
+			if (mg_node_identity_loss(mgrepl_me.node) != NULL)
+				mgrepl_identity_record_loss(mg_node_identity_loss(mgrepl_me.node));
 			break;
 		case MG_FX_RESET_LOG:
 			mgrepl_provider_settle_position();	/* what a crash took back would be in no log */
@@ -471,7 +474,10 @@ mgrepl_provider_on_effect(void *arg, const mg_effect *e, const char *text, const
 			take_draft(e, text);
 			break;
 		case MG_FX_DIRECT:
-			mgrepl_provider_take_direct(e->member, text, e->len);
+			if (e->member == 0)
+				mg_resume_receive(&mgrepl_me.resume, text, e->len);
+			else
+				mgrepl_provider_take_direct(e->member, text, e->len);
 			break;
 		case MG_FX_STATE:
 			mgrepl_me.status_due = true;

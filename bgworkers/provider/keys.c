@@ -26,9 +26,11 @@
 #include "pg/util/guc.h"
 #include "sst/invitation.h"
 
+#define PRESERVE_US	1000000		/* between two checks of the key file */
 #define SAY_US	500000			/* from one question to the next, and from one answer to the next */
 
 static mg_credentials listed;	/* the keys of its own lists, without the secret */
+static uint8 own_secret[MG_KEY_BYTES];	/* to write a lost key file again */
 static char *told = NULL;		/* the list of a member, NULL: none has answered */
 static mg_known_peer teller;
 static bool told_is_new = false;
@@ -45,6 +47,9 @@ look_for_own_key(const mg_credentials *credentials)
 	const mg_known_peer *own = mg_credentials_find(credentials, mgrepl_me.own_key);
 
 	mgrepl_me.key_unlisted = credentials->n > 0 && (own == NULL || strcmp(own->name, mgrepl_node_name) != 0);
+	mgrepl_me.key_replaced = false;
+	for (int i = 0; i < credentials->n && own == NULL; i++)
+		mgrepl_me.key_replaced |= strcmp(credentials->known[i].name, mgrepl_node_name) == 0;
 }
 
 static void
@@ -76,6 +81,18 @@ revoke_group_access(const char *path)
 		(void) chmod(path, S_IRUSR | S_IWUSR);
 }
 
+/* The operator may remove a damaged key between two attempts, so each one can generate a key. */
+static mg_status
+load_keys(mg_credentials *credentials, char reason[MG_REASON_BYTES_MAX])
+{
+	while (!mgrepl_own_key_provide())
+		mgrepl_provider_wait_for_remedy(MG_COND_KEYS_UNREADABLE, "could not generate a node key: ", strerror(errno),
+										"The node does not accept connections without a key. Free space on the disk that holds the data directory, or set mgrepl.key_file.");
+	revoke_group_access(MG_OWN_KEY_FILE);
+	revoke_group_access(MG_TRANSFER_PASSFILE);
+	return mg_credentials_read(credentials, mgrepl_own_key_path(), mgrepl_own_key_peers(), MGREPL_ADMISSION_FILE, reason);
+}
+
 /* Whom this node knows; false: no keys are in use. */
 bool
 mgrepl_provider_read_keys(mg_credentials *credentials)
@@ -84,17 +101,12 @@ mgrepl_provider_read_keys(mg_credentials *credentials)
 	uint8_t		key[MG_KEY_BYTES];
 	mg_status	status;
 
-	while (!mgrepl_own_key_provide())
-		mgrepl_provider_wait_for_remedy(MG_COND_KEYS_UNREADABLE, "could not generate a node key: ", strerror(errno),
-										"The node does not accept connections without a key. Free space on the disk that holds the data directory, or set mgrepl.key_file.");
-	revoke_group_access(MGREPL_OWN_KEY_FILE);
-	revoke_group_access(MG_TRANSFER_PASSFILE);
-	while (strcmp(mgrepl_key_file, MGREPL_NO_KEYS) == 0 && mgrepl_peers_file[0] != '\0')
+	while (strcmp(mgrepl_key_file, MGREPL_NO_KEYS) == 0 && mgrepl_own_key_peers()[0] != '\0')
 		mgrepl_provider_wait_for_remedy(MG_COND_KEYS_UNREADABLE, "mgrepl.key_file is \"" MGREPL_NO_KEYS "\", ", "and mgrepl.peers_file requires the nodes to have keys",
-										"Set mgrepl.key_file to this node's secret key and restart the server. To run without keys, remove the mgrepl.peers_file setting.");
-	while ((status = mg_credentials_read(credentials, mgrepl_own_key_path(), mgrepl_own_key_peers(), MGREPL_ADMISSION_FILE, reason)) != MG_OK && status != MG_E_NOT_FOUND)
+										"Set mgrepl.key_file to this node's secret key, or remove it to use the generated one, and restart the server. To run without keys, remove the mgrepl.peers_file setting and the file " MG_OWN_PEERS_FILE ".");
+	while ((status = load_keys(credentials, reason)) != MG_OK && status != MG_E_NOT_FOUND)
 		mgrepl_provider_wait_for_remedy(MG_COND_KEYS_UNREADABLE, "could not load the node keys: ", reason,
-										"mgrepl.key_file must contain this node's secret key, and mgrepl.peers_file the public keys of all nodes. Restore a missing file, or remove its setting and restart the server.");
+										"mgrepl.key_file must contain this node's secret key, and mgrepl.peers_file the public keys of all nodes. Restore a missing file, or remove its setting and restart the server. Remove a damaged key. A new key needs mgreplctl readmit.");
 	pg_atomic_write_u32(&mgrepl_shared->encrypted, status == MG_OK);
 	if (status == MG_E_NOT_FOUND && mgrepl_key_file[0] == '\0' && !mg_address_is_loopback(mgrepl_listen_address))
 		ereport(LOG,
@@ -107,6 +119,7 @@ mgrepl_provider_read_keys(mg_credentials *credentials)
 	if (status == MG_OK && mg_curve_public_key(credentials->secret, key))
 	{
 		mg_key_format(key, mgrepl_me.own_key);
+		memcpy(own_secret, credentials->secret, sizeof(own_secret));
 		look_for_own_key(credentials);
 		note_listed(credentials);
 		mgrepl_me.replica.on_linked = offer_password;
@@ -134,7 +147,7 @@ mgrepl_provider_reload_keys(void)
 	mg_credentials credentials;
 	char		reason[MG_REASON_BYTES_MAX];
 
-	if (mgrepl_own_key_path()[0] == '\0')
+	if (mgrepl_me.own_key[0] == '\0' && mgrepl_own_key_path()[0] == '\0')
 		return;
 	if (pg_atomic_read_u32(&mgrepl_shared->encrypted) == 0)
 	{
@@ -170,10 +183,23 @@ follow_own_key(void)
 		if (mg_transport_rekey(mgrepl_me.transport, own.secret, reason) != MG_OK)
 			ereport(FATAL, (errmsg("mgrepl: could not change to the new node key: %s", reason)));
 		strcpy(mgrepl_me.own_key, key);
+		memcpy(own_secret, own.secret, sizeof(own_secret));
 		look_for_own_key(&listed);
 		ereport(LOG, (errmsg("mgrepl: this node now uses its new key")));
 	}
 	explicit_bzero(&own, sizeof(own));
+}
+
+/* A node outside the cluster may have been expelled.  Its operator then removes the key on purpose. */
+void
+mgrepl_provider_preserve_key(void)
+{
+	bool		has_failed;
+
+	if (mgrepl_me.own_key[0] == '\0' || !mg_state_is_synced(mg_node_get_state(mgrepl_me.node)))
+		return;
+	has_failed = !mgrepl_own_key_preserve(own_secret);
+	mgrepl_condition_set(MG_COND_KEY_UNSAVED, has_failed, (MgEvidence) {.detail = has_failed ? strerror(errno) : NULL});
 }
 
 /* ---- the lists of others ---- */
@@ -222,6 +248,7 @@ void
 mgrepl_provider_tend_keys(void)
 {
 	static int64 said_at = 0;
+	static int64 preserve_at = 0;
 	static uint64 misfits = 0;
 	bool		synced = mg_state_is_synced(mg_node_get_state(mgrepl_me.node));
 	mg_transport_stats stats;
@@ -233,6 +260,11 @@ mgrepl_provider_tend_keys(void)
 		offer_password(~mg_transport_arbitrators(mgrepl_me.transport));
 	}
 	told_is_new = false;
+	if (synced && mgrepl_me.now >= preserve_at)
+	{
+		preserve_at = mgrepl_me.now + PRESERVE_US;
+		mgrepl_provider_preserve_key();
+	}
 	if (mgrepl_me.now - said_at < SAY_US)
 		return;
 	mg_transport_get_stats(mgrepl_me.transport, &stats);

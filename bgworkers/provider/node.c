@@ -464,13 +464,13 @@ mgrepl_provider_record_branch(void)
 	CommitTransactionCommand();
 }
 
-/* Only a session's join() or rebuild() is consent to change the branch; nothing automatic is. */
+/* Only a session's join(), rebuild() or resume() is consent to change the branch; nothing automatic is. */
 bool
 mgrepl_provider_join_is_ordered(void)
 {
 	MgCommandKind kind = mgrepl_shared->command.kind;
 
-	return mgrepl_me.asked && (kind == MG_COMMAND_JOIN || kind == MG_COMMAND_REBUILD);
+	return mgrepl_me.follows_founder || (mgrepl_me.asked && (kind == MG_COMMAND_JOIN || kind == MG_COMMAND_REBUILD));
 }
 
 void
@@ -573,7 +573,7 @@ mgrepl_provider_look_for_older_data(void)
 }
 
 static bool
-put_identity_aside(void)
+put_identity_aside(const char *why)
 {
 	char		from[MAXPGPATH];
 	char		to[MAXPGPATH];
@@ -581,7 +581,10 @@ put_identity_aside(void)
 	mgrepl_provider_file_path(from, sizeof(from), "node.state");
 	mgrepl_provider_file_path(to, sizeof(to), "node.state.copied");
 	if (rename(from, to) == 0)
+	{
+		mgrepl_identity_record_loss(why);
 		return true;
+	}
 	if (errno != ENOENT)
 		mgrepl_provider_disk_is_broken("renaming the state file of another node");
 	return false;
@@ -604,7 +607,8 @@ mgrepl_provider_drop_copied_identity(void)
 
 	if (mg_home_look(mgrepl_gcache_dir, &home) != MG_OK)
 		mgrepl_provider_disk_is_broken("reading the directory identity");
-	if (home == MG_HOME_COPY && put_identity_aside())
+	mgrepl_identity_load_loss();
+	if (home == MG_HOME_COPY && put_identity_aside("its files were moved, copied or restored"))
 	{
 		bool		is_backup = mgrepl_unguarded_began_as_backup();
 
@@ -617,9 +621,9 @@ mgrepl_provider_drop_copied_identity(void)
 				(errmsg("mgrepl: \"%s\" is a copy of another node's: this node joins as a new member", mgrepl_gcache_dir),
 				 is_backup ? errdetail("The directory is part of a backup, so the node joins only the addresses given in mgrepl.cluster_address or to mgrepl.join().") :
 				 errdetail("The files were written in another location, or older files were restored."),
-				 errhint("If all members were moved, call mgrepl.bootstrap(force => true) on the one with the most advanced writeset log.")));
+				 errhint("If a majority of the voters was moved, start all of them and call mgrepl.resume() on one.")));
 	}
-	if (mgrepl_me.put_back && put_identity_aside())
+	if (mgrepl_me.put_back && put_identity_aside("its data was restored from a backup that is older than its writeset log"))
 	{
 		mgrepl_provider_forget_seeds();
 		mgrepl_provider_forget_wish();
@@ -685,9 +689,12 @@ mgrepl_provider_restore_state(void)
 	if (status == MG_E_IO)
 		mgrepl_provider_disk_is_broken("reading the node's state");
 	if (status != MG_OK && status != MG_E_NOT_FOUND)
+	{
+		mgrepl_identity_record_loss("its file node.state is damaged");
 		ereport(LOG,
 				(errmsg("mgrepl: could not use file \"%s\": %s", mgrepl_me.state_path, mg_status_name(status)),
 				 errdetail("The node has lost its member identity and joins as a new member.")));
+	}
 }
 
 /* All of the own log that may be needed. */
@@ -788,6 +795,7 @@ mgrepl_provider_stay_out(void)
 {
 	mgrepl_provider_forget_seeds();
 	mgrepl_provider_forget_wish();
+	mgrepl_identity_forget_loss();
 	mgrepl_me.rejoin_at = mgrepl_me.snapshot_pause = 0;
 }
 

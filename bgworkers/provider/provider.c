@@ -49,6 +49,7 @@
 #include "bgworkers/provider/provider_int.h"
 #include "bgworkers/provider/reservations.h"
 #include "bgworkers/provider/reads.h"
+#include "bgworkers/provider/resume.h"
 #include "bgworkers/provider/turn.h"
 #include "bgworkers/provider/volumes.h"
 #include "bgworkers/provider/voters.h"
@@ -669,6 +670,7 @@ mgrepl_provider_main(Datum arg)
 		mgrepl_pool_advance();
 		if (mgrepl_duplicate_follow_core())
 			mgrepl_provider_forget_wish();
+		mgrepl_provider_tend_resume();
 		mgrepl_provider_take_command();
 		mgrepl_provider_watch_snapshot();
 		mgrepl_provider_exit_if_unfit();
@@ -708,6 +710,7 @@ mgrepl_provider_main(Datum arg)
 		{
 			if (mgrepl_me.leave_until == 0)
 			{
+				mgrepl_provider_preserve_key();
 				mgrepl_me.leave_until = mgrepl_me.now + LEAVE_PATIENCE_US + mgrepl_leave_delay_ms * INT64CONST(1000);
 				if (mg_state_is_synced(state) || mg_state_is_joining(state))
 				{

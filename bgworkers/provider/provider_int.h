@@ -86,6 +86,7 @@ typedef struct Provider
 	bool		evicted;
 	char		own_key[MG_KEY_TEXT_BYTES];		/* the public half; "": no keys are in use */
 	bool		key_unlisted;	/* ... and it is on no list under the name of this node, though others are */
+	bool		key_replaced;	/* ... and that name is listed with another key */
 	char		changed_setting[MG_REASON_BYTES_MAX];	/* since it was last a member, as the status says it; "": none */
 	const char *setting_remedy; /* NULL unless that change can keep the members from answering */
 	bool		settings_noted;	/* the file beside the log has the present ones */
@@ -105,6 +106,9 @@ typedef struct Provider
 	int64		alone_until;	/* that attempt is given up then; 0: it is not under way */
 	bool		asked_alone;	/* since this node was a member, or ordered a snapshot */
 	char		seeds[2048];	/* where to ask for admission again */
+
+	mg_resume	resume;
+	bool		follows_founder;	/* mgrepl.resume() has ordered the join that begins now */
 
 	/* what could not be applied */
 	uint64		stuck;			/* what the node was told of it */
@@ -228,6 +232,7 @@ extern bool mgrepl_provider_read_keys(mg_credentials *credentials);
 extern void mgrepl_provider_reload_keys(void);
 extern bool mgrepl_provider_has_key(const char *name);
 extern void mgrepl_provider_on_keys(void *arg, const mg_known_peer *from, const char *list, size_t len);
+extern void mgrepl_provider_preserve_key(void);
 extern void mgrepl_provider_tend_keys(void);
 
 /* ---- bgworkers/provider/order.c ---- */
@@ -247,6 +252,7 @@ extern void mgrepl_provider_carry_out_rest(void);
 /* ---- bgworkers/provider/commands.c ---- */
 extern void mgrepl_provider_claim_origin(void);
 extern void mgrepl_provider_node_renew(void);
+extern void mgrepl_provider_bootstrap(bool force);
 extern void mgrepl_provider_join(const char *addresses);
 extern void mgrepl_provider_give_attempt_up(void);
 extern void mgrepl_provider_rebuild(const char *addresses);

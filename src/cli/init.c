@@ -23,7 +23,6 @@
 #include "core/address.h"
 #include "core/text.h"
 
-#define OWN_KEY_FILE "pgsql_tmp.mgrepl_key"	/* MGREPL_OWN_KEY_FILE of the server */
 
 typedef struct plan
 {
@@ -324,7 +323,7 @@ create_key(const cli_server *server)
 	char		path[CLI_PATH_MAX];
 	uint8_t		secret[MG_KEY_BYTES];
 	uint8_t		key[MG_KEY_BYTES];
-	int			code = cli_secret_of(cli_server_path(server, OWN_KEY_FILE, path), secret, key);
+	int			code = cli_secret_of(cli_server_path(server, MG_OWN_KEY_FILE, path), secret, key);
 
 	explicit_bzero(secret, sizeof(secret));
 	return code == CLI_DONE;

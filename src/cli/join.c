@@ -61,6 +61,8 @@ typedef struct plan
 	char		addresses[MG_ADDRESS_LIST_BYTES];
 	const char *cluster_name;
 	const char *donor;
+	bool		key_is_given;	/* the user has chosen mgrepl.key_file */
+	bool		peers_are_given;
 	bool		start;
 	char		aside[CLI_PATH_MAX];	/* where an unused Debian cluster is moved, or "" */
 	int			n_donors;
@@ -446,6 +448,54 @@ prepare(PGconn *conn, plan *p, mg_donation *d)
 	return check_rights(conn) && (d->major < p->place.major || cli_place_fits(conn, d, &p->place)) ? WELL : stop(CLI_REFUSED);
 }
 
+#define KEY_SUFFIX		".key"
+#define PEERS_SUFFIX	".peers"
+
+static const char *
+beside_data(const plan *p, const char *suffix, char to[CLI_PATH_MAX])
+{
+	to[0] = '\0';
+	return cli_append(to, CLI_PATH_MAX, "%s%s", p->place.pgdata, suffix) ? to : "";
+}
+
+/* Copies a file of come_in() to the server's default place.  The empty setting overrides the donor's. */
+static bool
+install_key_file(plan *p, const char *setting, const char *suffix, const char *name)
+{
+	char		path[CLI_PATH_MAX];
+	char	   *text = cli_read_file(beside_data(p, suffix, path));
+	bool		good;
+
+	if (text == NULL)
+		return false;
+	good = text[0] != '\0' && cli_write_file(cli_server_path(&p->node.server, name, path), text, strlen(text), 0600);
+	if (!good)
+		cli_error("could not install file \"%s\": %s", path, strerror(errno));
+	explicit_bzero(text, strlen(text));
+	free(text);
+	return good && conf_set(&p->node.settings, setting, "");
+}
+
+static bool
+install_keys(plan *p)
+{
+	return !p->invited ||
+		((p->key_is_given || install_key_file(p, "mgrepl.key_file", KEY_SUFFIX, MG_OWN_KEY_FILE)) &&
+		 (p->peers_are_given || install_key_file(p, "mgrepl.peers_file", PEERS_SUFFIX, MG_OWN_PEERS_FILE)));
+}
+
+/* They stay after a failure, because a used token is valid only for the same key. */
+static void
+remove_staged_keys(const plan *p)
+{
+	char		path[CLI_PATH_MAX];
+
+	if (p->invited && !p->key_is_given)
+		(void) unlink(beside_data(p, KEY_SUFFIX, path));
+	if (p->invited && !p->peers_are_given)
+		(void) unlink(beside_data(p, PEERS_SUFFIX, path));
+}
+
 static outcome
 fetch(PGconn *conn, plan *p, const mg_donation *d)
 {
@@ -461,10 +511,11 @@ fetch(PGconn *conn, plan *p, const mg_donation *d)
 	{
 		if (!mg_donor_is_good(conn, &trouble))
 			cli_trouble(conn, &trouble);
-		else if (collect_settings(conn, p) &&
+		else if (install_keys(p) && collect_settings(conn, p) &&
 				 conf_make_own(p->place.pgdata, &p->node.settings, copied_log(conn, log), cli_server_is_debian(&p->node.server)) &&
 				 allow_transfers(p) && (!by_dump || run_dump_step(conn, p, true)))
 		{
+			remove_staged_keys(p);
 			provide_certificate(conn, p);
 			return WELL;
 		}
@@ -585,7 +636,7 @@ finish_aside(const plan *p)
 
 /* ----------------------------------------------------------------- invitation */
 
-/* Where a file with keys is to be: as it was said, or beside the data, since copies of these are not to have it. */
+/* The user's file, or a temporary one beside the data directory, which must be empty for the copy. */
 static const char *
 key_path(plan *p, const char *setting, const char *ending, bool *said)
 {
@@ -594,7 +645,7 @@ key_path(plan *p, const char *setting, const char *ending, bool *said)
 	*said = conf_get(&p->node.settings, setting) != NULL;
 	if (*said)
 		return conf_get(&p->node.settings, setting);
-	if (snprintf(path, sizeof(path), "%s%s", p->place.pgdata, ending) < (int) sizeof(path) && conf_set(&p->node.settings, setting, path))
+	if (beside_data(p, ending, path)[0] != '\0' && conf_set(&p->node.settings, setting, path))
 		return conf_get(&p->node.settings, setting);
 	cli_error("invalid path \"%s%s\"", p->place.pgdata, ending);
 	return NULL;
@@ -620,8 +671,7 @@ static int
 come_in(plan *p)
 {
 	static mg_admission admission;
-	bool		said;
-	const char *path = key_path(p, "mgrepl.key_file", ".key", &said);
+	const char *path = key_path(p, "mgrepl.key_file", KEY_SUFFIX, &p->key_is_given);
 	int			result;
 
 	if (p->token_file != NULL && !cli_token_read(p->token_file, &p->token))
@@ -637,10 +687,10 @@ come_in(plan *p)
 		cli_hint("Run mgreplctl keygen --token on the arbitrator's machine to generate its keys.");
 		return CLI_REFUSED;
 	}
-	path = key_path(p, "mgrepl.peers_file", ".peers", &said);
+	path = key_path(p, "mgrepl.peers_file", PEERS_SUFFIX, &p->peers_are_given);
 	if (path == NULL)
 		return CLI_REFUSED;
-	if (!said && !cli_write_file(path, admission.peers, strlen(admission.peers), 0600))
+	if (!p->peers_are_given && !cli_write_file(path, admission.peers, strlen(admission.peers), 0600))
 	{
 		cli_error("could not write file \"%s\": %s", path, strerror(errno));
 		return CLI_FAILED;
@@ -764,7 +814,7 @@ const cli_command cli_join_command = {
 	"--token=FILE [OPTIONS]\n"
 	"--cluster=HOST:PORT,... --pgdata=DIR --listen-address=H:P [OPTIONS]",
 	"TOKEN comes from mgreplctl init or invite, and specifies the members and the node name. The "
-	"first form also starts the server. The node's keys are written to DIR.key and DIR.peers.",
+	"first form also starts the server.",
 	.options = CLI_OPTIONS(
 		{"pgdata=DIR", 'D', "the new data directory: absent or empty (default: PGDATA, else that "
 			"of the only Debian cluster, if it is unused)",.text = &cli_setup_given.pgdata},

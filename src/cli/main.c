@@ -16,7 +16,7 @@
 	X(playground) X(status) X(init) X(join) X(add_database) \
 	X(invite) X(expel) X(bootstrap) X(leave) X(uninstall) \
 	X(drain) X(undrain) X(restart) X(rebuild) X(upgrade) \
-	X(rotate_key) X(rotate_password) \
+	X(rotate_key) X(rotate_password) X(readmit) \
 	X(config) X(hba) X(slot) X(desync) X(backup) X(restore) \
 	X(new_identity) X(keygen) X(check) X(doctor) X(log) \
 	X(progress)

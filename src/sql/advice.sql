@@ -116,6 +116,8 @@ AS $$
     SELECT 'own', 'old data kept', string_agg(d, ', ' ORDER BY d) FROM pg_ls_dir('.') d
     WHERE starts_with(d, 'pgsql_tmp.mgrepl_kept') HAVING count(*) > 0
     UNION ALL
+    SELECT 'own', 'foreign paths', left(string_agg(p, ', ' ORDER BY p), 200) FROM mgrepl.foreign_paths() p HAVING count(*) > 0
+    UNION ALL
     SELECT 'own', 'not archived', a.last_failed_wal FROM pg_stat_archiver a
     WHERE current_setting('archive_mode') <> 'off' AND a.last_failed_time > coalesce(a.last_archived_time, '-infinity')
     UNION ALL
@@ -263,6 +265,8 @@ CREATE VIEW mgrepl.advice AS
             'Generate keys with mgreplctl keygen. If only members can connect to that address, set mgrepl.key_file = ''none''.'),
         (starts_with(o.f ->> 'mgrepl.key_file', (o.f ->> 'data_directory') || '/'), 'mgrepl.key_file is in the data directory', 'every copy and backup contains this node''s secret key',
             'Move it elsewhere, and restart.'),
+        (o.f ->> 'foreign paths' IS NOT NULL, 'it uses files in another data directory: ' || (o.f ->> 'foreign paths'), 'the node can fail when that directory is removed',
+            'Copy them into this node''s data directory, configure relative paths, and restart.'),
         ((o.f ->> 'room for the log')::numeric + (o.f ->> 'log_bytes')::numeric < (o.f ->> 'mgrepl.gcache_size')::numeric + (o.f ->> 'mgrepl.gcache_keep_pages_size')::numeric,
             'its disk has ' || pg_size_pretty((o.f ->> 'room for the log')::bigint) || ' left for the log', 'the log can grow to '
             || pg_size_pretty((o.f ->> 'mgrepl.gcache_size')::bigint + (o.f ->> 'mgrepl.gcache_keep_pages_size')::bigint) || ' for a node that was offline; with less space, that node needs a state transfer',

@@ -32,6 +32,7 @@ BEGIN
                   'request_turn', 'take_turn_to_expel',
                   'await_fact', 'next_key', 'password_create', 'rotate_key_step', 'rotate_password', 'secret_facts',
                   'invitation_create', 'invitation_seal', 'is_symlink', 'make_database', 'mark', 'rebuild', 'run_as_owner', 'stat_reset',
+                  'foreign_paths', 'readmit', 'resume', 'store_key',
                   'replay_skipped_part', 'skipped_writeset_list', 'skipped_writeset_sql'))
         ) AS o (kind, owner, what)
         JOIN pg_catalog.pg_default_acl d ON d.defaclobjtype::text = o.kind AND d.defaclrole = o.owner AND d.defaclnamespace = 0,

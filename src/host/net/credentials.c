@@ -351,12 +351,16 @@ mg_credentials_read(mg_credentials *to, const char *secret, const char *known, c
 mg_status
 mg_credentials_make_secret(uint8_t secret[MG_KEY_BYTES], const char *path)
 {
+	return mg_random_bytes(secret, MG_KEY_BYTES) == MG_OK ? mg_credentials_write_secret(secret, path) : MG_E_IO;
+}
+
+mg_status
+mg_credentials_write_secret(const uint8_t secret[MG_KEY_BYTES], const char *path)
+{
 	char		text[MG_KEY_TEXT_BYTES];
 	int			fd;
 	bool		written;
 
-	if (mg_random_bytes(secret, MG_KEY_BYTES) != MG_OK)
-		return MG_E_IO;
 	fd = open(path, O_WRONLY | O_CREAT | O_EXCL | O_CLOEXEC, S_IRUSR | S_IWUSR);
 	if (fd < 0)
 		return MG_E_IO;

@@ -29,6 +29,10 @@
 #include "core/base.h"
 #include "core/wire.h"
 
+/* The default files in a data directory.  Base backups omit names with this prefix. */
+#define MG_OWN_KEY_FILE			"pgsql_tmp.mgrepl_key"
+#define MG_OWN_PEERS_FILE		"pgsql_tmp.mgrepl_peers"
+
 #define MG_KEY_BYTES			32
 #define MG_KEY_TEXT_BYTES		(2 * MG_KEY_BYTES + 1)	/* with the 0 */
 #define MG_KNOWN_PEERS_MAX		64
@@ -71,6 +75,9 @@ extern mg_status mg_credentials_read(mg_credentials *to, const char *secret, con
 
 /* Makes a secret and its file, which must not exist.  errno on MG_E_IO. */
 extern mg_status mg_credentials_make_secret(uint8_t secret[MG_KEY_BYTES], const char *path) MG_MUST_USE;
+
+/* The same for an existing secret. */
+extern mg_status mg_credentials_write_secret(const uint8_t secret[MG_KEY_BYTES], const char *path) MG_MUST_USE;
 
 /* NULL: that key is not known. */
 extern const mg_known_peer *mg_credentials_find(const mg_credentials *in, const char *key);

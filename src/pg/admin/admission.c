@@ -290,6 +290,43 @@ keep_others(StringInfo lines, const char *before)
 	}
 }
 
+/* Serializes the writers of the file.  The lock names no existing object. */
+static void
+lock_file(void)
+{
+	LockSharedObject(NamespaceRelationId, InvalidOid, 0, ExclusiveLock);
+}
+
+static void
+unlock_file(void)
+{
+	UnlockSharedObject(NamespaceRelationId, InvalidOid, 0, ExclusiveLock);
+}
+
+void
+mgrepl_admission_replace_key(const char *name, char *key)
+{
+	char	   *ending = psprintf("%s\n", name);
+	char	   *before;
+	StringInfoData lines;
+
+	lock_file();
+	before = mgrepl_admission_read();
+	initStringInfo(&lines);
+	for (const char *line = before; *line != '\0'; line = next_line(line))
+		if (strncmp(named_in(line), ending, strlen(ending)) != 0)
+			appendStringInfo(&lines, "%.*s\n", (int) strcspn(line, "\n"), line);
+	put_lines(&lines, before, name, "node", key, since_in(before, name) + 1);
+	if (!write_lines(&lines))
+		ereport(ERROR,
+				(errcode(ERRCODE_IO_ERROR),
+				 errmsg("could not write file \"%s\"", MGREPL_ADMISSION_FILE),
+				 errhint("See the server log.")));
+	unlock_file();
+	ereport(LOG, (errmsg("mgrepl: mgrepl.readmit() has replaced the key of node \"%s\"", name)));
+	pg_atomic_write_u32(&mgrepl_shared->admission_changed, 1);
+}
+
 /* In the log, once a minute at most. */
 static void
 complain(const char *trouble)
@@ -368,7 +405,9 @@ mgrepl_admission_watch(void)
 	SetCurrentStatementStartTimestamp();
 	StartTransactionCommand();
 	PushActiveSnapshot(GetTransactionSnapshot());
+	lock_file();
 	well = follow(cluster);
+	unlock_file();
 	PopActiveSnapshot();
 	CommitTransactionCommand();
 	MemoryContextSwitchTo(context);

@@ -49,6 +49,12 @@ extern bool mgrepl_admission_is_expelled(const char *name);
 extern void mgrepl_admission_add_later(mg_credentials *to, const char *told);
 
 /*
+ * Gives a data node of the file another key, which counts as later than the table's.  This needs a
+ * transaction, but no majority, and a rollback does not undo it.
+ */
+extern void mgrepl_admission_replace_key(const char *name, char *key);
+
+/*
  * Notifier: writes the file anew if the table has changed, and has the provider read it.
  * In no transaction.  Returns after how many milliseconds to look again.
  */

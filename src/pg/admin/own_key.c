@@ -24,6 +24,7 @@
 #include "host/net/credentials.h"
 #include "host/net/curve.h"
 #include "host/os/program.h"
+#include "host/os/statefile.h"
 #include "pg/admin/admission.h"
 #include "pg/admin/own_key.h"
 #include "pg/node/error.h"
@@ -36,40 +37,71 @@
 
 PG_FUNCTION_INFO_V1(mgrepl_next_key);
 
+#define ORIGIN_FILE MG_OWN_KEY_FILE ".origin"	/* the path from which the key was copied */
 #define TAKEN_MS	60000
 #define KNOWN_MS	1500		/* each member looks at the cluster's list once a second */
 #define LOOK_MS		20
 
-const char *
-mgrepl_own_key_path(void)
+static bool
+is_missing(const char *path)
 {
-	if (strcmp(mgrepl_key_file, MGREPL_NO_KEYS) == 0)
-		return "";
-	if (mgrepl_key_file[0] != '\0')
-		return mgrepl_key_file;
-	return access(MGREPL_OWN_KEY_FILE, F_OK) == 0 ? MGREPL_OWN_KEY_FILE : "";
+	return access(path, F_OK) != 0 && errno == ENOENT;
+}
+
+static bool
+key_was_copied(void)
+{
+	char		origin[MAXPGPATH];
+	size_t		len;
+
+	return mg_statefile_read(ORIGIN_FILE, origin, sizeof(origin), &len) == MG_OK &&
+		len == strlen(mgrepl_key_file) && memcmp(origin, mgrepl_key_file, len) == 0;
 }
 
 /*
- * Returns true if the setting names a file beside the data directory, as mgreplctl join chooses it,
- * and that file is missing.  Any other path may be on a volume that is not mounted yet.
+ * Do the settings name DIR.key and DIR.peers, where DIR is or was a data directory?  Any other path
+ * is the operator's choice, and may be on a volume that is not mounted yet.
  */
 static bool
-is_lost(const char *path, const char *suffix)
+has_legacy_files(void)
 {
-	size_t		len = strlen(DataDir);
+	int			len = (int) strlen(mgrepl_key_file) - (int) strlen(".key");
+	char		version[MAXPGPATH];
 
-	return strncmp(path, DataDir, len) == 0 && strcmp(path + len, suffix) == 0 &&
-		access(path, F_OK) != 0 && errno == ENOENT;
+	if (len <= 0 || strcmp(mgrepl_key_file + len, ".key") != 0 ||
+		strncmp(mgrepl_key_file, mgrepl_peers_file, len) != 0 || strcmp(mgrepl_peers_file + len, ".peers") != 0)
+		return false;
+	snprintf(version, sizeof(version), "%.*s/PG_VERSION", len, mgrepl_key_file);
+	return access(version, F_OK) == 0 || key_was_copied();
+}
+
+static bool
+key_is_in_data_directory(void)
+{
+	return mgrepl_key_file[0] == '\0' || (is_missing(mgrepl_key_file) && has_legacy_files());
+}
+
+static bool
+peers_file_is_lost(void)
+{
+	return is_missing(mgrepl_peers_file) && has_legacy_files();
+}
+
+const char *
+mgrepl_own_key_path(void)
+{
+	if (strcmp(mgrepl_key_file, MGREPL_NO_KEYS) == 0 || (mgrepl_key_file[0] == '\0' && access(MG_OWN_KEY_FILE, F_OK) != 0))
+		return "";
+	return key_is_in_data_directory() ? MG_OWN_KEY_FILE : mgrepl_key_file;
 }
 
 const char *
 mgrepl_own_key_peers(void)
 {
 	/* The cluster's list, in the data directory, replaces a lost file. */
-	if (mgrepl_peers_file[0] != '\0' && !is_lost(mgrepl_peers_file, ".peers"))
+	if (mgrepl_peers_file[0] != '\0' && !peers_file_is_lost())
 		return mgrepl_peers_file;
-	return access(MGREPL_OWN_PEERS_FILE, F_OK) == 0 ? MGREPL_OWN_PEERS_FILE : "";
+	return access(MG_OWN_PEERS_FILE, F_OK) == 0 ? MG_OWN_PEERS_FILE : "";
 }
 
 bool
@@ -102,16 +134,54 @@ mgrepl_own_key_provide(void)
 	mg_gtid		found;
 	bool		clustered;
 
-	if (is_lost(mgrepl_key_file, ".key"))
-		return make_key(mgrepl_key_file);
-	if (mgrepl_key_file[0] != '\0' || mgrepl_own_key_path()[0] != '\0' || mg_address_is_loopback(mgrepl_listen_address))
+	if (!key_is_in_data_directory() || !is_missing(MG_OWN_KEY_FILE))
+		return true;
+
+	/* Data that has an admission list belongs to a cluster with keys, so its key was lost. */
+	if (mgrepl_key_file[0] != '\0' || access(MGREPL_ADMISSION_FILE, F_OK) == 0)
+		return make_key(MG_OWN_KEY_FILE);
+	if (mg_address_is_loopback(mgrepl_listen_address))
 		return true;
 	StartTransactionCommand();
 	clustered = mgrepl_position_read(&found);
 	CommitTransactionCommand();
+	return clustered || make_key(MG_OWN_KEY_FILE);
+}
 
-	/* Data that were copied or restored are of a cluster with keys if its list came along. */
-	return (clustered && access(MGREPL_ADMISSION_FILE, F_OK) != 0) || make_key(MGREPL_OWN_KEY_FILE);
+/* Another valid key in the file stays, because a rotation writes it first.  A mere copy is updated. */
+bool
+mgrepl_own_key_preserve(const uint8_t secret[MG_KEY_BYTES])
+{
+	mg_credentials file;
+	char		reason[MG_REASON_BYTES_MAX];
+	bool		is_current;
+
+	if (mgrepl_key_file[0] != '\0' && !has_legacy_files())
+		return true;
+	if (mgrepl_key_file[0] != '\0' && !key_was_copied() &&
+		mg_statefile_write(ORIGIN_FILE, mgrepl_key_file, strlen(mgrepl_key_file)) != MG_OK)
+		return false;
+	switch (mg_credentials_read_secret(&file, MG_OWN_KEY_FILE, reason))
+	{
+		case MG_OK:
+			is_current = key_is_in_data_directory() || memcmp(file.secret, secret, MG_KEY_BYTES) == 0;
+			explicit_bzero(file.secret, sizeof(file.secret));
+			break;
+		case MG_E_FORMAT:
+			is_current = false;
+			break;
+		default:
+			is_current = !is_missing(MG_OWN_KEY_FILE);
+			break;
+	}
+	if (is_current)
+		return true;
+	(void) unlink(MG_OWN_KEY_FILE ".new");
+	if (mg_credentials_write_secret(secret, MG_OWN_KEY_FILE ".new") != MG_OK ||
+		durable_rename(MG_OWN_KEY_FILE ".new", MG_OWN_KEY_FILE, DEBUG1) != 0)
+		return false;
+	ereport(LOG, (errmsg("mgrepl: saved the node key in file \"%s\"", MG_OWN_KEY_FILE)));
+	return true;
 }
 
 /* ---- coming in ---- */
@@ -154,7 +224,7 @@ read_keys(mg_credentials *credentials, uint8_t key[MG_KEY_BYTES])
 static void
 provide_key(uint8_t key[MG_KEY_BYTES])
 {
-	const char *path = mgrepl_key_file[0] != '\0' ? mgrepl_key_file : MGREPL_OWN_KEY_FILE;
+	const char *path = key_is_in_data_directory() ? MG_OWN_KEY_FILE : mgrepl_key_file;
 	mg_credentials credentials;
 
 	if (strcmp(mgrepl_key_file, MGREPL_NO_KEYS) == 0)
@@ -162,7 +232,7 @@ provide_key(uint8_t key[MG_KEY_BYTES])
 				(errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),
 				 errmsg("cannot join with a token when mgrepl.key_file is \"%s\"", MGREPL_NO_KEYS),
 				 errhint("Remove that setting from the configuration and restart the server.")));
-	if (access(path, F_OK) != 0 && errno == ENOENT)
+	if (is_missing(path))
 	{
 		if (!make_key(path))
 			ereport(ERROR,
@@ -184,7 +254,7 @@ accept_anew(PGconn *conn, const mg_token *token, uint8_t key[MG_KEY_BYTES], mg_a
 {
 	if (mg_invitation_accept(conn, token, key, admission, trouble))
 		return true;
-	if (strcmp(trouble->state, MG_KEY_IS_TAKEN) != 0 || mgrepl_key_file[0] != '\0' || unlink(MGREPL_OWN_KEY_FILE) != 0)
+	if (strcmp(trouble->state, MG_KEY_IS_TAKEN) != 0 || !key_is_in_data_directory() || unlink(MG_OWN_KEY_FILE) != 0)
 		return false;
 	provide_key(key);
 	return mg_invitation_accept(conn, token, key, admission, trouble);
@@ -254,6 +324,7 @@ redeem(mg_token *token, mg_admission *admission)
 		ereport(ERROR,
 				(errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),
 				 errmsg("this node was not admitted: %s", trouble.error),
+				 reached ? errdetail("Its secret key is in file \"%s\".", mgrepl_own_key_path()) : 0,
 				 trouble.hint[0] != '\0' ? errhint("%s", trouble.hint) : 0));
 }
 
@@ -307,7 +378,7 @@ over_peers_file(const char *peers)
 	char		reason[MG_REASON_BYTES_MAX];
 	char	   *lines = pstrdup(peers);
 
-	if (is_lost(mgrepl_peers_file, ".peers"))
+	if (peers_file_is_lost())
 		return lines;
 	if (mg_credentials_read_lists(&by_hand, mgrepl_peers_file, NULL, reason) != MG_OK)
 		ereport(ERROR,
@@ -400,7 +471,7 @@ mgrepl_own_key_come_in(char *text)
 	require_same_names(admission);
 
 	/* The first stays when the data are replaced.  The second goes before it, and may have been of a cluster that is no more. */
-	write_peers(MGREPL_OWN_PEERS_FILE, admission->peers);
+	write_peers(MG_OWN_PEERS_FILE, admission->peers);
 	write_peers(MGREPL_ADMISSION_FILE, over_peers_file(admission->peers));
 	pg_atomic_write_u32(&mgrepl_shared->admission_changed, 1);
 	wait_for_provider();

@@ -11,6 +11,9 @@
  * An invitation brings the keys of the others.  They lie beside it: the cluster's own list
  * (pg/admin/admission.h) comes with the data, of which the copy may be older than that list.
  *
+ * Up to release 1.5, mgreplctl join wrote DIR.key and DIR.peers beside the data directory.  The
+ * node keeps a copy of such a key in the data directory, and uses it when DIR.key is missing.
+ *
  * A server on loopback needs no key, and a cluster that has begun without keys goes on so.
  */
 #ifndef MGREPL_OWN_KEY_H
@@ -20,8 +23,6 @@
 
 #include "host/net/box.h"
 
-#define MGREPL_OWN_KEY_FILE		"pgsql_tmp.mgrepl_key"	/* relative to the data directory */
-#define MGREPL_OWN_PEERS_FILE	"pgsql_tmp.mgrepl_peers"
 #define MGREPL_NO_KEYS			"none"	/* as mgrepl.key_file */
 
 /* "": no keys are in use. */
@@ -35,6 +36,12 @@ extern const char *mgrepl_own_key_peers(void);
 
 /* Provider, before it opens the network, in no transaction: makes the key, if that is due.  False: errno says why it cannot. */
 extern bool mgrepl_own_key_provide(void);
+
+/*
+ * Provider: writes the key in use to the data directory, if it belongs there and is missing.  A key
+ * whose place the operator has chosen is never written.  False, with errno, if writing fails.
+ */
+extern bool mgrepl_own_key_preserve(const uint8_t secret[MG_KEY_BYTES]);
 
 /* Is that what mgrepl.invite() gives? */
 extern bool mgrepl_own_key_is_token(const char *text);

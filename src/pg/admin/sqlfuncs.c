@@ -40,6 +40,7 @@
 #include "pg/admin/health.h"
 #include "pg/admin/own_key.h"
 #include "pg/capture/install.h"
+#include "pg/condition/gate.h"
 #include "pg/config/preload.h"
 #include "pg/ddl/plan/databases.h"
 #include "pg/node/counters.h"
@@ -60,6 +61,7 @@
 /* A lost wake-up costs this much at most. */
 #define COMMAND_POLL_MS 100
 #define PROVIDER_WAIT_MS	5000
+#define RESUME_WAIT_MS		15000
 
 typedef enum CommandStage
 {
@@ -71,6 +73,7 @@ typedef enum CommandStage
 } CommandStage;
 
 PG_FUNCTION_INFO_V1(mgrepl_bootstrap);
+PG_FUNCTION_INFO_V1(mgrepl_resume);
 PG_FUNCTION_INFO_V1(mgrepl_join);
 PG_FUNCTION_INFO_V1(mgrepl_leave);
 PG_FUNCTION_INFO_V1(mgrepl_gcache_freeze);
@@ -255,6 +258,26 @@ mgrepl_bootstrap(PG_FUNCTION_ARGS)
 	mgrepl_adopt_require_capture();
 	command_run(MG_COMMAND_BOOTSTRAP, force ? "force" : "");
 	return gtid_datum(fcinfo);
+}
+
+/* Returns NULL if the cluster has resumed, but this node does not accept writes yet. */
+Datum
+mgrepl_resume(PG_FUNCTION_ARGS)
+{
+	command_prepare("mgrepl.resume()");
+	command_run(MG_COMMAND_RESUME, "");
+	for (int ms = 0; ms < RESUME_WAIT_MS; ms += COMMAND_POLL_MS)
+	{
+		if (mgrepl_node_may(MG_SERVE_WRITES))
+			return gtid_datum(fcinfo);
+		if (mgrepl_transfer_stage_runs(mgrepl_transfer_stage()))
+			break;				/* it ends with a restart of the server */
+		mgrepl_sleep(COMMAND_POLL_MS, MG_WAIT_PROVIDER);
+	}
+	ereport(NOTICE,
+			(errmsg("the cluster is running, but this node does not accept writes yet"),
+			 errhint("See mgrepl.conditions.")));
+	PG_RETURN_NULL();
 }
 
 /* "gcomm://a, b:2" -> "a:5701,b:2"; ERROR if it is not a list of addresses. */

@@ -233,6 +233,25 @@ const MgConditionRow mgrepl_condition_table[MG_COND_COUNT] = {
 		.remedy = "If it was expelled, stop its server. To admit it again, or under a new name, "
 			"run SELECT mgrepl.invite('NAME') on a member and SELECT mgrepl.join('TOKEN') here.",
 	},
+	[MG_COND_IDENTITY_LOST] = {
+		.code = "identity_lost",
+		.is_cause = true,
+		.finding = "it has lost its member identity, and has not joined again",
+		.consequence = "it may have forgotten what it acknowledged, so it neither votes nor serves",
+		.clears = "when a majority admits it, or with mgrepl.resume()",
+		.remedy = "Start all voters, and call mgrepl.resume() on one. If some are permanently "
+			"lost, see \"A majority is lost\" in the manual.",
+		.command = "SELECT mgrepl.resume()",
+	},
+	[MG_COND_VOTER_LOST] = {
+		.code = "voter_lost",
+		.is_cause = true,
+		.finding = "it has no majority, and another voter has lost its member identity",
+		.consequence = "that node cannot vote until a majority admits it",
+		.clears = "when a majority is reachable, or with mgrepl.resume()",
+		.remedy = "Start all voters. If the cluster does not resume, call mgrepl.resume() on one.",
+		.command = "SELECT mgrepl.resume()",
+	},
 
 	/* ---- the node's state ---- */
 
@@ -342,6 +361,16 @@ const MgConditionRow mgrepl_condition_table[MG_COND_COUNT] = {
 		.remedy = "Correct the cause on that machine, or drop the database. If the cause was "
 			"removed on the other members instead, rebuild that node.",
 	},
+	[MG_COND_RESUMING] = {
+		.code = "resuming",
+		.forbids = MG_SERVE_WRITES | MG_SERVE_HOST_LISTS | MG_SERVE_HEALTH,
+		.finding = "it has resumed the cluster, and waits for the other voters",
+		.health_text = "it waits for the other voters",
+		.consequence = "a commit would be on a minority of the disks",
+		.clears = "when a majority has joined",
+		.remedy = "Run mgreplctl doctor on the other nodes. To accept writes without them, restart "
+			"this server.",
+	},
 	[MG_COND_DONATING] = {
 		.code = "donating",
 		.forbids = MG_SERVE_READS | MG_SERVE_CURRENT_READS | MG_SERVE_WRITES | MG_SERVE_ROUTING,
@@ -444,6 +473,13 @@ const MgConditionRow mgrepl_condition_table[MG_COND_COUNT] = {
 		.clears = "by itself when the cause is gone",
 		.remedy = "Correct the causes before that node restarts. SELECT * FROM "
 			"mgrepl.check_start() lists them there, with their remedies.",
+	},
+	[MG_COND_KEY_UNSAVED] = {
+		.code = "key_unsaved",
+		.finding = "it cannot save its key in its data directory",
+		.consequence = "it could lose its key at the next restart",
+		.clears = "by itself when the cause is gone",
+		.remedy = "Check the free space and the permissions of the data directory.",
 	},
 	[MG_COND_LAGGING] = {
 		.code = "lagging",

@@ -316,6 +316,7 @@ typedef enum MgCommandKind
 	MG_COMMAND_JOIN,
 	MG_COMMAND_LEAVE,
 	MG_COMMAND_REBUILD,			/* argument: as for JOIN, or empty */
+	MG_COMMAND_RESUME,
 	MG_COMMAND_FREEZE			/* argument: first seqno that the log keeps, empty: as now, "off" */
 } MgCommandKind;
 

@@ -167,7 +167,7 @@ check_key_files(Forecast *f)
 
 	if (f->has_peers && has_key && mgrepl_own_key_path()[0] == '\0')
 		expect(f, MG_COND_KEYS_UNREADABLE, "the node would start without its key",
-			   "Restore mgrepl.key_file, or the file " MGREPL_OWN_KEY_FILE ".");
+			   "Restore mgrepl.key_file, or the file " MG_OWN_KEY_FILE ".");
 	else if (status != MG_OK && status != MG_E_NOT_FOUND)
 		expect(f, MG_COND_KEYS_UNREADABLE, psprintf("could not load the node keys: %s", reason),
 			   NULL);

@@ -62,7 +62,7 @@ $c->node(2)->stop;
 $c->wait_size(2, 1, 3);
 $c->sql(3, 'SELECT mgrepl.leave()');
 $c->wait_size(1, 1);
-unlink $c->node(3)->data_dir . '.key' or die "there is no key: $!";
+unlink $c->node(3)->data_dir . '/pgsql_tmp.mgrepl_key' or die "there is no key: $!";
 my $r = $c->try(3, q{SELECT mgrepl.join('} . $c->sql(1, q{SELECT mgrepl.invite('n3')}) . q{')});
 ok($r->{ok}, 'a node that mgreplctl has made takes a token') or die $r->{err};
 ok(writes(3), '... and is a member');
@@ -133,7 +133,7 @@ $c->wait_size(3);
 $c->node(2)->append_conf('postgresql.auto.conf', "mgrepl.key_file = 'none'\n");
 $c->node(2)->restart;
 ok($c->wait_sql(2, q{SELECT value ^@ 'mgrepl.key_file is "none"' FROM mgrepl.status WHERE name = 'node_state_reason'}), 'a node that mgreplctl has made names a missing key, too');
-$c->node(2)->append_conf('postgresql.auto.conf', "mgrepl.key_file = '" . $c->node(2)->data_dir . ".key'\n");
+$c->node(2)->append_conf('postgresql.auto.conf', "mgrepl.key_file = ''\n");
 $c->node(2)->restart;
 $c->wait_synced(2);
 

@@ -135,7 +135,7 @@ like($doctor->{out}, qr/^n3: it is not in the primary component.*\n.*key is not 
 
 # ---- and in again, as somebody new ----
 invite(2, 'n3');
-my $r = MgCluster::tool($token{n3}, 'keygen', '--token=-', '-U', 'copier', $c->node(3)->data_dir . '.key');
+my $r = MgCluster::tool($token{n3}, 'keygen', '--token=-', '-U', 'copier', $c->node(3)->data_dir . '/pgsql_tmp.mgrepl_key');
 ok($r->{exit} == 5 && $r->{err} =~ /this key was expelled/, 'a key that was expelled is not let in again, whoever has it') or diag("$r->{out}$r->{err}");
 
 # A token that has failed is still good.  It is copied with the blank that psql puts before it.

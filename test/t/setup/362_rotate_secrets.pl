@@ -12,7 +12,7 @@ use Test::More;
 my $dir = PostgreSQL::Test::Utils::tempdir;
 my %port = map { $_ => PostgreSQL::Test::Cluster::get_free_port() } 1 .. 3;
 my %log = map { $_ => "$PostgreSQL::Test::Utils::log_path/362_n$_.log" } 1 .. 3;
-my %key_file = (1 => "$dir/1/pgsql_tmp.mgrepl_key", map { $_ => "$dir/$_.key" } 2, 3);
+my %key_file = map { $_ => "$dir/$_/pgsql_tmp.mgrepl_key" } 1 .. 3;
 local @ENV{qw(PG_CLUSTER_CONF_ROOT PGHOST PGDATABASE)} =
   ("$dir/none", PostgreSQL::Test::Utils::tempdir_short, 'postgres');
 delete local @ENV{qw(PGPORT PGDATA PGUSER)};
@@ -144,7 +144,7 @@ becomes(1, 'SELECT count(*) FROM mgrepl.members', 2);
 sql(1, q{SELECT mgrepl.expel('n3')}, 'SELECT mgrepl.rotate_password()');
 is(sql(1, q{SELECT length(key) / 160 FROM mgrepl_admission.nodes WHERE name = ' password'}),
 	2, 'a node that has just been expelled gets no copy of the password');
-unlink($key_file{3}, "$dir/3.peers") == 2 or BAIL_OUT("unlink: $!");
+unlink($key_file{3}, "$dir/3/pgsql_tmp.mgrepl_peers") == 2 or BAIL_OUT("unlink: $!");
 server(3, 'start');
 ok(MgCluster::wait_for('a key', sub { -s $key_file{3} }), 'a node made by join replaces a lost key');
 my ($new_token) = ctl(1, 'invite', 'n3') =~ /(mgrepl\d:\S+)/;
@@ -163,7 +163,8 @@ my $rest = slurp_file("$dir/2/pg_hba.conf") =~ s/\A(?:host.*mgrepl\n)+//r;
 my $roles = q{SELECT rolname, rolcanlogin FROM pg_roles WHERE rolname ~ '^mgrepl' ORDER BY 1};
 my $said = ctl(2, 'uninstall');
 like($said, qr/^0 .*\Q$_\E/s, "uninstall lists $_")
-  for '2.key', '2.peers', '2/mgrepl.pgpass', 'postgresql.auto.conf', 'role mgrepl_transfer', 'record in line';
+  for '2/pgsql_tmp.mgrepl_key', '2/pgsql_tmp.mgrepl_peers', '2/mgrepl.pgpass',
+  'postgresql.auto.conf', 'role mgrepl_transfer', 'record in line';
 is(slurp_file("$dir/2/pg_hba.conf"), $rest, '... removes only its own lines');
 is(sql(2, $roles), "mgrepl_join_mine|t\nmgrepl_transfer|f", '... and disables a login that owns a table');
 is(sql(2, 'ALTER TABLE t OWNER TO app'), '', '... which stays');

@@ -1,0 +1,197 @@
+/*
+ * bgworkers/provider/resume.c - see resume.h.
+ *
+ * The command does not set mgrepl_me.asked while it runs.  Its joins therefore count as automatic,
+ * so a node with transactions that the founder lacks keeps and reports them.
+ */
+#include "bgworkers/provider/resume.h"
+
+#include "bgworkers/provider/duplicate.h"
+#include "bgworkers/provider/provider_int.h"
+#include "core/voters.h"
+#include "pg/identity/last_view.h"
+#include "pg/node/order.h"
+#include "pg/util/guc.h"
+
+#define STAGE_ASKED 1
+
+static struct
+{
+	int64		tick_at;
+	uint64		saved_view;		/* the ID of the last view that was saved */
+	bool		is_calling;		/* for a session of this node */
+	mg_view		awaited;		/* after founding: the previous data voters; otherwise empty */
+}			state;
+
+static void
+answer(bool ok, const char *message, const char *hint)
+{
+	state.is_calling = false;
+	mgrepl_me.asked = true;
+	mgrepl_provider_answer(ok, message, hint);
+}
+
+static void
+begin_call(void)
+{
+	if (mg_uuid_is_zero(&mgrepl_me.position.uuid))
+		answer(false, "the data of this server belongs to no cluster",
+			   "Call mgrepl.resume() on a former member.");
+	else if (mgrepl_duplicate_reason() != NULL)
+		answer(false, mgrepl_duplicate_reason(), "");
+	else
+	{
+		state.is_calling = true;
+		mgrepl_last_view_read(&mgrepl_me.position.uuid, &mgrepl_me.resume.voters);
+		mgrepl_provider_add_setting_to_seeds();
+		mg_resume_begin(&mgrepl_me.resume, mgrepl_me.node, mgrepl_me.seeds);
+	}
+}
+
+/* Makes the node ask for admission there too, even after a restart. */
+static void
+rejoin_at(const char *address)
+{
+	if (!mgrepl_provider_lists_address(mgrepl_me.seeds, address))
+	{
+		if (mgrepl_me.seeds[0] != '\0')
+			strlcat(mgrepl_me.seeds, ",", sizeof(mgrepl_me.seeds));
+		strlcat(mgrepl_me.seeds, address, sizeof(mgrepl_me.seeds));
+		mgrepl_provider_write_seeds();
+	}
+	if (mgrepl_provider_is_out())
+		mgrepl_me.rejoin_at = mgrepl_me.now;
+}
+
+static void
+end_call(const mg_resume *r)
+{
+	char		message[2 * MG_REASON_BYTES_MAX];
+
+	if (r->result == MG_RESUME_RUNNING)
+		rejoin_at(r->address);
+	snprintf(message, sizeof(message), "could not resume the cluster: %s", r->problem);
+	if (r->result == MG_RESUME_REFUSED)
+		answer(false, message, r->hint);
+	else
+		answer(true, "", "");
+}
+
+static void
+describe(mg_resume_report *own)
+{
+	mg_replica_describe(&mgrepl_me.replica, mgrepl_order_committed(), mgrepl_me.data_epoch, own);
+	if (mgrepl_me.put_back)
+		own->flags |= MG_RESUME_UNDONE;
+	if (pg_atomic_read_u64(&mgrepl_shared->apply_failed) != 0)
+		own->flags |= MG_RESUME_DIFFERS;
+	else if (!mgrepl_provider_ring_is_drained() || mgrepl_me.ordered_at != 0 || mgrepl_me.asked ||
+			 mgrepl_provider_shutdown_asked)
+		own->flags |= MG_RESUME_BUSY;
+}
+
+static void
+follow(const char *address)
+{
+	ereport(LOG, (errmsg("mgrepl: resuming the cluster from the node at %s", address)));
+	mgrepl_me.evicted = true;	/* the join needs a new core */
+	rejoin_at(address);
+	mgrepl_me.follows_founder = true;
+	mgrepl_provider_join(address);
+	mgrepl_me.follows_founder = false;
+}
+
+/* The founder's first view has one member, whose disk alone must not hold a commit. */
+static void
+await_majority(void)
+{
+	const mg_view *view = mg_node_view(mgrepl_me.node);
+	uint32		joined = 0;
+
+	for (uint32 m = 0; m < state.awaited.n; m++)
+		if (mg_view_find_name(view, state.awaited.members[m].name) >= 0)
+			joined |= MG_VOTER_BIT(m);
+	if (state.awaited.n > 0 &&
+		(mg_node_self(mgrepl_me.node) == 0 || mg_view_is_majority(&state.awaited, joined, 0)))
+		state.awaited.n = 0;
+	mgrepl_condition_set(MG_COND_RESUMING, state.awaited.n > 0, (MgEvidence) {0});
+}
+
+static void
+found(const mg_view *voters)
+{
+	ereport(LOG, (errmsg("mgrepl: resuming the cluster from this node, the most advanced voter")));
+	state.awaited.n = 0;
+	for (uint32 m = 0; m < mg_view_size(voters) && voters->keeps_votes; m++)
+		if (voters->members[m].role == MG_ROLE_DATA)
+			state.awaited.members[state.awaited.n++] = voters->members[m];
+	mgrepl_me.evicted = true;	/* the bootstrap needs a new core */
+	mgrepl_provider_bootstrap(true);
+	await_majority();
+}
+
+static void
+tick(mg_resume *r)
+{
+	mg_input	in = mgrepl_provider_input(MG_IN_DIRECT);
+	mg_buf		message = {0};
+	mg_resume_report own;
+	mg_resume_step step;
+
+	describe(&own);
+	step = mg_resume_tick(r, &own, mgrepl_me.now);
+	if (step == MG_RESUME_FOLLOW)
+		follow(r->address);
+	else if (step == MG_RESUME_FOUND)
+		found(&r->voters);
+	while ((in.text = mg_resume_next_message(r, &message)) != NULL)
+	{
+		in.bytes = message.data;
+		in.len = message.len;
+		mgrepl_provider_step(&in);
+	}
+	mg_buf_free(&message);
+	mgrepl_me.replica.again = true;
+	if (state.is_calling && r->result != MG_RESUME_PENDING)
+		end_call(r);
+}
+
+static bool
+is_asked(void)
+{
+	if (pg_atomic_read_u32(&mgrepl_shared->command.stage) != STAGE_ASKED)
+		return false;
+	pg_read_barrier();
+	return mgrepl_shared->command.kind == MG_COMMAND_RESUME;
+}
+
+void
+mgrepl_provider_tend_resume(void)
+{
+	mg_resume  *r = &mgrepl_me.resume;
+	const mg_view *view = mg_node_view(mgrepl_me.node);
+
+	if (state.tick_at == 0)
+		mgrepl_last_view_read(&mgrepl_me.position.uuid, &r->voters);
+	if (view->id != state.saved_view && mg_state_is_synced(mg_node_get_state(mgrepl_me.node)))
+	{
+		state.saved_view = view->id;
+		r->voters = *view;
+		mgrepl_last_view_write(view);
+	}
+	if (mgrepl_me.now < state.tick_at)
+		return;
+	state.tick_at = mgrepl_me.now + MG_RESUME_TICK_US;
+	await_majority();
+	if (!is_asked())
+	{
+		state.is_calling = false;
+		mg_resume_cancel(r);
+	}
+	else if (!state.is_calling)
+		begin_call();
+
+	/* A known copy must not answer in place of its original. */
+	if (r->n_nodes > 0 && (state.is_calling || mgrepl_duplicate_reason() == NULL))
+		tick(r);
+}
