@@ -7,7 +7,7 @@ use MgCluster;
 use PostgreSQL::Test::Utils;
 use Test::More;
 
-my $c    = MgCluster->new(nodes => 2)->main;
+my $c    = MgCluster->new(nodes => 2, conf => $MgCluster::transfer_conf)->main;
 my $data = $c->node(2)->data_dir;
 my $rows = q{SELECT condition || ': ' || error FROM mgrepl.check_start()};
 
@@ -44,6 +44,16 @@ for my $case (
 		sub { like($c->sql(2, $rows), $row, "$name = '$value'") });
 }
 is($c->sql(2, $rows), '', 'the rows go with their causes');
+
+with_line('postgresql.auto.conf', "mgrepl.cluster_name = 'other'", sub {
+	my @restart = ('', 'restart', '-d', $c->node(1)->connstr('main'));
+	for my $form ([qw(n2)], [qw(--all)], [qw(--check n2)])
+	{
+		my $r = MgCluster::tool(@restart, @$form);
+		like("$r->{exit} $r->{err}", qr/^5 .*"n2" would not serve/, "restart @$form is refused");
+	}
+	is(MgCluster::tool(@restart, qw(--check --skip-start-checks n2))->{exit}, 0, '... unless told');
+});
 
 $c->sql(1, 'CREATE ROLE nurse LOGIN IN ROLE pg_monitor');
 $c->settle;
