@@ -193,7 +193,7 @@ tell_nodes(PGconn *conn, bool has_health, bool *has_conditions, bool *out)
 	{
 		check_next_starts(conn);
 		return tell_conditions(conn, conditions_sql) &&
-			test(conn, "SELECT EXISTS (SELECT FROM mgrepl.conditions WHERE is_self AND database IS NULL AND 'writes' = ANY (forbids))"
+			test(conn, "SELECT EXISTS (SELECT FROM mgrepl.conditions WHERE is_self AND coalesce(database = current_database(), true) AND 'writes' = ANY (forbids))"
 				 " OR NOT is_primary AND NOT EXISTS (SELECT FROM mgrepl.conditions WHERE condition = 'standalone') FROM mgrepl.stat_node", out);
 	}
 	return tell_conditions(conn, state_sql) && (!has_health || tell_conditions(conn, member_health_sql)) &&

@@ -145,7 +145,7 @@ refuse_if_prepared(Oid index)
 		ereport(ERROR,
 				(errcode(ERRCODE_OBJECT_IN_USE),
 				 errmsg("a prepared transaction locks index \"%s\"", get_rel_name(index)),
-				 errhint("Finish it on another member. If that does not help, rebuild this node.")));
+				 errhint("Finish it on another member. If this node still waits, rebuild it.")));
 }
 
 static void

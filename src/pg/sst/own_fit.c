@@ -279,7 +279,8 @@ accepts_connections(HeapTuple database, TupleDesc desc, List **proven, mg_troubl
 
 	for (size_t i = 0; good && i < lengthof(columns); i++)
 	{
-		char	   *locale = TextDatumGetCString(heap_getattr(database, columns[i], desc, &is_null));
+		Datum		value = heap_getattr(database, columns[i], desc, &is_null);
+		char	   *locale = TextDatumGetCString(value);
 
 		good = mg_fit_meets(&here, name, "locale", locale, "", trouble) &&
 			(proven == NULL || survives_restart(name, locale, proven, trouble));
@@ -526,6 +527,9 @@ remedy_for(const ErrorData *error)
 	if (error->sqlerrcode == ERRCODE_UNIQUE_VIOLATION ||
 		error->sqlerrcode == ERRCODE_EXCLUSION_VIOLATION)
 		return "Remove the conflicting rows, which the server log names.";
+	if (ERRCODE_TO_CATEGORY(error->sqlerrcode) == ERRCODE_SYNTAX_ERROR_OR_ACCESS_RULE_VIOLATION)
+		return "Correct the index's function or its owner's search_path, or drop the index. Do "
+			"that on each node, after SET mgrepl.replicate = off.";
 	return error->hint;
 }
 
