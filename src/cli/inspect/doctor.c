@@ -167,11 +167,12 @@ test(PGconn *conn, const char *sql, bool *result)
 	return good;
 }
 
-/* The results become conditions.  No login to the other members is needed. */
+/* The results become conditions.  No login to the other members is needed.  Silent ones are reported later. */
 static void
 check_next_starts(PGconn *conn)
 {
-	PGresult   *rows = PQexec(conn, "SELECT node FROM mgrepl.check_members() WHERE NOT checked");
+	PGresult   *rows = PQexec(conn, "SELECT node FROM mgrepl.check_members() WHERE NOT checked"
+							  " AND node NOT IN (SELECT node FROM mgrepl.conditions WHERE condition = 'silent')");
 
 	if (PQresultStatus(rows) != PGRES_TUPLES_OK)
 		cli_say("the next start was not checked; run SELECT * FROM mgrepl.check_start() on each node");
