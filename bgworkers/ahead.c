@@ -38,6 +38,7 @@
 #include "pg/node/order.h"
 #include "pg/nontable/table_counts.h"
 #include "pg/sst/own_fit.h"
+#include "pg/storage/tablespaces.h"
 #include "pg/submit/confirm.h"
 #include "pg/util/clock.h"
 #include "pg/util/compat.h"
@@ -226,7 +227,7 @@ attempt(uint64 base)
 static void
 abstain_as_damaged(const ErrorData *error)
 {
-	mgrepl_damage_record(error->message);
+	mgrepl_damage_record(error->message, mgrepl_damage_kind_of(error));
 	vote(MG_TRIAL_ABSTAIN);
 }
 
@@ -285,9 +286,14 @@ try_again(const ErrorData *error, int attempts, int *failures)
 		proc_exit(0);
 	if (++*failures == 2)
 	{
-		if (mgrepl_applying_trouble(error) == MG_TROUBLE_DAMAGE)
+		MgTrouble	trouble = mgrepl_applying_trouble(error);
+		bool		lacks_volume = trouble != MG_TROUBLE_HARD &&
+			!mgrepl_tablespaces_are_available();
+
+		if (trouble == MG_TROUBLE_DAMAGE && !lacks_volume)
 			abstain_as_damaged(error);
-		else if (mgrepl_environment_difference() != NULL || mgrepl_fit_explains(error))
+		else if (lacks_volume || mgrepl_environment_difference() != NULL ||
+				 mgrepl_fit_explains(error))
 			refuse(error, MG_TRIAL_UNABLE);
 		else
 			refuse(error, MG_TRIAL_NO);

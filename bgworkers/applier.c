@@ -35,6 +35,7 @@
 #include <unistd.h>
 
 #include "access/xact.h"
+#include "catalog/namespace.h"
 #include "commands/trigger.h"
 #include "miscadmin.h"
 #include "pgstat.h"
@@ -46,6 +47,7 @@
 #include "tcop/tcopprot.h"
 #include "utils/guc.h"
 #include "utils/inval.h"
+#include "utils/lsyscache.h"
 #include "utils/memutils.h"
 #include "utils/snapmgr.h"
 #include "utils/timestamp.h"
@@ -58,6 +60,7 @@
 #include "host/log/aside.h"
 #include "host/log/segment.h"
 #include "pg/apply/apply.h"
+#include "pg/catalog/local_objects.h"
 #include "pg/commit/commit.h"
 #include "pg/commit/mark.h"
 #include "pg/condition/store.h"
@@ -73,6 +76,8 @@
 #include "pg/nontable/notify.h"
 #include "pg/nontable/table_counts.h"
 #include "pg/patch/error_texts.h"
+#include "pg/storage/history.h"
+#include "pg/storage/tablespaces.h"
 #include "pg/submit/confirm.h"
 #include "pg/util/compat.h"
 #include "pg/util/guc.h"
@@ -247,7 +252,7 @@ apply_group(const MgOrderEntry *group, int n)
 static mg_failure
 failure_of(int code)
 {
-	if (mgrepl_is_damaged())
+	if (!mgrepl_data_may_vote())
 		return MG_FAILURE_DAMAGED;
 	switch (ERRCODE_TO_CATEGORY(code))
 	{
@@ -275,7 +280,7 @@ describe(const ErrorData *error)
 
 	if (error->detail != NULL)
 		why = psprintf("%s: %s", why, error->detail);
-	if (error->table_name != NULL)
+	if (error->table_name != NULL && error->sqlerrcode != ERRCODE_DATA_CORRUPTED)
 		why = psprintf("%s (table \"%s.%s\")", why, error->schema_name != NULL ? error->schema_name : "", error->table_name);
 	if (!mgrepl_in_main_database())
 		why = psprintf("%s (database \"%s\")", why, mgrepl_database_name());
@@ -391,6 +396,24 @@ leave_to_new_process(const MgOrderEntry *entry, const ErrorData *error)
 	leave(entry, error);
 }
 
+/* Has this node changed the table of the error with mgrepl.replicate = off? */
+static bool
+local_changes_explain(const ErrorData *error)
+{
+	MemoryContext caller = CurrentMemoryContext;
+	Oid			relid;
+	bool		explain;
+
+	if (error->schema_name == NULL || error->table_name == NULL)
+		return false;
+	StartTransactionCommand();
+	relid = get_relname_relid(error->table_name, get_namespace_oid(error->schema_name, true));
+	explain = OidIsValid(relid) && mgrepl_local_affects(relid);
+	CommitTransactionCommand();
+	MemoryContextSwitchTo(caller);
+	return explain;
+}
+
 /*
  * This node holds still until the members have decided.  Returns true if the
  * writeset is set aside; false if this node gives up.
@@ -403,6 +426,8 @@ hold_still(const MgOrderEntry *entry, const ErrorData *error)
 	bool		aside;
 
 	has_held_still = true;
+	if (local_changes_explain(error))
+		mgrepl_history_note(MG_HISTORY_REFUTED);
 	snprintf(s->apply_trouble, MG_REASON_BYTES_MAX, "writeset %llu cannot be applied: %s", (unsigned long long) entry->seqno, why);
 	pg_atomic_write_u32(&s->apply_stuck_why, failure_of(error->sqlerrcode));
 	pg_write_barrier();
@@ -512,6 +537,21 @@ wait_for_turn(uint64 seqno)
 }
 
 /*
+ * Should the applier wait for the storage instead of voting?  A missing volume can explain any
+ * error.  I/O errors get some time to pass, and unlimited time while no member could be a donor.
+ */
+static bool
+storage_may_return(const ErrorData *error)
+{
+	if (!mgrepl_tablespaces_are_available())
+		return true;
+	if (mgrepl_damage_kind_of(error) != MG_DAMAGE_IO)
+		return false;
+	mgrepl_damage_record(error->message, MG_DAMAGE_IO);
+	return mgrepl_damage_may_pass() || (mgrepl_services_elsewhere() & MG_SERVE_DONATING) == 0;
+}
+
+/*
  * A try has failed.  Returns true if there is to be another one; *alone and
  * *hard go on from try to try.
  */
@@ -521,6 +561,8 @@ try_again(const MgOrderEntry *entry, const ErrorData *error, bool *alone, int *h
 	bool		turn = *alone && mgrepl_order_committed() == entry->seqno - 1;
 	MgTrouble	trouble = mgrepl_applying_trouble(error);
 
+	if ((trouble == MG_TROUBLE_HARD || trouble == MG_TROUBLE_DAMAGE) && storage_may_return(error))
+		trouble = MG_TROUBLE_PASSES;
 	switch (trouble)
 	{
 		case MG_TROUBLE_CONFLICT:
@@ -547,7 +589,7 @@ try_again(const MgOrderEntry *entry, const ErrorData *error, bool *alone, int *h
 			*hard = 0;
 			leave_to_new_process(entry, error);
 			if (trouble == MG_TROUBLE_DAMAGE)
-				mgrepl_damage_record(error->message);
+				mgrepl_damage_record(error->message, mgrepl_damage_kind_of(error));
 			return hold_still(entry, error);
 	}
 	*alone = true;

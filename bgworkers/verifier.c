@@ -32,16 +32,19 @@
 #include "utils/memutils.h"
 
 #include "bgworkers/verifier.h"
+#include "bgworkers/verify_evidence.h"
 #include "bgworkers/verify_member.h"
 #include "bgworkers/verify_visit.h"
 #include "bgworkers/worker.h"
 #include "pg/node/damage.h"
 #include "pg/node/database_map.h"
 #include "pg/node/order.h"
+#include "pg/storage/tablespaces.h"
 #include "pg/util/clock.h"
 #include "pg/util/compat.h"
 #include "pg/util/guc.h"
 #include "pg/util/session.h"
+#include "pg/util/waits.h"
 
 #define MS					INT64CONST(1000)
 #define SECOND				(1000 * MS)
@@ -252,15 +255,6 @@ run_round(const MgVerifyPiece *piece)
 }
 
 static bool
-any_has_status(MgVerifyStatus status)
-{
-	for (int i = 0; i < state->n_answers; i++)
-		if (state->answers[i].hashes.status == status)
-			return true;
-	return false;
-}
-
-static bool
 any_has_flag(uint8 flag)
 {
 	return nodes_with_flag(flag) != 0;
@@ -339,14 +333,15 @@ compare_piece(MgVerifyPiece *piece, const Comparison *known, int64 *elapsed_us)
 		*elapsed_us = run_round(piece);
 		if (pass_continues() && any_has_flag(MG_VERIFY_UNREADABLE))
 			return damaged_on(nodes_with_flag(MG_VERIFY_UNREADABLE));
-		if (!pass_continues() || any_has_status(MG_VERIFY_SKIPPED))
+		if (!pass_continues() || mgrepl_verify_any_has_status(MG_VERIFY_SKIPPED))
 			break;
 		pass.fewest = Min(pass.fewest, (uint32) state->n_answers);
 		if (state->n_answers < 2)
 			break;
-		if (any_has_status(MG_VERIFY_SLOW))
+		if (mgrepl_verify_any_has_status(MG_VERIFY_SLOW))
 			piece->rows = Max(piece->rows / 16, 1);
-		if (any_has_status(MG_VERIFY_SLOW) || any_has_status(MG_VERIFY_BUSY))
+		if (mgrepl_verify_any_has_status(MG_VERIFY_SLOW) ||
+			mgrepl_verify_any_has_status(MG_VERIFY_BUSY))
 		{
 			wait_for(never, RETRY_US << round);
 			continue;
@@ -509,6 +504,7 @@ choose_leaver(void)
 		note_evidence(&state->piece, &c);
 		answer = mgrepl_verify_answer_of(node->id);
 		if (c.result == MG_VERIFY_ROWS_DIFFER && (c.nodes >> i & 1) != 0 && majority_is_sound() &&
+			mgrepl_verify_is_outvoted(node->id, pass.view.n) &&
 			!any_has_flag(MG_VERIFY_VETO) && (answer->hashes.flags & MG_VERIFY_STAYS) == 0)
 			return node->id;
 	}
@@ -667,6 +663,7 @@ next_pass_us(void)
 	MgVerifyView view;
 	int64		delay = mgrepl_verify_interval_s * SECOND;
 	int64		rank_delay = 0;
+	int64		early_delay;
 	bool		is_running = false;
 
 	mgrepl_verify_view(&view);
@@ -682,10 +679,11 @@ next_pass_us(void)
 	if (delay == 0)
 		return PG_INT64_MAX;
 	if (is_running)
-		delay = Max(delay, BACKGROUND_SILENCE_US);
-	else if (state->ended_at != 0 && state->ended_at == mgrepl_order_committed())
+		return state->heard_us + Max(delay, BACKGROUND_SILENCE_US) + rank_delay;
+	if (state->ended_at != 0 && state->ended_at == mgrepl_order_committed())
 		delay *= IDLE_FACTOR;
-	return state->heard_us + delay + rank_delay;
+	early_delay = mgrepl_evidence_pass_delay_us();
+	return state->heard_us + Min(delay + rank_delay, early_delay);
 }
 
 static void
@@ -704,12 +702,26 @@ unpublish_at_exit(int code, Datum arg)
 	publish(-1);
 }
 
+/* The main database can itself be on a volume that this process must attach. */
+static void
+wait_for_main_database(void)
+{
+	for (;;)
+	{
+		(void) mgrepl_tablespaces_tend();
+		if (pg_atomic_read_u32(&mgrepl_shared->database) == MG_DATABASE_THERE)
+			return;
+		mgrepl_sleep(RETRY_US / MS, MG_WAIT_MAIN);
+	}
+}
+
 void
 mgrepl_verifier_main(Datum arg)
 {
 	int64		not_before = 0;
 
 	mgrepl_worker_init("mgrepl verifier");
+	wait_for_main_database();
 	mgrepl_worker_connect();
 	before_shmem_exit(unpublish_at_exit, (Datum) 0);
 	publish(MgMyProcno());

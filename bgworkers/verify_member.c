@@ -17,6 +17,7 @@
 #include "utils/memutils.h"
 #include "utils/timestamp.h"
 
+#include "bgworkers/verify_evidence.h"
 #include "bgworkers/verify_member.h"
 #include "bgworkers/verify_visit.h"
 #include "bgworkers/worker.h"
@@ -28,6 +29,8 @@
 #include "pg/node/order.h"
 #include "pg/node/turn.h"
 #include "pg/sst/rebuild.h"
+#include "pg/storage/history.h"
+#include "pg/storage/tablespaces.h"
 #include "pg/submit/message.h"
 #include "pg/util/clock.h"
 #include "pg/util/guc.h"
@@ -212,17 +215,41 @@ own_objections(void)
 	return flags;
 }
 
-/* A node relies on the answers that it has read itself, not on the coordinator's word. */
-static bool
-is_outvoted(uint32 self, uint32 nodes)
+static int
+count_independent_votes(uint64 hash)
 {
-	const MgVerifyAnswer *own = mgrepl_verify_answer_of(self);
+	int			n = 0;
+
+	for (const MgVerifyAnswer *a = state->answers; a < state->answers + state->n_answers; a++)
+		n += a->hashes.status == MG_VERIFY_HASHED && a->hashes.hashes[MG_HASH_EXACT] == hash &&
+			(a->hashes.flags & (MG_VERIFY_DEPENDENT | MG_VERIFY_HAS_DAMAGE)) == 0;
+	return n;
+}
+
+bool
+mgrepl_verify_is_outvoted(uint32 member, int nodes)
+{
+	const MgVerifyAnswer *own = mgrepl_verify_answer_of(member);
 
 	if (own == NULL || own->hashes.status != MG_VERIFY_HASHED)
 		return false;
 	for (const MgVerifyAnswer *a = state->answers; a < state->answers + state->n_answers; a++)
-		if (a->hashes.hashes[MG_HASH_EXACT] != own->hashes.hashes[MG_HASH_EXACT] &&
-			2 * (uint32) mgrepl_verify_agreeing(a, MG_HASH_EXACT) > nodes)
+	{
+		uint64		hash = a->hashes.hashes[MG_HASH_EXACT];
+
+		if (hash != own->hashes.hashes[MG_HASH_EXACT] &&
+			2 * mgrepl_verify_agreeing(a, MG_HASH_EXACT) > nodes)
+			return (own->hashes.flags & MG_VERIFY_WRITTEN) != 0 ||
+				count_independent_votes(hash) > mgrepl_verify_agreeing(own, MG_HASH_EXACT);
+	}
+	return false;
+}
+
+bool
+mgrepl_verify_any_has_status(MgVerifyStatus status)
+{
+	for (int i = 0; i < state->n_answers; i++)
+		if (state->answers[i].hashes.status == status)
 			return true;
 	return false;
 }
@@ -247,6 +274,8 @@ damage_flags(void)
 {
 	uint8		flags = mgrepl_damage_check_is_running() ? MG_VERIFY_CHECKING : 0;
 
+	if (!mgrepl_data_is_independent() || !mgrepl_tablespaces_are_available())
+		flags |= MG_VERIFY_DEPENDENT;
 	return flags | (mgrepl_is_damaged() ? MG_VERIFY_HAS_DAMAGE : 0);
 }
 
@@ -296,7 +325,8 @@ tend_damage(void)
 	if (mgrepl_now_us() >= repair_due_us)
 	{
 		repair_due_us = mgrepl_now_us() + REPAIR_POLL_US;
-		start_repair_if_due();
+		if (mgrepl_evidence_retest_damage())
+			start_repair_if_due();
 	}
 	return Min(mgrepl_verify_files_due_us(), repair_due_us);
 }
@@ -430,6 +460,7 @@ on_table(mg_reader *reader)
 	if (!mg_reader_done(reader) || finding.result >= MG_VERIFY_RESULT_COUNT)
 		return;
 	mgrepl_verify_report_table(&finding);
+	mgrepl_evidence_add_table(&finding, mgrepl_verify_any_has_status(MG_VERIFY_SKIPPED));
 	end_transaction();
 	if (finding.result == MG_VERIFY_EQUAL && finding.everywhere && finding.name.table[0] != '\0')
 		(void) mgrepl_verify_try(finding.name.database == 0 ? mgrepl_verify_forget_here :
@@ -456,20 +487,26 @@ on_end(mg_reader *reader, uint64 seqno, uint64 round)
 		mgrepl_verify_report_running(false);
 		return;
 	}
+	mgrepl_evidence_end_pass(nodes, leaver != 0);
 	state->ended_at = seqno;
 	mgrepl_verify_report_pass(state->pass, nodes, tables, rows);
 	if (state->coordinator == self && state->serves != 0)
 		pg_atomic_write_u64(&mgrepl_verify_shared->served, state->serves);
+
+	/* A node relies on the answers that it has read itself, not on the coordinator's word. */
 	if (leaver != 0 && leaver == self && round == state->round && would_rebuild() &&
-		is_outvoted(self, nodes))
+		mgrepl_verify_is_outvoted(self, (int) nodes))
+	{
+		mgrepl_history_note(MG_HISTORY_REFUTED);
 		ask_to_leave(view_id,
 					 psprintf("verification found that the rows of %s differ from the majority's "
 							  "at seqno %llu", mgrepl_verify_describe(&state->piece.name),
 							  (unsigned long long) state->taken_at));
+	}
 }
 
 static void
-follow_pass(uint64 pass, uint32 coordinator, bool requested)
+follow_pass(uint64 pass, uint32 coordinator, bool requested, bool is_whole)
 {
 	end_transaction();
 	state->pass = pass;
@@ -481,7 +518,7 @@ follow_pass(uint64 pass, uint32 coordinator, bool requested)
 	state->n_late = 0;
 	state->n_answers = 0;
 	mgrepl_verify_report_running(true);
-	(void) mgrepl_damage_request_check(requested ? MG_CHECK_URGENT : MG_CHECK_BACKGROUND);
+	mgrepl_evidence_begin_pass(requested, is_whole);
 }
 
 static void
@@ -502,9 +539,9 @@ handle(const MgVerifyMessage *message)
 
 	/* The latest BEGIN wins.  A verifier that has missed it follows from the next piece on. */
 	if (type == MG_VERIFY_BEGIN)
-		follow_pass(message->seqno, sender, mg_read_u8(&reader) != 0);
+		follow_pass(message->seqno, sender, mg_read_u8(&reader) != 0, true);
 	else if (type == MG_VERIFY_PIECE && pass > state->pass)
-		follow_pass(pass, sender, false);
+		follow_pass(pass, sender, false, false);
 	else if (pass != state->pass || !state->open)
 		return;
 	state->heard_us = mgrepl_now_us();
@@ -543,6 +580,8 @@ mgrepl_verify_serve(int64 until_us)
 	if (armed.until_us != 0 && mgrepl_now_us() >= armed.until_us)
 		end_transaction();
 	due_us = armed.until_us != 0 ? armed.until_us : tend_damage();
+	until_us = Min(until_us, due_us);
+	due_us = mgrepl_tablespaces_tend();
 	until_us = Min(until_us, due_us);
 	now = mgrepl_now_us();
 	if (any || now >= until_us)

@@ -79,4 +79,13 @@ extern MgVerifyAnswer *mgrepl_verify_answer_of(uint32 member);
 /* The number of members in the latest round whose hash equals that of this answer. */
 extern int	mgrepl_verify_agreeing(const MgVerifyAnswer *answer, MgVerifyHash which);
 
+extern bool mgrepl_verify_any_has_status(MgVerifyStatus status);
+
+/*
+ * Does the latest round show that this member's rows are wrong?  A majority of "nodes" must agree
+ * on other rows.  Its independent members must outnumber this member's side, unless this member's
+ * local writes explain the difference.
+ */
+extern bool mgrepl_verify_is_outvoted(uint32 member, int nodes);
+
 #endif							/* MGREPL_VERIFY_MEMBER_H */

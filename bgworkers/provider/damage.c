@@ -27,7 +27,10 @@ static struct
 	int64		repeat_at_us;
 }			known;
 
-/* A file that exists but cannot be read still counts as a finding. */
+/*
+ * A file that exists but cannot be read still counts as a finding.  The page may have been
+ * overwritten while the server was stopped, so even an I/O error now needs a comparison.
+ */
 static void
 load_finding(void)
 {
@@ -39,7 +42,8 @@ load_finding(void)
 	if (status == MG_E_NOT_FOUND)
 		return;
 	reason[status == MG_OK ? len : 0] = '\0';
-	mgrepl_damage_record(status == MG_OK ? reason : "could not read file \"" FINDING_FILE "\"");
+	mgrepl_damage_record(status == MG_OK ? reason : "could not read file \"" FINDING_FILE "\"",
+						 MG_DAMAGE_PAGE);
 }
 
 /* The disk is suspect, so a failure is not fatal: the finding stays in memory, and is retried. */
@@ -60,9 +64,7 @@ on_damaged(void)
 	(void) mgrepl_damage_reason(reason);
 	ereport(WARNING,
 			(errmsg("mgrepl: this node's data files are damaged: %s", reason),
-			 errdetail("The node fails its health check and is not a donor."),
-			 errhint("Check the disk. Unless the node rebuilds itself, call mgrepl.leave() and "
-					 "mgrepl.rebuild(), or repair the relation and call mgrepl.clear_damage().")));
+			 errhint("%s", mgrepl_condition_table[MG_COND_DAMAGED].remedy)));
 	known.is_saved = save_finding();
 	if (!known.is_saved)
 		ereport(LOG,

@@ -38,6 +38,7 @@
 #include "pg/node/shmem.h"
 #include "pg/node/slot.h"
 #include "pg/node/unguarded.h"
+#include "pg/storage/history.h"
 #include "pg/util/guc.h"
 #include "pg/writeset/message_kinds.h"
 
@@ -607,6 +608,8 @@ mgrepl_provider_drop_copied_identity(void)
 
 	if (mg_home_look(mgrepl_gcache_dir, &home) != MG_OK)
 		mgrepl_provider_disk_is_broken("reading the directory identity");
+	if (home == MG_HOME_COPY)
+		mgrepl_history_note(MG_HISTORY_SHARED);
 	mgrepl_identity_load_loss();
 	if (home == MG_HOME_COPY && put_identity_aside("its files were moved, copied or restored"))
 	{

@@ -27,6 +27,7 @@
 #include "pg/sst/restart.h"
 #include "pg/sst/sst.h"
 #include "pg/sst/swap.h"
+#include "pg/storage/history.h"
 #include "pg/util/catalog_write.h"
 #include "pg/util/compat.h"
 #include "pg/util/guc.h"
@@ -99,6 +100,7 @@ snapshot_loaded(void)
 		elog(ERROR, "mgrepl: the adopted position is missing");
 	CommitTransactionCommand();
 
+	mgrepl_history_note(MG_HISTORY_SHARED);
 	mgrepl_provider_remove_obsolete();
 	strlcpy(mgrepl_me.seeds, t->seeds, sizeof(mgrepl_me.seeds));
 	mgrepl_provider_write_seeds();

@@ -48,6 +48,7 @@
 #include "pg/sst/identity.h"
 #include "pg/sst/swap.h"
 #include "pg/sst/timeline.h"
+#include "pg/storage/tablespaces.h"
 #include "pg/util/acting.h"
 #include "pg/util/guc.h"
 
@@ -104,6 +105,7 @@ _PG_init(void)
 	}
 	mg_syscalls_probe();		/* once, for all processes */
 	mgrepl_unguarded_install();
+	mgrepl_tablespaces_install();
 	mgrepl_swap_install();
 
 	/* Single-user mode has no provider.  It is as a server without the library: VACUUM works, and tables take no rows. */

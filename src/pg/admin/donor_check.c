@@ -94,7 +94,8 @@ mgrepl_check_donors(PG_FUNCTION_ARGS)
 			!mgrepl_member_may(&row->member, MG_SERVE_DONATING))
 			continue;
 		mg_wait = wait_unless_canceled;
-		nulls[1] = nulls[2] = check_donor(row->member.sql_address, &trouble);
+		nulls[1] = nulls[2] = mgrepl_sst_volumes_allow_copy(false, &trouble) &&
+			check_donor(row->member.sql_address, &trouble);
 		mg_wait = previous;
 		CHECK_FOR_INTERRUPTS();
 		values[0] = CStringGetTextDatum(row->member.name);

@@ -52,6 +52,7 @@
 #include "pg/node/shmem.h"
 #include "pg/node/turn.h"
 #include "pg/sst/sst.h"
+#include "pg/storage/history.h"
 #include "pg/submit/wait.h"
 #include "pg/util/compat.h"
 #include "pg/util/guc.h"
@@ -428,7 +429,7 @@ require_donor(const char *list)
 static Datum
 rebuild(PG_FUNCTION_ARGS)
 {
-	char	   *address = PG_ARGISNULL(0) ? pstrdup(mgrepl_cluster_address) : text_to_cstring(PG_GETARG_TEXT_PP(0));
+	char	   *address = PG_ARGISNULL(0) ? default_address() : text_to_cstring(PG_GETARG_TEXT_PP(0));
 	const char *list;
 	bool		is_member;
 
@@ -641,6 +642,8 @@ put_node_rows(ReturnSetInfo *rsinfo, const StatusCopy *status)
 	put_row(rsinfo, "conditions", mgrepl_condition_codes(), "codes of this node's rows in mgrepl.conditions, separated by commas");
 	put_row(rsinfo, "desynced", mgrepl_donor_why(),
 			"why this node is exempt from flow control: state transfers to joiners, or mgrepl.desync()");
+	put_row(rsinfo, "data_independent", mgrepl_data_is_independent() ? "yes" : "no",
+			"whether this node's data counts towards rebuilding another node");
 	put_row(rsinfo, "file_check", mgrepl_damage_check_is_running() ? "running" : NULL,
 			"whether this node is checking its data files at full speed, as it does for a joiner");
 	put_row(rsinfo, "damage", mgrepl_damage_reason(damage) ? damage : NULL,	/* after file_check, whose end it can explain */

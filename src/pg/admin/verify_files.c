@@ -18,16 +18,16 @@
 #include "common/relpath.h"
 #include "fmgr.h"
 #include "postmaster/bgwriter.h"
-#include "storage/bufpage.h"
-#include "storage/checksum.h"
 #include "storage/fd.h"
 #include "utils/memutils.h"
 
 #include "pg/admin/verify_files.h"
 #include "pg/node/damage.h"
 #include "pg/node/error.h"
+#include "pg/storage/history.h"
 #include "pg/util/clock.h"
 #include "pg/util/guc.h"
+#include "pg/util/page_test.h"
 #include "pg/util/waits.h"
 
 #define STEP_US			10000
@@ -36,14 +36,6 @@
 #define TABLESPACES		"pg_tblspc"
 
 PG_FUNCTION_INFO_V1(mgrepl_clear_damage);
-
-typedef enum PageState
-{
-	PAGE_ABSENT = 0,			/* the file ends before it, or is gone */
-	PAGE_VALID,
-	PAGE_INVALID,
-	PAGE_UNREADABLE				/* errno has the cause */
-} PageState;
 
 static struct
 {
@@ -56,72 +48,41 @@ static struct
 
 /* ---- pages ---- */
 
-static bool
-is_all_zeros(const char *bytes)
-{
-	return bytes[0] == 0 && memcmp(bytes, bytes + 1, BLCKSZ - 1) == 0;
-}
-
-/* The tests of PageIsVerified(), without its log messages and statistics. */
-static bool
-is_valid(PGAlignedBlock *page, BlockNumber block)
-{
-	const PageHeaderData *header = (PageHeaderData *) page->data;
-
-	if (header->pd_upper == 0)
-		return is_all_zeros(page->data);
-	return (header->pd_flags & ~PD_VALID_FLAG_BITS) == 0 && header->pd_lower <= header->pd_upper &&
-		header->pd_upper <= header->pd_special && header->pd_special <= BLCKSZ &&
-		header->pd_special == MAXALIGN(header->pd_special) &&
-		(!DataChecksumsEnabled() || pg_checksum_page(page->data, block) == header->pd_checksum);
-}
-
-/* The number of the current page in its relation.  Later segments have a suffix such as ".1". */
-static BlockNumber
-relation_block(const char *path)
-{
-	const char *suffix = strchr(strrchr(path, '/'), '.');
-	BlockNumber segment = suffix != NULL ? (BlockNumber) strtoul(suffix + 1, NULL, 10) : 0;
-
-	return segment * RELSEG_SIZE + check.block;
-}
-
-static PageState
+/* A page of zeros can be new, and a read error of another kind is not the file's fault. */
+static MgPageState
 read_page(int fd, const char *path, PGAlignedBlock *page)
 {
-	ssize_t		len = pread(fd, page->data, BLCKSZ, (off_t) check.block * BLCKSZ);
+	MgPageState state = mgrepl_page_read(fd, path, check.block, page);
 
-	if (len < 0 && mgrepl_errno_is_damage(errno))
-		return PAGE_UNREADABLE;
-	if (len != BLCKSZ)
-		return PAGE_ABSENT;
-	return is_valid(page, relation_block(path)) ? PAGE_VALID : PAGE_INVALID;
+	if (state == MG_PAGE_UNREADABLE && !mgrepl_errno_is_damage(errno))
+		return MG_PAGE_ABSENT;
+	return state == MG_PAGE_ZEROS ? MG_PAGE_VALID : state;
 }
 
 /* Reads the current page until its state is certain, and records a finding if it is damaged. */
-static PageState
+static MgPageState
 examine_page(int fd, const char *path)
 {
 	PGAlignedBlock before;
 	PGAlignedBlock after;
-	PageState	state = read_page(fd, path, &before);
+	MgPageState state = read_page(fd, path, &before);
 
 	/* A second read usually spares the checkpoint. */
-	if (state >= PAGE_INVALID)
+	if (state >= MG_PAGE_INVALID)
 		state = read_page(fd, path, &before);
-	if (state == PAGE_INVALID)
+	if (state == MG_PAGE_INVALID)
 	{
 		RequestCheckpoint(CHECKPOINT_IMMEDIATE | CHECKPOINT_FORCE | CHECKPOINT_WAIT);
 		state = read_page(fd, path, &after);
-		if (state == PAGE_INVALID && memcmp(before.data, after.data, BLCKSZ) != 0)
-			state = PAGE_VALID; /* the server is writing it again */
+		if (state == MG_PAGE_INVALID && memcmp(before.data, after.data, BLCKSZ) != 0)
+			state = MG_PAGE_VALID; /* the server is writing it again */
 	}
-	if (state == PAGE_INVALID)
+	if (state == MG_PAGE_INVALID)
 		mgrepl_damage_record(psprintf("invalid page in block %u of file \"%s\"",
-									  check.block, path));
-	else if (state == PAGE_UNREADABLE)
+									  check.block, path), MG_DAMAGE_PAGE);
+	else if (state == MG_PAGE_UNREADABLE)
 		mgrepl_damage_record(psprintf("could not read block %u in file \"%s\": %m",
-									  check.block, path));
+									  check.block, path), MG_DAMAGE_IO);
 	return state;
 }
 
@@ -182,14 +143,14 @@ check_file(int64 until_us)
 {
 	const char *path = llast(check.paths);
 	int			fd = OpenTransientFile(path, O_RDONLY | PG_BINARY);
-	PageState	state = PAGE_ABSENT;
+	MgPageState state = MG_PAGE_ABSENT;
 
 	if (fd < 0 && mgrepl_errno_is_damage(errno))
 	{
-		mgrepl_damage_record(psprintf("could not open file \"%s\": %m", path));
-		state = PAGE_UNREADABLE;
+		mgrepl_damage_record(psprintf("could not open file \"%s\": %m", path), MG_DAMAGE_IO);
+		state = MG_PAGE_UNREADABLE;
 	}
-	while (fd >= 0 && (state = examine_page(fd, path)) == PAGE_VALID)
+	while (fd >= 0 && (state = examine_page(fd, path)) == MG_PAGE_VALID)
 	{
 		check.block++;
 		if (mgrepl_now_us() >= until_us)
@@ -197,9 +158,9 @@ check_file(int64 until_us)
 	}
 	if (fd >= 0)
 		(void) CloseTransientFile(fd);
-	if (state == PAGE_ABSENT)
+	if (state == MG_PAGE_ABSENT)
 		pop_path();
-	else if (state != PAGE_VALID)
+	else if (state != MG_PAGE_VALID)
 		check.paths = NIL;
 }
 
@@ -282,6 +243,7 @@ mgrepl_clear_damage(PG_FUNCTION_ARGS)
 	if (!mgrepl_is_damaged())
 		PG_RETURN_BOOL(false);
 	wait_for_check();
+	mgrepl_history_note(MG_HISTORY_SUSPECT);
 	if (mgrepl_damage_clear(count))
 		PG_RETURN_BOOL(true);
 	(void) mgrepl_damage_reason(reason);

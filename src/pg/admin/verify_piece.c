@@ -38,6 +38,7 @@
 #include "pg/node/error.h"
 #include "pg/node/shmem.h"
 #include "pg/patch/relation_locks.h"
+#include "pg/storage/tablespaces.h"
 #include "pg/util/clock.h"
 #include "pg/util/compat.h"
 #include "pg/writeset/value.h"
@@ -532,7 +533,7 @@ mgrepl_verify_hash_piece(const MgVerifyPiece *piece, Oid storage, char *serializ
 void
 mgrepl_verify_examine_error(const ErrorData *error)
 {
-	if (mgrepl_damage_record_error(error, MG_EVIDENCE_VALUE))
+	if (mgrepl_tablespaces_are_available() && mgrepl_damage_record_error(error, MG_EVIDENCE_VALUE))
 		(void) pg_atomic_fetch_add_u32(&mgrepl_verify_shared->read_errors, 1);
 }
 

@@ -64,6 +64,7 @@ typedef enum MgVerifyHash
 #define MG_VERIFY_UNREADABLE	0x10	/* damage kept this node from reading the piece */
 #define MG_VERIFY_HAS_DAMAGE	0x20	/* this node has a finding of damage, in any file */
 #define MG_VERIFY_CHECKING	0x40	/* this node's urgent file check has not ended */
+#define MG_VERIFY_DEPENDENT	0x80	/* this node can share a fault (pg/storage/history.h) */
 
 typedef struct MgVerifyHashes
 {

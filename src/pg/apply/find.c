@@ -349,6 +349,7 @@ report_missing(MgOpenTable *t, const MgRow *key, const MgApplyPoint *at)
 			 errmsg("row of table \"%s.%s\" that %s changes does not exist (lookup by: %s)",
 					t->table->name.schema, t->table->name.table,
 					mgrepl_writeset_name(at->seqno), columns.len > 0 ? columns.data : "whole row"),
+			 errtable(t->rel),
 			 errhint("This node's data differs from the cluster's. The node needs a state transfer.")));
 }
 

@@ -64,6 +64,20 @@ const MgConditionRow mgrepl_condition_table[MG_COND_COUNT] = {
 
 	/* ---- storage ---- */
 
+	[MG_COND_VOLUME_UNAVAILABLE] = {
+		.code = "volume_unavailable",
+		.forbids = MG_SERVE_ROUTING | MG_SERVE_DONATING | MG_SERVE_DATA_VOTES,
+		.sqlstate = ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE,
+		.yields = true,
+		.is_cause = true,
+		.finding = "it lacks the volume of a tablespace",
+		.health_text = "it lacks the volume of a tablespace",
+		.consequence = "queries on that tablespace fail there, and the node stops applying at the "
+			"first change to it",
+		.clears = "by itself when the right volume is mounted",
+		.remedy = "Mount the volume. If it is lost, create the tablespace's directory on a new "
+			"one, and run SELECT mgrepl.rebuild().",
+	},
 	[MG_COND_DAMAGED] = {
 		.code = "damaged",
 		.forbids = MG_SERVE_ROUTING | MG_SERVE_DONATING | MG_SERVE_DATA_VOTES,
@@ -74,9 +88,9 @@ const MgConditionRow mgrepl_condition_table[MG_COND_COUNT] = {
 		.finding = "its data files are damaged",
 		.health_text = "its data files are damaged",
 		.consequence = "queries can fail there, and it cannot be a donor",
-		.clears = "when the node is rebuilt, or mgrepl.clear_damage() succeeds",
-		.remedy = "Check its disk. Unless it rebuilds itself, run mgreplctl rebuild, or repair "
-			"the relation and run SELECT mgrepl.clear_damage().",
+		.clears = "when the files are readable and no rows are lost, or the node is rebuilt",
+		.remedy = "Check its disk. Reindex or drop the relation, or run mgreplctl rebuild if "
+			"another member is undamaged. To accept lost rows, run SELECT mgrepl.clear_damage().",
 	},
 
 	/* ---- a check at the start has failed ---- */
@@ -305,7 +319,9 @@ const MgConditionRow mgrepl_condition_table[MG_COND_COUNT] = {
 		.consequence = "it is INCONSISTENT and serves no clients",
 		.clears = "when the node is rebuilt",
 		.remedy = "Find the cause in its server log. Unless it rebuilds itself, call "
-			"mgrepl.rebuild() on that node.",
+			"mgrepl.rebuild() on that node. If all nodes are INCONSISTENT, there is no donor: "
+			"first run SELECT mgrepl.bootstrap(force => true) on the one whose data is to be "
+			"kept, normally that with the highest log_last in mgrepl.status.",
 		.command = "SELECT mgrepl.rebuild()",
 	},
 	[MG_COND_NO_MAJORITY] = {
@@ -480,6 +496,17 @@ const MgConditionRow mgrepl_condition_table[MG_COND_COUNT] = {
 		.consequence = "it could lose its key at the next restart",
 		.clears = "by itself when the cause is gone",
 		.remedy = "Check the free space and the permissions of the data directory.",
+	},
+	[MG_COND_COPIES_DIFFER] = {
+		.code = "copies_differ",
+		.scope = MG_SCOPE_OF_CLUSTER,
+		.is_private = true,
+		.finding = "the nodes have different rows, and none is rebuilt automatically",
+		.consequence = "results depend on the node, and the majority can be wrong",
+		.clears = "when a verification finds the rows equal",
+		.remedy = "Compare the rows with mgreplctl check, and decide which node is right. On each "
+			"other node, set mgrepl.sst_donor to its name and run mgreplctl rebuild. Then run "
+			"SELECT mgrepl.verify().",
 	},
 	[MG_COND_LAGGING] = {
 		.code = "lagging",

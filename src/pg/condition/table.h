@@ -39,6 +39,7 @@ typedef enum MgCondition
 	MG_COND_CONNECTIONS_FULL,
 
 	/* Storage */
+	MG_COND_VOLUME_UNAVAILABLE,
 	MG_COND_DAMAGED,
 
 	/* A check at the start has failed. */
@@ -88,6 +89,7 @@ typedef enum MgCondition
 	MG_COND_MISSING_FILES,
 	MG_COND_RESTART_UNSAFE,
 	MG_COND_KEY_UNSAVED,
+	MG_COND_COPIES_DIFFER,
 	MG_COND_LAGGING,
 	MG_COND_NO_SPARE_VOTE,
 

@@ -10,6 +10,7 @@
 #include "catalog/objectaccess.h"
 #include "catalog/pg_database.h"
 #include "catalog/pg_foreign_data_wrapper.h"
+#include "catalog/pg_tablespace.h"
 #include "catalog/pg_type.h"
 #include "executor/executor.h"
 #include "fmgr.h"
@@ -72,6 +73,7 @@
 #include "pg/patch/operator_loan.h"
 #include "pg/patch/recovery.h"
 #include "pg/sst/dump_expressions.h"
+#include "pg/storage/tablespaces.h"
 #include "pg/submit/retry.h"
 #include "pg/submit/sync_wait.h"
 #include "pg/submit/takeover.h"
@@ -117,6 +119,7 @@ on_shmem_startup(void)
 		prev_shmem_startup();
 	mgrepl_shmem_startup();
 	mgrepl_internals_check_at_shmem_startup();
+	mgrepl_tablespaces_before_start();
 }
 
 static void
@@ -441,6 +444,8 @@ on_object_access(ObjectAccessType access, Oid class, Oid object, int subid, void
 		mgrepl_groups_worker_note_wrapper();
 	if (access == OAT_DROP && class == DatabaseRelationId)	/* on this node alone */
 		mgrepl_database_map_remove(object);
+	if (access == OAT_DROP && class == TableSpaceRelationId)
+		mgrepl_tablespaces_before_drop(object);
 	mgrepl_groups_ddl_object_access(access, class, object, subid);
 	mgrepl_ddl_object_access(access, class, object, subid, arg);
 	if (prev_object_access != NULL)
@@ -471,6 +476,7 @@ on_emit_log(ErrorData *edata)
 	{
 		/* This comes first because it must also see the messages that are not logged. */
 		mgrepl_recovery_on_message(edata);
+		mgrepl_tablespaces_on_message();
 		mgrepl_damage_on_message(edata);
 		mgrepl_lock_fence_on_message(edata);
 		mgrepl_deadlock_on_message(edata);

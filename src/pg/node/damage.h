@@ -2,12 +2,13 @@
  * pg/node/damage.h - whether this node's data files are damaged.
  * See docs/decisions/0071-damage-names-its-node.md.
  *
- * Any process can record a finding.  The provider saves it
- * (bgworkers/provider/damage.h).  It lasts until the data is replaced or mgrepl.clear_damage()
- * succeeds.  The module also carries requests for a file check, which the verifier executes
- * (pg/admin/verify_files.h).
+ * Any process can record a finding, and the provider saves it (bgworkers/provider/damage.h).  It
+ * lasts until the verifier disproves it (bgworkers/verify_evidence.h), the data is replaced, or
+ * mgrepl.clear_damage() succeeds.  The module also carries requests for a file check, which the
+ * verifier executes (pg/admin/verify_files.h).
  *
- * No function here allocates memory, waits or raises an error, so error hooks can call them.
+ * No function here allocates memory, takes an LWLock or raises an error, so error hooks can
+ * call them.
  */
 #ifndef MGREPL_NODE_DAMAGE_H
 #define MGREPL_NODE_DAMAGE_H
@@ -22,8 +23,30 @@ extern void mgrepl_damage_shmem_init(void);
 
 /* ---- the finding of this node ---- */
 
+typedef enum MgDamageKind
+{
+	MG_DAMAGE_OTHER = 0,
+	MG_DAMAGE_PAGE,				/* the reason names an invalid page */
+	MG_DAMAGE_IO				/* the reason names a page or file that could not be read */
+} MgDamageKind;
+
+typedef enum MgRetest
+{
+	MG_RETEST_BAD_PAGES = 0,	/* a page is still unreadable or invalid, or has been zeroed */
+	MG_RETEST_COMPARE,			/* only a comparison with other nodes can tell */
+	MG_RETEST_INTACT			/* there were only I/O errors, and the pages are valid now */
+} MgRetest;
+
 /* "reason" must contain no row values.  It replaces the reason of an earlier finding. */
-extern void mgrepl_damage_record(const char *reason);
+extern void mgrepl_damage_record(const char *reason, MgDamageKind kind);
+
+/* Reads the pages of the finding again. */
+extern MgRetest mgrepl_damage_retest(void);
+
+/* Does the finding consist of I/O errors, and is it too recent to give up on the storage? */
+extern bool mgrepl_damage_may_pass(void);
+
+extern MgDamageKind mgrepl_damage_kind_of(const ErrorData *error);
 
 /* Records a finding, and returns true, if the error is at least as strong as "least". */
 extern bool mgrepl_damage_record_error(const ErrorData *error, MgDamageEvidence least);

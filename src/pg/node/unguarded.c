@@ -28,6 +28,7 @@
 #include "pg/patch/builtins.h"
 #include "pg/util/compat.h"
 #include "pg/util/guc.h"
+#include "pg/util/wal_scan.h"
 
 /* In the data directory.  The first is there only while the server is stopped, so no base backup has it. */
 #define STOPPED_FILE	"mgrepl.stopped"
@@ -103,8 +104,8 @@ provider_ends(int code, Datum arg)
 }
 
 /* PostgreSQL removes these files by the end of its recovery. */
-static bool
-is_backup(void)
+bool
+mgrepl_unguarded_is_backup(void)
 {
 	return access(BACKUP_LABEL_FILE, F_OK) == 0 || access(STANDBY_SIGNAL_FILE, F_OK) == 0 || access(RECOVERY_SIGNAL_FILE, F_OK) == 0;
 }
@@ -119,7 +120,7 @@ mgrepl_unguarded_began_as_backup(void)
 static bool
 is_same_data(const Stopped *then, const Stopped *now)
 {
-	return now->system == then->system && now->timeline == then->timeline && now->checkpoint >= then->checkpoint && !is_backup();
+	return now->system == then->system && now->timeline == then->timeline && now->checkpoint >= then->checkpoint && !mgrepl_unguarded_is_backup();
 }
 
 /* Behind a crash pg_control does not tell what the last transactions were. */
@@ -171,19 +172,29 @@ look_at_start(void)
 		(void) durable_unlink(STOPPED_FILE, FATAL);
 }
 
-/* A row that is refused takes a transaction id, too, and clients go on trying. */
+/* A refused row also takes a transaction ID, and autovacuum commits its statistics. */
 static bool
-all_were_rolled_back(FullTransactionId first, FullTransactionId next)
+none_has_written(FullTransactionId first, FullTransactionId next)
 {
+	TransactionId first_commit = InvalidTransactionId;
+	uint64		commits = 0;
+
 	if (!FullTransactionIdPrecedes(first, next))
 		return true;
 	if (U64FromFullTransactionId(next) - U64FromFullTransactionId(first) > LOOKED_AT_MAX ||
 		TransactionIdPrecedes(XidFromFullTransactionId(first), MgTransamVariables->oldestClogXid))
 		return false;
 	for (FullTransactionId xid = first; FullTransactionIdPrecedes(xid, next); FullTransactionIdAdvance(&xid))
-		if (TransactionIdIsInProgress(XidFromFullTransactionId(xid)) || TransactionIdDidCommit(XidFromFullTransactionId(xid)))
+	{
+		if (TransactionIdIsInProgress(XidFromFullTransactionId(xid)))
 			return false;
-	return true;
+		if (TransactionIdDidCommit(XidFromFullTransactionId(xid)) && commits++ == 0)
+			first_commit = XidFromFullTransactionId(xid);
+	}
+	if (commits == 0)
+		return true;
+	XLogFlush(mgrepl_position_wal_end());
+	return mgrepl_wal_shows_only_analyze(first_commit, XidFromFullTransactionId(next), commits);
 }
 
 static bool
@@ -194,7 +205,7 @@ has_written_since_note(void)
 
 	return access(WRITTEN_FILE, F_OK) == 0 &&
 		(mg_statefile_read(WRITTEN_FILE, &then, sizeof(then), &len) != MG_OK || len != sizeof(then) ||
-		 !all_were_rolled_back(FullTransactionIdFromU64(then.next_xid), ReadNextFullTransactionId()));
+		 !none_has_written(FullTransactionIdFromU64(then.next_xid), ReadNextFullTransactionId()));
 }
 
 /* Data of no cluster, or from a version without that origin, does not say what the library has seen. */
@@ -208,7 +219,7 @@ has_written_without_note(void)
 
 	return below != 0 && mg_statefile_read(FOUND_FILE, &found, sizeof(found), &len) == MG_OK && len == sizeof(found) &&
 		found.next_xid <= U64FromFullTransactionId(ReadNextFullTransactionId()) &&
-		!all_were_rolled_back(FullTransactionIdFromU64(below), FullTransactionIdFromU64(found.next_xid));
+		!none_has_written(FullTransactionIdFromU64(below), FullTransactionIdFromU64(found.next_xid));
 }
 
 bool
@@ -333,7 +344,7 @@ mgrepl_unguarded_install(void)
 
 	if (IsPostmasterEnvironment)
 		mgrepl_builtins_replace(replacements, lengthof(replacements));
-	began_as_backup = is_backup();
+	began_as_backup = mgrepl_unguarded_is_backup();
 	look_at_start();
 	server = getpid();
 	on_proc_exit(note_stop, (Datum) 0);

@@ -29,6 +29,9 @@ extern void mgrepl_unguarded_install(void);
 /* This server was started on a base backup, as a standby, or for a recovery from an archive. */
 extern bool mgrepl_unguarded_began_as_backup(void);
 
+/* That recovery has not ended yet. */
+extern bool mgrepl_unguarded_is_backup(void);
+
 /* Provider, outside of a transaction: one has committed without the library.  That stays so over restarts, until it is forgotten. */
 extern bool mgrepl_unguarded_has_written(void);
 extern void mgrepl_unguarded_forget(void);

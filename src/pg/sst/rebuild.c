@@ -20,6 +20,8 @@
 #include "pg/node/shmem.h"
 #include "pg/sst/rebuild.h"
 #include "pg/sst/swap.h"
+#include "pg/storage/history.h"
+#include "pg/storage/tablespaces.h"
 #include "pg/util/guc.h"
 #include "sst/session.h"
 
@@ -48,7 +50,8 @@ static const char lock_sql[] =
 	"SELECT pg_catalog.pg_try_advisory_lock(1835496037, 1),"
 	" pg_catalog.set_config('tcp_keepalives_idle', '10', false),"
 	" pg_catalog.set_config('tcp_keepalives_interval', '5', false),"
-	" pg_catalog.set_config('tcp_keepalives_count', '4', false)";
+	" pg_catalog.set_config('tcp_keepalives_count', '4', false),"
+	" NOT EXISTS (SELECT FROM mgrepl.status WHERE name = 'data_independent' AND value = 'no')";
 
 /* ---- the record ---- */
 
@@ -131,6 +134,9 @@ mgrepl_rebuild_is_possible(const MgRebuildRecord *record, mg_trouble *trouble)
 		return mg_trouble_is(trouble, "Set mgrepl.sst_method to \"basebackup\" and reload the "
 							 "configuration.",
 							 "mgrepl.sst_method cannot replace existing data");
+	if (!mgrepl_tablespaces_are_available())
+		return mg_trouble_is(trouble, "mgrepl.conditions shows the remedy.",
+							 "the volume of a tablespace is unavailable");
 	if (mgrepl_swap_count_kept() >= KEPT_COPIES_MAX)
 		return mg_trouble_is(trouble, "Move or remove the directories " MGREPL_KEPT_DIR
 							 ".* in the data directory.",
@@ -185,7 +191,8 @@ typedef enum Consent
 {
 	CONSENT_UNAVAILABLE = 0,
 	CONSENT_TAKEN,				/* by another node */
-	CONSENT_GIVEN
+	CONSENT_GIVEN,
+	CONSENT_INDEPENDENT			/* given by a member without a history (pg/storage/history.h) */
 } Consent;
 
 /* If the consent is given, the connection deliberately stays open until this process exits. */
@@ -202,8 +209,10 @@ ask_member(const MgDonor *member, mg_trouble *trouble)
 		row = mg_donor_query(conn, lock_sql, NULL, "See its server log.", trouble);
 	if (row != NULL)
 		consent = PQgetvalue(row, 0, 0)[0] == 't' ? CONSENT_GIVEN : CONSENT_TAKEN;
+	if (consent == CONSENT_GIVEN && PQgetvalue(row, 0, 4)[0] == 't')
+		consent = CONSENT_INDEPENDENT;
 	PQclear(row);
-	if (consent != CONSENT_GIVEN)
+	if (consent < CONSENT_GIVEN)
 		PQfinish(conn);
 	return consent;
 }
@@ -218,6 +227,7 @@ mgrepl_rebuild_claim(MgDonor *donors, uint32 *n_donors, mg_trouble *trouble)
 	StringInfoData refusals;
 	uint32		needed;
 	uint32		n = 0;
+	uint32		independent = 0;
 
 	mgrepl_rebuild_read(&record);
 
@@ -228,6 +238,10 @@ mgrepl_rebuild_claim(MgDonor *donors, uint32 *n_donors, mg_trouble *trouble)
 	{
 		switch (ask_member(&donors[i], trouble))
 		{
+			case CONSENT_INDEPENDENT:
+				independent++;
+				donors[n++] = donors[i];
+				break;
 			case CONSENT_GIVEN:
 				donors[n++] = donors[i];
 				break;
@@ -241,6 +255,10 @@ mgrepl_rebuild_claim(MgDonor *donors, uint32 *n_donors, mg_trouble *trouble)
 		}
 	}
 	*n_donors = n;
+	if (n >= needed && independent < 2 && !mgrepl_is_damaged() &&
+		!mgrepl_history_has(MG_HISTORY_REFUTED))
+		return mg_trouble_is(trouble, by_hand, "the members can share a fault, because they were "
+							 "copied or damaged since the last verification");
 	return n >= needed ||
 		mg_trouble_is(trouble, hint, "%u members must confirm the cluster's data, but %u did%s",
 					  needed, n, refusals.data);

@@ -41,7 +41,8 @@ extern bool mgrepl_rebuild_is_possible(const MgRebuildRecord *record, mg_trouble
 /*
  * Joiner: obtains the consent of a majority, and removes the other members from "donors".  No other
  * node gets that consent until this process exits.  False: "trouble" has the reason.
- * A damaged node (pg/node/damage.h) needs the consent of one member only.
+ * A damaged node (pg/node/damage.h) needs the consent of one member only.  Unless the node is
+ * otherwise known to be wrong, two of the members must be independent (pg/storage/history.h).
  */
 extern bool mgrepl_rebuild_claim(MgDonor *donors, uint32 *n_donors, mg_trouble *trouble);
 

@@ -39,6 +39,7 @@
 #include "pg/sst/own_fit.h"
 #include "pg/sst/sst.h"
 #include "pg/sst/swap.h"
+#include "pg/storage/tablespaces.h"
 #include "pg/util/compat.h"
 #include "pg/util/guc.h"
 #include "pg/util/waits.h"
@@ -333,7 +334,11 @@ find_place(const char *wanted, MgSwapPlace *place, mg_trouble *trouble)
 	strlcpy(parent, wanted, sizeof(parent));
 	get_parent_directory(parent);
 	strlcpy(base, parent, sizeof(base));	/* pg_mkdir_p changes what it is given, if it fails */
-	if (pg_mkdir_p(base, pg_dir_create_mode) == 0 && mkdir(wanted, pg_dir_create_mode) == 0)
+
+	/* On a former member, a missing parent is probably a volume that is not mounted. */
+	if (pg_atomic_read_u32(&mgrepl_shared->clustered) != MG_CLUSTERED_YES)
+		(void) pg_mkdir_p(base, pg_dir_create_mode);
+	if (mkdir(wanted, pg_dir_create_mode) == 0)
 		return true;
 	strlcpy(base, wanted, sizeof(base));
 	plain_name(base);
@@ -349,7 +354,7 @@ find_place(const char *wanted, MgSwapPlace *place, mg_trouble *trouble)
 		if (errno != EEXIST)
 			break;
 	}
-	return mg_trouble_is(trouble, "Allow the server's operating system user to create directories there.",
+	return mg_trouble_is(trouble, "Mount or create the parent directory, and allow the server's operating system user to create directories there.",
 					  "could not create directory \"%s\" or \"%s\": %m", wanted, place->path);
 }
 
@@ -386,18 +391,37 @@ mgrepl_sst_drop_places(const MgSwapPlace *places, int n)
 		(void) rmdir(places[i].path);
 }
 
+/* Only the operator can tell a lost volume from a late one, and does so by creating its path. */
+bool
+mgrepl_sst_volumes_allow_copy(bool is_automatic, mg_trouble *trouble)
+{
+	const char *absent = mgrepl_tablespaces_absent_location();
+
+	if (absent != NULL)
+		return mg_trouble_is(trouble, "Mount its volume. If that is lost, create the directory on "
+							 "a new one, and call mgrepl.rebuild().",
+							 "the tablespace directory \"%s\" does not exist on this node", absent);
+	if (is_automatic && !mgrepl_tablespaces_are_available())
+		return mg_trouble_is(trouble, "Mount the right volume, or call mgrepl.rebuild().",
+							 "the volume of a tablespace is unavailable on this node");
+	return true;
+}
+
 bool
 mgrepl_sst_find_places(MgSst *sst, MgSwapPlace *places, int *n, mg_trouble *trouble)
 {
 	mg_room    *room = palloc0(sizeof(mg_room));
-	bool		good = true;
+	bool		is_automatic = mgrepl_shared->transfer.automatic || mgrepl_shared->transfer.auto_rebuild;
+	bool		good = mgrepl_sst_volumes_allow_copy(is_automatic, trouble);
 
 	*n = 0;
 	for (int i = 0; good && i < sst->data.n_tablespaces; i++)
 	{
 		mg_tablespace *t = &sst->data.tablespaces[i];
+		char		own[MAXPGPATH];
+		bool		has_own = mgrepl_tablespace_location(atooid(t->oid), own);
 
-		good = find_place(t->location, &places[*n], trouble);
+		good = find_place(has_own ? own : t->location, &places[*n], trouble);
 		if (good)
 		{
 			strlcpy(t->place, places[*n].path, sizeof(t->place));

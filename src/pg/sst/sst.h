@@ -92,4 +92,7 @@ typedef struct MgDumpHere
 
 extern MgDumpHere mgrepl_dump_here;	/* mgrepl_dump_prepare finds it out */
 
+/* May a state transfer replace this node's data, given the volumes of its tablespaces? */
+extern bool mgrepl_sst_volumes_allow_copy(bool is_automatic, mg_trouble *trouble);
+
 #endif							/* MGREPL_SST_H */

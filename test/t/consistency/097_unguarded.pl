@@ -53,9 +53,12 @@ sub without_library
 without_library('TABLE t; INSERT INTO t VALUES (9)', 'fast');
 $c->wait_synced(2);
 pass('a server that has only read, and refused rows, is a member again');
+without_library('ANALYZE; SELECT pg_switch_wal(); VACUUM ANALYZE t', 'fast');
+$c->wait_synced(2);
+pass('so is one that has vacuumed and analyzed, in a WAL segment that is recycled');
 for my $stop (qw(fast immediate))
 {
-	without_library('TRUNCATE t', $stop);
+	without_library('BEGIN; ANALYZE t; TRUNCATE t; COMMIT', $stop);
 	$c->wait_sql(2, q{SELECT value FROM mgrepl.status WHERE name = 'node_state'}, 'INCONSISTENT');
 	like($c->status(2, 'node_state_reason'), qr/without mgrepl in shared_preload_libraries/, "one that has written says why it is none, behind a stop that was $stop");
 	$c->wait_size(2, 1, 3);
@@ -124,7 +127,7 @@ like(restored('healthy', undef, sub { reset_wal(@_); IPC::Run::run([ 'postgres',
 
 $c->sql(2, 'UPDATE t SET id = id');
 $c->kill_node(2);
-run_unguarded($n, 'TABLE t');
+run_unguarded($n, 'TABLE t; ANALYZE t');
 $n->start;
 $c->wait_synced(2);
 pass('a server that was killed, and has only read without the library, is a member again');

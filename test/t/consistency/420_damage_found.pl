@@ -1,5 +1,5 @@
 # Each kind of damaged file names its node, and SQL cannot imitate one.  The finding survives a
-# restart, and mgrepl.clear_damage() removes it after a repair.  No node rebuilds itself here.
+# restart, and clears itself after a repair that loses no rows.  No node rebuilds itself here.
 
 use strict;
 use warnings;
@@ -103,8 +103,7 @@ is(MgHttp::get(2, '/health')->{status}, 503, 'the finding survives a restart');
 like($c->main->try(2, 'SELECT mgrepl.clear_damage()')->{message}, qr/still damaged: invalid page/,
 	'it cannot be cleared before the repair');
 $c->sql(2, 'REINDEX INDEX orders_note');
-is($c->main->sql(2, 'SELECT mgrepl.clear_damage()'), 't', 'but after it');
-ok(MgDamage::wait_named($c, 1, 'none'), 'the other members notice');
+ok(MgDamage::wait_named($c, 1, 'none'), 'after it, the finding clears itself');
 is(findings(), '', 'verification agrees');
 
 # ---- each kind of read error ----
@@ -115,12 +114,14 @@ append_to_file("$dir/eio.c", <<'C');
 #include <errno.h>
 #include <stdlib.h>
 #include <sys/stat.h>
+#include <unistd.h>
 
 #define FAIL_READS(name) \
 	ssize_t name(int fd, void *to, size_t n, off_t at) \
 	{ \
 		struct stat st; \
-		if (fstat(fd, &st) == 0 && st.st_ino == strtoull(getenv("BAD_INODE"), NULL, 10)) \
+		if (fstat(fd, &st) == 0 && st.st_ino == strtoull(getenv("BAD_INODE"), NULL, 10) && \
+			access("reads_work", F_OK) != 0) \
 			return errno = EIO, -1; \
 		return ((__typeof__(&name)) dlsym(RTLD_NEXT, #name))(fd, to, n, at); \
 	}
@@ -163,6 +164,15 @@ like($c->try(2, 'SELECT max(note) FROM heap_eio')->{message}, qr/could not read 
 	'a session meets an I/O error');
 like($c->status(2, 'damage'), qr/could not read block/, 'which is');
 
+# ---- an I/O error that passes, also for an applier ----
+my $reads_work = $c->node(2)->data_dir . '/reads_work';
+$c->sql(1, q{UPDATE heap_eio SET note = 'new' WHERE id = 2});
+$c->wait_log(2, qr/retrying until it succeeds: could not read block/);
+append_to_file($reads_work, '');
+ok(MgDamage::wait_named($c, 2, 'none'), 'the finding clears when the page is readable');
+ok($c->wait_sql(2, 'SELECT note FROM heap_eio WHERE id = 2', 'new'), 'and the node continues');
+unlink $reads_work;
+
 like(tool('check'), qr/data files may be damaged on n2\n.*Verification was started/,
 	'check names the node, and starts a pass');
 $c->main->wait_sql(1, q{SELECT count(*) > 0 FROM mgrepl.verify_findings}, 't');
@@ -194,6 +204,11 @@ for my $i ($c->all)
 $c->sql(2, 'INSERT INTO orders VALUES (0)');
 is($c->sql(1, 'SELECT count(*) FROM orders'), 201, 'without a donor, the nodes keep running');
 
+$c->node($_)->append_conf('postgresql.conf', 'mgrepl.auto_rebuild = off') for $c->all;
+$c->node($_)->reload for $c->all;
+append_to_file($reads_work, '');
 $c->sql(1, 'DROP TABLE ' . join ', ', @tables);
 $c->main->sql(1, 'DROP TABLE in_main');
+findings();
+ok(MgDamage::wait_named($c, 1, 'none'), 'dropping the relations clears all findings');
 done_testing();

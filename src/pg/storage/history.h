@@ -1,0 +1,33 @@
+/*
+ * pg/storage/history.h - what has happened to this node's data since a verification last found it
+ * equal on all nodes.  Two nodes with a history can have the same fault, so they do not outvote
+ * a third.
+ *
+ * The history is durable, and a state transfer replaces it with the donor's.  Any process can call
+ * these functions.  They access files, and raise no error.
+ */
+#ifndef MGREPL_STORAGE_HISTORY_H
+#define MGREPL_STORAGE_HISTORY_H
+
+#include "postgres.h"
+
+typedef enum MgHistory
+{
+	MG_HISTORY_SHARED = 0,		/* it was copied, or its storage was unavailable for a while */
+	MG_HISTORY_SUSPECT,			/* it was damaged or on a wrong volume, and may have lost rows */
+	MG_HISTORY_REFUTED,			/* it is known to be wrong; a copy does not inherit this */
+	MG_HISTORY_COUNT
+} MgHistory;
+
+extern void mgrepl_history_note(MgHistory event);
+extern bool mgrepl_history_has(MgHistory event);
+extern bool mgrepl_history_is_empty(void);
+extern void mgrepl_history_clear(void);
+
+/* May this node's failure to apply a writeset count against that writeset? */
+extern bool mgrepl_data_may_vote(void);
+
+/* May its data also count towards replacing another node's? */
+extern bool mgrepl_data_is_independent(void);
+
+#endif							/* MGREPL_STORAGE_HISTORY_H */
