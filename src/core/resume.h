@@ -30,7 +30,7 @@
 #define MG_RESUME_HAS_LOG		0x04	/* its log continues its data */
 #define MG_RESUME_BUSY			0x08	/* it is applying or copying, and cannot take a step yet */
 #define MG_RESUME_DIFFERS		0x10	/* its data has diverged: it neither founds nor follows */
-#define MG_RESUME_UNDONE		0x20	/* a restore has undone the end of its log: it only follows */
+#define MG_RESUME_UNDONE		0x20	/* a restore undid the end of its log: it only follows */
 
 typedef struct mg_resume_report
 {
