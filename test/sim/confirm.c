@@ -23,6 +23,7 @@
 
 /* The last byte of a DRAFT_ACK. */
 #define REPLY_YES		2
+#define REPLY_NO		4
 #define REPLY_ABSTAIN	5
 #define REPLY_STALLED	6
 
@@ -183,7 +184,9 @@ confirm_message(world *w, sim_host *h, uint32_t life, mg_msg_type type, mg_reade
 	reply = mg_read_u8(&body);
 	if (trial != NULL && reply == REPLY_YES && (trial->tried >> h->index & 1) != 0)
 		trial->yes_life[h->index] = life;
-	if (trial != NULL && reply == REPLY_STALLED)
+
+	/* UNABLE is a NO at seqno 0.  As for a stalled member, the origin need not wait for it. */
+	if (trial != NULL && (reply == REPLY_STALLED || (reply == REPLY_NO && mg_read_u64(&body) == 0)))
 		trial->stalled |= (uint8_t) (1U << h->index);
 	if (trial != NULL && reply == REPLY_ABSTAIN)
 		trial->abstained |= (uint8_t) (1U << h->index);
