@@ -173,8 +173,9 @@ mgrepl_node_require(uint32 service)
 					service == MG_SERVE_DONATING ? "cannot donate its data" :
 					"does not accept writes"),
 			 errdetail("The node has condition \"%s\"%s.", row->code, detail),
-			 errhint("Use another node%s. mgrepl.conditions shows the remedy.",
-					 reads ? ", or SET mgrepl.dirty_reads = on to read possibly stale data" : "")));
+			 errhint("Use another node%s. %s",
+					 reads ? ", or SET mgrepl.dirty_reads = on to read possibly stale data" : "",
+					 row->command != NULL ? row->remedy : "mgrepl.conditions shows the remedy.")));
 }
 
 /* ---- members ---- */
