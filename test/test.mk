@@ -34,6 +34,7 @@
 #   make check-apps                  real applications on a cluster: ORMs, their migrations, queues, poolers; ONLY="django knex"
 #   make check-random SEEDS=20 FIRST=1   statements at random, on a cluster as on one server
 #   make check-differential MINUTES=30   concurrent workloads, as on one server; or SEEDS=20 FIRST=1 LENGTHS="1 100"
+#   make check-operations SEEDS=30 FIRST=1   commands and mishaps at random lose no row; ONLY=each raises every condition
 #   make deb                         Debian packages, in build/deb
 #   make test-packages               they install on a clean Debian, and the README's steps work there
 #   make test-rpm test-pgxn test-helm test-image   the other packages; see test/packaging/README.md
@@ -171,6 +172,12 @@ check-differential: SEEDS = 20
 check-differential:
 	@SEEDS=$(SEEDS) FIRST=$(FIRST) MINUTES=$(MINUTES) LENGTHS="$(LENGTHS)" TESTS=310 \
 		MG_FILE_SECONDS=$$((900 + $(if $(MINUTES),60 * $(MINUTES),300 * $(SEEDS)))) bash test/run
+
+.PHONY: check-operations
+
+check-operations: SEEDS = 30
+check-operations:
+	@SEEDS=$(SEEDS) FIRST=$(FIRST) ONLY="$(ONLY)" TESTS=531 MG_FILE_SECONDS=$$((3600 + 120 * $(SEEDS))) bash test/run
 
 deb:
 	@bash packaging/build-deb

@@ -30,7 +30,6 @@ use PostgreSQL::Test::Utils;
 
 my $n_loads = 0;
 my $n_clients = 0;
-my $retry_s = 0.02;
 my $hot_rows = 500;
 
 # The tables of the load: for MgCluster->new's setup.
@@ -47,7 +46,7 @@ sub now { return clock_gettime(CLOCK_MONOTONIC); }
 
 Starts C<clients> connections to each of the nodes, which together try C<rate>
 transactions a second on each node (0: as many as they can) with C<pad> bytes
-of ballast each.
+of ballast each.  After a refusal, a client pauses for C<retry_s> seconds.
 
 =cut
 
@@ -62,6 +61,7 @@ sub start
 		file    => "$PostgreSQL::Test::Utils::tmp_check/load" . ++$n_loads,
 		pad     => $p{pad} // 0,
 		sql     => $p{sql},
+		retry_s => $p{retry_s} // 0.02,
 		every   => $p{rate} ? $clients / $p{rate} : 0,
 		records => [], last => {}, from => now(),
 	}, $class;
@@ -292,7 +292,7 @@ sub _connect
 	my $user = getpwuid $>;
 	my $start = pack('N', 196608) . "user\0$user\0database\0postgres\0application_name\0load\0\0";
 
-	$k->{at} = now() + $retry_s;
+	$k->{at} = now() + $self->{retry_s};
 	socket my $socket, AF_UNIX, SOCK_STREAM, 0 or return;
 	fcntl $socket, F_SETFL, O_NONBLOCK or return;
 	connect $socket, sockaddr_un($k->{path}) or return;
@@ -369,7 +369,7 @@ sub _receive
 				{
 					# 08: the connection, or the outcome, is not known
 					$self->_note($k, $e->{C} =~ /^08/ ? 'u' : 'r', $e->{C}, $e->{M});
-					$k->{at} = now() + $retry_s if $e->{C} !~ /^40/ && $k->{at} < now() + $retry_s;
+					$k->{at} = now() + $self->{retry_s} if $e->{C} !~ /^40/ && $k->{at} < now() + $self->{retry_s};
 				}
 			}
 			$k->{state} = 'idle';
@@ -386,7 +386,7 @@ sub _lost
 
 	$self->_note($k, 'u', $e->{C}, $e->{M}) if $k->{state} eq 'busy';
 	close $k->{socket};
-	@$k{qw(socket state error at)} = (undef, 'off', undef, now() + $retry_s);
+	@$k{qw(socket state error at)} = (undef, 'off', undef, now() + $self->{retry_s});
 	return;
 }
 

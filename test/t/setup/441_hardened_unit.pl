@@ -5,78 +5,13 @@ use strict;
 use warnings;
 
 use MgCluster;
+use MgSeccomp qw(restricted);
 use PostgreSQL::Test::Utils;
 use Test::More;
 
 my $tmp = Cwd::abs_path($PostgreSQL::Test::Utils::tmp_check);
 
-# "restrict RULE... -- PROGRAM..." runs a program.  A rule is NUMBER:ERRNO, where 0 kills the
-# caller, or "netlink".
-append_to_file("$tmp/restrict.c", <<'C');
-#include <errno.h>
-#include <linux/filter.h>
-#include <linux/seccomp.h>
-#include <stddef.h>
-#include <stdio.h>
-#include <string.h>
-#include <sys/prctl.h>
-#include <sys/socket.h>
-#include <sys/syscall.h>
-#include <unistd.h>
-
-/* Answers a call with an error, if the given word of its description also has the given value. */
-static int
-forbid(unsigned call, unsigned word, unsigned value, unsigned error)
-{
-	struct sock_filter code[] = {
-		{BPF_LD | BPF_W | BPF_ABS, 0, 0, offsetof(struct seccomp_data, nr)},
-		{BPF_JMP | BPF_JEQ, 0, 3, call},
-		{BPF_LD | BPF_W | BPF_ABS, 0, 0, word},
-		{BPF_JMP | BPF_JEQ, 0, 1, value},
-		{BPF_RET, 0, 0, error ? SECCOMP_RET_ERRNO | error : SECCOMP_RET_KILL_PROCESS},
-		{BPF_RET, 0, 0, SECCOMP_RET_ALLOW}
-	};
-
-	return prctl(PR_SET_SECCOMP, SECCOMP_MODE_FILTER, &(struct sock_fprog) {6, code});
-}
-
-int
-main(int argc, char **argv)
-{
-	int failed = prctl(PR_SET_NO_NEW_PRIVS, 1, 0, 0, 0);
-	unsigned call, error;
-
-	while (strcmp(*++argv, "--") != 0)
-		if (sscanf(*argv, "%u:%u", &call, &error) == 2)
-			failed |= forbid(call, offsetof(struct seccomp_data, nr), call, error);
-		else
-			failed |= forbid(SYS_socket, offsetof(struct seccomp_data, args), AF_NETLINK,
-							 EAFNOSUPPORT);
-	if (!failed)
-		execvp(argv[1], argv + 1);
-	perror("restrict");
-	return 1;
-}
-C
-system_or_bail('gcc', '-o', "$tmp/restrict", "$tmp/restrict.c");
-plan skip_all => 'seccomp filters are not available'
-  if !run_log([ "$tmp/restrict", 'netlink', '--', 'true' ]);
-
-my ($macros) = run_command([qw(gcc -E -dM -include sys/syscall.h -x c /dev/null)]);
-my %number = $macros =~ /^\#define\ __NR_(\w+)\ (\d+)$/gmx;
-
-# Returns the start of a command line.  A call is killed, or fails if its name ends with "=EPERM".
-sub restricted
-{
-	my (@calls) = @_;
-	my @rules;
-	for my $call (@calls)
-	{
-		my ($name, $fails) = split /=/x, $call;
-		push @rules, $name eq 'netlink' ? $name : "$number{$name}:" . ($fails ? 1 : 0);
-	}
-	return ("$tmp/restrict", @rules, '--');
-}
+plan skip_all => 'seccomp filters are not available' if !MgSeccomp::is_available();
 
 my $c = MgCluster->new(
 	nodes => 2,
@@ -140,7 +75,7 @@ restart_under("$zeromq\nmgrepl.listen_address = '*:$port'\nmgrepl.node_address =
 	'netlink');
 works('a node that listens on all addresses needs no netlink socket');
 
-my @optional = grep { $number{$_} } qw(setpriority timer_create close_range);
+my @optional = grep { MgSeccomp::has_call($_) } qw(setpriority timer_create close_range);
 restart_under("$plain\nmgrepl.listen_address = '$address'",
 	qw(netlink sched_setscheduler), @optional);
 works('the plain transport needs neither call, and optional calls are skipped');
