@@ -305,7 +305,10 @@ at_postmaster_exit(int code, Datum arg)
 		if (code == 0 && is_available(space) && space->volume.inode != 0 &&
 			!mgrepl_unguarded_is_backup())
 			renew(space);
-		(void) set_detached(space, false);
+
+		/* The next start may finish a state transfer, which removes the files behind old links. */
+		if (code == 0 || !has_wrong_files(space))
+			(void) set_detached(space, false);
 	}
 }
 

@@ -4,7 +4,7 @@
  * A tablespace whose volume fails the test of its stamp (stamp.h) is detached: its link in
  * pg_tblspc then leads to a name that does not exist.  No process can use or create files there,
  * and all other tablespaces keep working.  The link is restored when the volume passes the test,
- * and when the server exits.
+ * and when the server exits cleanly.
  *
  * Standbys and recoveries of backups are not guarded.  Their volumes get new stamps afterwards.
  */
