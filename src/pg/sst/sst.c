@@ -20,10 +20,12 @@
 #include "access/xlog_internal.h"
 #include "common/controldata_utils.h"
 #include "common/file_perm.h"
+#include "common/string.h"
 #include "miscadmin.h"
 #include "pgstat.h"
 #include "replication/origin.h"
 #include "replication/slot.h"
+#include "storage/fd.h"
 #include "storage/ipc.h"
 #include "storage/latch.h"
 #include "storage/pmsignal.h"
@@ -407,6 +409,49 @@ mgrepl_sst_volumes_allow_copy(bool is_automatic, mg_trouble *trouble)
 	return true;
 }
 
+/* Returns a palloc'd location without all that find_place() may have appended. */
+static char *
+original_location(const char *location)
+{
+	char	   *path = pstrdup(location);
+
+	plain_name(path);
+	while (pg_str_endswith(path, "/data"))
+		get_parent_directory(path);
+	return path;
+}
+
+static bool
+find_own_by_path(const char *location, char own[MAXPGPATH])
+{
+	const char *wanted = original_location(location);
+	DIR		   *dir = AllocateDir("pg_tblspc");
+	const struct dirent *entry;
+	bool		found = false;
+
+	while (!found && (entry = ReadDirExtended(dir, "pg_tblspc", LOG)) != NULL)
+		found = mgrepl_tablespace_location(atooid(entry->d_name), own) &&
+			strcmp(original_location(own), wanted) == 0;
+	FreeDir(dir);
+	return found;
+}
+
+/*
+ * Finds this node's location for a tablespace of the donor.  CREATE TABLESPACE is local, so an OID
+ * can belong to another tablespace here, and this process cannot read the names.  The path is
+ * therefore tried first, and OIDs count only if this node has all of the donor's.
+ */
+static bool
+find_own_location(const mg_donation *data, const mg_tablespace *space, char own[MAXPGPATH])
+{
+	if (find_own_by_path(space->location, own))
+		return true;
+	for (int i = 0; i < data->n_tablespaces; i++)
+		if (!mgrepl_tablespace_location(atooid(data->tablespaces[i].oid), own))
+			return false;
+	return mgrepl_tablespace_location(atooid(space->oid), own);
+}
+
 bool
 mgrepl_sst_find_places(MgSst *sst, MgSwapPlace *places, int *n, mg_trouble *trouble)
 {
@@ -419,7 +464,7 @@ mgrepl_sst_find_places(MgSst *sst, MgSwapPlace *places, int *n, mg_trouble *trou
 	{
 		mg_tablespace *t = &sst->data.tablespaces[i];
 		char		own[MAXPGPATH];
-		bool		has_own = mgrepl_tablespace_location(atooid(t->oid), own);
+		bool		has_own = find_own_location(&sst->data, t, own);
 
 		good = find_place(has_own ? own : t->location, &places[*n], trouble);
 		if (good)

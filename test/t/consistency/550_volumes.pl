@@ -144,6 +144,19 @@ restart();
 recovers(3, 'neither that nor a cleanup invalidates the volume');
 ok(!$c->node($_)->log_contains(qr/snapshot: copying/), "n$_ has needed no copy") for 2, 3;
 
+# Two more tablespaces, whose OIDs are exchanged on n3.  The suffix is that of an earlier copy.
+for my $i ($c->all)
+{
+	$c->sql($i, q{DO $$ BEGIN
+		WHILE pg_nextoid('pg_tablespace', 'oid', 'pg_tablespace_oid_index') < 60000 LOOP END LOOP;
+		END $$});
+	for my $name ($i == 3 ? qw(b a) : qw(a b))
+	{
+		mkdir "$dir/$name.mgrepl_$i";
+		$c->sql($i, "CREATE TABLESPACE $name LOCATION '$dir/$name.mgrepl_$i'");
+	}
+}
+
 # ---- the volume is lost ----
 $n3->stop;
 rmtree("$dir/3/pg");
@@ -157,6 +170,8 @@ ok(!-e "$dir/3/pg", 'and does not create it');
 mkdir "$dir/3/pg";
 $c->main->sql(3, 'SELECT mgrepl.rebuild()');
 recovers(3, 'when the operator does, the node gets all rows');
+like($c->sql(3, q{SELECT pg_tablespace_location(oid) FROM pg_tablespace WHERE spcname = 'a'}),
+	qr{/a\.mgrepl_}, 'an equal OID does not put a tablespace on the volume of another');
 
 # ---- a node with a wrong volume cannot even catch up ----
 $c->node(2)->stop;
