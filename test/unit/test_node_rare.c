@@ -369,7 +369,6 @@ third_moves_untold(world *w, const char *address)
 	w->h[2].muted = true;
 	snprintf(w->h[2].address, sizeof(w->h[2].address), "%s", address);
 	restart(w, 2);
-	snprintf(w->h[2].node->config.sql_address, MG_ADDRESS_BYTES_MAX, "sql:33");
 	for (int k = 0; k < 20000 && !mg_leader_is_there(w->h[2].node); k++)
 		world_step(w, 50, 0);
 	w->h[2].muted = false;
@@ -379,6 +378,7 @@ third_moves_untold(world *w, const char *address)
 	assert_int_equal(third_as_seen_by(w, 0)->life, 2);
 	assert_string_equal(third_as_seen_by(w, 0)->address, "host:102");
 	assert_string_equal(third_as_seen_by(w, 0)->sql_address, "sql:3");
+	snprintf(w->h[2].node->config.sql_address, MG_ADDRESS_BYTES_MAX, "sql:33");
 }
 
 /* False if the old leader hears of the address first: its view then overtakes the handover. */
@@ -387,6 +387,7 @@ third_gets_to_lead(world *w)
 {
 	mg_node    *leader = w->h[w->h[0].node->leading ? 0 : 1].node;
 
+	w->h[2].node->probe_us = INT64_MAX / 2; /* it does not report its address as a follower */
 	leader->yields_to = mg_node_self(w->h[2].node);
 	leader->yields_us = w->now + MG_YIELD_US;
 	for (int k = 0; k < 1000 && !w->h[2].node->leading; k++)
@@ -424,7 +425,6 @@ a_server_address_that_is_told_late_gets_into_the_view(void **state)
 
 	(void) state;
 	third_moves_untold(w, "host:102");
-	w->h[2].deaf = true;		/* so it asks for votes */
 	for (int k = 0; k < 6000 && strcmp(third_as_seen_by(w, 0)->sql_address, "sql:33") != 0; k++)
 		world_step(w, 50, 0);
 	assert_string_equal(third_as_seen_by(w, 0)->sql_address, "sql:33");

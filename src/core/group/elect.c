@@ -309,13 +309,14 @@ is_own_life(mg_node *node, const mg_frame_header *fh, int i, const known_life *k
 }
 
 static void
-put_vote_request(mg_node *node, int i)
+put_vote_request(mg_node *node, int i, uint64_t epoch, mg_vote_kind kind)
 {
 	size_t		mark = mg_msg_peer(node, i, MG_MSG_VOTE_REQUEST);
 	mg_buf	   *b = &node->peers[i].out;
 
-	mg_buf_put_u64(b, node->elect_epoch);
-	mg_buf_put_u8(b, (uint8_t) node->electing);
+	MG_ASSERT(kind != MG_VOTE_NONE);
+	mg_buf_put_u64(b, epoch);
+	mg_buf_put_u8(b, (uint8_t) kind);
 	mg_buf_put_u64(b, node->promised);
 	mg_buf_put_u64(b, mg_epoch_of(node, node->appended));
 	mg_buf_put_u64(b, node->appended);
@@ -347,7 +348,7 @@ ask_for_votes(mg_node *node, mg_vote_kind kind)
 	for (int i = 0; i < MG_PEERS_MAX; i++)
 		if (kind == MG_VOTE_ASKING ? node->peers[i].kind == MG_PEER_MEMBER || node->peers[i].kind == MG_PEER_SEED :
 			node->peers[i].kind == MG_PEER_MEMBER && node->peers[i].spoke)
-			put_vote_request(node, i);
+			put_vote_request(node, i, node->elect_epoch, kind);
 }
 
 static void
@@ -426,16 +427,32 @@ mg_put_probe(mg_node *node, int i, uint64_t number, bool answer)
 	mg_msg_end(&node->peers[i].out, mark);
 }
 
+static bool
+view_has_old_sql_address(const mg_node *node)
+{
+	int			m = mg_view_find(&node->latest, node->self);
+
+	return m >= 0 && strcmp(node->latest.members[m].sql_address, node->config.sql_address) != 0 &&
+		mg_address_is_valid(node->config.sql_address);
+}
+
+/*
+ * Only a request for votes carries a member's SQL address, and a restarted member may follow its
+ * leader before it has sent one.  It then asks for the promised epoch, which no leader grants.
+ */
 void
 mg_probe_tick(mg_node *node)
 {
 	int			l = mg_peer_of_member(node, node->leader);
 
-	if (node->probe == 0 || node->leading || l < 0 || !mg_active(node) ||
+	if (node->leading || l < 0 || !mg_active(node) ||
 		(node->probe_us != 0 && node->now_us - node->probe_us < MG_LEAD_REPEAT_US))
 		return;
 	node->probe_us = node->now_us;
-	mg_put_probe(node, l, node->probe, false);
+	if (node->probe != 0)
+		mg_put_probe(node, l, node->probe, false);
+	if (view_has_old_sql_address(node))
+		put_vote_request(node, l, node->promised, MG_VOTE_ASKING);
 }
 
 /*
