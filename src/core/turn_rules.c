@@ -138,6 +138,11 @@ is_taken(const mg_node *node, const char *name, const mg_turn_request *request)
 		mg_view_find_name(&node->view, turn->request.subject) < 0)
 		return false;
 
+	/* A node's own maintenance must not prevent its expulsion.  Still only that node goes. */
+	if (request->kind == MG_TURN_EXPEL && strcmp(request->subject, turn->holder) == 0 &&
+		strcmp(request->subject, turn->request.subject) == 0)
+		return false;
+
 	/* A repair must not interrupt the operator's command on the same node. */
 	if (request->kind == MG_TURN_REPAIR && turn->request.kind != MG_TURN_REPAIR)
 		return true;

@@ -113,4 +113,11 @@ like(ctl($_, 'n1'), qr/^3: .*could not connect to node "n1"/, "$_ does not rely 
   for qw(drain restart rebuild);
 is(drained(), '3', '... and the node stays open');
 
+$session = $c->session(2);
+$session->run(q{SELECT mgrepl.request_turn('work')});
+$c->wait_sql(1, 'SELECT node FROM mgrepl.turn', 'n2');
+is($c->try(1, q{SELECT mgrepl.take_turn_to_expel('n2')})->{err},
+	'', 'the turn does not protect its holder from an expulsion');
+$session->quit;
+
 done_testing();
