@@ -109,8 +109,13 @@ await_majority(void)
 	uint32		joined = 0;
 
 	for (uint32 m = 0; m < state.awaited.n; m++)
-		if (mg_view_find_name(view, state.awaited.members[m].name) >= 0)
+	{
+		int			present = mg_view_find_name(view, state.awaited.members[m].name);
+
+		/* A new member has no weight at first, so no commit waits for its disk. */
+		if (present >= 0 && view->members[present].weight > 0)
 			joined |= MG_VOTER_BIT(m);
+	}
 	if (state.awaited.n > 0 &&
 		(mg_node_self(mgrepl_me.node) == 0 || mg_view_is_majority(&state.awaited, joined, 0)))
 		state.awaited.n = 0;
