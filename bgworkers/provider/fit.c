@@ -14,6 +14,7 @@
 
 #include "bgworkers/provider/fit.h"
 #include "bgworkers/provider/provider_int.h"
+#include "bgworkers/provider/turn.h"
 #include "bgworkers/worker.h"
 #include "host/os/clock.h"
 #include "pg/node/shmem.h"
@@ -143,6 +144,7 @@ mgrepl_provider_wait_until_fit(void)
 		}
 		if (has_failed)
 			refuse_command(&finding);
+		mgrepl_provider_waive_turn();
 		wait_for_checker();
 	}
 	mgrepl_me.now = mg_clock_monotonic_us();

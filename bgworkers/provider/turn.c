@@ -5,6 +5,7 @@
 
 #include "bgworkers/provider/provider_int.h"
 #include "bgworkers/provider/turn.h"
+#include "host/os/clock.h"
 #include "pg/admin/health.h"
 #include "pg/commit/verify_shared.h"
 #include "pg/condition/gate.h"
@@ -124,4 +125,13 @@ mgrepl_provider_tend_turn(void)
 	mgrepl_turn_publish(&status);
 	if (repair_view != 0)
 		answer_verifier(repair_view, &request, &status);
+}
+
+void
+mgrepl_provider_waive_turn(void)
+{
+	MgTurnStatus status = {.published_us = mg_clock_monotonic_us(),.is_member = false};
+
+	status.answered = mgrepl_turn_get_request().number;
+	mgrepl_turn_publish(&status);
 }

@@ -10,4 +10,7 @@
 /* Call this whenever the status has been published. */
 extern void mgrepl_provider_tend_turn(void);
 
+/* Replaces that while the provider has no core: tells sessions that this node is not a member. */
+extern void mgrepl_provider_waive_turn(void);
+
 #endif							/* MGREPL_PROVIDER_TURN_H */

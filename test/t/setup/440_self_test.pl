@@ -139,6 +139,7 @@ is((stat $passed)[9], 0, 'the same server is not tested again');
 restart_without('heap_callbacks');
 reason_becomes(qr/patch [^:]*"heap_callbacks"/, 'a member whose server has changed is tested again');
 is($c->status(1, 'node_state'), 'NON_PRIMARY', '... and does not serve');
+is($c->sql(1, 'SELECT obstacle FROM mgrepl.check_restart()'), '', '... but may be restarted');
 like(MgCluster::tool('', 'doctor', '-d', $node->connstr('main'))->{out},
 	qr/"heap_callbacks".*\n.*condition self_test/, 'doctor names the patch');
 restart_without('none');
