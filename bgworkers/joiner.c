@@ -403,7 +403,7 @@ transfer(void)
 		return;
 	}
 	memcpy(donors, t->donors, sizeof(donors));
-	if (t->auto_rebuild && !mgrepl_rebuild_claim(donors, &n_donors, &trouble))
+	if (t->auto_rebuild && !mgrepl_rebuild_confirm(donors, &n_donors, &trouble))
 	{
 		mgrepl_transfer_fail(trouble.error, trouble.hint);
 		return;

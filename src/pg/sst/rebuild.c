@@ -1,12 +1,8 @@
 /*
  * pg/sst/rebuild.c - see rebuild.h.
  *
- * A member consents by granting a session-level advisory lock.  Two majorities intersect, so only
- * one node rebuilds at a time, and a crash of that node releases the locks.  Members of earlier
- * releases need no new code for this.
- *
- * A cluster-wide lock (mgrepl.cluster_locks) would be simpler.  But its reservation would keep
- * every node from trimming its certification index for as long as the copy takes.
+ * The members' consent is evidence that their data is right.  It is no turn (core/turn.h): this node
+ * has already left, so its copy takes nothing more from the cluster.
  */
 #include "postgres.h"
 
@@ -23,7 +19,6 @@
 #include "pg/storage/history.h"
 #include "pg/storage/tablespaces.h"
 #include "pg/util/guc.h"
-#include "sst/session.h"
 
 #define RECORD_FILE		"rebuild"
 #define RECORD_VERSION	1
@@ -45,13 +40,9 @@ static const char member_sql[] =
 	" (SELECT value FROM s WHERE name = 'epoch'),"
 	" (SELECT value FROM s WHERE name = 'committed_seqno')";
 
-/* The session must outlast the copy, but not this machine.  The manual names the lock's key. */
-static const char lock_sql[] =
-	"SELECT pg_catalog.pg_try_advisory_lock(1835496037, 1),"
-	" pg_catalog.set_config('tcp_keepalives_idle', '10', false),"
-	" pg_catalog.set_config('tcp_keepalives_interval', '5', false),"
-	" pg_catalog.set_config('tcp_keepalives_count', '4', false),"
-	" NOT EXISTS (SELECT FROM mgrepl.status WHERE name = 'data_independent' AND value = 'no')";
+static const char independent_sql[] =
+	"SELECT NOT EXISTS (SELECT FROM mgrepl.status"
+	" WHERE name = 'data_independent' AND value = 'no')";
 
 /* ---- the record ---- */
 
@@ -190,12 +181,10 @@ mgrepl_rebuild_check_member(PGconn *conn, const char *name, mg_trouble *trouble)
 typedef enum Consent
 {
 	CONSENT_UNAVAILABLE = 0,
-	CONSENT_TAKEN,				/* by another node */
 	CONSENT_GIVEN,
 	CONSENT_INDEPENDENT			/* given by a member without a history (pg/storage/history.h) */
 } Consent;
 
-/* If the consent is given, the connection deliberately stays open until this process exits. */
 static Consent
 ask_member(const MgDonor *member, mg_trouble *trouble)
 {
@@ -203,23 +192,17 @@ ask_member(const MgDonor *member, mg_trouble *trouble)
 	PGresult   *row = NULL;
 	Consent		consent = CONSENT_UNAVAILABLE;
 
-	/* In transparent mode, the lock on the first member would exclude that on the second. */
-	if (conn != NULL && mgrepl_rebuild_check_member(conn, member->name, trouble) &&
-		mg_donor_set_session(conn, MG_SESSION_ANY_BACKEND, trouble))
-		row = mg_donor_query(conn, lock_sql, NULL, "See its server log.", trouble);
+	if (conn != NULL && mgrepl_rebuild_check_member(conn, member->name, trouble))
+		row = mg_donor_query(conn, independent_sql, NULL, "See its server log.", trouble);
 	if (row != NULL)
-		consent = PQgetvalue(row, 0, 0)[0] == 't' ? CONSENT_GIVEN : CONSENT_TAKEN;
-	if (consent == CONSENT_GIVEN && PQgetvalue(row, 0, 4)[0] == 't')
-		consent = CONSENT_INDEPENDENT;
+		consent = PQgetvalue(row, 0, 0)[0] == 't' ? CONSENT_INDEPENDENT : CONSENT_GIVEN;
 	PQclear(row);
-	if (consent < CONSENT_GIVEN)
-		PQfinish(conn);
+	PQfinish(conn);
 	return consent;
 }
 
-/* All nodes ask in the order of the view, so one of two contenders succeeds. */
 bool
-mgrepl_rebuild_claim(MgDonor *donors, uint32 *n_donors, mg_trouble *trouble)
+mgrepl_rebuild_confirm(MgDonor *donors, uint32 *n_donors, mg_trouble *trouble)
 {
 	const char *hint = "Start the missing members. If the members have the right data, "
 		"you can call mgrepl.rebuild() instead.";
@@ -245,9 +228,6 @@ mgrepl_rebuild_claim(MgDonor *donors, uint32 *n_donors, mg_trouble *trouble)
 			case CONSENT_GIVEN:
 				donors[n++] = donors[i];
 				break;
-			case CONSENT_TAKEN:
-				return mg_trouble_is(trouble, "This node follows when that one has its copy.",
-									 "another node is being rebuilt");
 			case CONSENT_UNAVAILABLE:
 				appendStringInfo(&refusals, "; %s: %s", donors[i].name, trouble->error);
 				hint = pstrdup(trouble->hint);

@@ -39,12 +39,12 @@ extern void mgrepl_rebuild_expire_attempts(MgRebuildRecord *record);
 extern bool mgrepl_rebuild_is_possible(const MgRebuildRecord *record, mg_trouble *trouble);
 
 /*
- * Joiner: obtains the consent of a majority, and removes the other members from "donors".  No other
- * node gets that consent until this process exits.  False: "trouble" has the reason.
+ * Joiner: obtains the consent of a majority, and removes the other members from "donors".
+ * False: "trouble" has the reason.
  * A damaged node (pg/node/damage.h) needs the consent of one member only.  Unless the node is
  * otherwise known to be wrong, two of the members must be independent (pg/storage/history.h).
  */
-extern bool mgrepl_rebuild_claim(MgDonor *donors, uint32 *n_donors, mg_trouble *trouble);
+extern bool mgrepl_rebuild_confirm(MgDonor *donors, uint32 *n_donors, mg_trouble *trouble);
 
 /* Joiner: is this member in a primary component that continues this node's history? */
 extern bool mgrepl_rebuild_check_member(PGconn *conn, const char *name, mg_trouble *trouble);

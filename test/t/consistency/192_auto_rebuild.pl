@@ -26,7 +26,6 @@ SQL
 my $data = $c->node(3)->data_dir;
 my $dir = PostgreSQL::Test::Utils::tempdir();
 my $reason = q{SELECT value FROM mgrepl.status WHERE name = 'node_state_reason'};
-my $is_free = q{SELECT count(*) = 0 FROM pg_locks WHERE (locktype, classid, objid) = ('advisory', 1835496037, 1)};
 
 append_to_file("$dir/held", <<"SH");
 #!/bin/bash
@@ -95,12 +94,6 @@ $c->wait_synced(2);
 configure();
 reports('"no_such_role" does not exist.*Set mgrepl.sst_conninfo', 'wrong credentials');
 
-my $other = $c->main->session(2);
-$other->run('SET mgrepl.mode = optimistic');
-ok($other->run('SELECT pg_advisory_lock(1835496037, 1)')->{ok}, 'a member\'s consent is taken');
-configure(sst_conninfo => "user=$MgCluster::superuser");
-reports('another node is being rebuilt', 'one node at a time');
-
 my @sparse = map { $c->node($_)->data_dir . '/sparse' } 1, 2;
 my ($free_kb) = (run_command([ 'df', '-Pk', $data ]))[0] =~ /(\d+)\s+\d+%/x;
 for my $file (@sparse)
@@ -108,8 +101,7 @@ for my $file (@sparse)
 	append_to_file($file, '');
 	truncate $file, 1024 * (2 * $free_kb + 1_000_000) or BAIL_OUT("truncate: $!");
 }
-$other->quit;
-configure();
+configure(sst_conninfo => "user=$MgCluster::superuser");
 reports('the copy needs .* Free some space', 'too little disk space');
 
 my @old = map { "$data/pgsql_tmp.mgrepl_kept.$_" } 1, 2;
@@ -123,9 +115,7 @@ is(attempts(), '', 'no attempt was used up');
 rmdir $old[1];
 MgCluster::wait_for('the copy to start', sub { -e "$dir/started" });
 reports('copying', 'the status shows the copy');
-is($c->sql($_, $is_free), 'f', "member $_ gives its consent to no other node") for 1, 2;
 $c->kill_node(3);
-$c->wait_sql($_, $is_free) for 1, 2;
 
 # As if the node had also crashed before it learned that it has left.
 truncate $state_file, 0 or BAIL_OUT("truncate: $!");
