@@ -36,6 +36,13 @@ groups:
         annotations:
           summary: "The data files of {{ $labels.member }} are damaged; run mgreplctl doctor"
 
+      - alert: MgreplNodeNeedsAttention
+        expr: mgrepl_condition{condition=~"copies_differ|volume_unavailable|unfit|missing_files|restart_unsafe|key_unsaved"} == 1
+        for: 1m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.instance }} has condition {{ $labels.condition }}; run mgreplctl doctor"
+
       - alert: MgreplMemberAbsent
         expr: >
           max by (cluster, member)

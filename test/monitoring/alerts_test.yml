@@ -83,6 +83,19 @@ tests:
             value: 1
   - interval: 1m
     input_series:
+      - series: 'mgrepl_condition{condition="copies_differ"}'
+        values: 0x20 1x20
+      - series: 'mgrepl_condition{condition="drained"}'
+        values: 1x41
+    promql_expr_test:
+      - {expr: *firing, eval_time: 10m}
+      - expr: *firing
+        eval_time: 40m
+        exp_samples:
+          - labels: '{alertname="MgreplNodeNeedsAttention",severity="warning",condition="copies_differ"}'
+            value: 1
+  - interval: 1m
+    input_series:
       - series: 'mgrepl_member_behind_seconds{instance="a",member="c"}'
         values: 20x10 60+60x30
     promql_expr_test:
