@@ -219,14 +219,17 @@ mgrepl_rebuild_confirm(MgDonor *donors, uint32 *n_donors, mg_trouble *trouble)
 	initStringInfo(&refusals);
 	for (uint32 i = 0; i < *n_donors; i++)
 	{
-		switch (ask_member(&donors[i], trouble))
+		MgDonor		member = donors[i];
+
+		switch (ask_member(&member, trouble))
 		{
 			case CONSENT_INDEPENDENT:
-				independent++;
-				donors[n++] = donors[i];
+				memmove(&donors[independent + 1], &donors[independent],
+						(n++ - independent) * sizeof(MgDonor));
+				donors[independent++] = member;
 				break;
 			case CONSENT_GIVEN:
-				donors[n++] = donors[i];
+				donors[n++] = member;
 				break;
 			case CONSENT_UNAVAILABLE:
 				appendStringInfo(&refusals, "; %s: %s", donors[i].name, trouble->error);
@@ -234,7 +237,9 @@ mgrepl_rebuild_confirm(MgDonor *donors, uint32 *n_donors, mg_trouble *trouble)
 				break;
 		}
 	}
-	*n_donors = n;
+
+	/* The independent members are in front.  The others may have lost rows themselves. */
+	*n_donors = independent > 0 ? independent : n;
 	if (n >= needed && independent < 2 && !mgrepl_is_damaged() &&
 		!mgrepl_history_has(MG_HISTORY_REFUTED))
 		return mg_trouble_is(trouble, by_hand, "the members can share a fault, because they were "
