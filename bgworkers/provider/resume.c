@@ -101,7 +101,20 @@ follow(const char *address)
 	mgrepl_me.follows_founder = false;
 }
 
-/* The founder's first view has one member, whose disk alone must not hold a commit. */
+static uint32
+count_voters(const mg_view *view)
+{
+	uint32		n = 0;
+
+	for (uint32 m = 0; m < mg_view_size(view); m++)
+		n += view->members[m].role == MG_ROLE_DATA && view->members[m].weight > 0;
+	return n;
+}
+
+/*
+ * The founder's first view has one member, whose disk alone must not hold a commit.  A view of two
+ * can shrink to one again, so the former voters count until the view has as many.
+ */
 static void
 await_majority(void)
 {
@@ -116,10 +129,11 @@ await_majority(void)
 		if (present >= 0 && view->members[present].weight > 0)
 			joined |= MG_VOTER_BIT(m);
 	}
-	if (state.awaited.n > 0 &&
-		(mg_node_self(mgrepl_me.node) == 0 || mg_view_is_majority(&state.awaited, joined, 0)))
+	if (mg_node_self(mgrepl_me.node) == 0 || count_voters(view) >= count_voters(&state.awaited))
 		state.awaited.n = 0;
-	mgrepl_condition_set(MG_COND_RESUMING, state.awaited.n > 0, (MgEvidence) {0});
+	mgrepl_condition_set(MG_COND_RESUMING,
+						 state.awaited.n > 0 && !mg_view_is_majority(&state.awaited, joined, 0),
+						 (MgEvidence) {0});
 }
 
 static void

@@ -321,15 +321,15 @@ sub peek
 	return $result && $result->{ok} ? $result->{out} : undef;
 }
 
-# Records in {fewest_votes} the lowest total of votes with which any node has served.
+# Records in {fewest_votes} the lowest total of votes with which any node has accepted writes.
 sub count_votes
 {
 	my ($self) = @_;
 
 	for my $i (members())
 	{
-		my $votes = $self->peek($i, 'SELECT sum(weight) FROM mgrepl.voters
-			WHERE (SELECT is_primary FROM mgrepl.stat_node)') or next;
+		my $votes = $self->peek($i, q{SELECT sum(weight) FROM mgrepl.voters
+			WHERE NOT EXISTS (SELECT FROM mgrepl.conditions WHERE is_self AND 'writes' = ANY (forbids))}) or next;
 		$self->{fewest_votes} = $votes if $votes < ($self->{fewest_votes} // 'inf');
 	}
 	return;

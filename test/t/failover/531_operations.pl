@@ -82,6 +82,7 @@ sub run_scenario
 	my (@steps) = @_;
 	my $title = join '+', map { "$_->[0]:" . join ',', @{$_}[ 1 .. $#$_ ] } @steps;
 	my $load = MgLoad->start($op, nodes => [ 1 .. 3 ], clients => 1, rate => 10, retry_s => 0.3);
+	my $branch = $op->status(1, 'branch');
 
 	diag("ONLY=$title");
 	srand unpack '%32C*', $title;
@@ -99,7 +100,9 @@ sub run_scenario
 	$op->recover;
 	$op->count_votes;
 
-	is($op->{fewest_votes}, 3, "$title: no vote was lost") if !$mishaps{ $steps[0][0] }{alone};
+	# mgrepl.resume() starts a new branch, which accepts writes once a majority has joined it.
+	cmp_ok($op->{fewest_votes}, '>=', $op->status(1, 'branch') eq $branch ? 3 : 2,
+		"$title: no vote was lost") if !$mishaps{ $steps[0][0] }{alone};
 	return $op->same_content($title, 1 .. 3) if any { $mishaps{ $_->[0] }{loses} } @steps;
 	return $load->check($title, 1 .. 3);
 }
