@@ -298,6 +298,12 @@ mgrepl_provider_give_up_ring(void)
 	mgrepl_ahead_void_all();
 	if (pg_atomic_read_u64(&s->apply_stuck) != 0 || !mgrepl_order_give_up())
 		return false;
+
+	/* An applier that has exited leaves its hindrance to a successor, which will now not come. */
+	s->cannot_connect_since = 0;
+	pg_atomic_write_u64(&s->apply_hindered, 0);
+	pg_atomic_write_u32(&s->apply_stalled, 0);
+
 	mgrepl_xact_status_forget_seqnos();
 	for (uint32 i = mgrepl_me.first_pending; i < mgrepl_me.n_pending; i++)
 		if (mgrepl_me.pending[i].kind == MG_ORDER_LOCAL)
