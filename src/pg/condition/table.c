@@ -204,7 +204,8 @@ const MgConditionRow mgrepl_condition_table[MG_COND_COUNT] = {
 			"branch without consent",
 		.clears = "when the node joins either branch",
 		.remedy = "If the running branch is the one to keep, run mgrepl.join() with its address "
-			"on this node. Otherwise stop that branch, and start the members of this one.",
+			"on this node, which gives up the commits that only its own branch has. Otherwise stop "
+			"the running branch, and start the members of this one.",
 	},
 	[MG_COND_SETTING_CHANGED] = {
 		.code = "setting_changed",
