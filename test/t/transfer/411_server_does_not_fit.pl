@@ -194,6 +194,8 @@ $c->wait_synced(3);
 pass('rebuild() brings the node back');
 
 # ---- the automatic rebuild of a diverged node, with an extension that no machine has ----
+$c->settle;
+$c->main->sql(1, 'SELECT mgrepl.verify()');    # makes the copies independent
 $shop->sql(1, 'CREATE EXTENSION cube');
 $c->settle;
 $shop->sql($_, q{SET mgrepl.replicate = off;
