@@ -104,6 +104,13 @@ test_key(bool is_unheard, bool is_open, const char *reason)
 							 (MgEvidence) {.detail = reason});
 }
 
+/* Has that branch taken over everything that this node has?  Otherwise the operator must choose. */
+static bool
+is_contained_in(const mg_branch *branch)
+{
+	return branch->parent == mgrepl_shared->branch.id && mgrepl_shared->log_last <= branch->seqno;
+}
+
 static void
 test_other_branch(bool is_outside, const char *reason)
 {
@@ -120,6 +127,8 @@ test_other_branch(bool is_outside, const char *reason)
 	address = quote_literal_cstr(command);
 	snprintf(command, sizeof(command), "SELECT mgrepl.join(%s)", address);
 	pfree(address);
+	if (!is_contained_in(&other->branch))
+		command[0] = '\0';
 	(void) mgrepl_condition_raise(MG_COND_OTHER_BRANCH,
 								  (MgEvidence) {.detail = reason,.command = command});
 }

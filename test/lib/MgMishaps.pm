@@ -472,7 +472,12 @@ sub _force_bootstrap
 	$op->wait_condition('no_majority');
 	$op->sql($i, 'SELECT mgrepl.bootstrap(force => true)');
 	$op->boot($first);
-	return _all_of(sub { $op->recover }, $op->keep_down($second));
+
+	# The second can be ahead of the new branch, and doctor then prints no command.
+	return _all_of(sub { $op->recover }, $op->keep_down($second), sub {
+		$op->wait_condition('other_branch');
+		$op->launch_sql($second, q{SELECT mgrepl.join('gcomm://} . $op->address($i) . q{')});
+	});
 }
 
 # The other nodes return to a snapshot of their disks, and continue without node $i.

@@ -52,7 +52,7 @@ mgrepl_missing_objects_on_message(ErrorData *edata)
 
 	/* A node on which transactions can still commit receives the cluster's objects. */
 	obstacles = mgrepl_node_obstacles(MG_SERVE_FURTHER_WRITES);
-	if (obstacles == 0)
+	if (obstacles == 0 || mgrepl_condition_table[MG_COND_STANDALONE].test())
 		return;
 	mgrepl_error_replace(edata, mgrepl_conditions_sqlstate(obstacles),
 						 "this node is not in the primary component of the cluster "
