@@ -161,11 +161,13 @@ mgrepl_node_require(uint32 service)
 	bool		reads = (service & (MG_SERVE_READS | MG_SERVE_CURRENT_READS)) != 0;
 	const MgConditionRow *row;
 	const char *detail;
+	bool		needs_operator;
 
 	if (likely(obstacles == 0))
 		return;
 	row = mgrepl_conditions_first(obstacles);
 	detail = public_detail(pg_rightmost_one_pos64(obstacles));
+	needs_operator = mgrepl_conditions_sqlstate(obstacles) != ERRCODE_CANNOT_CONNECT_NOW;
 	ereport(ERROR,
 			(errcode(mgrepl_conditions_sqlstate(obstacles)),
 			 errmsg("%s, so it %s", about_this_node(row->finding),
@@ -175,7 +177,7 @@ mgrepl_node_require(uint32 service)
 			 errdetail("The node has condition \"%s\"%s.", row->code, detail),
 			 errhint("Use another node%s. %s",
 					 reads ? ", or SET mgrepl.dirty_reads = on to read possibly stale data" : "",
-					 row->command != NULL ? row->remedy : "mgrepl.conditions shows the remedy.")));
+					 needs_operator ? row->remedy : "mgrepl.conditions shows the remedy.")));
 }
 
 /* ---- members ---- */
