@@ -172,6 +172,7 @@ static void
 check_next_starts(PGconn *conn)
 {
 	PGresult   *rows = PQexec(conn, "SELECT node FROM mgrepl.check_members() WHERE NOT checked"
+							  " AND (SELECT is_primary OR node_name = node FROM mgrepl.stat_node)"
 							  " AND node NOT IN (SELECT node FROM mgrepl.conditions WHERE condition = 'silent')");
 
 	if (PQresultStatus(rows) != PGRES_TUPLES_OK)

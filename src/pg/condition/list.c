@@ -96,6 +96,10 @@ mgrepl_conditions_of(const MgMemberInfo *member)
 	/* Everything else that is known about a silent member is out of date. */
 	if ((conditions & MG_COND_BIT(MG_COND_SILENT)) != 0)
 		return mgrepl_conditions_append(NIL, MG_COND_SILENT, NULL);
+
+	/* So is what a node outside the primary component knows about the others. */
+	if (!mgrepl_node_takes_work())
+		return NIL;
 	report = palloc(sizeof(MgConditionReport));
 	mgrepl_condition_report_get(member->id, report);
 	return list_findings(conditions, report);

@@ -13,7 +13,7 @@ use MgMishaps;
 use PostgreSQL::Test::Utils;
 use Test::More;
 
-MgLogs::expect(qr/data files are damaged/);
+MgLogs::expect(qr/data files are damaged/, qr/verification of .*: damaged on/);
 
 my $c = MgHttp::cluster(nodes => 3, setup => 'CREATE ROLE app;
 	CREATE TABLE t WITH (autovacuum_enabled = off) AS SELECT generate_series(1, 1000) AS id');

@@ -125,6 +125,7 @@ for (
 	my $said = MgCluster::tool('', 'doctor', '-h', '127.0.0.1', '-p', $c->node(1)->port, '-U', $MgCluster::superuser)->{out};
 	like($said, qr/^n1: .*$before.*\n.*\n  do: .*mgrepl\.$setting/, "the status and the doctor name a wrong mgrepl.$setting");
 	unlike($said, qr/bootstrap/, '... and the doctor suggests no bootstrap');
+	unlike($said, qr/^n[23]: it is joining/m, '... and does not blame the members');
 }
 restart_with('');
 ok(writes(1), 'with the right settings it is back');
