@@ -15,6 +15,7 @@ use strict;
 use warnings;
 
 use Carp;
+use File::Basename qw(dirname);
 use File::Path qw(remove_tree);
 use IO::Socket::INET;
 use List::Util qw(first);
@@ -247,11 +248,11 @@ sub _protect_database
 	return $restarts ? $op->while_stopped($i, $protect) : $protect->();
 }
 
-# Leaves the bare mount point of the tablespace.  Mounting hides what was written to it meanwhile.
+# Leaves the bare mount point above the tablespace.  Mounting hides what was written to it meanwhile.
 sub _unmount_volume
 {
 	my ($op, $i) = @_;
-	my ($path) = $op->volume($i) or return;
+	my ($path) = map { dirname($_) } $op->volume($i) or return;
 
 	rename $path, "$path.unmounted" and mkdir $path, oct 700 or croak "$path: $!";
 	return sub { remove_tree($path); rename "$path.unmounted", $path or croak "$path: $!" };

@@ -72,7 +72,7 @@ sub apply
 
 		# The load and the guards meet this state for a while.
 		$op->count_votes;
-		MgCluster::think_time(rand 4) if @steps > 1;
+		MgCluster::think_time(rand 4) if @steps > 1 || @nodes > 1;
 	}
 	return @undo;
 }
