@@ -13,10 +13,12 @@
 #include "bgworkers/provider/kept.h"
 #include "bgworkers/provider/provider_int.h"
 #include "pg/admin/database_view.h"
+#include "pg/node/damage.h"
 #include "pg/node/order.h"
 #include "pg/node/shmem.h"
 #include "pg/node/transfer.h"
 #include "pg/sst/sst.h"
+#include "pg/storage/history.h"
 #include "pg/util/guc.h"
 
 #define SNAPSHOT_PAUSE_US		5000000		/* after a failed transfer that nobody waits for; doubled each time */
@@ -101,6 +103,11 @@ fill_order(bool nothing_lost)
 	 */
 	t->keep_old = note_local_databases(offer) || !nothing_lost || mgrepl_kept_exists() ||
 		(!mgrepl_me.asked && offer->epoch > mgrepl_me.data_epoch + LEAP_EPOCHS);
+
+	/* A node that was only outvoted can have the one correct copy, whoever orders its rebuild. */
+	if (pg_atomic_read_u64(&mgrepl_shared->apply_failed) != 0 && !mgrepl_is_damaged() &&
+		!mgrepl_history_has(MG_HISTORY_REFUTED))
+		t->keep_old = true;
 
 	/* The operator has consented to another branch, but may not know what this one holds. */
 	t->branch = *mg_node_offer_branch(mgrepl_me.node);

@@ -75,5 +75,9 @@ MgDamage::while_stopped($d, 2, sub { MgDamage::overwrite($file, 0, $zeros) });
 $d->sql(1, 'UPDATE t SET id = 2');
 ok($d->wait_sql(2, q{SELECT value ~ 'members can share a fault' FROM mgrepl.status
 	WHERE name = 'node_state_reason'}), 'it keeps its data for the operator');
-$d->ends_as(2 => 'INCONSISTENT');
+$d->command(2, 'SELECT mgrepl.rebuild()');
+$d->wait_synced(2);
+ok(MgCluster::wait_for('the kept copy',
+		sub { scalar(() = glob $d->node(2)->data_dir . '/pgsql_tmp.mgrepl_kept.*') }),
+	'also after the rebuild that doctor advises');
 done_testing();

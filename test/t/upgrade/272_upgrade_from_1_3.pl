@@ -103,8 +103,7 @@ like($report, qr/^$name: table OIDs in database "shop" .*: public.moods/m, 'and 
 for my $i (2, 3)
 {
 	$c->alter_system($i, 'mgrepl.sst_donor' => $donor);
-	$c->sql($i, 'SELECT mgrepl.leave()');
-	$c->command($i, $report =~ /then (SELECT mgrepl.rebuild\(.*?\))/);
+	$c->command($i, $report =~ /run (SELECT mgrepl.rebuild\(.*?\))/);
 	MgRelease::wait_for_all($c);
 }
 $shop->sql(2, 'CREATE TYPE afterwards AS ENUM ()');
