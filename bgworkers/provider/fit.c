@@ -86,8 +86,10 @@ show_checking(void)
 static void
 log_change(const MgFinding *finding, MgFinding *logged)
 {
+	const char *evidence = finding->detail;
+
 	if (finding->condition == logged->condition &&
-		(finding->condition == MG_COND_REINDEXING || strcmp(finding->detail, logged->detail) == 0))
+		(finding->condition == MG_COND_REINDEXING || strcmp(evidence, logged->detail) == 0))
 		return;
 	*logged = *finding;
 	ereport(LOG, (errmsg("mgrepl: %s", finding->detail),

@@ -51,6 +51,7 @@
 #include "core/branch.h"
 #include "core/buf.h"
 #include "core/cert.h"
+#include "core/saved_state.h"
 #include "core/trial.h"
 #include "core/wire.h"
 
@@ -466,12 +467,6 @@ extern mg_seqno mg_node_log_needed(const mg_node *node);
 
 /* The same without the others: below it this node can do without. */
 extern mg_seqno mg_node_log_needed_here(const mg_node *node);
-
-/* Was this state (MG_FX_SAVE) saved in a format that this build cannot read? */
-extern bool mg_state_format_is_unknown(const void *bytes, size_t len);
-
-/* Of which cluster a saved state (MG_FX_SAVE) is; false if it cannot be told. */
-extern bool mg_state_cluster(const void *bytes, size_t len, mg_uuid *uuid);
 
 typedef struct mg_peer_info
 {

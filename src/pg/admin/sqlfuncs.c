@@ -56,6 +56,7 @@
 #include "pg/submit/wait.h"
 #include "pg/util/compat.h"
 #include "pg/util/guc.h"
+#include "pg/util/run_as.h"
 #include "pg/util/waits.h"
 #include "pg/writeset/ready.h"
 
@@ -401,16 +402,15 @@ require_donor(const char *list)
 		"  WHERE NOT is_self AND address = ANY (string_to_array($1, ',')))"
 		" UNION ALL SELECT min(error), concat(min(hint)) FROM mgrepl.check_donors()"
 		" HAVING every(error IS NOT NULL)";
-	int			level;
+	MgRun		run;
 
 	if (mgrepl_sst_is_logical() || strcmp(mgrepl_sst_method, MGREPL_SST_METHOD_NONE) == 0)
 		ereport(ERROR,
 				(errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),
 				 errmsg("cannot rebuild this member: mgrepl.sst_method cannot replace data"),
 				 errhint("Set it to \"basebackup\".")));
-	level = NewGUCNestLevel();
-	(void) set_config_option("search_path", "pg_catalog, pg_temp", PGC_USERSET, PGC_S_SESSION,
-							 GUC_ACTION_SAVE, true, 0, false);
+	mgrepl_run_begin(&run, InvalidOid, 0);
+	mgrepl_run_set("search_path", "pg_catalog, pg_temp");
 	if (SPI_connect() != SPI_OK_CONNECT ||
 		SPI_execute_with_args(sql, 1, (Oid[]) {TEXTOID}, (Datum[]) {CStringGetTextDatum(list)},
 							  NULL, true, 1) != SPI_OK_SELECT)
@@ -422,7 +422,7 @@ require_donor(const char *list)
 						SPI_getvalue(SPI_tuptable->vals[0], SPI_tuptable->tupdesc, 1)),
 				 errhint("%s", SPI_getvalue(SPI_tuptable->vals[0], SPI_tuptable->tupdesc, 2))));
 	SPI_finish();
-	AtEOXact_GUC(true, level);
+	mgrepl_run_end(&run);
 }
 
 /* A member first leaves in its turn.  Its vote stays, and passes to the rebuilt node. */

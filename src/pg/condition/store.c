@@ -109,7 +109,7 @@ mgrepl_condition_raise(MgCondition condition, MgEvidence evidence)
 	MgFinding  *place;
 	bool		is_new;
 
-	Assert(mgrepl_condition_table[condition].test == NULL);
+	MG_ASSERT(mgrepl_condition_table[condition].test == NULL);
 	mgrepl_finding_make(&finding, condition, evidence);
 	SpinLockAcquire(&store->mutex);
 	place = place_of(condition, evidence.database);
@@ -183,7 +183,7 @@ unblock_start_except(MgCondition kept)
 void
 mgrepl_condition_block_start(MgCondition condition, MgEvidence evidence)
 {
-	Assert(mgrepl_condition_table[condition].blocks_start);
+	MG_ASSERT(mgrepl_condition_table[condition].blocks_start);
 	(void) mgrepl_condition_raise(condition, evidence);
 	unblock_start_except(condition);
 	LWLockAcquire(mgrepl_shared->status_lock, LW_EXCLUSIVE);

@@ -31,7 +31,7 @@
 #define MG_TEXT_OTHER_BUILD			"incompatible library \""
 #define MG_TEXT_TEMP_SCHEMA			"pg_temp_"
 
-/* Only a server that was built without some library has these, so they are not searched for. */
+/* Only a server that was built without some library has these. */
 #define MG_TEXT_NOT_BUILT_WITH		"requires the server to be built with"
 #define MG_TEXT_NOT_IN_BUILD		"is not supported in this build"
 
@@ -110,6 +110,12 @@ const MgServerText mgrepl_server_texts[] = {
 	PART(MG_TEXT_RI_ON),
 	PART(MG_TEXT_RI_JOIN),
 	PART(MG_TEXT_OTHER_BUILD),
+#ifndef USE_LZ4
+	PART(MG_TEXT_NOT_BUILT_WITH),
+#endif
+#ifndef USE_ICU
+	PART(MG_TEXT_NOT_IN_BUILD),
+#endif
 	WHOLE(MG_TEXT_NO_SYMBOL),
 	WHOLE(MG_TEXT_LOAD_LIBRARY),
 };

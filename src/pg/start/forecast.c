@@ -14,7 +14,7 @@
 #include "utils/snapmgr.h"
 
 #include "core/address.h"
-#include "core/node.h"
+#include "core/saved_state.h"
 #include "host/net/curve.h"
 #include "host/os/statefile.h"
 #include "pg/admin/admission.h"

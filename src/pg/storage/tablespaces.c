@@ -26,6 +26,7 @@
 #include "pg/storage/stamp.h"
 #include "pg/storage/tablespaces.h"
 #include "pg/util/clock.h"
+#include "pg/util/compat.h"
 #include "pg/util/waits.h"
 #include "pg/util/wal_scan.h"
 
@@ -254,11 +255,7 @@ wait_for_volume(Tablespace *space)
 	while (space->volume.state != MG_STAMP_GOOD && read_link(space->volume.tablespace, space))
 	{
 		mgrepl_sleep(TEST_MS, MG_WAIT_MAIN);
-#if PG_VERSION_NUM >= 180000
-		ProcessStartupProcInterrupts();
-#else
-		HandleStartupProcInterrupts();
-#endif
+		MgStartupInterrupts();
 		mgrepl_stamp_inspect(&space->volume);
 	}
 }

@@ -199,7 +199,8 @@ catch_up(void)
 static bool
 can_be_current(void)
 {
-	return mgrepl_session_may(MG_SERVE_CURRENT_READS) && (!mgrepl_clustered() || mgrepl_node_takes_work());
+	return mgrepl_session_may(MG_SERVE_CURRENT_READS) &&
+		(!mgrepl_clustered() || mgrepl_node_takes_work());
 }
 
 /* Returns true if the node has caught up.  The caller must then renew its snapshots. */

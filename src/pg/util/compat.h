@@ -629,6 +629,21 @@ MgCopyDefault(CopyFromState copy, int column)
 #define MgWithVirtualColumns(expression, rel)	(expression)
 #endif
 
+/* The relation of a DecodedBkpBlock */
+#if PG_VERSION_NUM >= 160000
+#define MgBlockTablespace(block)	((block)->rlocator.spcOid)
+#define MgBlockFile(block)			((block)->rlocator.relNumber)
+#else
+#define MgBlockTablespace(block)	((block)->rnode.spcNode)
+#define MgBlockFile(block)			((block)->rnode.relNode)
+#endif
+
+#if PG_VERSION_NUM >= 180000
+#define MgStartupInterrupts	ProcessStartupProcInterrupts
+#else
+#define MgStartupInterrupts	HandleStartupProcInterrupts
+#endif
+
 /* Does ANALYZE of a parent also analyze its inheritance children? */
 #define MG_ANALYZES_CHILDREN	(PG_VERSION_NUM >= 180000)
 

@@ -21,6 +21,7 @@
 #include "miscadmin.h"
 #include "storage/fd.h"
 
+#include "pg/util/compat.h"
 #include "pg/util/wal_scan.h"
 
 #define LOOK_BACK_BYTES		(UINT64CONST(1024) * 1024 * 1024)
@@ -28,14 +29,6 @@
 /* The catalog headers have no names for these TOAST tables. */
 #define STATISTIC_TOAST		2840
 #define STATISTIC_EXT_TOAST	3430
-
-#if PG_VERSION_NUM >= 160000
-#define TABLESPACE_OF(block)	((block)->rlocator.spcOid)
-#define FILE_OF(block)			((block)->rlocator.relNumber)
-#else
-#define TABLESPACE_OF(block)	((block)->rnode.spcNode)
-#define FILE_OF(block)			((block)->rnode.relNode)
-#endif
 
 typedef struct WalScan
 {
@@ -143,7 +136,7 @@ changes_tablespace(XLogReaderState *record, Oid tablespace)
 
 	for (int i = 0; i <= XLogRecMaxBlockId(record); i++)
 		if (XLogRecHasBlockRef(record, i) &&
-			TABLESPACE_OF(XLogRecGetBlock(record, i)) == tablespace)
+			MgBlockTablespace(XLogRecGetBlock(record, i)) == tablespace)
 			return true;
 	if (manager != RM_SMGR_ID && manager != RM_DBASE_ID && manager != RM_TBLSPC_ID)
 		return false;
@@ -175,7 +168,7 @@ mgrepl_wal_changes_tablespace(TimeLineID timeline, XLogRecPtr start, Oid tablesp
 static bool
 is_about_statistics(XLogReaderState *record)
 {
-	Oid			file = XLogRecHasBlockRef(record, 0) ? FILE_OF(XLogRecGetBlock(record, 0)) : 0;
+	Oid			file = XLogRecHasBlockRef(record, 0) ? MgBlockFile(XLogRecGetBlock(record, 0)) : 0;
 
 	return file == StatisticRelationId || file == STATISTIC_TOAST ||
 		file == StatisticExtDataRelationId || file == STATISTIC_EXT_TOAST;
