@@ -1,8 +1,8 @@
 /*
  * pg/sst/rebuild.c - see rebuild.h.
  *
- * The members' consent is evidence that their data is right.  It is no turn (core/turn.h): this node
- * has already left, so its copy takes nothing more from the cluster.
+ * The members' consent is evidence that their data is right.  It is no turn (core/turn.h): this
+ * node has already left, so its copy takes nothing more from the cluster.
  */
 #include "postgres.h"
 
