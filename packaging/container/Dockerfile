@@ -22,7 +22,7 @@ RUN apt-get update && apt-get install -y --no-install-recommends \
     && rm -rf /var/lib/apt/lists/*
 COPY --from=build /out/ /
 COPY packaging/container/entrypoint /usr/local/bin/mgrepl-entrypoint
-# The node's keys are stored beside the data directory, so that is a subdirectory of the volume.
+# During a join, the keys are beside the data directory, so that is a subdirectory of the volume.
 # The volume is /var/lib/postgresql/data up to PostgreSQL 17, and /var/lib/postgresql from 18 on.
 ENV PGDATA=/var/lib/postgresql/data/node
 EXPOSE 5432 5701 5702 5780
