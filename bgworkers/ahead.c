@@ -29,6 +29,7 @@
 #include "bgworkers/workers.h"
 #include "host/os/memory.h"
 #include "pg/apply/apply.h"
+#include "pg/apply/skipped_locks.h"
 #include "pg/commit/commit.h"
 #include "pg/conflict/readers.h"
 #include "pg/node/ahead.h"
@@ -143,6 +144,14 @@ commit_at_seqno(const mg_writeset *ws)
 	mgrepl_names_change_by(seqno, ws);
 	(void) GetTopTransactionId();	/* without a commit record, the position would stay */
 	mgrepl_commit_as_applier(seqno, seqno, statements);
+	if (mgrepl_skipped_any())
+	{
+		mgrepl_commit_wait_for_turn();
+		LockTimeout = 0;
+		mgrepl_applying_watch(BLOCKED_AFTER_MS);
+		mgrepl_skipped_check(seqno);
+		mgrepl_applying_unwatch();
+	}
 	mgrepl_commit_applied();
 	mgrepl_order_done(number);
 	mgrepl_confirm_applied(seqno);
@@ -151,20 +160,13 @@ commit_at_seqno(const mg_writeset *ws)
 	mgrepl_count(MG_COUNTER_APPLIED_AHEAD, 1);
 }
 
-/* Applies the draft on top of at least "base", votes YES, and commits it if possible. */
+/* Applies the draft on top of at least "base", votes YES, and commits or prepares it. */
 static void
 apply_draft(uint64 base)
 {
 	mg_writeset ws;
-	bool		prepares;
 
 	open_draft(&ws);
-	prepares = (ws.header.flags & MG_WS_PREPARE) != 0;
-	if (prepares && !ahead->trial)
-	{
-		vote(MG_TRIAL_ABSTAIN);
-		return;
-	}
 	wait_for_base(Max(base, ahead->trial ? mgrepl_confirm_base(&ws) : ws.header.last_seen));
 	pg_atomic_write_u64(&ahead->base, mgrepl_order_committed());
 
@@ -173,14 +175,13 @@ apply_draft(uint64 base)
 	if (!mgrepl_ahead_works(which)) /* a cancel request before this transaction was dropped */
 		raise_canceled();
 	PushActiveSnapshot(GetTransactionSnapshot());
-	mgrepl_order_turn_assumed = false;
 
 	/*
 	 * The holder of a lock may itself wait for this process, through another node.  The resolver
 	 * checks that for a draft that waits for readers, which must keep its place in the queue.
 	 */
 	LockTimeout = mgrepl_confirm_reader_limit(&ws) != 0 ? 0 : PATIENCE_MS;
-	if (prepares)
+	if ((ws.header.flags & MG_WS_PREPARE) != 0)
 		mgrepl_table_counts_begin();
 	mgrepl_applying_watch(BLOCKED_AFTER_MS);
 	mgrepl_applying_writeset(&ws, MG_AHEAD_SEQNO);
@@ -188,14 +189,6 @@ apply_draft(uint64 base)
 	mgrepl_apply_transaction_end(true);
 	PopActiveSnapshot();
 
-	/* An applier does these again in their turn. */
-	if (prepares || mgrepl_order_turn_assumed)
-	{
-		pg_atomic_write_u64(&ahead->base, 0);
-		AbortCurrentTransaction();
-		vote(MG_TRIAL_YES);
-		return;
-	}
 	(void) mgrepl_ahead_shift(which, MG_AHEAD_APPLYING, MG_AHEAD_APPLIED);
 	vote(MG_TRIAL_YES);
 	commit_at_seqno(&ws);

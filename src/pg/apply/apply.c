@@ -48,6 +48,7 @@
 #include "pg/apply/apply_int.h"
 #include "pg/apply/legacy.h"
 #include "pg/apply/message.h"
+#include "pg/apply/skipped_locks.h"
 #include "pg/capture/evaluate.h"
 #include "pg/capture/keys.h"
 #include "pg/capture/relation.h"
@@ -801,7 +802,7 @@ apply_barrier_event(const mg_event *event, MgApplyPoint *at)
 			mgrepl_large_object_apply(event);
 			return;
 		case MG_EVENT_PREPARED:
-			mgrepl_prepared_apply(event, (at->ws->header.flags & MG_WS_STATEMENT) != 0, at->seqno);
+			mgrepl_prepared_apply(event, (at->ws->header.flags & MG_WS_STATEMENT) != 0);
 			return;
 		case MG_EVENT_NONE:
 		case MG_EVENT_RELATION:

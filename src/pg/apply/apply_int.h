@@ -319,9 +319,6 @@ extern MgLockResult mgrepl_lock_row(Relation rel, ItemPointerData tid, TupleTabl
 extern bool mgrepl_seek_row(MgOpenTable *t, const MgRow *key, bool only_locks, const MgApplyPoint *at);
 extern void mgrepl_find_row(MgOpenTable *t, const MgRow *key, const MgApplyPoint *at);
 
-/* Who holds the table otherwise is cleared away, and kept out until this is committed. */
-extern void mgrepl_lock_table(Oid relid, LOCKMODE mode, mg_seqno seqno);
-
 /* The first entry of the scan with these keys, as of the active snapshot. */
 extern bool mgrepl_next_in_index(IndexScanDesc scan, ScanKey keys, int n_keys, TupleTableSlot *slot);
 

@@ -36,15 +36,12 @@
 #include "utils/snapmgr.h"
 
 #include "pg/apply/apply_int.h"
+#include "pg/apply/skipped_locks.h"
 #include "pg/commit/prepared.h"
-#include "pg/conflict/beside_prepared.h"
 #include "pg/conflict/bfabort.h"
 #include "pg/conflict/conflict_log.h"
-#include "pg/node/order.h"
 #include "pg/util/run_as.h"
 #include "pg/writeset/in_trial.h"
-
-#define TABLE_WAIT_MS	10000
 
 /* ---- getting what is in the way out of it ---- */
 
@@ -124,7 +121,8 @@ typedef enum Holders
 
 /* The row could not be locked at once: finds who holds it, and waits them out. */
 static Holders
-clear_row_holders(Relation rel, ItemPointer tid, LockTupleMode mode, mg_seqno seqno)
+clear_row_holders(Relation rel, ItemPointer tid, LockTupleMode mode, mg_seqno seqno,
+				  TransactionId *prepared)
 {
 	HeapTupleData tuple;
 	Buffer		buffer;
@@ -163,6 +161,7 @@ clear_row_holders(Relation rel, ItemPointer tid, LockTupleMode mode, mg_seqno se
 					continue;
 				if (mgrepl_prepared_is(members[i].xid))
 				{
+					*prepared = members[i].xid;
 					found = Max(found, HOLDERS_PREPARED);
 					continue;
 				}
@@ -178,6 +177,7 @@ clear_row_holders(Relation rel, ItemPointer tid, LockTupleMode mode, mg_seqno se
 	}
 	else if (is_in_the_way(xmax, status_of_single_xmax(infomask, infomask2), mode))
 	{
+		*prepared = xmax;
 		if (mgrepl_prepared_is(xmax))
 			return HOLDERS_PREPARED;
 		mgrepl_wait_out(xmax, seqno, rel, *tid);
@@ -223,6 +223,7 @@ mgrepl_lock_row(Relation rel, ItemPointerData tid, TupleTableSlot *scratch,
 	{
 		TM_FailureData failure;
 		TM_Result	result;
+		TransactionId prepared = InvalidTransactionId;
 
 		result = table_tuple_lock(rel, &tid, GetActiveSnapshot(), scratch,
 								  GetCurrentCommandId(false), mode, policy, flags, &failure);
@@ -231,7 +232,7 @@ mgrepl_lock_row(Relation rel, ItemPointerData tid, TupleTableSlot *scratch,
 		if (result != TM_WouldBlock)
 			return mgrepl_lock_result(result);
 		mgrepl_conflict_describe_row(&mgrepl_conflict_obstacle, rel, tid, InvalidOid);
-		switch (clear_row_holders(rel, &tid, mode, seqno))
+		switch (clear_row_holders(rel, &tid, mode, seqno, &prepared))
 		{
 			case HOLDERS_NONE:
 				policy = LockWaitBlock;
@@ -241,55 +242,11 @@ mgrepl_lock_row(Relation rel, ItemPointerData tid, TupleTableSlot *scratch,
 			case HOLDERS_PREPARED:
 
 				/* Until this is committed, that one keeps others from the row as well. */
-				if (for_others && mgrepl_order_has_turn(seqno))
+				if (for_others && mgrepl_skipped_rely_on(prepared, seqno))
 					return MG_LOCK_OK;
 				raise_prepared(seqno, rel, tid);
 		}
 	}
-}
-
-/* ---- tables ---- */
-
-/* One that is prepared while this waits in the queue stays there: then it is tried again. */
-static void
-wait_for_table(Oid relid, LOCKMODE mode)
-{
-	MG_RUN_WITH_SETTINGS(0);
-	{
-		if (LockTimeout == 0)
-			MG_RUN_ASSIGN(LockTimeout, TABLE_WAIT_MS);
-		LockRelationOid(relid, mode);
-	}
-	MG_END_RUN();
-}
-
-/*
- * At its origin a lock of rows that have no key holds off nobody who writes to others,
- * so a prepared transaction may be among these.  It does not go before this is committed
- * (raise_prepared): then it is enough that all others go who are there now.
- */
-void
-mgrepl_lock_table(Oid relid, LOCKMODE mode, mg_seqno seqno)
-{
-	VirtualTransactionId *holders;
-	LOCKTAG		tag;
-	int			n;
-
-	if (!mgrepl_beside_prepared_is_locked(relid, mode))
-	{
-		wait_for_table(relid, mode);
-		return;
-	}
-	if (!mgrepl_order_has_turn(seqno))
-		ereport(ERROR,
-				(mgrepl_errcode_prepared_lock(),
-				 errmsg("a prepared transaction has locked table \"%s\", which writeset %llu locks",
-						get_rel_name(relid), (unsigned long long) seqno)));
-	SET_LOCKTAG_RELATION(tag, MyDatabaseId, relid);
-	holders = GetLockConflicts(&tag, mode, &n);
-	for (int i = 0; i < n; i++)
-		if (!mgrepl_beside_prepared_is(holders[i]))
-			(void) VirtualXactLock(holders[i], true);	/* the resolver sees to it that they end */
 }
 
 /* ---- finding the row ---- */

@@ -43,6 +43,7 @@
 
 #include "pg/apply/apply.h"
 #include "pg/apply/apply_int.h"
+#include "pg/apply/skipped_locks.h"
 #include "pg/catalog/index_state.h"
 #include "pg/commit/prepared.h"
 #include "pg/conflict/bfabort.h"

@@ -45,6 +45,7 @@
 
 #include "pg/apply/apply.h"
 #include "pg/apply/apply_int.h"
+#include "pg/apply/skipped_locks.h"
 #include "pg/capture/evaluate.h"
 #include "pg/catalog/fingerprint.h"
 #include "pg/catalog/index_state.h"
@@ -447,10 +448,13 @@ find_by_name(const MgTableName *name)
 static LOCKMODE
 lock_for_use(Oid relid)
 {
+	TransactionId prepared;
+
 	if (likely(ConditionalLockRelationOid(relid, RowExclusiveLock)))
 		return RowExclusiveLock;
-	if (mgrepl_beside_prepared_is_locked(relid, RowExclusiveLock) &&
-		mgrepl_order_has_turn(mgrepl_applier >= MG_MONITOR_AHEAD ? MG_AHEAD_SEQNO : mgrepl_order_busy(mgrepl_applier)))
+	prepared = mgrepl_beside_prepared_holder(relid, RowExclusiveLock);
+	if (TransactionIdIsValid(prepared) &&
+		mgrepl_skipped_rely_on(prepared, mgrepl_applier >= MG_MONITOR_AHEAD ? MG_AHEAD_SEQNO : mgrepl_order_busy(mgrepl_applier)))
 	{
 		LockRelationOid(relid, RowShareLock);
 		return RowShareLock;

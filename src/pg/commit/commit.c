@@ -179,12 +179,9 @@ mgrepl_commit_check_step_back(void)
 				 errmsg("an earlier writeset has to be applied first")));
 }
 
-static void
-pre_commit_applier(void)
+void
+mgrepl_commit_wait_for_turn(void)
 {
-	bool		notifies;
-
-	MG_DEBUG_POINT(MG_POINT_APPLIED);
 	while (!mgrepl_order_is_turn(applier_first, MgMyProcno()))
 	{
 		mgrepl_commit_check_step_back();
@@ -192,6 +189,17 @@ pre_commit_applier(void)
 		ResetLatch(MyLatch);
 		CHECK_FOR_INTERRUPTS();
 	}
+}
+
+static void
+pre_commit_applier(void)
+{
+	bool		notifies;
+
+	MG_DEBUG_POINT(MG_POINT_APPLIED);
+	mgrepl_commit_wait_for_turn();
+	if (mgrepl_prepared_name() != NULL)
+		mgrepl_prepared_enter();
 	mgrepl_mark_at_turn(applier_first);
 	mgrepl_sequence_at_turn(applier_first);
 	mgrepl_floor_at_turn();
@@ -612,7 +620,6 @@ xact_callback(XactEvent event, void *arg)
 			{
 				mgrepl_takeover_end(applier_first);
 				mgrepl_table_counts_take();
-				mgrepl_prepared_enter();
 				pre_commit_applier();
 				turn_passes = TURN_BEHIND_ALL;
 				break;

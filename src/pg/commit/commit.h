@@ -46,4 +46,7 @@ extern void mgrepl_commit_as_applier(uint64 first, uint64 last, bool statements)
 /* In an applier, behind that: commits the open transaction, or prepares it if it is that (pg/commit/prepared.h). */
 extern void mgrepl_commit_applied(void);
 
+/* After mgrepl_commit_as_applier(): waits until all earlier writesets are committed. */
+extern void mgrepl_commit_wait_for_turn(void);
+
 #endif							/* MGREPL_COMMIT_H */

@@ -41,6 +41,7 @@
 #include "utils/builtins.h"
 #include "utils/fmgroids.h"
 #include "utils/guc.h"
+#include "utils/inval.h"
 #include "utils/portal.h"
 #include "utils/snapmgr.h"
 
@@ -89,7 +90,8 @@ static struct
 {
 	Kind		kind;
 	char		name[GIDSIZE];
-	Oid			owner;
+	char		owner_name[NAMEDATALEN];
+	Oid			owner;			/* invalid: not found before the turn */
 	MgRun		as_owner;
 }			noted;
 
@@ -327,20 +329,17 @@ mgrepl_prepared_run(const TransactionStmt *stmt, bool top_level, QueryCompletion
 /* ---- in an applier ---- */
 
 void
-mgrepl_prepared_apply(const mg_event *event, bool defines, uint64 seqno)
+mgrepl_prepared_apply(const mg_event *event, bool defines)
 {
 	mg_reader	r;
-	char		owner[NAMEDATALEN];
 
 	mg_reader_init(&r, event->body, event->len);
 	noted.kind = mg_read_u8(&r);
 	mg_read_text(&r, noted.name, sizeof(noted.name));
 	if (noted.kind == KIND_PREPARE)
 	{
-		mg_read_text(&r, owner, sizeof(owner));
-		noted.owner = get_role_oid(owner, mgrepl_order_has_turn(seqno));	/* before its turn it may still have to be made */
-		if (!OidIsValid(noted.owner))
-			noted.owner = GetUserId();	/* dropped meanwhile: a superuser can end it */
+		mg_read_text(&r, noted.owner_name, sizeof(noted.owner_name));
+		noted.owner = get_role_oid(noted.owner_name, true);
 		mgrepl_ddl_end_sessions_before_prepare();
 		if (defines)
 			mgrepl_ddl_mark_prepared();
@@ -374,6 +373,11 @@ mgrepl_prepared_enter(void)
 				(errcode(ERRCODE_PROGRAM_LIMIT_EXCEEDED),
 				 errmsg("maximum number of prepared transactions reached"),
 				 errhint("Increase max_prepared_transactions (currently %d) on all nodes.", max_prepared_xacts)));
+	AcceptInvalidationMessages();
+	if (!OidIsValid(noted.owner))
+		noted.owner = get_role_oid(noted.owner_name, true);
+	if (!OidIsValid(noted.owner))
+		noted.owner = GetUserId();	/* dropped meanwhile: a superuser can end it */
 	mgrepl_run_begin(&noted.as_owner, noted.owner, 0);
 }
 

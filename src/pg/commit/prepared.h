@@ -38,7 +38,7 @@ extern void mgrepl_prepared_require_free(void);
 /* ---- in an applier ---- */
 
 /* Notes what the open transaction is for.  defines: it holds statements. */
-extern void mgrepl_prepared_apply(const mg_event *event, bool defines, uint64 seqno);
+extern void mgrepl_prepared_apply(const mg_event *event, bool defines);
 
 /* The name under which the open transaction is to be prepared, or NULL. */
 extern const char *mgrepl_prepared_name(void);

@@ -44,8 +44,8 @@ mgrepl_beside_prepared_is(VirtualTransactionId holder)
 	return TransactionIdIsValid(TwoPhaseGetXidByVirtualXID(holder, &more));
 }
 
-bool
-mgrepl_beside_prepared_is_locked(Oid relid, LOCKMODE mode)
+TransactionId
+mgrepl_beside_prepared_holder(Oid relid, LOCKMODE mode)
 {
 	VirtualTransactionId *holders;
 	LOCKTAG		tag;
@@ -54,9 +54,20 @@ mgrepl_beside_prepared_is_locked(Oid relid, LOCKMODE mode)
 	SET_LOCKTAG_RELATION(tag, MyDatabaseId, relid);
 	holders = GetLockConflicts(&tag, mode, &n);
 	for (int i = 0; i < n; i++)
-		if (mgrepl_beside_prepared_is(holders[i]))
-			return true;
-	return false;
+	{
+		bool		more;
+		TransactionId xid = TwoPhaseGetXidByVirtualXID(holders[i], &more);
+
+		if (TransactionIdIsValid(xid))
+			return xid;
+	}
+	return InvalidTransactionId;
+}
+
+bool
+mgrepl_beside_prepared_is_locked(Oid relid, LOCKMODE mode)
+{
+	return TransactionIdIsValid(mgrepl_beside_prepared_holder(relid, mode));
 }
 
 bool

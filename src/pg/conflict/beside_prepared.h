@@ -36,6 +36,9 @@ extern bool mgrepl_beside_prepared_is(VirtualTransactionId holder);
 /* Does one keep others from locking this table in this mode? */
 extern bool mgrepl_beside_prepared_is_locked(Oid relid, LOCKMODE mode);
 
+/* The XID of one that does, or InvalidTransactionId. */
+extern TransactionId mgrepl_beside_prepared_holder(Oid relid, LOCKMODE mode);
+
 /*
  * In an applier that has to build or drop an index: locks the table in this mode, which keeps writers out, but for prepared ones.
  * True: there are some, and they stay until this transaction has ended.

@@ -221,17 +221,6 @@ mgrepl_order_visible(void)
 	return visible;
 }
 
-bool		mgrepl_order_turn_assumed = false;
-
-bool
-mgrepl_order_has_turn(uint64 seqno)
-{
-	if (seqno != MG_AHEAD_SEQNO)
-		return mgrepl_order_committed() + 1 == seqno;
-	mgrepl_order_turn_assumed = true;
-	return true;
-}
-
 bool
 mgrepl_order_is_in_doubt(uint64 seqno)
 {

@@ -44,13 +44,6 @@ extern int	mgrepl_order_claim(MgOrderEntry *out, int max, int applier);
 /* Up to here, a session can have seen commits.  That is a moment before they count as committed. */
 extern uint64 mgrepl_order_visible(void);
 
-/*
- * In an applier that can do without a lock if no earlier writeset can still commit: is that so?
- * A draft is told yes and sets mgrepl_order_turn_assumed, after which it must be rolled back.
- */
-extern bool mgrepl_order_has_turn(uint64 seqno);
-extern bool mgrepl_order_turn_assumed;
-
 /* The hold of one of this node's confirmed writesets; only the provider ends it. */
 extern mg_order_hold mgrepl_order_hold(uint64 seqno);
 

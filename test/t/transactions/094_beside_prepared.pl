@@ -52,6 +52,15 @@ $c->sql(1, 'BEGIN; LOCK TABLE guard IN SHARE MODE; INSERT INTO log VALUES (2); C
 $c->sql(1, 'BEGIN; SET LOCAL mgrepl.confirm = always; LOCK TABLE guard IN SHARE MODE; UPDATE log SET a = a; COMMIT');
 is_applied('so is that table', 'SELECT count(*) FROM log', 2);
 
+# A draft is kept if it skips such a lock, and if it is to be prepared.
+$c->sql(1, 'CREATE TABLE once (a int)');
+prepare(1, 'LOCK TABLE guard IN SHARE MODE');
+$c->sql(1, 'BEGIN; SET LOCAL mgrepl.confirm = always; SELECT FROM guard FOR SHARE; INSERT INTO once VALUES (1); COMMIT');
+is_applied('a trial that skips a lock writes its row once', 'SELECT ctid FROM once', '(0,1)');
+prepare(1, 'SET LOCAL mgrepl.confirm = always; INSERT INTO once VALUES (2)');
+is_applied('a trial is prepared', 'SELECT gid FROM pg_prepared_xacts', 'p');
+is($c->sql($_, 'SELECT ctid FROM once WHERE a = 2'), '(0,2)', "node $_ has written its row once") for 2, 3;
+
 {
 	my $s = $c->session(1);
 	$s->run('BEGIN; CREATE TABLE alike (LIKE guard INCLUDING ALL)');
