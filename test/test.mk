@@ -35,6 +35,7 @@
 #   make check-random SEEDS=20 FIRST=1   statements at random, on a cluster as on one server
 #   make check-differential MINUTES=30   concurrent workloads, as on one server; or SEEDS=20 FIRST=1 LENGTHS="1 100"
 #   make check-operations SEEDS=30 FIRST=1   commands and mishaps at random lose no row; ONLY=each raises every condition
+#   make check-bystanders            long statements delay only whom they delay on one server; ONLY=attach/partitioned
 #   make deb                         Debian packages, in build/deb
 #   make test-packages               they install on a clean Debian, and the README's steps work there
 #   make test-rpm test-pgxn test-helm test-image   the other packages; see test/packaging/README.md
@@ -46,6 +47,8 @@
 #   make bench-transfer              nodes that come and go: catching up, copying
 #   make bench-join                  mgreplctl join of 10 GB under load, against pg_basebackup
 #   make bench-sql                   what statements hold up, what numbers and row locks cost
+#   make bench-sql BENCH_PART=long_work BENCH_SIZE=10   only long work, beside one server, at ten times the size
+#   make bench-large-table           a backfill, an index and a new partition for 10 million rows, under load
 
 .PHONY: deps demo demo-stop test test-quick test-long test-slow-nodes soak test-versions test-upgrade test-asserts check-postgres check-apps check-random deb dist test-packages test-container test-bare bench bench-group bench-transfer bench-sql lint
 
@@ -179,6 +182,12 @@ check-operations: SEEDS = 30
 check-operations:
 	@SEEDS=$(SEEDS) FIRST=$(FIRST) ONLY="$(ONLY)" TESTS=531 MG_FILE_SECONDS=$$((3600 + 120 * $(SEEDS))) bash test/run
 
+.PHONY: check-bystanders
+
+# PART divides the cases here, not the files.
+check-bystanders:
+	@CASES=$(or $(CASES),all) CASES_PART=$(PART) PART= ONLY="$(ONLY)" TESTS=560 MG_FILE_SECONDS=14400 bash test/run
+
 deb:
 	@bash packaging/build-deb
 
@@ -216,6 +225,10 @@ bench-join:
 
 bench-sql:
 	@bash test/bench/sql
+
+.PHONY: bench-large-table
+bench-large-table:
+	@bash test/bench/sql large_table
 
 lint:
 	@bash test/deps lint

@@ -36,8 +36,9 @@ Test::More->builder->output(\*STDOUT);
 my $runs = $ENV{BENCH_RUNS} || 3;
 my $rate = $ENV{BENCH_RATE} || 500;
 my $rows = $ENV{BENCH_ROWS} || 1000000;
-my %part = map { $_ => 1 } split ' ', $ENV{BENCH_PART} ||
-	'add_column rewrite trial verify nextval row_lock migration';
+my @parts = qw(add_column rewrite trial verify nextval row_lock migration);
+my %part = map { $_ => 1 } split ' ', $ENV{BENCH_PART} || "@parts";
+exit if !grep { $part{$_} } @parts;	# the others are in long_work.pl
 my $c = MgCluster->new(nodes => 3, main => 'postgres', conf => measured_conf(), setup => $MgLoad::tables . $MgFaulty::setup . q{
 CREATE TABLE aside (id int PRIMARY KEY, v int);
 CREATE SEQUENCE numbers;
