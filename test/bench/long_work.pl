@@ -108,7 +108,8 @@ my %tasks = (
 		my ($c, $load) = @_;
 		$c->sql(1, slow_table('beside_restart'));
 		return $load->measure(sub {
-			$load->start($c, 1, 'CREATE INDEX ON beside_restart (slow(id))');
+			# The build must outlast the restart.
+			$load->start($c, 1, 'CREATE INDEX ON beside_restart (slow(slow(slow(id))))');
 			wait_for_slow_work($c, $load);
 			$load->restart(3) if $c->size > 1;
 		});
