@@ -2,10 +2,10 @@
  * bgworkers/ahead.c - a process that applies drafts of other nodes (pg/node/ahead.h).
  *
  * It applies one draft at a time, and exits after a few idle seconds.  A draft without a trial
- * gets one attempt.  In a trial:
+ * gets a few attempts after lock conflicts, and otherwise the node abstains.  In a trial:
  *
  * - A lock conflict is retried until the origin withdraws the draft.  A wait for readers that
- *	 reaches its limit is a NO (pg/conflict/readers.h).
+ *	 reaches its limit is a NO (pg/conflict/readers.h), and so is statement_timeout.
  * - Any other error can come from what this process has cached.  It therefore exits, unless the
  *	 draft is its first, and the provider gives the draft to a new process.
  * - The second such error in a new process is a NO.  The first can be due to a concurrent commit.
@@ -47,7 +47,8 @@
 #include "pg/writeset/names.h"
 
 #define BLOCKED_AFTER_MS	2
-#define PATIENCE_MS			1000	/* for one lock, and without a trial for earlier writesets */
+#define PATIENCE_MS			1000	/* for one lock */
+#define PLAIN_ATTEMPTS		4		/* without a trial; each one can leave dead rows */
 #define PAUSE_MAX_MS		100		/* between attempts */
 #define IDLE_MS				5000
 #define COUNTS_MS			1000	/* statistics are reported after this idle time */
@@ -56,6 +57,7 @@ static int	which;				/* index in the pool */
 static int	number;				/* as an applier of the order ring */
 static MgAhead *ahead;
 static MemoryContext draft_context;
+static MgDraftInfo draft;
 static bool has_draft = false;
 static uint64 n_drafts = 0;
 
@@ -114,19 +116,18 @@ open_draft(mg_writeset *ws)
 		proc_exit(0);			/* the provider has just replaced the draft */
 	ahead->rank.reserved = (ws->header.flags & MG_WS_RELEASE) != 0;
 	ahead->rank.last_seen = ws->header.last_seen;
+	draft = mgrepl_confirm_draft_info(ws);
+	ahead->knows_base = draft.knows_base;
+	pg_write_barrier();
 }
 
 static void
 wait_for_base(uint64 seqno)
 {
-	int64		since = mgrepl_now_us();
-
 	while (mgrepl_order_must_wait(seqno, number))
 	{
 		if (!is_wanted())
 			raise_canceled();
-		if (!ahead->trial && mgrepl_now_us() - since > PATIENCE_MS * INT64CONST(1000))
-			ereport(ERROR, (errcode(ERRCODE_LOCK_NOT_AVAILABLE), errmsg("this node is lagging")));
 		mgrepl_applying_wait(PATIENCE_MS);
 	}
 }
@@ -167,7 +168,7 @@ apply_draft(uint64 base)
 	mg_writeset ws;
 
 	open_draft(&ws);
-	wait_for_base(Max(base, ahead->trial ? mgrepl_confirm_base(&ws) : ws.header.last_seen));
+	wait_for_base(Max(base, draft.base));
 	pg_atomic_write_u64(&ahead->base, mgrepl_order_committed());
 
 	SetCurrentStatementStartTimestamp();
@@ -179,8 +180,12 @@ apply_draft(uint64 base)
 	/*
 	 * The holder of a lock may itself wait for this process, through another node.  The resolver
 	 * checks that for a draft that waits for readers, which must keep its place in the queue.
+	 * Without a trial, the origin limits the wait, unless it runs release 1.5.
 	 */
-	LockTimeout = mgrepl_confirm_reader_limit(&ws) != 0 ? 0 : PATIENCE_MS;
+	if (draft.is_confirmed)
+		LockTimeout = mgrepl_confirm_reader_limit(&ws) != 0 ? 0 : PATIENCE_MS;
+	else
+		LockTimeout = draft.knows_base ? 0 : PATIENCE_MS;
 	if ((ws.header.flags & MG_WS_PREPARE) != 0)
 		mgrepl_table_counts_begin();
 	mgrepl_applying_watch(BLOCKED_AFTER_MS);
@@ -251,18 +256,41 @@ refuse_for_reader(int pid)
 	vote(MG_TRIAL_NO);
 }
 
+/* As try_again(), for a draft without a trial. */
+static bool
+try_plain_again(const ErrorData *error, int attempts)
+{
+	if (mgrepl_applying_trouble(error) == MG_TROUBLE_CONFLICT && attempts < PLAIN_ATTEMPTS)
+	{
+		mgrepl_applying_wait(PAUSE_MAX_MS);
+		return true;
+	}
+	ereport(LOG,
+			(errmsg("mgrepl: could not pre-apply a large writeset, it will be applied in "
+					"commit order: %s", error->message)));
+	vote(MG_TRIAL_ABSTAIN);
+	return false;
+}
+
 /* Decides on an error.  Returns true if there is to be another attempt. */
 static bool
 try_again(const ErrorData *error, int attempts, int *failures)
 {
-	if (!ahead->trial && is_wanted())
-		ereport(LOG,
-				(errmsg("mgrepl: could not pre-apply a large writeset, it will be applied in "
-						"commit order: %s", error->message)));
-	if (!has_voted() && (!ahead->trial || pg_atomic_read_u32(&ahead->meets_prepared) != 0))
+	bool		timed_out = mgrepl_applying_timed_out();
+
+	if (!has_voted() && pg_atomic_read_u32(&ahead->meets_prepared) != 0)
 		vote(MG_TRIAL_ABSTAIN);
 	if (has_voted() || !is_wanted())
 		return false;
+	if (!draft.is_confirmed)
+		return try_plain_again(error, attempts);
+	if (timed_out && error->sqlerrcode == ERRCODE_QUERY_CANCELED)
+	{
+		/* The origin has a message of its own for this, too. */
+		strlcpy(ahead->reason, unpack_sql_state(ERRCODE_QUERY_CANCELED), sizeof(ahead->reason));
+		vote(MG_TRIAL_NO);
+		return false;
+	}
 	if (mgrepl_applying_trouble(error) == MG_TROUBLE_CONFLICT)
 	{
 		int			reader = mgrepl_readers_outlasted();
@@ -323,6 +351,7 @@ take_draft(void)
 	bool		again = true;
 
 	has_draft = true;
+	draft = (MgDraftInfo) {0};	/* the node abstains if it cannot read the file */
 	n_drafts++;
 	mgrepl_order_enlist(number, MgMyProcno(), MyProcPid);
 	while (again && (error = attempt(failures > 0 ? mgrepl_order_published() : 0)) != NULL)

@@ -12,6 +12,7 @@
 #include "utils/memutils.h"
 #include "utils/timeout.h"
 #include "utils/timestamp.h"
+#include "utils/wait_event.h"
 
 #include "bgworkers/applying.h"
 #include "bgworkers/resolver.h"
@@ -34,12 +35,41 @@
 #include "pg/writeset/environment.h"
 #include "pg/writeset/ready.h"
 
+#define LONG_APPLY_MS	1000
+
 static TimeoutId blocked_timeout = MAX_TIMEOUTS;	/* until it is registered */
 static int	tick_ms;
 
 /* Of the writeset that is being applied. */
 static volatile uint64 current_seqno = 0;	/* 0: none */
 static volatile int64 time_left_ms;	/* 0: no limit */
+static volatile int64 work_left_ms; /* in its trial; 0: no limit, -1: exceeded */
+static volatile int64 ordered_ms;	/* worked since it has a seqno */
+
+/* Runs in a signal handler. */
+static void
+charge_trial_tick(void)
+{
+	if (current_seqno == 0 || work_left_ms <= 0)
+		return;
+	work_left_ms = work_left_ms > tick_ms ? work_left_ms - tick_ms : -1;
+	if (work_left_ms < 0)
+		(void) kill(MyProcPid, SIGINT);
+}
+
+/* Raises the condition long_apply if the writeset is slow.  Runs in a signal handler. */
+static void
+watch_ordered_work(uint64 seqno)
+{
+	uint64		last = pg_atomic_read_u64(&mgrepl_shared->long_apply_at);
+
+	/* mgrepl's own waits are for earlier writesets or other processes. */
+	if (current_seqno == 0 || mgrepl_wait_class(MyProc) == PG_WAIT_EXTENSION)
+		return;
+	ordered_ms += tick_ms;
+	if (ordered_ms >= LONG_APPLY_MS && last < seqno)
+		(void) pg_atomic_compare_exchange_u64(&mgrepl_shared->long_apply_at, &last, seqno);
+}
 
 /* Runs in a signal handler. */
 static void
@@ -66,10 +96,15 @@ on_blocked_timeout(void)
 		return;
 	if (proc->waitLock != NULL)
 		mgrepl_resolver_call(mgrepl_applier);
-	else if (busy != MG_AHEAD_SEQNO && busy != 0)
+	else if (busy == MG_AHEAD_SEQNO)
+		charge_trial_tick();
+	else if (busy != 0)
 	{
+		uint64		seqno = current_seqno == MG_AHEAD_SEQNO ? busy : current_seqno;
+
 		mgrepl_standstill_sample();
-		charge_tick(current_seqno == MG_AHEAD_SEQNO ? busy : current_seqno);
+		watch_ordered_work(seqno);
+		charge_tick(seqno);
 	}
 	if (current_seqno != 0)
 		mgrepl_process_force_termination();
@@ -87,10 +122,21 @@ mgrepl_applying_writeset(const mg_writeset *ws, uint64 seqno)
 				 errmsg("applying it took longer than mgrepl.confirm_timeout allows")));
 	time_left_ms = mgrepl_confirm_apply_limit(ws);
 	mgrepl_readers_begin(seqno, time_left_ms != 0 ? mgrepl_confirm_reader_limit(ws) : 0);
+	work_left_ms = seqno == MG_AHEAD_SEQNO ? mgrepl_confirm_work_limit(ws) : 0;
+	ordered_ms = 0;
 	current_seqno = seqno;
 	mgrepl_apply_writeset(ws, seqno);
 	current_seqno = 0;
 	mgrepl_environment_reset();
+}
+
+bool
+mgrepl_applying_timed_out(void)
+{
+	bool		timed_out = work_left_ms < 0;
+
+	work_left_ms = 0;
+	return timed_out;
 }
 
 void

@@ -31,6 +31,9 @@ extern void mgrepl_applying_unwatch(void);
  */
 extern void mgrepl_applying_writeset(const mg_writeset *ws, uint64 seqno);
 
+/* Call this after each attempt at a draft.  Was it canceled because of its statement_timeout? */
+extern bool mgrepl_applying_timed_out(void);
+
 /* In PG_CATCH: rolls back, and returns the error in the current memory context. */
 extern ErrorData *mgrepl_applying_roll_back(void);
 

@@ -3,11 +3,13 @@
  *
  * The pieces go to a file as they arrive, without a flush: after a crash nobody needs it.  A
  * complete draft waits for one of the pool's processes (bgworkers/ahead.c), oldest first.  These
- * are separate from the appliers, which must stay free for ordered writesets.
+ * are separate from the appliers, which must stay free for ordered writesets.  Long drafts leave
+ * some of them to short ones.
  *
  * A process keeps an applied draft open until it has a seqno.  With full pools, nodes could then
  * wait for each other's votes forever.  So an applied draft is rolled back when another has waited
- * for longer than it takes to apply it again.  Its vote stands.
+ * for longer than it takes to apply it again.  Its vote stands.  A long draft that is lost in any
+ * other way is applied again, and its origin waits for that.
  *
  * A draft can wait for readers for a long time (pg/conflict/readers.h).  It gives up its process
  * first, and waits for another one.
@@ -20,33 +22,39 @@
 
 #include "bgworkers/provider/ahead.h"
 #include "bgworkers/provider/provider_int.h"
+#include "bgworkers/worker.h"
 #include "core/writeset.h"
 #include "host/os/removal.h"
 #include "pg/node/ahead.h"
+#include "pg/node/counters.h"
 #include "pg/node/database_map.h"
 #include "pg/node/order.h"
+#include "pg/util/guc.h"
 #include "pg/util/work_pool.h"
 #include "pg/writeset/open_writeset.h"
 
 /* One for each lane of each member, and those that have left their lane but have no seqno. */
-#define DRAFTS_MAX		(MG_MEMBERS_MAX * (1 + MG_TRIALS_MAX) + MGREPL_AHEAD_MAX)
+#define DRAFTS_MAX		(MG_MEMBERS_MAX * MG_LANES + MGREPL_AHEAD_MAX)
 
 #define START_AGAIN_US	INT64CONST(1000000)	/* for a process that has failed to start */
 #define NO_SLOT_US		INT64CONST(10000)	/* after max_worker_processes was reached */
-#define OPTIONAL_US		INT64CONST(2000000)	/* a draft without a trial waits no longer */
+#define EAGER_US		INT64CONST(1000000)	/* a longer wait for a process is polled less often */
 #define EVICT_MIN_US	INT64CONST(5000)
 #define TERMINATE_US	INT64CONST(1000000)	/* for a process that ignores a cancel request */
 #define STALLED_US		INT64CONST(1000000)	/* without a commit or an applier at work */
 #define NO_START_US		INT64CONST(3000000)	/* for a process, before the node counts as stalled */
 #define SUSPEND_US		INT64CONST(1000000)	/* a suspended draft lets newer ones go first */
+#define LONG_WORK_US	(MG_LONG_WORK_MS * INT64CONST(1000))
 #define DEATHS_MAX		3
+#define LOSSES_MAX		2
+#define KEPT_FOR_SHORT	2
 
 typedef struct Draft
 {
 	uint64		number;			/* 0: unused */
 	mg_member_id member;
 	int			peer;
-	bool		trial;
+	bool		is_short;
 	uint32		file;
 	uint32		database;
 	int			fd;				/* -1: the file is complete */
@@ -54,6 +62,7 @@ typedef struct Draft
 	uint64		len;
 	int			process;		/* index in the pool; -1: none */
 	int			deaths;			/* processes that ended without a result */
+	int			losses;			/* times that it was rolled back after its vote */
 	int64		since_us;		/* since it is complete, or has its process */
 	int64		waited_us;		/* for readers, when it was suspended; 0: it is not */
 	int64		took_us;		/* until it was applied */
@@ -109,8 +118,7 @@ forget(Draft *d)
 {
 	if (d->fd >= 0)
 		close(d->fd);
-	if (d->told < MG_TRIAL_YES)
-		remove_file(d);
+	remove_file(d);
 	if (d->process >= 0)
 		pool[d->process].draft = NULL;
 	d->number = 0;
@@ -148,11 +156,9 @@ make_void(Draft *d)
 static void
 tell(Draft *d, mg_trial_vote vote, const char *reason)
 {
-	if (vote == d->told || d->told >= MG_TRIAL_YES || (vote < MG_TRIAL_YES && !d->trial))
+	if (vote == d->told || d->told >= MG_TRIAL_YES)
 		return;
 	d->told = vote;
-	if (vote >= MG_TRIAL_YES)
-		remove_file(d);			/* pages that are only in the cache need not be written */
 
 	/* To overrule a node's NO, the operator desyncs it. */
 	if ((vote == MG_TRIAL_NO || vote == MG_TRIAL_UNABLE) && mgrepl_shared->donations.desynced)
@@ -214,7 +220,7 @@ begin(const MgDraftPiece *p)
 	if (fd < 0)
 		return NULL;
 	drafts[i] = (Draft) {
-		.number = p->number,.member = p->member,.peer = p->peer,.trial = p->trial,
+		.number = p->number,.member = p->member,.peer = p->peer,.is_short = p->is_short,
 		.file = last_file,.fd = fd,.len = p->total,.process = -1
 	};
 	n_drafts = Max(n_drafts, i + 1);
@@ -294,7 +300,6 @@ assign(Draft *d, int i)
 	ahead->file = d->file;
 	ahead->len = d->len;
 	ahead->database = d->database;
-	ahead->trial = d->trial;
 	ahead->fresh = d->deaths > 0;
 	ahead->rank.origin = d->member;
 	pg_atomic_write_u64(&ahead->base, 0);
@@ -354,6 +359,19 @@ progress_of(MgAhead *ahead)
 	return MG_TRIAL_RUNNING;
 }
 
+/* Withdraws the vote on a draft that was rolled back, and gives it to its process again. */
+static void
+apply_again(Draft *d)
+{
+	ereport(LOG,
+			(errmsg("mgrepl: a pre-applied transaction of %s was rolled back, and is applied again",
+					mgrepl_worker_describe_member(d->member))));
+	d->losses++;
+	d->told = MG_TRIAL_BUSY;
+	tell_core(d->peer, d->number, MG_TRIAL_BUSY, NULL);
+	assign(d, d->process);
+}
+
 static void
 watch_process(int i)
 {
@@ -380,8 +398,10 @@ watch_process(int i)
 	else
 		tell(d, progress_of(ahead), NULL);
 
-	if ((stage == MG_AHEAD_WANTED && !d->trial && mgrepl_me.now - d->since_us > OPTIONAL_US) ||
-		(stage == MG_AHEAD_NONE && (vote >= MG_TRIAL_YES || d->seqno != 0 || !d->trial)))
+	if (stage == MG_AHEAD_NONE && vote == MG_TRIAL_YES && d->seqno == 0 && !d->is_short &&
+		d->took_us >= LONG_WORK_US && d->losses < LOSSES_MAX)
+		apply_again(d);
+	else if (stage == MG_AHEAD_NONE && (vote >= MG_TRIAL_YES || d->seqno != 0))
 		give_up(d, MG_TRIAL_ABSTAIN, NULL);
 	else if (stage == MG_AHEAD_WANTED && pg_atomic_read_u32(&ahead->pid) == 0)
 		start_process(i);
@@ -401,13 +421,30 @@ fitness(int i, const Draft *d)
 	return mgrepl_shared->ahead[i].database == d->database ? 2 : 0;
 }
 
+/* The worker slots of unused appliers are free, so no ordered writeset can lack them. */
+static int
+pool_size(void)
+{
+	return Min(MGREPL_AHEAD_MIN + MG_MONITOR_POOL - mgrepl_appliers, MGREPL_AHEAD_MAX);
+}
+
+static bool
+has_room_for_long(void)
+{
+	int			n_long = 0;
+
+	for (int i = 0; i < pool_size(); i++)
+		n_long += pool[i].draft != NULL && !pool[i].draft->is_short;
+	return n_long < Max(pool_size() - KEPT_FOR_SHORT, MGREPL_AHEAD_MIN - 1);
+}
+
 /* The fittest free place in the pool; -1: none. */
 static int
 free_process(const Draft *d)
 {
 	int			found = -1;
 
-	for (int i = 0; i < MGREPL_AHEAD_MAX; i++)
+	for (int i = 0; i < pool_size(); i++)
 		if (pool[i].draft == NULL && mgrepl_ahead_stage(i) == MG_AHEAD_NONE &&
 			(found < 0 || fitness(i, d) > fitness(found, d)))
 			found = i;
@@ -415,12 +452,13 @@ free_process(const Draft *d)
 }
 
 static Draft *
-oldest_waiting(void)
+oldest_waiting(bool may_be_long)
 {
 	Draft	   *oldest = NULL;
 
 	for (int i = 0; i < n_drafts; i++)
 		if (drafts[i].number != 0 && drafts[i].fd < 0 && drafts[i].process < 0 &&
+			(may_be_long || drafts[i].is_short) &&
 			(oldest == NULL || drafts[i].since_us < oldest->since_us))
 			oldest = &drafts[i];
 	return oldest;
@@ -431,7 +469,7 @@ waits_for_readers(const Draft *d)
 {
 	int			procno = *(volatile int *) &mgrepl_shared->ahead[d->process].procno;
 
-	return d->trial && d->told < MG_TRIAL_YES && d->seqno == 0 && procno >= 0 &&
+	return d->told < MG_TRIAL_YES && d->seqno == 0 && procno >= 0 &&
 		pg_atomic_read_u64(&reader_wait(d->process)->waited_us) != 0 &&
 		mgrepl_proc(procno)->waitStatus == PROC_WAIT_STATUS_WAITING;
 }
@@ -468,11 +506,12 @@ evict_for(const Draft *waiting)
 
 		if (pool[i].void_us != 0 && mgrepl_me.now - pool[i].void_us < EVICT_MIN_US)
 			return;				/* that one is about to become free */
-		if (d != NULL && d->told == MG_TRIAL_YES && d->seqno == 0 &&
+		if (d == NULL || (d->is_short && !waiting->is_short && !has_room_for_long()))
+			continue;
+		if (d->told == MG_TRIAL_YES && d->seqno == 0 &&
 			(cheapest == NULL || is_cheaper(d, cheapest)))
 			cheapest = d;
-		if (d != NULL && waits_for_readers(d) &&
-			(blocked == NULL || d->since_us < blocked->since_us))
+		if (waits_for_readers(d) && (blocked == NULL || d->since_us < blocked->since_us))
 			blocked = d;
 	}
 	if (blocked != NULL && mgrepl_me.now - waiting->since_us > EVICT_MIN_US)
@@ -480,6 +519,25 @@ evict_for(const Draft *waiting)
 	else if (cheapest != NULL &&
 			 mgrepl_me.now - waiting->since_us > cheapest->took_us + EVICT_MIN_US)
 		make_void(cheapest);
+}
+
+/* Counts and logs each writeset that this node should have pre-applied, but applies in order. */
+static void
+report_long_apply(void)
+{
+	static uint64 reported = 0;
+	uint64		seqno = pg_atomic_read_u64(&mgrepl_shared->long_apply_at);
+
+	if (seqno == reported)
+		return;
+	reported = seqno;
+	if (seqno == 0 || !mgrepl_node_takes_work())
+		return;
+	mgrepl_count(MG_COUNTER_LONG_APPLIES, 1);
+	ereport(LOG,
+			(errmsg("mgrepl: writeset " UINT64_FORMAT " is taking long to apply in commit order",
+					seqno),
+			 errdetail("Queries on this node wait for it, and load balancers avoid the node.")));
 }
 
 void
@@ -490,20 +548,20 @@ mgrepl_ahead_advance(void)
 
 	some_wait = false;
 	watch_appliers();
+	report_long_apply();
 	for (i = 0; i < MGREPL_AHEAD_MAX; i++)
 		watch_process(i);
-	while ((d = oldest_waiting()) != NULL && (i = free_process(d)) >= 0)
-		assign(d, i);
-	if (d == NULL)
+	if (n_drafts == 0)
 		return;
-	some_wait = true;
+	while ((d = oldest_waiting(has_room_for_long())) != NULL && (i = free_process(d)) >= 0)
+		assign(d, i);
+	if (d == NULL && (d = oldest_waiting(true)) == NULL)
+		return;
+	some_wait |= mgrepl_me.now - d->since_us < EAGER_US;
 	for (i = 0; i < n_drafts; i++)
 		if (drafts[i].number != 0 && drafts[i].fd < 0 && drafts[i].process < 0)
 			tell(&drafts[i], waiting_vote, NULL);
-	if (!d->trial && mgrepl_me.now - d->since_us > OPTIONAL_US)
-		give_up(d, MG_TRIAL_ABSTAIN, NULL);
-	else
-		evict_for(d);
+	evict_for(d);
 }
 
 bool
@@ -526,11 +584,27 @@ mgrepl_ahead_ordered(mg_member_id member, uint64 number, uint64 seqno)
 		make_void(d);
 }
 
+/*
+ * Has the process begun on top of all that the writeset needs?
+ *
+ * What its transaction had seen is enough, even if it shares keys with later writesets.  These are
+ * of the same origin, or it would have failed certification.  They held their locks there at the
+ * same time as it did, or it would be strict and have failed, too (core/trx.h).  This node has
+ * therefore applied them concurrently with the draft, just as the origin ran them.
+ */
+static bool
+has_valid_base(MgAhead *ahead, const MgOrderEntry *entry)
+{
+	uint64		base = pg_atomic_read_u64(&ahead->base);
+
+	pg_read_barrier();
+	return base != 0 && (ahead->knows_base || entry->depends <= base);
+}
+
 bool
 mgrepl_ahead_publish(const MgOrderEntry *entry)
 {
 	int			i = 0;
-	uint64		base;
 	bool		room;
 
 	while (i < MGREPL_AHEAD_MAX && (pool[i].draft == NULL || pool[i].draft->seqno != entry->seqno))
@@ -539,9 +613,8 @@ mgrepl_ahead_publish(const MgOrderEntry *entry)
 		return mgrepl_order_publish(entry);
 
 	/* If it is not finished yet, the rest takes less time than a new start. */
-	base = pg_atomic_read_u64(&mgrepl_shared->ahead[i].base);
-	if (!mgrepl_ahead_works(i) || entry->kind != MG_ORDER_REMOTE || entry->aside || base == 0 ||
-		entry->depends > base)
+	if (!mgrepl_ahead_works(i) || entry->kind != MG_ORDER_REMOTE || entry->aside ||
+		!has_valid_base(&mgrepl_shared->ahead[i], entry))
 	{
 		make_void(pool[i].draft);
 		return mgrepl_order_publish(entry);

@@ -9,6 +9,9 @@
 
 #include "pg/node/shmem.h"
 
+/* max_worker_processes has room for this many processes, plus one for each unused applier. */
+#define MGREPL_AHEAD_MIN	4
+
 /* In order.  One at offset 0 begins the draft, anew if need be; total 0: it is void. */
 typedef struct MgDraftPiece
 {
@@ -17,18 +20,18 @@ typedef struct MgDraftPiece
 	uint64		number;			/* of the draft */
 	uint64		offset;
 	uint64		total;
-	bool		trial;
+	bool		is_short;		/* by its origin's estimate */
 	const char *bytes;
 	size_t		len;
 } MgDraftPiece;
 
-/* The core gets one final answer for each draft, from here or from mgrepl_ahead_advance(). */
+/* The core gets an answer for each draft, from here or from mgrepl_ahead_advance(). */
 extern void mgrepl_ahead_take(const MgDraftPiece *piece);
 
 /* Once in each round: hands drafts to processes, and tells the core how far they are. */
 extern void mgrepl_ahead_advance(void);
 
-/* Does a draft wait for a process?  The next round is then due in a millisecond. */
+/* Has a draft just begun to wait for a process?  The next round is then due in a millisecond. */
 extern bool mgrepl_ahead_is_waiting(void);
 
 /* It has this place in the order; 0: it has failed. */

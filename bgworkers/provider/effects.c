@@ -322,8 +322,8 @@ mgrepl_provider_withdraw_drafts(void)
 		if ((state != MG_TRX_ABANDONED && state != MG_TRX_SENT) || !slot->picked)
 			continue;
 		in.slot = (int32) i;
-		in.up = slot->trial_ms != 0 && pg_atomic_exchange_u64(&slot->yields, 0) == slot->trx_id;
-		if (in.up || (state == MG_TRX_ABANDONED && (slot->in_file || slot->trial_ms != 0)))
+		in.up = slot->cost_ms != 0 && pg_atomic_exchange_u64(&slot->yields, 0) == slot->trx_id;
+		if (in.up || (state == MG_TRX_ABANDONED && (slot->in_file || slot->cost_ms != 0)))
 			mgrepl_provider_step(&in);
 	}
 }
@@ -332,7 +332,7 @@ static void
 take_draft(const mg_effect *e, const char *bytes)
 {
 	MgDraftPiece piece = {.member = e->member,.peer = e->peer,.number = e->seqno,.offset = e->offset,.total = e->total,
-		.trial = e->ok,.bytes = bytes,.len = e->len};
+		.is_short = e->ok,.bytes = bytes,.len = e->len};
 
 	mgrepl_ahead_take(&piece);
 }

@@ -133,6 +133,7 @@ spool_feed(SpoolJob *job)
 	}
 	in.slot = (int32) job->slot;
 	in.flags = job->flags;
+	in.seqno = mgrepl_slot(job->slot)->cost_ms;
 	in.trial_ms = mgrepl_slot(job->slot)->trial_ms;
 	in.last_seen = job->last_seen;
 	in.bytes = mgrepl_me.spool;
@@ -270,6 +271,7 @@ mgrepl_provider_take_submissions(void)
 		}
 		in.slot = (int32) slot_no;
 		in.flags = slot->durability;
+		in.seqno = slot->cost_ms;
 		in.trial_ms = slot->trial_ms;
 		in.last_seen = slot->last_seen;
 		in.bytes = bytes;

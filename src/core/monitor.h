@@ -19,9 +19,9 @@
 #include "core/base.h"
 
 #define MG_MONITOR_ENTRIES	16384	/* delivered and not yet committed; a power of two */
-#define MG_MONITOR_WORKERS	64
+#define MG_MONITOR_WORKERS	80
 #define MG_MONITOR_POOL		28		/* appliers below serve database 0; from here on, see core/pool.h */
-#define MG_MONITOR_AHEAD	(MG_MONITOR_WORKERS - 4)	/* appliers from here on take no groups: they are given what they have applied ahead */
+#define MG_MONITOR_AHEAD	(MG_MONITOR_WORKERS - 20)	/* appliers from here on take no groups: they are given what they have applied ahead */
 
 /* An applier more is called for each so many writesets that wait. */
 #define MG_UNCLAIMED_PER_WORKER 16

@@ -114,7 +114,7 @@ upload_send(mg_node *node, const mg_input *in, mg_upload *u)
 		mg_pending *p;
 
 		/* Before a small payload, so that a member takes its draft for the message. */
-		if (u->draft != 0 && mg_active(node))
+		if (u->lane >= 0 && mg_active(node))
 			mg_put_named(node, msgno, u);
 		send_own(node, in, u->a.bytes, u->a.len, u->last_seen, u->flags);
 		u->a.bytes = NULL;
@@ -178,7 +178,7 @@ on_submit_piece(mg_node *node, const mg_input *in)
 		refuse(node, in->slot, why);
 		mg_upload_end(node, u);
 	}
-	else if (u->trial_ms != 0 || mg_is_draft(node, u->a.len))
+	else if (u->trial_ms != 0 || u->cost_ms != 0 || mg_is_draft(node, u->a.len))
 		mg_draft_begin(node, u);
 	else
 		upload_send(node, in, u);
@@ -195,7 +195,7 @@ on_submit(mg_node *node, const mg_input *in)
 		on_submit_piece(node, in);
 		return;
 	}
-	if (in->trial_ms != 0 && in->len > 0)
+	if ((in->trial_ms != 0 || in->seqno != 0) && in->len > 0)
 	{
 		mg_input	whole = *in;
 

@@ -65,7 +65,7 @@
 #define MG_PAYLOAD_BYTES_MAX	(UINT64_C(2) * 1024 * 1024 * 1024)
 #define MG_FETCH_BYTES			(1024u * 1024u)
 #define MG_SEEDS_MAX			MG_MEMBERS_MAX
-#define MG_TRIALS_MAX			8			/* concurrent trials of one origin; further ones wait */
+#define MG_LANES				16			/* concurrent drafts of one origin; further ones wait */
 
 typedef struct mg_node mg_node;
 
@@ -154,13 +154,14 @@ typedef enum mg_input_type
 	MG_IN_LINK,					/* peer, up: its connection was made or lost; text: the name of the key that answered, or NULL */
 	MG_IN_SUBMIT,				/* slot, flags (MG_ENTRY_*), last_seen, bytes: a writeset; or, with offset and
 								 * total, a piece of one, in order: it is sent when the last is there.
-								 * With trial_ms, only after a trial, and SHOWN is said first */
+								 * With trial_ms, only after a trial, and SHOWN is said first.  seqno, if not 0: the
+								 * milliseconds needed to apply it; it is then a draft even without a trial */
 	MG_IN_SUBMIT_VOID,			/* slot, text (why, or NULL): it is not to be sent, or the rest of its pieces will
 								 * not come.  REFUSED answers if this came in time; else another answer is out already.
 								 * up: it yields to another writeset */
 	MG_IN_SUBMIT_GO,			/* slot: answers SHOWN: its client still waits, it may be sent */
-	MG_IN_AHEAD,				/* peer, seqno: its draft of that number is applied ahead, or will not be.  For
-								 * a trial, flags is an mg_trial_vote, and text the reason for NO */
+	MG_IN_AHEAD,				/* peer, seqno: its draft of that number; flags: an mg_trial_vote; text: the reason
+								 * for NO.  BUSY after YES: the draft was rolled back, and is applied again */
 	MG_IN_COMMITTED,			/* seqno: all up to it are committed here; up: a client waits until all members have
 								 * committed its transaction, or one did a moment ago */
 	MG_IN_STORED,				/* seqno: what is committed up to it survives a crash of the server; up: an
@@ -255,7 +256,7 @@ typedef enum mg_effect_type
 								 * what followed them may have been sent before it */
 	MG_FX_AHEAD,				/* peer, member, seqno: a number; offset, total, at, len: a piece of that draft, in
 								 * order.  One at offset 0 begins (anew); total 0 (and no peer): it is void.  When it is
-								 * whole, and applied or not to be, input AHEAD.  ok: it is a trial */
+								 * whole, and applied or not to be, input AHEAD.  ok: it is known to be short */
 	MG_FX_STATE,				/* the state or the view changed */
 	MG_FX_EVICTED,				/* the cluster went on without this node: make a new one and join.  ok: it
 								 * keeps its identity, so start the new one as after a crash of the process */

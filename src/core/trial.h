@@ -6,7 +6,10 @@
 
 #include "core/base.h"
 
-/* A member's answer in a trial (core/group/trial.c).  Those before YES are not final. */
+/* A draft that takes this long is worth another attempt, and leaves room for shorter ones. */
+#define MG_LONG_WORK_MS		200
+
+/* A member's answer to a draft.  Those before YES only report its progress. */
 typedef enum mg_trial_vote
 {
 	MG_TRIAL_BUSY = 0,			/* waiting for a lock, an earlier writeset or a process */

@@ -151,6 +151,29 @@ sub _session
 	return;
 }
 
+# Another node runs a statement that is not pre-applied, and that waits on this one for a file.
+sub _apply_long
+{
+	my ($op, $i) = @_;
+	my $go = PostgreSQL::Test::Utils::tempdir() . '/go';
+	my $port = $op->node($i)->port;
+	my ($origin) = $op->others($i);
+
+	$op->sql($origin, <<"SQL");
+DROP TABLE IF EXISTS gated;
+CREATE TABLE gated AS SELECT 1 AS id;
+CREATE OR REPLACE FUNCTION gate(int) RETURNS int IMMUTABLE LANGUAGE plpgsql AS \$\$
+BEGIN
+	WHILE current_setting('port') = '$port' AND pg_stat_file('$go', true) IS NULL
+	LOOP PERFORM pg_sleep(0.05); END LOOP;
+	RETURN 1;
+END \$\$;
+SQL
+	return _all_of(sub { append_to_file($go, '') },
+		_session($op, $origin, 'SET mgrepl.confirm = never; SET mgrepl.preapply_min_duration = -1;
+			CREATE INDEX ON gated (gate(id))'));
+}
+
 sub _suspend
 {
 	my ($title) = @_;
@@ -554,6 +577,7 @@ our %all = (
 	paused_provider => { raises => ['provider_stalled'], cause => _suspend(qr/mgrepl provider/) },
 	paused_appliers =>
 	  { raises => [qw(commits_blocked lagging)], cause => _suspend(qr/mgrepl applier/) },
+	long_apply => { alone => 1, raises => ['long_apply'], cause => \&_apply_long },
 	too_many_clients =>
 	  { serving => 1, raises => ['connections_full'], cause => \&_fill_connections },
 

@@ -58,7 +58,7 @@
 	X(locks_granted) X(locks_by_lease) X(locks_fenced) X(locks_busy) X(locks_expired) X(leases_revoked) X(holes) X(deadlocks) \
 	X(clean_changes) X(silences_survived) \
 	X(apply_failures) X(outcomes) X(set_aside) X(differ) \
-	X(trials) X(trials_refused) X(trials_too_slow) X(trials_unanswered) X(trials_yielded) X(trials_lost) \
+	X(trials) X(trials_refused) X(trials_too_slow) X(trials_unanswered) X(trials_yielded) X(trials_lost) X(drafts_repeated) \
 	X(holds_released) X(holds_failed) X(holds_lapsed) X(doubts_ended) X(stood_after_change) \
 	X(log_pieces) X(bodies) X(read_pieces) X(upload_pieces) X(uploads_given_up) X(large) X(drafts) X(drafts_given_up) X(drafts_ahead) X(drafts_declined)
 

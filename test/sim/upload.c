@@ -12,6 +12,8 @@
 #define LARGE_MAX	12000
 #define LOSES_OF	16			/* one in so many trials is rolled back after its YES */
 #define HELD_FOR_MAX	(20 * SECOND)	/* without faults, a draft has a seqno or is void by then */
+#define COSTLY_OF	25			/* one in so many transactions is a draft because of its cost */
+#define TRX_ID_AT	24			/* in a writeset */
 #define DECLINES_OF	32			/* one in so many pieces of others' drafts */
 
 typedef struct sim_upload
@@ -165,6 +167,8 @@ upload_writeset(world *w, sim_host *h, int slot, uint64_t trx, uint16_t flags, m
 	crc = mg_crc32c(crc, bytes + MG_WRITESET_HEADER_BYTES, (size_t) (p - bytes) - MG_WRITESET_HEADER_BYTES);
 	mg_writeset_header_encode(&hd, crc, bytes);
 	in.trial_ms = bare ? 0 : confirm_submit(w, h, trx, flags, last_seen);
+	if (slot >= 0 && hd.n_events > 0 && (in.trial_ms != 0 || (w->seed % 2 == 0 && trx % COSTLY_OF == 0)))
+		in.seqno = 1 + mg_mix64(trx) % (2 * MG_LONG_WORK_MS);
 	in.last_seen = hd.last_seen;
 	in.bytes = bytes;
 	in.len = (size_t) (p - bytes);
@@ -262,7 +266,7 @@ draft_ahead(world *w, sim_host *h, const mg_effect *e, const uint8_t *bytes)
 		sim_fail(w, "%s has %u drafts that have not ended", h->name, h->n_ahead);
 	if (e->offset == 0)
 		h->ahead[h->n_ahead++] = (struct sim_ahead) {.number = e->seqno,.member = e->member,.peer = e->peer,
-			.trx = e->ok ? mg_load_u64(bytes + 24) : 0};
+			.trx = w->trx[mg_load_u64(bytes + TRX_ID_AT)].trial.on ? mg_load_u64(bytes + TRX_ID_AT) : 0};
 	for (uint32_t i = 0; i < h->n_ahead; i++)
 		if (h->ahead[i].member == e->member && h->ahead[i].number == e->seqno)
 			a = &h->ahead[i];
@@ -272,14 +276,14 @@ draft_ahead(world *w, sim_host *h, const mg_effect *e, const uint8_t *bytes)
 	a->got += (uint32_t) e->len;
 	if (a->declined)
 		return;
-	if (mg_mix64(count ^ e->offset ^ (e->ok ? (uint64_t) h->index << 32 : 0)) % DECLINES_OF == 0)
+	if (mg_mix64(count ^ e->offset ^ (a->trx != 0 ? (uint64_t) h->index << 32 : 0)) % DECLINES_OF == 0)
 	{
 		a->declined = true;
 		w->sum.drafts_declined++;
 		draft_through(w, h, a, MG_TRIAL_ABSTAIN);
 	}
 	else if (a->got == e->total)
-		a->at_us = w->now + (e->ok ? spread(w, 1, 200 * MS) : between(w, 0, 200 * MS));
+		a->at_us = w->now + (a->trx != 0 ? spread(w, 1, 200 * MS) : between(w, 0, 200 * MS));
 }
 
 void
@@ -299,6 +303,15 @@ drafts_advance(world *w, sim_host *h)
 			h->ahead[i] = h->ahead[--h->n_ahead];
 		if (vote == MG_TRIAL_YES && a.trx != 0 && rnd(w, LOSES_OF) == 0)
 			w->sum.trials_lost++;
+		else if (vote == MG_TRIAL_YES && rnd(w, LOSES_OF) == 0)
+		{
+			/* It is lost right after its vote, and is applied again. */
+			w->sum.drafts_repeated++;
+			draft_through(w, h, &a, vote);
+			vote = MG_TRIAL_BUSY;
+			a.at_us = w->now + between(w, 1, 200 * MS);
+			h->ahead[h->n_ahead++] = a;
+		}
 		else if (vote == MG_TRIAL_YES)
 		{
 			if (h->n_held == SIM_HELD_MAX)

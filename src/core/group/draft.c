@@ -1,5 +1,5 @@
 /*
- * core/group/draft.c - what is very large, or needs a trial, is shown to the others
+ * core/group/draft.c - what is expensive, or needs a trial, is shown to the others
  * before it is ordered.
  *
  * Everybody commits in one order, so all that is ordered behind a large writeset
@@ -11,7 +11,7 @@
  * majority is ready, it keeps what it has received and gets the rest as a message.
  *
  * How: each lane of a member carries one draft at a time, in the order of their numbers.
- * Lane 0 is for drafts without a trial; the votes in the others are counted in trial.c.
+ * The answers are judged in trial.c, or for a draft without a trial in core/draft/ready.c.
  *	 DRAFT, DRAFT_ACK	its pieces, as those of a message (chunk.c); MG_DRAFT_SEEN: its
  *						owner is through with it.  Who is not is asked again.
  *	 SHOWN, SUBMIT_GO	all whom the others would wait for are ready, and its client
@@ -31,13 +31,12 @@
  * lost the others and found them again shows nothing before it is level with them:
  * what it has to commit for that may wait for just these locks.  Its draft goes at once.
  */
+#include "core/draft/draft.h"
 #include "core/group/group.h"
 
 #include <stdio.h>
 
 #define DRAFT_ASKS	4			/* times resend_us without a word: is it one still? */
-#define DRAFT_PATIENCE	4		/* times what half of the members took, and inactive_us: nobody waits longer for the rest ... */
-#define DRAFT_BYTES_PER_US	10	/* ... but for the time that a slow one needs to apply it: of two members one is half */
 
 static void watch_shown(mg_node *node, int i);
 
@@ -63,41 +62,6 @@ mg_draft_begin(mg_node *node, mg_upload *u)
 	u->draft = ((uint64_t) node->life << MG_LIFE_SHIFT) + mg_draft_base(node->self) +
 		++node->n_drafts;
 	u->moved_us = node->now_us;
-}
-
-/* The oldest draft that waits for a lane of this kind, or NULL. */
-static mg_upload *
-next_for_lane(const mg_node *node, bool trial)
-{
-	mg_upload  *next = NULL;
-
-	for (uint32_t k = 0; k < node->n_uploads; k++)
-	{
-		mg_upload  *u = &node->uploads[k];
-
-		if (u->draft != 0 && u->lane < 0 && (u->trial_ms != 0) == trial && (next == NULL || u->draft < next->draft))
-			next = u;
-	}
-	return next;
-}
-
-static void
-assign_lanes(mg_node *node)
-{
-	uint32_t	used = 0;
-
-	for (uint32_t k = 0; k < node->n_uploads; k++)
-		if (node->uploads[k].lane >= 0)
-			used |= UINT32_C(1) << node->uploads[k].lane;
-	for (int lane = 0; lane < MG_LANES; lane++)
-	{
-		mg_upload  *u = (used >> lane & 1) == 0 ? next_for_lane(node, lane > 0) : NULL;
-
-		if (u == NULL)
-			continue;
-		u->lane = lane;
-		u->moved_us = node->now_us;
-	}
 }
 
 /* The draft is about to become this message. */
@@ -192,65 +156,6 @@ is_gone(const mg_node *node, const mg_peer *p)
 	return node->now_us - p->heard_us >= mg_inactive_us(node, p);
 }
 
-/*
- * Half of the members are ready.  The others have a time that is long, but ends: one
- * that is sick in a way that nobody sees must not stop all large transactions.
- */
-static bool
-is_patience_over(const mg_node *node, const mg_peer *p, const mg_upload *u)
-{
-	int64_t		since = p->showing[0].acked_us > u->half_us ? p->showing[0].acked_us : u->half_us;
-
-	return u->half_us != 0 && node->now_us - since >= DRAFT_PATIENCE * (u->half_us - u->shown_us + mg_inactive_us(node, p)) +
-		(int64_t) (u->a.len / DRAFT_BYTES_PER_US);
-}
-
-/* Has more than half of the data weight received the draft and finished with it? */
-static bool
-majority_is_ready(const mg_node *node, const mg_upload *u)
-{
-	uint64_t	all = 0;
-	uint64_t	ready = 0;
-
-	for (uint32_t m = 0; m < node->view.n; m++)
-	{
-		const mg_member *member = &node->view.members[m];
-		int			i = mg_peer_of_member(node, member->id);
-		const mg_sending *s = i >= 0 ? &node->peers[i].showing[0] : NULL;
-
-		if (member->role != MG_ROLE_DATA)
-			continue;
-		all += member->weight;
-		if (member->id == node->self || (s != NULL && s->done == u->draft && s->acked == s->len))
-			ready += member->weight;
-	}
-	return ready * 2 > all;
-}
-
-/*
- * Is the draft still in transit to this peer, over a link between segments or a congested one?
- * The leader is no such case: it orders only what it has.
- */
-static bool
-is_behind_slow_link(const mg_node *node, const mg_peer *p, const mg_upload *u)
-{
-	uint64_t	acked = p->showing[0].msgno == u->draft ? p->showing[0].acked : 0;
-
-	return acked < u->a.len && p->member != node->leader &&
-		(p->segment != node->config.segment || (acked > 0 && p->line.rtt_us >= MG_LINE_QUEUE_US));
-}
-
-/*
- * Would others have to wait for this peer, if it began to apply only when the draft is
- * ordered?  One that is silent for a moment is heard again.
- */
-static bool
-is_awaited(const mg_node *node, const mg_peer *p, const mg_upload *u)
-{
-	return p->showing[0].done < u->draft && !p->desynced && !p->differs && p->stuck == 0 && !is_gone(node, p) &&
-		!is_patience_over(node, p, u) && !(is_behind_slow_link(node, p, u) && majority_is_ready(node, u));
-}
-
 static void
 show_to(mg_node *node, int i, const mg_upload *u)
 {
@@ -282,31 +187,13 @@ show_to(mg_node *node, int i, const mg_upload *u)
 
 /* Shows a draft without a trial.  True: nobody is awaited any longer. */
 static bool
-show_large(mg_node *node, mg_upload *u)
+show_plain(mg_node *node, mg_upload *u)
 {
-	uint32_t	ready = 1;
-	uint32_t	awaited = 0;
-
-	if (u->lane < 0 || !mg_active(node))
-		return false;
-	if (u->shown_us == 0)
-		u->shown_us = node->now_us;
-	for (int i = 0; i < MG_PEERS_MAX && mg_state_is_synced(node->state); i++)
-	{
-		const mg_peer *p = &node->peers[i];
-
-		if (p->kind != MG_PEER_MEMBER || p->role != MG_ROLE_DATA || mg_is_absent(node, p->member))
-			continue;
-		if (!p->link_lost)
-			show_to(node, i, u);
-		if (is_awaited(node, p, u))
-			awaited++;
-		else
-			ready++;
-	}
-	if (u->half_us == 0 && u->looking.done && ready >= awaited)
-		u->half_us = node->now_us;
-	return u->looking.done && awaited == 0;
+	if (u->lane >= 0 && mg_active(node) && mg_state_is_synced(node->state))
+		for (int i = 0; i < MG_PEERS_MAX; i++)
+			if (mg_draft_concerns(node, &node->peers[i]) && !node->peers[i].link_lost)
+				show_to(node, i, u);
+	return mg_draft_is_ready(node, u);
 }
 
 /* Shows a draft for its trial.  True: it has passed.  False can also mean that the upload is gone. */
@@ -335,12 +222,12 @@ mg_show_drafts(mg_node *node)
 		if (node->uploads[k].draft != 0)
 			(void) look_at_own(node, &node->uploads[k]);
 	}
-	assign_lanes(node);
+	mg_lanes_assign(node);
 	for (uint32_t k = node->n_uploads; k-- > 0;)
 	{
 		mg_upload  *u = &node->uploads[k];
 
-		if (u->draft == 0 || !(u->trial_ms != 0 ? show_trial(node, u) : show_large(node, u)) || u->asked ||
+		if (u->draft == 0 || !(u->trial_ms != 0 ? show_trial(node, u) : show_plain(node, u)) || u->asked ||
 			!mg_body_is_settled(node, u->a.bytes))
 			continue;
 		u->asked = true;
@@ -355,6 +242,18 @@ upload_of_draft(const mg_node *node, uint64_t draft)
 		if (node->uploads[k].draft == draft && node->uploads[k].lane >= 0)
 			return &node->uploads[k];
 	return NULL;
+}
+
+/*
+ * Does this reply withdraw the member's answer?  It has then lost the applied draft, or has caught
+ * up since it abstained.  If the reply is merely old, the member is asked again and repeats itself.
+ */
+static bool
+withdraws_answer(const mg_sending *s, uint64_t upto, uint8_t reply)
+{
+	if (s->vote == MG_TRIAL_YES)
+		return reply == MG_DRAFT_PENDING && upto == s->len;
+	return s->vote == MG_TRIAL_ABSTAIN && reply == MG_DRAFT_GAP && upto == 0;
 }
 
 void
@@ -388,6 +287,12 @@ mg_on_draft_ack(mg_node *node, int i, mg_reader *r)
 		return;
 	}
 	s = &p->showing[u->lane];
+	if (s->done == draft && mg_draft_is_long(node, u) && withdraws_answer(s, upto, how))
+	{
+		MG_ASSERT(s->msgno == draft);
+		s->done = draft - 1;
+		s->acked_us = node->now_us;
+	}
 	if (s->msgno != draft || s->done >= draft || upto > s->len)
 		return;
 	if (upto > s->acked && mg_is_large(node, s->len))
@@ -456,10 +361,10 @@ put_seen(mg_node *node, int i, const mg_shown *s)
 
 /* This node will not apply it ahead, which is never a YES. */
 static void
-decline(mg_shown *s, int lane)
+decline(mg_shown *s)
 {
 	s->seen = true;
-	if (lane > 0 && s->vote < MG_TRIAL_YES)
+	if (s->vote < MG_TRIAL_YES)
 		s->vote = MG_TRIAL_ABSTAIN;
 }
 
@@ -485,6 +390,12 @@ watch_shown(mg_node *node, int i)
 	{
 		mg_shown   *s = &p->shown[lane];
 
+		if (s->postponed && mg_state_is_synced(node->state) && mg_active(node))
+		{
+			MG_ASSERT(s->a.bytes == NULL);
+			mg_put_pieces_ack(node, i, MG_MSG_DRAFT_ACK, s->number, 0, MG_DRAFT_GAP);
+			memset(s, 0, sizeof(*s));
+		}
 		if (s->number == 0)
 			p->lanes &= ~(UINT32_C(1) << lane);
 		if (s->a.bytes == NULL)
@@ -509,9 +420,10 @@ begin_shown(mg_node *node, int i, int lane, uint64_t number, uint64_t total)
 	memset(s, 0, sizeof(*s));	/* the one before has its name */
 	s->number = number;
 	node->peers[i].lanes |= UINT32_C(1) << lane;
-	if (node->payload_bytes + mg_in_memory(node, total) > MG_PAYLOAD_BYTES_MAX || !mg_state_is_synced(node->state) ||
+	s->postponed = !mg_state_is_synced(node->state);
+	if (s->postponed || node->payload_bytes + mg_in_memory(node, total) > MG_PAYLOAD_BYTES_MAX ||
 		!mg_assembly_begin(node, &s->a, total))
-		decline(s, lane);		/* there is no room for it, or other things come first */
+		decline(s);		/* there is no room for it, or other things come first */
 	else
 		mg_body_begin(node, &s->a);
 }
@@ -555,7 +467,7 @@ mg_on_draft(mg_node *node, int i, mg_reader *r)
 	s->heard_us = node->now_us;
 	if (s->a.bytes == NULL)
 	{
-		decline(s, lane);
+		decline(s);
 		put_seen(node, i, s);
 		return;
 	}
@@ -567,7 +479,7 @@ mg_on_draft(mg_node *node, int i, mg_reader *r)
 	before = s->a.got;
 	gap = !mg_assembly_take(&s->a, offset, bytes, n);
 	if (before < s->a.len && mg_assembly_is_done(node, &s->a, from->member) && !node->config.ahead)
-		decline(s, lane);
+		decline(s);
 	if (s->a.got > before)
 		mg_shown_tell(node, i, lane, s->a.bytes + before, before, s->a.got - before, total);
 	if (gap)
@@ -582,23 +494,22 @@ mg_on_ahead(mg_node *node, const mg_input *in)
 	int			i = in->peer;
 	int			lane = i >= 0 && i < MG_PEERS_MAX && node->peers[i].kind == MG_PEER_MEMBER ? mg_shown_lane(node, i, in->seqno) : -1;
 	mg_shown   *s;
+	bool		is_lost;
 
 	if (lane < 0)
 		return;
 	s = &node->peers[i].shown[lane];
-	if (lane > 0)
-	{
-		if (s->vote >= MG_TRIAL_YES || in->flags > MG_TRIAL_UNABLE)
-			return;
-		s->vote = in->flags;
-		if (s->vote < MG_TRIAL_STALLED)
-			return;				/* the origin asks for this now and then */
+	is_lost = s->vote == MG_TRIAL_YES && in->flags == MG_TRIAL_BUSY && s->a.bytes != NULL;
+	if ((s->vote >= MG_TRIAL_YES && !is_lost) || in->flags > MG_TRIAL_UNABLE)
+		return;
+	s->vote = in->flags;
+	s->seen = s->vote >= MG_TRIAL_YES;
+	if (s->vote < MG_TRIAL_STALLED && !is_lost)
+		return;					/* the origin asks for this now and then */
 
-		/* UNABLE is sent as a NO at seqno 0, which release 1.5 takes for a plain NO. */
-		s->voted_at = s->vote == MG_TRIAL_UNABLE ? 0 : node->delivered;
-		snprintf(s->reason, sizeof(s->reason), "%s", in->text != NULL ? in->text : "");
-	}
-	s->seen = lane == 0 || s->vote >= MG_TRIAL_YES;
+	/* UNABLE is sent as a NO at seqno 0, which release 1.5 takes for a plain NO. */
+	s->voted_at = s->vote == MG_TRIAL_UNABLE ? 0 : node->delivered;
+	snprintf(s->reason, sizeof(s->reason), "%s", in->text != NULL ? in->text : "");
 	if (mg_active(node))
 		put_seen(node, i, s);
 }

@@ -70,7 +70,6 @@
 #define MG_FORCED_LEAP_MIN	1024	/* a forced bootstrap leaps at least so far */
 #define MG_IDS_PER_EPOCH	256			/* member ids that a leader gives */
 #define MG_LIVES_MAX		32			/* of its last lives a member can tell which process that was */
-#define MG_LANES			(1 + MG_TRIALS_MAX)	/* one draft each; lane 0 is for those without a trial */
 #define MG_LANE_SHIFT		4			/* in the flags of a DRAFT message */
 #define MG_LIFE_SHIFT		40			/* a message's number: life of its origin, then a count from 1 */
 #define MG_REBUILD_HINT		"Inspect the data to determine the cause, then call mgrepl.rebuild() to replace it with a member's data."
@@ -186,18 +185,19 @@ typedef struct mg_upload
 	int			lane;			/* in which it is shown; -1: none yet */
 	uint32_t	trial_ms;		/* time limit of its trial; 0: it has none */
 	int64_t		moved_us;		/* start of that limit */
+	uint32_t	cost_ms;		/* the estimated time to apply it; 0: not known */
 	mg_member_id unable;		/* a member that voted UNABLE before any NO, or 0 */
 	mg_member_id refused_by;	/* first member that voted NO, or 0 */
 	mg_seqno	refused_at;		/* what that member had delivered */
 	char		refusal[MG_REASON_BYTES_MAX];
 } mg_upload;
 
-/* The last byte of a DRAFT_ACK.  Values above SEEN occur in trials only. */
+/* The last byte of a DRAFT_ACK.  In lane 0, release 1.5 sends none above SEEN. */
 typedef enum mg_draft_reply
 {
 	MG_DRAFT_PENDING = 0,
 	MG_DRAFT_GAP,				/* as in CHUNK_ACK */
-	MG_DRAFT_SEEN,				/* YES; without a trial: applied ahead, or not wanted */
+	MG_DRAFT_SEEN,				/* YES */
 	MG_DRAFT_RUNNING,
 	MG_DRAFT_NO,
 	MG_DRAFT_ABSTAIN,
@@ -210,6 +210,7 @@ typedef struct mg_shown
 	uint64_t	number;			/* 0: none */
 	mg_assembly a;				/* no bytes: it has become a message, or is not wanted */
 	bool		seen;			/* the owner has applied it, or will not */
+	bool		postponed;		/* it is requested again when this node has caught up */
 	int64_t		heard_us;
 	mg_looking	looking;
 	uint8_t		vote;			/* mg_trial_vote */
@@ -229,7 +230,7 @@ typedef struct mg_sending
 	int64_t		again_us;		/* ... then */
 	int64_t		moved_us;		/* when `acked` last moved, or something was sent with nothing on its way */
 	int64_t		acked_us;		/* when `acked` last moved, or the message was begun */
-	uint8_t		vote;			/* in a trial: the peer's mg_trial_vote on `msgno` */
+	uint8_t		vote;			/* for a draft: the peer's mg_trial_vote on `msgno` */
 	bool		direct;			/* the peer's relay is not used for `msgno` */
 } mg_sending;
 

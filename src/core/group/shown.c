@@ -4,6 +4,7 @@
  *
  * The owner may have applied a draft ahead, so the owner hears of each one that ends.
  */
+#include "core/draft/draft.h"
 #include "core/group/group.h"
 
 void
@@ -51,7 +52,7 @@ mg_shown_tell(mg_node *node, int i, int lane, const void *bytes, uint64_t offset
 	fx->peer = i;
 	fx->member = node->peers[i].member;
 	fx->seqno = node->peers[i].shown[lane].number;
-	fx->ok = lane > 0;
+	fx->ok = mg_lane_is_short(lane);
 	fx->offset = offset;
 	fx->total = total;
 	fx->at = at;

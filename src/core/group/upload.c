@@ -57,6 +57,7 @@ mg_upload_begin(mg_node *node, const mg_input *in)
 	u->flags = in->flags;
 	u->last_seen = in->last_seen;
 	u->trial_ms = in->trial_ms;
+	u->cost_ms = (uint32_t) in->seqno;
 	u->lane = -1;
 	if (!mg_assembly_begin(node, &u->a, in->total))
 	{

@@ -258,7 +258,7 @@ mg_relay_unwrap(mg_node *node, int i, mg_reader *r, mg_msg_type *type)
 
 /* ----------------------------------------------------------------- the relay */
 
-/* A trial goes to each member directly, and so do the questions and answers about a draft. */
+/* Only lane 0 is relayed.  The questions and answers about a draft go directly, too. */
 static bool
 is_piece_of_plain_draft(mg_reader body)
 {

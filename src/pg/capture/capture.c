@@ -63,6 +63,7 @@
 #include "pg/util/run_as.h"
 #include "pg/writeset/across.h"
 #include "pg/writeset/capture_event.h"
+#include "pg/writeset/cost.h"
 #include "pg/writeset/ddl_inside.h"
 #include "pg/writeset/ddl_script.h"
 #include "pg/writeset/key_hash.h"
@@ -539,6 +540,8 @@ capture_update(MgRelInfo *info, Relation rel, TriggerData *data)
 	/* With net effects no other node has a version of our own, so nothing of it can be left out. */
 	if (!own || !mgrepl_open.reduces)
 		change.unchanged = old;
+	if (info->n_identity == 0)
+		mgrepl_cost_note_search(rel);
 	add_row(MG_EVENT_UPDATE, &change, own ? MG_LOCAL_OWN : 0, &old->tts_tid, &new->tts_tid);
 }
 
@@ -550,6 +553,8 @@ capture_delete(MgRelInfo *info, TriggerData *data)
 	bool		own = is_own_version(old, data->tg_trigtuple);
 
 	mgrepl_keys_delete(info->keys, old, ++mgrepl_open.rows, own);
+	if (info->n_identity == 0)
+		mgrepl_cost_note_search(data->tg_relation);
 	add_row(MG_EVENT_DELETE, &change, own ? MG_LOCAL_OWN : 0, &old->tts_tid, NULL);
 }
 

@@ -266,7 +266,7 @@ resubmits_after(void)
 
 /* Hands the closed writeset over, and waits.  As mgrepl_handover_wait. */
 static uint64
-send_writeset(MgSlot *slot, uint64 len, bool is_prepared, uint32 trial_ms)
+send_writeset(MgSlot *slot, uint64 len, bool is_prepared, MgDraftTerms terms)
 {
 	uint64		trx_id;
 	uint16		flags = 0;
@@ -303,9 +303,10 @@ send_writeset(MgSlot *slot, uint64 len, bool is_prepared, uint32 trial_ms)
 	slot->ws_flags = flags;
 	slot->len = len;
 	slot->in_file = len > MGREPL_SLOT_BYTES;
-	slot->trial_ms = trial_ms;
+	slot->cost_ms = terms.cost_ms;
+	slot->trial_ms = terms.trial_ms;
 	mgrepl_durability_use(slot);
-	slot->durability |= mgrepl_unlocked_entry_flag(len, trial_ms != 0);
+	slot->durability |= mgrepl_unlocked_entry_flag(len, terms.cost_ms != 0);
 	if (slot->in_file)
 	{
 		char		path[MAXPGPATH];
@@ -364,7 +365,7 @@ pre_commit(void)
 	MgSlot	   *slot;
 	uint64		len;
 	uint64		seqno;
-	uint32		trial_ms;
+	MgDraftTerms terms;
 	bool		notifies;
 	bool		is_prepared;
 
@@ -414,7 +415,7 @@ pre_commit(void)
 	mgrepl_token_capture();
 	mgrepl_locks_capture(is_prepared);
 	mgrepl_taken_back_capture();
-	trial_ms = mgrepl_confirm_capture(mgrepl_plain_writeset());
+	terms = mgrepl_confirm_capture(mgrepl_plain_writeset());
 	notifies = fail_early();
 
 	slot = mgrepl_my_slot();
@@ -429,7 +430,7 @@ pre_commit(void)
 
 		/* statement_timeout may have passed in the statement's last moment.  Behind the hand-over that would leave the outcome open. */
 		CHECK_FOR_INTERRUPTS();
-		if ((seqno = send_writeset(slot, len, is_prepared, trial_ms)) != 0)
+		if ((seqno = send_writeset(slot, len, is_prepared, terms)) != 0)
 			break;
 
 		/* It is this session's again, with all its locks, and may have to make way. */

@@ -437,6 +437,19 @@ const MgConditionRow mgrepl_condition_table[MG_COND_COUNT] = {
 		.remedy = "Find the process in mgrepl.activity and pg_locks on that node, and end "
 			"whatever blocks it.",
 	},
+	[MG_COND_LONG_APPLY] = {
+		.code = "long_apply",
+		.forbids = MG_SERVE_ROUTING,
+		.test = mgrepl_node_applies_long,
+		.describe = mgrepl_describe_next_commit,
+		.yields = true,
+		.finding = "it is applying a long transaction in commit order",
+		.health_text = "it is applying a long transaction",
+		.consequence = "its queries wait",
+		.clears = "when that transaction commits",
+		.remedy = "Wait, and use other nodes meanwhile. If it recurs, see the server log, and "
+			"check mgrepl.preapply_min_duration.",
+	},
 
 	/* ---- what a node observes about other nodes ---- */
 

@@ -79,6 +79,7 @@ typedef enum MgCondition
 	MG_COND_READ_ONLY,
 	MG_COND_APPLY_STALLED,
 	MG_COND_COMMITS_BLOCKED,
+	MG_COND_LONG_APPLY,
 
 	/* What a node observes about other nodes */
 	MG_COND_SILENT,

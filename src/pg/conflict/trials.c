@@ -38,7 +38,7 @@ mgrepl_trials_meet(MgSlot *holder, uint64 seqno, int pid)
 	mg_trial_rank own;
 
 	pg_read_barrier();			/* the caller has read the slot's state */
-	if (holder->trial_ms == 0)
+	if (holder->trial_ms == 0 && holder->cost_ms < MG_LONG_WORK_MS)
 		return;
 	trx_id = holder->trx_id;
 	own.reserved = (holder->ws_flags & MG_WS_RELEASE) != 0;

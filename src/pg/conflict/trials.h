@@ -4,6 +4,7 @@
  * A session keeps its locks during its trial, and no signal can abort it.  Two trials can
  * therefore wait for each other through two nodes, and a long trial can block ordered writesets.
  * In both cases the provider withdraws the session's draft, and the client gets SQLSTATE 40001.
+ * A long draft without a trial is treated alike.  A short one soon stops waiting, and is ordered.
  *
  * Appliers and the resolver call these functions.  "seqno" and "pid" identify the blocked applier,
  * and "holder" the session that has the lock.

@@ -1,7 +1,7 @@
 /*
  * pg/hooks/heap.c - see heap.h.
  *
- * A change of a row has these steps, in this order:
+ * writeset/cost counts each change of a row, which then has these steps, in this order:
  *
  *	1. lock/row_locks computes the row's keys and locks them in the cluster.  For a speculative
  *	   insertion, lock/on_conflict then allows for rows that have arrived during the wait.
@@ -21,6 +21,7 @@
 #include "pg/patch/heap_callbacks.h"
 #include "pg/submit/takeover.h"
 #include "pg/util/compat.h"
+#include "pg/writeset/cost.h"
 
 static void
 insert_row(Relation rel, TupleTableSlot *row, CommandId command, int options,
@@ -28,6 +29,7 @@ insert_row(Relation rel, TupleTableSlot *row, CommandId command, int options,
 {
 	MgRowLocks	locks;
 
+	mgrepl_cost_note_rows(rel, 1);
 	mgrepl_row_locks_before_insert(&locks, rel, &row, 1, false);
 	mgrepl_takeover_enter(rel);
 	mgrepl_ddl_old_rows_insert(rel, row, command, options, bulk);
@@ -40,6 +42,7 @@ insert_rows(Relation rel, TupleTableSlot **rows, int n, CommandId command, int o
 {
 	MgRowLocks	locks;
 
+	mgrepl_cost_note_rows(rel, n);
 	mgrepl_row_locks_before_insert(&locks, rel, rows, n, false);
 	mgrepl_takeover_enter(rel);
 	mgrepl_heap.multi_insert(rel, rows, n, command, options, bulk);
@@ -52,6 +55,7 @@ insert_speculative(Relation rel, TupleTableSlot *row, CommandId command, int opt
 {
 	MgRowLocks	locks;
 
+	mgrepl_cost_note_rows(rel, 1);
 	mgrepl_row_locks_before_insert(&locks, rel, &row, 1, true);
 	mgrepl_on_conflict_before_insert(rel, row);
 	mgrepl_takeover_enter(rel);
@@ -76,6 +80,7 @@ update_row(Relation rel, ItemPointer tid, TupleTableSlot *row, CommandId command
 	MgRowLocks	locks;
 	TM_Result	result;
 
+	mgrepl_cost_note_rows(rel, 1);
 	mgrepl_row_locks_before_change(&locks, rel, tid, row);
 	mgrepl_takeover_enter(rel);
 	result = mgrepl_heap.tuple_update(rel, tid, row, command, snapshot, crosscheck, wait, failure,
@@ -91,6 +96,7 @@ delete_row(Relation rel, ItemPointer tid, CommandId command, Snapshot snapshot, 
 	MgRowLocks	locks;
 	TM_Result	result;
 
+	mgrepl_cost_note_rows(rel, 1);
 	mgrepl_row_locks_before_change(&locks, rel, tid, NULL);
 	mgrepl_takeover_enter(rel);
 	result = mgrepl_heap.tuple_delete(rel, tid, command, snapshot, crosscheck, wait, failure,

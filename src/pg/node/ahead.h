@@ -1,13 +1,12 @@
 /*
  * pg/node/ahead.h - a draft of another node is applied here before it has a seqno
- * (core/group/draft.c).  For a large writeset, later commits then need not wait for it.  For a
- * confirmed writeset, the result is this node's vote in the trial.
+ * (core/group/draft.c).  For an expensive writeset, later commits then need not wait for it.  For
+ * a confirmed writeset, the result is this node's vote in the trial.
  *
  * The provider writes the draft to a file and hands it to one of MGREPL_AHEAD_MAX processes
  * (bgworkers/provider/ahead.h), which applies it in a transaction that stays open.  When the seqno
- * is known, and nothing that it depends on was committed since it began, that process commits it.
- * Otherwise it rolls back, and the writeset is applied like any other.  An applier of an ordered
- * writeset that needs its locks also makes it roll back.
+ * is known, that process commits it.  An applier of an ordered writeset that needs its locks makes
+ * it roll back.  A writeset whose draft is missing at its seqno is applied like any other.
  *
  * The provider sets the stages WANTED and VOID, the process the others.
  */

@@ -55,7 +55,8 @@
 	X(LOCAL_CONFIRMED, "local_confirmed", "local transactions that were submitted for a trial on the other members") \
 	X(LOCAL_REFUSED, "local_refused", "local transactions that another member refused, or did not apply in time") \
 	X(APPLIED, "applied", "writesets of other nodes applied on this node") \
-	X(APPLIED_AHEAD, "applied_ahead", "large or confirmed writesets that were pre-applied before they had a seqno") \
+	X(APPLIED_AHEAD, "applied_ahead", "expensive or confirmed writesets that were pre-applied before they had a seqno") \
+	X(LONG_APPLIES, "long_applies", "writesets that took more than a second to apply in commit order, while queries waited") \
 	X(APPLIED_STREAMED, "applied_streamed", "always 0; kept for compatibility with release 1.3") \
 	X(APPLY_GROUPS, "apply_groups", "local transactions in which writesets of other nodes were applied") \
 	X(APPLY_RETRIES, "apply_retries", "groups of writesets that were rolled back and applied again") \

@@ -405,6 +405,7 @@ forget_history(void)
 	pg_atomic_write_u64(&mgrepl_shared->definitions_at, 0);
 	pg_atomic_write_u64(&mgrepl_shared->roles_at, 0);
 	pg_atomic_write_u64(&mgrepl_shared->committed_told, 0);
+	pg_atomic_write_u64(&mgrepl_shared->long_apply_at, 0);
 	pg_atomic_write_u64(&mgrepl_shared->confirmed_overdue, 0);
 	pg_atomic_write_u64(&mgrepl_shared->confirmed_stored, 0);
 }

@@ -133,10 +133,21 @@ mgrepl_node_state_is_stale(void)
 	return until != 0 && mgrepl_node_takes_work() && mg_clock_monotonic_us() > until;
 }
 
+bool
+mgrepl_node_applies_long(void)
+{
+	return mgrepl_node_takes_work() && pg_atomic_read_u64(&mgrepl_shared->long_apply_at) >
+		*(volatile uint64 *) &mgrepl_shared->monitor.ring.committed;
+}
+
 MgNodeState
 mgrepl_node_state_for_clients(void)
 {
-	return mgrepl_node_state_is_stale() ? MG_NODE_NON_PRIMARY : mgrepl_node_state();
+	MgNodeState state = mgrepl_node_state();
+
+	if (mgrepl_node_state_is_stale())
+		return MG_NODE_NON_PRIMARY;
+	return state == MG_NODE_SYNCED && mgrepl_node_applies_long() ? MG_NODE_JOINED : state;
 }
 
 const char *

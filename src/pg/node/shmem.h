@@ -75,6 +75,7 @@ typedef struct MgSlot
 	char		reason[MG_REASON_BYTES_MAX];	/* for REFUSED [owner: provider, before state] */
 	mg_unsent	unsent;			/* for REFUSED: the kind of reason ... [owner: provider, before state] */
 	char		refused_by[MG_NAME_BYTES_MAX];	/* ... and the member that caused it, or "" [owner: provider, before state] */
+	uint32		cost_ms;		/* estimated time to apply a draft; 0: it is none [owner: backend, before state] */
 	uint32		trial_ms;		/* time limit of a confirmed writeset; 0: it is plain [owner: backend, before state] */
 	pg_atomic_uint64 yields;	/* trx_id whose trial is to end because another writeset needs its locks [atomic] */
 
@@ -218,7 +219,7 @@ typedef struct MgAhead
 	uint32		file;			/* see mgrepl_ahead_path [owner: provider, before WANTED] */
 	uint64		len;			/* of the writeset [owner: provider, before WANTED] */
 	uint32		database;		/* as in its header [owner: provider, before WANTED] */
-	bool		trial;			/* [owner: provider, before WANTED] */
+	bool		knows_base;		/* the origin has sent what it had seen [owner: process, before base] */
 	bool		fresh;			/* only a process that has applied nothing may take it [owner: provider, before WANTED] */
 	mg_trial_rank rank;			/* [owner: provider for the origin, process for the rest, before it locks anything] */
 	pg_atomic_uint64 base;		/* committed here before it was begun, 0: it is not begun [atomic] */
@@ -457,6 +458,7 @@ typedef struct MgShared
 	pg_atomic_uint64 apply_stuck;	/* seqno that it cannot apply, until that is decided; 0: none [atomic] */
 	pg_atomic_uint32 apply_stuck_why;	/* mg_failure of core/wire.h [atomic, before apply_stuck] */
 	pg_atomic_uint64 stands_still_at;	/* the appliers have not worked at this seqno for mgrepl.stall_timeout; 0: none [atomic] */
+	pg_atomic_uint64 long_apply_at; /* the last seqno whose applier has worked for long [atomic] */
 	pg_atomic_uint32 apply_stalled; /* 1: an applier has been hindered for mgrepl.stall_timeout [atomic] */
 	pg_atomic_uint64 state_holds_until; /* node_state, by mg_clock_monotonic_us(); 0: for good [atomic] */
 	pg_atomic_uint64 apply_hindered;	/* seqno that it will apply when what hinders it has passed; 0: none [atomic] */
@@ -595,6 +597,9 @@ extern bool mgrepl_node_state_is_stale(void);
 
 /* What clients go by before they begin: NON_PRIMARY if the state is stale. */
 extern MgNodeState mgrepl_node_state_for_clients(void);
+
+/* Is an applier doing long work in commit order?  Clients then see JOINED instead of SYNCED. */
+extern bool mgrepl_node_applies_long(void);
 
 /* In the primary component and level with it. */
 static inline bool

@@ -22,6 +22,7 @@
 #include "pg/util/guc.h"
 #include "pg/util/xact_state.h"
 #include "pg/writeset/capture_event.h"
+#include "pg/writeset/cost.h"
 #include "pg/writeset/message_kinds.h"
 
 /* Another node may take this many times as long as the origin. */
@@ -33,13 +34,15 @@
 /* A draft that has passed its trial cannot be withdrawn, and its verdict may never come. */
 #define WITHDRAW_US		INT64CONST(1000000)
 
-#define BODY_BYTES		(1 + 8 + 4)
+#define BASE_BYTES		(1 + 8)
+#define BODY_BYTES		(BASE_BYTES + 4)
 #define READERS_BYTES	4
+#define WORK_BYTES		4
 #define SQLSTATE_BYTES	5
 
 static uint64 applying = 0;	/* the last confirmed writeset in this transaction */
 
-/* Of the last confirmed writeset of this session */
+/* Of the last draft of this session */
 static uint32 readers_ms = 0;
 static int64 withdrawn_us = 0;
 
@@ -60,29 +63,47 @@ reader_limit(void)
 	return (uint32) limit;
 }
 
-uint32
+/* Appends the limits of a confirmed writeset, and returns the time limit of its trial. */
+static uint32
+put_limits(mg_buf *body)
+{
+	int64		took_ms = TimestampDifferenceMilliseconds(GetCurrentTransactionStartTimestamp(),
+														  GetCurrentTimestamp());
+	uint32		work_ms = mgrepl_cost_limit();
+	uint32		limit_ms;
+
+	limit_ms = (uint32) Min(mgrepl_confirm_timeout_ms + SLOWDOWN_MAX * took_ms, PG_INT32_MAX);
+	readers_ms = reader_limit();
+	mg_buf_put_u32(body, limit_ms);
+	if (readers_ms != 0 || work_ms != 0)
+		mg_buf_put_u32(body, readers_ms);
+	if (work_ms != 0)
+		mg_buf_put_u32(body, work_ms);
+	return Min(limit_ms + readers_ms, PG_INT32_MAX);
+}
+
+MgDraftTerms
 mgrepl_confirm_capture(bool is_plain)
 {
 	static mg_buf body;			/* kept, so that an error leaks nothing */
-	int64		took_ms;
-	uint32		limit_ms;
+	MgDraftTerms terms = {.cost_ms = mgrepl_cost_estimate()};
+	bool		is_confirmed = mgrepl_confirm == MG_CONFIRM_ALWAYS ||
+		(mgrepl_confirm == MG_CONFIRM_AUTO && !is_plain);
 
-	if (mgrepl_confirm == MG_CONFIRM_NEVER || (mgrepl_confirm == MG_CONFIRM_AUTO && is_plain))
-		return 0;
-	took_ms = TimestampDifferenceMilliseconds(GetCurrentTransactionStartTimestamp(),
-											  GetCurrentTimestamp());
-	limit_ms = (uint32) Min(mgrepl_confirm_timeout_ms + SLOWDOWN_MAX * took_ms, PG_INT32_MAX);
-	mg_buf_reset(&body);
-	mg_buf_put_u8(&body, MG_MESSAGE_CONFIRM);
-	mg_buf_put_u64(&body, mgrepl_order_visible());
-	mg_buf_put_u32(&body, limit_ms);
-	readers_ms = reader_limit();
+	if (!is_confirmed && !mgrepl_cost_is_high(terms.cost_ms))
+		return (MgDraftTerms) {0};
+	readers_ms = 0;
 	withdrawn_us = 0;
-	if (readers_ms != 0)
-		mg_buf_put_u32(&body, readers_ms);
+	mg_buf_reset(&body);
+	mg_buf_put_u8(&body, is_confirmed ? MG_MESSAGE_CONFIRM : MG_MESSAGE_DRAFT);
+	mg_buf_put_u64(&body, mgrepl_order_visible());
+	if (is_confirmed)
+	{
+		terms.trial_ms = put_limits(&body);
+		mgrepl_count(MG_COUNTER_LOCAL_CONFIRMED, 1);
+	}
 	mgrepl_capture_message(&body);
-	mgrepl_count(MG_COUNTER_LOCAL_CONFIRMED, 1);
-	return Min(limit_ms + readers_ms, PG_INT32_MAX);
+	return terms;
 }
 
 bool
@@ -90,7 +111,8 @@ mgrepl_confirm_withdraws(MgSlot *slot)
 {
 	mg_trx_state state = mgrepl_slot_state(slot);
 
-	if (slot->trial_ms == 0 || readers_ms == 0 || state != MG_TRX_SENT)
+	if (state != MG_TRX_SENT || slot->cost_ms == 0 ||
+		(readers_ms == 0 && slot->cost_ms < MG_LONG_WORK_MS))
 		return false;
 	if (withdrawn_us == 0)
 		withdrawn_us = mgrepl_now_us();
@@ -128,7 +150,13 @@ raise_no(const char *node, const char *reason)
 	int			bytes = (int) strlen(message);
 	int			len = pg_encoding_verifymbstr(GetDatabaseEncoding(), message, bytes);
 
-	/* An applier retries after any other error with this SQLSTATE. */
+	/* An applier retries after any other error with one of these two SQLSTATEs. */
+	if (strncmp(reason, unpack_sql_state(ERRCODE_QUERY_CANCELED), SQLSTATE_BYTES) == 0)
+		ereport(ERROR,
+				(errcode(ERRCODE_QUERY_CANCELED),
+				 errmsg("canceling statement due to statement timeout on node \"%s\"", node),
+				 errdetail("The transaction was rolled back on all nodes."),
+				 errhint("Increase statement_timeout, or check the load of that node.")));
 	if (sqlstate_of(reason) == ERRCODE_LOCK_NOT_AVAILABLE)
 		ereport(ERROR,
 				(errcode(ERRCODE_LOCK_NOT_AVAILABLE),
@@ -208,17 +236,33 @@ find_message(const mg_writeset *ws, uint32 len)
 
 	while (mg_writeset_next_event(ws, &at, &event))
 		if (event.type == MG_EVENT_MESSAGE && event.len >= len &&
-			event.body[0] == MG_MESSAGE_CONFIRM)
+			(event.body[0] == MG_MESSAGE_CONFIRM ||
+			 (event.body[0] == MG_MESSAGE_DRAFT && len == BASE_BYTES)))
 			return event.body;
 	return NULL;
 }
 
-uint64
-mgrepl_confirm_base(const mg_writeset *ws)
+MgDraftInfo
+mgrepl_confirm_draft_info(const mg_writeset *ws)
 {
-	const uint8 *body = find_message(ws, BODY_BYTES);
+	const uint8 *body = find_message(ws, BASE_BYTES);
+	MgDraftInfo info = {.base = ws->header.last_seen};
 
-	return body != NULL ? Max(ws->header.last_seen, mg_load_u64(body + 1)) : ws->header.last_seen;
+	if (body != NULL)
+	{
+		info.base = Max(info.base, mg_load_u64(body + 1));
+		info.knows_base = true;
+		info.is_confirmed = body[0] == MG_MESSAGE_CONFIRM;
+	}
+	return info;
+}
+
+uint32
+mgrepl_confirm_work_limit(const mg_writeset *ws)
+{
+	const uint8 *body = find_message(ws, BODY_BYTES + READERS_BYTES + WORK_BYTES);
+
+	return body != NULL ? mg_load_u32(body + BODY_BYTES + READERS_BYTES) : 0;
 }
 
 int64

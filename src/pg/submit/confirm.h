@@ -7,7 +7,11 @@
  * The writeset carries an optional message, MG_MESSAGE_CONFIRM.  Its body is a u64, the seqno up
  * to which the transaction can have seen commits, and a u32, the time limit in milliseconds.  DDL,
  * TRUNCATE and REFRESH of a transparent session add a u32, the reader limit: the milliseconds for
- * which an applier waits for readers (pg/conflict/readers.h).
+ * which an applier waits for readers (pg/conflict/readers.h).  If its statements had a
+ * statement_timeout, another u32 follows, the work limit; the reader limit can then be 0.
+ *
+ * An expensive writeset that needs no confirmation is pre-applied in the same way, but no member
+ * can refuse it.  Its message is MG_MESSAGE_DRAFT, with only the first field.
  */
 #ifndef MGREPL_SUBMIT_CONFIRM_H
 #define MGREPL_SUBMIT_CONFIRM_H
@@ -19,15 +23,18 @@
 
 /* ---- in the session ---- */
 
-/*
- * Call this before the writeset is closed.  If it is to be confirmed, adds the message and returns
- * the time limit in milliseconds, including the reader limit.  Otherwise returns 0.
- */
-extern uint32 mgrepl_confirm_capture(bool is_plain);
+typedef struct MgDraftTerms
+{
+	uint32		cost_ms;		/* see pg/writeset/cost.h; 0: it is not pre-applied */
+	uint32		trial_ms;		/* the time limit, with the reader limit; 0: it is not confirmed */
+} MgDraftTerms;
+
+/* Call this before the writeset is closed.  Adds the message, if one is needed. */
+extern MgDraftTerms mgrepl_confirm_capture(bool is_plain);
 
 /*
- * Call this while a cancel request is pending in the wait for a verdict.  If the trial can be
- * waiting for readers, withdraws it and returns true for a moment, so that the client gets a
+ * Call this while a cancel request is pending in the wait for a verdict.  If the draft is long or
+ * can be waiting for readers, withdraws it and returns true for a moment, so that the client gets a
  * definite outcome.
  */
 extern bool mgrepl_confirm_withdraws(MgSlot *slot);
@@ -40,8 +47,17 @@ extern bool mgrepl_confirm_timed_out(void);
 
 /* ---- in an applier ---- */
 
-/* What must be committed on this node before a draft is applied. */
-extern uint64 mgrepl_confirm_base(const mg_writeset *ws);
+typedef struct MgDraftInfo
+{
+	uint64		base;			/* what must be committed on this node before it is applied */
+	bool		knows_base;		/* false for a large writeset of release 1.5: it can need more */
+	bool		is_confirmed;
+} MgDraftInfo;
+
+extern MgDraftInfo mgrepl_confirm_draft_info(const mg_writeset *ws);
+
+/* How long this node may work on the writeset in its trial, in milliseconds; 0: no limit. */
+extern uint32 mgrepl_confirm_work_limit(const mg_writeset *ws);
 
 /* How long this node may work on the writeset once it has a seqno, in milliseconds; 0: no limit. */
 extern int64 mgrepl_confirm_apply_limit(const mg_writeset *ws);

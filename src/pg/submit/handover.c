@@ -289,7 +289,7 @@ mgrepl_handover_keys(MgSlot *slot, mg_key *keys, uint32 n, uint16 flags, uint64 
 	slot->trx_id = trx_id;
 	slot->last_seen = h.last_seen;
 	slot->in_file = false;
-	slot->trial_ms = 0;
+	slot->cost_ms = slot->trial_ms = 0;
 	slot->durability = MG_ENTRY_MAJORITY;
 }
 
@@ -478,7 +478,8 @@ mgrepl_handover_wait(MgSlot *slot, MgUntil until, MgOnLoss on_loss)
 				lost_certification(slot);
 				break;
 			case MG_TRX_REFUSED:
-				if (met_reservation && on_loss == MG_OVERTAKEN_RETURNS && slot->unsent == MG_UNSENT_YIELDED)
+				if (met_reservation && slot->unsent == MG_UNSENT_YIELDED &&
+					(on_loss == MG_OVERTAKEN_RETURNS || slot->trial_ms == 0))
 				{
 					(void) mgrepl_slot_shift(slot, MG_TRX_END);
 					slot->verdict = MG_VERDICT_NONE;
@@ -494,8 +495,8 @@ mgrepl_handover_wait(MgSlot *slot, MgUntil until, MgOnLoss on_loss)
 				break;
 			case MG_TRX_SUBMITTED:
 			case MG_TRX_SENT:
-				/* The trial waits for the holder of that reservation, which may wait for our locks. */
-				if (slot->trial_ms != 0 && (on_loss == MG_RESERVED_RETURNS || on_loss == MG_OVERTAKEN_RETURNS) &&
+				/* The draft waits for the holder of that reservation, which may wait for our locks. */
+				if (slot->cost_ms != 0 && (on_loss == MG_RESERVED_RETURNS || on_loss == MG_OVERTAKEN_RETURNS) &&
 					mgrepl_reserved_by_others(mgrepl_open.keys, mgrepl_open.at.n_keys))
 				{
 					met_reservation = true;

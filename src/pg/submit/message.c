@@ -65,7 +65,7 @@ message_writeset(MgSlot *slot, MgMessage *message)
 	slot->trx_id = h.trx_id;
 	slot->last_seen = h.last_seen;
 	slot->in_file = false;
-	slot->trial_ms = 0;
+	slot->cost_ms = slot->trial_ms = 0;
 	slot->durability = MG_ENTRY_MAJORITY;
 	return true;
 }

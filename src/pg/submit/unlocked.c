@@ -210,15 +210,15 @@ mgrepl_unlocked_finish(void)
 }
 
 /*
- * Other nodes apply a confirmed or large writeset before the leader checks it.  The leader looks
+ * Other nodes apply a draft before the leader checks it.  The leader looks
  * for DDL after last_seen, and this function for DDL before it.
  */
 uint8
-mgrepl_unlocked_entry_flag(uint64 len, bool is_confirmed)
+mgrepl_unlocked_entry_flag(uint64 len, bool is_draft)
 {
 	if (!mgrepl_xact()->unlocked)
 		return 0;
-	if (len > BYTES_MAX || is_confirmed)
+	if (len > BYTES_MAX || is_draft)
 		mgrepl_unlocked_stop();
 	if (mgrepl_xact()->stale && attempt.last_ddl != mgrepl_last_ddl())
 		mgrepl_unlocked_give_up();

@@ -41,7 +41,7 @@ extern bool mgrepl_unlocked_reuse_value(Oid sequence, int64 *value);
 extern void mgrepl_unlocked_finish(void);
 
 /* When the writeset has its last_seen.  Returns MG_ENTRY_UNLOCKED or 0, or gives up. */
-extern uint8 mgrepl_unlocked_entry_flag(uint64 len, bool is_confirmed);
+extern uint8 mgrepl_unlocked_entry_flag(uint64 len, bool is_draft);
 
 extern void mgrepl_unlocked_give_up(void);
 

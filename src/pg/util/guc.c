@@ -78,6 +78,7 @@ int			mgrepl_weight = 1;
 int			mgrepl_quorum = MG_QUORUM_CURRENT;
 int			mgrepl_commit_timeout_ms = 0;
 int			mgrepl_confirm = MG_CONFIRM_AUTO;
+int			mgrepl_preapply_min_ms = 50;
 int			mgrepl_confirm_timeout_ms = 10000;
 char	   *mgrepl_trusted_extensions = NULL;
 int			mgrepl_ddl_wait_timeout_ms = 60000;
@@ -627,7 +628,7 @@ define_resources(void)
 							PGC_POSTMASTER, GUC_UNIT_KB, NULL, NULL, NULL);
 	DefineCustomIntVariable("mgrepl.appliers",
 							"Number of processes that apply the writesets of other nodes.",
-							"0 starts one for each processor core. At most 28 are started.",
+							"0 starts one for each processor core, up to 16. At most 28 are started.",
 							&mgrepl_appliers, 0, 0, 32,
 							PGC_POSTMASTER, 0, NULL, NULL, NULL);
 	DefineCustomIntVariable("mgrepl.applier_cache_tables",
@@ -691,6 +692,11 @@ define_cluster(void)
 							"Ten times the duration of the transaction is added to this time.",
 							&mgrepl_confirm_timeout_ms, 10000, 1, INT_MAX,
 							PGC_USERSET, GUC_UNIT_MS, NULL, NULL, NULL);
+	DefineCustomIntVariable("mgrepl.preapply_min_duration",
+							"Minimum estimated work for which the other members apply a transaction before it is ordered.",
+							"0 selects all transactions, and -1 only those that are large or confirmed.",
+							&mgrepl_preapply_min_ms, 50, -1, INT_MAX,
+							PGC_SUSET, GUC_UNIT_MS, NULL, NULL, NULL);
 	DefineCustomStringVariable("mgrepl.trusted_extensions",
 							   "Extensions whose data types, operator classes and casts count as built in.",
 							   "Changes to tables that use only these are not confirmed by the other members.",

@@ -66,6 +66,7 @@ extern int	mgrepl_stall_timeout_ms;	/* mgrepl.stall_timeout: how long either may
 extern int	mgrepl_commit_timeout_ms;	/* mgrepl.commit_timeout: longest wait of a COMMIT for others, 0 none */
 extern int	mgrepl_retry_autocommit;	/* mgrepl.retry_autocommit: so often a statement is run again that has lost, 0 never */
 extern int	mgrepl_confirm;				/* mgrepl.confirm: MgConfirm */
+extern int	mgrepl_preapply_min_ms; /* mgrepl.preapply_min_duration */
 extern int	mgrepl_confirm_timeout_ms;	/* mgrepl.confirm_timeout */
 extern char *mgrepl_trusted_extensions;	/* mgrepl.trusted_extensions */
 extern int	mgrepl_durability;			/* mgrepl.durability: MgDurability */

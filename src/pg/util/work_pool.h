@@ -13,7 +13,7 @@
 
 #include "postmaster/bgworker.h"
 
-#define MG_WORK_PLACES		96	/* the limits of all kinds must not add up to more */
+#define MG_WORK_PLACES		112	/* the limits of all kinds must not add up to more */
 
 typedef struct MgWorkKind
 {

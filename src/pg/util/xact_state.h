@@ -66,6 +66,15 @@ typedef struct MgXactState
 	bool		stale;			/* it has skipped the wait for current data */
 	bool		repeats_unlocked;	/* it follows such an attempt */
 
+	/* writeset/cost.c */
+	int			rows_written;	/* counted only while there are few */
+	int64		first_write_us;
+	int64		used_before_us; /* the process's resource usage when measuring began */
+	Oid			searched_table; /* the last one without a key ... */
+	int			searches;		/* ... and its changed rows */
+	int64		search_us;
+	int64		timeouts_ms;	/* statement_timeout, summed over the replicated statements */
+
 	/* writeset/ready.c */
 	bool		wrote_outside;	/* while the node was in no cluster */
 	bool		sync_wait_skipped;

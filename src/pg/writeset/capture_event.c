@@ -20,6 +20,7 @@
 #include "pg/util/guc.h"
 #include "pg/writeset/across.h"
 #include "pg/writeset/capture_event.h"
+#include "pg/writeset/cost.h"
 #include "pg/writeset/open_writeset.h"
 #include "pg/writeset/ready.h"
 #include "pg/writeset/write_order.h"
@@ -222,7 +223,10 @@ mgrepl_open_end_event(mg_event_type type, uint32 table, uint8 flags,
 	mgrepl_open.at.bytes += len;
 	mgrepl_open.at.n_events++;
 	if (type == MG_EVENT_STATEMENT)
+	{
 		mgrepl_open.at.n_statements++;
+		mgrepl_cost_note_statement();
+	}
 	if (!is_plain_event(type))
 		mgrepl_open.at.n_not_plain++;
 }

@@ -71,6 +71,7 @@
 
 /* behind all rows: the writeset is confirmed (pg/submit/confirm.h) */
 #define MG_MESSAGE_CONFIRM	136
+#define MG_MESSAGE_DRAFT	137		/* instead: it is only pre-applied */
 
 /* the advisory locks of a transaction that is to be prepared (pg/conflict/prepared_advisory.h) */
 #define MG_MESSAGE_ADVISORY	186

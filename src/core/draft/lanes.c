@@ -1,0 +1,83 @@
+/*
+ * core/draft/lanes.c - assigns lanes to drafts.
+ *
+ * A lane carries one draft at a time.  Lane 0 takes no trials, because release 1.5 does not vote
+ * there; it is the only one that uses relays.  The next lanes take only short drafts, so that these
+ * never wait for an index build.  A receiver keeps processes for them likewise.
+ */
+#include "core/draft/draft.h"
+
+#define SHORT_LANES		2
+#define LANES_OF_1_5	9
+
+_Static_assert(MG_LANES <= 1 << (8 - MG_LANE_SHIFT), "a lane fits into the flags of DRAFT");
+
+bool
+mg_draft_is_long(const mg_node *node, const mg_upload *u)
+{
+	return u->cost_ms >= MG_LONG_WORK_MS || mg_is_draft(node, u->a.len);
+}
+
+bool
+mg_lane_is_short(int lane)
+{
+	MG_ASSERT(lane >= 0 && lane < MG_LANES);
+	return lane > 0 && lane <= SHORT_LANES;
+}
+
+static int
+usable_lanes(const mg_node *node)
+{
+	for (const mg_peer *p = node->peers; p < node->peers + MG_PEERS_MAX; p++)
+		if (p->kind == MG_PEER_MEMBER && p->role == MG_ROLE_DATA && p->spoke && !p->runs_1_6)
+			return LANES_OF_1_5;
+	return MG_LANES;
+}
+
+/* The answer never changes for a draft, or it could follow a newer one in the same lane. */
+static bool
+fits_lane(const mg_node *node, const mg_upload *u, int lane)
+{
+	if (lane == 0)
+		return u->trial_ms == 0;
+	return !mg_lane_is_short(lane) || !mg_draft_is_long(node, u);
+}
+
+/* Returns the oldest waiting draft that fits the lane, or NULL. */
+static mg_upload *
+next_for_lane(const mg_node *node, int lane)
+{
+	mg_upload  *next = NULL;
+
+	for (mg_upload *u = node->uploads; u < node->uploads + node->n_uploads; u++)
+		if (u->draft != 0 && u->lane < 0 && !u->asked && fits_lane(node, u, lane) &&
+			(next == NULL || u->draft < next->draft))
+			next = u;
+	return next;
+}
+
+void
+mg_lanes_assign(mg_node *node)
+{
+	int			n_lanes = usable_lanes(node);
+	uint32_t	used = 0;
+
+	for (uint32_t k = 0; k < node->n_uploads; k++)
+	{
+		int			lane = node->uploads[k].lane;
+
+		if (lane < 0)
+			continue;
+		MG_ASSERT((used >> lane & 1) == 0);
+		used |= UINT32_C(1) << lane;
+	}
+	for (int lane = 0; lane < n_lanes; lane++)
+	{
+		mg_upload  *u = (used >> lane & 1) == 0 ? next_for_lane(node, lane) : NULL;
+
+		if (u == NULL)
+			continue;
+		u->lane = lane;
+		u->moved_us = node->now_us;
+	}
+}
