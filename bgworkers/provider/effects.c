@@ -370,13 +370,13 @@ mgrepl_provider_settle_position(void)
 
 /* ---- what other members have reserved, for those who wait for it ---- */
 
-static bool
-is_listed(const mg_cert_reserved *list, size_t n, mg_key key)
+static int
+compare_reserved(const void *a, const void *b)
 {
-	for (size_t i = 0; i < n; i++)
-		if (list[i].key == key)
-			return true;
-	return false;
+	mg_key		x = ((const mg_cert_reserved *) a)->key;
+	mg_key		y = ((const mg_cert_reserved *) b)->key;
+
+	return (x > y) - (x < y);
 }
 
 /* Before verdicts are told: a session that has lost against a reservation finds it in the list, or it has ended. */
@@ -397,6 +397,7 @@ publish_reserved(void)
 	mgrepl_me.reserved_until = 0;
 	all = mg_cert_list_reserved(cert, mg_node_self(mgrepl_me.node), now, MGREPL_RESERVED_MAX);
 	n = Min(all, MGREPL_RESERVED_MAX);
+	qsort(now, n, sizeof(now[0]), compare_reserved);
 
 	LWLockAcquire(mgrepl_shared->status_lock, LW_EXCLUSIVE);
 	for (uint32 i = 0; i < pg_atomic_read_u32(&shared->n); i++)
@@ -404,7 +405,7 @@ publish_reserved(void)
 		MgReserved	r = shared->list[i];
 
 		/* A released key stays until its statement is committed here, unless it is reserved again. */
-		if (r.until == 0 && !is_listed(now, n, r.by.key))
+		if (r.until == 0 && bsearch(&r.by, now, n, sizeof(now[0]), compare_reserved) == NULL)
 			r.until = mg_cert_last(cert);
 		if (r.until == 0 || r.until <= committed)
 			continue;

@@ -73,6 +73,7 @@
 #include "pg/writeset/ready.h"
 #include "pg/writeset/statement.h"
 #include "pg/writeset/table_info.h"
+#include "pg/writeset/tree_keys.h"
 #include "pg/writeset/value.h"
 #include "pg/writeset/write_counts.h"
 
@@ -716,6 +717,10 @@ mgrepl_capture_locked_table(Relation rel, LOCKMODE mode)
 	static mg_buf body;
 	const char *schema = get_namespace_name(RelationGetNamespace(rel));
 	MgRelInfo  *info;
+	ListCell   *cell;
+
+	foreach(cell, mgrepl_tree_ancestors(RelationGetRelid(rel)))
+		mgrepl_capture_key(mgrepl_tree_key(lfirst_oid(cell), MG_KEY_SHARE));
 
 	/* Writers have KEY SHARE on this key, which SHARE UPDATE EXCLUSIVE lets pass. */
 	mgrepl_capture_key(mg_key_make(mgrepl_key_hash_table(schema, RelationGetRelationName(rel)),

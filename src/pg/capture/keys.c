@@ -40,7 +40,6 @@
 #include "catalog/pg_constraint.h"
 #include "catalog/pg_enum.h"
 #include "catalog/pg_index.h"
-#include "catalog/pg_inherits.h"
 #include "catalog/pg_range.h"
 #include "catalog/pg_type.h"
 #include "commands/trigger.h"
@@ -74,6 +73,7 @@
 #include "pg/writeset/key_hash.h"
 #include "pg/writeset/open_writeset.h"
 #include "pg/writeset/table_info.h"
+#include "pg/writeset/tree_keys.h"
 #include "pg/writeset/value.h"
 
 #define VALUE_SEED		UINT64CONST(0x6d677265706c7631)
@@ -497,6 +497,16 @@ add_branch(MgRelKeys *keys, uint64 hash)
 	keys->branches[keys->n_branches++] = hash;
 }
 
+/* Partition ancestors and inheritance parents: DDL on them reaches this table. */
+static void
+build_ancestors(MgRelInfo *info, MgRelKeys *keys, Oid relid)
+{
+	ListCell   *cell;
+
+	foreach(cell, mgrepl_tree_ancestors(relid))
+		add_branch(keys, table_hash(info, lfirst_oid(cell)));
+}
+
 static void
 build_foreign_key(MgRelInfo *info, MgRelKeys *keys, HeapTuple constraint, const Trigger *check)
 {
@@ -509,6 +519,7 @@ build_foreign_key(MgRelInfo *info, MgRelKeys *keys, HeapTuple constraint, const 
 	Oid			equal[INDEX_MAX_KEYS];
 
 	memset(key, 0, sizeof(*key));
+	build_ancestors(info, keys, con->confrelid);
 	add_branch(keys, table_hash(info, con->confrelid));
 	if (!describe_index(info, con->conindid, &referenced))
 		return;
@@ -578,39 +589,7 @@ build_foreign_keys(MgRelInfo *info, MgRelKeys *keys, Relation rel)
 	}
 }
 
-/* ---- building: branches, the row as its own key ---- */
-
-/* Adds those that the list lacks: many paths can lead to one ancestor. */
-static List *
-with_parents(List *relids, Oid relid)
-{
-	Relation	inherits;
-	SysScanDesc scan;
-	ScanKeyData skey;
-	HeapTuple	tuple;
-
-	inherits = table_open(InheritsRelationId, AccessShareLock);
-	ScanKeyInit(&skey, Anum_pg_inherits_inhrelid, BTEqualStrategyNumber, F_OIDEQ, ObjectIdGetDatum(relid));
-	scan = systable_beginscan(inherits, InheritsRelidSeqnoIndexId, true, NULL, 1, &skey);
-	while (HeapTupleIsValid(tuple = systable_getnext(scan)))
-		relids = list_append_unique_oid(relids, ((Form_pg_inherits) GETSTRUCT(tuple))->inhparent);
-	systable_endscan(scan);
-	table_close(inherits, AccessShareLock);
-	return relids;
-}
-
-/* Partition ancestors and inheritance parents: DDL on them reaches this table. */
-static void
-build_ancestors(MgRelInfo *info, MgRelKeys *keys, Oid relid)
-{
-	List	   *ancestors = with_parents(NIL, relid);
-
-	for (int i = 0; i < list_length(ancestors); i++)
-	{
-		add_branch(keys, table_hash(info, list_nth_oid(ancestors, i)));
-		ancestors = with_parents(ancestors, list_nth_oid(ancestors, i));
-	}
-}
+/* ---- building: the row as its own key ---- */
 
 /*
  * A built-in type without a hash function (json, xml, point, money): identical

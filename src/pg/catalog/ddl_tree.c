@@ -59,3 +59,13 @@ mgrepl_ddl_lets_write(const AlterTableStmt *stmt)
 			return false;
 	return true;
 }
+
+/* The grammar allows no other command beside these. */
+bool
+mgrepl_ddl_changes_partitions(const AlterTableStmt *stmt)
+{
+	AlterTableType type = linitial_node(AlterTableCmd, stmt->cmds)->subtype;
+
+	return type == AT_AttachPartition || type == AT_DetachPartition ||
+		type == AT_DetachPartitionFinalize;
+}

@@ -18,4 +18,7 @@ extern Oid	mgrepl_ddl_reindexed_table(const ReindexStmt *stmt);
 /* The statement is in no writer's way, on whichever node. */
 extern bool mgrepl_ddl_lets_write(const AlterTableStmt *stmt);
 
+/* Is it ATTACH PARTITION or DETACH PARTITION, which lock none of the other partitions? */
+extern bool mgrepl_ddl_changes_partitions(const AlterTableStmt *stmt);
+
 #endif							/* MGREPL_CATALOG_DDL_TREE_H */

@@ -753,6 +753,17 @@ with_present_meaning(const DdlCall *given, const char *sql)
 	return call;
 }
 
+static void
+capture_keys(const DdlPlan *plan)
+{
+	ListCell   *lc;
+
+	for (uint32 i = 0; i < plan->n_keys; i++)
+		mgrepl_capture_key(plan->keys[i]);
+	foreach(lc, plan->implied)
+		mgrepl_capture_key(*(mg_key *) lfirst(lc));
+}
+
 /* Triggers of ddl_command_start can change what the plan has looked at: a default, a function, search_path. */
 static const DdlPlan *
 plan_behind_triggers(Node *parsetree, const DdlPlan *before)
@@ -770,8 +781,8 @@ plan_behind_triggers(Node *parsetree, const DdlPlan *before)
 				 errmsg("%s cannot be replicated", CreateCommandName(parsetree)),
 				 errdetail("An event trigger changed which objects the statement refers to."),
 				 errhint("Make that change before the statement.")));
-	for (uint32 i = 0; plan->what == DDL_REPLICATED && i < before->n_keys; i++)
-		mgrepl_capture_key(before->keys[i]);
+	if (plan->what == DDL_REPLICATED)
+		capture_keys(before);
 	return plan;
 }
 
@@ -900,8 +911,7 @@ mgrepl_ddl_call_and_capture(const DdlCall *call, const DdlPlan *planned, const c
 		}
 		mgrepl_digest_capture(touched);
 		mgrepl_type_oids_capture();
-		for (uint32 i = 0; i < plan->n_keys; i++)
-			mgrepl_capture_key(plan->keys[i]);
+		capture_keys(plan);
 		mgrepl_ddl_cover_names(planned, parsetree);
 		if (fires && ends)
 		{

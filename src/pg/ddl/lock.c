@@ -242,7 +242,7 @@ wait_for_drop_of(RangeVar *rv)
 		wait_for_users(get_default_partition_oid(parent), AccessExclusiveLock, false);
 	}
 	wait_for(rv, AccessExclusiveLock);
-	foreach(lc, is_own(relid) ? mgrepl_ddl_partners(relid) : NIL)
+	foreach(lc, is_own(relid) ? mgrepl_ddl_partners(relid, DDL_PARTNERS_OWN) : NIL)
 		if (mgrepl_is_transparent())
 			wait_for_related(relid, list_make1_oid(lfirst_oid(lc)), AccessExclusiveLock);
 		else
@@ -265,6 +265,18 @@ wait_for_references(List *constraints)
 	}
 }
 
+/* A change of a table's children locks no sibling but the default partition, whose bound changes. */
+static void
+wait_for_parent(RangeVar *parent, LOCKMODE mode)
+{
+	Oid			relid = RangeVarGetRelid(parent, NoLock, true);
+
+	if (!is_own(relid))
+		return;
+	wait_for_users(relid, mode, false);
+	wait_for_users(get_default_partition_oid(relid), AccessExclusiveLock, true);
+}
+
 /* Who refers to the partition is looked at. */
 static void
 wait_for_detach(PartitionCmd *cmd, bool finalize)
@@ -274,11 +286,11 @@ wait_for_detach(PartitionCmd *cmd, bool finalize)
 
 	wait_for(cmd->name, cmd->concurrent ? ShareUpdateExclusiveLock : AccessExclusiveLock);
 	if (!finalize && OidIsValid(relid) && MgIsOwner(relid, GetUserId()))
-		foreach(lc, mgrepl_ddl_partners(relid))
+		foreach(lc, mgrepl_ddl_partners(relid, DDL_PARTNERS_ALL))
 			wait_for_relid(lfirst_oid(lc), ShareLock, false);
 }
 
-/* The partition gets the foreign keys of its parent, and the default partition gets a narrower bound. */
+/* The partition gets the foreign keys of its parent. */
 static void
 wait_for_attach(RangeVar *parent, RangeVar *partition)
 {
@@ -288,8 +300,7 @@ wait_for_attach(RangeVar *parent, RangeVar *partition)
 	wait_for(partition, AccessExclusiveLock);
 	if (!mgrepl_is_transparent() || !OidIsValid(relid) || !MgIsOwner(relid, GetUserId()))
 		return;
-	wait_for_relid(get_default_partition_oid(relid), AccessExclusiveLock, true);
-	foreach(lc, mgrepl_ddl_partners(relid))
+	foreach(lc, mgrepl_ddl_partners(relid, DDL_PARTNERS_ALL))
 		wait_for_relid(lfirst_oid(lc), ShareRowExclusiveLock, true);
 }
 
@@ -298,7 +309,10 @@ wait_for_alter_table(AlterTableStmt *stmt)
 {
 	ListCell   *lc;
 
-	wait_for(stmt->relation, AlterTableGetLockLevel(stmt->cmds));
+	if (mgrepl_ddl_changes_partitions(stmt))
+		wait_for_parent(stmt->relation, AlterTableGetLockLevel(stmt->cmds));
+	else
+		wait_for(stmt->relation, AlterTableGetLockLevel(stmt->cmds));
 	foreach(lc, stmt->cmds)
 	{
 		AlterTableCmd *cmd = lfirst_node(AlterTableCmd, lc);
@@ -342,7 +356,8 @@ wait_for_create_table(CreateStmt *stmt)
 	ListCell   *lc;
 
 	foreach(lc, stmt->inhRelations)
-		wait_for(lfirst_node(RangeVar, lc), stmt->partbound != NULL ? AccessExclusiveLock : ShareUpdateExclusiveLock);
+		wait_for_parent(lfirst_node(RangeVar, lc),
+						stmt->partbound != NULL ? AccessExclusiveLock : ShareUpdateExclusiveLock);
 	if (stmt->partbound != NULL)
 		wait_for_attach(linitial_node(RangeVar, stmt->inhRelations), NULL);
 	foreach(lc, stmt->tableElts)

@@ -77,6 +77,7 @@
 #include "pg/writeset/key_hash.h"
 #include "pg/writeset/open_writeset.h"
 #include "pg/writeset/ready.h"
+#include "pg/writeset/tree_keys.h"
 
 /* Between two tries. */
 #define PAUSE_MIN_MS	50L
@@ -237,6 +238,28 @@ require_granted(const DdlCall *call)
 	}
 }
 
+/* True for a parent that the transaction has locked only to add or remove a partition. */
+static bool
+is_locked_as_parent(Oid relid)
+{
+	return get_rel_relkind(relid) == RELKIND_PARTITIONED_TABLE &&
+		mgrepl_reservation_has(mgrepl_tree_children_key(relid, MG_KEY_UPDATE));
+}
+
+/* True if the transaction has reserved the key of one of the table's ancestors. */
+static bool
+is_in_reserved_tree(Oid relid)
+{
+	uint32		n = 0;
+	mg_key	   *keys = mgrepl_tree_add_ancestors(NULL, &n, relid, MG_KEY_UPDATE);
+	bool		found = false;
+
+	while (n > 0 && !found)
+		found = mgrepl_reservation_has(keys[--n]);
+	pfree(keys);
+	return found;
+}
+
 /*
  * Tables that it has locked against writers, though nobody knew beforehand: those
  * of other nodes are kept away now, too.  What one of them has committed meanwhile
@@ -245,28 +268,35 @@ require_granted(const DdlCall *call)
 static void
 cover_locked_tables(const DdlPlan *plan)
 {
-	List	   *relids;
+	List	   *uncovered = NIL;
 	ListCell   *lc;
-	mg_key	   *keys;
+	mg_key	   *keys = NULL;
 	uint32		n = 0;
 
 	if (!mgrepl_in_database() || plan->everything)
 		return;
 	CommandCounterIncrement();
-	relids = mgrepl_ddl_locked_tables(ShareLock);
-	keys = palloc(list_length(relids) * sizeof(mg_key));
-	foreach(lc, relids)
+	foreach(lc, mgrepl_ddl_locked_tables(ShareLock))
 	{
 		mg_key		key = mgrepl_ddl_table_key(lfirst_oid(lc));
 
 		for (uint32 i = 0; key != 0 && i < plan->n_keys; i++)
 			if (plan->keys[i] == key)
 				key = 0;
-		if (key == 0)
+		if (key == 0 || is_locked_as_parent(lfirst_oid(lc)))
 			continue;
 		mgrepl_capture_key(key);
-		keys[n++] = key;
+		if (!is_in_reserved_tree(lfirst_oid(lc)))
+			uncovered = lappend_oid(uncovered, lfirst_oid(lc));
 	}
+	if (uncovered == NIL)
+		return;
+	foreach(lc, mgrepl_tree_tops(uncovered))
+	{
+		keys = mgrepl_tree_add_ancestors(keys, &n, lfirst_oid(lc), MG_KEY_SHARE);
+		keys[n++] = mgrepl_tree_key(lfirst_oid(lc), MG_KEY_UPDATE);
+	}
+	mg_keys_normalize(keys, &n);
 	if (plan->queues)
 		(void) mgrepl_hold_definitions(keys, n, true);
 	mgrepl_reservation_make(keys, n, defines(plan));

@@ -262,6 +262,7 @@ mgrepl_ddl_cover_names(const DdlPlan *plan, Node *parsetree)
 	if (plan->wide || plan->everything || plan->keeps_names || plan->apart)
 		return;
 	CommandCounterIncrement();
+	late.implied = NIL;
 	late.keys = memcpy(palloc(plan->keys_cap * sizeof(mg_key)), plan->keys,
 					   plan->n_keys * sizeof(mg_key));
 	foreach(cell, plan->by_name ? mgrepl_changes() : NIL)
@@ -275,6 +276,8 @@ mgrepl_ddl_cover_names(const DdlPlan *plan, Node *parsetree)
 	n_generated = late.n_keys;
 	mgrepl_ddl_share_mentioned(&late, parsetree);
 	lock_late(&late, plan->n_keys);
+	foreach(cell, late.implied)
+		mgrepl_capture_key(*(mg_key *) lfirst(cell));
 	if (late.n_keys > n_generated)
 		mgrepl_reservation_make(late.keys + n_generated, late.n_keys - n_generated, true);
 	pfree(late.keys);

@@ -53,6 +53,7 @@
 #include "pg/writeset/key_hash.h"
 #include "pg/writeset/ready.h"
 #include "pg/writeset/table_info.h"
+#include "pg/writeset/tree_keys.h"
 
 bool
 mgrepl_cluster_locks_apply(void)
@@ -345,7 +346,7 @@ concerns_cluster(const LockStmt *stmt)
 static void
 reserve_tables(const List *relids, const LockStmt *stmt)
 {
-	mg_key	   *keys = palloc((2 * list_length(relids) + 1) * sizeof(mg_key));
+	mg_key	   *keys = palloc(sizeof(mg_key));
 	uint32		n = 0;
 	ListCell   *cell;
 
@@ -355,10 +356,13 @@ reserve_tables(const List *relids, const LockStmt *stmt)
 		mg_key		key = relid >= FirstNormalObjectId && get_rel_persistence(relid) == RELPERSISTENCE_PERMANENT ?
 			mgrepl_ddl_table_key(relid) : 0;
 
+		if (key == 0)
+			continue;
+		keys = mgrepl_tree_add_ancestors(keys, &n, relid, MG_KEY_SHARE);
+
 		/* Writers have KEY SHARE on this key, which SHARE UPDATE EXCLUSIVE lets pass. */
-		if (key != 0)
-			keys[n++] = mg_key_make(mg_key_get_hash(key), stmt->mode == ShareUpdateExclusiveLock ? MG_KEY_NO_KEY_UPDATE : MG_KEY_UPDATE);
-		if (key != 0 && stmt->mode >= ExclusiveLock && mgrepl_cluster_locks)
+		keys[n++] = mg_key_make(mg_key_get_hash(key), stmt->mode == ShareUpdateExclusiveLock ? MG_KEY_NO_KEY_UPDATE : MG_KEY_UPDATE);
+		if (stmt->mode >= ExclusiveLock && mgrepl_cluster_locks)
 			keys[n++] = mgrepl_reserved_key_of_row_locks(relid, MG_KEY_UPDATE);
 	}
 	if (n > 0 && !mgrepl_reservation_lock(keys, n, !stmt->nowait))

@@ -372,7 +372,8 @@ collect_keys(mg_key **result, bool definitions)
 	{
 		const MgReadTable *table = lfirst(cell);
 		mg_key		own = mg_key_make(table->own_hash, MG_KEY_KEY_SHARE);
-		bool		sends_own_key = definitions && !mgrepl_reserved_by_others(&own, 1);
+		bool		sends_own_key = definitions && !mgrepl_reserved_by_others(&own, 1) &&
+			!mgrepl_reserved_ancestor(table->relid);
 
 		keys[n++] = mg_key_make(table->hash, table->truncated ? MG_KEY_NO_KEY_UPDATE : MG_KEY_SHARE);
 		if (sends_own_key)

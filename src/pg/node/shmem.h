@@ -333,7 +333,7 @@ typedef struct MgCommand
 } MgCommand;
 
 /* ---- what other nodes have reserved (pg/submit/reserved.c) ---- */
-#define MGREPL_RESERVED_MAX	1024	/* keys; who meets one beyond them fails certification instead of waiting */
+#define MGREPL_RESERVED_MAX	8192	/* keys; who meets one beyond them fails certification instead of waiting */
 
 typedef struct MgReserved
 {

@@ -110,8 +110,8 @@ mgrepl_reservation_was_sent(void)
 	pg_atomic_write_u64(&mgrepl_my_slot()->reserved_at, 0);
 }
 
-static bool
-is_reserved(mg_key key)
+bool
+mgrepl_reservation_has(mg_key key)
 {
 	uint32		low = 0;
 
@@ -229,7 +229,7 @@ reserve(const mg_key *keys, uint32 n, bool wait)
 
 	mgrepl_reservation_require();
 	for (uint32 i = 0; i < n; i++)
-		if (!is_reserved(keys[i]))
+		if (!mgrepl_reservation_has(keys[i]))
 			missing[n_missing++] = keys[i];
 	if (n_missing == 0)
 		return true;
@@ -302,7 +302,7 @@ places_of(const mg_key *keys, uint32 n, bool taken, mg_key *places)
 	uint32		n_places = 0;
 
 	for (uint32 i = 0; i < n; i++)
-		if (!is_reserved(keys[i]) && (!taken || mgrepl_reserved_by_others(&keys[i], 1)))
+		if (!mgrepl_reservation_has(keys[i]) && (!taken || mgrepl_reserved_by_others(&keys[i], 1)))
 			places[n_places++] = mg_key_make(hash_combine64(mg_key_get_hash(keys[i]), PLACE_SEED), mg_key_get_strength(keys[i]));
 	mg_keys_normalize(places, &n_places);
 	return n_places;
@@ -365,7 +365,7 @@ reserve_in_turn(const mg_key *keys, uint32 n, bool wait)
 bool
 mgrepl_reservation_lock(const mg_key *keys, uint32 n, bool wait)
 {
-	bool		is_new = !is_reserved(keys[n - 1]);
+	bool		is_new = !mgrepl_reservation_has(keys[n - 1]);
 
 	begin_change();
 	if (!mgrepl_my_slot()->defines && own.n_locks >= MG_CLUSTER_LOCKS_MAX && is_new)

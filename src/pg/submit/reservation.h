@@ -73,6 +73,9 @@ extern void mgrepl_reservation_wait_to_ask(void);
 /* Has this transaction reserved anything? */
 extern bool mgrepl_reservation_exists(void);
 
+/* ... this key, or a stronger one? */
+extern bool mgrepl_reservation_has(mg_key key);
+
 /* ... how many keys? */
 extern uint32 mgrepl_reservation_size(void);
 

@@ -39,6 +39,7 @@
 #include "pg/util/waits.h"
 #include "pg/writeset/key_hash.h"
 #include "pg/writeset/ready.h"
+#include "pg/writeset/tree_keys.h"
 
 #define LOOK_MS			100
 
@@ -269,45 +270,73 @@ mgrepl_reserved_key_of_row_locks(Oid relid, mg_key_strength strength)
 	return mg_key_make(hash_combine64(mg_key_get_hash(mgrepl_ddl_table_key(relid)), ROW_LOCKS_SEED), strength);
 }
 
-/* The keys that a user of the lock mode will need, in ascending order.  Returns their number. */
-static uint32
-keys_of_table(Oid relid, LOCKMODE mode, mg_key keys[2])
+/* Returns the keys that a user of the lock mode waits for, in ascending order, or NULL. */
+static mg_key *
+keys_of_table(Oid relid, LOCKMODE mode, uint32 *n)
 {
-	uint32		n = 0;
+	mg_key	   *keys = NULL;
 	char		kind;
 
+	*n = 0;
 	if (!anything_reserved() || !mgrepl_ddl_is_replicated_here())
-		return 0;
+		return NULL;
 	kind = get_rel_relkind(relid);
 	if (kind == '\0' || kind == RELKIND_INDEX || kind == RELKIND_TOASTVALUE || kind == RELKIND_SEQUENCE ||
 		get_rel_persistence(relid) != RELPERSISTENCE_PERMANENT)
-		return 0;
+		return NULL;
 	if (mode == RowExclusiveLock)
 	{
-		keys[n++] = mg_key_make(mgrepl_key_hash_database(), MG_KEY_KEY_SHARE);
-		keys[n++] = mg_key_make(mg_key_get_hash(mgrepl_ddl_table_key(relid)), MG_KEY_KEY_SHARE);
-		mg_keys_normalize(keys, &n);
+		keys = palloc(sizeof(mg_key));
+		keys[(*n)++] = mg_key_make(mgrepl_key_hash_database(), MG_KEY_KEY_SHARE);
+		keys = mgrepl_tree_add_ancestors(keys, n, relid, MG_KEY_KEY_SHARE);
+		keys[(*n)++] = mgrepl_tree_key(relid, MG_KEY_KEY_SHARE);
+		if (kind == RELKIND_PARTITIONED_TABLE)
+			keys[(*n)++] = mgrepl_tree_children_key(relid, MG_KEY_KEY_SHARE);
+		mg_keys_normalize(keys, n);
 	}
 	else if (mode == RowShareLock && mgrepl_cluster_locks)
-		keys[n++] = mgrepl_reserved_key_of_row_locks(relid, MG_KEY_KEY_SHARE);
-	return n;
+	{
+		keys = palloc(sizeof(mg_key));
+		keys[(*n)++] = mgrepl_reserved_key_of_row_locks(relid, MG_KEY_KEY_SHARE);
+	}
+	return keys;
 }
 
 bool
 mgrepl_reserved_blocks_table(Oid relid, LOCKMODE mode)
 {
-	mg_key		keys[2];
-	uint32		n = keys_of_table(relid, mode, keys);
+	uint32		n;
+	mg_key	   *keys = keys_of_table(relid, mode, &n);
+	bool		blocks;
 
-	return n > 0 && mgrepl_reserved_by_others(keys, n);
+	if (keys == NULL)
+		return false;
+	blocks = mgrepl_reserved_by_others(keys, n);
+	pfree(keys);
+	return blocks;
 }
 
 void
 mgrepl_reserved_wait_table(Oid relid, LOCKMODE mode)
 {
-	mg_key		keys[2];
-	uint32		n = keys_of_table(relid, mode, keys);
+	uint32		n;
+	mg_key	   *keys = keys_of_table(relid, mode, &n);
 
-	if (n > 0)
-		mgrepl_reserved_wait_keys(keys, n);
+	if (keys == NULL)
+		return;
+	mgrepl_reserved_wait_keys(keys, n);
+	pfree(keys);
+}
+
+bool
+mgrepl_reserved_ancestor(Oid relid)
+{
+	uint32		n = 0;
+	mg_key	   *keys;
+
+	if (!anything_reserved())
+		return false;
+	keys = mgrepl_tree_add_ancestors(NULL, &n, relid, MG_KEY_KEY_SHARE);
+	mg_keys_normalize(keys, &n);
+	return n > 0 && mgrepl_reserved_by_others(keys, n);
 }

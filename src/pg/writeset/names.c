@@ -20,6 +20,7 @@
 #include "pg/writeset/capture_event.h"
 #include "pg/writeset/key_hash.h"
 #include "pg/writeset/names.h"
+#include "pg/writeset/tree_keys.h"
 
 /* A list of all tables must not fill the lock table: from then on any statement is in the way. */
 #define LOCKED_TABLES_MAX	200
@@ -70,6 +71,7 @@ mgrepl_names_hold_table(Oid relid)
 {
 	char	   *schema;
 	char	   *name;
+	ListCell   *cell;
 
 	MG_ASSERT(mgrepl_names_held());
 	if (held.tables++ < LOCKED_TABLES_MAX)
@@ -78,6 +80,8 @@ mgrepl_names_hold_table(Oid relid)
 	name = get_rel_name(relid);
 	if (schema != NULL && name != NULL)
 		mgrepl_capture_key(mg_key_make(mgrepl_key_hash_table(schema, name), MG_KEY_KEY_SHARE));
+	foreach(cell, mgrepl_tree_ancestors(relid))
+		mgrepl_capture_key(mgrepl_tree_key(lfirst_oid(cell), MG_KEY_KEY_SHARE));
 }
 
 bool

@@ -65,7 +65,6 @@ waits_for(alter('t'), $_)
 waits_for(alter('parent'), 'INSERT INTO t (parent) VALUES (1)');
 waits_for('TRUNCATE part1', 'INSERT INTO part1 VALUES (1)');
 
-# DDL on a partition would also reserve its parent, and the writer would wait there.
 waits_for('LOCK part1; DELETE FROM part1', $_)
   for 'INSERT INTO part VALUES (1)', 'DELETE FROM part WHERE id = 1',
   q{COPY part FROM PROGRAM 'echo 1'}, 'UPDATE part SET id = 2 WHERE id = 11';

@@ -24,8 +24,6 @@
 #include "pg/util/run_as.h"
 #include "pg/writeset/key_hash.h"
 
-#define KEYS_MAX 400			/* a statement with more keys locks the whole database */
-
 static void
 add_reached_keys(DdlPlan *plan, Node *parsetree)
 {
@@ -35,22 +33,22 @@ add_reached_keys(DdlPlan *plan, Node *parsetree)
 	ListCell   *lc;
 
 	plan->reached = mgrepl_ddl_reached(parsetree, &plan->held);
-	if (list_length(plan->reached) > FAMILY_MAX)
-		plan->everything = true;
-	else
-		foreach(lc, plan->reached)
-		{
-			/* A column's CASCADE spares most of these.  The statement's locks show the others. */
-			plan->lets_write = lets_write ||
-				(plan->queues && IsA(parsetree, AlterTableStmt) &&
-				 ((AlterTableStmt *) parsetree)->objtype == OBJECT_TABLE &&
-				 !list_member_oid(plan->held, lfirst_oid(lc)));
-			mgrepl_ddl_add_relation_keys(plan, lfirst_oid(lc));
-			plan->lets_write = lets_write;
-			if (renames_schema)
-				mgrepl_ddl_add_renamed_keys(plan, lfirst_oid(lc), NULL,
-											((RenameStmt *) parsetree)->newname);
-		}
+	foreach(lc, mgrepl_ddl_tops_first(plan->reached))
+	{
+		if (plan->n_keys > DDL_KEYS_MAX)
+			break;
+
+		/* A column's CASCADE spares most of these.  The statement's locks show the others. */
+		plan->lets_write = lets_write ||
+			(plan->queues && IsA(parsetree, AlterTableStmt) &&
+			 ((AlterTableStmt *) parsetree)->objtype == OBJECT_TABLE &&
+			 !list_member_oid(plan->held, lfirst_oid(lc)));
+		mgrepl_ddl_add_relation_keys(plan, lfirst_oid(lc));
+		plan->lets_write = lets_write;
+		if (renames_schema)
+			mgrepl_ddl_add_renamed_keys(plan, lfirst_oid(lc), NULL,
+										((RenameStmt *) parsetree)->newname);
+	}
 }
 
 static bool
@@ -125,7 +123,7 @@ classify(DdlPlan *plan, Node *parsetree)
 	if (plan->what == DDL_REPLICATED)
 	{
 		add_reached_keys(plan, parsetree);
-		plan->everything |= plan->n_keys > KEYS_MAX;
+		plan->everything |= plan->n_keys > DDL_KEYS_MAX;
 		mgrepl_ddl_narrow(plan, parsetree);
 		plan->wide |= mgrepl_ddl_changes_used_type(parsetree);
 		if (!plan->wide && !plan->keeps_names && !plan->apart)

@@ -37,7 +37,6 @@
 
 /* Each key needs a local lock and a place among MGREPL_RESERVED_MAX. */
 #define TRANSACTION_KEYS	300
-#define DROPPED_VIEWS_MAX	50
 
 void
 mgrepl_ddl_choose_granularity(DdlPlan *plan)
@@ -74,12 +73,6 @@ add_name_in(DdlPlan *plan, Oid namespace, const char *name, mg_key_strength stre
 		mgrepl_ddl_add_name(plan, schema, name, strength);
 }
 
-void
-mgrepl_ddl_take_name_of(DdlPlan *plan, Oid relid)
-{
-	add_name_in(plan, get_rel_namespace(relid), get_rel_name(relid), MG_KEY_UPDATE);
-}
-
 /* The table of an index or of an owned sequence; otherwise the relation itself */
 static Oid
 whole_of(Oid relid)
@@ -94,6 +87,12 @@ whole_of(Oid relid)
 									 sequenceIsOwned(relid, DEPENDENCY_INTERNAL, &table, &column)))
 		return table;
 	return relid;
+}
+
+void
+mgrepl_ddl_take_name_of(DdlPlan *plan, Oid relid)
+{
+	mgrepl_ddl_add_relation_name(plan, relid, whole_of(relid));
 }
 
 static bool
@@ -132,8 +131,11 @@ share_in_path(DdlPlan *plan, const Oid *path, int n, const char *name)
 			continue;
 		if (has_function(path[i], name))
 			searched = n;
-		if (OidIsValid(relid))
-			add_name_in(plan, path[i], get_rel_name(whole_of(relid)), MG_KEY_KEY_SHARE);
+		if (!OidIsValid(relid))
+			continue;
+		add_name_in(plan, path[i], get_rel_name(whole_of(relid)), MG_KEY_KEY_SHARE);
+		if (!isAnyTempNamespace(path[i]))
+			mgrepl_ddl_share_ancestors(plan, whole_of(relid));
 	}
 	for (int i = 0; i < searched; i++)
 		if (!IsCatalogNamespace(path[i]))
@@ -233,7 +235,7 @@ take_with_dependents(DdlPlan *plan, const RangeVar *name, bool cascades)
 	all.relations = list_make1_oid(RangeVarGetRelid(name, NoLock, true));
 	for (int i = 0; i < list_length(all.relations) && all.are_named; i++)
 	{
-		if (i == DROPPED_VIEWS_MAX)
+		if (plan->n_keys > DDL_KEYS_MAX)
 			return false;
 		ObjectAddressSet(start, RelationRelationId, list_nth_oid(all.relations, i));
 		all.relid = whole_of(start.objectId);

@@ -8,6 +8,7 @@
 
 #include "catalog/dependency.h"
 #include "catalog/namespace.h"
+#include "catalog/partition.h"
 #include "catalog/pg_class.h"
 #include "tcop/utility.h"
 #include "utils/builtins.h"
@@ -41,6 +42,20 @@ let_names_travel(DdlPlan *plan, const char *command, const StringInfoData *names
 	plan->n_here = 0;
 }
 
+static void
+on_dropped_relation(DdlPlan *plan, RangeVar *name)
+{
+	Oid			relid;
+	char		kind;
+
+	mgrepl_ddl_on_relation(plan, name);
+	relid = plan->what != DDL_REFUSED ? RangeVarGetRelid(name, NoLock, true) : InvalidOid;
+	kind = get_rel_relkind(relid);
+	if (get_rel_relispartition(relid) && kind != RELKIND_INDEX && kind != RELKIND_PARTITIONED_INDEX &&
+		get_rel_persistence(relid) != RELPERSISTENCE_TEMP)
+		mgrepl_ddl_add_parent_keys(plan, get_partition_parent(relid, true), AccessExclusiveLock);
+}
+
 void
 mgrepl_ddl_plan_drop(DdlPlan *plan, Node *parsetree)
 {
@@ -65,7 +80,7 @@ mgrepl_ddl_plan_drop(DdlPlan *plan, Node *parsetree)
 			case OBJECT_VIEW:
 			case OBJECT_MATVIEW:
 			case OBJECT_FOREIGN_TABLE:
-				mgrepl_ddl_on_relation(plan, makeRangeVarFromNameList(castNode(List, object)));
+				on_dropped_relation(plan, makeRangeVarFromNameList(castNode(List, object)));
 				add_name(&names, plan, n_everywhere, "", NameListToQuotedString(castNode(List, object)));
 				break;
 			case OBJECT_TRIGGER:

@@ -7,8 +7,8 @@
 #include <ctype.h>
 
 #include "access/relation.h"
-#include "access/table.h"
 #include "catalog/catalog.h"
+#include "catalog/dependency.h"
 #include "catalog/index.h"
 #include "catalog/namespace.h"
 #include "catalog/pg_constraint.h"
@@ -23,7 +23,6 @@
 #include "parser/parse_type.h"
 #include "parser/scansup.h"
 #include "storage/lmgr.h"
-#include "utils/fmgroids.h"
 #include "utils/lsyscache.h"
 #include "utils/syscache.h"
 
@@ -42,6 +41,9 @@
 /* An array type has its element's name, with leading underscores and a truncated end. */
 #define SIGNIFICANT_BYTES	56
 
+/* A statement with more keys takes schemas instead of further names. */
+#define NAME_KEYS_MAX		400
+
 /* ---- plans ---- */
 
 void
@@ -52,9 +54,21 @@ mgrepl_ddl_refuse(DdlPlan *plan, const char *why, const char *hint)
 	plan->hint = hint;
 }
 
+bool
+mgrepl_ddl_has_key(const DdlPlan *plan, mg_key key)
+{
+	for (uint32 i = 0; i < plan->n_keys; i++)
+		if (mg_key_get_hash(plan->keys[i]) == mg_key_get_hash(key) &&
+			mg_key_get_strength(plan->keys[i]) >= mg_key_get_strength(key))
+			return true;
+	return false;
+}
+
 void
 mgrepl_ddl_add_key(DdlPlan *plan, uint64 hash, mg_key_strength strength)
 {
+	if (plan->n_keys <= DDL_KEYS_MAX && mgrepl_ddl_has_key(plan, mg_key_make(hash, strength)))
+		return;
 	if (plan->n_keys == plan->keys_cap)
 	{
 		plan->keys_cap = plan->keys_cap ? plan->keys_cap * 2 : 8;
@@ -64,42 +78,86 @@ mgrepl_ddl_add_key(DdlPlan *plan, uint64 hash, mg_key_strength strength)
 	plan->keys[plan->n_keys++] = mg_key_make(hash, strength);
 }
 
-void
-mgrepl_ddl_add_name(DdlPlan *plan, const char *schema, const char *name, mg_key_strength strength)
+static void
+add_implied_key(DdlPlan *plan, uint64 hash, mg_key_strength strength)
 {
-	uint64		whole = mgrepl_key_hash_table(schema, "");
-	bool		has_schema = false;
-	mg_key		key;
+	mg_key	   *key = palloc(sizeof(mg_key));
 
-	name += strspn(name, "_");
-	key = mg_key_make(hash_bytes_extended((const unsigned char *) name,
-										  (int) strnlen(name, SIGNIFICANT_BYTES), whole), strength);
-	for (uint32 i = 0; i < plan->n_keys; i++)
-	{
-		if (plan->keys[i] == key || plan->keys[i] == mg_key_make(key, MG_KEY_UPDATE) ||
-			plan->keys[i] == mg_key_make(whole, MG_KEY_UPDATE))
-			return;
-		has_schema |= plan->keys[i] == mg_key_make(whole, MG_KEY_KEY_SHARE);
-	}
-	if (!has_schema)
-		mgrepl_ddl_add_key(plan, whole, MG_KEY_KEY_SHARE);
-	mgrepl_ddl_add_key(plan, key, strength);
+	*key = mg_key_make(hash, strength);
+	plan->implied = lappend(plan->implied, key);
 }
 
 static void
-add_table_keys(DdlPlan *plan, const char *schema, const char *table)
+add_name(DdlPlan *plan, const char *schema, const char *name, mg_key_strength strength, bool implied)
+{
+	uint64		whole = mgrepl_key_hash_table(schema, "");
+	uint64		hash;
+
+	if (strength == MG_KEY_UPDATE && (!plan->by_name || plan->n_keys > NAME_KEYS_MAX))
+		mgrepl_ddl_add_key(plan, whole, MG_KEY_UPDATE);
+	if (mgrepl_ddl_has_key(plan, mg_key_make(whole, MG_KEY_UPDATE)))
+		return;
+	name += strspn(name, "_");
+	hash = hash_bytes_extended((const unsigned char *) name,
+							   (int) strnlen(name, SIGNIFICANT_BYTES), whole);
+	mgrepl_ddl_add_key(plan, whole, MG_KEY_KEY_SHARE);
+	if (implied)
+		add_implied_key(plan, hash, strength);
+	else
+		mgrepl_ddl_add_key(plan, hash, strength);
+}
+
+void
+mgrepl_ddl_add_name(DdlPlan *plan, const char *schema, const char *name, mg_key_strength strength)
+{
+	add_name(plan, schema, name, strength, false);
+}
+
+void
+mgrepl_ddl_add_relation_name(DdlPlan *plan, Oid relid, Oid table)
+{
+	Oid			namespace = get_rel_namespace(relid);
+	const char *schema = get_namespace_name(namespace);
+	const char *name = get_rel_name(relid);
+
+	if (schema == NULL || name == NULL || IsToastNamespace(namespace) || isAnyTempNamespace(namespace))
+		return;
+	mgrepl_ddl_share_ancestors(plan, table);
+	add_name(plan, schema, name, MG_KEY_UPDATE,
+			 mgrepl_ddl_has_ancestor(plan, table, MG_KEY_NO_KEY_UPDATE));
+}
+
+static mg_key_strength
+table_strength(const DdlPlan *plan)
+{
+	return plan->lets_write ? MG_KEY_NO_KEY_UPDATE : MG_KEY_UPDATE;
+}
+
+/* The allocations of a sequence have the key of its owner, but not those of the owner's ancestors. */
+static bool
+is_implied(const DdlPlan *plan, Oid relid)
+{
+	return mgrepl_ddl_has_ancestor(plan, relid, table_strength(plan)) && getOwnedSequences(relid) == NIL;
+}
+
+static void
+add_table_keys(DdlPlan *plan, const char *schema, const char *table, bool implied)
 {
 	uint64		hash = mgrepl_key_hash_table(schema, table);
 	Oid			namespace = get_namespace_oid(schema, true);
 	Oid			relid = OidIsValid(namespace) ? get_relname_relid(table, namespace) : InvalidOid;
 
-	mgrepl_ddl_add_key(plan, hash, plan->lets_write ? MG_KEY_NO_KEY_UPDATE : MG_KEY_UPDATE);
-	if (!plan->keeps_names && plan->by_name)
-		mgrepl_ddl_add_name(plan, schema, table, MG_KEY_UPDATE);
-	else if (!plan->keeps_names)
-		mgrepl_ddl_add_key(plan, mgrepl_key_hash_table(schema, ""), MG_KEY_UPDATE);
+	mgrepl_ddl_share_ancestors(plan, relid);
+	if (!plan->keeps_names)
+		add_name(plan, schema, table, MG_KEY_UPDATE, implied);
 	if (OidIsValid(relid) && !plan->lets_write)
-		plan->stopped = list_append_unique_oid(plan->stopped, relid);
+		plan->stopped = lappend_oid(plan->stopped, relid);
+	if (implied)
+	{
+		add_implied_key(plan, hash, table_strength(plan));
+		return;
+	}
+	mgrepl_ddl_add_key(plan, hash, table_strength(plan));
 	if (OidIsValid(relid) && !mgrepl_ddl_is_new(relid))
 		return;
 	plan->unknown = plan->unknown ? repalloc(plan->unknown, (plan->n_unknown + 1) * sizeof(uint64)) : palloc(sizeof(uint64));
@@ -121,49 +179,8 @@ mgrepl_ddl_choose_reserved(DdlPlan *plan)
 	}
 }
 
-static List *
-with_ancestors(List *relids, Oid relid)
-{
-	Relation	catalog = table_open(InheritsRelationId, AccessShareLock);
-	List	   *todo = list_make1_oid(relid);
-
-	while (todo != NIL)
-	{
-		ScanKeyData key;
-		SysScanDesc scan;
-		HeapTuple	tuple;
-
-		ScanKeyInit(&key, Anum_pg_inherits_inhrelid, BTEqualStrategyNumber, F_OIDEQ, ObjectIdGetDatum(linitial_oid(todo)));
-		scan = systable_beginscan(catalog, InheritsRelidSeqnoIndexId, true, NULL, 1, &key);
-		while (HeapTupleIsValid(tuple = systable_getnext(scan)))
-		{
-			Oid			parent = ((Form_pg_inherits) GETSTRUCT(tuple))->inhparent;
-
-			if (!list_member_oid(relids, parent))
-			{
-				relids = lappend_oid(relids, parent);
-				todo = lappend_oid(todo, parent);
-			}
-		}
-		systable_endscan(scan);
-		todo = list_delete_first(todo);
-	}
-	table_close(catalog, AccessShareLock);
-	return relids;
-}
-
-/* The table, its ancestors and descendants. */
-static List *
-with_line(List *relids, Oid relid)
-{
-	relids = list_append_unique_oid(relids, relid);
-	relids = with_ancestors(relids, relid);
-	return list_concat_unique_oid(relids, find_all_inheritors(relid, NoLock, NULL));
-}
-
-/* Both ends of its foreign keys. */
 List *
-mgrepl_ddl_partners(Oid relid)
+mgrepl_ddl_partners(Oid relid, DdlPartners which)
 {
 	Relation	rel = try_relation_open(relid, AccessShareLock);
 	List	   *partners = NIL;
@@ -173,8 +190,12 @@ mgrepl_ddl_partners(Oid relid)
 	for (int i = 0; rel->trigdesc != NULL && i < rel->trigdesc->numtriggers; i++)
 	{
 		Trigger    *trigger = &rel->trigdesc->triggers[i];
+		int			side = RI_FKey_trigger_type(trigger->tgfoid);
 
-		if (RI_FKey_trigger_type(trigger->tgfoid) != RI_TRIGGER_NONE && OidIsValid(trigger->tgconstrrelid))
+		if (side == RI_TRIGGER_FK &&
+			(which == DDL_PARTNERS_REFERENCING || (which == DDL_PARTNERS_OWN && trigger->tgisclone)))
+			continue;
+		if (side != RI_TRIGGER_NONE && OidIsValid(trigger->tgconstrrelid))
 			partners = list_append_unique_oid(partners, trigger->tgconstrrelid);
 	}
 	relation_close(rel, AccessShareLock);
@@ -237,7 +258,7 @@ mgrepl_ddl_add_relation_keys(DdlPlan *plan, Oid relid)
 	if (schema == NULL || table == NULL)
 		plan->wide = true;
 	else
-		add_table_keys(plan, schema, table);
+		add_table_keys(plan, schema, table, is_implied(plan, relid));
 }
 
 /* The name that it is going to have, in this schema or, if that is NULL, in its own. */
@@ -251,33 +272,7 @@ mgrepl_ddl_add_renamed_keys(DdlPlan *plan, Oid relid, const char *name, const ch
 	if (name == NULL)
 		name = get_rel_name(relid);
 	if (schema != NULL && name != NULL)
-		add_table_keys(plan, schema, name);
-}
-
-/*
- * A statement about a partition or a parent concerns the whole line; one that may
- * touch a foreign key, the tables at both of its ends, too.
- */
-static void
-add_family_keys(DdlPlan *plan, Oid relid)
-{
-	List	   *relids = with_line(NIL, relid);
-	ListCell   *lc;
-
-	if (plan->partners)
-	{
-		List	   *line = list_copy(relids);
-		ListCell   *lc2;
-
-		foreach(lc, line)
-			foreach(lc2, mgrepl_ddl_partners(lfirst_oid(lc)))
-				relids = with_line(relids, lfirst_oid(lc2));
-	}
-	if (list_length(relids) > FAMILY_MAX)
-		plan->everything = true;
-	else
-		foreach(lc, relids)
-			mgrepl_ddl_add_relation_keys(plan, lfirst_oid(lc));
+		add_table_keys(plan, schema, name, is_implied(plan, relid));
 }
 
 static void
@@ -333,7 +328,7 @@ mgrepl_ddl_on_relid(DdlPlan *plan, Oid relid)
 		kind = OidIsValid(relid) ? get_rel_relkind(relid) : '\0';
 	}
 	if (kind == RELKIND_RELATION || kind == RELKIND_PARTITIONED_TABLE)
-		add_family_keys(plan, relid);
+		mgrepl_ddl_add_tree_keys(plan, relid);
 	else if (kind == RELKIND_MATVIEW || kind == RELKIND_SEQUENCE)
 		mgrepl_ddl_add_relation_keys(plan, relid);
 	else
@@ -500,7 +495,7 @@ mgrepl_ddl_on_new_relation(DdlPlan *plan, RangeVar *rv)
 	if (schema == NULL)
 		plan->wide = true;
 	else
-		add_table_keys(plan, schema, rv->relname);
+		add_table_keys(plan, schema, rv->relname, false);
 }
 
 /* The statement makes a type, function or the like of this name. */

@@ -2,8 +2,8 @@
  * pg/ddl/plan/plan.c - the plan functions of the table of statement types (pg/ddl/statements.c):
  * which keys a statement takes, when it is local after all, and when it is refused.
  *
- * Keys.  A statement about a table takes the branch keys of the table and of its
- * family: ancestors, descendants, and where it may touch a foreign key the
+ * Keys.  A statement about a table takes the branch key of the table, which covers
+ * its descendants (trees.c), and where it may touch a foreign key those of the
  * tables at both ends; so that writers of other tables go on.  As names of tables, indexes,
  * sequences and row types live side by side in a schema, it also takes the
  * schema's (the key of the table "" in it), which only such statements use.
@@ -122,6 +122,14 @@ copies_columns_only(CreateStmt *stmt)
 	return stmt->inhRelations == NIL && stmt->constraints == NIL && stmt->partspec == NULL;
 }
 
+/* The statement's table becomes a child of this one, or stops being one. */
+static void
+plan_parent(DdlPlan *plan, RangeVar *parent, LOCKMODE mode)
+{
+	if (!mgrepl_ddl_on_parent(plan, parent, mode))
+		mgrepl_ddl_on_partner(plan, parent);
+}
+
 static void
 plan_columns(DdlPlan *plan, CreateStmt *stmt)
 {
@@ -129,10 +137,11 @@ plan_columns(DdlPlan *plan, CreateStmt *stmt)
 
 	if (stmt->partbound != NULL && mgrepl_differ_bound(plan->sql, linitial_node(RangeVar, stmt->inhRelations), stmt->partbound))
 		refuse_bound(plan);
-	plan->partners = !plan->queues || stmt->inhRelations != NIL;
+	plan->partners = !plan->queues;
 	plan->unlogged = stmt->relation->relpersistence == RELPERSISTENCE_UNLOGGED;
 	foreach(lc, stmt->inhRelations)
-		mgrepl_ddl_on_partner(plan, lfirst_node(RangeVar, lc));
+		plan_parent(plan, lfirst_node(RangeVar, lc),
+					stmt->partbound != NULL ? AccessExclusiveLock : ShareUpdateExclusiveLock);
 	mgrepl_ddl_on_foreign_keys(plan, stmt->constraints);
 	foreach(lc, stmt->tableElts)
 	{
@@ -227,6 +236,13 @@ mgrepl_ddl_plan_create_table_as(DdlPlan *plan, Node *parsetree)
 		plan->contents = stmt->into->skipData ? DDL_CONTENTS_NONE : DDL_CONTENTS_MATVIEW;
 	else
 		plan->contents = DDL_CONTENTS_TABLE;
+}
+
+void
+mgrepl_ddl_plan_create_index(DdlPlan *plan, Node *parsetree)
+{
+	plan->lets_lock_rows = true;
+	mgrepl_ddl_plan_relation(plan, parsetree);
 }
 
 /* Analysis locks the tables of the query, and a plan keeps no locks: its subtransaction gives them back. */
@@ -348,12 +364,13 @@ plan_alter_table_command(DdlPlan *plan, AlterTableStmt *stmt, Relation rel, Alte
 			if (!superuser() && rel != NULL)
 				mgrepl_ddl_require_no_systems_trigger(RelationGetRelid(rel));
 			break;
+		case AT_DetachPartition:
 		case AT_DetachPartitionFinalize:
 			mgrepl_ddl_on_partner(plan, castNode(PartitionCmd, cmd->def)->name);
 			break;
 		case AT_AddInherit:
 		case AT_DropInherit:
-			mgrepl_ddl_on_partner(plan, (RangeVar *) cmd->def);
+			plan_parent(plan, (RangeVar *) cmd->def, ShareUpdateExclusiveLock);
 			break;
 		case AT_AddOf:
 			plan->wide = true;
@@ -454,7 +471,9 @@ mgrepl_ddl_plan_alter_table(DdlPlan *plan, Node *parsetree)
 
 	plan->partners = may_touch_foreign_keys(stmt, plan->queues);
 	plan->lets_write = mgrepl_ddl_lets_write(stmt) || (plan->queues && only_tunes(stmt));
-	mgrepl_ddl_on_relation(plan, stmt->relation);
+	if (!mgrepl_ddl_changes_partitions(stmt) ||
+		!mgrepl_ddl_on_parent(plan, stmt->relation, AlterTableGetLockLevel(stmt->cmds)))
+		mgrepl_ddl_on_relation(plan, stmt->relation);
 	if (plan->n_here > 0)
 		return;
 	plan->relid = RangeVarGetRelid(stmt->relation, AccessShareLock, true);

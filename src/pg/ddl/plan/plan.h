@@ -44,6 +44,7 @@ typedef struct DdlPlan
 	bool		partners;		/* may touch foreign keys: the tables at both ends are concerned */
 	bool		keeps_names;	/* makes no name and frees none, and looks up those of tables only */
 	bool		lets_write;		/* who writes to its tables goes on meanwhile */
+	bool		lets_lock_rows; /* its locks admit the checks of foreign keys */
 	bool		unlogged;		/* about an unlogged table */
 	DdlContents contents;
 	char	   *travels;		/* what other nodes run instead of the statement; NULL: the statement */
@@ -70,7 +71,8 @@ typedef struct DdlPlan
 	mg_key	   *keys;
 	uint32		n_keys;
 	uint32		keys_cap;
-	uint64	   *unknown;		/* hashes of those among them that stand for tables which no other node knows yet */
+	List	   *implied;		/* of mg_key *: further keys, only for the writeset (trees.c) */
+	uint64	   *unknown;		/* hashes of those in "keys" that stand for tables which no other node knows yet */
 	uint32		n_unknown;
 	mg_key	   *reserve;		/* the others: who makes a table of the same name meets its schema's */
 	uint32		n_reserve;
@@ -91,6 +93,7 @@ extern void mgrepl_ddl_plan_any_object(DdlPlan *plan, Node *parsetree);
 extern void mgrepl_ddl_plan_create_table(DdlPlan *plan, Node *parsetree);
 extern void mgrepl_ddl_plan_create_schema(DdlPlan *plan, Node *parsetree);
 extern void mgrepl_ddl_plan_create_table_as(DdlPlan *plan, Node *parsetree);
+extern void mgrepl_ddl_plan_create_index(DdlPlan *plan, Node *parsetree);
 extern void mgrepl_ddl_plan_create_view(DdlPlan *plan, Node *parsetree);
 extern void mgrepl_ddl_plan_refresh(DdlPlan *plan, Node *parsetree);
 extern void mgrepl_ddl_plan_alter_table(DdlPlan *plan, Node *parsetree);

@@ -5,6 +5,7 @@
  *	 pg/ddl/plan/plan.c     what is done with each kind of statement
  *	 pg/ddl/plan/named.c    ... that names objects which are there
  *	 pg/ddl/plan/objects.c  the keys of the objects that a statement is about, with what belongs to them
+ *	 pg/ddl/plan/trees.c    ... in partition and inheritance trees
  *	 pg/ddl/plan/triggers.c what the system has made, and no statement can name
  *
  * Nobody else's business; pg/ddl/plan/plan.h is the contract.
@@ -17,7 +18,11 @@
 #include "core/writeset.h"
 #include "pg/ddl/plan/plan.h"
 
-#define FAMILY_MAX 200			/* beyond that the whole database is taken */
+/*
+ * A statement with more keys takes the whole database.  Each key needs a local lock and a place
+ * among MGREPL_RESERVED_MAX.
+ */
+#define DDL_KEYS_MAX 2000
 
 /* ---- pg/ddl/plan/named.c ---- */
 extern void mgrepl_ddl_plan_named_object(DdlPlan *plan, ObjectType type, RangeVar *relation, Node *object);
@@ -44,6 +49,35 @@ extern void mgrepl_ddl_look_for_passing_names(DdlPlan *plan, Node *parsetree);
 extern void mgrepl_ddl_on_schemas_used(DdlPlan *plan, const char *text);
 extern void mgrepl_ddl_on_partner(DdlPlan *plan, RangeVar *rv);
 extern void mgrepl_ddl_on_foreign_keys(DdlPlan *plan, List *constraints);
+
+/* Does the plan have this key, or a stronger one? */
+extern bool mgrepl_ddl_has_key(const DdlPlan *plan, mg_key key);
+
+/* Takes the name of a relation, which is "table" or one of its indexes or sequences. */
+extern void mgrepl_ddl_add_relation_name(DdlPlan *plan, Oid relid, Oid table);
+
+/* ---- pg/ddl/plan/trees.c ---- */
+
+/* Does the plan have the key of one of the table's ancestors, with at least this strength? */
+extern bool mgrepl_ddl_has_ancestor(const DdlPlan *plan, Oid relid, mg_key_strength strength);
+
+/* Excludes the statements about the table's ancestors, but not those about its siblings. */
+extern void mgrepl_ddl_share_ancestors(DdlPlan *plan, Oid relid);
+
+/* Orders the tables so that the keys of earlier ones imply as many others as possible. */
+extern List *mgrepl_ddl_tops_first(const List *relids);
+
+/* For a statement about the table and its descendants */
+extern void mgrepl_ddl_add_tree_keys(DdlPlan *plan, Oid relid);
+
+/* For a statement that drops a child.  PostgreSQL locks the parent in "mode". */
+extern void mgrepl_ddl_add_parent_keys(DdlPlan *plan, Oid parent, LOCKMODE mode);
+
+/*
+ * The same for one that adds or detaches a child, and so copies the parent's foreign keys.
+ * Returns false, and does nothing, unless the parent is a replicated table or partitioned index.
+ */
+extern bool mgrepl_ddl_on_parent(DdlPlan *plan, RangeVar *name, LOCKMODE mode);
 
 /* ---- pg/ddl/plan/triggers.c ---- */
 extern void mgrepl_ddl_look_for_systems_trigger(DdlPlan *plan, Node *parsetree);

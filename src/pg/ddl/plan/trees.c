@@ -1,0 +1,160 @@
+/*
+ * pg/ddl/plan/trees.c - the keys of statements about partition and inheritance trees.
+ *
+ * A statement locks and reserves the key of its table, and shares those of the ancestors
+ * (pg/writeset/tree_keys.h).  The keys of the descendants are "implied": only the writeset has
+ * them.  Certification thus still finds a conflict with a writeset that lacks an ancestor's key,
+ * as some of release 1.5 do.
+ *
+ * A statement that adds or removes a child takes the parent's list of children instead of the
+ * parent's key.  It commutes with the writesets of other children, because those name their leaf
+ * tables, and appliers neither route rows nor check bounds.  The only rows that it depends on are
+ * in the child, in the default partition and at the other ends of foreign keys.
+ */
+#include "postgres.h"
+
+#include "catalog/index.h"
+#include "catalog/namespace.h"
+#include "catalog/partition.h"
+#include "catalog/pg_class.h"
+#include "catalog/pg_inherits.h"
+#include "utils/lsyscache.h"
+
+#include "pg/ddl/plan/objects.h"
+#include "pg/ddl/plan/plan_int.h"
+#include "pg/writeset/tree_keys.h"
+
+bool
+mgrepl_ddl_has_ancestor(const DdlPlan *plan, Oid relid, mg_key_strength strength)
+{
+	List	   *ancestors = mgrepl_tree_ancestors(relid);
+	bool		found = false;
+
+	for (int i = 0; !found && i < list_length(ancestors); i++)
+		found = mgrepl_ddl_has_key(plan, mgrepl_tree_key(list_nth_oid(ancestors, i), strength));
+	list_free(ancestors);
+	return found;
+}
+
+void
+mgrepl_ddl_share_ancestors(DdlPlan *plan, Oid relid)
+{
+	List	   *ancestors = mgrepl_tree_ancestors(relid);
+	ListCell   *cell;
+
+	foreach(cell, ancestors)
+	{
+		mg_key		key = mgrepl_tree_key(lfirst_oid(cell), MG_KEY_SHARE);
+
+		if (!mgrepl_ddl_has_key(plan, key) &&
+			!mgrepl_ddl_has_ancestor(plan, lfirst_oid(cell), MG_KEY_NO_KEY_UPDATE))
+			mgrepl_ddl_add_key(plan, key, MG_KEY_SHARE);
+	}
+	list_free(ancestors);
+}
+
+List *
+mgrepl_ddl_tops_first(const List *relids)
+{
+	List	   *tops = mgrepl_tree_tops(relids);
+
+	return list_length(tops) == list_length(relids) ? tops :
+		list_concat(tops, list_difference_oid(relids, tops));
+}
+
+/* Adds the keys of these tables and of their descendants. */
+static void
+add_trees(DdlPlan *plan, const List *relids)
+{
+	ListCell   *top;
+	ListCell   *cell;
+
+	foreach(top, mgrepl_tree_tops(relids))
+		foreach(cell, find_all_inheritors(lfirst_oid(top), NoLock, NULL))
+			mgrepl_ddl_add_relation_keys(plan, lfirst_oid(cell));
+}
+
+/*
+ * Stops the writers of the tables that reference a partition.  Their appliers look for the
+ * referenced row in every partition, but their writesets have only the parent's key.
+ */
+static void
+stop_referencing(DdlPlan *plan, Oid partition)
+{
+	ListCell   *cell;
+
+	foreach(cell, mgrepl_ddl_partners(partition, DDL_PARTNERS_REFERENCING))
+	{
+		mgrepl_ddl_share_ancestors(plan, lfirst_oid(cell));
+		mgrepl_ddl_add_key(plan, mgrepl_tree_key(lfirst_oid(cell), MG_KEY_UPDATE), MG_KEY_UPDATE);
+	}
+}
+
+void
+mgrepl_ddl_add_tree_keys(DdlPlan *plan, Oid relid)
+{
+	List	   *relids = list_make1_oid(relid);
+	ListCell   *cell;
+
+	foreach(cell, plan->partners ? find_all_inheritors(relid, NoLock, NULL) : NIL)
+		relids = list_concat_unique_oid(relids,
+										mgrepl_ddl_partners(lfirst_oid(cell), DDL_PARTNERS_OWN));
+	add_trees(plan, relids);
+	if (get_rel_relispartition(relid) && !plan->lets_write && !plan->lets_lock_rows)
+		stop_referencing(plan, relid);
+}
+
+void
+mgrepl_ddl_add_parent_keys(DdlPlan *plan, Oid parent, LOCKMODE mode)
+{
+	mg_key_strength strength = mode == AccessExclusiveLock ? MG_KEY_UPDATE : MG_KEY_NO_KEY_UPDATE;
+	Oid			default_partition = get_default_partition_oid(parent);
+	ListCell   *cell;
+
+	mgrepl_ddl_add_key(plan, mgrepl_tree_key(parent, MG_KEY_SHARE), MG_KEY_SHARE);
+	mgrepl_ddl_add_key(plan, mgrepl_tree_children_key(parent, strength), strength);
+	mgrepl_ddl_add_relation_name(plan, parent, parent);
+
+	/* PostgreSQL locks the ancestors to read their bounds, unless the process has cached those. */
+	foreach(cell, mgrepl_tree_ancestors(parent))
+		mgrepl_ddl_add_key(plan, mgrepl_tree_children_key(lfirst_oid(cell), MG_KEY_KEY_SHARE),
+						   MG_KEY_KEY_SHARE);
+	if (OidIsValid(default_partition))
+	{
+		add_trees(plan, list_make1_oid(default_partition));
+		stop_referencing(plan, default_partition);
+	}
+}
+
+/* The last attached index makes its ancestors valid, so the result depends on the whole tree. */
+static void
+exclude_ddl_in_tree(DdlPlan *plan, Oid table)
+{
+	ListCell   *cell;
+
+	foreach(cell, lcons_oid(table, mgrepl_tree_ancestors(table)))
+	{
+		mgrepl_ddl_add_relation_name(plan, lfirst_oid(cell), lfirst_oid(cell));
+		mgrepl_ddl_add_key(plan, mgrepl_tree_key(lfirst_oid(cell), MG_KEY_NO_KEY_UPDATE),
+						   MG_KEY_NO_KEY_UPDATE);
+	}
+}
+
+bool
+mgrepl_ddl_on_parent(DdlPlan *plan, RangeVar *name, LOCKMODE mode)
+{
+	Oid			parent = RangeVarGetRelid(name, NoLock, true);
+	char		kind = get_rel_relkind(parent);
+
+	if ((kind != RELKIND_RELATION && kind != RELKIND_PARTITIONED_TABLE &&
+		 kind != RELKIND_PARTITIONED_INDEX) || get_rel_persistence(parent) == RELPERSISTENCE_TEMP)
+		return false;
+	plan->n_everywhere++;
+	if (kind == RELKIND_PARTITIONED_INDEX)
+		exclude_ddl_in_tree(plan, IndexGetRelation(parent, false));
+	else
+		mgrepl_ddl_add_parent_keys(plan, parent, mode);
+	if (kind == RELKIND_PARTITIONED_TABLE)
+		add_trees(plan, mgrepl_ddl_partners(parent, DDL_PARTNERS_ALL));
+	return true;
+}
