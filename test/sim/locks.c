@@ -332,7 +332,13 @@ choose_locks(world *w, int host, mg_lock_op *locks)
 	{
 		locks[0].mode = MG_LOCK_EXCLUSIVE;
 		locks[0].flags = percent(w, 50) ? MG_LOCK_SOFT | nowait : 0;
-		return 1;
+		if (locks[0].flags != 0 || table == table_key(0))
+			return 1;
+
+		/* DDL requests the partitions of a table together. */
+		locks[1] = locks[0];
+		locks[1].key = locks[1].table = table_key(0);
+		return 2;
 	}
 	row.mode = row_modes[rnd(w, sizeof(row_modes))];
 	row.flags = nowait != 0 && percent(w, 50) ? nowait | MG_LOCK_CURRENT : nowait;
@@ -358,7 +364,7 @@ request(world *w, int host, session *s)
 		return;
 	if (x->n_holes == 0 && mg_keeper_has_hole(x->keeper, locks[n - 1].key))
 		sim_fail(w, "%s has a hole that the leader will never fill", w->hosts[host].name);
-	is_kept = n == 2 && x->strong_modes[at] == 0 &&
+	is_kept = n == 2 && locks[1].kind == MG_LOCK_ROW && x->strong_modes[at] == 0 &&
 		mg_keeper_allows(x->keeper, &locks[1], &after, NULL);
 	locks[n - 1].flags |= MG_LOCK_LAST;
 	for (int k = 0; k < n; k++)

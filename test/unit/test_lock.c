@@ -201,6 +201,26 @@ one_of_two_escalations_is_refused(void **state)
 }
 
 static void
+one_round_of_probes_serves_many_strong_locks(void **state)
+{
+	fixture    *f = *state;
+	mg_lock_op	first = {.type = MG_LOCK_ACQUIRE,.kind = MG_LOCK_TABLE,.mode = MG_LOCK_SHARE};
+	mg_lock_op	claim = {.type = MG_LOCK_CLAIM,.kind = MG_LOCK_TABLE,.mode = MG_LOCK_ROW_EXCLUSIVE};
+
+	first.key = first.table = TABLE + 4;
+	claim.key = claim.table = TABLE;
+	first.tag = claim.tag = ++f->tag;
+	say(f, 0, first);
+	ask(f, 0, 0, MG_LOCK_TABLE, TABLE, MG_LOCK_SHARE, 0);
+	say(f, 1, claim);
+	for (int member = 0; member < MEMBERS; member++)
+		answer_probe(f, member);
+	assert_int_equal(f->answers[0][0].type, 0);
+	release(f, 1, 0, 0);
+	assert_int_equal(f->answers[0][0].type, MG_LOCK_GRANT);
+}
+
+static void
 a_strong_lock_waits_for_all_claims(void **state)
 {
 	fixture    *f = *state;
@@ -386,6 +406,7 @@ main(void)
 		WITH_TABLE(a_release_on_its_way_prevents_a_denial),
 		WITH_TABLE(an_escalation_has_no_victim),
 		WITH_TABLE(one_of_two_escalations_is_refused),
+		WITH_TABLE(one_round_of_probes_serves_many_strong_locks),
 		WITH_TABLE(a_strong_lock_waits_for_all_claims),
 		WITH_TABLE(a_barrier_waits_only_for_earlier_holders),
 		WITH_TABLE(a_local_wait_counts_until_the_next_report),

@@ -89,7 +89,7 @@ advance(mg_lock_table *t, mg_locker *locker)
 		if (lock->object == NULL)
 			mg_lock_enqueue(t, lock);
 		if (awaits_keepers(t, locker) ||
-			(mg_lock_is_strong(&lock->op) && !are_all_probed(t, lock->since)))
+			(mg_lock_is_strong(&lock->op) && !are_all_probed(t, locker->since)))
 			return;
 		blocker = mg_lock_blocker(lock);
 		if (blocker != NULL && mg_lock_may_overtake(t, lock))

@@ -91,7 +91,6 @@ mg_lock_enqueue(mg_lock_table *t, mg_lock *lock)
 	*(object->last != NULL ? &object->last->next : &object->first) = lock;
 	object->last = lock;
 	lock->since = ++t->clock;
-	count_strong(t, &lock->op, true);
 }
 
 static void
@@ -102,11 +101,11 @@ free_lock(mg_lock_table *t, mg_lock *lock)
 	MG_ASSERT(t->members[lock->locker->member].n_locks > 0);
 	t->members[lock->locker->member].n_locks--;
 	mg_hole_fill(t, lock);
+	count_strong(t, &lock->op, false);
 	if (object != NULL)
 	{
 		*(lock->prev != NULL ? &lock->prev->next : &object->first) = lock->next;
 		*(lock->next != NULL ? &lock->next->prev : &object->last) = lock->prev;
-		count_strong(t, &lock->op, false);
 		t->changed = true;
 		if (object->first == NULL)
 		{
@@ -205,6 +204,7 @@ add_lock(mg_lock_table *t, mg_locker *locker, const mg_lock_op *op)
 	lock->request = locker->request != 0 ? locker->request : ++t->clock;
 	locker->request = (op->flags & MG_LOCK_LAST) != 0 ? 0 : lock->request;
 	t->members[locker->member].n_locks++;
+	count_strong(t, op, true);
 	if (op->type == MG_LOCK_CLAIM)
 	{
 		mg_lock_enqueue(t, lock);

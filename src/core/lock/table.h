@@ -12,7 +12,8 @@
  *
  * Weak table locks need no request either, unless a strong one is held or awaited.  A strong lock
  * is announced to all members, and is granted only when they have claimed their weak ones.  This
- * follows PostgreSQL's fast-path locking.
+ * follows PostgreSQL's fast-path locking.  All strong locks of a request are announced when it
+ * arrives, so one round of probes serves them all.
  *
  * Members are numbered from 0 to MG_LOCK_MEMBERS - 1.  The table knows neither time nor network.
  */

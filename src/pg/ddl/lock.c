@@ -162,20 +162,29 @@ mgrepl_ddl_has_prepared(TransactionId xid)
 /* ---- tables ---- */
 
 static void
-wait_for_users(Oid relid, LOCKMODE mode, bool line)
+wait_for_users_of_all(const List *relids, LOCKMODE mode)
 {
 	ListCell   *lc;
 
-	if (!OidIsValid(relid))
-		return;
-	foreach(lc, line ? find_all_inheritors(relid, NoLock, NULL) : list_make1_oid(relid))
+	mgrepl_table_lock_for_ddl(relids, mode);
+	foreach(lc, relids)
 	{
 		LOCKTAG		tag;
 
-		mgrepl_table_lock_for_ddl(lfirst_oid(lc), mode);
 		SET_LOCKTAG_RELATION(tag, MyDatabaseId, lfirst_oid(lc));
 		WaitForLockers(tag, mode, false);
 	}
+}
+
+/* With "line", the descendants follow.  They are listed after the wait, which can change them. */
+static void
+wait_for_users(Oid relid, LOCKMODE mode, bool line)
+{
+	if (!OidIsValid(relid))
+		return;
+	wait_for_users_of_all(list_make1_oid(relid), mode);
+	if (line && get_rel_relkind(relid) != '\0')
+		wait_for_users_of_all(list_delete_first(find_all_inheritors(relid, NoLock, NULL)), mode);
 }
 
 static bool

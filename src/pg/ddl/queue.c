@@ -162,7 +162,7 @@ lock_next(void *arg)
 	if (!OidIsValid(tables->next))
 		tables->queue->lock_named(tables->queue->parsetree);
 	else
-		mgrepl_table_lock_for_ddl(tables->next, ShareRowExclusiveLock);
+		mgrepl_table_lock_for_ddl(list_make1_oid(tables->next), ShareRowExclusiveLock);
 }
 
 static bool

@@ -471,6 +471,24 @@ mgrepl_hold_lock(mg_lock_kind kind, uint64 key, mg_lock_mode mode, bool wait)
 }
 
 void
+mgrepl_hold_tables(const uint64 *tables, int n, mg_lock_mode mode)
+{
+	Batch		batch;
+
+	MG_ASSERT(mode > MG_LOCK_ROW_EXCLUSIVE);
+	batch.n = 0;
+	for (int i = 0; i < n; i++)
+	{
+		mgrepl_lock_fence_check();
+		batch.table = enter(&keys, (LockName) {tables[i], MG_LOCK_TABLE, 0});
+		if (!covers(batch.table, mode))
+			add_to_batch(&batch, batch.table, mode, true);
+		if (batch.n == MG_LOCK_REQUEST_MAX || i == n - 1)
+			(void) check_result(request_batch(&batch), MG_LOCK_TABLE);
+	}
+}
+
+void
 mgrepl_hold_table_if_free(uint64 table, mg_lock_mode mode)
 {
 	Batch		batch;

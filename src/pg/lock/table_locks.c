@@ -90,13 +90,34 @@ mgrepl_table_lock(Oid relid, LOCKMODE mode, bool wait)
 	return key == 0 || mgrepl_hold_lock(MG_LOCK_TABLE, key, (mg_lock_mode) mode, wait);
 }
 
+static void
+lock_all(const List *relids, LOCKMODE mode)
+{
+	uint64	   *keys = palloc(list_length(relids) * sizeof(uint64));
+	int			n = 0;
+	ListCell   *cell;
+
+	foreach(cell, relids)
+	{
+		uint64		key = mgrepl_table_lock_key(lfirst_oid(cell));
+
+		if (key != 0 && mode > RowExclusiveLock)
+			keys[n++] = key;
+		else if (key != 0)
+			(void) mgrepl_hold_lock(MG_LOCK_TABLE, key, (mg_lock_mode) mode, true);
+	}
+	if (n > 0)
+		mgrepl_hold_tables(keys, n, (mg_lock_mode) mode);
+	pfree(keys);
+}
+
 void
-mgrepl_table_lock_for_ddl(Oid relid, LOCKMODE mode)
+mgrepl_table_lock_for_ddl(const List *relids, LOCKMODE mode)
 {
 	mgrepl_lock_wait_limit_ms = mgrepl_ddl_wait_limit_ms();
 	PG_TRY();
 	{
-		(void) mgrepl_table_lock(relid, mode, true);
+		lock_all(relids, mode);
 	}
 	PG_FINALLY();
 	{

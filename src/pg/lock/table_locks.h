@@ -11,6 +11,7 @@
 
 #include "postgres.h"
 
+#include "nodes/pg_list.h"
 #include "storage/lockdefs.h"
 
 /* The key of the table's lock, or 0 in optimistic mode or if other nodes do not have the table */
@@ -21,7 +22,7 @@ extern uint64 mgrepl_table_lock_key(Oid relid);
  * holds a conflicting lock.  The second raises ERROR 55P03 after mgrepl.ddl_wait_timeout.
  */
 extern bool mgrepl_table_lock(Oid relid, LOCKMODE mode, bool wait);
-extern void mgrepl_table_lock_for_ddl(Oid relid, LOCKMODE mode);
+extern void mgrepl_table_lock_for_ddl(const List *relids, LOCKMODE mode);
 
 /* What the running utility statement does about other nodes' table locks */
 typedef enum MgTableLocking

@@ -138,9 +138,10 @@ stops('ALTER TABLE target DETACH PARTITION target1', 'INSERT INTO source VALUES 
 for my $ddl (
 	'CREATE TABLE big0 PARTITION OF big FOR VALUES IN (0)',
 	'ALTER TABLE big DETACH PARTITION big1',
-	'DROP TABLE big1')
+	'DROP TABLE big1',
+	'ALTER TABLE big ADD v int')
 {
-	cmp_ok(requests($one, $ddl), '<', 20, "$ddl requests no lock for each sibling");
+	cmp_ok(requests($one, $ddl), '<', 20, "$ddl makes no request for each partition");
 }
 for my $ddl (
 	'CREATE INDEX ON big (k)',
