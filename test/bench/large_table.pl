@@ -69,7 +69,7 @@ my @tasks = (
 sub long_applies
 {
 	my ($c) = @_;
-	return $c->size > 1 ? sum0(map { $c->status($_, 'long_applies') || 0 } $c->all) : 0;
+	return $c->size > 1 ? sum0(map { $c->status($_, 'long_applies') } $c->all) : 0;
 }
 
 for my $system (split ' ', $ENV{BENCH_SYSTEMS} || 'mgrepl')

@@ -23,6 +23,9 @@ BEGIN
 	WHILE (pg_stat_file('gate-' || k, true)).size IS NOT NULL LOOP
 		PERFORM pg_sleep(0.02);
 	END LOOP;
+	IF backend_type = 'mgrepl applier' FROM pg_stat_get_activity(pg_backend_pid()) THEN
+		RAISE LOG 'passed the gate in commit order';
+	END IF;
 	RETURN k;
 END $$;
 CREATE FUNCTION hash_of_rows(relation regclass, OUT hash numeric) LANGUAGE plpgsql AS $$

@@ -13,7 +13,7 @@ use MgAsync;
 use MgCluster;
 use MgLongWork;
 use MgSeed;
-use PostgreSQL::Test::Utils qw(append_to_file);
+use PostgreSQL::Test::Utils qw(append_to_file slurp_file);
 use Test::More;
 
 # A closed gate never opens by itself, so this deadline only determines how long a failure takes.
@@ -140,11 +140,12 @@ sub block
 			MgLongWork::fill($case, $case->{tables}[$_], $origin, MgLongWork::statements($case, $case->{kinds}[$_])))
 	} keys @{ $case->{kinds} };
 	wait_until($c, $origin, scalar @long, $at_gate, @long);
-	return @long if $held == $origin;
+	return @long if $c == $plain;
 
-	# Work that is long on another node was long on its origin: twice mgrepl.preapply_min_duration.
+	# The origin must see that the work is long: twice mgrepl.preapply_min_duration.
 	my $arrival = activity($c, $origin, 'now()', 'pid = pg_backend_pid()');
 	wait_until($c, $origin, scalar @long, "$at_gate AND now() - '$arrival' > '100ms'", @long);
+	return @long if $held == $origin;
 	open_gates($c, $origin);
 
 	# Some of several statements may queue for a process, but all must have been submitted.
@@ -190,7 +191,7 @@ sub start_everywhere
 
 sub long_applies
 {
-	return sum0 map { $cluster->status($_, 'long_applies') || 0 } $cluster->all;
+	return sum0 map { $cluster->status($_, 'long_applies') } $cluster->all;
 }
 
 # The definition and the rows of each relation.  The complete comparison is costly, and runs at the end.
@@ -217,6 +218,7 @@ sub run_case
 
 	$case->{nodes} = "origin n$origin, gate on n$held";
 	my @long = block($cluster, $case, $origin, $held);
+	my %log_offset = map { $_ => -s $cluster->node($_)->logfile } $cluster->all;
 	my @writes = MgLongWork::writes($case);
 	for my $i ($case->{writer} eq 'origin' ? $origin : @others)
 	{
@@ -244,7 +246,11 @@ sub run_case
 
 	$cluster->settle;
 	push @problems, MgCompare::differences(undef, map { $_ => [ split /\n/, ask($cluster, $_, $relations) ] } $cluster->all);
-	push @problems, 'long work ran at its seqno' if long_applies() != $long_applies;
+	push @problems, 'long_applies has grown' if long_applies() != $long_applies;
+
+	# Work that is repeated after the gate has opened is too short for that counter.
+	push @problems, map { "n$_ did the work at its seqno" }
+	  grep { slurp_file($cluster->node($_)->logfile, $log_offset{$_}) =~ /LOG:  passed the gate in commit order/ } $cluster->all;
 	return;
 }
 
@@ -276,6 +282,8 @@ for my $case (@cases)
 	} or push @problems, $@;
 	ok(!@problems, $case->{name}) or diag(join "\n", $case->{nodes} // (), @problems);
 }
+
+is(long_applies(), 0, 'no node has counted a long apply');
 
 %sessions = ();
 $plain->node(1)->stop;
