@@ -2,7 +2,8 @@
 #
 # A statement is long because it stops at a gate.  gate(k) waits while the file "gate-k" exists in the
 # node's data directory.  Appliers reach it as the support function of a hash index, which runs without
-# a buffer lock.  The rows of bystanders have a null k, and never reach it.
+# a buffer lock.  The rows of bystanders have a null k, and never reach it.  The origin estimates the
+# cost of rows by its CPU time, so a closed gate first uses enough of that to count as long work.
 #
 # A case is named KIND/SHAPE/FORM/PLACE/WRITER.  In SQL, @ stands for a table name that is unique to
 # the statement.  TARGET is that table, or its first partition in the shape "partition".
@@ -18,12 +19,20 @@ use List::Util qw(any);
 our ($inner_gate, $final_gate) = (1, 2);
 
 our $schema = <<'SQL' . join '', map { <<"SQL" } 1 .. 3;
+CREATE FUNCTION cpu_ms() RETURNS bigint RETURN split_part(pg_read_file('/proc/self/schedstat'), ' ', 1)::bigint / 1000000;
 CREATE FUNCTION gate(k int) RETURNS int IMMUTABLE STRICT LANGUAGE plpgsql AS $$
+DECLARE
+	process text := backend_type FROM pg_stat_get_activity(pg_backend_pid());
+	end_ms bigint;
 BEGIN
 	WHILE (pg_stat_file('gate-' || k, true)).size IS NOT NULL LOOP
+		IF end_ms IS NULL AND process = 'client backend' THEN
+			end_ms := public.cpu_ms() + setting::int + 10 FROM pg_settings WHERE name = 'mgrepl.preapply_min_duration';
+			WHILE public.cpu_ms() < end_ms LOOP END LOOP;
+		END IF;
 		PERFORM pg_sleep(0.02);
 	END LOOP;
-	IF backend_type = 'mgrepl applier' FROM pg_stat_get_activity(pg_backend_pid()) THEN
+	IF process = 'mgrepl applier' THEN
 		RAISE LOG 'passed the gate in commit order';
 	END IF;
 	RETURN k;
@@ -42,7 +51,7 @@ CREATE TABLE small_$_ (id uuid PRIMARY KEY DEFAULT gen_random_uuid(), body xml);
 SQL
 
 my $index     = 'CREATE INDEX @_k ON @ USING hash (k gated)';
-my $new_rows  = 'SELECT g, 0, nullif(g = 125, false)::int FROM generate_series(101, 150) g';
+my $new_rows  = 'SELECT g, 0, nullif(g = 145, false)::int FROM generate_series(101, 150) g';
 my $view      = 'CREATE MATERIALIZED VIEW @_view AS SELECT id, v, k FROM TARGET; CREATE UNIQUE INDEX ON @_view (id);
 	CREATE INDEX ON @_view USING hash (k gated); UPDATE @ SET v = 1 WHERE id <= 50';
 my $imported  = "$index; CREATE TABLE \@_new (LIKE \@); INSERT INTO \@_new VALUES (-1, 0, 1)";
@@ -67,13 +76,13 @@ my %defaults = (shapes => 'ordinary partitioned partition', forms => 'alone tran
 my %kinds    = (
 	'insert' => { %dml, sql => "INSERT INTO \@ $new_rows" },
 	'upsert' => { %dml, sql => "INSERT INTO \@ $new_rows UNION ALL VALUES (1, 0, 0) ON CONFLICT (id) DO UPDATE SET v = 1" },
-	'update' => { %dml, sql => 'UPDATE @ SET k = 1 WHERE id <= 50' },
+	'update' => { %dml, sql => 'UPDATE @ SET k = (id = 45)::int WHERE id <= 50' },
 	'move'   => { %dml, sql => 'UPDATE @ SET id = id + 1100 WHERE id <= 50' },
 	'delete' => { %dml, sql => 'DELETE FROM @ WHERE id <= 50 AND gate(k) IS DISTINCT FROM 0', inner => 'origin' },
-	'copy'   => { %dml, sql => "COPY \@ FROM STDIN\n" . join '', map { "$_\t0\t" . ($_ == 125 ? 1 : 0) . "\n" } 101 .. 150 },
-	'merge'  => { %dml, sql => 'MERGE INTO @ USING generate_series(41, 60) g ON id = g
-		WHEN MATCHED THEN UPDATE SET v = 1 WHEN NOT MATCHED THEN INSERT VALUES (g, 0, 1)' },
-	'update-keyless' => { %dml, setup => "$index; ALTER TABLE \@ DROP CONSTRAINT \@_pkey", sql => 'UPDATE @ SET k = 1 WHERE id <= 50' },
+	'copy'   => { %dml, sql => "COPY \@ FROM STDIN\n" . join '', map { "$_\t0\t" . ($_ == 145 ? 1 : 0) . "\n" } 101 .. 150 },
+	'merge'  => { %dml, sql => 'MERGE INTO @ USING generate_series(1, 60) g ON id = g
+		WHEN MATCHED THEN UPDATE SET k = 0 WHEN NOT MATCHED THEN INSERT VALUES (g, 0, 1)' },
+	'update-keyless' => { %dml, setup => "$index; ALTER TABLE \@ DROP CONSTRAINT \@_pkey", sql => 'UPDATE @ SET k = (id = 45)::int WHERE id <= 50' },
 
 	'index'              => { sql => 'CREATE INDEX ON TARGET USING hash (k gated)', forms => 'alone transaction prepared' },
 	'unique-index'       => { sql => 'CREATE UNIQUE INDEX ON TARGET (id, gate(k))' },
@@ -181,7 +190,7 @@ sub setup
 
 	return join ';', 'CREATE TABLE @ (id int PRIMARY KEY, v int, k int)' . ($partitions ? ' PARTITION BY RANGE (id)' : ''),
 	  (map { sprintf 'CREATE TABLE @_%d PARTITION OF @ FOR VALUES FROM (%d) TO (%d)', $_, 1000 * ($_ - 1), 1000 * $_ } 1 .. $partitions),
-	  'INSERT INTO @ SELECT g, 0, nullif(g = 25, false)::int FROM generate_series(1, 50) g',
+	  'INSERT INTO @ SELECT g, 0, nullif(g = 40, false)::int FROM generate_series(1, 50) g',
 	  'INSERT INTO @ SELECT base + g, 0 FROM generate_series(1, 3) g, unnest(ARRAY[900, 1000, 1010]) base',
 	  $kind->{setup} // ();
 }

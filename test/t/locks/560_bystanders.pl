@@ -140,11 +140,6 @@ sub block
 			MgLongWork::fill($case, $case->{tables}[$_], $origin, MgLongWork::statements($case, $case->{kinds}[$_])))
 	} keys @{ $case->{kinds} };
 	wait_until($c, $origin, scalar @long, $at_gate, @long);
-	return @long if $c == $plain;
-
-	# The origin must see that the work is long: twice mgrepl.preapply_min_duration.
-	my $arrival = activity($c, $origin, 'now()', 'pid = pg_backend_pid()');
-	wait_until($c, $origin, scalar @long, "$at_gate AND now() - '$arrival' > '100ms'", @long);
 	return @long if $held == $origin;
 	open_gates($c, $origin);
 
