@@ -117,9 +117,10 @@ mgrepl_provider_release_log(void)
 	mg_log_set_limits(mgrepl_me.log, size, extra);
 	mg_log_release(mgrepl_me.log, here, all);
 
-	/* A reservation holds back the certification floor, and so the log, without a hard limit. */
-	mgrepl_shared->reservations.are_costly = mg_log_bytes(mgrepl_me.log) > size + extra / 2 + SEGMENT_BYTES ||
-		(mg_node_cert(mgrepl_me.node) != NULL && mg_cert_bytes(mg_node_cert(mgrepl_me.node)) > CERT_COSTLY_BYTES);
+	/* A reservation that is not renewed holds the floor, and so the log, without a hard limit. */
+	mgrepl_shared->reservations.are_costly = !mg_node_renews(mgrepl_me.node) &&
+		(mg_log_bytes(mgrepl_me.log) > size + extra / 2 + SEGMENT_BYTES ||
+		 mg_cert_bytes(mg_node_cert(mgrepl_me.node)) > CERT_COSTLY_BYTES);
 
 	dropped = mg_log_dropped(mgrepl_me.log);
 	if (dropped > mgrepl_me.dropped_told && mgrepl_me.now - mgrepl_me.dropped_at >= DROPPED_TELL_US)

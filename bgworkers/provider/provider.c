@@ -388,6 +388,7 @@ round_inputs(void)
 	in.type = MG_IN_SEEN;
 	held = held_from(in.seqno);
 	in.last_seen = mgrepl_seen_lowest(Max(committed_a_moment_ago(in.seqno), held), held);
+	in.up = mgrepl_format_may_write(MG_FORMATS_1_6);
 	mgrepl_provider_step(&in);
 	mgrepl_provider_watch_damage();
 	mgrepl_provider_report_conditions();

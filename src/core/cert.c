@@ -88,6 +88,7 @@ struct mg_cert_run
 	mg_cert_run *next;
 	mg_cert_run **link;			/* what points at this one */
 	mg_member_id origin;
+	bool		is_strict;
 	mg_seqno	seqno;			/* 0: it is yet to come */
 	mg_seqno	any;			/* then: the last seqno so far that is in its way ... */
 	mg_seqno	foreign;		/* ... and the last of another member */
@@ -242,7 +243,7 @@ mg_cert_forget(mg_cert_run *run)
 mg_seqno
 mg_cert_run_against(const mg_cert_run *run)
 {
-	return run->foreign;
+	return run->is_strict ? run->any : run->foreign;
 }
 
 /* A writeset has passed: are its keys from j->at to `end` in the way of those that are expected? */
@@ -419,6 +420,24 @@ is_of_transaction(const reservation *r, mg_cert_origin origin, uint64_t trx_id)
 	return r->trx_id == trx_id && r->origin.member == origin.member && r->origin.life == origin.life;
 }
 
+/* Returns true if the writeset has keys, and its transaction has reserved each of them already. */
+static bool
+is_renewal(const mg_cert *cert, mg_cert_origin origin, const mg_writeset *ws)
+{
+	for (uint32_t i = 0; i < ws->header.n_keys; i++)
+	{
+		mg_key		key = mg_writeset_key(ws, i);
+		const reserved_key *k = cert->buckets[bucket_of(key)];
+
+		while (k != NULL &&
+			   (k->key != key || !is_of_transaction(k->holder, origin, ws->header.trx_id)))
+			k = k->next;
+		if (k == NULL)
+			return false;
+	}
+	return ws->header.n_keys > 0;
+}
+
 static void
 reservation_open(mg_cert *cert, mg_seqno seqno, mg_cert_origin origin, const mg_writeset *ws)
 {
@@ -538,6 +557,7 @@ mg_cert_prepare(mg_cert *cert, mg_cert_run *run, const mg_writeset *ws, uint64_t
 	uint64_t	n = run->n - run->copied;
 
 	MG_ASSERT(ws->header.n_keys == run->n && run->seqno == 0);
+	run->is_strict = (ws->header.flags & MG_WS_STRICT) != 0;
 	if (n / COPIED_PER_UNIT > *budget)
 		n = (*budget + 1) * COPIED_PER_UNIT;
 	if (n > 0)
@@ -667,7 +687,8 @@ conclude(mg_cert *cert, judgement *j)
 	MG_ASSERT(j->result.verdict != MG_VERDICT_NONE);
 	if ((j->ws.header.flags & MG_WS_RELEASE) != 0)
 		reservations_release(cert, j->origin, j->ws.header.trx_id);
-	if (j->result.verdict == MG_VERDICT_PASS && (j->ws.header.flags & MG_WS_RESERVE) != 0)
+	if (j->result.verdict == MG_VERDICT_PASS && (j->ws.header.flags & MG_WS_RESERVE) != 0 &&
+		!is_renewal(cert, j->origin, &j->ws))
 		reservation_open(cert, j->seqno, j->origin, &j->ws);
 	run_free(j->run);
 	j->run = NULL;
@@ -855,6 +876,19 @@ uint64_t
 mg_cert_reserved_mark(const mg_cert *cert)
 {
 	return cert->reserved_mark;
+}
+
+uint32_t
+mg_cert_reserved_keys(const mg_cert *cert, mg_cert_origin origin, uint64_t trx_id, mg_key *to)
+{
+	uint32_t	n = 0;
+
+	for (const reservation *r = cert->reservations; r != NULL; r = r->next)
+		for (uint32_t i = 0; i < r->n && is_of_transaction(r, origin, trx_id); i++)
+			to[n++] = r->keys[i].key;
+	MG_ASSERT(n <= cert->n_reserved);
+	mg_keys_normalize(to, &n);
+	return n;
 }
 
 bool

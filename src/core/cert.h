@@ -20,10 +20,11 @@
  * against earlier writesets (its holder waits until they are committed) and
  * does not enter the key index.  Members other than the holder fail on these
  * keys with MG_VERDICT_RESERVED; the holder's own writesets are not hindered.
+ * One that only repeats keys of its transaction changes nothing.
  *
  * What the floor must respect: a member that holds a reservation reports a
- * minimum below the reservation's seqno, so that every open reservation lies
- * above the floor.  Then an index rebuilt from the floor on
+ * minimum below the reservation's seqno, or below its last renewal (core/renew.h),
+ * so that every reserved key is in the log above the floor.  Then an index rebuilt from the floor on
  * (mg_cert_new(floor), then every seqno in order, floors and departures
  * included) gives the same verdicts as one that has seen everything.
  *
@@ -112,7 +113,7 @@ extern bool mg_cert_prepare(mg_cert *cert, mg_cert_run *run, const mg_writeset *
 extern void mg_cert_use(mg_cert *cert, mg_cert_run *run);
 extern void mg_cert_forget(mg_cert_run *run);	/* NULL is none */
 
-/* The highest seqno of another member that is in its way so far, 0 if there is none. */
+/* The highest conflicting seqno so far, or 0.  Its own member's count only with MG_WS_STRICT. */
 extern mg_seqno mg_cert_run_against(const mg_cert_run *run);
 
 /*
@@ -165,6 +166,13 @@ typedef struct mg_cert_reserved
 
 extern size_t mg_cert_list_reserved(const mg_cert *cert, mg_member_id except, mg_cert_reserved *to, size_t max);
 extern uint64_t mg_cert_reserved_mark(const mg_cert *cert);
+
+/*
+ * Stores the normalized keys that a transaction has reserved, and returns their number.  "to" must
+ * have room for mg_cert_reserved_count() keys.
+ */
+extern uint32_t mg_cert_reserved_keys(const mg_cert *cert, mg_cert_origin origin, uint64_t trx_id,
+									  mg_key *to);
 
 /* Does the member hold a reservation under this trx_id? */
 extern bool mg_cert_has_reservation(const mg_cert *cert, mg_member_id member, uint64_t trx_id);

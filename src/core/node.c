@@ -16,6 +16,7 @@
 
 #include "core/line/direct.h"
 #include "core/lock/leader.h"
+#include "core/renew.h"
 #include "core/writeset.h"
 
 #define NO_ROOM "there is not enough disk space for the writeset in the log directory"
@@ -83,6 +84,7 @@ send_own(mg_node *node, const mg_input *in, uint8_t *bytes, uint64_t len, mg_seq
 	mg_pending_renew(node, p);
 	p->msgno = node->next_msgno++;
 	node->own_seen[p->msgno & MG_PENDING_MASK] = last_seen;
+	mg_renew_note_sent(node, bytes, len);
 	p->bytes = bytes;
 	p->len = p->got = len;
 	p->flags = flags & MG_ENTRY_FLAGS_ALL;
@@ -95,6 +97,23 @@ send_own(mg_node *node, const mg_input *in, uint8_t *bytes, uint64_t len, mg_seq
 	}
 	else if (mg_active(node))
 		mg_put_payload(node, p);
+}
+
+static void
+renew_reservations(mg_node *node)
+{
+	static const mg_input no_client = {.slot = -1};
+
+	for (uint32_t i = 0; i < node->n_reservations && why_not_take(node) == NULL; i++)
+	{
+		uint64_t	len;
+		uint8_t    *bytes = mg_renew_reservation(node, &node->reservations[i], &len);
+
+		if (bytes == NULL)
+			continue;
+		send_own(node, &no_client, bytes, len, node->committed, MG_ENTRY_MAJORITY);
+		node->more_to_deliver = true;	/* a leader orders it in the next round */
+	}
 }
 
 /* It is whole, and may go. */
@@ -400,6 +419,8 @@ round_work(mg_node *node)
 	if (node->self != 0)
 	{
 		mg_show_drafts(node);
+		mg_renew_drafts(node);
+		renew_reservations(node);
 		mg_put_chunks(node);
 		mg_reads_round(node);
 		mg_locks_round(node);
@@ -529,6 +550,7 @@ mg_node_step(mg_node *node, const mg_input *in, mg_effects *out)
 			break;
 		case MG_IN_SEEN:
 			node->seen_to_come = in->last_seen;
+			node->may_renew = in->up;
 			break;
 		case MG_IN_FLUSHED:
 			if (in->seqno > node->flushed && in->generation == node->generation && in->seqno <= node->appended)
@@ -632,6 +654,8 @@ mg_node_new(const mg_node_config *config, const mg_gtid *position, int64_t now_u
 		node->config.draft_bytes = MG_LIMITS_DRAFT_BYTES;
 	if (node->config.long_bytes == 0)
 		node->config.long_bytes = MG_LONG_BYTES;
+	if (node->config.renew_bytes == 0)
+		node->config.renew_bytes = MG_LIMITS_RENEW_BYTES;
 	if (node->config.recover_bytes == 0)
 		node->config.recover_bytes = MG_LIMITS_RECOVER_BYTES;
 	mg_work_refill(node);

@@ -132,6 +132,7 @@ typedef struct mg_node_config
 	uint32_t	body_bytes;		/* drafts larger than that are in the log before they have a place: effect BODY; 0: none */
 	uint64_t	long_bytes;		/* larger payloads are in mg_long blocks, which the owner may keep in files */
 	uint32_t	recover_bytes;	/* of the own log that a node which starts again holds back until it hears the others */
+	uint32_t	renew_bytes;	/* of log after a reservation or a draft, until it is renewed */
 	bool		ahead;			/* the owner applies others' drafts ahead: effect AHEAD, input AHEAD */
 	uint8_t		quorum;			/* mg_quorum_rule */
 	bool		compress;		/* frames between network segments may be compressed */
@@ -141,6 +142,7 @@ typedef struct mg_node_config
 #define MG_LIMITS_WINDOW_BYTES	(1024u * 1024u)
 #define MG_LIMITS_ROUND_BYTES	(1024u * 1024u)
 #define MG_LIMITS_ROUND_KEYS	5000u
+#define MG_LIMITS_RENEW_BYTES	(2u * 1024u * 1024u)
 #define MG_LIMITS_RECOVER_BYTES	(256u * 1024u * 1024u)
 
 /* ---- inputs ---- */
@@ -167,7 +169,8 @@ typedef enum mg_input_type
 	MG_IN_STORED,				/* seqno: what is committed up to it survives a crash of the server; up: an
 								 * origin holds its commit until it hears that */
 	MG_IN_SEEN,					/* last_seen: no SUBMIT that is still to come names a lower one;
-								 * UINT64_MAX: nor one below `committed`.  Right behind COMMITTED */
+								 * UINT64_MAX: nor one below `committed`.  Right behind COMMITTED.
+								 * up: the formats of release 1.6 may be written */
 	MG_IN_FLUSHED,				/* seqno, generation: the log is durable up to it */
 	MG_IN_BODY,					/* seqno: the number of a body; up: the log has all of it, durably, else it has none of it */
 	MG_IN_LOG_FIRST,			/* seqno: the log begins there now */
@@ -486,6 +489,9 @@ typedef struct mg_peer_info
 
 /* Was the last frame of some data member one of release 1.4? */
 extern bool mg_node_has_member_1_4(const mg_node *node);
+
+/* Can the floor pass this node's long work?  False until an upgrade from release 1.5 is final. */
+extern bool mg_node_renews(const mg_node *node);
 
 /* False if nothing is known of the member; for this node itself it is exact. */
 extern bool mg_node_peer_info(const mg_node *node, mg_member_id member, mg_peer_info *info);

@@ -32,3 +32,13 @@ mg_node_has_member_1_4(const mg_node *node)
 			return true;
 	return false;
 }
+
+/* Was the last frame of some member one of release 1.5 or earlier? */
+bool
+mg_has_member_1_5(const mg_node *node)
+{
+	for (const mg_peer *p = node->peers; p < node->peers + MG_PEERS_MAX; p++)
+		if (p->kind == MG_PEER_MEMBER && p->spoke && !p->runs_1_6)
+			return true;
+	return false;
+}

@@ -341,8 +341,10 @@ mg_outcome_decode(mg_reader *r, mg_outcome *outcome)
 
 /* An earlier release must take new flags for a later format, and not for damage. */
 static uint16_t
-entry_version(uint8_t flags)
+entry_version(uint8_t type, uint8_t flags)
 {
+	if (type == MG_ENTRY_WRITESET && (flags & MG_ENTRY_RENEWED) != 0)
+		return 4;
 	if ((flags & MG_ENTRY_VOTERS) != 0)
 		return 3;
 	return flags > MG_ENTRY_MEMORY ? 2 : MG_LOG_VERSION;
@@ -353,7 +355,7 @@ mg_entry_encode(mg_buf *to, const mg_entry_header *entry)
 {
 	MG_ASSERT(entry->n_failed <= MG_ENTRY_FAILED_MAX);
 	mg_buf_reserve(to, 64 + 8 * (size_t) entry->n_failed);
-	mg_buf_put_u16(to, entry_version(entry->flags));
+	mg_buf_put_u16(to, entry_version(entry->type, entry->flags));
 	mg_buf_put_u8(to, entry->type);
 	mg_buf_put_u8(to, entry->flags);
 	mg_buf_put_u32(to, entry->origin);
@@ -374,7 +376,7 @@ mg_entry_decode(mg_reader *r, mg_entry_header *entry)
 
 	if (r->bad)
 		return MG_E_TRUNCATED;
-	if (version == 0 || version > entry_version(MG_ENTRY_VOTERS))
+	if (version == 0 || version > entry_version(MG_ENTRY_WRITESET, MG_ENTRY_RENEWED))
 		return MG_E_VERSION;
 	entry->type = mg_read_u8(r);
 	entry->flags = mg_read_u8(r);
@@ -388,8 +390,9 @@ mg_entry_decode(mg_reader *r, mg_entry_header *entry)
 	if (r->bad)
 		return MG_E_TRUNCATED;
 	if ((entry->type != MG_ENTRY_WRITESET && entry->type != MG_ENTRY_VIEW && entry->type != MG_ENTRY_OUTCOME) ||
-		(entry->flags & ~(MG_ENTRY_FLAGS_ALL | (entry->type == MG_ENTRY_VIEW ? MG_ENTRY_VOTERS : 0))) != 0 ||
-		version != entry_version(entry->flags) ||
+		(entry->flags & ~MG_ENTRY_FLAGS_ALL) != 0 ||
+		(entry->type == MG_ENTRY_OUTCOME && (entry->flags & MG_ENTRY_VOTERS) != 0) ||
+		version != entry_version(entry->type, entry->flags) ||
 		entry->n_failed > MG_ENTRY_FAILED_MAX)
 		return MG_E_FORMAT;
 	if (entry->type == MG_ENTRY_WRITESET &&

@@ -232,10 +232,13 @@ typedef enum mg_entry_type
 /* Entry version 2.  See mg_locks_check_order() in core/lock/locks.h. */
 #define MG_ENTRY_UNLOCKED	0x02	/* set by the origin: it has not locked the rows */
 #define MG_ENTRY_REFUSED	0x04	/* set by the leader: the writeset fails certification */
-#define MG_ENTRY_FLAGS_ALL	0x07	/* of a writeset */
 
 /* Entry version 3. */
 #define MG_ENTRY_VOTERS		0x08	/* a view that keeps votes */
+
+/* Entry version 4: the same bit in a writeset.  See core/renew.h. */
+#define MG_ENTRY_RENEWED	0x08	/* set by the origin: nothing up to the floor conflicts */
+#define MG_ENTRY_FLAGS_ALL	0x0f	/* of a writeset */
 
 typedef struct mg_entry_header
 {

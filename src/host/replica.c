@@ -263,7 +263,7 @@ tell_epochs(mg_replica *r, mg_seqno first)
 
 /*
  * Verdicts that the log does not name are those of its last entries.  They need what is
- * above the floor of these: far below, if some transaction has held a reservation for long.
+ * above the floor of these: far below, if a member or a serializable transaction has held it back.
  */
 bool
 mg_replica_recover(mg_replica *r, mg_seqno position)

@@ -52,6 +52,8 @@ entry_parse(world *w, const uint8_t *bytes, size_t len, sim_entry *e)
 	if (mg_writeset_open(r.p, mg_reader_left(&r), &ws) != MG_OK)
 		sim_fail(w, "a writeset in the order is not what a client has sent");
 	e->is_writeset = true;
+	e->is_renewal = (ws.header.flags & MG_WS_RESERVE) != 0 && ws.header.time_us == 0;
+	e->ws_bytes = ws.header.total_len;
 	e->ws_flags = ws.header.flags;
 	e->last_seen = ws.header.last_seen;
 	e->trx_id = ws.header.trx_id;
@@ -92,7 +94,9 @@ keys_conflict(const sim_entry *a, const sim_entry *b)
 static bool
 oracle_passes(world *w, mg_seqno seqno, const sim_entry *e, mg_seqno floor)
 {
-	if (e->last_seen < floor || e->last_seen >= seqno || (e->h.flags & MG_ENTRY_REFUSED) != 0)
+	if (e->last_seen < floor && (e->h.flags & MG_ENTRY_RENEWED) == 0)
+		return false;
+	if (e->last_seen >= seqno || (e->h.flags & MG_ENTRY_REFUSED) != 0)
 		return false;
 	for (uint32_t i = 0; i < w->n_reserved; i++)
 		if (w->reserved[i].origin != e->h.origin &&
@@ -126,6 +130,18 @@ oracle_depends(world *w, mg_seqno seqno, const sim_entry *e, mg_seqno floor)
 	return 0;
 }
 
+/* Does "a" have each key of "b"? */
+static bool
+keys_include(const sim_entry *a, const sim_entry *b)
+{
+	uint32_t	found = 0;
+
+	for (uint32_t i = 0; i < a->n_keys; i++)
+		for (uint32_t j = 0; j < b->n_keys; j++)
+			found += a->keys[i] == b->keys[j];
+	return found == b->n_keys;
+}
+
 static void
 oracle_conclude(world *w, mg_seqno seqno, const sim_history *x)
 {
@@ -150,6 +166,11 @@ oracle_conclude(world *w, mg_seqno seqno, const sim_history *x)
 	if ((e->ws_flags & MG_WS_RELEASE) != 0)
 		for (uint32_t i = w->n_reserved; i-- > 0;)
 			if (w->reserved[i].origin == e->h.origin && w->reserved[i].trx_id == e->trx_id)
+				w->reserved[i] = w->reserved[--w->n_reserved];
+	if (e->is_renewal)
+		for (uint32_t i = w->n_reserved; i-- > 0;)
+			if (w->reserved[i].trx_id == e->trx_id &&
+				keys_include(e, &w->history[w->reserved[i].seqno].e))
 				w->reserved[i] = w->reserved[--w->n_reserved];
 	if (x->passed && (e->ws_flags & MG_WS_RESERVE) != 0 &&
 		w->n_reserved < sizeof(w->reserved) / sizeof(w->reserved[0]))
@@ -202,7 +223,7 @@ check_gone(world *w, mg_member_id id)
 static bool
 is_volatile(const sim_entry *e)
 {
-	return e->is_writeset && e->h.flags == MG_ENTRY_MEMORY;
+	return e->is_writeset && (e->h.flags & MG_ENTRY_MEMORY) != 0;
 }
 
 /* Only the loss of what was not promised to last explains a node whose data differs. */
@@ -355,7 +376,7 @@ check_client_told(world *w, mg_seqno seqno)
 	uint64_t	id = x->e.trx_id;
 	sim_trx    *t;
 
-	if (!x->e.is_writeset)
+	if (!x->e.is_writeset || x->e.is_renewal)
 		return;
 	if (id == 0 || id > w->n_trx)
 		sim_fail(w, "seqno %llu is of trx %llu, which nobody has sent", (unsigned long long) seqno, (unsigned long long) id);
@@ -471,6 +492,7 @@ history_add(world *w, sim_host *h, mg_seqno seqno, const sim_record *record, sim
 						 (unsigned long long) w->rows[x->e.ops[i].row].version);
 	x->content = rows_content(w, w->rows);
 	check_client_told(w, seqno);
+	renew_history(w, seqno);
 	check_durable(w, h, seqno, record->hash);
 	rules_first_delivery(w, h, seqno, change_above(w, seqno) != 0);
 	if (x->e.view != NULL)

@@ -193,6 +193,7 @@ node_make(world *w, sim_host *h)
 	fence_configure(w, &c);
 	sites_configure(w, &c);
 	confirm_configure(w, h, &c);
+	renew_configure(w, &c);
 	h->n_cores++;
 	h->replica.recover_entries = (uint32_t) (mg_mix64(w->seed ^ UINT64_C(0x7265636f766572)) % 400);	/* 0: all that a server takes in */
 	c.data_epoch = h->store.epoch;
@@ -743,7 +744,9 @@ host_round(world *w, sim_host *h)
 	in.up = h->stored_awaited = false;
 	in.type = MG_IN_SEEN;
 	in.last_seen = clients_seen(w, h);
+	in.up = true;
 	host_feed(w, h, &in);
+	in.up = false;
 	in.last_seen = 0;
 	apply_tell(w, h);
 
@@ -770,6 +773,7 @@ host_round(world *w, sim_host *h)
 	reads_take_tickets(w, h);
 	locks_take(w, h);
 	mg_replica_end(&h->replica);
+	renew_check(w, h);
 	reads_publish(w, h);
 	locks_publish(w, h);
 	if (h->desync_due)

@@ -245,6 +245,7 @@ on_ack(world *w, sim_host *h, const mg_frame_header *fh, mg_reader *r)
 	if (stored > h->store.durable)
 		sim_fail(w, "%s says that no crash takes back seqno %llu, its store has flushed seqno %llu", h->name,
 				 (unsigned long long) stored, (unsigned long long) h->store.durable);
+	renew_follow(h);
 	for (int i = 0; i < w->n_clients; i++)
 		if (in_flight(h, &h->clients[i]) && h->clients[i].last_seen < seen)
 			sim_fail(w, "%s says that nothing below seqno %llu is referred to, trx %llu is on its way with last_seen %llu",
@@ -271,6 +272,7 @@ check_floor(world *w, sim_host *h, mg_seqno floor)
 
 		if (!o->running || o->role != MG_ROLE_DATA || mg_view_find(view, mg_node_self(o->node)) < 0)
 			continue;
+		renew_follow(o);
 		for (int c = 0; c < w->n_clients; c++)
 			if (in_flight(o, &o->clients[c]) && o->clients[c].last_seen < floor)
 				sim_fail(w, "%s stamps floor %llu, trx %llu of %s is on its way with last_seen %llu", h->name,
@@ -689,7 +691,7 @@ is_safe_from_rest(world *w, sim_host *h, const mg_view *view, uint32_t n, mg_seq
 {
 	const sim_entry *e = &w->history[seqno].e;
 	uint64_t	hash = w->history[seqno].hash;
-	bool		memory = e->h.flags == MG_ENTRY_MEMORY;
+	bool		memory = (e->h.flags & MG_ENTRY_MEMORY) != 0;
 	weights		sum = {0};
 
 	for (uint32_t m = 0; m < n; m++)
@@ -772,7 +774,7 @@ rules_first_delivery(world *w, sim_host *h, mg_seqno seqno, bool changes)
 				 (unsigned long long) seqno, (unsigned long long) x->e.h.epoch, (unsigned long long) mg_node_epoch(h->node));
 	if (x->e.is_writeset && !changes && !is_safe_from_rest(w, h, view, mg_view_size(view), seqno) &&
 		!(voters_are_arbitrated(view) && is_safe_from_rest(w, h, view, view->n, seqno)))
-		sim_fail(w, x->e.h.flags == MG_ENTRY_MEMORY ? "%s delivers seqno %llu (durability memory), which too few hold" :
+		sim_fail(w, (x->e.h.flags & MG_ENTRY_MEMORY) != 0 ? "%s delivers seqno %llu (durability memory), which too few hold" :
 				 "%s delivers seqno %llu, and those without it could elect one of theirs", h->name, (unsigned long long) seqno);
 }
 

@@ -52,6 +52,7 @@
 	X(starved) X(all_starved) X(leaders_relieved) X(all_shut_down) \
 	X(turns) X(turns_abandoned) X(rebuilds) \
 	X(clean_stops) X(absences) X(returns) X(expulsions) X(rule_changes) X(stop_scenes) X(resume_scenes) X(damaged_members) \
+	X(reservations_renewed) X(drafts_below_floor) \
 	X(unlocked_passed) X(unlocked_refused) \
 	X(strays) X(stray_frames) X(consents) X(companions) \
 	X(reads_by_ticket) X(reads_by_lease) X(announcements_awaited) X(announcements_timed_out) \
@@ -152,6 +153,8 @@ typedef struct sim_entry
 	bool		is_writeset;	/* a whole one */
 	bool		is_outcome;
 	mg_outcome	outcome;
+	bool		is_renewal;		/* a reservation that the core has made */
+	uint64_t	ws_bytes;
 	uint16_t	ws_flags;
 	mg_seqno	last_seen;
 	uint64_t	trx_id;
@@ -778,6 +781,13 @@ extern void confirm_refused(world *w, sim_host *h, const mg_effect *e);
 extern void confirm_history(world *w, sim_history *x);
 extern bool confirm_holds(world *w, sim_host *h);	/* the next commit waits */
 extern void confirm_committed(world *w, sim_host *h, const sim_delivery *d, bool acknowledged);
+
+/* ---- renew.c ---- */
+extern void renew_configure(const world *w, mg_node_config *c);
+extern int64_t renew_work_us(const world *w, uint64_t trx);	/* extra time under a reservation */
+extern void renew_follow(sim_host *h);	/* updates the last_seen of clients with renewed drafts */
+extern void renew_history(world *w, mg_seqno seqno);
+extern void renew_check(world *w, sim_host *h);	/* at the end of a round */
 
 /* ---- locks.c ---- */
 extern void locks_begin(world *w);

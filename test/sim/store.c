@@ -694,6 +694,7 @@ client_act(world *w, sim_host *h, sim_client *c)
 			}
 			c->phase = CLIENT_WORKING;
 			c->at_us = w->now + (int64_t) rnd(w, (uint64_t) w->work_us + 1);
+			c->at_us += renew_work_us(w, c->trx);
 			if (rnd(w, 5) == 0)
 			{
 				w->trx[c->trx].state = TRX_ABORTED;

@@ -116,7 +116,7 @@ upload_writeset(world *w, sim_host *h, int slot, uint64_t trx, uint16_t flags, m
 	hd.flags = flags;
 	hd.last_seen = last_seen;
 	hd.trx_id = trx;
-	hd.time_us = (uint64_t) w->now;
+	hd.time_us = (uint64_t) w->now + 1;	/* only a renewal has 0 */
 	if (bare)
 		n = 0;
 	if ((flags & MG_WS_RESERVE) != 0 && trx % 2 == 0 && t->n_reservations == 1)
@@ -210,6 +210,7 @@ draft_shown(world *w, sim_host *h, int slot)
 	bool		given_up = h->clients[slot].slot == MG_TRX_ABANDONED;
 
 	w->sum.drafts++;
+	renew_follow(h);
 	if (given_up)
 	{
 		w->sum.drafts_given_up++;

@@ -110,6 +110,7 @@ typedef struct world
 	int64_t		fc_age_us;
 	int64_t		fetch_us;
 	int64_t		suspect_us;		/* of nodes that start from now on; 0: a second */
+	bool		holds_drafts;	/* the test sends MG_IN_SUBMIT_GO itself */
 	uint32_t	draft_bytes;	/* 0: as a node has it */
 	uint64_t	rng;
 	uint64_t	orders;
@@ -302,7 +303,8 @@ run_effects(world *w, int i)
 					h->unknown++;
 					break;
 				case MG_FX_SHOWN:
-					feed(w, i, &(mg_input) {.type = MG_IN_SUBMIT_GO,.slot = e->slot});
+					if (!w->holds_drafts)
+						feed(w, i, &(mg_input) {.type = MG_IN_SUBMIT_GO,.slot = e->slot});
 					break;
 				case MG_FX_AHEAD:
 				case MG_FX_BODY:

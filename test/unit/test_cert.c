@@ -119,6 +119,32 @@ oracle_is_open(const history *h, mg_seqno made, mg_seqno now)
 	return true;
 }
 
+/* Does this reservation only repeat keys that its transaction holds? */
+static bool
+oracle_is_renewal(const history *h, mg_seqno made)
+{
+	const entry *r = &h->entries[made];
+
+	for (uint32_t i = 0; i < r->header.n_keys; i++)
+	{
+		bool		held = false;
+
+		for (mg_seqno s = 1; s < made; s++)
+		{
+			const entry *e = &h->entries[s];
+
+			if (!oracle_is_reservation(e) || e->origin != r->origin ||
+				e->header.trx_id != r->header.trx_id || !oracle_is_open(h, s, made))
+				continue;
+			for (uint32_t j = 0; j < e->header.n_keys; j++)
+				held = held || e->keys[j] == r->keys[i];
+		}
+		if (!held)
+			return false;
+	}
+	return true;
+}
+
 static mg_cert_result
 oracle_judge(const history *h, mg_seqno seqno)
 {
@@ -137,7 +163,8 @@ oracle_judge(const history *h, mg_seqno seqno)
 			continue;
 		if (oracle_is_reservation(before))
 		{
-			if (before->origin != e->origin && oracle_is_open(h, s, seqno))
+			if (before->origin != e->origin && oracle_is_open(h, s, seqno) &&
+				!oracle_is_renewal(h, s))
 				reserved = s;
 			continue;
 		}
@@ -185,7 +212,8 @@ oracle_reserved_count(const history *h)
 	size_t		n = 0;
 
 	for (mg_seqno s = 1; s <= h->last; s++)
-		if (oracle_is_reservation(&h->entries[s]) && oracle_is_open(h, s, h->last + 1))
+		if (oracle_is_reservation(&h->entries[s]) && oracle_is_open(h, s, h->last + 1) &&
+			!oracle_is_renewal(h, s))
 			n += h->entries[s].header.n_keys;
 	return n;
 }

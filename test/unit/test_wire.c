@@ -634,7 +634,7 @@ entries_that_cannot_be_are_refused(void **state)
 		mg_buf_put_u64(&to, 9);
 	assert_int_equal(decode_entry(&to, to.len, &h, &left), MG_E_FORMAT);
 
-	mg_store_u16(to.data, 4);
+	mg_store_u16(to.data, 5);
 	assert_int_equal(decode_entry(&to, to.len, &h, &left), MG_E_VERSION);
 	mg_buf_free(&to);
 }

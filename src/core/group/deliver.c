@@ -22,6 +22,7 @@
 #include <stdio.h>
 
 #include "core/keytable.h"
+#include "core/renew.h"
 #include "core/writeset.h"
 
 static void
@@ -82,32 +83,6 @@ check_stamps(mg_node *node, const mg_entry_header *h)
 		node->delivered_cert_upto = h->cert_upto;
 	if (h->floor > node->delivered_floor)
 		node->delivered_floor = h->floor;
-}
-
-static bool
-has_reserved(const mg_node *node, uint64_t trx_id)
-{
-	for (uint32_t i = 0; i < node->n_reservations; i++)
-		if (node->reservations[i].trx_id == trx_id)
-			return true;
-	return false;
-}
-
-/* The floor stays below a transaction's first one, and so below all of them. */
-static void
-reservation_note(mg_node *node, const mg_writeset *ws, mg_seqno seqno, bool passed)
-{
-	if ((ws->header.flags & MG_WS_RESERVE) != 0 && passed && node->n_reservations < MG_RESERVATIONS_MAX &&
-		!has_reserved(node, ws->header.trx_id))
-	{
-		node->reservations[node->n_reservations].trx_id = ws->header.trx_id;
-		node->reservations[node->n_reservations].seqno = seqno;
-		node->n_reservations++;
-	}
-	if ((ws->header.flags & MG_WS_RELEASE) != 0)
-		for (uint32_t i = node->n_reservations; i-- > 0;)
-			if (node->reservations[i].trx_id == ws->header.trx_id)
-				node->reservations[i] = node->reservations[--node->n_reservations];
 }
 
 static void
@@ -257,6 +232,7 @@ judge_open(mg_node *node, mg_entry *e, mg_work *work, bool *done)
 {
 	mg_judging *j = &node->judging;
 	mg_status	status = MG_OK;
+	mg_writeset ws;
 
 	*done = j->opened;
 	if (j->opened)
@@ -274,7 +250,10 @@ judge_open(mg_node *node, mg_entry *e, mg_work *work, bool *done)
 	if (!*done)
 		return MG_OK;
 	j->opened = true;
-	mg_cert_begin(node->cert, e->seqno, origin_of(e), &j->opening.ws,
+	ws = j->opening.ws;
+	if ((e->h.flags & MG_ENTRY_RENEWED) != 0)
+		ws.header.last_seen = mg_max_seqno(ws.header.last_seen, mg_cert_floor(node->cert));
+	mg_cert_begin(node->cert, e->seqno, origin_of(e), &ws,
 				  !j->known ? MG_CERT_JUDGE : j->stamped_fail ? MG_CERT_KNOWN_FAILED : MG_CERT_KNOWN_PASSED);
 	mg_cert_use(node->cert, e->run);
 	e->run = NULL;
@@ -351,7 +330,7 @@ deliver_writeset(mg_node *node, mg_entry *e, mg_work *work)
 		mg_queue_push(&node->own_failed, e->seqno);
 
 	if (status == MG_OK && own)
-		reservation_note(node, ws, e->seqno, result.verdict == MG_VERDICT_PASS);
+		mg_renew_note_delivered(node, e, ws, result.verdict == MG_VERDICT_PASS);
 	if (status == MG_OK && !own && e->draft == 0 && (ws->header.flags & MG_WS_STATEMENT) != 0)
 		mg_shown_drop_ordered(node, mg_peer_of_member(node, e->h.origin), ws->header.trx_id);
 	if (own && e->h.msgno >= node->own_undelivered)

@@ -175,7 +175,7 @@ typedef struct mg_upload
 {
 	int32_t		slot;
 	uint8_t		flags;
-	mg_seqno	last_seen;
+	mg_seqno	last_seen;		/* holds the floor; a renewal raises it above the writeset's */
 	mg_assembly a;
 	uint64_t	draft;			/* its number, 0: it is none */
 	bool		asked;			/* SHOWN was said */
@@ -350,7 +350,9 @@ typedef struct mg_seqno_queue
 typedef struct mg_reservation
 {
 	uint64_t	trx_id;
-	mg_seqno	seqno;			/* the first one */
+	mg_seqno	seqno;			/* the log has all its keys from here on */
+	uint64_t	last_msgno;		/* no later own message is of this transaction */
+	uint64_t	renewal;		/* msgno of its last renewal, or 0 */
 } mg_reservation;
 
 /* A member with data that was taken out without having asked for it. */
@@ -603,6 +605,7 @@ struct mg_node
 	uint64_t	n_drafts;		/* of this life */
 	mg_reservation reservations[MG_RESERVATIONS_MAX];
 	uint32_t	n_reservations;
+	bool		may_renew;		/* see MG_IN_SEEN */
 	mg_seqno	seen_to_come;	/* no submission that is still to come has a lower last_seen */
 	uint32_t	order_turn;		/* round robin over origins */
 	uint32_t	order_run;		/* seqnos that this origin has got in its turn */
@@ -847,6 +850,7 @@ extern void mg_peers_tick(mg_node *node);
 #define MG_OLD_RELEASE_HINT	"Upgrade all nodes and arbitrators to 1.4 first, or stop them all and upgrade them together."
 extern bool mg_hears_old_member(const mg_node *node);
 extern bool mg_all_run_1_5(const mg_node *node);
+extern bool mg_has_member_1_5(const mg_node *node);
 extern void mg_put_payload(mg_node *node, const mg_pending *p);
 extern bool mg_message_is_whole(mg_node *node, const mg_reader *r);
 extern void mg_put_ack(mg_node *node);

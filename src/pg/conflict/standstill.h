@@ -10,8 +10,9 @@
  *										also if it waits for them by way of other transactions
  *
  * The wait graph finds the deadlocks of transparent DDL, so the first two limits apply to it only
- * if they are set explicitly.  The defaults return while its node stalls, while the reservations
- * retain much memory or log, and for any wait for a lock while definitions are prepared.
+ * if they are set explicitly.  The defaults return while its node stalls, while reservations that
+ * cannot be renewed retain much memory or log, and for any wait for a lock while definitions are
+ * prepared.
  */
 #ifndef MGREPL_STANDSTILL_H
 #define MGREPL_STANDSTILL_H

@@ -65,7 +65,9 @@ mgrepl_format_check_upgrade(void)
 {
 	if (get_database_oid(mgrepl_database, true) != MyDatabaseId)
 		return;
-	if (mgrepl_extension_is_at_least(1, 5))
+	if (mgrepl_extension_is_at_least(1, 6))
+		found = MG_FORMATS_1_6;
+	else if (mgrepl_extension_is_at_least(1, 5))
 		found = MG_FORMATS_1_5;
 	else
 		found = mgrepl_extension_is_at_least(1, 4) ? MG_FORMATS_1_4 : MG_FORMATS_1_3;

@@ -33,7 +33,8 @@ typedef enum MgFormats
 {
 	MG_FORMATS_1_3,
 	MG_FORMATS_1_4,				/* entries of unlocked statements */
-	MG_FORMATS_1_5				/* MG_MESSAGE_CHAINS and MG_MESSAGE_ALLOCATION */
+	MG_FORMATS_1_5,				/* MG_MESSAGE_CHAINS and MG_MESSAGE_ALLOCATION */
+	MG_FORMATS_1_6				/* MG_ENTRY_RENEWED; the core checks the members' releases */
 } MgFormats;
 
 /*
