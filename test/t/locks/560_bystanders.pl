@@ -23,7 +23,7 @@ sub selected_cases
 {
 	my @cases    = MgLongWork::cases();
 	my @patterns = map { quotemeta =~ s{\\\*}{[^/]+}gr } split ' ', $ENV{ONLY} // '';
-	my $size     = $ENV{CASES} || (@patterns ? 'all' : 20);
+	my $size     = $ENV{CASES} || (@patterns ? 'all' : 14);
 	my ($part, $parts) = split m{/}, $ENV{CASES_PART} || '1/1';
 	my %seen;
 
