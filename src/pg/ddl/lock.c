@@ -47,6 +47,7 @@
 #include "pg/ddl/plan/objects.h"
 #include "pg/ddl/plan/plan.h"
 #include "pg/ddl/plan/statement_type.h"
+#include "pg/ddl/plan/trees.h"
 #include "pg/ddl/reconcile/reindex.h"
 #include "pg/lock/held_locks.h"
 #include "pg/lock/table_locks.h"

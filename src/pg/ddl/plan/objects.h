@@ -20,16 +20,6 @@ extern void mgrepl_ddl_refuse(DdlPlan *plan, const char *why, const char *hint);
  */
 extern bool mgrepl_ddl_hold_temporary(const DdlPlan *plan);
 
-typedef enum DdlPartners
-{
-	DDL_PARTNERS_ALL = 0,
-	DDL_PARTNERS_OWN,			/* not those that a partition references because its parent does */
-	DDL_PARTNERS_REFERENCING	/* only those that reference the table */
-} DdlPartners;
-
-/* The tables at the other ends of this table's foreign keys. */
-extern List *mgrepl_ddl_partners(Oid relid, DdlPartners which);
-
 /* The other ends of the foreign keys that this command drops, rebuilds or validates */
 extern List *mgrepl_ddl_partners_touched(Oid relid, const AlterTableCmd *cmd);
 

@@ -6,6 +6,7 @@
  *	 pg/ddl/plan/named.c    ... that names objects which are there
  *	 pg/ddl/plan/objects.c  the keys of the objects that a statement is about, with what belongs to them
  *	 pg/ddl/plan/trees.c    ... in partition and inheritance trees
+ *	 pg/ddl/plan/keys.c     the keys of single names and tables
  *	 pg/ddl/plan/triggers.c what the system has made, and no statement can name
  *
  * Nobody else's business; pg/ddl/plan/plan.h is the contract.
@@ -24,15 +25,27 @@
  */
 #define DDL_KEYS_MAX 2000
 
-/* ---- pg/ddl/plan/named.c ---- */
-extern void mgrepl_ddl_plan_named_object(DdlPlan *plan, ObjectType type, RangeVar *relation, Node *object);
-
-/* ---- pg/ddl/plan/objects.c ---- */
+/* ---- pg/ddl/plan/keys.c ---- */
 extern void mgrepl_ddl_add_key(DdlPlan *plan, uint64 hash, mg_key_strength strength);
 extern void mgrepl_ddl_add_name(DdlPlan *plan, const char *schema, const char *name, mg_key_strength strength);
 extern void mgrepl_ddl_choose_reserved(DdlPlan *plan);
 extern void mgrepl_ddl_add_relation_keys(DdlPlan *plan, Oid relid);
 extern void mgrepl_ddl_add_renamed_keys(DdlPlan *plan, Oid relid, const char *name, const char *schema);
+extern void mgrepl_ddl_add_new_table_keys(DdlPlan *plan, const char *schema, const char *table);
+
+/* Does the plan have this key, or a stronger one? */
+extern bool mgrepl_ddl_has_key(const DdlPlan *plan, mg_key key);
+
+/* Takes the name of a relation, which is "table" or one of its indexes or sequences. */
+extern void mgrepl_ddl_add_relation_name(DdlPlan *plan, Oid relid, Oid table);
+
+/* Excludes the statements about the table's ancestors, but not those about its siblings. */
+extern void mgrepl_ddl_share_ancestors(DdlPlan *plan, Oid relid);
+
+/* ---- pg/ddl/plan/named.c ---- */
+extern void mgrepl_ddl_plan_named_object(DdlPlan *plan, ObjectType type, RangeVar *relation, Node *object);
+
+/* ---- pg/ddl/plan/objects.c ---- */
 extern void mgrepl_ddl_on_relid(DdlPlan *plan, Oid relid);
 extern void mgrepl_ddl_on_relation(DdlPlan *plan, RangeVar *rv);
 extern void mgrepl_ddl_on_new_relation(DdlPlan *plan, RangeVar *rv);
@@ -50,19 +63,7 @@ extern void mgrepl_ddl_on_schemas_used(DdlPlan *plan, const char *text);
 extern void mgrepl_ddl_on_partner(DdlPlan *plan, RangeVar *rv);
 extern void mgrepl_ddl_on_foreign_keys(DdlPlan *plan, List *constraints);
 
-/* Does the plan have this key, or a stronger one? */
-extern bool mgrepl_ddl_has_key(const DdlPlan *plan, mg_key key);
-
-/* Takes the name of a relation, which is "table" or one of its indexes or sequences. */
-extern void mgrepl_ddl_add_relation_name(DdlPlan *plan, Oid relid, Oid table);
-
 /* ---- pg/ddl/plan/trees.c ---- */
-
-/* Does the plan have the key of one of the table's ancestors, with at least this strength? */
-extern bool mgrepl_ddl_has_ancestor(const DdlPlan *plan, Oid relid, mg_key_strength strength);
-
-/* Excludes the statements about the table's ancestors, but not those about its siblings. */
-extern void mgrepl_ddl_share_ancestors(DdlPlan *plan, Oid relid);
 
 /* Orders the tables so that the keys of earlier ones imply as many others as possible. */
 extern List *mgrepl_ddl_tops_first(const List *relids);

@@ -13,45 +13,19 @@
  */
 #include "postgres.h"
 
+#include "access/relation.h"
 #include "catalog/index.h"
 #include "catalog/namespace.h"
 #include "catalog/partition.h"
 #include "catalog/pg_class.h"
 #include "catalog/pg_inherits.h"
+#include "commands/trigger.h"
 #include "utils/lsyscache.h"
+#include "utils/rel.h"
 
-#include "pg/ddl/plan/objects.h"
 #include "pg/ddl/plan/plan_int.h"
+#include "pg/ddl/plan/trees.h"
 #include "pg/writeset/tree_keys.h"
-
-bool
-mgrepl_ddl_has_ancestor(const DdlPlan *plan, Oid relid, mg_key_strength strength)
-{
-	List	   *ancestors = mgrepl_tree_ancestors(relid);
-	bool		found = false;
-
-	for (int i = 0; !found && i < list_length(ancestors); i++)
-		found = mgrepl_ddl_has_key(plan, mgrepl_tree_key(list_nth_oid(ancestors, i), strength));
-	list_free(ancestors);
-	return found;
-}
-
-void
-mgrepl_ddl_share_ancestors(DdlPlan *plan, Oid relid)
-{
-	List	   *ancestors = mgrepl_tree_ancestors(relid);
-	ListCell   *cell;
-
-	foreach(cell, ancestors)
-	{
-		mg_key		key = mgrepl_tree_key(lfirst_oid(cell), MG_KEY_SHARE);
-
-		if (!mgrepl_ddl_has_key(plan, key) &&
-			!mgrepl_ddl_has_ancestor(plan, lfirst_oid(cell), MG_KEY_NO_KEY_UPDATE))
-			mgrepl_ddl_add_key(plan, key, MG_KEY_SHARE);
-	}
-	list_free(ancestors);
-}
 
 List *
 mgrepl_ddl_tops_first(const List *relids)
@@ -60,6 +34,29 @@ mgrepl_ddl_tops_first(const List *relids)
 
 	return list_length(tops) == list_length(relids) ? tops :
 		list_concat(tops, list_difference_oid(relids, tops));
+}
+
+List *
+mgrepl_ddl_partners(Oid relid, DdlPartners which)
+{
+	Relation	rel = try_relation_open(relid, AccessShareLock);
+	List	   *partners = NIL;
+
+	if (rel == NULL)
+		return NIL;
+	for (int i = 0; rel->trigdesc != NULL && i < rel->trigdesc->numtriggers; i++)
+	{
+		Trigger    *trigger = &rel->trigdesc->triggers[i];
+		int			side = RI_FKey_trigger_type(trigger->tgfoid);
+
+		if (side == RI_TRIGGER_FK && (which == DDL_PARTNERS_REFERENCING ||
+									  (which == DDL_PARTNERS_OWN && trigger->tgisclone)))
+			continue;
+		if (side != RI_TRIGGER_NONE && OidIsValid(trigger->tgconstrrelid))
+			partners = list_append_unique_oid(partners, trigger->tgconstrrelid);
+	}
+	relation_close(rel, AccessShareLock);
+	return partners;
 }
 
 /* Adds the keys of these tables and of their descendants. */
