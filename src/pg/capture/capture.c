@@ -53,6 +53,7 @@
 #include "pg/catalog/ddl_text.h"
 #include "pg/catalog/local_objects.h"
 #include "pg/conflict/conflict_log.h"
+#include "pg/lock/unsent_locks.h"
 #include "pg/node/error.h"
 #include "pg/node/shmem.h"
 #include "pg/nontable/large_object.h"
@@ -61,6 +62,7 @@
 #include "pg/util/compat.h"
 #include "pg/util/guc.h"
 #include "pg/util/run_as.h"
+#include "pg/util/xact_state.h"
 #include "pg/writeset/across.h"
 #include "pg/writeset/capture_event.h"
 #include "pg/writeset/cost.h"
@@ -332,6 +334,7 @@ announced(Relation rel)
 	if (info->announced != mgrepl_writeset_number || !same_session(info))
 	{
 		announce(info, rel);
+		mgrepl_unsent_check_table(rel);
 		mgrepl_open.tables[info->number - 1].unchecked = mgrepl_relation_is_unchecked(rel);
 		mgrepl_open.unchecked |= mgrepl_open.tables[info->number - 1].unchecked;
 	}
@@ -533,6 +536,8 @@ capture_update(MgRelInfo *info, Relation rel, TriggerData *data)
 	uint64		old_number = ++mgrepl_open.rows;
 	MgRowChange change = {.info = info,.new = new,.number = ++mgrepl_open.rows};
 
+	mgrepl_unsent_check_change(data, own);
+
 	/* A key that is changed for the second time may be the old one again. */
 	if (mgrepl_keys_update(info->keys, rel, old, old_number, own, new, change.number) == MG_KEY_UPDATE && own)
 		change.lock = MG_KEY_UPDATE;
@@ -553,6 +558,7 @@ capture_delete(MgRelInfo *info, TriggerData *data)
 	MgRowChange change = {.info = info,.old = old,.moved = has_moved(old, data->tg_trigtuple)};
 	bool		own = is_own_version(old, data->tg_trigtuple);
 
+	mgrepl_unsent_check_change(data, own);
 	mgrepl_keys_delete(info->keys, old, ++mgrepl_open.rows, own);
 	if (info->n_identity == 0)
 		mgrepl_cost_note_search(data->tg_relation);
@@ -707,7 +713,10 @@ mgrepl_capture_locked_row(Relation rel, TupleTableSlot *row, mg_key_strength str
 	 */
 	bool		may_be_undone = mgrepl_open.chained && (strength == MG_KEY_KEY_SHARE || strength == MG_KEY_UPDATE);
 
-	if (mgrepl_keys_lock(info->keys, row, ++mgrepl_open.rows, strength) || may_be_undone)
+	/* Appliers must open the table, because a prepared transaction keeps its lock on the origin. */
+	bool		opens_table = strength == MG_KEY_KEY_SHARE && mgrepl_xact()->preparing;
+
+	if (mgrepl_keys_lock(info->keys, row, ++mgrepl_open.rows, strength) || may_be_undone || opens_table)
 		add_row(MG_EVENT_LOCK, &change, 0, NULL, NULL);
 }
 
@@ -752,6 +761,8 @@ mgrepl_capture_contents_begin(Relation rel)
 	static mg_buf body;
 	MgRelInfo  *info = announced(rel);
 
+	if (rel->rd_createSubid == InvalidSubTransactionId && rel->rd_rel->relkind != RELKIND_MATVIEW)
+		mgrepl_unsent_note();	/* appliers lock more to replace its contents */
 	mg_buf_reset(&body);
 	mg_buf_put_u32(&body, info->number);
 	mgrepl_open_begin_event();
@@ -765,6 +776,8 @@ mgrepl_capture_untold(Relation rel, TupleTableSlot *row, bool gone)
 	MgRelInfo  *info = announced(rel);
 	MgRowChange change = {.info = info,.number = ++mgrepl_open.rows};
 
+	if (RelationGetFKeyList(rel) != NIL)
+		mgrepl_unsent_note();	/* only appliers lock the referenced rows */
 	if (gone)
 	{
 		change.old = row;

@@ -51,6 +51,7 @@
 #include "pg/commit/commit.h"
 #include "pg/commit/mark.h"
 #include "pg/commit/prepared.h"
+#include "pg/commit/prepared_locks.h"
 #include "pg/commit/token.h"
 #include "pg/commit/xact_end.h"
 #include "pg/conflict/bfabort.h"
@@ -77,6 +78,7 @@
 #include "pg/nontable/sequence_floor.h"
 #include "pg/nontable/table_counts.h"
 #include "pg/patch/statement_start.h"
+#include "pg/patch/transaction.h"
 #include "pg/sst/dump.h"
 #include "pg/submit/confirm.h"
 #include "pg/submit/durability.h"
@@ -266,7 +268,7 @@ resubmits_after(void)
 
 /* Hands the closed writeset over, and waits.  As mgrepl_handover_wait. */
 static uint64
-send_writeset(MgSlot *slot, uint64 len, bool is_prepared, MgDraftTerms terms)
+send_writeset(MgSlot *slot, uint64 len, bool is_prepared, MgUntil until, MgDraftTerms terms)
 {
 	uint64		trx_id;
 	uint16		flags = 0;
@@ -323,14 +325,14 @@ send_writeset(MgSlot *slot, uint64 len, bool is_prepared, MgDraftTerms terms)
 
 	/* A reservation is released by the writeset, whatever its verdict: what was done under it cannot be sent again. */
 	if (!mgrepl_reservation_exists())
-		return mgrepl_handover_wait(slot, is_prepared ? MG_UNTIL_VERDICT : MG_UNTIL_TURN_OR_WAY, resubmits_after());
+		return mgrepl_handover_wait(slot, until, resubmits_after());
 	mgrepl_reservation_was_sent();
-	return mgrepl_handover_wait(slot, is_prepared ? MG_UNTIL_VERDICT : MG_UNTIL_TURN_OR_WAY, MG_LOSS_RAISES);
+	return mgrepl_handover_wait(slot, until, MG_LOSS_RAISES);
 }
 
 /*
- * It is certified, and an earlier transaction needs what it has locked, or it is to be
- * prepared: an applier does it in its place.
+ * It is certified, and an earlier transaction needs what it has locked, or the session
+ * cannot prepare it: an applier does it in its place.
  */
 static void
 commit_by_applier(MgSlot *slot)
@@ -360,6 +362,33 @@ count_stage_times(const MgSlot *slot)
 }
 
 static void
+pass_turn_on(void)
+{
+	uint64		last = turn_last;
+
+	turn_last = 0;
+	mgrepl_order_leave(last);
+}
+
+/* The next writeset may end the transaction, so PostgreSQL must have let go of it. */
+static void
+prepare_and_pass_turn(void)
+{
+	turn_passes = TURN_BEHIND_ALL;
+	mgrepl_prepared_own();
+	pass_turn_on();
+}
+
+/* An empty transaction takes its place, whose commit waits for durability. */
+static void
+prepare_in_turn(const List *surplus_locks)
+{
+	mgrepl_prepared_locks_release(surplus_locks);
+	mgrepl_make_way_by(prepare_and_pass_turn, mgrepl_prepared_locks_include);
+	mgrepl_handover_unwatch();	/* PG_END_TRY has restored the callback */
+}
+
+static void
 pre_commit(void)
 {
 	MgSlot	   *slot;
@@ -368,6 +397,8 @@ pre_commit(void)
 	MgDraftTerms terms;
 	bool		notifies;
 	bool		is_prepared;
+	MgUntil		until = MG_UNTIL_TURN_OR_WAY;
+	List	   *surplus_locks = NIL;
 
 	if (applier_first != 0)
 	{
@@ -421,6 +452,8 @@ pre_commit(void)
 	slot = mgrepl_my_slot();
 	len = mgrepl_capture_close();
 	mgrepl_space_claim();
+	if (is_prepared && !(mgrepl_transaction_can_prepare() && mgrepl_prepared_locks_match(&surplus_locks)))
+		until = MG_UNTIL_VERDICT;
 	if (notifies)
 		mgrepl_lock_begin_notifying();
 	for (;;)
@@ -430,7 +463,7 @@ pre_commit(void)
 
 		/* statement_timeout may have passed in the statement's last moment.  Behind the hand-over that would leave the outcome open. */
 		CHECK_FOR_INTERRUPTS();
-		if ((seqno = send_writeset(slot, len, is_prepared, terms)) != 0)
+		if ((seqno = send_writeset(slot, len, is_prepared, until, terms)) != 0)
 			break;
 
 		/* It is this session's again, with all its locks, and may have to make way. */
@@ -444,13 +477,13 @@ pre_commit(void)
 		else if (slot->verdict == MG_VERDICT_CONFLICT)
 			mgrepl_reserved_wait_winner(slot->against);
 	}
-	if (is_prepared)
+	if (seqno == MG_MAKES_WAY || until == MG_UNTIL_VERDICT || (is_prepared && !mgrepl_prepared_has_room()))
 	{
-		mgrepl_table_counts_hand_over();
-		mgrepl_takeover_begin(seqno);
-	}
-	if (seqno == MG_MAKES_WAY || is_prepared)
-	{
+		if (is_prepared)
+		{
+			mgrepl_table_counts_hand_over();
+			mgrepl_takeover_begin(slot->seqno);
+		}
 		commit_by_applier(slot);
 		return;
 	}
@@ -461,15 +494,8 @@ pre_commit(void)
 	if (notifies)
 		mgrepl_notify_at_turn();
 	enter_turn(seqno, seqno, notifies || mgrepl_capture_has_statements());
-}
-
-static void
-pass_turn_on(void)
-{
-	uint64		last = turn_last;
-
-	turn_last = 0;
-	mgrepl_order_leave(last);
+	if (is_prepared)
+		prepare_in_turn(surplus_locks);
 }
 
 /*
@@ -486,7 +512,7 @@ resource_callback(ResourceReleasePhase phase, bool is_commit, bool is_top_level,
 		return;
 	if (phase == RESOURCE_RELEASE_LOCKS && is_commit && turn_last != 0 && turn_passes == TURN_BEHIND_LOCKS)
 		pass_turn_on();
-	if (phase != RESOURCE_RELEASE_AFTER_LOCKS)
+	if (phase != RESOURCE_RELEASE_AFTER_LOCKS || (turn_last != 0 && !mgrepl_is_applier && turn_passes == TURN_BEHIND_ALL))
 		return;
 	if (owes_committed_step)
 		reach_step(MG_STEP_COMMITTED);
@@ -525,6 +551,8 @@ at_commit(void)
 		}
 		if (mgrepl_slot_state(slot) == MG_TRX_TURN)
 		{
+			if ((slot->ws_flags & MG_WS_PREPARE) != 0)
+				slot->xid = 0;	/* it stays in progress, and appliers must not wait for its rollback */
 			(void) mgrepl_slot_shift(slot, MG_TRX_COMMIT);
 			(void) mgrepl_slot_shift(slot, MG_TRX_END);
 			mgrepl_count(MG_COUNTER_LOCAL_COMMITS, 1);
@@ -616,6 +644,8 @@ xact_callback(XactEvent event, void *arg)
 			at_abort();
 			break;
 		case XACT_EVENT_PRE_PREPARE:
+			if (turn_last != 0)
+				break;			/* from prepare_in_turn() */
 			mgrepl_unguarded_pre_commit();
 			if (applier_first != 0)
 			{
@@ -641,7 +671,10 @@ xact_callback(XactEvent event, void *arg)
 				mgrepl_prepared_leave();
 				break;
 			}
-			mgrepl_xact_end(MG_XACT_PREPARE);
+			if (turn_last != 0)
+				at_commit();
+			else
+				mgrepl_xact_end(MG_XACT_PREPARE);
 			break;
 		case XACT_EVENT_PARALLEL_COMMIT:
 		case XACT_EVENT_PARALLEL_ABORT:

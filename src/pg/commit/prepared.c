@@ -1,11 +1,10 @@
 /*
  * pg/commit/prepared.c - see prepared.h.
  *
- * PREPARE TRANSACTION runs as a COMMIT up to the verdict.  Then the session rolls its
- * work back, as one that makes way does (pg/conflict/make_way.h), and waits for an applier.  So
- * the locks that stay are the same on all nodes: those that applying takes, for which
- * there are keys.  A table that the session has only read is free.  Its waiters keep waiting
- * meanwhile (pg/submit/takeover.h).
+ * PREPARE TRANSACTION runs as a COMMIT up to the turn.  The locks that stay must be the same on
+ * all nodes: those that applying takes, for which there are keys.  If the session can reduce its
+ * locks to these (pg/commit/prepared_locks.h), it prepares its own transaction.  Otherwise it rolls
+ * back, and an applier takes over (pg/submit/takeover.h).
  *
  * What another node commits while a transaction is prepared was run beside the same
  * one, and got its locks beside those.  So no applier waits for a prepared transaction,
@@ -36,6 +35,7 @@
 #include "fmgr.h"
 #include "funcapi.h"
 #include "miscadmin.h"
+#include "pgstat.h"
 #include "storage/procarray.h"
 #include "utils/acl.h"
 #include "utils/builtins.h"
@@ -59,6 +59,7 @@
 #include "pg/node/shmem.h"
 #include "pg/nontable/table_counts.h"
 #include "pg/patch/guc_records.h"
+#include "pg/patch/transaction.h"
 #include "pg/submit/message.h"
 #include "pg/submit/reservation.h"
 #include "pg/submit/takeover.h"
@@ -199,7 +200,6 @@ mgrepl_prepared_capture(void)
 
 	if (!mgrepl_xact()->preparing)
 		return false;
-	mgrepl_xact()->preparing = false;
 	require_possible();
 	catch_up(wanted, false);
 	mgrepl_table_counts_capture();
@@ -225,6 +225,22 @@ mgrepl_prepared_require_free(void)
 				 errmsg("maximum number of prepared transactions reached"),
 				 errhint("Finish unneeded transactions shown in pg_prepared_xacts, or increase max_prepared_transactions (currently %d, of which max_connections are reserved) on all nodes.",
 						 max_prepared_xacts)));
+}
+
+bool
+mgrepl_prepared_has_room(void)
+{
+	MgPreparedXact found;
+
+	return !mgrepl_prepared_find(wanted, &found) && found.all < max_prepared_xacts;
+}
+
+void
+mgrepl_prepared_own(void)
+{
+	/* Earlier counts must be reported first, because a TRUNCATE resets them. */
+	pgstat_force_next_flush();
+	mgrepl_transaction_prepare_at_commit(wanted);
 }
 
 /* ---- COMMIT PREPARED, ROLLBACK PREPARED ---- */

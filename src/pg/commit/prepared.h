@@ -3,7 +3,7 @@
  * what is prepared.
  *
  * The writeset of such a transaction goes the way of all others.  At its place in the
- * order an applier of each node, the origin's too, prepares what it holds: rows, and
+ * order each node prepares what it holds: rows, and
  * locks with them, wait in PostgreSQL's own prepared transaction.  COMMIT PREPARED and
  * ROLLBACK PREPARED take a place in the order as well, and each node ends its own.
  * (docs/decisions/0014)
@@ -34,6 +34,12 @@ extern bool mgrepl_prepared_capture(void);
 
 /* Everything that certification will not look at is visible here: ERROR if the name is taken. */
 extern void mgrepl_prepared_require_free(void);
+
+/* In the turn: are the name and a slot still free? */
+extern bool mgrepl_prepared_has_room(void);
+
+/* Prepares the session's transaction, as mgrepl_transaction_prepare_at_commit() does. */
+extern void mgrepl_prepared_own(void);
 
 /* ---- in an applier ---- */
 

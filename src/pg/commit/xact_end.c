@@ -20,6 +20,7 @@
 #include "pg/lock/held_locks.h"
 #include "pg/lock/locks.h"
 #include "pg/lock/serializable.h"
+#include "pg/lock/unsent_locks.h"
 #include "pg/node/database_map.h"
 #include "pg/node/format.h"
 #include "pg/nontable/sequence_floor.h"
@@ -59,6 +60,7 @@ static const XactEndCallback callbacks[] = {
 	{COMMIT_OR_ABORT,.end = mgrepl_retry_xact_end},
 	{COMMIT_OR_ABORT,.end = mgrepl_format_xact_end},
 	{ANY_END,.reset = mgrepl_locks_forget},
+	{ANY_END,.reset = mgrepl_unsent_forget},
 	{COMMIT_OR_ABORT,.reset = mgrepl_taken_back_forget},
 	{COMMIT_OR_ABORT,.reset = mgrepl_serializable_forget},
 	{COMMIT_OR_ABORT,.reset = mgrepl_prepared_forget},

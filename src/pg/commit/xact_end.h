@@ -9,7 +9,7 @@
 /* How a top-level transaction ends.  The values are bits. */
 typedef enum MgXactEnd
 {
-	MG_XACT_COMMIT = 1,			/* also a transaction that an applier has prepared */
+	MG_XACT_COMMIT = 1,			/* also a transaction that is prepared in its turn */
 	MG_XACT_ABORT = 2,
 	MG_XACT_PREPARE = 4			/* prepared by a session, with nothing to replicate */
 } MgXactEnd;

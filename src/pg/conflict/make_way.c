@@ -165,3 +165,41 @@ mgrepl_make_way(void)
 	pfree(held);
 	RESUME_INTERRUPTS();
 }
+
+/* Gives these locks back to the transaction alone, and removes them from the list. */
+static void
+leave_to_transaction(Held *held, bool (*is_left) (const LOCKTAG *tag))
+{
+	for (int i = 0; i < held->n; i++)
+		for (LOCKMODE mode = 1; mode <= MaxLockMode; mode++)
+			if ((held->locks[i].modes & LOCKBIT_ON(mode)) != 0 && is_left(&held->locks[i].tag))
+			{
+				(void) LockAcquire(&held->locks[i].tag, mode, false, true);
+				(void) LockRelease(&held->locks[i].tag, mode, true);
+				held->locks[i].modes &= ~LOCKBIT_ON(mode);
+			}
+}
+
+void
+mgrepl_make_way_by(void (*end) (void), bool (*is_left) (const LOCKTAG *tag))
+{
+	Held	   *held = list_advisory_locks();
+
+	HOLD_INTERRUPTS();
+	lock_again(held, true);
+	PG_TRY();
+	{
+		LockReleaseAll(USER_LOCKMETHOD, false);
+		leave_to_transaction(held, is_left);
+		end();
+		StartTransactionCommand();
+		lock_again(held, false);
+	}
+	PG_FINALLY();
+	{
+		unlock_for_session(held);
+		pfree(held);
+	}
+	PG_END_TRY();
+	RESUME_INTERRUPTS();
+}

@@ -14,6 +14,8 @@
 
 #include "postgres.h"
 
+#include "storage/lock.h"
+
 /* The present transaction has done something that is not in its writeset, and that no lock of a table tells. */
 extern void mgrepl_make_way_note_local(void);
 
@@ -48,5 +50,8 @@ extern bool mgrepl_make_way_left_more(void);
  * has its advisory locks and nothing else, and commits.
  */
 extern void mgrepl_make_way(void);
+
+/* The same, but end() ends the transaction, which keeps the user locks that is_left() selects. */
+extern void mgrepl_make_way_by(void (*end) (void), bool (*is_left) (const LOCKTAG *tag));
 
 #endif							/* MGREPL_MAKE_WAY_H */

@@ -11,15 +11,23 @@
 #include "pg/writeset/message_kinds.h"
 #include "pg/writeset/value.h"
 
-#define SUBSTITUTE_SUBID	0x100	/* plus the kind; pg/ddl/lock.c uses lower numbers */
-
 static LOCKTAG
 substitute_of(const mg_lock_op *lock)
 {
 	return (LOCKTAG) {
 		MyDatabaseId, (uint32) (lock->key >> 32), (uint32) lock->key,
-		SUBSTITUTE_SUBID + lock->kind, LOCKTAG_USERLOCK, USER_LOCKMETHOD
+		MG_SUBSTITUTE_SUBID + lock->kind, LOCKTAG_USERLOCK, USER_LOCKMETHOD
 	};
+}
+
+/* The two modes conflict with the right requests, but not with each other or themselves. */
+static void
+take_substitute(const mg_lock_op *lock)
+{
+	LOCKTAG		tag = substitute_of(lock);
+
+	(void) LockAcquire(&tag, lock->mode == MG_LOCK_SHARE ? RowShareLock : RowExclusiveLock,
+					   false, false);
 }
 
 void
@@ -47,27 +55,24 @@ mgrepl_prepared_advisory_capture(const List *locks)
 		mg_buf_put_u8(&body, lock->kind);
 		mg_buf_put_u8(&body, lock->mode);
 		mg_buf_put_u64(&body, lock->key);
+		take_substitute(lock);
 	}
 	mgrepl_capture_message(&body);
 }
 
-/* The two modes conflict with the right requests, but not with each other or themselves. */
 void
 mgrepl_prepared_advisory_apply(mg_reader *r)
 {
 	while (mg_reader_left(r) > 0)
 	{
 		mg_lock_op	lock = {0};
-		LOCKTAG		tag;
 
 		lock.kind = mg_read_u8(r);
 		lock.mode = mg_read_u8(r);
 		lock.key = mg_read_u64(r);
 		if (r->bad || !mg_lock_is_fenced(lock.kind))
 			mgrepl_value_damaged("an advisory lock");
-		tag = substitute_of(&lock);
-		(void) LockAcquire(&tag, lock.mode == MG_LOCK_SHARE ? RowShareLock : RowExclusiveLock,
-						   false, false);
+		take_substitute(&lock);
 	}
 }
 

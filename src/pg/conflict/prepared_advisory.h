@@ -14,9 +14,11 @@
 
 #include "core/lock/op.h"
 
+#define MG_SUBSTITUTE_SUBID	0x100	/* plus the kind; pg/ddl/lock.c uses lower numbers */
+
 /*
- * Adds these locks (mg_lock_op) to the writeset.  An applier must not run out of locks, so above
- * max_locks_per_transaction it warns and adds none.
+ * Adds these locks (mg_lock_op) to the writeset, and takes their substitutes.  An applier must not
+ * run out of locks, so above max_locks_per_transaction it warns and adds none.
  */
 extern void mgrepl_prepared_advisory_capture(const List *locks);
 

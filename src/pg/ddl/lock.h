@@ -31,7 +31,7 @@ extern bool mgrepl_ddl_lock_key(mg_key key, bool wait);
 extern void mgrepl_ddl_unlock_key(mg_key key);
 
 /*
- * In an applier: the open transaction is to be prepared with definitions in it.  Is this one, which
+ * The open transaction is to be prepared with definitions in it.  Is this one, which
  * is prepared, such a one?
  */
 extern void mgrepl_ddl_mark_prepared(void);

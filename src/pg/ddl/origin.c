@@ -62,6 +62,7 @@
 #include "pg/ddl/roles.h"
 #include "pg/ddl/statements.h"
 #include "pg/lock/held_locks.h"
+#include "pg/lock/unsent_locks.h"
 #include "pg/node/error.h"
 #include "pg/node/shmem.h"
 #include "pg/nontable/table_counts.h"
@@ -317,6 +318,8 @@ call_expecting_nothing(const DdlCall *call)
 {
 	bool		outer = mgrepl_ddl_expects_nothing;
 
+	if (!IsA(call->pstmt->utilityStmt, DropStmt))
+		mgrepl_unsent_note();	/* it keeps its locks, and is not replicated */
 	mgrepl_ddl_expects_nothing = true;
 	PG_TRY();
 	{

@@ -7,7 +7,7 @@
  *	   insertion, lock/on_conflict then allows for rows that have arrived during the wait.
  *	2. submit/takeover waits while a prepared transaction passes to its applier.
  *	3. ddl/reconcile/old_rows shortens the row, if an applier rewrites the table.
- *	4. The heap makes the change.
+ *	4. The heap makes the change, which lock/unsent_locks notes.
  *	5. lock/row_locks keeps the keys for the capture trigger, or releases needless locks.
  */
 #include "postgres.h"
@@ -18,6 +18,7 @@
 #include "pg/hooks/heap.h"
 #include "pg/lock/on_conflict.h"
 #include "pg/lock/row_locks.h"
+#include "pg/lock/unsent_locks.h"
 #include "pg/patch/heap_callbacks.h"
 #include "pg/submit/takeover.h"
 #include "pg/util/compat.h"
@@ -85,6 +86,8 @@ update_row(Relation rel, ItemPointer tid, TupleTableSlot *row, CommandId command
 	mgrepl_takeover_enter(rel);
 	result = mgrepl_heap.tuple_update(rel, tid, row, command, snapshot, crosscheck, wait, failure,
 									  mode, indexes);
+	if (result == TM_Ok)
+		mgrepl_unsent_row_sent(rel, tid, *mode);
 	mgrepl_row_locks_after_write(&locks, result);
 	return result;
 }
@@ -101,6 +104,8 @@ delete_row(Relation rel, ItemPointer tid, CommandId command, Snapshot snapshot, 
 	mgrepl_takeover_enter(rel);
 	result = mgrepl_heap.tuple_delete(rel, tid, command, snapshot, crosscheck, wait, failure,
 									  changes_partition);
+	if (result == TM_Ok)
+		mgrepl_unsent_row_sent(rel, tid, LockTupleExclusive);
 	mgrepl_row_locks_after_write(&locks, result);
 	return result;
 }

@@ -59,6 +59,7 @@
 #include "pg/lock/locks.h"
 #include "pg/lock/maintenance_wait.h"
 #include "pg/lock/serializable.h"
+#include "pg/lock/unsent_locks.h"
 #include "pg/node/database_map.h"
 #include "pg/node/drain.h"
 #include "pg/node/error.h"
@@ -321,6 +322,7 @@ mgrepl_ddl_process_utility(PlannedStmt *pstmt, const char *query_string, bool re
 		return;
 	}
 
+	mgrepl_unsent_check_statement(parsetree);
 	if (mgrepl_in_database() && mgrepl_subscription_run(&call, run_on_origin))
 		return;
 	call.pstmt = mgrepl_maintenance_wait(call.pstmt);

@@ -50,6 +50,7 @@
 #include "pg/lock/cluster_locks.h"
 #include "pg/lock/locks.h"
 #include "pg/lock/row_locks.h"
+#include "pg/lock/unsent_locks.h"
 #include "pg/node/shmem.h"
 #include "pg/patch/error_texts.h"
 #include "pg/patch/plan_nodes.h"
@@ -86,6 +87,7 @@ typedef struct MgLockedTable
 {
 	MgLockedKey key;
 	SubTransactionId locked_by[MaxLockMode + 1];	/* the first that has locked it in this mode; invalid: none */
+	LOCKMODE	sent_mode;		/* in which appliers lock the table */
 	SubTransactionId too_many_by;	/* the first that has locked rows which are not noted any more */
 	bool		has_copies;
 	bool		has_partial_copies; /* some lack the columns outside unique indexes */
@@ -99,6 +101,13 @@ static HTAB *tables = NULL;		/* in locks_cxt */
 static MemoryContext locks_cxt = NULL;	/* ends with the transaction */
 static MgLockedTable *latest = NULL;
 static uint32 n_rows = 0;		/* of all tables */
+
+static const LockTupleMode tuple_modes[] = {
+	[MG_KEY_KEY_SHARE] = LockTupleKeyShare,
+	[MG_KEY_SHARE] = LockTupleShare,
+	[MG_KEY_NO_KEY_UPDATE] = LockTupleNoKeyExclusive,
+	[MG_KEY_UPDATE] = LockTupleExclusive,
+};
 
 /* What every LockRows node does. */
 static ExecProcNodeMtd lock_rows = NULL;
@@ -216,6 +225,7 @@ note_row(Relation rel, const ItemPointerData *tid, mg_key_strength strength)
 	MgLockedTable *table = table_entry(RelationGetRelid(rel), rel->rd_rel->relfilenode);
 	MgLockedRow row = {*tid, strength, GetCurrentSubTransactionId()};
 
+	mgrepl_unsent_row_sent(rel, &row.tid, tuple_modes[strength]);
 	if (table->too_many_by != InvalidSubTransactionId)
 		return;
 	if (n_rows == MG_LOCKED_ROWS_MAX)
@@ -454,6 +464,16 @@ may_lock_by_content(Relation rel, MgLockedTable *table, bool is_prepared)
 		 (bms_is_empty(RelationGetIndexAttrBitmap(rel, INDEX_ATTR_BITMAP_KEY)) && has_changed_all(rel, table)));
 }
 
+/* Appliers let readers in.  A transaction that is to be prepared needs the same mode. */
+static void
+capture_table_lock(Relation rel, MgLockedTable *table, LOCKMODE mode, bool is_prepared)
+{
+	table->sent_mode = Min(mode, ExclusiveLock);
+	if (is_prepared)
+		LockRelation(rel, table->sent_mode);
+	mgrepl_capture_locked_table(rel, mode);
+}
+
 /* The transaction has a lock of the table, so a request for another one passes those that wait for it. */
 static void
 capture_table(MgLockedTable *table, bool is_prepared)
@@ -468,7 +488,7 @@ capture_table(MgLockedTable *table, bool is_prepared)
 	if (rel == NULL)
 		return;					/* it has dropped it */
 	if (rel->rd_rel->relkind == RELKIND_PARTITIONED_TABLE && rel->rd_rel->relpersistence == RELPERSISTENCE_PERMANENT)
-		mgrepl_capture_locked_table(rel, mode);
+		capture_table_lock(rel, table, mode, is_prepared);
 	else if (mgrepl_locks_may_travel(rel) && mgrepl_capture_is_installed(rel))
 	{
 		bool		by_content = table->n > 0 && !mgrepl_capture_finds_rows(rel);
@@ -480,12 +500,10 @@ capture_table(MgLockedTable *table, bool is_prepared)
 
 		/* A unique index that was made since may name the rows now. */
 		whole |= table->n > 0 && table->has_copies && !bms_is_subset(RelationGetIndexAttrBitmap(rel, INDEX_ATTR_BITMAP_KEY), table->copied);
-		if (is_prepared && whole)
-			LockRelation(rel, MODE_FOR_ROWS);
-		else if (is_prepared && table->n > 0 && !mgrepl_beside_prepared_is_locked(table->key.relid, RowExclusiveLock))
+		if (is_prepared && !whole && table->n > 0 && !mgrepl_beside_prepared_is_locked(table->key.relid, RowExclusiveLock))
 			LockRelation(rel, RowExclusiveLock);	/* as its applier will (pg/apply/table.c) */
 		if (whole || mode != NoLock)
-			mgrepl_capture_locked_table(rel, whole ? Max(mode, MODE_FOR_ROWS) : mode);
+			capture_table_lock(rel, table, whole ? Max(mode, MODE_FOR_ROWS) : mode, is_prepared);
 		if (!whole && table->n > 0 && !(by_content && is_prepared))	/* else its changes hold the rows */
 			capture_rows(rel, table);
 	}
@@ -506,6 +524,22 @@ mgrepl_locks_capture(bool is_prepared)
 	while ((table = hash_seq_search(&status)) != NULL)
 		capture_table(table, is_prepared);
 	PopActiveSnapshot();
+}
+
+LOCKMASK
+mgrepl_locks_sent_modes(Oid relid)
+{
+	HASH_SEQ_STATUS status;
+	MgLockedTable *table;
+	LOCKMASK	modes = 0;
+
+	if (tables == NULL)
+		return 0;
+	hash_seq_init(&status, tables);
+	while ((table = hash_seq_search(&status)) != NULL)
+		if (table->key.relid == relid && table->sent_mode != NoLock)
+			modes |= LOCKBIT_ON(table->sent_mode);
+	return modes;
 }
 
 void

@@ -71,6 +71,9 @@ extern void mgrepl_locks_roll_back(SubTransactionId from);
 /* At COMMIT, before the writeset is closed: the locks go into it.  For one that is to be prepared it may wait for a table's. */
 extern void mgrepl_locks_capture(bool is_prepared);
 
+/* After that: the modes above ROW EXCLUSIVE in which appliers will lock this table. */
+extern LOCKMASK mgrepl_locks_sent_modes(Oid relid);
+
 /* End of the transaction, either way.  Neither fails nor allocates. */
 extern void mgrepl_locks_forget(void);
 

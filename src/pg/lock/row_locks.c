@@ -27,6 +27,7 @@
 #include "pg/lock/locks.h"
 #include "pg/lock/row_locks.h"
 #include "pg/lock/unlocked_plan.h"
+#include "pg/lock/unsent_locks.h"
 #include "pg/node/counters.h"
 #include "pg/node/shmem.h"
 #include "pg/patch/heap_callbacks.h"
@@ -464,8 +465,9 @@ mgrepl_row_locks_lock(Relation rel, ItemPointer tid, Snapshot snapshot, TupleTab
 	uint32		mark = mgrepl_held_locks_mark();
 	TM_Result	result;
 	MgRowLocks	work;
+	bool		checks_key = mode == LockTupleKeyShare && InNoForceRLSOperation();
 
-	if (mode == LockTupleKeyShare && InNoForceRLSOperation())
+	if (checks_key)
 		excess = EXCESS_UNLOCKED;
 	while (begin_work(&work, rel, excess))
 	{
@@ -493,6 +495,8 @@ mgrepl_row_locks_lock(Relation rel, ItemPointer tid, Snapshot snapshot, TupleTab
 	}
 	mgrepl_takeover_enter(rel);
 	result = mgrepl_heap.tuple_lock(rel, tid, snapshot, row, command, mode, policy, flags, failure);
+	if (result == TM_Ok && !checks_key)
+		mgrepl_unsent_row_locked(rel, &row->tts_tid, mode);
 
 	/* A transaction of this node may have changed the key while the heap waited for it. */
 	if (result == TM_Ok && failure->traversed && policy == LockWaitBlock &&

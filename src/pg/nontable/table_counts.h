@@ -4,7 +4,7 @@
  *
  * Prepared transactions.  On one server the rows that a transaction has written are counted when it ends, and so
  * are those that are alive and dead then, by which autovacuum goes.  Here the session
- * rolls its work back, and an applier does it again (pg/commit/prepared.h): the former would
+ * may roll its work back, and an applier does it again (pg/commit/prepared.h): the former would
  * count all of it as dead, the latter only what is left of it in the end.  So appliers
  * count nothing of their own, and the session's counts travel in the writeset:
  * PostgreSQL keeps them with what is prepared, and adds them at its end.

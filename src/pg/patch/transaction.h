@@ -1,5 +1,5 @@
 /*
- * pg/patch/transaction.h - rolls a transaction back where PostgreSQL does not expect it.
+ * pg/patch/transaction.h - ends a transaction where PostgreSQL does not expect it.
  *
  * Probes: commit_restart, idle_rollback.
  */
@@ -20,5 +20,15 @@ extern void mgrepl_transaction_roll_back_at_commit(void);
  * assumes that an idle backend has no resources of the transaction on its stack.
  */
 extern void mgrepl_transaction_replace_block(void);
+
+/*
+ * In a callback for XACT_EVENT_PRE_COMMIT of a transaction block: can the next function be used?
+ * It must reopen the block, whose state is private to xact.c.  The result is false unless exactly
+ * one of the server's variables has all the values that this structure must have now.
+ */
+extern bool mgrepl_transaction_can_prepare(void);
+
+/* Prepares the transaction.  Start another one before the callback returns, as above. */
+extern void mgrepl_transaction_prepare_at_commit(const char *name);
 
 #endif							/* MGREPL_PATCH_TRANSACTION_H */

@@ -1,6 +1,8 @@
 /*
  * pg/submit/takeover.h - passes a session's local locks to the applier that prepares its writeset.
  *
+ * This is for a session that cannot prepare its own transaction (pg/commit/prepared_locks.h).
+ *
  * The session rolls back before the applier repeats its changes (pg/commit/prepared.h).  A
  * transaction that took one of its rows in between would be aborted.  A takeover keeps transparent
  * sessions waiting instead.  It only prevents such aborts, so each of its waits may end early.

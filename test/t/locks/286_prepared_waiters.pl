@@ -97,12 +97,14 @@ for my $n (1, 2)
 
 # ---- between the origin's rollback and its applier ----
 
-# Prepares with the origin's appliers paused, and meanwhile rolls back $other.
+# Prepares with the origin's appliers paused, and meanwhile rolls back $other.  A row lock that is
+# not in the writeset makes an applier take over.
 sub roll_back_other_in_between
 {
 	my $origin  = $holder->pid;
 	my $delayed = "$pid{1}, " . $other->pid;
 
+	must($holder, 'INSERT INTO t VALUES (9) ON CONFLICT (id) DO UPDATE SET v = 0 WHERE false');
 	$c->settle;
 	$c->pause_appliers(1);
 	$holder->start(q{PREPARE TRANSACTION 'p'});
@@ -127,6 +129,78 @@ start_waiter(1, 'SELECT v FROM t WHERE id = 6 FOR UPDATE');
 must($holder, 'BEGIN; INSERT INTO child VALUES (6)');
 roll_back_other_in_between();
 is(end_prepared(1, 'COMMIT'), 0, 'another holder of the row ends');
+
+# ---- who prepares on the origin, and with which locks ----
+must($holder, q{CREATE SCHEMA s; SET search_path = s, public;
+	CREATE TABLE p (id int PRIMARY KEY, u int UNIQUE, v int, n numeric UNIQUE);
+	CREATE TABLE c (id serial PRIMARY KEY, p int REFERENCES p INITIALLY DEFERRED, v int,
+		n numeric REFERENCES p (n));
+	INSERT INTO p SELECT g, g, 0, g FROM generate_series(1, 4) g;
+	INSERT INTO c (p, n) VALUES (1, 1);
+	CREATE TRIGGER same BEFORE UPDATE ON p
+		FOR EACH ROW EXECUTE FUNCTION suppress_redundant_updates_trigger();
+	CREATE TABLE tree (a int PRIMARY KEY) PARTITION BY LIST (a);
+	CREATE TABLE one PARTITION OF tree FOR VALUES IN (1);
+	CREATE TABLE two PARTITION OF tree FOR VALUES IN (2);
+	CREATE TABLE loose (a int NOT NULL);
+	CREATE VIEW v AS TABLE loose;
+	CREATE MATERIALIZED VIEW m AS SELECT id FROM p});
+
+# The modes that are blocked on each object, and the rows that are free in each mode.  REFRESH
+# locks its schema only on the origin, which adds nothing to the lock on the view.
+my $blocked = q{SELECT string_agg(name || ':' || modes, ' ' ORDER BY name) FROM (
+	SELECT coalesce(relname, o.identity, 'user lock') AS name, bit_or(CASE mode
+		WHEN 'AccessShareLock' THEN b'00000001' WHEN 'RowShareLock' THEN b'00000011'
+		WHEN 'RowExclusiveLock' THEN b'00001111' WHEN 'ShareUpdateExclusiveLock' THEN b'00011111'
+		WHEN 'ShareLock' THEN b'00110111' WHEN 'ShareRowExclusiveLock' THEN b'00111111'
+		WHEN 'ExclusiveLock' THEN b'01111111' ELSE b'11111111' END)::text AS modes
+	FROM pg_locks l LEFT JOIN pg_class r ON r.oid = relation,
+		pg_identify_object(CASE locktype WHEN 'object' THEN classid END, objid, 0) o
+	WHERE pid IS NULL AND (o.identity IS NOT NULL OR locktype IN ('userlock', 'advisory') OR
+		relnamespace = 's'::regnamespace AND mode NOT IN ('AccessShareLock', 'RowShareLock'))
+	GROUP BY 1) l};
+my $free_rows = 'SELECT ' . join ', ',
+  map { "ARRAY(SELECT id FROM s.p ORDER BY id FOR $_ SKIP LOCKED)" } 'UPDATE', 'SHARE', 'KEY SHARE';
+my $upsert = 'INSERT INTO p VALUES (2) ON CONFLICT (id) DO UPDATE SET v = 1';
+
+for my $case (
+	[ session => 'INSERT INTO c (p) SELECT id FROM p WHERE id > 2; UPDATE c SET v = 1' ],
+	[ session => 'UPDATE c SET p = 2; DELETE FROM p WHERE id = 4; DELETE FROM v' ],
+	[ session => "SAVEPOINT a; $upsert; SAVEPOINT b; DELETE FROM c; ROLLBACK TO b" ],
+	[ session => 'INSERT INTO tree VALUES (1); DELETE FROM tree; SELECT pg_advisory_xact_lock(7)' ],
+	[ session => 'INSERT INTO c (p) VALUES (2); SELECT FROM p WHERE id = 2 FOR KEY SHARE' ],
+	[ session => 'LOCK tree; LOCK loose IN SHARE MODE; SELECT FROM p WHERE id = 3 FOR SHARE' ],
+	[ session => 'CREATE INDEX ON c (v); CREATE INDEX ON tree (a); INSERT INTO v VALUES (1)' ],
+	[ session => 'ALTER TABLE c ALTER v TYPE bigint; ALTER TABLE loose ADD FOREIGN KEY (a) REFERENCES p' ],
+	[ session => 'ALTER TABLE tree ATTACH PARTITION loose FOR VALUES IN (3)' ],
+	[ session => 'CREATE TABLE three PARTITION OF tree FOR VALUES IN (3); CREATE TABLE x AS TABLE p' ],
+	[ session => 'TRUNCATE c; INSERT INTO c (p) VALUES (3)' ],
+	[ session => 'REFRESH MATERIALIZED VIEW m; CREATE TABLE x ()' ],
+	[ session => q{DROP TABLE two; ALTER TABLE c RENAME TO d; COMMENT ON TABLE p IS 'p'} ],
+	[ session => 'CREATE VIEW w AS TABLE c; GRANT SELECT ON p TO PUBLIC; CREATE SEQUENCE q; CREATE SCHEMA z' ],
+	[ session => 'CREATE TRIGGER same BEFORE UPDATE ON c EXECUTE FUNCTION suppress_redundant_updates_trigger()' ],
+	[ applier => "$upsert WHERE false" ],
+	[ applier => 'UPDATE p SET v = v' ],
+	[ applier => 'UPDATE p SET u = u, v = 1' ],
+	[ applier => 'UPDATE c SET v = 1; UPDATE c SET v = 2' ],
+	[ applier => 'UPDATE c SET n = 1.0' ],
+	[ applier => 'INSERT INTO c (p) VALUES (2); DELETE FROM c' ],
+	[ applier => 'SET LOCAL session_replication_role = replica; INSERT INTO c (p) VALUES (2)' ],
+	[ applier => 'LOCK v' ],
+	[ applier => 'CREATE TABLE x (); ANALYZE c' ],
+	[ applier => 'LOCK c; CREATE TABLE x ()' ])
+{
+	my ($who, $sql) = @$case;
+	my $xid = must($holder, 'BEGIN; SELECT xid(pg_current_xact_id())');
+
+	must($holder, "$sql; PREPARE TRANSACTION 'p'");
+	is(must($holder, 'SELECT transaction FROM pg_prepared_xacts') eq $xid ? 'session' : 'applier',
+		$who, "the $who prepares: $sql");
+	my @locks = map { must($waiter{$_}, "$free_rows; $blocked") =~ s/capture_\d+/capture/gr } 1, 2;
+	is($locks[0], $locks[1], '... with the same locks on both nodes');
+	must($holder, q{ROLLBACK PREPARED 'p'});
+}
+must($holder, 'RESET search_path');
 
 # ---- advisory locks ----
 my $try = 'SELECT pg_try_advisory_xact_lock_shared(1, 2), pg_try_advisory_xact_lock(1, 2)';

@@ -59,7 +59,7 @@ $c->sql(1, 'BEGIN; SET LOCAL mgrepl.confirm = always; SELECT FROM guard FOR SHAR
 is_applied('a trial that skips a lock writes its row once', 'SELECT ctid FROM once', '(0,1)');
 prepare(1, 'SET LOCAL mgrepl.confirm = always; INSERT INTO once VALUES (2)');
 is_applied('a trial is prepared', 'SELECT gid FROM pg_prepared_xacts', 'p');
-is($c->sql($_, 'SELECT ctid FROM once WHERE a = 2'), '(0,2)', "node $_ has written its row once") for 2, 3;
+is($c->sql($_, 'SELECT ctid FROM once WHERE a = 2'), '(0,2)', "node $_ has written its row once") for $c->all;
 
 {
 	my $s = $c->session(1);

@@ -1,0 +1,35 @@
+/*
+ * pg/lock/unsent_locks.h - notices when a transaction's locks differ from those of its appliers.
+ *
+ * A prepared transaction must hold the same locks on all nodes (decision 0014).  A row lock cannot
+ * be released, so a session can prepare its own transaction only if nothing was noticed here.  A
+ * false alarm costs a second copy of the changes, and a rollback to a savepoint does not clear it.
+ */
+#ifndef MGREPL_LOCK_UNSENT_LOCKS_H
+#define MGREPL_LOCK_UNSENT_LOCKS_H
+
+#include "postgres.h"
+
+#include "commands/trigger.h"
+#include "nodes/lockoptions.h"
+
+/* The transaction has done something for which appliers may take other locks. */
+extern void mgrepl_unsent_note(void);
+
+/* The heap has locked this row, other than for a foreign key. */
+extern void mgrepl_unsent_row_locked(Relation rel, ItemPointer tid, LockTupleMode mode);
+
+/* Appliers will lock this row in this mode, because of a change or an explicit lock. */
+extern void mgrepl_unsent_row_sent(Relation rel, ItemPointer tid, LockTupleMode mode);
+
+/* Call these for each table of the writeset, captured UPDATE or DELETE, and utility statement. */
+extern void mgrepl_unsent_check_table(Relation rel);
+extern void mgrepl_unsent_check_change(const TriggerData *change, bool of_own_version);
+extern void mgrepl_unsent_check_statement(Node *stmt);
+
+extern bool mgrepl_unsent_any(void);
+
+/* At the end of the transaction.  Neither allocates nor fails. */
+extern void mgrepl_unsent_forget(void);
+
+#endif							/* MGREPL_LOCK_UNSENT_LOCKS_H */
