@@ -35,6 +35,7 @@
 #include "pg/node/ahead.h"
 #include "pg/node/counters.h"
 #include "pg/node/damage.h"
+#include "pg/node/debug_point.h"
 #include "pg/node/error.h"
 #include "pg/node/order.h"
 #include "pg/nontable/table_counts.h"
@@ -194,6 +195,7 @@ apply_draft(uint64 base)
 	mgrepl_apply_transaction_end(true);
 	PopActiveSnapshot();
 
+	MG_DEBUG_POINT(MG_POINT_DRAFT);
 	(void) mgrepl_ahead_shift(which, MG_AHEAD_APPLYING, MG_AHEAD_APPLIED);
 	vote(MG_TRIAL_YES);
 	commit_at_seqno(&ws);

@@ -28,6 +28,7 @@ static const char *const names[MG_POINT_COUNT] = {
 	[MG_POINT_SUBMIT] = "submit",
 	[MG_POINT_TURN] = "turn",
 	[MG_POINT_COMMITTED] = "committed",
+	[MG_POINT_DRAFT] = "draft",
 	[MG_POINT_APPLIED] = "applied",
 	[MG_POINT_APPLIER_TURN] = "applier turn",
 	[MG_POINT_APPLIER_COMMITTED] = "applier committed",

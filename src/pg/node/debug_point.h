@@ -22,6 +22,7 @@ typedef enum MgDebugPoint
 	MG_POINT_SUBMIT,			/* a session: nothing has left it */
 	MG_POINT_TURN,				/* a session: its place is known, all before it is committed; it is not */
 	MG_POINT_COMMITTED,			/* a session: it is visible; who comes next does not know yet */
+	MG_POINT_DRAFT,				/* a draft is applied; this node has not voted */
 	MG_POINT_APPLIED,			/* an applier: the rows are written, and not committed */
 	MG_POINT_APPLIER_TURN,
 	MG_POINT_APPLIER_COMMITTED,

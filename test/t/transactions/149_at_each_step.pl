@@ -68,4 +68,80 @@ for my $how (sort keys %end)
 		$c->sql($_, "INSERT INTO t VALUES ($id * -10 - $_)") for $c->all;
 	}
 }
+
+# ---- transactions that are applied ahead, or prepared ----
+
+sub on_all
+{
+	my ($sql) = @_;
+
+	$c->settle;
+	return join ' ', map { $c->sql($_, $sql) } $c->all;
+}
+
+# Runs $sql on node 1 until node $i is at the point, and crashes node $victim.  Returns whether the
+# client was told of success (1) or failure (0), or undef if it cannot know.
+sub crash_at
+{
+	my ($sql, $point, $i, $victim) = @_;
+	my $s      = $c->session(1);
+	my $origin = $s->pid;
+	my $pid;
+
+	$victim //= $i;
+	my $provider = $c->provider_pid($victim);
+	at($i, 'stop', $point);
+	$s->start($sql);
+	MgCluster::wait_for("node $i: \"$point\"", sub { $pid = at($i, 'who', $point) });
+	kill 'KILL', $victim == $i ? $pid : $origin;
+	$c->wait_new_provider($victim, $provider);
+	at($i, 'go', $point) if $victim != $i;
+	my $told = eval { $s->finish } // {};
+	eval { $s->quit };
+	$c->wait_synced($_) for $c->all;
+	return $told->{ok} ? 1 : ($told->{sqlstate} // '08007') =~ /^(?:08|57P)/ ? undef : 0;
+}
+
+# A table without a key shows a row that is applied twice.
+$c->sql(1, 'CREATE TABLE once (id int); CREATE VIEW unsent AS SELECT');
+$c->settle;
+my $n_prepared = 'SELECT count(*) FROM pg_prepared_xacts';
+my @applier    = ('applied', 'applier turn', 'applier committed');
+my @steps      = (
+	(map { [ $_, 1 ] } qw(submit turn committed)),
+	(map { [ $_, 2 ] } 'draft', @applier),
+	[ 'draft', 2, 1 ]);
+
+for my $case (
+	[ 'kept',       'SET LOCAL mgrepl.confirm = always; COMMIT', @steps ],
+	[ 'prepared',   q{PREPARE TRANSACTION 'p'},                  @steps ],
+	[ 'taken over', q{LOCK unsent; PREPARE TRANSACTION 'p'},     map { [ $_, 1 ] } @applier ])
+{
+	my ($kind, $end, @at) = @$case;
+
+	for my $step (@at)
+	{
+		my $name   = "$kind, crash of node $step->[-1] at \"$step->[0]\"";
+		my $n_rows = 'SELECT count(*) FROM once WHERE id = ' . ++$id;
+		my $told   = crash_at("BEGIN; INSERT INTO once VALUES ($id); $end", @$step);
+		my $found  = on_all($kind eq 'kept' ? $n_rows : $n_prepared);
+		my $wanted = $there{ $step->[0] } // ($found =~ /^0/ ? 0 : 1);
+
+		is($found, "$wanted $wanted $wanted", "$name: all nodes have it once, or none");
+		is($told // $wanted, $wanted, '... as its client was told');
+		next if $kind eq 'kept';
+		$c->sql(3, q{COMMIT PREPARED 'p'}) if $wanted;
+		is(on_all("SELECT ($n_rows), ($n_prepared)"), "$wanted|0 $wanted|0 $wanted|0", '... and it ends');
+	}
+}
+
+for my $step ((map { [ $_, 1 ] } @applier), [ 'applier committed', 2 ])
+{
+	$id++;
+	$c->sql(1, "BEGIN; INSERT INTO once VALUES ($id); PREPARE TRANSACTION 'p'");
+	$c->settle;
+	isnt(crash_at(q{COMMIT PREPARED 'p'}, @$step), 0, "COMMIT PREPARED, crash of node $step->[1] at \"$step->[0]\"");
+	is(on_all("SELECT count(*), ($n_prepared) FROM once WHERE id = $id"), '1|0 1|0 1|0', '... commits it');
+}
+$c->same_content('all nodes hold the same');
 done_testing();
