@@ -553,7 +553,10 @@ mgrepl_sequence_tell_new(void)
 		if (rel == NULL)
 			continue;			/* or dropped, or rolled back */
 		if (MgFileIsNew(rel) && rel->rd_rel->relpersistence == RELPERSISTENCE_PERMANENT)
+		{
 			tell_position(rel);
+			mgrepl_sequence_log_exactly(rel);
+		}
 		relation_close(rel, NoLock);
 	}
 }

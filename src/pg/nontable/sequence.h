@@ -248,6 +248,9 @@ extern void mgrepl_sequence_forget_all(void);
 /* The row of a sequence; no lock is needed, nobody changes its definition (the order sees to that). */
 extern void mgrepl_sequence_read(Relation rel, int64 *last, bool *called);
 
+/* PostgreSQL logs a new sequence 32 values ahead.  After a crash, this node would differ from the others. */
+extern void mgrepl_sequence_log_exactly(Relation rel);
+
 /* Body of a SEQUENCE event. */
 extern void mgrepl_sequence_encode(mg_buf *body, Relation rel, int64 last, bool called, bool ends_blocks);
 

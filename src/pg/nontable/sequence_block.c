@@ -786,6 +786,18 @@ write_row(Relation rel, Buffer buffer, int64 last, bool called)
 	LockBuffer(buffer, BUFFER_LOCK_UNLOCK);
 }
 
+void
+mgrepl_sequence_log_exactly(Relation rel)
+{
+	Buffer		buffer = ReadBuffer(rel, 0);
+	int64		last;
+	bool		called;
+
+	read_row(buffer, &last, &called);
+	write_row(rel, buffer, last, called);
+	ReleaseBuffer(buffer);
+}
+
 /* NULL: there is no such sequence any longer, or it is none that the cluster shares. */
 static Relation
 open_shared(Oid relid)
