@@ -36,13 +36,15 @@ is($c->sql($_, $state), 'SYNCED', "node $_ stays") for $c->all;
 $c->same_content('and all have the same data');
 
 # ---- the others are slow after their YES ----
-# An applier commits a PREPARE, so it waits while the appliers are paused.
+# A local database has taken the name, so the drafts fail in their turn and pass to paused appliers.
 {
 	local $ENV{PGOPTIONS} = $MgCluster::optimistic;	# uses a node that cannot commit
 	my $main = $c->main;	# only its appliers can be paused
 	$main->sql(1, 'CREATE TABLE plain (id int PRIMARY KEY)');
 	$c->settle;
 	my $s = $main->session(1);
+	$c->sql($_, 'SET mgrepl.replicate = off; CREATE DATABASE own') for 2, 3;
+	$c->node($_)->safe_psql('own', q{BEGIN; PREPARE TRANSACTION 'q'}) for 2, 3;
 	$main->pause_appliers($_) for 2, 3;
 	$s->start(q{BEGIN; INSERT INTO plain VALUES (2); PREPARE TRANSACTION 'q'});
 	$c->wait_sql(1, q{SELECT value ~ 'majority' FROM mgrepl.status WHERE name = 'next_commit'}, 't');
@@ -51,7 +53,9 @@ $c->same_content('and all have the same data');
 	is($main->try(1, 'SET mgrepl.commit_timeout = 300; INSERT INTO plain VALUES (3)')->{sqlstate}, '08007',
 		'nothing is committed behind it');
 	is($main->sql(1, 'SELECT count(*) FROM pg_prepared_xacts'), 0, 'and the origin still holds it');
+	$c->node($_)->safe_psql('own', q{ROLLBACK PREPARED 'q'}) for 2, 3;
 	$c->resume($_) for 2, 3;
+	$c->sql($_, 'SET mgrepl.replicate = off; DROP DATABASE own') for 2, 3;
 	$c->wait_sql(1, 'SELECT count(*) FROM pg_prepared_xacts', 1);
 	$main->sql(1, q{COMMIT PREPARED 'q'});
 	$s->quit;

@@ -24,6 +24,10 @@ INSERT INTO keyless SELECT generate_series(0, 5);
 	$main->sql(1, 'CREATE TABLE t (id int PRIMARY KEY)');
 	$c->settle;
 	my $s = $main->session(1);
+
+	# A local database has taken the name, so the draft fails in its turn and passes to an applier.
+	$c->sql(3, 'SET mgrepl.replicate = off; CREATE DATABASE own');
+	$c->node(3)->safe_psql('own', q{BEGIN; PREPARE TRANSACTION 'p'});
 	$main->pause_appliers(3);
 	$s->start(q{BEGIN; INSERT INTO t VALUES (1); PREPARE TRANSACTION 'p'});
 	$c->wait_sql(2, 'SELECT count(*) FROM pg_prepared_xacts', 1);
@@ -32,7 +36,9 @@ INSERT INTO keyless SELECT generate_series(0, 5);
 		like($main->try(2, "SET mgrepl.commit_timeout = 300; $sql")->{err}, qr/08007.*not\ known/x,
 			"a member does not acknowledge before a majority has applied: $sql");
 	}
+	$c->node(3)->safe_psql('own', q{ROLLBACK PREPARED 'p'});
 	$c->resume(3);
+	$c->sql(3, 'SET mgrepl.replicate = off; DROP DATABASE own');
 	$s->finish;
 	$s->quit;
 	ok($main->try(2, 'INSERT INTO t VALUES (3)')->{ok}, 'afterwards it does');
