@@ -14,12 +14,12 @@
 #include "utils/lsyscache.h"
 #include "utils/rel.h"
 
+#include "pg/capture/unsent_locks.h"
 #include "pg/commit/prepared_locks.h"
 #include "pg/conflict/prepared_advisory.h"
 #include "pg/conflict/standstill.h"
 #include "pg/ddl/lock.h"
 #include "pg/lock/locks.h"
-#include "pg/lock/unsent_locks.h"
 #include "pg/patch/relation_locks.h"
 #include "pg/util/compat.h"
 #include "pg/writeset/open_writeset.h"

@@ -8,6 +8,7 @@
 
 #include "pg/capture/capture.h"
 #include "pg/capture/taken_back.h"
+#include "pg/capture/unsent_locks.h"
 #include "pg/commit/mark.h"
 #include "pg/commit/prepared.h"
 #include "pg/commit/token.h"
@@ -20,7 +21,6 @@
 #include "pg/lock/held_locks.h"
 #include "pg/lock/locks.h"
 #include "pg/lock/serializable.h"
-#include "pg/lock/unsent_locks.h"
 #include "pg/node/database_map.h"
 #include "pg/node/format.h"
 #include "pg/nontable/sequence_floor.h"

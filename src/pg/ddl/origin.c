@@ -36,6 +36,7 @@
 #include "utils/wait_event.h"
 
 #include "core/writeset.h"
+#include "pg/capture/unsent_locks.h"
 #include "pg/catalog/ddl_local.h"
 #include "pg/catalog/ddl_reach.h"
 #include "pg/catalog/ddl_text.h"
@@ -62,7 +63,6 @@
 #include "pg/ddl/roles.h"
 #include "pg/ddl/statements.h"
 #include "pg/lock/held_locks.h"
-#include "pg/lock/unsent_locks.h"
 #include "pg/node/error.h"
 #include "pg/node/shmem.h"
 #include "pg/nontable/table_counts.h"

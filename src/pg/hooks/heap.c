@@ -7,18 +7,18 @@
  *	   insertion, lock/on_conflict then allows for rows that have arrived during the wait.
  *	2. submit/takeover waits while a prepared transaction passes to its applier.
  *	3. ddl/reconcile/old_rows shortens the row, if an applier rewrites the table.
- *	4. The heap makes the change, which lock/unsent_locks notes.
+ *	4. The heap makes the change, which capture/unsent_locks notes.
  *	5. lock/row_locks keeps the keys for the capture trigger, or releases needless locks.
  */
 #include "postgres.h"
 
 #include "access/tableam.h"
 
+#include "pg/capture/unsent_locks.h"
 #include "pg/ddl/reconcile/old_rows.h"
 #include "pg/hooks/heap.h"
 #include "pg/lock/on_conflict.h"
 #include "pg/lock/row_locks.h"
-#include "pg/lock/unsent_locks.h"
 #include "pg/patch/heap_callbacks.h"
 #include "pg/submit/takeover.h"
 #include "pg/util/compat.h"

@@ -24,6 +24,7 @@
 
 #include "pg/admin/admission.h"
 #include "pg/capture/capture.h"
+#include "pg/capture/unsent_locks.h"
 #include "pg/catalog/ddl_text.h"
 #include "pg/catalog/ddl_tree.h"
 #include "pg/catalog/local_objects.h"
@@ -59,7 +60,6 @@
 #include "pg/lock/locks.h"
 #include "pg/lock/maintenance_wait.h"
 #include "pg/lock/serializable.h"
-#include "pg/lock/unsent_locks.h"
 #include "pg/node/database_map.h"
 #include "pg/node/drain.h"
 #include "pg/node/error.h"

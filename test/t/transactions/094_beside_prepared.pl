@@ -60,6 +60,9 @@ is_applied('a trial that skips a lock writes its row once', 'SELECT ctid FROM on
 prepare(1, 'SET LOCAL mgrepl.confirm = always; INSERT INTO once VALUES (2)');
 is_applied('a trial is prepared', 'SELECT gid FROM pg_prepared_xacts', 'p');
 is($c->sql($_, 'SELECT ctid FROM once WHERE a = 2'), '(0,2)', "node $_ has written its row once") for $c->all;
+prepare(1, 'INSERT INTO once VALUES (3)');
+$c->sql(1, 'SET mgrepl.mode = optimistic; SET mgrepl.confirm = always; BEGIN; SELECT FROM once FOR UPDATE; INSERT INTO once VALUES (4); COMMIT');
+is_applied('a trial locks a table beside a prepared writer', 'SELECT ctid FROM once WHERE a = 4', '(0,4)');
 
 {
 	my $s = $c->session(1);

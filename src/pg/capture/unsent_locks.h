@@ -1,12 +1,12 @@
 /*
- * pg/lock/unsent_locks.h - notices when a transaction's locks differ from those of its appliers.
+ * pg/capture/unsent_locks.h - notices when a transaction's locks differ from its appliers'.
  *
  * A prepared transaction must hold the same locks on all nodes (decision 0014).  A row lock cannot
  * be released, so a session can prepare its own transaction only if nothing was noticed here.  A
  * false alarm costs a second copy of the changes, and a rollback to a savepoint does not clear it.
  */
-#ifndef MGREPL_LOCK_UNSENT_LOCKS_H
-#define MGREPL_LOCK_UNSENT_LOCKS_H
+#ifndef MGREPL_CAPTURE_UNSENT_LOCKS_H
+#define MGREPL_CAPTURE_UNSENT_LOCKS_H
 
 #include "postgres.h"
 
@@ -32,4 +32,4 @@ extern bool mgrepl_unsent_any(void);
 /* At the end of the transaction.  Neither allocates nor fails. */
 extern void mgrepl_unsent_forget(void);
 
-#endif							/* MGREPL_LOCK_UNSENT_LOCKS_H */
+#endif							/* MGREPL_CAPTURE_UNSENT_LOCKS_H */

@@ -1,5 +1,5 @@
 /*
- * pg/lock/unsent_locks.c - see unsent_locks.h.
+ * pg/capture/unsent_locks.c - see unsent_locks.h.
  *
  * PostgreSQL locks a row before it runs a BEFORE trigger, tests the condition of ON CONFLICT, or
  * rechecks a concurrently updated row.  The change usually follows at once, so few such locks are
@@ -16,7 +16,7 @@
 #include "utils/lsyscache.h"
 #include "utils/rel.h"
 
-#include "pg/lock/unsent_locks.h"
+#include "pg/capture/unsent_locks.h"
 #include "pg/writeset/open_writeset.h"
 
 #define PENDING_MAX		16
