@@ -134,5 +134,12 @@ for (my $seed = $first; $minutes ? time < $started + 60 * $minutes : $seed < $fi
 # A run that repeats selected workloads cannot take every shortcut.
 check_shortcuts() if $is_complete;
 
+# Any transaction can be estimated as expensive, and that must not change its result.
+my $preapplied = MgWorkload::generate($first, 'natural');
+$preapplied->{title} .= ', pre-applied';
+$cluster->sql(1, 'ALTER ROLE app SET mgrepl.preapply_min_duration = 0');
+$cluster->settle;
+compare($preapplied);
+
 $plain->node(1)->stop;
 done_testing();
