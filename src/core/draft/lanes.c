@@ -1,5 +1,5 @@
 /*
- * core/draft/lanes.c - assigns lanes to drafts.
+ * core/draft/lanes.c - assigns numbers and lanes to drafts.
  *
  * A lane carries one draft at a time.  Lane 0 takes no trials, because release 1.5 does not vote
  * there; it is the only one that uses relays.  The next lanes take only short drafts, so that these
@@ -9,13 +9,43 @@
 
 #define SHORT_LANES		2
 #define LANES_OF_1_5	9
+#define QUIET_RESENDS	3
 
 _Static_assert(MG_LANES <= 1 << (8 - MG_LANE_SHIFT), "a lane fits into the flags of DRAFT");
+
+/*
+ * Returns the number from which a member counts its drafts in each generation.
+ *
+ * A vote names only the draft.  If a node joins again as a new member, a peer that has not seen
+ * the new view still sends its votes on the former member's drafts to the same address.  They must
+ * not match a new draft.  Half of the range remains for the count.
+ */
+uint64_t
+mg_draft_base(mg_member_id member)
+{
+	return mg_mix64(member) >> (64 - MG_LIFE_SHIFT + 1);
+}
+
+/* Gives the draft a new number, and starts its time limits. */
+void
+mg_draft_begin(mg_node *node, mg_upload *u)
+{
+	MG_ASSERT(!u->asked && u->a.got == u->a.len);
+	u->draft = ((uint64_t) node->life << MG_LIFE_SHIFT) + mg_draft_base(node->self) +
+		++node->n_drafts;
+	u->moved_us = node->now_us;
+}
 
 bool
 mg_draft_is_long(const mg_node *node, const mg_upload *u)
 {
 	return u->cost_ms >= MG_LONG_WORK_MS || mg_is_draft(node, u->a.len);
+}
+
+bool
+mg_draft_concerns(const mg_node *node, const mg_peer *p)
+{
+	return p->kind == MG_PEER_MEMBER && p->role == MG_ROLE_DATA && !mg_is_absent(node, p->member);
 }
 
 bool
@@ -34,13 +64,42 @@ usable_lanes(const mg_node *node)
 	return MG_LANES;
 }
 
-/* The answer never changes for a draft, or it could follow a newer one in the same lane. */
+/* Is a large draft still being sent, or likely to free its lane soon? */
+static bool
+has_recent_transfer(const mg_node *node)
+{
+	for (const mg_upload *u = node->uploads; u < node->uploads + node->n_uploads; u++)
+		if (u->lane >= 0 && (u->lane == 0 || mg_is_draft(node, u->a.len)) &&
+			node->now_us - u->moved_us < QUIET_RESENDS * node->config.resend_us)
+			return true;
+	return false;
+}
+
+static bool
+has_other_segment(const mg_node *node)
+{
+	for (const mg_peer *p = node->peers; p < node->peers + MG_PEERS_MAX; p++)
+		if (mg_draft_concerns(node, p) && p->segment != node->config.segment)
+			return true;
+	return false;
+}
+
+/* Concurrent transfers would only share the links, and would bypass the relays. */
+static bool
+prefers_lane_0(const mg_node *node, const mg_upload *u)
+{
+	return u->trial_ms == 0 &&
+		(mg_is_draft(node, u->a.len) || (mg_is_large(node, u->a.len) && has_other_segment(node)));
+}
+
 static bool
 fits_lane(const mg_node *node, const mg_upload *u, int lane)
 {
 	if (lane == 0)
 		return u->trial_ms == 0;
-	return !mg_lane_is_short(lane) || !mg_draft_is_long(node, u);
+	if (mg_lane_is_short(lane) && mg_draft_is_long(node, u))
+		return false;
+	return !prefers_lane_0(node, u) || !has_recent_transfer(node);
 }
 
 /* Returns the oldest waiting draft that fits the lane, or NULL. */
@@ -78,6 +137,6 @@ mg_lanes_assign(mg_node *node)
 		if (u == NULL)
 			continue;
 		u->lane = lane;
-		u->moved_us = node->now_us;
+		mg_draft_begin(node, u);	/* a newer draft can have used this lane meanwhile */
 	}
 }

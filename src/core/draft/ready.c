@@ -13,12 +13,6 @@
 #define FINISH_TIMES	4		/* times what half of the members needed, for it to finish */
 #define BYTES_PER_US	10		/* the speed of a slow member; of two members, one is half */
 
-bool
-mg_draft_concerns(const mg_node *node, const mg_peer *p)
-{
-	return p->kind == MG_PEER_MEMBER && p->role == MG_ROLE_DATA && !mg_is_absent(node, p->member);
-}
-
 /* Is the time over in which the draft may wait for a lane, or for a member that is busy? */
 static bool
 start_is_overdue(const mg_node *node, const mg_upload *u)

@@ -42,28 +42,6 @@ static void watch_shown(mg_node *node, int i);
 
 /* ------------------------------------------------------------- at its origin */
 
-/*
- * Returns the number from which a member counts its drafts in each generation.
- *
- * A vote names only the draft.  If a node joins again as a new member, a peer that has not seen
- * the new view still sends its votes on the former member's drafts to the same address.  They must
- * not match a new draft.  Half of the range remains for the count.
- */
-uint64_t
-mg_draft_base(mg_member_id member)
-{
-	return mg_mix64(member) >> (64 - MG_LIFE_SHIFT + 1);
-}
-
-void
-mg_draft_begin(mg_node *node, mg_upload *u)
-{
-	MG_ASSERT(u->draft == 0 && u->a.got == u->a.len);
-	u->draft = ((uint64_t) node->life << MG_LIFE_SHIFT) + mg_draft_base(node->self) +
-		++node->n_drafts;
-	u->moved_us = node->now_us;
-}
-
 /* The draft is about to become this message. */
 void
 mg_put_named(mg_node *node, uint64_t msgno, const mg_upload *u)
@@ -325,11 +303,13 @@ mg_on_draft_ack(mg_node *node, int i, mg_reader *r)
 /* ----------------------------------------------------------------- elsewhere */
 
 static mg_draft_reply
-reply_to(mg_node *node, const mg_shown *s)
+reply_to(mg_node *node, const mg_shown *s, bool may_be_trial)
 {
 	if (s->vote == MG_TRIAL_NO || s->vote == MG_TRIAL_UNABLE)
 		return MG_DRAFT_NO;
-	if (s->vote == MG_TRIAL_ABSTAIN)
+
+	/* Without a trial, the transfer continues, because the message needs the same bytes. */
+	if (s->vote == MG_TRIAL_ABSTAIN && (may_be_trial || s->a.bytes == NULL))
 		return MG_DRAFT_ABSTAIN;
 	if (s->seen && (s->a.bytes == NULL || (s->looking.done && mg_body_is_settled(node, s->a.bytes))))
 		return MG_DRAFT_SEEN;
@@ -345,7 +325,7 @@ static void
 put_seen(mg_node *node, int i, const mg_shown *s)
 {
 	mg_buf	   *out = &node->peers[i].out;
-	mg_draft_reply reply = reply_to(node, s);
+	mg_draft_reply reply = reply_to(node, s, s != &node->peers[i].shown[0]);
 	size_t		mark = mg_msg_peer(node, i, MG_MSG_DRAFT_ACK);
 
 	mg_buf_put_u64(out, s->number);

@@ -907,9 +907,11 @@ extern void mg_sending_begin(mg_node *node, mg_sending *s, uint64_t number, uint
 extern void mg_sending_acked(mg_node *node, int i, mg_sending *s, uint64_t upto, bool gap);
 extern mg_entry *mg_entry_that_waits(mg_node *node, const mg_origin *o, mg_member_id member, uint64_t msgno);
 
-/* ---- draft.c ---- */
+/* ---- core/draft/lanes.c ---- */
 extern uint64_t mg_draft_base(mg_member_id member);
 extern void mg_draft_begin(mg_node *node, mg_upload *u);
+
+/* ---- draft.c ---- */
 extern void mg_put_named(mg_node *node, uint64_t msgno, const mg_upload *u);
 extern void mg_show_drafts(mg_node *node);
 extern void mg_on_draft(mg_node *node, int i, mg_reader *r);
