@@ -9,7 +9,7 @@
  *	                              of rights say what they said there
  *	 time                         now() and 'now' are the origin's
  *	 settings                     those that change what a statement means, and the
- *	                              session's own ones (names with a dot)
+ *	                              session's own ones (names with a dot, and resources)
  *
  * What the statement calls cannot leave this: with SECURITY_LOCAL_USERID_CHANGE
  * neither SET ROLE nor SET SESSION AUTHORIZATION nor set_config() of either

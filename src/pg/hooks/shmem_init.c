@@ -22,6 +22,7 @@
 #include "pg/condition/store.h"
 #include "pg/conflict/conflict_log.h"
 #include "pg/cron/claim.h"
+#include "pg/ddl/reconcile/entries.h"
 #include "pg/followers/keeper.h"
 #include "pg/followers/progress.h"
 #include "pg/groups/groups.h"
@@ -88,6 +89,7 @@ mgrepl_shmem_request(void)
 	RequestAddinShmemSpace(mgrepl_fit_shmem_size());
 	RequestAddinShmemSpace(mgrepl_cancel_shmem_size());
 	RequestAddinShmemSpace(mgrepl_cron_shmem_size());
+	RequestAddinShmemSpace(mgrepl_entries_shmem_size());
 	RequestAddinShmemSpace(mgrepl_database_map_shmem_size());
 	RequestAddinShmemSpace(mgrepl_work_shmem_size());
 	RequestAddinShmemSpace(mgrepl_lock_slots_shmem_size());
@@ -247,6 +249,7 @@ mgrepl_shmem_startup(void)
 	mgrepl_fit_shmem_init();
 	mgrepl_cancel_shmem_init();
 	mgrepl_cron_shmem_init();
+	mgrepl_entries_shmem_init();
 	mgrepl_analyze_shmem_init();
 	mgrepl_common_extensions_shmem_init();
 	mgrepl_lock_slots_shmem_init();

@@ -39,6 +39,15 @@ static const char *const carried_settings[] = {
 	"quote_all_identifiers",	/* a domain's default is kept as text */
 };
 
+/*
+ * The resources of an index build.  These are sent only if they come from the session, the role or
+ * the database, because a server's configuration describes its own machine.
+ */
+static const char *const resource_settings[] = {
+	"maintenance_work_mem", "work_mem", "effective_cache_size", "maintenance_io_concurrency",
+	"max_parallel_maintenance_workers", "min_parallel_table_scan_size",
+};
+
 typedef struct Settings
 {
 	int			n;
@@ -79,7 +88,16 @@ is_unchecked(const struct config_generic *setting)
 	return (setting->flags & GUC_CUSTOM_PLACEHOLDER) != 0 && (setting->scontext == PGC_USERSET || setting->scontext == PGC_BACKEND);
 }
 
-/* An application's or extension's settings, where they come from the role, the database or the session. */
+static bool
+is_resource(const char *name)
+{
+	for (int i = 0; i < lengthof(resource_settings); i++)
+		if (strcmp(name, resource_settings[i]) == 0)
+			return true;
+	return false;
+}
+
+/* Adds the resources and custom settings that come from the role, the database or the session. */
 static void
 carry_own(Settings *settings)
 {
@@ -90,7 +108,8 @@ carry_own(Settings *settings)
 
 	for (int i = 0; i < n; i++)
 		if (all[i]->source >= PGC_S_GLOBAL && (all[i]->context == PGC_USERSET || all[i]->context == PGC_SUSET) &&
-			strchr(all[i]->name, '.') != NULL && pg_strncasecmp(all[i]->name, "mgrepl.", 7) != 0 &&
+			(strchr(all[i]->name, '.') != NULL || is_resource(all[i]->name)) &&
+			pg_strncasecmp(all[i]->name, "mgrepl.", 7) != 0 &&
 			strcmp(all[i]->name, REPLACED_TABLES) != 0)
 		{
 			if (is_unchecked(all[i]))

@@ -90,6 +90,14 @@ mgrepl_change_of(const ObjectAddress *object)
 	return record.by_object != NULL ? hash_search(record.by_object, object, HASH_FIND, NULL) : NULL;
 }
 
+MgChange *
+mgrepl_changes_new_relation(Oid relid)
+{
+	MgChange   *change = mgrepl_change_of(&(ObjectAddress) {RelationRelationId, relid, 0});
+
+	return record.is_recording && change != NULL && change->is_new ? change : NULL;
+}
+
 static MgChange *
 enter(Oid class, Oid oid, int subid, int aspects)
 {
@@ -484,7 +492,8 @@ hash_contents(const MgChange *change, uint64 *hash)
 	const MgChange *table;
 
 	if (attnum == 0)
-		return change->is_new && mgrepl_computed_index(object->objectId, hash);
+		return change->is_built && is_index(object->objectId) &&
+			get_index_isvalid(object->objectId);
 	if (!(change->aspects & MG_ASPECT_DEFINITION) || mgrepl_object_row(object) == NULL)
 		return false;
 	table = mgrepl_change_of(&(ObjectAddress) {RelationRelationId, object->objectId, 0});

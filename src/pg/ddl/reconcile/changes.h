@@ -33,6 +33,10 @@ typedef struct MgChange
 	MgObjectName *dropped;
 	Oid			dropped_from;	/* the relation that it was a part of */
 
+	/* Set for an index by mgrepl_entries_end() */
+	bool		is_built;		/* "contents" is the hash of its entries ... */
+	bool		is_probed;		/* ... and of results of its operator classes */
+
 	/* Set by mgrepl_changes_hash_contents() */
 	bool		is_hashed;
 	bool		has_contents;
@@ -52,7 +56,7 @@ extern void mgrepl_changes_note_drop(Oid class, Oid object, int subid);
 /* Called after a statement, for the changes that PostgreSQL does not report to that hook. */
 extern void mgrepl_changes_note_statement(Node *stmt);
 
-/* Hashes the columns and indexes that the latest statement has computed (see computed.h). */
+/* Completes the hashes of what the latest statement has computed (computed.h, entries.h). */
 extern void mgrepl_changes_hash_contents(void);
 
 /* Returns the record as a list of MgChange, in the order of their first change. */
@@ -60,6 +64,9 @@ extern List *mgrepl_changes(void);
 
 /* Returns NULL if the object is not in the record. */
 extern MgChange *mgrepl_change_of(const ObjectAddress *object);
+
+/* Returns NULL unless the record is still open, and the relation was created in it. */
+extern MgChange *mgrepl_changes_new_relation(Oid relid);
 
 /* Returns true if a recorded GRANT or REVOKE names this role. */
 extern bool mgrepl_changes_name_role(const char *role);

@@ -11,17 +11,26 @@
 #include "postgres.h"
 
 #include "access/attnum.h"
+#include "fmgr.h"
+
+/* Hashes the values of one type in the same way on all nodes */
+typedef struct MgHasher
+{
+	struct MgCodec *codec;
+	bool		as_text;
+	FmgrInfo	output;			/* if as_text */
+} MgHasher;
+
+/* Returns false if equal values of this type can differ between nodes. */
+extern bool mgrepl_hasher_init(MgHasher *hasher, Oid declared);
+
+/* Returns "hash" combined with the value.  Leaks into the current memory context. */
+extern uint64 mgrepl_hasher_mix(uint64 hash, MgHasher *hasher, Datum value, bool isnull);
 
 /* Hashes the values of a column.  Scans the table. */
 extern bool mgrepl_computed_column(Oid relid, AttrNumber attnum, uint64 *hash);
 
 /* Hashes the value that a new column has in existing rows, if the table was not rewritten. */
 extern bool mgrepl_computed_missing_value(Oid relid, AttrNumber attnum, uint64 *hash);
-
-/*
- * Hashes the entries of a valid index that calls functions which are not built in.  Scans the
- * table and calls these functions again.  Returns false if they fail with a permanent error.
- */
-extern bool mgrepl_computed_index(Oid index, uint64 *hash);
 
 #endif							/* MGREPL_DDL_RECONCILE_COMPUTED_H */

@@ -24,6 +24,7 @@
 #include "utils/memutils.h"
 #include "utils/rel.h"
 
+#include "pg/ddl/reconcile/entries.h"
 #include "pg/ddl/reconcile/old_rows.h"
 #include "pg/node/error.h"
 #include "pg/node/shmem.h"
@@ -37,6 +38,8 @@ typedef struct Taker
 	IndexBuildCallback callback;
 	void	   *state;
 	MemoryContext row_context;
+	MgEntries  *entries;		/* NULL if the index is not hashed */
+	bool		shrinks;
 } Taker;
 
 static void
@@ -45,7 +48,10 @@ give_short_row(Relation index, ItemPointer tid, Datum *values, bool *isnull, boo
 	Taker	   *taker = arg;
 	MemoryContext caller = MemoryContextSwitchTo(taker->row_context);
 
-	mgrepl_shrink_entry(index, values, isnull);
+	if (taker->entries != NULL && alive)
+		mgrepl_entries_add(taker->entries, tid, values, isnull);
+	if (taker->shrinks)
+		mgrepl_shrink_entry(index, values, isnull);
 	MemoryContextSwitchTo(caller);
 	taker->callback(index, tid, values, isnull, alive, taker->state);
 	MemoryContextReset(taker->row_context);
@@ -55,12 +61,16 @@ double
 mgrepl_ddl_old_rows_scan(Relation table, Relation index, IndexInfo *info, bool allow_sync, bool anyvisible, bool progress,
 						 BlockNumber start, BlockNumber blocks, IndexBuildCallback callback, void *state, TableScanDesc scan)
 {
-	Taker		taker = {callback, state, NULL};
+	Taker		taker = {.callback = callback,.state = state};
 	bool		as_concurrent = mgrepl_remedy_state.present_only && !info->ii_Concurrent && !anyvisible && scan == NULL;
 	double		rows;
 
 	mgrepl_remedy_state.has_built = true;
-	if (!as_concurrent && !(mgrepl_entry_may_be_long(index) && mgrepl_in_database() && mgrepl_clustered()))
+	taker.shrinks = as_concurrent ||
+		(mgrepl_entry_may_be_long(index) && mgrepl_in_database() && mgrepl_clustered());
+	if (!anyvisible && start == 0 && blocks == InvalidBlockNumber)
+		taker.entries = mgrepl_entries_begin(table, index, info);
+	if (!taker.shrinks && taker.entries == NULL)
 		return mgrepl_heap.index_build_range_scan(table, index, info, allow_sync, anyvisible, progress, start, blocks, callback, state, scan);
 	taker.row_context = AllocSetContextCreate(CurrentMemoryContext, "mgrepl index entry", ALLOCSET_DEFAULT_SIZES);
 	info->ii_Concurrent |= as_concurrent;
@@ -70,6 +80,8 @@ mgrepl_ddl_old_rows_scan(Relation table, Relation index, IndexInfo *info, bool a
 		info->ii_Concurrent = false;
 		info->ii_BrokenHotChain = true;
 	}
+	if (taker.entries != NULL)
+		mgrepl_entries_end(taker.entries);
 	MemoryContextDelete(taker.row_context);
 	return rows;
 }

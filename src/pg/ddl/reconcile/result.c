@@ -54,6 +54,13 @@
 #define MAY_BE_LOCAL	0x04	/* its existence can depend on node-local objects */
 #define IS_VALID_INDEX	0x08
 
+/*
+ * The contents of an index with MgChange.is_probed.  Releases before 1.6 hash these differently.
+ * They ignore this fact, because no role can have its name.
+ */
+#define ASPECT_PROBED	0x10
+#define PROBED_ROLE		"none"
+
 /* What this node has done to the object of one name */
 typedef struct Local
 {
@@ -201,7 +208,9 @@ put_object(mg_buf *to, const Local *local)
 	mg_buf_put_u32(to, list_length(facts) + has_contents);
 	foreach(lc, facts)
 		put_fact(to, lfirst(lc));
-	if (has_contents)
+	if (has_contents && change->is_probed)
+		put_fact(to, &(MgFact) {ASPECT_PROBED, PROBED_ROLE, change->contents});
+	else if (has_contents)
 		put_fact(to, &(MgFact) {MG_ASPECT_CONTENTS, "", change->contents});
 }
 
@@ -434,6 +443,17 @@ is_copied_index(Oid index)
 	return get_rel_relispartition(index) || (change != NULL && change->is_new);
 }
 
+/* Releases before 1.6 also hash an index whose files ALTER COLUMN TYPE has reused. */
+static bool
+contents_differ(const MgChange *change, const MgFact *wanted)
+{
+	bool		is_column = change->object.objectSubId != 0;
+
+	if (!is_column && (!change->is_built || change->is_probed != (wanted->aspect == ASPECT_PROBED)))
+		return false;
+	return !change->has_contents || change->contents != wanted->hash;
+}
+
 static void
 compare_facts(const Described *origin, const ObjectAddress *object, const MgChange *change)
 {
@@ -448,9 +468,9 @@ compare_facts(const Described *origin, const ObjectAddress *object, const MgChan
 		const MgFact *wanted = lfirst(lc);
 		const MgFact *fact;
 
-		if (wanted->aspect == MG_ASPECT_CONTENTS)
+		if (wanted->aspect == MG_ASPECT_CONTENTS || wanted->aspect == ASPECT_PROBED)
 		{
-			if (change != NULL && (!change->has_contents || change->contents != wanted->hash))
+			if (change != NULL && contents_differ(change, wanted))
 				raise_different_fact(object, wanted);
 			continue;
 		}
