@@ -15,6 +15,7 @@
 #include "pg/ddl/reconcile/before.h"
 #include "pg/ddl/reconcile/built_on.h"
 #include "pg/ddl/reconcile/digest.h"
+#include "pg/ddl/reconcile/kept_rows.h"
 #include "pg/ddl/reconcile/pending.h"
 #include "pg/ddl/reconcile/references.h"
 #include "pg/ddl/reconcile/type_oids.h"
@@ -95,6 +96,11 @@ mgrepl_apply_message(const mg_event *event, mg_seqno seqno)
 	if (!r.bad && kind == MG_MESSAGE_DEFINITIONS)
 	{
 		mgrepl_digest_compare(&r);
+		return;
+	}
+	if (!r.bad && kind == MG_MESSAGE_KEPT_ROWS)
+	{
+		mgrepl_kept_rows_note(&r);
 		return;
 	}
 	if (!r.bad && kind != MG_MESSAGE_MARK)

@@ -104,6 +104,15 @@ cut_back(const MgPosition *to)
 }
 
 void
+mgrepl_capture_withdraw_events(const MgPosition *from)
+{
+	uint32		n_keys = mgrepl_open.at.n_keys;
+
+	cut_back(from);
+	mgrepl_open.at.n_keys = n_keys;
+}
+
+void
 mgrepl_capture_subxact(SubXactEvent event, SubTransactionId my, SubTransactionId parent)
 {
 	int			level;

@@ -65,6 +65,10 @@ extern void mgrepl_capture_watch_partitions(void (*callback) (Oid partition));
 /* End of the transaction, either way: forget everything.  Neither fails nor allocates. */
 extern void mgrepl_capture_reset(void);
 
+/* Removes the events after a position of the current subtransaction.  Their keys remain. */
+struct MgPosition;
+extern void mgrepl_capture_withdraw_events(const struct MgPosition *from);
+
 /* From the one subtransaction callback. */
 extern void mgrepl_capture_subxact(SubXactEvent event, SubTransactionId my, SubTransactionId parent);
 

@@ -632,6 +632,19 @@ checks_may_differ(Relation rel)
 	return false;
 }
 
+bool
+mgrepl_differ_validation(Oid constraint)
+{
+	HeapTuple	tuple = SearchSysCacheCopy1(CONSTROID, ObjectIdGetDatum(constraint));
+	Datum		expression;
+	bool		isnull;
+
+	if (!HeapTupleIsValid(tuple) || !((Form_pg_constraint) GETSTRUCT(tuple))->convalidated)
+		return false;
+	expression = SysCacheGetAttr(CONSTROID, tuple, Anum_pg_constraint_conbin, &isnull);
+	return !isnull && may_differ(stringToNode(TextDatumGetCString(expression)), USE_CHECKS);
+}
+
 /* Indexes are built anew for the rows as they are then. */
 static bool
 indexes_may_differ(Relation rel)

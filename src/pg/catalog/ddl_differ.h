@@ -33,6 +33,9 @@ extern bool mgrepl_differ_new_type(const char *sql, Relation rel, const char *na
 extern bool mgrepl_differ_new_expression(const char *sql, Relation rel, const AlterTableStmt *stmt,
 										 const char *name, Node *raw);
 
+/* Is this a valid CHECK constraint that another node could find violated? */
+extern bool mgrepl_differ_validation(Oid constraint);
+
 /*
  * Does it give numbers that are each node's own?  For what is kept in a table they travel; an index
  * holds those of its node.

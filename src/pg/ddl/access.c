@@ -45,6 +45,7 @@
 #include "pg/ddl/reconcile/changes.h"
 #include "pg/ddl/reconcile/digest.h"
 #include "pg/ddl/reconcile/inlined.h"
+#include "pg/ddl/reconcile/kept_rows.h"
 #include "pg/ddl/reconcile/repair.h"
 #include "pg/ddl/reconcile/sessions.h"
 #include "pg/ddl/repack.h"
@@ -247,4 +248,6 @@ mgrepl_ddl_object_access(ObjectAccessType access, Oid class, Oid object, int sub
 	if (class == TriggerRelationId && access == OAT_POST_ALTER && (mgrepl_is_applier || mgrepl_ddl_inside.travels))
 		mgrepl_capture_keep_firing(object);
 	mgrepl_ddl_script_accesses(access, class, object, subid);
+	if (class == RelationRelationId && access == OAT_POST_CREATE && subid > 0 && mgrepl_is_applier)
+		mgrepl_kept_rows_column_added(object, (AttrNumber) subid);
 }

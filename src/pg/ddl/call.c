@@ -69,6 +69,7 @@
 #include "pg/ddl/reconcile/changes.h"
 #include "pg/ddl/reconcile/digest.h"
 #include "pg/ddl/reconcile/indexes.h"
+#include "pg/ddl/reconcile/kept_rows.h"
 #include "pg/ddl/reconcile/references.h"
 #include "pg/ddl/reconcile/reindex.h"
 #include "pg/ddl/reconcile/type_oids.h"
@@ -87,6 +88,7 @@
 #include "pg/writeset/ddl_inside.h"
 #include "pg/writeset/ddl_script.h"
 #include "pg/writeset/names.h"
+#include "pg/writeset/open_writeset.h"
 #include "pg/writeset/ready.h"
 #include "pg/writeset/statement.h"
 
@@ -558,6 +560,34 @@ call_for_rows(const DdlCall *call, const DdlPlan *plan, const char *sql)
 	PG_END_TRY();
 }
 
+/*
+ * Runs ALTER TABLE with DDL_CONTENTS_ALTERED, and returns true if the rows must follow.  Only the
+ * execution shows whether PostgreSQL rewrites the tables.  If it does not, the events that empty
+ * them are withdrawn, unless a function of the statement has captured something after them.
+ */
+static bool
+call_for_altered(const DdlCall *call, const DdlPlan *plan, const char *sql, const List *tables)
+{
+	const AlterTableStmt *stmt = castNode(AlterTableStmt, call->pstmt->utilityStmt);
+	MgPosition	start;
+	MgPosition	end;
+
+	mgrepl_capture_prepare();
+	start = mgrepl_open.at;
+	mgrepl_ddl_capture_contents_begin(tables);
+	capture_said(call, sql);
+	end = mgrepl_open.at;
+	mgrepl_ddl_call_planned(call, plan);
+	CommandCounterIncrement();
+	if (tables == NIL || mgrepl_open.at.bytes != end.bytes ||
+		mgrepl_open.at.n_touched != end.n_touched || !mgrepl_kept_rows_suffice(stmt))
+		return true;
+	mgrepl_capture_withdraw_events(&start);
+	mgrepl_kept_rows_capture(stmt, plan->relid);
+	capture_said(call, sql);
+	return false;
+}
+
 /* CREATE DATABASE */
 static void
 call_for_create(const DdlCall *call, const DdlPlan *plan)
@@ -873,9 +903,11 @@ mgrepl_ddl_call_and_capture(const DdlCall *call, const DdlPlan *planned, const c
 			char	   *environment = mgrepl_statement_environment();
 			Oid			named = altered_by(parsetree);
 			Oid			logged = mgrepl_ddl_becomes_logged(parsetree);
+			const char *said;
+			bool		sends_altered = false;
 
 			if (plan->contents == DDL_CONTENTS_ALTERED)
-				altered = mgrepl_ddl_capture_contents_begin((AlterTableStmt *) parsetree);
+				altered = mgrepl_ddl_lock_altered((AlterTableStmt *) parsetree);
 			require_names_free(parsetree, plan);
 			mgrepl_ddl_require_constraints_seen(parsetree);
 			require_rows_at_rest(parsetree);
@@ -885,9 +917,16 @@ mgrepl_ddl_call_and_capture(const DdlCall *call, const DdlPlan *planned, const c
 			if (plan->script)
 				mgrepl_ddl_script_begins();	/* not at the statement of a trigger that the script fires */
 			mgrepl_ddl_capture_built_on(parsetree);
-			capture_said(call, plan->travels != NULL ? plan->travels : mgrepl_ddl_with_index_schemas(parsetree, sql, call->pstmt->stmt_location));
-			mgrepl_capture_truncate_begins(emptied);
-			mgrepl_ddl_call_planned(&part, plan);
+			said = plan->travels != NULL ? plan->travels :
+				mgrepl_ddl_with_index_schemas(parsetree, sql, call->pstmt->stmt_location);
+			if (plan->contents == DDL_CONTENTS_ALTERED)
+				sends_altered = call_for_altered(&part, plan, said, altered);
+			else
+			{
+				capture_said(call, said);
+				mgrepl_capture_truncate_begins(emptied);
+				mgrepl_ddl_call_planned(&part, plan);
+			}
 			require_same_meaning(parsetree, plan, environment, named);
 			mgrepl_changes_note_statement(parsetree);
 			mgrepl_capture_truncated(emptied);
@@ -898,10 +937,10 @@ mgrepl_ddl_call_and_capture(const DdlCall *call, const DdlPlan *planned, const c
 				mgrepl_ddl_require_referenced_rows(logged);
 
 			/* Entries of indexes travel by name: other nodes need this node's names before the rows. */
-			touched->rows_travel = plan->contents == DDL_CONTENTS_ALTERED || plan->script;
+			touched->rows_travel = sends_altered || plan->script;
 			if (touched->rows_travel)
 				mgrepl_digest_capture(touched);
-			if (plan->contents == DDL_CONTENTS_ALTERED)
+			if (sends_altered)
 				mgrepl_ddl_capture_altered(plan->relid, altered);
 			else if (IsA(parsetree, CreateExtensionStmt) || IsA(parsetree, AlterExtensionStmt))
 				mgrepl_ddl_capture_scripted();

@@ -8,7 +8,8 @@
  * So the origin runs it, and its rows travel.  A table made by a query travels as
  * a plain CREATE TABLE with the columns that it got: the query may name what only
  * this session has (temporary tables, parameters, prepared statements).
- * ALTER TABLE travels as it was said, but other nodes meet it with an empty table.
+ * ALTER TABLE travels as it was said, but other nodes meet it with an empty table,
+ * unless it has rewritten nothing (pg/ddl/reconcile/kept_rows.h).
  */
 #include "postgres.h"
 
@@ -230,8 +231,8 @@ mgrepl_ddl_columns_as_parsed(Oid relid, const IntoClause *into)
  * The table of ALTER TABLE and what inherits from it, as far as other nodes have
  * the same rows.  The statement needs such a lock, and asks for the same right.
  */
-static List *
-altered_tables(AlterTableStmt *stmt)
+List *
+mgrepl_ddl_lock_altered(AlterTableStmt *stmt)
 {
 	Oid			relid = RangeVarGetRelid(stmt->relation, NoLock, true);
 	List	   *line;
@@ -247,10 +248,9 @@ altered_tables(AlterTableStmt *stmt)
 	return line;
 }
 
-List *
-mgrepl_ddl_capture_contents_begin(AlterTableStmt *stmt)
+void
+mgrepl_ddl_capture_contents_begin(const List *tables)
 {
-	List	   *tables = altered_tables(stmt);
 	ListCell   *lc;
 
 	foreach(lc, tables)
@@ -260,7 +260,6 @@ mgrepl_ddl_capture_contents_begin(AlterTableStmt *stmt)
 		mgrepl_capture_contents_begin(rel);
 		table_close(rel, NoLock);
 	}
-	return tables;
 }
 
 static char *

@@ -22,11 +22,11 @@ extern void mgrepl_ddl_capture_created_table(Oid relid);
  */
 extern void mgrepl_ddl_columns_as_parsed(Oid relid, const IntoClause *into);
 
-/*
- * Before ALTER TABLE is captured: other nodes empty the table first.  Returns which ones, with
- * those that inherit from it.
- */
-extern List *mgrepl_ddl_capture_contents_begin(AlterTableStmt *stmt);
+/* Locks and returns the tables with replicated rows that ALTER TABLE can rewrite. */
+extern List *mgrepl_ddl_lock_altered(AlterTableStmt *stmt);
+
+/* Before ALTER TABLE is captured: other nodes empty these tables first. */
+extern void mgrepl_ddl_capture_contents_begin(const List *tables);
 
 /* Behind it: their rows, and those of a table that all nodes have in common from now on. */
 extern void mgrepl_ddl_capture_altered(Oid relid, List *tables);

@@ -42,6 +42,7 @@
 #include "pg/ddl/plan/triggers.h"
 #include "pg/ddl/prepare.h"
 #include "pg/ddl/reconcile/before.h"
+#include "pg/ddl/reconcile/kept_rows.h"
 #include "pg/ddl/reconcile/own_index.h"
 #include "pg/ddl/reconcile/repair.h"
 #include "pg/ddl/roles.h"
@@ -423,6 +424,7 @@ prepare_alter_table(AlterTableStmt *stmt, DdlApplying *applying)
 	if (mgrepl_ddl_detach_finalize(stmt))
 		return false;
 	mgrepl_ddl_spare_capture(stmt);
+	mgrepl_kept_rows_prepare(stmt);
 	applying->indexes = mgrepl_ddl_take_indexes_out(relid);
 	foreach(lc, stmt->cmds)
 	{
@@ -748,6 +750,7 @@ mgrepl_ddl_run_deferred(Node *parsetree, const DdlApplying *applying)
 {
 	ListCell   *lc;
 
+	mgrepl_kept_rows_finish();
 	foreach(lc, applying->defaults)
 	{
 		const Default *set = lfirst(lc);

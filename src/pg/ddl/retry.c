@@ -20,6 +20,7 @@
 #include "pg/ddl/reconcile/before.h"
 #include "pg/ddl/reconcile/built_on.h"
 #include "pg/ddl/reconcile/inlined.h"
+#include "pg/ddl/reconcile/kept_rows.h"
 #include "pg/ddl/reconcile/old_rows.h"
 #include "pg/ddl/reconcile/own_index.h"
 #include "pg/ddl/reconcile/pending.h"
@@ -322,6 +323,7 @@ mgrepl_ddl_run(const char *sql)
 void
 mgrepl_ddl_end_run(void)
 {
+	mgrepl_kept_rows_forget();
 	mgrepl_remedy_state_reset();
 	mgrepl_cache_revoke_tablespaces();
 }

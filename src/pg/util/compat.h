@@ -621,6 +621,13 @@ MgCopyDefault(CopyFromState copy, int column)
 #define MgNextHeapFileNumber binary_upgrade_next_heap_pg_class_relfilenode
 #endif
 
+/* In early minor releases of 15 to 17, only this call stores the value for existing rows. */
+#if PG_VERSION_NUM >= 180000
+#define MgStoreNewColumnDefault(rel, attnum, expr) StoreAttrDefault(rel, attnum, expr, true)
+#else
+#define MgStoreNewColumnDefault(rel, attnum, expr) StoreAttrDefault(rel, attnum, expr, true, true)
+#endif
+
 /* A column that is not stored is computed where an expression names it. */
 #if PG_VERSION_NUM >= 180000
 #include "rewrite/rewriteHandler.h"

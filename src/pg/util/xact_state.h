@@ -35,6 +35,9 @@ typedef struct MgXactState
 	List	   *index_definitions;	/* received for the next statement ... */
 	bool		alters_index;	/* ... which alters such an index */
 
+	/* ddl/reconcile/kept_rows.c */
+	struct MgKeptRows *kept_rows;	/* received for the next statement */
+
 	/* lock/serializable.c */
 	bool		serializable_refused;	/* for good, even if a savepoint caught the error */
 

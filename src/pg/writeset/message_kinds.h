@@ -28,6 +28,9 @@
 /* alone: a block of sequence values that ends the blocks of other nodes (pg/nontable/sequence.h) */
 #define MG_MESSAGE_ALLOCATION 8
 
+/* before ALTER TABLE: the values of its new columns (pg/ddl/reconcile/kept_rows.h) */
+#define MG_MESSAGE_KEPT_ROWS 12
+
 /*
  * From here on a node that does not know a kind passes over it: older versions can be members
  * beside newer ones.

@@ -28,7 +28,7 @@ typedef enum DdlContents
 	DDL_CONTENTS_REFRESH,		/* of a materialized view: nothing but the rows */
 	DDL_CONTENTS_MATVIEW,		/* CREATE MATERIALIZED VIEW: runs WITH NO DATA elsewhere */
 	DDL_CONTENTS_TABLE,			/* CREATE TABLE AS, SELECT INTO, LIKE a temporary table: a CREATE TABLE with the columns travels */
-	DDL_CONTENTS_ALTERED,		/* ALTER TABLE: runs on empty tables elsewhere */
+	DDL_CONTENTS_ALTERED,		/* ALTER TABLE: after a rewrite, runs on empty tables elsewhere */
 	DDL_CONTENTS_IMPORTED		/* IMPORT FOREIGN SCHEMA: the definitions that come out of it travel */
 } DdlContents;
 
