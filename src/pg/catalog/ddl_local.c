@@ -45,6 +45,7 @@
 #include "miscadmin.h"
 #include "parser/parse_type.h"
 #include "storage/proc.h"
+#include "tcop/utility.h"
 #include "utils/fmgroids.h"
 #include "utils/lsyscache.h"
 #include "utils/memutils.h"
@@ -660,9 +661,22 @@ require_common_grounds(const char *command)
 	list_free_deep(objects);
 }
 
-void
-mgrepl_ddl_require_no_temporary(const char *command)
+/*
+ * Does PostgreSQL report each object to which the statement adds a dependency?  Then
+ * require_common_grounds() suffices, whose cost does not grow with the session's temporary objects.
+ */
+static bool
+reports_all_dependents(const Node *stmt)
 {
+	return IsA(stmt, AlterTableStmt) || IsA(stmt, CreateStmt) || IsA(stmt, IndexStmt) ||
+		IsA(stmt, CommentStmt) || IsA(stmt, GrantStmt) || IsA(stmt, RenameStmt) ||
+		IsA(stmt, DropStmt) || IsA(stmt, TruncateStmt);
+}
+
+void
+mgrepl_ddl_require_no_temporary(Node *stmt)
+{
+	const char *command = CreateCommandName(stmt);
 	ObjectAddress temporary;
 	Oid			temp;
 	Oid			temp_toast;
@@ -672,7 +686,7 @@ mgrepl_ddl_require_no_temporary(const char *command)
 	GetTempNamespaceState(&temp, &temp_toast);
 	start = mgrepl_ddl_temporary_functions();
 	ObjectAddressSet(temporary, NamespaceRelationId, temp);
-	if (OidIsValid(temp))
+	if (OidIsValid(temp) && !reports_all_dependents(stmt))
 		start = lappend(start, &temporary);
 	if (start != NIL)
 		mgrepl_ddl_follow_dependents(start, refuse_permanent, (void *) command);

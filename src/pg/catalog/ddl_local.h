@@ -77,7 +77,7 @@ extern bool mgrepl_ddl_is_name_of_temporary_statistics(List *names);
  * function of any session; or if one that was noted since the last call depends on any temporary
  * object, or on a TOAST table.
  */
-extern void mgrepl_ddl_require_no_temporary(const char *command);
+extern void mgrepl_ddl_require_no_temporary(Node *stmt);
 
 /*
  * Before a cluster begins: ERROR if a permanent object depends on a temporary one of any session.

@@ -649,7 +649,7 @@ mgrepl_ddl_is_new(Oid relid)
 	return is_new;
 }
 
-/* A large migration has thousands, and asks after each statement. */
+/* Reads the locks of all processes. */
 static List *
 locked_relations(LOCKMODE at_least)
 {
@@ -686,6 +686,12 @@ mgrepl_ddl_new_members(void)
 	return members;
 }
 
+bool
+mgrepl_ddl_is_older_table(Oid relid)
+{
+	return has_rows(relid) && !mgrepl_ddl_is_new(relid);
+}
+
 List *
 mgrepl_ddl_locked_tables(LOCKMODE at_least)
 {
@@ -694,7 +700,7 @@ mgrepl_ddl_locked_tables(LOCKMODE at_least)
 	ListCell   *lc;
 
 	foreach(lc, relids)
-		if (!mgrepl_ddl_is_new(lfirst_oid(lc)) && has_rows(lfirst_oid(lc)))
+		if (mgrepl_ddl_is_older_table(lfirst_oid(lc)))
 			tables = lappend_oid(tables, lfirst_oid(lc));
 	list_free(relids);
 	return tables;

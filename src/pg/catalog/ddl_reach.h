@@ -49,6 +49,9 @@ extern bool mgrepl_ddl_is_new(Oid relid);
  */
 extern List *mgrepl_ddl_locked_tables(LOCKMODE at_least);
 
+/* Would that list include this relation, if it is locked? */
+extern bool mgrepl_ddl_is_older_table(Oid relid);
+
 /* Tables and materialized views that this transaction has made as parts of extensions. */
 extern List *mgrepl_ddl_new_members(void);
 

@@ -63,6 +63,7 @@
 #include "pg/lock/held_locks.h"
 #include "pg/lock/locks.h"
 #include "pg/lock/serializable.h"
+#include "pg/lock/strong_locks.h"
 #include "pg/node/counters.h"
 #include "pg/node/debug_point.h"
 #include "pg/node/error.h"
@@ -693,6 +694,7 @@ subxact_callback(SubXactEvent event, SubTransactionId my, SubTransactionId paren
 	{
 		mgrepl_write_counts_roll_back(my);
 		mgrepl_locks_roll_back(my);
+		mgrepl_strong_locks_roll_back(my);
 		mgrepl_reservation_roll_back(my);
 		mgrepl_held_locks_roll_back(my);
 		mgrepl_ddl_roll_back_granularity(my);

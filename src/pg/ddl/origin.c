@@ -28,6 +28,7 @@
 #include "miscadmin.h"
 #include "storage/lmgr.h"
 #include "storage/proc.h"
+#include "storage/sinval.h"
 #include "tcop/utility.h"
 #include "utils/inval.h"
 #include "utils/lsyscache.h"
@@ -63,6 +64,7 @@
 #include "pg/ddl/roles.h"
 #include "pg/ddl/statements.h"
 #include "pg/lock/held_locks.h"
+#include "pg/lock/strong_locks.h"
 #include "pg/node/error.h"
 #include "pg/node/shmem.h"
 #include "pg/nontable/table_counts.h"
@@ -142,9 +144,28 @@ plan_once(void *arg)
 {
 	const Planning *planning = arg;
 
-	*planning->plan = (DdlPlan) {0};
+	*planning->plan = (DdlPlan) {.invalidations = SharedInvalidMessageCounter};
 	mgrepl_ddl_make_plan(planning->plan, planning->call->pstmt->utilityStmt,
 						 planning->call->query_string, planning->text);
+}
+
+/*
+ * Does the plan depend on the catalogs alone?  A transaction's first statement, which includes
+ * every CONCURRENTLY command, is always planned again.
+ */
+static bool
+may_reuse_plan(const Node *stmt)
+{
+	return mgrepl_reservation_for_statement() &&
+		(IsA(stmt, AlterTableStmt) || IsA(stmt, CreateStmt) || IsA(stmt, IndexStmt) ||
+		 IsA(stmt, CreateTrigStmt) || IsA(stmt, AlterSeqStmt));
+}
+
+/* Call AcceptInvalidationMessages() first.  Every commit that changes a catalog sends one. */
+static bool
+is_current(const DdlPlan *plan)
+{
+	return plan->is_reusable && plan->invalidations == SharedInvalidMessageCounter;
 }
 
 /*
@@ -161,7 +182,10 @@ make_plan(DdlPlan *plan, const DdlCall *call)
 		(!IsA(parsetree, ExecuteStmt) && GetCommandLogLevel(parsetree) == LOGSTMT_DDL))
 	{
 		planning.text = statement_text(call);
+		if (may_reuse_plan(parsetree))
+			mgrepl_ddl_forget_operators(parsetree);
 		look_without_locks(plan_once, &planning);
+		plan->is_reusable = may_reuse_plan(parsetree);
 	}
 	else
 		plan_once(&planning);
@@ -261,13 +285,23 @@ is_in_reserved_tree(Oid relid)
 	return found;
 }
 
+/* A table's key is made of its name, so tables that were locked earlier can then have new keys. */
+static bool
+may_rename_other_tables(const DdlPlan *plan, const Node *stmt)
+{
+	return plan->script ||
+		(IsA(stmt, RenameStmt) && ((const RenameStmt *) stmt)->renameType == OBJECT_SCHEMA) ||
+		(IsA(stmt, AlterObjectSchemaStmt) &&
+		 ((const AlterObjectSchemaStmt *) stmt)->objectType == OBJECT_EXTENSION);
+}
+
 /*
  * Tables that it has locked against writers, though nobody knew beforehand: those
  * of other nodes are kept away now, too.  What one of them has committed meanwhile
  * meets the lock here, and this transaction makes way.
  */
 static void
-cover_locked_tables(const DdlPlan *plan)
+cover_locked_tables(const DdlPlan *plan, const Node *parsetree)
 {
 	List	   *uncovered = NIL;
 	ListCell   *lc;
@@ -277,7 +311,8 @@ cover_locked_tables(const DdlPlan *plan)
 	if (!mgrepl_in_database() || plan->everything)
 		return;
 	CommandCounterIncrement();
-	foreach(lc, mgrepl_ddl_locked_tables(ShareLock))
+	foreach(lc, may_rename_other_tables(plan, parsetree) ? mgrepl_ddl_locked_tables(ShareLock) :
+			mgrepl_strong_locks_take())
 	{
 		mg_key		key = mgrepl_ddl_table_key(lfirst_oid(lc));
 
@@ -594,6 +629,8 @@ plan_and_lock(const DdlCall *call, DdlPlan *plan)
 		}
 		AcceptInvalidationMessages();
 		require_granted(call);
+		if (is_current(plan))
+			return true;
 		planned = try_to_plan(&again, call, !mgrepl_reservation_for_statement());
 		if (planned && same_keys(plan, &again))
 			return true;
@@ -651,6 +688,15 @@ give_back(const DdlPlan *plan, const DdlCall *call)
 	return call->step ? TRY_LOCKED : lock_in_the_way(plan);
 }
 
+static Try
+run_without_timeout(const DdlCall *call, const DdlPlan *plan, const char *sql)
+{
+	PushActiveSnapshot(snapshot_for(call->pstmt->utilityStmt));
+	mgrepl_ddl_call_and_capture(call, plan, sql);
+	PopActiveSnapshot();
+	return TRY_DONE;
+}
+
 /*
  * No lock is waited for while keys are reserved: the reservation is given back
  * then.  Not if earlier statements of this transaction rely on it; these keep the
@@ -678,6 +724,8 @@ reserve_and_run(const DdlCall *given, const DdlCall *call, DdlPlan *plan, const 
 
 	/* What was committed while we waited must be seen, whatever the isolation level. */
 	AcceptInvalidationMessages();
+	if (is_current(plan))
+		return run_without_timeout(call, plan, sql);
 	mgrepl_ddl_forget_operators(parsetree);
 	require_granted(call);
 	PushActiveSnapshot(GetLatestSnapshot());
@@ -701,12 +749,7 @@ reserve_and_run(const DdlCall *given, const DdlCall *call, DdlPlan *plan, const 
 	if (!first && IsA(parsetree, TruncateStmt))
 		return try_to_run(&named, &again, sql, false) ? TRY_DONE : TRY_LOCKED;
 	if (!first || waits_for_no_table(parsetree))
-	{
-		PushActiveSnapshot(snapshot_for(parsetree));
-		mgrepl_ddl_call_and_capture(call, &again, sql);
-		PopActiveSnapshot();
-		return TRY_DONE;
-	}
+		return run_without_timeout(call, &again, sql);
 	return try_to_run(&named, &again, sql, true) ? TRY_DONE : give_back(plan, call);
 }
 
@@ -811,11 +854,11 @@ run_replicated(const DdlCall *given, DdlPlan *plan)
 		outcome = reserve_and_run(given, call, plan, sql);
 	}
 
-	cover_locked_tables(plan);
+	cover_locked_tables(plan, parsetree);
 	if (mgrepl_in_main_database())
 		mgrepl_ddl_require_extension(CreateCommandName(parsetree));
 	if (mgrepl_in_database())
-		mgrepl_ddl_require_no_temporary(CreateCommandName(parsetree));
+		mgrepl_ddl_require_no_temporary(parsetree);
 	if (one.step)
 		mgrepl_ddl_finish_steps(parsetree);
 	if (IsA(parsetree, CreatedbStmt))

@@ -170,7 +170,7 @@ run_whole(void *arg)
 	 * A function of a session's temporary type can fit a call better than the one that the origin
 	 * has found.
 	 */
-	mgrepl_ddl_require_no_temporary(CreateCommandName(whole->raw->stmt));
+	mgrepl_ddl_require_no_temporary(whole->raw->stmt);
 }
 
 /* Analysis changes the tree, so each try has its own copy. */

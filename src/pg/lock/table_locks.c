@@ -19,6 +19,7 @@
 
 #include "pg/catalog/ddl_reach.h"
 #include "pg/lock/held_locks.h"
+#include "pg/lock/strong_locks.h"
 #include "pg/lock/table_locks.h"
 #include "pg/node/donor.h"
 #include "pg/node/shmem.h"
@@ -204,6 +205,9 @@ before_maintenance(Oid relid, LOCKMODE mode)
 static void
 before_lock(Oid relid, LOCKMODE mode)
 {
+	if (mode >= ShareLock)
+		mgrepl_strong_locks_note(relid);
+
 	/* Views and dirty reads must work while the provider cannot start. */
 	if (pg_atomic_read_u32(&mgrepl_shared->clustered) != MG_CLUSTERED_YES ||
 		mgrepl_table_locking == MG_TABLES_IGNORED || HistoricSnapshotActive())

@@ -213,6 +213,12 @@ mgrepl_relation_locks_are_missed(void)
 }
 
 bool
+mgrepl_relation_locks_are_watched(void)
+{
+	return !mgrepl_relation_locks_are_missed() && proof.is_done && INTERRUPTS_CAN_BE_PROCESSED();
+}
+
+bool
 mgrepl_try_lock_relation(Oid relid, LOCKMODE mode)
 {
 	volatile bool locked = false;

@@ -33,6 +33,9 @@ extern void mgrepl_relation_locks_watch(void (*before) (Oid relid, LOCKMODE mode
  */
 extern bool mgrepl_relation_locks_are_missed(void);
 
+/* Returns true if the callbacks are known to run. */
+extern bool mgrepl_relation_locks_are_watched(void);
+
 /* ConditionalLockRelationOid() without before(), so that it never waits */
 extern bool mgrepl_try_lock_relation(Oid relid, LOCKMODE mode);
 

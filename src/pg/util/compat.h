@@ -72,8 +72,8 @@ MgFindSetting(const char *name)
 #else
 	struct config_generic **all = get_guc_variables();
 
-	for (int i = 0; i < GetNumConfigOptions(); i++)
-		if (strcmp(all[i]->name, name) == 0)
+	for (int i = 0, n = GetNumConfigOptions(); i < n; i++)
+		if (all[i]->name[0] == name[0] && strcmp(all[i]->name, name) == 0)
 			return all[i];
 	return NULL;
 #endif

@@ -41,6 +41,9 @@ typedef struct MgXactState
 	/* lock/serializable.c */
 	bool		serializable_refused;	/* for good, even if a savepoint caught the error */
 
+	/* lock/strong_locks.c */
+	struct MgStrongLocks *strong_locks;
+
 	/* nontable/notify.c */
 	bool		applied_notify;
 	bool		listens;

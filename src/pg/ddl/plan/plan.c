@@ -425,7 +425,13 @@ may_touch_foreign_keys(AlterTableStmt *stmt, bool exactly)
 			case AT_SetIdentity:
 			case AT_DropIdentity:
 			case AT_EnableTrig:
+			case AT_EnableAlwaysTrig:
+			case AT_EnableReplicaTrig:
+			case AT_EnableTrigAll:
+			case AT_EnableTrigUser:
 			case AT_DisableTrig:
+			case AT_DisableTrigAll:
+			case AT_DisableTrigUser:
 				if (!exactly)
 					return true;
 				break;

@@ -38,6 +38,8 @@ typedef struct DdlPlan
 	const char *text;			/* its own part of that, if it changes definitions; else "" */
 	const DdlStatementType *type;	/* its row in the table of statement types */
 	Disposition what;
+	bool		is_reusable;	/* it stays valid while SharedInvalidMessageCounter ... */
+	uint64		invalidations;	/* ... has this value (pg/ddl/origin.c) */
 	const char *why;			/* for REFUSED: ends a sentence that begins with the command's name */
 	const char *hint;			/* for REFUSED */
 	Oid			relid;			/* the table of ALTER TABLE */
