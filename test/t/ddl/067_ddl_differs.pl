@@ -393,7 +393,7 @@ is($c->sql(2, 'TABLE in_a_row'), $c->sql(1, 'TABLE in_a_row'), 'the number of a 
 	$c->settle;
 	my $reader = $c->session(2);
 	$reader->run('BEGIN ISOLATION LEVEL REPEATABLE READ; SELECT 1; SAVEPOINT s');
-	$c->sql(1, $_) for 'UPDATE refilled SET v = 0', q{ALTER TABLE refilled ADD tenant text DEFAULT current_setting('app.tenant', true)},
+	$c->sql(1, $_) for 'UPDATE refilled SET v = 0', q{ALTER TABLE refilled ADD tenant text DEFAULT random()},
 	  'CREATE TABLE made_later AS SELECT * FROM refilled', 'UPDATE vacuumed SET v = 0', 'ALTER TABLE vacuumed ADD c int DEFAULT 1', 'GRANT ALL ON vacuumed TO public',
 	  'INSERT INTO routed VALUES (1)', 'ALTER TABLE routed ADD r float8 DEFAULT random()';
 	$c->settle;
