@@ -71,8 +71,8 @@ parse_without_notices(const char *sql, bool strings)
  * NIL: the text is no SQL.  Parsing reads this setting and memory, and leaves nothing behind when it fails.
  * What it has to say has been said.
  */
-static List *
-parse_in_silence(const char *sql, bool strings)
+List *
+mgrepl_ddl_parse_silently(const char *sql, bool strings)
 {
 	MemoryContext context = CurrentMemoryContext;
 	List	   *volatile parsed = NIL;
@@ -93,7 +93,7 @@ parse_in_silence(const char *sql, bool strings)
 static bool
 has_meaning(const char *sql, Node *parsetree, bool strings)
 {
-	List	   *parsed = parse_in_silence(sql, strings);
+	List	   *parsed = mgrepl_ddl_parse_silently(sql, strings);
 
 	return list_length(parsed) == 1 && equal(linitial_node(RawStmt, parsed)->stmt, parsetree);
 }
@@ -104,7 +104,7 @@ mgrepl_ddl_require_readable(const char *sql)
 {
 	MemoryContext trees = AllocSetContextCreate(CurrentMemoryContext, "mgrepl statement read back", ALLOCSET_DEFAULT_SIZES);
 	MemoryContext caller = MemoryContextSwitchTo(trees);
-	bool		readable = parse_in_silence(sql, standard_conforming_strings) != NIL;
+	bool		readable = mgrepl_ddl_parse_silently(sql, standard_conforming_strings) != NIL;
 
 	MemoryContextSwitchTo(caller);
 	MemoryContextDelete(trees);
@@ -319,7 +319,7 @@ mgrepl_ddl_words_of(const char *sql, bool in_strings, List **words)
 	int			token;
 
 	extra.escape_string_warning = false;
-	if (strchr(sql, '\\') != NULL && parse_in_silence(sql, standard_conforming_strings) == NIL)
+	if (strchr(sql, '\\') != NULL && mgrepl_ddl_parse_silently(sql, standard_conforming_strings) == NIL)
 		extra.standard_conforming_strings = !standard_conforming_strings;
 
 	/* The client has already been told of truncated names.  The text has been scanned without error. */
@@ -365,7 +365,7 @@ mgrepl_ddl_casts_to_temporary(const char *sql)
 		return false;
 	scanner = scanner_init(sql, &extra, &ScanKeywords, ScanKeywordTokens);
 	extra.escape_string_warning = false;
-	if (strchr(sql, '\\') != NULL && parse_in_silence(sql, standard_conforming_strings) == NIL)
+	if (strchr(sql, '\\') != NULL && mgrepl_ddl_parse_silently(sql, standard_conforming_strings) == NIL)
 		extra.standard_conforming_strings = !standard_conforming_strings;	/* it was parsed before that was set */
 	do
 	{

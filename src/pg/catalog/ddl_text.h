@@ -75,4 +75,7 @@ extern Oid	mgrepl_ddl_relid_with_all_rights(const RangeVar *relation, LOCKMODE m
 extern void mgrepl_ddl_find_type(TypeName *type);
 extern void mgrepl_ddl_find_collation(ColumnDef *column);
 
+/* Parses with this standard_conforming_strings.  Reports nothing; returns NIL after an error. */
+extern List *mgrepl_ddl_parse_silently(const char *sql, bool strings);
+
 #endif							/* MGREPL_CATALOG_DDL_TEXT_H */

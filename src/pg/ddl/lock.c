@@ -173,7 +173,8 @@ wait_for_users_of_all(const List *relids, LOCKMODE mode)
 		LOCKTAG		tag;
 
 		SET_LOCKTAG_RELATION(tag, MyDatabaseId, lfirst_oid(lc));
-		WaitForLockers(tag, mode, false);
+		if (!CheckRelationOidLockedByMe(lfirst_oid(lc), mode, false))
+			WaitForLockers(tag, mode, false);
 	}
 }
 

@@ -50,6 +50,7 @@
 #include "pg/ddl/concurrent/steps.h"
 #include "pg/ddl/extension.h"
 #include "pg/ddl/lock.h"
+#include "pg/ddl/look_ahead.h"
 #include "pg/ddl/origin.h"
 #include "pg/ddl/plan/databases.h"
 #include "pg/ddl/plan/objects.h"
@@ -859,6 +860,8 @@ run_replicated(const DdlCall *given, DdlPlan *plan)
 		mgrepl_ddl_require_extension(CreateCommandName(parsetree));
 	if (mgrepl_in_database())
 		mgrepl_ddl_require_no_temporary(parsetree);
+	if (plan->queues)
+		mgrepl_ddl_look_ahead(call);
 	if (one.step)
 		mgrepl_ddl_finish_steps(parsetree);
 	if (IsA(parsetree, CreatedbStmt))

@@ -36,9 +36,8 @@
 
 /* ---- keys ---- */
 
-/* Locks all of the keys, here and in the cluster, or none. */
-static bool
-try_keys(const mg_key *keys, uint32 n)
+bool
+mgrepl_ddl_try_keys(const mg_key *keys, uint32 n)
 {
 	uint32		locked = 0;
 
@@ -90,7 +89,7 @@ wait_for_keys(const DdlPlan *plan)
 			(void) mgrepl_ddl_lock_key(here, true);
 		else if (i < plan->n_keys)
 			(void) mgrepl_hold_definitions(&plan->keys[i], 1, true);
-		locked = try_keys(plan->keys, plan->n_keys);
+		locked = mgrepl_ddl_try_keys(plan->keys, plan->n_keys);
 		if (here != 0)
 			mgrepl_ddl_unlock_key(here);
 	}
@@ -111,7 +110,7 @@ mgrepl_ddl_await_migrations(const DdlPlan *plan)
 	if (!plan->queues || plan->wide || plan->keeps_names || mgrepl_reservation_defines())
 		return;
 	turn = mg_key_make(mgrepl_hash_text("turn", mgrepl_key_hash_definitions()), MG_KEY_UPDATE);
-	while (!try_keys(&turn, 1) && !mgrepl_deadline_passed(deadline))
+	while (!mgrepl_ddl_try_keys(&turn, 1) && !mgrepl_deadline_passed(deadline))
 		mgrepl_sleep(POLL_MS, MG_WAIT_SESSION);
 }
 
@@ -218,7 +217,7 @@ mgrepl_ddl_queue(const DdlQueue *queue, DdlPlan *plan)
 
 		lock_tables((Tables) {queue, plan, InvalidOid});
 		plan->locks_mark = mgrepl_held_locks_mark();
-		if (try_keys(plan->keys, plan->n_keys))
+		if (mgrepl_ddl_try_keys(plan->keys, plan->n_keys))
 			return;
 		has_tables = plan->locks_mark > queue->locks_mark;
 		if (restarts < RESTARTS_MAX)

@@ -470,8 +470,8 @@ mgrepl_hold_lock(mg_lock_kind kind, uint64 key, mg_lock_mode mode, bool wait)
 	return check_result(request_batch(&batch), kind);
 }
 
-void
-mgrepl_hold_tables(const uint64 *tables, int n, mg_lock_mode mode)
+bool
+mgrepl_hold_tables(const uint64 *tables, int n, mg_lock_mode mode, bool wait)
 {
 	Batch		batch;
 
@@ -482,10 +482,12 @@ mgrepl_hold_tables(const uint64 *tables, int n, mg_lock_mode mode)
 		mgrepl_lock_fence_check();
 		batch.table = enter(&keys, (LockName) {tables[i], MG_LOCK_TABLE, 0});
 		if (!covers(batch.table, mode))
-			add_to_batch(&batch, batch.table, mode, true);
-		if (batch.n == MG_LOCK_REQUEST_MAX || i == n - 1)
-			(void) check_result(request_batch(&batch), MG_LOCK_TABLE);
+			add_to_batch(&batch, batch.table, mode, wait);
+		if ((batch.n == MG_LOCK_REQUEST_MAX || i == n - 1) &&
+			!check_result(request_batch(&batch), MG_LOCK_TABLE))
+			return false;
 	}
+	return true;
 }
 
 void

@@ -62,8 +62,11 @@ extern bool mgrepl_holds_value(const mg_row_key *value);
 /* Locks a table or an advisory key.  Unless "wait", returns false if another node holds it. */
 extern bool mgrepl_hold_lock(mg_lock_kind kind, uint64 key, mg_lock_mode mode, bool wait);
 
-/* Locks the tables in this order, with few requests.  The mode must be a strong one. */
-extern void mgrepl_hold_tables(const uint64 *tables, int n, mg_lock_mode mode);
+/*
+ * Locks the tables in this order, with few requests.  The mode must be a strong one.  Unless
+ * "wait", returns false if another node holds one; earlier ones may then be locked.
+ */
+extern bool mgrepl_hold_tables(const uint64 *tables, int n, mg_lock_mode mode, bool wait);
 
 /* Takes a weak table lock if that needs no request.  Never waits. */
 extern void mgrepl_hold_table_if_free(uint64 table, mg_lock_mode mode);

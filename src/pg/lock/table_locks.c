@@ -108,7 +108,7 @@ lock_all(const List *relids, LOCKMODE mode)
 			(void) mgrepl_hold_lock(MG_LOCK_TABLE, key, (mg_lock_mode) mode, true);
 	}
 	if (n > 0)
-		mgrepl_hold_tables(keys, n, (mg_lock_mode) mode);
+		(void) mgrepl_hold_tables(keys, n, (mg_lock_mode) mode, true);
 	pfree(keys);
 }
 

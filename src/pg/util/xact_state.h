@@ -81,6 +81,9 @@ typedef struct MgXactState
 	int64		search_us;
 	int64		timeouts_ms;	/* statement_timeout, summed over the replicated statements */
 
+	/* writeset/environment.c */
+	const char *zones_release;
+
 	/* writeset/ready.c */
 	bool		wrote_outside;	/* while the node was in no cluster */
 	bool		sync_wait_skipped;

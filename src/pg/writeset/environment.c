@@ -7,9 +7,11 @@
 #include "postgres.h"
 
 #include "lib/stringinfo.h"
+#include "utils/memutils.h"
 
 #include "core/base.h"
 #include "pg/patch/error_texts.h"
+#include "pg/util/xact_state.h"
 #include "pg/util/zones.h"
 #include "pg/writeset/environment.h"
 
@@ -32,6 +34,17 @@ append_zone(StringInfo to, pg_tz *zone)
 		appendStringInfo(to, "\n%u %s", mgrepl_zone_hash(zone), pg_get_timezone_name(zone));
 }
 
+/* Reads the release from its file once in a transaction. */
+static const char *
+zones_release(void)
+{
+	MgXactState *xact = mgrepl_xact();
+
+	if (xact->zones_release == NULL)
+		xact->zones_release = MemoryContextStrdup(TopTransactionContext, mgrepl_zones_release());
+	return xact->zones_release;
+}
+
 /* The name of a zone is the last word of a literal, as in '2030-01-01 Europe/Paris'. */
 char *
 mgrepl_environment_zones(const char *sql)
@@ -41,7 +54,7 @@ mgrepl_environment_zones(const char *sql)
 	StringInfoData value;
 
 	initStringInfo(&value);
-	appendStringInfoString(&value, mgrepl_zones_release());
+	appendStringInfoString(&value, zones_release());
 	append_zone(&value, session_timezone);
 	while (lookups < LOOKUPS_MAX && (sql = strpbrk(sql, LETTERS)) != NULL)
 	{

@@ -135,7 +135,8 @@ mgrepl_statement_environment(void)
 	{
 		const char *value = strchr(carried_settings[i], '.') == NULL ? GetConfigOption(carried_settings[i], true, false) : NULL;
 
-		appendStringInfo(&text, "\n%s", value != NULL ? value : "");
+		appendStringInfoChar(&text, '\n');
+		appendStringInfoString(&text, value != NULL ? value : "");
 	}
 	return text.data;
 }

@@ -152,4 +152,27 @@ $c->sql(1, join '', 'BEGIN;', (map { "CREATE TABLE many$_ ();" } 1 .. 30), 'COMM
 cmp_ok(catalog_scans(join('', map { "CREATE TEMP TABLE own$_ ();" } 1 .. 30), 30),
 	'<', 30 * 30, 'a statement does not visit each temporary table');
 
+# psql sends statements that are separated by \; in one query string.
+my $transparent = 'SET mgrepl.mode = transparent;';
+my $disable = join '\;', map { "ALTER TABLE many$_ DISABLE TRIGGER ALL" } 1 .. 30;
+my $requests = $c->status(1, 'lock_requests');
+$c->sql(1, "$transparent $disable");
+cmp_ok($c->status(1, 'lock_requests') - $requests, '<', 20, 'a query string locks its tables together');
+
+# The statements wait at many5.  As on one server, they have not locked many9 then.
+for my $node ($c->all)
+{
+	my ($writer, $altering) = ($c->session($node), $c->session(1));
+
+	$writer->run("$transparent BEGIN; INSERT INTO many5 DEFAULT VALUES");
+	$altering->start("$transparent $disable");
+	$c->wait_sql(1, q{SELECT array_agg(relation::regclass ORDER BY relation) FROM pg_locks
+		WHERE mode = 'ShareRowExclusiveLock' AND granted AND locktype = 'relation'},
+		'{many1,many2,many3,many4}');
+	ok($c->try(2, "$transparent INSERT INTO many8 DEFAULT VALUES")->{ok}, 'a later table is free');
+	ok($writer->run('INSERT INTO many9 DEFAULT VALUES; COMMIT')->{ok}, "node $node meets no deadlock");
+	ok($altering->finish->{ok}, 'the statements go on');
+	$_->quit for $writer, $altering;
+}
+
 done_testing();

@@ -6,7 +6,9 @@
  */
 #include "postgres.h"
 
+#include "access/genam.h"
 #include "access/htup_details.h"
+#include "access/table.h"
 #include "access/xact.h"
 #include "catalog/catalog.h"
 #include "catalog/dependency.h"
@@ -19,7 +21,7 @@
 #include "catalog/pg_trigger.h"
 #include "catalog/pg_type.h"
 #include "storage/proc.h"
-#include "utils/catcache.h"
+#include "utils/fmgroids.h"
 #include "utils/lsyscache.h"
 #include "utils/syscache.h"
 
@@ -95,15 +97,22 @@ mgrepl_ddl_take_name_of(DdlPlan *plan, Oid relid)
 	mgrepl_ddl_add_relation_name(plan, relid, whole_of(relid));
 }
 
+/* Avoids the catalog cache, whose lists can take longer to find with each name searched. */
 static bool
 has_function(Oid namespace, const char *name)
 {
-	CatCList   *all = SearchSysCacheList1(PROCNAMEARGSNSP, CStringGetDatum(name));
+	Relation	catalog = table_open(ProcedureRelationId, AccessShareLock);
+	ScanKeyData key;
+	SysScanDesc scan;
+	HeapTuple	row;
 	bool		found = false;
 
-	for (int i = 0; i < all->n_members && !found; i++)
-		found = ((Form_pg_proc) GETSTRUCT(&all->members[i]->tuple))->pronamespace == namespace;
-	ReleaseSysCacheList(all);
+	ScanKeyInit(&key, Anum_pg_proc_proname, BTEqualStrategyNumber, F_NAMEEQ, CStringGetDatum(name));
+	scan = systable_beginscan(catalog, ProcedureNameArgsNspIndexId, true, NULL, 1, &key);
+	while (!found && HeapTupleIsValid(row = systable_getnext(scan)))
+		found = ((Form_pg_proc) GETSTRUCT(row))->pronamespace == namespace;
+	systable_endscan(scan);
+	table_close(catalog, AccessShareLock);
 	return found;
 }
 

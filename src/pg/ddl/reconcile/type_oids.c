@@ -17,7 +17,9 @@
  */
 #include "postgres.h"
 
+#include "access/genam.h"
 #include "access/htup_details.h"
+#include "access/table.h"
 #include "access/transam.h"
 #include "access/xact.h"
 #include "catalog/namespace.h"
@@ -26,6 +28,7 @@
 #include "common/hashfn.h"
 #include "miscadmin.h"
 #include "utils/builtins.h"
+#include "utils/fmgroids.h"
 #include "utils/lsyscache.h"
 #include "utils/memutils.h"
 #include "utils/syscache.h"
@@ -73,15 +76,28 @@ group_at(uint64 position)
 	return MG_TYPE_OIDS_FIRST + (Oid) (position * MG_NEW_TYPES % MG_TYPE_OIDS_COUNT);
 }
 
-/* A script that drops a type and creates it again must not get the same OID. */
+/*
+ * A script that drops a type and creates it again must not get the same OID.  The catalog cache
+ * would keep a negative entry for each OID.
+ */
 static bool
 is_free(Oid group)
 {
+	Relation	catalog = table_open(TypeRelationId, AccessShareLock);
+	ScanKeyData keys[2];
+	SysScanDesc scan;
+	bool		is_used;
+
 	CHECK_FOR_INTERRUPTS();
-	for (Oid type = group; type < group + MG_NEW_TYPES; type++)
-		if (SearchSysCacheExists1(TYPEOID, ObjectIdGetDatum(type)))
-			return false;
-	return !list_member_oid(groups, group);
+	ScanKeyInit(&keys[0], Anum_pg_type_oid, BTGreaterEqualStrategyNumber, F_OIDGE,
+				ObjectIdGetDatum(group));
+	ScanKeyInit(&keys[1], Anum_pg_type_oid, BTLessEqualStrategyNumber, F_OIDLE,
+				ObjectIdGetDatum(group + MG_NEW_TYPES - 1));
+	scan = systable_beginscan(catalog, TypeOidIndexId, true, NULL, lengthof(keys), keys);
+	is_used = HeapTupleIsValid(systable_getnext(scan));
+	systable_endscan(scan);
+	table_close(catalog, AccessShareLock);
+	return !is_used && !list_member_oid(groups, group);
 }
 
 /* The counter makes one server's seeds distinct and ascending.  The offset separates servers. */

@@ -1,0 +1,198 @@
+/*
+ * pg/ddl/look_ahead.c - see look_ahead.h.
+ */
+#include "postgres.h"
+
+#include "catalog/namespace.h"
+#include "catalog/pg_class.h"
+#include "catalog/pg_inherits.h"
+#include "commands/tablecmds.h"
+#include "miscadmin.h"
+#include "parser/parser.h"
+#include "storage/lmgr.h"
+#include "tcop/tcopprot.h"
+#include "utils/acl.h"
+#include "utils/evtcache.h"
+#include "utils/lsyscache.h"
+#include "utils/memutils.h"
+
+#include "pg/catalog/ddl_text.h"
+#include "pg/ddl/look_ahead.h"
+#include "pg/ddl/queue.h"
+#include "pg/ddl/statements.h"
+#include "pg/lock/held_locks.h"
+#include "pg/lock/strong_locks.h"
+#include "pg/lock/table_locks.h"
+#include "pg/node/error.h"
+#include "pg/patch/relation_locks.h"
+#include "pg/submit/reservation.h"
+#include "pg/submit/reserved.h"
+#include "pg/util/compat.h"
+
+#define STATEMENTS_MAX	50		/* of a batch */
+
+/* The client's current query string, until MessageContext is reset */
+static struct
+{
+	bool		is_parsed;
+	List	   *statements;		/* of RawStmt */
+	int			next;			/* the first one that has neither run nor been in a batch */
+	MemoryContextCallback on_reset;
+}			message;
+
+typedef struct Batch
+{
+	const char *sql;
+	LOCKMODE	mode;
+	int			n_tables;
+	Oid			relids[STATEMENTS_MAX];
+	uint64		tables[STATEMENTS_MAX]; /* their keys in the lock service */
+	uint32		n_keys;
+	mg_key	   *keys;
+} Batch;
+
+static void
+forget_message(void *arg)
+{
+	message.is_parsed = false;
+}
+
+static void
+parse_message(const char *sql)
+{
+	MemoryContext caller = MemoryContextSwitchTo(MessageContext);
+
+	message.statements = mgrepl_ddl_parse_silently(sql, standard_conforming_strings);
+	MemoryContextSwitchTo(caller);
+	message.next = 0;
+	message.is_parsed = true;
+	message.on_reset.func = forget_message;
+	MemoryContextRegisterResetCallback(MessageContext, &message.on_reset);
+}
+
+/* Returns true if the statement reads no rows, calls no function and locks no unrelated table. */
+static bool
+only_sets_flags(const Node *stmt)
+{
+	static const AlterTableType types[] = {
+		AT_EnableTrig, AT_EnableAlwaysTrig, AT_EnableReplicaTrig, AT_EnableTrigAll,
+		AT_EnableTrigUser, AT_DisableTrig, AT_DisableTrigAll, AT_DisableTrigUser,
+		AT_EnableRowSecurity, AT_DisableRowSecurity, AT_ForceRowSecurity, AT_NoForceRowSecurity,
+		AT_DropNotNull, AT_ReplicaIdentity,
+	};
+	int			found = 0;
+	ListCell   *lc;
+
+	if (!IsA(stmt, AlterTableStmt))
+		return false;
+	foreach(lc, ((const AlterTableStmt *) stmt)->cmds)
+		for (size_t i = 0; i < lengthof(types); i++)
+			found += lfirst_node(AlterTableCmd, lc)->subtype == types[i];
+	return found == list_length(((const AlterTableStmt *) stmt)->cmds);
+}
+
+/* Returns false if the statement does not fit into the batch. */
+static bool
+add_statement(Batch *batch, const RawStmt *raw)
+{
+	const AlterTableStmt *stmt = (const AlterTableStmt *) raw->stmt;
+	const char *text = batch->sql + raw->stmt_location;
+	DdlPlan		plan = {0};
+	Oid			relid;
+	uint64		table;
+
+	if (!only_sets_flags(raw->stmt) || AlterTableGetLockLevel(stmt->cmds) != batch->mode)
+		return false;
+	relid = RangeVarGetRelid(stmt->relation, NoLock, true);
+	table = mgrepl_table_lock_key(relid);
+	if (table == 0 || get_rel_relkind(relid) != RELKIND_RELATION || has_subclass(relid) ||
+		!MgIsOwner(relid, GetUserId()))
+		return false;
+	if (mgrepl_holds_table(table, (mg_lock_mode) batch->mode))
+		return true;
+	for (int i = 0; i < batch->n_tables; i++)
+		if (batch->relids[i] == relid)
+			return true;
+
+	/* The plan would wait for this lock. */
+	if (!mgrepl_try_lock_relation(relid, AccessShareLock))
+		return false;
+	mgrepl_ddl_make_plan(&plan, raw->stmt, batch->sql,
+						 raw->stmt_len > 0 ? pnstrdup(text, raw->stmt_len) : text);
+	UnlockRelationOid(relid, AccessShareLock);
+	if (plan.what != DDL_REPLICATED || plan.wide || plan.everything)
+		return false;
+	batch->relids[batch->n_tables] = relid;
+	batch->tables[batch->n_tables++] = table;
+	batch->keys = repalloc(batch->keys, (batch->n_keys + plan.n_reserve) * sizeof(mg_key));
+	memcpy(batch->keys + batch->n_keys, plan.reserve, plan.n_reserve * sizeof(mg_key));
+	batch->n_keys += plan.n_reserve;
+	return true;
+}
+
+/* The local locks come last, because appliers can need the tables until the keys are reserved. */
+static bool
+try_to_lock(Batch *batch)
+{
+	mg_keys_normalize(batch->keys, &batch->n_keys);
+	if (!mgrepl_hold_tables(batch->tables, batch->n_tables, (mg_lock_mode) batch->mode, false) ||
+		!mgrepl_ddl_try_keys(batch->keys, batch->n_keys) ||
+		mgrepl_reserved_by_others(batch->keys, batch->n_keys))
+		return false;
+	mgrepl_reservation_make(batch->keys, batch->n_keys, true);
+	for (int i = 0; i < batch->n_tables; i++)
+	{
+		mgrepl_strong_locks_note(batch->relids[i]);
+		if (!mgrepl_try_lock_relation(batch->relids[i], batch->mode))
+			return false;
+	}
+	return true;
+}
+
+/* Runs in a subtransaction, whose rollback releases all that it has taken. */
+static void
+lock_batch(void *arg)
+{
+	Batch	   *batch = arg;
+	int			end = Min(message.next + STATEMENTS_MAX, list_length(message.statements));
+
+	batch->keys = palloc(sizeof(mg_key));
+	while (message.next < end && add_statement(batch, list_nth(message.statements, message.next)))
+		message.next++;
+	if (batch->n_tables > 1 && !try_to_lock(batch))
+		ereport(ERROR,
+				(errcode(ERRCODE_OBJECT_IN_USE),
+				 errmsg("could not lock the tables of the next statements")));
+}
+
+/* Advances past the statement at this location.  Returns false if the last batch goes beyond it. */
+static bool
+advance_past(int location)
+{
+	while (message.next < list_length(message.statements) &&
+		   list_nth_node(RawStmt, message.statements, message.next)->stmt_location <= location)
+		message.next++;
+	return message.next > 0 && message.next < list_length(message.statements) &&
+		list_nth_node(RawStmt, message.statements, message.next - 1)->stmt_location == location;
+}
+
+/* An event trigger could take any time.  A statement reports its own errors when it runs. */
+void
+mgrepl_ddl_look_ahead(const DdlCall *done)
+{
+	Batch		batch = {.sql = done->query_string};
+	ErrorData  *error;
+
+	if (MyBackendType != B_BACKEND || done->context != PROCESS_UTILITY_TOPLEVEL || !done->series ||
+		done->query_string != debug_query_string || !only_sets_flags(done->pstmt->utilityStmt) ||
+		EventCacheLookup(EVT_DDLCommandStart) != NIL || EventCacheLookup(EVT_DDLCommandEnd) != NIL)
+		return;
+	if (!message.is_parsed)
+		parse_message(done->query_string);
+	if (!advance_past(done->pstmt->stmt_location))
+		return;
+	batch.mode = AlterTableGetLockLevel(castNode(AlterTableStmt, done->pstmt->utilityStmt)->cmds);
+	error = mgrepl_try(lock_batch, &batch);
+	if (error != NULL && mgrepl_ddl_may_pass(error))
+		ReThrowError(error);
+}

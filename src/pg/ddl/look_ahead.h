@@ -1,0 +1,21 @@
+/*
+ * pg/ddl/look_ahead.h - takes the locks of a query string's next statements together.
+ *
+ * A statement about a further table needs three round trips: for the table, for its keys, and for
+ * the reservation.  Test frameworks send one for each table, such as DISABLE TRIGGER ALL.
+ *
+ * This concerns only consecutive statements that change a flag of a table, and only if all of their
+ * locks are free.  The transaction would have these locks a moment later in any case.  Each
+ * statement is still planned and run as usual.
+ */
+#ifndef MGREPL_DDL_LOOK_AHEAD_H
+#define MGREPL_DDL_LOOK_AHEAD_H
+
+#include "postgres.h"
+
+#include "pg/ddl/call.h"
+
+/* Call this after a transparent, replicated statement. */
+extern void mgrepl_ddl_look_ahead(const DdlCall *done);
+
+#endif							/* MGREPL_DDL_LOOK_AHEAD_H */
