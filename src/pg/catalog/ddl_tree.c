@@ -69,3 +69,23 @@ mgrepl_ddl_changes_partitions(const AlterTableStmt *stmt)
 	return type == AT_AttachPartition || type == AT_DetachPartition ||
 		type == AT_DetachPartitionFinalize;
 }
+
+bool
+mgrepl_ddl_sets_flags(const Node *stmt)
+{
+	static const AlterTableType types[] = {
+		AT_EnableTrig, AT_EnableAlwaysTrig, AT_EnableReplicaTrig, AT_EnableTrigAll,
+		AT_EnableTrigUser, AT_DisableTrig, AT_DisableTrigAll, AT_DisableTrigUser,
+		AT_EnableRowSecurity, AT_DisableRowSecurity, AT_ForceRowSecurity, AT_NoForceRowSecurity,
+		AT_DropNotNull, AT_ReplicaIdentity,
+	};
+	int			found = 0;
+	ListCell   *lc;
+
+	if (!IsA(stmt, AlterTableStmt))
+		return false;
+	foreach(lc, ((const AlterTableStmt *) stmt)->cmds)
+		for (size_t i = 0; i < lengthof(types); i++)
+			found += lfirst_node(AlterTableCmd, lc)->subtype == types[i];
+	return found == list_length(((const AlterTableStmt *) stmt)->cmds);
+}

@@ -21,4 +21,10 @@ extern bool mgrepl_ddl_lets_write(const AlterTableStmt *stmt);
 /* Is it ATTACH PARTITION or DETACH PARTITION, which lock none of the other partitions? */
 extern bool mgrepl_ddl_changes_partitions(const AlterTableStmt *stmt);
 
+/*
+ * Returns true for an ALTER TABLE that only sets flags.  It reads no rows, calls no function,
+ * changes no name or sequence, and locks no unrelated table.
+ */
+extern bool mgrepl_ddl_sets_flags(const Node *stmt);
+
 #endif							/* MGREPL_CATALOG_DDL_TREE_H */

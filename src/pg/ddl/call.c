@@ -900,7 +900,8 @@ mgrepl_ddl_call_and_capture(const DdlCall *call, const DdlPlan *planned, const c
 			call_for_rows(&part, plan, sql);
 		else
 		{
-			char	   *environment = mgrepl_statement_environment();
+			char	   *environment =
+				mgrepl_ddl_sets_flags(parsetree) ? NULL : mgrepl_statement_environment();
 			Oid			named = altered_by(parsetree);
 			Oid			logged = mgrepl_ddl_becomes_logged(parsetree);
 			const char *said;
@@ -927,7 +928,8 @@ mgrepl_ddl_call_and_capture(const DdlCall *call, const DdlPlan *planned, const c
 				mgrepl_capture_truncate_begins(emptied);
 				mgrepl_ddl_call_planned(&part, plan);
 			}
-			require_same_meaning(parsetree, plan, environment, named);
+			if (environment != NULL)
+				require_same_meaning(parsetree, plan, environment, named);
 			mgrepl_changes_note_statement(parsetree);
 			mgrepl_capture_truncated(emptied);
 			if (IsA(parsetree, TruncateStmt))
@@ -944,7 +946,7 @@ mgrepl_ddl_call_and_capture(const DdlCall *call, const DdlPlan *planned, const c
 				mgrepl_ddl_capture_altered(plan->relid, altered);
 			else if (IsA(parsetree, CreateExtensionStmt) || IsA(parsetree, AlterExtensionStmt))
 				mgrepl_ddl_capture_scripted();
-			if (IsA(parsetree, AlterTableStmt))
+			if (IsA(parsetree, AlterTableStmt) && !mgrepl_ddl_sets_flags(parsetree))
 				mgrepl_sequence_note_altered(((AlterTableStmt *) parsetree)->relation);
 			mgrepl_ddl_lock_reached(parsetree, plan->held);
 		}

@@ -17,6 +17,7 @@
 #include "utils/memutils.h"
 
 #include "pg/catalog/ddl_text.h"
+#include "pg/catalog/ddl_tree.h"
 #include "pg/ddl/look_ahead.h"
 #include "pg/ddl/queue.h"
 #include "pg/ddl/statements.h"
@@ -70,27 +71,6 @@ parse_message(const char *sql)
 	MemoryContextRegisterResetCallback(MessageContext, &message.on_reset);
 }
 
-/* Returns true if the statement reads no rows, calls no function and locks no unrelated table. */
-static bool
-only_sets_flags(const Node *stmt)
-{
-	static const AlterTableType types[] = {
-		AT_EnableTrig, AT_EnableAlwaysTrig, AT_EnableReplicaTrig, AT_EnableTrigAll,
-		AT_EnableTrigUser, AT_DisableTrig, AT_DisableTrigAll, AT_DisableTrigUser,
-		AT_EnableRowSecurity, AT_DisableRowSecurity, AT_ForceRowSecurity, AT_NoForceRowSecurity,
-		AT_DropNotNull, AT_ReplicaIdentity,
-	};
-	int			found = 0;
-	ListCell   *lc;
-
-	if (!IsA(stmt, AlterTableStmt))
-		return false;
-	foreach(lc, ((const AlterTableStmt *) stmt)->cmds)
-		for (size_t i = 0; i < lengthof(types); i++)
-			found += lfirst_node(AlterTableCmd, lc)->subtype == types[i];
-	return found == list_length(((const AlterTableStmt *) stmt)->cmds);
-}
-
 /* Returns false if the statement does not fit into the batch. */
 static bool
 add_statement(Batch *batch, const RawStmt *raw)
@@ -101,7 +81,7 @@ add_statement(Batch *batch, const RawStmt *raw)
 	Oid			relid;
 	uint64		table;
 
-	if (!only_sets_flags(raw->stmt) || AlterTableGetLockLevel(stmt->cmds) != batch->mode)
+	if (!mgrepl_ddl_sets_flags(raw->stmt) || AlterTableGetLockLevel(stmt->cmds) != batch->mode)
 		return false;
 	relid = RangeVarGetRelid(stmt->relation, NoLock, true);
 	table = mgrepl_table_lock_key(relid);
@@ -184,7 +164,8 @@ mgrepl_ddl_look_ahead(const DdlCall *done)
 	ErrorData  *error;
 
 	if (MyBackendType != B_BACKEND || done->context != PROCESS_UTILITY_TOPLEVEL || !done->series ||
-		done->query_string != debug_query_string || !only_sets_flags(done->pstmt->utilityStmt) ||
+		done->query_string != debug_query_string ||
+		!mgrepl_ddl_sets_flags(done->pstmt->utilityStmt) ||
 		EventCacheLookup(EVT_DDLCommandStart) != NIL || EventCacheLookup(EVT_DDLCommandEnd) != NIL)
 		return;
 	if (!message.is_parsed)

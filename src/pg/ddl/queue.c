@@ -11,10 +11,12 @@
 #include "catalog/pg_inherits.h"
 #include "miscadmin.h"
 #include "storage/proc.h"
+#include "storage/sinval.h"
 #include "utils/acl.h"
 #include "utils/lsyscache.h"
 
 #include "pg/catalog/ddl_reach.h"
+#include "pg/catalog/ddl_tree.h"
 #include "pg/ddl/lock.h"
 #include "pg/ddl/plan/name_keys.h"
 #include "pg/ddl/queue.h"
@@ -273,7 +275,8 @@ mgrepl_ddl_cover_names(const DdlPlan *plan, Node *parsetree)
 			mgrepl_ddl_take_name_of(&late, change->object.objectId);
 	}
 	n_generated = late.n_keys;
-	mgrepl_ddl_share_mentioned(&late, parsetree);
+	if (plan->invalidations != SharedInvalidMessageCounter || !mgrepl_ddl_sets_flags(parsetree))
+		mgrepl_ddl_share_mentioned(&late, parsetree);
 	lock_late(&late, plan->n_keys);
 	foreach(cell, late.implied)
 		mgrepl_capture_key(*(mg_key *) lfirst(cell));

@@ -20,7 +20,9 @@
 #include "catalog/pg_rewrite.h"
 #include "catalog/pg_trigger.h"
 #include "catalog/pg_type.h"
+#include "common/keywords.h"
 #include "storage/proc.h"
+#include "utils/catcache.h"
 #include "utils/fmgroids.h"
 #include "utils/lsyscache.h"
 #include "utils/syscache.h"
@@ -97,9 +99,8 @@ mgrepl_ddl_take_name_of(DdlPlan *plan, Oid relid)
 	mgrepl_ddl_add_relation_name(plan, relid, whole_of(relid));
 }
 
-/* Avoids the catalog cache, whose lists can take longer to find with each name searched. */
 static bool
-has_function(Oid namespace, const char *name)
+scan_for_function(Oid namespace, const char *name)
 {
 	Relation	catalog = table_open(ProcedureRelationId, AccessShareLock);
 	ScanKeyData key;
@@ -113,6 +114,25 @@ has_function(Oid namespace, const char *name)
 		found = ((Form_pg_proc) GETSTRUCT(row))->pronamespace == namespace;
 	systable_endscan(scan);
 	table_close(catalog, AccessShareLock);
+	return found;
+}
+
+/*
+ * PostgreSQL 15 searches its cached lists linearly, and would keep one for each name in a
+ * migration.  So the cache serves only keywords, which are few and recur in every statement.
+ */
+static bool
+has_function(Oid namespace, const char *name)
+{
+	CatCList   *all;
+	bool		found = false;
+
+	if (ScanKeywordLookup(name, &ScanKeywords) < 0)
+		return scan_for_function(namespace, name);
+	all = SearchSysCacheList1(PROCNAMEARGSNSP, CStringGetDatum(name));
+	for (int i = 0; i < all->n_members && !found; i++)
+		found = ((Form_pg_proc) GETSTRUCT(&all->members[i]->tuple))->pronamespace == namespace;
+	ReleaseSysCacheList(all);
 	return found;
 }
 
