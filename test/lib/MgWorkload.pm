@@ -228,7 +228,7 @@ sub migration
 			"ALTER TABLE $t ALTER $new SET DEFAULT 1", 'COMMIT' ],
 		[ 'BEGIN', $add, "ALTER TABLE $t RENAME $new TO ${new}_b", one_of('COMMIT', 'ROLLBACK') ],
 		[ $add, "CREATE INDEX $new ON $t ($new)", "DROP INDEX $new" ],
-		[ $add, "ALTER TABLE $t ALTER $new TYPE bigint" ],
+		[ "$add NOT NULL DEFAULT length(current_setting('block_size'))", "ALTER TABLE $t ALTER $new TYPE bigint" ],
 		[ "ALTER TABLE $t ADD CONSTRAINT $new CHECK (true) NOT VALID", "ALTER TABLE $t VALIDATE CONSTRAINT $new" ],
 		[ 'BEGIN', "CREATE TYPE $new AS ENUM ('a')", "ALTER TABLE $t ADD COLUMN $new $new", 'COMMIT' ],
 		[ 'BEGIN', "CREATE TABLE $new (id serial PRIMARY KEY)", "INSERT INTO $new DEFAULT VALUES", 'COMMIT' ],

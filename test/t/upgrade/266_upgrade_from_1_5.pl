@@ -21,6 +21,8 @@ is($c->status(1, 'version'), '1.5', 'the cluster runs release 1.5');
 
 my $enqueue = 'INSERT INTO job (item) VALUES (1) ON CONFLICT (item) DO NOTHING RETURNING item';
 $shop->sql(1, $enqueue);
+$shop->sql(1, q{CREATE EXTENSION citext; CREATE TABLE note AS VALUES (1, 'a'::citext), (2, 'B');
+	CREATE FUNCTION f(int) RETURNS int IMMUTABLE RETURN $1 + 1});
 
 sub check_waits
 {
@@ -49,6 +51,11 @@ for my $i (2, 3, 1)
 	MgRelease::upgrade($c, $i);
 	MgRelease::wait_for_all($c);
 	$shop->sql($_, "ALTER TABLE job ADD c${i}_$_ int") for $c->all;
+
+	# The update is premature, but must not enable a format that the other nodes cannot read.
+	$c->sql($i, 'ALTER EXTENSION mgrepl UPDATE') if $i == 3;
+	$shop->sql($_, qq{ALTER TABLE note ADD c${i}_$_ int DEFAULT f(1);
+		CREATE INDEX ON note (f(column1)); CREATE INDEX ON note (column2)}) for $c->all;
 	check_waits("node $i is upgraded");
 	$clients->goes_on("node $i is upgraded");
 }
