@@ -154,10 +154,13 @@ same('a table inherits from a foreign one', q{CREATE FOREIGN DATA WRAPPER w; CRE
 	CREATE TABLE below () INHERITS (above); INSERT INTO below VALUES (1); ALTER FOREIGN TABLE above ADD r float DEFAULT random(), ADD p int DEFAULT port()}, 'TABLE below');
 $c->sql(1, 'CREATE DOMAIN drawn AS float DEFAULT random(); CREATE TYPE shape AS (id int); ALTER TYPE shape ADD ATTRIBUTE r drawn CASCADE; CREATE TABLE typed OF shape; INSERT INTO typed VALUES (1)');
 refused('a default of a domain for the rows of a typed table', 'ALTER TYPE shape ADD ATTRIBUTE s drawn CASCADE');
+# a_name() writes a row, so the table is sent although PostgreSQL does not rewrite it.
 $c->sql(1, q{CREATE TABLE narrowed AS SELECT string_agg(md5(g::text), '') AS a FROM generate_series(1, 2000) g; ALTER TABLE narrowed ALTER a SET STORAGE PLAIN;
-	CREATE FUNCTION a_name() RETURNS name STABLE LANGUAGE sql AS $$ SELECT 'x'::name $$});
+	CREATE TABLE named (n name);
+	CREATE FUNCTION new_name() RETURNS name LANGUAGE sql AS $$ INSERT INTO named VALUES ('x') RETURNING n $$;
+	CREATE FUNCTION a_name() RETURNS name STABLE LANGUAGE sql AS $$ SELECT new_name() $$});
 $c->refuses(1, $_, '54000', qr/too big to be rewritten/, 'a row that no other node could write: ' . substr($_, 0, 30))
-  for 'ALTER TABLE narrowed ADD p int DEFAULT port()', 'ALTER TABLE plain ' . join ', ', map {"ADD c$_ name DEFAULT a_name()"} 1 .. 140;
+  for 'ALTER TABLE narrowed ADD p name DEFAULT a_name()', 'ALTER TABLE plain ' . join ', ', map {"ADD c$_ name DEFAULT a_name()"} 1 .. 140;
 $c->sql(1, 'CREATE TABLE short_texts AS SELECT 1 AS id; ALTER TABLE short_texts ' . join ', ', map {"ADD c$_ text DEFAULT '" . 'x' x 17 . "'"} 1 .. 500);
 $c->refuses(1, 'ALTER TABLE short_texts ADD n name DEFAULT a_name()', '54000', qr/too big to be rewritten/, 'nor one of many short texts');
 $c->sql(1, 'CREATE TABLE shrunk_texts AS SELECT 1 AS id; ALTER TABLE shrunk_texts ' . join ', ', map {"ADD c$_ text DEFAULT '" . 'abcdefghij' x 8 . "'"} 1 .. 380);
