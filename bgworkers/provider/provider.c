@@ -390,6 +390,8 @@ round_inputs(void)
 	in.last_seen = mgrepl_seen_lowest(Max(committed_a_moment_ago(in.seqno), held), held);
 	in.up = mgrepl_format_may_write(MG_FORMATS_1_6);
 	mgrepl_provider_step(&in);
+	if (mg_node_renews(mgrepl_me.node) != mgrepl_format_all_read_1_6())
+		pg_atomic_write_u32(&mgrepl_shared->all_read_1_6, mg_node_renews(mgrepl_me.node));
 	mgrepl_provider_watch_damage();
 	mgrepl_provider_report_conditions();
 	tell_trouble();

@@ -57,6 +57,12 @@ mgrepl_format_may_write(MgFormats formats)
 	return pg_atomic_read_u32(&mgrepl_shared->formats) >= formats;
 }
 
+bool
+mgrepl_format_all_read_1_6(void)
+{
+	return pg_atomic_read_u32(&mgrepl_shared->all_read_1_6) != 0;
+}
+
 /* What the current transaction has found */
 static MgFormats found = MG_FORMATS_1_3;
 

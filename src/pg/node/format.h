@@ -43,6 +43,9 @@ typedef enum MgFormats
  */
 extern bool mgrepl_format_may_write(MgFormats formats);
 
+/* The same for MG_FORMATS_1_6, including the check of the members.  For use outside the core. */
+extern bool mgrepl_format_all_read_1_6(void);
+
 /* Reads the extension's version in the main database.  It counts when the transaction commits. */
 extern void mgrepl_format_check_upgrade(void);
 extern void mgrepl_format_xact_end(bool is_commit);

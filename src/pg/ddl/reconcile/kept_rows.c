@@ -122,7 +122,7 @@ mgrepl_kept_rows_suffice(const AlterTableStmt *stmt)
 			return false;
 		validates |= cmd->subtype == AT_AlterColumnType || MgSetsExpression(cmd);
 	}
-	return mgrepl_format_may_write(MG_FORMATS_1_5) && !has_rewritten() &&
+	return mgrepl_format_all_read_1_6() && !has_rewritten() &&
 		!(validates && has_check_that_may_differ());
 }
 
