@@ -156,8 +156,8 @@ $c->sql(1, 'CREATE DOMAIN drawn AS float DEFAULT random(); CREATE TYPE shape AS 
 refused('a default of a domain for the rows of a typed table', 'ALTER TYPE shape ADD ATTRIBUTE s drawn CASCADE');
 # a_name() writes a row, so the table is sent although PostgreSQL does not rewrite it.
 $c->sql(1, q{CREATE TABLE narrowed AS SELECT string_agg(md5(g::text), '') AS a FROM generate_series(1, 2000) g; ALTER TABLE narrowed ALTER a SET STORAGE PLAIN;
-	CREATE TABLE named (n name);
-	CREATE FUNCTION new_name() RETURNS name LANGUAGE sql AS $$ INSERT INTO named VALUES ('x') RETURNING n $$;
+	CREATE TABLE new_names (n name);
+	CREATE FUNCTION new_name() RETURNS name LANGUAGE sql AS $$ INSERT INTO new_names VALUES ('x') RETURNING n $$;
 	CREATE FUNCTION a_name() RETURNS name STABLE LANGUAGE sql AS $$ SELECT new_name() $$});
 $c->refuses(1, $_, '54000', qr/too big to be rewritten/, 'a row that no other node could write: ' . substr($_, 0, 30))
   for 'ALTER TABLE narrowed ADD p name DEFAULT a_name()', 'ALTER TABLE plain ' . join ', ', map {"ADD c$_ name DEFAULT a_name()"} 1 .. 140;
