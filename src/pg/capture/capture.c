@@ -302,7 +302,7 @@ announce(MgRelInfo *info, Relation rel)
 		char	   *path;
 
 		if (mgrepl_acting_path_has_gap(rel, info->compared_by_users))
-			mgrepl_names_hold();
+			mgrepl_names_hold_path();
 		path = mgrepl_acting_path_for_owner(rel, info->compared_by_users);
 		mg_buf_put_u32(&body, (uint32_t) strlen(path));
 		mg_buf_put(&body, path, strlen(path));

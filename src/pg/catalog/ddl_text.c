@@ -285,7 +285,7 @@ add_word(List **words, const char *name, bool follows_dot)
 	*words = lappend(*words, word);
 }
 
-/* A string can be a qualified name, a type, a signature, or an array of these. */
+/* A string can be a qualified name, a type, a signature, an array of these, or a function's body. */
 static void
 add_words_of_string(List **words, const char *string)
 {
@@ -293,12 +293,13 @@ add_words_of_string(List **words, const char *string)
 	List	   *parts;
 	ListCell   *lc;
 
+	add_word(words, string, false); /* as in CREATE DATABASE ... OWNER 'Name' */
 	if (SplitIdentifierString(pstrdup(string), '.', &parts))
 		foreach(lc, parts)
 			add_word(words, lfirst(lc), foreach_current_index(lc) > 0);
 	for (const char *at = string; *at != '\0';)
 	{
-		int			len = (int) strcspn(at, " \t\r\n.,;:()[]{}\"\\");
+		int			len = (int) strcspn(at, " \t\r\n.,;:()[]{}+-*/<>=~!@#%^&|`?'\"\\");
 
 		if (at > string && at[-1] == '"' && *at != '.')
 			add_word(words, pnstrdup(at, strcspn(at, "\"\\")), follows_dot);

@@ -489,8 +489,7 @@ pre_commit(void)
 		return;
 	}
 	if (mgrepl_capture_has_statements())
-		mgrepl_names_change(seqno, mgrepl_capture_has_key(mg_key_make(mgrepl_key_hash_definitions(), MG_KEY_UPDATE)),
-							mgrepl_capture_has_key(mg_key_make(mgrepl_key_hash_roles(), MG_KEY_UPDATE)));
+		mgrepl_names_change_by(seqno, NULL);
 	count_stage_times(slot);
 	if (notifies)
 		mgrepl_notify_at_turn();

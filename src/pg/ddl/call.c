@@ -61,6 +61,7 @@
 #include "pg/ddl/plan/create_database.h"
 #include "pg/ddl/plan/databases.h"
 #include "pg/ddl/plan/plan.h"
+#include "pg/ddl/plan/role_keys.h"
 #include "pg/ddl/plan/shared.h"
 #include "pg/ddl/plan/statement_type.h"
 #include "pg/ddl/queue.h"
@@ -691,18 +692,23 @@ require_same_meaning(Node *parsetree, const DdlPlan *plan, const char *environme
  * node that makes a large object meanwhile takes no turn, but it has this lock in the weakest mode.
  */
 static void
-hold_owners(Node *parsetree)
+hold_owners(Node *parsetree, const DdlPlan *plan)
 {
 	ListCell   *lc;
 
-	foreach(lc, IsA(parsetree, DropOwnedStmt) ? ((DropOwnedStmt *) parsetree)->roles :
-			IsA(parsetree, ReassignOwnedStmt) ? ((ReassignOwnedStmt *) parsetree)->roles : NIL)
+	foreach(lc, mgrepl_ddl_former_owners(parsetree))
 	{
 		RoleSpec   *spec = lfirst_node(RoleSpec, lc);
 		Oid			role = spec->roletype != ROLESPEC_PUBLIC ? get_rolespec_oid(spec, true) : InvalidOid;
 
 		if (OidIsValid(role) && has_privs_of_role(GetUserId(), role))
 			LockSharedObject(AuthIdRelationId, role, 0, AccessExclusiveLock);
+		if (!plan->everything && mgrepl_ddl_role_owns_objects(role))
+			ereport(ERROR,
+					(errcode(ERRCODE_T_R_SERIALIZATION_FAILURE),
+					 errmsg("could not serialize access: role \"%s\" has concurrently created an object",
+							GetUserNameFromId(role, false)),
+					 errhint("Retry the transaction.")));
 	}
 }
 
@@ -912,7 +918,7 @@ mgrepl_ddl_call_and_capture(const DdlCall *call, const DdlPlan *planned, const c
 			require_names_free(parsetree, plan);
 			mgrepl_ddl_require_constraints_seen(parsetree);
 			require_rows_at_rest(parsetree);
-			hold_owners(parsetree);
+			hold_owners(parsetree, plan);
 			if (IsA(parsetree, ReindexStmt) && ((ReindexStmt *) parsetree)->kind == REINDEX_OBJECT_TABLE)
 				mgrepl_make_way_note_local();	/* not all of its indexes travel */
 			if (plan->script)

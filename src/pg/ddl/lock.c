@@ -33,6 +33,8 @@
 #include "nodes/makefuncs.h"
 #include "storage/lmgr.h"
 #include "storage/lock.h"
+#include "storage/proc.h"
+#include "storage/sinvaladt.h"
 #include "utils/acl.h"
 #include "utils/lsyscache.h"
 #include "utils/snapmgr.h"
@@ -51,10 +53,13 @@
 #include "pg/ddl/reconcile/reindex.h"
 #include "pg/lock/held_locks.h"
 #include "pg/lock/table_locks.h"
+#include "pg/submit/wait.h"
 #include "pg/util/compat.h"
 #include "pg/util/guc.h"
 #include "pg/writeset/key_hash.h"
 #include "pg/writeset/names.h"
+
+#define SHARER_MARK	(MG_PREPARED_MARK + 1)
 
 static void
 set_tag(LOCKTAG *tag, mg_key key)
@@ -81,31 +86,98 @@ mode_of(mg_key key, bool series)
 	return mg_key_get_strength(key) >= MG_KEY_NO_KEY_UPDATE || (series && is_definitions(key)) ? AccessExclusiveLock : AccessShareLock;
 }
 
+/* A session that shares a key also locks this tag, so that others can wait for just that session. */
+static void
+set_sharer_tag(LOCKTAG *tag, mg_key key, PGPROC *sharer)
+{
+	set_tag(tag, key);
+	tag->locktag_field3 ^= (uint32) MgProcBackendId(sharer);
+	tag->locktag_field4 = SHARER_MARK;
+}
+
+static bool
+acquire_key(mg_key key, LOCKMODE mode, bool wait)
+{
+	LOCKTAG		tag;
+
+	set_tag(&tag, key);
+	if (LockAcquire(&tag, mode, false, !wait) == LOCKACQUIRE_NOT_AVAIL)
+		return false;
+	set_sharer_tag(&tag, key, MyProc);
+	if (mode == AccessShareLock)
+		(void) LockAcquire(&tag, ExclusiveLock, false, false);
+	return true;
+}
+
+static void
+release_key(mg_key key, LOCKMODE mode)
+{
+	LOCKTAG		tag;
+
+	set_tag(&tag, key);
+	(void) LockRelease(&tag, mode, false);
+	set_sharer_tag(&tag, key, MyProc);
+	if (mode == AccessShareLock)
+		(void) LockRelease(&tag, ExclusiveLock, false);
+}
+
+/* Returns false if there was nothing to wait for. */
+static bool
+wait_until_granted(const LOCKTAG *tag, LOCKMODE mode)
+{
+	bool		is_busy = LockAcquire(tag, mode, false, true) == LOCKACQUIRE_NOT_AVAIL;
+
+	if (is_busy)
+		(void) LockAcquire(tag, mode, false, false);
+	(void) LockRelease(tag, mode, false);
+	return is_busy;
+}
+
+/*
+ * Waits until no other session holds the key.  An exclusive request in the key's queue would block
+ * all new sharers meanwhile.
+ */
+static void
+wait_for_holders(mg_key key)
+{
+	for (int n = 1; n > 0;)
+	{
+		VirtualTransactionId *holders;
+		LOCKTAG		tag;
+		bool		waited = false;
+
+		set_tag(&tag, key);
+		(void) wait_until_granted(&tag, AccessShareLock);
+		holders = GetLockConflicts(&tag, AccessExclusiveLock, &n);
+		for (int i = 0; i < n && !waited; i++)
+		{
+			PGPROC	   *holder = MgHolder(holders[i]);
+
+			if (holder == NULL)
+				continue;
+			set_sharer_tag(&tag, key, holder);
+			waited = wait_until_granted(&tag, ShareLock);
+		}
+		pfree(holders);
+		if (n > 0 && !waited)
+			mgrepl_sleep(1, MG_WAIT_SESSION);	/* a holder is between its two locks */
+	}
+}
+
 void
 mgrepl_ddl_lock_keys(const DdlPlan *plan, bool series)
 {
 	for (int definitions = 1; definitions >= 0; definitions--)
 		for (uint32 i = 0; i < plan->n_keys; i++)
-		{
-			LOCKTAG		tag;
-
-			if (is_definitions(plan->keys[i]) != definitions)
-				continue;
-			set_tag(&tag, plan->keys[i]);
-			(void) LockAcquire(&tag, mode_of(plan->keys[i], series), false, false);
-		}
+			if (is_definitions(plan->keys[i]) == definitions)
+				(void) acquire_key(plan->keys[i], mode_of(plan->keys[i], series), true);
 }
 
 void
 mgrepl_ddl_unlock_keys(const DdlPlan *plan, bool series)
 {
 	for (uint32 i = 0; i < plan->n_keys; i++)
-	{
-		LOCKTAG		tag;
-
-		set_tag(&tag, plan->keys[i]);
-		(void) LockRelease(&tag, mode_of(plan->keys[i], series && !plan->queues), false);
-	}
+		release_key(plan->keys[i], mode_of(plan->keys[i], series && !plan->queues));
 	if (plan->queues)
 		mgrepl_held_locks_release_to(plan->locks_mark);
 }
@@ -113,19 +185,17 @@ mgrepl_ddl_unlock_keys(const DdlPlan *plan, bool series)
 bool
 mgrepl_ddl_lock_key(mg_key key, bool wait)
 {
-	LOCKTAG		tag;
+	LOCKMODE	mode = mode_of(key, false);
 
-	set_tag(&tag, key);
-	return LockAcquire(&tag, mode_of(key, false), false, !wait) != LOCKACQUIRE_NOT_AVAIL;
+	if (wait && mode == AccessExclusiveLock)
+		wait_for_holders(key);
+	return acquire_key(key, mode, wait);
 }
 
 void
 mgrepl_ddl_unlock_key(mg_key key)
 {
-	LOCKTAG		tag;
-
-	set_tag(&tag, key);
-	(void) LockRelease(&tag, mode_of(key, false), false);
+	release_key(key, mode_of(key, false));
 }
 
 /* ---- what is prepared ---- */

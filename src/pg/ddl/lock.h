@@ -26,7 +26,10 @@ extern List *mgrepl_ddl_lock_emptied(const TruncateStmt *stmt);
 extern void mgrepl_ddl_lock_keys(const DdlPlan *plan, bool series);
 extern void mgrepl_ddl_unlock_keys(const DdlPlan *plan, bool series);
 
-/* The local lock of one key.  Unless "wait", returns false if it is busy. */
+/*
+ * The local lock of one key.  Unless "wait", returns false if it is busy.  Sessions that only share
+ * the key pass a waiter, as they do in the lock service.
+ */
 extern bool mgrepl_ddl_lock_key(mg_key key, bool wait);
 extern void mgrepl_ddl_unlock_key(mg_key key);
 

@@ -19,6 +19,7 @@
 #include "pg/catalog/ddl_tree.h"
 #include "pg/ddl/lock.h"
 #include "pg/ddl/plan/name_keys.h"
+#include "pg/ddl/plan/role_keys.h"
 #include "pg/ddl/queue.h"
 #include "pg/ddl/reconcile/changes.h"
 #include "pg/lock/held_locks.h"
@@ -99,19 +100,27 @@ wait_for_keys(const DdlPlan *plan)
 
 /*
  * Two transactions that have run DDL deadlock if both go on to a wide statement.  Most are short,
- * so they take turns.  Nothing else depends on this key, and it is not reserved.
+ * so they take turns.  Nothing else depends on this key, and it is not reserved.  Statements
+ * about roles and databases take turns only with each other.
  */
 void
 mgrepl_ddl_await_migrations(const DdlPlan *plan)
 {
+	static bool has_waited[2];	/* in this transaction, by DdlPlan.apart */
 	int64		deadline = mgrepl_deadline(StatementTimeout > 0 ?
 										   Min(MIGRATIONS_MS, StatementTimeout / 4 + 1) :
 										   MIGRATIONS_MS);
 	mg_key		turn;
 
-	if (!plan->queues || plan->wide || plan->keeps_names || mgrepl_reservation_defines())
+	if (!mgrepl_reservation_defines())
+		has_waited[false] = has_waited[true] = false;
+	if (!plan->queues || plan->keeps_names || has_waited[plan->apart])
 		return;
-	turn = mg_key_make(mgrepl_hash_text("turn", mgrepl_key_hash_definitions()), MG_KEY_UPDATE);
+	has_waited[plan->apart] = true;
+	if (plan->wide)
+		return;
+	turn = mg_key_make(mgrepl_hash_text("turn", plan->apart ? mgrepl_key_hash_shared_objects() :
+										mgrepl_key_hash_definitions()), MG_KEY_UPDATE);
 	while (!mgrepl_ddl_try_keys(&turn, 1) && !mgrepl_deadline_passed(deadline))
 		mgrepl_sleep(POLL_MS, MG_WAIT_SESSION);
 }
@@ -256,17 +265,18 @@ void
 mgrepl_ddl_cover_names(const DdlPlan *plan, Node *parsetree)
 {
 	DdlPlan		late = *plan;
+	bool		has_names = !plan->wide && !plan->everything && !plan->apart;
 	uint32		n_generated;
 	ListCell   *cell;
 
 	mgrepl_ddl_review_granularity(plan);
-	if (plan->wide || plan->everything || plan->keeps_names || plan->apart)
+	if (plan->keeps_names)
 		return;
 	CommandCounterIncrement();
 	late.implied = NIL;
 	late.keys = memcpy(palloc(plan->keys_cap * sizeof(mg_key)), plan->keys,
 					   plan->n_keys * sizeof(mg_key));
-	foreach(cell, plan->by_name ? mgrepl_changes() : NIL)
+	foreach(cell, has_names && plan->by_name ? mgrepl_changes() : NIL)
 	{
 		const MgChange *change = lfirst(cell);
 
@@ -276,7 +286,11 @@ mgrepl_ddl_cover_names(const DdlPlan *plan, Node *parsetree)
 	}
 	n_generated = late.n_keys;
 	if (plan->invalidations != SharedInvalidMessageCounter || !mgrepl_ddl_sets_flags(parsetree))
-		mgrepl_ddl_share_mentioned(&late, parsetree);
+	{
+		if (has_names)
+			mgrepl_ddl_share_mentioned(&late, parsetree);
+		mgrepl_ddl_share_roles(&late, parsetree);
+	}
 	lock_late(&late, plan->n_keys);
 	foreach(cell, late.implied)
 		mgrepl_capture_key(*(mg_key *) lfirst(cell));

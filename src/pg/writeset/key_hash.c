@@ -63,9 +63,27 @@ mgrepl_key_hash_shared_objects(void)
 }
 
 uint64
+mgrepl_key_hash_definitions_of(uint32 database)
+{
+	return mgrepl_hash_text("definitions", seed_of(database));
+}
+
+uint64
 mgrepl_key_hash_definitions(void)
 {
-	return mgrepl_hash_text("definitions", seed_of(mgrepl_database_number()));
+	return mgrepl_key_hash_definitions_of(mgrepl_database_number());
+}
+
+uint64
+mgrepl_key_hash_object(const char *schema, const char *name)
+{
+	return mgrepl_hash_text(name, mgrepl_hash_text(schema, mgrepl_key_hash_definitions()));
+}
+
+uint64
+mgrepl_key_hash_renaming(void)
+{
+	return mgrepl_hash_text("renaming", KEY_SEED);
 }
 
 uint64

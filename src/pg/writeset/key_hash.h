@@ -20,12 +20,19 @@ extern uint64 mgrepl_key_hash_roles(void);
 
 /*
  * The keys of a database, its definitions and its tables are those of the current database.  DDL
- * outside the main database shares the key of the shared objects, which statements about roles
- * and databases take for themselves, as they do the definitions of the main database.
+ * outside the main database shares the key of the shared objects, which wide statements about
+ * roles and databases take for themselves, as they do the definitions of the main database.
  */
 extern uint64 mgrepl_key_hash_database_of(uint32 database);
 extern uint64 mgrepl_key_hash_main_definitions(void);
+extern uint64 mgrepl_key_hash_definitions_of(uint32 database);
 extern uint64 mgrepl_key_hash_shared_objects(void);
+
+/* The name of a function or type, as rows contain it.  With an empty name, the schema's own row. */
+extern uint64 mgrepl_key_hash_object(const char *schema, const char *name);
+
+/* Marks a writeset that changes such a name.  It is only shared, so it never conflicts. */
+extern uint64 mgrepl_key_hash_renaming(void);
 
 /* Makes any hash specific to the current database.  Applied twice, it gives the original. */
 extern uint64 mgrepl_key_hash_in_database(uint64 hash);

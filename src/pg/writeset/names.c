@@ -11,6 +11,7 @@
 #include "storage/proc.h"
 #include "utils/inval.h"
 #include "utils/lsyscache.h"
+#include "utils/varlena.h"
 
 #include "core/writeset.h"
 #include "pg/node/error.h"
@@ -20,6 +21,7 @@
 #include "pg/writeset/capture_event.h"
 #include "pg/writeset/key_hash.h"
 #include "pg/writeset/names.h"
+#include "pg/writeset/open_writeset.h"
 #include "pg/writeset/tree_keys.h"
 
 /* A list of all tables must not fill the lock table: from then on any statement is in the way. */
@@ -34,6 +36,7 @@ static struct
 	LocalTransactionId lxid;
 	uint64		since;			/* all that was committed then is seen in them */
 	bool		any;			/* not only of roles */
+	bool		roles;
 	int			tables;
 }			held;
 
@@ -43,7 +46,7 @@ hold(uint64 key)
 	if (!mgrepl_names_held())
 	{
 		held.since = mgrepl_order_committed();
-		held.any = false;
+		held.any = held.roles = false;
 		held.tables = 0;
 		held.lxid = MgProcLxid(MyProc);
 		AcceptInvalidationMessages();
@@ -55,8 +58,6 @@ void
 mgrepl_names_hold(void)
 {
 	hold(mgrepl_key_hash_definitions());
-	if (mgrepl_database_number() != 0)
-		hold(mgrepl_key_hash_roles());	/* a statement about roles does not take this database's definitions */
 	held.any = true;
 }
 
@@ -64,6 +65,32 @@ void
 mgrepl_names_hold_role(void)
 {
 	hold(mgrepl_key_hash_roles());
+	held.roles = true;
+}
+
+void
+mgrepl_names_hold_object(Oid namespace, const char *name)
+{
+	const char *schema = get_namespace_name(namespace);
+
+	if (schema == NULL)
+		return;
+	hold(mgrepl_key_hash_object(schema, ""));
+	if (name != NULL)
+		hold(mgrepl_key_hash_object(schema, name));
+}
+
+void
+mgrepl_names_hold_path(void)
+{
+	List	   *schemas;
+	ListCell   *cell;
+
+	mgrepl_names_hold();
+	if (!SplitIdentifierString(pstrdup(namespace_search_path), ',', &schemas))
+		elog(ERROR, "invalid list syntax");
+	foreach(cell, schemas)
+		hold(mgrepl_key_hash_object(lfirst(cell), ""));
 }
 
 void
@@ -94,8 +121,9 @@ void
 mgrepl_names_check(void)
 {
 	if (mgrepl_names_held() &&
-		held.since < pg_atomic_read_u64(held.tables > LOCKED_TABLES_MAX ? &mgrepl_shared->statement_at :
-										held.any ? &mgrepl_shared->definitions_at : &mgrepl_shared->roles_at))
+		((held.tables > LOCKED_TABLES_MAX && held.since < pg_atomic_read_u64(&mgrepl_shared->statement_at)) ||
+		 (held.any && held.since < pg_atomic_read_u64(&mgrepl_shared->definitions_at)) ||
+		 (held.roles && held.since < pg_atomic_read_u64(&mgrepl_shared->roles_at))))
 		ereport(ERROR,
 				(errcode(ERRCODE_T_R_SERIALIZATION_FAILURE),
 				 errmsg("could not serialize access due to concurrent DDL"),
@@ -112,27 +140,25 @@ raise_to(pg_atomic_uint64 *at, uint64 seqno)
 		;
 }
 
-void
-mgrepl_names_change(uint64 seqno, bool all_definitions, bool roles)
-{
-	raise_to(&mgrepl_shared->statement_at, seqno);
-	if (all_definitions)
-		raise_to(&mgrepl_shared->definitions_at, seqno);
-	if (roles)
-		raise_to(&mgrepl_shared->roles_at, seqno);
-}
-
 static bool
-changes(const mg_writeset *ws, uint64 hash)
+has_key(const mg_writeset *ws, uint64 hash, mg_key_strength strength)
 {
-	return mg_writeset_has_key(ws, mg_key_make(hash, MG_KEY_UPDATE));
+	mg_key		key = mg_key_make(hash, strength);
+
+	return ws != NULL ? mg_writeset_has_key(ws, key) : mgrepl_capture_has_key(key);
 }
 
 void
 mgrepl_names_change_by(uint64 seqno, const mg_writeset *ws)
 {
-	if ((ws->header.flags & MG_WS_STATEMENT) != 0)
-		mgrepl_names_change(seqno, changes(ws, mgrepl_key_hash_definitions()), changes(ws, mgrepl_key_hash_roles()));
+	if (ws != NULL && (ws->header.flags & MG_WS_STATEMENT) == 0)
+		return;
+	raise_to(&mgrepl_shared->statement_at, seqno);
+	if (has_key(ws, mgrepl_key_hash_definitions(), MG_KEY_UPDATE) ||
+		has_key(ws, mgrepl_key_hash_renaming(), MG_KEY_KEY_SHARE))
+		raise_to(&mgrepl_shared->definitions_at, seqno);
+	if (has_key(ws, mgrepl_key_hash_roles(), MG_KEY_UPDATE))
+		raise_to(&mgrepl_shared->roles_at, seqno);
 }
 
 /* ---- while a dump is taken ---- */

@@ -31,14 +31,19 @@ extern void mgrepl_names_hold_role(void);
 /* Behind mgrepl_names_hold: the name of this table, too. */
 extern void mgrepl_names_hold_table(Oid relid);
 
+/* Likewise for a schema, and for the function or type of this name in it, unless that is NULL. */
+extern void mgrepl_names_hold_object(Oid namespace, const char *name);
+
+/* No schema of search_path may appear or disappear. */
+extern void mgrepl_names_hold_path(void);
+
 /* Is this transaction's writeset to be strict because of that? */
 extern bool mgrepl_names_held(void);
 
 /* When its last_seen is taken: ERROR 40001 if a name may have changed. */
 extern void mgrepl_names_check(void);
 
-/* A writeset with statements has its place, and is not committed here yet. */
-extern void mgrepl_names_change(uint64 seqno, bool all_definitions, bool roles);
+/* A writeset has its seqno, and is not committed here yet.  NULL: this transaction's, with DDL. */
 extern void mgrepl_names_change_by(uint64 seqno, const mg_writeset *ws);
 
 /*

@@ -218,7 +218,12 @@ hold_name(int cache, Oid object)
 	Oid			owner;
 	int32		column;
 
-	mgrepl_names_hold();
+	if (cache == AUTHOID)
+		mgrepl_names_hold_role();
+	else
+		mgrepl_names_hold();
+	if (cache == NAMESPACEOID)
+		mgrepl_names_hold_object(object, NULL);
 	relid = relation_behind(cache, object);
 	if (!OidIsValid(relid))
 		return;
@@ -232,7 +237,7 @@ hold_name(int cache, Oid object)
 }
 
 static void
-put_reg(const MgCodec *codec, StringInfo out, Datum value)
+put_reg(const MgCodec *codec, StringInfo out, Datum value, bool is_held)
 {
 	MgRegName	name = {0};
 	Oid			args[2];
@@ -290,6 +295,8 @@ put_reg(const MgCodec *codec, StringInfo out, Datum value)
 			name.name = NameStr(((Form_pg_ts_dict) GETSTRUCT(tuple))->dictname);
 	}
 	require_common_name(codec, name.schema);
+	if (is_held)
+		mgrepl_names_hold_object(name.schema, name.name);
 	put_reg_name(out, &name);
 	ReleaseSysCache(tuple);
 }
@@ -317,9 +324,11 @@ note_named(Oid type, Oid number)
 void
 mgrepl_value_put_reg(const MgCodec *codec, StringInfo out, Datum value)
 {
-	if (!mgrepl_is_applier && DatumGetObjectId(value) >= FirstNormalObjectId)
+	bool		is_held = !mgrepl_is_applier && DatumGetObjectId(value) >= FirstNormalObjectId;
+
+	if (is_held)
 		hold_name(reg_cache(codec->type), DatumGetObjectId(value));
-	put_reg(codec, out, value);
+	put_reg(codec, out, value, is_held);
 
 	/* Only a value that was not refused: no rollback takes a note out. */
 	if (!mgrepl_is_applier && mgrepl_open.open && SearchSysCacheExists1(reg_cache(codec->type), value))
@@ -343,7 +352,7 @@ mgrepl_value_tell_named(void)
 		MgCodec		codec = {.type = mgrepl_open.named[i].type};
 
 		resetStringInfo(&value);
-		put_reg(&codec, &value, ObjectIdGetDatum(mgrepl_open.named[i].number));
+		put_reg(&codec, &value, ObjectIdGetDatum(mgrepl_open.named[i].number), false);
 		mg_buf_put_u32(&body, codec.type);
 		mg_buf_put_u32(&body, value.len);
 		mg_buf_put(&body, value.data, value.len);

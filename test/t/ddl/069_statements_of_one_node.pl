@@ -440,7 +440,7 @@ is($c->status($_, 'node_state'), 'SYNCED', "node $_ is well") for $c->all;
 {
 	my ($migrates, $alters, $reads) = map { $c->session(1) } 1 .. 3;
 	$c->sql(1, 'CREATE TABLE altered (id int PRIMARY KEY)');
-	$migrates->run('BEGIN; CREATE SCHEMA migrated');
+	$migrates->run('BEGIN; CREATE COLLATION migrated FROM ucs_basic');
 	$alters->start('ALTER TABLE altered ADD v int');
 	$c->wait_sql(1, q{SELECT count(*) FROM pg_stat_activity WHERE query LIKE 'ALTER TABLE altered%' AND wait_event = 'userlock'}, 1);
 	$reads->run('BEGIN; SELECT count(*) FROM altered');

@@ -46,7 +46,7 @@ must($undone, 'BEGIN; SAVEPOINT s; ALTER TABLE t ADD x int; ROLLBACK TO s; CREAT
 
 # This migration stays open in another database, beyond the default of mgrepl.ddl_idle_timeout.
 my $paused = $c->main->session(2);
-must($paused, 'BEGIN; CREATE TABLE paused (id int); CREATE SCHEMA wide');
+must($paused, 'BEGIN; CREATE TABLE paused (id int); CREATE COLLATION wide FROM ucs_basic');
 
 # ---- unrelated statements ----
 must($one, q{BEGIN; CREATE TYPE mood AS ENUM ('a'); ALTER TABLE t ADD m mood, ADD CHECK (id > 0);
@@ -103,8 +103,88 @@ $c->wait_sql(1, q{SELECT count(*) FROM mgrepl.locks WHERE locktype = 'object' AN
 must($one, 'COMMIT');
 is(state_of($far->finish), '40001', 'of two equal generated names, the later one fails');
 
+# ---- roles, schemas, functions and types ----
+must($one, q{
+CREATE ROLE owners; CREATE ROLE team IN ROLE owners; CREATE ROLE app IN ROLE team;
+CREATE ROLE readers; CREATE ROLE keeper; CREATE ROLE unused;
+CREATE SCHEMA shop AUTHORIZATION owners; CREATE SCHEMA closed; CREATE SCHEMA tools; CREATE SCHEMA empty;
+GRANT USAGE ON SCHEMA tools TO team;
+CREATE FUNCTION tools.inner_step(n int) RETURNS int IMMUTABLE RETURN n;
+CREATE FUNCTION tools.outer_step(n int) RETURNS int IMMUTABLE LANGUAGE sql AS 'SELECT 1+tools.inner_step(n)';
+CREATE FUNCTION spare_step() RETURNS int RETURN 1;
+CREATE TYPE tools.size AS ENUM ('s');
+CREATE TABLE shop.big (n int, w int, s tools.size); CREATE INDEX ON shop.big (tools.outer_step(n));
+INSERT INTO shop.big VALUES (1); ALTER TABLE shop.big OWNER TO owners;
+CREATE TABLE kept (n int); ALTER TABLE kept OWNER TO keeper;
+CREATE TABLE staging (n int); CREATE MATERIALIZED VIEW summary AS SELECT 1;
+CREATE TABLE refs (r regrole, s regnamespace, f regprocedure)});
+my $database = $c->sql(1, 'SELECT current_database()');
+must($one, q{BEGIN; REFRESH MATERIALIZED VIEW summary; CREATE INDEX ON kept (n); CREATE SCHEMA pending;
+	GRANT USAGE ON SCHEMA pending TO readers;
+	SET LOCAL ROLE app; SET LOCAL search_path = "$user", absent, closed, shop, public;
+	CREATE TABLE added (); CREATE INDEX ON big (w)});
+
+my @pass = split /;\s+/, qq{CREATE ROLE login_N LOGIN IN ROLE app; GRANT readers TO login_N;
+REVOKE app FROM login_N; ALTER GROUP team ADD USER login_N; ALTER ROLE login_N CREATEDB;
+ALTER ROLE app PASSWORD 'secret'; ALTER ROLE CURRENT_USER RESET work_mem; COMMENT ON ROLE app IS 'x';
+GRANT ALL ON DATABASE $database TO login_N; REVOKE CREATE ON DATABASE $database FROM login_N;
+ALTER DATABASE $database SET work_mem = '5MB'; ALTER DATABASE $database CONNECTION LIMIT 99;
+GRANT ALL ON SCHEMA shop TO login_N; REVOKE CREATE ON SCHEMA shop FROM login_N;
+GRANT SELECT ON staging TO login_N;
+CREATE SCHEMA tenant_N CREATE TABLE items (id serial PRIMARY KEY, label text) CREATE VIEW v AS TABLE items;
+CREATE DOMAIN tenant_N.positive int CHECK (VALUE > 0); ALTER DOMAIN tenant_N.positive SET NOT NULL;
+REVOKE ALL ON SCHEMA tenant_N FROM PUBLIC; GRANT SELECT ON ALL TABLES IN SCHEMA tenant_N TO app;
+ALTER DEFAULT PRIVILEGES IN SCHEMA tenant_N GRANT SELECT ON TABLES TO app;
+ALTER DEFAULT PRIVILEGES FOR ROLE keeper GRANT SELECT ON TABLES TO readers;
+ALTER VIEW tenant_N.v OWNER TO keeper; CREATE STATISTICS tenant_N.both_of ON id, label FROM tenant_N.items;
+CREATE TABLE moved_N (k kind_N); ALTER TYPE kind_N ADD VALUE 'b'; ALTER TABLE moved_N SET SCHEMA tenant_N;
+ALTER SCHEMA tenant_N OWNER TO keeper; ALTER SCHEMA tenant_N RENAME TO former_N; DROP SCHEMA former_N CASCADE;
+ALTER TYPE kind_N RENAME TO sort_N; DROP TYPE sort_N;
+CREATE OR REPLACE FUNCTION one_N() RETURNS int RETURN 2; ALTER FUNCTION one_N STABLE;
+REVOKE ALL ON FUNCTION one_N FROM PUBLIC; COMMENT ON FUNCTION tools.outer_step IS 'x'; DROP FUNCTION one_N;
+REASSIGN OWNED BY login_N TO keeper; DROP OWNED BY login_N;
+ALTER ROLE login_N RENAME TO gone_N; DROP ROLE gone_N};
+my @wait = split /;\s+/, qq{REVOKE team FROM app; REVOKE owners FROM team; DROP ROLE team;
+ALTER GROUP team DROP USER app; ALTER ROLE app NOINHERIT; ALTER ROLE app RENAME TO other;
+CREATE ROLE other ROLE app; ALTER ROLE keeper SUPERUSER; DROP ROLE readers; DROP OWNED BY readers;
+REASSIGN OWNED BY owners TO keeper; ALTER DATABASE $database OWNER TO keeper;
+REVOKE ALL ON DATABASE $database FROM PUBLIC;
+CREATE SCHEMA pending; CREATE SCHEMA absent; CREATE SCHEMA AUTHORIZATION app; ALTER SCHEMA empty RENAME TO absent;
+GRANT USAGE ON SCHEMA closed TO team; REVOKE USAGE ON SCHEMA tools FROM team;
+ALTER SCHEMA shop OWNER TO keeper; ALTER SCHEMA tools OWNER TO keeper; DROP SCHEMA tools CASCADE;
+GRANT SELECT ON ALL TABLES IN SCHEMA shop TO keeper;
+ALTER DEFAULT PRIVILEGES FOR ROLE app GRANT SELECT ON TABLES TO keeper;
+ALTER DEFAULT PRIVILEGES FOR ROLE app IN SCHEMA shop GRANT SELECT ON TABLES TO keeper;
+CREATE OR REPLACE FUNCTION tools.outer_step(n int) RETURNS int RETURN 0; DROP FUNCTION tools.inner_step;
+REVOKE ALL ON FUNCTION tools.outer_step FROM PUBLIC; ALTER TYPE tools.size OWNER TO keeper};
+
+for my $i (1, 2)
+{
+	my $session = $c->session($i);
+	must($session, $patience);
+	is(state_of($session->run(s/_N/_$i/gr)), 'ok', "node $i: $_ passes the migrations") for @pass;
+	must($session, 'SET lock_timeout = 50');
+	is(state_of($session->run($_)), '55P03', "node $i: $_ waits") for @wait;
+	$session->quit;
+}
+
+start_waiting($near, 'CREATE COLLATION waits FROM ucs_basic');
+start_waiting($far, 'GRANT readers TO app');
+is($c->try($_, "$patience; SET ROLE app; CREATE TABLE shop.passes_$_ (); RESET ROLE; TRUNCATE staging")->{err},
+	'', "node $_: nothing queues behind a statement that waits") for 1, 2;
+is(join(' ', map { state_of($_) } $one->run('COMMIT'), $near->finish, $far->finish), 'ok ok ok',
+	'the migration commits, and then its waiters');
+
+for ([ r => 'unused', 'ROLE' ], [ s => 'empty', 'SCHEMA' ], [ f => 'spare_step()', 'FUNCTION' ])
+{
+	my ($column, $name, $kind) = @$_;
+	must($one, "BEGIN; INSERT INTO refs ($column) VALUES ('$name')");
+	must($far, "DROP $kind $name");
+	is(state_of($one->run('COMMIT')), '40001', "a row cannot name a dropped $kind");
+}
+
 # ---- the cluster's own locks cause no deadlock ----
-must($one, 'BEGIN; CREATE SCHEMA wide');
+must($one, 'BEGIN; CREATE COLLATION wide FROM ucs_basic');
 start_waiting($far, 'ALTER TABLE u ADD x int');
 must($one, 'ALTER TABLE u ADD y int; COMMIT');
 is(state_of($far->finish), 'ok', 'a statement that waits for a key holds no table');
@@ -153,9 +233,9 @@ is(state_of($one->finish), 'ok', 'and has one victim');
 # ---- several sessions of one node wait for another node ----
 my @waiters = ($near, map { $c->session(1) } 1, 2);
 my $pids = join ', ', map { $_->pid } @waiters;
-must($one, 'BEGIN; CREATE SCHEMA first');
-start_waiting($far, 'BEGIN; CREATE SCHEMA second');
-start_waiting($waiters[$_], "CREATE SCHEMA waiter$_") for keys @waiters;
+must($one, 'BEGIN; CREATE COLLATION first FROM ucs_basic');
+start_waiting($far, 'BEGIN; CREATE COLLATION second FROM ucs_basic');
+start_waiting($waiters[$_], "CREATE COLLATION waiter$_ FROM ucs_basic") for keys @waiters;
 must($one, 'COMMIT');
 is(state_of($far->finish), 'ok', 'another node takes over the definitions');
 ok($c->wait_sql(1, "SELECT count(*) FROM mgrepl.locks WHERE NOT granted AND pid IN ($pids)", 3),

@@ -82,7 +82,7 @@ for my $mode (qw(optimistic transparent))
 }
 
 # ---- strength and granularity ----
-must($one, 'BEGIN;' . alter('a') . '; SAVEPOINT s; CREATE SCHEMA wide; ROLLBACK TO s');
+must($one, 'BEGIN;' . alter('a') . '; SAVEPOINT s; CREATE COLLATION wide FROM ucs_basic; ROLLBACK TO s');
 must($one, 'CREATE TABLE here ()');
 is($waiter->run('CREATE TABLE there ()')->{err}, '', 'undone wide DDL stops no unrelated DDL');
 must($one, 'COMMIT');

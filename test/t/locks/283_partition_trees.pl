@@ -150,7 +150,7 @@ for my $ddl (
 	'DROP TABLE big')
 {
 	must($one, "BEGIN; $ddl");
-	cmp_ok(must($one, q{SELECT count(*) FROM pg_locks WHERE locktype = 'userlock'}),
+	cmp_ok(must($one, q{SELECT count(*) FROM pg_locks WHERE locktype = 'userlock' AND objsubid = 0}),
 		'<', 20, "$ddl locks no key for each partition");
 	is($two->run($routed)->{err}, '', 'and admits the writers of other tables');
 	must($one, 'ROLLBACK');

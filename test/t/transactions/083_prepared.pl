@@ -273,7 +273,7 @@ for my $case ([ 1, 'a statement', '' ], [ 2, 'a statement behind a cluster lock'
 	my ($i, $what, $lock) = @$case;
 	my ($first, $second) = map { $c->session(1) } 1, 2;
 	my $pid = $second->pid;
-	$first->run("BEGIN; CREATE SCHEMA unwanted$i; CREATE TABLE unwanted$i (a int)");
+	$first->run("BEGIN; CREATE COLLATION unwanted$i FROM ucs_basic; CREATE TABLE unwanted$i (a int)");
 	$second->start(($lock && "BEGIN; $lock") . "ALTER TABLE wanted ADD later$i int" . ($lock && '; COMMIT'));
 	$c->wait_sql(1, "SELECT wait_event FROM pg_stat_activity WHERE pid = $pid", 'userlock');
 	$first->run("ALTER TABLE wanted ADD earlier$i int; PREPARE TRANSACTION 'wanted'");

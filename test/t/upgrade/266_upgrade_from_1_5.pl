@@ -42,6 +42,21 @@ sub check_waits
 	return;
 }
 
+# A migration of release 1.5 has no keys for its role and its search path.
+sub check_old_migration
+{
+	my $old = $shop->session(1);
+
+	$c->sql(2, 'ALTER EXTENSION mgrepl UPDATE');
+	must($old, 'CREATE ROLE mover SUPERUSER');
+	must($old, 'BEGIN; SET ROLE mover; CREATE TABLE moved ()');
+	is($shop->try(2, "SET lock_timeout = 200; $_")->{sqlstate}, '55P03', "$_ waits for release 1.5")
+		for 'ALTER ROLE mover NOSUPERUSER', 'CREATE SCHEMA mover';
+	must($old, 'COMMIT');
+	$old->quit;
+	return;
+}
+
 $c->node(2)->stop('immediate');
 my $clients = MgRoaming->start($c, clients => 2);
 
@@ -57,6 +72,7 @@ for my $i (2, 3, 1)
 	$shop->sql($_, qq{ALTER TABLE note ADD c${i}_$_ int DEFAULT f(1);
 		CREATE INDEX ON note (f(column1)); CREATE INDEX ON note (column2)}) for $c->all;
 	check_waits("node $i is upgraded");
+	check_old_migration() if $i == 2;
 	$clients->goes_on("node $i is upgraded");
 }
 

@@ -17,10 +17,13 @@
 #include "pg/ddl/plan/plan.h"
 #include "pg/ddl/plan/plan_int.h"
 #include "pg/ddl/plan/replicated_database.h"
+#include "pg/ddl/plan/role_keys.h"
+#include "pg/ddl/plan/schema_keys.h"
 #include "pg/ddl/plan/shared.h"
 #include "pg/ddl/plan/statement_type.h"
 #include "pg/node/database_map.h"
 #include "pg/node/error.h"
+#include "pg/submit/reservation.h"
 #include "pg/util/run_as.h"
 #include "pg/writeset/key_hash.h"
 
@@ -58,6 +61,64 @@ changes_names_of_roles(Node *parsetree)
 		(IsA(parsetree, RenameStmt) && ((RenameStmt *) parsetree)->renameType == OBJECT_ROLE);
 }
 
+/* Keeps the keys that "take" adds only if it succeeds. */
+static bool
+try_keys(DdlPlan *plan, Node *parsetree, bool (*take) (DdlPlan *plan, Node *parsetree))
+{
+	uint32		n_keys = plan->n_keys;
+
+	if (take(plan, parsetree))
+		return true;
+	plan->n_keys = n_keys;
+	return false;
+}
+
+/* Clears "wide" or "everything", if keys for single objects describe all that changes. */
+static void
+narrow(DdlPlan *plan, Node *parsetree)
+{
+	/* Each key needs a local lock, so a transaction must not add new ones without a limit. */
+	bool		has_room = plan->by_name || mgrepl_reservation_size() < DDL_KEYS_MAX;
+
+	if (!plan->queues || plan->misses_relation)
+		return;
+	if (IsA(parsetree, IndexStmt))
+		mgrepl_ddl_take_index_name(plan, (IndexStmt *) parsetree);
+	else if (mgrepl_ddl_former_owners(parsetree) != NIL)
+		plan->everything = !plan->by_object || !has_room ||
+			!try_keys(plan, parsetree, mgrepl_ddl_take_owned_here);
+	else if (plan->wide && mgrepl_ddl_is_shared(plan->type, parsetree))
+	{
+		plan->apart = try_keys(plan, parsetree, mgrepl_ddl_take_shared_objects);
+		plan->wide = !plan->apart;
+	}
+	else if (plan->wide && has_room)
+		plan->wide = !try_keys(plan, parsetree, mgrepl_ddl_take_by_name) &&
+			!(plan->by_object && try_keys(plan, parsetree, mgrepl_ddl_take_schema_objects));
+}
+
+/*
+ * Every DROP ROLE takes the key of the roles' names, so a statement avoids that key if the keys of
+ * its own roles protect it.  A script can name any role, and DROP DATABASE deletes their settings.
+ */
+static void
+add_keys_of_definitions(DdlPlan *plan, Node *parsetree)
+{
+	bool		is_wide = plan->wide || plan->everything;
+
+	if (!plan->apart && (!plan->keeps_names || is_wide))
+		mgrepl_ddl_add_key(plan, mgrepl_key_hash_definitions(),
+						   is_wide ? MG_KEY_UPDATE : MG_KEY_KEY_SHARE);
+	else if (plan->by_object)
+		mgrepl_ddl_add_key(plan, mgrepl_key_hash_shared_objects(), MG_KEY_KEY_SHARE);
+	else
+		mgrepl_ddl_add_key(plan, mgrepl_key_hash_roles(), MG_KEY_KEY_SHARE);
+	if (changes_names_of_roles(parsetree))
+		mgrepl_ddl_add_key(plan, mgrepl_key_hash_roles(), MG_KEY_UPDATE);
+	else if (plan->script || IsA(parsetree, DropdbStmt))
+		mgrepl_ddl_add_key(plan, mgrepl_key_hash_roles(), MG_KEY_KEY_SHARE);
+}
+
 /* See mgrepl_key_hash_shared_objects(). */
 static void
 add_keys_across_databases(DdlPlan *plan, const DdlStatementType *type, Node *parsetree)
@@ -65,8 +126,9 @@ add_keys_across_databases(DdlPlan *plan, const DdlStatementType *type, Node *par
 	Oid			database = mgrepl_database_used_by(parsetree);
 	uint32		used = OidIsValid(database) ? mgrepl_database_number_of(database) : 0;
 
-	if (!plan->apart && (mgrepl_ddl_is_shared(type, parsetree) || IsA(parsetree, DropOwnedStmt) ||
-						 IsA(parsetree, ReassignOwnedStmt)))
+	if (mgrepl_ddl_former_owners(parsetree) != NIL ?
+		!try_keys(plan, parsetree, mgrepl_ddl_take_owned_elsewhere) :
+		!plan->apart && mgrepl_ddl_is_shared(type, parsetree))
 	{
 		mgrepl_ddl_add_key(plan, mgrepl_key_hash_shared_objects(), MG_KEY_UPDATE);
 		if (mgrepl_database_number() != 0)
@@ -124,7 +186,7 @@ classify(DdlPlan *plan, Node *parsetree)
 	{
 		add_reached_keys(plan, parsetree);
 		plan->everything |= plan->n_keys > DDL_KEYS_MAX;
-		mgrepl_ddl_narrow(plan, parsetree);
+		narrow(plan, parsetree);
 		plan->wide |= mgrepl_ddl_changes_used_type(parsetree);
 		if (!plan->wide && !plan->keeps_names && !plan->apart)
 		{
@@ -137,13 +199,8 @@ classify(DdlPlan *plan, Node *parsetree)
 			plan->n_keys = 0;
 		mgrepl_ddl_add_key(plan, mgrepl_key_hash_database(),
 						   plan->everything ? MG_KEY_UPDATE : MG_KEY_KEY_SHARE);
-		if (plan->apart || (plan->keeps_names && !plan->wide && !plan->everything))
-			mgrepl_ddl_add_key(plan, mgrepl_key_hash_roles(), MG_KEY_KEY_SHARE);
-		else
-			mgrepl_ddl_add_key(plan, mgrepl_key_hash_definitions(),
-							   plan->wide || plan->everything ? MG_KEY_UPDATE : MG_KEY_KEY_SHARE);
-		if (changes_names_of_roles(parsetree))
-			mgrepl_ddl_add_key(plan, mgrepl_key_hash_roles(), MG_KEY_UPDATE);
+		add_keys_of_definitions(plan, parsetree);
+		mgrepl_ddl_share_roles(plan, parsetree);
 		add_keys_across_databases(plan, type, parsetree);
 		mg_keys_normalize(plan->keys, &plan->n_keys);
 		mgrepl_ddl_choose_reserved(plan);

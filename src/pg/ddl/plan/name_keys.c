@@ -21,11 +21,13 @@
 #include "catalog/pg_trigger.h"
 #include "catalog/pg_type.h"
 #include "common/keywords.h"
+#include "miscadmin.h"
 #include "storage/proc.h"
 #include "utils/catcache.h"
 #include "utils/fmgroids.h"
 #include "utils/lsyscache.h"
 #include "utils/syscache.h"
+#include "utils/varlena.h"
 
 #include "pg/catalog/ddl_local.h"
 #include "pg/catalog/ddl_reach.h"
@@ -33,6 +35,7 @@
 #include "pg/ddl/plan/name_keys.h"
 #include "pg/ddl/plan/plan_int.h"
 #include "pg/lock/held_locks.h"
+#include "pg/node/format.h"
 #include "pg/node/shmem.h"
 #include "pg/submit/reservation.h"
 #include "pg/util/compat.h"
@@ -47,6 +50,9 @@ mgrepl_ddl_choose_granularity(DdlPlan *plan)
 {
 	plan->queues = mgrepl_held_locks_apply();
 	plan->by_name = plan->queues && mgrepl_xact()->takes_schemas_in == InvalidSubTransactionId;
+
+	/* The statements of release 1.5 share no keys for their roles and for absent schemas. */
+	plan->by_object = plan->queues && mgrepl_format_all_read_1_6();
 }
 
 void
@@ -142,7 +148,115 @@ has_type(Oid namespace, const char *name)
 	return SearchSysCacheExists2(TYPENAMENSP, CStringGetDatum(name), ObjectIdGetDatum(namespace));
 }
 
+/* A call can mean a function or a cast, so either could change the meaning of an existing name. */
+bool
+mgrepl_ddl_take_new_name(DdlPlan *plan, Oid namespace, const char *name)
+{
+	add_name_in(plan, namespace, name, MG_KEY_UPDATE);
+	return !IsCatalogNamespace(namespace) && !has_function(PG_CATALOG_NAMESPACE, name) &&
+		!has_type(PG_CATALOG_NAMESPACE, name);
+}
+
+char *
+mgrepl_ddl_name_of_object(const ObjectAddress *object)
+{
+	HeapTuple	row;
+
+	if (object->classId == NamespaceRelationId)
+		return get_namespace_name(object->objectId);
+	if (object->classId == ProcedureRelationId)
+		return get_func_name(object->objectId);
+	if (object->classId != TypeRelationId)
+		return NULL;
+	row = SearchSysCacheCopy1(TYPEOID, ObjectIdGetDatum(object->objectId));
+	return HeapTupleIsValid(row) ? NameStr(((Form_pg_type) GETSTRUCT(row))->typname) : NULL;
+}
+
+bool
+mgrepl_ddl_take_object(DdlPlan *plan, const ObjectAddress *object)
+{
+	const char *name = mgrepl_ddl_name_of_object(object);
+	Oid			namespace = mgrepl_ddl_schema_of(object);
+
+	if (object->classId == RelationRelationId)
+		mgrepl_ddl_take_name_of(plan, whole_of(object->objectId));
+	else if (name == NULL)
+		return false;
+	else if (object->classId == NamespaceRelationId)
+		mgrepl_ddl_add_key(plan, mgrepl_key_hash_object(name, ""), MG_KEY_UPDATE);
+	else
+		add_name_in(plan, namespace, name, MG_KEY_UPDATE);
+
+	/* Mentions of built-in objects have no keys. */
+	return !IsCatalogNamespace(namespace) && plan->n_keys <= DDL_KEYS_MAX;
+}
+
+/* ---- default privileges ---- */
+
+bool
+mgrepl_ddl_may_create(Node *parsetree)
+{
+	ListCell   *cell;
+
+	switch (nodeTag(parsetree))
+	{
+		case T_AlterTableStmt:
+			/* These can create a sequence. */
+			foreach(cell, ((AlterTableStmt *) parsetree)->cmds)
+				if (lfirst_node(AlterTableCmd, cell)->subtype == AT_AddColumn ||
+					lfirst_node(AlterTableCmd, cell)->subtype == AT_AddIdentity)
+					return true;
+			return false;
+		case T_IndexStmt:
+		case T_ReindexStmt:
+		case T_RefreshMatViewStmt:
+		case T_TruncateStmt:
+		case T_CreateTrigStmt:
+		case T_CommentStmt:
+		case T_GrantStmt:
+		case T_AlterDefaultPrivilegesStmt:
+		case T_RenameStmt:
+		case T_DropStmt:
+			return false;
+		default:
+			return true;
+	}
+}
+
+void
+mgrepl_ddl_add_schema_defaults(DdlPlan *plan, const char *schema, mg_key_strength strength)
+{
+	uint64		hash = mgrepl_hash_text("defaults", mgrepl_key_hash_object(schema, ""));
+
+	mgrepl_ddl_add_key(plan, hash, strength);
+}
+
 /* ---- mentions ---- */
+
+/* A schema of search_path that is absent or unusable now could hide objects from an applier. */
+static void
+share_path(DdlPlan *plan, const Oid *path, int n, bool creates)
+{
+	List	   *names;
+	ListCell   *cell;
+
+	if (!SplitIdentifierString(pstrdup(namespace_search_path), ',', &names))
+		elog(ERROR, "invalid list syntax");
+	foreach(cell, names)
+	{
+		const char *name = strcmp(lfirst(cell), "$user") == 0 ?
+			GetUserNameFromId(GetUserId(), false) : lfirst(cell);
+		Oid			schema = get_namespace_oid(name, true);
+		bool		is_used = false;
+
+		for (int i = 0; i < n; i++)
+			is_used |= path[i] == schema;
+		if (!is_used)
+			mgrepl_ddl_add_key(plan, mgrepl_key_hash_object(name, ""), MG_KEY_KEY_SHARE);
+		else if (creates)
+			mgrepl_ddl_add_schema_defaults(plan, name, MG_KEY_KEY_SHARE);
+	}
+}
 
 /* A new object in an earlier schema would hide the one found, and a new function in any schema. */
 static void
@@ -176,10 +290,12 @@ mgrepl_ddl_share_mentioned(DdlPlan *plan, Node *parsetree)
 {
 	int			n = fetch_search_path_array(NULL, 0);
 	Oid		   *path = palloc(n * sizeof(Oid));
+	bool		creates = mgrepl_ddl_may_create(parsetree);
 	List	   *words = NIL;
 	ListCell   *cell;
 
 	n = Min(n, fetch_search_path_array(path, n));
+	share_path(plan, path, n, creates);
 	plan->wide |= !mgrepl_ddl_words_of(plan->text, !IsA(parsetree, CommentStmt), &words);
 	foreach(cell, words)
 	{
@@ -187,6 +303,8 @@ mgrepl_ddl_share_mentioned(DdlPlan *plan, Node *parsetree)
 		Oid			schema = word->qualifier != NULL ?
 			get_namespace_oid(word->qualifier, true) : InvalidOid;
 
+		if (OidIsValid(schema) && creates)
+			mgrepl_ddl_add_schema_defaults(plan, word->qualifier, MG_KEY_KEY_SHARE);
 		if (OidIsValid(schema))
 			share_in_path(plan, &schema, 1, word->name);
 		else
@@ -274,16 +392,13 @@ take_with_dependents(DdlPlan *plan, const RangeVar *name, bool cascades)
 	return all.are_named;
 }
 
-/* A call can mean a function or a cast, so either could change the meaning of an existing name. */
 static bool
 take_new_name(DdlPlan *plan, List *names)
 {
 	char	   *name;
 	Oid			namespace = QualifiedNameGetCreationNamespace(names, &name);
 
-	add_name_in(plan, namespace, name, MG_KEY_UPDATE);
-	return !IsCatalogNamespace(namespace) && !has_function(namespace, name) &&
-		!has_function(PG_CATALOG_NAMESPACE, name) && !has_type(PG_CATALOG_NAMESPACE, name);
+	return mgrepl_ddl_take_new_name(plan, namespace, name) && !has_function(namespace, name);
 }
 
 /* The relation in the name of an object of this type, or NULL */
@@ -325,6 +440,8 @@ take_altered(DdlPlan *plan, const AlterTableStmt *stmt)
 			return false;
 		cascades |= lfirst_node(AlterTableCmd, cell)->behavior == DROP_CASCADE;
 	}
+	if (get_rel_relkind(RangeVarGetRelid(stmt->relation, NoLock, true)) == RELKIND_VIEW)
+		return take_with_dependents(plan, stmt->relation, false);
 	return stmt->objtype == OBJECT_TABLE && cascades &&
 		take_with_dependents(plan, stmt->relation, true);
 }
@@ -343,50 +460,16 @@ take_granted(DdlPlan *plan, const GrantStmt *stmt)
 	return true;
 }
 
+/* Its indexes and sequences move too, so it takes the whole new schema. */
 static bool
-take_role(DdlPlan *plan, const char *name)
+take_moved(DdlPlan *plan, const AlterObjectSchemaStmt *stmt)
 {
-	mgrepl_ddl_add_key(plan, mgrepl_hash_text(name, mgrepl_key_hash_roles()), MG_KEY_UPDATE);
-	mgrepl_ddl_add_key(plan, mgrepl_key_hash_shared_objects(), MG_KEY_KEY_SHARE);
-	plan->apart = true;
-	return true;
+	mgrepl_ddl_add_key(plan, mgrepl_key_hash_table(stmt->newschema, ""), MG_KEY_UPDATE);
+	return !IsReservedName(stmt->newschema) && take_with_dependents(plan, stmt->relation, false);
 }
 
-/* How a role logs in, and with which settings, cannot change the result of other DDL. */
-static bool
-take_altered_role(DdlPlan *plan, const RoleSpec *role, const List *options)
-{
-	ListCell   *cell;
-
-	foreach(cell, options)
-	{
-		const char *name = lfirst_node(DefElem, cell)->defname;
-
-		if (strcmp(name, "password") != 0 && strcmp(name, "validUntil") != 0 &&
-			strcmp(name, "canlogin") != 0 && strcmp(name, "connectionlimit") != 0)
-			return false;
-	}
-	return role != NULL && role->roletype == ROLESPEC_CSTRING && take_role(plan, role->rolename);
-}
-
-/* Without memberships, a new role changes nobody's privileges. */
-static bool
-take_new_role(DdlPlan *plan, const CreateRoleStmt *stmt)
-{
-	ListCell   *cell;
-
-	foreach(cell, stmt->options)
-	{
-		const Node *value = lfirst_node(DefElem, cell)->arg;
-
-		if (value != NULL && IsA(value, List))
-			return false;
-	}
-	return take_role(plan, stmt->role);
-}
-
-static bool
-take_names(DdlPlan *plan, Node *stmt)
+bool
+mgrepl_ddl_take_by_name(DdlPlan *plan, Node *stmt)
 {
 	switch (nodeTag(stmt))
 	{
@@ -417,31 +500,19 @@ take_names(DdlPlan *plan, Node *stmt)
 			return take_dropped(plan, (DropStmt *) stmt);
 		case T_GrantStmt:
 			return take_granted(plan, (GrantStmt *) stmt);
-		case T_CreateRoleStmt:
-			return take_new_role(plan, (CreateRoleStmt *) stmt);
-		case T_AlterRoleStmt:
-			return take_altered_role(plan, ((AlterRoleStmt *) stmt)->role,
-									 ((AlterRoleStmt *) stmt)->options);
-		case T_AlterRoleSetStmt:
-			return take_altered_role(plan, ((AlterRoleSetStmt *) stmt)->role, NIL);
+		case T_AlterObjectSchemaStmt:
+			return take_moved(plan, (AlterObjectSchemaStmt *) stmt);
+		case T_CreateStatsStmt:
+			return ((CreateStatsStmt *) stmt)->defnames != NIL &&
+				take_new_name(plan, ((CreateStatsStmt *) stmt)->defnames);
 		default:
 			return false;
 	}
 }
 
 void
-mgrepl_ddl_narrow(DdlPlan *plan, Node *parsetree)
+mgrepl_ddl_take_index_name(DdlPlan *plan, const IndexStmt *stmt)
 {
-	const IndexStmt *index = IsA(parsetree, IndexStmt) ? (IndexStmt *) parsetree : NULL;
-	uint32		n_keys = plan->n_keys;
-
-	if (!plan->by_name || plan->misses_relation)
-		return;
-	if (index != NULL)
-		add_name_in(plan, get_rel_namespace(RangeVarGetRelid(index->relation, NoLock, true)),
-					index->idxname, MG_KEY_UPDATE);
-	else if (plan->wide && take_names(plan, parsetree))
-		plan->wide = false;
-	else
-		plan->n_keys = n_keys;
+	add_name_in(plan, get_rel_namespace(RangeVarGetRelid(stmt->relation, NoLock, true)),
+				stmt->idxname, MG_KEY_UPDATE);
 }

@@ -1,0 +1,578 @@
+/*
+ * pg/ddl/plan/role_keys.c - see role_keys.h.
+ *
+ * A role has a key for its catalog row, which other DDL never shares, so a new password waits for
+ * none.  A second key stands for its existence, attributes and memberships.  In each database, it
+ * has one for the privileges granted to it, and one for the default privileges of its new objects.
+ *
+ * Memberships are followed by the statement that changes them, not by those that rely on them,
+ * because an application's role can be a member of thousands of others.
+ */
+#include "postgres.h"
+
+#include "access/genam.h"
+#include "access/htup_details.h"
+#include "access/table.h"
+#include "catalog/dependency.h"
+#include "catalog/pg_auth_members.h"
+#include "catalog/pg_authid.h"
+#include "catalog/pg_class.h"
+#include "catalog/pg_database.h"
+#include "catalog/pg_default_acl.h"
+#include "catalog/pg_proc.h"
+#include "catalog/pg_shdepend.h"
+#include "commands/dbcommands.h"
+#include "miscadmin.h"
+#include "storage/proc.h"
+#include "utils/acl.h"
+#include "utils/catcache.h"
+#include "utils/fmgroids.h"
+#include "utils/guc.h"
+#include "utils/syscache.h"
+
+#include "pg/catalog/ddl_text.h"
+#include "pg/catalog/ddl_tree.h"
+#include "pg/ddl/plan/name_keys.h"
+#include "pg/ddl/plan/plan_int.h"
+#include "pg/ddl/plan/role_keys.h"
+#include "pg/node/database_map.h"
+#include "pg/node/error.h"
+#include "pg/util/compat.h"
+#include "pg/writeset/key_hash.h"
+
+#define ROLES_MAX	200			/* in a transaction, because each key needs a local lock */
+#define ALL_DATABASES	PG_UINT32_MAX
+
+/* The roles for which the current transaction has planned keys */
+static struct
+{
+	LocalTransactionId lxid;
+	int			n;
+	uint64		rows[ROLES_MAX];
+}			counted;
+
+/* ---- keys ---- */
+
+static uint64
+row_of(const char *role)
+{
+	return mgrepl_hash_text(role, mgrepl_key_hash_roles());
+}
+
+/* "database" is a database's number, or ALL_DATABASES. */
+static uint64
+privileges_of(const char *role, uint32 database)
+{
+	return mgrepl_key_hash_in(database, mgrepl_hash_text("privileges", row_of(role)));
+}
+
+static uint64
+defaults_of(const char *role)
+{
+	return mgrepl_key_hash_in_database(mgrepl_hash_text("defaults", row_of(role)));
+}
+
+/* Each change of privileges shares this key.  A statement takes it if it cannot list its roles. */
+static uint64
+any_privileges(void)
+{
+	return privileges_of("", ALL_DATABASES);
+}
+
+/* Returns false if the transaction has too many other roles. */
+static bool
+count_role(const char *role)
+{
+	uint64		row = row_of(role);
+
+	if (counted.lxid != MgProcLxid(MyProc))
+		counted.n = 0;
+	counted.lxid = MgProcLxid(MyProc);
+	for (int i = 0; i < counted.n; i++)
+		if (counted.rows[i] == row)
+			return true;
+	if (counted.n == ROLES_MAX)
+		return false;
+	counted.rows[counted.n++] = row;
+	return true;
+}
+
+static Oid
+owner_in(int cache, AttrNumber column, Oid object)
+{
+	return GetSysCacheOid1(cache, column, ObjectIdGetDatum(object));
+}
+
+/* ---- the roles that a statement relies on ---- */
+
+/* Avoids the catalog cache, which would keep a list for each word of a migration. */
+static List *
+with_definers(List *roles, const char *name)
+{
+	Relation	catalog = table_open(ProcedureRelationId, AccessShareLock);
+	ScanKeyData key;
+	SysScanDesc scan;
+	HeapTuple	row;
+
+	ScanKeyInit(&key, Anum_pg_proc_proname, BTEqualStrategyNumber, F_NAMEEQ, CStringGetDatum(name));
+	scan = systable_beginscan(catalog, ProcedureNameArgsNspIndexId, true, NULL, 1, &key);
+	while (HeapTupleIsValid(row = systable_getnext(scan)))
+	{
+		Form_pg_proc form = (Form_pg_proc) GETSTRUCT(row);
+
+		if (form->prosecdef)
+			roles = list_append_unique_oid(roles, form->proowner);
+	}
+	systable_endscan(scan);
+	table_close(catalog, AccessShareLock);
+	return roles;
+}
+
+void
+mgrepl_ddl_share_roles(DdlPlan *plan, Node *parsetree)
+{
+	List	   *roles = list_make2_oid(GetUserId(), GetSessionUserId());
+	List	   *words = NIL;
+	bool		complete = mgrepl_ddl_words_of(plan->text, !IsA(parsetree, CommentStmt), &words);
+	bool		creates = !plan->apart && mgrepl_ddl_may_create(parsetree);
+	bool		reads_rows = plan->stopped != NIL && !mgrepl_ddl_sets_flags(parsetree);
+	ListCell   *cell;
+
+	foreach(cell, words)
+	{
+		const MgWord *word = lfirst(cell);
+
+		roles = list_append_unique_oid(roles, get_role_oid(word->name, true));
+		if (reads_rows)
+			roles = with_definers(roles, word->name);
+	}
+
+	/* Index expressions run as the table's owner, who also owns its new sequences. */
+	foreach(cell, plan->stopped)
+		roles = list_append_unique_oid(roles,
+									   owner_in(RELOID, Anum_pg_class_relowner, lfirst_oid(cell)));
+	foreach(cell, roles)
+	{
+		const char *name = GetUserNameFromId(lfirst_oid(cell), true);
+
+		if (name == NULL)
+			continue;
+		complete &= count_role(name);
+		if (!complete)
+			break;
+		mgrepl_ddl_add_key(plan, privileges_of(name, ALL_DATABASES), MG_KEY_KEY_SHARE);
+		if (!plan->apart)
+			mgrepl_ddl_add_key(plan, privileges_of(name, mgrepl_database_number()),
+							   MG_KEY_KEY_SHARE);
+		if (creates)
+			mgrepl_ddl_add_key(plan, defaults_of(name), MG_KEY_KEY_SHARE);
+	}
+	if (!complete)
+		mgrepl_ddl_add_key(plan, any_privileges(), MG_KEY_UPDATE);
+	list_free_deep(words);
+	list_free(roles);
+}
+
+/* ---- statements about roles ---- */
+
+/* Accepts a role that does not exist, so that PostgreSQL reports the error. */
+static const char *
+name_of(const RoleSpec *role)
+{
+	if (role->roletype == ROLESPEC_CSTRING)
+		return role->rolename;
+	return role->roletype == ROLESPEC_PUBLIC ? "public" : get_rolespec_name(role);
+}
+
+static bool
+take_row(DdlPlan *plan, const char *role)
+{
+	mgrepl_ddl_add_key(plan, row_of(role), MG_KEY_UPDATE);
+	return count_role(role);
+}
+
+static List *
+with_members(List *roles, Oid role)
+{
+	CatCList   *all = SearchSysCacheList1(AUTHMEMROLEMEM, ObjectIdGetDatum(role));
+
+	for (int i = 0; i < all->n_members && list_length(roles) <= ROLES_MAX; i++)
+	{
+		Form_pg_auth_members form = (Form_pg_auth_members) GETSTRUCT(&all->members[i]->tuple);
+
+		roles = list_append_unique_oid(roles, form->member);
+	}
+	ReleaseSysCacheList(all);
+	return roles;
+}
+
+/* Takes the role and its direct and indirect members. */
+static bool
+take_privileges_in(DdlPlan *plan, const char *role, uint32 database)
+{
+	List	   *roles = list_make1_oid(get_role_oid(role, true));
+
+	/* The catalog does not list the members of these two. */
+	if (!plan->by_object || strcmp(role, "public") == 0 ||
+		linitial_oid(roles) == ROLE_PG_DATABASE_OWNER)
+		return false;
+	for (int i = 0; i < list_length(roles); i++)
+	{
+		const char *name = i == 0 ? role : GetUserNameFromId(list_nth_oid(roles, i), true);
+
+		if (name == NULL)
+			continue;
+		if (!count_role(name))
+			return false;
+		mgrepl_ddl_add_key(plan, privileges_of(name, database), MG_KEY_UPDATE);
+		roles = with_members(roles, list_nth_oid(roles, i));
+	}
+	mgrepl_ddl_add_key(plan, any_privileges(), MG_KEY_KEY_SHARE);
+	return true;
+}
+
+static bool
+take_privileges(DdlPlan *plan, const char *role)
+{
+	return take_privileges_in(plan, role, ALL_DATABASES);
+}
+
+static bool
+take_roles(DdlPlan *plan, const List *roles)
+{
+	ListCell   *cell;
+
+	foreach(cell, roles)
+		if (!take_row(plan, name_of(lfirst(cell))) || !take_privileges(plan, name_of(lfirst(cell))))
+			return false;
+	return true;
+}
+
+static bool
+take_new_role(DdlPlan *plan, const CreateRoleStmt *stmt)
+{
+	const char *self_grant = GetConfigOption("createrole_self_grant", true, false);
+	bool		taken = take_row(plan, stmt->role);
+	ListCell   *cell;
+	ListCell   *group;
+
+	/* Saves a second reservation: after the statement, its text mentions an existing role. */
+	mgrepl_ddl_add_key(plan, privileges_of(stmt->role, ALL_DATABASES), MG_KEY_KEY_SHARE);
+	if (self_grant != NULL && self_grant[0] != '\0')
+		taken &= take_privileges(plan, GetUserNameFromId(GetUserId(), false));
+	foreach(cell, stmt->options)
+	{
+		const DefElem *option = lfirst_node(DefElem, cell);
+
+		if (strcmp(option->defname, "addroleto") == 0)
+		{
+			foreach(group, castNode(List, option->arg))
+				taken &= take_row(plan, name_of(lfirst(group)));
+		}
+		else if (option->arg != NULL && IsA(option->arg, List))
+			taken &= take_roles(plan, (List *) option->arg);
+	}
+	return taken;
+}
+
+/* How a role logs in cannot change the result of other DDL. */
+static bool
+take_altered_role(DdlPlan *plan, const AlterRoleStmt *stmt)
+{
+	bool		taken = take_row(plan, name_of(stmt->role));
+	ListCell   *cell;
+
+	foreach(cell, stmt->options)
+	{
+		const char *name = lfirst_node(DefElem, cell)->defname;
+
+		if (strcmp(name, "rolemembers") == 0)
+			taken &= take_roles(plan, castNode(List, lfirst_node(DefElem, cell)->arg));
+		else if (strcmp(name, "password") != 0 && strcmp(name, "validUntil") != 0 &&
+				 strcmp(name, "canlogin") != 0 && strcmp(name, "connectionlimit") != 0)
+			taken &= take_privileges(plan, name_of(stmt->role));
+	}
+	return taken;
+}
+
+/* From version 16 on, PostgreSQL locks the granted role, and CASCADE reaches its other members. */
+static bool
+take_memberships(DdlPlan *plan, const GrantRoleStmt *stmt)
+{
+	ListCell   *cell;
+
+	foreach(cell, stmt->granted_roles)
+	{
+		const char *group = lfirst_node(AccessPriv, cell)->priv_name;
+
+		if (group == NULL || !take_row(plan, group) ||
+			(stmt->behavior == DROP_CASCADE && !take_privileges(plan, group)))
+			return false;
+	}
+	return take_roles(plan, stmt->grantee_roles);
+}
+
+static bool
+take_renamed_role(DdlPlan *plan, const RenameStmt *stmt)
+{
+	return stmt->renameType == OBJECT_ROLE && take_row(plan, stmt->subname) &&
+		take_row(plan, stmt->newname) && take_privileges(plan, stmt->subname);
+}
+
+bool
+mgrepl_ddl_take_grantees(DdlPlan *plan, const GrantStmt *stmt, uint32 database)
+{
+	ListCell   *cell;
+
+	foreach(cell, stmt->grantees)
+		if (stmt->behavior == DROP_CASCADE ||
+			!take_privileges_in(plan, name_of(lfirst(cell)), database))
+			return false;
+	return true;
+}
+
+void
+mgrepl_ddl_take_role_defaults(DdlPlan *plan, const List *roles)
+{
+	ListCell   *cell;
+
+	if (roles == NIL)
+		mgrepl_ddl_add_key(plan, defaults_of(GetUserNameFromId(GetUserId(), false)), MG_KEY_UPDATE);
+	foreach(cell, roles)
+		mgrepl_ddl_add_key(plan, defaults_of(name_of(lfirst(cell))), MG_KEY_UPDATE);
+	mgrepl_ddl_add_key(plan, any_privileges(), MG_KEY_KEY_SHARE);
+}
+
+/* ---- statements about databases ---- */
+
+static uint32
+number_of(const char *database)
+{
+	return mgrepl_database_number_of(get_database_oid(database, true));
+}
+
+/* Takes the database's catalog row.  "with_ddl" also excludes the DDL in that database. */
+static bool
+take_database(DdlPlan *plan, const char *name, bool with_ddl)
+{
+	Oid			database = name != NULL ? get_database_oid(name, true) : InvalidOid;
+	uint32		number = mgrepl_database_number_of(database);
+
+	if (name == NULL || !plan->by_object)
+		return false;
+	mgrepl_ddl_add_key(plan, mgrepl_key_hash_other_database(name), MG_KEY_UPDATE);
+	if (!mgrepl_database_is_replicated(database))
+		return true;
+
+	/* The main database can have another name on each node. */
+	if (number == 0)
+		mgrepl_ddl_add_key(plan, mgrepl_key_hash_other_database(""), MG_KEY_UPDATE);
+	mgrepl_ddl_add_key(plan, mgrepl_key_hash_database_of(number), MG_KEY_KEY_SHARE);
+	if (with_ddl)
+		mgrepl_ddl_add_key(plan, mgrepl_key_hash_definitions_of(number), MG_KEY_UPDATE);
+	return true;
+}
+
+static bool
+take_granted_databases(DdlPlan *plan, const GrantStmt *stmt)
+{
+	ListCell   *cell;
+
+	if (stmt->objtype != OBJECT_DATABASE)
+		return false;
+	foreach(cell, stmt->objects)
+	{
+		const char *name = strVal(lfirst(cell));
+		bool		with_ddl = !stmt->is_grant &&
+			!mgrepl_ddl_take_grantees(plan, stmt, number_of(name));
+
+		if (!take_database(plan, name, with_ddl))
+			return false;
+	}
+	return true;
+}
+
+/* The former owner leaves pg_database_owner, on which even its TRUNCATE can rely. */
+static bool
+take_database_with_owner(DdlPlan *plan, const char *name)
+{
+	Oid			owner = owner_in(DATABASEOID, Anum_pg_database_datdba,
+								 get_database_oid(name, true));
+
+	return take_database(plan, name, true) && OidIsValid(owner) &&
+		take_privileges_in(plan, GetUserNameFromId(owner, false), number_of(name));
+}
+
+static bool
+take_altered_database(DdlPlan *plan, const AlterDatabaseStmt *stmt)
+{
+	bool		with_ddl = false;
+	ListCell   *cell;
+
+	foreach(cell, stmt->options)
+		with_ddl |= strcmp(lfirst_node(DefElem, cell)->defname, "allow_connections") == 0;
+	return take_database(plan, stmt->dbname, with_ddl);
+}
+
+/* A statement carries its settings, except the path in which appliers search for libraries. */
+static bool
+take_database_setting(DdlPlan *plan, const AlterDatabaseSetStmt *stmt)
+{
+	const char *setting = stmt->setstmt->name;
+
+	return take_database(plan, stmt->dbname,
+						 setting == NULL || pg_strcasecmp(setting, "dynamic_library_path") == 0);
+}
+
+static bool
+take_commented(DdlPlan *plan, const CommentStmt *stmt)
+{
+	if (stmt->objtype == OBJECT_ROLE)
+		return take_row(plan, strVal(stmt->object));
+	return stmt->objtype == OBJECT_DATABASE && take_database(plan, strVal(stmt->object), false);
+}
+
+bool
+mgrepl_ddl_take_shared_objects(DdlPlan *plan, Node *parsetree)
+{
+	mgrepl_ddl_add_key(plan, mgrepl_key_hash_shared_objects(), MG_KEY_KEY_SHARE);
+	switch (nodeTag(parsetree))
+	{
+		case T_CreateRoleStmt:
+			return take_new_role(plan, (CreateRoleStmt *) parsetree);
+		case T_AlterRoleStmt:
+			return take_altered_role(plan, (AlterRoleStmt *) parsetree);
+		case T_AlterRoleSetStmt:
+			return ((AlterRoleSetStmt *) parsetree)->role != NULL &&
+				take_row(plan, name_of(((AlterRoleSetStmt *) parsetree)->role));
+		case T_GrantRoleStmt:
+			return take_memberships(plan, (GrantRoleStmt *) parsetree);
+		case T_DropRoleStmt:
+			return take_roles(plan, ((DropRoleStmt *) parsetree)->roles);
+		case T_RenameStmt:
+			return take_renamed_role(plan, (RenameStmt *) parsetree);
+		case T_CommentStmt:
+			return take_commented(plan, (CommentStmt *) parsetree);
+		case T_GrantStmt:
+			return take_granted_databases(plan, (GrantStmt *) parsetree);
+		case T_AlterDatabaseStmt:
+			return take_altered_database(plan, (AlterDatabaseStmt *) parsetree);
+		case T_AlterDatabaseSetStmt:
+			return take_database_setting(plan, (AlterDatabaseSetStmt *) parsetree);
+		case T_AlterOwnerStmt:
+			return ((AlterOwnerStmt *) parsetree)->objectType == OBJECT_DATABASE &&
+				take_database_with_owner(plan, strVal(((AlterOwnerStmt *) parsetree)->object));
+		default:
+			return false;
+	}
+}
+
+/* ---- DROP OWNED and REASSIGN OWNED ---- */
+
+List *
+mgrepl_ddl_former_owners(Node *parsetree)
+{
+	if (IsA(parsetree, DropOwnedStmt))
+		return ((DropOwnedStmt *) parsetree)->roles;
+	return IsA(parsetree, ReassignOwnedStmt) ? ((ReassignOwnedStmt *) parsetree)->roles : NIL;
+}
+
+typedef bool (*DependentCheck) (DdlPlan *plan, Form_pg_shdepend dependent);
+
+/* Does the check pass for each object of the database that depends on the role? */
+static bool
+check_dependents(DdlPlan *plan, Oid role, Oid database, DependentCheck check)
+{
+	Relation	catalog = table_open(SharedDependRelationId, AccessShareLock);
+	ScanKeyData keys[2];
+	SysScanDesc scan;
+	HeapTuple	row;
+	bool		passes = true;
+
+	ScanKeyInit(&keys[0], Anum_pg_shdepend_refclassid, BTEqualStrategyNumber, F_OIDEQ,
+				ObjectIdGetDatum(AuthIdRelationId));
+	ScanKeyInit(&keys[1], Anum_pg_shdepend_refobjid, BTEqualStrategyNumber, F_OIDEQ,
+				ObjectIdGetDatum(role));
+	scan = systable_beginscan(catalog, SharedDependReferenceIndexId, true, NULL, 2, keys);
+	while (passes && HeapTupleIsValid(row = systable_getnext(scan)))
+		if (((Form_pg_shdepend) GETSTRUCT(row))->dbid == database)
+			passes = check(plan, (Form_pg_shdepend) GETSTRUCT(row));
+	systable_endscan(scan);
+	table_close(catalog, AccessShareLock);
+	return passes;
+}
+
+static bool
+is_not_owned(DdlPlan *plan, Form_pg_shdepend dependent)
+{
+	return dependent->deptype != SHARED_DEPENDENCY_OWNER;
+}
+
+bool
+mgrepl_ddl_role_owns_objects(Oid role)
+{
+	return !check_dependents(NULL, role, MyDatabaseId, is_not_owned);
+}
+
+/* Has the role granted its privilege to others, which would lose it too? */
+static bool
+is_passed_on(Form_pg_shdepend dependent)
+{
+	int			cache = get_object_catcache_oid(dependent->classid);
+	HeapTuple	row = SearchSysCacheCopy1(cache, ObjectIdGetDatum(dependent->objid));
+	bool		isnull = true;
+	Datum		stored = (Datum) 0;
+	Acl		   *acl;
+
+	if (HeapTupleIsValid(row))
+		stored = SysCacheGetAttr(cache, row, get_object_attnum_acl(dependent->classid), &isnull);
+	acl = isnull ? NULL : DatumGetAclP(stored);
+	for (int i = 0; acl != NULL && i < ACL_NUM(acl); i++)
+		if (ACL_DAT(acl)[i].ai_grantor == dependent->refobjid)
+			return true;
+	return false;
+}
+
+static bool
+take_revoked(DdlPlan *plan, Form_pg_shdepend dependent)
+{
+	ObjectAddress object = {dependent->classid, dependent->objid, 0};
+
+	if (dependent->deptype != SHARED_DEPENDENCY_ACL)
+		return false;
+	if (object.classId == DatabaseRelationId)
+		return take_database(plan, get_database_name(object.objectId), is_passed_on(dependent));
+	if (object.classId == DefaultAclRelationId)
+	{
+		plan->wide = true;
+		return true;
+	}
+	return mgrepl_ddl_take_object(plan, &object) && !is_passed_on(dependent);
+}
+
+static bool
+take_owned_in(DdlPlan *plan, Node *parsetree, Oid database)
+{
+	ListCell   *cell;
+
+	foreach(cell, mgrepl_ddl_former_owners(parsetree))
+		if (!check_dependents(plan, get_role_oid(name_of(lfirst(cell)), true), database,
+							  IsA(parsetree, DropOwnedStmt) ? take_revoked : is_not_owned))
+			return false;
+	return true;
+}
+
+bool
+mgrepl_ddl_take_owned_here(DdlPlan *plan, Node *parsetree)
+{
+	/* A transaction that creates a large object shares only this key for its owner. */
+	mgrepl_ddl_add_key(plan, mgrepl_key_hash_roles(), MG_KEY_UPDATE);
+	return take_owned_in(plan, parsetree, MyDatabaseId);
+}
+
+bool
+mgrepl_ddl_take_owned_elsewhere(DdlPlan *plan, Node *parsetree)
+{
+	return plan->by_object && take_roles(plan, mgrepl_ddl_former_owners(parsetree)) &&
+		take_owned_in(plan, parsetree, InvalidOid);
+}
