@@ -38,11 +38,11 @@ typedef struct MgXactState
 	/* ddl/reconcile/kept_rows.c */
 	struct MgKeptRows *kept_rows;	/* received for the next statement */
 
-	/* lock/serializable.c */
-	bool		serializable_refused;	/* for good, even if a savepoint caught the error */
-
 	/* lock/strong_locks.c */
 	struct MgStrongLocks *strong_locks;
+
+	/* lock/serializable.c */
+	bool		serializable_refused;	/* for good, even if a savepoint caught the error */
 
 	/* nontable/notify.c */
 	bool		applied_notify;
