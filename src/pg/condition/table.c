@@ -443,6 +443,7 @@ const MgConditionRow mgrepl_condition_table[MG_COND_COUNT] = {
 		.test = mgrepl_node_applies_long,
 		.describe = mgrepl_describe_next_commit,
 		.yields = true,
+		.keeps_sessions = true,
 		.finding = "it is applying a long transaction in commit order",
 		.health_text = "it is applying a long transaction",
 		.consequence = "its queries wait",

@@ -4,11 +4,12 @@ use strict;
 use warnings;
 
 use MgCluster;
+use MgHttp;
 use PostgreSQL::Test::Utils;
 use Test::More;
 
 # gate() waits while the node's data directory has a file of that name.
-my $c = MgCluster->new(nodes => 3, calm => 1, conf => "max_prepared_transactions = 2\n",
+my $c = MgHttp::cluster(nodes => 3, calm => 1, conf => "max_prepared_transactions = 2\n",
 	setup => <<'SQL');
 CREATE FUNCTION gate(id int) RETURNS int IMMUTABLE LANGUAGE plpgsql AS $$
 BEGIN
@@ -160,6 +161,7 @@ $s->start('SET mgrepl.confirm = never; SET mgrepl.preapply_min_duration = -1;
 ok($c->wait_sql(1, q{SELECT node FROM mgrepl.conditions WHERE condition = 'long_apply'}, 'n2'),
 	'a node that does long work in commit order has a condition');
 is($c->status(2, 'node_state'), 'JOINED', 'and is not SYNCED');
+is(MgHttp::get(2, '/health?closed=404')->{status}, 404, 'a load balancer keeps its sessions');
 is(finish_long($s), 0, 'it was no draft');
 is($c->status(2, 'long_applies') - $counted, 1, 'the case is counted');
 is($c->status(2, 'node_state'), 'SYNCED', 'the node is SYNCED again');
