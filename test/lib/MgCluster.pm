@@ -700,7 +700,7 @@ sub sql
 sub unconfirmed
 {
 	my ($self, $i, $sql) = @_;
-	return $self->sql($i, "SET mgrepl.confirm = never;\n$sql");
+	return $self->sql($i, "SET mgrepl.confirm = never; SET mgrepl.preapply_min_duration = -1;\n$sql");
 }
 
 # The same for a question of this module's own, at less cost.
