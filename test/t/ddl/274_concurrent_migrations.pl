@@ -175,6 +175,19 @@ is($c->try($_, "$patience; SET ROLE app; CREATE TABLE shop.passes_$_ (); RESET R
 is(join(' ', map { state_of($_) } $one->run('COMMIT'), $near->finish, $far->finish), 'ok ok ok',
 	'the migration commits, and then its waiters');
 
+for my $joins ('CREATE ROLE joins IN ROLE app', 'GRANT team TO keeper', 'ALTER GROUP team ADD USER keeper')
+{
+	must($one, "BEGIN; $joins");
+	is(state_of($far->run('BEGIN; SET LOCAL lock_timeout = 500; REVOKE USAGE ON SCHEMA tools FROM team')),
+		'55P03', "REVOKE waits for the member that $joins adds");
+	must($_, 'ROLLBACK') for $one, $far;
+}
+must($one, 'BEGIN; SET LOCAL client_min_messages = error; DROP SCHEMA IF EXISTS closed, '
+		. join ', ', map { "s$_" } 1 .. 1100);
+cmp_ok($c->sql(1, 'SELECT count(*) FROM pg_locks WHERE pid = ' . $one->pid), '<', 100,
+	'a long list of schemas does not fill the lock table');
+must($one, 'ROLLBACK');
+
 for ([ r => 'unused', 'ROLE' ], [ s => 'empty', 'SCHEMA' ], [ f => 'spare_step()', 'FUNCTION' ])
 {
 	my ($column, $name, $kind) = @$_;

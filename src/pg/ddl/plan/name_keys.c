@@ -227,7 +227,13 @@ void
 mgrepl_ddl_add_schema_defaults(DdlPlan *plan, const char *schema, mg_key_strength strength)
 {
 	uint64		hash = mgrepl_hash_text("defaults", mgrepl_key_hash_object(schema, ""));
+	uint64		whole = mgrepl_key_hash_table(schema, "");
 
+	/* The schema's key covers it, so a migration of many schemas needs no further locks. */
+	if (mgrepl_ddl_has_key(plan, mg_key_make(whole, MG_KEY_UPDATE)))
+		return;
+	if (strength == MG_KEY_UPDATE)
+		mgrepl_ddl_add_key(plan, whole, MG_KEY_KEY_SHARE);
 	mgrepl_ddl_add_key(plan, hash, strength);
 }
 

@@ -72,6 +72,13 @@ defaults_of(const char *role)
 	return mgrepl_key_hash_in_database(mgrepl_hash_text("defaults", row_of(role)));
 }
 
+/* Adding a member takes this key.  A statement that has listed the role's members shares it. */
+static uint64
+members_of(const char *role)
+{
+	return mgrepl_hash_text("members", row_of(role));
+}
+
 /* Each change of privileges shares this key.  A statement takes it if it cannot list its roles. */
 static uint64
 any_privileges(void)
@@ -191,6 +198,13 @@ take_row(DdlPlan *plan, const char *role)
 	return count_role(role);
 }
 
+static bool
+take_group(DdlPlan *plan, const char *role)
+{
+	mgrepl_ddl_add_key(plan, members_of(role), MG_KEY_UPDATE);
+	return take_row(plan, role);
+}
+
 static List *
 with_members(List *roles, Oid role)
 {
@@ -225,6 +239,10 @@ take_privileges_in(DdlPlan *plan, const char *role, uint32 database)
 		if (!count_role(name))
 			return false;
 		mgrepl_ddl_add_key(plan, privileges_of(name, database), MG_KEY_UPDATE);
+
+		/* A statement that adds a member shares only the privileges for all databases. */
+		if (database != ALL_DATABASES)
+			mgrepl_ddl_add_key(plan, members_of(name), MG_KEY_KEY_SHARE);
 		roles = with_members(roles, list_nth_oid(roles, i));
 	}
 	mgrepl_ddl_add_key(plan, any_privileges(), MG_KEY_KEY_SHARE);
@@ -267,7 +285,7 @@ take_new_role(DdlPlan *plan, const CreateRoleStmt *stmt)
 		if (strcmp(option->defname, "addroleto") == 0)
 		{
 			foreach(group, castNode(List, option->arg))
-				taken &= take_row(plan, name_of(lfirst(group)));
+				taken &= take_group(plan, name_of(lfirst(group)));
 		}
 		else if (option->arg != NULL && IsA(option->arg, List))
 			taken &= take_roles(plan, (List *) option->arg);
@@ -287,7 +305,8 @@ take_altered_role(DdlPlan *plan, const AlterRoleStmt *stmt)
 		const char *name = lfirst_node(DefElem, cell)->defname;
 
 		if (strcmp(name, "rolemembers") == 0)
-			taken &= take_roles(plan, castNode(List, lfirst_node(DefElem, cell)->arg));
+			taken &= take_group(plan, name_of(stmt->role)) &&
+				take_roles(plan, castNode(List, lfirst_node(DefElem, cell)->arg));
 		else if (strcmp(name, "password") != 0 && strcmp(name, "validUntil") != 0 &&
 				 strcmp(name, "canlogin") != 0 && strcmp(name, "connectionlimit") != 0)
 			taken &= take_privileges(plan, name_of(stmt->role));
@@ -305,7 +324,7 @@ take_memberships(DdlPlan *plan, const GrantRoleStmt *stmt)
 	{
 		const char *group = lfirst_node(AccessPriv, cell)->priv_name;
 
-		if (group == NULL || !take_row(plan, group) ||
+		if (group == NULL || !take_group(plan, group) ||
 			(stmt->behavior == DROP_CASCADE && !take_privileges(plan, group)))
 			return false;
 	}

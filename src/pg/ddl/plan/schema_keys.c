@@ -271,7 +271,7 @@ take_all_named(DdlPlan *plan, ObjectType type, const List *names, Change change)
 	ListCell   *cell;
 
 	foreach(cell, names)
-		if (!take_named(plan, type, lfirst(cell), change))
+		if (plan->n_keys > DDL_KEYS_MAX || !take_named(plan, type, lfirst(cell), change))
 			return false;
 	return true;
 }
