@@ -8,6 +8,7 @@
 #include "miscadmin.h"
 #include "storage/sinval.h"
 #include "utils/inval.h"
+#include "utils/memutils.h"
 #include "utils/syscache.h"
 #include "utils/timeout.h"
 
@@ -31,6 +32,50 @@ restart_at_commit(XactEvent event, void *arg)
 		StartTransactionCommand();
 }
 
+/* The PREPARE is stopped at its first callback, because a crash would leave it behind. */
+static void
+prepare_at_commit(XactEvent event, void *arg)
+{
+	if (event == XACT_EVENT_PRE_PREPARE)
+		mgrepl_probe_trap();
+	if (event != XACT_EVENT_PRE_COMMIT || !is_armed)
+		return;
+	is_armed = false;
+	if (!mgrepl_transaction_can_prepare())
+		mgrepl_probe_skip("commits can be retried, but only appliers can prepare transactions");
+	mgrepl_transaction_prepare_at_commit("mgrepl self-test");
+}
+
+static bool
+commit_becomes_prepare(void)
+{
+	volatile bool is_trapped = false;
+
+	StartTransactionCommand();
+	BeginTransactionBlock();
+	CommitTransactionCommand();
+	StartTransactionCommand();
+	(void) EndTransactionBlock(false);
+	RegisterXactCallback(prepare_at_commit, NULL);
+	is_armed = true;
+	PG_TRY();
+	{
+		CommitTransactionCommand();
+		UnregisterXactCallback(prepare_at_commit, NULL);
+	}
+	PG_CATCH();
+	{
+		UnregisterXactCallback(prepare_at_commit, NULL);
+		if (geterrcode() != MG_ERRCODE_TRAPPED)
+			PG_RE_THROW();
+		MemoryContextSwitchTo(TopMemoryContext);
+		FlushErrorState();
+		is_trapped = true;
+	}
+	PG_END_TRY();
+	return is_trapped;
+}
+
 void
 mgrepl_probe_commit_restart(void)
 {
@@ -42,6 +87,7 @@ mgrepl_probe_commit_restart(void)
 	UnregisterXactCallback(restart_at_commit, NULL);
 	MG_PROBE_EXPECT(TransactionIdDidAbort(xid) && !IsTransactionOrTransactionBlock(),
 					"a transaction was not replaced during its commit");
+	MG_PROBE_EXPECT(commit_becomes_prepare(), "a commit was not turned into a PREPARE");
 }
 
 static void
