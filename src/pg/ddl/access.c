@@ -212,7 +212,8 @@ mgrepl_ddl_object_access(ObjectAccessType access, Oid class, Oid object, int sub
 		mgrepl_large_object_dropped(object);
 	if (class == RelationRelationId && access == OAT_DROP && subid == 0 && mgrepl_is_applier)
 		mgrepl_ddl_forget_subscribed(object);
-	if (access == OAT_DROP && mgrepl_is_applier && class != RelationRelationId)
+	if (access == OAT_DROP && (mgrepl_is_applier || mgrepl_ddl_inside.travels) &&
+		class != RelationRelationId)
 		mgrepl_ddl_note_dropped(class, object);
 	if (class == RelationRelationId && access == OAT_DROP && subid != 0 && mgrepl_ddl_inside.travels)
 		mgrepl_across_refuse(object);	/* CASCADE comes to a column without a look at what its table is in the middle of */

@@ -200,6 +200,14 @@ for my $case (
 	is($locks[0], $locks[1], '... with the same locks on both nodes');
 	must($holder, q{ROLLBACK PREPARED 'p'});
 }
+
+# A session that exits cannot be interrupted, so it must not need a prepared transaction's locks.
+my $dependent = $c->session(1);
+my $sessions  = 'SELECT count(*) FROM pg_stat_activity WHERE pid = ' . $dependent->pid;
+must($dependent, 'CREATE FUNCTION pg_temp.f(s.loose) RETURNS int RETURN 1');
+must($holder, q{BEGIN; DROP TABLE loose CASCADE; PREPARE TRANSACTION 'p'});
+is(must($holder, $sessions), 0, 'a session whose temporary function is dropped ends before PREPARE');
+must($holder, q{ROLLBACK PREPARED 'p'});
 must($holder, 'RESET search_path');
 
 # ---- advisory locks ----

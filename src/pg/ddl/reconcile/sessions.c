@@ -33,6 +33,7 @@
 #include "utils/syscache.h"
 #include "utils/timestamp.h"
 
+#include "pg/capture/unsent_locks.h"
 #include "pg/catalog/ddl_local.h"
 #include "pg/catalog/ddl_reach.h"
 #include "pg/conflict/bfabort.h"
@@ -320,6 +321,7 @@ mgrepl_ddl_note_dropped(Oid class, Oid oid)
 	schema = mgrepl_ddl_schema_of(&object);
 	if (!OidIsValid(schema) || !isOtherTempNamespace(schema))
 		return;
+	mgrepl_unsent_note();		/* only an applier ends that session before a PREPARE */
 	if (dropped_in != MgProcLxid(MyProc))
 		dropped = (Found) {0};
 	dropped_in = MgProcLxid(MyProc);
