@@ -13,6 +13,7 @@
 #include "storage/lmgr.h"
 #include "utils/lsyscache.h"
 #include "utils/rel.h"
+#include "utils/resowner.h"
 
 #include "pg/capture/unsent_locks.h"
 #include "pg/commit/prepared_locks.h"
@@ -127,13 +128,27 @@ mgrepl_prepared_locks_match(List **surplus)
 	return true;
 }
 
-/* PostgreSQL counts how often a transaction has taken each lock. */
+/*
+ * Releases a lock as often as it was taken.  PostgreSQL counts that for each resource owner, and a
+ * cursor that was open at PREPARE still has its own.
+ */
 static void
 release_mode(const LOCKTAG *tag, LOCKMODE mode)
 {
-	while (CheckRelationOidLockedByMe(tag->locktag_field2, mode, false))
-		if (!LockRelease(tag, mode, false))
-			elog(ERROR, "mgrepl: could not release a lock on relation %u", tag->locktag_field2);
+	ResourceOwner caller = CurrentResourceOwner;
+	LOCALLOCK  *local;
+
+	if (!CheckRelationOidLockedByMe(tag->locktag_field2, mode, false))
+		return;
+	(void) MgLockAgain(tag, mode, &local);
+
+	/* The last release frees "local". */
+	for (int64 n = local->nLocks; n > 0; n--)
+	{
+		CurrentResourceOwner = local->lockOwners[0].owner;
+		(void) LockRelease(tag, mode, CurrentResourceOwner == NULL);
+	}
+	CurrentResourceOwner = caller;
 }
 
 void

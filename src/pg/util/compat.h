@@ -651,6 +651,14 @@ MgCopyDefault(CopyFromState copy, int column)
 #define MgStartupInterrupts	HandleStartupProcInterrupts
 #endif
 
+/* Takes a lock that this transaction holds once more, and sets "*local" to its LOCALLOCK. */
+#if PG_VERSION_NUM >= 180000
+#define MgLockAgain(tag, mode, local) \
+	LockAcquireExtended(tag, mode, false, true, true, local, false)
+#else
+#define MgLockAgain(tag, mode, local)	LockAcquireExtended(tag, mode, false, true, true, local)
+#endif
+
 /* Does ANALYZE of a parent also analyze its inheritance children? */
 #define MG_ANALYZES_CHILDREN	(PG_VERSION_NUM >= 180000)
 

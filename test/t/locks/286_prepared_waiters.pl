@@ -174,6 +174,7 @@ for my $case (
 	[ session => 'ALTER TABLE c ALTER v TYPE bigint; ALTER TABLE loose ADD FOREIGN KEY (a) REFERENCES p' ],
 	[ session => 'ALTER TABLE tree ATTACH PARTITION loose FOR VALUES IN (3)' ],
 	[ session => 'CREATE TABLE three PARTITION OF tree FOR VALUES IN (3); CREATE TABLE x AS TABLE p' ],
+	[ session => 'DECLARE open CURSOR FOR TABLE tree; SELECT FROM tree; DELETE FROM c' ],
 	[ session => 'TRUNCATE c; INSERT INTO c (p) VALUES (3)' ],
 	[ session => 'REFRESH MATERIALIZED VIEW m; CREATE TABLE x ()' ],
 	[ session => q{DROP TABLE two; ALTER TABLE c RENAME TO d; COMMENT ON TABLE p IS 'p'} ],
