@@ -65,6 +65,8 @@ my %rewrite     = (setup => $index, shapes => 'ordinary partitioned');
 my %maintenance = (setup => $index, forms => 'alone', inner => 'origin', commits => 1);
 my %tree        = (shapes => 'partitioned');
 my %with_other  = (writes => ['UPDATE @_other SET v = v + 1 WHERE id = NODE']);
+my %referenced  = (setup => 'CREATE TABLE @_other (id int PRIMARY KEY REFERENCES @)',
+	writes => [ 'INSERT INTO @_other VALUES (NODE)', 'SET LOCAL mgrepl.confirm = never; INSERT INTO @_other VALUES (1000 + NODE)' ]);
 
 # sql      the long statement
 # setup    what it needs beside the table
@@ -86,6 +88,7 @@ my %kinds    = (
 
 	'index'              => { sql => 'CREATE INDEX ON TARGET USING hash (k gated)', forms => 'alone transaction prepared' },
 	'unique-index'       => { sql => 'CREATE UNIQUE INDEX ON TARGET (id, gate(k))' },
+	'index-referenced'   => { %referenced, sql => 'CREATE INDEX ON TARGET USING hash (k gated)' },
 	'index-concurrently' => { sql => 'CREATE INDEX CONCURRENTLY ON TARGET (gate(k))', shapes => 'ordinary partition', forms => 'alone', commits => 1 },
 	'exclusion'          => { sql => 'ALTER TABLE TARGET ADD EXCLUDE USING hash (k gated WITH =)', shapes => 'ordinary partition' },
 	'unique'             => { sql => 'ALTER TABLE TARGET ADD UNIQUE (id, v)', inner => '' },
@@ -96,6 +99,7 @@ my %kinds    = (
 	'foreign-key'          => { %with_other, setup => $other, sql => "ALTER TABLE TARGET $reference", inner => '' },
 	'validate-foreign-key' => { %with_other, setup => "$other; ALTER TABLE TARGET $reference NOT VALID",
 		sql => 'ALTER TABLE TARGET VALIDATE CONSTRAINT f', inner => '', shapes => 'ordinary partition' },
+	'second-foreign-key'   => { %referenced, sql => 'CREATE TABLE @_new (id int REFERENCES TARGET)', inner => '' },
 	'domain-check' => { %rewrite, setup => 'CREATE DOMAIN @_domain int; ALTER TABLE @ ALTER k TYPE @_domain',
 		sql => 'ALTER DOMAIN @_domain ADD CHECK (gate(VALUE) > 0)', inner => 'origin' },
 	'column-type'      => { %rewrite, sql => 'ALTER TABLE @ ALTER v TYPE bigint' },

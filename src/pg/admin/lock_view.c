@@ -21,6 +21,7 @@
 #include "pg/util/compat.h"
 #include "pg/util/recode.h"
 #include "pg/writeset/key_hash.h"
+#include "pg/writeset/tree_keys.h"
 
 enum
 {
@@ -54,6 +55,8 @@ hash_tables(void)
 		if (class->oid < FirstNormalObjectId || class->relkind == RELKIND_INDEX)
 			continue;
 		hash = mg_key_get_hash(mgrepl_ddl_table_key(class->oid));
+		((TableName *) hash_search(names, &hash, HASH_ENTER, NULL))->relid = class->oid;
+		hash = mg_key_get_hash(mgrepl_tree_writers_key(hash, MG_KEY_UPDATE));
 		((TableName *) hash_search(names, &hash, HASH_ENTER, NULL))->relid = class->oid;
 	}
 	table_endscan(scan);

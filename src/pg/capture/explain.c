@@ -18,6 +18,7 @@
 #include "pg/capture/explain.h"
 #include "pg/capture/keys.h"
 #include "pg/writeset/open_writeset.h"
+#include "pg/writeset/tree_keys.h"
 
 #define VERSIONS_MAX	1000
 
@@ -65,8 +66,10 @@ search_writeset(uint64 key, MgConflictSubject *subject)
 	for (uint32 i = 0; i < mgrepl_open.at.n_tables; i++)
 	{
 		const MgRelInfo *info = &mgrepl_open.tables[i].info;
+		uint64		table = mg_key_get_hash(mgrepl_keys_table(info->keys));
 
-		if (mg_key_get_hash(mgrepl_keys_table(info->keys)) == search.hash)
+		if (table == search.hash ||
+			mg_key_get_hash(mgrepl_tree_writers_key(table, MG_KEY_KEY_SHARE)) == search.hash)
 		{
 			describe_table(subject, info);
 			return;

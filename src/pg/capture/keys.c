@@ -497,14 +497,20 @@ add_branch(MgRelKeys *keys, uint64 hash)
 	keys->branches[keys->n_branches++] = hash;
 }
 
-/* Partition ancestors and inheritance parents: DDL on them reaches this table. */
+/* DDL on an ancestor reaches the table too.  "written" is false for a referenced table. */
 static void
-build_ancestors(MgRelInfo *info, MgRelKeys *keys, Oid relid)
+add_table_branches(MgRelInfo *info, MgRelKeys *keys, Oid relid, bool written)
 {
 	ListCell   *cell;
 
-	foreach(cell, mgrepl_tree_ancestors(relid))
-		add_branch(keys, table_hash(info, lfirst_oid(cell)));
+	foreach(cell, lcons_oid(relid, mgrepl_tree_ancestors(relid)))
+	{
+		uint64		hash = table_hash(info, lfirst_oid(cell));
+
+		add_branch(keys, hash);
+		if (written)
+			add_branch(keys, mgrepl_tree_writers_key(hash, MG_KEY_KEY_SHARE));
+	}
 }
 
 static void
@@ -519,8 +525,7 @@ build_foreign_key(MgRelInfo *info, MgRelKeys *keys, HeapTuple constraint, const 
 	Oid			equal[INDEX_MAX_KEYS];
 
 	memset(key, 0, sizeof(*key));
-	build_ancestors(info, keys, con->confrelid);
-	add_branch(keys, table_hash(info, con->confrelid));
+	add_table_branches(info, keys, con->confrelid, false);
 	if (!describe_index(info, con->conindid, &referenced))
 		return;
 
@@ -536,7 +541,7 @@ build_foreign_key(MgRelInfo *info, MgRelKeys *keys, HeapTuple constraint, const 
 	}
 	else if (referenced.primary && !check->tgdeferrable && check->tgenabled == TRIGGER_FIRES_ON_ORIGIN &&
 			 get_rel_relkind(con->confrelid) == RELKIND_RELATION)
-		key->table = mg_key_get_hash(keys->branches[keys->n_branches - 1]);
+		key->table = mg_key_get_hash(table_hash(info, con->confrelid));
 	keys->n_foreign++;
 }
 
@@ -671,8 +676,7 @@ mgrepl_keys_build(MgRelInfo *info, Relation rel)
 	list_free(indexes);
 
 	add_branch(keys, mgrepl_key_hash_database());
-	add_branch(keys, table);
-	build_ancestors(info, keys, RelationGetRelid(rel));
+	add_table_branches(info, keys, RelationGetRelid(rel), true);
 	build_foreign_keys(info, keys, rel);
 	for (int i = 0; i < keys->n_foreign; i++)
 		for (int j = 0; j < keys->foreign[i].n_columns; j++)

@@ -543,6 +543,35 @@ with_partitions(List *line, Oid relid)
 	return line;
 }
 
+/* Could a new index of this table become the parent of a partition's existing unique index? */
+static bool
+may_adopt_unique_index(RangeVar *table)
+{
+	List	   *tree = with_partitions(NIL, RangeVarGetRelid(table, NoLock, true));
+	Relation	catalog = table_open(IndexRelationId, AccessShareLock);
+	bool		found = false;
+
+	for (int i = 1; !found && i < list_length(tree); i++)
+	{
+		ScanKeyData key;
+		SysScanDesc scan;
+		HeapTuple	tuple;
+
+		ScanKeyInit(&key, Anum_pg_index_indrelid, BTEqualStrategyNumber, F_OIDEQ,
+					ObjectIdGetDatum(list_nth_oid(tree, i)));
+		scan = systable_beginscan(catalog, IndexIndrelidIndexId, true, NULL, 1, &key);
+		while (!found && HeapTupleIsValid(tuple = systable_getnext(scan)))
+		{
+			Form_pg_index index = (Form_pg_index) GETSTRUCT(tuple);
+
+			found = index->indisunique && !get_rel_relispartition(index->indexrelid);
+		}
+		systable_endscan(scan);
+	}
+	table_close(catalog, AccessShareLock);
+	return found;
+}
+
 /* Those, with their partitions and the tables that refer to any of them.  `named`: the tables that pg_depend leads to. */
 static List *
 rekeyed(Node *stmt, List *named)
@@ -559,7 +588,8 @@ rekeyed(Node *stmt, List *named)
 		tables = with_table(NIL, rename->relation);
 	else if (IsA(stmt, AlterObjectSchemaStmt) && ((AlterObjectSchemaStmt *) stmt)->relation != NULL)
 		tables = with_table(NIL, ((AlterObjectSchemaStmt *) stmt)->relation);
-	else if (IsA(stmt, IndexStmt) && ((IndexStmt *) stmt)->unique && is_partitioned(((IndexStmt *) stmt)->relation))
+	else if (IsA(stmt, IndexStmt) && ((IndexStmt *) stmt)->unique &&
+			 may_adopt_unique_index(((IndexStmt *) stmt)->relation))
 		tables = with_table(NIL, ((IndexStmt *) stmt)->relation);
 	else if (IsA(stmt, AlterTableStmt))
 		foreach(lc, ((AlterTableStmt *) stmt)->cmds)

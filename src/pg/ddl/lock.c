@@ -374,12 +374,11 @@ wait_for_detach(PartitionCmd *cmd, bool finalize)
 
 /* The partition gets the foreign keys of its parent. */
 static void
-wait_for_attach(RangeVar *parent, RangeVar *partition)
+wait_for_partners(RangeVar *parent)
 {
 	Oid			relid = RangeVarGetRelid(parent, NoLock, true);
 	ListCell   *lc;
 
-	wait_for(partition, AccessExclusiveLock);
 	if (!mgrepl_is_transparent() || !OidIsValid(relid) || !MgIsOwner(relid, GetUserId()))
 		return;
 	foreach(lc, mgrepl_ddl_partners(relid, DDL_PARTNERS_ALL))
@@ -404,7 +403,11 @@ wait_for_alter_table(AlterTableStmt *stmt)
 		else if (cmd->subtype == AT_AddColumn)
 			wait_for_references(castNode(ColumnDef, cmd->def)->constraints);
 		else if (cmd->subtype == AT_AttachPartition)
-			wait_for_attach(stmt->relation, castNode(PartitionCmd, cmd->def)->name);
+		{
+			wait_for(castNode(PartitionCmd, cmd->def)->name, AccessExclusiveLock);
+			if (!mgrepl_ddl_locks_partners_late(stmt))
+				wait_for_partners(stmt->relation);
+		}
 		else if (cmd->subtype == AT_DetachPartition || cmd->subtype == AT_DetachPartitionFinalize)
 			wait_for_detach(castNode(PartitionCmd, cmd->def), cmd->subtype == AT_DetachPartitionFinalize);
 		else if (cmd->subtype != AT_ValidateConstraint && mgrepl_is_transparent())
@@ -441,7 +444,7 @@ wait_for_create_table(CreateStmt *stmt)
 		wait_for_parent(lfirst_node(RangeVar, lc),
 						stmt->partbound != NULL ? AccessExclusiveLock : ShareUpdateExclusiveLock);
 	if (stmt->partbound != NULL)
-		wait_for_attach(linitial_node(RangeVar, stmt->inhRelations), NULL);
+		wait_for_partners(linitial_node(RangeVar, stmt->inhRelations));
 	foreach(lc, stmt->tableElts)
 	{
 		if (IsA(lfirst(lc), ColumnDef))

@@ -67,6 +67,7 @@
 #include "pg/lock/held_locks.h"
 #include "pg/lock/strong_locks.h"
 #include "pg/node/error.h"
+#include "pg/node/format.h"
 #include "pg/node/shmem.h"
 #include "pg/nontable/table_counts.h"
 #include "pg/patch/error_texts.h"
@@ -286,6 +287,21 @@ is_in_reserved_tree(Oid relid)
 	return found;
 }
 
+/* True if the table's locks admit foreign key checks, and a reserved key stops its writers. */
+static bool
+is_covered_by_writers_key(Oid relid)
+{
+	ListCell   *cell;
+
+	if (!mgrepl_format_all_read_1_6() || CheckRelationOidLockedByMe(relid, ExclusiveLock, true))
+		return false;
+	foreach(cell, lcons_oid(relid, mgrepl_tree_ancestors(relid)))
+		if (mgrepl_reservation_has(mgrepl_tree_writers_key(mgrepl_ddl_table_key(lfirst_oid(cell)),
+														   MG_KEY_UPDATE)))
+			return true;
+	return false;
+}
+
 /* A table's key is made of its name, so tables that were locked earlier can then have new keys. */
 static bool
 may_rename_other_tables(const DdlPlan *plan, const Node *stmt)
@@ -322,6 +338,12 @@ cover_locked_tables(const DdlPlan *plan, const Node *parsetree)
 				key = 0;
 		if (key == 0 || is_locked_as_parent(lfirst_oid(lc)))
 			continue;
+		if (is_covered_by_writers_key(lfirst_oid(lc)))
+		{
+			mgrepl_capture_key(mg_key_make(key, MG_KEY_NO_KEY_UPDATE));
+			mgrepl_capture_key(mgrepl_tree_writers_key(key, MG_KEY_UPDATE));
+			continue;
+		}
 		mgrepl_capture_key(key);
 		if (!is_in_reserved_tree(lfirst_oid(lc)))
 			uncovered = lappend_oid(uncovered, lfirst_oid(lc));
@@ -749,7 +771,7 @@ reserve_and_run(const DdlCall *given, const DdlCall *call, DdlPlan *plan, const 
 	 */
 	if (!first && IsA(parsetree, TruncateStmt))
 		return try_to_run(&named, &again, sql, false) ? TRY_DONE : TRY_LOCKED;
-	if (!first || waits_for_no_table(parsetree))
+	if (!first || waits_for_no_table(parsetree) || again.locks_late)
 		return run_without_timeout(call, &again, sql);
 	return try_to_run(&named, &again, sql, true) ? TRY_DONE : give_back(plan, call);
 }

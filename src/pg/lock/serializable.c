@@ -70,6 +70,7 @@
 #include "pg/writeset/capture_event.h"
 #include "pg/writeset/open_writeset.h"
 #include "pg/writeset/ready.h"
+#include "pg/writeset/tree_keys.h"
 
 #define KEYS_AT_ONCE	((MGREPL_SLOT_BYTES - MG_WRITESET_HEADER_BYTES) / sizeof(mg_key))
 
@@ -338,7 +339,7 @@ has_written_local_table(void)
 
 /*
  * Do all writers know the unique keys by which the table was read, until this transaction is
- * ordered?  DDL of another node conflicts with the table's own key, if that is sent.  DDL of this
+ * ordered?  DDL of another node conflicts with the table's own keys, if they are sent.  DDL of this
  * node waits for the table's lock, unless a rollback to a savepoint has released that.
  */
 static bool
@@ -357,7 +358,7 @@ collect_keys(mg_key **result, bool definitions)
 	uint32		n_written = mgrepl_capture_serializable(NULL);
 	int			writer = by_row && n_written > 0 && !has_written_local_table() ?
 		own_writer_number() : -1;
-	Size		max = 2 * (Size) n_written + (2 + MG_MEMBERS_MAX) * (Size) list_length(tables) +
+	Size		max = 2 * (Size) n_written + (3 + MG_MEMBERS_MAX) * (Size) list_length(tables) +
 		mgrepl_read_set_keys(NULL);
 	mg_key	   *keys = MemoryContextAllocHuge(CurrentMemoryContext, max * sizeof(mg_key));
 	uint32		n = mgrepl_capture_serializable(keys);
@@ -373,11 +374,14 @@ collect_keys(mg_key **result, bool definitions)
 		const MgReadTable *table = lfirst(cell);
 		mg_key		own = mg_key_make(table->own_hash, MG_KEY_KEY_SHARE);
 		bool		sends_own_key = definitions && !mgrepl_reserved_by_others(&own, 1) &&
-			!mgrepl_reserved_ancestor(table->relid);
+			!mgrepl_reserved_against_writers(table->relid);
 
 		keys[n++] = mg_key_make(table->hash, table->truncated ? MG_KEY_NO_KEY_UPDATE : MG_KEY_SHARE);
 		if (sends_own_key)
+		{
 			keys[n++] = own;
+			keys[n++] = mgrepl_tree_writers_key(own, MG_KEY_KEY_SHARE);
+		}
 		if (!by_row || mgrepl_read_set_is_whole(table) ||
 			!unique_keys_are_stable(table, sends_own_key))
 			for (int i = 0; i < MG_MEMBERS_MAX; i++)

@@ -30,6 +30,7 @@
 #include "pg/util/work_pool.h"
 #include "pg/writeset/key_hash.h"
 #include "pg/writeset/ready.h"
+#include "pg/writeset/tree_keys.h"
 
 StaticAssertDecl(MG_LOCK_ACCESS_SHARE == AccessShareLock && MG_LOCK_SHARE == ShareLock &&
 				 MG_LOCK_ACCESS_EXCLUSIVE == AccessExclusiveLock,
@@ -202,6 +203,25 @@ before_maintenance(Oid relid, LOCKMODE mode)
 		(void) mgrepl_await_table(key, MG_LOCK_SHARE_UPDATE_EXCLUSIVE, true);
 }
 
+/*
+ * DDL now locks out the writers of a table whose reservation has admitted them so far.  Those that
+ * take no table locks must be stopped before the local lock is taken, or their appliers would abort
+ * the statement.  pg/ddl/origin.c adds the key to the writeset afterwards.
+ */
+static void
+reserve_against_writers(Oid relid)
+{
+	uint64		table = mgrepl_table_lock_key(relid);
+	mg_key		writers = mgrepl_tree_writers_key(table, MG_KEY_UPDATE);
+
+	if (table == 0 || !mgrepl_reservation_has(mg_key_make(table, MG_KEY_NO_KEY_UPDATE)) ||
+		mgrepl_reservation_has(mg_key_make(table, MG_KEY_UPDATE)) ||
+		mgrepl_reservation_has(writers))
+		return;
+	(void) mgrepl_hold_definitions(&writers, 1, true);
+	mgrepl_reservation_make(&writers, 1, false);
+}
+
 static void
 before_lock(Oid relid, LOCKMODE mode)
 {
@@ -216,9 +236,14 @@ before_lock(Oid relid, LOCKMODE mode)
 		before_weak_lock(relid, mode);
 	else if (mgrepl_table_locking == MG_TABLES_MAINTENANCE)
 		before_maintenance(relid, mode);
-	else if (mgrepl_table_locking != MG_TABLES_ORDINARY ||
-			 (mode >= ShareLock && mgrepl_reservation_for_statement()))
+	else if (mgrepl_table_locking != MG_TABLES_ORDINARY)
 		hold(relid, mode);
+	else if (mode >= ShareLock && mgrepl_reservation_for_statement())
+	{
+		hold(relid, mode);
+		if (mode == ShareRowExclusiveLock)
+			reserve_against_writers(relid);
+	}
 }
 
 /* Parallel workers and mgrepl's own act for a session that may hold the lock. */

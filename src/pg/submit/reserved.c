@@ -286,10 +286,8 @@ keys_of_table(Oid relid, LOCKMODE mode, uint32 *n)
 		return NULL;
 	if (mode == RowExclusiveLock)
 	{
-		keys = palloc(sizeof(mg_key));
+		keys = mgrepl_tree_keys_of_writer(relid, n);
 		keys[(*n)++] = mg_key_make(mgrepl_key_hash_database(), MG_KEY_KEY_SHARE);
-		keys = mgrepl_tree_add_ancestors(keys, n, relid, MG_KEY_KEY_SHARE);
-		keys[(*n)++] = mgrepl_tree_key(relid, MG_KEY_KEY_SHARE);
 		if (kind == RELKIND_PARTITIONED_TABLE)
 			keys[(*n)++] = mgrepl_tree_children_key(relid, MG_KEY_KEY_SHARE);
 		mg_keys_normalize(keys, n);
@@ -329,14 +327,14 @@ mgrepl_reserved_wait_table(Oid relid, LOCKMODE mode)
 }
 
 bool
-mgrepl_reserved_ancestor(Oid relid)
+mgrepl_reserved_against_writers(Oid relid)
 {
-	uint32		n = 0;
+	uint32		n;
 	mg_key	   *keys;
 
 	if (!anything_reserved())
 		return false;
-	keys = mgrepl_tree_add_ancestors(NULL, &n, relid, MG_KEY_KEY_SHARE);
+	keys = mgrepl_tree_keys_of_writer(relid, &n);
 	mg_keys_normalize(keys, &n);
-	return n > 0 && mgrepl_reserved_by_others(keys, n);
+	return mgrepl_reserved_by_others(keys, n);
 }

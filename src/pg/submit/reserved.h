@@ -53,7 +53,7 @@ extern mg_key mgrepl_reserved_key_of_row_locks(Oid relid, mg_key_strength streng
 extern bool mgrepl_reserved_blocks_table(Oid relid, LOCKMODE mode);
 extern void mgrepl_reserved_wait_table(Oid relid, LOCKMODE mode);
 
-/* Has another node reserved one of the table's ancestors against writers? */
-extern bool mgrepl_reserved_ancestor(Oid relid);
+/* Has another node reserved the table or one of its ancestors against writers? */
+extern bool mgrepl_reserved_against_writers(Oid relid);
 
 #endif							/* MGREPL_RESERVED_H */

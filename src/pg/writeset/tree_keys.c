@@ -74,6 +74,31 @@ mgrepl_tree_children_key(Oid relid, mg_key_strength strength)
 	return mg_key_make(mgrepl_hash_text("children", mgrepl_ddl_table_key(relid)), strength);
 }
 
+mg_key
+mgrepl_tree_writers_key(uint64 table, mg_key_strength strength)
+{
+	return mg_key_make(mgrepl_hash_text("writers", mg_key_get_hash(table)), strength);
+}
+
+mg_key *
+mgrepl_tree_keys_of_writer(Oid relid, uint32 *n)
+{
+	List	   *tables = lcons_oid(relid, mgrepl_tree_ancestors(relid));
+	mg_key	   *keys = palloc((2 * list_length(tables) + 2) * sizeof(mg_key));
+	ListCell   *cell;
+
+	*n = 0;
+	foreach(cell, tables)
+	{
+		mg_key		key = mgrepl_tree_key(lfirst_oid(cell), MG_KEY_KEY_SHARE);
+
+		keys[(*n)++] = key;
+		keys[(*n)++] = mgrepl_tree_writers_key(key, MG_KEY_KEY_SHARE);
+	}
+	list_free(tables);
+	return keys;
+}
+
 mg_key *
 mgrepl_tree_add_ancestors(mg_key *keys, uint32 *n, Oid relid, mg_key_strength strength)
 {

@@ -31,6 +31,17 @@ extern mg_key mgrepl_tree_key(Oid relid, mg_key_strength strength);
  */
 extern mg_key mgrepl_tree_children_key(Oid relid, mg_key_strength strength);
 
+/*
+ * The writers' key for a table's own key or hash.  The writers of the table and its descendants
+ * share both keys, while the writers of referencing tables share only the table's own.
+ *
+ * Release 1.5 does not send it, so it stops all writers only if mgrepl_format_all_read_1_6().
+ */
+extern mg_key mgrepl_tree_writers_key(uint64 table, mg_key_strength strength);
+
+/* Returns both keys of the table and of each ancestor, shared, with room for two more. */
+extern mg_key *mgrepl_tree_keys_of_writer(Oid relid, uint32 *n);
+
 /* Appends the keys of the table's ancestors to a palloc'd array, and leaves room for two more. */
 extern mg_key *mgrepl_tree_add_ancestors(mg_key *keys, uint32 *n, Oid relid,
 										 mg_key_strength strength);

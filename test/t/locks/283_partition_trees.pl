@@ -105,14 +105,15 @@ stops('ALTER TABLE tree ATTACH PARTITION loose FOR VALUES IN (7)',
 stops('CREATE TABLE leaf8 PARTITION OF tree FOR VALUES IN (8)',
 	'CREATE TABLE twin PARTITION OF tree FOR VALUES IN (8)', '42P17');
 stops('ALTER TABLE tree ADD v int', q{COMMENT ON COLUMN leaf3.v IS 'new'});
-stops('CREATE INDEX ON tree (v)', $_)
-  for 'CREATE VIEW shown AS TABLE leaf3', q{INSERT INTO named VALUES ('leaf3')};
+stops('CREATE INDEX ON tree (v)',    'CREATE VIEW shown AS TABLE leaf3');
+stops('ALTER TABLE ONLY tree ALTER v SET DEFAULT 0', q{INSERT INTO named VALUES ('leaf3')});
 stops('TRUNCATE leaf3',               'ALTER TABLE tree ADD w int');
 stops('ALTER TABLE mother ADD c int', 'ALTER TABLE father ADD c text', '42804');
 
 # An optimistic session takes no table locks, so only the reservation can stop it.
 must($open, 'SET mgrepl.mode = optimistic');
-for ([ 'TRUNCATE tree', 'leaf3' ], [ 'DROP TABLE leaf8', 'tree' ])
+for ([ 'TRUNCATE tree', 'leaf3' ], [ 'CREATE INDEX ON tree (w)', 'leaf3' ],
+	[ 'DROP TABLE leaf8', 'tree' ])
 {
 	my ($ddl, $table) = @$_;
 
@@ -130,7 +131,36 @@ my $referencing = 'INSERT INTO source1 VALUES (1, 2)';
 admits('CREATE INDEX ON target1 (id)', $referencing);
 admits('DROP TABLE source2', $referencing, 'TABLE target');
 stops('ALTER TABLE target1 ADD CHECK (id > 0)', $referencing);
-stops('CREATE INDEX ON target (id)',            'INSERT INTO direct VALUES (2)');
+admits($_, $referencing, 'INSERT INTO direct VALUES (2)')
+  for 'CREATE UNIQUE INDEX ON target (id)', 'CREATE TABLE further (a int REFERENCES target, b int)',
+  'ALTER TABLE further ADD FOREIGN KEY (b) REFERENCES target',
+  'CREATE TRIGGER same BEFORE UPDATE ON target
+	FOR EACH ROW EXECUTE FUNCTION suppress_redundant_updates_trigger()',
+  'ALTER TABLE target DISABLE TRIGGER same',
+  'CREATE TABLE source3 PARTITION OF source FOR VALUES IN (3)',
+  'ALTER TABLE source DETACH PARTITION source3';
+stops('CREATE INDEX ON target (id); ALTER TABLE target ADD CHECK (id < 9)',
+	'INSERT INTO direct VALUES (2)');
+
+# An adopted index changes the keys of its rows.
+must($one, 'CREATE UNIQUE INDEX ON target2 (id)');
+stops('CREATE UNIQUE INDEX ON target (id)', 'INSERT INTO direct VALUES (2)');
+
+# ATTACH locks the referenced table late, and must see what its writers have done until then.
+my $attach = 'ALTER TABLE source ATTACH PARTITION source4 FOR VALUES IN (4)';
+must($one, 'CREATE TABLE source4 AS SELECT 4 AS k, 1 AS target');
+must($two, 'BEGIN; DELETE FROM target WHERE id = 1');
+ok(start_waiting($watcher, $one, $attach), 'ATTACH waits for a writer of the referenced table');
+must($two, 'COMMIT');
+is(outcome($one->finish), '23503', 'and misses the deleted row');
+
+must($two,  'INSERT INTO target VALUES (1)');
+must($one,  "BEGIN; $attach");
+must($two,  $referencing);
+must($open, 'BEGIN; SET LOCAL lock_timeout = 100');
+is(outcome($open->run('DELETE FROM target1')), '55P03', 'it then stops an optimistic writer too');
+must($_, 'ROLLBACK') for $open, $one;
+
 stops('ALTER TABLE target DETACH PARTITION target1', 'INSERT INTO source VALUES (1, 1)', '23503');
 
 # ---- size ----

@@ -45,9 +45,10 @@ sub overtake
 	return join ' ', map { $_->{ok} ? 'ok' : outcome($_) } map { $_->finish } @sessions, $ddl;
 }
 
+# After DDL, LOCK TABLE reserves the key that the writers of the child share.
 must($ddl, 'BEGIN; LOCK parent IN SHARE MODE');
 is( overtake(
-		'CREATE INDEX i ON parent (v); COMMIT',
+		'CREATE INDEX i ON parent (v); LOCK parent IN SHARE MODE; COMMIT',
 		q{to_regclass('i') IS NOT NULL},
 		[ 'INSERT INTO child VALUES (1)', 'COMMIT' ],
 		[ 'SET LOCAL mgrepl.confirm = always; INSERT INTO child VALUES (1)', 'COMMIT' ],
@@ -66,7 +67,7 @@ must($ddl, 'BEGIN; LOCK parent IN SHARE MODE');
 $c->pause($slow, 'provider only');
 $writer->start('COMMIT');
 wait_until($third, "stage = 'being ordered' FROM mgrepl.activity WHERE pid = $pid");
-must($ddl, 'CREATE INDEX j ON parent (v)');
+must($ddl, 'CREATE INDEX j ON parent (v); LOCK parent IN SHARE MODE');
 my $waits = "SELECT count(*) FROM mgrepl.activity WHERE stage = 'before writing' AND pid = $pid";
 MgCluster::wait_for('the end of the trial', sub { $writer->finished || must($watcher{$third}, $waits) });
 $c->resume($slow);

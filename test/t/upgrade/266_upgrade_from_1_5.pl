@@ -37,6 +37,15 @@ sub check_waits
 		start_waiting($watcher, $producer, $enqueue);
 		must($worker, 'COMMIT');
 		is(outcome($producer->finish), 1, "$stage: a value that node " . ($k + 1) . ' frees is inserted again');
+
+		# Only the reservation stops an optimistic writer, and release 1.5 has no writers' key.
+		must($worker,   'BEGIN; CREATE INDEX ON job (item)');
+		must($producer, 'TABLE note');
+		must($producer, $_) for 'SET mgrepl.mode = optimistic', 'BEGIN; SET LOCAL lock_timeout = 50';
+		is(outcome($producer->run('DELETE FROM job')),
+			'55P03', "$stage: an index build on node " . ($k + 1) . ' stops writers');
+		must($_, 'ROLLBACK') for $producer, $worker;
+		must($producer, 'RESET mgrepl.mode');
 	}
 	$_->quit for @sessions;
 	return;

@@ -35,6 +35,7 @@ add_reached_keys(DdlPlan *plan, Node *parsetree)
 	bool		lets_write = plan->lets_write;
 	ListCell   *lc;
 
+	plan->lets_lock_rows = false;	/* the row keys of these tables can change */
 	plan->reached = mgrepl_ddl_reached(parsetree, &plan->held);
 	foreach(lc, mgrepl_ddl_tops_first(plan->reached))
 	{

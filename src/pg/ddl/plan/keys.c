@@ -12,6 +12,7 @@
 
 #include "pg/catalog/ddl_reach.h"
 #include "pg/ddl/plan/plan_int.h"
+#include "pg/node/format.h"
 #include "pg/writeset/key_hash.h"
 #include "pg/writeset/tree_keys.h"
 
@@ -126,17 +127,33 @@ mgrepl_ddl_add_relation_name(DdlPlan *plan, Oid relid, Oid table)
 			 has_ancestor(plan, table, MG_KEY_NO_KEY_UPDATE));
 }
 
-static mg_key_strength
-table_strength(const DdlPlan *plan)
+/* Does the statement stop a table's writers, but not those of the tables that reference it? */
+static bool
+takes_writers_key(const DdlPlan *plan)
 {
-	return plan->lets_write ? MG_KEY_NO_KEY_UPDATE : MG_KEY_UPDATE;
+	return plan->lets_lock_rows && !plan->lets_write && plan->queues &&
+		mgrepl_format_all_read_1_6();
+}
+
+static bool
+stops_writers_of_ancestor(const DdlPlan *plan, Oid relid)
+{
+	ListCell   *cell;
+
+	foreach(cell, mgrepl_tree_ancestors(relid))
+		if (mgrepl_ddl_has_key(plan, mgrepl_tree_writers_key(mgrepl_ddl_table_key(lfirst_oid(cell)),
+															 MG_KEY_UPDATE)))
+			return true;
+	return false;
 }
 
 /* A sequence's allocations have the key of its owner, but not those of the owner's ancestors. */
 static bool
 is_implied(const DdlPlan *plan, Oid relid)
 {
-	return has_ancestor(plan, relid, table_strength(plan)) && getOwnedSequences(relid) == NIL;
+	return (has_ancestor(plan, relid, plan->lets_write ? MG_KEY_NO_KEY_UPDATE : MG_KEY_UPDATE) ||
+			(takes_writers_key(plan) && stops_writers_of_ancestor(plan, relid))) &&
+		getOwnedSequences(relid) == NIL;
 }
 
 static void
@@ -145,19 +162,20 @@ add_table_keys(DdlPlan *plan, const char *schema, const char *table, bool implie
 	uint64		hash = mgrepl_key_hash_table(schema, table);
 	Oid			namespace = get_namespace_oid(schema, true);
 	Oid			relid = OidIsValid(namespace) ? get_relname_relid(table, namespace) : InvalidOid;
+	void		(*add) (DdlPlan *, uint64, mg_key_strength) =
+		implied ? add_implied_key : mgrepl_ddl_add_key;
+	bool		is_known = implied || (OidIsValid(relid) && !mgrepl_ddl_is_new(relid));
+	bool		only_writers = is_known && takes_writers_key(plan);
 
 	mgrepl_ddl_share_ancestors(plan, relid);
 	if (!plan->keeps_names)
 		add_name(plan, schema, table, MG_KEY_UPDATE, implied);
 	if (OidIsValid(relid) && !plan->lets_write)
 		plan->stopped = lappend_oid(plan->stopped, relid);
-	if (implied)
-	{
-		add_implied_key(plan, hash, table_strength(plan));
-		return;
-	}
-	mgrepl_ddl_add_key(plan, hash, table_strength(plan));
-	if (OidIsValid(relid) && !mgrepl_ddl_is_new(relid))
+	add(plan, hash, plan->lets_write || only_writers ? MG_KEY_NO_KEY_UPDATE : MG_KEY_UPDATE);
+	if (only_writers)
+		add(plan, mgrepl_tree_writers_key(hash, MG_KEY_UPDATE), MG_KEY_UPDATE);
+	if (is_known)
 		return;
 	plan->unknown = plan->unknown != NULL ?
 		repalloc(plan->unknown, (plan->n_unknown + 1) * sizeof(uint64)) : palloc(sizeof(uint64));

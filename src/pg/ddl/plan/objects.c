@@ -638,6 +638,7 @@ mgrepl_ddl_on_partner(DdlPlan *plan, RangeVar *rv)
 void
 mgrepl_ddl_on_foreign_keys(DdlPlan *plan, List *constraints)
 {
+	bool		lets_lock_rows = plan->lets_lock_rows;
 	ListCell   *lc;
 
 	foreach(lc, constraints)
@@ -662,6 +663,8 @@ mgrepl_ddl_on_foreign_keys(DdlPlan *plan, List *constraints)
 							  "Run ALTER TABLE ... SET LOGGED on the referenced table first.");
 			return;
 		}
+		plan->lets_lock_rows = true;
 		mgrepl_ddl_on_partner(plan, constraint->pktable);
+		plan->lets_lock_rows = lets_lock_rows;
 	}
 }

@@ -50,6 +50,7 @@
 #include "pg/ddl/plan/plan_int.h"
 #include "pg/ddl/plan/redefined.h"
 #include "pg/ddl/plan/statement_type.h"
+#include "pg/ddl/plan/trees.h"
 #include "pg/node/error.h"
 #include "pg/util/compat.h"
 #include "pg/util/extension.h"
@@ -477,6 +478,8 @@ mgrepl_ddl_plan_alter_table(DdlPlan *plan, Node *parsetree)
 
 	plan->partners = may_touch_foreign_keys(stmt, plan->queues);
 	plan->lets_write = mgrepl_ddl_lets_write(stmt) || (plan->queues && only_tunes(stmt));
+	plan->lets_lock_rows = AlterTableGetLockLevel(stmt->cmds) == ShareRowExclusiveLock;
+	plan->locks_late = mgrepl_ddl_locks_partners_late(stmt);
 	if (!mgrepl_ddl_changes_partitions(stmt) ||
 		!mgrepl_ddl_on_parent(plan, stmt->relation, AlterTableGetLockLevel(stmt->cmds)))
 		mgrepl_ddl_on_relation(plan, stmt->relation);
@@ -688,6 +691,7 @@ mgrepl_ddl_plan_create_trigger(DdlPlan *plan, Node *parsetree)
 {
 	CreateTrigStmt *stmt = castNode(CreateTrigStmt, parsetree);
 
+	plan->lets_lock_rows = true;
 	mgrepl_ddl_on_relation(plan, stmt->relation);
 	if (stmt->constrrel != NULL)
 		mgrepl_ddl_on_relation(plan, stmt->constrrel);

@@ -47,6 +47,7 @@ typedef struct DdlPlan
 	bool		keeps_names;	/* makes no name and frees none, and looks up those of tables only */
 	bool		lets_write;		/* who writes to its tables goes on meanwhile */
 	bool		lets_lock_rows; /* its locks admit the checks of foreign keys */
+	bool		locks_late;		/* it waits for tables after work that must not be repeated */
 	bool		unlogged;		/* about an unlogged table */
 	DdlContents contents;
 	char	   *travels;		/* what other nodes run instead of the statement; NULL: the statement */

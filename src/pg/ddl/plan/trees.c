@@ -25,6 +25,9 @@
 
 #include "pg/ddl/plan/plan_int.h"
 #include "pg/ddl/plan/trees.h"
+#include "pg/lock/held_locks.h"
+#include "pg/node/format.h"
+#include "pg/patch/relation_locks.h"
 #include "pg/writeset/tree_keys.h"
 
 List *
@@ -59,6 +62,32 @@ mgrepl_ddl_partners(Oid relid, DdlPartners which)
 	return partners;
 }
 
+/* A table whose writers the plan stops must be locked first, or the two would deadlock. */
+bool
+mgrepl_ddl_locks_partners_late(const AlterTableStmt *stmt)
+{
+	const AlterTableCmd *cmd = linitial_node(AlterTableCmd, stmt->cmds);
+	Oid			parent;
+	Oid			child;
+	Oid			default_partition;
+	ListCell   *cell;
+
+	if (cmd->subtype != AT_AttachPartition || !mgrepl_held_locks_apply() ||
+		!mgrepl_relation_locks_are_watched() || !mgrepl_format_all_read_1_6())
+		return false;
+	parent = RangeVarGetRelid(stmt->relation, NoLock, true);
+	child = RangeVarGetRelid(castNode(PartitionCmd, cmd->def)->name, NoLock, true);
+	if (get_rel_relkind(parent) != RELKIND_PARTITIONED_TABLE || !OidIsValid(child) ||
+		mgrepl_ddl_partners(parent, DDL_PARTNERS_ALL) == NIL)
+		return false;
+	foreach(cell, find_all_inheritors(child, NoLock, NULL))
+		if (mgrepl_ddl_partners(lfirst_oid(cell), DDL_PARTNERS_ALL) != NIL)
+			return false;
+	default_partition = get_default_partition_oid(parent);
+	return !OidIsValid(default_partition) ||
+		mgrepl_ddl_partners(default_partition, DDL_PARTNERS_REFERENCING) == NIL;
+}
+
 /* Adds the keys of these tables and of their descendants. */
 static void
 add_trees(DdlPlan *plan, const List *relids)
@@ -82,8 +111,15 @@ stop_referencing(DdlPlan *plan, Oid partition)
 
 	foreach(cell, mgrepl_ddl_partners(partition, DDL_PARTNERS_REFERENCING))
 	{
+		mg_key		key = mgrepl_tree_key(lfirst_oid(cell), MG_KEY_UPDATE);
+
 		mgrepl_ddl_share_ancestors(plan, lfirst_oid(cell));
-		mgrepl_ddl_add_key(plan, mgrepl_tree_key(lfirst_oid(cell), MG_KEY_UPDATE), MG_KEY_UPDATE);
+		if (plan->queues && mgrepl_format_all_read_1_6())
+		{
+			mgrepl_ddl_add_key(plan, key, MG_KEY_NO_KEY_UPDATE);
+			key = mgrepl_tree_writers_key(key, MG_KEY_UPDATE);
+		}
+		mgrepl_ddl_add_key(plan, key, MG_KEY_UPDATE);
 	}
 }
 
@@ -137,6 +173,17 @@ exclude_ddl_in_tree(DdlPlan *plan, Oid table)
 	}
 }
 
+/* PostgreSQL locks these tables in SHARE ROW EXCLUSIVE mode to copy the parent's foreign keys. */
+static void
+add_partners_of_parent(DdlPlan *plan, Oid parent)
+{
+	MG_ASSERT(!plan->lets_write && !plan->lets_lock_rows);
+	plan->lets_write = plan->locks_late;
+	plan->lets_lock_rows = true;
+	add_trees(plan, mgrepl_ddl_partners(parent, DDL_PARTNERS_ALL));
+	plan->lets_write = plan->lets_lock_rows = false;
+}
+
 bool
 mgrepl_ddl_on_parent(DdlPlan *plan, RangeVar *name, LOCKMODE mode)
 {
@@ -152,6 +199,6 @@ mgrepl_ddl_on_parent(DdlPlan *plan, RangeVar *name, LOCKMODE mode)
 	else
 		mgrepl_ddl_add_parent_keys(plan, parent, mode);
 	if (kind == RELKIND_PARTITIONED_TABLE)
-		add_trees(plan, mgrepl_ddl_partners(parent, DDL_PARTNERS_ALL));
+		add_partners_of_parent(plan, parent);
 	return true;
 }

@@ -6,7 +6,7 @@
 
 #include "postgres.h"
 
-#include "nodes/pg_list.h"
+#include "nodes/parsenodes.h"
 
 typedef enum DdlPartners
 {
@@ -17,5 +17,11 @@ typedef enum DdlPartners
 
 /* The tables at the other ends of this table's foreign keys. */
 extern List *mgrepl_ddl_partners(Oid relid, DdlPartners which);
+
+/*
+ * True for an ATTACH PARTITION that stops the writers at the other ends of the parent's foreign
+ * keys only when PostgreSQL locks those tables, which is after it has built the indexes.
+ */
+extern bool mgrepl_ddl_locks_partners_late(const AlterTableStmt *stmt);
 
 #endif							/* MGREPL_DDL_PLAN_TREES_H */
