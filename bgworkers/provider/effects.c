@@ -20,6 +20,7 @@
 #include "host/log/home.h"
 #include "host/os/statefile.h"
 #include "pg/conflict/conflict_log.h"
+#include "pg/conflict/trials.h"
 #include "pg/node/counters.h"
 #include "pg/node/order.h"
 #include "pg/node/position.h"
@@ -318,11 +319,14 @@ mgrepl_provider_withdraw_drafts(void)
 	{
 		MgSlot	   *slot = mgrepl_slot(i);
 		mg_trx_state state = mgrepl_slot_state(slot);
+		uint64		yields;
 
 		if ((state != MG_TRX_ABANDONED && state != MG_TRX_SENT) || !slot->picked)
 			continue;
 		in.slot = (int32) i;
-		in.up = slot->cost_ms != 0 && pg_atomic_exchange_u64(&slot->yields, 0) == slot->trx_id;
+		yields = pg_atomic_exchange_u64(&slot->yields, 0);
+		in.up = slot->cost_ms != 0 && (yields & ~MG_YIELD_BY_ORDERING) == slot->trx_id;
+		in.type = in.up && (yields & MG_YIELD_BY_ORDERING) != 0 ? MG_IN_SUBMIT_GO : MG_IN_SUBMIT_VOID;
 		if (in.up || (state == MG_TRX_ABANDONED && (slot->in_file || slot->cost_ms != 0)))
 			mgrepl_provider_step(&in);
 	}

@@ -151,7 +151,9 @@ on_submit_go(mg_node *node, const mg_input *in)
 {
 	mg_upload  *u = mg_upload_find(node, in->slot);
 
-	if (u != NULL && u->asked)
+	if (u != NULL && in->up)
+		u->is_urgent = true;
+	else if (u != NULL && u->asked)
 		upload_send(node, in, u);
 }
 

@@ -161,7 +161,8 @@ typedef enum mg_input_type
 	MG_IN_SUBMIT_VOID,			/* slot, text (why, or NULL): it is not to be sent, or the rest of its pieces will
 								 * not come.  REFUSED answers if this came in time; else another answer is out already.
 								 * up: it yields to another writeset */
-	MG_IN_SUBMIT_GO,			/* slot: answers SHOWN: its client still waits, it may be sent */
+	MG_IN_SUBMIT_GO,			/* slot: answers SHOWN: its client still waits, it may be sent.  up: instead, a draft
+								 * without a trial is to stop waiting for the members; SHOWN follows */
 	MG_IN_AHEAD,				/* peer, seqno: its draft of that number; flags: an mg_trial_vote; text: the reason
 								 * for NO.  BUSY after YES: the draft was rolled back, and is applied again */
 	MG_IN_COMMITTED,			/* seqno: all up to it are committed here; up: a client waits until all members have

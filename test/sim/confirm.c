@@ -113,6 +113,8 @@ is_blocked(world *w, sim_host *h, const sim_trx *t)
 			!rows_overlap(t, holder))
 			continue;
 		blocked = true;
+		if (c->slot == MG_TRX_SENT && !holder->trial.on)
+			host_feed(w, h, &(mg_input) {.type = MG_IN_SUBMIT_GO,.slot = i,.peer = -1,.up = true});
 		if (c->slot != MG_TRX_SENT || !holder->trial.on ||
 			!mg_trial_outranks(&t->trial.rank, &holder->trial.rank))
 			continue;

@@ -20,7 +20,7 @@ extern bool mg_draft_concerns(const mg_node *node, const mg_peer *p);
 
 /*
  * May a draft without a trial be ordered now?  Call this in every round.  It can be true for a
- * short draft that has never got a lane.
+ * short or urgent draft that has never got a lane.
  */
 extern bool mg_draft_is_ready(const mg_node *node, mg_upload *u);
 

@@ -116,6 +116,8 @@ mg_draft_is_ready(const mg_node *node, mg_upload *u)
 	MG_ASSERT(u->draft != 0 && u->trial_ms == 0);
 	if (!mg_active(node))
 		return false;
+	if (u->is_urgent)
+		return u->looking.done;
 	if (u->lane < 0)
 		return u->looking.done && !mg_draft_is_long(node, u) && start_is_overdue(node, u);
 	if (u->shown_us == 0)

@@ -179,6 +179,7 @@ typedef struct mg_upload
 	mg_assembly a;
 	uint64_t	draft;			/* its number, 0: it is none */
 	bool		asked;			/* SHOWN was said */
+	bool		is_urgent;		/* another writeset waits for its locks */
 	int64_t		shown_us;		/* since when it is shown ... */
 	int64_t		half_us;		/* ... and since when half of the members are ready for it, 0: they are not */
 	mg_looking	looking;

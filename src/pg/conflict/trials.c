@@ -11,6 +11,9 @@
 /* An ordered writeset waits for a trial that is younger than this, because most end sooner. */
 #define TRIAL_GRACE_US	100000
 
+/* To apply less than this in commit order is better than to fail the transaction. */
+#define ORDERED_COST_MS	1000
+
 /* The draft that this process applies, or NULL. */
 static const MgAhead *
 draft_of(uint64 seqno, int pid)
@@ -38,7 +41,7 @@ mgrepl_trials_meet(MgSlot *holder, uint64 seqno, int pid)
 	mg_trial_rank own;
 
 	pg_read_barrier();			/* the caller has read the slot's state */
-	if (holder->trial_ms == 0 && holder->cost_ms < MG_LONG_WORK_MS)
+	if (holder->cost_ms == 0)
 		return;
 	trx_id = holder->trx_id;
 	own.reserved = (holder->ws_flags & MG_WS_RELEASE) != 0;
@@ -47,6 +50,8 @@ mgrepl_trials_meet(MgSlot *holder, uint64 seqno, int pid)
 	if (draft != NULL ? !mg_trial_outranks(&draft->rank, &own) :
 		seqno >= MG_AHEAD_SEQNO || mgrepl_now_us() - holder->submitted_us < TRIAL_GRACE_US)
 		return;
+	if (holder->trial_ms == 0 && holder->cost_ms < ORDERED_COST_MS)
+		trx_id |= MG_YIELD_BY_ORDERING;
 	mgrepl_trials_yield(holder, trx_id);
 }
 

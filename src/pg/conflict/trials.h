@@ -4,7 +4,7 @@
  * A session keeps its locks during its trial, and no signal can abort it.  Two trials can
  * therefore wait for each other through two nodes, and a long trial can block ordered writesets.
  * In both cases the provider withdraws the session's draft, and the client gets SQLSTATE 40001.
- * A long draft without a trial is treated alike.  A short one soon stops waiting, and is ordered.
+ * A draft without a trial is ordered at once instead, unless queries would wait long for it then.
  *
  * Appliers and the resolver call these functions.  "seqno" and "pid" identify the blocked applier,
  * and "holder" the session that has the lock.
@@ -15,6 +15,9 @@
 #include "postgres.h"
 
 #include "pg/node/shmem.h"
+
+/* Added to the ID in MgSlot.yields if the draft is to be ordered, and not withdrawn. */
+#define MG_YIELD_BY_ORDERING	(UINT64CONST(1) << 63)
 
 /* Ends the trial of this transaction.  Its own session may call this, too. */
 extern void mgrepl_trials_yield(MgSlot *holder, uint64 trx_id);
