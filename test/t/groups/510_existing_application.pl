@@ -85,8 +85,7 @@ my $calls = q{SELECT mgrepl.shard_table('product', 'store', 2),
 like($first->run("BEGIN; $calls")->{err}, qr/cascades\sto\spublic.line,\spublic.purchase(?!.*ERROR)/sx,
 	'the first call names the other tables');
 $rival->start("BEGIN; $calls; COMMIT");
-$q->wait_sql(2, q{SELECT count(*) FROM pg_stat_activity
-	WHERE query LIKE 'SELECT mgrepl.shard_table%' AND wait_event_type IN ('Lock', 'Extension')}, 1);
+$q->wait_sql(2, 'SELECT count(*) FROM mgrepl.locks WHERE NOT granted', 1);
 $first->run('COMMIT');
 unlike($rival->finish->{err}, qr/ERROR/x, 'another node can make the same calls meanwhile');
 $_->quit for $first, $rival;
