@@ -385,6 +385,37 @@ wait_for_partners(RangeVar *parent)
 		wait_for_relid(lfirst_oid(lc), ShareRowExclusiveLock, true);
 }
 
+/* Does PostgreSQL lock only the named table exclusively, so that its descendants remain readable? */
+static bool
+admits_readers_of_descendants(const AlterTableStmt *stmt)
+{
+	ListCell   *lc;
+
+	foreach(lc, stmt->cmds)
+	{
+		const AlterTableCmd *cmd = lfirst_node(AlterTableCmd, lc);
+
+		switch (cmd->subtype)
+		{
+			case AT_AddConstraint:
+				if (castNode(Constraint, cmd->def)->contype != CONSTR_UNIQUE &&
+					castNode(Constraint, cmd->def)->contype != CONSTR_EXCLUSION)
+					return false;
+				break;
+			case AT_ChangeOwner:
+			case AT_ReplicaIdentity:
+			case AT_EnableRowSecurity:
+			case AT_DisableRowSecurity:
+			case AT_ForceRowSecurity:
+			case AT_NoForceRowSecurity:
+				break;
+			default:
+				return false;
+		}
+	}
+	return stmt->objtype == OBJECT_TABLE;
+}
+
 static void
 wait_for_alter_table(AlterTableStmt *stmt)
 {
@@ -392,6 +423,14 @@ wait_for_alter_table(AlterTableStmt *stmt)
 
 	if (mgrepl_ddl_changes_partitions(stmt))
 		wait_for_parent(stmt->relation, AlterTableGetLockLevel(stmt->cmds));
+	else if (admits_readers_of_descendants(stmt))
+	{
+		Oid			relid = RangeVarGetRelid(stmt->relation, NoLock, true);
+
+		wait_for_relid(relid, AccessExclusiveLock, false);
+		if (is_own(relid) && stmt->relation->inh && get_rel_relkind(relid) != '\0')
+			wait_for_users_of_all(list_delete_first(find_all_inheritors(relid, NoLock, NULL)), ShareLock);
+	}
 	else
 		wait_for(stmt->relation, AlterTableGetLockLevel(stmt->cmds));
 	foreach(lc, stmt->cmds)

@@ -90,7 +90,7 @@ mgrepl_ddl_is_emptied(Oid relid)
 	ListCell   *lc;
 
 	LockRelationOid(relid, AccessExclusiveLock);	/* the others are locked by being listed */
-	foreach(lc, find_all_inheritors(relid, AccessExclusiveLock, NULL))
+	foreach(lc, find_all_inheritors(relid, AccessShareLock, NULL))
 	{
 		Relation	rel = relation_open(lfirst_oid(lc), NoLock);
 

@@ -125,7 +125,7 @@ own_line(RangeVar *table)
 
 /* An index of a partition may become a part of a partitioned one.  The statement will take the lock, too, unless it says ONLY. */
 static void
-order_partitions(RangeVar *table, LOCKMODE mode)
+order_partitions(RangeVar *table, LOCKMODE mode, LOCKMODE partition_mode)
 {
 	List	   *line = table->inh ? own_line(table) : NIL;
 	ListCell   *lc;
@@ -133,7 +133,7 @@ order_partitions(RangeVar *table, LOCKMODE mode)
 	foreach(lc, line)
 	{
 		if (get_rel_relkind(linitial_oid(line)) == RELKIND_PARTITIONED_TABLE)
-			mgrepl_ddl_drop_left_over(lfirst_oid(lc), mode);
+			mgrepl_ddl_drop_left_over(lfirst_oid(lc), foreach_current_index(lc) == 0 ? mode : partition_mode);
 		order_indexes(lfirst_oid(lc), NIL);
 	}
 	if (!table->inh)
@@ -316,9 +316,10 @@ order_for_alter_table(AlterTableStmt *stmt)
 		else if (cmd->subtype == AT_AddConstraint && castNode(Constraint, cmd->def)->contype == CONSTR_FOREIGN)
 			order_referenced(list_make1(cmd->def));
 		else if (cmd->subtype == AT_AddConstraint && castNode(Constraint, cmd->def)->contype != CONSTR_CHECK)
-			order_partitions(stmt->relation, AlterTableGetLockLevel(stmt->cmds));
+			order_partitions(stmt->relation, AlterTableGetLockLevel(stmt->cmds),
+							 castNode(Constraint, cmd->def)->contype == CONSTR_PRIMARY ? AccessExclusiveLock : ShareLock);
 		else if (cmd->subtype == AT_AttachPartition)
-			order_partitions(castNode(PartitionCmd, cmd->def)->name, AccessExclusiveLock);
+			order_partitions(castNode(PartitionCmd, cmd->def)->name, AccessExclusiveLock, AccessExclusiveLock);
 	}
 }
 
@@ -347,7 +348,7 @@ mgrepl_ddl_order_indexes(Node *stmt)
 	else if (IsA(stmt, RefreshMatViewStmt) && !((RefreshMatViewStmt *) stmt)->concurrent)
 		clear(((RefreshMatViewStmt *) stmt)->relation);
 	else if (IsA(stmt, IndexStmt) && !((IndexStmt *) stmt)->concurrent)	/* which is of one table, and locks out nobody */
-		order_partitions(((IndexStmt *) stmt)->relation, ShareLock);
+		order_partitions(((IndexStmt *) stmt)->relation, ShareLock, ShareLock);
 	else if (IsA(stmt, ReindexStmt) && OidIsValid(mgrepl_ddl_reindexed_table((ReindexStmt *) stmt)))
 		mgrepl_ddl_forget_indexed(mgrepl_ddl_reindexed_table((ReindexStmt *) stmt));
 	return locked;
