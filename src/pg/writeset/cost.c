@@ -75,7 +75,7 @@ mgrepl_cost_note_search(Relation rel)
 	xact->searches++;
 	scan_us = (int64) RelationGetNumberOfBlocks(rel) * SCAN_US;
 
-	/* An index probably avoids the scan, so the writeset is pre-applied without counting as long. */
+	/* An index probably avoids the scan, so the writeset is pre-applied as a short one. */
 	if (rel->rd_rel->relhasindex)
 		xact->search_us = Max(xact->search_us, Min(scan_us, mgrepl_preapply_min_ms * US_PER_MS));
 	else
