@@ -50,6 +50,7 @@ host_feed(world *w, sim_host *h, mg_input *in)
 {
 	in->now_us = h->replica.now_us = host_time(w, h);
 	rules_feed(w, h);
+	renew_follow(h);			/* this step can end a renewed draft after it has sent an ACK */
 	mg_replica_step(&h->replica, in);
 }
 

@@ -33,7 +33,7 @@ extern void mgrepl_ddl_end_sessions_before_prepare(void);
 extern void mgrepl_ddl_wait_to_make_temporary(void);
 
 /*
- * Call this before replicated DDL drops an object that is not a relation, while its schema is known.
+ * Call before replicated DDL drops an object other than a relation, while its schema is known.
  */
 extern void mgrepl_ddl_note_dropped(Oid class, Oid oid);
 
