@@ -183,13 +183,16 @@ sub restore_member
 	return wait_until($name, 'NOT pg_is_in_recovery() AND mgrepl.gtid() IS NOT NULL');
 }
 
+# Backups omit the key in the data directory, so node b keeps its key elsewhere.
+sql('b', "ALTER SYSTEM SET mgrepl.key_file = '$dir/secret'");
+must('cp', '-p', "$dir/b/pgsql_tmp.mgrepl_key", "$dir/secret");
+must(stanza('b', qw(--type=incr backup)));
 restore_member('b', 'a', 7);
 wait_until('b', q{node_state = 'SYNCED'});
 is(sql('b', $rows), '{4,5,6,7}', 'a node whose key is outside its data directory rejoins by itself');
 
 must(stanza('a', qw(--type=full backup)));
 restore_member('a', 'b', 8);
-must(qw(mgreplctl expel -p), $port{b}, 'a');
 $token = sql('b', 'SET client_min_messages = error', q{SELECT mgrepl.invite('a')});
 sql('a', "SELECT mgrepl.join('$token')");
 wait_until('a', q{node_state = 'SYNCED'});
