@@ -23,6 +23,7 @@ use MgCrc qw(crc32c);
 use MgDamage;
 use MgHttp;
 use MgLibpq;
+use MgLogs;
 use MgSeccomp qw(restricted);
 use PostgreSQL::Test::Utils;
 
@@ -332,6 +333,8 @@ sub _break_access_rules
 	my ($op, $i) = @_;
 	my $file = $op->dir($i) . '/pg_hba.conf';
 
+	# PostgreSQL refuses to start if another mishap restarts the node meanwhile.
+	MgLogs::expect(qr/FATAL:  could not load \S*pg_hba\.conf$/);
 	append_to_file($file, "nonsense\n");
 	$op->launch($i, qw(mgreplctl doctor));
 	return sub { run_log([ 'sed', '-i', '/^nonsense$/d', $file ]); $op->boot($i) };

@@ -55,6 +55,9 @@ sql('a', $_, 'CREATE TYPE mood AS ENUM ()', 'CREATE TABLE t (id serial PRIMARY K
   for qw(shop crm);
 sql('a', 'shop', 'SET mgrepl.replicate = off', q{CREATE TABLESPACE space LOCATION '} . place('space') . q{'},
 	'CREATE SCHEMA own', 'CREATE INDEX own ON t (v) TABLESPACE space');
+
+# Background verification finds the index that only node a has.
+MgLogs::expect(qr/verification of table "public\.t" at seqno \d+: definition differs on a$/);
 sql('a', 'shop', 'SELECT mgrepl.enable_commit_tokens()', q{SELECT mgrepl.set('work_mem', '7MB')},
 	q{CREATE DATABASE "it's a=b"}, q{ALTER DATABASE "it's a=b" SET default_transaction_read_only = on});
 my $token = sql('a', 'shop', 'BEGIN', 'INSERT INTO t (v) VALUES (0)', 'SELECT mgrepl.commit_token()', 'COMMIT');
