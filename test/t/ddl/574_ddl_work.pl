@@ -135,6 +135,13 @@ $c->sql(1, q{CREATE FUNCTION lies(id int, at int) RETURNS int IMMUTABLE PARALLEL
 like($c->try(1, "CREATE INDEX ON big (lies(id, $_))")->{err}, qr/has different contents/,
 	"a parallel build detects a difference in row $_ alone") for 1, 20001, 29999;
 
+# A dump creates indexes before it grants privileges.
+$c->sql(1, q{CREATE FUNCTION private(name citext) RETURNS citext IMMUTABLE RETURN name;
+	REVOKE ALL ON FUNCTION private FROM public;
+	CREATE TABLE unfilled (name citext); ALTER TABLE unfilled OWNER TO app});
+is($c->try(1, 'CREATE INDEX ON unfilled (private(name))')->{err}, '',
+	'the owner of an empty table needs no privilege for an index expression');
+
 # ---- many statements ----
 
 # Returns the number of scans of pg_depend and pg_inherits, which planning and checking read.

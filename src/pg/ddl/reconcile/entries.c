@@ -413,7 +413,10 @@ mgrepl_entries_end(MgEntries *entries)
 	else if (change != NULL)
 	{
 		collect_from_workers(entries);
-		probe_operator_classes(entries);
+
+		/* Probing checks the privileges for the expressions, which an empty index does not need. */
+		if (entries->totals.n_sampled > 0)
+			probe_operator_classes(entries);
 		for (int i = 0; i < entries->n_keys; i++)
 			change->is_probed |= entries->keys[i].is_probed;
 		change->is_built = true;
