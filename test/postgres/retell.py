@@ -171,6 +171,8 @@ class Session:
                 self.connect()  # its temporary objects were in the way; the logs tell of a crash
             if code == '08007' and 'by the cluster as seqno' in str(error):
                 return True  # it had to make way, and its temporary tables were undone
+            if sql.startswith('execute s1(') and str(error).startswith('cache lookup failed for type'):
+                return False  # as on one server: PREPARE survives the rollback of its parameter's domain
             if code in ('XX001', 'XX002', '08007') or code == 'XX000' and error.diag.source_file != 'regress.c' and not postgres_says(str(error)):
                 raise Fault('%s in %s' % (code, error.diag.source_file)) from error
             return False
@@ -183,6 +185,7 @@ class Fault(Exception):
 # Internal errors that one server raises, too, for what a user has said.
 postgres_says = matcher(r'cannot rename trigger|role .* cannot (have explicit members|be a member)|could not find suitable unique index|could not open collator'
                         r'|cannot alter constraint|cannot start a subtransaction when there are unprocessed inval'
+                        r'|could not find cast from \d+ to 3500\b'  # ALTER TYPE of an enum column with a foreign key
                         r'|could not find tuple for constraint')  # it is newer than the snapshot of REPEATABLE READ
 
 
