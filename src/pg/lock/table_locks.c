@@ -3,15 +3,21 @@
  */
 #include "postgres.h"
 
+#include "access/genam.h"
 #include "access/htup_details.h"
 #include "access/parallel.h"
+#include "access/table.h"
 #include "access/transam.h"
 #include "access/xact.h"
 #include "catalog/pg_class.h"
+#include "catalog/pg_inherits.h"
 #include "catalog/pg_namespace.h"
+#include "catalog/pg_trigger.h"
+#include "commands/trigger.h"
 #include "miscadmin.h"
 #include "storage/lmgr.h"
 #include "storage/sinval.h"
+#include "utils/fmgroids.h"
 #include "utils/inval.h"
 #include "utils/lsyscache.h"
 #include "utils/snapmgr.h"
@@ -203,10 +209,33 @@ before_maintenance(Oid relid, LOCKMODE mode)
 		(void) mgrepl_await_table(key, MG_LOCK_SHARE_UPDATE_EXCLUSIVE, true);
 }
 
+/* Does a foreign key reference this table?  Reads the catalog, as the table is not locked yet. */
+static bool
+is_referenced(Oid relid)
+{
+	Relation	triggers = table_open(TriggerRelationId, AccessShareLock);
+	ScanKeyData key;
+	SysScanDesc scan;
+	HeapTuple	tuple;
+	bool		found = false;
+
+	ScanKeyInit(&key, Anum_pg_trigger_tgrelid, BTEqualStrategyNumber, F_OIDEQ,
+				ObjectIdGetDatum(relid));
+	scan = systable_beginscan(triggers, TriggerRelidNameIndexId, true, NULL, 1, &key);
+	while (!found && (tuple = systable_getnext(scan)) != NULL)
+		found = RI_FKey_trigger_type(((Form_pg_trigger) GETSTRUCT(tuple))->tgfoid) == RI_TRIGGER_PK;
+	systable_endscan(scan);
+	table_close(triggers, AccessShareLock);
+	return found;
+}
+
 /*
  * DDL now locks out the writers of a table whose reservation has admitted them so far.  Those that
  * take no table locks must be stopped before the local lock is taken, or their appliers would abort
  * the statement.  pg/ddl/origin.c adds the key to the writeset afterwards.
+ *
+ * PostgreSQL locks the partitions of a referenced table next.  The key would keep their writers
+ * from committing, which is a deadlock, so the partitions are locked before it is reserved.
  */
 static void
 reserve_against_writers(Oid relid)
@@ -218,6 +247,9 @@ reserve_against_writers(Oid relid)
 		mgrepl_reservation_has(mg_key_make(table, MG_KEY_UPDATE)) ||
 		mgrepl_reservation_has(writers))
 		return;
+	if (get_rel_relkind(relid) == RELKIND_PARTITIONED_TABLE && is_referenced(relid))
+		lock_all(list_delete_first(find_all_inheritors(relid, NoLock, NULL)),
+				 ShareRowExclusiveLock);
 	(void) mgrepl_hold_definitions(&writers, 1, true);
 	mgrepl_reservation_make(&writers, 1, false);
 }

@@ -161,6 +161,39 @@ must($open, 'BEGIN; SET LOCAL lock_timeout = 100');
 is(outcome($open->run('DELETE FROM target1')), '55P03', 'it then stops an optimistic writer too');
 must($_, 'ROLLBACK') for $open, $one;
 
+# A session that writes a partition directly does not lock its parent.
+must($one, 'CREATE TABLE target3 (LIKE target INCLUDING CONSTRAINTS)');
+my $waits = 'SELECT count(*) FROM (SELECT pid, granted FROM mgrepl.locks
+	UNION SELECT pid, granted FROM pg_locks) l WHERE NOT granted AND pid = ' . $one->pid;
+for my $node ($c->all)
+{
+	my $writer = $c->session($node);
+	my $referenced = 'UPDATE target1 SET id = id';
+
+	for (
+		[ $referenced,  $attach ],
+		[ $referenced,  'ALTER TABLE source DETACH PARTITION source4' ],
+		[ $referenced,  'ALTER TABLE source4 DROP CONSTRAINT source_target_fkey' ],
+		[ $referenced,  "CREATE TABLE new$node PARTITION OF source FOR VALUES IN (-$node)" ],
+		[ $referencing, 'ALTER TABLE target ATTACH PARTITION target3 FOR VALUES IN (3)' ],
+		[ $referencing, 'ALTER TABLE target DETACH PARTITION target3' ])
+	{
+		my ($write, $ddl) = @$_;
+
+		must($writer, "BEGIN; $write");
+		$one->start($ddl);
+		MgCluster::wait_for("$ddl to wait or end", sub { $one->finished || must($watcher, $waits) });
+		is($writer->run('COMMIT')->{err} . $one->finish->{err},
+			'', "$ddl and a partition's writer on node $node both commit");
+	}
+	$writer->quit;
+}
+
+must($two, "BEGIN; $referencing");
+is($one->run('ALTER TABLE target ATTACH PARTITION target3 FOR VALUES IN (3)')->{err},
+	'', 'ATTACH does not wait for the writer of a referencing partition');
+must($two, 'COMMIT');
+
 stops('ALTER TABLE target DETACH PARTITION target1', 'INSERT INTO source VALUES (1, 1)', '23503');
 
 # ---- size ----
