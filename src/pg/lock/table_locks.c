@@ -10,10 +10,9 @@
 #include "access/transam.h"
 #include "access/xact.h"
 #include "catalog/pg_class.h"
+#include "catalog/pg_constraint.h"
 #include "catalog/pg_inherits.h"
 #include "catalog/pg_namespace.h"
-#include "catalog/pg_trigger.h"
-#include "commands/trigger.h"
 #include "miscadmin.h"
 #include "storage/lmgr.h"
 #include "storage/sinval.h"
@@ -209,23 +208,27 @@ before_maintenance(Oid relid, LOCKMODE mode)
 		(void) mgrepl_await_table(key, MG_LOCK_SHARE_UPDATE_EXCLUSIVE, true);
 }
 
-/* Does a foreign key reference this table?  Reads the catalog, as the table is not locked yet. */
+/*
+ * Does the parent table of an ATTACH PARTITION reference this table?  The parent is recognized by
+ * its lock mode.  This table is not locked yet, so the answer comes from the catalog.
+ */
 static bool
-is_referenced(Oid relid)
+is_referenced_by_parent(Oid relid)
 {
-	Relation	triggers = table_open(TriggerRelationId, AccessShareLock);
+	Relation	constraints = table_open(ConstraintRelationId, AccessShareLock);
 	ScanKeyData key;
 	SysScanDesc scan;
 	HeapTuple	tuple;
 	bool		found = false;
 
-	ScanKeyInit(&key, Anum_pg_trigger_tgrelid, BTEqualStrategyNumber, F_OIDEQ,
+	ScanKeyInit(&key, Anum_pg_constraint_confrelid, BTEqualStrategyNumber, F_OIDEQ,
 				ObjectIdGetDatum(relid));
-	scan = systable_beginscan(triggers, TriggerRelidNameIndexId, true, NULL, 1, &key);
+	scan = systable_beginscan(constraints, InvalidOid, false, NULL, 1, &key);
 	while (!found && (tuple = systable_getnext(scan)) != NULL)
-		found = RI_FKey_trigger_type(((Form_pg_trigger) GETSTRUCT(tuple))->tgfoid) == RI_TRIGGER_PK;
+		found = CheckRelationOidLockedByMe(((Form_pg_constraint) GETSTRUCT(tuple))->conrelid,
+										   ShareUpdateExclusiveLock, false);
 	systable_endscan(scan);
-	table_close(triggers, AccessShareLock);
+	table_close(constraints, AccessShareLock);
 	return found;
 }
 
@@ -247,7 +250,7 @@ reserve_against_writers(Oid relid)
 		mgrepl_reservation_has(mg_key_make(table, MG_KEY_UPDATE)) ||
 		mgrepl_reservation_has(writers))
 		return;
-	if (get_rel_relkind(relid) == RELKIND_PARTITIONED_TABLE && is_referenced(relid))
+	if (get_rel_relkind(relid) == RELKIND_PARTITIONED_TABLE && is_referenced_by_parent(relid))
 		lock_all(list_delete_first(find_all_inheritors(relid, NoLock, NULL)),
 				 ShareRowExclusiveLock);
 	(void) mgrepl_hold_definitions(&writers, 1, true);

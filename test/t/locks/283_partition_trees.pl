@@ -189,6 +189,8 @@ for my $node ($c->all)
 	$writer->quit;
 }
 
+must($one, 'ALTER TABLE source ADD id int, ADD UNIQUE (k, id)');
+must($one, 'CREATE TABLE chained (k int, id int, FOREIGN KEY (k, id) REFERENCES source (k, id))');
 must($two, "BEGIN; $referencing");
 is($one->run('ALTER TABLE target ATTACH PARTITION target3 FOR VALUES IN (3)')->{err},
 	'', 'ATTACH does not wait for the writer of a referencing partition');
