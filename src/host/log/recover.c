@@ -178,6 +178,8 @@ scan_segment(recovery *r, found_file *file, uint64_t *cut)
 	if (outcome == SCAN_TORN)
 		mg_log_explain(r->reason, "truncated at seqno %" PRIu64 ": torn record in segment %" PRIu64 " at byte %" PRIu64,
 				seqno, file->number, offset);
+	else if (seqno > file->first)
+		r->reason[0] = '\0';	/* the log continues, so an earlier torn record truncated nothing */
 	*cut = offset;
 	file->kept = seqno > file->first;
 	return MG_OK;
