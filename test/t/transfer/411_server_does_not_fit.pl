@@ -195,7 +195,10 @@ pass('rebuild() brings the node back');
 
 # ---- the automatic rebuild of a diverged node, with an extension that no machine has ----
 $c->settle;
-$c->main->sql(1, 'SELECT mgrepl.verify()');    # makes the copies independent
+MgCluster::wait_for('a verification that makes the copies independent', sub {
+	$c->main->sql(1, 'SELECT mgrepl.verify()');
+	return !grep { $c->status($_, 'data_independent') ne 'yes' } 1, 2;
+});
 $shop->sql(1, 'CREATE EXTENSION cube');
 $c->settle;
 $shop->sql($_, q{SET mgrepl.replicate = off;
