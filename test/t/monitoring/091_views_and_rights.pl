@@ -35,8 +35,10 @@ $c->settle;
 for my $view (qw(stat_node stat_commit stat_apply stat_waits))
 {
 	is(as(1, 'watcher', "SELECT count(*) FROM mgrepl.$view")->{out}, 1, "mgrepl.$view has one row for pg_monitor");
-	is($c->sql(1, qq{SELECT string_agg(s.name, ' ') FROM mgrepl.$view v, jsonb_each_text(to_jsonb(v)) AS c JOIN mgrepl.status s ON s.name = c.key
-		WHERE c.value IS DISTINCT FROM s.value AND s.name !~ '^(provider|frames|log_bytes|time|since)'}), '', '... and says the same as mgrepl.status');
+
+	# The query reads the counters twice, and the other node's progress can arrive in between.
+	ok($c->wait_sql(1, qq{SELECT string_agg(s.name, ' ') FROM mgrepl.$view v, jsonb_each_text(to_jsonb(v)) AS c JOIN mgrepl.status s ON s.name = c.key
+		WHERE c.value IS DISTINCT FROM s.value AND s.name !~ '^(provider|frames|log_bytes|time|since)'}, ''), '... and says the same as mgrepl.status');
 }
 ok($c->wait_sql(1, q{SELECT string_agg(name || ' ' || state || ' ' || behind, ', ' ORDER BY name) FROM mgrepl.stat_members}, 'n1 SYNCED 0, n2 SYNCED 0'), 'each node sees how far all are');
 ok($c->wait_sql(1, q{SELECT string_agg(behind_bytes || ' ' || behind_seconds, ', ') FROM mgrepl.stat_members}, '0 0, 0 0'), '... in bytes and seconds, too');
