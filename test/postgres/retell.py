@@ -83,7 +83,8 @@ stands_alone = matcher(r'(vacuum|call|discard|cluster|reindex|(create|alter|drop
 
 # No node of a cluster is to be told these: they change catalogs by hand, start workers that stay, or leave the session unable to go on.
 is_left_out = matcher(r'(insert\s+into|update|delete\s+from)\s+(pg_catalog\.)?pg_|set\s+session\s+characteristics|set\s+\w+_timeout'
-                      r'|set\s+(default_)?transaction_|set\s+allow_system_table_mods|.*\bpg_(sleep|terminate)|copy.*\bprogram\b|\w+\s+subscription')
+                      r'|set\s+(default_)?transaction_|set\s+allow_system_table_mods|.*\bpg_(sleep|terminate)|copy.*\bprogram\b|\w+\s+subscription'
+                      r'|alter\s+tablespace\s+\w+\s+owner')  # tablespaces are local, so one node would retain the dropped owner
 
 
 # The suite has most of its tables and indexes in one kind only.
