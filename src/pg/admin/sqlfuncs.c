@@ -392,16 +392,20 @@ is_active_member(void)
 		pg_atomic_read_u64(&mgrepl_shared->apply_failed) == 0;
 }
 
-/* Raises an error if a member would find no way back.  "list" has addresses, or is empty. */
+/*
+ * Raises an error if a member would find no way back.  "list" has addresses, or is empty.  If the
+ * member takes a turn, it may know no donor yet, because the leader grants the turn only with one.
+ */
 static void
-require_donor(const char *list)
+require_donor(const char *list, bool takes_turn)
 {
 	const char *sql = "SELECT 'that is not the address of another member',"
 		" 'Omit the address. To move the node to another cluster, call mgrepl.leave() first.'"
 		" WHERE $1 <> '' AND NOT EXISTS (SELECT FROM mgrepl.members"
 		"  WHERE NOT is_self AND address = ANY (string_to_array($1, ',')))"
-		" UNION ALL SELECT min(error), concat(min(hint)) FROM mgrepl.check_donors()"
-		" HAVING every(error IS NOT NULL)";
+		" UNION ALL SELECT coalesce(min(error), 'no other member can be a donor'),"
+		"  CASE count(*) WHEN 0 THEN 'Start the other members.' ELSE concat(min(hint)) END"
+		" FROM mgrepl.check_donors() HAVING coalesce(every(error IS NOT NULL), NOT $2)";
 	MgRun		run;
 
 	if (mgrepl_sst_is_logical() || strcmp(mgrepl_sst_method, MGREPL_SST_METHOD_NONE) == 0)
@@ -412,7 +416,8 @@ require_donor(const char *list)
 	mgrepl_run_begin(&run, InvalidOid, 0);
 	mgrepl_run_set("search_path", "pg_catalog, pg_temp");
 	if (SPI_connect() != SPI_OK_CONNECT ||
-		SPI_execute_with_args(sql, 1, (Oid[]) {TEXTOID}, (Datum[]) {CStringGetTextDatum(list)},
+		SPI_execute_with_args(sql, 2, (Oid[]) {TEXTOID, BOOLOID},
+							  (Datum[]) {CStringGetTextDatum(list), BoolGetDatum(takes_turn)},
 							  NULL, true, 1) != SPI_OK_SELECT)
 		elog(ERROR, "mgrepl: could not check the donors");
 	if (SPI_processed > 0)
@@ -444,7 +449,7 @@ rebuild(PG_FUNCTION_ARGS)
 	list = address[0] == '\0' || (is_member && PG_ARGISNULL(0)) ? "" : where_to(address);
 	if (is_member)
 	{
-		require_donor(list);
+		require_donor(list, !is_behind);
 		if (!is_behind || is_active_member())
 			mgrepl_turn_require(MG_TURN_REBUILD, NULL, "rebuild this node");
 		command_run(MG_COMMAND_LEAVE, "to rebuild");

@@ -196,6 +196,19 @@ $n3->append_conf('postgresql.auto.conf', "mgrepl.cluster_address = 'gcomm://" . 
 $c->start_node(3);
 wait_stalled(3);
 $c->main->wait_sql(3, q{SELECT value FROM mgrepl.status WHERE name = 'node_state'}, 'JOINED');
+
+# Without a donor it must keep its identity, which the next election may need.
+$c->kill_node(1, 2);
+$c->main->wait_sql(3, 'SELECT count(*) FROM mgrepl.check_donors()', 0);
+is($c->main->status(3, 'node_state'), 'JOINED', 'a JOINED node stays so without the others');
+like($c->main->try(3, 'SELECT mgrepl.rebuild()')->{err},
+	qr/cannot rebuild this member: no other member can be a donor/, 'and refuses a rebuild');
+$c->start_node(1);
+ok($c->wait_synced(1), 'so it forms a majority with the first node that returns');
+$c->start_node(2);
+$c->wait_synced(2);
+$c->main->wait_sql(3, 'SELECT count(*) FROM mgrepl.check_donors() WHERE error IS NULL', 2);
+
 $c->main->sql(3, 'SELECT mgrepl.rebuild()');
 is($c->main->sql(1, 'SELECT count(*) FROM mgrepl.voters'), 3, 'a JOINED node keeps its vote in a rebuild');
 recovers(3, 'and gets all rows');
