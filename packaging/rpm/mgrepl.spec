@@ -107,7 +107,7 @@ fi
 %{_prefix}/lib/systemd/system/%{sname}-arbitrator.service
 
 %changelog
-* Sat Jan 02 2027 The mgrepl developers <mgrepl@example.org> - 1.6-1
+* Sun Jan 03 2027 The mgrepl developers <mgrepl@example.org> - 1.6-1
 - New upstream version; see CHANGELOG.md.
 
 * Fri Jan 01 2027 The mgrepl developers <mgrepl@example.org> - 1.5-1
