@@ -204,7 +204,9 @@ is($r->{out}, 'work', 'makes way: a statement by itself') or diag($r->{err});
 $s->run('LISTEN news');
 $r = makes_way($s, 'BEGIN', $look, q{NOTIFY news, 'told'}, 'COMMIT');
 ok($r->{ok}, 'makes way: NOTIFY') or diag($r->{err});
-like($r->{out} . $s->run('SELECT 1')->{out}, qr/"news" with payload "told"/, 'makes way: the listener hears it');
+my $heard = $r->{out};
+MgCluster::wait_for('a notification', sub { ($heard .= $s->run('SELECT 1')->{out}) =~ /notification/ });
+like($heard, qr/"news" with payload "told"/, 'makes way: the listener hears it');
 is($c->sql(1, 'SELECT string_agg(what, $$ $$ ORDER BY what) FROM done'), 'twice twice work work work work work work', 'makes way: each once');
 
 # One that gives up leaves its place to an applier.  The only one has gone ahead, and waits for
