@@ -45,6 +45,10 @@ our $mode = $ENV{MG_MODE} || 'transparent';
 our $optimistic  = '-c mgrepl.mode=optimistic';
 our $transparent = '-c mgrepl.mode=transparent';
 
+# SQL after which other nodes first apply a session's transactions at their seqnos.  Both settings are
+# needed, because DDL that takes 50 ms on a busy machine is pre-applied.
+our $unconfirmed = 'SET mgrepl.confirm = never; SET mgrepl.preapply_min_duration = -1';
+
 # So long pg_ctl waits for a server.
 $ENV{PGCTLTIMEOUT} //= limit_s();
 
@@ -708,7 +712,7 @@ sub sql
 sub unconfirmed
 {
 	my ($self, $i, $sql) = @_;
-	return $self->sql($i, "SET mgrepl.confirm = never; SET mgrepl.preapply_min_duration = -1;\n$sql");
+	return $self->sql($i, "$unconfirmed;\n$sql");
 }
 
 # The same for a question of this module's own, at less cost.

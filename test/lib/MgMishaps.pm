@@ -171,8 +171,7 @@ BEGIN
 END \$\$;
 SQL
 	return _all_of(sub { append_to_file($go, '') },
-		_session($op, $origin, 'SET mgrepl.confirm = never; SET mgrepl.preapply_min_duration = -1;
-			CREATE INDEX ON gated (gate(id))'));
+		_session($op, $origin, "$MgCluster::unconfirmed; CREATE INDEX ON gated (gate(id))"));
 }
 
 sub _suspend
@@ -264,7 +263,7 @@ sub _protect_database
 	my $origin = first { $op->serves($_) } $op->others($i) or return;
 	my $protect = sub {
 		my $undo = _chmod($op->dir($i) . "/base/$oid", '500');
-		my $sql = 'SET mgrepl.confirm = never; CREATE TABLE new_' . ++$tables . ' ()';
+		my $sql = "$MgCluster::unconfirmed; CREATE TABLE new_" . ++$tables . ' ()';
 		$op->in('side')->peek($origin, $sql);
 		return $undo;
 	};

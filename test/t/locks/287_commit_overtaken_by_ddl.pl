@@ -20,7 +20,7 @@ my ($slow, $third) = grep { $_ != $leader } $c->all;
 my $ddl     = $c->session($leader);
 my %watcher = map { $_ => $c->session($_) } $c->all;
 must($_, 'SET mgrepl.dirty_reads = on') for values %watcher;
-must($ddl, 'SET mgrepl.confirm = never');    # a trial would wait for the paused node
+must($ddl, $MgCluster::unconfirmed);    # a trial would wait for the paused node
 
 sub wait_until
 {

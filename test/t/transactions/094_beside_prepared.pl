@@ -108,7 +108,7 @@ is_applied('a row is changed that refers to a table which is being written anew'
 	my $pid = $s->pid;
 	$s->run('BEGIN; TRUNCATE emptied');
 	$c->pause_appliers(1);
-	prepare(2, 'SET LOCAL mgrepl.confirm = never; CREATE VIEW reads AS TABLE emptied');
+	prepare(2, "$MgCluster::unconfirmed; CREATE VIEW reads AS TABLE emptied");
 	my $before = $c->status(2, 'committed_seqno');
 	$s->start('COMMIT');
 	$c->wait_sql(1, "SELECT count(*) FROM mgrepl.activity WHERE pid = $pid AND seqno > $before", 1);
@@ -214,7 +214,7 @@ $c->sql($_, 'DROP TABLESPACE there') for $c->all;
 # Both change a table that only one node has: there they cannot be beside each other.
 $c->sql(2, 'SET mgrepl.replicate = off; CREATE TABLE heir () INHERITS (emptied, log)');
 $c->refuses(1, 'ALTER TABLE emptied ADD b int', '55000', qr/heir/, 'the trial refuses a change that reaches a local table');
-prepare(1, 'SET LOCAL mgrepl.confirm = never; ALTER TABLE emptied ADD b int');
+prepare(1, "$MgCluster::unconfirmed; ALTER TABLE emptied ADD b int");
 $c->unconfirmed(1, 'ALTER TABLE log ADD c int');
 $c->wait_sql(2, q{SELECT value FROM mgrepl.status WHERE name = 'node_state'}, 'INCONSISTENT');
 like($c->status(2, 'node_state_reason'), qr/a prepared transaction has a lock/, 'a node on which two changes meet leaves, and says why');

@@ -25,7 +25,7 @@ my $watcher = $c->session(3);
 my $reader = $c->session(3);
 my $rows = 0;
 
-$writer->run('SET mgrepl.confirm = never');
+$writer->run($MgCluster::unconfirmed);
 $reader->run($transparent);
 
 sub commit
