@@ -27,7 +27,6 @@
 #include "pg/condition/gate.h"
 #include "pg/node/counters.h"
 #include "pg/node/error.h"
-#include "pg/node/format.h"
 #include "pg/node/order.h"
 #include "pg/node/shmem.h"
 #include "pg/patch/portal.h"
@@ -304,10 +303,7 @@ mgrepl_sync_wait_in_command(void)
 /* The statement timestamp of the last message that began a statement; 0: none is watched. */
 static TimestampTz announced_at = 0;
 
-/*
- * Returns true if the lease lets the statement begin at once, possibly with a backlog.  After a
- * change of leader, a member of release 1.5 can commit other entries under the backlog's seqnos.
- */
+/* Returns true if the lease lets the statement begin at once, possibly with a backlog. */
 static bool
 begins_by_lease(bool renews)
 {
@@ -321,8 +317,7 @@ begins_by_lease(bool renews)
 		mgrepl_count_shortcut(MG_COUNTER_SHORTCUT_READ_LEASE, 1);
 		return true;
 	}
-	if (xact->may_defer_triggers || !mgrepl_recent_writes_cover(backlog) ||
-		!mgrepl_format_all_read_1_6())
+	if (xact->may_defer_triggers || !mgrepl_recent_writes_cover(backlog))
 		return false;
 	xact->backlog_after = backlog.committed;
 	xact->backlog_index = backlog.index;
