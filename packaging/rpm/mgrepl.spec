@@ -16,7 +16,7 @@
 %global completion bash-completion/completions/mgreplctl
 
 Name:           %{sname}_%{pgmajorversion}
-Version:        1.6
+Version:        1.7
 Release:        1%{?dist}
 Summary:        Synchronous multi-master replication for PostgreSQL %{pgmajorversion}
 License:        PostgreSQL
@@ -107,6 +107,9 @@ fi
 %{_prefix}/lib/systemd/system/%{sname}-arbitrator.service
 
 %changelog
+* Mon Jan 04 2027 The mgrepl developers <mgrepl@example.org> - 1.7-1
+- New upstream version; see CHANGELOG.md.
+
 * Sun Jan 03 2027 The mgrepl developers <mgrepl@example.org> - 1.6-1
 - New upstream version; see CHANGELOG.md.
 

@@ -4,8 +4,8 @@ SQL_PARTS = $(addprefix src/sql/,mgrepl.sql check.sql local.sql voters.sql turn.
 SQL_PARTS += $(addprefix src/pg/groups/,query.sql map.sql resolve.sql history.sql deadlock.sql monitor.sql)
 SQL_PARTS += $(addprefix src/pg/groups/schema/,dependents.sql convert.sql reference.sql move.sql convert_online.sql foreign_keys.sql objects.sql concurrent.sql ddl.sql)
 SQL_PARTS += src/sql/rights.sql
-SQL_SCRIPTS = $(patsubst %,build/mgrepl--%.sql,1.1 1.2 1.3 1.4 1.5 1.6 \
-	1.0--1.1 1.1--1.2 1.2--1.3 1.3--1.4 1.4--1.5 1.5--1.6)
+SQL_SCRIPTS = $(patsubst %,build/mgrepl--%.sql,1.1 1.2 1.3 1.4 1.5 1.6 1.7 \
+	1.0--1.1 1.1--1.2 1.2--1.3 1.3--1.4 1.4--1.5 1.5--1.6 1.6--1.7)
 
 build/mgrepl--$(OWN_VERSION).sql: $(SQL_PARTS)
 	@mkdir -p $(@D)
@@ -30,3 +30,4 @@ $(eval $(call update_script,1.2,1.3))
 $(eval $(call update_script,1.3,1.4))
 $(eval $(call update_script,1.4,1.5,\|PROCEDURE))
 $(eval $(call update_script,1.5,1.6,\|PROCEDURE))
+$(eval $(call update_script,1.6,1.7,\|PROCEDURE))

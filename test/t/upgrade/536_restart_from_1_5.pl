@@ -35,7 +35,7 @@ my %commands = map { $_ => restart($_) } 2, 3;
 ok($commands{$_}->finish, "node $_ restarts beside release 1.5") or diag($out{$_}) for 2, 3;
 ok(!$c->node(1)->log_contains(qr/-> NON_PRIMARY|refused|not a valid/, $offset),
 	'the old member keeps its majority, and understands all messages');
-is(join(' ', map { $c->status($_, 'version') } $c->all), '1.5 1.5 1.6', 'releases are mixed');
+is(join(' ', map { $c->status($_, 'version') } $c->all), '1.5 1.5 1.7', 'releases are mixed');
 
 $c->sql(3, 'SELECT mgrepl.rebuild()');
 ok($c->node(1)->wait_for_log(qr/(?:node "n3" left and keeps its vote.*){2}/s, $offset),
