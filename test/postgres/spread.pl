@@ -160,6 +160,35 @@ sub is_expected
 	return scalar grep { -e && slurp_file($_) eq $result } glob "$source/expected/$spec.out $source/expected/${spec}_[0-9].out";
 }
 
+# In one permutation of fk-snapshot, a REPEATABLE READ transaction references a row that its snapshot
+# cannot see.  The spec calls it a bug that one server accepts this.  A node that has not applied the
+# row yet raises the correct error.  Returns the result with that outcome replaced by the buggy one.
+sub with_snapshot_bug
+{
+	my ($result) = @_;
+	my $permutation = "starting permutation: s2ip2 s2brr s1brc s1ifp2 s2sfp s1c s2sfp s2ifn2 s2c s2sfn\n";
+	my $correct     = <<~'END';
+		step s2c: COMMIT;
+		ERROR:  insert or update on table "fk_noparted" violates foreign key constraint "fk_noparted_a_fkey"
+		step s2sfn: SELECT * FROM fk_noparted;
+		a
+		-
+		1
+		(1 row)
+		END
+	my $buggy = <<~'END';
+		step s2c: COMMIT;
+		step s2sfn: SELECT * FROM fk_noparted;
+		a
+		-
+		1
+		2
+		(2 rows)
+		END
+
+	return $result =~ s/^\Q$permutation\E(?:(?!starting permutation:).*\n)*?\K\Q$correct\E/$buggy/mr;
+}
+
 # "3 of 14 permutations", and the start of the first one that differs, as a diff.
 sub describe_difference
 {
@@ -189,6 +218,8 @@ for my $spec (@specs)
 	my $result = run_spec($spec, 'cluster', $query, map { $cluster->node($_) } @order);
 	my $name   = sprintf 'spread/%s (%.0f s)', $spec, time - $start;
 	my $reason = $differs->{$spec} // $excluded->{$spec};
+
+	$result = with_snapshot_bug($result) if $spec eq 'fk-snapshot' && $result ne $plain{$spec};
 
 	# Two runs that fail in the same way, for example to connect, prove nothing.
 	fail("spread/$spec runs to its end on one server") if $plain{$spec} =~ /the spec did not finish: /;
