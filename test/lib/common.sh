@@ -86,9 +86,11 @@ mg_debian_release()
 mg_private_apt()
 {
 	local state=$1/.apt keyring=/usr/share/keyrings/debian-archive-keyring.gpg
+	local archive=${MG_MIRROR:-http://deb.debian.org/debian}
 
+	[[ $3 != *-security ]] || archive=${archive%/}-security
 	mkdir -p "$state/lists" && touch "$state/status" || return
-	echo "$2 [signed-by=$keyring] ${MG_MIRROR:-http://deb.debian.org/debian} $3 main" >"$state/sources.list"
+	echo "$2 [signed-by=$keyring] $archive $3 main" >"$state/sources.list"
 	env -C "$1" apt-get -q -o "Dir::Etc::sourcelist=$state/sources.list" -o Dir::Etc::sourceparts=- \
 		-o "Dir::State=$state" -o "Dir::State::status=$state/status" -o "Dir::Cache=$state" \
 		-o APT::Sandbox::User= "${@:4}"
@@ -103,6 +105,19 @@ mg_debian_source()
 	{ "${apt[@]}" update && "${apt[@]}" source "${@:3}"; } >"$1/.apt/log" 2>&1 || { tail "$1/.apt/log"; return 1; }
 }
 
+# mg_fetch_server_source DIR: unpacks Debian's source of the server in DIR.  A security update adds
+# tests, so its source is preferred if that update is installed.
+mg_fetch_server_source()
+{
+	local package release version
+
+	package=postgresql-$(mg_major)
+	release=$(mg_debian_release)
+	version=$(dpkg-query --show --showformat='${source:Version}' "$package" 2>/dev/null) &&
+		mg_debian_source "$1" "$release-security" "$package=$version" >/dev/null && return
+	mg_debian_source "$1" "$release" "$package"
+}
+
 # Prints the directory with PostgreSQL's source: SOURCE, or else Debian's, which is fetched once.
 mg_server_source()
 {
@@ -110,9 +125,8 @@ mg_server_source()
 
 	if [ -z "$source" ]; then
 		bash test/deps demo >&2 && mg_find_server
-		dir=${MG_ROOTS:-${TMPDIR:-/var/tmp}/mgrepl-roots}/source-$(mg_major)
-		[ -e "$dir/made" ] || { mg_debian_source "$dir" "$(mg_debian_release)" \
-			"postgresql-$(mg_major)" >&2 && touch "$dir/made"; }
+		dir=${MG_ROOTS:-${TMPDIR:-/var/tmp}/mgrepl-roots}/source-$("$PG_CONFIG" --version | cut -d ' ' -f 2)
+		[ -e "$dir/made" ] || { mg_fetch_server_source "$dir" >&2 && touch "$dir/made"; }
 		source=$(echo "$dir"/postgresql-*/)
 	fi
 	[ -f "$source/src/test/regress/parallel_schedule" ] || mg_die "set SOURCE to a directory with PostgreSQL's source"
