@@ -9,6 +9,8 @@
 
 #include "access/sysattr.h"
 #include "access/tableam.h"
+#include "catalog/pg_trigger.h"
+#include "commands/trigger.h"
 #include "executor/executor.h"
 #include "lib/ilist.h"
 #include "miscadmin.h"
@@ -17,11 +19,12 @@
 #include "optimizer/clauses.h"
 #include "optimizer/optimizer.h"
 #include "parser/parse_coerce.h"
-#include "utils/datum.h"
 #include "utils/rel.h"
 #include "utils/snapmgr.h"
 
+#include "pg/capture/relation.h"
 #include "pg/lock/locks.h"
+#include "pg/lock/order_by.h"
 #include "pg/lock/read_ahead.h"
 #include "pg/lock/row_locks.h"
 #include "pg/lock/row_order.h"
@@ -35,7 +38,7 @@ typedef struct Order
 	PlanState  *consumer;
 	PlanState  *source;
 	ExecProcNodeMtd next_row;	/* the wrapped function */
-	List	   *order_by;		/* numbers of the source's columns */
+	MgOrderBy  *order_by;		/* NULL: all rows are tied */
 	const LimitState *limit;	/* above the consumer, or NULL */
 	ProjectionInfo *postponed;	/* the source's projection, if it runs after the sort */
 	MgRowSort  *sort;			/* NULL until a group has two rows */
@@ -45,8 +48,16 @@ typedef struct Order
 	bool		is_started;
 	bool		is_at_end;
 	int64		n_read;
+	bool		is_tied;		/* the last row that was read, with the one before */
 	TupleTableSlot *pending;	/* the source's own slot, with the first row of the next group */
 } Order;
+
+/* Where a node is in its plan */
+typedef struct Place
+{
+	PlanState  *top;
+	const LimitState *limit;	/* the nearest node that can stop this one early, or NULL */
+} Place;
 
 static dlist_head orders = DLIST_STATIC_INIT(orders);
 
@@ -62,6 +73,7 @@ read_row(Order *order)
 		return row;
 	row = order->next_row(order->source);
 	order->n_read++;
+	order->is_tied = order->order_by == NULL || mgrepl_order_by_is_tied(order->order_by);
 	order->is_at_end = TupIsNull(row);
 	return order->is_at_end ? NULL : row;
 }
@@ -74,27 +86,6 @@ may_read_more(const Order *order)
 
 	return limit == NULL ||
 		(limit->offset == 0 && (limit->noCount || order->n_read < limit->count));
-}
-
-/* Values that are equal but not identical only split a group. */
-static bool
-is_tied(const Order *order, TupleTableSlot *a, TupleTableSlot *b)
-{
-	ListCell   *cell;
-
-	foreach(cell, order->order_by)
-	{
-		Form_pg_attribute column = TupleDescAttr(a->tts_tupleDescriptor, lfirst_int(cell) - 1);
-		bool		a_is_null;
-		bool		b_is_null;
-		Datum		a_value = slot_getattr(a, lfirst_int(cell), &a_is_null);
-		Datum		b_value = slot_getattr(b, lfirst_int(cell), &b_is_null);
-
-		if (a_is_null != b_is_null ||
-			(!a_is_null && !datum_image_eq(a_value, b_value, column->attbyval, column->attlen)))
-			return false;
-	}
-	return true;
 }
 
 /* Returns the first row of the next group, and leaves the others in the sort. */
@@ -112,13 +103,13 @@ read_group(Order *order)
 	ExecCopySlot(order->result, row);
 	while (may_read_more(order) && (row = read_row(order)) != NULL)
 	{
-		if (!is_tied(order, order->result, row))
+		if (!order->is_tied)
 		{
 			order->pending = row;
 			break;
 		}
 		if (order->sort == NULL)
-			order->sort = mgrepl_row_sort_create(order->consumer);
+			order->sort = mgrepl_row_sort_create(order->consumer, order->order_by);
 		if (is_single)
 			mgrepl_row_sort_put(order->sort, order->result);
 		is_single = false;
@@ -192,7 +183,7 @@ next_row(PlanState *source)
 
 /* ---- choosing the nodes ---- */
 
-/* Is the order of this node's rows independent of their physical order? */
+/* Is the order of this node's rows independent of their physical order, except for ties? */
 static bool
 has_fixed_order(PlanState *node)
 {
@@ -233,12 +224,59 @@ has_fixed_order(PlanState *node)
 	}
 }
 
+/* Returns true if a trigger of the user sees the statement's rows, singly or in a table. */
 static bool
-may_wrap(const PlanState *source, Relation rel)
+has_trigger_for_rows(const ModifyTableState *modify, const ResultRelInfo *target)
+{
+	const TriggerDesc *triggers = target->ri_TrigDesc;
+	int			events = TRIGGER_TYPE_EVENT_MASK;
+
+	/* Any other statement can insert rows, if only by moving them to another partition. */
+	if (modify->operation == CMD_DELETE)
+		events = TRIGGER_TYPE_DELETE;
+	else if (modify->operation == CMD_UPDATE && modify->rootResultRelInfo == modify->resultRelInfo)
+		events = TRIGGER_TYPE_UPDATE;
+	for (int i = 0; triggers != NULL && i < triggers->numtriggers; i++)
+	{
+		const Trigger *trigger = &triggers->triggers[i];
+
+		if (!trigger->tgisinternal && trigger->tgenabled != TRIGGER_DISABLED &&
+			(trigger->tgtype & events) != 0 &&
+			(TRIGGER_FOR_ROW(trigger->tgtype) || trigger->tgoldtable || trigger->tgnewtable))
+			return true;
+	}
+	return false;
+}
+
+/* Returns true if the plan has a volatile function or a trigger, which may number rows. */
+static bool
+may_call_nextval(PlanState *node, void *context)
+{
+	if (IsA(node, ModifyTableState))
+	{
+		const ModifyTableState *modify = (const ModifyTableState *) node;
+		const ModifyTable *plan = (const ModifyTable *) node->plan;
+
+		if (!mgrepl_may_evaluate_ahead(plan->mergeActionLists, false) ||
+			!mgrepl_may_evaluate_ahead(plan->onConflictSet, false) ||
+			has_trigger_for_rows(modify, modify->rootResultRelInfo))
+			return true;
+		for (int i = 0; i < modify->mt_nrels; i++)
+			if (has_trigger_for_rows(modify, &modify->resultRelInfo[i]))
+				return true;
+	}
+	return !mgrepl_may_evaluate_ahead(node->plan->targetlist, false) ||
+		planstate_tree_walker(node, may_call_nextval, context);
+}
+
+/* Returns true if the source's rows, which name those of this table, may be sorted. */
+static bool
+may_wrap(const PlanState *source, Relation rel, const Place *place)
 {
 	return mgrepl_plan_node_function(source) != next_row &&
 		list_length(source->plan->targetlist) <= MG_ROW_SORT_COLUMNS_MAX &&
-		mgrepl_row_locks_apply(rel);
+		mgrepl_row_locks_apply(rel) &&
+		(mgrepl_relation_get(rel)->n_identity > 0 || !may_call_nextval(place->top, NULL));
 }
 
 static void
@@ -248,7 +286,7 @@ forget_order(void *arg)
 }
 
 static Order *
-wrap_source(PlanState *consumer)
+wrap_source(PlanState *consumer, MgOrderBy *order_by)
 {
 	Order	   *order = palloc0(sizeof(Order));
 
@@ -256,6 +294,9 @@ wrap_source(PlanState *consumer)
 		ExecAssignExprContext(consumer->state, consumer);
 	order->consumer = consumer;
 	order->source = outerPlanState(consumer);
+	order->order_by = order_by;
+	if (order_by != NULL)
+		mgrepl_order_by_watch(order_by);
 	order->on_free = (MemoryContextCallback) {.func = forget_order,.arg = order};
 	MemoryContextRegisterResetCallback(consumer->state->es_query_cxt, &order->on_free);
 	dlist_push_head(&orders, &order->link);
@@ -324,55 +365,63 @@ postpone_projection(Order *order)
 												  source->ps_ResultTupleSlot, source, NULL);
 }
 
-static void
-watch_changes(ModifyTableState *modify)
-{
-	PlanState  *source = outerPlanState(modify);
-
-	if (modify->operation == CMD_INSERT || has_fixed_order(source) ||
-		!may_wrap(source, modify->resultRelInfo->ri_RelationDesc) || shifts_unique_values(modify))
-		return;
-	if (mgrepl_may_read_ahead(source, false))
-		(void) wrap_source(&modify->ps);
-	else if (may_postpone_projection(modify))
-		postpone_projection(wrap_source(&modify->ps));
-}
-
-/* The planner marks the ORDER BY columns in the target list, even if an index gives the order. */
-static void
-watch_locks(LockRowsState *locks, const LimitState *limit)
-{
-	PlanState  *source = outerPlanState(locks);
-	const ExecRowMark *mark = ((ExecAuxRowMark *) linitial(locks->lr_arowMarks))->rowmark;
-	List	   *order_by = NIL;
-	ListCell   *cell;
-	Order	   *order;
-
-	foreach(cell, locks->ps.plan->targetlist)
-		if (lfirst_node(TargetEntry, cell)->ressortgroupref != 0)
-			order_by = lappend_int(order_by, lfirst_node(TargetEntry, cell)->resno);
-	if (mark->waitPolicy != LockWaitBlock ||
-		((order_by == NIL || IsA(source, IndexScanState)) && has_fixed_order(source)) ||
-		!may_wrap(source, mark->relation) || !mgrepl_may_read_ahead(source, false))
-		return;
-	order = wrap_source(&locks->ps);
-	order->order_by = order_by;
-	order->limit = limit;
-}
-
-/* "limit" is the nearest Limit node that can stop this one early, or NULL. */
+/*
+ * Returns true if the consumer's input needs a sort, and sets *order_by then.  The test for a
+ * unique index comes first, because most statements find their row that way.
+ */
 static bool
-watch_node(PlanState *node, void *limit)
+needs_sort(PlanState *consumer, Relation rel, const Place *place, MgOrderBy **order_by)
 {
+	PlanState  *source = outerPlanState(consumer);
+	bool		is_fixed = has_fixed_order(source);
+
+	if ((is_fixed && IsA(source, IndexScanState)) || !may_wrap(source, rel, place))
+		return false;
+	*order_by = mgrepl_order_by_find(consumer);
+	return !is_fixed || (*order_by != NULL && !mgrepl_order_by_has_ranks(*order_by));
+}
+
+static void
+watch_changes(ModifyTableState *modify, const Place *place)
+{
+	MgOrderBy  *order_by;
+
+	if (modify->operation == CMD_INSERT ||
+		!needs_sort(&modify->ps, modify->resultRelInfo->ri_RelationDesc, place, &order_by) ||
+		shifts_unique_values(modify))
+		return;
+	if (mgrepl_may_read_ahead(outerPlanState(modify), false))
+		(void) wrap_source(&modify->ps, order_by);
+	else if (may_postpone_projection(modify))
+		postpone_projection(wrap_source(&modify->ps, NULL));
+}
+
+static void
+watch_locks(LockRowsState *locks, const Place *place)
+{
+	const ExecRowMark *mark = ((ExecAuxRowMark *) linitial(locks->lr_arowMarks))->rowmark;
+	MgOrderBy  *order_by;
+
+	if (mark->waitPolicy == LockWaitBlock &&
+		needs_sort(&locks->ps, mark->relation, place, &order_by) &&
+		mgrepl_may_read_ahead(outerPlanState(locks), false))
+		wrap_source(&locks->ps, order_by)->limit = place->limit;
+}
+
+static bool
+watch_node(PlanState *node, void *place_of_parent)
+{
+	Place		place = *(Place *) place_of_parent;
+
 	if (IsA(node, ModifyTableState))
-		watch_changes((ModifyTableState *) node);
+		watch_changes((ModifyTableState *) node, &place);
 	else if (IsA(node, LockRowsState) && ((LockRowsState *) node)->lr_arowMarks != NIL)
-		watch_locks((LockRowsState *) node, limit);
+		watch_locks((LockRowsState *) node, &place);
 	else if (IsA(node, LimitState))
-		limit = node;
+		place.limit = (LimitState *) node;
 	else if (IsA(node, SortState) || IsA(node, AggState) || IsA(node, HashState))
-		limit = NULL;
-	return planstate_tree_walker(node, watch_node, limit);
+		place.limit = NULL;
+	return planstate_tree_walker(node, watch_node, &place);
 }
 
 void
@@ -384,6 +433,6 @@ mgrepl_row_order_watch(QueryDesc *query)
 		(query->plannedstmt->rowMarks == NIL || mgrepl_locks_is_foreign_key_check(query)))
 		return;
 	caller = MemoryContextSwitchTo(query->estate->es_query_cxt);
-	(void) watch_node(query->planstate, NULL);
+	(void) watch_node(query->planstate, &(Place) {.top = query->planstate});
 	MemoryContextSwitchTo(caller);
 }

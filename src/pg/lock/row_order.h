@@ -3,7 +3,11 @@
  *
  * The physical order of rows differs between nodes, so identical statements could deadlock.  Where
  * a plan would follow that order, UPDATE, DELETE, MERGE and SELECT FOR UPDATE follow the table's
- * key instead.  An order that comes from ORDER BY, a unique index or a list of values is kept.
+ * key instead.  An order that comes from a unique index or a list of values is kept.  So is every
+ * ORDER BY, and only its ties follow the key (order_by.h).
+ *
+ * A table without a key is not sorted if the statement may call nextval(), because the order in
+ * which such rows were stored is all that can number them.
  */
 #ifndef MGREPL_ROW_ORDER_H
 #define MGREPL_ROW_ORDER_H

@@ -2,7 +2,8 @@
  * pg/lock/row_sort.c - see row_sort.h.
  *
  * The input has only the address of each row, so the key is fetched from the table.  A sorted tuple
- * consists of the input's columns, the number of the partition, the key and a serial number.
+ * consists of the input's columns, one number for the rank and the partition, the key and a serial
+ * number.
  */
 #include "postgres.h"
 
@@ -35,6 +36,7 @@ typedef struct Target
 struct MgRowSort
 {
 	EState	   *estate;
+	const MgOrderBy *order_by;	/* or NULL */
 	Target	   *targets;
 	int			n_targets;
 	int			last_target;
@@ -125,13 +127,14 @@ add_sort_column(MgRowSort *sort, TupleDesc desc, Oid type, Oid collation)
 }
 
 MgRowSort *
-mgrepl_row_sort_create(PlanState *consumer)
+mgrepl_row_sort_create(PlanState *consumer, const MgOrderBy *order_by)
 {
 	MgRowSort  *sort = palloc0(sizeof(MgRowSort));
 	TupleDesc	input = ExecTypeFromTL(outerPlan(consumer->plan)->targetlist);
 	TupleDesc	desc;
 
 	sort->estate = consumer->state;
+	sort->order_by = order_by;
 	if (IsA(consumer, ModifyTableState))
 		add_changed_tables(sort, (ModifyTableState *) consumer);
 	else
@@ -141,7 +144,7 @@ mgrepl_row_sort_create(PlanState *consumer)
 	desc = CreateTemplateTupleDesc(input->natts + sort->n_key + 2);
 	for (int i = 1; i <= input->natts; i++)
 		TupleDescCopyEntry(desc, (AttrNumber) i, input, (AttrNumber) i);
-	add_sort_column(sort, desc, INT4OID, InvalidOid);
+	add_sort_column(sort, desc, INT8OID, InvalidOid);
 	for (int i = 0; i < sort->n_key; i++)
 		add_sort_column(sort, desc, getBaseType(sort->key[i]->atttypid),
 						sort->key[i]->attcollation);
@@ -214,7 +217,8 @@ copy_columns(TupleTableSlot *to, TupleTableSlot *from, int n)
 static void
 begin_sort(MgRowSort *sort)
 {
-	int			first = sort->n_targets == 1 && sort->n_key > 0 && sort->key[0]->attnotnull ? 1 : 0;
+	bool		is_constant = sort->n_targets == 1 && !mgrepl_order_by_has_ranks(sort->order_by);
+	int			first = is_constant && sort->n_key > 0 && sort->key[0]->attnotnull ? 1 : 0;
 
 	sort->tuples = tuplesort_begin_heap(sort->in->tts_tupleDescriptor, sort->n_columns - first,
 										sort->columns + first, sort->operators + first,
@@ -232,7 +236,8 @@ mgrepl_row_sort_put(MgRowSort *sort, TupleTableSlot *row)
 
 	copy_columns(sort->in, row, n_input);
 	memset(isnull, true, sort->n_columns * sizeof(bool));
-	values[0] = Int32GetDatum(sort->last_target);
+	values[0] = Int64GetDatum((int64) mgrepl_order_by_rank(sort->order_by, row) << 32 |
+							  sort->last_target);
 	isnull[0] = target == NULL;
 	for (int i = 0; i < sort->n_key && target != NULL; i++)
 		if (target->key[i] != 0)

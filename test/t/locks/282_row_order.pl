@@ -34,6 +34,24 @@ INSERT INTO part SELECT i, -i FROM generate_series(4, 1, -1) i;
 CREATE TABLE keyless (j json, id int, v int DEFAULT 0);
 INSERT INTO keyless (id) SELECT id FROM t;
 CREATE TABLE heap AS SELECT generate_series(1, 1000) id, 0 v;
+CREATE SEQUENCE s;
+CREATE TABLE numbered AS TABLE keyless;
+CREATE TRIGGER log AFTER UPDATE ON numbered FOR EACH ROW EXECUTE FUNCTION log();
+CREATE TABLE outbox (id int PRIMARY KEY, at int, v int);
+CREATE INDEX ON outbox (at, v);
+CREATE INDEX ON outbox ((-at));
+INSERT INTO outbox VALUES (5, 1), (4, 2), (2, 2), (6, 3), (1, 3), (3, 4);
+CREATE VIEW oldest AS SELECT id, at FROM outbox ORDER BY at;
+CREATE TABLE days (id int, at int) PARTITION BY RANGE (at);
+CREATE TABLE days1 PARTITION OF days FOR VALUES FROM (0) TO (3);
+CREATE TABLE days2 PARTITION OF days FOR VALUES FROM (3) TO (9);
+CREATE TABLE shards (id int, at int) PARTITION BY RANGE (id);
+CREATE TABLE shards1 PARTITION OF shards FOR VALUES FROM (0) TO (3);
+CREATE TABLE shards2 PARTITION OF shards FOR VALUES FROM (3) TO (9);
+CREATE INDEX ON days (at);
+CREATE INDEX ON shards (at, id);
+INSERT INTO days SELECT id, at FROM outbox;
+INSERT INTO shards TABLE days;
 CREATE TABLE pair (id int PRIMARY KEY, v int);
 CREATE TABLE big (id int PRIMARY KEY, v int);
 INSERT INTO big SELECT generate_series(10600, 1, -1), 0});
@@ -50,6 +68,17 @@ for (
 	[ "$by_index UPDATE t SET v = 1 WHERE g = 1 RETURNING id", '1 3' ],
 	[ "$by_index UPDATE t SET v = 1 WHERE place > 0 RETURNING id", '4 3 1 2' ],
 	[ 'WITH d AS (DELETE FROM keyless RETURNING id) TABLE d', '1 2 3 4' ],
+	[ "UPDATE keyless SET v = nextval('s') RETURNING id", '4 3 1 2' ],
+	[ "DELETE FROM keyless RETURNING id + 0 * nextval('s')", '4 3 1 2' ],
+	[ "SELECT id + 0 * nextval('s') FROM (SELECT id FROM keyless FOR UPDATE) k", '4 3 1 2' ],
+	[ 'UPDATE numbered SET v = 1; SELECT id FROM log ORDER BY n', '4 3 1 2' ],
+	[ 'DELETE FROM numbered RETURNING id', '1 2 3 4' ],
+	[   'WITH d AS (DELETE FROM keyless RETURNING id) INSERT INTO log (id) TABLE d; '
+		  . 'SELECT id FROM log ORDER BY n', '4 3 1 2'
+	],
+	[   'MERGE INTO keyless USING (SELECT) o ON true WHEN MATCHED THEN '
+		  . "UPDATE SET v = nextval('s'); SELECT id FROM keyless ORDER BY v", '4 3 1 2'
+	],
 	[ 'DELETE FROM t; SELECT id FROM log ORDER BY n', 'a b c d' ],
 	[   'MERGE INTO child USING keyless k ON k.id = t WHEN MATCHED THEN DELETE '
 		  . 'WHEN NOT MATCHED THEN INSERT VALUES (k.id); SELECT id FROM log ORDER BY n; '
@@ -60,6 +89,13 @@ for (
 	[ 'SELECT id FROM t ORDER BY id DESC FOR UPDATE', '4 3 2 1' ],
 	[ 'SELECT id FROM t ORDER BY g DESC FOR UPDATE', '1 3 2 4' ],
 	[ "$by_index SELECT * FROM (SELECT id FROM t ORDER BY g LIMIT 9) s FOR UPDATE", '2 4 1 3' ],
+	[   "$by_index WITH o AS MATERIALIZED (SELECT id FROM outbox WHERE at > 0) "
+		  . 'DELETE FROM outbox USING o WHERE o.id = outbox.id RETURNING o.id', '1 2 3 4 5 6'
+	],
+	[   "$by_index UPDATE outbox t SET v = 1 FROM (VALUES (3), (1)) l (n), LATERAL "
+		  . '(SELECT id FROM outbox WHERE at IN (n, n + 1) ORDER BY at DESC LIMIT 3) o '
+		  . 'WHERE t.id = o.id RETURNING t.id', '3 1 6 2 4 5'
+	],
 	[ 'SELECT id FROM t LIMIT 2 FOR UPDATE; SELECT id FROM t OFFSET 2 FOR UPDATE', '3 4 1 2' ],
 	[ 'SELECT EXISTS (SELECT FROM t WHERE id + 0 > i FOR UPDATE) FROM unnest(ARRAY[0, 9, 1]) i', 't f t' ],
 	[   'DECLARE c CURSOR FOR SELECT id FROM t FOR UPDATE; FETCH c; '
@@ -70,6 +106,44 @@ for (
 	my ($sql, $expected) = @$_;
 	is(join(' ', split ' ', outcome($one->run("BEGIN; $sql"))), $expected, $sql);
 	must($one, 'ROLLBACK');
+}
+
+# ---- ORDER BY is kept with every plan, and its ties follow the key ----
+my %disabled = (
+	'sort and loop'   => [qw(indexscan indexonlyscan hashjoin mergejoin)],
+	'index and loop'  => [qw(seqscan bitmapscan sort hashjoin mergejoin)],
+	'index and hash'  => [qw(sort nestloop mergejoin)],
+	'sort and hash'   => [qw(indexscan indexonlyscan nestloop mergejoin)]);
+my $update = 'UPDATE outbox t SET v = 1';
+my $by_id = 'o WHERE o.id = t.id RETURNING t.id';
+my ($ascending, $descending) = ('5 2 4 1 6 3', '3 1 6 2 4 5');
+for my $plan (sort keys %disabled)
+{
+	my $settings = join '', map { "SET LOCAL enable_$_ = off;" } @{ $disabled{$plan} };
+	for (
+		[ "WITH o AS (SELECT id FROM outbox ORDER BY at LIMIT 5) $update FROM $by_id", '5 2 4 1 6' ],
+		[ "WITH o AS MATERIALIZED (SELECT id FROM outbox ORDER BY at) $update FROM $by_id", $ascending ],
+		[ "$update FROM (SELECT id FROM outbox ORDER BY at DESC) $by_id", $descending ],
+		[ "$update FROM (SELECT id FROM outbox ORDER BY -at) $by_id", $descending ],
+		[ "$update FROM (SELECT id FROM days ORDER BY at DESC) $by_id", $descending ],
+		[ "$update FROM (SELECT id FROM shards ORDER BY at) $by_id", $ascending ],
+		[ "$update FROM oldest $by_id", $ascending ],
+		[ "$update FROM (TABLE oldest LIMIT 9) $by_id", $ascending ],
+		[ "WITH o AS MATERIALIZED (TABLE oldest LIMIT 9) $update FROM $by_id", $ascending ],
+		[   "$update FROM (SELECT DISTINCT at FROM outbox ORDER BY at DESC LIMIT 3) o "
+			  . 'WHERE o.at = t.at RETURNING id', '3 1 6 2 4'
+		],
+		[ 'DELETE FROM outbox WHERE id IN (SELECT id FROM oldest LIMIT 9) RETURNING id', $ascending ],
+		[   'DELETE FROM outbox WHERE id IN (SELECT id FROM outbox ORDER BY at DESC LIMIT 5) '
+			  . 'RETURNING id', '3 1 6 2 4'
+		],
+		[ 'SELECT t.id FROM outbox t JOIN oldest USING (id) FOR UPDATE OF t', $ascending ],
+		[ 'SELECT id FROM outbox ORDER BY at DESC FOR UPDATE', $descending ])
+	{
+		my ($sql, $expected) = @$_;
+		is(join(' ', split ' ', outcome($one->run("BEGIN; $settings $sql"))), $expected, "$plan: $sql");
+		must($one, 'ROLLBACK');
+	}
 }
 
 # Each node stores its own row first.
