@@ -181,7 +181,7 @@ apply_draft(uint64 base)
 	/*
 	 * The holder of a lock may itself wait for this process, through another node.  The resolver
 	 * checks that for a draft that waits for readers, which must keep its place in the queue.
-	 * Without a trial, the origin limits the wait, unless it runs release 1.5.
+	 * Without a trial, the origin limits the wait if it has marked the writeset as a draft.
 	 */
 	if (draft.is_confirmed)
 		LockTimeout = mgrepl_confirm_reader_limit(&ws) != 0 ? 0 : PATIENCE_MS;

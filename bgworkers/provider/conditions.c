@@ -2,7 +2,7 @@
  * bgworkers/provider/conditions.c - see conditions.h.
  *
  * Reports bypass the order, because a sick node may be unable to commit.  They can be lost, so each
- * node repeats its report.  Release 1.5 ignores them, and understands only the report of damage.
+ * node repeats its report.
  */
 #include "postgres.h"
 
@@ -90,7 +90,6 @@ send_to_members(const void *bytes, size_t len)
 static void
 send_reports(void)
 {
-	const uint8 damage[] = {MG_REPORT_DAMAGE, (own.conditions & MG_COND_BIT(MG_COND_DAMAGED)) != 0};
 	MemoryContext caller;
 
 	if (own.scratch == NULL)
@@ -101,7 +100,6 @@ send_reports(void)
 	MemoryContextSwitchTo(caller);
 	MemoryContextReset(own.scratch);
 	send_to_members(own.bytes.data, own.bytes.len);
-	send_to_members(damage, sizeof(damage));
 }
 
 /* The loss of the vote on data is reported at once, because the node may leave right after it. */
@@ -200,19 +198,4 @@ mgrepl_provider_take_conditions(uint32_t member, mg_reader *r)
 	}
 	if (!r->bad)
 		mgrepl_condition_report_put(member, &report);
-}
-
-void
-mgrepl_provider_take_damage_report(uint32_t member, mg_reader *r)
-{
-	bool		is_damaged = mg_read_u8(r) != 0;
-	MgConditionReport report;
-
-	if (!mg_reader_done(r))
-		return;
-	mgrepl_condition_report_get(member, &report);
-	report.conditions &= ~MG_COND_BIT(MG_COND_DAMAGED);
-	if (is_damaged)
-		report.conditions |= MG_COND_BIT(MG_COND_DAMAGED);
-	mgrepl_condition_report_put(member, &report);
 }

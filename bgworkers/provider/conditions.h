@@ -23,7 +23,4 @@ extern void mgrepl_provider_note_services(void);
  */
 extern void mgrepl_provider_take_conditions(uint32_t member, mg_reader *r);
 
-/* Takes an MG_REPORT_DAMAGE of release 1.5, whose body is one byte: 1 if the member is damaged. */
-extern void mgrepl_provider_take_damage_report(uint32_t member, mg_reader *r);
-
 #endif							/* MGREPL_PROVIDER_CONDITIONS_H */

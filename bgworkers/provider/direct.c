@@ -177,11 +177,6 @@ mgrepl_provider_take_direct(uint32 member, const char *bytes, size_t len)
 		mgrepl_provider_take_conditions(member, &r);
 		return;
 	}
-	if (message.kind == MG_REPORT_DAMAGE)
-	{
-		mgrepl_provider_take_damage_report(member, &r);
-		return;
-	}
 	message.box = mg_read_u32(&r);
 	message.call = mg_read_u64(&r);
 	message.offset = mg_read_u32(&r);

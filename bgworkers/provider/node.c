@@ -50,7 +50,6 @@
 #define PROVEN_US			30000000	/* a node that is a member for so long has the right settings */
 #define SETTINGS_FILE		"settings"
 #define REACHED_BYTES		(sizeof(mg_uuid) + 8 + 4)	/* a seqno and a checksum */
-#define CERT_COSTLY_BYTES	((size_t) 512 * 1024 * 1024)
 #define LOG_ROOM_BYTES		(INT64CONST(4) * SEGMENT_BYTES)	/* that others' needs leave on the log's disk */
 
 static mg_branch data_branch;	/* as the data records it */
@@ -117,11 +116,6 @@ mgrepl_provider_release_log(void)
 		all = Min(all, mgrepl_me.frozen_at - 1);
 	mg_log_set_limits(mgrepl_me.log, size, extra);
 	mg_log_release(mgrepl_me.log, here, all);
-
-	/* A reservation that is not renewed holds the floor, and so the log, without a hard limit. */
-	mgrepl_shared->reservations.are_costly = !mg_node_renews(mgrepl_me.node) &&
-		(mg_log_bytes(mgrepl_me.log) > size + extra / 2 + SEGMENT_BYTES ||
-		 mg_cert_bytes(mg_node_cert(mgrepl_me.node)) > CERT_COSTLY_BYTES);
 
 	dropped = mg_log_dropped(mgrepl_me.log);
 	if (dropped > mgrepl_me.dropped_told && mgrepl_me.now - mgrepl_me.dropped_at >= DROPPED_TELL_US)

@@ -59,7 +59,6 @@
 #include "bgworkers/worker.h"
 #include "bgworkers/workers.h"
 #include "core/pool.h"
-#include "core/release.h"
 #include "host/log/aside.h"
 #include "host/log/home.h"
 #include "host/os/clock.h"
@@ -78,7 +77,6 @@
 #include "pg/node/shmem.h"
 #include "pg/node/slot.h"
 #include "pg/node/unguarded.h"
-#include "pg/node/upgrade.h"
 #include "pg/node/xact_status.h"
 #include "pg/nontable/sequence.h"
 #include "pg/patch/guc_records.h"
@@ -265,10 +263,7 @@ read_position(void)
 		mgrepl_position_note_database();	/* earlier versions did not */
 	if (pg_atomic_read_u32(&mgrepl_shared->initialized) == 0)
 		mgrepl_database_map_load();
-	mgrepl_format_check_upgrade();
 	CommitTransactionCommand();
-	if (clustered)
-		mgrepl_upgrade_load();
 	mgrepl_wake(*(volatile int *) &mgrepl_sequences->sequencer);
 
 	/* Clients that come before the first status must not be told that this node has never joined. */
@@ -387,12 +382,7 @@ tell_seen(uint64 committed)
 
 	mgrepl_me.seen_due = mgrepl_me.now + SEEN_US;
 	in.last_seen = mgrepl_seen_lowest(Max(committed_a_moment_ago(committed), held), held);
-	if (mgrepl_upgrade_awaits_members() && mg_node_all_run_1_6(mgrepl_me.node))
-		mgrepl_upgrade_finish();
-	in.up = mgrepl_format_extension_is_1_6() && !mgrepl_upgrade_awaits_members();
 	mgrepl_provider_step(&in);
-	if (mg_node_renews(mgrepl_me.node) != mgrepl_format_all_read_1_6())
-		pg_atomic_write_u32(&mgrepl_shared->all_read_1_6, mg_node_renews(mgrepl_me.node));
 }
 
 /* The core asks for an entry that waits for its batch on another node. */

@@ -561,7 +561,6 @@ mg_node_step(mg_node *node, const mg_input *in, mg_effects *out)
 			break;
 		case MG_IN_SEEN:
 			node->seen_to_come = in->last_seen;
-			node->may_renew = in->up;
 			break;
 		case MG_IN_FLUSHED:
 			if (in->seqno > node->flushed && in->generation == node->generation && in->seqno <= node->appended)

@@ -171,8 +171,7 @@ typedef enum mg_input_type
 	MG_IN_STORED,				/* seqno: what is committed up to it survives a crash of the server; up: an
 								 * origin holds its commit until it hears that */
 	MG_IN_SEEN,					/* last_seen: no SUBMIT that is still to come names a lower one;
-								 * UINT64_MAX: nor one below `committed`.  Right behind COMMITTED.
-								 * up: the formats of release 1.6 may be written */
+								 * UINT64_MAX: nor one below `committed`.  Right behind COMMITTED. */
 	MG_IN_FLUSHED,				/* seqno, generation: the log is durable up to it */
 	MG_IN_BODY,					/* seqno: the number of a body; up: the log has all of it, durably, else it has none of it */
 	MG_IN_LOG_FIRST,			/* seqno: the log begins there now */
@@ -505,9 +504,6 @@ typedef struct mg_peer_info
 	uint64_t	lag_bytes;		/* of writesets that this node has and the member has not committed; at least, if they are very many */
 	int64_t		lag_us;			/* since the first of them was ordered */
 } mg_peer_info;
-
-/* Can the floor pass this node's long work?  False until an upgrade from release 1.5 is final. */
-extern bool mg_node_renews(const mg_node *node);
 
 /* False if nothing is known of the member; for this node itself it is exact. */
 extern bool mg_node_peer_info(const mg_node *node, mg_member_id member, mg_peer_info *info);

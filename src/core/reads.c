@@ -42,7 +42,7 @@ typedef enum read_offer
 	OFFER_GRANTED
 } read_offer;
 
-/* The last byte of READ_ASK.  Release 1.5 takes a renewal for a lease. */
+/* The last byte of READ_ASK. */
 typedef enum read_wish
 {
 	WISH_INDEX = 0,

@@ -13,12 +13,6 @@
 /* More than a renewal needs for a key, so renewals alone never make further ones due. */
 #define BYTES_PER_KEY		(2 * MG_WRITESET_HEADER_BYTES)
 
-bool
-mg_node_renews(const mg_node *node)
-{
-	return node->may_renew && !mg_has_member_1_5(node);
-}
-
 /* Returns true if the log has more than "limit" bytes, or very many entries, after "seqno". */
 static bool
 is_far_back(const mg_node *node, mg_seqno seqno, uint64_t limit)
@@ -109,8 +103,7 @@ mg_renew_reservation(mg_node *node, mg_reservation *r, uint64_t *len)
 
 	MG_ASSERT(r->renewal <= r->last_msgno);
 	if (r->last_msgno >= node->own_undelivered || n_reserved == 0 ||
-		!is_far_back(node, r->seqno, node->config.renew_bytes + n_reserved * BYTES_PER_KEY) ||
-		!mg_node_renews(node))
+		!is_far_back(node, r->seqno, node->config.renew_bytes + n_reserved * BYTES_PER_KEY))
 		return NULL;
 	keys = mg_realloc(NULL, n_reserved * sizeof(mg_key));
 	header.n_keys = mg_cert_reserved_keys(node->cert, self, r->trx_id, keys);
@@ -143,7 +136,7 @@ mg_renew_drafts(mg_node *node)
 	{
 		mg_upload  *u = &node->uploads[k];
 
-		if (!mg_node_renews(node) || u->last_seen < mg_cert_floor(node->cert))
+		if (u->last_seen < mg_cert_floor(node->cert))
 			u->flags &= (uint8_t) ~MG_ENTRY_RENEWED;
 		else if (u->last_seen < node->committed && has_no_conflict(node, u) &&
 				 is_far_back(node, u->last_seen, node->config.renew_bytes))

@@ -11,7 +11,7 @@
  *	 it with each writeset that passes, and holds the floor only where that comparison stands.  The
  *	 entry gets MG_ENTRY_RENEWED, so that certification starts at the floor.
  *
- * Nothing is renewed unless mg_node_renews().  Private to the core.
+ * Private to the core.
  */
 #ifndef MG_CORE_RENEW_H
 #define MG_CORE_RENEW_H

@@ -84,7 +84,6 @@ mg_sole_writer_is(const mg_node *node, const mg_peer *p)
 
 /* ---- the moment ---- */
 
-/* A member of release 1.5 sends no report, so it fails this test. */
 static bool
 is_healthy(const mg_node *node, mg_member_id id)
 {

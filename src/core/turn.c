@@ -58,8 +58,8 @@ mg_node_turn_answer(const mg_node *node)
 {
 	const mg_turn_report *own = &node->turns.own;
 	mg_turn_answer answer = mg_turn_judge(node, node->self, &own->request);
-	bool		is_granted = mg_turn_old_member(node) != NULL ||
-		(own->turn.request.ticket == own->request.ticket && is_reported(node, &own->turn));
+	bool		is_granted = own->turn.request.ticket == own->request.ticket &&
+		is_reported(node, &own->turn);
 
 	if (answer.obstacle == MG_OBSTACLE_NONE && (own->request.kind == MG_TURN_NONE || !is_granted))
 		answer.obstacle = MG_OBSTACLE_PENDING;
@@ -152,8 +152,7 @@ lead(mg_node *node)
 	const mg_turn *turn = mg_node_turn(node);
 
 	MG_ASSERT(turn->epoch <= node->epoch);
-	if (node->view.id != node->latest.id || mg_turn_old_member(node) != NULL ||
-		!is_reported(node, NULL))
+	if (node->view.id != node->latest.id || !is_reported(node, NULL))
 		return;
 	if (turn->epoch != node->epoch)
 		write_turn(node, *turn);
@@ -222,7 +221,7 @@ takes_reports(const mg_node *node, int i)
 {
 	const mg_peer *p = &node->peers[i];
 
-	return p->kind == MG_PEER_MEMBER && p->role == MG_ROLE_DATA && p->runs_1_6 &&
+	return p->kind == MG_PEER_MEMBER && p->role == MG_ROLE_DATA && p->spoke &&
 		!mg_is_absent(node, p->member);
 }
 

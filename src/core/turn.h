@@ -15,9 +15,6 @@
  * requests it, the turn ends when the absence is over or the time limit has passed.  A turn is not
  * saved: it also ends when all members stop.
  *
- * Members of earlier releases know no turns.  While one is present, each node judges its own
- * request by the same rules, and automatic repairs wait.
- *
  * Invariant: one node has the turn at a time, and only if the others can serve without it (I15).
  */
 #ifndef MG_CORE_TURN_H
@@ -53,8 +50,7 @@ typedef enum mg_obstacle
 	MG_OBSTACLE_TAKEN,			/* by the named node */
 	MG_OBSTACLE_MAJORITY,
 	MG_OBSTACLE_CLIENTS,		/* no other member takes them */
-	MG_OBSTACLE_DONOR,
-	MG_OBSTACLE_RELEASE			/* the named member runs an earlier one */
+	MG_OBSTACLE_DONOR
 } mg_obstacle;
 
 typedef struct mg_turn_answer
@@ -124,9 +120,6 @@ extern const mg_turn_report *mg_turn_report_of(const mg_node *node, mg_member_id
 
 /* The present members that this node counts on, one bit for each position in its view */
 extern uint32_t mg_turn_working(const mg_node *node);
-
-/* A present data member of an earlier release, or NULL */
-extern const mg_member *mg_turn_old_member(const mg_node *node);
 
 /* Judges the request of the present member with this ID. */
 extern mg_turn_answer mg_turn_judge(const mg_node *node, mg_member_id id,

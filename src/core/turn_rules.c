@@ -34,19 +34,6 @@ peer_at(const mg_node *node, uint32_t m)
 	return i >= 0 ? &node->peers[i] : NULL;
 }
 
-const mg_member *
-mg_turn_old_member(const mg_node *node)
-{
-	for (uint32_t m = 0; m < node->view.n; m++)
-	{
-		const mg_peer *p = peer_at(node, m);
-
-		if (p != NULL && p->role == MG_ROLE_DATA && p->spoke && !p->runs_1_6)
-			return &node->view.members[m];
-	}
-	return NULL;
-}
-
 static bool
 is_working(const mg_node *node, uint32_t m)
 {
@@ -82,17 +69,15 @@ is_drained(const mg_node *node, uint32_t m)
 	return p != NULL ? p->drained : node->drained;
 }
 
-/* A member of an earlier release reports only whether it is drained. */
 static bool
 offers(const mg_node *node, uint32_t m, uint8_t service)
 {
 	const mg_turn_report *report = mg_turn_report_of(node, node->view.members[m].id);
-	const mg_peer *p = peer_at(node, m);
 
 	if (node->view.members[m].role != MG_ROLE_DATA ||
 		(service == MG_OFFERS_CLIENTS && is_drained(node, m)))
 		return false;
-	return report != NULL ? (report->offers & service) != 0 : p != NULL && !p->runs_1_6;
+	return report != NULL && (report->offers & service) != 0;
 }
 
 static bool
@@ -157,8 +142,8 @@ keeps_majority(const mg_node *node, uint32_t others, uint32_t m, mg_turn_kind ki
 
 	MG_ASSERT((others & MG_VOTER_BIT(m)) == 0);
 
-	/* A drained member may be about to stop without this turn: by hand, or under release 1.5. */
-	if (kind == MG_TURN_REPAIR || mg_turn_old_member(node) != NULL)
+	/* A drained member may be about to be stopped by hand, without a turn. */
+	if (kind == MG_TURN_REPAIR)
 		for (uint32_t o = 0; o < view->n; o++)
 			if (is_drained(node, o))
 				others &= ~MG_VOTER_BIT(o);
@@ -236,7 +221,6 @@ mg_turn_judge(const mg_node *node, mg_member_id id, const mg_turn_request *reque
 {
 	const mg_turn_report *leader = mg_turn_report_of(node, node->leader);
 	const mg_turn_report *report = mg_turn_report_of(node, id);
-	const mg_member *old = mg_turn_old_member(node);
 	int			asker = mg_view_find(&node->view, id);
 	int			m = request->kind == MG_TURN_EXPEL ?
 		mg_view_find_name(&node->view, request->subject) : asker;
@@ -247,23 +231,18 @@ mg_turn_judge(const mg_node *node, mg_member_id id, const mg_turn_request *reque
 		return answer(MG_OBSTACLE_NOT_SYNCED, node->config.name);
 	if (!mg_leader_is_there(node) || node->view.id != node->latest.id)
 		return answer(MG_OBSTACLE_PENDING, "");
-	if (old == NULL)
-	{
-		if (leader == NULL || leader->view_id != node->view.id ||
-			node->turns.own.turn.epoch != node->epoch)
-			return answer(MG_OBSTACLE_PENDING, "");
-		if (is_taken(node, node->view.members[asker].name, request))
-			return answer(MG_OBSTACLE_TAKEN, node->turns.own.turn.holder);
-		if (!all_have_reported(node, working))
-			return answer(MG_OBSTACLE_PENDING, "");
-		working = leader->working;
-	}
+	if (leader == NULL || leader->view_id != node->view.id ||
+		node->turns.own.turn.epoch != node->epoch)
+		return answer(MG_OBSTACLE_PENDING, "");
+	if (is_taken(node, node->view.members[asker].name, request))
+		return answer(MG_OBSTACLE_TAKEN, node->turns.own.turn.holder);
+	if (!all_have_reported(node, working))
+		return answer(MG_OBSTACLE_PENDING, "");
+	working = leader->working;
 	if (request->kind == MG_TURN_REPAIR)
 	{
 		const mg_member *unsettled = find_unsettled(node, working);
 
-		if (old != NULL)
-			return answer(MG_OBSTACLE_RELEASE, old->name);
 		if (unsettled != NULL)
 			return answer(MG_OBSTACLE_NOT_SYNCED, unsettled->name);
 	}

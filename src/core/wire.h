@@ -80,11 +80,11 @@ typedef enum mg_msg_type
 	MG_MSG_OPT_OUT,				/* empty: the sender is configured not to keep votes */
 	MG_MSG_EXPEL,				/* u32 an absent member that is to lose its vote */
 	MG_MSG_KEPT,				/* uuid, text name, u64 first and u64 last seqno (core/kept.h) */
-	MG_MSG_TURN,				/* as in core/turn.c; only to release 1.6 or later */
+	MG_MSG_TURN,				/* as in core/turn.c */
 	MG_MSG_ADDRESSED,			/* uuid, then as in core/line/direct.h */
 	MG_MSG_FORWARD,				/* u64 seqno, u16 partners, an entry's header, and its payload unless the receiver is
-								 * the origin (core/partner/partner.h); only to release 1.6 or later */
-	MG_MSG_BATCH,				/* as in core/partner/partner.h; only to release 1.6 or later */
+								 * the origin (core/partner/partner.h) */
+	MG_MSG_BATCH,				/* as in core/partner/partner.h */
 	MG_MSG_TYPE_COUNT
 } mg_msg_type;
 
@@ -103,9 +103,9 @@ typedef enum mg_msg_type
 #define MG_FRAME_RELAYS		0x800	/* the sender takes MG_MSG_ROUTE, and forwards payloads (core/line/relay.h) */
 #define MG_FRAME_1_5		0x1000	/* with MG_FRAME_1_4: the sender runs release 1.5 or later */
 #define MG_FRAME_1_4		0x2000	/* the sender runs release 1.4 or later */
-#define MG_FRAME_ALL_1_4	0x4000	/* so do all nodes that it listens to; release 1.4 waits for this */
+#define MG_FRAME_BEFORE_1_7	0x4000	/* the sender runs release 1.6 or earlier; 1.6 never tests this */
 
-/* A frame that lacks one of these flags is refused. */
+/* A frame is refused if it lacks one of these flags, or has MG_FRAME_BEFORE_1_6. */
 #define MG_FRAME_SUPPORTED	(MG_FRAME_1_4 | MG_FRAME_1_5)
 
 typedef struct mg_frame_header

@@ -307,7 +307,6 @@ CREATE VIEW mgrepl.advice AS
         m.remedy || coalesce((SELECT ' It is set by: ' || string_agg(f.value || ' on ' || f.node, ', ' ORDER BY f.node) || '.'
             FROM fact f WHERE d.kind = 'setting' AND f.kind = 'own' AND f.name = 'source of ' || d.name), '')
     FROM mgrepl.drift d JOIN must m ON m.kind = d.kind AND d.name = coalesce(m.name, d.name)
-        AND NOT (d.name = 'time zone rules' AND d.nodes @? '$.* ? (@ == "missing")')   -- release 1.5 does not report them
     UNION ALL
     SELECT current_setting('mgrepl.node_name'), 'the cluster lacks transactions that a node has kept: ' || s.value,
         'clients may have seen them commit, and that node may hold the only copy',
@@ -316,7 +315,7 @@ CREATE VIEW mgrepl.advice AS
     UNION ALL
     SELECT (SELECT string_agg(m.name, ', ' ORDER BY m.name) FROM mgrepl.members m), 'nodes that stop or are evicted lose their votes',
         'the last running node acknowledges commits alone, and they are lost with its disk',
-        'When all nodes and arbitrators run release 1.5 and are members, run mgreplctl config set mgrepl.quorum voters.'
+        'When all nodes and arbitrators are members, run mgreplctl config set mgrepl.quorum voters.'
     FROM mgrepl.status s WHERE s.name = 'quorum' AND s.value = 'members' AND (SELECT count(*) FROM mgrepl.member_health) > 1
     UNION ALL
     SELECT string_agg(m.name, ', ' ORDER BY m.name), 'two nodes and no arbitrator',

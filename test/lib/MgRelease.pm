@@ -39,7 +39,7 @@ sub new
 	my $bin = _pg_config('--bindir');
 	mkdir $tmp or croak "$tmp: $!";
 	system_or_bail('cp', '-R', $share, $tmp);
-	unlink glob "$tmp/extension/mgrepl*";
+	unlink grep { !/([0-9.]+)[.]sql$/x || $1 > $version } glob "$tmp/extension/mgrepl*";
 	system_or_bail('cp', glob("$dir/extension/*"), "$tmp/extension");
 	append_to_file("$tmp/pg_ctl", <<"S");
 #!/bin/sh

@@ -756,9 +756,7 @@ host_round(world *w, sim_host *h)
 	in.up = h->stored_awaited = false;
 	in.type = MG_IN_SEEN;
 	in.last_seen = clients_seen(w, h);
-	in.up = true;
 	host_feed(w, h, &in);
-	in.up = false;
 	in.last_seen = 0;
 	apply_tell(w, h);
 

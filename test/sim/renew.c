@@ -79,7 +79,7 @@ renew_check(world *w, sim_host *h)
 	mg_node    *node = h->node;
 	uint64_t	limit = node->config.renew_bytes;
 
-	if (!mg_node_takes_submissions(node) || !mg_node_renews(node) || h->store.orphan != 0)
+	if (!mg_node_takes_submissions(node) || h->store.orphan != 0)
 		return;
 	for (uint32_t k = 0; k < node->n_uploads; k++)
 	{

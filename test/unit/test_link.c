@@ -125,11 +125,11 @@ a_message_for_another_node_is_ignored(void **state)
 }
 
 static void
-a_release_before_1_5_is_refused(void **state)
+a_release_before_1_6_is_refused(void **state)
 {
 	world	   *w = *state;
 
-	w->h[2].flipped_flags = MG_FRAME_1_5 | MG_FRAME_BEFORE_1_6;
+	w->h[2].flipped_flags = MG_FRAME_BEFORE_1_6 | MG_FRAME_BEFORE_1_7;
 	run_for(w, 8 * SECOND_US, 0);
 	assert_int_equal(mg_node_view(w->h[0].node)->n, 2);
 	node_start(w, 2, 0, false);
@@ -165,7 +165,7 @@ main(void)
 		cmocka_unit_test_setup_teardown(crossed_links_are_replaced, begin, end),
 		cmocka_unit_test_setup_teardown(a_wrong_key_shortens_the_wait, begin, end),
 		cmocka_unit_test_setup_teardown(a_message_for_another_node_is_ignored, begin, end),
-		cmocka_unit_test_setup_teardown(a_release_before_1_5_is_refused, begin, end),
+		cmocka_unit_test_setup_teardown(a_release_before_1_6_is_refused, begin, end),
 		cmocka_unit_test_setup_teardown(an_eviction_damages_no_frame, begin, end),
 	};
 

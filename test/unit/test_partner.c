@@ -357,19 +357,6 @@ a_slow_disk_is_passed_over(void **state)
 	}
 }
 
-static void
-nothing_is_batched_beside_an_earlier_release(void **state)
-{
-	(void) state;
-	begin(3);
-	t.w->h[2].flipped_flags = MG_FRAME_BEFORE_1_6;
-	run_for(20 * BATCH_US);
-	t.flushes = 0;
-	assert_int_equal(commit_many(1), 0);
-	assert_int_equal(t.flushes, 3 * COMMITS);
-	end();
-}
-
 int
 main(void)
 {
@@ -385,7 +372,6 @@ main(void)
 		cmocka_unit_test(a_partner_whose_disk_hangs_is_replaced),
 		cmocka_unit_test(a_dead_partner_is_tried_ever_more_rarely),
 		cmocka_unit_test(a_slow_disk_is_passed_over),
-		cmocka_unit_test(nothing_is_batched_beside_an_earlier_release),
 	};
 
 	test_seed("test_partner");

@@ -13,7 +13,7 @@
 #define TRX_ID		UINT64_C(1000000)
 
 static world *
-start_cluster(bool may_renew)
+start_cluster(void)
 {
 	world	   *w = world_new(2, test_random());
 
@@ -25,7 +25,7 @@ start_cluster(bool may_renew)
 	join_and_wait(w, ORIGIN, 1, 0);
 	settle(w, 2);
 	w->h[ORIGIN].node->config.renew_bytes = 200;
-	feed(w, ORIGIN, &(mg_input) {.type = MG_IN_SEEN,.last_seen = UINT64_MAX,.up = may_renew});
+	feed(w, ORIGIN, &(mg_input) {.type = MG_IN_SEEN,.last_seen = UINT64_MAX});
 	return w;
 }
 
@@ -85,26 +85,23 @@ finish_draft(world *w)
 }
 
 static void
-the_floor_passes_long_work_only_after_the_upgrade(void **state)
+the_floor_passes_long_work(void **state)
 {
-	(void) state;
-	for (int may_renew = 0; may_renew <= 1; may_renew++)
-	{
-		world	   *w = start_cluster(may_renew);
-		const host *h = &w->h[ORIGIN];
-		mg_seqno	start;
+	world	   *w = start_cluster();
+	const host *h = &w->h[ORIGIN];
+	mg_seqno	start;
 
-		submit_bare(w, ORIGIN, MG_WS_RESERVE, TRX_ID, ROW);
-		run_steps(w);
-		start = h->committed;
-		begin_draft(w, MG_WS_RELEASE, start);
-		assert_int_equal(order_others(w) > start, may_renew);
-		assert_int_equal(mg_cert_reserved_count(h->node->cert), 1);
-		assert_true(finish_draft(w));
-		assert_int_equal(mg_cert_reserved_count(h->node->cert), 0);
-		assert_int_equal(mg_load_u16(h->log[h->log_last].bytes), may_renew ? 4 : 1);
-		world_free(w);
-	}
+	(void) state;
+	submit_bare(w, ORIGIN, MG_WS_RESERVE, TRX_ID, ROW);
+	run_steps(w);
+	start = h->committed;
+	begin_draft(w, MG_WS_RELEASE, start);
+	assert_true(order_others(w) > start);
+	assert_int_equal(mg_cert_reserved_count(h->node->cert), 1);
+	assert_true(finish_draft(w));
+	assert_int_equal(mg_cert_reserved_count(h->node->cert), 0);
+	assert_int_equal(mg_load_u16(h->log[h->log_last].bytes), 4);
+	world_free(w);
 }
 
 /* A draft that releases a reservation is ordered even if its origin knows of a conflict. */
@@ -114,7 +111,7 @@ a_conflict_is_not_forgotten(void **state)
 	(void) state;
 	for (int writer = 0; writer <= ORIGIN; writer++)
 	{
-		world	   *w = start_cluster(true);
+		world	   *w = start_cluster();
 		uint16_t	strict = writer == ORIGIN ? MG_WS_STRICT : 0;
 
 		begin_draft(w, MG_WS_RELEASE | strict, w->h[ORIGIN].committed);
@@ -129,7 +126,7 @@ a_conflict_is_not_forgotten(void **state)
 static void
 a_draft_that_begins_below_the_floor_fails(void **state)
 {
-	world	   *w = start_cluster(true);
+	world	   *w = start_cluster();
 
 	(void) state;
 	begin_draft(w, 0, order_others(w) - 1);
@@ -142,7 +139,7 @@ int
 main(void)
 {
 	const struct CMUnitTest tests[] = {
-		cmocka_unit_test(the_floor_passes_long_work_only_after_the_upgrade),
+		cmocka_unit_test(the_floor_passes_long_work),
 		cmocka_unit_test(a_conflict_is_not_forgotten),
 		cmocka_unit_test(a_draft_that_begins_below_the_floor_fails),
 	};

@@ -37,17 +37,11 @@ static const char transfer_sql[] =
 "SELECT bytes_done, bytes_total, error FROM mgrepl.transfer_progress WHERE role = 'joiner'"
 " AND started_at >= (SELECT backend_start FROM pg_stat_get_activity(pg_backend_pid()))";
 
-/* An earlier library rebuilds only a node that has given up its vote. */
-static const char old_release_sql[] =
-"SELECT format('node \"%s\" runs a release before 1.6', " CLI_SELF "), 'Upgrade it first.'"
-" WHERE NOT EXISTS (SELECT FROM mgrepl.status WHERE name = 'conditions')";
-
 /* Another node can fail during the drain, so the turn is confirmed after it. */
 static int
 drain_in_turn(PGconn *conn)
 {
-	if (!cli_no_problem(cli_query(conn, old_release_sql, 0, NULL)) ||
-		!cli_no_problem(cli_query(conn, no_donor_sql, 0, NULL)) ||
+	if (!cli_no_problem(cli_query(conn, no_donor_sql, 0, NULL)) ||
 		!cli_take_turn(conn, "rebuild", server.timeout_s))
 		return CLI_REFUSED;
 	return cli_drain_node(conn, drain_timeout_s) &&

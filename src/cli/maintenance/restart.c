@@ -25,9 +25,9 @@ static bool skip_start_checks;
 static cli_server server = {.timeout_s = 3600};
 
 static const char unable_sql[] =
-"SELECT 'a restart by name requires a superuser and version 1.5 of the extension',"
+"SELECT 'a restart by name requires a superuser',"
 " 'Use --username, or run mgreplctl restart without a name on the node''s machine.'"
-" WHERE current_setting('is_superuser') = 'off' OR to_regproc('mgrepl.restart_server') IS NULL";
+" WHERE current_setting('is_superuser') = 'off'";
 
 /* An interrupted restart blocks the others.  With the leader last, the leadership moves once. */
 static const char order_sql[] =
@@ -47,7 +47,7 @@ check_configuration(PGconn *conn)
 		" line_number, error FROM pg_hba_file_rules r WHERE type IS NULL) x (f, n, e)"
 		" WHERE e IS NOT NULL";
 
-	/* This works with release 1.4 too, which lacks the function for the complete check. */
+	/* This also works for a role that may not run the complete check. */
 	const char *library = "SELECT 'the server would start without mgrepl in ' || s.name,"
 		" 'Add mgrepl to that list. Nothing was changed.' FROM pg_settings s"
 		" WHERE s.name = 'shared_preload_libraries' AND NOT EXISTS (SELECT FROM regexp_matches("
@@ -71,39 +71,9 @@ check_start(PGconn *conn)
 		CLI_SELF ", ' database \"' || database || '\"', error),"
 		" concat_ws(' ', hint, 'To restart it nevertheless, use --skip-start-checks.')"
 		" FROM mgrepl.check_start()";
-	bool		exists;
 
-	if (skip_start_checks)
-		return true;
-	return cli_member_test(conn, "SELECT to_regproc('mgrepl.check_start') IS NOT NULL", &exists) &&
-		(!exists || cli_no_problem(cli_query(conn, problems, 0, NULL)));
-}
-
-/* Before 1.6, a restart in place sent STOPPING=1, after which systemd kills the server. */
-static bool
-announces_stop(PGconn *conn)
-{
-	PGresult   *row = PQexec(conn, "SELECT position('NOTIFY_SOCKET=' IN pg_read_binary_file("
-							 " format('/proc/%s/environ',"
-							 "  split_part(pg_read_file('postmaster.pid'), chr(10), 1)))) > 0"
-							 " FROM mgrepl.status WHERE name = 'version' AND value ~ '^1[.][45]$'");
-	bool		announces = PQntuples(row) == 1 && *PQgetvalue(row, 0, 0) == 't';
-
-	PQclear(row);
-	return announces;
-}
-
-/* --check also precedes a reboot, so it does not depend on a restart in place. */
-static bool
-check_in_place(PGconn *conn)
-{
-	if (check_only || !announces_stop(conn))
-		return true;
-	cli_error("the release on node \"%s\" cannot restart in place in a unit of Type=notify",
-			  cli_member_name(conn));
-	cli_hint("Run \"sudo mgreplctl restart\" on its machine. Or drain the node, and restart its "
-			 "unit with systemctl.");
-	return false;
+	return cli_check_extension(conn) &&
+		(skip_start_checks || cli_no_problem(cli_query(conn, problems, 0, NULL)));
 }
 
 /* The last step of --check */
@@ -190,8 +160,8 @@ restart_in_turn(PGconn *conn, const cli_target *target)
 	if (check_only)
 		return check_turn(conn);
 	by_unit = cli_supervisor_uses_unit(&server) &&
-		(cli_supervisor_has_lost(&server, cli_server_pid(&server)) || announces_stop(conn));
-	code = by_unit || check_in_place(conn) ? prepare_stop(conn) : CLI_REFUSED;
+		cli_supervisor_has_lost(&server, cli_server_pid(&server));
+	code = prepare_stop(conn);
 	if (code != CLI_DONE)
 		return code;
 	if (by_unit)
@@ -341,7 +311,7 @@ static int
 check_member(PGconn *conn)
 {
 	if (cli_no_problem(cli_query(conn, unable_sql, 0, NULL)) && check_configuration(conn) &&
-		check_start(conn) && check_in_place(conn))
+		check_start(conn))
 		return check_only ? check_turn(conn) : CLI_DONE;
 	cli_error("cannot restart node \"%s\"", cli_member_name(conn));
 	return CLI_REFUSED;
@@ -389,18 +359,11 @@ restart_member(PGconn **conn)
 	return CLI_FAILED;
 }
 
-/* In turn_1_5.c, a turn is not taken over while its node has a session named mgreplctl. */
-static int
-park(PGconn *conn)
-{
-	return cli_execute(conn, "SET application_name = 'mgrepl restart'") ? CLI_DONE : CLI_FAILED;
-}
-
 /* Logs in to the nodes of order_sql and checks them.  An absent node gets no session. */
 static int
 check_all(PGconn *entry, const PGresult *nodes, PGconn **sessions)
 {
-	int			code = park(entry);
+	int			code = CLI_DONE;
 
 	for (int i = 0; code == CLI_DONE && i < PQntuples(nodes); i++)
 	{
@@ -412,8 +375,6 @@ check_all(PGconn *entry, const PGresult *nodes, PGconn **sessions)
 		code = cli_member_reach(entry, PQgetvalue(nodes, i, 0), &sessions[i]);
 		if (code == CLI_DONE)
 			code = check_member(sessions[i]);
-		if (code == CLI_DONE)
-			code = park(sessions[i]);
 	}
 	return code;
 }

@@ -17,10 +17,9 @@ rotate(cli_target *target, const char *const *steps, const char *done)
 
 	if (code != CLI_DONE)
 		return code;
-	if (!cli_no_problem(cli_query(conn, "SELECT 'this command requires a superuser and version 1.4"
-								  " of the extension', 'Use --username, or ALTER EXTENSION mgrepl"
-								  " UPDATE.' WHERE current_setting('is_superuser') = 'off'"
-								  " OR to_regproc('mgrepl.await_fact') IS NULL", 0, NULL)) ||
+	if (!cli_no_problem(cli_query(conn, "SELECT 'this command requires a superuser',"
+								  " 'Use --username.'"
+								  " WHERE current_setting('is_superuser') = 'off'", 0, NULL)) ||
 		!cli_take_turn(conn, "work", wait_s))
 		code = CLI_REFUSED;
 	for (; code == CLI_DONE && *steps != NULL; steps++)

@@ -7,9 +7,11 @@
 
 #include <string.h>
 
-#include "cli/maintenance/turn_1_5.h"
-
 #define TURN_POLL_MS	300
+
+/* Without any extension, the next query fails with a better hint. */
+#define HAS_OLD_OBJECTS \
+	"to_regclass('mgrepl.turn') IS NULL AND to_regclass('mgrepl.status') IS NOT NULL"
 
 /* After a failure this returns false, and the caller's next query fails too. */
 static bool
@@ -17,21 +19,24 @@ has_old_objects(PGconn *conn)
 {
 	bool		is_old;
 
-	return cli_member_test(conn, "SELECT to_regclass('mgrepl.turn') IS NULL", &is_old) && is_old;
+	return cli_member_test(conn, "SELECT " HAS_OLD_OBJECTS, &is_old) && is_old;
+}
+
+/* The hint names the version, because the installed scripts can be newer than the library. */
+bool
+cli_check_extension(PGconn *conn)
+{
+	const char *sql = "SELECT format('the extension on node \"%s\" is older than 1.6', " CLI_SELF
+		"), format('When all nodes run release 1.6 or later, run ALTER EXTENSION mgrepl UPDATE TO"
+		" ''1.6'' in database \"%s\" of each node.', current_database()) WHERE " HAS_OLD_OBJECTS;
+
+	return cli_no_problem(cli_query(conn, sql, 0, NULL));
 }
 
 static PGresult *
 check_turn(PGconn *conn, const char *purpose)
 {
-	return has_old_objects(conn) ? cli_old_check_turn(conn, purpose) :
-		cli_query(conn, "SELECT * FROM mgrepl.check_turn($1)", 1, &purpose);
-}
-
-static PGresult *
-request_turn(PGconn *conn, const char *purpose)
-{
-	return has_old_objects(conn) ? cli_old_request_turn(conn, purpose) :
-		cli_query(conn, "SELECT * FROM mgrepl.request_turn($1)", 1, &purpose);
+	return cli_query(conn, "SELECT * FROM mgrepl.check_turn($1)", 1, &purpose);
 }
 
 static bool
@@ -64,9 +69,11 @@ cli_take_turn(PGconn *conn, const char *purpose, int timeout_s)
 	int64_t		end = CLI_NOW_MS() + timeout_s * INT64_C(1000);
 	char		shown[CLI_PATH_MAX] = "";
 
+	if (!cli_check_extension(conn))
+		return false;
 	do
 	{
-		PGresult   *refusal = request_turn(conn, purpose);
+		PGresult   *refusal = cli_query(conn, "SELECT * FROM mgrepl.request_turn($1)", 1, &purpose);
 
 		/* A drain does not wait for the operator to open another node. */
 		if (PQntuples(refusal) == 0 || CLI_NOW_MS() >= end ||
@@ -90,9 +97,13 @@ cli_check_restart(PGconn *conn)
 bool
 cli_warn_of_stop(PGconn *conn)
 {
-	PGresult   *crash = check_turn(conn, "expel");
-	bool		good = crash != NULL;
+	PGresult   *crash;
+	bool		good;
 
+	if (has_old_objects(conn))
+		return true;
+	crash = check_turn(conn, "expel");
+	good = crash != NULL;
 	if (has_code(crash, "no_majority"))
 	{
 		PGresult   *stop = check_turn(conn, "restart");
@@ -108,8 +119,9 @@ cli_warn_of_stop(PGconn *conn)
 bool
 cli_turn_holder(PGconn *conn, char name[CLI_PATH_MAX])
 {
-	return cli_value(conn, has_old_objects(conn) ? CLI_OLD_HOLDER :
-					 "SELECT concat(node) FROM mgrepl.turn", NULL, name, CLI_PATH_MAX);
+	name[0] = '\0';
+	return has_old_objects(conn) ||
+		cli_value(conn, "SELECT concat(node) FROM mgrepl.turn", NULL, name, CLI_PATH_MAX);
 }
 
 bool
@@ -132,8 +144,7 @@ cli_resume_turn(PGconn *conn)
 bool
 cli_end_turn(PGconn *conn)
 {
-	return has_old_objects(conn) ? cli_old_end_turn(conn) :
-		cli_execute(conn, "SELECT mgrepl.end_turn()");
+	return has_old_objects(conn) || cli_execute(conn, "SELECT mgrepl.end_turn()");
 }
 
 bool

@@ -2,7 +2,10 @@
  * cli/maintenance/turn.h - obtains the turn for a maintenance command from the leader.
  *
  * core/turn.h has the rules.  `conn` is a session of member.h.  Functions that return false have
- * reported why.  For a server with older SQL objects, they use turn_1_5.h.
+ * reported why.
+ *
+ * The SQL objects before 1.6 know no turn.  With them, a request is refused, no node has the turn,
+ * and no stop is warned of.  So "drain --force" and "undrain" still work.
  */
 #ifndef MG_CLI_TURN_H
 #define MG_CLI_TURN_H
@@ -11,6 +14,9 @@
 
 #define CLI_TURN_WAIT_S		600
 #define CLI_TURN_WAIT_HELP	"seconds to wait for other maintenance commands (default: 600)"
+
+/* Fails if the node's SQL objects are too old for a turn. */
+extern bool cli_check_extension(PGconn *conn);
 
 /*
  * Waits for the turn.  `purpose` is a value of mgrepl.turn.purpose.  If the node has the turn

@@ -1,14 +1,13 @@
 /*
  * core/draft/lanes.c - assigns numbers and lanes to drafts.
  *
- * A lane carries one draft at a time.  Lane 0 takes no trials, because release 1.5 does not vote
- * there; it is the only one that uses relays.  The next lanes take only short drafts, so that these
- * never wait for an index build.  A receiver keeps processes for them likewise.
+ * A lane carries one draft at a time.  Lane 0 takes no trials, and is the only one that uses
+ * relays.  The next lanes take only short drafts, so that these never wait for an index build.  A
+ * receiver keeps processes for them likewise.
  */
 #include "core/draft/draft.h"
 
 #define SHORT_LANES		2
-#define LANES_OF_1_5	9
 #define QUIET_RESENDS	3
 
 _Static_assert(MG_LANES <= 1 << (8 - MG_LANE_SHIFT), "a lane fits into the flags of DRAFT");
@@ -53,15 +52,6 @@ mg_lane_is_short(int lane)
 {
 	MG_ASSERT(lane >= 0 && lane < MG_LANES);
 	return lane > 0 && lane <= SHORT_LANES;
-}
-
-static int
-usable_lanes(const mg_node *node)
-{
-	for (const mg_peer *p = node->peers; p < node->peers + node->n_peers; p++)
-		if (p->kind == MG_PEER_MEMBER && p->role == MG_ROLE_DATA && p->spoke && !p->runs_1_6)
-			return LANES_OF_1_5;
-	return MG_LANES;
 }
 
 /* Is a large draft still being sent, or likely to free its lane soon? */
@@ -118,7 +108,6 @@ next_for_lane(const mg_node *node, int lane)
 void
 mg_lanes_assign(mg_node *node)
 {
-	int			n_lanes = usable_lanes(node);
 	uint32_t	used = 0;
 
 	for (uint32_t k = 0; k < node->n_uploads; k++)
@@ -130,7 +119,7 @@ mg_lanes_assign(mg_node *node)
 		MG_ASSERT((used >> lane & 1) == 0);
 		used |= UINT32_C(1) << lane;
 	}
-	for (int lane = 0; lane < n_lanes; lane++)
+	for (int lane = 0; lane < MG_LANES; lane++)
 	{
 		mg_upload  *u = (used >> lane & 1) == 0 ? next_for_lane(node, lane) : NULL;
 

@@ -80,7 +80,7 @@ is_reachable(const mg_node *node, const mg_peer *p, const mg_upload *u)
 	return mg_member_is_heard(node, p->member);
 }
 
-/* Is the member receiving a large draft, or applying one?  Release 1.5 does not tell in lane 0. */
+/* Is the member receiving a large draft, or applying one? */
 static bool
 is_working(const mg_node *node, const mg_peer *p, const mg_upload *u)
 {
@@ -90,7 +90,7 @@ is_working(const mg_node *node, const mg_peer *p, const mg_upload *u)
 		return false;
 	if (s->acked < s->len)
 		return mg_is_draft(node, s->len);
-	return s->vote == MG_TRIAL_RUNNING || (u->lane == 0 && !p->runs_1_6);
+	return s->vote == MG_TRIAL_RUNNING;
 }
 
 static bool

@@ -489,7 +489,7 @@ mg_on_ahead(mg_node *node, const mg_input *in)
 	if (s->vote < MG_TRIAL_STALLED && !is_lost)
 		return;					/* the origin asks for this now and then */
 
-	/* UNABLE is sent as a NO at seqno 0, which release 1.5 takes for a plain NO. */
+	/* UNABLE is sent as a NO at seqno 0. */
 	s->voted_at = s->vote == MG_TRIAL_UNABLE ? 0 : node->delivered;
 	snprintf(s->reason, sizeof(s->reason), "%s", in->text != NULL ? in->text : "");
 	if (mg_active(node))

@@ -198,7 +198,7 @@ typedef struct mg_upload
 	char		refusal[MG_REASON_BYTES_MAX];
 } mg_upload;
 
-/* The last byte of a DRAFT_ACK.  In lane 0, release 1.5 sends none above SEEN. */
+/* The last byte of a DRAFT_ACK. */
 typedef enum mg_draft_reply
 {
 	MG_DRAFT_PENDING = 0,
@@ -272,8 +272,7 @@ typedef struct mg_peer
 	uint32_t	weight;			/* of a learner, and of a member that acknowledges, as its configuration says */
 	int64_t		heard_us;
 	char		sql_address[MG_ADDRESS_BYTES_MAX];
-	bool		spoke;			/* this process has heard it ... */
-	bool		runs_1_6;		/* ... last without MG_FRAME_BEFORE_1_6 */
+	bool		spoke;			/* this process has heard it */
 	bool		knows_self;		/* it has data, and its newest view holds this node in a life that was its own */
 	uint32_t	reach;			/* so many entries are in its log, 0: not told */
 	uint32_t	told_life;		/* it has told its address itself in this life: only a view of a later one knows better */
@@ -614,7 +613,6 @@ struct mg_node
 	uint64_t	n_drafts;		/* of this life */
 	mg_reservation reservations[MG_RESERVATIONS_MAX];
 	uint32_t	n_reservations;
-	bool		may_renew;		/* see MG_IN_SEEN */
 	mg_seqno	seen_to_come;	/* no submission that is still to come has a lower last_seen */
 	uint32_t	order_turn;		/* round robin over origins */
 	uint32_t	order_run;		/* seqnos that this origin has got in its turn */
@@ -644,7 +642,7 @@ struct mg_node
 	int64_t		yields_us;		/* ... and nothing is ordered until then */
 	int64_t		commit_us;		/* when `committed` last moved */
 	mg_pace		pace;
-	int64_t		old_member_us;	/* when a member older than release 1.5 was last heard, 0: never */
+	int64_t		old_member_us;	/* when a member older than release 1.6 was last heard, 0: never */
 	uint64_t	frames_damaged;
 	uint64_t	held_back_us;	/* leader: so long commits have waited for a member that lags ... */
 	int64_t		held_back_since;	/* ... and wait now, 0: they do not */
@@ -880,10 +878,9 @@ extern void mg_send_frames(mg_node *node);
 extern void mg_peers_tick(mg_node *node);
 
 /* core/release.c */
-#define MG_OLD_RELEASE		"runs a release of mgrepl before 1.5"
-#define MG_OLD_RELEASE_HINT	"Upgrade all nodes and arbitrators to 1.5 first, or stop them all and upgrade them together."
+#define MG_OLD_RELEASE		"runs a release of mgrepl before 1.6"
+#define MG_OLD_RELEASE_HINT	"Upgrade all nodes and arbitrators to 1.6 first, or stop them all and upgrade them together."
 extern bool mg_hears_old_member(const mg_node *node);
-extern bool mg_has_member_1_5(const mg_node *node);
 extern void mg_put_payload(mg_node *node, const mg_pending *p);
 extern void mg_put_payload_except(mg_node *node, uint32_t omitted, const mg_pending *p);
 extern void mg_put_payload_for(mg_node *node, int i, const mg_pending *p);

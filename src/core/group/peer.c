@@ -369,7 +369,7 @@ frame_begin(mg_node *node, mg_buf *frame, int i)
 			.flags = MG_FRAME_LIVES | MG_FRAME_LONG | MG_FRAME_HISTORY | MG_FRAME_BRANCH | MG_FRAME_READS | MG_FRAME_LOCKS |
 			MG_FRAME_MARKS | MG_FRAME_RELAYS | (node->config.compress ? MG_FRAME_COMPRESSED : 0) |
 			(node->leading ? MG_FRAME_LEADING : 0) | (node->config.ahead ? MG_FRAME_TRIALS : 0) |
-			MG_FRAME_1_4 | MG_FRAME_ALL_1_4 | MG_FRAME_1_5,
+			MG_FRAME_SUPPORTED,
 			.member = node->self,
 			.reach = log_reach(node),
 			.was = node->was
@@ -568,11 +568,10 @@ mg_put_payload_for(mg_node *node, int i, const mg_pending *p)
 {
 	mg_buf	   *out = &node->peers[i].out;
 	size_t		mark = mg_msg_peer(node, i, MG_MSG_PAYLOAD);
-	bool		forwards = p->is_forwarded && node->peers[i].runs_1_6;
 
-	MG_ASSERT(p->bytes != NULL && (!forwards || node->peers[i].member == node->leader));
+	MG_ASSERT(p->bytes != NULL && (!p->is_forwarded || node->peers[i].member == node->leader));
 	mg_buf_put_u64(out, p->msgno);
-	mg_buf_put_u8(out, p->flags | (forwards ? MG_SUBMIT_ORDINARY : 0));
+	mg_buf_put_u8(out, p->flags | (p->is_forwarded ? MG_SUBMIT_ORDINARY : 0));
 	mg_buf_put(out, p->bytes, p->len);
 	mg_msg_end(out, mark);
 }

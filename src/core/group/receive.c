@@ -521,7 +521,7 @@ on_other_version(mg_node *node, const mg_frame_header *fh, mg_reader *r, uint16_
 }
 
 /*
- * Releases 1.1 to 1.4 have this protocol version, and would admit this node.  Only their leader
+ * Releases 1.1 to 1.5 have this protocol version, and would admit this node.  Only their leader
  * ends a join: any other member may be one that the upgraded cluster has left behind.
  */
 static void
@@ -915,7 +915,7 @@ mg_on_receive(mg_node *node, const mg_input *in)
 					mg_member_label(node, NULL, fh.member).text, in->text);
 		return;
 	}
-	if ((fh.flags & MG_FRAME_SUPPORTED) != MG_FRAME_SUPPORTED)
+	if ((fh.flags & (MG_FRAME_SUPPORTED | MG_FRAME_BEFORE_1_6)) != MG_FRAME_SUPPORTED)
 	{
 		node->frames_damaged++;
 		log_refused(node, "frame from %s refused: it " MG_OLD_RELEASE ". " MG_OLD_RELEASE_HINT,
@@ -953,7 +953,6 @@ mg_on_receive(mg_node *node, const mg_input *in)
 		node->peers[i].line.takes_compressed = (fh.flags & MG_FRAME_COMPRESSED) != 0;
 		node->peers[i].route.takes_relays = (fh.flags & MG_FRAME_RELAYS) != 0;
 		node->peers[i].reach = fh.reach;
-		node->peers[i].runs_1_6 = (fh.flags & MG_FRAME_BEFORE_1_6) == 0;
 		if (fh.member != 0)
 		{
 			node->peers[i].replaced = false;	/* it does speak as a member */

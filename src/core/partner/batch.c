@@ -242,8 +242,7 @@ static void
 hurry_all(mg_node *node, mg_batch_message kind, uint16_t late)
 {
 	MG_ASSERT(node->partners.batched > node->partners.hurried);
-	if (!mg_has_member_1_5(node))
-		put_message(node, -1, kind, node->ordered, late);
+	put_message(node, -1, kind, node->ordered, late);
 	hurry(node, node->ordered);
 }
 
@@ -299,7 +298,7 @@ want_from(mg_node *node, mg_member_id member)
 {
 	int			i = member != node->self ? mg_peer_of_member(node, member) : -1;
 
-	if (i < 0 || !node->peers[i].runs_1_6 ||
+	if (i < 0 || !node->peers[i].spoke ||
 		node->now_us - node->peers[i].batch.asked_us < node->config.batch_us / 2)
 		return;
 	node->peers[i].batch.asked_us = node->now_us;

@@ -11,7 +11,7 @@
 
 #define BATCH_BYTES	65536	/* a fuller batch does not wait */
 
-/* Returns the other data members, or 0 if one of them is distant or runs an earlier release. */
+/* Returns the other data members, or 0 if one of them is distant or has not been heard. */
 static uint32_t
 close_peers(const mg_node *node)
 {
@@ -29,7 +29,7 @@ close_peers(const mg_node *node)
 		if (i < 0 || (m >= view->n && mg_peer_is_away(node, i)))
 			continue;
 		p = &node->peers[i];
-		if (!p->runs_1_6 || p->segment != node->config.segment ||
+		if (!p->spoke || p->segment != node->config.segment ||
 			p->line.base_us >= node->config.batch_us / 2)
 			return 0;
 		peers |= UINT32_C(1) << i;
@@ -42,7 +42,7 @@ void
 mg_forward_follow(mg_node *node)
 {
 	bool		takes_part = node->config.batch_us != 0 && node->self != 0 && mg_active(node) &&
-		!mg_is_arbitrator(node) && !mg_has_member_1_5(node);
+		!mg_is_arbitrator(node);
 
 	node->partners.peers = takes_part ? close_peers(node) : 0;
 }
@@ -61,8 +61,7 @@ mg_forward_submit(mg_node *node, mg_pending *p)
 	int			leader = node->leading ? -1 : mg_peer_of_member(node, node->leader);
 
 	MG_ASSERT(mg_active(node) && !mg_is_large(node, p->len));
-	if (node->partners.peers == 0 || !is_small_and_plain(p) ||
-		(!node->leading && (leader < 0 || !node->peers[leader].runs_1_6)))
+	if (node->partners.peers == 0 || !is_small_and_plain(p) || (!node->leading && leader < 0))
 		return false;
 	p->is_forwarded = true;
 	if (node->leading)

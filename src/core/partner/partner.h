@@ -8,8 +8,8 @@
  * for the next frame or flush, for the end of the interval, or until a session needs it.
  *
  * This only delays frames and flushes, as a slow network or disk could.  No rule for quorums,
- * delivery or leases depends on it.  It is used only while all data members run release 1.6 and are
- * close to each other in one segment.
+ * delivery or leases depends on it.  It is used only while all data members are close to each other
+ * in one segment.
  *
  * In all functions, `i` is the slot of a peer.  A set of peers has one bit for each slot, and a set
  * of members one for each position in the newest view.

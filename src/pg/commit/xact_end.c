@@ -21,7 +21,6 @@
 #include "pg/lock/locks.h"
 #include "pg/lock/serializable.h"
 #include "pg/node/database_map.h"
-#include "pg/node/format.h"
 #include "pg/nontable/sequence_floor.h"
 #include "pg/patch/new_type.h"
 #include "pg/sst/dump.h"
@@ -57,7 +56,6 @@ static const XactEndCallback callbacks[] = {
 	{ANY_END,.reset = mgrepl_config_xact_end},
 	{ANY_END,.end = mgrepl_new_type_end_transaction},
 	{COMMIT_OR_ABORT,.end = mgrepl_retry_xact_end},
-	{COMMIT_OR_ABORT,.end = mgrepl_format_xact_end},
 	{ANY_END,.reset = mgrepl_locks_forget},
 	{ANY_END,.reset = mgrepl_unsent_forget},
 	{COMMIT_OR_ABORT,.reset = mgrepl_serializable_forget},

@@ -35,12 +35,10 @@
 #include "pg/util/extension.h"
 
 /*
- * The names under which a question asks for mgrepl itself.  A package installs the scripts of a
- * release before the server loads its library, so the files alone do not suffice.  Release 1.5
- * uses the second name when it asks for version 1.4.
+ * The name under which a question asks for mgrepl itself.  A package installs the scripts of a
+ * release before the server loads its library, so the files alone do not suffice.
  */
 #define OWN_LIBRARY		"mgrepl/loaded"
-#define OWN_LIBRARY_1_4	"mgrepl/library"
 
 /* What the statement needs: the extension, and with CASCADE what that needs and is not here yet; each before what needs it. */
 static const char *const needed_sql =
@@ -58,7 +56,7 @@ static const char *const have_sql =
 static bool
 is_own_library(const char *name)
 {
-	return strcmp(name, OWN_LIBRARY) == 0 || strcmp(name, OWN_LIBRARY_1_4) == 0;
+	return strcmp(name, OWN_LIBRARY) == 0;
 }
 
 /* ---- extensions that cannot be replicated ---- */

@@ -67,7 +67,6 @@
 #include "pg/lock/held_locks.h"
 #include "pg/lock/strong_locks.h"
 #include "pg/node/error.h"
-#include "pg/node/format.h"
 #include "pg/node/shmem.h"
 #include "pg/nontable/table_counts.h"
 #include "pg/patch/error_texts.h"
@@ -293,7 +292,7 @@ is_covered_by_writers_key(Oid relid)
 {
 	ListCell   *cell;
 
-	if (!mgrepl_format_all_read_1_6() || CheckRelationOidLockedByMe(relid, ExclusiveLock, true))
+	if (CheckRelationOidLockedByMe(relid, ExclusiveLock, true))
 		return false;
 	foreach(cell, lcons_oid(relid, mgrepl_tree_ancestors(relid)))
 		if (mgrepl_reservation_has(mgrepl_tree_writers_key(mgrepl_ddl_table_key(lfirst_oid(cell)),

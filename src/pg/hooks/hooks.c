@@ -63,7 +63,6 @@
 #include "pg/node/damage.h"
 #include "pg/node/database_map.h"
 #include "pg/node/drain.h"
-#include "pg/node/format.h"
 #include "pg/nontable/sequence.h"
 #include "pg/patch/builtins.h"
 #include "pg/patch/guc_records.h"
@@ -349,8 +348,6 @@ run_utility(PlannedStmt *pstmt, const char *text, bool read_only_tree,
 	mgrepl_ddl_process_utility(pstmt, text, read_only_tree, context, params, env, dest, qc);
 	mgrepl_unlogged_after_utility(pstmt->utilityStmt);
 	mgrepl_operator_end_loans(loans);
-	if (IsA(pstmt->utilityStmt, CreateExtensionStmt) || IsA(pstmt->utilityStmt, AlterExtensionStmt))
-		mgrepl_format_check_upgrade();
 }
 
 static void

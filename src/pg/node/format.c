@@ -6,14 +6,10 @@
  */
 #include "postgres.h"
 
-#include "commands/dbcommands.h"
-#include "miscadmin.h"
 #include "storage/lwlock.h"
 
 #include "pg/node/format.h"
 #include "pg/node/shmem.h"
-#include "pg/util/extension.h"
-#include "pg/util/guc.h"
 
 void
 mgrepl_format_halt(const char *what)
@@ -47,35 +43,4 @@ mgrepl_format_halted(void)
 		return NULL;
 	pg_read_barrier();
 	return mgrepl_shared->halt_reason;
-}
-
-bool
-mgrepl_format_extension_is_1_6(void)
-{
-	return pg_atomic_read_u32(&mgrepl_shared->extension_is_1_6) != 0;
-}
-
-bool
-mgrepl_format_all_read_1_6(void)
-{
-	return pg_atomic_read_u32(&mgrepl_shared->all_read_1_6) != 0;
-}
-
-/* What the current transaction has found */
-static bool found_1_6 = false;
-
-void
-mgrepl_format_check_upgrade(void)
-{
-	if (get_database_oid(mgrepl_database, true) != MyDatabaseId)
-		return;
-	found_1_6 = mgrepl_extension_is_at_least(1, 6);
-}
-
-void
-mgrepl_format_xact_end(bool is_commit)
-{
-	if (is_commit && found_1_6)
-		pg_atomic_write_u32(&mgrepl_shared->extension_is_1_6, 1);
-	found_1_6 = false;
 }

@@ -28,14 +28,4 @@ extern void mgrepl_format_reject(const char *what) __attribute__((noreturn));
 /* The reason why this node is halted, or NULL. */
 extern const char *mgrepl_format_halted(void);
 
-/* Is the extension at version 1.6 or later?  Then this node cannot go back to release 1.5. */
-extern bool mgrepl_format_extension_is_1_6(void);
-
-/* May this node send the formats of release 1.6?  That also requires that all members run it. */
-extern bool mgrepl_format_all_read_1_6(void);
-
-/* Reads the extension's version in the main database.  It counts when the transaction commits. */
-extern void mgrepl_format_check_upgrade(void);
-extern void mgrepl_format_xact_end(bool is_commit);
-
 #endif							/* MGREPL_FORMAT_H */

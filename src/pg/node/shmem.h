@@ -448,8 +448,6 @@ typedef struct MgShared
 	char		apply_error[MG_REASON_BYTES_MAX];	/* why [owner: provider, before apply_failed] */
 	pg_atomic_uint32 halted;	/* 1: an unknown format was found (pg/node/format.h) [atomic] */
 	char		halt_reason[MG_REASON_BYTES_MAX];	/* [lock: status_lock; fixed once halted is set] */
-	pg_atomic_uint32 extension_is_1_6;	/* see mgrepl_format_extension_is_1_6() [atomic] */
-	pg_atomic_uint32 all_read_1_6;	/* see mgrepl_format_all_read_1_6() [atomic] */
 	pg_atomic_uint32 own_sequences; /* 1: sequences have their 1.0 positions (pg/nontable/sequence_upgrade.h) [atomic] */
 	pg_atomic_uint32 apply_given_up;	/* 1: what is in the ring and not committed is given up, it comes again
 										 * [atomic, written by the provider] */

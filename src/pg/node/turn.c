@@ -105,9 +105,6 @@ mgrepl_turn_explain(const mg_turn_answer *answer)
 		case MG_OBSTACLE_DONOR:
 			return (MgTurnRefusal) {"no_donor", "no undamaged member can be its donor",
 			"See mgrepl.conditions, and start or repair another node first."};
-		case MG_OBSTACLE_RELEASE:
-			return (MgTurnRefusal) {"old_release",
-			psprintf("node \"%s\" runs a release before 1.6", name), "Complete the upgrade."};
 	}
 	return (MgTurnRefusal) {0};
 }

@@ -86,7 +86,7 @@
 /* A pause that ends a burst, unless SELDOM_ROUNDS take longer */
 #define PAUSE_US		INT64CONST(50000)
 
-/* After so many losses, an allocation reserves the key: members before 1.6 ignore the queue. */
+/* After so many losses, an allocation reserves the key, because the queue can drop a request. */
 #define LOSSES_MAX		4
 
 #define LOOK_MS			100L

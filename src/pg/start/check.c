@@ -201,7 +201,7 @@ ask_members(MgDirectCall *calls, int n, uint64 ticket)
 					   (const char *) body, sizeof(body));
 }
 
-/* Returns false if the member does not answer, as with release 1.5, or takes too long. */
+/* Returns false if the member does not answer, or takes too long. */
 static bool
 await_member(MgDirectCall *call, int64 deadline_us)
 {

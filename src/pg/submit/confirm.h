@@ -50,7 +50,7 @@ extern bool mgrepl_confirm_timed_out(void);
 typedef struct MgDraftInfo
 {
 	uint64		base;			/* what must be committed on this node before it is applied */
-	bool		knows_base;		/* false for a large writeset of release 1.5: it can need more */
+	bool		knows_base;		/* false without the origin's message: it can need more */
 	bool		is_confirmed;
 } MgDraftInfo;
 

@@ -45,9 +45,8 @@ typedef enum MgDirectKind
 	MG_REQUEST_CANCEL,
 	MG_REQUEST_TERMINATE,
 
-	/* These have their own layouts (bgworkers/provider/conditions.h). */
-	MG_REPORT_DAMAGE,
-	MG_REPORT_CONDITIONS,
+	MG_REPORT_DAMAGE,			/* ignored: release 1.6 sends it beside the next one */
+	MG_REPORT_CONDITIONS,		/* has its own layout (bgworkers/provider/conditions.h) */
 
 	MG_REQUEST_CHECK_START = 24	/* the provider answers it (pg/start/check.h) */
 } MgDirectKind;

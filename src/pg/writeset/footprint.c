@@ -11,7 +11,6 @@
 #include "access/transam.h"
 #include "utils/lsyscache.h"
 
-#include "pg/node/format.h"
 #include "pg/writeset/footprint.h"
 #include "pg/writeset/message_kinds.h"
 #include "pg/writeset/open_writeset.h"
@@ -35,7 +34,7 @@ follow_writeset(void)
 	if (footprint.writeset == mgrepl_writeset_number)
 		return;
 	footprint.writeset = mgrepl_writeset_number;
-	footprint.is_unknown = !mgrepl_format_all_read_1_6();
+	footprint.is_unknown = false;
 	footprint.n = 0;
 }
 

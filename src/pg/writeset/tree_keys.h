@@ -34,8 +34,6 @@ extern mg_key mgrepl_tree_children_key(Oid relid, mg_key_strength strength);
 /*
  * The writers' key for a table's own key or hash.  The writers of the table and its descendants
  * share both keys, while the writers of referencing tables share only the table's own.
- *
- * Release 1.5 does not send it, so it stops all writers only if mgrepl_format_all_read_1_6().
  */
 extern mg_key mgrepl_tree_writers_key(uint64 table, mg_key_strength strength);
 

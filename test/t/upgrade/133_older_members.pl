@@ -26,7 +26,7 @@ for my $stop ('immediate', 'fast')
 {
 	$c->node(3)->stop($stop);
 	MgRelease::upgrade($c, 3);
-	ok(gives_reason(3, 'a member runs a release of mgrepl before 1.5'), "$stop: the node says why");
+	ok(gives_reason(3, 'a member runs a release of mgrepl before 1.6'), "$stop: the node says why");
 	is($c->try(3, 'INSERT INTO grown VALUES (0)')->{sqlstate}, '57P03', 'it rejects writes');
 	$c->sql(1, 'INSERT INTO grown VALUES (' . ++$rows . ')');
 	$c->node(3)->stop;
@@ -34,7 +34,7 @@ for my $stop ('immediate', 'fast')
 	MgRelease::wait_for_all($c);
 	is($c->sql(3, 'SELECT count(*) FROM grown'), $rows, 'it returns with its old release');
 }
-$c->log_like(3, qr/to 1\.5 first, or stop them all/, 'its log has the remedy');
+$c->log_like(3, qr/to 1\.6 first, or stop them all/, 'its log has the remedy');
 
 # ---- a full stop, after which one node still runs the old release ----
 $c->node(3)->stop;
@@ -44,7 +44,7 @@ $c->node($_)->stop for 2, 1;
 MgRelease::upgrade($c, 1, 2);
 $c->wait_synced($_) for 1, 2;
 $old->start($c, 3);
-ok($c->wait_log(3, qr/the joining node runs a release of mgrepl before 1\.5/),
+ok($c->wait_log(3, qr/the joining node runs a release of mgrepl before 1\.6/),
 	'an old node is told why it is refused');
 is($c->sql(1, 'SELECT count(*) FROM mgrepl.members'), 2, 'it is no member');
 $c->node(3)->stop;

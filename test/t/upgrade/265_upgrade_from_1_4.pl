@@ -25,12 +25,12 @@ is($c->status(1, 'version'), '1.4', 'the cluster runs release 1.4');
 
 $shop->sql($_, 'INSERT INTO orders DEFAULT VALUES') for $c->all;
 is(MgCluster::tool('', @$_, 'n2', '-d', $c->node(2)->connstr('postgres'))->{exit}, 0,
-	"the new mgreplctl can $_->[0] a node") for [qw(drain --timeout=0)], ['undrain'];
+	"the new mgreplctl can $_->[0] a node") for [qw(drain --force --timeout=0)], ['undrain'];
 
 # ---- a new node among old members ----
 $c->node(2)->stop;
 MgRelease::upgrade($c, 2);
-ok($c->wait_sql(2, q{SELECT value ~ 'a member runs a release of mgrepl before 1.5'
+ok($c->wait_sql(2, q{SELECT value ~ 'a member runs a release of mgrepl before 1.6'
 	FROM mgrepl.status WHERE name = 'node_state_reason'}, 't'), 'a new node says why it stays out');
 is($shop->try(2, 'INSERT INTO job VALUES (0)')->{sqlstate}, '57P03', 'it rejects writes');
 $c->node(2)->stop;
@@ -47,7 +47,7 @@ MgRelease::upgrade($c, 1, 3);
 $c->wait_synced($_) for 1, 3;
 
 $old->start($c, 2);
-ok($c->wait_log(2, qr/the joining node runs a release of mgrepl before 1\.5/),
+ok($c->wait_log(2, qr/the joining node runs a release of mgrepl before 1\.6/),
 	'an old node is told why it is refused');
 is($c->sql(1, 'SELECT count(*) FROM mgrepl.members'), 2, 'it is no member');
 $c->node(2)->stop;

@@ -86,8 +86,7 @@ narrow(DdlPlan *plan, Node *parsetree)
 	if (IsA(parsetree, IndexStmt))
 		mgrepl_ddl_take_index_name(plan, (IndexStmt *) parsetree);
 	else if (mgrepl_ddl_former_owners(parsetree) != NIL)
-		plan->everything = !plan->by_object || !has_room ||
-			!try_keys(plan, parsetree, mgrepl_ddl_take_owned_here);
+		plan->everything = !has_room || !try_keys(plan, parsetree, mgrepl_ddl_take_owned_here);
 	else if (plan->wide && mgrepl_ddl_is_shared(plan->type, parsetree))
 	{
 		plan->apart = try_keys(plan, parsetree, mgrepl_ddl_take_shared_objects);
@@ -95,7 +94,7 @@ narrow(DdlPlan *plan, Node *parsetree)
 	}
 	else if (plan->wide && has_room)
 		plan->wide = !try_keys(plan, parsetree, mgrepl_ddl_take_by_name) &&
-			!(plan->by_object && try_keys(plan, parsetree, mgrepl_ddl_take_schema_objects));
+			!try_keys(plan, parsetree, mgrepl_ddl_take_schema_objects);
 }
 
 /*
@@ -110,7 +109,7 @@ add_keys_of_definitions(DdlPlan *plan, Node *parsetree)
 	if (!plan->apart && (!plan->keeps_names || is_wide))
 		mgrepl_ddl_add_key(plan, mgrepl_key_hash_definitions(),
 						   is_wide ? MG_KEY_UPDATE : MG_KEY_KEY_SHARE);
-	else if (plan->by_object)
+	else if (plan->queues)
 		mgrepl_ddl_add_key(plan, mgrepl_key_hash_shared_objects(), MG_KEY_KEY_SHARE);
 	else
 		mgrepl_ddl_add_key(plan, mgrepl_key_hash_roles(), MG_KEY_KEY_SHARE);

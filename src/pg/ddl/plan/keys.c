@@ -12,7 +12,6 @@
 
 #include "pg/catalog/ddl_reach.h"
 #include "pg/ddl/plan/plan_int.h"
-#include "pg/node/format.h"
 #include "pg/writeset/key_hash.h"
 #include "pg/writeset/tree_keys.h"
 
@@ -131,8 +130,7 @@ mgrepl_ddl_add_relation_name(DdlPlan *plan, Oid relid, Oid table)
 static bool
 takes_writers_key(const DdlPlan *plan)
 {
-	return plan->lets_lock_rows && !plan->lets_write && plan->queues &&
-		mgrepl_format_all_read_1_6();
+	return plan->lets_lock_rows && !plan->lets_write && plan->queues;
 }
 
 static bool

@@ -35,7 +35,6 @@
 #include "pg/ddl/plan/name_keys.h"
 #include "pg/ddl/plan/plan_int.h"
 #include "pg/lock/held_locks.h"
-#include "pg/node/format.h"
 #include "pg/node/shmem.h"
 #include "pg/submit/reservation.h"
 #include "pg/util/compat.h"
@@ -50,9 +49,6 @@ mgrepl_ddl_choose_granularity(DdlPlan *plan)
 {
 	plan->queues = mgrepl_held_locks_apply();
 	plan->by_name = plan->queues && mgrepl_xact()->takes_schemas_in == InvalidSubTransactionId;
-
-	/* The statements of release 1.5 share no keys for their roles and for absent schemas. */
-	plan->by_object = plan->queues && mgrepl_format_all_read_1_6();
 }
 
 void

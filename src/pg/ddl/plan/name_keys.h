@@ -12,7 +12,7 @@
 
 #include "pg/ddl/plan/plan.h"
 
-/* Sets "queues", "by_name" and "by_object" in an empty plan. */
+/* Sets "queues" and "by_name" in an empty plan. */
 extern void mgrepl_ddl_choose_granularity(DdlPlan *plan);
 
 /* The statement creates, changes or drops this relation. */

@@ -59,7 +59,6 @@ typedef struct DdlPlan
 	bool		queues;			/* its keys are locked in the lock service first (pg/ddl/queue.h) ... */
 	uint32		locks_mark;		/* ... from this mgrepl_held_locks_mark() on */
 	bool		by_name;		/* it takes names instead of schemas (name_keys.h) */
-	bool		by_object;		/* it may use the keys of role_keys.h and schema_keys.h */
 	bool		misses_relation;	/* it names a relation that does not exist */
 	List	   *stopped;		/* OIDs: the relations whose writers its keys stop */
 	List	   *reached;		/* OIDs: mgrepl_ddl_reached */

@@ -227,7 +227,7 @@ take_privileges_in(DdlPlan *plan, const char *role, uint32 database)
 	List	   *roles = list_make1_oid(get_role_oid(role, true));
 
 	/* The catalog does not list the members of these two. */
-	if (!plan->by_object || strcmp(role, "public") == 0 ||
+	if (!plan->queues || strcmp(role, "public") == 0 ||
 		linitial_oid(roles) == ROLE_PG_DATABASE_OWNER)
 		return false;
 	for (int i = 0; i < list_length(roles); i++)
@@ -377,7 +377,7 @@ take_database(DdlPlan *plan, const char *name, bool with_ddl)
 	Oid			database = name != NULL ? get_database_oid(name, true) : InvalidOid;
 	uint32		number = mgrepl_database_number_of(database);
 
-	if (name == NULL || !plan->by_object)
+	if (name == NULL || !plan->queues)
 		return false;
 	mgrepl_ddl_add_key(plan, mgrepl_key_hash_other_database(name), MG_KEY_UPDATE);
 	if (!mgrepl_database_is_replicated(database))
@@ -592,6 +592,6 @@ mgrepl_ddl_take_owned_here(DdlPlan *plan, Node *parsetree)
 bool
 mgrepl_ddl_take_owned_elsewhere(DdlPlan *plan, Node *parsetree)
 {
-	return plan->by_object && take_roles(plan, mgrepl_ddl_former_owners(parsetree)) &&
+	return plan->queues && take_roles(plan, mgrepl_ddl_former_owners(parsetree)) &&
 		take_owned_in(plan, parsetree, InvalidOid);
 }

@@ -4,7 +4,7 @@
  * A statement locks and reserves the key of its table, and shares those of the ancestors
  * (pg/writeset/tree_keys.h).  The keys of the descendants are "implied": only the writeset has
  * them.  Certification thus still finds a conflict with a writeset that lacks an ancestor's key,
- * as some of release 1.5 do.
+ * as some that release 1.5 has logged do.
  *
  * A statement that adds or removes a child takes the parent's list of children instead of the
  * parent's key.  It commutes with the writesets of other children, because those name their leaf
@@ -26,7 +26,6 @@
 #include "pg/ddl/plan/plan_int.h"
 #include "pg/ddl/plan/trees.h"
 #include "pg/lock/held_locks.h"
-#include "pg/node/format.h"
 #include "pg/patch/relation_locks.h"
 #include "pg/writeset/tree_keys.h"
 
@@ -73,7 +72,7 @@ mgrepl_ddl_locks_partners_late(const AlterTableStmt *stmt)
 	ListCell   *cell;
 
 	if (cmd->subtype != AT_AttachPartition || !mgrepl_held_locks_apply() ||
-		!mgrepl_relation_locks_are_watched() || !mgrepl_format_all_read_1_6())
+		!mgrepl_relation_locks_are_watched())
 		return false;
 	parent = RangeVarGetRelid(stmt->relation, NoLock, true);
 	child = RangeVarGetRelid(castNode(PartitionCmd, cmd->def)->name, NoLock, true);
@@ -114,7 +113,7 @@ stop_referencing(DdlPlan *plan, Oid partition)
 		mg_key		key = mgrepl_tree_key(lfirst_oid(cell), MG_KEY_UPDATE);
 
 		mgrepl_ddl_share_ancestors(plan, lfirst_oid(cell));
-		if (plan->queues && mgrepl_format_all_read_1_6())
+		if (plan->queues)
 		{
 			mgrepl_ddl_add_key(plan, key, MG_KEY_NO_KEY_UPDATE);
 			key = mgrepl_tree_writers_key(key, MG_KEY_UPDATE);

@@ -25,7 +25,6 @@
 #include "pg/catalog/ddl_differ.h"
 #include "pg/ddl/reconcile/changes.h"
 #include "pg/ddl/reconcile/kept_rows.h"
-#include "pg/node/format.h"
 #include "pg/util/compat.h"
 #include "pg/util/run_as.h"
 #include "pg/util/xact_state.h"
@@ -122,8 +121,7 @@ mgrepl_kept_rows_suffice(const AlterTableStmt *stmt)
 			return false;
 		validates |= cmd->subtype == AT_AlterColumnType || MgSetsExpression(cmd);
 	}
-	return mgrepl_format_all_read_1_6() && !has_rewritten() &&
-		!(validates && has_check_that_may_differ());
+	return !has_rewritten() && !(validates && has_check_that_may_differ());
 }
 
 /* Adds the value of one table unless it equals "first", which the first call fills. */

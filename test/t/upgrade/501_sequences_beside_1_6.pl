@@ -1,5 +1,5 @@
-# A member of release 1.5 ignores the queue for sequence values.  A distant node gets values beside
-# it all the same, and 1.5 applies the allocations that serve the queue.
+# A member of release 1.6 serves the queue for sequence values, and applies the allocations of
+# distant nodes that run the current release.
 
 use strict;
 use warnings;
@@ -10,17 +10,17 @@ use MgDistant;
 use MgRelease;
 use Test::More;
 
-my $old = MgRelease->new('1.5');
+my $old = MgRelease->new('1.6');
 my $c = $old->cluster(MgDistant::options(), setup => 'CREATE TABLE t (id bigserial PRIMARY KEY)');
 my $proxy = MgDistant::separate($c,
 	sub { $_[0] == 1 ? $old->start($c, 1) : MgRelease::upgrade($c, @_) });
 my $near = MgDistant::start_inserting($c, 't');
 my $insert = 'INSERT INTO t DEFAULT VALUES';
 
-is($c->status(1, 'version'), '1.5', 'node 1 runs release 1.5');
+is($c->status(1, 'version'), '1.6', 'node 1 runs release 1.6');
 my $losses = MgCluster::wait_for('a lost attempt',
 	sub { $c->sql(2, $insert); MgDistant::most_losses($c, 2, 't_id_seq') });
-cmp_ok($losses, '<=', 4, 'a distant node reserves the sequence after four losses');
+cmp_ok($losses, '<=', 3, 'the queue serves a distant node');
 
 my @far = map { $c->session($_) } 2, 3;
 $_->start("$insert; $insert") for @far;

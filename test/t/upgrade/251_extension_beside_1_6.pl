@@ -1,5 +1,5 @@
 # Outside the main database, the extension cannot get the current version while a member runs
-# release 1.5.  Row locks and the list of sessions work with both releases.
+# release 1.6.  Row locks and the list of sessions work with both releases.
 
 use strict;
 use warnings;
@@ -9,7 +9,7 @@ use MgCluster;
 use MgRelease;
 use Test::More;
 
-my $c = MgRelease->new('1.5')->cluster(nodes => 2, mode => 'transparent');
+my $c = MgRelease->new('1.6')->cluster(nodes => 2, mode => 'transparent');
 my $app = $c->in('app');
 
 sub upgrade
@@ -45,14 +45,14 @@ row_locks_work(2);
 $c->node(2)->stop;
 $c->node(2)->start;
 MgRelease::wait_for_all($c);
-is($c->status(2, 'version'), '1.5', 'node 2 runs release 1.5');
+is($c->status(2, 'version'), '1.6', 'node 2 runs release 1.6');
 row_locks_work(1);
 $app->refuses(1, 'CREATE EXTENSION mgrepl', '0A000', qr/not available on node "n2"/,
 	'CREATE EXTENSION is refused');
-$app->sql(1, q{CREATE EXTENSION mgrepl VERSION '1.5'});
+$app->sql(1, q{CREATE EXTENSION mgrepl VERSION '1.6'});
 $app->refuses(1, 'ALTER EXTENSION mgrepl UPDATE', '0A000', qr/not available on node "n2"/,
 	'and so is an update');
-$app->sql(2, q{DROP EXTENSION mgrepl; CREATE EXTENSION mgrepl VERSION '1.5'});
+$app->sql(2, q{DROP EXTENSION mgrepl; CREATE EXTENSION mgrepl VERSION '1.6'});
 is($app->sql($_, 'SELECT count(DISTINCT node) FROM mgrepl.sessions'), 2,
 	"node $_ lists the sessions of both releases") for $c->all;
 
@@ -64,5 +64,6 @@ $c->sql(1, 'ALTER EXTENSION mgrepl UPDATE');
 is($app->sql(2, $outdated), 'n2', 'where each node is updated separately');
 $c->sql(2, 'ALTER EXTENSION mgrepl UPDATE');
 is($app->sql(2, $outdated), '', 'until none is left');
+MgRelease::same_objects_as_new($c, 1);
 
 done_testing();

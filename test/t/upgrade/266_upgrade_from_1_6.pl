@@ -1,6 +1,6 @@
-# A cluster of release 1.5 in the README's configuration is upgraded node by node, under load.
-# One of its nodes crashes instead of stopping.  Both releases wait for each other's unique values.
-# Log entries have format 4 only after the last node is upgraded.
+# A cluster of release 1.6 in the README's configuration is upgraded node by node, under load.
+# Node 1 is the last, and has never updated its extension from 1.5.  Node 2 crashes instead of
+# stopping.  Both releases wait for each other's locks, and read each other's entries of format 4.
 
 use strict;
 use warnings;
@@ -13,8 +13,10 @@ use MgRoaming;
 use PostgreSQL::Test::Utils;
 use Test::More;
 
-my $release = MgRelease->new('1.5');
+my $release = MgRelease->new('1.6');
 my $c = $release->cluster(mode => 'transparent', setup => $MgRoaming::tables . q{
+DROP EXTENSION mgrepl;
+CREATE EXTENSION mgrepl VERSION '1.5';
 CREATE TABLE filler AS SELECT 1 AS id, '' AS pad;
 ALTER TABLE filler ADD PRIMARY KEY (id), ALTER pad SET STORAGE EXTERNAL;
 CREATE TABLE indexed AS SELECT 1 AS id;
@@ -30,7 +32,7 @@ CREATE DATABASE shop;
 CREATE EXTENSION mgrepl;
 CREATE TABLE job (id serial PRIMARY KEY, item int UNIQUE)});
 my $shop = $c->in('shop');
-is($c->status(1, 'version'), '1.5', 'the cluster runs release 1.5');
+is($c->status(1, 'version'), '1.6', 'the cluster runs release 1.6');
 
 my $enqueue = 'INSERT INTO job (item) VALUES (1) ON CONFLICT (item) DO NOTHING RETURNING item';
 $shop->sql(1, $enqueue);
@@ -51,7 +53,7 @@ sub check_waits
 		must($worker, 'COMMIT');
 		is(outcome($producer->finish), 1, "$stage: a value that node " . ($k + 1) . ' frees is inserted again');
 
-		# Only the reservation stops an optimistic writer, and release 1.5 has no writers' key.
+		# Only the reservation stops an optimistic writer.
 		must($worker,   'BEGIN; CREATE INDEX ON job (item)');
 		must($producer, 'TABLE note');
 		must($producer, $_) for 'SET mgrepl.mode = optimistic', 'BEGIN; SET LOCAL lock_timeout = 50';
@@ -64,15 +66,14 @@ sub check_waits
 	return;
 }
 
-# A migration of release 1.5 has no keys for its role and its search path.
+# With its old extension, node 1 takes no keys for single roles and schemas, but it shares them.
 sub check_old_migration
 {
 	my $old = $shop->session(1);
 
-	$c->sql(2, 'ALTER EXTENSION mgrepl UPDATE');
 	must($old, 'CREATE ROLE mover SUPERUSER');
 	must($old, 'BEGIN; SET ROLE mover; CREATE TABLE moved ()');
-	is($shop->try(2, "SET lock_timeout = 200; $_")->{sqlstate}, '55P03', "$_ waits for release 1.5")
+	is($shop->try(2, "SET lock_timeout = 200; $_")->{sqlstate}, '55P03', "$_ waits for release 1.6")
 		for 'ALTER ROLE mover NOSUPERUSER', 'CREATE SCHEMA mover';
 	must($old, 'COMMIT');
 	$old->quit;
@@ -114,60 +115,51 @@ sub check_long_work
 	unlink $gate or die $!;
 	is($build->finish->{err}, '', "$stage: long work commits");
 	$build->quit;
-	$c->settle(2, 3);
+	$c->settle;
 	is(renewed_entries($_), $renewed, "$stage: node $_ has $renewed entries of format 4") for 2, 3;
 	return;
 }
 
-sub crash
+sub mgreplctl
 {
-	my (@nodes) = @_;
-
-	$c->kill_node(@nodes);
-	$c->start_node($_) for @nodes;
-	$c->wait_synced($_) for @nodes;
-	return;
+	my (@arguments) = @_;
+	return MgCluster::tool('', @arguments, 'n1', '-d', $c->node(1)->connstr('postgres'));
 }
 
-# Node 1 has stopped with release 1.5, and the others have updated the extension too early.
-sub check_old_member
-{
-	$c->wait_size(2, 2, 3);
-	check_long_work('while release 1.5 is down', 0);
-	crash(3);
-	$c->wait_synced(2);
-	check_long_work('on a node that has not heard release 1.5 since its start', 0);
+like(mgreplctl(@$_)->{err}, qr/node "n1" is older than 1\.6.*UPDATE TO '1\.6'/s,
+	"@$_ asks for the update of the extension") for ['drain'], ['restart'], [qw(restart --check)];
+is(mgreplctl(@$_)->{exit}, 0, "@$_ works without it")
+  for [qw(drain --force --timeout=0)], ['undrain'];
 
-	# This cluster has no settings for an SST.
-	$release->start($c, 1);
-	MgRelease::wait_for_all($c);
-	is($c->status(1, 'version'), '1.5', 'release 1.5 returns by IST');
-	check_long_work('beside release 1.5', 0);
-	$c->node(1)->stop;
-	return;
-}
+$c->sql($_, 'ALTER EXTENSION mgrepl UPDATE') for 2, 3;
+$c->wait_log($_, qr/all members are upgraded/) for 2, 3;
+check_long_work('release 1.6', 1);
 
 $c->node(2)->stop('immediate');
 my $clients = MgRoaming->start($c, clients => 2);
 
 for my $i (2, 3, 1)
 {
-	$c->node($i)->stop('smart') if $i != 2;
 	if ($i == 1)
 	{
 		# The crash of a second node would give the clients errors.
-		$clients->goes_on('the leader has stopped');
-		$clients->stop(2, 3);
-		check_old_member();
+		$clients->stop($c->all);
+		check_long_work('beside release 1.6', 2);
+		is(renewed_entries(1), 2, 'release 1.6 has both entries');
+		$c->kill_node(3);
+		$release->start($c, 3);
+		MgRelease::wait_for_all($c);
+		is($c->status(3, 'version'), '1.6', 'a node goes back after a crash');
+		$c->kill_node(3);
+		MgRelease::upgrade($c, 3);
+		MgRelease::wait_for_all($c);
 		$c->sql(2, 'DELETE FROM roamed; UPDATE roamed_hot SET v = 0');
 		$clients = MgRoaming->start($c, clients => 2);
 	}
+	$c->node($i)->stop('smart') if $i != 2;
 	MgRelease::upgrade($c, $i);
 	MgRelease::wait_for_all($c);
 	$shop->sql($_, "ALTER TABLE job ADD c${i}_$_ int") for $c->all;
-
-	# The update is premature, but must not enable a format that the other nodes cannot read.
-	$c->sql($i, 'ALTER EXTENSION mgrepl UPDATE') if $i == 3;
 	$shop->sql($_, qq{ALTER TABLE note ADD c${i}_$_ int DEFAULT f(1);
 		CREATE INDEX ON note (f(column1)); CREATE INDEX ON note (column2)}) for $c->all;
 	check_waits("node $i is upgraded");
@@ -179,19 +171,9 @@ $c->sql($_, 'ALTER EXTENSION mgrepl UPDATE') for $c->all;
 $shop->sql(1, 'ALTER EXTENSION mgrepl UPDATE');
 $clients->goes_on('the extension is updated');
 $clients->stop($c->all);
-$c->wait_log($_, qr/all members are upgraded/) for $c->all;
 
-check_long_work('after the upgrade', 1);
-$c->kill_node(1);
-crash(2, 3);
-$c->wait_size(2, 2, 3);
-check_long_work('after a crash, while an upgraded member is down', 2);
-$c->start_node(1);
-MgRelease::wait_for_all($c);
-is(renewed_entries($_), 2, "node $_ has both entries of format 4") for $c->all;
 is($c->sql($_, "SELECT count(*) FROM pg_indexes WHERE tablename = 'indexed'"),
-	5, "node $_ has all indexes") for $c->all;
-
+	2, "node $_ has both indexes") for $c->all;
 is($c->sql(1, 'SELECT count(*) FROM mgrepl.drift'), 0, 'the nodes agree');
 MgRelease::same_objects_as_new($c, 1);
 

@@ -1,0 +1,74 @@
+# Members of release 1.5 and of the current one refuse each other, also as voters.  After a crash of
+# all nodes, the current build applies what 1.5 has logged, from a node's own log and by IST.
+
+use strict;
+use warnings;
+
+use MgNetns;
+use MgCluster;
+use MgRelease;
+use Test::More;
+
+my $old = MgRelease->new('1.5');
+my $c = $old->cluster(nodes => 3, mode => 'transparent', calm => 1,
+	conf => "max_prepared_transactions = 5\n", setup => q{
+CREATE DATABASE shop;
+\c shop
+CREATE EXTENSION mgrepl;
+CREATE TABLE job (id int PRIMARY KEY, item int UNIQUE);
+CREATE TABLE orders (id serial PRIMARY KEY)});
+my $shop = $c->in('shop');
+is($c->status(1, 'version'), '1.5', 'the cluster runs release 1.5');
+is($c->status(1, 'quorum'), 'voters', 'its members keep their votes');
+$shop->sql($_, 'INSERT INTO orders DEFAULT VALUES') for $c->all;
+
+# ---- a new node among old members: one that is still a member, and one that has left ----
+for my $stop ('immediate', 'fast')
+{
+	$c->node(2)->stop($stop);
+	MgRelease::upgrade($c, 2);
+	ok($c->wait_sql(2, q{SELECT value ~ 'a member runs a release of mgrepl before 1.6'
+		FROM mgrepl.status WHERE name = 'node_state_reason'}, 't'), "$stop: a new node says why");
+	is($shop->try(2, 'INSERT INTO job VALUES (0)')->{sqlstate}, '57P03', 'it rejects writes');
+	$shop->sql(1, 'INSERT INTO orders DEFAULT VALUES');
+	$c->node(2)->stop;
+	$old->start($c, 2);
+	MgRelease::wait_for_all($c);
+}
+is($shop->sql(2, 'SELECT count(*) FROM orders'), 5, 'it returns with its old release');
+
+# ---- a full stop: node 3 has not applied the last transaction, and node 2 lacks all ----
+$c->node(2)->stop;
+$shop->sql(1, q{INSERT INTO job VALUES (1, 1), (2, 2);
+	ALTER TABLE orders ADD placed timestamptz DEFAULT now();
+	BEGIN; INSERT INTO job VALUES (3, 3), (4, 4); DELETE FROM job WHERE id = 3;
+	UPDATE job SET item = 3 WHERE id = 4; PREPARE TRANSACTION 'old'});
+$c->settle(1, 3);
+$c->pause_appliers(3);
+$shop->sql(1, 'BEGIN; UPDATE job SET item = -item; UPDATE job SET item = 3 + item; COMMIT');
+$c->kill_node(1, 3);
+MgRelease::upgrade($c, 1, 3);
+$c->wait_synced($_) for 1, 3;
+
+$old->start($c, 2);
+ok($c->wait_log(2, qr/the joining node runs a release of mgrepl before 1\.6/),
+	'an old node is told why it is refused');
+is($c->sql(1, 'SELECT count(*) FROM mgrepl.members'), 2, 'it is no member');
+$c->node(2)->stop;
+MgRelease::upgrade($c, 2);
+MgRelease::wait_for_all($c);
+
+# The writeset of 1.5 lacks the writers' key, on which an index build now relies.
+is($shop->try(3, 'SET lock_timeout = 200; CREATE INDEX ON job (item)')->{sqlstate},
+	'55P03', 'DDL waits for a transaction that release 1.5 has prepared');
+$shop->sql(2, q{COMMIT PREPARED 'old'});
+is($shop->sql($_, 'TABLE job ORDER BY id'), "1|2\n2|1\n4|3", "node $_ has all changes") for $c->all;
+$shop->sql($_, 'INSERT INTO orders DEFAULT VALUES') for $c->all;
+is($shop->sql(2, 'SELECT count(placed) FROM orders'), 8, 'a sequence continues on all nodes');
+
+$c->sql($_, 'ALTER EXTENSION mgrepl UPDATE') for $c->all;
+$shop->sql(1, 'ALTER EXTENSION mgrepl UPDATE');
+is($c->sql(1, 'SELECT count(*) FROM mgrepl.drift'), 0, 'the nodes agree');
+MgRelease::same_objects_as_new($c, 1);
+
+done_testing();
