@@ -26,16 +26,22 @@ files_of()				# SUITE, FOLDER, NUMBER or PATH
 	esac
 }
 
-# Prints each file that the words name once.  PART=2/3 selects the second of every three.
-select_files()			# WORD ...
+# Copies the lines of its input.  PART=2/3 selects the second of every three.
+select_part()
 {
-	local word part=${PART:-1/1}
+	local part=${PART:-1/1}
 
 	if [[ ! $part =~ ^[1-9][0-9]*/[1-9][0-9]*$ ]] || [ "${part%/*}" -gt "${part#*/}" ]; then
 		echo "PART must be like 2/3, not \"$part\"" >&2
 		return 1
 	fi
-	for word; do
-		files_of "$word"
-	done | awk -v part="${part%/*}" -v parts="${part#*/}" '!seen[$0]++ && n++ % parts == part - 1'
+	awk -v part="${part%/*}" -v parts="${part#*/}" 'n++ % parts == part - 1'
+}
+
+# Prints each file that the words name once, or the PART of them.
+select_files()			# WORD ...
+{
+	local word
+
+	select_part <<<"$(for word; do files_of "$word"; done | awk '!seen[$0]++')"
 }
