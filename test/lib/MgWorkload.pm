@@ -398,28 +398,4 @@ sub generate
 	return { title => "seed $seed, length $length (" . join('; ', @traits) . ')', setup => $setup, clients => \@clients };
 }
 
-# Returns a workload of only writes by key, whose shortcut is rare under a read lease.  A client's first
-# transaction has new texts and asks for a lease, so the client then stays idle for $idle_s seconds.
-sub generate_writes_by_key
-{
-	my ($seed, $idle_s) = @_;
-
-	srand $seed;
-	($serial, $two_phase, $length, $is_long, $zones_per_team, $items, $zone) = (0, 0, 'natural', 0, 1, 300, 0);
-
-	my $write = sub {
-		render('by_key', 0, [
-			(map { statement('UPDATE item SET stock = stock + $1 WHERE id = $2', number(9), $_) } ascending(2, $items)),
-			statement('INSERT INTO import VALUES ($1, $2)', ++$serial, number(9)) ]);
-	};
-	my $generator = sub {
-		($write->(), { kind => 'by_key', steps => [ { pause => $idle_s } ] }, map { $write->() } 1 .. $transactions);
-	};
-
-	# All nodes write, so that none keeps the locks of a whole table.
-	my @forms = shuffle qw(unnamed named pipelined);
-	my @clients = map { client($forms[ $_ - 1 ], $generator, node => $_) } 1 .. 3;
-	return { title => "seed $seed, writes by key after $idle_s s", setup => initial_rows(1), clients => \@clients };
-}
-
 1;

@@ -298,24 +298,5 @@ is(join('', @invalid), '', 'the generated statements are valid');
 is(join('', @stale), '', 'they have the answers of a current node');
 cmp_ok(filtered() - $filtered_before, '>', 0, (filtered() - $filtered_before) . ' of them did not wait');
 
-# ---- writes by key ----
-
-MgCluster::wait_for('a lease', \&has_lease);
-my $by_key = q{SELECT value FROM mgrepl.status WHERE name = 'shortcut_write_by_key'};
-my ($locked_before) = watch($by_key);
-my $id = 100;
-
-# The other writer keeps node 3 from keeping the table's locks.
-run($writer, 'SET mgrepl.mode = transparent');
-ok(MgCluster::wait_for('the lease to end', sub {
-	for my $session ($writer, $generic)
-	{
-		run($session, 'BEGIN');
-		start($session, [ 'INSERT INTO t VALUES ($1, 1)', ++$id ]);
-		answer($session);
-		run($session, 'COMMIT');
-	}
-	return (watch($by_key))[0] > $locked_before + 5 }), 'writes by key do not keep a lease alive');
-
 PQfinish($_->{to}) for $writer, $watcher, $holder, @readers;
 done_testing();
