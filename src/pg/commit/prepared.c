@@ -52,6 +52,7 @@
 #include "pg/ddl/lock.h"
 #include "pg/ddl/plan/plan.h"
 #include "pg/ddl/reconcile/sessions.h"
+#include "pg/lock/advisory_locks.h"
 #include "pg/lock/held_locks.h"
 #include "pg/node/error.h"
 #include "pg/node/order.h"
@@ -148,6 +149,7 @@ require_possible(void)
 		ereport(ERROR,
 				(errcode(ERRCODE_FEATURE_NOT_SUPPORTED),
 				 errmsg("cannot PREPARE a transaction that has operated on temporary objects")));
+	mgrepl_advisory_check_prepare();
 	if (IsolationIsSerializable())
 		ereport(ERROR,
 				(errcode(ERRCODE_FEATURE_NOT_SUPPORTED),

@@ -22,6 +22,7 @@
 #include "pg/patch/builtins.h"
 #include "pg/submit/reservation.h"
 #include "pg/submit/retry.h"
+#include "pg/util/compat.h"
 #include "pg/util/guc.h"
 #include "pg/writeset/key_hash.h"
 #include "pg/writeset/ready.h"
@@ -67,6 +68,9 @@ static const Advisory advisory[] = {
 	pg_advisory_unlock_shared_int4, 2, true, false, true, true},
 	{F_PG_ADVISORY_UNLOCK_ALL, pg_advisory_unlock_all, 0, false, false, true, true},
 };
+
+/* Has this session ever requested or released a session-level lock? */
+static bool uses_session_locks = false;
 
 static const Advisory *
 find_advisory(Oid function)
@@ -255,6 +259,7 @@ take_advisory(PG_FUNCTION_ARGS)
 {
 	const Advisory *which = find_advisory(fcinfo->flinfo->fn_oid);
 
+	uses_session_locks |= which->of_session;
 	if (which->of_session)
 		mgrepl_retry_outlives();
 	if (which->releases)
@@ -264,6 +269,49 @@ take_advisory(PG_FUNCTION_ARGS)
 	if (mgrepl_is_transparent() && mgrepl_ddl_is_replicated_here())
 		PG_RETURN_BOOL(hold_advisory(which, fcinfo));
 	return mgrepl_cluster_locks_apply() ? reserve_advisory(which, fcinfo) : which->own(fcinfo);
+}
+
+/* Returns true if the session and its transaction both hold this lock, in whichever modes. */
+static bool
+is_held_at_both_levels(const LockInstanceData *lock)
+{
+	bool		by_session = false;
+	bool		by_transaction = false;
+
+	for (LOCKMODE mode = AccessShareLock; mode <= MaxLockMode; mode++)
+	{
+		LOCALLOCK  *local;
+
+		if ((lock->holdMask & LOCKBIT_ON(mode)) == 0)
+			continue;
+
+		/* Only a request reveals the owners.  The earlier one keeps "local" valid. */
+		(void) MgLockAgain(&lock->locktag, mode, &local);
+		(void) LockRelease(&lock->locktag, mode, false);
+		for (int i = 0; i < local->numLockOwners; i++)
+		{
+			by_session |= local->lockOwners[i].owner == NULL;
+			by_transaction |= local->lockOwners[i].owner != NULL;
+		}
+	}
+	return by_session && by_transaction;
+}
+
+void
+mgrepl_advisory_check_prepare(void)
+{
+	const LockData *all;
+
+	if (!uses_session_locks)
+		return;
+	all = GetLockStatusData();
+	for (const LockInstanceData *lock = all->locks; lock < all->locks + all->nelements; lock++)
+		if (lock->pid == MyProcPid && lock->locktag.locktag_type == LOCKTAG_ADVISORY &&
+			is_held_at_both_levels(lock))
+			ereport(ERROR,
+					(errcode(ERRCODE_FEATURE_NOT_SUPPORTED),
+					 errmsg("cannot PREPARE while holding both session-level and "
+							"transaction-level locks on the same object")));
 }
 
 void

@@ -13,4 +13,7 @@
 /* From _PG_init: replaces the functions that take and release advisory locks. */
 extern void mgrepl_advisory_locks_install(void);
 
+/* Raises PostgreSQL's error for PREPARE if both the session and its transaction hold a lock. */
+extern void mgrepl_advisory_check_prepare(void);
+
 #endif							/* MGREPL_ADVISORY_LOCKS_H */

@@ -217,6 +217,16 @@ must($holder, q{BEGIN; SELECT pg_advisory_xact_lock_shared(1, 2); PREPARE TRANSA
 is(must($waiter{2}, $try), 't|f', 'a shared advisory lock stays shared');
 must($holder, q{ROLLBACK PREPARED 'p'});
 is(must($waiter{2}, $try), 't|t', '... and ends with the transaction');
+for my $lock ('pg_advisory_lock', 'pg_advisory_lock_shared')
+{
+	must($holder, "SELECT $lock(1, 2)");
+	like($holder->run(q{BEGIN; SELECT pg_advisory_xact_lock(1, 2); PREPARE TRANSACTION 'p'})->{err},
+		qr/both session-level and transaction-level locks/, "PREPARE fails beside $lock()");
+	must($holder, q{BEGIN; SELECT pg_advisory_xact_lock(3); PREPARE TRANSACTION 'p'});
+	must($holder, q{ROLLBACK PREPARED 'p'});
+	like(must($waiter{2}, $try), qr/\|f$/, '... not for another key, and the session keeps its lock');
+	must($holder, 'SELECT pg_advisory_unlock_all()');
+}
 like(
 	$holder->run(q{BEGIN; SELECT count(pg_advisory_xact_lock(g))
 		FROM generate_series(0, current_setting('max_locks_per_transaction')::int) g;
