@@ -523,6 +523,7 @@ resource_callback(ResourceReleasePhase phase, bool is_commit, bool is_top_level,
 		SyncRepWaitForLSN(end, true);
 	}
 	mgrepl_durability_xact_end(is_commit);
+	mgrepl_sequence_return_unused();
 }
 
 /* The transaction became visible: neither allocates nor fails. */

@@ -7,6 +7,7 @@
  * numbers in the one order, ahead of need, and its sessions draw from these in
  * shared memory (decision 0010).  In transparent mode the blocks are ordered, so that the values
  * follow time (sequence_share.h).  A node whose allocation loses joins a queue (sequence_queue.h).
+ * A sequence's first values have their own rules, which avoid gaps (sequence_first.h).
  *
  * Limits: MG_SEQUENCE_SETS * MG_SEQUENCE_WAYS sequences have a block at a time; one
  * more gives up what another has left.  Who draws seldom takes one number at a time;
@@ -91,6 +92,17 @@ typedef struct MgSequencePeer
 	int64		heard_us;		/* 0: unused */
 } MgSequencePeer;
 
+/* See sequence_first.h. */
+typedef struct MgFirstValues
+{
+	bool		is_known;		/* the node has received a value ... */
+	int64		value;			/* ... and this was the first */
+	uint32		n_drawn;		/* on this node */
+	int			drawer_pid;		/* the transaction that has drawn the last one */
+	LocalTransactionId drawer_lxid;
+	bool		wants_block;	/* that transaction waits for another value */
+} MgFirstValues;
+
 /* Guard of all fields: the set's mutex. */
 typedef struct MgSequence
 {
@@ -124,6 +136,7 @@ typedef struct MgSequence
 	MgNumbers	spare;			/* a block that was overtaken, perhaps before its sessions woke up */
 	int64		spare_us;		/* it is for draws that began before this time; 0: none */
 	MgSequencePeer peers[MG_SEQUENCE_PEERS];
+	MgFirstValues first;
 
 	uint8		ask;			/* MgSequenceAsk */
 	bool		is_on_its_way;	/* the sequencer has taken it up */
@@ -240,6 +253,12 @@ extern MgSequenceAnswer mgrepl_sequence_ask(Oid relid, MgSequenceAsk ask, int64 
  * last numbers that were handed out, the row will say which of them are used.
  */
 extern void mgrepl_sequence_settle(Oid relid);
+
+/*
+ * After a transaction has ended and released its locks: returns the first values that it has
+ * allocated and not used (sequence_first.h).  It waits for that for a limited time, and cannot fail.
+ */
+extern void mgrepl_sequence_return_unused(void);
 
 /* The node's blocks end: of one sequence, or of all because its life in a cluster begins or ends. */
 extern void mgrepl_sequence_forget(Oid relid);

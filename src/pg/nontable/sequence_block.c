@@ -45,6 +45,7 @@
 #include "storage/proc.h"
 #include "utils/inval.h"
 #include "utils/lsyscache.h"
+#include "utils/memutils.h"
 #include "utils/rel.h"
 #include "utils/syscache.h"
 #include "utils/timestamp.h"
@@ -55,6 +56,7 @@
 #include "pg/node/order.h"
 #include "pg/node/shmem.h"
 #include "pg/nontable/sequence.h"
+#include "pg/nontable/sequence_first.h"
 #include "pg/nontable/sequence_queue.h"
 #include "pg/nontable/sequence_share.h"
 #include "pg/submit/handover.h"
@@ -89,12 +91,18 @@
 /* After so many losses, an allocation reserves the key, because the queue can drop a request. */
 #define LOSSES_MAX		4
 
+/* A transaction's end waits so long, plus SELDOM_ROUNDS, for the return of unused values. */
+#define RETURN_US		INT64CONST(1000000)
+
 #define LOOK_MS			100L
 
 #define ENDS_BLOCKS		0x01	/* flags of the event */
 #define IS_CALLED		0x02
 
 MgSequences *mgrepl_sequences = NULL;
+
+/* The sequences (OIDs) for which this transaction has requested a block of first values */
+static List *borrowed = NIL;
 
 Size
 mgrepl_sequence_shmem_size(void)
@@ -270,6 +278,15 @@ take_value(MgSequence *s, MgDraw *draw, int64 now_us)
 	return true;
 }
 
+static void
+note_borrowed(Oid relid)
+{
+	MemoryContext caller = MemoryContextSwitchTo(TopMemoryContext);
+
+	borrowed = list_append_unique_oid(borrowed, relid);
+	MemoryContextSwitchTo(caller);
+}
+
 bool
 mgrepl_sequence_take(Oid relid, Oid file, MgDraw *draw)
 {
@@ -278,6 +295,7 @@ mgrepl_sequence_take(Oid relid, Oid file, MgDraw *draw)
 	int64		now_us = mgrepl_now_us();
 	bool		taken = false;
 	bool		ask = false;
+	bool		borrows = false;
 
 	SpinLockAcquire(&set->mutex);
 	s = find_or_make(set, relid);
@@ -287,7 +305,9 @@ mgrepl_sequence_take(Oid relid, Oid file, MgDraw *draw)
 		s->wants_order = s->wants_order_us != 0 && now_us - s->wants_order_us < STALE_US;
 	if (s != NULL && s->file == file && (!draw->needs_request || s->wanted_us >= draw->began_us))
 		taken = take_value(s, draw, now_us);
-	if (taken)
+	if (!taken && s != NULL && !draw->needs_request)
+		borrows = mgrepl_first_note_miss(s);
+	if (taken && !mgrepl_first_note_draw(s, draw->value))
 	{
 		ask = s->ask == MG_ASK_NOTHING && !s->ends && s->size > 1 && s->ahead.left == 0 && s->block.left <= s->size / 2 &&
 			mgrepl_node_takes_work();
@@ -300,6 +320,8 @@ mgrepl_sequence_take(Oid relid, Oid file, MgDraw *draw)
 	SpinLockRelease(&set->mutex);
 	if (ask)
 		call_sequencer(set, s);
+	if (borrows)
+		note_borrowed(relid);
 	return taken;
 }
 
@@ -348,7 +370,12 @@ static void
 add_block(MgSequence *s, Oid file, int64 increment, MgNumbers numbers, uint64 seqno)
 {
 	if (s->file != file)
+	{
 		end_blocks(s);
+		mgrepl_first_reset(s);
+	}
+	if (numbers.left > 0)
+		mgrepl_first_note_block(s, numbers.next);
 	s->file = file;
 	s->increment = increment;
 	s->ends = false;
@@ -441,6 +468,7 @@ mgrepl_sequence_forget(Oid relid)
 	if (s != NULL)
 	{
 		end_blocks(s);
+		mgrepl_first_reset(s);
 		s->ends = s->is_queued = false;
 		memset(s->peers, 0, sizeof(s->peers));
 	}
@@ -459,6 +487,7 @@ mgrepl_sequence_forget_all(void)
 		for (int j = 0; j < MG_SEQUENCE_WAYS; j++)
 		{
 			end_blocks(&set->of[j]);
+			mgrepl_first_reset(&set->of[j]);
 			set->of[j].seqno = 0;
 			set->of[j].token = pg_atomic_fetch_add_u64(&mgrepl_sequences->next_token, 1);
 		}
@@ -524,6 +553,8 @@ put_question(Oid relid, MgSequenceAsk ask, int64 value, uint8 how, Ticket *ticke
 		ticket->seqno = ask == MG_ASK_BLOCK || ask == MG_ASK_ONE ? s->seqno : UINT64_MAX;
 		is_new = s->ask == MG_ASK_NOTHING;
 		joined = ask != MG_ASK_SET && s->ask == ask;
+		if (joined && ask == MG_ASK_BLOCK && s->since_us < s->asked_us)
+			mgrepl_first_end(s);	/* another session waits for a value too */
 		if (is_new)
 		{
 			s->ask = ask;
@@ -608,6 +639,81 @@ wait_for_answer(Oid relid, Ticket ticket, TimestampTz start, MgSequenceAnswer *w
 		if (mgrepl_database_number() != 0)
 			call_further_sequencer();	/* it may have ended, or have found no room */
 	}
+}
+
+/* ---- returning first values ---- */
+
+/*
+ * Asks the sequencer to return the unused first values, unless "*is_asked" shows that this was done.
+ * Returns how long the return may take, or 0 if there is nothing to wait for.
+ */
+static int64
+request_return(Oid relid, bool *is_asked)
+{
+	MgSequenceSet *set = set_of(relid);
+	MgSequence *s;
+	bool		asks = false;
+	int64		patience_us = 0;
+
+	SpinLockAcquire(&set->mutex);
+	s = find(set, relid);
+	if (s != NULL && (*is_asked ? s->ask == MG_ASK_SETTLE : mgrepl_first_has_unused(s)))
+	{
+		patience_us = RETURN_US + SELDOM_ROUNDS * s->round_us;
+		asks = s->ask == MG_ASK_NOTHING;
+	}
+	if (asks)
+	{
+		s->ask = MG_ASK_SETTLE;
+		s->asked_us = mgrepl_now_us();
+		s->set_how = 0;
+		s->size = 1;			/* the returned block must not count as demand */
+	}
+	SpinLockRelease(&set->mutex);
+	if (asks)
+		call_sequencer(set, s);
+	*is_asked |= asks;
+	return patience_us;
+}
+
+/* Returns false if the wait was given up.  The sequencer still completes a requested return. */
+static bool
+return_and_wait(Oid relid)
+{
+	int64		began_us = mgrepl_now_us();
+	bool		is_asked = false;
+	int64		patience_us;
+
+	while ((patience_us = request_return(relid, &is_asked)) > 0)
+	{
+		if (mgrepl_now_us() - began_us > patience_us || ProcDiePending || QueryCancelPending ||
+			proc_exit_inprogress || !mgrepl_node_takes_work())
+			break;
+		(void) ConditionVariableTimedSleep(&mgrepl_sequences->answered, LOOK_MS, MgWaitEvent(SEQUENCE));
+		if (mgrepl_database_number() != 0)
+			call_further_sequencer();	/* it may have ended, or have found no room */
+	}
+	ConditionVariableCancelSleep();
+	return patience_us == 0;
+}
+
+void
+mgrepl_sequence_return_unused(void)
+{
+	ListCell   *cell;
+	bool		waits = true;
+
+	foreach(cell, borrowed)
+	{
+		bool		is_asked = false;
+
+		if (waits)
+			waits = return_and_wait(lfirst_oid(cell));
+		else
+			(void) request_return(lfirst_oid(cell), &is_asked);
+	}
+	list_free(borrowed);
+	borrowed = NIL;
 }
 
 /* ---- a session that waits for its setval() ---- */
@@ -1116,6 +1222,26 @@ divide_block(int64 increment, uint8 n_waiting)
 	now.numbers = mgrepl_allocation_part(allocation, now.asked.token);
 }
 
+/* Returns the size of the next block if it begins with one of the first values, and otherwise 0. */
+static uint64
+size_of_first_block(const FormData_pg_sequence *def)
+{
+	int64		last = now.last;
+	bool		called = now.called;
+	MgNumbers	next;
+	uint64		size;
+
+	cut_block(def, &last, &called, 1, &next);
+
+	/* Read the entry itself, because a setval() can have been applied since it was copied. */
+	SpinLockAcquire(&now.set->mutex);
+	if (def->seqcache > 1)
+		mgrepl_first_end(now.of);
+	size = def->seqcache > 1 ? 0 : mgrepl_first_block_size(now.of, now.rel->rd_rel->relfilenode, next.next);
+	SpinLockRelease(&now.set->mutex);
+	return size;
+}
+
 /*
  * Cuts the next block for the nodes in the queue and for this one.  Returns false if the sequence
  * is at its end, or if no node wants values.
@@ -1126,11 +1252,12 @@ allocate(const FormData_pg_sequence *def)
 	MgAllocation *allocation = &now.allocation;
 	bool		is_ordered = now.asked.wants_order;
 	uint64		size = mgrepl_sequence_queue_add_holders(now.asked.relid, allocation);
+	uint64		first_size = size_of_first_block(def);
 	uint8		n_waiting;
 
 	if (now.asked.ask != MG_ASK_FOR_OTHERS)
 	{
-		now.size = now.asked.ask == MG_ASK_ONE ? 1 : block_size(&now.asked, def);
+		now.size = now.asked.ask == MG_ASK_ONE ? 1 : first_size > 0 ? first_size : block_size(&now.asked, def);
 		size = Max(size, now.size);
 		if (is_ordered || allocation->n_holders > 0)
 			mgrepl_allocation_add_holder(allocation, now.asked.token);
@@ -1138,7 +1265,7 @@ allocate(const FormData_pg_sequence *def)
 	if (size == 0)
 		return false;
 	n_waiting = allocation->n_holders;
-	if (is_ordered && size > 1)
+	if (is_ordered && size > 1 && first_size == 0)
 		mgrepl_share_choose_holders(&now.asked, mgrepl_now_us(), allocation);
 	cut_block(def, &now.last, &now.called, size * Max(allocation->n_holders, 1), &now.numbers);
 	if (now.numbers.left == 0)
@@ -1244,7 +1371,10 @@ install_block(uint64 seqno)
 	if (s != NULL)
 	{
 		if (now.asked.ask == MG_ASK_SET)
+		{
 			memset(s->peers, 0, sizeof(s->peers));
+			mgrepl_first_reset(s);
+		}
 		add_asked_block(s, &now.asked, now.rel->rd_rel->relfilenode, now.asked.increment, now.numbers, seqno);
 		if (now.allocation.n_holders > 0 && now.allocation.holders[0] != s->token)
 			mgrepl_share_note_peer(s, now.allocation.holders[0], s->since_us);

@@ -441,7 +441,7 @@ cmp_ok($c->sql($_, q{SELECT nextval('s')}), '>', 1000001, "so does node $_") for
 
 # ---- a number that was told never comes again ----
 {
-	my @told = map { split /\n/, $c->sql($_, q{SELECT nextval('s') FROM generate_series(1, 3)}) } $c->all;
+	my @told = map { split /\n/, $c->sql($_, q{SELECT nextval('s') FROM generate_series(1, 400)}) } $c->all;
 	$c->pause($_, 1) for 1, 2;
 	my $alone = $c->session(3);
 	$c->wait_sql(3, q{SELECT value FROM mgrepl.status WHERE name = 'node_state'}, 'NON_PRIMARY');

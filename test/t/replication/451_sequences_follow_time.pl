@@ -1,4 +1,5 @@
 # In transparent mode, nextval() exceeds the values of all transactions that have committed.
+# In both modes, a sequence's first values have no gaps.
 
 use strict;
 use warnings;
@@ -12,6 +13,7 @@ my $c = MgCluster->new(mode => 'transparent', calm => 1, setup => <<'SQL');
 CREATE TABLE event (id bigserial PRIMARY KEY);
 CREATE TABLE latest (id int PRIMARY KEY, version bigint, before bigint, CHECK (version > before));
 INSERT INTO latest VALUES (1, 0);
+CREATE TABLE seed (id int GENERATED ALWAYS AS IDENTITY (START 1000 INCREMENT 10));
 CREATE SEQUENCE bare;
 CREATE SEQUENCE down INCREMENT -7;
 CREATE SEQUENCE alone;
@@ -44,6 +46,39 @@ cmp_ok(must($sessions[0], q{SELECT nextval('bare'); COMMIT}), '>', $other, 'an o
 must($sessions[0], q{SELECT nextval('alone')});
 is(must($sessions[1], 'SELECT min(nextval), max(nextval) FROM (SELECT ' . draw('alone', 5000) . ') s'),
 	'2|5001', 'a node that draws alone gets consecutive values');
+
+# ---- the first values ----
+
+# Inserts these numbers of rows on each node in turn, and expects consecutive ids.
+sub seeds_from
+{
+	my ($start, $increment, $counts, $name) = @_;
+	my $turn = 0;
+	my @ids = map { split /\n/, must($sessions[ $turn++ % 3 ],
+		"INSERT INTO seed SELECT FROM generate_series(1, $_) RETURNING id") } @$counts;
+	return is("@ids", join(' ', map { $start + $_ * $increment } 0 .. $#ids), $name);
+}
+
+my @few = (3, 3, 3, 1, 1, 1, 2);
+seeds_from(1000, 10, [ @few, 40, 1, 200, 2, 42, 1 ], 'the first 300 values have no gaps');
+for (
+	[ 1000, 10, 'TRUNCATE seed RESTART IDENTITY' ],
+	[ 50010, 10, q{SELECT setval('seed_id_seq', 50000)} ],
+	[ 777, -3, 'ALTER TABLE seed ALTER id SET INCREMENT -3 RESTART 777 SET MINVALUE -1000000' ])
+{
+	my ($start, $increment, $sql) = @$_;
+	must($sessions[1], 'INSERT INTO seed SELECT FROM generate_series(1, 400)');
+	must($sessions[1], $sql);
+	seeds_from($start, $increment, \@few, "... also after $sql");
+}
+must($_, 'SET mgrepl.mode = optimistic') for @sessions;
+must($sessions[0], 'BEGIN; INSERT INTO seed DEFAULT VALUES; INSERT INTO seed DEFAULT VALUES; ROLLBACK');
+seeds_from(777 - 16 * 3, -3, [ 0, @few ], '... and after a rollback, in optimistic mode');
+
+must($sessions[0], 'TRUNCATE seed RESTART IDENTITY');
+my $before_load = $c->status(1, 'committed_seqno');
+must($sessions[0], 'INSERT INTO seed SELECT FROM generate_series(1, 250)');
+is($c->status(1, 'committed_seqno') - $before_load, 4, 'a load allocates twice, and returns the rest');
 $_->quit for @sessions;
 
 # ---- under load ----
