@@ -833,6 +833,77 @@ a_draft_gets_its_verdict_though_its_node_cannot_catch_up(void **state)
 	}
 }
 
+/* Drains the leader until the other data member leads, and returns how long that took. */
+static int64_t
+transfer_leadership(world *w, int from, int to)
+{
+	int64_t		start_us;
+
+	for (int k = 0; k < 5000; k++)	/* a leader leaves two seconds between its transfers */
+		world_step(w, 50, 0);
+	assert_true(w->h[from].node->leading);
+	start_us = w->now;
+	feed(w, from, &(mg_input) {.type = MG_IN_DESYNC,.flags = 1});
+	for (int k = 0; k < 4000 && !w->h[to].node->leading; k++)
+		world_step(w, 50, 0);
+	assert_true(w->h[to].node->leading);
+	feed(w, from, &(mg_input) {.type = MG_IN_DESYNC});
+	return w->now - start_us;
+}
+
+/* Node 0 remembers acknowledgements of the arbitrators, and misses their restart. */
+static void
+restarted_arbitrators_do_not_delay_a_transfer(void **state)
+{
+	world	   *w = two_and_two_arbitrators(seed_of_run() + 35000, 1);
+
+	(void) state;
+	(void) transfer_leadership(w, 0, 3);
+	for (int k = 0; k < 400; k++)
+		world_step(w, 50, 0);
+	w->h[0].deaf = true;
+	restart(w, 1);
+	restart(w, 2);
+	for (int k = 0; k < 1500 && !all_synced(w, 4); k++)
+		world_step(w, 50, 0);
+	assert_true(all_synced(w, 4));
+	w->h[0].deaf = false;
+	assert_in_range(transfer_leadership(w, 3, 0), 0, MG_ELECT_RETRY_US / 2);
+	world_free(w);
+}
+
+/* The arbitrator is asked for its vote before it asks for votes itself. */
+static void
+an_arbitrator_that_lost_its_promise_elects_nobody(void **state)
+{
+	world	   *w = two_and_two_arbitrators(seed_of_run() + 36000, 1);
+	host	   *h = &w->h[1];
+	size_t		old_len = h->saved_len;
+	uint8_t    *old = memcpy(malloc(old_len), h->saved, old_len);
+	uint64_t	epoch;
+
+	(void) state;
+	(void) transfer_leadership(w, 0, 3);
+	(void) transfer_leadership(w, 3, 0);
+	for (int k = 0; k < 400; k++)
+		world_step(w, 50, 0);
+	epoch = mg_node_epoch(w->h[0].node);
+	h->cut = w->h[3].cut = true;
+	for (int k = 0; k < 4000; k++)
+		world_step(w, 50, 0);
+	free(h->saved);
+	h->saved = old;
+	h->saved_len = old_len;
+	restart(w, 1);
+	h->node->elect_at = INT64_MAX;
+	h->cut = false;
+	for (int k = 0; k < 4000 && !h->evicted; k++)
+		world_step(w, 50, 0);
+	assert_non_null(strstr(mg_node_reason(h->node), "rolled back"));
+	assert_int_equal(mg_node_epoch(w->h[0].node), epoch);
+	world_free(w);
+}
+
 int
 main(void)
 {
@@ -860,6 +931,8 @@ main(void)
 		cmocka_unit_test(who_leaves_while_it_catches_up_stops_nobody),
 		cmocka_unit_test(who_is_to_leave_and_loses_the_others_says_so),
 		cmocka_unit_test(a_draft_gets_its_verdict_though_its_node_cannot_catch_up),
+		cmocka_unit_test(restarted_arbitrators_do_not_delay_a_transfer),
+		cmocka_unit_test(an_arbitrator_that_lost_its_promise_elects_nobody),
 	};
 
 	cmocka_set_test_filter(getenv("MG_TEST"));	/* one alone, by its name */

@@ -204,6 +204,10 @@ compare_with_vouched(mg_node *node, const mg_frame_header *fh, mg_vouched *v, ui
  * its acknowledgements, which this process remembers, give it away.  True if the message must
  * not count: the disk was rolled back, or it is a vote that precedes the comparison.  That vote
  * is only delayed, because a member without a leader keeps asking for votes itself.
+ *
+ * A transfer of the leadership must not wait for that.  Data members acknowledge to each other, so
+ * the successor has compared them already.  An arbitrator acknowledges only to the leader, so its
+ * promise is taken from its reply to the pre-vote that begins each transfer.
  */
 bool
 mg_may_be_rolled_back(mg_node *node, const mg_frame_header *fh, int i, mg_msg_type type, mg_reader body)
@@ -236,10 +240,21 @@ mg_may_be_rolled_back(mg_node *node, const mg_frame_header *fh, int i, mg_msg_ty
 	{
 		uint64_t	promised;
 		mg_seqno	held;
+		uint8_t		kind;
 
-		(void) mg_read_bytes(&body, sizeof(uint64_t) + 1);	/* the epoch and the kind of the vote */
+		(void) mg_read_u64(&body);	/* the epoch of the vote */
+		kind = mg_read_u8(&body);
 		if (type == MG_MSG_VOTE_REPLY)
-			return mg_read_u8(&body) != 0;
+		{
+			bool		granted = mg_read_u8(&body) != 0;
+
+			/*
+			 * A reply does not give the end of the log, so it suffices only for an arbitrator.  It
+			 * must answer a pre-vote, because a real vote has already raised the promise.
+			 */
+			if (node->peers[i].role != MG_ROLE_ARBITRATOR || kind != MG_VOTE_ASKING)
+				return granted;
+		}
 		promised = mg_read_u64(&body);
 		(void) mg_read_u64(&body);
 		held = mg_read_u64(&body);
