@@ -138,7 +138,7 @@ upload_send(mg_node *node, const mg_input *in, mg_upload *u)
 		/* Before a small payload, so that a member takes its draft for the message. */
 		if (u->lane >= 0 && mg_active(node))
 			mg_put_named(node, msgno, u);
-		send_own(node, in, u->a.bytes, u->a.len, u->last_seen, u->flags, mg_draft_distant_holders(node, u));
+		send_own(node, in, u->a.bytes, u->a.len, u->last_seen, u->flags, mg_draft_holders(node, u));
 		u->a.bytes = NULL;
 		p = &mg_origin_find(node, node->self)->ring[msgno & MG_PENDING_MASK];
 		p->opened = u->looking.opened;

@@ -83,6 +83,8 @@ typedef struct host
 	mg_seqno	stands;			/* ... or that all must apply */
 	int			role;
 	uint32_t	weight;			/* 0: 1 */
+	uint8_t		segment;
+	size_t		bytes_sent;		/* a frame counts once for each receiver */
 	uint64_t	data_epoch;		/* what its data tells a node that starts; 0: nothing */
 	mg_branch	branch;			/* as its data records it */
 	uint32_t	generation;		/* of the log */
@@ -164,6 +166,7 @@ world_send(world *w, int from, uint32_t mask, const uint8_t *bytes, size_t len)
 		if (w->h[from].cut || w->h[to].cut || w->h[from].muted || w->h[to].deaf || (int) chance(w, 100) < w->drop_percent)
 			continue;
 		assert_true(w->n_frames < FRAMES_MAX);
+		w->h[from].bytes_sent += len;
 		f = &w->frames[w->n_frames++];
 		f->from = from;
 		f->to = to;
@@ -384,6 +387,7 @@ node_start(world *w, int i, mg_seqno position, bool belongs)
 	c.incarnation = chance(w, UINT64_MAX) | 1;
 	c.weight = h->weight != 0 ? h->weight : 1;
 	c.role = h->role;
+	c.segment = h->segment;
 	c.data_epoch = h->data_epoch;
 	c.keepalive_us = 100000;
 	c.suspect_us = w->suspect_us != 0 ? w->suspect_us : 1000000;

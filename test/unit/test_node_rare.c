@@ -777,13 +777,13 @@ who_is_to_leave_and_loses_the_others_says_so(void **state)
 
 /* One that is shown to the others before it is ordered. */
 static void
-submit_draft(world *w, int i, int slot)
+submit_draft(world *w, int i, int slot, uint32_t event)
 {
 	host	   *h = &w->h[i];
-	uint8_t		bytes[MG_WRITESET_HEADER_BYTES + 1000] = {0};
-	uint32_t	event = sizeof(bytes) - MG_WRITESET_HEADER_BYTES;
+	size_t		len = MG_WRITESET_HEADER_BYTES + event;
+	uint8_t    *bytes = mg_alloc(len);
 	mg_writeset_header hd = {.last_seen = h->committed,.trx_id = ++h->next_trx,.n_events = 1,.events_len = event};
-	mg_input	in = {.type = MG_IN_SUBMIT,.slot = slot,.bytes = bytes,.len = sizeof(bytes),.total = sizeof(bytes),.last_seen = h->committed};
+	mg_input	in = {.type = MG_IN_SUBMIT,.slot = slot,.bytes = bytes,.len = len,.total = len,.last_seen = h->committed};
 
 	bytes[MG_WRITESET_HEADER_BYTES] = MG_EVENT_MESSAGE;
 	mg_store_u32(bytes + MG_WRITESET_HEADER_BYTES + 1, event - MG_EVENT_HEADER_BYTES);
@@ -791,6 +791,7 @@ submit_draft(world *w, int i, int slot)
 	h->busy[slot] = true;
 	h->submitted++;
 	feed(w, i, &in);
+	mg_free(bytes);
 }
 
 /* What the node has to commit before it is level with the others may wait for the locks of what it was about to show them. */
@@ -818,7 +819,7 @@ a_draft_gets_its_verdict_though_its_node_cannot_catch_up(void **state)
 		assert_true(h->committed < h->delivered);
 		for (int k = 0; k < 3; k++)
 			w->h[k].cut = true;
-		submit_draft(w, i, 1);
+		submit_draft(w, i, 1, 1000);
 		for (int k = 0; k < 8000; k++)
 			world_step(w, 50, 0);
 		assert_int_equal(mg_node_get_state(h->node), MG_STATE_NON_PRIMARY);
@@ -831,6 +832,82 @@ a_draft_gets_its_verdict_though_its_node_cannot_catch_up(void **state)
 		assert_true(h->committed < h->delivered);
 		world_free(w);
 	}
+}
+
+/* A writeset of this size fits into one message, and outweighs all other frames of a test. */
+#define MEDIUM_BYTES	100000
+
+/* Node 0 leads.  Node 1 has sent no bytes yet. */
+static world *
+leader_and_origin(uint64_t seed, uint8_t segment, uint32_t draft_bytes)
+{
+	world	   *w = world_new(2, seed);
+
+	w->draft_bytes = draft_bytes;
+	w->h[1].segment = segment;
+	node_start(w, 1, 0, true);
+	bootstrap(w, 0);
+	join_and_wait(w, 1, 50, 0);
+	settle(w, 2);
+	w->h[1].bytes_sent = 0;
+	return w;
+}
+
+static void
+a_draft_is_repeated_only_for_a_leader_that_has_dropped_it(void **state)
+{
+	(void) state;
+	for (int variant = 0; variant < 4; variant++)
+	{
+		world	   *w = leader_and_origin(seed_of_run() + 34000, (uint8_t) (variant / 2), 500);
+		host	   *h = &w->h[1];
+		bool		is_dropped = variant % 2 != 0;
+
+		w->holds_drafts = true;
+		submit_draft(w, 1, 1, MEDIUM_BYTES);
+		for (int k = 0; k < 1000 && !h->node->uploads[0].asked; k++)
+			world_step(w, 50, 0);
+		assert_true(h->node->uploads[0].asked && w->h[0].node->leading);
+		if (is_dropped)
+			mg_shown_drop(w->h[0].node, mg_peer_of_member(w->h[0].node, mg_node_self(h->node)));
+		feed(w, 1, &(mg_input) {.type = MG_IN_SUBMIT_GO,.slot = 1});
+		settle(w, 2);
+		assert_int_equal(h->passed, 1);
+		assert_int_equal(h->bytes_sent / MEDIUM_BYTES, is_dropped ? 2 : 1);
+		world_free(w);
+	}
+}
+
+/* The payload is in transit for longer than resend_us, and a mark queues up behind it. */
+static void
+a_payload_is_not_repeated_while_the_leader_gathers(void **state)
+{
+	world	   *w = leader_and_origin(seed_of_run() + 34500, 1, 0);
+	host	   *h = &w->h[1];
+	mg_node    *leader = w->h[0].node;
+	const mg_origin *origin;
+
+	(void) state;
+	w->h[0].lag_us = 20000;
+	h->lag_us = 2 * h->node->config.resend_us;
+	submit_draft(w, 1, 1, MEDIUM_BYTES);
+	world_step(w, 50, 0);
+	h->lag_us = 0;
+	w->h[0].unflushed = true;
+	submit_now(w, 0);
+	origin = mg_origin_find(leader, mg_node_self(h->node));
+	for (int k = 0, waited = 0; k < 1000 && waited < 20; k++)
+	{
+		leader->ordered_us = w->now + 500;	/* as if it had just ordered other messages */
+		world_step(w, 50, 0);
+		waited += mg_origin_next_to_order(leader, origin) != NULL;
+	}
+	assert_non_null(mg_origin_next_to_order(leader, origin));
+	w->h[0].unflushed = false;
+	settle(w, 2);
+	assert_int_equal(h->passed, 1);
+	assert_int_equal(h->bytes_sent / MEDIUM_BYTES, 1);
+	world_free(w);
 }
 
 /* Drains the leader until the other data member leads, and returns how long that took. */
@@ -931,6 +1008,8 @@ main(void)
 		cmocka_unit_test(who_leaves_while_it_catches_up_stops_nobody),
 		cmocka_unit_test(who_is_to_leave_and_loses_the_others_says_so),
 		cmocka_unit_test(a_draft_gets_its_verdict_though_its_node_cannot_catch_up),
+		cmocka_unit_test(a_draft_is_repeated_only_for_a_leader_that_has_dropped_it),
+		cmocka_unit_test(a_payload_is_not_repeated_while_the_leader_gathers),
 		cmocka_unit_test(restarted_arbitrators_do_not_delay_a_transfer),
 		cmocka_unit_test(an_arbitrator_that_lost_its_promise_elects_nobody),
 	};

@@ -641,11 +641,13 @@ mg_on_named(mg_node *node, int i, mg_reader *r)
 }
 
 /*
- * The followers in other segments to which the whole draft was sent.  A second copy would load the
- * link between the sites, so one that has dropped the draft fetches the entry instead.
+ * Returns the peers that need no second copy of the draft as a payload.  These have confirmed all
+ * of it.  For a follower in another segment it is enough that all was sent, because the origin does
+ * not wait for its answer.  If a peer has dropped the draft after all, it fetches the entry, or as
+ * the leader gets the payload from mg_line_resend().
  */
 uint32_t
-mg_draft_distant_holders(const mg_node *node, const mg_upload *u)
+mg_draft_holders(const mg_node *node, const mg_upload *u)
 {
 	uint32_t	peers = 0;
 
@@ -655,9 +657,11 @@ mg_draft_distant_holders(const mg_node *node, const mg_upload *u)
 	{
 		const mg_peer *p = &node->peers[i];
 		const mg_sending *s = &p->showing[u->lane];
+		bool		is_unawaited = p->segment != node->config.segment && p->member != node->leader &&
+			s->done < u->draft;
 
-		if (p->kind == MG_PEER_MEMBER && p->segment != node->config.segment && p->member != node->leader &&
-			s->msgno == u->draft && (s->done < u->draft ? s->sent : s->acked) == u->a.len)
+		if (p->kind == MG_PEER_MEMBER && s->msgno == u->draft &&
+			(is_unawaited ? s->sent : s->acked) == u->a.len)
 			peers |= UINT32_C(1) << i;
 	}
 	return peers;

@@ -92,6 +92,7 @@ typedef struct mg_pending
 	bool		is_forwarded;	/* the other members get it from the leader */
 	int32_t		slot;			/* own messages only, else -1 */
 	int64_t		sent_us;
+	int64_t		passed_us;		/* if after sent_us: since when it is known to have arrived or be lost */
 	mg_seqno	missed_at;		/* the last entry that was ordered from here without its payload, or of this node's own; outlives the message */
 } mg_pending;
 
@@ -945,7 +946,7 @@ extern void mg_draft_begin(mg_node *node, mg_upload *u);
 
 /* ---- draft.c ---- */
 extern void mg_put_named(mg_node *node, uint64_t msgno, const mg_upload *u);
-extern uint32_t mg_draft_distant_holders(const mg_node *node, const mg_upload *u);
+extern uint32_t mg_draft_holders(const mg_node *node, const mg_upload *u);
 extern void mg_show_drafts(mg_node *node);
 extern void mg_on_draft(mg_node *node, int i, mg_reader *r);
 extern void mg_on_draft_ack(mg_node *node, int i, mg_reader *r);

@@ -181,6 +181,23 @@ mg_line_has_passed(mg_node *node, int i, int64_t sent_us)
 }
 
 /*
+ * Returns true if the leader's ORDER for this message is overdue.  The leader echoes a mark at
+ * once, but may gather messages for MG_GATHER_US before it orders them.  The first echo after the
+ * message can therefore overtake its ORDER, so this waits for the echo of one more mark.
+ */
+static bool
+order_is_overdue(mg_node *node, int leader, mg_pending *p)
+{
+	if (p->passed_us <= p->sent_us)
+	{
+		if (!mg_line_has_passed(node, leader, p->sent_us))
+			return false;
+		p->passed_us = node->now_us;
+	}
+	return mg_line_has_passed(node, leader, p->passed_us);
+}
+
+/*
  * Usually the leader has the message, and flow control holds it back.  Repeating it for all members
  * would then add load to the very link that is behind.  A member that lacks it fetches it later.
  */
@@ -191,7 +208,7 @@ mg_line_resend(mg_node *node, mg_pending *p)
 	const mg_buf *out;
 
 	MG_ASSERT(!node->leading && !mg_is_large(node, p->len));
-	if (i < 0 || !mg_line_has_passed(node, i, p->sent_us))
+	if (i < 0 || !order_is_overdue(node, i, p))
 		return;
 	out = &node->peers[i].out;
 	if (out->len > 0 && out->len + p->len > (uint64_t) 8 * MG_FETCH_BYTES)
