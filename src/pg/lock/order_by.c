@@ -378,6 +378,19 @@ search_append(const AppendState *append, Search search)
 	return found;
 }
 
+/* Returns true for the input of unnest(array_agg(... ORDER BY ...)), for example. */
+static bool
+has_ordered_aggregate(const PlanState *node)
+{
+	const List *aggregates = IsA(node, AggState) ? ((const AggState *) node)->aggs : NIL;
+	ListCell   *cell;
+
+	foreach(cell, aggregates)
+		if (lfirst_node(Aggref, cell)->aggorder != NIL)
+			return true;
+	return false;
+}
+
 /* Returns true if the node returns at most one row, or returns its rows in a hash table's order. */
 static bool
 discards_order(const Plan *plan)
@@ -436,9 +449,11 @@ search_node(PlanState *node, Search search)
 		case T_Material:
 		case T_Memoize:
 			return search_store(node, search_node(outer, search));
+		case T_ProjectSet:
+			return has_ordered_aggregate(outer) ? observe(node, TIES_NONE, NIL) :
+				search_node(outer, search);
 		case T_HashJoin:
 		case T_Limit:
-		case T_ProjectSet:
 		case T_Result:
 		case T_Unique:
 			return outer != NULL ? search_node(outer, search) : NIL;
@@ -449,13 +464,12 @@ search_node(PlanState *node, Search search)
 	}
 }
 
-/* Returns true unless the marks of this top node probably stand for a grouping or a window. */
+/* Returns true unless the order of a query with this top node is probably that of its groups. */
 static bool
 shows_order_by(const PlanState *top)
 {
-	return IsA(top, LimitState) ||
-		(marked_columns(top) != NIL && !IsA(top, AggState) && !IsA(top, GroupState) &&
-		 !IsA(top, WindowAggState) && !IsA(top, UniqueState) && !IsA(top, SetOpState));
+	return !IsA(top, AggState) && !IsA(top, GroupState) && !IsA(top, WindowAggState) &&
+		!IsA(top, UniqueState) && !IsA(top, SetOpState);
 }
 
 /*

@@ -128,6 +128,8 @@ for my $plan (sort keys %disabled)
 		[ "$update FROM (SELECT id FROM days ORDER BY at DESC) $by_id", $descending ],
 		[ "$update FROM (SELECT id FROM shards ORDER BY at) $by_id", $ascending ],
 		[ "$update FROM oldest $by_id", $ascending ],
+		[ "WITH o AS MATERIALIZED (SELECT id FROM oldest) $update FROM $by_id", $ascending ],
+		[ "$update FROM (SELECT unnest(array_agg(id ORDER BY at, id)) id FROM days) $by_id", $ascending ],
 		[ "$update FROM (TABLE oldest LIMIT 9) $by_id", $ascending ],
 		[ "WITH o AS MATERIALIZED (TABLE oldest LIMIT 9) $update FROM $by_id", $ascending ],
 		[   "$update FROM (SELECT DISTINCT at FROM outbox ORDER BY at DESC LIMIT 3) o "
