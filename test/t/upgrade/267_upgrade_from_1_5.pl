@@ -10,7 +10,7 @@ use MgRelease;
 use Test::More;
 
 my $old = MgRelease->new('1.5');
-my $c = $old->cluster(nodes => 3, mode => 'transparent', calm => 1,
+my $c = $old->cluster(nodes => 3, mode => 'transparent',
 	conf => "max_prepared_transactions = 5\n", setup => q{
 CREATE DATABASE shop;
 \c shop
@@ -51,8 +51,8 @@ MgRelease::upgrade($c, 1, 3);
 $c->wait_synced($_) for 1, 3;
 
 $old->start($c, 2);
-ok($c->wait_log(2, qr/the joining node runs a release of mgrepl before 1\.6/),
-	'an old node is told why it is refused');
+ok($c->wait_log(1, qr/frame from node "n2" refused: it runs a release of mgrepl before 1\.6/),
+	'the members log why an old voter is refused');
 is($c->sql(1, 'SELECT count(*) FROM mgrepl.members'), 2, 'it is no member');
 $c->node(2)->stop;
 MgRelease::upgrade($c, 2);
