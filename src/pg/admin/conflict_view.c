@@ -28,6 +28,7 @@
 
 #include "pg/conflict/conflict_log.h"
 #include "pg/node/error.h"
+#include "pg/node/final_error.h"
 #include "pg/util/compat.h"
 #include "pg/util/recode.h"
 
@@ -140,7 +141,7 @@ key_text(MgConflictSubject *subject)
 
 	/* For example, an enum label that was rolled back has no text. */
 	if (error != NULL && error->sqlerrcode == ERRCODE_QUERY_CANCELED)
-		ReThrowError(error);
+		mgrepl_rethrow(error);
 	return key.text;
 }
 

@@ -22,6 +22,7 @@
 #include "host/log/aside.h"
 #include "pg/admin/skipped_script.h"
 #include "pg/node/error.h"
+#include "pg/node/final_error.h"
 #include "pg/util/compat.h"
 #include "pg/util/guc.h"
 #include "pg/util/recode.h"
@@ -151,7 +152,7 @@ put_description(ReturnSetInfo *rsinfo, int64 seqno)
 	bool		nulls[COL_COUNT];
 
 	if (error != NULL && ERRCODE_TO_CATEGORY(error->sqlerrcode) == ERRCODE_OPERATOR_INTERVENTION)
-		ReThrowError(error);
+		mgrepl_rethrow(error);
 	memset(nulls, error != NULL, sizeof(nulls));
 	nulls[COL_SEQNO] = false;
 	nulls[COL_ERROR] = error == NULL;

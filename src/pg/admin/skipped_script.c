@@ -14,6 +14,7 @@
 
 #include "pg/admin/skipped_script.h"
 #include "pg/node/error.h"
+#include "pg/node/final_error.h"
 #include "pg/nontable/logical_message.h"
 #include "pg/util/run_as.h"
 #include "pg/writeset/message_kinds.h"
@@ -302,7 +303,7 @@ put_part_or_call(const Script *script, MgSkippedTable *table)
 		return;
 	}
 	if (mgrepl_ddl_may_pass(error))
-		ReThrowError(error);
+		mgrepl_rethrow(error);
 	put_comment(script, psprintf("These changes cannot be decoded now: %s", error->message));
 	mgrepl_skipped_put_raw_rows(table, script->sink);
 	put(script, psprintf("SELECT mgrepl.replay_skipped_part(%llu, %d);",

@@ -28,6 +28,7 @@
 #include "pg/capture/keys.h"
 #include "pg/capture/relation.h"
 #include "pg/node/error.h"
+#include "pg/node/final_error.h"
 #include "pg/util/compat.h"
 
 /* ---- learning ---- */
@@ -322,7 +323,7 @@ cast_value(MgApplyForeignKey *fk, int column, Datum *value)
 	ErrorData  *error = mgrepl_try(call_cast, &cast);
 
 	if (error != NULL && mgrepl_ddl_may_pass(error))
-		ReThrowError(error);
+		mgrepl_rethrow(error);
 	*value = cast.value;
 	return error == NULL;
 }

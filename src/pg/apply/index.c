@@ -50,6 +50,7 @@
 #include "pg/conflict/conflict_log.h"
 #include "pg/ddl/concurrent/index.h"
 #include "pg/node/error.h"
+#include "pg/node/final_error.h"
 #include "pg/util/compat.h"
 #include "pg/writeset/value_compression.h"
 
@@ -359,7 +360,7 @@ enter_or_give_up(Entry *e)
 	if (error == NULL)
 		return;
 	if (mgrepl_ddl_may_pass(error))
-		ReThrowError(error);
+		mgrepl_rethrow(error);
 	if (index->rd_index->indisvalid)
 		mgrepl_lock_table(RelationGetRelid(e->t->rel), AccessExclusiveLock, e->at->seqno);
 	mgrepl_index_give_up(RelationGetRelid(index));

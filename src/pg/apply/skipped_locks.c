@@ -12,6 +12,7 @@
 
 #include "pg/apply/skipped_locks.h"
 #include "pg/conflict/beside_prepared.h"
+#include "pg/node/final_error.h"
 #include "pg/node/order.h"
 #include "pg/util/compat.h"
 #include "pg/util/run_as.h"
@@ -123,7 +124,8 @@ mgrepl_skipped_check(mg_seqno seqno)
 		if (!TransactionIdIsInProgress((TransactionId) lfirst_int(cell)))
 			ereport(ERROR,
 					(errcode(ERRCODE_T_R_SERIALIZATION_FAILURE),
-					 errmsg("a prepared transaction that held a lock of the writeset has ended")));
+					 errmsg("a prepared transaction that held a lock of the writeset has ended"),
+					 mgrepl_errfinal()));
 	forboth(cell, skipped.tables, mode, skipped.modes)
 		mgrepl_lock_table(lfirst_oid(cell), lfirst_int(mode), seqno);
 }

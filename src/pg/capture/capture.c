@@ -54,6 +54,7 @@
 #include "pg/catalog/local_objects.h"
 #include "pg/conflict/conflict_log.h"
 #include "pg/node/error.h"
+#include "pg/node/final_error.h"
 #include "pg/node/shmem.h"
 #include "pg/nontable/large_object.h"
 #include "pg/nontable/sequence_unlogged.h"
@@ -605,7 +606,8 @@ check_pending(const MgRelInfo *info, Relation rel, TupleTableSlot *row)
 					 errmsg("column \"%s\" of table \"%s\" can only hold its default value during a rolling upgrade",
 							NameStr(att->attname), RelationGetRelationName(rel)),
 					 errdetail("The column has not been added on all nodes yet."),
-					 errhint("Add it on the nodes that mgrepl.drift shows. If there are none, call mgrepl.finish_schema_upgrade().")));
+					 errhint("Add it on the nodes that mgrepl.drift shows. If there are none, call mgrepl.finish_schema_upgrade()."),
+					 mgrepl_errfinal()));
 	}
 }
 

@@ -26,6 +26,7 @@
 #include "pg/catalog/ddl_differ.h"
 #include "pg/catalog/fingerprint.h"
 #include "pg/node/error.h"
+#include "pg/node/final_error.h"
 #include "pg/util/run_as.h"
 #include "pg/writeset/open_writeset.h"
 #include "pg/writeset/value.h"
@@ -154,7 +155,8 @@ mgrepl_evaluate(MgEvaluated *e, TupleTableSlot *slot, uint64 row)
 		ereport(ERROR,
 				(errcode(ERRCODE_FEATURE_NOT_SUPPORTED),
 				 errmsg("a function of index \"%s\" writes to the index's own table", e->name),
-				 errhint("Make the change in a trigger instead.")));
+				 errhint("Make the change in a trigger instead."),
+				 mgrepl_errfinal()));
 	if (e->prepared_in != mgrepl_writeset_number)
 		prepare(e);
 	else if (e->row == row)
@@ -189,7 +191,7 @@ mgrepl_evaluate_old(MgEvaluated *e, TupleTableSlot *slot, uint64 row)
 	if (error == NULL)
 		return true;
 	if (mgrepl_ddl_may_pass(error))
-		ReThrowError(error);
+		mgrepl_rethrow(error);
 	FreeErrorData(error);
 	return false;
 }

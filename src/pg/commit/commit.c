@@ -66,6 +66,7 @@
 #include "pg/node/counters.h"
 #include "pg/node/debug_point.h"
 #include "pg/node/error.h"
+#include "pg/node/final_error.h"
 #include "pg/node/order.h"
 #include "pg/node/position.h"
 #include "pg/node/shmem.h"
@@ -158,7 +159,8 @@ enter_turn(uint64 first, uint64 last, bool late)
 			mgrepl_handover_was_set_aside(mgrepl_my_slot());
 		ereport(ERROR,
 				(errcode(ERRCODE_T_R_SERIALIZATION_FAILURE),
-				 errmsg("the writeset was skipped by majority vote while it was being applied")));
+				 errmsg("the writeset was skipped by majority vote while it was being applied"),
+				 mgrepl_errfinal()));
 	}
 	saved_synchronous_commit = synchronous_commit;
 	turn_last = last;			/* from here on an error leaves the turn again */
@@ -178,7 +180,8 @@ mgrepl_commit_check_step_back(void)
 	if (mgrepl_order_must_step_back(mgrepl_applier) || mgrepl_apply_is_over())
 		ereport(ERROR,
 				(errcode(ERRCODE_T_R_SERIALIZATION_FAILURE),
-				 errmsg("an earlier writeset has to be applied first")));
+				 errmsg("an earlier writeset has to be applied first"),
+				 mgrepl_errfinal()));
 }
 
 void
@@ -406,6 +409,7 @@ pre_commit(void)
 		pre_commit_applier();
 		return;
 	}
+	mgrepl_final_error_check();
 	mgrepl_held_locks_check();
 	mgrepl_commit_check_outside();
 	mgrepl_catalog_guard_capture();
@@ -653,6 +657,7 @@ xact_callback(XactEvent event, void *arg)
 				turn_passes = TURN_BEHIND_ALL;
 				break;
 			}
+			mgrepl_final_error_check();
 			if (mgrepl_capture_pending())
 				ereport(ERROR,
 						(errcode(ERRCODE_FEATURE_NOT_SUPPORTED),
@@ -689,6 +694,7 @@ subxact_callback(SubXactEvent event, SubTransactionId my, SubTransactionId paren
 	mgrepl_capture_subxact(event, my, parent);
 	if (event == SUBXACT_EVENT_ABORT_SUB)
 	{
+		mgrepl_final_error_roll_back(mgrepl_bfabort_stops_handler());
 		mgrepl_write_counts_roll_back(my);
 		mgrepl_locks_roll_back(my);
 		mgrepl_strong_locks_roll_back(my);

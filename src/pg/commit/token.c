@@ -35,6 +35,7 @@
 #include "pg/commit/token_table.h"
 #include "pg/node/database_map.h"
 #include "pg/node/error.h"
+#include "pg/node/final_error.h"
 #include "pg/node/order.h"
 #include "pg/node/shmem.h"
 #include "pg/node/slot.h"
@@ -312,7 +313,8 @@ mgrepl_token_check(void)
 			 errmsg("could not commit: the commit token of this transaction is no longer valid"),
 			 fenced ? errdetail("mgrepl.commit_status() was called for the token.") :
 			 errdetail("This node left the cluster after the token was taken."),
-			 errhint("Retry the transaction, unless another session has already repeated it.")));
+			 errhint("Retry the transaction, unless another session has already repeated it."),
+			 mgrepl_errfinal()));
 }
 
 void

@@ -21,6 +21,7 @@
 #include "pg/lock/locks.h"
 #include "pg/lock/serializable.h"
 #include "pg/node/database_map.h"
+#include "pg/node/final_error.h"
 #include "pg/nontable/sequence_floor.h"
 #include "pg/patch/new_type.h"
 #include "pg/sst/dump.h"
@@ -44,6 +45,7 @@ typedef struct XactEndCallback
 } XactEndCallback;
 
 static const XactEndCallback callbacks[] = {
+	{ANY_END,.reset = mgrepl_final_error_forget},
 	{COMMIT_OR_ABORT,.reset = mgrepl_reservation_release},
 	{ANY_END,.reset = mgrepl_held_locks_release},
 	{ANY_END,.reset = mgrepl_lock_end_notifying},

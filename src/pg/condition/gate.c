@@ -8,6 +8,7 @@
 
 #include "pg/condition/gate.h"
 #include "pg/condition/store.h"
+#include "pg/node/final_error.h"
 
 /* These depend on the process that asks.  The others concern the whole node. */
 #define SESSION_SERVICES	(MG_SERVE_STATEMENTS | MG_SERVE_HOST_LISTS)
@@ -177,7 +178,8 @@ mgrepl_node_require(uint32 service)
 			 errdetail("The node has condition \"%s\"%s.", row->code, detail),
 			 errhint("Use another node%s. %s",
 					 reads ? ", or SET mgrepl.dirty_reads = on to read possibly stale data" : "",
-					 needs_operator ? row->remedy : "mgrepl.conditions shows the remedy.")));
+					 needs_operator ? row->remedy : "mgrepl.conditions shows the remedy."),
+			 mgrepl_errfinal()));
 }
 
 /* ---- members ---- */

@@ -70,6 +70,7 @@
 #include "pg/conflict/trials.h"
 #include "pg/node/ahead.h"
 #include "pg/node/counters.h"
+#include "pg/node/final_error.h"
 #include "pg/node/lock_slots.h"
 #include "pg/node/order.h"
 #include "pg/node/shmem.h"
@@ -672,6 +673,13 @@ lost(void)
 	return !handed_over && mgrepl_bfabort_doomed() && !mg_trx_holds_locks(mgrepl_slot_state(own_slot()));
 }
 
+/* A function has an error context, which the rollback to a client's savepoint lacks. */
+bool
+mgrepl_bfabort_stops_handler(void)
+{
+	return error_context_stack != NULL && lost();
+}
+
 static const char *
 lost_message(uint64 to)
 {
@@ -706,7 +714,8 @@ raise_lost(uint64 to)
 			(errcode(ERRCODE_T_R_SERIALIZATION_FAILURE),
 			 errmsg("%s", lost_message(to)),
 			 detail != NULL ? errdetail("%s", detail) : 0,
-			 errhint("%s", mgrepl_make_way_hint("Retry the transaction."))));	/* a handler may read it */
+			 errhint("%s", mgrepl_make_way_hint("Retry the transaction.")),
+			 mgrepl_errfinal()));
 }
 
 void

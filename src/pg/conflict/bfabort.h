@@ -79,6 +79,12 @@ extern int	mgrepl_bfabort_resolve(int applier_pid, mg_seqno seqno);
  */
 extern bool mgrepl_bfabort_doomed(void);
 
+/*
+ * Call when a subtransaction is rolled back.  Returns true if a function's handler does that in an
+ * aborted transaction.  It may have caught the cancel, so its statement must not go on.
+ */
+extern bool mgrepl_bfabort_stops_handler(void);
+
 /* ERROR 40001 if it is and was not certified; called before a commit is submitted and while it waits. */
 extern void mgrepl_bfabort_check(void);
 

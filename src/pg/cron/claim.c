@@ -21,6 +21,7 @@
 
 #include "pg/cron/claim.h"
 #include "pg/node/error.h"
+#include "pg/node/final_error.h"
 #include "pg/node/shmem.h"
 #include "pg/submit/message.h"
 #include "pg/submit/reservation.h"
@@ -275,7 +276,8 @@ mgrepl_cron_claim(int64 job, pg_time_t scheduled)
 			(errcode(ERRCODE_T_R_SERIALIZATION_FAILURE),
 			 errmsg("could not claim this run of cron job %lld", (long long) job),
 			 errdetail("The claim failed certification %d times.", CLAIM_TRIES),
-			 errhint("Check in cron.job_run_details whether another node has run the job.")));
+			 errhint("Check in cron.job_run_details whether another node has run the job."),
+			 mgrepl_errfinal()));
 	pg_unreachable();
 }
 

@@ -49,6 +49,7 @@
 #include "pg/ddl/reconcile/repair.h"
 #include "pg/ddl/reconcile/sessions.h"
 #include "pg/ddl/repack.h"
+#include "pg/node/final_error.h"
 #include "pg/nontable/large_object.h"
 #include "pg/util/compat.h"
 #include "pg/writeset/across.h"
@@ -175,7 +176,8 @@ mgrepl_ddl_raise_changed(void)
 	ereport(ERROR,
 			(errcode(ERRCODE_T_R_SERIALIZATION_FAILURE),
 			 errmsg("could not serialize access due to a concurrent schema change"),
-			 errhint("Retry the statement.")));
+			 errhint("Retry the statement."),
+			 mgrepl_errfinal()));
 }
 
 /* CLUSTER of a partitioned table sorts partitions of other owners, too, if the role may maintain them.  No mark travels for those. */

@@ -2,9 +2,9 @@
  * pg/ddl/brief.c - a try of a statement that waits only briefly for locks.
  *
  * The session has not asked for that timeout, and the statement may call functions of users.  One that
- * catches the error would go on with a result which it never has on one server.  So the error gets
- * the code of a cancel, which WHEN OTHERS lets pass.  If a function catches it all the same, the try
- * fails at its end.  The same holds for a deadlock that may be over the statement's keys only.
+ * catches the error would go on with a result which it never has on one server.  So the error is
+ * made final (pg/node/final_error.h).  The same holds for a deadlock that may be over the
+ * statement's keys only.
  */
 #include "postgres.h"
 
@@ -14,6 +14,7 @@
 
 #include "pg/ddl/brief.h"
 #include "pg/node/error.h"
+#include "pg/node/final_error.h"
 #include "pg/node/shmem.h"
 #include "pg/patch/error_texts.h"
 #include "pg/submit/reservation.h"
@@ -49,7 +50,6 @@ typedef struct Brief
 	bool		shortens;
 	bool		hides_deadlock;
 	MemoryContext context;
-	int			hidden;			/* the code of the last error that was made a cancel; 0: none */
 } Brief;
 
 static void
@@ -68,10 +68,7 @@ hide_error(void *arg)
 	error = CopyErrorData();
 	MemoryContextSwitchTo(caller);
 	if (mgrepl_error_is_lock_wait(error))
-	{
-		brief->hidden = code;
-		errcode(ERRCODE_QUERY_CANCELED);
-	}
+		(void) mgrepl_errfinal();
 	FreeErrorData(error);
 }
 
@@ -120,14 +117,13 @@ run_watched(void *arg)
 	else
 		brief->what(brief->arg);
 	error_context_stack = watch.previous;
-	if (brief->hidden != 0)
-		mgrepl_error_raise_lock_timeout(brief->hidden);
+	mgrepl_final_error_check();
 }
 
 ErrorData *
 mgrepl_ddl_try_briefly(void (*what) (void *arg), void *arg, int ms, bool hides_deadlock)
 {
-	Brief		brief = {what, arg, ms, ms > 0 && (LockTimeout == 0 || LockTimeout > ms), hides_deadlock, CurrentMemoryContext, 0};
+	Brief		brief = {what, arg, ms, ms > 0 && (LockTimeout == 0 || LockTimeout > ms), hides_deadlock, CurrentMemoryContext};
 	int			of_session = mgrepl_lock_timeout_of_session;
 	ErrorData  *error;
 
@@ -137,9 +133,5 @@ mgrepl_ddl_try_briefly(void (*what) (void *arg), void *arg, int ms, bool hides_d
 	error = mgrepl_try(run_watched, &brief);
 	mgrepl_lock_timeout_of_session = of_session;
 	mgrepl_my_slot()->tries_briefly = of_session >= 0;
-
-	/* A later error may be what a function has made of the timeout.  A client's cancel is not. */
-	if (brief.hidden != 0 && (mgrepl_error_is_lock_wait(error) || !mgrepl_ddl_may_pass(error)))
-		error->sqlerrcode = brief.hidden;
 	return error;
 }

@@ -79,6 +79,7 @@
 #include "pg/ddl/statements.h"
 #include "pg/lock/serializable.h"
 #include "pg/node/error.h"
+#include "pg/node/final_error.h"
 #include "pg/node/shmem.h"
 #include "pg/nontable/sequence.h"
 #include "pg/util/compat.h"
@@ -708,7 +709,8 @@ hold_owners(Node *parsetree, const DdlPlan *plan)
 					(errcode(ERRCODE_T_R_SERIALIZATION_FAILURE),
 					 errmsg("could not serialize access: role \"%s\" has concurrently created an object",
 							GetUserNameFromId(role, false)),
-					 errhint("Retry the transaction.")));
+					 errhint("Retry the transaction."),
+					 mgrepl_errfinal()));
 	}
 }
 

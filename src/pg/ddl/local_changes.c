@@ -38,6 +38,7 @@
 #include "pg/ddl/local_changes.h"
 #include "pg/ddl/reconcile/pending.h"
 #include "pg/node/error.h"
+#include "pg/node/final_error.h"
 #include "pg/util/compat.h"
 
 PG_FUNCTION_INFO_V1(mgrepl_local_rows);
@@ -130,7 +131,7 @@ name_dropped(MgLocalEntry *entry)
 		return;
 	error = mgrepl_try_to_look(look_up_name, entry);
 	if (error != NULL && error->sqlerrcode != ERRCODE_INTERNAL_ERROR)
-		ReThrowError(error);
+		mgrepl_rethrow(error);
 }
 
 /* Completes an entry whose object is visible.  False if the object is not to be recorded. */

@@ -25,6 +25,7 @@
 #include "pg/lock/strong_locks.h"
 #include "pg/lock/table_locks.h"
 #include "pg/node/error.h"
+#include "pg/node/final_error.h"
 #include "pg/patch/relation_locks.h"
 #include "pg/submit/reservation.h"
 #include "pg/submit/reserved.h"
@@ -175,5 +176,5 @@ mgrepl_ddl_look_ahead(const DdlCall *done)
 	batch.mode = AlterTableGetLockLevel(castNode(AlterTableStmt, done->pstmt->utilityStmt)->cmds);
 	error = mgrepl_try(lock_batch, &batch);
 	if (error != NULL && mgrepl_ddl_may_pass(error))
-		ReThrowError(error);
+		mgrepl_rethrow(error);
 }

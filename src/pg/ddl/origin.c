@@ -67,6 +67,7 @@
 #include "pg/lock/held_locks.h"
 #include "pg/lock/strong_locks.h"
 #include "pg/node/error.h"
+#include "pg/node/final_error.h"
 #include "pg/node/shmem.h"
 #include "pg/nontable/table_counts.h"
 #include "pg/patch/error_texts.h"
@@ -126,7 +127,7 @@ look_without_locks(void (*look) (void *arg), void *arg)
 	for (long pause = 1; (error = mgrepl_try(look, arg)) != NULL; pause *= 2)
 	{
 		if (!has_vanished(error) || pause > LOOK_PAUSE_MAX_MS)
-			ReThrowError(error);
+			mgrepl_rethrow(error);
 		FreeErrorData(error);
 		mgrepl_sleep(pause, MG_WAIT_SESSION);
 		AcceptInvalidationMessages();
@@ -541,7 +542,7 @@ try_to(void (*what) (void *arg), void *arg, int ms)
 	if (!found_circle &&
 		(ms == 0 || error->sqlerrcode != ERRCODE_LOCK_NOT_AVAILABLE ||
 		 mgrepl_ddl_elapsed_ms(start) < ms))
-		ReThrowError(error);
+		mgrepl_rethrow(error);
 	FreeErrorData(error);
 	return false;
 }

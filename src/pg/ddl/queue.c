@@ -25,6 +25,7 @@
 #include "pg/lock/held_locks.h"
 #include "pg/lock/table_locks.h"
 #include "pg/node/error.h"
+#include "pg/node/final_error.h"
 #include "pg/submit/reservation.h"
 #include "pg/submit/wait.h"
 #include "pg/util/compat.h"
@@ -190,7 +191,7 @@ lock_next_within(Tables *tables, int ms)
 	if (error == NULL)
 		return true;
 	if (error->sqlerrcode != ERRCODE_LOCK_NOT_AVAILABLE || (timeout > 0 && timeout <= ms))
-		ReThrowError(error);
+		mgrepl_rethrow(error);
 	FreeErrorData(error);
 	return false;
 }

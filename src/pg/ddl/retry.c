@@ -31,6 +31,7 @@
 #include "pg/ddl/retry.h"
 #include "pg/ddl/run.h"
 #include "pg/node/error.h"
+#include "pg/node/final_error.h"
 #include "pg/patch/caches.h"
 #include "pg/patch/error_texts.h"
 #include "pg/util/compat.h"
@@ -273,7 +274,7 @@ remedy_error(ErrorData *error, RawStmt *raw, const char *sql)
 	const Remedy *remedy = try_remedies(&failure);
 
 	if (remedy == NULL)
-		ReThrowError(error);
+		mgrepl_rethrow(error);
 	elog(DEBUG1, "mgrepl: applied remedy \"%s\" to a replicated statement", remedy->name);
 
 	/* Terminating sessions is free: however many there are, the nodes have not diverged. */

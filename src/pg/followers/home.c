@@ -24,6 +24,7 @@
 #include "pg/followers/registry.h"
 #include "pg/node/database_map.h"
 #include "pg/node/error.h"
+#include "pg/node/final_error.h"
 #include "pg/submit/read_index.h"
 #include "pg/submit/wait.h"
 #include "pg/util/guc.h"
@@ -78,7 +79,8 @@ mgrepl_home_current(void)
 		ereport(ERROR,
 				(errcode(ERRCODE_CANNOT_CONNECT_NOW),
 				 errmsg("cannot use logical replication slots while this node is not current"),
-				 errhint("Wait until the node is SYNCED, or connect to another one.")));
+				 errhint("Wait until the node is SYNCED, or connect to another one."),
+				 mgrepl_errfinal()));
 	AcceptInvalidationMessages();
 	return mgrepl_home_read(MyDatabaseId);
 }

@@ -21,6 +21,7 @@
 #include "pg/followers/registry.h"
 #include "pg/lock/held_locks.h"
 #include "pg/node/error.h"
+#include "pg/node/final_error.h"
 #include "pg/node/shmem.h"
 #include "pg/submit/read_index.h"
 #include "pg/util/session.h"
@@ -51,7 +52,8 @@ mgrepl_registry_catch_up(void)
 		ereport(ERROR,
 				(errcode(ERRCODE_CANNOT_CONNECT_NOW),
 				 errmsg("cannot use this replication slot on a node that is not synced"),
-				 errhint("Use another node.")));
+				 errhint("Use another node."),
+				 mgrepl_errfinal()));
 	AcceptInvalidationMessages();
 }
 

@@ -26,6 +26,7 @@
 #include "utils/syscache.h"
 
 #include "pg/followers/sub_rows.h"
+#include "pg/node/final_error.h"
 #include "pg/util/guc.h"
 #include "pg/util/run_as.h"
 
@@ -192,7 +193,8 @@ mgrepl_sub_rows_claim(MgSubRow *row)
 	if (!mgrepl_sub_rows_read(row))
 		ereport(ERROR,
 				(errcode(ERRCODE_T_R_SERIALIZATION_FAILURE),
-				 errmsg("subscription \"%s\" was changed concurrently", row->name)));
+				 errmsg("subscription \"%s\" was changed concurrently", row->name),
+				 mgrepl_errfinal()));
 }
 
 void

@@ -35,6 +35,7 @@
 #include "pg/groups/query.h"
 #include "pg/groups/snapshot.h"
 #include "pg/lock/table_locks.h"
+#include "pg/node/final_error.h"
 #include "pg/submit/read_index.h"
 #include "pg/submit/sync_wait.h"
 #include "pg/submit/wait.h"
@@ -101,8 +102,7 @@ attempt(void (*step) (const char *), const char *group)
 	PG_CATCH();
 	{
 		MemoryContextSwitchTo(TopTransactionContext);
-		error = CopyErrorData();
-		FlushErrorState();
+		error = mgrepl_catch_error();
 	}
 	PG_END_TRY();
 	RollbackAndReleaseCurrentSubTransaction();
@@ -110,7 +110,7 @@ attempt(void (*step) (const char *), const char *group)
 	CurrentResourceOwner = owner;
 	if (error != NULL && (error->sqlerrcode == ERRCODE_QUERY_CANCELED ||
 						  error->sqlerrcode == ERRCODE_T_R_SERIALIZATION_FAILURE))
-		ReThrowError(error);
+		mgrepl_rethrow(error);
 	return error;
 }
 
@@ -274,13 +274,14 @@ mgrepl_barrier_check(Oid server)
 		if (strcmp(group->name, name) != 0)
 			continue;
 		if (group->failure != NULL)
-			ReThrowError(group->failure);
+			mgrepl_rethrow(group->failure);
 		return;
 	}
 	ereport(ERROR,
 			(errcode(ERRCODE_T_R_SERIALIZATION_FAILURE),
 			 errmsg("the snapshot of this transaction does not include group \"%s\"", name),
-			 errhint("Retry the transaction.")));
+			 errhint("Retry the transaction."),
+			 mgrepl_errfinal()));
 }
 
 /* Otherwise attach_group() could mistake the live group for a restored one (history.h). */

@@ -19,6 +19,7 @@
 
 #include "pg/groups/guard.h"
 #include "pg/groups/map.h"
+#include "pg/node/final_error.h"
 
 /* The schema of the relation that the snapshot sees under these keys, or InvalidOid. */
 static Oid
@@ -75,7 +76,8 @@ check_snapshot(Oid relid, Snapshot snapshot)
 				(errcode(ERRCODE_T_R_SERIALIZATION_FAILURE),
 				 errmsg("could not serialize access to table \"%s\"", get_rel_name(relid)),
 				 errdetail("The table was replaced or moved after the snapshot was taken."),
-				 errhint("Retry the transaction.")));
+				 errhint("Retry the transaction."),
+				 mgrepl_errfinal()));
 	ReleaseSysCache(row);
 }
 

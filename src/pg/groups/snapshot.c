@@ -18,6 +18,7 @@
 #include "utils/syscache.h"
 
 #include "pg/groups/snapshot.h"
+#include "pg/node/final_error.h"
 #include "pg/patch/snapshots.h"
 #include "pg/submit/sync_wait.h"
 
@@ -177,7 +178,8 @@ check_not_moved(const List *relations, Snapshot snapshot)
 		if (XidInMVCCSnapshot(xmin, snapshot) && !TransactionIdIsCurrentTransactionId(xmin))
 			ereport(ERROR,
 					(errcode(ERRCODE_T_R_SERIALIZATION_FAILURE),
-					 errmsg("could not serialize access due to a concurrent move of a shard")));
+					 errmsg("could not serialize access due to a concurrent move of a shard"),
+					 mgrepl_errfinal()));
 	}
 }
 

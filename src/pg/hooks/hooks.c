@@ -63,6 +63,7 @@
 #include "pg/node/damage.h"
 #include "pg/node/database_map.h"
 #include "pg/node/drain.h"
+#include "pg/node/final_error.h"
 #include "pg/nontable/sequence.h"
 #include "pg/patch/builtins.h"
 #include "pg/patch/guc_records.h"
@@ -187,6 +188,7 @@ on_create_upper_paths(PlannerInfo *root, UpperRelationKind stage, RelOptInfo *in
 static void
 on_executor_start(QueryDesc *query, int flags)
 {
+	mgrepl_final_error_check();
 	mgrepl_drain_before_statement();
 	mgrepl_bfabort_check_block();
 	mgrepl_cluster_locks_check();
@@ -249,6 +251,7 @@ run_plan(MG_RUN_PARAMETERS)
 		prev_executor_run(MG_RUN_ARGUMENTS);
 	else
 		standard_ExecutorRun(MG_RUN_ARGUMENTS);
+	mgrepl_final_error_check();
 }
 
 static void
@@ -279,6 +282,7 @@ finish_query(QueryDesc *query)
 			prev_executor_finish(query);
 		else
 			standard_ExecutorFinish(query);
+		mgrepl_final_error_check();
 		mgrepl_key_checks_end(query->estate);
 		mgrepl_reads_check_routed(query);
 	}
@@ -377,6 +381,7 @@ on_process_utility(PlannedStmt *pstmt, const char *text, bool read_only_tree,
 	bool		outer;
 	bool		suspended;
 
+	mgrepl_final_error_check();
 	mgrepl_barrier_before_utility(pstmt->utilityStmt);
 
 	/* This is outermost so that it covers all steps into which a statement is divided. */
@@ -406,6 +411,7 @@ run_next_utility(void *arg)
 
 	next(call->pstmt, call->query_string, call->read_only_tree, call->context, call->params,
 		 call->query_env, call->dest, call->qc);
+	mgrepl_final_error_check();
 }
 
 /* The innermost step of the ProcessUtility hook, after the statement is planned and locked. */
@@ -471,6 +477,7 @@ on_emit_log(ErrorData *edata)
 	{
 		/* This comes first because it must also see the messages that are not logged. */
 		mgrepl_recovery_on_message(edata);
+		mgrepl_final_error_on_message(edata);
 		mgrepl_tablespaces_on_message();
 		mgrepl_damage_on_message(edata);
 		mgrepl_lock_fence_on_message(edata);

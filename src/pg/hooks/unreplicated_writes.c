@@ -19,6 +19,7 @@
 #include "pg/ddl/statements.h"
 #include "pg/hooks/unreplicated_writes.h"
 #include "pg/node/error.h"
+#include "pg/node/final_error.h"
 #include "pg/node/shmem.h"
 #include "pg/util/guc.h"
 
@@ -100,7 +101,7 @@ changes_schema(Node *parsetree, const char *sql)
 		return false;
 	error = mgrepl_try_to_look(classify, &c);
 	if (error != NULL && mgrepl_ddl_may_pass(error))
-		ReThrowError(error);
+		mgrepl_rethrow(error);
 	return error == NULL && c.plan.what != DDL_LOCAL;
 }
 

@@ -16,6 +16,7 @@
 #include "pg/condition/gate.h"
 #include "pg/lock/held_locks.h"
 #include "pg/node/counters.h"
+#include "pg/node/final_error.h"
 #include "pg/node/lock_slots.h"
 #include "pg/submit/reservation.h"
 #include "pg/util/guc.h"
@@ -550,7 +551,8 @@ mgrepl_held_locks_check(void)
 				(errcode(ERRCODE_T_R_SERIALIZATION_FAILURE),
 				 errmsg("could not serialize access: the transaction has lost its locks"),
 				 errdetail("This node has rejoined the cluster or has stalled."),
-				 errhint("Retry the transaction.")));
+				 errhint("Retry the transaction."),
+				 mgrepl_errfinal()));
 }
 
 /* ---- the keys of DDL ---- */

@@ -57,6 +57,7 @@
 #include "pg/lock/read_watch.h"
 #include "pg/lock/serializable.h"
 #include "pg/node/error.h"
+#include "pg/node/final_error.h"
 #include "pg/node/order.h"
 #include "pg/node/shmem.h"
 #include "pg/node/slot.h"
@@ -85,7 +86,8 @@ raise_too_old(void)
 	ereport(ERROR,
 			(errcode(ERRCODE_T_R_SERIALIZATION_FAILURE),
 			 errmsg("could not serialize access: too many transactions committed while this transaction was starting"),
-			 errhint("Retry the transaction.")));
+			 errhint("Retry the transaction."),
+			 mgrepl_errfinal()));
 }
 
 /* ---- what a snapshot has ---- */
@@ -162,7 +164,8 @@ refuse_beside_lost(void)
 		ereport(ERROR,
 				(errcode(ERRCODE_T_R_SERIALIZATION_FAILURE),
 				 errmsg("could not serialize access: a concurrent transaction of this node is being replayed by an applier"),
-				 errhint("Retry the transaction.")));
+				 errhint("Retry the transaction."),
+				 mgrepl_errfinal()));
 	clear = lost;
 }
 

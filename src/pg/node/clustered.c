@@ -8,6 +8,7 @@
 #include "miscadmin.h"
 
 #include "pg/node/error.h"
+#include "pg/node/final_error.h"
 #include "pg/node/format.h"
 #include "pg/node/shmem.h"
 #include "pg/util/waits.h"
@@ -35,6 +36,7 @@ mgrepl_clustered_wait(void)
 			(errcode(ERRCODE_CANNOT_CONNECT_NOW),
 			 errmsg("the mgrepl provider has not started"),
 			 errdetail("It is not yet known whether this node belongs to a cluster."),
-			 errhint("See mgrepl.status or the server log for the cause. The database named by mgrepl.database must exist.")));
+			 errhint("See mgrepl.status or the server log for the cause. The database named by mgrepl.database must exist."),
+			 mgrepl_errfinal()));
 	return true;
 }

@@ -10,6 +10,7 @@
 
 #include "pg/node/database_map.h"
 #include "pg/node/error.h"
+#include "pg/node/final_error.h"
 #include "pg/node/position.h"
 #include "pg/node/shmem.h"
 #include "pg/patch/error_texts.h"
@@ -151,8 +152,7 @@ in_subtransaction(void (*what) (void *arg), void *arg, bool keep)
 	PG_CATCH();
 	{
 		MemoryContextSwitchTo(context);
-		error = CopyErrorData();
-		FlushErrorState();
+		error = mgrepl_catch_error();
 		RollbackAndReleaseCurrentSubTransaction();
 	}
 	PG_END_TRY();

@@ -47,6 +47,7 @@ extern void mgrepl_require_right_setting(void);
 /*
  * Runs what(arg) in a subtransaction of its own.  NULL: it is done.  Else the error
  * with which it ended, in the caller's memory context; all that it did is rolled back.
+ * To pass that error on, use mgrepl_rethrow() of pg/node/final_error.h.
  */
 extern ErrorData *mgrepl_try(void (*what) (void *arg), void *arg);
 

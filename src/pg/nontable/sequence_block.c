@@ -53,6 +53,7 @@
 #include "core/buf.h"
 #include "pg/conflict/bfabort.h"
 #include "pg/node/error.h"
+#include "pg/node/final_error.h"
 #include "pg/node/order.h"
 #include "pg/node/shmem.h"
 #include "pg/nontable/sequence.h"
@@ -625,7 +626,8 @@ check_patience(TimestampTz start)
 		ereport(ERROR,
 				(errcode(ERRCODE_T_R_SERIALIZATION_FAILURE),
 				 errmsg("could not serialize access: another node is changing the definition of the sequence or its table"),
-				 errhint("Retry the transaction. mgrepl.ddl_wait_timeout limits this wait.")));
+				 errhint("Retry the transaction. mgrepl.ddl_wait_timeout limits this wait."),
+				 mgrepl_errfinal()));
 }
 
 static void
@@ -755,7 +757,8 @@ raise_unknown(const char *name)
 			(errcode(ERRCODE_TRANSACTION_RESOLUTION_UNKNOWN),
 			 errmsg("it is not known whether sequence \"%s\" was set", name),
 			 errdetail("The cluster may still set the sequence."),
-			 errhint("Check the sequence before you repeat the call. Values allocated in the meantime would be allocated again.")));
+			 errhint("Check the sequence before you repeat the call. Values allocated in the meantime would be allocated again."),
+			 mgrepl_errfinal()));
 }
 
 static void

@@ -322,12 +322,6 @@ mgrepl_error_first_name(const ErrorData *error)
 	return name;
 }
 
-void
-mgrepl_error_raise_lock_timeout(int sqlerrcode)
-{
-	ereport(ERROR, (errcode(sqlerrcode), errmsg(MG_TEXT_LOCK_TIMEOUT)));
-}
-
 const char *
 mgrepl_error_denied_tablespace(const ErrorData *error)
 {

@@ -59,9 +59,6 @@ extern bool mgrepl_error_is_from_raise(const ErrorData *error);
 /* Returns a palloc'd copy of the first name in the message, or NULL. */
 extern char *mgrepl_error_first_name(const ErrorData *error);
 
-/* Raises an error with this SQLSTATE for which mgrepl_error_is_lock_wait() is true. */
-extern void mgrepl_error_raise_lock_timeout(int sqlerrcode);
-
 /* ---- errors that show damaged data files; these work in any language ---- */
 
 /*

@@ -51,6 +51,7 @@
 #include "pg/node/database_map.h"
 #include "pg/node/donor.h"
 #include "pg/node/error.h"
+#include "pg/node/final_error.h"
 #include "pg/node/position.h"
 #include "pg/node/prepared_list.h"
 #include "pg/node/shmem.h"
@@ -145,7 +146,8 @@ lock_tables(List *tables)
 			ereport(ERROR,
 					(errcode(ERRCODE_T_R_SERIALIZATION_FAILURE),
 					 errmsg("table \"%s\" was changed while the snapshot was exported", NameStr(t->name)),
-					 errhint("Try again.")));
+					 errhint("Try again."),
+					 mgrepl_errfinal()));
 	}
 }
 

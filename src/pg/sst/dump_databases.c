@@ -33,6 +33,7 @@
 #include "pg/ddl/plan/replicated_database.h"
 #include "pg/node/database_map.h"
 #include "pg/node/error.h"
+#include "pg/node/final_error.h"
 #include "pg/node/shmem.h"
 #include "pg/node/transfer.h"
 #include "pg/patch/wide_snapshot.h"
@@ -78,7 +79,8 @@ report_change(void)
 			(errcode(ERRCODE_T_R_SERIALIZATION_FAILURE),
 			 errmsg("definitions in database \"%s\" were changed during the dump",
 					get_database_name(MyDatabaseId)),
-			 errhint("Try again.")));
+			 errhint("Try again."),
+			 mgrepl_errfinal()));
 }
 
 /* The client has chosen its database by name. */

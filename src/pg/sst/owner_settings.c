@@ -13,6 +13,7 @@
 
 #include "pg/config/files.h"
 #include "pg/node/error.h"
+#include "pg/node/final_error.h"
 #include "pg/sst/owner_settings.h"
 #include "pg/util/acting.h"
 #include "pg/util/run_as.h"
@@ -134,7 +135,7 @@ mgrepl_with_owner_settings(void (*step) (Oid), Oid relation)
 	if (error == NULL)
 		return;
 	if (ERRCODE_TO_CATEGORY(error->sqlerrcode) != ERRCODE_SYNTAX_ERROR_OR_ACCESS_RULE_VIOLATION)
-		ReThrowError(error);
+		mgrepl_rethrow(error);
 	extend_path(&call);
 	run_step(&call);
 }

@@ -13,6 +13,7 @@
 #include "core/buf.h"
 #include "pg/conflict/trials.h"
 #include "pg/node/counters.h"
+#include "pg/node/final_error.h"
 #include "pg/node/order.h"
 #include "pg/node/position.h"
 #include "pg/node/slot.h"
@@ -186,7 +187,8 @@ mgrepl_confirm_raise_unsent(mg_unsent kind, const char *node, const char *reason
 			ereport(ERROR,
 					(errcode(ERRCODE_CANNOT_CONNECT_NOW),
 					 errmsg("the transaction was not sent to the cluster: %s", reason),
-					 errhint("Nothing was committed. Retry later or on another node.")));
+					 errhint("Nothing was committed. Retry later or on another node."),
+					 mgrepl_errfinal()));
 			break;
 		case MG_UNSENT_BY_VOTE:
 			raise_no(node, reason);
@@ -208,7 +210,8 @@ mgrepl_confirm_raise_unsent(mg_unsent kind, const char *node, const char *reason
 					 errmsg("too few members confirmed the transaction in time"),
 					 errdetail("The transaction was rolled back on all nodes."),
 					 errhint("Retry the transaction. Look for a member that lags or waits for a "
-							 "lock, or increase mgrepl.confirm_timeout.")));
+							 "lock, or increase mgrepl.confirm_timeout."),
+					 mgrepl_errfinal()));
 			break;
 		case MG_UNSENT_YIELDED:
 			mgrepl_count(MG_COUNTER_LOCAL_BF_ABORTS, 1);
@@ -216,7 +219,8 @@ mgrepl_confirm_raise_unsent(mg_unsent kind, const char *node, const char *reason
 					(errcode(ERRCODE_T_R_SERIALIZATION_FAILURE),
 					 errmsg("could not serialize access: rolled back due to a conflict with a "
 							"transaction of another node"),
-					 errhint("Retry the transaction.")));
+					 errhint("Retry the transaction."),
+					 mgrepl_errfinal()));
 			break;
 	}
 }

@@ -29,6 +29,7 @@
 #include "pg/conflict/trials.h"
 #include "pg/node/ahead.h"
 #include "pg/node/counters.h"
+#include "pg/node/final_error.h"
 #include "pg/node/order.h"
 #include "pg/node/shmem.h"
 #include "pg/node/slot.h"
@@ -121,7 +122,8 @@ outcome_not_sent(const char *why)
 	ereport(ERROR,
 			(errcode(ERRCODE_CANNOT_CONNECT_NOW),
 			 errmsg("the transaction was not sent to the cluster: %s", why),
-			 errhint("Nothing was committed. Retry later or on another node.")));
+			 errhint("Nothing was committed. Retry later or on another node."),
+			 mgrepl_errfinal()));
 }
 
 const mg_trx_edge *
@@ -345,12 +347,14 @@ lost_certification(MgSlot *slot)
 				(errcode(ERRCODE_T_R_SERIALIZATION_FAILURE),
 				 errmsg("could not serialize access: another node is changing the definition of an object that this transaction used"),
 				 errdetail("%s", detail),
-				 errhint("Retry the transaction.")));
+				 errhint("Retry the transaction."),
+				 mgrepl_errfinal()));
 	ereport(ERROR,
 			(errcode(ERRCODE_T_R_SERIALIZATION_FAILURE),
 			 errmsg("could not serialize access due to a concurrent transaction on another node"),
 			 errdetail("%s", detail),
-			 errhint("Retry the transaction.")));
+			 errhint("Retry the transaction."),
+			 mgrepl_errfinal()));
 }
 
 static void

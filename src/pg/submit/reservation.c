@@ -16,6 +16,7 @@
 
 #include "core/cert.h"
 #include "core/wire.h"
+#include "pg/node/final_error.h"
 #include "pg/node/order.h"
 #include "pg/node/shmem.h"
 #include "pg/node/slot.h"
@@ -160,7 +161,8 @@ mgrepl_reservation_require(void)
 				(errcode(ERRCODE_T_R_SERIALIZATION_FAILURE),
 				 errmsg("could not serialize access: this node left the cluster while the transaction %s",
 						mgrepl_my_slot()->defines ? "was executing DDL" : "held cluster-wide locks"),
-				 errhint("Retry the transaction.")));
+				 errhint("Retry the transaction."),
+				 mgrepl_errfinal()));
 }
 
 int			mgrepl_lock_timeout_of_session = -1;
@@ -372,7 +374,8 @@ mgrepl_reservation_lock(const mg_key *keys, uint32 n, bool wait)
 		ereport(ERROR,
 				(errcode(ERRCODE_PROGRAM_LIMIT_EXCEEDED),
 				 errmsg("a transaction cannot hold more than %d cluster-wide locks", MG_CLUSTER_LOCKS_MAX),
-				 errhint("Lock fewer rows at a time, lock the whole table, or set mgrepl.cluster_locks to off.")));
+				 errhint("Lock fewer rows at a time, lock the whole table, or set mgrepl.cluster_locks to off."),
+				 mgrepl_errfinal()));
 	if (!reserve_in_turn(keys, n, wait))
 		return false;
 	own.has_locks = true;

@@ -30,6 +30,7 @@
 #include "pg/conflict/bfabort.h"
 #include "pg/conflict/local_waits.h"
 #include "pg/conflict/readers.h"
+#include "pg/node/final_error.h"
 #include "pg/node/order.h"
 #include "pg/node/shmem.h"
 #include "pg/submit/reserved.h"
@@ -119,7 +120,8 @@ raise_reserved(const char *detail)
 			(errcode(ERRCODE_T_R_SERIALIZATION_FAILURE),
 			 errmsg("could not serialize access: another node is changing the definition of an object that this transaction uses"),
 			 errdetail("%s", detail),
-			 errhint("Retry the transaction.")));
+			 errhint("Retry the transaction."),
+			 mgrepl_errfinal()));
 }
 
 static void

@@ -49,6 +49,7 @@
 #include "pg/node/ahead.h"
 #include "pg/node/counters.h"
 #include "pg/node/error.h"
+#include "pg/node/final_error.h"
 #include "pg/node/shmem.h"
 #include "pg/patch/portal.h"
 #include "pg/patch/process.h"
@@ -195,7 +196,8 @@ put_message(char type, const char *bytes, size_t len)
 				(errcode(ERRCODE_T_R_SERIALIZATION_FAILURE),
 				 errmsg("could not serialize access due to a concurrent transaction on another node"),
 				 errdetail("The statement was retried, but its result is too large to be buffered."),
-				 errhint("Retry the transaction.")));
+				 errhint("Retry the transaction."),
+				 mgrepl_errfinal()));
 	}
 	if (!belongs_to_answer(type, len))
 	{
@@ -480,7 +482,8 @@ mgrepl_retry_refuse_lost(LocalTransactionId lxid)
 			(errcode(ERRCODE_T_R_SERIALIZATION_FAILURE),
 			 errmsg("could not serialize access due to a concurrent transaction on another node"),
 			 errdetail("The statement was retried, but it reads a sequence value that its first attempt changed."),
-			 errhint("Retry the transaction, including the statement that called nextval().")));
+			 errhint("Retry the transaction, including the statement that called nextval()."),
+			 mgrepl_errfinal()));
 }
 
 /* ---- attempts ---- */
@@ -501,7 +504,7 @@ begin_statement(Portal portal)
 static bool
 may_try_again(void)
 {
-	int			code = geterrcode();
+	int			code = mgrepl_final_error_code();
 
 	return (code == ERRCODE_T_R_SERIALIZATION_FAILURE || (code == ERRCODE_QUERY_CANCELED && mgrepl_bfabort_doomed())) &&
 		attempts.lost < attempts.lost_max && attempts.current == MgProcLxid(MyProc) &&
@@ -517,6 +520,7 @@ take_loss(void)
 
 	MemoryContextSwitchTo(TopTransactionContext);
 	FlushErrorState();
+	mgrepl_final_error_forget();
 	HOLD_INTERRUPTS();			/* the applier repeats its cancel until the rollback */
 	attempts.winner = Max(asked < MG_AHEAD_SEQNO ? asked : 0, slot->against);
 	if (mgrepl_unlocked_took_shortcut())
@@ -616,7 +620,8 @@ mgrepl_retry_replan(QueryDesc *query)
 				(errcode(ERRCODE_T_R_SERIALIZATION_FAILURE),
 				 errmsg("could not serialize access due to concurrent DDL"),
 				 errdetail("The rules of the statement's table have changed."),
-				 errhint("Retry the transaction.")));
+				 errhint("Retry the transaction."),
+				 mgrepl_errfinal()));
 	ExecutorFinish(query);
 	ExecutorEnd(query);
 	query->plannedstmt = plan;
@@ -638,7 +643,7 @@ may_depend_on_rows(int code)
 static bool
 may_restart(Portal portal)
 {
-	if (mgrepl_unlocked_took_shortcut() && may_depend_on_rows(geterrcode()))
+	if (mgrepl_unlocked_took_shortcut() && may_depend_on_rows(mgrepl_final_error_code()))
 		return !mgrepl_retry_effects_remain();
 
 	/* Other serialization failures are PostgreSQL's or the user's, or report a timeout. */
@@ -723,7 +728,8 @@ restart_query(Portal portal, QueryDesc *query)
 				(errcode(ERRCODE_T_R_SERIALIZATION_FAILURE),
 				 errmsg("could not serialize access due to concurrent DDL"),
 				 errdetail("The statement was retried, but its result type or its rules have changed."),
-				 errhint("Retry the transaction.")));
+				 errhint("Retry the transaction."),
+				 mgrepl_errfinal()));
 	MemoryContextSwitchTo(portal->portalContext);
 }
 

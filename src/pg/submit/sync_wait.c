@@ -27,6 +27,7 @@
 #include "pg/condition/gate.h"
 #include "pg/node/counters.h"
 #include "pg/node/error.h"
+#include "pg/node/final_error.h"
 #include "pg/node/order.h"
 #include "pg/node/shmem.h"
 #include "pg/patch/portal.h"
@@ -245,7 +246,8 @@ wait_for_cluster(bool is_late)
 				(errcode(ERRCODE_T_R_SERIALIZATION_FAILURE),
 				 errmsg("transaction began while the node was outside the primary component"),
 				 errdetail("The transaction could read stale data."),
-				 errhint("Retry the transaction.")));
+				 errhint("Retry the transaction."),
+				 mgrepl_errfinal()));
 	if (!catch_up())
 		return false;
 	mgrepl_note_sync_wait_skipped(false);
@@ -538,7 +540,8 @@ begin_reading(QueryDesc *missed)
 						"on another node"),
 				 errdetail("The statement was planned before this node had caught up, and an "
 						   "object that the plan depends on has changed."),
-				 errhint("Retry the transaction.")));
+				 errhint("Retry the transaction."),
+				 mgrepl_errfinal()));
 	if (missed != NULL)
 		replace_snapshot(missed);
 	else if (ActiveSnapshotSet())

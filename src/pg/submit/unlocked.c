@@ -11,6 +11,7 @@
 
 #include "core/wire.h"
 #include "pg/node/counters.h"
+#include "pg/node/final_error.h"
 #include "pg/node/lock_slots.h"
 #include "pg/node/order.h"
 #include "pg/node/shmem.h"
@@ -101,7 +102,8 @@ mgrepl_unlocked_give_up(void)
 	ereport(ERROR,
 			(errcode(ERRCODE_T_R_SERIALIZATION_FAILURE),
 			 errmsg("could not serialize access: the statement must lock its rows first"),
-			 errhint("Retry the transaction.")));
+			 errhint("Retry the transaction."),
+			 mgrepl_errfinal()));
 }
 
 /* The next statement on the table would probably get just as far, with other keys. */

@@ -16,6 +16,7 @@
 
 #include "core/buf.h"
 #include "core/writeset.h"
+#include "pg/node/final_error.h"
 #include "pg/util/guc.h"
 #include "pg/writeset/across.h"
 #include "pg/writeset/capture_event.h"
@@ -38,7 +39,8 @@ mgrepl_open_make_room(void **array, uint32 n, uint32 *cap, Size size)
 		ereport(ERROR,
 				(errcode(ERRCODE_PROGRAM_LIMIT_EXCEEDED),
 				 errmsg("the transaction changes too many rows"),
-				 errhint("Change fewer rows per transaction.")));
+				 errhint("Change fewer rows per transaction."),
+				 mgrepl_errfinal()));
 	*cap *= 2;
 	*array = repalloc_huge(*array, (Size) *cap * size);
 }
@@ -82,7 +84,8 @@ refuse_inside_event(void)
 	ereport(ERROR,
 			(errcode(ERRCODE_FEATURE_NOT_SUPPORTED),
 			 errmsg("functions of indexes cannot write in a replicated database"),
-			 errhint("Make the change in a trigger instead.")));
+			 errhint("Make the change in a trigger instead."),
+			 mgrepl_errfinal()));
 }
 
 /* Before anything is added. */

@@ -12,6 +12,7 @@
 #include "utils/rel.h"
 #include "utils/snapmgr.h"
 
+#include "pg/node/final_error.h"
 #include "pg/writeset/ddl_inside.h"
 
 DdlInside	mgrepl_ddl_inside;
@@ -35,7 +36,8 @@ mgrepl_ddl_refuse_rows(void)
 		ereport(ERROR,
 				(errcode(ERRCODE_FEATURE_NOT_SUPPORTED),
 				 errmsg("functions of indexes cannot write in a replicated database"),
-				 errhint("Make the change in a trigger instead.")));
+				 errhint("Make the change in a trigger instead."),
+				 mgrepl_errfinal()));
 }
 
 /* A new table mostly has no capture yet.  ATTACH PARTITION gives it one, for rows that other nodes do not have yet. */
@@ -56,7 +58,8 @@ mgrepl_ddl_refuse_rows_of_altered(Oid relid)
 				(errcode(ERRCODE_FEATURE_NOT_SUPPORTED),
 				 errmsg("a function cannot write to table \"%s\" while it is altered or filled in a replicated database", get_rel_name(relid)),
 				 errdetail("Other nodes would apply the change after the statement instead of during it."),
-				 errhint("Change the rows before or after the statement.")));
+				 errhint("Change the rows before or after the statement."),
+				 mgrepl_errfinal()));
 }
 
 void
@@ -69,7 +72,8 @@ mgrepl_ddl_refuse_name_of_filled(Oid relid)
 					(errcode(ERRCODE_FEATURE_NOT_SUPPORTED),
 					 errmsg("a function cannot store a value that names table \"%s\" while that table is being created and filled", get_rel_name(relid)),
 					 errdetail("Other nodes would receive the value before the table exists."),
-					 errhint("Store it after the statement, or in a column of type text.")));
+					 errhint("Store it after the statement, or in a column of type text."),
+					 mgrepl_errfinal()));
 }
 
 void

@@ -15,6 +15,7 @@
 
 #include "core/writeset.h"
 #include "pg/node/error.h"
+#include "pg/node/final_error.h"
 #include "pg/node/order.h"
 #include "pg/node/shmem.h"
 #include "pg/util/compat.h"
@@ -128,7 +129,8 @@ mgrepl_names_check(void)
 				(errcode(ERRCODE_T_R_SERIALIZATION_FAILURE),
 				 errmsg("could not serialize access due to concurrent DDL"),
 				 errdetail("This transaction has written names of objects that the DDL might have changed."),
-				 errhint("Retry the transaction.")));
+				 errhint("Retry the transaction."),
+				 mgrepl_errfinal()));
 }
 
 static void

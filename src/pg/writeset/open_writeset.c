@@ -11,6 +11,7 @@
 
 #include "core/writeset.h"
 #include "pg/node/counters.h"
+#include "pg/node/final_error.h"
 #include "pg/util/guc.h"
 #include "pg/writeset/open_writeset.h"
 
@@ -93,7 +94,8 @@ mgrepl_refuse_if_too_big(uint64 bytes)
 			(errcode(ERRCODE_PROGRAM_LIMIT_EXCEEDED),
 			 errmsg("the transaction's writeset is larger than %llu bytes", (unsigned long long) mgrepl_writeset_bytes_max()),
 			 mgrepl_writeset_bytes_max() == MG_WRITESET_BYTES_MAX ? errhint("Change fewer rows per transaction.") :
-			 errhint("Change fewer rows per transaction, or raise mgrepl.max_ws_size (15GB at most). Each node needs up to four times that much space on the disk of mgrepl.gcache_dir.")));
+			 errhint("Change fewer rows per transaction, or raise mgrepl.max_ws_size (15GB at most). Each node needs up to four times that much space on the disk of mgrepl.gcache_dir."),
+			 mgrepl_errfinal()));
 }
 
 bool

@@ -11,6 +11,7 @@
 
 #include "pg/condition/gate.h"
 #include "pg/node/error.h"
+#include "pg/node/final_error.h"
 #include "pg/node/shmem.h"
 #include "pg/util/compat.h"
 #include "pg/util/guc.h"
@@ -107,7 +108,8 @@ mgrepl_commit_check_outside(void)
 		ereport(ERROR,
 				(errcode(ERRCODE_T_R_SERIALIZATION_FAILURE),
 				 errmsg("could not serialize access: this node has become a member of a cluster during the transaction"),
-				 errhint("Retry the transaction.")));
+				 errhint("Retry the transaction."),
+				 mgrepl_errfinal()));
 }
 
 void
@@ -134,7 +136,8 @@ mgrepl_raise_behind(void)
 			 obstacles == 0 ? 0 :
 			 errdetail("The node has condition \"%s\".", mgrepl_conditions_first(obstacles)->code),
 			 errhint("Use another node, or SET %s to read possibly stale data. mgrepl.status shows what this node is waiting for.",
-					 mgrepl_is_transparent() ? "mgrepl.dirty_reads = on" : "mgrepl.sync_wait = off")));
+					 mgrepl_is_transparent() ? "mgrepl.dirty_reads = on" : "mgrepl.sync_wait = off"),
+			 mgrepl_errfinal()));
 }
 
 void

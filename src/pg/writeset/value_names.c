@@ -25,6 +25,7 @@
 #include "utils/syscache.h"
 #include "utils/typcache.h"
 
+#include "pg/node/final_error.h"
 #include "pg/node/order.h"
 #include "pg/util/compat.h"
 #include "pg/writeset/capture_event.h"
@@ -126,7 +127,8 @@ require_common_name(const MgCodec *codec, Oid schema)
 			 errmsg("a value of type %s that names a temporary object or a TOAST table cannot be replicated",
 					format_type_be(codec->type)),
 			 errdetail("Other nodes do not have the object under this name."),
-			 errhint("Store the name in a column of type text.")));
+			 errhint("Store the name in a column of type text."),
+			 mgrepl_errfinal()));
 }
 
 static void

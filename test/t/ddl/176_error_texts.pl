@@ -107,14 +107,6 @@ recognize(PG_FUNCTION_ARGS)
 	PG_RETURN_TEXT_P(cstring_to_text(matches));
 }
 
-PG_FUNCTION_INFO_V1(raise_lock_timeout);
-Datum
-raise_lock_timeout(PG_FUNCTION_ARGS)
-{
-	mgrepl_error_raise_lock_timeout(ERRCODE_LOCK_NOT_AVAILABLE);
-	PG_RETURN_VOID();
-}
-
 /* Moves the wraparound limit of MultiXactIds (true) or transaction IDs just ahead. */
 PG_FUNCTION_INFO_V1(exhaust);
 Datum
@@ -139,7 +131,6 @@ system_or_bail(qw(gcc -D_GNU_SOURCE -shared -fPIC), @include, "-I$src", '-o', "$
 
 $c->sql(1, <<"SQL");
 CREATE FUNCTION recognize(text) RETURNS text LANGUAGE c AS '$tmp/recognize';
-CREATE FUNCTION raise_lock_timeout() RETURNS void LANGUAGE c AS '$tmp/recognize';
 CREATE FUNCTION exhaust(bool) RETURNS void LANGUAGE c AS '$tmp/recognize';
 CREATE ROLE plain;
 GRANT CREATE ON SCHEMA public TO plain;
@@ -204,7 +195,6 @@ matches('DROP TABLE pk', 'ERROR');
 $other->run(q{SET deadlock_timeout = '1h'; BEGIN; LOCK first_lock});
 matches('SET lock_timeout = 1; LOCK first_lock', 'ERROR is_lock_wait');
 matches('LOCK first_lock NOWAIT', 'ERROR');
-matches('SELECT raise_lock_timeout()', 'ERROR is_lock_wait');
 
 my $victim = $c->session(1);
 $victim->run('BEGIN; LOCK second_lock');

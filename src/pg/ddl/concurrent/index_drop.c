@@ -37,6 +37,7 @@
 #include "pg/ddl/concurrent/errand.h"
 #include "pg/ddl/concurrent/index_drop.h"
 #include "pg/ddl/concurrent/step_driver.h"
+#include "pg/node/final_error.h"
 #include "pg/util/compat.h"
 #include "pg/writeset/ddl_inside.h"
 #include "pg/writeset/ready.h"
@@ -182,7 +183,8 @@ mgrepl_index_drop_step(DropStmt *stmt)
 		ereport(ERROR,
 				(errcode(ERRCODE_T_R_SERIALIZATION_FAILURE),
 				 errmsg("another session concurrently started to drop or build index \"%s\"", get_rel_name(index)),
-				 errhint("Retry the statement.")));
+				 errhint("Retry the statement."),
+				 mgrepl_errfinal()));
 	if (mgrepl_is_applier && !form->indisvalid)
 		mgrepl_ddl_clear_older_users(relid, HeapTupleHeaderGetXmin(tuple->t_data));
 	if (mgrepl_is_applier && !form->indisvalid && form->indislive && form->indisunique &&

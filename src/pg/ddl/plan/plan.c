@@ -52,6 +52,7 @@
 #include "pg/ddl/plan/statement_type.h"
 #include "pg/ddl/plan/trees.h"
 #include "pg/node/error.h"
+#include "pg/node/final_error.h"
 #include "pg/util/compat.h"
 #include "pg/util/extension.h"
 #include "pg/writeset/ddl_inside.h"
@@ -266,15 +267,14 @@ uses_temporary(Node *query, const char *sql)
 	PG_CATCH();
 	{
 		MemoryContextSwitchTo(context);
-		error = CopyErrorData();
-		FlushErrorState();
+		error = mgrepl_catch_error();
 	}
 	PG_END_TRY();
 	RollbackAndReleaseCurrentSubTransaction();
 	MemoryContextSwitchTo(context);
 	CurrentResourceOwner = owner;
 	if (error != NULL)
-		ReThrowError(error);
+		mgrepl_rethrow(error);
 	return uses;
 }
 

@@ -55,6 +55,7 @@
 #include "pg/ddl/reconcile/result.h"
 #include "pg/node/counters.h"
 #include "pg/node/error.h"
+#include "pg/node/final_error.h"
 #include "pg/util/compat.h"
 #include "pg/util/run_as.h"
 #include "pg/writeset/capture_event.h"
@@ -414,7 +415,7 @@ compare(List *definitions, bool same_version)
 		else
 			error = mgrepl_try_to_look(compare_some, &some);
 		if (error != NULL)
-			ReThrowError(error);
+			mgrepl_rethrow(error);
 	}
 }
 
@@ -470,7 +471,7 @@ try_with(void (*what) (List *definitions, bool same_version), mg_reader r)
 	ErrorData  *error = what == take_names ? mgrepl_try(read_and_do, &attempt) : mgrepl_try_to_look(read_and_do, &attempt);
 
 	if (error != NULL && mgrepl_ddl_may_pass(error))
-		ReThrowError(error);
+		mgrepl_rethrow(error);
 	return error;
 }
 
@@ -520,7 +521,7 @@ mgrepl_digest_compare(const mg_reader *r)
 	if (!mgrepl_in_trial())
 		mgrepl_environment_suspect_release();
 	if (mgrepl_in_trial() || mgrepl_environment_difference() != NULL)
-		ReThrowError(error);
+		mgrepl_rethrow(error);
 	mgrepl_count(MG_COUNTER_DEFINITIONS_DIFFER, 1);
 	ereport(LOG,
 			(errmsg("mgrepl: object definitions differ from those on the node where a replicated statement was run: %s",

@@ -56,6 +56,7 @@
 #include "pg/ddl/reconcile/reindex.h"
 #include "pg/ddl/reconcile/unlogged.h"
 #include "pg/node/error.h"
+#include "pg/node/final_error.h"
 #include "pg/patch/error_texts.h"
 #include "pg/util/compat.h"
 #include "pg/util/run_as.h"
@@ -498,7 +499,7 @@ try_to_make_again(Aside *one)
 	if (error == NULL)
 		return;
 	if (mgrepl_ddl_may_pass(error) || may_be_unlogged_rows(error, one))
-		ReThrowError(error);
+		mgrepl_rethrow(error);
 
 	/* If only rows are in its way it may be an index of all nodes, with a function that fails here.  It waits for REINDEX. */
 	if (one->is_valid)

@@ -28,6 +28,7 @@
 #include "pg/ddl/reconcile/changes.h"
 #include "pg/ddl/reconcile/pending.h"
 #include "pg/node/error.h"
+#include "pg/node/final_error.h"
 #include "pg/submit/reservation.h"
 #include "pg/util/run_as.h"
 #include "pg/writeset/capture_event.h"
@@ -313,7 +314,7 @@ make_missed_change(const Change *change, const char *schema, const char *table)
 	error = mgrepl_try(run_statement, unconstify(char *, sql));
 	repeating = false;
 	if (error != NULL && (change->what == ADOPTED_COLUMN || mgrepl_ddl_may_pass(error)))
-		ReThrowError(error);
+		mgrepl_rethrow(error);
 	if (error != NULL)
 		ereport(LOG,
 				(errmsg("mgrepl: could not repeat a missed rolling upgrade of table %s: %s", name,

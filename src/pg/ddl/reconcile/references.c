@@ -32,6 +32,7 @@
 
 #include "core/buf.h"
 #include "pg/ddl/reconcile/references.h"
+#include "pg/node/final_error.h"
 #include "pg/util/catalog_write.h"
 #include "pg/util/compat.h"
 #include "pg/writeset/capture_event.h"
@@ -182,7 +183,8 @@ raise_changed(Form_pg_constraint form)
 			(errcode(ERRCODE_T_R_SERIALIZATION_FAILURE),
 			 errmsg("could not serialize access due to a concurrent change of constraint \"%s\"", NameStr(form->conname)),
 			 errdetail("The statement might re-create the constraint as seen by this transaction's snapshot, while other nodes would use its current definition."),
-			 errhint("Retry the transaction.")));
+			 errhint("Retry the transaction."),
+			 mgrepl_errfinal()));
 }
 
 /* Of whichever table or domain: a CHECK can depend on the column by way of a row type. */

@@ -18,6 +18,7 @@
 #include "utils/syscache.h"
 
 #include "pg/ddl/reconcile/refilled.h"
+#include "pg/node/final_error.h"
 #include "pg/util/catalog_write.h"
 
 #define NOTED_AT	Int16GetDatum(MaxCommandIdAttributeNumber)
@@ -53,5 +54,6 @@ mgrepl_refilled_check(Oid relid, Snapshot snapshot)
 				(errcode(ERRCODE_T_R_SERIALIZATION_FAILURE),
 				 errmsg("could not serialize access due to a concurrent transaction on another node"),
 				 errdetail("That transaction replaced all rows of table \"%s\" after this transaction took its snapshot.", get_rel_name(relid)),
-				 errhint("Retry the transaction.")));
+				 errhint("Retry the transaction."),
+				 mgrepl_errfinal()));
 }

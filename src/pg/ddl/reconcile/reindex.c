@@ -48,6 +48,7 @@
 #include "pg/conflict/beside_prepared.h"
 #include "pg/conflict/bfabort.h"
 #include "pg/ddl/reconcile/reindex.h"
+#include "pg/node/final_error.h"
 #include "pg/patch/relation_locks.h"
 #include "pg/util/catalog_write.h"
 #include "pg/util/compat.h"
@@ -175,7 +176,8 @@ mgrepl_ddl_refuse_swap_of_invalid(void)
 				(errcode(ERRCODE_T_R_SERIALIZATION_FAILURE),
 				 errmsg("canceling REINDEX CONCURRENTLY due to a conflicting statement on another node"),
 				 errdetail("An index was invalidated concurrently, so its rebuilt copy would be valid on this node only."),
-				 errhint("Retry the statement.")));
+				 errhint("Retry the statement."),
+				 mgrepl_errfinal()));
 }
 
 /* Has this subtransaction created the file of a relation?  Rebuilding an index does. */
@@ -402,5 +404,6 @@ mgrepl_ddl_reindex_failed(void)
 	ereport(ERROR,
 			(errcode(ERRCODE_T_R_SERIALIZATION_FAILURE),
 			 errmsg("canceling REINDEX CONCURRENTLY due to a conflicting statement on another node"),
-			 errhint("Retry the statement.")));
+			 errhint("Retry the statement."),
+			 mgrepl_errfinal()));
 }

@@ -44,6 +44,7 @@
 #include "pg/ddl/reconcile/changes.h"
 #include "pg/ddl/reconcile/result.h"
 #include "pg/node/error.h"
+#include "pg/node/final_error.h"
 #include "pg/util/compat.h"
 #include "pg/writeset/capture_event.h"
 #include "pg/writeset/message_kinds.h"
@@ -353,7 +354,7 @@ find_object(const MgObjectName *name, const Local *local, ObjectAddress *object)
 	}
 	error = mgrepl_try_to_look(look_up, &lookup);
 	if (error != NULL && mgrepl_ddl_may_pass(error))
-		ReThrowError(error);
+		mgrepl_rethrow(error);
 	*object = lookup.object;
 	return OidIsValid(object->objectId) && mgrepl_object_class_has_facts(object->classId);
 }

@@ -38,6 +38,7 @@
 #include "pg/ddl/reconcile/reindex.h"
 #include "pg/ddl/reconcile/unlogged.h"
 #include "pg/node/error.h"
+#include "pg/node/final_error.h"
 #include "pg/patch/error_texts.h"
 #include "pg/util/compat.h"
 #include "pg/util/run_as.h"
@@ -301,7 +302,7 @@ empty_unless_valid(Oid relid, HeapTuple constraint)
 	error = mgrepl_try(look_as_owner, &look);
 	mgrepl_ddl_inside.looks = false;
 	if (!look.passed && mgrepl_ddl_may_pass(error) && !mgrepl_ddl_is_raised_by_function(error))
-		ReThrowError(error);
+		mgrepl_rethrow(error);
 	FreeErrorData(error);
 	if (!look.passed)
 		(void) mgrepl_ddl_empty_unlogged(list_make1_oid(relid));

@@ -23,6 +23,7 @@
 #include "pg/ddl/concurrent/steps.h"
 #include "pg/groups/map.h"
 #include "pg/groups/schema/call.h"
+#include "pg/node/final_error.h"
 #include "pg/submit/retry_effects.h"
 #include "pg/util/run_as.h"
 
@@ -72,11 +73,10 @@ describe_index(Oid table, const char *sql)
 		ErrorData  *error;
 
 		MemoryContextSwitchTo(caller);
-		error = CopyErrorData();
-		FlushErrorState();
+		error = mgrepl_catch_error();
 		RollbackAndReleaseCurrentSubTransaction();
 		CurrentResourceOwner = owner;
-		ReThrowError(error);
+		mgrepl_rethrow(error);
 	}
 	PG_END_TRY();
 	RollbackAndReleaseCurrentSubTransaction();

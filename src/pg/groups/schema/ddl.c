@@ -45,6 +45,7 @@
 #include "pg/groups/schema/concurrent.h"
 #include "pg/groups/schema/ddl.h"
 #include "pg/groups/schema/keys.h"
+#include "pg/node/final_error.h"
 #include "pg/util/extension.h"
 #include "pg/util/run_as.h"
 #include "pg/writeset/ready.h"
@@ -435,7 +436,8 @@ run_and_forward(Node *stmt, void (*run) (void *arg), void *arg)
 			(!IsA(stmt, RenameStmt) && OidIsValid(lookup(name))))
 			ereport(ERROR,
 					(errcode(ERRCODE_T_R_SERIALIZATION_FAILURE),
-					 errmsg("the table was concurrently distributed to the node groups")));
+					 errmsg("the table was concurrently distributed to the node groups"),
+					 mgrepl_errfinal()));
 	}
 
 	check_publication(stmt);
