@@ -26,7 +26,7 @@
 #include "pg/node/position.h"
 #include "pg/node/shmem.h"
 #include "pg/node/slot.h"
-#include "pg/submit/recent_writes.h"
+#include "pg/shortcut/recent_writes.h"
 #include "pg/util/guc.h"
 
 #define LINES_KEPT			16

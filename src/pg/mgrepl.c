@@ -49,10 +49,12 @@
 #include "pg/patch/internals.h"
 #include "pg/patch/new_type.h"
 #include "pg/patch/patches.h"
+#include "pg/shortcut/choose.h"
 #include "pg/sst/identity.h"
 #include "pg/sst/swap.h"
 #include "pg/sst/timeline.h"
 #include "pg/storage/tablespaces.h"
+#include "pg/submit/sync_wait.h"
 #include "pg/util/acting.h"
 #include "pg/util/guc.h"
 
@@ -136,6 +138,7 @@ _PG_init(void)
 	mgrepl_commit_install();
 	mgrepl_subscriber_install();
 	mgrepl_bfabort_install();
+	mgrepl_sync_wait_install(mgrepl_shortcut_replaces_wait);
 	mgrepl_identity_install();
 	mgrepl_timeline_install();
 	mgrepl_cancel_packet_install();

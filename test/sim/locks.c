@@ -341,7 +341,7 @@ choose_locks(world *w, int host, mg_lock_op *locks)
 		return 2;
 	}
 	row.mode = row_modes[rnd(w, sizeof(row_modes))];
-	row.flags = nowait != 0 && percent(w, 50) ? nowait | MG_LOCK_CURRENT : nowait;
+	row.flags = nowait;
 	if (row.mode == MG_LOCK_ACCESS_EXCLUSIVE && percent(w, 50))
 		row.flags |= MG_LOCK_NEW;
 	locks[1] = row;

@@ -405,29 +405,6 @@ an_unlocked_write_respects_a_prefix(void **state)
 	}
 }
 
-static void
-a_current_grant_covers_writes_without_locks(void **state)
-{
-	fixture    *f = *state;
-	mg_lock_op	lock = row(f, NO_PREFIX, 1, UPDATE);
-
-	lock.flags |= MG_LOCK_NOWAIT | MG_LOCK_CURRENT;
-	mg_lock_table_note_order(f->table, writeset_of(mg_key_make(lock.key, MG_KEY_UPDATE)), 5);
-	mg_lock_table_note_order(f->table, writeset_of(mg_key_make(lock.key, MG_KEY_KEY_SHARE)), 6);
-	ask(f, 0, lock);
-	assert_int_equal(f->answer.value, 5);
-	assert_int_equal(f->answer.flags, 0);
-	ask(f, 1, lock);
-	assert_int_equal(f->answer.type, MG_LOCK_DENY);
-	release(f, 0, 0);
-
-	mg_lock_table_confirm(f->table, true);
-	mg_lock_table_note_order(f->table, NULL, 8);
-	ask(f, 2, lock);
-	assert_int_equal(f->answer.value, 8);
-	assert_int_equal(f->answer.flags, MG_LOCK_CURRENT);
-}
-
 #define WITH_TABLE(test) cmocka_unit_test_setup_teardown(test, set_up, tear_down)
 
 int
@@ -449,7 +426,6 @@ main(void)
 		WITH_TABLE(a_forgotten_scope_costs_one_request),
 		WITH_TABLE(a_dropped_member_keeps_nothing),
 		WITH_TABLE(an_unlocked_write_respects_a_prefix),
-		WITH_TABLE(a_current_grant_covers_writes_without_locks),
 	};
 
 	test_seed("test_keep");

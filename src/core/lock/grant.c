@@ -48,25 +48,6 @@ awaits_keepers(mg_lock_table *t, const mg_locker *locker)
 	return true;
 }
 
-static bool
-wants_current(const mg_lock_op *op)
-{
-	return op->kind == MG_LOCK_ROW && (op->flags & MG_LOCK_CURRENT) != 0;
-}
-
-/* Returns the seqno that the holder must have committed.  TRUNCATE writes the table's key. */
-static mg_seqno
-granted_at(mg_lock_table *t, const mg_lock_op *op)
-{
-	mg_seqno	seqno = mg_lock_released_at(t, op);
-
-	if (!wants_current(op))
-		return seqno;
-	seqno = mg_max_seqno(seqno, t->written_floor);
-	seqno = mg_max_seqno(seqno, *mg_row_written(t, op->table));
-	return mg_max_seqno(seqno, *mg_row_written(t, op->key));
-}
-
 static void
 advance(mg_lock_table *t, mg_locker *locker)
 {
@@ -100,23 +81,19 @@ advance(mg_lock_table *t, mg_locker *locker)
 		{
 			bool		nowait = (lock->op.flags & MG_LOCK_NOWAIT) != 0;
 
-			/* No client sees the denial of MG_LOCK_CURRENT, so it needs no probe. */
-			if (is_refused || wants_current(&lock->op) ||
-				(nowait && is_probed(t, blocker->locker->member, locker->since)))
+			if (is_refused || (nowait && is_probed(t, blocker->locker->member, locker->since)))
 				mg_locker_deny(t, locker, MG_LOCK_BUSY);
 			else if (!nowait && mg_lock_is_mutual_upgrade(lock))
 				mg_locker_deny(t, locker, MG_LOCK_DEADLOCK);
 			return;
 		}
 		lock->granted = true;
-		locker->after = mg_max_seqno(locker->after, granted_at(t, &lock->op));
+		locker->after = mg_max_seqno(locker->after, mg_lock_released_at(t, &lock->op));
 		mg_keep_note_use(t, lock);
 	}
 	grant.tag = locker->locks[locker->n - 1]->op.tag;
 	grant.value = locker->after;
 	grant.key = locker->visits;
-	if (t->is_confirmed && wants_current(&locker->locks[locker->n - 1]->op))
-		grant.flags = MG_LOCK_CURRENT;
 	mg_locker_stop_waiting(t, locker);
 	t->send(t->arg, locker->member, &grant);
 }
@@ -158,12 +135,6 @@ answer_list(mg_lock_table *t, int to)
 	end.value = n > MG_LOCK_LIST_MAX ? n - MG_LOCK_LIST_MAX : 0;
 	t->members[to].list_since = 0;
 	t->send(t->arg, to, &end);
-}
-
-void
-mg_lock_table_confirm(mg_lock_table *t, bool is_confirmed)
-{
-	t->is_confirmed = is_confirmed;
 }
 
 void

@@ -284,8 +284,6 @@ mg_locks_check_order(mg_node *node, mg_member_id origin, uint8_t flags, const ui
 
 	if (is_current(node) && is_valid && (o.ws.header.flags & MG_WS_STATEMENT) != 0)
 		leader->last_ddl = node->ordered + 1;
-	if (is_current(node) && leader->table != NULL)
-		mg_lock_table_note_order(leader->table, is_valid ? &o.ws : NULL, node->ordered + 1);
 	if ((flags & MG_ENTRY_UNLOCKED) == 0)
 		return flags;
 
@@ -371,10 +369,7 @@ mg_lock_leader_receive(mg_node *node, mg_member_id from, mg_reader *r)
 	if (s == NULL || !mg_lock_header_read(r, &h))
 		return;
 	if (leader->table == NULL)
-	{
 		leader->table = mg_lock_table_new(mg_mix64(node->config.incarnation), send_op, leader);
-		mg_lock_table_note_order(leader->table, NULL, node->ordered);
-	}
 	if (h.session == 0 || h.session != s->channel.session || h.incarnation != s->incarnation)
 		return;
 	if ((int64_t) h.echo_us > s->echoed_us && (int64_t) h.echo_us <= node->now_us)
@@ -491,8 +486,6 @@ mg_lock_leader_round(mg_node *node, mg_buf *to_self)
 	if (leader->table == NULL)
 		return;
 	confirm_leadership(node);
-	mg_lock_table_confirm(leader->table,
-						  node->now_us - leader->confirmed_us < node->config.suspect_us / 2);
 	if (!opens_soon)
 		mg_lock_table_deny_fenced(leader->table);
 	mg_lock_table_run(leader->table, plain_open, fenced_open);

@@ -52,11 +52,11 @@ typedef enum mg_lock_kind
 									 * in a table lock: an escalation */
 #define MG_LOCK_BARRIER		0x40	/* waits only for the present holders, and blocks nobody */
 
-/* Row locks reuse two flags that have no other meaning for them. */
+/*
+ * Row locks reuse a flag that has no other meaning for them.  Release 1.6 also sets 0x08 on them,
+ * and takes a GRANT without that flag as an ordinary one.
+ */
 #define MG_LOCK_NEW			MG_LOCK_SOFT	/* the row is being inserted, and is not kept yet */
-#define MG_LOCK_CURRENT		MG_LOCK_UNFENCED	/* with NOWAIT: the grant should cover DDL and all
-												 * writes of the row, even those without a lock.
-												 * A GRANT has this flag if it does */
 
 typedef enum mg_lock_denial
 {

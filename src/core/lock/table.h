@@ -69,12 +69,6 @@ extern bool mg_lock_table_take(mg_lock_table *t, int member, const mg_lock_op *o
  */
 extern bool mg_lock_table_pass(mg_lock_table *t, int member, const mg_writeset *ws, mg_seqno seqno);
 
-/* Notes an ordered writeset for MG_LOCK_CURRENT.  NULL stands for one that may write anything. */
-extern void mg_lock_table_note_order(mg_lock_table *t, const mg_writeset *ws, mg_seqno seqno);
-
-/* Says whether a quorum has followed this leader recently.  If not, no grant is current. */
-extern void mg_lock_table_confirm(mg_lock_table *t, bool is_confirmed);
-
 /* Answers all requests that can be answered.  A class of locks that is not open has to wait. */
 extern void mg_lock_table_run(mg_lock_table *t, bool plain_open, bool fenced_open);
 

@@ -9,7 +9,6 @@
 #include "core/lock/table.h"
 
 #define MG_RELEASED_KEYS	65536
-#define MG_WRITTEN_KEYS		16384
 #define MG_LOCAL_BLOCKERS	4
 
 typedef struct mg_lock mg_lock;
@@ -109,7 +108,6 @@ struct mg_lock_table
 	bool		changed;		/* a waiting request may have become answerable */
 	bool		plain_open;
 	bool		fenced_open;
-	bool		is_confirmed;
 
 	mg_lock_object **buckets;
 	size_t		n_buckets;		/* a power of two */
@@ -124,10 +122,6 @@ struct mg_lock_table
 	mg_seqno	released_floor; /* of unknown keys */
 	mg_seqno	released_any;
 	mg_seqno	released[MG_RELEASED_KEYS]; /* by hash of the key, plus the mode if known */
-
-	/* Seqnos that cover all ordered writesets, for MG_LOCK_CURRENT */
-	mg_seqno	written_floor;
-	mg_seqno	written[MG_WRITTEN_KEYS];
 };
 
 static inline uint64_t
@@ -163,12 +157,6 @@ static inline mg_seqno *
 mg_row_released(mg_lock_table *t, uint64_t key)
 {
 	return &t->released[mg_lock_hash(t, MG_LOCK_ROW, key) % MG_RELEASED_KEYS];
-}
-
-static inline mg_seqno *
-mg_row_written(mg_lock_table *t, uint64_t key)
-{
-	return &t->written[mg_lock_hash(t, MG_LOCK_ROW, key) % MG_WRITTEN_KEYS];
 }
 
 /* Returns a seqno that covers the commits of the lock's earlier holders. */

@@ -3,8 +3,6 @@
  */
 #include "core/lock/table_int.h"
 
-#define NOTED_KEYS_MAX	1024	/* a larger writeset counts as a write of every row */
-
 /* A key with the highest strength may be inserted or deleted. */
 static uint8_t
 mode_of(mg_key_strength strength)
@@ -71,23 +69,4 @@ mg_lock_table_pass(mg_lock_table *t, int member, const mg_writeset *ws, mg_seqno
 	for (uint32_t i = 0; passes && i < ws->header.n_keys; i++)
 		t->released_any = *mg_row_released(t, mg_key_get_hash(mg_writeset_key(ws, i))) = seqno;
 	return passes;
-}
-
-void
-mg_lock_table_note_order(mg_lock_table *t, const mg_writeset *ws, mg_seqno seqno)
-{
-	MG_ASSERT(seqno >= t->written_floor);
-	if (ws == NULL || ws->header.n_keys > NOTED_KEYS_MAX ||
-		(ws->header.flags & MG_WS_STATEMENT) != 0)
-	{
-		t->written_floor = seqno;
-		return;
-	}
-	for (uint32_t i = 0; i < ws->header.n_keys; i++)
-	{
-		mg_key		key = mg_writeset_key(ws, i);
-
-		if (mg_key_get_strength(key) >= MG_KEY_NO_KEY_UPDATE)
-			*mg_row_written(t, mg_key_get_hash(key)) = seqno;
-	}
 }

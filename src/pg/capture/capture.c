@@ -58,7 +58,6 @@
 #include "pg/node/shmem.h"
 #include "pg/nontable/large_object.h"
 #include "pg/nontable/sequence_unlogged.h"
-#include "pg/submit/sync_wait.h"
 #include "pg/util/acting.h"
 #include "pg/util/compat.h"
 #include "pg/util/guc.h"
@@ -346,7 +345,8 @@ announced(Relation rel)
 	{
 		announce(info, rel);
 		mgrepl_unsent_check_table(rel);
-		mgrepl_sync_wait_note_written(rel);
+		for (int i = 0; rel->trigdesc != NULL && i < rel->trigdesc->numtriggers; i++)
+			mgrepl_xact()->may_defer_triggers |= rel->trigdesc->triggers[i].tgdeferrable;
 		mgrepl_open.tables[info->number - 1].unchecked = mgrepl_relation_is_unchecked(rel);
 		mgrepl_open.unchecked |= mgrepl_open.tables[info->number - 1].unchecked;
 	}

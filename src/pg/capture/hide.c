@@ -38,13 +38,6 @@
 
 /* ---- EXPLAIN ANALYZE ---- */
 
-/* Nobody else makes internal triggers of such a name. */
-static bool
-captures(const Trigger *trigger)
-{
-	return trigger->tgisinternal && strncmp(trigger->tgname, MGREPL_CAPTURE_TRIGGER, strlen(MGREPL_CAPTURE_TRIGGER)) == 0;
-}
-
 static void
 hide_capture(List *relations)
 {
@@ -55,7 +48,7 @@ hide_capture(List *relations)
 		ResultRelInfo *info = lfirst(lc);
 
 		for (int i = 0; info->ri_TrigInstrument != NULL && i < info->ri_TrigDesc->numtriggers; i++)
-			if (captures(&info->ri_TrigDesc->triggers[i]))
+			if (mgrepl_capture_is_trigger(&info->ri_TrigDesc->triggers[i]))
 				memset(&info->ri_TrigInstrument[i], 0, sizeof(Instrumentation));
 	}
 }

@@ -105,14 +105,21 @@ find_capture_trigger(Relation rel, Oid function)
 	return NULL;
 }
 
+/* Nobody else makes internal triggers of such a name. */
+bool
+mgrepl_capture_is_trigger(const Trigger *trigger)
+{
+	return trigger->tgisinternal &&
+		strncmp(trigger->tgname, MGREPL_CAPTURE_TRIGGER, strlen(MGREPL_CAPTURE_TRIGGER)) == 0;
+}
+
 bool
 mgrepl_capture_is_installed(Relation rel)
 {
 	TriggerDesc *triggers = rel->trigdesc;
 
 	for (int i = 0; triggers != NULL && i < triggers->numtriggers; i++)
-		if (triggers->triggers[i].tgisinternal &&
-			strncmp(triggers->triggers[i].tgname, MGREPL_CAPTURE_TRIGGER, strlen(MGREPL_CAPTURE_TRIGGER)) == 0)
+		if (mgrepl_capture_is_trigger(&triggers->triggers[i]))
 			return true;
 	return false;
 }

@@ -9,6 +9,7 @@
 #include "fmgr.h"
 #include "nodes/parsenodes.h"
 #include "utils/relcache.h"
+#include "utils/reltrigger.h"
 
 /*
  * The name of the trigger that captures a table's rows; PostgreSQL puts "_" and a number behind it.
@@ -37,6 +38,9 @@ extern PGDLLEXPORT Datum mgrepl_capture_row(PG_FUNCTION_ARGS);
 
 /* What that trigger calls; InvalidOid in the main database without the extension. */
 extern Oid	mgrepl_capture_function(void);
+
+/* Is this the capture trigger of its table? */
+extern bool mgrepl_capture_is_trigger(const Trigger *trigger);
 
 /* Does this open table have it? */
 extern bool mgrepl_capture_is_installed(Relation rel);

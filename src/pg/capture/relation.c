@@ -454,7 +454,6 @@ describe(MgRelInfo *info, Relation rel)
 	describe_columns(info, rel);
 	describe_evaluated(info, rel);
 	describe_comparing(info, rel);
-	info->knows_checks = false;
 	mgrepl_plain_describe(info, rel);
 	info->keys = mgrepl_keys_build(info, rel);
 }

@@ -80,6 +80,8 @@
 #include "pg/nontable/table_counts.h"
 #include "pg/patch/statement_start.h"
 #include "pg/patch/transaction.h"
+#include "pg/shortcut/state.h"
+#include "pg/shortcut/unlocked.h"
 #include "pg/sst/dump.h"
 #include "pg/submit/confirm.h"
 #include "pg/submit/durability.h"
@@ -88,7 +90,6 @@
 #include "pg/submit/reserved.h"
 #include "pg/submit/retry.h"
 #include "pg/submit/takeover.h"
-#include "pg/submit/unlocked.h"
 #include "pg/submit/wait.h"
 #include "pg/util/clock.h"
 #include "pg/util/compat.h"
@@ -264,7 +265,7 @@ outwaits_orphans(void)
 static MgOnLoss
 resubmits_after(void)
 {
-	if (mgrepl_unlocked_took_shortcut())
+	if (mgrepl_statement_took_shortcut())
 		return MG_LOSS_RETURNS;
 	return mgrepl_is_transparent() && !IsolationIsSerializable() ? MG_OVERTAKEN_RETURNS : MG_RESERVED_RETURNS;
 }
@@ -475,7 +476,7 @@ pre_commit(void)
 		mgrepl_handover_unwatch();
 		mgrepl_bfabort_submitted(false);
 		if ((slot->durability & MG_ENTRY_UNLOCKED) != 0)
-			mgrepl_unlocked_give_up();
+			mgrepl_statement_shift(MG_ON_NEED_FOR_LOCKS);
 		if (slot->verdict == MG_VERDICT_RESERVED)
 			mgrepl_reserved_wait_end(slot->against);
 		else if (slot->verdict == MG_VERDICT_CONFLICT)

@@ -12,7 +12,7 @@
 #include "utils/memutils.h"
 
 #include "pg/groups/link.h"
-#include "pg/submit/unlocked.h"
+#include "pg/shortcut/unlocked.h"
 #include "pg/util/guc.h"
 #include "pg/writeset/ready.h"
 

@@ -14,8 +14,8 @@
 #include "pg/groups/atomic.h"
 #include "pg/groups/link.h"
 #include "pg/groups/query.h"
+#include "pg/shortcut/unlocked.h"
 #include "pg/submit/retry_effects.h"
-#include "pg/submit/unlocked.h"
 
 #define APART_MS	30000
 

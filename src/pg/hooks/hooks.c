@@ -51,7 +51,6 @@
 #include "pg/hooks/unreplicated_writes.h"
 #include "pg/hooks/utility.h"
 #include "pg/lock/cluster_locks.h"
-#include "pg/lock/keyed_write.h"
 #include "pg/lock/lock_ahead.h"
 #include "pg/lock/lock_request.h"
 #include "pg/lock/locks.h"
@@ -59,7 +58,6 @@
 #include "pg/lock/row_order.h"
 #include "pg/lock/serializable.h"
 #include "pg/lock/table_locks.h"
-#include "pg/lock/unlocked_plan.h"
 #include "pg/node/damage.h"
 #include "pg/node/database_map.h"
 #include "pg/node/drain.h"
@@ -71,7 +69,8 @@
 #include "pg/patch/new_type.h"
 #include "pg/patch/operator_loan.h"
 #include "pg/patch/recovery.h"
-#include "pg/read/filter.h"
+#include "pg/shortcut/backlog.h"
+#include "pg/shortcut/choose.h"
 #include "pg/sst/dump_expressions.h"
 #include "pg/storage/tablespaces.h"
 #include "pg/submit/retry.h"
@@ -198,7 +197,7 @@ on_executor_start(QueryDesc *query, int flags)
 	{
 		mgrepl_reads_check_table_locks(query->plannedstmt);
 		mgrepl_sync_wait_before_query(query);
-		mgrepl_filter_before_query(query, mgrepl_map_has_groups());
+		mgrepl_backlog_await(query, mgrepl_map_has_groups());
 		mgrepl_barrier_before_query();
 		mgrepl_snapshot_obey_tag(query);
 		mgrepl_serializable_begin();
@@ -304,11 +303,7 @@ attempt_query(QueryDesc *query, void *arg, bool finish)
 {
 	const MgRunArguments *saved = arg;
 
-	if (mgrepl_is_transparent())
-	{
-		mgrepl_unlocked_before_run(query);
-		mgrepl_keyed_write_before_run(query);
-	}
+	mgrepl_shortcut_before_run(query);
 	mgrepl_across_before_run(query);
 	run_query(MG_RUN_SAVED(query, saved));
 	if (finish)

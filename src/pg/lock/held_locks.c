@@ -377,22 +377,6 @@ mgrepl_try_rows(const mg_row_key *rows, int n, const mg_row_key *referenced, int
 }
 
 bool
-mgrepl_try_current_rows(const mg_row_key *rows, int n)
-{
-	Batch		batch;
-	int			n_requested;
-
-	if (n == 0 || n >= MG_LOCK_REQUEST_MAX || mgrepl_holds_all_rows(rows[0].table) ||
-		!mgrepl_holds_table(rows[0].table, MG_LOCK_ROW_EXCLUSIVE))
-		return false;
-	batch.n = 0;
-	(void) add_early(&batch, MG_LOCK_ROW_EXCLUSIVE, rows, n, MG_LOCK_NOWAIT | MG_LOCK_CURRENT);
-	n_requested = batch.n;
-	return request_batch(&batch) == MG_LOCK_RESULT_GRANTED &&
-		(n_requested == 0 || (batch.locks[n_requested - 1].flags & MG_LOCK_CURRENT) != 0);
-}
-
-bool
 mgrepl_hold_row_keys(const mg_row_key *rows, int n, mg_lock_mode mode, bool wait)
 {
 	Batch		batch;

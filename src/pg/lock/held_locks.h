@@ -40,13 +40,6 @@ extern void mgrepl_claim_rows(const mg_row_key *rows, int n);
 extern void mgrepl_try_rows(const mg_row_key *rows, int n, const mg_row_key *referenced,
 							int n_referenced);
 
-/*
- * Locks rows of one table for a write, unless another node holds one.  Returns true if they were
- * held already, or if all their acknowledged changes and all DDL are now committed on this node.
- * After false, the rows may or may not be locked.
- */
-extern bool mgrepl_try_current_rows(const mg_row_key *rows, int n);
-
 /* As mgrepl_hold_rows(), in any mode, for fewer than MG_LOCK_REQUEST_MAX keys of one table */
 extern bool mgrepl_hold_row_keys(const mg_row_key *rows, int n, mg_lock_mode mode, bool wait);
 

@@ -17,10 +17,10 @@
 #include "pg/lock/held_locks.h"
 #include "pg/lock/lock_ahead.h"
 #include "pg/lock/lock_request.h"
-#include "pg/lock/read_ahead.h"
 #include "pg/lock/row_locks.h"
 #include "pg/node/counters.h"
 #include "pg/patch/plan_nodes.h"
+#include "pg/shortcut/analysis.h"
 
 #define BATCH_ROWS		(MG_LOCK_REQUEST_MAX - 1)
 #define ROUND_TRIPS_MIN	2		/* before a statement planned for one row reads ahead */
@@ -52,26 +52,22 @@ static dlist_head statements = DLIST_STATIC_INIT(statements);
 
 /* ---- when it is safe ---- */
 
+/* For an INSERT, the source's output must be the row that is stored. */
 static bool
 may_read_ahead(const ModifyTableState *modify)
 {
 	const ModifyTable *plan = (const ModifyTable *) modify->ps.plan;
 	Relation	rel = modify->resultRelInfo->ri_RelationDesc;
-	const TriggerDesc *triggers = rel->trigdesc;
 	TupleDesc	desc = RelationGetDescr(rel);
 
-	if (modify->mt_nrels != 1 || !mgrepl_row_locks_apply(rel) ||
-		triggers->trig_insert_before_row || triggers->trig_update_before_row ||
-		triggers->trig_delete_before_row ||
-		!mgrepl_may_evaluate_ahead(plan->returningLists, true) ||
-		!mgrepl_may_evaluate_ahead(plan->withCheckOptionLists, true))
+	if (modify->mt_nrels != 1 || modify->operation == CMD_MERGE || !mgrepl_row_locks_apply(rel))
 		return false;
 	if (modify->operation == CMD_INSERT &&
 		(plan->onConflictAction != ONCONFLICT_NONE ||
 		 (desc->constr != NULL && desc->constr->has_generated_stored) ||
 		 list_length(outerPlan(plan)->targetlist) != desc->natts))
 		return false;
-	return modify->operation != CMD_MERGE && mgrepl_may_read_ahead(outerPlanState(modify), true);
+	return mgrepl_plan_permits(&modify->ps, MG_SHORTCUT_BATCH);
 }
 
 /* ---- batches ---- */

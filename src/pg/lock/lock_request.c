@@ -250,7 +250,7 @@ post(mg_lock_op *locks, int n, uint64 *after)
 	for (int i = 0; i < n; i++)
 	{
 		if (claims && locks[i].kind == MG_LOCK_ROW)
-			locks[i].flags &= ~(MG_LOCK_NEW | MG_LOCK_CURRENT);
+			locks[i].flags &= ~MG_LOCK_NEW;
 		append(&locks[i], claims || is_free ? MG_LOCK_CLAIM : MG_LOCK_ACQUIRE);
 	}
 	slot->ops[slot->n - 1].flags |= MG_LOCK_LAST;
@@ -332,13 +332,11 @@ gives_up(Request *request)
 static void
 take_grant(Request *request, const mg_lock_op *grant)
 {
-	mg_lock_op *last = &request->locks[request->n - 1];
+	const mg_lock_op *last = &request->locks[request->n - 1];
 
 	request->after = grant->value;
 	if (last->kind != MG_LOCK_ROW)
 		return;
-	if ((grant->flags & MG_LOCK_CURRENT) == 0)
-		last->flags &= ~MG_LOCK_CURRENT;
 	if (grant->key != 0)
 		pg_atomic_write_u64(mgrepl_lock_hot_since(grant->key), GetCurrentTimestamp());
 	for (int level = 0; grant->key == 0 && level < MG_SCOPE_ROW; level++)

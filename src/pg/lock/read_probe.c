@@ -20,6 +20,7 @@
 #include "pg/capture/keys.h"
 #include "pg/capture/relation.h"
 #include "pg/lock/read_probe.h"
+#include "pg/shortcut/bounds.h"
 
 /* A clause "column = value" or "column = ANY (value)" */
 typedef struct Equality
@@ -62,30 +63,6 @@ typedef struct Values
 } Values;
 
 /* ---- clauses ---- */
-
-AttrNumber
-mgrepl_column_of_scan(const Scan *scan, const Node *expr)
-{
-	const Plan *plan = &scan->plan;
-	const Var  *var;
-
-	while (IsA(expr, RelabelType))
-		expr = (const Node *) ((const RelabelType *) expr)->arg;
-	if (!IsA(expr, Var))
-		return 0;
-	var = (const Var *) expr;
-	if (var->varno == INDEX_VAR && IsA(plan, IndexOnlyScan))
-	{
-		List	   *columns = ((const IndexOnlyScan *) plan)->indextlist;
-
-		var = (const Var *) list_nth_node(TargetEntry, columns, var->varattno - 1)->expr;
-		if (!IsA(var, Var))
-			return 0;
-	}
-	if ((Index) var->varno != scan->scanrelid)
-		return 0;
-	return Max(var->varattno, 0);
-}
 
 static bool
 can_fail(Oid function, void *context)

@@ -27,7 +27,4 @@ extern MgProbes *mgrepl_probes_build(ScanState *scan);
  */
 extern void mgrepl_probes_record(const MgProbes *probes, MgReadTable *table, MgReadWhen when);
 
-/* Returns the table column that an expression in the scan's clauses stands for, or 0. */
-extern AttrNumber mgrepl_column_of_scan(const Scan *scan, const Node *expr);
-
 #endif							/* MGREPL_LOCK_READ_PROBE_H */

@@ -27,14 +27,13 @@
 #include "pg/lock/held_locks.h"
 #include "pg/lock/locks.h"
 #include "pg/lock/row_locks.h"
-#include "pg/lock/unlocked_plan.h"
 #include "pg/node/counters.h"
 #include "pg/node/shmem.h"
 #include "pg/patch/heap_callbacks.h"
+#include "pg/shortcut/choose.h"
+#include "pg/shortcut/unlocked.h"
 #include "pg/submit/takeover.h"
-#include "pg/submit/unlocked.h"
 #include "pg/util/compat.h"
-#include "pg/util/xact_state.h"
 
 bool		mgrepl_row_locks_at_last_row = false;
 
@@ -81,9 +80,7 @@ begin_work(MgRowLocks *work, Relation rel, Excess excess)
 	*work = (MgRowLocks) {.rel = rel,.mark = mgrepl_held_locks_mark()};
 	if (!mgrepl_row_locks_apply(rel))
 		return false;
-	if (rel->rd_rel->relispartition && mgrepl_xact()->unlocked && !InNoForceRLSOperation() &&
-		!mgrepl_unlocked_suits(rel))
-		mgrepl_unlocked_stop();
+	mgrepl_shortcut_before_row(rel);
 	work->keys = mgrepl_relation_get(rel)->keys;
 	table = mgrepl_keys_table(work->keys);
 	if (mgrepl_holds_all_rows(table))
@@ -144,8 +141,9 @@ end_work(MgRowLocks *work)
 	MemoryContextDelete(work->context);
 }
 
-bool
-mgrepl_row_is_busy_here(TupleTableSlot *row)
+/* Could the heap have to wait for a transaction of this node?  The row must be in a buffer. */
+static bool
+is_busy_here(TupleTableSlot *row)
 {
 	BufferHeapTupleTableSlot *slot = (BufferHeapTupleTableSlot *) row;
 	uint16		infomask;
@@ -166,7 +164,7 @@ mgrepl_row_is_busy_here(TupleTableSlot *row)
 static void
 reach_row(mg_key key, TupleTableSlot *row)
 {
-	if (mgrepl_held_ahead_reach(key) && mgrepl_row_is_busy_here(row))
+	if (mgrepl_held_ahead_reach(key) && is_busy_here(row))
 		mgrepl_held_ahead_release();
 }
 
@@ -300,7 +298,7 @@ mgrepl_row_locks_before_change(MgRowLocks *work, Relation rel, ItemPointer tid,
 		reach_row(work->list.keys[0].key, old_row);
 		if (new_row != NULL && mgrepl_row_locks_at_last_row)
 			mgrepl_keys_referenced(work->keys, rel, old_row, new_row, &work->referenced);
-		if (work->referenced.n > 0 && mgrepl_row_is_busy_here(old_row))
+		if (work->referenced.n > 0 && is_busy_here(old_row))
 			work->referenced.n = 0;
 	}
 	ExecDropSingleTupleTableSlot(old_row);
@@ -355,21 +353,6 @@ mgrepl_row_locks_prefetch(Relation rel, CmdType command, TupleTableSlot **rows, 
 	if (command != CMD_INSERT)
 		mgrepl_held_ahead_from(work.mark);
 	end_work(&work);
-}
-
-bool
-mgrepl_row_locks_try_current(Relation rel, CmdType command, TupleTableSlot *row)
-{
-	MgRowLocks	work;
-	bool		is_current;
-
-	if (!begin_work(&work, rel, EXCESS_UNLOCKED))
-		return false;
-	mgrepl_keys_to_lock(work.keys, rel, command == CMD_INSERT ? NULL : row,
-						command == CMD_DELETE ? NULL : row, false, &work.list);
-	is_current = mgrepl_try_current_rows(work.list.keys, work.list.n);
-	end_work(&work);
-	return is_current;
 }
 
 bool

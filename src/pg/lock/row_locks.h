@@ -73,10 +73,4 @@ extern bool mgrepl_row_locks_apply(Relation rel);
  */
 extern void mgrepl_row_locks_prefetch(Relation rel, CmdType command, TupleTableSlot **rows, int n);
 
-/* The same for one row, as mgrepl_try_current_rows() does it */
-extern bool mgrepl_row_locks_try_current(Relation rel, CmdType command, TupleTableSlot *row);
-
-/* Could the heap have to wait for a transaction of this node?  The row must be in a buffer. */
-extern bool mgrepl_row_is_busy_here(TupleTableSlot *row);
-
 #endif							/* MGREPL_ROW_LOCKS_H */

@@ -25,11 +25,11 @@
 #include "pg/capture/relation.h"
 #include "pg/lock/locks.h"
 #include "pg/lock/order_by.h"
-#include "pg/lock/read_ahead.h"
 #include "pg/lock/row_locks.h"
 #include "pg/lock/row_order.h"
 #include "pg/lock/row_sort.h"
 #include "pg/patch/plan_nodes.h"
+#include "pg/shortcut/analysis.h"
 
 typedef struct Order
 {
@@ -224,51 +224,6 @@ has_fixed_order(PlanState *node)
 	}
 }
 
-/* Returns true if a trigger of the user sees the statement's rows, singly or in a table. */
-static bool
-has_trigger_for_rows(const ModifyTableState *modify, const ResultRelInfo *target)
-{
-	const TriggerDesc *triggers = target->ri_TrigDesc;
-	int			events = TRIGGER_TYPE_EVENT_MASK;
-
-	/* Any other statement can insert rows, if only by moving them to another partition. */
-	if (modify->operation == CMD_DELETE)
-		events = TRIGGER_TYPE_DELETE;
-	else if (modify->operation == CMD_UPDATE && modify->rootResultRelInfo == modify->resultRelInfo)
-		events = TRIGGER_TYPE_UPDATE;
-	for (int i = 0; triggers != NULL && i < triggers->numtriggers; i++)
-	{
-		const Trigger *trigger = &triggers->triggers[i];
-
-		if (!trigger->tgisinternal && trigger->tgenabled != TRIGGER_DISABLED &&
-			(trigger->tgtype & events) != 0 &&
-			(TRIGGER_FOR_ROW(trigger->tgtype) || trigger->tgoldtable || trigger->tgnewtable))
-			return true;
-	}
-	return false;
-}
-
-/* Returns true if the plan has a volatile function or a trigger, which may number rows. */
-static bool
-may_call_nextval(PlanState *node, void *context)
-{
-	if (IsA(node, ModifyTableState))
-	{
-		const ModifyTableState *modify = (const ModifyTableState *) node;
-		const ModifyTable *plan = (const ModifyTable *) node->plan;
-
-		if (!mgrepl_may_evaluate_ahead(plan->mergeActionLists, false) ||
-			!mgrepl_may_evaluate_ahead(plan->onConflictSet, false) ||
-			has_trigger_for_rows(modify, modify->rootResultRelInfo))
-			return true;
-		for (int i = 0; i < modify->mt_nrels; i++)
-			if (has_trigger_for_rows(modify, &modify->resultRelInfo[i]))
-				return true;
-	}
-	return !mgrepl_may_evaluate_ahead(node->plan->targetlist, false) ||
-		planstate_tree_walker(node, may_call_nextval, context);
-}
-
 /* Returns true if the source's rows, which name those of this table, may be sorted. */
 static bool
 may_wrap(const PlanState *source, Relation rel, const Place *place)
@@ -276,7 +231,8 @@ may_wrap(const PlanState *source, Relation rel, const Place *place)
 	return mgrepl_plan_node_function(source) != next_row &&
 		list_length(source->plan->targetlist) <= MG_ROW_SORT_COLUMNS_MAX &&
 		mgrepl_row_locks_apply(rel) &&
-		(mgrepl_relation_get(rel)->n_identity > 0 || !may_call_nextval(place->top, NULL));
+		(mgrepl_relation_get(rel)->n_identity > 0 ||
+		 mgrepl_plan_permits(place->top, MG_SHORTCUT_SORT_KEYLESS));
 }
 
 static void
@@ -341,7 +297,7 @@ may_postpone_projection(const ModifyTableState *modify)
 	return modify->operation == CMD_UPDATE && modify->mt_nrels == 1 &&
 		(IsA(plan, SeqScan) || IsA(plan, IndexScan) || IsA(plan, BitmapHeapScan)) &&
 		source->ps_ProjInfo != NULL && !contain_subplans((Node *) plan->qual) &&
-		mgrepl_may_evaluate_ahead(plan->qual, false);
+		mgrepl_filter_permits(source, MG_SHORTCUT_SORT);
 }
 
 /* The scan then returns nulls in place of its expressions. */
@@ -390,7 +346,7 @@ watch_changes(ModifyTableState *modify, const Place *place)
 		!needs_sort(&modify->ps, modify->resultRelInfo->ri_RelationDesc, place, &order_by) ||
 		shifts_unique_values(modify))
 		return;
-	if (mgrepl_may_read_ahead(outerPlanState(modify), false))
+	if (mgrepl_plan_permits(outerPlanState(modify), MG_SHORTCUT_SORT))
 		(void) wrap_source(&modify->ps, order_by);
 	else if (may_postpone_projection(modify))
 		postpone_projection(wrap_source(&modify->ps, NULL));
@@ -404,7 +360,7 @@ watch_locks(LockRowsState *locks, const Place *place)
 
 	if (mark->waitPolicy == LockWaitBlock &&
 		needs_sort(&locks->ps, mark->relation, place, &order_by) &&
-		mgrepl_may_read_ahead(outerPlanState(locks), false))
+		mgrepl_plan_permits(outerPlanState(locks), MG_SHORTCUT_SORT))
 		wrap_source(&locks->ps, order_by)->limit = place->limit;
 }
 

@@ -21,7 +21,7 @@
 	X(SHORTCUT_UNLOCKED_STATEMENT, "shortcut_unlocked_statement", \
 	  "single statements that were submitted without row locks") \
 	X(SHORTCUT_WRITE_BY_KEY, "shortcut_write_by_key", \
-	  "writes whose row lock replaced the wait for current data") \
+	  "always 0; retained for compatibility") \
 	X(SHORTCUT_PARTNER_COMMIT, "shortcut_partner_commit", \
 	  "local commits that involved only a majority at once (mgrepl.batch_interval)") \
 	X(SHORTCUT_WEAK_TABLE_LOCK, "shortcut_weak_table_lock", \

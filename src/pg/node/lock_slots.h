@@ -60,7 +60,7 @@ typedef struct MgLockShared
 	pg_atomic_uint64 generation;	/* grows whenever fenced locks have expired */
 	MgStrongLocks tables[MG_TABLE_STATES];
 
-	/* Any process writes these, for pg/submit/unlocked.c. */
+	/* Any process writes these, for pg/shortcut/unlocked.c. */
 	pg_atomic_uint64 hot_since[MG_HOT_SLOTS];	/* by key or mark, or by the OID of a table */
 
 	/* The answer to one LIST at a time */

@@ -49,12 +49,13 @@
 #include "pg/node/error.h"
 #include "pg/nontable/sequence.h"
 #include "pg/nontable/sequence_floor.h"
+#include "pg/nontable/sequence_repeat.h"
 #include "pg/nontable/sequence_unlogged.h"
 #include "pg/patch/builtins.h"
+#include "pg/shortcut/unlocked.h"
 #include "pg/submit/durability.h"
 #include "pg/submit/retry.h"
 #include "pg/submit/sync_wait.h"
-#include "pg/submit/unlocked.h"
 #include "pg/util/clock.h"
 #include "pg/util/compat.h"
 #include "pg/util/guc.h"
@@ -72,8 +73,6 @@ typedef struct Drawn
 	LocalTransactionId drew;	/* the transaction that has drawn `last` from a block */
 	LocalTransactionId moved;	/* the transaction that has changed currval last */
 	bool		ordered;		/* as mgrepl.ordered_sequences says, looked up with the lock */
-	LocalTransactionId took;	/* the transaction that has taken `taken` from a block */
-	MgDraw		taken;
 	bool		valid;			/* `last` was drawn or set here, else ask PostgreSQL */
 	int64		last;
 } Drawn;
@@ -125,7 +124,7 @@ drawn_from(Oid relid)
 	recent = hash_search(drawn, &relid, HASH_ENTER, &found);
 	if (!found)
 	{
-		recent->locked = recent->drew_new = recent->drew = recent->moved = recent->took = InvalidLocalTransactionId;
+		recent->locked = recent->drew_new = recent->drew = recent->moved = InvalidLocalTransactionId;
 		recent->valid = false;
 	}
 	return recent;
@@ -305,18 +304,6 @@ must_follow_time(Oid relid)
 	return follows;
 }
 
-/*
- * Returns a value of the statement's first attempt, unless that would put it out of order: this
- * attempt may have waited for a transaction that drew a higher one.
- */
-static bool
-reuse_value(const Drawn *seq, bool needs_order, int64 *value)
-{
-	if (!mgrepl_unlocked_reuse_value(seq->relid, value))
-		return false;
-	return !needs_order || (seq->took != MgProcLxid(MyProc) && mgrepl_sequence_is_latest(seq->relid, seq->taken.value));
-}
-
 static int64
 draw_from_cluster(Drawn *seq, Relation rel)
 {
@@ -324,7 +311,7 @@ draw_from_cluster(Drawn *seq, Relation rel)
 
 	if (draw.needs_order)
 		mgrepl_sync_wait_for_sequence();
-	if (!reuse_value(seq, draw.needs_order, &draw.value))
+	if (!mgrepl_sequence_reuse(seq->relid, rel->rd_rel->relfilenode, &draw))
 	{
 		draw.began_us = mgrepl_now_us();
 		while (!mgrepl_sequence_take(seq->relid, rel->rd_rel->relfilenode, &draw))
@@ -332,16 +319,15 @@ draw_from_cluster(Drawn *seq, Relation rel)
 			if (mgrepl_sequence_ask(seq->relid, seq->ordered ? MG_ASK_ONE : MG_ASK_BLOCK, 0, 0) == MG_ANSWER_EXHAUSTED)
 				raise_exhausted(rel);
 		}
-		seq->taken = draw;
-		seq->took = MgProcLxid(MyProc);
 		mgrepl_count_shortcut(MG_COUNTER_SHORTCUT_SEQUENCE_BLOCK, !seq->ordered);
+		mgrepl_sequence_keep(seq->relid, rel->rd_rel->relfilenode, &draw);
 	}
 
 	/* Before COMMIT returns, the other nodes must know the value, or have lost their blocks. */
-	if (draw.needs_order && seq->taken.is_shared)
-		mgrepl_floor_note(seq->relid, draw.value, seq->taken.token);
+	if (draw.needs_order && draw.is_shared)
+		mgrepl_floor_note(seq->relid, draw.value, draw.token);
 	else if (draw.needs_order)
-		mgrepl_durability_announce_at_commit(seq->taken.seqno);
+		mgrepl_durability_announce_at_commit(draw.seqno);
 	return draw.value;
 }
 
@@ -372,7 +358,6 @@ draw(Oid relid, bool check_rights)
 	seq->drew = MgProcLxid(MyProc);
 	*recent_value(relid, seq->last) = (RecentValue) {relid, seq->drew, seq->last};
 	last_drawn = seq;
-	mgrepl_unlocked_note_value(relid, seq->last);
 	return seq->last;
 }
 

@@ -131,8 +131,8 @@ typedef struct MgSequence
 	uint64		seqno;			/* of the last allocation that has given it a block */
 	bool		wants_order;	/* new blocks are ordered, because a draw has needed that ... */
 	int64		wants_order_us; /* ... at this time */
-	bool		has_latest;		/* no node is known to have drawn a value after ... */
-	int64		latest;			/* ... this one */
+	uint64		generation;		/* a new token whenever the sequence is set, or its blocks are lost */
+	uint64		draws;			/* counts this node's draws, and the news of other nodes' */
 	MgNumbers	spare;			/* a block that was overtaken, perhaps before its sessions woke up */
 	int64		spare_us;		/* it is for draws that began before this time; 0: none */
 	MgSequencePeer peers[MG_SEQUENCE_PEERS];
@@ -229,13 +229,18 @@ typedef struct MgDraw
 	uint64		seqno;			/* the value was allocated by then */
 	bool		is_shared;		/* other nodes draw from the same block */
 	uint64		token;
+	uint64		generation;		/* of the sequence, and ... */
+	uint64		number;			/* ... its count of draws, including this one */
 } MgDraw;
 
 /* Takes one of this node's numbers.  Returns false if it has no suitable one. */
 extern bool mgrepl_sequence_take(Oid relid, Oid file, MgDraw *draw);
 
-/* Is this the last value that any node is known to have drawn? */
-extern bool mgrepl_sequence_is_latest(Oid relid, int64 value);
+/*
+ * Returns true if the sequence has not been set since this draw.  With "needs_order", no node may
+ * be known to have drawn another value since.
+ */
+extern bool mgrepl_sequence_is_unchanged(Oid relid, const MgDraw *draw, bool needs_order);
 
 /* Applier, in its turn: the holder with this token has drawn this value. */
 extern void mgrepl_sequence_raise_floor(Oid relid, int64 value, uint64 token);

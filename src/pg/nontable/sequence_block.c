@@ -140,6 +140,12 @@ set_of(Oid relid)
 	return &mgrepl_sequences->sets[murmurhash32(relid + mgrepl_database_number()) % MG_SEQUENCE_SETS];
 }
 
+static uint64
+new_token(void)
+{
+	return pg_atomic_fetch_add_u64(&mgrepl_sequences->next_token, 1);
+}
+
 /* With the set's mutex; set_of() has looked up the number of the database. */
 static inline MgSequence *
 find(MgSequenceSet *set, Oid relid)
@@ -174,7 +180,7 @@ find_or_make(MgSequenceSet *set, Oid relid)
 	answers = s->answers;		/* who looks for an answer to the one before sees that there is none */
 	memset(s, 0, sizeof(*s));
 	s->relid = relid;
-	s->token = pg_atomic_fetch_add_u64(&mgrepl_sequences->next_token, 1);
+	s->generation = s->token = new_token();
 	s->database = mgrepl_database_number();
 	s->answers = answers + lengthof(s->answer);
 	return s;
@@ -274,8 +280,6 @@ take_value(MgSequence *s, MgDraw *draw, int64 now_us)
 	if (s->block.left == 0)
 		return false;
 	take_next(&s->block, s->increment, draw);
-	s->latest = draw->value;
-	s->has_latest = true;
 	return true;
 }
 
@@ -308,6 +312,11 @@ mgrepl_sequence_take(Oid relid, Oid file, MgDraw *draw)
 		taken = take_value(s, draw, now_us);
 	if (!taken && s != NULL && !draw->needs_request)
 		borrows = mgrepl_first_note_miss(s);
+	if (taken)
+	{
+		draw->generation = s->generation;
+		draw->number = ++s->draws;
+	}
 	if (taken && !mgrepl_first_note_draw(s, draw->value))
 	{
 		ask = s->ask == MG_ASK_NOTHING && !s->ends && s->size > 1 && s->ahead.left == 0 && s->block.left <= s->size / 2 &&
@@ -327,17 +336,18 @@ mgrepl_sequence_take(Oid relid, Oid file, MgDraw *draw)
 }
 
 bool
-mgrepl_sequence_is_latest(Oid relid, int64 value)
+mgrepl_sequence_is_unchanged(Oid relid, const MgDraw *draw, bool needs_order)
 {
 	MgSequenceSet *set = set_of(relid);
 	const MgSequence *s;
-	bool		is_latest;
+	bool		is_unchanged;
 
 	SpinLockAcquire(&set->mutex);
 	s = find(set, relid);
-	is_latest = s != NULL && s->has_latest && s->latest == value;
+	is_unchanged = s != NULL && s->generation == draw->generation &&
+		(!needs_order || s->draws == draw->number);
 	SpinLockRelease(&set->mutex);
-	return is_latest;
+	return is_unchanged;
 }
 
 void
@@ -402,6 +412,8 @@ add_asked_block(MgSequence *s, const MgSequence *asked, Oid file, int64 incremen
 		end_blocks(s);			/* setval(), or asked for before and not drawn */
 		numbers.left = Min(numbers.left, 1);
 	}
+	if (asked->ask == MG_ASK_SET)
+		s->generation = new_token();
 	add_block(s, file, increment, numbers, seqno);
 	s->round_us = s->since_us - asked->asked_us;
 	s->wanted_us = asked->asked_us;
@@ -471,6 +483,7 @@ mgrepl_sequence_forget(Oid relid)
 		end_blocks(s);
 		mgrepl_first_reset(s);
 		s->ends = s->is_queued = false;
+		s->generation = new_token();
 		memset(s->peers, 0, sizeof(s->peers));
 	}
 	SpinLockRelease(&set->mutex);
@@ -490,7 +503,7 @@ mgrepl_sequence_forget_all(void)
 			end_blocks(&set->of[j]);
 			mgrepl_first_reset(&set->of[j]);
 			set->of[j].seqno = 0;
-			set->of[j].token = pg_atomic_fetch_add_u64(&mgrepl_sequences->next_token, 1);
+			set->of[j].generation = set->of[j].token = new_token();
 		}
 		SpinLockRelease(&set->mutex);
 	}

@@ -93,7 +93,8 @@ mgrepl_share_note_peer(MgSequence *s, uint64 token, int64 now_us)
 	MgSequencePeer *slot = &s->peers[0];
 	bool		competes = s->block.left > 0 || s->ahead.left > 0 || s->ask == MG_ASK_BLOCK;
 
-	s->has_latest = false;
+	if (token != s->token)
+		s->draws++;
 	if (token == s->token || (!competes && !has_active_peer(s, now_us)))
 		return;
 	for (int i = 1; i < MG_SEQUENCE_PEERS && slot->token != token; i++)

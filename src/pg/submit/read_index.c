@@ -33,14 +33,14 @@ take_ticket(bool may_lease)
 }
 
 uint64
-mgrepl_read_index_of_lease(bool renews)
+mgrepl_read_index_of_lease(void)
 {
 	MgReads    *shared = &mgrepl_shared->reads;
 	uint64		until = pg_atomic_read_u64(&shared->lease_until);
 
 	if ((int64) until <= mg_clock_monotonic_us())
 		return MG_NO_INDEX;
-	if (renews && pg_atomic_read_u32(&shared->wants_lease) == 0)
+	if (pg_atomic_read_u32(&shared->wants_lease) == 0)
 		pg_atomic_write_u32(&shared->wants_lease, 1);
 	pg_read_barrier();
 	return pg_atomic_read_u64(&shared->lease_index);
@@ -114,7 +114,7 @@ mgrepl_read_index_wait_for(uint64 index, bool may_lease, int limit_ms)
 MgReadResult
 mgrepl_read_index_wait(bool may_lease, int limit_ms)
 {
-	uint64		index = may_lease ? mgrepl_read_index_of_lease(true) : MG_NO_INDEX;
+	uint64		index = may_lease ? mgrepl_read_index_of_lease() : MG_NO_INDEX;
 
 	return mgrepl_read_index_wait_for(index, may_lease, limit_ms);
 }

@@ -21,8 +21,8 @@ typedef enum MgReadResult
 
 #define MG_NO_INDEX				PG_UINT64_MAX
 
-/* Returns the index of this node's lease, or MG_NO_INDEX.  "renews" keeps the lease alive. */
-extern uint64 mgrepl_read_index_of_lease(bool renews);
+/* Returns the index of this node's lease and keeps the lease alive, or returns MG_NO_INDEX. */
+extern uint64 mgrepl_read_index_of_lease(void);
 
 /*
  * Waits until this node has committed all transactions that were acknowledged before the call.

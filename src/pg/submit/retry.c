@@ -54,12 +54,12 @@
 #include "pg/patch/portal.h"
 #include "pg/patch/process.h"
 #include "pg/patch/transaction.h"
+#include "pg/shortcut/state.h"
+#include "pg/shortcut/unlocked.h"
 #include "pg/submit/confirm.h"
 #include "pg/submit/reservation.h"
 #include "pg/submit/retry.h"
 #include "pg/submit/retry_reserve.h"
-#include "pg/submit/sync_wait.h"
-#include "pg/submit/unlocked.h"
 #include "pg/util/clock.h"
 #include "pg/util/compat.h"
 #include "pg/util/guc.h"
@@ -98,7 +98,8 @@ static struct
 {
 	Portal		portal;			/* the client's, while the statement runs in it; else NULL */
 	const QueryDesc *query;		/* of that portal; NULL for a utility statement */
-	bool		must_retry;		/* the first attempt took a shortcut (unlocked.h) */
+	bool		must_retry;		/* the first attempt took a shortcut (pg/shortcut/unlocked.h) */
+	bool		was_stale;		/* ... and had not waited for current data */
 	LocalTransactionId first;
 	LocalTransactionId current;
 	int			lost;
@@ -201,7 +202,7 @@ put_message(char type, const char *bytes, size_t len)
 	}
 	if (!belongs_to_answer(type, len))
 	{
-		if (type == 'N' && (running || end_is_known || answer.len == 0 || mgrepl_unlocked_took_shortcut()))
+		if (type == 'N' && (running || end_is_known || answer.len == 0 || mgrepl_statement_took_shortcut()))
 			return client->putmessage(type, bytes, len);
 		let_go();
 		return pq_putmessage(type, bytes, len);
@@ -230,7 +231,7 @@ flush(void)
 {
 	if (running || end_is_known)
 		return 0;
-	if (answer.len == 0 || mgrepl_unlocked_took_shortcut())
+	if (answer.len == 0 || mgrepl_statement_took_shortcut())
 		return client->flush(); /* nothing of the answer is told by that */
 	let_go();
 	return pq_flush();
@@ -379,11 +380,17 @@ sync_follows(void)
 	return next == 'S';
 }
 
+bool
+mgrepl_retry_is_attempt(const QueryDesc *query)
+{
+	return attempts.portal != NULL && attempts.query == query;
+}
+
 /* The portal of the simple protocol is invisible. */
 bool
 mgrepl_retry_is_assured(const QueryDesc *query)
 {
-	return attempts.portal != NULL && attempts.query == query && attempts.lost == 0 && is_known_member() &&
+	return mgrepl_retry_is_attempt(query) && attempts.lost == 0 && is_known_member() &&
 		can_note(attempts.portal) && (!attempts.portal->visible || sync_follows());
 }
 
@@ -523,10 +530,11 @@ take_loss(void)
 	mgrepl_final_error_forget();
 	HOLD_INTERRUPTS();			/* the applier repeats its cancel until the rollback */
 	attempts.winner = Max(asked < MG_AHEAD_SEQNO ? asked : 0, slot->against);
-	if (mgrepl_unlocked_took_shortcut())
+	if (mgrepl_statement_took_shortcut())
 	{
 		mgrepl_unlocked_note_loss();
 		attempts.must_retry = true;
+		attempts.was_stale = mgrepl_statement_is_stale();
 		attempts.lost_max += attempts.lost_max < INT_MAX;
 	}
 	attempts.lost++;
@@ -548,7 +556,12 @@ begin_next_attempt(void)
 		enable_timeout_at(STATEMENT_TIMEOUT, attempts.deadline);
 	mgrepl_reservation_wait_committed(attempts.winner); /* before that it would lose again */
 	if (attempts.must_retry && attempts.lost == 1)
-		mgrepl_unlocked_begin_again();
+	{
+		/* This asks for no read lease, for which all commits of other nodes would have to wait. */
+		if (attempts.was_stale)
+			mgrepl_reservation_catch_up(0);
+		mgrepl_statement_shift(MG_ON_WAIT);
+	}
 	mgrepl_retry_reserve_begin();
 }
 
@@ -594,40 +607,6 @@ mgrepl_retry_is_clients_query(const QueryDesc *query)
 		is_of_client(portal);
 }
 
-/* A semicolon in a literal or a comment is taken for the end of a statement, too. */
-bool
-mgrepl_retry_can_replan(const QueryDesc *query)
-{
-	Portal		portal = ActivePortal;
-	const char *end;
-
-	if (!mgrepl_retry_is_clients_query(query) || portal->strategy != PORTAL_MULTI_QUERY)
-		return false;
-	end = portal->sourceText + strcspn(portal->sourceText, ";");
-	return end[strspn(end, "; \t\r\n")] == '\0' && !is_prepared_by_sql(portal);
-}
-
-void
-mgrepl_retry_replan(QueryDesc *query)
-{
-	Portal		portal = ActivePortal;
-	List	   *plans = !mgrepl_retry_can_replan(query) ? NIL :
-		plan_again(portal->sourceText, portal->prepStmtName, portal->portalParams);
-	PlannedStmt *plan = list_length(plans) == 1 ? linitial_node(PlannedStmt, plans) : NULL;
-
-	if (plan == NULL || plan->commandType != query->operation || !plan->canSetTag)
-		ereport(ERROR,
-				(errcode(ERRCODE_T_R_SERIALIZATION_FAILURE),
-				 errmsg("could not serialize access due to concurrent DDL"),
-				 errdetail("The rules of the statement's table have changed."),
-				 errhint("Retry the transaction."),
-				 mgrepl_errfinal()));
-	ExecutorFinish(query);
-	ExecutorEnd(query);
-	query->plannedstmt = plan;
-	ExecutorStart(query, 0);
-}
-
 /* ---- a loss while the statement runs ---- */
 
 /* Could the error have been avoided by a wait for a lock, or for current data? */
@@ -643,7 +622,7 @@ may_depend_on_rows(int code)
 static bool
 may_restart(Portal portal)
 {
-	if (mgrepl_unlocked_took_shortcut() && may_depend_on_rows(mgrepl_final_error_code()))
+	if (mgrepl_statement_took_shortcut() && may_depend_on_rows(mgrepl_final_error_code()))
 		return !mgrepl_retry_effects_remain();
 
 	/* Other serialization failures are PostgreSQL's or the user's, or report a timeout. */
@@ -670,7 +649,7 @@ try_in_portal(Portal portal, Attempt attempt, void *arg, bool again)
 			begin_next_attempt();
 		attempt(arg, again);
 		mgrepl_unlocked_finish();
-		attempts.must_retry |= mgrepl_unlocked_took_shortcut();
+		attempts.must_retry |= mgrepl_statement_took_shortcut();
 		mgrepl_retry_reserve_end();
 		note_if_it_can_lose(portal);
 		if (client != NULL)
@@ -755,10 +734,7 @@ mgrepl_retry_run_query(QueryDesc *query, MgRetryRun run, void *arg)
 	if (is_single_statement() && query->sourceText == ActivePortal->sourceText && !is_utility(ActivePortal))
 		run_in_portal(ActivePortal, attempt_query, &call);
 	else
-	{
-		mgrepl_sync_wait_if_skipped();
 		run(query, arg, false);
-	}
 }
 
 typedef struct UtilityCall

@@ -36,18 +36,14 @@ extern void mgrepl_retry_run_query(QueryDesc *query, MgRetryRun run, void *arg);
 extern void mgrepl_retry_run_utility(const PlannedStmt *statement, bool top_level,
 									 void (*run) (void *arg), void *arg);
 
+/* Inside run(): is this the client's single statement, so that an error can lead to a retry? */
+extern bool mgrepl_retry_is_attempt(const QueryDesc *query);
+
 /* Inside run(): is this a first attempt that can be retried at any point up to its commit? */
 extern bool mgrepl_retry_is_assured(const QueryDesc *query);
 
 /* Is this the only query of the client's statement, and not that of a function or a command? */
 extern bool mgrepl_retry_is_clients_query(const QueryDesc *query);
-
-/*
- * Is the query the only statement in the client's text, and does it return no rows?  If so, the
- * second function can give it a new plan, in the same transaction, before it begins to run.
- */
-extern bool mgrepl_retry_can_replan(const QueryDesc *query);
-extern void mgrepl_retry_replan(QueryDesc *query);
 
 /* From the ExecutorFinish hook: a function of the client's SELECT may have written. */
 extern void mgrepl_retry_after_finish(void);

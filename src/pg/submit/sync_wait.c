@@ -30,17 +30,13 @@
 #include "pg/node/final_error.h"
 #include "pg/node/order.h"
 #include "pg/node/shmem.h"
-#include "pg/patch/portal.h"
 #include "pg/patch/snapshots.h"
 #include "pg/patch/statement_start.h"
-#include "pg/submit/known_texts.h"
+#include "pg/shortcut/state.h"
 #include "pg/submit/read_index.h"
-#include "pg/submit/reservation.h"
 #include "pg/submit/sync_wait.h"
-#include "pg/submit/unlocked.h"
 #include "pg/util/compat.h"
 #include "pg/util/guc.h"
-#include "pg/util/xact_state.h"
 #include "pg/writeset/ready.h"
 
 /* Logins and monitoring statements wait this long, so that a node that lags can be inspected. */
@@ -86,9 +82,9 @@ can_wait_late(void)
 	if (!IsolationUsesXactSnapshot() && !IsInParallelMode() &&
 		(!ActiveSnapshotSet() || mgrepl_snapshot_registrations(GetActiveSnapshot()) <= 1))
 		return true;
-	if (mgrepl_xact()->warned_too_late || !mgrepl_sync_wait)
+	if (mgrepl_statement_state() == MG_STMT_TOO_LATE || !mgrepl_sync_wait)
 		return false;
-	mgrepl_xact()->warned_too_late = true;
+	mgrepl_statement_shift(MG_ON_LATE_REQUEST);
 	ereport(WARNING,
 			(errmsg("mgrepl.sync_wait was enabled too late for this transaction"),
 			 errdetail("The query uses an existing snapshot and might not see transactions "
@@ -195,20 +191,27 @@ catch_up_to(uint64 index, bool wants_lease)
 	return true;
 }
 
-/* The same for a new index.  A write by key uses an existing lease, but does not ask for one. */
+/* The same for a new index. */
 static bool
 catch_up(void)
 {
-	bool		wants_lease = mgrepl_xact()->postponed == NULL;
-
 	if (mgrepl_sync_wait)
 		return catch_up_to(MG_NO_INDEX, false);
-	return catch_up_to(mgrepl_read_index_of_lease(wants_lease), wants_lease);
+	return catch_up_to(mgrepl_read_index_of_lease(), true);
+}
+
+bool
+mgrepl_sync_wait_for_seqno(uint64 seqno)
+{
+	if (mgrepl_order_committed() >= seqno || catch_up_to(seqno, false))
+		return true;
+	mgrepl_note_sync_wait_skipped(true);
+	return false;
 }
 
 /* A server stays open during its first state transfer, but has no leader to ask. */
-static bool
-can_be_current(void)
+bool
+mgrepl_sync_wait_is_possible(void)
 {
 	return mgrepl_session_may(MG_SERVE_CURRENT_READS) &&
 		(!mgrepl_clustered() || mgrepl_node_takes_work());
@@ -218,30 +221,34 @@ can_be_current(void)
 static bool
 wait_for_cluster(bool is_late)
 {
+	bool		is_too_early = mgrepl_statement_state() == MG_STMT_TOO_EARLY;
+
+	/* LOCK TABLE takes no snapshot, so the statement that takes one has to wait again. */
+	bool		reads = FirstSnapshotSet || !mgrepl_is_transparent();
+
 	/*
 	 * This node reads no tables now; what says why, and what helps, has nothing to wait for.
 	 * The transaction's next statement asks again.
 	 */
-	if (is_wanted() && !can_be_current())
+	if (is_wanted() && !mgrepl_sync_wait_is_possible())
 	{
-		if (IsolationUsesXactSnapshot() && (FirstSnapshotSet || !mgrepl_is_transparent()))
-			mgrepl_xact()->snapshot_too_early = true;
+		if (IsolationUsesXactSnapshot() && reads)
+			mgrepl_statement_shift(MG_ON_EARLY_SNAPSHOT);
 		mgrepl_note_sync_wait_skipped(true);
 		return false;
 	}
 	mgrepl_note_sync_wait_skipped(false);
-
-	/* LOCK TABLE takes no snapshot, so the statement that takes one has to wait again. */
-	if (FirstSnapshotSet || !mgrepl_is_transparent())
-		mgrepl_xact()->has_read = true;
+	if (reads)
+		mgrepl_statement_shift(MG_ON_READ);
 	if (!is_wanted() || mgrepl_dirty_reads || MyBackendType != B_BACKEND ||
 		!mgrepl_in_database() || !mgrepl_clustered() || (is_late && !can_wait_late()))
 		return false;
-	mgrepl_xact()->has_waited = true;
+	if (reads)
+		mgrepl_statement_shift(MG_ON_WAIT);
 
 	/* This remains set if a savepoint catches an error that ends the wait. */
 	mgrepl_note_sync_wait_skipped(true);
-	if (mgrepl_xact()->snapshot_too_early)
+	if (is_too_early)
 		ereport(ERROR,
 				(errcode(ERRCODE_T_R_SERIALIZATION_FAILURE),
 				 errmsg("transaction began while the node was outside the primary component"),
@@ -255,8 +262,8 @@ wait_for_cluster(bool is_late)
 	return true;
 }
 
-static void
-renew_snapshots(void)
+void
+mgrepl_sync_wait_renew_snapshots(void)
 {
 	Snapshot	latest = GetLatestSnapshot();
 
@@ -276,12 +283,12 @@ renew_snapshots(void)
 void
 mgrepl_sync_wait_renew(void)
 {
-	if (!mgrepl_clustered() || !can_be_current() ||
+	if (!mgrepl_clustered() || !mgrepl_sync_wait_is_possible() ||
 		mgrepl_read_index_wait(false, MG_READ_UNTIL_STALLED) != MG_READ_CURRENT)
 		mgrepl_raise_behind();
-	mgrepl_xact()->has_read = mgrepl_xact()->has_waited = true;
+	mgrepl_statement_shift(MG_ON_WAIT);
 	AcceptInvalidationMessages();
-	renew_snapshots();
+	mgrepl_sync_wait_renew_snapshots();
 }
 
 void
@@ -292,7 +299,7 @@ mgrepl_sync_wait_for_sequence(void)
 	if (!IsolationUsesXactSnapshot() || waited_at == GetCurrentStatementStartTimestamp() ||
 		in_command || mgrepl_dirty_reads || MyBackendType != B_BACKEND)
 		return;
-	if (can_be_current() && catch_up())
+	if (mgrepl_sync_wait_is_possible() && catch_up())
 		waited_at = GetCurrentStatementStartTimestamp();
 }
 
@@ -305,185 +312,28 @@ mgrepl_sync_wait_in_command(void)
 /* The statement timestamp of the last message that began a statement; 0: none is watched. */
 static TimestampTz announced_at = 0;
 
-/* Returns true if the lease lets the statement begin at once, possibly with a backlog. */
-static bool
-begins_by_lease(bool renews)
-{
-	MgXactState *xact = mgrepl_xact();
-	MgBacklog	backlog;
-
-	backlog.index = mgrepl_read_index_of_lease(renews);
-	backlog.committed = mgrepl_order_committed();
-	if (backlog.committed >= backlog.index)
-	{
-		mgrepl_count_shortcut(MG_COUNTER_SHORTCUT_READ_LEASE, 1);
-		return true;
-	}
-	if (xact->may_defer_triggers || !mgrepl_recent_writes_cover(backlog))
-		return false;
-	xact->backlog_after = backlog.committed;
-	xact->backlog_index = backlog.index;
-	return true;
-}
-
-/*
- * Returns true if the statement can be analyzed without a wait: by the lease, or because it has
- * qualified before as a write by key.  Such a write does not keep the lease alive.
- */
-static bool
-begins_without_wait(void)
-{
-	MgXactState *xact = mgrepl_xact();
-	MgKnownText *text = NULL;
-
-	if (IsolationUsesXactSnapshot() || mgrepl_sync_wait || mgrepl_dirty_reads ||
-		xact->sync_wait_skipped || !can_be_current() || !mgrepl_in_database() ||
-		!mgrepl_clustered() || mgrepl_node_stands_still())
-		return false;
-	if (mgrepl_known_texts_exist() && IsTransactionBlock())
-	{
-		xact->postponed_ddl = mgrepl_last_ddl();
-		text = mgrepl_known_text_find(xact->postponed_ddl);
-	}
-	if (!begins_by_lease(text == NULL))
-	{
-		/* Only one portal can be postponed.  A reservation is a sign of DDL that is on its way. */
-		if (text == NULL || mgrepl_portal_any_ready() ||
-			pg_atomic_read_u32(&mgrepl_shared->reservations.n) != 0)
-			return false;
-		xact->postponed = text;
-	}
-	AcceptInvalidationMessages();
-	xact->has_read = xact->has_waited = true;
-	return true;
-}
-
-/* A commit begins like a statement, but its deferred checks have no plan that could be filtered. */
-void
-mgrepl_sync_wait_note_written(Relation rel)
-{
-	for (int i = 0; rel->trigdesc != NULL && i < rel->trigdesc->numtriggers; i++)
-		if (rel->trigdesc->triggers[i].tgdeferrable)
-			mgrepl_xact()->may_defer_triggers = true;
-}
-
-MgBacklog
-mgrepl_sync_wait_backlog(void)
-{
-	const MgXactState *xact = mgrepl_xact();
-
-	return (MgBacklog) {xact->backlog_after, xact->backlog_index};
-}
-
-static void
-forget_backlog(void)
-{
-	MgXactState *xact = mgrepl_xact();
-
-	xact->backlog_index = 0;
-	list_free(xact->renewed);
-	xact->renewed = NIL;
-}
-
-/* If the wait is given up, the statement cannot use replicated tables, and needs no further one. */
-static bool
-await_backlog(uint64 needed)
-{
-	if (mgrepl_order_committed() >= needed || catch_up_to(needed, false))
-		return true;
-	mgrepl_note_sync_wait_skipped(true);
-	forget_backlog();
-	return false;
-}
-
-/* The rest of the backlog remains, because another portal may have been bound before this one. */
-void
-mgrepl_sync_wait_for_backlog(uint64 needed)
-{
-	if (needed == 0)
-		mgrepl_count_shortcut(MG_COUNTER_SHORTCUT_READ_FILTER, 1);
-	else if (await_backlog(needed))
-		renew_snapshots();
-	if (needed == mgrepl_xact()->backlog_index)
-		forget_backlog();
-}
-
-/*
- * Functions can run before the client's query does, while it is planned or its parameters are
- * checked.  Only the top of the snapshot stack can be renewed, so the backlog remains for the other
- * snapshots.  Each is renewed before its first query, and must not change after that.
- */
-void
-mgrepl_sync_wait_for_nested(const QueryDesc *query)
-{
-	MgXactState *xact = mgrepl_xact();
-	MemoryContext caller;
-
-	if (!await_backlog(xact->backlog_index) || IsInParallelMode() || !ActiveSnapshotSet() ||
-		query->snapshot != GetActiveSnapshot() || list_member_ptr(xact->renewed, query->snapshot) ||
-		mgrepl_snapshot_registrations(query->snapshot) > 1)
-		return;
-	renew_snapshots();
-	caller = MemoryContextSwitchTo(TopTransactionContext);
-	xact->renewed = lappend(xact->renewed, query->snapshot);
-	MemoryContextSwitchTo(caller);
-}
-
-bool
-mgrepl_sync_wait_is_postponed(void)
-{
-	return mgrepl_xact()->postponed != NULL;
-}
+static bool (*replaces_wait) (bool is_utility) = NULL;
 
 void
-mgrepl_sync_wait_refresh(void)
+mgrepl_sync_wait_install(bool (*shortcut) (bool is_utility))
 {
-	AcceptInvalidationMessages();
-	renew_snapshots();
-}
-
-bool
-mgrepl_sync_wait_resolve(bool is_needed)
-{
-	MgXactState *xact = mgrepl_xact();
-
-	/* A nested query has waited, and has renewed only its own snapshot. */
-	if (xact->postponed == NULL)
-	{
-		renew_snapshots();
-		return xact->postponed_ddl == mgrepl_last_ddl();
-	}
-
-	/* A new plan can read other rows. */
-	is_needed = is_needed || xact->postponed_ddl != mgrepl_last_ddl();
-	if (is_needed)
-	{
-		mgrepl_known_text_note_miss(xact->postponed);
-		if (!wait_for_cluster(false))
-			mgrepl_raise_behind();
-		renew_snapshots();
-	}
-	else
-		mgrepl_count_shortcut(MG_COUNTER_SHORTCUT_WRITE_BY_KEY, 1);
-	xact->postponed = NULL;
-	return !is_needed || xact->postponed_ddl == mgrepl_last_ddl();
+	replaces_wait = shortcut;
 }
 
 static void
 begin_statement(bool is_utility)
 {
 	announced_at = GetCurrentStatementStartTimestamp();
-	mgrepl_xact()->postponed = NULL;
-	forget_backlog();
-	if (!mgrepl_is_transparent() || (IsolationUsesXactSnapshot() && mgrepl_xact()->has_read) ||
-		mgrepl_unlocked_skips_wait())
+	if (!mgrepl_is_transparent() || (IsolationUsesXactSnapshot() && mgrepl_statement_has_read()))
 		return;
-	if ((is_utility || !begins_without_wait()) && !wait_for_cluster(false))
+	if (replaces_wait(is_utility))
+		AcceptInvalidationMessages();
+	else if (!wait_for_cluster(false))
 		return;
-	if (!FirstSnapshotSet || mgrepl_xact()->postponed != NULL)
+	if (!FirstSnapshotSet)
 		return;
 	if (ActiveSnapshotSet() || IsolationUsesXactSnapshot())
-		renew_snapshots();
+		mgrepl_sync_wait_renew_snapshots();
 	else
 		(void) GetTransactionSnapshot();	/* refills the one that is about to be pushed */
 }
@@ -518,12 +368,12 @@ replace_snapshot(QueryDesc *query)
 static void
 begin_reading(QueryDesc *missed)
 {
-	bool		is_late = mgrepl_xact()->has_read;
+	bool		is_late = mgrepl_statement_has_read();
 
 	if (in_command)
-		mgrepl_xact()->has_read = true;
+		mgrepl_statement_shift(MG_ON_READ);
 	if (in_command ||
-		(is_late && (!is_wanted() || mgrepl_xact()->has_waited || ActivePortal == NULL)))
+		(is_late && (!is_wanted() || mgrepl_statement_has_waited() || ActivePortal == NULL)))
 		return;
 	if (mgrepl_sync_wait)
 		warn_on_standby();
@@ -545,7 +395,7 @@ begin_reading(QueryDesc *missed)
 	if (missed != NULL)
 		replace_snapshot(missed);
 	else if (ActiveSnapshotSet())
-		renew_snapshots();
+		mgrepl_sync_wait_renew_snapshots();
 }
 
 void
@@ -580,23 +430,12 @@ mgrepl_sync_wait_before_query(QueryDesc *query)
 		announced_at = ActivePortal->creation_time;
 		if (!IsolationUsesXactSnapshot())
 		{
-			mgrepl_xact()->has_read = mgrepl_xact()->has_waited = false;
+			mgrepl_statement_shift(MG_ON_MISSED_WAIT);
 			if (query->snapshot == GetActiveSnapshot() && ActivePortal->portalSnapshot == NULL)
 				missed = query;
 		}
 	}
 	begin_reading(missed);
-}
-
-void
-mgrepl_sync_wait_if_skipped(void)
-{
-	MgXactState *xact = mgrepl_xact();
-
-	if (likely(!xact->stale) || xact->unlocked)
-		return;
-	xact->stale = xact->has_read = xact->has_waited = false;
-	mgrepl_sync_wait_begin_reading();
 }
 
 void
@@ -658,7 +497,7 @@ mgrepl_sync_wait_runs_queries(const Node *parsetree)
 void
 mgrepl_sync_wait_snapshot_imported(void)
 {
-	mgrepl_xact()->has_read = true;
+	mgrepl_statement_shift(MG_ON_READ);
 }
 
 bool

@@ -16,7 +16,11 @@
 #include "nodes/nodes.h"
 #include "tcop/utility.h"
 
-#include "pg/submit/recent_writes.h"
+/*
+ * Call from _PG_init.  In transparent mode, "shortcut" is called before each statement that would
+ * wait.  If it returns true, the statement does not wait (pg/shortcut/choose.h).
+ */
+extern void mgrepl_sync_wait_install(bool (*shortcut) (bool is_utility));
 
 /* Call when mgrepl.mode may have changed, also at login.  Neither allocates nor fails. */
 extern void mgrepl_sync_wait_follow_mode(void);
@@ -30,32 +34,17 @@ extern void mgrepl_sync_wait_begin_reading(void);
 /* The same from ExecutorStart.  A client's query that has not waited yet gets a new snapshot. */
 extern void mgrepl_sync_wait_before_query(QueryDesc *query);
 
-/* The same before a query that cannot run again, if the wait was skipped (unlocked.h). */
-extern void mgrepl_sync_wait_if_skipped(void);
+/* Returns true if this node can become current, so that a statement may wait for it. */
+extern bool mgrepl_sync_wait_is_possible(void);
 
 /*
- * At READ COMMITTED, a statement under a lease leaves its wait to pg/read/filter.h if the missing
- * entries only change rows.  They are its backlog, whose index is 0 if there is none.
- *
- * Before the client's query starts, the second function waits for the backlog up to "needed", which
- * may be 0.  Before any other query starts, the third waits for all of it.
+ * Waits until this node has committed "seqno".  Returns false if the wait is abandoned; the
+ * statement then cannot use replicated tables.
  */
-extern MgBacklog mgrepl_sync_wait_backlog(void);
-extern void mgrepl_sync_wait_for_backlog(uint64 needed);
-extern void mgrepl_sync_wait_for_nested(const QueryDesc *query);
+extern bool mgrepl_sync_wait_for_seqno(uint64 seqno);
 
-/* Call when the transaction first writes to a table. */
-extern void mgrepl_sync_wait_note_written(Relation rel);
-
-/*
- * Otherwise, a known text (known_texts.h) in a transaction block postpones its wait; see
- * pg/lock/keyed_write.h.  The second function lets its query see what is committed on this node.
- * The third ends the postponement, with the wait if "is_needed".  It returns false if the query
- * must be planned again because of DDL.
- */
-extern bool mgrepl_sync_wait_is_postponed(void);
-extern void mgrepl_sync_wait_refresh(void);
-extern bool mgrepl_sync_wait_resolve(bool is_needed);
+/* Lets the active snapshot and that of the transaction see all that is committed on this node. */
+extern void mgrepl_sync_wait_renew_snapshots(void);
 
 /*
  * Waits for all that is visible on any node, or raises an error.  Then replaces the snapshot of the

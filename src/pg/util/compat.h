@@ -659,6 +659,29 @@ MgCopyDefault(CopyFromState copy, int column)
 #define MgLockAgain(tag, mode, local)	LockAcquireExtended(tag, mode, false, true, true, local)
 #endif
 
+/* Is this an expression node that 15 lacks, and that only converts its arguments, as to JSON? */
+#define MgIsExpressionOf16(node) \
+	(IsA(node, JsonValueExpr) || IsA(node, JsonConstructorExpr) || IsA(node, JsonIsPredicate))
+#define MgIsExpressionOf17(node) \
+	(MgIsExpressionOf16(node) || IsA(node, JsonExpr) || IsA(node, JsonBehavior) || \
+	 IsA(node, MergeSupportFunc) || IsA(node, WindowFuncRunCondition))
+#if PG_VERSION_NUM >= 180000
+#define MgIsNewerExpression(node)	(MgIsExpressionOf17(node) || IsA(node, ReturningExpr))
+#elif PG_VERSION_NUM >= 170000
+#define MgIsNewerExpression(node)	MgIsExpressionOf17(node)
+#elif PG_VERSION_NUM >= 160000
+#define MgIsNewerExpression(node)	MgIsExpressionOf16(node)
+#else
+#define MgIsNewerExpression(node)	false
+#endif
+
+/* The join conditions that a ModifyTable node evaluates for WHEN NOT MATCHED BY SOURCE */
+#if PG_VERSION_NUM >= 170000
+#define MgMergeJoinConditions(plan)	((plan)->mergeJoinConditions)
+#else
+#define MgMergeJoinConditions(plan)	NIL
+#endif
+
 /* Does ANALYZE of a parent also analyze its inheritance children? */
 #define MG_ANALYZES_CHILDREN	(PG_VERSION_NUM >= 180000)
 

@@ -15,6 +15,9 @@
 
 typedef struct MgXactState
 {
+	/* capture/capture.c */
+	bool		may_defer_triggers; /* it has written to a table with a deferrable trigger */
+
 	/* catalog/ddl_local.c */
 	List	   *defined;		/* objects created or altered since the last check */
 
@@ -52,29 +55,20 @@ typedef struct MgXactState
 	List	   *unlogged_sequences; /* that it has used */
 	List	   *checked_tables; /* that use none of them */
 
+	/* shortcut/backlog.c */
+	uint64		backlog_after;	/* the statement has not waited for entries after this one ... */
+	uint64		backlog_index;	/* ... up to this one; 0: there are none */
+	List	   *renewed;		/* the snapshots that nested queries have renewed for them */
+
+	/* shortcut/state.c */
+	uint8		statement_state;	/* an MgStatementState */
+
 	/* submit/confirm.c */
 	bool		confirm_timed_out;
 
 	/* submit/retry_effects.c */
 	bool		outlives_rollback;	/* it had an effect that a rollback does not undo */
 	List	   *prepared_names; /* of the statements that it has prepared, as String nodes */
-
-	/* submit/sync_wait.c */
-	bool		has_read;		/* or has waited in order to read */
-	bool		has_waited;		/* or has given up waiting */
-	bool		snapshot_too_early; /* it keeps a snapshot for which it could not wait */
-	bool		warned_too_late;
-	struct MgKnownText *postponed;	/* a statement with this text has not waited yet ... */
-	uint64		postponed_ddl;	/* ... and was planned after this DDL */
-	uint64		backlog_after;	/* the statement has not waited for entries after this one ... */
-	uint64		backlog_index;	/* ... up to this one; 0: there are none */
-	List	   *renewed;		/* the snapshots that nested queries have renewed for them */
-	bool		may_defer_triggers;
-
-	/* submit/unlocked.c */
-	bool		unlocked;		/* its statement requests no row locks */
-	bool		stale;			/* it has skipped the wait for current data */
-	bool		repeats_unlocked;	/* it follows such an attempt */
 
 	/* writeset/cost.c */
 	int			rows_written;	/* counted only while there are few */

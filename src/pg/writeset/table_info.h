@@ -35,6 +35,13 @@ typedef struct MgDepend
 	uint32		value;
 } MgDepend;
 
+/* What pg/shortcut/analysis.c has found in the expressions that a change of the table evaluates */
+typedef struct MgTableTraits
+{
+	bool		are_known;
+	uint8		traits;
+} MgTableTraits;
+
 struct MgRelKeys;
 
 typedef struct MgRelInfo
@@ -56,8 +63,8 @@ typedef struct MgRelInfo
 	struct MgEvaluated *evaluated;
 	int			needs;			/* MG_NEEDS_* of all that travels */
 	bool		names_objects;	/* a column's values do (regclass and its kin) */
-	bool		knows_checks;	/* lock/unlocked_plan.c has seen the CHECK constraints ... */
-	bool		checks_may_read;	/* ... and one may read other rows */
+	MgTableTraits storing;		/* of an INSERT or UPDATE */
+	MgTableTraits deleting;
 	bool		plain;
 
 	/*

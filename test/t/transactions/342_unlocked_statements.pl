@@ -102,6 +102,39 @@ $r = meets($update, 'DELETE FROM t WHERE id = 1', '', 'a trigger in a cascade', 
 	CREATE TRIGGER tell BEFORE DELETE ON child EXECUTE FUNCTION tell()});
 is(scalar(() = $r->{err} =~ /fired/g), 1, 'the trigger fires once');
 
+# ---- sequence values of a repeated attempt ----
+
+# Returns the id of a row whose first attempt was refused.  $between runs before the second attempt draws it.
+sub repeated_id
+{
+	my ($between) = @_;
+	my $schema = new_tables('CREATE TABLE gate (id int PRIMARY KEY, n int); CREATE SEQUENCE ids; INSERT INTO gate VALUES (1, 0)');
+
+	must($holder, 'BEGIN; SELECT FROM gate FOR UPDATE');
+	ok(start_waiting($watcher, $single, q{UPDATE gate SET n = 0 WHERE id = 1 RETURNING nextval('ids')}), 'the second attempt waits');
+	must($watcher, "SET search_path = $schema; $between");
+	$c->settle;
+	must($holder, 'COMMIT');
+	return outcome($single->finish);
+}
+
+is(repeated_id('SELECT 1'),                         1,  'a repeated attempt keeps its value');
+is(repeated_id('CREATE TABLE unrelated (id int)'),  1,  '... also after unrelated DDL');
+is(repeated_id(q{SELECT setval('ids', 50)}),        51, '... but not after setval()');
+is(repeated_id(q{SELECT nextval('ids')}),           3,  '... or after a later value');
+
+# ---- user functions ----
+
+# A function that queries and catches would also catch the error with which an attempt gives up.
+new_tables(q{CREATE FUNCTION safe(n int) RETURNS int IMMUTABLE LANGUAGE plpgsql AS
+	'BEGIN RETURN (SELECT n); EXCEPTION WHEN OTHERS THEN RETURN NULL; END'; CREATE INDEX ON t (safe(v))});
+is(increase(shortcut_unlocked_statement => sub { must($single, 'INSERT INTO t VALUES (0, 0, 42)') }), 0,
+	"a user's function in an index rules out the attempt");
+is(must($holder, 'SET enable_seqscan = off; SELECT id FROM t WHERE safe(v) = 42; RESET enable_seqscan'), 0,
+	'... and the index finds the row');
+
+# ---- DDL and protocols ----
+
 # A second attempt would queue behind the DDL, and return one more column.
 new_tables();
 my $local = $c->session($here);

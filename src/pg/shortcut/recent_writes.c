@@ -1,5 +1,5 @@
 /*
- * pg/submit/recent_writes.c - see recent_writes.h.
+ * pg/shortcut/recent_writes.c - see recent_writes.h.
  *
  * The regions form a ring in the order of the log.  A reader searches it backward, and then checks
  * that the provider has not overwritten what it has read.
@@ -13,7 +13,7 @@
 #include "storage/shmem.h"
 
 #include "core/wire.h"
-#include "pg/submit/recent_writes.h"
+#include "pg/shortcut/recent_writes.h"
 #include "pg/writeset/footprint.h"
 
 #define RING_SIZE		1024

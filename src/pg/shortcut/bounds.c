@@ -1,5 +1,5 @@
 /*
- * pg/read/bounds.c - see bounds.h.
+ * pg/shortcut/bounds.c - see bounds.h.
  */
 #include "postgres.h"
 
@@ -14,8 +14,7 @@
 #include "utils/rel.h"
 #include "utils/typcache.h"
 
-#include "pg/lock/read_probe.h"
-#include "pg/read/bounds.h"
+#include "pg/shortcut/bounds.h"
 
 /* A clause "column op value" or "column op ANY (value)", or the former with its sides exchanged */
 typedef struct Comparison
@@ -130,6 +129,30 @@ scale_of_column(const MgBounds *bounds, AttrNumber attnum, Oid collation)
 }
 
 /* ---- scans ---- */
+
+AttrNumber
+mgrepl_column_of_scan(const Scan *scan, const Node *expr)
+{
+	const Plan *plan = &scan->plan;
+	const Var  *var;
+
+	while (IsA(expr, RelabelType))
+		expr = (const Node *) ((const RelabelType *) expr)->arg;
+	if (!IsA(expr, Var))
+		return 0;
+	var = (const Var *) expr;
+	if (var->varno == INDEX_VAR && IsA(plan, IndexOnlyScan))
+	{
+		List	   *columns = ((const IndexOnlyScan *) plan)->indextlist;
+
+		var = (const Var *) list_nth_node(TargetEntry, columns, var->varattno - 1)->expr;
+		if (!IsA(var, Var))
+			return 0;
+	}
+	if ((Index) var->varno != scan->scanrelid)
+		return 0;
+	return Max(var->varattno, 0);
+}
 
 /* Returns the B-tree strategy as if the column were on the left, or InvalidStrategy. */
 static int

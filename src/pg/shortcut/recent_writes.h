@@ -1,11 +1,11 @@
 /*
- * pg/submit/recent_writes.h - the footprints of the last entries in this node's log.
+ * pg/shortcut/recent_writes.h - the footprints of the last entries in this node's log.
  *
  * The provider copies them to shared memory, and backends search them without a lock.  They can
  * belong to entries that fail certification or are dropped later, which only causes needless waits.
  */
-#ifndef MGREPL_SUBMIT_RECENT_WRITES_H
-#define MGREPL_SUBMIT_RECENT_WRITES_H
+#ifndef MGREPL_SHORTCUT_RECENT_WRITES_H
+#define MGREPL_SHORTCUT_RECENT_WRITES_H
 
 #include "postgres.h"
 
@@ -30,4 +30,4 @@ extern bool mgrepl_recent_writes_cover(MgBacklog backlog);
 /* Returns the last entry of a covered backlog that may overlap one of the regions, or 0. */
 extern uint64 mgrepl_recent_writes_search(MgBacklog backlog, const MgRegion *regions, int n);
 
-#endif							/* MGREPL_SUBMIT_RECENT_WRITES_H */
+#endif							/* MGREPL_SHORTCUT_RECENT_WRITES_H */

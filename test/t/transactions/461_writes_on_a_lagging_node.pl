@@ -1,5 +1,5 @@
-# In a transaction block, a known write by key does not wait until its node is current.  It still
-# acts on every acknowledged commit, even on one that took no cluster-wide lock.
+# A write in a transaction block acts on every acknowledged commit that its node has not applied yet,
+# even on one that took no cluster-wide lock.
 
 use strict;
 use warnings;
@@ -17,7 +17,7 @@ my $n = 0;
 must($local,  'SET mgrepl.dirty_reads = on');
 must($writer, 'SELECT pg_advisory_xact_lock(1)');    # waits until the lock service is ready
 
-# Creates new tables, whose rows no node keeps, and makes the statement known.
+# Creates new tables, whose rows no node keeps, and runs the statement once.
 sub prepare
 {
 	my ($sql) = @_;
@@ -41,32 +41,26 @@ sub prepare
 	return;
 }
 
-# Runs the statement while its node has not applied $missed.  Returns what it has waited for, and
-# its SQLSTATE or the resulting rows.
+# Runs the statement while its node has not applied $missed.  Returns its SQLSTATE or the
+# resulting rows.
 sub lags
 {
 	my ($missed, $sql) = @_;
 	my $waits = "SELECT count(*) FROM pg_stat_activity WHERE wait_event_type = 'Extension' AND pid = " . $writer->pid;
-	my $reads = q{SELECT sum(value::int) FROM mgrepl.status WHERE name IN ('sync_waits', 'shortcut_read_lease')};
 
 	prepare($sql);
 	$c->pause_appliers($here);
-
-	# A notification has no footprint, so a remaining read lease cannot take the place of the lock.
-	must($other, 'NOTIFY unheard');
 	must($other, $missed);
 
-	# A busy row would take the other path.
+	# The statement must not depend on a wait for the other session's lock.
 	wait_released($watcher, $other);
-	my $before = must($local, $reads);
 	must($writer, 'BEGIN');
 	$writer->start($sql);
 	MgCluster::wait_for("$sql to wait or end", sub { $writer->finished || must($local, $waits) });
 	$c->resume($here);
 	my $error = outcome($writer->finish);
-	my $how = must($local, $reads) > $before ? 'read' : 'lock';
 	$error .= outcome($writer->run('COMMIT'));
-	return "$how: " . ($error || must($writer, q{SELECT string_agg(id || '=' || v, ' ' ORDER BY id) FROM t}));
+	return $error || must($writer, q{SELECT string_agg(id || '=' || v, ' ' ORDER BY id) FROM t});
 }
 
 my $bump = 'UPDATE t SET v = v + 1 WHERE id = 1';
@@ -75,27 +69,27 @@ my $set  = 'UPDATE t SET v = 5 WHERE id = 1';
 for my $mode (qw(optimistic transparent))
 {
 	must($other, "SET mgrepl.mode = $mode");
-	is(lags($set, $bump), 'lock: 1=6 2=0', "a row that a session in $mode mode has changed");
+	is(lags($set, $bump), '1=6 2=0', "a row that a session in $mode mode has changed");
 }
-is(lags($set, 'DELETE FROM t WHERE id = 2'),          'lock: 1=5',     'a change of another row');
-is(lags($set, 'UPDATE t SET v = v - 3 WHERE id = 1'), 'lock: 1=2 2=0', 'a constraint that the old row violates');
-is(lags($set, "$bump AND v = 5"),                     'read: 1=6 2=0', 'a condition that has become true');
-is(lags($set, "$bump AND v = 0"),                     'read: 1=5 2=0', 'a condition that has become false');
-is(lags($set, "$bump AND 5 / v = 1"),                 'read: 1=6 2=0', 'a condition that can fail');
-is(lags('INSERT INTO t VALUES (3, 3, 0)', 'DELETE FROM t WHERE id = 3'), 'read: 1=0 2=0', 'a missing row');
+is(lags($set, 'DELETE FROM t WHERE id = 2'),          '1=5',     'a change of another row');
+is(lags($set, 'UPDATE t SET v = v - 3 WHERE id = 1'), '1=2 2=0', 'a constraint that the old row violates');
+is(lags($set, "$bump AND v = 5"),                     '1=6 2=0', 'a condition that has become true');
+is(lags($set, "$bump AND v = 0"),                     '1=5 2=0', 'a condition that has become false');
+is(lags($set, "$bump AND 5 / v = 1"),                 '1=6 2=0', 'a condition that can fail');
+is(lags('INSERT INTO t VALUES (3, 3, 0)', 'DELETE FROM t WHERE id = 3'), '1=0 2=0', 'a missing row');
 is(lags('BEGIN; DELETE FROM t WHERE id = 1; INSERT INTO t VALUES (1, 1, 5); COMMIT', $bump),
-	'lock: 1=6 2=0', 'a replaced row');
+	'1=6 2=0', 'a replaced row');
 is(lags('UPDATE t SET code = 0 WHERE id = 1; UPDATE t SET code = 1 WHERE id = 2', 'UPDATE t SET v = 7 WHERE code = 1'),
-	'read: 1=0 2=7', 'a unique value that has moved');
-is(lags('DELETE FROM t WHERE id = 1', 'INSERT INTO t VALUES (3, 1, 3)'), 'lock: 2=0 3=3', 'a duplicate that has gone');
-is(lags('INSERT INTO t VALUES (4, 3)', 'INSERT INTO t VALUES (3, 3)'),   'lock: 23505',   'a new duplicate');
-is(lags('INSERT INTO parent VALUES (2)', $_), 'read: 1=0 2=0', "a new parent for $_")
+	'1=0 2=7', 'a unique value that has moved');
+is(lags('DELETE FROM t WHERE id = 1', 'INSERT INTO t VALUES (3, 1, 3)'), '2=0 3=3', 'a duplicate that has gone');
+is(lags('INSERT INTO t VALUES (4, 3)', 'INSERT INTO t VALUES (3, 3)'),   '23505',   'a new duplicate');
+is(lags('INSERT INTO parent VALUES (2)', $_), '1=0 2=0', "a new parent for $_")
   for 'INSERT INTO child VALUES (2, 2)', 'UPDATE child SET parent = 2 WHERE id = 1';
-is(lags('DELETE FROM child', 'DELETE FROM parent WHERE id = 1'), 'read: 1=0 2=0', 'a child that has gone');
-is(lags($set, "INSERT INTO $_ VALUES (1)"), 'read: 23514', "a constraint of $_ that reads a table")
+is(lags('DELETE FROM child', 'DELETE FROM parent WHERE id = 1'), '1=0 2=0', 'a child that has gone');
+is(lags($set, "INSERT INTO $_ VALUES (1)"), '23514', "a constraint of $_ that reads a table")
   for qw(checked guarded);
 is(lags("BEGIN; $set; COMMIT; BEGIN; CREATE SCHEMA front; CREATE TABLE front.t AS SELECT 1 AS id, 40 AS v; COMMIT", $bump),
-	'read: 1=41', 'a name that now means another table');
+	'1=41', 'a name that now means another table');
 must($other, 'DROP SCHEMA front CASCADE');
 
 prepare($bump);
