@@ -878,6 +878,25 @@ a_draft_is_repeated_only_for_a_leader_that_has_dropped_it(void **state)
 	}
 }
 
+/* An urgent draft becomes a message before the leader has answered. */
+static void
+an_urgent_draft_is_not_repeated_for_a_distant_leader(void **state)
+{
+	world	   *w = leader_and_origin(seed_of_run() + 34250, 1, 500);
+	host	   *h = &w->h[1];
+
+	(void) state;
+	h->lag_us = 20000;
+	submit_draft(w, 1, 1, MEDIUM_BYTES);
+	world_step(w, 50, 0);
+	assert_int_equal(h->bytes_sent / MEDIUM_BYTES, 1);
+	feed(w, 1, &(mg_input) {.type = MG_IN_SUBMIT_GO,.slot = 1,.up = true});
+	settle(w, 2);
+	assert_int_equal(h->passed, 1);
+	assert_int_equal(h->bytes_sent / MEDIUM_BYTES, 1);
+	world_free(w);
+}
+
 /* The payload is in transit for longer than resend_us, and a mark queues up behind it. */
 static void
 a_payload_is_not_repeated_while_the_leader_gathers(void **state)
@@ -1009,6 +1028,7 @@ main(void)
 		cmocka_unit_test(who_is_to_leave_and_loses_the_others_says_so),
 		cmocka_unit_test(a_draft_gets_its_verdict_though_its_node_cannot_catch_up),
 		cmocka_unit_test(a_draft_is_repeated_only_for_a_leader_that_has_dropped_it),
+		cmocka_unit_test(an_urgent_draft_is_not_repeated_for_a_distant_leader),
 		cmocka_unit_test(a_payload_is_not_repeated_while_the_leader_gathers),
 		cmocka_unit_test(restarted_arbitrators_do_not_delay_a_transfer),
 		cmocka_unit_test(an_arbitrator_that_lost_its_promise_elects_nobody),

@@ -642,9 +642,9 @@ mg_on_named(mg_node *node, int i, mg_reader *r)
 
 /*
  * Returns the peers that need no second copy of the draft as a payload.  These have confirmed all
- * of it.  For a follower in another segment it is enough that all was sent, because the origin does
- * not wait for its answer.  If a peer has dropped the draft after all, it fetches the entry, or as
- * the leader gets the payload from mg_line_resend().
+ * of it.  For a peer in another segment it is enough that all was sent, because the origin does not
+ * always wait for its answer.  If a peer has dropped the draft after all, it fetches the entry, or
+ * as the leader gets the payload from mg_line_resend().
  */
 uint32_t
 mg_draft_holders(const mg_node *node, const mg_upload *u)
@@ -657,8 +657,7 @@ mg_draft_holders(const mg_node *node, const mg_upload *u)
 	{
 		const mg_peer *p = &node->peers[i];
 		const mg_sending *s = &p->showing[u->lane];
-		bool		is_unawaited = p->segment != node->config.segment && p->member != node->leader &&
-			s->done < u->draft;
+		bool		is_unawaited = p->segment != node->config.segment && s->done < u->draft;
 
 		if (p->kind == MG_PEER_MEMBER && s->msgno == u->draft &&
 			(is_unawaited ? s->sent : s->acked) == u->a.len)
