@@ -189,6 +189,13 @@ sub fault_row
 	return (label_of($r->{figure}), number($r->{value}, 3));
 }
 
+sub thin_row
+{
+	my ($r) = @_;
+	return ("1 to $r->{seeds}", number($r->{mean_of_limit}, 2), $r->{worst_seed},
+		map { number($_, 2) } @$r{qw(worst_of_limit worst_of_payload)});
+}
+
 # File, header, the function that makes a row, and the results that get one.
 my @tables = (
 	[   $page, 'load | relative to | throughput | aim',
@@ -207,6 +214,8 @@ my @tables = (
 		\&bulk_row, figure => 'groups_bulk' ],
 	[   $full, 'rows | conversion (s) | longest update (s)',
 		\&conversion_row, figure => 'groups_conversion' ],
+	[   $full, 'seeds | mean, relative to the limit | worst seed | relative to the limit | relative to its payload',
+		\&thin_row, figure => 'thin_link' ],
 	[   $page, 'fault | longest time without a commit (s)',
 		\&fault_row, figure => 'longest_gap_.*' ]);
 

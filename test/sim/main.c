@@ -301,6 +301,7 @@ main(int argc, char **argv)
 	const char *list = NULL;
 	const char *journal = NULL;
 	bool		go_on = true;
+	bool		is_within_limit;
 
 	for (int i = 1; i < argc; i++)
 	{
@@ -372,5 +373,6 @@ main(int argc, char **argv)
 		print_totals(&r.totals);
 	printf("%llu seeds, %llu failed, %.0f a minute\n", (unsigned long long) r.done, (unsigned long long) r.n_failed,
 		   (double) r.done * 60 / (seconds_now() - r.since));
-	return r.n_failed > 0 ? 1 : 0;
+	is_within_limit = thin_report();
+	return r.n_failed > 0 || !is_within_limit ? 1 : 0;
 }

@@ -832,6 +832,7 @@ extern void sites_run(world *w);
 /* ---- thin.c ---- */
 extern void thin_scenario(world *w);
 extern void thin_run(world *w);
+extern bool thin_report(void);	/* prints the traffic of all seeds; false if it exceeds the limit */
 extern int64_t thin_departure(world *w, int from, int to, uint32_t len);	/* when the frame has left */
 extern uint32_t thin_padding(world *w, const sim_host *h, uint64_t trx, uint32_t padding);
 extern bool thin_is_receiving(const world *w, const sim_host *h);
