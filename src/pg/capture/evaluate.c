@@ -184,7 +184,7 @@ try_to_evaluate(void *arg)
 }
 
 bool
-mgrepl_evaluate_old(MgEvaluated *e, TupleTableSlot *slot, uint64 row)
+mgrepl_try_evaluate(MgEvaluated *e, TupleTableSlot *slot, uint64 row)
 {
 	ErrorData  *error = mgrepl_try(try_to_evaluate, &(Row) {e, slot, row});
 

@@ -62,10 +62,10 @@ extern uint64 mgrepl_evaluated_sign(MgEvaluated *e);
 extern bool mgrepl_evaluate(MgEvaluated *e, TupleTableSlot *slot, uint64 row);
 
 /*
- * Before that, for a row that goes: PostgreSQL would evaluate nothing for it, and so a
- * function that fails (its user may not call it, or has another search_path) must not
- * keep it.  False: one does.
+ * Call this first for a row that PostgreSQL has not evaluated.  Returns false if a function fails.
+ * That must not stop a deletion, and for a new row PostgreSQL reports the error itself, after the
+ * function's notices and the errors of earlier indexes.
  */
-extern bool mgrepl_evaluate_old(MgEvaluated *e, TupleTableSlot *slot, uint64 row);
+extern bool mgrepl_try_evaluate(MgEvaluated *e, TupleTableSlot *slot, uint64 row);
 
 #endif							/* MGREPL_EVALUATE_H */

@@ -766,7 +766,7 @@ add_index_keys(MgIndexKey *key, TupleTableSlot *slot, uint64 row, mg_key_strengt
 static void
 add_old_index_keys(const MgRelKeys *keys, MgIndexKey *key, TupleTableSlot *old, uint64 row, mg_key_strength strength)
 {
-	if (key->evaluated != NULL && !key->whole && !mgrepl_evaluate_old(key->evaluated, old, row))
+	if (key->evaluated != NULL && !key->whole && !mgrepl_try_evaluate(key->evaluated, old, row))
 	{
 		add_key(keys->table, MG_KEY_UPDATE);
 		return;
@@ -1101,7 +1101,7 @@ note_added(MgKeyList *list, const MgIndexKey *key, const TupleTableSlot *row)
 	list->added = lappend(list->added, added);
 }
 
-/* Adds the row's key under one index, if it has one.  An old value that cannot be computed is left to certification. */
+/* Adds the row's key under one index, if it has one.  A value that cannot be computed is left to certification. */
 static void
 list_index_key(MgKeyList *list, const MgRelKeys *keys, MgIndexKey *key, TupleTableSlot *row, bool is_new, bool evaluate)
 {
@@ -1115,7 +1115,7 @@ list_index_key(MgKeyList *list, const MgRelKeys *keys, MgIndexKey *key, TupleTab
 		if (!evaluate)
 			return;
 		mgrepl_capture_prepare();
-		if (!is_new && !mgrepl_evaluate_old(key->evaluated, row, number))
+		if (!mgrepl_try_evaluate(key->evaluated, row, number))
 			return;
 	}
 	if (!index_hash(key, row, number, &hash))
