@@ -19,6 +19,7 @@
 #include "pg/lock/lock_request.h"
 #include "pg/lock/row_locks.h"
 #include "pg/node/counters.h"
+#include "pg/nontable/sequence.h"
 #include "pg/patch/plan_nodes.h"
 #include "pg/shortcut/analysis.h"
 
@@ -108,18 +109,23 @@ copy_row(TupleTableSlot *row, TupleDesc desc)
 	return copy;
 }
 
+/*
+ * Reads the next rows and locks them.  A row that draws one of a sequence's first values ends the
+ * batch: if it fails, the values of later rows would be a gap.
+ */
 static void
 read_batch(Ahead *ahead, PlanState *source)
 {
 	TupleDesc	desc = NULL;
 	MemoryContext caller = CurrentMemoryContext;
+	uint64		first_draws = mgrepl_sequence_first_draws();
 
 	if (ahead->context == NULL)
 		ahead->context = AllocSetContextCreate(source->state->es_query_cxt, "mgrepl lock ahead",
 											   ALLOCSET_DEFAULT_SIZES);
 	MemoryContextReset(ahead->context);
 	ahead->n = ahead->next = 0;
-	while (ahead->n < BATCH_ROWS &&
+	while (ahead->n < BATCH_ROWS && mgrepl_sequence_first_draws() == first_draws &&
 		   MemoryContextMemAllocated(ahead->context, false) < (Size) work_mem * 1024)
 	{
 		TupleTableSlot *row = ahead->next_row(source);

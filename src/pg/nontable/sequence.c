@@ -81,6 +81,7 @@ static HTAB *drawn = NULL;
 static Drawn *last_drawn = NULL;	/* NULL: PostgreSQL knows */
 static LocalTransactionId any_moved = InvalidLocalTransactionId;	/* as Drawn.moved, of lastval */
 static LocalTransactionId any_new = InvalidLocalTransactionId;
+static uint64 first_draws = 0;
 
 typedef struct RecentValue
 {
@@ -105,6 +106,12 @@ mgrepl_sequence_has_drawn(Oid relid, int64 value)
 	const RecentValue *recent = recent_value(relid, value);
 
 	return recent->relid == relid && recent->value == value && recent->lxid == MgProcLxid(MyProc);
+}
+
+uint64
+mgrepl_sequence_first_draws(void)
+{
+	return first_draws;
 }
 
 static Drawn *
@@ -322,6 +329,8 @@ draw_from_cluster(Drawn *seq, Relation rel)
 		mgrepl_count_shortcut(MG_COUNTER_SHORTCUT_SEQUENCE_BLOCK, !seq->ordered);
 		mgrepl_sequence_keep(seq->relid, rel->rd_rel->relfilenode, &draw);
 	}
+	if (draw.is_first)
+		first_draws++;
 
 	/* Before COMMIT returns, the other nodes must know the value, or have lost their blocks. */
 	if (draw.needs_order && draw.is_shared)

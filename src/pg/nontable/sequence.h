@@ -186,6 +186,9 @@ extern Datum mgrepl_sequence_nextval(PG_FUNCTION_ARGS); /* in the place of nextv
 /* Has this transaction drawn the value from this node's block?  It remembers only recent ones. */
 extern bool mgrepl_sequence_has_drawn(Oid relid, int64 value);
 
+/* Returns how often this session has drawn one of a sequence's first values (sequence_first.h). */
+extern uint64 mgrepl_sequence_first_draws(void);
+
 /* DISCARD SEQUENCES, DISCARD ALL: currval and lastval are undefined again. */
 extern void mgrepl_sequence_discard_by(const DiscardStmt *stmt);
 
@@ -228,6 +231,7 @@ typedef struct MgDraw
 	int64		value;
 	uint64		seqno;			/* the value was allocated by then */
 	bool		is_shared;		/* other nodes draw from the same block */
+	bool		is_first;		/* one of the values without gaps (sequence_first.h) */
 	uint64		token;
 	uint64		generation;		/* of the sequence, and ... */
 	uint64		number;			/* ... its count of draws, including this one */

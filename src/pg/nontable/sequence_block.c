@@ -314,10 +314,11 @@ mgrepl_sequence_take(Oid relid, Oid file, MgDraw *draw)
 		borrows = mgrepl_first_note_miss(s);
 	if (taken)
 	{
+		draw->is_first = mgrepl_first_note_draw(s, draw->value);
 		draw->generation = s->generation;
 		draw->number = ++s->draws;
 	}
-	if (taken && !mgrepl_first_note_draw(s, draw->value))
+	if (taken && !draw->is_first)
 	{
 		ask = s->ask == MG_ASK_NOTHING && !s->ends && s->size > 1 && s->ahead.left == 0 && s->block.left <= s->size / 2 &&
 			mgrepl_node_takes_work();

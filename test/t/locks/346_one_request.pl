@@ -25,6 +25,9 @@ INSERT INTO b SELECT generate_series(1, 30);
 INSERT INTO child VALUES (100), (101)});
 my ($watcher, $one, $two) = map { $c->session($_) } 1, 1, 2;
 
+# Rows that draw a sequence's first values are locked one by one.
+must($two, "SELECT max(nextval('item_id_seq')) FROM generate_series(1, 300)");
+
 sub requests { return $c->sql(2, 'SELECT lock_requests FROM mgrepl.stat_waits'); }
 
 for my $case (
