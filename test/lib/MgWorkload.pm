@@ -14,6 +14,7 @@ use warnings;
 
 use List::Util qw(shuffle);
 use MgForms;
+use MgFunctions;
 
 # Statements in a transaction.  "natural" leaves the transactions as they are written below.
 our @lengths = ('natural', 1, 100, 10_000);
@@ -354,6 +355,26 @@ sub initial_rows
 	INSERT INTO setting SELECT zone, 0 FROM $zones;};
 }
 
+# Table => a column that its functions get.  The values must not be negative.
+my %argument_of = (account => 'id', entry => 'account', note => 'owner', person => 'id', line => 'id', job => 'zone',
+	item => 'id', goods => 'id', sale => 'goods', tag => 'n', setting => 'n', event => 'n');
+
+# Returns SQL that puts user functions into these tables.  The functions query and catch, but they
+# reject a row only if they have caught an error.
+sub functions_in
+{
+	my @tables = @_;
+	my $sql = $MgFunctions::tables;
+
+	MgFunctions::use_schema('app');
+	for my $table (grep { $argument_of{$_} } @tables)
+	{
+		my $place = $MgFunctions::places{ one_of(qw(check generated index index predicate)) };
+		$sql .= ($place->($table, $argument_of{$table}, pure => 1, quiet => 1, total => 1))[0];
+	}
+	return $sql;
+}
+
 # Most workloads have a few kinds of transactions, so that these often meet.
 sub has_all_kinds { my ($seed) = @_; return $seed % 10 == 1; }
 
@@ -394,7 +415,13 @@ sub generate
 		push @clients, batch(statement('INSERT INTO import SELECT generate_series(1, $1)', 11_000),
 			statement('UPDATE import SET n = id % $1', 7));
 	}
-	my @traits = (has_all_kinds($seed) ? 'all kinds' : "@kinds", "$migrators migrating", $two_phase ? 'two-phase' : ());
+
+	# User functions prevent shortcuts, which the workload with all kinds must take.
+	my $has_functions = $seed % 2 == 0;
+	$setup .= functions_in(@tables) if $has_functions;
+
+	my @traits = (has_all_kinds($seed) ? 'all kinds' : "@kinds", "$migrators migrating", $two_phase ? 'two-phase' : (),
+		$has_functions ? 'functions' : ());
 	return { title => "seed $seed, length $length (" . join('; ', @traits) . ')', setup => $setup, clients => \@clients };
 }
 

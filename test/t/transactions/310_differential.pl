@@ -1,6 +1,6 @@
 # Runs generated workloads against one server and against the cluster, in all forms (MgForms) and
 # lengths.  The cluster must send no error or warning that the server does not, and have the same
-# answers, totals and logical stream.  It must also have taken each of its shortcuts.
+# answers, totals and logical stream.  It must also pass amcheck, and have taken each of its shortcuts.
 #
 # FIRST, LENGTHS, and SEEDS or MINUTES choose the workloads.  A seed fixes the statements, but not
 # their timing.
@@ -11,6 +11,7 @@ use warnings;
 use List::Util qw(first max sum);
 use MgClients;
 use MgCluster;
+use MgCompare;
 use MgLocks qw(must);
 use MgSeed;
 use MgStream;
@@ -91,6 +92,7 @@ sub compare
 	my ($one, $all) = map { run_workload($_, $workload) } $plain, $cluster;
 	my ($title, $allowed, $messages) = ($workload->{title}, $one->{messages}, $all->{messages});
 
+	is(join('', map { MgCompare::damage($cluster, $_) } $cluster->all), '', "$title: the indexes have all rows");
 	is(join('', map { $allowed->{$_} } grep { $_ ne 'sign_up ERROR 23505' } sort keys %$allowed),
 		'', "$title: valid on one server");
 	is(join('', map { "$_: $messages->{$_}" } grep { !$allowed->{$_} } sort keys %$messages),
