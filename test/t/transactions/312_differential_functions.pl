@@ -53,16 +53,16 @@ sub text_of
 sub session
 {
 	my ($c, $node, $options) = @_;
-	my $messages = [];
-	my $session = { messages => $messages, names => {},
+	my $notices = [];
+	my $session = { notices => $notices, results => [], names => {},
 		to => PQconnectdb($c->node($c->size > 1 ? $node : 1)->connstr('postgres') . " $options"),
-		receiver => MgLibpq::closure(sub { my (undef, $result) = @_; push @$messages, message_of($result); return }) };
+		receiver => MgLibpq::closure(sub { my (undef, $result) = @_; push @$notices, message_of($result); return }) };
 
 	PQsetNoticeReceiver($session->{to}, $session->{receiver}, undef);
 	return $session;
 }
 
-# Returns true if the statement that was sent has ended within that time.  Collects its messages.
+# Returns true if the statement that was sent has ended within that time.  Collects its results.
 sub has_ended
 {
 	my ($session, $seconds) = @_;
@@ -82,7 +82,7 @@ sub has_ended
 			}
 			else
 			{
-				push @{ $session->{messages} }, text_of($result);
+				push @{ $session->{results} }, text_of($result);
 			}
 			PQclear($result);
 		}
@@ -111,7 +111,9 @@ sub answer
 		resume();
 		has_ended($session, MgCluster::limit_s()) or croak "no answer to $what";
 	}
-	return join '; ', splice @{ $session->{messages} };
+
+	# libpq can report a deferred trigger's notice before or after the result that preceded it.
+	return join '; ', map { splice @$_ } @$session{qw(notices results)};
 }
 
 sub must
