@@ -218,6 +218,12 @@ is(must($two, 'SELECT count(*) FROM (SELECT FROM big WHERE id < 12000 FOR UPDATE
 $one->finish;
 is(outcome($one->run('COMMIT')), '', '... and both commit');
 
+# ---- a key that cannot be computed ----
+must($one, 'CREATE TABLE share (id int PRIMARY KEY, n int); CREATE UNIQUE INDEX ON share ((100 / n))');
+must($one, 'INSERT INTO share VALUES (1, 1)');
+is(outcome($one->run('INSERT INTO share VALUES (2, 0)')), '22012', 'an index expression fails');
+is(outcome($one->run('INSERT INTO share VALUES (1, 0)')), '23505', '... but only after the earlier indexes');
+
 # ---- hot rows ----
 my $script = $c->node(1)->basedir . '/hot.sql';
 append_to_file($script, "\\set id random(1, 3)\nBEGIN;\n" . bump(':id') . ";\nCOMMIT;\n");
