@@ -366,6 +366,14 @@ attempt_utility(void *arg)
 	mgrepl_groups_ddl_run(call->pstmt, call->query_string, call->context, run_utility_call, arg);
 }
 
+/* ROLLBACK must always end its block.  COMMIT and PREPARE have a check of their own. */
+static void
+check_final_error(const PlannedStmt *pstmt)
+{
+	if (!IsA(pstmt->utilityStmt, TransactionStmt))
+		mgrepl_final_error_check();
+}
+
 static void
 on_process_utility(PlannedStmt *pstmt, const char *text, bool read_only_tree,
 				   ProcessUtilityContext context, ParamListInfo params, QueryEnvironment *env,
@@ -376,7 +384,7 @@ on_process_utility(PlannedStmt *pstmt, const char *text, bool read_only_tree,
 	bool		outer;
 	bool		suspended;
 
-	mgrepl_final_error_check();
+	check_final_error(pstmt);
 	mgrepl_barrier_before_utility(pstmt->utilityStmt);
 
 	/* This is outermost so that it covers all steps into which a statement is divided. */
@@ -406,7 +414,7 @@ run_next_utility(void *arg)
 
 	next(call->pstmt, call->query_string, call->read_only_tree, call->context, call->params,
 		 call->query_env, call->dest, call->qc);
-	mgrepl_final_error_check();
+	check_final_error(call->pstmt);
 }
 
 /* The innermost step of the ProcessUtility hook, after the statement is planned and locked. */

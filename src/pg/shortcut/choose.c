@@ -92,8 +92,9 @@ is_worth_an_attempt(const QueryDesc *query)
 {
 	const ModifyTableState *modify = (const ModifyTableState *) query->planstate;
 
-	return IsA(modify, ModifyTableState) && mgrepl_retry_is_assured(query) &&
-		mgrepl_held_locks_apply() && may_attempt() && modify->ps.plan->total_cost <= COST_MAX &&
+	return IsA(modify, ModifyTableState) && mgrepl_is_transparent() &&
+		mgrepl_retry_is_assured(query) && mgrepl_held_locks_apply() && may_attempt() &&
+		modify->ps.plan->total_cost <= COST_MAX &&
 		outerPlan(modify->ps.plan)->plan_rows <= MG_UNLOCKED_KEYS_MAX && !may_gain_columns(query) &&
 		!mgrepl_unlocked_is_hot(RelationGetRelid(modify->rootResultRelInfo->ri_RelationDesc));
 }
