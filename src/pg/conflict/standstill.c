@@ -213,7 +213,7 @@ may_stand_still(int procno, bool stalls)
 	MgSlot	   *slot = mgrepl_slot(procno);
 	bool		waits = mgrepl_lock_slots[procno].waits_since != 0 || mgrepl_proc_waiting(procno) != NULL;
 
-	return slot->for_statement && slot->queues && !stalls && !mgrepl_shared->reservations.are_costly &&
+	return slot->for_statement && slot->queues && !stalls &&
 		MgFindSetting(slot->defines ? "mgrepl.ddl_idle_timeout" : "mgrepl.lock_idle_timeout")->source == PGC_S_DEFAULT &&
 		(!waits || !has_prepared_definitions(GetLockStatusData()));
 }

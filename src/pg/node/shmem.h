@@ -345,7 +345,6 @@ typedef struct MgReservations
 {
 	pg_atomic_uint32 n;			/* [atomic, written with status_lock] */
 	MgReserved	list[MGREPL_RESERVED_MAX];	/* [lock: status_lock] */
-	bool		are_costly;		/* the index and log that they retain are large [owner: provider; read alone] */
 	bool		more;			/* some have no room here [lock: status_lock] */
 	ConditionVariable changed;
 } MgReservations;
