@@ -92,7 +92,7 @@ typedef struct mg_pending
 	bool		is_forwarded;	/* the other members get it from the leader */
 	int32_t		slot;			/* own messages only, else -1 */
 	int64_t		sent_us;
-	int64_t		passed_us;		/* if after sent_us: since when it is known to have arrived or be lost */
+	int64_t		passed_us;		/* when the first echo after sent_us came; invalid unless later */
 	mg_seqno	missed_at;		/* the last entry that was ordered from here without its payload, or of this node's own; outlives the message */
 } mg_pending;
 

@@ -9,6 +9,7 @@
 
 #include "pg/capture/bypass.h"
 #include "pg/capture/install.h"
+#include "pg/node/final_error.h"
 #include "pg/patch/row_counts.h"
 #include "pg/util/compat.h"
 #include "pg/writeset/ready.h"
@@ -43,7 +44,8 @@ refuse_if_replicated(Oid relid)
 						RelationGetRelationName(rel)),
 				 errdetail("A function has modified the table without firing its triggers."),
 				 errhint("Use the extension that does this in a database that is not "
-						 "replicated.")));
+						 "replicated."),
+				 mgrepl_errfinal()));
 	table_close(rel, AccessShareLock);
 }
 

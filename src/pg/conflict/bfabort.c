@@ -673,7 +673,7 @@ lost(void)
 	return !handed_over && mgrepl_bfabort_doomed() && !mg_trx_holds_locks(mgrepl_slot_state(own_slot()));
 }
 
-/* A function has an error context, which the rollback to a client's savepoint lacks. */
+/* The error context tells a handler's rollback from a client's, which runs in no function. */
 bool
 mgrepl_bfabort_stops_handler(void)
 {

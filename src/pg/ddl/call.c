@@ -245,7 +245,8 @@ mgrepl_ddl_refuse_statement_of_applier(const DdlCall *call)
 				(errcode(ERRCODE_FEATURE_NOT_SUPPORTED),
 				 errmsg("cannot execute %s while applying a transaction from another node", CreateCommandName(parsetree)),
 				 errdetail("A function issued the statement, which would take effect on this node only."),
-				 errhint("Run it before or after the statement that calls the function.")));
+				 errhint("Run it before or after the statement that calls the function."),
+				 mgrepl_errfinal()));
 }
 
 void

@@ -274,7 +274,7 @@ mgrepl_barrier_check(Oid server)
 		if (strcmp(group->name, name) != 0)
 			continue;
 		if (group->failure != NULL)
-			mgrepl_rethrow(group->failure);
+			mgrepl_rethrow_as_final(group->failure);
 		return;
 	}
 	ereport(ERROR,

@@ -31,6 +31,7 @@
 #include "pg/groups/remote.h"
 #include "pg/groups/settings.h"
 #include "pg/node/error.h"
+#include "pg/node/final_error.h"
 #include "pg/node/shmem.h"
 #include "pg/util/clock.h"
 #include "pg/util/waits.h"
@@ -348,6 +349,16 @@ mgrepl_remote_connect(MgRemote *remote, int patience_ms)
 	return false;
 }
 
+/*
+ * Makes an error final if it occurs in a user's transaction.  mgrepl's own functions have separate
+ * connections, and catch such errors in order to go on with the other groups.
+ */
+static int
+errfinal_in_session(const MgRemote *remote)
+{
+	return remote->use == MG_REMOTE_SESSION ? mgrepl_errfinal() : 0;
+}
+
 void
 mgrepl_remote_require(MgRemote *remote, int patience_ms)
 {
@@ -355,7 +366,8 @@ mgrepl_remote_require(MgRemote *remote, int patience_ms)
 		ereport(ERROR,
 				(errcode(ERRCODE_SQLCLIENT_UNABLE_TO_ESTABLISH_SQLCONNECTION),
 				 errmsg("could not connect to node group \"%s\"", NameStr(remote->group)),
-				 errdetail_internal("%s", remote->failure)));
+				 errdetail_internal("%s", remote->failure),
+				 errfinal_in_session(remote)));
 }
 
 void
@@ -502,13 +514,19 @@ mgrepl_remote_check(MgRemote *remote)
 		ereport(ERROR,
 				(errcode(ERRCODE_CONNECTION_FAILURE),
 				 errmsg("lost the connection to node group \"%s\"", NameStr(remote->group)),
-				 errdetail_internal("%s", remote->failure)));
+				 errdetail_internal("%s", remote->failure),
+				 errfinal_in_session(remote)));
 	if (PQresultStatus(remote->result) == PGRES_FATAL_ERROR)
 	{
 		bool		with_detail = may_see_detail(remote->result);
 
+		/* The conflicts of mgrepl have a hint, and those of REPEATABLE READ on one server none. */
+		bool		is_conflict = mgrepl_remote_failed_with(remote->result, "40001") &&
+			PQresultErrorField(remote->result, PG_DIAG_MESSAGE_HINT) != NULL;
+
 		ereport(ERROR,
 				(copy_error_fields(remote->result, with_detail),
-				 errcontext("node group \"%s\"", NameStr(remote->group))));
+				 errcontext("node group \"%s\"", NameStr(remote->group)),
+				 is_conflict ? errfinal_in_session(remote) : 0));
 	}
 }

@@ -171,10 +171,8 @@ mgrepl_catch_error(void)
 
 /* Only an error that is being raised can be made final, so that happens on its way up. */
 void
-mgrepl_rethrow(ErrorData *error)
+mgrepl_rethrow_as_final(ErrorData *error)
 {
-	if (error != final.handled)
-		ReThrowError(error);
 	PG_TRY();
 	{
 		ReThrowError(error);
@@ -186,4 +184,12 @@ mgrepl_rethrow(ErrorData *error)
 	}
 	PG_END_TRY();
 	pg_unreachable();
+}
+
+void
+mgrepl_rethrow(ErrorData *error)
+{
+	if (error == final.handled)
+		mgrepl_rethrow_as_final(error);
+	ReThrowError(error);
 }

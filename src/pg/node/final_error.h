@@ -54,4 +54,7 @@ extern ErrorData *mgrepl_catch_error(void);
 /* Replaces ReThrowError() for the last result of that function.  A final error stays final. */
 extern void mgrepl_rethrow(ErrorData *error) __attribute__((noreturn));
 
+/* Raises any saved error as a final one. */
+extern void mgrepl_rethrow_as_final(ErrorData *error) __attribute__((noreturn));
+
 #endif							/* MGREPL_NODE_FINAL_ERROR_H */

@@ -48,6 +48,7 @@
 
 #include "core/buf.h"
 #include "pg/node/error.h"
+#include "pg/node/final_error.h"
 #include "pg/nontable/large_object.h"
 #include "pg/patch/builtins.h"
 #include "pg/util/catalog_write.h"
@@ -236,7 +237,8 @@ mgrepl_large_object_refuse_in_applier(void)
 				(errcode(ERRCODE_FEATURE_NOT_SUPPORTED),
 				 errmsg("a function cannot create, change or drop a large object while a transaction of another node is applied"),
 				 errdetail("The change would be made only on this node."),
-				 errhint("Make the change in a trigger instead.")));
+				 errhint("Make the change in a trigger instead."),
+				 mgrepl_errfinal()));
 }
 
 static bool

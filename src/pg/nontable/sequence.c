@@ -47,6 +47,7 @@
 #include "core/buf.h"
 #include "pg/node/counters.h"
 #include "pg/node/error.h"
+#include "pg/node/final_error.h"
 #include "pg/nontable/sequence.h"
 #include "pg/nontable/sequence_floor.h"
 #include "pg/nontable/sequence_repeat.h"
@@ -234,7 +235,8 @@ refuse_in_applier(Oid relid)
 				(errcode(ERRCODE_FEATURE_NOT_SUPPORTED),
 				 errmsg("a function cannot change sequence \"%s\" while a transaction of another node is applied", get_rel_name(relid)),
 				 errdetail("The cluster would allocate the same values again."),
-				 errhint("Make the change in a trigger instead.")));
+				 errhint("Make the change in a trigger instead."),
+				 mgrepl_errfinal()));
 }
 
 /*

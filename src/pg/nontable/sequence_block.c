@@ -103,7 +103,7 @@
 MgSequences *mgrepl_sequences = NULL;
 
 /* The sequences (OIDs) for which this transaction has requested a block of first values */
-static List *borrowed = NIL;
+static List *to_return = NIL;
 
 Size
 mgrepl_sequence_shmem_size(void)
@@ -284,11 +284,11 @@ take_value(MgSequence *s, MgDraw *draw, int64 now_us)
 }
 
 static void
-note_borrowed(Oid relid)
+note_to_return(Oid relid)
 {
 	MemoryContext caller = MemoryContextSwitchTo(TopMemoryContext);
 
-	borrowed = list_append_unique_oid(borrowed, relid);
+	to_return = list_append_unique_oid(to_return, relid);
 	MemoryContextSwitchTo(caller);
 }
 
@@ -300,7 +300,7 @@ mgrepl_sequence_take(Oid relid, Oid file, MgDraw *draw)
 	int64		now_us = mgrepl_now_us();
 	bool		taken = false;
 	bool		ask = false;
-	bool		borrows = false;
+	bool		must_return = false;
 
 	SpinLockAcquire(&set->mutex);
 	s = find_or_make(set, relid);
@@ -311,7 +311,7 @@ mgrepl_sequence_take(Oid relid, Oid file, MgDraw *draw)
 	if (s != NULL && s->file == file && (!draw->needs_request || s->wanted_us >= draw->began_us))
 		taken = take_value(s, draw, now_us);
 	if (!taken && s != NULL && !draw->needs_request)
-		borrows = mgrepl_first_note_miss(s);
+		must_return = mgrepl_first_note_miss(s);
 	if (taken)
 	{
 		draw->is_first = mgrepl_first_note_draw(s, draw->value);
@@ -331,8 +331,8 @@ mgrepl_sequence_take(Oid relid, Oid file, MgDraw *draw)
 	SpinLockRelease(&set->mutex);
 	if (ask)
 		call_sequencer(set, s);
-	if (borrows)
-		note_borrowed(relid);
+	if (must_return)
+		note_to_return(relid);
 	return taken;
 }
 
@@ -719,7 +719,7 @@ mgrepl_sequence_return_unused(void)
 	ListCell   *cell;
 	bool		waits = true;
 
-	foreach(cell, borrowed)
+	foreach(cell, to_return)
 	{
 		bool		is_asked = false;
 
@@ -728,8 +728,8 @@ mgrepl_sequence_return_unused(void)
 		else
 			(void) request_return(lfirst_oid(cell), &is_asked);
 	}
-	list_free(borrowed);
-	borrowed = NIL;
+	list_free(to_return);
+	to_return = NIL;
 }
 
 /* ---- a session that waits for its setval() ---- */

@@ -301,8 +301,9 @@ examine_storage(Analysis *analysis, Relation rel, bool stores_row)
 	traits = traits_of_table(rel, stores_row);
 
 	/*
-	 * The table's code runs for one row after the other in any case.  Its effects matter only to an
-	 * input that calls a user's function or shares a sequence with it.
+	 * A volatile function of the table rules out a repetition, as a user's function does.  It runs
+	 * once for each row in any case, so it rules out reading ahead only if it could affect the
+	 * input: through a user's function or a sequence.
 	 */
 	if ((traits & MG_TRAIT_VOLATILE) != 0)
 		traits |= MG_TRAIT_USER_CODE;

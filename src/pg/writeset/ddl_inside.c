@@ -84,7 +84,8 @@ mgrepl_ddl_refuse_rows_of_applier(Relation rel)
 				(errcode(ERRCODE_FEATURE_NOT_SUPPORTED),
 				 errmsg("a function cannot write to table \"%s\" while a transaction of another node is applied", RelationGetRelationName(rel)),
 				 errdetail("The rows would exist only on this node."),
-				 errhint("Make the change in a trigger instead.")));
+				 errhint("Make the change in a trigger instead."),
+				 mgrepl_errfinal()));
 }
 
 void

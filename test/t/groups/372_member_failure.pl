@@ -35,11 +35,12 @@ $ga->wait_synced($member);
 
 $member = member_in_use();
 my $port = $ga->node($member)->port;
-$client->start(qq{SELECT mgrepl.group_query('a',
-	\$\$SELECT pg_sleep(3600) WHERE current_setting('port') = '$port'\$\$, false)});
+$client->start(qq{DO \$do\$ BEGIN PERFORM mgrepl.group_query('a',
+	\$\$SELECT pg_sleep(3600) WHERE current_setting('port') = '$port'\$\$, false);
+	EXCEPTION WHEN OTHERS THEN END \$do\$});
 $ga->wait_sql($member, q{SELECT count(*) FROM pg_stat_activity WHERE wait_event = 'PgSleep'}, 1);
 $ga->kill_node($member);
-is($client->finish->{sqlstate}, '08006', 'a statement that may have caused a crash is not repeated');
+is($client->finish->{sqlstate}, '08006', 'a statement that may have caused a crash is not repeated, and no handler hides that');
 $ga->start_node($member);
 $ga->wait_synced($member);
 

@@ -10,6 +10,8 @@ use MgLocks qw(must outcome);
 use PostgreSQL::Test::Utils;
 use Test::More;
 
+MgLogs::expect(qr/index "own"/);
+
 # Languages such as PL/Python run a handler without a check for interrupts, as this function does.
 my $tmp = abs_path($PostgreSQL::Test::Utils::tmp_check);
 append_to_file("$tmp/persist.c", <<'C');
@@ -70,7 +72,7 @@ CREATE FUNCTION stubborn(query text) RETURNS text LANGUAGE plpgsql AS \$\$ BEGIN
 	LOOP BEGIN
 		LOOP BEGIN EXECUTE query; RETURN 'done'; EXCEPTION WHEN OTHERS OR query_canceled THEN END; END LOOP;
 	EXCEPTION WHEN OTHERS OR query_canceled THEN END; END LOOP; END \$\$;
-CREATE FUNCTION folded(query text) RETURNS text IMMUTABLE LANGUAGE plpgsql AS 'BEGIN RETURN safe(query); END';
+CREATE FUNCTION folded(query text) RETURNS text IMMUTABLE LANGUAGE plpgsql AS 'BEGIN RETURN public.safe(query); END';
 CREATE TABLE later (query text);
 CREATE FUNCTION run_later() RETURNS trigger LANGUAGE plpgsql AS 'BEGIN PERFORM safe(new.query); RETURN NULL; END';
 CREATE CONSTRAINT TRIGGER later AFTER INSERT ON later INITIALLY DEFERRED FOR EACH ROW EXECUTE FUNCTION run_later();
@@ -114,6 +116,18 @@ is(must($s, q{SELECT safe('SELECT FROM t FOR UPDATE NOWAIT')}), '55P03', "anothe
 is(must($s, q{SET lock_timeout = 20; SELECT safe('DELETE FROM t'); RESET lock_timeout}), '55P03', 'so does a lock timeout');
 must($other, 'COMMIT');
 is(must($s, q{SELECT safe('INSERT INTO t VALUES (1)')}), '23505', 'and a duplicate key');
+
+# ---- an applier ----
+
+# An applier evaluates an index that only its node has, and refuses a function's write there.
+must($other, q{CREATE TABLE log (line text); CREATE TABLE indexed (id int PRIMARY KEY)});
+must($s, q{SET mgrepl.replicate = off; CREATE INDEX own ON indexed (folded('INSERT INTO public.log VALUES (' || id || ')'));
+	RESET mgrepl.replicate});
+must($other, 'INSERT INTO indexed VALUES (1)');
+$c->settle;
+is(must($s, q{SELECT indisvalid FROM pg_index WHERE indexrelid = 'own'::regclass}), 'f',
+	"an applier invalidates the index instead of storing a handler's result");
+must($s, 'SET mgrepl.replicate = off; DROP INDEX own; RESET mgrepl.replicate');
 
 # ---- an abort ----
 
