@@ -23,6 +23,7 @@
 #include "pg/conflict/standstill.h"
 #include "pg/ddl/reconcile/pending.h"
 #include "pg/node/ahead.h"
+#include "pg/node/final_error.h"
 #include "pg/node/order.h"
 #include "pg/patch/error_texts.h"
 #include "pg/patch/process.h"
@@ -273,9 +274,8 @@ ErrorData *
 mgrepl_applying_roll_back(void)
 {
 	MemoryContext caller = CurrentMemoryContext;
-	ErrorData  *error = CopyErrorData();
+	ErrorData  *error = mgrepl_catch_error();
 
-	FlushErrorState();
 	if (mgrepl_error_is_from_raise(error))
 		error->sqlerrcode = ERRCODE_RAISE_EXCEPTION;	/* no wait would end it */
 	blame_environment(error);

@@ -18,6 +18,7 @@
 #include "pg/ddl/errand_do.h"
 #include "pg/node/database_map.h"
 #include "pg/node/error.h"
+#include "pg/node/final_error.h"
 #include "pg/node/shmem.h"
 #include "pg/submit/ask.h"
 
@@ -141,16 +142,15 @@ mgrepl_errand_main(const MgWork *work)
 	}
 	PG_CATCH();
 	{
-		ErrorData  *error;
+		int			code = mgrepl_final_error_code();
 
 		MemoryContextSwitchTo(context);
-		error = CopyErrorData();
-		again = has_made_way(error->sqlerrcode);
+		again = has_made_way(code);
 		EmitErrorReport();
 		FlushErrorState();
 		AbortCurrentTransaction();
 		StartTransactionCommand();
-		strlcpy(failure, unpack_sql_state(error->sqlerrcode), sizeof(failure));
+		strlcpy(failure, unpack_sql_state(code), sizeof(failure));
 	}
 	PG_END_TRY();
 	if (!again)

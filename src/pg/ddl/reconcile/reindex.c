@@ -393,8 +393,7 @@ mgrepl_ddl_reindex_failed(void)
 	ErrorData  *error;
 
 	MemoryContextSwitchTo(PortalContext);
-	error = CopyErrorData();
-	FlushErrorState();
+	error = mgrepl_catch_error();
 	AbortCurrentTransaction();
 	clean_up();
 	StartTransactionCommand();
