@@ -1,19 +1,20 @@
-# PostgreSQL's own regression and isolation suites, run on one node of three: is a
-# cluster what its own tests expect of one server?
+# Runs PostgreSQL's own suites on one node of three and on a standalone server, and compares the output.
 #
-# The measure is a plain server that runs the same files: a difference is then mgrepl's,
-# and not the machine's.  Where tests disturb each other by chance, PostgreSQL's expected
-# results count as well.  Each file that differs has a
-# line in "differences" that says why.  A file that differs without one fails, and so
-# does a line whose file is the same by now: the list can only grow shorter.
+# The standalone server is the reference, so that a difference is mgrepl's and not the machine's.
+# PostgreSQL's expected files count too, because parallel tests can disturb each other.  Only the path
+# of the output directory and a few lists with a random order are normalized.
 #
-# Whatever the files say, no server may crash, no node may leave, and at the end all
-# nodes hold the same.
+# accepted/SUITE/FILE.diff has the lines that may differ (see MgAccepted), and "causes" explains them.
+# Any other difference fails, and so does an accepted one that a full run no longer has.
+#
+# No server may crash, no node may leave, and all nodes must have the same content at the end.
 
 use strict;
 use warnings;
 
 use File::Basename qw(dirname);
+use File::Path     qw(make_path remove_tree);
+use MgAccepted;
 use MgCluster;
 use MgTypes;
 use PostgreSQL::Test::Cluster;
@@ -23,6 +24,10 @@ use Test::More;
 my $work   = $ENV{MG_WORK};
 my @suites = map { $_ eq 'contrib' ? modules() : $_ } split ' ', $ENV{SUITES};
 my @only   = split ' ', $ENV{ONLY};
+my $here   = dirname(__FILE__);
+
+my $file_limit_s = MgCluster::limit_s(600);
+my $repeats_max  = 3;
 
 my %program = (regress => $ENV{PG_REGRESS}, isolation => dirname($ENV{PG_REGRESS}) . '/../isolation/pg_isolation_regress');
 my %schedule = (regress => 'parallel_schedule', isolation => 'isolation_schedule');
@@ -45,8 +50,11 @@ mgrepl.suspect_timeout = 10s
 mgrepl.inactive_timeout = 20s
 };
 
-# Some files make functions of temporary tables' rows, and go on with them (decision 0024).
-$cluster_conf .= "mgrepl.local_functions = on\n";
+# The regression and isolation suites get the configuration of "mgreplctl init".  The differences of
+# the modules were recorded in optimistic mode.
+my %configuration = (
+	transparent => [ conf => $cluster_conf ],
+	optimistic  => [ databases => '', conf => $cluster_conf . "mgrepl.local_functions = on\n" ]);
 
 # ---- running ----
 
@@ -114,183 +122,215 @@ sub run_suite
 	return if !@tests;
 	$node->safe_psql('postgres', "CREATE EXTENSION $_") for makefile($suite) =~ /^REGRESS_OPTS.*--load-extension=(\w+)/mg;
 	chdir "$work/source/$suite";	# they read data/...
-	system 'mkdir', '-p', map { "$out/$_" } qw(results sql expected);
+	make_path(map { "$out/$_" } qw(results sql expected));
 	system_log($program{$suite} // $program{regress}, '--use-existing', '--host=' . $node->host, '--port=' . $node->port,
 		'--user=' . getpwuid($<), '--dbname=postgres', "--dlpath=$work/lib", "--inputdir=$work/source/$suite",
-		"--outputdir=$out", '--max-concurrent-tests=20',
+		"--outputdir=$out", '--max-concurrent-tests=20', "--launcher=timeout $file_limit_s",
 		@only || !$schedule{$suite} ? @tests : "--schedule=$work/source/$suite/$schedule{$suite}");
 	note("$suite on $side: ", time - $start, ' s');
 	return;
 }
 
+# $run runs one suite.
 sub run_suites
 {
-	my ($node, $side, $after_each) = @_;
+	my ($node, $run, @selected) = @_;
 
 	prepare_database($node);
-	for my $suite (@suites)
+	for my $suite (@selected)
 	{
-		run_suite($suite, $node, $side);
-		$after_each->($suite) if $after_each;
-		clear_database($node) if $suite ne $suites[-1] || !$schedule{$suite};	# amcheck's tests leave a damaged index
+		$run->($suite);
+		clear_database($node) if $suite ne $selected[-1] || !$schedule{$suite};	# amcheck's tests leave a damaged index
+	}
+	return;
+}
+
+sub run_on_standalone
+{
+	my (@missing) = grep { !-d "$work/plain/$_" } @_;
+
+	return if !@missing;
+	my $plain = PostgreSQL::Test::Cluster->new('plain');
+	$plain->init(extra => [ '--encoding=UTF8', '--locale=C' ]);
+	$plain->append_conf('postgresql.conf', $conf . "max_wal_senders = 10\n");
+	$plain->start;
+	run_suites($plain, sub { run_suite($_[0], $plain, 'plain') }, @missing);
+	$plain->stop;
+	return;
+}
+
+# The regression suite lists functions with their OIDs, so it runs without the extension, as an
+# application's database does.  The comparison of the nodes needs the extension.
+sub run_and_compare_nodes
+{
+	my ($suite, $cluster) = @_;
+
+	$cluster->sql(1, 'DROP EXTENSION mgrepl') if $suite eq 'regress';
+	run_suite($suite, $cluster->node(1), 'cluster');
+	$cluster->sql(1, 'CREATE EXTENSION mgrepl') if $suite eq 'regress';
+	$cluster->same_content("$suite leaves the same on all nodes");
+	MgTypes::same($cluster, 'types have equal OIDs') if $suite eq 'regress' && tests_of($suite);
+	return;
+}
+
+my $clusters = 0;
+
+# Returns the log of the node that has run the suites.
+sub run_on_cluster
+{
+	my ($mode, @selected) = @_;
+
+	return '' if !@selected;
+	my $cluster = MgCluster->new(nodes => 3, name => 'c' . ++$clusters . 'n', mode => $mode, @{ $configuration{$mode} });
+	run_suites($cluster->node(1), sub { run_and_compare_nodes($_[0], $cluster) }, @selected);
+
+	for my $i ($cluster->all)
+	{
+		my @crashes = grep { /terminated by signal|TRAP:|PANIC:/ } split /\n/, slurp_file($cluster->node($i)->logfile);
+		ok(!@crashes, "node $i has not crashed") or diag(join "\n", @crashes);
+
+		# In a trial, each of these would have refused its statement.
+		is($cluster->status($i, 'definitions_differ'), 0, "node $i has the result of every statement")
+		  or diag(join "\n", $cluster->definitions_that_differ($i));
+	}
+	return slurp_file($cluster->node(1)->logfile);
+}
+
+# Two transactions of parallel files deadlock if both have run DDL and then need to exclude all other
+# DDL, as CREATE OPERATOR does.  This documented limit can hit many places, so no hunk can describe it.
+# Returns the log's report of such a deadlock.
+sub deadlock_of_ddl
+{
+	my ($log) = @_;
+	my $wait = qr/Process \d+ waits for \w+ on user lock .*\n/;
+	my $ddl  = qr/\tProcess \d+: (?i:create|alter|drop) .*\n(?:\t(?!Process).*\n)*/;
+
+	return $log =~ m{(pg_regress/\S+ DETAIL:  $wait\t$wait$ddl$ddl)} ? $1 : undef;
+}
+
+# Repeats the regression suite on a new cluster after such a deadlock.  Only the last run is judged.
+sub run_without_deadlock
+{
+	my (@selected) = @_;
+	my $log = run_on_cluster('transparent', @selected);
+
+	for (1 .. $repeats_max)
+	{
+		my $deadlock = deadlock_of_ddl($log) // last;
+
+		diag("repeating the regression suite after a deadlock between DDL: $deadlock");
+		remove_tree("$work/cluster/regress");
+		$log = run_on_cluster('transparent', 'regress');
 	}
 	return;
 }
 
 # ---- comparing ----
 
-# PostgreSQL lists dependent objects by OID, and a cluster gives types higher ones (decision 0046).
-sub sort_dependents
+# The tables of one CREATE SCHEMA statement get OIDs in a random order, and DROP SCHEMA lists them by
+# OID.  This sorts the lists for such schemas of create_view, event_trigger and foreign_key.  These
+# files have other differences too, so the count of identical files does not change.
+sub sort_random_lists
 {
 	my ($text) = @_;
-	my $line = qr/(?:drop cascades to |owner of |privileges for |(?![A-Z]+: ).* depends on ).*\n/;
+	my $drop   = qr/^(?i:drop schema) (?:temp_view_test|evttrig|fkpart\d+)\b.*\nNOTICE: .*\nDETAIL:  /m;
 
-	return $text =~ s{^(?|DETAIL:  \K($line+)|((?:NOTICE:  DROP: .*\n)+))}{
-		my $list = $1;
-		$list =~ /\btype / ? join '', sort split /^/, $list : $list
-	}mger;
-}
-
-# Tables have such OIDs too.  This removes only what shows their order among other objects: lists of
-# dependents, three queries, and two errors that name the first of several dependencies.
-sub without_table_order
-{
-	my ($text) = @_;
-	my $dependent = qr/(?:drop cascades to |(?![A-Z]+: ).* depends on ).*\n/;
-	my $query = join '|', map { quotemeta } 'order by attrelid::regclass, attnum;',
-	  'ORDER BY addr1.classid, addr1.objid, addr1.objsubid;', q{schema_name <> 'pg_toast';};
-
-	$text =~ s/(on table dropfk depends on table droppk2)_d$/$1/mg;
-	$text =~ s/(extension earthdistance depends on) type cube$/$1 extension cube/mg;
-	$text =~ s/$_/join '', sort split m{^}, $1/ge
-	  for qr/^DETAIL:  \K($dependent+)/m, qr/^((?:NOTICE:  NORMAL: .*\n)+)/m,
-	  qr/(?:$query)\n.*\n[-+]+\n\K((?: .*\n)+)/;
-	return $text;
+	return $text =~ s{$drop\K((?:drop cascades to .*\n)+)((?:NOTICE:  NORMAL: .*\n)*)}
+		{join '', map { sort split /^/ } "$1", "$2"}ger;
 }
 
 sub result_of
 {
 	my ($suite, $test, $side) = @_;
 	my $file = "$work/$side/$suite/results/$test.out";
-	my $text = -e $file ? slurp_file($file) : "no result\n";
 
-	# This warning is intended.  An entry in "differences" would leave the rest of its file unchecked.
-	$text =~ s/^WARNING:  changes to unlogged table "\w+" are not replicated\nDETAIL:  .*\nHINT:  .*\n//mg;
-	return sort_dependents($text =~ s/\Q$work\E\/$side\//WORK\//gr);
+	return (-e $file ? slurp_file($file) : "no result on $side\n") =~ s/\Q$work\E\/$side\//WORK\//gr;
 }
 
-sub is_expected
+# An expected file that ends with \quit is for a server that skips the test, so it does not count.
+sub valid_results
 {
-	my ($suite, $test, $result) = @_;
-	return grep { sort_dependents(slurp_file($_)) eq $result } glob "$work/source/$suite/expected/$test.out $work/source/$suite/expected/${test}_[0-9].out";
+	my ($suite, $test) = @_;
+	my $name     = "$work/source/$suite/expected/$test";
+	my @expected = map { slurp_file($_) } grep { -e } glob "$name.out ${name}_[0-9].out";
+
+	return (result_of($suite, $test, 'plain'), grep { !/^\\quit\n\z/m } @expected);
 }
 
-# Errors that one server does not raise, each with its detail: what mgrepl refuses, and what follows from it.
-sub new_errors
+sub first_lines
 {
-	my ($plain, $cluster) = @_;
-	my (%known, @new);
-	$known{$1}++ while $plain =~ /^((?:ERROR|FATAL):  .*(?:\nDETAIL:  .*)?)/mg;
-	while ($cluster =~ /^((?:ERROR|FATAL):  .*(?:\nDETAIL:  .*)?)/mg)
+	my (@hunks) = @_;
+	my @lines = split /^/, MgAccepted::text(@hunks);
+
+	return join '', splice @lines, 0, 40;
+}
+
+# Returns the causes of a file's differences.  Saves the differences in the work directory, from
+# where they can be copied once each has its cause.
+sub judge_file
+{
+	my ($suite, $test) = @_;
+	my $diff   = "accepted/$suite/$test.diff";
+	my $result = sort_random_lists(result_of($suite, $test, 'cluster'));
+	my @valid  = map { sort_random_lists($_) } valid_results($suite, $test);
+	my $hunks  = MgAccepted::compare($result, \@valid, MgAccepted::read_file("$here/$diff"));
+	my %causes = map { ($_->{cause} || 'NOT ACCEPTED' => 1) } @{ $hunks->{found} };
+
+	if (%causes)
 	{
-		push @new, $1 =~ s/\n/ | /r unless $known{$1} && $known{$1}--;
+		make_path("$work/accepted/$suite");
+		append_to_file("$work/$diff", MgAccepted::text(@{ $hunks->{found} }));
 	}
-	return @new;
-}
 
-sub explained
-{
-	my %why;
-	for (split /\n/, slurp_file(dirname(__FILE__) . '/differences'))
+	# Two runs that fail in the same way prove nothing.
+	fail("$suite/$test runs") if $result eq '' || $result =~ /^psql: error: /;
+	ok(!@{ $hunks->{new} }, "$suite/$test has no new difference")
+	  or diag("All its differences are in $work/$diff.  These are new:\n", first_lines(@{ $hunks->{new} }));
+	if (!@only && @{ $hunks->{obsolete} })
 	{
-		next if /^#/ || !/\S/;
-		my ($file, $reason) = /^(\S+)\s+(\S.*)/ or die "differences: no reason in \"$_\"";
-		$why{$file} = $reason;
+		fail("$suite/$test still has its accepted differences");
+		diag("Remove these from test/postgres/$diff:\n", first_lines(@{ $hunks->{obsolete} }));
 	}
-	return %why;
+	return keys %causes;
 }
 
 sub judge_suite
 {
-	my ($suite, $why) = @_;
+	my ($suite) = @_;
 	my @tests = tests_of($suite);
 	my $same  = 0;
-	my %errors;
+	my %files;
 
 	for my $test (@tests)
 	{
-		my ($plain, $cluster) = map { result_of($suite, $test, $_) } qw(plain cluster);
-		my $reason = $why->{"$suite/$test"};
-
-		$plain = $cluster if is_expected($suite, $test, $cluster);
-		$same += $plain eq $cluster;
-		$errors{$_}{$test}++ for new_errors($plain, $cluster);
-		if ($plain ne $cluster && !defined $reason
-			&& without_table_order($plain) eq without_table_order($cluster))
-		{
-			pass("$suite/$test is as on one server, but for the order of OIDs");
-		}
-		elsif ($plain ne $cluster)
-		{
-			ok(defined $reason, "$suite/$test is as on one server" . (defined $reason ? ", but: $reason" : ''))
-			  or diag(`diff -U3 $work/plain/$suite/results/$test.out $work/cluster/$suite/results/$test.out | head -n 40`);
-		}
-		else
-		{
-			ok(!defined $reason, "$suite/$test is as on one server")
-			  or diag("Remove its line from test/postgres/differences.");
-		}
+		my @causes = judge_file($suite, $test);
+		push @{ $files{$_} }, $test for @causes;
+		$same++ if !@causes;
 	}
 	diag("$suite: $same of " . @tests . " files are identical to one server");
-	diag('errors that one server does not raise:') if %errors;
-	for my $error (sort { keys %{ $errors{$b} } <=> keys %{ $errors{$a} } || $a cmp $b } keys %errors)
-	{
-		my $files = $errors{$error};
-		my $n = 0;
-		$n += $_ for values %$files;
-		diag(sprintf '%5d  %s  [%s]', $n, substr($error, 0, 200), join ' ', sort keys %$files);
-	}
+	diag("  $_: @{ $files{$_} }") for sort keys %files;
+	return if @only;
+
+	my %scheduled = map { ("$here/accepted/$suite/$_.diff" => 1) } @tests;
+	is(join(' ', grep { !$scheduled{$_} } glob "$here/accepted/$suite/*.diff"), '', "each accepted diff of $suite belongs to a test");
 	return;
+}
+
+sub judge_causes
+{
+	my %explained = map { ($_ => 1) } slurp_file("$here/causes") =~ /^([a-z][-a-z]*) +\S/mg;
+	my %used      = map { ($_->{cause} => 1) } map { MgAccepted::read_file($_) } glob "$here/accepted/{*,*/*}/*.diff";
+
+	return is_deeply(\%used, \%explained, 'test/postgres/causes has exactly the causes of the accepted differences');
 }
 
 # ---- the two sides, one after the other ----
 
-if (!-d "$work/plain")
-{
-	my $plain = PostgreSQL::Test::Cluster->new('plain');
-	$plain->init(extra => [ '--encoding=UTF8', '--locale=C' ]);
-	$plain->append_conf('postgresql.conf', $conf . "max_wal_senders = 10\n");
-	$plain->start;
-	run_suites($plain, 'plain');
-	$plain->stop;
-}
-
-# The list of differences is that of this configuration.
-my $cluster = MgCluster->new(nodes => 3, mode => 'optimistic', databases => '', conf => $cluster_conf);
-run_suites($cluster->node(1), 'cluster', sub {
-	my ($suite) = @_;
-	$cluster->same_content("$suite leaves the same on all nodes");
-	MgTypes::same($cluster, 'types have equal OIDs') if $suite eq 'regress' && tests_of($suite);
-});
-
-my %why = explained();
-judge_suite($_, \%why) for @suites;
-if (!@only)
-{
-	my %there = map { my $suite = $_; map { ("$suite/$_" => 1) } tests_of($suite) } @suites;
-	my @unknown = grep { !$there{$_} && dirname($_) =~ /^(?:@{[join '|', @suites]})$/ } sort keys %why;
-	is("@unknown", '', 'every line of test/postgres/differences is about a file that there is');
-}
-
-for my $i ($cluster->all)
-{
-	my @crashes = grep { /terminated by signal|TRAP:|PANIC:/ } split /\n/, slurp_file($cluster->node($i)->logfile);
-	ok(!@crashes, "node $i has not crashed") or diag(join "\n", @crashes);
-
-	# In a trial, each of these would have refused its statement.
-	is($cluster->status($i, 'definitions_differ'), 0, "node $i has the result of every statement")
-	  or diag(join "\n", $cluster->definitions_that_differ($i));
-}
+judge_causes();
+run_on_standalone(@suites);
+run_without_deadlock(grep { $schedule{$_} } @suites);
+run_on_cluster('optimistic', grep { !$schedule{$_} } @suites);
+judge_suite($_) for @suites;
 
 MgLogs::expect(MgLogs::of_postgresql_tests());
 done_testing();
