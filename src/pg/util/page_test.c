@@ -58,6 +58,20 @@ mgrepl_page_test(const MgPageAddress *address)
 	return state;
 }
 
+/* From PostgreSQL 17 on, an error can name all blocks of one read, as in "95..110". */
+static bool
+names_several_blocks(const char *message)
+{
+	const char *dots = strstr(message, "..");
+	const char *first = dots;
+
+	if (dots == NULL)
+		return false;
+	while (first > message && strchr(DIGITS, first[-1]) != NULL)
+		first--;
+	return strtoul(first, NULL, 10) != strtoul(dots + 2, NULL, 10);
+}
+
 /* The block is the first number outside the path.  The path can be that of the first segment. */
 bool
 mgrepl_page_of_message(const char *message, MgPageAddress *address)
@@ -70,7 +84,7 @@ mgrepl_page_of_message(const char *message, MgPageAddress *address)
 
 	for (int i = 0; i < lengthof(roots) && path == NULL; i++)
 		path = strstr(message, roots[i]);
-	if (path == NULL || number == NULL)
+	if (path == NULL || number == NULL || names_several_blocks(message))
 		return false;
 	len = strspn(path, PATH_CHARACTERS);
 	if (number > path)

@@ -31,7 +31,10 @@ extern MgPageState mgrepl_page_read(int fd, const char *path, BlockNumber block,
 									PGAlignedBlock *page);
 extern MgPageState mgrepl_page_test(const MgPageAddress *address);
 
-/* Finds the file and block that a read error names, in any language.  False if it lacks one. */
+/*
+ * Finds the file and block that a read error names, in any language.  False if the message lacks
+ * one, or names a range of blocks.
+ */
 extern bool mgrepl_page_of_message(const char *message, MgPageAddress *address);
 
 #endif							/* MGREPL_UTIL_PAGE_TEST_H */
