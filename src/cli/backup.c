@@ -33,6 +33,17 @@ read_label(PGconn *conn, char *label, size_t cap)
 	return false;
 }
 
+/* pg_basebackup silently omits a tablespace whose directory is missing. */
+static bool
+check_volumes(PGconn *conn)
+{
+	const char *sql = "SELECT 'the volume of a tablespace is unavailable on this node',"
+		" 'Mount it, or back up another node. mgreplctl doctor names the tablespace.'"
+		" FROM mgrepl.status WHERE name = 'conditions' AND value ~ 'volume_unavailable'";
+
+	return cli_no_problem(cli_query(conn, sql, 0, NULL));
+}
+
 static bool
 write_label(PGconn *conn, const char *directory, char *label, size_t cap)
 {
@@ -57,7 +68,8 @@ backup(PGconn *conn, const char *directory, const char *bindir, const char *cons
 	mg_program	program = {0};
 	bool		existed;
 
-	if (!cli_directory_is_free(directory, &existed) || !read_label(conn, label, sizeof(label)))
+	if (!cli_directory_is_free(directory, &existed) || !read_label(conn, label, sizeof(label)) ||
+		!check_volumes(conn))
 		return CLI_REFUSED;
 	cli_say("backup of %s:%s into \"%s\"", PQhost(conn), PQport(conn), directory);
 	mg_program_add(&program, "--checkpoint=fast");

@@ -87,6 +87,8 @@ for my $i (2, 3)
 	$c->wait_synced($i);
 	reports($i, 'is missing', "n$i misses its volume");
 }
+my $backup = MgCluster::tool('', 'backup', '-d', $n3->connstr('postgres'), "--target=$dir/backup", '--', '--format=tar');
+like("$backup->{exit}: $backup->{err}", qr/^5: .*volume of a tablespace/, 'a backup without the volume is refused');
 system_or_bail('cp', '-a', "$dir/volume3", "$dir/old");
 system_or_bail('cp', '-a', "$dir/volume2", "$dir/foreign");
 ok($c->try(3, 'INSERT INTO other VALUES (1)')->{ok}, 'other tables work');
