@@ -78,7 +78,7 @@ spec:
           # pg_isready means that the server is starting or recovering.
           livenessProbe:
             exec:
-              command: [sh, -c, "pg_isready -q -t 8; test $? -le 1"]
+              command: [sh, -c, "pg_isready -q -t 8 -U postgres; test $? -le 1"]
             periodSeconds: 10
             timeoutSeconds: 10
             failureThreshold: 30
