@@ -57,6 +57,7 @@ run_systemctl(cli_verb verb, const char *unit, mg_program *program)
 	};
 
 	program->path = "systemctl";
+	program->keeps_empty_lines = verb == CLI_UNIT_SHOW;
 	cli_program_add(program, words[verb]);
 	if (verb != CLI_UNIT_RELOAD_ALL)
 		cli_program_add(program, (const char *const[]) {"--", unit, NULL});

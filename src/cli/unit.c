@@ -1,8 +1,8 @@
 /*
  * cli/unit.c - see unit.h.
  *
- * "systemctl show" prints the properties of a service before those that all units have, and
- * UnitFileState is the last of those requested.
+ * "systemctl show" prints an empty line between units.  The order of a unit's properties is
+ * undefined and has changed in systemd 258, so they are combined only at the end of the unit.
  */
 #include "cli/unit.h"
 
@@ -14,8 +14,10 @@ typedef struct description
 	cli_unit	unit;
 	char		option[CLI_PATH_MAX];	/* the value of -D */
 	char		variable[CLI_PATH_MAX]; /* the value of PGDATA */
+	char		files[CLI_TEXT_MAX];	/* the environment files, separated by spaces */
 	bool		has_user;
 	bool		forks;
+	bool		restarts_on_failure;
 } description;
 
 typedef enum match
@@ -71,11 +73,10 @@ take_command(description *d, const char *value)
 	copy_value(value, "--pgdata=", d->option);
 }
 
-/* The value has the form "PATH (ignore_errors=no)". */
 static void
-take_environment_file(description *d, char *value)
+read_environment_file(description *d, const char *path)
 {
-	FILE	   *file = fopen(strsep(&value, " "), "re");
+	FILE	   *file = fopen(path, "re");
 	char		line[CLI_PATH_MAX];
 
 	if (file == NULL)
@@ -105,14 +106,22 @@ match_of(const search *s, const description *d)
 static void
 end_description(search *s)
 {
-	match		m = match_of(s, &s->current);
+	description *d = &s->current;
+	match		m;
 
+	/* An environment file overrides Environment=. */
+	for (char *rest = d->files; d->unit.bindir[0] != '\0' && rest != NULL && rest[0] != '\0';)
+		read_environment_file(d, strsep(&rest, " "));
+
+	/* Without a server, the ExecStop= of a forking unit fails. */
+	d->unit.revives |= d->forks && d->restarts_on_failure;
+	m = d->unit.name[0] != '\0' ? match_of(s, d) : MATCH_NONE;
 	if (m > s->best_match)
 	{
-		s->best = s->current.unit;
+		s->best = d->unit;
 		s->best_match = m;
 	}
-	memset(&s->current, 0, sizeof(s->current));
+	memset(d, 0, sizeof(*d));
 }
 
 static bool
@@ -121,21 +130,25 @@ take_property(void *arg, char *value)
 	description *d = &((search *) arg)->current;
 	const char *name = strsep(&value, "=");
 
+	if (name[0] == '\0')
+		end_description(arg);
 	if (value == NULL)
 		return true;
 	if (strcmp(name, "Type") == 0)
 		d->forks = strcmp(value, "forking") == 0;
-	else if (strcmp(name, "Restart") == 0)	/* without a server, ExecStop= fails */
-		d->unit.revives = strcmp(value, "always") == 0 || strcmp(value, "on-success") == 0 ||
-			(d->forks && strcmp(value, "on-failure") == 0);
+	else if (strcmp(name, "Restart") == 0)
+	{
+		d->unit.revives = strcmp(value, "always") == 0 || strcmp(value, "on-success") == 0;
+		d->restarts_on_failure = strcmp(value, "on-failure") == 0;
+	}
 	else if (strcmp(name, "MainPID") == 0)
 		d->unit.main_pid = (pid_t) strtol(value, NULL, 10);
 	else if (strcmp(name, "ExecStart") == 0)
 		take_command(d, value);
 	else if (strcmp(name, "Environment") == 0)
 		copy_value(value, "PGDATA=", d->variable);
-	else if (strcmp(name, "EnvironmentFiles") == 0 && d->unit.bindir[0] != '\0')
-		take_environment_file(d, value);
+	else if (strcmp(name, "EnvironmentFiles") == 0)	/* "PATH (ignore_errors=no)" */
+		(void) cli_append(d->files, sizeof(d->files), "%s ", strsep(&value, " "));
 	else if (strcmp(name, "User") == 0)
 		d->has_user = value[0] != '\0';
 	else if (strcmp(name, "Id") == 0)
@@ -145,10 +158,7 @@ take_property(void *arg, char *value)
 	else if (strcmp(name, "ActiveState") == 0)
 		d->unit.is_stopping = strcmp(value, "deactivating") == 0;
 	else if (strcmp(name, "UnitFileState") == 0)
-	{
 		d->unit.is_disabled = strcmp(value, "disabled") == 0;
-		end_description(arg);
-	}
 	return true;
 }
 
@@ -157,7 +167,10 @@ consider(search *s, const char *pattern)
 {
 	mg_program	program = {.on_line = take_property,.arg = s};
 
-	(void) cli_systemctl(CLI_UNIT_SHOW, pattern, &program);
+	/* An incomplete description could pass for that of a unit which has stopped. */
+	if (cli_systemctl(CLI_UNIT_SHOW, pattern, &program) == 0)
+		end_description(s);
+	memset(&s->current, 0, sizeof(s->current));
 }
 
 /* systemd does not keep a unit loaded that is stopped and disabled, so a pattern omits it. */

@@ -95,7 +95,7 @@ become(mg_program *p)
 	(void) signal(SIGTERM, SIG_DFL);
 	(void) setenv("LC_ALL", "C", 1);
 	for (int i = 0; i < p->n_env; i++)
-		(void) putenv(p->env[i]);
+		(void) (strchr(p->env[i], '=') != NULL ? putenv(p->env[i]) : unsetenv(p->env[i]));
 	execvp(p->path, p->args);
 	dprintf(STDERR_FILENO, "could not execute \"%s\": %s\n", p->path, strerror(errno));
 	_exit(MG_PROGRAM_NOT_STARTED);
@@ -179,7 +179,7 @@ take_lines(mg_program *p, lines *l, bool end)
 		bool		last = *stop == '\0';
 
 		*stop = '\0';
-		if (*from != '\0' && (p->on_line == NULL || !p->on_line(p->arg, from)))
+		if ((*from != '\0' || p->keeps_empty_lines) && (p->on_line == NULL || !p->on_line(p->arg, from)))
 			keep_line(p, from);
 		from = last ? stop : stop + 1;
 	}

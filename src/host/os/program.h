@@ -13,7 +13,7 @@
 #include "core/base.h"
 
 #define MG_PROGRAM_ARGS_MAX		320		/* tablespaces have one each */
-#define MG_PROGRAM_ENV_MAX		32
+#define MG_PROGRAM_ENV_MAX		64
 #define MG_PROGRAM_SAID_BYTES	8192
 
 /* A postmaster with mgrepl restarts in place if sigqueue() sends it SIGINT with this value. */
@@ -24,8 +24,9 @@ typedef struct mg_program
 	const char *path;			/* looked for in PATH if it has no slash */
 	char	   *args[MG_PROGRAM_ARGS_MAX + 2];	/* [0] is the path; NULL behind the last */
 	int			n_args;
-	char	   *env[MG_PROGRAM_ENV_MAX];	/* "NAME=value", beside this process's own */
+	char	   *env[MG_PROGRAM_ENV_MAX];	/* "NAME=value" is added, "NAME" is removed */
 	int			n_env;
+	bool		keeps_empty_lines;	/* on_line receives them too */
 	bool		gives_way;		/* to all other programs of the machine */
 
 	/* NULL, or asked some times a second: does it go on? */
