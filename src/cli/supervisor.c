@@ -93,6 +93,64 @@ cli_supervisor_has_lost(const cli_server *server, pid_t postmaster)
 
 /* ---- start and stop ---- */
 
+/*
+ * Prepares postmaster.opts, from which "pg_ctl restart" takes the program and its options.  The
+ * program becomes the one in `bindir`, if that is known.  A relative -D is removed, because the
+ * directory that it was relative to is unknown; the server then uses the -D of pg_ctl.
+ */
+static bool
+renew_command(const cli_server *server)
+{
+	static const char option[] = " \"-D";
+	static const char separator[] = "\" \"";
+	char		path[CLI_PATH_MAX];
+	char	   *old = cli_read_file(cli_server_path(server, "postmaster.opts", path));
+	char	   *options;
+	char	   *fresh;
+	int			len;
+	bool		good;
+
+	if (old == NULL)
+		return false;
+	old[strcspn(old, "\n")] = '\0';
+	options = strstr(old, " \"") != NULL ? strstr(old, " \"") : strchr(old, '\0');
+	for (char *at = options; (at = strstr(at, option)) != NULL;)
+	{
+		char	   *value = at + strlen(option);
+		char	   *end;
+
+		value += strncmp(value, separator, strlen(separator)) == 0 ? strlen(separator) : 0;
+		end = strchr(value, '"');
+		if (value[0] == '/' || end == NULL)
+			at = value;
+		else
+			memmove(at, end + 1, strlen(end));
+	}
+	len = server->bindir != NULL ? asprintf(&fresh, "%s/postgres%s\n", server->bindir, options) :
+		asprintf(&fresh, "%s\n", old);
+	free(old);
+	if (len < 0)
+		return false;
+	good = cli_write_file(path, fresh, (size_t) len, 0600);
+	free(fresh);
+	return good;
+}
+
+/*
+ * The variables of libpq describe this command's login.  In a server they would apply to its own
+ * connections, where PGPASSWORD hides the password file.  PGPORT is also the server's default port.
+ */
+static void
+remove_login_variables(mg_program *program)
+{
+	PQconninfoOption *options = PQconndefaults();
+
+	for (const PQconninfoOption *o = options; o != NULL && o->keyword != NULL; o++)
+		if (o->envvar != NULL && getenv(o->envvar) != NULL && strcmp(o->envvar, "PGPORT") != 0)
+			mg_program_env(program, "%s", o->envvar);
+	PQconninfoFree(options);
+}
+
 /* Starts the server with this log, or with NULL stops it. */
 static bool
 run_directly(const cli_server *server, const char *log, mg_program *program)
@@ -115,8 +173,15 @@ run_directly(const cli_server *server, const char *log, mg_program *program)
 			cli_program_add(program, (const char *const[]) {"-l", log, NULL});
 
 		/* Unlike "start", "restart" repeats the options that the server had. */
-		mg_program_add(program, "%s", log != NULL && server->was_stopped ? "restart" : action);
+		if (log != NULL && server->was_stopped)
+		{
+			action = "restart";
+			if (!renew_command(server))
+				cli_error("warning: could not update postmaster.opts in \"%s\"", server->pgdata);
+		}
+		mg_program_add(program, "%s", action);
 	}
+	remove_login_variables(program);
 	mg_program_env(program, "PGCTLTIMEOUT=%d", server->timeout_s);
 	cli_program_keep_locale(program);
 	return mg_program_run(program) == 0;
