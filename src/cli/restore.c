@@ -15,6 +15,7 @@
 #include <unistd.h>
 
 #include "cli/archive.h"
+#include "cli/gaps.h"
 #include "cli/setup.h"
 #include "host/os/clock.h"
 #include "sst/donor.h"
@@ -31,6 +32,7 @@ typedef struct plan
 	const char *mark;
 	const char *time;
 	const char *source;			/* connection string of the node that was backed up */
+	bool		accepts_earlier_end;
 	bool		existed;		/* the data directory */
 	int			n_spaces;
 	struct
@@ -68,6 +70,11 @@ static const char *const isolation[][2] = {
 	{"mgrepl.http_port", "0"},
 	{"mgrepl.node_address", ""},
 	{"mgrepl.sql_address", ""},
+};
+
+static const char *const targets[] = {
+	"recovery_target", "recovery_target_lsn", "recovery_target_name", "recovery_target_time",
+	"recovery_target_xid"
 };
 
 /* ---- options ---- */
@@ -199,8 +206,6 @@ set_restore_command(plan *p)
 static bool
 set_target(plan *p)
 {
-	static const char *const targets[] = {"recovery_target", "recovery_target_lsn",
-		"recovery_target_name", "recovery_target_time", "recovery_target_xid"};
 	conf	   *settings = &p->node.settings;
 	conf		ordered = {.n = 0};
 	bool		good = (p->mark == NULL || conf_set(settings, "recovery_target_name", p->mark)) &&
@@ -228,6 +233,24 @@ collect_settings(plan *p)
 			return false;
 	return cli_setup_default(node, "mgrepl.listen_address", node->listen_address) &&
 		set_restore_command(p) && set_target(p);
+}
+
+/*
+ * Call after collect_settings().  PostgreSQL fails by itself if it misses a target.  The files
+ * behind a restore_command cannot be listed.
+ */
+static bool
+check_archive(const plan *p)
+{
+	const conf *settings = &p->node.settings;
+
+	if (p->archive == NULL || p->accepts_earlier_end ||
+		strcmp(conf_get(settings, "recovery_target_timeline"), "current") != 0)
+		return true;
+	for (size_t i = 0; i < sizeof(targets) / sizeof(targets[0]); i++)
+		if (conf_get(settings, targets[i])[0] != '\0')
+			return true;
+	return cli_gaps_check(p->backup, p->archive);
 }
 
 /* ---- the copy ---- */
@@ -424,11 +447,15 @@ report(const plan *p)
 {
 	PGconn	   *conn = cli_server_connect(&p->node.server, &p->target);
 	char		gtid[128];
+	char		reached[64];
 	bool		good = conn != NULL && wait_for_position(&p->node.server, conn, gtid, sizeof(gtid));
 
 	if (good)
 	{
 		printf("GTID: %s\n", gtid);
+		if (cli_value(conn, "SELECT pg_catalog.pg_last_xact_replay_timestamp()", NULL, reached,
+					  sizeof(reached)))
+			cli_say("The last recovered commit is from %s.", reached);
 		cli_say("The server is running on port %s, outside the cluster. To read its tables, set "
 				"mgrepl.dirty_reads = on.", PQport(conn));
 	}
@@ -475,6 +502,8 @@ run_restore(cli_target *target, const char *const *args)
 		if (!check_data_directory(&p) || !find_tablespaces(&p))
 			return CLI_REFUSED;
 	}
+	if (!check_archive(&p))
+		return CLI_REFUSED;
 	cli_catch_signals();
 	cli_say("copying \"%s\" into \"%s\"", p.backup, server->pgdata);
 	if (copy_backup(&p))
@@ -518,6 +547,8 @@ const cli_command cli_restore_command = {
 		{"mark=NAME", 0, "stop at this mgrepl.mark() (default: end of the archive)",
 			.text = &p.mark},
 		{"time=TIME", 0, "stop at this time",.text = &p.time},
+		{"earlier-end", 0, "recover as far as possible, although the archive continues after a gap",
+			.flag = &p.accepts_earlier_end},
 		{"source=CONNINFO", 0, "first make the node that was backed up archive its WAL; needed "
 			"for a recent mark or time",.text = &p.source},
 		{"listen-address=H:P", 0, "mgrepl.listen_address (default: 127.0.0.1:5799)",

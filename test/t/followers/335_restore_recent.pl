@@ -1,4 +1,4 @@
-# mgreplctl restore to a target that is not archived yet, and after a failed attempt.
+# mgreplctl restore to a target that is not archived yet, across a gap, and after a failed attempt.
 
 use strict;
 use warnings;
@@ -117,6 +117,22 @@ $c->wait_size(1, 1);
 my $time = $c->sql(1, 'SELECT now()');
 restores([ "--time=$time", $source{2} ], 0, qr/may lack.*GTID/s, 'a time without a later commit is reached');
 is(read_and_remove_copy(), '{2}', '... with the last commit');
+
+# ---- an archive that continues beyond the reach of the backup ----
+restores([], 0, qr/GTID.*last recovered commit is from \d{4}-/s, 'without a target, the reached time is printed');
+is(read_and_remove_copy(), '{2}', '... and the copy has the last commit');
+my ($last) = reverse grep { /^[0-9A-F]{24}$/ } map { s{.*/}{}r } glob "$dir/archive/*";
+my %later = (
+	'a missing file' => substr($last, 0, 16) . sprintf('%08X', hex(substr $last, 16) + 2),
+	'a state transfer' => '7FFFFFFF000000000000000A');
+for my $cause (sort keys %later)
+{
+	append_to_file("$dir/archive/$later{$cause}", 'WAL');
+	restores([], 5, qr/cannot reach the end.*names $later{$cause} or a later.*--earlier-end/s,
+		"after $cause, restore names the backup that it needs");
+}
+restores(['--earlier-end'], 0, qr/GTID/, '--earlier-end accepts that');
+is(read_and_remove_copy(), '{2}', '... and recovers what it can');
 
 # ---- a failing archiver ----
 rename "$dir/archive", "$dir/moved" or BAIL_OUT("archive: $!");
