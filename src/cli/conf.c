@@ -140,7 +140,7 @@ is_dropped(const char *line, const conf *settings, bool is_copy)
 	size_t		len;
 
 	line += strspn(line, " \t");
-	len = strcspn(line, " \t=");
+	len = strcspn(line, " \t=\n");
 	if (len == 0 || len >= sizeof(name))
 		return false;
 	memcpy(name, line, len);
@@ -220,6 +220,22 @@ conf_write(const char *directory, const conf *settings)
 
 /* ---- the other files ---- */
 
+/* Appends the lines of `old`, and turns those that set one of the settings into comments. */
+static bool
+append_without(char *to, size_t cap, const char *old, const conf *settings)
+{
+	bool		good = true;
+
+	while (good && *old != '\0')
+	{
+		int			len = (int) strcspn(old, "\n");
+
+		good = cli_append(to, cap, "%s%.*s\n", is_dropped(old, settings, false) ? "#" : "", len, old);
+		old += len + (old[len] != '\0');
+	}
+	return good;
+}
+
 bool
 conf_prepend(const char *path, const conf *settings)
 {
@@ -232,7 +248,8 @@ conf_prepend(const char *path, const conf *settings)
 	bool		good = (!exists || (S_ISREG(st.st_mode) && st.st_uid == geteuid() && access(path, W_OK) == 0)) &&
 		old != NULL && fresh != NULL &&
 		cli_append(fresh, CLI_FILE_MAX, "# Copied from the donor by mgreplctl join.  Later lines override these.\n") &&
-		put_settings(fresh, CLI_FILE_MAX, settings) && cli_append(fresh, 2 * CLI_FILE_MAX, "\n%s", old) &&
+		put_settings(fresh, CLI_FILE_MAX, settings) && cli_append(fresh, CLI_FILE_MAX, "\n") &&
+		append_without(fresh, 2 * CLI_FILE_MAX, old, settings) &&
 		cli_write_file(path, fresh, strlen(fresh), 0600);
 
 	if (good)

@@ -8,7 +8,7 @@
 #include <stdbool.h>
 #include <stddef.h>
 
-#define CONF_MAX 128
+#define CONF_MAX 1024
 #define CONF_AUTO_FILE "postgresql.auto.conf"
 
 typedef struct conf_setting
@@ -37,7 +37,10 @@ extern void conf_free(conf *c);
 /* Is it the identity or a temporary state of one node, which a copy must not have? */
 extern bool conf_is_personal(const char *name);
 
-/* Puts the settings at the top of a file, which need not exist.  False: it is unchanged. */
+/*
+ * Puts the settings at the top of a file, which need not exist, and turns its own lines for them into
+ * comments.  False: it is unchanged.
+ */
 extern bool conf_prepend(const char *path, const conf *settings);
 
 /* Does the directory hold its own postgresql.conf?  Debian keeps it elsewhere. */

@@ -2,13 +2,18 @@
  * cli/inherit.c - see inherit.h.
  *
  * postgresql.auto.conf would override every later edit of postgresql.conf.  So inherited settings
- * go to the top of postgresql.conf, where any other line overrides them.
+ * go to the top of postgresql.conf, where any other line overrides them.  The lines that initdb has
+ * written there describe the machine's installation and not a choice, so they become comments.
  */
 #include "cli/inherit.h"
 
+#include <fnmatch.h>
+#include <inttypes.h>
+#include <locale.h>
 #include <stdlib.h>
 #include <string.h>
 #include <strings.h>
+#include <unistd.h>
 
 #include "sst/settings.h"
 
@@ -17,26 +22,89 @@ typedef struct heir
 	cli_setup  *node;
 	bool		has_donors_file;	/* its postgresql.conf is a copy of the donor's */
 	char		path[CLI_PATH_MAX];	/* of its postgresql.conf */
-	char		locale[CLI_PATH_MAX];	/* of the database, which is known to exist here */
 	conf		own;			/* what that file sets, if it is the operator's */
 	conf		defaults;		/* what is added to that file */
 } heir;
 
-/* Limits, and what clients see of time and language */
-static bool
-should_agree(const char *name)
-{
-	static const char *const names[] = {
-		"shared_preload_libraries", "max_connections", "max_worker_processes", "max_wal_senders",
-		"max_prepared_transactions", "max_locks_per_transaction", "max_replication_slots",
-		"wal_level", "TimeZone", "log_timezone", "DateStyle", "IntervalStyle",
-		"default_text_search_config", "lc_messages", "lc_monetary", "lc_numeric", "lc_time"
-	};
+/* Besides those of conf_is_personal(), these settings belong to one machine. */
+static const char *const local_patterns[] = {
+	/* archiving and recovery */
+	"archive_*", "basic_archive.*", "recovery_min_apply_delay",
+	/* paths */
+	"config_file", "log_directory", "krb_server_keyfile", "extension_destdir",
+	/* addresses */
+	"listen_addresses", "port", "unix_socket_*", "bonjour*", "cluster_name",
+	/* TLS */
+	"ssl", "ssl_*",
+	/* The server would not start if the operating system lacks what these ask for. */
+	"huge_page*", "*shared_memory_type", "max_stack_depth", "io_method", NULL
+};
 
-	for (size_t i = 0; i < sizeof(names) / sizeof(names[0]); i++)
-		if (strcasecmp(name, names[i]) == 0)
-			return true;
-	return strncmp(name, "mgrepl.", strlen("mgrepl.")) == 0 && !conf_is_personal(name);
+/* initdb and pg_createcluster write these lines.  The first ones get the machine's own values. */
+static const char *const initial_lines[][2] = {
+	{"timezone"}, {"log_timezone"}, {"datestyle"}, {"default_text_search_config"},
+	{"lc_messages"}, {"lc_monetary"}, {"lc_numeric"}, {"lc_time"},
+	{"max_connections", "100"}, {"shared_buffers", "128MB"}, {"max_wal_size", "1GB"},
+	{"min_wal_size", "80MB"}, {"autovacuum_worker_slots", "16"},
+	{"log_line_prefix", "%m [%p] %q%u@%d "}
+};
+
+static bool
+is_inherited(const char *name)
+{
+	for (const char *const *pattern = local_patterns; *pattern != NULL; pattern++)
+		if (fnmatch(*pattern, name, FNM_CASEFOLD) == 0)
+			return false;
+	return !conf_is_personal(name);
+}
+
+static bool
+is_initial(const char *name, const char *value)
+{
+	for (size_t i = 0; i < sizeof(initial_lines) / sizeof(initial_lines[0]); i++)
+		if (strcasecmp(name, initial_lines[i][0]) == 0)
+			return initial_lines[i][1] == NULL || strcmp(value, initial_lines[i][1]) == 0;
+	return false;
+}
+
+/* Does the setting name a locale that this machine lacks? */
+static bool
+lacks_locale(const mg_donor_setting *s)
+{
+	locale_t	locale;
+
+	if (s->value == NULL || strncmp(s->name, "lc_", strlen("lc_")) != 0)
+		return false;
+	locale = newlocale(LC_ALL_MASK, s->value, (locale_t) 0);
+	if (locale != (locale_t) 0)
+		freelocale(locale);
+	return locale == (locale_t) 0;
+}
+
+/* The language of messages changes no result, so a node may lack the donor's. */
+bool
+cli_inherit_check(PGconn *donor, const cli_setup *node)
+{
+	mg_trouble	trouble;
+	PGresult   *rows = mg_donor_settings(donor, &trouble);
+	bool		good = rows != NULL;
+
+	if (rows == NULL)
+		cli_error("could not read the donor's settings: %s", trouble.error);
+	for (int i = 0; good && i < PQntuples(rows); i++)
+	{
+		mg_donor_setting s = mg_donor_setting_at(rows, i);
+
+		good = !lacks_locale(&s) || strcmp(s.name, "lc_messages") == 0 ||
+			conf_get(&node->settings, s.name) != NULL;
+		if (good)
+			continue;
+		cli_error("the donor has %s = '%s', and this machine lacks that locale", s.name, s.value);
+		cli_hint("Install the locale. With --set=%s=LOCALE, results can differ between the nodes.",
+				 s.name);
+	}
+	PQclear(rows);
+	return good;
 }
 
 /* pg_conftool prints "name = value", with quotes where necessary. */
@@ -54,7 +122,7 @@ take_line(void *arg, char *line)
 		value[strlen(value) - 1] = '\0';
 		value++;
 	}
-	return should_agree(line) && conf_set(arg, line, value);
+	return is_inherited(line) && conf_set(arg, line, value);
 }
 
 const char *
@@ -118,7 +186,7 @@ take_setting(heir *h, const mg_donor_setting *s)
 			return conf_set(auto_conf, s->name, of_cluster);
 		return conf_set(auto_conf, s->name, NULL);
 	}
-	if (s->value == NULL || !should_agree(s->name))
+	if (s->value == NULL || !is_inherited(s->name))
 		return true;
 	if (h->has_donors_file)
 		return !is_mode || strcmp(s->source, "command line") != 0 ||
@@ -135,13 +203,34 @@ take_setting(heir *h, const mg_donor_setting *s)
 		report(h, s->name, s->value, "is overridden in " CONF_AUTO_FILE " by the donor's");
 		return true;
 	}
-	if (own != NULL)
+	if ((own != NULL && !is_initial(s->name, own)) || lacks_locale(s))
 	{
 		report(h, s->name, s->value, "is kept, but the donor has");
 		return conf_set(auto_conf, s->name, NULL);
 	}
-	return is_copied || (strncmp(s->name, "lc_", 3) == 0 && strcmp(s->value, h->locale) != 0) ||
-		conf_set(&h->defaults, s->name, s->value);
+	report(h, s->name, s->value, "is replaced by the donor's");
+	return is_copied || conf_set(&h->defaults, s->name, s->value);
+}
+
+/* On a machine that is too small for the donor's shared_buffers, takes a quarter of the memory. */
+static bool
+fit_memory(heir *h, PGconn *donor)
+{
+	int64_t		memory = (int64_t) sysconf(_SC_PHYS_PAGES) * sysconf(_SC_PAGESIZE);
+	const char *theirs = conf_get(&h->defaults, "shared_buffers");
+	char		text[CLI_SIZE_BYTES];
+
+	if (theirs == NULL || memory <= 0)
+		return true;
+	if (!cli_value(donor, "SELECT pg_catalog.pg_size_bytes(pg_catalog.current_setting($1))",
+				   "shared_buffers", text, sizeof(text)))
+		return false;
+	if (strtoll(text, NULL, 10) <= memory / 2)
+		return true;
+	snprintf(text, sizeof(text), "%" PRId64 "MB", memory / 4 / (1024 * 1024));
+	cli_say("shared_buffers is %s here, because this machine is too small for the donor's %s", text,
+			theirs);
+	return conf_set(&h->defaults, "shared_buffers", text);
 }
 
 static bool
@@ -163,10 +252,7 @@ cli_inherit_settings(PGconn *donor, cli_setup *node)
 	heir		h = {.node = node};
 	mg_trouble	trouble;
 	PGresult   *rows = mg_donor_settings(donor, &trouble);
-	bool		good = rows != NULL && read_own_file(&h) &&
-		cli_value(donor, "SELECT datcollate FROM pg_catalog.pg_database"
-				  " WHERE datname = pg_catalog.current_database()", NULL, h.locale,
-				  sizeof(h.locale));
+	bool		good = rows != NULL && read_own_file(&h);
 
 	if (rows == NULL)
 		cli_error("could not read the donor's settings: %s", trouble.error);
@@ -178,7 +264,7 @@ cli_inherit_settings(PGconn *donor, cli_setup *node)
 		if (!good)
 			cli_error("could not take the setting %s from the donor", setting.name);
 	}
-	good = good && write_defaults(&h);
+	good = good && fit_memory(&h, donor) && write_defaults(&h);
 	PQclear(rows);
 	conf_free(&h.own);
 	conf_free(&h.defaults);

@@ -6,10 +6,14 @@
 
 #include "cli/setup.h"
 
+/* Before the copy: can this machine take the settings that change results?  False: reported. */
+extern bool cli_inherit_check(PGconn *donor, const cli_setup *node);
+
 /*
  * Call this on the copy, before conf_make_own().  If the copy lacks the donor's postgresql.conf,
- * the settings that should agree are added to the node's own, unless it has them.  Adds to
- * node->settings what must change in postgresql.auto.conf.  False: the error has been reported.
+ * the node's own gets all settings that do not belong to one machine, except those that its
+ * administrator has set.  Adds to node->settings what must change in postgresql.auto.conf.
+ * False: the error has been reported.
  */
 extern bool cli_inherit_settings(PGconn *donor, cli_setup *node);
 

@@ -461,17 +461,34 @@ prepare(PGconn *conn, plan *p, mg_donation *d)
 	}
 	if (d->major < p->place.major)
 		d->n_tablespaces = 0;	/* a dump has none, and the server checks the rest */
-	return check_rights(conn) && (d->major < p->place.major || cli_place_fits(conn, d, &p->place)) ? WELL : stop(CLI_REFUSED);
+	return check_rights(conn) && (d->major < p->place.major || cli_place_fits(conn, d, &p->place)) &&
+		cli_inherit_check(conn, &p->node) ? WELL : stop(CLI_REFUSED);
 }
 
 #define KEY_SUFFIX		".key"
 #define PEERS_SUFFIX	".peers"
 
+/*
+ * The path of a key file during the copy, or "".  The data directory must be empty for the copy, so
+ * the file is beside it, or else in the user's home directory.  A mount point's parent is root's.
+ */
 static const char *
-beside_data(const plan *p, const char *suffix, char to[CLI_PATH_MAX])
+staged_path(const plan *p, const char *suffix, char to[CLI_PATH_MAX])
 {
+	const char *home = getenv("HOME");
+	char		parent[CLI_PATH_MAX];
+	char	   *name;
+
+	snprintf(parent, sizeof(parent), "%s", p->place.pgdata);
+	strrchr(parent, '/')[1] = '\0';
 	to[0] = '\0';
-	return cli_append(to, CLI_PATH_MAX, "%s%s", p->place.pgdata, suffix) ? to : "";
+	if (access(parent, W_OK) == 0 || home == NULL || home[0] != '/' || cli_is_same_directory(home, p->place.pgdata))
+		return cli_append(to, CLI_PATH_MAX, "%s%s", p->place.pgdata, suffix) ? to : "";
+	if (!cli_append(to, CLI_PATH_MAX, "%s/.mgrepl%s%s", home, p->place.pgdata, suffix))
+		return "";
+	for (name = to + strlen(home) + 1; (name = strchr(name, '/')) != NULL;)
+		*name = '-';
+	return to;
 }
 
 /* Copies a file of come_in() to the server's default place.  The empty setting overrides the donor's. */
@@ -479,7 +496,7 @@ static bool
 install_key_file(plan *p, const char *setting, const char *suffix, const char *name)
 {
 	char		path[CLI_PATH_MAX];
-	char	   *text = cli_read_file(beside_data(p, suffix, path));
+	char	   *text = cli_read_file(staged_path(p, suffix, path));
 	bool		good;
 
 	if (text == NULL)
@@ -507,9 +524,9 @@ remove_staged_keys(const plan *p)
 	char		path[CLI_PATH_MAX];
 
 	if (p->invited && !p->key_is_given)
-		(void) unlink(beside_data(p, KEY_SUFFIX, path));
+		(void) unlink(staged_path(p, KEY_SUFFIX, path));
 	if (p->invited && !p->peers_are_given)
-		(void) unlink(beside_data(p, PEERS_SUFFIX, path));
+		(void) unlink(staged_path(p, PEERS_SUFFIX, path));
 }
 
 static outcome
@@ -652,7 +669,7 @@ finish_aside(const plan *p)
 
 /* ----------------------------------------------------------------- invitation */
 
-/* The user's file, or a temporary one beside the data directory, which must be empty for the copy. */
+/* The user's file, or a temporary one. */
 static const char *
 key_path(plan *p, const char *setting, const char *ending, bool *said)
 {
@@ -661,7 +678,7 @@ key_path(plan *p, const char *setting, const char *ending, bool *said)
 	*said = conf_get(&p->node.settings, setting) != NULL;
 	if (*said)
 		return conf_get(&p->node.settings, setting);
-	if (beside_data(p, ending, path)[0] != '\0' && conf_set(&p->node.settings, setting, path))
+	if (staged_path(p, ending, path)[0] != '\0' && conf_set(&p->node.settings, setting, path))
 		return conf_get(&p->node.settings, setting);
 	cli_error("invalid path \"%s%s\"", p->place.pgdata, ending);
 	return NULL;

@@ -56,12 +56,17 @@ AS $$
     FROM setting s
     WHERE s.source <> 'default' AND s.value IS DISTINCT FROM s.boot_val
       AND (s.name, s.value) <> ('session_preload_libraries', 'mgrepl')   -- a member adds this itself, effective at its next reload
-      AND s.category !~ '^(Reporting and Logging|File Locations|Preset Options|Write-Ahead Log / (Archiving|Archive Recovery|Recovery Target)|Connections and Authentication / SSL)'
+      AND (s.category !~ '^(Reporting and Logging|File Locations|Preset Options|Write-Ahead Log / (Archiving|Archive Recovery|Recovery Target)|Connections and Authentication / SSL)'
+          OR s.name IN ('log_statement', 'log_connections', 'log_disconnections'))
       AND s.name NOT IN ('listen_addresses', 'port', 'unix_socket_directories', 'unix_socket_group', 'unix_socket_permissions', 'bonjour_name', 'cluster_name',
           'application_name', 'role', 'session_authorization', 'client_encoding', 'primary_conninfo', 'primary_slot_name',
           'synchronous_standby_names', 'krb_server_keyfile', 'mgrepl.node_name', 'mgrepl.node_address', 'mgrepl.listen_address', 'mgrepl.sql_address',
           'mgrepl.cluster_address', 'mgrepl.key_file', 'mgrepl.peers_file', 'mgrepl.weight', 'mgrepl.segment', 'mgrepl.appliers', 'mgrepl.transport',
           'mgrepl.drain', 'mgrepl.sst_donor', 'mgrepl.sst_conninfo', 'mgrepl.http_address', 'mgrepl.http_port', 'mgrepl.notify_command', 'mgrepl.gcache_dir')
+    UNION ALL
+    -- pg_settings omits the custom settings that no loaded library defines.
+    (SELECT 'setting', lower(f.name), 'hash ' || left(md5(f.value), 8) FROM file f
+    WHERE f.name NOT IN (SELECT s.name FROM setting s) AND f.name !~* '^(mgrepl|basic_archive)[.]' ORDER BY 2 LIMIT 200)
     UNION ALL
     SELECT 'role', r.name, left(r.value, 200) FROM role r WHERE r.n <= 200
     UNION ALL
@@ -224,6 +229,17 @@ CREATE VIEW mgrepl.advice AS
         ('database', NULL, 'statements on the database are skipped on nodes that lack it', 'Run CREATE DATABASE on a node that lacks it. Nodes that already have the database keep its contents.'),
         ('node', 'clock', 'timestamps in data and logs are not comparable between nodes', 'Run chrony or another NTP client on every node.'),
         ('node', 'answer', 'the node is busy or is not applying writesets', 'Check mgrepl.activity on that node.')
+        UNION ALL
+        SELECT 'setting', s.name, g.why, 'Give all nodes one value, in their files or with mgreplctl config set.'
+        FROM (VALUES
+            ('^(TimeZone|timezone_abbreviations|DateStyle|IntervalStyle|lc_(monetary|numeric|time)|default_text_search_config|search_path|extra_float_digits'
+                '|bytea_output|xmlbinary|xmloption|array_nulls|backslash_quote|standard_conforming_strings|transform_null_equals|quote_all_identifiers'
+                '|row_security|lo_compat_privileges|session_replication_role|default_transaction_isolation)$',
+                'the same statement can store or return other values on these nodes'),
+            ('^(log_(statement|connections|disconnections)$|pgaudit[.])', 'what is audited depends on the node'),
+            ('^cron[.](database_name|timezone)$', 'a job can run at another time, or stop, when its node fails')
+        ) AS g (pattern, why)
+        JOIN (SELECT DISTINCT f.name FROM fact f WHERE f.kind = 'setting') AS s ON s.name ~ g.pattern
     )
     SELECT o.node, r.finding, r.why, r.remedy
     FROM own o, LATERAL (VALUES

@@ -290,7 +290,10 @@ mgrepl_config_is_equal(const char *name, const char *a, const char *b)
 		(setting != NULL && strcmp(canonical(setting, a), canonical(setting, b)) == 0);
 }
 
-/* Hides what pg_settings hides from the same role. */
+/*
+ * Hides what pg_settings hides from the same role.  A role that may read all settings also gets the
+ * custom ones that no loaded library defines, because applications read those.
+ */
 Datum
 mgrepl_configured(PG_FUNCTION_ARGS)
 {
@@ -307,11 +310,13 @@ mgrepl_configured(PG_FUNCTION_ARGS)
 		Datum		values[4];
 		bool		nulls[4] = {false, false, false, !sees_all};
 
-		if (setting == NULL || (setting->flags & hidden) != 0)
+		if (setting != NULL ? (setting->flags & hidden) != 0 :
+			!sees_all || strchr(item->name, GUC_QUALIFIER_SEPARATOR) == NULL)
 			continue;
-		values[0] = CStringGetTextDatum(setting->name);
+		values[0] = CStringGetTextDatum(setting != NULL ? setting->name : item->name);
 		values[1] = CStringGetTextDatum(item->value);
-		values[2] = CStringGetTextDatum(canonical(setting, item->value));
+		values[2] = CStringGetTextDatum(setting != NULL ? canonical(setting, item->value) :
+										item->value);
 		values[3] = CStringGetTextDatum(item->filename);
 		tuplestore_putvalues(rsinfo->setResult, rsinfo->setDesc, values, nulls);
 	}

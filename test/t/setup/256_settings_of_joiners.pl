@@ -57,16 +57,25 @@ is($c->sql($dump, $show), $same, 'a dump brings the mode');
 like($c->sql($dump, "SELECT finding FROM mgrepl.advice WHERE node = 'n$dump' ORDER BY 1"),
 	qr/mgrepl.databases was set after.*wait for a restart: max_connections/s, '... and reports what needs a restart');
 
+# ---- differences that change results or auditing ----
+append_to_file($file, "timezone = 'America/Lima'\nlog_statement = ddl\npgaudit.log = write\nwork_mem = 5MB\n");
+$c->node($copy)->reload;
+ok( $c->wait_sql(1, q{SELECT string_agg(split_part(finding, ' ', 2), ' ' ORDER BY finding COLLATE "C") FROM mgrepl.advice
+		WHERE finding ~ '^setting (TimeZone|log_statement|pgaudit.log|work_mem) differs'},
+		'TimeZone log_statement pgaudit.log'),
+	'mgrepl.advice reports the settings that must agree');
+
 # ---- mgreplctl join, into a cluster of Debian's ----
 SKIP:
 {
-	skip 'postgresql-common is not installed', 6 if !-x '/usr/bin/pg_conftool';
+	skip 'postgresql-common is not installed', 11 if !-x '/usr/bin/pg_conftool';
 	my @rules = map { "host all $_ all md5" } qw(a b);
 	$c->sql(1, "SELECT mgrepl.set('mgrepl.hba_rules', '$rules[0]; $rules[1];')");
 	$c->wait_sql(1, q{SELECT current_setting('mgrepl.hba_rules') <> ''}, 't');
 	$c->sql(1, "ALTER SYSTEM SET $_")
 	  for 'default_transaction_read_only = on', 'search_path = own', 'mgrepl.mode = transparent', 'mgrepl.weight = 2';
-	append_to_file("$etc/first.conf", "timezone = 'Asia/Tokyo'\nmax_locks_per_transaction = 80\n");
+	append_to_file("$etc/first.conf", "timezone = 'Asia/Tokyo'\nmax_locks_per_transaction = 80\n"
+		  . "statement_timeout = '50min'\napp.region = 'east'\nlog_directory = '/var/log/first'\n");
 	my $data = "$etc/data";
 	my ($port, $group_port) = map { PostgreSQL::Test::Cluster::get_free_port() } 1, 2;
 	my $own = "$etc/" . $c->major . '/main';
@@ -74,10 +83,15 @@ SKIP:
 	my $mark = " # managed by mgreplctl hba\n";
 	append_to_file("$own/pg_hba.conf", "host all revoked all md5$mark# own");
 	append_to_file("$own/postgresql.conf", "data_directory = '$data'\nhba_file = '$own/pg_hba.conf'\n"
-		  . "port = $port\nmgrepl.mode = optimistic\nmax_locks_per_transaction = 90\n");
+		  . "port = $port\nmgrepl.mode = optimistic\nmax_locks_per_transaction = 90\ntimezone = 'Etc/UTC'\n");
 	local $ENV{PG_CLUSTER_CONF_ROOT} = $etc;
-	my $r = MgCluster::tool('', 'join', '-D', $data, '--bindir', $c->node(1)->config_data('--bindir'),
+	my @join = ('join', '-D', $data, '--bindir', $c->node(1)->config_data('--bindir'),
 		'--donor', $c->node(1)->connstr('postgres'), "--listen-address=127.0.0.1:$group_port", '--', '--no-sync');
+	append_to_file("$etc/first.conf", "lc_monetary = 'xx_XX'\n");
+	my $r = MgCluster::tool('', @join);
+	like("$r->{exit}: $r->{err}", qr/^5: .*lc_monetary = 'xx_XX', and this machine lacks/, 'a missing locale is refused');
+	append_to_file("$etc/first.conf", "lc_monetary = 'C'\n");
+	$r = MgCluster::tool('', @join);
 	is($r->{exit}, 0, 'mgreplctl join') or diag($r->{err});
 	like($r->{out}, qr/mgrepl.mode = 'optimistic' .* is kept, but the donor has 'transparent'.*admit your clients/s,
 		'... reports a difference');
@@ -86,6 +100,10 @@ SKIP:
 	my $value = sub { (run_command([ 'postgres', '-C', $_[0], '-D', $own ]))[0] };
 	is(join('|', map { $value->($_) } qw(mgrepl.mode max_locks_per_transaction mgrepl.databases timezone max_connections)),
 		'optimistic|90|*|Asia/Tokyo|123', "... keeps the operator's values, and adds the others");
+	like($r->{out}, qr/TimeZone = 'Etc.UTC' .* is replaced by the donor's 'Asia.Tokyo'/, "... but not the values of initdb");
+	is($value->('statement_timeout'), 50 * 60_000, '... takes any setting');
+	like(slurp_file("$own/postgresql.conf"), qr/^app.region = 'east'$/m, '... also a custom one');
+	is($value->('log_directory'), 'log', '... but no path');
 	unlike(slurp_file("$data/postgresql.auto.conf"), qr/read_only|search_path|weight|max_prepared/,
 		"... without the donor's own state");
 	append_to_file("$own/postgresql.conf", "timezone = 'Europe/Rome'\n");
