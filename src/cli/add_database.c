@@ -338,7 +338,7 @@ is_done(const plan *p)
 static bool
 prepare_session(plan *p)
 {
-	PGresult   *result = PQexec(p->conn, mg_session_sql(MG_SESSION_ANY_BACKEND));
+	PGresult   *result = cli_exec(p->conn, mg_session_sql(MG_SESSION_ANY_BACKEND));
 
 	snprintf(p->options, sizeof(p->options), "%s " LOAD_OPTIONS,
 			 PQntuples(result) == 1 ? PQgetvalue(result, 0, 0) : "");

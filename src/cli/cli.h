@@ -102,6 +102,19 @@ extern PGconn *cli_connect_alike_to(PGconn *first, const char *host, const char 
 /* Connects to another database of the same server.  NULL: the error has been reported. */
 extern PGconn *cli_connect_database(PGconn *first, const char *database, const char *application);
 
+/*
+ * These replace PQexecParams() and PQexec(), except for COPY.  SIGINT, SIGTERM or SIGHUP cancels
+ * the statement, and has its usual effect afterwards.  A second signal closes the connection.
+ */
+#define CLI_SIMPLE_QUERY	(-1)	/* as `n` */
+extern PGresult *cli_exec_params(PGconn *conn, const char *sql, int n, const char *const *values);
+
+static inline PGresult *
+cli_exec(PGconn *conn, const char *sql)
+{
+	return cli_exec_params(conn, sql, CLI_SIMPLE_QUERY, NULL);
+}
+
 /* Rows, or NULL: it has said why, with the server's hint. */
 extern PGresult *cli_query(PGconn *conn, const char *sql, int n, const char *const *values);
 

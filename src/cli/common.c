@@ -9,6 +9,7 @@
 #include <string.h>
 #include <unistd.h>
 
+#include "cli/root.h"
 #include "host/os/redact.h"
 #include "sst/donor.h"
 #include "sst/session.h"
@@ -216,7 +217,7 @@ open_session(const char *const *keywords, const char *const *values, int expand_
 
 	if (PQstatus(conn) != CONNECTION_OK)
 		return conn;
-	result = PQexec(conn, mg_session_sql(PQbackendPID(conn)));
+	result = cli_exec(conn, mg_session_sql(PQbackendPID(conn)));
 	if (PQresultStatus(result) != PGRES_TUPLES_OK && PQstatus(conn) == CONNECTION_OK)
 		say_libpq("warning: could not set the session's mode and timeouts: ", PQerrorMessage(conn));
 	PQclear(result);
@@ -284,7 +285,7 @@ locate(PGconn *conn)
 
 	if (PQstatus(conn) != CONNECTION_OK)
 		return at;
-	result = PQexec(conn, "SELECT pg_catalog.current_database(), pg_catalog.current_setting('mgrepl.database', true),"
+	result = cli_exec(conn, "SELECT pg_catalog.current_database(), pg_catalog.current_setting('mgrepl.database', true),"
 					" EXISTS (SELECT FROM pg_catalog.pg_extension WHERE extname OPERATOR(pg_catalog.=) 'mgrepl')");
 	if (PQntuples(result) == 1)
 	{
@@ -334,7 +335,8 @@ cli_connect(const cli_target *target)
 	{
 		say_libpq("", PQerrorMessage(conn));
 		if (PQconnectionNeedsPassword(conn))
-			cli_hint("Put the password in a password file (~/.pgpass or PGPASSFILE), or in PGPASSWORD.");
+			cli_hint("Put the password in a password file (~/.pgpass or PGPASSFILE), or in PGPASSWORD.%s",
+					 cli_was_root() ? " Under sudo, that is the file of user \"" CLI_SERVER_USER "\"." : "");
 		if (geteuid() == 0 && strstr(PQerrorMessage(conn), "\"root\"") != NULL)
 			cli_hint("Specify a role with --username, or run the command as the server's user: "
 					 "runuser -u postgres -- mgreplctl ...");
@@ -366,7 +368,7 @@ cli_connect_database(PGconn *first, const char *database, const char *applicatio
 static bool
 has_current_extension(PGconn *conn)
 {
-	PGresult   *result = PQexec(conn, "SELECT FROM pg_catalog.pg_extension WHERE extname OPERATOR(pg_catalog.=) 'mgrepl'"
+	PGresult   *result = cli_exec(conn, "SELECT FROM pg_catalog.pg_extension WHERE extname OPERATOR(pg_catalog.=) 'mgrepl'"
 								" AND extversion OPERATOR(pg_catalog.=) '" MGREPL_VERSION "'");
 	bool		found = PQntuples(result) == 1;
 
@@ -399,7 +401,7 @@ hint_by_state(PGconn *conn, const char *state)
 PGresult *
 cli_query(PGconn *conn, const char *sql, int n, const char *const *values)
 {
-	return cli_check_result(conn, PQexecParams(conn, sql, n, NULL, values, NULL, NULL, 0));
+	return cli_check_result(conn, cli_exec_params(conn, sql, n, values));
 }
 
 PGresult *

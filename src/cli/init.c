@@ -3,7 +3,9 @@
  *
  * A new server is created and started first, so that both cases take the same path: inspect the
  * running server, add the role, restart with the new settings, and bootstrap.  Every step can be
- * repeated, so the command can be run again after a failure.
+ * repeated, so the command can be run again after a failure.  If the server cannot serve with the
+ * new settings, it gets the previous ones back.  After any other failure it serves outside a
+ * cluster, and its clients are spared a second restart.
  *
  * A stopped server is first checked by its files, because to start a copy of a live server can
  * damage that server's archive or cluster.  After a later refusal, the start is undone.
@@ -24,7 +26,11 @@
 #include "cli/tls.h"
 #include "core/address.h"
 #include "core/text.h"
+#include "host/os/clock.h"
 
+/* CREATE EXTENSION blocks writers while it waits for a lock, so each wait is limited. */
+#define LOCK_TIMEOUT		"2s"
+#define LOCK_PAUSE_MS		2000
 
 typedef struct plan
 {
@@ -235,9 +241,22 @@ check_server(PGconn *conn)
 					 "  'To add a node, run mgreplctl invite NAME.'),"
 					 " (NOT EXISTS (SELECT FROM pg_available_extensions WHERE name = 'mgrepl'),"
 					 "  'mgrepl is not installed for this server',"
-					 "  'Install the extension for this version of PostgreSQL.')"
+					 "  'Install the extension for this version of PostgreSQL.'),"
+					 " (EXISTS (SELECT FROM pg_prepared_xacts),"
+					 "  'the server has prepared transactions',"
+					 "  'Finish those in pg_prepared_xacts, and repeat this command.')"
 					 ") v (applies, problem, hint) WHERE applies", 0, NULL);
 	return cli_no_problem(rows);
+}
+
+/* A server that has loaded mgrepl, as after a failed run, may hold the port itself. */
+static bool
+check_listen_address(const plan *p, PGconn *conn)
+{
+	char		current[CLI_TEXT_MAX];
+
+	return show(conn, "mgrepl.listen_address", current) &&
+		cli_setup_try_address(&p->node, current[0] != '\0');
 }
 
 /* By default, the configured database, else the only one that users have created. */
@@ -368,7 +387,8 @@ prepare(plan *p)
 
 	if (conn == NULL)
 		return CLI_NO_SERVER;
-	if (!check_server(conn) || !choose_further_databases(p, conn) || !choose_database(p, conn) ||
+	if (!check_server(conn) || !check_listen_address(p, conn) ||
+		!choose_further_databases(p, conn) || !choose_database(p, conn) ||
 		!collect_settings(p, conn))
 	{
 		PQfinish(conn);
@@ -446,25 +466,35 @@ create_and_prepare(plan *p)
 	return code == CLI_REFUSED && !cli_directory_clear(pgdata, existed) ? CLI_FAILED : code;
 }
 
-/* If the server does not start with the new settings, start it with its previous ones. */
-static bool
-restart(cli_setup *node, bool skips_checksums)
-{
-	char		path[CLI_PATH_MAX];
-	char	   *previous = cli_read_file(cli_server_path(&node->server, CONF_AUTO_FILE, path));
-	bool		stopped = previous != NULL && cli_server_stop(&node->server);
-	bool		good = stopped && conf_write(node->server.pgdata, &node->settings) &&
-		(skips_checksums || cli_checksums_enable(&node->server) || !cli_interrupted) &&
-		cli_server_start(&node->server);
+/* ---- the restart ---- */
 
-	if (stopped && !good && !cli_server_is_running(&node->server))
-	{
-		cli_interrupted = 0;
-		if (restore_settings(&node->server, previous) && cli_server_start(&node->server))
-			cli_hint("The server is running with its previous settings.");
-	}
-	free(previous);
-	return good;
+/* Restarts the server with `previous` as its postgresql.auto.conf, also after an interruption. */
+static void
+undo_restart(cli_server *server, const char *previous)
+{
+	cli_interrupted = 0;
+	if (cli_server_is_running(server) && !cli_server_stop(server) && cli_server_is_running(server))
+		return;
+	server->was_stopped = true;
+	if (restore_settings(server, previous) && cli_server_start(server))
+		cli_hint("The server is running with its previous settings.");
+}
+
+static bool
+restart(plan *p, const char *previous)
+{
+	cli_server *server = &p->node.server;
+	bool		stopped = cli_server_stop(server);
+
+	if (stopped && conf_write(server->pgdata, &p->node.settings) &&
+		(p->skips_checksums || cli_checksums_enable(server) || !cli_interrupted) &&
+		cli_server_start(server))
+		return true;
+
+	/* A shutdown continues after an interruption or a timeout. */
+	if (stopped || cli_interrupted || !cli_server_is_ready(server))
+		undo_restart(server, previous);
+	return false;
 }
 
 /* ---- after the restart ---- */
@@ -536,25 +566,104 @@ print_join_commands(plan *p, PGconn *conn)
 	return fflush(stdout) == 0;
 }
 
-static int
-bootstrap(plan *p)
+/* Names the writers that have been open for longer than one attempt to lock their tables. */
+static void
+report_blockers(PGconn *conn)
 {
-	PGconn	   *conn = connect_to(p, p->database);
-	char		further[CLI_TEXT_MAX];
-	bool		good = conn != NULL &&
-		cli_execute(conn, "CREATE EXTENSION IF NOT EXISTS mgrepl") &&
-		cli_execute(conn, "SELECT mgrepl.bootstrap()") && show(conn, "mgrepl.databases", further);
+	PGresult   *rows = cli_query(conn,
+		"SELECT DISTINCT CASE WHEN l.pid IS NULL THEN 'a prepared transaction'"
+		" ELSE format('the transaction of pid %s, user %I', l.pid, coalesce(usename, '')) END"
+		" FROM pg_locks l LEFT JOIN pg_stat_activity a USING (pid) WHERE locktype = 'relation'"
+		" AND granted AND mode NOT IN ('AccessShareLock', 'RowShareLock')"
+		" AND database = (SELECT oid FROM pg_database WHERE datname = current_database())"
+		" AND (l.pid IS NULL OR xact_start < now() - interval '" LOCK_TIMEOUT "') LIMIT 5",
+		0, NULL);
 
-	if (good)
-		cli_say("database \"%s\" is replicated%s%s", p->database,
-				further[0] != '\0' ? ", and so are further databases: " : "",
-				strcmp(further, "*") == 0 ? "all" : further);
-	else
+	for (int i = 0; i < PQntuples(rows); i++)
+		cli_say("waiting for %s", PQgetvalue(rows, i, 0));
+	if (PQntuples(rows) == 0)
+		cli_say("waiting for a moment to lock all tables");
+	PQclear(rows);
+}
+
+static bool
+has_state(const PGresult *result, const char *sqlstate)
+{
+	const char *state = PQresultErrorField(result, PG_DIAG_SQLSTATE);
+
+	return state != NULL && strcmp(state, sqlstate) == 0;
+}
+
+/* Returns the result of the last attempt.  An attempt ends at a lock timeout or a deadlock. */
+static PGresult *
+create_extension(PGconn *conn, int timeout_s)
+{
+	int64_t		end = mg_clock_monotonic_us() + timeout_s * INT64_C(1000000);
+
+	for (;;)
+	{
+		PGresult   *result = cli_exec(conn, "SET LOCAL lock_timeout = '" LOCK_TIMEOUT "';"
+									  " CREATE EXTENSION IF NOT EXISTS mgrepl");
+
+		if (!has_state(result, "55P03") && !has_state(result, "40P01"))
+			return result;
+		report_blockers(conn);
+		if (!mg_wait(-1, 0, LOCK_PAUSE_MS) || mg_clock_monotonic_us() > end)
+			return result;
+		PQclear(result);
+	}
+}
+
+static bool
+bootstrap(plan *p, PGconn *conn)
+{
+	char		further[CLI_TEXT_MAX];
+
+	if (cli_interrupted || !cli_execute(conn, "SELECT mgrepl.bootstrap()") ||
+		!show(conn, "mgrepl.databases", further))
+		return false;
+	cli_say("database \"%s\" is replicated%s%s", p->database,
+			further[0] != '\0' ? ", and so are further databases: " : "",
+			strcmp(further, "*") == 0 ? "all" : further);
+	return true;
+}
+
+/* `previous` is the content of postgresql.auto.conf before the restart. */
+static bool
+form_cluster(plan *p, const char *previous)
+{
+	cli_server *server = &p->node.server;
+	PGconn	   *conn = connect_to(p, p->database);
+	PGresult   *created = conn != NULL ? create_extension(conn, server->timeout_s) : NULL;
+
+	/* While the provider cannot start, all statements on tables fail with this code. */
+	bool		serves = conn != NULL && !has_state(created, "57P03");
+	bool		good = conn != NULL && (created = cli_check_result(conn, created)) != NULL &&
+		bootstrap(p, conn);
+
+	if (!good && serves)
 		cli_hint("The server is running, but not in a cluster. Correct the cause and repeat "
 				 "this command.");
-	good = good && cli_server_wait_synced(&p->node.server, conn, p->node.name) &&
+	good = good && cli_server_wait_synced(server, conn, p->node.name) &&
 		print_join_commands(p, conn);
+	PQclear(created);
 	PQfinish(conn);
+	if (!serves)
+		undo_restart(server, previous);
+	return good;
+}
+
+static int
+restart_as_node(plan *p)
+{
+	char		path[CLI_PATH_MAX];
+	char	   *previous = cli_read_file(cli_server_path(&p->node.server, CONF_AUTO_FILE, path));
+	bool		good = previous != NULL && !cli_interrupted && restart(p, previous) &&
+		form_cluster(p, previous);
+
+	if (cli_interrupted)
+		cli_error("interrupted");
+	free(previous);
 	return good ? CLI_DONE : CLI_FAILED;
 }
 
@@ -586,9 +695,7 @@ run_init(cli_target *target, const char *const *args)
 		return CLI_USAGE;
 	cli_catch_signals();
 	code = cli_server_exists(server) ? convert_server(&p) : create_and_prepare(&p);
-	if (code != CLI_DONE)
-		return code;
-	return restart(&p.node, p.skips_checksums) ? bootstrap(&p) : CLI_FAILED;
+	return code == CLI_DONE ? restart_as_node(&p) : code;
 }
 
 const cli_command cli_init_command = {

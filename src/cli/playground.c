@@ -194,7 +194,7 @@ make_first(const place *p)
 		return false;
 	if ((conn = connect_first(p)) == NULL)
 		return false;
-	made = PQexec(conn, "CREATE EXTENSION mgrepl");
+	made = cli_exec(conn, "CREATE EXTENSION mgrepl");
 	if (PQresultStatus(made) != PGRES_COMMAND_OK)
 	{
 		cli_error("could not create the extension: %s", PQerrorMessage(conn));
@@ -207,7 +207,7 @@ make_first(const place *p)
 	/* Its process for the network starts a moment after the server. */
 	for (int64_t end = mg_clock_monotonic_us() + WAIT_US; begun == NULL && !cli_interrupted;)
 	{
-		PGresult   *try = PQexec(conn, "SELECT mgrepl.bootstrap()");
+		PGresult   *try = cli_exec(conn, "SELECT mgrepl.bootstrap()");
 
 		if (PQresultStatus(try) == PGRES_TUPLES_OK)
 			begun = try;

@@ -459,7 +459,7 @@ cli_server_connect(const cli_server *server, const cli_target *target)
 static bool
 show_catch_up(PGconn *conn, cli_progress *progress, uint64_t *first)
 {
-	PGresult   *row = PQexec(conn, "SELECT min(value::bigint), greatest(max(value::bigint),"
+	PGresult   *row = cli_exec(conn, "SELECT min(value::bigint), greatest(max(value::bigint),"
 							 " (SELECT max(committed) FROM mgrepl.members))"
 							 " FROM mgrepl.status WHERE name IN ('committed_seqno', 'delivered')");
 	uint64_t	at = PQntuples(row) == 1 ? strtoull(PQgetvalue(row, 0, 0), NULL, 10) : 0;

@@ -3,12 +3,16 @@
  */
 #include "cli/setup.h"
 
+#include <errno.h>
+#include <netdb.h>
 #include <stdlib.h>
 #include <strings.h>
+#include <sys/socket.h>
 #include <unistd.h>
 
 #include "core/address.h"
 #include "core/text.h"
+#include "host/net/endpoint.h"
 
 cli_setup	cli_setup_given = {.server.timeout_s = 300};
 static const char *node_name;
@@ -131,6 +135,49 @@ cli_setup_check_address(const cli_setup *setup)
 	cli_error("--%s-address=%s is not an address that other members can connect to%s",
 			  is_set ? "node" : "listen", cli_setup_address(setup),
 			  is_set ? "" : "; also specify --node-address");
+	return false;
+}
+
+/* Binds a socket as the provider will, and closes it.  Returns NULL, or the reason for a failure. */
+static const char *
+try_bind(mg_host_port *at)
+{
+	struct addrinfo hints = {.ai_flags = AI_NUMERICHOST,.ai_socktype = SOCK_STREAM};
+	struct addrinfo *found;
+	char		port[16];
+	const char *reason = NULL;
+	int			fd;
+
+	snprintf(port, sizeof(port), "%d", at->port);
+	if (!mg_endpoint_resolve(at) ||
+		getaddrinfo(strcmp(at->host, "*") == 0 ? "0.0.0.0" : at->host, port, &hints, &found) != 0)
+		return "the host name is unknown";
+	fd = socket(found->ai_family, SOCK_STREAM, 0);
+	if (fd < 0 || setsockopt(fd, SOL_SOCKET, SO_REUSEADDR, &(int) {1}, sizeof(int)) != 0 ||
+		bind(fd, found->ai_addr, found->ai_addrlen) != 0)
+		reason = strerror(errno);
+	if (fd >= 0)
+		close(fd);
+	freeaddrinfo(found);
+	return reason;
+}
+
+bool
+cli_setup_try_address(const cli_setup *setup, bool may_be_in_use)
+{
+	const char *reason = "it is not valid";
+	mg_host_port at;
+
+	if (mg_endpoint_parse(setup->listen_address, MG_ADDRESS_LISTEN, &at))
+	{
+		at.port = may_be_in_use ? 0 : at.port;
+		reason = try_bind(&at);
+	}
+	if (reason == NULL)
+		return true;
+	cli_error("cannot listen on %s: %s", setup->listen_address, reason);
+	cli_hint("--listen-address needs an address of this machine, and a free port. If other nodes "
+			 "connect through NAT, specify their address for this node with --node-address.");
 	return false;
 }
 

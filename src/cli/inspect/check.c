@@ -307,7 +307,7 @@ hold_off_writers(const char *table, const char *mode)
 	snprintf(sql, sizeof(sql), "LOCK TABLE %s IN %s MODE", table, mode);
 	for (size_t i = 0; good && i < sizeof(sets) / sizeof(sets[0]); i++)
 	{
-		PGresult   *result = PQexec(nodes[0].conn, sets[i]);
+		PGresult   *result = cli_exec(nodes[0].conn, sets[i]);
 
 		good = PQresultStatus(result) == PGRES_COMMAND_OK;
 		if (!good)
@@ -332,10 +332,10 @@ look_for_good(const char *table, const char *buckets, char **keys)
 	bool		good;
 
 	/* LOCK TABLE takes no materialized view. */
-	PQclear(PQexec(nodes[0].conn, BEGIN));
+	PQclear(cli_exec(nodes[0].conn, BEGIN));
 	good = cli_value(nodes[0].conn, "SELECT relkind FROM pg_catalog.pg_class WHERE oid = $1::pg_catalog.regclass", table, kind, sizeof(kind)) &&
 		(kind[0] == 'm' || hold_off_writers(table, "SHARE")) && look_again(table, buckets, keys);
-	PQclear(PQexec(nodes[0].conn, "ROLLBACK"));
+	PQclear(cli_exec(nodes[0].conn, "ROLLBACK"));
 	return good;
 }
 
@@ -405,7 +405,7 @@ static bool
 tell(Node *node, const char *sql, const char *table, const char *value)
 {
 	const char *values[] = {table, value};
-	PGresult   *result = PQexecParams(node->conn, sql, value != NULL ? 2 : 1, NULL, values, NULL, NULL, 0);
+	PGresult   *result = cli_exec_params(node->conn, sql, value != NULL ? 2 : 1, values);
 	bool		good = PQresultStatus(result) == PGRES_TUPLES_OK;
 
 	if (!good)
@@ -475,7 +475,7 @@ commit_everywhere(const char *table)
 
 	for (int i = n_nodes - 1; i >= 0; i--)
 	{
-		PGresult   *result = PQexec(nodes[i].conn, nodes[i].repaired > 0 ? "COMMIT" : "ROLLBACK");
+		PGresult   *result = cli_exec(nodes[i].conn, nodes[i].repaired > 0 ? "COMMIT" : "ROLLBACK");
 
 		if (nodes[i].repaired > 0 && strcmp(PQcmdStatus(result), "COMMIT") != 0)
 		{
@@ -527,7 +527,7 @@ repair(const char *table, const char *buckets, char **keys, bool *repaired)
 	else
 	{
 		for (int i = 0; i < n_nodes; i++)
-			PQclear(PQexec(nodes[i].conn, "ROLLBACK"));
+			PQclear(cli_exec(nodes[i].conn, "ROLLBACK"));
 		if (!good)
 			cli_hint("Nothing was changed in %s.", label(table));
 	}
@@ -731,7 +731,7 @@ find_relation(const char *name, char *oid, size_t cap)
 	bool		good = cli_execute(conn, "BEGIN") && cli_execute(conn, "SET LOCAL search_path TO DEFAULT") &&
 		cli_value(conn, "SELECT coalesce(pg_catalog.to_regclass($1)::pg_catalog.oid, '0')", name, oid, cap);
 
-	PQclear(PQexec(conn, "ROLLBACK"));
+	PQclear(cli_exec(conn, "ROLLBACK"));
 	return good;
 }
 
@@ -885,7 +885,7 @@ enter_database(Node *node, bool repairs)
 	good = good && PQstatus(node->conn) == CONNECTION_OK && cli_execute(node->conn, "SET search_path = pg_catalog, pg_temp") &&
 		cli_execute(node->conn, BEGIN) &&
 		cli_execute(node->conn, "SELECT set_config('session_replication_role', 'replica', true) WHERE current_setting('is_superuser')::boolean") &&
-		PQresultStatus(result = PQexec(node->conn, PQgetvalue(functions, 0, 0))) == PGRES_COMMAND_OK &&
+		PQresultStatus(result = cli_exec(node->conn, PQgetvalue(functions, 0, 0))) == PGRES_COMMAND_OK &&
 		cli_execute(node->conn, "COMMIT");
 	if (!good && functions != NULL)
 		say_trouble(label(node->name), node->conn);
@@ -1011,7 +1011,7 @@ report_read_errors(PGconn *conn)
 	if (names[0] == '\0' || cli_interrupted)
 		return;
 	cli_error("data files may be damaged on%s", names);
-	result = PQexec(conn, "SELECT mgrepl.verify(wait => false)");
+	result = cli_exec(conn, "SELECT mgrepl.verify(wait => false)");
 	if (PQresultStatus(result) == PGRES_TUPLES_OK)
 		cli_hint("Verification was started. It reports damage in mgrepl.verify_findings and mgreplctl status.");
 	else

@@ -172,7 +172,7 @@ test(PGconn *conn, const char *sql, bool *result)
 static void
 check_next_starts(PGconn *conn)
 {
-	PGresult   *rows = PQexec(conn, "SELECT node FROM mgrepl.check_members() WHERE NOT checked"
+	PGresult   *rows = cli_exec(conn, "SELECT node FROM mgrepl.check_members() WHERE NOT checked"
 							  " AND (SELECT is_primary OR node_name = node FROM mgrepl.stat_node)"
 							  " AND node NOT IN (SELECT node FROM mgrepl.conditions WHERE condition = 'silent')");
 
@@ -297,7 +297,7 @@ tell_sick_groups(PGconn *conn)
 static void
 try_donors_of(const char *node, PGconn *conn)
 {
-	PGresult   *rows = PQexec(conn, "SELECT donor, error, hint FROM mgrepl.check_donors() WHERE error IS NOT NULL ORDER BY donor");
+	PGresult   *rows = cli_exec(conn, "SELECT donor, error, hint FROM mgrepl.check_donors() WHERE error IS NOT NULL ORDER BY donor");
 	char		finding[CLI_TEXT_MAX];
 
 	if (PQresultStatus(rows) != PGRES_TUPLES_OK)
@@ -314,7 +314,7 @@ try_donors_of(const char *node, PGconn *conn)
 static void
 try_patches_of(const char *node, PGconn *conn)
 {
-	PGresult   *rows = PQexec(conn, "SELECT patch, detail FROM mgrepl.self_test() WHERE result = 'failed'");
+	PGresult   *rows = cli_exec(conn, "SELECT patch, detail FROM mgrepl.self_test() WHERE result = 'failed'");
 	char		finding[CLI_TEXT_MAX];
 
 	if (PQresultStatus(rows) != PGRES_TUPLES_OK)
@@ -370,9 +370,9 @@ ask_database(PGconn *server, const char *database, const char *sql, const char *
 	PGresult   *result;
 
 	/* The owner of a database chooses its search_path. */
-	PQclear(PQexec(conn, "BEGIN; SET LOCAL search_path = pg_catalog"));
-	result = PQexecParams(conn, sql, parameter != NULL, NULL, &parameter, NULL, NULL, 0);
-	PQclear(PQexec(conn, "ROLLBACK"));
+	PQclear(cli_exec(conn, "BEGIN; SET LOCAL search_path = pg_catalog"));
+	result = cli_exec_params(conn, sql, parameter != NULL, &parameter);
+	PQclear(cli_exec(conn, "ROLLBACK"));
 	PQfinish(conn);
 	return result;
 }
@@ -418,7 +418,7 @@ static void
 compare_oids(PGconn *conn, const char *node, PGconn *other)
 {
 	PGresult   *databases = PQstatus(other) != CONNECTION_OK ? NULL :
-		PQexec(conn, "SELECT datname, m.name, m.address FROM mgrepl.members m, mgrepl.databases d"
+		cli_exec(conn, "SELECT datname, m.name, m.address FROM mgrepl.members m, mgrepl.databases d"
 			   " JOIN pg_catalog.pg_database ON datname = d.name WHERE is_self AND replicated AND datallowconn ORDER BY 1");
 
 	if (PQresultStatus(databases) != PGRES_TUPLES_OK)
@@ -448,7 +448,7 @@ compare_identity(const PGresult *members, PGresult **identities, int row, PGconn
 	char		finding[CLI_TEXT_MAX];
 	int			other;
 
-	identities[row] = PQexec(session, "SELECT system_identifier, timeline_id"
+	identities[row] = cli_exec(session, "SELECT system_identifier, timeline_id"
 							 " FROM pg_catalog.pg_control_system(), pg_catalog.pg_control_checkpoint()");
 	if (PQntuples(identities[row]) != 1)
 		cli_say("the system identifier of %s was not compared; run mgreplctl doctor with a role that can connect to all nodes", node);
@@ -467,7 +467,7 @@ compare_identity(const PGresult *members, PGresult **identities, int row, PGconn
 static void
 note_closed_hba(const char *node, PGconn *session)
 {
-	PGresult   *closed = PQexec(session, "SELECT FROM pg_catalog.pg_hba_file_rules WHERE type <> 'local' AND auth_method <> 'reject'"
+	PGresult   *closed = cli_exec(session, "SELECT FROM pg_catalog.pg_hba_file_rules WHERE type <> 'local' AND auth_method <> 'reject'"
 								" AND address !~ '^(127[.]|::1$|localhost$|samehost$)' HAVING bool_and(user_name = '{+mgrepl_transfer}')");
 
 	if (PQntuples(closed) == 1)
@@ -529,7 +529,7 @@ check_unit(PGconn *conn)
 	static cli_server server;
 	pid_t		postmaster = cli_has_systemd() ? find_postmaster(conn) : 0;
 	PGresult   *row = postmaster == 0 ? NULL :
-		PQexec(conn, "SELECT node_name, setting FROM mgrepl.stat_node, pg_catalog.pg_settings WHERE name = 'data_directory'"
+		cli_exec(conn, "SELECT node_name, setting FROM mgrepl.stat_node, pg_catalog.pg_settings WHERE name = 'data_directory'"
 			   " AND pg_catalog.inet_client_addr() IS NOT DISTINCT FROM pg_catalog.inet_server_addr()");
 	char		finding[CLI_TEXT_MAX];
 	char		remedy[CLI_TEXT_MAX];

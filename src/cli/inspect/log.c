@@ -78,7 +78,7 @@ list_databases(cli_target *target, const char *directory)
 		conn = cli_server_connect(&server, target);
 	else if (!target->quiet)
 		conn = cli_connect(target);
-	rows = PQexec(conn, databases_sql);
+	rows = cli_exec(conn, databases_sql);
 	PQfinish(conn);
 	return rows;
 }

@@ -55,7 +55,7 @@ query_with_health(PGconn *conn, const char *sql)
 bool
 cli_has_health(PGconn *conn)
 {
-	PGresult   *view = PQexec(conn, "SELECT WHERE pg_catalog.to_regclass('mgrepl.member_health') IS NOT NULL");
+	PGresult   *view = cli_exec(conn, "SELECT WHERE pg_catalog.to_regclass('mgrepl.member_health') IS NOT NULL");
 	bool		found = PQntuples(view) == 1;
 
 	PQclear(view);
@@ -65,7 +65,7 @@ cli_has_health(PGconn *conn)
 bool
 cli_sees_groups(PGconn *conn)
 {
-	PGresult   *view = PQexec(conn, "SELECT WHERE pg_catalog.has_table_privilege(pg_catalog.to_regclass('mgrepl.stat_groups'), 'SELECT')");
+	PGresult   *view = cli_exec(conn, "SELECT WHERE pg_catalog.has_table_privilege(pg_catalog.to_regclass('mgrepl.stat_groups'), 'SELECT')");
 	bool		found = PQntuples(view) == 1;
 
 	PQclear(view);
@@ -254,7 +254,7 @@ look(PGconn *conn, char *error, size_t cap)
 	static const char *sql =
 		"SELECT role, peer, phase, coalesce(bytes_done, 0), coalesce(bytes_total, 0), error, phase IN ('failed', 'none')"
 		" FROM mgrepl.transfer_progress ORDER BY 1, 2";
-	PGresult   *rows = PQexec(conn, sql);
+	PGresult   *rows = cli_exec(conn, sql);
 	int			running = 0;
 
 	if (PQresultStatus(rows) != PGRES_TUPLES_OK)

@@ -88,7 +88,7 @@ send_rules(edit *e, const char *sql, PGresult **rows)
 	char	   *value = hba_rules_format(&e->rules);
 	const char *values[] = {value};
 	bool		good = value != NULL &&
-		take_result(e, PQexecParams(e->conn, sql, 1, NULL, values, NULL, NULL, 0), rows);
+		take_result(e, cli_exec_params(e->conn, sql, 1, values), rows);
 
 	free(value);
 	return good;
@@ -98,7 +98,7 @@ static bool
 read_stored(edit *e)
 {
 	e->rules.n = 0;
-	return take_result(e, PQexec(e->conn, stored_sql), &e->stored) &&
+	return take_result(e, cli_exec(e->conn, stored_sql), &e->stored) &&
 		hba_rules_parse_setting(&e->rules, PQgetvalue(e->stored, 0, 0));
 }
 
@@ -292,9 +292,9 @@ make_list(edit *e)
 static bool
 try_change(edit *e)
 {
-	return take_result(e, PQexec(e->conn, begin_sql), NULL) && make_list(e) &&
+	return take_result(e, cli_exec(e->conn, begin_sql), NULL) && make_list(e) &&
 		send_rules(e, "SELECT mgrepl.set('" SETTING "', $1)", NULL) &&
-		take_result(e, PQexec(e->conn, commit_sql), NULL);
+		take_result(e, cli_exec(e->conn, commit_sql), NULL);
 }
 
 /* On one server, PostgreSQL reports a conflict in a catalog as XX000 or 23505. */

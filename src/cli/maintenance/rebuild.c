@@ -64,7 +64,7 @@ await_transfer(PGconn *conn)
 	cli_progress_step(&progress, "state transfer", NULL);
 	while (good && PQstatus(conn) == CONNECTION_OK && (good = cli_pause(TRANSFER_POLL_MS)))
 	{
-		PGresult   *row = PQexec(conn, transfer_sql);
+		PGresult   *row = cli_exec(conn, transfer_sql);
 		uint64_t	before = progress.done;
 		const char *error = PQntuples(row) > 0 ? PQgetvalue(row, 0, 2) : "";
 

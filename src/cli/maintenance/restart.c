@@ -322,7 +322,7 @@ static bool
 shut_down(PGconn *conn)
 {
 	int64_t		end = CLI_NOW_MS() + server.timeout_s * INT64_C(1000);
-	PGresult   *result = PQexec(conn, "SELECT mgrepl.restart_server()");
+	PGresult   *result = cli_exec(conn, "SELECT mgrepl.restart_server()");
 	bool		sent = PQresultStatus(result) == PGRES_TUPLES_OK || PQstatus(conn) != CONNECTION_OK;
 
 	PQclear(result);

@@ -250,7 +250,7 @@ run(const installation *version, const char *const *args)
 static bool
 run_script(PGconn *conn, const char *sql)
 {
-	PGresult   *result = PQexec(conn, sql);
+	PGresult   *result = cli_exec(conn, sql);
 	bool		good = PQresultStatus(result) != PGRES_FATAL_ERROR;
 
 	if (!good)
@@ -691,12 +691,11 @@ switch_files(void)
 		 take_over(NEW_DIR "/global"));
 }
 
-/* pg_ctl restart takes the program and its options from this file.  Its -D may be relative. */
+/* The private starts have overwritten postmaster.opts, so the server's own options are restored. */
 static bool
 start(const installation *version)
 {
-	const char *command = format_text("%s/postgres%s \"-D\" \"$PGDATA\"\n", version->bindir,
-									  state.options);
+	const char *command = format_text("%s/postgres%s\n", version->bindir, state.options);
 
 	server.bindir = version->bindir;
 	server.was_stopped = true;
