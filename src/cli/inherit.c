@@ -9,7 +9,6 @@
 
 #include <fnmatch.h>
 #include <inttypes.h>
-#include <locale.h>
 #include <stdlib.h>
 #include <string.h>
 #include <strings.h>
@@ -40,7 +39,10 @@ static const char *const local_patterns[] = {
 	"huge_page*", "*shared_memory_type", "max_stack_depth", "io_method", NULL
 };
 
-/* initdb and pg_createcluster write these lines.  The first ones get the machine's own values. */
+/*
+ * initdb and pg_createcluster write these lines.  An entry without a value matches any value,
+ * because initdb derives it from the machine.
+ */
 static const char *const initial_lines[][2] = {
 	{"timezone"}, {"log_timezone"}, {"datestyle"}, {"default_text_search_config"},
 	{"lc_messages"}, {"lc_monetary"}, {"lc_numeric"}, {"lc_time"},
@@ -67,21 +69,28 @@ is_initial(const char *name, const char *value)
 	return false;
 }
 
-/* Does the setting name a locale that this machine lacks? */
+/*
+ * Asks this machine's server program about a setting, and about its value unless that is NULL.
+ * After a refusal, program->said has the reason.
+ */
 static bool
-lacks_locale(const mg_donor_setting *s)
+is_accepted(const cli_setup *node, const char *name, const char *value, mg_program *program)
 {
-	locale_t	locale;
+	static char path[CLI_PATH_MAX];
 
-	if (s->value == NULL || strncmp(s->name, "lc_", strlen("lc_")) != 0)
-		return false;
-	locale = newlocale(LC_ALL_MASK, s->value, (locale_t) 0);
-	if (locale != (locale_t) 0)
-		freelocale(locale);
-	return locale == (locale_t) 0;
+	/* The program accepts any custom setting, and other users could see a password in its value. */
+	if (strchr(name, '.') != NULL)
+		return true;
+	cli_find_program(node->server.bindir, "postgres", path);
+	*program = (mg_program) {.path = path};
+	cli_program_add(program, (const char *const[]) {"-C", name, "-D", "/", "-c",
+					"config_file=/dev/null", NULL});
+	if (value != NULL)
+		mg_program_add(program, "--%s=%s", name, value);
+	return mg_program_run(program) == 0;
 }
 
-/* The language of messages changes no result, so a node may lack the donor's. */
+/* A node can do without the donor's language of messages, and without a setting that it lacks. */
 bool
 cli_inherit_check(PGconn *donor, const cli_setup *node)
 {
@@ -94,17 +103,22 @@ cli_inherit_check(PGconn *donor, const cli_setup *node)
 	for (int i = 0; good && i < PQntuples(rows); i++)
 	{
 		mg_donor_setting s = mg_donor_setting_at(rows, i);
+		mg_program	with_value;
+		mg_program	without;
 
-		good = !lacks_locale(&s) || strcmp(s.name, "lc_messages") == 0 ||
-			conf_get(&node->settings, s.name) != NULL;
-		if (good)
+		if (s.value == NULL || !is_inherited(s.name) || conf_get(&node->settings, s.name) != NULL ||
+			strcmp(s.name, "lc_messages") == 0 || is_accepted(node, s.name, s.value, &with_value) ||
+			!is_accepted(node, s.name, NULL, &without))
 			continue;
-		cli_error("the donor has %s = '%s', and this machine lacks that locale", s.name, s.value);
-		cli_hint("Install the locale. With --set=%s=LOCALE, results can differ between the nodes.",
-				 s.name);
+		(void) mg_program_last_line(&with_value);
+		cli_error("this machine cannot take the donor's %s = '%s': %s", s.name, s.value,
+				  with_value.said);
+		cli_hint("Install what is missing, such as a locale or a time zone. With --set=%s=VALUE, "
+				 "results can differ between the nodes.", s.name);
+		good = false;
 	}
 	PQclear(rows);
-	return good;
+	return good && !cli_interrupted;
 }
 
 /* pg_conftool prints "name = value", with quotes where necessary. */
@@ -165,6 +179,22 @@ report(const heir *h, const char *name, const char *value, const char *verb)
 		cli_say("%s = '%s' in \"%s\" %s '%s'", name, own, h->path, verb, value);
 }
 
+/*
+ * A member appends mgrepl to the session_preload_libraries of its postgresql.conf, and writes the
+ * result to postgresql.auto.conf.  The new node does the same, so its file needs the other entries.
+ */
+static bool
+take_session_libraries(heir *h, const mg_donor_setting *s)
+{
+	const char *last = strrchr(s->value, ',');
+	char		others[CLI_TEXT_MAX];
+
+	if (last == NULL || strstr(last, "mgrepl") == NULL)
+		return true;
+	snprintf(others, sizeof(others), "%.*s", (int) (last - s->value), s->value);
+	return conf_set(&h->defaults, s->name, others);
+}
+
 static bool
 take_setting(heir *h, const mg_donor_setting *s)
 {
@@ -174,6 +204,7 @@ take_setting(heir *h, const mg_donor_setting *s)
 	bool		is_mode = strcmp(s->name, "mgrepl.mode") == 0 ||
 		strcmp(s->name, "mgrepl.databases") == 0;
 	bool		is_copied = strstr(s->source, CONF_AUTO_FILE) != NULL;
+	mg_program	program;
 
 	if (conf_get(auto_conf, s->name) != NULL)
 		return true;
@@ -198,25 +229,50 @@ take_setting(heir *h, const mg_donor_setting *s)
 		report(h, s->name, s->value, "is overridden in " CONF_AUTO_FILE " by the donor's");
 		return conf_set(auto_conf, s->name, s->value);
 	}
+	if (is_copied && own == NULL && strcmp(s->name, "session_preload_libraries") == 0)
+		return take_session_libraries(h, s);
 	if (is_copied && !is_mode)
 	{
 		report(h, s->name, s->value, "is overridden in " CONF_AUTO_FILE " by the donor's");
 		return true;
 	}
-	if ((own != NULL && !is_initial(s->name, own)) || lacks_locale(s))
+	if (own != NULL && !is_initial(s->name, own))
 	{
 		report(h, s->name, s->value, "is kept, but the donor has");
 		return conf_set(auto_conf, s->name, NULL);
 	}
+	if (!is_accepted(h->node, s->name, s->value, &program))
+	{
+		if (!cli_interrupted)
+			cli_say("%s = '%s' is not copied, because this server lacks it", s->name, s->value);
+		return !cli_interrupted;
+	}
 	report(h, s->name, s->value, "is replaced by the donor's");
 	return is_copied || conf_set(&h->defaults, s->name, s->value);
+}
+
+/* Returns the bytes of physical memory, or the lower limit of this container. */
+static int64_t
+available_memory(void)
+{
+	int64_t		memory = (int64_t) sysconf(_SC_PHYS_PAGES) * sysconf(_SC_PAGESIZE);
+	FILE	   *file = fopen("/sys/fs/cgroup/memory.max", "re");
+	char		line[32];
+	int64_t		limit = 0;
+
+	if (file == NULL)
+		return memory;
+	if (fgets(line, sizeof(line), file) != NULL)
+		limit = strtoll(line, NULL, 10);	/* 0 for "max" */
+	fclose(file);
+	return limit > 0 && limit < memory ? limit : memory;
 }
 
 /* On a machine that is too small for the donor's shared_buffers, takes a quarter of the memory. */
 static bool
 fit_memory(heir *h, PGconn *donor)
 {
-	int64_t		memory = (int64_t) sysconf(_SC_PHYS_PAGES) * sysconf(_SC_PAGESIZE);
+	int64_t		memory = available_memory();
 	const char *theirs = conf_get(&h->defaults, "shared_buffers");
 	char		text[CLI_SIZE_BYTES];
 

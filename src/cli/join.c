@@ -470,7 +470,7 @@ prepare(PGconn *conn, plan *p, mg_donation *d)
 
 /*
  * The path of a key file during the copy, or "".  The data directory must be empty for the copy, so
- * the file is beside it, or else in the user's home directory.  A mount point's parent is root's.
+ * the file is beside it, or in the user's home directory if the parent is not writable.
  */
 static const char *
 staged_path(const plan *p, const char *suffix, char to[CLI_PATH_MAX])

@@ -10,6 +10,7 @@
 #include "sst/settings.h"
 
 #define LIBRARIES "shared_preload_libraries"
+#define SESSION_LIBRARIES "session_preload_libraries"
 
 void
 cli_trouble(PGconn *donor, const mg_trouble *trouble)
@@ -100,7 +101,8 @@ search_path(PGconn *donor, const conf *settings, const char *name, const char *s
 }
 
 static bool
-has_listed_libraries(PGconn *donor, const mg_here *here, const char *list, mg_trouble *trouble)
+has_listed_libraries(PGconn *donor, const mg_here *here, const char *setting, const char *list,
+					 mg_trouble *trouble)
 {
 	char		name[CLI_PATH_MAX];
 
@@ -112,7 +114,7 @@ has_listed_libraries(PGconn *donor, const mg_here *here, const char *list, mg_tr
 		while (!quoted && strchr(" \t", list[len - 1]) != NULL)
 			len--;
 		snprintf(name, sizeof(name), "%.*s", (int) len, list + quoted);
-		if (!mg_fit_meets(here, PQdb(donor), "library", name, LIBRARIES, trouble))
+		if (!mg_fit_meets(here, PQdb(donor), "library", name, setting, trouble))
 			return false;
 		list += quoted + len;
 		list += strcspn(list, ",");
@@ -120,9 +122,12 @@ has_listed_libraries(PGconn *donor, const mg_here *here, const char *list, mg_tr
 	return true;
 }
 
-/* A member rejects a list that it cannot load, but a new node has no other list to start with. */
+/*
+ * A member rejects a cluster's list that it cannot load, but a new node has no other list to start
+ * with.  Without one of the donor's session libraries, it would refuse all logins.
+ */
 static bool
-has_cluster_libraries(PGconn *donor, const mg_here *here, mg_trouble *trouble)
+has_inherited_libraries(PGconn *donor, const mg_here *here, const conf *given, mg_trouble *trouble)
 {
 	PGresult   *rows = mg_donor_settings(donor, trouble);
 	bool		good = rows != NULL;
@@ -132,8 +137,12 @@ has_cluster_libraries(PGconn *donor, const mg_here *here, mg_trouble *trouble)
 		mg_donor_setting setting = mg_donor_setting_at(rows, i);
 		const char *list = mg_entry_value(setting.entry);
 
-		if (list != NULL && strcmp(setting.name, LIBRARIES) == 0)
-			good = has_listed_libraries(donor, here, list, trouble);
+		if (strcmp(setting.name, SESSION_LIBRARIES) == 0)
+			list = setting.value;
+		else if (strcmp(setting.name, LIBRARIES) != 0)
+			continue;
+		if (list != NULL && conf_get(given, setting.name) == NULL)
+			good = has_listed_libraries(donor, here, setting.name, list, trouble);
 	}
 	PQclear(rows);
 	return good;
@@ -160,8 +169,7 @@ server_fits(PGconn *donor, const mg_donation *d, const cli_place *p, mg_trouble 
 		here.destdir = conf_get(p->settings, "extension_destdir");
 		here.build_options = strstr(found.configure, "--") != NULL ? found.configure : NULL;
 	}
-	return mg_fit_donor(donor, d, &here, trouble) &&
-		(conf_get(p->settings, LIBRARIES) != NULL || has_cluster_libraries(donor, &here, trouble));
+	return mg_fit_donor(donor, d, &here, trouble) && has_inherited_libraries(donor, &here, p->settings, trouble);
 }
 
 static void

@@ -7,6 +7,7 @@
 #include <string.h>
 #include <unistd.h>
 
+#include "cli/conf.h"
 #include "host/os/clock.h"
 
 #define POLL_MS		100
@@ -96,7 +97,8 @@ cli_supervisor_has_lost(const cli_server *server, pid_t postmaster)
 /*
  * Prepares postmaster.opts, from which "pg_ctl restart" takes the program and its options.  The
  * program becomes the one in `bindir`, if that is known.  A relative -D is removed, because the
- * directory that it was relative to is unknown; the server then uses the -D of pg_ctl.
+ * directory that it was relative to is unknown; the server then uses the -D of pg_ctl.  It stays if
+ * it leads to configuration files that are not in the data directory.
  */
 static bool
 renew_command(const cli_server *server)
@@ -108,13 +110,15 @@ renew_command(const cli_server *server)
 	char	   *options;
 	char	   *fresh;
 	int			len;
+	bool		needs_option;
 	bool		good;
 
 	if (old == NULL)
 		return false;
 	old[strcspn(old, "\n")] = '\0';
 	options = strstr(old, " \"") != NULL ? strstr(old, " \"") : strchr(old, '\0');
-	for (char *at = options; (at = strstr(at, option)) != NULL;)
+	needs_option = !conf_has_main_file(server->pgdata) && strstr(options, "config_file=") == NULL;
+	for (char *at = options; !needs_option && (at = strstr(at, option)) != NULL;)
 	{
 		char	   *value = at + strlen(option);
 		char	   *end;

@@ -113,7 +113,7 @@ end_description(search *s)
 	for (char *rest = d->files; d->unit.bindir[0] != '\0' && rest != NULL && rest[0] != '\0';)
 		read_environment_file(d, strsep(&rest, " "));
 
-	/* Without a server, the ExecStop= of a forking unit fails. */
+	/* After pg_ctl stop, the ExecStop= of a forking unit fails, so Restart=on-failure applies. */
 	d->unit.revives |= d->forks && d->restarts_on_failure;
 	m = d->unit.name[0] != '\0' ? match_of(s, d) : MATCH_NONE;
 	if (m > s->best_match)

@@ -68,7 +68,10 @@ ok( $c->wait_sql(1, q{SELECT string_agg(split_part(finding, ' ', 2), ' ' ORDER B
 # ---- mgreplctl join, into a cluster of Debian's ----
 SKIP:
 {
-	skip 'postgresql-common is not installed', 11 if !-x '/usr/bin/pg_conftool';
+	skip 'postgresql-common is not installed', 15 if !-x '/usr/bin/pg_conftool';
+	append_to_file("$etc/first.conf", "session_preload_libraries = auto_explain\n");
+	$c->node(1)->reload;
+	$c->wait_sql(1, 'SHOW session_preload_libraries', 'auto_explain, mgrepl');
 	my @rules = map { "host all $_ all md5" } qw(a b);
 	$c->sql(1, "SELECT mgrepl.set('mgrepl.hba_rules', '$rules[0]; $rules[1];')");
 	$c->wait_sql(1, q{SELECT current_setting('mgrepl.hba_rules') <> ''}, 't');
@@ -87,11 +90,20 @@ SKIP:
 	local $ENV{PG_CLUSTER_CONF_ROOT} = $etc;
 	my @join = ('join', '-D', $data, '--bindir', $c->node(1)->config_data('--bindir'),
 		'--donor', $c->node(1)->connstr('postgres'), "--listen-address=127.0.0.1:$group_port", '--', '--no-sync');
-	append_to_file("$etc/first.conf", "lc_monetary = 'xx_XX'\n");
+	for my $case ([qw(lc_monetary xx_XX C)], [qw(log_timezone No/Where UTC)])
+	{
+		my ($name, $missing, $present) = @$case;
+		append_to_file("$etc/first.conf", "$name = '$missing'\n");
+		my $refused = MgCluster::tool('', @join);
+		like("$refused->{exit}: $refused->{err}", qr/^5: .*$missing/, "join refuses a $name that this machine lacks");
+		append_to_file("$etc/first.conf", "$name = '$present'\n");
+	}
+	like(MgCluster::tool('', $join[0], '--set=dynamic_library_path=/absent', @join[ 1 .. $#join ])->{err},
+		qr/"auto_explain" of session_preload_libraries/, 'and a session library');
+	append_to_file("$etc/first.conf", "lc_messages = 'xx_XX'\n");
 	my $r = MgCluster::tool('', @join);
-	like("$r->{exit}: $r->{err}", qr/^5: .*lc_monetary = 'xx_XX', and this machine lacks/, 'a missing locale is refused');
-	append_to_file("$etc/first.conf", "lc_monetary = 'C'\n");
-	$r = MgCluster::tool('', @join);
+	append_to_file("$etc/first.conf", "lc_messages = 'C'\n");
+	like($r->{out}, qr/lc_messages = 'xx_XX' is not copied/, 'the language of messages may be missing');
 	is($r->{exit}, 0, 'mgreplctl join') or diag($r->{err});
 	like($r->{out}, qr/mgrepl.mode = 'optimistic' .* is kept, but the donor has 'transparent'.*admit your clients/s,
 		'... reports a difference');
@@ -103,6 +115,7 @@ SKIP:
 	like($r->{out}, qr/TimeZone = 'Etc.UTC' .* is replaced by the donor's 'Asia.Tokyo'/, "... but not the values of initdb");
 	is($value->('statement_timeout'), 50 * 60_000, '... takes any setting');
 	like(slurp_file("$own/postgresql.conf"), qr/^app.region = 'east'$/m, '... also a custom one');
+	like(slurp_file("$own/postgresql.conf"), qr/^session_preload_libraries = 'auto_explain'$/m, '... and the session libraries');
 	is($value->('log_directory'), 'log', '... but no path');
 	unlike(slurp_file("$data/postgresql.auto.conf"), qr/read_only|search_path|weight|max_prepared/,
 		"... without the donor's own state");
