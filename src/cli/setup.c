@@ -8,6 +8,7 @@
 #include <stdlib.h>
 #include <strings.h>
 #include <sys/socket.h>
+#include <sys/stat.h>
 #include <unistd.h>
 
 #include "core/address.h"
@@ -162,12 +163,26 @@ try_bind(mg_host_port *at)
 	return reason;
 }
 
+static bool
+is_in_other_network(const cli_server *server)
+{
+	char		path[64];
+	struct stat theirs;
+	struct stat own;
+
+	snprintf(path, sizeof(path), "/proc/%d/ns/net", (int) cli_server_pid(server));
+	return stat(path, &theirs) == 0 && stat("/proc/self/ns/net", &own) == 0 &&
+		theirs.st_ino != own.st_ino;
+}
+
 bool
 cli_setup_try_address(const cli_setup *setup, bool may_be_in_use)
 {
 	const char *reason = "it is not valid";
 	mg_host_port at;
 
+	if (is_in_other_network(&setup->server))
+		return true;
 	if (mg_endpoint_parse(setup->listen_address, MG_ADDRESS_LISTEN, &at))
 	{
 		at.port = may_be_in_use ? 0 : at.port;

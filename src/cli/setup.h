@@ -42,7 +42,10 @@ extern bool cli_setup_check_name(const char *option, const char *name);
 /* Can other members connect to the address that this node will advertise? */
 extern bool cli_setup_check_address(const cli_setup *setup);
 
-/* Can this machine listen on the listen address?  With `may_be_in_use`, the port is not tested. */
+/*
+ * Could the server bind the listen address?  With `may_be_in_use`, the port is not tested.  A server
+ * in another network namespace passes without a test.
+ */
 extern bool cli_setup_try_address(const cli_setup *setup, bool may_be_in_use);
 
 /* The address that this node advertises. */
