@@ -9,7 +9,6 @@
 #include <string.h>
 #include <unistd.h>
 
-#include "cli/root.h"
 #include "host/os/redact.h"
 #include "sst/donor.h"
 #include "sst/session.h"
@@ -336,7 +335,7 @@ cli_connect(const cli_target *target)
 		say_libpq("", PQerrorMessage(conn));
 		if (PQconnectionNeedsPassword(conn))
 			cli_hint("Put the password in a password file (~/.pgpass or PGPASSFILE), or in PGPASSWORD.%s",
-					 cli_was_root() ? " Under sudo, that is the file of user \"" CLI_SERVER_USER "\"." : "");
+					 getenv("SUDO_UID") != NULL && geteuid() != 0 ? " Under sudo, that is the file of the server's user." : "");
 		if (geteuid() == 0 && strstr(PQerrorMessage(conn), "\"root\"") != NULL)
 			cli_hint("Specify a role with --username, or run the command as the server's user: "
 					 "runuser -u postgres -- mgreplctl ...");

@@ -139,7 +139,7 @@ cli_setup_check_address(const cli_setup *setup)
 	return false;
 }
 
-/* Binds a socket as the provider will, and closes it.  Returns NULL, or the reason for a failure. */
+/* Binds a socket as the provider will, and closes it.  Returns NULL, or why that has failed. */
 static const char *
 try_bind(mg_host_port *at)
 {

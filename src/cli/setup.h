@@ -43,8 +43,8 @@ extern bool cli_setup_check_name(const char *option, const char *name);
 extern bool cli_setup_check_address(const cli_setup *setup);
 
 /*
- * Could the server bind the listen address?  With `may_be_in_use`, the port is not tested.  A server
- * in another network namespace passes without a test.
+ * Could the server bind the listen address?  With `may_be_in_use`, the port is not tested.  A
+ * server in another network namespace passes without a test.
  */
 extern bool cli_setup_try_address(const cli_setup *setup, bool may_be_in_use);
 

@@ -96,7 +96,7 @@ cli_supervisor_has_lost(const cli_server *server, pid_t postmaster)
 
 /*
  * Prepares postmaster.opts, from which "pg_ctl restart" takes the program and its options.  The
- * program becomes the one in `bindir`, if that is known.  A relative -D is removed, because the
+ * program becomes the one in `bindir`, if there is one.  A relative -D is removed, because the
  * directory that it was relative to is unknown; the server then uses the -D of pg_ctl.  It stays if
  * it leads to configuration files that are not in the data directory.
  */
@@ -106,13 +106,16 @@ renew_command(const cli_server *server)
 	static const char option[] = " \"-D";
 	static const char separator[] = "\" \"";
 	char		path[CLI_PATH_MAX];
-	char	   *old = cli_read_file(cli_server_path(server, "postmaster.opts", path));
+	char		program[CLI_PATH_MAX] = "";
+	char	   *old;
 	char	   *options;
 	char	   *fresh;
 	int			len;
 	bool		needs_option;
 	bool		good;
 
+	snprintf(path, sizeof(path), "%s/postmaster.opts", server->pgdata);
+	old = cli_read_file(path);
 	if (old == NULL)
 		return false;
 	old[strcspn(old, "\n")] = '\0';
@@ -130,7 +133,9 @@ renew_command(const cli_server *server)
 		else
 			memmove(at, end + 1, strlen(end));
 	}
-	len = server->bindir != NULL ? asprintf(&fresh, "%s/postgres%s\n", server->bindir, options) :
+	if (server->bindir != NULL)
+		cli_find_program(server->bindir, "postgres", program);
+	len = access(program, X_OK) == 0 ? asprintf(&fresh, "%s%s\n", program, options) :
 		asprintf(&fresh, "%s\n", old);
 	free(old);
 	if (len < 0)

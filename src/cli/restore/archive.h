@@ -1,5 +1,5 @@
 /*
- * cli/archive.h - makes a running node archive the WAL that a recovery of its backup needs.
+ * cli/restore/archive.h - makes a running node archive the WAL that a recovery of its backup needs.
  */
 #ifndef MG_CLI_ARCHIVE_H
 #define MG_CLI_ARCHIVE_H

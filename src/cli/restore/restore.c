@@ -1,5 +1,5 @@
 /*
- * cli/restore.c - point-in-time recovery into a new server that is isolated from the cluster.
+ * cli/restore/restore.c - point-in-time recovery into a new server, isolated from the cluster.
  *
  * The backup is copied, so it can be used again.  It contains the configuration of a live node.
  * Each setting through which the copy could change that node's archive, files, replication slots or
@@ -14,8 +14,8 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
-#include "cli/archive.h"
-#include "cli/gaps.h"
+#include "cli/restore/archive.h"
+#include "cli/restore/gaps.h"
 #include "cli/setup.h"
 #include "host/os/clock.h"
 #include "sst/donor.h"

@@ -1,10 +1,10 @@
 /*
- * cli/gaps.c - see gaps.h.
+ * cli/restore/gaps.c - see gaps.h.
  *
- * The name of a WAL file has three hexadecimal numbers of eight digits: the timeline, the upper half
- * of its position, and its number within those 4 GB.
+ * The name of a WAL file has three hexadecimal numbers of eight digits: the timeline, the upper
+ * half of its position, and its number within those 4 GB.
  */
-#include "cli/gaps.h"
+#include "cli/restore/gaps.h"
 
 #include <dirent.h>
 #include <inttypes.h>

@@ -1,10 +1,10 @@
 /*
- * cli/archive.c - see archive.h.
+ * cli/restore/archive.c - see archive.h.
  *
  * pg_switch_wal() alone is not enough.  The node may not have applied a mark that was set on
  * another one.  Recovery to a time stops only at a later commit record, which an idle node lacks.
  */
-#include "cli/archive.h"
+#include "cli/restore/archive.h"
 
 #include <inttypes.h>
 #include <poll.h>

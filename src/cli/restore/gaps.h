@@ -1,8 +1,8 @@
 /*
- * cli/gaps.h - finds out whether a base backup can be recovered to the end of a WAL archive.
+ * cli/restore/gaps.h - checks that a base backup can be recovered to the end of a WAL archive.
  *
- * Without a target, PostgreSQL ends recovery at the first missing file and reports success.  A state
- * transfer has the same effect, because the node continues its archive on an unrelated timeline.
+ * Without a target, PostgreSQL ends recovery at the first missing file and reports success.  A
+ * state transfer has the same effect, because the node continues on an unrelated timeline.
  */
 #ifndef MG_CLI_GAPS_H
 #define MG_CLI_GAPS_H
