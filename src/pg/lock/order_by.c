@@ -249,7 +249,7 @@ mgrepl_order_by_watch(MgOrderBy *order_by)
 	{
 		Observer   *observer = lfirst(cell);
 
-		/* A CTE's node can have only one observer, so a second scan of it treats no rows as tied. */
+		/* A CTE's node can have only one observer, so a second scan treats no rows as tied. */
 		if (mgrepl_plan_node_function(observer->node) == observe_row)
 			continue;
 		observer->order_by = order_by;

@@ -8,7 +8,7 @@
  *
  *	NONE	-> RAISED	mgrepl_errfinal()
  *	RAISED	-> CAUGHT	a subtransaction is rolled back, which is how every language catches errors
- *	CAUGHT				each check for interrupts and each mgrepl_final_error_check() raises an error
+ *	CAUGHT				each interrupt check and each mgrepl_final_error_check() raises an error
  *	any		-> NONE		the error is reported, mgrepl's own code catches it, or the transaction ends
  *
  * Errors that one server also raises, such as a lock timeout or a deadlock, are not final.  Nor is

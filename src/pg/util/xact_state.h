@@ -15,11 +15,11 @@
 
 typedef struct MgXactState
 {
-	/* capture/capture.c */
-	bool		may_defer_triggers; /* it has written to a table with a deferrable trigger */
-
 	/* catalog/ddl_local.c */
 	List	   *defined;		/* objects created or altered since the last check */
+
+	/* capture/capture.c */
+	bool		may_defer_triggers; /* it has written to a table with a deferrable trigger */
 
 	/* commit/prepared.c */
 	bool		preparing;

@@ -2,8 +2,8 @@
  * pg/writeset/footprint.h - the regions (region.h) in which a writeset changes or locks rows.
  *
  * A footprint promises that the writeset has no other effect that a filtered statement could
- * notice (pg/shortcut/backlog.h).  A writeset without one may do anything, so statements wait for it.
- * A rollback to a savepoint leaves the footprint larger than necessary.
+ * notice (pg/shortcut/backlog.h).  A writeset without one may do anything, so statements wait for
+ * it.  A rollback to a savepoint leaves the footprint larger than necessary.
  */
 #ifndef MGREPL_WRITESET_FOOTPRINT_H
 #define MGREPL_WRITESET_FOOTPRINT_H

@@ -57,8 +57,8 @@ typedef struct MgRelInfo
 	bool		in_tablespace;	/* it or an index is outside the database's tablespace */
 	bool		uses_reserve;	/* one of mgrepl's tables, which stay writable on a full disk */
 
-	int			n_columns;
 	MgSentColumn *columns;
+	int			n_columns;
 	int			n_evaluated;	/* indexes with expressions or a predicate */
 	struct MgEvaluated *evaluated;
 	int			needs;			/* MG_NEEDS_* of all that travels */
