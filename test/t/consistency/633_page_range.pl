@@ -24,8 +24,11 @@ Datum report(PG_FUNCTION_ARGS)
 	ereport(ERROR, errcode(ERRCODE_DATA_CORRUPTED), errmsg("%s", PG_GETARG_CSTRING(0)));
 }
 C
+
+# The server of conda-forge was built with a C library that still had this header.
+append_to_file("$dir/xlocale.h", "#include <locale.h>\n");
 system_or_bail(qw(cc -D_GNU_SOURCE -shared -fPIC), '-I' . $c->node(1)->config_data('--includedir-server'),
-	'-o', "$dir/report.so", "$dir/bufmgr.c");
+	'-idirafter', $dir, '-o', "$dir/report.so", "$dir/bufmgr.c");
 $c->sql(1, qq{CREATE FUNCTION report(cstring) RETURNS void LANGUAGE C AS '$dir/report.so';
 	CREATE TABLE t AS SELECT g FROM generate_series(1, 3000) g; CHECKPOINT});
 my $file = $c->sql(1, q{SELECT pg_relation_filepath('t')});
