@@ -134,8 +134,10 @@ unlike(PostgreSQL::Test::Utils::slurp_file($c->node(2)->logfile), qr/you don't o
 	gives(1, 'SELECT 1 FROM pg_advisory_xact_lock_shared(3)', 1, 'and its place is free before its transaction ends');
 	$s[2]->run('ROLLBACK; BEGIN; SELECT pg_advisory_xact_lock(4)');
 	gives(2, 'SAVEPOINT s; SET LOCAL lock_timeout = 200; SELECT pg_advisory_xact_lock(3)', '55P03', 'one with another lock gives up');
-	$c->settle;
-	gives(1, 'SELECT pg_try_advisory_xact_lock_shared(3)', 't', 'and leaves no place behind');
+
+	# The error reaches the client before the leader has seen the release, which takes no seqno.
+	ok(MgCluster::wait_for('the place to be free',
+		sub { $s[1]->run('SELECT pg_try_advisory_xact_lock_shared(3)')->{out} eq 't' }, 5), 'and leaves no place behind');
 	$s[$_]->run('ROLLBACK') for 2, 3;
 	$later->quit;
 }
