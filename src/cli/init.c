@@ -13,7 +13,6 @@
 #include <ctype.h>
 #include <dirent.h>
 #include <errno.h>
-#include <limits.h>
 #include <stdlib.h>
 #include <unistd.h>
 
@@ -499,71 +498,15 @@ restart(plan *p, const char *previous)
 
 /* ---- after the restart ---- */
 
-/* Does the bare name lead to the program at `own`, a resolved path? */
-static bool
-is_found_by_name(const char *own)
-{
-	const char *dirs = getenv("PATH");
-	char		path[PATH_MAX];
-	char		real[PATH_MAX];
-
-	while (dirs != NULL && *dirs != '\0')
-	{
-		int			len = (int) strcspn(dirs, ":");
-
-		snprintf(path, sizeof(path), "%.*s/mgreplctl", len, dirs);
-		if (access(path, X_OK) == 0)
-			return realpath(path, real) != NULL && strcmp(real, own) == 0;
-		dirs += len + (dirs[len] == ':');
-	}
-	return false;
-}
-
-/* The name by which a machine with the same installation finds this program. */
-static const char *
-program_name(char own[PATH_MAX])
-{
-	return realpath("/proc/self/exe", own) == NULL || is_found_by_name(own) ? "mgreplctl" : own;
-}
-
-static void
-print_shell_word(const char *word)
-{
-	if (strpbrk(word, " \t\n!\"#$&'()*;<>?[\\]^`{|}~") == NULL)
-	{
-		fputs(word, stdout);
-		return;
-	}
-	putchar('\'');
-	for (; *word != '\0'; word++)
-		if (*word == '\'')
-			fputs("'\\''", stdout);
-		else
-			putchar(*word);
-	putchar('\'');
-}
-
 static bool
 print_join_commands(plan *p, PGconn *conn)
 {
-	char		token[MG_TOKEN_BYTES_MAX];
-	char		path[PATH_MAX];
 	char	   *list = p->invite;
 
 	for (const char *name; (name = next_name(&list)) != NULL;)
-	{
-		if (!cli_invite_node(conn, name, CLI_INVITE_MINUTES, false, token))
+		if (!cli_print_join_command(conn, name, NULL))
 			return false;
-		cli_say("\nTo add node \"%s\", run this on its machine within %s minutes:", name,
-				CLI_INVITE_MINUTES);
-		fputs(cli_quiet ? "" : "  ", stdout);
-		fputs(cli_was_root() && getenv("SUDO_UID") != NULL ? "sudo " : "", stdout);
-		print_shell_word(program_name(path));
-		fputs(" join ", stdout);
-		print_shell_word(token);
-		putchar('\n');
-	}
-	return fflush(stdout) == 0;
+	return true;
 }
 
 /* Names the writers that have been open for longer than one attempt to lock their tables. */

@@ -6,12 +6,15 @@
 #include "cli/invite.h"
 
 #include <errno.h>
+#include <limits.h>
 #include <netdb.h>
 #include <stdlib.h>
 #include <string.h>
+#include <unistd.h>
 
 #include "cli/access.h"
 #include "cli/command.h"
+#include "cli/root.h"
 #include "core/address.h"
 #include "core/text.h"
 #include "host/net/curve.h"
@@ -189,6 +192,73 @@ cli_invite_node(PGconn *conn, const char *name, const char *minutes, bool arbitr
 	if (arbitrator)
 		cli_access_clean(conn);
 	return arbitrator || cli_access_invite(conn, token);
+}
+
+/* ---- the command for an invited node ---- */
+
+/* Does the bare name lead to the program at `own`, a resolved path? */
+static bool
+is_found_by_name(const char *own)
+{
+	const char *dirs = getenv("PATH");
+	char		path[PATH_MAX];
+	char		real[PATH_MAX];
+
+	while (dirs != NULL && *dirs != '\0')
+	{
+		int			len = (int) strcspn(dirs, ":");
+
+		snprintf(path, sizeof(path), "%.*s/mgreplctl", len, dirs);
+		if (access(path, X_OK) == 0)
+			return realpath(path, real) != NULL && strcmp(real, own) == 0;
+		dirs += len + (dirs[len] == ':');
+	}
+	return false;
+}
+
+/* The name by which a machine with the same installation finds this program. */
+static const char *
+program_name(char own[PATH_MAX])
+{
+	return realpath("/proc/self/exe", own) == NULL || is_found_by_name(own) ? "mgreplctl" : own;
+}
+
+static void
+print_shell_word(const char *word)
+{
+	if (strpbrk(word, " \t\n!\"#$&'()*;<>?[\\]^`{|}~") == NULL)
+	{
+		fputs(word, stdout);
+		return;
+	}
+	putchar('\'');
+	for (; *word != '\0'; word++)
+		if (*word == '\'')
+			fputs("'\\''", stdout);
+		else
+			putchar(*word);
+	putchar('\'');
+}
+
+bool
+cli_print_join_command(PGconn *conn, const char *name, const char *option)
+{
+	char		token[MG_TOKEN_BYTES_MAX];
+	char		path[PATH_MAX];
+
+	if (!cli_invite_node(conn, name, CLI_INVITE_MINUTES, false, token))
+		return false;
+	cli_say("\nTo add node \"%s\", run this on its machine within %s minutes:", name,
+			CLI_INVITE_MINUTES);
+	fputs(cli_quiet ? "" : "  ", stdout);
+	fputs(cli_was_root() && getenv("SUDO_UID") != NULL ? "sudo " : "", stdout);
+	print_shell_word(program_name(path));
+	fputs(" join ", stdout);
+	print_shell_word(token);
+	if (option != NULL)
+		printf(" %s", option);
+	putchar('\n');
+	return fflush(stdout) == 0;
 }
 
 /* ---- commands ---- */

@@ -34,6 +34,12 @@ extern int	cli_be_admitted(const cli_target *target, mg_token *token, const char
 extern bool cli_invite_node(PGconn *conn, const char *name, const char *minutes, bool arbitrator,
 							char token[MG_TOKEN_BYTES_MAX]);
 
+/*
+ * Invites a node, and prints the join command for its machine, followed by `option` unless that is
+ * NULL.  False: the error has been reported.
+ */
+extern bool cli_print_join_command(PGconn *conn, const char *name, const char *option);
+
 /* The secret key in that file, which is made if it is not there, and its public half; an exit code. */
 extern int	cli_secret_of(const char *path, uint8_t secret[MG_KEY_BYTES], uint8_t key[MG_KEY_BYTES]);
 
