@@ -38,6 +38,7 @@
 #include "host/os/program.h"
 #include "pg/admin/verify_piece.h"
 #include "pg/admin/verify_report.h"
+#include "pg/condition/store.h"
 #include "pg/node/shmem.h"
 #include "pg/node/transfer.h"
 #include "pg/node/xact_status.h"
@@ -258,6 +259,14 @@ copy_log_line(const MgSst *sst)
 					(unsigned long long) row.bytes_done, ms)));
 }
 
+/* A node that was closed for a restore can have the only copy of the commits after its target. */
+static bool
+keeps_old_data(void)
+{
+	return mgrepl_shared->transfer.keep_old || mgrepl_sst_keep_old ||
+		mgrepl_condition_is_raised(MG_COND_CLOSED);
+}
+
 /* From the checks to the journal.  False: nothing has changed, `trouble` says why. */
 static bool
 attempt(MgSst *sst, mg_trouble *trouble)
@@ -302,7 +311,7 @@ attempt(MgSst *sst, mg_trouble *trouble)
 	if (!mgrepl_transfer_no_way_back())
 		mgrepl_sst_check();		/* tells why */
 	if (!mgrepl_xact_status_before_replacement(why, sizeof(why)) ||
-		!mgrepl_swap_ready(t->seeds, t->keep_old || mgrepl_sst_keep_old, why, sizeof(why)))
+		!mgrepl_swap_ready(t->seeds, keeps_old_data(), why, sizeof(why)))
 	{
 		strlcpy(trouble->error, why, sizeof(trouble->error));
 		strlcpy(trouble->hint, "Check mgrepl.sst_method and the disk.", sizeof(trouble->hint));

@@ -105,3 +105,18 @@ $$;
 REVOKE ALL ON FUNCTION mgrepl.foreign_paths() FROM PUBLIC;
 COMMENT ON FUNCTION mgrepl.foreign_paths() IS
 'internal: the configured paths that lead into another data directory';
+
+-- Restoring a cluster in place ---------------------------------------------------
+
+-- No REVOKE: these two check the caller themselves, because they also admit mgrepl_transfer.
+CREATE FUNCTION mgrepl.close_for_restore(cluster uuid) RETURNS boolean
+LANGUAGE C VOLATILE PARALLEL UNSAFE
+AS 'MODULE_PATHNAME', 'mgrepl_close_for_restore';
+COMMENT ON FUNCTION mgrepl.close_for_restore(uuid) IS
+'makes this node refuse clients, because its cluster is being restored; true if it was open';
+
+CREATE FUNCTION mgrepl.reopen() RETURNS boolean
+LANGUAGE C VOLATILE PARALLEL UNSAFE
+AS 'MODULE_PATHNAME', 'mgrepl_reopen';
+COMMENT ON FUNCTION mgrepl.reopen() IS
+'undoes mgrepl.close_for_restore() on this node; true if it was closed';

@@ -443,6 +443,15 @@ sub _lose_disk
 	return;
 }
 
+sub _close_for_restore
+{
+	my ($op, $i) = @_;
+
+	$op->sql($i, q{SELECT mgrepl.close_for_restore(value::uuid) FROM mgrepl.status
+		WHERE name = 'cluster_uuid'});
+	return sub { $op->sql($i, 'SELECT mgrepl.reopen()') };
+}
+
 sub _fail_transfer
 {
 	my ($op, $i) = @_;
@@ -553,6 +562,7 @@ our %all = (
 		} },
 	verify => { serving => 1, cause => _sql('SELECT mgrepl.verify()') },
 	leave => { alone => 1, raises => ['not_joined'], cause => _sql('SELECT mgrepl.leave()') },
+	abandoned_restore => { alone => 1, raises => ['closed'], cause => \&_close_for_restore },
 	failed_transfer => { alone => 1, raises => ['transfer_failed'], cause => \&_fail_transfer },
 	forced_bootstrap =>
 	  { alone => 1, loses => 1, raises => ['other_branch'], cause => \&_force_bootstrap },

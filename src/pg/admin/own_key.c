@@ -445,7 +445,7 @@ mgrepl_own_key_is_token(const char *text)
 }
 
 char *
-mgrepl_own_key_come_in(char *text)
+mgrepl_own_key_come_in(char *text, void (*leave) (void))
 {
 	mg_token	token;
 	mg_admission *admission;
@@ -461,7 +461,7 @@ mgrepl_own_key_come_in(char *text)
 				(errcode(ERRCODE_INVALID_PARAMETER_VALUE),
 				 errmsg("the cluster replicates the database \"%s\", but mgrepl.database is \"%s\"", token.database, mgrepl_database),
 				 errhint("Set mgrepl.database to the cluster's database and restart the server.")));
-	if (mgrepl_node_takes_work())
+	if (leave == NULL && mgrepl_node_takes_work())
 		ereport(ERROR,
 				(errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),
 				 errmsg("this node is already in a cluster"),
@@ -469,6 +469,8 @@ mgrepl_own_key_come_in(char *text)
 	admission = palloc(sizeof(*admission));
 	redeem(&token, admission);
 	require_same_names(admission);
+	if (leave != NULL)
+		leave();
 
 	/* The first stays when the data are replaced.  The second goes before it, and may have been of a cluster that is no more. */
 	write_peers(MG_OWN_PEERS_FILE, admission->peers);

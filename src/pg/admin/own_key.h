@@ -49,8 +49,11 @@ extern bool mgrepl_own_key_is_token(const char *text);
 /*
  * Has the cluster let this node in that has made the token.  When it returns the provider
  * knows the others' keys; the result are the members' addresses.  ERROR if it cannot be.
+ *
+ * A member is refused, unless "leave" is given.  That function is called once the token has been
+ * accepted, before the keys of the former members are replaced.
  */
-extern char *mgrepl_own_key_come_in(char *token);
+extern char *mgrepl_own_key_come_in(char *token, void (*leave) (void));
 
 /* ERROR for a node that would call others in vain, since it has a key and knows nobody else's. */
 extern void mgrepl_own_key_require_others(void);

@@ -41,6 +41,7 @@
 #include "pg/admin/own_key.h"
 #include "pg/capture/install.h"
 #include "pg/condition/gate.h"
+#include "pg/condition/store.h"
 #include "pg/config/preload.h"
 #include "pg/ddl/plan/databases.h"
 #include "pg/node/counters.h"
@@ -64,6 +65,7 @@
 #define COMMAND_POLL_MS 100
 #define PROVIDER_WAIT_MS	5000
 #define RESUME_WAIT_MS		15000
+#define LEAVE_ATTEMPTS		3
 
 typedef enum CommandStage
 {
@@ -123,9 +125,12 @@ command_wait(void)
 	pg_read_barrier();
 }
 
-/* Asks the provider and waits for its answer; a refusal is raised with the provider's words. */
-static void
-command_run(MgCommandKind kind, const char *argument)
+/*
+ * Asks the provider and waits for its answer.  A refusal is reported at "elevel" with the
+ * provider's words; below ERROR, the result is then false.
+ */
+static bool
+command_try(MgCommandKind kind, const char *argument, int elevel)
 {
 	MgCommand  *command = &mgrepl_shared->command;
 	uint32		expected = STAGE_FREE;
@@ -178,19 +183,26 @@ command_run(MgCommandKind kind, const char *argument)
 	pg_atomic_write_u32(&command->stage, STAGE_FREE);
 
 	if (!ok)
-		ereport(ERROR,
+		ereport(elevel,
 				(errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),
 				 errmsg("%s", message[0] ? message : "the provider refused the command"),
 				 hint[0] ? errhint("%s", hint) : 0));
-	if (hint[0] && (kind == MG_COMMAND_JOIN || kind == MG_COMMAND_REBUILD))
+	else if (hint[0] && (kind == MG_COMMAND_JOIN || kind == MG_COMMAND_REBUILD))
 		ereport(NOTICE,
 				(errmsg("%s", message),	/* what happens now */
 				 mgrepl_transfer_stage_runs(mgrepl_transfer_stage()) && mgrepl_shared->transfer.local_databases[0] != '\0' ?
 				 errdetail("The old data is kept in the directory pgsql_tmp.mgrepl_kept.*, because the cluster does not have the contents of these databases: %s.",
 						   mgrepl_shared->transfer.local_databases) : 0,
 				 errhint("%s", hint)));
-	else if (hint[0])
-		ereport(WARNING, (errmsg("%s", hint)));	/* what it has cost */
+	else if (hint[0] && !(kind == MG_COMMAND_LEAVE && mgrepl_condition_is_raised(MG_COND_CLOSED)))
+		ereport(WARNING, (errmsg("%s", hint)));	/* what it has cost a cluster that goes on */
+	return ok;
+}
+
+static void
+command_run(MgCommandKind kind, const char *argument)
+{
+	(void) command_try(kind, argument, ERROR);
 }
 
 /*
@@ -320,9 +332,12 @@ default_address(void)
 	return pstrdup(mgrepl_cluster_address);
 }
 
-/* The members' addresses, of what somebody is told to join: these, or a token. */
+/*
+ * Returns the members' addresses for an argument that is a list of addresses or a token.  "leave"
+ * is NULL, or is called once the argument has been accepted.
+ */
 static char *
-where_to(char *where)
+where_to(char *where, void (*leave) (void))
 {
 	char	   *list;
 
@@ -331,9 +346,11 @@ where_to(char *where)
 	for (size_t len = strlen(where); len > 0 && strchr(" \t\r\n", where[len - 1]) != NULL; len--)
 		where[len - 1] = '\0';
 	if (mgrepl_own_key_is_token(where))
-		return mgrepl_own_key_come_in(where);
+		return mgrepl_own_key_come_in(where, leave);
 	list = address_list(where);
 	mgrepl_own_key_require_others();
+	if (leave != NULL)
+		leave();
 	return list;
 }
 
@@ -366,7 +383,7 @@ join(PG_FUNCTION_ARGS)
 	command_prepare("mgrepl.join()");
 	if (!mgrepl_clustered())
 		mgrepl_guc_check_own_address(ERROR);
-	list = where_to(PG_ARGISNULL(0) ? default_address() : text_to_cstring(PG_GETARG_TEXT_PP(0)));
+	list = where_to(PG_ARGISNULL(0) ? default_address() : text_to_cstring(PG_GETARG_TEXT_PP(0)), NULL);
 	if (mgrepl_clustered())
 		mgrepl_adopt_require_capture();
 	mgrepl_guc_check_hosts(list);
@@ -392,6 +409,16 @@ is_active_member(void)
 		pg_atomic_read_u64(&mgrepl_shared->apply_failed) == 0;
 }
 
+static void
+require_replacing_method(void)
+{
+	if (mgrepl_sst_is_logical() || strcmp(mgrepl_sst_method, MGREPL_SST_METHOD_NONE) == 0)
+		ereport(ERROR,
+				(errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),
+				 errmsg("cannot rebuild this member: mgrepl.sst_method cannot replace data"),
+				 errhint("Set it to \"basebackup\".")));
+}
+
 /*
  * Raises an error if a member would find no way back.  "list" has addresses, or is empty.  If the
  * member takes a turn, it may know no donor yet, because the leader grants the turn only with one.
@@ -408,11 +435,7 @@ require_donor(const char *list, bool takes_turn)
 		" FROM mgrepl.check_donors() HAVING coalesce(every(error IS NOT NULL), NOT $2)";
 	MgRun		run;
 
-	if (mgrepl_sst_is_logical() || strcmp(mgrepl_sst_method, MGREPL_SST_METHOD_NONE) == 0)
-		ereport(ERROR,
-				(errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),
-				 errmsg("cannot rebuild this member: mgrepl.sst_method cannot replace data"),
-				 errhint("Set it to \"basebackup\".")));
+	require_replacing_method();
 	mgrepl_run_begin(&run, InvalidOid, 0);
 	mgrepl_run_set("search_path", "pg_catalog, pg_temp");
 	if (SPI_connect() != SPI_OK_CONNECT ||
@@ -431,6 +454,26 @@ require_donor(const char *list, bool takes_turn)
 }
 
 /*
+ * Takes a closed node out of its former cluster, which needs neither a majority nor a donor any
+ * more.  An attempt fails if the other members leave at the same time, and no leader remains.  The
+ * next one then leaves without their consent.
+ */
+static void
+leave_closed_cluster(void)
+{
+	for (int attempt = 1; attempt <= LEAVE_ATTEMPTS; attempt++)
+	{
+		MgNodeState state = mgrepl_node_state();
+
+		if (pg_atomic_read_u64(&mgrepl_shared->apply_failed) != 0 ||
+			!(is_active_member() || state == MG_NODE_JOINED || state == MG_NODE_NON_PRIMARY))
+			return;
+		if (command_try(MG_COMMAND_LEAVE, "to rebuild", attempt < LEAVE_ATTEMPTS ? DEBUG1 : ERROR))
+			return;
+	}
+}
+
+/*
  * A member first leaves in its turn.  Its vote stays, and passes to the rebuilt node.  One that has
  * not caught up serves no clients and takes no turn, but it too leaves only if a majority remains.
  */
@@ -443,10 +486,16 @@ rebuild(PG_FUNCTION_ARGS)
 	bool		is_member;
 
 	command_prepare("mgrepl.rebuild()");
+	if (mgrepl_condition_is_raised(MG_COND_CLOSED) && !PG_ARGISNULL(0) && address[0] != '\0')
+	{
+		require_replacing_method();
+		command_run(MG_COMMAND_REBUILD, where_to(address, leave_closed_cluster));
+		PG_RETURN_VOID();
+	}
 	is_behind = mgrepl_node_state() == MG_NODE_JOINED &&
 		pg_atomic_read_u64(&mgrepl_shared->apply_failed) == 0;
 	is_member = is_behind || is_active_member();
-	list = address[0] == '\0' || (is_member && PG_ARGISNULL(0)) ? "" : where_to(address);
+	list = address[0] == '\0' || (is_member && PG_ARGISNULL(0)) ? "" : where_to(address, NULL);
 	if (is_member)
 	{
 		require_donor(list, !is_behind);

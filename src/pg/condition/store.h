@@ -80,9 +80,16 @@ extern void mgrepl_condition_set(MgCondition condition, bool holds, MgEvidence e
 extern void mgrepl_condition_block_start(MgCondition condition, MgEvidence evidence);
 extern void mgrepl_condition_unblock_start(void);
 
-/* ---- for gate.c and list.c ---- */
+/* ---- for readers ---- */
 
 extern MgConditionSet mgrepl_conditions_raised(void);
+
+/* Is it raised in any database?  This takes no lock, so any code can ask. */
+static inline bool
+mgrepl_condition_is_raised(MgCondition condition)
+{
+	return (mgrepl_conditions_raised() & MG_COND_BIT(condition)) != 0;
+}
 
 /* Is it raised for this database, or for all?  Copies the finding unless that is NULL. */
 extern bool mgrepl_condition_find(MgCondition condition, Oid database, MgFinding *finding);

@@ -62,6 +62,25 @@ const MgConditionRow mgrepl_condition_table[MG_COND_COUNT] = {
 		.remedy = "End idle sessions, use a connection pool, or increase max_connections.",
 	},
 
+	/* ---- the cluster is being replaced ---- */
+
+	/* A copy of a closed node would be open, so it does not donate either. */
+	[MG_COND_CLOSED] = {
+		.code = "closed",
+		.forbids = MG_SERVE_READS | MG_SERVE_WRITES | MG_SERVE_FURTHER_WRITES | MG_SERVE_ROUTING |
+			MG_SERVE_DONATING,
+		.sqlstate = ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE,
+		.spares_process = mgrepl_test_is_system_worker,
+		.is_cause = true,
+		.finding = "it was closed because its cluster is being restored",
+		.health_text = "it was closed for a restore",
+		.consequence = "it serves no clients, because the restored cluster would lack their "
+			"commits",
+		.clears = "when its data is replaced, or with mgrepl.reopen()",
+		.remedy = "On that node, run the command mgreplctl join TOKEN --replace that the restore "
+			"has printed. If the restore was abandoned, run SELECT mgrepl.reopen() on each node.",
+	},
+
 	/* ---- storage ---- */
 
 	[MG_COND_VOLUME_UNAVAILABLE] = {

@@ -38,6 +38,9 @@ typedef enum MgCondition
 	MG_COND_DRAINED,
 	MG_COND_CONNECTIONS_FULL,
 
+	/* The cluster is being replaced. */
+	MG_COND_CLOSED,
+
 	/* Storage */
 	MG_COND_VOLUME_UNAVAILABLE,
 	MG_COND_DAMAGED,

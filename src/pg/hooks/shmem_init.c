@@ -26,6 +26,7 @@
 #include "pg/followers/progress.h"
 #include "pg/groups/groups.h"
 #include "pg/hooks/shmem_init.h"
+#include "pg/identity/closed.h"
 #include "pg/node/ahead.h"
 #include "pg/node/counters.h"
 #include "pg/node/database_map.h"
@@ -244,6 +245,7 @@ mgrepl_shmem_startup(void)
 	mgrepl_conflict_shmem_init();
 	mgrepl_turn_shmem_init();
 	mgrepl_conditions_shmem_init();
+	mgrepl_closed_restore();
 	mgrepl_health_shmem_init();
 	mgrepl_direct_shmem_init();
 	mgrepl_recent_writes_shmem_init();

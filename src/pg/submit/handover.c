@@ -23,6 +23,8 @@
 #include "utils/memutils.h"
 
 #include "core/wire.h"
+#include "pg/condition/gate.h"
+#include "pg/condition/store.h"
 #include "pg/conflict/bfabort.h"
 #include "pg/conflict/conflict_log.h"
 #include "pg/conflict/make_way.h"
@@ -54,6 +56,7 @@
 #define NOTICE_MS	300
 
 static const MgFate *fate = NULL;	/* of what was handed over last */
+static bool is_withheld = false;	/* it was given up at once, because the node is closed */
 
 static void on_error_in_flight(void *arg);
 static ErrorContextCallback in_flight = {.callback = on_error_in_flight};
@@ -295,6 +298,17 @@ mgrepl_handover_keys(MgSlot *slot, mg_key *keys, uint32 n, uint16 flags, uint64 
 	slot->durability = MG_ENTRY_MAJORITY;
 }
 
+/*
+ * Returns true if the node is closed for this process.  The slot must already be marked as
+ * submitted, so that mgrepl.close_for_restore() waits for each commit that passes this test.
+ */
+static bool
+is_closed(void)
+{
+	return unlikely(mgrepl_condition_is_raised(MG_COND_CLOSED)) &&
+		(mgrepl_node_obstacles(MG_SERVE_FURTHER_WRITES) & MG_COND_BIT(MG_COND_CLOSED)) != 0;
+}
+
 void
 mgrepl_handover_submit(MgSlot *slot, const MgFate *decides)
 {
@@ -308,6 +322,9 @@ mgrepl_handover_submit(MgSlot *slot, const MgFate *decides)
 	pg_write_barrier();
 	if (!mgrepl_slot_shift_from(slot, MG_TRX_EXECUTING, MG_TRX_SUBMIT))
 		elog(PANIC, "mgrepl: unexpected slot state %s of a submitted transaction", mg_trx_state_name(mgrepl_slot_state(slot)));
+	is_withheld = decides != NULL && is_closed();
+	if (is_withheld)
+		(void) mgrepl_handover_give_up(slot);
 	mgrepl_submit_push(MgMyProcno());
 	mgrepl_bfabort_submitted(decides != NULL);
 }
@@ -447,6 +464,8 @@ mgrepl_handover_wait(MgSlot *slot, MgUntil until, MgOnLoss on_loss)
 	int64		held_since = 0;
 	bool		met_reservation = false;
 
+	if (is_withheld)
+		outcome_not_sent("this node was closed because its cluster is being restored");
 	for (;;)
 	{
 		mg_trx_state state = mgrepl_slot_state(slot);
