@@ -115,6 +115,26 @@ cli_exec(PGconn *conn, const char *sql)
 	return cli_exec_params(conn, sql, CLI_SIMPLE_QUERY, NULL);
 }
 
+/* One statement for several servers at once */
+#define CLI_CONNECTIONS_MAX	64
+typedef struct cli_statement
+{
+	PGconn	   *const *conns;
+	int			n_conns;
+	const char *sql;
+	int			n_values;
+	const char *const *values;
+	void		(*show_progress) (void);	/* NULL, or called some times a second */
+} cli_statement;
+
+/* Like cli_exec_params(), with one result for each connection.  NULL: it could not be sent. */
+extern void cli_exec_all(const cli_statement *statement, PGresult **results);
+
+/* Unless NULL, a child process calls this while a statement runs, at these intervals. */
+#define CLI_FIRST_MENTION_US	INT64_C(3000000)
+#define CLI_NEXT_MENTION_US		INT64_C(10000000)
+extern void (*cli_explain_wait) (const cli_statement *statement, int seconds);
+
 /* Rows, or NULL: it has said why, with the server's hint. */
 extern PGresult *cli_query(PGconn *conn, const char *sql, int n, const char *const *values);
 

@@ -9,6 +9,7 @@
 
 #include "cli/container.h"
 #include "cli/server.h"
+#include "cli/waits.h"
 #include "host/os/build_id.h"
 #include "host/os/redact.h"
 #include "host/os/user_files.h"
@@ -76,6 +77,7 @@ main(int argc, char **argv)
 	}
 	mg_user_files_choose();
 	cli_container_set_login();
+	cli_explain_wait = cli_waits_explain;
 	for (int i = 0; i < N_COMMANDS; i++)
 		if (strcmp(argv[1], commands[i]->name) == 0)
 		{

@@ -415,8 +415,9 @@ files_fit(const mg_donation *d, const mg_here *here, mg_trouble *trouble)
 static bool
 has_row(PGconn *conn, const char *sql, const char *parameter)
 {
-	PGresult   *rows = PQexecParams(conn, sql, 1, NULL, &parameter, NULL, NULL, 0);
-	bool		found = PQntuples(rows) > 0;
+	mg_trouble	ignored;
+	PGresult   *rows = mg_donor_query(conn, sql, parameter, "", &ignored);
+	bool		found = rows != NULL;
 
 	PQclear(rows);
 	return found;

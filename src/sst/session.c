@@ -17,6 +17,9 @@ static const char *const settings[][2] = {
 	MG_SESSION_TRANSACTIONS,
 	{"mgrepl.sync_wait", "off"},
 	{"mgrepl.cluster_locks", "off"},
+
+	/* Otherwise a statement that waits for a lock outlives a program that was interrupted. */
+	{"client_connection_check_interval", "1s"},
 };
 
 const char *

@@ -22,13 +22,12 @@
  */
 #include "cli/command.h"
 
-#include <poll.h>
 #include <stdlib.h>
 #include <string.h>
 
 #include "core/address.h"
 
-#define NODES_MAX		64
+#define NODES_MAX		CLI_CONNECTIONS_MAX
 #define PASSES		10			/* of a table of which too many rows seem to differ */
 #define ROUNDS			5
 #define TRIES			100			/* while definitions change */
@@ -136,37 +135,33 @@ is_read_error(const Node *node)
 	return false;
 }
 
+static void
+show_progress(void)
+{
+	cli_progress_show(&progress, progress.done, progress.total);
+}
+
 /* `again`: NULL, or whether it is to be asked once more. */
 static bool
 ask_once(const char *sql, int n, const char *const *values, bool *again)
 {
+	PGconn	   *conns[NODES_MAX];
+	PGresult   *results[NODES_MAX];
+	cli_statement statement = {
+		.conns = conns,.n_conns = n_nodes,.sql = sql,.n_values = n,.values = values
+	};
 	bool		good = true;
 
+	/* Elsewhere than on a terminal, scripts read the output. */
+	if (progress.terminal)
+		statement.show_progress = show_progress;
+	for (int i = 0; i < n_nodes; i++)
+		conns[i] = nodes[i].conn;
+	cli_exec_all(&statement, results);
 	for (int i = 0; i < n_nodes; i++)
 	{
 		PQclear(nodes[i].answer);
-		nodes[i].answer = NULL;
-		if (PQsendQueryParams(nodes[i].conn, sql, n, NULL, values, NULL, NULL, 0) != 1)
-		{
-			say_trouble(nodes[i].name, nodes[i].conn);
-			good = false;
-		}
-	}
-	for (int i = 0; i < n_nodes; i++)
-	{
-		PGresult   *result;
-
-		/* Elsewhere than on a terminal, scripts read the output. */
-		while (progress.terminal && PQconsumeInput(nodes[i].conn) && PQisBusy(nodes[i].conn))
-		{
-			cli_progress_show(&progress, progress.done, progress.total);
-			(void) poll(&(struct pollfd) {.fd = PQsocket(nodes[i].conn),.events = POLLIN}, 1, 200);
-		}
-		while ((result = PQgetResult(nodes[i].conn)) != NULL)
-		{
-			PQclear(nodes[i].answer);
-			nodes[i].answer = result;
-		}
+		nodes[i].answer = results[i];
 		if (PQresultStatus(nodes[i].answer) == PGRES_COMMAND_OK ||
 			(PQresultStatus(nodes[i].answer) == PGRES_TUPLES_OK && PQntuples(nodes[i].answer) == 1))
 			continue;

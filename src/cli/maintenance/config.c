@@ -7,6 +7,7 @@
 #include <string.h>
 
 #include "cli/command.h"
+#include "cli/waits.h"
 #include "host/os/clock.h"
 
 #define LOOK_MS		100
@@ -34,6 +35,7 @@ int
 cli_config_show(PGconn *conn, const char *name, bool changed, bool with_values)
 {
 	int64_t		end = mg_clock_monotonic_us() + (changed ? WAIT_US : 0);
+	int64_t		mention_us = 0;
 	PGresult   *rows;
 	bool		is_sound;
 
@@ -41,6 +43,7 @@ cli_config_show(PGconn *conn, const char *name, bool changed, bool with_values)
 		   mg_clock_monotonic_us() < end)
 	{
 		PQclear(rows);
+		cli_waits_mention(&mention_us, "all nodes to apply the setting");
 		(void) poll(NULL, 0, LOOK_MS);
 	}
 	if (rows == NULL && changed)

@@ -8,6 +8,7 @@
 #include <poll.h>
 #include <string.h>
 
+#include "cli/waits.h"
 #include "host/os/clock.h"
 
 #define LOOK_MS		50
@@ -20,6 +21,7 @@ tell(const cli_target *target, const char *sql, const char *state)
 	PGconn	   *conn = cli_connect(target);
 	PGresult   *result;
 	int64_t		end = mg_clock_monotonic_us() + WAIT_US;
+	int64_t		mention_us = 0;
 	char		present[64] = "";
 	char		name[256] = "";
 	bool		reached = false;
@@ -27,12 +29,14 @@ tell(const cli_target *target, const char *sql, const char *state)
 	if (conn == NULL)
 		return CLI_NO_SERVER;
 	result = cli_query(conn, sql, 0, NULL);
-	while (result != NULL && !reached && !cli_interrupted && mg_clock_monotonic_us() < end &&
+	while (result != NULL && !cli_interrupted && mg_clock_monotonic_us() < end &&
 		   cli_value(conn, "SELECT value FROM mgrepl.status WHERE name = 'node_state'", NULL, present, sizeof(present)))
 	{
 		reached = state == NULL || strcmp(present, state) == 0;
-		if (!reached)
-			(void) poll(NULL, 0, LOOK_MS);
+		if (reached)
+			break;
+		cli_waits_mention(&mention_us, "the node to become %s; it is %s", state, present);
+		(void) poll(NULL, 0, LOOK_MS);
 	}
 	if (result != NULL && cli_value(conn, "SELECT value FROM mgrepl.status WHERE name = 'node_name'", NULL, name, sizeof(name)))
 		cli_say("%s is %s", name, present);

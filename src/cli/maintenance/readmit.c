@@ -8,6 +8,7 @@
 
 #include "cli/command.h"
 #include "cli/maintenance/member.h"
+#include "cli/waits.h"
 #include "core/wire.h"
 
 #define JOIN_WAIT_MS	8000
@@ -106,11 +107,15 @@ static bool
 becomes_active(PGconn *conn)
 {
 	int64_t		end = CLI_NOW_MS() + JOIN_WAIT_MS;
+	int64_t		mention_us = 0;
 	bool		is_active = false;
 
 	while (cli_member_is_active(conn, &is_active) && !is_active && CLI_NOW_MS() < end)
+	{
+		cli_waits_mention(&mention_us, "node \"%s\" to join", cli_member_name(conn));
 		if (!cli_pause(CLI_POLL_MS))
 			break;
+	}
 	return is_active;
 }
 

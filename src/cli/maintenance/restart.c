@@ -16,6 +16,7 @@
 #include "cli/command.h"
 #include "cli/maintenance/drain.h"
 #include "cli/supervisor.h"
+#include "cli/waits.h"
 
 static int	drain_timeout_s = CLI_DRAIN_TIMEOUT_S;
 static const char *pgdata;
@@ -322,13 +323,17 @@ static bool
 shut_down(PGconn *conn)
 {
 	int64_t		end = CLI_NOW_MS() + server.timeout_s * INT64_C(1000);
+	int64_t		mention_us = 0;
 	PGresult   *result = cli_exec(conn, "SELECT mgrepl.restart_server()");
 	bool		sent = PQresultStatus(result) == PGRES_TUPLES_OK || PQstatus(conn) != CONNECTION_OK;
 
 	PQclear(result);
 	while (sent && CLI_NOW_MS() < end && cli_pause(CLI_POLL_MS))
+	{
 		if (!PQconsumeInput(conn))
 			return true;
+		cli_waits_mention(&mention_us, "node \"%s\" to shut down", cli_member_name(conn));
+	}
 	cli_error("node \"%s\" has not shut down%s%s", cli_member_name(conn), sent ? "" : ": ",
 			  PQerrorMessage(conn));
 	return false;
