@@ -204,6 +204,16 @@ mgrepl_provider_preserve_key(void)
 
 /* ---- the lists of others ---- */
 
+/*
+ * Is this node on its way to a cluster?  Otherwise it may be a restored backup that awaits a
+ * bootstrap, and the later transfer password of the former members does not match its data.
+ */
+static bool
+seeks_members(void)
+{
+	return mgrepl_me.seeds[0] != '\0' || mg_node_get_state(mgrepl_me.node) != MG_STATE_OPEN;
+}
+
 /* The transport's keys stay as they are until the round is over: `from` points into them. */
 void
 mgrepl_provider_on_keys(void *arg, const mg_known_peer *from, const char *list, size_t len)
@@ -219,7 +229,8 @@ mgrepl_provider_on_keys(void *arg, const mg_known_peer *from, const char *list, 
 		told[len] = '\0';
 		teller = *from;
 		told_is_new = true;
-		(void) mgrepl_password_install(told);
+		if (seeks_members())
+			(void) mgrepl_password_install(told);
 	}
 }
 
