@@ -575,6 +575,8 @@ mgrepl_provider_take_command(void)
 			mgrepl_me.rejoin_at = 0;
 			in = mgrepl_provider_input(MG_IN_LEAVE);
 			in.flags = c->argument[0] != '\0';	/* a rebuild follows */
+			if (strcmp(c->argument, "closed") == 0)
+				in.flags = 2;
 			mgrepl_provider_step(&in);
 			break;
 		case MG_COMMAND_REBUILD:

@@ -620,6 +620,7 @@ mg_node_step(mg_node *node, const mg_input *in, mg_effects *out)
 			break;
 		case MG_IN_LEAVE:
 			node->rebuilds = in->flags != 0;
+			node->abandons = in->flags == 2;
 			node->shuts_down = node->shuts_down || in->up || in->seqno != 0;
 			if (in->seqno != 0)
 				mg_on_shutdown(node, in->seqno);

@@ -189,7 +189,8 @@ typedef enum mg_input_type
 	MG_IN_LEAVE,				/* up: the process shuts down, so the node may keep its vote.  seqno, if not 0: the
 								 * same, and it waits so many milliseconds first.  If all data members do so
 								 * meanwhile, the node stops but remains a member.  flags 1: it keeps its vote,
-								 * because it leaves to be rebuilt */
+								 * because it leaves to be rebuilt.  flags 2: the same, but it stops
+								 * as in a crash if the others have no majority without it */
 	MG_IN_STUCK,				/* seqno, flags (mg_failure): the owner could not apply it at its turn, for a
 								 * reason that does not pass, and waits for what is decided; 0: no more */
 	MG_IN_SETTLED,				/* seqno: the outcomes in the order up to it are carried out here */

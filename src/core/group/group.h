@@ -655,6 +655,7 @@ struct mg_node
 	char		loss[MG_REASON_BYTES_MAX];	/* what a forced bootstrap may lose: a part of its answer */
 	bool		leave_asked;
 	bool		rebuilds;		/* it leaves for a rebuild, and keeps its vote */
+	bool		abandons;		/* the same, and the others need no majority any more */
 	bool		shuts_down;		/* the process is about to end, and the node may keep its vote */
 	int64_t		opted_out_us;	/* when it last sent OPT_OUT */
 	int64_t		stop_us;		/* the process shuts down, and asks to leave at this time; else 0 */

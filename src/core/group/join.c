@@ -816,7 +816,7 @@ ends_without_view(mg_node *node)
 		mg_stop_as_member(node, "stopped, and keeps its vote");
 	else if (!mg_is_indispensable(node))
 		return false;
-	else if (node->shuts_down)
+	else if (node->shuts_down || node->abandons)
 		mg_stop_as_member(node, "stopped, and remains a member: the others have no majority without it");
 	else
 	{

@@ -468,7 +468,7 @@ leave_closed_cluster(void)
 		if (pg_atomic_read_u64(&mgrepl_shared->apply_failed) != 0 ||
 			!(is_active_member() || state == MG_NODE_JOINED || state == MG_NODE_NON_PRIMARY))
 			return;
-		if (command_try(MG_COMMAND_LEAVE, "to rebuild", attempt < LEAVE_ATTEMPTS ? DEBUG1 : ERROR))
+		if (command_try(MG_COMMAND_LEAVE, "closed", attempt < LEAVE_ATTEMPTS ? DEBUG1 : ERROR))
 			return;
 	}
 }
