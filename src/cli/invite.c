@@ -116,17 +116,22 @@ connect_as_invited(const cli_target *target, cli_arrival *arrival)
 	return NULL;
 }
 
-/* Each address of the token, until one answers. */
-static PGconn *
-connect_to_any(const cli_target *target, char *addresses, cli_arrival *arrival)
+PGconn *
+cli_token_connect(const cli_target *target, const mg_token *token, cli_arrival *arrival)
 {
 	cli_target	one = *target;
 	PGconn	   *conn = NULL;
+	char		addresses[sizeof(token->addresses)];
+	char	   *rest = memcpy(addresses, token->addresses, sizeof(addresses));
 	char	   *address;
 
+	if (token->database[0] != '\0')
+		one.database = token->database;
+	if (arrival != NULL)
+		mg_token_login(token, &arrival->login);
 	if (target->host != NULL)
-		return connect_as_invited(target, arrival);
-	while (conn == NULL && !cli_interrupted && (address = strsep(&addresses, ",")) != NULL)
+		return connect_as_invited(&one, arrival);
+	while (conn == NULL && !cli_interrupted && (address = strsep(&rest, ",")) != NULL)
 		if (mg_address_split(address, &one.host, &one.port))
 			conn = connect_as_invited(&one, arrival);
 	return conn;
@@ -148,19 +153,14 @@ int
 cli_be_admitted(const cli_target *target, mg_token *token, const char *key_file, mg_admission *out, cli_arrival *arrival)
 {
 	mg_trouble	trouble;
-	cli_target	member = *target;
 	uint8_t		secret[MG_KEY_BYTES];
 	uint8_t		key[MG_KEY_BYTES];
 	PGconn	   *conn;
 	int			code;
 
-	if (token->database[0] != '\0')
-		member.database = token->database;
-	if (arrival != NULL)
-		mg_token_login(token, &arrival->login);
 	code = cli_secret_of(key_file, secret, key);
 	explicit_bzero(secret, sizeof(secret));
-	if (code == CLI_DONE && (conn = connect_to_any(&member, token->addresses, arrival)) == NULL)
+	if (code == CLI_DONE && (conn = cli_token_connect(target, token, arrival)) == NULL)
 		code = CLI_NO_SERVER;
 	else if (code == CLI_DONE)
 	{

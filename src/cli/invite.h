@@ -21,10 +21,16 @@ typedef struct cli_arrival
 } cli_arrival;
 
 /*
+ * Connects to the first member in the token that answers, or to the host in `target`.  With
+ * `arrival` and without a user in `target`, the token's login is tried first.  NULL: reported.
+ */
+extern PGconn *cli_token_connect(const cli_target *target, const mg_token *token,
+								 cli_arrival *arrival);
+
+/*
  * Makes a secret key in `key_file`, or takes the one that is there, and has the cluster
- * let in who has it.  The token's own secret is not sent, and `token` is wiped.  Without a
- * host in `target` one of the token's addresses is asked.  With `arrival` and without a user
- * in `target`, the token's login is tried first.  An exit code; if it is not CLI_DONE it has
+ * let in who has it.  The token's own secret is not sent, and `token` is wiped.  The
+ * connection is that of cli_token_connect().  An exit code; if it is not CLI_DONE it has
  * said why, and the invitation is as good as before.
  */
 extern int	cli_be_admitted(const cli_target *target, mg_token *token, const char *key_file, mg_admission *out,

@@ -11,8 +11,8 @@
  *
  * A donor of an earlier major version is dumped instead; see sst/mgrepl-join-dump.
  *
- * Debian's package creates and starts an empty server.  With a token, the new node takes its
- * place, so that it has the usual port and starts at boot.
+ * Until the copy is complete and configured, a failure undoes everything on this machine (place.c).
+ * After that the directory holds a node, and a repeated command continues in rejoin.c.
  */
 #include "cli/command.h"
 
@@ -22,7 +22,6 @@
 #include <pwd.h>
 #include <stdlib.h>
 #include <string.h>
-#include <sys/stat.h>
 #include <unistd.h>
 
 #include "cli/access.h"
@@ -32,6 +31,7 @@
 #include "cli/invite.h"
 #include "cli/offer.h"
 #include "cli/place.h"
+#include "cli/rejoin.h"
 #include "cli/setup.h"
 #include "cli/tls.h"
 #include "core/address.h"
@@ -64,7 +64,8 @@ typedef struct plan
 	bool		key_is_given;	/* the user has chosen mgrepl.key_file */
 	bool		peers_are_given;
 	bool		start;
-	char		aside[CLI_PATH_MAX];	/* where an unused Debian cluster is moved, or "" */
+	bool		has_copy;		/* it is complete and configured, so a failure keeps it */
+	bool		replace;		/* the data of a node that the directory holds */
 	int			n_donors;
 	donor		donors[DONORS_MAX];
 	const char *const *more;	/* arguments of pg_basebackup, up to a NULL */
@@ -104,6 +105,8 @@ check_options(plan *p)
 		return false;
 	if (p->node.pgdata == NULL ? !p->invited : p->node.pgdata[0] == '\0')
 		cli_error("join needs --pgdata=DIR, a new or empty directory, or a token");
+	else if (p->replace && !p->invited)
+		cli_error("--replace requires a token");
 	else if (p->node.listen_address[0] == '\0' && !p->invited)
 		cli_error("join needs --listen-address=HOST:PORT, the address on which the new node listens for other nodes");
 	else if (p->invited && (p->cluster != NULL || p->node.named))
@@ -290,6 +293,7 @@ collect_settings(PGconn *conn, plan *p)
 	char		members[MG_ADDRESS_LIST_BYTES] = "";
 	char		name[MG_NAME_BYTES_MAX] = "";
 	char		url[MG_ADDRESS_LIST_BYTES + 16];
+	char		file[CLI_PATH_MAX];
 	bool		debian = cli_server_is_debian(&p->node.server);
 
 	if (!replace_addresses(conn, p) || (debian && !cli_setup_default(&p->node, "port", p->node.server.debian.port)) ||
@@ -306,7 +310,9 @@ collect_settings(PGconn *conn, plan *p)
 	return conf_set(&p->node.settings, "mgrepl.cluster_address", url) &&
 		conf_set(&p->node.settings, "mgrepl.cluster_name", name) &&
 		conf_set(&p->node.settings, "mgrepl.database", PQdb(conn)) &&
-		cli_setup_identity(&p->node) && cli_inherit_settings(conn, &p->node);
+		cli_setup_identity(&p->node) &&
+		cli_place_save_file(&p->place, cli_inherit_file(&p->node.server, file)) &&
+		cli_inherit_settings(conn, &p->node);
 }
 
 /* The donor's writeset log, if it is where the copy takes it along. */
@@ -341,7 +347,7 @@ allow_clients(PGconn *conn, const plan *p, const char *hba_file)
 
 /* The new node must admit the others as the donor does, even if it has its own pg_hba.conf. */
 static bool
-allow_access(PGconn *conn, const plan *p)
+allow_access(PGconn *conn, plan *p)
 {
 	const cli_server *server = &p->node.server;
 	const char *given = conf_get(&p->node.settings, "hba_file");
@@ -360,7 +366,8 @@ allow_access(PGconn *conn, const plan *p)
 	}
 	if (cli_server_is_debian(server) || given != NULL)
 		cli_say("the donor's pg_hba.conf is not copied: admit your clients with mgreplctl hba, or in \"%s\"", given != NULL ? given : path);
-	if (!cli_access_install(server, given != NULL ? given : path))
+	if (!cli_place_save_file(&p->place, given != NULL ? given : path) ||
+		!cli_access_install(server, given != NULL ? given : path))
 		return false;
 	allow_clients(conn, p, given != NULL ? given : path);
 	return true;
@@ -409,8 +416,8 @@ copy_data(PGconn *conn, const plan *p)
 		mg_program_add(&program, "--tablespace-mapping=%s", p->place.mappings[i]);
 	cli_program_add(&program, p->more);
 	mg_program_add(&program, "--format=plain");
-	return cli_copy_run(conn, &program, p->place.pgdata, p->place.bindir, application, true) &&
-		cli_identity_request(&p->node.server) && mark_as_joined(p);
+	return cli_copy_run(conn, &program, p->place.copy, p->place.bindir, application, true) &&
+		cli_place_install(&p->place) && cli_identity_request(&p->node.server) && mark_as_joined(p);
 }
 
 /* The token's login could expire during the dump, so the server uses the transfer role. */
@@ -423,7 +430,7 @@ run_dump_step(PGconn *conn, const plan *p, bool load)
 	mg_program	program = {.path = path};
 
 	cli_find_program(p->place.bindir, "mgrepl-join-dump", path);
-	cli_program_add(&program, (const char *const[]) {load ? "load" : "create", p->place.pgdata, NULL});
+	cli_program_add(&program, (const char *const[]) {load ? "load" : "create", load ? p->place.pgdata : p->place.copy, NULL});
 	cli_program_add(&program, load ? (const char *const[]) {cli_inherit_file(&p->node.server, config), NULL} : p->more);
 	mg_program_env(&program, "MGREPL_DONOR=%s", conninfo);
 	mg_program_env(&program, "MGREPL_LOGIN=%s", p->arrival.used_login ? ACCESS_CONNINFO : "");
@@ -537,10 +544,12 @@ fetch(PGconn *conn, plan *p, const mg_donation *d)
 	bool		by_dump = d->major < p->place.major;
 	mg_trouble	trouble;
 
+	if (!cli_place_open(&p->place))
+		return stop(CLI_FAILED);
 	cli_say("copying %s from %s:%s, at %s, into \"%s\"", cli_size(d->all_bytes, size), PQhost(conn), PQport(conn), d->gtid, p->place.pgdata);
 	if (by_dump)
 		cli_say("the donor runs PostgreSQL %d, so the data is loaded as a dump: run no DDL meanwhile", d->major);
-	if (by_dump ? run_dump_step(conn, p, false) : copy_data(conn, p))
+	if (by_dump ? run_dump_step(conn, p, false) && cli_place_install(&p->place) : copy_data(conn, p))
 	{
 		if (!mg_donor_is_good(conn, &trouble))
 			cli_trouble(conn, &trouble);
@@ -548,6 +557,7 @@ fetch(PGconn *conn, plan *p, const mg_donation *d)
 				 conf_make_own(p->place.pgdata, &p->node.settings, copied_log(conn, log), cli_server_is_debian(&p->node.server)) &&
 				 allow_access(conn, p) && (!by_dump || run_dump_step(conn, p, true)))
 		{
+			p->has_copy = true;
 			remove_staged_keys(p);
 			provide_certificate(conn, p);
 			return WELL;
@@ -595,7 +605,8 @@ start_node(const plan *p, PGconn *donor_conn)
 
 	if (!cli_server_start(&p->node.server))
 	{
-		cli_hint("The data was copied completely. Correct the cause and start the server.");
+		cli_hint("The data was copied completely. Correct the cause, and start the server%s.",
+				 p->invited ? " or repeat this command" : "");
 		return false;
 	}
 
@@ -607,64 +618,6 @@ start_node(const plan *p, PGconn *donor_conn)
 		cli_access_clean(conn);
 	PQfinish(conn);
 	return good;
-}
-
-/* ---------------------------------------------------- an unused Debian cluster */
-
-/* Objects that initdb has not created have an OID of at least 16384. */
-static bool
-is_unused(const cli_server *server)
-{
-	cli_target	own = {.conninfo = "postgres",.application = "mgreplctl join"};
-	PGconn	   *conn = cli_server_connect(server, &own);
-	char		used[8] = "t";
-
-	if (conn != NULL && cli_execute(conn, "SET search_path = pg_catalog"))
-		(void) cli_value(conn, "SELECT pg_is_in_recovery() OR EXISTS (SELECT FROM pg_largeobject_metadata) OR"
-						 " (SELECT max(oid) >= 16384 FROM (SELECT oid FROM pg_database UNION ALL SELECT oid FROM pg_roles"
-						 " UNION ALL SELECT oid FROM pg_class UNION ALL SELECT oid FROM pg_proc) objects)", NULL, used, sizeof(used));
-	PQfinish(conn);
-	return strcmp(used, "f") == 0;
-}
-
-/* Can the data go there?  A stopped server is never started just to find out. */
-static bool
-check_directory(plan *p)
-{
-	const cli_server *server = &p->node.server;
-	struct stat st;
-
-	if (!p->invited || !cli_server_is_debian(server) || !cli_server_is_running(server) ||
-		lstat(server->pgdata, &st) != 0 || !S_ISDIR(st.st_mode) || !is_unused(server))
-		return cli_directory_is_free(server->pgdata, &p->place.existed);
-	snprintf(p->aside, sizeof(p->aside), "%s.unused", server->pgdata);
-	return cli_directory_is_free(p->aside, &p->place.existed);
-}
-
-static bool
-move_aside(plan *p)
-{
-	if (!cli_server_stop(&p->node.server))
-		return false;
-	p->place.existed = false;
-	if (rename(p->place.pgdata, p->aside) == 0)
-		return true;
-	cli_error("could not rename \"%s\" to \"%s\": %s", p->place.pgdata, p->aside, strerror(errno));
-	(void) cli_server_start(&p->node.server);
-	return false;
-}
-
-/* After a failed copy, the server runs as it did before. */
-static void
-finish_aside(const plan *p)
-{
-	cli_interrupted = 0;
-	if (cli_server_exists(&p->node.server))
-		cli_say("the previous data directory had no tables, and is now \"%s\"", p->aside);
-	else if (rename(p->aside, p->place.pgdata) == 0)
-		(void) cli_server_start(&p->node.server);
-	else
-		cli_error("could not rename \"%s\" to \"%s\": %s", p->aside, p->place.pgdata, strerror(errno));
 }
 
 /* ----------------------------------------------------------------- invitation */
@@ -707,10 +660,6 @@ come_in(plan *p)
 	const char *path = key_path(p, "mgrepl.key_file", KEY_SUFFIX, &p->key_is_given);
 	int			result;
 
-	if (p->token_file != NULL && !cli_token_read(p->token_file, &p->token))
-		return CLI_USAGE;
-	if (p->token.format == MG_TOKEN_FORMAT_TLS)
-		cli_tls_require_binding(&p->target);
 	result = path == NULL ? CLI_REFUSED : cli_be_admitted(&p->target, &p->token, path, &admission, &p->arrival);
 	if (result != CLI_DONE)
 		return result;
@@ -782,6 +731,41 @@ with_donor(plan *p, const donor *d, mg_donation *data)
 	return o;
 }
 
+static int
+create_node(plan *p)
+{
+	static mg_donation data;
+	outcome		o = NEXT;
+
+	if (!cli_place_check_directory(&p->place, p->invited) || !cli_place_ask_server(&p->place))
+		return CLI_REFUSED;
+	cli_catch_signals();
+	if ((p->invited && (code = come_in(p)) != CLI_DONE) || !find_donors(p))
+		return code;
+	code = CLI_FAILED;
+	for (int i = 0; i < p->n_donors && o == NEXT && !cli_interrupted; i++)
+		o = with_donor(p, &p->donors[i], &data);
+	if (o == NEXT && p->n_donors > 1 && !cli_interrupted)
+		cli_error("could not copy the data from any member");
+	return code;
+}
+
+/* The same command is used on old and new machines, so the options of a new node are no error. */
+static int
+join_existing_node(const plan *p)
+{
+	const cli_setup *node = &p->node;
+
+	if (!p->invited || !(p->start || p->replace))
+		return cli_rejoin_refuse(&node->server);
+	if (p->replace && (node->settings.n > 0 || node->n_mappings > 0 || p->donor != NULL ||
+					   node->listen_address[0] != '\0' || node->node_address[0] != '\0' ||
+					   node->sql_address[0] != '\0' || p->more[0] != NULL))
+		cli_error("warning: the node keeps its configuration, and ignores options for a new node");
+	cli_catch_signals();
+	return cli_rejoin(&node->server, &p->target, &p->token, p->replace);
+}
+
 static plan p = {.cluster_name = "mgrepl"};
 
 /* Other users can see the command line, so the token is erased from it at once. */
@@ -804,9 +788,6 @@ take_token(char *argument)
 static int
 run_join(cli_target *target, const char *const *args)
 {
-	static mg_donation data;
-	outcome		o = NEXT;
-
 	cli_setup_init(&p.node);
 	p.target = *target;
 	p.more = args;
@@ -821,22 +802,20 @@ run_join(cli_target *target, const char *const *args)
 		return cli_usage();
 	if (!cli_server_locate(&p.node.server, p.node.pgdata))
 		return CLI_USAGE;
+	if (p.token_file != NULL && !cli_token_read(p.token_file, &p.token))
+		return CLI_USAGE;
+	if (p.token.format == MG_TOKEN_FORMAT_TLS)
+		cli_tls_require_binding(&p.target);
+	if (cli_rejoin_finds_node(&p.node.server))
+		return join_existing_node(&p);
+	p.place.server = &p.node.server;
 	p.place.pgdata = p.node.server.pgdata;
 	p.place.bindir = p.node.server.bindir;
 	p.place.settings = &p.node.settings;
-	if (!check_directory(&p) || !cli_place_ask_server(&p.place))
-		return CLI_REFUSED;
-	cli_catch_signals();
-	if ((p.invited && (code = come_in(&p)) != CLI_DONE) || !find_donors(&p))
-		return code;
-	if (p.aside[0] != '\0' && !move_aside(&p))
-		return CLI_FAILED;
-	for (int i = 0; i < p.n_donors && o == NEXT && !cli_interrupted; i++)
-		o = with_donor(&p, &p.donors[i], &data);
-	if (o == NEXT && p.n_donors > 1)
-		cli_error("could not copy the data from any member");
-	if (p.aside[0] != '\0')
-		finish_aside(&p);
+	code = create_node(&p);
+	if (code != CLI_DONE && cli_interrupted)
+		cli_error("the join was interrupted");
+	cli_place_close(&p.place, p.has_copy);
 	conf_free(&p.node.settings);
 	return code;
 }
@@ -856,6 +835,8 @@ const cli_command cli_join_command = {
 		{"token=FILE", 0, "read the token from FILE (\"-\": standard input)",
 			.text = &p.token_file,.flag = &p.invited},
 		{"start", 0, "start the server and wait until it is SYNCED",.flag = &p.start},
+		{"replace", 0, "if the directory holds a node, as after a restore, replace its data and "
+			"keep the old data",.flag = &p.replace},
 		{"cluster=H:P,...", 0, "addresses of members (gcomm://... is allowed); one of them names "
 			"the donors",.text = &p.cluster},
 		{"cluster-name=NAME", 0, "name of the cluster (default: mgrepl)",.text = &p.cluster_name},

@@ -45,22 +45,29 @@ mg_token_is_meant(const char *text)
 	return token_format(text + leading_padding(text)) != 0 || mg_redact_needed(text);
 }
 
+/* The digits that follow the secret in format 3. */
+static const char *
+check_digits(const uint8_t secret[MG_KEY_BYTES], char to[MG_KEY_TEXT_BYTES])
+{
+	uint8_t		hash[MG_BOX_HASH_BYTES];
+
+	mg_box_hash(secret, MG_KEY_BYTES, hash);
+	mg_key_format(hash, to);
+	to[CHECK_DIGITS] = '\0';
+	return to;
+}
+
 /* Read the secret, and in format 3 verify the check digits after it. */
 static bool
 parse_secret(const char *text, mg_token *to)
 {
 	char		digits[MG_KEY_TEXT_BYTES];
-	uint8_t		hash[MG_BOX_HASH_BYTES];
 
 	if (to->format != MG_TOKEN_FORMAT_TLS)
 		return mg_key_parse(text, to->secret);
 	(void) snprintf(digits, sizeof(digits), "%.*s", SECRET_DIGITS, text);
-	if (!mg_key_parse(digits, to->secret))
-		return false;
-	mg_box_hash(to->secret, MG_KEY_BYTES, hash);
-	mg_key_format(hash, digits);
-	digits[CHECK_DIGITS] = '\0';
-	return strcasecmp(text + SECRET_DIGITS, digits) == 0;
+	return mg_key_parse(digits, to->secret) &&
+		strcasecmp(text + SECRET_DIGITS, check_digits(to->secret, digits)) == 0;
 }
 
 bool
@@ -85,6 +92,21 @@ mg_token_parse(char *text, mg_token *to)
 		parse_secret(strchr(text, ':') + 1, to) &&
 		mg_address_list(at, to->addresses, sizeof(to->addresses), &wrong, &len) == NULL &&
 		strcmp(at, to->addresses) == 0;	/* else it was truncated, and a port was added */
+}
+
+void
+mg_token_format(const mg_token *token, char to[MG_TOKEN_BYTES_MAX])
+{
+	char		secret[MG_KEY_TEXT_BYTES];
+	char		digits[MG_KEY_TEXT_BYTES];
+
+	mg_key_format(token->secret, secret);
+	if (snprintf(to, MG_TOKEN_BYTES_MAX, MG_TOKEN_PREFIX "%d:%s%s@%s%s%s", token->format, secret,
+				 token->format == MG_TOKEN_FORMAT_TLS ? check_digits(token->secret, digits) : "",
+				 token->addresses, token->database[0] != '\0' ? "/" : "",
+				 token->database) >= MG_TOKEN_BYTES_MAX)
+		to[0] = '\0';
+	explicit_bzero(secret, sizeof(secret));
 }
 
 void

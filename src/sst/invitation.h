@@ -79,6 +79,9 @@ extern bool mg_token_is_meant(const char *text);
 /* Modifies the text.  Surrounding white space and quotes are ignored.  False if it is invalid. */
 extern bool mg_token_parse(char *text, mg_token *to);
 
+/* The reverse of mg_token_parse().  Gives "" if that is too long.  The caller wipes the text. */
+extern void mg_token_format(const mg_token *token, char to[MG_TOKEN_BYTES_MAX]);
+
 /*
  * The temporary role with which the holder of a token connects to the members, if mgreplctl has
  * created the token.  Its name ends with the first 8 bytes of the id, and its password is

@@ -4,12 +4,9 @@
  * A member is drained in its turn, and keeps its vote.  Any other node may have the only copy of
  * some transactions, so it is rebuilt only with --force.
  */
-#include <stdlib.h>
-
 #include "cli/command.h"
 #include "cli/maintenance/drain.h"
-
-#define TRANSFER_POLL_MS	500
+#include "cli/rejoin.h"
 
 static int	drain_timeout_s = CLI_DRAIN_TIMEOUT_S;
 static cli_server server = {.timeout_s = 3600};
@@ -33,10 +30,6 @@ static const char no_donor_sql[] =
 " coalesce(min(hint), 'Start another node.')"
 " FROM mgrepl.check_donors() HAVING count(*) = count(error)";
 
-static const char transfer_sql[] =
-"SELECT bytes_done, bytes_total, error FROM mgrepl.transfer_progress WHERE role = 'joiner'"
-" AND started_at >= (SELECT backend_start FROM pg_stat_get_activity(pg_backend_pid()))";
-
 /* Another node can fail during the drain, so the turn is confirmed after it. */
 static int
 drain_in_turn(PGconn *conn)
@@ -51,36 +44,6 @@ drain_in_turn(PGconn *conn)
 static void
 ignore_notice(void *arg, const char *message)
 {
-}
-
-/* Shows the transfer until the server restarts, which ends the session.  Progress extends it. */
-static bool
-await_transfer(PGconn *conn)
-{
-	int64_t		moved_ms = CLI_NOW_MS();
-	cli_progress progress;
-	bool		good = true;
-
-	cli_progress_step(&progress, "state transfer", NULL);
-	while (good && PQstatus(conn) == CONNECTION_OK && (good = cli_pause(TRANSFER_POLL_MS)))
-	{
-		PGresult   *row = cli_exec(conn, transfer_sql);
-		uint64_t	before = progress.done;
-		const char *error = PQntuples(row) > 0 ? PQgetvalue(row, 0, 2) : "";
-
-		if (PQntuples(row) > 0)
-			cli_progress_show(&progress, strtoull(PQgetvalue(row, 0, 0), NULL, 10),
-							  strtoull(PQgetvalue(row, 0, 1), NULL, 10));
-		if (progress.done > before)
-			moved_ms = CLI_NOW_MS();
-		if (CLI_NOW_MS() - moved_ms > server.timeout_s * INT64_C(1000))
-			error = "the transfer makes no progress";
-		good = error[0] == '\0';
-		if (!good)
-			cli_error("could not rebuild node \"%s\": %s", cli_member_name(conn), error);
-		PQclear(row);
-	}
-	return good;
 }
 
 /* Replaces *conn by a session on the rebuilt node. */
@@ -103,7 +66,8 @@ rebuild(PGconn **conn)
 	cli_say("rebuilding node \"%s\"", cli_member_name(*conn));
 	if (cli_value(*conn, "SELECT mgrepl.rebuild('gcomm://' || nullif($1, ''))",
 				  is_active ? "" : cluster, nothing, sizeof(nothing)) &&
-		await_transfer(*conn) && cli_member_reconnect(conn, server.timeout_s) &&
+		cli_await_transfer(*conn, cli_member_name(*conn), server.timeout_s) &&
+		cli_member_reconnect(conn, server.timeout_s) &&
 		cli_resume_turn(*conn) && cli_server_wait_synced(&server, *conn, cli_member_name(*conn)) &&
 		cli_undrain_node(*conn))
 		return CLI_DONE;

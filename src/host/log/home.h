@@ -39,6 +39,9 @@ extern void mg_home_touch(const char *dir);
 /* A file in a data directory that mgreplctl join has made, until its first start: the donor goes on beside it. */
 #define MG_JOINED_FILE "mgrepl.joined"
 
+/* Data that has been a member's has this file; see pg/identity/last_view.h. */
+#define MG_LAST_VIEW_FILE "pg_stat/mgrepl.last_view"
+
 /*
  * A state file with which mgreplctl requests a new WAL identity.  It holds the first bytes of
  * pg_control at the time of the request.  Base backups omit a file of this name.

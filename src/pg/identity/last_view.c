@@ -7,6 +7,7 @@
 #include "storage/lwlock.h"
 #include "utils/builtins.h"
 
+#include "host/log/home.h"
 #include "host/os/statefile.h"
 #include "pg/node/error.h"
 #include "pg/node/shmem.h"
@@ -14,7 +15,6 @@
 
 PG_FUNCTION_INFO_V1(mgrepl_last_view_rows);
 
-#define LAST_VIEW_FILE		"pg_stat/mgrepl.last_view"
 #define LAST_VIEW_VERSION	1
 
 void
@@ -24,7 +24,7 @@ mgrepl_last_view_read(const mg_uuid *cluster, mg_view *view)
 	size_t		len;
 	mg_reader	reader;
 
-	if (mg_statefile_read(LAST_VIEW_FILE, bytes, MG_STATEFILE_BYTES_MAX, &len) != MG_OK)
+	if (mg_statefile_read(MG_LAST_VIEW_FILE, bytes, MG_STATEFILE_BYTES_MAX, &len) != MG_OK)
 		len = 0;
 	mg_reader_init(&reader, bytes, len);
 	if (mg_read_u16(&reader) != LAST_VIEW_VERSION || mg_view_decode(&reader, view) != MG_OK ||
@@ -40,10 +40,10 @@ mgrepl_last_view_write(const mg_view *view)
 
 	mg_buf_put_u16(&bytes, LAST_VIEW_VERSION);
 	mg_view_encode(&bytes, view);
-	if (mg_statefile_write(LAST_VIEW_FILE, bytes.data, bytes.len) != MG_OK)
+	if (mg_statefile_write(MG_LAST_VIEW_FILE, bytes.data, bytes.len) != MG_OK)
 		ereport(LOG,
 				(errcode_for_file_access(),
-				 errmsg("mgrepl: could not write file \"%s\": %m", LAST_VIEW_FILE)));
+				 errmsg("mgrepl: could not write file \"%s\": %m", MG_LAST_VIEW_FILE)));
 	mg_buf_free(&bytes);
 }
 
