@@ -55,8 +55,6 @@
 
 PG_FUNCTION_INFO_V1(mgrepl_known_keys);
 
-#define ADMISSION_SCHEMA	"mgrepl_admission"
-#define ADMISSION_TABLE		"nodes"
 #define LOOK_MS				1000
 #define NO_LOOK_MS			3600000L
 #define TROUBLE_MS			60000	/* to the next line in the log */
@@ -414,28 +412,6 @@ mgrepl_admission_watch(void)
 	if (!well)
 		next_look = TimestampTzPlusMilliseconds(GetCurrentTimestamp(), TROUBLE_MS);
 	return LOOK_MS;
-}
-
-/* ---- restores ---- */
-
-CopyStmt *
-mgrepl_admission_without_rows(const CopyStmt *stmt)
-{
-	CopyStmt   *copy;
-	A_Const    *none;
-
-	if (!stmt->is_from || stmt->relation == NULL || stmt->relation->schemaname == NULL ||
-		strcmp(stmt->relation->schemaname, ADMISSION_SCHEMA) != 0 || strcmp(stmt->relation->relname, ADMISSION_TABLE) != 0)
-		return NULL;
-	ereport(NOTICE,
-			(errmsg("the rows of " ADMISSION_SCHEMA "." ADMISSION_TABLE " are not restored"),
-			 errdetail("The nodes of this cluster keep their current keys.")));
-	none = makeNode(A_Const);
-	none->val.boolval = *makeBoolean(false);
-	none->location = -1;
-	copy = copyObject(unconstify(CopyStmt *, stmt));
-	copy->whereClause = (Node *) none;
-	return copy;
 }
 
 /* ---- the file of another node ---- */

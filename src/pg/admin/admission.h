@@ -21,20 +21,14 @@
 
 #include "postgres.h"
 
-#include "nodes/parsenodes.h"
-
 #include "host/net/credentials.h"
+
+#define ADMISSION_SCHEMA	"mgrepl_admission"
+#define ADMISSION_TABLE		"nodes"
 
 /* In the form of host/net/credentials.h, relative to the data directory.  Not there: nobody was ever invited or expelled. */
 #define MGREPL_ADMISSION_FILE	"pg_stat/mgrepl.peers"
 #define MGREPL_ADMISSION_BYTES_MAX	(64 * 1024)	/* the rest of it is not read */
-
-/*
- * COPY into the table, as a restore says it: the same statement, which reads the rows and keeps
- * none.  NULL for any other COPY.  A dump of a copy of the cluster can have later keys for the
- * members' names, and no member would know another one any more.
- */
-extern CopyStmt *mgrepl_admission_without_rows(const CopyStmt *stmt);
 
 /* The content of the file, palloc'd; "": there is none. */
 extern char *mgrepl_admission_read(void);

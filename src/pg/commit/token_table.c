@@ -28,8 +28,6 @@
 #include "pg/util/compat.h"
 #include "pg/writeset/open_writeset.h"
 
-#define TOKEN_SCHEMA	"mgrepl_tokens"
-#define TOKEN_TABLE		"committed"
 #define TOKEN_RELATION	TOKEN_SCHEMA "." TOKEN_TABLE
 
 /* The header's key is this and the cluster's UUID. */
@@ -235,25 +233,4 @@ mgrepl_token_table_prune(const mg_uuid *cluster, uint64 at_seqno)
 	SPI_finish();
 	PopActiveSnapshot();
 	return more;
-}
-
-CopyStmt *
-mgrepl_token_table_without_rows(const CopyStmt *stmt)
-{
-	const RangeVar *target = stmt->relation;
-	CopyStmt   *copy;
-	A_Const    *none;
-
-	if (!stmt->is_from || target == NULL || target->schemaname == NULL ||
-		strcmp(target->schemaname, TOKEN_SCHEMA) != 0 || strcmp(target->relname, TOKEN_TABLE) != 0)
-		return NULL;
-	ereport(NOTICE,
-			(errmsg("the rows of %s are not restored", TOKEN_RELATION),
-			 errhint("Call mgrepl.enable_commit_tokens() after the restore.")));
-	none = makeNode(A_Const);
-	none->val.boolval = *makeBoolean(false);
-	none->location = -1;
-	copy = copyObject(unconstify(CopyStmt *, stmt));
-	copy->whereClause = (Node *) none;
-	return copy;
 }

@@ -13,10 +13,12 @@
 
 #include "postgres.h"
 
-#include "nodes/parsenodes.h"
 #include "utils/snapshot.h"
 
 #include "core/base.h"
+
+#define TOKEN_SCHEMA	"mgrepl_tokens"
+#define TOKEN_TABLE		"committed"
 
 typedef struct MgToken
 {
@@ -44,11 +46,5 @@ extern void mgrepl_token_table_insert(const MgToken *token);
 
 /* Deletes one batch of expired rows, as a superuser.  Returns true if more may be left. */
 extern bool mgrepl_token_table_prune(const mg_uuid *cluster, uint64 at_seqno);
-
-/*
- * For a COPY into the table, returns a copy of the statement that loads no rows; else NULL.  A
- * restored header would vouch for the tokens that were committed after the dump.
- */
-extern CopyStmt *mgrepl_token_table_without_rows(const CopyStmt *stmt);
 
 #endif							/* MGREPL_COMMIT_TOKEN_TABLE_H */

@@ -46,6 +46,7 @@
 #include "pg/hooks/missing_objects.h"
 #include "pg/hooks/not_preloaded.h"
 #include "pg/hooks/reads.h"
+#include "pg/hooks/restored_dump.h"
 #include "pg/hooks/shmem_init.h"
 #include "pg/hooks/transfer_role.h"
 #include "pg/hooks/unreplicated_writes.h"
@@ -145,6 +146,7 @@ static void
 on_post_parse_analyze(ParseState *pstate, Query *query, JumbleState *jstate)
 {
 	mgrepl_cron_before_statement(pstate, query);
+	mgrepl_restored_dump_filter_insert(pstate, query);
 	if (prev_post_parse_analyze != NULL)
 		prev_post_parse_analyze(pstate, query, jstate);
 }
@@ -363,6 +365,9 @@ attempt_utility(void *arg)
 {
 	const DdlCall *call = arg;
 
+	if (call->context == PROCESS_UTILITY_TOPLEVEL &&
+		mgrepl_restored_dump_skips(call->pstmt->utilityStmt))
+		return;
 	mgrepl_groups_ddl_run(call->pstmt, call->query_string, call->context, run_utility_call, arg);
 }
 

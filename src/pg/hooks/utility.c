@@ -22,14 +22,12 @@
 #include "tcop/dest.h"
 #include "tcop/utility.h"
 
-#include "pg/admin/admission.h"
 #include "pg/capture/capture.h"
 #include "pg/capture/unsent_locks.h"
 #include "pg/catalog/ddl_text.h"
 #include "pg/catalog/ddl_tree.h"
 #include "pg/catalog/local_objects.h"
 #include "pg/commit/prepared.h"
-#include "pg/commit/token_table.h"
 #include "pg/config/alter_system.h"
 #include "pg/config/preload.h"
 #include "pg/conflict/bfabort.h"
@@ -113,19 +111,6 @@ run_reindex(const DdlCall *call)
 		mgrepl_ddl_reindex_failed();
 	}
 	PG_END_TRY();
-}
-
-static void
-spare_own_tables(DdlCall *call)
-{
-	CopyStmt   *stmt = (CopyStmt *) call->pstmt->utilityStmt;
-	CopyStmt   *empty;
-
-	if (!stmt->is_from || !mgrepl_ddl_is_replicated_here() ||
-		((empty = mgrepl_admission_without_rows(stmt)) == NULL && (empty = mgrepl_token_table_without_rows(stmt)) == NULL))
-		return;
-	call->pstmt = copyObject(call->pstmt);
-	call->pstmt->utilityStmt = (Node *) empty;
 }
 
 /*
@@ -262,7 +247,6 @@ mgrepl_ddl_process_utility(PlannedStmt *pstmt, const char *query_string, bool re
 	if (IsA(parsetree, CopyStmt))
 	{
 		mgrepl_reads_check_copy((CopyStmt *) parsetree);
-		spare_own_tables(&call);
 		if (mgrepl_sequence_concerns_copy((CopyStmt *) parsetree))
 		{
 			uint64		rows = mgrepl_sequence_copy((CopyStmt *) parsetree, query_string);

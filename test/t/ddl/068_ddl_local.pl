@@ -207,7 +207,7 @@ $c->sql(1, 'CREATE DATABASE other');
 	isnt($rc, 0, 'the extension is refused in another database');
 	like($err, qr/ERROR: .*database is not replicated.*HINT:/s, 'with the reason and a hint');
 	isnt($c->node(1)->psql('other', 'DROP DATABASE main WITH (FORCE)', stderr => \$err), 0, 'the main database cannot be dropped');
-	like($err, qr/replicated by a cluster.*HINT:/s, 'with a hint, too');
+	like($err, qr/main database of a cluster.*HINT:/s, 'with a hint, too');
 	$c->sql(1, 'CREATE ROLE creator; GRANT CREATE ON DATABASE postgres TO creator');
 	$c->node(1)->psql('other', 'CREATE DATABASE own OWNER creator', stderr => \$err);
 	like($err, qr/NOTICE:.*will not be replicated/, 'who makes a database hears that its content is not replicated');

@@ -57,7 +57,7 @@ my $keys = q{SELECT string_agg(line, ', ' ORDER BY name) FROM mgrepl.keys};
 my $old_keys = $c->sql(1, "$keys WHERE name = 'n3'");
 is(redeem('gone')->{exit}, 0, 'one more key is let in');
 $c->wait_sql($_, 'SELECT count(*) FROM mgrepl.keys', 4) for $c->all;
-$c->node(1)->run_log([ 'pg_dump', '-Fc', '--inserts', '-n', 'mgrepl_admission', '-f', "$dir/list.dump", 'postgres' ]) or die 'pg_dump failed';
+$c->node(1)->run_log([ 'pg_dump', '--clean', '--inserts', '-n', 'mgrepl_admission', '-f', "$dir/list.sql", 'postgres' ]) or die 'pg_dump failed';
 $c->node(2)->stop;
 $c->wait_size(2, 1, 3);
 $c->sql(3, 'SELECT mgrepl.leave()');
@@ -80,7 +80,13 @@ $c->wait_size(3);
 $c->sql(1, q{SELECT mgrepl.expel('gone')});
 $c->wait_sql($_, 'SELECT count(*) FROM mgrepl.keys', 3) for $c->all;
 my $keys_now = $c->sql(1, $keys);
-ok($c->node(1)->run_log([ 'pg_restore', '--clean', '-d', 'postgres', "$dir/list.dump" ]), 'the list is restored, with an expelled key and the old one of n3');
+my $rows = 'SELECT name, key FROM mgrepl_admission.nodes ORDER BY 1';
+my $rows_now = $c->sql(1, $rows);
+
+# Without this setting the script is not recognized as a dump, and runs as on a member of 1.6.
+my $script = slurp_file("$dir/list.sql") =~ s/^SET xmloption .*//mr;
+is($c->node(1)->psql('postgres', $script), 0, 'the list is restored, with an expelled key and the old one of n3');
+isnt($c->sql(1, $rows), $rows_now, '... which are in the table again');
 $c->settle;
 $c->sql(2, 'SELECT mgrepl.leave()');
 $c->wait_size(2, 1, 3);

@@ -119,7 +119,7 @@ ok($c->try(3, q{INSERT INTO t VALUES (3, 'of n3')})->{ok}, 'a node that was down
 $c->wait_sql(2, 'SELECT count(*) FROM mgrepl.keys', 4);
 
 # ---- out ----
-$c->node(1)->run_log([ 'pg_dump', '-Fc', '--inserts', '-n', 'mgrepl_admission', '-f', "$dir/list.dump", 'postgres' ]) or die 'pg_dump failed';
+$c->node(1)->run_log([ 'pg_dump', '--clean', '--inserts', '-n', 'mgrepl_admission', '-f', "$dir/list.sql", 'postgres' ]) or die 'pg_dump failed';
 $c->refuses(1, q{SELECT mgrepl.expel('n1')}, '55006', qr/cannot expel itself/, 'a node does not expel itself');
 $c->refuses(1, q{SELECT mgrepl.expel('nobody')}, '42704', qr/no node named/, '... nor whom nobody knows');
 is(MgCluster::tool('', 'expel', '-h', '127.0.0.1', '-p', $c->node(2)->port, '-U', 'operator', 'n3')->{exit}, 0, 'n3 is expelled, on one node');
@@ -156,7 +156,10 @@ ok($c->try(3, q{INSERT INTO t VALUES (5, 'of n3')})->{ok}, 'it is a member again
 # ---- an older list, with the key that n3 had before ----
 my $keys = q{SELECT string_agg(line, ', ' ORDER BY name) FROM mgrepl.keys};
 my $keys_now = $c->sql(1, $keys);
-ok($c->node(1)->run_log([ 'pg_restore', '--clean', '-d', 'postgres', "$dir/list.dump" ]), 'an older dump is restored over the list');
+
+# Without this setting the script is not recognized as a dump, and runs as on a member of 1.6.
+my $script = slurp_file("$dir/list.sql") =~ s/^SET xmloption .*//mr;
+is($c->node(1)->psql('postgres', $script), 0, 'an older dump is restored over the list');
 
 # A node that shows this key has read the list since.
 redeem(invite(1, 'later'), 'later.key');
@@ -174,7 +177,7 @@ is($c->sql(2, 'SELECT count(*) FROM mgrepl.keys'), 4, 'a list whose owner is no 
 $c->sql(1, "ALTER SCHEMA mgrepl_admission OWNER TO $owner");
 $c->wait_size(3);
 
-# ---- a list that is gone, and made anew: so does pg_restore --clean ----
+# ---- a list that is dropped and created again ----
 $c->sql(1, 'DROP SCHEMA mgrepl_admission CASCADE');
 $c->settle;
 $c->sql(2, q{SELECT mgrepl.expel('seen')});

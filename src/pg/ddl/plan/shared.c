@@ -58,8 +58,9 @@ refuse_drop_of_database(DropdbStmt *stmt)
 	if (mgrepl_ddl_is_own_database(stmt->dbname))
 		ereport(ERROR,
 				(errcode(ERRCODE_OBJECT_IN_USE),
-				 errmsg("cannot drop database \"%s\" because it is replicated by a cluster", stmt->dbname),
-				 errhint(OWN_EXTENSION_HINT)));
+				 errmsg("cannot drop database \"%s\" because it is the main database of a cluster", stmt->dbname),
+				 errhint("To restore a dump into it, use pg_restore --clean without --create. "
+						 "To empty it, drop its tables or schemas. Other databases can be dropped.")));
 }
 
 /* Does it own a database, or have a right, that all nodes know of and no schema holds? */
