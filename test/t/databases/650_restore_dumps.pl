@@ -77,6 +77,7 @@ sub restores
 
 # ---- the application's database ----
 works(qq{createdb shop && psql -Xqc '$create' shop && pg_dump -Fc -f shop.dump shop});
+unlike(shell('pg_dump --create shop'), qr/\A[^0]|mgrepl/, '... whose dump does not need mgrepl');
 restores('shop', 'dropdb -f shop && createdb shop && pg_restore -d shop shop.dump');
 restores('shop', 'pg_restore --clean --create -d postgres shop.dump');
 works('createdb -T shop copy');
