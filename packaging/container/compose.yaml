@@ -12,6 +12,7 @@ x-node: &node
   shm_size: 256mb
   environment:
     MGREPL_PEERS: node1,node2,node3
+    MGREPL_MAIN_DATABASE: mgrepl
     POSTGRES_DB: app
     POSTGRES_PASSWORD: ${POSTGRES_PASSWORD:?set POSTGRES_PASSWORD}
 

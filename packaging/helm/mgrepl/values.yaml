@@ -18,8 +18,13 @@ stopWaitSeconds: 3600
 # Refuse an upgrade that would stop a pod which the majority needs.
 checkMajority: true
 
-# The main database.  It cannot be changed later.
-database: app
+# The main database, which holds the extension.  By default "mgrepl", which no application uses.
+# It is read only when the cluster is created, and cannot be dropped or renamed.
+database: ""
+
+# The database for the application, which is created with the cluster.  By default, the value of
+# "database" if that is set, else "app".
+applicationDatabase: ""
 
 # The password of the superuser "postgres".  Set exactly one of these.
 auth:

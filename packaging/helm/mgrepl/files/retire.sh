@@ -10,20 +10,26 @@ readonly release=$1 replicas=$2 ATTEMPTS_MAX=10
 [ -z "${POSTGRES_USER_FILE:-}" ] || POSTGRES_USER=$(<"$POSTGRES_USER_FILE")
 [ -z "${POSTGRES_PASSWORD_FILE:-}" ] || POSTGRES_PASSWORD=$(<"$POSTGRES_PASSWORD_FILE")
 export PGUSER=${POSTGRES_USER:-postgres} PGPASSWORD=${POSTGRES_PASSWORD:-}
-export PGDATABASE=$POSTGRES_DB PGCONNECT_TIMEOUT=10 PGAPPNAME='mgrepl retire'
+export PGCONNECT_TIMEOUT=10 PGAPPNAME='mgrepl retire'
 
 die() { echo "$*" >&2; exit 1; }
 host_of() { echo "$1.$release-nodes"; }
 sql() { psql -XAtqw -h "$(host_of "$1")" -c "$2"; }
 remaining_pods() { seq -f "$release-%g" 0 $((replicas - 1)); }
 
-# Prints a remaining pod that accepts clients.
+# Prints a pod's main database.  An upgraded release may lack the database that is now the default.
+main_database() {
+	PGDATABASE=$MGREPL_MAIN_DATABASE sql "$1" 'SHOW mgrepl.database' 2>/dev/null ||
+		PGDATABASE=$POSTGRES_DB sql "$1" 'SHOW mgrepl.database'
+}
+
+# Sets "member" to a remaining pod that accepts clients, and PGDATABASE to its main database.
 find_member() {
-	local pod
-	for pod in $(remaining_pods); do
-		if [ "$(sql "$pod" "SELECT node_state IN ('SYNCED', 'DONOR')
+	export PGDATABASE
+	for member in $(remaining_pods); do
+		PGDATABASE=$(main_database "$member") || continue
+		if [ "$(sql "$member" "SELECT node_state IN ('SYNCED', 'DONOR')
 			AND current_setting('mgrepl.drain') = 'off' FROM mgrepl.stat_node")" = t ]; then
-			echo "$pod"
 			return
 		fi
 	done
@@ -58,7 +64,7 @@ retire() {
 }
 
 # A rollback that removes no pod must be possible while the cluster is down.
-if ! member=$(find_member); then
+if ! find_member; then
 	! getent hosts "$(host_of "$release-$replicas")" >/dev/null ||
 		die "cannot remove $release-$replicas, because none of the remaining pods accepts clients"
 	exit 0

@@ -59,14 +59,25 @@ securityContext:
   capabilities: {drop: [ALL]}
 {{- end }}
 
+{{/* With --reuse-values, a release of chart 1.6 has only "database". */}}
+{{- define "mgrepl.applicationDatabase" -}}
+{{ .Values.applicationDatabase | default .Values.database | default "app" }}
+{{- end }}
+
+{{/* Takes the top-level context, or a dictionary that adds "isSecretOptional". */}}
 {{- define "mgrepl.variables" -}}
 - name: POSTGRES_DB
-  value: {{ include "mgrepl.literal" .Values.database }}
+  value: {{ include "mgrepl.literal" (include "mgrepl.applicationDatabase" .) }}
+- name: MGREPL_MAIN_DATABASE
+  value: {{ include "mgrepl.literal" (.Values.database | default "mgrepl") }}
 - name: POSTGRES_PASSWORD
   valueFrom:
     secretKeyRef:
       name: {{ .Values.auth.existingSecret | default .Release.Name | quote }}
       key: password
+      {{- if .isSecretOptional }}
+      optional: true
+      {{- end }}
 {{- range .Values.extraEnv }}
 - {{ toJson . }}
 {{- end }}

@@ -1,6 +1,9 @@
 {{- /*
 Removes the votes of surplus pods before Kubernetes stops them.  An upgrade that is known to remove
 no pod skips the job.  A rollback cannot, because it uses the stored manifest.
+
+Argo CD also runs the job before the first installation, when the Secret may not exist.  The job
+then finds no pod, and succeeds.
 */}}
 {{- $hooks := "pre-upgrade,pre-rollback" }}
 {{- with lookup "apps/v1" "StatefulSet" .Release.Namespace .Release.Name }}
@@ -44,7 +47,8 @@ spec:
           resources:
             requests: {cpu: 10m, memory: 64Mi}
             limits: {cpu: 500m, memory: 128Mi}
-          env: {{- include "mgrepl.variables" . | nindent 12 }}
+          {{- $context := dict "Values" .Values "Release" .Release "isSecretOptional" true }}
+          env: {{- include "mgrepl.variables" $context | nindent 12 }}
           volumeMounts:
             {{- range .Values.extraVolumeMounts }}
             {{- if not (has .name (list "data" "shm")) }}
