@@ -1,8 +1,8 @@
 # test/bench/databases.pl - what several replicated databases cost.
 #
 # bench.pl calls it, if BENCH_FILTER matches "databases".  On one cluster of three nodes, ten clients
-# on all nodes take turns in the main database, in one other database, and in ten.  Then 100
-# databases are left idle, and some of them get their first commit.
+# on all nodes take turns in the main database and in one other, with four loads.  The updates also
+# run in ten databases.  Then 100 databases are left idle, and some of them get their first commit.
 
 use strict;
 use warnings;
@@ -22,26 +22,36 @@ sub in_database
 	return { %$server, database => $database };
 }
 
-# Each client has its own rows, so that no layout has conflicts.
-sub measure_spread
-{
-	my ($work, @servers) = @_;
-	my %database_of = (main => sub { 'postgres' }, other => sub { 'load0' }, ten => sub { "load$_[0]" });
-	my @runs;
-
-	append("$work/own-rows.sql", <<'SQL');
+# Each client updates its own rows, so that no layout has conflicts.  Other loads are built in.
+my %script_of = (
+	update => <<'SQL',
 \set aid 10000 * :server + random(1, 10000)
 UPDATE pgbench_accounts SET abalance = abalance + 1 WHERE aid = :aid;
 SQL
-	for my $name (sort keys %database_of)
+	insert => "INSERT INTO events DEFAULT VALUES;\n");
+
+sub measure_spread
+{
+	my ($work, $load, @servers) = @_;
+	my %database_of = (main => sub { 'postgres' }, other => sub { 'load0' }, ten => sub { "load$_[0]" });
+	my $option = "-b $load";
+	my @runs;
+
+	if ($script_of{$load})
+	{
+		append("$work/databases-$load.sql", $script_of{$load});
+		$option = "-f '$work/databases-$load.sql'";
+	}
+	for my $name ('main', 'other', $load eq 'update' ? 'ten' : ())
 	{
 		my @from = map { in_database($servers[ $_ % 3 ], $database_of{$name}->($_)) } 0 .. $clients - 1;
 		push @runs, { name => $name, servers => \@servers, from => \@from };
 	}
-	run_in_turns(["-M prepared -f '$work/own-rows.sql'"], $clients, $seconds, @runs);
+	run_in_turns(["-M prepared $option"], $clients, $seconds, @runs);
 	print json(
 		system    => 'databases',
 		script    => $_->{name},
+		load      => $load,
 		clients   => $clients,
 		tps       => sprintf('%.0f', $_->{tps}),
 		ratio     => ratio($_, $runs[0], 'tps'),
@@ -91,9 +101,10 @@ sub measure_databases
 	my @servers = make_cluster('databases', '', 1);
 	query($servers[0], 'CREATE DATABASE load0');
 	fill(in_database($servers[0], 'load0'), 1);
+	query(in_database($servers[0], $_), 'CREATE TABLE events (id bigserial PRIMARY KEY)') for 'postgres', 'load0';
 	query($servers[0], "CREATE DATABASE load$_ TEMPLATE load0") for 1 .. $clients - 1;
 	query($_, 'CHECKPOINT') for @servers;
-	measure_spread($work, @servers);
+	measure_spread($work, $_, @servers) for qw(update insert tpcb-like select-only);
 
 	query(in_database($servers[0], 'template1'), 'CREATE TABLE t (id int PRIMARY KEY)');
 	query($servers[0], "CREATE DATABASE idle$_") for 1 .. $idle_count;
