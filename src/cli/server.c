@@ -14,6 +14,7 @@
 #include <unistd.h>
 
 #include "cli/supervisor.h"
+#include "cli/waits.h"
 #include "host/os/clock.h"
 
 #define POLL_MS			50
@@ -485,11 +486,24 @@ has_conditions(PGconn *conn, const char *codes)
 					 sizeof(count)) && count[0] == '1';
 }
 
+/* A node with a cluster address is meant to be a member, even if it has not joined. */
+static bool
+stays_outside(PGconn *conn)
+{
+	char		address[2] = "";
+
+	return has_conditions(conn, "{standalone}") ||
+		(has_conditions(conn, "{not_joined}") &&
+		 cli_value(conn, "SHOW mgrepl.cluster_address", NULL, address, sizeof(address)) &&
+		 address[0] == '\0');
+}
+
 bool
 cli_server_wait_synced(const cli_server *server, PGconn *conn, const char *name)
 {
 	const char *sql = "SELECT coalesce(value, '') FROM mgrepl.status WHERE name = $1";
 	int64_t		moved_us = mg_clock_monotonic_us();
+	int64_t		mention_us = 0;
 	uint64_t	first = 0;
 	cli_progress progress;
 	char		state[64] = "";
@@ -503,7 +517,14 @@ cli_server_wait_synced(const cli_server *server, PGconn *conn, const char *name)
 			cli_say("node \"%s\" is %s", name, state);
 			return true;
 		}
+		if (server->may_stay_outside && stays_outside(conn))
+		{
+			cli_say("node \"%s\" runs outside a cluster", name);
+			return true;
+		}
 		(void) cli_value(conn, sql, "node_state_reason", reason, sizeof(reason));
+		if (progress.done == 0)
+			cli_waits_mention(&mention_us, "node \"%s\", which is %s: %s", name, state, reason);
 		if (show_catch_up(conn, &progress, &first) || has_conditions(conn, "{reindexing}"))
 			moved_us = mg_clock_monotonic_us();
 		if (strcmp(state, "INCONSISTENT") == 0 || has_conditions(conn, "{self_test}") ||

@@ -18,6 +18,7 @@ typedef struct cli_server
 	const char *log;			/* NULL: CLI_SERVER_LOG in pgdata */
 	int			timeout_s;
 	bool		timeout_is_firm;	/* otherwise, progress restarts the timeout */
+	bool		may_stay_outside;	/* see cli_server_wait_synced() */
 	const char *archive;		/* the WAL to recover, for progress; NULL: pg_wal */
 	bool		was_stopped;	/* by cli_server_stop() */
 	cli_unit	unit;			/* as cli_server_locate() found it */
@@ -71,7 +72,10 @@ extern void cli_server_show_errors(const cli_server *server);
 /* Connect by the socket or address in postmaster.pid.  `target` supplies everything else. */
 extern PGconn *cli_server_connect(const cli_server *server, const cli_target *target);
 
-/* Wait until the node is SYNCED or DONOR, and print that. */
+/*
+ * Wait until the node is SYNCED or DONOR, and print that.  With `may_stay_outside`, the wait also
+ * succeeds for a node that is in no cluster and will not ask to join one.
+ */
 extern bool cli_server_wait_synced(const cli_server *server, PGconn *conn, const char *name);
 
 #endif							/* MG_CLI_SERVER_H */
