@@ -162,7 +162,7 @@ basebackup_program(mg_program *p, MgSst *sst)
 	p->path = beside_server("pg_basebackup");
 	mg_program_add(p, "--format=plain");
 	mg_program_add(p, "--checkpoint=fast");
-	mg_program_add(p, "--label=mgrepl snapshot for %s", mgrepl_node_name);
+	mg_program_add(p, "--label=" MG_TRANSFER_LABEL "%s", mgrepl_node_name);
 	mg_program_add(p, "--no-manifest");
 	if (!enableFsync)
 		mg_program_add(p, "--no-sync");

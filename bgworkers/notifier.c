@@ -40,6 +40,7 @@
 #include "core/wire.h"
 #include "pg/admin/admission.h"
 #include "pg/admin/answer.h"
+#include "pg/backup/chain.h"
 #include "pg/capture/common_extensions.h"
 #include "pg/commit/token.h"
 #include "pg/config/follow.h"
@@ -375,6 +376,7 @@ mgrepl_notifier_main(Datum arg)
 		pause = mgrepl_common_extensions_watch(pause);
 		MemoryContextReset(scratch);
 		MemoryContextSwitchTo(scratch);
+		pause = mgrepl_chain_watch(pause);
 		if (command_is_done() && mgrepl_notify_command[0] != '\0')
 		{
 			Situation	now = situation();

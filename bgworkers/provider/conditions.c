@@ -11,6 +11,7 @@
 
 #include "bgworkers/provider/conditions.h"
 #include "bgworkers/provider/provider_int.h"
+#include "pg/backup/chain.h"
 #include "pg/condition/gate.h"
 #include "pg/condition/list.h"
 #include "pg/submit/direct.h"
@@ -24,6 +25,7 @@ static struct
 	mg_buf		bytes;
 	MgConditionSet conditions;	/* as last reported */
 	uint64		view_id;		/* likewise */
+	MgBackupChain chain;		/* likewise */
 	MgNodeState state;			/* at the last test */
 	bool		has_data_vote;	/* likewise */
 	int64		test_at_us;
@@ -69,6 +71,9 @@ encode_report(mg_buf *to)
 		mg_buf_put_text(to, finding->remedy);
 		mg_buf_put_text(to, finding->command);
 	}
+	mg_buf_put_u8(to, (uint8) own.chain.state);
+	mg_buf_put_u64(to, (uint64) own.chain.backup_at);
+	mg_buf_put_u64(to, (uint64) own.chain.archived_at);
 }
 
 static void
@@ -120,17 +125,21 @@ mgrepl_provider_report_conditions(void)
 {
 	uint64		view_id = mg_node_view(mgrepl_me.node)->id;
 	MgConditionSet conditions;
+	MgBackupChain chain;
 
 	if (!test_is_due())
 		return;
 	own.test_at_us = mgrepl_me.now + TEST_US;
 	conditions = reportable_conditions();
-	if (conditions != own.conditions || view_id != own.view_id)
+	chain = mgrepl_chain_here();
+	if (conditions != own.conditions || view_id != own.view_id ||
+		chain.state != own.chain.state || chain.backup_at != own.chain.backup_at)
 		own.pause_us = 0;
 	else if (mgrepl_me.now < own.repeat_at_us)
 		return;
 	own.conditions = conditions;
 	own.view_id = view_id;
+	own.chain = chain;
 	own.pause_us = Min(Max(2 * own.pause_us, TEST_US), REPEAT_MAX_US);
 	own.repeat_at_us = mgrepl_me.now + own.pause_us;
 	send_reports();
@@ -171,6 +180,28 @@ read_condition(mg_reader *r)
 	return mgrepl_condition_by_code(code);
 }
 
+static TimestampTz
+read_time(mg_reader *r)
+{
+	TimestampTz time = (TimestampTz) mg_read_u64(r);
+
+	return IS_VALID_TIMESTAMP(time) ? time : 0;
+}
+
+/* The report of release 1.6 ends before the chain, and a later release can have further states. */
+static void
+read_chain(mg_reader *r, MgBackupChain *chain)
+{
+	uint8		state;
+
+	if (mg_reader_done(r))
+		return;
+	state = mg_read_u8(r);
+	chain->state = state < MG_CHAIN_STATE_COUNT ? (MgChainState) state : MG_CHAIN_UNKNOWN;
+	chain->backup_at = read_time(r);
+	chain->archived_at = read_time(r);
+}
+
 void
 mgrepl_provider_take_conditions(uint32_t member, mg_reader *r)
 {
@@ -196,6 +227,7 @@ mgrepl_provider_take_conditions(uint32_t member, mg_reader *r)
 		mg_read_text(r, finding->remedy, sizeof(finding->remedy));
 		mg_read_text(r, finding->command, sizeof(finding->command));
 	}
+	read_chain(r, &report.chain);
 	if (!r->bad)
 		mgrepl_condition_report_put(member, &report);
 }

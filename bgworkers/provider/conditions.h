@@ -18,8 +18,8 @@ extern void mgrepl_provider_note_services(void);
 
 /*
  * Takes an MG_REPORT_CONDITIONS.  Its body is a u8 count of {text code, u32 forbidden services},
- * then a u8 count of findings {text code, database, detail, remedy, command}.  Further bytes are
- * ignored.
+ * then a u8 count of findings {text code, database, detail, remedy, command}, then the backup
+ * chain {u8 state, i64 time of the backup, i64 time of archiving}.  Further bytes are ignored.
  */
 extern void mgrepl_provider_take_conditions(uint32_t member, mg_reader *r);
 

@@ -341,6 +341,8 @@ cli_copy_run(PGconn *conn, mg_program *program, const char *directory, const cha
 
 	cli_find_program(bindir, "pg_basebackup", path);
 	program->path = path;
+	if (held)
+		mg_program_add(program, "--label=" MG_TRANSFER_LABEL "mgreplctl join");
 	mg_program_basebackup(program, directory, conninfo, PQconnectionUsedPassword(conn) ? PQpass(conn) : "");
 	free(conninfo);
 	return cli_program_watch(program, "base backup", held ? conn : NULL);

@@ -123,9 +123,6 @@ AS $$
     UNION ALL
     SELECT 'own', 'foreign paths', left(string_agg(p, ', ' ORDER BY p), 200) FROM mgrepl.foreign_paths() p HAVING count(*) > 0
     UNION ALL
-    SELECT 'own', 'not archived', a.last_failed_wal FROM pg_stat_archiver a
-    WHERE current_setting('archive_mode') <> 'off' AND a.last_failed_time > coalesce(a.last_archived_time, '-infinity')
-    UNION ALL
     SELECT 'own', 'relations', count(*)::text FROM pg_class c WHERE c.relkind IN ('r', 'i', 'm', 't', 'S', 'p')
     UNION ALL
     SELECT 'own', 'does not run', string_agg(p, ', ') FROM unnest(ARRAY['provider', 'sequencer', 'applier']) p
@@ -260,8 +257,6 @@ CREATE VIEW mgrepl.advice AS
             'Drop them when their contents are no longer needed.'),
         (o.f ? 'old data kept', 'data that a state transfer has replaced is still there: ' || (o.f ->> 'old data kept'), 'it still occupies disk space',
             'Remove these directories from the data directory when their contents are no longer needed.'),
-        (o.f ? 'not archived', 'its WAL is not archived, from ' || (o.f ->> 'not archived') || ' on', 'pg_wal grows until its disk is full, and point-in-time recovery is not possible',
-            'See the server log for the cause.'),
         (o.f ? 'waits for', 'commits of all nodes have waited for ' || (o.f ->> 'waits for'), 'it commits more slowly than the others write',
             'Check its disk, its CPU load and sessions that hold locks. Meanwhile, run SELECT mgrepl.desync(true) on that node.'),
         (o.f ? 'waits for a restart', 'settings wait for a restart: ' || (o.f ->> 'waits for a restart'), 'the values in the configuration file are not in effect', 'Restart the server. The other nodes keep running.'),
@@ -333,6 +328,12 @@ CREATE VIEW mgrepl.advice AS
         'the last running node acknowledges commits alone, and they are lost with its disk',
         'When all nodes and arbitrators are members, run mgreplctl config set mgrepl.quorum voters.'
     FROM mgrepl.status s WHERE s.name = 'quorum' AND s.value = 'members' AND (SELECT count(*) FROM mgrepl.member_health) > 1
+    UNION ALL
+    SELECT min(c.node) FILTER (WHERE c.state <> 'off'), 'it is the only node that archives WAL',
+        'commits made while it is down or being rebuilt can be missing from the archive',
+        'Set up archiving on a second node, into an archive of its own, and take a base backup there.'
+    FROM mgrepl.backup_chains c
+    HAVING count(*) > 1 AND count(c.state) = count(*) AND count(*) FILTER (WHERE c.state <> 'off') = 1
     UNION ALL
     SELECT string_agg(m.name, ', ' ORDER BY m.name), 'two nodes and no arbitrator',
         'if one node is lost, the other cannot distinguish a crash from a network partition, and stops; after a clean stop, the other acknowledges commits alone',

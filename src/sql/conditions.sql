@@ -36,3 +36,25 @@ LANGUAGE C STABLE PARALLEL UNSAFE
 AS 'MODULE_PATHNAME', 'mgrepl_condition_type_rows';
 COMMENT ON FUNCTION mgrepl.condition_type_rows() IS
 'internal: all conditions that a node can have, as the manual lists them';
+
+-- Backup chains ---------------------------------------------------------------
+
+CREATE FUNCTION mgrepl.backup_chain_rows(OUT node text, OUT is_self boolean, OUT state text,
+    OUT last_backup timestamptz, OUT last_archived timestamptz)
+RETURNS SETOF record
+LANGUAGE C VOLATILE PARALLEL UNSAFE
+AS 'MODULE_PATHNAME', 'mgrepl_backup_chain_rows';
+COMMENT ON FUNCTION mgrepl.backup_chain_rows() IS 'internal: the rows of mgrepl.backup_chains';
+
+CREATE VIEW mgrepl.backup_chains AS
+    SELECT c.node, c.is_self, c.state, c.last_backup, c.last_archived
+    FROM mgrepl.backup_chain_rows() AS c;
+COMMENT ON VIEW mgrepl.backup_chains IS
+'for each data node, whether its last base backup and its WAL archive reach the present';
+COMMENT ON COLUMN mgrepl.backup_chains.node IS 'name of the node';
+COMMENT ON COLUMN mgrepl.backup_chains.is_self IS 'whether it is this node';
+COMMENT ON COLUMN mgrepl.backup_chains.state IS
+'continuous, stalled, broken, no_backup or off; null if the node is absent or has not reported it';
+COMMENT ON COLUMN mgrepl.backup_chains.last_backup IS 'when its last base backup ended';
+COMMENT ON COLUMN mgrepl.backup_chains.last_archived IS 'when it last archived a WAL file';
+GRANT SELECT ON mgrepl.backup_chains TO PUBLIC;

@@ -18,6 +18,12 @@
 #define MG_PATH_BYTES_MAX	1024
 #define MG_TABLESPACES_MAX	256
 
+/*
+ * The label of a transfer's base backup begins with this, so that the donor does not take it for a
+ * backup of its own.  mgrepl-sst-rsync has the same text.
+ */
+#define MG_TRANSFER_LABEL	"mgrepl snapshot for "
+
 /* Why something cannot be, and what to do. */
 typedef struct mg_trouble
 {

@@ -614,6 +614,9 @@ our %all = (
 	failed_reindex =>
 	  { serving => 1, raises => ['unfit'], cause => sub { _upgrade_system(@_, 'index_fails') } },
 	bad_access_rule => { serving => 1, raises => ['restart_unsafe'], cause => \&_break_access_rules },
+	archive_without_command => {
+		alone => 1, raises => [qw(backup_needed archive_stalled)],
+		cause => _wrong_option('archive_mode', 'on') },
 	downgrade => { raises => ['later_format'], cause => _until_restart(\&_later_format) },
 	loopback_name =>
 	  { alone => 1, raises => ['listens_on_loopback'], cause => _until_restart(\&_name_means_loopback) },

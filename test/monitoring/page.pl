@@ -132,6 +132,7 @@ shows('#members .warn', qr/^n2\tlagging\t\w+\t[1-9]/, 'a lagging member is highl
 shows('#members .bad',  qr/^n3\tevicted\t/,           'an evicted member stays on the page');
 shows('#events tbody',  qr/ago\tn3\tevicted/,         'the eviction is a recent change');
 shows('h1 .warn', qr/^SYNCED . another failure stops the cluster$/, 'the heading warns');
+shows('#conditions', qr/\A(?!.*another failure).*^n3: it is absent[.]$/ms, '... and nothing is said twice');
 if ($ENV{MG_SCREENSHOT})
 {
 	my ($body) = values %{ browser('element', { using => 'css selector', value => 'body' }) };

@@ -203,6 +203,22 @@ tell_nodes(PGconn *conn, bool has_health, bool *has_conditions, bool *out)
 		test(conn, "SELECT NOT is_primary FROM mgrepl.stat_node", out);
 }
 
+/*
+ * Notes each backup chain that reaches the present.  The others are conditions.  The query fails
+ * with the SQL objects of earlier releases, and nothing is printed then.
+ */
+static void
+note_chains(PGconn *conn)
+{
+	PGresult   *rows = cli_exec(conn, "SELECT node, pg_catalog.date_trunc('second', last_backup) FROM mgrepl.backup_chains"
+								" WHERE state = 'continuous' ORDER BY node");
+
+	for (int i = 0; i < PQntuples(rows); i++)
+		cli_say("note on %s: its WAL archive is continuous since its base backup of %s",
+				PQgetvalue(rows, i, 0), PQgetvalue(rows, i, 1));
+	PQclear(rows);
+}
+
 /* Tells the node's own branch if it is a forced one, and reports a node on another. */
 static bool
 compare_branches(PGconn *conn, bool out)
@@ -570,7 +586,10 @@ run_doctor(cli_target *target, const char *const *args)
 		try_members(conn) && try_node_address(conn) && try_cluster_address(conn) &&
 		cli_value(conn, "SELECT greatest(count(*), 1) FROM mgrepl.members", NULL, n_nodes, sizeof(n_nodes));
 	if (good)
+	{
+		note_chains(conn);
 		check_unit(conn);
+	}
 	PQfinish(conn);
 	if (!good)
 		return CLI_FAILED;

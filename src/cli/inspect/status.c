@@ -1,7 +1,8 @@
 /*
  * cli/inspect/status.c - the state of a node and the members that it sees; and a running
  * transfer until it ends.  All of it is what the views mgrepl.status,
- * mgrepl.members, mgrepl.member_health, mgrepl.stat_groups and mgrepl.transfer_progress show.
+ * mgrepl.members, mgrepl.member_health, mgrepl.backup_chains, mgrepl.stat_groups and
+ * mgrepl.transfer_progress show.
  */
 #include "cli/command.h"
 
@@ -38,13 +39,27 @@ print_table(PGresult *rows)
 	}
 }
 
-/* A query that has "h" for mgrepl.member_health and "g" for mgrepl.stat_groups, which older SQL objects lack. */
+static bool
+has_chains(PGconn *conn)
+{
+	PGresult   *view = cli_exec(conn, "SELECT WHERE pg_catalog.to_regclass('mgrepl.backup_chains') IS NOT NULL");
+	bool		found = PQntuples(view) == 1;
+
+	PQclear(view);
+	return found;
+}
+
+/*
+ * Runs a query that has "h" for mgrepl.member_health, "b" for mgrepl.backup_chains and "g" for
+ * mgrepl.stat_groups, which older SQL objects lack.
+ */
 static PGresult *
 query_with_health(PGconn *conn, const char *sql)
 {
 	char		whole[CLI_TEXT_MAX] = "";
 
-	(void) cli_append(whole, sizeof(whole), "WITH g AS (%s), h AS (%s) %s",
+	(void) cli_append(whole, sizeof(whole), "WITH b AS (%s), g AS (%s), h AS (%s) %s",
+					  has_chains(conn) ? "TABLE mgrepl.backup_chains" : "SELECT WHERE false",
 					  cli_sees_groups(conn) ? "TABLE mgrepl.stat_groups" : "SELECT WHERE false",
 					  cli_has_health(conn) ? "TABLE mgrepl.member_health" :
 					  "SELECT name, address, role, NULL::text AS condition, NULL::bigint AS behind, NULL::float8 AS behind_seconds,"
@@ -90,6 +105,27 @@ print_groups(PGconn *conn)
 	return rows != NULL;
 }
 
+/* Prints nothing if no node is known to archive. */
+static bool
+print_chains(PGconn *conn)
+{
+	PGresult   *rows = cli_query(conn,
+								 "SELECT node AS name, CASE WHEN state IN ('continuous', 'off') THEN state"
+								 "  ELSE coalesce(pg_catalog.upper(state), 'unknown') END AS \"backup chain\","
+								 " pg_catalog.date_trunc('second', last_backup) AS \"last base backup\","
+								 " pg_catalog.date_trunc('second', last_archived) AS \"last archived\""
+								 " FROM mgrepl.backup_chains"
+								 " WHERE EXISTS (SELECT FROM mgrepl.backup_chains WHERE state <> 'off') ORDER BY 1", 0, NULL);
+
+	if (PQntuples(rows) > 0)
+	{
+		putchar('\n');
+		print_table(rows);
+	}
+	PQclear(rows);
+	return rows != NULL;
+}
+
 static bool
 print_json(PGconn *conn)
 {
@@ -98,6 +134,7 @@ print_json(PGconn *conn)
 								 "'status', (SELECT pg_catalog.jsonb_object_agg(s.name, s.value) FROM mgrepl.status s),"
 								 "'members', (SELECT coalesce(pg_catalog.jsonb_agg(pg_catalog.to_jsonb(m) ORDER BY m.id), '[]') FROM mgrepl.members m),"
 								 "'health', (SELECT coalesce(pg_catalog.jsonb_agg(pg_catalog.to_jsonb(h) ORDER BY h.name), '[]') FROM h),"
+								 "'backup_chains', (SELECT coalesce(pg_catalog.jsonb_agg(pg_catalog.to_jsonb(b)), '[]') FROM b),"
 								 "'groups', (SELECT coalesce(pg_catalog.jsonb_agg(pg_catalog.to_jsonb(g)), '[]') FROM g),"
 								 "'transfers', (SELECT coalesce(pg_catalog.jsonb_agg(pg_catalog.to_jsonb(t)), '[]') FROM mgrepl.transfer_progress t)))");
 
@@ -139,7 +176,8 @@ print_text(PGconn *conn)
 	}
 	PQclear(status);
 	PQclear(members);
-	return members != NULL && (!cli_sees_groups(conn) || print_groups(conn));
+	return members != NULL && (!has_chains(conn) || print_chains(conn)) &&
+		(!cli_sees_groups(conn) || print_groups(conn));
 }
 
 /* Once; the exit code. */

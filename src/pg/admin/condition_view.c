@@ -14,6 +14,7 @@
 
 #include "pg/admin/condition_view.h"
 #include "pg/admin/health.h"
+#include "pg/backup/chain.h"
 #include "pg/condition/gate.h"
 #include "pg/node/error.h"
 #include "pg/util/compat.h"
@@ -23,6 +24,7 @@
 
 PG_FUNCTION_INFO_V1(mgrepl_condition_rows);
 PG_FUNCTION_INFO_V1(mgrepl_condition_type_rows);
+PG_FUNCTION_INFO_V1(mgrepl_backup_chain_rows);
 
 /* A result row under construction */
 typedef struct Row
@@ -123,6 +125,37 @@ mgrepl_condition_codes(void)
 	return codes.len > 0 ? codes.data : NULL;
 }
 
+static List *
+append_chain(List *result, const char *node, bool is_self, MgBackupChain chain)
+{
+	MgNodeChain *item = palloc(sizeof(MgNodeChain));
+
+	*item = (MgNodeChain) {.node = node,.is_self = is_self,.chain = chain};
+	return lappend(result, item);
+}
+
+List *
+mgrepl_chains_everywhere(void)
+{
+	int			n;
+	const MgMemberHealth *nodes = mgrepl_health_members(&n);
+	List	   *result = append_chain(NIL, mgrepl_node_name, true, mgrepl_chain_here());
+
+	for (const MgMemberHealth *node = nodes; node < nodes + n; node++)
+	{
+		MgBackupChain chain = {.state = MG_CHAIN_UNKNOWN};
+
+		if (node->member.role != MG_ROLE_DATA || strcmp(node->member.name, mgrepl_node_name) == 0)
+			continue;
+
+		/* Outside the primary component, the reports may be old. */
+		if (node->absent_since == 0 && mgrepl_node_takes_work())
+			chain = mgrepl_chain_reported(node->member.id);
+		result = append_chain(result, node->member.name, false, chain);
+	}
+	return result;
+}
+
 /* ---- SQL ---- */
 
 static void
@@ -137,6 +170,14 @@ add_text(Row *row, const char *value)
 {
 	row->nulls[row->n] = value == NULL || value[0] == '\0';
 	add_datum(row, row->nulls[row->n] ? (Datum) 0 : CStringGetTextDatum(value));
+}
+
+/* The time 0 becomes null. */
+static void
+add_time(Row *row, TimestampTz value)
+{
+	row->nulls[row->n] = value == 0;
+	add_datum(row, TimestampTzGetDatum(value));
 }
 
 static void
@@ -208,6 +249,29 @@ mgrepl_condition_type_rows(PG_FUNCTION_ARGS)
 		add_text(&row, type->finding);
 		add_text(&row, type->clears);
 		add_text(&row, type->remedy);
+		tuplestore_putvalues(rsinfo->setResult, rsinfo->setDesc, row.values, row.nulls);
+	}
+	return (Datum) 0;
+}
+
+Datum
+mgrepl_backup_chain_rows(PG_FUNCTION_ARGS)
+{
+	ReturnSetInfo *rsinfo = (ReturnSetInfo *) fcinfo->resultinfo;
+	ListCell   *cell;
+
+	mgrepl_require_loaded();
+	InitMaterializedSRF(fcinfo, 0);
+	foreach(cell, mgrepl_chains_everywhere())
+	{
+		const MgNodeChain *item = lfirst(cell);
+		Row			row = {0};
+
+		add_text(&row, item->node);
+		add_datum(&row, BoolGetDatum(item->is_self));
+		add_text(&row, mgrepl_chain_state_name(item->chain.state));
+		add_time(&row, item->chain.backup_at);
+		add_time(&row, item->chain.archived_at);
 		tuplestore_putvalues(rsinfo->setResult, rsinfo->setDesc, row.values, row.nulls);
 	}
 	return (Datum) 0;

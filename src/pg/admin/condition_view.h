@@ -1,6 +1,6 @@
 /*
- * pg/admin/condition_view.h - the conditions of all nodes that this node knows, for
- * mgrepl.conditions, the metrics and the status page.
+ * pg/admin/condition_view.h - the conditions and backup chains of all nodes that this node knows,
+ * for the views, the metrics and the status page.
  *
  * These functions take status_lock, and need no transaction.
  */
@@ -21,5 +21,15 @@ extern List *mgrepl_conditions_everywhere(void);
 
 /* The codes of this node's conditions, separated by commas, or NULL */
 extern char *mgrepl_condition_codes(void);
+
+typedef struct MgNodeChain
+{
+	const char *node;
+	bool		is_self;
+	MgBackupChain chain;
+} MgNodeChain;
+
+/* Returns a palloc'd MgNodeChain for this node, and for each other data node that it knows. */
+extern List *mgrepl_chains_everywhere(void);
 
 #endif							/* MGREPL_CONDITION_VIEW_H */

@@ -8,6 +8,7 @@
 
 #include "access/xact.h"
 #include "storage/lwlock.h"
+#include "utils/timestamp.h"
 
 #include "core/wire.h"
 #include "host/os/build_id.h"
@@ -16,6 +17,7 @@
 #include "pg/admin/health.h"
 #include "pg/admin/metrics.h"
 #include "pg/admin/verify_report.h"
+#include "pg/backup/chain.h"
 #include "pg/condition/gate.h"
 #include "pg/followers/local_slots.h"
 #include "pg/node/counters.h"
@@ -254,6 +256,31 @@ put_transfer(StringInfo to)
 						 mgrepl_health_cause_name((MgTransferCause) i), cause == (MgTransferCause) i);
 }
 
+/* Writes a time as seconds since 1970.  The time 0 stands for none, and gets no sample. */
+static void
+put_time(StringInfo to, const char *name, TimestampTz time, const char *description)
+{
+	begin_metric(to, name, "gauge", description);
+	if (time != 0)
+		appendStringInfo(to, "%s " INT64_FORMAT "\n", name, (int64) timestamptz_to_time_t(time));
+}
+
+static void
+put_backup_chain(StringInfo to)
+{
+	MgBackupChain chain = mgrepl_chain_here();
+
+	begin_metric(to, "mgrepl_backup_chain", "gauge",
+				 "1 for the current state of this node's backup chain, 0 for all other states");
+	for (MgChainState state = MG_CHAIN_OFF; state < MG_CHAIN_STATE_COUNT; state++)
+		appendStringInfo(to, "mgrepl_backup_chain{state=\"%s\"} %d\n",
+						 mgrepl_chain_state_name(state), chain.state == state);
+	put_time(to, "mgrepl_last_backup_timestamp_seconds", chain.backup_at,
+			 "when the last base backup of this node ended");
+	put_time(to, "mgrepl_last_archived_timestamp_seconds", chain.archived_at,
+			 "when this node last archived a WAL file");
+}
+
 static void
 put_verification(StringInfo to)
 {
@@ -339,6 +366,7 @@ mgrepl_metrics_write(StringInfo to, bool legacy)
 	put_gauge(to, "mgrepl_queue", delivered - Min(delivered, committed), "writesets that are ordered but not yet committed on this node");
 	put_members(to, legacy);
 	put_transfer(to);
+	put_backup_chain(to);
 	put_verification(to);
 	put_groups(to);
 	put_slots(to, "mgrepl_slot_lag_bytes", mgrepl_local_slot_lag_bytes,

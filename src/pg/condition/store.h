@@ -18,6 +18,7 @@
 #define MGREPL_CONDITION_STORE_H
 
 #include "pg/condition/table.h"
+#include "pg/node/backup_chain.h"
 
 /* Beyond this number of findings in databases, a condition applies to all databases. */
 #define MG_DATABASE_FINDINGS_MAX	64
@@ -51,6 +52,7 @@ typedef struct MgConditionReport
 {
 	MgConditionSet conditions;
 	uint32		forbids;		/* by the conditions that this release does not know */
+	MgBackupChain chain;
 	int			n_findings;
 	MgFinding	findings[MG_REPORT_FINDINGS_MAX];
 } MgConditionReport;

@@ -531,6 +531,23 @@ const MgConditionRow mgrepl_condition_table[MG_COND_COUNT] = {
 		.clears = "by itself when the cause is gone",
 		.remedy = "Check the free space and the permissions of the data directory.",
 	},
+	[MG_COND_BACKUP_NEEDED] = {
+		.code = "backup_needed",
+		.finding = "it needs a new base backup",
+		.consequence = "the WAL that it archives now cannot be restored",
+		.clears = "at its next base backup, or when it stops archiving",
+		.remedy = "Take a base backup of that node, with mgreplctl backup or your backup tool. "
+			"Keep the earlier backups: they still restore earlier times.",
+	},
+	[MG_COND_ARCHIVE_STALLED] = {
+		.code = "archive_stalled",
+		.finding = "its WAL is not archived",
+		.consequence = "pg_wal grows until its disk is full, and a restore lacks the latest "
+			"commits",
+		.clears = "when a WAL file is archived",
+		.remedy = "Correct archive_command or the archive. The server log of that node shows the "
+			"cause.",
+	},
 	[MG_COND_COPIES_DIFFER] = {
 		.code = "copies_differ",
 		.scope = MG_SCOPE_OF_CLUSTER,

@@ -15,6 +15,7 @@
 #include "pg/admin/group_report.h"
 #include "pg/admin/cancel.h"
 #include "pg/admin/health.h"
+#include "pg/backup/chain.h"
 #include "pg/capture/common_extensions.h"
 #include "pg/commit/token.h"
 #include "pg/commit/verify_shared.h"
@@ -85,6 +86,7 @@ mgrepl_shmem_request(void)
 	mgrepl_conflict_shmem_request();
 	RequestAddinShmemSpace(mgrepl_turn_shmem_size());
 	RequestAddinShmemSpace(mgrepl_conditions_shmem_size());
+	RequestAddinShmemSpace(mgrepl_chain_shmem_size());
 	RequestAddinShmemSpace(mgrepl_health_shmem_size());
 	RequestAddinShmemSpace(mgrepl_direct_shmem_size());
 	RequestAddinShmemSpace(mgrepl_recent_writes_shmem_size());
@@ -246,6 +248,7 @@ mgrepl_shmem_startup(void)
 	mgrepl_turn_shmem_init();
 	mgrepl_conditions_shmem_init();
 	mgrepl_closed_restore();
+	mgrepl_chain_shmem_init();
 	mgrepl_health_shmem_init();
 	mgrepl_direct_shmem_init();
 	mgrepl_recent_writes_shmem_init();

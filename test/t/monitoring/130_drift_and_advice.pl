@@ -114,7 +114,7 @@ for my $i (2, 3, 1)
 }
 
 # The archiver may take one file more before it hears of the command.
-my $archive = q{SELECT string_agg(node, ' ') FROM mgrepl.advice WHERE finding ~ '^its WAL is not archived, from \w+ on$'};
+my $archive = q{SELECT string_agg(node, ' ') FROM mgrepl.advice WHERE finding = 'its WAL is not archived'};
 MgLogs::expect(qr/archiving write-ahead log file .* failed too many times/);
 $c->alter_system(2, archive_command => 'false');
 MgCluster::wait_for('advice about an archive', sub { $c->sql(2, q{SELECT pg_logical_emit_message(false, '', ''), pg_switch_wal()}); return $c->sql(1, $archive) eq 'n2'; });
