@@ -156,6 +156,8 @@ drain(PGconn *conn)
 	bool		is_active;
 	bool		is_drained;
 
+	if (!cli_check_drain(conn))
+		return CLI_REFUSED;
 	if (!cli_member_is_active(conn, &is_active))
 		return CLI_FAILED;
 	if (!force && !(is_active ? cli_take_turn(conn, "drain", wait_s) : cli_check_no_command(conn)))
@@ -216,7 +218,8 @@ run_undrain(cli_target *target, const char *const *args)
 		return code;
 	cli_catch_signals();
 	if ((args[0] == NULL && !cli_member_is_local(conn) &&
-		 !cli_no_problem(cli_query(conn, wrong_node, 0, NULL))) || !cli_check_no_command(conn))
+		 !cli_no_problem(cli_query(conn, wrong_node, 0, NULL))) ||
+		!cli_check_drain(conn) || !cli_check_no_command(conn))
 		code = CLI_REFUSED;
 	else if (!cli_undrain_node(conn))
 		code = CLI_FAILED;

@@ -2,8 +2,8 @@
  * cli/maintenance/restart.c - restarts the server on this machine, a named node, or all nodes.
  *
  * The postmaster re-executes itself on a signal.  For a named node, a backend sends that signal.
- * Only the local form can start a server that is stopped or has not loaded mgrepl, or return one to
- * its systemd unit.
+ * Only the local form can start a server that is stopped or has not loaded mgrepl, restart a former
+ * member without the library, or return a server to its systemd unit.
  *
  * The checksums command is a local restart with one more step, for which the server must stop.
  */
@@ -15,6 +15,7 @@
 #include "cli/checksums.h"
 #include "cli/command.h"
 #include "cli/maintenance/drain.h"
+#include "cli/maintenance/next_start.h"
 #include "cli/supervisor.h"
 #include "cli/waits.h"
 
@@ -23,7 +24,7 @@ static const char *pgdata;
 static bool all;
 static bool check_only;
 static bool skip_start_checks;
-static cli_server server = {.timeout_s = 3600};
+static cli_server server = {.timeout_s = 3600,.may_stay_outside = true};
 
 static const char unable_sql[] =
 "SELECT 'a restart by name requires a superuser',"
@@ -39,29 +40,20 @@ static const char order_sql[] =
 static bool
 check_configuration(PGconn *conn)
 {
-	/* pg_file_settings also reports a valid value that needs a restart as an error. */
-	const char *errors = "SELECT format('the server would not start: %s, line %s: %s', f, n, e),"
-		" 'Correct the file. Nothing was changed.' FROM (SELECT sourcefile, sourceline, error"
-		" FROM pg_file_settings f WHERE NOT EXISTS (SELECT FROM pg_settings s"
-		" WHERE s.name = lower(f.name) AND pending_restart) AND sourcefile IS NOT NULL"
-		" UNION ALL SELECT coalesce(to_jsonb(r) ->> 'file_name', current_setting('hba_file')),"
-		" line_number, error FROM pg_hba_file_rules r WHERE type IS NULL) x (f, n, e)"
-		" WHERE e IS NOT NULL";
-
-	/* This also works for a role that may not run the complete check. */
-	const char *library = "SELECT 'the server would start without mgrepl in ' || s.name,"
-		" 'Add mgrepl to that list. Nothing was changed.' FROM pg_settings s"
-		" WHERE s.name = 'shared_preload_libraries' AND NOT EXISTS (SELECT FROM regexp_matches("
-		" CASE WHEN s.source = 'command line' THEN s.setting ELSE (SELECT f.setting"
-		" FROM pg_file_settings f WHERE lower(f.name) = s.name ORDER BY seqno DESC LIMIT 1) END,"
-		" '\"[^\"]*\"|[^,[:space:]]+', 'g') m WHERE btrim(m[1], '\"') ~ '(^|/)mgrepl([.]so)?$')";
 	const char *complete = "SELECT 'SELECT mgrepl.check_configuration()'"
 		" WHERE has_function_privilege(to_regprocedure('mgrepl.check_configuration()'), 'EXECUTE')";
+	bool		loads_library;
 
-	return cli_execute(conn, "TABLE pg_file_settings") &&	/* sets pending_restart */
-		cli_no_problem(cli_query(conn, errors, 0, NULL)) &&
-		cli_no_problem(cli_query(conn, library, 0, NULL)) &&
-		cli_execute_rows(conn, cli_query(conn, complete, 0, NULL));
+	/* These also work for a role that may not run the complete check. */
+	if (!cli_next_start_check_files(conn) || !cli_next_start_check_alter_system(conn) ||
+		!cli_next_start_loads_library(conn, &loads_library))
+		return false;
+	if (loads_library)
+		return cli_execute_rows(conn, cli_query(conn, complete, 0, NULL));
+	cli_error("the server would start without mgrepl in shared_preload_libraries");
+	cli_hint("Add mgrepl to that list. To remove mgrepl, first run mgreplctl leave, and then "
+			 "restart the server without a node name. Nothing was changed.");
+	return false;
 }
 
 /* Returns true if the node would pass the checks of its start.  Otherwise it reports why not. */
@@ -139,21 +131,16 @@ stop_drained(const cli_target *target)
 }
 
 static int
-restart_in_turn(PGconn *conn, const cli_target *target)
+restart_in_turn(PGconn *conn, const cli_target *target, bool is_loaded)
 {
-	char		is_loaded[2];
 	bool		by_unit;
 	int			code;
 
-	if (conn == NULL)
-		return CLI_NO_SERVER;
-	if (!check_configuration(conn) ||
-		!cli_value(conn, "SELECT count(*) FROM pg_settings WHERE name = 'mgrepl.database'", NULL,
-				   is_loaded, sizeof(is_loaded)))
+	if (!check_configuration(conn))
 		return CLI_REFUSED;
 
 	/* Without the library, a server has no vote and no clients, and cannot restart in place. */
-	if (is_loaded[0] == '0')
+	if (!is_loaded)
 		return check_only || (cli_server_stop(&server) && cli_server_start(&server)) ?
 			CLI_DONE : CLI_FAILED;
 	if (!check_start(conn))
@@ -168,6 +155,40 @@ restart_in_turn(PGconn *conn, const cli_target *target)
 	if (by_unit)
 		return stop_drained(target) && cli_server_start(&server) ? CLI_DONE : CLI_FAILED;
 	return cli_server_restart(&server, conn) ? CLI_DONE : CLI_FAILED;
+}
+
+/* A step of the removal of mgrepl.  Outside a cluster there is no turn, and nothing to undrain. */
+static int
+restart_without_library(PGconn *conn)
+{
+	if (!cli_next_start_check_files(conn) || !cli_next_start_check_without_library(conn) ||
+		!check_start(conn))
+		return CLI_REFUSED;
+	cli_say(check_only ? "the server can be restarted without mgrepl" :
+			"restarting the server without mgrepl");
+	return check_only || cli_server_restart(&server, conn) ? CLI_DONE : CLI_FAILED;
+}
+
+static int
+restart_running(PGconn *conn, const cli_target *target)
+{
+	bool		is_loaded;
+	bool		stays_loaded;
+	bool		is_removal = false;
+	int			code;
+
+	if (!cli_member_test(conn, "SELECT count(*) > 0 FROM pg_settings"
+						 " WHERE name = 'mgrepl.database'", &is_loaded) ||
+		!cli_next_start_loads_library(conn, &stays_loaded))
+		return CLI_REFUSED;
+	if (is_loaded && !stays_loaded &&
+		!cli_member_test(conn, "SELECT value = 'OPEN' FROM mgrepl.status WHERE name = 'node_state'",
+						 &is_removal))
+		return CLI_REFUSED;
+	if (is_removal)
+		return restart_without_library(conn);
+	code = restart_in_turn(conn, target, is_loaded);
+	return code != CLI_DONE || check_only || cli_resume_node(&server, target) ? code : CLI_FAILED;
 }
 
 /* The lock lasts until the program ends. */
@@ -201,17 +222,16 @@ restart_local(const cli_target *target)
 	{
 		PGconn	   *conn = cli_node_connect(&server, target);
 
-		code = restart_in_turn(conn, target);
+		code = conn != NULL ? restart_running(conn, target) : CLI_NO_SERVER;
 		PQfinish(conn);
+		return code;
 	}
-	else if (check_only)
+	if (check_only)
 	{
 		cli_error("the server is not running");
-		code = CLI_NO_SERVER;
+		return CLI_NO_SERVER;
 	}
-	else
-		code = start_local() ? CLI_DONE : CLI_FAILED;
-	return code != CLI_DONE || check_only || cli_resume_node(&server, target) ? code : CLI_FAILED;
+	return start_local() && cli_resume_node(&server, target) ? CLI_DONE : CLI_FAILED;
 }
 
 /* ---- data checksums ---- */
@@ -460,9 +480,9 @@ const cli_command cli_restart_command = {
 	"restart", "drains and restarts one node, or all nodes in turn",
 	"[OPTIONS]\n[OPTIONS] [CONNECTION] {NODE | --all}",
 	"Drains the node, restarts it, waits until it is SYNCED, and undrains it. The default is the "
-	"server on this machine. Commands take turns. A configuration that drops mgrepl or would not "
-	"start is refused. Clients see no error if their pools renew each connection within the drain "
-	"timeout. After an interruption, run it again.",
+	"server on this machine. Commands take turns. A configuration that would not start is "
+	"refused, and so is one that drops mgrepl from a member. Clients see no error if their pools "
+	"renew each connection within the drain timeout. After an interruption, run it again.",
 	.options = CLI_OPTIONS(
 		{"all", 0, "restart all data members, one at a time",.flag = &all},
 		{"check", 0, "change nothing; exit with 0 if a restart is safe now, and with 5 if not",

@@ -33,6 +33,16 @@ cli_check_extension(PGconn *conn)
 	return cli_no_problem(cli_query(conn, sql, 0, NULL));
 }
 
+bool
+cli_check_drain(PGconn *conn)
+{
+	const char *sql = "SELECT format('cannot drain or undrain node \"%s\", because"
+		" allow_alter_system is off', " CLI_SELF "), 'Turn that setting on, and reload the server.'"
+		" WHERE current_setting('allow_alter_system', true) = 'off'";
+
+	return cli_no_problem(cli_query(conn, sql, 0, NULL));
+}
+
 static PGresult *
 check_turn(PGconn *conn, const char *purpose)
 {
@@ -69,7 +79,7 @@ cli_take_turn(PGconn *conn, const char *purpose, int timeout_s)
 	int64_t		end = CLI_NOW_MS() + timeout_s * INT64_C(1000);
 	char		shown[CLI_PATH_MAX] = "";
 
-	if (!cli_check_extension(conn))
+	if (!cli_check_extension(conn) || (strcmp(purpose, "work") != 0 && !cli_check_drain(conn)))
 		return false;
 	do
 	{
@@ -90,7 +100,7 @@ cli_take_turn(PGconn *conn, const char *purpose, int timeout_s)
 bool
 cli_check_restart(PGconn *conn)
 {
-	return is_granted(conn, "restart", check_turn(conn, "restart"));
+	return cli_check_drain(conn) && is_granted(conn, "restart", check_turn(conn, "restart"));
 }
 
 /* For the majority, an expulsion is the same as a crash. */

@@ -18,9 +18,13 @@
 /* Fails if the node's SQL objects are too old for a turn. */
 extern bool cli_check_extension(PGconn *conn);
 
+/* Fails if the server forbids ALTER SYSTEM, which sets mgrepl.drain. */
+extern bool cli_check_drain(PGconn *conn);
+
 /*
  * Waits for the turn.  `purpose` is a value of mgrepl.turn.purpose.  If the node has the turn
- * already, this waits until the others can still spare it.
+ * already, this waits until the others can still spare it.  Each purpose but "work" includes a
+ * drain, so it first needs cli_check_drain().
  */
 extern bool cli_take_turn(PGconn *conn, const char *purpose, int timeout_s);
 

@@ -620,7 +620,7 @@ check(PGconn *conn)
 	snprintf(state.user, sizeof(state.user), "%s", PQuser(conn));
 	cli_say("checking the upgrade from PostgreSQL %d to %d", state.from.major, state.to.major);
 	return cli_execute(conn, "SET search_path = pg_catalog") &&
-		cli_no_problem(cli_query(conn, checks_sql, 0, NULL)) &&
+		cli_no_problem(cli_query(conn, checks_sql, 0, NULL)) && cli_check_drain(conn) &&
 		cli_value(conn, "SELECT setting FROM pg_config WHERE name = 'BINDIR'", NULL,
 				  state.from.bindir, CLI_PATH_MAX) &&
 		(!cli_server_is_debian(&server) || check_debian()) &&

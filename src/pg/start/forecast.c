@@ -59,6 +59,20 @@ next_value(const Forecast *f, const char *setting)
 
 /* ---- the server ---- */
 
+static bool
+loads_library(const Forecast *f)
+{
+	return mgrepl_preload_find(next_value(f, "shared_preload_libraries")) != NULL;
+}
+
+/* Returns true if the server has left its cluster, or has none, and drops the library. */
+static bool
+is_removal(const Forecast *f)
+{
+	return !loads_library(f) && mgrepl_node_state() == MG_NODE_OPEN &&
+		!mgrepl_preload_is_guarded();
+}
+
 /* Returns true if the server would start. */
 static bool
 check_server(Forecast *f)
@@ -71,7 +85,7 @@ check_server(Forecast *f)
 	if (problem != NULL)
 		expect(f, MG_COND_RESTART_UNSAFE, psprintf("the server would not start: %s", problem),
 			   "Correct the configuration, or install what it needs.");
-	else if (mgrepl_preload_find(next_value(f, "shared_preload_libraries")) == NULL)
+	else if (!loads_library(f) && !is_removal(f))
 		expect(f, MG_COND_RESTART_UNSAFE,
 			   "the server would start without mgrepl in shared_preload_libraries",
 			   "Add mgrepl to that list.");
@@ -223,6 +237,9 @@ mgrepl_start_forecast(void)
 {
 	Forecast	f = {.config = mgrepl_config_read_all()};
 	bool		starts = check_server(&f);
+
+	if (is_removal(&f))
+		return f.findings;
 
 	LWLockAcquire(mgrepl_shared->status_lock, LW_SHARED);
 	f.has_peers = mgrepl_node_takes_work() && mgrepl_shared->n_members > 1;
