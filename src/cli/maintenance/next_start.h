@@ -1,5 +1,5 @@
 /*
- * cli/maintenance/next_start.h - checks a running server's configuration files before it is stopped.
+ * cli/maintenance/next_start.h - checks a server's configuration files before it is stopped.
  *
  * The checks need neither the library nor the extension.  Functions that return false have
  * reported why.

@@ -88,7 +88,7 @@ ends(run_on('a', @init, '--network=10.99.0.0'), 2, qr/--network: .* prefix lengt
 ends(run_on('a', @init, '--listen-address=0.0.0.0'), 2, qr/also specify --node-address/,
 	'a wildcard is not advertised');
 ends(
-	run_on('a', @init, qw(--database=shop --set=work_mem=plenty -- --no-sync --wal-segsize=1)),
+	run_on('a', @init, qw(--database=shop --set=shared_preload_libraries=missing -- --no-sync --wal-segsize=1)),
 	1, qr/could not start the server.*running with its previous settings/s,
 	'init creates a server, which survives a wrong setting');
 is(sql('a', 'CREATE TABLE t AS SELECT 1 AS id', 'CREATE DATABASE crm'), '', '... and takes data');

@@ -100,7 +100,7 @@ for my $case (
 	my ($type, $policy) = @$case;
 	unlink $hba;
 	append_to_file($hba, "local all all trust\n$policy");
-	init('a', '--database=shop', '--set=work_mem=plenty',
+	init('a', '--database=shop', '--set=shared_preload_libraries=missing',
 		'--set=mgrepl.sst_conninfo=user=mgrepl_transfer');
 	like(slurp_file($hba), qr/\A$type all,replication \+mgrepl_transfer /,
 		"a $type line for " . $policy =~ s/\s+/ /gr);

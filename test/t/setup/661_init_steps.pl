@@ -1,5 +1,5 @@
-# Each step of mgreplctl init on a running server gets a failure and an interruption.  The server
-# then serves, and the same command succeeds.
+# Each step of mgreplctl init gets a failure and an interruption.  A running server then serves, and
+# the same command succeeds.  MGREPL_LONG tries all steps, also for a stopped and for a new server.
 
 use strict;
 use warnings;
@@ -60,14 +60,30 @@ start('original');
 sql('postgres', 'CREATE TABLE t AS SELECT 1 AS id');
 system_or_bail(qw(pg_ctl -s stop -D), "$dir/original");
 
-sub prepare
+my @init = ('mgreplctl', 'init', "--pgdata=$dir/a", '--node-name=a', '--invite=b', '--database=main',
+	"--listen-address=127.0.0.1:$group_port", '--network=127.0.0.1/32');
+
+sub prepare_new
+{
+	crash();
+	rmtree("$dir/a");
+	return (@init, "--server-port=$port", "--set=unix_socket_directories=$sockets", '--set=fsync=off',
+		'--set=shared_buffers=16MB', qw(-- --no-sync --wal-segsize=1));
+}
+
+sub prepare_stopped
 {
 	crash();
 	rmtree("$dir/a");
 	system_or_bail(qw(cp -a), "$dir/original", "$dir/a");
+	return @init;
+}
+
+sub prepare_running
+{
+	prepare_stopped();
 	start('a');
-	return ('mgreplctl', 'init', "--pgdata=$dir/a", '--node-name=a', '--invite=b', '--database=main',
-		"--listen-address=127.0.0.1:$group_port", '--network=127.0.0.1/32');
+	return @init;
 }
 
 sub serves
@@ -81,14 +97,43 @@ sub is_node
 {
 	my ($output) = @_;
 
-	serves();
 	like($output, qr/ join \S+$/m, 'init prints the command for the next node');
 	return is(sql('main', q{SELECT value FROM mgrepl.status WHERE name = 'node_state'},
 			q{SELECT count(*) FROM pg_roles WHERE rolname ^@ 'mgrepl_join_'}),
 		"SYNCED\n1", 'the node is SYNCED, and has one login for a token');
 }
 
-MgSteps::check(prepare => \&prepare, after_failure => \&serves, after_success => \&is_node,
-	sample => 1);
+sub is_refused
+{
+	my ($what, @options) = @_;
+	return like(MgCluster::tool('', @init[ 1 .. $#init ], @options)->{err}, qr/already belongs to a cluster/,
+		"init refuses $what");
+}
+
+sub after_failure
+{
+	my ($output) = @_;
+
+	is_refused('to continue with other options', '--node-name=other') if $output =~ /The cluster exists/;
+	return serves();
+}
+
+sub after_success
+{
+	my ($output) = @_;
+
+	is_node($output);
+	is_refused('another repetition');
+	return serves();
+}
+
+MgSteps::check(prepare => \&prepare_running, after_failure => \&after_failure,
+	after_success => \&after_success, sample => 2, always => [qr/^fail at statement CREATE ROLE LOGIN/]);
+
+if ($ENV{MGREPL_LONG})
+{
+	MgSteps::check(prepare => $_, after_failure => sub { }, after_success => \&is_node)
+	  for \&prepare_stopped, \&prepare_new;
+}
 
 done_testing();
