@@ -18,6 +18,7 @@
 #define HBA_LINES_FILE	"mgrepl.hba"
 #define HBA_MARK		" # state transfers of mgrepl\n"
 #define RULE_MARK		MG_HBA_RULE_MARK "\n"
+#define PASSFILE_PREFIX	"*:*:*:" ACCESS_ROLE ":"
 #define HBA_BLANKS		" \t\r\""
 #define NETWORK_SEPARATORS ", \t"
 
@@ -271,33 +272,66 @@ execute_for_login(PGconn *conn, const char *sql, const mg_login *login)
 }
 
 bool
-cli_access_create(const cli_server *server, PGconn *conn, const char *networks, bool tls)
+cli_access_read_password(const char *directory, mg_login *to)
+{
+	static const char prefix[] = PASSFILE_PREFIX;
+	char		path[CLI_PATH_MAX];
+	char	   *text;
+	const char *entry;
+
+	*to = (mg_login) {.role = ACCESS_ROLE};
+	snprintf(path, sizeof(path), "%s/" MG_TRANSFER_PASSFILE, directory);
+	text = cli_read_file(path);
+	entry = text != NULL ? strstr(text, prefix) : NULL;
+	if (entry != NULL)
+	{
+		size_t		len = strcspn(entry + strlen(prefix), "\r\n");
+
+		if (len < sizeof(to->password))
+			memcpy(to->password, entry + strlen(prefix), len);
+	}
+	free(text);
+	return to->password[0] != '\0';
+}
+
+bool
+cli_access_set_password(const cli_server *server, PGconn *conn, const mg_login *known)
 {
 	uint8_t		bytes[MG_KEY_BYTES];
 	mg_login	login = {.role = ACCESS_ROLE};
 	char		entry[sizeof(login) + 16];
-	char		lines[CLI_TEXT_MAX];
 	char		path[CLI_PATH_MAX];
 
-	if (mg_random_bytes(bytes, sizeof(bytes)) != MG_OK)
+	if (known != NULL)
+		login = *known;
+	else if (mg_random_bytes(bytes, sizeof(bytes)) == MG_OK)
+		mg_key_format(bytes, login.password);
+	else
 	{
 		cli_error("could not generate a password: %s", strerror(errno));
 		return false;
 	}
-	mg_key_format(bytes, login.password);
-	snprintf(entry, sizeof(entry), "*:*:*:%s:%s\n", login.role, login.password);
-	return hba_lines(networks, tls, lines) &&
-		execute_for_login(conn,
-						  "SELECT format('%s ROLE %I LOGIN REPLICATION PASSWORD %L',"
-						  " CASE WHEN to_regrole($1) IS NULL THEN 'CREATE' ELSE 'ALTER' END,"
-						  " $1::text, $2::text)", &login) &&
+	snprintf(entry, sizeof(entry), PASSFILE_PREFIX "%s\n", login.password);
+	return execute_for_login(conn,
+							 "SELECT format('%s ROLE %I LOGIN REPLICATION PASSWORD %L',"
+							 " CASE WHEN to_regrole($1) IS NULL THEN 'CREATE' ELSE 'ALTER' END,"
+							 " $1::text, $2::text)", &login) &&
+		write_file(cli_server_path(server, MG_TRANSFER_PASSFILE, path), entry, 0600);
+}
+
+bool
+cli_access_create(const cli_server *server, PGconn *conn, const char *networks, bool tls)
+{
+	char		lines[CLI_TEXT_MAX];
+	char		path[CLI_PATH_MAX];
+
+	return hba_lines(networks, tls, lines) && cli_access_set_password(server, conn, NULL) &&
 		execute_rows(conn,
 					 "SELECT format('GRANT CONNECT ON DATABASE %I TO " ACCESS_ROLE "',"
 					 " current_database()) UNION ALL"
 					 " SELECT 'GRANT pg_read_all_settings TO " ACCESS_ROLE "'"
 					 " WHERE NOT pg_has_role('" ACCESS_ROLE "', 'pg_read_all_settings', 'USAGE')",
 					 0, NULL) &&
-		write_file(cli_server_path(server, MG_TRANSFER_PASSFILE, path), entry, 0600) &&
 		write_file(cli_server_path(server, HBA_LINES_FILE, path), lines, 0600);
 }
 

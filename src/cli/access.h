@@ -23,6 +23,12 @@ extern bool cli_access_check_networks(const char *networks);
 extern bool cli_access_create(const cli_server *server, PGconn *conn, const char *networks,
 							  bool tls);
 
+/* Read the role's password file in a data directory.  False if there is no generated password. */
+extern bool cli_access_read_password(const char *directory, mg_login *to);
+
+/* Give the role and its file the `known` password, or with NULL a new one.  Creates the role. */
+extern bool cli_access_set_password(const cli_server *server, PGconn *conn, const mg_login *known);
+
 /*
  * Put the role's lines at the top of `hba_file`, as "hostssl" if that file has rules for TLS.
  * Does nothing if the data has no such lines.

@@ -125,25 +125,11 @@ static bool
 read_setting(const cli_setup *node, PGconn *conn, const char *name, char to[CLI_PATH_MAX])
 {
 	const char *value = conf_get(&node->settings, name);
-	char		path[CLI_PATH_MAX];
-	char		config[CLI_PATH_MAX];
-	mg_program	program = {.path = path};
 
 	if (value == NULL && conn != NULL)
 		return cli_value(conn, "SELECT pg_catalog.current_setting($1)", name, to, CLI_PATH_MAX);
 	if (value == NULL)
-	{
-		cli_find_program(node->server.bindir, "postgres", path);
-		cli_program_add(&program,
-						(const char *const[]) {"-C", name, "-D", node->server.pgdata, NULL});
-		mg_program_add(&program, "--config-file=%s", cli_inherit_file(&node->server, config));
-		if (mg_program_run(&program) != 0)
-		{
-			cli_error("could not read the setting %s: %s", name, mg_program_last_line(&program));
-			return false;
-		}
-		value = mg_program_last_line(&program);
-	}
+		return cli_inherit_lookup(&node->server, name, to);
 	snprintf(to, CLI_PATH_MAX, "%s", value);
 	return true;
 }

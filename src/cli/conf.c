@@ -66,7 +66,7 @@ is_setting_name(const char *name)
 bool
 conf_set(conf *c, const char *name, const char *value)
 {
-	if (!is_setting_name(name) || (value != NULL && strpbrk(value, "\r\n") != NULL))
+	if (!is_setting_name(name))
 		return false;
 	for (int i = 0; i < c->n; i++)
 		if (strcasecmp(c->list[i].name, name) == 0)
@@ -89,7 +89,7 @@ conf_set_pair(conf *c, const char *pair)
 	char	   *name;
 	bool		good;
 
-	if (equals == NULL)
+	if (equals == NULL || strpbrk(pair, "\r\n") != NULL)
 		return false;
 	name = copy_text(pair);
 	name[equals - pair] = '\0';
@@ -116,6 +116,56 @@ conf_free(conf *c)
 		free(c->list[i].value);
 	}
 	c->n = 0;
+}
+
+/* ---- reading ---- */
+
+/* Removes the quotes and escapes of the value at `text`, and what follows it on the line. */
+static char *
+cut_value(char *text)
+{
+	char	   *to = text;
+
+	if (text[0] != '\'')
+	{
+		text[strcspn(text, " \t\r#")] = '\0';
+		return text;
+	}
+	for (const char *at = text + 1; *at != '\0' && (at[0] != '\'' || at[1] == '\''); at++)
+	{
+		bool		is_escape = at[0] == '\\' && at[1] != '\0';
+
+		at += is_escape || at[0] == '\'';
+		*to++ = (char) (is_escape && *at == 'n' ? '\n' : is_escape && *at == 't' ? '\t' : *at);
+	}
+	*to = '\0';
+	return text;
+}
+
+bool
+conf_read(const char *path, conf *to)
+{
+	char	   *text = cli_read_file(path);
+	char	   *rest = text;
+	bool		good = text != NULL;
+
+	for (char *name; good && (name = strsep(&rest, "\n")) != NULL;)
+	{
+		char	   *end;
+		char	   *value;
+
+		name += strspn(name, " \t");
+		end = name + strcspn(name, " \t=");
+		value = end + strspn(end, " \t=");
+		*end = '\0';
+		if (value == end || !is_setting_name(name) || strncasecmp(name, "include", strlen("include")) == 0)
+			continue;
+		good = conf_set(to, name, cut_value(value));
+		if (!good)
+			cli_error("file \"%s\" has too many settings", path);
+	}
+	free(text);
+	return good;
 }
 
 /* ---- postgresql.auto.conf ---- */
@@ -164,7 +214,8 @@ put_settings(char *to, size_t cap, const conf *settings)
 			continue;
 		good = cli_append(to, cap, "%s = '", settings->list[i].name);
 		for (const char *p = settings->list[i].value; good && *p != '\0'; p++)
-			good = cli_append(to, cap, *p == '\'' || *p == '\\' ? "%c%c" : "%c", *p, *p);
+			good = *p == '\n' ? cli_append(to, cap, "\\n") :
+				cli_append(to, cap, *p == '\'' || *p == '\\' ? "%c%c" : "%c", *p, *p);
 		good = good && cli_append(to, cap, "'\n");
 	}
 	return good;
@@ -247,7 +298,7 @@ conf_prepend(const char *path, const conf *settings)
 	/* A link, or a read-only or another user's file, is managed by other means. */
 	bool		good = (!exists || (S_ISREG(st.st_mode) && st.st_uid == geteuid() && access(path, W_OK) == 0)) &&
 		old != NULL && fresh != NULL &&
-		cli_append(fresh, CLI_FILE_MAX, "# Copied from the donor by mgreplctl join.  Later lines override these.\n") &&
+		cli_append(fresh, CLI_FILE_MAX, "# Copied from another node or a backup by mgreplctl.  Later lines override these.\n") &&
 		put_settings(fresh, CLI_FILE_MAX, settings) && cli_append(fresh, CLI_FILE_MAX, "\n") &&
 		append_without(fresh, 2 * CLI_FILE_MAX, old, settings) &&
 		cli_write_file(path, fresh, strlen(fresh), 0600);

@@ -34,6 +34,12 @@ extern bool conf_set_pair(conf *c, const char *pair);
 extern const char *conf_get(const conf *c, const char *name);	/* NULL: not set */
 extern void conf_free(conf *c);
 
+/*
+ * Adds the settings of a configuration file, which need not exist.  Its includes are not followed.
+ * False: the error has been reported.
+ */
+extern bool conf_read(const char *path, conf *to);
+
 /* Is it the identity or a temporary state of one node, which a copy must not have? */
 extern bool conf_is_personal(const char *name);
 

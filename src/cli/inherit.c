@@ -14,11 +14,22 @@
 #include <strings.h>
 #include <unistd.h>
 
+#include "sst/data_files.h"
 #include "sst/settings.h"
+
+/* The settings of a donor or of a backup */
+typedef struct origin
+{
+	const char *name;			/* for messages */
+	bool		is_same_node;	/* the new server continues that node's archive */
+	int			n;
+	mg_donor_setting settings[2 * CONF_MAX];
+} origin;
 
 typedef struct heir
 {
 	cli_setup  *node;
+	const origin *from;
 	bool		has_donors_file;	/* its postgresql.conf is a copy of the donor's */
 	char		path[CLI_PATH_MAX];	/* of its postgresql.conf */
 	conf		own;			/* what that file sets, if it is the operator's */
@@ -69,6 +80,15 @@ is_initial(const char *name, const char *value)
 	return false;
 }
 
+static bool
+is_taken(const origin *from, const char *name)
+{
+	return is_inherited(name) || (from->is_same_node &&
+								  (fnmatch("archive_*", name, FNM_CASEFOLD) == 0 ||
+								   fnmatch("basic_archive.*", name, FNM_CASEFOLD) == 0) &&
+								  !conf_is_personal(name));
+}
+
 /*
  * Asks this machine's server program about a setting, and about its value unless that is NULL.
  * After a refusal, program->said has the reason.
@@ -91,52 +111,27 @@ is_accepted(const cli_setup *node, const char *name, const char *value, mg_progr
 }
 
 /* A node can do without the donor's language of messages, and without a setting that it lacks. */
-bool
-cli_inherit_check(PGconn *donor, const cli_setup *node)
+static bool
+check_settings(const origin *from, const cli_setup *node)
 {
-	mg_trouble	trouble;
-	PGresult   *rows = mg_donor_settings(donor, &trouble);
-	bool		good = rows != NULL;
-
-	if (rows == NULL)
-		cli_error("could not read the donor's settings: %s", trouble.error);
-	for (int i = 0; good && i < PQntuples(rows); i++)
+	for (const mg_donor_setting *s = from->settings; s < from->settings + from->n; s++)
 	{
-		mg_donor_setting s = mg_donor_setting_at(rows, i);
 		mg_program	with_value;
 		mg_program	without;
 
-		if (s.value == NULL || !is_inherited(s.name) || conf_get(&node->settings, s.name) != NULL ||
-			strcmp(s.name, "lc_messages") == 0 || is_accepted(node, s.name, s.value, &with_value) ||
-			!is_accepted(node, s.name, NULL, &without))
+		if (s->value == NULL || !is_inherited(s->name) ||
+			conf_get(&node->settings, s->name) != NULL || strcmp(s->name, "lc_messages") == 0 ||
+			is_accepted(node, s->name, s->value, &with_value) ||
+			!is_accepted(node, s->name, NULL, &without))
 			continue;
 		(void) mg_program_last_line(&with_value);
-		cli_error("this machine cannot take the donor's %s = '%s': %s", s.name, s.value,
+		cli_error("this machine cannot take the %s's %s = '%s': %s", from->name, s->name, s->value,
 				  with_value.said);
 		cli_hint("Install what is missing, such as a locale or a time zone. With --set=%s=VALUE, "
-				 "results can differ between the nodes.", s.name);
-		good = false;
-	}
-	PQclear(rows);
-	return good && !cli_interrupted;
-}
-
-/* pg_conftool prints "name = value", with quotes where necessary. */
-static bool
-take_line(void *arg, char *line)
-{
-	char	   *value = strstr(line, " = ");
-
-	if (value == NULL)
+				 "results can differ between the nodes.", s->name);
 		return false;
-	*value = '\0';
-	value += strlen(" = ");
-	if (value[0] == '\'' && value[1] != '\0')
-	{
-		value[strlen(value) - 1] = '\0';
-		value++;
 	}
-	return is_inherited(line) && conf_set(arg, line, value);
+	return !cli_interrupted;
 }
 
 const char *
@@ -151,32 +146,46 @@ cli_inherit_file(const cli_server *server, char to[CLI_PATH_MAX])
 	return to;
 }
 
+bool
+cli_inherit_lookup(const cli_server *server, const char *name, char to[CLI_PATH_MAX])
+{
+	char		path[CLI_PATH_MAX];
+	char		config[CLI_PATH_MAX];
+	mg_program	program = {.path = path};
+
+	cli_find_program(server->bindir, "postgres", path);
+	cli_program_add(&program, (const char *const[]) {"-C", name, "-D", server->pgdata, NULL});
+	mg_program_add(&program, "--config-file=%s", cli_inherit_file(server, config));
+	if (mg_program_run(&program) != 0)
+	{
+		cli_error("could not read the setting %s: %s", name, mg_program_last_line(&program));
+		return false;
+	}
+	snprintf(to, CLI_PATH_MAX, "%s", mg_program_last_line(&program));
+	return true;
+}
+
 static bool
 read_own_file(heir *h)
 {
 	const cli_server *server = &h->node->server;
-	mg_program	program = {.path = "pg_conftool",.on_line = take_line,.arg = &h->own};
 
 	cli_inherit_file(server, h->path);
-	if (!cli_server_is_debian(server))
-	{
-		h->has_donors_file = conf_has_main_file(server->pgdata);
-		return true;
-	}
-	cli_program_add(&program, (const char *const[]) {h->path, "show", "all", NULL});
-	if (mg_program_run(&program) == 0)
-		return true;
-	cli_error("could not read \"%s\": %s", h->path, mg_program_last_line(&program));
-	return false;
+	if (cli_server_is_debian(server))
+		return conf_read(h->path, &h->own);
+	h->has_donors_file = conf_has_main_file(server->pgdata);
+	return true;
 }
 
+/* Reports a line of the node's own file that differs.  The origin's name follows `verb`. */
 static void
-report(const heir *h, const char *name, const char *value, const char *verb)
+report(const heir *h, const char *name, const char *value, const char *verb, const char *suffix)
 {
 	const char *own = conf_get(&h->own, name);
 
 	if (own != NULL && strcasecmp(own, value) != 0)
-		cli_say("%s = '%s' in \"%s\" %s '%s'", name, own, h->path, verb, value);
+		cli_say("%s = '%s' in \"%s\" %s the %s%s '%s'", name, own, h->path, verb, h->from->name,
+				suffix, value);
 }
 
 /*
@@ -211,13 +220,15 @@ take_setting(heir *h, const mg_donor_setting *s)
 	if (of_cluster != NULL)
 	{
 		/* Without the donor's override, the server validates and writes the cluster's value. */
-		report(h, s->name, of_cluster, "is overridden by the cluster setting");
+		if (own != NULL && strcasecmp(own, of_cluster) != 0)
+			cli_say("%s = '%s' in \"%s\" is overridden by the cluster setting '%s'", s->name, own,
+					h->path, of_cluster);
 		if (is_mode || strcmp(s->name, "shared_preload_libraries") == 0 ||
 			(s->value != NULL && strcmp(s->value, of_cluster) == 0))
 			return conf_set(auto_conf, s->name, of_cluster);
 		return conf_set(auto_conf, s->name, NULL);
 	}
-	if (s->value == NULL || !is_inherited(s->name))
+	if (s->value == NULL || !is_taken(h->from, s->name))
 		return true;
 	if (h->has_donors_file)
 		return !is_mode || strcmp(s->source, "command line") != 0 ||
@@ -226,28 +237,30 @@ take_setting(heir *h, const mg_donor_setting *s)
 	/* The node cannot run without the library. */
 	if (strcmp(s->name, "shared_preload_libraries") == 0 && (own == NULL || !strstr(own, "mgrepl")))
 	{
-		report(h, s->name, s->value, "is overridden in " CONF_AUTO_FILE " by the donor's");
+		report(h, s->name, s->value, "is overridden in " CONF_AUTO_FILE " by", "'s");
 		return conf_set(auto_conf, s->name, s->value);
 	}
 	if (is_copied && own == NULL && strcmp(s->name, "session_preload_libraries") == 0)
 		return take_session_libraries(h, s);
 	if (is_copied && !is_mode)
 	{
-		report(h, s->name, s->value, "is overridden in " CONF_AUTO_FILE " by the donor's");
+		report(h, s->name, s->value, "is overridden in " CONF_AUTO_FILE " by", "'s");
 		return true;
 	}
 	if (own != NULL && !is_initial(s->name, own))
 	{
-		report(h, s->name, s->value, "is kept, but the donor has");
+		report(h, s->name, s->value, "is kept, but", " has");
 		return conf_set(auto_conf, s->name, NULL);
 	}
+	if (own != NULL && strcmp(own, s->value) == 0)
+		return true;
 	if (!is_accepted(h->node, s->name, s->value, &program))
 	{
 		if (!cli_interrupted)
 			cli_say("%s = '%s' is not copied, because this server lacks it", s->name, s->value);
 		return !cli_interrupted;
 	}
-	report(h, s->name, s->value, "is replaced by the donor's");
+	report(h, s->name, s->value, "is replaced by", "'s");
 	return is_copied || conf_set(&h->defaults, s->name, s->value);
 }
 
@@ -268,24 +281,33 @@ available_memory(void)
 	return limit > 0 && limit < memory ? limit : memory;
 }
 
+/* Converts a valid value of shared_buffers, whose default unit is a page of 8 kB. */
+static double
+buffer_bytes(const char *value)
+{
+	static const char units[] = "BkMGT";
+	char	   *unit;
+	double		number = strtod(value, &unit);
+	const char *found;
+
+	unit += strspn(unit, " \t");
+	found = unit[0] != '\0' ? strchr(units, unit[0]) : NULL;
+	return number * (found != NULL ? (double) (INT64_C(1) << (10 * (found - units))) : 8192);
+}
+
 /* On a machine that is too small for the donor's shared_buffers, takes a quarter of the memory. */
 static bool
-fit_memory(heir *h, PGconn *donor)
+fit_memory(heir *h)
 {
 	int64_t		memory = available_memory();
 	const char *theirs = conf_get(&h->defaults, "shared_buffers");
 	char		text[CLI_SIZE_BYTES];
 
-	if (theirs == NULL || memory <= 0)
-		return true;
-	if (!cli_value(donor, "SELECT pg_catalog.pg_size_bytes(pg_catalog.current_setting($1))",
-				   "shared_buffers", text, sizeof(text)))
-		return false;
-	if (strtoll(text, NULL, 10) <= memory / 2)
+	if (theirs == NULL || memory <= 0 || buffer_bytes(theirs) <= (double) memory / 2)
 		return true;
 	snprintf(text, sizeof(text), "%" PRId64 "MB", memory / 4 / (1024 * 1024));
-	cli_say("shared_buffers is %s here, because this machine is too small for the donor's %s", text,
-			theirs);
+	cli_say("shared_buffers is %s here, because this machine is too small for the %s's %s", text,
+			h->from->name, theirs);
 	return conf_set(&h->defaults, "shared_buffers", text);
 }
 
@@ -296,33 +318,130 @@ write_defaults(heir *h)
 
 	if (h->defaults.n == 0 || conf_prepend(h->path, &h->defaults))
 		return true;
-	cli_say("could not write \"%s\", so the donor's settings are in " CONF_AUTO_FILE, h->path);
+	cli_say("could not write \"%s\", so the %s's settings are in " CONF_AUTO_FILE, h->path,
+			h->from->name);
 	for (int i = 0; good && i < h->defaults.n; i++)
 		good = cli_setup_default(h->node, h->defaults.list[i].name, h->defaults.list[i].value);
+	return good;
+}
+
+static bool
+take_settings(const origin *from, cli_setup *node)
+{
+	heir		h = {.node = node,.from = from};
+	bool		good = read_own_file(&h);
+
+	for (int i = 0; good && i < from->n; i++)
+	{
+		good = take_setting(&h, &from->settings[i]);
+		if (!good)
+			cli_error("could not take the setting %s from the %s", from->settings[i].name,
+					  from->name);
+	}
+	good = good && fit_memory(&h) && write_defaults(&h);
+	conf_free(&h.own);
+	conf_free(&h.defaults);
+	return good;
+}
+
+/* ---- from a donor ---- */
+
+/* Fills in `from`, whose strings belong to the returned rows.  NULL: reported. */
+static PGresult *
+ask_donor(PGconn *donor, origin *from)
+{
+	mg_trouble	trouble;
+	PGresult   *rows = mg_donor_settings(donor, &trouble);
+
+	if (rows == NULL || PQntuples(rows) > 2 * CONF_MAX)
+	{
+		cli_error("could not read the donor's settings: %s",
+				  rows == NULL ? trouble.error : "there are too many");
+		PQclear(rows);
+		return NULL;
+	}
+	*from = (origin) {.name = "donor",.n = PQntuples(rows)};
+	for (int i = 0; i < from->n; i++)
+		from->settings[i] = mg_donor_setting_at(rows, i);
+	return rows;
+}
+
+bool
+cli_inherit_check(PGconn *donor, const cli_setup *node)
+{
+	origin		from;
+	PGresult   *rows = ask_donor(donor, &from);
+	bool		good = rows != NULL && check_settings(&from, node);
+
+	PQclear(rows);
 	return good;
 }
 
 bool
 cli_inherit_settings(PGconn *donor, cli_setup *node)
 {
-	heir		h = {.node = node};
-	mg_trouble	trouble;
-	PGresult   *rows = mg_donor_settings(donor, &trouble);
-	bool		good = rows != NULL && read_own_file(&h);
+	origin		from;
+	PGresult   *rows = ask_donor(donor, &from);
+	bool		good = rows != NULL && take_settings(&from, node);
 
-	if (rows == NULL)
-		cli_error("could not read the donor's settings: %s", trouble.error);
-	for (int i = 0; good && i < PQntuples(rows); i++)
-	{
-		mg_donor_setting setting = mg_donor_setting_at(rows, i);
-
-		good = take_setting(&h, &setting);
-		if (!good)
-			cli_error("could not take the setting %s from the donor", setting.name);
-	}
-	good = good && fit_memory(&h, donor) && write_defaults(&h);
 	PQclear(rows);
-	conf_free(&h.own);
-	conf_free(&h.defaults);
 	return good;
+}
+
+/* ---- from a data directory ---- */
+
+bool
+cli_saved_read(const char *directory, const char *main_file, cli_saved *to)
+{
+	char		path[CLI_PATH_MAX];
+
+	snprintf(path, sizeof(path), "%s/postgresql.conf", directory);
+	if (!conf_read(main_file != NULL ? main_file : path, &to->files))
+		return false;
+	snprintf(path, sizeof(path), "%s/" MG_CONFIGURATION_FILE, directory);
+	if (!conf_read(path, &to->files))
+		return false;
+	snprintf(path, sizeof(path), "%s/" CONF_AUTO_FILE, directory);
+	return conf_read(path, &to->auto_conf);
+}
+
+const char *
+cli_saved_get(const cli_saved *saved, const char *name, const char *otherwise)
+{
+	const char *value = conf_get(&saved->auto_conf, name);
+
+	if (value == NULL)
+		value = conf_get(&saved->files, name);
+	return value != NULL ? value : otherwise;
+}
+
+static const origin *
+list_saved(const cli_saved *saved, bool is_same_node, origin *from)
+{
+	const conf *files = &saved->files;
+	const conf *auto_conf = &saved->auto_conf;
+
+	*from = (origin) {.name = "backup",.is_same_node = is_same_node};
+	for (const conf_setting *s = files->list; s < files->list + files->n; s++)
+		if (conf_get(auto_conf, s->name) == NULL)
+			from->settings[from->n++] = (mg_donor_setting) {s->name, s->value, "", NULL};
+	for (const conf_setting *s = auto_conf->list; s < auto_conf->list + auto_conf->n; s++)
+		from->settings[from->n++] = (mg_donor_setting) {s->name, s->value, CONF_AUTO_FILE, NULL};
+	return from;
+}
+
+bool
+cli_inherit_check_saved(const cli_saved *saved, const cli_setup *node)
+{
+	origin		from;
+
+	return check_settings(list_saved(saved, false, &from), node);
+}
+
+bool
+cli_inherit_saved(const cli_saved *saved, bool is_same_node, cli_setup *node)
+{
+	origin		from;
+
+	return take_settings(list_saved(saved, is_same_node, &from), node);
 }

@@ -97,11 +97,14 @@ take_mapping(const char *option, const char *value)
 const cli_option cli_mapping_options[] = {
 	{"tablespace-mapping=OLD=NEW", 'T', "where to copy a tablespace",.take = take_mapping}, {0}
 };
-const cli_option cli_member_options[] = {
-	{"node-name=NAME", 0, "name of the node (default: host name)",
+const cli_option cli_name_options[] = {
+	{"node-name=NAME", 0, "name of the node (default: host name, or for restore the former name)",
 		.text = &node_name,.take = cli_setup_check_name},
 	{"node-address=H:P", 0, "address for other nodes (default: listen-address)",
-		.take = cli_setup_take_address},
+		.take = cli_setup_take_address}, {0}
+};
+const cli_option cli_member_options[] = {
+	{.include = cli_name_options},
 	{"sql-address=H:P", 0, "address of its PostgreSQL server (default: automatic)",
 		.take = cli_setup_take_address},
 	{"segment=N", 0, "network segment of the node",
@@ -214,8 +217,7 @@ set(cli_setup *setup, const char *name, const char *value)
 {
 	if (conf_set(&setup->settings, name, value))
 		return true;
-	cli_error("could not set %s: there are too many settings, or the value has several lines",
-			  name);
+	cli_error("could not set %s: there are too many settings", name);
 	return false;
 }
 

@@ -30,7 +30,8 @@ typedef struct cli_setup
 /* These options fill in cli_setup_given.  cli_setup_init() copies it and adds the defaults. */
 extern cli_setup cli_setup_given;
 extern const cli_option cli_server_options[];
-extern const cli_option cli_member_options[];
+extern const cli_option cli_name_options[];
+extern const cli_option cli_member_options[];	/* includes cli_name_options */
 extern const cli_option cli_mapping_options[];
 extern bool cli_setup_take_address(const char *option, const char *value);
 extern bool cli_setup_take_setting(const char *option, const char *value);	/* mgrepl.OPTION */

@@ -11,7 +11,6 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "cli/cli.h"
 #include "host/os/clock.h"
 
 #define POLL_MS		100
@@ -33,24 +32,22 @@ static const char *const problems_sql =
 	"  'If pg_receivewal fills the archive, run pg_switch_wal() on the node and omit --source.')"
 	") p (n, found, problem, hint) WHERE found ORDER BY n";
 
-/* In every version, pg_control begins with the identifier.  SQL shows it as a signed number. */
-static bool
-read_identifier(const char *backup, char to[VALUE_BYTES])
+/* In every version, pg_control begins with the identifier. */
+int64_t
+cli_archive_identifier(const char *directory)
 {
 	char		path[CLI_PATH_MAX];
 	int64_t		identifier = 0;
 	FILE	   *file;
-	bool		good;
 
-	snprintf(path, sizeof(path), "%s/global/pg_control", backup);
+	snprintf(path, sizeof(path), "%s/global/pg_control", directory);
 	file = fopen(path, "re");
-	good = file != NULL && fread(&identifier, sizeof(identifier), 1, file) == 1;
-	if (file != NULL)
-		fclose(file);
-	if (!good)
-		cli_error("could not read file \"%s\"", path);
-	snprintf(to, VALUE_BYTES, "%" PRId64, identifier);
-	return good;
+	if (file == NULL)
+		return 0;
+	if (fread(&identifier, sizeof(identifier), 1, file) != 1)
+		identifier = 0;
+	fclose(file);
+	return identifier;
 }
 
 static char *
@@ -62,19 +59,21 @@ read_label(const char *backup, const char *name)
 	return cli_read_file(path);
 }
 
-static bool
-check_node(PGconn *conn, const char *backup)
+PGresult *
+cli_archive_problems(PGconn *conn, const char *backup)
 {
 	char		identifier[VALUE_BYTES];
 	char	   *label = read_label(backup, "backup_label");
 	char	   *own_label = read_label(backup, "mgrepl_backup_label");
 	const char *values[] = {identifier, label, own_label};
-	bool		good = label != NULL && own_label != NULL && read_identifier(backup, identifier) &&
-		cli_no_problem(cli_query(conn, problems_sql, 3, values));
+	PGresult   *problems = NULL;
 
+	snprintf(identifier, sizeof(identifier), "%" PRId64, cli_archive_identifier(backup));
+	if (label != NULL && own_label != NULL)
+		problems = cli_query(conn, problems_sql, 3, values);
 	free(label);
 	free(own_label);
-	return good;
+	return problems;
 }
 
 /* A node that has lost its cluster cannot catch up, but its WAL is needed all the more. */
@@ -97,6 +96,7 @@ catch_up(PGconn *conn, int timeout_s)
 		cli_execute(conn, "SET LOCAL mgrepl.sync_wait = on") &&
 		cli_execute(conn, "SELECT FROM pg_class LIMIT 1") && cli_execute(conn, "COMMIT"))
 		return true;
+	PQclear(cli_exec(conn, "ROLLBACK"));
 	cli_error("the node did not catch up with its cluster");
 	cli_hint("Check the node with mgreplctl status, or raise --timeout.");
 	return false;
@@ -115,6 +115,8 @@ wait_for_archiver(PGconn *conn, const char *last, int timeout_s)
 	{
 		if (pending[0] == '\0')
 			return true;
+		if (cli_interrupted)
+			break;
 		if (mg_clock_monotonic_us() > end)
 		{
 			cli_error("the node did not archive WAL file %s within %d s", pending, timeout_s);
@@ -126,24 +128,27 @@ wait_for_archiver(PGconn *conn, const char *last, int timeout_s)
 	return false;
 }
 
+bool
+cli_archive_current_wal(PGconn *conn, int timeout_s, cli_wal_name *last)
+{
+	return catch_up(conn, timeout_s) && cli_execute(conn, "SELECT pg_current_xact_id()") &&
+		cli_value(conn, "SELECT pg_walfile_name(pg_switch_wal() - 1)", NULL, last->text,
+				  sizeof(last->text)) &&
+		wait_for_archiver(conn, last->text, timeout_s);
+}
+
 int
-cli_archive_current_wal(const char *conninfo, const char *backup, int timeout_s)
+cli_archive_connect(const char *conninfo, const char *backup, PGconn **conn)
 {
 	cli_target	target = {.conninfo = conninfo,.database = "postgres",
 		.application = "mgreplctl restore"};
-	PGconn	   *conn = cli_connect(&target);
-	char		last[VALUE_BYTES];
-	int			code = CLI_FAILED;
 
-	if (conn == NULL)
+	*conn = cli_connect(&target);
+	if (*conn == NULL)
 		return CLI_NO_SERVER;
-	if (!check_node(conn, backup))
-		code = CLI_REFUSED;
-	else if (catch_up(conn, timeout_s) && cli_execute(conn, "SELECT pg_current_xact_id()") &&
-			 cli_value(conn, "SELECT pg_walfile_name(pg_switch_wal() - 1)", NULL, last,
-					   sizeof(last)) &&
-			 wait_for_archiver(conn, last, timeout_s))
-		code = CLI_DONE;
-	PQfinish(conn);
-	return code;
+	if (cli_no_problem(cli_archive_problems(*conn, backup)))
+		return CLI_DONE;
+	PQfinish(*conn);
+	*conn = NULL;
+	return CLI_REFUSED;
 }

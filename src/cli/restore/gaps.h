@@ -7,12 +7,21 @@
 #ifndef MG_CLI_GAPS_H
 #define MG_CLI_GAPS_H
 
-#include <stdbool.h>
+#include "cli/restore/plan.h"
+
+/* Raises `last` to the latest WAL file in the directory.  False, with errno, if it is unreadable. */
+extern bool cli_gaps_find_last(const char *directory, cli_wal_name *last);
 
 /*
- * Returns false if the directory `archive` has WAL files that a recovery of the directory `backup`
- * would not reach, or cannot be read.  The error has then been reported.
+ * The following functions report why they return false.  The first sets p->backup_start, and raises
+ * p->archive_end if the archive is a directory or a repository of pgBackRest.
  */
-extern bool cli_gaps_check(const char *backup, const char *archive);
+extern bool cli_gaps_survey(cli_restore *p);
+
+/* Do the names of the files show that a recovery could reach p->archive_end? */
+extern bool cli_gaps_check(const cli_restore *p);
+
+/* Has the recovery of this server reached p->archive_end, if it had no other target? */
+extern bool cli_gaps_check_reached(const cli_restore *p, PGconn *conn);
 
 #endif							/* MG_CLI_GAPS_H */

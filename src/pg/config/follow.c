@@ -29,6 +29,7 @@
 #include "pg/node/prepared_list.h"
 #include "pg/node/shmem.h"
 #include "pg/util/guc.h"
+#include "sst/data_files.h"
 
 #define STATE_FILE		"mgrepl.settings"
 #define NODE_KEY		"node"
@@ -267,6 +268,25 @@ renew_guard(Pass *pass, const char *name, const char *value)
 	pass->needs_reload |= mgrepl_preload_guard();
 }
 
+/* Writes the settings that a backup would otherwise lack, unless the file has them already. */
+static void
+save_configuration(Pass *pass, const char *path, const char *heading)
+{
+	List	   *config = mgrepl_config_with(NIL, NULL);
+	List	   *saved = mgrepl_config_read(path, DEBUG3);
+	bool		differs = list_length(config) != list_length(saved);
+	ListCell   *cell;
+
+	foreach(cell, config)
+	{
+		const ConfigVariable *item = lfirst(cell);
+
+		differs = differs || !is_same(mgrepl_config_value(saved, item->name), item->value);
+	}
+	if (differs && mgrepl_config_file_error() == NULL)
+		mgrepl_config_write(path, heading, config);
+}
+
 static void
 install_rules(Pass *pass, const char *name, const char *value)
 {
@@ -338,6 +358,9 @@ mgrepl_config_watch(void)
 		if (pass.needs_reload)
 			ProcessConfigFile(PGC_SIGHUP);	/* the next answer must know the pending restarts */
 		follow_rules(&pass);
+		(void) attempt(&pass, save_configuration, MG_CONFIGURATION_FILE,
+					   "# A copy of this node's settings for its backups.  Editing it has no "
+					   "effect.\n");
 		latest = pass;
 		pass.context = previous;
 	}

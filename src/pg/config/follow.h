@@ -5,6 +5,8 @@
  * written again if its line disappears.  A change that this server rejects is logged, and is tried
  * again after each reload.  A new node also takes mgrepl.mode and mgrepl.databases from the node
  * whose data it has, unless it sets them itself.
+ *
+ * After each reload, the node also saves its own settings for backups (MG_CONFIGURATION_FILE).
  */
 #ifndef MGREPL_CONFIG_FOLLOW_H
 #define MGREPL_CONFIG_FOLLOW_H

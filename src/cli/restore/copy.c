@@ -1,0 +1,123 @@
+/*
+ * cli/restore/copy.c - see copy.h.
+ */
+#include "cli/restore/copy.h"
+
+#include <unistd.h>
+
+#include "cli/restore/archive.h"
+#include "cli/restore/files.h"
+#include "cli/restore/gaps.h"
+#include "cli/restore/recovery.h"
+#include "cli/restore/staging.h"
+
+static bool
+check_directories(cli_restore *p, bool *existed)
+{
+	const cli_server *server = &p->node.server;
+
+	*existed = access(server->pgdata, F_OK) == 0;
+	if ((cli_files_has_data(server, server->pgdata) || access(server->pgdata, W_OK) != 0) &&
+		!cli_directory_is_free(server->pgdata, existed))
+	{
+		cli_hint("To replace the data of a node and restore its cluster, add --in-place.");
+		return false;
+	}
+	return cli_files_check_backup(p) && cli_files_find_places(p);
+}
+
+static int
+archive_source(cli_restore *p)
+{
+	PGconn	   *conn;
+	int			code = cli_archive_connect(p->source, p->backup, &conn);
+
+	if (code == CLI_DONE &&
+		!cli_archive_current_wal(conn, p->node.server.timeout_s, &p->archive_end))
+		code = CLI_FAILED;
+	PQfinish(conn);
+	return code;
+}
+
+/* A server that is starting may have no postmaster.pid yet, so its files must stay. */
+static bool
+must_keep_unrecovered(const cli_restore *p)
+{
+	const cli_server *server = &p->node.server;
+
+	if (cli_interrupted)
+		cli_error("interrupted");
+	if (cli_interrupted || cli_server_is_running(server))
+		cli_hint("The server continues its recovery. To start over, stop it and empty \"%s\"%s.",
+				 server->pgdata, p->n_places > 0 ? " and its tablespaces" : "");
+	else if (strcmp(conf_get(&p->recovery, "recovery_target_action"), "promote") != 0)
+		cli_hint("The copy is kept, because recovery_target_action may have stopped the server at "
+				 "its target. Check its log.");
+	else
+		return false;
+	return true;
+}
+
+static bool
+finish(cli_restore *p)
+{
+	PGconn	   *conn = cli_recovery_connect(p);
+	bool		good = conn != NULL && cli_recovery_report(p, conn) &&
+		(!p->staging || cli_staging_convert(p, conn));
+
+	if (good && !p->staging)
+		cli_say("The server is running on port %s, outside the cluster. To read its tables, set "
+				"mgrepl.dirty_reads = on.", PQport(conn));
+	PQfinish(conn);
+	return good;
+}
+
+static void
+remove_copy(cli_restore *p, bool existed)
+{
+	cli_server *server = &p->node.server;
+
+	cli_interrupted = 0;
+	if (cli_server_is_running(server) && !cli_server_stop(server))
+		return;
+	cli_say("removing the copy");
+	cli_files_clear_places(p);
+	cli_files_clear(server, server->pgdata, existed);
+}
+
+int
+cli_restore_copy(cli_restore *p)
+{
+	bool		existed;
+
+	if (!check_directories(p, &existed) || !cli_recovery_plan(p))
+		return CLI_REFUSED;
+	if (p->source != NULL)
+	{
+		int			code = archive_source(p);
+
+		if (code != CLI_DONE)
+			return code;
+
+		/* Another command may have filled the directories during the wait. */
+		if (!check_directories(p, &existed))
+			return CLI_REFUSED;
+	}
+	if (!cli_gaps_survey(p) || (!p->has_target && !cli_gaps_check(p)))
+		return CLI_REFUSED;
+	cli_catch_signals();
+	if (cli_files_copy(p, p->node.server.pgdata) && cli_files_configure(p, false) &&
+		cli_recovery_request(p))
+	{
+		if (!cli_recovery_run(p))
+		{
+			if (must_keep_unrecovered(p))
+				return CLI_FAILED;
+			cli_recovery_explain(p);
+		}
+		else if (finish(p))
+			return CLI_DONE;
+	}
+	remove_copy(p, existed);
+	return CLI_FAILED;
+}

@@ -1,0 +1,256 @@
+/*
+ * cli/restore/recovery.c - see recovery.h.
+ */
+#include "cli/restore/recovery.h"
+
+#include <errno.h>
+#include <poll.h>
+#include <stdlib.h>
+#include <strings.h>
+#include <unistd.h>
+
+#include "cli/restore/files.h"
+#include "cli/restore/gaps.h"
+#include "host/os/clock.h"
+
+#define POLL_MS		50
+#define GTID_BYTES	128
+
+/* For a copy, --set can override all of these settings. */
+static const char *const isolation[][2] = {
+	{"archive_mode", "off"},
+	{"archive_command", ""},
+	{"archive_library", ""},
+	{"archive_cleanup_command", ""},
+	{"recovery_end_command", ""},
+	{"hot_standby", "off"},
+	{"synchronous_standby_names", ""},
+	{"max_logical_replication_workers", "0"},
+	{"cron.launch_active_jobs", "off"},
+	{"mgrepl.cluster_address", ""},
+	{"mgrepl.gcache_dir", "pgsql_tmp.mgrepl"},
+	{"mgrepl.notify_command", ""},
+	{"mgrepl.http_port", "0"},
+};
+
+/* A copy may run beside the node that was backed up, so it also needs its own files and ports. */
+static const char *const separation[][2] = {
+	{"logging_collector", "off"},
+	{"log_destination", "stderr"},
+	{"log_directory", "log"},
+	{"listen_addresses", "localhost"},
+	{"port", "5499"},
+	{"mgrepl.key_file", ""},
+	{"mgrepl.peers_file", ""},
+	{"mgrepl.node_address", ""},
+	{"mgrepl.sql_address", ""},
+};
+
+static const char *const targets[] = {
+	"recovery_target", "recovery_target_lsn", "recovery_target_name", "recovery_target_time",
+	"recovery_target_xid"
+};
+
+/* ---- settings ---- */
+
+bool
+cli_recovery_is_setting(const char *name)
+{
+	return strcasecmp(name, "restore_command") == 0 ||
+		strncasecmp(name, "recovery_target", strlen("recovery_target")) == 0;
+}
+
+/* The server expands "%" in the command and passes it to a shell, in the data directory. */
+static bool
+set_restore_command(cli_restore *p)
+{
+	char		command[CLI_TEXT_MAX] = "cp '";
+	char	   *archive;
+
+	if (p->archive == NULL)
+		return p->command == NULL || cli_setup_default(&p->node, "restore_command", p->command);
+	archive = realpath(p->archive, NULL);
+	if (archive == NULL || access(archive, R_OK | X_OK) != 0)
+	{
+		cli_error("could not open archive \"%s\": %s", p->archive, strerror(errno));
+		free(archive);
+		return false;
+	}
+	for (const char *c = archive; *c != '\0'; c++)
+		if (*c == '\'' || *c == '%')
+			(void) cli_append(command, sizeof(command), "%s", *c == '%' ? "%%" : "'\\''");
+		else
+			(void) cli_append(command, sizeof(command), "%c", *c);
+	free(archive);
+	return cli_append(command, sizeof(command), "'/%%f %%p") &&
+		cli_setup_default(&p->node, "restore_command", command);
+}
+
+/* The server rejects any recovery target, even an empty one, after one has been set. */
+static bool
+set_target(cli_restore *p)
+{
+	conf	   *given = &p->node.settings;
+	bool		good = (p->mark == NULL || conf_set(given, "recovery_target_name", p->mark)) &&
+		(p->time == NULL || conf_set(given, "recovery_target_time", p->time)) &&
+		conf_set(&p->recovery, "recovery_target_action", "promote") &&
+		conf_set(&p->recovery, "recovery_target_timeline", "current");
+
+	for (size_t i = 0; good && i < sizeof(targets) / sizeof(targets[0]); i++)
+	{
+		const char *value = conf_get(given, targets[i]);
+
+		if (value != NULL && value[0] != '\0')
+			p->has_target = true;
+		else
+			good = conf_set(&p->recovery, targets[i], "");
+	}
+	for (conf_setting *s = given->list; good && s < given->list + given->n; s++)
+		if (s->value != NULL && cli_recovery_is_setting(s->name))
+			good = conf_set(&p->recovery, s->name, s->value) && conf_set(given, s->name, NULL);
+	return good;
+}
+
+/* Debian's unit waits for the PID file that the cluster's own configuration names. */
+static bool
+separate_copy(cli_restore *p)
+{
+	cli_setup  *node = &p->node;
+
+	for (size_t i = 0; i < sizeof(separation) / sizeof(separation[0]); i++)
+		if (!cli_setup_default(node, separation[i][0], separation[i][1]))
+			return false;
+	return cli_setup_default(node, "mgrepl.listen_address", node->listen_address) &&
+		(cli_server_is_debian(&node->server) || cli_setup_default(node, "external_pid_file", ""));
+}
+
+bool
+cli_recovery_plan(cli_restore *p)
+{
+	bool		good;
+
+	if (!set_restore_command(p) || (!p->in_place && !separate_copy(p)))
+		return false;
+	good = set_target(p);
+	for (size_t i = 0; good && i < sizeof(isolation) / sizeof(isolation[0]); i++)
+		if (p->in_place || conf_get(&p->node.settings, isolation[i][0]) == NULL)
+			good = conf_set(&p->recovery, isolation[i][0], isolation[i][1]);
+	if (!good)
+		cli_error("there are too many settings");
+	else if (conf_get(&p->recovery, "restore_command") == NULL)
+		cli_error("restore needs either --archive=DIR or --restore-command=COMMAND");
+	else if (p->has_target && p->accepts_earlier_end)
+		cli_error("--earlier-end cannot be used with a recovery target");
+	else
+		return true;
+	return false;
+}
+
+bool
+cli_recovery_request(const cli_restore *p)
+{
+	return conf_write(p->node.server.pgdata, &p->recovery) &&
+		cli_files_write(&p->node.server, "recovery.signal", "");
+}
+
+/* ---- recovery ---- */
+
+bool
+cli_recovery_run(const cli_restore *p)
+{
+	const cli_server *server = &p->node.server;
+
+	if (!cli_server_start(server))
+		return false;
+	if (cli_server_wait_ready(server, false) && !cli_interrupted)
+		return true;
+	if (!cli_interrupted)
+	{
+		cli_error("recovery failed");
+		cli_server_show_errors(server);
+	}
+	return false;
+}
+
+/* The hints are conditional because the server's messages may be in any language. */
+void
+cli_recovery_explain(const cli_restore *p)
+{
+	if (!p->has_target || !cli_gaps_check(p))
+		return;
+	cli_hint("If recovery missed its target, check that the %s, and that the archive belongs to "
+			 "the node that was backed up. An earlier target needs an earlier backup. To recover "
+			 "all that the archive has, replace the target by --earlier-end.",
+			 p->mark != NULL ? "mark was set after the backup" :
+			 "target is between the end of the backup and now");
+	if (p->source == NULL && !p->in_place)
+		cli_hint("A recent target may not be archived yet. Repeat this command with "
+				 "--source='host=HOST port=PORT' for that node. Or run psql %s"
+				 "-c 'SELECT pg_walfile_name(pg_switch_wal())' there, wait until that file is "
+				 "archived, and repeat this command.",
+				 p->time != NULL ? "-c 'SELECT pg_current_xact_id()' " : "");
+}
+
+PGconn *
+cli_recovery_connect(const cli_restore *p)
+{
+	PGconn	   *conn = cli_server_connect(&p->node.server, &p->target);
+
+	if (conn == NULL || (cli_execute(conn, "SET search_path = pg_catalog") &&
+						 cli_execute(conn, "SET synchronous_commit = local")))
+		return conn;
+	PQfinish(conn);
+	return NULL;
+}
+
+/* The provider reads the position shortly after the server has become ready. */
+static bool
+wait_for_position(const cli_server *server, PGconn *conn, char gtid[GTID_BYTES])
+{
+	int64_t		end = mg_clock_monotonic_us() + (int64_t) server->timeout_s * 1000000;
+
+	while (cli_value(conn, "SELECT coalesce(mgrepl.gtid(), '')", NULL, gtid, GTID_BYTES))
+	{
+		if (gtid[0] != '\0')
+			return true;
+		if (cli_interrupted || mg_clock_monotonic_us() > end)
+			break;
+		(void) poll(NULL, 0, POLL_MS);
+	}
+	cli_error("recovery has ended, but the server did not report its position");
+	cli_hint("Check that it loads mgrepl, with the right mgrepl.database.");
+	return false;
+}
+
+bool
+cli_recovery_report(const cli_restore *p, PGconn *conn)
+{
+	char		gtid[GTID_BYTES];
+	char		reached[64];
+
+	if (!wait_for_position(&p->node.server, conn, gtid))
+		return false;
+	printf("GTID: %s\n", gtid);
+	if (cli_value(conn, "SELECT pg_last_xact_replay_timestamp()", NULL, reached, sizeof(reached)))
+		cli_say("The last recovered commit is from %s.", reached);
+	else
+		cli_say("No commit was recovered after the backup.");
+	(void) fflush(stdout);
+	return cli_gaps_check_reached(p, conn);
+}
+
+bool
+cli_recovery_bootstrap(const cli_restore *p, PGconn *conn, const char *address)
+{
+	const cli_server *server = &p->node.server;
+	char		gtid[GTID_BYTES];
+	conf		settings = {.n = 0};
+	bool		good = wait_for_position(server, conn, gtid) &&
+		cli_execute(conn, "SELECT mgrepl.bootstrap(force => true)") &&
+		conf_set(&settings, "mgrepl.cluster_address", address) &&
+		conf_write(server->pgdata, &settings) && cli_execute(conn, "SELECT pg_reload_conf()") &&
+		cli_server_wait_synced(server, conn, p->node.name);
+
+	conf_free(&settings);
+	return good;
+}

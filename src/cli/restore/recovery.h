@@ -1,0 +1,43 @@
+/*
+ * cli/restore/recovery.h - recovers the files in the data directory, isolated from the cluster.
+ *
+ * A backup has the configuration of a live node.  Each setting through which the server could change
+ * that node's archive, files, replication slots or cluster is overridden before the first start.
+ * Functions that return false or NULL have reported why.
+ */
+#ifndef MG_CLI_RESTORE_RECOVERY_H
+#define MG_CLI_RESTORE_RECOVERY_H
+
+#include "cli/restore/plan.h"
+
+/* Sets p->recovery and p->has_target.  The settings of recovery leave p->node.settings. */
+extern bool cli_recovery_plan(cli_restore *p);
+
+/* Is it restore_command, or a setting of the recovery target? */
+extern bool cli_recovery_is_setting(const char *name);
+
+/* Writes p->recovery and recovery.signal. */
+extern bool cli_recovery_request(const cli_restore *p);
+
+/*
+ * Starts the server and waits for the end of recovery, without a deadline.  After an interruption
+ * the server continues.
+ */
+extern bool cli_recovery_run(const cli_restore *p);
+
+/* After a failed recovery: prints why it may have missed its target, and what would help. */
+extern void cli_recovery_explain(const cli_restore *p);
+
+/* Prints the position that the server has reached, and fails if that is before the target. */
+extern bool cli_recovery_report(const cli_restore *p, PGconn *conn);
+
+/* A session on the recovered server, whose commits do not wait for a standby. */
+extern PGconn *cli_recovery_connect(const cli_restore *p);
+
+/*
+ * Makes a recovered server that runs without a cluster address the only member of a new branch.
+ * Then `address` becomes its mgrepl.cluster_address in postgresql.auto.conf; NULL removes that.
+ */
+extern bool cli_recovery_bootstrap(const cli_restore *p, PGconn *conn, const char *address);
+
+#endif							/* MG_CLI_RESTORE_RECOVERY_H */

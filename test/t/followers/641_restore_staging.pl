@@ -1,0 +1,70 @@
+# mgreplctl restore --staging makes a writable copy that cannot reach its original.
+
+use strict;
+use warnings;
+
+use MgCluster;
+use MgJoin qw(data port sockets options ends must sql try_sql start stop invite init);
+use PostgreSQL::Test::Utils;
+use Test::More;
+
+local $ENV{PG_CLUSTER_CONF_ROOT} = '/nonexistent';
+delete local @ENV{qw(PGUSER PGDATABASE PGDATA)};
+
+my $dir = Cwd::abs_path(PostgreSQL::Test::Utils::tempdir());
+my $rows = q{SELECT string_agg(id::text, ' ' ORDER BY id) FROM t};
+my @at_a = ('-h', sockets(), '-p', port('a'));
+my $original = 'host=' . sockets() . ' port=' . port('a');
+
+mkdir "$dir/archive" or BAIL_OUT("archive: $!");
+init('a', '--set=archive_mode=on', "--set=archive_command=cp %p $dir/archive/%f");
+
+# As on Debian, the settings are in a file that a backup does not contain.
+append_to_file("$dir/outside.conf", "statement_timeout = '11min'\napp.motto = 'it''s a \\\\ b'\n");
+append_to_file(data('a') . '/postgresql.conf', "include '$dir/outside.conf'\n");
+sql('a', 'SELECT pg_reload_conf()');
+MgCluster::wait_for('the saved settings', sub { slurp_file(data('a') . '/mgrepl.configuration') =~ /motto/ });
+must('backup', @at_a, "--target=$dir/backup", qw(-- --no-sync));
+unlink map { "$dir/backup/$_" } qw(postgresql.conf pg_hba.conf pg_ident.conf);
+
+must(qw(config set -d postgres), @at_a, qw(shared_buffers 20MB));
+sql('a', 'CREATE DATABASE other', '\c other', 'CREATE EXTENSION postgres_fdw',
+	"CREATE SERVER back FOREIGN DATA WRAPPER postgres_fdw OPTIONS (host '${\ sockets()}', port '${\ port('a')}', dbname 'postgres')",
+	'CREATE USER MAPPING FOR PUBLIC SERVER back', 'CREATE FOREIGN TABLE t (id int) SERVER back',
+	'CREATE FOREIGN DATA WRAPPER unknown', 'CREATE SERVER elsewhere FOREIGN DATA WRAPPER unknown',
+	'SET log_min_messages = error',
+	"CREATE SUBSCRIPTION feed CONNECTION '$original' PUBLICATION p WITH (connect = false)");
+is(sql('a', '\c other', $rows), 1, 'the foreign table of the original works');
+must('join', invite('a', 'b'), options('b'), qw(-- --no-sync));
+sql('a', 'INSERT INTO t VALUES (2)');
+
+ends([ qw(restore --staging), "--backup=$dir/backup", "--archive=$dir/archive", "--source=$original",
+		options('staging') ],
+	0, qr/separate cluster that accepts writes.*"other" are unchanged: elsewhere/s,
+	'restore --staging succeeds, and names the foreign servers that it cannot disconnect');
+is(sql('staging', 'SHOW statement_timeout', 'SHOW app.motto'), "11min\nit's a \\ b",
+	'the copy has the settings from outside the data directory');
+
+sql('staging', 'INSERT INTO t VALUES (3)');
+sql('a', 'INSERT INTO t VALUES (4)');
+stop('staging', 'fast');
+start('staging');
+MgCluster::wait_for('the copy', sub { (try_sql('staging', $rows))[0] });
+is(sql('staging', $rows) . '|' . sql('b', $rows), '1 2 3|1 2 4', 'both clusters accept writes, also after a restart');
+is(sql('staging', map { "SHOW $_" } qw(archive_mode archive_command restore_command shared_buffers)),
+	"off\n(disabled)\n\n16MB", "the copy has no archive, and the cluster's settings do not override its own");
+is(sql('staging', 'SELECT subenabled, subslotname, subconninfo FROM pg_subscription'), 'f||host=/nonexistent',
+	'its subscription has no source');
+like((try_sql('staging', '\c other', $rows))[1], qr/could not connect/, 'its foreign table leads nowhere');
+is(sql('staging', q{SELECT string_agg(name, ' ') FROM mgrepl.known_keys()}), 'staging', "it knows no key of the original's");
+isnt(slurp_file(data('staging') . '/mgrepl.pgpass'), slurp_file(data('a') . '/mgrepl.pgpass'),
+	'it has its own transfer password');
+isnt(sql('staging', 'SELECT system_identifier FROM pg_control_system()'),
+	sql('a', 'SELECT system_identifier FROM pg_control_system()'), '... and its own system identifier');
+
+ends([ qw(restore --in-place), '--pgdata=' . data('staging'), "--backup=$dir/backup", "--archive=$dir/archive" ],
+	5, qr/belongs to another cluster/, 'a restore in place of the copy does not close the original');
+must('join', invite('staging', 'second'), options('second'), qw(-- --no-sync));
+is(sql('second', $rows), '1 2 3', 'a node can join the copy');
+
+done_testing();
