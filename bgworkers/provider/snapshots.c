@@ -257,7 +257,7 @@ mgrepl_provider_after_replacement(void)
 		disable_subscriptions();
 		(void) durable_unlink(MG_JOINED_FILE, ERROR);
 	}
-	mgrepl_provider_file_path(path, sizeof(path), MGREPL_REPLACED_FILE);
+	mgrepl_provider_file_path(path, sizeof(path), MG_REPLACED_FILE);
 	status = mg_statefile_read(path, seeds, sizeof(seeds) - 1, &len);
 	if (status == MG_E_NOT_FOUND)
 		return;
@@ -269,7 +269,7 @@ mgrepl_provider_after_replacement(void)
 		strlcpy(mgrepl_me.seeds, seeds, sizeof(mgrepl_me.seeds));
 		mgrepl_provider_write_seeds();
 	}
-	mgrepl_provider_file_path(path, sizeof(path), MGREPL_REPLACED_FILE);
+	mgrepl_provider_file_path(path, sizeof(path), MG_REPLACED_FILE);
 	if (unlink(path) != 0)
 		mgrepl_provider_disk_is_broken("removing the state of the previous data");
 	fsync_fname(mgrepl_gcache_dir, true);

@@ -43,9 +43,8 @@ mg_timeline_after(uint32_t used, uint32_t random)
 	return used + 2 + random % (remaining / TIMELINE_SHARE + 1);
 }
 
-/* Removes the suffix of an earlier place, so that repeated transfers do not lengthen the name. */
-static void
-remove_mark(char *path)
+void
+mg_data_original_place(char *path)
 {
 	char	   *mark = NULL;
 
@@ -82,7 +81,7 @@ mg_data_make_place(const char *used, mode_t mode, char *to, size_t cap)
 	else
 	{
 		snprintf(base, sizeof(base), "%s", used);
-		remove_mark(base);
+		mg_data_original_place(base);
 	}
 	(void) clock_gettime(CLOCK_REALTIME, &now);
 	ms = (unsigned long long) now.tv_sec * 1000 + (unsigned long long) now.tv_nsec / 1000000;

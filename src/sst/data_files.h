@@ -55,4 +55,7 @@ extern uint32_t mg_timeline_after(uint32_t used, uint32_t random);
  */
 extern bool mg_data_make_place(const char *used, mode_t mode, char *to, size_t cap);
 
+/* Removes the suffix of such a place from a path, so that repeated transfers do not lengthen it. */
+extern void mg_data_original_place(char *path);
+
 #endif							/* MG_SST_DATA_FILES_H */

@@ -211,4 +211,43 @@ my $third = sql('a', 'DELETE FROM t WHERE id < 8', q{SELECT mgrepl.mark('third')
 unpack_backup();
 is(recover('--mark=third', $source), "$third {8}", '... and its next backup reaches a mark');
 
+# ---- the cluster is restored in place, from the files that pgBackRest has restored ----
+sub restore_files
+{
+	my (@options) = @_;
+	attempt(qw(pg_ctl -m fast stop -D), "$dir/b");
+	return must(stanza('b', qw(--delta --target-timeline=current restore), @options));
+}
+
+my @in_place = (qw(mgreplctl restore --in-place), "--pgdata=$dir/b", "--log=$dir/b.log");
+sql('a', 'INSERT INTO t VALUES (9)', q{SELECT mgrepl.mark('fourth')}, 'DELETE FROM t');
+sql('b', 'SELECT count(*) FROM t');
+my $lost = sql('b', 'SELECT pg_walfile_name(pg_switch_wal() - 1)');
+archives('b', 'the mark is archived');
+sql('b', 'INSERT INTO t VALUES (10)');
+archives('b', '... and so is a later commit');
+
+my ($file) = glob "$dir/repository/archive/b/*/*/$lost-*";
+rename $file, "$dir/lost" or BAIL_OUT("$file: $!");
+restore_files();
+like(attempt(@in_place)->{output}, qr/archive continues to.*--earlier-end/s,
+	'a file that the repository lacks makes the restore fail');
+is(sql('a', $rows), '{10}', '... and the other member serves as before');
+rename "$dir/lost", $file or BAIL_OUT("$file: $!");
+
+restore_files(qw(--type=name --target=fourth));
+($token) = must(@in_place) =~ / join '?([^\s']+)'? --replace$/m;
+is(sql('b', $rows), '{8,9}', "restore --in-place recovers to pgBackRest's target");
+must(qw(mgreplctl join), $token, '--replace', "--pgdata=$dir/a");
+is(sql('a', $rows), '{8,9}', '... and the other member follows');
+archives($_, "node $_ archives after the restore of the cluster") for qw(a b);
+
+must(stanza('b', qw(--type=incr backup)));
+sql('a', 'INSERT INTO t VALUES (11)');
+sql('b', 'SELECT count(*) FROM t');
+archives('b', 'a commit of the restored cluster is archived');
+restore_files();
+must(@in_place);
+is(sql('b', $rows), '{8,9,11}', 'its next backup is restored to the end of the archive');
+
 done_testing();

@@ -13,8 +13,8 @@
 extern bool cli_files_check_backup(cli_restore *p);
 
 /*
- * Chooses p->places, and changes nothing.  Without --tablespace-mapping, a restore in place uses the
- * disk on which the data directory has that tablespace now.  The same holds for its WAL.
+ * Chooses p->places, and changes nothing.  Without --tablespace-mapping, a restore in place uses
+ * the disk on which the data directory has that tablespace now.  The same holds for its WAL.
  */
 extern bool cli_files_find_places(cli_restore *p);
 

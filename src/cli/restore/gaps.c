@@ -213,9 +213,11 @@ cli_gaps_check_reached(const cli_restore *p, PGconn *conn)
 	if (!cli_value(conn, "SELECT pg_catalog.pg_walfile_name(pg_catalog.pg_last_wal_replay_lsn()"
 				   " OPERATOR(pg_catalog.-) 1)", NULL, reached.text, sizeof(reached.text)))
 		return false;
-	if (strcmp(reached.text + CLI_WAL_TIMELINE_DIGITS, p->archive_end.text + CLI_WAL_TIMELINE_DIGITS) >= 0)
-		return true;
+
+	/* The function uses the timeline that has begun after the recovery. */
 	memcpy(reached.text, p->backup_start.text, CLI_WAL_TIMELINE_DIGITS);
+	if (strcmp(reached.text, p->archive_end.text) >= 0)
+		return true;
 	cli_error("recovery ended in WAL file %s, but the archive continues to %s", reached.text,
 			  p->archive_end.text);
 	snprintf(which, sizeof(which), "a file after the gap that follows %s", reached.text);

@@ -9,7 +9,7 @@
 
 #include "cli/restore/plan.h"
 
-/* Raises `last` to the latest WAL file in the directory.  False, with errno, if it is unreadable. */
+/* Raises `last` to the latest WAL file in the directory.  False: errno has the reason. */
 extern bool cli_gaps_find_last(const char *directory, cli_wal_name *last);
 
 /*

@@ -214,8 +214,8 @@ close_local_node(attempt *a)
 }
 
 /*
- * Without a target, the archive must get the commits up to the closing.  An unused server is stopped
- * first, because a new machine may have the address of a member.
+ * Without a target, the archive must get the commits up to the closing.  An unused server is
+ * stopped first, because a new machine may have the address of a member.
  */
 static int
 shut_down_cluster(attempt *a)
@@ -382,11 +382,11 @@ print_remarks(const attempt *a, PGconn *conn)
 static bool
 form_cluster(attempt *a)
 {
-	char		address[CLI_PATH_MAX];
+	char		buffer[CLI_PATH_MAX];
+	const char *address = cli_local_node_address(a->plan, &a->local, buffer);
 	PGconn	   *conn = cli_server_start(a->server) && cli_server_wait_ready(a->server, true) ?
 		cli_recovery_connect(a->plan) : NULL;
-	bool		good = conn != NULL &&
-		cli_recovery_bootstrap(a->plan, conn, cli_local_node_address(a->plan, &a->local, address)) &&
+	bool		good = conn != NULL && cli_recovery_bootstrap(a->plan, conn, address) &&
 		(!a->has_password || cli_access_set_password(a->server, conn, &a->login));
 
 	if (good)

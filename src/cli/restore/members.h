@@ -1,5 +1,5 @@
 /*
- * cli/restore/members.h - finds and closes the other members of a cluster that is restored in place.
+ * cli/restore/members.h - closes the other members of a cluster that is restored in place.
  *
  * A closed member refuses clients until it has the restored data, so that no commit is acknowledged
  * and then lost.  The login is that of state transfers, unless --username is specified.

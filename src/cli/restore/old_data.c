@@ -26,11 +26,12 @@
 #define INCOMING_DIR	WORK_DIR "/" INCOMING_NAME
 #define SCOPE_FILE		WORK_DIR "/" SCOPE_NAME
 #define DATA_DIR		"."
+#define KEPT_PATTERN	(MG_KEPT_DIR "*")
 
 /* ---- which entries ---- */
 
 static const char *const never_moved[] = {
-	".", "..", "lost+found", CLI_SERVER_LOG, WORK_DIR, INCOMING_NAME, SCOPE_NAME, MG_KEPT_DIR "*",
+	".", "..", "lost+found", CLI_SERVER_LOG, WORK_DIR, INCOMING_NAME, SCOPE_NAME, KEPT_PATTERN,
 	NULL
 };
 static const char *const settings_files[] = {CONF_AUTO_FILE, "*.signal", NULL};

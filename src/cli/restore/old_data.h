@@ -2,8 +2,8 @@
  * cli/restore/old_data.h - replaces the contents of a data directory, and keeps the old ones.
  *
  * The directory itself stays, because it may be a mount point.  Its old entries move into a work
- * directory inside it.  "global" leaves first and arrives last, so no server can start on a mixture.
- * Until cli_old_data_keep(), the replacement can be undone, also after a crash.
+ * directory inside it.  "global" leaves first and arrives last, so no server can start on a
+ * mixture.  Until cli_old_data_keep(), the replacement can be undone, also after a crash.
  *
  * The server must be stopped.  Functions that return false have reported why.
  */

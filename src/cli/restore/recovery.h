@@ -1,9 +1,9 @@
 /*
  * cli/restore/recovery.h - recovers the files in the data directory, isolated from the cluster.
  *
- * A backup has the configuration of a live node.  Each setting through which the server could change
- * that node's archive, files, replication slots or cluster is overridden before the first start.
- * Functions that return false or NULL have reported why.
+ * A backup has the configuration of a live node.  Each setting through which the server could
+ * change that node's archive, files, replication slots or cluster is overridden before the first
+ * start.  Functions that return false or NULL have reported why.
  */
 #ifndef MG_CLI_RESTORE_RECOVERY_H
 #define MG_CLI_RESTORE_RECOVERY_H

@@ -1,8 +1,8 @@
 /*
  * cli/restore/staging.c - see staging.h.
  *
- * The catalogs are changed before the bootstrap, because a member applies the cluster's settings
- * and starts the workers of node groups.  Most settings of the isolation stay in force.
+ * The catalogs are changed before the bootstrap, because a member applies the cluster's settings.
+ * Most settings of the isolation stay in force.
  */
 #include "cli/restore/staging.h"
 
@@ -18,7 +18,7 @@
 #define NOWHERE			"/nonexistent"	/* as a host, this is a directory without a socket */
 
 /* The foreign-data wrappers whose servers have the options of libpq */
-#define LIBPQ_WRAPPERS	"('postgres_fdw', 'dblink_fdw', 'mgrepl_groups')"
+#define LIBPQ_WRAPPERS	"('postgres_fdw', 'dblink_fdw')"
 
 static const char disconnect_sql[] =
 "SELECT format('ALTER SUBSCRIPTION %I %s', subname, change) FROM pg_subscription,"
@@ -30,10 +30,11 @@ static const char disconnect_sql[] =
 " FROM pg_foreign_server s JOIN pg_foreign_data_wrapper w ON w.oid = s.srvfdw"
 " WHERE fdwname IN " LIBPQ_WRAPPERS;
 
+/* A restored query cluster contacts no node group until mgrepl.attach_group() is called. */
 static const char other_servers_sql[] =
 "SELECT string_agg(quote_ident(srvname), ', ' ORDER BY srvname)"
 " FROM pg_foreign_server s JOIN pg_foreign_data_wrapper w ON w.oid = s.srvfdw"
-" WHERE fdwname NOT IN " LIBPQ_WRAPPERS;
+" WHERE fdwname <> 'mgrepl_groups' AND fdwname NOT IN " LIBPQ_WRAPPERS;
 
 /* These statements change only this server, which is not a member yet. */
 static bool

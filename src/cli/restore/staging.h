@@ -7,9 +7,9 @@
 #include "cli/restore/plan.h"
 
 /*
- * `conn` is a session on the isolated copy, which is restarted.  Afterwards the copy accepts writes.
- * It has no key or password of the original cluster's nodes, and no working address of a publisher
- * or a foreign PostgreSQL server.  False: the error has been reported, and the copy must be removed.
+ * `conn` is a session on the isolated copy, which is restarted and then accepts writes.  It has no
+ * key or password of the original's nodes, and no working address of a publisher or of a foreign
+ * PostgreSQL server.  False: the error has been reported, and the copy must be removed.
  */
 extern bool cli_staging_convert(cli_restore *p, PGconn *conn);
 

@@ -287,7 +287,7 @@ is_from_donor(void)
 	Subscription *current;
 
 	if (access(MG_JOINED_FILE, F_OK) == 0 ||
-		access(psprintf("%s/" MGREPL_REPLACED_FILE, mgrepl_gcache_dir), F_OK) == 0)
+		access(psprintf("%s/" MG_REPLACED_FILE, mgrepl_gcache_dir), F_OK) == 0)
 		return true;
 	AcceptInvalidationMessages();
 	current = GetSubscription(MySubscription->oid, true);

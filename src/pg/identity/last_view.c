@@ -12,10 +12,9 @@
 #include "pg/node/error.h"
 #include "pg/node/shmem.h"
 #include "pg/util/compat.h"
+#include "sst/data_files.h"
 
 PG_FUNCTION_INFO_V1(mgrepl_last_view_rows);
-
-#define LAST_VIEW_VERSION	1
 
 void
 mgrepl_last_view_read(const mg_uuid *cluster, mg_view *view)
@@ -27,7 +26,7 @@ mgrepl_last_view_read(const mg_uuid *cluster, mg_view *view)
 	if (mg_statefile_read(MG_LAST_VIEW_FILE, bytes, MG_STATEFILE_BYTES_MAX, &len) != MG_OK)
 		len = 0;
 	mg_reader_init(&reader, bytes, len);
-	if (mg_read_u16(&reader) != LAST_VIEW_VERSION || mg_view_decode(&reader, view) != MG_OK ||
+	if (mg_read_u16(&reader) != MG_LAST_VIEW_VERSION || mg_view_decode(&reader, view) != MG_OK ||
 		!mg_uuid_equal(&view->uuid, cluster))
 		memset(view, 0, sizeof(*view));
 	pfree(bytes);
@@ -38,7 +37,7 @@ mgrepl_last_view_write(const mg_view *view)
 {
 	mg_buf		bytes = {0};
 
-	mg_buf_put_u16(&bytes, LAST_VIEW_VERSION);
+	mg_buf_put_u16(&bytes, MG_LAST_VIEW_VERSION);
 	mg_view_encode(&bytes, view);
 	if (mg_statefile_write(MG_LAST_VIEW_FILE, bytes.data, bytes.len) != MG_OK)
 		ereport(LOG,

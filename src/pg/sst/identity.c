@@ -33,9 +33,6 @@
 #define CHECKPOINT_OFFSET	(SizeOfXLogRecord + SizeOfXLogRecordDataHeaderShort)
 #define CHECKPOINT_BYTES	(CHECKPOINT_OFFSET + sizeof(CheckPoint))
 
-/* Each timeline uses at most this fraction of the remaining numbers: about a million at first. */
-#define TIMELINE_SHARE		2048
-
 /* ---- files ---- */
 
 /* Reads (O_RDONLY) or durably writes part of a file. */
@@ -127,13 +124,10 @@ random_number(void)
 	return number;
 }
 
-/* Skips at least one number.  SQL and several tools treat a timeline as a signed integer. */
 static TimeLineID
 timeline_after(TimeLineID used)
 {
-	uint32		remaining = PG_INT32_MAX - Min(used, PG_INT32_MAX);
-
-	return used + 2 + random_number() % (remaining / TIMELINE_SHARE + 1);
+	return mg_timeline_after(used, random_number());
 }
 
 /* ---- the timeline of a stopped server ---- */
@@ -201,12 +195,15 @@ write_history(TimeLineID from, TimeLineID to, XLogRecPtr lsn)
 	writeTimeLineHistoryFile(to, text.data, text.len);
 }
 
-/* Only adds files.  They take effect when the caller writes `control`. */
+/*
+ * Only adds files.  They take effect when the caller writes `control`.  A restore in place may have
+ * reserved the numbers that this node's archive has.
+ */
 static void
 move_checkpoint(ControlFileData *control)
 {
 	TimeLineID	from = control->checkPointCopy.ThisTimeLineID;
-	TimeLineID	to = timeline_after(from);
+	TimeLineID	to = timeline_after(Max(from, mgrepl_timeline_last_taken()));
 	char	   *record = palloc(CHECKPOINT_BYTES);
 	XLogRecord *header = (XLogRecord *) record;
 	CheckPoint	checkpoint;

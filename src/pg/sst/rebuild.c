@@ -129,7 +129,7 @@ mgrepl_rebuild_is_possible(const MgRebuildRecord *record, mg_trouble *trouble)
 		return mg_trouble_is(trouble, "mgrepl.conditions shows the remedy.",
 							 "the volume of a tablespace is unavailable");
 	if (mgrepl_swap_count_kept() >= KEPT_COPIES_MAX)
-		return mg_trouble_is(trouble, "Move or remove the directories " MGREPL_KEPT_DIR
+		return mg_trouble_is(trouble, "Move or remove the directories " MG_KEPT_DIR
 							 ".* in the data directory.",
 							 "the limit of %d kept copies of old data is reached", KEPT_COPIES_MAX);
 	return true;

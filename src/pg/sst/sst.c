@@ -306,18 +306,6 @@ mgrepl_sst_donate(MgSst *sst, mg_trouble *trouble)
 
 /* ------------------------------------------------------------ where it goes */
 
-/* Takes off what an earlier transfer has put behind a name. */
-static void
-plain_name(char *path)
-{
-	char	   *mark = NULL;
-
-	for (char *p = strstr(path, ".mgrepl_"); p != NULL; p = strstr(p + 1, ".mgrepl_"))
-		mark = p;
-	if (mark != NULL && strchr(mark, '/') == NULL)
-		*mark = '\0';
-}
-
 /*
  * Makes a directory for the copy alone: `wanted`, or, if something is there, one
  * beside it, or in it where it is a disk's root or its parent is not ours.  A
@@ -327,35 +315,18 @@ plain_name(char *path)
 static bool
 find_place(const char *wanted, MgSwapPlace *place, mg_trouble *trouble)
 {
-	char		base[MAXPGPATH];
 	char		parent[MAXPGPATH];
-	struct stat st_wanted;
-	struct stat st_parent;
 
 	strlcpy(place->path, wanted, sizeof(place->path));
 	strlcpy(parent, wanted, sizeof(parent));
 	get_parent_directory(parent);
-	strlcpy(base, parent, sizeof(base));	/* pg_mkdir_p changes what it is given, if it fails */
 
 	/* On a former member, a missing parent is probably a volume that is not mounted. */
 	if (pg_atomic_read_u32(&mgrepl_shared->clustered) != MG_CLUSTERED_YES)
-		(void) pg_mkdir_p(base, pg_dir_create_mode);
-	if (mkdir(wanted, pg_dir_create_mode) == 0)
+		(void) pg_mkdir_p(parent, pg_dir_create_mode);
+	if (mkdir(wanted, pg_dir_create_mode) == 0 ||
+		mg_data_make_place(wanted, pg_dir_create_mode, place->path, sizeof(place->path)))
 		return true;
-	strlcpy(base, wanted, sizeof(base));
-	plain_name(base);
-	if (stat(wanted, &st_wanted) == 0 && stat(parent, &st_parent) == 0 && S_ISDIR(st_wanted.st_mode) &&
-		(st_wanted.st_dev != st_parent.st_dev || access(parent, W_OK | X_OK) != 0))
-		snprintf(base, sizeof(base), "%s/data", wanted);
-	for (int i = 0; i < 100; i++)
-	{
-		snprintf(place->path, sizeof(place->path), "%s.mgrepl_%llx", base,
-				 (unsigned long long) GetCurrentTimestamp() / 1000 + i);
-		if (mkdir(place->path, pg_dir_create_mode) == 0)
-			return true;
-		if (errno != EEXIST)
-			break;
-	}
 	return mg_trouble_is(trouble, "Mount or create the parent directory, and allow the server's operating system user to create directories there.",
 					  "could not create directory \"%s\" or \"%s\": %m", wanted, place->path);
 }
@@ -415,7 +386,7 @@ original_location(const char *location)
 {
 	char	   *path = pstrdup(location);
 
-	plain_name(path);
+	mg_data_original_place(path);
 	while (pg_str_endswith(path, "/data"))
 		get_parent_directory(path);
 	return path;

@@ -39,7 +39,6 @@
 #include "miscadmin.h"
 #include "storage/fd.h"
 #include "storage/ipc.h"
-#include "utils/timestamp.h"
 
 #include "host/os/statefile.h"
 #include "host/os/syscalls.h"
@@ -52,19 +51,12 @@
 #define BACKUP_LABEL "backup_label"
 #define TRIAL "pgsql_tmp.mgrepl_trial"
 #define GUARD "pgsql_tmp.mgrepl_guard"	/* put_guard: as backup_label, while the exchange is under way */
-#define DISOWN ".next"			/* behind MGREPL_REPLACED_FILE, until the exchange is under way */
+#define DISOWN ".next"			/* behind MG_REPLACED_FILE, until the exchange is under way */
 #define NAMES_MAX 1000
 
 #ifndef RENAME_EXCHANGE
 #define RENAME_EXCHANGE 2
 #endif
-
-/* What PostgreSQL's data consists of; all of it is in every base backup, empty or not. */
-static const char *const entries[] = {
-	"base", "global", "pg_commit_ts", "pg_dynshmem", "pg_logical", "pg_multixact", "pg_notify",
-	"pg_replslot", "pg_serial", "pg_snapshots", "pg_stat", "pg_stat_tmp", "pg_subtrans", "pg_tblspc",
-	"pg_twophase", "pg_wal", "pg_xact"
-};
 
 /*
  * The journal's body: 0-terminated texts, each with a letter that says what it
@@ -277,18 +269,18 @@ entries_movable(const char *prefix, char *why, size_t cap)
 		reason(why, cap, "could not stat", DataDir);
 		return false;
 	}
-	for (int i = 0; i < lengthof(entries); i++)
+	for (int i = 0; i < MG_DATA_ENTRIES; i++)
 	{
 		char		path[MAXPGPATH];
 		struct stat st;
 
-		snprintf(path, sizeof(path), "%s%s", prefix, entries[i]);
+		snprintf(path, sizeof(path), "%s%s", prefix, mg_data_entries[i]);
 		if (lstat(path, &st) != 0)
 			continue;			/* of the data: nothing is in the way; of the copy: told by the caller */
 		if (st.st_dev == here.st_dev && !is_mount_point(path))
 			continue;
 		snprintf(why, cap, "\"%s\" in the data directory is a mount point and cannot be exchanged for the copy's: %s",
-				 path, strcmp(entries[i], "pg_wal") == 0 ?
+				 path, strcmp(mg_data_entries[i], "pg_wal") == 0 ?
 				 "mount that disk elsewhere and replace the directory with a symbolic link to it" : "it must be on the same file system as the data directory");
 		return false;
 	}
@@ -522,7 +514,7 @@ mgrepl_swap_count_kept(void)
 	int			n = 0;
 
 	while ((de = ReadDirExtended(dir, ".", LOG)) != NULL)
-		n += strncmp(de->d_name, MGREPL_KEPT_DIR ".", strlen(MGREPL_KEPT_DIR ".")) == 0;
+		n += strncmp(de->d_name, MG_KEPT_DIR ".", strlen(MG_KEPT_DIR ".")) == 0;
 	FreeDir(dir);
 	return n;
 }
@@ -547,7 +539,7 @@ unprepare(void)
 {
 	char		path[MAXPGPATH];
 
-	snprintf(path, sizeof(path), "%s/" MGREPL_REPLACED_FILE DISOWN, mgrepl_gcache_dir);
+	snprintf(path, sizeof(path), "%s/" MG_REPLACED_FILE DISOWN, mgrepl_gcache_dir);
 	(void) unlink(path);
 	(void) unlink(GUARD);
 }
@@ -637,7 +629,7 @@ prepare(const char *seeds, char *why, size_t cap)
 {
 	char		path[MAXPGPATH];
 
-	snprintf(path, sizeof(path), "%s/" MGREPL_REPLACED_FILE DISOWN, mgrepl_gcache_dir);
+	snprintf(path, sizeof(path), "%s/" MG_REPLACED_FILE DISOWN, mgrepl_gcache_dir);
 	if (mg_statefile_write(path, seeds, strlen(seeds)) != MG_OK)
 	{
 		reason(why, cap, "could not write", path);
@@ -728,27 +720,17 @@ mgrepl_swap_ready(const char *seeds, bool keep, char *why, size_t cap)
 	put(j, 'P', "ready");
 	put(j, 'S', seeds);
 	put(j, 'G', mgrepl_gcache_dir);
-	if (keep)
+	put(j, 'O', keep ? mg_data_kept_name(text) : MGREPL_OLD_DIR);
+	for (int i = 0; i < MG_DATA_ENTRIES && ok; i++)
 	{
-		pg_time_t	now = timestamptz_to_time_t(GetCurrentTimestamp());
-		struct pg_tm *tm = pg_gmtime(&now);
-
-		snprintf(text, sizeof(text), MGREPL_KEPT_DIR ".%04d%02d%02dT%02d%02d%02dZ", tm->tm_year + 1900, tm->tm_mon + 1,
-				 tm->tm_mday, tm->tm_hour, tm->tm_min, tm->tm_sec);
-		put(j, 'O', text);
-	}
-	else
-		put(j, 'O', MGREPL_OLD_DIR);
-	for (int i = 0; i < lengthof(entries) && ok; i++)
-	{
-		snprintf(text, sizeof(text), MGREPL_STAGING_DIR "/%s", entries[i]);
+		snprintf(text, sizeof(text), MGREPL_STAGING_DIR "/%s", mg_data_entries[i]);
 		if (stat(text, &st) != 0 || lstat(text, &st) != 0)
 		{
 			reason(why, cap, "the copy is incomplete", text);
 			ok = false;
 		}
 		snprintf(text, sizeof(text), "%llu:%llu:%s", (unsigned long long) st.st_dev, (unsigned long long) st.st_ino,
-				 entries[i]);
+				 mg_data_entries[i]);
 		put(j, 'E', text);
 	}
 	if (ok && !exists(MGREPL_STAGING_DIR "/" BACKUP_LABEL))
@@ -800,7 +782,7 @@ disown_log(const char *gcache, const char *seeds, char *why, size_t cap)
 	char		next[MAXPGPATH];
 	char		path[MAXPGPATH];
 
-	snprintf(path, sizeof(path), "%s/" MGREPL_REPLACED_FILE, gcache);
+	snprintf(path, sizeof(path), "%s/" MG_REPLACED_FILE, gcache);
 	snprintf(next, sizeof(next), "%s" DISOWN, path);
 	if (rename(next, path) == 0 ? sync_path(gcache) : errno == ENOENT &&
 		(exists(path) || mg_statefile_write(path, seeds, strlen(seeds)) == MG_OK))

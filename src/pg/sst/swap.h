@@ -19,7 +19,7 @@
  *	                                    is no way back
  *	 READY -> NONE (by the postmaster)  the exchange, when the server stops or starts next
  *
- * What is exchanged is a fixed list, PostgreSQL's own data (swap.c); anything
+ * What is exchanged is a fixed list, PostgreSQL's own data (sst/data_files.h); anything
  * else in the data directory is the joiner's and stays: configuration,
  * certificates, logs, the writeset log.  One that has been exchanged finds a
  * file "replaced" in mgrepl.gcache_dir, with what was given as `seeds`.
@@ -34,13 +34,11 @@
 
 #include "postgres.h"
 
+#include "sst/data_files.h"
+
 #define MGREPL_STAGING_DIR	"pgsql_tmp.mgrepl_staging"
 #define MGREPL_OLD_DIR		"pgsql_tmp.mgrepl_old"
-#define MGREPL_KEPT_DIR		"pgsql_tmp.mgrepl_kept"
 #define MGREPL_JOURNAL_FILE "pgsql_tmp.mgrepl_journal"
-
-/* Left in mgrepl.gcache_dir (host/os/statefile.h): the log and the identity there are not this data's. */
-#define MGREPL_REPLACED_FILE "replaced"
 
 typedef enum MgSwapPhase
 {

@@ -33,9 +33,8 @@
 #include "host/os/statefile.h"
 #include "pg/patch/recovery.h"
 #include "pg/sst/timeline.h"
+#include "sst/data_files.h"
 
-#define NOTE			"global/pgsql_tmp.mgrepl_timeline"	/* a name that base backups leave out */
-#define NOTE_CUT		" cut"	/* follows the number, except in a note of release 1.3 */
 #define RECOVERY_SIGNAL "recovery.signal"
 #define STANDBY_SIGNAL	"standby.signal"
 
@@ -49,11 +48,19 @@ read_note(bool *cut)
 	char		text[16];
 	size_t		len;
 
-	if (mg_statefile_read(NOTE, text, sizeof(text) - 1, &len) != MG_OK)
+	if (mg_statefile_read(MG_TIMELINE_FILE, text, sizeof(text) - 1, &len) != MG_OK)
 		return 0;
 	text[len] = '\0';
-	*cut = strstr(text, NOTE_CUT) != NULL;
+	*cut = strstr(text, MG_TIMELINE_CUT) != NULL;
 	return (TimeLineID) strtoul(text, NULL, 10);
+}
+
+TimeLineID
+mgrepl_timeline_last_taken(void)
+{
+	bool		cut;
+
+	return read_note(&cut);
 }
 
 static TimeLineID
@@ -70,8 +77,8 @@ timeline_of(const char *data)
 void
 mgrepl_timeline_request(const char *data, TimeLineID timeline)
 {
-	char	   *path = psprintf("%s/" NOTE, data);
-	char	   *text = psprintf("%u" NOTE_CUT, timeline - 1);
+	char	   *path = psprintf("%s/" MG_TIMELINE_FILE, data);
+	char	   *text = psprintf("%u" MG_TIMELINE_CUT, timeline - 1);
 
 	if (mg_statefile_write(path, text, strlen(text)) != MG_OK)
 		ereport(ERROR,
@@ -146,17 +153,16 @@ static void
 finish(int code, Datum cut)
 {
 	char		history[MAXFNAMELEN];
-	bool		unused;
 
 	/* If the timeline is wrong, the note stays and the self-test fails. */
-	if (code != 0 || RecoveryInProgress() || GetWALInsertionTimeLine() <= read_note(&unused))
+	if (code != 0 || RecoveryInProgress() || GetWALInsertionTimeLine() <= mgrepl_timeline_last_taken())
 		return;
 	if (DatumGetBool(cut))
 		cut_history(GetWALInsertionTimeLine());
 	TLHistoryFileName(history, GetWALInsertionTimeLine());
 	if (DatumGetBool(cut) && XLogArchivingActive() && !XLogArchiveIsReadyOrDone(history))
 		XLogArchiveNotify(history);
-	(void) durable_unlink(NOTE, LOG);
+	(void) durable_unlink(MG_TIMELINE_FILE, LOG);
 }
 
 /* Above what the configuration says, also when that is read again. */
@@ -223,15 +229,13 @@ mgrepl_timeline_was_requested(void)
 bool
 mgrepl_timeline_was_missed(void)
 {
-	bool		cut;
-
-	return must_recover && read_note(&cut) != 0;
+	return must_recover && mgrepl_timeline_last_taken() != 0;
 }
 
 void
 mgrepl_timeline_install(void)
 {
-	if (!IsPostmasterEnvironment || access(NOTE, F_OK) != 0)
+	if (!IsPostmasterEnvironment || access(MG_TIMELINE_FILE, F_OK) != 0)
 		return;
 	must_recover = access(STANDBY_SIGNAL, F_OK) != 0;
 	mgrepl_recovery_watch(ask_for_timeline);

@@ -20,6 +20,9 @@
  */
 extern void mgrepl_timeline_request(const char *data, TimeLineID timeline);
 
+/* The number before the timeline that is requested for this data directory, or 0. */
+extern TimeLineID mgrepl_timeline_last_taken(void);
+
 /* From _PG_init: a copy is recovered in this way. */
 extern void mgrepl_timeline_install(void);
 
