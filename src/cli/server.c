@@ -401,6 +401,7 @@ cli_server_restart(cli_server *server, PGconn *conn)
 {
 	pid_t		pid = inspect_postmaster(server);
 	int64_t		end = mg_clock_monotonic_us() + (int64_t) server->timeout_s * 1000000;
+	int64_t		mention_us = 0;
 	bool		sent = pid > 0 &&
 		sigqueue(pid, SIGINT, (union sigval) {.sival_int = MG_RESTART_SIGNAL_VALUE}) == 0;
 
@@ -408,8 +409,11 @@ cli_server_restart(cli_server *server, PGconn *conn)
 
 	/* The postmaster withdraws "ready" before it ends the sessions. */
 	while (sent && kill(pid, 0) == 0 && mg_clock_monotonic_us() < end && mg_wait(-1, 0, POLL_MS))
+	{
 		if (!PQconsumeInput(conn) && cli_server_is_ready(server))
 			return true;
+		cli_waits_mention(&mention_us, "the server to restart");
+	}
 	cli_error("the server has not restarted, and the node stays drained");
 	cli_server_show_errors(server);
 	return false;
@@ -486,16 +490,21 @@ has_conditions(PGconn *conn, const char *codes)
 					 sizeof(count)) && count[0] == '1';
 }
 
-/* A node with a cluster address is meant to be a member, even if it has not joined. */
+/*
+ * A node with a cluster address is meant to be a member, even if it has not joined.  The provider
+ * shows cluster_uuid when it has decided whether to join.  A cause can hide the condition
+ * not_joined, so this tests the state.
+ */
 static bool
 stays_outside(PGconn *conn)
 {
-	char		address[2] = "";
+	char		answer[2] = "";
 
 	return has_conditions(conn, "{standalone}") ||
-		(has_conditions(conn, "{not_joined}") &&
-		 cli_value(conn, "SHOW mgrepl.cluster_address", NULL, address, sizeof(address)) &&
-		 address[0] == '\0');
+		(cli_value(conn, "SELECT count(*) = 2 AND current_setting('mgrepl.cluster_address') = ''"
+				   " FROM mgrepl.status WHERE (name, value) = ('node_state', 'OPEN')"
+				   " OR (name = 'cluster_uuid' AND value IS NOT NULL)", NULL, answer,
+				   sizeof(answer)) && answer[0] == 't');
 }
 
 bool

@@ -4,6 +4,7 @@
 use strict;
 use warnings;
 
+use File::Path qw(rmtree);
 use MgCluster;
 use PostgreSQL::Test::Utils;
 use Test::More;
@@ -45,7 +46,7 @@ if ($c->sql(2, q{SELECT count(*) FROM pg_settings WHERE name = 'allow_alter_syst
 	$c->wait_sql(2, 'SHOW allow_alter_system', 'on');
 }
 
-# ---- a node that has no cluster address, like a restored copy ----
+# ---- a node that has no cluster address ----
 $c->alter_system(2, 'mgrepl.cluster_address' => '');
 $c->wait_sql(2, 'SHOW mgrepl.cluster_address', '');
 $c->sql(2, 'SELECT mgrepl.leave()');
@@ -54,7 +55,11 @@ like(restart($node), qr/^0 .*runs outside a cluster/s, 'restart does not wait fo
 isnt($c->sql(2, $started), $before, '... has restarted it');
 is($c->sql(2, 'SHOW mgrepl.drain'), 'off', '... and has undrained it');
 $node->stop;
-like(restart($node), qr/^0 .*runs outside a cluster/s, 'it also starts that node');
+
+# A restored copy also lacks the writeset log.  That cause hides the condition not_joined.
+rmtree($node->data_dir . '/pgsql_tmp.mgrepl');
+like(restart($node), qr/^0 .*runs outside a cluster/s, 'restart starts a stopped copy');
+is($c->status(2, 'conditions'), 'identity_lost', '... which has lost its identity');
 
 # ---- the removal ----
 my $origins = $c->sql(2, q{SELECT min(name) FROM pg_settings
