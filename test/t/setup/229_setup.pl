@@ -133,6 +133,8 @@ ends(run_on('late', @$join_c, place('late')), 3, qr/could not log in with the to
 	'... so its command fails');
 
 # ---- restore ----
+is(sql('a', 'SELECT state FROM mgrepl.backup_chains WHERE is_self'), 'no_backup',
+	'the copies for the joins do not count as backups');
 mkdir "$dir/space" or BAIL_OUT("space: $!");
 sql('a', 'SET mgrepl.replicate = off', "CREATE TABLESPACE space LOCATION '$dir/space'");
 ends(

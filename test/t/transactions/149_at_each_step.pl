@@ -143,5 +143,24 @@ for my $step ((map { [ $_, 1 ] } @applier), [ 'applier committed', 2 ])
 	isnt(crash_at(q{COMMIT PREPARED 'p'}, @$step), 0, "COMMIT PREPARED, crash of node $step->[1] at \"$step->[0]\"");
 	is(on_all("SELECT count(*), ($n_prepared) FROM once WHERE id = $id"), '1|0 1|0 1|0', '... commits it');
 }
+
+# ---- the node is closed after a commit has found it open, but before the submission ----
+
+my $closing = q{SELECT mgrepl.close_for_restore('} . $c->status(1, 'cluster_uuid') . q{')};
+for my $sql ('INSERT INTO once VALUES (0)', 'ALTER TABLE once ADD late int')
+{
+	my $s = $c->session(1);
+
+	at(1, 'stop', 'submit');
+	$s->start($sql);
+	MgCluster::wait_for('the submission', sub { at(1, 'who', 'submit') });
+	$c->sql(1, "SET mgrepl.dirty_reads = on; $closing");
+	at(1, 'go', 'submit');
+	like($s->finish->{err}, qr/57P03.*not sent to the cluster: this node was closed/, "closed: $sql");
+	$c->sql(1, 'SELECT mgrepl.reopen()');
+	ok($s->run($sql)->{ok}, '... and the session can repeat it after reopen()');
+	$s->quit;
+}
+is(on_all('SELECT count(*) FROM once WHERE id = 0'), '1 1 1', 'the refused row is nowhere');
 $c->same_content('all nodes hold the same');
 done_testing();
