@@ -11,8 +11,11 @@
 
 #include <errno.h>
 #include <string.h>
+#include <unistd.h>
 
 #define LABEL_FILE "mgrepl_backup_label"
+#define NOTICE_POLLS 30
+#define NOTICE_POLL_US 100000
 
 static bool
 read_label(PGconn *conn, char *label, size_t cap)
@@ -61,6 +64,20 @@ write_label(PGconn *conn, const char *directory, char *label, size_t cap)
 	return false;
 }
 
+/* Waits briefly until the node has noticed the backup, so that a following doctor agrees. */
+static void
+wait_for_chain(PGconn *conn)
+{
+	const char *sql = "SELECT 1 FROM mgrepl.status WHERE name = 'conditions'"
+		" AND value ~ 'backup_needed'";
+	char		found[2];
+
+	for (int i = 0; i < NOTICE_POLLS && PQstatus(conn) == CONNECTION_OK; i++)
+		if (!cli_value(conn, sql, NULL, found, sizeof(found)) || cli_interrupted ||
+			usleep(NOTICE_POLL_US) != 0)
+			return;
+}
+
 static int
 backup(PGconn *conn, const char *directory, const char *bindir, const char *const *more)
 {
@@ -88,6 +105,7 @@ backup(PGconn *conn, const char *directory, const char *bindir, const char *cons
 	if (!write_label(conn, directory, label, sizeof(label)))
 		return CLI_FAILED;
 	fputs(label, stdout);
+	wait_for_chain(conn);
 	return CLI_DONE;
 }
 

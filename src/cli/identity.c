@@ -75,9 +75,8 @@ check_shutdown(const cli_server *server)
 							  "Start it, and stop it in fast mode.");
 }
 
-/* The backups of the old identity need this WAL, which cannot be archived afterwards. */
-static bool
-check_archived(const cli_server *server)
+bool
+cli_identity_has_unarchived_wal(const cli_server *server)
 {
 	char		path[CLI_PATH_MAX];
 	DIR		   *dir = opendir(cli_server_path(server, "pg_wal/archive_status", path));
@@ -87,14 +86,22 @@ check_archived(const cli_server *server)
 	if (dir == NULL)
 	{
 		cli_error("could not open directory \"%s\": %s", path, strerror(errno));
-		return false;
+		return true;
 	}
 	while (!waits && (de = readdir(dir)) != NULL)
 		waits = fnmatch("*.ready", de->d_name, 0) == 0;
 	closedir(dir);
-	return !waits || refuse("the server has WAL that is not archived yet",
-							"Start it, repair its archiving, and stop it again. If it no longer "
-							"has an archive, remove pg_wal/archive_status/*.ready.");
+	return waits;
+}
+
+/* The backups of the old identity need this WAL, which cannot be archived afterwards. */
+static bool
+check_archived(const cli_server *server)
+{
+	return !cli_identity_has_unarchived_wal(server) ||
+		refuse("the server has WAL that is not archived yet",
+			   "Start it, repair its archiving, and stop it again. If it no longer has an archive, "
+			   "remove pg_wal/archive_status/*.ready.");
 }
 
 static bool

@@ -50,6 +50,11 @@ static const char *const local_patterns[] = {
 	"huge_page*", "*shared_memory_type", "max_stack_depth", "io_method", NULL
 };
 
+/* These may hold a secret, and Debian's tools need a postgresql.conf that every user can read. */
+static const char *const private_patterns[] = {
+	"*_command", "*conninfo", "*.*secret*", "*.*password*", "*.*key", "*.*token*", NULL
+};
+
 /*
  * initdb and pg_createcluster write these lines.  An entry without a value matches any value,
  * because initdb derives it from the machine.
@@ -63,12 +68,18 @@ static const char *const initial_lines[][2] = {
 };
 
 static bool
+matches(const char *const *patterns, const char *name)
+{
+	for (; *patterns != NULL; patterns++)
+		if (fnmatch(*patterns, name, FNM_CASEFOLD) == 0)
+			return true;
+	return false;
+}
+
+static bool
 is_inherited(const char *name)
 {
-	for (const char *const *pattern = local_patterns; *pattern != NULL; pattern++)
-		if (fnmatch(*pattern, name, FNM_CASEFOLD) == 0)
-			return false;
-	return !conf_is_personal(name);
+	return !matches(local_patterns, name) && !conf_is_personal(name);
 }
 
 static bool
@@ -261,7 +272,12 @@ take_setting(heir *h, const mg_donor_setting *s)
 		return !cli_interrupted;
 	}
 	report(h, s->name, s->value, "is replaced by", "'s");
-	return is_copied || conf_set(&h->defaults, s->name, s->value);
+	if (is_copied)
+		return true;
+	if (!cli_server_is_debian(&h->node->server) || !matches(private_patterns, s->name))
+		return conf_set(&h->defaults, s->name, s->value);
+	cli_say("%s is in " CONF_AUTO_FILE ", because it may hold a secret", s->name);
+	return conf_set(auto_conf, s->name, s->value);
 }
 
 /* Returns the bytes of physical memory, or the lower limit of this container. */

@@ -25,10 +25,11 @@
 #include "host/log/home.h"
 #include "host/net/curve.h"
 #include "host/os/clock.h"
+#include "sst/data_files.h"
 
 #define POLL_MS			200
 #define SECOND_US		INT64_C(1000000)
-#define KEPT_PATTERN	"pgsql_tmp.mgrepl_kept.*"
+#define KEPT_PATTERN	MG_KEPT_DIR ".*"
 
 /* A restore keeps the cluster's UUID, and starts a new branch. */
 #define HISTORY_SQL \

@@ -58,13 +58,19 @@ must_keep_unrecovered(const cli_restore *p)
 	return true;
 }
 
+/* Sets `*keeps` if the copy could not be examined, because its recovery may have taken hours. */
 static bool
-finish(cli_restore *p)
+finish(cli_restore *p, bool *keeps)
 {
 	PGconn	   *conn = cli_recovery_connect(p);
-	bool		good = conn != NULL && cli_recovery_report(p, conn) &&
-		(!p->staging || cli_staging_convert(p, conn));
+	bool		good;
 
+	*keeps = conn == NULL || !cli_recovery_report(p, conn);
+	if (*keeps)
+		cli_hint("The recovered server keeps running outside the cluster. It was not checked for "
+				 "missing commits%s.", p->staging ? ", and is no staging copy yet" : "");
+	good = !*keeps && cli_gaps_check_reached(p, conn) &&
+		(!p->staging || cli_staging_convert(p, conn));
 	if (good && !p->staging)
 		cli_say("The server is running on port %s, outside the cluster. To read its tables, set "
 				"mgrepl.dirty_reads = on.", PQport(conn));
@@ -89,6 +95,7 @@ int
 cli_restore_copy(cli_restore *p)
 {
 	bool		existed;
+	bool		keeps = false;
 
 	if (!check_directories(p, &existed) || !cli_recovery_plan(p))
 		return CLI_REFUSED;
@@ -115,9 +122,10 @@ cli_restore_copy(cli_restore *p)
 				return CLI_FAILED;
 			cli_recovery_explain(p);
 		}
-		else if (finish(p))
+		else if (finish(p, &keeps))
 			return CLI_DONE;
 	}
-	remove_copy(p, existed);
+	if (!keeps)
+		remove_copy(p, existed);
 	return CLI_FAILED;
 }

@@ -5,6 +5,7 @@
 
 #include <dirent.h>
 #include <errno.h>
+#include <libgen.h>
 #include <stdlib.h>
 #include <sys/stat.h>
 #include <unistd.h>
@@ -222,6 +223,18 @@ provide_certificate(cli_restore *p)
 		cli_error("warning: other nodes can join only if this one has a certificate and ssl = on");
 }
 
+/* A copy's hba_file may be an absolute path, and then it is the original's file. */
+static bool
+owns_file(const cli_restore *p, const char *path)
+{
+	const cli_server *server = &p->node.server;
+	char		directory[CLI_PATH_MAX];
+
+	snprintf(directory, sizeof(directory), "%s", path);
+	return p->in_place || cli_server_is_debian(server) ||
+		cli_is_same_directory(dirname(directory), server->pgdata);
+}
+
 bool
 cli_files_configure(cli_restore *p, bool is_same_node)
 {
@@ -231,7 +244,8 @@ cli_files_configure(cli_restore *p, bool is_same_node)
 	if (!cli_inherit_saved(&p->saved, is_same_node, &p->node) ||
 		!conf_make_own(server->pgdata, &p->node.settings, "pgsql_tmp.mgrepl",
 					   cli_server_is_debian(server)) ||
-		!cli_inherit_lookup(server, "hba_file", hba_file) || !cli_access_install(server, hba_file))
+		!cli_inherit_lookup(server, "hba_file", hba_file) ||
+		(owns_file(p, hba_file) && !cli_access_install(server, hba_file)))
 		return false;
 	provide_certificate(p);
 	return !cli_interrupted;

@@ -15,6 +15,7 @@
 #include <unistd.h>
 
 #include "cli/access.h"
+#include "cli/identity.h"
 #include "cli/invite.h"
 #include "cli/restore/archive.h"
 #include "cli/restore/files.h"
@@ -36,6 +37,7 @@ typedef struct attempt
 	PGconn	   *source;			/* on the node that was backed up, or NULL; may equal `own` */
 	bool		was_running;
 	bool		was_open;		/* this command has closed the local node */
+	bool		was_closed;		/* an earlier command has */
 	bool		has_password;
 	mg_login	login;			/* of state transfers, as the other nodes are likely to have it */
 } attempt;
@@ -99,13 +101,19 @@ stop_server(cli_server *server)
 	return true;
 }
 
+/* After a reboot during the copy, the old node may be serving again, and it must not be stopped. */
 static bool
 undo_earlier_attempt(cli_server *server)
 {
 	if (!cli_old_data_is_pending(server))
 		return true;
 	cli_say("undoing a restore that did not finish");
-	return stop_server(server) && cli_old_data_put_back(server, true);
+	if (cli_old_data_is_in_place(server))
+		return cli_old_data_put_back(server, true);
+	if (!stop_server(server) || !cli_old_data_put_back(server, true))
+		return false;
+	cli_say("the old data is in place again, and its server is stopped");
+	return true;
 }
 
 /* A local node that does not answer is only stopped.  It is the source if it was backed up. */
@@ -134,6 +142,20 @@ connect_to_source(attempt *a)
 		PQclear(problems);
 	}
 	return CLI_DONE;
+}
+
+/* Without a session on the local node, only its files show that its archiving is behind. */
+static bool
+check_local_archiving(const attempt *a)
+{
+	if (a->source != NULL || a->plan->has_target || a->plan->accepts_earlier_end ||
+		a->local.scope != CLI_REPLACE_DATA || !a->local.is_backed_up ||
+		!cli_identity_has_unarchived_wal(a->server))
+		return true;
+	cli_error("the local node has WAL that is not archived");
+	cli_hint("Start its server, and repair its archiving. To accept the loss of the commits that "
+			 "are not archived, add --earlier-end.");
+	return false;
 }
 
 /* PostgreSQL itself fails if it misses a target, so only the archive's end depends on this step. */
@@ -189,6 +211,8 @@ check_plan(attempt *a)
 	a->has_password = cli_access_read_password(a->server->pgdata, &a->login) ||
 		cli_access_read_password(p->backup, &a->login);
 	code = connect_to_source(a);
+	if (code == CLI_DONE && !check_local_archiving(a))
+		return CLI_REFUSED;
 	return code != CLI_DONE || archive_current_wal(a) ? code : CLI_FAILED;
 }
 
@@ -208,6 +232,7 @@ close_local_node(attempt *a)
 	good = cli_value(a->own, "SELECT mgrepl.close_for_restore($1)", a->members.cluster, value,
 					 sizeof(value));
 	a->was_open = value[0] == 't';
+	a->was_closed = !a->was_open;
 	if (!good)
 		cli_hint("Stop the local server, and repeat this command.");
 	return good;
@@ -265,6 +290,9 @@ undo(attempt *a)
 	}
 	if (has_old_data && a->was_open)
 		reopen_local_node(a);
+	if (a->was_closed)
+		cli_hint("This node stays closed from an earlier restore. To abandon that, run SELECT "
+				 "mgrepl.reopen() here.");
 	cli_members_reopen(a->plan, &a->members);
 	if (!has_old_data)
 		cli_hint("This node's old data is not in place. Repeat this command.");
@@ -312,7 +340,8 @@ recover(attempt *a)
 		return false;
 	}
 	conn = cli_recovery_connect(a->plan);
-	good = conn != NULL && cli_recovery_report(a->plan, conn);
+	good = conn != NULL && cli_recovery_report(a->plan, conn) &&
+		cli_gaps_check_reached(a->plan, conn);
 	PQfinish(conn);
 	return good && cli_server_stop(a->server) && !cli_interrupted;
 }
@@ -386,7 +415,8 @@ form_cluster(attempt *a)
 	const char *address = cli_local_node_address(a->plan, &a->local, buffer);
 	PGconn	   *conn = cli_server_start(a->server) && cli_server_wait_ready(a->server, true) ?
 		cli_recovery_connect(a->plan) : NULL;
-	bool		good = conn != NULL && cli_recovery_bootstrap(a->plan, conn, address) &&
+	bool		is_formed = conn != NULL && cli_recovery_bootstrap(a->plan, conn, address);
+	bool		good = is_formed &&
 		(!a->has_password || cli_access_set_password(a->server, conn, &a->login));
 
 	if (good)
@@ -396,8 +426,13 @@ form_cluster(attempt *a)
 	if (good)
 		return true;
 	cli_error("the data is restored, but the new cluster is not complete");
-	cli_hint("The other members stay closed. Correct the cause, and repeat this command%s.",
-			 a->local.scope == CLI_REPLACE_SETTINGS ? " after restoring the files again" : "");
+	if (is_formed)
+		cli_hint("This node accepts writes, and the other members stay closed. For each of them, "
+				 "run mgreplctl invite NAME here, and mgreplctl join TOKEN --replace there.");
+	else
+		cli_hint("The other members stay closed. Correct the cause, and repeat this command%s%s.",
+				 a->plan->has_target ? "" : " with --earlier-end",
+				 a->local.scope == CLI_REPLACE_SETTINGS ? " after restoring the files again" : "");
 	return false;
 }
 

@@ -95,17 +95,21 @@ examine_old_data(cli_restore *p, cli_local_node *local, const char *main_file)
 static bool
 check_arguments(const cli_server *server)
 {
+	static const char *const names[] = {"mgrepl.cluster_address", "archive_mode"};
 	char		path[CLI_PATH_MAX];
 	char	   *arguments = cli_read_file(cli_server_path(server, "postmaster.opts", path));
 	bool		good = arguments != NULL;
 
-	if (good && (strcasestr(arguments, "cluster_address") != NULL ||
-				 strcasestr(arguments, "cluster-address") != NULL))
-	{
-		cli_error("the server's command line sets mgrepl.cluster_address");
-		cli_hint("Move that setting to a configuration file, and restart the server.");
-		good = false;
-	}
+	/* The server accepts hyphens in place of underscores. */
+	for (char *hyphen = arguments; good && (hyphen = strchr(hyphen, '-')) != NULL;)
+		*hyphen = '_';
+	for (size_t i = 0; good && i < sizeof(names) / sizeof(names[0]); i++)
+		if (strcasestr(arguments, names[i]) != NULL)
+		{
+			cli_error("the server's command line sets %s", names[i]);
+			cli_hint("Move that setting to a configuration file, and restart the server.");
+			good = false;
+		}
 	free(arguments);
 	return good;
 }
@@ -308,7 +312,7 @@ cli_local_node_revert(const cli_restore *p, const cli_local_node *local)
 
 /* ---- the end of the isolation ---- */
 
-/* The value in force after the isolation.  The node's own postgresql.auto.conf was not changed. */
+/* Returns the value after the isolation: this command's, or else the node's earlier one. */
 static const char *
 final_setting(const cli_restore *p, const cli_local_node *local, const char *name,
 			  const char *otherwise)
@@ -414,6 +418,8 @@ cli_local_node_address(const cli_restore *p, const cli_local_node *local, char b
 
 	if (conf_get(&p->node.settings, name) != NULL)
 		return conf_get(&p->node.settings, name);
+
+	/* If only postgresql.conf has the address, this returns NULL, so that it applies again. */
 	if (local->scope == CLI_REPLACE_DATA && !local->has_new_address &&
 		cli_saved_get(&local->own, name, "")[0] != '\0')
 		return conf_get(&local->own.auto_conf, name);

@@ -194,6 +194,7 @@ close_member(PGconn *conn, const cli_old_members *members, cli_old_member *membe
 								 was_open, sizeof(was_open));
 
 	member->was_open = was_open[0] == 't';
+	member->was_closed = !member->was_open;
 	if (good)
 		cli_say("node \"%s\" is closed", member->name);
 	else
@@ -225,6 +226,9 @@ cli_members_reopen(const cli_restore *p, const cli_old_members *members)
 		bool		responds;
 		PGconn	   *conn;
 
+		if (m->was_closed)
+			cli_hint("Node \"%s\" stays closed from an earlier restore. To abandon that, run "
+					 "SELECT mgrepl.reopen() there.", m->name);
 		if (!m->was_open)
 			continue;
 		conn = connect_to(p, members, m, &responds);
@@ -233,7 +237,7 @@ cli_members_reopen(const cli_restore *p, const cli_old_members *members)
 		else
 		{
 			cli_error("could not reopen node \"%s\"", m->name);
-			cli_hint("Run SELECT mgrepl.reopen() there, or repeat this command.");
+			cli_hint("Run SELECT mgrepl.reopen() there.");
 		}
 		PQfinish(conn);
 	}

@@ -18,6 +18,7 @@ typedef struct cli_old_member
 	bool		is_arbitrator;
 	bool		is_foreign;		/* its server now belongs to another cluster */
 	bool		was_open;		/* this command has closed it */
+	bool		was_closed;		/* an earlier command has */
 } cli_old_member;
 
 typedef struct cli_old_members
@@ -41,7 +42,11 @@ extern bool cli_members_find(const cli_restore *p, cli_old_members *members);
  */
 extern bool cli_members_close(const cli_restore *p, cli_old_members *members);
 
-/* Reopens the members that cli_members_close() has closed.  A failure is only reported. */
+/*
+ * Reopens the members that cli_members_close() has closed, and names those that were closed before.
+ * They stay closed, because the earlier restore may have formed a new cluster.  A failure is only
+ * reported.
+ */
 extern void cli_members_reopen(const cli_restore *p, const cli_old_members *members);
 
 #endif							/* MG_CLI_RESTORE_MEMBERS_H */

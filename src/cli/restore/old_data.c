@@ -178,6 +178,12 @@ cli_old_data_is_pending(const cli_server *server)
 }
 
 bool
+cli_old_data_is_in_place(const cli_server *server)
+{
+	return exists(server, "global") && !exists(server, SCOPE_FILE);
+}
+
+bool
 cli_old_data_begin(const cli_server *server, char incoming[CLI_PATH_MAX])
 {
 	if (mkdir(cli_server_path(server, WORK_DIR, incoming), 0700) == 0 &&

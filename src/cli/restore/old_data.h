@@ -5,7 +5,7 @@
  * directory inside it.  "global" leaves first and arrives last, so no server can start on a
  * mixture.  Until cli_old_data_keep(), the replacement can be undone, also after a crash.
  *
- * The server must be stopped.  Functions that return false have reported why.
+ * The server must be stopped while entries move.  Functions that return false have reported why.
  */
 #ifndef MG_CLI_RESTORE_OLD_DATA_H
 #define MG_CLI_RESTORE_OLD_DATA_H
@@ -25,6 +25,9 @@ extern bool cli_old_data_is_absent(const cli_server *server);
 
 /* Has an earlier command left a work directory?  Reports nothing. */
 extern bool cli_old_data_is_pending(const cli_server *server);
+
+/* Are the old entries in the data directory, so that a running server uses the old data? */
+extern bool cli_old_data_is_in_place(const cli_server *server);
 
 /* Creates the work directory, and in it `incoming`, which the caller fills with the new entries. */
 extern bool cli_old_data_begin(const cli_server *server, char incoming[CLI_PATH_MAX]);

@@ -236,7 +236,7 @@ cli_recovery_report(const cli_restore *p, PGconn *conn)
 	else
 		cli_say("No commit was recovered after the backup.");
 	(void) fflush(stdout);
-	return cli_gaps_check_reached(p, conn);
+	return true;
 }
 
 bool

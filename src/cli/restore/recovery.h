@@ -28,7 +28,7 @@ extern bool cli_recovery_run(const cli_restore *p);
 /* After a failed recovery: prints why it may have missed its target, and what would help. */
 extern void cli_recovery_explain(const cli_restore *p);
 
-/* Prints the position that the server has reached, and fails if that is before the target. */
+/* Prints the position that the server has reached.  Fails if the server reports none. */
 extern bool cli_recovery_report(const cli_restore *p, PGconn *conn);
 
 /* A session on the recovered server, whose commits do not wait for a standby. */

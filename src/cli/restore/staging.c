@@ -20,9 +20,11 @@
 /* The foreign-data wrappers whose servers have the options of libpq */
 #define LIBPQ_WRAPPERS	"('postgres_fdw', 'dblink_fdw')"
 
+/* From PostgreSQL 16 on, a subscription needs a password unless a superuser owns it. */
 static const char disconnect_sql[] =
 "SELECT format('ALTER SUBSCRIPTION %I %s', subname, change) FROM pg_subscription,"
-" unnest(ARRAY['DISABLE', 'SET (slot_name = NONE)', 'CONNECTION ''host=" NOWHERE "''']) change"
+" unnest(ARRAY['DISABLE', 'SET (slot_name = NONE)',"
+"  'CONNECTION ''host=" NOWHERE " password=none''']) change"
 " WHERE subdbid = (SELECT oid FROM pg_database WHERE datname = current_database())"
 " UNION ALL SELECT format('ALTER SERVER %I OPTIONS (%s ADD host ''" NOWHERE "'')', srvname,"
 "  (SELECT string_agg(format('DROP %I,', option_name), '') FROM pg_options_to_table(srvoptions)"

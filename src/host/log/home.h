@@ -47,9 +47,9 @@ extern void mg_home_touch(const char *dir);
  * pg_control at the time of the request.  Base backups omit a file of this name.
  */
 #define MG_IDENTITY_FILE "global/pgsql_tmp.mgrepl_identity"
+#define MG_IDENTITY_BYTES 512
 
 /* While this file exists, the node is closed for a restore.  Its content is ignored. */
 #define MG_CLOSED_FILE "global/pgsql_tmp.mgrepl_closed"
-#define MG_IDENTITY_BYTES 512
 
 #endif							/* MG_HOST_HOME_H */

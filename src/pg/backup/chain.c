@@ -8,7 +8,10 @@
 #include "postgres.h"
 
 #include "access/xlog.h"
+#include "access/xlog_internal.h"
+#include "common/string.h"
 #include "pgstat.h"
+#include "storage/fd.h"
 #include "storage/shmem.h"
 #include "storage/spin.h"
 #include "utils/guc.h"
@@ -21,8 +24,8 @@
 
 #define INTERVAL_MS			1000
 
-/* While a backup is needed, so that a check right after the backup finds the condition cleared */
-#define SHORT_INTERVAL_MS	200
+/* The time after which a file that the archiver has not finished counts as a stall */
+#define STALL_MS			60000
 
 #define NOT_ARCHIVED		PG_UINT64_MAX
 
@@ -38,6 +41,7 @@ static struct
 {
 	XLogRecPtr	archived_from;	/* 0: since this process has started; or NOT_ARCHIVED */
 	int64		due_us;
+	TimestampTz idle_at;		/* the last time at which no file was waiting for the archiver */
 }			watch;
 
 Size
@@ -100,14 +104,38 @@ follow_settings(void)
 	return true;
 }
 
-/* Returns why WAL is waiting to be archived, or NULL. */
+static bool
+has_waiting_file(void)
+{
+	const char *path = XLOGDIR "/archive_status";
+	DIR		   *dir = AllocateDir(path);
+	const struct dirent *entry;
+	bool		found = false;
+
+	while (!found && (entry = ReadDirExtended(dir, path, LOG)) != NULL)
+		found = pg_str_endswith(entry->d_name, ".ready");
+	FreeDir(dir);
+	return found;
+}
+
+/*
+ * Returns why WAL is waiting to be archived, or NULL.  The statistics count no failure if the
+ * command hangs, is not found, or is ended by a signal.
+ */
 static const char *
 find_stall(const PgStat_ArchiverStats *archiver)
 {
+	TimestampTz now = GetCurrentTimestamp();
+
+	if (watch.idle_at == 0 || !has_waiting_file())
+		watch.idle_at = now;
 	if (!is_set("archive_command") && !is_set("archive_library"))
 		return "archive_command is empty";
 	if (archiver->last_failed_timestamp > archiver->last_archived_timestamp)
 		return psprintf("archiving of %s has failed", archiver->last_failed_wal);
+	if (TimestampDifferenceExceeds(Max(watch.idle_at, archiver->last_archived_timestamp), now,
+								   STALL_MS))
+		return "the archiver has not finished a file for a minute";
 	return NULL;
 }
 
@@ -128,8 +156,8 @@ find_break(const MgLastBackup *backup)
 	return NULL;
 }
 
-/* Publishes the state of the chain, and returns true if the node needs a base backup. */
-static bool
+/* Publishes the state of the chain. */
+static void
 examine(void)
 {
 	const MgLastBackup *backup = mgrepl_last_backup_update(watch.archived_from);
@@ -157,7 +185,6 @@ examine(void)
 	SpinLockAcquire(&shared->mutex);
 	shared->chain = chain;
 	SpinLockRelease(&shared->mutex);
-	return why_broken != NULL;
 }
 
 long
@@ -166,7 +193,10 @@ mgrepl_chain_watch(long pause_ms)
 	int64		now_us = mgrepl_now_us();
 
 	if (follow_settings() || now_us >= watch.due_us)
-		watch.due_us = now_us + (examine() ? SHORT_INTERVAL_MS : INTERVAL_MS) * INT64CONST(1000);
+	{
+		examine();
+		watch.due_us = now_us + INTERVAL_MS * INT64CONST(1000);
+	}
 
 	/* Only a restart turns archive_mode on, so such a node needs no wake-ups. */
 	if (!XLogArchivingActive())

@@ -247,7 +247,7 @@ mgrepl_shmem_startup(void)
 	mgrepl_conflict_shmem_init();
 	mgrepl_turn_shmem_init();
 	mgrepl_conditions_shmem_init();
-	mgrepl_closed_restore();
+	mgrepl_closed_at_start();
 	mgrepl_chain_shmem_init();
 	mgrepl_health_shmem_init();
 	mgrepl_direct_shmem_init();

@@ -41,7 +41,7 @@ PG_FUNCTION_INFO_V1(mgrepl_reopen);
 #define WAIT_MARGIN_MS	15000
 
 void
-mgrepl_closed_restore(void)
+mgrepl_closed_at_start(void)
 {
 	if (access(MG_CLOSED_FILE, F_OK) == 0)
 		(void) mgrepl_condition_raise(MG_COND_CLOSED, (MgEvidence) {0});

@@ -12,6 +12,6 @@
 #include "postgres.h"
 
 /* At the start of the server, once conditions can be raised: closes the node if it was closed. */
-extern void mgrepl_closed_restore(void);
+extern void mgrepl_closed_at_start(void);
 
 #endif							/* MGREPL_IDENTITY_CLOSED_H */

@@ -87,6 +87,12 @@ append_to_file($hba, $rules);
 sql('c', 'SELECT pg_reload_conf()');
 is(sql('a', $rows) . sql('b', $rows), '99', '... before any node is closed');
 
+my $work = data('a') . '/pgsql_tmp.mgrepl_restoring';
+mkdir $work or BAIL_OUT("$work: $!");
+ends(restore('a', 'absent', '--mark=good'), 5, qr/undoing a restore that did not finish/,
+	'a restore that was killed during its copy is undone');
+is(sql('a', $rows), '9', '... without a stop of the server');
+
 my $settings = slurp_file(data('a') . '/postgresql.auto.conf');
 ends(restore('a', 'a', '--mark=never'), 1,
 	qr/"b" is closed.*"c" is open again.*recovery ended before.*--earlier-end.*was not replaced/s,
@@ -136,6 +142,9 @@ is(join(' ', sort keys %{ tokens($output) }), 'b c', 'a stopped member is invite
 
 # ---- on a new machine, after all others were lost ----
 stop($_) for qw(a b);
+append_to_file(data('b') . '/pg_wal/archive_status/00000001.history.ready', '');
+ends(restore('b', 'b'), 5, qr/has WAL that is not archived.*--earlier-end/s,
+	'a stopped node whose archive is behind needs consent to the loss');
 $output = must(@{ restore('new', 'b', options('new'), '--invite=x') });
 is(sql('new', $rows, 'SHOW work_mem', 'SHOW mgrepl.node_name', 'SHOW archive_mode'), "1 2 3 4\n6MB\nb\non",
 	'in an empty directory, the node takes its name and settings from the backup');

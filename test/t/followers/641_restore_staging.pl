@@ -53,7 +53,8 @@ MgCluster::wait_for('the copy', sub { (try_sql('staging', $rows))[0] });
 is(sql('staging', $rows) . '|' . sql('b', $rows), '1 2 3|1 2 4', 'both clusters accept writes, also after a restart');
 is(sql('staging', map { "SHOW $_" } qw(archive_mode archive_command restore_command shared_buffers)),
 	"off\n(disabled)\n\n16MB", "the copy has no archive, and the cluster's settings do not override its own");
-is(sql('staging', 'SELECT subenabled, subslotname, subconninfo FROM pg_subscription'), 'f||host=/nonexistent',
+is(sql('staging', 'SELECT subenabled, subslotname, subconninfo FROM pg_subscription'),
+	'f||host=/nonexistent password=none',
 	'its subscription has no source');
 like((try_sql('staging', '\c other', $rows))[1], qr/could not connect/, 'its foreign table leads nowhere');
 is(sql('staging', q{SELECT string_agg(name, ' ') FROM mgrepl.known_keys()}), 'staging', "it knows no key of the original's");

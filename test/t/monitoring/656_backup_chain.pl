@@ -87,6 +87,17 @@ MgCluster::wait_for('the archiver to succeed', sub {
 });
 chain_is('continuous', '... and leaves no gap');
 
+if ($ENV{MGREPL_LONG})
+{
+	$c->alter_system(1, archive_command => "until test -e $dir/go; do sleep 1; done; $archiving");
+	$c->sql(1, 'INSERT INTO t VALUES (1); SELECT pg_switch_wal()');
+	MgCluster::wait_for('the stall', sub {
+		$c->sql(1, 'SELECT state FROM mgrepl.backup_chains WHERE is_self') eq 'stalled' }, 90);
+	chain_is('stalled archive_stalled', 'so is a command that hangs');
+	append_to_file("$dir/go", '');
+	chain_is('continuous', '... until it ends');
+}
+
 # ---- a time without archiving ----
 my $spanning = $c->session(1);
 $spanning->run(q{SELECT pg_backup_start('across the gap', true)});

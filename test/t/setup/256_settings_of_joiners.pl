@@ -68,7 +68,7 @@ ok( $c->wait_sql(1, q{SELECT string_agg(split_part(finding, ' ', 2), ' ' ORDER B
 # ---- mgreplctl join, into a cluster of Debian's ----
 SKIP:
 {
-	skip 'postgresql-common is not installed', 15 if !-x '/usr/bin/pg_conftool';
+	skip 'postgresql-common is not installed', 16 if !-x '/usr/bin/pg_conftool';
 	append_to_file("$etc/first.conf", "session_preload_libraries = auto_explain\n");
 	$c->node(1)->reload;
 	$c->wait_sql(1, 'SHOW session_preload_libraries', 'auto_explain, mgrepl');
@@ -78,7 +78,8 @@ SKIP:
 	$c->sql(1, "ALTER SYSTEM SET $_")
 	  for 'default_transaction_read_only = on', 'search_path = own', 'mgrepl.mode = transparent', 'mgrepl.weight = 2';
 	append_to_file("$etc/first.conf", "timezone = 'Asia/Tokyo'\nmax_locks_per_transaction = 80\n"
-		  . "statement_timeout = '50min'\napp.region = 'east'\nlog_directory = '/var/log/first'\n");
+		  . "statement_timeout = '50min'\napp.region = 'east'\napp.jwt_secret = 'hush'\n"
+		  . "log_directory = '/var/log/first'\n");
 	my $data = "$etc/data";
 	my ($port, $group_port) = map { PostgreSQL::Test::Cluster::get_free_port() } 1, 2;
 	my $own = "$etc/" . $c->major . '/main';
@@ -115,6 +116,7 @@ SKIP:
 	like($r->{out}, qr/TimeZone = 'Etc.UTC' .* is replaced by the donor's 'Asia.Tokyo'/, "... but not the values of initdb");
 	is($value->('statement_timeout'), 50 * 60_000, '... takes any setting');
 	like(slurp_file("$own/postgresql.conf"), qr/^app.region = 'east'$/m, '... also a custom one');
+	unlike(slurp_file("$own/postgresql.conf"), qr/hush/, '... but no secret');
 	like(slurp_file("$own/postgresql.conf"), qr/^session_preload_libraries = 'auto_explain'$/m, '... and the session libraries');
 	is($value->('log_directory'), 'log', '... but no path');
 	unlike(slurp_file("$data/postgresql.auto.conf"), qr/read_only|search_path|weight|max_prepared/,
