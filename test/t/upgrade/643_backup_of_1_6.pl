@@ -19,6 +19,7 @@ mkdir "$dir/archive" or BAIL_OUT("archive: $!");
 my $c = MgRelease->new('1.6')->cluster(
 	nodes => 2,
 	calm => 1,
+	conf => $MgCluster::transfer_conf,
 	setup => 'CREATE TABLE t (id int PRIMARY KEY)',
 	node_conf => { 1 => "archive_mode = on\narchive_command = 'cp %p $dir/archive/%f'\n" });
 my @restore = ('restore', "--backup=$dir/backup", "--archive=$dir/archive",
