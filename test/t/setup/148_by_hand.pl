@@ -65,7 +65,7 @@ sub server
 	$own =~ s/^(mgrepl\.listen_address = ')[\d.]+/$1 . $net->host($i)/me;
 	my $node = standalone($name);
 	$node->start;
-	$node->safe_psql('postgres', 'CREATE DATABASE shop');
+	$node->safe_psql('postgres', 'CREATE DATABASE mgrepl');
 	$node->stop;
 	$node->append_conf('postgresql.conf', $own);
 	system_or_bail('cp', '-p', $node{a}->data_dir . "/$_", $node->data_dir) for qw(mgrepl.pgpass server.crt server.key);
@@ -91,7 +91,7 @@ sub becomes
 {
 	my ($name, $sql, $value, $claim) = @_;
 	my $last;
-	ok(eval { MgCluster::wait_for($claim, sub { ($last = (eval { $node{$name}->psql('shop', $sql, timeout => 10) })[1] // '') eq $value }) }, $claim) or diag("$@ last: $last");
+	ok(eval { MgCluster::wait_for($claim, sub { ($last = (eval { $node{$name}->psql('mgrepl', $sql, timeout => 10) })[1] // '') eq $value }) }, $claim) or diag("$@ last: $last");
 	return;
 }
 
@@ -116,7 +116,7 @@ sub joins
 	ok($r->{ok}, 'init converts a server') or BAIL_OUT($r->{err});
 }
 becomes('a', q{SELECT value FROM mgrepl.status WHERE name = 'node_state'}, 'SYNCED', 'the first node begins a cluster');
-$node{a}->safe_psql('shop', 'CREATE TABLE t (id int PRIMARY KEY); INSERT INTO t VALUES (1)');
+$node{a}->safe_psql('mgrepl', 'CREATE TABLE t (id int PRIMARY KEY); INSERT INTO t VALUES (1)');
 
 # ---- the others ----
 my %token;
@@ -125,11 +125,11 @@ sub comes_in
 {
 	my ($name, $i, $member) = @_;
 	server($name, $i);
-	$token{$name} = $node{$member}->safe_psql('shop', $invite =~ s/invite\('b'\)/invite('$name')/r);
+	$token{$name} = $node{$member}->safe_psql('mgrepl', $invite =~ s/invite\('b'\)/invite('$name')/r);
 	my $r = joins($name, $token{$name});
 	ok($r->{ok}, "$name joins with its token") or diag($r->{err});
 	becomes($name, q{SELECT value FROM mgrepl.status WHERE name = 'node_state'}, 'SYNCED', "$name is a member");
-	$node{$name}->safe_psql('shop', "INSERT INTO t VALUES ($i)");
+	$node{$name}->safe_psql('mgrepl', "INSERT INTO t VALUES ($i)");
 	return;
 }
 
@@ -160,8 +160,8 @@ comes_in('c', 3, 'b');
 for my $name (qw(a b c))
 {
 	becomes($name, 'SELECT count(*) FROM t', 3, "$name has what was written on each");
-	is($node{$name}->safe_psql('shop', q{SELECT value FROM mgrepl.status WHERE name = 'encrypted'}), 'on', "... and its connections are encrypted");
-	is(MgCluster::transport_of($node{$name}->safe_psql('shop', q{SELECT pid FROM pg_stat_activity WHERE backend_type = 'mgrepl provider'})),
+	is($node{$name}->safe_psql('mgrepl', q{SELECT value FROM mgrepl.status WHERE name = 'encrypted'}), 'on', "... and its connections are encrypted");
+	is(MgCluster::transport_of($node{$name}->safe_psql('mgrepl', q{SELECT pid FROM pg_stat_activity WHERE backend_type = 'mgrepl provider'})),
 		$ENV{MG_TRANSPORT} || 'zeromq', '... by the transport that it was told');
 	ok(typed($name, 'mgreplctl status')->{ok}, '... and reports its status');
 }
@@ -180,7 +180,7 @@ like($r->{err}, qr/invitation token is not valid/, 'a token that was used lets n
 	unlink $to;
 	append_to_file($to, slurp_file($from));
 	chmod 0600, $to;
-	$r = joins('d', $node{a}->safe_psql('shop', $invite =~ s/invite\('b'\)/invite('d')/r));
+	$r = joins('d', $node{a}->safe_psql('mgrepl', $invite =~ s/invite\('b'\)/invite('d')/r));
 	ok($r->{ok}, 'a node that has the key of another one is let in') or diag($r->{err});
 	isnt(slurp_file($to), slurp_file($from), '... with another key');
 	becomes('d', q{SELECT value FROM mgrepl.status WHERE name = 'node_state'}, 'SYNCED', '... and is a member');
@@ -193,23 +193,23 @@ like($r->{err}, qr/invitation token is not valid/, 'a token that was used lets n
 }
 becomes('b', q{SELECT value FROM mgrepl.status WHERE name = 'node_state'}, 'SYNCED', 'a node comes back after a restart');
 becomes('a', q{SELECT string_agg(name, ' ' ORDER BY name) FROM mgrepl.members WHERE synced}, 'a b c d', 'all four are members');
-is($node{a}->safe_psql('shop', q{SELECT count(*) FROM mgrepl.keys}), 4, 'all are known');
+is($node{a}->safe_psql('mgrepl', q{SELECT count(*) FROM mgrepl.keys}), 4, 'all are known');
 
 # ---- the cluster is restored to the state of a backup: no key is in that ----
-$r = typed('a', "mgreplctl backup --target=$dir/backup -d shop");
+$r = typed('a', "mgreplctl backup --target=$dir/backup -d mgrepl");
 ok($r->{ok}, 'a backup') or diag($r->{err});
 ok(!-e "$dir/backup/pgsql_tmp.mgrepl_key", '... has no key');
-$node{b}->safe_psql('shop', 'INSERT INTO t VALUES (100)');
+$node{b}->safe_psql('mgrepl', 'INSERT INTO t VALUES (100)');
 $node{$_}->stop for qw(d c b a);
 rename $node{a}->data_dir, "$dir/lost" or die "rename: $!";
 rename "$dir/backup", $node{a}->data_dir or die "rename: $!";
 $node{a}->append_conf('postgresql.auto.conf', "mgrepl.cluster_address = ''\n");
 started('a', 1);
-ok(eval { MgCluster::wait_for('a cluster that begins anew', sub { $r = typed('a', 'psql -d shop -c "SELECT mgrepl.bootstrap(force => true)"'); $r->{ok} }) }, 'one node goes on from it') or diag($r->{err});
-my $again = $node{a}->safe_psql('shop', $invite);
+ok(eval { MgCluster::wait_for('a cluster that begins anew', sub { $r = typed('a', 'psql -d mgrepl -c "SELECT mgrepl.bootstrap(force => true)"'); $r->{ok} }) }, 'one node goes on from it') or diag($r->{err});
+my $again = $node{a}->safe_psql('mgrepl', $invite);
 started('b', 2);
-typed('b', "psql -d shop -c \"SELECT mgrepl.join('$again')\"");	# returns when the copying begins, or leaves that to the node itself
+typed('b', "psql -d mgrepl -c \"SELECT mgrepl.join('$again')\"");	# returns when the copying begins, or leaves that to the node itself
 becomes('b', q{SELECT value FROM mgrepl.status WHERE name = 'node_state'}, 'SYNCED', 'another one comes in with a new token');
-is($node{b}->safe_psql('shop', 'SELECT count(*) FROM t WHERE id = 100'), 0, '... and has the data of the backup');
+is($node{b}->safe_psql('mgrepl', 'SELECT count(*) FROM t WHERE id = 100'), 0, '... and has the data of the backup');
 
 done_testing();
