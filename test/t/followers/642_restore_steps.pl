@@ -4,6 +4,7 @@
 use strict;
 use warnings;
 
+use Fcntl qw(LOCK_EX);
 use File::Path qw(rmtree);
 use IPC::Run;
 use MgCluster;
@@ -69,7 +70,9 @@ MgSteps::check(prepare => \&prepare, after_failure => \&after_failure, after_suc
 
 # A killed command cannot undo anything, so the next one does.
 subtest 'a kill during recovery' => sub {
-	my $blocked = "--set=restore_command=touch $dir/recovering; until test -e $dir/go; do sleep 0.1; done; false";
+	my $blocked = "--set=restore_command=touch $dir/recovering; flock $dir/gate false";
+	open(my $gate, '>', "$dir/gate") or die "gate: $!";
+	flock($gate, LOCK_EX) or die "gate: $!";
 	my $run = IPC::Run::start([ prepare(), $blocked ], '>&', \my $output);
 
 	MgCluster::wait_for('recovery', sub { -e "$dir/recovering" });
@@ -77,7 +80,7 @@ subtest 'a kill during recovery' => sub {
 		'a second command is refused');
 	$run->signal('KILL');
 	$run->finish;
-	append_to_file("$dir/go", '');
+	close $gate;
 	$output = must(@restore[ 1 .. $#restore ]);
 	like($output, qr/undoing a restore that did not finish/, 'the next command begins with the old data');
 	after_success($output);

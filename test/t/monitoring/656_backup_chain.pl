@@ -4,6 +4,7 @@
 use strict;
 use warnings;
 
+use Fcntl qw(LOCK_EX);
 use JSON::PP qw(decode_json);
 use MgCluster;
 use MgHttp;
@@ -89,12 +90,14 @@ chain_is('continuous', '... and leaves no gap');
 
 if ($ENV{MGREPL_LONG})
 {
-	$c->alter_system(1, archive_command => "until test -e $dir/go; do sleep 1; done; $archiving");
+	open(my $gate, '>', "$dir/gate") or die "gate: $!";
+	flock($gate, LOCK_EX) or die "gate: $!";
+	$c->alter_system(1, archive_command => "flock $dir/gate $archiving");
 	$c->sql(1, 'INSERT INTO t VALUES (1); SELECT pg_switch_wal()');
 	MgCluster::wait_for('the stall', sub {
 		$c->sql(1, 'SELECT state FROM mgrepl.backup_chains WHERE is_self') eq 'stalled' }, 90);
 	chain_is('stalled archive_stalled', 'so is a command that hangs');
-	append_to_file("$dir/go", '');
+	close $gate;
 	chain_is('continuous', '... until it ends');
 }
 
