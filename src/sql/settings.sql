@@ -39,6 +39,13 @@ COMMENT ON FUNCTION mgrepl.hba_overlaps(text) IS
 'internal: the pairs of access rules, counted from 0, that give one connection different methods';
 REVOKE ALL ON FUNCTION mgrepl.hba_overlaps(text) FROM PUBLIC;
 
+CREATE FUNCTION mgrepl.close_idle_session(pid integer) RETURNS boolean
+LANGUAGE C STRICT VOLATILE PARALLEL UNSAFE
+AS 'MODULE_PATHNAME', 'mgrepl_close_idle_session';
+COMMENT ON FUNCTION mgrepl.close_idle_session(integer) IS
+'internal: ends a session of this drained server if it is idle, and never during a commit';
+REVOKE ALL ON FUNCTION mgrepl.close_idle_session(integer) FROM PUBLIC;
+
 CREATE FUNCTION mgrepl.restart_server() RETURNS void
 LANGUAGE C VOLATILE PARALLEL UNSAFE
 AS 'MODULE_PATHNAME', 'mgrepl_restart_server';

@@ -37,7 +37,9 @@ class Client {
 
     pool.setJdbcUrl("jdbc:postgresql://127.0.0.1:" + args[0] + "/shop?user=app");
     pool.setAutoCommit(false);
-    pool.setMaxLifetime(Long.parseLong(args[1]));
+    if (!args[1].equals("default")) {
+      pool.setMaxLifetime(Long.parseLong(args[1]));
+    }
     for (int i = 0; i < 4; i++) {
       new Thread(() -> repeat(pool, args[2])).start();
     }

@@ -44,16 +44,18 @@ func repeat(db *sql.DB, name string) {
 }
 
 func main() {
-	lifetime, err := time.ParseDuration(os.Args[2] + "s")
-	if err != nil {
-		log.Fatal(err)
-	}
 	db, err := sql.Open("postgres", "host=127.0.0.1 user=app dbname=shop sslmode=disable port="+os.Args[1])
 	if err != nil {
 		log.Fatal(err)
 	}
-	db.SetConnMaxLifetime(lifetime)
-	db.SetMaxIdleConns(clients)
+	if os.Args[2] != "default" {
+		lifetime, err := time.ParseDuration(os.Args[2] + "s")
+		if err != nil {
+			log.Fatal(err)
+		}
+		db.SetConnMaxLifetime(lifetime)
+		db.SetMaxIdleConns(clients)
+	}
 
 	var running sync.WaitGroup
 	for i := 0; i < clients; i++ {

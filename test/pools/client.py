@@ -12,8 +12,8 @@ STATEMENTS = ["SELECT pg_sleep(0.05)", f"INSERT INTO entry (pool) VALUES ('{NAME
 def sqlalchemy_transaction():
     import sqlalchemy
 
-    engine = sqlalchemy.create_engine(
-        f"postgresql://app@127.0.0.1:{PORT}/shop", pool_recycle=int(LIFETIME))
+    limit = {} if LIFETIME == "default" else {"pool_recycle": int(LIFETIME)}
+    engine = sqlalchemy.create_engine(f"postgresql://app@127.0.0.1:{PORT}/shop", **limit)
 
     def run():
         with engine.begin() as connection:
@@ -31,9 +31,10 @@ def django_transaction():
     from django.core import signals
     from django.db import transaction
 
+    limit = {} if LIFETIME == "default" else {"CONN_MAX_AGE": int(LIFETIME)}
     settings.configure(DATABASES={"default": {
         "ENGINE": "django.db.backends.postgresql", "HOST": "127.0.0.1", "PORT": PORT,
-        "USER": "app", "NAME": "shop", "CONN_MAX_AGE": int(LIFETIME)}})
+        "USER": "app", "NAME": "shop", **limit}})
     django.setup()
 
     def run():
@@ -81,7 +82,7 @@ def main():
     prepare, threads = {
         "sqlalchemy": (sqlalchemy_transaction, 4),
         "django": (django_transaction, 4),
-        "session": (session_transaction, 30),
+        "session": (session_transaction, 4 if LIFETIME == "default" else 30),
     }[KIND]
     run = prepare()
     for _ in range(threads):

@@ -1,9 +1,10 @@
 # Real connection pools see no error during a rolling restart, if they have the manual's settings.
+# With their default settings, they see no more than when one server closes idle sessions.
 # "make test-pools" runs this file.
 #
 # Each pool connects through the manual's haproxy.cfg, and never retries.  Its client program takes
-# a port, a lifetime and a name.  It runs transactions that insert the name into the table "entry",
-# until the file "stop" exists.  For each, it prints a line with "ok" or with the error.
+# a port, a lifetime or "default", and a name.  It runs transactions that insert the name into the
+# table "entry", until the file "stop" exists.  For each, it prints a line with "ok" or the error.
 
 use strict;
 use warnings;
@@ -37,31 +38,47 @@ ends(start(qw(env GO111MODULE=off GOPATH=/usr/share/gocode CGO_ENABLED=0 go buil
 	0, qr/^/, 'the Go client compiles');
 
 $MgMajor::old_bindir = $MgMajor::new_bindir;
-create_cluster('max_connections=150');
+create_cluster('max_connections=200');
 sql('a', 'shop', q{CREATE TABLE entry (id bigint GENERATED ALWAYS AS IDENTITY PRIMARY KEY, pool text,
 	server_start timestamptz DEFAULT pg_postmaster_start_time())}, 'GRANT ALL ON entry TO app');
 start_haproxy();
 
+# These pools give out a connection without a test, so the first statement on a closed one fails.
+my %is_blind = map { $_ => 1 } $section =~ /^\| ([\w-]+).*\| Fails one statement/mg;
+my $threads = 4;
+for my $pool (keys %command)
+{
+	$command{"default $pool"} = $command{$pool};
+	$lifetime{"default $pool"} = 'default';
+}
+
 my $users = place('userlist.txt');
-my $config = slurp_file("$docs/examples/pgbouncer.ini");
-$config =~ s/\b(500[01]|6432)\b/port($1)/ge;
-$config =~ s/^auth_type = \K.*/trust/m;
-$config =~ s/^auth_file = \K.*/$users/m;
-$config =~ s/^server_lifetime = \K.*/$lifetime{PgBouncer}/m;
 append_to_file($users, qq{"app" ""\n});
-append_to_file(place('pgbouncer.ini'), $config);
-
-my %jobs = (bouncer => start(qw(/usr/sbin/pgbouncer -q), place('pgbouncer.ini')));
+my %jobs;
 END { local $? = $?; chdir '/'; $_->{run}->kill_kill for values %jobs; }
-MgCluster::wait_for('PgBouncer', sub { system(qw(pg_isready -q -h 127.0.0.1 -U app -d shop -p), port(6432)) == 0 });
 
-# This client shows that the restart does close sessions.
-$command{unlimited} = [ @python, 'sqlalchemy' ];
-$lifetime{unlimited} = -1;
+my %bouncer_port = ('PgBouncer' => 6432, 'default PgBouncer' => 6433);
+for my $name (sort keys %bouncer_port)
+{
+	my $port = port($bouncer_port{$name});
+	my $file = place("pgbouncer$port.ini");
+	my $config = slurp_file("$docs/examples/pgbouncer.ini");
+
+	$config =~ s/\b(500[01])\b/port($1)/ge;
+	$config =~ s/\b6432\b/$port/g;
+	$config =~ s/^auth_type = \K.*/trust/m;
+	$config =~ s/^auth_file = \K.*/$users/m;
+	$config =~ s/^server_lifetime = \K.*/$lifetime{$name}/m;
+	$config =~ s/^server_lifetime = default//m;
+	append_to_file($file, $config);
+	$jobs{$file} = start(qw(/usr/sbin/pgbouncer -q), $file);
+	MgCluster::wait_for($name, sub { system(qw(pg_isready -q -h 127.0.0.1 -U app -d shop -p), $port) == 0 });
+}
+
 for my $name (sort keys %command)
 {
 	$jobs{$name} = start('sh', '-c', 'exec "$@" >"$0"', "$name.out", @{ $command{$name} },
-		port($name eq 'PgBouncer' ? 6432 : 5000), $lifetime{$name}, $name);
+		port($bouncer_port{$name} // 5000), $lifetime{$name}, $name);
 }
 
 sub wait_for_commits
@@ -83,16 +100,26 @@ for my $name (sort keys %command)
 {
 	my ($code, $messages) = finish(delete $jobs{$name});
 	my @lines = split /\n/, slurp_file("$name.out");
-	my @errors = grep { $_ ne 'ok' } @lines;
-	my $commits = @lines - @errors;
+	my @errors = grep { $_ ne 'ok' && !/^idle:/ } @lines;
+	my $commits = grep { $_ eq 'ok' } @lines;
+	my ($pool) = $name =~ /^default (.*)/;
 
 	is($code, 0, "$name: the client has ended normally") or diag($messages);
-	if ($name eq 'unlimited')
+	if (!defined $pool)
 	{
-		cmp_ok(scalar @errors, '>', 0, '... and has seen errors');
-		next;
+		is(@lines - $commits, 0, "... without an error in $commits transactions")
+		  or diag(join "\n", uniq(@lines));
 	}
-	is(scalar @errors, 0, "... without an error in $commits transactions") or diag(join "\n", uniq(@errors));
+	elsif ($is_blind{$pool})
+	{
+		ok(@errors > 0 && @errors <= 3 * $threads, '... after at most one error for each closed session')
+		  or diag(join "\n", @errors);
+	}
+	else
+	{
+		# A statement can cross the end of its session on the network.
+		cmp_ok(scalar @errors, '<', $threads, '... with hardly an error') or diag(join "\n", @errors);
+	}
 	is(everywhere('shop', "SELECT count(*) FROM entry WHERE pool = '$name'"),
 		"$commits $commits $commits", '... and each node has each commit once');
 }

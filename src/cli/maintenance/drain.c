@@ -9,10 +9,41 @@
 #include "cli/command.h"
 
 #define FINISH_S		10		/* open transactions get at least this long after the timeout */
+#define IDLE_S			5		/* before that time, only idle sessions are closed for this long */
 
 #define CLIENTS \
 	" FROM pg_stat_activity WHERE backend_type = 'client backend' AND pid <> pg_backend_pid()" \
 	" AND application_name !~ '^mgrepl' AND extract(epoch FROM backend_start) < $1"
+
+#define LIST_CLIENTS(action) \
+	"SELECT format('pid %s, user %I, database %I, application \"%s\", from %s, %s', pid," \
+	" coalesce(usename, ''), coalesce(datname, ''), application_name," \
+	" coalesce(host(client_addr), 'local'), state), " action CLIENTS " ORDER BY 1"
+
+/* One way to get rid of sessions */
+typedef struct drain_phase
+{
+	const char *sql;			/* lists the remaining sessions, and may end some */
+	const char *doing;
+} drain_phase;
+
+static const drain_phase waiting = {LIST_CLIENTS("NULL"), "waiting for these sessions"};
+
+/*
+ * A pool notices the end of an idle connection before it uses it again.  A session that has only
+ * just become idle is probably between two statements of one request.
+ */
+static const drain_phase closing_idle = {
+	LIST_CLIENTS("CASE WHEN state = 'idle' AND state_change < clock_timestamp() - interval '20 ms'"
+				 " THEN mgrepl.close_idle_session(pid) END"),
+	"closing these sessions when they are idle"
+};
+
+/* With "close", a session that was seen idle cannot be in a COMMIT when it is terminated. */
+static const drain_phase refusing = {
+	LIST_CLIENTS("CASE WHEN state = 'idle' THEN pg_terminate_backend(pid) END"),
+	"closing these sessions between transactions"
+};
 
 static bool
 wait_for_balancers(PGconn *conn)
@@ -48,24 +79,19 @@ set_drain(PGconn *conn, const char *value)
 
 /* Returns the number of sessions that began before `since` and remain, or -1 after an error. */
 static int
-wait_for_clients(PGconn *conn, const char *since, int timeout_s, bool closes)
+wait_for_clients(PGconn *conn, const char *since, int timeout_s, const drain_phase *phase)
 {
-	const char *sql = "SELECT format('pid %s, user %I, database %I, application \"%s\", from %s,"
-		" %s', pid, coalesce(usename, ''), coalesce(datname, ''), application_name,"
-		" coalesce(host(client_addr), 'local'), state),"
-		" CASE WHEN $2 AND state = 'idle' THEN pg_terminate_backend(pid) END" CLIENTS " ORDER BY 1";
 	int64_t		end = CLI_NOW_MS() + timeout_s * INT64_C(1000);
 	int64_t		show_at = 0;
 
 	do
 	{
-		PGresult   *rows = cli_query(conn, sql, 2, (const char *[]) {since, closes ? "t" : "f"});
+		PGresult   *rows = cli_query(conn, phase->sql, 1, &since);
 		int			n = rows != NULL ? PQntuples(rows) : -1;
 
 		if (n > 0 && CLI_NOW_MS() >= show_at)
 		{
-			cli_say(closes ? "closing these sessions of node \"%s\" between transactions:" :
-					"waiting for these sessions of node \"%s\":", cli_member_name(conn));
+			cli_say("node \"%s\": %s:", cli_member_name(conn), phase->doing);
 			for (int i = 0; i < n; i++)
 				cli_say("  %s", PQgetvalue(rows, i, 0));
 			show_at = CLI_NOW_MS() + FINISH_S * INT64_C(1000);
@@ -75,6 +101,17 @@ wait_for_clients(PGconn *conn, const char *since, int timeout_s, bool closes)
 			return n;
 	} while (cli_pause(CLI_POLL_MS));
 	return -1;
+}
+
+/* The function is absent until the extension is updated to 1.7. */
+static bool
+can_close_idle(PGconn *conn)
+{
+	char		found[2];
+
+	return cli_value(conn, "SELECT 1 WHERE has_function_privilege("
+					 "to_regprocedure('mgrepl.close_idle_session(integer)'), 'EXECUTE')", NULL,
+					 found, sizeof(found));
 }
 
 bool
@@ -89,12 +126,12 @@ cli_drain_node(PGconn *conn, int timeout_s)
 	cli_say("draining node \"%s\": waiting for load balancers", name);
 	if (wait_for_balancers(conn) &&
 		cli_value(conn, "SELECT extract(epoch FROM now())", NULL, text, sizeof(text)))
-		n = wait_for_clients(conn, text, timeout_s, false);
-
-	/* With "close", a session that was seen idle cannot be in a COMMIT when it is terminated. */
+		n = wait_for_clients(conn, text, timeout_s, &waiting);
+	if (n > 0 && can_close_idle(conn))
+		n = wait_for_clients(conn, text, IDLE_S, &closing_idle);
 	if (n > 0 && set_drain(conn, "close"))
 	{
-		n = wait_for_clients(conn, text, timeout_s > FINISH_S ? timeout_s : FINISH_S, true);
+		n = wait_for_clients(conn, text, timeout_s > FINISH_S ? timeout_s : FINISH_S, &refusing);
 		if (n > 0)
 			cli_error("sessions of node \"%s\" that are still in a transaction: %d", name, n);
 		if (!set_drain(conn, "on"))

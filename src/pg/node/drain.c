@@ -13,11 +13,15 @@
 
 #include "access/xact.h"
 #include "catalog/pg_authid.h"
+#include "catalog/pg_database.h"
 #include "fmgr.h"
 #include "miscadmin.h"
 #include "postmaster/postmaster.h"
+#include "storage/lmgr.h"
 #include "storage/proc.h"
 #include "utils/acl.h"
+#include "utils/backend_status.h"
+#include "utils/fmgrprotos.h"
 #include "utils/guc.h"
 #include "utils/pidfile.h"
 #include "utils/timestamp.h"
@@ -33,6 +37,10 @@
 #define SILENT_MS		2000
 #define WANTED_MS		120000	/* longer than the interval of a load balancer's checks */
 
+/* The lock of a session is on this part of a database, with its process ID as the OID. */
+#define SESSION_SUBID	0x6472
+
+PG_FUNCTION_INFO_V1(mgrepl_close_idle_session);
 PG_FUNCTION_INFO_V1(mgrepl_restart_server);
 
 enum
@@ -111,21 +119,69 @@ mgrepl_drain_start_session(const char *user)
 				 errhint("Connect to another node.")));
 }
 
+/*
+ * Another session holds this lock while it finds that this one is idle and terminates it.  A
+ * statement that passes the lock is thus either seen, or gets the signal before it can commit.
+ */
+static void
+wait_for_closer(void)
+{
+	LockSharedObject(DatabaseRelationId, MyProcPid, SESSION_SUBID, AccessShareLock);
+	UnlockSharedObject(DatabaseRelationId, MyProcPid, SESSION_SUBID, AccessShareLock);
+	CHECK_FOR_INTERRUPTS();
+}
+
 /* A procedure or query string that has begun may have committed, so it runs to its end. */
 void
 mgrepl_drain_before_statement(void)
 {
 	static TimestampTz begun = 0;
 
-	if (drain != DRAIN_CLOSE || begun == GetCurrentStatementStartTimestamp())
+	if (drain == DRAIN_OFF || begun == GetCurrentStatementStartTimestamp())
 		return;
 	begun = GetCurrentStatementStartTimestamp();
-	if (is_closable && strncmp(application_name, "mgrepl", 6) != 0 &&
+	if (MyBackendType == B_BACKEND && IsTransactionState())
+		wait_for_closer();
+	if (drain == DRAIN_CLOSE && is_closable && strncmp(application_name, "mgrepl", 6) != 0 &&
 		GetCurrentTransactionStartTimestamp() >= closing_since && begun >= closing_since)
 		ereport(FATAL,
 				(errcode(ERRCODE_ADMIN_SHUTDOWN),
 				 errmsg("terminating connection because this node is drained"),
 				 errhint("Connect to another node and repeat the command.")));
+}
+
+static bool
+is_idle(int pid)
+{
+	pgstat_clear_backend_activity_snapshot();
+	for (int i = 1; i <= pgstat_fetch_stat_numbackends(); i++)
+	{
+		const LocalPgBackendStatus *local = MgLocalBackendStatus(i);
+
+		if (local != NULL && local->backendStatus.st_procpid == pid)
+			return local->backendStatus.st_state == STATE_IDLE;
+	}
+	return false;
+}
+
+/* pg_terminate_backend() checks the caller's privileges. */
+Datum
+mgrepl_close_idle_session(PG_FUNCTION_ARGS)
+{
+	int			pid = PG_GETARG_INT32(0);
+	bool		is_closed;
+
+	if (!mgrepl_is_drained())
+		ereport(ERROR,
+				(errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),
+				 errmsg("cannot close a session of a node that is not drained"),
+				 errhint("Use mgreplctl drain.")));
+	LockSharedObject(DatabaseRelationId, pid, SESSION_SUBID, AccessExclusiveLock);
+	is_closed = is_idle(pid) &&
+		DatumGetBool(DirectFunctionCall2(pg_terminate_backend, Int32GetDatum(pid),
+										 Int64GetDatum(0)));
+	UnlockSharedObject(DatabaseRelationId, pid, SESSION_SUBID, AccessExclusiveLock);
+	PG_RETURN_BOOL(is_closed);
 }
 
 /*

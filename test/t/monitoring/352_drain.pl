@@ -57,13 +57,18 @@ ok(!$c->try(2, q{SELECT mgrepl.set('mgrepl.drain', 'on')})->{ok}, 'it is no clus
 
 $busy->run('BEGIN; INSERT INTO t DEFAULT VALUES');
 my $out = '';
+my $idle_pid = $idle->pid;
 my $drain = IPC::Run::start([ qw(mgreplctl drain --timeout=0), @at ], '>&', \$out);
 ok(MgCluster::has_ended($idle->pid), 'after the timeout, an idle session is closed');
+is($c->sql(1, 'SELECT mgrepl.close_idle_session(' . $busy->pid . ')'), 'f', '... but no other');
+$c->wait_sql(1, 'SHOW mgrepl.drain', 'close');
 ok($busy->run('INSERT INTO t DEFAULT VALUES\; COMMIT\; BEGIN')->{ok}, 'a query string is not cut');
 $busy->start('INSERT INTO t DEFAULT VALUES; COMMIT');
 ok($drain->finish, 'drain succeeds') or diag($out);
 $c->settle;
 is($c->sql(2, 'SELECT count(*) FROM t'), 3, 'an open transaction commits, and no other begins');
+like($out, qr/when they are idle:.*pid $idle_pid,.*between transactions:(?!.*pid $idle_pid,)/s,
+	'statements are refused only after the idle sessions were closed');
 like($out, qr/warning: .*cost the quorum.*pid ${\ $busy->pid},/s, 'it warns, and lists sessions');
 tool('undrain', @at);
 health_is('SYNCED', '200 200 200');
