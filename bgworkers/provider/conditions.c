@@ -6,6 +6,7 @@
  */
 #include "postgres.h"
 
+#include "miscadmin.h"
 #include "port/pg_bitutils.h"
 #include "utils/memutils.h"
 
@@ -14,6 +15,7 @@
 #include "pg/backup/chain.h"
 #include "pg/condition/gate.h"
 #include "pg/condition/list.h"
+#include "pg/node/database_map.h"
 #include "pg/submit/direct.h"
 
 #define TEST_US			(USECS_PER_SEC / 10)
@@ -26,6 +28,8 @@ static struct
 	MgConditionSet conditions;	/* as last reported */
 	uint64		view_id;		/* likewise */
 	MgBackupChain chain;		/* likewise */
+	uint32		databases_crc;	/* likewise */
+	mg_buf		databases;		/* their encoded list, at the last test */
 	MgNodeState state;			/* at the last test */
 	bool		has_data_vote;	/* likewise */
 	int64		test_at_us;
@@ -44,6 +48,44 @@ reportable_conditions(void)
 
 	/* This process is running, and has only not yet renewed the node's state. */
 	return conditions & ~MG_COND_BIT(MG_COND_PROVIDER_STALLED);
+}
+
+static uint8
+put_databases_of(mg_buf *to, MgCondition condition)
+{
+	Oid			oids[MG_FINDINGS_MAX];
+	int			n = mgrepl_condition_databases(condition, oids);
+	uint8		listed = 0;
+
+	for (int i = 0; i < n; i++)
+	{
+		uint32		number = mgrepl_database_listed_number(oids[i]);
+
+		if (number == 0 && OidIsValid(oids[i]) && oids[i] != MyDatabaseId)
+			continue;			/* it was dropped; 0 would name the main database */
+		mg_buf_put_text(to, mgrepl_condition_table[condition].code);
+		mg_buf_put_u8(to, !OidIsValid(oids[i]));
+		mg_buf_put_u32(to, number);
+		listed++;
+	}
+	return listed;
+}
+
+/* Returns a checksum of the list. */
+static uint32
+encode_databases(mg_buf *to)
+{
+	uint8		n = 0;
+
+	StaticAssertStmt(MG_FINDINGS_MAX <= PG_UINT8_MAX, "the count of databases has one byte");
+	mg_buf_reset(to);
+	mg_buf_put_u8(to, 0);
+	for (MgCondition condition = 0; condition < MG_COND_COUNT; condition++)
+		if (mgrepl_condition_table[condition].scope == MG_SCOPE_OF_DATABASE &&
+			mgrepl_condition_is_raised(condition))
+			n += put_databases_of(to, condition);
+	to->data[0] = n;
+	return mg_crc32c(0, to->data, to->len);
 }
 
 static void
@@ -74,6 +116,7 @@ encode_report(mg_buf *to)
 	mg_buf_put_u8(to, (uint8) own.chain.state);
 	mg_buf_put_u64(to, (uint64) own.chain.backup_at);
 	mg_buf_put_u64(to, (uint64) own.chain.archived_at);
+	mg_buf_put(to, own.databases.data, own.databases.len);
 }
 
 static void
@@ -126,13 +169,16 @@ mgrepl_provider_report_conditions(void)
 	uint64		view_id = mg_node_view(mgrepl_me.node)->id;
 	MgConditionSet conditions;
 	MgBackupChain chain;
+	uint32		databases_crc;
 
 	if (!test_is_due())
 		return;
 	own.test_at_us = mgrepl_me.now + TEST_US;
 	conditions = reportable_conditions();
 	chain = mgrepl_chain_here();
+	databases_crc = encode_databases(&own.databases);
 	if (conditions != own.conditions || view_id != own.view_id ||
+		databases_crc != own.databases_crc ||
 		chain.state != own.chain.state || chain.backup_at != own.chain.backup_at)
 		own.pause_us = 0;
 	else if (mgrepl_me.now < own.repeat_at_us)
@@ -140,6 +186,7 @@ mgrepl_provider_report_conditions(void)
 	own.conditions = conditions;
 	own.view_id = view_id;
 	own.chain = chain;
+	own.databases_crc = databases_crc;
 	own.pause_us = Min(Max(2 * own.pause_us, TEST_US), REPEAT_MAX_US);
 	own.repeat_at_us = mgrepl_me.now + own.pause_us;
 	send_reports();
@@ -157,6 +204,7 @@ void
 mgrepl_provider_note_services(void)
 {
 	uint32		offered = 0;
+	MgConditionSet reported = 0;
 
 	for (uint32 i = 0; i < mgrepl_shared->n_members; i++)
 	{
@@ -167,7 +215,10 @@ mgrepl_provider_note_services(void)
 		if ((services & MG_SERVE_HEALTH) == 0)
 			services &= ~MG_SERVE_HOST_LISTS;
 		offered |= services;
+		if (!member->self)
+			reported |= mgrepl_conditions_reported(member->id, NULL);
 	}
+	mgrepl_conditions_set_elsewhere(reported);
 	mgrepl_services_set_elsewhere(offered);
 }
 
@@ -202,6 +253,24 @@ read_chain(mg_reader *r, MgBackupChain *chain)
 	chain->archived_at = read_time(r);
 }
 
+/* The report of release 1.6 has no such list. */
+static void
+read_databases(mg_reader *r, MgConditionReport *report)
+{
+	if (mg_reader_done(r))
+		return;
+	report->lists_databases = true;
+	for (int n = mg_read_u8(r); n > 0; n--)
+	{
+		MgAffectedDatabase affected = {.condition = read_condition(r)};
+
+		affected.is_all = mg_read_u8(r) != 0;
+		affected.number = mg_read_u32(r);
+		if (affected.condition != MG_COND_NONE && report->n_databases < MG_FINDINGS_MAX)
+			report->databases[report->n_databases++] = affected;
+	}
+}
+
 void
 mgrepl_provider_take_conditions(uint32_t member, mg_reader *r)
 {
@@ -228,6 +297,9 @@ mgrepl_provider_take_conditions(uint32_t member, mg_reader *r)
 		mg_read_text(r, finding->command, sizeof(finding->command));
 	}
 	read_chain(r, &report.chain);
-	if (!r->bad)
-		mgrepl_condition_report_put(member, &report);
+	read_databases(r, &report);
+	if (r->bad)
+		return;
+	mgrepl_conditions_set_elsewhere(mgrepl_conditions_elsewhere() | report.conditions);
+	mgrepl_condition_report_put(member, &report);
 }

@@ -89,6 +89,7 @@
 #include "pg/submit/reservation.h"
 #include "pg/submit/reserved.h"
 #include "pg/submit/retry.h"
+#include "pg/submit/stall_guard.h"
 #include "pg/submit/takeover.h"
 #include "pg/submit/wait.h"
 #include "pg/util/clock.h"
@@ -439,6 +440,7 @@ pre_commit(void)
 	}
 
 	mgrepl_commit_require_ready();
+	mgrepl_stall_guard_check_transaction();
 	mgrepl_sequence_tell_new();
 	if (replorigin_session_origin != InvalidRepOriginId)
 		ereport(ERROR,

@@ -24,6 +24,7 @@ typedef struct Store
 	slock_t		mutex;
 	pg_atomic_uint64 raised;	/* MgConditionSet [lock: mutex; read without it] */
 	pg_atomic_uint32 elsewhere; /* [atomic] */
+	pg_atomic_uint64 reported;	/* MgConditionSet of the other members [atomic] */
 	MgFinding	findings[MG_FINDINGS_MAX];	/* MG_COND_NONE marks a free one [lock: mutex] */
 	uint64		serial;			/* of the latest report [lock: mutex] */
 	StoredReport reports[REPORTS_MAX];	/* [lock: mutex] */
@@ -49,6 +50,7 @@ mgrepl_conditions_shmem_init(void)
 	SpinLockInit(&store->mutex);
 	pg_atomic_init_u64(&store->raised, 0);
 	pg_atomic_init_u32(&store->elsewhere, 0);
+	pg_atomic_init_u64(&store->reported, 0);
 	for (int i = 0; i < MG_FINDINGS_MAX; i++)
 		store->findings[i].condition = MG_COND_NONE;
 }
@@ -229,6 +231,19 @@ mgrepl_condition_findings(MgCondition condition, MgFinding *findings, int max)
 	return n;
 }
 
+int
+mgrepl_condition_databases(MgCondition condition, Oid databases[MG_FINDINGS_MAX])
+{
+	int			n = 0;
+
+	SpinLockAcquire(&store->mutex);
+	for (int i = 0; i < MG_FINDINGS_MAX; i++)
+		if (store->findings[i].condition == condition)
+			databases[n++] = store->findings[i].database;
+	SpinLockRelease(&store->mutex);
+	return n;
+}
+
 /* ---- other members ---- */
 
 /* Returns the member's report, or else the oldest.  The caller holds the mutex. */
@@ -292,6 +307,40 @@ mgrepl_conditions_reported(uint32 member, uint32 *forbids)
 		*forbids = place->member == member ? place->report.forbids : 0;
 	SpinLockRelease(&store->mutex);
 	return conditions;
+}
+
+bool
+mgrepl_conditions_reported_in(uint32 member, uint32 database, MgConditionSet *found)
+{
+	const StoredReport *place;
+	bool		is_known;
+
+	*found = 0;
+	SpinLockAcquire(&store->mutex);
+	place = report_place_of(member);
+	is_known = place->member == member && place->report.lists_databases;
+	for (int i = 0; is_known && i < place->report.n_databases; i++)
+	{
+		const MgAffectedDatabase *affected = &place->report.databases[i];
+
+		if (affected->is_all || affected->number == database)
+			*found |= MG_COND_BIT(affected->condition);
+	}
+	SpinLockRelease(&store->mutex);
+	return is_known;
+}
+
+void
+mgrepl_conditions_set_elsewhere(MgConditionSet conditions)
+{
+	if (mgrepl_conditions_elsewhere() != conditions)
+		pg_atomic_write_u64(&store->reported, conditions);
+}
+
+MgConditionSet
+mgrepl_conditions_elsewhere(void)
+{
+	return pg_atomic_read_u64(&store->reported);
 }
 
 void

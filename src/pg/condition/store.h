@@ -24,7 +24,7 @@
 #define MG_DATABASE_FINDINGS_MAX	64
 #define MG_FINDINGS_MAX				(MG_COND_COUNT + MG_DATABASE_FINDINGS_MAX)
 
-/* Findings in a member's report.  Its set of conditions is always complete. */
+/* Findings in a member's report.  Its conditions and databases are always complete. */
 #define MG_REPORT_FINDINGS_MAX		8
 
 /* What a guard has found.  All fields are optional. */
@@ -48,11 +48,22 @@ typedef struct MgFinding
 	char		command[MG_REASON_BYTES_MAX];	/* likewise */
 } MgFinding;
 
+/* A database in which a condition of MG_SCOPE_OF_DATABASE is raised */
+typedef struct MgAffectedDatabase
+{
+	MgCondition condition;
+	bool		is_all;			/* it is raised for all databases */
+	uint32		number;			/* otherwise; see pg/node/database_map.h */
+} MgAffectedDatabase;
+
 typedef struct MgConditionReport
 {
 	MgConditionSet conditions;
 	uint32		forbids;		/* by the conditions that this release does not know */
 	MgBackupChain chain;
+	bool		lists_databases;	/* false for a member of release 1.6 */
+	int			n_databases;
+	MgAffectedDatabase databases[MG_FINDINGS_MAX];
 	int			n_findings;
 	MgFinding	findings[MG_REPORT_FINDINGS_MAX];
 } MgConditionReport;
@@ -99,6 +110,9 @@ extern bool mgrepl_condition_find(MgCondition condition, Oid database, MgFinding
 /* Copies the findings of a condition, at most "max", and returns their number. */
 extern int	mgrepl_condition_findings(MgCondition condition, MgFinding *findings, int max);
 
+/* The same for only the databases of the findings.  InvalidOid means all. */
+extern int	mgrepl_condition_databases(MgCondition condition, Oid databases[MG_FINDINGS_MAX]);
+
 /* ---- other members ---- */
 
 /* Provider: stores a report.  It outlasts the membership, until newer reports need its place. */
@@ -107,6 +121,16 @@ extern void mgrepl_condition_report_put(uint32 member, const MgConditionReport *
 /* A member that has not reported has an empty report. */
 extern void mgrepl_condition_report_get(uint32 member, MgConditionReport *report);
 extern MgConditionSet mgrepl_conditions_reported(uint32 member, uint32 *forbids);
+
+/*
+ * Gets the conditions of MG_SCOPE_OF_DATABASE that a member has reported for the database with this
+ * number.  Returns false if its report lists no databases.
+ */
+extern bool mgrepl_conditions_reported_in(uint32 member, uint32 database, MgConditionSet *found);
+
+/* The conditions that some other member has reported.  The provider sets them. */
+extern void mgrepl_conditions_set_elsewhere(MgConditionSet conditions);
+extern MgConditionSet mgrepl_conditions_elsewhere(void);
 
 /* The services that some other member offers.  The provider sets them. */
 extern void mgrepl_services_set_elsewhere(uint32 services);

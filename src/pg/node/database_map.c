@@ -246,7 +246,13 @@ mgrepl_database_oid_of(uint32 number)
 bool
 mgrepl_database_is_listed(Oid database)
 {
-	return mirror != NULL && find_in_mirror(0, database).number != 0;
+	return mgrepl_database_listed_number(database) != 0;
+}
+
+uint32
+mgrepl_database_listed_number(Oid database)
+{
+	return mirror != NULL ? find_in_mirror(0, database).number : 0;
 }
 
 void

@@ -50,6 +50,7 @@ extern void mgrepl_database_map_load(void);
 /* InvalidOid if no such database has been committed on this node */
 extern Oid	mgrepl_database_oid_of(uint32 number);
 extern bool mgrepl_database_is_listed(Oid database);
+extern uint32 mgrepl_database_listed_number(Oid database);	/* 0 if it is not listed */
 
 /*
  * Call this before a statement can start parallel workers.  Any role may raise

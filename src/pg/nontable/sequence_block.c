@@ -64,6 +64,7 @@
 #include "pg/submit/message.h"
 #include "pg/submit/reservation.h"
 #include "pg/submit/reserved.h"
+#include "pg/submit/stall_guard.h"
 #include "pg/util/clock.h"
 #include "pg/util/compat.h"
 #include "pg/util/guc.h"
@@ -540,7 +541,7 @@ mgrepl_sequence_settle(Oid relid)
 	s = find(set, relid);
 	unused = s != NULL && (s->block.left > 0 || s->ahead.left > 0 || s->ask != MG_ASK_NOTHING);
 	SpinLockRelease(&set->mutex);
-	if (unused && mgrepl_node_takes_work())
+	if (unused && mgrepl_node_takes_work() && mgrepl_stall_guard_permits_message())
 		(void) mgrepl_sequence_ask(relid, MG_ASK_SETTLE, 0, 0);
 }
 
@@ -822,6 +823,7 @@ mgrepl_sequence_ask(Oid relid, MgSequenceAsk ask, int64 value, uint8 how)
 		bool		asked;
 
 		mgrepl_commit_require_ready();
+		mgrepl_stall_guard_check_message();
 		ConditionVariablePrepareToSleep(&mgrepl_sequences->answered);
 		asked = put_question(relid, ask, value, how, &ticket);
 		if (asked && ask == MG_ASK_SET)

@@ -21,6 +21,7 @@
 #include "pg/shortcut/state.h"
 #include "pg/shortcut/unlocked.h"
 #include "pg/submit/retry.h"
+#include "pg/submit/stall_guard.h"
 #include "pg/submit/sync_wait.h"
 #include "pg/util/guc.h"
 #include "pg/writeset/ready.h"
@@ -33,7 +34,8 @@ may_attempt(void)
 {
 	return mgrepl_retry_autocommit > 0 && !mgrepl_retry_effects_remain() &&
 		mgrepl_confirm != MG_CONFIRM_ALWAYS && !IsolationUsesXactSnapshot() &&
-		mgrepl_node_takes_work() && !mgrepl_node_stands_still();
+		mgrepl_node_takes_work() && !mgrepl_node_stands_still() &&
+		!mgrepl_stall_guard_needs_trial();
 }
 
 /* ---- before parse analysis ---- */

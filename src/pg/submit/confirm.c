@@ -18,6 +18,7 @@
 #include "pg/node/position.h"
 #include "pg/node/slot.h"
 #include "pg/submit/confirm.h"
+#include "pg/submit/stall_guard.h"
 #include "pg/util/clock.h"
 #include "pg/util/compat.h"
 #include "pg/util/guc.h"
@@ -89,7 +90,7 @@ mgrepl_confirm_capture(bool is_plain)
 	static mg_buf body;			/* kept, so that an error leaks nothing */
 	MgDraftTerms terms = {.cost_ms = mgrepl_cost_estimate()};
 	bool		is_confirmed = mgrepl_confirm == MG_CONFIRM_ALWAYS ||
-		(mgrepl_confirm == MG_CONFIRM_AUTO && !is_plain);
+		(mgrepl_confirm == MG_CONFIRM_AUTO && (!is_plain || mgrepl_stall_guard_needs_trial()));
 
 	if (!is_confirmed && !mgrepl_cost_is_high(terms.cost_ms))
 		return (MgDraftTerms) {0};
@@ -144,12 +145,22 @@ sqlstate_of(const char *reason)
 	}
 }
 
+static const char *
+hint_for_refusal(const char *node, const char *message)
+{
+	const char *hint = mgrepl_stall_guard_hint(node);
+
+	return hint != NULL ? hint : "See the server log of that node. Look for functions that are "
+		"not truly immutable, and for differences in mgrepl.drift.";
+}
+
 static void
 raise_no(const char *node, const char *reason)
 {
 	const char *message = reason + strnlen(reason, SQLSTATE_BYTES);
 	int			bytes = (int) strlen(message);
 	int			len = pg_encoding_verifymbstr(GetDatabaseEncoding(), message, bytes);
+	const char *hint = hint_for_refusal(node, message);
 
 	/* An applier retries after any other error with one of these two SQLSTATEs. */
 	if (strncmp(reason, unpack_sql_state(ERRCODE_QUERY_CANCELED), SQLSTATE_BYTES) == 0)
@@ -170,8 +181,7 @@ raise_no(const char *node, const char *reason)
 			(errcode(sqlstate_of(reason)),
 			 errmsg("node \"%s\" cannot apply the transaction: %.*s", node, len, message),
 			 errdetail("The transaction was rolled back on all nodes."),
-			 errhint("See the server log of that node. Look for functions that are not truly "
-					 "immutable, and for differences in mgrepl.drift.")));
+			 errhint("%s", hint)));
 }
 
 void

@@ -16,6 +16,7 @@
 #include "pg/submit/handover.h"
 #include "pg/submit/message.h"
 #include "pg/submit/reservation.h"
+#include "pg/submit/stall_guard.h"
 #include "pg/util/compat.h"
 #include "pg/writeset/key_hash.h"
 #include "pg/writeset/ready.h"
@@ -70,6 +71,17 @@ message_writeset(MgSlot *slot, MgMessage *message)
 	return true;
 }
 
+/*
+ * A message with keys is applied in this database, and "prepare" can add keys.  The end of a
+ * prepared transaction is never refused, because its locks can be why the database is closed.
+ */
+static void
+refuse_if_majority_would_wait(const MgMessage *message)
+{
+	if ((message->n_keys > 0 || message->prepare != NULL) && message->type != MG_EVENT_PREPARED)
+		mgrepl_stall_guard_check_message();
+}
+
 uint64
 mgrepl_commit_message(MgMessage *message)
 {
@@ -78,6 +90,7 @@ mgrepl_commit_message(MgMessage *message)
 	uint64		seqno;
 
 	mgrepl_commit_require_ready();
+	refuse_if_majority_would_wait(message);
 	if (mgrepl_reservation_exists() != message->releases)
 		ereport(ERROR,
 				(errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),

@@ -92,7 +92,7 @@ like("$backup->{exit}: $backup->{err}", qr/^5: .*volume of a tablespace/, 'a bac
 system_or_bail('cp', '-a', "$dir/volume3", "$dir/old");
 system_or_bail('cp', '-a', "$dir/volume2", "$dir/foreign");
 ok($c->try(3, 'INSERT INTO other VALUES (1)')->{ok}, 'other tables work');
-insert();
+$c->unconfirmed(1, 'INSERT INTO events VALUES (' . ++$rows . ')');
 $c->wait_log($_, qr/retrying until it succeeds/) for 2, 3;
 move("volume$_", $_) for 2, 3;
 recovers($_, "n$_ continues after the mount") for 2, 3;
