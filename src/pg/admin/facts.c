@@ -66,6 +66,7 @@
 #define FACT_BYTES		1024
 #define UNREAD_MS		(WAIT_MS + 500) /* unread answers are kept from other databases this long */
 #define TURN_MS			(6 * WAIT_MS)	/* limit of the wait for questions about other databases */
+#define START_SECS		60		/* the postmaster loads its zones before it sets PgStartTime */
 #define HERE			"."
 
 PG_FUNCTION_INFO_V1(mgrepl_fact_rows);
@@ -108,10 +109,48 @@ put_fact(mg_buf *body, const char *kind, const char *name, const char *value)
 	mg_buf_put_text(body, value != NULL ? value : "");
 }
 
+void
+mgrepl_facts_of_zones(void)
+{
+	const char *summary = mgrepl_zones_summary_in_use();
+
+	mgrepl_visit_send(mgrepl_visit_caller(), summary, strlen(summary) + 1);
+}
+
+/* Only a new process has the zones that a new session would have. */
+static const char *
+visit_for_zones(void)
+{
+	MgVisit    *visit = mgrepl_visit_begin(MyDatabaseId, "mgrepl_facts_of_zones", "", 0);
+	const char *reply = mgrepl_visit_receive(visit, NULL, WAIT_MS);
+	const char *summary = reply != NULL ? pstrdup(reply) : NULL;
+
+	(void) mgrepl_visit_end(visit, EXIT_MS);
+	if (summary == NULL)
+		elog(ERROR, "could not read the time zone rules of this server");
+	return summary;
+}
+
+/* The rules in use can differ from the files only if these have changed since the server's start. */
 static void
 put_zone_fact(void *body)
 {
-	put_fact(body, "version", "time zone rules", mgrepl_zones_summary());
+	static struct
+	{
+		uint64		stamp;
+		char		summary[MG_REASON_BYTES_MAX];
+	}			known;
+	MgZoneFiles files = mgrepl_zones_inspect_files();
+
+	if (files.stamp != known.stamp)
+	{
+		bool		are_older = files.changed_at < timestamptz_to_time_t(PgStartTime) - START_SECS;
+
+		strlcpy(known.summary, are_older ? mgrepl_zones_summary() : visit_for_zones(),
+				sizeof(known.summary));
+		known.stamp = files.stamp;
+	}
+	put_fact(body, "version", "time zone rules", known.summary);
 }
 
 /* What SQL cannot tell. */

@@ -14,7 +14,8 @@
 /* In the notifier, in a transaction: answers that question; the reader is at its content. */
 extern void mgrepl_facts_answer(mg_reader *question, uint64 number);
 
-/* An MgVisitor (pg/util/visit.h) */
+/* Each is an MgVisitor (pg/util/visit.h). */
 extern PGDLLEXPORT void mgrepl_facts_of_this_database(void);
+extern PGDLLEXPORT void mgrepl_facts_of_zones(void);
 
 #endif							/* MGREPL_FACTS_H */

@@ -84,12 +84,18 @@ is_ignored(const char *name)
 		strcmp(name, "localtime") == 0;
 }
 
-/* Returns a number that changes with any file below this directory, and closes the descriptor. */
-static uint64
-stamp_of(int fd, int depth)
+static void
+note_file(MgZoneFiles *files, const struct stat *st)
+{
+	files->stamp += st->st_ino + st->st_ctim.tv_sec + st->st_ctim.tv_nsec;
+	files->changed_at = Max(files->changed_at, st->st_ctim.tv_sec);
+}
+
+/* Notes all files below this directory, and closes the descriptor. */
+static void
+inspect_directory(MgZoneFiles *files, int fd, int depth)
 {
 	DIR		   *directory = fd >= 0 ? fdopendir(fd) : NULL;
-	uint64		stamp = 1;
 	const struct dirent *entry;
 	struct stat st;
 
@@ -97,48 +103,72 @@ stamp_of(int fd, int depth)
 	{
 		if (fd >= 0)
 			close(fd);
-		return stamp;
+		return;
 	}
 	while ((entry = readdir(directory)) != NULL)
 	{
 		if (is_ignored(entry->d_name) || fstatat(fd, entry->d_name, &st, 0) != 0)
 			continue;
-		stamp += st.st_ino + st.st_ctim.tv_sec + st.st_ctim.tv_nsec;
+		note_file(files, &st);
 		if (S_ISDIR(st.st_mode) && depth < DEPTH_MAX)
-			stamp += stamp_of(openat(fd, entry->d_name, O_RDONLY | O_CLOEXEC), depth + 1);
+			inspect_directory(files, openat(fd, entry->d_name, O_RDONLY | O_CLOEXEC), depth + 1);
 	}
 	closedir(directory);
-	return stamp;
 }
 
-const char *
-mgrepl_zones_summary(void)
+MgZoneFiles
+mgrepl_zones_inspect_files(void)
 {
-	static struct
-	{
-		uint64		stamp;
-		char		text[64];
-	}			known;
-	uint64		stamp = stamp_of(pg_open_tzfile(".", NULL), 0);
+	MgZoneFiles files = {.stamp = 1};
+
+	inspect_directory(&files, pg_open_tzfile(".", NULL), 0);
+	return files;
+}
+
+/* The enumeration reads each file, while pg_tzset() prefers the zones that are already loaded. */
+static char *
+summarize(bool in_use)
+{
+	pg_tzenum  *zones = pg_tzenumerate_start();
+	pg_tz	   *zone;
+	char	   *outdated = NULL;
 	uint32		sum = 0;
 	int			count = 0;
-	pg_tzenum  *zones;
-	pg_tz	   *zone;
+	char	   *summary;
 
-	if (stamp == known.stamp)
-		return known.text;
-	zones = pg_tzenumerate_start();
 	while ((zone = pg_tzenumerate_next(zones)) != NULL)
 	{
 		const char *name = pg_get_timezone_name(zone);
+		const pg_tz *loaded;
+		uint32		of_file;
+		uint32		hash;
 
 		if (is_ignored(name))
 			continue;
-		sum += mg_crc32c(mgrepl_zone_hash(zone), name, strlen(name));
+		of_file = mgrepl_zone_hash(zone);
+		loaded = in_use ? pg_tzset(name) : NULL;
+		hash = loaded != NULL ? mgrepl_zone_hash(loaded) : of_file;
+
+		/* The order of the enumeration depends on the file system. */
+		if (hash != of_file && (outdated == NULL || strcmp(name, outdated) < 0))
+			outdated = pstrdup(name);
+		sum += mg_crc32c(hash, name, strlen(name));
 		count++;
 	}
 	pg_tzenumerate_end(zones);
-	snprintf(known.text, sizeof(known.text), "%d zones, hash %08x", count, sum);
-	known.stamp = stamp;
-	return known.text;
+	summary = psprintf("%d zones, hash %08x", count, sum);
+	return outdated == NULL ? summary :
+		psprintf("%s (needs a restart for the installed rules of %s)", summary, outdated);
+}
+
+char *
+mgrepl_zones_summary(void)
+{
+	return summarize(false);
+}
+
+char *
+mgrepl_zones_summary_in_use(void)
+{
+	return summarize(true);
 }
