@@ -315,7 +315,7 @@ try_again(const ErrorData *error, int attempts, int *failures)
 
 		if (trouble == MG_TROUBLE_DAMAGE && !lacks_volume)
 			abstain_as_damaged(error);
-		else if (lacks_volume || mgrepl_environment_difference() != NULL ||
+		else if (lacks_volume || mgrepl_environment_is_incomplete() ||
 				 mgrepl_fit_explains(error))
 			refuse(error, MG_TRIAL_UNABLE);
 		else

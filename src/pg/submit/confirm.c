@@ -25,6 +25,7 @@
 #include "pg/util/xact_state.h"
 #include "pg/writeset/capture_event.h"
 #include "pg/writeset/cost.h"
+#include "pg/writeset/environment.h"
 #include "pg/writeset/message_kinds.h"
 
 /* Another node may take this many times as long as the origin. */
@@ -148,8 +149,12 @@ sqlstate_of(const char *reason)
 static const char *
 hint_for_refusal(const char *node, const char *message)
 {
-	const char *hint = mgrepl_stall_guard_hint(node);
+	const char *hint;
 
+	if (strstr(message, MG_OTHER_RULES) != NULL)
+		return "Install the same time zone data on all nodes, restart each server that has run "
+			"since before its update, and reconnect. mgreplctl doctor names those servers.";
+	hint = mgrepl_stall_guard_hint(node);
 	return hint != NULL ? hint : "See the server log of that node. Look for functions that are "
 		"not truly immutable, and for differences in mgrepl.drift.";
 }

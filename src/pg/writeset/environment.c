@@ -22,6 +22,7 @@
 static struct
 {
 	char		difference[MG_REASON_BYTES_MAX];
+	bool		has_other_rules;	/* that is the difference */
 	char		release[NAMEDATALEN];	/* the origin's; empty if it has sent none */
 }			applying;
 
@@ -77,6 +78,7 @@ void
 mgrepl_environment_reset(void)
 {
 	applying.difference[0] = '\0';
+	applying.has_other_rules = false;
 	applying.release[0] = '\0';
 }
 
@@ -84,6 +86,21 @@ const char *
 mgrepl_environment_difference(void)
 {
 	return applying.difference[0] != '\0' ? applying.difference : NULL;
+}
+
+bool
+mgrepl_environment_is_incomplete(void)
+{
+	return mgrepl_environment_difference() != NULL && !applying.has_other_rules;
+}
+
+static void
+note_other_rules(const char *zone)
+{
+	if (!applying.has_other_rules)
+		snprintf(applying.difference, sizeof(applying.difference),
+				 "time zone \"%s\" " MG_OTHER_RULES, zone);
+	applying.has_other_rules = true;
 }
 
 static void
@@ -112,7 +129,7 @@ mgrepl_environment_compare_zones(const char *value)
 		if (zone == NULL)
 			note_difference(psprintf("this machine lacks time zone \"%s\"", name));
 		else if (mgrepl_zone_hash(zone) != hash)
-			note_difference(psprintf("time zone \"%s\" has other rules than on the origin", name));
+			note_other_rules(name);
 	}
 }
 
@@ -125,6 +142,7 @@ mgrepl_environment_lacks(const char *setting, const char *value)
 		return;
 	snprintf(applying.difference, sizeof(applying.difference),
 			 "this machine lacks time zone \"%s\"", value);
+	applying.has_other_rules = false;
 	ereport(ERROR,
 			(errcode(ERRCODE_INVALID_PARAMETER_VALUE),
 			 errmsg("could not set \"%s\" as on the origin", setting),

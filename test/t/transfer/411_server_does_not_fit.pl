@@ -158,7 +158,11 @@ waits_for_zone('Asia/Dubai', q{CREATE INDEX ON day ((at AT TIME ZONE 'Asia/Dubai
 $c->sql(1, q{SET timezone = 'Asia/Seoul'; COMMENT ON TABLE day IS 'no time'});
 $c->settle;
 pass('other rules do not stop a statement that does not depend on them');
-waits_for_zone('Asia/Seoul', partition('UTC', 'Asia/Seoul'), 'a literal with other rules');
+my $in_seoul = partition('UTC', 'Asia/Seoul');
+$c->refuses(1, $in_seoul, '58000', qr{"Asia/Seoul" has other rules},
+	'a literal with other rules is refused');
+waits_for_zone('Asia/Seoul', "SET mgrepl.confirm = never; $in_seoul",
+	'without a trial, that literal');
 my $bounds = q{SELECT pg_get_expr(relpartbound, oid) FROM pg_class WHERE relispartition ORDER BY 1;
 	SELECT count(*) FROM pg_index WHERE NOT indisvalid};
 is($c->sql(3, $bounds), $c->sql(1, $bounds), "with the zones, it gets the origin's results");
