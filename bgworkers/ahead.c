@@ -1,15 +1,15 @@
 /*
  * bgworkers/ahead.c - a process that applies drafts of other nodes (pg/node/ahead.h).
  *
- * It applies one draft at a time, and exits after a few idle seconds.  A draft without a trial
- * gets a few attempts after lock conflicts, and otherwise the node abstains.  In a trial:
+ * It applies one draft at a time, and exits after a few idle seconds.  After an error,
+ * pg/node/error_policy.c chooses between a retry and a vote.  A draft without a trial gets only a
+ * few attempts.  In a trial:
  *
- * - A lock conflict is retried until the origin withdraws the draft.  A wait for readers that
- *	 reaches its limit is a NO (pg/conflict/readers.h), and so is statement_timeout.
+ * - Retries continue until the origin withdraws the draft, or until statement_timeout or the wait
+ *	 for readers (pg/conflict/readers.h) reaches its limit.
  * - Any other error can come from what this process has cached.  It therefore exits, unless the
  *	 draft is its first, and the provider gives the draft to a new process.
- * - The second such error in a new process is a NO.  The first can be due to a concurrent commit.
- * - If that error shows damaged files, the node abstains instead.
+ * - A new process votes at its second such error.  The first can be due to a concurrent commit.
  */
 #include "postgres.h"
 
@@ -32,6 +32,7 @@
 #include "pg/apply/skipped_locks.h"
 #include "pg/commit/commit.h"
 #include "pg/conflict/readers.h"
+#include "pg/conflict/trials.h"
 #include "pg/node/ahead.h"
 #include "pg/node/counters.h"
 #include "pg/node/damage.h"
@@ -40,10 +41,10 @@
 #include "pg/node/order.h"
 #include "pg/nontable/table_counts.h"
 #include "pg/sst/own_fit.h"
-#include "pg/storage/tablespaces.h"
 #include "pg/submit/confirm.h"
 #include "pg/util/clock.h"
 #include "pg/util/compat.h"
+#include "pg/writeset/circumstances.h"
 #include "pg/writeset/environment.h"
 #include "pg/writeset/names.h"
 
@@ -223,46 +224,100 @@ attempt(uint64 base)
 	return error;
 }
 
-/* Damage is a fault of this node, so it must not make the origin's transaction fail. */
-static void
-abstain_as_damaged(const ErrorData *error)
+/* Refines the class of an error that has ended a trial at one of its limits. */
+static MgErrorClass
+class_in_trial(const ErrorData *error, bool timed_out, int *reader)
 {
-	mgrepl_damage_record(error->message, mgrepl_damage_kind_of(error));
-	vote(MG_TRIAL_ABSTAIN);
+	MgErrorClass error_class = mgrepl_error_class(error);
+
+	if (error_class == MG_ERROR_CANCELED && timed_out)
+		return MG_ERROR_TIMEOUT;
+	if (error_class == MG_ERROR_CANCELED || error_class == MG_ERROR_CONFLICT)
+		*reader = mgrepl_readers_outlasted();
+	return *reader != 0 ? MG_ERROR_READER : error_class;
 }
 
-/* "how" is MG_TRIAL_NO or MG_TRIAL_UNABLE. */
+static uint32
+circumstances_in_trial(const ErrorData *error, MgErrorClass error_class)
+{
+	/* mgrepl_fit_explains() reads catalogs, which can be among the damaged files. */
+	bool		is_unfit = !mgrepl_error_class_is_damage(error_class) &&
+		(mgrepl_environment_is_incomplete() || mgrepl_fit_explains(error));
+
+	return mgrepl_circumstances_of_error(error_class) | (is_unfit ? MG_IF_UNFIT : 0);
+}
+
+/* Votes against the draft.  The origin reports the SQLSTATE and the text (pg/submit/confirm.c). */
 static void
-refuse(const ErrorData *error, mg_trial_vote how)
+vote_against(MgErrorAction action, int sqlerrcode, const char *text)
+{
+	snprintf(ahead->reason, sizeof(ahead->reason), "%s%s", unpack_sql_state(sqlerrcode), text);
+	vote(mgrepl_trials_vote_for(action));
+}
+
+static void
+log_failed_trial(MgErrorAction action, const ErrorData *error)
 {
 	ereport(LOG,
 			(errmsg("mgrepl: %s a transaction of %s: %s",
-					how == MG_TRIAL_NO ? "refusing" : "this machine cannot apply",
+					action == MG_ACTION_REFUSE ? "refusing" :
+					action == MG_ACTION_OBJECT ? "this node cannot apply" : "not voting on",
 					mgrepl_worker_describe_member(ahead->rank.origin), error->message),
 			 error->detail != NULL ? errdetail_internal("%s", error->detail) : 0,
 			 error->hint != NULL ? errhint("%s", error->hint) : 0,
 			 error->context != NULL ? errcontext("%s", error->context) : 0));
-
-	/* The detail can contain rows that the client may not read. */
-	snprintf(ahead->reason, sizeof(ahead->reason), "%s%s",
-			 unpack_sql_state(error->sqlerrcode), error->message);
-	vote(how);
 }
 
-/* The origin reports this SQLSTATE with a message of its own (pg/submit/confirm.c). */
-static void
-refuse_for_reader(int pid)
+/* As try_again(), in a trial. */
+static bool
+try_trial_again(const ErrorData *error, bool timed_out, int attempts, int *failures)
 {
-	snprintf(ahead->reason, sizeof(ahead->reason), "%sprocess %d",
-			 unpack_sql_state(ERRCODE_LOCK_NOT_AVAILABLE), pid);
-	vote(MG_TRIAL_NO);
+	int			reader = 0;
+	MgErrorClass error_class = class_in_trial(error, timed_out, &reader);
+	uint32		circumstances = circumstances_in_trial(error, error_class);
+	MgErrorAction action = mgrepl_error_action(MG_PHASE_TRIAL, error_class, circumstances);
+
+	if (action == MG_ACTION_RETRY)
+	{
+		mgrepl_applying_wait(Min(attempts, PAUSE_MAX_MS));
+		return true;
+	}
+
+	/* The origin has messages of its own for these two. */
+	if (error_class == MG_ERROR_TIMEOUT)
+		vote_against(action, ERRCODE_QUERY_CANCELED, "");
+	else if (error_class == MG_ERROR_READER)
+	{
+		char		process[32];
+
+		snprintf(process, sizeof(process), "process %d", reader);
+		vote_against(action, ERRCODE_LOCK_NOT_AVAILABLE, process);
+	}
+	else if (n_drafts > 1)
+		proc_exit(0);
+	else if (++*failures < 2)
+	{
+		mgrepl_apply_saves_locks = error->sqlerrcode == ERRCODE_OUT_OF_MEMORY;
+		return true;
+	}
+	else
+	{
+		if (mgrepl_error_class_is_damage(error_class) && (circumstances & MG_IF_NO_VOLUME) == 0)
+			mgrepl_damage_record(error->message, mgrepl_damage_kind_of(error));
+		log_failed_trial(action, error);
+
+		/* The detail is not sent, because it can contain rows that the client may not read. */
+		vote_against(action, error->sqlerrcode, error->message);
+	}
+	return false;
 }
 
 /* As try_again(), for a draft without a trial. */
 static bool
 try_plain_again(const ErrorData *error, int attempts)
 {
-	if (mgrepl_applying_trouble(error) == MG_TROUBLE_CONFLICT && attempts < PLAIN_ATTEMPTS)
+	if (mgrepl_error_action(MG_PHASE_DRAFT, mgrepl_error_class(error), 0) == MG_ACTION_RETRY &&
+		attempts < PLAIN_ATTEMPTS)
 	{
 		mgrepl_applying_wait(PAUSE_MAX_MS);
 		return true;
@@ -274,7 +329,7 @@ try_plain_again(const ErrorData *error, int attempts)
 	return false;
 }
 
-/* Decides on an error.  Returns true if there is to be another attempt. */
+/* Handles an error.  Returns true if there is to be another attempt. */
 static bool
 try_again(const ErrorData *error, int attempts, int *failures)
 {
@@ -284,46 +339,8 @@ try_again(const ErrorData *error, int attempts, int *failures)
 		vote(MG_TRIAL_ABSTAIN);
 	if (has_voted() || !is_wanted())
 		return false;
-	if (!draft.is_confirmed)
-		return try_plain_again(error, attempts);
-	if (timed_out && error->sqlerrcode == ERRCODE_QUERY_CANCELED)
-	{
-		/* The origin has a message of its own for this, too. */
-		strlcpy(ahead->reason, unpack_sql_state(ERRCODE_QUERY_CANCELED), sizeof(ahead->reason));
-		vote(MG_TRIAL_NO);
-		return false;
-	}
-	if (mgrepl_applying_trouble(error) == MG_TROUBLE_CONFLICT)
-	{
-		int			reader = mgrepl_readers_outlasted();
-
-		if (reader != 0)
-		{
-			refuse_for_reader(reader);
-			return false;
-		}
-		mgrepl_applying_wait(Min(attempts, PAUSE_MAX_MS));
-		return true;
-	}
-	if (n_drafts > 1)
-		proc_exit(0);
-	if (++*failures == 2)
-	{
-		MgTrouble	trouble = mgrepl_applying_trouble(error);
-		bool		lacks_volume = trouble != MG_TROUBLE_HARD &&
-			!mgrepl_tablespaces_are_available();
-
-		if (trouble == MG_TROUBLE_DAMAGE && !lacks_volume)
-			abstain_as_damaged(error);
-		else if (lacks_volume || mgrepl_environment_is_incomplete() ||
-				 mgrepl_fit_explains(error))
-			refuse(error, MG_TRIAL_UNABLE);
-		else
-			refuse(error, MG_TRIAL_NO);
-		return false;
-	}
-	mgrepl_apply_saves_locks = error->sqlerrcode == ERRCODE_OUT_OF_MEMORY;
-	return true;
+	return draft.is_confirmed ? try_trial_again(error, timed_out, attempts, failures) :
+		try_plain_again(error, attempts);
 }
 
 /* A seqno that this process was given and has not committed goes to the appliers. */

@@ -18,6 +18,7 @@
 #include "bgworkers/analyzer.h"
 #include "bgworkers/worker.h"
 #include "pg/conflict/bfabort.h"
+#include "pg/node/error_policy.h"
 #include "pg/node/shmem.h"
 #include "pg/nontable/analyze.h"
 #include "pg/util/clock.h"
@@ -75,11 +76,14 @@ try_to_analyze(MgAnalysis *analysis)
 	}
 	PG_CATCH();
 	{
-		bool		again = mgrepl_bfabort_doomed() || geterrcode() == ERRCODE_LOCK_NOT_AVAILABLE ||
-			ERRCODE_TO_CATEGORY(geterrcode()) == ERRCODE_TRANSACTION_ROLLBACK;
+		ErrorData  *error;
+		bool		again;
 
 		HOLD_INTERRUPTS();
 		MemoryContextSwitchTo(TopMemoryContext);
+		error = CopyErrorData();
+		again = mgrepl_bfabort_doomed() || mgrepl_error_class(error) == MG_ERROR_CONFLICT;
+		FreeErrorData(error);
 		if (!again)
 			EmitErrorReport();
 		FlushErrorState();

@@ -8,22 +8,9 @@
  * transaction's start, commit and turn is shared.  Alone, a group is one
  * writeset.  Changes are made outside the turn; the turn is one commit record.
  *
- * Errors, of a group that is rolled back then:
- *	 before its turn	none means anything, an earlier writeset may be its reason:
- *						tried again, one writeset at a time, when the turn is there
- *	 a conflict			(cancelled, deadlock, a lock not available) at once again
- *	 what may pass		(disk, memory, lock table full, read-only, most system calls,
- *						a library, locale or time zone that this machine lacks)
- *						again and again, with pauses, for as long as it takes; it is
- *						told, and flow control does not wait for this node
- *	 any other			met twice at the turn: what this process remembers may be the
- *						reason, so another one, which knows nothing yet, tries it;
- *						met there, too, this node holds still at the seqno, and says
- *						so.  The members decide together what becomes of it
- *						(core/group/outcome.c): this node's data differs, or it
- *						is set aside: kept in a file, and stepped over.
- *	 damaged files		as any other, but the node records the damage (pg/node/damage.h),
- *						and is not counted in the decision
+ * After an error, the group is rolled back, and pg/node/error_policy.c chooses the action.  Before
+ * a vote (core/group/outcome.c) or a departure, the error must have occurred twice in the
+ * writeset's turn, and in a process whose caches cannot be the cause.
  *
  * Waits: for work (latch), for dependencies and the turn (bounded by earlier
  * appliers), for row and table locks of local transactions: met by the
@@ -81,6 +68,7 @@
 #include "pg/submit/confirm.h"
 #include "pg/util/compat.h"
 #include "pg/util/guc.h"
+#include "pg/writeset/circumstances.h"
 #include "pg/writeset/environment.h"
 #include "pg/writeset/ready.h"
 
@@ -248,12 +236,10 @@ apply_group(const MgOrderEntry *group, int n)
 
 /* ------------------------------------------------------------------- errors */
 
-/* On a damaged node, any failure can be due to the damage: a page of zeros hides its rows. */
+/* The kind of failure that this node reports in an inconsistency vote */
 static mg_failure
 failure_of(int code)
 {
-	if (!mgrepl_data_may_vote())
-		return MG_FAILURE_DAMAGED;
 	switch (ERRCODE_TO_CATEGORY(code))
 	{
 		case ERRCODE_INTEGRITY_CONSTRAINT_VIOLATION:
@@ -419,7 +405,7 @@ local_changes_explain(const ErrorData *error)
  * writeset is set aside; false if this node gives up.
  */
 static bool
-hold_still(const MgOrderEntry *entry, const ErrorData *error)
+hold_still(const MgOrderEntry *entry, const ErrorData *error, mg_failure failure)
 {
 	MgShared   *s = mgrepl_shared;
 	char	   *why = describe(error);
@@ -429,7 +415,7 @@ hold_still(const MgOrderEntry *entry, const ErrorData *error)
 	if (local_changes_explain(error))
 		mgrepl_history_note(MG_HISTORY_REFUTED);
 	snprintf(s->apply_trouble, MG_REASON_BYTES_MAX, "writeset %llu cannot be applied: %s", (unsigned long long) entry->seqno, why);
-	pg_atomic_write_u32(&s->apply_stuck_why, failure_of(error->sqlerrcode));
+	pg_atomic_write_u32(&s->apply_stuck_why, failure);
 	pg_write_barrier();
 	pg_atomic_write_u64(&s->apply_stuck, entry->seqno);
 	wake_provider();
@@ -536,64 +522,63 @@ wait_for_turn(uint64 seqno)
 	return true;
 }
 
-/*
- * Should the applier wait for the storage instead of voting?  A missing volume can explain any
- * error.  I/O errors get some time to pass, and unlimited time while no member could be a donor.
- */
-static bool
-storage_may_return(const ErrorData *error)
+/* Decides on an error, and prepares the next attempt to avoid it. */
+static MgErrorAction
+choose_action(const ErrorData *error, MgErrorClass error_class, bool in_turn)
 {
-	if (!mgrepl_tablespaces_are_available())
-		return true;
-	if (mgrepl_damage_kind_of(error) != MG_DAMAGE_IO)
-		return false;
-	mgrepl_damage_record(error->message, MG_DAMAGE_IO);
-	return mgrepl_damage_may_pass() || (mgrepl_services_elsewhere() & MG_SERVE_DONATING) == 0;
+	uint32		circumstances;
+
+	/* The time for which I/O errors are tolerated begins with the finding. */
+	if (error_class == MG_ERROR_READ_FAILED && mgrepl_tablespaces_are_available())
+		mgrepl_damage_record(error->message, MG_DAMAGE_IO);
+	circumstances = mgrepl_circumstances_of_error(error_class);
+	mgrepl_apply_saves_locks |= error->sqlerrcode == ERRCODE_OUT_OF_MEMORY;
+	mgrepl_index_may_give_up |= error_class == MG_ERROR_PERMANENT &&
+		(circumstances & MG_IF_NO_VOLUME) == 0;
+	return mgrepl_error_action(in_turn ? MG_PHASE_TURN : MG_PHASE_BEFORE_TURN, error_class,
+							   circumstances);
 }
 
 /*
- * A try has failed.  Returns true if there is to be another one; *alone and
- * *hard go on from try to try.
+ * An attempt has failed.  Returns true if there is to be another one.  *alone, *hard and *conflicts
+ * are kept between the attempts at one writeset.
  */
 static bool
 try_again(const MgOrderEntry *entry, const ErrorData *error, bool *alone, int *hard, int *conflicts)
 {
-	bool		turn = *alone && mgrepl_order_committed() == entry->seqno - 1;
-	MgTrouble	trouble = mgrepl_applying_trouble(error);
+	bool		in_turn = *alone && mgrepl_order_committed() == entry->seqno - 1;
+	MgErrorClass error_class = mgrepl_error_class(error);
+	MgErrorAction action = choose_action(error, error_class, in_turn);
 
-	if ((trouble == MG_TROUBLE_HARD || trouble == MG_TROUBLE_DAMAGE) && storage_may_return(error))
-		trouble = MG_TROUBLE_PASSES;
-	switch (trouble)
+	if (action == MG_ACTION_RETRY)
 	{
-		case MG_TROUBLE_CONFLICT:
-			mgrepl_applying_interrupts();
-			if (++*conflicts > CONFLICTS_AT_ONCE)
-				mgrepl_applying_wait(Min(*conflicts - CONFLICTS_AT_ONCE, PAUSE_MAX_MS / 10));
-			return true;
-		case MG_TROUBLE_PASSES:
-			mgrepl_apply_saves_locks |= error->sqlerrcode == ERRCODE_OUT_OF_MEMORY;
-			if (!turn)
-				break;
-
-			/* A new process has the dynamic_library_path that ALTER DATABASE has set meanwhile.  An idle one is old, too. */
-			if (mgrepl_error_is_library_load(error) && began_behind < mgrepl_order_committed())
-				leave(entry, error);
-			wait_until_it_may_pass(entry, error);
-			renew_process(entry, error);
-			return true;
-		case MG_TROUBLE_HARD:
-		case MG_TROUBLE_DAMAGE:
-			mgrepl_index_may_give_up |= trouble == MG_TROUBLE_HARD;
-			if (!turn || ++*hard < 2)
-				break;
-			*hard = 0;
-			leave_to_new_process(entry, error);
-			if (trouble == MG_TROUBLE_DAMAGE)
-				mgrepl_damage_record(error->message, mgrepl_damage_kind_of(error));
-			return hold_still(entry, error);
+		mgrepl_applying_interrupts();
+		if (++*conflicts > CONFLICTS_AT_ONCE)
+			mgrepl_applying_wait(Min(*conflicts - CONFLICTS_AT_ONCE, PAUSE_MAX_MS / 10));
+		return true;
 	}
-	*alone = true;
-	return wait_for_turn(entry->seqno);
+	if (action == MG_ACTION_WAIT)
+	{
+		/* A new process has the dynamic_library_path that ALTER DATABASE has set meanwhile.  An idle one is old, too. */
+		if (mgrepl_error_is_library_load(error) && began_behind < mgrepl_order_committed())
+			leave(entry, error);
+		wait_until_it_may_pass(entry, error);
+		renew_process(entry, error);
+		return true;
+	}
+	if (action == MG_ACTION_AWAIT_TURN || ++*hard < 2)
+	{
+		*alone = true;
+		return wait_for_turn(entry->seqno);
+	}
+
+	MG_ASSERT(action == MG_ACTION_VOTE || action == MG_ACTION_LEAVE);
+	*hard = 0;
+	leave_to_new_process(entry, error);
+	if (mgrepl_error_class_is_damage(error_class))
+		mgrepl_damage_record(error->message, mgrepl_damage_kind_of(error));
+	return hold_still(entry, error,
+					  action == MG_ACTION_LEAVE ? MG_FAILURE_DAMAGED : failure_of(error->sqlerrcode));
 }
 
 /* Returns how many of the group are committed: all, or the rest has to go back. */

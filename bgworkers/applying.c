@@ -23,6 +23,7 @@
 #include "pg/conflict/standstill.h"
 #include "pg/ddl/reconcile/pending.h"
 #include "pg/node/ahead.h"
+#include "pg/node/error_policy.h"
 #include "pg/node/final_error.h"
 #include "pg/node/order.h"
 #include "pg/patch/error_texts.h"
@@ -226,36 +227,6 @@ on_any_error(void *arg)
 
 static ErrorContextCallback any_error = {.callback = on_any_error};
 
-MgTrouble
-mgrepl_applying_trouble(const ErrorData *error)
-{
-	if (mgrepl_error_shows_damage(error))
-		return MG_TROUBLE_DAMAGE;
-	switch (error->sqlerrcode)
-	{
-		case ERRCODE_QUERY_CANCELED:
-		case ERRCODE_LOCK_NOT_AVAILABLE:
-			return MG_TROUBLE_CONFLICT;
-		case ERRCODE_OBJECT_IN_USE:
-		case ERRCODE_CANNOT_CONNECT_NOW:
-		case ERRCODE_READ_ONLY_SQL_TRANSACTION:
-			return MG_TROUBLE_PASSES;
-		default:
-			break;
-	}
-	switch (ERRCODE_TO_CATEGORY(error->sqlerrcode))
-	{
-		case ERRCODE_TRANSACTION_ROLLBACK:
-			return MG_TROUBLE_CONFLICT;
-		case ERRCODE_INSUFFICIENT_RESOURCES:	/* disk, memory, lock table, connections */
-		case ERRCODE_OPERATOR_INTERVENTION:
-		case ERRCODE_SYSTEM_ERROR:	/* reading and writing files */
-			return MG_TROUBLE_PASSES;
-		default:
-			return mgrepl_error_blames_machine(error) ? MG_TROUBLE_PASSES : MG_TROUBLE_HARD;
-	}
-}
-
 /* A difference from the origin's machine makes an error transient: it ends with an installation. */
 static void
 blame_environment(ErrorData *error)
@@ -263,9 +234,10 @@ blame_environment(ErrorData *error)
 	char	   *message = error->message;
 
 	if (mgrepl_environment_difference() == NULL ||
-		mgrepl_applying_trouble(error) != MG_TROUBLE_HARD)
+		mgrepl_error_class(error) != MG_ERROR_PERMANENT)
 		return;
 	error->sqlerrcode = ERRCODE_SYSTEM_ERROR;
+	error->domain = error->funcname = NULL; /* these would still identify a RAISE */
 	error->message = psprintf("%s: %s", mgrepl_environment_difference(), message);
 	pfree(message);
 }
@@ -277,7 +249,7 @@ mgrepl_applying_roll_back(void)
 	ErrorData  *error = mgrepl_catch_error();
 
 	if (mgrepl_error_is_from_raise(error))
-		error->sqlerrcode = ERRCODE_RAISE_EXCEPTION;	/* no wait would end it */
+		error->sqlerrcode = ERRCODE_RAISE_EXCEPTION;	/* the origin must not trust its SQLSTATE */
 	blame_environment(error);
 	mgrepl_applying_unwatch();
 	QueryCancelPending = false;

@@ -37,16 +37,6 @@ extern bool mgrepl_applying_timed_out(void);
 /* In PG_CATCH: rolls back, and returns the error in the current memory context. */
 extern ErrorData *mgrepl_applying_roll_back(void);
 
-typedef enum MgTrouble
-{
-	MG_TROUBLE_CONFLICT,		/* ends by itself, or when the resolver has acted */
-	MG_TROUBLE_PASSES,			/* says nothing about the writeset or the data */
-	MG_TROUBLE_HARD,
-	MG_TROUBLE_DAMAGE			/* this node's files are damaged; says nothing about the writeset */
-} MgTrouble;
-
-extern MgTrouble mgrepl_applying_trouble(const ErrorData *error);
-
 /* Memory outside the heap.  The caller sets "bytes", which is released with the context. */
 typedef struct MgLongBlock
 {

@@ -25,13 +25,15 @@
 #include "bgworkers/worker.h"
 #include "core/writeset.h"
 #include "host/os/removal.h"
+#include "pg/conflict/trials.h"
 #include "pg/node/ahead.h"
 #include "pg/node/counters.h"
+#include "pg/node/damage.h"
 #include "pg/node/database_map.h"
 #include "pg/node/order.h"
 #include "pg/util/guc.h"
 #include "pg/util/work_pool.h"
-#include "pg/writeset/open_writeset.h"
+#include "pg/writeset/circumstances.h"
 
 /* One for each lane of each member, and those that have left their lane but have no seqno. */
 #define DRAFTS_MAX		(MG_MEMBERS_MAX * MG_LANES + MGREPL_AHEAD_MAX)
@@ -159,16 +161,6 @@ tell(Draft *d, mg_trial_vote vote, const char *reason)
 	if (vote == d->told || d->told >= MG_TRIAL_YES)
 		return;
 	d->told = vote;
-
-	/* To overrule a node's NO, the operator desyncs it. */
-	if ((vote == MG_TRIAL_NO || vote == MG_TRIAL_UNABLE) && mgrepl_shared->donations.desynced)
-		vote = MG_TRIAL_ABSTAIN;
-
-	/* A full member must not stop a majority that has room. */
-	for (uint32 i = 0; vote == MG_TRIAL_NO && i < mgrepl_shared->n_members; i++)
-		if (mgrepl_shared->members[i].self && mgrepl_shared->members[i].space.room <= 0 &&
-			strncmp(reason, "53100", 5) == 0 && mgrepl_space_suffices(0, true))
-			vote = MG_TRIAL_ABSTAIN;
 	tell_core(d->peer, d->number, vote, reason);
 }
 
@@ -177,6 +169,15 @@ give_up(Draft *d, mg_trial_vote vote, const char *reason)
 {
 	tell(d, vote, reason);
 	make_void(d);
+}
+
+static void
+give_up_after_exits(Draft *d)
+{
+	MgErrorAction action = mgrepl_error_action(MG_PHASE_TRIAL, MG_ERROR_EXIT,
+											   mgrepl_circumstances_of_node());
+
+	give_up(d, mgrepl_trials_vote_for(action), "55000the process that applied it ended repeatedly");
 }
 
 /* ---- receiving ---- */
@@ -349,13 +350,17 @@ watch_appliers(void)
 
 /* Of a process that has not voted yet. */
 static mg_trial_vote
-progress_of(MgAhead *ahead)
+progress_of(const Draft *d, MgAhead *ahead)
 {
 	int			procno = *(volatile int *) &ahead->procno;
 
 	if (pg_atomic_read_u64(&ahead->base) == 0 || procno < 0 ||
 		mgrepl_proc(procno)->waitStatus == PROC_WAIT_STATUS_WAITING)
 		return waiting_vote;
+
+	/* Damage can make the work endless, so the origin waits only if it needs this node's vote. */
+	if (mgrepl_is_damaged() && mgrepl_me.now - d->since_us > STALLED_US)
+		return MG_TRIAL_STALLED;
 	return MG_TRIAL_RUNNING;
 }
 
@@ -396,7 +401,7 @@ watch_process(int i)
 	if (vote >= MG_TRIAL_YES)
 		tell(d, vote, vote == MG_TRIAL_NO || vote == MG_TRIAL_UNABLE ? ahead->reason : NULL);
 	else
-		tell(d, progress_of(ahead), NULL);
+		tell(d, progress_of(d, ahead), NULL);
 
 	if (stage == MG_AHEAD_NONE && vote == MG_TRIAL_YES && d->seqno == 0 && !d->is_short &&
 		d->took_us >= LONG_WORK_US && d->losses < LOSSES_MAX)
@@ -406,7 +411,7 @@ watch_process(int i)
 	else if (stage == MG_AHEAD_WANTED && pg_atomic_read_u32(&ahead->pid) == 0)
 		start_process(i);
 	else if (stage == MG_AHEAD_NONE && ++d->deaths == DEATHS_MAX)
-		give_up(d, MG_TRIAL_NO, "55000the process that applied it ended repeatedly");
+		give_up_after_exits(d);
 	else if (stage == MG_AHEAD_NONE)
 		assign(d, i);
 	some_wait |= stage == MG_AHEAD_WANTED;

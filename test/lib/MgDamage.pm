@@ -36,6 +36,18 @@ sub spoil_page
 	return overwrite($file, $block * $page_bytes, 'Z' x $page_bytes);
 }
 
+# Gives the running node $i the condition "damaged", in a new table "spoiled_$i".  An index is built
+# outside the shared buffers, so the first query reads its file.
+sub make_damaged
+{
+	my ($c, $i) = @_;
+	$c->sql($i, "CREATE TABLE spoiled_$i (id int); CREATE INDEX spoiled_${i}_id ON spoiled_$i (id)");
+	$c->settle;
+	spoil_page(file_of($c, $i, "'spoiled_${i}_id'"), 0);
+	$c->try($i, "TABLE spoiled_$i")->{err} =~ /invalid page/ or croak "node $i saw no damage";
+	return;
+}
+
 # Calls $change while node $i is stopped, and waits until the node is synced again.
 sub while_stopped
 {

@@ -165,7 +165,9 @@ mg_give()
 
 	mkdir -p "$dir/src"
 	cp -R README.md test docs "$dir/src/"
-	cp --parents src/pg/patch/*.[ch] "$dir/src/"	# some tests compile these
+	# Some tests compile these.
+	cp --parents src/pg/patch/*.c src/pg/node/{damage,error_policy}.c src/core/base.c "$dir/src/"
+	find src -name '*.h' -exec cp --parents -t "$dir/src/" {} +
 	[ ! -d sql ] || cp -R sql "$dir/src/"
 	[ ! -d expected ] || cp -R expected "$dir/src/"
 	chmod -R u+rwX,go+rX "$dir"

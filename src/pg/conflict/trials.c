@@ -72,3 +72,12 @@ mgrepl_trials_displace(int holder, uint64 seqno, int pid)
 	return draft != NULL && i >= 0 && mgrepl_shared->ahead[i].rank.origin == draft->rank.origin &&
 		mgrepl_ahead_stage(i) == MG_AHEAD_APPLIED;
 }
+
+mg_trial_vote
+mgrepl_trials_vote_for(MgErrorAction action)
+{
+	if (action == MG_ACTION_ABSTAIN)
+		return MG_TRIAL_ABSTAIN;
+	MG_ASSERT(action == MG_ACTION_OBJECT || action == MG_ACTION_REFUSE);
+	return action == MG_ACTION_OBJECT ? MG_TRIAL_UNABLE : MG_TRIAL_NO;
+}

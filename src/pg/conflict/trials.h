@@ -14,6 +14,8 @@
 
 #include "postgres.h"
 
+#include "core/trial.h"
+#include "pg/node/error_policy.h"
 #include "pg/node/shmem.h"
 
 /* Added to the ID in MgSlot.yields if the draft is to be ordered, and not withdrawn. */
@@ -36,5 +38,8 @@ extern bool mgrepl_trials_spare(MgSlot *holder, uint64 seqno, int pid);
  * more than the origin did, so two trials of one origin can block each other on different nodes.
  */
 extern bool mgrepl_trials_displace(int holder, uint64 seqno, int pid);
+
+/* The vote that executes an action of MG_PHASE_TRIAL, which must not be a retry */
+extern mg_trial_vote mgrepl_trials_vote_for(MgErrorAction action);
 
 #endif							/* MGREPL_CONFLICT_TRIALS_H */

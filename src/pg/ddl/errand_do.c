@@ -21,6 +21,7 @@
 #include "pg/node/final_error.h"
 #include "pg/node/shmem.h"
 #include "pg/submit/ask.h"
+#include "pg/writeset/circumstances.h"
 
 #define ERRANDS_MAX		4
 
@@ -90,11 +91,15 @@ take_settings(uint64 number)
 	return true;
 }
 
-/* A full disk, say, is told as on one server: who waits for it to pass would wait without a word. */
-static bool
-has_made_way(int code)
+/* In PG_CATCH: returns the class of the error, or of the final error that a handler has caught. */
+static MgErrorClass
+class_of_failure(void)
 {
-	return mgrepl_bfabort_doomed() || ERRCODE_TO_CATEGORY(code) == ERRCODE_TRANSACTION_ROLLBACK || code == ERRCODE_LOCK_NOT_AVAILABLE;
+	ErrorData	caught = {.sqlerrcode = mgrepl_final_error_code()};
+
+	if (mgrepl_bfabort_doomed())
+		return MG_ERROR_CONFLICT;
+	return mgrepl_error_class(caught.sqlerrcode == geterrcode() ? CopyErrorData() : &caught);
 }
 
 /* What the notifier does for the main database.  Returns as find_work(). */
@@ -143,14 +148,20 @@ mgrepl_errand_main(const MgWork *work)
 	PG_CATCH();
 	{
 		int			code = mgrepl_final_error_code();
+		MgErrorClass error_class;
+		MgErrorAction action;
 
 		MemoryContextSwitchTo(context);
-		again = has_made_way(code);
+		error_class = class_of_failure();
 		EmitErrorReport();
 		FlushErrorState();
 		AbortCurrentTransaction();
 		StartTransactionCommand();
-		strlcpy(failure, unpack_sql_state(code), sizeof(failure));
+		action = mgrepl_error_action(MG_PHASE_STEP, error_class,
+									 mgrepl_circumstances_of_error(error_class));
+		again = action == MG_ACTION_RETRY;
+		if (action == MG_ACTION_REFUSE)
+			strlcpy(failure, unpack_sql_state(code), sizeof(failure));
 	}
 	PG_END_TRY();
 	if (!again)

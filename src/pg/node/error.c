@@ -10,10 +10,10 @@
 
 #include "pg/node/database_map.h"
 #include "pg/node/error.h"
+#include "pg/node/error_policy.h"
 #include "pg/node/final_error.h"
 #include "pg/node/position.h"
 #include "pg/node/shmem.h"
-#include "pg/patch/error_texts.h"
 #include "pg/util/guc.h"
 #include "pg/util/recode.h"
 
@@ -176,20 +176,5 @@ mgrepl_try_to_look(void (*what) (void *arg), void *arg)
 bool
 mgrepl_ddl_may_pass(const ErrorData *error)
 {
-	int			code = error->sqlerrcode;
-
-	if (mgrepl_error_is_from_raise(error))
-		return false;
-	if (mgrepl_error_shows_damage(error))
-		return true;
-	switch (ERRCODE_TO_CATEGORY(code))
-	{
-		case ERRCODE_TRANSACTION_ROLLBACK:
-		case ERRCODE_INSUFFICIENT_RESOURCES:
-		case ERRCODE_OPERATOR_INTERVENTION:
-		case ERRCODE_SYSTEM_ERROR:
-			return true;
-		default:
-			return code == ERRCODE_LOCK_NOT_AVAILABLE;
-	}
+	return mgrepl_error_action(MG_PHASE_STATEMENT, mgrepl_error_class(error), 0) == MG_ACTION_RETRY;
 }

@@ -155,7 +155,7 @@ rename "$top/data2/filler", "$top/data2/first" or die "filler: $!";
 MgNetns::fill_disk("$top/data2");
 works(1, 'CREATE TABLE late (id int PRIMARY KEY)');
 works(3, rows('t', 1));
-ok($c->wait_log(2, qr/refusing a transaction .*No space left/), 'although node 2 could not apply it');
+ok($c->wait_log(2, qr/not voting on a transaction .*No space left/), 'although node 2 could not apply it');
 unlink "$top/data2/first" or die "filler: $!";
 free('data2');
 $c->wait_synced(2);
