@@ -185,7 +185,7 @@ add_services(Row *row, uint32 services)
 {
 	static const char *const names[MG_SERVE_COUNT] = {
 		"reads", "current_reads", "writes", "further_writes", "host_lists", "health",
-		"health_read", "donating", "data_votes"
+		"health_read", "donating", "data_votes", "work"
 	};
 	Datum		elements[MG_SERVE_COUNT];
 	int			n = 0;

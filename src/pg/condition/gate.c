@@ -11,7 +11,7 @@
 #include "pg/node/final_error.h"
 
 /* These depend on the process that asks.  The others concern the whole node. */
-#define SESSION_SERVICES	(MG_SERVE_STATEMENTS | MG_SERVE_HOST_LISTS)
+#define SESSION_SERVICES	(MG_SERVE_STATEMENTS | MG_SERVE_HOST_LISTS | MG_SERVE_WORK)
 
 /* Every statement asks, so each process remembers which rows have a test for which service. */
 static MgConditionSet
@@ -67,10 +67,12 @@ uint32
 mgrepl_condition_forbids_now(MgCondition condition)
 {
 	const MgConditionRow *row = &mgrepl_condition_table[condition];
+	uint32		yielding = row->yields ? MG_SERVE_ROUTING : 0;
 
-	if (!row->yields)
-		return row->forbids;
-	return row->forbids & (mgrepl_services_elsewhere() | ~MG_SERVE_ROUTING);
+	/* Work must be done somewhere, so any node that can write is a last resort. */
+	if ((row->forbids & MG_SERVE_WRITES) == 0)
+		yielding |= MG_SERVE_WORK;
+	return row->forbids & (mgrepl_services_elsewhere() | ~yielding);
 }
 
 static bool
@@ -112,6 +114,12 @@ bool
 mgrepl_node_serves(void)
 {
 	return mgrepl_node_takes_work() && mgrepl_node_may(MG_SERVE_CURRENT_READS);
+}
+
+bool
+mgrepl_node_defers_work(void)
+{
+	return !mgrepl_node_may(MG_SERVE_WORK) && mgrepl_node_may(MG_SERVE_WRITES);
 }
 
 /* ---- refusals ---- */

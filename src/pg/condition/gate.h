@@ -26,6 +26,19 @@ extern bool mgrepl_session_may(uint32 services);
 /* Is this node a member that can become current, so that its work for the cluster will end? */
 extern bool mgrepl_node_serves(void);
 
+/*
+ * MG_SERVE_WORK is work for the whole cluster that any member could do, such as the run of a job.
+ * A condition that permits writes forbids it only while another member offers it.  Work on a node's
+ * own data needs only mgrepl_node_takes_work().
+ *
+ * Returns true if this node could do such work, but should leave it to another member.  That member
+ * may lack the job or the subscription.  In that case, the caller does the work itself after it has
+ * waited for MG_DEFER_WORK_MS.
+ */
+extern bool mgrepl_node_defers_work(void);
+
+#define MG_DEFER_WORK_MS	15000
+
 /* Raises an error that names the first obstacle to this one service, if there is any. */
 extern void mgrepl_node_require(uint32 service);
 

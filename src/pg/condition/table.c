@@ -18,7 +18,7 @@ const MgConditionRow mgrepl_condition_table[MG_COND_COUNT] = {
 
 	[MG_COND_STOPPING] = {
 		.code = "stopping",
-		.forbids = MG_SERVE_BALANCERS,
+		.forbids = MG_SERVE_BALANCERS | MG_SERVE_WORK,
 		.test = mgrepl_server_is_stopping,
 		.keeps_sessions = true,
 		.finding = "it is shutting down",
@@ -39,7 +39,7 @@ const MgConditionRow mgrepl_condition_table[MG_COND_COUNT] = {
 	},
 	[MG_COND_DRAINED] = {
 		.code = "drained",
-		.forbids = MG_SERVE_BALANCERS,
+		.forbids = MG_SERVE_BALANCERS | MG_SERVE_WORK,
 		.test = mgrepl_is_drained,
 		.test_member = mgrepl_test_member_drained,
 		.keeps_sessions = true,
@@ -68,7 +68,7 @@ const MgConditionRow mgrepl_condition_table[MG_COND_COUNT] = {
 	[MG_COND_CLOSED] = {
 		.code = "closed",
 		.forbids = MG_SERVE_READS | MG_SERVE_WRITES | MG_SERVE_FURTHER_WRITES | MG_SERVE_ROUTING |
-			MG_SERVE_DONATING,
+			MG_SERVE_DONATING | MG_SERVE_WORK,
 		.sqlstate = ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE,
 		.spares_process = mgrepl_test_is_system_worker,
 		.is_cause = true,
@@ -85,7 +85,7 @@ const MgConditionRow mgrepl_condition_table[MG_COND_COUNT] = {
 
 	[MG_COND_VOLUME_UNAVAILABLE] = {
 		.code = "volume_unavailable",
-		.forbids = MG_SERVE_ROUTING | MG_SERVE_DONATING | MG_SERVE_DATA_VOTES,
+		.forbids = MG_SERVE_ROUTING | MG_SERVE_DONATING | MG_SERVE_DATA_VOTES | MG_SERVE_WORK,
 		.sqlstate = ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE,
 		.yields = true,
 		.is_cause = true,
@@ -99,7 +99,7 @@ const MgConditionRow mgrepl_condition_table[MG_COND_COUNT] = {
 	},
 	[MG_COND_DAMAGED] = {
 		.code = "damaged",
-		.forbids = MG_SERVE_ROUTING | MG_SERVE_DONATING | MG_SERVE_DATA_VOTES,
+		.forbids = MG_SERVE_ROUTING | MG_SERVE_DONATING | MG_SERVE_DATA_VOTES | MG_SERVE_WORK,
 		.sqlstate = ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE,
 		.test = mgrepl_is_damaged,
 		.describe = mgrepl_describe_damage,
@@ -386,7 +386,7 @@ const MgConditionRow mgrepl_condition_table[MG_COND_COUNT] = {
 	[MG_COND_UNFIT] = {
 		.code = "unfit",
 		.scope = MG_SCOPE_OF_DATABASE,
-		.forbids = MG_SERVE_STATEMENTS | MG_SERVE_ROUTING | MG_SERVE_DATA_VOTES,
+		.forbids = MG_SERVE_STATEMENTS | MG_SERVE_ROUTING | MG_SERVE_DATA_VOTES | MG_SERVE_WORK,
 		.spares_process = mgrepl_test_is_system_worker,
 		.yields = true,
 		.finding = "its server cannot handle the data",
@@ -399,7 +399,7 @@ const MgConditionRow mgrepl_condition_table[MG_COND_COUNT] = {
 	},
 	[MG_COND_RESUMING] = {
 		.code = "resuming",
-		.forbids = MG_SERVE_WRITES | MG_SERVE_HOST_LISTS | MG_SERVE_HEALTH,
+		.forbids = MG_SERVE_WRITES | MG_SERVE_HOST_LISTS | MG_SERVE_HEALTH | MG_SERVE_WORK,
 		.finding = "it has resumed the cluster, and waits for the other voters",
 		.health_text = "it waits for the other voters",
 		.consequence = "a commit would be on a minority of the disks",
@@ -409,7 +409,8 @@ const MgConditionRow mgrepl_condition_table[MG_COND_COUNT] = {
 	},
 	[MG_COND_DONATING] = {
 		.code = "donating",
-		.forbids = MG_SERVE_READS | MG_SERVE_CURRENT_READS | MG_SERVE_WRITES | MG_SERVE_ROUTING,
+		.forbids = MG_SERVE_READS | MG_SERVE_CURRENT_READS | MG_SERVE_WRITES | MG_SERVE_ROUTING |
+			MG_SERVE_WORK,
 		.test = mgrepl_donor_rejects_clients,
 		.spares_process = mgrepl_donor_spares_process,
 		.is_intended = true,
@@ -421,7 +422,7 @@ const MgConditionRow mgrepl_condition_table[MG_COND_COUNT] = {
 	},
 	[MG_COND_READ_ONLY] = {
 		.code = "read_only",
-		.forbids = MG_SERVE_HEALTH,
+		.forbids = MG_SERVE_HEALTH | MG_SERVE_WORK,
 		.is_intended = true,
 		.finding = "it is read-only by default",
 		.health_text = "default_transaction_read_only is on",
@@ -432,7 +433,7 @@ const MgConditionRow mgrepl_condition_table[MG_COND_COUNT] = {
 	[MG_COND_APPLY_STALLED] = {
 		.code = "apply_stalled",
 		.forbids = MG_SERVE_CURRENT_READS | MG_SERVE_WRITES | MG_SERVE_HOST_LISTS |
-			MG_SERVE_HEALTH,
+			MG_SERVE_HEALTH | MG_SERVE_WORK,
 		.test = mgrepl_test_apply_stalled,
 		.describe = mgrepl_describe_state,
 		.is_cause = true,
@@ -446,7 +447,7 @@ const MgConditionRow mgrepl_condition_table[MG_COND_COUNT] = {
 	},
 	[MG_COND_COMMITS_BLOCKED] = {
 		.code = "commits_blocked",
-		.forbids = MG_SERVE_HOST_LISTS | MG_SERVE_HEALTH,
+		.forbids = MG_SERVE_HOST_LISTS | MG_SERVE_HEALTH | MG_SERVE_WORK,
 		.test = mgrepl_node_stands_still,
 		.describe = mgrepl_describe_next_commit,
 		.finding = "its commits are blocked",

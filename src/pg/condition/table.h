@@ -22,7 +22,8 @@
 #define MG_SERVE_HEALTH_READ	0x040	/* /health/read */
 #define MG_SERVE_DONATING		0x080
 #define MG_SERVE_DATA_VOTES		0x100	/* its data counts as evidence against another node's */
-#define MG_SERVE_COUNT			9
+#define MG_SERVE_WORK			0x200	/* work that any member could do; see gate.h */
+#define MG_SERVE_COUNT			10
 
 #define MG_SERVE_STATEMENTS \
 	(MG_SERVE_READS | MG_SERVE_CURRENT_READS | MG_SERVE_WRITES | MG_SERVE_FURTHER_WRITES)

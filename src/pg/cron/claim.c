@@ -19,18 +19,21 @@
 #include "utils/timestamp.h"
 #include "utils/wait_event.h"
 
+#include "pg/condition/gate.h"
 #include "pg/cron/claim.h"
 #include "pg/node/error.h"
 #include "pg/node/final_error.h"
 #include "pg/node/shmem.h"
 #include "pg/submit/message.h"
 #include "pg/submit/reservation.h"
+#include "pg/submit/wait.h"
 #include "pg/util/waits.h"
 #include "pg/writeset/key_hash.h"
 #include "pg/writeset/message_kinds.h"
 
 #define CLAIM_TRIES		20
 #define RETRY_PAUSE_MS	1000L
+#define DEFER_POLL_MS	100L
 
 /* pg_cron starts a queued run before the process of the previous one has exited. */
 #define EXIT_POLLS		40
@@ -206,27 +209,53 @@ send_message(bool (*prepare) (MgMessage *message))
 
 /* ---- the start of a run ---- */
 
+/* Returns the result that a claim would have now. */
+static MgClaimResult
+examine_run(int64 job, pg_time_t scheduled)
+{
+	pg_time_t	now = timestamptz_to_time_t(GetCurrentTimestamp());
+	const Claim *last;
+	MgClaimResult result;
+
+	LWLockAcquire(mgrepl_shared->status_lock, LW_SHARED);
+	last = find_claim(job);
+	if (last == NULL || last->scheduled > now + CLOCK_ERROR_S)
+		result = MG_CLAIM_GRANTED;
+	else if (last->scheduled >= scheduled)
+		result = MG_CLAIM_TAKEN;
+	else
+		result = is_running(last) ? MG_CLAIM_BUSY : MG_CLAIM_GRANTED;
+	LWLockRelease(mgrepl_shared->status_lock);
+	return result;
+}
+
 static bool
 prepare_claim(MgMessage *message)
 {
-	pg_time_t	now = timestamptz_to_time_t(GetCurrentTimestamp());
 	const MgMemberInfo *self;
-	const Claim *last;
 
 	LWLockAcquire(mgrepl_shared->status_lock, LW_SHARED);
 	self = find_member(mgrepl_shared->self_id);
 	sending.member = self != NULL ? self->id : 0;
 	sending.life = self != NULL ? self->life : 0;
-	last = find_claim(sending.job);
-	if (last == NULL || last->scheduled > now + CLOCK_ERROR_S)
-		verdict = MG_CLAIM_GRANTED;
-	else if (last->scheduled >= sending.scheduled)
-		verdict = MG_CLAIM_TAKEN;
-	else
-		verdict = is_running(last) ? MG_CLAIM_BUSY : MG_CLAIM_GRANTED;
 	LWLockRelease(mgrepl_shared->status_lock);
+	verdict = examine_run(sending.job, sending.scheduled);
 	fill_message(message);
 	return verdict == MG_CLAIM_GRANTED;
+}
+
+/*
+ * A node that defers work lets the other members claim first.  It cannot skip the run: their
+ * schedulers may not be running, or may have skipped it because the previous run was in progress.
+ */
+static void
+let_others_claim(int64 job, pg_time_t scheduled)
+{
+	int64		deadline = mgrepl_deadline(MG_DEFER_WORK_MS);
+
+	while (mgrepl_node_defers_work() && examine_run(job, scheduled) == MG_CLAIM_GRANTED &&
+		   !mgrepl_deadline_passed(deadline))
+		mgrepl_sleep(DEFER_POLL_MS, MG_WAIT_ANSWER);
 }
 
 static bool
@@ -265,6 +294,7 @@ mgrepl_cron_claim(int64 job, pg_time_t scheduled)
 	registered = true;
 	for (int i = 0; i < EXIT_POLLS && earlier_run_is_here(job, scheduled); i++)
 		mgrepl_sleep(EXIT_POLL_MS, MG_WAIT_SESSION);
+	let_others_claim(job, scheduled);
 	for (int tries = 0; tries < CLAIM_TRIES; tries++)
 	{
 		sending = (Claim) {.job = job, .scheduled = scheduled, .pid = MyProcPid};

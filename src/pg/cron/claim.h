@@ -28,6 +28,7 @@ extern void mgrepl_cron_shmem_init(void);
 /*
  * Claims the run of a job that is scheduled for the given time.  The run lasts until this process
  * exits.  The claim is not part of the caller's transaction.  Raises errors as a COMMIT does.
+ * A node that defers work (pg/condition/gate.h) first waits for another member's claim.
  */
 extern MgClaimResult mgrepl_cron_claim(int64 job, pg_time_t scheduled);
 

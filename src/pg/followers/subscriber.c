@@ -16,8 +16,10 @@
 #include <unistd.h>
 
 #include "access/xact.h"
+#include "access/xlog.h"
 #include "catalog/pg_subscription_rel.h"
 #include "miscadmin.h"
+#include "postmaster/interrupt.h"
 #include "replication/logicalworker.h"
 #include "replication/origin.h"
 #include "replication/walreceiver.h"
@@ -45,6 +47,7 @@
 #include "pg/util/compat.h"
 #include "pg/util/guc.h"
 #include "pg/util/session.h"
+#include "pg/util/waits.h"
 #include "pg/writeset/ready.h"
 
 /* How often a worker checks whether it should leave the publisher's slot to another node */
@@ -60,6 +63,7 @@ static enum
 }			phase = WORKER_NEW;
 
 static MgSubRow row;
+static MgConditionSet offered_for = 0;	/* no other node took the slot despite these conditions */
 static List *partitions = NIL;	/* OIDs of those that the last message changed */
 static RepOriginId released = InvalidRepOriginId;
 static WalReceiverFunctionsType *libpq;
@@ -96,6 +100,43 @@ stop_unless_ready(void)
 {
 	if (!mgrepl_node_serves())
 		stop("this node does not accept writes");
+}
+
+/* The conditions because of which another node should have the subscription */
+static MgConditionSet
+reasons_to_defer(void)
+{
+	return mgrepl_node_defers_work() ? mgrepl_node_obstacles(MG_SERVE_WORK) : 0;
+}
+
+/* Subscriptions are node-local, so only an attempt shows whether another node has this one. */
+static void
+let_others_take_slot(void)
+{
+	int64		deadline = mgrepl_deadline(MG_DEFER_WORK_MS + (int64) wal_retrieve_retry_interval);
+
+	while ((offered_for = reasons_to_defer()) != 0 && !mgrepl_deadline_passed(deadline))
+	{
+		mgrepl_sleep(RECHECK_MS, MG_WAIT_ANSWER);
+
+		/* The end of a drain is a change of a setting. */
+		if (ConfigReloadPending)
+		{
+			ConfigReloadPending = false;
+			ProcessConfigFile(PGC_SIGHUP);
+		}
+	}
+}
+
+/* Releases the slot once for each new condition.  A table copy cannot move, so it continues. */
+static void
+stop_if_deferring(void)
+{
+	MgConditionSet reasons = am_tablesync_worker() ? 0 : reasons_to_defer();
+
+	if ((reasons & ~offered_for) != 0)
+		stop("this node has a condition, and offers the subscription to other nodes");
+	offered_for = reasons;
 }
 
 static void
@@ -147,6 +188,7 @@ start_streaming(WalReceiverConn *conn, const WalRcvStreamOptions *requested)
 	if (am_tablesync_worker())
 		return (libpq->walrcv_startstreaming) (conn, &options);
 
+	let_others_take_slot();
 	StartTransactionCommand();
 	row.text = MemoryContextStrdup(TopMemoryContext,
 								   mgrepl_publisher_identify(conn, options.slotname));
@@ -202,6 +244,7 @@ recheck(void)
 		return;
 	due = mgrepl_deadline(RECHECK_MS);
 	stop_unless_ready();
+	stop_if_deferring();
 	StartTransactionCommand();
 	if (!mgrepl_sub_rows_read(&now) || now.fence != row.fence)
 		stop_fenced();

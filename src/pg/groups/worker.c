@@ -27,6 +27,7 @@
 
 #include "pg/admin/group_report.h"
 #include "pg/commit/token.h"
+#include "pg/condition/gate.h"
 #include "pg/groups/worker.h"
 #include "pg/node/database_map.h"
 #include "pg/node/shmem.h"
@@ -47,18 +48,20 @@ typedef struct Job
 {
 	const char *sql;			/* runs in its own transaction, as a superuser */
 	int			period_ms;
+	bool		is_shared;		/* any member can do it, and damage could mislead it */
 	int			last_error;		/* an error that repeats itself is logged once */
 	int64		due_us;
 } Job;
 
 static Job	jobs[] = {
-	{"SELECT mgrepl.groups_resolve()", 1000},
+	{"SELECT mgrepl.groups_resolve()", 1000, true},
 	{"SELECT mgrepl.group_report_refresh()", 5000},
 	{"SELECT mgrepl.groups_end_orphans()", 5000},
 	{"SELECT mgrepl.break_group_deadlocks()", 500},
 	{"SELECT mgrepl.analyze_shards(name) FROM mgrepl.groups", 60000},
 	{"SELECT mgrepl.move_step(id, true) FROM (SELECT id FROM mgrepl_groups.moves WHERE "
-	 "updated < now() - interval '20 s' ORDER BY random() LIMIT 1 FOR UPDATE SKIP LOCKED) m", 2000},
+	 "updated < now() - interval '20 s' ORDER BY random() LIMIT 1 FOR UPDATE SKIP LOCKED) m", 2000,
+	 true},
 	{SINCE_1_5("groups_upgrade"), 5000},
 	{SINCE_1_5("group_ddl_drop_unfinished_indexes"), 10000},
 };
@@ -260,7 +263,8 @@ mgrepl_groups_main(const MgWork *work)
 	while (may_stay(&has_groups))
 	{
 		for (size_t i = 0; i < lengthof(jobs); i++)
-			if (mgrepl_now_us() >= jobs[i].due_us)
+			if (mgrepl_now_us() >= jobs[i].due_us &&
+				(!jobs[i].is_shared || mgrepl_node_may(MG_SERVE_WORK)))
 				run_job(&jobs[i]);
 		if (mgrepl_work_must_make_room())
 			return;

@@ -47,10 +47,12 @@ sub damage
 # ---- the table ----
 my $page = slurp_file("$FindBin::Bin/../../../docs/reference/conditions.md") =~ s/.*^## All conditions$//msr;
 my $rows = $c->sql(1, q{SELECT format('| %s | %s | %s | %s | %s |', condition, scope, finding,
-		CASE cardinality(forbids) WHEN 0 THEN 'nothing' WHEN 9 THEN 'everything'
+		CASE cardinality(forbids) WHEN 0 THEN 'nothing' WHEN 10 THEN 'everything'
 			ELSE array_to_string(forbids, ', ') END || CASE WHEN yields THEN ' (yields)' ELSE '' END,
 		clears) FROM mgrepl.condition_type_rows()});
 is(join("\n", $page =~ /^[|] `.*/gm) =~ s/`//gr, $rows, 'the manual lists the table');
+is($c->sql(1, q{SELECT string_agg(condition, ' ') FROM mgrepl.condition_type_rows()
+	WHERE 'writes' = ANY (forbids) AND 'work' <> ALL (forbids)}), '', 'a node that cannot write offers no work');
 
 my %raised = map { $_ => 1 } map { @{ $_->{raises} // [] } } values %MgMishaps::all;
 is(join(' ', grep { !$raised{$_} } $rows =~ /^[|] (\w+)/gm), '', 'each row has a mishap that raises it');
