@@ -559,7 +559,7 @@ try_again(const MgOrderEntry *entry, const ErrorData *error, bool *alone, int *h
 	}
 	if (action == MG_ACTION_WAIT)
 	{
-		/* A new process has the dynamic_library_path that ALTER DATABASE has set meanwhile.  An idle one is old, too. */
+		/* Only a new process sees a dynamic_library_path that ALTER DATABASE has set meanwhile. */
 		if (mgrepl_error_is_library_load(error) && began_behind < mgrepl_order_committed())
 			leave(entry, error);
 		wait_until_it_may_pass(entry, error);
@@ -577,8 +577,8 @@ try_again(const MgOrderEntry *entry, const ErrorData *error, bool *alone, int *h
 	leave_to_new_process(entry, error);
 	if (mgrepl_error_class_is_damage(error_class))
 		mgrepl_damage_record(error->message, mgrepl_damage_kind_of(error));
-	return hold_still(entry, error,
-					  action == MG_ACTION_LEAVE ? MG_FAILURE_DAMAGED : failure_of(error->sqlerrcode));
+	return hold_still(entry, error, action == MG_ACTION_LEAVE ? MG_FAILURE_DAMAGED :
+					  failure_of(error->sqlerrcode));
 }
 
 /* Returns how many of the group are committed: all, or the rest has to go back. */
