@@ -1,7 +1,7 @@
 /*
  * bgworkers/provider/kept.c - see kept.h.
  *
- * The record overrides the permit for an automatic rebuild (permit.c), whichever was written first.
+ * The record overrides the permit for an automatic rebuild (mark.c), whichever was written first.
  * An unreadable record still counts, with unknown seqnos.
  */
 #include "bgworkers/provider/kept.h"

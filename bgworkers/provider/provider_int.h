@@ -279,8 +279,6 @@ extern void mgrepl_provider_maybe_rejoin(void);
 /* Makes the node INCONSISTENT.  Call it before anything after the cause becomes part of the data. */
 extern void mgrepl_provider_mark_as_different(mg_seqno seqno, const char *why);
 
-/* ---- bgworkers/provider/permit.c ---- */
-
 /* Before mgrepl_provider_mark_as_different() with the same reason, if a majority disagrees with this node. */
 extern void mgrepl_provider_permit_rebuild(const char *why);
 extern bool mgrepl_provider_rebuild_is_permitted(void);

@@ -5,7 +5,7 @@
  * pg/sst/rebuild.h.  It always keeps the old data, and nothing here ever removes a kept copy:
  * the node stops rebuilding when it has too many.
  *
- * After a crash, the inconsistency marker and the permit (permit.c) start the rebuild again.
+ * After a crash, the inconsistency marker and the permit (mark.c) start the rebuild again.
  * pg/sst/swap.h makes the transfer itself crash-safe.
  */
 #include "postgres.h"
