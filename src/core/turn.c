@@ -114,6 +114,10 @@ is_over(const mg_node *node)
 	MG_ASSERT(kind != MG_TURN_NONE && idle_us >= 0);
 	if (holder != NULL && holder->request.ticket == turn->request.ticket)
 		return false;
+
+	/* That request stays until the holder stops, and the holder need not be SYNCED. */
+	if (holder != NULL && kind == MG_TURN_SPACE)
+		return true;
 	if (idle_us > (kind == MG_TURN_EXPEL ? EXPEL_US : node->turns.abandoned_us))
 		return true;
 	if (mg_view_find_name(&node->view, turn->request.subject) < 0)
@@ -165,10 +169,14 @@ lead(mg_node *node)
 
 /* ---- reports ---- */
 
+/*
+ * Release 1.6 ignores a whole report that has an unknown kind.  So MG_TURN_SPACE is sent as a
+ * repair with an even ticket, which that release keeps and passes on.  Other tickets are odd.
+ */
 static void
 put_request(mg_buf *to, const mg_turn_request *request)
 {
-	mg_buf_put_u8(to, request->kind);
+	mg_buf_put_u8(to, request->kind == MG_TURN_SPACE ? MG_TURN_REPAIR : request->kind);
 	mg_buf_put_u64(to, request->ticket);
 	mg_buf_put_text(to, request->subject);
 }
@@ -179,7 +187,9 @@ read_request(mg_reader *r, mg_turn_request *request)
 	request->kind = mg_read_u8(r);
 	request->ticket = mg_read_u64(r);
 	mg_read_text(r, request->subject, sizeof(request->subject));
-	r->bad = r->bad || request->kind >= MG_TURN_KIND_COUNT;
+	r->bad = r->bad || request->kind >= MG_TURN_SPACE;
+	if (request->kind == MG_TURN_REPAIR && request->ticket % 2 == 0)
+		request->kind = MG_TURN_SPACE;
 }
 
 static void
@@ -301,6 +311,8 @@ mg_turn_input(mg_node *node, const mg_input *in)
 	{
 		request->kind = in->flags;
 		request->ticket = mg_mix64(node->config.incarnation ^ mg_mix64(in->seqno)) | 1;
+		if (in->flags == MG_TURN_SPACE)
+			request->ticket = request->ticket << 1;
 		snprintf(request->subject, sizeof(request->subject), "%s",
 				 in->flags == MG_TURN_EXPEL && in->text != NULL ? in->text : node->config.name);
 	}

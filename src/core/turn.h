@@ -22,7 +22,7 @@
 
 #include "core/node.h"
 
-/* These values are sent to other members. */
+/* These values are sent to other members, except the last: see put_request(). */
 typedef enum mg_turn_kind
 {
 	MG_TURN_NONE = 0,
@@ -33,6 +33,7 @@ typedef enum mg_turn_kind
 	MG_TURN_REPAIR,				/* a rebuild that no operator has asked for */
 	MG_TURN_LEAVE,				/* it resigns */
 	MG_TURN_EXPEL,				/* it cuts another member off */
+	MG_TURN_SPACE,				/* it is absent while its disk is full (core/step_aside.h) */
 	MG_TURN_KIND_COUNT
 } mg_turn_kind;
 
@@ -41,6 +42,7 @@ typedef enum mg_turn_kind
 #define MG_OFFERS_DONATING	0x02
 #define MG_OFFERS_COVER		0x04	/* it stands in for a data node that has no vote any more */
 #define MG_OFFERS_FOLLOWING	0x08	/* it lets the leadership follow a sole writer */
+#define MG_OFFERS_SPACE		0x10	/* all its volumes have ample space; never set by release 1.6 */
 
 typedef enum mg_obstacle
 {
@@ -50,7 +52,8 @@ typedef enum mg_obstacle
 	MG_OBSTACLE_TAKEN,			/* by the named node */
 	MG_OBSTACLE_MAJORITY,
 	MG_OBSTACLE_CLIENTS,		/* no other member takes them */
-	MG_OBSTACLE_DONOR
+	MG_OBSTACLE_DONOR,
+	MG_OBSTACLE_SPACE			/* the members with ample space are no majority */
 } mg_obstacle;
 
 typedef struct mg_turn_answer
@@ -67,6 +70,9 @@ extern mg_turn_answer mg_node_turn_check(const mg_node *node, mg_turn_kind kind)
 
 /* Is a voter absent or silent, so that one more failure would end the majority? */
 extern bool mg_node_lacks_spare_vote(const mg_node *node);
+
+/* Is this the only present data member of a cluster that normally has more? */
+extern bool mg_node_is_only_copy(const mg_node *node);
 
 typedef struct mg_turn_request
 {

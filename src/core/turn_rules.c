@@ -109,6 +109,12 @@ answer(mg_obstacle obstacle, const char *name)
 	return result;
 }
 
+static bool
+is_automatic(mg_turn_kind kind)
+{
+	return kind == MG_TURN_REPAIR || kind == MG_TURN_SPACE;
+}
+
 /* Does the current turn exclude this request of the named node? */
 static bool
 is_taken(const mg_node *node, const char *name, const mg_turn_request *request)
@@ -128,8 +134,8 @@ is_taken(const mg_node *node, const char *name, const mg_turn_request *request)
 		strcmp(request->subject, turn->request.subject) == 0)
 		return false;
 
-	/* A repair must not interrupt the operator's command on the same node. */
-	if (request->kind == MG_TURN_REPAIR && turn->request.kind != MG_TURN_REPAIR)
+	/* An automatic absence must not interrupt the operator's command on the same node. */
+	if (is_automatic(request->kind) && turn->request.kind != request->kind)
 		return true;
 	return strcmp(turn->holder, name) != 0 || strcmp(turn->request.subject, request->subject) != 0;
 }
@@ -143,7 +149,7 @@ keeps_majority(const mg_node *node, uint32_t others, uint32_t m, mg_turn_kind ki
 	MG_ASSERT((others & MG_VOTER_BIT(m)) == 0);
 
 	/* A drained member may be about to be stopped by hand, without a turn. */
-	if (kind == MG_TURN_REPAIR)
+	if (is_automatic(kind))
 		for (uint32_t o = 0; o < view->n; o++)
 			if (is_drained(node, o))
 				others &= ~MG_VOTER_BIT(o);
@@ -157,6 +163,7 @@ keeps_majority(const mg_node *node, uint32_t others, uint32_t m, mg_turn_kind ki
 				mg_view_is_majority(view, others, MG_VOTER_BIT(m));
 		case MG_TURN_REPAIR:
 		case MG_TURN_EXPEL:
+		case MG_TURN_SPACE:
 			return mg_view_is_majority(view, others, 0);
 		case MG_TURN_NONE:
 		case MG_TURN_WORK:
@@ -165,6 +172,18 @@ keeps_majority(const mg_node *node, uint32_t others, uint32_t m, mg_turn_kind ki
 			break;
 	}
 	return true;
+}
+
+/* A full member goes only if those with ample space can serve by themselves, and take clients. */
+static mg_obstacle
+find_need_of_space(const mg_node *node, uint32_t others, uint32_t m)
+{
+	for (uint32_t o = 0; o < node->view.n; o++)
+		if (node->view.members[o].role == MG_ROLE_DATA && !offers(node, o, MG_OFFERS_SPACE))
+			others &= ~MG_VOTER_BIT(o);
+	if (!keeps_majority(node, others, m, MG_TURN_SPACE))
+		return MG_OBSTACLE_SPACE;
+	return any_offers(node, others, MG_OFFERS_CLIENTS) ? MG_OBSTACLE_NONE : MG_OBSTACLE_CLIENTS;
 }
 
 /* What would the cluster lack without the member at position "m"? */
@@ -182,6 +201,8 @@ find_need(const mg_node *node, uint32_t working, uint32_t m, mg_turn_kind kind)
 		return MG_OBSTACLE_DONOR;
 	if (!keeps_majority(node, others, m, kind))
 		return MG_OBSTACLE_MAJORITY;
+	if (kind == MG_TURN_SPACE)
+		return find_need_of_space(node, others, m);
 	if (kind == MG_TURN_WORK || kind == MG_TURN_LEAVE || kind == MG_TURN_EXPEL ||
 		any_offers(node, others, MG_OFFERS_CLIENTS))
 		return MG_OBSTACLE_NONE;
@@ -227,7 +248,9 @@ mg_turn_judge(const mg_node *node, mg_member_id id, const mg_turn_request *reque
 	uint32_t	working = mg_turn_working(node);
 
 	MG_ASSERT(request->kind < MG_TURN_KIND_COUNT && report != NULL);
-	if (asker < 0 || !report->is_settled)
+
+	/* A member can run out of space while it catches up, and then never becomes SYNCED. */
+	if (asker < 0 || (!report->is_settled && request->kind != MG_TURN_SPACE))
 		return answer(MG_OBSTACLE_NOT_SYNCED, node->config.name);
 	if (!mg_leader_is_there(node) || node->view.id != node->latest.id)
 		return answer(MG_OBSTACLE_PENDING, "");
@@ -280,4 +303,21 @@ mg_node_lacks_spare_vote(const mg_node *node)
 		if (!mg_view_is_majority(view, heard & ~MG_VOTER_BIT(m), 0))
 			return true;
 	return false;
+}
+
+bool
+mg_node_is_only_copy(const mg_node *node)
+{
+	const mg_view *view = &node->view;
+	bool		misses_data = !view->keeps_votes && view->n > 1;	/* absentees are not listed */
+
+	for (uint32_t m = 0; m < mg_view_size(view); m++)
+	{
+		if (view->members[m].role != MG_ROLE_DATA || view->members[m].id == node->self)
+			continue;
+		if (m < view->n)
+			return false;
+		misses_data = true;
+	}
+	return misses_data && mg_state_is_synced(node->state);
 }

@@ -1055,7 +1055,7 @@ fault_run(world *w)
 		heal(w, -1);
 	converge(w);
 	w->settled = w->n_history;
-	if (sole_writer_scene(w) || (w->takes_turns && turns_scene(w)))
+	if (sole_writer_scene(w) || (w->takes_turns && turns_scene(w)) || space_scene(w))
 		heal(w, -1);
 	else if ((w->kinds & BIT(FAULT_branch)) != 0 && percent(w, 50))
 		majority_is_given_up(w);

@@ -283,6 +283,8 @@ host_start(world *w, sim_host *h)
 		  (unsigned long long) h->log.first, (unsigned long long) h->log.last,
 		  h->log.damaged ? ", damaged" : "", h->have_saved ? "" : ", no identity");
 	rules_feed(w, h);
+	if (space_round(w, h))
+		return;
 
 	/* Also without an identity: the log is there, and who begins a cluster with these data goes on behind its end. */
 	if ((mg_replica_restore(&h->replica) == MG_OK) != h->have_saved || !mg_replica_recover(&h->replica, h->delivered))
@@ -645,6 +647,7 @@ on_effect(void *arg, const mg_effect *e, const char *text, const char *hint)
 			break;
 		case MG_FX_DIRECT:
 			resume_receive(w, h, text, e->len);
+			space_receive(w, h, text, e->len);
 			break;
 		case MG_FX_LOG:
 			TRACE(w, h->index, "%s", text);
@@ -739,7 +742,7 @@ host_round(world *w, sim_host *h)
 	int			turn = (int) rnd(w, 3);
 
 	h->round_us = 0;
-	if (!h->running || h->paused || branch_stray_round(w, h))
+	if (!h->running || h->paused || branch_stray_round(w, h) || space_round(w, h))
 		return;
 	mg_replica_begin(&h->replica, host_time(w, h));
 	apply_outcomes(w, h);

@@ -17,6 +17,7 @@
 
 #include "core/node.h"
 #include "core/trx.h"
+#include "core/step_aside.h"
 #include "core/turn.h"
 #include "core/writeset.h"
 #include "host/replica.h"
@@ -50,7 +51,7 @@
 	X(redials) X(links_holed) X(large_packets_lost) X(frames_astray) \
 	X(thin_payload) X(thin_carried) X(frames_compressible) X(relayed) X(sick_relays) \
 	X(starved) X(all_starved) X(leaders_relieved) X(all_shut_down) X(writers_followed) \
-	X(turns) X(turns_abandoned) X(rebuilds) \
+	X(turns) X(turns_abandoned) X(rebuilds) X(stepped_aside) X(stayed_full) X(returned_needed) X(returned_with_space) \
 	X(clean_stops) X(absences) X(returns) X(expulsions) X(rule_changes) X(stop_scenes) X(resume_scenes) X(damaged_members) \
 	X(reservations_renewed) X(drafts_below_floor) \
 	X(unlocked_passed) X(unlocked_refused) \
@@ -413,6 +414,8 @@ typedef struct sim_host
 	mg_turn_kind turn;			/* its request */
 	uint64_t	n_turns;
 	bool		refuses_donating;	/* as it reports to turns */
+	int64_t		room;			/* on its disk, in the scene of space.c */
+	mg_step_aside aside;
 	mg_quorum_rule quorum;		/* its configuration */
 	bool		may_go;			/* it was asked to leave, or expelled */
 	uint32_t	votes;			/* by the ledger of voters.c */
@@ -578,6 +581,7 @@ typedef struct world
 	bool		spoils;			/* some writesets cannot be applied */
 	bool		takes_turns;
 	bool		follows_writer;
+	bool		counts_space;	/* the scene of space.c is running */
 	sim_host   *turn_holder;	/* in the scene of turns.c */
 	bool		has_voters;		/* views keep votes ... */
 	bool		changes_rule;	/* ... at times */
@@ -950,7 +954,14 @@ extern bool voters_lack_majority(const world *w);
 extern void voters_follow_view(world *w, const mg_view *view);
 extern void voters_check_durable(world *w, const sim_host *by, mg_seqno seqno, uint64_t hash);
 extern bool voters_are_arbitrated(const mg_view *view);	/* may its present members count alone? */
+extern void voters_stop_cleanly(world *w, sim_host *h, int64_t restart_in_us);
 extern bool voters_stop_and_start(world *w);
+
+/* ---- space.c ---- */
+extern void space_complete_turn(world *w, sim_host *h, mg_input *in);
+extern void space_receive(world *w, sim_host *h, const void *bytes, size_t len);
+extern bool space_round(world *w, sim_host *h);
+extern bool space_scene(world *w);
 
 /* ---- turns.c ---- */
 extern void turns_tell(world *w, sim_host *h);

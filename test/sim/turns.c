@@ -20,7 +20,9 @@ turns_tell(world *w, sim_host *h)
 	in.offset = MG_OFFERS_CLIENTS | (h->refuses_donating ? 0 : MG_OFFERS_DONATING);
 	if (w->follows_writer && !h->refuses_following)
 		in.offset |= MG_OFFERS_FOLLOWING;
-	if ((w->takes_turns || w->follows_writer) && h->role == MG_ROLE_DATA)
+	if (w->counts_space && h->role == MG_ROLE_DATA)
+		space_complete_turn(w, h, &in);
+	if ((w->takes_turns || w->follows_writer || w->counts_space) && h->role == MG_ROLE_DATA)
 		host_feed(w, h, &in);
 }
 

@@ -155,8 +155,8 @@ stop_call(world *w, int a, int life)
 	host_crash(w, h, CRASH_KILL, h->restart_in_us);
 }
 
-static void
-stop_cleanly(world *w, sim_host *h, int64_t restart_in_us)
+void
+voters_stop_cleanly(world *w, sim_host *h, int64_t restart_in_us)
 {
 	mg_input	in = {.type = MG_IN_LEAVE,.peer = -1,.slot = -1,.up = true};
 
@@ -285,7 +285,7 @@ voters_act(world *w, int a, int b)
 	else if (percent(w, 15))
 		expel(w, h);
 	else if (w->stops && last_view(w)->keeps_votes && !w->changes_rule)
-		stop_cleanly(w, h, between(w, 100 * MS, 8 * SECOND));
+		voters_stop_cleanly(w, h, between(w, 100 * MS, 8 * SECOND));
 }
 
 /* ---- any majority serves ---- */
@@ -354,7 +354,7 @@ voters_stop_and_start(world *w)
 		if (h->out)
 			continue;
 		h->gone = true;
-		stop_cleanly(w, h, -1);
+		voters_stop_cleanly(w, h, -1);
 		(void) fault_run_until(w, 2 * STOP_PATIENCE_US, has_stopped);
 		host_crash(w, h, CRASH_KILL, -1);	/* one without a majority just ends */
 		fault_run_for(w, between(w, 0, SECOND));
