@@ -49,8 +49,8 @@ transfer_is_running(void)
 		mgrepl_swap_phase() == MG_SWAP_READY;
 }
 
-static bool
-command_is_pending(void)
+bool
+mgrepl_provider_command_is_pending(void)
 {
 	uint32		stage = STAGE_ORPHANED;
 
@@ -61,12 +61,12 @@ command_is_pending(void)
 static bool
 rebuild_is_asked(void)
 {
-	return command_is_pending() && mgrepl_shared->command.kind == MG_COMMAND_REBUILD;
+	return mgrepl_provider_command_is_pending() &&
+		mgrepl_shared->command.kind == MG_COMMAND_REBUILD;
 }
 
-/* Sessions give commands only to a provider that has announced itself. */
-static void
-accept_commands(void)
+void
+mgrepl_provider_accept_commands(void)
 {
 	SpinLockAcquire(&mgrepl_shared->monitor.mutex);
 	mgrepl_shared->provider_procno = MgMyProcno();
@@ -100,7 +100,7 @@ log_change(const MgFinding *finding, MgFinding *logged)
 static void
 refuse_command(const MgFinding *finding)
 {
-	if (!command_is_pending() || rebuild_is_asked())
+	if (!mgrepl_provider_command_is_pending() || rebuild_is_asked())
 		return;
 	mgrepl_me.asked = true;
 	mgrepl_provider_answer(false, finding->detail, finding->remedy);
@@ -133,7 +133,7 @@ mgrepl_provider_wait_until_fit(void)
 		if (has_failed || mgrepl_condition_find(MG_COND_REINDEXING, InvalidOid, &finding))
 		{
 			log_change(&finding, &logged);
-			accept_commands();
+			mgrepl_provider_accept_commands();
 
 			/* A diverged node applies nothing, and needs its core for the automatic rebuild. */
 			is_unfit = rebuild_is_asked() || transfer_is_running() ||

@@ -22,4 +22,8 @@ extern void mgrepl_provider_exit_if_unfit(void);
 /* Call this with each status.  It starts the checks that are due on a running node. */
 extern void mgrepl_provider_tend_checks(void);
 
+/* For waits before the main loop.  Sessions give commands only after the first of these calls. */
+extern void mgrepl_provider_accept_commands(void);
+extern bool mgrepl_provider_command_is_pending(void);
+
 #endif							/* MGREPL_PROVIDER_FIT_H */

@@ -50,6 +50,7 @@
 #include "bgworkers/provider/reservations.h"
 #include "bgworkers/provider/reads.h"
 #include "bgworkers/provider/resume.h"
+#include "bgworkers/provider/step_aside.h"
 #include "bgworkers/provider/turn.h"
 #include "bgworkers/provider/volumes.h"
 #include "bgworkers/provider/voters.h"
@@ -669,6 +670,7 @@ mgrepl_provider_main(Datum arg)
 	resumes = mgrepl_provider_wait_until_fit();
 	mgrepl_condition_unblock_start();
 	mgrepl_provider_node_make();
+	mgrepl_step_aside_wait();
 	if (resumes)
 		mgrepl_provider_node_resume();
 	mgrepl_provider_exit_if_halted();

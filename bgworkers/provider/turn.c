@@ -4,7 +4,9 @@
 #include "postgres.h"
 
 #include "bgworkers/provider/provider_int.h"
+#include "bgworkers/provider/step_aside.h"
 #include "bgworkers/provider/turn.h"
+#include "bgworkers/provider/volumes.h"
 #include "host/os/clock.h"
 #include "pg/admin/health.h"
 #include "pg/commit/verify_shared.h"
@@ -16,8 +18,8 @@
 #define ABANDONED_US	(5 * USECS_PER_MINUTE)
 #define REPAIR_WAIT_US	(10 * USECS_PER_SEC)	/* for an answer; verification pauses meanwhile */
 
-/* Distinguishes the numbers of repairs from those of sessions. */
-#define REPAIR_NUMBER	(UINT64CONST(1) << 63)
+/* Distinguishes the numbers of automatic requests from those of sessions. */
+#define AUTOMATIC		(UINT64CONST(1) << 63)
 
 static int64 repair_asked_us;	/* 0: the verifier has no request */
 
@@ -43,7 +45,7 @@ own_offers(void)
 			offers |= MG_OFFERS_DONATING;
 	}
 	pfree(rows);
-	return offers;
+	return offers | (mgrepl_volumes_own()->is_ample ? MG_OFFERS_SPACE : 0);
 }
 
 static void
@@ -87,6 +89,7 @@ static void
 tell_core(const MgTurnRequest *request)
 {
 	mg_input	in = mgrepl_provider_input(MG_IN_TURN);
+	uint64		aside = mgrepl_step_aside_request(request->pid == 0 && repair_asked_us == 0);
 
 	in.offset = own_offers();
 	in.total = ABANDONED_US;
@@ -99,7 +102,12 @@ tell_core(const MgTurnRequest *request)
 	else if (repair_asked_us != 0)
 	{
 		in.flags = MG_TURN_REPAIR;
-		in.seqno = REPAIR_NUMBER | (uint64) repair_asked_us;
+		in.seqno = AUTOMATIC | (uint64) repair_asked_us;
+	}
+	else if (aside != 0)
+	{
+		in.flags = MG_TURN_SPACE;
+		in.seqno = AUTOMATIC | aside;
 	}
 	mgrepl_provider_step(&in);
 }
@@ -126,6 +134,7 @@ mgrepl_provider_tend_turn(void)
 	mgrepl_turn_publish(&status);
 	if (repair_view != 0)
 		answer_verifier(repair_view, &request, &status);
+	mgrepl_step_aside_tend();
 }
 
 void

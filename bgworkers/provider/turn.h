@@ -2,7 +2,7 @@
  * bgworkers/provider/turn.h - passes requests for the turn to the core, and publishes the answers.
  *
  * A request is that of a session (pg/node/turn.h), or else the verifier's request to leave for an
- * automatic repair.
+ * automatic repair, or else that of a full node to step aside (step_aside.h).
  */
 #ifndef MGREPL_PROVIDER_TURN_H
 #define MGREPL_PROVIDER_TURN_H

@@ -16,6 +16,7 @@
 #include "bgworkers/provider/provider_int.h"
 #include "bgworkers/provider/volumes.h"
 #include "core/line/direct.h"
+#include "pg/condition/tests.h"
 #include "pg/node/counters.h"
 #include "pg/submit/direct.h"
 #include "pg/util/guc.h"
@@ -23,18 +24,48 @@
 #define MB			(INT64CONST(1024) * 1024)
 #define GROWTH		2			/* bytes on disk per byte of a writeset, in tables and in the log */
 #define TIGHT_BYTES	(4096 * MB) /* with less room, a busy node measures ten times as often */
+#define AMPLE_BYTES	(65536 * MB)	/* enough on a volume of any size */
 #define MEASURE_US	INT64CONST(1000000)
 
 static const MgSpace unknown = {.room = MG_SPACE_ANY,.limit = {MG_SPACE_ANY, MG_SPACE_ANY}};
 static MgSpace reports[MG_MEMBERS_MAX];
+static MgOwnSpace own;
+
+static int64
+default_reserve(int64 size)
+{
+	return Min(Max(size / 20, 64 * MB), Min(size / 8, 2048 * MB));
+}
 
 int64_t
 mgrepl_volumes_reserve(uint64_t volume_bytes)
 {
-	int64		size = (int64) volume_bytes;
-
 	return mgrepl_disk_reserve_mb >= 0 ? mgrepl_disk_reserve_mb * MB :
-		Min(Max(size / 20, 64 * MB), Min(size / 8, 2048 * MB));
+		default_reserve((int64) volume_bytes);
+}
+
+const MgOwnSpace *
+mgrepl_volumes_own(void)
+{
+	return &own;
+}
+
+/*
+ * Equal volumes fill at almost the same time.  A node that stepped aside then would gain little,
+ * and miss the DROP that frees the others.  So only a tenth of a volume counts as ample.
+ */
+static void
+note_own_volume(const char *path, int64 size, int64 room)
+{
+	int64		margin = default_reserve(size);
+
+	own.room = Min(own.room, room);
+	own.is_ample = own.is_ample && room >= Max(margin, Min(size / 10, AMPLE_BYTES));
+	if (mgrepl_disk_reserve_mb != 0 && margin - room > own.shortage)
+	{
+		own.shortage = margin - room;
+		strlcpy(own.short_path, path, sizeof(own.short_path));
+	}
 }
 
 /*
@@ -89,6 +120,7 @@ measure(MgSpace *space, MgVolume kind, const char *path)
 
 		rooms[kind] = available - reserve +
 			(kind != MG_VOLUME_TABLESPACE ? adjust_ballast(kind, path, available, reserve) : 0);
+		note_own_volume(path, (int64) ((uint64) fs.f_blocks * fs.f_frsize), rooms[kind]);
 	}
 	if (mgrepl_disk_reserve_mb == 0)
 		return;
@@ -148,6 +180,7 @@ mgrepl_volumes_watch(void)
 	measured_us = mgrepl_me.now;
 	busy_us = committed != mgrepl_me.committed ? mgrepl_me.now : busy_us;
 	committed = mgrepl_me.committed;
+	own = (MgOwnSpace) {.room = MG_SPACE_ANY,.is_ample = true};
 	measure(&space, MG_VOLUME_LOG, mgrepl_gcache_dir);
 	measure(&space, MG_VOLUME_DATA, "base");
 	measure(&space, MG_VOLUME_WAL, "pg_wal");
@@ -222,4 +255,22 @@ mgrepl_volumes_publish(void)
 	}
 	for (int i = 0; i < 2; i++)
 		pg_atomic_write_u64(&s->space_limit[i], limit_of_majority(s->members, s->n_members, i));
+}
+
+/* Only this process writes the members, so it reads them without status_lock. */
+bool
+mgrepl_volumes_block_writes(void)
+{
+	const MgShared *s = mgrepl_shared;
+	int64		margin = 0;
+	bool		is_full = false;
+
+	for (const MgMemberInfo *m = s->members; m < s->members + s->n_members; m++)
+	{
+		if (m->self)
+			is_full = m->weight > 0 && mgrepl_test_member_disk_full(m);
+		if (m->role == MG_ROLE_DATA)
+			margin += mgrepl_test_member_disk_full(m) ? -(int64) m->weight : m->weight;
+	}
+	return is_full && margin <= 0;
 }

@@ -193,6 +193,15 @@ const MgConditionRow mgrepl_condition_table[MG_COND_COUNT] = {
 
 	/* ---- why a node that has started is outside the cluster ---- */
 
+	[MG_COND_STEPPED_ASIDE] = {
+		.code = "stepped_aside",
+		.forbids = MG_SERVE_EVERYTHING,
+		.blocks_start = true,
+		.finding = "it has stepped aside because its disk is full",
+		.consequence = "the other members accept writes without it, and it applies none of them",
+		.clears = "by itself when there is room, or when the others need its vote",
+		.remedy = "Free space on that node, or enlarge its volume. It returns by itself.",
+	},
 	[MG_COND_DUPLICATE] = {
 		.code = "duplicate",
 		.forbids = MG_SERVE_EVERYTHING,
@@ -576,6 +585,14 @@ const MgConditionRow mgrepl_condition_table[MG_COND_COUNT] = {
 		.consequence = "the remaining members are only just a majority",
 		.clears = "when enough voters have returned",
 		.remedy = "Start or replace the nodes that are absent.",
+	},
+	[MG_COND_SINGLE_COPY] = {
+		.code = "single_copy",
+		.scope = MG_SCOPE_OF_CLUSTER,
+		.finding = "new commits are on one disk",
+		.consequence = "only one data node is present, so they would be lost with its disk",
+		.clears = "when a second data node is a member",
+		.remedy = "Start or replace the data nodes that are absent.",
 	},
 };
 

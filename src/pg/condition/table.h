@@ -57,6 +57,7 @@ typedef enum MgCondition
 	MG_COND_REINDEXING,
 
 	/* Why a node that has started is outside the cluster */
+	MG_COND_STEPPED_ASIDE,
 	MG_COND_DUPLICATE,
 	MG_COND_KEEPS_TRANSACTIONS,
 	MG_COND_OTHER_BRANCH,
@@ -99,6 +100,7 @@ typedef enum MgCondition
 	MG_COND_COPIES_DIFFER,
 	MG_COND_LAGGING,
 	MG_COND_NO_SPARE_VOTE,
+	MG_COND_SINGLE_COPY,
 
 	MG_COND_COUNT
 } MgCondition;

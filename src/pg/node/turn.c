@@ -24,6 +24,7 @@ typedef struct Shared
 	slock_t		mutex;
 	MgTurnRequest request;		/* [mutex] */
 	MgTurnStatus status;		/* [mutex] */
+	mg_step_aside step_aside;	/* [provider] */
 } Shared;
 
 static Shared *shared = NULL;
@@ -76,6 +77,12 @@ mgrepl_turn_publish(const MgTurnStatus *status)
 	SpinLockRelease(&shared->mutex);
 }
 
+mg_step_aside *
+mgrepl_turn_step_aside(void)
+{
+	return &shared->step_aside;
+}
+
 MgTurnRefusal
 mgrepl_turn_explain(const mg_turn_answer *answer)
 {
@@ -105,6 +112,9 @@ mgrepl_turn_explain(const mg_turn_answer *answer)
 		case MG_OBSTACLE_DONOR:
 			return (MgTurnRefusal) {"no_donor", "no undamaged member can be its donor",
 			"See mgrepl.conditions, and start or repair another node first."};
+		case MG_OBSTACLE_SPACE:
+			return (MgTurnRefusal) {"no_space", "the members with ample disk space are no majority",
+			"Free or add disk space."};
 	}
 	return (MgTurnRefusal) {0};
 }

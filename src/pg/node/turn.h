@@ -9,6 +9,7 @@
 
 #include "postgres.h"
 
+#include "core/step_aside.h"
 #include "core/turn.h"
 
 typedef struct MgTurnRequest
@@ -45,6 +46,9 @@ extern void mgrepl_turn_shmem_init(void);
 extern MgTurnRequest mgrepl_turn_get_request(void);
 extern MgTurnStatus mgrepl_turn_get_status(void);
 extern void mgrepl_turn_publish(const MgTurnStatus *status);
+
+/* Only the provider uses this.  It is in shared memory so that it outlasts that process. */
+extern mg_step_aside *mgrepl_turn_step_aside(void);
 
 extern MgTurnRefusal mgrepl_turn_explain(const mg_turn_answer *answer);
 

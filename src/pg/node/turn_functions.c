@@ -26,7 +26,8 @@ static const char *const purposes[MG_TURN_KIND_COUNT] = {
 	[MG_TURN_REBUILD] = "rebuild",
 	[MG_TURN_REPAIR] = "repair",
 	[MG_TURN_LEAVE] = "leave",
-	[MG_TURN_EXPEL] = "expel"
+	[MG_TURN_EXPEL] = "expel",
+	[MG_TURN_SPACE] = "space"
 };
 
 static mg_turn_kind

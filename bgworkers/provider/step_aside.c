@@ -1,0 +1,202 @@
+/*
+ * bgworkers/provider/step_aside.c - see step_aside.h.
+ *
+ * The provider leaves as at a shutdown, and its successor waits before it resumes the membership.
+ * The state is only in shared memory, so a restart of the server also makes the node return.
+ */
+#include "postgres.h"
+
+#include "miscadmin.h"
+#include "storage/ipc.h"
+
+#include "bgworkers/provider/fit.h"
+#include "bgworkers/provider/provider_int.h"
+#include "bgworkers/provider/step_aside.h"
+#include "bgworkers/provider/turn.h"
+#include "bgworkers/provider/volumes.h"
+#include "bgworkers/worker.h"
+#include "core/address.h"
+#include "host/os/clock.h"
+#include "pg/node/turn.h"
+#include "pg/util/waits.h"
+
+#define POLL_MS		100L
+#define MB			(INT64CONST(1024) * 1024)
+
+static const char *const causes[] = {
+	[MG_RETURN_NOT_YET] = "a session has given a command",
+	[MG_RETURN_HAS_SPACE] = "it has disk space again",
+	[MG_RETURN_DATA_SHRANK] = "another member has freed disk space",
+	[MG_RETURN_NEEDED] = "the other members have no majority without it",
+	[MG_RETURN_UNANSWERED] = "no member answers"
+};
+
+/* ---- as a member ---- */
+
+/* Logs at most once a minute why the node stays, and only if the reason has changed. */
+static void
+log_obstacle(const mg_step_aside *s)
+{
+	static mg_obstacle logged = MG_OBSTACLE_NONE;
+	static int64 logged_us;
+	mg_turn_answer answer = mg_node_turn_check(mgrepl_me.node, MG_TURN_SPACE);
+
+	if (s->blocks_since_us == 0)
+		logged = MG_OBSTACLE_NONE;
+	if (s->blocks_since_us == 0 || mgrepl_me.now - s->blocks_since_us < MG_STEP_ASIDE_DELAY_US ||
+		answer.obstacle <= MG_OBSTACLE_PENDING || answer.obstacle == logged ||
+		(logged_us != 0 && mgrepl_me.now - logged_us < TELL_AGAIN_US))
+		return;
+	logged = answer.obstacle;
+	logged_us = mgrepl_me.now;
+	ereport(LOG, (errmsg("mgrepl: this node has a full disk, but stays in the cluster because %s",
+						 mgrepl_turn_explain(&answer).reason)));
+}
+
+uint64
+mgrepl_step_aside_request(bool may_ask)
+{
+	bool		blocks_writes = may_ask && !mgrepl_provider_shutdown_asked &&
+		mgrepl_volumes_block_writes();
+
+	return mg_step_aside_request(mgrepl_turn_step_aside(), mgrepl_me.node, blocks_writes);
+}
+
+static void
+report_single_copy(const mg_step_aside *s)
+{
+	const char *other = mg_step_aside_other(s, mgrepl_me.node);
+	char		detail[MG_REASON_BYTES_MAX];
+	MgEvidence	evidence = {0};
+
+	if (other != NULL)
+	{
+		snprintf(detail, sizeof(detail), "node \"%s\" has stepped aside with a full disk", other);
+		evidence.detail = detail;
+		evidence.remedy = mgrepl_condition_table[MG_COND_STEPPED_ASIDE].remedy;
+	}
+	mgrepl_condition_set(MG_COND_SINGLE_COPY, mg_node_is_only_copy(mgrepl_me.node), evidence);
+}
+
+void
+mgrepl_step_aside_tend(void)
+{
+	mg_step_aside *s = mgrepl_turn_step_aside();
+
+	report_single_copy(s);
+	if (!s->is_aside)
+		log_obstacle(s);
+	if (!mg_step_aside_begin(s, mgrepl_me.node))
+		return;
+	ereport(LOG,
+			(errmsg("mgrepl: this node steps aside because its disk is full"),
+			 errdetail("The other members have space, and accept writes without it."),
+			 errhint("%s", mgrepl_condition_table[MG_COND_STEPPED_ASIDE].remedy)));
+	mgrepl_provider_shutdown_asked = true;
+}
+
+static void
+send_to(const char *address, const mg_buf *message)
+{
+	mg_input	in = mgrepl_provider_input(MG_IN_DIRECT);
+
+	in.text = address;
+	in.bytes = message->data;
+	in.len = message->len;
+	mgrepl_provider_step(&in);
+}
+
+void
+mgrepl_step_aside_receive(const char *bytes, size_t len)
+{
+	static mg_buf reply;
+	char		address[MG_ADDRESS_BYTES_MAX];
+
+	if (mg_step_aside_receive(mgrepl_turn_step_aside(), mgrepl_me.node, bytes, len,
+							  mgrepl_volumes_own()->room, &reply, address))
+		send_to(address, &reply);
+}
+
+/* ---- while it is aside ---- */
+
+static void
+ask_members(mg_step_aside *s)
+{
+	static mg_buf question;
+	char		seeds[sizeof(mgrepl_me.seeds)];
+	char	   *rest = seeds;
+	const char *address;
+
+	if (!mg_step_aside_ask(s, mgrepl_me.node, &question))
+		return;
+	strlcpy(seeds, mgrepl_me.seeds, sizeof(seeds));
+	while ((address = strsep(&rest, ",")) != NULL)
+		if (strlen(address) < MG_ADDRESS_BYTES_MAX && mg_address_is_valid(address) &&
+			strcmp(address, mgrepl_provider_own_address()) != 0)
+			send_to(address, &question);
+}
+
+static void
+show_shortage(const mg_step_aside *s)
+{
+	const MgOwnSpace *own = mgrepl_volumes_own();
+	char		detail[MG_REASON_BYTES_MAX] = "it has disk space again, and returns if that lasts";
+
+	if (own->shortage > 0)
+		snprintf(detail, sizeof(detail),
+				 "it has stepped aside, and needs " INT64_FORMAT " MB more on the volume of \"%s\"",
+				 own->shortage / MB + 1, own->short_path);
+	if (s->witness[0] != '\0')
+		snprintf(detail + strlen(detail), sizeof(detail) - strlen(detail),
+				 "; node \"%s\" went on without it", s->witness);
+	mgrepl_condition_block_start(MG_COND_STEPPED_ASIDE, (MgEvidence) {.detail = detail});
+}
+
+/* The core has no identity and no log here, so this round must not release or flush the log. */
+static mg_return_cause
+run_round(mg_step_aside *s)
+{
+	mgrepl_me.now = mg_clock_monotonic_us();
+	mg_replica_begin(&mgrepl_me.replica, mgrepl_me.now);
+	mg_replica_take_frames(&mgrepl_me.replica);
+	(void) mg_replica_tick(&mgrepl_me.replica);
+	mgrepl_volumes_watch();
+	ask_members(s);
+	mg_replica_end(&mgrepl_me.replica);
+	mgrepl_provider_carry_out_rest();
+	mgrepl_provider_tend_keys();
+	mgrepl_provider_waive_turn();
+	show_shortage(s);
+	return mg_step_aside_judge(s, mgrepl_me.node, mgrepl_volumes_own()->shortage);
+}
+
+static void
+sleep_briefly(void)
+{
+	QueryCancelPending = false; /* there is no query */
+	(void) WaitLatch(MyLatch, WL_LATCH_SET | WL_TIMEOUT | WL_EXIT_ON_PM_DEATH, POLL_MS,
+					 MgWaitEvent(MAIN));
+	ResetLatch(MyLatch);
+	if (mgrepl_worker_interrupts())
+		mgrepl_provider_reload_keys();
+	if (mgrepl_provider_shutdown_asked)
+		proc_exit(1);
+}
+
+void
+mgrepl_step_aside_wait(void)
+{
+	mg_step_aside *s = mgrepl_turn_step_aside();
+	mg_return_cause cause;
+
+	if (!s->is_aside)
+		return;
+	mgrepl_provider_read_seeds();
+	mgrepl_provider_accept_commands();
+	while ((cause = run_round(s)) == MG_RETURN_NOT_YET && !mgrepl_provider_command_is_pending())
+		sleep_briefly();
+	ereport(LOG, (errmsg("mgrepl: this node returns to the cluster because %s", causes[cause])));
+	mg_step_aside_end(s, mgrepl_me.node);
+	mgrepl_condition_unblock_start();
+	mgrepl_provider_node_make();
+}
