@@ -191,6 +191,12 @@ mgrepl_step_aside_wait(void)
 
 	if (!s->is_aside)
 		return;
+
+	/* A provider that had not caught up has left its last view there. */
+	LWLockAcquire(mgrepl_shared->status_lock, LW_EXCLUSIVE);
+	mgrepl_shared->n_members = 0;
+	LWLockRelease(mgrepl_shared->status_lock);
+
 	mgrepl_provider_read_seeds();
 	mgrepl_provider_accept_commands();
 	while ((cause = run_round(s)) == MG_RETURN_NOT_YET && !mgrepl_provider_command_is_pending())

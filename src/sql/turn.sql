@@ -10,7 +10,7 @@ COMMENT ON FUNCTION mgrepl.turn_rows() IS 'internal: the row of mgrepl.turn';
 CREATE VIEW mgrepl.turn AS SELECT * FROM mgrepl.turn_rows();
 COMMENT ON VIEW mgrepl.turn IS 'the node to which the leader has granted maintenance';
 COMMENT ON COLUMN mgrepl.turn.node IS 'name of that node; null if the turn is free';
-COMMENT ON COLUMN mgrepl.turn.purpose IS 'work, drain, restart, rebuild, repair, leave or expel';
+COMMENT ON COLUMN mgrepl.turn.purpose IS 'work, drain, restart, rebuild, repair, leave, expel or space';
 COMMENT ON COLUMN mgrepl.turn.local_pid IS 'the session of this node that has or awaits the turn';
 GRANT SELECT ON mgrepl.turn TO PUBLIC;
 
