@@ -144,7 +144,7 @@ show_shortage(const mg_step_aside *s)
 
 	if (own->shortage > 0)
 		snprintf(detail, sizeof(detail),
-				 "it has stepped aside, and needs " INT64_FORMAT " MB more on the volume of \"%s\"",
+				 "it needs " INT64_FORMAT " MB more disk space on the volume of \"%s\"",
 				 own->shortage / MB + 1, own->short_path);
 	if (s->witness[0] != '\0')
 		snprintf(detail + strlen(detail), sizeof(detail) - strlen(detail),

@@ -154,8 +154,8 @@ mg_step_aside_receive(mg_step_aside *s, const mg_node *node, const void *bytes, 
 	message		m = {0};
 	bool		serves = mg_state_is_synced(node->state) && !node->differs;
 
-	if (!read_message(bytes, len, &m) || m.branch != mg_node_branch(node)->id ||
-		strcmp(m.name, node->config.name) == 0)
+	if (mg_is_arbitrator(node) || !read_message(bytes, len, &m) ||
+		m.branch != mg_node_branch(node)->id || strcmp(m.name, node->config.name) == 0)
 		return false;
 	if (m.kind == SERVES || m.kind == HAS_NO_MAJORITY)
 		take_answer(s, &m);

@@ -222,14 +222,22 @@ settle(world *w, const char *after)
 	w->load = false;
 }
 
-/* The disks fill at once, and the leader can crash at about the time of the grant. */
+/* At least half of the disks fill at once.  The leader can crash around the grant. */
 static void
 fill_disks(world *w)
 {
-	static const int64_t rooms[] = {FULL, FULL, FULL, TIGHT, AMPLE, AMPLE, AMPLE};
+	int			first = (int) rnd(w, (uint64_t) w->n);
+	int64_t		margin = 0;
 
 	for (int i = 0; i < w->n; i++)
-		w->hosts[i].room = rooms[rnd(w, sizeof(rooms) / sizeof(rooms[0]))];
+		margin += is_data(&w->hosts[i]) ? w->hosts[i].votes : 0;
+	for (int k = 0; k < w->n; k++)
+	{
+		sim_host   *h = &w->hosts[(first + k) % w->n];
+
+		h->room = margin > 0 || percent(w, 15) ? FULL : percent(w, 15) ? TIGHT : AMPLE;
+		margin -= is_data(h) ? 2 * (int64_t) h->votes : 0;
+	}
 	(void) run_until(w, MG_STEP_ASIDE_DELAY_US + between(w, 0, 400 * MS), NULL);
 	for (sim_host *h = w->hosts; h < w->hosts + w->n; h++)
 		if (host_leads(h) && !h->aside.is_aside && percent(w, 40))

@@ -143,11 +143,11 @@ $arbitrator->start;
 logs(2, 'steps aside because its disk is full', 3);
 wait_aside(2);
 inserts(1, 'it steps aside all the same');
-$c->resume_appliers(2);
+$c->resume(2);
 
 # ---- the operator does not wait ----
 truncate dir(2) . '/filler', (-s dir(2) . '/filler') - 30 * $mb or die "filler: $!";
-$c->sql(2, 'SELECT mgrepl.join()');
+$c->sql(2, "SELECT mgrepl.join('gcomm://" . $c->address(1) . "')");
 logs(2, 'returns to the cluster because a session has given a command');
 $c->wait_synced(2);
 
