@@ -30,6 +30,18 @@ mgrepl_provider_input(mg_input_type type)
 	return mg_replica_input(&mgrepl_me.replica, type);
 }
 
+/* Sends an addressed message (core/line/direct.h).  The address must be valid. */
+void
+mgrepl_provider_send_to(const char *address, const mg_buf *message)
+{
+	mg_input	in = mgrepl_provider_input(MG_IN_DIRECT);
+
+	in.text = address;
+	in.bytes = message->data;
+	in.len = message->len;
+	mgrepl_provider_step(&in);
+}
+
 /* "gcomm://a:1,b:2?option=value" -> "a:1,b:2" */
 void
 mgrepl_provider_addresses_of(const char *url, char *to, size_t cap)

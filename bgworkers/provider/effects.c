@@ -16,7 +16,7 @@
 #include "bgworkers/provider/kept.h"
 #include "bgworkers/provider/locks.h"
 #include "bgworkers/provider/provider_int.h"
-#include "bgworkers/provider/step_aside.h"
+#include "bgworkers/provider/volumes.h"
 #include "host/log/aside.h"
 #include "host/log/home.h"
 #include "host/os/statefile.h"
@@ -488,7 +488,7 @@ mgrepl_provider_on_effect(void *arg, const mg_effect *e, const char *text, const
 			if (e->member == 0)
 			{
 				mg_resume_receive(&mgrepl_me.resume, text, e->len);
-				mgrepl_step_aside_receive(text, e->len);
+				mgrepl_volumes_take_addressed(text, e->len);
 			}
 			else
 				mgrepl_provider_take_direct(e->member, text, e->len);

@@ -183,6 +183,7 @@ typedef struct SpoolJob
 extern void mgrepl_provider_file_path(char *to, size_t cap, const char *name);
 extern void mgrepl_provider_step(const mg_input *in);
 extern mg_input mgrepl_provider_input(mg_input_type type);
+extern void mgrepl_provider_send_to(const char *address, const mg_buf *message);
 extern void mgrepl_provider_addresses_of(const char *url, char *to, size_t cap);
 extern const char *mgrepl_provider_own_address(void);
 extern void mgrepl_provider_own_sql_address(char *to, size_t cap);

@@ -1,7 +1,7 @@
 /*
  * bgworkers/provider/step_aside.c - see step_aside.h.
  *
- * The provider leaves as at a shutdown, and its successor waits before it resumes the membership.
+ * The provider leaves as at a shutdown (turn.c).  Its successor waits here before it resumes.
  * The state is only in shared memory, so a restart of the server also makes the node return.
  */
 #include "postgres.h"
@@ -31,94 +31,6 @@ static const char *const causes[] = {
 	[MG_RETURN_UNANSWERED] = "no member answers"
 };
 
-/* ---- as a member ---- */
-
-/* Logs at most once a minute why the node stays, and only if the reason has changed. */
-static void
-log_obstacle(const mg_step_aside *s)
-{
-	static mg_obstacle logged = MG_OBSTACLE_NONE;
-	static int64 logged_us;
-	mg_turn_answer answer = mg_node_turn_check(mgrepl_me.node, MG_TURN_SPACE);
-
-	if (s->blocks_since_us == 0)
-		logged = MG_OBSTACLE_NONE;
-	if (s->blocks_since_us == 0 || mgrepl_me.now - s->blocks_since_us < MG_STEP_ASIDE_DELAY_US ||
-		answer.obstacle <= MG_OBSTACLE_PENDING || answer.obstacle == logged ||
-		(logged_us != 0 && mgrepl_me.now - logged_us < TELL_AGAIN_US))
-		return;
-	logged = answer.obstacle;
-	logged_us = mgrepl_me.now;
-	ereport(LOG, (errmsg("mgrepl: this node has a full disk, but stays in the cluster because %s",
-						 mgrepl_turn_explain(&answer).reason)));
-}
-
-uint64
-mgrepl_step_aside_request(bool may_ask)
-{
-	bool		blocks_writes = may_ask && !mgrepl_provider_shutdown_asked &&
-		mgrepl_volumes_block_writes();
-
-	return mg_step_aside_request(mgrepl_turn_step_aside(), mgrepl_me.node, blocks_writes);
-}
-
-static void
-report_single_copy(const mg_step_aside *s)
-{
-	const char *other = mg_step_aside_other(s, mgrepl_me.node);
-	char		detail[MG_REASON_BYTES_MAX];
-	MgEvidence	evidence = {0};
-
-	if (other != NULL)
-	{
-		snprintf(detail, sizeof(detail), "node \"%s\" has stepped aside with a full disk", other);
-		evidence.detail = detail;
-		evidence.remedy = mgrepl_condition_table[MG_COND_STEPPED_ASIDE].remedy;
-	}
-	mgrepl_condition_set(MG_COND_SINGLE_COPY, mg_node_is_only_copy(mgrepl_me.node), evidence);
-}
-
-void
-mgrepl_step_aside_tend(void)
-{
-	mg_step_aside *s = mgrepl_turn_step_aside();
-
-	report_single_copy(s);
-	if (!s->is_aside)
-		log_obstacle(s);
-	if (!mg_step_aside_begin(s, mgrepl_me.node))
-		return;
-	ereport(LOG,
-			(errmsg("mgrepl: this node steps aside because its disk is full"),
-			 errdetail("The other members have space, and accept writes without it."),
-			 errhint("%s", mgrepl_condition_table[MG_COND_STEPPED_ASIDE].remedy)));
-	mgrepl_provider_shutdown_asked = true;
-}
-
-static void
-send_to(const char *address, const mg_buf *message)
-{
-	mg_input	in = mgrepl_provider_input(MG_IN_DIRECT);
-
-	in.text = address;
-	in.bytes = message->data;
-	in.len = message->len;
-	mgrepl_provider_step(&in);
-}
-
-void
-mgrepl_step_aside_receive(const char *bytes, size_t len)
-{
-	static mg_buf reply;
-	char		address[MG_ADDRESS_BYTES_MAX];
-
-	if (mg_step_aside_receive(mgrepl_turn_step_aside(), mgrepl_me.node, bytes, len,
-							  mgrepl_volumes_own()->room, &reply, address))
-		send_to(address, &reply);
-}
-
-/* ---- while it is aside ---- */
-
 static void
 ask_members(mg_step_aside *s)
 {
@@ -133,7 +45,7 @@ ask_members(mg_step_aside *s)
 	while ((address = strsep(&rest, ",")) != NULL)
 		if (strlen(address) < MG_ADDRESS_BYTES_MAX && mg_address_is_valid(address) &&
 			strcmp(address, mgrepl_provider_own_address()) != 0)
-			send_to(address, &question);
+			mgrepl_provider_send_to(address, &question);
 }
 
 static void

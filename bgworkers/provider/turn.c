@@ -4,7 +4,6 @@
 #include "postgres.h"
 
 #include "bgworkers/provider/provider_int.h"
-#include "bgworkers/provider/step_aside.h"
 #include "bgworkers/provider/turn.h"
 #include "bgworkers/provider/volumes.h"
 #include "host/os/clock.h"
@@ -85,11 +84,73 @@ answer_verifier(uint64 view_id, const MgTurnRequest *request, const MgTurnStatus
 	pg_atomic_write_u64(&mgrepl_verify_shared->leave_in_view, 0);
 }
 
+/* Logs at most once a minute why the node stays, and only if the reason has changed. */
+static void
+log_obstacle(const mg_step_aside *s)
+{
+	static mg_obstacle logged = MG_OBSTACLE_NONE;
+	static int64 logged_us;
+	mg_turn_answer answer = mg_node_turn_check(mgrepl_me.node, MG_TURN_SPACE);
+
+	if (s->blocks_since_us == 0)
+		logged = MG_OBSTACLE_NONE;
+	if (s->blocks_since_us == 0 || mgrepl_me.now - s->blocks_since_us < MG_STEP_ASIDE_DELAY_US ||
+		answer.obstacle <= MG_OBSTACLE_PENDING || answer.obstacle == logged ||
+		(logged_us != 0 && mgrepl_me.now - logged_us < TELL_AGAIN_US))
+		return;
+	logged = answer.obstacle;
+	logged_us = mgrepl_me.now;
+	ereport(LOG, (errmsg("mgrepl: this node has a full disk, but stays in the cluster because %s",
+						 mgrepl_turn_explain(&answer).reason)));
+}
+
+/* Returns the number of the request for MG_TURN_SPACE, or 0. */
+static uint64
+request_for_space(bool may_ask)
+{
+	bool		blocks_writes = may_ask && !mgrepl_provider_shutdown_asked &&
+		mgrepl_volumes_block_writes();
+
+	return mg_step_aside_request(mgrepl_turn_step_aside(), mgrepl_me.node, blocks_writes);
+}
+
+static void
+report_single_copy(const mg_step_aside *s)
+{
+	const char *other = mg_step_aside_other(s, mgrepl_me.node);
+	char		detail[MG_REASON_BYTES_MAX];
+	MgEvidence	evidence = {0};
+
+	if (other != NULL)
+	{
+		snprintf(detail, sizeof(detail), "node \"%s\" has stepped aside with a full disk", other);
+		evidence.detail = detail;
+		evidence.remedy = mgrepl_condition_table[MG_COND_STEPPED_ASIDE].remedy;
+	}
+	mgrepl_condition_set(MG_COND_SINGLE_COPY, mg_node_is_only_copy(mgrepl_me.node), evidence);
+}
+
+static void
+step_aside_if_granted(void)
+{
+	mg_step_aside *s = mgrepl_turn_step_aside();
+
+	if (!s->is_aside)
+		log_obstacle(s);
+	if (!mg_step_aside_begin(s, mgrepl_me.node))
+		return;
+	ereport(LOG,
+			(errmsg("mgrepl: this node steps aside because its disk is full"),
+			 errdetail("The other members have space, and accept writes without it."),
+			 errhint("%s", mgrepl_condition_table[MG_COND_STEPPED_ASIDE].remedy)));
+	mgrepl_provider_shutdown_asked = true;
+}
+
 static void
 tell_core(const MgTurnRequest *request)
 {
 	mg_input	in = mgrepl_provider_input(MG_IN_TURN);
-	uint64		aside = mgrepl_step_aside_request(request->pid == 0 && repair_asked_us == 0);
+	uint64		aside = request_for_space(request->pid == 0 && repair_asked_us == 0);
 
 	in.offset = own_offers();
 	in.total = ABANDONED_US;
@@ -134,7 +195,8 @@ mgrepl_provider_tend_turn(void)
 	mgrepl_turn_publish(&status);
 	if (repair_view != 0)
 		answer_verifier(repair_view, &request, &status);
-	mgrepl_step_aside_tend();
+	step_aside_if_granted();
+	report_single_copy(mgrepl_turn_step_aside());
 }
 
 void

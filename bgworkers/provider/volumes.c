@@ -18,6 +18,7 @@
 #include "core/line/direct.h"
 #include "pg/condition/tests.h"
 #include "pg/node/counters.h"
+#include "pg/node/turn.h"
 #include "pg/submit/direct.h"
 #include "pg/util/guc.h"
 
@@ -159,6 +160,17 @@ mgrepl_volumes_take_report(uint32_t member, mg_reader *r)
 	if (to != NULL && mg_reader_done(r))
 		*to = space;
 	mgrepl_me.status_due |= space.room < TIGHT_BYTES;
+}
+
+void
+mgrepl_volumes_take_addressed(const char *bytes, size_t len)
+{
+	static mg_buf reply;
+	char		address[MG_ADDRESS_BYTES_MAX];
+
+	if (mg_step_aside_receive(mgrepl_turn_step_aside(), mgrepl_me.node, bytes, len,
+							  own.room, &reply, address))
+		mgrepl_provider_send_to(address, &reply);
 }
 
 void

@@ -22,6 +22,9 @@ extern const MgOwnSpace *mgrepl_volumes_own(void);
 /* Is this node full, while no majority of the present data members has room? */
 extern bool mgrepl_volumes_block_writes(void);
 
+/* Takes the question of a node that has stepped aside, or the answer.  Ignores other messages. */
+extern void mgrepl_volumes_take_addressed(const char *bytes, size_t len);
+
 extern void mgrepl_volumes_watch(void); /* once in each round, among its inputs */
 extern void mgrepl_volumes_take_report(uint32_t member, mg_reader *r);	/* MG_REPORT_SPACE */
 extern void mgrepl_volumes_publish(void);	/* after the members, under status_lock */

@@ -51,7 +51,8 @@
 	X(redials) X(links_holed) X(large_packets_lost) X(frames_astray) \
 	X(thin_payload) X(thin_carried) X(frames_compressible) X(relayed) X(sick_relays) \
 	X(starved) X(all_starved) X(leaders_relieved) X(all_shut_down) X(writers_followed) \
-	X(turns) X(turns_abandoned) X(rebuilds) X(stepped_aside) X(stayed_full) X(returned_needed) X(returned_with_space) \
+	X(turns) X(turns_abandoned) X(rebuilds) \
+	X(stepped_aside) X(stayed_full) X(returned_needed) X(returned_with_space) \
 	X(clean_stops) X(absences) X(returns) X(expulsions) X(rule_changes) X(stop_scenes) X(resume_scenes) X(damaged_members) \
 	X(reservations_renewed) X(drafts_below_floor) \
 	X(unlocked_passed) X(unlocked_refused) \
@@ -414,7 +415,7 @@ typedef struct sim_host
 	mg_turn_kind turn;			/* its request */
 	uint64_t	n_turns;
 	bool		refuses_donating;	/* as it reports to turns */
-	int64_t		room;			/* on its disk, in the scene of space.c */
+	int64_t		room;			/* on its disk, in space_scene() */
 	mg_step_aside aside;
 	mg_quorum_rule quorum;		/* its configuration */
 	bool		may_go;			/* it was asked to leave, or expelled */
@@ -581,7 +582,7 @@ typedef struct world
 	bool		spoils;			/* some writesets cannot be applied */
 	bool		takes_turns;
 	bool		follows_writer;
-	bool		counts_space;	/* the scene of space.c is running */
+	bool		counts_space;	/* space_scene() is running */
 	sim_host   *turn_holder;	/* in the scene of turns.c */
 	bool		has_voters;		/* views keep votes ... */
 	bool		changes_rule;	/* ... at times */
@@ -957,16 +958,13 @@ extern bool voters_are_arbitrated(const mg_view *view);	/* may its present membe
 extern void voters_stop_cleanly(world *w, sim_host *h, int64_t restart_in_us);
 extern bool voters_stop_and_start(world *w);
 
-/* ---- space.c ---- */
-extern void space_complete_turn(world *w, sim_host *h, mg_input *in);
-extern void space_receive(world *w, sim_host *h, const void *bytes, size_t len);
-extern bool space_round(world *w, sim_host *h);
-extern bool space_scene(world *w);
-
 /* ---- turns.c ---- */
 extern void turns_tell(world *w, sim_host *h);
 extern void turns_act(world *w, int a, int b);
 extern bool turns_scene(world *w);
+extern void space_receive(world *w, sim_host *h, const void *bytes, size_t len);
+extern bool space_round(world *w, sim_host *h);
+extern bool space_scene(world *w);
 
 /* ---- resume.c ---- */
 extern bool resume_scene(world *w);
