@@ -598,7 +598,7 @@ mg_node_step(mg_node *node, const mg_input *in, mg_effects *out)
 			mg_on_log_read(node, in);
 			break;
 		case MG_IN_BOOTSTRAP:
-			mg_on_bootstrap(node, &in->uuid, in->up, in->flags != 0);
+			mg_on_bootstrap(node, in);
 			break;
 		case MG_IN_JOIN:
 			mg_on_join(node, in->text, in->up, in->flags != 0);
@@ -679,6 +679,7 @@ mg_node_new(const mg_node_config *config, const mg_gtid *position, int64_t now_u
 	node->uuid = position->uuid;
 	node->branches.own = config->branch;
 	node->branches.sought = config->branch.id;
+	node->branches.superseded_by = config->superseded_by;
 	node->position = position->seqno;
 	node->committed = position->seqno - config->uncommitted;
 	node->recovered = UINT64_MAX;

@@ -108,6 +108,7 @@ typedef struct mg_node_config
 	uint64_t	incarnation;	/* random, not 0 */
 	uint64_t	data_epoch;		/* the highest of which the node has delivered entries for its data; 0: not known */
 	mg_branch	branch;			/* as the data records it; see mg_node_branch */
+	mg_other_branch superseded_by;	/* likewise; see mg_node_superseded_by.  No address: none */
 	uint64_t	uncommitted;	/* so many seqnos up to the position are delivered, but not committed yet: the
 								 * process around the node began anew, what applies goes on */
 	uint32_t	weight;
@@ -181,7 +182,7 @@ typedef enum mg_input_type
 	MG_IN_LOG_READ,				/* peer, seqno, generation, bytes: answers READ_LOG, one per entry; with
 								 * offset and total one piece of a large one */
 	MG_IN_BOOTSTRAP,			/* uuid: of the new cluster, or of the one this data belongs to; up: force;
-								 * flags 1: the data has differed, so no other node has a beginning of it */
+								 * flags: MG_BOOTSTRAP_*; total: the branch for MG_BOOTSTRAP_REPLACES */
 	MG_IN_JOIN,					/* text: "host:port,host:port"; up: with a snapshot, whatever its data is;
 								 * flags 1: the operator has ordered it, so the node may change its branch */
 	MG_IN_ADDRESSES,			/* text as for JOIN: where members may be, too.  A member that hears no leader
@@ -209,6 +210,11 @@ typedef enum mg_input_type
 	MG_IN_KEPT					/* text as for JOIN: tell those nodes that the cluster lacks this node's
 								 * transactions from offset to total (core/kept.h) */
 } mg_input_type;
+
+/* Flags of MG_IN_BOOTSTRAP */
+#define MG_BOOTSTRAP_DIFFERED	0x01	/* no other node has a beginning of this data */
+#define MG_BOOTSTRAP_RESUMES	0x02	/* all data voters follow this node (core/resume.h) */
+#define MG_BOOTSTRAP_REPLACES	0x04	/* the data was restored in place of a cluster */
 
 typedef struct mg_input
 {
@@ -439,12 +445,11 @@ extern bool mg_node_offer_drops_commits(const mg_node *node);
  */
 extern const mg_branch *mg_node_branch(const mg_node *node);
 
-typedef struct mg_other_branch
-{
-	mg_branch	branch;
-	bool		primary;		/* that node has a leader */
-	char		address[MG_ADDRESS_BYTES_MAX];
-} mg_other_branch;
+/*
+ * The highest branch that has superseded the node's own, or NULL.  The owner must then refuse
+ * clients.  It records the result in the data, together with the node's branch.
+ */
+extern const mg_other_branch *mg_node_superseded_by(const mg_node *node);
 
 /* A node of this cluster on another branch that has spoken recently, or NULL. */
 extern const mg_other_branch *mg_node_other_branch(const mg_node *node);

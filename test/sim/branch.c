@@ -7,25 +7,53 @@
  * This stray is bootstrapped by force and has no clients.  When it ends, the host starts as usual,
  * with data of the stray's branch.
  *
+ * Some seeds end with a split (branch_split_scene).  Up to two strays, forced as members or as
+ * copies, then meet the main branch and each other, and all of them restart.
+ *
  * What must hold:
  *	- No host changes its branch without the operator's consent.
  *	- A host delivers and votes only among hosts of its own branch.
  *	- The stray stays a primary component of its own, and nobody reads its log.
  *	- No host is told that its disk was rolled back unless that is true.
+ *	- Of the branches in contact, at most one accepts writes.  Only a higher one closes another.
+ *	- A closed branch stays closed, also on a member that was down when it was closed.
  */
 #include "sim/rules.h"
 
 #define OPERATOR_LOOKS_US	(100 * MS)
 #define STRAY_ROUND_US		(20 * MS)
+#define SPLIT_PERCENT		25
 
 typedef struct host_branch
 {
 	mg_branch	on;				/* what its data says, or an arbitrator's saved state */
 	mg_branch	copied;			/* the same for the old copy of its disk */
+	mg_other_branch superseded_by;	/* what its data says */
+	mg_other_branch copy_superseded_by;
 	bool		consents;		/* it may change to the main branch */
 	bool		copy_consents;	/* the node saves the consent, so a copy of its disk has it too */
 	bool		ordered;		/* ... because the operator tells it to join */
 } host_branch;
+
+/* The ranks of a split, in ascending order.  Strays of one rank are siblings. */
+typedef enum split_rank
+{
+	RANK_COPY = -1,
+	RANK_MAIN,
+	RANK_MEMBER
+} split_rank;
+
+typedef struct stray
+{
+	world	   *w;
+	sim_host   *host;
+	mg_node    *node;			/* NULL: the host runs its own node, or is down */
+	split_rank	rank;
+	uint64_t	epoch;			/* of its bootstrap; 0 after a restart */
+	int64_t		announced_us;
+	mg_effects	fx;
+	mg_buf		saved;
+} stray;
 
 struct sim_branches
 {
@@ -33,11 +61,9 @@ struct sim_branches
 	mg_branch	main;
 	bool		any;			/* a forced branch has existed */
 
-	mg_node    *stray;			/* NULL: there is none */
-	sim_host   *stray_host;
-	uint64_t	stray_epoch;
-	int64_t		announced_us;
-	mg_effects	fx;
+	stray		strays[HOSTS_MAX];
+	bool		is_split;
+	bool		main_is_closed; /* all of its running members have known that */
 };
 
 static host_branch *
@@ -46,10 +72,25 @@ at(const world *w, const sim_host *h)
 	return &w->branches->hosts[h->index];
 }
 
-mg_branch
-branch_of(const world *w, const sim_host *h)
+static stray *
+stray_at(const world *w, const sim_host *h)
 {
-	return h->role == MG_ROLE_DATA ? at(w, h)->on : (mg_branch) {0};
+	return &w->branches->strays[h->index];
+}
+
+void
+branch_configure(const world *w, const sim_host *h, mg_node_config *config)
+{
+	if (h->role != MG_ROLE_DATA)
+		return;
+	config->branch = at(w, h)->on;
+	config->superseded_by = at(w, h)->superseded_by;
+}
+
+static bool
+is_closed(const world *w, const sim_host *h)
+{
+	return at(w, h)->superseded_by.address[0] != '\0';
 }
 
 bool
@@ -97,13 +138,13 @@ operator_looks(world *w, int a, int b)
 	struct sim_branches *s = w->branches;
 
 	world_call(w, OPERATOR_LOOKS_US, operator_looks, a, b);
-	for (int i = 0; i < w->n && s->any; i++)
+	for (int i = 0; i < w->n && s->any && !s->is_split; i++)
 	{
 		sim_host   *h = &w->hosts[i];
 		host_branch *x = at(w, h);
 
 		if (x->on.id != s->main.id && !x->ordered && h->running && !h->paused && !h->out &&
-			!h->leaving && !h->wait_bootstrap && h != s->stray_host && is_told_how(h) &&
+			!h->leaving && !h->wait_bootstrap && stray_at(w, h)->node == NULL && is_told_how(h) &&
 			percent(w, w->faults ? 5 : 50))
 			branch_consent(w, h);
 	}
@@ -121,8 +162,12 @@ branch_end(world *w)
 {
 	if (w->branches == NULL)
 		return;
-	mg_node_free(w->branches->stray);
-	mg_effects_free(&w->branches->fx);
+	for (stray *s = w->branches->strays; s < w->branches->strays + HOSTS_MAX; s++)
+	{
+		mg_node_free(s->node);
+		mg_effects_free(&s->fx);
+		mg_buf_free(&s->saved);
+	}
 	mg_free(w->branches);
 }
 
@@ -163,6 +208,31 @@ main_branch_begins(world *w, sim_host *h, const mg_branch *branch)
 	at(w, h)->consents = true;
 }
 
+/* Compares two hosts of a split, without the core's rules. */
+static bool
+ranks_above(const world *w, const sim_host *h, const sim_host *other)
+{
+	if (stray_at(w, h)->rank != stray_at(w, other)->rank)
+		return stray_at(w, h)->rank > stray_at(w, other)->rank;
+	return at(w, h)->on.id > at(w, other)->on.id;
+}
+
+static void
+record_superseder(world *w, const sim_host *h, const mg_node *node)
+{
+	const mg_other_branch *by = mg_node_superseded_by(node);
+	bool		may_be_closed = !w->branches->is_split && !branch_is_main(w, h);
+
+	for (const sim_host *o = w->hosts; o < w->hosts + w->n && by != NULL; o++)
+		if (w->branches->is_split && at(w, o)->on.id == by->branch.id && ranks_above(w, o, h))
+			may_be_closed = true;
+	if (by != NULL && !may_be_closed)
+		sim_fail(w, "%s is closed by branch %s, which must rank lower", h->name,
+				 mg_branch_name_of(by->branch.id).text);
+	w->sum.closed_hosts += by != NULL && !is_closed(w, h);
+	at(w, h)->superseded_by = by != NULL ? *by : (mg_other_branch) {0};
+}
+
 /* The owner records the core's branch before it saves the state. */
 void
 branch_saves(world *w, sim_host *h)
@@ -176,6 +246,7 @@ branch_saves(world *w, sim_host *h)
 	if (h->wait_bootstrap && h->by_force && now->id != at(w, h)->on.id)
 		main_branch_begins(w, h, now);
 	change(w, h, now, is_unbound);
+	record_superseder(w, h, h->node);
 }
 
 bool
@@ -188,6 +259,7 @@ void
 branch_transferred(world *w, const sim_host *h, const sim_host *donor)
 {
 	change(w, h, &at(w, donor)->on, h->store.empty);
+	at(w, h)->superseded_by = at(w, donor)->superseded_by;
 }
 
 void
@@ -198,12 +270,15 @@ branch_disk(world *w, const sim_host *h, branch_disk_event event)
 	if (event == BRANCH_DISK_COPIED)
 	{
 		x->copied = x->on;
+		x->copy_superseded_by = x->superseded_by;
 		x->copy_consents = x->consents;
 	}
 	else
 	{
 		x->consents = x->consents || (event == BRANCH_DISK_RESTORED && x->copy_consents);
 		x->on = event == BRANCH_DISK_RESTORED ? x->copied : (mg_branch) {0};
+		x->superseded_by = event == BRANCH_DISK_RESTORED ? x->copy_superseded_by :
+			(mg_other_branch) {0};
 		x->ordered = false;
 	}
 }
@@ -232,10 +307,23 @@ branch_delivers(world *w, const sim_host *h, mg_seqno seqno)
 				 mg_branch_name_of(at(w, h)->on.id).text, (unsigned long long) seqno);
 }
 
-/* Whoever counts in a quorum of this host is on its branch. */
+/* Would the owner let this host's clients write? */
+static bool
+accepts_writes(const world *w, const sim_host *h)
+{
+	const mg_node *node = stray_at(w, h)->node != NULL ? stray_at(w, h)->node : h->node;
+
+	return h->running && h->role == MG_ROLE_DATA && mg_state_is_synced(mg_node_get_state(node)) &&
+		mg_node_superseded_by(node) == NULL;
+}
+
 void
 branch_check_host(world *w, const sim_host *h)
 {
+	if (w->branches->main_is_closed && accepts_writes(w, h))
+		sim_fail(w, "%s accepts writes, although its branch was closed", h->name);
+
+	/* Each node that counts in a quorum of this host is on its branch. */
 	for (int k = 0; k < MG_PEERS_MAX && w->branches->any && host_leads(h); k++)
 	{
 		const mg_peer *p = &h->node->peers[k];
@@ -248,13 +336,13 @@ branch_check_host(world *w, const sim_host *h)
 	}
 }
 
-/* ---- the stray ---- */
+/* ---- strays ---- */
 
 static void
-stray_step(world *w, mg_input in)
+stray_step(stray *s, mg_input in)
 {
-	in.now_us = host_time(w, w->branches->stray_host);
-	mg_node_step(w->branches->stray, &in, &w->branches->fx);
+	in.now_us = host_time(s->w, s->host);
+	mg_node_step(s->node, &in, &s->fx);
 }
 
 static void
@@ -265,9 +353,10 @@ stray_link(void *arg, int peer, bool up)
 
 /* Its log and its data take everything at once. */
 static void
-stray_carries_out(world *w, sim_host *h)
+stray_carries_out(stray *s)
 {
-	struct sim_branches *s = w->branches;
+	world	   *w = s->w;
+	sim_host   *h = s->host;
 
 	for (size_t k = 0; k < s->fx.n; k++)
 	{
@@ -285,17 +374,25 @@ stray_carries_out(world *w, sim_host *h)
 			TRACE(w, h->index, "stray: %s", bytes);
 		else if (e->type == MG_FX_READ_LOG)
 			sim_fail(w, "a node of another branch reads the log of the stray at %s", h->name);
+		else if (e->type == MG_FX_SAVE)
+		{
+			record_superseder(w, h, s->node);
+			mg_buf_reset(&s->saved);
+			mg_buf_put(&s->saved, bytes, e->len);
+		}
 	}
 	mg_effects_reset(&s->fx);
-	stray_step(w, (mg_input) {.type = MG_IN_FLUSHED,.seqno = mg_node_held(s->stray),
-			   .generation = s->stray->generation});
-	stray_step(w, (mg_input) {.type = MG_IN_COMMITTED,.seqno = mg_node_delivered(s->stray)});
+	stray_step(s, (mg_input) {.type = MG_IN_FLUSHED,.seqno = mg_node_held(s->node),
+			   .generation = s->node->generation});
+	stray_step(s, (mg_input) {.type = MG_IN_COMMITTED,.seqno = mg_node_delivered(s->node)});
 }
 
 /* A node without data, or one that was told to join, may take any branch.  None is sent there. */
 static void
-stray_takes_frames(world *w, sim_host *h)
+stray_takes_frames(stray *s)
 {
+	world	   *w = s->w;
+	sim_host   *h = s->host;
 	const void *bytes;
 	size_t		len;
 
@@ -305,45 +402,46 @@ stray_takes_frames(world *w, sim_host *h)
 		const sim_host *sender = &w->hosts[h->inbox[h->n_read - 1]->from];
 
 		if (len < MG_FRAME_HEADER_BYTES || at(w, sender)->consents ||
-			mg_load_u64((const uint8_t *) bytes + 24) == w->branches->stray->name_hash)
+			mg_load_u64((const uint8_t *) bytes + 24) == s->node->name_hash)
 			continue;
 		w->sum.stray_frames++;
-		stray_step(w, (mg_input) {.type = MG_IN_RECEIVE,.bytes = bytes,.len = len,
+		stray_step(s, (mg_input) {.type = MG_IN_RECEIVE,.bytes = bytes,.len = len,
 				   .text = from->name,.up = from->role == MG_ROLE_ARBITRATOR});
 	}
 }
 
 static void
-stray_announces(world *w)
+stray_announces(stray *s)
 {
 	char		all[HOSTS_MAX * 33];
 	size_t		len = 0;
 
-	w->branches->announced_us = w->now;
-	for (int i = 0; i < w->n; i++)
-		len += (size_t) snprintf(all + len, sizeof(all) - len, "%s,", w->hosts[i].address);
-	stray_step(w, (mg_input) {.type = MG_IN_ADDRESSES,.text = all});
+	s->announced_us = s->w->now;
+	for (int i = 0; i < s->w->n; i++)
+		len += (size_t) snprintf(all + len, sizeof(all) - len, "%s,", s->w->hosts[i].address);
+	stray_step(s, (mg_input) {.type = MG_IN_ADDRESSES,.text = all});
 }
 
 bool
 branch_stray_round(world *w, sim_host *h)
 {
-	struct sim_branches *s = w->branches;
+	stray	   *s = stray_at(w, h);
 
-	if (h != s->stray_host)
+	if (s->node == NULL)
 		return false;
-	stray_takes_frames(w, h);
-	mg_transport_links(h->replica.transport, stray_link, w);
+	stray_takes_frames(s);
+	mg_transport_links(h->replica.transport, stray_link, s);
 	if (w->now - s->announced_us >= SECOND)
-		stray_announces(w);
-	stray_step(w, (mg_input) {.type = MG_IN_TICK});
-	stray_step(w, (mg_input) {.type = MG_IN_ROUND_END});
-	stray_carries_out(w, h);
-	if (mg_node_self(s->stray) == 0 || mg_node_leader(s->stray) != mg_node_self(s->stray) ||
-		mg_node_epoch(s->stray) != s->stray_epoch || s->stray->latest.n != 1)
+		stray_announces(s);
+	stray_step(s, (mg_input) {.type = MG_IN_TICK});
+	stray_step(s, (mg_input) {.type = MG_IN_ROUND_END});
+	stray_carries_out(s);
+	if (mg_node_self(s->node) == 0 || s->node->latest.n != 1 ||
+		(s->epoch != 0 && (mg_node_leader(s->node) != mg_node_self(s->node) ||
+						   mg_node_epoch(s->node) != s->epoch)))
 		sim_fail(w, "the stray at %s is disturbed by another branch: %s", h->name,
-				 mg_node_reason(s->stray));
-	if (!w->faults)
+				 mg_node_reason(s->node));
+	if (!w->faults && !w->branches->is_split)
 		host_crash(w, h, CRASH_KILL, h->gone ? -1 : 20 * MS);
 	else
 		host_wake(w, h, STRAY_ROUND_US);
@@ -353,14 +451,60 @@ branch_stray_round(world *w, sim_host *h)
 void
 branch_end_of(world *w, const sim_host *h)
 {
-	struct sim_branches *s = w->branches;
+	stray	   *s = stray_at(w, h);
 
-	if (h != s->stray_host)
-		return;
-	mg_node_free(s->stray);
+	mg_node_free(s->node);
 	mg_effects_reset(&s->fx);
-	s->stray = NULL;
-	s->stray_host = NULL;
+	s->node = NULL;
+}
+
+/* Starts the host for its address and links, and gives the stray a core with its saved state. */
+static void
+stray_starts(stray *s, mg_seqno seqno)
+{
+	mg_gtid		position = {.uuid = s->w->uuid,.seqno = seqno};
+	mg_node_config config;
+
+	host_start(s->w, s->host);	/* the host's own core gets no input */
+	config = s->host->node->config;
+	config.incarnation = mg_mix64(config.incarnation) | 1;
+	s->node = mg_node_new(&config, &position, host_time(s->w, s->host));
+	if (s->saved.len > 0)
+		stray_step(s, (mg_input) {.type = MG_IN_RESTORE,.bytes = s->saved.data,
+				   .len = s->saved.len});
+}
+
+/* Takes the host out of the main history, and forces a bootstrap on its data. */
+static void
+stray_begins(world *w, sim_host *h, split_rank rank)
+{
+	stray	   *s = stray_at(w, h);
+
+	host_crash(w, h, CRASH_KILL, -1);
+	TRACE(w, h->index, "its data is bootstrapped by force as a %s, beside the others",
+		  rank == RANK_MEMBER ? "member" : "copy");
+	s->w = w;
+	s->host = h;
+	s->rank = rank;
+	mg_buf_reset(&s->saved);
+	if (rank == RANK_MEMBER)
+		mg_buf_put(&s->saved, h->saved, h->saved_len);
+	w->sum.strays++;
+	check_destroyed(w, h);
+	check_log_lost(w, h);
+	log_empty(&h->log);
+	h->log.damaged = h->have_saved = false;
+	h->identity = 0;
+	w->branches->any = true;
+
+	stray_starts(s, h->store.committed);
+	stray_step(s, (mg_input) {.type = MG_IN_BOOTSTRAP,.up = true,.uuid = w->uuid});
+	s->epoch = mg_node_epoch(s->node);
+	if (mg_node_branch(s->node)->id == at(w, h)->on.id)
+		sim_fail(w, "the forced bootstrap of %s begins no branch", h->name);
+	at(w, h)->on = *mg_node_branch(s->node);
+	at(w, h)->superseded_by = (mg_other_branch) {0};
+	at(w, h)->consents = at(w, h)->ordered = false;
 }
 
 static void
@@ -373,36 +517,155 @@ stray_stops(world *w, int host, int life)
 void
 branch_force(world *w, sim_host *h)
 {
-	struct sim_branches *s = w->branches;
-	mg_node_config config;
-	mg_gtid		position = {.uuid = w->uuid};
-
-	if (s->stray != NULL || !h->running || h->role != MG_ROLE_DATA || h->out || h->destroyed ||
+	for (int i = 0; i < w->n; i++)
+		if (w->branches->strays[i].node != NULL)
+			return;
+	if (!h->running || h->role != MG_ROLE_DATA || h->out || h->destroyed ||
 		h->store.empty || h->store.differs || h->store.durable == 0 ||
 		!check_may_miss(w, h))
 		return;
-	host_crash(w, h, CRASH_KILL, -1);
-	TRACE(w, h->index, "its data is bootstrapped by force, beside the others");
-	w->sum.strays++;
-	check_destroyed(w, h);
-	check_log_lost(w, h);
-	log_empty(&h->log);
-	h->log.damaged = h->have_saved = false;
-	h->identity = 0;
-	host_start(w, h);			/* for its address and links; that core gets no input */
-
-	config = h->node->config;
-	config.incarnation = mg_mix64(config.incarnation) | 1;
-	position.seqno = h->store.committed;
-	s->stray = mg_node_new(&config, &position, host_time(w, h));
-	s->stray_host = h;
-	s->any = true;
-	stray_step(w, (mg_input) {.type = MG_IN_BOOTSTRAP,.up = true,.uuid = w->uuid});
-	s->stray_epoch = mg_node_epoch(s->stray);
-	if (mg_node_branch(s->stray)->id == at(w, h)->on.id)
-		sim_fail(w, "the forced bootstrap of %s begins no branch", h->name);
-	at(w, h)->on = *mg_node_branch(s->stray);
-	at(w, h)->consents = at(w, h)->ordered = false;
+	stray_begins(w, h, RANK_COPY);
 	h->wants_snapshot = h->wants_snapshot || percent(w, 30);
 	world_call(w, between(w, SECOND, 8 * SECOND), stray_stops, h->index, (int) h->life);
+}
+
+/* ---- a split ---- */
+
+static bool
+is_main_member(const world *w, const sim_host *h)
+{
+	return h->role == MG_ROLE_DATA && !h->out && stray_at(w, h)->rank == RANK_MAIN;
+}
+
+/* Returns a random running member with data of the main branch, or NULL if at most "spared" are. */
+static sim_host *
+pick_main_member(world *w, int spared)
+{
+	sim_host   *found[HOSTS_MAX];
+	int			n = 0;
+
+	for (sim_host *h = w->hosts; h < w->hosts + w->n; h++)
+		if (is_main_member(w, h) && h->running)
+			found[n++] = h;
+	return n > spared ? found[rnd(w, (uint64_t) n)] : NULL;
+}
+
+/* Strays reach each other and "contact".  If that is NULL, they reach no host. */
+static void
+connect_strays(world *w, const sim_host *contact)
+{
+	const stray *strays = w->branches->strays;
+
+	for (int i = 0; i < w->n; i++)
+		for (int k = 0; k < w->n; k++)
+			if (i != k && strays[i].rank != RANK_MAIN)
+				w->cut[i][k] = w->cut[k][i] =
+					contact == NULL || (strays[k].rank == RANK_MAIN && k != contact->index);
+}
+
+static void
+restart_some(world *w, int share)
+{
+	for (sim_host *h = w->hosts; h < w->hosts + w->n; h++)
+	{
+		stray	   *s = stray_at(w, h);
+		mg_seqno	position = s->node != NULL ? mg_node_delivered(s->node) : 0;
+		bool		was_closed;
+
+		if (!h->running || !percent(w, share))
+			continue;
+		was_closed = mg_node_superseded_by(s->node != NULL ? s->node : h->node) != NULL;
+		host_crash(w, h, CRASH_KILL, -1);
+		if (s->rank == RANK_MAIN)
+			host_start(w, h);
+		else
+		{
+			stray_starts(s, position);
+			stray_step(s, (mg_input) {.type = MG_IN_START,.up = true});
+			s->epoch = 0;
+		}
+		if (was_closed && mg_node_superseded_by(s->node != NULL ? s->node : h->node) == NULL)
+			sim_fail(w, "a restart has opened %s", h->name);
+		fault_run_for(w, between(w, 0, 300 * MS));
+	}
+}
+
+/* Stops a member that needs the vote of another one with data, and returns it or NULL. */
+static sim_host *
+stop_dependent_member(world *w)
+{
+	sim_host   *chosen = pick_main_member(w, 1);
+	uint64_t	others = 0;
+
+	for (const sim_host *h = w->hosts; h < w->hosts + w->n; h++)
+	{
+		if (h->role == MG_ROLE_ARBITRATOR)
+			return NULL;
+		others += h != chosen && is_main_member(w, h) ? h->weight : 0;
+	}
+	if (chosen == NULL || chosen->weight >= others)
+		return NULL;
+	host_crash(w, chosen, CRASH_KILL, -1);
+	return chosen;
+}
+
+static void
+check_one_branch_writes(world *w)
+{
+	const sim_host *writer = NULL;
+
+	for (const sim_host *h = w->hosts; h < w->hosts + w->n; h++)
+	{
+		if (!accepts_writes(w, h))
+			continue;
+		if (writer != NULL && at(w, writer)->on.id != at(w, h)->on.id)
+			sim_fail(w, "%s and %s accept writes on two branches that are in contact",
+					 writer->name, h->name);
+		writer = h;
+	}
+}
+
+/* This ends the run, because check.c cannot follow a main branch that was replaced. */
+void
+branch_split_scene(world *w)
+{
+	struct sim_branches *b = w->branches;
+	int64_t		settle_us = 4 * w->suspect_us + 3 * SECOND;
+	sim_host   *sleeper;
+
+	if (!percent(w, SPLIT_PERCENT) || pick_main_member(w, 1) == NULL)
+		return;
+	for (sim_host *h = w->hosts; h < w->hosts + w->n; h++)
+	{
+		if (!h->out && !host_works(h))
+			return;
+		stray_at(w, h)->rank = RANK_MAIN;
+		at(w, h)->consents = false;
+	}
+	w->sum.split_scenes++;
+	w->lies = false;
+	b->is_split = true;
+	for (int n = 1 + (int) rnd(w, 2); n > 0 && pick_main_member(w, 1) != NULL; n--)
+		stray_begins(w, pick_main_member(w, 1), percent(w, 70) ? RANK_MEMBER : RANK_COPY);
+	connect_strays(w, NULL);
+	sleeper = percent(w, 50) ? stop_dependent_member(w) : NULL;
+	fault_run_for(w, between(w, 100 * MS, settle_us));
+
+	TRACE(w, -1, "the branches come into contact");
+	connect_strays(w, pick_main_member(w, 0));
+	fault_run_for(w, between(w, 0, 2 * SECOND));
+	restart_some(w, 25);
+	fault_run_for(w, settle_us);
+	check_one_branch_writes(w);
+
+	TRACE(w, -1, "the branches lose contact");
+	connect_strays(w, NULL);
+	b->main_is_closed = true;
+	for (const sim_host *h = w->hosts; h < w->hosts + w->n; h++)
+		if (is_main_member(w, h) && h->running && !is_closed(w, h))
+			b->main_is_closed = false;
+	restart_some(w, 70);
+	if (sleeper != NULL)
+		host_start(w, sleeper);
+	fault_run_for(w, settle_us);
 }

@@ -1092,4 +1092,5 @@ fault_run(world *w)
 	if (!locks_are_excused(w))
 		(void) run_until(w, SECOND, locks_are_excused);
 	check_end(w);
+	branch_split_scene(w);
 }

@@ -208,7 +208,7 @@ node_make(world *w, sim_host *h)
 	h->n_cores++;
 	h->replica.recover_entries = (uint32_t) (mg_mix64(w->seed ^ UINT64_C(0x7265636f766572)) % 400);	/* 0: all that a server takes in */
 	c.data_epoch = h->store.epoch;
-	c.branch = branch_of(w, h);
+	branch_configure(w, h, &c);
 	position.seqno = h->delivered;
 	c.uncommitted = h->delivered - h->store.committed;
 	if (h->role == MG_ROLE_ARBITRATOR || h->store.empty)
@@ -363,6 +363,7 @@ maybe_bootstrap(world *w, sim_host *h)
 			return;
 		}
 	}
+	in.flags = w->resumes != NULL ? MG_BOOTSTRAP_RESUMES : 0;
 	host_feed(w, h, &in);
 	h->replica.again = true;
 }

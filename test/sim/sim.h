@@ -56,7 +56,7 @@
 	X(clean_stops) X(absences) X(returns) X(expulsions) X(rule_changes) X(stop_scenes) X(resume_scenes) X(damaged_members) \
 	X(reservations_renewed) X(drafts_below_floor) \
 	X(unlocked_passed) X(unlocked_refused) \
-	X(strays) X(stray_frames) X(consents) X(companions) \
+	X(strays) X(stray_frames) X(consents) X(companions) X(split_scenes) X(closed_hosts) \
 	X(batched_entries) X(batches_wanted) X(batches_hurried) X(batches_contended) X(late_partners) \
 	X(reads_by_ticket) X(reads_by_lease) X(announcements_awaited) X(announcements_timed_out) \
 	X(locks_granted) X(locks_by_lease) X(locks_fenced) X(locks_busy) X(locks_expired) X(leases_revoked) X(holes) X(deadlocks) \
@@ -864,7 +864,7 @@ typedef enum branch_disk_event
 extern void branch_consent(world *w, sim_host *h);
 extern void branch_begin(world *w);
 extern void branch_end(world *w);
-extern mg_branch branch_of(const world *w, const sim_host *h);	/* as its data says */
+extern void branch_configure(const world *w, const sim_host *h, mg_node_config *config);
 extern bool branch_is_main(const world *w, const sim_host *h);
 extern bool branch_is_ordered(const world *w, const sim_host *h);	/* the operator tells it to join */
 extern void branch_saves(world *w, sim_host *h);
@@ -875,6 +875,7 @@ extern void branch_not_member(world *w, const sim_host *h, mg_reader *r, int to)
 extern void branch_delivers(world *w, const sim_host *h, mg_seqno seqno);
 extern void branch_check_host(world *w, const sim_host *h);
 extern void branch_force(world *w, sim_host *h);	/* beside the main branch */
+extern void branch_split_scene(world *w);
 extern bool branch_stray_round(world *w, sim_host *h);	/* false: the host runs its own node */
 extern void branch_end_of(world *w, const sim_host *h);	/* its process ends */
 

@@ -87,6 +87,7 @@ typedef struct host
 	size_t		bytes_sent;		/* a frame counts once for each receiver */
 	uint64_t	data_epoch;		/* what its data tells a node that starts; 0: nothing */
 	mg_branch	branch;			/* as its data records it */
+	mg_other_branch superseded_by;	/* likewise */
 	uint32_t	generation;		/* of the log */
 	uint8_t	   *saved;			/* the node's durable state */
 	size_t		saved_len;
@@ -263,6 +264,7 @@ run_effects(world *w, int i)
 					break;
 				case MG_FX_SAVE:
 					h->branch = *mg_node_branch(h->node);
+					h->superseded_by = h->node->branches.superseded_by;
 					free(h->saved);
 					h->saved = malloc(e->len);
 					memcpy(h->saved, at, e->len);
@@ -404,6 +406,7 @@ node_start(world *w, int i, mg_seqno position, bool belongs)
 	{
 		p.uuid = w->uuid;
 		c.branch = h->branch;
+		c.superseded_by = h->superseded_by;
 	}
 	p.seqno = position;
 	if (h->node != NULL)

@@ -1,6 +1,7 @@
 /*
  * test_branch.c - forced bootstraps start branches, which nodes change only with the operator's
- * consent; and members whose disks were rolled back do not count.
+ * consent, and of which the higher closes the lower; and members whose disks were rolled back do
+ * not count.
  */
 #include "cluster.h"
 
@@ -117,7 +118,7 @@ a_forced_bootstrap_starts_a_branch_that_survives_a_restart(void **state)
 }
 
 static void
-running_branches_notice_each_other_and_go_on(void **state)
+running_branches_notice_each_other_and_keep_their_leaders(void **state)
 {
 	world	   *w = two_branches(15010);
 	uint64_t	epoch = mg_node_epoch(w->h[0].node);
@@ -142,6 +143,114 @@ running_branches_notice_each_other_and_go_on(void **state)
 	assert_state(w, 2, MG_STATE_SYNCED);
 	run(w, SECONDS(11));
 	assert_null(mg_node_other_branch(w->h[0].node));
+	world_free(w);
+}
+
+/* Node "from" announces its branch to the first three addresses for some seconds. */
+static void
+announce(world *w, int from)
+{
+	for (int k = 0; k < 3; k++)
+	{
+		feed(w, from, &(mg_input) {.type = MG_IN_ADDRESSES,.text = "host:100,host:101,host:102"});
+		run(w, SECONDS(1));
+	}
+}
+
+static bool
+is_closed(const world *w, int i)
+{
+	return mg_node_superseded_by(w->h[i].node) != NULL;
+}
+
+/* Forces a bootstrap on a new core, as the provider does for a node that is not NON_PRIMARY. */
+static void
+force_new_core(world *w, int i, bool has_identity, uint8_t flags, uint64_t replaced)
+{
+	host	   *h = &w->h[i];
+
+	node_start(w, i, h->committed, true);
+	if (has_identity)
+		feed(w, i, &(mg_input) {.type = MG_IN_RESTORE,.bytes = h->saved,.len = h->saved_len});
+	feed(w, i, &(mg_input) {.type = MG_IN_BOOTSTRAP,.up = true,.uuid = w->uuid,.flags = flags,
+		 .total = replaced});
+	run(w, 100);
+	assert_state(w, i, MG_STATE_SYNCED);
+}
+
+static void
+the_rank_follows_from_the_kind_of_bootstrap(void **state)
+{
+	const uint64_t of_1_6 = UINT64_MAX;
+	uint64_t	line = of_1_6;
+	uint64_t	copy = mg_branch_new_id(MG_BRANCH_COPY, 0, 1);
+
+	(void) state;
+	assert_false(mg_branch_outranks(of_1_6, 0) || mg_branch_outranks(0, of_1_6));
+	for (uint64_t n = 0; n < 10000; n++)
+	{
+		uint64_t	random = mg_mix64(n);
+		uint64_t	next = mg_branch_new_id(MG_BRANCH_SUCCESSOR, line, random);
+		uint64_t	resumed = mg_branch_new_id(MG_BRANCH_CONTINUATION, next, random);
+
+		assert_true(mg_branch_outranks(next, resumed) && mg_branch_outranks(resumed, line));
+		assert_true(mg_branch_outranks(0, mg_branch_new_id(MG_BRANCH_COPY, next, random)));
+		assert_true(mg_branch_outranks(copy, mg_branch_new_id(MG_BRANCH_COPY, copy, random)));
+		line = resumed;
+	}
+	for (uint64_t n = 0; n < 2 * UINT16_MAX; n++)
+	{
+		copy = mg_branch_new_id(MG_BRANCH_SUCCESSOR, copy, mg_mix64(n));
+		assert_true(mg_branch_outranks(0, copy));
+	}
+}
+
+static void
+a_closed_member_that_is_forced_closes_the_other_branch(void **state)
+{
+	world	   *w = two_branches(15070);
+
+	(void) state;
+	w->h[2].cut = false;
+	announce(w, 2);
+	assert_true(is_closed(w, 0) && is_closed(w, 1) && !is_closed(w, 2));
+	assert_false(mg_node_other_branch(w->h[2].node)->primary);
+
+	/* mgrepl.resume() opens nothing. */
+	force_new_core(w, 1, true, MG_BOOTSTRAP_RESUMES, 0);
+	assert_true(is_closed(w, 1));
+
+	force_new_core(w, 0, true, 0, 0);
+	announce(w, 0);
+	assert_true(!is_closed(w, 0) && is_closed(w, 2));
+	assert_int_equal(mg_node_superseded_by(w->h[1].node)->branch.id, branch_of(w, 0));
+
+	/* A copy opens, but cannot rise above the cluster, even if it is forced again as a member. */
+	for (int has_identity = 0; has_identity < 2; has_identity++)
+	{
+		force_new_core(w, 1, has_identity, 0, 0);
+		assert_false(is_closed(w, 1));
+		announce(w, 1);
+		assert_true(!is_closed(w, 0) && is_closed(w, 1));
+	}
+
+	force_new_core(w, 1, false, MG_BOOTSTRAP_REPLACES, branch_of(w, 0));
+	announce(w, 1);
+	assert_true(is_closed(w, 0) && !is_closed(w, 1));
+	world_free(w);
+}
+
+static void
+a_branch_of_release_1_6_closes_no_other(void **state)
+{
+	world	   *w = two_branches(15080);
+
+	(void) state;
+	w->h[2].flipped_flags = MG_FRAME_BEFORE_1_7;
+	w->h[2].cut = false;
+	announce(w, 2);
+	assert_true(mg_node_other_branch(w->h[0].node)->primary);
+	assert_false(is_closed(w, 0) || is_closed(w, 1));
 	world_free(w);
 }
 
@@ -275,7 +384,10 @@ main(void)
 {
 	const struct CMUnitTest tests[] = {
 		cmocka_unit_test(a_forced_bootstrap_starts_a_branch_that_survives_a_restart),
-		cmocka_unit_test(running_branches_notice_each_other_and_go_on),
+		cmocka_unit_test(running_branches_notice_each_other_and_keep_their_leaders),
+		cmocka_unit_test(the_rank_follows_from_the_kind_of_bootstrap),
+		cmocka_unit_test(a_closed_member_that_is_forced_closes_the_other_branch),
+		cmocka_unit_test(a_branch_of_release_1_6_closes_no_other),
 		cmocka_unit_test(only_the_operator_moves_a_node),
 		cmocka_unit_test(members_in_contact_follow_and_a_returning_majority_waits),
 		cmocka_unit_test(a_member_with_a_longer_log_does_not_follow),

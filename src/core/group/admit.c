@@ -416,6 +416,7 @@ admit(mg_node *node, int i, const request *q)
 	mg_history_encode(&p->out, &node->history);
 	put_branch(node, &p->out);
 	mg_msg_end(&p->out, mark);
+	mg_branch_relay_superseder(node, i);
 }
 
 /*

@@ -15,6 +15,10 @@
  *	- The operator has forced the bootstrap on a member that this process was in contact with,
  *	  and this node has no leader and no entry that the new branch lacks.
  * The choice is saved, because a state transfer or a restart may come before the admission.
+ *
+ * A branch is superseded for good when one of its members hears from a primary component of a
+ * higher rank (core/branch.h).  That member relays the notice to the others.  They remain a
+ * cluster, so that all of them apply what it has committed, but their owners refuse clients.
  */
 #include "core/group/group.h"
 
@@ -24,9 +28,10 @@
 #define INVITATION_US		INT64_C(10000000)
 #define OWN_BRANCH_FIRST_US	INT64_C(500000) /* the own branch gets this long to answer, too */
 
-#define NOTICE_PRIMARY		0x01	/* the sender has a leader */
+#define NOTICE_PRIMARY		0x01	/* see mg_other_branch.primary */
 #define NOTICE_INVITES		0x02	/* the forced bootstrap includes the receiver */
 #define NOTICE_UNASKED		0x04	/* the receiver is to answer with its own notice */
+#define NOTICE_RELAYED		0x08	/* it names the branch that has superseded the sender's */
 
 typedef struct notice
 {
@@ -65,6 +70,7 @@ mg_branch_enter(mg_node *node, const mg_branch *branch)
 				  mg_branch_name_of(branch->id).text, mg_branch_name_of(b->own.id).text);
 		node->seen_epoch = node->promised;	/* the epochs of the old branch do not count */
 		b->other_us = b->held_until = 0;
+		b->superseded_by = (mg_other_branch) {0};
 	}
 	b->own = *branch;
 	b->sought = branch->id;
@@ -72,15 +78,53 @@ mg_branch_enter(mg_node *node, const mg_branch *branch)
 	mg_state_rehash(node);
 }
 
-/* The new branch continues behind the own log.  The epoch separates two of one process. */
-void
-mg_branch_begin(mg_node *node)
+/*
+ * Only a member or a restore in place replaces a cluster.  mgrepl.resume() and a node that has
+ * diverged may run beside the original, so they do not outrank it.  They are no copies either,
+ * because a cluster that they continue must still outrank its backups and its predecessors.
+ */
+static mg_branch_kind
+kind_of_bootstrap(uint8_t flags, bool was_member)
 {
-	mg_branch	branch = {.parent = node->branches.own.id,.seqno = node->appended};
+	if ((flags & MG_BOOTSTRAP_RESUMES) != 0)
+		return MG_BRANCH_CONTINUATION;
+	if ((flags & MG_BOOTSTRAP_REPLACES) != 0 || was_member)
+		return MG_BRANCH_SUCCESSOR;
+	return (flags & MG_BOOTSTRAP_DIFFERED) != 0 ? MG_BRANCH_CONTINUATION : MG_BRANCH_COPY;
+}
 
-	branch.id = mg_mix64(mg_mix64(node->config.incarnation) ^ node->epoch) | 1;
+/* Returns the highest known branch that a successor is to outrank.  A copy remains a copy. */
+static uint64_t
+branch_to_replace(const mg_node *node, const mg_input *in)
+{
+	const mg_other_branch *known[] = {mg_node_superseded_by(node), mg_node_other_branch(node)};
+	uint64_t	highest = node->branches.own.id;
+
+	if ((in->flags & MG_BOOTSTRAP_REPLACES) != 0 && mg_branch_outranks(in->total, highest))
+		highest = in->total;
+	for (size_t k = 0; k < sizeof(known) / sizeof(known[0]); k++)
+		if (known[k] != NULL && mg_branch_outranks(known[k]->branch.id, highest) &&
+			mg_branch_is_copy(known[k]->branch.id) == mg_branch_is_copy(highest))
+			highest = known[k]->branch.id;
+	return highest;
+}
+
+/* The new branch continues after the own log.  The epoch separates two of one process. */
+void
+mg_branch_begin(mg_node *node, const mg_input *in, bool was_member)
+{
+	mg_branches *b = &node->branches;
+	mg_branch_kind kind = kind_of_bootstrap(in->flags, was_member);
+	uint64_t	existing = kind == MG_BRANCH_SUCCESSOR ? branch_to_replace(node, in) : b->own.id;
+	uint64_t	random = mg_mix64(mg_mix64(node->config.incarnation) ^ node->epoch);
+	mg_branch	branch = {.parent = b->own.id,.seqno = node->appended};
+	mg_other_branch superseded_by = b->superseded_by;
+
+	branch.id = mg_branch_new_id(kind, existing, random);
 	MG_ASSERT(branch.id != branch.parent);
 	mg_branch_enter(node, &branch);
+	if ((in->flags & MG_BOOTSTRAP_RESUMES) != 0)
+		b->superseded_by = superseded_by;
 }
 
 /* May the node accept an admission or a state transfer from that cluster and branch? */
@@ -122,40 +166,61 @@ link_to(mg_node *node, uint64_t incarnation, const char *address)
 	return i;
 }
 
-/* The fields that each REFUSE begins with.  Returns the mark for mg_msg_end. */
-static size_t
-begin_refusal(mg_node *node, int i, mg_refusal kind, uint64_t whom, const char *text,
-			  const char *hint)
+/* A notice begins with the fields of every REFUSE, whose two texts it leaves empty. */
+static void
+encode_notice(mg_node *node, int i, const char *address, const mg_branch *branch, uint64_t whom,
+			  uint8_t flags)
 {
 	size_t		mark = mg_msg_peer(node, i, MG_MSG_REFUSE);
 	mg_buf	   *b = &node->peers[i].out;
 
 	MG_ASSERT(node->peers[i].kind != MG_PEER_NONE);
-	mg_buf_put_text(b, node->config.address);
-	mg_buf_put_text(b, text);
-	mg_buf_put_text(b, hint);
-	mg_buf_put_u8(b, (uint8_t) kind);
+	mg_buf_put_text(b, address);
+	mg_buf_put_text(b, "");
+	mg_buf_put_text(b, "");
+	mg_buf_put_u8(b, MG_REFUSED_BRANCH);
 	mg_buf_put_u64(b, whom);
-	return mark;
+	mg_buf_put_u8(b, flags);
+	mg_buf_put(b, node->uuid.bytes, sizeof(node->uuid.bytes));
+	mg_branch_encode(b, branch);
+	mg_msg_end(b, mark);
 }
 
-/* Earlier releases read it as the refusal of another attempt, and ignore it. */
 static void
 put_notice(mg_node *node, int i, uint64_t whom, uint8_t flags)
 {
-	mg_buf	   *b;
-	size_t		mark;
-
 	MG_ASSERT((flags & ~(NOTICE_INVITES | NOTICE_UNASKED)) == 0);
 	if (i < 0)
 		return;
 	MG_ASSERT((flags & NOTICE_INVITES) == 0 || whom != 0);
-	b = &node->peers[i].out;
-	mark = begin_refusal(node, i, MG_REFUSED_BRANCH, whom, "", "");
-	mg_buf_put_u8(b, flags | (mg_leader_is_there(node) ? NOTICE_PRIMARY : 0));
-	mg_buf_put(b, node->uuid.bytes, sizeof(node->uuid.bytes));
-	mg_branch_encode(b, &node->branches.own);
-	mg_msg_end(b, mark);
+	if (mg_leader_is_there(node) && mg_node_superseded_by(node) == NULL)
+		flags |= NOTICE_PRIMARY;
+	encode_notice(node, i, node->config.address, &node->branches.own, whom, flags);
+}
+
+/*
+ * Tells peer i if the branch is superseded.  Release 1.6 ignores this notice, because the frame's
+ * hash is not that of the named branch.
+ */
+void
+mg_branch_relay_superseder(mg_node *node, int i)
+{
+	const mg_other_branch *by = mg_node_superseded_by(node);
+
+	if (by != NULL && i >= 0)
+		encode_notice(node, i, by->address, &by->branch, 0, NOTICE_RELAYED);
+}
+
+/*
+ * Does this message get the superseder in reply?  That precedes the answer to each probe and
+ * request for a vote, so a member that returns learns it before it serves.
+ */
+static bool
+prompts_relay(const mg_node *node, const mg_frame_header *fh, mg_msg_type type)
+{
+	return mg_node_superseded_by(node) != NULL && node->self != 0 && fh->member != 0 &&
+		!fh->votes_only && fh->cluster_hash == node->cluster_hash &&
+		(type == MG_MSG_ACK || type == MG_MSG_PROBE || type == MG_MSG_VOTE_REQUEST);
 }
 
 /* The parent branch may still run at an address that no member of this branch has. */
@@ -237,6 +302,31 @@ mg_node_other_branch(const mg_node *node)
 	return &b->other;
 }
 
+const mg_other_branch *
+mg_node_superseded_by(const mg_node *node)
+{
+	return node->branches.superseded_by.address[0] != '\0' ? &node->branches.superseded_by : NULL;
+}
+
+/* Records the notice's branch as the superseder, if it is the highest one so far. */
+static void
+supersede(mg_node *node, const notice *n)
+{
+	mg_other_branch *by = &node->branches.superseded_by;
+	uint64_t	highest = mg_node_superseded_by(node) != NULL ? by->branch.id : node->branches.own.id;
+
+	/* A node that only asks for admission must not save its state, which then has no view. */
+	if ((node->self == 0 && node->state != MG_STATE_JOINER) || mg_is_arbitrator(node) ||
+		!mg_branch_outranks(n->branch.id, highest))
+		return;
+	*by = (mg_other_branch) {.branch = n->branch};
+	snprintf(by->address, sizeof(by->address), "%s", n->address);
+	mg_fx_log(node, "group: branch %s is closed, because branch %s at %s ranks higher",
+			  mg_branch_name_of(node->branches.own.id).text, mg_branch_name_of(n->branch.id).text,
+			  n->address);
+	mg_state_save(node);
+}
+
 /* False if no primary component of another branch is known. */
 bool
 mg_branch_explain(const mg_node *node, char *to, size_t cap)
@@ -311,18 +401,28 @@ seek(mg_node *node, const mg_branch *branch)
 	mg_state_save(node);
 }
 
+/* Has the operator chosen against that branch, by starting this node's? */
+static bool
+is_predecessor(const mg_node *node, uint64_t id)
+{
+	const mg_branch *own = &node->branches.own;
+
+	return id == 0 || id == own->parent ||
+		(!mg_branch_is_copy(id) && mg_branch_generation(id) < mg_branch_generation(own->id));
+}
+
 /*
  * A member that has just started would create a second primary component beside the one that
- * replaced its own, so it does not stand for election.  It still follows a leader and votes.  An
- * ancestor holds nobody back: the operator has chosen against it.  A branch without a leader may
- * be starting, too, and gets a bounded time for that.
+ * replaced its own, so it does not stand for election.  It still follows a leader and votes.  Even
+ * a copy holds it back, because one at a member's address is probably a restored cluster in use.
+ * A branch without a leader may be starting, too, and gets a bounded time for that.
  */
 static void
 hold_back(mg_node *node, const notice *n)
 {
 	mg_branches *b = &node->branches;
 
-	if (!node->resumed || n->branch.id == 0 || n->branch.id == b->own.parent)
+	if (!node->resumed || is_predecessor(node, n->branch.id))
 		return;
 	if ((n->flags & NOTICE_PRIMARY) != 0)
 		b->held_until = node->now_us + node->config.suspect_us + MG_GONE_US;
@@ -364,9 +464,19 @@ on_notice(mg_node *node, const mg_frame_header *fh, const notice *n)
 	if (node->state == MG_STATE_OPEN || n->branch.id == node->branches.own.id ||
 		n->branch.id == node->branches.sought || !mg_address_is_valid(n->address))
 		return;
+	if ((n->flags & NOTICE_RELAYED) != 0)
+	{
+		supersede(node, n);
+		return;
+	}
 	remember(node, n);
 	if (n->whom == node->config.incarnation)
 		on_answer(node, n);
+
+	/* Release 1.6 has not told its operator that a bootstrap closes other branches. */
+	if ((n->flags & NOTICE_PRIMARY) != 0 && fh->member != 0 &&
+		(fh->flags & MG_FRAME_BEFORE_1_7) == 0)
+		supersede(node, n);
 	if ((n->flags & NOTICE_UNASKED) == 0 || mg_is_arbitrator(node))
 		return;
 
@@ -382,6 +492,7 @@ take_notice(mg_node *node, const mg_frame_header *fh, mg_reader r)
 	char		skip[MG_REASON_BYTES_MAX];
 	notice		n;
 	mg_uuid		uuid;
+	uint64_t	senders_branch;
 
 	mg_read_text(&r, n.address, sizeof(n.address));
 	mg_read_text(&r, skip, sizeof(skip));
@@ -392,10 +503,12 @@ take_notice(mg_node *node, const mg_frame_header *fh, mg_reader r)
 	n.flags = mg_read_u8(&r);
 	mg_read_copy(&r, uuid.bytes, sizeof(uuid.bytes));
 	mg_branch_decode(&r, &n.branch);
+	senders_branch = (n.flags & NOTICE_RELAYED) != 0 ? node->branches.own.id : n.branch.id;
 
 	/* A joiner that is changing its branch sends another hash, but then it is only answering. */
 	if (mg_message_is_whole(node, &r) && mg_uuid_equal(&uuid, &node->uuid) &&
-		(fh->member == 0 || fh->cluster_hash == mg_state_hash(node, n.branch.id)))
+		((fh->member == 0 && (n.flags & NOTICE_RELAYED) == 0) ||
+		 fh->cluster_hash == mg_state_hash(node, senders_branch)))
 		on_notice(node, fh, &n);
 	return true;
 }
@@ -404,6 +517,8 @@ take_notice(mg_node *node, const mg_frame_header *fh, mg_reader r)
 bool
 mg_branch_takes(mg_node *node, const mg_frame_header *fh, mg_msg_type type, mg_reader body)
 {
+	if (prompts_relay(node, fh, type))
+		mg_branch_relay_superseder(node, mg_peer_of_member(node, fh->member));
 	if (type == MG_MSG_VOTE_REQUEST && fh->cluster_hash != node->cluster_hash)
 	{
 		on_foreign_vote_request(node, fh, &body);

@@ -398,6 +398,7 @@ typedef struct mg_branches
 	uint64_t	companions[MG_PEERS_MAX];	/* the processes in contact at the forced bootstrap ... */
 	int64_t		invites_until;	/* ... may follow it until then */
 	int64_t		held_until;		/* the node does not stand for election before that */
+	mg_other_branch superseded_by;	/* without an address: none */
 	mg_other_branch other;
 	int64_t		other_since_us;
 	int64_t		other_us;		/* when it was last heard, 0: never */
@@ -1041,9 +1042,10 @@ extern bool mg_may_be_rolled_back(mg_node *node, const mg_frame_header *fh, int 
 
 /* ---- branches.c ---- */
 extern void mg_branch_note_companions(mg_node *node, bool differed);
-extern void mg_branch_begin(mg_node *node);
+extern void mg_branch_begin(mg_node *node, const mg_input *in, bool was_member);
 extern void mg_branch_enter(mg_node *node, const mg_branch *branch);
 extern bool mg_branch_is_sought(const mg_node *node, const mg_uuid *uuid, const mg_branch *branch);
+extern void mg_branch_relay_superseder(mg_node *node, int i);
 extern void mg_branch_announce(mg_node *node, const char *address);
 extern bool mg_branch_turns_away(mg_node *node, const mg_frame_header *fh, const mg_uuid *uuid, const char *address);
 extern bool mg_branch_explain(const mg_node *node, char *to, size_t cap);
@@ -1109,7 +1111,7 @@ extern void mg_on_redirect(mg_node *node, mg_reader *r);
 extern void mg_on_refuse(mg_node *node, const mg_frame_header *fh, mg_reader *r, bool same_version);
 extern void mg_join_failed(mg_node *node, const char *text, const char *hint);
 extern void mg_join_tick(mg_node *node);
-extern void mg_on_bootstrap(mg_node *node, const mg_uuid *uuid, bool force, bool differed);
+extern void mg_on_bootstrap(mg_node *node, const mg_input *in);
 extern void mg_on_join(mg_node *node, const char *addresses, bool with_snapshot, bool ordered);
 extern bool mg_next_address(const mg_node *node, const char **addresses, char address[MG_ADDRESS_BYTES_MAX]);
 extern void mg_on_addresses(mg_node *node, const char *addresses);

@@ -477,8 +477,12 @@ holds_open_outcome(const mg_node *node)
 }
 
 void
-mg_on_bootstrap(mg_node *node, const mg_uuid *uuid, bool force, bool differed)
+mg_on_bootstrap(mg_node *node, const mg_input *in)
 {
+	const mg_uuid *uuid = &in->uuid;
+	bool		force = in->up;
+	bool		differed = (in->flags & MG_BOOTSTRAP_DIFFERED) != 0;
+	bool		was_member = node->self != 0;
 	mg_view		view;
 	mg_member  *me;
 	uint64_t	epoch = node->promised;
@@ -585,7 +589,7 @@ mg_on_bootstrap(mg_node *node, const mg_uuid *uuid, bool force, bool differed)
 	}
 	mg_send_frames(node);		/* with the hash of the old branch */
 	if (force && !new_cluster)
-		mg_branch_begin(node);
+		mg_branch_begin(node, in, was_member);
 	else
 		mg_branch_enter(node, &node->branches.own);
 	if (node->view.next_member_id > next)
